@@ -64,7 +64,7 @@ func TestServicesAnswerWhileTheirNodesRestart(t *testing.T) {
 				k := world.Kubelet{Labels: map[string]string{"answers": "yes"}, BootID: "boot-0"}
 				stop := l.bootKubelet(name, k)
 				return func() {
-					l.sim.GoingDown("prod", name, false)
+					l.sim.NodeShutdown("prod", name, false)
 					stop()
 					boot++
 					k.BootID = fmt.Sprint("boot-", boot)

@@ -49,7 +49,7 @@ type rotationScenario struct {
 func (e *rotationScenario) watch(t *testing.T, timeout time.Duration, done func(fleet.Operation) bool) {
 	t.Helper()
 	for passed := time.Duration(0); passed < timeout; passed += time.Second {
-		for kubelet, servers := range e.Sim.Kubernetes.Refusals() {
+		for kubelet, servers := range e.Sim.Kubernetes.RejectedKubelets() {
 			if kubelet == "worker-1" || slices.Contains(servers, kubelet) {
 				t.Fatalf("the kubelet of %s cannot log in to the API servers of %v", kubelet, servers)
 			}

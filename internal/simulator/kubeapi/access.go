@@ -15,29 +15,29 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 )
 
-// identity is who asks: the common name and the organisations of a client certificate.
+// identity is an authenticated client: the common name and organizations of its certificate.
 type identity struct {
 	name   string
 	groups []string
 }
 
 const (
-	masters       = "system:masters"
-	nodesGroup    = "system:nodes"
-	nodePrefix    = "system:node:"
-	authenticated = "system:authenticated"
+	mastersGroup       = "system:masters"
+	nodesGroup         = "system:nodes"
+	nodePrefix         = "system:node:"
+	authenticatedGroup = "system:authenticated"
 )
 
-// serverTLS asks for a client certificate and leaves its check to authenticate, as kube-apiserver does: a bad
-// one is an answer, 401, and no broken handshake.
-func serverTLS(conf *tls.Config) *tls.Config {
+// serverTLSConfig requests a client certificate but leaves verification to authenticate. As with kube-apiserver, a bad
+// certificate gets a 401, not a failed handshake.
+func serverTLSConfig(conf *tls.Config) *tls.Config {
 	conf = conf.Clone()
 	conf.ClientAuth = tls.RequestClientCert
 	conf.NextProtos = nil // net/http adds h2 and http/1.1
 	return conf
 }
 
-func (s *server) authenticate(r *http.Request) (identity, bool) {
+func (s *apiServer) authenticate(r *http.Request) (identity, bool) {
 	if r.TLS == nil || len(r.TLS.PeerCertificates) == 0 || s.conf.TLS.ClientCAs == nil {
 		return identity{}, false
 	}
@@ -45,11 +45,11 @@ func (s *server) authenticate(r *http.Request) (identity, bool) {
 	if !s.trusts(cert, r.TLS.PeerCertificates[1:]) || cert.Subject.CommonName == "" {
 		return identity{}, false
 	}
-	return identity{name: cert.Subject.CommonName, groups: append(slices.Clone(cert.Subject.Organization), authenticated)}, true
+	return identity{name: cert.Subject.CommonName, groups: append(slices.Clone(cert.Subject.Organization), authenticatedGroup)}, true
 }
 
 // trusts reports whether a client certificate is valid now. Signatures are checked once, because kubelets send requests all the time.
-func (s *server) trusts(cert *x509.Certificate, intermediates []*x509.Certificate) bool {
+func (s *apiServer) trusts(cert *x509.Certificate, intermediates []*x509.Certificate) bool {
 	if until, ok := s.verified.Load(string(cert.Raw)); ok && time.Now().Before(until.(time.Time)) {
 		return true
 	}
@@ -66,9 +66,9 @@ func (s *server) trusts(cert *x509.Certificate, intermediates []*x509.Certificat
 	return true
 }
 
-// authorize lets masters do everything, nodes what kubelets do, and everybody ask about himself.
-func (s *server) authorize(q *request) error {
-	if q.review != nil || q.who.may(q.verb, q.res, q.sub, q.namespace, q.name) {
+// authorize allows masters everything, nodes the requests of a kubelet, and everyone the self-reviews.
+func (s *apiServer) authorize(q *request) error {
+	if q.review != nil || q.user.isAllowed(q.verb, q.res, q.sub, q.namespace, q.name) {
 		return nil
 	}
 	scope := "at the cluster scope"
@@ -80,27 +80,27 @@ func (s *server) authorize(q *request) error {
 		what += "/" + q.sub
 	}
 	return apierrors.NewForbidden(q.res.groupResource(), q.name, fmt.Errorf("User %q cannot %s resource %q in API group %q %s",
-		q.who.name, q.verb, what, q.res.version.Group, scope))
+		q.user.name, q.verb, what, q.res.version.Group, scope))
 }
 
-// node returns the name of the node whose kubelet asks.
-func (w identity) node() (string, bool) {
+// nodeName returns the node's name if the identity is a kubelet.
+func (w identity) nodeName() (string, bool) {
 	name, isNode := strings.CutPrefix(w.name, nodePrefix)
 	return name, isNode && slices.Contains(w.groups, nodesGroup)
 }
 
-func (w identity) may(verb string, res *resource, sub, namespace, name string) bool {
-	if slices.Contains(w.groups, masters) {
+func (w identity) isAllowed(verb string, res *resource, sub, namespace, name string) bool {
+	if slices.Contains(w.groups, mastersGroup) {
 		return true
 	}
-	node, isNode := w.node()
+	node, isNode := w.nodeName()
 	if !isNode {
 		return false
 	}
 
 	reading := verb == "get" || verb == "list" || verb == "watch"
 	switch res {
-	case nodes: // restrict limits what it changes there
+	case nodes: // NodeRestriction further limits the changes
 		return reading || verb == "create" || ((verb == "patch" || verb == "update") && name == node)
 	case pods:
 		return reading || verb == "create" || verb == "delete" || sub == "eviction" || sub == "status"
@@ -110,21 +110,21 @@ func (w identity) may(verb string, res *resource, sub, namespace, name string) b
 		return namespace == corev1.NamespaceNodeLease && (name == node || verb == "create")
 	case csrs:
 		return verb == "create" || verb == "get" || verb == "list" || verb == "watch"
-	case services, endpoints, configmaps, secrets, accounts, namespaces:
+	case services, endpoints, configmaps, secrets, serviceAccounts, namespaces:
 		return reading
 	}
 
 	return false
 }
 
-// reviews are the requests about oneself (kubectl auth whoami, kubectl auth can-i).
-var reviews = map[string]func(*server, *request, []byte) (any, error){
-	"authentication.k8s.io/v1/selfsubjectreviews":      whoAmI,
-	"authorization.k8s.io/v1/selfsubjectaccessreviews": canI,
+// selfReviews maps paths to the handlers behind kubectl auth whoami and kubectl auth can-i.
+var selfReviews = map[string]func(*apiServer, *request, []byte) (any, error){
+	"authentication.k8s.io/v1/selfsubjectreviews":      reviewSelfSubject,
+	"authorization.k8s.io/v1/selfsubjectaccessreviews": reviewSelfAccess,
 }
 
-func (s *server) review(w http.ResponseWriter, q *request) error {
-	data, _, err := q.body(jsonBody)
+func (s *apiServer) serveReview(w http.ResponseWriter, q *request) error {
+	data, _, err := q.readBody(jsonMediaType)
 	if err != nil {
 		return err
 	}
@@ -132,31 +132,31 @@ func (s *server) review(w http.ResponseWriter, q *request) error {
 	if err != nil {
 		return err
 	}
-	answer(w, http.StatusCreated, v)
+	writeJSON(w, http.StatusCreated, v)
 	return nil
 }
 
-func whoAmI(_ *server, q *request, data []byte) (any, error) {
+func reviewSelfSubject(_ *apiServer, q *request, data []byte) (any, error) {
 	var review authenticationv1.SelfSubjectReview
-	if err := decode(data, &review); err != nil {
+	if err := decodeJSON(data, &review); err != nil {
 		return nil, err
 	}
 	review.Kind, review.APIVersion = "SelfSubjectReview", authenticationv1.SchemeGroupVersion.String()
-	review.Status.UserInfo = authenticationv1.UserInfo{Username: q.who.name, Groups: q.who.groups}
+	review.Status.UserInfo = authenticationv1.UserInfo{Username: q.user.name, Groups: q.user.groups}
 	return &review, nil
 }
 
-func canI(_ *server, q *request, data []byte) (any, error) {
+func reviewSelfAccess(_ *apiServer, q *request, data []byte) (any, error) {
 	var review authorizationv1.SelfSubjectAccessReview
-	if err := decode(data, &review); err != nil {
+	if err := decodeJSON(data, &review); err != nil {
 		return nil, err
 	}
 	review.Kind, review.APIVersion = "SelfSubjectAccessReview", authorizationv1.SchemeGroupVersion.String()
-	review.Status.Allowed = slices.Contains(q.who.groups, masters)
+	review.Status.Allowed = slices.Contains(q.user.groups, mastersGroup)
 	if a := review.Spec.ResourceAttributes; a != nil && !review.Status.Allowed {
 		for _, res := range resources {
 			if res.plural == a.Resource && res.version.Group == a.Group {
-				review.Status.Allowed = q.who.may(a.Verb, res, a.Subresource, a.Namespace, a.Name)
+				review.Status.Allowed = q.user.isAllowed(a.Verb, res, a.Subresource, a.Namespace, a.Name)
 			}
 		}
 	}

@@ -10,12 +10,14 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// SetWarmingUp has the API servers of a cluster answer as they do right after their start, before their caches are filled.
-func (k *Kubernetes) SetWarmingUp(name string, yes bool) { k.cluster(name).warmingUp.Store(yes) }
+// SetWarmingUp makes a cluster's API servers respond as they do just after starting, before their caches are filled.
+func (k *Kubernetes) SetWarmingUp(name string, warmingUp bool) {
+	k.getOrCreateCluster(name).warmingUp.Store(warmingUp)
+}
 
-// admit is the admission plugin NamespaceLifecycle (apiserver, plugin/namespace/lifecycle). It judges writes in a namespace; an eviction
-// is a create.
-func (s *server) admit(q *request) error {
+// admit implements the NamespaceLifecycle admission plugin (apiserver, plugin/namespace/lifecycle). It checks namespaced writes;
+// an eviction counts as a create.
+func (s *apiServer) admit(q *request) error {
 	if q.review != nil || !q.res.namespaced || !slices.Contains([]string{"create", "update", "patch"}, q.verb) {
 		return nil
 	}
@@ -23,7 +25,7 @@ func (s *server) admit(q *request) error {
 		return apierrors.NewForbidden(q.res.groupResource(), q.name, errors.New("not yet ready to handle request"))
 	}
 
-	ns, ok := get[*corev1.Namespace](s.cluster, namespaces, "", q.namespace)
+	ns, ok := getTyped[*corev1.Namespace](s.cluster, namespaces, "", q.namespace)
 	if q.verb != "create" || !ok || ns.DeletionTimestamp == nil {
 		return nil
 	}

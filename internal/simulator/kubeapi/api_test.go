@@ -21,7 +21,7 @@ import (
 func TestDiscoveryNamesEverythingBothWays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, 1)
-		d := l.admin().Discovery()
+		d := l.adminClient().Discovery()
 		_, lists, err := d.ServerGroupsAndResources() // aggregated
 		if err != nil {
 			t.Fatal(err)
@@ -40,7 +40,7 @@ func TestDiscoveryNamesEverythingBothWays(t *testing.T) {
 				t.Errorf("aggregated discovery lacks %s", want)
 			}
 		}
-		old, err := discovery.NewDiscoveryClientForConfig(l.config("admin", "system:masters"))
+		old, err := discovery.NewDiscoveryClientForConfig(l.restConfig("admin", "system:masters"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -66,18 +66,18 @@ func TestDiscoveryNamesEverythingBothWays(t *testing.T) {
 
 func TestAccessFollowsTheCertificate(t *testing.T) {
 	l := newLab(t, 1)
-	other := newAuthority(t)
+	other := newTestCA(t)
 	for _, c := range []struct {
 		reason string
 		config *rest.Config
 		want   func(error) bool
 	}{
-		{"masters may do everything", l.config("admin", "system:masters"), func(err error) bool { return err == nil }},
-		{"nodes read nodes", l.config("system:node:w-1", "system:nodes"), func(err error) bool { return err == nil }},
-		{"a node's name without the group is nobody", l.config("system:node:w-1", "x"), apierrors.IsForbidden},
-		{"others are known, but may nothing", l.config("jane", "developers"), apierrors.IsForbidden},
-		{"no certificate: Talos has no anonymous users", l.config(""), apierrors.IsUnauthorized},
-		{"another CA's certificate", withClient(l.config(""), other), apierrors.IsUnauthorized},
+		{"masters may do everything", l.restConfig("admin", "system:masters"), func(err error) bool { return err == nil }},
+		{"nodes read nodes", l.restConfig("system:node:w-1", "system:nodes"), func(err error) bool { return err == nil }},
+		{"a node's name without the group is nobody", l.restConfig("system:node:w-1", "x"), apierrors.IsForbidden},
+		{"others are known, but may nothing", l.restConfig("jane", "developers"), apierrors.IsForbidden},
+		{"no certificate: Talos has no anonymous users", l.restConfig(""), apierrors.IsUnauthorized},
+		{"another CA's certificate", withAdminCert(l.restConfig(""), other), apierrors.IsUnauthorized},
 	} {
 		t.Run(c.reason, func(t *testing.T) {
 			client, err := kubernetes.NewForConfig(c.config)
@@ -91,8 +91,8 @@ func TestAccessFollowsTheCertificate(t *testing.T) {
 	}
 }
 
-func withClient(c *rest.Config, a *authority) *rest.Config {
-	c.CertData, c.KeyData = a.client("admin", "system:masters")
+func withAdminCert(c *rest.Config, a *testCA) *rest.Config {
+	c.CertData, c.KeyData = a.clientCert("admin", "system:masters")
 	return c
 }
 
@@ -119,7 +119,7 @@ func TestANodeMayDoWhatKubeletsDo(t *testing.T) {
 func TestObjectsAreKeptAsTheAPIPromises(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, 1)
-		maps := l.admin().CoreV1().ConfigMaps("default")
+		maps := l.adminClient().CoreV1().ConfigMaps("default")
 		made, err := maps.Create(t.Context(), &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: "x"}, Data: map[string]string{"a": "1"}}, metav1.CreateOptions{})
 		if err != nil {
 			t.Fatal(err)
@@ -168,7 +168,7 @@ func TestObjectsAreKeptAsTheAPIPromises(t *testing.T) {
 func TestBadObjectsAreInvalid(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, 1)
-		c := l.admin().CoreV1()
+		c := l.adminClient().CoreV1()
 		if _, err := c.ConfigMaps("default").Create(t.Context(), &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: "Not A Name"}}, metav1.CreateOptions{}); !apierrors.IsInvalid(err) {
 			t.Errorf("a bad name: %v", err)
 		}
@@ -185,7 +185,7 @@ func TestBadObjectsAreInvalid(t *testing.T) {
 func TestAFinalizerHoldsADeletion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, 1)
-		maps := l.admin().CoreV1().ConfigMaps("default")
+		maps := l.adminClient().CoreV1().ConfigMaps("default")
 		x := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: "x", Finalizers: []string{"example.com/hold"}}}
 		if _, err := maps.Create(t.Context(), x, metav1.CreateOptions{}); err != nil {
 			t.Fatal(err)
@@ -210,7 +210,7 @@ func TestAFinalizerHoldsADeletion(t *testing.T) {
 func TestEveryKindOfPatchWorks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, 1)
-		c := l.admin().CoreV1().Nodes()
+		c := l.adminClient().CoreV1().Nodes()
 		n := &corev1.Node{
 			ObjectMeta: metav1.ObjectMeta{Name: "one", Labels: map[string]string{"a": "1"}},
 			Status:     corev1.NodeStatus{Conditions: []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}}},
@@ -276,7 +276,7 @@ func TestEveryKindOfPatchWorks(t *testing.T) {
 func TestListsAreCutAndSelected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, 1)
-		c := l.admin().CoreV1()
+		c := l.adminClient().CoreV1()
 		for _, name := range []string{"a", "b", "c", "d", "e"} {
 			m := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{"vowel": map[bool]string{true: "yes", false: "no"}[name == "a" || name == "e"]}}}
 			if _, err := c.ConfigMaps("default").Create(t.Context(), m, metav1.CreateOptions{}); err != nil {
@@ -326,10 +326,10 @@ func TestListsAreCutAndSelected(t *testing.T) {
 func TestKubectlGetsItsTables(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, 100)
-		c := l.admin()
-		l.kubelet("cp-1", controlPlane)
-		l.until("cp-1 has its role", func() bool { return len(l.node(c, "cp-1").Annotations["talos.dev/owned-labels"]) > 0 })
-		l.until("pods run", func() bool {
+		c := l.adminClient()
+		l.startKubelet("cp-1", asControlPlane)
+		l.eventually("cp-1 has its role", func() bool { return len(l.getNode(c, "cp-1").Annotations["talos.dev/owned-labels"]) > 0 })
+		l.eventually("pods run", func() bool {
 			pods, err := c.CoreV1().Pods("kube-system").List(t.Context(), metav1.ListOptions{FieldSelector: "status.phase=Running"})
 			return err == nil && len(pods.Items) == 7
 		})
@@ -364,8 +364,8 @@ func TestKubectlGetsItsTables(t *testing.T) {
 func TestWithoutQuorumRequestsHangAndHealthFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, 1)
-		c := l.admin()
-		l.quorum.Store(true)
+		c := l.adminClient()
+		l.quorumLost.Store(true)
 		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 		defer cancel()
 		if _, err := c.CoreV1().Nodes().List(ctx, metav1.ListOptions{}); ctx.Err() == nil {
@@ -379,7 +379,7 @@ func TestWithoutQuorumRequestsHangAndHealthFails(t *testing.T) {
 				t.Errorf("%s: %s, %v", path, data, err)
 			}
 		}
-		l.quorum.Store(false)
+		l.quorumLost.Store(false)
 		if data, err := c.CoreV1().RESTClient().Get().AbsPath("/readyz").DoRaw(t.Context()); err != nil || string(data) != "ok" {
 			t.Errorf("%s, %v", data, err)
 		}
@@ -389,8 +389,8 @@ func TestWithoutQuorumRequestsHangAndHealthFails(t *testing.T) {
 func TestWithoutQuorumRequestsEndAfterAMinute(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, 2000)
-		l.quorum.Store(true)
-		if _, err := l.admin().CoreV1().Nodes().List(t.Context(), metav1.ListOptions{}); !apierrors.IsTimeout(err) {
+		l.quorumLost.Store(true)
+		if _, err := l.adminClient().CoreV1().Nodes().List(t.Context(), metav1.ListOptions{}); !apierrors.IsTimeout(err) {
 			t.Errorf("error %v", err)
 		}
 	})
@@ -399,13 +399,13 @@ func TestWithoutQuorumRequestsEndAfterAMinute(t *testing.T) {
 func TestAnotherServerShowsTheSameState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, 1)
-		c := l.admin()
+		c := l.adminClient()
 		if _, err := c.CoreV1().ConfigMaps("default").Create(t.Context(), &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: "x"}}, metav1.CreateOptions{}); err != nil {
 			t.Fatal(err)
 		}
-		l.stop()
-		l.serve("cp-2", address)
-		l.until("the second has it too", func() bool { // the first try may still meet the dead connection
+		l.stopServer()
+		l.startServer("cp-2", apiAddress)
+		l.eventually("the second has it too", func() bool { // the first attempt may still use the dead connection
 			_, err := c.CoreV1().ConfigMaps("default").Get(t.Context(), "x", metav1.GetOptions{})
 			return err == nil
 		})

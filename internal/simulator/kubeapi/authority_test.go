@@ -22,18 +22,18 @@ func TestAKubeletAndItsAPIServerMustAcceptEachOther(t *testing.T) {
 		t.Run(c.why, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				l := newLab(t, 100)
-				admin := l.admin()
-				l.serveAs(world.APIServer{Node: "cp-2", Issuer: []byte("new"), Accepts: []byte("old new")}, "10.0.0.12:6443")
-				l.serveAs(world.APIServer{Node: "cp-3", Issuer: []byte("new"), Accepts: []byte("new")}, "10.0.0.13:6443")
-				stop := l.kubelet("w-1", nil)
-				l.until("w-1 Ready", func() bool { return ready(l.node(admin, "w-1")).Status == corev1.ConditionTrue })
+				admin := l.adminClient()
+				l.startServerWith(world.APIServer{Node: "cp-2", Issuer: []byte("new"), Accepts: []byte("old new")}, "10.0.0.12:6443")
+				l.startServerWith(world.APIServer{Node: "cp-3", Issuer: []byte("new"), Accepts: []byte("new")}, "10.0.0.13:6443")
+				stop := l.startKubelet("w-1", nil)
+				l.eventually("w-1 Ready", func() bool { return readyCondition(l.getNode(admin, "w-1")).Status == corev1.ConditionTrue })
 				stop()
 
-				l.kubelet("w-1", func(k *world.Kubelet) {
+				l.startKubelet("w-1", func(k *world.Kubelet) {
 					k.Authority, k.Trusts, k.Server = []byte(c.authority), []byte(c.trusts), func() string { return c.server }
 				})
 				time.Sleep(l.world.Real(2 * time.Minute))
-				if got := ready(l.node(admin, "w-1")).Status; got != c.want {
+				if got := readyCondition(l.getNode(admin, "w-1")).Status; got != c.want {
 					t.Errorf("Ready is %s, want %s", got, c.want)
 				}
 			})

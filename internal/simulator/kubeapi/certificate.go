@@ -19,41 +19,41 @@ import (
 	utilrand "k8s.io/apimachinery/pkg/util/rand"
 )
 
-var bootstrapGroups = []string{"system:bootstrappers", "system:bootstrappers:nodes", authenticated}
+var bootstrapGroups = []string{"system:bootstrappers", "system:bootstrappers:nodes", authenticatedGroup}
 
-// requestClientCertificate leaves the request by which the kubelet got its certificate; those approve themselves
+// requestClientCertificate creates the CSR through which the kubelet got its certificate. Such CSRs are approved automatically
 // (recorded in 09-csrs-over-time.jsonl: AutoApproved, issued 30 ms later).
 func (l *kubelet) requestClientCertificate() {
-	c := l.signingRequest(certificatesv1.KubeAPIServerClientKubeletSignerName, nil)
+	c := l.newCSR(certificatesv1.KubeAPIServerClientKubeletSignerName, nil)
 	if c == nil {
 		return
 	}
 	c.Spec.Username, c.Spec.Groups = "system:bootstrap:"+utilrand.String(6), bootstrapGroups
-	c.Status.Conditions = stamp([]certificatesv1.CertificateSigningRequestCondition{{
+	c.Status.Conditions = withTimestamps([]certificatesv1.CertificateSigningRequestCondition{{
 		Type: certificatesv1.CertificateApproved, Status: corev1.ConditionTrue,
 		Reason: "AutoApproved", Message: "Auto approving kubelet client certificate after SubjectAccessReview.",
 	}})
 	l.create(csrs, c)
 }
 
-// requestServingCertificate asks for a serving certificate, which nothing in Kubernetes approves by itself.
+// requestServingCertificate creates a CSR for a serving certificate, which Kubernetes never approves by itself.
 func (l *kubelet) requestServingCertificate() {
-	for _, c := range list[*certificatesv1.CertificateSigningRequest](l.cluster, csrs, "") {
+	for _, c := range listTyped[*certificatesv1.CertificateSigningRequest](l.cluster, csrs, "") {
 		if c.Spec.SignerName == certificatesv1.KubeletServingSignerName && c.Spec.Username == nodePrefix+l.conf.Node && len(c.Status.Conditions) == 0 {
-			return // still waiting
+			return // still pending
 		}
 	}
 	var ips []net.IP
 	for _, a := range l.conf.Addresses {
 		ips = append(ips, a.AsSlice())
 	}
-	if c := l.signingRequest(certificatesv1.KubeletServingSignerName, ips); c != nil {
-		c.Spec.Username, c.Spec.Groups = nodePrefix+l.conf.Node, []string{nodesGroup, authenticated}
+	if c := l.newCSR(certificatesv1.KubeletServingSignerName, ips); c != nil {
+		c.Spec.Username, c.Spec.Groups = nodePrefix+l.conf.Node, []string{nodesGroup, authenticatedGroup}
 		l.create(csrs, c)
 	}
 }
 
-func (l *kubelet) signingRequest(signer string, ips []net.IP) *certificatesv1.CertificateSigningRequest {
+func (l *kubelet) newCSR(signer string, ips []net.IP) *certificatesv1.CertificateSigningRequest {
 	usages := []certificatesv1.KeyUsage{certificatesv1.UsageDigitalSignature, certificatesv1.UsageClientAuth}
 	template := &x509.CertificateRequest{Subject: pkix.Name{CommonName: nodePrefix + l.conf.Node, Organization: []string{nodesGroup}}}
 	if ips != nil {
@@ -77,37 +77,36 @@ func (l *kubelet) signingRequest(signer string, ips []net.IP) *certificatesv1.Ce
 	}
 }
 
-// stamp gives new conditions their times.
-func stamp(conditions []certificatesv1.CertificateSigningRequestCondition) []certificatesv1.CertificateSigningRequestCondition {
+// withTimestamps returns a copy of the conditions with missing times set to now.
+func withTimestamps(conditions []certificatesv1.CertificateSigningRequestCondition) []certificatesv1.CertificateSigningRequestCondition {
 	conditions = slices.Clone(conditions)
 	for i := range conditions {
 		if conditions[i].LastUpdateTime.IsZero() {
-			conditions[i].LastUpdateTime = now()
+			conditions[i].LastUpdateTime = apiNow()
 		}
 		if conditions[i].LastTransitionTime.IsZero() {
-			conditions[i].LastTransitionTime = now()
+			conditions[i].LastTransitionTime = apiNow()
 		}
 	}
 	return conditions
 }
 
-// issueCertificates signs what was approved. The authority is made for each certificate: nobody in this world
-// checks a kubelet's certificate.
+// issueCertificates signs approved CSRs. Each gets a throwaway CA, because the simulation never verifies a kubelet's certificate.
 func (c *cluster) issueCertificates() {
-	for _, r := range list[*certificatesv1.CertificateSigningRequest](c, csrs, "") {
+	for _, r := range listTyped[*certificatesv1.CertificateSigningRequest](c, csrs, "") {
 		approved := slices.ContainsFunc(r.Status.Conditions, func(cond certificatesv1.CertificateSigningRequestCondition) bool {
 			return cond.Type == certificatesv1.CertificateApproved
 		})
 		if !approved || len(r.Status.Certificate) > 0 {
 			continue
 		}
-		cert, err := sign(r.Spec.Request)
-		modify(c, csrs, r, func(r *certificatesv1.CertificateSigningRequest) {
+		cert, err := signCSR(r.Spec.Request)
+		updateTyped(c, csrs, r, func(r *certificatesv1.CertificateSigningRequest) {
 			if err == nil {
 				r.Status.Certificate = cert
 				return
 			}
-			r.Status.Conditions = append(r.Status.Conditions, stamp([]certificatesv1.CertificateSigningRequestCondition{{
+			r.Status.Conditions = append(r.Status.Conditions, withTimestamps([]certificatesv1.CertificateSigningRequestCondition{{
 				Type: certificatesv1.CertificateFailed, Status: corev1.ConditionTrue, Reason: "SignerValidationFailure", Message: err.Error(),
 			}})...)
 			r.Status.Certificate = nil
@@ -115,7 +114,7 @@ func (c *cluster) issueCertificates() {
 	}
 }
 
-func sign(request []byte) ([]byte, error) {
+func signCSR(request []byte) ([]byte, error) {
 	block, _ := pem.Decode(request)
 	if block == nil {
 		return nil, errors.New("the request is no PEM block")
@@ -124,7 +123,7 @@ func sign(request []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	authority, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	caKey, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, err
 	}
@@ -133,7 +132,7 @@ func sign(request []byte) ([]byte, error) {
 		SerialNumber: big.NewInt(time.Now().UnixNano()), Subject: csr.Subject, NotBefore: time.Now().Add(-5 * time.Minute),
 		NotAfter: time.Now().AddDate(1, 0, 0), DNSNames: csr.DNSNames, IPAddresses: csr.IPAddresses, KeyUsage: x509.KeyUsageDigitalSignature,
 	}
-	der, err := x509.CreateCertificate(rand.Reader, cert, parent, csr.PublicKey, authority)
+	der, err := x509.CreateCertificate(rand.Reader, cert, parent, csr.PublicKey, caKey)
 	if err != nil {
 		return nil, err
 	}

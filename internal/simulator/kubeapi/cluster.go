@@ -12,46 +12,46 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// cluster is one Kubernetes: its state, who serves it, which kubelets are alive.
+// cluster is one Kubernetes cluster: its state, its API servers and its running kubelets.
 type cluster struct {
 	warmingUp atomic.Bool // see SetWarmingUp
 
 	*store
-	name  string
-	world *world.World
-	woken chan struct{}                                         // the controllers have something to look at
-	lease chan struct{}                                         // holds one token: who has it runs the controllers
-	seen  struct{ daemonSets, deployments, replicaSets uint64 } // for who has the lease: versions that these controllers have looked at
+	name       string
+	world      *world.World
+	wakeup     chan struct{}                                         // signals work for the controllers
+	leaderLock chan struct{}                                         // held by the API server that runs the controllers
+	seen       struct{ daemonSets, deployments, replicaSets uint64 } // last versions that these controllers processed; guarded by leaderLock
 
-	mu2      sync.Mutex // not store.mu: noticed is called under that
-	servers  []*server
-	kubelets map[string]*kubelet // running, by node
-	silent   map[string]int      // rounds of the node controller without a sign of life
-	epoch    int                 // counts Forgets
+	membersMu        sync.Mutex // separate from store.mu, which is held during onStoreChange
+	servers          []*apiServer
+	kubelets         map[string]*kubelet // running, by node
+	missedHeartbeats map[string]int      // consecutive node controller ticks, by node
+	epoch            int                 // incremented when the state is discarded
 }
 
 func newCluster(w *world.World, name string) *cluster {
 	c := &cluster{
-		name: name, world: w, woken: make(chan struct{}, 1), lease: make(chan struct{}, 1),
-		kubelets: map[string]*kubelet{}, silent: map[string]int{},
+		name: name, world: w, wakeup: make(chan struct{}, 1), leaderLock: make(chan struct{}, 1),
+		kubelets: map[string]*kubelet{}, missedHeartbeats: map[string]int{},
 	}
-	c.store = newStore(c.notice)
+	c.store = newStore(c.onStoreChange)
 	return c
 }
 
-// started adds an API server; the first one of a new cluster makes what every cluster has.
-func (c *cluster) started(s *server) {
-	c.mu2.Lock()
+// addServer registers an API server. The first one in a new cluster creates the default objects.
+func (c *cluster) addServer(s *apiServer) {
+	c.membersMu.Lock()
 	c.servers = append(c.servers, s)
-	c.mu2.Unlock()
-	c.seed(s.conf)
-	c.publishRoots(s.conf.Roots)
+	c.membersMu.Unlock()
+	c.createDefaultObjects(s.conf)
+	c.publishRootCAs(s.conf.Roots)
 	c.wake()
 }
 
-func (c *cluster) stopped(s *server) {
-	c.mu2.Lock()
-	defer c.mu2.Unlock()
+func (c *cluster) removeServer(s *apiServer) {
+	c.membersMu.Lock()
+	defer c.membersMu.Unlock()
 	for i, other := range c.servers {
 		if other == s {
 			c.servers = append(c.servers[:i:i], c.servers[i+1:]...)
@@ -60,23 +60,23 @@ func (c *cluster) stopped(s *server) {
 	}
 }
 
-// answers says whether any API server can read and write. Without one nothing in the cluster changes.
-func (c *cluster) answers() bool {
-	c.mu2.Lock()
+// isAvailable reports whether any API server can read and write. Otherwise nothing in the cluster changes.
+func (c *cluster) isAvailable() bool {
+	c.membersMu.Lock()
 	servers := c.servers
-	c.mu2.Unlock()
+	c.membersMu.Unlock()
 	for _, s := range servers {
-		if s.quorum() {
+		if s.hasQuorum() {
 			return true
 		}
 	}
 	return false
 }
 
-// serves gives the version of the API server on a node, "" if there is none.
-func (c *cluster) serves(node string) string {
-	c.mu2.Lock()
-	defer c.mu2.Unlock()
+// apiServerVersion returns the version of the API server on a node, or "".
+func (c *cluster) apiServerVersion(node string) string {
+	c.membersMu.Lock()
+	defer c.membersMu.Unlock()
 	for _, s := range c.servers {
 		if s.conf.Node == node {
 			return s.conf.Version
@@ -85,55 +85,55 @@ func (c *cluster) serves(node string) string {
 	return ""
 }
 
-func (c *cluster) forget() {
-	c.mu2.Lock()
+func (c *cluster) wipe() {
+	c.membersMu.Lock()
 	c.epoch++
-	c.silent = map[string]int{}
+	c.missedHeartbeats = map[string]int{}
 	servers := c.servers
-	c.mu2.Unlock()
-	c.store.forget()
+	c.membersMu.Unlock()
+	c.store.dropAll()
 	for _, s := range servers {
-		c.seed(s.conf)
-		c.publishRoots(s.conf.Roots)
+		c.createDefaultObjects(s.conf)
+		c.publishRootCAs(s.conf.Roots)
 	}
 }
 
-func (c *cluster) age() int {
-	c.mu2.Lock()
-	defer c.mu2.Unlock()
+func (c *cluster) currentEpoch() int {
+	c.membersMu.Lock()
+	defer c.membersMu.Unlock()
 	return c.epoch
 }
 
-func (c *cluster) kubelet(node string) *kubelet {
-	c.mu2.Lock()
-	defer c.mu2.Unlock()
+func (c *cluster) findKubelet(node string) *kubelet {
+	c.membersMu.Lock()
+	defer c.membersMu.Unlock()
 	return c.kubelets[node]
 }
 
-// notice wakes who acts on a change. It runs with the store locked, so it must not look anything up there.
-func (c *cluster) notice(ch change) {
+// onStoreChange wakes the controllers and the affected kubelet. It runs with the store locked, so it must not read from the store.
+func (c *cluster) onStoreChange(ch change) {
 	if ch.res == leases || ch.res == events {
-		return // nobody acts on those
+		return // nothing reacts to these
 	}
 	c.wake()
 	if ch.res != pods {
 		return
 	}
-	if k := c.kubelet(ch.now.object.(*corev1.Pod).Spec.NodeName); k != nil {
+	if k := c.findKubelet(ch.after.object.(*corev1.Pod).Spec.NodeName); k != nil {
 		k.wake()
 	}
 }
 
 func (c *cluster) wake() {
 	select {
-	case c.woken <- struct{}{}:
+	case c.wakeup <- struct{}{}:
 	default:
 	}
 }
 
-// objects lists with the right type; the objects are shared and must not be changed.
-func list[T object](c *cluster, res *resource, namespace string) []T {
-	all, _ := c.entries(res, namespace)
+// listTyped lists objects as type T. They are shared and must not be modified.
+func listTyped[T object](c *cluster, res *resource, namespace string) []T {
+	all, _ := c.listStored(res, namespace)
 	typed := make([]T, len(all))
 	for i, e := range all {
 		typed[i] = e.object.(T)
@@ -141,33 +141,33 @@ func list[T object](c *cluster, res *resource, namespace string) []T {
 	return typed
 }
 
-// get finds with the right type.
-func get[T object](c *cluster, res *resource, namespace, name string) (T, bool) {
-	if e := c.entry(res, namespace, name); e != nil {
+func getTyped[T object](c *cluster, res *resource, namespace, name string) (T, bool) {
+	if e := c.getStored(res, namespace, name); e != nil {
 		return e.object.(T), true
 	}
 	var none T
 	return none, false
 }
 
-// change updates with the right type. An object that has gone meanwhile is no news to a controller.
-func modify[T object](c *cluster, res *resource, of T, f func(T)) {
-	c.update(res, of.GetNamespace(), of.GetName(), func(o object) error {
-		if o.GetUID() == of.GetUID() {
+// updateTyped applies f to the stored object. It does nothing if the object has been deleted or replaced, which is normal for a
+// controller.
+func updateTyped[T object](c *cluster, res *resource, target T, f func(T)) {
+	c.update(res, target.GetNamespace(), target.GetName(), func(o object) error {
+		if o.GetUID() == target.GetUID() {
 			f(o.(T))
 		}
 		return nil
 	})
 }
 
-// record writes an event about an object, as the components do for kubectl describe.
-func (c *cluster) record(about object, component, kind, reason, format string, args ...any) {
+// recordEvent creates an Event about an object, as shown by kubectl describe.
+func (c *cluster) recordEvent(about object, component, kind, reason, format string, args ...any) {
 	namespace := about.GetNamespace()
 	if namespace == "" {
 		namespace = metav1.NamespaceDefault
 	}
 	gvk := about.GetObjectKind().GroupVersionKind()
-	at := now()
+	at := apiNow()
 	c.create(events, &corev1.Event{
 		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: fmt.Sprintf("%s.%016x", about.GetName(), time.Now().UnixNano())},
 		InvolvedObject: corev1.ObjectReference{

@@ -15,14 +15,14 @@ const (
 	nodeMonitorGrace  = 40 * time.Second // --node-monitor-grace-period
 )
 
-// lead runs the controllers while nobody else does: once after every change, and every five seconds of the world.
-func (c *cluster) lead(ctx context.Context) {
+// runControllers takes the leader lock, then runs the controllers after every change and every five simulated seconds.
+func (c *cluster) runControllers(ctx context.Context) {
 	select {
-	case c.lease <- struct{}{}:
+	case c.leaderLock <- struct{}{}:
 	case <-ctx.Done():
 		return
 	}
-	defer func() { <-c.lease }()
+	defer func() { <-c.leaderLock }()
 	tick := time.NewTicker(c.world.Real(nodeMonitorPeriod))
 	defer tick.Stop()
 	for {
@@ -30,112 +30,111 @@ func (c *cluster) lead(ctx context.Context) {
 		select {
 		case <-tick.C:
 			ticked = true
-		case <-c.woken:
-			c.world.Sleep(ctx, 20*time.Millisecond) // several changes often come together
+		case <-c.wakeup:
+			c.world.Sleep(ctx, 20*time.Millisecond) // batch changes that come together
 		case <-ctx.Done():
 			return
 		}
-		if c.answers() {
-			c.round(ticked)
+		if c.isAvailable() {
+			c.reconcileOnce(ticked)
 		}
 	}
 }
 
-// round lets every controller look once.
-func (c *cluster) round(ticked bool) {
+// reconcileOnce runs each controller once.
+func (c *cluster) reconcileOnce(ticked bool) {
 	if ticked {
-		c.watchNodes()
-		c.forgetEvents()
+		c.monitorNodes()
+		c.pruneEvents()
 	}
 	c.taintNodes(ticked)
 	c.evictTainted()
-	c.collect(ticked)
-	c.onChange(&c.seen.daemonSets, c.runDaemonSets, daemonsets, pods, nodes)
-	c.onChange(&c.seen.deployments, c.runDeployments, deployments, replicasets)
-	c.onChange(&c.seen.replicaSets, c.runReplicaSets, replicasets, pods)
-	c.schedule()
-	c.slicePods()
-	c.countBudgets()
+	c.collectGarbage(ticked)
+	c.runIfChanged(&c.seen.daemonSets, c.syncDaemonSets, daemonsets, pods, nodes)
+	c.runIfChanged(&c.seen.deployments, c.syncDeployments, deployments, replicasets)
+	c.runIfChanged(&c.seen.replicaSets, c.syncReplicaSets, replicasets, pods)
+	c.schedulePods()
+	c.syncEndpointSlices()
+	c.syncBudgets()
 	c.attachVolumes(ticked)
 	c.issueCertificates()
 }
 
-// onChange lets a controller look if anything has changed of what it reads since it looked last. What it changes itself, it looks at again.
-func (c *cluster) onChange(seen *uint64, look func(), reads ...*resource) {
-	if latest := c.latest(reads...); latest != *seen {
+// runIfChanged runs a controller if any resource that it reads has changed since its last run. Its own changes trigger another run.
+func (c *cluster) runIfChanged(seen *uint64, controller func(), reads ...*resource) {
+	if latest := c.latestVersion(reads...); latest != *seen {
 		*seen = latest
-		look()
+		controller()
 	}
 }
 
-// watchNodes turns nodes Unknown that gave no sign of life for 40 s. It counts its own rounds, not the clock: a
-// slow test makes the world slow, and not its nodes dead.
-func (c *cluster) watchNodes() {
-	for _, n := range list[*corev1.Node](c, nodes, "") {
-		if !c.silentTooLong(n.Name) || condition(n, corev1.NodeReady).Status == corev1.ConditionUnknown {
+// monitorNodes marks nodes Unknown after 40 s without a heartbeat. It counts ticks instead of time, so that a slow test does not
+// kill nodes.
+func (c *cluster) monitorNodes() {
+	for _, n := range listTyped[*corev1.Node](c, nodes, "") {
+		if !c.tickHeartbeatTimeout(n.Name) || findNodeCondition(n, corev1.NodeReady).Status == corev1.ConditionUnknown {
 			continue
 		}
-		modify(c, nodes, n, func(n *corev1.Node) {
-			at := now()
+		updateTyped(c, nodes, n, func(n *corev1.Node) {
+			at := apiNow()
 			for i := range n.Status.Conditions {
 				s := &n.Status.Conditions[i]
 				s.Status, s.Reason, s.Message, s.LastTransitionTime = corev1.ConditionUnknown, "NodeStatusUnknown", "Kubelet stopped posting node status.", at
 			}
 		})
-		c.record(n, "node-controller", corev1.EventTypeNormal, "NodeNotReady", "Node %s status is now: NodeNotReady", n.Name)
+		c.recordEvent(n, "node-controller", corev1.EventTypeNormal, "NodeNotReady", "Node %s status is now: NodeNotReady", n.Name)
 	}
 }
 
-func (c *cluster) silentTooLong(node string) bool {
-	k := c.kubelet(node)
-	alive := k != nil && k.connected()
-	c.mu2.Lock()
-	defer c.mu2.Unlock()
+func (c *cluster) tickHeartbeatTimeout(node string) bool {
+	k := c.findKubelet(node)
+	alive := k != nil && k.isConnected()
+	c.membersMu.Lock()
+	defer c.membersMu.Unlock()
 	if alive {
-		c.silent[node] = 0
+		c.missedHeartbeats[node] = 0
 		return false
 	}
-	c.silent[node]++
-	return c.silent[node] >= int(nodeMonitorGrace/nodeMonitorPeriod)
+	c.missedHeartbeats[node]++
+	return c.missedHeartbeats[node] >= int(nodeMonitorGrace/nodeMonitorPeriod)
 }
 
-// taintNodes says by taints what the node's state is, gives new nodes their pod network, and marks the pods of
-// nodes that are not ready.
+// taintNodes reflects each node's state in its taints, assigns pod CIDRs to new nodes, and marks the pods of unready nodes.
 func (c *cluster) taintNodes(ticked bool) {
-	for _, n := range list[*corev1.Node](c, nodes, "") {
+	for _, n := range listTyped[*corev1.Node](c, nodes, "") {
 		if n.Spec.PodCIDR == "" {
-			c.adopt(n)
+			c.assignPodCIDR(n)
 		}
 		c.taintNode(n, ticked)
-		if !isReady(n) {
-			c.doubtPods(n.Name)
+		if !isNodeReady(n) {
+			c.markPodsNotReady(n.Name)
 		}
 	}
 }
 
-func (c *cluster) adopt(n *corev1.Node) {
+func (c *cluster) assignPodCIDR(n *corev1.Node) {
 	taken := map[string]bool{}
-	for _, other := range list[*corev1.Node](c, nodes, "") {
+	for _, other := range listTyped[*corev1.Node](c, nodes, "") {
 		taken[other.Spec.PodCIDR] = true
 	}
 	cidr := ""
 	for i := 0; cidr == "" || taken[cidr]; i++ {
 		cidr = fmt.Sprintf("10.%d.%d.0/24", 244+i/256, i%256)
 	}
-	modify(c, nodes, n, func(n *corev1.Node) {
+	updateTyped(c, nodes, n, func(n *corev1.Node) {
 		n.Spec.PodCIDR, n.Spec.PodCIDRs = cidr, []string{cidr}
 		setAnnotation(n, "node.alpha.kubernetes.io/ttl", "0")
 	})
-	c.record(n, "node-controller", corev1.EventTypeNormal, "RegisteredNode", "Node %s event: Registered Node %s in Controller", n.Name, n.Name)
+	c.recordEvent(n, "node-controller", corev1.EventTypeNormal, "RegisteredNode", "Node %s event: Registered Node %s in Controller", n.Name, n.Name)
 }
 
-// lifecycle are the taints that the node controller owns.
-func lifecycle(n *corev1.Node) []corev1.Taint {
+// lifecycleTaints returns the taints that the node controller wants on a node.
+func lifecycleTaints(n *corev1.Node) []corev1.Taint {
 	var want []corev1.Taint
 	if n.Spec.Unschedulable {
 		want = append(want, corev1.Taint{Key: corev1.TaintNodeUnschedulable, Effect: corev1.TaintEffectNoSchedule})
 	}
-	switch ready := condition(n, corev1.NodeReady); {
+	switch ready := findNodeCondition(n, corev1.NodeReady); {
 	case ready == nil || ready.Status == corev1.ConditionUnknown:
 		want = append(want, corev1.Taint{Key: corev1.TaintNodeUnreachable, Effect: corev1.TaintEffectNoSchedule},
 			corev1.Taint{Key: corev1.TaintNodeUnreachable, Effect: corev1.TaintEffectNoExecute})
@@ -146,18 +145,18 @@ func lifecycle(n *corev1.Node) []corev1.Taint {
 	return want
 }
 
-// taintNode adds and removes at once, but NoExecute for not-ready only with a tick (recorded: up to 17 s later; a
-// node that has just registered never has it).
+// taintNode updates taints at once, except not-ready NoExecute, which waits for a tick (recorded: up to 17 s later; a newly
+// registered node never has it).
 func (c *cluster) taintNode(n *corev1.Node, ticked bool) {
-	if _, differs := nextTaints(n, ticked); !differs { // of thousands of looks few find something
+	if _, differs := nextTaints(n, ticked); !differs { // most passes change nothing
 		return
 	}
-	modify(c, nodes, n, func(n *corev1.Node) { n.Spec.Taints, _ = nextTaints(n, ticked) })
+	updateTyped(c, nodes, n, func(n *corev1.Node) { n.Spec.Taints, _ = nextTaints(n, ticked) })
 }
 
-// nextTaints plans taintNode: the taints a node should have, and whether those are others than it has.
+// nextTaints returns the taints that a node should have, and whether they differ from its current ones.
 func nextTaints(n *corev1.Node, ticked bool) ([]corev1.Taint, bool) {
-	want := lifecycle(n)
+	want := lifecycleTaints(n)
 	next := slices.DeleteFunc(slices.Clone(n.Spec.Taints), func(t corev1.Taint) bool {
 		switch t.Key {
 		case corev1.TaintNodeUnschedulable, corev1.TaintNodeNotReady, corev1.TaintNodeUnreachable:
@@ -171,7 +170,7 @@ func nextTaints(n *corev1.Node, ticked bool) ([]corev1.Taint, bool) {
 		if late || hasTaint(next, t) {
 			continue
 		}
-		at := now()
+		at := apiNow()
 		t.TimeAdded = &at
 		next, differs = append(next, t), true
 	}
@@ -182,36 +181,36 @@ func hasTaint(all []corev1.Taint, t corev1.Taint) bool {
 	return slices.ContainsFunc(all, func(o corev1.Taint) bool { return o.Key == t.Key && o.Effect == t.Effect })
 }
 
-// doubtPods marks the pods of a node that is not ready as not ready; the kubelet knows better when it is back.
-func (c *cluster) doubtPods(node string) {
-	for _, p := range c.podsOf(node) {
-		if podReady(p) {
-			modify(c, pods, p, func(p *corev1.Pod) { setPodReady(p, corev1.ConditionFalse) })
+// markPodsNotReady marks the pods of an unready node as not ready. The kubelet corrects this when it returns.
+func (c *cluster) markPodsNotReady(node string) {
+	for _, p := range c.podsOnNode(node) {
+		if isPodReady(p) {
+			updateTyped(c, pods, p, func(p *corev1.Pod) { setPodReady(p, corev1.ConditionFalse) })
 		}
 	}
 }
 
-// evictTainted deletes pods from nodes whose NoExecute taints they do not tolerate, or no longer.
+// evictTainted deletes pods that do not, or no longer, tolerate their node's NoExecute taints.
 func (c *cluster) evictTainted() {
-	for _, n := range list[*corev1.Node](c, nodes, "") {
+	for _, n := range listTyped[*corev1.Node](c, nodes, "") {
 		for i := range n.Spec.Taints {
 			if n.Spec.Taints[i].Effect != corev1.TaintEffectNoExecute {
 				continue
 			}
-			for _, p := range c.podsOf(n.Name) {
-				if p.DeletionTimestamp == nil && !isMirror(p) && !c.endures(p, &n.Spec.Taints[i]) {
-					c.expire(pods, p, nil)
+			for _, p := range c.podsOnNode(n.Name) {
+				if p.DeletionTimestamp == nil && !isMirrorPod(p) && !c.stillTolerates(p, &n.Spec.Taints[i]) {
+					c.deleteGracefully(pods, p, nil)
 				}
 			}
 		}
 	}
 }
 
-// endures says whether a pod may still stay; patience counts in seconds of the world.
-func (c *cluster) endures(p *corev1.Pod, t *corev1.Taint) bool {
+// stillTolerates reports whether a pod may stay despite a taint. TolerationSeconds counts in simulated time.
+func (c *cluster) stillTolerates(p *corev1.Pod, t *corev1.Taint) bool {
 	for i := range p.Spec.Tolerations {
 		tol := &p.Spec.Tolerations[i]
-		if !tolerated(tol, t) {
+		if !tolerationMatches(tol, t) {
 			continue
 		}
 		if tol.TolerationSeconds == nil || t.TimeAdded == nil {
@@ -224,12 +223,12 @@ func (c *cluster) endures(p *corev1.Pod, t *corev1.Taint) bool {
 	return false
 }
 
-func tolerates(p *corev1.Pod, t *corev1.Taint) bool {
-	return slices.ContainsFunc(p.Spec.Tolerations, func(tol corev1.Toleration) bool { return tolerated(&tol, t) })
+func podTolerates(p *corev1.Pod, t *corev1.Taint) bool {
+	return slices.ContainsFunc(p.Spec.Tolerations, func(tol corev1.Toleration) bool { return tolerationMatches(&tol, t) })
 }
 
-// tolerated follows corev1.Toleration.ToleratesTaint, which wants a logger and knows numbers we do not need.
-func tolerated(tol *corev1.Toleration, t *corev1.Taint) bool {
+// tolerationMatches follows corev1.Toleration.ToleratesTaint, which needs a logger and has numeric operators that we do not use.
+func tolerationMatches(tol *corev1.Toleration, t *corev1.Taint) bool {
 	if tol.Effect != "" && tol.Effect != t.Effect || tol.Key != "" && tol.Key != t.Key {
 		return false
 	}
@@ -239,11 +238,11 @@ func tolerated(tol *corev1.Toleration, t *corev1.Taint) bool {
 	return tol.Key != "" && tol.Value == t.Value
 }
 
-// collect removes what lost its owner or its node.
-func (c *cluster) collect(ticked bool) {
+// collectGarbage deletes objects whose owner or node is gone.
+func (c *cluster) collectGarbage(ticked bool) {
 	alive := map[string]bool{}
 	for kind, res := range map[string]*resource{"Node": nodes, "Deployment": deployments, "ReplicaSet": replicasets, "DaemonSet": daemonsets, "Service": services} {
-		all, _ := c.entries(res, "")
+		all, _ := c.listStored(res, "")
 		for _, e := range all {
 			alive[kind+string(e.object.GetUID())] = true
 		}
@@ -264,23 +263,23 @@ func (c *cluster) collect(ticked bool) {
 		return false
 	}
 	for _, res := range []*resource{replicasets, pods, leases, endpointSlices} {
-		all, _ := c.entries(res, "")
+		all, _ := c.listStored(res, "")
 		for _, e := range all {
 			p, isPod := e.object.(*corev1.Pod)
-			lost := isPod && ticked && p.Spec.NodeName != "" && c.entry(nodes, "", p.Spec.NodeName) == nil
+			lost := isPod && ticked && p.Spec.NodeName != "" && c.getStored(nodes, "", p.Spec.NodeName) == nil
 			switch {
-			case lost || (isPod && isMirror(p) && orphan(p)):
+			case lost || (isPod && isMirrorPod(p) && orphan(p)):
 				c.remove(res, e.object.GetNamespace(), e.object.GetName())
 			case e.object.GetDeletionTimestamp() == nil && orphan(e.object):
-				c.expire(res, e.object, nil)
+				c.deleteGracefully(res, e.object, nil)
 			}
 		}
 	}
 }
 
-// forgetEvents drops events after their hour.
-func (c *cluster) forgetEvents() {
-	for _, e := range list[*corev1.Event](c, events, "") {
+// pruneEvents deletes events after a simulated hour, but keeps them for at least five real minutes.
+func (c *cluster) pruneEvents() {
+	for _, e := range listTyped[*corev1.Event](c, events, "") {
 		if time.Since(e.CreationTimestamp.Time) > max(c.world.Real(time.Hour), 5*time.Minute) {
 			c.remove(events, e.Namespace, e.Name)
 		}

@@ -12,25 +12,25 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 )
 
-const aggregated = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"
+const aggregatedDiscoveryType = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"
 
 var (
 	objectVerbs = []string{"create", "delete", "deletecollection", "get", "list", "patch", "update", "watch"}
 	statusVerbs = []string{"get", "patch", "update"}
 )
 
-// discover answers the paths that describe the API; false if r is none of them.
-func discover(w http.ResponseWriter, r *http.Request) bool {
+// serveDiscovery serves the API discovery paths. It returns false for any other path.
+func serveDiscovery(w http.ResponseWriter, r *http.Request) bool {
 	parts := strings.Split(strings.Trim(r.URL.Path, "/"), "/")
 	core := parts[0] == "api"
-	asV2 := strings.Contains(strings.ReplaceAll(r.Header.Get("Accept"), " ", ""), aggregated)
+	asV2 := strings.Contains(strings.ReplaceAll(r.Header.Get("Accept"), " ", ""), aggregatedDiscoveryType)
 	switch {
 	case len(parts) == 1 && asV2:
-		answerJSON(w, http.StatusOK, aggregated, encode(discovery(core)))
+		writeBody(w, http.StatusOK, aggregatedDiscoveryType, mustMarshal(aggregatedDiscovery(core)))
 	case len(parts) == 1 && core:
-		answer(w, http.StatusOK, metav1.APIVersions{TypeMeta: metav1.TypeMeta{Kind: "APIVersions"}, Versions: []string{"v1"}})
+		writeJSON(w, http.StatusOK, metav1.APIVersions{TypeMeta: metav1.TypeMeta{Kind: "APIVersions"}, Versions: []string{"v1"}})
 	case len(parts) == 1:
-		answer(w, http.StatusOK, metav1.APIGroupList{TypeMeta: metav1.TypeMeta{Kind: "APIGroupList", APIVersion: "v1"}, Groups: apiGroups()})
+		writeJSON(w, http.StatusOK, metav1.APIGroupList{TypeMeta: metav1.TypeMeta{Kind: "APIGroupList", APIVersion: "v1"}, Groups: apiGroups()})
 	case len(parts) == 2 && !core:
 		groups := apiGroups()
 		i := slices.IndexFunc(groups, func(g metav1.APIGroup) bool { return g.Name == parts[1] })
@@ -39,11 +39,11 @@ func discover(w http.ResponseWriter, r *http.Request) bool {
 		}
 		g := groups[i]
 		g.TypeMeta = metav1.TypeMeta{Kind: "APIGroup", APIVersion: "v1"}
-		answer(w, http.StatusOK, g)
+		writeJSON(w, http.StatusOK, g)
 	case core && len(parts) == 2:
-		return describe(w, schema.GroupVersion{Version: parts[1]})
+		return serveResourceList(w, schema.GroupVersion{Version: parts[1]})
 	case !core && len(parts) == 3:
-		return describe(w, schema.GroupVersion{Group: parts[1], Version: parts[2]})
+		return serveResourceList(w, schema.GroupVersion{Group: parts[1], Version: parts[2]})
 	default:
 		return false
 	}
@@ -51,8 +51,8 @@ func discover(w http.ResponseWriter, r *http.Request) bool {
 	return true
 }
 
-// versions are the group versions in the order of their first resource.
-func versions() []schema.GroupVersion {
+// groupVersions returns the group versions in the order of their first resource.
+func groupVersions() []schema.GroupVersion {
 	var all []schema.GroupVersion
 	for _, res := range resources {
 		if !slices.Contains(all, res.version) {
@@ -64,7 +64,7 @@ func versions() []schema.GroupVersion {
 
 func apiGroups() []metav1.APIGroup {
 	var groups []metav1.APIGroup
-	for _, v := range append(versions(), reviewVersions...) {
+	for _, v := range append(groupVersions(), reviewVersions...) {
 		if v.Group == "" {
 			continue
 		}
@@ -76,8 +76,8 @@ func apiGroups() []metav1.APIGroup {
 
 var reviewVersions = []schema.GroupVersion{{Group: "authentication.k8s.io", Version: "v1"}, {Group: "authorization.k8s.io", Version: "v1"}}
 
-// describe lists the resources of a version the old way.
-func describe(w http.ResponseWriter, v schema.GroupVersion) bool {
+// serveResourceList serves legacy discovery for one group version. It returns false for an unknown version.
+func serveResourceList(w http.ResponseWriter, v schema.GroupVersion) bool {
 	l := metav1.APIResourceList{TypeMeta: metav1.TypeMeta{Kind: "APIResourceList", APIVersion: "v1"}, GroupVersion: v.String(), APIResources: []metav1.APIResource{}}
 	for _, res := range resources {
 		if res.version != v {
@@ -85,10 +85,10 @@ func describe(w http.ResponseWriter, v schema.GroupVersion) bool {
 		}
 		l.APIResources = append(l.APIResources, metav1.APIResource{
 			Name: res.plural, SingularName: res.singular(), Kind: res.kind,
-			Namespaced: res.namespaced, ShortNames: res.short, Categories: res.categories(), Verbs: objectVerbs,
+			Namespaced: res.namespaced, ShortNames: res.shortNames, Categories: res.categories(), Verbs: objectVerbs,
 		})
-		for sub := range strings.FieldsSeq(res.subs) {
-			kind, verbs := subresource(res, sub)
+		for sub := range strings.FieldsSeq(res.subresources) {
+			kind, verbs := subresourceInfo(res, sub)
 			l.APIResources = append(l.APIResources, metav1.APIResource{
 				Name: res.plural + "/" + sub, Kind: kind.Kind, Group: kind.Group,
 				Version: kind.Version, Namespaced: res.namespaced, Verbs: verbs,
@@ -105,7 +105,7 @@ func describe(w http.ResponseWriter, v schema.GroupVersion) bool {
 	if len(l.APIResources) == 0 {
 		return false
 	}
-	answer(w, http.StatusOK, l)
+	writeJSON(w, http.StatusOK, l)
 	return true
 }
 
@@ -118,35 +118,35 @@ var reviewResources = []struct {
 }
 
 func (r *resource) categories() []string {
-	if r.all {
+	if r.inCategoryAll {
 		return []string{"all"}
 	}
 	return nil
 }
 
-// subresource gives the kind of a subresource, with its group only if it is another one's, and its verbs.
-func subresource(res *resource, sub string) (schema.GroupVersionKind, []string) {
+// subresourceInfo returns a subresource's kind and verbs. The group is set only if it differs from the parent's.
+func subresourceInfo(res *resource, sub string) (schema.GroupVersionKind, []string) {
 	if sub == "eviction" {
 		return schema.GroupVersionKind{Group: "policy", Version: "v1", Kind: "Eviction"}, []string{"create"}
 	}
 	return schema.GroupVersionKind{Kind: res.kind}, statusVerbs
 }
 
-// discovery is everything in one answer, which keeps kubectl quick.
-func discovery(core bool) discoveryv2.APIGroupDiscoveryList {
+// aggregatedDiscovery describes the API in one response, which keeps kubectl fast.
+func aggregatedDiscovery(core bool) discoveryv2.APIGroupDiscoveryList {
 	l := discoveryv2.APIGroupDiscoveryList{TypeMeta: metav1.TypeMeta{Kind: "APIGroupDiscoveryList", APIVersion: discoveryv2.SchemeGroupVersion.String()}}
-	for _, v := range append(versions(), reviewVersions...) {
+	for _, v := range append(groupVersions(), reviewVersions...) {
 		if (v.Group == "") != core {
 			continue
 		}
-		g := discoveryv2.APIGroupDiscovery{Versions: []discoveryv2.APIVersionDiscovery{{Version: v.Version, Freshness: discoveryv2.DiscoveryFreshnessCurrent, Resources: discovered(v)}}}
+		g := discoveryv2.APIGroupDiscovery{Versions: []discoveryv2.APIVersionDiscovery{{Version: v.Version, Freshness: discoveryv2.DiscoveryFreshnessCurrent, Resources: discoveryResources(v)}}}
 		g.Name = v.Group
 		l.Items = append(l.Items, g)
 	}
 	return l
 }
 
-func discovered(v schema.GroupVersion) []discoveryv2.APIResourceDiscovery {
+func discoveryResources(v schema.GroupVersion) []discoveryv2.APIResourceDiscovery {
 	var all []discoveryv2.APIResourceDiscovery
 	for _, res := range resources {
 		if res.version != v {
@@ -155,13 +155,13 @@ func discovered(v schema.GroupVersion) []discoveryv2.APIResourceDiscovery {
 		d := discoveryv2.APIResourceDiscovery{
 			Resource: res.plural, SingularResource: res.singular(), Scope: discoveryv2.ScopeCluster,
 			ResponseKind: &metav1.GroupVersionKind{Group: v.Group, Version: v.Version, Kind: res.kind},
-			ShortNames:   res.short, Categories: res.categories(), Verbs: objectVerbs,
+			ShortNames:   res.shortNames, Categories: res.categories(), Verbs: objectVerbs,
 		}
 		if res.namespaced {
 			d.Scope = discoveryv2.ScopeNamespace
 		}
-		for sub := range strings.FieldsSeq(res.subs) {
-			kind, verbs := subresource(res, sub)
+		for sub := range strings.FieldsSeq(res.subresources) {
+			kind, verbs := subresourceInfo(res, sub)
 			if kind.Version == "" {
 				kind.Group, kind.Version = v.Group, v.Version
 			}
@@ -195,29 +195,28 @@ func rootPaths() []string {
 
 const emptySwagger = `{"swagger":"2.0","info":{"title":"Kubernetes","version":"v1.36.3"},"paths":{},"definitions":{}}`
 
-// openAPI describes nothing: kubectl falls back to the types it was built with. Its client reads version 2 as
-// protobuf only.
-func openAPI(w http.ResponseWriter, r *http.Request) {
+// serveOpenAPI serves empty documents, so kubectl falls back to its built-in types. Its client reads version 2 only as protobuf.
+func serveOpenAPI(w http.ResponseWriter, r *http.Request) {
 	switch strings.Trim(r.URL.Path, "/") {
 	case "openapi/v3":
-		answerJSON(w, http.StatusOK, "application/json", []byte(`{"paths":{}}`))
+		writeBody(w, http.StatusOK, "application/json", []byte(`{"paths":{}}`))
 	case "openapi/v2":
 		if !strings.Contains(r.Header.Get("Accept"), "proto-openapi") {
-			answerJSON(w, http.StatusOK, "application/json", []byte(emptySwagger))
+			writeBody(w, http.StatusOK, "application/json", []byte(emptySwagger))
 			return
 		}
 		doc, err := openapiv2.ParseDocument([]byte(emptySwagger))
 		if err != nil {
-			refuse(w, err)
+			writeError(w, err)
 			return
 		}
 		data, err := proto.Marshal(doc)
 		if err != nil {
-			refuse(w, err)
+			writeError(w, err)
 			return
 		}
-		answerJSON(w, http.StatusOK, "application/com.github.proto-openapi.spec.v2.v1.0+protobuf", data)
+		writeBody(w, http.StatusOK, "application/com.github.proto-openapi.spec.v2.v1.0+protobuf", data)
 	default:
-		refuse(w, notThere())
+		writeError(w, pathNotFoundError())
 	}
 }

@@ -13,20 +13,20 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 )
 
-// countBudgets writes what each disruption budget allows now.
-func (c *cluster) countBudgets() {
-	for _, b := range list[*policyv1.PodDisruptionBudget](c, budgets, "") {
-		s := c.count(b)
-		modify(c, budgets, b, func(b *policyv1.PodDisruptionBudget) { s.Conditions = b.Status.Conditions; b.Status = s })
+// syncBudgets updates the status of every disruption budget.
+func (c *cluster) syncBudgets() {
+	for _, b := range listTyped[*policyv1.PodDisruptionBudget](c, budgets, "") {
+		s := c.budgetStatus(b)
+		updateTyped(c, budgets, b, func(b *policyv1.PodDisruptionBudget) { s.Conditions = b.Status.Conditions; b.Status = s })
 	}
 }
 
-// count follows the disruption controller: expected are the replicas of the pods' owners, or the pods themselves.
-func (c *cluster) count(b *policyv1.PodDisruptionBudget) policyv1.PodDisruptionBudgetStatus {
+// budgetStatus follows the disruption controller: it expects the replicas of the pods' ReplicaSets, and counts other pods individually.
+func (c *cluster) budgetStatus(b *policyv1.PodDisruptionBudget) policyv1.PodDisruptionBudgetStatus {
 	s := policyv1.PodDisruptionBudgetStatus{ObservedGeneration: b.Generation}
 	owners := map[string]bool{}
-	for _, p := range c.guarded(b) {
-		if p.DeletionTimestamp == nil && podReady(p) {
+	for _, p := range c.podsInBudget(b) {
+		if p.DeletionTimestamp == nil && isPodReady(p) {
 			s.CurrentHealthy++
 		}
 		owner := metav1.GetControllerOf(p)
@@ -34,7 +34,7 @@ func (c *cluster) count(b *policyv1.PodDisruptionBudget) policyv1.PodDisruptionB
 			s.ExpectedPods++
 			continue
 		}
-		if rs, ok := get[*appsv1.ReplicaSet](c, replicasets, p.Namespace, owner.Name); ok && !owners[owner.Name] && rs.Spec.Replicas != nil {
+		if rs, ok := getTyped[*appsv1.ReplicaSet](c, replicasets, p.Namespace, owner.Name); ok && !owners[owner.Name] && rs.Spec.Replicas != nil {
 			s.ExpectedPods += *rs.Spec.Replicas
 		}
 		owners[owner.Name] = true
@@ -42,9 +42,9 @@ func (c *cluster) count(b *policyv1.PodDisruptionBudget) policyv1.PodDisruptionB
 
 	switch {
 	case b.Spec.MaxUnavailable != nil:
-		s.DesiredHealthy = max(s.ExpectedPods-share(b.Spec.MaxUnavailable, s.ExpectedPods), 0)
+		s.DesiredHealthy = max(s.ExpectedPods-scaledValue(b.Spec.MaxUnavailable, s.ExpectedPods), 0)
 	case b.Spec.MinAvailable != nil:
-		s.DesiredHealthy = share(b.Spec.MinAvailable, s.ExpectedPods)
+		s.DesiredHealthy = scaledValue(b.Spec.MinAvailable, s.ExpectedPods)
 	}
 
 	s.DisruptionsAllowed = max(s.CurrentHealthy-s.DesiredHealthy, 0)
@@ -54,43 +54,43 @@ func (c *cluster) count(b *policyv1.PodDisruptionBudget) policyv1.PodDisruptionB
 	return s
 }
 
-func share(v *intstr.IntOrString, of int32) int32 {
-	n, err := intstr.GetScaledValueFromIntOrPercent(v, int(of), true)
+func scaledValue(v *intstr.IntOrString, total int32) int32 {
+	n, err := intstr.GetScaledValueFromIntOrPercent(v, int(total), true)
 	if err != nil {
-		return of
+		return total
 	}
 	return int32(n)
 }
 
-func (c *cluster) guarded(b *policyv1.PodDisruptionBudget) []*corev1.Pod {
+func (c *cluster) podsInBudget(b *policyv1.PodDisruptionBudget) []*corev1.Pod {
 	selector, err := metav1.LabelSelectorAsSelector(b.Spec.Selector)
 	if err != nil {
 		return nil
 	}
 	var all []*corev1.Pod
-	for _, p := range list[*corev1.Pod](c, pods, b.Namespace) {
-		if selector.Matches(labels.Set(p.Labels)) && !ended(p) {
+	for _, p := range listTyped[*corev1.Pod](c, pods, b.Namespace) {
+		if selector.Matches(labels.Set(p.Labels)) && !isPodFinished(p) {
 			all = append(all, p)
 		}
 	}
 	return all
 }
 
-// evict deletes a pod if the disruption budgets allow it; else 429 with the budget as its cause.
-func (s *server) evict(w http.ResponseWriter, q *request, data []byte) error {
+// serveEviction deletes a pod if its disruption budget allows it. Otherwise it responds with 429 and the budget as the cause.
+func (s *apiServer) serveEviction(w http.ResponseWriter, q *request, data []byte) error {
 	var eviction policyv1.Eviction
-	if err := decode(data, &eviction); err != nil {
+	if err := decodeJSON(data, &eviction); err != nil {
 		return err
 	}
-	p, ok := get[*corev1.Pod](s.cluster, pods, q.namespace, q.name)
+	p, ok := getTyped[*corev1.Pod](s.cluster, pods, q.namespace, q.name)
 	if !ok {
 		return apierrors.NewNotFound(pods.groupResource(), q.name)
 	}
 
-	dry := q.dryRun() || (eviction.DeleteOptions != nil && len(eviction.DeleteOptions.DryRun) > 0)
-	// A pod that has ended, or does not run yet, disrupts nobody.
-	if !ended(p) && p.Status.Phase != corev1.PodPending && p.DeletionTimestamp == nil {
-		if err := s.disrupt(p, dry); err != nil {
+	dry := q.isDryRun() || (eviction.DeleteOptions != nil && len(eviction.DeleteOptions.DryRun) > 0)
+	// Evicting a finished or pending pod is not a disruption.
+	if !isPodFinished(p) && p.Status.Phase != corev1.PodPending && p.DeletionTimestamp == nil {
+		if err := s.consumeDisruption(p, dry); err != nil {
 			return err
 		}
 	}
@@ -100,18 +100,18 @@ func (s *server) evict(w http.ResponseWriter, q *request, data []byte) error {
 		if eviction.DeleteOptions != nil {
 			grace = eviction.DeleteOptions.GracePeriodSeconds
 		}
-		s.target(p)
-		s.expire(pods, p, grace)
+		s.markDisruptionTarget(p)
+		s.deleteGracefully(pods, p, grace)
 	}
-	answer(w, http.StatusCreated, metav1.Status{TypeMeta: metav1.TypeMeta{Kind: "Status", APIVersion: "v1"}, Status: metav1.StatusSuccess, Code: http.StatusCreated})
+	writeJSON(w, http.StatusCreated, metav1.Status{TypeMeta: metav1.TypeMeta{Kind: "Status", APIVersion: "v1"}, Status: metav1.StatusSuccess, Code: http.StatusCreated})
 
 	return nil
 }
 
-// disrupt takes one disruption from the budget of a pod.
-func (s *server) disrupt(p *corev1.Pod, dry bool) error {
+// consumeDisruption takes one disruption from the pod's budget.
+func (s *apiServer) consumeDisruption(p *corev1.Pod, dry bool) error {
 	var guards []*policyv1.PodDisruptionBudget
-	for _, b := range list[*policyv1.PodDisruptionBudget](s.cluster, budgets, p.Namespace) {
+	for _, b := range listTyped[*policyv1.PodDisruptionBudget](s.cluster, budgets, p.Namespace) {
 		if selector, err := metav1.LabelSelectorAsSelector(b.Spec.Selector); err == nil && selector.Matches(labels.Set(p.Labels)) {
 			guards = append(guards, b)
 		}
@@ -125,17 +125,17 @@ func (s *server) disrupt(p *corev1.Pod, dry bool) error {
 			Status: metav1.StatusFailure, Code: http.StatusInternalServerError,
 			Message: "This pod has more than one PodDisruptionBudget, which the eviction subresource does not support.",
 		}}
-	case !podReady(p) && goesUnhealthy(guards[0]):
+	case !isPodReady(p) && canEvictUnhealthy(guards[0]):
 		return nil
 	}
 
 	_, err := s.update(budgets, p.Namespace, guards[0].Name, func(o object) error {
 		b := o.(*policyv1.PodDisruptionBudget)
 		if b.Status.ObservedGeneration < b.Generation {
-			return tooMany(fmt.Sprintf("The disruption budget %s is still being processed by the server.", b.Name))
+			return budgetViolationError(fmt.Sprintf("The disruption budget %s is still being processed by the server.", b.Name))
 		}
 		if b.Status.DisruptionsAllowed <= 0 {
-			return tooMany(fmt.Sprintf("The disruption budget %s needs %d healthy pods and has %d currently", b.Name, b.Status.DesiredHealthy, b.Status.CurrentHealthy))
+			return budgetViolationError(fmt.Sprintf("The disruption budget %s needs %d healthy pods and has %d currently", b.Name, b.Status.DesiredHealthy, b.Status.CurrentHealthy))
 		}
 		if !dry {
 			b.Status.DisruptionsAllowed--
@@ -145,27 +145,27 @@ func (s *server) disrupt(p *corev1.Pod, dry bool) error {
 	return err
 }
 
-// goesUnhealthy says whether a pod that is not ready costs its budget nothing.
-func goesUnhealthy(b *policyv1.PodDisruptionBudget) bool {
+// canEvictUnhealthy reports whether an unready pod can be evicted without using the budget.
+func canEvictUnhealthy(b *policyv1.PodDisruptionBudget) bool {
 	if p := b.Spec.UnhealthyPodEvictionPolicy; p != nil && *p == policyv1.AlwaysAllow {
 		return true
 	}
 	return b.Status.CurrentHealthy >= b.Status.DesiredHealthy && b.Status.DesiredHealthy > 0
 }
 
-// tooMany is the error that drains wait on (registry/core/pod/storage/eviction.go).
-func tooMany(cause string) error {
+// budgetViolationError returns the 429 error on which drains retry (registry/core/pod/storage/eviction.go).
+func budgetViolationError(cause string) error {
 	err := apierrors.NewTooManyRequestsError("Cannot evict pod as it would violate the pod's disruption budget.")
 	err.ErrStatus.Details = &metav1.StatusDetails{Causes: []metav1.StatusCause{{Type: policyv1.DisruptionBudgetCause, Message: cause}}}
 	return err
 }
 
-// target marks a pod as evicted (recorded: EvictionByEvictionAPI just before its deletion).
-func (s *server) target(p *corev1.Pod) {
-	modify(s.cluster, pods, p, func(p *corev1.Pod) {
+// markDisruptionTarget marks a pod as evicted (recorded: EvictionByEvictionAPI just before its deletion).
+func (s *apiServer) markDisruptionTarget(p *corev1.Pod) {
+	updateTyped(s.cluster, pods, p, func(p *corev1.Pod) {
 		p.Status.Conditions = append(p.Status.Conditions, corev1.PodCondition{
 			Type: corev1.DisruptionTarget, Status: corev1.ConditionTrue,
-			Reason: "EvictionByEvictionAPI", Message: "Eviction API: evicting", LastTransitionTime: now(),
+			Reason: "EvictionByEvictionAPI", Message: "Eviction API: evicting", LastTransitionTime: apiNow(),
 		})
 	})
 }

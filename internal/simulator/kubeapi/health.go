@@ -8,7 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/version"
 )
 
-// versionInfo is the answer of /version: v1.36.3 has major 1 and minor 36.
+// versionInfo returns the body of /version: v1.36.3 has major 1 and minor 36.
 func versionInfo(git string) version.Info {
 	parts := strings.SplitN(strings.TrimPrefix(git, "v"), ".", 3)
 	info := version.Info{GitVersion: git, GitTreeState: "clean", GoVersion: "go1.26.8", Compiler: "gc", Platform: "linux/amd64"}
@@ -18,11 +18,11 @@ func versionInfo(git string) version.Info {
 	return info
 }
 
-// health answers /livez, /readyz and /healthz. All of them look at etcd, and none waits for it.
-func (s *server) health(w http.ResponseWriter, r *http.Request) {
+// serveHealth serves /livez, /readyz and /healthz. All of them check etcd, and none waits for it.
+func (s *apiServer) serveHealth(w http.ResponseWriter, r *http.Request) {
 	which := strings.Trim(r.URL.Path, "/")
 	code, etcd := http.StatusOK, "[+]etcd ok"
-	if !s.quorum() {
+	if !s.hasQuorum() {
 		code, etcd = http.StatusInternalServerError, "[-]etcd failed: reason withheld"
 	}
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")

@@ -1,17 +1,16 @@
-// Package kubeapi is the Kubernetes of the pretend data centre: for every cluster one state (what its etcd would
-// hold), any number of API servers over it that speak the REST protocol to unmodified kubectl and client-go,
-// the controllers that matter to a node's life (node lifecycle, daemon sets, deployments, scheduler, disruption
-// budgets, certificate requests, garbage) and a kubelet per node.
+// Package kubeapi simulates Kubernetes. Each cluster has one state (the content of its etcd), any number of API servers that
+// work with unmodified kubectl and client-go, a kubelet per node, and the controllers that matter to a node's life cycle: node
+// lifecycle, daemon sets, deployments, scheduler, disruption budgets, certificate requests and garbage collection.
 //
-//	kubelet starts:  (absent) --register--> NotReady --1 to 10 s--> Ready; Talos adds its labels meanwhile
-//	on purpose:      Ready --GoingDown--> cordoned, NotReady at once --40 s silent--> Unknown
-//	power cut:       Ready --40 s silent--> Unknown
-//	comes back:      the same Node object turns Ready, and Talos uncordons what Talos cordoned
+//	kubelet starts: (absent) --register--> NotReady --1 to 10 s--> Ready; Talos adds its labels meanwhile
+//	shutdown:       Ready --NodeShutdown--> cordoned, NotReady at once --40 s silent--> Unknown
+//	power cut:      Ready --40 s silent--> Unknown
+//	comes back:     the same Node object turns Ready, and Talos removes its own cordon
 //
-// What it refuses to be: it runs nothing, and pods "run" by saying so. Its only admission plugins are NamespaceLifecycle
-// and NodeRestriction for nodes. It has no custom resources; it keeps RBAC objects and does not obey them (the group
-// system:masters may do everything, a node what kubelets do, others nothing); server-side apply merges without a record of
-// owners; it answers JSON even to who would rather have protobuf. It imports none of the manager's code.
+// It runs no containers: pods only report that they run. Its only admission plugins are NamespaceLifecycle and NodeRestriction
+// for nodes. It has no custom resources. It stores RBAC objects but ignores them: system:masters may do everything, nodes may do
+// what kubelets do, and others nothing. Server-side apply merges without tracking field owners. Responses are JSON even if the
+// client prefers protobuf. It imports none of the manager's code.
 package kubeapi
 
 import (
@@ -35,12 +34,12 @@ type Kubernetes struct {
 
 var _ world.Kubernetes = (*Kubernetes)(nil)
 
-// New makes a world's Kubernetes, without any cluster.
+// New returns a Kubernetes without clusters.
 func New(w *world.World) *Kubernetes {
 	return &Kubernetes{world: w, clusters: map[string]*cluster{}}
 }
 
-func (k *Kubernetes) cluster(name string) *cluster {
+func (k *Kubernetes) getOrCreateCluster(name string) *cluster {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	c := k.clusters[name]
@@ -51,23 +50,23 @@ func (k *Kubernetes) cluster(name string) *cluster {
 	return c
 }
 
-// ServeAPI serves the API of a cluster on l until ctx ends, and runs the cluster's controllers if no other API
-// server's neighbour does. It closes l and returns when no request is in flight.
+// ServeAPI serves a cluster's API on l until ctx ends, and runs the cluster's controllers unless another API server already
+// does. It closes l and returns when no request is in flight.
 func (k *Kubernetes) ServeAPI(ctx context.Context, name string, l net.Listener, conf world.APIServer) {
-	c := k.cluster(name)
-	s := &server{cluster: c, conf: conf}
-	c.started(s)
-	defer c.stopped(s)
+	c := k.getOrCreateCluster(name)
+	s := &apiServer{cluster: c, conf: conf}
+	c.addServer(s)
+	defer c.removeServer(s)
 
 	web := &http.Server{
 		Handler:     s,
-		TLSConfig:   serverTLS(conf.TLS),
-		ErrorLog:    log.New(io.Discard, "", 0), // handshakes that fail are the other side's news
+		TLSConfig:   serverTLSConfig(conf.TLS),
+		ErrorLog:    log.New(io.Discard, "", 0), // the client reports failed handshakes
 		BaseContext: func(net.Listener) context.Context { return ctx },
 	}
 	var helpers sync.WaitGroup
 	helpers.Go(func() { <-ctx.Done(); web.Close() })
-	helpers.Go(func() { c.lead(ctx) })
+	helpers.Go(func() { c.runControllers(ctx) })
 	err := web.ServeTLS(l, "", "")
 	if ctx.Err() == nil {
 		k.world.Log.Error("kubernetes API server stopped", "cluster", name, "node", conf.Node, "error", err)
@@ -76,5 +75,5 @@ func (k *Kubernetes) ServeAPI(ctx context.Context, name string, l net.Listener, 
 	s.inflight.Wait()
 }
 
-// Forget throws the state of a cluster away. Watches end with 410 Gone, as after an etcd that was wiped.
-func (k *Kubernetes) Forget(name string) { k.cluster(name).forget() }
+// DeleteCluster discards the state of a cluster. Watches end with 410 Gone, as after wiping etcd.
+func (k *Kubernetes) DeleteCluster(name string) { k.getOrCreateCluster(name).wipe() }

@@ -13,80 +13,80 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// kubelet is the kubelet of one node, with the little that Talos itself does to the Node object.
+// kubelet simulates a node's kubelet, plus the few changes that Talos itself makes to the Node object.
 type kubelet struct {
 	*cluster
-	conf  world.Kubelet
-	boot  string        // id of this boot
-	woken chan struct{} // a pod of this node changed
-	going chan struct{} // closed when the node goes down on purpose
+	conf         world.Kubelet
+	bootID       string
+	podsChanged  chan struct{}
+	shuttingDown chan struct{} // closed on graceful shutdown
 
-	starting, stopping map[types.UID]time.Time // pods that were told to, since when; of the kubelet's own loop
+	starting, stopping map[types.UID]time.Time // when each pod began to; used only by the kubelet's loop
 
-	doors doors
+	podServers podServers
 }
 
-// RunKubelet is a kubelet's life: register when the API can be reached, turn Ready, keep the lease and the pods
-// until ctx ends. If the node's state was thrown away with the cluster's, it registers again.
+// RunKubelet registers the node once the API is reachable, turns it Ready, and maintains its lease and pods until ctx ends. It
+// registers again if the cluster's state is discarded.
 func (k *Kubernetes) RunKubelet(ctx context.Context, name string, conf world.Kubelet) {
-	c := k.cluster(name)
-	l := &kubelet{cluster: c, conf: conf, boot: cmp.Or(conf.BootID, newUUID()), woken: make(chan struct{}, 1), going: make(chan struct{}), starting: map[types.UID]time.Time{}, stopping: map[types.UID]time.Time{}, doors: doors{world: k.world}}
-	c.mu2.Lock()
+	c := k.getOrCreateCluster(name)
+	l := &kubelet{cluster: c, conf: conf, bootID: cmp.Or(conf.BootID, newUUID()), podsChanged: make(chan struct{}, 1), shuttingDown: make(chan struct{}), starting: map[types.UID]time.Time{}, stopping: map[types.UID]time.Time{}, podServers: podServers{world: k.world}}
+	c.membersMu.Lock()
 	c.kubelets[conf.Node] = l
-	c.silent[conf.Node] = 0
-	c.mu2.Unlock()
-	defer l.vanish()
+	c.missedHeartbeats[conf.Node] = 0
+	c.membersMu.Unlock()
+	defer l.detach()
 	for ctx.Err() == nil {
-		l.live(ctx, c.age())
+		l.registerAndRun(ctx, c.currentEpoch())
 	}
 }
 
-// vanish leaves the rest to the node controller.
-func (l *kubelet) vanish() {
-	l.doors.shut()
-	l.mu2.Lock()
-	defer l.mu2.Unlock()
+// detach removes the kubelet from the cluster and leaves the Node to the node controller.
+func (l *kubelet) detach() {
+	l.podServers.stopAll()
+	l.membersMu.Lock()
+	defer l.membersMu.Unlock()
 	if l.kubelets[l.conf.Node] == l {
 		delete(l.kubelets, l.conf.Node)
 	}
 }
 
-// GoingDown cordons the node as Talos does, with its annotation, and has the kubelet say that it shuts down
-// (recorded: both within a second of the sequence's start). Its pods end, mirror pods as Failed. A reboot cordons nothing.
-// It reports whether Kubernetes has refused the cordon, and the node still takes pods.
-func (k *Kubernetes) GoingDown(name, node string, cordoned bool) (refused bool) {
-	c := k.cluster(name)
-	l := c.kubelet(node)
+// NodeShutdown cordons the node as Talos does, with its annotation, and makes the kubelet report the shutdown (recorded: both
+// within a second of the sequence's start). Its pods end, mirror pods as Failed. A reboot does not cordon. It reports whether
+// Kubernetes refused the cordon, which leaves the node schedulable.
+func (k *Kubernetes) NodeShutdown(name, node string, cordoned bool) (refused bool) {
+	c := k.getOrCreateCluster(name)
+	l := c.findKubelet(node)
 	if l == nil {
 		return false
 	}
 
 	select {
-	case <-l.going:
+	case <-l.shuttingDown:
 	default:
-		close(l.going)
+		close(l.shuttingDown)
 	}
 
-	l.doors.shut()
-	if !l.reaches() {
+	l.podServers.stopAll()
+	if !l.canReachAPI() {
 		return false
 	}
 	if cordoned {
-		l.apply(true) // the Node shows whether it was refused
+		l.applyNodeConfig(true) // the Node shows whether this was refused
 	}
 	c.update(nodes, "", node, func(o object) error {
 		n := o.(*corev1.Node)
 		refused = cordoned && !n.Spec.Unschedulable
-		setReady(n, corev1.ConditionFalse, "KubeletNotReady", "node is shutting down")
+		setNodeReady(n, corev1.ConditionFalse, "KubeletNotReady", "node is shutting down")
 		return nil
 	})
 	l.stopPods()
 	return refused
 }
 
-// live is one registration with a cluster of a given age.
-func (l *kubelet) live(ctx context.Context, age int) {
-	for !l.reaches() {
+// registerAndRun registers the node and runs the kubelet's loop until the cluster's epoch changes.
+func (l *kubelet) registerAndRun(ctx context.Context, epoch int) {
+	for !l.canReachAPI() {
 		if !l.world.Sleep(ctx, time.Second) {
 			return
 		}
@@ -98,64 +98,65 @@ func (l *kubelet) live(ctx context.Context, age int) {
 	l.world.Log.Debug("kubelet registered", "cluster", l.name, "node", l.conf.Node, "new", fresh)
 	talos, stop := context.WithCancel(ctx)
 	done := make(chan struct{})
-	go func() { defer close(done); l.talos(talos, fresh) }()
+	go func() { defer close(done); l.runNodeApplyController(talos, fresh) }()
 	defer func() { stop(); <-done }()
 
-	if !l.world.Sleep(ctx, l.between(time.Second, 10*time.Second)) {
+	if !l.world.Sleep(ctx, l.randomDuration(time.Second, 10*time.Second)) {
 		return
 	}
-	beat := l.beat()
-	for ctx.Err() == nil && l.age() == age {
-		l.ready()
-		if l.reaches() {
-			l.renew()
+	interval := l.leaseInterval()
+	for ctx.Err() == nil && l.currentEpoch() == epoch {
+		l.reportReady()
+		if l.canReachAPI() {
+			l.renewLease()
 			l.syncPods()
 		}
-		l.rest(ctx, beat)
+		l.waitForWork(ctx, interval)
 	}
 }
 
-// ready reports Ready, first, after the node controller lost sight of the node, and when a snapshot has brought back the Node of an earlier boot.
-func (l *kubelet) ready() {
-	n, ok := get[*corev1.Node](l.cluster, nodes, "", l.conf.Node)
-	if !ok || isReady(n) && n.Status.NodeInfo.BootID == l.boot || l.down() || !l.reaches() {
+// reportReady sets the node Ready: at first, after the node controller marked it Unknown, and after a snapshot restored the Node
+// of an earlier boot.
+func (l *kubelet) reportReady() {
+	n, ok := getTyped[*corev1.Node](l.cluster, nodes, "", l.conf.Node)
+	if !ok || isNodeReady(n) && n.Status.NodeInfo.BootID == l.bootID || l.isShuttingDown() || !l.canReachAPI() {
 		return
 	}
 	e, err := l.update(nodes, "", l.conf.Node, func(o object) error {
 		n := o.(*corev1.Node)
-		status := l.status()
-		n.Status.NodeInfo, n.Status.Conditions = status.NodeInfo, keepTransitions(status.Conditions, n.Status.Conditions)
-		setReady(n, corev1.ConditionTrue, "KubeletReady", "kubelet is posting ready status")
+		status := l.nodeStatus()
+		n.Status.NodeInfo, n.Status.Conditions = status.NodeInfo, keepTransitionTimes(status.Conditions, n.Status.Conditions)
+		setNodeReady(n, corev1.ConditionTrue, "KubeletReady", "kubelet is posting ready status")
 		return nil
 	})
 	if err == nil {
-		l.record(e.object, "kubelet", corev1.EventTypeNormal, "NodeReady", "Node %s status is now: NodeReady", l.conf.Node)
+		l.recordEvent(e.object, "kubelet", corev1.EventTypeNormal, "NodeReady", "Node %s status is now: NodeReady", l.conf.Node)
 	}
 }
 
-// reaches says whether the kubelet can talk to an API that can write.
-func (l *kubelet) reaches() bool {
-	return l.connected() && l.answers()
+// canReachAPI reports whether the kubelet can reach an API server that accepts writes.
+func (l *kubelet) canReachAPI() bool {
+	return l.isConnected() && l.isAvailable()
 }
 
-// connected reports whether the kubelet finds an API server, and is not refused there.
-func (l *kubelet) connected() bool {
-	return (l.conf.Endpoint == nil || l.conf.Endpoint()) && !l.refused()
+// isConnected reports whether the kubelet reaches an API server that does not reject it.
+func (l *kubelet) isConnected() bool {
+	return (l.conf.Endpoint == nil || l.conf.Endpoint()) && !l.isRejected()
 }
 
-// down says whether the node goes down on purpose: then nothing makes it Ready again in this life.
-func (l *kubelet) down() bool {
+// isShuttingDown reports whether a graceful shutdown has begun. The node then stays unready until the kubelet restarts.
+func (l *kubelet) isShuttingDown() bool {
 	select {
-	case <-l.going:
+	case <-l.shuttingDown:
 		return true
 	default:
 		return false
 	}
 }
 
-// beat is the pause between lease renewals: 10 s of the world as the kubelet does, and longer in a fast world,
-// where a thousand renewals a second would tell nobody anything.
-func (l *kubelet) beat() time.Duration {
+// leaseInterval returns the time between lease renewals: the kubelet's 10 s, or more in a fast world, where a thousand renewals
+// per second would be useless.
+func (l *kubelet) leaseInterval() time.Duration {
 	d := 10 * time.Second
 	for l.world.Real(d) < 250*time.Millisecond {
 		d *= 2
@@ -163,34 +164,34 @@ func (l *kubelet) beat() time.Duration {
 	return d
 }
 
-// rest waits for the next beat, or a moment when a pod needs the kubelet.
-func (l *kubelet) rest(ctx context.Context, beat time.Duration) {
-	t := time.NewTimer(l.world.Real(beat))
+// waitForWork waits for the interval, or until shortly after a pod changes.
+func (l *kubelet) waitForWork(ctx context.Context, interval time.Duration) {
+	t := time.NewTimer(l.world.Real(interval))
 	defer t.Stop()
 	select {
 	case <-t.C:
-	case <-l.woken:
-		l.world.Sleep(ctx, l.between(500*time.Millisecond, 2*time.Second))
+	case <-l.podsChanged:
+		l.world.Sleep(ctx, l.randomDuration(500*time.Millisecond, 2*time.Second))
 	case <-ctx.Done():
 	}
 }
 
 func (l *kubelet) wake() {
 	select {
-	case l.woken <- struct{}{}:
+	case l.podsChanged <- struct{}{}:
 	default:
 	}
 }
 
-func (l *kubelet) between(least, most time.Duration) time.Duration {
+func (l *kubelet) randomDuration(least, most time.Duration) time.Duration {
 	return least + time.Duration(l.world.IntN(int((most-least)/time.Millisecond)))*time.Millisecond
 }
 
-// renew renews the node's lease; the first time it makes it.
-func (l *kubelet) renew() {
-	node, ok := get[*corev1.Node](l.cluster, nodes, "", l.conf.Node)
+// renewLease renews the node's lease, creating it the first time.
+func (l *kubelet) renewLease() {
+	node, ok := getTyped[*corev1.Node](l.cluster, nodes, "", l.conf.Node)
 	if !ok {
-		return // deleted by somebody: a kubelet registers at its start only
+		return // the Node was deleted; a kubelet registers only at startup
 	}
 	at := metav1.NowMicro()
 	_, err := l.update(leases, corev1.NamespaceNodeLease, l.conf.Node, func(o object) error {

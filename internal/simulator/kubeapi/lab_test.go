@@ -29,31 +29,31 @@ import (
 // lab is a world with one cluster, "prod", whose API is at 10.0.0.1:6443.
 type lab struct {
 	*testing.T
-	world  *world.World
-	kube   *kubeapi.Kubernetes
-	ca     *authority
-	quorum atomic.Bool // is lost when true
-	stop   func()      // stops the API server and waits for its end
+	world      *world.World
+	kube       *kubeapi.Kubernetes
+	ca         *testCA
+	quorumLost atomic.Bool
+	stopServer func() // waits until the API server has stopped
 }
 
-const address = "10.0.0.1:6443"
+const apiAddress = "10.0.0.1:6443"
 
-// newLab serves the API; speed is seconds of the world in a second.
+// newLab starts an API server. Speed is in simulated seconds per real second.
 func newLab(t *testing.T, speed float64) *lab {
 	t.Helper()
-	l := &lab{T: t, world: world.New(world.Options{Speed: speed, Seed: 1}), ca: newAuthority(t)}
+	l := &lab{T: t, world: world.New(world.Options{Speed: speed, Seed: 1}), ca: newTestCA(t)}
 	t.Cleanup(l.world.Close)
 	l.kube = kubeapi.New(l.world)
-	l.serve("cp-1", address)
+	l.startServer("cp-1", apiAddress)
 	return l
 }
 
-func (l *lab) serve(node, at string) {
+func (l *lab) startServer(node, at string) {
 	l.Helper()
-	l.serveAs(world.APIServer{Node: node}, at)
+	l.startServerWith(world.APIServer{Node: node}, at)
 }
 
-func (l *lab) serveAs(conf world.APIServer, at string) {
+func (l *lab) startServerWith(conf world.APIServer, at string) {
 	l.Helper()
 	listener, err := l.world.Net.Listen(at)
 	if err != nil {
@@ -61,13 +61,13 @@ func (l *lab) serveAs(conf world.APIServer, at string) {
 	}
 	ctx, cancel := context.WithCancel(l.world.Context())
 	done := make(chan struct{})
-	l.stop = func() { cancel(); <-done }
-	conf.Version, conf.TLS, conf.HasQuorum = "v1.36.3", l.ca.server(), func() bool { return !l.quorum.Load() }
+	l.stopServer = func() { cancel(); <-done }
+	conf.Version, conf.TLS, conf.HasQuorum = "v1.36.3", l.ca.serverTLS(), func() bool { return !l.quorumLost.Load() }
 	l.world.Go(func(context.Context) { defer close(done); l.kube.ServeAPI(ctx, "prod", listener, conf) })
 }
 
-// kubelet runs a kubelet until the returned function is called.
-func (l *lab) kubelet(name string, change func(*world.Kubelet)) (stop func()) {
+// startKubelet runs a kubelet until the returned function is called.
+func (l *lab) startKubelet(name string, change func(*world.Kubelet)) (stop func()) {
 	k := world.Kubelet{
 		Node: name, Version: "v1.36.3", TalosVersion: "v1.14.1", Arch: "amd64", Cores: 4, MemoryBytes: 8 << 30,
 		Addresses: []netip.Addr{netip.MustParseAddr("10.0.0.2")}, Endpoint: func() bool { return true },
@@ -81,34 +81,34 @@ func (l *lab) kubelet(name string, change func(*world.Kubelet)) (stop func()) {
 	return func() { cancel(); <-done }
 }
 
-func controlPlane(k *world.Kubelet) { k.ControlPlane = true }
+func asControlPlane(k *world.Kubelet) { k.ControlPlane = true }
 
-// config is for a user of some groups; none gives no certificate at all.
-func (l *lab) config(user string, groups ...string) *rest.Config {
-	c := &rest.Config{Host: "https://" + address, Dial: l.world.Net.DialContext, Timeout: 20 * time.Second, QPS: 1000, Burst: 1000}
+// restConfig returns a config for a user in the given groups. An empty user gets no certificate.
+func (l *lab) restConfig(user string, groups ...string) *rest.Config {
+	c := &rest.Config{Host: "https://" + apiAddress, Dial: l.world.Net.DialContext, Timeout: 20 * time.Second, QPS: 1000, Burst: 1000}
 	c.CAData = l.ca.pem
 	if user != "" {
-		c.CertData, c.KeyData = l.ca.client(user, groups...)
+		c.CertData, c.KeyData = l.ca.clientCert(user, groups...)
 	}
 	return c
 }
 
 func (l *lab) client(user string, groups ...string) *kubernetes.Clientset {
 	l.Helper()
-	c, err := kubernetes.NewForConfig(l.config(user, groups...))
+	c, err := kubernetes.NewForConfig(l.restConfig(user, groups...))
 	if err != nil {
 		l.Fatal(err)
 	}
 	return c
 }
 
-func (l *lab) admin() *kubernetes.Clientset {
+func (l *lab) adminClient() *kubernetes.Clientset {
 	l.Helper()
 	return l.client("admin", "system:masters")
 }
 
-// until polls; what says what never happened.
-func (l *lab) until(what string, ok func() bool) {
+// eventually polls ok, and fails the test with what on timeout.
+func (l *lab) eventually(what string, ok func() bool) {
 	l.Helper()
 	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); <-time.After(5 * time.Millisecond) {
 		if ok() {
@@ -118,7 +118,7 @@ func (l *lab) until(what string, ok func() bool) {
 	l.Fatalf("never happened: %s", what)
 }
 
-func (l *lab) node(c kubernetes.Interface, name string) *corev1.Node {
+func (l *lab) getNode(c kubernetes.Interface, name string) *corev1.Node {
 	n, err := c.CoreV1().Nodes().Get(l.Context(), name, metav1.GetOptions{})
 	if err != nil {
 		return &corev1.Node{}
@@ -126,7 +126,7 @@ func (l *lab) node(c kubernetes.Interface, name string) *corev1.Node {
 	return n
 }
 
-func ready(n *corev1.Node) corev1.NodeCondition {
+func readyCondition(n *corev1.Node) corev1.NodeCondition {
 	for _, c := range n.Status.Conditions {
 		if c.Type == corev1.NodeReady {
 			return c
@@ -135,22 +135,21 @@ func ready(n *corev1.Node) corev1.NodeCondition {
 	return corev1.NodeCondition{}
 }
 
-// authority is the Kubernetes CA of the lab.
-type authority struct {
+type testCA struct {
 	t    *testing.T
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
 	pem  []byte
 }
 
-func newAuthority(t *testing.T) *authority {
+func newTestCA(t *testing.T) *testCA {
 	t.Helper()
-	a := &authority{t: t}
-	a.cert, a.key, a.pem = a.make(&x509.Certificate{Subject: pkix.Name{CommonName: "kubernetes"}, IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign})
+	a := &testCA{t: t}
+	a.cert, a.key, a.pem = a.issue(&x509.Certificate{Subject: pkix.Name{CommonName: "kubernetes"}, IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign})
 	return a
 }
 
-func (a *authority) make(c *x509.Certificate) (*x509.Certificate, *ecdsa.PrivateKey, []byte) {
+func (a *testCA) issue(c *x509.Certificate) (*x509.Certificate, *ecdsa.PrivateKey, []byte) {
 	a.t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -173,8 +172,8 @@ func (a *authority) make(c *x509.Certificate) (*x509.Certificate, *ecdsa.Private
 	return c, key, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
 }
 
-func (a *authority) server() *tls.Config {
-	cert, key, _ := a.make(&x509.Certificate{
+func (a *testCA) serverTLS() *tls.Config {
+	cert, key, _ := a.issue(&x509.Certificate{
 		Subject: pkix.Name{CommonName: "kube-apiserver"}, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 		IPAddresses: []net.IP{net.ParseIP("10.0.0.1"), net.ParseIP("127.0.0.1")},
 	})
@@ -183,8 +182,8 @@ func (a *authority) server() *tls.Config {
 	return &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{cert.Raw}, PrivateKey: key}}, ClientCAs: pool, MinVersion: tls.VersionTLS12}
 }
 
-func (a *authority) client(user string, groups ...string) (cert, key []byte) {
-	_, k, cert := a.make(&x509.Certificate{Subject: pkix.Name{CommonName: user, Organization: groups}, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
+func (a *testCA) clientCert(user string, groups ...string) (cert, key []byte) {
+	_, k, cert := a.issue(&x509.Certificate{Subject: pkix.Name{CommonName: user, Organization: groups}, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
 	der, err := x509.MarshalECPrivateKey(k)
 	if err != nil {
 		a.t.Fatal(err)
@@ -201,7 +200,7 @@ func hasTaint(n *corev1.Node, key string) bool {
 	return false
 }
 
-func (l *lab) events(c kubernetes.Interface, reason string) []corev1.Event {
+func (l *lab) listEvents(c kubernetes.Interface, reason string) []corev1.Event {
 	l.Helper()
 	all, err := c.CoreV1().Events("").List(l.Context(), metav1.ListOptions{FieldSelector: "reason=" + reason})
 	if err != nil {
@@ -210,7 +209,7 @@ func (l *lab) events(c kubernetes.Interface, reason string) []corev1.Event {
 	return all.Items
 }
 
-func (l *lab) patch(c kubernetes.Interface, node, patch string) {
+func (l *lab) patchNode(c kubernetes.Interface, node, patch string) {
 	l.Helper()
 	if _, err := c.CoreV1().Nodes().Patch(l.Context(), node, types.StrategicMergePatchType, []byte(patch), metav1.PatchOptions{}); err != nil {
 		l.Fatal(err)

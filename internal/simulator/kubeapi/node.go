@@ -14,7 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// Marks that Talos leaves on its Node.
+// Annotations and labels that Talos sets on its Node.
 const (
 	annotationCordoned         = "talos.dev/cordoned"
 	annotationOwnedLabels      = "talos.dev/owned-labels"
@@ -26,48 +26,48 @@ const (
 
 func newUUID() string { return uuid.NewString() }
 
-// register creates the node as a kubelet does, without role labels, or takes over the one that is there: a Node
-// outlasts a reset of its machine. True says that it is new.
+// register creates the Node as a kubelet does, without role labels, or takes over an existing one, since a Node outlives a reset
+// of its machine. It reports whether the Node is new.
 func (l *kubelet) register() bool {
 	fresh := l.newNode()
-	if restrictNode(l.conf.Node, fresh, nil) != nil {
+	if admitNodeWrite(l.conf.Node, fresh, nil) != nil {
 		return false
 	}
 	e, err := l.create(nodes, fresh)
 	if err == nil {
 		l.requestClientCertificate()
-		l.announce(e.object)
+		l.recordStartEvent(e.object)
 		return true
 	}
 
 	e, err = l.update(nodes, "", l.conf.Node, func(o object) error {
 		n := o.(*corev1.Node)
 		for k, v := range fresh.Labels {
-			if wellKnownLabel(k) {
+			if isWellKnownLabel(k) {
 				setLabel(n, k, v)
 			}
 		}
-		ready := condition(n, corev1.NodeReady)
+		ready := findNodeCondition(n, corev1.NodeReady)
 		conditions := fresh.Status.Conditions
 		if ready != nil && ready.Status == corev1.ConditionTrue { // the kubelet restarted: still Ready
 			conditions = n.Status.Conditions
 		}
 		n.Status = fresh.Status
-		n.Status.Conditions = keepTransitions(conditions, o.(*corev1.Node).Status.Conditions)
+		n.Status.Conditions = keepTransitionTimes(conditions, o.(*corev1.Node).Status.Conditions)
 		return nil
 	})
 	if err == nil {
-		l.announce(e.object)
+		l.recordStartEvent(e.object)
 	}
 
 	return false
 }
 
-func (l *kubelet) announce(n object) {
-	l.record(n, "kubelet", corev1.EventTypeNormal, "Starting", "Starting kubelet.")
+func (l *kubelet) recordStartEvent(n object) {
+	l.recordEvent(n, "kubelet", corev1.EventTypeNormal, "Starting", "Starting kubelet.")
 }
 
-// newNode is what the kubelet of a Talos node registers (recorded in 09-node-*-first-registered.yaml).
+// newNode returns the Node that the kubelet of a Talos node registers (recorded in 09-node-*-first-registered.yaml).
 func (l *kubelet) newNode() *corev1.Node {
 	n := &corev1.Node{ObjectMeta: metav1.ObjectMeta{
 		Name:        l.conf.Node,
@@ -81,19 +81,19 @@ func (l *kubelet) newNode() *corev1.Node {
 	for _, t := range l.conf.JoinTaints {
 		n.Spec.Taints = append(n.Spec.Taints, corev1.Taint{Key: t.Key, Value: t.Value, Effect: corev1.TaintEffect(t.Effect)})
 	}
-	if l.conf.ControlPlane && !l.conf.Schedulable && !slices.ContainsFunc(n.Spec.Taints, withKey(labelControlPlane)) {
+	if l.conf.ControlPlane && !l.conf.Schedulable && !slices.ContainsFunc(n.Spec.Taints, hasTaintKey(labelControlPlane)) {
 		n.Spec.Taints = append(n.Spec.Taints, corev1.Taint{Key: labelControlPlane, Effect: corev1.TaintEffectNoSchedule})
 	}
 	n.Spec.Taints = append(n.Spec.Taints, corev1.Taint{Key: corev1.TaintNodeNotReady, Effect: corev1.TaintEffectNoSchedule})
-	n.Status = l.status()
+	n.Status = l.nodeStatus()
 	return n
 }
 
-func (l *kubelet) status() corev1.NodeStatus {
-	at := now()
+func (l *kubelet) nodeStatus() corev1.NodeStatus {
+	at := apiNow()
 	s := corev1.NodeStatus{
 		Capacity:    l.capacity(0, 0),
-		Allocatable: l.capacity(50, 512<<20), // what Talos reserves for the system
+		Allocatable: l.capacity(50, 512<<20), // minus Talos' system reservation
 		Conditions: []corev1.NodeCondition{
 			{Type: corev1.NodeMemoryPressure, Status: corev1.ConditionFalse, Reason: "KubeletHasSufficientMemory", Message: "kubelet has sufficient memory available"},
 			{Type: corev1.NodeDiskPressure, Status: corev1.ConditionFalse, Reason: "KubeletHasNoDiskPressure", Message: "kubelet has no disk pressure"},
@@ -102,7 +102,7 @@ func (l *kubelet) status() corev1.NodeStatus {
 		},
 		DaemonEndpoints: corev1.NodeDaemonEndpoints{KubeletEndpoint: corev1.DaemonEndpoint{Port: 10250}},
 		NodeInfo: corev1.NodeSystemInfo{
-			MachineID: machineID(l.conf.Node), SystemUUID: l.systemUUID(), BootID: l.boot, KernelVersion: kernelOf(l.conf.TalosVersion),
+			MachineID: machineID(l.conf.Node), SystemUUID: l.systemUUID(), BootID: l.bootID, KernelVersion: kernelVersion(l.conf.TalosVersion),
 			OSImage: fmt.Sprintf("Talos (%s)", l.conf.TalosVersion), ContainerRuntimeVersion: "containerd://2.2.4",
 			KubeletVersion: l.conf.Version, OperatingSystem: "linux", Architecture: l.conf.Arch,
 		},
@@ -118,10 +118,10 @@ func (l *kubelet) status() corev1.NodeStatus {
 	return s
 }
 
-func (l *kubelet) capacity(lessMilli, lessBytes int64) corev1.ResourceList {
+func (l *kubelet) capacity(reservedMilliCPU, reservedBytes int64) corev1.ResourceList {
 	return corev1.ResourceList{
-		corev1.ResourceCPU:    *quantity.NewMilliQuantity(max(int64(l.conf.Cores)*1000-lessMilli, 0), quantity.DecimalSI),
-		corev1.ResourceMemory: *quantity.NewQuantity(max(l.conf.MemoryBytes-lessBytes, 0), quantity.BinarySI),
+		corev1.ResourceCPU:    *quantity.NewMilliQuantity(max(int64(l.conf.Cores)*1000-reservedMilliCPU, 0), quantity.DecimalSI),
+		corev1.ResourceMemory: *quantity.NewQuantity(max(l.conf.MemoryBytes-reservedBytes, 0), quantity.BinarySI),
 		corev1.ResourcePods:   *quantity.NewQuantity(110, quantity.DecimalSI),
 		"hugepages-1Gi":       *quantity.NewQuantity(0, quantity.DecimalSI),
 		"hugepages-2Mi":       *quantity.NewQuantity(0, quantity.DecimalSI),
@@ -135,21 +135,21 @@ func (l *kubelet) systemUUID() string {
 	return machineID(l.conf.Node)
 }
 
-// machineID is stable for a name, as a machine's is.
+// machineID derives a stable ID from a name.
 func machineID(name string) string {
 	sum := md5.Sum([]byte(name))
 	return hex.EncodeToString(sum[:])
 }
 
-// kernelOf is the kernel that a Talos release carries.
-func kernelOf(talos string) string {
-	if strings.HasPrefix(talos, "v1.13.") {
+// kernelVersion returns the kernel of a Talos release.
+func kernelVersion(talosVersion string) string {
+	if strings.HasPrefix(talosVersion, "v1.13.") {
 		return "6.18.44-talos"
 	}
 	return "6.18.50-talos"
 }
 
-func condition(n *corev1.Node, kind corev1.NodeConditionType) *corev1.NodeCondition {
+func findNodeCondition(n *corev1.Node, kind corev1.NodeConditionType) *corev1.NodeCondition {
 	for i := range n.Status.Conditions {
 		if n.Status.Conditions[i].Type == kind {
 			return &n.Status.Conditions[i]
@@ -158,14 +158,14 @@ func condition(n *corev1.Node, kind corev1.NodeConditionType) *corev1.NodeCondit
 	return nil
 }
 
-func isReady(n *corev1.Node) bool {
-	ready := condition(n, corev1.NodeReady)
+func isNodeReady(n *corev1.Node) bool {
+	ready := findNodeCondition(n, corev1.NodeReady)
 	return ready != nil && ready.Status == corev1.ConditionTrue
 }
 
-// setReady changes the Ready condition, and with Unknown or True all the others.
-func setReady(n *corev1.Node, status corev1.ConditionStatus, reason, message string) {
-	at := now()
+// setNodeReady updates the node's Ready condition and its timestamps.
+func setNodeReady(n *corev1.Node, status corev1.ConditionStatus, reason, message string) {
+	at := apiNow()
 	for i := range n.Status.Conditions {
 		c := &n.Status.Conditions[i]
 		if c.Type != corev1.NodeReady {
@@ -181,8 +181,8 @@ func setReady(n *corev1.Node, status corev1.ConditionStatus, reason, message str
 	}
 }
 
-// keepTransitions gives next the times at which conditions last changed.
-func keepTransitions(next, last []corev1.NodeCondition) []corev1.NodeCondition {
+// keepTransitionTimes returns next with the old transition time for each condition whose status is unchanged.
+func keepTransitionTimes(next, last []corev1.NodeCondition) []corev1.NodeCondition {
 	next = slices.Clone(next)
 	for i := range next {
 		for _, old := range last {

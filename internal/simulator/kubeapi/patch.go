@@ -13,28 +13,27 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// The patches that the API takes.
-var patchKinds = []string{string(types.JSONPatchType), string(types.MergePatchType), string(types.StrategicMergePatchType), string(types.ApplyPatchType)}
+var patchTypes = []string{string(types.JSONPatchType), string(types.MergePatchType), string(types.StrategicMergePatchType), string(types.ApplyPatchType)}
 
-func (s *server) patch(w http.ResponseWriter, q *request) error {
-	data, kind, err := q.body(patchKinds...)
+func (s *apiServer) servePatch(w http.ResponseWriter, q *request) error {
+	data, kind, err := q.readBody(patchTypes...)
 	if err != nil {
 		return err
 	}
 	if types.PatchType(kind) == types.ApplyPatchType {
-		return s.apply(w, q, data)
+		return s.serveApply(w, q, data)
 	}
-	e, err := s.replace(q, func(old object) (object, error) { return q.patched(old, types.PatchType(kind), data) })
+	e, err := s.updateObject(q, func(old object) (object, error) { return q.patchObject(old, types.PatchType(kind), data) })
 	if err != nil {
 		return err
 	}
-	answerJSON(w, http.StatusOK, q.shape.kind(), q.one(e))
+	writeBody(w, http.StatusOK, q.format.contentType(), q.encodeObject(e))
 	return nil
 }
 
-// apply is server-side apply by merging: it creates or merges, and keeps no record of who owns which field. So
-// unlike the real one it never takes away what an earlier apply of the same manager had.
-func (s *server) apply(w http.ResponseWriter, q *request, data []byte) error {
+// serveApply approximates server-side apply: it creates or merges without tracking field owners. Unlike the real one, it never
+// removes fields that the same manager applied earlier.
+func (s *apiServer) serveApply(w http.ResponseWriter, q *request, data []byte) error {
 	if q.query.Get("fieldManager") == "" {
 		return apierrors.NewBadRequest("PatchOptions.meta.k8s.io \"\" is invalid: fieldManager: Required value: is required for apply patch")
 	}
@@ -43,37 +42,37 @@ func (s *server) apply(w http.ResponseWriter, q *request, data []byte) error {
 		return apierrors.NewBadRequest("error decoding YAML: " + err.Error())
 	}
 
-	if s.entry(q.res, q.namespace, q.name) == nil && q.sub == "" {
-		obj, err := q.read(data)
+	if s.getStored(q.res, q.namespace, q.name) == nil && q.sub == "" {
+		obj, err := q.decodeObject(data)
 		if err != nil {
 			return err
 		}
 		obj.SetName(q.name)
-		e, err := s.insert(q, obj)
+		e, err := s.createObject(q, obj)
 		if err != nil {
 			return err
 		}
-		answerJSON(w, http.StatusCreated, q.shape.kind(), q.one(e))
+		writeBody(w, http.StatusCreated, q.format.contentType(), q.encodeObject(e))
 		return nil
 	}
 
-	e, err := s.replace(q, func(old object) (object, error) { return q.patched(old, types.StrategicMergePatchType, data) })
+	e, err := s.updateObject(q, func(old object) (object, error) { return q.patchObject(old, types.StrategicMergePatchType, data) })
 	if err != nil {
 		return err
 	}
-	answerJSON(w, http.StatusOK, q.shape.kind(), q.one(e))
+	writeBody(w, http.StatusOK, q.format.contentType(), q.encodeObject(e))
 	return nil
 }
 
-// patched applies a patch to an object.
-func (q *request) patched(old object, kind types.PatchType, patch []byte) (object, error) {
-	before := encode(old)
-	after, err := applyPatch(before, kind, patch, q.res.make())
+// patchObject returns a patched copy of old.
+func (q *request) patchObject(old object, kind types.PatchType, patch []byte) (object, error) {
+	before := mustMarshal(old)
+	after, err := applyPatch(before, kind, patch, q.res.newObject())
 	if err != nil {
 		return nil, err
 	}
-	obj := q.res.make()
-	if err := decode(after, obj); err != nil {
+	obj := q.res.newObject()
+	if err := decodeJSON(after, obj); err != nil {
 		return nil, err
 	}
 	if obj.GetName() != old.GetName() {
@@ -90,7 +89,7 @@ func applyPatch(before []byte, kind types.PatchType, patch []byte, schema object
 			return nil, apierrors.NewBadRequest(err.Error())
 		}
 		after, err := p.Apply(before)
-		if err != nil { // a test that fails, a path that is not there
+		if err != nil { // a failed test or a missing path
 			return nil, &apierrors.StatusError{ErrStatus: metav1.Status{
 				Status: metav1.StatusFailure, Code: http.StatusUnprocessableEntity,
 				Reason: metav1.StatusReasonInvalid, Message: "the server rejected our request due to an error in our request: " + err.Error(),
@@ -111,7 +110,7 @@ func applyPatch(before []byte, kind types.PatchType, patch []byte, schema object
 	return after, nil
 }
 
-// assign copies all of from into to; both have the same type.
-func assign(to, from object) {
+// copyObject overwrites to with from. Both must have the same type.
+func copyObject(to, from object) {
 	reflect.ValueOf(to).Elem().Set(reflect.ValueOf(from).Elem())
 }

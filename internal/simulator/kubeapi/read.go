@@ -11,42 +11,42 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-func (s *server) get(w http.ResponseWriter, q *request) error {
-	e := s.entry(q.res, q.namespace, q.name)
+func (s *apiServer) serveGet(w http.ResponseWriter, q *request) error {
+	e := s.getStored(q.res, q.namespace, q.name)
 	if e == nil {
 		return apierrors.NewNotFound(q.res.groupResource(), q.name)
 	}
-	answerJSON(w, http.StatusOK, q.shape.kind(), q.one(e))
+	writeBody(w, http.StatusOK, q.format.contentType(), q.encodeObject(e))
 	return nil
 }
 
-// list answers the whole list or a page of it. Later pages show the newest state and not, as etcd does, the state
-// of the first page; they carry the first page's version, so that a watch from there misses nothing.
-func (s *server) list(w http.ResponseWriter, q *request) error {
-	wanted, err := q.selector()
+// serveList serves a whole list or one page. Unlike etcd, later pages show the current state instead of the first page's
+// snapshot. They carry the first page's version, so that a watch from there misses nothing.
+func (s *apiServer) serveList(w http.ResponseWriter, q *request) error {
+	wanted, err := q.parseSelectors()
 	if err != nil {
 		return err
 	}
 	limit, _ := strconv.Atoi(q.query.Get("limit"))
-	from, err := readContinue(q.query.Get("continue"))
+	from, err := decodeContinueToken(q.query.Get("continue"))
 	if err != nil {
 		return err
 	}
 
-	all, version := s.entries(q.res, q.namespace)
+	all, version := s.listStored(q.res, q.namespace)
 	if from.Version != 0 {
 		version = from.Version
 	}
 	meta := metav1.ListMeta{ResourceVersion: strconv.FormatUint(version, 10)}
-	var page []*entry
+	var page []*storedObject
 	for i, e := range all {
-		k := key(e.object.GetNamespace(), e.object.GetName())
+		k := objectKey(e.object.GetNamespace(), e.object.GetName())
 		if k <= from.After || !wanted(e.object) {
 			continue
 		}
 		if limit > 0 && len(page) == limit {
 			last := page[len(page)-1].object
-			meta.Continue = writeContinue(place{Version: version, After: key(last.GetNamespace(), last.GetName())})
+			meta.Continue = encodeContinueToken(continueToken{Version: version, After: objectKey(last.GetNamespace(), last.GetName())})
 			if left := int64(len(all) - i); q.query.Get("labelSelector") == "" && q.query.Get("fieldSelector") == "" {
 				meta.RemainingItemCount = &left
 			}
@@ -54,21 +54,23 @@ func (s *server) list(w http.ResponseWriter, q *request) error {
 		}
 		page = append(page, e)
 	}
-	answerJSON(w, http.StatusOK, q.shape.kind(), q.many(page, meta))
+	writeBody(w, http.StatusOK, q.format.contentType(), q.encodeList(page, meta))
 
 	return nil
 }
 
-// place is where the next page begins.
-type place struct {
+// continueToken marks where the next page begins.
+type continueToken struct {
 	Version uint64 `json:"rv"`
 	After   string `json:"start"`
 }
 
-func writeContinue(p place) string { return base64.RawURLEncoding.EncodeToString(encode(p)) }
+func encodeContinueToken(p continueToken) string {
+	return base64.RawURLEncoding.EncodeToString(mustMarshal(p))
+}
 
-func readContinue(token string) (place, error) {
-	var p place
+func decodeContinueToken(token string) (continueToken, error) {
+	var p continueToken
 	if token == "" {
 		return p, nil
 	}
@@ -79,17 +81,17 @@ func readContinue(token string) (place, error) {
 	return p, nil
 }
 
-// shape is how the answer looks: the objects, a table for people, or their metadata only.
-type shape string
+// responseFormat selects full objects, a table for people, or metadata only.
+type responseFormat string
 
 const (
-	whole    shape = ""
-	tabular  shape = "Table"
-	metadata shape = "PartialObjectMetadata"
+	formatObjects  responseFormat = ""
+	formatTable    responseFormat = "Table"
+	formatMetadata responseFormat = "PartialObjectMetadata"
 )
 
-// shapeOf reads Accept. What we cannot make (protobuf, CBOR) we answer as JSON, which every client accepts too.
-func shapeOf(r *http.Request) shape {
+// negotiateFormat reads the Accept header. Protobuf and CBOR requests get JSON, which every client also accepts.
+func negotiateFormat(r *http.Request) responseFormat {
 	for accepted := range strings.SplitSeq(r.Header.Get("Accept"), ",") {
 		if !strings.HasPrefix(strings.TrimSpace(accepted), "application/json") {
 			continue
@@ -97,54 +99,54 @@ func shapeOf(r *http.Request) shape {
 		for param := range strings.SplitSeq(accepted, ";") {
 			switch strings.TrimSpace(param) {
 			case "as=Table":
-				return tabular
+				return formatTable
 			case "as=PartialObjectMetadata", "as=PartialObjectMetadataList":
-				return metadata
+				return formatMetadata
 			}
 		}
-		return whole
+		return formatObjects
 	}
-	return whole
+	return formatObjects
 }
 
-func (s shape) kind() string { return "application/json" }
+func (f responseFormat) contentType() string { return "application/json" }
 
-// one encodes an object in the shape that was asked for.
-func (q *request) one(e *entry) []byte {
-	switch q.shape {
-	case tabular:
-		return encode(q.table([]*entry{e}, metav1.ListMeta{ResourceVersion: e.object.GetResourceVersion()}))
-	case metadata:
-		return encode(partial(e.object))
+// encodeObject encodes an object in the requested format.
+func (q *request) encodeObject(e *storedObject) []byte {
+	switch q.format {
+	case formatTable:
+		return mustMarshal(q.buildTable([]*storedObject{e}, metav1.ListMeta{ResourceVersion: e.object.GetResourceVersion()}))
+	case formatMetadata:
+		return mustMarshal(partialMetadata(e.object))
 	}
 	return e.JSON()
 }
 
-// many encodes a list in the shape that was asked for.
-func (q *request) many(page []*entry, meta metav1.ListMeta) []byte {
-	switch q.shape {
-	case tabular:
-		return encode(q.table(page, meta))
-	case metadata:
+// encodeList encodes a list in the requested format.
+func (q *request) encodeList(page []*storedObject, meta metav1.ListMeta) []byte {
+	switch q.format {
+	case formatTable:
+		return mustMarshal(q.buildTable(page, meta))
+	case formatMetadata:
 		l := metav1.PartialObjectMetadataList{TypeMeta: metav1.TypeMeta{Kind: "PartialObjectMetadataList", APIVersion: "meta.k8s.io/v1"}, ListMeta: meta}
 		for _, e := range page {
-			l.Items = append(l.Items, *partial(e.object))
+			l.Items = append(l.Items, *partialMetadata(e.object))
 		}
-		return encode(l)
+		return mustMarshal(l)
 	}
 	items := make([]json.RawMessage, len(page))
 	for i, e := range page {
 		items[i] = e.JSON()
 	}
-	return encode(struct {
+	return mustMarshal(struct {
 		metav1.TypeMeta `json:",inline"`
 		metav1.ListMeta `json:"metadata"`
 		Items           []json.RawMessage `json:"items"`
 	}{metav1.TypeMeta{Kind: q.res.kind + "List", APIVersion: q.res.version.String()}, meta, items})
 }
 
-func partial(o object) *metav1.PartialObjectMetadata {
+func partialMetadata(o object) *metav1.PartialObjectMetadata {
 	p := &metav1.PartialObjectMetadata{TypeMeta: metav1.TypeMeta{Kind: "PartialObjectMetadata", APIVersion: "meta.k8s.io/v1"}}
-	copyPart(p, o, "ObjectMeta")
+	copyStructField(p, o, "ObjectMeta")
 	return p
 }

@@ -17,26 +17,26 @@ import (
 	"k8s.io/client-go/kubernetes/scheme"
 )
 
-// maxBody is the size of a request body that kube-apiserver accepts.
-const maxBody = 3 << 20
+// maxBodyBytes is kube-apiserver's limit for a request body.
+const maxBodyBytes = 3 << 20
 
-// request is what a request to a resource asks for.
+// request is a parsed API request.
 type request struct {
 	http      *http.Request
-	who       identity
+	user      identity
 	query     url.Values
 	verb      string
 	res       *resource
-	review    func(*server, *request, []byte) (any, error) // instead of res: answered, never stored
+	review    func(*apiServer, *request, []byte) (any, error) // set instead of res; reviews are never stored
 	sub       string
 	namespace string
 	name      string
-	shape     shape
+	format    responseFormat
 }
 
-// parse reads /api/v1/… and /apis/GROUP/VERSION/…, with [namespaces/NAMESPACE/]PLURAL[/NAME[/SUB]].
-func (s *server) parse(r *http.Request, who identity) (*request, error) {
-	q := &request{http: r, who: who, query: r.URL.Query(), shape: shapeOf(r)}
+// parseRequest parses /api/v1/… and /apis/GROUP/VERSION/…, followed by [namespaces/NAMESPACE/]PLURAL[/NAME[/SUB]].
+func (s *apiServer) parseRequest(r *http.Request, user identity) (*request, error) {
+	q := &request{http: r, user: user, query: r.URL.Query(), format: negotiateFormat(r)}
 	parts := strings.Split(strings.Trim(r.URL.Path, "/"), "/")
 	version := schema.GroupVersion{}
 	if parts[0] == "api" && len(parts) > 2 {
@@ -44,17 +44,17 @@ func (s *server) parse(r *http.Request, who identity) (*request, error) {
 	} else if parts[0] == "apis" && len(parts) > 3 {
 		version, parts = schema.GroupVersion{Group: parts[1], Version: parts[2]}, parts[3:]
 	} else {
-		return nil, notThere()
+		return nil, pathNotFoundError()
 	}
 
 	// "namespaces/x" and "namespaces/x/status" are the namespace itself, "namespaces/x/pods" is not.
 	if parts[0] == "namespaces" && len(parts) > 2 && parts[2] != "status" {
 		q.namespace, parts = parts[1], parts[2:]
 	}
-	if q.review = reviews[version.String()+"/"+parts[0]]; q.review == nil {
-		q.res = find(version, parts[0])
+	if q.review = selfReviews[version.String()+"/"+parts[0]]; q.review == nil {
+		q.res = findResource(version, parts[0])
 		if q.res == nil || len(parts) > 3 || (q.namespace != "" && !q.res.namespaced) {
-			return nil, notThere()
+			return nil, pathNotFoundError()
 		}
 	}
 
@@ -63,15 +63,15 @@ func (s *server) parse(r *http.Request, who identity) (*request, error) {
 	}
 	if len(parts) > 2 {
 		q.sub = parts[2]
-		if !q.res.has(q.sub) {
-			return nil, notThere()
+		if !q.res.hasSubresource(q.sub) {
+			return nil, pathNotFoundError()
 		}
 	}
 
-	return q, q.findVerb()
+	return q, q.resolveVerb()
 }
 
-func (q *request) findVerb() error {
+func (q *request) resolveVerb() error {
 	switch q.http.Method {
 	case http.MethodGet, http.MethodHead:
 		watching, _ := strconv.ParseBool(q.query.Get("watch"))
@@ -95,17 +95,17 @@ func (q *request) findVerb() error {
 			q.verb = "deletecollection"
 		}
 	default:
-		return notAllowed(q.http.Method, schema.GroupResource{})
+		return methodNotAllowedError(q.http.Method, schema.GroupResource{})
 	}
 
-	return q.fits()
+	return q.checkVerb()
 }
 
-// fits refuses combinations of verb and path that do not exist.
-func (q *request) fits() error {
+// checkVerb rejects invalid combinations of verb and path.
+func (q *request) checkVerb() error {
 	if q.review != nil {
 		if q.verb != "create" {
-			return notAllowed(q.http.Method, schema.GroupResource{})
+			return methodNotAllowedError(q.http.Method, schema.GroupResource{})
 		}
 		return nil
 	}
@@ -121,27 +121,28 @@ func (q *request) fits() error {
 		bad = q.sub == "eviction" || (q.res.namespaced && q.namespace == "")
 	}
 	if bad {
-		return notAllowed(q.http.Method, q.res.groupResource())
+		return methodNotAllowedError(q.http.Method, q.res.groupResource())
 	}
 	return nil
 }
 
 const (
-	jsonBody  = "application/json"
-	protoBody = "application/vnd.kubernetes.protobuf" // what client-go's typed clients send
+	jsonMediaType     = "application/json"
+	protobufMediaType = "application/vnd.kubernetes.protobuf" // sent by client-go's typed clients
 )
 
-// body reads a body of one of these kinds; where JSON is one, protobuf is too, and becomes JSON here.
-func (q *request) body(kinds ...string) ([]byte, string, error) {
+// readBody returns the body and its media type, which must be one of kinds. Where JSON is allowed, it also accepts protobuf and
+// converts it to JSON.
+func (q *request) readBody(kinds ...string) ([]byte, string, error) {
 	kind, _, _ := mime.ParseMediaType(q.http.Header.Get("Content-Type"))
 	if kind == "" {
-		kind = jsonBody
+		kind = jsonMediaType
 	}
-	proto := kind == protoBody && slices.Contains(kinds, jsonBody)
+	proto := kind == protobufMediaType && slices.Contains(kinds, jsonMediaType)
 	if !proto && !slices.Contains(kinds, kind) {
-		return nil, "", unsupported(kind, kinds)
+		return nil, "", unsupportedMediaTypeError(kind, kinds)
 	}
-	data, err := io.ReadAll(http.MaxBytesReader(nil, q.http.Body, maxBody))
+	data, err := io.ReadAll(http.MaxBytesReader(nil, q.http.Body, maxBodyBytes))
 	if err != nil {
 		return nil, "", apierrors.NewRequestEntityTooLargeError(err.Error())
 	}
@@ -153,20 +154,20 @@ func (q *request) body(kinds ...string) ([]byte, string, error) {
 		return nil, "", apierrors.NewBadRequest(err.Error())
 	}
 	obj.GetObjectKind().SetGroupVersionKind(*gvk)
-	return encode(obj), jsonBody, nil
+	return mustMarshal(obj), jsonMediaType, nil
 }
 
-func unsupported(kind string, kinds []string) error {
+func unsupportedMediaTypeError(kind string, kinds []string) error {
 	return &apierrors.StatusError{ErrStatus: metav1.Status{
 		Status: metav1.StatusFailure, Code: http.StatusUnsupportedMediaType, Reason: metav1.StatusReasonUnsupportedMediaType,
 		Message: "the body of the request was in an unknown format - accepted media types include: " + strings.Join(kinds, ", ") + " (got " + kind + ")",
 	}}
 }
 
-func (q *request) dryRun() bool { return q.query.Get("dryRun") == metav1.DryRunAll }
+func (q *request) isDryRun() bool { return q.query.Get("dryRun") == metav1.DryRunAll }
 
-// selector makes the function that says which objects the request is about.
-func (q *request) selector() (func(object) bool, error) {
+// parseSelectors returns a predicate for the request's label and field selectors.
+func (q *request) parseSelectors() (func(object) bool, error) {
 	byLabel, err := labels.Parse(q.query.Get("labelSelector"))
 	if err != nil {
 		return nil, apierrors.NewBadRequest("unable to parse requirement: " + err.Error())
@@ -175,7 +176,7 @@ func (q *request) selector() (func(object) bool, error) {
 	if err != nil {
 		return nil, apierrors.NewBadRequest(err.Error())
 	}
-	known := q.res.fieldsOf(q.res.make())
+	known := q.res.selectableFields(q.res.newObject())
 	for _, need := range byField.Requirements() {
 		if !known.Has(need.Field) {
 			return nil, apierrors.NewBadRequest("field label not supported: " + need.Field)
@@ -185,11 +186,11 @@ func (q *request) selector() (func(object) bool, error) {
 		return func(object) bool { return true }, nil
 	}
 	return func(o object) bool {
-		return byLabel.Matches(labels.Set(o.GetLabels())) && (byField.Empty() || byField.Matches(q.res.fieldsOf(o)))
+		return byLabel.Matches(labels.Set(o.GetLabels())) && (byField.Empty() || byField.Matches(q.res.selectableFields(o)))
 	}, nil
 }
 
-func (r *resource) fieldsOf(o object) fields.Set {
+func (r *resource) selectableFields(o object) fields.Set {
 	set := fields.Set{"metadata.name": o.GetName()}
 	if r.namespaced {
 		set["metadata.namespace"] = o.GetNamespace()

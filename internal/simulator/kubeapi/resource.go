@@ -16,59 +16,59 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 )
 
-// resource is one line of the API: how objects of a kind are called, made and selected.
+// resource describes one API resource: its names, its constructor and its selectable fields.
 type resource struct {
-	version    schema.GroupVersion
-	plural     string
-	kind       string
-	namespaced bool
-	short      []string
-	all        bool   // of the category "all" (kubectl get all)
-	subs       string // subresources, space separated
-	generation bool   // counts changes of its spec
-	make       func() object
-	fields     func(object) fields.Set // selectable beyond name and namespace; may be nil
+	version       schema.GroupVersion
+	plural        string
+	kind          string
+	namespaced    bool
+	shortNames    []string
+	inCategoryAll bool   // listed by kubectl get all
+	subresources  string // space-separated
+	hasGeneration bool   // metadata.generation counts spec changes
+	newObject     func() object
+	fields        func(object) fields.Set // selectable beyond name and namespace; may be nil
 }
 
-// The resources that the simulator itself works with.
+// Resources that the simulator itself uses.
 var (
-	nodes      = &resource{version: corev1.SchemeGroupVersion, plural: "nodes", kind: "Node", short: []string{"no"}, subs: "status", make: func() object { return &corev1.Node{} }, fields: nodeFields}
-	namespaces = &resource{version: corev1.SchemeGroupVersion, plural: "namespaces", kind: "Namespace", short: []string{"ns"}, subs: "status", make: func() object { return &corev1.Namespace{} }, fields: namespaceFields}
-	pods       = &resource{version: corev1.SchemeGroupVersion, plural: "pods", kind: "Pod", namespaced: true, short: []string{"po"}, all: true, subs: "status eviction", generation: true, make: func() object { return &corev1.Pod{} }, fields: podFields}
-	events     = &resource{version: corev1.SchemeGroupVersion, plural: "events", kind: "Event", namespaced: true, short: []string{"ev"}, make: func() object { return &corev1.Event{} }, fields: eventFields}
-	configmaps = &resource{version: corev1.SchemeGroupVersion, plural: "configmaps", kind: "ConfigMap", namespaced: true, short: []string{"cm"}, make: func() object { return &corev1.ConfigMap{} }}
-	secrets    = &resource{version: corev1.SchemeGroupVersion, plural: "secrets", kind: "Secret", namespaced: true, make: func() object { return &corev1.Secret{} }, fields: secretFields}
-	services   = &resource{version: corev1.SchemeGroupVersion, plural: "services", kind: "Service", namespaced: true, short: []string{"svc"}, all: true, subs: "status", make: func() object { return &corev1.Service{} }}
-	endpoints  = &resource{version: corev1.SchemeGroupVersion, plural: "endpoints", kind: "Endpoints", namespaced: true, short: []string{"ep"}, make: func() object { return &corev1.Endpoints{} }} //nolint:staticcheck // deprecated, and still what "kubernetes" has
-	accounts   = &resource{version: corev1.SchemeGroupVersion, plural: "serviceaccounts", kind: "ServiceAccount", namespaced: true, short: []string{"sa"}, make: func() object { return &corev1.ServiceAccount{} }}
+	nodes           = &resource{version: corev1.SchemeGroupVersion, plural: "nodes", kind: "Node", shortNames: []string{"no"}, subresources: "status", newObject: func() object { return &corev1.Node{} }, fields: nodeFields}
+	namespaces      = &resource{version: corev1.SchemeGroupVersion, plural: "namespaces", kind: "Namespace", shortNames: []string{"ns"}, subresources: "status", newObject: func() object { return &corev1.Namespace{} }, fields: namespaceFields}
+	pods            = &resource{version: corev1.SchemeGroupVersion, plural: "pods", kind: "Pod", namespaced: true, shortNames: []string{"po"}, inCategoryAll: true, subresources: "status eviction", hasGeneration: true, newObject: func() object { return &corev1.Pod{} }, fields: podFields}
+	events          = &resource{version: corev1.SchemeGroupVersion, plural: "events", kind: "Event", namespaced: true, shortNames: []string{"ev"}, newObject: func() object { return &corev1.Event{} }, fields: eventFields}
+	configmaps      = &resource{version: corev1.SchemeGroupVersion, plural: "configmaps", kind: "ConfigMap", namespaced: true, shortNames: []string{"cm"}, newObject: func() object { return &corev1.ConfigMap{} }}
+	secrets         = &resource{version: corev1.SchemeGroupVersion, plural: "secrets", kind: "Secret", namespaced: true, newObject: func() object { return &corev1.Secret{} }, fields: secretFields}
+	services        = &resource{version: corev1.SchemeGroupVersion, plural: "services", kind: "Service", namespaced: true, shortNames: []string{"svc"}, inCategoryAll: true, subresources: "status", newObject: func() object { return &corev1.Service{} }}
+	endpoints       = &resource{version: corev1.SchemeGroupVersion, plural: "endpoints", kind: "Endpoints", namespaced: true, shortNames: []string{"ep"}, newObject: func() object { return &corev1.Endpoints{} }} //nolint:staticcheck // deprecated, and still what "kubernetes" has
+	serviceAccounts = &resource{version: corev1.SchemeGroupVersion, plural: "serviceaccounts", kind: "ServiceAccount", namespaced: true, shortNames: []string{"sa"}, newObject: func() object { return &corev1.ServiceAccount{} }}
 
-	deployments = &resource{version: appsv1.SchemeGroupVersion, plural: "deployments", kind: "Deployment", namespaced: true, short: []string{"deploy"}, all: true, subs: "status", generation: true, make: func() object { return &appsv1.Deployment{} }}
-	replicasets = &resource{version: appsv1.SchemeGroupVersion, plural: "replicasets", kind: "ReplicaSet", namespaced: true, short: []string{"rs"}, all: true, subs: "status", generation: true, make: func() object { return &appsv1.ReplicaSet{} }}
-	daemonsets  = &resource{version: appsv1.SchemeGroupVersion, plural: "daemonsets", kind: "DaemonSet", namespaced: true, short: []string{"ds"}, all: true, subs: "status", generation: true, make: func() object { return &appsv1.DaemonSet{} }}
+	deployments = &resource{version: appsv1.SchemeGroupVersion, plural: "deployments", kind: "Deployment", namespaced: true, shortNames: []string{"deploy"}, inCategoryAll: true, subresources: "status", hasGeneration: true, newObject: func() object { return &appsv1.Deployment{} }}
+	replicasets = &resource{version: appsv1.SchemeGroupVersion, plural: "replicasets", kind: "ReplicaSet", namespaced: true, shortNames: []string{"rs"}, inCategoryAll: true, subresources: "status", hasGeneration: true, newObject: func() object { return &appsv1.ReplicaSet{} }}
+	daemonsets  = &resource{version: appsv1.SchemeGroupVersion, plural: "daemonsets", kind: "DaemonSet", namespaced: true, shortNames: []string{"ds"}, inCategoryAll: true, subresources: "status", hasGeneration: true, newObject: func() object { return &appsv1.DaemonSet{} }}
 
-	leases         = &resource{version: coordinationv1.SchemeGroupVersion, plural: "leases", kind: "Lease", namespaced: true, make: func() object { return &coordinationv1.Lease{} }}
-	csrs           = &resource{version: certificatesv1.SchemeGroupVersion, plural: "certificatesigningrequests", kind: "CertificateSigningRequest", short: []string{"csr"}, subs: "status approval", make: func() object { return &certificatesv1.CertificateSigningRequest{} }, fields: csrFields}
-	volumes        = &resource{version: corev1.SchemeGroupVersion, plural: "persistentvolumes", kind: "PersistentVolume", short: []string{"pv"}, subs: "status", make: func() object { return &corev1.PersistentVolume{} }}
-	claims         = &resource{version: corev1.SchemeGroupVersion, plural: "persistentvolumeclaims", kind: "PersistentVolumeClaim", namespaced: true, short: []string{"pvc"}, subs: "status", make: func() object { return &corev1.PersistentVolumeClaim{} }}
-	attachments    = &resource{version: storagev1.SchemeGroupVersion, plural: "volumeattachments", kind: "VolumeAttachment", subs: "status", make: func() object { return &storagev1.VolumeAttachment{} }}
-	endpointSlices = &resource{version: discoveryv1.SchemeGroupVersion, plural: "endpointslices", kind: "EndpointSlice", namespaced: true, generation: true, make: func() object { return &discoveryv1.EndpointSlice{} }}
-	budgets        = &resource{version: policyv1.SchemeGroupVersion, plural: "poddisruptionbudgets", kind: "PodDisruptionBudget", namespaced: true, short: []string{"pdb"}, subs: "status", generation: true, make: func() object { return &policyv1.PodDisruptionBudget{} }}
+	leases         = &resource{version: coordinationv1.SchemeGroupVersion, plural: "leases", kind: "Lease", namespaced: true, newObject: func() object { return &coordinationv1.Lease{} }}
+	csrs           = &resource{version: certificatesv1.SchemeGroupVersion, plural: "certificatesigningrequests", kind: "CertificateSigningRequest", shortNames: []string{"csr"}, subresources: "status approval", newObject: func() object { return &certificatesv1.CertificateSigningRequest{} }, fields: csrFields}
+	volumes        = &resource{version: corev1.SchemeGroupVersion, plural: "persistentvolumes", kind: "PersistentVolume", shortNames: []string{"pv"}, subresources: "status", newObject: func() object { return &corev1.PersistentVolume{} }}
+	claims         = &resource{version: corev1.SchemeGroupVersion, plural: "persistentvolumeclaims", kind: "PersistentVolumeClaim", namespaced: true, shortNames: []string{"pvc"}, subresources: "status", newObject: func() object { return &corev1.PersistentVolumeClaim{} }}
+	attachments    = &resource{version: storagev1.SchemeGroupVersion, plural: "volumeattachments", kind: "VolumeAttachment", subresources: "status", newObject: func() object { return &storagev1.VolumeAttachment{} }}
+	endpointSlices = &resource{version: discoveryv1.SchemeGroupVersion, plural: "endpointslices", kind: "EndpointSlice", namespaced: true, hasGeneration: true, newObject: func() object { return &discoveryv1.EndpointSlice{} }}
+	budgets        = &resource{version: policyv1.SchemeGroupVersion, plural: "poddisruptionbudgets", kind: "PodDisruptionBudget", namespaced: true, shortNames: []string{"pdb"}, subresources: "status", hasGeneration: true, newObject: func() object { return &policyv1.PodDisruptionBudget{} }}
 )
 
-// resources is the whole API, in the order of discovery.
+// resources lists every resource, in discovery order.
 var resources = []*resource{
-	configmaps, endpoints, events, namespaces, nodes, claims, volumes, pods, secrets, accounts, services,
+	configmaps, endpoints, events, namespaces, nodes, claims, volumes, pods, secrets, serviceAccounts, services,
 	daemonsets, deployments, replicasets,
-	{version: appsv1.SchemeGroupVersion, plural: "statefulsets", kind: "StatefulSet", namespaced: true, short: []string{"sts"}, all: true, subs: "status", generation: true, make: func() object { return &appsv1.StatefulSet{} }},
+	{version: appsv1.SchemeGroupVersion, plural: "statefulsets", kind: "StatefulSet", namespaced: true, shortNames: []string{"sts"}, inCategoryAll: true, subresources: "status", hasGeneration: true, newObject: func() object { return &appsv1.StatefulSet{} }},
 	csrs, leases, endpointSlices, budgets, attachments,
-	{version: rbacv1.SchemeGroupVersion, plural: "clusterrolebindings", kind: "ClusterRoleBinding", make: func() object { return &rbacv1.ClusterRoleBinding{} }},
-	{version: rbacv1.SchemeGroupVersion, plural: "clusterroles", kind: "ClusterRole", make: func() object { return &rbacv1.ClusterRole{} }},
-	{version: rbacv1.SchemeGroupVersion, plural: "rolebindings", kind: "RoleBinding", namespaced: true, make: func() object { return &rbacv1.RoleBinding{} }},
-	{version: rbacv1.SchemeGroupVersion, plural: "roles", kind: "Role", namespaced: true, make: func() object { return &rbacv1.Role{} }},
+	{version: rbacv1.SchemeGroupVersion, plural: "clusterrolebindings", kind: "ClusterRoleBinding", newObject: func() object { return &rbacv1.ClusterRoleBinding{} }},
+	{version: rbacv1.SchemeGroupVersion, plural: "clusterroles", kind: "ClusterRole", newObject: func() object { return &rbacv1.ClusterRole{} }},
+	{version: rbacv1.SchemeGroupVersion, plural: "rolebindings", kind: "RoleBinding", namespaced: true, newObject: func() object { return &rbacv1.RoleBinding{} }},
+	{version: rbacv1.SchemeGroupVersion, plural: "roles", kind: "Role", namespaced: true, newObject: func() object { return &rbacv1.Role{} }},
 }
 
-// find gives the resource of a path, nil if the API has none such.
-func find(version schema.GroupVersion, plural string) *resource {
+// findResource returns nil if the API has no such resource.
+func findResource(version schema.GroupVersion, plural string) *resource {
 	for _, r := range resources {
 		if r.plural == plural && r.version == version {
 			return r
@@ -81,11 +81,10 @@ func (r *resource) groupResource() schema.GroupResource {
 	return schema.GroupResource{Group: r.version.Group, Resource: r.plural}
 }
 
-func (r *resource) kindVersion() schema.GroupVersionKind { return r.version.WithKind(r.kind) }
+func (r *resource) groupVersionKind() schema.GroupVersionKind { return r.version.WithKind(r.kind) }
 
-// has says whether the resource has a subresource.
-func (r *resource) has(sub string) bool {
-	for s := range strings.FieldsSeq(r.subs) {
+func (r *resource) hasSubresource(sub string) bool {
+	for s := range strings.FieldsSeq(r.subresources) {
 		if s == sub {
 			return true
 		}
@@ -95,8 +94,8 @@ func (r *resource) has(sub string) bool {
 
 func (r *resource) singular() string { return strings.ToLower(r.kind) }
 
-// part gives a field of a typed object, "Spec" or "Status"; nil if it has none.
-func part(o object, name string) any {
+// structField returns a field of a typed object, such as "Spec" or "Status", or nil if it has none.
+func structField(o object, name string) any {
 	f := reflect.ValueOf(o).Elem().FieldByName(name)
 	if !f.IsValid() {
 		return nil
@@ -104,8 +103,8 @@ func part(o object, name string) any {
 	return f.Interface()
 }
 
-// copyPart sets to's field from from's.
-func copyPart(to, from object, name string) {
+// copyStructField deep-copies the named field, if the type has it.
+func copyStructField(to, from object, name string) {
 	f := reflect.ValueOf(to).Elem().FieldByName(name)
 	if f.IsValid() {
 		f.Set(reflect.ValueOf(from.DeepCopyObject()).Elem().FieldByName(name))
@@ -114,7 +113,7 @@ func copyPart(to, from object, name string) {
 
 func nodeFields(o object) fields.Set {
 	n := o.(*corev1.Node)
-	return fields.Set{"spec.unschedulable": boolText(n.Spec.Unschedulable)}
+	return fields.Set{"spec.unschedulable": formatBool(n.Spec.Unschedulable)}
 }
 
 func namespaceFields(o object) fields.Set {
@@ -128,7 +127,7 @@ func podFields(o object) fields.Set {
 		"spec.restartPolicy":       string(p.Spec.RestartPolicy),
 		"spec.schedulerName":       p.Spec.SchedulerName,
 		"spec.serviceAccountName":  p.Spec.ServiceAccountName,
-		"spec.hostNetwork":         boolText(p.Spec.HostNetwork),
+		"spec.hostNetwork":         formatBool(p.Spec.HostNetwork),
 		"status.phase":             string(p.Status.Phase),
 		"status.podIP":             p.Status.PodIP,
 		"status.nominatedNodeName": p.Status.NominatedNodeName,
@@ -158,7 +157,7 @@ func csrFields(o object) fields.Set {
 	return fields.Set{"spec.signerName": o.(*certificatesv1.CertificateSigningRequest).Spec.SignerName}
 }
 
-func boolText(b bool) string {
+func formatBool(b bool) string {
 	if b {
 		return "true"
 	}

@@ -11,20 +11,20 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 )
 
-// restrict applies NodeRestriction to a request that writes a Node. old is nil for a create.
-func (q *request) restrict(obj, old object) error {
-	node, isNode := q.who.node()
+// checkNodeRestriction applies NodeRestriction to a request that writes a Node. For a create, old is nil.
+func (q *request) checkNodeRestriction(obj, old object) error {
+	node, isNode := q.user.nodeName()
 	next, writesNode := obj.(*corev1.Node)
 	if !isNode || !writesNode {
 		return nil
 	}
 	before, _ := old.(*corev1.Node)
-	return restrictNode(node, next, before)
+	return admitNodeWrite(node, next, before)
 }
 
-// restrictNode is the admission plugin NodeRestriction (kubernetes, plugin/pkg/admission/noderestriction, admitNode): it returns why
-// a kubelet may not write next. old is nil when the kubelet registers, the only time at which it may set taints.
-func restrictNode(kubelet string, next, old *corev1.Node) error {
+// admitNodeWrite implements the NodeRestriction admission plugin (kubernetes, plugin/pkg/admission/noderestriction, admitNode).
+// It returns an error if the kubelet may not write next. When the kubelet registers, old is nil; only then may it set taints.
+func admitNodeWrite(kubelet string, next, old *corev1.Node) error {
 	forbid := func(format string, args ...any) error {
 		return apierrors.NewForbidden(nodes.groupResource(), next.Name, fmt.Errorf(format, args...))
 	}
@@ -58,23 +58,23 @@ func forbiddenLabels(next, old map[string]string) string {
 	maps.DeleteFunc(both, func(key, _ string) bool {
 		was, had := old[key]
 		is, has := next[key]
-		return had == has && was == is || !reservedLabel(key)
+		return had == has && was == is || !isReservedLabel(key)
 	})
 	return strings.Join(slices.Sorted(maps.Keys(both)), ", ")
 }
 
-// reservedLabel reports whether a kubelet must leave a label alone (k8s.io/kubelet, pkg/apis/well_known_labels.go).
-func reservedLabel(key string) bool {
+// isReservedLabel reports whether kubelets are forbidden to change a label (k8s.io/kubelet, pkg/apis/well_known_labels.go).
+func isReservedLabel(key string) bool {
 	prefix, _, found := strings.Cut(key, "/")
 	in := func(domain string) bool { return prefix == domain || strings.HasSuffix(prefix, "."+domain) }
-	if !found || wellKnownLabel(key) || in(corev1.LabelNamespaceSuffixKubelet) || in(corev1.LabelNamespaceSuffixNode) {
+	if !found || isWellKnownLabel(key) || in(corev1.LabelNamespaceSuffixKubelet) || in(corev1.LabelNamespaceSuffixNode) {
 		return false
 	}
 	return in("kubernetes.io") || in("k8s.io")
 }
 
-// wellKnownLabel reports whether a kubelet sets a label at each start, and not only when it registers.
-func wellKnownLabel(key string) bool {
+// isWellKnownLabel reports whether a kubelet sets a label at every start, not only at registration.
+func isWellKnownLabel(key string) bool {
 	switch key {
 	case corev1.LabelHostname, corev1.LabelOSStable, corev1.LabelArchStable, "beta.kubernetes.io/os", "beta.kubernetes.io/arch",
 		corev1.LabelTopologyZone, corev1.LabelTopologyRegion, corev1.LabelFailureDomainBetaZone, corev1.LabelFailureDomainBetaRegion,

@@ -8,7 +8,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-func TestOneRefusedChangeKeepsAllOfAWorkersFromBeingMade(t *testing.T) {
+func TestOneRefusedChangeBlocksAllChangesOfAWorker(t *testing.T) {
 	const taint = `{"spec":{"taints":[{"key":"pool","value":"db","effect":"NoSchedule"}]}}`
 	tainted := func(k *world.Kubelet) { k.Taints = map[string]string{"pool": "db:NoSchedule"} }
 	joinsTainted := func(k *world.Kubelet) {
@@ -28,32 +28,32 @@ func TestOneRefusedChangeKeepsAllOfAWorkersFromBeingMade(t *testing.T) {
 		t.Run(c.why, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				l := newLab(t, 100)
-				admin := l.admin()
+				admin := l.adminClient()
 				run := func(rack string, change func(*world.Kubelet)) func() {
-					return l.kubelet("w-1", func(k *world.Kubelet) {
+					return l.startKubelet("w-1", func(k *world.Kubelet) {
 						k.Labels, k.Annotations = map[string]string{"rack": rack}, map[string]string{"rack": rack}
 						change(k)
 					})
 				}
 				has := func(rack string) bool {
-					n := l.node(admin, "w-1")
+					n := l.getNode(admin, "w-1")
 					return n.Labels["rack"] == rack && n.Annotations["rack"] == rack
 				}
 				stop := run("a", c.before)
-				l.until("the first config is in effect", func() bool { return has("a") })
+				l.eventually("the first config is in effect", func() bool { return has("a") })
 				stop()
 
 				stop = run("b", c.after)
 				time.Sleep(l.world.Real(3 * time.Minute))
-				if refused := l.kube.GoingDown("prod", "w-1", true); !refused || !has("a") || l.node(admin, "w-1").Spec.Unschedulable {
-					t.Fatalf("cordon refused: %v; the node is %v", refused, l.node(admin, "w-1"))
+				if refused := l.kube.NodeShutdown("prod", "w-1", true); !refused || !has("a") || l.getNode(admin, "w-1").Spec.Unschedulable {
+					t.Fatalf("cordon refused: %v; the node is %v", refused, l.getNode(admin, "w-1"))
 				}
 				stop()
 
 				run("b", c.after)
 				time.Sleep(l.world.Real(time.Minute))
-				l.patch(admin, "w-1", c.remedy)
-				l.until("the second config is in effect", func() bool { return has("b") })
+				l.patchNode(admin, "w-1", c.remedy)
+				l.eventually("the second config is in effect", func() bool { return has("b") })
 			})
 		})
 	}
@@ -62,15 +62,15 @@ func TestOneRefusedChangeKeepsAllOfAWorkersFromBeingMade(t *testing.T) {
 func TestAKubeletSetsItsLabelsAndTaintsOnlyWhenItRegisters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, 100)
-		admin := l.admin()
+		admin := l.adminClient()
 		for _, key := range []string{"first", "second"} {
-			stop := l.kubelet("w-1", func(k *world.Kubelet) {
+			stop := l.startKubelet("w-1", func(k *world.Kubelet) {
 				k.JoinLabels, k.JoinTaints = map[string]string{key: "yes"}, []world.Taint{{Key: key, Effect: "NoSchedule"}}
 			})
 			time.Sleep(l.world.Real(time.Minute))
 			stop()
 		}
-		if n := l.node(admin, "w-1"); n.Labels["first"] == "" || !hasTaint(n, "first") || n.Labels["second"] != "" || hasTaint(n, "second") {
+		if n := l.getNode(admin, "w-1"); n.Labels["first"] == "" || !hasTaint(n, "first") || n.Labels["second"] != "" || hasTaint(n, "second") {
 			t.Errorf("labels %v, taints %v", n.Labels, n.Spec.Taints)
 		}
 	})

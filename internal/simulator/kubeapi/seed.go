@@ -12,10 +12,10 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// seed makes what a Talos cluster has from its first minute (09-objects-default-config.txt), as far as anybody
-// looks at it. What is there already stays.
-func (c *cluster) seed(conf world.APIServer) {
-	if c.entry(namespaces, "", metav1.NamespaceDefault) != nil {
+// createDefaultObjects creates the relevant objects that a Talos cluster starts with (09-objects-default-config.txt). It does
+// nothing if the cluster is already initialized.
+func (c *cluster) createDefaultObjects(conf world.APIServer) {
+	if c.getStored(namespaces, "", metav1.NamespaceDefault) != nil {
 		return
 	}
 	for _, name := range []string{metav1.NamespaceDefault, corev1.NamespaceNodeLease, metav1.NamespacePublic, metav1.NamespaceSystem} {
@@ -23,7 +23,7 @@ func (c *cluster) seed(conf world.APIServer) {
 			ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{corev1.LabelMetadataName: name}},
 			Status:     corev1.NamespaceStatus{Phase: corev1.NamespaceActive},
 		})
-		c.create(accounts, &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Namespace: name, Name: "default"}})
+		c.create(serviceAccounts, &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Namespace: name, Name: "default"}})
 	}
 
 	c.create(services, &corev1.Service{
@@ -37,42 +37,42 @@ func (c *cluster) seed(conf world.APIServer) {
 		ObjectMeta: metav1.ObjectMeta{Namespace: metav1.NamespaceSystem, Name: "bootstrap-token-" + rand.String(6)},
 		Type:       corev1.SecretTypeBootstrapToken,
 	})
-	c.create(daemonsets, systemDaemon("kube-flannel", "ghcr.io/siderolabs/flannel:v0.28.4"))
-	c.create(daemonsets, systemDaemon("kube-proxy", "registry.k8s.io/kube-proxy:"+conf.Version))
-	c.create(deployments, coreDNS())
+	c.create(daemonsets, newSystemDaemonSet("kube-flannel", "ghcr.io/siderolabs/flannel:v0.28.4"))
+	c.create(daemonsets, newSystemDaemonSet("kube-proxy", "registry.k8s.io/kube-proxy:"+conf.Version))
+	c.create(deployments, newCoreDNSDeployment())
 	c.create(configmaps, &corev1.ConfigMap{
-		ObjectMeta: metav1.ObjectMeta{Namespace: metav1.NamespaceSystem, Name: inventory},
+		ObjectMeta: metav1.ObjectMeta{Namespace: metav1.NamespaceSystem, Name: inventoryName},
 		Data:       map[string]string{"kube-system_kube-flannel_apps_DaemonSet": "", "kube-system_kube-proxy_apps_DaemonSet": "", "kube-system_coredns_apps_Deployment": ""},
 	})
 }
 
-// publishRoots tells the pods of each namespace whom to believe, as the controller manager that started last knows it.
-func (c *cluster) publishRoots(roots []byte) {
+// publishRootCAs writes the kube-root-ca.crt ConfigMap to every namespace. The controller manager that started last wins.
+func (c *cluster) publishRootCAs(roots []byte) {
 	if len(roots) == 0 {
 		return
 	}
-	for _, ns := range list[*corev1.Namespace](c, namespaces, "") {
+	for _, ns := range listTyped[*corev1.Namespace](c, namespaces, "") {
 		m := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: ns.Name, Name: "kube-root-ca.crt"}, Data: map[string]string{"ca.crt": string(roots)}}
-		if old, ok := get[*corev1.ConfigMap](c, configmaps, ns.Name, m.Name); ok {
-			modify(c, configmaps, old, func(old *corev1.ConfigMap) { old.Data = m.Data })
+		if old, ok := getTyped[*corev1.ConfigMap](c, configmaps, ns.Name, m.Name); ok {
+			updateTyped(c, configmaps, old, func(old *corev1.ConfigMap) { old.Data = m.Data })
 			continue
 		}
 		c.create(configmaps, m)
 	}
 }
 
-// inventory is where Talos writes down what it has made from manifests.
-const inventory = "talos-bootstrap-manifests-inventory"
+// inventoryName is the ConfigMap in which Talos records the objects that it created from manifests.
+const inventoryName = "talos-bootstrap-manifests-inventory"
 
-func systemMeta(name string) (metav1.ObjectMeta, *metav1.LabelSelector, map[string]string) {
+func systemWorkloadMeta(name string) (metav1.ObjectMeta, *metav1.LabelSelector, map[string]string) {
 	own := map[string]string{"k8s-app": strings.TrimPrefix(name, "kube-")}
-	made := map[string]string{"config.k8s.io/owning-inventory": inventory}
+	made := map[string]string{"config.k8s.io/owning-inventory": inventoryName}
 	return metav1.ObjectMeta{Namespace: metav1.NamespaceSystem, Name: name, Labels: own, Annotations: made}, &metav1.LabelSelector{MatchLabels: own}, own
 }
 
-// systemDaemon runs on every node, whatever its taints.
-func systemDaemon(name, image string) *appsv1.DaemonSet {
-	meta, selector, own := systemMeta(name)
+// newSystemDaemonSet returns a DaemonSet that runs on every node, regardless of taints.
+func newSystemDaemonSet(name, image string) *appsv1.DaemonSet {
+	meta, selector, own := systemWorkloadMeta(name)
 	return &appsv1.DaemonSet{ObjectMeta: meta, Spec: appsv1.DaemonSetSpec{Selector: selector, Template: corev1.PodTemplateSpec{
 		ObjectMeta: metav1.ObjectMeta{Labels: own},
 		Spec: corev1.PodSpec{
@@ -82,8 +82,8 @@ func systemDaemon(name, image string) *appsv1.DaemonSet {
 	}}}
 }
 
-func coreDNS() *appsv1.Deployment {
-	meta, selector, own := systemMeta("coredns")
+func newCoreDNSDeployment() *appsv1.Deployment {
+	meta, selector, own := systemWorkloadMeta("coredns")
 	two := int32(2)
 	return &appsv1.Deployment{ObjectMeta: meta, Spec: appsv1.DeploymentSpec{Replicas: &two, Selector: selector, Template: corev1.PodTemplateSpec{
 		ObjectMeta: metav1.ObjectMeta{Labels: own},

@@ -17,48 +17,48 @@ import (
 // requestTimeout ends a request that etcd does not answer (kube-apiserver's --request-timeout).
 const requestTimeout = time.Minute
 
-// server is one kube-apiserver.
-type server struct {
+// apiServer is one simulated kube-apiserver.
+type apiServer struct {
 	*cluster
 	conf     world.APIServer
 	inflight sync.WaitGroup
 	verified sync.Map // until when a client certificate is valid, by its bytes
 }
 
-func (s *server) quorum() bool { return s.conf.HasQuorum == nil || s.conf.HasQuorum() }
+func (s *apiServer) hasQuorum() bool { return s.conf.HasQuorum == nil || s.conf.HasQuorum() }
 
-// ServeHTTP authenticates first, for every path: Talos runs kube-apiserver with --anonymous-auth=false, so that
-// even /version and /healthz answer 401 to strangers (recorded: the command line of the static pod).
-func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+// ServeHTTP authenticates every path. Talos runs kube-apiserver with --anonymous-auth=false, so even /version and /healthz
+// return 401 to anonymous clients (recorded: the command line of the static pod).
+func (s *apiServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.inflight.Add(1)
 	defer s.inflight.Done()
-	who, ok := s.authenticate(r)
+	user, ok := s.authenticate(r)
 	if !ok {
-		refuse(w, apierrors.NewUnauthorized("Unauthorized"))
+		writeError(w, apierrors.NewUnauthorized("Unauthorized"))
 		return
 	}
 	switch head, _, _ := strings.Cut(strings.Trim(r.URL.Path, "/"), "/"); head {
 	case "version":
-		answer(w, http.StatusOK, versionInfo(s.conf.Version))
+		writeJSON(w, http.StatusOK, versionInfo(s.conf.Version))
 	case "healthz", "livez", "readyz":
-		s.health(w, r)
+		s.serveHealth(w, r)
 	case "openapi":
-		openAPI(w, r)
+		serveOpenAPI(w, r)
 	case "api", "apis":
-		s.api(w, r, who)
+		s.serveAPI(w, r, user)
 	case "":
-		answer(w, http.StatusOK, metav1.RootPaths{Paths: rootPaths()})
+		writeJSON(w, http.StatusOK, metav1.RootPaths{Paths: rootPaths()})
 	default:
-		refuse(w, notThere())
+		writeError(w, pathNotFoundError())
 	}
 }
 
-// api serves discovery and resources.
-func (s *server) api(w http.ResponseWriter, r *http.Request, who identity) {
-	if discover(w, r) {
+// serveAPI serves discovery and resources.
+func (s *apiServer) serveAPI(w http.ResponseWriter, r *http.Request, user identity) {
+	if serveDiscovery(w, r) {
 		return
 	}
-	q, err := s.parse(r, who)
+	q, err := s.parseRequest(r, user)
 	if err == nil {
 		err = s.authorize(q)
 	}
@@ -69,21 +69,21 @@ func (s *server) api(w http.ResponseWriter, r *http.Request, who identity) {
 		err = s.admit(q)
 	}
 	if err == nil {
-		err = s.serve(w, q)
+		err = s.serveVerb(w, q)
 	}
 	if err != nil {
-		refuse(w, err)
+		writeError(w, err)
 	}
 }
 
-// awaitQuorum holds a request while etcd cannot answer, as a real API server does (recorded: kubectl without
-// quorum runs into its own timeout); reads that allow any age come from the API server's cache.
-func (s *server) awaitQuorum(q *request) error {
+// awaitQuorum blocks a request while etcd has no quorum, like a real API server (recorded: kubectl without quorum runs into its
+// own timeout). Reads with resourceVersion=0 come from the cache and do not wait.
+func (s *apiServer) awaitQuorum(q *request) error {
 	if (q.verb == "list" || q.verb == "get" || q.verb == "watch") && q.query.Get("resourceVersion") == "0" {
 		return nil
 	}
 	const pause = time.Second
-	for waited := time.Duration(0); !s.quorum(); waited += pause {
+	for waited := time.Duration(0); !s.hasQuorum(); waited += pause {
 		if waited >= requestTimeout || !s.world.Sleep(q.http.Context(), pause) {
 			return apierrors.NewTimeoutError("the server was unable to return a response in the time allotted, but may still be processing the request", 0)
 		}
@@ -91,45 +91,44 @@ func (s *server) awaitQuorum(q *request) error {
 	return nil
 }
 
-func (s *server) serve(w http.ResponseWriter, q *request) error {
+func (s *apiServer) serveVerb(w http.ResponseWriter, q *request) error {
 	if q.review != nil {
-		return s.review(w, q)
+		return s.serveReview(w, q)
 	}
 	switch q.verb {
 	case "get":
-		return s.get(w, q)
+		return s.serveGet(w, q)
 	case "list":
-		return s.list(w, q)
+		return s.serveList(w, q)
 	case "watch":
-		return s.watch(w, q)
+		return s.serveWatch(w, q)
 	case "create":
-		return s.post(w, q)
+		return s.serveCreate(w, q)
 	case "update":
-		return s.put(w, q)
+		return s.serveUpdate(w, q)
 	case "patch":
-		return s.patch(w, q)
+		return s.servePatch(w, q)
 	case "delete":
-		return s.delete(w, q)
+		return s.serveDelete(w, q)
 	case "deletecollection":
-		return s.deleteAll(w, q)
+		return s.serveDeleteCollection(w, q)
 	}
 	return apierrors.NewMethodNotSupported(q.res.groupResource(), q.verb)
 }
 
-// answer writes JSON.
-func answer(w http.ResponseWriter, code int, v any) {
-	answerJSON(w, code, "application/json", encode(v))
+func writeJSON(w http.ResponseWriter, code int, v any) {
+	writeBody(w, code, "application/json", mustMarshal(v))
 }
 
-func answerJSON(w http.ResponseWriter, code int, kind string, data []byte) {
-	w.Header().Set("Content-Type", kind)
+func writeBody(w http.ResponseWriter, code int, contentType string, data []byte) {
+	w.Header().Set("Content-Type", contentType)
 	w.Header().Set("Cache-Control", "no-cache, private")
 	w.WriteHeader(code)
 	w.Write(data)
 }
 
-// refuse writes an error as the Status that clients understand.
-func refuse(w http.ResponseWriter, err error) {
+// writeError writes an error as a metav1.Status.
+func writeError(w http.ResponseWriter, err error) {
 	var known apierrors.APIStatus
 	if !errors.As(err, &known) {
 		known = apierrors.NewInternalError(err)
@@ -139,18 +138,16 @@ func refuse(w http.ResponseWriter, err error) {
 	if status.Details != nil && status.Details.RetryAfterSeconds > 0 {
 		w.Header().Set("Retry-After", itoa(int(status.Details.RetryAfterSeconds)))
 	}
-	answer(w, int(status.Code), status)
+	writeJSON(w, int(status.Code), status)
 }
 
-// notThere is the 404 of a path that the API does not have.
-func notThere() error {
+func pathNotFoundError() error {
 	return &apierrors.StatusError{ErrStatus: metav1.Status{
 		Status: metav1.StatusFailure, Code: http.StatusNotFound, Reason: metav1.StatusReasonNotFound,
 		Message: "the server could not find the requested resource", Details: &metav1.StatusDetails{},
 	}}
 }
 
-// notAllowed is the 405 of a verb that a resource does not have.
-func notAllowed(method string, of schema.GroupResource) error {
-	return apierrors.NewMethodNotSupported(of, strings.ToLower(method))
+func methodNotAllowedError(method string, groupResource schema.GroupResource) error {
+	return apierrors.NewMethodNotSupported(groupResource, strings.ToLower(method))
 }

@@ -5,56 +5,57 @@ import "maps"
 // snapshot is the content of a store at one version. Entries never change, so it shares them with the store.
 type snapshot struct {
 	version uint64
-	objects map[*resource]map[string]*entry
+	objects map[*resource]map[string]*storedObject
 }
 
-// Snapshot keeps the state of a cluster, and returns the number by which Restore finds it.
+// Snapshot saves the state of a cluster and returns an ID for Restore.
 func (k *Kubernetes) Snapshot(name string) int {
-	s := k.cluster(name).store
+	s := k.getOrCreateCluster(name).store
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.saved {
-		s.snapshots, s.saved = append(s.snapshots, snapshot{s.version, cloneObjects(s.objects)}), true
+	if !s.snapshotIsCurrent {
+		s.snapshots, s.snapshotIsCurrent = append(s.snapshots, snapshot{s.version, cloneObjects(s.objects)}), true
 	}
 	return len(s.snapshots) - 1
 }
 
-// Restore takes a cluster back to a snapshot. Resource versions go back too, because Talos restores without etcd's --bump-revision. Watches end;
-// one that goes on from a later version misses all changes until the cluster reaches that. Kubelets that run do not register again.
+// Restore resets a cluster to a snapshot. Resource versions go back too, because Talos restores without etcd's --bump-revision.
+// Watches end, and a watch that resumes from a later version misses all changes until the cluster reaches that version. Running
+// kubelets do not register again.
 func (k *Kubernetes) Restore(name string, number int) {
-	c := k.cluster(name)
+	c := k.getOrCreateCluster(name)
 	c.restore(number)
-	c.mu2.Lock()
-	clear(c.silent) // a new node controller gives each node its whole grace period
-	c.mu2.Unlock()
+	c.membersMu.Lock()
+	clear(c.missedHeartbeats) // a new node controller gives each node the full grace period
+	c.membersMu.Unlock()
 	c.wake()
 }
 
 func (s *store) restore(number int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if number >= len(s.snapshots) { // of another world
+	if number >= len(s.snapshots) { // the snapshot is from another world
 		return
 	}
 	from := s.snapshots[number]
-	s.objects, s.history, s.saved = cloneObjects(from.objects), nil, false
-	s.version, s.floor = from.version, from.version
-	for res := range s.touched {
-		s.touched[res] = s.version
+	s.objects, s.history, s.snapshotIsCurrent = cloneObjects(from.objects), nil, false
+	s.version, s.compactedTo = from.version, from.version
+	for res := range s.lastChange {
+		s.lastChange[res] = s.version
 	}
 	close(s.restored)
 	s.restored = make(chan struct{})
 }
 
-// nextRestore returns a channel that closes when the store goes back to a snapshot.
+// nextRestore returns a channel that is closed at the next restore.
 func (s *store) nextRestore() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.restored
 }
 
-func cloneObjects(objects map[*resource]map[string]*entry) map[*resource]map[string]*entry {
-	clone := map[*resource]map[string]*entry{}
+func cloneObjects(objects map[*resource]map[string]*storedObject) map[*resource]map[string]*storedObject {
+	clone := map[*resource]map[string]*storedObject{}
 	for res, entries := range objects {
 		clone[res] = maps.Clone(entries)
 	}

@@ -14,22 +14,22 @@ import (
 func TestARestoredClusterHasTheObjectsOfItsSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, 100)
-		c := l.admin()
+		c := l.adminClient()
 		settle := func() { time.Sleep(l.world.Real(2 * time.Minute)) }
-		stopLeft, stopStays := l.kubelet("left", nil), l.kubelet("stays", nil)
+		stopLeft, stopStays := l.startKubelet("left", nil), l.startKubelet("stays", nil)
 		settle()
-		l.patch(c, "stays", `{"spec":{"unschedulable":true}}`)
+		l.patchNode(c, "stays", `{"spec":{"unschedulable":true}}`)
 		settle()
-		number, before := l.kube.Snapshot("prod"), l.node(c, "left")
+		number, before := l.kube.Snapshot("prod"), l.getNode(c, "left")
 
 		stopLeft()
 		stopStays()
 		if err := c.CoreV1().Nodes().Delete(t.Context(), "left", metav1.DeleteOptions{}); err != nil {
 			t.Fatal(err)
 		}
-		l.patch(c, "stays", `{"metadata":{"labels":{"later":"yes"}},"spec":{"unschedulable":false}}`)
-		l.kubelet("stays", func(k *world.Kubelet) { k.TalosVersion = "v1.14.2" })
-		stopJoined := l.kubelet("joined", nil)
+		l.patchNode(c, "stays", `{"metadata":{"labels":{"later":"yes"}},"spec":{"unschedulable":false}}`)
+		l.startKubelet("stays", func(k *world.Kubelet) { k.TalosVersion = "v1.14.2" })
+		stopJoined := l.startKubelet("joined", nil)
 		settle()
 		watch, err := c.CoreV1().Nodes().Watch(t.Context(), metav1.ListOptions{})
 		if err != nil {
@@ -41,21 +41,21 @@ func TestARestoredClusterHasTheObjectsOfItsSnapshot(t *testing.T) {
 		restored := time.Now()
 		for range watch.ResultChan() {
 		}
-		if n := l.node(c, "left"); n.ResourceVersion != before.ResourceVersion || time.Since(restored) > time.Second {
+		if n := l.getNode(c, "left"); n.ResourceVersion != before.ResourceVersion || time.Since(restored) > time.Second {
 			t.Errorf("the watch ended after %s, and the node that left is %v", time.Since(restored), n)
 		}
 		settle()
-		if n := l.node(c, "left"); ready(n).Status != corev1.ConditionUnknown {
-			t.Errorf("the node that left is %v", ready(n))
+		if n := l.getNode(c, "left"); readyCondition(n).Status != corev1.ConditionUnknown {
+			t.Errorf("the node that left is %v", readyCondition(n))
 		}
-		if n := l.node(c, "stays"); !n.Spec.Unschedulable || n.Labels["later"] != "" || n.Status.NodeInfo.OSImage != "Talos (v1.14.2)" {
+		if n := l.getNode(c, "stays"); !n.Spec.Unschedulable || n.Labels["later"] != "" || n.Status.NodeInfo.OSImage != "Talos (v1.14.2)" {
 			t.Errorf("the node that stayed is %v", n)
 		}
-		if l.node(c, "joined").Name != "" {
+		if l.getNode(c, "joined").Name != "" {
 			t.Error("a running kubelet has registered again")
 		}
 		stopJoined()
-		l.kubelet("joined", nil)
-		l.until("a new kubelet registers", func() bool { return l.node(c, "joined").Name != "" })
+		l.startKubelet("joined", nil)
+		l.eventually("a new kubelet registers", func() bool { return l.getNode(c, "joined").Name != "" })
 	})
 }

@@ -15,16 +15,16 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 )
 
-// printer is how kubectl shows a resource: "Name" columns, those with a "+" only with -o wide.
-// The columns follow kubernetes/pkg/printers/internalversion.
+// printer defines kubectl's table for a resource. Columns with a "+" appear only with -o wide. The columns follow
+// kubernetes/pkg/printers/internalversion.
 type printer struct {
 	columns string
 	row     func(object) []any
 }
 
-var plain = printer{"Name,Age", func(o object) []any { return []any{o.GetName(), ageOf(o.GetCreationTimestamp())} }}
+var defaultPrinter = printer{"Name,Age", func(o object) []any { return []any{o.GetName(), formatAge(o.GetCreationTimestamp())} }}
 
-// printers are those of the resources whose columns people read.
+// printers holds the printers of the resources that people commonly list.
 var printers = map[*resource]printer{
 	nodes:       {"Name,Status,Roles,Age,Version,+Internal-IP,+External-IP,+OS-Image,+Kernel-Version,+Container-Runtime", nodeRow},
 	pods:        {"Name,Ready,Status,Restarts,Age,+IP,+Node,+Nominated Node,+Readiness Gates", podRow},
@@ -36,10 +36,10 @@ var printers = map[*resource]printer{
 	events:      {"Last Seen,Type,Reason,Object,Message", eventRow},
 }
 
-func (q *request) table(page []*entry, meta metav1.ListMeta) *metav1.Table {
+func (q *request) buildTable(page []*storedObject, meta metav1.ListMeta) *metav1.Table {
 	p, ok := printers[q.res]
 	if !ok {
-		p = plain
+		p = defaultPrinter
 	}
 	t := &metav1.Table{TypeMeta: metav1.TypeMeta{Kind: "Table", APIVersion: "meta.k8s.io/v1"}, ListMeta: meta, Rows: []metav1.TableRow{}}
 	for name := range strings.SplitSeq(p.columns, ",") {
@@ -60,7 +60,7 @@ func (q *request) table(page []*entry, meta metav1.ListMeta) *metav1.Table {
 		case string(metav1.IncludeObject):
 			row.Object = runtime.RawExtension{Raw: e.JSON()}
 		default:
-			row.Object = runtime.RawExtension{Raw: encode(partial(e.object))}
+			row.Object = runtime.RawExtension{Raw: mustMarshal(partialMetadata(e.object))}
 		}
 		t.Rows = append(t.Rows, row)
 	}
@@ -68,7 +68,7 @@ func (q *request) table(page []*entry, meta metav1.ListMeta) *metav1.Table {
 	return t
 }
 
-func ageOf(t metav1.Time) string {
+func formatAge(t metav1.Time) string {
 	if t.IsZero() {
 		return "<unknown>"
 	}
@@ -78,7 +78,7 @@ func ageOf(t metav1.Time) string {
 func nodeRow(o object) []any {
 	n := o.(*corev1.Node)
 	status := "NotReady"
-	switch ready := condition(n, corev1.NodeReady); {
+	switch ready := findNodeCondition(n, corev1.NodeReady); {
 	case ready == nil:
 		status = "Unknown"
 	case ready.Status == corev1.ConditionTrue:
@@ -89,12 +89,12 @@ func nodeRow(o object) []any {
 	}
 	info := n.Status.NodeInfo
 	return []any{
-		n.Name, status, rolesOf(n), ageOf(n.CreationTimestamp), info.KubeletVersion, addressOf(n, corev1.NodeInternalIP),
-		addressOf(n, corev1.NodeExternalIP), info.OSImage, info.KernelVersion, info.ContainerRuntimeVersion,
+		n.Name, status, formatRoles(n), formatAge(n.CreationTimestamp), info.KubeletVersion, nodeAddress(n, corev1.NodeInternalIP),
+		nodeAddress(n, corev1.NodeExternalIP), info.OSImage, info.KernelVersion, info.ContainerRuntimeVersion,
 	}
 }
 
-func rolesOf(n *corev1.Node) string {
+func formatRoles(n *corev1.Node) string {
 	var roles []string
 	for k := range n.Labels {
 		if role, ok := strings.CutPrefix(k, "node-role.kubernetes.io/"); ok && role != "" {
@@ -108,7 +108,7 @@ func rolesOf(n *corev1.Node) string {
 	return strings.Join(roles, ",")
 }
 
-func addressOf(n *corev1.Node, kind corev1.NodeAddressType) string {
+func nodeAddress(n *corev1.Node, kind corev1.NodeAddressType) string {
 	for _, a := range n.Status.Addresses {
 		if a.Type == kind {
 			return a.Address
@@ -141,7 +141,7 @@ func podRow(o object) []any {
 	}
 
 	return []any{
-		p.Name, fmt.Sprintf("%d/%d", ready, len(p.Spec.Containers)), status, itoa(restarts), ageOf(p.CreationTimestamp),
+		p.Name, fmt.Sprintf("%d/%d", ready, len(p.Spec.Containers)), status, itoa(restarts), formatAge(p.CreationTimestamp),
 		orNone(p.Status.PodIP), orNone(p.Spec.NodeName), orNone(p.Status.NominatedNodeName), "<none>",
 	}
 }
@@ -154,14 +154,14 @@ func orNone(s string) string {
 }
 
 func namespaceRow(o object) []any {
-	return []any{o.GetName(), string(o.(*corev1.Namespace).Status.Phase), ageOf(o.GetCreationTimestamp())}
+	return []any{o.GetName(), string(o.(*corev1.Namespace).Status.Phase), formatAge(o.GetCreationTimestamp())}
 }
 
 func deploymentRow(o object) []any {
 	d := o.(*appsv1.Deployment)
 	return []any{
 		d.Name, fmt.Sprintf("%d/%d", d.Status.ReadyReplicas, *d.Spec.Replicas), itoa(int(d.Status.UpdatedReplicas)),
-		itoa(int(d.Status.AvailableReplicas)), ageOf(d.CreationTimestamp),
+		itoa(int(d.Status.AvailableReplicas)), formatAge(d.CreationTimestamp),
 	}
 }
 
@@ -170,7 +170,7 @@ func daemonsetRow(o object) []any {
 	return []any{
 		d.Name, itoa(int(d.Status.DesiredNumberScheduled)), itoa(int(d.Status.CurrentNumberScheduled)), itoa(int(d.Status.NumberReady)),
 		itoa(int(d.Status.UpdatedNumberScheduled)), itoa(int(d.Status.NumberAvailable)),
-		orNone(metav1.FormatLabelSelector(&metav1.LabelSelector{MatchLabels: d.Spec.Template.Spec.NodeSelector})), ageOf(d.CreationTimestamp),
+		orNone(metav1.FormatLabelSelector(&metav1.LabelSelector{MatchLabels: d.Spec.Template.Spec.NodeSelector})), formatAge(d.CreationTimestamp),
 	}
 }
 
@@ -183,7 +183,7 @@ func budgetRow(o object) []any {
 	if b.Spec.MaxUnavailable != nil {
 		most = b.Spec.MaxUnavailable.String()
 	}
-	return []any{b.Name, least, most, itoa(int(b.Status.DisruptionsAllowed)), ageOf(b.CreationTimestamp)}
+	return []any{b.Name, least, most, itoa(int(b.Status.DisruptionsAllowed)), formatAge(b.CreationTimestamp)}
 }
 
 func csrRow(o object) []any {
@@ -202,10 +202,10 @@ func csrRow(o object) []any {
 	if c.Spec.ExpirationSeconds != nil {
 		lasts = duration.HumanDuration(time.Duration(*c.Spec.ExpirationSeconds) * time.Second)
 	}
-	return []any{c.Name, ageOf(c.CreationTimestamp), c.Spec.SignerName, c.Spec.Username, lasts, strings.Join(words, ",")}
+	return []any{c.Name, formatAge(c.CreationTimestamp), c.Spec.SignerName, c.Spec.Username, lasts, strings.Join(words, ",")}
 }
 
 func eventRow(o object) []any {
 	e := o.(*corev1.Event)
-	return []any{ageOf(e.LastTimestamp), e.Type, e.Reason, strings.ToLower(e.InvolvedObject.Kind) + "/" + e.InvolvedObject.Name, e.Message}
+	return []any{formatAge(e.LastTimestamp), e.Type, e.Reason, strings.ToLower(e.InvolvedObject.Kind) + "/" + e.InvolvedObject.Name, e.Message}
 }

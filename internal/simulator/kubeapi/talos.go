@@ -11,49 +11,49 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// talos is Talos' NodeApplyController (controllers/k8s/node_apply.go). It first acts seconds to 40 s after the kubelet has registered. Then it
-// acts whenever the Node changes in what Talos watches, and again and again while it is refused.
-func (l *kubelet) talos(ctx context.Context, fresh bool) {
-	wait := l.between(time.Second, 5*time.Second)
+// runNodeApplyController simulates Talos' NodeApplyController (controllers/k8s/node_apply.go). It first acts up to 40 s after
+// the kubelet has registered. Then it acts whenever the watched parts of the Node change, and retries while it is refused.
+func (l *kubelet) runNodeApplyController(ctx context.Context, fresh bool) {
+	wait := l.randomDuration(time.Second, 5*time.Second)
 	if fresh {
-		wait = l.between(time.Second, 40*time.Second)
+		wait = l.randomDuration(time.Second, 40*time.Second)
 	}
 	var applied *corev1.Node
-	for l.world.Sleep(ctx, wait) && !l.down() {
-		n, exists := get[*corev1.Node](l.cluster, nodes, "", l.conf.Node)
+	for l.world.Sleep(ctx, wait) && !l.isShuttingDown() {
+		n, exists := getTyped[*corev1.Node](l.cluster, nodes, "", l.conf.Node)
 		switch {
-		case !exists || applied != nil && sameStatus(n, applied):
-			wait = l.beat()
-		case !l.reaches():
+		case !exists || applied != nil && isSameNodeStatus(n, applied):
+			wait = l.leaseInterval()
+		case !l.canReachAPI():
 			wait = time.Second
 		default:
-			applied, _ = l.apply(false)
-			wait = l.beat()
+			applied, _ = l.applyNodeConfig(false)
+			wait = l.leaseInterval()
 		}
 	}
 }
 
-// sameStatus compares what Talos' resource NodeStatus has of a Node. Taints are not in it.
-func sameStatus(a, b *corev1.Node) bool {
-	return a == b || isReady(a) == isReady(b) && a.Spec.Unschedulable == b.Spec.Unschedulable &&
+// isSameNodeStatus compares the fields in Talos' NodeStatus resource, which do not include taints.
+func isSameNodeStatus(a, b *corev1.Node) bool {
+	return a == b || isNodeReady(a) == isNodeReady(b) && a.Spec.Unschedulable == b.Spec.Unschedulable &&
 		maps.Equal(a.Labels, b.Labels) && maps.Equal(a.Annotations, b.Annotations)
 }
 
-// apply sends labels, annotations, taints and cordon in one request. A control plane has an admin's rights. A worker has those of its
-// kubelet, so one change that NodeRestriction refuses keeps all others from being made.
-func (l *kubelet) apply(cordon bool) (*corev1.Node, error) {
+// applyNodeConfig sends labels, annotations, taints and cordon in one request. A control plane has admin rights. A worker has
+// only its kubelet's rights, so one change that NodeRestriction refuses blocks all the others.
+func (l *kubelet) applyNodeConfig(cordon bool) (*corev1.Node, error) {
 	e, err := l.update(nodes, "", l.conf.Node, func(o object) error {
-		if l.down() && !cordon { // GoingDown was faster
+		if l.isShuttingDown() && !cordon { // NodeShutdown came first
 			return nil
 		}
 		n := o.(*corev1.Node)
 		old := n.DeepCopy()
-		l.own(n)
+		l.applyOwnedMetadata(n)
 		applyCordon(n, cordon)
 		if l.conf.ControlPlane {
 			return nil
 		}
-		return restrictNode(l.conf.Node, n, old)
+		return admitNodeWrite(l.conf.Node, n, old)
 	})
 	if err != nil {
 		return nil, err
@@ -61,22 +61,22 @@ func (l *kubelet) apply(cordon bool) (*corev1.Node, error) {
 	return e.object.(*corev1.Node), nil
 }
 
-// own sets what the machine config wants, and takes back what an earlier config wanted.
-func (l *kubelet) own(n *corev1.Node) {
+// applyOwnedMetadata sets the machine config's labels, annotations and taints, and removes those left by an earlier config.
+func (l *kubelet) applyOwnedMetadata(n *corev1.Node) {
 	if n.Labels == nil {
 		n.Labels = map[string]string{}
 	}
 	if n.Annotations == nil {
 		n.Annotations = map[string]string{}
 	}
-	labels, taints := l.wanted()
-	setOwned(n, annotationOwnedLabels, applyValues(n.Labels, labels, owned(n, annotationOwnedLabels)))
-	setOwned(n, annotationOwnedAnnotations, applyValues(n.Annotations, l.conf.Annotations, owned(n, annotationOwnedAnnotations)))
-	setOwned(n, annotationOwnedTaints, applyTaints(n, taints, owned(n, annotationOwnedTaints)))
+	labels, taints := l.desiredLabelsAndTaints()
+	setOwnedKeys(n, annotationOwnedLabels, applyValues(n.Labels, labels, ownedKeys(n, annotationOwnedLabels)))
+	setOwnedKeys(n, annotationOwnedAnnotations, applyValues(n.Annotations, l.conf.Annotations, ownedKeys(n, annotationOwnedAnnotations)))
+	setOwnedKeys(n, annotationOwnedTaints, applyTaints(n, taints, ownedKeys(n, annotationOwnedTaints)))
 }
 
-// applyValues changes labels or annotations, and returns the keys that Talos owns then. Talos leaves a key alone that somebody else
-// has set to another value.
+// applyValues updates labels or annotations and returns the keys that Talos now owns. Talos leaves a key alone if another writer
+// has set it to a different value.
 func applyValues(have, want map[string]string, own []string) (next []string) {
 	for _, key := range own {
 		delete(have, key)
@@ -90,10 +90,10 @@ func applyValues(have, want map[string]string, own []string) (next []string) {
 	return next
 }
 
-// applyTaints does the same for taints. A key stays owned if somebody else has removed its taint.
+// applyTaints is applyValues for taints. A key stays owned even if another writer has removed its taint.
 func applyTaints(n *corev1.Node, want []corev1.Taint, own []string) []string {
 	for _, t := range want {
-		i := slices.IndexFunc(n.Spec.Taints, withKey(t.Key))
+		i := slices.IndexFunc(n.Spec.Taints, hasTaintKey(t.Key))
 		switch {
 		case i < 0:
 			n.Spec.Taints = append(n.Spec.Taints, t)
@@ -107,7 +107,7 @@ func applyTaints(n *corev1.Node, want []corev1.Taint, own []string) []string {
 
 	var next []string
 	for _, key := range own {
-		if i := slices.IndexFunc(n.Spec.Taints, withKey(key)); i >= 0 && !slices.ContainsFunc(want, withKey(key)) {
+		if i := slices.IndexFunc(n.Spec.Taints, hasTaintKey(key)); i >= 0 && !slices.ContainsFunc(want, hasTaintKey(key)) {
 			n.Spec.Taints = slices.Delete(n.Spec.Taints, i, i+1)
 			continue
 		}
@@ -116,11 +116,11 @@ func applyTaints(n *corev1.Node, want []corev1.Taint, own []string) []string {
 	return next
 }
 
-func withKey(key string) func(corev1.Taint) bool {
+func hasTaintKey(key string) func(corev1.Taint) bool {
 	return func(t corev1.Taint) bool { return t.Key == key }
 }
 
-// applyCordon leaves a cordon alone that Talos did not make.
+// applyCordon sets or removes Talos' own cordon, and leaves any other cordon alone.
 func applyCordon(n *corev1.Node, cordon bool) {
 	_, byTalos := n.Annotations[annotationCordoned]
 	switch {
@@ -133,7 +133,7 @@ func applyCordon(n *corev1.Node, cordon bool) {
 	}
 }
 
-func (l *kubelet) wanted() (map[string]string, []corev1.Taint) {
+func (l *kubelet) desiredLabelsAndTaints() (map[string]string, []corev1.Taint) {
 	labels := maps.Clone(l.conf.Labels)
 	if labels == nil {
 		labels = map[string]string{}
@@ -153,7 +153,7 @@ func (l *kubelet) wanted() (map[string]string, []corev1.Taint) {
 			continue
 		}
 		value, effect, found := strings.Cut(l.conf.Taints[k], ":")
-		if !found { // Talos takes "Effect" alone too
+		if !found { // Talos also accepts "Effect" alone
 			value, effect = "", value
 		}
 		taints = append(taints, corev1.Taint{Key: k, Value: value, Effect: corev1.TaintEffect(effect)})
@@ -162,8 +162,8 @@ func (l *kubelet) wanted() (map[string]string, []corev1.Taint) {
 	return labels, taints
 }
 
-// owned reads the JSON list of an annotation.
-func owned(n *corev1.Node, annotation string) []string {
+// ownedKeys parses the JSON list in an annotation.
+func ownedKeys(n *corev1.Node, annotation string) []string {
 	var keys []string
 	if json.Unmarshal([]byte(n.Annotations[annotation]), &keys) != nil {
 		return nil
@@ -171,11 +171,11 @@ func owned(n *corev1.Node, annotation string) []string {
 	return keys
 }
 
-func setOwned(n *corev1.Node, annotation string, keys []string) {
+func setOwnedKeys(n *corev1.Node, annotation string, keys []string) {
 	if len(keys) == 0 {
 		delete(n.Annotations, annotation)
 		return
 	}
 	slices.Sort(keys)
-	n.Annotations[annotation] = string(encode(slices.Compact(keys)))
+	n.Annotations[annotation] = string(mustMarshal(slices.Compact(keys)))
 }

@@ -15,12 +15,12 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 )
 
-// validate checks what the API checks of every object, and of a node its taints.
+// validate checks the metadata of any object, and the taints of a node.
 func (q *request) validate(obj object) error {
 	meta := reflect.ValueOf(obj).Elem().FieldByName("ObjectMeta").Addr().Interface().(*metav1.ObjectMeta)
-	wrong := validation.ValidateObjectMeta(meta, q.res.namespaced, nameRule(q.res), field.NewPath("metadata"))
+	wrong := validation.ValidateObjectMeta(meta, q.res.namespaced, nameValidator(q.res), field.NewPath("metadata"))
 	if n, ok := obj.(*corev1.Node); ok {
-		wrong = append(wrong, checkTaints(n.Spec.Taints, field.NewPath("spec", "taints"))...)
+		wrong = append(wrong, validateTaints(n.Spec.Taints, field.NewPath("spec", "taints"))...)
 	}
 	if len(wrong) > 0 {
 		return apierrors.NewInvalid(schema.GroupKind{Group: q.res.version.Group, Kind: q.res.kind}, obj.GetName(), wrong)
@@ -28,18 +28,18 @@ func (q *request) validate(obj object) error {
 	return nil
 }
 
-func nameRule(res *resource) validation.ValidateNameFunc {
+func nameValidator(res *resource) validation.ValidateNameFunc {
 	switch {
 	case res == namespaces:
 		return validation.ValidateNamespaceName
-	case res.version.Group == "rbac.authorization.k8s.io": // "system:node" is a good name there
+	case res.version.Group == "rbac.authorization.k8s.io": // "system:node" is a valid name there
 		return func(string, bool) []string { return nil }
 	}
 	return validation.NameIsDNSSubdomain
 }
 
-// checkTaints follows ValidateNodeTaints of kubernetes/pkg/apis/core/validation.
-func checkTaints(taints []corev1.Taint, at *field.Path) field.ErrorList {
+// validateTaints follows ValidateNodeTaints of kubernetes/pkg/apis/core/validation.
+func validateTaints(taints []corev1.Taint, at *field.Path) field.ErrorList {
 	var wrong field.ErrorList
 	type one struct {
 		key    string
@@ -66,12 +66,12 @@ func checkTaints(taints []corev1.Taint, at *field.Path) field.ErrorList {
 	return wrong
 }
 
-// setDefaults fills in what the API and its admission plugins fill in and somebody here reads.
+// setDefaults fills in the defaults of the API and its admission plugins that the simulator depends on.
 func (q *request) setDefaults(obj object) {
 	switch o := obj.(type) {
 	case *corev1.Pod:
 		o.Status = corev1.PodStatus{}
-		defaultPod(o)
+		setPodDefaults(o)
 	case *corev1.Namespace:
 		o.Status.Phase = corev1.NamespaceActive
 		if o.Labels == nil {
@@ -85,13 +85,13 @@ func (q *request) setDefaults(obj object) {
 		}
 		o.Status = appsv1.DeploymentStatus{}
 	case *certificatesv1.CertificateSigningRequest:
-		o.Spec.Username, o.Spec.Groups = q.who.name, q.who.groups
+		o.Spec.Username, o.Spec.Groups = q.user.name, q.user.groups
 		o.Status = certificatesv1.CertificateSigningRequestStatus{}
 	}
 }
 
-// defaultPod adds what every pod gets, the five minutes on a broken node among it (DefaultTolerationSeconds).
-func defaultPod(p *corev1.Pod) {
+// setPodDefaults fills in a pod's defaults, including the five-minute toleration of broken nodes (DefaultTolerationSeconds).
+func setPodDefaults(p *corev1.Pod) {
 	if p.Spec.RestartPolicy == "" {
 		p.Spec.RestartPolicy = corev1.RestartPolicyAlways
 	}
@@ -106,11 +106,11 @@ func defaultPod(p *corev1.Pod) {
 		p.Status.Phase = corev1.PodPending
 	}
 	for _, key := range []string{corev1.TaintNodeNotReady, corev1.TaintNodeUnreachable} {
-		if !tolerates(p, &corev1.Taint{Key: key, Effect: corev1.TaintEffectNoExecute}) {
-			patience := int64(300)
+		if !podTolerates(p, &corev1.Taint{Key: key, Effect: corev1.TaintEffectNoExecute}) {
+			seconds := int64(300)
 			p.Spec.Tolerations = append(p.Spec.Tolerations, corev1.Toleration{
 				Key: key, Operator: corev1.TolerationOpExists,
-				Effect: corev1.TaintEffectNoExecute, TolerationSeconds: &patience,
+				Effect: corev1.TaintEffectNoExecute, TolerationSeconds: &seconds,
 			})
 		}
 	}

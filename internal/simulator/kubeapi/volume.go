@@ -6,14 +6,14 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// attachVolumes attaches the volumes of pods to their nodes. They are detached some seconds after the last pod has gone, with a tick.
+// attachVolumes attaches pods' volumes to their nodes. It detaches a volume at the first tick after its last pod has gone.
 func (c *cluster) attachVolumes(ticked bool) {
 	used := map[string]*storagev1.VolumeAttachment{}
-	for _, p := range list[*corev1.Pod](c, pods, "") {
-		if p.Spec.NodeName == "" || ended(p) {
+	for _, p := range listTyped[*corev1.Pod](c, pods, "") {
+		if p.Spec.NodeName == "" || isPodFinished(p) {
 			continue
 		}
-		for _, volume := range volumesOf(c, p) {
+		for _, volume := range csiVolumeNames(c, p) {
 			name := "csi-" + machineID(volume+p.Spec.NodeName)
 			used[name] = &storagev1.VolumeAttachment{
 				ObjectMeta: metav1.ObjectMeta{Name: name},
@@ -24,28 +24,28 @@ func (c *cluster) attachVolumes(ticked bool) {
 	}
 
 	for name, a := range used {
-		if c.entry(attachments, "", name) == nil {
+		if c.getStored(attachments, "", name) == nil {
 			c.create(attachments, a)
 		}
 	}
-	for _, a := range list[*storagev1.VolumeAttachment](c, attachments, "") {
+	for _, a := range listTyped[*storagev1.VolumeAttachment](c, attachments, "") {
 		if used[a.Name] == nil && ticked {
 			c.remove(attachments, "", a.Name)
 		}
 	}
 }
 
-// volumesOf are the names of a pod's persistent volumes. Local ones are not attached by anybody.
-func volumesOf(c *cluster, p *corev1.Pod) (names []string) {
+// csiVolumeNames returns the names of a pod's CSI volumes. Local volumes are never attached.
+func csiVolumeNames(c *cluster, p *corev1.Pod) (names []string) {
 	for _, v := range p.Spec.Volumes {
 		if v.PersistentVolumeClaim == nil {
 			continue
 		}
-		claim, ok := get[*corev1.PersistentVolumeClaim](c, claims, p.Namespace, v.PersistentVolumeClaim.ClaimName)
+		claim, ok := getTyped[*corev1.PersistentVolumeClaim](c, claims, p.Namespace, v.PersistentVolumeClaim.ClaimName)
 		if !ok {
 			continue
 		}
-		if volume, ok := get[*corev1.PersistentVolume](c, volumes, "", claim.Spec.VolumeName); ok && volume.Spec.CSI != nil {
+		if volume, ok := getTyped[*corev1.PersistentVolume](c, volumes, "", claim.Spec.VolumeName); ok && volume.Spec.CSI != nil {
 			names = append(names, volume.Name)
 		}
 	}

@@ -8,12 +8,12 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// A pod takes the time of its preStop hook to stop, and its volume is attached some time longer.
+// A pod takes as long to stop as its preStop hook, and its volume stays attached a little longer.
 func TestAVolumeStaysAttachedUntilItsPodHasGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, 100)
-		c := l.admin()
-		l.workers(c, "w-1")
+		c := l.adminClient()
+		l.startWorkers(c, "w-1")
 		_, err := c.CoreV1().PersistentVolumes().Create(t.Context(), &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "data"}, Spec: corev1.PersistentVolumeSpec{
 			PersistentVolumeSource: corev1.PersistentVolumeSource{CSI: &corev1.CSIPersistentVolumeSource{Driver: "csi.hetzner.cloud", VolumeHandle: "1"}},
 		}}, metav1.CreateOptions{})
@@ -43,14 +43,14 @@ func TestAVolumeStaysAttachedUntilItsPodHasGone(t *testing.T) {
 			_, err := c.CoreV1().Pods("default").Get(t.Context(), "db", metav1.GetOptions{})
 			return err == nil
 		}
-		l.until("the volume is attached", func() bool { return attached() == 1 })
+		l.eventually("the volume is attached", func() bool { return attached() == 1 })
 		if err := evict(l, c, "db"); err != nil {
 			t.Fatal(err)
 		}
 		if !runs() {
 			t.Error("it stopped at once")
 		}
-		l.until("the pod has stopped", func() bool {
+		l.eventually("the pod has stopped", func() bool {
 			if !runs() {
 				return true
 			}
@@ -59,6 +59,6 @@ func TestAVolumeStaysAttachedUntilItsPodHasGone(t *testing.T) {
 			}
 			return false
 		})
-		l.until("the volume is free", func() bool { return attached() == 0 })
+		l.eventually("the volume is free", func() bool { return attached() == 0 })
 	})
 }

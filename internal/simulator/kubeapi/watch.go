@@ -12,11 +12,11 @@ import (
 	"k8s.io/apimachinery/pkg/watch"
 )
 
-// bookmarkEvery is how often an idle watch hears the version it is at (kube-apiserver: about a minute).
-const bookmarkEvery = time.Minute
+// bookmarkInterval is how often an idle watch receives a bookmark (kube-apiserver: about a minute).
+const bookmarkInterval = time.Minute
 
-// frame is one line of a watch.
-type frame struct {
+// watchEvent is one line of a watch stream.
+type watchEvent struct {
 	Type   watch.EventType `json:"type"`
 	Object json.RawMessage `json:"object"`
 }
@@ -24,19 +24,19 @@ type frame struct {
 // watcher is one running watch.
 type watcher struct {
 	*request
-	store     *store
-	restored  <-chan struct{}
-	wanted    func(object) bool
-	bookmarks bool
-	at        uint64 // everything up to this version was sent
-	out       *json.Encoder
-	flush     func() error
+	store       *store
+	restored    <-chan struct{}
+	matches     func(object) bool
+	bookmarks   bool
+	sentVersion uint64 // everything up to this version was sent
+	out         *json.Encoder
+	flush       func() error
 }
 
-// watch streams changes after a version; without one (or "0") it begins with the present state as ADDED.
-// sendInitialEvents does the same and marks its end with a bookmark (KEP-3157: what client-go's informers use).
-func (s *server) watch(w http.ResponseWriter, q *request) error {
-	wanted, err := q.selector()
+// serveWatch streams the changes after a version. Without a version, or with "0", it starts with the current state as ADDED
+// events. sendInitialEvents does the same and marks the end with a bookmark (KEP-3157, used by client-go's informers).
+func (s *apiServer) serveWatch(w http.ResponseWriter, q *request) error {
+	wanted, err := q.parseSelectors()
 	if err != nil {
 		return err
 	}
@@ -49,22 +49,22 @@ func (s *server) watch(w http.ResponseWriter, q *request) error {
 	}
 
 	wa := &watcher{
-		request: q, store: s.store, restored: s.nextRestore(), wanted: wanted, bookmarks: bookmarks, at: at,
+		request: q, store: s.store, restored: s.nextRestore(), matches: wanted, bookmarks: bookmarks, sentVersion: at,
 		out: json.NewEncoder(w), flush: http.NewResponseController(w).Flush,
 	}
-	w.Header().Set("Content-Type", q.shape.kind())
+	w.Header().Set("Content-Type", q.format.contentType())
 	w.Header().Set("Cache-Control", "no-cache, private")
 	w.WriteHeader(http.StatusOK)
 
 	if at == 0 || initial {
-		wa.present(initial)
+		wa.sendInitialEvents(initial)
 	}
-	wa.run(wa.deadline())
+	wa.run(wa.timeoutContext())
 	return nil
 }
 
-// deadline is the request's context, or earlier when the client says timeoutSeconds.
-func (w *watcher) deadline() (context.Context, context.CancelFunc) {
+// timeoutContext returns the request's context, limited by the client's timeoutSeconds.
+func (w *watcher) timeoutContext() (context.Context, context.CancelFunc) {
 	seconds, _ := strconv.Atoi(w.query.Get("timeoutSeconds"))
 	if seconds <= 0 {
 		return context.WithCancel(w.http.Context())
@@ -72,33 +72,33 @@ func (w *watcher) deadline() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(w.http.Context(), time.Duration(seconds)*time.Second)
 }
 
-// present sends what is there now.
-func (w *watcher) present(mark bool) {
-	all, version := w.store.entries(w.res, w.namespace)
+// sendInitialEvents sends the current objects as ADDED.
+func (w *watcher) sendInitialEvents(endBookmark bool) {
+	all, version := w.store.listStored(w.res, w.namespace)
 	for _, e := range all {
-		if w.wanted(e.object) {
+		if w.matches(e.object) {
 			w.send(watch.Added, e)
 		}
 	}
-	w.at = version
-	if mark && w.bookmarks {
-		w.bookmark(map[string]string{metav1.InitialEventsAnnotationKey: "true"})
+	w.sentVersion = version
+	if endBookmark && w.bookmarks {
+		w.sendBookmark(map[string]string{metav1.InitialEventsAnnotationKey: "true"})
 	}
 }
 
 func (w *watcher) run(ctx context.Context, cancel context.CancelFunc) {
 	defer cancel()
-	idle := time.NewTicker(bookmarkEvery)
+	idle := time.NewTicker(bookmarkInterval)
 	defer idle.Stop()
 	for {
-		changes, next, ok := w.store.since(w.at)
+		changes, next, ok := w.store.changesSince(w.sentVersion)
 		if !ok {
-			w.gone()
+			w.sendExpired()
 			return
 		}
 		for _, c := range changes {
-			w.pass(c)
-			w.at = c.version
+			w.sendChange(c)
+			w.sentVersion = c.version
 		}
 		if w.flush() != nil {
 			return
@@ -108,55 +108,56 @@ func (w *watcher) run(ctx context.Context, cancel context.CancelFunc) {
 		case <-w.restored:
 			return
 		case <-idle.C:
-			w.bookmark(nil)
+			w.sendBookmark(nil)
 		case <-ctx.Done():
-			w.bookmark(nil)
+			w.sendBookmark(nil)
 			return
 		}
 	}
 }
 
-// pass sends a change as the selector sees it: an object that begins to match is added, one that stops is deleted.
-func (w *watcher) pass(c change) {
-	if c.res != w.res || (w.namespace != "" && c.now.object.GetNamespace() != w.namespace) {
+// sendChange sends a change as the selector sees it: an object that starts to match is added, and an object that stops matching
+// is deleted.
+func (w *watcher) sendChange(c change) {
+	if c.res != w.res || (w.namespace != "" && c.after.object.GetNamespace() != w.namespace) {
 		return
 	}
-	is, was := w.wanted(c.now.object), c.before != nil && w.wanted(c.before.object)
+	is, was := w.matches(c.after.object), c.before != nil && w.matches(c.before.object)
 	switch {
 	case c.kind == watch.Deleted:
 		if was {
-			w.send(watch.Deleted, c.now)
+			w.send(watch.Deleted, c.after)
 		}
 	case is && was:
-		w.send(watch.Modified, c.now)
+		w.send(watch.Modified, c.after)
 	case is:
-		w.send(watch.Added, c.now)
+		w.send(watch.Added, c.after)
 	case was:
-		w.send(watch.Deleted, c.now)
+		w.send(watch.Deleted, c.after)
 	}
 }
 
-func (w *watcher) send(kind watch.EventType, e *entry) {
-	w.out.Encode(frame{Type: kind, Object: w.one(e)}) // a broken connection shows at flush
+func (w *watcher) send(kind watch.EventType, e *storedObject) {
+	w.out.Encode(watchEvent{Type: kind, Object: w.encodeObject(e)}) // a broken connection shows at flush
 }
 
-// bookmark tells the version the watch is at, if the client wants to know.
-func (w *watcher) bookmark(annotations map[string]string) {
+// sendBookmark sends the watch's current version, if the client allows bookmarks.
+func (w *watcher) sendBookmark(annotations map[string]string) {
 	if !w.bookmarks {
 		return
 	}
-	o := w.res.make()
-	o.GetObjectKind().SetGroupVersionKind(w.res.kindVersion())
-	o.SetResourceVersion(strconv.FormatUint(w.at, 10))
+	o := w.res.newObject()
+	o.GetObjectKind().SetGroupVersionKind(w.res.groupVersionKind())
+	o.SetResourceVersion(strconv.FormatUint(w.sentVersion, 10))
 	o.SetAnnotations(annotations)
-	w.send(watch.Bookmark, &entry{object: o})
+	w.send(watch.Bookmark, &storedObject{object: o})
 	w.flush()
 }
 
-// gone ends a watch whose version is forgotten.
-func (w *watcher) gone() {
-	status := apierrors.NewResourceExpired("too old resource version: " + strconv.FormatUint(w.at, 10)).Status()
+// sendExpired ends a watch whose version is no longer in the history.
+func (w *watcher) sendExpired() {
+	status := apierrors.NewResourceExpired("too old resource version: " + strconv.FormatUint(w.sentVersion, 10)).Status()
 	status.TypeMeta = metav1.TypeMeta{Kind: "Status", APIVersion: "v1"}
-	w.out.Encode(frame{Type: watch.Error, Object: encode(status)})
+	w.out.Encode(watchEvent{Type: watch.Error, Object: mustMarshal(status)})
 	w.flush()
 }

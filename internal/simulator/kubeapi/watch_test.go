@@ -13,8 +13,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 )
 
-// next waits for the next event of a watch.
-func next(t *testing.T, w watch.Interface) watch.Event {
+func nextEvent(t *testing.T, w watch.Interface) watch.Event {
 	t.Helper()
 	select {
 	case e, ok := <-w.ResultChan():
@@ -35,7 +34,7 @@ func configMap(name string, labels map[string]string) *corev1.ConfigMap {
 func TestAWatchResumesWhereItStopped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, 1)
-		maps := l.admin().CoreV1().ConfigMaps("default")
+		maps := l.adminClient().CoreV1().ConfigMaps("default")
 		first, err := maps.Create(t.Context(), configMap("a", nil), metav1.CreateOptions{})
 		if err != nil {
 			t.Fatal(err)
@@ -51,16 +50,16 @@ func TestAWatchResumesWhereItStopped(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer w.Stop()
-		if e := next(t, w); e.Type != watch.Added || e.Object.(*corev1.ConfigMap).Name != "b" {
+		if e := nextEvent(t, w); e.Type != watch.Added || e.Object.(*corev1.ConfigMap).Name != "b" {
 			t.Errorf("first %v", e)
 		}
-		if e := next(t, w); e.Type != watch.Deleted || e.Object.(*corev1.ConfigMap).Name != "a" {
+		if e := nextEvent(t, w); e.Type != watch.Deleted || e.Object.(*corev1.ConfigMap).Name != "a" {
 			t.Errorf("second %v", e)
 		}
 		if _, err := maps.Create(t.Context(), configMap("c", nil), metav1.CreateOptions{}); err != nil {
 			t.Fatal(err)
 		}
-		if e := next(t, w); e.Type != watch.Added || e.Object.(*corev1.ConfigMap).Name != "c" {
+		if e := nextEvent(t, w); e.Type != watch.Added || e.Object.(*corev1.ConfigMap).Name != "c" {
 			t.Errorf("live %v", e)
 		}
 	})
@@ -69,13 +68,13 @@ func TestAWatchResumesWhereItStopped(t *testing.T) {
 func TestAWatchWithoutAVersionBeginsWithWhatIsThere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, 1)
-		w, err := l.admin().CoreV1().Namespaces().Watch(t.Context(), metav1.ListOptions{})
+		w, err := l.adminClient().CoreV1().Namespaces().Watch(t.Context(), metav1.ListOptions{})
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer w.Stop()
 		for _, want := range []string{"default", "kube-node-lease", "kube-public", "kube-system"} {
-			if e := next(t, w); e.Type != watch.Added || e.Object.(*corev1.Namespace).Name != want {
+			if e := nextEvent(t, w); e.Type != watch.Added || e.Object.(*corev1.Namespace).Name != want {
 				t.Errorf("%v, want %s", e, want)
 			}
 		}
@@ -85,7 +84,7 @@ func TestAWatchWithoutAVersionBeginsWithWhatIsThere(t *testing.T) {
 func TestASelectedWatchSeesObjectsComeAndGo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, 1)
-		maps := l.admin().CoreV1().ConfigMaps("default")
+		maps := l.adminClient().CoreV1().ConfigMaps("default")
 		list, err := maps.List(t.Context(), metav1.ListOptions{})
 		if err != nil {
 			t.Fatal(err)
@@ -105,10 +104,10 @@ func TestASelectedWatchSeesObjectsComeAndGo(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if e := next(t, w); e.Type != watch.Added {
+		if e := nextEvent(t, w); e.Type != watch.Added {
 			t.Errorf("begins to match: %v", e.Type)
 		}
-		if e := next(t, w); e.Type != watch.Deleted {
+		if e := nextEvent(t, w); e.Type != watch.Deleted {
 			t.Errorf("stops to match: %v", e.Type)
 		}
 	})
@@ -118,12 +117,12 @@ func TestAWatchThatAsksForItEndsWithABookmark(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, 1)
 		second := int64(1)
-		w, err := l.admin().CoreV1().ConfigMaps("default").Watch(t.Context(), metav1.ListOptions{ResourceVersion: "1", AllowWatchBookmarks: true, TimeoutSeconds: &second})
+		w, err := l.adminClient().CoreV1().ConfigMaps("default").Watch(t.Context(), metav1.ListOptions{ResourceVersion: "1", AllowWatchBookmarks: true, TimeoutSeconds: &second})
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer w.Stop()
-		if e := next(t, w); e.Type != watch.Bookmark || e.Object.(*corev1.ConfigMap).ResourceVersion < "1" {
+		if e := nextEvent(t, w); e.Type != watch.Bookmark || e.Object.(*corev1.ConfigMap).ResourceVersion < "1" {
 			t.Errorf("got %v", e)
 		}
 		if _, more := <-w.ResultChan(); more {
@@ -132,46 +131,46 @@ func TestAWatchThatAsksForItEndsWithABookmark(t *testing.T) {
 	})
 }
 
-func TestAForgottenVersionIsGone(t *testing.T) {
+func TestAnExpiredVersionIsGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, 1)
-		c := l.admin().CoreV1()
+		c := l.adminClient().CoreV1()
 		list, err := c.Nodes().List(t.Context(), metav1.ListOptions{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		l.kube.Forget("prod")
+		l.kube.DeleteCluster("prod")
 		w, err := c.Nodes().Watch(t.Context(), metav1.ListOptions{ResourceVersion: list.ResourceVersion})
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer w.Stop()
-		if e := next(t, w); e.Type != watch.Error || !apierrors.IsResourceExpired(apierrors.FromObject(e.Object)) {
+		if e := nextEvent(t, w); e.Type != watch.Error || !apierrors.IsResourceExpired(apierrors.FromObject(e.Object)) {
 			t.Errorf("got %v", e)
 		}
 	})
 }
 
-// Informers of client-go 0.36 list by watching (sendInitialEvents); if that failed they would fall back silently,
-// so the log of requests is not looked at, but their cache must follow.
+// Informers of client-go 0.36 list by watching (sendInitialEvents), and silently fall back if that fails. The test checks only
+// that their cache follows, not which requests they make.
 func TestAnInformerFollows(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, 100)
-		factory := informers.NewSharedInformerFactory(l.admin(), 0)
+		factory := informers.NewSharedInformerFactory(l.adminClient(), 0)
 		nodes := factory.Core().V1().Nodes()
 		informer := nodes.Informer()
 		factory.Start(t.Context().Done())
 		if !cache.WaitForCacheSync(t.Context().Done(), informer.HasSynced) {
 			t.Fatal("never in sync")
 		}
-		l.kubelet("w-1", nil)
-		l.until("the informer sees w-1 Ready", func() bool {
+		l.startKubelet("w-1", nil)
+		l.eventually("the informer sees w-1 Ready", func() bool {
 			n, err := nodes.Lister().Get("w-1")
-			return err == nil && ready(n).Status == corev1.ConditionTrue
+			return err == nil && readyCondition(n).Status == corev1.ConditionTrue
 		})
-		if err := l.admin().CoreV1().Nodes().Delete(t.Context(), "w-1", metav1.DeleteOptions{}); err != nil {
+		if err := l.adminClient().CoreV1().Nodes().Delete(t.Context(), "w-1", metav1.DeleteOptions{}); err != nil {
 			t.Fatal(err)
 		}
-		l.until("the informer sees w-1 go", func() bool { _, err := nodes.Lister().Get("w-1"); return apierrors.IsNotFound(err) })
+		l.eventually("the informer sees w-1 go", func() bool { _, err := nodes.Lister().Get("w-1"); return apierrors.IsNotFound(err) })
 	})
 }

@@ -15,8 +15,7 @@ import (
 	"k8s.io/client-go/util/retry"
 )
 
-// deploy runs "web" with so many replicas.
-func (l *lab) deploy(c kubernetes.Interface, replicas int32) {
+func (l *lab) deployWeb(c kubernetes.Interface, replicas int32) {
 	l.Helper()
 	own := map[string]string{"app": "web"}
 	_, err := c.AppsV1().Deployments("default").Create(l.Context(), &appsv1.Deployment{ObjectMeta: metav1.ObjectMeta{Name: "web"}, Spec: appsv1.DeploymentSpec{
@@ -28,8 +27,8 @@ func (l *lab) deploy(c kubernetes.Interface, replicas int32) {
 	}
 }
 
-// running lists web's ready pods as "name on node".
-func (l *lab) running(c kubernetes.Interface) map[string]string {
+// readyWebPods maps the names of web's ready pods to their nodes.
+func (l *lab) readyWebPods(c kubernetes.Interface) map[string]string {
 	l.Helper()
 	list, err := c.CoreV1().Pods("default").List(l.Context(), metav1.ListOptions{LabelSelector: "app=web", FieldSelector: "status.phase=Running"})
 	if err != nil {
@@ -46,11 +45,11 @@ func (l *lab) running(c kubernetes.Interface) map[string]string {
 	return on
 }
 
-func (l *lab) workers(c kubernetes.Interface, names ...string) {
+func (l *lab) startWorkers(c kubernetes.Interface, names ...string) {
 	l.Helper()
 	for _, name := range names {
-		l.kubelet(name, nil)
-		l.until(name+" Ready", func() bool { return ready(l.node(c, name)).Status == corev1.ConditionTrue })
+		l.startKubelet(name, nil)
+		l.eventually(name+" Ready", func() bool { return readyCondition(l.getNode(c, name)).Status == corev1.ConditionTrue })
 	}
 }
 
@@ -61,19 +60,19 @@ func evict(l *lab, c kubernetes.Interface, pod string) error {
 func TestEvictedPodsComeBackOnOtherNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, 100)
-		c := l.admin()
-		l.workers(c, "w-1")
-		l.deploy(c, 2)
-		l.until("web runs on w-1", func() bool { return len(l.running(c)) == 2 })
-		l.workers(c, "w-2")
-		l.patch(c, "w-1", `{"spec":{"unschedulable":true}}`)
-		for pod := range l.running(c) {
+		c := l.adminClient()
+		l.startWorkers(c, "w-1")
+		l.deployWeb(c, 2)
+		l.eventually("web runs on w-1", func() bool { return len(l.readyWebPods(c)) == 2 })
+		l.startWorkers(c, "w-2")
+		l.patchNode(c, "w-1", `{"spec":{"unschedulable":true}}`)
+		for pod := range l.readyWebPods(c) {
 			if err := evict(l, c, pod); err != nil {
 				t.Fatal(err)
 			}
 		}
-		l.until("web runs on w-2", func() bool {
-			on := l.running(c)
+		l.eventually("web runs on w-2", func() bool {
+			on := l.readyWebPods(c)
 			for _, node := range on {
 				if node != "w-2" {
 					return false
@@ -81,7 +80,7 @@ func TestEvictedPodsComeBackOnOtherNodes(t *testing.T) {
 			}
 			return len(on) == 2
 		})
-		l.until("the deployment is available", func() bool {
+		l.eventually("the deployment is available", func() bool {
 			d, err := c.AppsV1().Deployments("default").Get(t.Context(), "web", metav1.GetOptions{})
 			return err == nil && d.Status.AvailableReplicas == 2 && d.Status.ObservedGeneration == d.Generation
 		})
@@ -91,9 +90,9 @@ func TestEvictedPodsComeBackOnOtherNodes(t *testing.T) {
 func TestABudgetHoldsEvictionsBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, 100)
-		c := l.admin()
-		l.workers(c, "w-1")
-		l.deploy(c, 2)
+		c := l.adminClient()
+		l.startWorkers(c, "w-1")
+		l.deployWeb(c, 2)
 		least := intstr.FromInt32(2)
 		_, err := c.PolicyV1().PodDisruptionBudgets("default").Create(t.Context(), &policyv1.PodDisruptionBudget{
 			ObjectMeta: metav1.ObjectMeta{Name: "web"},
@@ -109,9 +108,9 @@ func TestABudgetHoldsEvictionsBack(t *testing.T) {
 			}
 			return b
 		}
-		l.until("the budget has counted", func() bool { s := budget().Status; return s.CurrentHealthy == 2 && s.DesiredHealthy == 2 })
+		l.eventually("the budget has counted", func() bool { s := budget().Status; return s.CurrentHealthy == 2 && s.DesiredHealthy == 2 })
 		victim := ""
-		for victim = range l.running(c) {
+		for victim = range l.readyWebPods(c) {
 			break
 		}
 		err = evict(l, c, victim)
@@ -122,7 +121,7 @@ func TestABudgetHoldsEvictionsBack(t *testing.T) {
 			t.Errorf("cause %v", err)
 		}
 		least = intstr.FromInt32(1)
-		if err := retry.RetryOnConflict(retry.DefaultRetry, func() error { // its controller writes, too
+		if err := retry.RetryOnConflict(retry.DefaultRetry, func() error { // its controller also writes
 			b := budget()
 			b.Spec.MinAvailable = &least
 			_, err := c.PolicyV1().PodDisruptionBudgets("default").Update(t.Context(), b, metav1.UpdateOptions{})
@@ -130,11 +129,11 @@ func TestABudgetHoldsEvictionsBack(t *testing.T) {
 		}); err != nil {
 			t.Fatal(err)
 		}
-		l.until("one may go", func() bool { return budget().Status.DisruptionsAllowed == 1 })
+		l.eventually("one may go", func() bool { return budget().Status.DisruptionsAllowed == 1 })
 		if err := evict(l, c, victim); err != nil {
 			t.Errorf("eviction within the budget: %v", err)
 		}
-		for victim = range l.running(c) {
+		for victim = range l.readyWebPods(c) {
 			break
 		}
 		if err := evict(l, c, victim); !apierrors.IsTooManyRequests(err) {
@@ -146,15 +145,15 @@ func TestABudgetHoldsEvictionsBack(t *testing.T) {
 func TestPodsLeaveADeadNodeAfterFiveMinutes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, 1000)
-		c := l.admin()
-		stop := l.kubelet("w-1", nil)
-		l.until("w-1 Ready", func() bool { return ready(l.node(c, "w-1")).Status == corev1.ConditionTrue })
-		l.deploy(c, 1)
-		l.until("web runs", func() bool { return len(l.running(c)) == 1 })
-		l.workers(c, "w-2")
+		c := l.adminClient()
+		stop := l.startKubelet("w-1", nil)
+		l.eventually("w-1 Ready", func() bool { return readyCondition(l.getNode(c, "w-1")).Status == corev1.ConditionTrue })
+		l.deployWeb(c, 1)
+		l.eventually("web runs", func() bool { return len(l.readyWebPods(c)) == 1 })
+		l.startWorkers(c, "w-2")
 		stop()
-		l.until("web runs on w-2", func() bool {
-			for _, node := range l.running(c) {
+		l.eventually("web runs on w-2", func() bool {
+			for _, node := range l.readyWebPods(c) {
 				if node == "w-2" {
 					return true
 				}
@@ -167,8 +166,8 @@ func TestPodsLeaveADeadNodeAfterFiveMinutes(t *testing.T) {
 func TestADownNodesPodsEndAndItsStaticPodsComeBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, 100)
-		c := l.admin()
-		stop := l.kubelet("cp-1", controlPlane)
+		c := l.adminClient()
+		stop := l.startKubelet("cp-1", asControlPlane)
 		mirror := func() *corev1.Pod {
 			p, err := c.CoreV1().Pods("kube-system").Get(t.Context(), "kube-apiserver-cp-1", metav1.GetOptions{})
 			if err != nil {
@@ -176,15 +175,15 @@ func TestADownNodesPodsEndAndItsStaticPodsComeBack(t *testing.T) {
 			}
 			return p
 		}
-		l.until("the mirror pod runs", func() bool { return mirror().Status.Phase == corev1.PodRunning })
+		l.eventually("the mirror pod runs", func() bool { return mirror().Status.Phase == corev1.PodRunning })
 		uid := mirror().UID
-		l.kube.GoingDown("prod", "cp-1", true)
+		l.kube.NodeShutdown("prod", "cp-1", true)
 		if p := mirror(); p.Status.Phase != corev1.PodFailed || p.Status.Reason != "Terminated" {
 			t.Errorf("phase %s, reason %s", p.Status.Phase, p.Status.Reason)
 		}
 		stop()
-		l.kubelet("cp-1", controlPlane)
-		l.until("another mirror pod runs", func() bool { p := mirror(); return p.UID != uid && p.Status.Phase == corev1.PodRunning })
+		l.startKubelet("cp-1", asControlPlane)
+		l.eventually("another mirror pod runs", func() bool { p := mirror(); return p.UID != uid && p.Status.Phase == corev1.PodRunning })
 		if image := mirror().Spec.Containers[0].Image; image != "registry.k8s.io/kube-apiserver:v1.36.3" {
 			t.Errorf("image %s", image)
 		}

@@ -135,7 +135,7 @@ func (s *etcdService) prepare(ctx context.Context, bootstrap *machine.BootstrapR
 func (s *etcdService) forget() {
 	for _, kube := range s.node.env.Clusters.lost(s.node.machine) {
 		if k := s.node.env.Kubernetes; k != nil {
-			k.Forget(kube)
+			k.DeleteCluster(kube)
 		}
 	}
 }

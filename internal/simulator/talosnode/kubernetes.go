@@ -298,7 +298,7 @@ func (k *kubernetes) goingDown(cordoned bool) {
 	key := k.key
 	k.mu.Unlock()
 	if key != "" && k.node.env.Kubernetes != nil {
-		k.cordonRefused.Store(k.node.env.Kubernetes.GoingDown(key, k.nodeName(), cordoned))
+		k.cordonRefused.Store(k.node.env.Kubernetes.NodeShutdown(key, k.nodeName(), cordoned))
 	}
 }
 

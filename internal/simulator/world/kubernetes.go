@@ -19,9 +19,9 @@ type Kubernetes interface {
 	RunKubelet(ctx context.Context, cluster string, k Kubelet)
 	// GoingDown says that the node shuts down on purpose: NotReady at once, and cordoned by Talos unless it only reboots.
 	// It reports whether Kubernetes has refused the cordon.
-	GoingDown(cluster, node string, cordoned bool) (refused bool)
+	NodeShutdown(cluster, node string, cordoned bool) (refused bool)
 	// Forget throws the state of a cluster away: its etcd was wiped.
-	Forget(cluster string)
+	DeleteCluster(cluster string)
 	// Snapshot keeps the state of a cluster, and returns a number for Restore.
 	Snapshot(cluster string) int
 	// Restore takes a cluster back to that state.
