@@ -1,9 +1,9 @@
-// Package registry simulates a container registry that redirects every pull to another host, as registry.k8s.io does
-// (cmd/archeio/internal/app/handlers.go) and an image factory with an external registry.
+// Package registry simulates a container registry that redirects every pull to another host, like registry.k8s.io
+// (cmd/archeio/internal/app/handlers.go) or an image factory with an external registry.
 //
-//	client ── Front: 307 ── Backend: wants a token, and Accept for manifests ── 307 ── Storage: blobs, by a signed address
+//	client ── Front: 307 ── Backend: needs a token, and Accept for manifests ── 307 ── Storage: blobs, by a signed URL
 //
-// It lists one referrer on each page. Images get into it through Push only.
+// It lists one referrer per page. Push is the only way to add images.
 package registry
 
 import (
@@ -29,26 +29,26 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/types"
 )
 
-// Options of a registry. The zero value is like registry.k8s.io.
+// Options configures a registry. The zero value behaves like registry.k8s.io.
 type Options struct {
-	Login        string // USER:PASSWORD that the front wants; "": none
-	RedirectPing bool   // the front redirects /v2/, too
-	Private      bool   // the backend gives no token to anonymous clients
+	Login        string // USER:PASSWORD that the front requires; "": none
+	RedirectPing bool   // the front also redirects /v2/
+	Private      bool   // the backend denies tokens to anonymous clients
 }
 
-// Registry is three hosts on the loopback address. Close it.
+// Registry is three HTTP servers on the loopback address. The caller must close it.
 type Registry struct {
 	Front *httptest.Server
 	Down  atomic.Bool  // the front answers 503
-	Leaks atomic.Int64 // requests that brought a host the credentials of another one
+	Leaks atomic.Int64 // requests that sent one host's credentials to another
 
 	options                  Options
 	images                   http.Handler
 	backend, storage, direct *httptest.Server
 }
 
-// prefix is the folder of the backend that has the repositories of the front.
-const prefix = "project/"
+// backendPrefix is the path under which the backend stores the front's repositories.
+const backendPrefix = "project/"
 
 // New starts a registry.
 func New(o Options) *Registry {
@@ -56,7 +56,7 @@ func New(o Options) *Registry {
 	r.direct = httptest.NewServer(r.images)
 	r.storage = httptest.NewServer(http.HandlerFunc(r.serveStorage))
 	r.backend = httptest.NewServer(http.HandlerFunc(r.serveBackend))
-	r.backend.URL = strings.Replace(r.backend.URL, "127.0.0.1", "localhost", 1) // clients ask no bare private address for tokens
+	r.backend.URL = strings.Replace(r.backend.URL, "127.0.0.1", "localhost", 1) // clients do not request tokens from a bare private address
 	r.Front = httptest.NewServer(http.HandlerFunc(r.serveFront))
 	return r
 }
@@ -68,12 +68,12 @@ func (r *Registry) Close() {
 	}
 }
 
-// Host is the address of the front, as names of images have it.
+// Host returns the front's address as used in image names.
 func (r *Registry) Host() string { return r.Front.Listener.Addr().String() }
 
-// Push stores a random OCI image as REPOSITORY:TAG. With a subject, it is a referrer of that image, of the artifact type.
+// Push stores a random OCI image as REPOSITORY:TAG. With a subject, the image is a referrer of that subject with the given artifact type.
 func (r *Registry) Push(image string, subject *v1.Descriptor, artifactType string) (*v1.Descriptor, error) {
-	ref, err := name.ParseReference(r.direct.Listener.Addr().String() + "/" + prefix + image)
+	ref, err := name.ParseReference(r.direct.Listener.Addr().String() + "/" + backendPrefix + image)
 	if err != nil {
 		return nil, err
 	}
@@ -106,11 +106,11 @@ func (r *Registry) serveFront(w http.ResponseWriter, req *http.Request) {
 		w.Header().Set("WWW-Authenticate", `Basic realm="front"`)
 		w.WriteHeader(http.StatusUnauthorized)
 	case path != "":
-		http.Redirect(w, req, r.backend.URL+"/v2/"+prefix+path, http.StatusTemporaryRedirect)
+		http.Redirect(w, req, r.backend.URL+"/v2/"+backendPrefix+path, http.StatusTemporaryRedirect)
 	}
 }
 
-// serveBackend has tokens that are good for one repository: each is the text of its scope.
+// serveBackend issues and checks per-repository tokens. A token is simply the text of its scope.
 func (r *Registry) serveBackend(w http.ResponseWriter, req *http.Request) {
 	if _, _, basic := req.BasicAuth(); basic {
 		r.Leaks.Add(1)
@@ -124,7 +124,7 @@ func (r *Registry) serveBackend(w http.ResponseWriter, req *http.Request) {
 		return
 	}
 
-	repository, kind := split(req.URL.Path)
+	repository, kind := parsePath(req.URL.Path)
 	challenge, scope := fmt.Sprintf(`Bearer realm="%s/token",service="backend"`, r.backend.URL), ""
 	if repository != "" {
 		scope = "repository:" + repository + ":pull"
@@ -146,8 +146,8 @@ func (r *Registry) serveBackend(w http.ResponseWriter, req *http.Request) {
 	}
 }
 
-// split finds the repository in a path, and what is asked of it.
-func split(path string) (repository, kind string) {
+// parsePath returns the repository and the kind of endpoint in a path.
+func parsePath(path string) (repository, kind string) {
 	for _, kind := range []string{"manifests", "blobs", "tags", "referrers"} {
 		if repository, _, found := strings.Cut(strings.TrimPrefix(path, "/v2/"), "/"+kind+"/"); found {
 			return repository, kind
@@ -176,7 +176,7 @@ func (r *Registry) serveReferrers(w http.ResponseWriter, req *http.Request) {
 	w.Write(text)
 }
 
-// serveStorage refuses credentials beside the signature of the address, as S3 does.
+// serveStorage rejects credentials sent in addition to the URL's signature, as S3 does.
 func (r *Registry) serveStorage(w http.ResponseWriter, req *http.Request) {
 	if req.Header.Get("Authorization") != "" {
 		r.Leaks.Add(1)
