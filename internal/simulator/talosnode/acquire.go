@@ -23,58 +23,57 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// attemptTime limits one download, downloadTime all of them (Talos pkg/machinery/constants).
+// Timeouts for one config download and for all attempts together (Talos pkg/machinery/constants).
 const (
-	attemptTime  = 3 * time.Minute
-	downloadTime = 3 * time.Hour
+	downloadAttemptTimeout = 3 * time.Minute
+	downloadTimeout        = 3 * time.Hour
 )
 
-// errNoSource says that a source has nothing to offer, which is no failure.
+// errNoSource means that a source has no config, which is not a failure.
 var errNoSource = errors.New("no config source")
 
-// source is a place a config may come from, in Talos' order.
-type source struct {
+type configSource struct {
 	name string
 	get  func(context.Context) ([]byte, error)
 }
 
-// loadConfig ends when the node has a config it can boot with: found, or given to it in maintenance mode.
+// loadConfig returns when the node has a bootable config, either from a source or applied in maintenance mode.
 func (n *node) loadConfig(ctx context.Context) error {
 	if !n.waitOnline(ctx) {
 		return ctx.Err()
 	}
-	for !n.acquire(ctx) { // a failing source is asked again; maintenance mode is not reached
-		if !n.sleep(ctx, retryTime) {
+	for !n.acquireConfig(ctx) { // a failing source is retried, so the node never reaches maintenance mode
+		if !n.sleep(ctx, retryInterval) {
 			return ctx.Err()
 		}
 	}
-	if n.configured() {
-		n.configComplete()
+	if n.isConfigured() {
+		n.markConfigComplete()
 		return nil
 	}
-	return n.maintain(ctx)
+	return n.runMaintenance(ctx)
 }
 
-// maintain serves the maintenance API until somebody applies a whole config.
-func (n *node) maintain(ctx context.Context) error {
+// runMaintenance serves the maintenance API until a complete config is applied.
+func (n *node) runMaintenance(ctx context.Context) error {
 	n.mu.Lock()
-	n.maintained = true
+	n.inMaintenance = true
 	n.mu.Unlock()
 	n.events.publish(&machine.TaskEvent{Task: "runningMaintenance", Action: machine.TaskEvent_START}, "")
-	n.status.maintenance(true)
-	n.api.wake()
+	n.status.setMaintenance(true)
+	n.api.notifyModeChange()
 	select {
-	case <-n.complete:
+	case <-n.configReady:
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 	n.mu.Lock()
-	n.maintained = false
+	n.inMaintenance = false
 	n.mu.Unlock()
 	n.events.publish(&machine.TaskEvent{Task: "runningMaintenance", Action: machine.TaskEvent_STOP}, "")
-	n.status.maintenance(false)
-	n.announceAddress()
-	n.api.wake()
+	n.status.setMaintenance(false)
+	n.publishAddressEvent()
+	n.api.notifyModeChange()
 	return nil
 }
 
@@ -92,21 +91,21 @@ func (n *node) waitOnline(ctx context.Context) bool {
 	}
 }
 
-// acquire goes through the sources until the documents found are enough to boot. False: a source failed.
-func (n *node) acquire(ctx context.Context) bool {
+// acquireConfig reads the sources until it has enough documents to boot. It returns false if a source fails.
+func (n *node) acquireConfig(ctx context.Context) bool {
 	var found config.Provider
-	kept := false // what comes from the disk is not written there again: such a node does not say what it boots with
-	for _, s := range n.sources() {
+	fromDisk := false // a config from disk is not written back, so the node publishes no persistent config
+	for _, s := range n.configSources() {
 		data, err := s.get(ctx)
 		if errors.Is(err, errNoSource) {
 			continue
 		}
-		next, err := n.check(data, err)
+		next, err := n.parseAndValidate(data, err)
 		if err != nil {
 			n.log("machined", "failed to acquire config via %s: %v", s.name, err)
 			return false
 		}
-		found, kept = merge(found, next), s.name == "state"
+		found, fromDisk = mergeConfigs(found, next), s.name == "state"
 		n.log("machined", "machine config loaded successfully, sources %s", s.name)
 		if found.CompleteForBoot() || s.name == "state" {
 			break
@@ -115,8 +114,8 @@ func (n *node) acquire(ctx context.Context) bool {
 
 	if found != nil {
 		n.setConfig(found)
-		if found.CompleteForBoot() && !kept {
-			if err := n.setPersistent(found); err != nil {
+		if found.CompleteForBoot() && !fromDisk {
+			if err := n.persistConfig(found); err != nil {
 				n.log("machined", "failed to write the config to %s: %v", stateLabel, err)
 				return false
 			}
@@ -126,7 +125,7 @@ func (n *node) acquire(ctx context.Context) bool {
 	return true
 }
 
-func (n *node) check(data []byte, err error) (config.Provider, error) {
+func (n *node) parseAndValidate(data []byte, err error) (config.Provider, error) {
 	if err != nil {
 		return nil, err
 	}
@@ -135,35 +134,35 @@ func (n *node) check(data []byte, err error) (config.Provider, error) {
 			return nil, err
 		}
 	}
-	cfg, err := n.load(data)
+	cfg, err := n.parseConfig(data)
 	if err != nil {
 		return nil, err
 	}
-	_, err = n.validate(cfg)
+	_, err = n.validateConfig(cfg)
 	return cfg, err
 }
 
-func (n *node) sources() []source {
-	return []source{
-		{"state", n.fromState},
-		{"cmdline-early", n.fromCmdline("talos.config.early")},
-		{n.info.Platform, n.fromPlatform},
-		{"cmdline-late", n.fromCmdline("talos.config.inline")},
+func (n *node) configSources() []configSource {
+	return []configSource{
+		{"state", n.readStateConfig},
+		{"cmdline-early", n.cmdlineConfigReader("talos.config.early")},
+		{n.info.Platform, n.readPlatformConfig},
+		{"cmdline-late", n.cmdlineConfigReader("talos.config.inline")},
 	}
 }
 
-func (n *node) fromState(ctx context.Context) ([]byte, error) {
+func (n *node) readStateConfig(ctx context.Context) ([]byte, error) {
 	if err := n.openState(ctx); err != nil {
 		return nil, err
 	}
-	if data := n.file(stateLabel, configFile); len(data) > 0 {
+	if data := n.readFile(stateLabel, configFile); len(data) > 0 {
 		return data, nil
 	}
 	return nil, errNoSource
 }
 
-// fromCmdline reads a config packed into a kernel argument: zstd, then base64.
-func (n *node) fromCmdline(key string) func(context.Context) ([]byte, error) {
+// cmdlineConfigReader returns a reader for a config embedded in a kernel argument (zstd, then base64).
+func (n *node) cmdlineConfigReader(key string) func(context.Context) ([]byte, error) {
 	return func(context.Context) ([]byte, error) {
 		packed, _ := n.info.Arg(key)
 		if packed == "" {
@@ -182,19 +181,19 @@ func (n *node) fromCmdline(key string) func(context.Context) ([]byte, error) {
 	}
 }
 
-func (n *node) fromPlatform(ctx context.Context) ([]byte, error) {
+func (n *node) readPlatformConfig(ctx context.Context) ([]byte, error) {
 	if n.info.Platform == "hcloud" {
-		return n.fromUserData()
+		return n.readUserData()
 	}
 	where, _ := n.info.Arg("talos.config")
 	if where == "" || where == "none" || where == "metal-iso" {
 		return nil, errNoSource
 	}
-	return n.download(ctx, where)
+	return n.downloadConfig(ctx, where)
 }
 
-// fromUserData is the Cloud server's user data, which may be base64.
-func (n *node) fromUserData() ([]byte, error) {
+// readUserData returns the Cloud server's user data, decoding base64 if necessary.
+func (n *node) readUserData() ([]byte, error) {
 	if n.env.UserData == nil {
 		return nil, errNoSource
 	}
@@ -208,23 +207,23 @@ func (n *node) fromUserData() ([]byte, error) {
 	return data, nil
 }
 
-// download fetches a config. Every answer but 200 and 204 is tried again, with pauses that double, for three
-// hours (Talos pkg/download). A 204 is an empty config, which the loader then refuses.
-func (n *node) download(ctx context.Context, where string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, n.w.Real(downloadTime))
+// downloadConfig fetches a config. It retries any status but 200 and 204 with exponential backoff, for three hours (Talos
+// pkg/download). A 204 is an empty config, which the loader then rejects.
+func (n *node) downloadConfig(ctx context.Context, rawURL string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, n.w.Real(downloadTimeout))
 	defer cancel()
 	client := &http.Client{Transport: &http.Transport{DialContext: n.dial, DisableKeepAlives: true}}
 	for try := 1; ; try++ {
-		full, err := fill(where, n.variables())
+		full, err := expandConfigURL(rawURL, n.urlVariables())
 		if err != nil {
 			return nil, err
 		}
 		n.log("machined", "fetching machine config from: %q", full)
-		data, err := n.fetch(ctx, client, full)
+		data, err := n.fetchConfigOnce(ctx, client, full)
 		if err == nil {
 			return data, nil
 		}
-		n.log("machined", "retrying error: failed to download config from %q: %v", where, err)
+		n.log("machined", "retrying error: failed to download config from %q: %v", rawURL, err)
 		pause := time.Duration((math.Pow(2, float64(try))-1)/2) * time.Second
 		if !n.sleep(ctx, pause+rand.N(time.Second)) {
 			return nil, err
@@ -232,10 +231,10 @@ func (n *node) download(ctx context.Context, where string) ([]byte, error) {
 	}
 }
 
-func (n *node) fetch(ctx context.Context, client *http.Client, where string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, n.w.Real(attemptTime))
+func (n *node) fetchConfigOnce(ctx context.Context, client *http.Client, rawURL string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, n.w.Real(downloadAttemptTimeout))
 	defer cancel()
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, where, nil)
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, rawURL, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -254,21 +253,21 @@ func (n *node) fetch(ctx context.Context, client *http.Client, where string) ([]
 	return io.ReadAll(answer.Body)
 }
 
-func (n *node) variables() map[string]string {
+func (n *node) urlVariables() map[string]string {
 	return map[string]string{
 		"uuid": n.uuid(), "serial": n.machine.Serial, "mac": n.machine.MAC,
 		"hostname": n.hostname(), "code": n.metaValue(world.MetaDownloadURLCode),
 	}
 }
 
-// dial opens a connection from this machine to the world or, if the world does not know the address, outside it.
-// Addresses of a private network are looked up among the cluster's nodes.
+// dial connects from this machine to an address in the world, or outside it if the world does not contain the address. It
+// resolves private network addresses among the cluster's nodes.
 func (n *node) dial(ctx context.Context, network, addr string) (net.Conn, error) {
-	addr = n.env.Clusters.public(n, addr)
+	addr = n.env.Clusters.publicAddr(n, addr)
 	if n.env.Outside != nil && !n.w.Net.Knows(addr) {
 		return n.env.Outside(ctx, network, addr)
 	}
-	return n.w.Net.Dialer(n.address())(ctx, network, addr)
+	return n.w.Net.Dialer(n.primaryAddress())(ctx, network, addr)
 }
 
 func gunzip(data []byte) ([]byte, error) {
@@ -280,8 +279,8 @@ func gunzip(data []byte) ([]byte, error) {
 	return io.ReadAll(r)
 }
 
-// merge puts the documents of two sources together; those of the later one win.
-func merge(earlier, later config.Provider) config.Provider {
+// mergeConfigs combines the documents of two sources. The later source wins.
+func mergeConfigs(earlier, later config.Provider) config.Provider {
 	if earlier == nil {
 		return later
 	}

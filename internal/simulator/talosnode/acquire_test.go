@@ -18,13 +18,13 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-const pull = "talos.config=http://manager.sim/config?uuid="
+const configURLArg = "talos.config=http://manager.sim/config?uuid="
 
-// silent checks that a machine's port 50000 stays closed while its config is asked for again and again.
-func (l *lab) silent(m *world.Machine) {
+// checkAPIStaysClosed checks that port 50000 stays closed while the machine keeps fetching its config.
+func (l *lab) checkAPIStaysClosed(m *world.Machine) {
 	l.t.Helper()
-	l.until("many tries", func(context.Context) bool { return len(l.server.asked()) >= 10 })
-	ctx, cancel := context.WithTimeout(context.Background(), slower*time.Second)
+	l.eventually("many tries", func(context.Context) bool { return len(l.server.receivedQueries()) >= 10 })
+	ctx, cancel := context.WithTimeout(context.Background(), raceSlowdown*time.Second)
 	defer cancel()
 	if c, err := l.world.Net.DialContext(ctx, "tcp", m.IPv4.String()+":50000"); err == nil {
 		c.Close()
@@ -38,8 +38,8 @@ func TestAnEmptyAnswerIsALoopAndNotMaintenance(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				l := newLab(t, "v1.13.9")
-				l.server.give(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(code) })
-				l.silent(l.machine(2, nil, pull))
+				l.server.setHandler(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(code) })
+				l.checkAPIStaysClosed(l.startMachine(2, nil, configURLArg))
 			})
 		})
 	}
@@ -49,13 +49,13 @@ func TestAConfigThatDoesNotValidateIsFetchedTwiceASecondAndPort50000StaysClosed(
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		l.server.give(func(w http.ResponseWriter, _ *http.Request) {
+		l.server.setHandler(func(w http.ResponseWriter, _ *http.Request) {
 			w.Write([]byte("version: v1alpha1\nmachine:\n    type: foobar\ncluster: {}\n"))
 		})
-		m := l.machine(2, nil, pull)
-		l.silent(m)
-		l.server.give(func(w http.ResponseWriter, _ *http.Request) { w.Write(l.controlPlane(m)) })
-		l.answers(m)
+		m := l.startMachine(2, nil, configURLArg)
+		l.checkAPIStaysClosed(m)
+		l.server.setHandler(func(w http.ResponseWriter, _ *http.Request) { w.Write(l.controlPlaneConfig(m)) })
+		l.waitForAPI(m)
 	})
 }
 
@@ -65,14 +65,14 @@ func TestTriesAreMadeAfterPausesThatDouble(t *testing.T) {
 		l := newLab(t, "v1.13.9")
 		var mu sync.Mutex
 		var at []time.Time
-		l.server.give(func(w http.ResponseWriter, _ *http.Request) {
+		l.server.setHandler(func(w http.ResponseWriter, _ *http.Request) {
 			mu.Lock()
 			defer mu.Unlock()
 			at = append(at, time.Now())
 			http.Error(w, "no", http.StatusServiceUnavailable)
 		})
-		l.machine(2, nil, pull)
-		l.until("six tries", func(context.Context) bool { return len(l.server.asked()) >= 6 })
+		l.startMachine(2, nil, configURLArg)
+		l.eventually("six tries", func(context.Context) bool { return len(l.server.receivedQueries()) >= 6 })
 		mu.Lock()
 		defer mu.Unlock()
 		for i, pause := range []time.Duration{0, time.Second, 3 * time.Second, 7 * time.Second, 15 * time.Second} {
@@ -87,9 +87,9 @@ func TestTheUUIDInMETAReplacesABadOneOfTheFirmware(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		l.machine(2, map[uint8]string{world.MetaUUIDOverride: "11111111-2222-4333-8444-555555555555"}, pull)
-		l.until("a try", func(context.Context) bool { return len(l.server.asked()) > 0 })
-		if q := l.server.asked()[0]; q != "uuid=11111111-2222-4333-8444-555555555555" {
+		l.startMachine(2, map[uint8]string{world.MetaUUIDOverride: "11111111-2222-4333-8444-555555555555"}, configURLArg)
+		l.eventually("a try", func(context.Context) bool { return len(l.server.receivedQueries()) > 0 })
+		if q := l.server.receivedQueries()[0]; q != "uuid=11111111-2222-4333-8444-555555555555" {
 			t.Errorf("query %q", q)
 		}
 	})
@@ -106,14 +106,14 @@ func TestACloudServerTakesItsUserData(t *testing.T) {
 		if err := world.InstallImage(m.Disks[0], world.ImageSpec{Version: l.version, Arch: "amd64", Platform: "hcloud"}); err != nil {
 			t.Fatal(err)
 		}
-		data := l.controlPlane(m)
+		data := l.controlPlaneConfig(m)
 		env := talosnode.Env{Clusters: talosnode.NewClusters(), UserData: func(*world.Machine) []byte { return data }}
 		l.world.BootDisk = func(m *world.Machine) world.System {
 			_, info, _ := world.FindBoot(m)
 			return talosnode.New(m, info, env)
 		}
 		m.PowerOn()
-		l.answers(m)
+		l.waitForAPI(m)
 	})
 }
 
@@ -121,9 +121,9 @@ func TestTheNodeOfAFaultyMachineComesUpAsAnotherVersion(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		m := l.machine(2, nil)
+		m := l.startMachine(2, nil)
 		m.Fault(func(f *world.Faults) { f.WrongTalosVersion = "v1.13.0" })
-		c := l.maintenance(m)
+		c := l.waitForMaintenance(m)
 		v, err := c.Version(context.Background())
 		if err != nil || v.GetMessages()[0].GetVersion().GetTag() != "v1.13.0" {
 			t.Errorf("%v %v", v, err)
@@ -131,21 +131,21 @@ func TestTheNodeOfAFaultyMachineComesUpAsAnotherVersion(t *testing.T) {
 	})
 }
 
-// Before 1.13, maintenance mode is a server of its own: of the API's calls it has few (internal/app/maintenance/server.go).
-func TestAnOldNodeInMaintenanceModeTellsByItsResourcesAloneWhatItIs(t *testing.T) {
+// Before 1.13, maintenance mode is a separate server with only a few API calls (internal/app/maintenance/server.go).
+func TestAnOldNodeInMaintenanceModeIdentifiesItselfOnlyByResources(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		m := l.machine(2, nil)
+		m := l.startMachine(2, nil)
 		m.Fault(func(f *world.Faults) { f.WrongTalosVersion = "v1.12.0" })
-		c := l.maintenance(m)
+		c := l.waitForMaintenance(m)
 		if _, err := c.Version(context.Background()); status.Code(err) != codes.Unimplemented {
 			t.Errorf("Version says %v", err)
 		}
 		if v, err := safe.StateGet[*runtime.Version](context.Background(), c.COSI, runtime.NewVersion().Metadata()); err != nil || v.TypedSpec().Version != "v1.12.0" {
 			t.Errorf("the resource says %v %v", v, err)
 		}
-		if _, err := c.ApplyConfiguration(context.Background(), &machine.ApplyConfigurationRequest{Data: l.controlPlane(m), DryRun: true}); err != nil {
+		if _, err := c.ApplyConfiguration(context.Background(), &machine.ApplyConfigurationRequest{Data: l.controlPlaneConfig(m), DryRun: true}); err != nil {
 			t.Error(err)
 		}
 	})

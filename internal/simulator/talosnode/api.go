@@ -14,85 +14,83 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/talosnode/apid"
 )
 
-// leastGrace is what calls in flight get, on the wall, however fast the world is: their answers are on the way.
-const leastGrace = 500 * time.Millisecond
+// minShutdownGrace is the minimum real time that calls in flight get to deliver their responses, however fast the world runs.
+const minShutdownGrace = 500 * time.Millisecond
 
-// api is the life of port 50000. It serves in maintenance without certificates, then with those of the cluster;
-// the change is a restart of the server, which a client's open stream delays.
-type api struct {
+// apiEndpoint manages port 50000. It serves maintenance mode without client certificates, and later uses the cluster's
+// certificates. Switching restarts the server, which a client's open stream delays.
+type apiEndpoint struct {
 	node   *node
-	server *server
+	server *machineServer
 
-	mu      sync.Mutex
-	front   *apid.Server
-	changed chan struct{} // closed when the node's mode changes
-	serving bool
-	closed  bool
-	down    chan struct{} // closed when the node goes down: streams end
+	mu          sync.Mutex
+	apidServer  *apid.Server
+	modeChanged chan struct{} // closed and replaced on each change
+	serving     bool
+	closed      bool
+	down        chan struct{} // closed when the node goes down; ends streams
 }
 
-func newAPI(n *node) *api {
-	return &api{node: n, changed: make(chan struct{}), down: make(chan struct{})}
+func newAPIEndpoint(n *node) *apiEndpoint {
+	return &apiEndpoint{node: n, modeChanged: make(chan struct{}), down: make(chan struct{})}
 }
 
-// wake says that the node's mode changed.
-func (a *api) wake() {
+func (a *apiEndpoint) notifyModeChange() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	close(a.changed)
-	a.changed = make(chan struct{})
+	close(a.modeChanged)
+	a.modeChanged = make(chan struct{})
 }
 
-func (a *api) listening() bool {
+func (a *apiEndpoint) isListening() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.serving
 }
 
-// mode is what port 50000 should be.
+// serveMode is how port 50000 is served.
 type serveMode int
 
 const (
-	closed serveMode = iota
-	maintenance
-	clustered // with the cluster's certificates
+	modeClosed serveMode = iota
+	modeMaintenance
+	modeCluster // with the cluster's certificates
 )
 
-// mode of the present. A worker needs a control plane that issues its certificate.
-func (a *api) mode() serveMode {
+// currentMode returns the mode to serve in. A worker needs a control plane to issue its certificate first.
+func (a *apiEndpoint) currentMode() serveMode {
 	n := a.node
 	n.mu.Lock()
-	maintained := n.maintained
+	maintained := n.inMaintenance
 	n.mu.Unlock()
 	if maintained {
-		return maintenance
+		return modeMaintenance
 	}
 	select {
-	case <-n.complete:
+	case <-n.configReady:
 	default:
-		return closed
+		return modeClosed
 	}
 	ca := n.config().Machine().Security().IssuingCA()
-	if ca != nil && len(ca.Key) > 0 || n.env.Clusters.issuer(n) != nil && n.env.Clusters.reachesTrustd(n) {
-		return clustered
+	if ca != nil && len(ca.Key) > 0 || n.env.Clusters.findTrustdCA(n) != nil && n.env.Clusters.canReachTrustd(n) {
+		return modeCluster
 	}
-	return closed
+	return modeClosed
 }
 
-// until waits for something to serve.
-func (a *api) until(ctx context.Context) bool {
-	for a.mode() == closed {
-		if !a.node.sleep(ctx, retryTime) {
+func (a *apiEndpoint) waitUntilServable(ctx context.Context) bool {
+	for a.currentMode() == modeClosed {
+		if !a.node.sleep(ctx, retryInterval) {
 			return false
 		}
 	}
 	return true
 }
 
-// run serves until ctx ends, in whichever mode the node is.
-func (a *api) run(ctx context.Context) {
-	for a.until(ctx) && !a.gone() {
-		if err := a.serve(ctx, a.mode()); err != nil {
+// run serves in the node's current mode until ctx ends.
+func (a *apiEndpoint) run(ctx context.Context) {
+	for a.waitUntilServable(ctx) && !a.isShutDown() {
+		if err := a.serve(ctx, a.currentMode()); err != nil {
 			a.node.log("apid", "%v", err)
 		}
 		if !a.node.sleep(ctx, apiStartTime) {
@@ -101,9 +99,9 @@ func (a *api) run(ctx context.Context) {
 	}
 }
 
-// serve serves in one mode until it is another one.
-func (a *api) serve(ctx context.Context, mode serveMode) error {
-	front, err := a.open(mode)
+// serve serves in one mode until the mode changes.
+func (a *apiEndpoint) serve(ctx context.Context, mode serveMode) error {
+	front, err := a.newServer(mode)
 	if err != nil {
 		return err
 	}
@@ -112,31 +110,31 @@ func (a *api) serve(ctx context.Context, mode serveMode) error {
 		return err
 	}
 
-	if a.mark(front); a.gone() {
+	if a.setServer(front); a.isShutDown() {
 		return l.Close()
 	}
 	ended := make(chan struct{})
 	a.node.spawn(func() { defer close(ended); _ = front.Serve(l) })
-	a.whileIn(ctx, mode, ended)
-	a.mark(nil)
-	l.Close() // nobody gets in any more
+	a.waitForModeChange(ctx, mode, ended)
+	a.setServer(nil)
+	l.Close() // accept no new connections
 	grace := time.Duration(0)
 
-	if ctx.Err() == nil { // those who hold a stream delay the next mode
-		grace = max(a.node.w.Real(apiGraceTime), leastGrace)
+	if ctx.Err() == nil { // open streams delay the next mode
+		grace = max(a.node.w.Real(apiGraceTime), minShutdownGrace)
 	}
 	front.Stop(grace)
 	<-ended
 	return nil
 }
 
-// whileIn waits until the mode is another one, the server has ended, or ctx has.
-func (a *api) whileIn(ctx context.Context, mode serveMode, ended <-chan struct{}) {
+// waitForModeChange also returns when the server or ctx ends.
+func (a *apiEndpoint) waitForModeChange(ctx context.Context, mode serveMode, ended <-chan struct{}) {
 	for {
 		a.mu.Lock()
-		changed := a.changed
+		changed := a.modeChanged
 		a.mu.Unlock()
-		if a.mode() != mode {
+		if a.currentMode() != mode {
 			return
 		}
 		select {
@@ -149,48 +147,47 @@ func (a *api) whileIn(ctx context.Context, mode serveMode, ended <-chan struct{}
 	}
 }
 
-func (a *api) mark(front *apid.Server) {
+func (a *apiEndpoint) setServer(front *apid.Server) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.front, a.serving = front, front != nil
+	a.apidServer, a.serving = front, front != nil
 }
 
-// open makes the server for a mode.
-func (a *api) open(mode serveMode) (*apid.Server, error) {
+func (a *apiEndpoint) newServer(mode serveMode) (*apid.Server, error) {
 	n := a.node
-	o := apid.Options{Register: a.register, Local: n.local, Dial: n.dial, Real: n.w.Real}
-	if mode == clustered {
-		o.Certificate, o.ClientCAs, o.RemoteTLS, o.Forwards = a.certificate(), n.machineCAs, n.remoteTLS, n.controlPlane()
+	o := apid.Options{Register: a.registerServices, Local: n.isOwnAddress, Dial: n.dial, Real: n.w.Real}
+	if mode == modeCluster {
+		o.Certificate, o.ClientCAs, o.RemoteTLS, o.Forwards = a.serverCertFunc(), n.machineCAs, n.proxyClientTLS, n.isControlPlane()
 		return apid.New(o), nil
 	}
-	certificate, err := n.maintenanceCertificate()
+	certificate, err := n.newMaintenanceCert()
 	if err != nil {
 		return nil, err
 	}
-	o.Maintenance, o.Old = true, minor(n.info.Version) < 13
+	o.Maintenance, o.Old = true, minorVersion(n.info.Version) < 13
 	o.Certificate = func() (*tls.Certificate, error) { return certificate, nil }
 	return apid.New(o), nil
 }
 
-// certificate gives the server certificate, made anew when the names it must be good for change, or who signs it.
-func (a *api) certificate() func() (*tls.Certificate, error) {
+// serverCertFunc returns a function that caches the server certificate, and reissues it when its SANs or its CA change.
+func (a *apiEndpoint) serverCertFunc() func() (*tls.Certificate, error) {
 	var mu sync.Mutex
 	var last []string
 	var made *tls.Certificate
 	return func() (*tls.Certificate, error) {
 		mu.Lock()
 		defer mu.Unlock()
-		names, ips := a.node.names()
+		names, ips := a.node.certSANs()
 		for _, ip := range ips {
 			names = append(names, ip.String())
 		}
-		if ca := a.node.apiAuthority(); ca != nil {
+		if ca := a.node.apiIssuerCA(); ca != nil {
 			names = append(names, fingerprint(ca.Crt))
 		}
 		if made != nil && slices.Equal(names, last) {
 			return made, nil
 		}
-		pair, err := a.node.apiCertificate()
+		pair, err := a.node.issueAPICert()
 		if err != nil {
 			return nil, err
 		}
@@ -199,10 +196,10 @@ func (a *api) certificate() func() (*tls.Certificate, error) {
 	}
 }
 
-func (a *api) register(r grpc.ServiceRegistrar) { a.server.register(r) }
+func (a *apiEndpoint) registerServices(r grpc.ServiceRegistrar) { a.server.registerServices(r) }
 
-// gone says whether the API was taken away for this boot.
-func (a *api) gone() bool {
+// isShutDown reports whether the API has been shut down for the rest of this boot.
+func (a *apiEndpoint) isShutDown() bool {
 	select {
 	case <-a.down:
 		return true
@@ -211,36 +208,35 @@ func (a *api) gone() bool {
 	}
 }
 
-// cut takes the API away: streams end with EOF, everything else with its connection.
-func (a *api) cut() {
+// shutDown stops the API. Streams end with EOF; other calls end with their connection.
+func (a *apiEndpoint) shutDown() {
 	a.mu.Lock()
 	if !a.closed {
 		a.closed = true
 		close(a.down)
 	}
-	front := a.front
-	a.front, a.serving = nil, false
+	front := a.apidServer
+	a.apidServer, a.serving = nil, false
 	a.mu.Unlock()
 	if front != nil {
 		if a.node.ctx.Err() == nil {
-			front.Stop(leastGrace)
+			front.Stop(minShutdownGrace)
 			return
 		}
 		front.Stop(0)
 	}
 }
 
-// local says whether a target means this node.
-func (n *node) local(target string) bool {
+func (n *node) isOwnAddress(target string) bool {
 	ip, err := netip.ParseAddr(target)
 	return err == nil && slices.Contains(n.addresses(), ip)
 }
 
 // listen opens port 50000 on every address of the machine.
-func (a *api) listen() (net.Listener, error) { return a.node.listenAll(apid.Port) }
+func (a *apiEndpoint) listen() (net.Listener, error) { return a.node.listenAll(apid.Port) }
 
 func (n *node) listenAll(port string) (net.Listener, error) {
-	all := &listeners{conns: make(chan net.Conn), done: make(chan struct{})}
+	all := &multiListener{conns: make(chan net.Conn), done: make(chan struct{})}
 	for _, addr := range n.machine.Addresses() {
 		l, err := n.w.Net.Listen(net.JoinHostPort(addr.String(), port))
 		if err != nil {
@@ -250,20 +246,20 @@ func (n *node) listenAll(port string) (net.Listener, error) {
 		all.list = append(all.list, l)
 	}
 	for _, l := range all.list {
-		n.spawn(func() { all.accept(l) })
+		n.spawn(func() { all.acceptLoop(l) })
 	}
 	return all, nil
 }
 
-// listeners are several listeners as one.
-type listeners struct {
+// multiListener merges several listeners into one.
+type multiListener struct {
 	list  []net.Listener
 	conns chan net.Conn
 	done  chan struct{}
 	once  sync.Once
 }
 
-func (l *listeners) accept(one net.Listener) {
+func (l *multiListener) acceptLoop(one net.Listener) {
 	for {
 		c, err := one.Accept()
 		if err != nil {
@@ -278,8 +274,7 @@ func (l *listeners) accept(one net.Listener) {
 	}
 }
 
-// Accept implements net.Listener.
-func (l *listeners) Accept() (net.Conn, error) {
+func (l *multiListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-l.conns:
 		return c, nil
@@ -288,8 +283,7 @@ func (l *listeners) Accept() (net.Conn, error) {
 	}
 }
 
-// Close implements net.Listener.
-func (l *listeners) Close() error {
+func (l *multiListener) Close() error {
 	l.once.Do(func() {
 		close(l.done)
 		for _, one := range l.list {
@@ -299,8 +293,7 @@ func (l *listeners) Close() error {
 	return nil
 }
 
-// Addr implements net.Listener.
-func (l *listeners) Addr() net.Addr {
+func (l *multiListener) Addr() net.Addr {
 	if len(l.list) == 0 {
 		return &net.TCPAddr{}
 	}

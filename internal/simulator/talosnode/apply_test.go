@@ -17,15 +17,15 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 )
 
-// applyCall is a line of the recordings of ApplyConfiguration.
-type applyCall struct {
+// recordedApply is one recorded ApplyConfiguration call.
+type recordedApply struct {
 	Case, Mode, Code, Message string
 	DryRun                    bool `json:"dry_run"`
 	Response                  any
 }
 
-// details of the recorded answer: mode and the first lines of its text.
-func (a applyCall) details() (mode, text string) {
+// details returns the mode and the text before the diff from the recorded response.
+func (a recordedApply) details() (mode, text string) {
 	r, _ := a.Response.(map[string]any)
 	list, _ := r["messages"].([]any)
 	if len(list) == 0 {
@@ -37,7 +37,7 @@ func (a applyCall) details() (mode, text string) {
 	return mode, strings.SplitN(text, "Config diff:", 2)[0]
 }
 
-func (l *lab) send(c *client.Client, data []byte, mode string, dry bool) (*machine.ApplyConfiguration, error) {
+func (l *lab) applyWithMode(c *client.Client, data []byte, mode string, dry bool) (*machine.ApplyConfiguration, error) {
 	r, err := c.ApplyConfiguration(context.Background(), &machine.ApplyConfigurationRequest{
 		Data: data, DryRun: dry,
 		Mode: machine.ApplyConfigurationRequest_Mode(machine.ApplyConfigurationRequest_Mode_value[mode]),
@@ -48,19 +48,19 @@ func (l *lab) send(c *client.Client, data []byte, mode string, dry bool) (*machi
 	return r.GetMessages()[0], nil
 }
 
-// checkApply sends a recorded call and compares the answers. Lines about container mode exist only in the lab.
-func (l *lab) checkApply(c *client.Client, a applyCall, data []byte) {
+// checkApply replays a recorded call and compares the responses. Lines about container mode appear only in the recordings.
+func (l *lab) checkApply(c *client.Client, a recordedApply, data []byte) {
 	l.t.Helper()
-	got, err := l.send(c, data, a.Mode, a.DryRun)
+	got, err := l.applyWithMode(c, data, a.Mode, a.DryRun)
 	if status.Code(err).String() != a.Code {
 		l.t.Errorf("%s, %s: %v, recorded %s %s", a.Case, a.Mode, err, a.Code, a.Message)
 		return
 	}
 	if err != nil {
-		if strings.Contains(a.Message, "yaml: ") { // the library of 1.14 words it differently
+		if strings.Contains(a.Message, "yaml: ") { // the 1.14 library words it differently
 			return
 		}
-		if g, w := plain(status.Convert(err).Message()), plain(a.Message); g != w {
+		if g, w := stripRecordingNoise(status.Convert(err).Message()), stripRecordingNoise(a.Message); g != w {
 			l.t.Errorf("%s, %s:\n%q, recorded\n%q", a.Case, a.Mode, g, w)
 		}
 		return
@@ -74,8 +74,8 @@ func (l *lab) checkApply(c *client.Client, a applyCall, data []byte) {
 	}
 }
 
-// plain leaves out what only container mode says, the counts of it, and what the lab's config has.
-func plain(message string) string {
+// stripRecordingNoise removes container mode lines, error counts and the config diff from a message.
+func stripRecordingNoise(message string) string {
 	message, _, _ = strings.Cut(message, "\ndiff:\n")
 	var kept []string
 	for _, line := range strings.Split(message, "\n") {
@@ -90,9 +90,9 @@ func TestApplyConfigurationInMaintenanceAnswersAsRecorded(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		m := l.machine(2, nil)
-		c := l.maintenance(m)
-		cp, worker := string(l.controlPlane(m)), string(l.worker(m))
+		m := l.startMachine(2, nil)
+		c := l.waitForMaintenance(m)
+		cp, worker := string(l.controlPlaneConfig(m)), string(l.workerConfig(m))
 		edit := func(old, new string) []byte { return []byte(strings.Replace(cp, old, new, 1)) }
 		bodies := map[string][]byte{
 			"empty data, dry_run":            {},
@@ -117,7 +117,7 @@ func TestApplyConfigurationInMaintenanceAnswersAsRecorded(t *testing.T) {
 		}
 		bodies["hostname twice (HostnameConfig and machine.network.hostname)"] = edit("    install:\n", "    network:\n        hostname: abc\n    install:\n")
 		n := 0
-		for _, a := range lines[applyCall](t, "01-maintenance-apply-config.jsonl") {
+		for _, a := range decodeRecording[recordedApply](t, "01-maintenance-apply-config.jsonl") {
 			if data := bodies[a.Case]; data != nil {
 				l.checkApply(c, a, data)
 				n++
@@ -133,8 +133,8 @@ func TestADryRunOnARunningControlPlaneAnswersAsRecorded(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		m, c := l.configured(2, l.controlPlane)
-		cp := string(l.controlPlane(m))
+		m, c := l.startConfiguredMachine(2, l.controlPlaneConfig)
+		cp := string(l.controlPlaneConfig(m))
 		edit := func(old, new string) []byte { return []byte(strings.Replace(cp, old, new, 1)) }
 		bodies := map[string][]byte{
 			"no change":                                              []byte(cp),
@@ -142,11 +142,11 @@ func TestADryRunOnARunningControlPlaneAnswersAsRecorded(t *testing.T) {
 			"new document (KmsgLogConfig)":                           []byte(cp + "---\napiVersion: v1alpha1\nkind: KmsgLogConfig\nname: remote\nurl: tcp://10.5.0.1:5140/\n"),
 			"reboot-only change (machine.features.diskQuotaSupport)": edit("diskQuotaSupport: true", "diskQuotaSupport: false"),
 			"invalid (machine type)":                                 edit("type: controlplane", "type: foobar"),
-			"worker config on a control plane":                       l.worker(m),
+			"worker config on a control plane":                       l.workerConfig(m),
 			"only a HostnameConfig document":                         []byte("apiVersion: v1alpha1\nkind: HostnameConfig\nhostname: abc\n"),
 		}
 		n := 0
-		for _, a := range lines[applyCall](t, "06-apply-dry-run.jsonl") {
+		for _, a := range decodeRecording[recordedApply](t, "06-apply-dry-run.jsonl") {
 			if data := bodies[a.Case]; data != nil {
 				l.checkApply(c, a, data)
 				n++
@@ -158,8 +158,8 @@ func TestADryRunOnARunningControlPlaneAnswersAsRecorded(t *testing.T) {
 	})
 }
 
-// versions of the MachineConfig resources, 0 if there is none.
-func (l *lab) versions(c *client.Client) (persistent, running string) {
+// configVersions returns the versions of the persistent and the active MachineConfig resource.
+func (l *lab) configVersions(c *client.Client) (persistent, running string) {
 	l.t.Helper()
 	list, err := safe.StateListAll[*config.MachineConfig](context.Background(), c.COSI)
 	if err != nil {
@@ -180,15 +180,15 @@ func TestEveryModeOfApplyTouchesTheConfigsAsRecorded(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		m, c := l.configured(2, l.controlPlane)
-		cp := string(l.controlPlane(m))
+		m, c := l.startConfiguredMachine(2, l.controlPlaneConfig)
+		cp := string(l.controlPlaneConfig(m))
 		label := []byte(strings.Replace(cp, "    nodeLabels:\n", "    nodeLabels:\n        rec: \"1\"\n", 1))
 		quota := []byte(strings.Replace(cp, "diskQuotaSupport: true", "diskQuotaSupport: false", 1))
 		for _, step := range []struct {
 			why                 string
 			data                []byte
 			mode                string
-			persistent, running int // how many versions on
+			persistent, running int // expected version increments
 		}{
 			{"an unchanged config is a new version of both", []byte(cp), "AUTO", 1, 1},
 			{"a label needs no reboot", label, "AUTO", 1, 1},
@@ -196,47 +196,47 @@ func TestEveryModeOfApplyTouchesTheConfigsAsRecorded(t *testing.T) {
 			{"any apply ends a trial", label, "NO_REBOOT", 1, 1},
 			{"staged is kept but does not run", []byte(cp), "STAGED", 1, 0},
 		} {
-			p0, r0 := l.versions(c)
-			if _, err := l.send(c, step.data, step.mode, false); err != nil {
+			p0, r0 := l.configVersions(c)
+			if _, err := l.applyWithMode(c, step.data, step.mode, false); err != nil {
 				t.Fatalf("%s: %v", step.why, err)
 			}
-			p1, r1 := l.versions(c)
+			p1, r1 := l.configVersions(c)
 			if atoi(p1)-atoi(p0) != step.persistent || atoi(r1)-atoi(r0) != step.running {
 				t.Errorf("%s: %s to %s, %s to %s", step.why, p0, p1, r0, r1)
 			}
 		}
-		_, err := l.send(c, quota, "NO_REBOOT", false)
+		_, err := l.applyWithMode(c, quota, "NO_REBOOT", false)
 		if status.Code(err) != codes.InvalidArgument || !strings.HasPrefix(status.Convert(err).Message(), "this config change can't be applied in immediate mode\ndiff:\n--- a\n+++ b\n@@") {
 			t.Errorf("a change that needs a reboot: %v", err)
 		}
-		r, err := l.send(c, quota, "AUTO", false)
+		r, err := l.applyWithMode(c, quota, "AUTO", false)
 		if err != nil || r.GetMode() != machine.ApplyConfigurationRequest_REBOOT || !strings.HasPrefix(r.GetModeDetails(), "Applied configuration with a reboot: this config change") {
 			t.Fatalf("with a reboot: %v %v", r, err)
 		}
-		_, err = l.send(c, quota, "AUTO", false)
-		l.wants(err, codes.FailedPrecondition, "configuration was already applied and node is rebooting, cannot apply more configuration changes until next reboot")
-		c = l.answers(m)
-		l.until("the new config", func(ctx context.Context) bool {
+		_, err = l.applyWithMode(c, quota, "AUTO", false)
+		l.checkStatus(err, codes.FailedPrecondition, "configuration was already applied and node is rebooting, cannot apply more configuration changes until next reboot")
+		c = l.waitForAPI(m)
+		l.eventually("the new config", func(ctx context.Context) bool {
 			r, err := safe.StateGetByID[*config.MachineConfig](ctx, c.COSI, config.ActiveID)
 			return err == nil && !*r.Provider().RawV1Alpha1().MachineConfig.MachineFeatures.DiskQuotaSupport
 		})
 	})
 }
 
-func TestATrialEndsByItself(t *testing.T) {
+func TestTryModeRevertsByItself(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		m, c := l.configured(2, l.controlPlane)
-		_, before := l.versions(c)
+		m, c := l.startConfiguredMachine(2, l.controlPlaneConfig)
+		_, before := l.configVersions(c)
 		r, err := c.ApplyConfiguration(context.Background(), &machine.ApplyConfigurationRequest{
-			Data: l.controlPlane(m),
+			Data: l.controlPlaneConfig(m),
 			Mode: machine.ApplyConfigurationRequest_TRY, TryModeTimeout: durationpb.New(12 * time.Second),
 		})
 		if err != nil || !strings.HasSuffix(r.GetMessages()[0].GetModeDetails(), "and will be automatically reverted back in 12s") {
 			t.Fatalf("%v %v", r, err)
 		}
-		l.until("the config before", func(context.Context) bool { _, now := l.versions(c); return atoi(now)-atoi(before) == 2 })
+		l.eventually("the config before", func(context.Context) bool { _, now := l.configVersions(c); return atoi(now)-atoi(before) == 2 })
 	})
 }
 
@@ -244,10 +244,10 @@ func TestTalos114NeedsNoRebootAndHasNoSuchMode(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.14.1")
-		m, c := l.configured(2, l.controlPlane)
-		_, err := l.send(c, l.controlPlane(m), "REBOOT", false)
-		l.wants(err, codes.Unimplemented, "the REBOOT mode is not supported, please use AUTO or NO_REBOOT modes instead")
-		if r, err := l.send(c, l.worker(m), "AUTO", true); err != nil || r.GetMode() != machine.ApplyConfigurationRequest_NO_REBOOT {
+		m, c := l.startConfiguredMachine(2, l.controlPlaneConfig)
+		_, err := l.applyWithMode(c, l.controlPlaneConfig(m), "REBOOT", false)
+		l.checkStatus(err, codes.Unimplemented, "the REBOOT mode is not supported, please use AUTO or NO_REBOOT modes instead")
+		if r, err := l.applyWithMode(c, l.workerConfig(m), "AUTO", true); err != nil || r.GetMode() != machine.ApplyConfigurationRequest_NO_REBOOT {
 			t.Errorf("%v %v", r, err)
 		}
 	})
@@ -257,9 +257,9 @@ func TestADocumentNewerThanTheNodeIsNotRegistered(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		c := l.maintenance(l.machine(2, nil))
-		_, err := l.send(c, []byte("apiVersion: v1alpha1\nkind: SysctlConfig\nparams:\n    a.b: c\n"), "AUTO", true)
-		l.wants(err, codes.InvalidArgument, `error decoding document v1alpha1/SysctlConfig/ (line 1): "SysctlConfig" "v1alpha1": not registered`)
+		c := l.waitForMaintenance(l.startMachine(2, nil))
+		_, err := l.applyWithMode(c, []byte("apiVersion: v1alpha1\nkind: SysctlConfig\nparams:\n    a.b: c\n"), "AUTO", true)
+		l.checkStatus(err, codes.InvalidArgument, `error decoding document v1alpha1/SysctlConfig/ (line 1): "SysctlConfig" "v1alpha1": not registered`)
 	})
 }
 
@@ -267,27 +267,27 @@ func TestAnIncompleteConfigIsTakenAndTheNodeStaysInMaintenance(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		c := l.maintenance(l.machine(2, nil))
-		if _, err := l.send(c, []byte("apiVersion: v1alpha1\nkind: HostnameConfig\nhostname: abc\n"), "AUTO", false); err != nil {
+		c := l.waitForMaintenance(l.startMachine(2, nil))
+		if _, err := l.applyWithMode(c, []byte("apiVersion: v1alpha1\nkind: HostnameConfig\nhostname: abc\n"), "AUTO", false); err != nil {
 			t.Fatal(err)
 		}
-		l.until("the hostname", func(ctx context.Context) bool {
+		l.eventually("the hostname", func(ctx context.Context) bool {
 			r, err := c.MachineClient.Hostname(ctx, &emptypb.Empty{})
 			return err == nil && r.GetMessages()[0].GetHostname() == "abc"
 		})
-		if s := stage(context.Background(), c); s != "maintenance true" {
+		if s := machineStage(context.Background(), c); s != "maintenance true" {
 			t.Errorf("stage %s", s)
 		}
 	})
 }
 
-// What a node has stored is not always in effect: etcd keeps its arguments until the next boot. And a STATE that is not encrypted as the
-// config says is never opened again.
-func TestSomeOfAConfigWaitsForTheNextBootAndSomeEndsTheNode(t *testing.T) {
+// A stored config is not always in effect: etcd keeps its arguments until the next boot. A STATE whose encryption does not match
+// the config never opens again.
+func TestSomeConfigChangesWaitForTheNextBootAndSomeBreakIt(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.14.1")
-		m, c := l.configured(2, l.controlPlane)
+		m, c := l.startConfiguredMachine(2, l.controlPlaneConfig)
 		l.bootstrap(c, &machine.BootstrapRequest{})
 		etcd := func(ctx context.Context, c *client.Client) string {
 			r, err := c.Processes(ctx)
@@ -301,9 +301,9 @@ func TestSomeOfAConfigWaitsForTheNextBootAndSomeEndsTheNode(t *testing.T) {
 			}
 			return ""
 		}
-		l.until("etcd", func(ctx context.Context) bool { return etcd(ctx, c) == "etcd" })
-		text := strings.Replace(string(l.controlPlane(m)), "\n    etcd:\n", "\n    etcd:\n        extraArgs: {quota-backend-bytes: \"1\"}\n", 1)
-		if _, err := l.send(c, []byte(text), "NO_REBOOT", false); err != nil {
+		l.eventually("etcd", func(ctx context.Context) bool { return etcd(ctx, c) == "etcd" })
+		text := strings.Replace(string(l.controlPlaneConfig(m)), "\n    etcd:\n", "\n    etcd:\n        extraArgs: {quota-backend-bytes: \"1\"}\n", 1)
+		if _, err := l.applyWithMode(c, []byte(text), "NO_REBOOT", false); err != nil {
 			t.Fatal(err)
 		}
 		if got := etcd(t.Context(), c); got != "etcd" {
@@ -312,10 +312,10 @@ func TestSomeOfAConfigWaitsForTheNextBootAndSomeEndsTheNode(t *testing.T) {
 		if err := c.Reboot(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		l.until("etcd with its new arguments", func(ctx context.Context) bool { return strings.Contains(etcd(ctx, c), "--quota-backend-bytes=1") })
+		l.eventually("etcd with its new arguments", func(ctx context.Context) bool { return strings.Contains(etcd(ctx, c), "--quota-backend-bytes=1") })
 
 		deadly := text + "\n---\napiVersion: v1alpha1\nkind: VolumeConfig\nname: STATE\nencryption: {provider: luks2, keys: [{slot: 0, nodeID: {}}]}\n"
-		if _, err := l.send(c, []byte(deadly), "NO_REBOOT", false); err != nil {
+		if _, err := l.applyWithMode(c, []byte(deadly), "NO_REBOOT", false); err != nil {
 			t.Fatal(err)
 		}
 		if err := c.Reboot(t.Context()); err != nil {

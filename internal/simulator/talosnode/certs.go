@@ -14,52 +14,51 @@ import (
 )
 
 const (
-	apiLifetime  = 24 * time.Hour
-	kubeLifetime = 365 * 24 * time.Hour
-	backdate     = 10 * time.Second
+	apiCertLifetime  = 24 * time.Hour
+	kubeCertLifetime = 365 * 24 * time.Hour
+	certBackdate     = 10 * time.Second
 )
 
-// issue makes a key pair signed by a CA. The signature's algorithm follows the CA's.
-func issue(ca *x509.PEMEncodedCertificateAndKey, lifetime time.Duration, usage stdx509.KeyUsage, ext []stdx509.ExtKeyUsage, options ...x509.Option) (*x509.KeyPair, error) {
-	authority, err := x509.NewCertificateAuthorityFromCertificateAndKey(ca)
+// issueCert creates a key pair signed by ca, with the CA's signature algorithm.
+func issueCert(ca *x509.PEMEncodedCertificateAndKey, lifetime time.Duration, usage stdx509.KeyUsage, ext []stdx509.ExtKeyUsage, options ...x509.Option) (*x509.KeyPair, error) {
+	issuer, err := x509.NewCertificateAuthorityFromCertificateAndKey(ca)
 	if err != nil {
 		return nil, err
 	}
 	now := time.Now()
-	return x509.NewKeyPair(authority, append(options, x509.NotBefore(now.Add(-backdate)), x509.NotAfter(now.Add(lifetime)),
+	return x509.NewKeyPair(issuer, append(options, x509.NotBefore(now.Add(-certBackdate)), x509.NotAfter(now.Add(lifetime)),
 		x509.KeyUsage(usage), x509.ExtKeyUsage(ext))...)
 }
 
-// apiCertificate makes the server certificate of port 50000. A worker has no CA: a control plane issues it.
-func (n *node) apiCertificate() (*x509.KeyPair, error) {
-	ca := n.apiAuthority()
+// issueAPICert issues the server certificate for port 50000. A worker has no CA key, so a control plane issues it.
+func (n *node) issueAPICert() (*x509.KeyPair, error) {
+	ca := n.apiIssuerCA()
 	if ca == nil {
 		return nil, errors.New("no trustd answers")
 	}
-	names, ips := n.names()
-	return issue(ca, apiLifetime, stdx509.KeyUsageDigitalSignature, []stdx509.ExtKeyUsage{stdx509.ExtKeyUsageServerAuth},
+	names, ips := n.certSANs()
+	return issueCert(ca, apiCertLifetime, stdx509.KeyUsageDigitalSignature, []stdx509.ExtKeyUsage{stdx509.ExtKeyUsageServerAuth},
 		x509.CommonName(n.hostname()), x509.DNSNames(names), x509.IPAddresses(ips))
 }
 
-// apiAuthority signs it.
-func (n *node) apiAuthority() *x509.PEMEncodedCertificateAndKey {
+// apiIssuerCA returns the CA that signs the API certificate: the node's own or a control plane's.
+func (n *node) apiIssuerCA() *x509.PEMEncodedCertificateAndKey {
 	if ca := n.config().Machine().Security().IssuingCA(); ca != nil && len(ca.Key) > 0 {
 		return ca
 	}
-	return n.env.Clusters.issuer(n)
+	return n.env.Clusters.findTrustdCA(n)
 }
 
-// trusts says whether an authority of the Talos API is one of those in the node's config.
-func (n *node) trusts(authority []byte) bool {
+// trustsCA reports whether the node's config accepts a Talos API CA.
+func (n *node) trustsCA(caPEM []byte) bool {
 	security := n.config().Machine().Security()
-	if own := security.IssuingCA(); own != nil && bytes.Equal(own.Crt, authority) {
+	if own := security.IssuingCA(); own != nil && bytes.Equal(own.Crt, caPEM) {
 		return true
 	}
-	return slices.ContainsFunc(security.AcceptedCAs(), func(ca *x509.PEMEncodedCertificate) bool { return bytes.Equal(ca.Crt, authority) })
+	return slices.ContainsFunc(security.AcceptedCAs(), func(ca *x509.PEMEncodedCertificate) bool { return bytes.Equal(ca.Crt, caPEM) })
 }
 
-// names are those a node's certificate is good for.
-func (n *node) names() ([]string, []net.IP) {
+func (n *node) certSANs() ([]string, []net.IP) {
 	names, ips := []string{n.hostname()}, []net.IP{}
 	for _, a := range n.addresses() {
 		ips = append(ips, a.AsSlice())
@@ -75,19 +74,19 @@ func (n *node) names() ([]string, []net.IP) {
 	return names, ips
 }
 
-// maintenanceCertificate is self-signed and new on every boot.
-func (n *node) maintenanceCertificate() (*tls.Certificate, error) {
+// newMaintenanceCert returns a self-signed certificate. Each boot gets a new one.
+func (n *node) newMaintenanceCert() (*tls.Certificate, error) {
 	ips := []net.IP{net.IPv4(127, 0, 0, 1).To4(), net.IPv6loopback}
 	for _, a := range n.addresses() {
 		ips = append(ips, a.AsSlice())
 	}
 	now := time.Now()
 	ca, err := x509.NewSelfSignedCertificateAuthority(x509.CommonName("maintenance-service.talos.dev"), x509.DNSNames([]string{n.hostname()}),
-		x509.IPAddresses(ips), x509.NotBefore(now.Add(-backdate)), x509.NotAfter(now.Add(apiLifetime)))
+		x509.IPAddresses(ips), x509.NotBefore(now.Add(-certBackdate)), x509.NotAfter(now.Add(apiCertLifetime)))
 	if err != nil {
 		return nil, err
 	}
-	pair, err := issue(x509.NewCertificateAndKeyFromCertificateAuthority(ca), apiLifetime, stdx509.KeyUsageDigitalSignature,
+	pair, err := issueCert(x509.NewCertificateAndKeyFromCertificateAuthority(ca), apiCertLifetime, stdx509.KeyUsageDigitalSignature,
 		[]stdx509.ExtKeyUsage{stdx509.ExtKeyUsageServerAuth}, x509.CommonName("maintenance-service.talos.dev"),
 		x509.DNSNames([]string{n.hostname()}), x509.IPAddresses(ips))
 	if err != nil {
@@ -96,7 +95,7 @@ func (n *node) maintenanceCertificate() (*tls.Certificate, error) {
 	return pair.Certificate, nil
 }
 
-// machineCAs are the roots of client certificates.
+// machineCAs returns the roots for verifying client certificates.
 func (n *node) machineCAs() *stdx509.CertPool {
 	pool := stdx509.NewCertPool()
 	security := n.config().Machine().Security()
@@ -109,13 +108,13 @@ func (n *node) machineCAs() *stdx509.CertPool {
 	return pool
 }
 
-// remoteTLS is what a control plane shows and trusts when it calls another node.
-func (n *node) remoteTLS() (*tls.Config, error) {
+// proxyClientTLS returns the TLS config with which a control plane calls another node.
+func (n *node) proxyClientTLS() (*tls.Config, error) {
 	ca := n.config().Machine().Security().IssuingCA()
 	if ca == nil {
 		return nil, errors.New("no machine CA")
 	}
-	pair, err := issue(ca, apiLifetime, stdx509.KeyUsageDigitalSignature, []stdx509.ExtKeyUsage{stdx509.ExtKeyUsageClientAuth},
+	pair, err := issueCert(ca, apiCertLifetime, stdx509.KeyUsageDigitalSignature, []stdx509.ExtKeyUsage{stdx509.ExtKeyUsageClientAuth},
 		x509.Organization(string(role.Impersonator)))
 	if err != nil {
 		return nil, err
@@ -123,8 +122,7 @@ func (n *node) remoteTLS() (*tls.Config, error) {
 	return &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: n.machineCAs(), Certificates: []tls.Certificate{*pair.Certificate}}, nil
 }
 
-// kubeTLS is the configuration of the Kubernetes API server.
-func (n *node) kubeTLS() (*tls.Config, error) {
+func (n *node) kubeServerTLS() (*tls.Config, error) {
 	cfg := n.config()
 	ca := cfg.K8sAPIServerCAConfig().IssuingCA()
 	if ca == nil {
@@ -149,7 +147,7 @@ func (n *node) kubeTLS() (*tls.Config, error) {
 		}
 	}
 
-	pair, err := issue(ca, kubeLifetime, stdx509.KeyUsageDigitalSignature|stdx509.KeyUsageKeyEncipherment,
+	pair, err := issueCert(ca, kubeCertLifetime, stdx509.KeyUsageDigitalSignature|stdx509.KeyUsageKeyEncipherment,
 		[]stdx509.ExtKeyUsage{stdx509.ExtKeyUsageServerAuth}, x509.CommonName("kube-apiserver"), x509.Organization("kube-master"),
 		x509.DNSNames(names), x509.IPAddresses(ips))
 	if err != nil {

@@ -19,68 +19,65 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// Clusters is what the nodes of a world know of each other: what discovery, trustd and etcd's own network carry
-// between real nodes.
+// Clusters holds the state that real nodes share through discovery, trustd and etcd's peer network.
 type Clusters struct {
 	mu  sync.Mutex
-	all map[string]*group
+	all map[string]*clusterState
 }
 
-// NewClusters makes an empty registry. The zero value works too.
+// NewClusters returns an empty registry. The zero value works too.
 func NewClusters() *Clusters { return &Clusters{} }
 
-// group is all nodes that share a Kubernetes CA. Its mutex is that of Clusters.
-type group struct {
-	nodes   []*node              // those that run and have a config
-	at      map[netip.Addr]*node // where they are, private addresses included
-	servers []*node              // those whose Kubernetes API serves
-	etcds   []*etcd              // usually one; a wrong bootstrap makes two
-	seen    map[*world.Machine]*affiliate
-	changes int // counts changes of seen
+// clusterState is the shared state of all nodes with the same cluster key. Clusters.mu guards it.
+type clusterState struct {
+	nodes      []*node              // running and configured
+	byAddr     map[netip.Addr]*node // including private addresses
+	apiServers []*node              // nodes whose Kubernetes API is serving
+	etcds      []*etcdCluster       // usually one; a mistaken bootstrap creates a second
+	affiliates map[*world.Machine]*affiliate
+	changes    int // counts changes to affiliates
 }
 
-// affiliate is a node as discovery knows it; it outlasts the node's end.
+// affiliate is a node's discovery record. It outlives the node.
 type affiliate struct {
 	resources.Member
-	address netip.Addr
-	gone    time.Time // when the node was last seen, zero while it runs
+	address   netip.Addr
+	goneSince time.Time // zero while the node runs
 }
 
-// etcd is one etcd cluster: members that replicate one another.
-type etcd struct {
-	id      uint64
-	ca      string
-	kube    string // key of the Kubernetes state it holds
-	members []*member
-	term    uint64
-	index   uint64
-	leader  uint64
-	copied  bool      // somebody has a snapshot, so that its Kubernetes state can come back
-	wrote   time.Time // when index was last brought up to date
+type etcdCluster struct {
+	id             uint64
+	ca             string
+	kubeKey        string // key of its Kubernetes state
+	members        []*etcdMember
+	term           uint64
+	index          uint64
+	leader         uint64
+	hasSnapshot    bool // its Kubernetes state can be restored
+	indexUpdatedAt time.Time
 
-	alarms map[uint64]bool // NOSPACE, by member
-	schema int             // 6 of etcd 3.6: the version whose data it has
-	target int             // of a downgrade, 0: none
+	alarms          map[uint64]bool // NOSPACE, by member
+	storageMinor    int             // version of its data format: 6 for etcd 3.6
+	downgradeTarget int             // 0: no downgrade
 }
 
-// member of an etcd.
-type member struct {
-	id      uint64
-	name    string // "" until a learner has started
-	urls    []string
-	learner bool
-	machine *world.Machine // whose disk holds the data
-	node    *node          // that runs it, nil while it is down
-	lost    bool           // the data is gone
-	applied uint64         // changes that it had made when it last started
-	since   time.Time      // when that was
-	size    int64          // of its database's file
-	minor   int            // 6 of etcd 3.6: what ran it last
+type etcdMember struct {
+	id             uint64
+	name           string // "" until a learner has started
+	urls           []string
+	learner        bool
+	machine        *world.Machine // whose disk holds the data
+	node           *node          // nil while the member is down
+	dataLost       bool
+	appliedAtStart uint64 // applied index when it last started
+	startedAt      time.Time
+	dbSize         int64 // file size in bytes
+	minor          int   // version that last ran it: 6 for etcd 3.6
 }
 
-func (m *member) up() bool { return m.node != nil }
+func (m *etcdMember) isUp() bool { return m.node != nil }
 
-// key of the cluster a config belongs to. It outlives the authorities of the cluster.
+// clusterKey identifies the cluster that a config belongs to. The key survives CA rotation.
 func clusterKey(cfg config.Provider) string {
 	if cfg == nil {
 		return ""
@@ -88,10 +85,10 @@ func clusterKey(cfg config.Provider) string {
 	if id := cfg.DiscoveryIdentityConfig(); id != nil && id.ClusterID() != "" {
 		return id.ClusterID()
 	}
-	return firstAuthority(cfg)
+	return firstKubeCAFingerprint(cfg)
 }
 
-func firstAuthority(cfg config.Provider) string {
+func firstKubeCAFingerprint(cfg config.Provider) string {
 	if cfg == nil || cfg.K8sAPIServerCAConfig() == nil {
 		return ""
 	}
@@ -106,108 +103,107 @@ func fingerprint(pem []byte) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-func etcdCA(cfg config.Provider) string {
+func etcdCAFingerprint(cfg config.Provider) string {
 	if cfg == nil || cfg.Cluster() == nil || cfg.Cluster().Etcd() == nil || cfg.Cluster().Etcd().CA() == nil {
 		return ""
 	}
 	return fingerprint(cfg.Cluster().Etcd().CA().Crt)
 }
 
-func (c *Clusters) of(n *node) *group {
+func (c *Clusters) stateFor(n *node) *clusterState {
 	key := n.clusterKey()
 	if c.all == nil {
-		c.all = map[string]*group{}
+		c.all = map[string]*clusterState{}
 	}
 	if c.all[key] == nil {
-		c.all[key] = &group{at: map[netip.Addr]*node{}, seen: map[*world.Machine]*affiliate{}}
+		c.all[key] = &clusterState{byAddr: map[netip.Addr]*node{}, affiliates: map[*world.Machine]*affiliate{}}
 	}
 	return c.all[key]
 }
 
-// clusterKey of the node's config, worked out once for each.
+// clusterKey returns the cluster key of the node's config, cached per config.
 func (n *node) clusterKey() string {
 	cfg := n.config()
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.keyOf != cfg {
-		n.keyOf, n.key = cfg, clusterKey(cfg)
+	if n.keyConfig != cfg {
+		n.keyConfig, n.cachedKey = cfg, clusterKey(cfg)
 	}
-	return n.key
+	return n.cachedKey
 }
 
-// join makes a node known to its cluster.
-func (c *Clusters) join(n *node) {
-	about := &affiliate{Member: n.member(), address: n.address()}
+// register adds a node to its cluster's discovery data.
+func (c *Clusters) register(n *node) {
+	about := &affiliate{Member: n.discoveryMember(), address: n.primaryAddress()}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	own := c.of(n)
-	own.seen[n.machine] = about
+	own := c.stateFor(n)
+	own.affiliates[n.machine] = about
 	own.changes++
 	for _, a := range about.Addresses {
-		own.at[a] = n
+		own.byAddr[a] = n
 	}
 	if !slices.Contains(own.nodes, n) {
 		own.nodes = append(own.nodes, n)
 	}
 }
 
-// renew brings what the cluster knows of a node up to date.
-func (c *Clusters) renew(n *node) {
-	if slices.Contains(c.nodes(n), n) {
-		c.join(n)
+// refreshNode updates a registered node's discovery data.
+func (c *Clusters) refreshNode(n *node) {
+	if slices.Contains(c.runningNodes(n), n) {
+		c.register(n)
 	}
 }
 
-// leave forgets a node that ended.
-func (c *Clusters) leave(n *node) {
+// unregister removes a node that has stopped. Its affiliate stays until it expires.
+func (c *Clusters) unregister(n *node) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	is := func(o *node) bool { return o == n }
 	for _, own := range c.all {
 		own.nodes = slices.DeleteFunc(own.nodes, is)
-		own.servers = slices.DeleteFunc(own.servers, is)
-		maps.DeleteFunc(own.at, func(_ netip.Addr, o *node) bool { return o == n })
-		if x := own.seen[n.machine]; x != nil && x.gone.IsZero() {
-			x.gone = time.Now()
+		own.apiServers = slices.DeleteFunc(own.apiServers, is)
+		maps.DeleteFunc(own.byAddr, func(_ netip.Addr, o *node) bool { return o == n })
+		if x := own.affiliates[n.machine]; x != nil && x.goneSince.IsZero() {
+			x.goneSince = time.Now()
 			own.changes++
 		}
 	}
 }
 
-// serves says whether a node's Kubernetes API serves.
-func (c *Clusters) serves(n *node, yes bool) {
+// setAPIServing records whether a node's Kubernetes API is serving.
+func (c *Clusters) setAPIServing(n *node, serving bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	own := c.of(n)
-	own.servers = slices.DeleteFunc(own.servers, func(o *node) bool { return o == n })
-	if yes {
-		own.servers = append(own.servers, n)
+	own := c.stateFor(n)
+	own.apiServers = slices.DeleteFunc(own.apiServers, func(o *node) bool { return o == n })
+	if serving {
+		own.apiServers = append(own.apiServers, n)
 	}
 }
 
-// nodes lists the running nodes of n's cluster.
-func (c *Clusters) nodes(n *node) []*node {
+func (c *Clusters) runningNodes(n *node) []*node {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return append([]*node(nil), c.of(n).nodes...)
+	return append([]*node(nil), c.stateFor(n).nodes...)
 }
 
-// changesOf counts the changes of what discovery knows.
-func (c *Clusters) changesOf(n *node) int {
+// discoveryVersion returns a counter that increases when the discovery data changes.
+func (c *Clusters) discoveryVersion(n *node) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.of(n).changes
+	return c.stateFor(n).changes
 }
 
-// members lists the nodes that discovery knows: those that run and those that were there lately.
-func (c *Clusters) members(n *node) []affiliate {
+// discoveredMembers returns the running and the recently stopped nodes.
+func (c *Clusters) discoveredMembers(n *node) []affiliate {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var list []affiliate
-	own := c.of(n)
-	for m, a := range own.seen {
-		if !a.gone.IsZero() && time.Since(a.gone) > n.w.Real(discoveryTime) {
-			delete(own.seen, m)
+	own := c.stateFor(n)
+	for m, a := range own.affiliates {
+		if !a.goneSince.IsZero() && time.Since(a.goneSince) > n.w.Real(discoveryTTL) {
+			delete(own.affiliates, m)
 			continue
 		}
 		list = append(list, *a)
@@ -216,11 +212,11 @@ func (c *Clusters) members(n *node) []affiliate {
 	return list
 }
 
-// issuer finds a running control plane that can issue certificates of the machine CA: trustd's work. The node asks only whom it trusts.
-func (c *Clusters) issuer(n *node) *x509.PEMEncodedCertificateAndKey {
-	for _, other := range c.nodes(n) {
-		if other.services.up("trustd") {
-			if ca := other.config().Machine().Security().IssuingCA(); ca != nil && n.trusts(ca.Crt) {
+// findTrustdCA returns the machine CA of a control plane whose trustd is running and whose CA the node trusts.
+func (c *Clusters) findTrustdCA(n *node) *x509.PEMEncodedCertificateAndKey {
+	for _, other := range c.runningNodes(n) {
+		if other.services.isUp("trustd") {
+			if ca := other.config().Machine().Security().IssuingCA(); ca != nil && n.trustsCA(ca.Crt) {
 				return ca
 			}
 		}
@@ -228,9 +224,9 @@ func (c *Clusters) issuer(n *node) *x509.PEMEncodedCertificateAndKey {
 	return nil
 }
 
-// kubeCA finds the key of the Kubernetes CA, which signs what a kubelet asks for.
-func (c *Clusters) kubeCA(n *node) *x509.PEMEncodedCertificateAndKey {
-	for _, other := range c.nodes(n) {
+// findKubeCA returns the Kubernetes CA and its key, for signing kubelet certificates.
+func (c *Clusters) findKubeCA(n *node) *x509.PEMEncodedCertificateAndKey {
+	for _, other := range c.runningNodes(n) {
 		if cfg := other.config(); cfg.K8sAPIServerCAConfig() != nil {
 			if ca := cfg.K8sAPIServerCAConfig().IssuingCA(); ca != nil {
 				return ca
@@ -240,8 +236,8 @@ func (c *Clusters) kubeCA(n *node) *x509.PEMEncodedCertificateAndKey {
 	return nil
 }
 
-// public turns an address of the cluster's private network into one the world routes.
-func (c *Clusters) public(n *node, addr string) string {
+// publicAddr translates an address in the cluster's private network to the node's routable address.
+func (c *Clusters) publicAddr(n *node, addr string) string {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		return addr
@@ -252,23 +248,24 @@ func (c *Clusters) public(n *node, addr string) string {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if other := c.of(n).at[ip]; other != nil {
-		return net.JoinHostPort(other.address().String(), port)
+	if other := c.stateFor(n).byAddr[ip]; other != nil {
+		return net.JoinHostPort(other.primaryAddress().String(), port)
 	}
 	return addr
 }
 
-// lost says that a machine's EPHEMERAL is gone. An etcd all of whose data is gone is gone too.
-func (c *Clusters) lost(m *world.Machine) []string {
+// markDataLost records that a machine's EPHEMERAL is gone, and removes every etcd that has no data left. It returns the keys of
+// the Kubernetes states that cannot be restored.
+func (c *Clusters) markDataLost(m *world.Machine) []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var dead []string
 	for _, own := range c.all {
 		kept := own.etcds[:0]
 		for _, e := range own.etcds {
-			if e.lose(m) {
-				if !e.copied {
-					dead = append(dead, e.kube)
+			if e.markDataLost(m) {
+				if !e.hasSnapshot {
+					dead = append(dead, e.kubeKey)
 				}
 				continue
 			}
@@ -279,65 +276,65 @@ func (c *Clusters) lost(m *world.Machine) []string {
 	return dead
 }
 
-// lose marks members on m, and says whether no data is left.
-func (e *etcd) lose(m *world.Machine) bool {
+// markDataLost marks the stopped members on m, and reports whether no member has data left.
+func (e *etcdCluster) markDataLost(m *world.Machine) bool {
 	left := false
 	for _, x := range e.members {
 		if x.machine == m && x.node == nil {
-			x.lost = true
+			x.dataLost = true
 		}
-		left = left || !x.lost
+		left = left || !x.dataLost
 	}
 	return !left
 }
 
-// bootstrap makes a new etcd with n as its only member. kube is the state it begins with, index how many changes made it.
-func (c *Clusters) bootstrap(n *node, kube string, index uint64) (*etcd, *member) {
+// bootstrapEtcd creates an etcd cluster with n as its only member. kubeKey and index give its initial Kubernetes state and raft index.
+func (c *Clusters) bootstrapEtcd(n *node, kubeKey string, index uint64) (*etcdCluster, *etcdMember) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	own := c.of(n)
-	e := &etcd{id: rand.Uint64(), ca: etcdCA(n.config()), term: 2, index: max(index, 8), kube: kube, schema: n.etcdMinor()}
-	if e.kube == "" {
-		e.kube = n.config().K8sClusterConfig().ClusterName() + "/" + hex.EncodeToString(be(e.id))
+	own := c.stateFor(n)
+	e := &etcdCluster{id: rand.Uint64(), ca: etcdCAFingerprint(n.config()), term: 2, index: max(index, 8), kubeKey: kubeKey, storageMinor: n.etcdMinor()}
+	if e.kubeKey == "" {
+		e.kubeKey = n.config().K8sClusterConfig().ClusterName() + "/" + hex.EncodeToString(bigEndianBytes(e.id))
 	}
-	m := &member{id: rand.Uint64(), name: n.hostname(), urls: n.peerAddresses(), machine: n.machine, size: databasePeak}
-	e.members = []*member{m}
+	m := &etcdMember{id: rand.Uint64(), name: n.hostname(), urls: n.peerAddresses(), machine: n.machine, dbSize: databasePeak}
+	e.members = []*etcdMember{m}
 	e.leader = m.id
 	own.etcds = append(own.etcds, e)
 	return e, m
 }
 
-// addLearner makes n a learner of an etcd of its cluster that can take one now, nil if none can, and why. A member of the same name is
-// removed first, as Talos does, whether it runs or not: names are unique. One with the same address and another name is in the way. etcd
-// takes one learner at a time, and none while a voter is off.
-func (c *Clusters) addLearner(n *node) (*etcd, *member, error) {
+// addLearner adds n as a learner to an etcd of its cluster, or returns nil if none can accept it now. Like Talos, it first
+// removes a member with the same name, running or not. A member with the same address and another name causes an error. etcd
+// accepts one learner at a time, and none while a voter is down.
+func (c *Clusters) addLearner(n *node) (*etcdCluster, *etcdMember, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, e := range c.of(n).etcds {
-		if e.ca != etcdCA(n.config()) || !e.quorum() {
+	for _, e := range c.stateFor(n).etcds {
+		if e.ca != etcdCAFingerprint(n.config()) || !e.checkQuorum() {
 			continue
 		}
 		for _, m := range e.members {
-			if m.name == n.hostname() && e.removal(m.id) == nil {
-				e.remove(m.id)
+			if m.name == n.hostname() && e.checkRemoval(m.id) == nil {
+				e.removeMember(m.id)
 				break
 			}
 		}
 
 		urls := n.peerAddresses()
-		if i := slices.IndexFunc(e.members, func(m *member) bool {
+		if i := slices.IndexFunc(e.members, func(m *etcdMember) bool {
 			return slices.ContainsFunc(urls, func(u string) bool { return slices.Contains(m.urls, u) })
 		}); i >= 0 {
-			if old := e.members[i]; old.learner && old.name == "" { // itself, from a try that was cut off
-				old.machine, old.lost = n.machine, false
+			if old := e.members[i]; old.learner && old.name == "" { // n itself, from an interrupted attempt
+				old.machine, old.dataLost = n.machine, false
 				return e, old, nil
 			}
 			return nil, nil, fmt.Errorf("member already exists with the same peer URLs %q, but is not a learner: etcdserver: Peer URLs already exists", urls)
 		}
-		if up, all := e.voters(); up < all || e.hasLearner() {
+		if up, all := e.countVoters(); up < all || e.hasLearner() {
 			continue
 		}
-		m := &member{id: rand.Uint64(), urls: urls, machine: n.machine, learner: true, size: databasePeak}
+		m := &etcdMember{id: rand.Uint64(), urls: urls, machine: n.machine, learner: true, dbSize: databasePeak}
 		e.members = append(e.members, m)
 		e.index++
 		return e, m, nil
@@ -345,11 +342,11 @@ func (c *Clusters) addLearner(n *node) (*etcd, *member, error) {
 	return nil, nil, nil
 }
 
-// find gives the member whose data a node holds; nil if it was removed meanwhile.
-func (c *Clusters) find(n *node, etcdID, memberID uint64) (*etcd, *member) {
+// findEtcdMember returns the member whose data a node holds, or nil if it has been removed.
+func (c *Clusters) findEtcdMember(n *node, etcdID, memberID uint64) (*etcdCluster, *etcdMember) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, e := range c.of(n).etcds {
+	for _, e := range c.stateFor(n).etcds {
 		if e.id != etcdID {
 			continue
 		}
@@ -362,14 +359,14 @@ func (c *Clusters) find(n *node, etcdID, memberID uint64) (*etcd, *member) {
 	return nil, nil
 }
 
-// any gives an etcd of n's cluster that answers, n's own or another's: a client asks any control plane.
-func (c *Clusters) any(n *node) *etcd {
+// anyRunningEtcd returns the etcd of a random running voter in n's cluster, because a client may ask any control plane.
+func (c *Clusters) anyRunningEtcd(n *node) *etcdCluster {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	var answering []*etcd
-	for _, e := range c.of(n).etcds {
+	var answering []*etcdCluster
+	for _, e := range c.stateFor(n).etcds {
 		for _, m := range e.members {
-			if m.up() && !m.learner {
+			if m.isUp() && !m.learner {
 				answering = append(answering, e)
 			}
 		}
@@ -380,28 +377,26 @@ func (c *Clusters) any(n *node) *etcd {
 	return answering[rand.N(len(answering))]
 }
 
-// with runs f while nobody changes any etcd.
-func (c *Clusters) with(f func()) {
+func (c *Clusters) withLock(f func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f()
 }
 
-// hasQuorum says whether an etcd can write.
-func (c *Clusters) hasQuorum(e *etcd) bool {
+func (c *Clusters) hasQuorum(e *etcdCluster) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return e != nil && e.quorum()
+	return e != nil && e.checkQuorum()
 }
 
-// writes says whether an etcd can write through one of its members: one that was removed cannot.
-func (c *Clusters) writes(e *etcd, m *member) bool {
+// canWriteThrough reports whether e accepts writes through member m. A removed member cannot write.
+func (c *Clusters) canWriteThrough(e *etcdCluster, m *etcdMember) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return e != nil && e.quorum() && e.member(m.id) != nil
+	return e != nil && e.checkQuorum() && e.findMember(m.id) != nil
 }
 
-func (e *etcd) hasLearner() bool {
+func (e *etcdCluster) hasLearner() bool {
 	for _, m := range e.members {
 		if m.learner {
 			return true
@@ -410,34 +405,33 @@ func (e *etcd) hasLearner() bool {
 	return false
 }
 
-// voters counts those that are up, and all.
-func (e *etcd) voters() (up, all int) {
+func (e *etcdCluster) countVoters() (up, all int) {
 	for _, m := range e.members {
 		if m.learner {
 			continue
 		}
 		all++
-		if m.up() {
+		if m.isUp() {
 			up++
 		}
 	}
 	return up, all
 }
 
-// quorum says whether a majority of the voters is up, and elects a leader among them when it changes.
-func (e *etcd) quorum() bool {
-	up, all := e.voters()
+// checkQuorum reports whether a majority of voters is up, and elects a new leader if needed.
+func (e *etcdCluster) checkQuorum() bool {
+	up, all := e.countVoters()
 	if up*2 <= all {
 		e.leader = 0
 		return false
 	}
 	for _, m := range e.members {
-		if m.id == e.leader && m.up() {
+		if m.id == e.leader && m.isUp() {
 			return true
 		}
 	}
 	for _, m := range e.members {
-		if m.up() && !m.learner {
+		if m.isUp() && !m.learner {
 			e.leader = m.id
 			e.term++
 			return true
@@ -446,7 +440,7 @@ func (e *etcd) quorum() bool {
 	return false
 }
 
-func (e *etcd) remove(id uint64) {
+func (e *etcdCluster) removeMember(id uint64) {
 	for i, m := range e.members {
 		if m.id == id {
 			e.members = append(e.members[:i:i], e.members[i+1:]...)
@@ -456,7 +450,7 @@ func (e *etcd) remove(id uint64) {
 	}
 }
 
-func (e *etcd) member(id uint64) *member {
+func (e *etcdCluster) findMember(id uint64) *etcdMember {
 	for _, m := range e.members {
 		if m.id == id {
 			return m
@@ -465,7 +459,7 @@ func (e *etcd) member(id uint64) *member {
 	return nil
 }
 
-func be(v uint64) []byte {
+func bigEndianBytes(v uint64) []byte {
 	b := make([]byte, 8)
 	for i := range b {
 		b[i] = byte(v >> (56 - 8*i))

@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// argumentError returns the error that a part of Kubernetes ends with over its arguments, nil if it takes them.
-func (k *kubernetes) argumentError(program string) error {
+// argumentError returns the error with which a Kubernetes component exits because of its arguments, or nil.
+func (k *kubeRuntime) argumentError(program string) error {
 	var (
 		image string
 		extra map[string][]string
@@ -23,12 +23,12 @@ func (k *kubernetes) argumentError(program string) error {
 		for name, value := range configured {
 			gates[name] = value == true
 		}
-	case program == apiServer && c.K8sAPIServerConfig() != nil:
-		image, extra = k.wanted(program), withOwnPlugins(c.K8sAPIServerConfig().ExtraArgs())
+	case program == apiServerPod && c.K8sAPIServerConfig() != nil:
+		image, extra = k.desiredImage(program), withTalosAdmissionPlugins(c.K8sAPIServerConfig().ExtraArgs())
 	case program == "kube-controller-manager" && c.K8sControllerManagerConfig() != nil:
-		image, extra = k.wanted(program), c.K8sControllerManagerConfig().ExtraArgs()
+		image, extra = k.desiredImage(program), c.K8sControllerManagerConfig().ExtraArgs()
 	case program == "kube-scheduler" && c.K8sSchedulerConfig() != nil:
-		image, extra = k.wanted(program), c.K8sSchedulerConfig().ExtraArgs()
+		image, extra = k.desiredImage(program), c.K8sSchedulerConfig().ExtraArgs()
 	}
 
 	var args []string
@@ -40,14 +40,14 @@ func (k *kubernetes) argumentError(program string) error {
 	if len(args)+len(gates) == 0 {
 		return nil
 	}
-	if r := kubeReleases()[minor(tagOf(image))]; r != nil && strings.HasPrefix(tagOf(image), "v1.") {
-		return r.start(program, args, gates)
+	if r := kubeReleases()[minorVersion(imageTag(image))]; r != nil && strings.HasPrefix(imageTag(image), "v1.") {
+		return r.checkStartup(program, args, gates)
 	}
 	return nil
 }
 
-// withOwnPlugins adds the admission plugin that Talos enables, and trims the list as its merge does (pkg/argsbuilder).
-func withOwnPlugins(extra map[string][]string) map[string][]string {
+// withTalosAdmissionPlugins adds the admission plugin that Talos enables, and trims the list as Talos' merge does (pkg/argsbuilder).
+func withTalosAdmissionPlugins(extra map[string][]string) map[string][]string {
 	const flag = "enable-admission-plugins"
 	args := map[string][]string{}
 	maps.Copy(args, extra)
@@ -58,8 +58,8 @@ func withOwnPlugins(extra map[string][]string) map[string][]string {
 	return args
 }
 
-// kubeletError returns the error that the kubelet ends with, nil if it starts.
-func (k *kubernetes) kubeletError() error {
+// kubeletError returns the error with which the kubelet exits, or nil if it starts.
+func (k *kubeRuntime) kubeletError() error {
 	switch err := k.argumentError("kubelet"); {
 	case err == nil:
 		return k.kubeletConfigError()
@@ -70,31 +70,31 @@ func (k *kubernetes) kubeletError() error {
 	}
 }
 
-// crashKubelet has the kubelet end after each start, until it takes the config or ctx ends.
-func (k *kubernetes) crashKubelet(ctx context.Context) {
+// crashLoopKubelet crashes the kubelet after each start, until its config is valid or ctx ends.
+func (k *kubeRuntime) crashLoopKubelet(ctx context.Context) {
 	v := k.node.services
 	for err := k.kubeletError(); err != nil && ctx.Err() == nil; {
-		v.check(v.find("kubelet"), errNoKubelet)
-		v.crash(ctx, "kubelet", fmt.Sprintf(`"command failed" err=%q`, err))
+		v.recordHealth(v.find("kubelet"), errNoKubelet)
+		v.crashOnce(ctx, "kubelet", fmt.Sprintf(`"command failed" err=%q`, err))
 		if err = k.kubeletError(); err == nil && ctx.Err() == nil {
-			v.check(v.find("kubelet"), nil)
+			v.recordHealth(v.find("kubelet"), nil)
 		}
 	}
 }
 
 var errNoKubelet = errors.New(`Get "http://127.0.0.1:10248/healthz": dial tcp 127.0.0.1:10248: connect: connection refused`)
 
-// startError returns the error that the program of a static pod ends with, nil if it starts.
-func (k *kubernetes) startError(name string) error {
+// podStartError returns the error with which a static pod's program exits, or nil if it starts.
+func (k *kubeRuntime) podStartError(name string) error {
 	if err := k.argumentError(name); err != nil || name != "kube-scheduler" {
 		return err
 	}
 	return k.schedulerConfigError()
 }
 
-// podCrash returns the state of a static pod whose program ends at once, "" if it runs. The reason is only in the pod's log.
-func (k *kubernetes) podCrash(name string) string {
-	err := k.startError(name)
+// podCrashStatus returns the status of a static pod that exits at once, or "" if it runs. The reason goes only to the pod's log.
+func (k *kubeRuntime) podCrashStatus(name string) string {
+	err := k.podStartError(name)
 	if err == nil {
 		return ""
 	}
@@ -105,14 +105,13 @@ func (k *kubernetes) podCrash(name string) string {
 
 const crashBackOff = "CrashLoopBackOff"
 
-// crashes reports whether a static pod ends after each start.
-func (p *partsNow) crashes(name string) bool {
+func (p *staticPodState) isCrashLooping(name string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return strings.HasPrefix(p.why[name], crashBackOff)
+	return strings.HasPrefix(p.waitReason[name], crashBackOff)
 }
 
-// unknownFlag returns a flag in the config that Talos' own etcd lacks, "" if there is none.
+// unknownFlag returns a configured flag that Talos' default etcd does not support, or "".
 func (s *etcdService) unknownFlag() string {
 	c := s.node.config().Cluster()
 	if c == nil || c.Etcd() == nil || len(c.Etcd().ExtraArgs()) == 0 {

@@ -15,43 +15,44 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config/container"
 )
 
-// mode is a metal node's or a Cloud server's for the validation of configs: Talos is installed already.
-type mode struct{ name string }
+// validationMode is the runtime mode for validating configs on a metal or Cloud server where Talos is already installed.
+type validationMode struct{ name string }
 
-func (m mode) String() string      { return m.name }
-func (mode) RequiresInstall() bool { return false }
-func (mode) InContainer() bool     { return false }
+func (m validationMode) String() string      { return m.name }
+func (validationMode) RequiresInstall() bool { return false }
+func (validationMode) InContainer() bool     { return false }
 
-// load decodes a config as this version of Talos would: documents it does not know yet are an error.
-func (n *node) load(data []byte) (config.Provider, error) {
+// parseConfig decodes a config as this Talos version would: documents from newer versions are an error.
+func (n *node) parseConfig(data []byte) (config.Provider, error) {
 	cfg, err := configloader.NewFromBytes(data)
 	if err != nil {
 		return nil, err
 	}
 	for _, d := range cfg.Documents() {
-		if since, ok := documentSince[d.Kind()]; ok && minor(n.info.Version) < since {
+		if since, ok := documentSince[d.Kind()]; ok && minorVersion(n.info.Version) < since {
 			return nil, fmt.Errorf("error decoding document v1alpha1/%s/ (line %d): %q %q: not registered",
-				d.Kind(), lineOf(data, d.Kind()), d.Kind(), d.APIVersion())
+				d.Kind(), documentLine(data, d.Kind()), d.Kind(), d.APIVersion())
 		}
 	}
 	return cfg, nil
 }
 
-func (n *node) validate(cfg config.Provider) ([]string, error) {
-	warnings, err := cfg.ValidateAtRuntime(n.ctx, n.resources(), mode{n.info.Platform})
-	if err != nil && onlyOldKubernetes(err) && n.runsKubernetes(err) {
+func (n *node) validateConfig(cfg config.Provider) ([]string, error) {
+	warnings, err := cfg.ValidateAtRuntime(n.ctx, n.cosiState(), validationMode{n.info.Platform})
+	if err != nil && isOnlyKubeTooOld(err) && n.supportsRejectedKubernetes(err) {
 		return warnings, nil
 	}
 	return warnings, err
 }
 
-var tooOld = regexp.MustCompile(`Kubernetes (\S+) is too old to be used with Talos`)
+var kubeTooOldPattern = regexp.MustCompile(`Kubernetes (\S+) is too old to be used with Talos`)
 
-// runsKubernetes says whether this Talos runs the Kubernetes that the library's own version has refused. Before Talos 1.11 nobody looks.
-func (n *node) runsKubernetes(refused error) bool {
-	version := tooOld.FindStringSubmatch(refused.Error())
-	if minor(n.info.Version) < 11 || version == nil {
-		return minor(n.info.Version) < 11
+// supportsRejectedKubernetes reports whether the simulated Talos supports the Kubernetes version that the newer library
+// rejected. Talos does not check this before 1.11.
+func (n *node) supportsRejectedKubernetes(refused error) bool {
+	version := kubeTooOldPattern.FindStringSubmatch(refused.Error())
+	if minorVersion(n.info.Version) < 11 || version == nil {
+		return minorVersion(n.info.Version) < 11
 	}
 	talos, err := compatibility.ParseTalosVersion(&machine.VersionInfo{Tag: n.info.Version})
 	if err != nil {
@@ -61,8 +62,8 @@ func (n *node) runsKubernetes(refused error) bool {
 	return err == nil && kubernetes.SupportedWith(talos) == nil
 }
 
-// onlyOldKubernetes says whether all that the library has against a config is that its own version does not support the Kubernetes in it.
-func onlyOldKubernetes(err error) bool {
+// isOnlyKubeTooOld reports whether the library's only complaint is that the config's Kubernetes version is too old for it.
+func isOnlyKubeTooOld(err error) bool {
 	for line := range strings.Lines(err.Error()) {
 		if strings.TrimSpace(line) != "" && !strings.Contains(line, "occurred:") && !strings.Contains(line, "too old to be used with Talos") {
 			return false
@@ -71,8 +72,8 @@ func onlyOldKubernetes(err error) bool {
 	return true
 }
 
-// documentSince is the minor version of Talos 1 that first knew a kind of document (release notes; older kinds are
-// known to every version that is simulated).
+// documentSince maps a document kind to the Talos 1.x minor that introduced it (release notes). Every simulated version knows
+// the unlisted kinds.
 var documentSince = map[string]int{
 	"UserVolumeConfig": 11, "RawVolumeConfig": 11, "SwapVolumeConfig": 11, "ZswapConfig": 11, "ExistingVolumeConfig": 11,
 	"HostnameConfig": 12, "LinkConfig": 12, "LinkAliasConfig": 12, "VLANConfig": 12, "BondConfig": 12, "BridgeConfig": 12,
@@ -87,7 +88,7 @@ var documentSince = map[string]int{
 	"SecurityProfileConfig": 14, "RAIDArrayConfig": 14, "BGPInstanceConfig": 14, "FilesystemTrimConfig": 14,
 }
 
-func lineOf(data []byte, kind string) int {
+func documentLine(data []byte, kind string) int {
 	first := 1
 	for i, line := range strings.Split(string(data), "\n") {
 		switch strings.TrimSpace(line) {
@@ -100,8 +101,8 @@ func lineOf(data []byte, kind string) int {
 	return first
 }
 
-// minor of a version: 14 of v1.14.1, and of what cannot be read.
-func minor(version string) int {
+// minorVersion returns 14 for v1.14.1, and also for an unparsable version.
+func minorVersion(version string) int {
 	var major, m int
 	if _, err := fmt.Sscanf(strings.TrimPrefix(version, "v"), "%d.%d", &major, &m); err != nil {
 		return 14
@@ -109,73 +110,73 @@ func minor(version string) int {
 	return m
 }
 
-// setConfig makes the node run a config.
+// setConfig makes cfg the running config.
 func (n *node) setConfig(cfg config.Provider) {
 	n.kube.updateSpecs(cfg)
 	n.mu.Lock()
-	n.running = cfg
+	n.runningConfig = cfg
 	n.mu.Unlock()
-	n.rewire(cfg)
-	if err := n.noteState(cfg); err != nil {
+	n.reconfigureNetwork(cfg)
+	if err := n.saveStateEncryption(cfg); err != nil {
 		n.log("machined", "failed to write META: %v", err)
 	}
 	n.reprovisionVolumes()
-	n.kube.changed()
-	n.env.Clusters.renew(n)
-	n.sender.configure(cfg)
+	n.kube.notifyConfigChange()
+	n.env.Clusters.refreshNode(n)
+	n.logSender.configure(cfg)
 	n.publishNow()
 }
 
-// setPersistent makes a config that of the next boot. Talos writes it to STATE.
-func (n *node) setPersistent(cfg config.Provider) error {
+// persistConfig writes the config for the next boot to STATE.
+func (n *node) persistConfig(cfg config.Provider) error {
 	data, err := cfg.Bytes()
 	if err == nil {
 		err = n.provisionState()
 	}
-	if err == nil && n.file(stateLabel, configFile) == nil {
-		if err = n.format(n.ctx, cfg, stateLabel); err == nil {
-			err = n.open(n.ctx, stateLabel, encryptionOf(cfg, stateLabel))
+	if err == nil && n.readFile(stateLabel, configFile) == nil {
+		if err = n.ensureFormatted(n.ctx, cfg, stateLabel); err == nil {
+			err = n.openVolume(n.ctx, stateLabel, encryptionSpecFor(cfg, stateLabel))
 		}
 	}
 	if err == nil {
-		err = n.setFile(stateLabel, configFile, data)
+		err = n.writeFile(stateLabel, configFile, data)
 	}
 	if err != nil {
 		return err
 	}
-	if minor(n.info.Version) < 10 { // the resource came with Talos 1.10: before, only the file tells
+	if minorVersion(n.info.Version) < 10 { // the resource exists since Talos 1.10; older versions have only the file
 		return nil
 	}
 	n.mu.Lock()
-	n.persistent = cfg
+	n.persistentConfig = cfg
 	n.mu.Unlock()
 	n.publishNow()
 	return nil
 }
 
-// configComplete lets the boot go on.
-func (n *node) configComplete() {
+// markConfigComplete lets the boot continue.
+func (n *node) markConfigComplete() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	select {
-	case <-n.complete:
+	case <-n.configReady:
 	default:
-		close(n.complete)
+		close(n.configReady)
 	}
 }
 
-// endTrial forgets about going back to the config before a trial.
-func (n *node) endTrial() {
+// cancelTryRevert cancels the pending revert of a config applied in try mode.
+func (n *node) cancelTryRevert() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.revert != nil {
-		n.revert.Stop()
-		n.revert = nil
+	if n.tryRevert != nil {
+		n.tryRevert.Stop()
+		n.tryRevert = nil
 	}
 }
 
-// immediate says why a config needs a reboot, nil if it does not (Talos 1.13, CanApplyImmediate).
-func (n *node) immediate(next config.Provider) error {
+// checkCanApplyImmediate returns an error if a config needs a reboot (Talos 1.13, CanApplyImmediate).
+func (n *node) checkCanApplyImmediate(next config.Provider) error {
 	current := n.config()
 	if current == nil || current.RawV1Alpha1() == nil || next.RawV1Alpha1() == nil {
 		return errors.New("no current config")
@@ -208,8 +209,8 @@ func (n *node) immediate(next config.Provider) error {
 	return errors.New("this config change can't be applied in immediate mode\ndiff:\n" + diff)
 }
 
-// difference of a config to the running one, as a dry run shows it.
-func (n *node) difference(next config.Provider) (string, error) {
+// diffConfig compares a config with the running one, in the format of a dry run.
+func (n *node) diffConfig(next config.Provider) (string, error) {
 	var old config.Encoder
 	if cfg := n.config(); cfg != nil {
 		old = cfg
@@ -224,7 +225,7 @@ func (n *node) difference(next config.Provider) (string, error) {
 // rebootForConfig reboots into the persistent config.
 func (n *node) rebootForConfig() {
 	n.mu.Lock()
-	n.rebooting = true
+	n.rebootPending = true
 	n.mu.Unlock()
 	n.spawn(func() { n.sequencer.reboot(n.ctx, 0, true) })
 }

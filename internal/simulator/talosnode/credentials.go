@@ -9,16 +9,17 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/talosnode/resources"
 )
 
-// credentials are what Talos makes for the static pods of a control plane from the authorities of Kubernetes in its config. When they change, it
-// writes the pods anew, with the version of their credentials (talos internal/app/machined/pkg/controllers/k8s/render_secrets_static_pod.go).
-type credentials struct {
-	mu sync.Mutex
-	of string // authorities that they were made with
+// staticPodCredentials are the credentials that Talos derives from the config's Kubernetes CAs for a control plane's static
+// pods. When they change, Talos rewrites the pods with the new version (talos
+// internal/app/machined/pkg/controllers/k8s/render_secrets_static_pod.go).
+type staticPodCredentials struct {
+	mu             sync.Mutex
+	caFingerprints string // of the CAs that they were derived from
 	resources.Credentials
 }
 
-// authoritiesOf names what the credentials are made with: who signs them, and whom the pods trust.
-func authoritiesOf(cfg config.Provider) string {
+// kubeCAFingerprints identifies the issuing CA and the accepted CAs.
+func kubeCAFingerprints(cfg config.Provider) string {
 	ca := cfg.K8sAPIServerCAConfig()
 	if ca == nil || ca.IssuingCA() == nil {
 		return ""
@@ -30,39 +31,40 @@ func authoritiesOf(cfg config.Provider) string {
 	return all
 }
 
-// credentials are those of the present config.
-func (k *kubernetes) credentials() resources.Credentials {
-	c, cfg := k.made, k.node.config()
+// currentCredentials returns the credentials for the running config, reissuing them if its CAs have changed.
+func (k *kubeRuntime) currentCredentials() resources.Credentials {
+	c, cfg := k.podCredentials, k.node.config()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	of := authoritiesOf(cfg)
-	if of == "" || of == c.of {
+	cas := kubeCAFingerprints(cfg)
+	if cas == "" || cas == c.caFingerprints {
 		return c.Credentials
 	}
-	text, err := k.node.kubeconfigOf("system:kube-controller-manager", "system:kube-controller-manager", kubeLifetime)
+	text, err := k.node.issueKubeconfig("system:kube-controller-manager", "system:kube-controller-manager", kubeCertLifetime)
 	if err != nil {
 		return c.Credentials
 	}
-	c.of, c.Version, c.Manager = of, c.Version+1, string(bytes.TrimSpace(text))
+	c.caFingerprints, c.Version, c.Manager = cas, c.Version+1, string(bytes.TrimSpace(text))
 	return c.Credentials
 }
 
-// kubeletAuthority is the authority of the client certificate that the kubelet starts with. Talos keeps that certificate while the node's config
-// accepts its authority. Otherwise the kubelet gets a new one from a control plane (talos controllers/k8s/kubelet_service.go, refreshKubeletCerts).
-func (k *kubernetes) kubeletAuthority() []byte {
+// kubeletIssuerCA returns the CA of the client certificate that the kubelet starts with. Talos keeps that certificate while the
+// node's config accepts its CA. Otherwise the kubelet gets a new one from a control plane (talos
+// controllers/k8s/kubelet_service.go, refreshKubeletCerts).
+func (k *kubeRuntime) kubeletIssuerCA() []byte {
 	const file = "kubelet-authority"
 	n := k.node
 	if n.config().K8sAPIServerCAConfig() == nil {
 		return nil
 	}
-	if kept := n.file(ephemeral, file); len(kept) > 0 && bytes.Contains(n.kubeRoots(), kept) {
+	if kept := n.readFile(ephemeralLabel, file); len(kept) > 0 && bytes.Contains(n.kubeCAsPEM(), kept) {
 		return kept
 	}
-	plane, _ := n.env.Clusters.apiServer(n)
+	plane, _ := n.env.Clusters.findAPIServer(n)
 	if plane == nil {
 		return nil
 	}
 	issuer := plane.config().K8sAPIServerCAConfig().IssuingCA().Crt
-	_ = n.setFile(ephemeral, file, issuer) // without a disk, it asks again at its next start
+	_ = n.writeFile(ephemeralLabel, file, issuer) // without a disk it requests a new one at the next start
 	return issuer
 }

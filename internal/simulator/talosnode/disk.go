@@ -2,18 +2,18 @@ package talosnode
 
 import "github.com/talos-manager/talos-manager/internal/simulator/world"
 
-// Files that a node keeps on its partitions. What they hold survives reboots and power cuts.
+// Partitions and the files that a node stores on them. The files survive reboots and power cuts.
 const (
-	stateLabel = "STATE"
-	ephemeral  = "EPHEMERAL"
-	etcdLabel  = "ETCD"
+	stateLabel     = "STATE"
+	ephemeralLabel = "EPHEMERAL"
+	etcdLabel      = "ETCD"
 
 	configFile = "config.yaml" // on STATE
-	etcdFile   = "etcd.json"   // on ETCD, or else on EPHEMERAL: which member of which etcd this is
+	etcdFile   = "etcd.json"   // on ETCD, or else EPHEMERAL; identifies the etcd and the member
 )
 
-// systemDisk finds the disk that the machine boots from. Only where several look like it are they read.
-func (s *system) systemDisk() *world.Disk {
+// findSystemDisk returns the disk that the machine boots from. It reads the boot data only if several disks have a META partition.
+func (s *system) findSystemDisk() *world.Disk {
 	var found *world.Disk
 	for _, d := range s.machine.Disks {
 		if !world.HasPartition(d, "META") {
@@ -28,16 +28,15 @@ func (s *system) systemDisk() *world.Disk {
 	return found
 }
 
-// disk is where Talos is installed, nil if the disk was wiped meanwhile.
-func (n *node) disk() *world.Disk {
-	if n.boot == nil || !world.HasPartition(n.boot, "META") {
+// installDisk returns the disk that Talos is installed on, or nil if it has been wiped.
+func (n *node) installDisk() *world.Disk {
+	if n.bootDisk == nil || !world.HasPartition(n.bootDisk, "META") {
 		return nil
 	}
-	return n.boot
+	return n.bootDisk
 }
 
-// holder finds the disk that has a partition.
-func (n *node) holder(label string) *world.Disk {
+func (n *node) diskWithPartition(label string) *world.Disk {
 	for _, d := range n.machine.Disks {
 		if world.HasPartition(d, label) {
 			return d
@@ -46,40 +45,40 @@ func (n *node) holder(label string) *world.Disk {
 	return nil
 }
 
-// file reads a file of a partition, nil if there is none.
-func (n *node) file(label, name string) []byte {
-	d := n.holder(label)
+// readFile returns a file from a partition, or nil if it does not exist.
+func (n *node) readFile(label, name string) []byte {
+	d := n.diskWithPartition(label)
 	if d == nil {
 		return nil
 	}
 	data, err := world.ReadFile(d, label, name)
 	if err != nil {
-		n.kernel("%s: %v", label, err)
+		n.logKernel("%s: %v", label, err)
 	}
 	return data
 }
 
-// setFile writes a file of a partition that exists; nil removes it.
-func (n *node) setFile(label, name string, data []byte) error {
-	d := n.holder(label)
+// writeFile writes a file to a partition, if the partition exists. Nil data removes the file.
+func (n *node) writeFile(label, name string, data []byte) error {
+	d := n.diskWithPartition(label)
 	if d == nil {
-		return nil // wiped: there is nothing to write to
+		return nil // wiped: nothing to write to
 	}
 	return world.WriteFile(d, label, name, data)
 }
 
-// provisionState makes STATE, which a node needs for its first config.
+// provisionState creates STATE, which a node needs to store its first config.
 func (n *node) provisionState() error {
-	d := n.disk()
+	d := n.installDisk()
 	if d == nil {
 		return nil
 	}
 	return world.EnsureState(d, false)
 }
 
-// setMeta writes a META value, or deletes it.
+// setMeta writes a META value, or deletes it if value is nil.
 func (n *node) setMeta(key uint8, value *string) error {
-	d := n.disk()
+	d := n.installDisk()
 	if d == nil {
 		return world.ErrNoTalos
 	}

@@ -19,21 +19,21 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// trio gives three control planes in one etcd.
-func (l *lab) trio() ([]*world.Machine, []*client.Client) {
+// startThreeControlPlanes returns three control planes in one etcd.
+func (l *lab) startThreeControlPlanes() ([]*world.Machine, []*client.Client) {
 	l.t.Helper()
 	var machines []*world.Machine
 	for i := range 3 {
-		machines = append(machines, l.machine(int64(2+i), nil))
+		machines = append(machines, l.startMachine(int64(2+i), nil))
 	}
 	var clients []*client.Client
 	for _, m := range machines {
-		clients = append(clients, l.configure(m, l.controlPlane(m)))
+		clients = append(clients, l.configure(m, l.controlPlaneConfig(m)))
 	}
 	l.bootstrap(clients[0], &machine.BootstrapRequest{})
-	l.until("three voters", func(context.Context) bool { return l.voters(clients[0]) == 3 })
+	l.eventually("three voters", func(context.Context) bool { return l.countVoters(clients[0]) == 3 })
 	for _, c := range clients {
-		l.until("a running node", func(ctx context.Context) bool { return stage(ctx, c) == "running true" })
+		l.eventually("a running node", func(ctx context.Context) bool { return machineStage(ctx, c) == "running true" })
 	}
 	return machines, clients
 }
@@ -42,8 +42,8 @@ func TestThreeControlPlanesFormOneEtcdAndLearnersComeOneByOne(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		_, clients := l.trio()
-		for i, m := range l.members(clients[1]) {
+		_, clients := l.startThreeControlPlanes()
+		for i, m := range l.etcdMembers(clients[1]) {
 			if m.GetHostname() == "" || len(m.GetPeerUrls()) != 1 || len(m.GetClientUrls()) != 1 {
 				t.Errorf("member %d: %v", i, m)
 			}
@@ -59,13 +59,13 @@ func TestABootstrapOfAControlPlaneThatHasNotJoinedSplitsTheCluster(t *testing.T)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		_, first := l.configured(2, l.controlPlane)
-		_, second := l.configured(3, l.controlPlane)
-		_, third := l.configured(4, l.controlPlane)
+		_, first := l.startConfiguredMachine(2, l.controlPlaneConfig)
+		_, second := l.startConfiguredMachine(3, l.controlPlaneConfig)
+		_, third := l.startConfiguredMachine(4, l.controlPlaneConfig)
 		l.bootstrap(first, &machine.BootstrapRequest{})
 		var learner string // the others wait until it is a voter
-		l.until("a learner", func(context.Context) bool {
-			for _, m := range l.members(first) {
+		l.eventually("a learner", func(context.Context) bool {
+			for _, m := range l.etcdMembers(first) {
 				if m.GetIsLearner() {
 					learner = m.GetHostname()
 				}
@@ -78,8 +78,8 @@ func TestABootstrapOfAControlPlaneThatHasNotJoinedSplitsTheCluster(t *testing.T)
 		}
 		l.bootstrap(wrong, &machine.BootstrapRequest{})
 		seen := map[string]bool{}
-		l.until("answers of both", func(context.Context) bool {
-			for _, m := range l.members(first) {
+		l.eventually("answers of both", func(context.Context) bool {
+			for _, m := range l.etcdMembers(first) {
 				seen[m.GetHostname()] = true
 			}
 			return seen["n2"] && seen[name]
@@ -91,26 +91,26 @@ func TestWithoutQuorumTheRestSaysWhatRealNodesSaid(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		machines, clients := l.trio()
+		machines, clients := l.startThreeControlPlanes()
 		c := clients[0]
 		third := l.memberID(c, "n4")
 		machines[1].PowerCut()
-		l.same(c, "one of three etcd members off (n2), asked n1", third)
+		l.replayEtcdCalls(c, "one of three etcd members off (n2), asked n1", third)
 		_, err := c.MachineClient.EtcdRemoveMemberByID(context.Background(), &machine.EtcdRemoveMemberByIDRequest{MemberId: third})
-		l.recorded(err, "one member (n2) off, remove the healthy n3: would lose quorum", third)
+		l.checkRecordedError(err, "one member (n2) off, remove the healthy n3: would lose quorum", third)
 		machines[2].PowerCut()
 		_, err = c.EtcdMemberList(context.Background(), &machine.EtcdMemberListRequest{})
-		l.wants(err, codes.Unknown, "etcdserver: no leader")
+		l.checkStatus(err, codes.Unknown, "etcdserver: no leader")
 		s, err := c.EtcdStatus(context.Background())
 		if err != nil || len(s.GetMessages()[0].GetMemberStatus().GetErrors()) != 1 {
 			t.Errorf("status: %v %v", s, err)
 		}
-		if n := l.snapshot(c); n == 0 {
+		if n := l.snapshotSize(c); n == 0 {
 			t.Error("no snapshot")
 		}
-		l.until("an unready node that still runs", func(ctx context.Context) bool { return stage(ctx, c) == "running false" })
+		l.eventually("an unready node that still runs", func(ctx context.Context) bool { return machineStage(ctx, c) == "running false" })
 		machines[1].PowerOn()
-		l.until("the quorum", func(ctx context.Context) bool { return stage(ctx, c) == "running true" })
+		l.eventually("the quorum", func(ctx context.Context) bool { return machineStage(ctx, c) == "running true" })
 	})
 }
 
@@ -118,20 +118,20 @@ func TestAControlPlaneThatCannotJoinWaitsWhileAnotherVoterIsOff(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		machines, clients := l.trio()
+		machines, clients := l.startThreeControlPlanes()
 		lost := l.memberID(clients[0], "n4")
 		l.world.RemoveMachine(machines[2])
-		_, fourth := l.configured(5, l.controlPlane)
-		l.until("an etcd that waits beside a running kubelet", func(ctx context.Context) bool {
-			return l.service(ctx, fourth, "etcd") == "Preparing" && l.service(ctx, fourth, "kubelet") == "Running"
+		_, fourth := l.startConfiguredMachine(5, l.controlPlaneConfig)
+		l.eventually("an etcd that waits beside a running kubelet", func(ctx context.Context) bool {
+			return l.serviceState(ctx, fourth, "etcd") == "Preparing" && l.serviceState(ctx, fourth, "kubelet") == "Running"
 		})
-		if n := len(l.members(clients[0])); n != 3 {
+		if n := len(l.etcdMembers(clients[0])); n != 3 {
 			t.Fatalf("%d members", n)
 		}
 		if _, err := clients[0].MachineClient.EtcdRemoveMemberByID(context.Background(), &machine.EtcdRemoveMemberByIDRequest{MemberId: lost}); err != nil {
 			t.Fatal(err)
 		}
-		l.until("the replacement", func(context.Context) bool { return l.voters(clients[0]) == 3 })
+		l.eventually("the replacement", func(context.Context) bool { return l.countVoters(clients[0]) == 3 })
 	})
 }
 
@@ -139,12 +139,12 @@ func TestARecoveryWithoutASnapshotFailsTheServiceAndAPlainBootstrapMendsIt(t *te
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		_, c := l.configured(2, l.controlPlane)
+		_, c := l.startConfiguredMachine(2, l.controlPlaneConfig)
 		l.bootstrap(c, &machine.BootstrapRequest{RecoverEtcd: true})
-		l.until("a failed etcd", func(ctx context.Context) bool { return l.service(ctx, c, "etcd") == "Failed" })
-		l.until("the end of the boot", func(ctx context.Context) bool { return stage(ctx, c) == "running false" })
+		l.eventually("a failed etcd", func(ctx context.Context) bool { return l.serviceState(ctx, c, "etcd") == "Failed" })
+		l.eventually("the end of the boot", func(ctx context.Context) bool { return machineStage(ctx, c) == "running false" })
 		l.bootstrap(c, &machine.BootstrapRequest{})
-		l.until("a member", func(context.Context) bool { return l.voters(c) == 1 })
+		l.eventually("a member", func(context.Context) bool { return l.countVoters(c) == 1 })
 	})
 }
 
@@ -152,9 +152,9 @@ func TestASnapshotBringsTheKubernetesStateBackAfterEphemeralWasWiped(t *testing.
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		_, c := l.configured(2, l.controlPlane)
+		_, c := l.startConfiguredMachine(2, l.controlPlaneConfig)
 		l.bootstrap(c, &machine.BootstrapRequest{})
-		l.until("a running node", func(ctx context.Context) bool { return stage(ctx, c) == "running true" })
+		l.eventually("a running node", func(ctx context.Context) bool { return machineStage(ctx, c) == "running true" })
 		before := l.nodeUID(c)
 		r, err := c.EtcdSnapshot(context.Background(), &machine.EtcdSnapshotRequest{})
 		if err != nil {
@@ -171,12 +171,12 @@ func TestASnapshotBringsTheKubernetesStateBackAfterEphemeralWasWiped(t *testing.
 		if err != nil {
 			t.Fatal(err)
 		}
-		l.until("an etcd that waits", func(ctx context.Context) bool { return l.service(ctx, c, "etcd") == "Preparing" })
+		l.eventually("an etcd that waits", func(ctx context.Context) bool { return l.serviceState(ctx, c, "etcd") == "Preparing" })
 		if _, err := c.EtcdRecover(context.Background(), bytes.NewReader(data)); err != nil {
 			t.Fatal(err)
 		}
 		l.bootstrap(c, &machine.BootstrapRequest{RecoverEtcd: true})
-		l.until("a running node", func(ctx context.Context) bool { return stage(ctx, c) == "running true" })
+		l.eventually("a running node", func(ctx context.Context) bool { return machineStage(ctx, c) == "running true" })
 		if after := l.nodeUID(c); after == "" || after != before {
 			t.Errorf("node was %s, is %s", before, after)
 		}
@@ -187,9 +187,9 @@ func TestEtcdMethodsAnswerAWorkerAsRecorded(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		_, _ = l.configured(2, l.controlPlane)
-		_, c := l.configured(6, l.worker)
-		l.same(c, "worker", 12345)
+		_, _ = l.startConfiguredMachine(2, l.controlPlaneConfig)
+		_, c := l.startConfiguredMachine(6, l.workerConfig)
+		l.replayEtcdCalls(c, "worker", 12345)
 	})
 }
 
@@ -197,51 +197,51 @@ func TestEtcdMethodsOfASingleMemberAnswerAsRecorded(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		_, c := l.configured(2, l.controlPlane)
+		_, c := l.startConfiguredMachine(2, l.controlPlaneConfig)
 		l.bootstrap(c, &machine.BootstrapRequest{})
-		l.until("a member", func(context.Context) bool { return l.voters(c) == 1 })
+		l.eventually("a member", func(context.Context) bool { return l.countVoters(c) == 1 })
 		id := l.memberID(c, "n2")
 		_, err := c.MachineClient.EtcdLeaveCluster(context.Background(), &machine.EtcdLeaveClusterRequest{})
-		l.recorded(err, "single member: LeaveCluster", id)
+		l.checkRecordedError(err, "single member: LeaveCluster", id)
 		_, err = c.MachineClient.EtcdRemoveMemberByID(context.Background(), &machine.EtcdRemoveMemberByIDRequest{MemberId: id})
-		l.recorded(err, "single member: RemoveMemberByID of itself", id)
-		l.same(c, "second Bootstrap, t=76s", id)
+		l.checkRecordedError(err, "single member: RemoveMemberByID of itself", id)
+		l.replayEtcdCalls(c, "second Bootstrap, t=76s", id)
 	})
 }
 
-type etcdCall struct {
+type recordedEtcdCall struct {
 	Label, Method, Code, Message string
 	Request                      json.RawMessage
 }
 
-// same replays the recorded calls of a situation and compares codes and messages.
-func (l *lab) same(c *client.Client, label string, member uint64) {
+// replayEtcdCalls replays the recorded calls with a label and compares codes and messages.
+func (l *lab) replayEtcdCalls(c *client.Client, label string, member uint64) {
 	l.t.Helper()
-	for _, r := range lines[etcdCall](l.t, "05-etcd-methods.jsonl") {
+	for _, r := range decodeRecording[recordedEtcdCall](l.t, "05-etcd-methods.jsonl") {
 		call := etcdMethods[r.Method]
 		if r.Label != label || call == nil {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), slower*200*time.Millisecond)
+		ctx, cancel := context.WithTimeout(context.Background(), raceSlowdown*200*time.Millisecond)
 		err := call(ctx, c, r.Request)
 		cancel()
-		if got := status.Code(err).String(); got != r.Code || r.Code != "OK" && r.Code != "DeadlineExceeded" && normal(status.Convert(err).Message()) != normal(r.Message) {
+		if got := status.Code(err).String(); got != r.Code || r.Code != "OK" && r.Code != "DeadlineExceeded" && maskIDs(status.Convert(err).Message()) != maskIDs(r.Message) {
 			l.t.Errorf("%s: %s: %v, recorded %s %q", label, r.Method, err, r.Code, r.Message)
 		}
 	}
 }
 
-// recorded compares an error with that of the only call with a label.
-func (l *lab) recorded(err error, label string, _ uint64) {
+// checkRecordedError compares err with the error of the one recorded call that has the label.
+func (l *lab) checkRecordedError(err error, label string, _ uint64) {
 	l.t.Helper()
-	for _, r := range lines[etcdCall](l.t, "05-etcd-methods.jsonl") {
-		if r.Label == label && (status.Code(err).String() != r.Code || normal(status.Convert(err).Message()) != normal(r.Message)) {
+	for _, r := range decodeRecording[recordedEtcdCall](l.t, "05-etcd-methods.jsonl") {
+		if r.Label == label && (status.Code(err).String() != r.Code || maskIDs(status.Convert(err).Message()) != maskIDs(r.Message)) {
 			l.t.Errorf("%s: %v, recorded %s %q", label, err, r.Code, r.Message)
 		}
 	}
 }
 
-func (l *lab) wants(err error, code codes.Code, message string) {
+func (l *lab) checkStatus(err error, code codes.Code, message string) {
 	l.t.Helper()
 	if status.Code(err) != code || status.Convert(err).Message() != message {
 		l.t.Errorf("%v, want %s %q", err, code, message)
@@ -252,7 +252,7 @@ const service = "machine.MachineService/"
 
 var etcdMethods = map[string]func(context.Context, *client.Client, json.RawMessage) error{
 	service + "EtcdMemberList": func(ctx context.Context, c *client.Client, raw json.RawMessage) error {
-		_, err := c.EtcdMemberList(ctx, decode(raw, &machine.EtcdMemberListRequest{}))
+		_, err := c.EtcdMemberList(ctx, decodeRequest(raw, &machine.EtcdMemberListRequest{}))
 		return err
 	},
 	service + "EtcdStatus": func(ctx context.Context, c *client.Client, _ json.RawMessage) error {
@@ -276,27 +276,27 @@ var etcdMethods = map[string]func(context.Context, *client.Client, json.RawMessa
 		return err
 	},
 	service + "EtcdRemoveMemberByID": func(ctx context.Context, c *client.Client, raw json.RawMessage) error {
-		_, err := c.MachineClient.EtcdRemoveMemberByID(ctx, decode(raw, &machine.EtcdRemoveMemberByIDRequest{}))
+		_, err := c.MachineClient.EtcdRemoveMemberByID(ctx, decodeRequest(raw, &machine.EtcdRemoveMemberByIDRequest{}))
 		return err
 	},
 	service + "EtcdDowngradeValidate": func(ctx context.Context, c *client.Client, raw json.RawMessage) error {
-		_, err := c.MachineClient.EtcdDowngradeValidate(ctx, decode(raw, &machine.EtcdDowngradeValidateRequest{}))
+		_, err := c.MachineClient.EtcdDowngradeValidate(ctx, decodeRequest(raw, &machine.EtcdDowngradeValidateRequest{}))
 		return err
 	},
 	service + "Bootstrap": func(ctx context.Context, c *client.Client, raw json.RawMessage) error {
-		return c.Bootstrap(ctx, decode(raw, &machine.BootstrapRequest{}))
+		return c.Bootstrap(ctx, decodeRequest(raw, &machine.BootstrapRequest{}))
 	},
 	service + "EtcdSnapshot": func(ctx context.Context, c *client.Client, _ json.RawMessage) error {
 		s, err := c.MachineClient.EtcdSnapshot(ctx, &machine.EtcdSnapshotRequest{})
-		return drain(s, err)
+		return drainStream(s, err)
 	},
 	service + "Kubeconfig": func(ctx context.Context, c *client.Client, _ json.RawMessage) error {
 		s, err := c.MachineClient.Kubeconfig(ctx, &emptypb.Empty{})
-		return drain(s, err)
+		return drainStream(s, err)
 	},
 }
 
-func drain[T any](s interface{ Recv() (T, error) }, err error) error {
+func drainStream[T any](s interface{ Recv() (T, error) }, err error) error {
 	for err == nil {
 		_, err = s.Recv()
 	}
@@ -306,7 +306,7 @@ func drain[T any](s interface{ Recv() (T, error) }, err error) error {
 	return err
 }
 
-func (l *lab) snapshot(c *client.Client) int {
+func (l *lab) snapshotSize(c *client.Client) int {
 	r, err := c.EtcdSnapshot(context.Background(), &machine.EtcdSnapshotRequest{})
 	if err != nil {
 		return 0
@@ -317,7 +317,7 @@ func (l *lab) snapshot(c *client.Client) int {
 
 func (l *lab) memberID(c *client.Client, name string) uint64 {
 	l.t.Helper()
-	for _, m := range l.members(c) {
+	for _, m := range l.etcdMembers(c) {
 		if m.GetHostname() == name {
 			return m.GetId()
 		}

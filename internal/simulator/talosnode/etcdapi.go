@@ -19,61 +19,61 @@ import (
 )
 
 var (
-	errNoLeader   = errors.New("etcdserver: no leader")
-	errUnhealthy  = errors.New("etcdserver: unhealthy cluster")
-	errNotEnough  = errors.New("etcdserver: re-configuration failed due to not enough started members")
-	errNoMember   = errors.New("etcdserver: member not found")
-	errNotServing = errors.New("etcd does not serve")
+	errNoLeader         = errors.New("etcdserver: no leader")
+	errUnhealthy        = errors.New("etcdserver: unhealthy cluster")
+	errNotEnoughMembers = errors.New("etcdserver: re-configuration failed due to not enough started members")
+	errNoMember         = errors.New("etcdserver: member not found")
+	errNotServing       = errors.New("etcd does not serve")
 )
 
-func onlyControlPlane(what string) error {
+func controlPlaneOnlyError(what string) error {
 	return status.Errorf(codes.Unimplemented, "%s is only available on control plane nodes", what)
 }
 
-// anyEtcd gives an etcd of the cluster, asked through any control plane. While none answers, the call hangs until
-// its client gives up, as on a real node.
-func (v *server) anyEtcd(ctx context.Context, what string) (*etcd, error) {
-	if !v.node.controlPlane() {
-		return nil, onlyControlPlane(what)
+// waitForAnyEtcd returns an etcd of the cluster, reached through any control plane. As on a real node, it blocks until one
+// answers or the client gives up.
+func (v *machineServer) waitForAnyEtcd(ctx context.Context, what string) (*etcdCluster, error) {
+	if !v.node.isControlPlane() {
+		return nil, controlPlaneOnlyError(what)
 	}
 	for {
-		if e := v.node.env.Clusters.any(v.node); e != nil {
+		if e := v.node.env.Clusters.anyRunningEtcd(v.node); e != nil {
 			return e, nil
 		}
-		if !v.node.sleep(ctx, retryTime) {
+		if !v.node.sleep(ctx, retryInterval) {
 			return nil, status.FromContextError(ctx.Err()).Err()
 		}
 	}
 }
 
-// ownEtcd gives the etcd whose member runs here, and hangs while none does.
-func (v *server) ownEtcd(ctx context.Context, what string) (*etcd, *member, error) {
-	if !v.node.controlPlane() {
-		return nil, nil, onlyControlPlane(what)
+// waitForOwnEtcd blocks until this node's etcd member is running.
+func (v *machineServer) waitForOwnEtcd(ctx context.Context, what string) (*etcdCluster, *etcdMember, error) {
+	if !v.node.isControlPlane() {
+		return nil, nil, controlPlaneOnlyError(what)
 	}
 	for {
-		if e, m := v.node.etcd.serving(); e != nil {
+		if e, m := v.node.etcd.runningMembership(); e != nil {
 			return e, m, nil
 		}
-		if !v.node.sleep(ctx, retryTime) {
+		if !v.node.sleep(ctx, retryInterval) {
 			return nil, nil, status.FromContextError(ctx.Err()).Err()
 		}
 	}
 }
 
-// EtcdMemberList implements machine.MachineServiceServer. After a wrong bootstrap it tells of this or that etcd.
-func (v *server) EtcdMemberList(ctx context.Context, in *machine.EtcdMemberListRequest) (*machine.EtcdMemberListResponse, error) {
-	e, err := v.anyEtcd(ctx, "member list")
+// EtcdMemberList implements machine.MachineServiceServer. After a mistaken second bootstrap it reports either etcd at random.
+func (v *machineServer) EtcdMemberList(ctx context.Context, in *machine.EtcdMemberListRequest) (*machine.EtcdMemberListResponse, error) {
+	e, err := v.waitForAnyEtcd(ctx, "member list")
 	if err == nil && in.GetQueryLocal() {
-		e, _, err = v.ownEtcd(ctx, "member list")
+		e, _, err = v.waitForOwnEtcd(ctx, "member list")
 	}
 	if err != nil {
 		return nil, err
 	}
 
 	list := &machine.EtcdMembers{}
-	v.node.env.Clusters.with(func() {
-		if !e.quorum() {
+	v.node.env.Clusters.withLock(func() {
+		if !e.checkQuorum() {
 			err = status.Error(codes.Unknown, errNoLeader.Error())
 			return
 		}
@@ -96,36 +96,36 @@ func (v *server) EtcdMemberList(ctx context.Context, in *machine.EtcdMemberListR
 	return &machine.EtcdMemberListResponse{Messages: []*machine.EtcdMembers{list}}, nil
 }
 
-// EtcdStatus implements machine.MachineServiceServer: what this member thinks, with or without a quorum.
-func (v *server) EtcdStatus(ctx context.Context, _ *emptypb.Empty) (*machine.EtcdStatusResponse, error) {
-	e, m, err := v.ownEtcd(ctx, "etcd status")
+// EtcdStatus implements machine.MachineServiceServer. It returns this member's own view, with or without quorum.
+func (v *machineServer) EtcdStatus(ctx context.Context, _ *emptypb.Empty) (*machine.EtcdStatusResponse, error) {
+	e, m, err := v.waitForOwnEtcd(ctx, "etcd status")
 	if err != nil {
 		return nil, err
 	}
-	s := &machine.EtcdMemberStatus{ProtocolVersion: v.node.etcdVersion(), MemberId: m.id, DbSizeInUse: databaseUse}
+	s := &machine.EtcdMemberStatus{ProtocolVersion: v.node.etcdVersion(), MemberId: m.id, DbSizeInUse: databaseInUse}
 	full := v.node.machine.TakeFault(func(f *world.Faults) *int { return &f.EtcdFull })
-	v.node.env.Clusters.with(func() {
+	v.node.env.Clusters.withLock(func() {
 		if full {
-			m.size = databaseQuota
+			m.dbSize = databaseQuota
 		}
-		e.goOn(v.node)
-		if !e.quorum() {
+		e.advanceIndex(v.node)
+		if !e.checkQuorum() {
 			s.Errors = []string{errNoLeader.Error()}
 		}
-		for _, id := range e.alarmed() {
+		for _, id := range e.alarmedMembers() {
 			s.Errors = append(s.Errors, fmt.Sprintf("memberID:%d alarm:NOSPACE ", id))
 		}
-		s.Leader, s.RaftTerm, s.RaftIndex, s.RaftAppliedIndex, s.IsLearner = e.leader, e.term, e.index, m.made(e), m.learner
-		s.DbSize, s.StorageVersion = m.size, e.version()
+		s.Leader, s.RaftTerm, s.RaftIndex, s.RaftAppliedIndex, s.IsLearner = e.leader, e.term, e.index, m.appliedIndex(e), m.learner
+		s.DbSize, s.StorageVersion = m.dbSize, e.storageVersion()
 	})
 	return &machine.EtcdStatusResponse{Messages: []*machine.EtcdStatus{{MemberStatus: s}}}, nil
 }
 
-// removal checks as etcd does, with its strict reconfiguration check.
-func (e *etcd) removal(id uint64) error {
-	m := e.member(id)
+// checkRemoval applies etcd's strict reconfiguration check to the removal of a member.
+func (e *etcdCluster) checkRemoval(id uint64) error {
+	m := e.findMember(id)
 	switch {
-	case !e.quorum():
+	case !e.checkQuorum():
 		return errNoLeader
 	case m == nil:
 		return errNoMember
@@ -143,20 +143,20 @@ func (e *etcd) removal(id uint64) error {
 		}
 	}
 
-	up, _ := e.voters()
+	up, _ := e.countVoters()
 	switch {
 	case started < voters/2+1:
-		return errNotEnough
-	case m.up() && up-1 < 1+voters/2:
+		return errNotEnoughMembers
+	case m.isUp() && up-1 < 1+voters/2:
 		return errUnhealthy
 	}
 	return nil
 }
 
-func (v *server) remove(e *etcd, id uint64) (err error) {
-	v.node.env.Clusters.with(func() {
-		if err = e.removal(id); err == nil {
-			e.remove(id)
+func (v *machineServer) removeEtcdMember(e *etcdCluster, id uint64) (err error) {
+	v.node.env.Clusters.withLock(func() {
+		if err = e.checkRemoval(id); err == nil {
+			e.removeMember(id)
 		}
 	})
 	if err != nil {
@@ -166,12 +166,12 @@ func (v *server) remove(e *etcd, id uint64) (err error) {
 }
 
 // EtcdRemoveMemberByID implements machine.MachineServiceServer.
-func (v *server) EtcdRemoveMemberByID(ctx context.Context, in *machine.EtcdRemoveMemberByIDRequest) (*machine.EtcdRemoveMemberByIDResponse, error) {
-	e, err := v.anyEtcd(ctx, "etcd remove member")
+func (v *machineServer) EtcdRemoveMemberByID(ctx context.Context, in *machine.EtcdRemoveMemberByIDRequest) (*machine.EtcdRemoveMemberByIDResponse, error) {
+	e, err := v.waitForAnyEtcd(ctx, "etcd remove member")
 	if err != nil {
 		return nil, err
 	}
-	if err := v.remove(e, in.GetMemberId()); errors.Is(err, errNoMember) {
+	if err := v.removeEtcdMember(e, in.GetMemberId()); errors.Is(err, errNoMember) {
 		return nil, status.Error(codes.NotFound, err.Error())
 	} else if err != nil {
 		return nil, fmt.Errorf("failed to remove member: %w", err)
@@ -179,19 +179,19 @@ func (v *server) EtcdRemoveMemberByID(ctx context.Context, in *machine.EtcdRemov
 	return &machine.EtcdRemoveMemberByIDResponse{Messages: []*machine.EtcdRemoveMemberByID{{}}}, nil
 }
 
-// leave takes this node out of its etcd. It tries for 5 minutes while the others are not all there.
+// leave removes this node from its etcd. It retries for 5 minutes while the cluster is unhealthy.
 func (s *etcdService) leave(ctx context.Context) error {
-	e, m := s.serving()
+	e, m := s.runningMembership()
 	if e == nil {
 		return errNotServing
 	}
-	if m.learner { // Talos knows the id of a member only once that is healthy
+	if m.learner { // Talos learns a member's ID only once it is healthy
 		return errors.New("failed to leave cluster: failed to get local etcd member ID: resource Members.etcd.talos.dev(etcd/local@undefined) doesn't exist")
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.node.w.Real(5*time.Minute))
 	defer cancel()
 	for {
-		err := s.node.api.server.remove(e, m.id)
+		err := s.node.api.server.removeEtcdMember(e, m.id)
 		if err == nil || errors.Is(err, errNoMember) {
 			return nil
 		}
@@ -201,32 +201,32 @@ func (s *etcdService) leave(ctx context.Context) error {
 	}
 }
 
-// EtcdLeaveCluster implements machine.MachineServiceServer: the service etcd ends with it, and its data is gone.
-func (v *server) EtcdLeaveCluster(ctx context.Context, _ *machine.EtcdLeaveClusterRequest) (*machine.EtcdLeaveClusterResponse, error) {
-	if _, _, err := v.ownEtcd(ctx, "etcd leave"); err != nil {
+// EtcdLeaveCluster implements machine.MachineServiceServer. It also stops the etcd service and deletes its data.
+func (v *machineServer) EtcdLeaveCluster(ctx context.Context, _ *machine.EtcdLeaveClusterRequest) (*machine.EtcdLeaveClusterResponse, error) {
+	if _, _, err := v.waitForOwnEtcd(ctx, "etcd leave"); err != nil {
 		return nil, err
 	}
 	if err := v.node.etcd.leave(ctx); err != nil {
 		return nil, err
 	}
 	v.node.services.stop(ctx, "etcd")
-	if err := v.node.setFile(v.node.etcdVolume(), etcdFile, nil); err != nil {
+	if err := v.node.writeFile(v.node.etcdVolumeLabel(), etcdFile, nil); err != nil {
 		return nil, err
 	}
 	return &machine.EtcdLeaveClusterResponse{Messages: []*machine.EtcdLeaveCluster{{}}}, nil
 }
 
-// EtcdForfeitLeadership implements machine.MachineServiceServer. With a member off it hangs (recorded).
-func (v *server) EtcdForfeitLeadership(ctx context.Context, _ *machine.EtcdForfeitLeadershipRequest) (*machine.EtcdForfeitLeadershipResponse, error) {
-	e, m, err := v.ownEtcd(ctx, "etcd forfeit leadership")
+// EtcdForfeitLeadership implements machine.MachineServiceServer. It hangs while a member is down (recorded).
+func (v *machineServer) EtcdForfeitLeadership(ctx context.Context, _ *machine.EtcdForfeitLeadershipRequest) (*machine.EtcdForfeitLeadershipResponse, error) {
+	e, m, err := v.waitForOwnEtcd(ctx, "etcd forfeit leadership")
 	if err != nil {
 		return nil, err
 	}
 	name, hangs := "", false
-	v.node.env.Clusters.with(func() {
-		up, all := e.voters()
+	v.node.env.Clusters.withLock(func() {
+		up, all := e.countVoters()
 		switch {
-		case !e.quorum():
+		case !e.checkQuorum():
 			err = errors.New("failed to forfeit leadership: failed to list etcd members: " + errNoLeader.Error())
 		case all == 1:
 			err = errors.New("failed to forfeit leadership: cannot forfeit leadership, only one member")
@@ -234,7 +234,7 @@ func (v *server) EtcdForfeitLeadership(ctx context.Context, _ *machine.EtcdForfe
 		case up < all:
 			hangs = true
 		default:
-			name, err = e.handOver(m.id)
+			name, err = e.transferLeadership(m.id)
 		}
 	})
 	if hangs {
@@ -248,8 +248,8 @@ func (v *server) EtcdForfeitLeadership(ctx context.Context, _ *machine.EtcdForfe
 	return &machine.EtcdForfeitLeadershipResponse{Messages: []*machine.EtcdForfeitLeadership{{Member: name}}}, nil
 }
 
-// handOver has the first other member of the list lead, as Talos wants it: whether that one can or not.
-func (e *etcd) handOver(from uint64) (string, error) {
+// transferLeadership picks the first other member in the list, as Talos does, whether or not that member can lead.
+func (e *etcdCluster) transferLeadership(from uint64) (string, error) {
 	for _, m := range e.members {
 		switch {
 		case m.id == from:
@@ -265,42 +265,42 @@ func (e *etcd) handOver(from uint64) (string, error) {
 }
 
 // EtcdAlarmList implements machine.MachineServiceServer.
-func (v *server) EtcdAlarmList(ctx context.Context, _ *emptypb.Empty) (*machine.EtcdAlarmListResponse, error) {
-	e, err := v.throughLeader(ctx, "etcd alarm list")
+func (v *machineServer) EtcdAlarmList(ctx context.Context, _ *emptypb.Empty) (*machine.EtcdAlarmListResponse, error) {
+	e, err := v.waitForEtcdLeader(ctx, "etcd alarm list")
 	if err != nil {
 		return nil, err
 	}
 	list := &machine.EtcdAlarm{}
-	v.node.env.Clusters.with(func() { list.MemberAlarms = protosOf(e.alarmed()) })
+	v.node.env.Clusters.withLock(func() { list.MemberAlarms = alarmsToProto(e.alarmedMembers()) })
 	return &machine.EtcdAlarmListResponse{Messages: []*machine.EtcdAlarm{list}}, nil
 }
 
-// EtcdAlarmDisarm implements machine.MachineServiceServer. One whose reason is still there comes back.
-func (v *server) EtcdAlarmDisarm(ctx context.Context, _ *emptypb.Empty) (*machine.EtcdAlarmDisarmResponse, error) {
-	e, err := v.throughLeader(ctx, "etcd alarm disarm")
+// EtcdAlarmDisarm implements machine.MachineServiceServer. An alarm comes back if its cause remains.
+func (v *machineServer) EtcdAlarmDisarm(ctx context.Context, _ *emptypb.Empty) (*machine.EtcdAlarmDisarmResponse, error) {
+	e, err := v.waitForEtcdLeader(ctx, "etcd alarm disarm")
 	if err != nil {
 		return nil, err
 	}
 	list := &machine.EtcdAlarmDisarm{}
-	v.node.env.Clusters.with(func() {
-		list.MemberAlarms = protosOf(e.alarmed())
+	v.node.env.Clusters.withLock(func() {
+		list.MemberAlarms = alarmsToProto(e.alarmedMembers())
 		e.alarms = nil
 	})
 	return &machine.EtcdAlarmDisarmResponse{Messages: []*machine.EtcdAlarmDisarm{list}}, nil
 }
 
-func protosOf(alarmed []uint64) (all []*machine.EtcdMemberAlarm) {
+func alarmsToProto(alarmed []uint64) (all []*machine.EtcdMemberAlarm) {
 	for _, id := range alarmed {
 		all = append(all, &machine.EtcdMemberAlarm{MemberId: id, Alarm: machine.EtcdMemberAlarm_NOSPACE})
 	}
 	return all
 }
 
-// throughLeader hangs until the call ends while there is no leader.
-func (v *server) throughLeader(ctx context.Context, what string) (*etcd, error) {
-	e, _, err := v.ownEtcd(ctx, what)
+// waitForEtcdLeader blocks until this node's etcd has a leader or the call ends.
+func (v *machineServer) waitForEtcdLeader(ctx context.Context, what string) (*etcdCluster, error) {
+	e, _, err := v.waitForOwnEtcd(ctx, what)
 	for err == nil && !v.node.env.Clusters.hasQuorum(e) {
-		if !v.node.sleep(ctx, retryTime) {
+		if !v.node.sleep(ctx, retryInterval) {
 			return nil, status.FromContextError(ctx.Err()).Err()
 		}
 	}
@@ -308,25 +308,25 @@ func (v *server) throughLeader(ctx context.Context, what string) (*etcd, error) 
 }
 
 // EtcdDefragment implements machine.MachineServiceServer.
-func (v *server) EtcdDefragment(ctx context.Context, _ *emptypb.Empty) (*machine.EtcdDefragmentResponse, error) {
-	_, m, err := v.ownEtcd(ctx, "etcd defragment")
+func (v *machineServer) EtcdDefragment(ctx context.Context, _ *emptypb.Empty) (*machine.EtcdDefragmentResponse, error) {
+	_, m, err := v.waitForOwnEtcd(ctx, "etcd defragment")
 	if err != nil {
 		return nil, err
 	}
-	if err := v.node.pass(ctx, defragmentTime); err != nil {
+	if err := v.node.sleepOrErr(ctx, defragmentTime); err != nil {
 		return nil, status.FromContextError(err).Err()
 	}
-	v.node.env.Clusters.with(func() { m.size = databaseUse })
+	v.node.env.Clusters.withLock(func() { m.dbSize = databaseInUse })
 	return &machine.EtcdDefragmentResponse{Messages: []*machine.EtcdDefragment{{}}}, nil
 }
 
-// EtcdRecover implements machine.MachineServiceServer: an upload that Bootstrap may use.
-func (v *server) EtcdRecover(in grpc.ClientStreamingServer[common.Data, machine.EtcdRecoverResponse]) error {
-	if v.node.holder(ephemeral) == nil {
+// EtcdRecover implements machine.MachineServiceServer. It stores an uploaded snapshot for Bootstrap.
+func (v *machineServer) EtcdRecover(in grpc.ClientStreamingServer[common.Data, machine.EtcdRecoverResponse]) error {
+	if v.node.diskWithPartition(ephemeralLabel) == nil {
 		return status.Error(codes.FailedPrecondition, "etcd service is not ready for recovery yet")
 	}
-	if !v.node.controlPlane() {
-		return onlyControlPlane("etcd recover")
+	if !v.node.isControlPlane() {
+		return controlPlaneOnlyError("etcd recover")
 	}
 	var data []byte
 	for {
@@ -339,7 +339,7 @@ func (v *server) EtcdRecover(in grpc.ClientStreamingServer[common.Data, machine.
 		}
 		data = append(data, part.GetBytes()...)
 	}
-	if err := v.node.setFile(ephemeral, snapshotFile, data); err != nil {
+	if err := v.node.writeFile(ephemeralLabel, snapshotFile, data); err != nil {
 		return fmt.Errorf("error writing snapshot: %w", err)
 	}
 	return in.SendAndClose(&machine.EtcdRecoverResponse{Messages: []*machine.EtcdRecover{{}}})

@@ -5,36 +5,36 @@ import (
 	"time"
 )
 
-// The database of a member, in bytes. What Kubernetes writes at its start is compacted minutes later: the file stays as large as it was
-// then, until somebody defragments it.
+// Sizes of a member's database in bytes. Kubernetes' initial writes are compacted minutes later, but the file keeps its peak
+// size until it is defragmented.
 const (
-	databaseUse   = 6 << 20
+	databaseInUse = 6 << 20
 	databasePeak  = 20 << 20
 	databaseQuota = 2 << 30 // etcd's default
 )
 
 const (
-	writesASecond = 10   // changes that a small Kubernetes makes
-	catchUpSecond = 2000 // that a member makes which was away
+	writesPerSecond  = 10   // of a small Kubernetes
+	catchUpPerSecond = 2000 // applied by a member that was down
 )
 
-// goOn counts the changes that were written since somebody looked: there are some as long as there is a quorum.
-func (e *etcd) goOn(n *node) {
+// advanceIndex adds the writes since the last call. Writes happen only while there is a quorum.
+func (e *etcdCluster) advanceIndex(n *node) {
 	second, now := n.w.Real(time.Second), time.Now()
-	if !e.quorum() || e.wrote.IsZero() {
-		e.wrote = now
+	if !e.checkQuorum() || e.indexUpdatedAt.IsZero() {
+		e.indexUpdatedAt = now
 		return
 	}
-	if more := now.Sub(e.wrote) * writesASecond / second; more > 0 {
+	if more := now.Sub(e.indexUpdatedAt) * writesPerSecond / second; more > 0 {
 		e.index += uint64(more)
-		e.wrote = now
+		e.indexUpdatedAt = now
 	}
 }
 
-// alarmed lists the members with an alarm, whose databases are full or were.
-func (e *etcd) alarmed() (all []uint64) {
+// alarmedMembers returns the members whose database is or was full.
+func (e *etcdCluster) alarmedMembers() (all []uint64) {
 	for _, m := range e.members {
-		if m.size >= databaseQuota {
+		if m.dbSize >= databaseQuota {
 			if e.alarms == nil {
 				e.alarms = map[uint64]bool{}
 			}
@@ -48,21 +48,21 @@ func (e *etcd) alarmed() (all []uint64) {
 	return all
 }
 
-// start has a member run on a node, and stop takes it down.
-func (m *member) start(e *etcd, n *node) {
-	m.node, m.name, m.since, m.minor = n, n.hostname(), time.Now(), n.etcdMinor()
-	e.settle()
+// start marks the member as running on n.
+func (m *etcdMember) start(e *etcdCluster, n *node) {
+	m.node, m.name, m.startedAt, m.minor = n, n.hostname(), time.Now(), n.etcdMinor()
+	e.updateStorageVersion()
 }
 
-func (m *member) stop(e *etcd, n *node) {
-	e.goOn(n)
-	m.applied, m.node = m.made(e), nil
+func (m *etcdMember) stop(e *etcdCluster, n *node) {
+	e.advanceIndex(n)
+	m.appliedAtStart, m.node = m.appliedIndex(e), nil
 }
 
-// made counts the changes that a member has made: one that was away catches up.
-func (m *member) made(e *etcd) uint64 {
+// appliedIndex returns how many changes a member has applied. A restarted member catches up gradually.
+func (m *etcdMember) appliedIndex(e *etcdCluster) uint64 {
 	if m.node == nil {
-		return m.applied
+		return m.appliedAtStart
 	}
-	return min(e.index, m.applied+uint64(time.Since(m.since)*catchUpSecond/m.node.w.Real(time.Second)))
+	return min(e.index, m.appliedAtStart+uint64(time.Since(m.startedAt)*catchUpPerSecond/m.node.w.Real(time.Second)))
 }

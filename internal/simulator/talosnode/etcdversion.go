@@ -12,12 +12,12 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 )
 
-// An etcd has the data of a version, and no older etcd reads that. It goes up when the last member is upgraded. To go down, somebody
-// enables a downgrade first (go.etcd.io/etcd server/etcdserver/version).
+// etcd's data has a storage version that older releases cannot read. The version rises when the last member is upgraded.
+// Lowering it requires enabling a downgrade first (go.etcd.io/etcd server/etcdserver/version).
 
-// etcdMinor is the version of etcd 3 that Talos takes by default.
+// etcdMinor returns the etcd 3.x minor that this Talos version uses by default.
 func (n *node) etcdMinor() int {
-	switch m := minor(n.info.Version); {
+	switch m := minorVersion(n.info.Version); {
 	case m >= 14:
 		return 7
 	case m >= 11:
@@ -30,62 +30,63 @@ func (n *node) etcdVersion() string {
 	return map[int]string{5: "3.5.21", 6: "3.6.12", 7: "3.7.0"}[n.etcdMinor()]
 }
 
-// version of the data. etcd 3.5 does not know it.
-func (e *etcd) version() string {
-	if e.schema < 6 {
+// storageVersion returns "" for etcd 3.5, which does not report it.
+func (e *etcdCluster) storageVersion() string {
+	if e.storageMinor < 6 {
 		return ""
 	}
-	return fmt.Sprintf("3.%d.0", e.schema)
+	return fmt.Sprintf("3.%d.0", e.storageMinor)
 }
 
-// settle takes the data to the version that all members know.
-func (e *etcd) settle() {
+// updateStorageVersion raises the storage version to the lowest member version, or completes a downgrade.
+func (e *etcdCluster) updateStorageVersion() {
 	lowest, highest := 99, 0
 	for _, m := range e.members {
 		lowest, highest = min(lowest, m.minor), max(highest, m.minor)
 	}
 	switch {
-	case e.target != 0 && highest <= e.target:
-		e.target = 0 // done
-	case e.target == 0 && lowest > e.schema && lowest < 99:
-		e.schema = lowest
+	case e.downgradeTarget != 0 && highest <= e.downgradeTarget:
+		e.downgradeTarget = 0 // the downgrade is complete
+	case e.downgradeTarget == 0 && lowest > e.storageMinor && lowest < 99:
+		e.storageMinor = lowest
 	}
 }
 
-// runnable waits until this node's etcd takes its flags and can read the data. Talos starts it again and again.
-func (s *etcdService) runnable(ctx context.Context, e *etcd) bool {
+// waitUntilRunnable waits until this node's etcd accepts its flags and can read the data. Talos keeps restarting it meanwhile.
+func (s *etcdService) waitUntilRunnable(ctx context.Context, e *etcdCluster) bool {
 	n := s.node
-	for said := false; ; said = true {
+	for logged := false; ; logged = true {
 		var old bool
-		n.env.Clusters.with(func() { old = e.schema > n.etcdMinor() })
+		n.env.Clusters.withLock(func() { old = e.storageMinor > n.etcdMinor() })
 		switch flag := s.unknownFlag(); {
 		case !old && flag == "":
 			return true
-		case !said && flag != "":
+		case !logged && flag != "":
 			n.log("etcd", "flag provided but not defined: -%s", flag)
-		case !said:
+		case !logged:
 			n.log("etcd", "invalid downgrade; server version is lower than determined cluster version")
 		}
-		if !n.sleep(ctx, joinTime) {
+		if !n.sleep(ctx, joinRetryInterval) {
 			return false
 		}
 	}
 }
 
-var majorMinor = regexp.MustCompile(`^\d+\.\d+$`)
+var majorMinorPattern = regexp.MustCompile(`^\d+\.\d+$`)
 
 // EtcdDowngradeValidate implements machine.MachineServiceServer.
-func (v *server) EtcdDowngradeValidate(ctx context.Context, in *machine.EtcdDowngradeValidateRequest) (*machine.EtcdDowngradeValidateResponse, error) {
-	now, err := v.downgrade(ctx, "etcd downgrade validate", in.GetVersion(), func(*etcd, int) {})
+func (v *machineServer) EtcdDowngradeValidate(ctx context.Context, in *machine.EtcdDowngradeValidateRequest) (*machine.EtcdDowngradeValidateResponse, error) {
+	now, err := v.withValidDowngrade(ctx, "etcd downgrade validate", in.GetVersion(), func(*etcdCluster, int) {})
 	if err != nil {
 		return nil, err
 	}
 	return &machine.EtcdDowngradeValidateResponse{Messages: []*machine.EtcdDowngradeValidate{{ClusterDowngrade: now}}}, nil
 }
 
-// EtcdDowngradeEnable implements machine.MachineServiceServer: the data goes down at once, the members when they start an older etcd.
-func (v *server) EtcdDowngradeEnable(ctx context.Context, in *machine.EtcdDowngradeEnableRequest) (*machine.EtcdDowngradeEnableResponse, error) {
-	now, err := v.downgrade(ctx, "etcd downgrade enable", in.GetVersion(), func(e *etcd, to int) { e.schema, e.target = to, to })
+// EtcdDowngradeEnable implements machine.MachineServiceServer. The data is downgraded at once, and each member when it starts an
+// older etcd.
+func (v *machineServer) EtcdDowngradeEnable(ctx context.Context, in *machine.EtcdDowngradeEnableRequest) (*machine.EtcdDowngradeEnableResponse, error) {
+	now, err := v.withValidDowngrade(ctx, "etcd downgrade enable", in.GetVersion(), func(e *etcdCluster, to int) { e.storageMinor, e.downgradeTarget = to, to })
 	if err != nil {
 		return nil, err
 	}
@@ -93,43 +94,43 @@ func (v *server) EtcdDowngradeEnable(ctx context.Context, in *machine.EtcdDowngr
 }
 
 // EtcdDowngradeCancel implements machine.MachineServiceServer.
-func (v *server) EtcdDowngradeCancel(ctx context.Context, _ *emptypb.Empty) (*machine.EtcdDowngradeCancelResponse, error) {
-	e, _, err := v.ownEtcd(ctx, "etcd downgrade cancel")
+func (v *machineServer) EtcdDowngradeCancel(ctx context.Context, _ *emptypb.Empty) (*machine.EtcdDowngradeCancelResponse, error) {
+	e, _, err := v.waitForOwnEtcd(ctx, "etcd downgrade cancel")
 	if err != nil {
 		return nil, err
 	}
 	now := &machine.EtcdClusterDowngrade{}
-	v.node.env.Clusters.with(func() {
-		e.target = 0
-		e.settle()
-		now.ClusterVersion = fmt.Sprintf("3.%d", e.schema)
+	v.node.env.Clusters.withLock(func() {
+		e.downgradeTarget = 0
+		e.updateStorageVersion()
+		now.ClusterVersion = fmt.Sprintf("3.%d", e.storageMinor)
 	})
 	return &machine.EtcdDowngradeCancelResponse{Messages: []*machine.EtcdDowngradeCancel{{ClusterDowngrade: now}}}, nil
 }
 
-// downgrade does something to an etcd that may go one version down.
-func (v *server) downgrade(ctx context.Context, what, version string, do func(*etcd, int)) (*machine.EtcdClusterDowngrade, error) {
-	if !v.node.controlPlane() {
-		return nil, onlyControlPlane(what)
+// withValidDowngrade calls do if etcd can be downgraded to version, which must be one minor lower.
+func (v *machineServer) withValidDowngrade(ctx context.Context, what, version string, do func(*etcdCluster, int)) (*machine.EtcdClusterDowngrade, error) {
+	if !v.node.isControlPlane() {
+		return nil, controlPlaneOnlyError(what)
 	}
-	if !majorMinor.MatchString(version) {
+	if !majorMinorPattern.MatchString(version) {
 		return nil, status.Error(codes.InvalidArgument, "version should be in MAJOR.MINOR format")
 	}
-	e, _, err := v.ownEtcd(ctx, what)
+	e, _, err := v.waitForOwnEtcd(ctx, what)
 	if err != nil {
 		return nil, err
 	}
 
 	now := &machine.EtcdClusterDowngrade{}
-	v.node.env.Clusters.with(func() {
-		now.ClusterVersion = fmt.Sprintf("3.%d", e.schema)
+	v.node.env.Clusters.withLock(func() {
+		now.ClusterVersion = fmt.Sprintf("3.%d", e.storageMinor)
 		switch {
-		case e.target != 0:
+		case e.downgradeTarget != 0:
 			err = errors.New("etcdserver: cluster has a downgrade job in progress")
-		case version != fmt.Sprintf("3.%d", e.schema-1):
+		case version != fmt.Sprintf("3.%d", e.storageMinor-1):
 			err = errors.New("etcdserver: invalid downgrade target version")
 		default:
-			do(e, e.schema-1)
+			do(e, e.storageMinor-1)
 		}
 	})
 	return now, err

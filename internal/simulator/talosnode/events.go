@@ -10,26 +10,26 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 )
 
-// eventsKept is the size of Talos' event buffer.
-const eventsKept = 1000
+// maxEvents is the size of Talos' event buffer.
+const maxEvents = 1000
 
 // eventLog is a node's stream of events since its boot.
 type eventLog struct {
 	mu      sync.Mutex
 	events  []*machine.Event
-	first   int // number of events[0]
+	first   int // sequence number of events[0]
 	changed chan struct{}
 }
 
 func newEventLog() *eventLog { return &eventLog{changed: make(chan struct{})} }
 
-// publish appends an event. The actor is the API call it comes from, "" if none.
+// publish appends an event. The actor is the ID of the API call that caused it, or "".
 func (l *eventLog) publish(payload proto.Message, actor string) {
 	e := newEvent(payload, actor)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.events = append(l.events, e)
-	if over := len(l.events) - eventsKept; over > 0 {
+	if over := len(l.events) - maxEvents; over > 0 {
 		l.events = append([]*machine.Event(nil), l.events[over:]...)
 		l.first += over
 	}
@@ -46,17 +46,16 @@ func newEvent(payload proto.Message, actor string) *machine.Event {
 	return e
 }
 
-// since gives the events from number at on, the next number, and what closes when there are more.
-func (l *eventLog) since(at int) ([]*machine.Event, int, <-chan struct{}) {
+// readFrom returns the events from position at, the next position, and a channel that is closed when more arrive.
+func (l *eventLog) readFrom(at int) ([]*machine.Event, int, <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	at = max(at, l.first)
 	return append([]*machine.Event(nil), l.events[at-l.first:]...), l.first + len(l.events), l.changed
 }
 
-// from finds where a reader starts: after everything, or back by a number of events (negative: all), a duration
-// or an id.
-func (l *eventLog) from(tail int, back time.Duration, id xid.ID) int {
+// startPosition returns where a reader starts: at the end, or back by tail events (negative: all), by a duration, or to just after an ID.
+func (l *eventLog) startPosition(tail int, back time.Duration, id xid.ID) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	start := len(l.events)
@@ -66,23 +65,23 @@ func (l *eventLog) from(tail int, back time.Duration, id xid.ID) int {
 	case tail > 0:
 		start = max(0, start-tail)
 	case !id.IsZero():
-		for start > 0 && after(l.events[start-1], id) {
+		for start > 0 && isEventAfter(l.events[start-1], id) {
 			start--
 		}
 	case back > 0:
-		for start > 0 && recent(l.events[start-1], time.Now().Add(-back)) {
+		for start > 0 && isEventSince(l.events[start-1], time.Now().Add(-back)) {
 			start--
 		}
 	}
 	return l.first + start
 }
 
-func after(e *machine.Event, id xid.ID) bool {
+func isEventAfter(e *machine.Event, id xid.ID) bool {
 	own, err := xid.FromString(e.GetId())
 	return err == nil && own.Compare(id) > 0
 }
 
-func recent(e *machine.Event, since time.Time) bool {
+func isEventSince(e *machine.Event, since time.Time) bool {
 	own, err := xid.FromString(e.GetId())
 	return err == nil && !own.Time().Before(since.Truncate(time.Second))
 }

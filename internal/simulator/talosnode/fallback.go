@@ -9,20 +9,20 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// An upgrade leaves META key 0x6, which names the system before it. It goes when the node is first running and ready. Until then each fatal
-// failure has the old system boot again, whatever failed. A kernel that hangs fails nothing: nobody takes that back.
+// An upgrade sets META key 0x6 to the previous system. The key is removed when the node is first running and ready. Until then
+// any fatal failure boots the previous system again. A hung kernel is not such a failure, so nothing reverts it.
 
-// requirements is where a Talos fails that does not work on this machine.
-func (n *node) requirements(ctx context.Context) error {
+// enforceRequirements is the boot task that fails if this Talos version does not work on the machine.
+func (n *node) enforceRequirements(ctx context.Context) error {
 	if n.machine.Faulty().TalosFails == n.info.Version {
 		return errors.New("kernel parameter not set")
 	}
-	return n.step(ctx)
+	return n.shortTask(ctx)
 }
 
-// rereadMeta takes over what an installer wrote.
+// rereadMeta reloads META after an installer has written it.
 func (n *node) rereadMeta(context.Context) error {
-	d := n.disk()
+	d := n.installDisk()
 	if d == nil {
 		return world.ErrNoTalos
 	}
@@ -36,12 +36,12 @@ func (n *node) rereadMeta(context.Context) error {
 	return nil
 }
 
-// proveUpgrade drops the way back, once in a boot: that of an upgrade which waits for its reboot stays.
-func (n *node) proveUpgrade() {
+// dropUpgradeFallback removes the fallback entry. It acts once per boot, so the entry of an upgrade that awaits its reboot stays.
+func (n *node) dropUpgradeFallback() {
 	n.mu.Lock()
 	_, pending := n.meta[world.MetaUpgrade]
-	first := !n.proven
-	n.proven = true
+	first := !n.fallbackDropped
+	n.fallbackDropped = true
 	n.mu.Unlock()
 	if !first || !pending {
 		return
@@ -50,12 +50,12 @@ func (n *node) proveUpgrade() {
 		n.log("machined", "failed to remove the fallback entry: %v", err)
 		return
 	}
-	n.publish()
+	n.schedulePublish()
 }
 
-// revertUpgrade goes back. It reads the disk, so an upgrade that waits for its reboot is taken back too.
+// revertUpgrade switches back to the previous system. It reads META from the disk, so it also reverts an upgrade that awaits its reboot.
 func (n *node) revertUpgrade() {
-	d := n.disk()
+	d := n.installDisk()
 	if d == nil {
 		return
 	}
@@ -78,10 +78,10 @@ func (n *node) revertUpgrade() {
 	}
 }
 
-// Rollback implements machine.MachineServiceServer: the other system boots, without a drain.
-func (v *server) Rollback(context.Context, *machine.RollbackRequest) (*machine.RollbackResponse, error) {
+// Rollback implements machine.MachineServiceServer. It boots the other system without a drain.
+func (v *machineServer) Rollback(context.Context, *machine.RollbackRequest) (*machine.RollbackResponse, error) {
 	n := v.node
-	d := n.disk()
+	d := n.installDisk()
 	if d == nil {
 		return nil, world.ErrNoTalos
 	}

@@ -9,19 +9,19 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/nethelpers"
 )
 
-// firewall is Talos' ingress chain, as far as it decides over new connections. Source: controllers/network/nftables_chain_config.go.
+// firewall models how Talos' ingress chain treats new connections. Source: controllers/network/nftables_chain_config.go.
 type firewall struct {
-	blocks bool // the default action
-	rules  []configs.NetworkRule
+	defaultBlock bool
+	rules        []configs.NetworkRule
 }
 
-func firewallOf(cfg config.Provider) firewall {
+func newFirewall(cfg config.Provider) firewall {
 	return firewall{cfg.NetworkRules().DefaultAction() == nethelpers.DefaultActionBlock, cfg.NetworkRules().Rules()}
 }
 
-// passes reports whether a new connection is let in. Under "block", any rule of the port can let it in. Under "accept", each rule of the
-// port drops all sources but its own.
-func (f firewall) passes(protocol nethelpers.Protocol, from netip.Addr, port uint16) bool {
+// allows reports whether a new connection is accepted. With the default action "block", any rule for the port can allow it. With
+// "accept", each rule for the port drops all sources but its own.
+func (f firewall) allows(protocol nethelpers.Protocol, from netip.Addr, port uint16) bool {
 	hasSource := func(p netip.Prefix) bool { return p.Contains(from) }
 	hasPort := func(r [2]uint16) bool { return r[0] <= port && port <= r[1] }
 	for _, r := range f.rules {
@@ -29,9 +29,9 @@ func (f firewall) passes(protocol nethelpers.Protocol, from netip.Addr, port uin
 			continue
 		}
 		listed := slices.ContainsFunc(r.Subnets(), hasSource) && !slices.ContainsFunc(r.ExceptSubnets(), hasSource)
-		if listed == f.blocks {
+		if listed == f.defaultBlock {
 			return listed
 		}
 	}
-	return !f.blocks
+	return !f.defaultBlock
 }

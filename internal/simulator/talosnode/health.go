@@ -15,20 +15,19 @@ import (
 
 // healthCheck is one line of talosctl health.
 type healthCheck struct {
-	name string
-	fail func([]netip.Addr) error // nil: it holds as soon as the one before does
+	name  string
+	check func([]netip.Addr) error // nil: always passes
 }
 
-// HealthCheck implements cluster.ClusterServiceServer: one check after the other, each until it holds, as
-// talosctl health prints them.
-func (v *server) HealthCheck(in *cluster.HealthCheckRequest, out grpc.ServerStreamingServer[cluster.HealthCheckProgress]) error {
+// HealthCheck implements cluster.ClusterServiceServer. It runs the checks in the order of talosctl health, retrying each until it passes.
+func (v *machineServer) HealthCheck(in *cluster.HealthCheckRequest, out grpc.ServerStreamingServer[cluster.HealthCheckProgress]) error {
 	n := v.node
-	if !n.controlPlane() {
-		return onlyControlPlane("cluster health check")
+	if !n.isControlPlane() {
+		return controlPlaneOnlyError("cluster health check")
 	}
 	ctx, cancel := context.WithTimeout(out.Context(), in.GetWaitTimeout().AsDuration())
 	defer cancel()
-	nodes, err := n.discovered(in.GetClusterInfo())
+	nodes, err := n.nodesToCheck(in.GetClusterInfo())
 	if err != nil {
 		return err
 	}
@@ -42,36 +41,36 @@ func (v *server) HealthCheck(in *cluster.HealthCheckRequest, out grpc.ServerStre
 	}
 
 	for _, c := range n.healthChecks() {
-		if err := n.pursue(ctx, c, nodes, out); err != nil {
+		if err := n.waitForHealthCheck(ctx, c, nodes, out); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// pursue waits until a check holds, and says so whenever the reason changes.
-func (n *node) pursue(ctx context.Context, c healthCheck, nodes []netip.Addr, out grpc.ServerStreamingServer[cluster.HealthCheckProgress]) error {
-	said := ""
-	say := func(what string) error {
-		if line := "waiting for " + c.name + ": " + what; line != said {
-			said = line
+// waitForHealthCheck retries a check until it passes, and sends progress whenever the message changes.
+func (n *node) waitForHealthCheck(ctx context.Context, c healthCheck, nodes []netip.Addr, out grpc.ServerStreamingServer[cluster.HealthCheckProgress]) error {
+	lastLine := ""
+	report := func(what string) error {
+		if line := "waiting for " + c.name + ": " + what; line != lastLine {
+			lastLine = line
 			return out.Send(&cluster.HealthCheckProgress{Message: line})
 		}
 		return nil
 	}
-	if err := say("..."); err != nil {
+	if err := report("..."); err != nil {
 		return err
 	}
 
 	for {
 		var failed error
-		if c.fail != nil {
-			failed = c.fail(nodes)
+		if c.check != nil {
+			failed = c.check(nodes)
 		}
 		if failed == nil {
-			return say("OK")
+			return report("OK")
 		}
-		if err := say(failed.Error()); err != nil {
+		if err := report(failed.Error()); err != nil {
 			return err
 		}
 		if !n.sleep(ctx, 5*time.Second) {
@@ -80,8 +79,8 @@ func (n *node) pursue(ctx context.Context, c healthCheck, nodes []netip.Addr, ou
 	}
 }
 
-// discovered are the nodes to check: those named, else the cluster's members.
-func (n *node) discovered(info *cluster.ClusterInfo) ([]netip.Addr, error) {
+// nodesToCheck returns the nodes named in info, or else the cluster's members.
+func (n *node) nodesToCheck(info *cluster.ClusterInfo) ([]netip.Addr, error) {
 	var list []netip.Addr
 	for _, s := range slices.Concat(info.GetControlPlaneNodes(), info.GetWorkerNodes()) {
 		a, err := netip.ParseAddr(s)
@@ -93,7 +92,7 @@ func (n *node) discovered(info *cluster.ClusterInfo) ([]netip.Addr, error) {
 	if len(list) > 0 {
 		return list, nil
 	}
-	for _, m := range n.env.Clusters.members(n) {
+	for _, m := range n.env.Clusters.discoveredMembers(n) {
 		list = append(list, m.address)
 	}
 	return list, nil
@@ -101,31 +100,31 @@ func (n *node) discovered(info *cluster.ClusterInfo) ([]netip.Addr, error) {
 
 func (n *node) healthChecks() []healthCheck {
 	return []healthCheck{
-		{"etcd to be healthy", n.every(func(o *node) error { return o.serviceHealthy("etcd", o.controlPlane()) })},
-		{"etcd members to be consistent across nodes", n.sameEtcd},
+		{"etcd to be healthy", n.checkEachNode(func(o *node) error { return o.checkServiceHealthy("etcd", o.isControlPlane()) })},
+		{"etcd members to be consistent across nodes", n.checkSameEtcd},
 		{"etcd members to be control plane nodes", nil},
-		{"apid to be ready", n.every(func(o *node) error { return o.serviceHealthy("apid", true) })},
+		{"apid to be ready", n.checkEachNode(func(o *node) error { return o.checkServiceHealthy("apid", true) })},
 		{"all nodes memory sizes", nil},
 		{"all nodes disk sizes", nil},
 		{"no diagnostics", nil},
-		{"kubelet to be healthy", n.every(func(o *node) error { return o.serviceHealthy("kubelet", true) })},
-		{"all nodes to finish boot sequence", n.every(func(o *node) error { return o.finished() })},
-		{"all k8s nodes to report", n.every(func(o *node) error { return o.reported() })},
-		{"all control plane static pods to be running", n.every(func(o *node) error { return o.podsRun() })},
+		{"kubelet to be healthy", n.checkEachNode(func(o *node) error { return o.checkServiceHealthy("kubelet", true) })},
+		{"all nodes to finish boot sequence", n.checkEachNode(func(o *node) error { return o.checkBootFinished() })},
+		{"all k8s nodes to report", n.checkEachNode(func(o *node) error { return o.checkNodeRegistered() })},
+		{"all control plane static pods to be running", n.checkEachNode(func(o *node) error { return o.checkStaticPodsRunning() })},
 		{"all control plane components to be ready", nil},
-		{"all k8s nodes to report ready", n.every(func(o *node) error { return o.nodeReady() })},
+		{"all k8s nodes to report ready", n.checkEachNode(func(o *node) error { return o.checkNodeReady() })},
 		{"kube-proxy to report ready", nil},
 		{"coredns to report ready", nil},
 		{"all k8s nodes to report schedulable", nil},
 	}
 }
 
-// every checks each node; one that does not run cannot be reached.
-func (n *node) every(check func(*node) error) func([]netip.Addr) error {
+// checkEachNode returns a check that applies check to every node. A node that is not running fails as unreachable.
+func (n *node) checkEachNode(check func(*node) error) func([]netip.Addr) error {
 	return func(nodes []netip.Addr) error {
-		running := n.env.Clusters.nodes(n)
+		running := n.env.Clusters.runningNodes(n)
 		for _, a := range nodes {
-			i := slices.IndexFunc(running, func(o *node) bool { return o.local(a.String()) })
+			i := slices.IndexFunc(running, func(o *node) bool { return o.isOwnAddress(a.String()) })
 			if i < 0 {
 				return fmt.Errorf("1 error occurred:\n\t* %s: rpc error: code = Unavailable desc = connection error: desc = "+
 					"\"transport: Error while dialing: dial tcp %s:50000: connect: no route to host\"", a, a)
@@ -138,51 +137,51 @@ func (n *node) every(check func(*node) error) func([]netip.Addr) error {
 	}
 }
 
-func (n *node) serviceHealthy(id string, wanted bool) error {
-	if !wanted || n.services.up(id) {
+func (n *node) checkServiceHealthy(id string, wanted bool) error {
+	if !wanted || n.services.isUp(id) {
 		return nil
 	}
-	return fmt.Errorf("1 error occurred:\n\t* %s: service is not healthy: %s", n.address(), id)
+	return fmt.Errorf("1 error occurred:\n\t* %s: service is not healthy: %s", n.primaryAddress(), id)
 }
 
-// sameEtcd finds etcds that should be one.
-func (n *node) sameEtcd(nodes []netip.Addr) error {
-	own, _ := n.etcd.serving()
-	return n.every(func(o *node) error {
-		if !o.controlPlane() {
+// checkSameEtcd fails if the control planes belong to different etcd clusters.
+func (n *node) checkSameEtcd(nodes []netip.Addr) error {
+	own, _ := n.etcd.runningMembership()
+	return n.checkEachNode(func(o *node) error {
+		if !o.isControlPlane() {
 			return nil
 		}
-		if e, _ := o.etcd.serving(); e != own {
-			return fmt.Errorf("%s: etcd member is not consistent with the other nodes", o.address())
+		if e, _ := o.etcd.runningMembership(); e != own {
+			return fmt.Errorf("%s: etcd member is not consistent with the other nodes", o.primaryAddress())
 		}
 		return nil
 	})(nodes)
 }
 
-func (n *node) finished() error {
-	if s := n.status.now(); stages[s.stage].String() != "running" {
-		return fmt.Errorf("1 error occurred:\n\t* %s: expected machine stage running, got %s", n.address(), stages[s.stage])
+func (n *node) checkBootFinished() error {
+	if s := n.status.current(); resourceStages[s.stage].String() != "running" {
+		return fmt.Errorf("1 error occurred:\n\t* %s: expected machine stage running, got %s", n.primaryAddress(), resourceStages[s.stage])
 	}
 	return nil
 }
 
-func (n *node) reported() error {
-	if n.kube.known() {
+func (n *node) checkNodeRegistered() error {
+	if n.kube.isRegistered() {
 		return nil
 	}
-	return fmt.Errorf("can't find expected node with IPs [%q]", n.address())
+	return fmt.Errorf("can't find expected node with IPs [%q]", n.primaryAddress())
 }
 
-func (n *node) nodeReady() error {
+func (n *node) checkNodeReady() error {
 	if n.kube.nodeProblem() == "" {
 		return nil
 	}
 	return fmt.Errorf("some nodes are not ready: [%s]", n.kube.nodeName())
 }
 
-func (n *node) podsRun() error {
-	if n.env.Kubernetes == nil || !n.controlPlane() || n.kube.serving() != "" {
+func (n *node) checkStaticPodsRunning() error {
+	if n.env.Kubernetes == nil || !n.isControlPlane() || n.kube.servingCluster() != "" {
 		return nil
 	}
-	return fmt.Errorf("missing static pods on node %s: [kube-system/kube-apiserver kube-system/kube-controller-manager kube-system/kube-scheduler]", n.address())
+	return fmt.Errorf("missing static pods on node %s: [kube-system/kube-apiserver kube-system/kube-controller-manager kube-system/kube-scheduler]", n.primaryAddress())
 }

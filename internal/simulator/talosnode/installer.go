@@ -18,26 +18,26 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// installer is the process of an installer image. It says how it ended by its exit code alone.
+// installer is the process of an installer image. Only its exit code reports the result.
 type installer struct {
-	node  *node
-	ref   string // of the image
-	image world.ImageSpec
-	args  []string     // for the kernel, where GRUB boots and the image's own do not count
-	say   func(string) // a line that it prints
+	node   *node
+	ref    string // image reference
+	image  world.ImageSpec
+	args   []string     // kernel arguments for GRUB, when the image's own are not used
+	output func(string) // receives each printed line
 }
 
 func (i *installer) printf(format string, args ...any) {
-	i.say(time.Now().Format("2006/01/02 15:04:05 ") + fmt.Sprintf(format, args...) + "\n")
+	i.output(time.Now().Format("2006/01/02 15:04:05 ") + fmt.Sprintf(format, args...) + "\n")
 }
 
-// run installs beside the system that boots by default. A node that goes down in its middle has changed nothing.
+// run installs next to the default system and returns the exit code. If the node goes down midway, nothing has changed.
 func (i *installer) run(ctx context.Context) int {
 	i.printf("running Talos installer %s", i.image.Version)
-	code, err := i.check()
+	code, err := i.runPreflightChecks()
 	if err == nil {
 		i.printf("all pre-flight checks successful")
-		if i.node.pass(ctx, upgradeTime) != nil {
+		if i.node.sleepOrErr(ctx, upgradeTime) != nil {
 			return 137 // killed
 		}
 		if code = i.node.machine.Faulty().InstallerExits; code != 0 {
@@ -49,7 +49,7 @@ func (i *installer) run(ctx context.Context) int {
 
 	if err != nil {
 		i.printf("%v", err)
-		if minor(i.image.Version) < 14 { // codes of their own came with 1.14
+		if minorVersion(i.image.Version) < 14 { // specific exit codes exist since 1.14
 			return constants.ExitUnknownError
 		}
 		return code
@@ -58,11 +58,12 @@ func (i *installer) run(ctx context.Context) int {
 	return 0
 }
 
-// check is what an installer looks at before it touches the disk: the config with the rules of its version, and the version that runs.
-func (i *installer) check() (int, error) {
+// runPreflightChecks validates the config by the installer version's rules, and checks the running version. On failure it also
+// returns the exit code.
+func (i *installer) runPreflightChecks() (int, error) {
 	n := i.node
-	if cfg := n.config(); cfg != nil && minor(i.image.Version) == 14 { // the rules that are known here
-		if _, err := cfg.ValidateAsClient(mode{n.info.Platform}); err != nil {
+	if cfg := n.config(); cfg != nil && minorVersion(i.image.Version) == 14 { // the only version whose rules are linked
+		if _, err := cfg.ValidateAsClient(validationMode{n.info.Platform}); err != nil {
 			return constants.ExitInvalidInput, fmt.Errorf("machine configuration is invalid: %w", err)
 		}
 	}
@@ -77,7 +78,7 @@ func (i *installer) check() (int, error) {
 		return constants.ExitEnvironment, err
 	}
 	next, err := compatibility.ParseTalosVersion(&machine.VersionInfo{Tag: i.image.Version})
-	if err == nil && minor(i.image.Version) <= 14 {
+	if err == nil && minorVersion(i.image.Version) <= 14 {
 		err = next.UpgradeableFrom(host)
 	}
 	if err != nil {
@@ -86,14 +87,14 @@ func (i *installer) check() (int, error) {
 	return 0, nil
 }
 
-// install writes the system, and into META what to go back to. The node does not read that again by itself.
+// install writes the system and records the fallback in META. The node does not reread META by itself.
 func (i *installer) install() error {
-	d := i.node.disk()
+	d := i.node.installDisk()
 	if d == nil {
 		return world.ErrNoTalos
 	}
 	i.printf("installing Talos to /dev/%s", d.Name)
-	before, err := world.UpgradeImage(d, i.image, i.cmdline())
+	before, err := world.UpgradeImage(d, i.image, i.grubCmdline())
 	if err != nil {
 		return err
 	}
@@ -102,14 +103,14 @@ func (i *installer) install() error {
 		return err
 	}
 	if i.node.machine.Faulty().SecureBoot && !strings.Contains(i.ref, "installer-secureboot/") {
-		i.node.machine.Fault(func(f *world.Faults) { f.KernelHangs = i.image.Version }) // it is not signed
+		i.node.machine.Fault(func(f *world.Faults) { f.KernelHangs = i.image.Version }) // the image is not signed
 	}
 	values[world.MetaUpgrade] = before
 	return world.WriteMeta(d, values)
 }
 
-// unknownField names a field of the running config that the installer does not know, "" if there is none. Known here is one that came with v1.12.9
-// and with v1.13.4 (OOMConfig in the machinery of these releases).
+// unknownField returns a field of the running config that the installer does not know, or "". It simulates one such field, added
+// in v1.12.9 and v1.13.4 (OOMConfig in the machinery of these releases).
 func (i *installer) unknownField() string {
 	const field = "strictCgroupClassOrdering"
 	cfg := i.node.config()
@@ -122,13 +123,13 @@ func (i *installer) unknownField() string {
 	return field
 }
 
-// cmdline is what GRUB gives the kernel, "" for the image's own: configs made for Talos 1.12 and later want that.
-func (i *installer) cmdline() string {
+// grubCmdline returns the kernel command line for GRUB, or "" to use the image's own, as configs for Talos 1.12 and later request.
+func (i *installer) grubCmdline() string {
 	cfg := i.node.config()
 	if cfg == nil || cfg.UnattendedInstallConfig() != nil || cfg.RawV1Alpha1() == nil || cfg.RawV1Alpha1().MachineConfig.MachineInstall == nil {
 		return ""
 	}
-	if minor(i.image.Version) >= 12 && cfg.Machine().Install().GrubUseUKICmdline() {
+	if minorVersion(i.image.Version) >= 12 && cfg.Machine().Install().GrubUseUKICmdline() {
 		return ""
 	}
 	source, ok := i.node.info.Arg(constants.KernelParamConfig)
@@ -140,8 +141,8 @@ func (i *installer) cmdline() string {
 	return plain.Cmdline()
 }
 
-// preserved are the arguments of the running kernel that LifecycleService hands on; it knows none of the config's.
-func (n *node) preserved() (args []string) {
+// preservedKernelArgs returns the running kernel's arguments that LifecycleService passes on. It ignores the config's arguments.
+func (n *node) preservedKernelArgs() (args []string) {
 	for _, name := range []string{
 		constants.KernelParamSideroLink, constants.KernelParamEventsSink, constants.KernelParamLoggingKernel, constants.KernelParamEquinixMetalEvents,
 		constants.KernelParamAuditdDisabled, constants.KernelParamDashboardDisabled, constants.KernelParamNetIfnames,
@@ -154,9 +155,9 @@ func (n *node) preserved() (args []string) {
 	return args
 }
 
-// upgradeTask is the installer's work in the legacy upgrade.
-func (n *node) upgradeTask(ctx context.Context, ref string) error {
-	image, err := n.installerImage(ref)
+// runLegacyInstaller runs the installer during a legacy upgrade.
+func (n *node) runLegacyInstaller(ctx context.Context, ref string) error {
+	image, err := n.resolveInstallerImage(ref)
 	if err != nil {
 		return err
 	}
@@ -164,49 +165,49 @@ func (n *node) upgradeTask(ctx context.Context, ref string) error {
 	if cfg := n.config(); cfg != nil && cfg.Machine() != nil {
 		args = cfg.Machine().Install().ExtraKernelArgs()
 	}
-	i := installer{node: n, ref: ref, image: image, args: args, say: func(line string) { n.log("machined", "%s", strings.TrimSpace(line)) }}
+	i := installer{node: n, ref: ref, image: image, args: args, output: func(line string) { n.log("machined", "%s", strings.TrimSpace(line)) }}
 	if code := i.run(ctx); code != 0 {
 		return fmt.Errorf("task %q failed: exit code %d", "upgrade", code)
 	}
 	return nil
 }
 
-// lifecycle is machine.LifecycleService, new in 1.13: it installs; the reboot is the client's.
-type lifecycle struct {
+// lifecycleServer implements machine.LifecycleService, new in 1.13. It only installs; the client triggers the reboot.
+type lifecycleServer struct {
 	machine.UnimplementedLifecycleServiceServer
-	server *server
+	server *machineServer
 }
 
 // Install implements machine.LifecycleServiceServer. A booted disk image is installed already.
-func (l *lifecycle) Install(*machine.LifecycleServiceInstallRequest, grpc.ServerStreamingServer[machine.LifecycleServiceInstallResponse]) error {
-	if err := l.exists(); err != nil {
+func (l *lifecycleServer) Install(*machine.LifecycleServiceInstallRequest, grpc.ServerStreamingServer[machine.LifecycleServiceInstallResponse]) error {
+	if err := l.checkSupported(); err != nil {
 		return err
 	}
 	return status.Error(codes.AlreadyExists, "machine is already installed")
 }
 
-// Upgrade implements machine.LifecycleServiceServer. The installer goes on when the client is gone, and a stream that ends well says
-// nothing of how the installer did: its exit code does.
-func (l *lifecycle) Upgrade(in *machine.LifecycleServiceUpgradeRequest, out grpc.ServerStreamingServer[machine.LifecycleServiceUpgradeResponse]) error {
-	if err := l.exists(); err != nil {
+// Upgrade implements machine.LifecycleServiceServer. The installer keeps running if the client disconnects. A stream that ends
+// without error does not mean success; only the exit code does.
+func (l *lifecycleServer) Upgrade(in *machine.LifecycleServiceUpgradeRequest, out grpc.ServerStreamingServer[machine.LifecycleServiceUpgradeResponse]) error {
+	if err := l.checkSupported(); err != nil {
 		return err
 	}
 	n := l.server.node
-	if !l.server.installing.TryLock() {
+	if !l.server.installMu.TryLock() {
 		return status.Error(codes.FailedPrecondition, "another installation/upgrade is already in progress")
 	}
 
-	image, err := l.pulled(in)
+	image, err := l.findPulledInstaller(in)
 	if err != nil {
-		l.server.installing.Unlock()
+		l.server.installMu.Unlock()
 		return err
 	}
 
-	lines, code := make(chan string, 32), 0 // more than it prints: nobody may read them
-	i := installer{node: n, ref: in.GetSource().GetImageName(), image: image, args: n.preserved(), say: func(line string) { lines <- line }}
+	lines, code := make(chan string, 32), 0 // room for all output, in case nobody reads it
+	i := installer{node: n, ref: in.GetSource().GetImageName(), image: image, args: n.preservedKernelArgs(), output: func(line string) { lines <- line }}
 	n.spawn(func() {
 		defer close(lines)
-		defer l.server.installing.Unlock()
+		defer l.server.installMu.Unlock()
 		code = i.run(n.ctx)
 	})
 	for {
@@ -229,8 +230,7 @@ func (l *lifecycle) Upgrade(in *machine.LifecycleServiceUpgradeRequest, out grpc
 	}
 }
 
-// pulled finds the installer among the images that were pulled before.
-func (l *lifecycle) pulled(in *machine.LifecycleServiceUpgradeRequest) (world.ImageSpec, error) {
+func (l *lifecycleServer) findPulledInstaller(in *machine.LifecycleServiceUpgradeRequest) (world.ImageSpec, error) {
 	ref := in.GetSource().GetImageName()
 	if ref == "" {
 		return world.ImageSpec{}, status.Error(codes.InvalidArgument, "installer image name is required")
@@ -239,16 +239,16 @@ func (l *lifecycle) pulled(in *machine.LifecycleServiceUpgradeRequest) (world.Im
 	if name == "" {
 		return world.ImageSpec{}, status.Errorf(codes.Internal, "upgrade failed: installer image %q not found in containerd store: image %q: not found", ref, ref)
 	}
-	image, err := l.server.node.installerImage(name)
+	image, err := l.server.node.resolveInstallerImage(name)
 	if err != nil {
 		return image, status.Errorf(codes.Internal, "upgrade failed: %v", err)
 	}
 	return image, nil
 }
 
-// exists refuses the service on versions that do not have it.
-func (l *lifecycle) exists() error {
-	if minor(l.server.node.info.Version) < 13 {
+// checkSupported returns Unimplemented on versions without the service.
+func (l *lifecycleServer) checkSupported() error {
+	if minorVersion(l.server.node.info.Version) < 13 {
 		return status.Error(codes.Unimplemented, "unknown service machine.LifecycleService")
 	}
 	return nil

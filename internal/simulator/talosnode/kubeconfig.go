@@ -23,8 +23,8 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 )
 
-// kubeconfigText is what Talos writes (pkg/kubeconfig): cluster, server, CA, user, certificate, key.
-const kubeconfigText = `apiVersion: v1
+// kubeconfigTemplate is Talos' format (pkg/kubeconfig). Its arguments are cluster, server, CA, user, certificate and key.
+const kubeconfigTemplate = `apiVersion: v1
 kind: Config
 clusters:
 - name: %[1]s
@@ -45,13 +45,13 @@ contexts:
 current-context: %[4]s@%[1]s
 `
 
-// Kubeconfig implements machine.MachineServiceServer: one message, a gzipped tar with one file. It works as soon
-// as the API answers.
-func (v *server) Kubeconfig(_ *emptypb.Empty, out grpc.ServerStreamingServer[common.Data]) error {
-	if !v.node.controlPlane() {
-		return onlyControlPlane("kubeconfig")
+// Kubeconfig implements machine.MachineServiceServer. It sends one message, a gzipped tar with one file, and works as soon as
+// the API answers.
+func (v *machineServer) Kubeconfig(_ *emptypb.Empty, out grpc.ServerStreamingServer[common.Data]) error {
+	if !v.node.isControlPlane() {
+		return controlPlaneOnlyError("kubeconfig")
 	}
-	text, err := v.node.kubeconfig()
+	text, err := v.node.adminKubeconfig()
 	if err != nil {
 		return err
 	}
@@ -67,7 +67,7 @@ func (v *server) Kubeconfig(_ *emptypb.Empty, out grpc.ServerStreamingServer[com
 	if _, err := archive.Write(text); err != nil {
 		return err
 	}
-	if err := archive.Flush(); err != nil { // without the tar's end: a real node leaves it out too
+	if err := archive.Flush(); err != nil { // no tar trailer, as on a real node
 		return err
 	}
 
@@ -77,30 +77,30 @@ func (v *server) Kubeconfig(_ *emptypb.Empty, out grpc.ServerStreamingServer[com
 	return out.Send(&common.Data{Bytes: buf.Bytes()})
 }
 
-func (n *node) kubeconfig() ([]byte, error) {
+func (n *node) adminKubeconfig() ([]byte, error) {
 	admin := n.config().Cluster().AdminKubeconfig()
-	return n.kubeconfigOf(admin.CommonName(), admin.CertOrganization(), admin.CertLifetime())
+	return n.issueKubeconfig(admin.CommonName(), admin.CertOrganization(), admin.CertLifetime())
 }
 
-func (n *node) kubeconfigOf(name, group string, lasts time.Duration) ([]byte, error) {
+func (n *node) issueKubeconfig(name, group string, lifetime time.Duration) ([]byte, error) {
 	cfg := n.config()
 	ca := cfg.K8sAPIServerCAConfig()
 	if ca == nil || ca.IssuingCA() == nil {
 		return nil, status.Error(codes.FailedPrecondition, "k8s API server CA config is not set")
 	}
-	pair, err := issue(ca.IssuingCA(), lasts, stdx509.KeyUsageDigitalSignature|stdx509.KeyUsageKeyEncipherment,
+	pair, err := issueCert(ca.IssuingCA(), lifetime, stdx509.KeyUsageDigitalSignature|stdx509.KeyUsageKeyEncipherment,
 		[]stdx509.ExtKeyUsage{stdx509.ExtKeyUsageClientAuth}, x509.CommonName(name), x509.Organization(group))
 	if err != nil {
 		return nil, err
 	}
 	b64 := base64.StdEncoding.EncodeToString
 	k8s := cfg.K8sClusterConfig()
-	return fmt.Appendf(nil, kubeconfigText, k8s.ClusterName(), k8s.ClusterEndpoint(), b64(n.kubeRoots()),
+	return fmt.Appendf(nil, kubeconfigTemplate, k8s.ClusterName(), k8s.ClusterEndpoint(), b64(n.kubeCAsPEM()),
 		name, b64(pair.CrtPEM), b64(pair.KeyPEM)), nil
 }
 
-// kubeRoots are the authorities of Kubernetes that the node's config has, in PEM.
-func (n *node) kubeRoots() []byte {
+// kubeCAsPEM returns the Kubernetes CAs that the node's config accepts.
+func (n *node) kubeCAsPEM() []byte {
 	var roots [][]byte
 	for _, c := range n.config().K8sAPIServerCAConfig().AcceptedCAs() {
 		roots = append(roots, c.Crt)
@@ -109,9 +109,9 @@ func (n *node) kubeRoots() []byte {
 }
 
 // GenerateClientConfiguration implements machine.MachineServiceServer.
-func (v *server) GenerateClientConfiguration(_ context.Context, in *machine.GenerateClientConfigurationRequest) (*machine.GenerateClientConfigurationResponse, error) {
-	if !v.node.controlPlane() {
-		return nil, onlyControlPlane("generate client configuration")
+func (v *machineServer) GenerateClientConfiguration(_ context.Context, in *machine.GenerateClientConfigurationRequest) (*machine.GenerateClientConfigurationResponse, error) {
+	if !v.node.isControlPlane() {
+		return nil, controlPlaneOnlyError("generate client configuration")
 	}
 	ttl := in.GetCrtTtl().AsDuration()
 	if ttl <= 0 {

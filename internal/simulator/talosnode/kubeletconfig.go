@@ -21,25 +21,25 @@ type kubeletSettings struct {
 	*kubeletconfig.KubeletConfiguration
 }
 
-// kubeletConfigError returns the error that the kubelet ends with over its settings, nil if it starts. It knows the common
-// mistakes, not every rule.
-func (k *kubernetes) kubeletConfigError() error {
+// kubeletConfigError returns the error with which the kubelet exits because of its settings, or nil. It covers common mistakes,
+// not every rule.
+func (k *kubeRuntime) kubeletConfigError() error {
 	spec := k.kubeletSpec()
 	if spec == nil {
 		return nil
 	}
-	decoded, err := decodeKubeletConfig(spec.ExtraConfig(), minor(k.node.info.Version))
+	decoded, err := decodeKubeletConfig(spec.ExtraConfig(), minorVersion(k.node.info.Version))
 	if err != nil {
 		return err
 	}
 	s := kubeletSettings{decoded}
 	s.setDefaults(spec.ExtraConfig())
-	s.setFlags(spec.ExtraArgs())
+	s.applyFlags(spec.ExtraArgs())
 
-	if err := s.validate(minor(tagOf(spec.Image()))); err != nil {
+	if err := s.validate(minorVersion(imageTag(spec.Image()))); err != nil {
 		return fmt.Errorf("failed to validate kubelet configuration, error: invalid configuration: %w", err)
 	}
-	if err := cmp.Or(parseReserved("kube", s.KubeReserved), parseReserved("system", s.SystemReserved), s.parseEviction(), s.startManagers()); err != nil {
+	if err := cmp.Or(validateReserved("kube", s.KubeReserved), validateReserved("system", s.SystemReserved), s.validateEviction(), s.validateManagers()); err != nil {
 		return fmt.Errorf("failed to run Kubelet: %w", err)
 	}
 	return nil
@@ -63,8 +63,8 @@ func (s kubeletSettings) setDefaults(written map[string]any) {
 	s.ContainerLogMaxSize = cmp.Or(s.ContainerLogMaxSize, "10Mi")
 }
 
-// setFlags lets flags replace fields.
-func (s kubeletSettings) setFlags(args map[string][]string) {
+// applyFlags overrides fields with command line flags.
+func (s kubeletSettings) applyFlags(args map[string][]string) {
 	flags := pflag.NewFlagSet("kubelet", pflag.ContinueOnError)
 	for name, field := range map[string]*int32{
 		"image-gc-high-threshold": s.ImageGCHighThresholdPercent, "image-gc-low-threshold": s.ImageGCLowThresholdPercent,
@@ -128,8 +128,8 @@ func (s kubeletSettings) validate(version int) error {
 	return nil
 }
 
-// parseReserved follows parseResourceList in cmd/kubelet/app/server.go.
-func parseReserved(owner string, reserved map[string]string) error {
+// validateReserved follows parseResourceList in cmd/kubelet/app/server.go.
+func validateReserved(owner string, reserved map[string]string) error {
 	for _, name := range slices.Sorted(maps.Keys(reserved)) {
 		if !slices.Contains([]string{"cpu", "memory", "ephemeral-storage", "pid"}, name) {
 			return fmt.Errorf("--%s-reserved value failed to parse: cannot reserve %q resource", owner, name)
@@ -141,11 +141,11 @@ func parseReserved(owner string, reserved map[string]string) error {
 	return nil
 }
 
-// parseEviction follows ParseThresholdConfig in pkg/kubelet/eviction/helpers.go.
-func (s kubeletSettings) parseEviction() error {
+// validateEviction follows ParseThresholdConfig in pkg/kubelet/eviction/helpers.go.
+func (s kubeletSettings) validateEviction() error {
 	for _, thresholds := range []map[string]string{s.EvictionHard, s.EvictionSoft} {
 		for _, signal := range slices.Sorted(maps.Keys(thresholds)) {
-			if err := parseThreshold(signal, thresholds[signal]); err != nil {
+			if err := validateThreshold(signal, thresholds[signal]); err != nil {
 				return err
 			}
 		}
@@ -165,7 +165,7 @@ func (s kubeletSettings) parseEviction() error {
 
 var evictionSignal = regexp.MustCompile(`^((memory|allocatableMemory|pid)\.available|(node|image|container)fs\.(available|inodesFree))$`)
 
-func parseThreshold(signal, value string) error {
+func validateThreshold(signal, value string) error {
 	if !evictionSignal.MatchString(signal) {
 		return fmt.Errorf("unsupported eviction signal %s", signal)
 	}
@@ -185,8 +185,8 @@ func parseThreshold(signal, value string) error {
 
 var namespacedSysctl = regexp.MustCompile(`^(net\.|fs\.mqueue\.|kernel\.(sem|shm|msg))`)
 
-// startManagers fails as the constructors in pkg/kubelet/{cm/cpumanager,logs,sysctl} do.
-func (s kubeletSettings) startManagers() error {
+// validateManagers returns the same errors as the constructors in pkg/kubelet/{cm/cpumanager,logs,sysctl}.
+func (s kubeletSettings) validateManagers() error {
 	noCPU := func(reserved map[string]string) bool {
 		q, _ := resource.ParseQuantity(reserved["cpu"])
 		return q.IsZero()

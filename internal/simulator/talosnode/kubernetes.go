@@ -14,48 +14,48 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// kubernetes is a node's part in Kubernetes: static pods on a control plane, and the kubelet.
-type kubernetes struct {
+// kubeRuntime runs a node's Kubernetes components: the kubelet and, on a control plane, the static pods.
+type kubeRuntime struct {
 	node          *node
-	cordonRefused atomic.Bool // see goingDown
-	specs         specs
+	cordonRefused atomic.Bool // see reportShutdown
+	specs         controllerSpecs
 
-	mu          sync.Mutex
-	key         string             // of the cluster the kubelet is registered with
-	certificate *tls.Certificate   // of the kubelet, since this boot
-	serves      string             // of the cluster whose API server runs here
-	pods        context.CancelFunc // of the static pods
-	podsEnd     chan struct{}
-	status      *nodeStatus // what Kubernetes says of the node
-	since       time.Time   // since when the API server runs
-	lost        time.Time   // since when the API server has no quorum
-	restarts    chan struct{}
-	parts       parts // the static pods
-	made        *credentials
+	mu             sync.Mutex
+	registeredKey  string           // cluster that the kubelet is registered with
+	certificate    *tls.Certificate // the kubelet's, for this boot
+	servingKey     string           // cluster whose API server runs here
+	cancelPods     context.CancelFunc
+	podsDone       chan struct{}
+	status         *nodeStatus // as last read from Kubernetes
+	servingSince   time.Time
+	quorumLostAt   time.Time
+	restarts       chan struct{}
+	staticPods     staticPodSet
+	podCredentials *staticPodCredentials
 }
 
-func newKubernetes(n *node) *kubernetes {
-	return &kubernetes{node: n, restarts: make(chan struct{}, 1), parts: newParts(), made: &credentials{}}
+func newKubeRuntime(n *node) *kubeRuntime {
+	return &kubeRuntime{node: n, restarts: make(chan struct{}, 1), staticPods: newStaticPodSet(), podCredentials: &staticPodCredentials{}}
 }
 
-// version of Kubernetes on the node: the tag of the kubelet's image.
-func (k *kubernetes) version() string {
+// version returns the node's Kubernetes version: the tag of the kubelet's image.
+func (k *kubeRuntime) version() string {
 	image := ""
 	if c := k.kubeletSpec(); c != nil {
 		image = c.Image()
 	}
-	return tagOf(image)
+	return imageTag(image)
 }
 
-func tagOf(image string) string {
+func imageTag(image string) string {
 	if i := strings.LastIndex(image, ":"); i >= 0 {
 		return image[i+1:]
 	}
 	return "v1.36.3"
 }
 
-func (k *kubernetes) nodeName() string {
-	if !k.node.configured() {
+func (k *kubeRuntime) nodeName() string {
+	if !k.node.isConfigured() {
 		return ""
 	}
 	if cfg := k.node.config(); cfg != nil && cfg.K8sNodeConfig() != nil && cfg.K8sNodeConfig().RegisterWithFQDN() {
@@ -64,84 +64,82 @@ func (k *kubernetes) nodeName() string {
 	return strings.ToLower(k.node.hostname())
 }
 
-// changed tells the kubelet about a config.
-func (k *kubernetes) changed() {
+// notifyConfigChange signals a new config to the kubelet and the static pods.
+func (k *kubeRuntime) notifyConfigChange() {
 	select {
 	case k.restarts <- struct{}{}:
 	default:
 	}
 	select {
-	case k.parts.changes <- struct{}{}:
+	case k.staticPods.changes <- struct{}{}:
 	default:
 	}
 }
 
-// pull is the kubelet's preparation: its image.
-func (k *kubernetes) pull(ctx context.Context) error {
+func (k *kubeRuntime) pullKubeletImage(ctx context.Context) error {
 	image := []byte(k.version())
-	if string(k.node.file(ephemeral, "kubelet-image")) == string(image) {
-		return k.node.pass(ctx, stepTime)
+	if string(k.node.readFile(ephemeralLabel, "kubelet-image")) == string(image) {
+		return k.node.sleepOrErr(ctx, stepTime)
 	}
-	if k.node.machine.Faulty().KubeletImageGone { // for good
-		if err := k.node.pass(ctx, imageGiveUp); err != nil {
+	if k.node.machine.Faulty().KubeletImageGone { // permanently
+		if err := k.node.sleepOrErr(ctx, imagePullTimeout); err != nil {
 			return err
 		}
 		return fmt.Errorf("failed to pull image \"ghcr.io/siderolabs/kubelet:%s\": not found", k.version())
 	}
-	if err := k.node.pass(ctx, pullTime); err != nil {
+	if err := k.node.sleepOrErr(ctx, pullTime); err != nil {
 		return err
 	}
-	return k.node.setFile(ephemeral, "kubelet-image", image)
+	return k.node.writeFile(ephemeralLabel, "kubelet-image", image)
 }
 
-// kubelet runs the kubelet until ctx ends.
-func (k *kubernetes) kubelet(ctx context.Context) {
+func (k *kubeRuntime) runKubelet(ctx context.Context) {
 	if k.node.env.Kubernetes == nil {
 		return
 	}
-	if k.crashKubelet(ctx); ctx.Err() != nil {
+	if k.crashLoopKubelet(ctx); ctx.Err() != nil {
 		return
 	}
 	k.startPods()
 	var serves sync.WaitGroup
 	defer serves.Wait()
-	serves.Go(func() { k.serveAsKubelet(ctx) })
+	serves.Go(func() { k.serveKubeletAPI(ctx) })
 	for {
-		key := k.find(ctx)
+		key := k.waitForAPIServer(ctx)
 		if key == "" {
 			return
 		}
-		k.register(ctx, key)
+		k.runRegistration(ctx, key)
 		if k.node.machine.Faulty().KubeletDies {
 			k.node.services.crashLoop(ctx, "kubelet", `"command failed" err="failed to parse kubelet flag"`)
 		}
-		if k.crashKubelet(ctx); ctx.Err() != nil {
+		if k.crashLoopKubelet(ctx); ctx.Err() != nil {
 			return
 		}
 	}
 }
 
-// find waits for an API server that the node can reach.
-func (k *kubernetes) find(ctx context.Context) string {
+// waitForAPIServer waits for a reachable API server and returns its cluster's key, or "" if ctx ends.
+func (k *kubeRuntime) waitForAPIServer(ctx context.Context) string {
 	for {
-		if _, key := k.node.env.Clusters.apiServer(k.node); key != "" {
+		if _, key := k.node.env.Clusters.findAPIServer(k.node); key != "" {
 			return key
 		}
-		if !k.node.sleep(ctx, registerTime) {
+		if !k.node.sleep(ctx, registerRetryInterval) {
 			return ""
 		}
 	}
 }
 
-// register runs one registration: until the kubelet ends, the config changes or the cluster is another one.
-func (k *kubernetes) register(ctx context.Context, key string) {
+// runRegistration runs the kubelet against one cluster until ctx ends, the config changes, or the reachable cluster changes.
+func (k *kubeRuntime) runRegistration(ctx context.Context, key string) {
 	n := k.node
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	k.mu.Lock()
-	k.key = key
+	k.registeredKey = key
 	k.mu.Unlock()
-	conf := k.conf(key)
+	conf := k.worldKubeletConfig(key)
 	n.spawn(func() {
 		for {
 			select {
@@ -150,9 +148,9 @@ func (k *kubernetes) register(ctx context.Context, key string) {
 			case <-k.restarts:
 				cancel()
 				return
-			case <-time.After(n.rarely(5 * time.Second)):
+			case <-time.After(n.pollInterval(5 * time.Second)):
 			}
-			if _, now := n.env.Clusters.apiServer(n); now != "" && now != key {
+			if _, now := n.env.Clusters.findAPIServer(n); now != "" && now != key {
 				cancel()
 				return
 			}
@@ -161,20 +159,20 @@ func (k *kubernetes) register(ctx context.Context, key string) {
 	n.env.Kubernetes.RunKubelet(ctx, key, conf)
 }
 
-func (k *kubernetes) conf(key string) world.Kubelet {
+func (k *kubeRuntime) worldKubeletConfig(key string) world.Kubelet {
 	n := k.node
 	conf := world.Kubelet{
-		Node: k.nodeName(), BootID: n.bootID, Version: k.kubeletStarts(), StaticPods: k.images, Credentials: k.parts.credentials, TalosVersion: n.info.Version, Arch: n.machine.Arch,
-		ControlPlane: n.controlPlane(), Addresses: n.kubeletAddresses(), Cores: n.machine.Cores, MemoryBytes: n.machine.MemoryBytes,
-		Authority: k.kubeletAuthority(), JoinLabels: n.joinLabels(), JoinTaints: n.joinTaints(),
+		Node: k.nodeName(), BootID: n.bootID, Version: k.recordKubeletStart(), StaticPods: k.currentImages, Credentials: k.staticPods.secretsVersion, TalosVersion: n.info.Version, Arch: n.machine.Arch,
+		ControlPlane: n.isControlPlane(), Addresses: n.kubeletAddresses(), Cores: n.machine.Cores, MemoryBytes: n.machine.MemoryBytes,
+		Authority: k.kubeletIssuerCA(), JoinLabels: n.joinLabels(), JoinTaints: n.joinTaints(),
 		Endpoint: func() bool {
-			other, now := n.env.Clusters.apiServer(n)
+			other, now := n.env.Clusters.findAPIServer(n)
 			return other != nil && now == key
 		},
-		Server: k.serverName,
+		Server: k.apiServerNodeName,
 	}
 	if n.config().K8sAPIServerCAConfig() != nil {
-		conf.Trusts = n.kubeRoots()
+		conf.Trusts = n.kubeCAsPEM()
 	}
 	if c := k.kubeletSpec(); c != nil {
 		conf.ServingCSR = slices.Equal(c.ExtraArgs()["rotate-server-certificates"], []string{"true"})
@@ -187,35 +185,35 @@ func (k *kubernetes) conf(key string) world.Kubelet {
 	return conf
 }
 
-// serverName returns the node whose API server the kubelet talks to, "" if there is none.
-func (k *kubernetes) serverName() string {
-	server, _ := k.node.env.Clusters.apiServer(k.node)
+// apiServerNodeName returns the node whose API server the kubelet uses, or "".
+func (k *kubeRuntime) apiServerNodeName() string {
+	server, _ := k.node.env.Clusters.findAPIServer(k.node)
 	if server == nil {
 		return ""
 	}
 	return server.kube.nodeName()
 }
 
-// startPods starts the static pods of a control plane, unless they run.
-func (k *kubernetes) startPods() {
+// startPods starts a control plane's static pods unless they are already running.
+func (k *kubeRuntime) startPods() {
 	n := k.node
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if !n.controlPlane() || k.pods != nil {
+	if !n.isControlPlane() || k.cancelPods != nil {
 		return
 	}
 	ctx, cancel := context.WithCancel(n.ctx)
 	done := make(chan struct{})
-	k.pods, k.podsEnd = cancel, done
+	k.cancelPods, k.podsDone = cancel, done
 	n.spawn(func() { defer close(done); k.runPods(ctx) })
-	n.spawn(func() { k.renewPods(ctx) })
+	n.spawn(func() { k.replaceChangedPods(ctx) })
 }
 
-// stopPods stops them.
-func (k *kubernetes) stopPods() {
+// stopPods stops the static pods and waits for them.
+func (k *kubeRuntime) stopPods() {
 	k.mu.Lock()
-	cancel, done := k.pods, k.podsEnd
-	k.pods = nil
+	cancel, done := k.cancelPods, k.podsDone
+	k.cancelPods = nil
 	k.mu.Unlock()
 	if cancel != nil {
 		cancel()
@@ -224,33 +222,33 @@ func (k *kubernetes) stopPods() {
 }
 
 // runPods serves the Kubernetes API once etcd is up. Images that are not on the disk are pulled first.
-func (k *kubernetes) runPods(ctx context.Context) {
+func (k *kubeRuntime) runPods(ctx context.Context) {
 	n := k.node
 	for ctx.Err() == nil {
-		if !n.services.until(ctx, func() bool { return n.services.up("etcd") }) {
+		if !n.services.waitUntil(ctx, func() bool { return n.services.isUp("etcd") }) {
 			return
 		}
-		wait := podsTime
-		if len(n.file(ephemeral, "pod-images")) == 0 {
+		wait := podsStartTime
+		if len(n.readFile(ephemeralLabel, "pod-images")) == 0 {
 			wait = podsPullTime
 		}
 		wait = max(wait, n.machine.Faulty().APIServerTime)
 		if !n.sleep(ctx, wait) {
 			return
 		}
-		if _, rendered := k.schedulerFile(); !rendered || !k.pullPod(ctx, apiServer) {
+		if _, rendered := k.schedulerFile(); !rendered || !k.tryStartPod(ctx, apiServerPod) {
 			continue
 		}
-		_ = n.setFile(ephemeral, "pod-images", []byte(k.version()))
-		k.serve(ctx)
+		_ = n.writeFile(ephemeralLabel, "pod-images", []byte(k.version()))
+		k.runAPIServer(ctx)
 	}
 }
 
-// serve runs the API server as long as this node's etcd process runs.
-func (k *kubernetes) serve(ctx context.Context) {
+// runAPIServer runs the API server for as long as this node's etcd process runs.
+func (k *kubeRuntime) runAPIServer(ctx context.Context) {
 	n := k.node
-	e, m := n.etcd.serving()
-	conf, err := n.kubeTLS()
+	e, m := n.etcd.runningMembership()
+	conf, err := n.kubeServerTLS()
 	if e == nil || err != nil {
 		n.sleep(ctx, time.Second)
 		return
@@ -264,80 +262,80 @@ func (k *kubernetes) serve(ctx context.Context) {
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	k.parts.serving(cancel)
-	k.setServes(e.kube)
-	defer k.setServes("")
+	k.staticPods.markAPIServerStarted(cancel)
+	k.setServingCluster(e.kubeKey)
+	defer k.setServingCluster("")
 	n.spawn(func() {
-		n.services.until(ctx, func() bool { s, ok := n.services.get("etcd"); return !ok || !s.running() })
+		n.services.waitUntil(ctx, func() bool { s, ok := n.services.snapshot("etcd"); return !ok || !s.isRunning() })
 		cancel()
 	})
-	n.env.Kubernetes.ServeAPI(ctx, e.kube, l, world.APIServer{
-		Node: k.nodeName(), Version: k.program(), TLS: conf, Roots: n.rootCA(), Accepts: n.kubeRoots(), Issuer: n.config().K8sAPIServerCAConfig().IssuingCA().Crt,
-		HasQuorum: func() bool { return n.env.Clusters.writes(e, m) },
+	n.env.Kubernetes.ServeAPI(ctx, e.kubeKey, l, world.APIServer{
+		Node: k.nodeName(), Version: k.apiServerVersion(), TLS: conf, Roots: n.kubeRootCA(), Accepts: n.kubeCAsPEM(), Issuer: n.config().K8sAPIServerCAConfig().IssuingCA().Crt,
+		HasQuorum: func() bool { return n.env.Clusters.canWriteThrough(e, m) },
 	})
 	l.Close()
 }
 
-func (k *kubernetes) setServes(key string) {
+func (k *kubeRuntime) setServingCluster(key string) {
 	k.mu.Lock()
-	k.serves, k.since = key, time.Now()
+	k.servingKey, k.servingSince = key, time.Now()
 	k.mu.Unlock()
-	k.node.env.Clusters.serves(k.node, key != "")
-	k.node.status.touch()
+	k.node.env.Clusters.setAPIServing(k.node, key != "")
+	k.node.status.refresh()
 }
 
-func (k *kubernetes) serving() string {
+func (k *kubeRuntime) servingCluster() string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.serves
+	return k.servingKey
 }
 
-// goingDown tells Kubernetes that the node goes down on purpose.
-func (k *kubernetes) goingDown(cordoned bool) {
+// reportShutdown notifies Kubernetes of a graceful shutdown.
+func (k *kubeRuntime) reportShutdown(cordoned bool) {
 	k.mu.Lock()
-	key := k.key
+	key := k.registeredKey
 	k.mu.Unlock()
 	if key != "" && k.node.env.Kubernetes != nil {
 		k.cordonRefused.Store(k.node.env.Kubernetes.NodeShutdown(key, k.nodeName(), cordoned))
 	}
 }
 
-// podProblems lists static pods that are not ready: they crash, or the controllers lose their leases without a quorum.
-func (k *kubernetes) podProblems() []string {
+// podProblems lists the static pods that are not ready, because they crash or because the controllers lost their leases without quorum.
+func (k *kubeRuntime) podProblems() []string {
 	n := k.node
 	notReady := func(pod string) string {
 		return fmt.Sprintf("kube-system/%s-%s not ready", pod, strings.ToLower(n.hostname()))
 	}
 	var problems []string
-	for _, pod := range staticPods {
-		if k.parts.crashes(pod) {
+	for _, pod := range staticPodNames {
+		if k.staticPods.isCrashLooping(pod) {
 			problems = append(problems, notReady(pod))
 		}
 	}
-	if len(problems) > 0 || k.serving() == "" {
+	if len(problems) > 0 || k.servingCluster() == "" {
 		return problems
 	}
 
-	quorum := n.env.Clusters.writes(n.etcd.own())
+	quorum := n.env.Clusters.canWriteThrough(n.etcd.membership())
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if quorum {
-		k.lost = time.Time{}
+		k.quorumLostAt = time.Time{}
 		return nil
 	}
-	if k.lost.IsZero() {
-		k.lost = time.Now()
+	if k.quorumLostAt.IsZero() {
+		k.quorumLostAt = time.Now()
 	}
 	for i, pod := range []string{"kube-controller-manager", "kube-scheduler"} {
-		if time.Since(k.lost) >= n.w.Real(quorumPods+time.Duration(i)*15*time.Second) {
+		if time.Since(k.quorumLostAt) >= n.w.Real(quorumPodsDelay+time.Duration(i)*15*time.Second) {
 			problems = append(problems, notReady(pod))
 		}
 	}
 	return problems
 }
 
-// nodeProblem says why the node is not ready in Kubernetes, "" if it is.
-func (k *kubernetes) nodeProblem() string {
+// nodeProblem returns why the node is not ready in Kubernetes, or "".
+func (k *kubeRuntime) nodeProblem() string {
 	name := k.nodeName()
 	if name == "" || k.node.env.Kubernetes == nil {
 		return ""
@@ -353,31 +351,31 @@ func (k *kubernetes) nodeProblem() string {
 	return ""
 }
 
-// apiServer finds an API server of the cluster that n can reach, and the key of its state. With KubePrism any of
-// them will do, else it must be behind the cluster's endpoint.
-func (c *Clusters) apiServer(n *node) (*node, string) {
+// findAPIServer returns a node whose API server n can reach, and the key of its state. With KubePrism any server will do;
+// otherwise it must be behind the cluster's endpoint.
+func (c *Clusters) findAPIServer(n *node) (*node, string) {
 	cfg := n.config()
 	if cfg == nil || cfg.K8sClusterConfig() == nil {
 		return nil, ""
 	}
 	c.mu.Lock()
-	servers := slices.Clone(c.of(n).servers)
-	var behind *node // the endpoint, if it is a node's address
+	servers := slices.Clone(c.stateFor(n).apiServers)
+	var endpointNode *node // set if the endpoint is a node's address
 	if ip, err := netip.ParseAddr(cfg.K8sClusterConfig().ClusterEndpoint().Hostname()); err == nil {
-		behind = c.of(n).at[ip]
+		endpointNode = c.stateFor(n).byAddr[ip]
 	}
 	c.mu.Unlock()
 	servers = slices.DeleteFunc(servers, func(o *node) bool {
-		return o.kube.serving() == "" || !c.writes(o.etcd.own()) || !n.reaches(o, 6443)
+		return o.kube.servingCluster() == "" || !c.canWriteThrough(o.etcd.membership()) || !n.canReach(o, 6443)
 	})
-	for _, wanted := range []*node{n, behind} {
+	for _, wanted := range []*node{n, endpointNode} {
 		if slices.Contains(servers, wanted) {
-			return wanted, wanted.kube.serving()
+			return wanted, wanted.kube.servingCluster()
 		}
 	}
-	// An endpoint that is no node's address is a name or a load balancer, which leads to any of them.
-	if len(servers) == 0 || behind != nil && cfg.K8sKubePrismConfig() == nil {
+	// Any other endpoint is a DNS name or a load balancer, which leads to any server.
+	if len(servers) == 0 || endpointNode != nil && cfg.K8sKubePrismConfig() == nil {
 		return nil, ""
 	}
-	return servers[0], servers[0].kube.serving()
+	return servers[0], servers[0].kube.servingCluster()
 }

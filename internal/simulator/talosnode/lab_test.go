@@ -43,10 +43,10 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// speed of the worlds in these tests: a boot takes a fifth of a second.
-const speed = 150 / slower
+// speed is the speed of the test worlds. A boot takes a fifth of a second.
+const speed = 150 / raceSlowdown
 
-// lab is a world with Talos machines, one cluster's secrets and a place that hands out configs.
+// lab is a world with Talos machines, one cluster's secrets and a config server.
 type lab struct {
 	t       *testing.T
 	world   *world.World
@@ -55,10 +55,10 @@ type lab struct {
 	server  *configServer
 }
 
-// configServer answers GET /config. Its answer can be changed.
+// configServer serves GET /config with a replaceable handler.
 type configServer struct {
 	mu      sync.Mutex
-	answer  func(w http.ResponseWriter, r *http.Request)
+	handler func(w http.ResponseWriter, r *http.Request)
 	queries []string
 	from    []string
 }
@@ -67,18 +67,18 @@ func (s *configServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	s.queries = append(s.queries, r.URL.RawQuery)
 	s.from = append(s.from, r.RemoteAddr)
-	answer := s.answer
+	answer := s.handler
 	s.mu.Unlock()
 	answer(w, r)
 }
 
-func (s *configServer) give(answer func(w http.ResponseWriter, r *http.Request)) {
+func (s *configServer) setHandler(answer func(w http.ResponseWriter, r *http.Request)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.answer = answer
+	s.handler = answer
 }
 
-func (s *configServer) asked() []string {
+func (s *configServer) receivedQueries() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return append([]string(nil), s.queries...)
@@ -106,7 +106,7 @@ func newLabAt(t *testing.T, version string, speed float64) *lab {
 	}
 
 	l := &lab{t: t, world: w, bundle: bundle, version: version, server: &configServer{}}
-	l.server.give(func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "not yet", 420) })
+	l.server.setHandler(func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "not yet", 420) })
 	listener, err := w.Net.Listen("manager.sim:80")
 	if err != nil {
 		t.Fatal(err)
@@ -120,8 +120,8 @@ func newLabAt(t *testing.T, version string, speed float64) *lab {
 	return l
 }
 
-// machine puts a machine with an installed Talos into the world and switches it on.
-func (l *lab) machine(number int64, meta map[uint8]string, args ...string) *world.Machine {
+// startMachine adds a machine with Talos installed and powers it on.
+func (l *lab) startMachine(number int64, meta map[uint8]string, args ...string) *world.Machine {
 	l.t.Helper()
 	m := l.world.AddMachine(world.Spec{
 		Number: number, Name: fmt.Sprintf("m%d", number), UUID: fmt.Sprintf("00000000-0000-4000-8000-%012d", number),
@@ -139,8 +139,7 @@ func (l *lab) machine(number int64, meta map[uint8]string, args ...string) *worl
 	return m
 }
 
-// config generates a machine config.
-func (l *lab) config(kind configmachine.Type, hostname, endpoint string) []byte {
+func (l *lab) generateConfig(kind configmachine.Type, hostname, endpoint string) []byte {
 	l.t.Helper()
 	in, err := generate.NewInput("t1", endpoint, "1.36.3", generate.WithVersionContract(contracts[l.version]), generate.WithSecretsBundle(l.bundle))
 	if err != nil {
@@ -157,23 +156,23 @@ func (l *lab) config(kind configmachine.Type, hostname, endpoint string) []byte 
 	return []byte(strings.Replace(string(data), "auto: stable", "auto: off\nhostname: "+hostname, 1))
 }
 
-func (l *lab) controlPlane(m *world.Machine) []byte {
-	return l.config(configmachine.TypeControlPlane, fmt.Sprintf("n%d", m.Number), "https://10.5.0.2:6443")
+func (l *lab) controlPlaneConfig(m *world.Machine) []byte {
+	return l.generateConfig(configmachine.TypeControlPlane, fmt.Sprintf("n%d", m.Number), "https://10.5.0.2:6443")
 }
 
-func (l *lab) worker(m *world.Machine) []byte {
-	return l.config(configmachine.TypeWorker, fmt.Sprintf("n%d", m.Number), "https://10.5.0.2:6443")
+func (l *lab) workerConfig(m *world.Machine) []byte {
+	return l.generateConfig(configmachine.TypeWorker, fmt.Sprintf("n%d", m.Number), "https://10.5.0.2:6443")
 }
 
-// client talks to a machine with the cluster's certificates.
-func (l *lab) client(m *world.Machine) *client.Client {
+// newClient returns a client with the cluster's certificates.
+func (l *lab) newClient(m *world.Machine) *client.Client {
 	l.t.Helper()
 	cert, err := l.bundle.GenerateTalosAPIClientCertificate(role.MakeSet(role.Admin))
 	if err != nil {
 		l.t.Fatal(err)
 	}
 	c, err := client.New(context.Background(), client.WithConfig(clientconfig.NewConfig("t1", []string{m.IPv4.String()}, l.bundle.Certs.OS.Crt, cert)),
-		client.WithEndpoints(m.IPv4.String()), client.WithGRPCDialOptions(l.dialer(), eager()))
+		client.WithEndpoints(m.IPv4.String()), client.WithGRPCDialOptions(l.dialer(), fastReconnect()))
 	if err != nil {
 		l.t.Fatal(err)
 	}
@@ -181,11 +180,11 @@ func (l *lab) client(m *world.Machine) *client.Client {
 	return c
 }
 
-// insecure talks to a machine in maintenance.
-func (l *lab) insecure(m *world.Machine) *client.Client {
+// newInsecureClient returns a client for maintenance mode.
+func (l *lab) newInsecureClient(m *world.Machine) *client.Client {
 	l.t.Helper()
 	c, err := client.New(context.Background(), client.WithTLSConfig(&tls.Config{InsecureSkipVerify: true}),
-		client.WithEndpoints(m.IPv4.String()), client.WithGRPCDialOptions(l.dialer(), eager()))
+		client.WithEndpoints(m.IPv4.String()), client.WithGRPCDialOptions(l.dialer(), fastReconnect()))
 	if err != nil {
 		l.t.Fatal(err)
 	}
@@ -193,29 +192,27 @@ func (l *lab) insecure(m *world.Machine) *client.Client {
 	return c
 }
 
-// dialer gives up soon: gRPC would wait 20 s for a machine that boots.
+// dialer times out quickly, because gRPC would wait 20 s for a booting machine.
 func (l *lab) dialer() grpc.DialOption {
 	return grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
-		ctx, cancel := context.WithTimeout(ctx, slower*200*time.Millisecond)
+		ctx, cancel := context.WithTimeout(ctx, raceSlowdown*200*time.Millisecond)
 		defer cancel()
 		return l.world.Net.DialContext(ctx, "tcp", addr)
 	})
 }
 
-// eager tries again at once.
-func eager() grpc.DialOption {
+func fastReconnect() grpc.DialOption {
 	return grpc.WithConnectParams(grpc.ConnectParams{
 		Backoff:           backoff.Config{BaseDelay: 10 * time.Millisecond, Multiplier: 1, MaxDelay: 10 * time.Millisecond},
 		MinConnectTimeout: 100 * time.Millisecond,
 	})
 }
 
-// until polls for a condition.
-func (l *lab) until(what string, met func(ctx context.Context) bool) {
+func (l *lab) eventually(what string, met func(ctx context.Context) bool) {
 	l.t.Helper()
-	deadline := time.Now().Add(slower * 20 * time.Second)
+	deadline := time.Now().Add(raceSlowdown * 20 * time.Second)
 	for time.Now().Before(deadline) {
-		ctx, cancel := context.WithTimeout(context.Background(), slower*500*time.Millisecond)
+		ctx, cancel := context.WithTimeout(context.Background(), raceSlowdown*500*time.Millisecond)
 		ok := met(ctx)
 		cancel()
 		if ok {
@@ -226,19 +223,18 @@ func (l *lab) until(what string, met func(ctx context.Context) bool) {
 	l.t.Fatalf("waited in vain for %s", what)
 }
 
-// answers waits for a machine's API with the cluster's certificates.
-func (l *lab) answers(m *world.Machine) *client.Client {
+// waitForAPI waits until a machine's API accepts the cluster's certificates.
+func (l *lab) waitForAPI(m *world.Machine) *client.Client {
 	l.t.Helper()
-	c := l.client(m)
-	l.until("the API of "+m.Name, func(ctx context.Context) bool { _, err := c.Version(ctx); return err == nil })
+	c := l.newClient(m)
+	l.eventually("the API of "+m.Name, func(ctx context.Context) bool { _, err := c.Version(ctx); return err == nil })
 	return c
 }
 
-// maintenance waits for a machine's maintenance API.
-func (l *lab) maintenance(m *world.Machine) *client.Client {
+func (l *lab) waitForMaintenance(m *world.Machine) *client.Client {
 	l.t.Helper()
-	c := l.insecure(m)
-	l.until("maintenance mode of "+m.Name, func(ctx context.Context) bool {
+	c := l.newInsecureClient(m)
+	l.eventually("maintenance mode of "+m.Name, func(ctx context.Context) bool {
 		_, err := c.Version(ctx)
 		return err == nil || status.Code(err) == codes.Unimplemented
 	})
@@ -254,11 +250,11 @@ func (l *lab) apply(c *client.Client, data []byte) *machine.ApplyConfiguration {
 	return r.GetMessages()[0]
 }
 
-// bootstrap asks for etcd, again if the API restarts at that very moment, as it does when it gets its certificate.
+// bootstrap bootstraps etcd. It retries if the API restarts at that moment, as it does when it gets its certificate.
 func (l *lab) bootstrap(c *client.Client, r *machine.BootstrapRequest) {
 	l.t.Helper()
 	again := false
-	l.until("an answer to the bootstrap", func(context.Context) bool {
+	l.eventually("an answer to the bootstrap", func(context.Context) bool {
 		err := c.Bootstrap(context.Background(), r)
 		switch code := status.Code(err); {
 		case err == nil, again && code == codes.AlreadyExists:
@@ -271,25 +267,25 @@ func (l *lab) bootstrap(c *client.Client, r *machine.BootstrapRequest) {
 	})
 }
 
-// configured gives a machine whose config was applied in maintenance, and its client.
-func (l *lab) configured(number int64, data func(*world.Machine) []byte) (*world.Machine, *client.Client) {
+// startConfiguredMachine starts a machine, applies a config in maintenance mode, and returns it with a client.
+func (l *lab) startConfiguredMachine(number int64, data func(*world.Machine) []byte) (*world.Machine, *client.Client) {
 	l.t.Helper()
-	m := l.machine(number, nil)
+	m := l.startMachine(number, nil)
 	return m, l.configure(m, data(m))
 }
 
-// configure gives a config to a machine in maintenance, and then its client.
+// configure applies a config in maintenance mode and returns a client for the configured node.
 func (l *lab) configure(m *world.Machine, data []byte) *client.Client {
 	l.t.Helper()
-	_, err := l.maintenance(m).ApplyConfiguration(context.Background(), &machine.ApplyConfigurationRequest{Data: data})
-	if err != nil && status.Code(err) != codes.Unavailable { // the API restarts with the config, and may take the answer along
+	_, err := l.waitForMaintenance(m).ApplyConfiguration(context.Background(), &machine.ApplyConfigurationRequest{Data: data})
+	if err != nil && status.Code(err) != codes.Unavailable { // the API restarts with the config and may lose the response
 		l.t.Fatal(err)
 	}
-	return l.answers(m)
+	return l.waitForAPI(m)
 }
 
-func (l *lab) members(c *client.Client) []*machine.EtcdMember {
-	ctx, cancel := context.WithTimeout(context.Background(), slower*time.Second)
+func (l *lab) etcdMembers(c *client.Client) []*machine.EtcdMember {
+	ctx, cancel := context.WithTimeout(context.Background(), raceSlowdown*time.Second)
 	defer cancel()
 	r, err := c.EtcdMemberList(ctx, &machine.EtcdMemberListRequest{})
 	if err != nil {
@@ -298,9 +294,9 @@ func (l *lab) members(c *client.Client) []*machine.EtcdMember {
 	return r.GetMessages()[0].GetMembers()
 }
 
-func (l *lab) voters(c *client.Client) int {
+func (l *lab) countVoters(c *client.Client) int {
 	n := 0
-	for _, m := range l.members(c) {
+	for _, m := range l.etcdMembers(c) {
 		if !m.GetIsLearner() {
 			n++
 		}
@@ -308,7 +304,7 @@ func (l *lab) voters(c *client.Client) int {
 	return n
 }
 
-func recording(t *testing.T, name string) []byte {
+func readRecording(t *testing.T, name string) []byte {
 	t.Helper()
 	data, err := os.ReadFile("testdata/" + name)
 	if err != nil {
@@ -317,8 +313,8 @@ func recording(t *testing.T, name string) []byte {
 	return data
 }
 
-// stage is what MachineStatus says, as "running true".
-func stage(ctx context.Context, c *client.Client) string {
+// machineStage returns MachineStatus as "stage ready", such as "running true".
+func machineStage(ctx context.Context, c *client.Client) string {
 	s, err := safe.StateGet[*runtime.MachineStatus](ctx, c.COSI, runtime.NewMachineStatus().Metadata())
 	if err != nil {
 		return err.Error()
@@ -326,7 +322,7 @@ func stage(ctx context.Context, c *client.Client) string {
 	return fmt.Sprintf("%s %t", s.TypedSpec().Stage, s.TypedSpec().Status.Ready)
 }
 
-// testWriter shows what the world warns of, until the test has ended.
+// testWriter logs the world's warnings until the test ends.
 type testWriter struct{ t *testing.T }
 
 func (w testWriter) Write(p []byte) (int, error) {
@@ -336,11 +332,11 @@ func (w testWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// lines decodes a recording, without its first line.
-func lines[T any](t *testing.T, name string) []T {
+// decodeRecording decodes a JSON Lines recording, skipping its first line.
+func decodeRecording[T any](t *testing.T, name string) []T {
 	t.Helper()
 	var list []T
-	for i, line := range strings.Split(strings.TrimSpace(string(recording(t, name))), "\n") {
+	for i, line := range strings.Split(strings.TrimSpace(string(readRecording(t, name))), "\n") {
 		var v T
 		if err := json.Unmarshal([]byte(line), &v); err != nil {
 			t.Fatalf("%s line %d: %v", name, i+1, err)
@@ -352,8 +348,7 @@ func lines[T any](t *testing.T, name string) []T {
 	return list
 }
 
-// decode fills a request from a recording.
-func decode[T proto.Message](raw json.RawMessage, into T) T {
+func decodeRequest[T proto.Message](raw json.RawMessage, into T) T {
 	if len(raw) > 0 {
 		if err := protojson.Unmarshal(raw, into); err != nil {
 			panic(err)
@@ -362,12 +357,12 @@ func decode[T proto.Message](raw json.RawMessage, into T) T {
 	return into
 }
 
-var numbers = regexp.MustCompile(`\b\d{10,}\b`)
+var longNumberPattern = regexp.MustCompile(`\b\d{10,}\b`)
 
-// normal takes out of a message what differs from run to run.
-func normal(message string) string { return numbers.ReplaceAllString(message, "ID") }
+// maskIDs replaces the IDs that differ from run to run.
+func maskIDs(message string) string { return longNumberPattern.ReplaceAllString(message, "ID") }
 
-func (l *lab) service(ctx context.Context, c *client.Client, id string) string {
+func (l *lab) serviceState(ctx context.Context, c *client.Client, id string) string {
 	r, err := c.ServiceInfo(ctx, id)
 	if err != nil || len(r) == 0 {
 		return ""
@@ -375,7 +370,7 @@ func (l *lab) service(ctx context.Context, c *client.Client, id string) string {
 	return r[0].Service.GetState()
 }
 
-// nodeUID is the identity of a node in Kubernetes.
+// nodeUID returns the UID of the first Node in Kubernetes.
 func (l *lab) nodeUID(c *client.Client) string {
 	l.t.Helper()
 	nodes, err := l.clientset(c).CoreV1().Nodes().List(context.Background(), metav1.ListOptions{})
@@ -385,7 +380,7 @@ func (l *lab) nodeUID(c *client.Client) string {
 	return string(nodes.Items[0].UID)
 }
 
-// clientset opens Kubernetes with the kubeconfig of a control plane.
+// clientset returns a Kubernetes client that uses a control plane's kubeconfig.
 func (l *lab) clientset(c *client.Client) *kubernetes.Clientset {
 	l.t.Helper()
 	raw, err := c.Kubeconfig(context.Background())
@@ -414,7 +409,7 @@ func atoi(s string) int {
 
 func (l *lab) ip(n byte) netip.Addr { return netip.AddrFrom4([4]byte{10, 5, 0, n}) }
 
-func (l *lab) meta(m *world.Machine) map[uint8]string {
+func (l *lab) readMeta(m *world.Machine) map[uint8]string {
 	l.t.Helper()
 	values, err := world.ReadMeta(m.Disks[0])
 	if err != nil {

@@ -22,23 +22,23 @@ import (
 
 var serviceMethods = map[string]func(context.Context, *client.Client, json.RawMessage) (string, error){
 	service + "ServiceStart": func(ctx context.Context, c *client.Client, raw json.RawMessage) (string, error) {
-		r, err := c.MachineClient.ServiceStart(ctx, decode(raw, &machine.ServiceStartRequest{}))
+		r, err := c.MachineClient.ServiceStart(ctx, decodeRequest(raw, &machine.ServiceStartRequest{}))
 		if err != nil {
 			return "", err
 		}
 		return r.GetMessages()[0].GetResp(), nil
 	},
 	service + "ServiceStop": func(ctx context.Context, c *client.Client, raw json.RawMessage) (string, error) {
-		_, err := c.MachineClient.ServiceStop(ctx, decode(raw, &machine.ServiceStopRequest{}))
+		_, err := c.MachineClient.ServiceStop(ctx, decodeRequest(raw, &machine.ServiceStopRequest{}))
 		return "", err
 	},
 	service + "ServiceRestart": func(ctx context.Context, c *client.Client, raw json.RawMessage) (string, error) {
-		_, err := c.MachineClient.ServiceRestart(ctx, decode(raw, &machine.ServiceRestartRequest{}))
+		_, err := c.MachineClient.ServiceRestart(ctx, decodeRequest(raw, &machine.ServiceRestartRequest{}))
 		return "", err
 	},
 	service + "Events": func(ctx context.Context, c *client.Client, raw json.RawMessage) (string, error) {
-		s, err := c.MachineClient.Events(ctx, decode(raw, &machine.EventsRequest{}))
-		return "", drain(s, err)
+		s, err := c.MachineClient.Events(ctx, decodeRequest(raw, &machine.EventsRequest{}))
+		return "", drainStream(s, err)
 	},
 	service + "Kubeconfig": func(ctx context.Context, c *client.Client, raw json.RawMessage) (string, error) {
 		return "", etcdMethods[service+"Kubeconfig"](ctx, c, raw)
@@ -49,16 +49,16 @@ func TestServiceMethodsAndEventsAnswerAsRecorded(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		_, c := l.configured(2, l.controlPlane)
-		l.until("a kubelet", func(ctx context.Context) bool { return l.service(ctx, c, "kubelet") == "Running" })
+		_, c := l.startConfiguredMachine(2, l.controlPlaneConfig)
+		l.eventually("a kubelet", func(ctx context.Context) bool { return l.serviceState(ctx, c, "kubelet") == "Running" })
 		n := 0
-		for _, r := range lines[etcdCall](t, "07-methods-running-controlplane.jsonl") {
+		for _, r := range decodeRecording[recordedEtcdCall](t, "07-methods-running-controlplane.jsonl") {
 			call := serviceMethods[r.Method]
 			if call == nil {
 				continue
 			}
 			n++
-			ctx, cancel := context.WithTimeout(context.Background(), slower*250*time.Millisecond)
+			ctx, cancel := context.WithTimeout(context.Background(), raceSlowdown*250*time.Millisecond)
 			text, err := call(ctx, c, r.Request)
 			cancel()
 			if status.Code(err).String() != r.Code || r.Code != "OK" && r.Code != "DeadlineExceeded" && status.Convert(err).Message() != r.Message {
@@ -78,18 +78,18 @@ func TestAServiceCanBeStoppedAndStartedAgain(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		_, c := l.configured(2, l.controlPlane)
-		l.until("a kubelet", func(ctx context.Context) bool { return l.service(ctx, c, "kubelet") == "Running" })
+		_, c := l.startConfiguredMachine(2, l.controlPlaneConfig)
+		l.eventually("a kubelet", func(ctx context.Context) bool { return l.serviceState(ctx, c, "kubelet") == "Running" })
 		if _, err := c.MachineClient.ServiceStop(context.Background(), &machine.ServiceStopRequest{Id: "kubelet"}); err != nil {
 			t.Fatal(err)
 		}
-		if s := l.service(context.Background(), c, "kubelet"); s != "Finished" {
+		if s := l.serviceState(context.Background(), c, "kubelet"); s != "Finished" {
 			t.Errorf("state %s", s)
 		}
 		if _, err := c.MachineClient.ServiceStart(context.Background(), &machine.ServiceStartRequest{Id: "kubelet"}); err != nil {
 			t.Fatal(err)
 		}
-		l.until("a kubelet", func(ctx context.Context) bool { return l.service(ctx, c, "kubelet") == "Running" })
+		l.eventually("a kubelet", func(ctx context.Context) bool { return l.serviceState(ctx, c, "kubelet") == "Running" })
 	})
 }
 
@@ -97,8 +97,8 @@ func TestTheServicesOfAnExtensionAndOfAControlPlaneAreThere(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		_, c := l.configured(2, l.controlPlane)
-		l.until("all services", func(ctx context.Context) bool {
+		_, c := l.startConfiguredMachine(2, l.controlPlaneConfig)
+		l.eventually("all services", func(ctx context.Context) bool {
 			r, err := c.ServiceList(ctx)
 			if err != nil {
 				return false
@@ -116,9 +116,9 @@ func TestAClientConfigurationIsMadeForTheAskedRoles(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		_, c := l.configured(2, l.controlPlane)
+		_, c := l.startConfiguredMachine(2, l.controlPlaneConfig)
 		_, err := c.GenerateClientConfiguration(context.Background(), &machine.GenerateClientConfigurationRequest{Roles: []string{"os:reader"}})
-		l.wants(err, codes.InvalidArgument, "crt_ttl should be positive")
+		l.checkStatus(err, codes.InvalidArgument, "crt_ttl should be positive")
 		r, err := c.GenerateClientConfiguration(context.Background(), &machine.GenerateClientConfigurationRequest{
 			Roles:  []string{"os:reader"},
 			CrtTtl: durationpb.New(time.Hour),
@@ -130,7 +130,7 @@ func TestAClientConfigurationIsMadeForTheAskedRoles(t *testing.T) {
 		if err != nil || conf.Context != "reader@t1" {
 			t.Fatalf("%v %v", conf, err)
 		}
-		reader, err := client.New(context.Background(), client.WithConfig(conf), client.WithEndpoints("10.5.0.2"), client.WithGRPCDialOptions(l.dialer(), eager()))
+		reader, err := client.New(context.Background(), client.WithConfig(conf), client.WithEndpoints("10.5.0.2"), client.WithGRPCDialOptions(l.dialer(), fastReconnect()))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -148,14 +148,14 @@ func TestHealthChecksAClusterStepByStep(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		_, c := l.configured(2, l.controlPlane)
-		_, _ = l.configured(6, l.worker)
+		_, c := l.startConfiguredMachine(2, l.controlPlaneConfig)
+		_, _ = l.startConfiguredMachine(6, l.workerConfig)
 		l.bootstrap(c, &machine.BootstrapRequest{})
-		l.until("both nodes in discovery", func(ctx context.Context) bool {
+		l.eventually("both nodes in discovery", func(ctx context.Context) bool {
 			members, err := safe.StateListAll[*clusterres.Member](ctx, c.COSI)
 			return err == nil && members.Len() == 2
 		})
-		s, err := c.ClusterHealthCheck(context.Background(), slower*5*time.Second, &cluster.ClusterInfo{})
+		s, err := c.ClusterHealthCheck(context.Background(), raceSlowdown*5*time.Second, &cluster.ClusterInfo{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -177,8 +177,8 @@ func TestTheMemberOfADeadNodeStaysInDiscovery(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		_, c := l.configured(2, l.controlPlane)
-		m, _ := l.configured(6, l.worker)
+		_, c := l.startConfiguredMachine(2, l.controlPlaneConfig)
+		m, _ := l.startConfiguredMachine(6, l.workerConfig)
 		count := func(ctx context.Context) int {
 			list, err := safe.StateListAll[*clusterres.Member](ctx, c.COSI)
 			if err != nil {
@@ -186,9 +186,9 @@ func TestTheMemberOfADeadNodeStaysInDiscovery(t *testing.T) {
 			}
 			return list.Len()
 		}
-		l.until("two members", func(ctx context.Context) bool { return count(ctx) == 2 })
+		l.eventually("two members", func(ctx context.Context) bool { return count(ctx) == 2 })
 		m.PowerCut()
-		if _, err := l.send(c, l.controlPlane(l.world.Machines()[0]), "AUTO", false); err != nil { // the resources are looked at again
+		if _, err := l.applyWithMode(c, l.controlPlaneConfig(l.world.Machines()[0]), "AUTO", false); err != nil { // triggers a refresh of the resources
 			t.Fatal(err)
 		}
 		if n := count(context.Background()); n != 2 {
@@ -201,7 +201,7 @@ func TestTheFirstStageIsUnknown(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		c := l.maintenance(l.machine(2, nil))
+		c := l.waitForMaintenance(l.startMachine(2, nil))
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		defer cancel()
 		var stages []string

@@ -20,109 +20,109 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// outcome says how a boot ended.
-type outcome int
+// haltKind is the way in which a boot ended.
+type haltKind int
 
 const (
-	reboots outcome = iota // through the firmware
-	kexecs
-	powersOff
+	haltReboot haltKind = iota // through the firmware
+	haltKexec
+	haltPowerOff
 )
 
-// node is one boot of Talos. Everything it starts ends before run returns.
+// node is one boot of Talos. All its goroutines end before run returns.
 type node struct {
 	*system
-	w      *world.World
-	ctx    context.Context // ends with the power or the boot
-	cancel context.CancelFunc
-	wg     sync.WaitGroup
-	halted chan outcome
-	boot   *world.Disk // Talos is installed there
-	booted time.Time
-	bootID string
+	w        *world.World
+	ctx      context.Context // ends with the power or the boot
+	cancel   context.CancelFunc
+	wg       sync.WaitGroup
+	halted   chan haltKind
+	bootDisk *world.Disk
+	bootedAt time.Time
+	bootID   string
 
 	events    *eventLog
-	services  *services
+	services  *serviceManager
 	sequencer *sequencer
-	status    *condition
-	api       *api
+	status    *statusTracker
+	api       *apiEndpoint
 	etcd      *etcdService
-	kube      *kubernetes
+	kube      *kubeRuntime
 	store     *resources.Store
 	logs      *host.Logs
 	dmesg     *host.Dmesg
-	sender    *sender // of logs
-	volumes   volumes
+	logSender *logSender
+	volumes   volumeManager
 
-	net        atomic.Pointer[netState]
-	publishing sync.Mutex
-	dirty      chan struct{} // the resources are to be looked at again
+	net       atomic.Pointer[netState]
+	publishMu sync.Mutex
+	dirty     chan struct{} // requests a refresh of the resources
 
-	mu         sync.Mutex
-	running    config.Provider            // what the node runs
-	persistent config.Provider            // what the next boot runs
-	locks      map[string]*resources.Lock // how partitions were opened in this boot; nil: they are not encrypted
-	started    config.Provider            // what services were started with that Talos never restarts for a config
-	complete   chan struct{}              // closed once the running config is enough to boot
-	maintained bool                       // the maintenance API serves
-	rebooting  bool                       // by a config change
-	revert     *time.Timer                // of a config on trial
-	synced     bool                       // the clock is right
-	online     bool                       // the network is up
-	meta       map[uint8]string
-	proven     bool            // it was running and ready in this boot
-	keyOf      config.Provider // the config that key is of
-	key        string
+	mu               sync.Mutex
+	runningConfig    config.Provider
+	persistentConfig config.Provider            // for the next boot
+	volumeLocks      map[string]*resources.Lock // how partitions were opened in this boot; nil value: unencrypted
+	startupConfig    config.Provider            // of the services that Talos never restarts on a config change
+	configReady      chan struct{}              // closed once the running config is enough to boot
+	inMaintenance    bool
+	rebootPending    bool        // because of a config change
+	tryRevert        *time.Timer // reverts a config applied in try mode
+	timeSynced       bool
+	online           bool // the network is up
+	meta             map[uint8]string
+	fallbackDropped  bool            // the node has been running and ready in this boot
+	keyConfig        config.Provider // the config that cachedKey belongs to
+	cachedKey        string
 }
 
 func newNode(s *system) *node {
 	n := &node{
-		system: s, w: s.machine.World, halted: make(chan outcome, 1), booted: time.Now(), bootID: uuid.NewString(),
-		complete: make(chan struct{}), dirty: make(chan struct{}, 1), meta: map[uint8]string{},
+		system: s, w: s.machine.World, halted: make(chan haltKind, 1), bootedAt: time.Now(), bootID: uuid.NewString(),
+		configReady: make(chan struct{}), dirty: make(chan struct{}, 1), meta: map[uint8]string{},
 	}
-	n.boot = s.systemDisk()
+	n.bootDisk = s.findSystemDisk()
 	for k, v := range s.info.Meta {
 		n.meta[k] = v
 	}
-	n.rewire(nil)
+	n.reconfigureNetwork(nil)
 	n.logs, n.dmesg, n.events = host.NewLogs(), host.NewDmesg(), newEventLog()
-	n.sender = newSender(n)
-	n.status = newCondition(n)
-	n.services = newServices(n)
+	n.logSender = newLogSender(n)
+	n.status = newStatusTracker(n)
+	n.services = newServiceManager(n)
 	n.sequencer = newSequencer(n)
 	n.etcd = newEtcdService(n)
-	n.kube = newKubernetes(n)
-	n.api = newAPI(n)
-	n.api.server = &server{Host: n.newHost(), node: n}
+	n.kube = newKubeRuntime(n)
+	n.api = newAPIEndpoint(n)
+	n.api.server = &machineServer{Host: n.newHost(), node: n}
 	store, err := resources.New(apid.Roles)
-	if err != nil { // its definitions are constants
+	if err != nil { // the definitions are constant
 		panic(err)
 	}
 	n.store = store
 	return n
 }
 
-// run is a boot from the kernel's first line to the machine's end.
-func (n *node) run(ctx context.Context) outcome {
+// run runs the boot until the node halts.
+func (n *node) run(ctx context.Context) haltKind {
 	n.ctx, n.cancel = context.WithCancel(ctx)
 	defer n.stop()
-	n.spawn(n.publisher)
+	n.spawn(n.publishLoop)
 	n.spawn(n.start)
 	for {
 		select {
 		case <-ctx.Done():
-			return powersOff // nobody asks
+			return haltPowerOff // the value is ignored
 		case end := <-n.halted:
 			return end
 		case <-n.machine.Buttons():
 			n.spawn(func() { n.sequencer.shutdown(n.ctx, true) })
-		case <-n.keys:
+		case <-n.ctrlAltDel:
 			n.spawn(func() { n.sequencer.reboot(n.ctx, machine.RebootRequest_FORCE, true) })
 		}
 	}
 }
 
-// start brings the node up: kernel, network, then Talos' first three sequences.
+// start waits for the kernel to boot, then runs Talos' first three sequences.
 func (n *node) start() {
 	if !n.sleep(n.ctx, kernelTime) {
 		return
@@ -130,16 +130,16 @@ func (n *node) start() {
 	n.sequencer.boot()
 }
 
-// stop ends everything at once: what is left of a machine without power.
+// stop ends everything at once, like a power cut.
 func (n *node) stop() {
 	n.cancel()
-	n.etcd.detach()
-	n.env.Clusters.leave(n)
-	n.api.cut()
-	n.sender.stop()
+	n.etcd.stopMember()
+	n.env.Clusters.unregister(n)
+	n.api.shutDown()
+	n.logSender.stop()
 	n.mu.Lock()
-	if n.revert != nil {
-		n.revert.Stop()
+	if n.tryRevert != nil {
+		n.tryRevert.Stop()
 	}
 	wasOnline := n.online
 	n.online = false
@@ -151,7 +151,7 @@ func (n *node) stop() {
 	}
 }
 
-// spawn runs f until the boot ends.
+// spawn runs f in a goroutine that stop waits for.
 func (n *node) spawn(f func()) {
 	n.wg.Add(1)
 	go func() {
@@ -162,20 +162,20 @@ func (n *node) spawn(f func()) {
 
 func (n *node) sleep(ctx context.Context, d time.Duration) bool { return n.w.Sleep(ctx, d) }
 
-// rarely is a duration of the world for what happens again and again. It is never so short on the wall that
-// hundreds of nodes in a fast world would keep the machine busy.
-func (n *node) rarely(d time.Duration) time.Duration {
+// pollInterval converts a simulated interval to real time, with a floor so that hundreds of nodes in a fast world do not
+// saturate the host.
+func (n *node) pollInterval(d time.Duration) time.Duration {
 	return max(n.w.Real(d), 25*time.Millisecond)
 }
 
-// slowly is the same for what costs more.
-func (n *node) slowly(d time.Duration) time.Duration {
+// slowPollInterval is pollInterval with a higher floor, for more expensive work.
+func (n *node) slowPollInterval(d time.Duration) time.Duration {
 	return max(n.w.Real(d), 250*time.Millisecond)
 }
 
-// rest lets as much time pass as rarely says.
-func (n *node) rest(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(n.rarely(d))
+// waitPollInterval sleeps for pollInterval(d). It returns false if ctx ends first.
+func (n *node) waitPollInterval(ctx context.Context, d time.Duration) bool {
+	t := time.NewTimer(n.pollInterval(d))
 	defer t.Stop()
 	select {
 	case <-t.C:
@@ -185,15 +185,15 @@ func (n *node) rest(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// halt ends the boot; the caller waits for its context afterwards.
-func (n *node) halt(end outcome) {
+// halt ends the boot. The caller then waits for its context to end.
+func (n *node) halt(end haltKind) {
 	select {
 	case n.halted <- end:
 	default:
 	}
 }
 
-// setOnline brings the network up: closed ports refuse from now on.
+// setOnline brings the network up, so that closed ports refuse instead of timing out.
 func (n *node) setOnline() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -201,18 +201,18 @@ func (n *node) setOnline() {
 		return
 	}
 	n.online = true
-	n.w.Net.SetFilter(n.accepts, n.machine.Addresses()...)
+	n.w.Net.SetFilter(n.acceptsConnection, n.machine.Addresses()...)
 	n.w.Net.Up(n.machine.Addresses()...)
 }
 
 func (n *node) config() config.Provider {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.running
+	return n.runningConfig
 }
 
-// configured says whether the node has a config it can run.
-func (n *node) configured() bool {
+// isConfigured reports whether the node has a config that is complete enough to boot.
+func (n *node) isConfigured() bool {
 	cfg := n.config()
 	return cfg != nil && cfg.CompleteForBoot()
 }
@@ -225,15 +225,15 @@ func (n *node) machineType() configmachine.Type {
 	return cfg.Machine().Type()
 }
 
-func (n *node) controlPlane() bool { return n.machineType().IsControlPlane() }
+func (n *node) isControlPlane() bool { return n.machineType().IsControlPlane() }
 
-// hostname is the first part of the FQDN.
+// hostname returns the first label of the FQDN.
 func (n *node) hostname() string {
 	name, _, _ := strings.Cut(n.fqdn(), ".")
 	return name
 }
 
-// fqdn as Talos chooses it: the config's, else the platform's, else one made from the machine's identity.
+// fqdn follows Talos' order: the config's name, the platform's, or a name derived from the machine's identity.
 func (n *node) fqdn() string {
 	cfg := n.config()
 	if cfg != nil {
@@ -244,10 +244,10 @@ func (n *node) fqdn() string {
 	if n.info.Platform == "hcloud" && n.machine.Name != "" {
 		return n.machine.Name
 	}
-	return "talos-" + stableName(n.uuid())
+	return "talos-" + stableHostnameSuffix(n.uuid())
 }
 
-// uuid is the machine's identity: META can replace a bad one of the firmware.
+// uuid returns the machine's UUID. META can override a bad one from the firmware.
 func (n *node) uuid() string {
 	if v := n.metaValue(world.MetaUUIDOverride); v != "" {
 		return v
@@ -261,16 +261,16 @@ func (n *node) metaValue(key uint8) string {
 	return n.meta[key]
 }
 
-// address is the one other nodes use.
-func (n *node) address() netip.Addr {
+// primaryAddress returns the address that other nodes use.
+func (n *node) primaryAddress() netip.Addr {
 	if all := n.addresses(); len(all) > 0 {
 		return all[0]
 	}
 	return netip.IPv4Unspecified()
 }
 
-// stableName is six characters that stay the same for an identity.
-func stableName(identity string) string {
+// stableHostnameSuffix derives a short name, such as "a-b1c", from an identity.
+func stableHostnameSuffix(identity string) string {
 	const letters = "abcdefghijklmnopqrstuvwxyz0123456789"
 	sum := sha256.Sum256([]byte(identity))
 	name := []byte{letters[sum[0]%26], '-', 0, 0, 0}
@@ -280,7 +280,7 @@ func stableName(identity string) string {
 	return string(name)
 }
 
-// nodeID is the node's identity for discovery: base62 of 32 bytes.
+// nodeID returns the node's identity for discovery: 32 bytes in base62.
 func (n *node) nodeID() string {
 	const digits = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 	sum := sha256.Sum256([]byte("node identity of " + n.uuid()))

@@ -20,18 +20,18 @@ func TestAMachinePullsItsConfigFromTheURLOfItsKernelArgument(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		m := l.machine(2, map[uint8]string{world.MetaDownloadURLCode: "one-time"},
+		m := l.startMachine(2, map[uint8]string{world.MetaDownloadURLCode: "one-time"},
 			"talos.config=http://manager.sim/config?uuid=${uuid}&mac=${mac}&code=${CODE}&serial=${serial}")
-		l.until("three tries", func(context.Context) bool { return len(l.server.asked()) >= 3 })
-		q, err := url.ParseQuery(l.server.asked()[0])
+		l.eventually("three tries", func(context.Context) bool { return len(l.server.receivedQueries()) >= 3 })
+		q, err := url.ParseQuery(l.server.receivedQueries()[0])
 		if err != nil || q.Get("uuid") != m.UUID || q.Get("code") != "one-time" || q.Get("mac") != m.MAC || q.Get("serial") != m.Serial {
-			t.Errorf("query %q", l.server.asked()[0])
+			t.Errorf("query %q", l.server.receivedQueries()[0])
 		}
 		if !strings.HasPrefix(l.server.from[0], "10.5.0.2:") {
 			t.Errorf("asked from %s", l.server.from[0])
 		}
-		l.server.give(func(w http.ResponseWriter, _ *http.Request) { w.Write(l.controlPlane(m)) })
-		c := l.answers(m)
+		l.server.setHandler(func(w http.ResponseWriter, _ *http.Request) { w.Write(l.controlPlaneConfig(m)) })
+		c := l.waitForAPI(m)
 		v, err := c.Version(context.Background())
 		if err != nil || v.GetMessages()[0].GetVersion().GetTag() != "v1.13.9" {
 			t.Errorf("version %v %v", v, err)
@@ -43,16 +43,16 @@ func TestANodeInMaintenanceTakesAConfigAndComesBackWithTheClustersCertificate(t 
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		m := l.machine(2, nil)
-		c := l.maintenance(m)
+		m := l.startMachine(2, nil)
+		c := l.waitForMaintenance(m)
 		_, err := c.MachineClient.Reboot(context.Background(), &machine.RebootRequest{})
 		if status.Code(err) != codes.PermissionDenied {
 			t.Errorf("reboot in maintenance: %v", err)
 		}
-		if r := l.apply(c, l.controlPlane(m)); r.GetMode() != machine.ApplyConfigurationRequest_NO_REBOOT || r.GetModeDetails() != "Applied configuration without a reboot" {
+		if r := l.apply(c, l.controlPlaneConfig(m)); r.GetMode() != machine.ApplyConfigurationRequest_NO_REBOOT || r.GetModeDetails() != "Applied configuration without a reboot" {
 			t.Errorf("apply: %v", r)
 		}
-		l.answers(m)
+		l.waitForAPI(m)
 	})
 }
 
@@ -60,18 +60,18 @@ func TestBootstrapWorksOnceAndMakesKubernetes(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		_, c := l.configured(2, l.controlPlane)
-		ctx, cancel := context.WithTimeout(context.Background(), slower*200*time.Millisecond)
+		_, c := l.startConfiguredMachine(2, l.controlPlaneConfig)
+		ctx, cancel := context.WithTimeout(context.Background(), raceSlowdown*200*time.Millisecond)
 		defer cancel()
 		if _, err := c.EtcdMemberList(ctx, &machine.EtcdMemberListRequest{}); status.Code(err) != codes.DeadlineExceeded {
 			t.Errorf("members before bootstrap: %v", err)
 		}
 		l.bootstrap(c, &machine.BootstrapRequest{})
-		l.until("the data directory", func(ctx context.Context) bool {
+		l.eventually("the data directory", func(ctx context.Context) bool {
 			err := c.Bootstrap(ctx, &machine.BootstrapRequest{})
 			return status.Code(err) == codes.AlreadyExists && status.Convert(err).Message() == "etcd data directory is not empty"
 		})
-		l.until("one member", func(context.Context) bool { return l.voters(c) == 1 })
-		l.until("a healthy node", func(ctx context.Context) bool { return stage(ctx, c) == "running true" })
+		l.eventually("one member", func(context.Context) bool { return l.countVoters(c) == 1 })
+		l.eventually("a healthy node", func(ctx context.Context) bool { return machineStage(ctx, c) == "running true" })
 	})
 }

@@ -17,16 +17,16 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/talosnode/resources"
 )
 
-// nodeStatus is what Kubernetes says of the node.
+// nodeStatus is the node's state as read from Kubernetes.
 type nodeStatus struct {
 	ready, unschedulable bool
 	labels, annotations  map[string]string
 	podCIDRs             []netip.Prefix
 }
 
-// watch keeps up to date what others say of the node and of the cluster. The Kubernetes API is asked with the
-// kubelet's rights as Talos' NodeStatusController does: often until the node is ready, seldom then.
-func (k *kubernetes) watch(ctx context.Context) {
+// watchNodeStatus keeps the node's Kubernetes status and discovery data up to date. Like Talos' NodeStatusController, it queries
+// Kubernetes with the kubelet's rights: often until the node is ready, then rarely.
+func (k *kubeRuntime) watchNodeStatus(ctx context.Context) {
 	n := k.node
 	var client *http.Client
 	defer func() {
@@ -34,51 +34,51 @@ func (k *kubernetes) watch(ctx context.Context) {
 			client.CloseIdleConnections()
 		}
 	}()
-	asked, told, changes := time.Time{}, time.Time{}, 0
-	for n.rest(ctx, k.pace()) {
-		if now := n.env.Clusters.changesOf(n); now != changes && time.Since(told) >= n.slowly(discoveryPace) {
-			changes, told = now, time.Now()
-			n.publish()
+	lastFetch, lastPublish, changes := time.Time{}, time.Time{}, 0
+	for n.waitPollInterval(ctx, k.statusInterval()) {
+		if now := n.env.Clusters.discoveryVersion(n); now != changes && time.Since(lastPublish) >= n.slowPollInterval(discoveryInterval) {
+			changes, lastPublish = now, time.Now()
+			n.schedulePublish()
 		}
 		if client == nil && n.env.Kubernetes != nil {
-			client = k.client()
+			client = k.newKubeletClient()
 		}
-		if client != nil && time.Since(asked) >= k.patience() {
-			k.look(ctx, client)
-			asked = time.Now()
+		if client != nil && time.Since(lastFetch) >= k.statusTTL() {
+			k.refreshNodeStatus(ctx, client)
+			lastFetch = time.Now()
 		}
-		n.status.tick()
+		n.status.poll()
 	}
 }
 
-// ready says whether the node was ready when Kubernetes was last asked.
-func (k *kubernetes) ready() bool {
+// isNodeReady reports whether the node was ready at the last query.
+func (k *kubeRuntime) isNodeReady() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.status != nil && k.status.ready
 }
 
-// pace is how often the node looks at itself: a control plane must notice that its pods fail.
-func (k *kubernetes) pace() time.Duration {
+// statusInterval returns how often the node checks its own status. A control plane must notice quickly when its pods fail.
+func (k *kubeRuntime) statusInterval() time.Duration {
 	switch {
-	case !k.ready():
+	case !k.isNodeReady():
 		return time.Second
-	case k.node.controlPlane():
+	case k.node.isControlPlane():
 		return 2 * time.Second
 	}
 	return 20 * time.Second
 }
 
-// patience is how long an answer of Kubernetes is good for.
-func (k *kubernetes) patience() time.Duration {
-	if !k.ready() {
+// statusTTL returns how long a status from Kubernetes is reused.
+func (k *kubeRuntime) statusTTL() time.Duration {
+	if !k.isNodeReady() {
 		return 0
 	}
-	return k.node.slowly(20 * time.Second)
+	return k.node.slowPollInterval(20 * time.Second)
 }
 
-func (k *kubernetes) look(ctx context.Context, client *http.Client) {
-	found, err := k.ask(ctx, client)
+func (k *kubeRuntime) refreshNodeStatus(ctx context.Context, client *http.Client) {
+	found, err := k.fetchNodeStatus(ctx, client)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if err == nil {
@@ -86,15 +86,15 @@ func (k *kubernetes) look(ctx context.Context, client *http.Client) {
 	}
 }
 
-// client has a certificate as the kubelet's, once a control plane can sign it.
-func (k *kubernetes) client() *http.Client {
+// newKubeletClient returns a client with a kubelet certificate, or nil until a control plane can sign one.
+func (k *kubeRuntime) newKubeletClient() *http.Client {
 	n := k.node
-	ca := n.env.Clusters.kubeCA(n)
+	ca := n.env.Clusters.findKubeCA(n)
 	if ca == nil {
 		return nil
 	}
 
-	pair, err := issue(ca, kubeLifetime, stdx509.KeyUsageDigitalSignature, []stdx509.ExtKeyUsage{stdx509.ExtKeyUsageClientAuth},
+	pair, err := issueCert(ca, kubeCertLifetime, stdx509.KeyUsageDigitalSignature, []stdx509.ExtKeyUsage{stdx509.ExtKeyUsageClientAuth},
 		x509.CommonName("system:node:"+k.nodeName()), x509.Organization("system:nodes"))
 	if err != nil {
 		return nil
@@ -116,18 +116,18 @@ func (k *kubernetes) client() *http.Client {
 	}}
 }
 
-var errNoAnswer = errors.New("the Kubernetes API does not answer")
+var errAPIUnavailable = errors.New("the Kubernetes API does not answer")
 
-func (k *kubernetes) ask(ctx context.Context, client *http.Client) (*nodeStatus, error) {
+func (k *kubeRuntime) fetchNodeStatus(ctx context.Context, client *http.Client) (*nodeStatus, error) {
 	n := k.node
-	server, _ := n.env.Clusters.apiServer(n)
+	server, _ := n.env.Clusters.findAPIServer(n)
 	if server == nil {
-		return nil, errNoAnswer
+		return nil, errAPIUnavailable
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, max(n.w.Real(10*time.Second), time.Second))
 	defer cancel()
-	where := "https://" + net.JoinHostPort(server.address().String(), "6443") + "/api/v1/nodes/" + k.nodeName()
+	where := "https://" + net.JoinHostPort(server.primaryAddress().String(), "6443") + "/api/v1/nodes/" + k.nodeName()
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, where, nil)
 	if err != nil {
 		return nil, err
@@ -143,12 +143,12 @@ func (k *kubernetes) ask(ctx context.Context, client *http.Client) (*nodeStatus,
 		return nil, nil
 	}
 	if answer.StatusCode != http.StatusOK {
-		return nil, errNoAnswer
+		return nil, errAPIUnavailable
 	}
 	return decodeNode(json.NewDecoder(answer.Body))
 }
 
-// decodeNode reads the little of a Node that Talos shows.
+// decodeNode decodes the few Node fields that Talos shows.
 func decodeNode(d *json.Decoder) (*nodeStatus, error) {
 	var o struct {
 		Metadata struct {
@@ -183,39 +183,38 @@ func decodeNode(d *json.Decoder) (*nodeStatus, error) {
 	return s, nil
 }
 
-// view is what COSI shows of the node and its static pods.
-func (k *kubernetes) view() (*resources.NodeStatus, []resources.StaticPod) {
+// view returns the node status and static pods for the COSI resources.
+func (k *kubeRuntime) view() (*resources.NodeStatus, []resources.StaticPod) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	var node *resources.NodeStatus
 	if s := k.status; s != nil {
 		node = &resources.NodeStatus{Ready: s.ready, Unschedulable: s.unschedulable, Labels: s.labels, Annotations: s.annotations, PodCIDRs: s.podCIDRs}
 	}
-	if !k.node.controlPlane() {
+	if !k.node.isControlPlane() {
 		return node, nil
 	}
-	return node, k.parts.view(k.serves != "", k.lost.IsZero(), k.since)
+	return node, k.staticPods.view(k.servingKey != "", k.quorumLostAt.IsZero(), k.servingSince)
 }
 
-var staticPods = []string{"kube-apiserver", "kube-controller-manager", "kube-scheduler"}
+var staticPodNames = []string{"kube-apiserver", "kube-controller-manager", "kube-scheduler"}
 
-// podView are the pods whose containers run here.
-func (k *kubernetes) podView() []host.Pod {
-	if k.serving() == "" {
+func (k *kubeRuntime) runningPods() []host.Pod {
+	if k.servingCluster() == "" {
 		return nil
 	}
 	var pods []host.Pod
-	for i, name := range staticPods {
+	for i, name := range staticPodNames {
 		pods = append(pods, host.Pod{
 			Namespace: "kube-system", Name: name + "-" + k.nodeName(),
-			Containers: []host.Container{{Name: name, Image: k.images()[name], PID: int32(430 + i)}},
+			Containers: []host.Container{{Name: name, Image: k.currentImages()[name], PID: int32(430 + i)}},
 		})
 	}
 	return pods
 }
 
-// known says whether Kubernetes has the node.
-func (k *kubernetes) known() bool {
+// isRegistered reports whether Kubernetes has the Node. It is always true without a simulated Kubernetes.
+func (k *kubeRuntime) isRegistered() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.status != nil || k.node.env.Kubernetes == nil

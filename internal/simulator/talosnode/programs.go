@@ -13,17 +13,17 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// programsTable says which flags, feature gates and admission plugins each minor of Kubernetes has.
+// programsTable lists the flags, feature gates and admission plugins of each Kubernetes minor.
 //
 //go:embed programs.txt
 var programsTable string
 
-// kubeRelease is what the programs of one minor of Kubernetes know.
+// kubeRelease lists the flags, gates and plugins that one Kubernetes minor supports.
 type kubeRelease struct {
-	minor int
-	names map[string][]string // flags by program, and the admission plugins as "plugin"
-	types map[string]string   // of the values of flags, by "program flag"; only the simple ones
-	gates map[string]gateSpec
+	minor     int
+	names     map[string][]string // flags by program, and the admission plugins as "plugin"
+	flagTypes map[string]string   // by "program flag"; simple types only
+	gates     map[string]gateSpec
 }
 
 type gateSpec struct {
@@ -32,7 +32,7 @@ type gateSpec struct {
 	needs      []string
 }
 
-// kubeReleases has them by minor. The minors of etcd 3 are among them, with its flags only.
+// kubeReleases returns the releases by minor. It also contains the etcd 3.x minors, with flags only.
 var kubeReleases = sync.OnceValue(func() map[int]*kubeRelease {
 	all := map[int]*kubeRelease{}
 	for line := range strings.Lines(programsTable) {
@@ -50,21 +50,21 @@ var kubeReleases = sync.OnceValue(func() map[int]*kubeRelease {
 				all[m].gates[f[1]] = gateSpec{f[4], f[5] == "true", f[6] == "locked", f[7:]}
 			} else {
 				all[m].names[f[0]] = append(all[m].names[f[0]], f[1])
-				all[m].types[f[0]+" "+f[1]] = strings.Join(f[4:], "")
+				all[m].flagTypes[f[0]+" "+f[1]] = strings.Join(f[4:], "")
 			}
 		}
 	}
 	return all
 })
 
-// start returns the error that a program ends with when it gets these arguments, and these gates in its config file. Of other flags it
-// checks names and simple types, but not what their values mean.
-func (r *kubeRelease) start(program string, args []string, configured map[string]bool) error {
+// checkStartup returns the error with which a program exits, given these arguments and the gates in its config file. For most
+// flags it checks only the name and simple types, not the meaning of the value.
+func (r *kubeRelease) checkStartup(program string, args []string, fileGates map[string]bool) error {
 	flags, err := r.parseFlags(program, args)
 	if err != nil {
 		return err
 	}
-	emulated, err := r.emulate(flags["emulated-version"])
+	emulated, err := r.emulatedRelease(flags["emulated-version"])
 	if err != nil {
 		return err
 	}
@@ -74,9 +74,9 @@ func (r *kubeRelease) start(program string, args []string, configured map[string
 	}
 
 	gates := map[string]bool{}
-	maps.Copy(gates, configured)
+	maps.Copy(gates, fileGates)
 	maps.Copy(gates, given)
-	if err := r.setGates(gates, emulated); err != nil {
+	if err := r.validateGates(gates, emulated); err != nil {
 		return err
 	}
 	return r.validatePlugins(flags)
@@ -94,7 +94,7 @@ func (r *kubeRelease) parseFlags(program string, args []string) (map[string][]st
 		if !slices.Contains(r.names[program], name) {
 			return nil, fmt.Errorf("unknown flag: --%s", written)
 		}
-		if err := parseValue(name, r.types[program+" "+name], value); err != nil {
+		if err := checkFlagValue(name, r.flagTypes[program+" "+name], value); err != nil {
 			return nil, err
 		}
 		flags[name] = append(flags[name], value)
@@ -102,8 +102,8 @@ func (r *kubeRelease) parseFlags(program string, args []string) (map[string][]st
 	return flags, nil
 }
 
-// parseValue has pflag read the value of a flag.
-func parseValue(name, valueType, value string) error {
+// checkFlagValue parses a flag's value with pflag.
+func checkFlagValue(name, valueType, value string) error {
 	set := pflag.NewFlagSet("", pflag.ContinueOnError)
 	switch valueType {
 	case "bool":
@@ -122,19 +122,19 @@ func parseValue(name, valueType, value string) error {
 	return set.Set(name, value)
 }
 
-// emulate returns the release that --emulated-version names (component-base/compatibility/version.go).
-func (r *kubeRelease) emulate(values []string) (*kubeRelease, error) {
+// emulatedRelease returns the release that --emulated-version names (component-base/compatibility/version.go).
+func (r *kubeRelease) emulatedRelease(values []string) (*kubeRelease, error) {
 	if len(values) == 0 || values[0] == "" {
 		return r, nil
 	}
 	version, oldest := strings.TrimPrefix(values[0], "kube="), max(31, r.minor-3)
-	if m := minor("v" + strings.TrimPrefix(version, "v") + ".0"); oldest <= m && m <= r.minor {
+	if m := minorVersion("v" + strings.TrimPrefix(version, "v") + ".0"); oldest <= m && m <= r.minor {
 		return kubeReleases()[m], nil
 	}
 	return nil, fmt.Errorf("emulation version %s is not between [1.%d, 1.%d.0]", version, oldest, r.minor)
 }
 
-// parseGates reads the values of --feature-gates. Programs that can emulate a version take a component before each gate
+// parseGates parses the values of --feature-gates. Programs that can emulate a version accept a component prefix on each gate
 // (component-base/compatibility/registry.go).
 func parseGates(values []string, components bool) (map[string]bool, error) {
 	gates, used := map[string]bool{}, map[string]bool{}
@@ -167,8 +167,8 @@ func parseGates(values []string, components bool) (map[string]bool, error) {
 	return gates, nil
 }
 
-// setGates follows unsafeSetFromMap in component-base/featuregate/feature_gate.go.
-func (r *kubeRelease) setGates(gates map[string]bool, emulated *kubeRelease) error {
+// validateGates follows unsafeSetFromMap in component-base/featuregate/feature_gate.go.
+func (r *kubeRelease) validateGates(gates map[string]bool, emulated *kubeRelease) error {
 	for _, name := range slices.Sorted(maps.Keys(gates)) {
 		own, known := r.gates[name]
 		spec, existed := emulated.gates[name]
@@ -220,7 +220,7 @@ func (r *kubeRelease) validatePlugins(flags map[string][]string) error {
 	return nil
 }
 
-// splitList returns the items of a flag that may be repeated and takes a list with commas. It skips empty ones.
+// splitList returns the non-empty items of a repeatable, comma-separated flag.
 func splitList(values []string) []string {
 	return strings.FieldsFunc(strings.Join(values, ","), func(r rune) bool { return r == ',' })
 }

@@ -14,11 +14,11 @@ import (
 	"github.com/talos-manager/talos-manager/internal/skip"
 )
 
-// realMinor is the minor that tools/kube-apiserver builds.
+// realMinor is the Kubernetes minor that tools/kube-apiserver builds.
 const realMinor = 36
 
-// realAPIServer returns a function that runs the real kube-apiserver and returns its output. It has no etcd and no port, so it always ends
-// after it has checked its arguments.
+// realAPIServer returns a function that runs the real kube-apiserver and returns its output. Without etcd or a port, it always
+// exits after checking its arguments.
 func realAPIServer(t *testing.T) func(args ...string) string {
 	t.Helper()
 	path := cmp.Or(os.Getenv("TALOS_MANAGER_KUBE_APISERVER"), filepath.Join("..", "..", "..", "bin", "kube-apiserver", "kube-apiserver"))
@@ -45,8 +45,8 @@ func TestTheAPIServerRefusesTheSameArgumentsAsTheRealOne(t *testing.T) {
 	for _, match := range regexp.MustCompile(`FLAG: --([\w-]+)=`).FindAllStringSubmatch(out, -1) {
 		flags = append(flags, match[1])
 	}
-	if slices.Sort(flags); !slices.Equal(flags, r.names[apiServer]) {
-		t.Errorf("the real one has the flags\n%v, the simulated one\n%v", flags, r.names[apiServer])
+	if slices.Sort(flags); !slices.Equal(flags, r.names[apiServerPod]) {
+		t.Errorf("the real one has the flags\n%v, the simulated one\n%v", flags, r.names[apiServerPod])
 	}
 	_, noEtcd, _ := strings.Cut(out, `"command failed"`)
 
@@ -76,7 +76,7 @@ func TestTheAPIServerRefusesTheSameArgumentsAsTheRealOne(t *testing.T) {
 		"--enable-admission-plugins=NodeRestriction --admission-control=Priority",
 	} {
 		args := strings.Fields(line)
-		out, err := run(args...), r.start(apiServer, args, nil)
+		out, err := run(args...), r.checkStartup(apiServerPod, args, nil)
 		if err == nil && !strings.HasSuffix(out, noEtcd) || err != nil && !strings.Contains(out, err.Error()) {
 			t.Errorf("%.200s: the simulated one says %v, the real one\n%s", line, err, out[max(0, len(out)-1500):])
 		}

@@ -18,19 +18,19 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-func TestPartsOfKubernetesStayDownWithANameThatTheirVersionLacks(t *testing.T) {
+func TestKubernetesComponentsStayDownWithANameThatTheirVersionLacks(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		m, c := l.configured(2, l.controlPlane)
-		good := l.controlPlane(m)
+		m, c := l.startConfiguredMachine(2, l.controlPlaneConfig)
+		good := l.controlPlaneConfig(m)
 		apply := func(config []byte) {
-			if _, err := l.send(c, config, "NO_REBOOT", false); err != nil {
+			if _, err := l.applyWithMode(c, config, "NO_REBOOT", false); err != nil {
 				t.Fatal(err)
 			}
 		}
 		l.bootstrap(c, &machine.BootstrapRequest{})
-		l.until("all parts to run", func(ctx context.Context) bool { return failures(ctx, c) == "" })
+		l.eventually("all parts to run", func(ctx context.Context) bool { return componentFailures(ctx, c) == "" })
 
 		for _, tc := range []struct{ patch, want string }{
 			{"cluster: {apiServer: {extraArgs: {feature-gates: CSIMigration=true}}}", "CrashLoopBackOff container=kube-apiserver"},
@@ -42,7 +42,7 @@ func TestPartsOfKubernetesStayDownWithANameThatTheirVersionLacks(t *testing.T) {
 		} {
 			apply(withPatch(t, good, tc.patch))
 			time.Sleep(l.world.Real(3 * time.Minute))
-			got := failures(t.Context(), c)
+			got := componentFailures(t.Context(), c)
 			for _, word := range strings.Fields(tc.want) {
 				if !strings.Contains(got, word) {
 					t.Errorf("%s: the node reports %q, want %q", tc.patch, got, tc.want)
@@ -50,7 +50,7 @@ func TestPartsOfKubernetesStayDownWithANameThatTheirVersionLacks(t *testing.T) {
 				}
 			}
 			apply(good)
-			l.until("all parts to run again after "+tc.patch, func(ctx context.Context) bool { return failures(ctx, c) == "" })
+			l.eventually("all parts to run again after "+tc.patch, func(ctx context.Context) bool { return componentFailures(ctx, c) == "" })
 		}
 	})
 }
@@ -72,8 +72,8 @@ func withPatch(t *testing.T, config []byte, text string) []byte {
 	return data
 }
 
-// failures returns what a control plane says about its kubelet and static pods that do not run, "" if all do.
-func failures(ctx context.Context, c *client.Client) string {
+// componentFailures describes a control plane's kubelet and static pods that are not running, or returns "".
+func componentFailures(ctx context.Context, c *client.Client) string {
 	kubelet, err := c.ServiceInfo(ctx, "kubelet")
 	if err != nil || len(kubelet) == 0 {
 		return "no kubelet"
@@ -100,8 +100,8 @@ func TestEtcdStaysDownWithAFlagThatItsVersionLacks(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.14.1")
-		_, c := l.configured(2, func(m *world.Machine) []byte {
-			return withPatch(t, l.controlPlane(m), "cluster: {etcd: {extraArgs: {experimental-compaction-batch-limit: '9'}}}")
+		_, c := l.startConfiguredMachine(2, func(m *world.Machine) []byte {
+			return withPatch(t, l.controlPlaneConfig(m), "cluster: {etcd: {extraArgs: {experimental-compaction-batch-limit: '9'}}}")
 		})
 		l.bootstrap(c, &machine.BootstrapRequest{})
 		time.Sleep(l.world.Real(3 * time.Minute))

@@ -13,18 +13,18 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// This file finds or makes one volume. Source: locate.go, disk.go and partition.go in talos controllers/block/internal/volumes.
+// This file locates or creates one volume. Source: locate.go, disk.go and partition.go in talos controllers/block/internal/volumes.
 
-// findVolume returns where a volume is, or a zero placement if it has to be made.
-func (n *node) findVolume(v declaration) (resources.Placement, error) {
-	if v.whole {
-		return n.findWhole(v)
+// findVolume returns a volume's location, or a zero placement if it must be created.
+func (n *node) findVolume(v volumeSpec) (resources.Placement, error) {
+	if v.wholeDisk {
+		return n.findDiskVolume(v)
 	}
 	if v.device != "" {
-		return n.findByIndex(v)
+		return n.findPartitionByIndex(v)
 	}
 
-	d := n.holder(v.Label)
+	d := n.diskWithPartition(v.Label)
 	if d == nil {
 		return resources.Placement{}, nil
 	}
@@ -36,8 +36,9 @@ func (n *node) findVolume(v declaration) (resources.Placement, error) {
 	return formatPartition(v, d)
 }
 
-// findWhole takes the matching disk, whatever is on it. Talos evaluates the selector without system_disk here.
-func (n *node) findWhole(v declaration) (resources.Placement, error) {
+// findDiskVolume locates a whole-disk volume by its selector, and formats the disk if it is blank. Talos evaluates the selector
+// without system_disk here.
+func (n *node) findDiskVolume(v volumeSpec) (resources.Placement, error) {
 	disks, err := n.selectDisks(v.selector, false)
 	if err != nil || len(disks) == 0 {
 		return resources.Placement{}, err
@@ -51,7 +52,7 @@ func (n *node) findWhole(v declaration) (resources.Placement, error) {
 	}
 
 	d := disks[0]
-	switch found := contentOf(d); found {
+	switch found := probeDisk(d); found {
 	case "":
 		fs := world.Volume{Kind: "xfs", UUID: n.bootID}
 		err = fs.Write(d, 0, d.SizeBytes)
@@ -62,8 +63,8 @@ func (n *node) findWhole(v declaration) (resources.Placement, error) {
 	return resources.Placement{Phase: block.VolumePhaseReady, Disk: d.Name}, err
 }
 
-// findByIndex takes the partition of machine.disks by its number, whatever it was made for.
-func (n *node) findByIndex(v declaration) (resources.Placement, error) {
+// findPartitionByIndex locates a machine.disks partition by number, regardless of what it was created for.
+func (n *node) findPartitionByIndex(v volumeSpec) (resources.Placement, error) {
 	d := resources.DiskAt(n.machine, v.device)
 	if d == nil {
 		return resources.Placement{}, fmt.Errorf("error resolving device path: lstat %s: no such file or directory", v.device)
@@ -81,42 +82,42 @@ func (n *node) findByIndex(v declaration) (resources.Placement, error) {
 	return resources.Placement{}, nil
 }
 
-// createVolume makes a partition on the first candidate that has room for it.
-func (n *node) createVolume(v declaration) (resources.Placement, error) {
+// createVolume creates a partition on the first candidate disk with enough space.
+func (n *node) createVolume(v volumeSpec) (resources.Placement, error) {
 	disks, err := n.candidateDisks(v)
 	if err != nil {
 		return resources.Placement{}, err
 	}
-	small, foreign := 0, 0
+	small, wrongFormat := 0, 0
 	for _, d := range disks {
-		switch found := contentOf(d); {
+		switch found := probeDisk(d); {
 		case found != "" && found != "gpt":
-			foreign++
+			wrongFormat++
 		case uint64(world.Room(d)) < v.MinSize:
 			small++
 		default:
-			return createOn(v, d)
+			return createPartition(v, d)
 		}
 	}
 
 	switch {
-	case minor(n.info.Version) < 11:
+	case minorVersion(n.info.Version) < 11:
 		err = errors.New("no disks matched for volume")
 	case len(disks) == 0:
 		err = errors.New("no disks matched selector for volume")
 	default:
 		err = fmt.Errorf("no disks matched for volume (%d matched selector): %d have not enough space, %d have wrong format, 0 have other issues",
-			len(disks), small, foreign)
+			len(disks), small, wrongFormat)
 	}
 	return resources.Placement{}, err
 }
 
-func (n *node) candidateDisks(v declaration) ([]*world.Disk, error) {
+func (n *node) candidateDisks(v volumeSpec) ([]*world.Disk, error) {
 	switch {
 	case v.device != "":
 		return []*world.Disk{resources.DiskAt(n.machine, v.device)}, nil
 	case v.selector.IsZero():
-		return []*world.Disk{n.boot}, nil
+		return []*world.Disk{n.bootDisk}, nil
 	}
 	return n.selectDisks(v.selector, true)
 }
@@ -125,7 +126,7 @@ func (n *node) selectDisks(selector cel.Expression, withSystemDisk bool) (disks 
 	for i, d := range n.machine.Disks {
 		values := map[string]any{"disk": resources.DiskValue(i, d)}
 		if withSystemDisk {
-			values["system_disk"] = d == n.boot
+			values["system_disk"] = d == n.bootDisk
 		}
 		matches, err := selector.EvalBool(celenv.DiskLocator(), values)
 		if err != nil {
@@ -138,22 +139,22 @@ func (n *node) selectDisks(selector cel.Expression, withSystemDisk bool) (disks 
 	return disks, nil
 }
 
-func createOn(v declaration, d *world.Disk) (resources.Placement, error) {
-	room := uint64(world.Room(d))
-	size, err := v.ResolveMaxSize(room)
+func createPartition(v volumeSpec, d *world.Disk) (resources.Placement, error) {
+	free := uint64(world.Room(d))
+	size, err := v.ResolveMaxSize(free)
 	if err != nil {
 		return resources.Placement{}, fmt.Errorf("error creating partition: error resolving max size: %w", err)
 	}
-	if _, err := world.EnsurePartition(d, v.Label, int64(min(size, room))/world.Sector*world.Sector); err != nil {
+	if _, err := world.EnsurePartition(d, v.Label, int64(min(size, free))/world.Sector*world.Sector); err != nil {
 		return resources.Placement{}, fmt.Errorf("error creating partition: error allocating partition: %w", err)
 	}
 	return formatPartition(v, d)
 }
 
-// formatPartition gives a partition a file system if it has none. EPHEMERAL gets its own when it is mounted, perhaps encrypted.
-func formatPartition(v declaration, d *world.Disk) (resources.Placement, error) {
+// formatPartition gives a partition a file system if it has none. EPHEMERAL is formatted, and perhaps encrypted, when it is mounted.
+func formatPartition(v volumeSpec, d *world.Disk) (resources.Placement, error) {
 	placed := resources.Placement{Phase: block.VolumePhaseReady, Disk: d.Name, Label: v.Label}
-	if v.raw || v.id == ephemeral {
+	if v.raw || v.id == ephemeralLabel {
 		return placed, nil
 	}
 	mark, err := world.ReadFile(d, v.Label, plainFile)
@@ -163,8 +164,8 @@ func formatPartition(v declaration, d *world.Disk) (resources.Placement, error) 
 	return placed, err
 }
 
-// findExisting looks for the volume of an ExistingVolumeConfig, which Talos never makes.
-func (n *node) findExisting(selector cel.Expression) (resources.Placement, error) {
+// findExistingVolume locates the volume of an ExistingVolumeConfig, which Talos never creates.
+func (n *node) findExistingVolume(selector cel.Expression) (resources.Placement, error) {
 	for _, v := range resources.Discover(n.machine) {
 		i := slices.IndexFunc(n.machine.Disks, func(d *world.Disk) bool { return d.Name == v.Disk || d.Name == v.Name })
 		d := n.machine.Disks[i]
@@ -181,8 +182,8 @@ func (n *node) findExisting(selector cel.Expression) (resources.Placement, error
 	return resources.Placement{Phase: block.VolumePhaseMissing}, nil
 }
 
-// contentOf returns what blkid finds on a disk: gpt, a file system, or "".
-func contentOf(d *world.Disk) string {
+// probeDisk returns the type that blkid finds on a disk: gpt, a file system, or "".
+func probeDisk(d *world.Disk) string {
 	if _, err := world.ReadGPT(d, d.SizeBytes); err == nil {
 		return "gpt"
 	}

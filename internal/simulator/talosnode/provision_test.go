@@ -22,12 +22,12 @@ func volumeDocument(kind, name, fields string) string {
 	return fmt.Sprintf("---\n{apiVersion: v1alpha1, kind: %s, name: %s, %s}\n", kind+"VolumeConfig", name, fields)
 }
 
-func onDisk(match, sizes string) string {
+func provisioningYAML(match, sizes string) string {
 	return fmt.Sprintf("provisioning: {diskSelector: {match: '%s'}, %s}", match, sizes)
 }
 
-// withDisks starts a control plane with a system disk of 20 GiB and two blank disks of 50 GiB.
-func (l *lab) withDisks(documents string) (*world.Machine, *client.Client) {
+// startWithDisks starts a control plane with a 20 GiB system disk and two blank 50 GiB disks.
+func (l *lab) startWithDisks(documents string) (*world.Machine, *client.Client) {
 	blank := func(name string) *world.Disk {
 		return &world.Disk{Name: name, Serial: name, SizeBytes: 50 << 30, Transport: "sata"}
 	}
@@ -38,15 +38,15 @@ func (l *lab) withDisks(documents string) (*world.Machine, *client.Client) {
 		l.t.Fatal(err)
 	}
 	m.PowerOn()
-	return m, l.configure(m, l.withVolumes(m, documents))
+	return m, l.configure(m, l.configWithVolumes(m, documents))
 }
 
-func (l *lab) withVolumes(m *world.Machine, documents string) []byte {
+func (l *lab) configWithVolumes(m *world.Machine, documents string) []byte {
 	patch, err := configpatcher.LoadPatch([]byte(cmp.Or(documents, "machine: {}")))
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	out, err := configpatcher.Apply(configpatcher.WithBytes(l.controlPlane(m)), []configpatcher.Patch{patch})
+	out, err := configpatcher.Apply(configpatcher.WithBytes(l.controlPlaneConfig(m)), []configpatcher.Patch{patch})
 	if err != nil {
 		l.t.Fatal(err)
 	}
@@ -60,7 +60,7 @@ func (l *lab) withVolumes(m *world.Machine, documents string) []byte {
 // awaitVolume waits for a status such as "ready /dev/sda1 10 GiB" or "failed: why".
 func (l *lab) awaitVolume(c *client.Client, id, want string) {
 	l.t.Helper()
-	l.until(id+" to be "+want, func(ctx context.Context) bool {
+	l.eventually(id+" to be "+want, func(ctx context.Context) bool {
 		v, err := safe.StateGetByID[*block.VolumeStatus](ctx, c.COSI, id)
 		if err != nil {
 			return false
@@ -74,13 +74,13 @@ func (l *lab) awaitVolume(c *client.Client, id, want string) {
 	})
 }
 
-const noRoom = "failed: no disks matched for volume (1 matched selector): 1 have not enough space"
+const noSpaceStatus = "failed: no disks matched for volume (1 matched selector): 1 have not enough space"
 
 func TestVolumesAreMadeAsTalosMakesThem(t *testing.T) {
 	t.Parallel()
 	const sda = `disk.dev_path == "/dev/sda"`
 	whole := func(name, match string) string {
-		return volumeDocument("User", name, "volumeType: disk, "+onDisk(match, ""))
+		return volumeDocument("User", name, "volumeType: disk, "+provisioningYAML(match, ""))
 	}
 	for _, c := range []struct {
 		why, documents string
@@ -89,14 +89,14 @@ func TestVolumesAreMadeAsTalosMakesThem(t *testing.T) {
 	}{
 		{
 			why: "EPHEMERAL takes all room, and a failed volume holds back the next",
-			documents: volumeDocument("Raw", "a", onDisk("system_disk", "maxSize: 1GiB")) + volumeDocument("User", "b", onDisk(sda, "maxSize: 2GiB")) +
+			documents: volumeDocument("Raw", "a", provisioningYAML("system_disk", "maxSize: 1GiB")) + volumeDocument("User", "b", provisioningYAML(sda, "maxSize: 2GiB")) +
 				volumeDocument("Existing", "c", `discovery: {volumeSelector: {match: 'volume.partition_label == "old"'}}`),
-			want: map[string]string{"r-a": noRoom, "u-b": "waiting", "e-c": "missing"},
+			want: map[string]string{"r-a": noSpaceStatus, "u-b": "waiting", "e-c": "missing"},
 		},
 		{
 			why: "sizes are absolute, negative or relative, and small volumes come first",
 			documents: volumeDocument("", "EPHEMERAL", "provisioning: {maxSize: -8GiB}") + volumeDocument("", "ETCD", "provisioning: {maxSize: 2GiB}") +
-				volumeDocument("User", "a", onDisk("system_disk", "maxSize: 50%")) + volumeDocument("Swap", "b", onDisk("system_disk", "maxSize: 2GiB")) +
+				volumeDocument("User", "a", provisioningYAML("system_disk", "maxSize: 50%")) + volumeDocument("Swap", "b", provisioningYAML("system_disk", "maxSize: 2GiB")) +
 				whole("c", sda),
 			want: map[string]string{
 				"ETCD": "ready /dev/nvme0n1p6 2 GiB", "EPHEMERAL": "ready /dev/nvme0n1p7 10 GiB", "s-b": "ready /dev/nvme0n1p8 2 GiB",
@@ -111,29 +111,29 @@ func TestVolumesAreMadeAsTalosMakesThem(t *testing.T) {
 			},
 		},
 		{
-			why: "EPHEMERAL has no disk", documents: volumeDocument("", "EPHEMERAL", onDisk("disk.rotational", "")),
+			why: "EPHEMERAL has no disk", documents: volumeDocument("", "EPHEMERAL", provisioningYAML("disk.rotational", "")),
 			want: map[string]string{"EPHEMERAL": "failed: no disks matched selector for volume"}, stuck: true,
 		},
 		{
 			why: "ETCD without a maxSize comes before EPHEMERAL", documents: volumeDocument("", "ETCD", "provisioning: {minSize: 2GiB}"),
-			want: map[string]string{"EPHEMERAL": noRoom}, stuck: true,
+			want: map[string]string{"EPHEMERAL": noSpaceStatus}, stuck: true,
 		},
 		{
 			why:       "machine.disks waits for a failed volume",
-			documents: "machine: {disks: [{device: /dev/sda, partitions: [{mountpoint: /var/mnt/a}]}]}\n" + volumeDocument("Swap", "b", onDisk("system_disk", "maxSize: 2GiB")),
-			want:      map[string]string{"s-b": noRoom, "/dev/sda-1": "waiting"}, stuck: true,
+			documents: "machine: {disks: [{device: /dev/sda, partitions: [{mountpoint: /var/mnt/a}]}]}\n" + volumeDocument("Swap", "b", provisioningYAML("system_disk", "maxSize: 2GiB")),
+			want:      map[string]string{"s-b": noSpaceStatus, "/dev/sda-1": "waiting"}, stuck: true,
 		},
 	} {
 		t.Run(c.why, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				l := newLab(t, "v1.14.1")
-				_, node := l.withDisks(c.documents)
+				_, node := l.startWithDisks(c.documents)
 				for id, want := range c.want {
 					l.awaitVolume(node, id, want)
 				}
 				time.Sleep(l.world.Real(time.Minute))
-				if kubelet := l.service(t.Context(), node, "kubelet"); (kubelet == "") != c.stuck {
+				if kubelet := l.serviceState(t.Context(), node, "kubelet"); (kubelet == "") != c.stuck {
 					t.Errorf("the kubelet is %q", kubelet)
 				}
 			})
@@ -145,23 +145,23 @@ func TestOnlyAResetMakesEphemeralSmaller(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.14.1")
-		m, c := l.withDisks("")
+		m, c := l.startWithDisks("")
 		l.awaitVolume(c, "EPHEMERAL", "ready /dev/nvme0n1p6 20 GiB")
 		sized := func(size string) string { return volumeDocument("", "EPHEMERAL", "provisioning: {maxSize: "+size+"}") }
 		apply := func(documents string) {
-			request := &machine.ApplyConfigurationRequest{Data: l.withVolumes(m, documents), Mode: machine.ApplyConfigurationRequest_NO_REBOOT}
+			request := &machine.ApplyConfigurationRequest{Data: l.configWithVolumes(m, documents), Mode: machine.ApplyConfigurationRequest_NO_REBOOT}
 			if _, err := c.ApplyConfiguration(t.Context(), request); err != nil {
 				t.Fatal(err)
 			}
 		}
-		apply(sized("8GiB") + volumeDocument("User", "a", onDisk("system_disk", "minSize: 5GiB, grow: true")))
-		l.awaitVolume(c, "u-a", noRoom)
+		apply(sized("8GiB") + volumeDocument("User", "a", provisioningYAML("system_disk", "minSize: 5GiB, grow: true")))
+		l.awaitVolume(c, "u-a", noSpaceStatus)
 
-		l.until("the reset", func(context.Context) bool { return l.reset(c, false, wiped("EPHEMERAL")) == nil })
+		l.eventually("the reset", func(context.Context) bool { return l.reset(c, false, wipeSpec("EPHEMERAL")) == nil })
 		l.awaitVolume(c, "EPHEMERAL", "ready /dev/nvme0n1p6 8 GiB")
 		l.awaitVolume(c, "u-a", "ready /dev/nvme0n1p7 12 GiB")
 
-		// At a boot, a volume grows into the room behind it.
+		// At boot, a volume grows into the free space after it.
 		apply(sized("15GiB"))
 		m.PowerCut()
 		if err := world.DropPartition(m.Disks[0], "u-a"); err != nil {

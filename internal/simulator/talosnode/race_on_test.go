@@ -2,6 +2,6 @@
 
 package talosnode_test
 
-// slower is how much slower the race detector makes this program: pretend worlds run that much slower, and promises about
-// time are that much wider.
-const slower = 4
+// raceSlowdown is the factor by which the race detector slows the tests. Simulated worlds run that much slower, and timing
+// assertions are that much wider.
+const raceSlowdown = 4

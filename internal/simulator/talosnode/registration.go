@@ -12,20 +12,20 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// joinLabels returns the labels of the kubelet's flag --node-labels.
+// joinLabels returns the labels from the kubelet's --node-labels flag.
 func (n *node) joinLabels() map[string]string {
 	all := map[string]string{}
-	for _, label := range n.kubeletList("node-labels") {
+	for _, label := range n.kubeletListFlag("node-labels") {
 		key, value, _ := strings.Cut(label, "=")
 		all[strings.TrimSpace(key)] = strings.TrimSpace(value)
 	}
 	return all
 }
 
-// joinTaints returns the taints that the kubelet registers its node with. The flag replaces the field of the kubelet's config. Talos
-// adds the machine config's taints to that field since 1.14 (controllers/k8s/kubelet_spec.go).
+// joinTaints returns the taints that the kubelet registers its node with. The flag overrides the field in the kubelet's config.
+// Since 1.14 Talos adds the machine config's taints to that field (controllers/k8s/kubelet_spec.go).
 func (n *node) joinTaints() (all []world.Taint) {
-	for _, taint := range n.kubeletList("register-with-taints") {
+	for _, taint := range n.kubeletListFlag("register-with-taints") {
 		rest, effect, _ := strings.Cut(taint, ":")
 		key, value, _ := strings.Cut(rest, "=")
 		all = append(all, world.Taint{Key: key, Value: value, Effect: effect})
@@ -41,7 +41,7 @@ func (n *node) joinTaints() (all []world.Taint) {
 		text := func(name string) string { s, _ := fields[name].(string); return s }
 		all = append(all, world.Taint{Key: text("key"), Value: text("value"), Effect: text("effect")})
 	}
-	if minor(n.info.Version) < 14 || node == nil {
+	if minorVersion(n.info.Version) < 14 || node == nil {
 		return all
 	}
 
@@ -55,8 +55,8 @@ func (n *node) joinTaints() (all []world.Taint) {
 	return all
 }
 
-// kubeletList returns the items of a kubelet flag that takes a list with commas.
-func (n *node) kubeletList(flag string) []string {
+// kubeletListFlag returns the items of a comma-separated kubelet flag.
+func (n *node) kubeletListFlag(flag string) []string {
 	c := n.kube.kubeletSpec()
 	if c == nil {
 		return nil
@@ -65,11 +65,11 @@ func (n *node) kubeletList(flag string) []string {
 }
 
 // awaitCordon fails after a minute if Kubernetes has refused Talos' cordon (v1alpha1_sequencer_tasks.go, waitForNodeCordoned).
-func (k *kubernetes) awaitCordon(ctx context.Context) error {
+func (k *kubeRuntime) awaitCordon(ctx context.Context) error {
 	if !k.cordonRefused.Load() {
 		return nil
 	}
-	if err := k.node.pass(ctx, time.Minute); err != nil {
+	if err := k.node.sleepOrErr(ctx, time.Minute); err != nil {
 		return err
 	}
 	return context.DeadlineExceeded

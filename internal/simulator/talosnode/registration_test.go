@@ -42,10 +42,10 @@ func TestTheTaintsThatAWorkerJoinsWith(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				l := newLab(t, c.talos)
-				_, plane := l.configured(2, l.controlPlane)
+				_, plane := l.startConfiguredMachine(2, l.controlPlaneConfig)
 				l.bootstrap(plane, &machine.BootstrapRequest{})
-				_, worker := l.configured(3, func(m *world.Machine) []byte { return l.patched(l.worker(m), c.patch) })
-				l.until("a healthy worker", func(ctx context.Context) bool { return stage(ctx, worker) == "running true" })
+				_, worker := l.startConfiguredMachine(3, func(m *world.Machine) []byte { return l.patchConfig(l.workerConfig(m), c.patch) })
+				l.eventually("a healthy worker", func(ctx context.Context) bool { return machineStage(ctx, worker) == "running true" })
 				time.Sleep(l.world.Real(time.Minute))
 
 				workers, err := l.clientset(plane).CoreV1().Nodes().List(t.Context(), metav1.ListOptions{LabelSelector: "!node-role.kubernetes.io/control-plane"})

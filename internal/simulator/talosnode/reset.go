@@ -15,17 +15,17 @@ import (
 )
 
 // Reset implements machine.MachineServiceServer.
-func (v *server) Reset(ctx context.Context, in *machine.ResetRequest) (*machine.ResetResponse, error) {
+func (v *machineServer) Reset(ctx context.Context, in *machine.ResetRequest) (*machine.ResetResponse, error) {
 	n := v.node
 	if err := n.checkReset(in); err != nil {
 		return nil, err
 	}
-	labels, err := n.resetLabels(ctx, in.GetSystemPartitionsToWipe())
+	labels, err := n.volumesToWipe(ctx, in.GetSystemPartitionsToWipe())
 	if err != nil {
 		return nil, err
 	}
-	id := v.start(func(ctx context.Context) {
-		_ = n.sequencer.run(ctx, "reset", false, func() []phase { return n.reset(in, labels) })
+	id := v.startAsActor(func(ctx context.Context) {
+		_ = n.sequencer.run(ctx, "reset", false, func() []phase { return n.resetPhases(in, labels) })
 	})
 	return &machine.ResetResponse{Messages: []*machine.Reset{{ActorId: id}}}, nil
 }
@@ -37,7 +37,7 @@ func (n *node) checkReset(in *machine.ResetRequest) error {
 	if len(in.GetSystemPartitionsToWipe()) > 0 && in.GetMode() == machine.ResetRequest_USER_DISKS {
 		return fmt.Errorf("reset failed: invalid input, wipe mode USER_DISKS doesn't support SystemPartitionsToWipe parameter")
 	}
-	system := n.disk()
+	system := n.installDisk()
 	for _, path := range in.GetUserDisksToWipe() {
 		d := n.machine.Disk(trimDev(path))
 		switch {
@@ -50,17 +50,18 @@ func (n *node) checkReset(in *machine.ResetRequest) error {
 	return nil
 }
 
-// resetLabels are the volumes to wipe, of those that are named. One that is named without wipe is kept, and no other is wiped in its place.
-func (n *node) resetLabels(ctx context.Context, named []*machine.ResetPartitionSpec) (labels []string, err error) {
+// volumesToWipe returns the named volumes that have wipe set. Naming a volume without wipe keeps it, and does not cause any
+// other to be wiped.
+func (n *node) volumesToWipe(ctx context.Context, named []*machine.ResetPartitionSpec) (labels []string, err error) {
 	for _, p := range named {
-		v, err := safe.StateGetByID[*block.VolumeStatus](ctx, n.resources(), p.GetLabel())
+		v, err := safe.StateGetByID[*block.VolumeStatus](ctx, n.cosiState(), p.GetLabel())
 		if err != nil {
 			return nil, fmt.Errorf("failed to get volume status with label %q: %w", p.GetLabel(), err)
 		}
-		if v.TypedSpec().Location == "" && minor(n.info.Version) >= 14 { // a directory of EPHEMERAL
-			if !slices.ContainsFunc(named, func(o *machine.ResetPartitionSpec) bool { return o.GetLabel() == ephemeral && o.GetWipe() }) {
+		if v.TypedSpec().Location == "" && minorVersion(n.info.Version) >= 14 { // a directory on EPHEMERAL
+			if !slices.ContainsFunc(named, func(o *machine.ResetPartitionSpec) bool { return o.GetLabel() == ephemeralLabel && o.GetWipe() }) {
 				return nil, fmt.Errorf("failed to reset: volume %[1]q resides on volume %[2]q, and therefore %[1]q cannot be wiped without wiping %[2]q",
-					p.GetLabel(), ephemeral)
+					p.GetLabel(), ephemeralLabel)
 			}
 			continue
 		}
@@ -71,45 +72,45 @@ func (n *node) resetLabels(ctx context.Context, named []*machine.ResetPartitionS
 	return labels, nil
 }
 
-// reset wipes the system disk, or partitions of it.
-func (n *node) reset(r *machine.ResetRequest, labels []string) []phase {
-	n.goingDown(true)
+// resetPhases returns the sequence that wipes the system disk or some of its partitions.
+func (n *node) resetPhases(r *machine.ResetRequest, labels []string) []phase {
+	n.notifyShutdown(true)
 	var list []phase
 	if r.GetGraceful() {
-		list = append(list, one("drain", "cordonAndDrainNode", logged(n.drain)), one("cleanup", "removeAllPods", logged(n.stopAllPods)))
+		list = append(list, singleTaskPhase("drain", "cordonAndDrainNode", ignoreError(n.drain)), singleTaskPhase("cleanup", "removeAllPods", ignoreError(n.stopAllPods)))
 	} else {
-		list = append(list, one("cleanup", "stopAllPods", logged(n.stopAllPods)))
+		list = append(list, singleTaskPhase("cleanup", "stopAllPods", ignoreError(n.stopAllPods)))
 	}
 
-	list = append(list, one("dbus", "stopDBus", instant))
-	if r.GetGraceful() && n.controlPlane() {
-		list = append(list, one("leave", "leaveEtcd", n.etcd.leaveForGood))
+	list = append(list, singleTaskPhase("dbus", "stopDBus", noopTask))
+	if r.GetGraceful() && n.isControlPlane() {
+		list = append(list, singleTaskPhase("leave", "leaveEtcd", n.etcd.leaveAndWipe))
 	}
-	list = append(list, one("preReset", "sendResetSignal", instant))
+	list = append(list, singleTaskPhase("preReset", "sendResetSignal", noopTask))
 	kexec := len(labels) > 0
-	list = append(list, n.stopList(kexec)...)
-	list = append(list, one("forceCleanup", "forceCleanup", n.step))
+	list = append(list, n.stopPhases(kexec)...)
+	list = append(list, singleTaskPhase("forceCleanup", "forceCleanup", n.shortTask))
 
 	if r.GetMode() != machine.ResetRequest_USER_DISKS {
-		wipe := one("reset", "resetSystemDisk", n.wipeDisk(len(r.GetSystemPartitionsToWipe()) == 0))
+		wipe := singleTaskPhase("reset", "resetSystemDisk", n.wipeSystemDiskTask(len(r.GetSystemPartitionsToWipe()) == 0))
 		if len(labels) > 0 {
-			wipe = one("resetSpec", "resetSystemDiskSpec", n.wipeLabels(labels))
+			wipe = singleTaskPhase("resetSpec", "resetSystemDiskSpec", n.wipePartitionsTask(labels))
 		}
 		list = append(list, wipe)
 	}
 
 	if len(r.GetUserDisksToWipe()) > 0 && r.GetMode() != machine.ResetRequest_SYSTEM_DISK {
-		list = append(list, one("resetUserDisks", "resetUserDisks", n.wipeUserDisks(r.GetUserDisksToWipe())))
+		list = append(list, singleTaskPhase("resetUserDisks", "resetUserDisks", n.wipeUserDisksTask(r.GetUserDisksToWipe())))
 	}
 	if r.GetReboot() {
-		return append(list, one("reboot", "reboot", n.end(kexecOr(kexec))))
+		return append(list, singleTaskPhase("reboot", "reboot", n.haltTask(rebootKind(kexec))))
 	}
-	return append(list, one("shutdown", "shutdown", n.end(powersOff)))
+	return append(list, singleTaskPhase("shutdown", "shutdown", n.haltTask(haltPowerOff)))
 }
 
-// busy is why a reset fails: the node reboots with all its data.
-func (n *node) busy(ctx context.Context) error {
-	if err := n.pass(ctx, wipeTime); err != nil {
+// beginWipe waits for the wipe time and applies the ResetFails fault. After that error the node reboots with all its data.
+func (n *node) beginWipe(ctx context.Context) error {
+	if err := n.sleepOrErr(ctx, wipeTime); err != nil {
 		return err
 	}
 	if n.machine.TakeFault(func(f *world.Faults) *int { return &f.ResetFails }) {
@@ -118,43 +119,43 @@ func (n *node) busy(ctx context.Context) error {
 	return nil
 }
 
-// wipeDisk wipes the system disks, if the whole of them is wanted.
-func (n *node) wipeDisk(whole bool) func(context.Context) error {
+// wipeSystemDiskTask returns a task that wipes the system disks if whole is set.
+func (n *node) wipeSystemDiskTask(whole bool) func(context.Context) error {
 	return func(ctx context.Context) error {
-		if err := n.busy(ctx); err != nil || n.disk() == nil || !whole {
+		if err := n.beginWipe(ctx); err != nil || n.installDisk() == nil || !whole {
 			return err
 		}
 		for _, d := range n.systemDisks() {
 			d.Discard(0, d.SizeBytes)
 		}
-		n.etcd.forget()
+		n.etcd.reportDataLost()
 		return nil
 	}
 }
 
-// wipeLabels wipes partitions. META stays, but for what it says of a STATE that is gone.
-func (n *node) wipeLabels(labels []string) func(context.Context) error {
+// wipePartitionsTask returns a task that wipes partitions. META stays, except for the encryption settings of a wiped STATE.
+func (n *node) wipePartitionsTask(labels []string) func(context.Context) error {
 	return func(ctx context.Context) error {
-		if err := n.busy(ctx); err != nil {
+		if err := n.beginWipe(ctx); err != nil {
 			return err
 		}
-		etcd := n.etcdVolume()
+		etcd := n.etcdVolumeLabel()
 		for _, id := range labels {
 			if err := n.wipeVolume(id); err != nil {
 				return err
 			}
 		}
 		if slices.Contains(labels, etcd) {
-			n.etcd.forget()
+			n.etcd.reportDataLost()
 		}
-		if slices.Contains(labels, stateLabel) && !slices.Contains(labels, "META") && n.metaValue(stateEncryption) != "" {
-			return n.setMeta(stateEncryption, nil)
+		if slices.Contains(labels, stateLabel) && !slices.Contains(labels, "META") && n.metaValue(metaStateEncryption) != "" {
+			return n.setMeta(metaStateEncryption, nil)
 		}
 		return nil
 	}
 }
 
-func (n *node) wipeUserDisks(paths []string) func(context.Context) error {
+func (n *node) wipeUserDisksTask(paths []string) func(context.Context) error {
 	return func(ctx context.Context) error {
 		for _, p := range paths {
 			d := n.machine.Disk(strings.TrimPrefix(p, "/dev/"))
@@ -163,6 +164,6 @@ func (n *node) wipeUserDisks(paths []string) func(context.Context) error {
 			}
 			d.Discard(0, d.SizeBytes)
 		}
-		return n.pass(ctx, wipeTime)
+		return n.sleepOrErr(ctx, wipeTime)
 	}
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// bootID is another one after each boot.
+// bootID returns the kernel's boot ID, which changes with each boot.
 func (l *lab) bootID(ctx context.Context, c *client.Client) string {
 	r, err := c.Read(ctx, "/proc/sys/kernel/random/boot_id")
 	if err != nil {
@@ -35,7 +35,7 @@ func (l *lab) reset(c *client.Client, graceful bool, parts ...*machine.ResetPart
 	return err
 }
 
-func wiped(label string) *machine.ResetPartitionSpec {
+func wipeSpec(label string) *machine.ResetPartitionSpec {
 	return &machine.ResetPartitionSpec{Label: label, Wipe: true}
 }
 
@@ -43,12 +43,12 @@ func TestAResetWipesWhatIsNamedToBeWiped(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		_, _ = l.configured(2, l.controlPlane)
-		m, c := l.configured(6, l.worker)
+		_, _ = l.startConfiguredMachine(2, l.controlPlaneConfig)
+		m, c := l.startConfiguredMachine(6, l.workerConfig)
 		if err := c.MetaWrite(context.Background(), 12, []byte("stays")); err != nil {
 			t.Fatal(err)
 		}
-		if err := l.reset(c, false, wiped("nosuch")); err == nil || !strings.Contains(err.Error(), `failed to get volume status with label "nosuch"`) {
+		if err := l.reset(c, false, wipeSpec("nosuch")); err == nil || !strings.Contains(err.Error(), `failed to get volume status with label "nosuch"`) {
 			t.Errorf("an unknown label: %v", err)
 		}
 
@@ -58,44 +58,44 @@ func TestAResetWipesWhatIsNamedToBeWiped(t *testing.T) {
 			parts []*machine.ResetPartitionSpec
 		}{
 			{"a label without wipe", 0, []*machine.ResetPartitionSpec{{Label: "STATE"}}},
-			{"a reset that fails", 1, []*machine.ResetPartitionSpec{wiped("STATE"), wiped("EPHEMERAL")}},
+			{"a reset that fails", 1, []*machine.ResetPartitionSpec{wipeSpec("STATE"), wipeSpec("EPHEMERAL")}},
 		} {
 			before := l.bootID(context.Background(), c)
 			m.Fault(func(f *world.Faults) { f.ResetFails = step.fault })
 			if err := l.reset(c, false, step.parts...); err != nil {
 				t.Fatal(err)
 			}
-			l.until("another boot after "+step.why, func(ctx context.Context) bool {
+			l.eventually("another boot after "+step.why, func(ctx context.Context) bool {
 				id := l.bootID(ctx, c)
 				return id != "" && id != before
 			})
-			l.until("a kubelet after "+step.why, func(ctx context.Context) bool { return l.service(ctx, c, "kubelet") == "Running" })
+			l.eventually("a kubelet after "+step.why, func(ctx context.Context) bool { return l.serviceState(ctx, c, "kubelet") == "Running" })
 		}
 
-		if err := l.reset(c, false, wiped("STATE"), wiped("EPHEMERAL")); err != nil {
+		if err := l.reset(c, false, wipeSpec("STATE"), wipeSpec("EPHEMERAL")); err != nil {
 			t.Fatal(err)
 		}
-		l.maintenance(m)
-		if l.meta(m)[12] != "stays" {
-			t.Errorf("META is %v", l.meta(m))
+		l.waitForMaintenance(m)
+		if l.readMeta(m)[12] != "stays" {
+			t.Errorf("META is %v", l.readMeta(m))
 		}
 	})
 }
 
-func TestAControlPlaneThatJoinsTakesThePlaceOfItsName(t *testing.T) {
+func TestAJoiningControlPlaneReplacesTheMemberWithItsName(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		_, clients := l.trio()
-		twin := l.machine(5, nil)
-		l.configure(twin, l.config(configmachine.TypeControlPlane, "n4", "https://10.5.0.2:6443"))
-		l.until("the twin in place of the member that runs", func(context.Context) bool {
-			all := l.members(clients[0])
+		_, clients := l.startThreeControlPlanes()
+		twin := l.startMachine(5, nil)
+		l.configure(twin, l.generateConfig(configmachine.TypeControlPlane, "n4", "https://10.5.0.2:6443"))
+		l.eventually("the twin in place of the member that runs", func(context.Context) bool {
+			all := l.etcdMembers(clients[0])
 			return len(all) == 3 && slices.ContainsFunc(all, func(m *machine.EtcdMember) bool {
 				return m.GetHostname() == "n4" && !m.GetIsLearner() && m.GetPeerUrls()[0] == "https://10.5.0.5:2380"
 			})
 		})
-		l.until("an etcd that is no member any more", func(ctx context.Context) bool { return stage(ctx, clients[2]) == "running false" })
+		l.eventually("an etcd that is no member any more", func(ctx context.Context) bool { return machineStage(ctx, clients[2]) == "running false" })
 	})
 }
 
@@ -103,43 +103,44 @@ func TestAnotherNameAtTheSameAddressWaitsForTheOldMember(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		machines, clients := l.trio()
+		machines, clients := l.startThreeControlPlanes()
 		old, m := l.memberID(clients[0], "n4"), machines[2]
 		m.PowerCut()
 		if err := world.InstallImage(m.Disks[0], world.ImageSpec{Version: l.version, Arch: "amd64", Platform: "metal"}); err != nil {
 			t.Fatal(err)
 		}
 		m.PowerOn()
-		c := l.configure(m, l.config(configmachine.TypeControlPlane, "n9", "https://10.5.0.2:6443"))
-		l.until("an etcd that waits beside a running kubelet", func(ctx context.Context) bool {
-			return l.service(ctx, c, "etcd") == "Preparing" && l.service(ctx, c, "kubelet") == "Running"
+		c := l.configure(m, l.generateConfig(configmachine.TypeControlPlane, "n9", "https://10.5.0.2:6443"))
+		l.eventually("an etcd that waits beside a running kubelet", func(ctx context.Context) bool {
+			return l.serviceState(ctx, c, "etcd") == "Preparing" && l.serviceState(ctx, c, "kubelet") == "Running"
 		})
 		if _, err := clients[0].MachineClient.EtcdRemoveMemberByID(context.Background(), &machine.EtcdRemoveMemberByIDRequest{MemberId: old}); err != nil {
 			t.Fatal(err)
 		}
-		l.until("its vote", func(context.Context) bool { return l.voters(clients[0]) == 3 })
+		l.eventually("its vote", func(context.Context) bool { return l.countVoters(clients[0]) == 3 })
 	})
 }
 
-// A quorum that is lost for good comes back from what a survivor has: its data is wiped too, one begins with the snapshot, others join.
+// A permanently lost quorum is restored from a survivor's snapshot: the survivor is wiped too, one node bootstraps from the
+// snapshot, and the others join.
 func TestALostQuorumComesBackFromASurvivor(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		machines, clients := l.trio()
+		machines, clients := l.startThreeControlPlanes()
 		uid := l.nodeUID(clients[0])
 		machines[1].PowerCut()
 		machines[2].PowerCut()
 		machines[0].Fault(func(f *world.Faults) { f.SnapshotEnds = 1 })
-		half, whole := l.snapshots(clients[0]), l.snapshots(clients[0])
+		half, whole := l.takeSnapshot(clients[0]), l.takeSnapshot(clients[0])
 		if len(half) >= len(whole) {
 			t.Errorf("%d and %d bytes", len(half), len(whole))
 		}
 
-		if err := l.reset(clients[0], false, wiped("EPHEMERAL")); err != nil {
+		if err := l.reset(clients[0], false, wipeSpec("EPHEMERAL")); err != nil {
 			t.Fatal(err)
 		}
-		l.until("an etcd that waits", func(ctx context.Context) bool { return l.service(ctx, clients[0], "etcd") == "Preparing" })
+		l.eventually("an etcd that waits", func(ctx context.Context) bool { return l.serviceState(ctx, clients[0], "etcd") == "Preparing" })
 		for _, try := range []struct {
 			data   []byte
 			leaves string
@@ -148,10 +149,10 @@ func TestALostQuorumComesBackFromASurvivor(t *testing.T) {
 				t.Fatal(err)
 			}
 			l.bootstrap(clients[0], &machine.BootstrapRequest{RecoverEtcd: true})
-			l.until("an etcd that is "+try.leaves, func(ctx context.Context) bool { return l.service(ctx, clients[0], "etcd") == try.leaves })
+			l.eventually("an etcd that is "+try.leaves, func(ctx context.Context) bool { return l.serviceState(ctx, clients[0], "etcd") == try.leaves })
 		}
-		l.until("one voter", func(context.Context) bool { return l.voters(clients[0]) == 1 })
-		l.until("a running node", func(ctx context.Context) bool { return stage(ctx, clients[0]) == "running true" })
+		l.eventually("one voter", func(context.Context) bool { return l.countVoters(clients[0]) == 1 })
+		l.eventually("a running node", func(ctx context.Context) bool { return machineStage(ctx, clients[0]) == "running true" })
 		if after := l.nodeUID(clients[0]); after != uid {
 			t.Errorf("node was %s, is %s", uid, after)
 		}
@@ -161,12 +162,12 @@ func TestALostQuorumComesBackFromASurvivor(t *testing.T) {
 			t.Fatal(err)
 		}
 		other.PowerOn()
-		l.until("a second voter", func(context.Context) bool { return l.voters(clients[0]) == 2 })
+		l.eventually("a second voter", func(context.Context) bool { return l.countVoters(clients[0]) == 2 })
 	})
 }
 
-// snapshots gives a snapshot that the node says is whole.
-func (l *lab) snapshots(c *client.Client) []byte {
+// takeSnapshot returns a snapshot that the node reports as complete.
+func (l *lab) takeSnapshot(c *client.Client) []byte {
 	l.t.Helper()
 	r, err := c.EtcdSnapshot(context.Background(), &machine.EtcdSnapshotRequest{})
 	if err != nil {
@@ -193,29 +194,29 @@ func TestAnOlderEtcdDoesNotReadNewerData(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				l := newLab(t, "v1.13.9")
-				m, node := l.configured(2, l.controlPlane)
+				m, node := l.startConfiguredMachine(2, l.controlPlaneConfig)
 				l.bootstrap(node, &machine.BootstrapRequest{})
-				l.until("a voter", func(context.Context) bool { return l.voters(node) == 1 })
-				l.upgraded(node, "v1.14.1")
-				node = l.client(m)
-				l.until("data of etcd 3.7", func(ctx context.Context) bool { return l.storage(ctx, node) == "3.7.0" })
+				l.eventually("a voter", func(context.Context) bool { return l.countVoters(node) == 1 })
+				l.upgradeAndReboot(node, "v1.14.1")
+				node = l.newClient(m)
+				l.eventually("data of etcd 3.7", func(ctx context.Context) bool { return l.etcdStorageVersion(ctx, node) == "3.7.0" })
 
 				if c.downgrade {
 					if _, err := node.EtcdDowngradeEnable(context.Background(), &machine.EtcdDowngradeEnableRequest{Version: "3.6"}); err != nil {
 						t.Fatal(err)
 					}
-					if v := l.storage(context.Background(), node); v != "3.6.0" {
+					if v := l.etcdStorageVersion(context.Background(), node); v != "3.6.0" {
 						t.Errorf("data of etcd %s", v)
 					}
 				}
 				if _, err := node.MachineClient.Rollback(context.Background(), &machine.RollbackRequest{}); err != nil {
 					t.Fatal(err)
 				}
-				l.until("the old version", func(ctx context.Context) bool {
-					return l.tag(ctx, node) == "v1.13.9" && l.service(ctx, node, "etcd") == "Running"
+				l.eventually("the old version", func(ctx context.Context) bool {
+					return l.talosVersion(ctx, node) == "v1.13.9" && l.serviceState(ctx, node, "etcd") == "Running"
 				})
-				time.Sleep(l.world.Real(5 * time.Minute)) // long enough for what works
-				if now := stage(context.Background(), node); now != c.want {
+				time.Sleep(l.world.Real(5 * time.Minute)) // long enough for a working etcd to come up
+				if now := machineStage(context.Background(), node); now != c.want {
 					t.Errorf("the node is %s, want %s", now, c.want)
 				}
 			})
@@ -223,7 +224,7 @@ func TestAnOlderEtcdDoesNotReadNewerData(t *testing.T) {
 	}
 }
 
-func (l *lab) storage(ctx context.Context, c *client.Client) string {
+func (l *lab) etcdStorageVersion(ctx context.Context, c *client.Client) string {
 	s, err := c.EtcdStatus(ctx)
 	if err != nil {
 		return ""

@@ -11,9 +11,9 @@ import (
 	schedulerconfig "k8s.io/kube-scheduler/config/v1"
 )
 
-// schedulerConfigError returns the error that kube-scheduler ends with over its configuration, nil if it starts. It decodes
-// strictly, and knows a few of the rules in pkg/scheduler/apis/config/validation.
-func (k *kubernetes) schedulerConfigError() error {
+// schedulerConfigError returns the error with which kube-scheduler exits because of its configuration, or nil. It decodes
+// strictly and applies a few of the rules in pkg/scheduler/apis/config/validation.
+func (k *kubeRuntime) schedulerConfigError() error {
 	content, _ := k.schedulerFile()
 	if len(content) == 0 {
 		return nil
@@ -24,7 +24,7 @@ func (k *kubernetes) schedulerConfigError() error {
 	strict := talos.GTE(semver.Version{Major: 1, Minor: 13, Patch: 3})
 	var c schedulerconfig.KubeSchedulerConfiguration
 	err := runtime.DefaultUnstructuredConverter.FromUnstructuredWithValidation(content, &c, strict)
-	if err != nil && (minor(tagOf(k.wanted("kube-scheduler"))) < 37 || !onlyFieldsOf137(err)) {
+	if err != nil && (minorVersion(imageTag(k.desiredImage("kube-scheduler"))) < 37 || !isOnlyKube137Field(err)) {
 		return err
 	}
 
@@ -36,7 +36,7 @@ func (k *kubernetes) schedulerConfigError() error {
 			return fmt.Errorf("profiles[%d].schedulerName: Required value", i)
 		}
 		for j, plugin := range profile.PluginConfig {
-			if err := decodePluginArgs(plugin); err != nil {
+			if err := validatePluginArgs(plugin); err != nil {
 				return fmt.Errorf("decoding .profiles[%d].pluginConfig[%d]: decoding args for plugin %s: %w", i, j, plugin.Name, err)
 			}
 		}
@@ -44,14 +44,15 @@ func (k *kubernetes) schedulerConfigError() error {
 	return nil
 }
 
-// onlyFieldsOf137 reports whether all that the linked types lack is the field that Kubernetes 1.37 has added.
-func onlyFieldsOf137(err error) bool {
+// isOnlyKube137Field reports whether the only unknown field in err is podGroupPostFilter, which Kubernetes 1.37 added and the
+// linked types lack.
+func isOnlyKube137Field(err error) bool {
 	strict, ok := runtime.AsStrictDecodingError(err)
 	return ok && !slices.ContainsFunc(strict.Errors(), func(e error) bool { return !strings.HasSuffix(e.Error(), `.plugins.podGroupPostFilter"`) })
 }
 
-// decodePluginArgs skips plugins that Kubernetes does not have.
-func decodePluginArgs(plugin schedulerconfig.PluginConfig) error {
+// validatePluginArgs decodes a plugin's arguments strictly. It skips plugins that Kubernetes does not have.
+func validatePluginArgs(plugin schedulerconfig.PluginConfig) error {
 	scheme := runtime.NewScheme()
 	if err := schedulerconfig.AddToScheme(scheme); err != nil {
 		return err

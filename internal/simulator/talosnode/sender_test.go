@@ -12,14 +12,14 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// A node sends its logs as soon as somebody receives them, and goes on after a connection has ended. Only what services log has the tags.
+// A node sends its logs as soon as a receiver listens, and resumes after a connection breaks. Only service logs carry the tags.
 func TestANodeSendsItsLogs(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
 		const at = "10.5.9.9:5044"
-		l.configured(2, func(m *world.Machine) []byte {
-			text := strings.Replace(string(l.controlPlane(m)), "machine:\n", "machine:\n    logging:\n        destinations:\n            - endpoint: tcp://"+at+"/\n              format: json_lines\n              extraTags: {node: first}\n", 1)
+		l.startConfiguredMachine(2, func(m *world.Machine) []byte {
+			text := strings.Replace(string(l.controlPlaneConfig(m)), "machine:\n", "machine:\n    logging:\n        destinations:\n            - endpoint: tcp://"+at+"/\n              format: json_lines\n              extraTags: {node: first}\n", 1)
 			return []byte(text + "\n---\napiVersion: v1alpha1\nkind: KmsgLogConfig\nname: a\nurl: tcp://" + at + "/\n")
 		})
 		receiver, err := l.world.Net.Listen(at)
@@ -63,7 +63,7 @@ func TestANodeSendsItsLogs(t *testing.T) {
 				}()
 			}
 		}()
-		l.until("the logs", func(context.Context) bool {
+		l.eventually("the logs", func(context.Context) bool {
 			mu.Lock()
 			defer mu.Unlock()
 			return connections > 2 && kernel > 0 && services["kubelet"] > 3

@@ -26,7 +26,7 @@ type phase struct {
 type sequencer struct {
 	node *node
 
-	turn    sync.Mutex // of those who want to start a sequence
+	startMu sync.Mutex // serializes the starts of sequences
 	mu      sync.Mutex
 	current string
 	cancel  context.CancelFunc
@@ -35,8 +35,8 @@ type sequencer struct {
 
 func newSequencer(n *node) *sequencer { return &sequencer{node: n} }
 
-// takeOver tells which sequence may interrupt which (Talos' pkg/runtime/sequencer.go).
-func takeOver(running, wanted string) bool {
+// canInterrupt reports whether the wanted sequence may interrupt the running one (Talos' pkg/runtime/sequencer.go).
+func canInterrupt(running, wanted string) bool {
 	switch running {
 	case "":
 		return true
@@ -52,12 +52,12 @@ func takeOver(running, wanted string) bool {
 
 type actorKey struct{}
 
-func actor(ctx context.Context) string {
+func actorID(ctx context.Context) string {
 	id, _ := ctx.Value(actorKey{}).(string)
 	return id
 }
 
-// run runs a sequence. One that may not interrupt the running one only leaves an event.
+// run runs a sequence. If it may not interrupt the running one, run only publishes an event and returns an error.
 func (q *sequencer) run(ctx context.Context, name string, force bool, phases func() []phase) error {
 	seq, release, err := q.acquire(ctx, name, force)
 	if err != nil {
@@ -69,7 +69,7 @@ func (q *sequencer) run(ctx context.Context, name string, force bool, phases fun
 	}
 	defer release()
 
-	if err = q.play(seq, name, phases()); err == nil || q.node.ctx.Err() != nil {
+	if err = q.runPhases(seq, name, phases()); err == nil || q.node.ctx.Err() != nil {
 		return err
 	}
 	code := common.Code_FATAL
@@ -77,25 +77,25 @@ func (q *sequencer) run(ctx context.Context, name string, force bool, phases fun
 		code = common.Code_CANCELED
 	}
 
-	q.node.status.sequence(name, machine.SequenceEvent_NOOP, code == common.Code_FATAL)
+	q.node.status.onSequenceEvent(name, machine.SequenceEvent_NOOP, code == common.Code_FATAL)
 	q.node.events.publish(&machine.SequenceEvent{
 		Sequence: name, Action: machine.SequenceEvent_NOOP,
 		Error: &common.Error{Code: code, Message: "sequence failed: " + err.Error()},
-	}, actor(ctx))
+	}, actorID(ctx))
 
 	if code == common.Code_FATAL {
 		q.node.w.Log.Warn("talos sequence failed", "machine", q.node.machine.Name, "sequence", name, "error", err)
-		q.fatal()
+		q.handleFatalError()
 	}
 	return err
 }
 
-// acquire waits for the running sequence to give way.
+// acquire cancels the running sequence, if allowed, and waits for it to end. It returns the new sequence's context and a release function.
 func (q *sequencer) acquire(ctx context.Context, name string, force bool) (context.Context, func(), error) {
-	q.turn.Lock()
-	defer q.turn.Unlock()
+	q.startMu.Lock()
+	defer q.startMu.Unlock()
 	q.mu.Lock()
-	if !force && !takeOver(q.current, name) {
+	if !force && !canInterrupt(q.current, name) {
 		q.mu.Unlock()
 		return nil, nil, errors.New("locked")
 	}
@@ -121,11 +121,11 @@ func (q *sequencer) acquire(ctx context.Context, name string, force bool) (conte
 	}, nil
 }
 
-func (q *sequencer) play(ctx context.Context, name string, phases []phase) error {
-	q.announce(ctx, name, machine.SequenceEvent_START)
-	defer q.announce(ctx, name, machine.SequenceEvent_STOP)
+func (q *sequencer) runPhases(ctx context.Context, name string, phases []phase) error {
+	q.publishSequenceEvent(ctx, name, machine.SequenceEvent_START)
+	defer q.publishSequenceEvent(ctx, name, machine.SequenceEvent_STOP)
 	for i, p := range phases {
-		if err := q.phase(ctx, p); err != nil {
+		if err := q.runPhase(ctx, p); err != nil {
 			return fmt.Errorf("error running phase %d in %s sequence: %w", i+1, name, err)
 		}
 		if ctx.Err() != nil {
@@ -135,28 +135,28 @@ func (q *sequencer) play(ctx context.Context, name string, phases []phase) error
 	return nil
 }
 
-func (q *sequencer) announce(ctx context.Context, name string, a machine.SequenceEvent_Action) {
+func (q *sequencer) publishSequenceEvent(ctx context.Context, name string, a machine.SequenceEvent_Action) {
 	if q.node.ctx.Err() != nil {
 		return
 	}
-	q.node.events.publish(&machine.SequenceEvent{Sequence: name, Action: a}, actor(ctx))
+	q.node.events.publish(&machine.SequenceEvent{Sequence: name, Action: a}, actorID(ctx))
 	q.node.log("machined", "%s sequence: %s", name, a)
-	q.node.status.sequence(name, a, false)
+	q.node.status.onSequenceEvent(name, a, false)
 }
 
-func (q *sequencer) phase(ctx context.Context, p phase) error {
+func (q *sequencer) runPhase(ctx context.Context, p phase) error {
 	n := q.node
-	n.events.publish(&machine.PhaseEvent{Phase: p.name, Action: machine.PhaseEvent_START}, actor(ctx))
-	n.status.phase(p.name)
+	n.events.publish(&machine.PhaseEvent{Phase: p.name, Action: machine.PhaseEvent_START}, actorID(ctx))
+	n.status.onPhaseStart(p.name)
 	defer func() {
 		if n.ctx.Err() == nil {
-			n.events.publish(&machine.PhaseEvent{Phase: p.name, Action: machine.PhaseEvent_STOP}, actor(ctx))
+			n.events.publish(&machine.PhaseEvent{Phase: p.name, Action: machine.PhaseEvent_STOP}, actorID(ctx))
 		}
 	}()
 	failures := make(chan error, len(p.tasks))
 	for i, t := range p.tasks {
 		n.spawn(func() {
-			err := q.task(ctx, t)
+			err := q.runTask(ctx, t)
 			if err != nil {
 				err = fmt.Errorf("task %d/%d: failed, %w", i+1, len(p.tasks), err)
 			}
@@ -173,23 +173,23 @@ func (q *sequencer) phase(ctx context.Context, p phase) error {
 	return first
 }
 
-func (q *sequencer) task(ctx context.Context, t task) error {
+func (q *sequencer) runTask(ctx context.Context, t task) error {
 	n := q.node
-	n.events.publish(&machine.TaskEvent{Task: t.name, Action: machine.TaskEvent_START}, actor(ctx))
+	n.events.publish(&machine.TaskEvent{Task: t.name, Action: machine.TaskEvent_START}, actorID(ctx))
 	err := t.run(ctx)
 	if n.ctx.Err() == nil {
-		n.events.publish(&machine.TaskEvent{Task: t.name, Action: machine.TaskEvent_STOP}, actor(ctx))
+		n.events.publish(&machine.TaskEvent{Task: t.name, Action: machine.TaskEvent_STOP}, actorID(ctx))
 	}
 	return err
 }
 
-// fatal is what machined does when a sequence fails: the API is gone at once, an upgrade that did not prove itself is taken back, and the
-// node reboots after 10 s.
-func (q *sequencer) fatal() {
+// handleFatalError reacts to a failed sequence like machined: it stops the API at once, reverts an unconfirmed upgrade, and
+// reboots after 10 s.
+func (q *sequencer) handleFatalError() {
 	n := q.node
-	n.api.cut()
+	n.api.shutDown()
 	n.revertUpgrade()
-	if n.sleep(n.ctx, fatalTime) {
-		n.halt(reboots)
+	if n.sleep(n.ctx, fatalRebootDelay) {
+		n.halt(haltReboot)
 	}
 }

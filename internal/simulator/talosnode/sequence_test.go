@@ -19,10 +19,10 @@ type timelineEvent struct {
 	Event, Sequence, Phase, Action string
 }
 
-// recordedSteps are the sequences and phases of a recording, without those that only container mode has.
+// recordedSteps returns a recording's sequences and phases, except those specific to container mode.
 func recordedSteps(t *testing.T, name string) []string {
 	var steps []string
-	for _, e := range lines[timelineEvent](t, name) {
+	for _, e := range decodeRecording[timelineEvent](t, name) {
 		switch e.Event {
 		case "SequenceEvent":
 			steps = append(steps, e.Sequence+" "+e.Action)
@@ -38,13 +38,13 @@ func recordedSteps(t *testing.T, name string) []string {
 	return steps
 }
 
-// history follows a node's events until it has nothing more to say for a while, or it is gone.
-type history struct {
+// eventStream receives a node's events.
+type eventStream struct {
 	events chan client.Event
 }
 
-func (l *lab) follow(c *client.Client) *history {
-	h := &history{events: make(chan client.Event, 2000)}
+func (l *lab) followEvents(c *client.Client) *eventStream {
+	h := &eventStream{events: make(chan client.Event, 2000)}
 	ctx, cancel := context.WithCancel(context.Background())
 	l.t.Cleanup(cancel)
 	started := make(chan struct{})
@@ -61,13 +61,13 @@ func (l *lab) follow(c *client.Client) *history {
 	return h
 }
 
-// steps collects sequences and phases until one comes or the stream ends.
-func (h *history) steps(t *testing.T, last string) []string {
+// collectSteps collects sequences and phases until last arrives or the stream ends.
+func (s *eventStream) collectSteps(t *testing.T, last string) []string {
 	t.Helper()
 	var steps []string
 	for {
 		select {
-		case e, ok := <-h.events:
+		case e, ok := <-s.events:
 			if !ok {
 				return steps
 			}
@@ -91,8 +91,8 @@ func (h *history) steps(t *testing.T, last string) []string {
 	}
 }
 
-// within says whether all of want are in got, in this order.
-func within(got, want []string) (missing string) {
+// firstMissingInOrder returns the first element of want that got lacks in order, or "".
+func firstMissingInOrder(got, want []string) (missing string) {
 	for _, w := range want {
 		i := slices.Index(got, w)
 		if i < 0 {
@@ -107,12 +107,12 @@ func TestABootGoesThroughTheRecordedSequencesAndPhasesInOrder(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		_, c := l.configured(2, l.controlPlane)
+		_, c := l.startConfiguredMachine(2, l.controlPlaneConfig)
 		l.bootstrap(c, &machine.BootstrapRequest{})
 		want := recordedSteps(t, "03-timeline-boot-with-config-from-platform.jsonl")
 		want = want[:slices.Index(want, "boot STOP")+1]
-		got := l.follow(c).steps(t, "boot STOP")
-		if m := within(got, want); m != "" {
+		got := l.followEvents(c).collectSteps(t, "boot STOP")
+		if m := firstMissingInOrder(got, want); m != "" {
 			t.Errorf("%q is missing or out of order in %q", m, got)
 		}
 	})
@@ -122,11 +122,11 @@ func TestAShutdownGoesThroughTheRecordedPhasesAndAReportOfLockedForAReboot(t *te
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		_, _ = l.configured(2, l.controlPlane)
-		m, c := l.configured(6, l.worker)
-		l.until("a running node", func(ctx context.Context) bool { return l.service(ctx, c, "kubelet") == "Running" })
-		h := l.follow(c)
-		h.steps(t, "boot STOP")
+		_, _ = l.startConfiguredMachine(2, l.controlPlaneConfig)
+		m, c := l.startConfiguredMachine(6, l.workerConfig)
+		l.eventually("a running node", func(ctx context.Context) bool { return l.serviceState(ctx, c, "kubelet") == "Running" })
+		h := l.followEvents(c)
+		h.collectSteps(t, "boot STOP")
 		if err := c.Shutdown(context.Background()); err != nil {
 			t.Fatal(err)
 		}
@@ -136,14 +136,14 @@ func TestAShutdownGoesThroughTheRecordedPhasesAndAReportOfLockedForAReboot(t *te
 		want := recordedSteps(t, "03-timeline-shutdown-worker.jsonl")
 		want = want[slices.Index(want, "shutdown NOOP")+1:]
 		want = slices.DeleteFunc(want, func(s string) bool { return s == "reboot NOOP" })
-		got := h.steps(t, "phase stopEverything START")
-		if m := within(got, want); m != "" {
+		got := h.collectSteps(t, "phase stopEverything START")
+		if m := firstMissingInOrder(got, want); m != "" {
 			t.Errorf("%q is missing or out of order in %q", m, got)
 		}
 		if !slices.Contains(got, "reboot NOOP LOCKED") {
 			t.Errorf("no word of the reboot in %q", got)
 		}
-		l.until("a machine that is off", func(context.Context) bool { return !m.On() })
+		l.eventually("a machine that is off", func(context.Context) bool { return !m.On() })
 	})
 }
 
@@ -151,9 +151,9 @@ func TestARebootDuringARebootStartsItAgainWithAnotherActor(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLabAt(t, "v1.13.9", 30) // the calls must come while the pods stop, 2 s
-		m, c := l.configured(2, l.controlPlane)
-		h := l.follow(c)
-		l.until("a kubelet", func(ctx context.Context) bool { return l.service(ctx, c, "kubelet") == "Running" })
+		m, c := l.startConfiguredMachine(2, l.controlPlaneConfig)
+		h := l.followEvents(c)
+		l.eventually("a kubelet", func(ctx context.Context) bool { return l.serviceState(ctx, c, "kubelet") == "Running" })
 		var actors []string
 		for range 3 {
 			r, err := c.MachineClient.Reboot(context.Background(), &machine.RebootRequest{})
@@ -165,12 +165,12 @@ func TestARebootDuringARebootStartsItAgainWithAnotherActor(t *testing.T) {
 		if slices.Sort(actors); len(slices.Compact(actors)) != 3 {
 			t.Errorf("actors %v", actors)
 		}
-		got := h.steps(t, "phase stopEverything START")
-		if m := within(got, []string{"reboot START", "reboot STOP", "reboot NOOP", "reboot START", "reboot NOOP", "reboot START", "phase kexec START"}); m != "" {
+		got := h.collectSteps(t, "phase stopEverything START")
+		if m := firstMissingInOrder(got, []string{"reboot START", "reboot STOP", "reboot NOOP", "reboot START", "reboot NOOP", "reboot START", "phase kexec START"}); m != "" {
 			t.Errorf("%q is missing in %q", m, got)
 		}
 		boots := m.Boots()
-		l.until("the next boot", func(ctx context.Context) bool { return l.service(ctx, l.client(m), "etcd") == "Preparing" })
+		l.eventually("the next boot", func(ctx context.Context) bool { return l.serviceState(ctx, l.newClient(m), "etcd") == "Preparing" })
 		if m.Boots() != boots {
 			t.Errorf("a reboot with kexec went through the firmware")
 		}
@@ -181,7 +181,7 @@ func TestAStreamEndsWithEOFWhenTheNodeGoesDownAndThenNobodyListens(t *testing.T)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		m, c := l.configured(2, l.controlPlane)
+		m, c := l.startConfiguredMachine(2, l.controlPlaneConfig)
 		stream, err := c.MachineClient.Events(context.Background(), &machine.EventsRequest{})
 		if err != nil {
 			t.Fatal(err)
@@ -196,7 +196,7 @@ func TestAStreamEndsWithEOFWhenTheNodeGoesDownAndThenNobodyListens(t *testing.T)
 		if status.Code(err) != codes.Unknown || status.Convert(err).Message() != "EOF" {
 			t.Errorf("the stream ended with %v", err)
 		}
-		l.until("a machine that is off", func(context.Context) bool { return !m.On() })
+		l.eventually("a machine that is off", func(context.Context) bool { return !m.On() })
 	})
 }
 
@@ -204,11 +204,11 @@ func TestAPowerCutClosesEverythingAtOnceAndTheNodeComesBackAsItWas(t *testing.T)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		m, c := l.configured(2, l.controlPlane)
+		m, c := l.startConfiguredMachine(2, l.controlPlaneConfig)
 		l.bootstrap(c, &machine.BootstrapRequest{})
-		l.until("a member", func(context.Context) bool { return l.voters(c) == 1 })
+		l.eventually("a member", func(context.Context) bool { return l.countVoters(c) == 1 })
 		id := l.memberID(c, "n2")
-		l.until("a running node", func(ctx context.Context) bool { return stage(ctx, c) == "running true" })
+		l.eventually("a running node", func(ctx context.Context) bool { return machineStage(ctx, c) == "running true" })
 		m.PowerCut()
 		ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
 		defer cancel()
@@ -217,12 +217,12 @@ func TestAPowerCutClosesEverythingAtOnceAndTheNodeComesBackAsItWas(t *testing.T)
 			t.Error("somebody answers")
 		}
 		m.PowerOn()
-		c = l.answers(m)
-		l.until("the member", func(context.Context) bool { return l.voters(c) == 1 })
+		c = l.waitForAPI(m)
+		l.eventually("the member", func(context.Context) bool { return l.countVoters(c) == 1 })
 		if l.memberID(c, "n2") != id {
 			t.Error("another member")
 		}
-		l.until("a running node", func(ctx context.Context) bool { return stage(ctx, c) == "running true" })
+		l.eventually("a running node", func(ctx context.Context) bool { return machineStage(ctx, c) == "running true" })
 	})
 }
 
@@ -230,7 +230,7 @@ func TestAGracefulResetLeavesEtcdAndComesBackInMaintenance(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		machines, clients := l.trio()
+		machines, clients := l.startThreeControlPlanes()
 		_, err := clients[2].ResetGenericWithResponse(context.Background(), &machine.ResetRequest{
 			Graceful: true, Reboot: true,
 			SystemPartitionsToWipe: []*machine.ResetPartitionSpec{{Label: "STATE", Wipe: true}, {Label: "EPHEMERAL", Wipe: true}},
@@ -238,10 +238,10 @@ func TestAGracefulResetLeavesEtcdAndComesBackInMaintenance(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		l.until("two members", func(context.Context) bool { return len(l.members(clients[0])) == 2 })
-		c := l.maintenance(machines[2])
-		l.apply(c, l.controlPlane(machines[2]))
-		l.until("three voters", func(context.Context) bool { return l.voters(clients[0]) == 3 })
+		l.eventually("two members", func(context.Context) bool { return len(l.etcdMembers(clients[0])) == 2 })
+		c := l.waitForMaintenance(machines[2])
+		l.apply(c, l.controlPlaneConfig(machines[2]))
+		l.eventually("three voters", func(context.Context) bool { return l.countVoters(clients[0]) == 3 })
 	})
 }
 
@@ -249,21 +249,21 @@ func TestAGracefulResetOfTheOnlyMemberFailsAndRebootsUnwiped(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		m, c := l.configured(2, l.controlPlane)
+		m, c := l.startConfiguredMachine(2, l.controlPlaneConfig)
 		l.bootstrap(c, &machine.BootstrapRequest{})
-		l.until("a running node", func(ctx context.Context) bool { return stage(ctx, c) == "running true" })
-		h := l.follow(c)
+		l.eventually("a running node", func(ctx context.Context) bool { return machineStage(ctx, c) == "running true" })
+		h := l.followEvents(c)
 		boots := m.Boots()
 		if err := c.Reset(context.Background(), true, true); err != nil {
 			t.Fatal(err)
 		}
-		got := h.steps(t, "reset NOOP")
-		if m := within(got, []string{"reset START", "phase leave START", "phase leave STOP", "reset STOP", "reset NOOP"}); m != "" {
+		got := h.collectSteps(t, "reset NOOP")
+		if m := firstMissingInOrder(got, []string{"reset START", "phase leave START", "phase leave STOP", "reset STOP", "reset NOOP"}); m != "" {
 			t.Errorf("%q is missing in %q", m, got)
 		}
-		l.until("another boot", func(context.Context) bool { return m.Boots() > boots })
-		c = l.answers(m)
-		l.until("the member", func(context.Context) bool { return l.voters(c) == 1 })
+		l.eventually("another boot", func(context.Context) bool { return m.Boots() > boots })
+		c = l.waitForAPI(m)
+		l.eventually("the member", func(context.Context) bool { return l.countVoters(c) == 1 })
 	})
 }
 
@@ -271,13 +271,13 @@ func TestAResetWithoutLabelsLeavesNothingToBoot(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		_, _ = l.configured(2, l.controlPlane)
-		m, c := l.configured(6, l.worker)
+		_, _ = l.startConfiguredMachine(2, l.controlPlaneConfig)
+		m, c := l.startConfiguredMachine(6, l.workerConfig)
 		if err := c.Reset(context.Background(), false, true); err != nil {
 			t.Fatal(err)
 		}
 		boots := m.Boots()
-		l.until("another boot", func(context.Context) bool { return m.Boots() > boots })
+		l.eventually("another boot", func(context.Context) bool { return m.Boots() > boots })
 		if m.Disks[0].Used() != 0 {
 			t.Errorf("%d bytes are left", m.Disks[0].Used())
 		}

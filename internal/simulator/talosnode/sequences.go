@@ -7,10 +7,10 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/api/machine"
 )
 
-// boot runs the three sequences every boot begins with.
+// boot runs the three sequences that every boot begins with.
 func (q *sequencer) boot() {
 	n := q.node
-	if q.run(n.ctx, "initialize", false, n.initialize) != nil {
+	if q.run(n.ctx, "initialize", false, n.initializePhases) != nil {
 		return
 	}
 	if q.run(n.ctx, "install", false, n.installPhases) != nil {
@@ -20,140 +20,141 @@ func (q *sequencer) boot() {
 }
 
 func (q *sequencer) reboot(ctx context.Context, mode machine.RebootRequest_Mode, force bool) {
-	_ = q.run(ctx, "reboot", force, func() []phase { return q.node.reboot(mode) })
+	_ = q.run(ctx, "reboot", force, func() []phase { return q.node.rebootPhases(mode) })
 }
 
 func (q *sequencer) shutdown(ctx context.Context, force bool) {
-	_ = q.run(ctx, "shutdown", true, func() []phase { return q.node.shutdown(force) })
+	_ = q.run(ctx, "shutdown", true, func() []phase { return q.node.shutdownPhases(force) })
 }
 
-func one(name, taskName string, run func(context.Context) error) phase {
+func singleTaskPhase(name, taskName string, run func(context.Context) error) phase {
 	return phase{name, []task{{taskName, run}}}
 }
 
-// initialize gets the node to where it has a config.
-func (n *node) initialize() []phase {
+// initializePhases returns the sequence that ends when the node has a config.
+func (n *node) initializePhases() []phase {
 	early := phase{name: "earlyServices"}
 	for _, d := range n.earlyServices() {
-		early.tasks = append(early.tasks, task{startTask(d.id), func(ctx context.Context) error { return n.startService(ctx, d) }})
+		early.tasks = append(early.tasks, task{startTaskName(d.id), func(ctx context.Context) error { return n.startService(ctx, d) }})
 	}
-	n.spawn(n.network)
+	n.spawn(n.bringUpNetwork)
 	return []phase{
-		one("systemRequirements", "enforceKSPPRequirements", n.requirements),
+		singleTaskPhase("systemRequirements", "enforceKSPPRequirements", n.enforceRequirements),
 		early,
-		one("usb", "waitForUSB", n.step),
-		one("meta", "reloadMeta", n.reloadMeta),
-		one("dashboard", "startDashboard", func(ctx context.Context) error { n.services.start(dashboard()); return nil }),
-		one("config", "loadConfig", n.loadConfig),
+		singleTaskPhase("usb", "waitForUSB", n.shortTask),
+		singleTaskPhase("meta", "reloadMeta", n.reloadMeta),
+		singleTaskPhase("dashboard", "startDashboard", func(ctx context.Context) error { n.services.start(dashboardService()); return nil }),
+		singleTaskPhase("config", "loadConfig", n.loadConfig),
 	}
 }
 
-// bootPhases make a configured node what it shall be.
+// bootPhases returns the sequence that mounts the disks and starts the services of a configured node.
 func (n *node) bootPhases() []phase {
 	return []phase{
-		one("memorySizeCheck", "memorySizeCheck", instant),
-		one("diskSizeCheck", "diskSizeCheck", instant),
-		{"env", []task{{"waitForCARoots", instant}, {"setUserEnvVars", instant}}},
-		one("dbus", "startDBus", instant),
-		one("ephemeral", "mountEphemeralPartition", n.mountEphemeral),
-		one("udevSetup", "writeUdevRules", instant),
-		one("userDisks", "mountUserDisks", n.mountUserDisks),
-		one("userSetup", "writeUserFiles", instant),
-		one("startEverything", "startAllServices", n.startAllServices),
+		singleTaskPhase("memorySizeCheck", "memorySizeCheck", noopTask),
+		singleTaskPhase("diskSizeCheck", "diskSizeCheck", noopTask),
+		{"env", []task{{"waitForCARoots", noopTask}, {"setUserEnvVars", noopTask}}},
+		singleTaskPhase("dbus", "startDBus", noopTask),
+		singleTaskPhase("ephemeral", "mountEphemeralPartition", n.mountEphemeral),
+		singleTaskPhase("udevSetup", "writeUdevRules", noopTask),
+		singleTaskPhase("userDisks", "mountUserDisks", n.mountUserDisks),
+		singleTaskPhase("userSetup", "writeUserFiles", noopTask),
+		singleTaskPhase("startEverything", "startAllServices", n.startAllServices),
 	}
 }
 
-// reboot; FORCE leaves out everything polite.
-func (n *node) reboot(mode machine.RebootRequest_Mode) []phase {
+// rebootPhases returns the reboot sequence. FORCE skips the graceful steps.
+func (n *node) rebootPhases(mode machine.RebootRequest_Mode) []phase {
 	if mode == machine.RebootRequest_FORCE {
-		return []phase{one("reboot", "reboot", n.end(reboots))}
+		return []phase{singleTaskPhase("reboot", "reboot", n.haltTask(haltReboot))}
 	}
 	kexec := mode == machine.RebootRequest_DEFAULT
-	n.goingDown(false)
+	n.notifyShutdown(false)
 	return append(append([]phase{
-		one("cleanup", "stopAllPods", n.stopAllPods),
-		one("dbus", "stopDBus", instant),
-	}, n.stopList(kexec)...), one("reboot", "reboot", n.end(kexecOr(kexec))))
+		singleTaskPhase("cleanup", "stopAllPods", n.stopAllPods),
+		singleTaskPhase("dbus", "stopDBus", noopTask),
+	}, n.stopPhases(kexec)...), singleTaskPhase("reboot", "reboot", n.haltTask(rebootKind(kexec))))
 }
 
-// shutdown; forced is also what the power button does.
-func (n *node) shutdown(force bool) []phase {
-	n.goingDown(true)
-	list := []phase{one("storeShutdown", "storeShutdownEmergency", instant)}
+// shutdownPhases returns the shutdown sequence. The power button uses force.
+func (n *node) shutdownPhases(force bool) []phase {
+	n.notifyShutdown(true)
+	list := []phase{singleTaskPhase("storeShutdown", "storeShutdownEmergency", noopTask)}
 	if !force {
-		list = append(list, one("drain", "cordonAndDrainNode", n.drain))
+		list = append(list, singleTaskPhase("drain", "cordonAndDrainNode", n.drain))
 	}
-	list = append(list, one("cleanup", "stopAllPods", n.stopAllPods), one("dbus", "stopDBus", instant))
-	list = append(list, n.stopList(false)...)
-	return append(list, one("shutdown", "shutdown", func(ctx context.Context) error {
+	list = append(list, singleTaskPhase("cleanup", "stopAllPods", n.stopAllPods), singleTaskPhase("dbus", "stopDBus", noopTask))
+	list = append(list, n.stopPhases(false)...)
+	return append(list, singleTaskPhase("shutdown", "shutdown", func(ctx context.Context) error {
 		n.sleep(ctx, lastUnmountTime)
-		return n.end(powersOff)(ctx)
+		return n.haltTask(haltPowerOff)(ctx)
 	}))
 }
 
-// lastUnmountTime passes between the end of the API and the end of the power: machined unmounts and syncs what is left.
+// lastUnmountTime is the time from the API's end to power-off, in which machined unmounts and syncs the rest.
 const lastUnmountTime = 9 * time.Second
 
-// legacyUpgrade is MachineService.Upgrade: drain, install, reboot. Before Talos 1.8, EPHEMERAL goes unless it is told to stay.
-func (n *node) legacyUpgrade(in *machine.UpgradeRequest) []phase {
-	n.goingDown(true)
+// legacyUpgradePhases returns the sequence of MachineService.Upgrade: drain, install, reboot. Before Talos 1.8 it wipes
+// EPHEMERAL unless preserve is set.
+func (n *node) legacyUpgradePhases(in *machine.UpgradeRequest) []phase {
+	n.notifyShutdown(true)
 	kexec := in.GetRebootMode() == machine.UpgradeRequest_DEFAULT
-	image, wipes := in.GetImage(), minor(n.info.Version) < 8 && !in.GetPreserve()
+	image, wipes := in.GetImage(), minorVersion(n.info.Version) < 8 && !in.GetPreserve()
 	list := []phase{
-		one("drain", "cordonAndDrainNode", n.drain),
-		one("cleanup", "stopAllPods", n.stopAllPods),
-		one("dbus", "stopDBus", instant),
-		one("stopServices", "stopServicesForUpgrade", n.stopServices),
-		one("unmount", "unmountPodMounts", instant),
-		one("unmountBind", "unmountSystemDiskBindMounts", instant),
-		one("unmountSystem", "unmountEphemeralPartition", instant),
-		one("volumeFinalize", "teardownLifecycle", instant),
-		one("upgrade", "upgrade", func(ctx context.Context) error { return n.upgradeTask(ctx, image) }),
-		one("meta", "reloadMeta", n.rereadMeta),
+		singleTaskPhase("drain", "cordonAndDrainNode", n.drain),
+		singleTaskPhase("cleanup", "stopAllPods", n.stopAllPods),
+		singleTaskPhase("dbus", "stopDBus", noopTask),
+		singleTaskPhase("stopServices", "stopServicesForUpgrade", n.stopServices),
+		singleTaskPhase("unmount", "unmountPodMounts", noopTask),
+		singleTaskPhase("unmountBind", "unmountSystemDiskBindMounts", noopTask),
+		singleTaskPhase("unmountSystem", "unmountEphemeralPartition", noopTask),
+		singleTaskPhase("volumeFinalize", "teardownLifecycle", noopTask),
+		singleTaskPhase("upgrade", "upgrade", func(ctx context.Context) error { return n.runLegacyInstaller(ctx, image) }),
+		singleTaskPhase("meta", "reloadMeta", n.rereadMeta),
 	}
 	if wipes {
-		list = append(list, one("reset", "resetSystemDiskPartitions", n.wipeLabels([]string{ephemeral})))
+		list = append(list, singleTaskPhase("reset", "resetSystemDiskPartitions", n.wipePartitionsTask([]string{ephemeralLabel})))
 	}
 	if kexec {
-		list = append(list, one("kexec", "kexecPrepare", n.step))
+		list = append(list, singleTaskPhase("kexec", "kexecPrepare", n.shortTask))
 	}
-	return append(list, one("stopEverything", "stopAllServices", n.stopAllServices), one("reboot", "reboot", n.end(kexecOr(kexec))))
+	return append(list, singleTaskPhase("stopEverything", "stopAllServices", n.stopAllServices), singleTaskPhase("reboot", "reboot", n.haltTask(rebootKind(kexec))))
 }
 
-// stopList is the end of every sequence that goes down.
-func (n *node) stopList(kexec bool) []phase {
+// stopPhases returns the common phases of the sequences that take the node down.
+func (n *node) stopPhases(kexec bool) []phase {
 	list := []phase{
-		one("stopServices", "stopServicesForUpgrade", n.stopServices),
-		one("umount", "unmountPodMounts", instant),
-		one("unmountBind", "unmountSystemDiskBindMounts", instant),
-		one("unmountSystem", "unmountEphemeralPartition", instant),
-		one("volumeFinalize", "teardownLifecycle", instant),
+		singleTaskPhase("stopServices", "stopServicesForUpgrade", n.stopServices),
+		singleTaskPhase("umount", "unmountPodMounts", noopTask),
+		singleTaskPhase("unmountBind", "unmountSystemDiskBindMounts", noopTask),
+		singleTaskPhase("unmountSystem", "unmountEphemeralPartition", noopTask),
+		singleTaskPhase("volumeFinalize", "teardownLifecycle", noopTask),
 	}
 	if kexec {
-		list = append(list, one("kexec", "kexecPrepare", n.step))
+		list = append(list, singleTaskPhase("kexec", "kexecPrepare", n.shortTask))
 	}
-	return append(list, one("stopEverything", "stopAllServices", n.stopAllServices))
+	return append(list, singleTaskPhase("stopEverything", "stopAllServices", n.stopAllServices))
 }
 
-func kexecOr(kexec bool) outcome {
+func rebootKind(kexec bool) haltKind {
 	if kexec {
-		return kexecs
+		return haltKexec
 	}
-	return reboots
+	return haltReboot
 }
 
-func instant(context.Context) error { return nil }
+func noopTask(context.Context) error { return nil }
 
-func (n *node) step(ctx context.Context) error { return n.pass(ctx, stepTime) }
+func (n *node) shortTask(ctx context.Context) error { return n.sleepOrErr(ctx, stepTime) }
 
-// pass lets time pass; it fails when the sequence is cancelled.
-func (n *node) pass(ctx context.Context, d time.Duration) error {
+// sleepOrErr sleeps for a simulated duration and returns ctx's error if it is cancelled.
+func (n *node) sleepOrErr(ctx context.Context, d time.Duration) error {
 	n.sleep(ctx, d)
 	return ctx.Err()
 }
 
-// logged runs a task whose failure does not matter.
-func logged(run func(context.Context) error) func(context.Context) error {
+// ignoreError wraps a task so that only cancellation fails it.
+func ignoreError(run func(context.Context) error) func(context.Context) error {
 	return func(ctx context.Context) error {
 		_ = run(ctx)
 		return ctx.Err()

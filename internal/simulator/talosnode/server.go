@@ -18,27 +18,27 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/talosnode/host"
 )
 
-// server answers the methods that change a node or tell of its life. What only looks at the machine is host's.
-type server struct {
+// machineServer implements the API methods that change a node or report on its life cycle. Read-only hardware queries are in package host.
+type machineServer struct {
 	*host.Host
 	cluster.UnimplementedClusterServiceServer
 	node *node
 
-	applying      sync.Mutex
-	bootstrapping sync.Mutex
-	installing    sync.Mutex
+	applyMu     sync.Mutex
+	bootstrapMu sync.Mutex
+	installMu   sync.Mutex
 }
 
-func (v *server) register(r grpc.ServiceRegistrar) {
+func (v *machineServer) registerServices(r grpc.ServiceRegistrar) {
 	machine.RegisterMachineServiceServer(r, v)
-	machine.RegisterLifecycleServiceServer(r, &lifecycle{server: v})
+	machine.RegisterLifecycleServiceServer(r, &lifecycleServer{server: v})
 	cluster.RegisterClusterServiceServer(r, v)
 	v.Host.Register(r)
 	v.node.store.Register(r)
 }
 
-// Events implements machine.MachineServiceServer. The first message is always empty: it says hello.
-func (v *server) Events(in *machine.EventsRequest, out grpc.ServerStreamingServer[machine.Event]) error {
+// Events implements machine.MachineServiceServer. The first message is always an empty greeting.
+func (v *machineServer) Events(in *machine.EventsRequest, out grpc.ServerStreamingServer[machine.Event]) error {
 	n := v.node
 	if err := out.Send(newEvent(nil, in.GetWithActorId())); err != nil {
 		return err
@@ -52,9 +52,9 @@ func (v *server) Events(in *machine.EventsRequest, out grpc.ServerStreamingServe
 		}
 	}
 
-	at := n.events.from(int(in.GetTailEvents()), n.w.Real(time.Duration(in.GetTailSeconds())*time.Second), id)
+	at := n.events.startPosition(int(in.GetTailEvents()), n.w.Real(time.Duration(in.GetTailSeconds())*time.Second), id)
 	for {
-		list, next, more := n.events.since(at)
+		list, next, more := n.events.readFrom(at)
 		for _, e := range list {
 			if in.GetWithActorId() != "" && e.GetActorId() != in.GetWithActorId() {
 				continue
@@ -74,43 +74,43 @@ func (v *server) Events(in *machine.EventsRequest, out grpc.ServerStreamingServe
 	}
 }
 
-// start runs a sequence of its own actor, after the call was answered.
-func (v *server) start(run func(context.Context)) string {
+// startAsActor runs a sequence in the background under a new actor ID, which it returns.
+func (v *machineServer) startAsActor(run func(context.Context)) string {
 	id := uuid.NewString()
 	v.node.spawn(func() { run(context.WithValue(v.node.ctx, actorKey{}, id)) })
 	return id
 }
 
 // Reboot implements machine.MachineServiceServer.
-func (v *server) Reboot(_ context.Context, in *machine.RebootRequest) (*machine.RebootResponse, error) {
-	id := v.start(func(ctx context.Context) { v.node.sequencer.reboot(ctx, in.GetMode(), false) })
+func (v *machineServer) Reboot(_ context.Context, in *machine.RebootRequest) (*machine.RebootResponse, error) {
+	id := v.startAsActor(func(ctx context.Context) { v.node.sequencer.reboot(ctx, in.GetMode(), false) })
 	return &machine.RebootResponse{Messages: []*machine.Reboot{{ActorId: id}}}, nil
 }
 
 // Shutdown implements machine.MachineServiceServer.
-func (v *server) Shutdown(_ context.Context, in *machine.ShutdownRequest) (*machine.ShutdownResponse, error) {
-	id := v.start(func(ctx context.Context) { v.node.sequencer.shutdown(ctx, in.GetForce()) })
+func (v *machineServer) Shutdown(_ context.Context, in *machine.ShutdownRequest) (*machine.ShutdownResponse, error) {
+	id := v.startAsActor(func(ctx context.Context) { v.node.sequencer.shutdown(ctx, in.GetForce()) })
 	return &machine.ShutdownResponse{Messages: []*machine.Shutdown{{ActorId: id}}}, nil
 }
 
 // ServiceList implements machine.MachineServiceServer.
-func (v *server) ServiceList(context.Context, *emptypb.Empty) (*machine.ServiceListResponse, error) {
-	return &machine.ServiceListResponse{Messages: []*machine.ServiceList{{Services: v.node.services.protos()}}}, nil
+func (v *machineServer) ServiceList(context.Context, *emptypb.Empty) (*machine.ServiceListResponse, error) {
+	return &machine.ServiceListResponse{Messages: []*machine.ServiceList{{Services: v.node.services.listProtos()}}}, nil
 }
 
 // ServiceStart implements machine.MachineServiceServer.
-func (v *server) ServiceStart(_ context.Context, in *machine.ServiceStartRequest) (*machine.ServiceStartResponse, error) {
-	s, err := v.service(in.GetId(), "start")
+func (v *machineServer) ServiceStart(_ context.Context, in *machine.ServiceStartRequest) (*machine.ServiceStartResponse, error) {
+	s, err := v.findControllableService(in.GetId(), "start")
 	if err != nil {
 		return nil, err
 	}
-	v.node.services.start(s.definition)
+	v.node.services.start(s.serviceDef)
 	return &machine.ServiceStartResponse{Messages: []*machine.ServiceStart{{Resp: fmt.Sprintf("Service %q started", in.GetId())}}}, nil
 }
 
 // ServiceStop implements machine.MachineServiceServer.
-func (v *server) ServiceStop(ctx context.Context, in *machine.ServiceStopRequest) (*machine.ServiceStopResponse, error) {
-	if _, err := v.service(in.GetId(), "stop"); err != nil {
+func (v *machineServer) ServiceStop(ctx context.Context, in *machine.ServiceStopRequest) (*machine.ServiceStopResponse, error) {
+	if _, err := v.findControllableService(in.GetId(), "stop"); err != nil {
 		return nil, err
 	}
 	v.node.services.stop(ctx, in.GetId())
@@ -118,29 +118,29 @@ func (v *server) ServiceStop(ctx context.Context, in *machine.ServiceStopRequest
 }
 
 // ServiceRestart implements machine.MachineServiceServer.
-func (v *server) ServiceRestart(ctx context.Context, in *machine.ServiceRestartRequest) (*machine.ServiceRestartResponse, error) {
-	s, err := v.service(in.GetId(), "restart")
+func (v *machineServer) ServiceRestart(ctx context.Context, in *machine.ServiceRestartRequest) (*machine.ServiceRestartResponse, error) {
+	s, err := v.findControllableService(in.GetId(), "restart")
 	if err != nil {
 		return nil, err
 	}
 	v.node.services.stop(ctx, in.GetId())
-	v.node.services.start(s.definition)
+	v.node.services.start(s.serviceDef)
 	return &machine.ServiceRestartResponse{Messages: []*machine.ServiceRestart{{Resp: fmt.Sprintf("Service %q restarted", in.GetId())}}}, nil
 }
 
-func (v *server) service(id, verb string) (service, error) {
-	s, ok := v.node.services.get(id)
+func (v *machineServer) findControllableService(id, verb string) (service, error) {
+	s, ok := v.node.services.snapshot(id)
 	switch {
 	case !ok:
 		return s, fmt.Errorf("service %q not defined", id)
-	case !s.stops:
+	case !s.stoppable:
 		return s, fmt.Errorf("service %q doesn't support %s operation via API", id, verb)
 	}
 	return s, nil
 }
 
 // MetaWrite implements machine.MachineServiceServer.
-func (v *server) MetaWrite(_ context.Context, in *machine.MetaWriteRequest) (*machine.MetaWriteResponse, error) {
+func (v *machineServer) MetaWrite(_ context.Context, in *machine.MetaWriteRequest) (*machine.MetaWriteResponse, error) {
 	if in.GetKey() > 255 {
 		return nil, status.Error(codes.InvalidArgument, "key must be a uint8")
 	}
@@ -148,12 +148,12 @@ func (v *server) MetaWrite(_ context.Context, in *machine.MetaWriteRequest) (*ma
 	if err := v.node.setMeta(uint8(in.GetKey()), &value); err != nil {
 		return nil, status.Error(codes.ResourceExhausted, "meta write failed")
 	}
-	v.node.publish()
+	v.node.schedulePublish()
 	return &machine.MetaWriteResponse{Messages: []*machine.MetaWrite{{}}}, nil
 }
 
 // MetaDelete implements machine.MachineServiceServer.
-func (v *server) MetaDelete(_ context.Context, in *machine.MetaDeleteRequest) (*machine.MetaDeleteResponse, error) {
+func (v *machineServer) MetaDelete(_ context.Context, in *machine.MetaDeleteRequest) (*machine.MetaDeleteResponse, error) {
 	if in.GetKey() > 255 {
 		return nil, status.Error(codes.InvalidArgument, "key must be a uint8")
 	}
@@ -166,6 +166,6 @@ func (v *server) MetaDelete(_ context.Context, in *machine.MetaDeleteRequest) (*
 	if err := v.node.setMeta(uint8(in.GetKey()), nil); err != nil {
 		return nil, err
 	}
-	v.node.publish()
+	v.node.schedulePublish()
 	return &machine.MetaDeleteResponse{Messages: []*machine.MetaDelete{{}}}, nil
 }

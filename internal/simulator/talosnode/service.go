@@ -10,84 +10,84 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 )
 
-// serviceEventsKept is how many events Talos remembers of a service.
-const serviceEventsKept = 16
+// maxServiceEvents is how many events Talos keeps per service.
+const maxServiceEvents = 16
 
-// definition says what a service is.
-type definition struct {
-	id      string
-	waits   string                                           // what it waits for at first; "" nothing
-	wait    func(ctx context.Context, say func(string)) bool // until it may start
-	prepare func(context.Context) error                      // its "pre state"
-	started string                                           // message of its start; %d is the process id
-	health  func() error                                     // nil: healthy once it is up
-	settles time.Duration                                    // from the start to the first health check
-	work    func(context.Context)                            // what it does while it runs, besides being there
-	stops   bool                                             // may be stopped over the API
-	process bool                                             // it is a process of its own
+// serviceDef describes how a service starts and runs.
+type serviceDef struct {
+	id              string
+	waitMessage     string                                           // initial "Waiting" message; "": none
+	wait            func(ctx context.Context, say func(string)) bool // blocks until the service may start
+	prepare         func(context.Context) error                      // its "pre state"
+	startMessage    string                                           // %d is the process ID
+	health          func() error                                     // nil: healthy once it is up
+	firstCheckDelay time.Duration
+	work            func(context.Context) // runs while the service does; may be nil
+	stoppable       bool                  // over the API
+	isProcess       bool                  // has its own process
 }
 
 // service is one service of a node in this boot.
 type service struct {
-	definition
-	state   string
-	events  []*machine.ServiceEvent
-	pid     int32
-	unknown bool // not checked yet
-	healthy bool
-	message string
-	changed time.Time
-	cancel  context.CancelFunc
-	done    chan struct{} // closed when its run has ended
+	serviceDef
+	state           string
+	events          []*machine.ServiceEvent
+	pid             int32
+	healthUnknown   bool
+	healthy         bool
+	message         string
+	healthChangedAt time.Time
+	cancel          context.CancelFunc
+	done            chan struct{} // closed when its run has ended
 }
 
-func (s *service) running() bool { return s.state == "Running" }
-func (s *service) up() bool      { return s.running() && s.healthy }
+func (s *service) isRunning() bool { return s.state == "Running" }
+func (s *service) isUp() bool      { return s.isRunning() && s.healthy }
 
-func (s *service) proto() *machine.ServiceInfo {
+func (s *service) toProto() *machine.ServiceInfo {
 	return &machine.ServiceInfo{
 		Id: s.id, State: s.state,
-		Events: &machine.ServiceEvents{Events: append([]*machine.ServiceEvent(nil), s.events...)}, Health: s.protoHealth(),
+		Events: &machine.ServiceEvents{Events: append([]*machine.ServiceEvent(nil), s.events...)}, Health: s.healthToProto(),
 	}
 }
 
-func (s *service) protoHealth() *machine.ServiceHealth {
-	h := &machine.ServiceHealth{Unknown: s.unknown, Healthy: s.healthy, LastMessage: s.message}
-	h.LastChange = timestamppb.New(s.changed)
+func (s *service) healthToProto() *machine.ServiceHealth {
+	h := &machine.ServiceHealth{Unknown: s.healthUnknown, Healthy: s.healthy, LastMessage: s.message}
+	h.LastChange = timestamppb.New(s.healthChangedAt)
 	return h
 }
 
-// services are those of one boot, in the order they were loaded.
-type services struct {
+// serviceManager holds the services of one boot, in load order.
+type serviceManager struct {
 	node    *node
 	mu      sync.Mutex
 	all     []*service
 	lastPID int32
 	changed chan struct{}
-	closed  bool // no service starts any more
+	closed  bool // no more services may start
 }
 
-func newServices(n *node) *services {
-	return &services{node: n, lastPID: 60, changed: make(chan struct{})}
+func newServiceManager(n *node) *serviceManager {
+	return &serviceManager{node: n, lastPID: 60, changed: make(chan struct{})}
 }
 
-func (v *services) find(id string) *service {
+func (v *serviceManager) find(id string) *service {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.locked(id)
+	return v.findLocked(id)
 }
 
-// get copies a service as it is now.
-func (v *services) get(id string) (service, bool) {
+// snapshot returns a copy of a service's current state.
+func (v *serviceManager) snapshot(id string) (service, bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if s := v.locked(id); s != nil {
+	if s := v.findLocked(id); s != nil {
 		return *s, true
 	}
 	return service{}, false
 }
 
-func (v *services) locked(id string) *service {
+func (v *serviceManager) findLocked(id string) *service {
 	for _, s := range v.all {
 		if s.id == id {
 			return s
@@ -96,24 +96,24 @@ func (v *services) locked(id string) *service {
 	return nil
 }
 
-// up says whether a service runs and is healthy.
-func (v *services) up(id string) bool {
+// isUp reports whether a service is running and healthy.
+func (v *serviceManager) isUp(id string) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	s := v.locked(id)
-	return s != nil && s.up()
+	s := v.findLocked(id)
+	return s != nil && s.isUp()
 }
 
-// settled says what a boot waits for: the service is up, or ended on purpose.
-func (v *services) settled(id string) bool {
+// isSettled reports whether the boot can stop waiting for a service: it is up, finished, skipped or not loaded.
+func (v *serviceManager) isSettled(id string) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	s := v.locked(id)
-	return s == nil || s.up() || s.state == "Finished" || s.state == "Skipped"
+	s := v.findLocked(id)
+	return s == nil || s.isUp() || s.state == "Finished" || s.state == "Skipped"
 }
 
-// until waits for a condition on the services.
-func (v *services) until(ctx context.Context, met func() bool) bool {
+// waitUntil rechecks met after every service change. It returns false if ctx ends first.
+func (v *serviceManager) waitUntil(ctx context.Context, met func() bool) bool {
 	for {
 		v.mu.Lock()
 		changed := v.changed
@@ -129,81 +129,81 @@ func (v *services) until(ctx context.Context, met func() bool) bool {
 	}
 }
 
-func (v *services) wake() {
+func (v *serviceManager) broadcast() {
 	close(v.changed)
 	v.changed = make(chan struct{})
 }
 
-// start loads a service and runs it. One that runs already is left alone.
-func (v *services) start(d definition) {
+// start loads a service and runs it, unless it is already running.
+func (v *serviceManager) start(d serviceDef) {
 	v.mu.Lock()
-	s := v.locked(d.id)
+	s := v.findLocked(d.id)
 	if v.closed || s != nil && s.cancel != nil {
 		v.mu.Unlock()
 		return
 	}
 	if s == nil {
-		s = &service{unknown: true, state: "Initialized"}
+		s = &service{healthUnknown: true, state: "Initialized"}
 		v.all = append(v.all, s)
 	}
-	s.definition = d
+	s.serviceDef = d
 	ctx, cancel := context.WithCancel(v.node.ctx)
 	done := make(chan struct{})
 	s.cancel, s.done = cancel, done
 	v.mu.Unlock()
-	v.say(s, "Starting", "Starting service")
+	v.setState(s, "Starting", "Starting service")
 	v.node.spawn(func() {
 		defer close(done)
-		v.life(ctx, s)
+		v.runLifecycle(ctx, s)
 	})
 }
 
-// life of a service: wait, prepare, run, be checked.
-func (v *services) life(ctx context.Context, s *service) {
-	if s.waits != "" {
-		v.say(s, "Waiting", s.waits)
+// runLifecycle takes a service through waiting, preparing, running and finishing.
+func (v *serviceManager) runLifecycle(ctx context.Context, s *service) {
+	if s.waitMessage != "" {
+		v.setState(s, "Waiting", s.waitMessage)
 	}
-	if s.wait != nil && !s.wait(ctx, func(m string) { v.say(s, "Waiting", m) }) {
-		v.finish(ctx, s)
+	if s.wait != nil && !s.wait(ctx, func(m string) { v.setState(s, "Waiting", m) }) {
+		v.markFinished(ctx, s)
 		return
 	}
 
-	v.say(s, "Preparing", "Running pre state")
+	v.setState(s, "Preparing", "Running pre state")
 	if s.prepare != nil {
 		if err := s.prepare(ctx); err != nil {
 			if ctx.Err() == nil {
-				v.end(s, "Failed", "Failed to run pre stage: "+err.Error())
+				v.markEnded(s, "Failed", "Failed to run pre stage: "+err.Error())
 				return
 			}
-			v.finish(ctx, s)
+			v.markFinished(ctx, s)
 			return
 		}
 	}
 
-	v.say(s, "Preparing", "Creating service runner")
+	v.setState(s, "Preparing", "Creating service runner")
 	if !v.node.sleep(ctx, stepTime/2) {
-		v.finish(ctx, s)
+		v.markFinished(ctx, s)
 		return
 	}
-	v.run(ctx, s)
-	v.finish(ctx, s)
+	v.runAndMonitor(ctx, s)
+	v.markFinished(ctx, s)
 }
 
-func (v *services) run(ctx context.Context, s *service) {
-	message := s.started
-	if s.process {
+func (v *serviceManager) runAndMonitor(ctx context.Context, s *service) {
+	message := s.startMessage
+	if s.isProcess {
 		v.mu.Lock()
 		v.lastPID += int32(1 + len(s.id)%5)
 		s.pid = v.lastPID
 		v.mu.Unlock()
-		message = fmt.Sprintf(s.started, s.pid)
+		message = fmt.Sprintf(s.startMessage, s.pid)
 	}
 
-	v.say(s, "Running", message)
+	v.setState(s, "Running", message)
 	if s.work != nil {
 		v.node.spawn(func() { s.work(ctx) })
 	}
-	if !v.node.sleep(ctx, s.settles) {
+	if !v.node.sleep(ctx, s.firstCheckDelay) {
 		return
 	}
 
@@ -212,69 +212,69 @@ func (v *services) run(ctx context.Context, s *service) {
 		if s.health != nil {
 			err = s.health()
 		}
-		v.check(s, err)
+		v.recordHealth(s, err)
 		if s.health == nil {
 			<-ctx.Done()
 			return
 		}
-		period := healthTime
+		period := healthRetryInterval
 		if err == nil {
-			period = healthPeriod
+			period = healthCheckInterval
 		}
-		if !v.node.rest(ctx, period) {
+		if !v.node.waitPollInterval(ctx, period) {
 			return
 		}
 	}
 }
 
-// check records a health check; only changes are events.
-func (v *services) check(s *service, err error) {
+// recordHealth stores the result of a health check. Only a change produces an event.
+func (v *serviceManager) recordHealth(s *service, err error) {
 	v.mu.Lock()
 	message := ""
 	if err != nil {
 		message = err.Error()
 	}
-	if !s.unknown && s.healthy == (err == nil) && s.message == message {
+	if !s.healthUnknown && s.healthy == (err == nil) && s.message == message {
 		v.mu.Unlock()
 		return
 	}
-	s.unknown, s.healthy, s.message, s.changed = false, err == nil, message, time.Now()
+	s.healthUnknown, s.healthy, s.message, s.healthChangedAt = false, err == nil, message, time.Now()
 	v.mu.Unlock()
 	if err != nil {
-		v.say(s, "Running", "Health check failed: "+message)
+		v.setState(s, "Running", "Health check failed: "+message)
 		return
 	}
-	v.say(s, "Running", "Health check successful")
+	v.setState(s, "Running", "Health check successful")
 }
 
-// finish is the end of a service whose context ended. A power cut leaves no trace.
-func (v *services) finish(_ context.Context, s *service) {
+// markFinished marks a cancelled service as finished, except after a power cut.
+func (v *serviceManager) markFinished(_ context.Context, s *service) {
 	if v.node.ctx.Err() != nil {
 		return
 	}
-	v.end(s, "Finished", "Service finished successfully")
+	v.markEnded(s, "Finished", "Service finished successfully")
 }
 
-func (v *services) end(s *service, state, message string) {
+func (v *serviceManager) markEnded(s *service, state, message string) {
 	v.mu.Lock()
 	s.cancel()
-	s.cancel, s.pid, s.unknown, s.healthy, s.message = nil, 0, true, false, ""
+	s.cancel, s.pid, s.healthUnknown, s.healthy, s.message = nil, 0, true, false, ""
 	v.mu.Unlock()
-	v.say(s, state, message)
+	v.setState(s, state, message)
 }
 
-// stop ends a service and waits until it has ended.
-func (v *services) stop(ctx context.Context, id string) {
+// stop stops a service and waits for it.
+func (v *serviceManager) stop(ctx context.Context, id string) {
 	v.mu.Lock()
-	s := v.locked(id)
+	s := v.findLocked(id)
 	if s == nil || s.cancel == nil {
 		v.mu.Unlock()
 		return
 	}
-	cancel, done, runs, pid := s.cancel, s.done, s.running(), s.pid
+	cancel, done, runs, pid := s.cancel, s.done, s.isRunning(), s.pid
 	v.mu.Unlock()
 	if runs {
-		v.say(s, "Stopping", fmt.Sprintf("Sending SIGTERM to task %s (PID %d, container %s)", id, pid, id))
+		v.setState(s, "Stopping", fmt.Sprintf("Sending SIGTERM to task %s (PID %d, container %s)", id, pid, id))
 	}
 	cancel()
 	select {
@@ -283,8 +283,8 @@ func (v *services) stop(ctx context.Context, id string) {
 	}
 }
 
-// close stops everything for good.
-func (v *services) close(ctx context.Context) {
+// stopAll stops all services in reverse order and prevents new starts.
+func (v *serviceManager) stopAll(ctx context.Context) {
 	v.mu.Lock()
 	v.closed = true
 	ids := make([]string, 0, len(v.all))
@@ -297,48 +297,48 @@ func (v *services) close(ctx context.Context) {
 	}
 }
 
-// say moves a service to a state, with an event for those who watch.
-func (v *services) say(s *service, state, message string) {
+// setState sets a service's state and publishes an event.
+func (v *serviceManager) setState(s *service, state, message string) {
 	v.mu.Lock()
 	s.state = state
 	s.events = append(s.events, &machine.ServiceEvent{Msg: message, State: state, Ts: timestamppb.Now()})
-	if over := len(s.events) - serviceEventsKept; over > 0 {
+	if over := len(s.events) - maxServiceEvents; over > 0 {
 		s.events = s.events[over:]
 	}
-	e := &machine.ServiceStateEvent{Service: s.id, Message: message, Action: action(state), Health: s.protoHealth()}
-	v.wake()
+	e := &machine.ServiceStateEvent{Service: s.id, Message: message, Action: serviceStateAction(state), Health: s.healthToProto()}
+	v.broadcast()
 	v.mu.Unlock()
 	v.node.events.publish(e, "")
 	v.node.log(s.id, "service[%s](%s): %s", s.id, state, message)
-	v.node.status.touch()
+	v.node.status.refresh()
 }
 
-// protos lists the services by name, as ServiceList does.
-func (v *services) protos() []*machine.ServiceInfo {
+// listProtos returns the services sorted by name, like ServiceList.
+func (v *serviceManager) listProtos() []*machine.ServiceInfo {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	list := make([]*machine.ServiceInfo, 0, len(v.all))
 	for _, s := range v.all {
-		list = append(list, s.proto())
+		list = append(list, s.toProto())
 	}
 	sortServices(list)
 	return list
 }
 
-// running gives copies of the services that run.
-func (v *services) running() []service {
+// listRunning returns copies of the running services.
+func (v *serviceManager) listRunning() []service {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	var list []service
 	for _, s := range v.all {
-		if s.running() {
+		if s.isRunning() {
 			list = append(list, *s)
 		}
 	}
 	return list
 }
 
-func action(state string) machine.ServiceStateEvent_Action {
+func serviceStateAction(state string) machine.ServiceStateEvent_Action {
 	switch state {
 	case "Preparing":
 		return machine.ServiceStateEvent_PREPARING

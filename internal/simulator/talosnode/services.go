@@ -10,54 +10,54 @@ import (
 )
 
 const (
-	cniVolumes    = "volumes /var/lib, /var/lib/cni, /var/lib/containerd, /var/run, /var/run/lock to be mounted"
-	kubletVolumes = "volumes /var/lib, /var/lib/kubelet, /var/log, /var/log/audit, /var/log/containers, /var/log/pods, " +
+	cniVolumes     = "volumes /var/lib, /var/lib/cni, /var/lib/containerd, /var/run, /var/run/lock to be mounted"
+	kubeletVolumes = "volumes /var/lib, /var/lib/kubelet, /var/log, /var/log/audit, /var/log/containers, /var/log/pods, " +
 		"/var/lib/kubelet/seccomp, /var/lib/kubelet/seccomp/profiles, /var/log/audit/kube, /var/mnt to be mounted"
 )
 
-func inContainer(id string) string {
+func containerStartMessage(id string) string {
 	return "Started task " + id + " (PID %d) for container " + id
 }
 
-func process(id string, args ...string) string {
+func processStartMessage(id string, args ...string) string {
 	return "Process Process([\"" + strings.Join(append([]string{id}, args...), "\" \"") + "\"]) started with PID %d"
 }
 
-func machined() definition {
-	return definition{id: "machined", started: "Service started as goroutine", settles: stepTime}
+func machinedService() serviceDef {
+	return serviceDef{id: "machined", startMessage: "Service started as goroutine", firstCheckDelay: stepTime}
 }
 
-func goroutine(id string) definition {
-	return definition{id: id, started: "Service started as goroutine", settles: stepTime}
+func goroutineService(id string) serviceDef {
+	return serviceDef{id: id, startMessage: "Service started as goroutine", firstCheckDelay: stepTime}
 }
 
-func containerd() definition {
-	return definition{id: "containerd", process: true, settles: serviceTime, started: process("/bin/containerd",
+func containerdService() serviceDef {
+	return serviceDef{id: "containerd", isProcess: true, firstCheckDelay: serviceTime, startMessage: processStartMessage("/bin/containerd",
 		"--address", "/system/run/containerd/containerd.sock", "--state", "/system/run/containerd", "--root", "/system/var/lib/containerd")}
 }
 
-func udevd() definition {
-	return definition{id: "udevd", process: true, settles: serviceTime, started: process("/usr/bin/systemd-udevd", "--resolve-names=never")}
+func udevdService() serviceDef {
+	return serviceDef{id: "udevd", isProcess: true, firstCheckDelay: serviceTime, startMessage: processStartMessage("/usr/bin/systemd-udevd", "--resolve-names=never")}
 }
 
-func dashboard() definition {
-	return definition{id: "dashboard", process: true, settles: stepTime, started: process("/sbin/dashboard")}
+func dashboardService() serviceDef {
+	return serviceDef{id: "dashboard", isProcess: true, firstCheckDelay: stepTime, startMessage: processStartMessage("/sbin/dashboard")}
 }
 
-// apid serves port 50000 while it runs. It waits for somebody to serve: a config, or maintenance mode.
-func (n *node) apid() definition {
-	return definition{
-		id: "apid", process: true, started: inContainer("apid"), settles: serviceTime,
-		waits: `Waiting for service "containerd" to be "up", api certificates, config to be ready`,
-		wait: func(ctx context.Context, say func(string)) bool {
-			if !n.services.until(ctx, func() bool { return n.services.up("containerd") }) {
+// apidService serves port 50000. It starts once there is a config or maintenance mode.
+func (n *node) apidService() serviceDef {
+	return serviceDef{
+		id: "apid", isProcess: true, startMessage: containerStartMessage("apid"), firstCheckDelay: serviceTime,
+		waitMessage: `Waiting for service "containerd" to be "up", api certificates, config to be ready`,
+		wait: func(ctx context.Context, report func(string)) bool {
+			if !n.services.waitUntil(ctx, func() bool { return n.services.isUp("containerd") }) {
 				return false
 			}
-			say("Waiting for config to be ready")
-			return n.api.until(ctx)
+			report("Waiting for config to be ready")
+			return n.api.waitUntilServable(ctx)
 		},
 		health: func() error {
-			if !n.api.listening() {
+			if !n.api.isListening() {
 				return errors.New("dial tcp 127.0.0.1:50000: connect: connection refused")
 			}
 			return nil
@@ -66,73 +66,73 @@ func (n *node) apid() definition {
 	}
 }
 
-func (n *node) cri() definition {
-	return definition{
-		id: "cri", process: true, settles: serviceTime,
-		waits:   "Waiting for " + cniVolumes + ", network",
-		started: process("/bin/containerd", "--address", "/run/containerd/containerd.sock", "--config", "/etc/cri/containerd.toml"),
+func (n *node) criService() serviceDef {
+	return serviceDef{
+		id: "cri", isProcess: true, firstCheckDelay: serviceTime,
+		waitMessage:  "Waiting for " + cniVolumes + ", network",
+		startMessage: processStartMessage("/bin/containerd", "--address", "/run/containerd/containerd.sock", "--config", "/etc/cri/containerd.toml"),
 	}
 }
 
-func (n *node) trustd() definition {
-	return definition{
-		id: "trustd", process: true, started: inContainer("trustd"), settles: serviceTime,
-		waits: `Waiting for service "containerd" to be "up", time sync, network`,
+func (n *node) trustdService() serviceDef {
+	return serviceDef{
+		id: "trustd", isProcess: true, startMessage: containerStartMessage("trustd"), firstCheckDelay: serviceTime,
+		waitMessage: `Waiting for service "containerd" to be "up", time sync, network`,
 		wait: func(ctx context.Context, _ func(string)) bool {
-			return n.services.until(ctx, func() bool { return n.services.up("containerd") })
+			return n.services.waitUntil(ctx, func() bool { return n.services.isUp("containerd") })
 		},
 	}
 }
 
-func (n *node) kubelet() definition {
-	return definition{
-		id: "kubelet", process: true, stops: true, started: inContainer("kubelet"), settles: 2 * serviceTime,
-		waits:   "Waiting for " + kubletVolumes + `, service "cri" to be "up", time sync, network`,
-		wait:    n.afterCRI,
-		prepare: n.kube.pull,
-		work:    n.kube.kubelet,
+func (n *node) kubeletService() serviceDef {
+	return serviceDef{
+		id: "kubelet", isProcess: true, stoppable: true, startMessage: containerStartMessage("kubelet"), firstCheckDelay: 2 * serviceTime,
+		waitMessage: "Waiting for " + kubeletVolumes + `, service "cri" to be "up", time sync, network`,
+		wait:        n.waitForCRI,
+		prepare:     n.kube.pullKubeletImage,
+		work:        n.kube.runKubelet,
 	}
 }
 
-// extension is the service of a system extension, siderolabs/qemu-guest-agent as ext-qemu-guest-agent.
-func extension(name string) definition {
+// extensionService returns the service of a system extension: siderolabs/qemu-guest-agent becomes ext-qemu-guest-agent.
+func extensionService(name string) serviceDef {
 	id := "ext-" + name[strings.LastIndex(name, "/")+1:]
-	return definition{id: id, process: true, stops: true, started: inContainer(id), settles: stepTime}
+	return serviceDef{id: id, isProcess: true, stoppable: true, startMessage: containerStartMessage(id), firstCheckDelay: stepTime}
 }
 
-// afterCRI waits as etcd and the kubelet do.
-func (n *node) afterCRI(ctx context.Context, say func(string)) bool {
-	if !n.services.up("cri") {
-		if !n.sleep(ctx, healthTime) {
+// waitForCRI waits for the cri service, as etcd and the kubelet do.
+func (n *node) waitForCRI(ctx context.Context, report func(string)) bool {
+	if !n.services.isUp("cri") {
+		if !n.sleep(ctx, healthRetryInterval) {
 			return false
 		}
-		if !n.services.up("cri") {
-			say(`Waiting for service "cri" to be "up"`)
+		if !n.services.isUp("cri") {
+			report(`Waiting for service "cri" to be "up"`)
 		}
 	}
-	return n.services.until(ctx, func() bool { return n.services.up("cri") })
+	return n.services.waitUntil(ctx, func() bool { return n.services.isUp("cri") })
 }
 
-// earlyServices run before there is a config.
-func (n *node) earlyServices() []definition {
-	return []definition{machined(), udevd(), goroutine("auditd"), goroutine("syslogd"), n.apid(), containerd()}
+// earlyServices returns the services that start before there is a config.
+func (n *node) earlyServices() []serviceDef {
+	return []serviceDef{machinedService(), udevdService(), goroutineService("auditd"), goroutineService("syslogd"), n.apidService(), containerdService()}
 }
 
-// lateServices run in a configured node.
-func (n *node) lateServices() []definition {
-	list := []definition{n.cri()}
-	if n.controlPlane() {
-		list = append(list, n.trustd(), n.etcd.definition(nil))
+// lateServices returns the services that start once the node is configured.
+func (n *node) lateServices() []serviceDef {
+	list := []serviceDef{n.criService()}
+	if n.isControlPlane() {
+		list = append(list, n.trustdService(), n.etcd.definition(nil))
 	}
-	list = append(list, n.kubelet())
-	for _, name := range n.extensions() {
-		list = append(list, extension(name))
+	list = append(list, n.kubeletService())
+	for _, name := range n.extensionsWithService() {
+		list = append(list, extensionService(name))
 	}
 	return list
 }
 
-// extensions that bring a service. Firmware and kernel modules do not.
-func (n *node) extensions() []string {
+// extensionsWithService returns the installed extensions that have a service. Firmware and kernel modules have none.
+func (n *node) extensionsWithService() []string {
 	services := []string{"qemu-guest-agent", "tailscale", "iscsi-tools", "spin", "nut-client", "newt", "cloudflared", "zerotier", "netbird", "vmtoolsd-guest-agent"}
 	return slices.DeleteFunc(slices.Clone(n.info.Extensions), func(name string) bool {
 		return !slices.Contains(services, name[strings.LastIndex(name, "/")+1:])

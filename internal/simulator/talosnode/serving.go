@@ -13,11 +13,11 @@ import (
 	"time"
 )
 
-// serveAsKubelet is the API of a kubelet on port 10250, as far as strangers see it. Its certificate is for a year, and a new one after each boot: who only
-// restarts it finds the old one. Source: seen on nodes.
-func (k *kubernetes) serveAsKubelet(ctx context.Context) {
+// serveKubeletAPI serves port 10250 as an anonymous client sees it. The certificate is valid for a year and is renewed on each
+// boot, but not when only the kubelet restarts. Source: observed on nodes.
+func (k *kubeRuntime) serveKubeletAPI(ctx context.Context) {
 	if k.certificate == nil {
-		if k.certificate = selfSigned(k.nodeName()); k.certificate == nil {
+		if k.certificate = newSelfSignedCert(k.nodeName()); k.certificate == nil {
 			return
 		}
 	}
@@ -31,7 +31,7 @@ func (k *kubernetes) serveAsKubelet(ctx context.Context) {
 	_ = s.Serve(tls.NewListener(l, &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{*k.certificate}}))
 }
 
-func selfSigned(name string) *tls.Certificate {
+func newSelfSignedCert(name string) *tls.Certificate {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil

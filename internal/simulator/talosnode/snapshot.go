@@ -16,29 +16,29 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// A snapshot of the simulator is etcd's database (database.go) with the checksum behind it that etcd's Maintenance.Snapshot adds. Among
-// its keys is one that says which Kubernetes state it stands for, and at which change.
+// A simulated snapshot is etcd's database (database.go) followed by the checksum that etcd's Maintenance.Snapshot adds. One of
+// its keys identifies the Kubernetes state and the index that it represents.
 const (
-	snapshotKey = "talosnode-etcd:"
-	chunkSize   = 1024
-	// snapshotFile is an upload, on EPHEMERAL.
+	snapshotMarkerPrefix = "talosnode-etcd:"
+	snapshotChunkSize    = 1024
+	// snapshotFile holds an uploaded snapshot on EPHEMERAL.
 	snapshotFile = "etcd.snapshot"
 )
 
-// EtcdSnapshot implements machine.MachineServiceServer; it needs no quorum. A read error inside the node ends the stream as if it were
-// complete.
-func (v *server) EtcdSnapshot(_ *machine.EtcdSnapshotRequest, out grpc.ServerStreamingServer[common.Data]) error {
-	e, m, err := v.ownEtcd(out.Context(), "etcd snapshot")
+// EtcdSnapshot implements machine.MachineServiceServer. It needs no quorum. A read error inside the node ends the stream as if
+// it were complete.
+func (v *machineServer) EtcdSnapshot(_ *machine.EtcdSnapshotRequest, out grpc.ServerStreamingServer[common.Data]) error {
+	e, m, err := v.waitForOwnEtcd(out.Context(), "etcd snapshot")
 	if err != nil {
 		return err
 	}
-	data := v.node.database(e, m)
+	data := v.node.buildEtcdDatabase(e, m)
 	sum := sha256.Sum256(data)
 	data = append(data, sum[:]...)
 	if v.node.machine.TakeFault(func(f *world.Faults) *int { return &f.SnapshotEnds }) {
 		data = data[:len(data)/2]
 	}
-	for part := range slices.Chunk(data, chunkSize) {
+	for part := range slices.Chunk(data, snapshotChunkSize) {
 		if err := out.Send(&common.Data{Bytes: part}); err != nil {
 			return err
 		}
@@ -46,21 +46,21 @@ func (v *server) EtcdSnapshot(_ *machine.EtcdSnapshotRequest, out grpc.ServerStr
 	return nil
 }
 
-var snapshotText = regexp.MustCompile(snapshotKey + `([0-9a-f]+):([0-9]+):([0-9]+);`)
+var snapshotMarkerPattern = regexp.MustCompile(snapshotMarkerPrefix + `([0-9a-f]+):([0-9]+):([0-9]+);`)
 
-// snapshotMark has Kubernetes keep its state, and returns the text by which restore finds it again.
-func (n *node) snapshotMark(kube string, index uint64) string {
+// saveKubeSnapshot saves the Kubernetes state and returns the marker by which restoreKubeSnapshot finds it.
+func (n *node) saveKubeSnapshot(kube string, index uint64) string {
 	number := 0
 	if n.env.Kubernetes != nil {
 		number = n.env.Kubernetes.Snapshot(kube)
 	}
-	return fmt.Sprintf("%s%s:%d:%d;", snapshotKey, hex.EncodeToString([]byte(kube)), index, number)
+	return fmt.Sprintf("%s%s:%d:%d;", snapshotMarkerPrefix, hex.EncodeToString([]byte(kube)), index, number)
 }
 
-// restore takes Kubernetes back to the state in a snapshot. It returns the key of that state, "" for a snapshot of something else, and the last
-// change that it has.
-func (n *node) restore(data []byte) (kube string, index uint64) {
-	m := snapshotText.FindSubmatch(data)
+// restoreKubeSnapshot resets Kubernetes to the state in a snapshot. It returns the state's key and last index, or "" if the
+// snapshot has no marker.
+func (n *node) restoreKubeSnapshot(data []byte) (kube string, index uint64) {
+	m := snapshotMarkerPattern.FindSubmatch(data)
 	if m == nil {
 		return "", 0
 	}
@@ -75,17 +75,17 @@ func (n *node) restore(data []byte) (kube string, index uint64) {
 	return string(key), index
 }
 
-// checkSnapshot refuses what etcd's own restore refuses (etcdutl/snapshot/v3_snapshot.go).
-func checkSnapshot(data []byte, unchecked bool) error {
+// checkSnapshot rejects the same snapshots as etcd's restore (etcdutl/snapshot/v3_snapshot.go).
+func checkSnapshot(data []byte, skipHashCheck bool) error {
 	hashed := len(data)%512 == sha256.Size
 	body := data
 	if hashed {
 		body = data[:len(data)-sha256.Size]
 	}
-	if !wholeDatabase(body) {
+	if !isCompleteDatabase(body) {
 		return errors.New("error verifying snapshot: snapshot file integrity check failed")
 	}
-	if unchecked {
+	if skipHashCheck {
 		return nil
 	}
 	if !hashed {

@@ -13,23 +13,23 @@ import (
 	kubeletconfig "k8s.io/kubelet/config/v1beta1"
 )
 
-// specs are what the controllers of Talos have last made of a config in this boot. A controller that cannot decode its part
-// of a config fails, and its earlier output stays.
-type specs struct {
+// controllerSpecs holds the latest output of Talos' controllers in this boot. A controller that cannot decode its part of a
+// config fails and keeps its previous output.
+type controllerSpecs struct {
 	mu        sync.Mutex
 	kubelet   configs.K8sKubeletConfig // nil: there is no KubeletSpec
 	scheduler map[string]any
-	rendered  bool // the files of the control plane are written, so its pods can start
+	rendered  bool // the control plane's files are written, so its pods can start
 }
 
-// updateSpecs runs the controllers over a config.
-func (k *kubernetes) updateSpecs(cfg config.Provider) {
+// updateSpecs runs the controllers on a config.
+func (k *kubeRuntime) updateSpecs(cfg config.Provider) {
 	k.specs.mu.Lock()
 	defer k.specs.mu.Unlock()
 
 	if c := cfg.K8sKubeletConfig(); c != nil {
-		if _, err := decodeKubeletConfig(c.ExtraConfig(), minor(k.node.info.Version)); err != nil {
-			k.controllerFailed("k8s.KubeletSpecController", "error creating kubelet configuration: error unmarshalling extra kubelet configuration", err)
+		if _, err := decodeKubeletConfig(c.ExtraConfig(), minorVersion(k.node.info.Version)); err != nil {
+			k.logControllerFailure("k8s.KubeletSpecController", "error creating kubelet configuration: error unmarshalling extra kubelet configuration", err)
 		} else {
 			k.specs.kubelet = c
 		}
@@ -40,31 +40,31 @@ func (k *kubernetes) updateSpecs(cfg config.Provider) {
 		scheduler = c.Config()
 	}
 	if err := runtime.DefaultUnstructuredConverter.FromUnstructured(scheduler, &schedulerconfig.KubeSchedulerConfiguration{}); err != nil {
-		k.controllerFailed("k8s.RenderConfigsStaticPodController", "error unmarshaling scheduler configuration", err)
+		k.logControllerFailure("k8s.RenderConfigsStaticPodController", "error unmarshaling scheduler configuration", err)
 		return
 	}
 	k.specs.scheduler, k.specs.rendered = scheduler, true
 }
 
-func (k *kubernetes) controllerFailed(controller, doing string, err error) {
+func (k *kubeRuntime) logControllerFailure(controller, doing string, err error) {
 	fmt.Fprintf(k.node.logs.Service("controller-runtime"), "controller failed {\"controller\": %q, \"error\": %q}\n", controller, doing+": "+err.Error())
 }
 
-// kubeletSpec returns what the kubelet runs with, or nil.
-func (k *kubernetes) kubeletSpec() configs.K8sKubeletConfig {
+// kubeletSpec returns the config that the kubelet runs with, or nil.
+func (k *kubeRuntime) kubeletSpec() configs.K8sKubeletConfig {
 	k.specs.mu.Lock()
 	defer k.specs.mu.Unlock()
 	return k.specs.kubelet
 }
 
-// schedulerFile returns the configuration of kube-scheduler, and reports whether Talos has written the files of the control plane.
-func (k *kubernetes) schedulerFile() (map[string]any, bool) {
+// schedulerFile returns kube-scheduler's configuration and reports whether Talos has written the control plane's files.
+func (k *kubeRuntime) schedulerFile() (map[string]any, bool) {
 	k.specs.mu.Lock()
 	defer k.specs.mu.Unlock()
 	return k.specs.scheduler, k.specs.rendered
 }
 
-// kubeletFieldSince is the first minor of Talos whose k8s.io/kubelet has a field. The types that we link are those of Talos 1.13.
+// kubeletFieldSince maps a field to the first Talos minor whose k8s.io/kubelet has it. The linked types match Talos 1.13.
 var kubeletFieldSince = map[string]int{
 	"containerLogMaxWorkers": 7, "containerLogMonitorInterval": 7, "podLogsDir": 7, "failCgroupV1": 8, "crashLoopBackOff": 9,
 	"singleProcessOOMKill": 9, "imagePullCredentialsVerificationPolicy": 10, "mergeDefaultEvictionSettings": 10,
@@ -72,17 +72,17 @@ var kubeletFieldSince = map[string]int{
 	"defaultPodSysctls": 14,
 }
 
-// decodeKubeletConfig is strict, as every version of Talos is. Source: prepareExtraConfig in controllers/k8s/kubelet_spec.go.
-func decodeKubeletConfig(content map[string]any, talos int) (*kubeletconfig.KubeletConfiguration, error) {
+// decodeKubeletConfig decodes strictly, like every Talos version. Source: prepareExtraConfig in controllers/k8s/kubelet_spec.go.
+func decodeKubeletConfig(content map[string]any, talosMinor int) (*kubeletconfig.KubeletConfiguration, error) {
 	for _, name := range slices.Sorted(maps.Keys(content)) {
-		if talos < kubeletFieldSince[name] {
+		if talosMinor < kubeletFieldSince[name] {
 			return nil, fmt.Errorf("strict decoding error: unknown field %q", name)
 		}
 	}
 
 	var c struct {
 		kubeletconfig.KubeletConfiguration `json:",inline"`
-		DefaultPodSysctls                  map[string]string `json:"defaultPodSysctls"` // of Kubernetes 1.37
+		DefaultPodSysctls                  map[string]string `json:"defaultPodSysctls"` // new in Kubernetes 1.37
 	}
 	err := runtime.DefaultUnstructuredConverter.FromUnstructuredWithValidation(content, &c, true)
 	return &c.KubeletConfiguration, err

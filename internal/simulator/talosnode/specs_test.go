@@ -11,17 +11,17 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/client"
 )
 
-// runningControlPlane returns a node whose parts all run, and its config.
+// runningControlPlane returns a node whose components all run, and its config.
 func runningControlPlane(l *lab) (*client.Client, []byte) {
-	m, c := l.configured(2, l.controlPlane)
+	m, c := l.startConfiguredMachine(2, l.controlPlaneConfig)
 	l.bootstrap(c, &machine.BootstrapRequest{})
-	l.until("all parts to run", func(ctx context.Context) bool { return failures(ctx, c) == "" })
-	return c, l.controlPlane(m)
+	l.eventually("all parts to run", func(ctx context.Context) bool { return componentFailures(ctx, c) == "" })
+	return c, l.controlPlaneConfig(m)
 }
 
 func applyNow(l *lab, c *client.Client, config []byte) {
 	l.t.Helper()
-	if _, err := l.send(c, config, "NO_REBOOT", false); err != nil {
+	if _, err := l.applyWithMode(c, config, "NO_REBOOT", false); err != nil {
 		l.t.Fatal(err)
 	}
 }
@@ -40,7 +40,7 @@ func TestAConfigThatTalosCannotDecodeShowsOnlyAfterTheNextBoot(t *testing.T) {
 		} {
 			applyNow(l, c, withPatch(t, good, tc.patch))
 			time.Sleep(l.world.Real(time.Minute))
-			if got := failures(t.Context(), c); got != "" {
+			if got := componentFailures(t.Context(), c); got != "" {
 				t.Errorf("%s: before the reboot the node reports %q", tc.patch, got)
 			}
 
@@ -48,11 +48,11 @@ func TestAConfigThatTalosCannotDecodeShowsOnlyAfterTheNextBoot(t *testing.T) {
 				t.Fatal(err)
 			}
 			time.Sleep(l.world.Real(10 * time.Minute))
-			if got := failures(t.Context(), c); !strings.Contains(got, tc.want) {
+			if got := componentFailures(t.Context(), c); !strings.Contains(got, tc.want) {
 				t.Errorf("%s: after the reboot the node reports %q, want %q", tc.patch, got, tc.want)
 			}
 			applyNow(l, c, good)
-			l.until("all parts to run again after "+tc.patch, func(ctx context.Context) bool { return failures(ctx, c) == "" })
+			l.eventually("all parts to run again after "+tc.patch, func(ctx context.Context) bool { return componentFailures(ctx, c) == "" })
 		}
 	})
 }
@@ -80,11 +80,11 @@ func TestKubeletAndSchedulerEndOverSettingsThatTheyRefuse(t *testing.T) {
 		} {
 			applyNow(l, c, withPatch(t, good, tc.patch))
 			time.Sleep(l.world.Real(time.Minute))
-			if got := failures(t.Context(), c); !strings.Contains(got, tc.want) || tc.want == "" && got != "" {
+			if got := componentFailures(t.Context(), c); !strings.Contains(got, tc.want) || tc.want == "" && got != "" {
 				t.Errorf("%s: the node reports %q, want %q", tc.patch, got, tc.want)
 			}
 			applyNow(l, c, good)
-			l.until("all parts to run again after "+tc.patch, func(ctx context.Context) bool { return failures(ctx, c) == "" })
+			l.eventually("all parts to run again after "+tc.patch, func(ctx context.Context) bool { return componentFailures(ctx, c) == "" })
 		}
 	})
 }

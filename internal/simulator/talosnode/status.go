@@ -8,53 +8,52 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/api/machine"
 )
 
-// unmet is a condition that keeps a node from being ready.
-type unmet struct{ name, reason string }
+// unmetCondition is a reason why a node is not ready.
+type unmetCondition struct{ name, reason string }
 
-// machineStatus is what MachineStatus says.
+// machineStatus is the content of the MachineStatus resource.
 type machineStatus struct {
 	stage machine.MachineStatusEvent_MachineStage
-	unmet []unmet
+	unmet []unmetCondition
 }
 
-// status follows the sequences as Talos' MachineStatusController does.
-type condition struct {
+// statusTracker derives the machine status from the sequences, like Talos' MachineStatusController.
+type statusTracker struct {
 	node *node
 
-	mu      sync.Mutex
-	stage   machine.MachineStatusEvent_MachineStage
-	running string
-	last    machineStatus
-	known   bool
+	mu              sync.Mutex
+	stage           machine.MachineStatusEvent_MachineStage
+	runningSequence string
+	last            machineStatus
+	published       bool
 }
 
-func newCondition(n *node) *condition { return &condition{node: n} }
+func newStatusTracker(n *node) *statusTracker { return &statusTracker{node: n} }
 
-// sequence takes note of a sequence's start or end.
-func (s *condition) sequence(name string, a machine.SequenceEvent_Action, fatal bool) {
+func (s *statusTracker) onSequenceEvent(name string, a machine.SequenceEvent_Action, fatal bool) {
 	if name == "initialize" && a == machine.SequenceEvent_START {
-		s.look() // its first word, UNKNOWN
+		s.evaluate() // publish the initial UNKNOWN
 	}
 	s.mu.Lock()
 	switch a {
 	case machine.SequenceEvent_START:
-		s.running = name
-		s.stage = stageOf(name, s.stage)
+		s.runningSequence = name
+		s.stage = stageForSequence(name, s.stage)
 	case machine.SequenceEvent_NOOP:
 		if fatal && s.stage != machine.MachineStatusEvent_SHUTTING_DOWN {
 			s.stage = machine.MachineStatusEvent_REBOOTING
 		}
 	case machine.SequenceEvent_STOP:
-		if name == "boot" && s.running == "boot" {
+		if name == "boot" && s.runningSequence == "boot" {
 			s.stage = machine.MachineStatusEvent_RUNNING
 		}
-		s.running = ""
+		s.runningSequence = ""
 	}
 	s.mu.Unlock()
-	s.touch()
+	s.refresh()
 }
 
-func stageOf(sequence string, now machine.MachineStatusEvent_MachineStage) machine.MachineStatusEvent_MachineStage {
+func stageForSequence(sequence string, current machine.MachineStatusEvent_MachineStage) machine.MachineStatusEvent_MachineStage {
 	switch sequence {
 	case "boot", "initialize":
 		return machine.MachineStatusEvent_BOOTING
@@ -67,52 +66,49 @@ func stageOf(sequence string, now machine.MachineStatusEvent_MachineStage) machi
 	case "reboot":
 		return machine.MachineStatusEvent_REBOOTING
 	}
-	return now
+	return current
 }
 
-// phase takes note of a phase's start.
-func (s *condition) phase(name string) {
+func (s *statusTracker) onPhaseStart(name string) {
 	s.mu.Lock()
-	if name == "kexec" && (s.running == "upgrade" || s.running == "stageUpgrade") {
+	if name == "kexec" && (s.runningSequence == "upgrade" || s.runningSequence == "stageUpgrade") {
 		s.stage = machine.MachineStatusEvent_REBOOTING
 	}
 	s.mu.Unlock()
-	s.touch()
+	s.refresh()
 }
 
-// maintenance takes note of its start and end.
-func (s *condition) maintenance(on bool) {
+func (s *statusTracker) setMaintenance(on bool) {
 	s.mu.Lock()
 	s.stage = machine.MachineStatusEvent_BOOTING
 	if on {
 		s.stage = machine.MachineStatusEvent_MAINTENANCE
 	}
 	s.mu.Unlock()
-	s.touch()
+	s.refresh()
 }
 
-// now gives the present status.
-func (s *condition) now() machineStatus {
+func (s *statusTracker) current() machineStatus {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.last
 }
 
-// touch looks at the node again after a change.
-func (s *condition) touch() {
-	s.look()
-	s.node.publish()
+// refresh re-evaluates the status after a change and republishes the resources.
+func (s *statusTracker) refresh() {
+	s.evaluate()
+	s.node.schedulePublish()
 }
 
-// tick looks at the node again because time has passed.
-func (s *condition) tick() {
-	if s.look() {
-		s.node.publish()
+// poll re-evaluates the status and republishes the resources only if it changed.
+func (s *statusTracker) poll() {
+	if s.evaluate() {
+		s.node.schedulePublish()
 	}
 }
 
-// look tells those who watch if something changed.
-func (s *condition) look() bool {
+// evaluate recomputes the status. If it changed, evaluate publishes an event and returns true.
+func (s *statusTracker) evaluate() bool {
 	n := s.node
 	if n.ctx == nil || n.ctx.Err() != nil {
 		return false
@@ -120,13 +116,13 @@ func (s *condition) look() bool {
 	s.mu.Lock()
 	next := machineStatus{stage: s.stage}
 	if s.stage == machine.MachineStatusEvent_BOOTING || s.stage == machine.MachineStatusEvent_RUNNING {
-		next.unmet = n.unmet()
+		next.unmet = n.unmetConditions()
 	}
-	if s.known && reflect.DeepEqual(next, s.last) {
+	if s.published && reflect.DeepEqual(next, s.last) {
 		s.mu.Unlock()
 		return false
 	}
-	s.last, s.known = next, true
+	s.last, s.published = next, true
 	e := &machine.MachineStatusEvent{Stage: next.stage, Status: &machine.MachineStatusEvent_MachineStatus{Ready: len(next.unmet) == 0}}
 	for _, u := range next.unmet {
 		e.Status.UnmetConditions = append(e.Status.UnmetConditions,
@@ -135,43 +131,43 @@ func (s *condition) look() bool {
 	n.events.publish(e, "")
 	s.mu.Unlock()
 	if next.stage == machine.MachineStatusEvent_RUNNING && len(next.unmet) == 0 {
-		n.proveUpgrade()
+		n.dropUpgradeFallback()
 	}
 	return true
 }
 
-// unmet lists what is missing, in the words of Talos' MachineStatusController.
-func (n *node) unmet() []unmet {
-	var list []unmet
+// unmetConditions uses the wording of Talos' MachineStatusController.
+func (n *node) unmetConditions() []unmetCondition {
+	var list []unmetCondition
 	n.mu.Lock()
-	synced, online := n.synced, n.online
+	synced, online := n.timeSynced, n.online
 	n.mu.Unlock()
 	if !synced {
-		list = append(list, unmet{"time", "resource TimeStatuses.v1alpha1.talos.dev(runtime/node@undefined) doesn't exist"})
+		list = append(list, unmetCondition{"time", "resource TimeStatuses.v1alpha1.talos.dev(runtime/node@undefined) doesn't exist"})
 	}
 	if !online {
-		list = append(list, unmet{"network", "waiting on: address, connectivity"})
+		list = append(list, unmetCondition{"network", "waiting on: address, connectivity"})
 	}
 	if p := n.serviceProblems(); len(p) > 0 {
-		list = append(list, unmet{"services", strings.Join(p, ", ")})
+		list = append(list, unmetCondition{"services", strings.Join(p, ", ")})
 	}
 	if p := n.kube.podProblems(); len(p) > 0 {
-		list = append(list, unmet{"staticPods", strings.Join(p, ", ")})
+		list = append(list, unmetCondition{"staticPods", strings.Join(p, ", ")})
 	}
 	if p := n.kube.nodeProblem(); p != "" {
-		list = append(list, unmet{"nodeReady", p})
+		list = append(list, unmetCondition{"nodeReady", p})
 	}
 	return list
 }
 
 func (n *node) serviceProblems() []string {
 	required := []string{"apid", "machined", "kubelet"}
-	if n.controlPlane() {
+	if n.isControlPlane() {
 		required = append(required, "etcd", "trustd")
 	}
 	var problems []string
 	runs := map[string]bool{}
-	for _, s := range n.services.protos() {
+	for _, s := range n.services.listProtos() {
 		if s.GetState() != "Running" {
 			continue
 		}

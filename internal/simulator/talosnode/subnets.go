@@ -9,31 +9,31 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config"
 )
 
-// etcdIPs returns the addresses that etcd advertises, and none if Talos makes no spec for it. Source: controllers/etcd/spec.go.
+// etcdIPs returns the addresses that etcd advertises, or none if Talos creates no etcd spec. Source: controllers/etcd/spec.go.
 func etcdIPs(cfg config.Provider, all []netip.Addr) []netip.Addr {
 	etcd := cfg.Cluster().Etcd()
 	if etcd == nil {
 		return nil
 	}
-	all = outsideKubernetes(cfg, all)
-	if listen := etcd.ListenSubnets(); len(listen) > 0 && len(selected(all, listen)) == 0 {
+	all = excludeKubeCIDRs(cfg, all)
+	if listen := etcd.ListenSubnets(); len(listen) > 0 && len(filterIPs(all, listen)) == 0 {
 		return nil
 	}
 	if subnets := etcd.AdvertisedSubnets(); len(subnets) > 0 {
-		return selected(all, subnets)
+		return filterIPs(all, subnets)
 	}
 	return all[:min(1, len(all))]
 }
 
 // nodeIPs returns the node's addresses in Kubernetes, at most one of each family. Source: controllers/k8s/nodeip.go.
 func nodeIPs(cfg config.Provider, all []netip.Addr) []netip.Addr {
-	all = outsideKubernetes(cfg, all)
+	all = excludeKubeCIDRs(cfg, all)
 	c := cfg.K8sNodeConfig()
 	if c == nil || c.NodeIP() == nil || len(c.NodeIP().ValidSubnets()) == 0 {
 		return all[:min(1, len(all))]
 	}
 	var picked []netip.Addr
-	for _, a := range selected(all, c.NodeIP().ValidSubnets()) {
+	for _, a := range filterIPs(all, c.NodeIP().ValidSubnets()) {
 		if !slices.ContainsFunc(picked, func(p netip.Addr) bool { return p.Is4() == a.Is4() }) {
 			picked = append(picked, a)
 		}
@@ -41,8 +41,8 @@ func nodeIPs(cfg config.Provider, all []netip.Addr) []netip.Addr {
 	return picked
 }
 
-// outsideKubernetes returns the addresses that are in no network of pods or services, lowest first.
-func outsideKubernetes(cfg config.Provider, all []netip.Addr) []netip.Addr {
+// excludeKubeCIDRs returns the addresses outside the pod and service networks, sorted.
+func excludeKubeCIDRs(cfg config.Provider, all []netip.Addr) []netip.Addr {
 	if k := cfg.K8sNetworkConfig(); k != nil {
 		for _, p := range slices.Concat(k.PodCIDRs(), k.ServiceCIDRs()) {
 			all = slices.DeleteFunc(all, p.Contains)
@@ -52,13 +52,13 @@ func outsideKubernetes(cfg config.Provider, all []netip.Addr) []netip.Addr {
 	return all
 }
 
-// selected returns the addresses in a list of subnets. An entry with "!" takes away from what the entries before it have selected.
-func selected(all []netip.Addr, subnets []string) []netip.Addr {
-	found, _ := sideronet.FilterIPs(all, subnets) // a controller that fails selects nothing either
+// filterIPs returns the addresses within subnets. An entry with "!" excludes addresses that earlier entries selected.
+func filterIPs(all []netip.Addr, subnets []string) []netip.Addr {
+	found, _ := sideronet.FilterIPs(all, subnets) // a failing controller also selects nothing
 	return found
 }
 
-// peerAddresses are the addresses that other members of etcd use.
+// peerAddresses returns the addresses that other etcd members use.
 func (n *node) peerAddresses() (all []string) {
 	for _, a := range n.net.Load().etcdIPs {
 		all = append(all, a.String())
@@ -66,34 +66,34 @@ func (n *node) peerAddresses() (all []string) {
 	return all
 }
 
-// kubeletAddresses are the addresses of the node in Kubernetes.
+// kubeletAddresses returns the node's addresses in Kubernetes.
 func (n *node) kubeletAddresses() []netip.Addr { return n.net.Load().nodeIPs }
 
-// awaitEtcdSpec waits until etcd has an address. Talos waits for that without a limit.
-func (n *node) awaitEtcdSpec(ctx context.Context, say func(string)) bool {
-	if !n.afterCRI(ctx, say) {
+// awaitEtcdSpec waits until etcd has an address. Talos has no timeout for this.
+func (n *node) awaitEtcdSpec(ctx context.Context, report func(string)) bool {
+	if !n.waitForCRI(ctx, report) {
 		return false
 	}
 	hasAddress := func() bool { return len(n.net.Load().etcdIPs) > 0 }
 	if !hasAddress() {
-		say("Waiting for etcd spec")
+		report("Waiting for etcd spec")
 	}
-	return n.await(ctx, hasAddress)
+	return n.pollUntil(ctx, hasAddress)
 }
 
-// startKubelet loads the service of the kubelet once it has a spec. Until then the node lists no such service, and its boot does not wait for it.
-// Source: controllers/k8s/kubelet_service.go.
+// startKubelet loads the kubelet service once it has a spec. Until then the node does not list the service, and the boot does
+// not wait for it. Source: controllers/k8s/kubelet_service.go.
 func (n *node) startKubelet() {
 	if n.hasKubeletSpec() {
-		n.services.start(n.kubelet())
+		n.services.start(n.kubeletService())
 		return
 	}
 	if !n.hasNodeIP() {
 		n.log("machined", "no suitable node IP found, please make sure .machine.kubelet.nodeIP filters and pod/service subnets are set up correctly")
 	}
 	n.spawn(func() {
-		if n.await(n.ctx, n.hasKubeletSpec) {
-			n.services.start(n.kubelet())
+		if n.pollUntil(n.ctx, n.hasKubeletSpec) {
+			n.services.start(n.kubeletService())
 		}
 	})
 }
@@ -106,10 +106,10 @@ func (n *node) hasNodeIP() bool {
 	return len(n.kubeletAddresses()) > 0 || k != nil && len(k.ExtraArgs()["node-ip"]) > 0
 }
 
-// await polls until a condition is met. It reports false if ctx ends first.
-func (n *node) await(ctx context.Context, met func() bool) bool {
+// pollUntil returns false if ctx ends before the condition is met.
+func (n *node) pollUntil(ctx context.Context, met func() bool) bool {
 	for !met() {
-		if !n.rest(ctx, retryTime) {
+		if !n.waitPollInterval(ctx, retryInterval) {
 			return false
 		}
 	}

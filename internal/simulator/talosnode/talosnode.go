@@ -1,14 +1,13 @@
-// Package talosnode is the life of a simulated Talos node, as a system of a world.Machine: it boots from what a
-// disk holds, gets its machine config as Talos does, serves the real API, joins etcd, runs a kubelet, and goes
-// through Talos' own sequences until it reboots, powers off or loses its power. It is a reading of Talos 1.13 and
-// 1.14 of its own, made from recordings of real nodes.
+// Package talosnode simulates a Talos node as the system of a world.Machine. The node boots from a disk, gets its machine config
+// as Talos does, serves the real API, joins etcd, runs a kubelet, and goes through Talos' sequences until it reboots, powers off
+// or loses power. It is an independent implementation of Talos 1.13 and 1.14, based on recordings of real nodes.
 //
 //	power on --> initialize --> [maintenance <--> ApplyConfiguration] --> boot --> running
-//	                 ^                                                      |
-//	                 +------ reboot, upgrade, reset, a fatal error ---------+--> off
+//	                ^                                                                |
+//	                +------------- reboot, upgrade, reset, a fatal error ------------+--> off
 //
-// It refuses what a real node refuses, in the same words. It has no kernel: addresses, routes and ingress rules
-// filter new connections, but sysctls and modules only show in the API. Durations follow the world's clock.
+// It rejects the same requests as a real node, with the same messages. It has no kernel: addresses, routes and ingress rules
+// filter new connections, but sysctls and modules only appear in the API. Durations follow the world's clock.
 package talosnode
 
 import (
@@ -18,42 +17,41 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// Env is what nodes find outside their machine. Clusters is needed; everything else may be missing.
+// Env is a node's environment outside its machine. Only Clusters is required.
 type Env struct {
 	Clusters   *Clusters        // shared by all nodes of a world
 	Kubernetes world.Kubernetes // nil: clusters without Kubernetes
-	// Outside dials what the world does not know; nil: there is nothing outside.
+	// Outside dials addresses outside the world; nil means that there are none.
 	Outside func(ctx context.Context, network, addr string) (net.Conn, error)
-	// UserData of a Cloud server.
+	// UserData returns a Cloud server's user data.
 	UserData func(*world.Machine) []byte
-	// Schematic is what a factory knows of a schematic id; false: nothing. Nil: every id is one without
-	// extensions and kernel arguments.
+	// Schematic looks up a schematic ID in the factory. If nil, every ID has no extensions and no kernel arguments.
 	Schematic func(id string) (Schematic, bool)
-	// ImageExists says whether a registry has an image; nil: any but tags named nosuch or v9.9.9.
+	// ImageExists reports whether a registry has an image. If nil, all exist except the tags nosuch and v9.9.9.
 	ImageExists func(ref string) bool
 }
 
-// Schematic is what an installer image of a schematic installs besides Talos.
+// Schematic lists the additions that a schematic's installer image installs along with Talos.
 type Schematic struct {
 	Extensions []string // siderolabs/qemu-guest-agent
 	KernelArgs []string
 }
 
-// system is a machine's Talos for as long as the machine has power and does not go through its firmware.
+// system is Talos on one machine, across kexec reboots, until the machine loses power or goes through its firmware.
 type system struct {
-	machine *world.Machine
-	env     Env
-	info    world.BootInfo
-	keys    chan struct{} // Ctrl-Alt-Del
+	machine    *world.Machine
+	env        Env
+	info       world.BootInfo
+	ctrlAltDel chan struct{}
 }
 
-// New makes the system that the firmware starts, from what it found on a disk (world.FindBoot).
+// New returns the system for a boot entry that the firmware found (world.FindBootDisk).
 func New(m *world.Machine, boot world.BootInfo, env Env) world.System {
-	return &system{machine: m, env: env, info: boot, keys: make(chan struct{}, 1)}
+	return &system{machine: m, env: env, info: boot, ctrlAltDel: make(chan struct{}, 1)}
 }
 
-// Run implements world.System. A reboot with kexec starts the kernel on the disk without the firmware, so that an
-// armed rescue boot is not taken, as on a real machine.
+// Run implements world.System. A kexec reboot starts the kernel from disk without the firmware, so, as on a real machine, an
+// armed rescue boot is not taken.
 func (s *system) Run(ctx context.Context) world.Halt {
 	for cold := s.info.Loader != ""; ; cold = false {
 		faults := s.machine.Faulty()
@@ -61,17 +59,17 @@ func (s *system) Run(ctx context.Context) world.Halt {
 			s.info.Version = faults.WrongTalosVersion
 		}
 		if v := s.info.Version; v == faults.KernelHangs || cold && v == faults.ColdBootHangs {
-			<-ctx.Done() // a screen nobody sees
+			<-ctx.Done() // hang until the power is cut
 			return world.PowerOff
 		}
 		switch newNode(s).run(ctx) {
-		case kexecs:
+		case haltKexec:
 			_, next, err := world.FindBoot(s.machine)
 			if err != nil {
 				return world.Reboot
 			}
 			s.info = next
-		case powersOff:
+		case haltPowerOff:
 			return world.PowerOff
 		default:
 			return world.Reboot
@@ -79,10 +77,10 @@ func (s *system) Run(ctx context.Context) world.Halt {
 	}
 }
 
-// CtrlAltDel implements world.Keyboard: a forced reboot.
+// CtrlAltDel implements world.CtrlAltDelHandler with a forced reboot.
 func (s *system) CtrlAltDel() {
 	select {
-	case s.keys <- struct{}{}:
+	case s.ctrlAltDel <- struct{}{}:
 	default:
 	}
 }

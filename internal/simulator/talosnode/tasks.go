@@ -8,71 +8,71 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/api/machine"
 )
 
-func startTask(id string) string { return "start" + strings.ToUpper(id[:1]) + id[1:] }
+func startTaskName(id string) string { return "start" + strings.ToUpper(id[:1]) + id[1:] }
 
-// startService starts an early service and, but for apid, waits for it: apid waits for the config.
-func (n *node) startService(ctx context.Context, d definition) error {
+// startService starts an early service and waits for it. It does not wait for apid, which needs the config first.
+func (n *node) startService(ctx context.Context, d serviceDef) error {
 	n.services.start(d)
 	if d.id == "apid" {
 		return nil
 	}
-	if !n.services.until(ctx, func() bool { return n.services.up(d.id) }) {
+	if !n.services.waitUntil(ctx, func() bool { return n.services.isUp(d.id) }) {
 		return ctx.Err()
 	}
 	return nil
 }
 
-// network comes up beside the initialize sequence.
-func (n *node) network() {
+// bringUpNetwork runs in parallel with the initialize sequence.
+func (n *node) bringUpNetwork() {
 	n.events.publish(&machine.AddressEvent{}, "")
 	if !n.sleep(n.ctx, networkTime) {
 		return
 	}
 	n.setOnline()
-	n.announceAddress()
+	n.publishAddressEvent()
 	if n.sleep(n.ctx, stepTime) {
 		n.mu.Lock()
-		n.synced = true
+		n.timeSynced = true
 		n.mu.Unlock()
-		n.status.touch()
+		n.status.refresh()
 	}
 }
 
-func (n *node) announceAddress() {
+func (n *node) publishAddressEvent() {
 	e := &machine.AddressEvent{Hostname: n.hostname()}
-	if n.configured() {
+	if n.isConfigured() {
 		for _, a := range n.addresses() {
 			e.Addresses = append(e.Addresses, a.String())
 		}
 	}
 	n.events.publish(e, "")
-	n.status.touch()
+	n.status.refresh()
 }
 
-// mountEphemeral makes the partitions of a first boot.
+// mountEphemeral provisions the system volumes, then formats and opens EPHEMERAL.
 func (n *node) mountEphemeral(ctx context.Context) error {
 	if err := n.awaitSystemVolumes(ctx); err != nil {
 		return err
 	}
-	if err := n.format(ctx, n.config(), ephemeral); err != nil {
+	if err := n.ensureFormatted(ctx, n.config(), ephemeralLabel); err != nil {
 		return err
 	}
-	if err := n.open(ctx, ephemeral, encryptionOf(n.config(), ephemeral)); err != nil {
+	if err := n.openVolume(ctx, ephemeralLabel, encryptionSpecFor(n.config(), ephemeralLabel)); err != nil {
 		return err
 	}
-	return n.pass(ctx, ephemeralTime)
+	return n.sleepOrErr(ctx, ephemeralTime)
 }
 
-// startAllServices ends when every service is up, or fails. An etcd that was asked to bootstrap counts as up, as in Talos.
+// startAllServices returns when every service is up, or fails on timeout. As in Talos, etcd counts as up once Bootstrap was called.
 func (n *node) startAllServices(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, max(n.w.Real(bootGiveUp), time.Minute)) // in a fast world, whoever mends it is as slow as ever
+	ctx, cancel := context.WithTimeout(ctx, max(n.w.Real(bootTimeout), time.Minute)) // a fast world does not make the test that repairs it any faster
 	defer cancel()
 	cfg := n.config()
 	n.mu.Lock()
-	n.started = cfg
+	n.startupConfig = cfg
 	n.mu.Unlock()
-	n.env.Clusters.join(n)
-	n.spawn(func() { n.kube.watch(n.ctx) })
+	n.env.Clusters.register(n)
+	n.spawn(func() { n.kube.watchNodeStatus(n.ctx) })
 	late := n.lateServices()
 	for _, d := range late {
 		if d.id == "kubelet" {
@@ -81,10 +81,10 @@ func (n *node) startAllServices(ctx context.Context) error {
 			n.services.start(d)
 		}
 	}
-	n.status.touch()
-	ok := n.services.until(ctx, func() bool {
+	n.status.refresh()
+	ok := n.services.waitUntil(ctx, func() bool {
 		for _, d := range late {
-			if !n.services.settled(d.id) && !n.etcd.asked(d.id) {
+			if !n.services.isSettled(d.id) && !n.etcd.isBootstrapping(d.id) {
 				return false
 			}
 		}
@@ -96,8 +96,8 @@ func (n *node) startAllServices(ctx context.Context) error {
 	return nil
 }
 
-// goingDown tells Kubernetes: Talos cordons its node in every sequence that goes down, but in a reboot.
-func (n *node) goingDown(cordoned bool) { n.kube.goingDown(cordoned) }
+// notifyShutdown informs Kubernetes. Talos cordons its node in every sequence that takes it down, except a reboot.
+func (n *node) notifyShutdown(cordoned bool) { n.kube.reportShutdown(cordoned) }
 
 func (n *node) drain(ctx context.Context) error {
 	if n.kube.nodeName() == "" {
@@ -106,15 +106,15 @@ func (n *node) drain(ctx context.Context) error {
 	if err := n.kube.awaitCordon(ctx); err != nil {
 		return err
 	}
-	return n.pass(ctx, drainTime)
+	return n.sleepOrErr(ctx, drainTime)
 }
 
-// stopAllPods stops the kubelet and what it runs.
+// stopAllPods stops the kubelet and its pods.
 func (n *node) stopAllPods(ctx context.Context) error {
-	if _, ok := n.services.get("kubelet"); !ok {
+	if _, ok := n.services.snapshot("kubelet"); !ok {
 		return nil
 	}
-	if err := n.pass(ctx, podsStopTime); err != nil {
+	if err := n.sleepOrErr(ctx, podsStopTime); err != nil {
 		return err
 	}
 	n.services.stop(ctx, "kubelet")
@@ -122,7 +122,7 @@ func (n *node) stopAllPods(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// stopServices stops what uses the partition EPHEMERAL.
+// stopServices stops the services that use EPHEMERAL.
 func (n *node) stopServices(ctx context.Context) error {
 	for _, id := range []string{"kubelet", "etcd", "cri"} {
 		n.services.stop(ctx, id)
@@ -131,15 +131,15 @@ func (n *node) stopServices(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// stopAllServices takes the API away with everything else: streams end with EOF, then nobody listens.
+// stopAllServices also stops the API: streams end with EOF and the port closes.
 func (n *node) stopAllServices(ctx context.Context) error {
-	n.api.cut()
-	n.services.close(ctx)
-	return n.pass(ctx, stepTime)
+	n.api.shutDown()
+	n.services.stopAll(ctx)
+	return n.sleepOrErr(ctx, stepTime)
 }
 
-// end ends the boot and does not return before it has.
-func (n *node) end(o outcome) func(context.Context) error {
+// haltTask returns a task that ends the boot and blocks until it has ended.
+func (n *node) haltTask(o haltKind) func(context.Context) error {
 	return func(ctx context.Context) error {
 		n.halt(o)
 		<-n.ctx.Done()

@@ -17,16 +17,15 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// A Talos that was started by kexec runs in memory until it has a config that says where to install it: in the section
-// machine.install, or since 1.14 in the document UnattendedInstallConfig. Its installer then writes the disk, its config
-// goes to STATE, its META values to META, and it starts itself from there by kexec. Source: talos v1alpha1_sequencer.go
-// (Install), controllers/runtime/unattended_install.go.
+// A Talos that was started by kexec runs in memory until its config names an install disk: in machine.install, or since 1.14 in
+// UnattendedInstallConfig. The installer then writes the disk, Talos saves its config to STATE and its META values to META, and
+// it kexecs into the installed system. Source: talos v1alpha1_sequencer.go (Install), controllers/runtime/unattended_install.go.
 
-// metaInMemory is what META holds for a system that has no META partition: the values of the kernel's command line
-// (talos ReloadMeta).
-func (n *node) metaInMemory() (map[uint8]string, error) {
-	if n.boot != nil { // of another Talos: it counts
-		return world.ReadMeta(n.boot)
+// loadLiveMeta returns the META values of a system that runs in memory. Without a META partition they come from the kernel
+// command line (talos ReloadMeta).
+func (n *node) loadLiveMeta() (map[uint8]string, error) {
+	if n.bootDisk != nil { // the META of another Talos installation takes precedence
+		return world.ReadMeta(n.bootDisk)
 	}
 	values := map[uint8]string{}
 	for arg := range strings.FieldsSeq(n.info.Cmdline) {
@@ -45,10 +44,10 @@ func (n *node) metaInMemory() (map[uint8]string, error) {
 	return values, nil
 }
 
-// reloadMeta fills META for a system that was not started from a disk.
+// reloadMeta loads META for a system that was not started from a disk.
 func (n *node) reloadMeta(ctx context.Context) error {
 	if n.info.Meta == nil {
-		values, err := n.metaInMemory()
+		values, err := n.loadLiveMeta()
 		if err != nil {
 			return err
 		}
@@ -56,28 +55,28 @@ func (n *node) reloadMeta(ctx context.Context) error {
 		n.meta = values
 		n.mu.Unlock()
 	}
-	return n.step(ctx)
+	return n.shortTask(ctx)
 }
 
-// installPhases are those of the install sequence, none for a system that is installed and has nothing staged.
+// installPhases returns the install sequence. It is empty for an installed system without a staged upgrade.
 func (n *node) installPhases() []phase {
-	if n.disk() != nil {
-		return n.finishStaged()
+	if n.installDisk() != nil {
+		return n.stagedUpgradePhases()
 	}
 	return []phase{
-		one("install", "install", n.installToDisk),
-		one("meta", "reloadMeta", instant),
-		one("saveMeta", "flushMeta", instant),
-		one("stopEverything", "stopAllServices", n.stopAllServices),
-		one("kexec", "kexecPrepare", n.step),
-		one("reboot", "reboot", n.end(kexecs)),
+		singleTaskPhase("install", "install", n.installToDisk),
+		singleTaskPhase("meta", "reloadMeta", noopTask),
+		singleTaskPhase("saveMeta", "flushMeta", noopTask),
+		singleTaskPhase("stopEverything", "stopAllServices", n.stopAllServices),
+		singleTaskPhase("kexec", "kexecPrepare", n.shortTask),
+		singleTaskPhase("reboot", "reboot", n.haltTask(haltKexec)),
 	}
 }
 
-// installToDisk waits for ever where the config names no disk, as Talos does: nothing starts before it is installed.
+// installToDisk waits forever if the config names no disk, like Talos, which starts nothing before it is installed.
 func (n *node) installToDisk(ctx context.Context) error {
 	image, disk, err := n.installTarget()
-	if errors.Is(err, errNoTarget) {
+	if errors.Is(err, errNoInstallDisk) {
 		n.log("machined", "install: %v", err)
 		<-ctx.Done()
 		return ctx.Err()
@@ -86,12 +85,12 @@ func (n *node) installToDisk(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	spec, err := n.installerImage(image)
+	spec, err := n.resolveInstallerImage(image)
 	if err != nil {
 		return err
 	}
 
-	if err := n.pass(ctx, upgradeTime); err != nil {
+	if err := n.sleepOrErr(ctx, upgradeTime); err != nil {
 		return err
 	}
 	spec.Loader = world.LoaderGRUB
@@ -103,33 +102,32 @@ func (n *node) installToDisk(ctx context.Context) error {
 		return err
 	}
 	n.mu.Lock()
-	n.boot = disk
+	n.bootDisk = disk
 	values := cloneMeta(n.meta)
 	n.mu.Unlock()
 
 	if err := world.WriteMeta(disk, values); err != nil {
 		return err
 	}
-	return n.setPersistent(n.config())
+	return n.persistConfig(n.config())
 }
 
-// errNoTarget says that the config does not say where to install to.
-var errNoTarget = errors.New("no disk matched the selector")
+var errNoInstallDisk = errors.New("no disk matched the selector")
 
-// installTarget is what the config wants installed, and where.
+// installTarget returns the installer image and the disk that the config specifies.
 func (n *node) installTarget() (image string, disk *world.Disk, err error) {
 	cfg := n.config()
 	if cfg == nil {
-		return "", nil, errNoTarget
+		return "", nil, errNoInstallDisk
 	}
 	if doc := cfg.UnattendedInstallConfig(); doc != nil {
 		match := doc.VolumeSelector()
-		disk, err = n.matching(&match)
+		disk, err = n.firstMatchingDisk(&match)
 		return doc.InstallerImage(), disk, err
 	}
 
 	if cfg.RawV1Alpha1() == nil || cfg.RawV1Alpha1().MachineConfig == nil || cfg.RawV1Alpha1().MachineConfig.MachineInstall == nil {
-		return "", nil, errNoTarget
+		return "", nil, errNoInstallDisk
 	}
 	install := cfg.RawV1Alpha1().MachineConfig.MachineInstall
 	match, err := install.DiskMatchExpression()
@@ -137,23 +135,22 @@ func (n *node) installTarget() (image string, disk *world.Disk, err error) {
 	case err != nil:
 		return "", nil, err
 	case match != nil:
-		disk, err = n.matching(match)
+		disk, err = n.firstMatchingDisk(match)
 	default:
 		if disk = n.machine.Disk(trimDev(install.InstallDisk)); disk == nil {
-			err = errNoTarget
+			err = errNoInstallDisk
 		}
 	}
 
 	return install.InstallImage, disk, err
 }
 
-// matching finds the first disk of an expression.
-func (n *node) matching(match *cel.Expression) (*world.Disk, error) {
+func (n *node) firstMatchingDisk(match *cel.Expression) (*world.Disk, error) {
 	for i, d := range n.machine.Disks {
 		yes, err := match.EvalBool(celenv.DiskLocator(), map[string]any{"disk": resources.DiskValue(i, d), "system_disk": false})
 		if err == nil && yes {
 			return d, nil
 		}
 	}
-	return nil, errNoTarget
+	return nil, errNoInstallDisk
 }

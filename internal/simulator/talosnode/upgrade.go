@@ -11,15 +11,15 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// installerName takes an installer image apart: factory.talos.dev/metal-installer/SCHEMATIC:v1.14.1 or, from before
-// 1.14, ghcr.io/siderolabs/installer:v1.13.9.
-var installerName = regexp.MustCompile(`^(\S+)/(?:([a-z]+)-)?installer(?:-secureboot)?(?:/([0-9a-f]{64}))?:(v\d+\.\d+\.\d+\S*)$`)
+// installerRefPattern parses an installer image: factory.talos.dev/metal-installer/SCHEMATIC:v1.14.1 or, before 1.14,
+// ghcr.io/siderolabs/installer:v1.13.9.
+var installerRefPattern = regexp.MustCompile(`^(\S+)/(?:([a-z]+)-)?installer(?:-secureboot)?(?:/([0-9a-f]{64}))?:(v\d+\.\d+\.\d+\S*)$`)
 
-// vanilla is the schematic without anything.
-const vanilla = "376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba"
+// vanillaSchematicID is the schematic without customizations.
+const vanillaSchematicID = "376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba"
 
-// installerImage says what an installer image installs on this node.
-func (n *node) installerImage(ref string) (world.ImageSpec, error) {
+// resolveInstallerImage returns the system that an installer image would install on this node.
+func (n *node) resolveInstallerImage(ref string) (world.ImageSpec, error) {
 	if strings.ContainsAny(ref, " \t") || ref == "" {
 		return world.ImageSpec{}, fmt.Errorf("failed to parse image reference %q: invalid reference format", ref)
 	}
@@ -28,7 +28,7 @@ func (n *node) installerImage(ref string) (world.ImageSpec, error) {
 		return world.ImageSpec{}, absent
 	}
 
-	m := installerName.FindStringSubmatch(ref)
+	m := installerRefPattern.FindStringSubmatch(ref)
 	if m == nil {
 		return world.ImageSpec{}, absent
 	}
@@ -38,11 +38,11 @@ func (n *node) installerImage(ref string) (world.ImageSpec, error) {
 	}
 
 	if spec.Schematic == "" {
-		spec.Schematic = vanilla
+		spec.Schematic = vanillaSchematicID
 	}
 	if n.env.Schematic != nil {
 		s, ok := n.env.Schematic(spec.Schematic)
-		if !ok && spec.Schematic != vanilla {
+		if !ok && spec.Schematic != vanillaSchematicID {
 			return world.ImageSpec{}, absent
 		}
 		spec.Extensions, spec.KernelArgs = s.Extensions, s.KernelArgs
@@ -58,15 +58,15 @@ func (n *node) imageExists(ref string) bool {
 	return !strings.HasSuffix(ref, ":nosuch") && !strings.HasSuffix(ref, ":v9.9.9")
 }
 
-// Upgrade implements machine.MachineServiceServer: check, then the sequence that installs and reboots.
-func (v *server) Upgrade(ctx context.Context, in *machine.UpgradeRequest) (*machine.UpgradeResponse, error) {
+// Upgrade implements machine.MachineServiceServer. It runs the checks, then starts the sequence that installs and reboots.
+func (v *machineServer) Upgrade(ctx context.Context, in *machine.UpgradeRequest) (*machine.UpgradeResponse, error) {
 	n := v.node
-	if _, err := n.installerImage(in.GetImage()); err != nil {
+	if _, err := n.resolveInstallerImage(in.GetImage()); err != nil {
 		return nil, fmt.Errorf("error validating installer image %q: %w", in.GetImage(), err)
 	}
-	waived := in.GetForce() || in.GetPreserve() && minor(n.info.Version) >= 12
-	if n.controlPlane() && !waived {
-		if err := v.etcdAllows(ctx); err != nil {
+	waived := in.GetForce() || in.GetPreserve() && minorVersion(n.info.Version) >= 12
+	if n.isControlPlane() && !waived {
+		if err := v.validateEtcdForUpgrade(ctx); err != nil {
 			return nil, fmt.Errorf("error validating etcd for upgrade: %w", err)
 		}
 	}
@@ -78,25 +78,25 @@ func (v *server) Upgrade(ctx context.Context, in *machine.UpgradeRequest) (*mach
 		}
 	}
 
-	id := v.start(func(ctx context.Context) {
+	id := v.startAsActor(func(ctx context.Context) {
 		if in.GetStage() {
-			_ = n.sequencer.run(ctx, "stageUpgrade", false, func() []phase { return n.reboot(machine.RebootRequest_POWERCYCLE) })
+			_ = n.sequencer.run(ctx, "stageUpgrade", false, func() []phase { return n.rebootPhases(machine.RebootRequest_POWERCYCLE) })
 			return
 		}
-		_ = n.sequencer.run(ctx, "upgrade", false, func() []phase { return n.legacyUpgrade(in) })
+		_ = n.sequencer.run(ctx, "upgrade", false, func() []phase { return n.legacyUpgradePhases(in) })
 	})
 	return &machine.UpgradeResponse{Messages: []*machine.Upgrade{{Ack: "Upgrade request received", ActorId: id}}}, nil
 }
 
-// etcdAllows is Talos' check that an etcd survives the reboot of one member.
-func (v *server) etcdAllows(ctx context.Context) error {
-	e, err := v.anyEtcd(ctx, "upgrade")
+// validateEtcdForUpgrade is Talos' check that etcd survives the reboot of one member.
+func (v *machineServer) validateEtcdForUpgrade(ctx context.Context) error {
+	e, err := v.waitForAnyEtcd(ctx, "upgrade")
 	if err != nil {
 		return err
 	}
-	v.node.env.Clusters.with(func() {
+	v.node.env.Clusters.withLock(func() {
 		switch {
-		case !e.quorum():
+		case !e.checkQuorum():
 			err = errNoLeader
 		case len(e.members) == 2:
 			err = fmt.Errorf("etcd member count(%d) is insufficient to maintain quorum if upgrade commences", len(e.members))
@@ -106,7 +106,7 @@ func (v *server) etcdAllows(ctx context.Context) error {
 			case err != nil:
 			case m.name == "":
 				err = fmt.Errorf("etcd member %016x is not started, all members must be running to perform an upgrade", m.id)
-			case !m.up():
+			case !m.isUp():
 				err = fmt.Errorf("etcd member %016x is not healthy; all members must be healthy to perform an upgrade: context deadline exceeded", m.id)
 			}
 		}
@@ -114,23 +114,23 @@ func (v *server) etcdAllows(ctx context.Context) error {
 	return err
 }
 
-// finishStaged installs what an upgrade staged before the reboot, as the install sequence does.
-func (n *node) finishStaged() []phase {
+// stagedUpgradePhases returns the install sequence for an upgrade that was staged before the reboot, or nil.
+func (n *node) stagedUpgradePhases() []phase {
 	ref := n.metaValue(world.MetaStagedUpgradeImage)
 	if ref == "" {
 		return nil
 	}
 	return []phase{
-		one("install", "install", func(ctx context.Context) error {
+		singleTaskPhase("install", "install", func(ctx context.Context) error {
 			if err := n.setMeta(world.MetaStagedUpgradeImage, nil); err != nil {
 				return err
 			}
-			return n.upgradeTask(ctx, ref)
+			return n.runLegacyInstaller(ctx, ref)
 		}),
-		one("meta", "reloadMeta", n.rereadMeta),
-		one("saveMeta", "flushMeta", instant),
-		one("stopEverything", "stopAllServices", n.stopAllServices),
-		one("kexec", "kexecPrepare", n.step),
-		one("reboot", "reboot", n.end(kexecs)),
+		singleTaskPhase("meta", "reloadMeta", n.rereadMeta),
+		singleTaskPhase("saveMeta", "flushMeta", noopTask),
+		singleTaskPhase("stopEverything", "stopAllServices", n.stopAllServices),
+		singleTaskPhase("kexec", "kexecPrepare", n.shortTask),
+		singleTaskPhase("reboot", "reboot", n.haltTask(haltKexec)),
 	}
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-func (l *lab) tag(ctx context.Context, c *client.Client) string {
+func (l *lab) talosVersion(ctx context.Context, c *client.Client) string {
 	v, err := c.Version(ctx)
 	if err != nil {
 		return ""
@@ -26,7 +26,7 @@ func (l *lab) tag(ctx context.Context, c *client.Client) string {
 	return v.GetMessages()[0].GetVersion().GetTag()
 }
 
-func image(version string) string {
+func installerRef(version string) string {
 	return "factory.talos.dev/metal-installer/" + strings.Repeat("b", 64) + ":" + version
 }
 
@@ -34,31 +34,31 @@ func TestALegacyUpgradeRebootsIntoTheNewVersionAndARollbackIntoTheOld(t *testing
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		_, _ = l.configured(2, l.controlPlane)
-		m, c := l.configured(6, l.worker)
-		if _, err := c.MachineClient.Upgrade(context.Background(), &machine.UpgradeRequest{Image: image("v9.9.9")}); err == nil ||
+		_, _ = l.startConfiguredMachine(2, l.controlPlaneConfig)
+		m, c := l.startConfiguredMachine(6, l.workerConfig)
+		if _, err := c.MachineClient.Upgrade(context.Background(), &machine.UpgradeRequest{Image: installerRef("v9.9.9")}); err == nil ||
 			!strings.Contains(err.Error(), "error validating installer image") {
 			t.Errorf("an image that is not there: %v", err)
 		}
-		if _, err := c.MachineClient.Upgrade(context.Background(), &machine.UpgradeRequest{Image: image("v1.13.10")}); err != nil {
+		if _, err := c.MachineClient.Upgrade(context.Background(), &machine.UpgradeRequest{Image: installerRef("v1.13.10")}); err != nil {
 			t.Fatal(err)
 		}
-		c = l.client(m)
-		l.until("the new version", func(ctx context.Context) bool { return l.tag(ctx, c) == "v1.13.10" })
+		c = l.newClient(m)
+		l.eventually("the new version", func(ctx context.Context) bool { return l.talosVersion(ctx, c) == "v1.13.10" })
 		if _, err := c.MachineClient.Rollback(context.Background(), &machine.RollbackRequest{}); err != nil {
 			t.Fatal(err)
 		}
-		c = l.client(m)
-		l.until("the old version", func(ctx context.Context) bool { return l.tag(ctx, c) == "v1.13.9" })
-		l.until("its config", func(ctx context.Context) bool { return l.service(ctx, c, "kubelet") == "Running" })
+		c = l.newClient(m)
+		l.eventually("the old version", func(ctx context.Context) bool { return l.talosVersion(ctx, c) == "v1.13.9" })
+		l.eventually("its config", func(ctx context.Context) bool { return l.serviceState(ctx, c, "kubelet") == "Running" })
 	})
 }
 
-// system is where talosctl and others put installers.
+// system is the containerd namespace in which talosctl and others put installers.
 var system = &common.ContainerdInstance{Driver: common.ContainerDriver_CONTAINERD, Namespace: common.ContainerdNamespace_NS_SYSTEM}
 
-// pulls gives the name of a pulled image.
-func (l *lab) pulls(c *client.Client, ref string) (name string) {
+// pullImage pulls an image and returns its name by digest.
+func (l *lab) pullImage(c *client.Client, ref string) (name string) {
 	l.t.Helper()
 	s, err := c.ImageClient.Pull(context.Background(), &machine.ImageServicePullRequest{Containerd: system, ImageRef: ref})
 	if err != nil {
@@ -76,8 +76,8 @@ func (l *lab) pulls(c *client.Client, ref string) (name string) {
 	}
 }
 
-// installs runs an installer and gives its exit code and what it said.
-func (l *lab) installs(ctx context.Context, c *client.Client, name string) (code int32, said string, err error) {
+// runInstaller returns the installer's exit code and output.
+func (l *lab) runInstaller(ctx context.Context, c *client.Client, name string) (code int32, output string, err error) {
 	l.t.Helper()
 	s, err := c.LifecycleClient.Upgrade(ctx, &machine.LifecycleServiceUpgradeRequest{
 		Containerd: system, Source: &machine.InstallArtifactsSource{ImageName: name},
@@ -89,22 +89,21 @@ func (l *lab) installs(ctx context.Context, c *client.Client, name string) (code
 	for {
 		r, err := s.Recv()
 		if errors.Is(err, io.EOF) {
-			return code, said, nil
+			return code, output, nil
 		}
 		if err != nil {
-			return code, said, err
+			return code, output, err
 		}
 		if end, ok := r.GetProgress().GetResponse().(*machine.LifecycleServiceInstallProgress_ExitCode); ok {
 			code = end.ExitCode
 		}
-		said += r.GetProgress().GetMessage()
+		output += r.GetProgress().GetMessage()
 	}
 }
 
-// upgraded has a node install a version, and reboots it.
-func (l *lab) upgraded(c *client.Client, version string) {
+func (l *lab) upgradeAndReboot(c *client.Client, version string) {
 	l.t.Helper()
-	if code, said, err := l.installs(context.Background(), c, l.pulls(c, image(version))); err != nil || code != 0 {
+	if code, said, err := l.runInstaller(context.Background(), c, l.pullImage(c, installerRef(version))); err != nil || code != 0 {
 		l.t.Fatalf("exit code %d, %v\n%s", code, err, said)
 	}
 	if err := c.Reboot(context.Background()); err != nil {
@@ -116,30 +115,30 @@ func TestALifecycleUpgradeInstallsAndTheClientReboots(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		_, first := l.configured(2, l.controlPlane)
+		_, first := l.startConfiguredMachine(2, l.controlPlaneConfig)
 		l.bootstrap(first, &machine.BootstrapRequest{})
-		m, c := l.configured(6, l.worker)
-		if _, _, err := l.installs(context.Background(), c, image("v1.13.10")); err == nil || !strings.Contains(err.Error(), "not found in containerd store") {
+		m, c := l.startConfiguredMachine(6, l.workerConfig)
+		if _, _, err := l.runInstaller(context.Background(), c, installerRef("v1.13.10")); err == nil || !strings.Contains(err.Error(), "not found in containerd store") {
 			t.Errorf("an image that nobody pulled: %v", err)
 		}
 
-		name := l.pulls(c, image("v1.13.10"))
-		if code, said, err := l.installs(context.Background(), c, name); err != nil || code != 0 {
+		name := l.pullImage(c, installerRef("v1.13.10"))
+		if code, said, err := l.runInstaller(context.Background(), c, name); err != nil || code != 0 {
 			t.Fatalf("exit code %d, %v\n%s", code, err, said)
 		}
-		if tag := l.tag(context.Background(), c); tag != "v1.13.9" {
+		if tag := l.talosVersion(context.Background(), c); tag != "v1.13.9" {
 			t.Errorf("%s before the reboot", tag)
 		}
-		if before := l.meta(m)[world.MetaUpgrade]; before != "A" {
+		if before := l.readMeta(m)[world.MetaUpgrade]; before != "A" {
 			t.Errorf("META names %q as the system before", before)
 		}
 
 		if err := c.Reboot(context.Background()); err != nil {
 			t.Fatal(err)
 		}
-		c = l.client(m)
-		l.until("the new version", func(ctx context.Context) bool { return l.tag(ctx, c) == "v1.13.10" })
-		l.until("an upgrade that has proved itself", func(context.Context) bool { _, pending := l.meta(m)[world.MetaUpgrade]; return !pending })
+		c = l.newClient(m)
+		l.eventually("the new version", func(ctx context.Context) bool { return l.talosVersion(ctx, c) == "v1.13.10" })
+		l.eventually("an upgrade that has proved itself", func(context.Context) bool { _, pending := l.readMeta(m)[world.MetaUpgrade]; return !pending })
 	})
 }
 
@@ -147,9 +146,9 @@ func TestAnInstallerGoesOnWhenItsClientIsGone(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		_, _ = l.configured(2, l.controlPlane)
-		m, c := l.configured(6, l.worker)
-		name := l.pulls(c, image("v1.13.10"))
+		_, _ = l.startConfiguredMachine(2, l.controlPlaneConfig)
+		m, c := l.startConfiguredMachine(6, l.workerConfig)
+		name := l.pullImage(c, installerRef("v1.13.10"))
 		ctx, leave := context.WithCancel(context.Background())
 		s, err := c.LifecycleClient.Upgrade(ctx, &machine.LifecycleServiceUpgradeRequest{Containerd: system, Source: &machine.InstallArtifactsSource{ImageName: name}})
 		if err != nil {
@@ -159,17 +158,17 @@ func TestAnInstallerGoesOnWhenItsClientIsGone(t *testing.T) {
 			t.Fatal(err)
 		}
 		leave()
-		if _, _, err := l.installs(context.Background(), c, name); status.Code(err) != codes.FailedPrecondition {
+		if _, _, err := l.runInstaller(context.Background(), c, name); status.Code(err) != codes.FailedPrecondition {
 			t.Errorf("a second installer beside the first: %v", err)
 		}
-		l.until("the installed system", func(context.Context) bool {
+		l.eventually("the installed system", func(context.Context) bool {
 			info, err := world.ReadBoot(m.Disks[0])
 			return err == nil && info.Version == "v1.13.10"
 		})
-		m.PowerCut() // the node is armed: whatever reboots it starts the new system
+		m.PowerCut() // the upgrade is installed: any reboot starts the new system
 		m.PowerOn()
-		c = l.client(m)
-		l.until("the new version", func(ctx context.Context) bool { return l.tag(ctx, c) == "v1.13.10" })
+		c = l.newClient(m)
+		l.eventually("the new version", func(ctx context.Context) bool { return l.talosVersion(ctx, c) == "v1.13.10" })
 	})
 }
 
@@ -177,8 +176,8 @@ func TestAnInstallerFailsByItsExitCodeAlone(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		_, _ = l.configured(2, l.controlPlane)
-		m, c := l.configured(6, l.worker)
+		_, _ = l.startConfiguredMachine(2, l.controlPlaneConfig)
+		m, c := l.startConfiguredMachine(6, l.workerConfig)
 		for _, fault := range []struct {
 			why, version string
 			exits        int
@@ -191,7 +190,7 @@ func TestAnInstallerFailsByItsExitCodeAlone(t *testing.T) {
 			{"the version that runs is too new", "v1.11.0", 0, 1, "is too new to downgrade"},
 		} {
 			m.Fault(func(f *world.Faults) { f.InstallerExits = fault.exits })
-			code, said, err := l.installs(context.Background(), c, l.pulls(c, image(fault.version)))
+			code, said, err := l.runInstaller(context.Background(), c, l.pullImage(c, installerRef(fault.version)))
 			if err != nil || code != fault.want || !strings.Contains(said, fault.says) {
 				t.Errorf("%s: exit code %d, %v\n%s", fault.why, code, err, said)
 			}
@@ -202,23 +201,23 @@ func TestAnInstallerFailsByItsExitCodeAlone(t *testing.T) {
 	})
 }
 
-// A second upgrade without a reboot writes over the system that runs: there is no way back to it.
+// A second upgrade without a reboot overwrites the running system, so there is no rollback to it.
 func TestASecondUpgradeBeforeTheRebootLosesTheSystemThatRuns(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		_, _ = l.configured(2, l.controlPlane)
-		m, c := l.configured(6, l.worker)
+		_, _ = l.startConfiguredMachine(2, l.controlPlaneConfig)
+		m, c := l.startConfiguredMachine(6, l.workerConfig)
 		for _, version := range []string{"v1.13.10", "v1.13.11"} {
-			if code, said, err := l.installs(context.Background(), c, l.pulls(c, image(version))); err != nil || code != 0 {
+			if code, said, err := l.runInstaller(context.Background(), c, l.pullImage(c, installerRef(version))); err != nil || code != 0 {
 				t.Fatalf("exit code %d, %v\n%s", code, err, said)
 			}
 		}
 		if _, err := c.MachineClient.Rollback(context.Background(), &machine.RollbackRequest{}); err != nil {
 			t.Fatal(err)
 		}
-		c = l.client(m)
-		l.until("the version that never ran", func(ctx context.Context) bool { return l.tag(ctx, c) == "v1.13.10" })
+		c = l.newClient(m)
+		l.eventually("the version that never ran", func(ctx context.Context) bool { return l.talosVersion(ctx, c) == "v1.13.10" })
 	})
 }
 
@@ -227,7 +226,7 @@ func TestANewTalosMayNotWorkHere(t *testing.T) {
 	for _, c := range []struct {
 		why   string
 		fault func(*world.Faults)
-		mends func(*world.Machine) // what a person does about it
+		mends func(*world.Machine) // the operator's remedy
 		want  string
 	}{
 		{"it fails, and is taken back", func(f *world.Faults) { f.TalosFails = "v1.13.10" }, nil, "v1.13.9"},
@@ -239,24 +238,24 @@ func TestANewTalosMayNotWorkHere(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				l := newLab(t, "v1.13.9")
-				_, _ = l.configured(2, l.controlPlane)
-				m, node := l.configured(6, l.worker)
+				_, _ = l.startConfiguredMachine(2, l.controlPlaneConfig)
+				m, node := l.startConfiguredMachine(6, l.workerConfig)
 				m.Fault(c.fault)
-				l.upgraded(node, "v1.13.10")
+				l.upgradeAndReboot(node, "v1.13.10")
 				if c.mends != nil {
-					node = l.client(m)
-					l.until("the new version", func(ctx context.Context) bool { return l.tag(ctx, node) == "v1.13.10" })
+					node = l.newClient(m)
+					l.eventually("the new version", func(ctx context.Context) bool { return l.talosVersion(ctx, node) == "v1.13.10" })
 					c.mends(m)
 				}
 
 				boots := m.Boots()
-				node = l.client(m)
+				node = l.newClient(m)
 				if c.want != "" {
-					l.until(c.want, func(ctx context.Context) bool { return l.tag(ctx, node) == c.want })
+					l.eventually(c.want, func(ctx context.Context) bool { return l.talosVersion(ctx, node) == c.want })
 					return
 				}
 				time.Sleep(l.world.Real(5 * time.Minute))
-				if tag := l.tag(context.Background(), node); tag != "" || m.Boots() > boots+1 {
+				if tag := l.talosVersion(context.Background(), node); tag != "" || m.Boots() > boots+1 {
 					t.Errorf("%q answers after %d boots", tag, m.Boots()-boots)
 				}
 			})
@@ -268,11 +267,11 @@ func TestAnUpgradeOfOneOfTwoControlPlanesIsRefused(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		_, a := l.configured(2, l.controlPlane)
-		_, _ = l.configured(3, l.controlPlane)
+		_, a := l.startConfiguredMachine(2, l.controlPlaneConfig)
+		_, _ = l.startConfiguredMachine(3, l.controlPlaneConfig)
 		l.bootstrap(a, &machine.BootstrapRequest{})
-		l.until("two voters", func(context.Context) bool { return l.voters(a) == 2 })
-		_, err := a.MachineClient.Upgrade(context.Background(), &machine.UpgradeRequest{Image: image("v1.13.10")})
+		l.eventually("two voters", func(context.Context) bool { return l.countVoters(a) == 2 })
+		_, err := a.MachineClient.Upgrade(context.Background(), &machine.UpgradeRequest{Image: installerRef("v1.13.10")})
 		if err == nil || !strings.Contains(err.Error(), "etcd member count(2) is insufficient to maintain quorum if upgrade commences") {
 			t.Errorf("%v", err)
 		}
@@ -283,11 +282,11 @@ func TestMetaIsWrittenAndDeleted(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
-		m, c := l.configured(2, l.controlPlane)
+		m, c := l.startConfiguredMachine(2, l.controlPlaneConfig)
 		if err := c.MetaWrite(context.Background(), 12, []byte("hello")); err != nil {
 			t.Fatal(err)
 		}
-		if meta := l.meta(m); meta[12] != "hello" {
+		if meta := l.readMeta(m); meta[12] != "hello" {
 			t.Errorf("META %v", meta)
 		}
 		if err := c.MetaDelete(context.Background(), 12); err != nil {

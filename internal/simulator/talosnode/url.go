@@ -6,16 +6,16 @@ import (
 	"strings"
 )
 
-// fill replaces the variables in the query of a talos.config URL as Talos does (platform/metal/url): ${uuid},
-// ${serial}, ${mac}, ${hostname} and ${code}, in any case; an empty "uuid=" is filled in as well. A variable
-// without a value makes Talos wait, then fetch with the text as it stands.
-func fill(raw string, values map[string]string) (string, error) {
+// expandConfigURL replaces the variables in the query of a talos.config URL as Talos does (platform/metal/url): ${uuid},
+// ${serial}, ${mac}, ${hostname} and ${code}, case-insensitively, and an empty "uuid=". If a variable has no value, Talos waits
+// and then fetches with the text unchanged.
+func expandConfigURL(raw string, values map[string]string) (string, error) {
 	u, err := url.Parse(raw)
 	if err != nil {
 		return "", err
 	}
 	query := u.Query()
-	if !anyVariable(query) {
+	if !hasVariables(query) {
 		return raw, nil
 	}
 
@@ -27,7 +27,7 @@ func fill(raw string, values map[string]string) (string, error) {
 		for i, v := range list {
 			for name, value := range values {
 				if value != "" {
-					v = variable(name).ReplaceAllLiteralString(v, value)
+					v = variablePattern(name).ReplaceAllLiteralString(v, value)
 				}
 			}
 			list[i] = v
@@ -38,18 +38,18 @@ func fill(raw string, values map[string]string) (string, error) {
 	return u.String(), nil
 }
 
-func variable(name string) *regexp.Regexp {
+func variablePattern(name string) *regexp.Regexp {
 	return regexp.MustCompile(`(?i)\$\{` + name + `\}`)
 }
 
-func anyVariable(query url.Values) bool {
+func hasVariables(query url.Values) bool {
 	for key, list := range query {
 		if key == "uuid" && (len(list) != 1 || strings.TrimSpace(list[0]) == "") {
 			return true
 		}
 		for _, v := range list {
 			for _, name := range []string{"uuid", "serial", "mac", "hostname", "code"} {
-				if variable(name).MatchString(v) {
+				if variablePattern(name).MatchString(v) {
 					return true
 				}
 			}

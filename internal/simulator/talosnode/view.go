@@ -17,8 +17,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// stages are the words of MachineStatus for those of its event.
-var stages = map[machine.MachineStatusEvent_MachineStage]runtime.MachineStage{
+// resourceStages maps the stages of MachineStatusEvent to the stages of the MachineStatus resource.
+var resourceStages = map[machine.MachineStatusEvent_MachineStage]runtime.MachineStage{
 	machine.MachineStatusEvent_UNKNOWN:       runtime.MachineStageUnknown,
 	machine.MachineStatusEvent_BOOTING:       runtime.MachineStageBooting,
 	machine.MachineStatusEvent_INSTALLING:    runtime.MachineStageInstalling,
@@ -30,19 +30,18 @@ var stages = map[machine.MachineStatusEvent_MachineStage]runtime.MachineStage{
 	machine.MachineStatusEvent_UPGRADING:     runtime.MachineStageUpgrading,
 }
 
-// resources gives the COSI state.
-func (n *node) resources() state.State { return n.store.State() }
+func (n *node) cosiState() state.State { return n.store.State() }
 
-// publish has the COSI resources say what the node is, soon.
-func (n *node) publish() {
+// schedulePublish requests an asynchronous update of the COSI resources.
+func (n *node) schedulePublish() {
 	select {
 	case n.dirty <- struct{}{}:
 	default:
 	}
 }
 
-// publisher brings the resources up to date after changes, several at a time.
-func (n *node) publisher() {
+// publishLoop updates the resources after changes, batching those close in time.
+func (n *node) publishLoop() {
 	for {
 		select {
 		case <-n.ctx.Done():
@@ -50,16 +49,16 @@ func (n *node) publisher() {
 		case <-n.dirty:
 		}
 		n.publishNow()
-		if !n.sleep(n.ctx, publishTime) {
+		if !n.sleep(n.ctx, publishInterval) {
 			return
 		}
 	}
 }
 
-// publishNow does it at once: no two configs may become one version.
+// publishNow updates the resources synchronously, so that two configs never share one resource version.
 func (n *node) publishNow() {
-	n.publishing.Lock()
-	defer n.publishing.Unlock()
+	n.publishMu.Lock()
+	defer n.publishMu.Unlock()
 	if n.ctx.Err() != nil {
 		return
 	}
@@ -68,14 +67,14 @@ func (n *node) publishNow() {
 	}
 }
 
-// view is the node as its resources show it.
+// view returns the node's state for its COSI resources.
 func (n *node) view() resources.View {
-	st := n.status.now()
+	st := n.status.current()
 	n.mu.Lock()
 	v := resources.View{
-		Version: n.info.Version, Platform: n.platform(), Booted: n.booted, BootID: n.bootID,
-		Cmdline: n.info.Cmdline, Machine: n.machine, Running: n.running, Persistent: n.persistent,
-		SecureBoot: n.machine.Faulty().SecureBoot, Maintenance: n.maintained, TimeSynced: n.synced, Meta: cloneMeta(n.meta), Locks: maps.Clone(n.locks),
+		Version: n.info.Version, Platform: n.platformMetadata(), Booted: n.bootedAt, BootID: n.bootID,
+		Cmdline: n.info.Cmdline, Machine: n.machine, Running: n.runningConfig, Persistent: n.persistentConfig,
+		SecureBoot: n.machine.Faulty().SecureBoot, Maintenance: n.inMaintenance, TimeSynced: n.timeSynced, Meta: cloneMeta(n.meta), Locks: maps.Clone(n.volumeLocks),
 	}
 	online := n.online
 	n.mu.Unlock()
@@ -84,20 +83,20 @@ func (n *node) view() resources.View {
 	}
 	v.Hostname, v.Type, v.NodeID, v.UUID = n.hostname(), n.machineType(), n.nodeID(), n.uuid()
 	_, v.Domainname, _ = strings.Cut(n.fqdn(), ".")
-	v.Stage, v.Ready = stages[st.stage], len(st.unmet) == 0
+	v.Stage, v.Ready = resourceStages[st.stage], len(st.unmet) == 0
 
 	for _, u := range st.unmet {
 		v.Unmet = append(v.Unmet, resources.Unmet{Name: u.name, Reason: u.reason})
 	}
 	v.Network = n.networkView(online)
-	for _, s := range n.services.running() {
-		v.Services = append(v.Services, resources.Service{ID: s.id, Healthy: s.healthy, Unknown: s.unknown, PID: s.pid})
+	for _, s := range n.services.listRunning() {
+		v.Services = append(v.Services, resources.Service{ID: s.id, Healthy: s.healthy, Unknown: s.healthUnknown, PID: s.pid})
 	}
 
 	for _, e := range n.info.Extensions {
 		v.Extensions = append(v.Extensions, resources.Extension{Name: e[strings.LastIndex(e, "/")+1:], Version: n.info.Version, Author: "Sidero Labs"})
 	}
-	if n.info.Schematic != "" { // the factory puts one into every image, that of the vanilla schematic included (image-factory internal/profile)
+	if n.info.Schematic != "" { // the factory adds this to every image, even for the vanilla schematic (image-factory internal/profile)
 		v.Extensions = append(v.Extensions, resources.Extension{
 			Name: constants.ImageFactorySchematicExtensionName, Version: n.info.Schematic,
 			Author: "Image Factory (https://factory.talos.dev)", Description: "Virtual extension which specifies the schematic of the image built with Image Factory.",
@@ -105,18 +104,18 @@ func (n *node) view() resources.View {
 	}
 
 	v.Placed = n.volumes.placements()
-	if n.boot != nil {
-		v.SystemDisk = n.boot.Name
+	if n.bootDisk != nil {
+		v.SystemDisk = n.bootDisk.Name
 	}
-	if v.Maintenance || !n.configured() {
+	if v.Maintenance || !n.isConfigured() {
 		return v
 	}
-	n.configuredView(&v)
+	n.addClusterView(&v)
 	return v
 }
 
-// platform is what the Cloud's metadata service says of a server, and little more than its name elsewhere.
-func (n *node) platform() resources.Platform {
+// platformMetadata returns the Cloud's metadata for a server, or only the platform name and instance ID elsewhere.
+func (n *node) platformMetadata() resources.Platform {
 	if n.info.Platform != "hcloud" {
 		return resources.Platform{Name: n.info.Platform, InstanceID: n.machine.UUID}
 	}
@@ -126,29 +125,29 @@ func (n *node) platform() resources.Platform {
 	}
 }
 
-func (n *node) configuredView(v *resources.View) {
+func (n *node) addClusterView(v *resources.View) {
 	cfg := n.config()
 	v.ClusterName = cfg.K8sClusterConfig().ClusterName()
 	if id := cfg.DiscoveryIdentityConfig(); id != nil {
 		v.ClusterID = id.ClusterID()
 	}
 	v.Nodename, v.NoKubeletSpec = n.kube.nodeName(), n.kube.kubeletSpec() == nil
-	if len(cfg.DiscoveryServiceConfigs()) > 0 { // else nobody tells it of the others
-		for _, m := range n.env.Clusters.members(n) {
+	if len(cfg.DiscoveryServiceConfigs()) > 0 { // without discovery the node learns of no others
+		for _, m := range n.env.Clusters.discoveredMembers(n) {
 			v.Members = append(v.Members, m.Member)
 		}
 	}
-	if _, m := n.etcd.serving(); m != nil {
+	if _, m := n.etcd.runningMembership(); m != nil {
 		v.EtcdMember = m.id
 	}
 	v.Node, v.StaticPods = n.kube.view()
-	if n.controlPlane() {
-		v.Credentials = n.kube.credentials()
+	if n.isControlPlane() {
+		v.Credentials = n.kube.currentCredentials()
 	}
 }
 
-// member is the node as other nodes know it.
-func (n *node) member() resources.Member {
+// discoveryMember returns the node as other nodes see it.
+func (n *node) discoveryMember() resources.Member {
 	m := resources.Member{
 		NodeID: n.nodeID(), Hostname: n.fqdn(), Nodename: n.kube.nodeName(), Type: n.machineType(),
 		OperatingSystem: "Talos (" + n.info.Version + ")", Addresses: n.addresses(),
@@ -160,7 +159,7 @@ func (n *node) member() resources.Member {
 }
 
 func (n *node) networkView(online bool) resources.Network {
-	link := n.link()
+	link := n.linkName()
 	net := resources.Network{
 		Links: []resources.Link{{Name: link, MAC: n.machine.MAC}}, HostnameReady: true, EtcFilesReady: true,
 		AddressReady: online, ConnectivityReady: online, TimeServers: []string{"time.cloudflare.com"},
@@ -172,66 +171,66 @@ func (n *node) networkView(online bool) resources.Network {
 	for _, p := range n.net.Load().addresses {
 		net.Addresses = append(net.Addresses, resources.Address{Link: link, Prefix: p})
 	}
-	if n.machine.Gateway.IsValid() && n.net.Load().routesOut(n.machine.Gateway) {
+	if n.machine.Gateway.IsValid() && n.net.Load().hasDefaultRoute(n.machine.Gateway) {
 		net.Gateways = []resources.Gateway{{Link: link, Via: n.machine.Gateway}}
 	}
 	return net
 }
 
-// link is the name of the machine's network interface: the Cloud image asks for the old names.
-func (n *node) link() string {
+// linkName returns the name of the network interface. The Cloud image requests the legacy names.
+func (n *node) linkName() string {
 	if v, _ := n.info.Arg("net.ifnames"); v == "0" {
 		return "eth0"
 	}
 	return "enp1s0"
 }
 
-// log writes to a service's log, and machined's to the kernel log too.
+// log writes to a service's log. Lines of machined also go to the kernel log.
 func (n *node) log(service, format string, args ...any) {
 	line := fmt.Sprintf(format, args...)
 	fmt.Fprintln(n.logs.Service(service), line)
-	n.sender.follow(service)
+	n.logSender.follow(service)
 	if service == "machined" {
-		n.kernel("%s", line)
+		n.logKernel("%s", line)
 	}
 }
 
-func (n *node) kernel(format string, args ...any) {
+func (n *node) logKernel(format string, args ...any) {
 	n.dmesg.User(fmt.Sprintf(format, args...))
 }
 
-// newHost makes the half of the API that looks at the machine.
+// newHost returns the read-only part of the API.
 func (n *node) newHost() *host.Host {
 	return host.New(host.Options{
 		Machine: n.machine, Version: n.info.Version, Platform: n.info.Platform, Kernel: "6.18.44-talos", Cmdline: n.info.Cmdline,
-		Booted: n.booted, BootID: n.bootID, Hostname: n.hostname, Links: func() []string { return []string{n.link()} }, ControlPlane: n.controlPlane,
+		Booted: n.bootedAt, BootID: n.bootID, Hostname: n.hostname, Links: func() []string { return []string{n.linkName()} }, ControlPlane: n.isControlPlane,
 		Addresses: func() []netip.Prefix { return n.net.Load().addresses },
 		SystemDisk: func() string {
-			if d := n.disk(); d != nil {
+			if d := n.installDisk(); d != nil {
 				return d.Name
 			}
 			return ""
 		},
-		Maintenance: func() bool { return !n.configured() },
-		Files:       n.files, Services: n.processes, Pods: n.kube.podView, ImageExists: n.imageExists, Unused: n.w.Real(imageUnused),
+		Maintenance: func() bool { return !n.isConfigured() },
+		Files:       n.nodeFiles, Services: n.processes, Pods: n.kube.runningPods, ImageExists: n.imageExists, Unused: n.w.Real(unusedImageTTL),
 		TimeServers: func() []string { return []string{"time.cloudflare.com"} },
 		Logs:        n.logs, Dmesg: n.dmesg,
 	})
 }
 
-// files that this node has and others have not.
-func (n *node) files() []host.File {
+// nodeFiles returns the files specific to this node.
+func (n *node) nodeFiles() []host.File {
 	files := []host.File{{Path: "/etc/hostname", Contents: []byte(n.hostname() + "\n")}}
-	if data := n.file(stateLabel, configFile); data != nil {
+	if data := n.readFile(stateLabel, configFile); data != nil {
 		files = append(files, host.File{Path: "/system/state/config.yaml", Mode: 0o600, Contents: data})
 	}
-	if n.controlPlane() && n.holder(ephemeral) != nil {
+	if n.isControlPlane() && n.diskWithPartition(ephemeralLabel) != nil {
 		files = append(files, host.File{Path: "/var/lib/etcd", Dir: true})
 	}
-	if data := n.etcd.data(); data != nil {
-		db := host.File{Path: "/var/lib/etcd/member/snap/db", Mode: 0o600, Size: databaseSize}
-		if e, m := n.env.Clusters.find(n, data.Etcd, data.Member); m != nil {
-			db.Make = func() []byte { return n.database(e, m) }
+	if data := n.etcd.readData(); data != nil {
+		db := host.File{Path: "/var/lib/etcd/member/snap/db", Mode: 0o600, Size: databaseFileSize}
+		if e, m := n.env.Clusters.findEtcdMember(n, data.Etcd, data.Member); m != nil {
+			db.Make = func() []byte { return n.buildEtcdDatabase(e, m) }
 		}
 		files = append(files, db)
 	}
@@ -240,18 +239,18 @@ func (n *node) files() []host.File {
 
 func (n *node) processes() []host.Process {
 	var list []host.Process
-	for _, s := range n.services.running() {
-		if s.process {
-			list = append(list, host.Process{Service: s.id, PID: s.pid, Command: s.id, Args: n.argsOf(s.id), Container: strings.HasPrefix(s.started, "Started task")})
+	for _, s := range n.services.listRunning() {
+		if s.isProcess {
+			list = append(list, host.Process{Service: s.id, PID: s.pid, Command: s.id, Args: n.serviceArgs(s.id), Container: strings.HasPrefix(s.startMessage, "Started task")})
 		}
 	}
 	return list
 }
 
-// argsOf are the arguments of a service. etcd keeps those that it was started with: a new config does not restart it.
-func (n *node) argsOf(id string) string {
+// serviceArgs returns a service's command line. etcd keeps its original arguments, because a new config does not restart it.
+func (n *node) serviceArgs(id string) string {
 	n.mu.Lock()
-	cfg := n.started
+	cfg := n.startupConfig
 	n.mu.Unlock()
 	if id != "etcd" || cfg == nil || cfg.RawV1Alpha1() == nil || cfg.RawV1Alpha1().ClusterConfig == nil || cfg.RawV1Alpha1().ClusterConfig.EtcdConfig == nil {
 		return id
