@@ -155,16 +155,16 @@ func (a *apiEndpoint) setServer(front *apid.Server) {
 
 func (a *apiEndpoint) newServer(mode serveMode) (*apid.Server, error) {
 	n := a.node
-	o := apid.Options{Register: a.registerServices, Local: n.isOwnAddress, Dial: n.dial, Real: n.w.Real}
+	o := apid.Options{Register: a.registerServices, IsLocal: n.isOwnAddress, Dial: n.dial, RealDuration: n.w.Real}
 	if mode == modeCluster {
-		o.Certificate, o.ClientCAs, o.RemoteTLS, o.Forwards = a.serverCertFunc(), n.machineCAs, n.proxyClientTLS, n.isControlPlane()
+		o.Certificate, o.ClientCAs, o.RemoteTLS, o.CanForward = a.serverCertFunc(), n.machineCAs, n.proxyClientTLS, n.isControlPlane()
 		return apid.New(o), nil
 	}
 	certificate, err := n.newMaintenanceCert()
 	if err != nil {
 		return nil, err
 	}
-	o.Maintenance, o.Old = true, minorVersion(n.info.Version) < 13
+	o.Maintenance, o.LegacyMaintenance = true, minorVersion(n.info.Version) < 13
 	o.Certificate = func() (*tls.Certificate, error) { return certificate, nil }
 	return apid.New(o), nil
 }

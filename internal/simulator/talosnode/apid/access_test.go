@@ -24,9 +24,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// idle registers services that have rights but do nothing: a call that is let in answers Unimplemented, "method
-// … not implemented". COSI is the real one, because its rights are checked in two places.
-func idle(t *testing.T) func(grpc.ServiceRegistrar) {
+// registerStubs registers services that do nothing, so an authorized call returns Unimplemented, "method … not implemented".
+// COSI is the real service, because its rights are checked in two places.
+func registerStubs(t *testing.T) func(grpc.ServiceRegistrar) {
 	t.Helper()
 	store, err := resources.New(apid.Roles)
 	if err != nil {
@@ -45,14 +45,14 @@ func idle(t *testing.T) func(grpc.ServiceRegistrar) {
 	}
 }
 
-// TestEveryRoleMayCallWhatItMayCallOnARealNode walks the recorded matrix of role and method.
+// TestEveryRoleMayCallWhatItMayCallOnARealNode checks the recorded matrix of roles and methods.
 func TestEveryRoleMayCallWhatItMayCallOnARealNode(t *testing.T) {
 	w := world.New(world.Options{})
 	t.Cleanup(w.Close)
-	ca := newAuthority(t)
-	serve(t, w, ca, "10.5.0.2", apid.Options{Register: idle(t), Forwards: true})
+	ca := newTestCA(t)
+	startAPI(t, w, ca, "10.5.0.2", apid.Options{Register: registerStubs(t), CanForward: true})
 
-	lines := strings.Split(read(t, "testdata/02-access-matrix.tsv"), "\n")[1:]
+	lines := strings.Split(readTrimmed(t, "testdata/02-access-matrix.tsv"), "\n")[1:]
 	roles := strings.Split(lines[0], "\t")[2:]
 	conns := map[string]*grpc.ClientConn{"none": connect(t, w, ca, "10.5.0.2", nil)}
 	for _, r := range roles[:len(roles)-1] {
@@ -64,50 +64,50 @@ func TestEveryRoleMayCallWhatItMayCallOnARealNode(t *testing.T) {
 			if want == "-" {
 				continue // not recorded
 			}
-			_, err := call(t.Context(), t, conns[roles[i]], cells[0], cells[1])
-			if text := wrong(cells[0], want, err); text != "" {
+			_, err := callByName(t.Context(), t, conns[roles[i]], cells[0], cells[1])
+			if text := describeMismatch(cells[0], want, err); text != "" {
 				t.Errorf("%s %s as %s: %s, recorded %s", cells[0], cells[1], roles[i], text, want)
 			}
 		}
 	}
 }
 
-// wrong says what is wrong with err, "" if it agrees with the recorded code: as far as the front decides. What a
-// call that is let in answers is decided behind it.
-func wrong(method, recorded string, err error) string {
+// describeMismatch returns how err differs from the recorded code, or "". It compares only apid's decision, not the response to
+// an authorized call.
+func describeMismatch(method, recorded string, err error) string {
 	code, text := status.Code(err), status.Convert(err).Message()
 	unknown := strings.HasPrefix(text, "unknown service ")
 	recorded, _, _ = strings.Cut(recorded, "(")
-	let := code == codes.Unimplemented && strings.Contains(text, "not implemented")
+	admitted := code == codes.Unimplemented && strings.Contains(text, "not implemented")
 	switch recorded {
 	case "PermissionDenied", "Unavailable":
-		let = code.String() == recorded
+		admitted = code.String() == recorded
 	case "Unimplemented":
-		let = unknown
+		admitted = unknown
 	case "OK", "NotFound":
 		if strings.HasPrefix(method, "cosi.") {
-			// this store is empty: what a real node has is not found here
-			let = code == codes.OK || code == codes.NotFound
+			// the store is empty, so a real node's resources are not found
+			admitted = code == codes.OK || code == codes.NotFound
 		}
 	case "Internal":
-		let = code == codes.Internal
+		admitted = code == codes.Internal
 	}
-	if let {
+	if admitted {
 		return ""
 	}
 	return code.String() + " " + text
 }
 
-// TestMaintenanceAllowsWhatARealNodeAllowsInMaintenance walks every recorded method without a certificate.
+// TestMaintenanceAllowsWhatARealNodeAllowsInMaintenance calls every recorded method without a certificate.
 func TestMaintenanceAllowsWhatARealNodeAllowsInMaintenance(t *testing.T) {
 	w := world.New(world.Options{})
 	t.Cleanup(w.Close)
-	ca := newAuthority(t)
-	serve(t, w, ca, "10.5.0.2", apid.Options{Register: idle(t), Maintenance: true})
+	ca := newTestCA(t)
+	startAPI(t, w, ca, "10.5.0.2", apid.Options{Register: registerStubs(t), Maintenance: true})
 	conn := connect(t, w, ca, "10.5.0.2", nil)
 
 	denied := 0
-	for _, line := range strings.Split(read(t, "testdata/01-maintenance-methods.jsonl"), "\n")[1:] {
+	for _, line := range strings.Split(readTrimmed(t, "testdata/01-maintenance-methods.jsonl"), "\n")[1:] {
 		var r struct {
 			Method, Code, Message string
 			Request               json.RawMessage
@@ -115,7 +115,7 @@ func TestMaintenanceAllowsWhatARealNodeAllowsInMaintenance(t *testing.T) {
 		if err := json.Unmarshal([]byte(line), &r); err != nil {
 			t.Fatal(err)
 		}
-		_, err := call(t.Context(), t, conn, r.Method, string(r.Request))
+		_, err := callByName(t.Context(), t, conn, r.Method, string(r.Request))
 		got := status.Convert(err)
 		if r.Code == "PermissionDenied" {
 			denied++
@@ -131,18 +131,18 @@ func TestMaintenanceAllowsWhatARealNodeAllowsInMaintenance(t *testing.T) {
 	if denied < 20 {
 		t.Errorf("only %d refusals recorded: the recording is not what it was", denied)
 	}
-	if _, err := call(t.Context(), t, conn, "machine.MachineService/ApplyConfiguration", `{"data":"aGVsbG8="}`); status.Code(err) != codes.Unimplemented {
+	if _, err := callByName(t.Context(), t, conn, "machine.MachineService/ApplyConfiguration", `{"data":"aGVsbG8="}`); status.Code(err) != codes.Unimplemented {
 		t.Errorf("ApplyConfiguration in maintenance: %v", err)
 	}
 }
 
-// TestEveryRoleReadsTheTypesItReadsOnARealNode walks the recorded table of COSI types and roles.
+// TestEveryRoleReadsTheTypesItReadsOnARealNode checks the recorded table of COSI types and roles.
 func TestEveryRoleReadsTheTypesItReadsOnARealNode(t *testing.T) {
 	w := world.New(world.Options{})
 	t.Cleanup(w.Close)
-	ca := newAuthority(t)
-	serve(t, w, ca, "10.5.0.2", apid.Options{Register: idle(t), Forwards: true})
-	serve(t, w, ca, "10.5.0.3", apid.Options{Register: idle(t), Maintenance: true})
+	ca := newTestCA(t)
+	startAPI(t, w, ca, "10.5.0.2", apid.Options{Register: registerStubs(t), CanForward: true})
+	startAPI(t, w, ca, "10.5.0.3", apid.Options{Register: registerStubs(t), Maintenance: true})
 	store, err := resources.New(apid.Roles)
 	if err != nil {
 		t.Fatal(err)
@@ -156,7 +156,7 @@ func TestEveryRoleReadsTheTypesItReadsOnARealNode(t *testing.T) {
 		namespace[d.TypedSpec().Type] = d.TypedSpec().DefaultNamespace
 	}
 
-	lines := strings.Split(read(t, "testdata/02-cosi-access.tsv"), "\n")[1:]
+	lines := strings.Split(readTrimmed(t, "testdata/02-cosi-access.tsv"), "\n")[1:]
 	roles := strings.Split(lines[0], "\t")[1:]
 	conns := map[string]*grpc.ClientConn{}
 	for _, r := range roles {
@@ -169,7 +169,7 @@ func TestEveryRoleReadsTheTypesItReadsOnARealNode(t *testing.T) {
 	for _, line := range lines[1:] {
 		cells := strings.Split(line, "\t")
 		for i, want := range cells[1:] {
-			_, err := call(t.Context(), t, conns[roles[i]], "cosi.resource.State/List",
+			_, err := callByName(t.Context(), t, conns[roles[i]], "cosi.resource.State/List",
 				fmt.Sprintf(`{"namespace":%q,"type":%q}`, namespace[cells[0]], cells[0]))
 			if got := status.Code(err).String(); got != want {
 				t.Errorf("%s as %s: %v, recorded %s", cells[0], roles[i], err, want)

@@ -19,12 +19,12 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// backend is where a call goes: the node's own services or another node. With a target, answers and errors carry
-// it in their metadata when several nodes are asked at once.
+// backend is the destination of a call: the node's own services or another node. When a call goes to several nodes, responses
+// and errors carry the target in their metadata.
 type backend struct {
-	target string
-	dial   func() (*grpc.ClientConn, error)
-	pairs  []string // metadata of its calls
+	target        string
+	dial          func() (*grpc.ClientConn, error)
+	metadataPairs []string // added to its calls
 
 	mu   sync.Mutex
 	conn *grpc.ClientConn
@@ -43,12 +43,12 @@ func (b *backend) GetConnection(ctx context.Context, _ string) (context.Context,
 		}
 		b.conn = conn
 	}
-	return outgoing(ctx, b.pairs...), b.conn, nil
+	return forwardContext(ctx, b.metadataPairs...), b.conn, nil
 }
 
-// AppendInfo writes the target into the metadata of an answer without decoding it: a stream's message has the
-// metadata as its own field 1; a unary answer is a list of messages (field 1) of which every node sends one, and
-// each of those has it as field 1. Appending a field to a message is appending bytes.
+// AppendInfo adds the target to a response's metadata without decoding the response. A stream message has the metadata as field
+// 1. A unary response is a list of messages (field 1), one per node, each with the metadata as field 1. Appending a field to a
+// protobuf message only needs appending bytes.
 func (b *backend) AppendInfo(streaming bool, answer []byte) ([]byte, error) {
 	info, err := proto.Marshal(&common.Empty{Metadata: &common.Metadata{Hostname: b.target}})
 	if err != nil {
@@ -71,7 +71,7 @@ func (b *backend) AppendInfo(streaming bool, answer []byte) ([]byte, error) {
 	return append(out, rest...), nil
 }
 
-// BuildError turns a node's error into an answer, so that one bad node does not hide the good ones.
+// BuildError turns a node's error into a response, so that one failing node does not hide the others.
 func (b *backend) BuildError(streaming bool, failure error) ([]byte, error) {
 	message := &common.Empty{Metadata: &common.Metadata{
 		Hostname: b.target, Error: failure.Error(), Status: status.Convert(failure).Proto(),
@@ -90,8 +90,8 @@ func (b *backend) close() {
 	}
 }
 
-// inside is a backend of the node's own services.
-func (s *Server) inside(target string) *backend {
+// newLocalBackend returns a backend for the node's own services.
+func (s *Server) newLocalBackend(target string) *backend {
 	return &backend{target: target, dial: func() (*grpc.ClientConn, error) {
 		return grpc.NewClient("passthrough:///machined",
 			grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return s.pipe.DialContext(ctx) }),
@@ -99,22 +99,22 @@ func (s *Server) inside(target string) *backend {
 	}}
 }
 
-// remote is a backend of another node. How long a node that was down stays down for those who ask through
-// another one is gRPC's back-off, which Talos limits to 15 s.
-func (s *Server) remote(target string) *backend {
-	return &backend{target: target, pairs: []string{"proxyfrom", "apid"}, dial: func() (*grpc.ClientConn, error) {
+// newRemoteBackend returns a backend for another node. After an outage, that node stays unreachable through this one for gRPC's
+// backoff, which Talos limits to 15 s.
+func (s *Server) newRemoteBackend(target string) *backend {
+	return &backend{target: target, metadataPairs: []string{"proxyfrom", "apid"}, dial: func() (*grpc.ClientConn, error) {
 		config, err := s.options.RemoteTLS()
 		if err != nil {
 			return nil, err
 		}
 		wait := backoff.DefaultConfig
-		wait.BaseDelay, wait.MaxDelay = s.options.real(wait.BaseDelay), s.options.real(15*time.Second)
+		wait.BaseDelay, wait.MaxDelay = s.options.toRealDuration(wait.BaseDelay), s.options.toRealDuration(15*time.Second)
 		return grpc.NewClient("passthrough:///"+net.JoinHostPort(target, Port),
 			grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
 				return s.options.Dial(ctx, "tcp", addr)
 			}),
 			grpc.WithTransportCredentials(credentials.NewTLS(config)),
-			grpc.WithConnectParams(grpc.ConnectParams{Backoff: wait, MinConnectTimeout: s.options.real(20 * time.Second)}),
+			grpc.WithConnectParams(grpc.ConnectParams{Backoff: wait, MinConnectTimeout: s.options.toRealDuration(20 * time.Second)}),
 			callOptions())
 	}}
 }

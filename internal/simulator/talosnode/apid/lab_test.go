@@ -29,14 +29,14 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// authority is a machine CA.
-type authority struct {
+// testCA is a machine CA.
+type testCA struct {
 	t           *testing.T
 	certificate *x509.Certificate
 	key         ed25519.PrivateKey
 }
 
-func newAuthority(t *testing.T) *authority {
+func newTestCA(t *testing.T) *testCA {
 	t.Helper()
 	public, key, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
@@ -55,17 +55,17 @@ func newAuthority(t *testing.T) *authority {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &authority{t, certificate, key}
+	return &testCA{t, certificate, key}
 }
 
-func (a *authority) pool() *x509.CertPool {
+func (a *testCA) pool() *x509.CertPool {
 	p := x509.NewCertPool()
 	p.AddCert(a.certificate)
 	return p
 }
 
-// issue makes a certificate for an address and roles that ends after life.
-func (a *authority) issue(address string, life time.Duration, roles ...string) *tls.Certificate {
+// issue returns a certificate for an address and roles.
+func (a *testCA) issue(address string, lifetime time.Duration, roles ...string) *tls.Certificate {
 	a.t.Helper()
 	public, key, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
@@ -73,7 +73,7 @@ func (a *authority) issue(address string, life time.Duration, roles ...string) *
 	}
 	template := &x509.Certificate{
 		SerialNumber: big.NewInt(time.Now().UnixNano()), Subject: pkix.Name{Organization: roles},
-		NotBefore: time.Now().Add(-2 * time.Hour), NotAfter: time.Now().Add(life),
+		NotBefore: time.Now().Add(-2 * time.Hour), NotAfter: time.Now().Add(lifetime),
 		KeyUsage:    x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 		IPAddresses: []net.IP{net.ParseIP("127.0.0.1")},
@@ -88,8 +88,8 @@ func (a *authority) issue(address string, life time.Duration, roles ...string) *
 	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
 }
 
-// serve starts a node's API at an address of the world.
-func serve(t *testing.T, w *world.World, ca *authority, address string, o apid.Options) {
+// startAPI starts a node's API at a simulated address.
+func startAPI(t *testing.T, w *world.World, ca *testCA, address string, o apid.Options) {
 	t.Helper()
 	server := ca.issue(address, time.Hour)
 	mine := ca.issue(address, time.Hour, "os:impersonator")
@@ -98,7 +98,7 @@ func serve(t *testing.T, w *world.World, ca *authority, address string, o apid.O
 	o.RemoteTLS = func() (*tls.Config, error) {
 		return &tls.Config{Certificates: []tls.Certificate{*mine}, RootCAs: ca.pool()}, nil
 	}
-	o.Local = func(target string) bool { return target == address }
+	o.IsLocal = func(target string) bool { return target == address }
 	o.Dial = dialer(w)
 	l, err := w.Net.Listen(net.JoinHostPort(address, apid.Port))
 	if err != nil {
@@ -114,7 +114,7 @@ func serve(t *testing.T, w *world.World, ca *authority, address string, o apid.O
 	})
 }
 
-// dialer reaches the world; 10.5.0.99 is nobody on the same network.
+// dialer dials into the world. 10.5.0.99 is an unreachable host on the same network.
 func dialer(w *world.World) func(context.Context, string, string) (net.Conn, error) {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		if strings.HasPrefix(addr, "10.5.0.99:") {
@@ -125,12 +125,12 @@ func dialer(w *world.World) func(context.Context, string, string) (net.Conn, err
 	}
 }
 
-// connect dials a node, with a client certificate or none.
-func connect(t *testing.T, w *world.World, ca *authority, address string, certificate *tls.Certificate) *grpc.ClientConn {
+// connect dials a node. The client certificate may be nil.
+func connect(t *testing.T, w *world.World, ca *testCA, address string, certificate *tls.Certificate) *grpc.ClientConn {
 	t.Helper()
 	config := &tls.Config{RootCAs: ca.pool()}
 	if certificate != nil {
-		// whatever the server asks for: a client that only shows what the server's CAs signed would hide it
+		// always send it; by default a client hides a certificate that the server's CAs did not sign
 		config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return certificate, nil }
 	}
 	conn, err := grpc.NewClient("passthrough:///"+net.JoinHostPort(address, apid.Port),
@@ -143,14 +143,14 @@ func connect(t *testing.T, w *world.World, ca *authority, address string, certif
 	return conn
 }
 
-// call makes any call by its name with a protojson request, and reads at most three messages, of a watch one.
-func call(ctx context.Context, t *testing.T, conn *grpc.ClientConn, method, request string) ([]proto.Message, error) {
+// callByName calls a method with a protojson request. It reads at most three messages, or one of a watch.
+func callByName(ctx context.Context, t *testing.T, conn *grpc.ClientConn, method, request string) ([]proto.Message, error) {
 	t.Helper()
 	in, out := proto.Message(&emptypb.Empty{}), proto.Message(&emptypb.Empty{})
 	service, name, _ := strings.Cut(method, "/")
 	if d, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(service)); err == nil {
 		m := d.(protoreflect.ServiceDescriptor).Methods().ByName(protoreflect.Name(name))
-		in, out = message(t, m.Input()), message(t, m.Output())
+		in, out = newMessage(t, m.Input()), newMessage(t, m.Output())
 	}
 
 	if request != "" {
@@ -189,7 +189,7 @@ func call(ctx context.Context, t *testing.T, conn *grpc.ClientConn, method, requ
 	return all, nil
 }
 
-func message(t *testing.T, d protoreflect.MessageDescriptor) proto.Message {
+func newMessage(t *testing.T, d protoreflect.MessageDescriptor) proto.Message {
 	t.Helper()
 	m, err := protoregistry.GlobalTypes.FindMessageByName(d.FullName())
 	if err != nil {
@@ -198,7 +198,7 @@ func message(t *testing.T, d protoreflect.MessageDescriptor) proto.Message {
 	return m.New().Interface()
 }
 
-func read(t *testing.T, name string) string {
+func readTrimmed(t *testing.T, name string) string {
 	t.Helper()
 	b, err := os.ReadFile(name)
 	if err != nil {

@@ -24,45 +24,45 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// node answers the few methods that the recording of proxying uses, with what the recorded nodes answered.
-type node struct {
+// stubNode implements the few methods in the proxying recording, with the recorded responses.
+type stubNode struct {
 	machine.UnimplementedMachineServiceServer
 	name   string
 	worker bool
 }
 
-func (n node) Hostname(context.Context, *emptypb.Empty) (*machine.HostnameResponse, error) {
+func (n stubNode) Hostname(context.Context, *emptypb.Empty) (*machine.HostnameResponse, error) {
 	return &machine.HostnameResponse{Messages: []*machine.Hostname{{Hostname: n.name}}}, nil
 }
 
-func (n node) Version(context.Context, *emptypb.Empty) (*machine.VersionResponse, error) {
+func (n stubNode) Version(context.Context, *emptypb.Empty) (*machine.VersionResponse, error) {
 	return &machine.VersionResponse{Messages: []*machine.Version{{Version: &machine.VersionInfo{Tag: "v1.13.9"}}}}, nil
 }
 
-func (node) ServiceStop(_ context.Context, r *machine.ServiceStopRequest) (*machine.ServiceStopResponse, error) {
+func (stubNode) ServiceStop(_ context.Context, r *machine.ServiceStopRequest) (*machine.ServiceStopResponse, error) {
 	return nil, status.Errorf(codes.Unknown, "service %q not defined", r.Id)
 }
 
-func (n node) EtcdMemberList(context.Context, *machine.EtcdMemberListRequest) (*machine.EtcdMemberListResponse, error) {
+func (n stubNode) EtcdMemberList(context.Context, *machine.EtcdMemberListRequest) (*machine.EtcdMemberListResponse, error) {
 	if n.worker {
 		return nil, status.Error(codes.Unimplemented, "member list is only available on control plane nodes")
 	}
 	return &machine.EtcdMemberListResponse{Messages: []*machine.EtcdMembers{{LegacyMembers: []string{n.name}}}}, nil
 }
 
-func (node) Logs(r *machine.LogsRequest, s grpc.ServerStreamingServer[common.Data]) error {
+func (stubNode) Logs(r *machine.LogsRequest, s grpc.ServerStreamingServer[common.Data]) error {
 	if r.Id == "nosuch" {
 		return status.Errorf(codes.Unknown, "log %q was not registered", r.Id)
 	}
 	return s.Send(&common.Data{Bytes: []byte("a line\n")})
 }
 
-func three(t *testing.T) (*world.World, *authority) {
+func startStubNodes(t *testing.T) (*world.World, *testCA) {
 	t.Helper()
 	w := world.New(world.Options{})
 	t.Cleanup(w.Close)
-	ca := newAuthority(t)
-	for address, n := range map[string]node{
+	ca := newTestCA(t)
+	for address, n := range map[string]stubNode{
 		"10.5.0.2": {name: "n1"}, "10.5.0.3": {name: "n2"}, "10.5.0.4": {name: "n3"}, "10.5.0.5": {name: "n4", worker: true},
 	} {
 		store, err := resources.New(apid.Roles)
@@ -72,7 +72,7 @@ func three(t *testing.T) (*world.World, *authority) {
 		if err := store.Apply(t.Context(), resources.View{Version: "v1.13.9", Hostname: n.name}); err != nil {
 			t.Fatal(err)
 		}
-		serve(t, w, ca, address, apid.Options{Forwards: !n.worker, Register: func(r grpc.ServiceRegistrar) {
+		startAPI(t, w, ca, address, apid.Options{CanForward: !n.worker, Register: func(r grpc.ServiceRegistrar) {
 			machine.RegisterMachineServiceServer(r, n)
 			store.Register(r)
 		}})
@@ -80,35 +80,35 @@ func three(t *testing.T) (*world.World, *authority) {
 	return w, ca
 }
 
-type recorded struct {
+type recordedCall struct {
 	Label, Nodes, Method, Code, Message, Endpoint string
 	Request                                       json.RawMessage
 	Response                                      []json.RawMessage
 }
 
-// elsewhere are recorded lines that say nothing about the front: names the lab's DNS did not know, other ports,
-// and clients that give up by themselves.
-func elsewhere(label string) bool {
+// isOutOfScope reports whether a recorded call does not concern apid: unresolvable names, other ports, and clients that give up
+// by themselves.
+func isOutOfScope(label string) bool {
 	return slices.ContainsFunc([]string{"by hostname", "unresolvable", "port", "host down", "client checks server", "talos-role"},
 		func(part string) bool { return strings.Contains(label, part) })
 }
 
 // TestForwardingAnswersAsRecorded replays the recording of the metadata keys nodes and node.
 func TestForwardingAnswersAsRecorded(t *testing.T) {
-	w, ca := three(t)
-	for _, line := range strings.Split(read(t, "testdata/02-proxying-and-tls.jsonl"), "\n")[1:] {
-		var r recorded
+	w, ca := startStubNodes(t)
+	for _, line := range strings.Split(readTrimmed(t, "testdata/02-proxying-and-tls.jsonl"), "\n")[1:] {
+		var r recordedCall
 		if err := json.Unmarshal([]byte(line), &r); err != nil {
 			t.Fatal(err)
 		}
-		if elsewhere(r.Label) {
+		if isOutOfScope(r.Label) {
 			continue
 		}
 		t.Run(r.Label, func(t *testing.T) { replay(t, w, ca, r) })
 	}
 }
 
-func replay(t *testing.T, w *world.World, ca *authority, r recorded) {
+func replay(t *testing.T, w *world.World, ca *testCA, r recordedCall) {
 	t.Helper()
 	certificate := ca.issue("", time.Hour, "os:admin")
 	switch {
@@ -119,7 +119,7 @@ func replay(t *testing.T, w *world.World, ca *authority, r recorded) {
 	case strings.Contains(r.Label, "expired"):
 		certificate = ca.issue("", -time.Hour, "os:admin")
 	case strings.Contains(r.Label, "foreign"):
-		certificate = newAuthority(t).issue("", time.Hour, "os:admin")
+		certificate = newTestCA(t).issue("", time.Hour, "os:admin")
 	}
 
 	ctx := t.Context()
@@ -135,7 +135,7 @@ func replay(t *testing.T, w *world.World, ca *authority, r recorded) {
 		}
 	}
 
-	answer, err := call(ctx, t, connect(t, w, ca, r.Endpoint, certificate), r.Method, string(r.Request))
+	answer, err := callByName(ctx, t, connect(t, w, ca, r.Endpoint, certificate), r.Method, string(r.Request))
 	got := status.Convert(err)
 	if got.Code().String() != r.Code {
 		t.Fatalf("%v %q, recorded %s %q", got.Code(), got.Message(), r.Code, r.Message)
@@ -144,14 +144,14 @@ func replay(t *testing.T, w *world.World, ca *authority, r recorded) {
 	if r.Code != "Unavailable" && got.Message() != r.Message || strings.Contains(r.Message, "no route") && got.Message() != r.Message {
 		t.Errorf("message %q, recorded %q", got.Message(), r.Message)
 	}
-	want, whole := shape(t, r.Response)
-	have, _ := shape(t, encode(t, answer))
+	want, whole := comparableParts(t, r.Response)
+	have, _ := comparableParts(t, toJSON(t, answer))
 	if diff := cmp.Diff(want, have); whole && diff != "" {
 		t.Errorf("answer differs from the recorded one:\n%s", diff)
 	}
 }
 
-func encode(t *testing.T, all []proto.Message) []json.RawMessage {
+func toJSON(t *testing.T, all []proto.Message) []json.RawMessage {
 	t.Helper()
 	var out []json.RawMessage
 	for _, m := range all {
@@ -164,9 +164,8 @@ func encode(t *testing.T, all []proto.Message) []json.RawMessage {
 	return out
 }
 
-// shape is what must agree: the metadata of every message in any order, and host names; false for an answer that
-// the recorder cut.
-func shape(t *testing.T, messages []json.RawMessage) (out []string, whole bool) {
+// comparableParts returns the sorted metadata and host names of the messages. It returns false if the recorder truncated a response.
+func comparableParts(t *testing.T, messages []json.RawMessage) (out []string, whole bool) {
 	t.Helper()
 	for _, m := range messages {
 		var one struct {
@@ -179,16 +178,16 @@ func shape(t *testing.T, messages []json.RawMessage) (out []string, whole bool) 
 		if json.Unmarshal(m, &one) != nil {
 			return nil, false
 		}
-		out = append(out, string(plain(t, one.Metadata)))
+		out = append(out, string(compactJSON(t, one.Metadata)))
 		for _, inner := range one.Messages {
-			out = append(out, inner.Hostname+" "+string(plain(t, inner.Metadata)))
+			out = append(out, inner.Hostname+" "+string(compactJSON(t, inner.Metadata)))
 		}
 	}
 	slices.Sort(out)
 	return out, true
 }
 
-func plain(t *testing.T, raw json.RawMessage) []byte {
+func compactJSON(t *testing.T, raw json.RawMessage) []byte {
 	t.Helper()
 	var v any
 	if raw != nil {

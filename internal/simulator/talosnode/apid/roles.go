@@ -13,7 +13,7 @@ import (
 
 type rolesKey struct{}
 
-// Roles gives the roles of the caller whose call ctx belongs to; none for a context of something else.
+// Roles returns the caller's roles, or none if ctx does not belong to a call.
 func Roles(ctx context.Context) role.Set {
 	roles, ok := ctx.Value(rolesKey{}).(role.Set)
 	if !ok {
@@ -26,10 +26,9 @@ func withRoles(ctx context.Context, roles role.Set) context.Context {
 	return context.WithValue(ctx, rolesKey{}, roles)
 }
 
-// outerRoles are those of the client: the organizations of its certificate. An impersonator, which every apid is
-// when it forwards, speaks with the roles it names in the metadata. In maintenance nobody shows a certificate
-// and everybody reads.
-func (s *Server) outerRoles(ctx context.Context) role.Set {
+// clientRoles returns the organizations of the client's certificate. An impersonator, such as a forwarding apid, gets the roles
+// that it names in the metadata. In maintenance mode there are no certificates and everyone is a reader.
+func (s *Server) clientRoles(ctx context.Context) role.Set {
 	if s.options.Maintenance {
 		return role.MakeSet(role.Reader)
 	}
@@ -50,7 +49,7 @@ func (s *Server) outerRoles(ctx context.Context) role.Set {
 	return roles
 }
 
-// metadataRoles are the roles the outer server or another node's apid wrote into the call.
+// metadataRoles returns the roles that the outer server or another node's apid put in the call's metadata.
 func metadataRoles(ctx context.Context) (role.Set, bool) {
 	md, _ := metadata.FromIncomingContext(ctx)
 	names := md.Get(constants.APIAuthzRoleMetadataKey)
@@ -61,17 +60,17 @@ func metadataRoles(ctx context.Context) (role.Set, bool) {
 	return roles, true
 }
 
-// outgoing is the context of a forwarded call. Nothing the client wrote goes on, only who it is.
-func outgoing(ctx context.Context, pairs ...string) context.Context {
+// forwardContext returns the context for a forwarded call. It carries the caller's roles but none of the client's metadata.
+func forwardContext(ctx context.Context, pairs ...string) context.Context {
 	md := metadata.Pairs(pairs...)
 	md.Set(constants.APIAuthzRoleMetadataKey, Roles(ctx).Strings()...)
 	return metadata.NewOutgoingContext(ctx, md)
 }
 
-// stream is a server stream with another context.
-type stream struct {
+// contextStream is a server stream with a replaced context.
+type contextStream struct {
 	grpc.ServerStream
 	ctx context.Context
 }
 
-func (s stream) Context() context.Context { return s.ctx }
+func (s contextStream) Context() context.Context { return s.ctx }

@@ -10,20 +10,20 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// rule says which roles may call a method: os:admin everything, the others what is listed for them. The table is
-// that of Talos' machined (internal/app/machined/pkg/system/services/machined.go), held against the recorded
-// matrix of role and method by a test. Rights per COSI type are the business of package resources.
-type rule struct {
+// accessRule lists the roles, besides os:admin, that may call some methods. The table comes from Talos' machined
+// (internal/app/machined/pkg/system/services/machined.go), and a test checks it against the recorded matrix of roles and
+// methods. Package resources handles the rights per COSI type.
+type accessRule struct {
 	service string
-	methods string // separated by blanks
+	methods string // space-separated
 	roles   role.Set
 }
 
-func rules() []rule {
+func accessRules() []accessRule {
 	reads := role.MakeSet(role.Operator, role.Reader)
 	backs := role.MakeSet(role.Operator, role.Reader, role.EtcdBackup)
 	operates := role.MakeSet(role.Operator)
-	return []rule{
+	return []accessRule{
 		{"machine.MachineService", "CPUInfo CPUFreqStats Containers DiskStats DiskUsage Dmesg Events Hostname " +
 			"ImageList List LoadAvg Logs LogsContainers Memory Mounts NetworkDeviceStats Netstat Processes " +
 			"ServiceList Stats SystemStat Version", reads},
@@ -43,55 +43,55 @@ func rules() []rule {
 	}
 }
 
-// inMaintenance are the methods beyond reading that maintenance mode allows everybody.
-func inMaintenance() []string {
+// maintenanceMethods returns the write methods that maintenance mode allows everyone.
+func maintenanceMethods() []string {
 	return []string{"/machine.MachineService/ApplyConfiguration", "/storage.StorageService/BlockDeviceWipe"}
 }
 
-// inOldMaintenance are the methods that maintenance mode has in a Talos before 1.13, where it is a server of its own.
+// legacyMaintenanceMethods returns the only methods of maintenance mode before Talos 1.13, where it is a separate server.
 // Source: talos internal/app/maintenance/server.go.
-func inOldMaintenance() []string {
+func legacyMaintenanceMethods() []string {
 	return []string{
 		"/machine.MachineService/ApplyConfiguration", "/storage.StorageService/Disks", "/storage.StorageService/BlockDeviceWipe",
 		"/cosi.resource.State/Get", "/cosi.resource.State/List", "/cosi.resource.State/Watch",
 	}
 }
 
-// forNobody are refused to os:admin too.
-func forNobody() []string {
+// deniedMethods returns the methods that even os:admin may not call.
+func deniedMethods() []string {
 	return []string{"/cosi.resource.State/Create", "/cosi.resource.State/Destroy"}
 }
 
 type authorizer struct {
 	allowed     map[string]role.Set
 	maintenance []string
-	nobody      []string
-	only        []string // nil: all that are registered
+	denied      []string
+	implemented []string // nil: all registered methods
 }
 
-func newAuthorizer(maintenance, old bool) *authorizer {
-	a := &authorizer{allowed: map[string]role.Set{}, nobody: forNobody()}
-	for _, r := range rules() {
+func newAuthorizer(maintenance, legacy bool) *authorizer {
+	a := &authorizer{allowed: map[string]role.Set{}, denied: deniedMethods()}
+	for _, r := range accessRules() {
 		for m := range strings.FieldsSeq(r.methods) {
 			a.allowed["/"+r.service+"/"+m] = r.roles
 		}
 	}
 	if maintenance {
-		a.maintenance = inMaintenance()
-		if old {
-			a.only = inOldMaintenance()
+		a.maintenance = maintenanceMethods()
+		if legacy {
+			a.implemented = legacyMaintenanceMethods()
 		}
 	}
 	return a
 }
 
-// check gives the error of a caller who may not call method.
+// check returns an error if the caller may not call method.
 func (a *authorizer) check(ctx context.Context, method string) error {
 	roles := Roles(ctx)
 	switch {
-	case a.only != nil && !slices.Contains(a.only, method):
+	case a.implemented != nil && !slices.Contains(a.implemented, method):
 		return status.Error(codes.Unimplemented, "API is not implemented in maintenance mode")
-	case slices.Contains(a.nobody, method):
+	case slices.Contains(a.denied, method):
 	case roles.Includes(role.Admin), roles.IncludesAny(a.allowed[method]), slices.Contains(a.maintenance, method):
 		return nil
 	}

@@ -18,13 +18,13 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 )
 
-// pipeSize is what a connection inside holds in each direction: a world has hundreds of them.
+// pipeSize is the buffer size of an inner connection. It is small, because a world has hundreds of them.
 const pipeSize = 32 << 10
 
-// Server is one API server. It serves one listener once.
+// Server is an API server. Serve may be called only once.
 type Server struct {
 	options Options
-	outer   *grpc.Server // what clients reach
+	outer   *grpc.Server // faces the clients
 	inner   *grpc.Server // the node's services, behind pipe
 	pipe    *bufconn.Listener
 	self    *backend
@@ -33,22 +33,21 @@ type Server struct {
 	backends map[string]*backend
 }
 
-// New makes a server.
 func New(o Options) *Server {
 	s := &Server{options: o, pipe: bufconn.Listen(pipeSize), backends: map[string]*backend{}}
-	s.self = s.inside("machined")
-	s.inner = newInner(o)
+	s.self = s.newLocalBackend("machined")
+	s.inner = newInnerServer(o)
 	s.outer = grpc.NewServer(
-		grpc.Creds(credentials.NewTLS(s.tls())),
+		grpc.Creds(credentials.NewTLS(s.tlsConfig())),
 		grpc.MaxRecvMsgSize(constants.GRPCMaxMessageSize),
 		grpc.ForceServerCodecV2(proxy.Codec()),
-		grpc.StreamInterceptor(s.identify),
-		grpc.UnknownServiceHandler(proxy.TransparentHandler(s.direct, proxy.WithStreamedDetector(streams))),
+		grpc.StreamInterceptor(s.injectRoles),
+		grpc.UnknownServiceHandler(proxy.TransparentHandler(s.route, proxy.WithStreamedDetector(isStreaming))),
 	)
 	return s
 }
 
-// Serve accepts until Stop; then it gives nil. It closes l.
+// Serve accepts connections until Stop and then returns nil. It closes l.
 func (s *Server) Serve(l net.Listener) error {
 	done := make(chan error, 1)
 	go func() { done <- s.inner.Serve(s.pipe) }()
@@ -61,15 +60,15 @@ func (s *Server) Serve(l net.Listener) error {
 	return err
 }
 
-// Stop closes the listener at once, lets calls end for at most grace (of the clock on the wall), then cuts them.
-// A real node gives 10 s; 0 is a power cut. It returns when nothing runs any more.
+// Stop closes the listener at once, waits up to grace (real time) for calls to finish, and then aborts them. A real node allows
+// 10 s; 0 is a power cut. It returns when everything has stopped.
 func (s *Server) Stop(grace time.Duration) {
 	if grace > 0 {
 		cut := time.AfterFunc(grace, s.outer.Stop)
 		s.outer.GracefulStop()
 		cut.Stop()
 	} else {
-		s.outer.Stop() // and no timer that is due at once: those crash the race detector in a bubble of synctest
+		s.outer.Stop() // avoid a timer that is due at once, which crashes the race detector in a synctest bubble
 	}
 	s.inner.Stop()
 	s.self.close()
@@ -80,8 +79,8 @@ func (s *Server) Stop(grace time.Duration) {
 	}
 }
 
-// tls asks for certificates and CAs at every handshake.
-func (s *Server) tls() *tls.Config {
+// tlsConfig fetches the certificate and the CAs for every handshake.
+func (s *Server) tlsConfig() *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13,
 		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
@@ -98,15 +97,15 @@ func (s *Server) tls() *tls.Config {
 	}
 }
 
-// identify puts the caller's roles into the context of its call.
-func (s *Server) identify(srv any, ss grpc.ServerStream, _ *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
-	return handle(srv, stream{ss, withRoles(ss.Context(), s.outerRoles(ss.Context()))})
+// injectRoles is an interceptor that adds the caller's roles to the context.
+func (s *Server) injectRoles(srv any, ss grpc.ServerStream, _ *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
+	return handle(srv, contextStream{ss, withRoles(ss.Context(), s.clientRoles(ss.Context()))})
 }
 
-// newInner makes the server of the node's own services, which believes the roles in the metadata: only the outer
-// server reaches it.
-func newInner(o Options) *grpc.Server {
-	a := newAuthorizer(o.Maintenance, o.Old)
+// newInnerServer returns the server for the node's own services. It trusts the roles in the metadata, because only the outer
+// server can reach it.
+func newInnerServer(o Options) *grpc.Server {
+	a := newAuthorizer(o.Maintenance, o.LegacyMaintenance)
 	enter := func(ctx context.Context, method string) (context.Context, error) {
 		roles, _ := metadataRoles(ctx)
 		ctx = withRoles(ctx, roles)
@@ -115,7 +114,7 @@ func newInner(o Options) *grpc.Server {
 	s := grpc.NewServer(
 		grpc.MaxRecvMsgSize(constants.GRPCMaxMessageSize),
 		grpc.UnaryInterceptor(func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (_ any, err error) {
-			defer recovered(&err)
+			defer recoverPanic(&err)
 			ctx, err = enter(ctx, info.FullMethod)
 			if err != nil {
 				return nil, err
@@ -123,12 +122,12 @@ func newInner(o Options) *grpc.Server {
 			return handle(ctx, req)
 		}),
 		grpc.StreamInterceptor(func(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) (err error) {
-			defer recovered(&err)
+			defer recoverPanic(&err)
 			ctx, err := enter(ss.Context(), info.FullMethod)
 			if err != nil {
 				return err
 			}
-			return handle(srv, stream{ss, ctx})
+			return handle(srv, contextStream{ss, ctx})
 		}),
 	)
 	o.Register(s)
@@ -136,8 +135,8 @@ func newInner(o Options) *grpc.Server {
 	return s
 }
 
-// recovered turns a panic of a handler into the answer a real node gives: Internal, with the panic's text.
-func recovered(err *error) {
+// recoverPanic turns a handler's panic into Internal with the panic's text, as a real node does.
+func recoverPanic(err *error) {
 	if p := recover(); p != nil {
 		*err = status.Error(codes.Internal, fmt.Sprint(p))
 	}

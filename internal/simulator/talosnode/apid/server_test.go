@@ -32,8 +32,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// official makes siderolabs' own client of an endpoint.
-func official(t *testing.T, w *world.World, ca *authority, endpoint string) *client.Client {
+// newOfficialClient returns Siderolabs' own client for an endpoint.
+func newOfficialClient(t *testing.T, w *world.World, ca *testCA, endpoint string) *client.Client {
 	t.Helper()
 	c, err := client.New(t.Context(), client.WithEndpoints(endpoint),
 		client.WithTLSConfig(&tls.Config{RootCAs: ca.pool(), Certificates: []tls.Certificate{*ca.issue("", time.Hour, "os:admin")}}),
@@ -47,11 +47,11 @@ func official(t *testing.T, w *world.World, ca *authority, endpoint string) *cli
 	return c
 }
 
-// TestTheOfficialClientReadsANodeThroughAnother asks one node about another: calls, streams, resources, watches.
+// TestTheOfficialClientReadsANodeThroughAnother covers calls, streams, resources and watches.
 func TestTheOfficialClientReadsANodeThroughAnother(t *testing.T) {
 	w := world.New(world.Options{})
 	t.Cleanup(w.Close)
-	ca := newAuthority(t)
+	ca := newTestCA(t)
 	stores := map[string]*resources.Store{}
 	for address, name := range map[string]string{"10.5.0.2": "n1", "10.5.0.3": "n2"} {
 		store, err := resources.New(apid.Roles)
@@ -68,7 +68,7 @@ func TestTheOfficialClientReadsANodeThroughAnother(t *testing.T) {
 		if err := store.Apply(t.Context(), resources.View{Version: "v1.14.1", Hostname: name, Stage: runtime.MachineStageBooting}); err != nil {
 			t.Fatal(err)
 		}
-		serve(t, w, ca, address, apid.Options{Forwards: true, Register: func(r grpc.ServiceRegistrar) {
+		startAPI(t, w, ca, address, apid.Options{CanForward: true, Register: func(r grpc.ServiceRegistrar) {
 			machine.RegisterMachineServiceServer(r, h)
 			h.Register(r)
 			store.Register(r)
@@ -76,7 +76,7 @@ func TestTheOfficialClientReadsANodeThroughAnother(t *testing.T) {
 	}
 	ctx, stop := context.WithTimeout(t.Context(), 20*time.Second)
 	defer stop()
-	c := official(t, w, ca, "10.5.0.2")
+	c := newOfficialClient(t, w, ca, "10.5.0.2")
 
 	v, err := c.Version(client.WithNodes(ctx, "10.5.0.2", "10.5.0.3"))
 	if err != nil || len(v.Messages) != 2 || v.Messages[0].Version.Tag != "v1.14.1" {
@@ -110,12 +110,12 @@ func TestTheOfficialClientReadsANodeThroughAnother(t *testing.T) {
 	}
 }
 
-// TestAStopLetsCallsEndButRefusesNewOnes: the node that leaves maintenance keeps an open stream for its grace, and
-// answers nobody else meanwhile.
+// TestAStopLetsCallsEndButRefusesNewOnes checks that a node leaving maintenance keeps an open stream for the grace period and
+// accepts nothing else meanwhile.
 func TestAStopLetsCallsEndButRefusesNewOnes(t *testing.T) {
 	w := world.New(world.Options{})
 	t.Cleanup(w.Close)
-	ca := newAuthority(t)
+	ca := newTestCA(t)
 	store, err := resources.New(apid.Roles)
 	if err != nil {
 		t.Fatal(err)
@@ -166,16 +166,16 @@ func TestAStopLetsCallsEndButRefusesNewOnes(t *testing.T) {
 	}
 }
 
-// TestCertificatesAreAskedForAtEveryHandshake: a node that gets its configuration gets another CA.
+// TestCertificatesAreAskedForAtEveryHandshake checks that the CA can change, as it does when a node gets its configuration.
 func TestCertificatesAreAskedForAtEveryHandshake(t *testing.T) {
 	w := world.New(world.Options{})
 	t.Cleanup(w.Close)
-	old, young := newAuthority(t), newAuthority(t)
+	old, young := newTestCA(t), newTestCA(t)
 	var pool atomic.Pointer[x509.CertPool]
 	var certificate atomic.Pointer[tls.Certificate]
 	pool.Store(old.pool())
 	certificate.Store(old.issue("10.5.0.2", time.Hour))
-	s := apid.New(apid.Options{Register: idle(t), ClientCAs: pool.Load, Certificate: func() (*tls.Certificate, error) { return certificate.Load(), nil }})
+	s := apid.New(apid.Options{Register: registerStubs(t), ClientCAs: pool.Load, Certificate: func() (*tls.Certificate, error) { return certificate.Load(), nil }})
 	l, err := w.Net.Listen("10.5.0.2:50000")
 	if err != nil {
 		t.Fatal(err)
@@ -183,8 +183,8 @@ func TestCertificatesAreAskedForAtEveryHandshake(t *testing.T) {
 
 	served := make(chan error, 1)
 	go func() { served <- s.Serve(l) }()
-	ask := func(ca *authority) codes.Code {
-		_, err := call(t.Context(), t, connect(t, w, ca, "10.5.0.2", ca.issue("", time.Hour, "os:admin")), "machine.MachineService/Version", "")
+	ask := func(ca *testCA) codes.Code {
+		_, err := callByName(t.Context(), t, connect(t, w, ca, "10.5.0.2", ca.issue("", time.Hour, "os:admin")), "machine.MachineService/Version", "")
 		return status.Code(err)
 	}
 	if a, b := ask(old), ask(young); a != codes.Unimplemented || b != codes.Unavailable {
@@ -206,9 +206,9 @@ func TestCertificatesAreAskedForAtEveryHandshake(t *testing.T) {
 func TestMaintenanceIgnoresNodes(t *testing.T) {
 	w := world.New(world.Options{})
 	t.Cleanup(w.Close)
-	ca := newAuthority(t)
-	serve(t, w, ca, "10.5.0.2", apid.Options{Maintenance: true, Register: func(r grpc.ServiceRegistrar) {
-		machine.RegisterMachineServiceServer(r, node{name: "n1"})
+	ca := newTestCA(t)
+	startAPI(t, w, ca, "10.5.0.2", apid.Options{Maintenance: true, Register: func(r grpc.ServiceRegistrar) {
+		machine.RegisterMachineServiceServer(r, stubNode{name: "n1"})
 	}})
 	c := machine.NewMachineServiceClient(connect(t, w, ca, "10.5.0.2", nil))
 	for _, key := range []string{"node", "nodes"} {
@@ -222,8 +222,8 @@ func TestMaintenanceIgnoresNodes(t *testing.T) {
 func TestAnImpersonatorSpeaksWithTheRolesItNames(t *testing.T) {
 	w := world.New(world.Options{})
 	t.Cleanup(w.Close)
-	ca := newAuthority(t)
-	serve(t, w, ca, "10.5.0.2", apid.Options{Register: idle(t), Forwards: true})
+	ca := newTestCA(t)
+	startAPI(t, w, ca, "10.5.0.2", apid.Options{Register: registerStubs(t), CanForward: true})
 	for _, c := range []struct {
 		reason, organization, named string
 		want                        codes.Code
@@ -236,7 +236,7 @@ func TestAnImpersonatorSpeaksWithTheRolesItNames(t *testing.T) {
 		if c.named != "" {
 			ctx = metadata.AppendToOutgoingContext(ctx, constants.APIAuthzRoleMetadataKey, c.named)
 		}
-		_, err := call(ctx, t, connect(t, w, ca, "10.5.0.2", ca.issue("", time.Hour, c.organization)), "machine.MachineService/Version", "")
+		_, err := callByName(ctx, t, connect(t, w, ca, "10.5.0.2", ca.issue("", time.Hour, c.organization)), "machine.MachineService/Version", "")
 		if status.Code(err) != c.want {
 			t.Errorf("%s: %v, want %v", c.reason, err, c.want)
 		}
