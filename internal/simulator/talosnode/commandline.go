@@ -99,7 +99,7 @@ func (k *kubeRuntime) podCrashStatus(name string) string {
 		return ""
 	}
 	pod := name + "-" + k.nodeName()
-	fmt.Fprintf(k.node.logs.Service("kube-system/"+pod+":"+name), "Error: %v\n", err)
+	fmt.Fprintf(k.node.logs.ServiceWriter("kube-system/"+pod+":"+name), "Error: %v\n", err)
 	return fmt.Sprintf("%s: back-off 10s restarting failed container=%s pod=%s_kube-system", crashBackOff, name, pod)
 }
 

@@ -235,7 +235,7 @@ func (l *lifecycleServer) findPulledInstaller(in *machine.LifecycleServiceUpgrad
 	if ref == "" {
 		return world.ImageSpec{}, status.Error(codes.InvalidArgument, "installer image name is required")
 	}
-	name := l.server.Pulled(in.GetContainerd(), ref)
+	name := l.server.FindPulledImage(in.GetContainerd(), ref)
 	if name == "" {
 		return world.ImageSpec{}, status.Errorf(codes.Internal, "upgrade failed: installer image %q not found in containerd store: image %q: not found", ref, ref)
 	}

@@ -47,7 +47,7 @@ func (k *kubeRuntime) updateSpecs(cfg config.Provider) {
 }
 
 func (k *kubeRuntime) logControllerFailure(controller, doing string, err error) {
-	fmt.Fprintf(k.node.logs.Service("controller-runtime"), "controller failed {\"controller\": %q, \"error\": %q}\n", controller, doing+": "+err.Error())
+	fmt.Fprintf(k.node.logs.ServiceWriter("controller-runtime"), "controller failed {\"controller\": %q, \"error\": %q}\n", controller, doing+": "+err.Error())
 }
 
 // kubeletSpec returns the config that the kubelet runs with, or nil.

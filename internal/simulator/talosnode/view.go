@@ -188,7 +188,7 @@ func (n *node) linkName() string {
 // log writes to a service's log. Lines of machined also go to the kernel log.
 func (n *node) log(service, format string, args ...any) {
 	line := fmt.Sprintf(format, args...)
-	fmt.Fprintln(n.logs.Service(service), line)
+	fmt.Fprintln(n.logs.ServiceWriter(service), line)
 	n.logSender.follow(service)
 	if service == "machined" {
 		n.logKernel("%s", line)
@@ -196,7 +196,7 @@ func (n *node) log(service, format string, args ...any) {
 }
 
 func (n *node) logKernel(format string, args ...any) {
-	n.dmesg.User(fmt.Sprintf(format, args...))
+	n.dmesg.LogTalos(fmt.Sprintf(format, args...))
 }
 
 // newHost returns the read-only part of the API.
@@ -212,7 +212,7 @@ func (n *node) newHost() *host.Host {
 			return ""
 		},
 		Maintenance: func() bool { return !n.isConfigured() },
-		Files:       n.nodeFiles, Services: n.processes, Pods: n.kube.runningPods, ImageExists: n.imageExists, Unused: n.w.Real(unusedImageTTL),
+		Files:       n.nodeFiles, Services: n.processes, Pods: n.kube.runningPods, ImageExists: n.imageExists, UnusedImageTTL: n.w.Real(unusedImageTTL),
 		TimeServers: func() []string { return []string{"time.cloudflare.com"} },
 		Logs:        n.logs, Dmesg: n.dmesg,
 	})
@@ -230,7 +230,7 @@ func (n *node) nodeFiles() []host.File {
 	if data := n.etcd.readData(); data != nil {
 		db := host.File{Path: "/var/lib/etcd/member/snap/db", Mode: 0o600, Size: databaseFileSize}
 		if e, m := n.env.Clusters.findEtcdMember(n, data.Etcd, data.Member); m != nil {
-			db.Make = func() []byte { return n.buildEtcdDatabase(e, m) }
+			db.Generate = func() []byte { return n.buildEtcdDatabase(e, m) }
 		}
 		files = append(files, db)
 	}

@@ -60,7 +60,7 @@ func TestTheOfficialClientReadsANodeThroughAnother(t *testing.T) {
 		}
 		stores[name] = store
 		logs := host.NewLogs()
-		logs.Service("kubelet").Write([]byte("a line of " + name + "\n"))
+		logs.ServiceWriter("kubelet").Write([]byte("a line of " + name + "\n"))
 		h := host.New(host.Options{
 			Machine: w.AddMachine(world.Spec{}), Version: "v1.14.1", Platform: "metal", Booted: time.Now(),
 			Hostname: func() string { return name }, Logs: logs,

@@ -18,12 +18,12 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 )
 
-// absolute is what List and DiskUsage make of a path: relative ones are taken from the root.
-func absolute(name string) string { return path.Clean("/" + name) }
+// absPath resolves a path from the root, as List and DiskUsage do.
+func absPath(name string) string { return path.Clean("/" + name) }
 
-// List sends a directory and what is in it, down to the depth that is asked for.
+// List sends a directory and its entries, down to the requested depth.
 func (h *Host) List(r *machine.ListRequest, s grpc.ServerStreamingServer[machine.FileInfo]) error {
-	t, root, depth := h.tree(), absolute(r.Root), 1
+	t, root, depth := h.buildTree(), absPath(r.Root), 1
 	if r.Recurse {
 		depth = -1
 		if r.RecursionDepth > 0 {
@@ -36,11 +36,11 @@ func (h *Host) List(r *machine.ListRequest, s grpc.ServerStreamingServer[machine
 		return status.Error(codes.Unknown, err.Error())
 	}
 	for _, f := range all {
-		if len(r.Types) > 0 && !slices.Contains(r.Types, kind(f)) {
+		if len(r.Types) > 0 && !slices.Contains(r.Types, fileType(f)) {
 			continue
 		}
 		err := s.Send(&machine.FileInfo{
-			Name: f.Path, RelativeName: relative(root, f.Path, f.Dir), Size: f.size(), Mode: uint32(f.mode()),
+			Name: f.Path, RelativeName: relativeName(root, f.Path, f.Dir), Size: f.size(), Mode: uint32(f.mode()),
 			Modified: h.options.Booted.Unix(), IsDir: f.Dir, Link: f.Link,
 		})
 		if err != nil {
@@ -51,7 +51,7 @@ func (h *Host) List(r *machine.ListRequest, s grpc.ServerStreamingServer[machine
 	return nil
 }
 
-func kind(f File) machine.ListRequest_Type {
+func fileType(f File) machine.ListRequest_Type {
 	switch {
 	case f.Dir:
 		return machine.ListRequest_DIRECTORY
@@ -63,14 +63,14 @@ func kind(f File) machine.ListRequest_Type {
 
 // Read sends a regular file.
 func (h *Host) Read(r *machine.ReadRequest, s grpc.ServerStreamingServer[common.Data]) error {
-	f, err := h.tree().stat(r.Path)
+	f, err := h.buildTree().stat(r.Path)
 	if err != nil {
 		return status.Error(codes.NotFound, err.Error())
 	}
 	if f.Dir {
 		return status.Error(codes.Unknown, "path must be a regular file")
 	}
-	piece, from := make([]byte, block), f.open()
+	piece, from := make([]byte, chunkSize), f.open()
 	for {
 		n, err := io.ReadFull(from, piece)
 		if n > 0 {
@@ -79,39 +79,39 @@ func (h *Host) Read(r *machine.ReadRequest, s grpc.ServerStreamingServer[common.
 			}
 		}
 		if err != nil {
-			return nil // the end: it is in memory
+			return nil // only EOF, since the file is in memory
 		}
 	}
 }
 
-// open reads the contents, zeroes where nobody gave any.
+// open returns a reader for the contents, padded with zeroes to the file's size.
 func (f File) open() io.Reader {
-	if f.Make != nil {
-		f.Contents = f.Make()
+	if f.Generate != nil {
+		f.Contents = f.Generate()
 	}
-	return io.MultiReader(strings.NewReader(string(f.Contents)), io.LimitReader(zeroes{}, f.size()-int64(len(f.Contents))))
+	return io.MultiReader(strings.NewReader(string(f.Contents)), io.LimitReader(zeroReader{}, f.size()-int64(len(f.Contents))))
 }
 
-type zeroes struct{}
+type zeroReader struct{}
 
-func (zeroes) Read(p []byte) (int, error) {
+func (zeroReader) Read(p []byte) (int, error) {
 	clear(p)
 	return len(p), nil
 }
 
-// Copy sends a file or a directory as tar.gz, in the pieces the compressor makes. A missing path is an error
-// inside an answer.
+// Copy sends a file or directory as tar.gz, in the chunks that the compressor writes. A missing path is reported as an error
+// inside a response.
 func (h *Host) Copy(r *machine.CopyRequest, s grpc.ServerStreamingServer[common.Data]) error {
-	t := h.tree()
+	t := h.buildTree()
 	root := path.Clean(r.RootPath)
 	all, err := t.walk(root, -1)
 	if err != nil {
 		return s.Send(&common.Data{Metadata: &common.Metadata{Error: err.Error()}})
 	}
-	zip := gzip.NewWriter(sender{s})
+	zip := gzip.NewWriter(streamWriter{s})
 	archive := tar.NewWriter(zip)
 	for _, f := range all {
-		if err := h.pack(archive, root, f); err != nil {
+		if err := h.writeTarEntry(archive, root, f); err != nil {
 			return err
 		}
 	}
@@ -121,9 +121,9 @@ func (h *Host) Copy(r *machine.CopyRequest, s grpc.ServerStreamingServer[common.
 	return zip.Close()
 }
 
-func (h *Host) pack(archive *tar.Writer, root string, f File) error {
+func (h *Host) writeTarEntry(archive *tar.Writer, root string, f File) error {
 	head := &tar.Header{
-		Name: relative(root, f.Path, f.Dir), Typeflag: tar.TypeReg, Mode: int64(f.mode() & fs.ModePerm),
+		Name: relativeName(root, f.Path, f.Dir), Typeflag: tar.TypeReg, Mode: int64(f.mode() & fs.ModePerm),
 		Size: f.size(), ModTime: h.options.Booted, Linkname: f.Link,
 	}
 	switch {
@@ -142,24 +142,24 @@ func (h *Host) pack(archive *tar.Writer, root string, f File) error {
 	return err
 }
 
-// sender is a writer into a stream.
-type sender struct {
+// streamWriter is an io.Writer for a gRPC stream.
+type streamWriter struct {
 	stream grpc.ServerStreamingServer[common.Data]
 }
 
-func (s sender) Write(p []byte) (int, error) {
+func (s streamWriter) Write(p []byte) (int, error) {
 	if err := s.stream.Send(&common.Data{Bytes: slices.Clone(p)}); err != nil {
 		return 0, err
 	}
 	return len(p), nil
 }
 
-// DiskUsage sends the sizes of directories, the deepest first, and with All of files. A path that is missing is
-// an error inside an answer if it is the first.
+// DiskUsage sends the sizes of directories, deepest first, and with All also of files. If the first path is missing, it reports
+// an error inside a response; later missing paths are skipped.
 func (h *Host) DiskUsage(r *machine.DiskUsageRequest, s grpc.ServerStreamingServer[machine.DiskUsageInfo]) error {
-	t := h.tree()
+	t := h.buildTree()
 	for i, name := range r.Paths {
-		root := absolute(name)
+		root := absPath(name)
 		all, err := t.walk(root, -1)
 		if err != nil {
 			if i > 0 {
@@ -167,7 +167,7 @@ func (h *Host) DiskUsage(r *machine.DiskUsageRequest, s grpc.ServerStreamingServ
 			}
 			return s.Send(&machine.DiskUsageInfo{Name: root, RelativeName: root, Error: err.Error()})
 		}
-		for _, info := range usage(all, root, r) {
+		for _, info := range sumDiskUsage(all, root, r) {
 			if err := s.Send(info); err != nil {
 				return err
 			}
@@ -176,8 +176,8 @@ func (h *Host) DiskUsage(r *machine.DiskUsageRequest, s grpc.ServerStreamingServ
 	return nil
 }
 
-// usage sums up backwards: in the reverse of a walk every directory comes after what is in it.
-func usage(all []File, root string, r *machine.DiskUsageRequest) []*machine.DiskUsageInfo {
+// sumDiskUsage iterates backwards, so that every directory comes after its entries.
+func sumDiskUsage(all []File, root string, r *machine.DiskUsageRequest) []*machine.DiskUsageInfo {
 	sums := map[string]int64{}
 	var out []*machine.DiskUsageInfo
 	for _, f := range slices.Backward(all) {
@@ -186,7 +186,7 @@ func usage(all []File, root string, r *machine.DiskUsageRequest) []*machine.Disk
 		if f.Path != root {
 			sums[path.Dir(f.Path)] += size
 		}
-		depth := int32(levels(f.Path) - levels(root))
+		depth := int32(pathDepth(f.Path) - pathDepth(root))
 		switch {
 		case !f.Dir && !r.All,
 			r.RecursionDepth > 0 && depth >= r.RecursionDepth,
@@ -194,12 +194,12 @@ func usage(all []File, root string, r *machine.DiskUsageRequest) []*machine.Disk
 			r.Threshold < 0 && size > -r.Threshold:
 			continue
 		}
-		out = append(out, &machine.DiskUsageInfo{Name: f.Path, RelativeName: relative(root, f.Path, f.Dir), Size: size})
+		out = append(out, &machine.DiskUsageInfo{Name: f.Path, RelativeName: relativeName(root, f.Path, f.Dir), Size: size})
 	}
 	return out
 }
 
-// Mounts lists what is mounted. Checks of the disk size look at /var.
+// Mounts lists the mounts. Disk size checks use /var.
 func (h *Host) Mounts(context.Context, *emptypb.Empty) (*machine.MountsResponse, error) {
 	ram := uint64(h.options.Machine.MemoryBytes) / 2
 	all := []*machine.MountStat{
@@ -211,16 +211,16 @@ func (h *Host) Mounts(context.Context, *emptypb.Empty) (*machine.MountsResponse,
 		{Filesystem: "proc", MountedOn: "/proc"},
 		{Filesystem: "sysfs", MountedOn: "/sys"},
 	}
-	if d := h.options.Machine.Disk(ask(h.options.SystemDisk)); d != nil && !ask(h.options.Maintenance) {
-		size := uint64(d.SizeBytes) - min(uint64(d.SizeBytes), 3<<30) // what the small partitions leave
+	if d := h.options.Machine.Disk(callOrZero(h.options.SystemDisk)); d != nil && !callOrZero(h.options.Maintenance) {
+		size := uint64(d.SizeBytes) - min(uint64(d.SizeBytes), 3<<30) // minus the small partitions
 		used := size / 16
 		if p := uint64(h.options.Machine.Faulty().DiskUsed); p > 0 {
 			used = size / 100 * p
 		}
 		for _, on := range []string{"/var", "/etc/cni", "/etc/kubernetes", "/usr/libexec/kubernetes", "/opt"} {
-			all = append(all, &machine.MountStat{Filesystem: "/dev/" + partition(d.Name, 6), Size: size, Available: size - used, MountedOn: on})
+			all = append(all, &machine.MountStat{Filesystem: "/dev/" + partitionName(d.Name, 6), Size: size, Available: size - used, MountedOn: on})
 		}
-		all = append(all, &machine.MountStat{Filesystem: "/dev/" + partition(d.Name, 5), Size: 96 << 20, Available: 90 << 20, MountedOn: "/system/state"})
+		all = append(all, &machine.MountStat{Filesystem: "/dev/" + partitionName(d.Name, 5), Size: 96 << 20, Available: 90 << 20, MountedOn: "/system/state"})
 	}
 	return &machine.MountsResponse{Messages: []*machine.Mounts{{Stats: all}}}, nil
 }

@@ -1,10 +1,9 @@
-// Package host answers what a simulated Talos node says about the machine under it: its files, logs, kernel
-// messages, processes, memory, disks, clock and images. It only reads, but for images and the wiping of unused
-// disks; what changes a node (sequences, services, etcd, configuration) belongs to the node itself, which embeds a
-// Host and adds those methods.
+// Package host implements a simulated Talos node's queries about its machine: files, logs, kernel messages, processes, memory,
+// disks, clock and images. It is read-only, except for images and wiping unused disks. Methods that change a node (sequences,
+// services, etcd, configuration) belong to the node, which embeds a Host.
 //
-// Figures that nobody decides upon (CPU ticks, interrupt counters) are made up but steady; what identifies the
-// machine (memory, cores, disks, links, boot time) is that of its world.Machine.
+// Figures that nothing depends on (CPU ticks, interrupt counters) are invented but stable. Values that identify the machine
+// (memory, cores, disks, links, boot time) come from its world.Machine.
 package host
 
 import (
@@ -22,41 +21,41 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// Options is what a host knows of its node. Functions are asked at every call; a nil function is an empty answer.
+// Options describes the node to a Host. Its functions are called for every request; a nil function gives the zero value.
 type Options struct {
-	Machine      *world.Machine
-	Version      string // v1.14.1
-	Platform     string // metal, hcloud
-	Kernel       string // 6.18.44-talos; that is also the default
-	Cmdline      string
-	Booted       time.Time
-	BootID       string // another one after each boot: how talosctl knows that a node has rebooted
-	Hostname     func() string
-	Addresses    func() []netip.Prefix
-	Links        func() []string       // names, lo excluded
-	SystemDisk   func() string         // disk Talos is installed on, "" if it is not
-	ControlPlane func() bool           // a control plane that has its configuration
-	Maintenance  func() bool           // answers differ slightly: no features, no images
-	Files        func() []File         // files besides those every node has; they win over these
-	Services     func() []Process      // running services with a process
-	Pods         func() []Pod          // running pods, static ones included
-	ImageExists  func(ref string) bool // whether a registry has it; nil: any but tags named nosuch or v9.9.9
-	Unused       time.Duration         // after which Talos deletes an image that nothing uses; 0: never
-	TimeServers  func() []string
-	Logs         *Logs
-	Dmesg        *Dmesg
+	Machine        *world.Machine
+	Version        string // v1.14.1
+	Platform       string // metal, hcloud
+	Kernel         string // default: 6.18.44-talos
+	Cmdline        string
+	Booted         time.Time
+	BootID         string // changes with each boot; talosctl detects reboots by it
+	Hostname       func() string
+	Addresses      func() []netip.Prefix
+	Links          func() []string       // names, without lo
+	SystemDisk     func() string         // install disk; "" if not installed
+	ControlPlane   func() bool           // true for a configured control plane
+	Maintenance    func() bool           // responses differ slightly: no features, no images
+	Files          func() []File         // additional files; they override the standard ones
+	Services       func() []Process      // running services with a process
+	Pods           func() []Pod          // running pods, static ones included
+	ImageExists    func(ref string) bool // nil: all exist except the tags nosuch and v9.9.9
+	UnusedImageTTL time.Duration         // until Talos deletes an unused image; 0: never
+	TimeServers    func() []string
+	Logs           *Logs
+	Dmesg          *Dmesg
 }
 
-// File is a file of the node's file system. Parents of a file exist by themselves.
+// File is a file in the node's file system. Parent directories are implicit.
 type File struct {
 	Path     string `json:"Path"`
 	Mode     uint32 `json:"Mode"` // permission bits; 0: 0644
 	Contents []byte `json:"Contents"`
-	Link     string `json:"Link"` // symbolic link to it
-	Size     int64  `json:"Size"` // of a file whose contents are zeroes, as far as anybody reads them; 0: len(Contents)
+	Link     string `json:"Link"` // target of a symbolic link
+	Size     int64  `json:"Size"` // the contents are padded with zeroes to this size; 0: len(Contents)
 	Dir      bool   `json:"Dir"`  // an empty directory
-	// Make gives contents of that Size when somebody reads them.
-	Make func() []byte `json:"Make"`
+	// Generate produces the contents when the file is read.
+	Generate func() []byte `json:"Make"`
 }
 
 // Process is a running service.
@@ -66,10 +65,10 @@ type Process struct {
 	Command   string `json:"Command"` // containerd
 	Args      string `json:"Args"`
 	Container bool   `json:"Container"` // runs in a container of namespace system
-	Image     string `json:"Image"`     // of etcd and the kubelet, which run in containers of the pods' containerd
+	Image     string `json:"Image"`     // for etcd and the kubelet, which run in the pods' containerd
 }
 
-// Pod is a pod of namespace k8s.io.
+// Pod is a pod in the containerd namespace k8s.io.
 type Pod struct {
 	Namespace  string      `json:"Namespace"`
 	Name       string      `json:"Name"`
@@ -77,24 +76,23 @@ type Pod struct {
 	Containers []Container `json:"Containers"`
 }
 
-// Container of a pod.
+// Container is a container of a pod.
 type Container struct {
-	Name   string `json:"Name"` // ID: 64 hexadecimal digits; made from the names if empty
+	Name   string `json:"Name"` // ID: 64 hex digits; derived from the names if empty
 	Image  string `json:"Image"`
 	ID     string `json:"ID"`
 	PID    int32  `json:"PID"`
 	Exited bool   `json:"Exited"`
 }
 
-// Host implements machine.MachineServiceServer: its read-only half is real, the other half Unimplemented until
-// the node that embeds it says otherwise.
+// Host implements the read-only methods of machine.MachineServiceServer. The others return Unimplemented unless the embedding
+// node overrides them.
 type Host struct {
 	machine.UnimplementedMachineServiceServer
 	options Options
-	images  *images
+	images  *imageStore
 }
 
-// New makes a host.
 func New(o Options) *Host {
 	if o.Kernel == "" {
 		o.Kernel = "6.18.44-talos"
@@ -106,12 +104,11 @@ func New(o Options) *Host {
 		o.Dmesg = NewDmesg()
 	}
 	h := &Host{options: o}
-	h.images = newImages(h)
+	h.images = newImageStore(h)
 	return h
 }
 
-// Register serves StorageService, TimeService, InspectService, ImageService and DebugService. MachineService is
-// the node's to register.
+// Register registers StorageService, TimeService, InspectService, ImageService and DebugService. The node registers MachineService.
 func (h *Host) Register(r grpc.ServiceRegistrar) {
 	storage.RegisterStorageServiceServer(r, storageService{host: h})
 	timeapi.RegisterTimeServiceServer(r, timeService{host: h})
@@ -120,7 +117,7 @@ func (h *Host) Register(r grpc.ServiceRegistrar) {
 	machine.RegisterDebugServiceServer(r, debugService{})
 }
 
-// Version says what runs. In maintenance there are no features: nothing checks roles by a certificate.
+// Version returns the Talos version. Maintenance mode reports no features, because it has no certificate-based roles.
 func (h *Host) Version(context.Context, *emptypb.Empty) (*machine.VersionResponse, error) {
 	mode := "cloud"
 	if h.options.Platform == "metal" || h.options.Platform == "container" {
@@ -130,19 +127,18 @@ func (h *Host) Version(context.Context, *emptypb.Empty) (*machine.VersionRespons
 		Version:  &machine.VersionInfo{Tag: h.options.Version, Sha: "undefined", GoVersion: "go1.26.8", Os: "linux", Arch: h.options.Machine.Arch},
 		Platform: &machine.PlatformInfo{Name: h.options.Platform, Mode: mode},
 	}
-	if !ask(h.options.Maintenance) {
+	if !callOrZero(h.options.Maintenance) {
 		v.Features = &machine.FeaturesInfo{Rbac: true}
 	}
 	return &machine.VersionResponse{Messages: []*machine.Version{v}}, nil
 }
 
-// Hostname of the node.
+// Hostname returns the node's host name.
 func (h *Host) Hostname(context.Context, *emptypb.Empty) (*machine.HostnameResponse, error) {
-	return &machine.HostnameResponse{Messages: []*machine.Hostname{{Hostname: ask(h.options.Hostname)}}}, nil
+	return &machine.HostnameResponse{Messages: []*machine.Hostname{{Hostname: callOrZero(h.options.Hostname)}}}, nil
 }
 
-// ask calls an optional function.
-func ask[T any](f func() T) T {
+func callOrZero[T any](f func() T) T {
 	if f == nil {
 		var none T
 		return none

@@ -18,42 +18,44 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 )
 
-// images are what containerd holds, by namespace. They last one boot here; a real node keeps them on EPHEMERAL.
-type images struct {
-	host *Host
-	name *regexp.Regexp
+// imageStore holds containerd's images by namespace. They last one boot here; a real node keeps them on EPHEMERAL.
+type imageStore struct {
+	host       *Host
+	refPattern *regexp.Regexp
 
-	mu   sync.Mutex
-	held map[place][]image
-	tags map[string]string // of what was pulled, by its name with the digest: a registry knows both
+	mu          sync.Mutex
+	byNamespace map[namespaceKey][]storedImage
+	tags        map[string]string // tagged references by digest reference; a registry accepts both
 }
 
-// place is a namespace of one of the two containerds: Talos' own (CONTAINERD) or that of the pods, which also holds
-// the images of etcd, the kubelet and installers (CRI, namespace system).
-type place struct {
+// namespaceKey is a namespace in one of the two containerd instances: Talos' own (CONTAINERD) or the pods' (CRI), whose system
+// namespace also holds the images of etcd, the kubelet and installers.
+type namespaceKey struct {
 	driver    common.ContainerDriver
 	namespace common.ContainerdNamespace
 }
 
-func at(c *common.ContainerdInstance) place { return place{c.GetDriver(), c.GetNamespace()} }
-
-type image struct {
-	name string
-	at   time.Time
+func namespaceOf(c *common.ContainerdInstance) namespaceKey {
+	return namespaceKey{c.GetDriver(), c.GetNamespace()}
 }
 
-func newImages(h *Host) *images {
-	return &images{
-		host: h, held: map[place][]image{}, tags: map[string]string{},
-		// the grammar of github.com/distribution/reference, as far as it matters
-		name: regexp.MustCompile(`^[a-z0-9]+([._-][a-z0-9]+)*(:[0-9]+)?(/[a-z0-9]+((\.|_|__|-+)[a-z0-9]+)*)*(:[\w][\w.-]{0,127})?(@sha256:[0-9a-f]{64})?$`),
+type storedImage struct {
+	name      string
+	createdAt time.Time
+}
+
+func newImageStore(h *Host) *imageStore {
+	return &imageStore{
+		host: h, byNamespace: map[namespaceKey][]storedImage{}, tags: map[string]string{},
+		// the relevant part of the grammar of github.com/distribution/reference
+		refPattern: regexp.MustCompile(`^[a-z0-9]+([._-][a-z0-9]+)*(:[0-9]+)?(/[a-z0-9]+((\.|_|__|-+)[a-z0-9]+)*)*(:[\w][\w.-]{0,127})?(@sha256:[0-9a-f]{64})?$`),
 	}
 }
 
-// pull fetches an image, as ImageService and MachineService do.
-func (h *Host) pull(ns place, ref string) error {
+// pullImage implements the pulls of both ImageService and MachineService.
+func (h *Host) pullImage(ns namespaceKey, ref string) error {
 	i := h.images
-	if !i.name.MatchString(ref) {
+	if !i.refPattern.MatchString(ref) {
 		return status.Errorf(codes.Unknown, "failed to parse image reference %q: invalid reference format", ref)
 	}
 	exists := h.options.ImageExists
@@ -64,77 +66,77 @@ func (h *Host) pull(ns place, ref string) error {
 		return status.Errorf(codes.NotFound, "error pulling image: 1 error(s) occurred:\n\tfailed to pull image %q: "+
 			"failed to resolve reference %q: %s: not found", ref, ref, ref)
 	}
-	i.clean(ns)
+	i.pruneUnused(ns)
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	if tagged := i.tags[ref]; tagged != "" {
 		ref = tagged
 	}
-	i.tags[image{name: ref}.digested()] = ref
-	if !slices.ContainsFunc(i.held[ns], func(m image) bool { return m.name == ref }) {
-		i.held[ns] = append(i.held[ns], image{ref, time.Now()})
+	i.tags[storedImage{name: ref}.digestRef()] = ref
+	if !slices.ContainsFunc(i.byNamespace[ns], func(m storedImage) bool { return m.name == ref }) {
+		i.byNamespace[ns] = append(i.byNamespace[ns], storedImage{ref, time.Now()})
 	}
 	return nil
 }
 
-// clean is what Talos does every quarter of an hour: it deletes its own images that nothing uses.
-func (i *images) clean(ns place) {
-	if i.host.options.Unused == 0 || ns.namespace != common.ContainerdNamespace_NS_SYSTEM {
+// pruneUnused deletes Talos' own unused images, as Talos does every 15 minutes.
+func (i *imageStore) pruneUnused(ns namespaceKey) {
+	if i.host.options.UnusedImageTTL == 0 || ns.namespace != common.ContainerdNamespace_NS_SYSTEM {
 		return
 	}
-	used := i.host.used(ns)
+	used := i.host.imagesInUse(ns)
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	i.held[ns] = slices.DeleteFunc(i.held[ns], func(m image) bool {
-		return time.Since(m.at) > i.host.options.Unused && !slices.Contains(used, m.name)
+	i.byNamespace[ns] = slices.DeleteFunc(i.byNamespace[ns], func(m storedImage) bool {
+		return time.Since(m.createdAt) > i.host.options.UnusedImageTTL && !slices.Contains(used, m.name)
 	})
 }
 
-// Pulled gives the reference by which an image was pulled into a place, by that or by the name with its digest; "" if it was not.
-func (h *Host) Pulled(c *common.ContainerdInstance, ref string) string {
-	h.images.clean(at(c))
+// FindPulledImage returns the reference by which an image was pulled into a namespace, or "". It accepts that reference or the
+// image's digest reference.
+func (h *Host) FindPulledImage(c *common.ContainerdInstance, ref string) string {
+	h.images.pruneUnused(namespaceOf(c))
 	h.images.mu.Lock()
 	defer h.images.mu.Unlock()
-	for _, m := range h.images.held[at(c)] {
-		if m.name == ref || m.digested() == ref {
+	for _, m := range h.images.byNamespace[namespaceOf(c)] {
+		if m.name == ref || m.digestRef() == ref {
 			return m.name
 		}
 	}
 	return ""
 }
 
-// list gives what is held and what runs, every image under both its names: by tag and by digest.
-func (h *Host) list(ns place) []image {
-	h.images.clean(ns)
+// listImages returns the pulled and the running images, each by tag and by digest.
+func (h *Host) listImages(ns namespaceKey) []storedImage {
+	h.images.pruneUnused(ns)
 	h.images.mu.Lock()
-	all := slices.Clone(h.images.held[ns])
+	all := slices.Clone(h.images.byNamespace[ns])
 	h.images.mu.Unlock()
-	for _, ref := range h.used(ns) {
-		if !slices.ContainsFunc(all, func(m image) bool { return m.name == ref }) {
-			all = append(all, image{ref, h.options.Booted})
+	for _, ref := range h.imagesInUse(ns) {
+		if !slices.ContainsFunc(all, func(m storedImage) bool { return m.name == ref }) {
+			all = append(all, storedImage{ref, h.options.Booted})
 		}
 	}
 	for _, m := range slices.Clone(all) {
-		if _, _, tagged := cut(m.name); tagged {
-			all = append(all, image{m.digested(), m.at})
+		if _, _, tagged := splitTag(m.name); tagged {
+			all = append(all, storedImage{m.digestRef(), m.createdAt})
 		}
 	}
-	slices.SortFunc(all, func(a, b image) int { return strings.Compare(a.name, b.name) })
+	slices.SortFunc(all, func(a, b storedImage) int { return strings.Compare(a.name, b.name) })
 	return all
 }
 
-// used are the images of what runs.
-func (h *Host) used(ns place) []string {
+func (h *Host) imagesInUse(ns namespaceKey) []string {
 	var all []string
 	switch ns {
-	case place{common.ContainerDriver_CRI, common.ContainerdNamespace_NS_SYSTEM}:
-		for _, p := range ask(h.options.Services) {
+	case namespaceKey{common.ContainerDriver_CRI, common.ContainerdNamespace_NS_SYSTEM}:
+		for _, p := range callOrZero(h.options.Services) {
 			if p.Image != "" {
 				all = append(all, p.Image)
 			}
 		}
-	case place{common.ContainerDriver_CRI, common.ContainerdNamespace_NS_CRI}:
-		for _, p := range ask(h.options.Pods) {
+	case namespaceKey{common.ContainerDriver_CRI, common.ContainerdNamespace_NS_CRI}:
+		for _, p := range callOrZero(h.options.Pods) {
 			for _, c := range p.Containers {
 				all = append(all, c.Image)
 			}
@@ -143,8 +145,7 @@ func (h *Host) used(ns place) []string {
 	return all
 }
 
-// cut takes the tag off a reference.
-func cut(ref string) (repository, tag string, tagged bool) {
+func splitTag(ref string) (repository, tag string, tagged bool) {
 	i := strings.LastIndexByte(ref, ':')
 	if i < 0 || strings.Contains(ref, "@") || strings.Contains(ref[i:], "/") {
 		return ref, "", false
@@ -152,44 +153,43 @@ func cut(ref string) (repository, tag string, tagged bool) {
 	return ref[:i], ref[i+1:], true
 }
 
-// sum is the digest of an image's content: the same for both of its names.
-func (m image) sum() string {
-	if _, sum, ok := strings.Cut(m.name, "@"); ok {
+// contentDigest returns the same digest for both references of an image.
+func (i storedImage) contentDigest() string {
+	if _, sum, ok := strings.Cut(i.name, "@"); ok {
 		return sum
 	}
-	return "sha256:" + digest(m.name)
+	return "sha256:" + hashNames(i.name)
 }
 
-// digested is the name of an image with its digest in place of the tag.
-func (m image) digested() string {
-	if strings.Contains(m.name, "@") {
-		return m.name
+// digestRef returns the image's reference with the digest instead of the tag.
+func (i storedImage) digestRef() string {
+	if strings.Contains(i.name, "@") {
+		return i.name
 	}
-	repository, _, _ := cut(m.name)
-	return repository + "@" + m.sum()
+	repository, _, _ := splitTag(i.name)
+	return repository + "@" + i.contentDigest()
 }
 
-// ImageList is the older way to list images. Before there is a disk containerd has no place for images, and the
-// call waits for it.
+// ImageList is the legacy way to list images. Without a disk containerd has no image store, and the call blocks.
 func (h *Host) ImageList(r *machine.ImageListRequest, s grpc.ServerStreamingServer[machine.ImageListResponse]) error {
 	if r.Namespace == common.ContainerdNamespace_NS_UNKNOWN {
 		return status.Errorf(codes.InvalidArgument, "invalid namespace %s", r.Namespace)
 	}
-	if ask(h.options.Maintenance) {
+	if callOrZero(h.options.Maintenance) {
 		<-s.Context().Done()
 		return status.FromContextError(s.Context().Err()).Err()
 	}
-	for _, m := range h.list(place{common.ContainerDriver_CRI, r.Namespace}) {
-		if err := s.Send(&machine.ImageListResponse{Name: m.name, Digest: m.sum(), Size: 30 << 20, CreatedAt: timestamppb.New(m.at)}); err != nil {
+	for _, m := range h.listImages(namespaceKey{common.ContainerDriver_CRI, r.Namespace}) {
+		if err := s.Send(&machine.ImageListResponse{Name: m.name, Digest: m.contentDigest(), Size: 30 << 20, CreatedAt: timestamppb.New(m.createdAt)}); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// ImagePull is the older way to pull an image.
+// ImagePull is the legacy way to pull an image.
 func (h *Host) ImagePull(_ context.Context, r *machine.ImagePullRequest) (*machine.ImagePullResponse, error) {
-	if err := h.pull(place{common.ContainerDriver_CRI, r.Namespace}, r.Reference); err != nil {
+	if err := h.pullImage(namespaceKey{common.ContainerDriver_CRI, r.Namespace}, r.Reference); err != nil {
 		return nil, err
 	}
 	return &machine.ImagePullResponse{Messages: []*machine.ImagePull{{}}}, nil
@@ -200,7 +200,7 @@ type imageService struct {
 	host *Host
 }
 
-func known(c *common.ContainerdInstance) error {
+func checkNamespace(c *common.ContainerdInstance) error {
 	if c.GetNamespace() == common.ContainerdNamespace_NS_UNKNOWN {
 		return status.Errorf(codes.InvalidArgument, "invalid containerd namespace %s", c.GetNamespace())
 	}
@@ -209,12 +209,12 @@ func known(c *common.ContainerdInstance) error {
 
 // List sends the images of a namespace.
 func (i imageService) List(r *machine.ImageServiceListRequest, s grpc.ServerStreamingServer[machine.ImageServiceListResponse]) error {
-	if err := known(r.Containerd); err != nil {
+	if err := checkNamespace(r.Containerd); err != nil {
 		return err
 	}
-	for _, m := range i.host.list(at(r.Containerd)) {
+	for _, m := range i.host.listImages(namespaceOf(r.Containerd)) {
 		err := s.Send(&machine.ImageServiceListResponse{
-			Name: m.name, Digest: m.sum(), Size: 30 << 20, CreatedAt: timestamppb.New(m.at),
+			Name: m.name, Digest: m.contentDigest(), Size: 30 << 20, CreatedAt: timestamppb.New(m.createdAt),
 			Labels: map[string]string{"io.cri-containerd.image": "managed"},
 		})
 		if err != nil {
@@ -226,10 +226,10 @@ func (i imageService) List(r *machine.ImageServiceListRequest, s grpc.ServerStre
 
 // Pull sends the progress of one layer and then the image's name by digest.
 func (i imageService) Pull(r *machine.ImageServicePullRequest, s grpc.ServerStreamingServer[machine.ImageServicePullResponse]) error {
-	if err := known(r.Containerd); err != nil {
+	if err := checkNamespace(r.Containerd); err != nil {
 		return err
 	}
-	if err := i.host.pull(at(r.Containerd), r.ImageRef); err != nil {
+	if err := i.host.pullImage(namespaceOf(r.Containerd), r.ImageRef); err != nil {
 		return err
 	}
 
@@ -238,7 +238,7 @@ func (i imageService) Pull(r *machine.ImageServicePullRequest, s grpc.ServerStre
 	} {
 		err := s.Send(&machine.ImageServicePullResponse{Response: &machine.ImageServicePullResponse_PullProgress{
 			PullProgress: &machine.ImageServicePullProgress{
-				LayerId:  digest("layer", r.ImageRef)[:12],
+				LayerId:  hashNames("layer", r.ImageRef)[:12],
 				Progress: &machine.ImageServicePullLayerProgress{Status: state, Elapsed: durationpb.New(0)},
 			},
 		}})
@@ -247,26 +247,26 @@ func (i imageService) Pull(r *machine.ImageServicePullRequest, s grpc.ServerStre
 		}
 	}
 
-	return s.Send(&machine.ImageServicePullResponse{Response: &machine.ImageServicePullResponse_Name{Name: image{name: r.ImageRef}.digested()}})
+	return s.Send(&machine.ImageServicePullResponse{Response: &machine.ImageServicePullResponse_Name{Name: storedImage{name: r.ImageRef}.digestRef()}})
 }
 
-// Remove forgets an image.
+// Remove deletes an image.
 func (i imageService) Remove(_ context.Context, r *machine.ImageServiceRemoveRequest) (*emptypb.Empty, error) {
-	if err := known(r.Containerd); err != nil {
+	if err := checkNamespace(r.Containerd); err != nil {
 		return nil, err
 	}
-	name := i.host.Pulled(r.Containerd, r.ImageRef)
+	name := i.host.FindPulledImage(r.Containerd, r.ImageRef)
 	if name == "" {
 		return nil, status.Errorf(codes.NotFound, "image %s not found", r.ImageRef)
 	}
 	all := i.host.images
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	all.held[at(r.Containerd)] = slices.DeleteFunc(all.held[at(r.Containerd)], func(m image) bool { return m.name == name })
+	all.byNamespace[namespaceOf(r.Containerd)] = slices.DeleteFunc(all.byNamespace[namespaceOf(r.Containerd)], func(m storedImage) bool { return m.name == name })
 	return &emptypb.Empty{}, nil
 }
 
-// Verify finds no rule: a node has none unless its config says so.
+// Verify always reports that no rule matched. A node has no rules unless its config adds some.
 func (imageService) Verify(context.Context, *machine.ImageServiceVerifyRequest) (*machine.ImageServiceVerifyResponse, error) {
 	return &machine.ImageServiceVerifyResponse{Message: "no matched rule"}, nil
 }

@@ -26,17 +26,17 @@ import (
 
 func constant[T any](v T) func() T { return func() T { return v } }
 
-// healthy is a control plane like the recorded one, on metal.
-func healthy(w *world.World) host.Options {
+// controlPlaneOptions describes a healthy control plane like the recorded one, on metal.
+func controlPlaneOptions(w *world.World) host.Options {
 	logs, dmesg := host.NewLogs(), host.NewDmesg()
 	for _, id := range []string{"apid", "containerd", "controller-runtime", "cri", "etcd", "kubelet", "machined", "trustd"} {
 		for range 20 {
-			io.WriteString(logs.Service(id), `{"ts":1795166499520.5063,"caller":"stats/provider.go:580","msg":"a line of `+id+strings.Repeat(".", 150)+"\"}\n")
+			io.WriteString(logs.ServiceWriter(id), `{"ts":1795166499520.5063,"caller":"stats/provider.go:580","msg":"a line of `+id+strings.Repeat(".", 150)+"\"}\n")
 		}
 	}
 
-	dmesg.Kernel("Linux version 6.18.44-talos")
-	dmesg.User("task loadConfig (1/1): done")
+	dmesg.LogKernel("Linux version 6.18.44-talos")
+	dmesg.LogTalos("task loadConfig (1/1): done")
 	return host.Options{
 		Machine: w.AddMachine(world.Spec{Kind: world.Dedicated, Number: 1, Disks: []*world.Disk{
 			{Name: "nvme0n1", Model: "SAMSUNG MZVL2512HCJQ-00B00", Serial: "S675NX1T364492", WWN: "eui.002538b321c5527c", SizeBytes: 512 << 30, Transport: "nvme"},
@@ -59,8 +59,8 @@ func healthy(w *world.World) host.Options {
 	}
 }
 
-// serve starts a host at an address of the world and connects to it.
-func serve(t *testing.T, w *world.World, o host.Options) *grpc.ClientConn {
+// startHost starts a host at a simulated address and connects to it.
+func startHost(t *testing.T, w *world.World, o host.Options) *grpc.ClientConn {
 	t.Helper()
 	h, s := host.New(o), grpc.NewServer()
 	machine.RegisterMachineServiceServer(s, h)
@@ -88,15 +88,15 @@ func serve(t *testing.T, w *world.World, o host.Options) *grpc.ClientConn {
 	return conn
 }
 
-func open(t *testing.T) *world.World {
+func newWorld(t *testing.T) *world.World {
 	t.Helper()
 	w := world.New(world.Options{})
 	t.Cleanup(w.Close)
 	return w
 }
 
-// call makes any call by its name with a protojson request and reads all messages until timeout.
-func call(t *testing.T, conn *grpc.ClientConn, timeout time.Duration, method, request string) ([]proto.Message, error) {
+// callByName calls a method with a protojson request and reads all messages until the timeout.
+func callByName(t *testing.T, conn *grpc.ClientConn, timeout time.Duration, method, request string) ([]proto.Message, error) {
 	t.Helper()
 	service, name, _ := strings.Cut(method, "/")
 	d, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(service))
@@ -105,7 +105,7 @@ func call(t *testing.T, conn *grpc.ClientConn, timeout time.Duration, method, re
 	}
 
 	m := d.(protoreflect.ServiceDescriptor).Methods().ByName(protoreflect.Name(name))
-	in, out := fresh(t, m.Input()), fresh(t, m.Output())
+	in, out := newMessage(t, m.Input()), newMessage(t, m.Output())
 	if request != "" {
 		if err := protojson.Unmarshal([]byte(request), in); err != nil {
 			t.Fatalf("%s: %v", method, err)
@@ -134,7 +134,7 @@ func call(t *testing.T, conn *grpc.ClientConn, timeout time.Duration, method, re
 	}
 }
 
-func fresh(t *testing.T, d protoreflect.MessageDescriptor) proto.Message {
+func newMessage(t *testing.T, d protoreflect.MessageDescriptor) proto.Message {
 	t.Helper()
 	m, err := protoregistry.GlobalTypes.FindMessageByName(d.FullName())
 	if err != nil {
@@ -143,8 +143,7 @@ func fresh(t *testing.T, d protoreflect.MessageDescriptor) proto.Message {
 	return m.New().Interface()
 }
 
-// recorded is a line of a recording.
-type recorded struct {
+type recordedCall struct {
 	Method, Code, Message string
 	Request               json.RawMessage
 	Keys                  []string
@@ -152,15 +151,15 @@ type recorded struct {
 	Sizes                 []any `json:"stream_data_sizes"`
 }
 
-func recording(t *testing.T, name string) []recorded {
+func readRecording(t *testing.T, name string) []recordedCall {
 	t.Helper()
 	b, err := os.ReadFile(name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var all []recorded
+	var all []recordedCall
 	for _, line := range strings.Split(strings.TrimSpace(string(b)), "\n")[1:] {
-		var r recorded
+		var r recordedCall
 		if err := json.Unmarshal([]byte(line), &r); err != nil {
 			t.Fatal(err)
 		}

@@ -19,29 +19,28 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 )
 
-// block is the size of the pieces in which logs and files come.
-const block = 1024
+// chunkSize is the size of the messages in which logs and files are streamed.
+const chunkSize = 1024
 
-// Logs are the logs of a node's services, kept in memory as Talos does, for one boot.
+// Logs holds a node's service logs for one boot, in memory like Talos.
 type Logs struct {
 	mu   sync.Mutex
-	logs map[string]*ring
+	logs map[string]*ringBuffer
 }
 
-// NewLogs makes empty logs.
-func NewLogs() *Logs { return &Logs{logs: map[string]*ring{}} }
+func NewLogs() *Logs { return &Logs{logs: map[string]*ringBuffer{}} }
 
-// Service gives the log of a service, registered from now on. A Write is one or more whole lines.
-func (l *Logs) Service(id string) io.Writer {
+// ServiceWriter returns a writer for a service's log, registering the log if needed. Each Write must be whole lines.
+func (l *Logs) ServiceWriter(id string) io.Writer {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.logs[id] == nil {
-		l.logs[id] = newRing()
+		l.logs[id] = newRingBuffer()
 	}
 	return l.logs[id]
 }
 
-func (l *Logs) find(id string) *ring {
+func (l *Logs) find(id string) *ringBuffer {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.logs[id]
@@ -53,30 +52,29 @@ func (l *Logs) ids() []string {
 	return slices.Sorted(maps.Keys(l.logs))
 }
 
-// Dmesg is the kernel log of one boot. Readers get every message by itself.
-type Dmesg struct{ log *ring }
+// Dmesg is the kernel log of one boot. Readers receive one message at a time.
+type Dmesg struct{ log *ringBuffer }
 
-// NewDmesg makes an empty kernel log.
-func NewDmesg() *Dmesg { return &Dmesg{newRing()} }
+func NewDmesg() *Dmesg { return &Dmesg{newRingBuffer()} }
 
-// Kernel logs a message of the kernel.
-func (d *Dmesg) Kernel(message string) { d.write("kern:    info", message) }
+// LogKernel logs a kernel message.
+func (d *Dmesg) LogKernel(message string) { d.write("kern:    info", message) }
 
-// User logs what Talos writes to the console, which it does through the kernel.
-func (d *Dmesg) User(message string) { d.write("user: warning", "[talos] "+message) }
+// LogTalos logs a Talos console message, which goes through the kernel log.
+func (d *Dmesg) LogTalos(message string) { d.write("user: warning", "[talos] "+message) }
 
 func (d *Dmesg) write(kind, message string) {
 	fmt.Fprintf(d.log, "%s: [%s]: %s\n", kind, time.Now().UTC().Format("2006-01-02T15:04:05.999999999Z"), message)
 }
 
-// Dmesg sends the kernel log: all of it, or with tail only what comes.
+// Dmesg sends the whole kernel log, or with Tail only new messages.
 func (h *Host) Dmesg(r *machine.DmesgRequest, s grpc.ServerStreamingServer[common.Data]) error {
 	lines := -1
 	if r.Tail {
 		lines = 0
 	}
 	log := h.options.Dmesg.log
-	return log.read(s.Context(), log.tail(lines), r.Follow, func(text []byte) error {
+	return log.stream(s.Context(), log.tailPosition(lines), r.Follow, func(text []byte) error {
 		for line := range bytes.Lines(text) {
 			if err := s.Send(&common.Data{Bytes: line}); err != nil {
 				return err
@@ -86,22 +84,21 @@ func (h *Host) Dmesg(r *machine.DmesgRequest, s grpc.ServerStreamingServer[commo
 	})
 }
 
-// Logs sends the last lines of a service's or a container's log: none if the client does not say how many, all
-// for a negative number.
+// Logs sends the last TailLines lines of a service's or container's log: none for 0, all for a negative number.
 func (h *Host) Logs(r *machine.LogsRequest, s grpc.ServerStreamingServer[common.Data]) error {
 	if r.Driver == common.ContainerDriver_CRI {
-		return h.containerLog(r, s)
+		return h.sendContainerLog(r, s)
 	}
 	log := h.options.Logs.find(r.Id)
 	if log == nil {
 		return status.Errorf(codes.Unknown, "log %q was not registered", r.Id)
 	}
-	return log.read(s.Context(), log.tail(int(r.TailLines)), r.Follow, pieces(s))
+	return log.stream(s.Context(), log.tailPosition(int(r.TailLines)), r.Follow, chunkSender(s))
 }
 
-// containerLog answers for containers of pods, which run nothing and so say nothing.
-func (h *Host) containerLog(r *machine.LogsRequest, s grpc.ServerStreamingServer[common.Data]) error {
-	if _, err := h.container(r.Namespace, r.Id); err != nil {
+// sendContainerLog sends an empty log, because pod containers run nothing.
+func (h *Host) sendContainerLog(r *machine.LogsRequest, s grpc.ServerStreamingServer[common.Data]) error {
+	if _, err := h.findContainer(r.Namespace, r.Id); err != nil {
 		return err
 	}
 	if r.Follow {
@@ -111,10 +108,10 @@ func (h *Host) containerLog(r *machine.LogsRequest, s grpc.ServerStreamingServer
 	return nil
 }
 
-// pieces cuts what it gets.
-func pieces(s grpc.ServerStreamingServer[common.Data]) func([]byte) error {
+// chunkSender returns a function that sends data in messages of chunkSize.
+func chunkSender(s grpc.ServerStreamingServer[common.Data]) func([]byte) error {
 	return func(text []byte) error {
-		for piece := range slices.Chunk(text, block) {
+		for piece := range slices.Chunk(text, chunkSize) {
 			if err := s.Send(&common.Data{Bytes: piece}); err != nil {
 				return err
 			}
@@ -128,28 +125,27 @@ func (h *Host) LogsContainers(context.Context, *emptypb.Empty) (*machine.LogsCon
 	return &machine.LogsContainersResponse{Messages: []*machine.LogsContainer{{Ids: h.options.Logs.ids()}}}, nil
 }
 
-// errEnough ends a reader that wants no more.
-var errEnough = errors.New("enough")
+var errStopFollowing = errors.New("enough")
 
-// Follow gives each line of a service's log, from the first that is kept on, until ctx ends or f returns false. Lines that are pushed out of the
-// log before they are read are lost, as on a node.
+// Follow calls f for each line of a service's log, starting at the oldest kept, until ctx ends or f returns false. As on a real
+// node, lines that are overwritten before they are read are lost.
 func (l *Logs) Follow(ctx context.Context, id string, f func(line string) bool) {
 	if log := l.find(id); log != nil {
-		log.each(ctx, f)
+		log.followLines(ctx, f)
 	}
 }
 
 // IDs lists the services that have a log.
 func (l *Logs) IDs() []string { return l.ids() }
 
-// Follow gives each message of the kernel's log as Logs.Follow does.
-func (d *Dmesg) Follow(ctx context.Context, f func(line string) bool) { d.log.each(ctx, f) }
+// Follow is Logs.Follow for the kernel log.
+func (d *Dmesg) Follow(ctx context.Context, f func(line string) bool) { d.log.followLines(ctx, f) }
 
-func (r *ring) each(ctx context.Context, f func(line string) bool) {
-	_ = r.read(ctx, 0, true, func(text []byte) error {
+func (r *ringBuffer) followLines(ctx context.Context, f func(line string) bool) {
+	_ = r.stream(ctx, 0, true, func(text []byte) error {
 		for line := range bytes.Lines(text) {
 			if !f(string(bytes.TrimSpace(line))) {
-				return errEnough
+				return errStopFollowing
 			}
 		}
 		return nil

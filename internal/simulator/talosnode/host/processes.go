@@ -14,20 +14,20 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 )
 
-const kubernetes = "k8s.io" // containerd's namespace of pods
+const kubeNamespace = "k8s.io" // containerd's namespace for pods
 
-// Processes are init, the services, and the pods' containers.
+// Processes lists init, the services and the pods' containers.
 func (h *Host) Processes(context.Context, *emptypb.Empty) (*machine.ProcessesResponse, error) {
 	one := func(pid int32, command, args string) *machine.ProcessInfo {
 		return &machine.ProcessInfo{
-			Pid: pid, Ppid: 1, State: "S", Threads: 8, CpuTime: h.up() / 100, VirtualMemory: 1300 << 20, ResidentMemory: 40 << 20,
+			Pid: pid, Ppid: 1, State: "S", Threads: 8, CpuTime: h.uptimeSeconds() / 100, VirtualMemory: 1300 << 20, ResidentMemory: 40 << 20,
 			Command: command, Executable: "/usr/bin/" + command, Args: args,
 		}
 	}
 	init := one(1, "init", "/sbin/init")
 	init.Ppid = 0
 	all := []*machine.ProcessInfo{init}
-	for _, p := range ask(h.options.Services) {
+	for _, p := range callOrZero(h.options.Services) {
 		if p.PID <= 1 {
 			continue // machined is init
 		}
@@ -38,7 +38,7 @@ func (h *Host) Processes(context.Context, *emptypb.Empty) (*machine.ProcessesRes
 		all = append(all, one(p.PID, command, p.Args))
 	}
 
-	for _, p := range ask(h.options.Pods) {
+	for _, p := range callOrZero(h.options.Pods) {
 		for _, c := range p.Containers {
 			if !c.Exited {
 				all = append(all, one(c.PID, c.Name, c.Name))
@@ -48,19 +48,19 @@ func (h *Host) Processes(context.Context, *emptypb.Empty) (*machine.ProcessesRes
 	return &machine.ProcessesResponse{Messages: []*machine.Process{{Processes: all}}}, nil
 }
 
-// Containers of a namespace: the services' own (system) or the pods' (k8s.io, which only the CRI driver knows).
+// Containers lists the containers of a namespace: system for services, or k8s.io for pods, which needs the CRI driver.
 func (h *Host) Containers(_ context.Context, r *machine.ContainersRequest) (*machine.ContainersResponse, error) {
-	all, err := h.containers(r.Namespace, r.Driver)
+	all, err := h.listContainers(r.Namespace, r.Driver)
 	if err != nil {
 		return nil, err
 	}
 	return &machine.ContainersResponse{Messages: []*machine.Container{{Containers: all}}}, nil
 }
 
-func (h *Host) containers(namespace string, driver common.ContainerDriver) ([]*machine.ContainerInfo, error) {
+func (h *Host) listContainers(namespace string, driver common.ContainerDriver) ([]*machine.ContainerInfo, error) {
 	var all []*machine.ContainerInfo
 	if driver != common.ContainerDriver_CRI {
-		for _, p := range ask(h.options.Services) {
+		for _, p := range callOrZero(h.options.Services) {
 			if p.Container && namespace == "system" {
 				all = append(all, &machine.ContainerInfo{
 					Namespace: namespace, Id: p.Service, InternalId: p.Service, Name: p.Service,
@@ -71,27 +71,27 @@ func (h *Host) containers(namespace string, driver common.ContainerDriver) ([]*m
 		return all, nil
 	}
 
-	if namespace != kubernetes {
+	if namespace != kubeNamespace {
 		return nil, status.Error(codes.Unknown, "CRI inspector is supported only for K8s namespace")
 	}
-	for _, p := range ask(h.options.Pods) {
+	for _, p := range callOrZero(h.options.Pods) {
 		id := p.Namespace + "/" + p.Name
 		all = append(all, &machine.ContainerInfo{
-			Namespace: namespace, Id: id, Uid: p.UID, InternalId: digest("pod", id), Image: "registry.k8s.io/pause:3.10.1",
-			Pid: pid(id), Status: "SANDBOX_READY", PodId: id, Name: id,
+			Namespace: namespace, Id: id, Uid: p.UID, InternalId: hashNames("pod", id), Image: "registry.k8s.io/pause:3.10.1",
+			Pid: fakePID(id), Status: "SANDBOX_READY", PodId: id, Name: id,
 		})
 		for _, c := range p.Containers {
-			all = append(all, c.info(namespace, id))
+			all = append(all, c.toProto(namespace, id))
 		}
 	}
 
 	return all, nil
 }
 
-func (c Container) info(namespace, pod string) *machine.ContainerInfo {
+func (c Container) toProto(namespace, pod string) *machine.ContainerInfo {
 	internal := c.ID
 	if internal == "" {
-		internal = digest("container", pod, c.Name, c.Image)
+		internal = hashNames("container", pod, c.Name, c.Image)
 	}
 	state := "CONTAINER_RUNNING"
 	if c.Exited {
@@ -103,8 +103,8 @@ func (c Container) info(namespace, pod string) *machine.ContainerInfo {
 	}
 }
 
-// digest makes 64 hexadecimal digits out of names.
-func digest(names ...string) string {
+// hashNames returns 64 hex digits derived from names.
+func hashNames(names ...string) string {
 	sum := sha256.New()
 	for _, n := range names {
 		sum.Write([]byte(n + "\x00"))
@@ -112,16 +112,16 @@ func digest(names ...string) string {
 	return hex.EncodeToString(sum.Sum(nil))
 }
 
-// pid makes a process id out of a name.
-func pid(name string) uint32 {
+// fakePID derives a process ID from a name.
+func fakePID(name string) uint32 {
 	sum := fnv.New32a()
 	sum.Write([]byte(name))
 	return 400 + sum.Sum32()%4000
 }
 
-// container finds one of a pod's by its id, with or without the last part.
-func (h *Host) container(namespace, id string) (*machine.ContainerInfo, error) {
-	all, err := h.containers(namespace, common.ContainerDriver_CRI)
+// findContainer finds a pod's container by its ID, with or without the last segment.
+func (h *Host) findContainer(namespace, id string) (*machine.ContainerInfo, error) {
+	all, err := h.listContainers(namespace, common.ContainerDriver_CRI)
 	if err != nil {
 		return nil, err
 	}
@@ -133,20 +133,20 @@ func (h *Host) container(namespace, id string) (*machine.ContainerInfo, error) {
 	return nil, status.Errorf(codes.Unknown, "container %q not found", id)
 }
 
-// Restart kills a container; containerd starts it again at once, so that nothing is to be seen of it.
+// Restart has no visible effect, because containerd restarts a killed container at once.
 func (h *Host) Restart(_ context.Context, r *machine.RestartRequest) (*machine.RestartResponse, error) {
 	if r.Namespace == "" {
 		return nil, status.Error(codes.InvalidArgument, "namespace can't be empty")
 	}
-	if _, err := h.container(r.Namespace, r.Id); err != nil {
+	if _, err := h.findContainer(r.Namespace, r.Id); err != nil {
 		return nil, err
 	}
 	return &machine.RestartResponse{Messages: []*machine.Restart{{}}}, nil
 }
 
-// Stats of containers: time used in ns.
+// Stats returns the containers' CPU usage in nanoseconds.
 func (h *Host) Stats(_ context.Context, r *machine.StatsRequest) (*machine.StatsResponse, error) {
-	all, err := h.containers(r.Namespace, r.Driver)
+	all, err := h.listContainers(r.Namespace, r.Driver)
 	if err != nil {
 		return nil, err
 	}
@@ -154,19 +154,19 @@ func (h *Host) Stats(_ context.Context, r *machine.StatsRequest) (*machine.Stats
 	for _, c := range all {
 		one := &machine.Stat{Namespace: c.Namespace, Id: c.Id, PodId: c.PodId, Name: c.Name}
 		if c.Status != "SANDBOX_READY" {
-			one.CpuUsage = uint64(h.up() * 5e6)
+			one.CpuUsage = uint64(h.uptimeSeconds() * 5e6)
 		}
 		s.Stats = append(s.Stats, one)
 	}
 	return &machine.StatsResponse{Messages: []*machine.Stats{s}}, nil
 }
 
-// Netstat lists the ports Talos listens on. Connections are nobody's business here: filter CONNECTED is empty.
+// Netstat lists the ports that Talos listens on. Connections are not simulated, so the CONNECTED filter returns nothing.
 func (h *Host) Netstat(_ context.Context, r *machine.NetstatRequest) (*machine.NetstatResponse, error) {
 	s := &machine.Netstat{}
 	wanted := r.Filter != machine.NetstatRequest_CONNECTED && r.L4Proto.GetTcp() && (r.Netns.GetHostnetwork() || r.Netns.GetAllnetns())
 	if wanted {
-		for i, p := range h.ports() {
+		for i, p := range h.listeningPorts() {
 			c := &machine.ConnectRecord{
 				L4Proto: "tcp", Localip: p.ip, Localport: p.port, Remoteip: "0.0.0.0", State: machine.ConnectRecord_LISTEN,
 				Inode: uint64(1170000 + i), Ref: 2, Pointer: uint64(512024929 + i),
@@ -180,40 +180,40 @@ func (h *Host) Netstat(_ context.Context, r *machine.NetstatRequest) (*machine.N
 	return &machine.NetstatResponse{Messages: []*machine.Netstat{s}}, nil
 }
 
-type port struct {
+type listeningPort struct {
 	ip      string
 	port    uint32
 	pid     int32
 	process string
 }
 
-func (h *Host) ports() []port {
-	listens := map[string][]port{
+func (h *Host) listeningPorts() []listeningPort {
+	listens := map[string][]listeningPort{
 		"apid":    {{ip: "0.0.0.0", port: 50000}},
 		"trustd":  {{ip: "0.0.0.0", port: 50001}},
 		"etcd":    {{ip: "0.0.0.0", port: 2379}, {ip: "0.0.0.0", port: 2380}},
 		"kubelet": {{ip: "0.0.0.0", port: 10250}, {ip: "127.0.0.1", port: 10248}},
 	}
-	all := []port{{"127.0.0.53", 53, 1, "init"}, {"127.0.0.1", 7445, 1, "init"}}
-	for _, p := range ask(h.options.Services) {
+	all := []listeningPort{{"127.0.0.53", 53, 1, "init"}, {"127.0.0.1", 7445, 1, "init"}}
+	for _, p := range callOrZero(h.options.Services) {
 		for _, at := range listens[p.Service] {
 			at.pid, at.process = p.PID, p.Service
 			all = append(all, at)
 		}
 	}
-	if ask(h.options.ControlPlane) {
-		for _, p := range ask(h.options.Pods) {
+	if callOrZero(h.options.ControlPlane) {
+		for _, p := range callOrZero(h.options.Pods) {
 			if len(p.Containers) > 0 && p.Containers[0].Name == "kube-apiserver" {
-				all = append(all, port{"0.0.0.0", 6443, p.Containers[0].PID, "kube-apiserver"})
+				all = append(all, listeningPort{"0.0.0.0", 6443, p.Containers[0].PID, "kube-apiserver"})
 			}
 		}
 	}
 	return all
 }
 
-// PacketCapture refuses: there are no packets in this world.
+// PacketCapture always fails, because the simulated network has no packets.
 func (h *Host) PacketCapture(r *machine.PacketCaptureRequest, _ grpc.ServerStreamingServer[common.Data]) error {
-	for _, l := range append([]string{"lo"}, ask(h.options.Links)...) {
+	for _, l := range append([]string{"lo"}, callOrZero(h.options.Links)...) {
 		if l == r.Interface {
 			return status.Error(codes.Unimplemented, "there are no packets to capture in a simulated network")
 		}

@@ -8,69 +8,69 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// depth is how much of a log is kept at least: Talos' circular buffers hold 1 MiB. A quarter more is kept so that
-// not every line moves all others.
-const depth = 1 << 20
+// ringCapacity is the minimum that a log retains; Talos' circular buffers hold 1 MiB. Up to a quarter more is kept, so that not
+// every write moves the buffer.
+const ringCapacity = 1 << 20
 
-// ring keeps the end of what was written to it and lets readers follow.
-type ring struct {
+// ringBuffer keeps the most recent writes and lets readers follow them.
+type ringBuffer struct {
 	mu      sync.Mutex
-	kept    []byte
-	dropped int64 // bytes that were written before kept
+	buf     []byte
+	dropped int64 // bytes discarded before buf
 	changed chan struct{}
 }
 
-func newRing() *ring { return &ring{changed: make(chan struct{})} }
+func newRingBuffer() *ringBuffer { return &ringBuffer{changed: make(chan struct{})} }
 
 // Write adds whole lines.
-func (r *ring) Write(p []byte) (int, error) {
+func (r *ringBuffer) Write(p []byte) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.kept = append(r.kept, p...)
-	if over := len(r.kept) - depth; over > depth/4 {
-		if i := bytes.IndexByte(r.kept[over:], '\n'); i >= 0 {
+	r.buf = append(r.buf, p...)
+	if over := len(r.buf) - ringCapacity; over > ringCapacity/4 {
+		if i := bytes.IndexByte(r.buf[over:], '\n'); i >= 0 {
 			over += i + 1
 		}
-		r.kept, r.dropped = append([]byte(nil), r.kept[over:]...), r.dropped+int64(over)
+		r.buf, r.dropped = append([]byte(nil), r.buf[over:]...), r.dropped+int64(over)
 	}
 	close(r.changed)
 	r.changed = make(chan struct{})
 	return len(p), nil
 }
 
-// contents gives all that is kept.
-func (r *ring) contents() []byte {
+// contents returns a copy of the retained data.
+func (r *ringBuffer) contents() []byte {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return append([]byte(nil), r.kept...)
+	return append([]byte(nil), r.buf...)
 }
 
-// tail is the position of the last n lines; negative: of the first that is kept.
-func (r *ring) tail(n int) int64 {
+// tailPosition returns where the last n lines start, or the oldest retained position if n is negative.
+func (r *ringBuffer) tailPosition(n int) int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if n < 0 {
 		return r.dropped
 	}
-	at := len(r.kept)
+	at := len(r.buf)
 	for ; n > 0 && at > 0; n-- {
-		at = bytes.LastIndexByte(r.kept[:at-1], '\n') + 1
+		at = bytes.LastIndexByte(r.buf[:at-1], '\n') + 1
 	}
 	return r.dropped + int64(at)
 }
 
-// after gives what was written since a position, the next position, and what tells of the next write.
-func (r *ring) after(at int64) ([]byte, int64, <-chan struct{}) {
+// readFrom returns the data written since a position, the next position, and a channel that is closed at the next write.
+func (r *ringBuffer) readFrom(at int64) ([]byte, int64, <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	at = max(at, r.dropped)
-	return append([]byte(nil), r.kept[at-r.dropped:]...), r.dropped + int64(len(r.kept)), r.changed
+	return append([]byte(nil), r.buf[at-r.dropped:]...), r.dropped + int64(len(r.buf)), r.changed
 }
 
-// read sends what is there from a position on, and, following, what comes until ctx ends.
-func (r *ring) read(ctx context.Context, at int64, follow bool, send func([]byte) error) error {
+// stream sends the data from a position on. With follow, it keeps sending new data until ctx ends.
+func (r *ringBuffer) stream(ctx context.Context, at int64, follow bool, send func([]byte) error) error {
 	for {
-		text, next, changed := r.after(at)
+		text, next, changed := r.readFrom(at)
 		if err := send(text); err != nil {
 			return err
 		}
@@ -81,7 +81,7 @@ func (r *ring) read(ctx context.Context, at int64, follow bool, send func([]byte
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return status.FromContextError(ctx.Err()).Err() // whichever side's clock is first, the client sees the same
+			return status.FromContextError(ctx.Err()).Err() // the client sees the same error whichever side times out first
 		}
 	}
 }

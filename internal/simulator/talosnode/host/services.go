@@ -22,7 +22,7 @@ type storageService struct {
 	host *Host
 }
 
-// Disks is the older way to list disks.
+// Disks is the legacy way to list disks.
 func (s storageService) Disks(context.Context, *emptypb.Empty) (*storage.DisksResponse, error) {
 	all := &storage.Disks{}
 	for _, d := range s.host.options.Machine.Disks {
@@ -33,25 +33,25 @@ func (s storageService) Disks(context.Context, *emptypb.Empty) (*storage.DisksRe
 		case d.Rotational:
 			kind = storage.Disk_HDD
 		}
-		wwid := d.WWN // sysfs says naa.5002… where lsblk says 0x5002…
+		wwid := d.WWN // sysfs has naa.5002… where lsblk has 0x5002…
 		if hex, ok := strings.CutPrefix(wwid, "0x"); ok {
 			wwid = "naa." + hex
 		}
 		all.Disks = append(all.Disks, &storage.Disk{
 			Size: uint64(d.SizeBytes), Model: d.Model, DeviceName: "/dev/" + d.Name, Name: d.Name, Serial: d.Serial, Wwid: wwid,
-			Type: kind, BusPath: "/pci0000:00/" + d.Name, Subsystem: "/sys/class/block", SystemDisk: d.Name == ask(s.host.options.SystemDisk),
+			Type: kind, BusPath: "/pci0000:00/" + d.Name, Subsystem: "/sys/class/block", SystemDisk: d.Name == callOrZero(s.host.options.SystemDisk),
 		})
 	}
 	return &storage.DisksResponse{Messages: []*storage.Disks{all}}, nil
 }
 
-// BlockDeviceWipe empties disks. The disk Talos runs from is in use.
+// BlockDeviceWipe wipes disks. It rejects the system disk as in use, unless the volume check is skipped.
 func (s storageService) BlockDeviceWipe(_ context.Context, r *storage.BlockDeviceWipeRequest) (*storage.BlockDeviceWipeResponse, error) {
 	for _, d := range r.Devices {
 		if s.host.options.Machine.Disk(d.Device) == nil {
 			return nil, status.Errorf(codes.NotFound, "blockdevice %q not found", d.Device)
 		}
-		if d.Device == ask(s.host.options.SystemDisk) && !d.SkipVolumeCheck {
+		if d.Device == callOrZero(s.host.options.SystemDisk) && !d.SkipVolumeCheck {
 			return nil, status.Errorf(codes.FailedPrecondition, "blockdevice %q is in use by volume %q", d.Device, "META")
 		}
 	}
@@ -72,29 +72,29 @@ type timeService struct {
 	host *Host
 }
 
-// Time asks the node's own time server.
+// Time queries the node's configured time server.
 func (s timeService) Time(context.Context, *emptypb.Empty) (*timeapi.TimeResponse, error) {
-	servers := ask(s.host.options.TimeServers)
+	servers := callOrZero(s.host.options.TimeServers)
 	if len(servers) == 0 {
 		servers = []string{"time.cloudflare.com"}
 	}
-	return answer(servers[0]), nil
+	return newTimeResponse(servers[0]), nil
 }
 
-// TimeCheck asks another one. Servers with names answer; behind an address is nobody.
+// TimeCheck queries the given time server. Host names always answer, and IP addresses always refuse.
 func (s timeService) TimeCheck(_ context.Context, r *timeapi.TimeRequest) (*timeapi.TimeResponse, error) {
 	if ip := net.ParseIP(r.Server); ip != nil {
 		from := ip
-		if addresses := ask(s.host.options.Addresses); !ip.IsLoopback() && len(addresses) > 0 {
+		if addresses := callOrZero(s.host.options.Addresses); !ip.IsLoopback() && len(addresses) > 0 {
 			from = addresses[0].Addr().AsSlice()
 		}
 		return nil, status.Errorf(codes.Unknown, "error querying NTP server %q: read udp %s->%s: read: connection refused",
 			r.Server, net.JoinHostPort(from.String(), "35692"), net.JoinHostPort(r.Server, "123"))
 	}
-	return answer(r.Server), nil
+	return newTimeResponse(r.Server), nil
 }
 
-func answer(server string) *timeapi.TimeResponse {
+func newTimeResponse(server string) *timeapi.TimeResponse {
 	now := time.Now()
 	return &timeapi.TimeResponse{Messages: []*timeapi.Time{{
 		Server: server, Localtime: timestamppb.New(now), Remotetime: timestamppb.New(now.Add(2 * time.Millisecond)),
@@ -105,8 +105,8 @@ type inspectService struct {
 	inspect.UnimplementedInspectServiceServer
 }
 
-// ControllerRuntimeDependencies names a few controllers and what they write; the graph of a real node has hundreds
-// of edges, and nothing but a drawing depends on them.
+// ControllerRuntimeDependencies returns a few controllers and their outputs. A real node's graph has hundreds of edges, but only
+// a drawing depends on them.
 func (inspectService) ControllerRuntimeDependencies(context.Context, *emptypb.Empty) (*inspect.ControllerRuntimeDependenciesResponse, error) {
 	all := &inspect.ControllerRuntimeDependency{}
 	for _, e := range [][2]string{
@@ -130,7 +130,7 @@ type debugService struct {
 	machine.UnimplementedDebugServiceServer
 }
 
-// ContainerRun wants a container first, and has nothing to run it with.
+// ContainerRun checks that the first message is a spec and then returns Unimplemented.
 func (debugService) ContainerRun(s grpc.BidiStreamingServer[machine.DebugContainerRunRequest, machine.DebugContainerRunResponse]) error {
 	r, err := s.Recv()
 	if err != nil {

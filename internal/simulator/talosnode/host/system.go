@@ -13,7 +13,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// Memory in KiB. How much is used is a fixed share of what the machine has.
+// Memory returns figures in KiB. Usage is a fixed share of the machine's memory.
 func (h *Host) Memory(context.Context, *emptypb.Empty) (*machine.MemoryResponse, error) {
 	total := uint64(h.options.Machine.MemoryBytes) >> 10
 	part := func(n uint64) uint64 { return max(1, total/n) }
@@ -28,12 +28,11 @@ func (h *Host) Memory(context.Context, *emptypb.Empty) (*machine.MemoryResponse,
 	return &machine.MemoryResponse{Messages: []*machine.Memory{{Meminfo: m}}}, nil
 }
 
-// up are the seconds since boot.
-func (h *Host) up() float64 { return max(1, time.Since(h.options.Booted).Seconds()) }
+func (h *Host) uptimeSeconds() float64 { return max(1, time.Since(h.options.Booted).Seconds()) }
 
-// SystemStat is /proc/stat: a machine that is nine tenths idle.
+// SystemStat returns /proc/stat for a machine that is 90% idle.
 func (h *Host) SystemStat(context.Context, *emptypb.Empty) (*machine.SystemStatResponse, error) {
-	up, cores := h.up(), float64(h.options.Machine.Cores)
+	up, cores := h.uptimeSeconds(), float64(h.options.Machine.Cores)
 	one := func(n float64) *machine.CPUStat {
 		return &machine.CPUStat{
 			User: up * n * .05, Nice: up * n * .001, System: up * n * .03, Idle: up * n * .9, Iowait: up * n * .01,
@@ -51,7 +50,7 @@ func (h *Host) SystemStat(context.Context, *emptypb.Empty) (*machine.SystemStatR
 	return &machine.SystemStatResponse{Messages: []*machine.SystemStat{s}}, nil
 }
 
-// CPUInfo is /proc/cpuinfo.
+// CPUInfo returns /proc/cpuinfo.
 func (h *Host) CPUInfo(context.Context, *emptypb.Empty) (*machine.CPUInfoResponse, error) {
 	m, vendor := h.options.Machine, "AuthenticAMD"
 	if strings.Contains(m.CPU, "Intel") {
@@ -71,7 +70,7 @@ func (h *Host) CPUInfo(context.Context, *emptypb.Empty) (*machine.CPUInfoRespons
 	return &machine.CPUInfoResponse{Messages: []*machine.CPUsInfo{all}}, nil
 }
 
-// CPUFreqStats of a machine whose kernel does not scale.
+// CPUFreqStats returns empty statistics, like a kernel without frequency scaling.
 func (h *Host) CPUFreqStats(context.Context, *emptypb.Empty) (*machine.CPUFreqStatsResponse, error) {
 	all := &machine.CPUsFreqStats{}
 	for range h.options.Machine.Cores {
@@ -80,17 +79,17 @@ func (h *Host) CPUFreqStats(context.Context, *emptypb.Empty) (*machine.CPUFreqSt
 	return &machine.CPUFreqStatsResponse{Messages: []*machine.CPUsFreqStats{all}}, nil
 }
 
-// LoadAvg of a quiet machine.
+// LoadAvg returns a fixed, low load.
 func (h *Host) LoadAvg(context.Context, *emptypb.Empty) (*machine.LoadAvgResponse, error) {
 	return &machine.LoadAvgResponse{Messages: []*machine.LoadAvg{{Load1: .57, Load5: .59, Load15: 1.36}}}, nil
 }
 
-// NetworkDeviceStats of lo and the links.
+// NetworkDeviceStats returns counters for lo and the links.
 func (h *Host) NetworkDeviceStats(context.Context, *emptypb.Empty) (*machine.NetworkDeviceStatsResponse, error) {
 	s := &machine.NetworkDeviceStats{Total: &machine.NetDev{}}
-	names := append([]string{"lo"}, ask(h.options.Links)...)
+	names := append([]string{"lo"}, callOrZero(h.options.Links)...)
 	for i, name := range names {
-		packets := uint64(h.up() * 100 / float64(i+1))
+		packets := uint64(h.uptimeSeconds() * 100 / float64(i+1))
 		d := &machine.NetDev{Name: name, RxBytes: packets * 1200, RxPackets: packets, TxBytes: packets * 760, TxPackets: packets}
 		s.Devices = append(s.Devices, d)
 		s.Total.RxBytes += d.RxBytes
@@ -103,7 +102,7 @@ func (h *Host) NetworkDeviceStats(context.Context, *emptypb.Empty) (*machine.Net
 	return &machine.NetworkDeviceStatsResponse{Messages: []*machine.NetworkDeviceStats{s}}, nil
 }
 
-// DiskStats of the machine's disks: what was written is what the world saw written.
+// DiskStats returns disk counters. The write counters follow the simulated disks' actual writes.
 func (h *Host) DiskStats(context.Context, *emptypb.Empty) (*machine.DiskStatsResponse, error) {
 	s := &machine.DiskStats{Total: &machine.DiskStat{}}
 	for _, disk := range h.options.Machine.Disks {
@@ -129,7 +128,7 @@ func (h *Host) DiskStats(context.Context, *emptypb.Empty) (*machine.DiskStatsRes
 }
 
 func (h *Host) diskStat(disk *world.Disk) *machine.DiskStat {
-	sectors, up := uint64(disk.Written())/512, uint64(h.up())
+	sectors, up := uint64(disk.Written())/512, uint64(h.uptimeSeconds())
 	return &machine.DiskStat{
 		Name: disk.Name, ReadCompleted: 2000 + up, ReadMerged: 80, ReadSectors: 90000 + up*8, ReadTimeMs: 400 + up,
 		WriteCompleted: sectors/64 + up, WriteMerged: sectors/512 + up/2, WriteSectors: sectors + up*8, WriteTimeMs: sectors/2000 + up,

@@ -9,11 +9,11 @@ import (
 	"strings"
 )
 
-// tree is the file system as it is now, by absolute path. Directories are made for the files in them.
-type tree map[string]File
+// fileTree is a snapshot of the file system, keyed by absolute path.
+type fileTree map[string]File
 
-// enter puts a file and its parents into the tree; a later one replaces it.
-func (t tree) enter(f File) {
+// add inserts or replaces a file, and creates its parent directories.
+func (t fileTree) add(f File) {
 	t[f.Path] = f
 	for dir := path.Dir(f.Path); ; dir = path.Dir(dir) {
 		if _, ok := t[dir]; !ok {
@@ -25,25 +25,25 @@ func (t tree) enter(f File) {
 	}
 }
 
-// lstat finds a file without following a link at its end; links on the way are followed.
-func (t tree) lstat(name string) (File, error) {
+// lstat finds a file, following links in the path but not in its last element.
+func (t fileTree) lstat(name string) (File, error) {
 	clean := path.Clean(name)
 	if f, ok := t[clean]; ok {
 		return f, nil
 	}
 	for dir := path.Dir(clean); dir != "/" && dir != "."; dir = path.Dir(dir) {
 		if f, ok := t[dir]; ok && f.Link != "" {
-			return t.lstat(path.Join(target(f), strings.TrimPrefix(clean, dir)))
+			return t.lstat(path.Join(linkTarget(f), strings.TrimPrefix(clean, dir)))
 		}
 	}
 	return File{}, fmt.Errorf("lstat %s: no such file or directory", name)
 }
 
 // stat finds a file and follows links.
-func (t tree) stat(name string) (File, error) {
+func (t fileTree) stat(name string) (File, error) {
 	f, err := t.lstat(name)
 	for i := 0; err == nil && f.Link != "" && i < 8; i++ {
-		f, err = t.lstat(target(f))
+		f, err = t.lstat(linkTarget(f))
 	}
 	if err != nil || name == "" || !path.IsAbs(name) {
 		return File{}, fmt.Errorf("stat %s: no such file or directory", name)
@@ -51,50 +51,50 @@ func (t tree) stat(name string) (File, error) {
 	return f, nil
 }
 
-func target(f File) string {
+func linkTarget(f File) string {
 	if path.IsAbs(f.Link) {
 		return f.Link
 	}
 	return path.Join(path.Dir(f.Path), f.Link)
 }
 
-// walk lists root and what is under it, at most depth levels down (negative: all), in the order of filepath.Walk.
-// Links on the way to the root are followed; the names stay those that were asked for.
-func (t tree) walk(asked string, depth int) ([]File, error) {
-	found, err := t.lstat(asked)
+// walk lists a directory and its entries up to depth levels down (negative: all), in the order of filepath.Walk. It follows
+// links on the way to dir, but the returned paths keep dir as their prefix.
+func (t fileTree) walk(dir string, depth int) ([]File, error) {
+	found, err := t.lstat(dir)
 	if err != nil {
 		return nil, err
 	}
 	root := found.Path
 	var all []File
-	for _, name := range slices.SortedFunc(maps.Keys(t), byElements) {
+	for _, name := range slices.SortedFunc(maps.Keys(t), compareWalkOrder) {
 		if name != root && !strings.HasPrefix(name, strings.TrimSuffix(root, "/")+"/") {
 			continue
 		}
-		if depth >= 0 && levels(name)-levels(root) > depth {
+		if depth >= 0 && pathDepth(name)-pathDepth(root) > depth {
 			continue
 		}
 		f := t[name]
-		f.Path = path.Join(asked, strings.TrimPrefix(name, root))
+		f.Path = path.Join(dir, strings.TrimPrefix(name, root))
 		all = append(all, f)
 	}
 	return all, nil
 }
 
-// byElements orders paths as a walk meets them: a directory's contents before its next sibling.
-func byElements(a, b string) int {
+// compareWalkOrder sorts a directory's entries before its next sibling.
+func compareWalkOrder(a, b string) int {
 	return slices.Compare(strings.Split(strings.Trim(a, "/"), "/"), strings.Split(strings.Trim(b, "/"), "/"))
 }
 
-func levels(name string) int {
+func pathDepth(name string) int {
 	if name == "/" {
 		return 0
 	}
 	return strings.Count(name, "/")
 }
 
-// relative is a path as seen from root: the root itself is "."; a root that is a file keeps its name.
-func relative(root, name string, dir bool) string {
+// relativeName returns name relative to root. The root itself is ".", or its base name if it is a file.
+func relativeName(root, name string, dir bool) string {
 	if root == name {
 		if dir {
 			return "."
@@ -116,7 +116,7 @@ func (f File) size() int64 {
 	return int64(len(f.Contents))
 }
 
-// mode in Go's bits, which is what Talos sends.
+// mode returns Go's mode bits, which Talos sends as they are.
 func (f File) mode() fs.FileMode {
 	mode := fs.FileMode(f.Mode)
 	switch {
