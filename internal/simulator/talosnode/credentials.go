@@ -44,7 +44,7 @@ func (k *kubeRuntime) currentCredentials() resources.Credentials {
 	if err != nil {
 		return c.Credentials
 	}
-	c.caFingerprints, c.Version, c.Manager = cas, c.Version+1, string(bytes.TrimSpace(text))
+	c.caFingerprints, c.Version, c.ControllerManagerKubeconfig = cas, c.Version+1, string(bytes.TrimSpace(text))
 	return c.Credentials
 }
 

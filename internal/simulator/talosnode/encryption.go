@@ -183,17 +183,17 @@ func (n *node) openVolume(ctx context.Context, label string, w *encryptionSpec) 
 	if used < 0 {
 		return fmt.Errorf("error opening encrypted volume: no handlers available to get encryption keys from: %w", errors.Join(errs...))
 	}
-	lock := resources.Lock{}
+	lock := resources.EncryptionStatus{}
 	if minorVersion(n.info.Version) >= 12 {
 		lock.Slot = &used
 	}
 	for _, k := range w.Keys {
-		lock.Kinds, lock.ToState = append(lock.Kinds, k.Kind), lock.ToState || k.Lock && minorVersion(n.info.Version) >= 11
+		lock.KeyKinds, lock.LockedToState = append(lock.KeyKinds, k.Kind), lock.LockedToState || k.Lock && minorVersion(n.info.Version) >= 11
 		if k.Slot == used {
 			continue
 		}
 		if err := n.syncKeySlot(ctx, label, k, h); err != nil {
-			lock.Failed = append(lock.Failed, fmt.Sprintf("error update key slot %d *keys.%sKeyHandler: %s", k.Slot, k.Kind, err))
+			lock.FailedSyncs = append(lock.FailedSyncs, fmt.Sprintf("error update key slot %d *keys.%sKeyHandler: %s", k.Slot, k.Kind, err))
 		}
 	}
 	for i := range h.Slots {
@@ -220,11 +220,11 @@ func (n *node) syncKeySlot(ctx context.Context, label string, k keySpec, h luksH
 }
 
 // recordOpened records how a partition was opened in this boot.
-func (n *node) recordOpened(label string, lock *resources.Lock) {
+func (n *node) recordOpened(label string, lock *resources.EncryptionStatus) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.volumeLocks == nil {
-		n.volumeLocks = map[string]*resources.Lock{}
+		n.volumeLocks = map[string]*resources.EncryptionStatus{}
 	}
 	n.volumeLocks[label] = lock
 }

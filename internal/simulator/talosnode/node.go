@@ -60,10 +60,10 @@ type node struct {
 
 	mu               sync.Mutex
 	runningConfig    config.Provider
-	persistentConfig config.Provider            // for the next boot
-	volumeLocks      map[string]*resources.Lock // how partitions were opened in this boot; nil value: unencrypted
-	startupConfig    config.Provider            // of the services that Talos never restarts on a config change
-	configReady      chan struct{}              // closed once the running config is enough to boot
+	persistentConfig config.Provider                        // for the next boot
+	volumeLocks      map[string]*resources.EncryptionStatus // how partitions were opened in this boot; nil value: unencrypted
+	startupConfig    config.Provider                        // of the services that Talos never restarts on a config change
+	configReady      chan struct{}                          // closed once the running config is enough to boot
 	inMaintenance    bool
 	rebootPending    bool        // because of a config change
 	tryRevert        *time.Timer // reverts a config applied in try mode

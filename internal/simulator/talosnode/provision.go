@@ -65,7 +65,7 @@ func (n *node) findDiskVolume(v volumeSpec) (resources.Placement, error) {
 
 // findPartitionByIndex locates a machine.disks partition by number, regardless of what it was created for.
 func (n *node) findPartitionByIndex(v volumeSpec) (resources.Placement, error) {
-	d := resources.DiskAt(n.machine, v.device)
+	d := resources.FindDiskByPath(n.machine, v.device)
 	if d == nil {
 		return resources.Placement{}, fmt.Errorf("error resolving device path: lstat %s: no such file or directory", v.device)
 	}
@@ -73,8 +73,8 @@ func (n *node) findPartitionByIndex(v volumeSpec) (resources.Placement, error) {
 		if p.Disk != d.Name || int(p.PartitionIndex) != v.index {
 			continue
 		}
-		if p.Found != "" && p.Found != "xfs" {
-			return resources.Placement{}, fmt.Errorf("filesystem type mismatch: %s != xfs", p.Found)
+		if p.ContentType != "" && p.ContentType != "xfs" {
+			return resources.Placement{}, fmt.Errorf("filesystem type mismatch: %s != xfs", p.ContentType)
 		}
 		v.Label = p.PartitionLabel
 		return formatPartition(v, d)
@@ -115,7 +115,7 @@ func (n *node) createVolume(v volumeSpec) (resources.Placement, error) {
 func (n *node) candidateDisks(v volumeSpec) ([]*world.Disk, error) {
 	switch {
 	case v.device != "":
-		return []*world.Disk{resources.DiskAt(n.machine, v.device)}, nil
+		return []*world.Disk{resources.FindDiskByPath(n.machine, v.device)}, nil
 	case v.selector.IsZero():
 		return []*world.Disk{n.bootDisk}, nil
 	}
@@ -124,7 +124,7 @@ func (n *node) candidateDisks(v volumeSpec) ([]*world.Disk, error) {
 
 func (n *node) selectDisks(selector cel.Expression, withSystemDisk bool) (disks []*world.Disk, err error) {
 	for i, d := range n.machine.Disks {
-		values := map[string]any{"disk": resources.DiskValue(i, d)}
+		values := map[string]any{"disk": resources.DiskCELValue(i, d)}
 		if withSystemDisk {
 			values["system_disk"] = d == n.bootDisk
 		}
@@ -169,11 +169,11 @@ func (n *node) findExistingVolume(selector cel.Expression) (resources.Placement,
 	for _, v := range resources.Discover(n.machine) {
 		i := slices.IndexFunc(n.machine.Disks, func(d *world.Disk) bool { return d.Name == v.Disk || d.Name == v.Name })
 		d := n.machine.Disks[i]
-		matches, err := selector.EvalBool(celenv.VolumeLocator(), map[string]any{"volume": v.Value(), "disk": resources.DiskValue(i, d)})
+		matches, err := selector.EvalBool(celenv.VolumeLocator(), map[string]any{"volume": v.Value(), "disk": resources.DiskCELValue(i, d)})
 		switch {
 		case err != nil:
 			return resources.Placement{}, fmt.Errorf("error evaluating volume locator: %w", err)
-		case matches && v.Found == "":
+		case matches && v.ContentType == "":
 			return resources.Placement{}, fmt.Errorf("filesystem not found on /dev/%s", v.Name)
 		case matches:
 			return resources.Placement{Phase: block.VolumePhaseReady, Disk: d.Name, Label: v.PartitionLabel}, nil

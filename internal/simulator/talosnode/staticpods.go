@@ -61,7 +61,7 @@ func (p *staticPodState) view(serves, quorum bool, since time.Time) (pods []reso
 	for _, name := range staticPodNames {
 		pods = append(pods, resources.StaticPod{
 			Name: name, Image: p.image[name], Running: serves || renewed, Healthy: (serves || renewed && name != apiServerPod) && quorum && !p.replacing[name] && p.waitReason[name] == "",
-			Since: since, Why: p.waitReason[name], Credentials: p.secretsVersions[name],
+			Since: since, WaitReason: p.waitReason[name], SecretsVersion: p.secretsVersions[name],
 		})
 	}
 	return pods

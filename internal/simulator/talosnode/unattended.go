@@ -147,7 +147,7 @@ func (n *node) installTarget() (image string, disk *world.Disk, err error) {
 
 func (n *node) firstMatchingDisk(match *cel.Expression) (*world.Disk, error) {
 	for i, d := range n.machine.Disks {
-		yes, err := match.EvalBool(celenv.DiskLocator(), map[string]any{"disk": resources.DiskValue(i, d), "system_disk": false})
+		yes, err := match.EvalBool(celenv.DiskLocator(), map[string]any{"disk": resources.DiskCELValue(i, d), "system_disk": false})
 		if err == nil && yes {
 			return d, nil
 		}

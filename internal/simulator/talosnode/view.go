@@ -74,7 +74,7 @@ func (n *node) view() resources.View {
 	v := resources.View{
 		Version: n.info.Version, Platform: n.platformMetadata(), Booted: n.bootedAt, BootID: n.bootID,
 		Cmdline: n.info.Cmdline, Machine: n.machine, Running: n.runningConfig, Persistent: n.persistentConfig,
-		SecureBoot: n.machine.Faulty().SecureBoot, Maintenance: n.inMaintenance, TimeSynced: n.timeSynced, Meta: cloneMeta(n.meta), Locks: maps.Clone(n.volumeLocks),
+		SecureBoot: n.machine.Faulty().SecureBoot, Maintenance: n.inMaintenance, TimeSynced: n.timeSynced, Meta: cloneMeta(n.meta), Encryption: maps.Clone(n.volumeLocks),
 	}
 	online := n.online
 	n.mu.Unlock()
@@ -86,7 +86,7 @@ func (n *node) view() resources.View {
 	v.Stage, v.Ready = resourceStages[st.stage], len(st.unmet) == 0
 
 	for _, u := range st.unmet {
-		v.Unmet = append(v.Unmet, resources.Unmet{Name: u.name, Reason: u.reason})
+		v.Unmet = append(v.Unmet, resources.UnmetCondition{Name: u.name, Reason: u.reason})
 	}
 	v.Network = n.networkView(online)
 	for _, s := range n.services.listRunning() {
@@ -103,7 +103,7 @@ func (n *node) view() resources.View {
 		})
 	}
 
-	v.Placed = n.volumes.placements()
+	v.Placements = n.volumes.placements()
 	if n.bootDisk != nil {
 		v.SystemDisk = n.bootDisk.Name
 	}

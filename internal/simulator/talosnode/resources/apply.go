@@ -11,45 +11,44 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config"
 )
 
-// owned is a resource with the controller that a real node says it is from.
-type owned struct {
+// ownedResource is a resource plus the controller that owns it on a real node.
+type ownedResource struct {
 	resource.Resource
 	owner    string
-	provider config.Provider // of a machine config
+	provider config.Provider // set for a machine config
 }
 
-func (o owned) pointer() pointer {
+func (o ownedResource) key() resourceKey {
 	m := o.Metadata()
-	return pointer{m.Namespace(), m.Type(), m.ID()}
+	return resourceKey{m.Namespace(), m.Type(), m.ID()}
 }
 
-// wanted collects the resources that should exist, in the order in which they are created.
-type wanted struct{ all []owned }
+// desiredResources collects the resources that should exist, in creation order.
+type desiredResources struct{ all []ownedResource }
 
-func (w *wanted) add(owner string, r resource.Resource) {
-	w.all = append(w.all, owned{Resource: r, owner: owner})
+func (w *desiredResources) add(owner string, r resource.Resource) {
+	w.all = append(w.all, ownedResource{Resource: r, owner: owner})
 }
 
-// with fills the spec of a new resource.
-func with[T typed.DeepCopyable[T], E typed.Extension](r *typed.Resource[T, E], spec T) *typed.Resource[T, E] {
+func withSpec[T typed.DeepCopyable[T], E typed.Extension](r *typed.Resource[T, E], spec T) *typed.Resource[T, E] {
 	*r.TypedSpec() = spec
 	return r
 }
 
-// Apply makes the resources say what v says. Resources it does not know are left alone.
+// Apply creates, updates and destroys resources to match v. It leaves resources alone that it did not create.
 func (s *Store) Apply(ctx context.Context, v View) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.atBoot == nil && v.Machine != nil {
-		s.atBoot = filesystems(v.Machine)
+		s.atBoot = filesystemUUIDs(v.Machine)
 	}
 	v.atBoot = s.atBoot
 
-	want := v.resources()
-	keep := make(map[pointer]bool, len(want.all))
+	want := v.buildResources()
+	keep := make(map[resourceKey]bool, len(want.all))
 	for _, o := range want.all {
-		keep[o.pointer()] = true
-		if err := s.put(ctx, o); err != nil {
+		keep[o.key()] = true
+		if err := s.createOrUpdate(ctx, o); err != nil {
 			return fmt.Errorf("%s(%s): %w", o.Metadata().Type(), o.Metadata().ID(), err)
 		}
 	}
@@ -65,10 +64,10 @@ func (s *Store) Apply(ctx context.Context, v View) error {
 	return nil
 }
 
-// put creates a resource, or updates it if it differs from what was applied before.
-func (s *Store) put(ctx context.Context, o owned) error {
-	old, exists := s.applied[o.pointer()]
-	if exists && same(old, o) {
+// createOrUpdate skips a resource that equals the one last applied.
+func (s *Store) createOrUpdate(ctx context.Context, o ownedResource) error {
+	old, exists := s.applied[o.key()]
+	if exists && equalResources(old, o) {
 		return nil
 	}
 	if exists {
@@ -82,14 +81,14 @@ func (s *Store) put(ctx context.Context, o owned) error {
 	} else if err := s.state.Create(ctx, o.Resource, state.WithCreateOwner(o.owner)); err != nil {
 		return err
 	}
-	o.Resource = o.DeepCopy() // the view's maps and lists belong to the node
-	s.applied[o.pointer()] = o
+	o.Resource = o.DeepCopy() // the view's maps and slices belong to the node
+	s.applied[o.key()] = o
 	return nil
 }
 
-// same compares what a watcher would see. A machine config is another one when its provider is, whatever its
-// text: a real node bumps the version of both resources when an unchanged config is applied.
-func same(a, b owned) bool {
+// equalResources compares the parts that a watcher sees. Machine configs are compared by provider identity, not by text, because
+// a real node bumps both resources' versions even when an unchanged config is applied.
+func equalResources(a, b ownedResource) bool {
 	if a.provider != nil || b.provider != nil {
 		return a.provider == b.provider
 	}

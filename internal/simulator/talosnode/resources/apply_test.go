@@ -17,7 +17,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-func version(t *testing.T, s *resources.Store, r resource.Resource) uint64 {
+func resourceVersion(t *testing.T, s *resources.Store, r resource.Resource) uint64 {
 	t.Helper()
 	got, err := s.State().Get(t.Context(), r.Metadata())
 	if err != nil {
@@ -29,31 +29,31 @@ func version(t *testing.T, s *resources.Store, r resource.Resource) uint64 {
 func TestOnlyWhatChangedGetsANewVersion(t *testing.T) {
 	w := world.New(world.Options{})
 	t.Cleanup(w.Close)
-	s, v := newStore(t), running(t, w, false)
+	s, v := newStore(t), runningView(t, w, false)
 	apply(t, s, v)
 	before := map[string]string{}
-	for _, r := range recording(t, "testdata/04-cosi-controlplane.jsonl") {
-		for _, i := range list(t, s, r.Type) {
+	for _, r := range readRecording(t, "testdata/04-cosi-controlplane.jsonl") {
+		for _, i := range listResources(t, s, r.Type) {
 			before[resource.String(i)] = i.Metadata().Version().String()
 		}
 	}
 
 	apply(t, s, v)
-	for _, r := range recording(t, "testdata/04-cosi-controlplane.jsonl") {
-		for _, i := range list(t, s, r.Type) {
+	for _, r := range readRecording(t, "testdata/04-cosi-controlplane.jsonl") {
+		for _, i := range listResources(t, s, r.Type) {
 			if before[resource.String(i)] != i.Metadata().Version().String() {
 				t.Errorf("%s changed although nothing did", resource.String(i))
 			}
 		}
 	}
 
-	v.Ready, v.Unmet = false, []resources.Unmet{{Name: "nodeReady", Reason: `node "n1" is not ready`}}
+	v.Ready, v.Unmet = false, []resources.UnmetCondition{{Name: "nodeReady", Reason: `node "n1" is not ready`}}
 	apply(t, s, v)
-	if n := version(t, s, runtime.NewMachineStatus()); n != 2 {
+	if n := resourceVersion(t, s, runtime.NewMachineStatus()); n != 2 {
 		t.Errorf("machine status has version %d, want 2", n)
 	}
 
-	if n := version(t, s, runtime.NewVersion()); n != 1 {
+	if n := resourceVersion(t, s, runtime.NewVersion()); n != 1 {
 		t.Errorf("version has version %d, want 1", n)
 	}
 }
@@ -61,14 +61,14 @@ func TestOnlyWhatChangedGetsANewVersion(t *testing.T) {
 func TestAConfigThatIsAppliedAgainIsANewVersion(t *testing.T) {
 	w := world.New(world.Options{})
 	t.Cleanup(w.Close)
-	s, v := newStore(t), running(t, w, false)
+	s, v := newStore(t), runningView(t, w, false)
 	apply(t, s, v)
-	v.Persistent = load(t, controlPlane)
+	v.Persistent = loadConfig(t, controlPlaneConfig)
 	apply(t, s, v)
-	if n := version(t, s, config.NewMachineConfigWithID(nil, config.PersistentID)); n != 2 {
+	if n := resourceVersion(t, s, config.NewMachineConfigWithID(nil, config.PersistentID)); n != 2 {
 		t.Errorf("persistent has version %d, want 2", n)
 	}
-	if n := version(t, s, config.NewMachineConfigWithID(nil, config.ActiveID)); n != 1 {
+	if n := resourceVersion(t, s, config.NewMachineConfigWithID(nil, config.ActiveID)); n != 1 {
 		t.Errorf("v1alpha1 has version %d, want 1", n)
 	}
 }
@@ -76,7 +76,7 @@ func TestAConfigThatIsAppliedAgainIsANewVersion(t *testing.T) {
 func TestWatchesSeeWhatComesAndGoes(t *testing.T) {
 	w := world.New(world.Options{})
 	t.Cleanup(w.Close)
-	s, v := newStore(t), running(t, w, false)
+	s, v := newStore(t), runningView(t, w, false)
 	apply(t, s, v)
 	ctx, stop := context.WithTimeout(t.Context(), 10*time.Second)
 	defer stop()
@@ -115,7 +115,7 @@ func TestDisksHaveWWIDsInTalosNotation(t *testing.T) {
 	w := world.New(world.Options{})
 	t.Cleanup(w.Close)
 	s := newStore(t)
-	apply(t, s, maintenance(w))
+	apply(t, s, maintenanceView(w))
 	for _, c := range []struct{ reason, disk, want string }{
 		{"NVMe says eui as lsblk does", "nvme0n1", "eui.002538b321c5527c"},
 		{"SATA says naa where lsblk says 0x", "sda", "naa.5000c500a1b2c3d4"},

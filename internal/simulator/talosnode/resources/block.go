@@ -13,10 +13,10 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-const sector = 512
+const sectorSize = 512
 
-// WWID is a disk's WWN in Talos' notation: lsblk says 0x5002538e…, sysfs and so Talos say naa.5002538e…; NVMe's
-// eui.… is the same in both. A disk that tells no WWN has no WWID.
+// WWID converts a disk's WWN to Talos' notation: lsblk's 0x5002538e… becomes naa.5002538e…, as in sysfs. NVMe's eui.… is
+// unchanged. A disk without a WWN has no WWID.
 func WWID(wwn string) string {
 	if hex, ok := strings.CutPrefix(wwn, "0x"); ok {
 		return "naa." + hex
@@ -24,69 +24,69 @@ func WWID(wwn string) string {
 	return wwn
 }
 
-func (v View) block(w *wanted) {
+func (v View) addBlock(w *desiredResources) {
 	if v.Machine != nil {
 		for i, d := range v.Machine.Disks {
-			v.disk(w, i, d)
+			v.addDisk(w, i, d)
 		}
 	}
 
 	for _, d := range v.Discovered {
-		w.add("block.DiscoveryController", with(block.NewDiscoveredVolume(block.NamespaceName, d.Name), d.spec()))
+		w.add("block.DiscoveryController", withSpec(block.NewDiscoveredVolume(block.NamespaceName, d.Name), d.spec()))
 	}
 	if v.SystemDisk != "" {
-		w.add("block.SystemDiskController", with(block.NewSystemDisk(block.NamespaceName, block.SystemDiskID),
+		w.add("block.SystemDiskController", withSpec(block.NewSystemDisk(block.NamespaceName, block.SystemDiskID),
 			block.SystemDiskSpec{DiskID: v.SystemDisk, DevPath: "/dev/" + v.SystemDisk}))
 	}
 
-	w.add("block.VolumeManagerController", with(block.NewDiscoveryRefreshRequest(block.NamespaceName, block.RefreshID),
+	w.add("block.VolumeManagerController", withSpec(block.NewDiscoveryRefreshRequest(block.NamespaceName, block.RefreshID),
 		block.DiscoveryRefreshRequestSpec{Request: 1}))
-	w.add("block.DiscoveryController", with(block.NewDiscoveryRefreshStatus(block.NamespaceName, block.RefreshID),
+	w.add("block.DiscoveryController", withSpec(block.NewDiscoveryRefreshStatus(block.NamespaceName, block.RefreshID),
 		block.DiscoveryRefreshStatusSpec{Request: 1}))
 	w.add("", block.NewVolumeLifecycle(block.NamespaceName, block.VolumeLifecycleID))
 
-	if v.configured() {
-		w.add("block.UserDiskConfigController", with(block.NewUserDiskConfigStatus(block.NamespaceName, block.UserDiskConfigStatusID),
+	if v.isConfigured() {
+		w.add("block.UserDiskConfigController", withSpec(block.NewUserDiskConfigStatus(block.NamespaceName, block.UserDiskConfigStatusID),
 			block.UserDiskConfigStatusSpec{Ready: true, TornDown: true}))
 	}
-	if v.Maintenance { // asked for, and waiting for a disk
-		w.add("block.VolumeConfigController", with(block.NewVolumeMountRequest(block.NamespaceName, "/var/mnt"),
+	if v.Maintenance { // requested, but waiting for a disk
+		w.add("block.VolumeConfigController", withSpec(block.NewVolumeMountRequest(block.NamespaceName, "/var/mnt"),
 			block.VolumeMountRequestSpec{VolumeID: "/var/mnt", Requester: "block.VolumeConfigController"}))
 	}
 
 	for _, d := range v.Volumes {
-		v.volume(w, d)
+		v.addVolume(w, d)
 	}
 	if slices.ContainsFunc(v.Volumes, func(d Volume) bool { return d.ID == "EPHEMERAL" && d.Mount != "" }) {
-		for _, d := range directories() {
-			v.volume(w, d)
+		for _, d := range directoryVolumes() {
+			v.addVolume(w, d)
 		}
 	}
 }
 
 func diskSpec(i int, d *world.Disk) block.DiskSpec {
 	s := block.DiskSpec{
-		DevPath: "/dev/" + d.Name, IOSize: sector, SectorSize: sector, Model: d.Model, Serial: d.Serial, WWID: WWID(d.WWN),
+		DevPath: "/dev/" + d.Name, IOSize: sectorSize, SectorSize: sectorSize, Model: d.Model, Serial: d.Serial, WWID: WWID(d.WWN),
 		BusPath:   "/pci0000:00/0000:00:0" + strconv.Itoa(i+2) + ".0/" + d.Name,
-		SubSystem: "/sys/class/block", Transport: d.Transport, Rotational: d.Rotational, Symlinks: diskLinks(d),
+		SubSystem: "/sys/class/block", Transport: d.Transport, Rotational: d.Rotational, Symlinks: diskSymlinks(d),
 	}
 	s.SetSize(uint64(d.SizeBytes))
 	return s
 }
 
-func (v View) disk(w *wanted, i int, d *world.Disk) {
+func (v View) addDisk(w *desiredResources, i int, d *world.Disk) {
 	s := diskSpec(i, d)
-	w.add("block.DisksController", with(block.NewDisk(block.NamespaceName, d.Name), s))
-	w.add("block.DevicesController", with(block.NewDevice(block.NamespaceName, d.Name), block.DeviceSpec{
+	w.add("block.DisksController", withSpec(block.NewDisk(block.NamespaceName, d.Name), s))
+	w.add("block.DevicesController", withSpec(block.NewDevice(block.NamespaceName, d.Name), block.DeviceSpec{
 		Type: "disk", Major: 8, Minor: 16 * i, DevicePath: strings.TrimPrefix(s.BusPath, "/"), Generation: 1,
 	}))
 	if len(s.Symlinks) > 0 {
-		w.add("block.SymlinksController", with(block.NewSymlink(block.NamespaceName, d.Name), block.SymlinkSpec{Paths: s.Symlinks}))
+		w.add("block.SymlinksController", withSpec(block.NewSymlink(block.NamespaceName, d.Name), block.SymlinkSpec{Paths: s.Symlinks}))
 	}
 }
 
-// diskLinks are the names of a disk that survive a boot, as udev makes them.
-func diskLinks(d *world.Disk) []string {
+// diskSymlinks returns the stable names that udev creates for a disk.
+func diskSymlinks(d *world.Disk) []string {
 	var all []string
 	prefix := "/dev/disk/by-id/"
 	switch {
@@ -113,7 +113,7 @@ func diskLinks(d *world.Disk) []string {
 func (d DiscoveredVolume) spec() block.DiscoveredVolumeSpec {
 	s := block.DiscoveredVolumeSpec{
 		DevPath: "/dev/" + d.Name, Type: "partition", DevicePath: "/sys/class/block/" + d.Name, Offset: d.Offset,
-		SectorSize: sector, IOSize: sector, Name: d.Found, Label: d.Label, PartitionLabel: d.PartitionLabel,
+		SectorSize: sectorSize, IOSize: sectorSize, Name: d.ContentType, Label: d.Label, PartitionLabel: d.PartitionLabel,
 		PartitionIndex: d.PartitionIndex,
 	}
 	s.SetSize(d.Bytes)
@@ -125,8 +125,8 @@ func (d DiscoveredVolume) spec() block.DiscoveredVolumeSpec {
 	return s
 }
 
-// volume adds a volume's status and, when it is mounted, its mount.
-func (v View) volume(w *wanted, d Volume) {
+// addVolume adds a volume's status and, if it is mounted, its mount resources.
+func (v View) addVolume(w *desiredResources, d Volume) {
 	s := block.VolumeStatusSpec{
 		Phase: d.Phase, Type: d.Type, ParentID: d.Parent, Location: d.Location, MountLocation: d.Location,
 		ParentLocation: d.Disk, Filesystem: d.Filesystem, ErrorMessage: d.Error,
@@ -135,10 +135,10 @@ func (v View) volume(w *wanted, d Volume) {
 		s.SetSize(d.Bytes)
 	}
 
-	if d.Lock != nil {
+	if d.Encryption != nil {
 		s.EncryptionProvider, s.MountLocation = block.EncryptionProviderLUKS2, "/dev/dm-0"
-		s.ConfiguredEncryptionKeys, s.EncryptionFailedSyncs = slices.Compact(slices.Sorted(slices.Values(d.Lock.Kinds))), d.Lock.Failed
-		s.EncryptionLockedToState, s.EncryptionSlot = d.Lock.ToState, d.Lock.Slot
+		s.ConfiguredEncryptionKeys, s.EncryptionFailedSyncs = slices.Compact(slices.Sorted(slices.Values(d.Encryption.KeyKinds))), d.Encryption.FailedSyncs
+		s.EncryptionLockedToState, s.EncryptionSlot = d.Encryption.LockedToState, d.Encryption.Slot
 	}
 	if i := slices.IndexFunc(v.Discovered, func(p DiscoveredVolume) bool { return "/dev/"+p.Name == d.Location }); i >= 0 {
 		s.PartitionIndex, s.PartitionUUID = int(v.Discovered[i].PartitionIndex), v.Discovered[i].UUID
@@ -152,24 +152,24 @@ func (v View) volume(w *wanted, d Volume) {
 		s.MountSpec = mountSpec(d)
 	}
 
-	r := with(block.NewVolumeStatus(block.NamespaceName, d.ID), s)
-	system(r)
+	r := withSpec(block.NewVolumeStatus(block.NamespaceName, d.ID), s)
+	labelSystemVolume(r)
 	w.add("block.VolumeManagerController", r)
 	if d.Mount == "" || d.Phase != block.VolumePhaseReady {
 		return
 	}
 
 	request := block.MountRequestSpec{VolumeID: d.ID, ParentMountID: d.Parent, Requesters: []string{"sequencer"}, RequesterIDs: []string{d.ID}}
-	w.add("block.MountRequestController", with(block.NewMountRequest(block.NamespaceName, d.ID), request))
-	w.add("block.MountController", with(block.NewMountStatus(block.NamespaceName, d.ID), block.MountStatusSpec{
+	w.add("block.MountRequestController", withSpec(block.NewMountRequest(block.NamespaceName, d.ID), request))
+	w.add("block.MountController", withSpec(block.NewMountStatus(block.NamespaceName, d.ID), block.MountStatusSpec{
 		Spec: request, Source: s.MountLocation, Target: d.Mount, Filesystem: d.Filesystem, EncryptionProvider: s.EncryptionProvider,
 		ProjectQuotaSupport: d.ID == "EPHEMERAL",
 	}))
-	v.mounts(w, d)
+	v.addMountRequests(w, d)
 }
 
 func mountSpec(d Volume) block.MountSpec {
-	m := block.MountSpec{TargetPath: d.Mount, ParentID: d.Parent, SelinuxLabel: selinux(d.ID), FileMode: os.FileMode(0o700)}
+	m := block.MountSpec{TargetPath: d.Mount, ParentID: d.Parent, SelinuxLabel: selinuxLabel(d.ID), FileMode: os.FileMode(0o700)}
 	if d.Parent != "" {
 		m.TargetPath = path.Base(d.Mount)
 	}
@@ -186,7 +186,7 @@ func mountSpec(d Volume) block.MountSpec {
 	return m
 }
 
-func selinux(id string) string {
+func selinuxLabel(id string) string {
 	label := map[string]string{
 		"STATE": "system_state_t", "EPHEMERAL": "ephemeral_t", "/var/lib/cni": "cni_state_t",
 		"/var/lib/containerd": "containerd_state_t", "/var/lib/kubelet": "kubelet_state_t",
@@ -200,8 +200,8 @@ func selinux(id string) string {
 	return "system_u:object_r:" + label + ":s0"
 }
 
-// directories are the volumes that Talos keeps on EPHEMERAL (recorded list).
-func directories() []Volume {
+// directoryVolumes returns the directory volumes that Talos keeps on EPHEMERAL (recorded list).
+func directoryVolumes() []Volume {
 	var all []Volume
 	for _, id := range []string{
 		"/var/lib", "/var/lib/cni", "/var/lib/containerd", "/var/lib/kubelet", "/var/lib/kubelet/seccomp",
@@ -217,4 +217,4 @@ func directories() []Volume {
 	return all
 }
 
-func system(r resource.Resource) { r.Metadata().Labels().Set("talos.dev/system-volume", "") }
+func labelSystemVolume(r resource.Resource) { r.Metadata().Labels().Set("talos.dev/system-volume", "") }

@@ -12,42 +12,42 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/resources/secrets"
 )
 
-func (v View) cluster(w *wanted) {
+func (v View) addCluster(w *desiredResources) {
 	if v.NodeID != "" {
-		w.add("cluster.NodeIdentityController", with(cluster.NewIdentity(cluster.NamespaceName, cluster.LocalIdentity),
+		w.add("cluster.NodeIdentityController", withSpec(cluster.NewIdentity(cluster.NamespaceName, cluster.LocalIdentity),
 			cluster.IdentitySpec{NodeID: v.NodeID}))
 	}
 	if v.ClusterID != "" || v.ClusterName != "" {
-		w.add("cluster.InfoController", with(cluster.NewInfo(), cluster.InfoSpec{ClusterID: v.ClusterID, ClusterName: v.ClusterName}))
+		w.add("cluster.InfoController", withSpec(cluster.NewInfo(), cluster.InfoSpec{ClusterID: v.ClusterID, ClusterName: v.ClusterName}))
 	}
 
 	for _, m := range v.Members {
-		w.add(m.affiliateOwner(v.NodeID), with(cluster.NewAffiliate(cluster.NamespaceName, m.NodeID), cluster.AffiliateSpec{
+		w.add(m.affiliateOwner(v.NodeID), withSpec(cluster.NewAffiliate(cluster.NamespaceName, m.NodeID), cluster.AffiliateSpec{
 			NodeID: m.NodeID, Addresses: m.Addresses, Hostname: m.Hostname, Nodename: m.Nodename,
 			OperatingSystem: m.OperatingSystem, MachineType: m.Type, ControlPlane: m.controlPlane(),
 		}))
-		w.add("cluster.MemberController", with(cluster.NewMember(cluster.NamespaceName, m.id()), cluster.MemberSpec{
+		w.add("cluster.MemberController", withSpec(cluster.NewMember(cluster.NamespaceName, m.id()), cluster.MemberSpec{
 			NodeID: m.NodeID, Addresses: m.Addresses, Hostname: m.Hostname,
 			OperatingSystem: m.OperatingSystem, MachineType: m.Type, ControlPlane: m.controlPlane(),
 		}))
 	}
 
-	v.discovered(w)
-	v.secrets(w)
+	v.addDiscoveredEndpoints(w)
+	v.addCertSANs(w)
 	for _, p := range v.Peers {
 		state := kubespan.PeerStateDown
 		if p.Up {
 			state = kubespan.PeerStateUp
 		}
-		w.add("kubespan.ManagerController", with(kubespan.NewPeerStatus(kubespan.NamespaceName, p.PublicKey), kubespan.PeerStatusSpec{
+		w.add("kubespan.ManagerController", withSpec(kubespan.NewPeerStatus(kubespan.NamespaceName, p.PublicKey), kubespan.PeerStatusSpec{
 			Endpoint: p.Endpoint, Label: p.Label, State: state, LastHandshakeTime: p.Handshake, LastUsedEndpoint: p.Endpoint,
 			LastEndpointChange: p.Handshake,
 		}))
 	}
-	v.etcd(w)
+	v.addEtcd(w)
 }
 
-// id of a member: its node's name in Kubernetes, or its hostname while it has none.
+// id returns the member's Kubernetes node name, or its hostname until it has one.
 func (m Member) id() string {
 	if m.Nodename != "" {
 		return m.Nodename
@@ -73,13 +73,13 @@ func (m Member) controlPlane() *cluster.ControlPlane {
 	return &cluster.ControlPlane{APIServerPort: port}
 }
 
-// discovered are the control planes that discovery knows.
-func (v View) discovered(w *wanted) {
-	w.add("cluster.EndpointController", with(k8s.NewEndpoint(k8s.ControlPlaneNamespaceName, k8s.ControlPlaneDiscoveredEndpointsID),
-		k8s.EndpointSpec{Addresses: v.controlPlanes(), Hosts: []string{}}))
+// addDiscoveredEndpoints adds the control planes known through discovery.
+func (v View) addDiscoveredEndpoints(w *desiredResources) {
+	w.add("cluster.EndpointController", withSpec(k8s.NewEndpoint(k8s.ControlPlaneNamespaceName, k8s.ControlPlaneDiscoveredEndpointsID),
+		k8s.EndpointSpec{Addresses: v.controlPlaneAddrs(), Hosts: []string{}}))
 }
 
-func (v View) controlPlanes() []netip.Addr {
+func (v View) controlPlaneAddrs() []netip.Addr {
 	all := []netip.Addr{}
 	for _, m := range v.Members {
 		if m.Type.IsControlPlane() {
@@ -89,46 +89,46 @@ func (v View) controlPlanes() []netip.Addr {
 	return all
 }
 
-func (v View) secrets(w *wanted) {
+func (v View) addCertSANs(w *desiredResources) {
 	if v.Hostname == "" {
 		return
 	}
 	add := func(owner, id, fqdn string, more ...netip.Addr) {
-		w.add(owner, with(secrets.NewCertSAN(secrets.NamespaceName, id), secrets.CertSANSpec{
-			IPs: append(v.bare(), more...), DNSNames: []string{v.Hostname}, FQDN: fqdn,
+		w.add(owner, withSpec(secrets.NewCertSAN(secrets.NamespaceName, id), secrets.CertSANSpec{
+			IPs: append(v.globalAddrs(), more...), DNSNames: []string{v.Hostname}, FQDN: fqdn,
 		}))
 	}
 	local := netip.MustParseAddr("127.0.0.1")
 	add("secrets.MaintenanceCertSANsController", secrets.CertSANMaintenanceID, "maintenance-service.talos.dev", local, netip.IPv6Loopback())
-	if v.configured() {
+	if v.isConfigured() {
 		add("secrets.APICertSANsController", secrets.CertSANAPIID, v.Hostname, local)
 	}
-	if v.configured() && v.Type.IsControlPlane() {
-		names := []string{"kubernetes", "kubernetes.default", "kubernetes.default.svc", "kubernetes.default.svc." + v.domain(), "localhost", v.Hostname}
-		w.add("secrets.KubernetesCertSANsController", with(secrets.NewCertSAN(secrets.NamespaceName, secrets.CertSANKubernetesID),
-			secrets.CertSANSpec{IPs: append(v.bare(), local), DNSNames: names}))
+	if v.isConfigured() && v.Type.IsControlPlane() {
+		names := []string{"kubernetes", "kubernetes.default", "kubernetes.default.svc", "kubernetes.default.svc." + v.clusterDomain(), "localhost", v.Hostname}
+		w.add("secrets.KubernetesCertSANsController", withSpec(secrets.NewCertSAN(secrets.NamespaceName, secrets.CertSANKubernetesID),
+			secrets.CertSANSpec{IPs: append(v.globalAddrs(), local), DNSNames: names}))
 	}
 }
 
-func (v View) etcd(w *wanted) {
-	if v.Type != machine.TypeControlPlane && v.Type != machine.TypeInit || !v.configured() {
+func (v View) addEtcd(w *desiredResources) {
+	if v.Type != machine.TypeControlPlane && v.Type != machine.TypeInit || !v.isConfigured() {
 		return
 	}
-	w.add("etcd.PKIController", with(etcd.NewPKIStatus(etcd.NamespaceName, etcd.PKIID), etcd.PKIStatusSpec{Ready: true, Version: "1"}))
+	w.add("etcd.PKIController", withSpec(etcd.NewPKIStatus(etcd.NamespaceName, etcd.PKIID), etcd.PKIStatusSpec{Ready: true, Version: "1"}))
 	image := ""
 	if c := v.Running.Cluster(); c != nil {
 		image = c.Etcd().Image()
 	}
-	w.add("etcd.ConfigController", with(etcd.NewConfig(etcd.NamespaceName, etcd.ConfigID), etcd.ConfigSpec{
+	w.add("etcd.ConfigController", withSpec(etcd.NewConfig(etcd.NamespaceName, etcd.ConfigID), etcd.ConfigSpec{
 		AdvertiseExcludeSubnets: []string{}, ListenExcludeSubnets: []string{}, Image: image, ExtraArgs: map[string]etcd.ArgValues{},
 	}))
 	anywhere := []netip.Addr{netip.IPv4Unspecified()}
-	w.add("etcd.SpecController", with(etcd.NewSpec(etcd.NamespaceName, etcd.SpecID), etcd.SpecSpec{
-		Name: v.Hostname, AdvertisedAddresses: v.bare(), ListenPeerAddresses: anywhere, ListenClientAddresses: anywhere,
+	w.add("etcd.SpecController", withSpec(etcd.NewSpec(etcd.NamespaceName, etcd.SpecID), etcd.SpecSpec{
+		Name: v.Hostname, AdvertisedAddresses: v.globalAddrs(), ListenPeerAddresses: anywhere, ListenClientAddresses: anywhere,
 		Image: image, ExtraArgs: map[string]etcd.ArgValues{},
 	}))
 	if v.EtcdMember != 0 {
-		w.add("etcd.MemberController", with(etcd.NewMember(etcd.NamespaceName, etcd.LocalMemberID),
+		w.add("etcd.MemberController", withSpec(etcd.NewMember(etcd.NamespaceName, etcd.LocalMemberID),
 			etcd.MemberSpec{MemberID: fmt.Sprintf("%016x", v.EtcdMember)}))
 	}
 }

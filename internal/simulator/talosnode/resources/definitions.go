@@ -31,9 +31,9 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/resources/v1alpha1"
 )
 
-// built are the definitions as resources. They are the same in every store, and finding the singular of every
-// type's name, which is how aliases come about, takes far longer than a simulated node takes to boot.
-var built = sync.OnceValues(func() ([]*meta.ResourceDefinition, error) {
+// cachedDefinitions builds the resource definitions once for all stores. Deriving the aliases from each type's name takes far
+// longer than a simulated node takes to boot.
+var cachedDefinitions = sync.OnceValues(func() ([]*meta.ResourceDefinition, error) {
 	var all []*meta.ResourceDefinition
 	for _, d := range definitions() {
 		r, err := meta.NewResourceDefinition(d.ResourceDefinition())
@@ -45,9 +45,9 @@ var built = sync.OnceValues(func() ([]*meta.ResourceDefinition, error) {
 	return all, nil
 })
 
-// define registers every namespace and every type of the machinery, as the runtime's registries do: talosctl finds
-// types, their aliases and their columns by asking the node for its definitions.
-func define(ctx context.Context, s state.State) error {
+// registerDefinitions registers every namespace and type of the machinery, like the runtime's registries. talosctl queries them
+// to find types, aliases and columns.
+func registerDefinitions(ctx context.Context, s state.State) error {
 	names := registry.NewNamespaceRegistry(s)
 	if err := names.RegisterDefault(ctx); err != nil {
 		return err
@@ -57,7 +57,7 @@ func define(ctx context.Context, s state.State) error {
 			return fmt.Errorf("namespace %s: %w", n, err)
 		}
 	}
-	all, err := built()
+	all, err := cachedDefinitions()
 	if err != nil {
 		return err
 	}

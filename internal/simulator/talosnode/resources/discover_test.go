@@ -15,7 +15,7 @@ import (
 func TestVolumesAreReadFromTheDisks(t *testing.T) {
 	w := world.New(world.Options{})
 	t.Cleanup(w.Close)
-	s, v := newStore(t), maintenance(w)
+	s, v := newStore(t), maintenanceView(w)
 	disk := v.Machine.Disk("nvme0n1")
 	v.Volumes, v.Discovered = nil, nil
 
@@ -36,7 +36,7 @@ func TestVolumesAreReadFromTheDisks(t *testing.T) {
 	if err := world.EnsureState(disk, true); err != nil {
 		t.Fatal(err)
 	}
-	up := running(t, w, false)
+	up := runningView(t, w, false)
 	up.Machine, up.Volumes, up.Discovered = v.Machine, nil, nil
 	apply(t, s, up)
 	expectVolumes(t, s, "the node runs", map[string]block.VolumePhase{

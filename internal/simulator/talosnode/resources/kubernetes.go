@@ -10,44 +10,43 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/resources/secrets"
 )
 
-const staticPods = "http://127.0.0.1:41245" // where the kubelet asks for static pods; the port is a random one
+const staticPodsURL = "http://127.0.0.1:41245" // the kubelet's source of static pods; the port is arbitrary
 
-// kubernetes are the resources of a node with a complete config: what the kubelet is told, what it says, and on
-// control planes the static pods.
-func (v View) kubernetes(w *wanted) {
+// addKubernetes adds the resources of a configured node: the kubelet's settings and status and, on a control plane, the static pods.
+func (v View) addKubernetes(w *desiredResources) {
 	w.add("k8s.StaticPodServerController",
-		with(k8s.NewStaticPodServerStatus(k8s.NamespaceName, k8s.StaticPodServerStatusResourceID), k8s.StaticPodServerStatusSpec{URL: staticPods}))
-	if !v.configured() {
+		withSpec(k8s.NewStaticPodServerStatus(k8s.NamespaceName, k8s.StaticPodServerStatusResourceID), k8s.StaticPodServerStatusSpec{URL: staticPodsURL}))
+	if !v.isConfigured() {
 		return
 	}
-	v.kubelet(w)
-	v.endpoints(w)
-	v.node(w)
+	v.addKubelet(w)
+	v.addEndpoints(w)
+	v.addNode(w)
 	if v.Type.IsControlPlane() {
-		v.controlPlane(w)
+		v.addControlPlane(w)
 	}
 }
 
-func (v View) kubelet(w *wanted) {
+func (v View) addKubelet(w *desiredResources) {
 	c := v.Running.K8sKubeletConfig()
 	if v.Nodename == "" || c == nil {
 		return
 	}
-	w.add("k8s.NodenameController", with(k8s.NewNodename(k8s.NamespaceName, k8s.NodenameID),
+	w.add("k8s.NodenameController", withSpec(k8s.NewNodename(k8s.NamespaceName, k8s.NodenameID),
 		k8s.NodenameSpec{Nodename: v.Nodename, HostnameVersion: "1"}))
-	pods, services := v.subnets()
-	w.add("k8s.NodeIPConfigController", with(k8s.NewNodeIPConfig(k8s.NamespaceName, k8s.KubeletID),
+	pods, services := v.kubeSubnets()
+	w.add("k8s.NodeIPConfigController", withSpec(k8s.NewNodeIPConfig(k8s.NamespaceName, k8s.KubeletID),
 		k8s.NodeIPConfigSpec{ValidSubnets: []string{"0.0.0.0/0"}, ExcludeSubnets: append(pods, services...)}))
-	w.add("k8s.NodeIPController", with(k8s.NewNodeIP(k8s.NamespaceName, k8s.KubeletID), k8s.NodeIPSpec{Addresses: first(v.bare())}))
-	w.add("k8s.KubeletConfigController", with(k8s.NewKubeletConfig(k8s.NamespaceName, k8s.KubeletID), k8s.KubeletConfigSpec{
-		Image: c.Image(), ClusterDNS: filled(c.ClusterDNS()), ClusterDomain: v.domain(), ExtraConfig: c.ExtraConfig(),
+	w.add("k8s.NodeIPController", withSpec(k8s.NewNodeIP(k8s.NamespaceName, k8s.KubeletID), k8s.NodeIPSpec{Addresses: firstAddrOnly(v.globalAddrs())}))
+	w.add("k8s.KubeletConfigController", withSpec(k8s.NewKubeletConfig(k8s.NamespaceName, k8s.KubeletID), k8s.KubeletConfigSpec{
+		Image: c.Image(), ClusterDNS: nonNil(c.ClusterDNS()), ClusterDomain: v.clusterDomain(), ExtraConfig: c.ExtraConfig(),
 		DefaultRuntimeSeccompEnabled: c.DefaultRuntimeSeccompProfileEnabled(),
-		DisableManifestsDirectory:    c.DisableManifestsDirectory(), StaticPodListURL: staticPods,
+		DisableManifestsDirectory:    c.DisableManifestsDirectory(), StaticPodListURL: staticPodsURL,
 	}))
 	if v.NoKubeletSpec {
 		return
 	}
-	w.add("k8s.KubeletSpecController", with(k8s.NewKubeletSpec(k8s.NamespaceName, k8s.KubeletID), k8s.KubeletSpecSpec{
+	w.add("k8s.KubeletSpecController", withSpec(k8s.NewKubeletSpec(k8s.NamespaceName, k8s.KubeletID), k8s.KubeletSpecSpec{
 		Image: c.Image(), ExpectedNodename: v.Nodename,
 		Args: []string{
 			"--bootstrap-kubeconfig=/etc/kubernetes/bootstrap-kubeconfig", "--cert-dir=/var/lib/kubelet/pki",
@@ -59,8 +58,7 @@ func (v View) kubelet(w *wanted) {
 	w.add("", k8s.NewKubeletLifecycle(k8s.NamespaceName, k8s.KubeletLifecycleID))
 }
 
-// subnets of pods and services.
-func (v View) subnets() (pods, services []string) {
+func (v View) kubeSubnets() (pods, services []string) {
 	pods, services = []string{}, []string{}
 	n := v.Running.K8sNetworkConfig()
 	if n == nil {
@@ -75,18 +73,18 @@ func (v View) subnets() (pods, services []string) {
 	return pods, services
 }
 
-func (v View) domain() string {
+func (v View) clusterDomain() string {
 	if n := v.Running.K8sNetworkConfig(); n != nil {
 		return n.DNSDomain()
 	}
 	return ""
 }
 
-func first(all []netip.Addr) []netip.Addr { return all[:min(1, len(all))] }
+func firstAddrOnly(all []netip.Addr) []netip.Addr { return all[:min(1, len(all))] }
 
-// endpoints are where the API server is: by the config, by Kubernetes once the node can ask it, and what KubePrism
-// makes of both.
-func (v View) endpoints(w *wanted) {
+// addEndpoints adds the API server endpoints: from the config, from Kubernetes once the node is registered, and KubePrism's
+// combination of both.
+func (v View) addEndpoints(w *desiredResources) {
 	c := v.Running.K8sClusterConfig()
 	if c == nil || c.ClusterEndpoint() == nil {
 		return
@@ -100,10 +98,10 @@ func (v View) endpoints(w *wanted) {
 	}
 
 	w.add("k8s.StaticEndpointController",
-		with(k8s.NewEndpoint(k8s.ControlPlaneNamespaceName, k8s.ControlPlaneKubernetesEndpointsID), static))
+		withSpec(k8s.NewEndpoint(k8s.ControlPlaneNamespaceName, k8s.ControlPlaneKubernetesEndpointsID), static))
 	if v.Node != nil {
-		w.add("k8s.EndpointController", with(k8s.NewEndpoint(k8s.ControlPlaneNamespaceName, k8s.ControlPlaneAPIServerEndpointsID),
-			k8s.EndpointSpec{Addresses: v.controlPlanes(), Hosts: []string{}}))
+		w.add("k8s.EndpointController", withSpec(k8s.NewEndpoint(k8s.ControlPlaneNamespaceName, k8s.ControlPlaneAPIServerEndpointsID),
+			k8s.EndpointSpec{Addresses: v.controlPlaneAddrs(), Hosts: []string{}}))
 	}
 
 	prism := v.Running.K8sKubePrismConfig()
@@ -115,24 +113,24 @@ func (v View) endpoints(w *wanted) {
 	if v.Type.IsControlPlane() {
 		all = append(all, k8s.KubePrismEndpoint{Host: "localhost", Port: 6443})
 	}
-	for _, a := range v.controlPlanes() {
+	for _, a := range v.controlPlaneAddrs() {
 		all = append(all, k8s.KubePrismEndpoint{Host: a.String(), Port: 6443})
 	}
 
-	w.add("k8s.KubePrismEndpointsController", with(k8s.NewKubePrismEndpoints(k8s.NamespaceName, k8s.KubePrismEndpointsID),
+	w.add("k8s.KubePrismEndpointsController", withSpec(k8s.NewKubePrismEndpoints(k8s.NamespaceName, k8s.KubePrismEndpointsID),
 		k8s.KubePrismEndpointsSpec{Endpoints: all}))
-	w.add("k8s.KubePrismConfigController", with(k8s.NewKubePrismConfig(k8s.NamespaceName, k8s.KubePrismConfigID),
+	w.add("k8s.KubePrismConfigController", withSpec(k8s.NewKubePrismConfig(k8s.NamespaceName, k8s.KubePrismConfigID),
 		k8s.KubePrismConfigSpec{Host: "127.0.0.1", Port: prism.Port(), Endpoints: all}))
-	w.add("k8s.KubePrismController", with(k8s.NewKubePrismStatuses(k8s.NamespaceName, k8s.KubePrismStatusesID),
+	w.add("k8s.KubePrismController", withSpec(k8s.NewKubePrismStatuses(k8s.NamespaceName, k8s.KubePrismStatusesID),
 		k8s.KubePrismStatusesSpec{Host: "127.0.0.1:7445", Healthy: v.Node != nil}))
 }
 
-// node is what Kubernetes says and what the config wants it to say.
-func (v View) node(w *wanted) {
+// addNode adds the Node's status and the labels, taints and annotations that the config requests.
+func (v View) addNode(w *desiredResources) {
 	if n := v.Node; n != nil && v.Nodename != "" {
-		w.add("k8s.NodeStatusController", with(k8s.NewNodeStatus(k8s.NamespaceName, v.Nodename), k8s.NodeStatusSpec{
+		w.add("k8s.NodeStatusController", withSpec(k8s.NewNodeStatus(k8s.NamespaceName, v.Nodename), k8s.NodeStatusSpec{
 			Nodename: v.Nodename, NodeReady: n.Ready, Unschedulable: n.Unschedulable, Labels: n.Labels,
-			Annotations: n.Annotations, PodCIDRs: filled(n.PodCIDRs),
+			Annotations: n.Annotations, PodCIDRs: nonNil(n.PodCIDRs),
 		}))
 	}
 
@@ -149,7 +147,7 @@ func (v View) node(w *wanted) {
 		labels["node-role.kubernetes.io/control-plane"] = ""
 	}
 	for key, value := range labels {
-		w.add("k8s.NodeLabelSpecController", with(k8s.NewNodeLabelSpec(key), k8s.NodeLabelSpecSpec{Key: key, Value: value}))
+		w.add("k8s.NodeLabelSpecController", withSpec(k8s.NewNodeLabelSpec(key), k8s.NodeLabelSpecSpec{Key: key, Value: value}))
 	}
 
 	for key, taint := range c.Taints() {
@@ -157,85 +155,84 @@ func (v View) node(w *wanted) {
 		if !found {
 			value, effect = "", taint
 		}
-		w.add("k8s.NodeTaintSpecController", with(k8s.NewNodeTaintSpec(key), k8s.NodeTaintSpecSpec{Key: key, Value: value, Effect: effect}))
+		w.add("k8s.NodeTaintSpecController", withSpec(k8s.NewNodeTaintSpec(key), k8s.NodeTaintSpecSpec{Key: key, Value: value, Effect: effect}))
 	}
 
 	for key, value := range c.Annotations() {
 		w.add("k8s.NodeAnnotationSpecController",
-			with(k8s.NewNodeAnnotationSpec(key), k8s.NodeAnnotationSpecSpec{Key: key, Value: value}))
+			withSpec(k8s.NewNodeAnnotationSpec(key), k8s.NodeAnnotationSpecSpec{Key: key, Value: value}))
 	}
 }
 
-// controlPlane is what only a control plane has.
-func (v View) controlPlane(w *wanted) {
+func (v View) addControlPlane(w *desiredResources) {
 	w.add("k8s.RenderConfigsStaticPodController",
-		with(k8s.NewConfigStatus(k8s.ControlPlaneNamespaceName, k8s.ConfigStatusStaticPodID), k8s.ConfigStatusSpec{Ready: true, Version: "1111"}))
+		withSpec(k8s.NewConfigStatus(k8s.ControlPlaneNamespaceName, k8s.ConfigStatusStaticPodID), k8s.ConfigStatusSpec{Ready: true, Version: "1111"}))
 	w.add("k8s.RenderSecretsStaticPodController",
-		with(k8s.NewSecretsStatus(k8s.ControlPlaneNamespaceName, k8s.StaticPodSecretsStaticPodID), k8s.SecretsStatusSpec{Ready: true, Version: strconv.Itoa(max(v.Credentials.Version, 1))}))
-	if made := v.Credentials; made.Manager != "" {
-		w.add("secrets.KubernetesController", with(secrets.NewKubernetes(), secrets.KubernetesCertsSpec{ControllerManagerKubeconfig: made.Manager}))
+		withSpec(k8s.NewSecretsStatus(k8s.ControlPlaneNamespaceName, k8s.StaticPodSecretsStaticPodID), k8s.SecretsStatusSpec{Ready: true, Version: strconv.Itoa(max(v.Credentials.Version, 1))}))
+	if made := v.Credentials; made.ControllerManagerKubeconfig != "" {
+		w.add("secrets.KubernetesController", withSpec(secrets.NewKubernetes(), secrets.KubernetesCertsSpec{ControllerManagerKubeconfig: made.ControllerManagerKubeconfig}))
 	}
-	v.components(w)
-	v.manifests(w)
+	v.addComponentConfigs(w)
+	v.addManifests(w)
 	for _, p := range v.StaticPods {
-		w.add("k8s.ControlPlaneStaticPodController", with(k8s.NewStaticPod(k8s.NamespaceName, p.Name), k8s.StaticPodSpec{Pod: p.pod()}))
+		w.add("k8s.ControlPlaneStaticPodController", withSpec(k8s.NewStaticPod(k8s.NamespaceName, p.Name), k8s.StaticPodSpec{Pod: p.manifest()}))
 		if p.Running {
-			w.add("k8s.KubeletStaticPodController", with(k8s.NewStaticPodStatus(k8s.NamespaceName, "kube-system/"+p.Name+"-"+v.Nodename),
-				k8s.StaticPodStatusSpec{PodStatus: p.status(first(v.bare()))}))
+			w.add("k8s.KubeletStaticPodController", withSpec(k8s.NewStaticPodStatus(k8s.NamespaceName, "kube-system/"+p.Name+"-"+v.Nodename),
+				k8s.StaticPodStatusSpec{PodStatus: p.status(firstAddrOnly(v.globalAddrs()))}))
 		}
 	}
 	if v.Node != nil {
-		w.add("k8s.ManifestApplyController", with(k8s.NewManifestStatus(k8s.ControlPlaneNamespaceName), k8s.ManifestStatusSpec{ManifestsApplied: []string{
+		w.add("k8s.ManifestApplyController", withSpec(k8s.NewManifestStatus(k8s.ControlPlaneNamespaceName), k8s.ManifestStatusSpec{ManifestsApplied: []string{
 			"00-kubelet-bootstrapping-token", "01-csr-approver-role-binding", "01-csr-node-bootstrap", "01-csr-renewal-role-binding",
 			"11-kube-config-in-cluster", "11-talos-node-rbac-template",
 		}}))
 	}
 }
 
-// components are the settings of the three static pods, whose images a Kubernetes upgrade waits for.
-func (v View) components(w *wanted) {
+// addComponentConfigs adds the settings of the three static pods. A Kubernetes upgrade waits for their images to change.
+func (v View) addComponentConfigs(w *desiredResources) {
 	none := map[string]k8s.ArgValues{}
 	volumes, env := []k8s.ExtraVolume{}, map[string]string{}
 	resources := k8s.Resources{Requests: map[string]string{"cpu": "", "memory": ""}, Limits: map[string]string{}}
-	pods, services := v.subnets()
+	pods, services := v.kubeSubnets()
 	if c := v.Running.K8sAPIServerConfig(); c != nil {
-		w.add("k8s.ControlPlaneAPIServerController", with(k8s.NewAPIServerConfig(k8s.APIServerConfigID), k8s.APIServerConfigSpec{
+		w.add("k8s.ControlPlaneAPIServerController", withSpec(k8s.NewAPIServerConfig(k8s.APIServerConfigID), k8s.APIServerConfigSpec{
 			Image: c.Image(), LocalPort: c.APIPort(), EtcdServers: []string{"https://127.0.0.1:2379"}, AdvertisedAddress: "$(POD_IP)",
-			ControlPlaneEndpoint: v.endpoint(), ServiceCIDRs: services, ExtraArgs: none, ExtraVolumes: volumes,
+			ControlPlaneEndpoint: v.clusterEndpoint(), ServiceCIDRs: services, ExtraArgs: none, ExtraVolumes: volumes,
 			EnvironmentVariables: env, Resources: resources,
 		}))
 	}
 
 	if c := v.Running.K8sControllerManagerConfig(); c != nil {
-		w.add("k8s.ControlPlaneControllerManagerController", with(k8s.NewControllerManagerConfig(k8s.ControllerManagerConfigID), k8s.ControllerManagerConfigSpec{
+		w.add("k8s.ControlPlaneControllerManagerController", withSpec(k8s.NewControllerManagerConfig(k8s.ControllerManagerConfigID), k8s.ControllerManagerConfigSpec{
 			Enabled: c.Enabled(), Image: c.Image(), PodCIDRs: pods, ServiceCIDRs: services,
 			ExtraArgs: none, ExtraVolumes: volumes, EnvironmentVariables: env, Resources: resources,
 		}))
 	}
 
 	if c := v.Running.K8sSchedulerConfig(); c != nil {
-		w.add("k8s.ControlPlaneSchedulerController", with(k8s.NewSchedulerConfig(k8s.SchedulerConfigID), k8s.SchedulerConfigSpec{
+		w.add("k8s.ControlPlaneSchedulerController", withSpec(k8s.NewSchedulerConfig(k8s.SchedulerConfigID), k8s.SchedulerConfigSpec{
 			Enabled: c.Enabled(), Image: c.Image(), ExtraArgs: none, ExtraVolumes: volumes, EnvironmentVariables: env,
 			Resources: resources, Config: map[string]any{},
 		}))
 	}
 }
 
-func (v View) endpoint() string {
+func (v View) clusterEndpoint() string {
 	if c := v.Running.K8sClusterConfig(); c != nil && c.ClusterEndpoint() != nil {
 		return c.ClusterEndpoint().String()
 	}
 	return ""
 }
 
-// pod is the static pod's manifest, without what only the kubelet reads.
-func (p StaticPod) pod() map[string]any {
+// manifest returns the static pod's manifest, without the fields that only the kubelet reads.
+func (p StaticPod) manifest() map[string]any {
 	_, version, _ := strings.Cut(p.Image, ":v")
 	return map[string]any{
 		"apiVersion": "v1", "kind": "Pod",
 		"metadata": map[string]any{
 			"name": p.Name, "namespace": "kube-system",
-			"annotations": map[string]any{"talos.dev/config-version": "1", "talos.dev/secrets-version": strconv.Itoa(max(p.Credentials, 1))},
+			"annotations": map[string]any{"talos.dev/config-version": "1", "talos.dev/secrets-version": strconv.Itoa(max(p.SecretsVersion, 1))},
 			"labels": map[string]any{
 				"app.kubernetes.io/component": "control-plane", "app.kubernetes.io/managed-by": "Talos",
 				"app.kubernetes.io/name": p.Name, "app.kubernetes.io/version": version,
@@ -250,7 +247,7 @@ func (p StaticPod) pod() map[string]any {
 	}
 }
 
-// status is what the kubelet says of the pod.
+// status returns the pod's status as the kubelet reports it.
 func (p StaticPod) status(addresses []netip.Addr) map[string]any {
 	since := p.Since.UTC().Format(time.RFC3339)
 	ready := "False"
@@ -262,7 +259,7 @@ func (p StaticPod) status(addresses []netip.Addr) map[string]any {
 		return map[string]any{"type": kind, "status": status, "lastProbeTime": nil, "lastTransitionTime": since}
 	}
 	state := map[string]any{"running": map[string]any{"startedAt": since}}
-	if reason, message, waits := strings.Cut(p.Why, ": "); waits {
+	if reason, message, waits := strings.Cut(p.WaitReason, ": "); waits {
 		state = map[string]any{"waiting": map[string]any{"reason": reason, "message": message}}
 	}
 	s := map[string]any{

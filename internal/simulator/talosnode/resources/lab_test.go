@@ -20,11 +20,11 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-func admin(context.Context) role.Set { return role.MakeSet(role.Admin) }
+func adminRoles(context.Context) role.Set { return role.MakeSet(role.Admin) }
 
 func newStore(t *testing.T) *resources.Store {
 	t.Helper()
-	s, err := resources.New(admin)
+	s, err := resources.New(adminRoles)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,7 +38,7 @@ func apply(t *testing.T, s *resources.Store, v resources.View) {
 	}
 }
 
-const controlPlane = `version: v1alpha1
+const controlPlaneConfig = `version: v1alpha1
 machine:
   type: controlplane
   kubelet:
@@ -72,7 +72,7 @@ cluster:
     image: registry.k8s.io/kube-scheduler:v1.36.3
 `
 
-func load(t *testing.T, text string) config.Provider {
+func loadConfig(t *testing.T, text string) config.Provider {
 	t.Helper()
 	p, err := configloader.NewFromBytes([]byte(text))
 	if err != nil {
@@ -81,8 +81,8 @@ func load(t *testing.T, text string) config.Provider {
 	return p
 }
 
-// maintenance is the recorded node in maintenance, on a machine of metal.
-func maintenance(w *world.World) resources.View {
+// maintenanceView describes the recorded node in maintenance mode, on a metal machine.
+func maintenanceView(w *world.World) resources.View {
 	return resources.View{
 		Version: "v1.13.9", Platform: resources.Platform{Name: "hcloud", Hostname: "n1", InstanceType: "cx23"}, Cmdline: "talos.platform=metal", Booted: time.Now(),
 		Machine: w.AddMachine(world.Spec{Kind: world.Dedicated, Number: 1, UUID: "8f0f1b5c-7b1e-4c8e-9b7d-0d3c6f3f1c11", Disks: []*world.Disk{
@@ -103,12 +103,12 @@ func maintenance(w *world.World) resources.View {
 	}
 }
 
-// running is the recorded control plane, or with worker the recorded worker, installed on a disk.
-func running(t *testing.T, w *world.World, worker bool) resources.View {
+// runningView describes the recorded control plane or worker, installed on a disk.
+func runningView(t *testing.T, w *world.World, worker bool) resources.View {
 	t.Helper()
-	v := maintenance(w)
+	v := maintenanceView(w)
 	v.Stage, v.Maintenance, v.Type = runtime.MachineStageRunning, false, machine.TypeControlPlane
-	text := controlPlane
+	text := controlPlaneConfig
 	name, etcd := "n1", uint64(0xc3d3020cf75b8728)
 	pods := []resources.StaticPod{}
 	for _, p := range []string{"kube-apiserver", "kube-controller-manager", "kube-scheduler"} {
@@ -118,7 +118,7 @@ func running(t *testing.T, w *world.World, worker bool) resources.View {
 	more := []resources.Service{{ID: "cri", Healthy: true, PID: 142}, {ID: "kubelet", Healthy: true, PID: 246}}
 	if worker {
 		v.Type, name, etcd, pods = machine.TypeWorker, "n4", 0, nil
-		text = strings.Split(strings.Replace(controlPlane, "controlplane", "worker", 1), "  apiServer:")[0]
+		text = strings.Split(strings.Replace(controlPlaneConfig, "controlplane", "worker", 1), "  apiServer:")[0]
 		text = strings.Replace(text, "  nodeLabels:\n    node.kubernetes.io/exclude-from-external-load-balancers: \"\"\n", "", 1)
 		v.Network.Addresses[0].Prefix = netip.MustParsePrefix("10.5.0.5/24")
 		v.NodeID = "7Z0KueftA5mZsp39URGtkrk43YWWPeoChOGqSpFAE2eC"
@@ -127,7 +127,7 @@ func running(t *testing.T, w *world.World, worker bool) resources.View {
 	}
 
 	v.Hostname, v.Nodename, v.EtcdMember, v.StaticPods = name, name, etcd, pods
-	v.Running, v.Persistent = load(t, text), load(t, text)
+	v.Running, v.Persistent = loadConfig(t, text), loadConfig(t, text)
 	v.Services = append(v.Services, more...)
 	v.ClusterID, v.ClusterName = "piJ47WlWbIREPhISXkHpkHEQ0mzQbgHhVzXkazqoe20=", "t1"
 	v.Members = []resources.Member{
@@ -141,8 +141,8 @@ func running(t *testing.T, w *world.World, worker bool) resources.View {
 	}, Annotations: map[string]string{"node.alpha.kubernetes.io/ttl": "0", "volumes.kubernetes.io/controller-managed-attach-detach": "true"}}
 	v.SystemDisk, v.Meta = "nvme0n1", map[uint8]string{10: "value"}
 	v.Discovered = []resources.DiscoveredVolume{
-		{Name: "nvme0n1", Bytes: 512 << 30, Found: "gpt", UUID: "0b1c"},
-		{Name: "nvme0n1p6", Disk: "nvme0n1", Bytes: 500 << 30, Found: "xfs", Label: "EPHEMERAL", PartitionLabel: "EPHEMERAL", PartitionIndex: 6, UUID: "5c4d"},
+		{Name: "nvme0n1", Bytes: 512 << 30, ContentType: "gpt", UUID: "0b1c"},
+		{Name: "nvme0n1p6", Disk: "nvme0n1", Bytes: 500 << 30, ContentType: "xfs", Label: "EPHEMERAL", PartitionLabel: "EPHEMERAL", PartitionIndex: 6, UUID: "5c4d"},
 	}
 	v.Volumes = []resources.Volume{
 		{ID: "META", Type: block.VolumeTypePartition, Phase: block.VolumePhaseReady, Location: "/dev/nvme0n1p4", Disk: "/dev/nvme0n1", Bytes: 1 << 20},
@@ -154,8 +154,8 @@ func running(t *testing.T, w *world.World, worker bool) resources.View {
 	return v
 }
 
-// recorded is a type with some of its resources on a real node.
-type recorded struct {
+// recordedType is a resource type with some of its resources on a real node.
+type recordedType struct {
 	Type  string
 	Count int
 	Items []struct {
@@ -164,15 +164,15 @@ type recorded struct {
 	}
 }
 
-func recording(t *testing.T, name string) []recorded {
+func readRecording(t *testing.T, name string) []recordedType {
 	t.Helper()
 	b, err := os.ReadFile(name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var all []recorded
+	var all []recordedType
 	for _, line := range strings.Split(strings.TrimSpace(string(b)), "\n")[1:] {
-		var r recorded
+		var r recordedType
 		if err := json.Unmarshal([]byte(line), &r); err != nil {
 			t.Fatal(err)
 		}

@@ -2,21 +2,21 @@ package resources
 
 import "github.com/siderolabs/talos/pkg/machinery/resources/k8s"
 
-// manifests are the objects that Talos makes from the config, as far as anybody changes them later. It creates those that are missing, and leaves
-// those that exist.
-func (v View) manifests(w *wanted) {
+// addManifests adds Talos' bootstrap manifests, limited to those changed by later upgrades. Talos creates missing objects and
+// leaves existing ones alone.
+func (v View) addManifests(w *desiredResources) {
 	if c := v.Running.K8sFlannelCNIConfig(); c != nil {
-		w.add("k8s.ManifestController", with(k8s.NewManifest(k8s.ControlPlaneNamespaceName, "05-flannel"), workload("DaemonSet", "kube-flannel", "ghcr.io/siderolabs/flannel:v0.28.4")))
+		w.add("k8s.ManifestController", withSpec(k8s.NewManifest(k8s.ControlPlaneNamespaceName, "05-flannel"), workloadManifest("DaemonSet", "kube-flannel", "ghcr.io/siderolabs/flannel:v0.28.4")))
 	}
 	if c := v.Running.K8sProxyConfig(); c != nil && c.Enabled() {
-		w.add("k8s.ManifestController", with(k8s.NewManifest(k8s.ControlPlaneNamespaceName, "10-kube-proxy"), workload("DaemonSet", "kube-proxy", c.Image())))
+		w.add("k8s.ManifestController", withSpec(k8s.NewManifest(k8s.ControlPlaneNamespaceName, "10-kube-proxy"), workloadManifest("DaemonSet", "kube-proxy", c.Image())))
 	}
 	if c := v.Running.K8sCoreDNSConfig(); c != nil && c.Enabled() {
-		w.add("k8s.ManifestController", with(k8s.NewManifest(k8s.ControlPlaneNamespaceName, "11-core-dns"), workload("Deployment", "coredns", c.Image())))
+		w.add("k8s.ManifestController", withSpec(k8s.NewManifest(k8s.ControlPlaneNamespaceName, "11-core-dns"), workloadManifest("Deployment", "coredns", c.Image())))
 	}
 }
 
-func workload(kind, name, image string) k8s.ManifestSpec {
+func workloadManifest(kind, name, image string) k8s.ManifestSpec {
 	return k8s.ManifestSpec{Items: []k8s.SingleManifest{{Object: map[string]any{
 		"apiVersion": "apps/v1", "kind": kind, "metadata": map[string]any{"namespace": "kube-system", "name": name},
 		"spec": map[string]any{"template": map[string]any{"spec": map[string]any{"containers": []any{map[string]any{"name": name, "image": image}}}}},

@@ -10,46 +10,46 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/resources/runtime"
 )
 
-// loopback is the index of lo; the first real link is the next.
-const loopback = 1
+// loopbackIndex is the link index of lo. Real links follow it.
+const loopbackIndex = 1
 
-func (v View) network(w *wanted) {
-	v.links(w)
-	v.addresses(w)
-	v.routes(w)
-	v.names(w)
-	w.add("network.StatusController", with(network.NewStatus(network.NamespaceName, network.StatusID), network.StatusSpec{
+func (v View) addNetwork(w *desiredResources) {
+	v.addLinks(w)
+	v.addAddresses(w)
+	v.addRoutes(w)
+	v.addHostSettings(w)
+	w.add("network.StatusController", withSpec(network.NewStatus(network.NamespaceName, network.StatusID), network.StatusSpec{
 		AddressReady: v.Network.AddressReady, ConnectivityReady: v.Network.ConnectivityReady,
 		HostnameReady: v.Network.HostnameReady, EtcFilesReady: v.Network.EtcFilesReady,
 	}))
 }
 
-func (v View) links(w *wanted) {
+func (v View) addLinks(w *desiredResources) {
 	none := make(nethelpers.HardwareAddr, 6)
-	w.add("network.LinkStatusController", with(network.NewLinkStatus(network.NamespaceName, "lo"), network.LinkStatusSpec{
-		Index: loopback, Type: nethelpers.LinkLoopbck, MTU: 65536, QueueDisc: "noqueue",
+	w.add("network.LinkStatusController", withSpec(network.NewLinkStatus(network.NamespaceName, "lo"), network.LinkStatusSpec{
+		Index: loopbackIndex, Type: nethelpers.LinkLoopbck, MTU: 65536, QueueDisc: "noqueue",
 		Flags:        nethelpers.LinkFlags(nethelpers.LinkUp | nethelpers.LinkLoopback | nethelpers.LinkRunning | nethelpers.LinkLowerUp),
 		HardwareAddr: none, BroadcastAddr: none, LinkState: true,
 		OperationalState: nethelpers.OperStateUnknown, Port: nethelpers.Other, Duplex: nethelpers.Unknown,
 	}))
 	for i, l := range v.Network.Links {
-		w.add("network.LinkStatusController", with(network.NewLinkStatus(network.NamespaceName, l.Name), v.link(i, l)))
+		w.add("network.LinkStatusController", withSpec(network.NewLinkStatus(network.NamespaceName, l.Name), v.linkStatus(i, l)))
 		if l.Kind != "" {
 			continue
 		}
 		up := !l.Down
-		w.add("network.EthernetStatusController", with(network.NewEthernetStatus(network.NamespaceName, l.Name),
+		w.add("network.EthernetStatusController", withSpec(network.NewEthernetStatus(network.NamespaceName, l.Name),
 			network.EthernetStatusSpec{LinkState: &up, SpeedMegabits: l.speed(), Port: nethelpers.TwistedPair, Duplex: nethelpers.Full}))
 	}
-	if i := v.physical(); i >= 0 {
+	if i := v.firstPhysicalLink(); i >= 0 {
 		l := v.Network.Links[i]
-		w.add("network.HardwareAddrController", with(network.NewHardwareAddr(network.NamespaceName, network.FirstHardwareAddr),
-			network.HardwareAddrSpec{Name: l.Name, HardwareAddr: mac(l.MAC)}))
+		w.add("network.HardwareAddrController", withSpec(network.NewHardwareAddr(network.NamespaceName, network.FirstHardwareAddr),
+			network.HardwareAddrSpec{Name: l.Name, HardwareAddr: parseMAC(l.MAC)}))
 	}
 }
 
-// physical is the first link that is hardware.
-func (v View) physical() int {
+// firstPhysicalLink returns an index into v.Network.Links, or -1.
+func (v View) firstPhysicalLink() int {
 	for i, l := range v.Network.Links {
 		if l.Kind == "" {
 			return i
@@ -58,10 +58,10 @@ func (v View) physical() int {
 	return -1
 }
 
-func (v View) link(i int, l Link) network.LinkStatusSpec {
+func (v View) linkStatus(i int, l Link) network.LinkStatusSpec {
 	s := network.LinkStatusSpec{
-		Alias: l.Alias, Index: v.index(l.Name), Type: nethelpers.LinkEther, Kind: l.Kind, MTU: l.MTU,
-		HardwareAddr: mac(l.MAC), BroadcastAddr: mac("ff:ff:ff:ff:ff:ff"), QueueDisc: "mq", LinkState: !l.Down,
+		Alias: l.Alias, Index: v.linkIndex(l.Name), Type: nethelpers.LinkEther, Kind: l.Kind, MTU: l.MTU,
+		HardwareAddr: parseMAC(l.MAC), BroadcastAddr: parseMAC("ff:ff:ff:ff:ff:ff"), QueueDisc: "mq", LinkState: !l.Down,
 		Flags:            nethelpers.LinkFlags(nethelpers.LinkUp | nethelpers.LinkBroadcast | nethelpers.LinkRunning | nethelpers.LinkMulticast | nethelpers.LinkLowerUp),
 		OperationalState: nethelpers.OperStateUp, Port: nethelpers.TwistedPair, Duplex: nethelpers.Full, SpeedMegabits: l.speed(),
 	}
@@ -76,9 +76,9 @@ func (v View) link(i int, l Link) network.LinkStatusSpec {
 
 	switch l.Kind {
 	case "":
-		s.PermanentAddr, s.Driver, s.BusPath = mac(l.MAC), l.Driver, fmt.Sprintf("0000:%02d:00.0", i+1)
+		s.PermanentAddr, s.Driver, s.BusPath = parseMAC(l.MAC), l.Driver, fmt.Sprintf("0000:%02d:00.0", i+1)
 	case "vlan":
-		s.LinkIndex, s.QueueDisc = v.index(l.Parent), "noqueue"
+		s.LinkIndex, s.QueueDisc = v.linkIndex(l.Parent), "noqueue"
 		s.VLAN = network.VLANSpec{VID: l.VLAN, Protocol: nethelpers.VLANProtocol8021Q}
 	case "wireguard":
 		s.Type, s.QueueDisc, s.SpeedMegabits = nethelpers.LinkNone, "noqueue", 0
@@ -95,17 +95,17 @@ func (l Link) speed() int {
 	return l.Speed
 }
 
-// index of a link, as the kernel counts them: lo is 1.
-func (v View) index(name string) uint32 {
+// linkIndex returns the kernel's index for a link; lo is 1.
+func (v View) linkIndex(name string) uint32 {
 	for i, l := range v.Network.Links {
 		if l.Name == name {
-			return uint32(i) + loopback + 1
+			return uint32(i) + loopbackIndex + 1
 		}
 	}
-	return loopback
+	return loopbackIndex
 }
 
-func mac(s string) nethelpers.HardwareAddr {
+func parseMAC(s string) nethelpers.HardwareAddr {
 	m, err := net.ParseMAC(s)
 	if err != nil {
 		return nil
@@ -113,16 +113,16 @@ func mac(s string) nethelpers.HardwareAddr {
 	return nethelpers.HardwareAddr(m)
 }
 
-func family(a netip.Addr) nethelpers.Family {
+func addressFamily(a netip.Addr) nethelpers.Family {
 	if a.Is4() {
 		return nethelpers.FamilyInet4
 	}
 	return nethelpers.FamilyInet6
 }
 
-func scope(a netip.Addr) nethelpers.Scope {
+func addressScope(a netip.Addr) nethelpers.Scope {
 	switch {
-	case a == netip.MustParseAddr("127.0.0.1"), a == netip.IPv6Loopback(), a == hostDNS():
+	case a == netip.MustParseAddr("127.0.0.1"), a == netip.IPv6Loopback(), a == hostDNSAddr():
 		return nethelpers.ScopeHost
 	case a.IsLinkLocalUnicast():
 		return nethelpers.ScopeLink
@@ -130,35 +130,35 @@ func scope(a netip.Addr) nethelpers.Scope {
 	return nethelpers.ScopeGlobal
 }
 
-func (v View) addresses(w *wanted) {
+func (v View) addAddresses(w *desiredResources) {
 	all := append([]Address{
 		{"lo", netip.MustParsePrefix("127.0.0.1/8")}, {"lo", netip.MustParsePrefix("::1/128")},
 	}, v.Network.Addresses...)
-	if v.configured() {
-		all = append(all, Address{"lo", netip.PrefixFrom(hostDNS(), 32)})
+	if v.isConfigured() {
+		all = append(all, Address{"lo", netip.PrefixFrom(hostDNSAddr(), 32)})
 	}
 	for _, a := range all {
 		w.add("network.AddressStatusController",
-			with(network.NewAddressStatus(network.NamespaceName, network.AddressID(a.Link, a.Prefix)), network.AddressStatusSpec{
-				Address: a.Prefix, LinkIndex: v.index(a.Link), LinkName: a.Link, Family: family(a.Prefix.Addr()),
-				Scope: scope(a.Prefix.Addr()), Flags: nethelpers.AddressFlags(nethelpers.AddressPermanent),
+			withSpec(network.NewAddressStatus(network.NamespaceName, network.AddressID(a.Link, a.Prefix)), network.AddressStatusSpec{
+				Address: a.Prefix, LinkIndex: v.linkIndex(a.Link), LinkName: a.Link, Family: addressFamily(a.Prefix.Addr()),
+				Scope: addressScope(a.Prefix.Addr()), Flags: nethelpers.AddressFlags(nethelpers.AddressPermanent),
 			}))
 	}
 	w.add("network.NodeAddressSortAlgorithmController",
-		with(network.NewNodeAddressSortAlgorithm(network.NamespaceName, network.NodeAddressSortAlgorithmID),
+		withSpec(network.NewNodeAddressSortAlgorithm(network.NamespaceName, network.NodeAddressSortAlgorithmID),
 			network.NodeAddressSortAlgorithmSpec{Algorithm: nethelpers.AddressSortAlgorithmV1}))
-	v.nodeAddresses(w)
+	v.addNodeAddresses(w)
 }
 
-// nodeAddresses are the sets of addresses that other parts of Talos choose from: default is the first, the others
-// all; with a cluster each exists once more without and once only with Kubernetes' own subnets.
-func (v View) nodeAddresses(w *wanted) {
-	all := v.global()
+// addNodeAddresses adds the address sets that other parts of Talos choose from. "default" has the first address and the others
+// have all. In a cluster each also has a variant without, and a variant with only, Kubernetes' subnets.
+func (v View) addNodeAddresses(w *desiredResources) {
+	all := v.globalPrefixes()
 	if len(all) == 0 {
 		return
 	}
 	add := func(id string, p []netip.Prefix) {
-		w.add("network.NodeAddressController", with(network.NewNodeAddress(network.NamespaceName, id),
+		w.add("network.NodeAddressController", withSpec(network.NewNodeAddress(network.NamespaceName, id),
 			network.NodeAddressSpec{Addresses: p, SortAlgorithm: nethelpers.AddressSortAlgorithmV1}))
 	}
 	add(network.NodeAddressDefaultID, all[:1])
@@ -171,31 +171,30 @@ func (v View) nodeAddresses(w *wanted) {
 	}
 }
 
-// global addresses of the node with their prefixes, in the order of the view.
-func (v View) global() []netip.Prefix {
+// globalPrefixes returns the node's global addresses with their prefix lengths, in the view's order.
+func (v View) globalPrefixes() []netip.Prefix {
 	var all []netip.Prefix
 	for _, a := range v.Network.Addresses {
-		if scope(a.Prefix.Addr()) == nethelpers.ScopeGlobal {
+		if addressScope(a.Prefix.Addr()) == nethelpers.ScopeGlobal {
 			all = append(all, a.Prefix)
 		}
 	}
 	return all
 }
 
-// bare are the global addresses without their prefixes.
-func (v View) bare() []netip.Addr {
+func (v View) globalAddrs() []netip.Addr {
 	out := []netip.Addr{}
-	for _, p := range v.global() {
+	for _, p := range v.globalPrefixes() {
 		out = append(out, p.Addr())
 	}
 	return out
 }
 
-func (v View) routes(w *wanted) {
+func (v View) addRoutes(w *desiredResources) {
 	add := func(r network.RouteStatusSpec) {
-		r.OutLinkIndex, r.Type = v.index(r.OutLinkName), nethelpers.TypeUnicast
+		r.OutLinkIndex, r.Type = v.linkIndex(r.OutLinkName), nethelpers.TypeUnicast
 		r.Table = nethelpers.TableMain
-		w.add("network.RouteStatusController", with(network.NewRouteStatus(network.NamespaceName,
+		w.add("network.RouteStatusController", withSpec(network.NewRouteStatus(network.NamespaceName,
 			network.RouteID(r.Table, r.Family, r.Destination, r.Gateway, r.Priority, r.OutLinkName)), r))
 	}
 	seen := map[netip.Prefix]bool{}
@@ -203,7 +202,7 @@ func (v View) routes(w *wanted) {
 		if net := a.Prefix.Masked(); !a.Prefix.IsSingleIP() && !seen[net] {
 			seen[net] = true
 			r := network.RouteStatusSpec{
-				Family: family(net.Addr()), Destination: net, OutLinkName: a.Link,
+				Family: addressFamily(net.Addr()), Destination: net, OutLinkName: a.Link,
 				Protocol: nethelpers.ProtocolKernel, Scope: nethelpers.ScopeLink, Source: a.Prefix.Addr(),
 			}
 			if net.Addr().Is6() {
@@ -229,18 +228,18 @@ func (v View) routes(w *wanted) {
 	}
 }
 
-// names: hostname, resolvers, time servers, platform.
-func (v View) names(w *wanted) {
+// addHostSettings adds the hostname, resolvers, time servers, platform config and host DNS.
+func (v View) addHostSettings(w *desiredResources) {
 	if v.Hostname != "" {
-		w.add("network.HostnameSpecController", with(network.NewHostnameStatus(network.NamespaceName, network.HostnameID),
+		w.add("network.HostnameSpecController", withSpec(network.NewHostnameStatus(network.NamespaceName, network.HostnameID),
 			network.HostnameStatusSpec{Hostname: v.Hostname, Domainname: v.Domainname}))
 	}
-	w.add("network.ResolverSpecController", with(network.NewResolverStatus(network.NamespaceName, network.ResolverID),
-		network.ResolverStatusSpec{DNSServers: filled(v.Network.Resolvers), SearchDomains: []string{}}))
-	w.add("network.TimeServerSpecController", with(network.NewTimeServerStatus(network.NamespaceName, network.TimeServerID),
+	w.add("network.ResolverSpecController", withSpec(network.NewResolverStatus(network.NamespaceName, network.ResolverID),
+		network.ResolverStatusSpec{DNSServers: nonNil(v.Network.Resolvers), SearchDomains: []string{}}))
+	w.add("network.TimeServerSpecController", withSpec(network.NewTimeServerStatus(network.NamespaceName, network.TimeServerID),
 		network.TimeServerStatusSpec{NTPServers: v.timeServers()}))
 	metadata := v.Platform.spec()
-	w.add("network.PlatformConfigController", with(network.NewPlatformConfig(network.NamespaceName, network.PlatformConfigActiveID),
+	w.add("network.PlatformConfigController", withSpec(network.NewPlatformConfig(network.NamespaceName, network.PlatformConfigActiveID),
 		network.PlatformConfigSpec{
 			Addresses: []network.AddressSpecSpec{}, Links: []network.LinkSpecSpec{}, Routes: []network.RouteSpecSpec{},
 			Hostnames: []network.HostnameSpecSpec{}, Resolvers: []network.ResolverSpecSpec{},
@@ -248,13 +247,13 @@ func (v View) names(w *wanted) {
 			ExternalIPs: []netip.Addr{}, Metadata: &metadata,
 		}))
 	w.add("network.PlatformConfigApplyController",
-		with(runtime.NewPlatformMetadataSpec(runtime.NamespaceName, runtime.PlatformMetadataID), metadata))
+		withSpec(runtime.NewPlatformMetadataSpec(runtime.NamespaceName, runtime.PlatformMetadataID), metadata))
 
-	dns := network.HostDNSConfigSpec{Enabled: v.configured(), ListenAddresses: []netip.AddrPort{netip.MustParseAddrPort("127.0.0.53:53")}}
-	if v.configured() {
-		dns.ListenAddresses = append(dns.ListenAddresses, netip.AddrPortFrom(hostDNS(), 53))
+	dns := network.HostDNSConfigSpec{Enabled: v.isConfigured(), ListenAddresses: []netip.AddrPort{netip.MustParseAddrPort("127.0.0.53:53")}}
+	if v.isConfigured() {
+		dns.ListenAddresses = append(dns.ListenAddresses, netip.AddrPortFrom(hostDNSAddr(), 53))
 	}
-	w.add("network.HostDNSConfigController", with(network.NewHostDNSConfig(network.HostDNSConfigID), dns))
+	w.add("network.HostDNSConfigController", withSpec(network.NewHostDNSConfig(network.HostDNSConfigID), dns))
 }
 
 func (p Platform) spec() runtime.PlatformMetadataSpec {
@@ -264,8 +263,8 @@ func (p Platform) spec() runtime.PlatformMetadataSpec {
 	}
 }
 
-// filled gives an empty list instead of none: YAML shows [] as a real node does.
-func filled[T any](list []T) []T {
+// nonNil replaces nil with an empty slice, so that YAML shows [] like a real node.
+func nonNil[T any](list []T) []T {
 	if list == nil {
 		return []T{}
 	}

@@ -1,9 +1,8 @@
-// Package resources holds the COSI resources of a simulated Talos node: the state behind talosctl get, served by
-// the official runtime's own server, with the definitions, rights and watches of the real one. The node says what
-// it is with a View; Apply turns the difference into created, updated and destroyed resources.
+// Package resources holds the COSI resources of a simulated Talos node: the state behind talosctl get. It uses the official
+// runtime's server, with the real definitions, access rights and watches. The node describes itself with a View, and Apply
+// creates, updates and destroys resources to match.
 //
-// It runs no controllers: nothing happens here unless Apply is called. Writing through the API is refused, as on
-// a real node.
+// It runs no controllers: nothing changes unless Apply is called. Writes through the API are refused, as on a real node.
 package resources
 
 import (
@@ -29,36 +28,35 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// Store is the COSI state of one boot of a node: a reboot starts with a new one.
+// Store is the COSI state of one boot of a node. A reboot starts with a new Store.
 type Store struct {
 	state state.State
 	roles func(context.Context) role.Set
 
 	mu      sync.Mutex
-	applied map[pointer]owned // what Apply made and did not destroy
-	// atBoot has the UUIDs of the file systems that the first Apply found, by partition. Talos reads them when it locates a volume, so it
-	// tells none for a volume that it formats in this boot. Source: talos controllers/block/internal/volumes/locate.go.
+	applied map[resourceKey]ownedResource // resources that Apply currently maintains
+	// atBoot holds the file system UUIDs that the first Apply found, by partition. Talos reads them when it locates a volume, so
+	// it reports none for a volume that it formats in this boot. Source: talos controllers/block/internal/volumes/locate.go.
 	atBoot map[string]string
 }
 
-// pointer names a resource.
-type pointer struct {
+type resourceKey struct {
 	namespace resource.Namespace
 	kind      resource.Type
 	id        resource.ID
 }
 
-// New makes an empty store with all namespaces and definitions. Roles tells who calls.
+// New returns a store with only the namespaces and definitions. The roles function returns a caller's roles.
 func New(roles func(context.Context) role.Set) (*Store, error) {
-	// Depths of Talos' own state (internal/app/machined/pkg/runtime/v1alpha2): enough history for watches that
-	// resume, little memory for types that never change.
+	// History sizes of Talos' own state (internal/app/machined/pkg/runtime/v1alpha2): enough for watches to resume, and little
+	// memory for types that never change.
 	build := inmem.NewStateWithOptions(inmem.WithHistoryMaxCapacity(1024), inmem.WithHistoryInitialCapacity(8), inmem.WithHistoryGap(4))
 	s := &Store{
 		state:   state.WrapCore(namespaced.NewState(func(ns resource.Namespace) state.CoreState { return build(ns) })),
 		roles:   roles,
-		applied: map[pointer]owned{},
+		applied: map[resourceKey]ownedResource{},
 	}
-	if err := define(context.Background(), s.state); err != nil {
+	if err := registerDefinitions(context.Background(), s.state); err != nil {
 		return nil, fmt.Errorf("define resources: %w", err)
 	}
 	return s, nil
@@ -66,16 +64,16 @@ func New(roles func(context.Context) role.Set) (*Store, error) {
 
 // Register serves cosi.resource.State.
 func (s *Store) Register(r grpc.ServiceRegistrar) {
-	v1alpha1.RegisterStateServer(r, server.NewState(state.Filter(s.state, s.access)))
+	v1alpha1.RegisterStateServer(r, server.NewState(state.Filter(s.state, s.checkAccess)))
 }
 
-// State gives the state without access checks, for the node's own reading and waiting.
+// State returns the state without access checks, for the node's own use.
 func (s *Store) State() state.State { return s.state }
 
-// access is the rule of Talos' internal/app/resources: types must be defined, sensitive ones are for os:admin.
-// Which roles may call the methods at all is checked before (package apid).
-func (s *Store) access(ctx context.Context, a state.Access) error {
-	definition, err := s.definition(ctx, a.ResourceType)
+// checkAccess applies the rules of Talos' internal/app/resources: the type must be defined, and sensitive types need os:admin.
+// Package apid has already checked which roles may call the methods.
+func (s *Store) checkAccess(ctx context.Context, a state.Access) error {
+	definition, err := s.findDefinition(ctx, a.ResourceType)
 	if err != nil {
 		return err
 	}
@@ -94,18 +92,18 @@ func (s *Store) access(ctx context.Context, a state.Access) error {
 	return err
 }
 
-func (s *Store) definition(ctx context.Context, kind resource.Type) (*meta.ResourceDefinition, error) {
+func (s *Store) findDefinition(ctx context.Context, kind resource.Type) (*meta.ResourceDefinition, error) {
 	d, err := safe.StateGet[*meta.ResourceDefinition](ctx, s.state,
 		resource.NewMetadata(meta.NamespaceName, meta.ResourceDefinitionType, strings.ToLower(kind), resource.VersionUndefined))
-	if state.IsNotFoundError(err) || err == nil && s.minor(ctx) < since(d.TypedSpec().Type) {
+	if state.IsNotFoundError(err) || err == nil && s.talosMinor(ctx) < typeSinceMinor(d.TypedSpec().Type) {
 		return nil, status.Errorf(codes.PermissionDenied, "resource type %q is not supported", kind)
 	}
 	return d, err
 }
 
-// since gives the minor version of Talos 1 that has a type first; 0 is ever. Of all that came since 1.6 it knows what
-// maintenance mode is asked for, and what an upgrade is. Source: talos internal/app/machined/pkg/runtime/v1alpha2/v1alpha2_state.go.
-func since(kind resource.Type) int {
+// typeSinceMinor returns the Talos 1.x minor that introduced a type, or 0. Of the types added since 1.6, it lists only those
+// queried in maintenance mode or during an upgrade. Source: talos internal/app/machined/pkg/runtime/v1alpha2/v1alpha2_state.go.
+func typeSinceMinor(kind resource.Type) int {
 	switch kind {
 	case block.DiscoveredVolumeType:
 		return 7
@@ -121,10 +119,10 @@ func since(kind resource.Type) int {
 	return 0
 }
 
-// minor is that of the node's version.
-func (s *Store) minor(ctx context.Context) int {
+// talosMinor returns the node's minor version, or math.MaxInt if it is unknown.
+func (s *Store) talosMinor(ctx context.Context) int {
 	v, err := safe.StateGet[*runtime.Version](ctx, s.state, runtime.NewVersion().Metadata())
-	if err != nil { // it is not up
+	if err != nil { // the node is not up yet
 		return math.MaxInt
 	}
 	var major, minor int

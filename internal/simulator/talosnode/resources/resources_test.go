@@ -15,8 +15,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// TestDefinitionsAreThoseOfARealNode holds the machinery's definitions against those a node of v1.13.9 listed:
-// namespace, sensitivity, aliases, columns.
+// TestDefinitionsAreThoseOfARealNode compares the machinery's definitions with the list from a v1.13.9 node: namespace,
+// sensitivity, aliases and columns.
 func TestDefinitionsAreThoseOfARealNode(t *testing.T) {
 	b, err := os.ReadFile("testdata/04-resource-definitions.tsv")
 	if err != nil {
@@ -32,9 +32,9 @@ func TestDefinitionsAreThoseOfARealNode(t *testing.T) {
 		have[d.TypedSpec().Type] = d.TypedSpec()
 	}
 
-	// What the machinery of v1.14 defines in another way than the node of v1.13 did.
+	// Types that the v1.14 machinery defines differently from the v1.13 node.
 	newer := map[string]bool{
-		"LoadedKernelModules.runtime.talos.dev": true, // aliases went to KernelModuleStatuses
+		"LoadedKernelModules.runtime.talos.dev": true, // aliases moved to KernelModuleStatuses
 		"TimeServerSpecs.net.talos.dev":         true, // columns
 		"TimeServerStatuses.net.talos.dev":      true, // columns
 	}
@@ -70,27 +70,27 @@ func TestResourcesLookLikeThoseOfARealNode(t *testing.T) {
 		reason, file string
 		view         resources.View
 	}{
-		{"a control plane", "testdata/04-cosi-controlplane.jsonl", running(t, w, false)},
-		{"a worker", "testdata/04-cosi-worker.jsonl", running(t, w, true)},
-		{"maintenance", "testdata/04-cosi-maintenance.jsonl", maintenance(w)},
+		{"a control plane", "testdata/04-cosi-controlplane.jsonl", runningView(t, w, false)},
+		{"a worker", "testdata/04-cosi-worker.jsonl", runningView(t, w, true)},
+		{"maintenance", "testdata/04-cosi-maintenance.jsonl", maintenanceView(w)},
 	} {
 		t.Run(c.reason, func(t *testing.T) {
 			s := newStore(t)
 			apply(t, s, c.view)
-			for _, r := range recording(t, c.file) {
-				compare(t, s, r)
+			for _, r := range readRecording(t, c.file) {
+				compareWithRecording(t, s, r)
 			}
 		})
 	}
 }
 
-func compare(t *testing.T, s *resources.Store, r recorded) {
+func compareWithRecording(t *testing.T, s *resources.Store, r recordedType) {
 	t.Helper()
-	if strings.HasPrefix(r.Type, "Manifests.") { // only those are here that an upgrade of Kubernetes changes; the recorded cluster had switched them off
+	if strings.HasPrefix(r.Type, "Manifests.") { // only the manifests that a Kubernetes upgrade changes are simulated, and the recorded cluster had them off
 		return
 	}
-	items := list(t, s, r.Type)
-	if reason := absent(r.Type); reason != "" {
+	items := listResources(t, s, r.Type)
+	if reason := reasonNotSimulated(r.Type); reason != "" {
 		if len(items) > 0 {
 			t.Errorf("%s exists, although %s", r.Type, reason)
 		}
@@ -102,27 +102,27 @@ func compare(t *testing.T, s *resources.Store, r recorded) {
 	}
 	keys := map[string]bool{}
 	for _, i := range items {
-		collect("", spec(t, i), keys)
+		collectKeys("", specAsYAMLValue(t, i), keys)
 	}
 
 	for _, want := range r.Items {
 		at := slices.IndexFunc(items, func(i resource.Resource) bool { return i.Metadata().ID() == want.ID })
 		if at < 0 {
-			if !chance(r.Type, want.ID) {
+			if !isIncidentalID(r.Type, want.ID) {
 				t.Errorf("%s(%s) is missing", r.Type, want.ID)
 			}
 		} else if got := items[at].Metadata().Owner(); got != want.Owner {
 			t.Errorf("%s(%s) is from %q, recorded %q", r.Type, want.ID, got, want.Owner)
 		}
 		for _, k := range want.Keys {
-			if !keys[k] && !elsewhere(r.Type, k) {
+			if !keys[k] && !isIncidentalField(r.Type, k) {
 				t.Errorf("%s has no field %q", r.Type, k)
 			}
 		}
 	}
 }
 
-func list(t *testing.T, s *resources.Store, kind string) []resource.Resource {
+func listResources(t *testing.T, s *resources.Store, kind string) []resource.Resource {
 	t.Helper()
 	d, err := safe.StateGet[*meta.ResourceDefinition](t.Context(), s.State(),
 		resource.NewMetadata(meta.NamespaceName, meta.ResourceDefinitionType, strings.ToLower(kind), resource.VersionUndefined))
@@ -136,7 +136,7 @@ func list(t *testing.T, s *resources.Store, kind string) []resource.Resource {
 	return all.Items
 }
 
-func spec(t *testing.T, r resource.Resource) any {
+func specAsYAMLValue(t *testing.T, r resource.Resource) any {
 	t.Helper()
 	b, err := yaml.Marshal(r.Spec())
 	if err != nil {
@@ -149,19 +149,19 @@ func spec(t *testing.T, r resource.Resource) any {
 	return v
 }
 
-func collect(prefix string, v any, into map[string]bool) {
+func collectKeys(prefix string, v any, into map[string]bool) {
 	m, ok := v.(map[string]any)
 	if !ok {
 		return
 	}
 	for k, inner := range m {
 		into[prefix+k] = true
-		collect(prefix+k+".", inner, into)
+		collectKeys(prefix+k+".", inner, into)
 	}
 }
 
-// absent says why a recorded type is not made here; "" if it must be.
-func absent(kind string) string {
+// reasonNotSimulated returns why a recorded type is missing here, or "" if it must exist.
+func reasonNotSimulated(kind string) string {
 	switch {
 	case strings.HasSuffix(kind, ".secrets.talos.dev") && !strings.HasPrefix(kind, "CertSANs"):
 		return "keys stay in the node"
@@ -176,8 +176,8 @@ func absent(kind string) string {
 	return ""
 }
 
-// chance says that an id is one of that one node.
-func chance(kind, id string) bool {
+// isIncidentalID reports whether an ID is specific to the recorded node.
+func isIncidentalID(kind, id string) bool {
 	switch {
 	case strings.Contains(id, "10.5.0.6/"), strings.Contains(id, "fe80::"):
 		return true // another node's addresses
@@ -186,21 +186,21 @@ func chance(kind, id string) bool {
 	case strings.HasPrefix(id, "Family("):
 		return true // multicast rules of the lab's kernel
 	case id == "YLZPunA6cNBKz4w6dIcx4zteCFyMPtYfePqWYMHRnX2A":
-		return true // what was left of a node installed twice
+		return true // left over from installing the node twice
 	case strings.HasPrefix(kind, "VolumeMount"):
-		return strings.Contains(id, "Controller-") || strings.HasPrefix(id, "service/") // every user of a volume by itself
+		return strings.Contains(id, "Controller-") || strings.HasPrefix(id, "service/") // one per user of a volume
 	}
 	return false
 }
 
-// elsewhere says that a field is one of a node that is not like ours.
-func elsewhere(kind, field string) bool {
+// isIncidentalField reports whether a field is specific to the recorded node's setup.
+func isIncidentalField(kind, field string) bool {
 	name, _, _ := strings.Cut(kind, ".")
 	top, _, _ := strings.Cut(field, ".")
 	switch name + " " + top {
 	case "EthernetStatuses features", "EthernetStatuses channels", "LinkStatuses driverVersion": // of a veth
 	case "KubeletSpecs config", "StaticPods spec", "StaticPods metadata", "StaticPodStatuses resources", "StaticPodStatuses allocatedResources":
-		// read by a kubelet only
+		// only a kubelet reads these
 	case "KubeletConfigs allowSchedulingOnControlPlane", "ControllerManagerConfigs extraArgs", "SchedulerConfigs extraArgs": // gone in v1.14, or left out when empty
 	case "DiscoveryConfigs serviceEndpointInsecure": // the lab's own discovery service
 	case "VolumeStatuses mountSpec": // in maintenance STATE is a directory of a container

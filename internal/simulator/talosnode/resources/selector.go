@@ -10,10 +10,10 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// DiskValue returns the i-th disk of a machine as CEL expressions see it.
-func DiskValue(i int, d *world.Disk) *blockpb.DiskSpec {
+// DiskCELValue returns the i-th disk of a machine as CEL expressions see it.
+func DiskCELValue(i int, d *world.Disk) *blockpb.DiskSpec {
 	value := &blockpb.DiskSpec{}
-	if err := proto.ResourceSpecToProto(with(block.NewDisk(block.NamespaceName, d.Name), diskSpec(i, d)), value); err != nil {
+	if err := proto.ResourceSpecToProto(withSpec(block.NewDisk(block.NamespaceName, d.Name), diskSpec(i, d)), value); err != nil {
 		panic(err)
 	}
 	return value
@@ -22,16 +22,16 @@ func DiskValue(i int, d *world.Disk) *blockpb.DiskSpec {
 // Value returns the volume as CEL expressions see it.
 func (d DiscoveredVolume) Value() *blockpb.DiscoveredVolumeSpec {
 	value := &blockpb.DiscoveredVolumeSpec{}
-	if err := proto.ResourceSpecToProto(with(block.NewDiscoveredVolume(block.NamespaceName, d.Name), d.spec()), value); err != nil {
+	if err := proto.ResourceSpecToProto(withSpec(block.NewDiscoveredVolume(block.NamespaceName, d.Name), d.spec()), value); err != nil {
 		panic(err)
 	}
 	return value
 }
 
-// DiskAt returns the disk with a device path or a link of udev, or nil.
-func DiskAt(m *world.Machine, path string) *world.Disk {
+// FindDiskByPath returns the disk with the given device path or udev symlink, or nil.
+func FindDiskByPath(m *world.Machine, path string) *world.Disk {
 	for _, d := range m.Disks {
-		if path == "/dev/"+d.Name || slices.Contains(diskLinks(d), path) {
+		if path == "/dev/"+d.Name || slices.Contains(diskSymlinks(d), path) {
 			return d
 		}
 	}

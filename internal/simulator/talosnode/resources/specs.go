@@ -14,20 +14,20 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/resources/network"
 )
 
-// hostDNS is the address at which pods reach the node's resolver.
-func hostDNS() netip.Addr { return netip.MustParseAddr("169.254.116.108") }
+// hostDNSAddr returns the address at which pods reach the node's resolver.
+func hostDNSAddr() netip.Addr { return netip.MustParseAddr("169.254.116.108") }
 
-// specs are what Talos' controllers want, where a status says what is: they agree here.
-func (v View) specs(w *wanted) {
+// addNetworkSpecs adds the desired state of Talos' network controllers. Here it always matches the status.
+func (v View) addNetworkSpecs(w *desiredResources) {
 	if v.Hostname != "" {
-		w.add("HostnameMergeControllers.net.talos.dev", with(network.NewHostnameSpec(network.NamespaceName, network.HostnameID),
+		w.add("HostnameMergeControllers.net.talos.dev", withSpec(network.NewHostnameSpec(network.NamespaceName, network.HostnameID),
 			network.HostnameSpecSpec{Hostname: v.Hostname, Domainname: v.Domainname, ConfigLayer: network.ConfigPlatform}))
 	}
-	w.add("ResolverMergeControllers.net.talos.dev", with(network.NewResolverSpec(network.NamespaceName, network.ResolverID),
-		network.ResolverSpecSpec{DNSServers: filled(v.Network.Resolvers), ConfigLayer: network.ConfigPlatform}))
-	w.add("TimeServerMergeControllers.net.talos.dev", with(network.NewTimeServerSpec(network.NamespaceName, network.TimeServerID),
+	w.add("ResolverMergeControllers.net.talos.dev", withSpec(network.NewResolverSpec(network.NamespaceName, network.ResolverID),
+		network.ResolverSpecSpec{DNSServers: nonNil(v.Network.Resolvers), ConfigLayer: network.ConfigPlatform}))
+	w.add("TimeServerMergeControllers.net.talos.dev", withSpec(network.NewTimeServerSpec(network.NamespaceName, network.TimeServerID),
 		network.TimeServerSpecSpec{NTPServers: v.timeServers(), ConfigLayer: network.ConfigDefault}))
-	w.add("LinkMergeControllers.net.talos.dev", with(network.NewLinkSpec(network.NamespaceName, "lo"),
+	w.add("LinkMergeControllers.net.talos.dev", withSpec(network.NewLinkSpec(network.NamespaceName, "lo"),
 		network.LinkSpecSpec{Name: "lo", Up: true, ConfigLayer: network.ConfigDefault}))
 
 	for _, r := range []struct {
@@ -42,12 +42,12 @@ func (v View) specs(w *wanted) {
 		{nethelpers.FamilyInet6, 32766, nethelpers.TableMain},
 	} {
 		w.add("network.RoutingRuleStatusController",
-			with(network.NewRoutingRuleStatus(network.NamespaceName, network.RoutingRuleID(r.family, r.priority)),
+			withSpec(network.NewRoutingRuleStatus(network.NamespaceName, network.RoutingRuleID(r.family, r.priority)),
 				network.RoutingRuleStatusSpec{Family: r.family, Priority: r.priority, Table: r.table, Action: nethelpers.RoutingRuleActionUnicast}))
 	}
 
-	if v.configured() {
-		v.configuredSpecs(w)
+	if v.isConfigured() {
+		v.addConfiguredSpecs(w)
 	}
 }
 
@@ -58,18 +58,18 @@ func (v View) timeServers() []string {
 	return v.Network.TimeServers
 }
 
-func (v View) configuredSpecs(w *wanted) {
-	dns := netip.PrefixFrom(hostDNS(), 32)
-	w.add("AddressMergeControllers.net.talos.dev", with(network.NewAddressSpec(network.NamespaceName, network.AddressID("lo", dns)),
+func (v View) addConfiguredSpecs(w *desiredResources) {
+	dns := netip.PrefixFrom(hostDNSAddr(), 32)
+	w.add("AddressMergeControllers.net.talos.dev", withSpec(network.NewAddressSpec(network.NamespaceName, network.AddressID("lo", dns)),
 		network.AddressSpecSpec{
 			Address: dns, LinkName: "lo", Family: nethelpers.FamilyInet4, Scope: nethelpers.ScopeHost,
 			Flags: nethelpers.AddressFlags(nethelpers.AddressPermanent), ConfigLayer: network.ConfigOperator,
 		}))
 
-	for _, at := range []string{"127.0.0.53:53", hostDNS().String() + ":53"} {
+	for _, at := range []string{"127.0.0.53:53", hostDNSAddr().String() + ":53"} {
 		for _, protocol := range []string{"tcp-", "udp-"} {
 			w.add("network.DNSResolveCacheController",
-				with(network.NewDNSResolveCache(protocol+at), network.DNSResolveCacheSpec{Status: "running"}))
+				withSpec(network.NewDNSResolveCache(protocol+at), network.DNSResolveCacheSpec{Status: "running"}))
 		}
 	}
 
@@ -82,32 +82,32 @@ func (v View) configuredSpecs(w *wanted) {
 			{k8s.NodeAddressFilterNoK8s, network.NodeAddressFilterSpec{IncludeSubnets: []netip.Prefix{}, ExcludeSubnets: all}},
 			{k8s.NodeAddressFilterOnlyK8s, network.NodeAddressFilterSpec{IncludeSubnets: all, ExcludeSubnets: []netip.Prefix{}}},
 		} {
-			w.add("k8s.AddressFilterController", with(network.NewNodeAddressFilter(network.NamespaceName, f.id), f.spec))
+			w.add("k8s.AddressFilterController", withSpec(network.NewNodeAddressFilter(network.NamespaceName, f.id), f.spec))
 		}
 	}
 
 	if v.Node != nil {
 		sum := sha256.Sum256([]byte(v.NodeID))
-		w.add("k8s.KubeletKubeconfigController", with(k8s.NewKubeletKubeconfig(k8s.NamespaceName, k8s.KubeletKubeconfigID),
+		w.add("k8s.KubeletKubeconfigController", withSpec(k8s.NewKubeletKubeconfig(k8s.NamespaceName, k8s.KubeletKubeconfigID),
 			k8s.KubeletKubeconfigSpec{Hash: hex.EncodeToString(sum[:])}))
 	}
 
-	w.add("kubespan.ConfigController", with(kubespan.NewConfig("config", kubespan.ConfigID),
+	w.add("kubespan.ConfigController", withSpec(kubespan.NewConfig("config", kubespan.ConfigID),
 		kubespan.ConfigSpec{Enabled: len(v.Peers) > 0, ClusterID: v.ClusterID}))
-	w.add("cluster.ConfigController", with(cluster.NewConfig("config", cluster.ConfigID), cluster.ConfigSpec{
+	w.add("cluster.ConfigController", withSpec(cluster.NewConfig("config", cluster.ConfigID), cluster.ConfigSpec{
 		DiscoveryEnabled: true, RegistryServiceEnabled: true, ServiceEndpoint: "discovery.talos.dev:443", ServiceClusterID: v.ClusterID,
 		ServiceEndpoints: []cluster.ServiceEndpoint{{Name: "default", Endpoint: "discovery.talos.dev:443"}},
 	}))
 
 	if v.Type.IsControlPlane() {
-		w.add("kubeaccess.ConfigController", with(kubeaccess.NewConfig("config", kubeaccess.ConfigID), kubeaccess.ConfigSpec{
+		w.add("kubeaccess.ConfigController", withSpec(kubeaccess.NewConfig("config", kubeaccess.ConfigID), kubeaccess.ConfigSpec{
 			AllowedAPIRoles: []string{}, AllowedKubernetesNamespaces: []string{},
 		}))
 	}
 }
 
-// mounts are the requests of those who use a volume.
-func (v View) mounts(w *wanted, d Volume) {
+// addMountRequests adds a volume's mount request, mount status and config.
+func (v View) addMountRequests(w *desiredResources, d Volume) {
 	requester := "block.VolumeConfigController"
 	if d.ID == "EPHEMERAL" || d.ID == "STATE" {
 		requester = "sequencer"
@@ -116,13 +116,13 @@ func (v View) mounts(w *wanted, d Volume) {
 	if requester != "sequencer" {
 		owner = requester
 	}
-	w.add(owner, with(block.NewVolumeMountRequest(block.NamespaceName, d.ID),
+	w.add(owner, withSpec(block.NewVolumeMountRequest(block.NamespaceName, d.ID),
 		block.VolumeMountRequestSpec{VolumeID: d.ID, Requester: requester, Secure: requester == "sequencer"}))
-	status := with(block.NewVolumeMountStatus(block.NamespaceName, d.ID),
+	status := withSpec(block.NewVolumeMountStatus(block.NamespaceName, d.ID),
 		block.VolumeMountStatusSpec{VolumeID: d.ID, Requester: requester, Target: d.Mount, Secure: requester == "sequencer"})
 	status.Metadata().Labels().Set("mount-status-id", d.ID)
 	w.add("block.MountStatusController", status)
-	settings := with(block.NewVolumeConfig(block.NamespaceName, d.ID), block.VolumeConfigSpec{Type: d.Type, Mount: mountSpec(d)})
-	system(settings)
+	settings := withSpec(block.NewVolumeConfig(block.NamespaceName, d.ID), block.VolumeConfigSpec{Type: d.Type, Mount: mountSpec(d)})
+	labelSystemVolume(settings)
 	w.add("block.VolumeConfigController", settings)
 }

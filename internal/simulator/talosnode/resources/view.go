@@ -12,53 +12,53 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// View is all that a node shows of itself. Zero fields are facts a node does not have (yet): their resources do
-// not exist.
+// View is everything that a node exposes about itself. A zero field means that the node does not have the fact yet, and its
+// resources do not exist.
 type View struct {
-	Version  string    // v1.14.1
-	Platform Platform  // metal, hcloud
-	Booted   time.Time // of this boot
+	Version  string   // v1.14.1
+	Platform Platform // metal, hcloud
+	Booted   time.Time
 	BootID   string
 	Cmdline  string // kernel command line
 	Machine  *world.Machine
-	UUID     string // the machine's, or what META puts in its place; "" is the machine's
+	UUID     string // set if META overrides it; "": the machine's
 
 	Hostname   string
 	Domainname string
-	NodeID     string       // identity, base62 of 32 bytes; lives in STATE
+	NodeID     string       // 32 bytes in base62; stored in STATE
 	Type       machine.Type // TypeUnknown in maintenance
 	Network    Network
 
 	Stage       runtime.MachineStage
 	Ready       bool
-	Unmet       []Unmet
-	Maintenance bool // the maintenance API serves
+	Unmet       []UnmetCondition
+	Maintenance bool // the maintenance API is serving
 	TimeSynced  bool
 	SecureBoot  bool
-	BootedEntry string // the unified kernel image that runs, Talos-v1.14.1.efi; "" if GRUB started the kernel
+	BootedEntry string // the running UKI, such as Talos-v1.14.1.efi; "" if GRUB started the kernel
 
-	// Running is the config the node runs (id v1alpha1), Persistent the one on its disk. A new provider, even of
-	// the same text, is a new version, as on a real node.
+	// Running is the active config (ID v1alpha1) and Persistent is the config on disk. As on a real node, a new provider is a
+	// new version, even with the same text.
 	Running, Persistent config.Provider
 
-	Services   []Service // those whose resource exists: running ones
-	Extensions []Extension
-	Volumes    []Volume             // nil: META, STATE and EPHEMERAL as the disks show them
-	Placed     map[string]Placement // what became of the volumes of the config, by ID
-	Locks      map[string]*Lock     // how encrypted ones were opened, by ID
-	Discovered []DiscoveredVolume   // nil: what Discover reads from the machine's disks
-	SystemDisk string               // name of the disk Talos is installed on (nvme0n1), "" if none
-	Meta       map[uint8]string
-	Params     map[string]string // kernel parameters set by the config: proc.sys.… -> value
-	Modules    []string          // loaded kernel modules
+	Services     []Service // only running services have a resource
+	Extensions   []Extension
+	Volumes      []Volume                     // nil: META, STATE and EPHEMERAL as found on the disks
+	Placements   map[string]Placement         // of the config's volumes, by ID
+	Encryption   map[string]*EncryptionStatus // of the encrypted volumes, by ID
+	Discovered   []DiscoveredVolume           // nil: read from the machine's disks by Discover
+	SystemDisk   string                       // name of the disk Talos is installed on (nvme0n1), "" if none
+	Meta         map[uint8]string
+	KernelParams map[string]string // set by the config: proc.sys.… -> value
+	Modules      []string          // loaded kernel modules
 
-	// From here on empty in maintenance.
+	// The remaining fields are empty in maintenance mode.
 	ClusterID, ClusterName string
 	Members                []Member // of the cluster, this node included
 	Nodename               string
-	NoKubeletSpec          bool        // Talos cannot decode the configuration of the kubelet
-	Node                   *NodeStatus // what Kubernetes says of the node, nil until it is registered
-	EtcdMember             uint64      // this node's member id, 0 if it is no member
+	NoKubeletSpec          bool        // Talos cannot decode the kubelet's configuration
+	Node                   *NodeStatus // nil until the node is registered
+	EtcdMember             uint64      // this node's member ID; 0 if it is not a member
 	StaticPods             []StaticPod
 	Credentials            Credentials // of the static pods
 	Peers                  []Peer      // KubeSpan; empty when it is off
@@ -66,23 +66,23 @@ type View struct {
 	atBoot map[string]string // see Store.atBoot
 }
 
-// Platform is where the node runs.
+// Platform is the metadata of the platform that the node runs on.
 type Platform struct {
 	Name, Hostname, Region, Zone, InstanceType, InstanceID, ProviderID string
 }
 
-// Network is what the node's network looks like.
+// Network is the node's network state.
 type Network struct {
 	Links       []Link
 	Addresses   []Address
 	Gateways    []Gateway // default routes
 	Resolvers   []netip.Addr
 	TimeServers []string
-	// Ready parts of NetworkStatus.
+	// Readiness flags of NetworkStatus.
 	AddressReady, ConnectivityReady, HostnameReady, EtcFilesReady bool
 }
 
-// Link is a network interface besides lo.
+// Link is a network interface other than lo.
 type Link struct {
 	Name   string // enp1s0, eth0
 	Alias  string
@@ -102,21 +102,21 @@ type Address struct {
 	Prefix netip.Prefix
 }
 
-// Gateway is a default route. An invalid Via is a route over the link itself.
+// Gateway is a default route. An invalid Via means an on-link route.
 type Gateway struct {
 	Link   string
 	Via    netip.Addr
 	Metric uint32 // 0: 1024
 }
 
-// Unmet is a condition that keeps the node from being ready.
-type Unmet struct{ Name, Reason string }
+// UnmetCondition is a reason why the node is not ready.
+type UnmetCondition struct{ Name, Reason string }
 
 // Service is a running service.
 type Service struct {
 	ID               string
 	Healthy, Unknown bool
-	PID              int32 // 0: none known
+	PID              int32 // 0: unknown
 }
 
 // Extension is an installed system extension.
@@ -131,13 +131,13 @@ type Volume struct {
 	Disk       string // /dev/nvme0n1
 	Filesystem block.FilesystemType
 	Bytes      uint64
-	Lock       *Lock  // nil: it is not encrypted
-	Mount      string // where it is mounted; "" if it is not
-	Parent     string // of directories
+	Encryption *EncryptionStatus // nil: not encrypted
+	Mount      string            // mount point; "" if not mounted
+	Parent     string            // of directories
 	Error      string
 }
 
-// Placement is where the volume manager has put a volume, or why it has not. The zero value is a volume that waits.
+// Placement is a volume's location, or the reason why it has none. The zero value is a waiting volume.
 type Placement struct {
 	Phase block.VolumePhase
 	Error string
@@ -145,29 +145,29 @@ type Placement struct {
 	Label string // of the partition; "" for a whole disk
 }
 
-// Lock is how an encrypted volume was opened.
-type Lock struct {
-	Slot    *int     // of the key that did; nil: this Talos does not tell
-	Kinds   []string // of its keys
-	Failed  []string // why keys are not as its config says
-	ToState bool     // some are made with what STATE holds
+// EncryptionStatus describes how an encrypted volume was opened.
+type EncryptionStatus struct {
+	Slot          *int // of the key that opened it; nil if this Talos version does not report it
+	KeyKinds      []string
+	FailedSyncs   []string // errors of key slots that do not match the config
+	LockedToState bool     // some keys depend on the salt in STATE
 }
 
-// DiscoveredVolume is a row of talosctl get discoveredvolumes: a disk or a partition and what is on it.
+// DiscoveredVolume is a row of talosctl get discoveredvolumes: a disk or partition and its content.
 type DiscoveredVolume struct {
 	Name           string // nvme0n1p5
 	Disk           string // nvme0n1, "" for a disk itself
 	Bytes          uint64
-	Found          string // what was recognised: gpt, xfs, vfat, luks, talosmeta; "" if nothing
+	ContentType    string // gpt, xfs, vfat, luks, talosmeta; "" if unrecognized
 	Label          string // of the filesystem
 	PartitionLabel string
 	PartitionIndex uint
 	Offset         uint64
 	UUID           string
-	Filesystem     string // UUID of a partition's file system
+	FilesystemUUID string // partitions only
 }
 
-// Member of the cluster as discovery knows it.
+// Member is a cluster member as seen by discovery.
 type Member struct {
 	NodeID          string
 	Hostname        string
@@ -178,28 +178,28 @@ type Member struct {
 	Port            int // of the API server, control planes only
 }
 
-// NodeStatus is what Kubernetes says of the node.
+// NodeStatus is the node's state in Kubernetes.
 type NodeStatus struct {
 	Ready, Unschedulable bool
 	Labels, Annotations  map[string]string
 	PodCIDRs             []netip.Prefix
 }
 
-// StaticPod of a control plane: kube-apiserver, kube-controller-manager, kube-scheduler.
+// StaticPod is kube-apiserver, kube-controller-manager or kube-scheduler on a control plane.
 type StaticPod struct {
 	Name  string
 	Image string
-	// Running says that the kubelet reports it (StaticPodStatuses); Healthy that it is ready.
+	// Running is set if the kubelet reports the pod (StaticPodStatuses), and Healthy if it is ready.
 	Running, Healthy bool
 	Since            time.Time
-	Why              string // it does not start: "ImagePullBackOff: …"
-	Credentials      int    // version of those that it runs with
+	WaitReason       string // such as "ImagePullBackOff: …"
+	SecretsVersion   int    // version of its credentials
 }
 
-// Credentials are what the static pods log in with.
+// Credentials are the static pods' client credentials.
 type Credentials struct {
-	Version int    // counts how often they were made anew
-	Manager string // kubeconfig of the controller manager; "" before there is one
+	Version                     int    // incremented when they are reissued
+	ControllerManagerKubeconfig string // "" until issued
 }
 
 // Peer is a KubeSpan peer.
