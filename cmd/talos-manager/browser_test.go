@@ -18,7 +18,7 @@ func TestAClusterIsMadeByClicks(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, 3, 2)
 	first := l.machines[0]
-	first.Fault(func(f *world.Faults) { f.WrongHostKey = true }) // another machine answers at its address
+	first.SetFaults(func(f *world.Faults) { f.WrongHostKey = true }) // another machine answers at its address
 	p := newSimulatedManager(t, l)
 	p.start()
 	b := openLoggedInTab(t, p)
@@ -63,7 +63,7 @@ func TestAClusterIsMadeByClicks(t *testing.T) {
 	takeScreenshots(b, "installs")
 	b.Press("Install each on its smallest disk")
 	b.Says("Answered: 2 servers")
-	first.Fault(func(f *world.Faults) { f.WrongHostKey = false })
+	first.SetFaults(func(f *world.Faults) { f.WrongHostKey = false })
 	b.Press("Retry")
 	b.Says("Tried again at", "On which disk is Talos to be installed?")
 	b.Press("Install on " + first.Disks[0].Name)

@@ -137,7 +137,7 @@ func (l *lab) assertImageWrittenOnce() {
 	l.t.Helper()
 	for _, m := range l.machines {
 		for i, d := range m.Disks {
-			if w := d.Written(); i == 0 && w > 3*world.ImageSize/2 || i > 0 && w > 0 {
+			if w := d.BytesWritten(); i == 0 && w > 3*world.ImageSize/2 || i > 0 && w > 0 {
 				l.t.Errorf("%s: %d MB were written to disk %s for an image of %d MB", m.Name, w>>20, d.Name, world.ImageSize>>20)
 			}
 		}

@@ -60,7 +60,7 @@ func TestAReplicaFinishesWhatAKilledOneWasDoing(t *testing.T) {
 	l.assertSingleEtcdCluster(ctx, b.client)
 	for _, m := range l.machines {
 		// Three boots are normal: delivery, rescue and Talos. A kill between a request and its record may add one rescue boot.
-		if n := m.Boots(); n > 4 {
+		if n := m.BootCount(); n > 4 {
 			t.Errorf("%s booted %d times", m.Name, n)
 		}
 	}

@@ -116,7 +116,7 @@ func (l *lab) installWithSecureBoot() {
 // The Cloud's rescue system has the address ::2, while the manager expects an installed system at ::1.
 func (l *lab) installWithoutIPv4() {
 	m := l.sim.AddCloud(l.cloud, "worker-6")
-	m.PowerCut()
+	m.CutPower()
 	m.IPv4 = netip.Addr{}
 	m.PowerOn()
 	_, err := l.SyncAccount(l.Context(), "cloud")

@@ -15,7 +15,7 @@ func cmdVolume(ts *testscript.TestScript, neg bool, args []string) {
 	machines := ts.Value("sim").(*simulator.Simulator).World.Machines()
 	m := machines[slices.IndexFunc(machines, func(m *world.Machine) bool { return m.Name == args[0] })]
 	if args[1] == "busy" {
-		m.Fault(func(f *world.Faults) { f.ResetFails = 1 })
+		m.SetFaults(func(f *world.Faults) { f.ResetFails = 1 })
 		return
 	}
 	label := args[2]
@@ -37,7 +37,7 @@ func cmdVolume(ts *testscript.TestScript, neg bool, args []string) {
 			ts.Fatalf("the file is on %s of %s: %v", label, m.Name, has)
 		}
 	case "wipe":
-		m.PowerCut()
+		m.CutPower()
 		ts.Check(world.WipePartition(d, label))
 		m.PowerOn()
 	}

@@ -60,8 +60,8 @@ func TestAllServersAreUpBeforeTheDemoOrdersAnything(t *testing.T) {
 	}
 	defer sim.Close()
 	for _, m := range cast.machines {
-		if m.Boots() != 1 {
-			t.Errorf("%s has booted %d times", m.Name, m.Boots())
+		if m.BootCount() != 1 {
+			t.Errorf("%s has booted %d times", m.Name, m.BootCount())
 		}
 	}
 }

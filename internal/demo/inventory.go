@@ -99,12 +99,12 @@ func (i *inventory) injectFaults(seed uint64) {
 	faults := []func(*world.Faults){
 		func(f *world.Faults) { f.RescueBootTime = 330 * 1e9 },
 		func(f *world.Faults) { f.SSHDrops = 1 + r.IntN(2) },
-		func(f *world.Faults) { f.RescueOldSystem = 1 },
+		func(f *world.Faults) { f.RescueBootSkipped = 1 },
 		func(f *world.Faults) { f.ResetIgnored = 1 },
 	}
 	for _, m := range i.machines {
 		if r.IntN(2) == 0 {
-			m.Fault(faults[r.IntN(len(faults))])
+			m.SetFaults(faults[r.IntN(len(faults))])
 		}
 	}
 }

@@ -18,16 +18,16 @@ func TestACloudServerThatDoesNotSayItsNumberIsRefused(t *testing.T) {
 		l := operationtest.New(t)
 		l.CreateCluster(t, nil, []string{"worker-1"})
 		m := l.Machine(t, "worker-1")
-		m.PowerCut()
+		m.CutPower()
 		m.Serial = ""
-		written := m.Disks[0].Written()
+		written := m.Disks[0].BytesWritten()
 		l.StartEngine(t, workflow.Options{})
 
 		op := l.Wait(t, l.StartPushInstall(t, "worker-1").ID, time.Minute)
 		if op.State != fleet.Failed || op.Cause.Code != fleet.CodeOtherMachine || !strings.Contains(op.Error, "does not say its number") {
 			t.Errorf("the install is %s: %s", op.State, op.Error)
 		}
-		if m.Disks[0].Written() != written || !l.Server(t, "worker-1").Facts.At.IsZero() {
+		if m.Disks[0].BytesWritten() != written || !l.Server(t, "worker-1").Facts.At.IsZero() {
 			t.Error("its disk was written, or its facts were stored")
 		}
 	})

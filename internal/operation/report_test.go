@@ -44,7 +44,7 @@ func TestAClusterReportListsUnreachableNodes(t *testing.T) {
 		if k := report.Kubernetes; k.Problem != "" || k.Version != c.KubernetesVersion || len(k.Nodes) != 2 || !known(k.Nodes[0]) || !known(k.Nodes[1]) {
 			t.Errorf("Kubernetes says %+v", k)
 		}
-		l.Machine(t, "worker-1").PowerCut()
+		l.Machine(t, "worker-1").CutPower()
 		if report, err = l.Ops.InspectCluster(t.Context(), c.ID); err != nil || report.Nodes[0].Problem != "" || report.Nodes[1].Problem == "" {
 			t.Errorf("with a dark worker: %+v, %v", report.Nodes, err)
 		}

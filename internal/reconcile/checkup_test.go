@@ -44,7 +44,7 @@ func TestFaultsAreRecordedFromTheirBeginningToTheirEnd(t *testing.T) {
 		}
 
 		worker := l.machine(t, "worker-1")
-		worker.Fault(func(f *world.Faults) { f.DiskUsed = 91 })
+		worker.SetFaults(func(f *world.Faults) { f.DiskUsedPercent = 91 })
 		began := l.Now().Add(time.Minute)
 		if all := report(); len(all) != 1 || len(l.confirmedFaults(t)) > 0 {
 			t.Errorf("seen once, it is history, and nobody is told: %+v", all)
@@ -53,7 +53,7 @@ func TestFaultsAreRecordedFromTheirBeginningToTheirEnd(t *testing.T) {
 		if len(all) != 1 || all[0].String() != "node worker-1: /var is 91 % full" || all[0].Urgent || !all[0].Since.Equal(began.Truncate(time.Microsecond)) || len(all[0].Hint.Remedies) != 1 {
 			t.Fatalf("a disk that fills: %+v, it began %s", all, began)
 		}
-		worker.Fault(func(f *world.Faults) { f.DiskUsed = 97 })
+		worker.SetFaults(func(f *world.Faults) { f.DiskUsedPercent = 97 })
 		if all := report(); len(all) != 1 || all[0].Urgent || !strings.Contains(all[0].Reason, "97 %") {
 			t.Errorf("seen once, it wakes nobody: %+v", all)
 		}
@@ -64,8 +64,8 @@ func TestFaultsAreRecordedFromTheirBeginningToTheirEnd(t *testing.T) {
 		must(t, l.app.Engine.Stop(t.Context())) // so that the operation does not end
 		op := fleet.Operation{ID: fleet.NewID(), Kind: "server.power", Actor: "test", ServerID: l.server(t, "worker-1").ID, ClusterID: c.ID}
 		must(t, l.Store.CreateOperation(t.Context(), op, []byte("{}")))
-		worker.Fault(func(f *world.Faults) { f.DiskUsed = 0 })
-		worker.PowerCut()
+		worker.SetFaults(func(f *world.Faults) { f.DiskUsedPercent = 0 })
+		worker.CutPower()
 		for range 2 {
 			if all := report(); len(all) != 1 || !all[0].Until.IsZero() {
 				t.Errorf("while %s works on it: %+v", op.Kind, all)
@@ -90,7 +90,7 @@ func TestTheHistoryHasWhatWasShortAndWhatAnOperationProlonged(t *testing.T) {
 		report := l.minutelyCheckup(t, c)
 		must(t, l.app.Engine.Stop(t.Context())) // operations are only recorded here, not run
 		worker := l.machine(t, "worker-1")
-		fill := func(percent int) { worker.Fault(func(f *world.Faults) { f.DiskUsed = percent }) }
+		fill := func(percent int) { worker.SetFaults(func(f *world.Faults) { f.DiskUsedPercent = percent }) }
 
 		fill(97)
 		report()
@@ -128,7 +128,7 @@ func TestTheHintOfAFaultIsUpdated(t *testing.T) {
 		l := newLab(t)
 		c := l.installCluster(t)
 		report := l.minutelyCheckup(t, c)
-		l.machine(t, "worker-1").Fault(func(f *world.Faults) { f.DiskUsed = 91 })
+		l.machine(t, "worker-1").SetFaults(func(f *world.Faults) { f.DiskUsedPercent = 91 })
 		report()
 		was := report()[0]
 		old := was
@@ -146,8 +146,8 @@ func TestDeadServersAreNotReadyWithoutAQuorum(t *testing.T) {
 		l := newLab(t)
 		l.installCluster(t, "control-plane-2", "control-plane-3")
 		must(t, l.ReconcileNodes(t.Context()))
-		l.machine(t, "control-plane-2").PowerCut()
-		l.machine(t, "control-plane-3").PowerCut()
+		l.machine(t, "control-plane-2").CutPower()
+		l.machine(t, "control-plane-3").CutPower()
 		if err := l.ReconcileNodes(t.Context()); err == nil {
 			t.Fatal("Kubernetes answers without a quorum")
 		}
@@ -175,12 +175,12 @@ func TestALostControlPlaneThatReturnsIsNamedFirst(t *testing.T) {
 		}
 		must(t, l.ReconcileNodes(t.Context()))
 		down := l.machine(t, "control-plane-2")
-		down.PowerCut()
+		down.CutPower()
 		time.Sleep(5 * time.Second)
 		does("cluster.recover", "prod", `{"yes": true, "lost": "control-plane-2"}`)
 
 		down.PowerOn()
-		l.machine(t, "worker-1").Fault(func(f *world.Faults) { f.DiskUsed = 97 })
+		l.machine(t, "worker-1").SetFaults(func(f *world.Faults) { f.DiskUsedPercent = 97 })
 		report()
 		report()
 		all := l.confirmedFaults(t)
@@ -227,7 +227,7 @@ func TestFaultsOfServersThatAreOff(t *testing.T) {
 		must(t, l.app.Engine.Stop(t.Context())) // operations are only recorded here, not run
 
 		ends := l.startFakeOperation(t, "server.power", "control-plane-1", `{"state":"off"}`) // it is the endpoint, too
-		l.machine(t, "control-plane-1").PowerCut()
+		l.machine(t, "control-plane-1").CutPower()
 		for range 3 {
 			if all := report(); len(all) > 0 {
 				t.Errorf("while it is switched off: %+v", all)
@@ -247,10 +247,10 @@ func TestFaultsOfServersThatAreOff(t *testing.T) {
 		}
 
 		worker := l.machine(t, "worker-1")
-		worker.Fault(func(f *world.Faults) { f.DiskUsed = 97 })
+		worker.SetFaults(func(f *world.Faults) { f.DiskUsedPercent = 97 })
 		report()
 		report()
-		worker.PowerCut()
+		worker.CutPower()
 		report()
 		if !slices.ContainsFunc(report(), func(t fleet.Fault) bool { return t.Check == "disk /var" && t.Until.IsZero() }) {
 			t.Error("its disk is not full any more since its power was cut")
@@ -279,7 +279,7 @@ func TestAClusterThatIsOffOnPurposeWakesNobody(t *testing.T) {
 		}
 		for _, name := range planes {
 			ends := l.startFakeOperation(t, "server.shutdown", name, "{}")
-			l.machine(t, name).PowerCut()
+			l.machine(t, name).CutPower()
 			calm(name + " shuts down")
 			ends()
 			calm(name + " is off")
@@ -303,7 +303,7 @@ func TestAServerThatRanSinceItsShutdownIsNotOffOnPurpose(t *testing.T) {
 		l.startFakeOperation(t, "server.shutdown", "worker-1", "{}")()
 		time.Sleep(11 * time.Minute)
 		l.createFakeOperation(t, "server.reboot", "worker-1", "{}")(fleet.Asking)
-		l.machine(t, "worker-1").PowerCut()
+		l.machine(t, "worker-1").CutPower()
 		var all []fleet.Fault
 		for range maxRounds {
 			must(t, l.ReconcileNodes(t.Context()))

@@ -62,15 +62,15 @@ func TestAProviderThatHangsHidesNoDeadNode(t *testing.T) {
 				t.Errorf("%s: the look takes %s, with %d questions to the provider", reason, took, asked)
 			}
 		}
-		l.machine(t, "worker-1").PowerCut()
-		l.machine(t, "worker-2").PowerCut()
+		l.machine(t, "worker-1").CutPower()
+		l.machine(t, "worker-2").CutPower()
 		report("two are dead")
 		for _, name := range []string{"worker-1", "worker-2"} {
 			if s := l.server(t, name); s.State != fleet.Unhealthy || !strings.HasPrefix(s.StateReason, "its Talos does not answer") {
 				t.Errorf("%s is %s: %s", name, s.State, s.StateReason)
 			}
 		}
-		l.machine(t, "control-plane-1").PowerCut()
+		l.machine(t, "control-plane-1").CutPower()
 		for range maxRounds {
 			report("all are dead")
 		}
@@ -134,13 +134,13 @@ func TestAServerThatIsOnAgainIsNotCalledSwitchedOff(t *testing.T) {
 				t.Errorf("%s: it is %s, %s: %s", reason, s.State, s.Power, s.StateReason)
 			}
 		}
-		worker.PowerCut()
+		worker.CutPower()
 		looks("its power is cut", fleet.PowerOff, true)
-		worker.Fault(func(f *world.Faults) { f.TalosNeverComes = true })
+		worker.SetFaults(func(f *world.Faults) { f.TalosBootHangs = true })
 		worker.PowerOn()
 		now = now.Add(10 * time.Minute)
 		looks("it is on again, and does not boot", fleet.PowerOn, false)
-		worker.PowerCut()
+		worker.CutPower()
 		now = now.Add(10 * time.Minute)
 		looks("its power is cut again", fleet.PowerOff, true)
 	})

@@ -181,7 +181,7 @@ func (l *lab) checkWorkerFailsAndRecovers(t *testing.T) {
 	t.Helper()
 	for _, m := range l.sim.World.Machines() {
 		if m.Name == "worker-1" {
-			m.PowerCut()
+			m.CutPower()
 			must(t, l.ReconcileNodes(t.Context())) // Kubernetes has not noticed yet
 			if s := l.server(t, "worker-1"); s.State != fleet.Unhealthy {
 				t.Errorf("without power it is %s", s.State)
@@ -254,7 +254,7 @@ func (l *lab) checkManualUpgrade(t *testing.T, c fleet.Cluster) {
 func (l *lab) checkAPIOutage(t *testing.T) {
 	t.Helper()
 	for _, m := range l.sim.World.Machines() {
-		m.PowerCut()
+		m.CutPower()
 	}
 	for round := 1; round <= 3; round++ {
 		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
@@ -299,7 +299,7 @@ func TestAnEndpointThatDiesMakesOnlyItsOwnNodeUnhealthy(t *testing.T) {
 		l.installCluster(t, "control-plane-2", "control-plane-3")
 		for _, m := range l.sim.World.Machines() {
 			if m.Name == "control-plane-1" {
-				m.PowerCut()
+				m.CutPower()
 			}
 		}
 		l.waitForState(t, "control-plane-1", fleet.Unhealthy)

@@ -24,7 +24,7 @@ func TestWhatIsCalledOffWipesNothing(t *testing.T) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
-	if n := r.m.Disks[0].Written(); n != 0 {
+	if n := r.m.Disks[0].BytesWritten(); n != 0 {
 		t.Errorf("%d bytes were written", n)
 	}
 

@@ -18,7 +18,7 @@ import (
 func TestConcurrentFactsRunsDoNotInterfere(t *testing.T) {
 	r := newRig(t, rescuehost.Options{}, func(s *world.Spec) {
 		s.Kind, s.Product, s.Manufacturer, s.Serial = world.Cloud, "cx23", "Hetzner", "321"
-		if err := (world.Delivered{Image: "debian-12", Server: s.Number}).Install(s.Disks[0]); err != nil {
+		if err := (world.StockSystem{Image: "debian-12", ServerID: s.Number}).Install(s.Disks[0]); err != nil {
 			t.Fatal(err)
 		}
 		installOldTalos(t, s.Disks[1], oldConfig)

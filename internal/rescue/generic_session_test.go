@@ -22,11 +22,11 @@ import (
 
 // bootGeneric boots the machine into a non-Hetzner system that presents these host keys.
 func (r *rig) bootGeneric(foreign *rescuehost.Foreign, keys ...ssh.Signer) {
-	r.m.PowerCut()
+	r.m.CutPower()
 	r.w.BootRescue = func(m *world.Machine, a world.Rescue) world.System {
 		return rescuehost.NewForeign(m, a, rescuehost.Options{}, foreign)
 	}
-	r.m.Arm(&world.Rescue{Keys: []ssh.PublicKey{r.key.PublicKey()}, HostKeys: keys, At: time.Now(), OS: "linux"})
+	r.m.ArmRescue(&world.Rescue{Keys: []ssh.PublicKey{r.key.PublicKey()}, HostKeys: keys, ArmedAt: time.Now(), OS: "linux"})
 	r.m.PowerOn()
 }
 

@@ -61,7 +61,7 @@ func newRig(t *testing.T, o rescuehost.Options, change func(*world.Spec)) *rig {
 	go server.Serve(l) //nolint:errcheck // ends with Close
 	r.w.BootRescue = func(m *world.Machine, a world.Rescue) world.System { return rescuehost.New(m, a, o) }
 	r.m = r.w.AddMachine(spec)
-	r.m.Arm(&world.Rescue{Password: "secret", Keys: []ssh.PublicKey{r.key.PublicKey()}, HostKeys: []ssh.Signer{r.host}, At: time.Now(), OS: "linux"})
+	r.m.ArmRescue(&world.Rescue{Password: "secret", Keys: []ssh.PublicKey{r.key.PublicKey()}, HostKeys: []ssh.Signer{r.host}, ArmedAt: time.Now(), OS: "linux"})
 	r.m.PowerOn()
 	return r
 }
@@ -152,14 +152,14 @@ func TestWritingOneDiskLeavesTheOthersAlone(t *testing.T) {
 	s := r.open(t)
 	before := map[string]int64{}
 	for _, d := range r.m.Disks {
-		before[d.Serial] = d.Written()
+		before[d.Serial] = d.BytesWritten()
 	}
 
 	if err := r.write(t, s, rescue.WriteRequest{Token: "op1", Disk: r.disk(t, s, "A"), URL: image}); err != nil {
 		t.Fatal(err)
 	}
 	for _, d := range r.m.Disks {
-		if changed := d.Written() != before[d.Serial]; changed != (d.Serial == "A") {
+		if changed := d.BytesWritten() != before[d.Serial]; changed != (d.Serial == "A") {
 			t.Errorf("disk %s: written to: %v", d.Serial, changed)
 		}
 	}
@@ -251,7 +251,7 @@ func TestAWriteThatCannotSucceedSaysWhyAndWhetherSomethingIsLost(t *testing.T) {
 			if fleet.KindOf(err) != tc.kind || err == nil || !strings.Contains(err.Error(), tc.text) || fleet.HintOf(err) == "" {
 				t.Errorf("got %s %v; hint: %s", fleet.KindOf(err), err, fleet.HintOf(err))
 			}
-			if intact := r.m.Disks[0].Written() == 0; intact != tc.intact {
+			if intact := r.m.Disks[0].BytesWritten() == 0; intact != tc.intact {
 				t.Errorf("the disk is as it was: %v", intact)
 			}
 		})
@@ -281,8 +281,8 @@ func TestOneWriterAtATimeAndOneWritePerToken(t *testing.T) {
 	if err := r.write(t, s, w); err != nil {
 		t.Fatal(err)
 	}
-	written := r.m.Disks[0].Written()
-	if err := s.StartWrite(t.Context(), w); err != nil || r.m.Disks[0].Written() != written {
+	written := r.m.Disks[0].BytesWritten()
+	if err := s.StartWrite(t.Context(), w); err != nil || r.m.Disks[0].BytesWritten() != written {
 		t.Errorf("a write that was done is begun again: %v", err)
 	}
 
@@ -301,7 +301,7 @@ func TestDisksAreKnownByWhatTheyAreNotByTheirNames(t *testing.T) {
 	if err := r.write(t, s, rescue.WriteRequest{Token: "op1", Disk: d, URL: image}); err != nil {
 		t.Fatal(err)
 	}
-	if r.m.Disks[0].Written() == 0 || r.m.Disks[1].Written() != 0 {
+	if r.m.Disks[0].BytesWritten() == 0 || r.m.Disks[1].BytesWritten() != 0 {
 		t.Error("the image went to the other disk")
 	}
 	if _, err := s.WriteMeta(t.Context(), r.disk(t, s, "B"), rescue.Meta{rescue.MetaDownloadURLCode: "x"}); err == nil {

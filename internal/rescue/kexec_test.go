@@ -63,7 +63,7 @@ func (r *rig) load(t *testing.T, s *rescue.Session, k rescue.Kernel) error {
 			t.Fatal(err)
 		}
 		if err := k.Err(st); err != nil || st.Phase == "loaded" && st.Exit == 0 {
-			if untouched := r.m.Disks[0].Written() == 0; st.DiskUntouched() && !untouched {
+			if untouched := r.m.Disks[0].BytesWritten() == 0; st.DiskUntouched() && !untouched {
 				t.Errorf("the disk was written to in phase %s", st.Phase)
 			}
 			return err
@@ -102,14 +102,14 @@ func TestTalosIsStartedFromTheRescueSystem(t *testing.T) {
 		t.Errorf("for another operation: %v", err)
 	}
 
-	boots := r.m.Boots()
+	boots := r.m.BootCount()
 	if err := s.StartKernel(t.Context(), "op1"); err != nil {
 		t.Fatal(err)
 	}
 	select {
 	case boot := <-started:
-		if boot.Version != "v1.14.1" || boot.Platform != "metal" || boot.Cmdline != k.CommandLine || r.m.Boots() != boots {
-			t.Errorf("it started %+v after %d boots of the firmware", boot, r.m.Boots()-boots)
+		if boot.Version != "v1.14.1" || boot.Platform != "metal" || boot.Cmdline != k.CommandLine || r.m.BootCount() != boots {
+			t.Errorf("it started %+v after %d boots of the firmware", boot, r.m.BootCount()-boots)
 		}
 	case <-time.After(time.Minute):
 		t.Error("it did not start the kernel")
@@ -136,8 +136,8 @@ func TestAKernelThatCannotBeStartedChangesNothing(t *testing.T) {
 			k := try.kernel
 			k.Token, k.Disk, k.CommandLine = "op1", r.disk(t, s, "A"), "quiet"
 			err := r.load(t, s, k)
-			if fleet.KindOf(err) != try.kind || !strings.Contains(err.Error(), try.text) || r.m.Disks[0].Written() != 0 {
-				t.Errorf("%s: %v, %d bytes written", fleet.KindOf(err), err, r.m.Disks[0].Written())
+			if fleet.KindOf(err) != try.kind || !strings.Contains(err.Error(), try.text) || r.m.Disks[0].BytesWritten() != 0 {
+				t.Errorf("%s: %v, %d bytes written", fleet.KindOf(err), err, r.m.Disks[0].BytesWritten())
 			}
 		})
 	}
@@ -166,11 +166,11 @@ func TestARebootStartsNoKernelThatWasLeft(t *testing.T) {
 	if err := r.load(t, s, k); err != nil {
 		t.Fatal(err)
 	}
-	boots := r.m.Boots()
+	boots := r.m.BootCount()
 	if err := s.Reboot(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	for deadline := time.After(time.Minute); r.m.Boots() == boots; {
+	for deadline := time.After(time.Minute); r.m.BootCount() == boots; {
 		select {
 		case boot := <-started:
 			t.Fatalf("it started %+v", boot)

@@ -142,7 +142,7 @@ func TestWhatWouldWinTheBootIsHiddenAndNothingElse(t *testing.T) {
 	if now, err := world.ReadFile(r.m.Disks[1], "STATE.old", "config.yaml"); err != nil || string(now) != string(state) {
 		t.Errorf("what is hidden is lost: %q, %v", now, err)
 	}
-	if r.m.Disks[0].Written() != 0 || r.m.Disks[2].Written() != 0 {
+	if r.m.Disks[0].BytesWritten() != 0 || r.m.Disks[2].BytesWritten() != 0 {
 		t.Error("other disks were written to")
 	}
 }
@@ -210,7 +210,7 @@ func TestADiskLetsGoOfWhatStandsOnIt(t *testing.T) {
 		}
 	})
 	s := r.open(t)
-	before := r.m.Disks[0].Written() + r.m.Disks[1].Written()
+	before := r.m.Disks[0].BytesWritten() + r.m.Disks[1].BytesWritten()
 	disk := r.disk(t, s, "A")
 	done, err := s.ReleaseDisk(t.Context(), disk)
 	if err != nil || !slices.Equal(done, []string{"array md0 stopped"}) {
@@ -220,7 +220,7 @@ func TestADiskLetsGoOfWhatStandsOnIt(t *testing.T) {
 	if again, err := s.ReleaseDisk(t.Context(), disk); err != nil || len(again) > 0 {
 		t.Errorf("once more: %q, %v", again, err)
 	}
-	if r.m.Disks[0].Written()+r.m.Disks[1].Written() != before {
+	if r.m.Disks[0].BytesWritten()+r.m.Disks[1].BytesWritten() != before {
 		t.Error("something was written")
 	}
 

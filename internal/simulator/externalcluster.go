@@ -33,7 +33,7 @@ func (s *Simulator) CreateExternalCluster(ctx context.Context, e ExternalCluster
 		if err != nil {
 			return err
 		}
-		m.PowerCut()
+		m.CutPower()
 		if err := world.InstallImage(m.Disks[0], image); err != nil {
 			return err
 		}
@@ -89,12 +89,12 @@ func (s *Simulator) CreateExternalCluster(ctx context.Context, e ExternalCluster
 func (s *Simulator) retryTalosCall(ctx context.Context, what string, call func(context.Context, *client.Client) error, options ...client.OptionFunc) error {
 	// A booting machine drops connections. gRPC would wait 20 real seconds each time, which is many simulated minutes.
 	dial := grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
-		ctx, cancel := context.WithTimeout(ctx, s.World.Real(time.Minute))
+		ctx, cancel := context.WithTimeout(ctx, s.World.RealDuration(time.Minute))
 		defer cancel()
 		return s.Dial(ctx, "tcp", address)
 	})
 	fastReconnect := grpc.WithConnectParams(grpc.ConnectParams{
-		Backoff: backoff.Config{BaseDelay: s.World.Real(2 * time.Second), Multiplier: 1, MaxDelay: s.World.Real(2 * time.Second)}, MinConnectTimeout: 2 * time.Second,
+		Backoff: backoff.Config{BaseDelay: s.World.RealDuration(2 * time.Second), Multiplier: 1, MaxDelay: s.World.RealDuration(2 * time.Second)}, MinConnectTimeout: 2 * time.Second,
 	})
 	c, err := client.New(ctx, append(options, client.WithGRPCDialOptions(dial, fastReconnect))...)
 	if err != nil {

@@ -81,7 +81,7 @@ func New(o Options) (*Simulator, error) {
 	}
 	s.World.BootRescue = func(m *world.Machine, r world.Rescue) world.System { return rescuehost.New(m, r, o.Rescue) }
 	s.World.BootDisk = func(m *world.Machine) world.System {
-		_, boot, err := world.FindBoot(m)
+		_, boot, err := world.FindBootDisk(m)
 		switch {
 		case err == nil:
 			return talosnode.New(m, boot, nodes)
@@ -123,7 +123,7 @@ func (s *Simulator) Close() {
 
 // Dial connects to a simulated machine or service, and uses Options.Outside for other addresses.
 func (s *Simulator) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
-	if s.World.Net.Knows(addr) {
+	if s.World.Net.Contains(addr) {
 		return s.World.Net.DialContext(ctx, network, addr)
 	}
 	return s.options.Outside(ctx, network, addr)
@@ -183,12 +183,12 @@ func (s *Simulator) installImage(m *world.Machine, image string) {
 		err = world.InstallImage(m.Disks[0], spec)
 	}
 	if m.OldSystem = err != nil; m.OldSystem {
-		s.installStockSystem(m, world.Delivered{Image: image, Server: m.Number, UserData: s.Cloud.UserData(m)})
+		s.installStockSystem(m, world.StockSystem{Image: image, ServerID: m.Number, UserData: s.Cloud.UserData(m)})
 	}
 }
 
 // installStockSystem writes a system to the first disk of a powered-off machine.
-func (s *Simulator) installStockSystem(m *world.Machine, system world.Delivered) {
+func (s *Simulator) installStockSystem(m *world.Machine, system world.StockSystem) {
 	if err := system.Install(m.Disks[0]); err != nil {
 		s.World.Log.Error("the image is not on the disk", "machine", m.Name, "error", err)
 	}
@@ -259,7 +259,7 @@ func (s *Simulator) AddCloud(token, name string) *world.Machine {
 		Cores: 4, MemoryBytes: 8 << 30, OldSystem: true,
 		Disks: []*world.Disk{{Name: "sda", Model: "QEMU HARDDISK", Serial: fmt.Sprintf("drive-scsi0-0-0-0-%d", n), SizeBytes: 81604378624, Transport: "scsi"}},
 	})
-	s.installStockSystem(m, world.Delivered{Image: hetzner.DefaultImage, Server: m.Number})
+	s.installStockSystem(m, world.StockSystem{Image: hetzner.DefaultImage, ServerID: m.Number})
 	s.powerOn(m)
 	return m
 }

@@ -39,7 +39,7 @@ func newLab(t *testing.T) *lab {
 	t.Cleanup(w.Close)
 	env := talosnode.Env{Clusters: talosnode.NewClusters(), Kubernetes: kubeapi.New(w)}
 	w.BootDisk = func(m *world.Machine) world.System {
-		_, boot, err := world.FindBoot(m)
+		_, boot, err := world.FindBootDisk(m)
 		if err != nil {
 			return nil
 		}
@@ -326,7 +326,7 @@ func TestAControlPlaneFromItsConfigToKubernetes(t *testing.T) {
 // A service that has failed tells nothing of data: Talos gives up on an etcd that nobody takes.
 func TestAnEtcdThatGaveUpHasNoData(t *testing.T) {
 	l := newLab(t)
-	l.faults = world.Faults{EtcdImageGone: 1}
+	l.faults = world.Faults{EtcdPullFails: 1}
 	n := l.node(t, 1, fleet.ControlPlane)
 	is := func(state string, data bool) {
 		until(t, "etcd to be "+state, func(ctx context.Context) error {

@@ -194,7 +194,7 @@ func TestAClusterWithIPv6OnlyIsTakenOver(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newUnmanagedClusterWith(t, "v1.13.9", manualPatch, func(m *world.Machine) {
-			m.PowerCut()
+			m.CutPower()
 			m.IPv4, m.AutoIPv6 = netip.Addr{}, true
 			m.PowerOn()
 		})
@@ -278,7 +278,7 @@ func TestAClusterInTheMiddleOfSomethingIsNotTakenOver(t *testing.T) {
 		h.patch(t, h.machines[1], ca(h.files.ControlPlane))
 
 		// Omitted nodes are reported in advance.
-		h.machines[3].PowerCut()
+		h.machines[3].CutPower()
 		o.Sure = false
 		if _, err := h.adopt(t, o); fleet.KindOf(err) != fleet.Refused || !strings.Contains(err.Error(), "does not answer") {
 			t.Errorf("with a node that is off: %v", err)

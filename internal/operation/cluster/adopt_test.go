@@ -110,7 +110,7 @@ func TestAClusterThatSomebodyElseMadeIsTakenOver(t *testing.T) {
 		l.StartEngine(t, workflow.Options{})
 
 		// Once assigned, the server is detected by the reconciler and not installed over.
-		boots := l.Machine(t, "metal-1").Boots()
+		boots := l.Machine(t, "metal-1").BootCount()
 		plane := fleet.ControlPlane
 		if _, err := l.Manager.Assign(t.Context(), "ada", "metal-1", client.AssignmentChange{Cluster: &c.Name, Role: new(string(plane)), InstallDisk: &l.Machine(t, "metal-1").Disks[0].WWN}); err != nil {
 			t.Fatal(err)
@@ -135,7 +135,7 @@ func TestAClusterThatSomebodyElseMadeIsTakenOver(t *testing.T) {
 				t.Errorf("%s: %v; %s", name, err, fleet.HintOf(err))
 			}
 		}
-		if n := l.Machine(t, "metal-1").Boots(); n != boots {
+		if n := l.Machine(t, "metal-1").BootCount(); n != boots {
 			t.Errorf("it booted %d times", n-boots)
 		}
 
@@ -177,10 +177,10 @@ func TestNodesWithADomainAreTakenOver(t *testing.T) {
 		h := newUnmanagedCluster(t, "v1.13.9", manualPatch)
 		for _, m := range h.machines[2:] {
 			h.patch(t, m, operationtest.HostnamePatch+m.Name+".example.com")
-			m.PowerCut() // simulated nodes register with discovery when they boot
+			m.CutPower() // simulated nodes register with discovery when they boot
 			m.PowerOn()
 		}
-		time.Sleep(h.Sim.World.Real(10 * time.Minute))
+		time.Sleep(h.Sim.World.RealDuration(10 * time.Minute))
 		options := cluster.AdoptClusterOptions{Talosconfig: string(h.talosconfig())}
 
 		h.patch(t, h.machines[3], "machine: {kubelet: {registerWithFQDN: true}}")

@@ -125,7 +125,7 @@ func TestAClusterIsBackedUp(t *testing.T) {
 // crashes at every point.
 func checkRecoverFromBackup(t *testing.T, l *operationtest.Lab, snapshotData []byte) {
 	t.Helper()
-	l.Machine(t, "control-plane-2").PowerCut()
+	l.Machine(t, "control-plane-2").CutPower()
 	for len(l.EtcdStatus(t).Problems()) == 0 {
 		time.Sleep(time.Second)
 	}

@@ -40,7 +40,7 @@ func TestALostControlPlaneDoesNotBlockTheBootstrap(t *testing.T) {
 					}
 					c, err := l.Store.Cluster(context.WithoutCancel(t.Context()), c.ID)
 					if c.BootstrapServerID != "" && !lost.Swap(true) {
-						l.Machine(t, "control-plane-1").PowerCut()
+						l.Machine(t, "control-plane-1").CutPower()
 					}
 					return err
 				}})
@@ -82,9 +82,9 @@ func TestABootstrapThatIsLostIsCalledAgain(t *testing.T) {
 		faults world.Faults
 		cut    bool
 	}{
-		{"the image of etcd comes late", world.Faults{EtcdImageGone: 2}, false},
-		{"the power fails while the image comes", world.Faults{EtcdTime: 10 * time.Minute}, true},
-		{"Talos is busy", world.Faults{NotNow: 2}, false},
+		{"the image of etcd comes late", world.Faults{EtcdPullFails: 2}, false},
+		{"the power fails while the image comes", world.Faults{EtcdStartTime: 10 * time.Minute}, true},
+		{"Talos is busy", world.Faults{BusyRejections: 2}, false},
 	} {
 		t.Run(tc.why, func(t *testing.T) {
 			t.Parallel()
@@ -92,7 +92,7 @@ func TestABootstrapThatIsLostIsCalledAgain(t *testing.T) {
 				l := operationtest.New(t)
 				c := l.CreateCluster(t, nil, []string{"control-plane-1"})
 				m := l.Machine(t, "control-plane-1")
-				m.Fault(func(f *world.Faults) { *f = tc.faults })
+				m.SetFaults(func(f *world.Faults) { *f = tc.faults })
 				l.StartEngine(t, workflow.Options{})
 				l.StartInstall(t, "control-plane-1")
 				for tc.cut {
@@ -102,7 +102,7 @@ func TestABootstrapThatIsLostIsCalledAgain(t *testing.T) {
 						t.Fatal(err)
 					}
 					if tc.cut = called == ""; !tc.cut {
-						m.PowerCut()
+						m.CutPower()
 						m.PowerOn()
 					}
 				}

@@ -69,7 +69,7 @@ func TestAWrongEndpointIsReportedAndChanged(t *testing.T) {
 			t.Errorf("health says %q, %v", problems, err)
 		}
 
-		l.Machine(t, "control-plane-2").PowerCut() // a dead node does not block the others
+		l.Machine(t, "control-plane-2").CutPower() // a dead node does not block the others
 		op, err := l.Ops.SetEndpoint(t.Context(), "test", "prod", cluster.EndpointOptions{Endpoint: right + "/"})
 		if err != nil {
 			t.Fatal(err)

@@ -53,12 +53,12 @@ func TestARetryFinishesARecoveryThatWasDoneByHand(t *testing.T) {
 		})
 		a.Sleep(time.Minute)
 
-		boots := last.Machine.Boots()
+		boots := last.Machine.BootCount()
 		if err := a.Ops.Retry(t.Context(), "test", op.ID); err != nil {
 			t.Fatal(err)
 		}
 		a.WantLog(t, a.WaitSuccess(t, op.ID), "only the last steps are done", "programs in other namespaces", "node control-plane-1 is Ready", "control-plane-2 is lost")
-		if last.Machine.Boots() != boots {
+		if last.Machine.BootCount() != boots {
 			t.Error("the etcd that was recovered by hand was deleted again")
 		}
 	})

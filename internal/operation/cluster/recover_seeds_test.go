@@ -87,7 +87,7 @@ func (a *lostScenario) installStep(ctx context.Context, run *workflow.Run) error
 		return err
 	}
 	for _, name := range running {
-		if a.Node(name).Machine.On() {
+		if a.Node(name).Machine.IsOn() {
 			a.RecordViolation("%s is installed as a control plane while %s runs with the old etcd", s.Name, name)
 		}
 	}
@@ -156,7 +156,7 @@ func (a *lostScenario) checkStillOff() {
 		a.Mu.Lock()
 		_, back := a.poweredOnAt[name]
 		a.Mu.Unlock()
-		if !back && a.Node(name).Machine.On() {
+		if !back && a.Node(name).Machine.IsOn() {
 			a.RecordViolation("%s was started with the old etcd", name)
 		}
 	}

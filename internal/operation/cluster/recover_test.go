@@ -48,8 +48,8 @@ func TestAClusterWithoutAQuorumIsRecoveredFromItsSurvivors(t *testing.T) {
 		operationtest.WantError(t, "an etcd that is well", err, "has its quorum", "etcd status prod")
 		checkBadSnapshotsAreRefused(t, l)
 
-		l.Machine(t, "control-plane-1").PowerCut()
-		l.Machine(t, "control-plane-3").PowerCut()
+		l.Machine(t, "control-plane-1").CutPower()
+		l.Machine(t, "control-plane-3").CutPower()
 		for len(l.EtcdStatus(t).Problems()) == 0 {
 			time.Sleep(time.Second)
 		}
@@ -59,8 +59,8 @@ func TestAClusterWithoutAQuorumIsRecoveredFromItsSurvivors(t *testing.T) {
 		_, err = order(`{"yes": true, "lost": "control-plane-1,control-plane-2,control-plane-3"}`)
 		operationtest.WantError(t, "one that answers", err, "control-plane-2 is no control plane of cluster prod that is lost", "cluster health prod")
 
-		l.Machine(t, "control-plane-2").Fault(func(f *world.Faults) { f.SnapshotEnds = 1 })
-		l.Machine(t, "control-plane-4").Fault(func(f *world.Faults) { f.ResetFails, f.SnapshotEnds = 1, 100 })
+		l.Machine(t, "control-plane-2").SetFaults(func(f *world.Faults) { f.SnapshotTruncated = 1 })
+		l.Machine(t, "control-plane-4").SetFaults(func(f *world.Faults) { f.ResetFails, f.SnapshotTruncated = 1, 100 })
 		op, err := order(`{"yes": true, "lost": "control-plane-1,control-plane-3"}`)
 		if err != nil {
 			t.Fatalf("%v; %s", err, fleet.HintOf(err))
@@ -178,8 +178,8 @@ func replaceLostControlPlanes(t *testing.T, l *operationtest.Lab) {
 // counts as Ready.
 func checkRecoverToOneControlPlane(t *testing.T, l *operationtest.Lab, order func(string) (fleet.Operation, error)) {
 	t.Helper()
-	l.Machine(t, "control-plane-4").PowerCut()
-	l.Machine(t, "spare-1").PowerCut()
+	l.Machine(t, "control-plane-4").CutPower()
+	l.Machine(t, "spare-1").CutPower()
 	for len(l.EtcdStatus(t).Problems()) == 0 {
 		time.Sleep(time.Second)
 	}

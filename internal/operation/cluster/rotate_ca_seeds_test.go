@@ -63,7 +63,7 @@ func (e *rotationScenario) watch(t *testing.T, timeout time.Duration, done func(
 				return
 			}
 		}
-		time.Sleep(e.Sim.World.Real(time.Second))
+		time.Sleep(e.Sim.World.RealDuration(time.Second))
 	}
 }
 
@@ -73,12 +73,12 @@ func (e *rotationScenario) disturb(t *testing.T) {
 	switch m := e.Machine(t, name); e.rand.IntN(3) {
 	case 0:
 		t.Logf("the API server of %s is slow", name)
-		m.Fault(func(f *world.Faults) { f.APIServerTime = lasts })
+		m.SetFaults(func(f *world.Faults) { f.APIServerStartTime = lasts })
 		e.watch(t, lasts, nil)
-		m.Fault(func(f *world.Faults) { f.APIServerTime = 0 })
+		m.SetFaults(func(f *world.Faults) { f.APIServerStartTime = 0 })
 	case 1:
 		t.Logf("%s loses its power", name)
-		m.PowerCut()
+		m.CutPower()
 		e.watch(t, lasts, nil)
 		m.PowerOn()
 		waitForNode(t, e.Lab, name)

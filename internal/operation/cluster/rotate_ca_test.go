@@ -139,11 +139,11 @@ func TestTheCAsOfAClusterAreRotated(t *testing.T) {
 func checkRebootDuringRotation(t *testing.T, l *operationtest.Lab, rotation fleet.Operation) {
 	t.Helper()
 	m := l.Machine(t, "control-plane-2")
-	m.Fault(func(f *world.Faults) { f.APIServerTime = 10 * time.Hour })
+	m.SetFaults(func(f *world.Faults) { f.APIServerStartTime = 10 * time.Hour })
 	l.WaitForReason(t, rotation.ID, "To reboot a control plane, cancel this first. When it is back: talos-manager operation retry "+rotation.ID)
 	reboot := l.Start(t, verb.Reboot, "control-plane-2", `{"hard": true, "yes": true, "pods": "leave"}`)
 	l.WaitForReason(t, reboot.ID, "operation "+rotation.ID+" (exchange of authorities) has its place")
-	m.Fault(func(f *world.Faults) { f.APIServerTime = 0 })
+	m.SetFaults(func(f *world.Faults) { f.APIServerStartTime = 0 })
 	if err := l.Ops.Cancel(t.Context(), "test", rotation.ID); err != nil {
 		t.Fatal(err)
 	}
@@ -160,7 +160,7 @@ func TestACARotationWaitsForAnUnreachableNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.NewWithRunningCluster(t, operationtest.CrashEverywhere(), "control-plane-1", "worker-1")
 		talosconfig, kubeconfig := fetchCredentials(t, l)
-		l.Machine(t, "worker-1").PowerCut()
+		l.Machine(t, "worker-1").CutPower()
 		time.Sleep(l.Ops.Paced(time.Minute))
 		if _, err := l.Ops.Start(t.Context(), "test", verb.RotateCA.Kind, "prod", nil); !strings.Contains(fmt.Sprint(err), "worker-1 does not answer") {
 			t.Errorf("with a node away, it says %v", err)
@@ -170,7 +170,7 @@ func TestACARotationWaitsForAnUnreachableNode(t *testing.T) {
 
 		op := l.Start(t, verb.RotateCA, "prod", `{"yes": true, "restart": "none"}`)
 		l.WaitUntil(t, op.ID, time.Minute, func(op fleet.Operation) bool { return op.Step == "have all nodes believe them" })
-		l.Machine(t, "worker-1").PowerCut()
+		l.Machine(t, "worker-1").CutPower()
 		l.WaitForReason(t, op.ID, "worker-1 to work with the authorities")
 		if err := l.Ops.Cancel(t.Context(), "test", op.ID); err != nil {
 			t.Fatal(err)

@@ -22,7 +22,7 @@ func TestAControlPlaneThatEtcdCountsIsNotWiped(t *testing.T) {
 		again := func(text, hint string) {
 			t.Helper()
 			m := l.Machine(t, "control-plane-2")
-			boots := m.Boots()
+			boots := m.BootCount()
 			op, err := l.Ops.Install(t.Context(), "test", "control-plane-2", install.Options{Wipe: true})
 			if err != nil {
 				t.Fatal(err)
@@ -32,7 +32,7 @@ func TestAControlPlaneThatEtcdCountsIsNotWiped(t *testing.T) {
 				l.LogOperation(t, op)
 				t.Fatalf("%s at %q: %s", op.State, op.Step, op.Error)
 			}
-			if m.Boots() != boots {
+			if m.BootCount() != boots {
 				t.Error("it was rebooted")
 			}
 		}

@@ -56,7 +56,7 @@ func checkRepairs(t *testing.T, l *operationtest.Lab) {
 // checkDefragment defragments a full etcd while the manager crashes after each step.
 func checkDefragment(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
-	l.Machine(t, "control-plane-3").Fault(func(f *world.Faults) { f.EtcdFull = 1 })
+	l.Machine(t, "control-plane-3").SetFaults(func(f *world.Faults) { f.EtcdFull = 1 })
 	l.EtcdStatus(t)
 	if got := strings.Join(l.EtcdStatus(t).Problems(), " "); !strings.Contains(got, "control-plane-3 has the alarm NOSPACE") || !strings.Contains(got, "talos-manager etcd defragment prod") {
 		t.Errorf("a full etcd: %q", got)
@@ -93,7 +93,7 @@ func checkRemoveDeadMember(t *testing.T, l *operationtest.Lab) {
 
 	checkBootingMemberStays(t, l, m)
 
-	m.PowerCut()
+	m.CutPower()
 	_, err = l.Ops.Etcd.ForfeitLeadership(t.Context(), "test", "prod", "")
 	operationtest.WantError(t, "the leadership with a member off", err, "control-plane-2 does not run", "etcd status prod")
 	_, err = l.Ops.Start(t.Context(), "test", verb.Defragment.Kind, "prod", []byte(`{"always": true}`))
@@ -116,9 +116,9 @@ func checkRemoveDeadMember(t *testing.T, l *operationtest.Lab) {
 // checkBootingMemberStays checks that a member cannot be removed while it starts after a reboot.
 func checkBootingMemberStays(t *testing.T, l *operationtest.Lab, m *world.Machine) {
 	t.Helper()
-	m.Fault(func(f *world.Faults) { f.EtcdTime = 30 * time.Minute })
-	defer m.Fault(func(f *world.Faults) { f.EtcdTime = 0 })
-	m.PowerCut()
+	m.SetFaults(func(f *world.Faults) { f.EtcdStartTime = 30 * time.Minute })
+	defer m.SetFaults(func(f *world.Faults) { f.EtcdStartTime = 0 })
+	m.CutPower()
 	m.PowerOn()
 	server := l.Server(t, "control-plane-2")
 	prod, err := l.Store.Cluster(t.Context(), "prod")
@@ -143,7 +143,7 @@ func checkBootingMemberStays(t *testing.T, l *operationtest.Lab, m *world.Machin
 func checkRenewStuckLearner(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
 	m := l.Machine(t, "control-plane-2")
-	m.Fault(func(f *world.Faults) { f.EtcdStuck = 1 })
+	m.SetFaults(func(f *world.Faults) { f.EtcdStaysLearner = 1 })
 	m.PowerOn()
 	op := startRenew(t, l)
 	for n := 0; !strings.Contains(op.WaitingFor, "vote"); n++ {
@@ -189,7 +189,7 @@ func startRenew(t *testing.T, l *operationtest.Lab) fleet.Operation {
 // checkRenewSplitMember rejoins a control plane that has started its own etcd.
 func checkRenewSplitMember(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
-	l.Machine(t, "control-plane-2").Fault(func(f *world.Faults) { f.EtcdAlone = 1 })
+	l.Machine(t, "control-plane-2").SetFaults(func(f *world.Faults) { f.EtcdJoinCrashes = 1 })
 	l.WithNode(t, "control-plane-2", func(n *talos.Node) error { return n.WipeEtcd(t.Context()) })
 	got := ""
 	for n := 0; !strings.Contains(got, "control-plane-2 runs an etcd of its own"); n++ {

@@ -59,7 +59,7 @@ func TestTheAnswerNamesEveryDiskThatLosesData(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		before := disks[0].Written() + disks[1].Written()
+		before := disks[0].BytesWritten() + disks[1].BytesWritten()
 		l.StartEngine(t, workflow.Options{})
 		op := l.Wait(t, l.StartInstall(t, "control-plane-1").ID, 60*time.Second)
 		for _, want := range []string{"RAID array md0 raid1", "loses a member: it is degraded", disks[0].Serial + " " + disks[1].Serial} {
@@ -67,7 +67,7 @@ func TestTheAnswerNamesEveryDiskThatLosesData(t *testing.T) {
 				t.Fatalf("it is %s and asks %q, without %q", op.State, op.Question.Text, want)
 			}
 		}
-		if err := l.Ops.Approve(t.Context(), "test", op.ID, disks[0].Serial); fleet.KindOf(err) != fleet.Invalid || disks[0].Written()+disks[1].Written() != before {
+		if err := l.Ops.Approve(t.Context(), "test", op.ID, disks[0].Serial); fleet.KindOf(err) != fleet.Invalid || disks[0].BytesWritten()+disks[1].BytesWritten() != before {
 			t.Fatalf("half an answer is taken: %v", err)
 		}
 		if op = answerAndWait(t, l, op.ID, disks[1].Serial+", "+disks[0].Serial, 90*time.Second); op.State == fleet.Asking {
@@ -124,14 +124,14 @@ func TestADiskThatIsGoneIsReplacedByAnother(t *testing.T) {
 		m.Disks[0].WWN = "eui.0000000000000001"
 		l.StartEngine(t, workflow.Options{})
 		op := l.Wait(t, l.StartInstall(t, "control-plane-1").ID, 60*time.Second)
-		if op.State != fleet.Asking || !strings.Contains(op.Question.Title, "has no disk "+was) || m.Disks[0].Written() != 0 {
+		if op.State != fleet.Asking || !strings.Contains(op.Question.Title, "has no disk "+was) || m.Disks[0].BytesWritten() != 0 {
 			t.Fatalf("it is %s: %s%s", op.State, op.Error, op.Question.Text)
 		}
 		if err := l.Ops.Cancel(t.Context(), "test", op.ID); err != nil {
 			t.Fatal(err)
 		}
 		l.Wait(t, op.ID, 30*time.Second)
-		m.PowerCut()
+		m.CutPower()
 		m.Disks[0].WWN = was
 		if err := l.Ops.Retry(t.Context(), "test", op.ID); err != nil {
 			t.Fatal(err)
@@ -157,7 +157,7 @@ func TestAnEarlierTalosOnAnotherDiskDoesNotWin(t *testing.T) {
 		if op.State != fleet.Asking || !strings.Contains(op.Question.Text, "of Talos of node old-1 in cluster old") || !strings.HasSuffix(op.Question.Text, "answer with "+disks[0].Serial) {
 			t.Fatalf("it is %s and asks %q", op.State, op.Question.Text)
 		}
-		before := disks[0].Written()
+		before := disks[0].BytesWritten()
 		if op = answerAndWait(t, l, op.ID, disks[0].Serial, 90*time.Second); op.State == fleet.Asking {
 			t.Fatalf("it still asks %q", op.Question.Text)
 		}
@@ -169,7 +169,7 @@ func TestAnEarlierTalosOnAnotherDiskDoesNotWin(t *testing.T) {
 		if config, err := world.ReadFile(disks[0], "STATE.old", "config.yaml"); err != nil || !strings.Contains(string(config), "clusterName: old") {
 			t.Errorf("what was on the other disk is lost: %v", err)
 		}
-		if n := disks[0].Written() - before; n > 1<<20 {
+		if n := disks[0].BytesWritten() - before; n > 1<<20 {
 			t.Errorf("%d bytes were written to the other disk: its partition table alone was to change", n)
 		}
 	})
@@ -277,8 +277,8 @@ func TestTheChosenDiskIsWrittenWhateverItsNameIs(t *testing.T) {
 		l.StartEngine(t, workflow.Options{})
 		l.WaitSuccess(t, l.StartInstall(t, "control-plane-1").ID)
 		disks := l.Machine(t, "control-plane-1").Disks
-		if disks[0].Written() == 0 || disks[1].Written() != 0 {
-			t.Errorf("%d bytes on the chosen disk, %d on the other", disks[0].Written(), disks[1].Written())
+		if disks[0].BytesWritten() == 0 || disks[1].BytesWritten() != 0 {
+			t.Errorf("%d bytes on the chosen disk, %d on the other", disks[0].BytesWritten(), disks[1].BytesWritten())
 		}
 	})
 }

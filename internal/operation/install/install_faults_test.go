@@ -31,13 +31,13 @@ func TestAnInstallThatCannotSucceedSaysWhereWhyAndWhatNext(t *testing.T) {
 		{
 			why: "the rescue system never comes", code: fleet.CodeRescueUnreachable, step: "reach the rescue system", text: "did not answer after", hint: "network must be first", intact: true,
 			set: func(_ *testing.T, _ *operationtest.Lab, m *world.Machine) {
-				m.Fault(func(f *world.Faults) { f.RescueNeverComes = true })
+				m.SetFaults(func(f *world.Faults) { f.RescueBootHangs = true })
 			},
 		},
 		{
 			why: "another host key than the published ones", code: fleet.CodeHostKey, step: "reach the rescue system", text: "host key", hint: "another machine answers", intact: true,
 			set: func(_ *testing.T, _ *operationtest.Lab, m *world.Machine) {
-				m.Fault(func(f *world.Faults) { f.WrongHostKey = true })
+				m.SetFaults(func(f *world.Faults) { f.WrongHostKey = true })
 			},
 		},
 		{
@@ -59,25 +59,25 @@ func TestAnInstallThatCannotSucceedSaysWhereWhyAndWhatNext(t *testing.T) {
 		{
 			why: "the disk fails half way", code: fleet.CodeDiskFailing, step: "write the image", text: "nput/output error", hint: "exchange it",
 			set: func(_ *testing.T, _ *operationtest.Lab, m *world.Machine) {
-				m.Fault(func(f *world.Faults) { f.DiskFails = true })
+				m.SetFaults(func(f *world.Faults) { f.DiskFails = true })
 			},
 		},
 		{
 			why: "Talos comes up in another version", code: fleet.CodeOtherTalos, step: "check the node", text: "runs Talos v1.14.0, installed was v1.14.1", hint: "older Talos wins",
 			set: func(_ *testing.T, _ *operationtest.Lab, m *world.Machine) {
-				m.Fault(func(f *world.Faults) { f.WrongTalosVersion = "v1.14.0" })
+				m.SetFaults(func(f *world.Faults) { f.WrongTalosVersion = "v1.14.0" })
 			},
 		},
 		{
 			why: "Talos comes up in a version that cannot read the config", code: fleet.CodeConfigRefused, step: "check the node", text: "waited", hint: "cannot use it",
 			set: func(_ *testing.T, _ *operationtest.Lab, m *world.Machine) {
-				m.Fault(func(f *world.Faults) { f.WrongTalosVersion = "v1.13.0" })
+				m.SetFaults(func(f *world.Faults) { f.WrongTalosVersion = "v1.13.0" })
 			},
 		},
 		{
 			why: "the image does not boot", code: fleet.CodeTalosUnreachable, step: "hand over the config", text: "did not answer after", hint: "Look at its screen",
 			set: func(_ *testing.T, _ *operationtest.Lab, m *world.Machine) {
-				m.Fault(func(f *world.Faults) { f.TalosNeverComes = true })
+				m.SetFaults(func(f *world.Faults) { f.TalosBootHangs = true })
 			},
 		},
 	} {
@@ -108,8 +108,8 @@ func TestAnInstallThatCannotSucceedSaysWhereWhyAndWhatNext(t *testing.T) {
 						t.Errorf("its hint does not say %q: %s", w.Command, op.Hint)
 					}
 				}
-				if tc.intact && m.Disks[0].Written() != 0 {
-					t.Errorf("%d bytes were written to the disk", m.Disks[0].Written())
+				if tc.intact && m.Disks[0].BytesWritten() != 0 {
+					t.Errorf("%d bytes were written to the disk", m.Disks[0].BytesWritten())
 				}
 				want := fleet.Known // the server is unchanged
 				if !tc.intact {
@@ -133,7 +133,7 @@ func TestAnInstallSurvivesTransientFaults(t *testing.T) {
 		fault func(*world.Faults)
 	}{
 		{"the board takes five and a half minutes to boot", func(f *world.Faults) { f.RescueBootTime = 330 * time.Second }},
-		{"the boot lands in the installed system first", func(f *world.Faults) { f.RescueOldSystem = 1 }},
+		{"the boot lands in the installed system first", func(f *world.Faults) { f.RescueBootSkipped = 1 }},
 		{"the first reset is ignored", func(f *world.Faults) { f.ResetIgnored = 1 }},
 		{"SSH sessions break", func(f *world.Faults) { f.SSHDrops = 2 }},
 	} {
@@ -142,7 +142,7 @@ func TestAnInstallSurvivesTransientFaults(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
 				l.CreateCluster(t, []string{"control-plane-1"}, nil)
-				l.Machine(t, "control-plane-1").Fault(tc.fault)
+				l.Machine(t, "control-plane-1").SetFaults(tc.fault)
 				l.StartEngine(t, workflow.Options{Backoff: 50 * time.Millisecond})
 				op, err := l.Ops.Install(t.Context(), "test", "control-plane-1", install.Options{})
 				if err != nil {
@@ -193,7 +193,7 @@ func TestADiskThatIsNotBlankIsOverwrittenOnlyWhenNamed(t *testing.T) {
 		if err := world.InstallImage(m.Disks[0], spec); err != nil { // an unrelated Talos
 			t.Fatal(err)
 		}
-		before := m.Disks[0].Written()
+		before := m.Disks[0].BytesWritten()
 		l.StartEngine(t, workflow.Options{})
 		op, err := l.Ops.Install(t.Context(), "test", "control-plane-1", install.Options{})
 		if err != nil {
@@ -204,8 +204,8 @@ func TestADiskThatIsNotBlankIsOverwrittenOnlyWhenNamed(t *testing.T) {
 			l.LogOperation(t, op)
 			t.Fatalf("%s: %s", op.State, op.Question.Text)
 		}
-		if err := l.Ops.Approve(t.Context(), "test", op.ID, "yes"); fleet.KindOf(err) != fleet.Invalid || m.Disks[0].Written() != before {
-			t.Fatalf("a wrong answer: %v, %d bytes written", err, m.Disks[0].Written()-before)
+		if err := l.Ops.Approve(t.Context(), "test", op.ID, "yes"); fleet.KindOf(err) != fleet.Invalid || m.Disks[0].BytesWritten() != before {
+			t.Fatalf("a wrong answer: %v, %d bytes written", err, m.Disks[0].BytesWritten()-before)
 		}
 		if err := l.Ops.Approve(t.Context(), "test", op.ID, m.Disks[0].Serial); err != nil {
 			t.Fatal(err)

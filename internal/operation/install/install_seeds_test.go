@@ -26,7 +26,7 @@ func installAtRandom(t *testing.T, random *rand.Rand) {
 	l := operationtest.New(t)
 	l.CreateCluster(t, nil, []string{"target", "bystander"})
 	target, bystander := l.Machine(t, "target"), l.Machine(t, "bystander")
-	targetWritten, bystanderWritten := target.Disks[0].Written(), bystander.Disks[0].Written()
+	targetWritten, bystanderWritten := target.Disks[0].BytesWritten(), bystander.Disks[0].BytesWritten()
 
 	version := machineconfig.NewestTalos()
 	if random.IntN(2) == 0 {
@@ -47,10 +47,10 @@ func installAtRandom(t *testing.T, random *rand.Rand) {
 	}
 	time.Sleep(40 * l.WorldSecond())
 
-	if bystander.Disks[0].Written() != bystanderWritten {
+	if bystander.Disks[0].BytesWritten() != bystanderWritten {
 		t.Error("the disk of a server that nobody installed was written")
 	}
-	if version != machineconfig.NewestTalos() && target.Disks[0].Written() != targetWritten {
+	if version != machineconfig.NewestTalos() && target.Disks[0].BytesWritten() != targetWritten {
 		t.Errorf("a disk was overwritten with Talos %s, which is not the cluster's", version)
 	}
 	for _, name := range []string{"target", "bystander"} {
@@ -78,7 +78,7 @@ var installEvents = []struct {
 		return nil
 	}},
 	{"the next restart of the target hangs", func(t *testing.T, l *operationtest.Lab, _ string) error {
-		l.Machine(t, "target").Fault(func(f *world.Faults) { f.ResetIgnored = 1 })
+		l.Machine(t, "target").SetFaults(func(f *world.Faults) { f.ResetIgnored = 1 })
 		return nil
 	}},
 	{"cancel and retry the last operation", func(t *testing.T, l *operationtest.Lab, actor string) error {

@@ -102,7 +102,7 @@ func TestAnInstallSurvivesDeathAtEveryPoint(t *testing.T) {
 	workflowtest.KillEverywhere(t, func(t *testing.T) workflowtest.Scenario {
 		l := operationtest.New(t)
 		c := l.CreateCluster(t, nil, []string{"control-plane-1"})
-		boots := l.Machine(t, "control-plane-1").Boots
+		boots := l.Machine(t, "control-plane-1").BootCount
 		return workflowtest.Scenario{
 			Deaths:  8,
 			Journal: l.Store,
@@ -125,7 +125,7 @@ func TestAnInstallSurvivesDeathAtEveryPoint(t *testing.T) {
 					t.Errorf("the machine booted %d times", n)
 				}
 				// The image was written once. It has about 5 MB of data in about 100 MB.
-				if w := l.Machine(t, "control-plane-1").Disks[0].Written(); w > 3*world.ImageSize/2 {
+				if w := l.Machine(t, "control-plane-1").Disks[0].BytesWritten(); w > 3*world.ImageSize/2 {
 					t.Errorf("%d MB were written for an image of %d MB", w>>20, world.ImageSize>>20)
 				}
 				if s, err := l.Store.Server(t.Context(), op.ServerID); err != nil || s.State != fleet.Ready {

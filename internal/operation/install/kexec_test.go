@@ -38,7 +38,7 @@ func TestAStaticNetworkIsRefusedToATalosThatCannotTakeIt(t *testing.T) {
 		if op.State != fleet.Failed || !strings.Contains(op.Error, "Talos before v1.9 does not find the network card") {
 			t.Errorf("it ended as %s: %s", op.State, op.Error)
 		}
-		if n := l.Machine(t, "control-plane-1").Disks[0].Written(); n != 0 {
+		if n := l.Machine(t, "control-plane-1").Disks[0].BytesWritten(); n != 0 {
 			t.Errorf("%d bytes were written", n)
 		}
 	})
@@ -54,7 +54,7 @@ func TestTalosInstallsItselfFromTheRescueSystem(t *testing.T) {
 			t.Fatal(err)
 		}
 		l.StartEngine(t, workflow.Options{})
-		boots := m.Boots()
+		boots := m.BootCount()
 		op, err := l.Ops.Install(t.Context(), "test", "control-plane-1", install.Options{Wipe: true, Boot: fleet.BootKexec, StaticNetwork: true})
 		if err != nil {
 			t.Fatal(err)
@@ -63,7 +63,7 @@ func TestTalosInstallsItselfFromTheRescueSystem(t *testing.T) {
 			l.LogOperation(t, op)
 			t.Fatalf("install is %s", op.State)
 		}
-		if n := m.Boots() - boots; n != 1 {
+		if n := m.BootCount() - boots; n != 1 {
 			t.Errorf("the firmware was gone through %d times", n)
 		}
 		boot, err := world.ReadBoot(m.Disks[0])
@@ -111,7 +111,7 @@ func TestAKexecInstallSurvivesDeathAtEveryPoint(t *testing.T) {
 					l.LogOperation(t, op)
 					t.Fatalf("install is %s", op.State)
 				}
-				if n := m.Boots(); n > 3 { // first boot, rescue; a crash between a restart and its record may cost one more
+				if n := m.BootCount(); n > 3 { // first boot, rescue; a crash between a restart and its record may cost one more
 					t.Errorf("the machine booted %d times", n)
 				}
 			},

@@ -16,7 +16,7 @@ func TestAWaitForANodeShowsItsError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
 		l.CreateCluster(t, []string{"control-plane-1"}, nil)
-		l.Machine(t, "control-plane-1").Fault(func(f *world.Faults) { f.KubeletImageGone = true })
+		l.Machine(t, "control-plane-1").SetFaults(func(f *world.Faults) { f.KubeletPullFails = true })
 		l.StartEngine(t, workflow.Options{})
 		op := l.StartInstall(t, "control-plane-1")
 		l.WaitForReason(t, op.ID, `the kubelet of control-plane-1 fails: Failed to run pre stage: failed to pull image "ghcr.io/siderolabs/kubelet:`)

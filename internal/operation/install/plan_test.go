@@ -356,7 +356,7 @@ func TestARestartThatWasOrderedIsNotPlannedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.New(t).WithExactPolling()
 		l.CreateCluster(t, []string{"control-plane-1", "worker-1"}, nil)
-		l.Machine(t, "control-plane-1").Fault(func(f *world.Faults) { f.RescueNeverComes = true })
+		l.Machine(t, "control-plane-1").SetFaults(func(f *world.Faults) { f.RescueBootHangs = true })
 		l.StartEngine(t, workflow.Options{})
 		l.WaitForReason(t, l.StartInstall(t, "control-plane-1").ID, "the rescue system to ")
 		p, err := l.Ops.PlanInstalls(t.Context(), []string{"worker-1"}, install.Options{Wipe: true})

@@ -18,13 +18,13 @@ func TestTheUnusedSystemOfACloudServerNeedsNoQuestion(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
 		why    string
-		system world.Delivered
+		system world.StockSystem
 		asks   string // "" if there is no question
 	}{
-		{"as it was delivered", world.Delivered{}, ""},
-		{"somebody logged in", world.Delivered{Journal: world.Used()}, "somebody has logged in to it"},
-		{"it was ordered with work to do", world.Delivered{UserData: "#cloud-config\npackages: [postgresql]\n"}, "gave it work for its first boot"},
-		{"another server's disk", world.Delivered{Server: 7}, "it was not set up for this server alone"},
+		{"as it was delivered", world.StockSystem{}, ""},
+		{"somebody logged in", world.StockSystem{Journal: world.LoginJournal()}, "somebody has logged in to it"},
+		{"it was ordered with work to do", world.StockSystem{UserData: "#cloud-config\npackages: [postgresql]\n"}, "gave it work for its first boot"},
+		{"another server's disk", world.StockSystem{ServerID: 7}, "it was not set up for this server alone"},
 	} {
 		t.Run(tc.why, func(t *testing.T) {
 			t.Parallel()
@@ -34,8 +34,8 @@ func TestTheUnusedSystemOfACloudServerNeedsNoQuestion(t *testing.T) {
 				m := l.Machine(t, "control-plane-1")
 				if tc.asks != "" {
 					tc.system.Image = "debian-12"
-					if tc.system.Server == 0 {
-						tc.system.Server = m.Number
+					if tc.system.ServerID == 0 {
+						tc.system.ServerID = m.Number
 					}
 					if err := tc.system.Install(m.Disks[0]); err != nil {
 						t.Fatal(err)
@@ -80,7 +80,7 @@ func TestOurOwnDiskIsKnownWithoutAName(t *testing.T) {
 		if err != nil || len(p.Servers[0].Questions) > 0 {
 			t.Errorf("planned are %+v, %v", p.Servers, err)
 		}
-		l.Machine(t, "control-plane-1").PowerCut() // a control plane is not stopped while its etcd has the quorum
+		l.Machine(t, "control-plane-1").CutPower() // a control plane is not stopped while its etcd has the quorum
 		op, err := l.Ops.Rescue(t.Context(), "test", "control-plane-1")
 		if err != nil {
 			t.Fatal(err)

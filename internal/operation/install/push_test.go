@@ -71,14 +71,14 @@ func TestAMachineThatIsNotTheServerGetsNothing(t *testing.T) {
 			"is not server worker-1: its UUID is 4c4c4544-0042-3510-8050-b4c04f384833, not ", "; it has no network card 90:1b:",
 		}},
 		{"another disk", func(m *world.Machine) {
-			m.PowerCut()
+			m.CutPower()
 			m.Disks[1].Serial, m.Disks[1].WWN = "OTHER", "eui.00000000000000aa"
 		}, []string{
 			"is not server worker-1: it has no disk eui.", "(serial number S675",
 		}},
 		{"an older Talos", func(m *world.Machine) {
-			m.PowerCut()
-			m.Fault(func(f *world.Faults) { f.WrongTalosVersion = "v1.13.0" })
+			m.CutPower()
+			m.SetFaults(func(f *world.Faults) { f.WrongTalosVersion = "v1.13.0" })
 		}, []string{
 			"runs Talos v1.13.0, installed was ",
 		}},
@@ -89,13 +89,13 @@ func TestAMachineThatIsNotTheServerGetsNothing(t *testing.T) {
 				l := operationtest.New(t)
 				l.CreateCluster(t, []string{"worker-1"}, nil)
 				m := l.Machine(t, "worker-1")
-				m.Fault(func(f *world.Faults) { f.TalosNeverComes = true })
+				m.SetFaults(func(f *world.Faults) { f.TalosBootHangs = true })
 				l.StartEngine(t, workflow.Options{})
 				op := l.StartPushInstall(t, "worker-1")
 				l.WaitForReason(t, op.ID, "Talos on worker-1 to run in maintenance mode; hard reset at ")
 				c.meddle(m)
-				m.Fault(func(f *world.Faults) { f.TalosNeverComes = false })
-				m.PowerCut()
+				m.SetFaults(func(f *world.Faults) { f.TalosBootHangs = false })
+				m.CutPower()
 				m.PowerOn()
 				op = l.Wait(t, op.ID, 60*time.Second)
 				if op.State != fleet.Failed || op.Step != "hand over the config" || op.Hint == "" {
@@ -125,14 +125,14 @@ func TestAMachineConfiguredElsewhereIsReported(t *testing.T) {
 		l.WaitSuccess(t, l.StartInstall(t, "control-plane-1").ID)
 		// The worker's address leads to a node that has a config.
 		m := l.Machine(t, "worker-1")
-		m.Fault(func(f *world.Faults) { f.TalosNeverComes = true })
+		m.SetFaults(func(f *world.Faults) { f.TalosBootHangs = true })
 		op := l.StartPushInstall(t, "worker-1")
 		l.WaitForReason(t, op.ID, "Talos on worker-1 to run in maintenance mode")
 		node := l.Machine(t, "control-plane-1")
-		m.PowerCut()
-		node.PowerCut()
+		m.CutPower()
+		node.CutPower()
 		m.Disks, node.Disks = node.Disks, nil
-		m.Fault(func(f *world.Faults) { f.TalosNeverComes = false })
+		m.SetFaults(func(f *world.Faults) { f.TalosBootHangs = false })
 		m.PowerOn()
 		op = l.Wait(t, op.ID, 60*time.Second)
 		if op.State != fleet.Failed || !strings.Contains(op.Error, "has a config already, and not from this install") || !strings.Contains(op.Hint, "older Talos") {
@@ -188,7 +188,7 @@ func TestAPushSurvivesDeath(t *testing.T) {
 					t.Fatalf("install is %s", op.State)
 				}
 				wantLogInOrder(t, l, op, "in maintenance mode", "left to Talos", "config handed over to UUID "+b.m.UUID)
-				if n := b.m.Boots(); n != 1 {
+				if n := b.m.BootCount(); n != 1 {
 					t.Errorf("the machine booted %d times", n)
 				}
 			},
@@ -203,7 +203,7 @@ func TestAMachineThatLostItsConfigGetsItAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
 		b := newManualServer(t, l, "192.0.2.10", "", nil)
-		b.m.Stick = &world.BootInfo{Version: "v1.14.0", Arch: "amd64", Platform: "metal", Schematic: factory.VanillaID}
+		b.m.LiveImage = &world.BootInfo{Version: "v1.14.0", Arch: "amd64", Platform: "metal", Schematic: factory.VanillaID}
 		b.m.PowerOn()
 		b.add(t, client.NewServer{})
 		waitForIdentity(t, l)
@@ -212,7 +212,7 @@ func TestAMachineThatLostItsConfigGetsItAgain(t *testing.T) {
 			if step != "hand over the config" || lost.Swap(true) {
 				return nil
 			}
-			b.m.PowerCut()
+			b.m.CutPower()
 			b.m.Disks[0].Discard(0, b.m.Disks[0].SizeBytes)
 			b.m.PowerOn()
 			return nil
@@ -236,7 +236,7 @@ func TestAnotherMachineAtTheAddressIsReported(t *testing.T) {
 		b := newServerInMaintenance(t, l)
 		waitForIdentity(t, l)
 		was := b.m.UUID
-		b.m.PowerCut()
+		b.m.CutPower()
 		b.m.UUID = "5c4c4544-0051-3610-8052-b4c04f4a3333"
 		b.m.PowerOn()
 		operationtest.Eventually(t, "the other machine to be seen", func() error {

@@ -101,7 +101,7 @@ func TestARestartIsOrderedOnceThoughTheProgramDies(t *testing.T) {
 				first := l.StartEngine(t, workflow.Options{
 					Replica: "it", AfterStep: func(fleet.Operation, string) error { return dead() }, BeforeWrite: func(fleet.Operation, string) error { return dead() },
 				})
-				boots, begun := l.Machine(t, "worker-1").Boots(), time.Now()
+				boots, begun := l.Machine(t, "worker-1").BootCount(), time.Now()
 				op := l.StartRescue(t, "worker-1")
 				<-died
 				ctx, cancel := context.WithCancel(t.Context())
@@ -112,7 +112,7 @@ func TestARestartIsOrderedOnceThoughTheProgramDies(t *testing.T) {
 				if took := time.Duration(float64(time.Since(begun)) * l.Speed); took > c.within {
 					t.Errorf("it took %s", took)
 				}
-				if n := l.Machine(t, "worker-1").Boots() - boots; n != 1 {
+				if n := l.Machine(t, "worker-1").BootCount() - boots; n != 1 {
 					t.Errorf("%d boots", n)
 				}
 				if n := l.Sim.Robot.CallCounts(operationtest.RobotUser)["POST /reset"].Calls; !c.cloud && n != 1 {
@@ -144,7 +144,7 @@ func TestAnotherBootThatUsesUpTheRescueSystemIsNoticed(t *testing.T) {
 				var m *world.Machine
 				restart := func() error {
 					m.Reset()
-					for m.Armed() != nil {
+					for m.ArmedRescue() != nil {
 						time.Sleep(l.WorldSecond())
 					}
 					time.Sleep(time.Second) // Robot distinguishes boots by the second
@@ -160,7 +160,7 @@ func TestAnotherBootThatUsesUpTheRescueSystemIsNoticed(t *testing.T) {
 					l.CreateCluster(t, []string{"worker-1"}, nil)
 				}
 				m = l.Machine(t, "worker-1")
-				m.PowerCut()
+				m.CutPower()
 				m.OldSystem = true
 				m.PowerOn()
 				time.Sleep(60 * l.WorldSecond())

@@ -31,7 +31,7 @@ func TestADiskThatDoesNotAnswerKeepsNoServerFromItsInstall(t *testing.T) {
 				if tc.silent == "" {
 					bad = m.Disks[0]
 				}
-				m.Fault(func(f *world.Faults) { f.DiskSilent = bad.Name })
+				m.SetFaults(func(f *world.Faults) { f.HangingDisk = bad.Name })
 				l.StartEngine(t, workflow.Options{})
 				op := l.Wait(t, l.StartInstall(t, "control-plane-1").ID, 2*time.Hour)
 				if op.State != tc.state || !l.LogContains(t, op.ID, "does not answer: ask Hetzner to exchange it") || !l.LogContains(t, op.ID, bad.Serial) {

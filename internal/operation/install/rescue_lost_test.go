@@ -44,7 +44,7 @@ func TestARescueSystemThatAnotherBootTookIsOrderedAgain(t *testing.T) {
 				}
 				l.CreateCluster(t, dedicated, cloud)
 				m := l.Machine(t, name)
-				m.PowerCut()
+				m.CutPower()
 				m.OldSystem = c.disk == debian
 				if c.disk == talos {
 					writeTalosImage(t, l, m)
@@ -52,16 +52,16 @@ func TestARescueSystemThatAnotherBootTookIsOrderedAgain(t *testing.T) {
 				m.PowerOn()
 				time.Sleep(2 * time.Minute)
 
-				boots := m.Boots()
+				boots := m.BootCount()
 				l.StartEngine(t, workflow.Options{})
 				if c.early {
-					m.Fault(func(f *world.Faults) { f.ResetIgnored = 1 }) // the test presses the button after the other boot
-					m.PowerCut()
+					m.SetFaults(func(f *world.Faults) { f.ResetIgnored = 1 }) // the test presses the button after the other boot
+					m.CutPower()
 					m.PowerOn()
 					time.Sleep(m.BootTime - 10*time.Second)
 				}
 				op := l.StartRescue(t, name)
-				for m.Boots() == boots {
+				for m.BootCount() == boots {
 					time.Sleep(time.Second)
 				}
 				m.Reset()

@@ -69,8 +69,8 @@ func newManualServer(t *testing.T, l *operationtest.Lab, v4, v6 string, foreign 
 
 // boot starts the machine's rescue system, as a user would.
 func (b *manualServer) boot() {
-	b.m.PowerCut()
-	b.m.Arm(&world.Rescue{Keys: []ssh.PublicKey{b.l.Ops.Key.PublicKey()}, HostKeys: []ssh.Signer{b.hostKey}, At: time.Now(), OS: "linux"})
+	b.m.CutPower()
+	b.m.ArmRescue(&world.Rescue{Keys: []ssh.PublicKey{b.l.Ops.Key.PublicKey()}, HostKeys: []ssh.Signer{b.hostKey}, ArmedAt: time.Now(), OS: "linux"})
 	b.m.PowerOn()
 }
 
@@ -155,7 +155,7 @@ func TestAnInstalledSystemIsNoRescueSystem(t *testing.T) {
 		l.StartEngine(t, workflow.Options{})
 		op := l.StartInstall(t, "basement")
 		l.WaitForReason(t, op.ID, `calls itself "nixos" and is no rescue system: its /nix is on /dev/sda2`)
-		if n := b.m.Disks[0].Written(); n != 0 {
+		if n := b.m.Disks[0].BytesWritten(); n != 0 {
 			t.Errorf("%d bytes of its disk were written", n)
 		}
 		p, err := l.Ops.Probe(t.Context(), "test", "basement")
@@ -313,7 +313,7 @@ func TestAProbeSaysThatANodeIsGone(t *testing.T) {
 			})
 		}
 		is("basement was a node of its cluster, and does not run as one now", "if it does not come back")
-		b.m.PowerCut()
+		b.m.CutPower()
 		b.m.UUID = "5c4c4544-0051-3610-8052-b4c04f4a3333"
 		b.m.PowerOn()
 		is("it is another machine than before: that was ", "look whose address it is")
@@ -400,13 +400,13 @@ func TestAServerOfAnyMakeThatDoesNotComeBackWaitsForSomebody(t *testing.T) {
 		l := operationtest.New(t)
 		b := newManualServer(t, l, "192.0.2.10", "", rescuehost.DebianLive())
 		b.boot()
-		b.m.Fault(func(f *world.Faults) { f.TalosNeverComes = true })
+		b.m.SetFaults(func(f *world.Faults) { f.TalosBootHangs = true })
 		b.add(t, client.NewServer{})
 		l.StartEngine(t, workflow.Options{})
 		op := l.StartInstall(t, "basement")
 		l.WaitForReason(t, op.ID, "restart the server yourself")
-		b.m.Fault(func(f *world.Faults) { f.TalosNeverComes = false })
-		b.m.PowerCut()
+		b.m.SetFaults(func(f *world.Faults) { f.TalosBootHangs = false })
+		b.m.CutPower()
 		b.m.PowerOn()
 		l.WaitSuccess(t, op.ID)
 	})

@@ -78,7 +78,7 @@ func TestRestartsEscalateForAMachineThatDoesNotComeBack(t *testing.T) {
 			l.CreateCluster(t, []string{"old-board"}, nil)
 			l.StartEngine(t, workflow.Options{})
 			l.WaitSuccess(t, l.StartRescue(t, "old-board").ID)
-			l.Machine(t, "old-board").Fault(func(f *world.Faults) { f.RebootHangs, f.KeysIgnored = 1, true })
+			l.Machine(t, "old-board").SetFaults(func(f *world.Faults) { f.RebootHangs, f.KeysIgnored = 1, true })
 			op := l.WaitSuccess(t, l.StartRescue(t, "old-board").ID)
 			wantLogInOrder(t, l, op,
 				"the rescue system that runs was told to reboot", "waiting for the rescue system to answer SSH; soft reset at ", " if it does not come",
@@ -92,7 +92,7 @@ func TestRestartsEscalateForAMachineThatDoesNotComeBack(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{}).WithExactPolling()
 			l.CreateCluster(t, []string{"worker-1"}, nil)
-			l.Machine(t, "worker-1").Fault(func(f *world.Faults) { f.ResetIgnored = 1 })
+			l.Machine(t, "worker-1").SetFaults(func(f *world.Faults) { f.ResetIgnored = 1 })
 			l.StartEngine(t, workflow.Options{})
 			op := l.WaitSuccess(t, l.StartRescue(t, "worker-1").ID)
 			wantLogInOrder(t, l, op, "hard reset ordered", "; power cycle at ", "of the hard reset: power cycle ordered (two of the account's 50 resets an hour)", "rescue system answers")
@@ -103,7 +103,7 @@ func TestRestartsEscalateForAMachineThatDoesNotComeBack(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			l := operationtest.NewWith(t, 2*operationtest.Speed, rescuehost.Options{}).WithExactPolling()
 			l.CreateCluster(t, nil, []string{"control-plane-1"})
-			l.Machine(t, "control-plane-1").Fault(func(f *world.Faults) { f.RebootHangs = 1 })
+			l.Machine(t, "control-plane-1").SetFaults(func(f *world.Faults) { f.RebootHangs = 1 })
 			l.StartEngine(t, workflow.Options{})
 			op := l.WaitSuccess(t, l.StartInstall(t, "control-plane-1").ID)
 			wantLogInOrder(t, l, op, "rebooting into Talos", "Talos did not come within ", "of the SSH reboot: soft reset ordered", "of the soft reset: hard reset ordered", "config handed over")
@@ -115,7 +115,7 @@ func TestRestartsEscalateForAMachineThatDoesNotComeBack(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{}).WithExactPolling()
 			l.CreateCluster(t, []string{"worker-1"}, nil)
-			l.Machine(t, "worker-1").Fault(func(f *world.Faults) { f.RescueNeverComes = true })
+			l.Machine(t, "worker-1").SetFaults(func(f *world.Faults) { f.RescueBootHangs = true })
 			l.StartEngine(t, workflow.Options{})
 			op := l.Wait(t, l.StartRescue(t, "worker-1").ID, 60*time.Second)
 			if op.State != fleet.Failed || !strings.Contains(op.Error, "the rescue system of worker-1 did not answer after 2 restarts: hard reset at ") ||
@@ -133,7 +133,7 @@ func TestAServerThatIsOffIsSwitchedOn(t *testing.T) {
 		l.CreateCluster(t, []string{"worker-1"}, []string{"worker-2"})
 		l.StartEngine(t, workflow.Options{})
 		for _, name := range []string{"worker-1", "worker-2"} {
-			l.Machine(t, name).PowerCut()
+			l.Machine(t, name).CutPower()
 			time.Sleep(30 * l.WorldSecond()) // Robot reports it a few seconds later
 			op := l.WaitSuccess(t, l.StartRescue(t, name).ID)
 			wantLogInOrder(t, l, op, "power on ordered at ", "rescue system answers", "!hard reset ordered")
@@ -164,7 +164,7 @@ func TestTheNextResetWaitsForItsBudgetAndSaysSo(t *testing.T) {
 		b.left.Store(1)
 		l.Budget = b
 		l.CreateCluster(t, []string{"worker-1"}, nil)
-		l.Machine(t, "worker-1").Fault(func(f *world.Faults) { f.ResetIgnored = 1 })
+		l.Machine(t, "worker-1").SetFaults(func(f *world.Faults) { f.ResetIgnored = 1 })
 		l.StartEngine(t, workflow.Options{})
 		op := l.WaitSuccess(t, l.StartRescue(t, "worker-1").ID)
 		wantLogInOrder(t, l, op, "it can be restarted once more (power cycle) at "+b.until.Format(time.TimeOnly)+", when the budget is back", "power cycle ordered", "rescue system answers")
@@ -243,7 +243,7 @@ func TestObstaclesToARestartAreReported(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			l := operationtest.New(t).WithExactPolling()
 			l.CreateCluster(t, nil, []string{"worker-1"})
-			l.Machine(t, "worker-1").Fault(func(f *world.Faults) { f.RescueNeverComes = true })
+			l.Machine(t, "worker-1").SetFaults(func(f *world.Faults) { f.RescueBootHangs = true })
 			l.StartEngine(t, workflow.Options{})
 			op := l.StartRescue(t, "worker-1")
 			l.WaitForReason(t, op.ID, "the rescue system to answer SSH")
@@ -259,7 +259,7 @@ func TestObstaclesToARestartAreReported(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			l := operationtest.New(t).WithExactPolling()
 			m := l.Sim.AddCloud(operationtest.CloudToken, "worker-1")
-			m.PowerCut()
+			m.CutPower()
 			m.IPv4 = netip.Addr{}
 			m.PowerOn()
 			l.CreateCluster(t, []string{"control-plane-1"}, nil)

@@ -71,7 +71,7 @@ func TestARetryDoesNotTrustWhatAnEarlierAttemptWrote(t *testing.T) {
 				t.Errorf("%s: %s", line.Step, line.Text)
 			}
 		}
-		if n := b.m.Disks[1].Written(); n < 1<<20 {
+		if n := b.m.Disks[1].BytesWritten(); n < 1<<20 {
 			t.Errorf("%d bytes were written to the disk that was chosen", n)
 		}
 	})
@@ -137,9 +137,9 @@ func TestBootDataIsNotWrittenByKernelNameAlone(t *testing.T) {
 		var swapped atomic.Bool
 		l.StartEngine(t, workflow.Options{AfterStep: func(op fleet.Operation, at string) error {
 			if op.Kind == verb.Install.Kind && at == "write the image" && op.WaitingFor == "" && !swapped.Swap(true) {
-				b.m.PowerCut()
+				b.m.CutPower()
 				b.m.Disks[0].Name, old.Name = "sdb", "sda"
-				before = old.Written()
+				before = old.BytesWritten()
 				b.boot()
 			}
 			return nil
@@ -153,7 +153,7 @@ func TestBootDataIsNotWrittenByKernelNameAlone(t *testing.T) {
 			l.LogOperation(t, op)
 			t.Fatal("it was not booted once more")
 		}
-		if n := old.Written() - before; n > 0 {
+		if n := old.BytesWritten() - before; n > 0 {
 			l.LogOperation(t, op)
 			t.Errorf("%d bytes were written to the other disk", n)
 		}
@@ -176,14 +176,14 @@ func TestAnImageForOtherSectorsIsNotWritten(t *testing.T) {
 		if _, err := l.Manager.UpdateCluster(t.Context(), "test", c.Name, client.ClusterChange{Schematic: &large.Name}); err != nil {
 			t.Fatal(err)
 		}
-		delivered := l.Machine(t, "control-plane-1").Disks[0].Written()
+		delivered := l.Machine(t, "control-plane-1").Disks[0].BytesWritten()
 		l.StartEngine(t, workflow.Options{})
 		op := l.Wait(t, l.StartInstall(t, "control-plane-1").ID, 60*time.Second)
 		if op.State != fleet.Failed || op.Step != "choose the disk" || !strings.Contains(op.Error, "sectors of 512 bytes") || op.Hint == "" {
 			l.LogOperation(t, op)
 			t.Errorf("it is %s at %q", op.State, op.Step)
 		}
-		if n := l.Machine(t, "control-plane-1").Disks[0].Written() - delivered; n > 0 {
+		if n := l.Machine(t, "control-plane-1").Disks[0].BytesWritten() - delivered; n > 0 {
 			t.Errorf("%d bytes were written", n)
 		}
 	})

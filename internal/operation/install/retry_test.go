@@ -36,30 +36,34 @@ func TestAFailedInstallIsTriedAgainFromWhereverItStopped(t *testing.T) {
 		},
 		{
 			"no rescue system", func(_ *operationtest.Lab, m *world.Machine) {
-				m.Fault(func(f *world.Faults) { f.RescueNeverComes = true })
+				m.SetFaults(func(f *world.Faults) { f.RescueBootHangs = true })
 			},
 			func(_ *operationtest.Lab, m *world.Machine) {
-				m.Fault(func(f *world.Faults) { f.RescueNeverComes = false })
+				m.SetFaults(func(f *world.Faults) { f.RescueBootHangs = false })
 			}, "reach the rescue system",
 		},
 		{
-			"the disk failed", func(_ *operationtest.Lab, m *world.Machine) { m.Fault(func(f *world.Faults) { f.DiskFails = true }) },
-			func(_ *operationtest.Lab, m *world.Machine) { m.Fault(func(f *world.Faults) { f.DiskFails = false }) }, "write the image",
+			"the disk failed", func(_ *operationtest.Lab, m *world.Machine) {
+				m.SetFaults(func(f *world.Faults) { f.DiskFails = true })
+			},
+			func(_ *operationtest.Lab, m *world.Machine) {
+				m.SetFaults(func(f *world.Faults) { f.DiskFails = false })
+			}, "write the image",
 		},
 		{
 			"it did not boot", func(_ *operationtest.Lab, m *world.Machine) {
-				m.Fault(func(f *world.Faults) { f.TalosNeverComes = true })
+				m.SetFaults(func(f *world.Faults) { f.TalosBootHangs = true })
 			},
 			func(_ *operationtest.Lab, m *world.Machine) {
-				m.Fault(func(f *world.Faults) { f.TalosNeverComes = false })
+				m.SetFaults(func(f *world.Faults) { f.TalosBootHangs = false })
 			}, "hand over the config",
 		},
 		{
 			"an older Talos took the config and could not use it", func(_ *operationtest.Lab, m *world.Machine) {
-				m.Fault(func(f *world.Faults) { f.WrongTalosVersion = "v1.13.0" })
+				m.SetFaults(func(f *world.Faults) { f.WrongTalosVersion = "v1.13.0" })
 			},
 			func(_ *operationtest.Lab, m *world.Machine) {
-				m.Fault(func(f *world.Faults) { f.WrongTalosVersion = "" })
+				m.SetFaults(func(f *world.Faults) { f.WrongTalosVersion = "" })
 			}, "check the node",
 		},
 	} {
@@ -149,7 +153,7 @@ func TestAnInstallThatWasOvertakenIsNotTriedAgain(t *testing.T) {
 		l.Assign(t, "control-plane-1", other)
 		refused("it is to be another cluster's", second.ID, "another cluster", "server install")
 		l.Assign(t, "control-plane-1", c)
-		m.PowerCut() // boards are replaced with the power off
+		m.CutPower() // boards are replaced with the power off
 		m.UUID = "4c4c4544-0042-3510-8050-b4c04f384833"
 		if err := l.Ops.Retry(t.Context(), "test", second.ID); err != nil {
 			t.Fatal(err)
@@ -166,7 +170,7 @@ func TestTheWindowStaysOpenWhileAnInstallWaits(t *testing.T) {
 		l := operationtest.New(t)
 		l.CreateCluster(t, nil, []string{"control-plane-1"})
 		m := l.Machine(t, "control-plane-1")
-		m.Fault(func(f *world.Faults) { f.TalosNeverComes = true })
+		m.SetFaults(func(f *world.Faults) { f.TalosBootHangs = true })
 		l.StartEngine(t, workflow.Options{})
 		op := l.StartInstall(t, "control-plane-1")
 		arm := store.Arm{}
@@ -182,7 +186,7 @@ func TestTheWindowStaysOpenWhileAnInstallWaits(t *testing.T) {
 			}
 			return err
 		})
-		m.Fault(func(f *world.Faults) { f.TalosNeverComes = false })
+		m.SetFaults(func(f *world.Faults) { f.TalosBootHangs = false })
 		l.ClockOffset.Store(int64(60 * time.Minute)) // a restart is due; the second boot succeeds
 		l.WaitSuccess(t, op.ID)
 	})
@@ -228,7 +232,7 @@ func TestAWrongChecksumIsPutRightAtTheRetry(t *testing.T) {
 		if sum, err := l.Ops.SuspectChecksum(t.Context(), op); err != nil || sum != strings.Repeat("0", 64) || op.Step != "write the image" {
 			t.Fatalf("it is %s at %q, and compares with %q, %v", op.State, op.Step, sum, err)
 		}
-		boots, none, wrong := m.Boots(), "", "abc"
+		boots, none, wrong := m.BootCount(), "", "abc"
 		if err := l.Ops.RetryWith(t.Context(), "test", op.ID, operation.RetryOptions{ImageSHA256: &wrong}); fleet.KindOf(err) != fleet.Invalid {
 			t.Errorf("what is no checksum: %v", err)
 		}
@@ -236,7 +240,7 @@ func TestAWrongChecksumIsPutRightAtTheRetry(t *testing.T) {
 			t.Fatal(err)
 		}
 		l.WaitSuccess(t, op.ID)
-		if n := m.Boots() - boots; n != 1 || !l.LogContains(t, op.ID, "no restart is needed") {
+		if n := m.BootCount() - boots; n != 1 || !l.LogContains(t, op.ID, "no restart is needed") {
 			t.Errorf("it booted %d times, and not only into Talos", n)
 		}
 	})

@@ -180,7 +180,7 @@ func TestASupersededInstallCannotSkipItsStep(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l, op := failInstallAtLabels(t)
-		l.Machine(t, "control-plane-1").PowerCut() // a control plane is not stopped while its etcd has the quorum
+		l.Machine(t, "control-plane-1").CutPower() // a control plane is not stopped while its etcd has the quorum
 		later, err := l.Ops.Rescue(t.Context(), "test", "control-plane-1")
 		if err != nil {
 			t.Fatal(err)

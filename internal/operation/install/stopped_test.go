@@ -26,7 +26,7 @@ func TestACancelledInstallWipesNoDiskAfterwards(t *testing.T) {
 		l := operationtest.NewWith(t, 10, rescuehost.Options{})
 		l.CreateCluster(t, nil, []string{"control-plane-1"})
 		disk := l.Machine(t, "control-plane-1").Disks[0]
-		before := disk.Written()
+		before := disk.BytesWritten()
 		l.StartEngine(t, workflow.Options{AfterStep: func(op fleet.Operation, step string) error {
 			switch {
 			case step == "release the disk":
@@ -39,7 +39,7 @@ func TestACancelledInstallWipesNoDiskAfterwards(t *testing.T) {
 		op := l.Wait(t, l.StartInstall(t, "control-plane-1").ID, 10*time.Minute)
 		l.Sim.Factory.SetFaults(func(f *factory.Faults) { f.Outage = 0 })
 		time.Sleep(time.Minute) // ten simulated minutes
-		if n := disk.Written() - before; n != 0 || op.State != fleet.Cancelled {
+		if n := disk.BytesWritten() - before; n != 0 || op.State != fleet.Cancelled {
 			l.LogOperation(t, op)
 			t.Errorf("it is %s; %d bytes were written to the disk", op.State, n)
 		}
@@ -155,7 +155,7 @@ func TestANodeThatComesUpAfterItsInstallHadStoppedIsKept(t *testing.T) {
 			t.Fatalf("a stopped install leaves it %s, %v", s.State, err)
 		}
 
-		boots := m.Boots()
+		boots := m.BootCount()
 		op, err := l.Ops.Install(t.Context(), "test", "worker-1", install.Options{DiskPolicy: fleet.WipeOurs})
 		if err != nil {
 			t.Fatal(err)
@@ -165,8 +165,8 @@ func TestANodeThatComesUpAfterItsInstallHadStoppedIsKept(t *testing.T) {
 			l.LogOperation(t, op)
 			t.Errorf("an install over it is %s", op.State)
 		}
-		if m.Boots() != boots {
-			t.Errorf("it booted %d times more", m.Boots()-boots)
+		if m.BootCount() != boots {
+			t.Errorf("it booted %d times more", m.BootCount()-boots)
 		}
 
 		reconcileUntil(t, l, fleet.Ready, "worker-1")

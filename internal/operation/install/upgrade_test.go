@@ -47,9 +47,9 @@ func TestServersThatKeptTheirTalosGetTheVersionAndSchematicOfTheirInstall(t *tes
 		// Stopping the second etcd member loses the quorum.
 		second := l.AddFormerNode(t, 2, "cp-2", "v1.14.0")
 		op := l.Wait(t, l.StartInstall(t, "cp-2").ID, time.Minute)
-		if op.State != fleet.Asking || !strings.Contains(op.Question.Text, "etcd has two members") || second.Boots() != 1 {
+		if op.State != fleet.Asking || !strings.Contains(op.Question.Text, "etcd has two members") || second.BootCount() != 1 {
 			l.LogOperation(t, op)
-			t.Fatalf("it is %s after %d boots, and asks %q", op.State, second.Boots(), op.Question.Text)
+			t.Fatalf("it is %s after %d boots, and asks %q", op.State, second.BootCount(), op.Question.Text)
 		}
 		if op = answerAndWait(t, l, op.ID, "cp-2", time.Minute); op.State != fleet.Succeeded || l.TalosVersion(t, "cp-2") != newest {
 			l.LogOperation(t, op)

@@ -167,7 +167,7 @@ func TestANodeIsRecoveredAfterItsBoardWasExchanged(t *testing.T) {
 		}
 		seen := l.WaitSuccess(t, l.StartRescue(t, "control-plane-1").ID)
 		wantLogInOrder(t, l, seen, "the mainboard was exchanged", "Talos ran here by UUID "+old.LastNodeUUID+", and the board's is "+board, "server recover-uuid control-plane-1")
-		written := m.Disks[0].Written()
+		written := m.Disks[0].BytesWritten()
 		op, err := l.Ops.RecoverUUID(t.Context(), "test", "control-plane-1", "")
 		if err != nil {
 			t.Fatal(err)
@@ -178,7 +178,7 @@ func TestANodeIsRecoveredAfterItsBoardWasExchanged(t *testing.T) {
 		if s.UUIDOverride != old.LastNodeUUID || s.LastNodeUUID != old.LastNodeUUID || s.Facts.UUID != board || s.State != fleet.Ready || uuidFromMeta(t, m) != old.LastNodeUUID {
 			t.Errorf("override %q, ran as %q, board %q, state %s, META %q", s.UUIDOverride, s.LastNodeUUID, s.Facts.UUID, s.State, uuidFromMeta(t, m))
 		}
-		if more := m.Disks[0].Written() - written; more > 8<<20 {
+		if more := m.Disks[0].BytesWritten() - written; more > 8<<20 {
 			t.Errorf("%d bytes were written to its disk", more)
 		}
 	})

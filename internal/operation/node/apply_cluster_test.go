@@ -93,7 +93,7 @@ func TestARollOutStopsAtTheFirstNodeThatItsConfigBreaks(t *testing.T) {
 					}
 					return nil
 				}}, "control-plane-1", "worker-1", "worker-2")
-				l.Machine(t, "worker-1").Fault(func(f *world.Faults) { f.KubeletDies = c.what == "kubelet gone" })
+				l.Machine(t, "worker-1").SetFaults(func(f *world.Faults) { f.KubeletDies = c.what == "kubelet gone" })
 				l.SetPatch(t, "bad", c.patch)
 				op := l.Start(t, verb.ApplyCluster, "prod", `{"yes": true}`)
 				for n := 0; n < 600 && !op.State.IsFinal() && op.State != fleet.Asking; n++ {

@@ -46,13 +46,13 @@ func TestAnUpgradeOfKubernetesEndsWhateverHappens(t *testing.T) {
 			m := l.Machine(t, names[luck.IntN(len(names))])
 			switch luck.IntN(4) {
 			case 0:
-				m.PowerCut()
-				time.Sleep(l.Sim.World.Real(time.Duration(luck.IntN(900)) * time.Second))
+				m.CutPower()
+				time.Sleep(l.Sim.World.RealDuration(time.Duration(luck.IntN(900)) * time.Second))
 				m.PowerOn()
 			case 1:
-				m.Fault(func(f *world.Faults) { f.PodImageGone = fleet.KubernetesComponents()[luck.IntN(3)] })
-				time.Sleep(l.Sim.World.Real(time.Duration(luck.IntN(900)) * time.Second))
-				m.Fault(func(f *world.Faults) { f.PodImageGone = "" })
+				m.SetFaults(func(f *world.Faults) { f.PodPullFails = fleet.KubernetesComponents()[luck.IntN(3)] })
+				time.Sleep(l.Sim.World.RealDuration(time.Duration(luck.IntN(900)) * time.Second))
+				m.SetFaults(func(f *world.Faults) { f.PodPullFails = "" })
 			}
 		}
 		l.WaitSuccess(t, id)

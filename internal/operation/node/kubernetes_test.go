@@ -210,15 +210,15 @@ func TestAnUpgradeOfKubernetesWaitsForWhatRuns(t *testing.T) {
 		node, words string
 		later       string // component that must still run the old version
 	}{
-		"the image of a part cannot be fetched": {func(f *world.Faults) { f.PodImageGone = fleet.Scheduler }, "control-plane-1", "kube-scheduler does not start: ImagePullBackOff", fleet.Kubelet},
-		"the kubelet runs on as it is":          {func(f *world.Faults) { f.KubeletStays = true }, "worker-1", "its kubelet still runs v1.36.3", ""},
-		"the image is new, the program is not":  {func(f *world.Faults) { f.SameProgram = true }, "control-plane-1", "the program in it says that it is v1.36.3", fleet.Scheduler},
+		"the image of a part cannot be fetched": {func(f *world.Faults) { f.PodPullFails = fleet.Scheduler }, "control-plane-1", "kube-scheduler does not start: ImagePullBackOff", fleet.Kubelet},
+		"the kubelet runs on as it is":          {func(f *world.Faults) { f.KubeletIgnoresUpgrade = true }, "worker-1", "its kubelet still runs v1.36.3", ""},
+		"the image is new, the program is not":  {func(f *world.Faults) { f.StaleKubeBinaries = true }, "control-plane-1", "the program in it says that it is v1.36.3", fleet.Scheduler},
 	} {
 		t.Run(why, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				l := operationtest.NewWithRunningCluster(t, workflow.Options{}, "control-plane-1", "worker-1")
-				l.Machine(t, tc.node).Fault(tc.fault)
+				l.Machine(t, tc.node).SetFaults(tc.fault)
 				op := l.Wait(t, l.Start(t, verb.Kubernetes, "prod", `{"to": "v1.37.0", "yes": true}`).ID, time.Hour)
 				if op.State != fleet.Asking || !strings.Contains(op.Question.Text, tc.words) || !strings.Contains(op.Question.Text, tc.node) {
 					l.LogOperation(t, op)
@@ -227,9 +227,9 @@ func TestAnUpgradeOfKubernetesWaitsForWhatRuns(t *testing.T) {
 				if tc.later != "" && componentVersions(t, l, "control-plane-1")[tc.later] != "v1.36.3" {
 					t.Errorf("%s was upgraded all the same: %v", tc.later, componentVersions(t, l, "control-plane-1"))
 				}
-				l.Machine(t, tc.node).Fault(func(f *world.Faults) { *f = world.Faults{} })
+				l.Machine(t, tc.node).SetFaults(func(f *world.Faults) { *f = world.Faults{} })
 				if tc.later != fleet.Kubelet { // the running component restarts
-					l.Machine(t, tc.node).PowerCut()
+					l.Machine(t, tc.node).CutPower()
 					l.Machine(t, tc.node).PowerOn()
 				}
 				if err := l.Ops.Approve(t.Context(), "test", op.ID, "retry"); err != nil {

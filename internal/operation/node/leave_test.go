@@ -63,7 +63,7 @@ func checkReset(t *testing.T, l *operationtest.Lab, name string) {
 
 	op = reset("test", `{"yes": true}`)
 	l.WaitUntil(t, op.ID, 60*time.Second, func(op fleet.Operation) bool { return op.Step == "wait until it is wiped" })
-	l.Machine(t, name).PowerCut() // before anything is deleted
+	l.Machine(t, name).CutPower() // before anything is deleted
 	l.Machine(t, name).PowerOn()
 	if op = l.Wait(t, op.ID, 60*time.Second); op.State != fleet.Failed || !strings.Contains(op.Error, "is not wiped: it has rebooted, and runs as the same node") {
 		l.LogOperation(t, op)
@@ -98,8 +98,8 @@ func checkResetLastControlPlane(t *testing.T, l *operationtest.Lab, name string)
 	t.Helper()
 	op := l.StartAs(t, operationtest.CrashActor, verb.Reset, name, `{"yes": true, "wholeDisk": true, "loseQuorum": true}`)
 	l.WaitSuccessAfterCrashes(t, op.ID)
-	if m := l.Machine(t, name); m.On() || !l.LogContains(t, op.ID, "it is off") {
-		t.Errorf("with nothing to boot, it is on: %v", m.On())
+	if m := l.Machine(t, name); m.IsOn() || !l.LogContains(t, op.ID, "it is off") {
+		t.Errorf("with nothing to boot, it is on: %v", m.IsOn())
 	}
 	if _, err := l.Manager.Assign(t.Context(), "test", name, client.AssignmentChange{Cluster: new(string)}); err != nil {
 		t.Error(err)
@@ -135,7 +135,7 @@ func checkLostNodeLeaves(t *testing.T, l *operationtest.Lab, name string) {
 	const lost = `{"yes": true, "lost": true}`
 	_, err := l.Ops.Start(t.Context(), "test", verb.Leave.Kind, name, []byte(lost))
 	operationtest.WantError(t, "one that answers", err, "is not lost", "talos-manager server leave "+name)
-	l.Machine(t, name).PowerCut()
+	l.Machine(t, name).CutPower()
 	_, err = l.Ops.Start(t.Context(), "test", verb.Leave.Kind, name, nil)
 	operationtest.WantError(t, "one that does not answer", err, "cannot be asked to leave", "talos-manager server leave "+name+" --lost")
 	l.Leave(t, "test", name, lost)

@@ -149,7 +149,7 @@ func (a *renameScenario) checkNames() {
 func (a *renameScenario) checkStop(n *operationtest.SmallNode, starts bool) {
 	a.Mu.Lock()
 	defer a.Mu.Unlock()
-	if r, renamed := a.renamed[n]; renamed && !starts && time.Since(r.at) > a.World.Real(a.ShutdownDelay) {
+	if r, renamed := a.renamed[n]; renamed && !starts && time.Since(r.at) > a.World.RealDuration(a.ShutdownDelay) {
 		a.Violations = append(a.Violations, n.Name+" was stopped under the pods of node "+r.name)
 	}
 }

@@ -30,7 +30,7 @@ func TestNodesAreRebootedDrainedAndSwitchedOff(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.NewWithRunningCluster(t, workflow.Options{AfterStep: operationtest.CrashAfterSteps(), Lease: 6 * time.Second}, "control-plane-1", "control-plane-2", "control-plane-3", "worker-1", "worker-2")
-		l.Machine(t, "control-plane-2").PowerCut()
+		l.Machine(t, "control-plane-2").CutPower()
 		checkReboots(t, l)
 		checkWorkersRebootInTurn(t, l)
 	})
@@ -49,28 +49,28 @@ func checkReboots(t *testing.T, l *operationtest.Lab) {
 	}
 
 	worker := l.Machine(t, "worker-1")
-	boots := worker.Boots()
+	boots := worker.BootCount()
 	wantRestartedBy(t, l, rebootWithPods(t, l), "restart by Talos")
-	if worker.Boots() != boots { // Talos restarts without the firmware
+	if worker.BootCount() != boots { // Talos restarts without the firmware
 		t.Error("it went through its firmware")
 	}
 	checkDrain(t, l)
 	checkShutdownAndPowerOn(t, l)
-	boots = worker.Boots()
+	boots = worker.BootCount()
 	wantRestartedBy(t, l, l.Start(t, verb.Reboot, "worker-1", `{"hard": true, "yes": true}`).ID, "hard reset")
 	l.WaitSuccessAfterCrashes(t, l.StartAs(t, operationtest.CrashActor, verb.Reboot, "worker-1", `{"hard": true, "yes": true}`).ID)
-	if got := worker.Boots() - boots; got != 2 {
+	if got := worker.BootCount() - boots; got != 2 {
 		t.Errorf("2 hard restarts booted it %d times", got)
 	}
 
 	late := l.Machine(t, "control-plane-2")
-	late.Fault(func(f *world.Faults) { f.APIServerTime = 20 * time.Minute })
+	late.SetFaults(func(f *world.Faults) { f.APIServerStartTime = 20 * time.Minute })
 	wantRestartedBy(t, l, l.Start(t, verb.Reboot, "control-plane-2", `{"hard": true, "yes": true}`).ID, "power on")
 	prod, err := l.Store.Cluster(t.Context(), "prod")
 	if err == nil { // the cluster's endpoint may point only to this node
 		_, err = l.Ops.KubernetesVersionAt(t.Context(), prod, "https://"+late.IPv4.String()+":6443")
 	}
-	late.Fault(func(f *world.Faults) { f.APIServerTime = 0 })
+	late.SetFaults(func(f *world.Faults) { f.APIServerStartTime = 0 })
 	if err != nil {
 		t.Errorf("a control plane is back, and its API server is not: %v", err)
 	}
@@ -131,8 +131,8 @@ func checkDrain(t *testing.T, l *operationtest.Lab) {
 func checkShutdownAndPowerOn(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
 	runOnWorker(t, l, verb.Shutdown.Kind, `{"yes": true}`)
-	if n := l.KubeNode(t, "worker-1"); l.Machine(t, "worker-1").On() || n.Ready || n.Unschedulable {
-		t.Errorf("it was shut down: on %v, Ready %v, unschedulable %v", l.Machine(t, "worker-1").On(), n.Ready, n.Unschedulable)
+	if n := l.KubeNode(t, "worker-1"); l.Machine(t, "worker-1").IsOn() || n.Ready || n.Unschedulable {
+		t.Errorf("it was shut down: on %v, Ready %v, unschedulable %v", l.Machine(t, "worker-1").IsOn(), n.Ready, n.Unschedulable)
 	}
 	runOnWorker(t, l, verb.Power.Kind, `{"state": "on"}`)
 	if n := l.KubeNode(t, "worker-1"); !n.Ready || n.Unschedulable {
@@ -166,14 +166,14 @@ func TestAnOldBoardIsSwitchedOffAndOn(t *testing.T) {
 			t.Fatal(err)
 		}
 		l.WaitSuccess(t, op.ID)
-		if l.Machine(t, "old-board").On() {
+		if l.Machine(t, "old-board").IsOn() {
 			t.Error("it was shut down, and is on")
 		}
 		for kind, options := range map[string]string{verb.Power.Kind: `{"state": "on"}`, verb.Reboot.Kind: `{"hard": true, "yes": true, "pods": "stop"}`} {
-			l.Machine(t, "old-board").PowerCut()
+			l.Machine(t, "old-board").CutPower()
 			l.Sim.Robot.Inject(hetzner.Fault{Method: http.MethodPost, Path: "/reset/*", Status: http.StatusServiceUnavailable}) // the node was unreachable before, too
 			l.WantLog(t, l.WaitSuccess(t, order(kind, options).ID), "attempt 2 of", "hard reset ordered")
-			if !l.Machine(t, "old-board").On() || !l.KubeNode(t, "old-board").Ready {
+			if !l.Machine(t, "old-board").IsOn() || !l.KubeNode(t, "old-board").Ready {
 				t.Errorf("%s: it is off or not Ready", kind)
 			}
 		}
@@ -300,7 +300,7 @@ func checkWorkersRebootInTurn(t *testing.T, l *operationtest.Lab) {
 
 	first := l.Start(t, verb.Reboot, "worker-1", `{"yes": true}`)
 	l.WaitUntil(t, first.ID, 60*time.Second, func(op fleet.Operation) bool { return op.Step == "wait for Talos" })
-	l.Machine(t, "worker-1").PowerCut()
+	l.Machine(t, "worker-1").CutPower()
 	second := l.Start(t, verb.Reboot, "worker-2", `{"yes": true}`)
 	if first = l.Wait(t, first.ID, 5*time.Minute); first.State != fleet.Failed {
 		t.Errorf("a worker without power is %s", first.State)

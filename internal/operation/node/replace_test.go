@@ -116,7 +116,7 @@ func checkReplaceControlPlane(t *testing.T, l *operationtest.Lab) {
 // checkReplaceLostNode gives the name of a lost control plane to another server.
 func checkReplaceLostNode(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
-	l.Machine(t, "control-plane-2").PowerCut()
+	l.Machine(t, "control-plane-2").CutPower()
 	_, err := l.Ops.Start(t.Context(), "test", verb.Replace.Kind, "control-plane-2", []byte(`{"with": "spare-3"}`))
 	operationtest.WantError(t, "one that does not answer", err, "cannot be asked to leave", "server replace control-plane-2 --with=spare-3 --lost")
 	_, err = l.Ops.Start(t.Context(), "test", verb.Replace.Kind, "control-plane-3", []byte(`{"with": "spare-3"}`))

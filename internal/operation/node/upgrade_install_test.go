@@ -104,18 +104,18 @@ func checkCustomInstallers(t *testing.T, l *operationtest.Lab) {
 	const own = "registry.example.com/infra/installer:v1.14.1"
 	l.WantLog(t, l.WaitSuccess(t, l.Start(t, verb.Upgrade, "worker-1", `{"yes": true, "pods": "leave", "image": "`+own+`"}`).ID), "with "+own, "it runs Talos v1.14.1")
 	m := l.Machine(t, "worker-1")
-	m.Fault(func(f *world.Faults) { f.SecureBoot = true })
+	m.SetFaults(func(f *world.Faults) { f.SecureBoot = true })
 	downgradeWorker(t, l)
 	l.WantLog(t, l.WaitSuccess(t, l.Start(t, verb.Upgrade, "worker-1", `{"yes": true, "pods": "leave"}`).ID), "metal-installer-secureboot/", "it runs Talos v1.14.1")
 	downgradeWorker(t, l)
-	m.Fault(func(f *world.Faults) { f.SecureBoot = false })
+	m.SetFaults(func(f *world.Faults) { f.SecureBoot = false })
 }
 
 // checkHangingKernel upgrades a node to a Talos whose kernel hangs. A hard reboot does not help, so the node is reinstalled, as
 // the hint says.
 func checkHangingKernel(t *testing.T, l *operationtest.Lab, c fleet.Cluster) {
 	t.Helper()
-	l.Machine(t, "worker-1").Fault(func(f *world.Faults) { f.KernelHangs = "v1.14.1" })
+	l.Machine(t, "worker-1").SetFaults(func(f *world.Faults) { f.KernelHangsVersion = "v1.14.1" })
 	id := l.Start(t, verb.Upgrade, "worker-1", `{"yes": true, "pods": "leave"}`).ID
 	for _, hard := range []bool{false, true} {
 		if hard {

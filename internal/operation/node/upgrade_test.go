@@ -91,17 +91,17 @@ func checkUpgradeAfterFaults(t *testing.T, l *operationtest.Lab) {
 		t.Error("it installs before the pods have left")
 	}
 
-	m.Fault(func(f *world.Faults) { f.InstallerExits = 7 })
+	m.SetFaults(func(f *world.Faults) { f.InstallerExitCode = 7 })
 	id := l.Start(t, verb.Upgrade, "worker-1", `{"yes": true, "pods": "leave"}`).ID
 	fails(id, "the installer ended with exit code 7", "server reboot worker-1", "operation retry")
-	m.Fault(func(f *world.Faults) { f.InstallerExits, f.TalosFails = 0, "v1.14.1" })
+	m.SetFaults(func(f *world.Faults) { f.InstallerExitCode, f.TalosFailsVersion = 0, "v1.14.1" })
 	again(id)
 	fails(id, "may be installed", "reboot it first: talos-manager server reboot worker-1")
 	runOnWorker(t, l, verb.Reboot.Kind, `{"yes": true, "pods": "leave"}`)
 	again(id)
 	fails(id, "runs Talos v1.13.9 again", "operation retry")
 
-	m.Fault(func(f *world.Faults) { f.TalosFails = "" })
+	m.SetFaults(func(f *world.Faults) { f.TalosFailsVersion = "" })
 	l.RunPod(t, "worker-1", "kept-again", map[string]string{"kept": "yes"})
 	op = l.Wait(t, l.StartAs(t, operationtest.CrashActor, verb.Upgrade, "worker-1", `{"yes": true, "to": "v1.14.1"}`).ID, 15*time.Minute)
 	time.Sleep(90 * 60 * l.WorldSecond()) // the question stays unanswered, and Talos deletes the installer

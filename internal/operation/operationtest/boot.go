@@ -69,7 +69,7 @@ func (l *Lab) writeImage(t *testing.T, s fleet.Server) {
 		t.Fatal(err)
 	}
 
-	m.PowerCut()
+	m.CutPower()
 	if err := world.InstallImage(m.Disks[0], image); err != nil {
 		t.Fatal(err)
 	}

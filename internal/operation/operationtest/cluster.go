@@ -94,7 +94,7 @@ func (l *Lab) Assign(t testing.TB, name string, c fleet.Cluster) {
 func (l *Lab) WaitBooted(t testing.TB, name string) *world.Machine {
 	t.Helper()
 	m := l.Machine(t, name)
-	err := wait.Until(t.Context(), "the machine to run", 5*time.Millisecond, func(context.Context) (bool, error) { return m.Boots() > 0, nil })
+	err := wait.Until(t.Context(), "the machine to run", 5*time.Millisecond, func(context.Context) (bool, error) { return m.BootCount() > 0, nil })
 	if err != nil {
 		t.Fatal(err)
 	}

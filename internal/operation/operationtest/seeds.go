@@ -60,7 +60,7 @@ func (a *SmallLab) RecordViolation(format string, args ...any) {
 
 // InjectFault breaks a node, the Kubernetes API, etcd or the manager at random.
 func (a *SmallLab) InjectFault() {
-	n, lasts := a.Nodes[a.Rand.IntN(len(a.Nodes))], time.Now().Add(a.World.Real(time.Duration(1+a.Rand.IntN(10))*time.Minute))
+	n, lasts := a.Nodes[a.Rand.IntN(len(a.Nodes))], time.Now().Add(a.World.RealDuration(time.Duration(1+a.Rand.IntN(10))*time.Minute))
 	what := a.Rand.IntN(6)
 	if what == 0 {
 		a.CutPower(n)
@@ -70,7 +70,7 @@ func (a *SmallLab) InjectFault() {
 	defer a.Mu.Unlock()
 	switch what {
 	case 1:
-		n.Machine.Fault(func(f *world.Faults) { f.TalosNeverComes = true })
+		n.Machine.SetFaults(func(f *world.Faults) { f.TalosBootHangs = true })
 		a.RecordEvent("%s does not boot any more", n.Name)
 	case 2:
 		a.apiDownUntil = lasts
@@ -96,12 +96,12 @@ func (a *SmallLab) Heal() {
 	a.Mu.Unlock()
 	for _, n := range a.Nodes {
 		a.Mu.Lock()
-		lost := n.faultInjected && !n.Machine.On()
+		lost := n.faultInjected && !n.Machine.IsOn()
 		a.Mu.Unlock()
-		hangs := n.Machine.Faulty().TalosNeverComes && n.Machine.On() && n.Machine.System() == nil
-		n.Machine.Fault(func(f *world.Faults) { f.TalosNeverComes = false })
+		hangs := n.Machine.CurrentFaults().TalosBootHangs && n.Machine.IsOn() && n.Machine.System() == nil
+		n.Machine.SetFaults(func(f *world.Faults) { f.TalosBootHangs = false })
 		if hangs {
-			n.Machine.PowerCut()
+			n.Machine.CutPower()
 		}
 		if hangs || lost {
 			n.Machine.PowerOn()

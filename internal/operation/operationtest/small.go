@@ -129,8 +129,8 @@ func (n *SmallNode) Run(ctx context.Context) world.Halt {
 	defer all.Wait()
 	defer cancel()
 
-	w.Net.Up(n.Machine.Addresses()...)
-	defer w.Net.Down(n.Machine.Addresses()...)
+	w.Net.SetUp(n.Machine.Addresses()...)
+	defer w.Net.SetDown(n.Machine.Addresses()...)
 	all.Go(func() { n.serveTalos(ctx) })
 	if n.controlPlane {
 		all.Go(func() { n.serveKubernetes(ctx) })
@@ -185,9 +185,9 @@ func (n *SmallNode) SetVoting(voting bool) {
 	for _, o := range c.Nodes {
 		switch {
 		case o == n || !o.Member || n.faultInjected || c.Leader == 0: // without a quorum, there is none to lose
-		case !o.Voting && (!o.faultInjected || time.Since(o.downSince) > c.World.Real(time.Minute)):
+		case !o.Voting && (!o.faultInjected || time.Since(o.downSince) > c.World.RealDuration(time.Minute)):
 			c.Violations = append(c.Violations, fmt.Sprintf("%s was taken away while %s was away since %s", n.Name, o.Name, o.downSince.Format(time.TimeOnly)))
-		case o.Voting && o.lagsUntil.After(time.Now().Add(c.World.Real(time.Minute))):
+		case o.Voting && o.lagsUntil.After(time.Now().Add(c.World.RealDuration(time.Minute))):
 			c.Violations = append(c.Violations, fmt.Sprintf("%s was taken away while %s had to catch up", n.Name, o.Name))
 		}
 	}

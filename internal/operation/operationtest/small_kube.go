@@ -77,7 +77,7 @@ func (n *SmallNode) isReady() bool {
 	if n.KubeletUp {
 		n.lastHeartbeat = time.Now()
 	}
-	return time.Since(n.lastHeartbeat) < n.c.World.Real(nodeGracePeriod)
+	return time.Since(n.lastHeartbeat) < n.c.World.RealDuration(nodeGracePeriod)
 }
 
 // KubernetesVersion returns the version of a component in the running config. The caller holds Mu.
@@ -241,7 +241,7 @@ func (c *SmallCluster) rescheduleEvictedPods() {
 		if i := slices.IndexFunc(c.Nodes, open); i >= 0 {
 			p.Node, p.evictedAt = c.Nodes[i].Name, time.Time{}
 			if p.Service != "" {
-				p.readyAt = time.Now().Add(c.World.Real(podStartTime))
+				p.readyAt = time.Now().Add(c.World.RealDuration(podStartTime))
 			}
 		}
 	}
@@ -306,7 +306,7 @@ func (c *SmallCluster) evict(w http.ResponseWriter, r *http.Request, name string
 		return
 	}
 	if p.evictedAt.IsZero() && (e.DeleteOptions == nil || len(e.DeleteOptions.DryRun) == 0) {
-		p.evictedAt = time.Now().Add(c.World.Real(3 * time.Second))
+		p.evictedAt = time.Now().Add(c.World.RealDuration(3 * time.Second))
 	}
 	writeJSON(w, metav1.Status{Status: metav1.StatusSuccess, Code: http.StatusCreated})
 }

@@ -234,7 +234,7 @@ func newSmallFrom(t testing.TB, seed uint64, speed float64, r smallRecords, name
 }
 
 // Sleep waits until d has passed in the simulated world.
-func (a *SmallLab) Sleep(d time.Duration) { time.Sleep(a.World.Real(d)) }
+func (a *SmallLab) Sleep(d time.Duration) { time.Sleep(a.World.RealDuration(d)) }
 
 // CutPower cuts the power of a node. Its downtime then counts as an injected fault, not as the manager's doing.
 func (a *SmallLab) CutPower(n *SmallNode) {
@@ -242,7 +242,7 @@ func (a *SmallLab) CutPower(n *SmallNode) {
 	n.faultInjected = true
 	a.RecordEvent("%s loses its power", n.Name)
 	a.Mu.Unlock()
-	n.Machine.PowerCut()
+	n.Machine.CutPower()
 }
 
 // NewSmallWithoutFaults returns a small lab in which no reset fails and no pod is blocked.
@@ -305,7 +305,7 @@ func (a *SmallLab) InstallStep(ctx context.Context, run *workflow.Run) error {
 	}
 
 	n := a.Node(s.Name)
-	n.Machine.PowerCut()
+	n.Machine.CutPower()
 	a.Mu.Lock()
 	n.controlPlane, n.BootConfig = s.Assignment.Role == fleet.ControlPlane, config
 	n.Blank, n.EtcdEmpty, n.RemovedFromEtcd = false, true, false

@@ -91,7 +91,7 @@ func (v *machineService) Bootstrap(_ context.Context, in *machine.BootstrapReque
 		return nil, status.Error(codes.FailedPrecondition, "no snapshot was uploaded")
 	}
 	for _, o := range c.Nodes {
-		if o.Member && !o.EtcdEmpty && o.Machine.On() {
+		if o.Member && !o.EtcdEmpty && o.Machine.IsOn() {
 			c.Violations = append(c.Violations, "a second etcd begins on "+n.Name+" while "+o.Name+" has the data of another one")
 		}
 		o.Member = false

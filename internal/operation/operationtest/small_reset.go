@@ -49,7 +49,7 @@ func (n *SmallNode) volumes() (all []resource.Resource) {
 		if name == "/dev/sdb-1" {
 			s.Location, s.ParentLocation = "/dev/sdb1", "/dev/sdb"
 		}
-		if n.Machine.Boots() > max(n.wipedInBoot[i], 1) {
+		if n.Machine.BootCount() > max(n.wipedInBoot[i], 1) {
 			s.UUID = "xfs-" + s.PartitionUUID
 		}
 		if n.encrypted && name == "EPHEMERAL" {
@@ -123,7 +123,7 @@ func (n *SmallNode) applyReset() {
 	for i, name := range SmallVolumes {
 		if goes(name) {
 			n.WipeCount[i]++
-			n.wipedInBoot[i] = n.Machine.Boots() + 1
+			n.wipedInBoot[i] = n.Machine.BootCount() + 1
 		}
 	}
 }
@@ -131,8 +131,8 @@ func (n *SmallNode) applyReset() {
 // runMaintenance runs a boot without a machine config. Its API needs no client certificate.
 func (n *SmallNode) runMaintenance(ctx context.Context) world.Halt {
 	w := n.c.World
-	w.Net.Up(n.Machine.Addresses()...)
-	defer w.Net.Down(n.Machine.Addresses()...)
+	w.Net.SetUp(n.Machine.Addresses()...)
+	defer w.Net.SetDown(n.Machine.Addresses()...)
 	s := grpc.NewServer(grpc.Creds(credentials.NewTLS(&tls.Config{Certificates: []tls.Certificate{n.c.cert}, MinVersion: tls.VersionTLS13})))
 	v1alpha1.RegisterStateServer(s, maintenanceState{uuid: n.Machine.UUID})
 	l := n.listen("50000")

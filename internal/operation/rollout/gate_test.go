@@ -25,7 +25,7 @@ func TestNoNodeStartsBeforeTheGatesPass(t *testing.T) {
 			op := a.WaitSuccess(t, a.RunToStep(t, verb.RebootCluster.Kind, "prod", `{"yes": true, "nodes": "role=worker"}`, "reboot one after the other").ID)
 			all := a.Children(t, op.ID)
 			for i, c := range all[1:] {
-				if apart := c.CreatedAt.Sub(all[i].FinishedAt); apart < a.World.Real(time.Minute) {
+				if apart := c.CreatedAt.Sub(all[i].FinishedAt); apart < a.World.RealDuration(time.Minute) {
 					t.Errorf("the next node begins %s after the one before", apart)
 				}
 			}

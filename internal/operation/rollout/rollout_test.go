@@ -90,14 +90,14 @@ func TestUsersControlARollOut(t *testing.T) {
 			}
 		},
 		"a node fails, and nobody else goes before a person has said how to go on": func(t *testing.T, a *operationtest.SmallLab) {
-			a.Node("worker-1").Machine.Fault(func(f *world.Faults) { f.TalosNeverComes = true })
+			a.Node("worker-1").Machine.SetFaults(func(f *world.Faults) { f.TalosBootHangs = true })
 			op := a.RunToStep(t, verb.RebootCluster.Kind, "prod", `{"yes": true, "nodes": "role=worker"}`, "reboot one after the other")
 			asks := a.Wait(t, op.ID, time.Hour)
 			if asks.State != fleet.Asking || !strings.Contains(asks.Question.Text, "Its reboot failed") || !strings.Contains(asks.Question.Text, "These have not begun: worker-2.") {
 				t.Fatalf("it is %s and asks %q", asks.State, asks.Question.Text)
 			}
-			a.Node("worker-1").Machine.Fault(func(f *world.Faults) { f.TalosNeverComes = false })
-			a.Node("worker-1").Machine.PowerCut()
+			a.Node("worker-1").Machine.SetFaults(func(f *world.Faults) { f.TalosBootHangs = false })
+			a.Node("worker-1").Machine.CutPower()
 			a.Node("worker-1").Machine.PowerOn()
 			if err := a.Ops.Approve(t.Context(), "test", op.ID, "retry"); err != nil {
 				t.Fatal(err)
@@ -122,7 +122,7 @@ func TestUsersControlARollOut(t *testing.T) {
 			if _, err := a.Manager.SetGate(t.Context(), "test", "prod", fleet.Gate{Name: "etcd"}); err != nil {
 				t.Fatal(err)
 			}
-			a.Node("worker-1").Machine.Fault(func(f *world.Faults) { f.TalosNeverComes = true })
+			a.Node("worker-1").Machine.SetFaults(func(f *world.Faults) { f.TalosBootHangs = true })
 			reboot := a.Wait(t, a.RunToStep(t, verb.Reboot.Kind, "worker-1", "", "").ID, time.Hour)
 			op := a.RunToStep(t, verb.RebootCluster.Kind, "prod", `{"yes": true, "nodes": "role=worker", "atOnce": "2"}`, "reboot one after the other")
 			a.WaitUntil(t, op.ID, time.Minute, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "another operation on worker-1") })

@@ -142,7 +142,7 @@ func (s *sim) account() providertest.Account {
 				s.t.Fatal(err)
 			}
 		},
-		PowerOff: func(id string) { s.machine(id).PowerCut() },
+		PowerOff: func(id string) { s.machine(id).CutPower() },
 		Rescue:   func(id string) providertest.Rescue { return rescueStatus(s.machine(id)) },
 	}
 	for _, m := range s.machines {

@@ -150,8 +150,8 @@ func (s *sim) account() providertest.Account {
 			}
 		},
 		PowerOff: func(id string) {
-			s.machine(id).PowerCut()
-			time.Sleep(s.world.Real(2 * powerLag))
+			s.machine(id).CutPower()
+			time.Sleep(s.world.RealDuration(2 * powerLag))
 		},
 		Rescue: func(id string) providertest.Rescue { return rescueStatus(s.machine(id)) },
 	}

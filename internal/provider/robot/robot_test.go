@@ -366,12 +366,12 @@ func TestAResetPressesItsButton(t *testing.T) {
 
 func TestAHardResetStartsAServerThatDoesNotTellItsPower(t *testing.T) {
 	s := newSim(t, 1, hetzner.RobotOptions{SoftwareReset: func(*world.Machine) bool { return true }})
-	s.machines[0].PowerCut()
+	s.machines[0].CutPower()
 	if err := New(s.options()).Reset(t.Context(), "321", provider.HardReset); err != nil {
 		t.Fatal(err)
 	}
 	retryOnConflict(t, func() error { // the response comes before the effect
-		if !s.machines[0].On() {
+		if !s.machines[0].IsOn() {
 			return fleet.Errorf(fleet.Conflict, "still off")
 		}
 		return nil

@@ -96,7 +96,7 @@ func TestAPowerButtonIsNotPressedAgainWhileItsEffectDoesNotShow(t *testing.T) {
 		}
 		return nil
 	})
-	if n := s.robot.CallCounts(user)["POST /reset"].Calls; n != 2 || m.Boots() != 2 {
-		t.Errorf("%d presses, %d boots", n, m.Boots())
+	if n := s.robot.CallCounts(user)["POST /reset"].Calls; n != 2 || m.BootCount() != 2 {
+		t.Errorf("%d presses, %d boots", n, m.BootCount())
 	}
 }

@@ -55,7 +55,7 @@ func (a *action) toListItem() listItem {
 // startAction starts an action. After the simulated duration it calls effect without the lock, then done with the lock. An
 // action that fails by fault skips effect.
 func (cl *Cloud) startAction(c *cloudCall, command string, duration time.Duration, targets []schema.ActionResourceReference, effect, done func()) *action {
-	a := &action{ID: cl.newID(), Command: command, started: c.now, startedWall: time.Now(), duration: cl.world.Real(duration), targets: targets}
+	a := &action{ID: cl.newID(), Command: command, started: c.now, startedWall: time.Now(), duration: cl.world.RealDuration(duration), targets: targets}
 	if cl.cloudFaults.ActionFails > 0 {
 		cl.cloudFaults.ActionFails--
 		a.errorCode = cl.cloudFaults.ActionCode

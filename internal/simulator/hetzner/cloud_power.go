@@ -83,13 +83,13 @@ func (cl *Cloud) powerOnHandler() func(*cloudCall) response {
 }
 
 func (cl *Cloud) powerOffHandler() func(*cloudCall) response {
-	return cl.machineActionHandler("stop_server", "", 2*time.Second, func(v *cloudServer) { v.PowerCut() })
+	return cl.machineActionHandler("stop_server", "", 2*time.Second, func(v *cloudServer) { v.CutPower() })
 }
 
 // resetHandler ignores a server that is off, unless it is off in the middle of a reboot.
 func (cl *Cloud) resetHandler() func(*cloudCall) response {
 	return cl.machineActionHandler("reset_server", "", 2*time.Second, func(v *cloudServer) {
-		if v.rebooting && !v.On() {
+		if v.rebooting && !v.IsOn() {
 			v.PowerOn()
 		}
 		v.Reset()
@@ -104,10 +104,10 @@ func (cl *Cloud) shutdownHandler() func(*cloudCall) response {
 // rebootHandler presses the power button and powers the server on again once it is off, unless another power command comes first.
 func (cl *Cloud) rebootHandler() func(*cloudCall) response {
 	return cl.machineActionHandler("reboot_server", "", time.Second, func(v *cloudServer) {
-		if !v.On() {
+		if !v.IsOn() {
 			return
 		}
-		boots, order := v.Boots(), v.powerCommands
+		boots, order := v.BootCount(), v.powerCommands
 		v.rebooting = true
 		sendACPIEvent(v)
 		cl.world.Go(func(ctx context.Context) {
@@ -129,7 +129,7 @@ func (s *cloudServer) finishReboot(command, boots int, keepWaiting bool) bool {
 	if s.powerCommands != command {
 		return true
 	}
-	if s.Boots() == boots && s.On() {
+	if s.BootCount() == boots && s.IsOn() {
 		s.rebooting = keepWaiting
 		return !keepWaiting
 	}
@@ -140,8 +140,8 @@ func (s *cloudServer) finishReboot(command, boots int, keepWaiting bool) bool {
 
 // sendACPIEvent presses the power button only if the server is on; otherwise the press would start it.
 func sendACPIEvent(v *cloudServer) {
-	if v.On() {
-		v.Button()
+	if v.IsOn() {
+		v.PressPowerButton()
 	}
 }
 
@@ -165,14 +165,14 @@ func (cl *Cloud) enableRescue(c *cloudCall, v *cloudServer) response {
 	}
 
 	a := cl.startServerAction(c, v, "enable_rescue", time.Second, func() {
-		armed.HostKeys, armed.At = newHostKeys(), time.Now()
-		v.Arm(armed)
+		armed.HostKeys, armed.ArmedAt = newHostKeys(), time.Now()
+		v.ArmRescue(armed)
 	}, func() { v.rescue, v.armedAt = armed, cl.o.Now() })
 	return actionCreated(a, map[string]any{"root_password": armed.Password})
 }
 
 func (cl *Cloud) disableRescueHandler() func(*cloudCall) response {
-	return cl.machineActionHandler("disable_rescue", "", time.Second, func(v *cloudServer) { v.Arm(nil) })
+	return cl.machineActionHandler("disable_rescue", "", time.Second, func(v *cloudServer) { v.ArmRescue(nil) })
 }
 
 func (cl *Cloud) resetPassword(c *cloudCall, v *cloudServer) response {
@@ -230,7 +230,7 @@ func (cl *Cloud) rebuild(c *cloudCall, v *cloudServer) response {
 	}
 	v.statusOverride = "rebuilding"
 	a := cl.startServerAction(c, v, "rebuild_server", 10*time.Second, func() {
-		v.PowerCut()
+		v.CutPower()
 		for _, d := range v.Disks {
 			d.Discard(0, d.SizeBytes)
 		}

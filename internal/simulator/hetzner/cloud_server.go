@@ -110,7 +110,7 @@ func (s *cloudServer) status() string {
 	switch {
 	case s.statusOverride != "":
 		return s.statusOverride
-	case s.rebooting || s.On():
+	case s.rebooting || s.IsOn():
 		return "running"
 	}
 	return "off"
@@ -118,11 +118,11 @@ func (s *cloudServer) status() string {
 
 // isRescueArmed reports whether the next boot enters the rescue system. It disarms a rescue that is over an hour old.
 func (cl *Cloud) isRescueArmed(v *cloudServer, now time.Time) bool {
-	if v.rescue == nil || v.Armed() != v.rescue {
+	if v.rescue == nil || v.ArmedRescue() != v.rescue {
 		return false
 	}
-	if now.Sub(v.armedAt) > cl.world.Real(activationTimeout) {
-		v.Arm(nil)
+	if now.Sub(v.armedAt) > cl.world.RealDuration(activationTimeout) {
+		v.ArmRescue(nil)
 		return false
 	}
 	return true

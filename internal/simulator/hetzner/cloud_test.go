@@ -115,8 +115,8 @@ func TestCloudRescueIsOneBoot(t *testing.T) {
 		t.Fatalf("enable rescue: %+v, %v", r, err)
 	}
 	waitForAction(t, c, r.Action, err)
-	if s := mustGetServer(t, c, "321"); !s.RescueEnabled || m.Boots() != 1 {
-		t.Errorf("rescue enabled %v after %d boots; want armed, not rebooted", s.RescueEnabled, m.Boots())
+	if s := mustGetServer(t, c, "321"); !s.RescueEnabled || m.BootCount() != 1 {
+		t.Errorf("rescue enabled %v after %d boots; want armed, not rebooted", s.RescueEnabled, m.BootCount())
 	}
 	a, _, err = c.Server.Reset(ctx, s)
 	waitForAction(t, c, a, err)
@@ -141,14 +141,14 @@ func TestCloudRescueLapses(t *testing.T) {
 	r, _, err := c.Server.EnableRescue(ctx, s, hcloud.ServerEnableRescueOpts{})
 	waitForAction(t, c, r.Action, err)
 	now.Add(61 * time.Minute)
-	if s := mustGetServer(t, c, "321"); s.RescueEnabled || m.Armed() != nil {
+	if s := mustGetServer(t, c, "321"); s.RescueEnabled || m.ArmedRescue() != nil {
 		t.Error("still armed after an hour")
 	}
 	r, _, err = c.Server.EnableRescue(ctx, s, hcloud.ServerEnableRescueOpts{})
 	waitForAction(t, c, r.Action, err)
 	a, _, err := c.Server.DisableRescue(ctx, s)
 	waitForAction(t, c, a, err)
-	if s := mustGetServer(t, c, "321"); s.RescueEnabled || m.Armed() != nil {
+	if s := mustGetServer(t, c, "321"); s.RescueEnabled || m.ArmedRescue() != nil {
 		t.Error("still armed after disable_rescue")
 	}
 }
@@ -175,7 +175,7 @@ func TestCloudPower(t *testing.T) {
 	up()
 	a, _, err = c.Server.Reboot(ctx, s)
 	waitForAction(t, c, a, err)
-	eventually(t, "the second boot", func() bool { return m.Boots() == 2 })
+	eventually(t, "the second boot", func() bool { return m.BootCount() == 2 })
 	up()
 	a, _, err = c.Server.Shutdown(ctx, s)
 	waitForAction(t, c, a, err)
@@ -583,8 +583,8 @@ func TestCloudActionsFail(t *testing.T) {
 		t.Fatal(err)
 	}
 	var failed hcloud.ActionError
-	if err := c.Action.WaitFor(ctx, a); !errors.As(err, &failed) || failed.Code != "action_failed" || m.On() {
-		t.Errorf("%v, on %v", err, m.On())
+	if err := c.Action.WaitFor(ctx, a); !errors.As(err, &failed) || failed.Code != "action_failed" || m.IsOn() {
+		t.Errorf("%v, on %v", err, m.IsOn())
 	}
 	a, _, err = c.Server.Poweron(ctx, s)
 	waitForAction(t, c, a, err)

@@ -29,11 +29,11 @@ const activationTimeout = time.Hour
 // isRescueActive reports whether the next boot will use the activation. It disarms an expired one.
 func (r *Robot) isRescueActive(s *dedicatedServer, now time.Time) bool {
 	a := s.rescue
-	if a == nil || s.Armed() != a.boot {
+	if a == nil || s.ArmedRescue() != a.boot {
 		return false
 	}
-	if now.Sub(a.at) > r.world.Real(activationTimeout) {
-		s.Arm(nil)
+	if now.Sub(a.at) > r.world.RealDuration(activationTimeout) {
+		s.ArmRescue(nil)
 		return false
 	}
 	return true
@@ -115,19 +115,19 @@ func (r *Robot) activateRescue(c *robotCall, s *dedicatedServer) response {
 		return robotErrorResponse(http.StatusConflict, "BOOT_ALREADY_ENABLED", "boot configuration is already enabled")
 	}
 	a := &rescueActivation{os: system, password: randomPassword(14), keys: keys, at: c.now}
-	a.boot = &world.Rescue{Password: a.password, HostKeys: newHostKeys(), At: time.Now(), OS: system}
+	a.boot = &world.Rescue{Password: a.password, HostKeys: newHostKeys(), ArmedAt: time.Now(), OS: system}
 
 	for _, k := range keys {
 		a.boot.Keys = append(a.boot.Keys, k.public)
 	}
 	s.rescue = a
-	s.Arm(a.boot)
+	s.ArmRescue(a.boot)
 	return r.getRescue(c, s)
 }
 
 func (r *Robot) deactivateRescue(c *robotCall, s *dedicatedServer) response {
 	if r.isRescueActive(s, c.now) {
-		s.Arm(nil)
+		s.ArmRescue(nil)
 	}
 	return r.getRescue(c, s)
 }
@@ -139,7 +139,7 @@ func (r *Robot) getLastRescue(c *robotCall, s *dedicatedServer) response {
 		return robotErrorResponse(http.StatusNotFound, "NOT_FOUND", "no rescue system was activated yet")
 	}
 	v := r.viewActivation(s, r.isRescueActive(s, c.now))
-	boot, when := s.Rescued()
+	boot, when := s.LastRescue()
 	if boot != a.boot || a.os != "linux" && a.os != "linuxold" && a.os != "linuxbeta" {
 		return okResponse(envelope("rescue", v))
 	}

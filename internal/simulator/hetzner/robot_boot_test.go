@@ -33,7 +33,7 @@ func TestRobotRescueLifeCycle(t *testing.T) {
 	}
 	before := time.Now()
 	c.mustSucceed("POST", "/reset/321", "type=hw")
-	eventually(t, "sshd of the rescue system", func() bool { return w.Net.Knows("203.0.113.10:22") && isSSHUp(w, "203.0.113.10:22") })
+	eventually(t, "sshd of the rescue system", func() bool { return w.Net.Contains("203.0.113.10:22") && isSSHUp(w, "203.0.113.10:22") })
 
 	rescue := m.System().(*fakeSystem).rescue
 	if rescue.Password != active.Rescue.Password || len(rescue.Keys) != 1 || string(rescue.Keys[0].Marshal()) != string(public.Marshal()) {
@@ -110,14 +110,14 @@ func TestRobotRescueEndsInManyWays(t *testing.T) {
 		{"after an hour", func(robotClient, *world.Machine) { now.Add(61 * time.Minute) }},
 		{"by DELETE", func(c robotClient, _ *world.Machine) { c.mustSucceed("DELETE", "/boot/321/rescue") }},
 		{"by a boot that comes out in the installed system", func(c robotClient, m *world.Machine) {
-			m.Fault(func(f *world.Faults) { f.RescueOldSystem = 1 })
+			m.SetFaults(func(f *world.Faults) { f.RescueBootSkipped = 1 })
 			m.PowerOn()
 			eventually(c.t, "the boot", func() bool { return m.System() != nil })
 		}},
 		{"by a boot that never gets there", func(c robotClient, m *world.Machine) {
-			m.Fault(func(f *world.Faults) { f.RescueNeverComes = true })
+			m.SetFaults(func(f *world.Faults) { f.RescueBootHangs = true })
 			m.PowerOn()
-			eventually(c.t, "the boot", func() bool { return m.Boots() == 1 })
+			eventually(c.t, "the boot", func() bool { return m.BootCount() == 1 })
 		}},
 	} {
 		t.Run(tc.reason, func(t *testing.T) {
@@ -126,7 +126,7 @@ func TestRobotRescueEndsInManyWays(t *testing.T) {
 			m := addMachines(w, world.Dedicated, user, 1)[0]
 			c.mustSucceed("POST", "/boot/321/rescue", "os=linux")
 			tc.ends(c, m)
-			if c.getField("/boot/321/rescue", "rescue.active") != false || m.Armed() != nil {
+			if c.getField("/boot/321/rescue", "rescue.active") != false || m.ArmedRescue() != nil {
 				t.Error("still active")
 			}
 			if last := c.getField("/boot/321/rescue/last", "rescue").(map[string]any); last["boot_time"] != nil || len(last["host_key"].([]any)) != 0 {

@@ -74,7 +74,7 @@ func (r *Robot) setFirewall(c *robotCall, s *dedicatedServer) response {
 
 	f := firewall{
 		active: status == "active", filterIPv6: c.form.get("filter_ipv6") == "true",
-		whitelist: c.form.get("whitelist_hos") != "false", pendingUntil: c.now.Add(r.world.Real(r.o.FirewallTime)),
+		whitelist: c.form.get("whitelist_hos") != "false", pendingUntil: c.now.Add(r.world.RealDuration(r.o.FirewallTime)),
 	}
 	var good bool
 	if f.input, good = parseFirewallRules(c.form.records("rules[input]")); good {
@@ -95,7 +95,7 @@ func (r *Robot) clearFirewall(c *robotCall, s *dedicatedServer) response {
 		return robotErrorResponse(http.StatusConflict, "FIREWALL_IN_PROCESS", "the firewall is being changed")
 	}
 	s.firewall = newFirewall()
-	s.firewall.pendingUntil = c.now.Add(r.world.Real(r.o.FirewallTime))
+	s.firewall.pendingUntil = c.now.Add(r.world.RealDuration(r.o.FirewallTime))
 	a := r.getFirewall(c, s)
 	a.status = http.StatusAccepted
 	return a

@@ -31,7 +31,7 @@ func (r *Robot) operatingStatus(s *dedicatedServer) string {
 	switch {
 	case r.o.SoftwareReset(s.Machine):
 		return "not supported"
-	case s.OnAt(time.Now().Add(-r.world.Real(r.o.PowerLag))):
+	case s.WasOnAt(time.Now().Add(-r.world.RealDuration(r.o.PowerLag))):
 		return "running"
 	}
 	return "shut off"
@@ -60,7 +60,7 @@ func (r *Robot) resetServer(c *robotCall, s *dedicatedServer) response {
 	case c.now.Before(s.manualResetUntil):
 		return robotErrorResponse(http.StatusConflict, "RESET_MANUAL_ACTIVE", "a manual reset is already active")
 	}
-	effects := map[string]func(){"hw": s.Reset, "power": s.Button, "power_long": s.PowerCut, "sw": s.CtrlAltDel}
+	effects := map[string]func(){"hw": s.Reset, "power": s.PressPowerButton, "power_long": s.CutPower, "sw": s.CtrlAltDel}
 	a := okResponse(envelope("reset", resetStateView{resetView{s.ref(), resetType}, r.operatingStatus(s)}))
 	if resetType == "man" {
 		s.manualResetUntil = c.now.Add(time.Hour)

@@ -207,7 +207,7 @@ func TestRobotResets(t *testing.T) {
 	status("running")
 	up()
 	c.mustSucceed("POST", "/reset/321", "type=hw")
-	eventually(t, "the second boot", func() bool { return m.Boots() == 2 })
+	eventually(t, "the second boot", func() bool { return m.BootCount() == 2 })
 	up()
 	c.mustSucceed("POST", "/reset/321", "type=power") // a short press shuts down
 	status("shut off")
@@ -490,7 +490,7 @@ func TestRobotActsThoughTheAnswerIsLost(t *testing.T) {
 	if got, err := c.tryCall("POST", "/reset/321", "type=power"); err == nil {
 		t.Errorf("an answer: %d", got.status)
 	}
-	eventually(t, "power", m.On)
+	eventually(t, "power", m.IsOn)
 }
 
 func TestRobotKeepsAClientWaiting(t *testing.T) {

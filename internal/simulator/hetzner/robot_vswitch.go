@@ -148,7 +148,7 @@ func (r *Robot) changeVSwitch(c *robotCall, v *vswitch) response {
 	if v.vlan != vlan {
 		v.vlan = vlan
 		for _, m := range v.members {
-			m.processingUntil = c.now.Add(r.world.Real(r.o.VSwitchTime))
+			m.processingUntil = c.now.Add(r.world.RealDuration(r.o.VSwitchTime))
 		}
 	}
 	return response{status: http.StatusOK}
@@ -196,7 +196,7 @@ func (r *Robot) addMembers(c *robotCall, v *vswitch) response {
 	}
 
 	for _, s := range servers {
-		m := &vswitchMember{dedicatedServer: s, processingUntil: c.now.Add(r.world.Real(r.o.VSwitchTime)), failed: r.robotFaults.VSwitchFails > 0}
+		m := &vswitchMember{dedicatedServer: s, processingUntil: c.now.Add(r.world.RealDuration(r.o.VSwitchTime)), failed: r.robotFaults.VSwitchFails > 0}
 		if m.failed {
 			r.robotFaults.VSwitchFails--
 		}
@@ -215,7 +215,7 @@ func (r *Robot) removeMembers(c *robotCall, v *vswitch) response {
 	}
 	for _, s := range servers {
 		m := v.findMember(s)
-		m.leaving, m.processingUntil = true, c.now.Add(r.world.Real(r.o.VSwitchTime))
+		m.leaving, m.processingUntil = true, c.now.Add(r.world.RealDuration(r.o.VSwitchTime))
 	}
 	return response{status: http.StatusOK}
 }

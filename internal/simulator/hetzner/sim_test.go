@@ -35,15 +35,15 @@ type fakeSystem struct {
 }
 
 func (s *fakeSystem) Run(ctx context.Context) world.Halt {
-	s.m.World.Net.Up(s.m.Addresses()...)
-	defer s.m.World.Net.Down(s.m.Addresses()...)
+	s.m.World.Net.SetUp(s.m.Addresses()...)
+	defer s.m.World.Net.SetDown(s.m.Addresses()...)
 	if l := s.listen(); l != nil {
 		defer l.Close()
 	}
 	select {
 	case <-ctx.Done():
 		return world.PowerOff
-	case <-s.m.Buttons():
+	case <-s.m.PowerButton():
 		return world.PowerOff
 	}
 }

@@ -23,16 +23,16 @@ func TestAKubeletAndItsAPIServerMustAcceptEachOther(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				l := newLab(t, 100)
 				admin := l.adminClient()
-				l.startServerWith(world.APIServer{Node: "cp-2", Issuer: []byte("new"), Accepts: []byte("old new")}, "10.0.0.12:6443")
-				l.startServerWith(world.APIServer{Node: "cp-3", Issuer: []byte("new"), Accepts: []byte("new")}, "10.0.0.13:6443")
+				l.startServerWith(world.APIServer{Node: "cp-2", IssuerCA: []byte("new"), AcceptedCAs: []byte("old new")}, "10.0.0.12:6443")
+				l.startServerWith(world.APIServer{Node: "cp-3", IssuerCA: []byte("new"), AcceptedCAs: []byte("new")}, "10.0.0.13:6443")
 				stop := l.startKubelet("w-1", nil)
 				l.eventually("w-1 Ready", func() bool { return readyCondition(l.getNode(admin, "w-1")).Status == corev1.ConditionTrue })
 				stop()
 
 				l.startKubelet("w-1", func(k *world.Kubelet) {
-					k.Authority, k.Trusts, k.Server = []byte(c.authority), []byte(c.trusts), func() string { return c.server }
+					k.IssuerCA, k.TrustedCAs, k.APIServerNode = []byte(c.authority), []byte(c.trusts), func() string { return c.server }
 				})
-				time.Sleep(l.world.Real(2 * time.Minute))
+				time.Sleep(l.world.RealDuration(2 * time.Minute))
 				if got := readyCondition(l.getNode(admin, "w-1")).Status; got != c.want {
 					t.Errorf("Ready is %s, want %s", got, c.want)
 				}

@@ -45,7 +45,7 @@ func (c *cluster) addServer(s *apiServer) {
 	c.servers = append(c.servers, s)
 	c.membersMu.Unlock()
 	c.createDefaultObjects(s.conf)
-	c.publishRootCAs(s.conf.Roots)
+	c.publishRootCAs(s.conf.RootCAs)
 	c.wake()
 }
 
@@ -94,7 +94,7 @@ func (c *cluster) wipe() {
 	c.store.dropAll()
 	for _, s := range servers {
 		c.createDefaultObjects(s.conf)
-		c.publishRootCAs(s.conf.Roots)
+		c.publishRootCAs(s.conf.RootCAs)
 	}
 }
 

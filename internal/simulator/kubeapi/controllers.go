@@ -23,7 +23,7 @@ func (c *cluster) runControllers(ctx context.Context) {
 		return
 	}
 	defer func() { <-c.leaderLock }()
-	tick := time.NewTicker(c.world.Real(nodeMonitorPeriod))
+	tick := time.NewTicker(c.world.RealDuration(nodeMonitorPeriod))
 	defer tick.Stop()
 	for {
 		ticked := false
@@ -216,7 +216,7 @@ func (c *cluster) stillTolerates(p *corev1.Pod, t *corev1.Taint) bool {
 		if tol.TolerationSeconds == nil || t.TimeAdded == nil {
 			return true
 		}
-		if time.Since(t.TimeAdded.Time) < c.world.Real(time.Duration(*tol.TolerationSeconds)*time.Second) {
+		if time.Since(t.TimeAdded.Time) < c.world.RealDuration(time.Duration(*tol.TolerationSeconds)*time.Second) {
 			return true
 		}
 	}
@@ -280,7 +280,7 @@ func (c *cluster) collectGarbage(ticked bool) {
 // pruneEvents deletes events after a simulated hour, but keeps them for at least five real minutes.
 func (c *cluster) pruneEvents() {
 	for _, e := range listTyped[*corev1.Event](c, events, "") {
-		if time.Since(e.CreationTimestamp.Time) > max(c.world.Real(time.Hour), 5*time.Minute) {
+		if time.Since(e.CreationTimestamp.Time) > max(c.world.RealDuration(time.Hour), 5*time.Minute) {
 			c.remove(events, e.Namespace, e.Name)
 		}
 	}

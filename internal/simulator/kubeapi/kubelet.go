@@ -141,7 +141,7 @@ func (l *kubelet) canReachAPI() bool {
 
 // isConnected reports whether the kubelet reaches an API server that does not reject it.
 func (l *kubelet) isConnected() bool {
-	return (l.conf.Endpoint == nil || l.conf.Endpoint()) && !l.isRejected()
+	return (l.conf.CanReachAPI == nil || l.conf.CanReachAPI()) && !l.isRejected()
 }
 
 // isShuttingDown reports whether a graceful shutdown has begun. The node then stays unready until the kubelet restarts.
@@ -158,7 +158,7 @@ func (l *kubelet) isShuttingDown() bool {
 // per second would be useless.
 func (l *kubelet) leaseInterval() time.Duration {
 	d := 10 * time.Second
-	for l.world.Real(d) < 250*time.Millisecond {
+	for l.world.RealDuration(d) < 250*time.Millisecond {
 		d *= 2
 	}
 	return d
@@ -166,7 +166,7 @@ func (l *kubelet) leaseInterval() time.Duration {
 
 // waitForWork waits for the interval, or until shortly after a pod changes.
 func (l *kubelet) waitForWork(ctx context.Context, interval time.Duration) {
-	t := time.NewTimer(l.world.Real(interval))
+	t := time.NewTimer(l.world.RealDuration(interval))
 	defer t.Stop()
 	select {
 	case <-t.C:

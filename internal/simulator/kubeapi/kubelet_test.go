@@ -202,7 +202,7 @@ func TestAKubeletThatCannotReachTheAPIIsSilent(t *testing.T) {
 		reach := make(chan bool, 1)
 		reach <- true
 		l.startKubelet("w-1", func(k *world.Kubelet) {
-			k.Endpoint = func() bool { v := <-reach; reach <- v; return v }
+			k.CanReachAPI = func() bool { v := <-reach; reach <- v; return v }
 		})
 		l.eventually("w-1 Ready", func() bool { return readyCondition(l.getNode(c, "w-1")).Status == corev1.ConditionTrue })
 		<-reach

@@ -70,7 +70,7 @@ func (l *lab) startServerWith(conf world.APIServer, at string) {
 func (l *lab) startKubelet(name string, change func(*world.Kubelet)) (stop func()) {
 	k := world.Kubelet{
 		Node: name, Version: "v1.36.3", TalosVersion: "v1.14.1", Arch: "amd64", Cores: 4, MemoryBytes: 8 << 30,
-		Addresses: []netip.Addr{netip.MustParseAddr("10.0.0.2")}, Endpoint: func() bool { return true },
+		Addresses: []netip.Addr{netip.MustParseAddr("10.0.0.2")}, CanReachAPI: func() bool { return true },
 	}
 	if change != nil {
 		change(&k)

@@ -147,7 +147,7 @@ func (l *kubelet) isWithinDelay(began map[types.UID]time.Time, p *corev1.Pod, se
 		since = time.Now()
 		began[p.UID] = since
 	}
-	return time.Since(since) < l.world.Real(time.Duration(seconds)*time.Second)
+	return time.Since(since) < l.world.RealDuration(time.Duration(seconds)*time.Second)
 }
 
 // wakeAfter makes the kubelet sync its pods again after a simulated delay.
@@ -249,8 +249,8 @@ func (l *kubelet) syncMirrorPods(node *corev1.Node) {
 			podVersion = image[strings.LastIndex(image, ":")+1:]
 		}
 		credentials := 1
-		if l.conf.Credentials != nil {
-			credentials = max(l.conf.Credentials(component), 1)
+		if l.conf.SecretsVersion != nil {
+			credentials = max(l.conf.SecretsVersion(component), 1)
 		}
 		want := l.newMirrorPod(node, component, podVersion, strconv.Itoa(credentials))
 		if old, ok := getTyped[*corev1.Pod](l.cluster, pods, want.Namespace, want.Name); ok {

@@ -44,14 +44,14 @@ func TestOneRefusedChangeBlocksAllChangesOfAWorker(t *testing.T) {
 				stop()
 
 				stop = run("b", c.after)
-				time.Sleep(l.world.Real(3 * time.Minute))
+				time.Sleep(l.world.RealDuration(3 * time.Minute))
 				if refused := l.kube.NodeShutdown("prod", "w-1", true); !refused || !has("a") || l.getNode(admin, "w-1").Spec.Unschedulable {
 					t.Fatalf("cordon refused: %v; the node is %v", refused, l.getNode(admin, "w-1"))
 				}
 				stop()
 
 				run("b", c.after)
-				time.Sleep(l.world.Real(time.Minute))
+				time.Sleep(l.world.RealDuration(time.Minute))
 				l.patchNode(admin, "w-1", c.remedy)
 				l.eventually("the second config is in effect", func() bool { return has("b") })
 			})
@@ -67,7 +67,7 @@ func TestAKubeletSetsItsLabelsAndTaintsOnlyWhenItRegisters(t *testing.T) {
 			stop := l.startKubelet("w-1", func(k *world.Kubelet) {
 				k.JoinLabels, k.JoinTaints = map[string]string{key: "yes"}, []world.Taint{{Key: key, Effect: "NoSchedule"}}
 			})
-			time.Sleep(l.world.Real(time.Minute))
+			time.Sleep(l.world.RealDuration(time.Minute))
 			stop()
 		}
 		if n := l.getNode(admin, "w-1"); n.Labels["first"] == "" || !hasTaint(n, "first") || n.Labels["second"] != "" || hasTaint(n, "second") {

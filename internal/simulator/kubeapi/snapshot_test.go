@@ -15,7 +15,7 @@ func TestARestoredClusterHasTheObjectsOfItsSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, 100)
 		c := l.adminClient()
-		settle := func() { time.Sleep(l.world.Real(2 * time.Minute)) }
+		settle := func() { time.Sleep(l.world.RealDuration(2 * time.Minute)) }
 		stopLeft, stopStays := l.startKubelet("left", nil), l.startKubelet("stays", nil)
 		settle()
 		l.patchNode(c, "stays", `{"spec":{"unschedulable":true}}`)

@@ -8,7 +8,7 @@ import (
 
 // hasMutualTrust reports whether an API server and a kubelet accept each other's certificates.
 func (s *apiServer) hasMutualTrust(l *kubelet) bool {
-	return bytes.Contains(s.conf.Accepts, l.conf.Authority) && (l.conf.Trusts == nil || bytes.Contains(l.conf.Trusts, s.conf.Issuer))
+	return bytes.Contains(s.conf.AcceptedCAs, l.conf.IssuerCA) && (l.conf.TrustedCAs == nil || bytes.Contains(l.conf.TrustedCAs, s.conf.IssuerCA))
 }
 
 // rejectingServers returns the nodes whose API servers the kubelet cannot authenticate with, and the number of running API servers.
@@ -27,7 +27,7 @@ func (l *kubelet) rejectingServers() (nodes []string, running int) {
 // balancers forward TCP and never see the rejection.
 func (l *kubelet) isRejected() bool {
 	nodes, running := l.rejectingServers()
-	return len(nodes) > 0 && (len(nodes) == running || l.conf.Server != nil && slices.Contains(nodes, l.conf.Server()))
+	return len(nodes) > 0 && (len(nodes) == running || l.conf.APIServerNode != nil && slices.Contains(nodes, l.conf.APIServerNode()))
 }
 
 // RejectedKubelets maps each affected node to the nodes whose API servers its kubelet cannot authenticate with.

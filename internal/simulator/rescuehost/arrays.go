@@ -56,9 +56,9 @@ func WriteRAIDMember(d *world.Disk, off, size int64, name string, level, count i
 	copy(b[16:32], name+"................")
 	copy(b[32:64], name)
 	le.PutUint32(b[72:], uint32(level))
-	le.PutUint64(b[80:], uint64((size-dataOffset)/world.Sector))
+	le.PutUint64(b[80:], uint64((size-dataOffset)/world.SectorSize))
 	le.PutUint32(b[92:], uint32(count))
-	le.PutUint64(b[128:], dataOffset/world.Sector)
+	le.PutUint64(b[128:], dataOffset/world.SectorSize)
 	_, err := d.WriteAt(b, off+raidOffset)
 	return err
 }
@@ -70,8 +70,8 @@ func parseRAIDSuperblock(header []byte) (raidSuperblock, bool) {
 		uuid:       fmt.Sprintf("%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:]),
 		label:      trimPadding(b[32:64]),
 		level:      int(int32(le.Uint32(b[72:]))),
-		size:       int64(le.Uint64(b[80:])) * world.Sector,
-		dataOffset: int64(le.Uint64(b[128:])) * world.Sector,
+		size:       int64(le.Uint64(b[80:])) * world.SectorSize,
+		dataOffset: int64(le.Uint64(b[128:])) * world.SectorSize,
 	}, le.Uint32(b) == raidMagic
 }
 

@@ -165,7 +165,7 @@ func (c *call) interruptPipesOnCancel() (restore func()) {
 
 // readsHungDisk reports whether the command would read the disk that the fault DiskSilent names.
 func (c *call) readsHungDisk() bool {
-	hung := c.host.machine.Faulty().DiskSilent
+	hung := c.host.machine.CurrentFaults().HangingDisk
 	if hung == "" {
 		return false
 	}

@@ -154,14 +154,14 @@ func (t *curl) dial(ctx context.Context, network, addr string) (net.Conn, error)
 	h := t.host
 	target, err := netip.ParseAddrPort(addr)
 	isName := err != nil
-	timeout := max(h.world.Real(seconds(t.connectSeconds)), 250*time.Millisecond)
+	timeout := max(h.world.RealDuration(seconds(t.connectSeconds)), 250*time.Millisecond)
 	if isName {
 		timeout = max(timeout, 20*time.Second) // the world's services are always up, but the real machine may be busy
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 
-	switch known := h.world.Net.Knows(addr); {
+	switch known := h.world.Net.Contains(addr); {
 	case !known && h.options.Outside != nil:
 		return h.options.Outside(ctx, network, addr)
 	case !known && isName:
@@ -245,7 +245,7 @@ func (t *curl) watchForStall(body io.Reader, onStall func()) io.Reader {
 	if t.stallSeconds == 0 {
 		return body
 	}
-	timeout := max(t.host.world.Real(seconds(t.stallSeconds)), 20*time.Second) // the real machine may be busy
+	timeout := max(t.host.world.RealDuration(seconds(t.stallSeconds)), 20*time.Second) // the real machine may be busy
 	return readerFunc(func(p []byte) (int, error) {
 		defer time.AfterFunc(timeout, onStall).Stop()
 		return body.Read(p)

@@ -218,7 +218,7 @@ func (h *Host) updateDeviceFiles() {
 func (d *disk) createSysFiles() {
 	files, dir := d.host.fs, "/sys/block/"+d.name
 	files.putGenerated(dir+"/stat", func() []byte {
-		return fmt.Appendf(nil, "%8d %8d %8d %8d %8d %8d %8d\n", 0, 0, 0, 0, 0, 0, d.Written()/world.Sector)
+		return fmt.Appendf(nil, "%8d %8d %8d %8d %8d %8d %8d\n", 0, 0, 0, 0, 0, 0, d.BytesWritten()/world.SectorSize)
 	})
 	if d.Transport == "nvme" {
 		files.putText(dir+"/device/serial", fmt.Sprintf("%-20s\n", d.Serial))

@@ -54,7 +54,7 @@ if blockdev --rereadpt /dev/nvme0n1; then exit 1; fi
 sync; umount /mnt
 ! mountpoint -q /mnt; [ -z "$(ls /mnt)" ]`)
 	info, err := world.ReadBoot(r.m.Disks[0])
-	if url, _ := info.Arg("talos.config"); err != nil || url != "http://h/c" {
+	if url, _ := info.KernelArg("talos.config"); err != nil || url != "http://h/c" {
 		t.Errorf("boots %+v, %v", info, err)
 	}
 }

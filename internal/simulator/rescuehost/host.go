@@ -39,7 +39,7 @@ type Options struct {
 // sshDelay is the time from the start of a rescue system, when Robot publishes its host keys, until sshd listens.
 const sshDelay = 4 * time.Second
 
-// Host is a system that answers SSH. It implements world.System and world.Keyboard.
+// Host is a system that answers SSH. It implements world.System and world.CtrlAltDelHandler.
 type Host struct {
 	machine   *world.Machine
 	world     *world.World
@@ -96,8 +96,8 @@ func (h *Host) Run(ctx context.Context) world.Halt {
 	defer context.AfterFunc(ctx, h.cancel)()
 
 	h.boot()
-	h.world.Net.Up(h.machine.Addresses()...)
-	defer h.world.Net.Down(h.machine.Addresses()...)
+	h.world.Net.SetUp(h.machine.Addresses()...)
+	defer h.world.Net.SetDown(h.machine.Addresses()...)
 	if !h.installed && !h.world.Sleep(ctx, sshDelay) {
 		return world.PowerOff
 	}
@@ -122,7 +122,7 @@ func (h *Host) waitForHalt(ctx context.Context) world.Halt {
 	case how := <-h.halted:
 		h.syncMounts()
 		return how
-	case <-h.machine.Buttons():
+	case <-h.machine.PowerButton():
 		h.syncMounts()
 		return world.PowerOff
 	case <-ctx.Done():
@@ -145,12 +145,12 @@ func (h *Host) halt(how world.Halt) {
 // clock runs, so a timeout of a minute or more, which should never expire, lasts at least 20 s.
 func (h *Host) realTimeout(d time.Duration) time.Duration {
 	if d >= time.Minute {
-		return max(h.world.Real(d), 20*time.Second)
+		return max(h.world.RealDuration(d), 20*time.Second)
 	}
-	return max(h.world.Real(d), time.Millisecond)
+	return max(h.world.RealDuration(d), time.Millisecond)
 }
 
 // worldTimeSince returns how much of the world's time has passed since a real time.
 func (h *Host) worldTimeSince(t time.Time) time.Duration {
-	return time.Duration(float64(time.Since(t)) / float64(h.world.Real(time.Hour)) * float64(time.Hour))
+	return time.Duration(float64(time.Since(t)) / float64(h.world.RealDuration(time.Hour)) * float64(time.Hour))
 }

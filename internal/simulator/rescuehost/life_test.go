@@ -39,23 +39,23 @@ func TestAPowerCutStopsEverythingAtOnce(t *testing.T) {
 	}
 	go func() { _, _ = io.Copy(in, endless{}) }()
 	d := r.m.Disks[0]
-	until(t, "the stream is written", func() bool { return d.Written() > 1<<20 })
+	until(t, "the stream is written", func() bool { return d.BytesWritten() > 1<<20 })
 	done := make(chan bool)
 
-	go func() { r.m.PowerCut(); close(done) }()
+	go func() { r.m.CutPower(); close(done) }()
 	select {
 	case <-done:
 	case <-time.After(time.Minute):
 		t.Fatal("the machine does not power off")
 	}
 
-	was := d.Written()
+	was := d.BytesWritten()
 	var missing *ssh.ExitMissingError
 	if err := s.Wait(); !errors.As(err, &missing) {
 		t.Errorf("the session ended with %v", err)
 	}
 
-	if d.Written() != was {
+	if d.BytesWritten() != was {
 		t.Error("a machine without power writes its disk")
 	}
 }

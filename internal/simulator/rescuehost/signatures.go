@@ -86,7 +86,7 @@ func isLVMMember(header []byte) bool {
 func probeSignatures(b blockDevice) []signature {
 	header := readHeader(b)
 	var all []signature
-	switch kind, label, uuid := world.Signature(b, 0); kind {
+	switch kind, label, uuid := world.ReadSignature(b, 0); kind {
 	case "xfs":
 		all = append(all, signature{kind, label, uuid, 0, 4})
 	case "ext4":
@@ -133,7 +133,7 @@ func lineAfter(b []byte, prefix string) (string, bool) {
 // gptSignatures returns the primary header, the backup header and the protective MBR, as far as they exist.
 func gptSignatures(b blockDevice, header []byte) []signature {
 	var all []signature
-	for _, offset := range []int64{world.Sector, b.Size() - world.Sector} {
+	for _, offset := range []int64{world.SectorSize, b.Size() - world.SectorSize} {
 		magic := make([]byte, len(gptMagic))
 		if _, _ = b.ReadAt(magic, offset); string(magic) == gptMagic {
 			all = append(all, signature{kind: "gpt", offset: offset, length: len(gptMagic)})

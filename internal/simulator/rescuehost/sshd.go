@@ -90,7 +90,7 @@ func (h *Host) sshConfig() *ssh.ServerConfig {
 
 // hostKeys returns the keys that were published for this boot, or a new key if there are none or a fault requires it.
 func (h *Host) hostKeys() []ssh.Signer {
-	if len(h.rescue.HostKeys) > 0 && !h.machine.Faulty().WrongHostKey {
+	if len(h.rescue.HostKeys) > 0 && !h.machine.CurrentFaults().WrongHostKey {
 		return h.rescue.HostKeys
 	}
 	_, key, _ := ed25519.GenerateKey(nil)  // crypto/rand does not fail

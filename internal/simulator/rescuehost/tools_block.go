@@ -147,9 +147,9 @@ func runFallocate(c *call) error {
 	switch length, _ := strconv.ParseInt(c.args[4], 10, 64); {
 	case d.Rotational || h.options.TrimIsAdvisory:
 		err = syscall.EOPNOTSUPP
-	case length <= 0 || length%world.Sector != 0 || length > d.Size():
+	case length <= 0 || length%world.SectorSize != 0 || length > d.Size():
 		err = syscall.EINVAL
-	case h.ctx.Err() != nil || h.machine.Faulty().DiskFails && length > world.ImageSize/2:
+	case h.ctx.Err() != nil || h.machine.CurrentFaults().DiskFails && length > world.ImageSize/2:
 		err = syscall.EIO
 	default:
 		d.Discard(0, length)
@@ -219,11 +219,11 @@ func runSfdisk(c *call) error {
 	var partitions []map[string]any
 	for _, p := range d.readPartitions() {
 		partitions = append(partitions, map[string]any{
-			"node": "/dev/" + p.name, "start": p.Start / world.Sector, "size": p.Size() / world.Sector,
+			"node": "/dev/" + p.name, "start": p.Start / world.SectorSize, "size": p.Size() / world.SectorSize,
 			"type": strings.ToUpper(p.Type), "uuid": strings.ToUpper(p.GUID), "name": p.Label,
 		})
 	}
 	return c.printJSON(map[string]any{"partitiontable": map[string]any{
-		"label": "gpt", "id": strings.ToUpper(table.DiskGUID), "device": name, "unit": "sectors", "sectorsize": world.Sector, "partitions": partitions,
+		"label": "gpt", "id": strings.ToUpper(table.DiskGUID), "device": name, "unit": "sectors", "sectorsize": world.SectorSize, "partitions": partitions,
 	}})
 }

@@ -75,6 +75,6 @@ func (h *Host) kexecKernel() *world.BootInfo {
 
 func (c *call) startKernel(kernel *world.BootInfo) error {
 	c.host.syncMounts()
-	c.host.machine.Kexec(*kernel)
+	c.host.machine.LoadKexec(*kernel)
 	return c.haltAndWait(world.Kexec)
 }

@@ -100,7 +100,7 @@ func runDmesg(c *call) error {
 	h := c.host
 	text := fmt.Sprintf("[    0.000000] Linux version %s\n[    0.000000] DMI: %s %s", kernelVersion, h.machine.Manufacturer, h.productName())
 	for i, d := range h.disks {
-		text += fmt.Sprintf("\n[    %d.500000] %s: %d 512-byte logical blocks", i+1, d.name, d.SizeBytes/world.Sector)
+		text += fmt.Sprintf("\n[    %d.500000] %s: %d 512-byte logical blocks", i+1, d.name, d.SizeBytes/world.SectorSize)
 	}
 	return c.printIfMatches("", text)
 }
@@ -113,7 +113,7 @@ func runSmartctl(c *call) error {
 		return failf(2, "open device: %s failed: No such device", c.args[1])
 	}
 	result := "PASSED"
-	if c.host.machine.Faulty().DiskFails {
+	if c.host.machine.CurrentFaults().DiskFails {
 		result = "FAILED!"
 	}
 	return c.printf("SMART overall-health self-assessment test result: %s\n", result)

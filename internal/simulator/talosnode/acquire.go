@@ -164,7 +164,7 @@ func (n *node) readStateConfig(ctx context.Context) ([]byte, error) {
 // cmdlineConfigReader returns a reader for a config embedded in a kernel argument (zstd, then base64).
 func (n *node) cmdlineConfigReader(key string) func(context.Context) ([]byte, error) {
 	return func(context.Context) ([]byte, error) {
-		packed, _ := n.info.Arg(key)
+		packed, _ := n.info.KernelArg(key)
 		if packed == "" {
 			return nil, errNoSource
 		}
@@ -185,7 +185,7 @@ func (n *node) readPlatformConfig(ctx context.Context) ([]byte, error) {
 	if n.info.Platform == "hcloud" {
 		return n.readUserData()
 	}
-	where, _ := n.info.Arg("talos.config")
+	where, _ := n.info.KernelArg("talos.config")
 	if where == "" || where == "none" || where == "metal-iso" {
 		return nil, errNoSource
 	}
@@ -210,7 +210,7 @@ func (n *node) readUserData() ([]byte, error) {
 // downloadConfig fetches a config. It retries any status but 200 and 204 with exponential backoff, for three hours (Talos
 // pkg/download). A 204 is an empty config, which the loader then rejects.
 func (n *node) downloadConfig(ctx context.Context, rawURL string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, n.w.Real(downloadTimeout))
+	ctx, cancel := context.WithTimeout(ctx, n.w.RealDuration(downloadTimeout))
 	defer cancel()
 	client := &http.Client{Transport: &http.Transport{DialContext: n.dial, DisableKeepAlives: true}}
 	for try := 1; ; try++ {
@@ -232,7 +232,7 @@ func (n *node) downloadConfig(ctx context.Context, rawURL string) ([]byte, error
 }
 
 func (n *node) fetchConfigOnce(ctx context.Context, client *http.Client, rawURL string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, n.w.Real(downloadAttemptTimeout))
+	ctx, cancel := context.WithTimeout(ctx, n.w.RealDuration(downloadAttemptTimeout))
 	defer cancel()
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, rawURL, nil)
 	if err != nil {
@@ -264,7 +264,7 @@ func (n *node) urlVariables() map[string]string {
 // resolves private network addresses among the cluster's nodes.
 func (n *node) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	addr = n.env.Clusters.publicAddr(n, addr)
-	if n.env.Outside != nil && !n.w.Net.Knows(addr) {
+	if n.env.Outside != nil && !n.w.Net.Contains(addr) {
 		return n.env.Outside(ctx, network, addr)
 	}
 	return n.w.Net.Dialer(n.primaryAddress())(ctx, network, addr)

@@ -76,7 +76,7 @@ func TestTriesAreMadeAfterPausesThatDouble(t *testing.T) {
 		mu.Lock()
 		defer mu.Unlock()
 		for i, pause := range []time.Duration{0, time.Second, 3 * time.Second, 7 * time.Second, 15 * time.Second} {
-			if got := at[i+1].Sub(at[i]); got < l.world.Real(pause) {
+			if got := at[i+1].Sub(at[i]); got < l.world.RealDuration(pause) {
 				t.Errorf("pause %d was %v", i, got)
 			}
 		}
@@ -109,7 +109,7 @@ func TestACloudServerTakesItsUserData(t *testing.T) {
 		data := l.controlPlaneConfig(m)
 		env := talosnode.Env{Clusters: talosnode.NewClusters(), UserData: func(*world.Machine) []byte { return data }}
 		l.world.BootDisk = func(m *world.Machine) world.System {
-			_, info, _ := world.FindBoot(m)
+			_, info, _ := world.FindBootDisk(m)
 			return talosnode.New(m, info, env)
 		}
 		m.PowerOn()
@@ -122,7 +122,7 @@ func TestTheNodeOfAFaultyMachineComesUpAsAnotherVersion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
 		m := l.startMachine(2, nil)
-		m.Fault(func(f *world.Faults) { f.WrongTalosVersion = "v1.13.0" })
+		m.SetFaults(func(f *world.Faults) { f.WrongTalosVersion = "v1.13.0" })
 		c := l.waitForMaintenance(m)
 		v, err := c.Version(context.Background())
 		if err != nil || v.GetMessages()[0].GetVersion().GetTag() != "v1.13.0" {
@@ -137,7 +137,7 @@ func TestAnOldNodeInMaintenanceModeIdentifiesItselfOnlyByResources(t *testing.T)
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
 		m := l.startMachine(2, nil)
-		m.Fault(func(f *world.Faults) { f.WrongTalosVersion = "v1.12.0" })
+		m.SetFaults(func(f *world.Faults) { f.WrongTalosVersion = "v1.12.0" })
 		c := l.waitForMaintenance(m)
 		if _, err := c.Version(context.Background()); status.Code(err) != codes.Unimplemented {
 			t.Errorf("Version says %v", err)

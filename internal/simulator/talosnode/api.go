@@ -121,7 +121,7 @@ func (a *apiEndpoint) serve(ctx context.Context, mode serveMode) error {
 	grace := time.Duration(0)
 
 	if ctx.Err() == nil { // open streams delay the next mode
-		grace = max(a.node.w.Real(apiGraceTime), minShutdownGrace)
+		grace = max(a.node.w.RealDuration(apiGraceTime), minShutdownGrace)
 	}
 	front.Stop(grace)
 	<-ended
@@ -155,7 +155,7 @@ func (a *apiEndpoint) setServer(front *apid.Server) {
 
 func (a *apiEndpoint) newServer(mode serveMode) (*apid.Server, error) {
 	n := a.node
-	o := apid.Options{Register: a.registerServices, IsLocal: n.isOwnAddress, Dial: n.dial, RealDuration: n.w.Real}
+	o := apid.Options{Register: a.registerServices, IsLocal: n.isOwnAddress, Dial: n.dial, RealDuration: n.w.RealDuration}
 	if mode == modeCluster {
 		o.Certificate, o.ClientCAs, o.RemoteTLS, o.CanForward = a.serverCertFunc(), n.machineCAs, n.proxyClientTLS, n.isControlPlane()
 		return apid.New(o), nil

@@ -30,7 +30,7 @@ type applyMode = machine.ApplyConfigurationRequest_Mode
 // the REBOOT mode is gone.
 func (v *machineServer) ApplyConfiguration(_ context.Context, in *machine.ApplyConfigurationRequest) (*machine.ApplyConfigurationResponse, error) {
 	n := v.node
-	if n.machine.TakeFault(func(f *world.Faults) *int { return &f.NotNow }) {
+	if n.machine.TakeFault(func(f *world.Faults) *int { return &f.BusyRejections }) {
 		return nil, status.Error(codes.FailedPrecondition, msgApplyInProgress)
 	}
 	v.applyMu.Lock()
@@ -146,7 +146,7 @@ func (n *node) tryConfig(cfg config.Provider, timeout time.Duration) {
 	before := n.config()
 	n.cancelTryRevert()
 	n.mu.Lock()
-	n.tryRevert = time.AfterFunc(n.w.Real(timeout), func() {
+	n.tryRevert = time.AfterFunc(n.w.RealDuration(timeout), func() {
 		if n.ctx.Err() == nil {
 			n.setConfig(before)
 		}

@@ -202,7 +202,7 @@ func (c *Clusters) discoveredMembers(n *node) []affiliate {
 	var list []affiliate
 	own := c.stateFor(n)
 	for m, a := range own.affiliates {
-		if !a.goneSince.IsZero() && time.Since(a.goneSince) > n.w.Real(discoveryTTL) {
+		if !a.goneSince.IsZero() && time.Since(a.goneSince) > n.w.RealDuration(discoveryTTL) {
 			delete(own.affiliates, m)
 			continue
 		}

@@ -20,7 +20,7 @@ func (s *system) findSystemDisk() *world.Disk {
 			continue
 		}
 		if found != nil {
-			found, _, _ = world.FindBoot(s.machine)
+			found, _, _ = world.FindBootDisk(s.machine)
 			break
 		}
 		found = d

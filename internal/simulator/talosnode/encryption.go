@@ -259,7 +259,7 @@ func (n *node) newKeySlot(ctx context.Context, label string, k keySpec) (s keySl
 		s.Passphrase = base64.StdEncoding.EncodeToString(data)
 		s.Sealed, err = n.callKMS(ctx, k.Value, data, kms.KMSServiceClient.Seal)
 	case "tpm": // simulated boards have a TPM only with Secure Boot
-		if !n.machine.Faulty().SecureBoot {
+		if !n.machine.CurrentFaults().SecureBoot {
 			return s, errors.New("failed to open TPM: no TPM2 device found")
 		}
 		s.Passphrase = "tpm of " + n.machine.UUID
@@ -297,7 +297,7 @@ func (n *node) callKMS(ctx context.Context, endpoint string, data []byte, call k
 		return nil, fmt.Errorf("error dialing KMS endpoint %q: %w", endpoint, err)
 	}
 	defer conn.Close()
-	ctx, cancel := context.WithTimeout(ctx, n.w.Real(kmsTimeout))
+	ctx, cancel := context.WithTimeout(ctx, n.w.RealDuration(kmsTimeout))
 	defer cancel()
 	resp, err := call(kms.NewKMSServiceClient(conn), ctx, &kms.Request{NodeUuid: n.uuid(), Data: data})
 	if err != nil {

@@ -86,10 +86,10 @@ func (s *etcdService) writeData(e *etcdCluster, m *etcdMember) error {
 
 // prepare determines this node's member: it resumes from disk, bootstraps, or joins as a learner.
 func (s *etcdService) prepare(ctx context.Context, bootstrap *machine.BootstrapRequest) error {
-	if !s.node.sleep(ctx, s.node.machine.Faulty().EtcdTime) {
+	if !s.node.sleep(ctx, s.node.machine.CurrentFaults().EtcdStartTime) {
 		return ctx.Err()
 	}
-	if s.node.machine.TakeFault(func(f *world.Faults) *int { return &f.EtcdImageGone }) {
+	if s.node.machine.TakeFault(func(f *world.Faults) *int { return &f.EtcdPullFails }) {
 		if err := s.node.sleepOrErr(ctx, imagePullTimeout); err != nil {
 			return err
 		}
@@ -112,9 +112,9 @@ func (s *etcdService) prepare(ctx context.Context, bootstrap *machine.BootstrapR
 	if bootstrap != nil {
 		return s.bootstrap(bootstrap)
 	}
-	for late := time.Now().Add(s.node.w.Real(joinTimeout)); time.Now().Before(late); {
+	for late := time.Now().Add(s.node.w.RealDuration(joinTimeout)); time.Now().Before(late); {
 		e, m, err := s.node.env.Clusters.addLearner(s.node)
-		if m != nil && s.node.machine.TakeFault(func(f *world.Faults) *int { return &f.EtcdAlone }) { // Talos found the directory, but etcd no data in it
+		if m != nil && s.node.machine.TakeFault(func(f *world.Faults) *int { return &f.EtcdJoinCrashes }) { // Talos found the directory, but etcd no data in it
 			return s.bootstrap(&machine.BootstrapRequest{})
 		}
 		if m != nil {
@@ -198,7 +198,7 @@ func (s *etcdService) run(ctx context.Context) {
 	s.mu.Lock()
 	joined := s.joinedAsLearner
 	s.mu.Unlock()
-	stuck := learner && n.machine.TakeFault(func(f *world.Faults) *int { return &f.EtcdStuck })
+	stuck := learner && n.machine.TakeFault(func(f *world.Faults) *int { return &f.EtcdStaysLearner })
 	if learner && joined && !stuck { // a learner whose join was cut off by a power loss stays a learner
 		s.promote(ctx, e, m)
 	}
@@ -208,7 +208,7 @@ func (s *etcdService) run(ctx context.Context) {
 // promote makes the learner a voter once it has caught up, 7 to 34 s after it was added, if there is a leader. Talos tries for 10 minutes.
 func (s *etcdService) promote(ctx context.Context, e *etcdCluster, m *etcdMember) {
 	n := s.node
-	ctx, cancel := context.WithTimeout(ctx, n.w.Real(promoteTimeout))
+	ctx, cancel := context.WithTimeout(ctx, n.w.RealDuration(promoteTimeout))
 	defer cancel()
 	wait := learnerTime + time.Duration(rand.N(int64(12*time.Second)))
 	for n.sleep(ctx, wait) {
@@ -264,7 +264,7 @@ func (s *etcdService) checkHealth() error {
 	case s.quorumLostAt.IsZero():
 		s.quorumLostAt = time.Now()
 	}
-	if v, _ := s.node.services.snapshot("etcd"); v.healthy && time.Since(s.quorumLostAt) < s.node.w.Real(quorumHealthDelay) {
+	if v, _ := s.node.services.snapshot("etcd"); v.healthy && time.Since(s.quorumLostAt) < s.node.w.RealDuration(quorumHealthDelay) {
 		return nil
 	}
 	return errors.New("context deadline exceeded")
@@ -276,10 +276,10 @@ func (v *machineServer) Bootstrap(ctx context.Context, in *machine.BootstrapRequ
 	n := v.node
 	// A real node waits 1 s for its container runtime, which is enough with a fast disk. Recordings show that Bootstrap is
 	// accepted as soon as the API answers, so also allow for the simulated disk time.
-	wait, cancel := context.WithTimeout(ctx, max(n.w.Real(10*time.Second), 100*time.Millisecond))
+	wait, cancel := context.WithTimeout(ctx, max(n.w.RealDuration(10*time.Second), 100*time.Millisecond))
 	defer cancel()
 
-	busy := n.machine.TakeFault(func(f *world.Faults) *int { return &f.NotNow })
+	busy := n.machine.TakeFault(func(f *world.Faults) *int { return &f.BusyRejections })
 	if busy || !n.services.waitUntil(wait, func() bool { return n.services.isUp("cri") }) {
 		return nil, status.Error(codes.FailedPrecondition, "bootstrap is not available yet")
 	}

@@ -94,11 +94,11 @@ func TestWithoutQuorumTheRestSaysWhatRealNodesSaid(t *testing.T) {
 		machines, clients := l.startThreeControlPlanes()
 		c := clients[0]
 		third := l.memberID(c, "n4")
-		machines[1].PowerCut()
+		machines[1].CutPower()
 		l.replayEtcdCalls(c, "one of three etcd members off (n2), asked n1", third)
 		_, err := c.MachineClient.EtcdRemoveMemberByID(context.Background(), &machine.EtcdRemoveMemberByIDRequest{MemberId: third})
 		l.checkRecordedError(err, "one member (n2) off, remove the healthy n3: would lose quorum", third)
-		machines[2].PowerCut()
+		machines[2].CutPower()
 		_, err = c.EtcdMemberList(context.Background(), &machine.EtcdMemberListRequest{})
 		l.checkStatus(err, codes.Unknown, "etcdserver: no leader")
 		s, err := c.EtcdStatus(context.Background())

@@ -188,7 +188,7 @@ func (s *etcdService) leave(ctx context.Context) error {
 	if m.learner { // Talos learns a member's ID only once it is healthy
 		return errors.New("failed to leave cluster: failed to get local etcd member ID: resource Members.etcd.talos.dev(etcd/local@undefined) doesn't exist")
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.node.w.Real(5*time.Minute))
+	ctx, cancel := context.WithTimeout(ctx, s.node.w.RealDuration(5*time.Minute))
 	defer cancel()
 	for {
 		err := s.node.api.server.removeEtcdMember(e, m.id)

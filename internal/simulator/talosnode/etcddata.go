@@ -20,7 +20,7 @@ const (
 
 // advanceIndex adds the writes since the last call. Writes happen only while there is a quorum.
 func (e *etcdCluster) advanceIndex(n *node) {
-	second, now := n.w.Real(time.Second), time.Now()
+	second, now := n.w.RealDuration(time.Second), time.Now()
 	if !e.checkQuorum() || e.indexUpdatedAt.IsZero() {
 		e.indexUpdatedAt = now
 		return
@@ -64,5 +64,5 @@ func (m *etcdMember) appliedIndex(e *etcdCluster) uint64 {
 	if m.node == nil {
 		return m.appliedAtStart
 	}
-	return min(e.index, m.appliedAtStart+uint64(time.Since(m.startedAt)*catchUpPerSecond/m.node.w.Real(time.Second)))
+	return min(e.index, m.appliedAtStart+uint64(time.Since(m.startedAt)*catchUpPerSecond/m.node.w.RealDuration(time.Second)))
 }

@@ -14,7 +14,7 @@ import (
 
 // enforceRequirements is the boot task that fails if this Talos version does not work on the machine.
 func (n *node) enforceRequirements(ctx context.Context) error {
-	if n.machine.Faulty().TalosFails == n.info.Version {
+	if n.machine.CurrentFaults().TalosFailsVersion == n.info.Version {
 		return errors.New("kernel parameter not set")
 	}
 	return n.shortTask(ctx)

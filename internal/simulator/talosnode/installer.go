@@ -40,7 +40,7 @@ func (i *installer) run(ctx context.Context) int {
 		if i.node.sleepOrErr(ctx, upgradeTime) != nil {
 			return 137 // killed
 		}
-		if code = i.node.machine.Faulty().InstallerExits; code != 0 {
+		if code = i.node.machine.CurrentFaults().InstallerExitCode; code != 0 {
 			err = errors.New("failed to install bootloader: input/output error")
 		} else if err = i.install(); err != nil {
 			code = constants.ExitInstall
@@ -102,8 +102,8 @@ func (i *installer) install() error {
 	if err != nil {
 		return err
 	}
-	if i.node.machine.Faulty().SecureBoot && !strings.Contains(i.ref, "installer-secureboot/") {
-		i.node.machine.Fault(func(f *world.Faults) { f.KernelHangs = i.image.Version }) // the image is not signed
+	if i.node.machine.CurrentFaults().SecureBoot && !strings.Contains(i.ref, "installer-secureboot/") {
+		i.node.machine.SetFaults(func(f *world.Faults) { f.KernelHangsVersion = i.image.Version }) // the image is not signed
 	}
 	values[world.MetaUpgrade] = before
 	return world.WriteMeta(d, values)
@@ -132,7 +132,7 @@ func (i *installer) grubCmdline() string {
 	if minorVersion(i.image.Version) >= 12 && cfg.Machine().Install().GrubUseUKICmdline() {
 		return ""
 	}
-	source, ok := i.node.info.Arg(constants.KernelParamConfig)
+	source, ok := i.node.info.KernelArg(constants.KernelParamConfig)
 	if !ok {
 		source = constants.ConfigNone
 	}
@@ -148,7 +148,7 @@ func (n *node) preservedKernelArgs() (args []string) {
 		constants.KernelParamAuditdDisabled, constants.KernelParamDashboardDisabled, constants.KernelParamNetIfnames,
 		constants.KernelParamEnforceModuleSigVerify,
 	} {
-		if v, ok := n.info.Arg(name); ok {
+		if v, ok := n.info.KernelArg(name); ok {
 			args = append(args, name+"="+v)
 		}
 	}

@@ -81,7 +81,7 @@ func (k *kubeRuntime) pullKubeletImage(ctx context.Context) error {
 	if string(k.node.readFile(ephemeralLabel, "kubelet-image")) == string(image) {
 		return k.node.sleepOrErr(ctx, stepTime)
 	}
-	if k.node.machine.Faulty().KubeletImageGone { // permanently
+	if k.node.machine.CurrentFaults().KubeletPullFails { // permanently
 		if err := k.node.sleepOrErr(ctx, imagePullTimeout); err != nil {
 			return err
 		}
@@ -110,7 +110,7 @@ func (k *kubeRuntime) runKubelet(ctx context.Context) {
 			return
 		}
 		k.runRegistration(ctx, key)
-		if k.node.machine.Faulty().KubeletDies {
+		if k.node.machine.CurrentFaults().KubeletDies {
 			k.node.services.crashLoop(ctx, "kubelet", `"command failed" err="failed to parse kubelet flag"`)
 		}
 		if k.crashLoopKubelet(ctx); ctx.Err() != nil {
@@ -162,17 +162,17 @@ func (k *kubeRuntime) runRegistration(ctx context.Context, key string) {
 func (k *kubeRuntime) worldKubeletConfig(key string) world.Kubelet {
 	n := k.node
 	conf := world.Kubelet{
-		Node: k.nodeName(), BootID: n.bootID, Version: k.recordKubeletStart(), StaticPods: k.currentImages, Credentials: k.staticPods.secretsVersion, TalosVersion: n.info.Version, Arch: n.machine.Arch,
+		Node: k.nodeName(), BootID: n.bootID, Version: k.recordKubeletStart(), StaticPods: k.currentImages, SecretsVersion: k.staticPods.secretsVersion, TalosVersion: n.info.Version, Arch: n.machine.Arch,
 		ControlPlane: n.isControlPlane(), Addresses: n.kubeletAddresses(), Cores: n.machine.Cores, MemoryBytes: n.machine.MemoryBytes,
-		Authority: k.kubeletIssuerCA(), JoinLabels: n.joinLabels(), JoinTaints: n.joinTaints(),
-		Endpoint: func() bool {
+		IssuerCA: k.kubeletIssuerCA(), JoinLabels: n.joinLabels(), JoinTaints: n.joinTaints(),
+		CanReachAPI: func() bool {
 			other, now := n.env.Clusters.findAPIServer(n)
 			return other != nil && now == key
 		},
-		Server: k.apiServerNodeName,
+		APIServerNode: k.apiServerNodeName,
 	}
 	if n.config().K8sAPIServerCAConfig() != nil {
-		conf.Trusts = n.kubeCAsPEM()
+		conf.TrustedCAs = n.kubeCAsPEM()
 	}
 	if c := k.kubeletSpec(); c != nil {
 		conf.ServingCSR = slices.Equal(c.ExtraArgs()["rotate-server-certificates"], []string{"true"})
@@ -232,7 +232,7 @@ func (k *kubeRuntime) runPods(ctx context.Context) {
 		if len(n.readFile(ephemeralLabel, "pod-images")) == 0 {
 			wait = podsPullTime
 		}
-		wait = max(wait, n.machine.Faulty().APIServerTime)
+		wait = max(wait, n.machine.CurrentFaults().APIServerStartTime)
 		if !n.sleep(ctx, wait) {
 			return
 		}
@@ -270,7 +270,7 @@ func (k *kubeRuntime) runAPIServer(ctx context.Context) {
 		cancel()
 	})
 	n.env.Kubernetes.ServeAPI(ctx, e.kubeKey, l, world.APIServer{
-		Node: k.nodeName(), Version: k.apiServerVersion(), TLS: conf, Roots: n.kubeRootCA(), Accepts: n.kubeCAsPEM(), Issuer: n.config().K8sAPIServerCAConfig().IssuingCA().Crt,
+		Node: k.nodeName(), Version: k.apiServerVersion(), TLS: conf, RootCAs: n.kubeRootCA(), AcceptedCAs: n.kubeCAsPEM(), IssuerCA: n.config().K8sAPIServerCAConfig().IssuingCA().Crt,
 		HasQuorum: func() bool { return n.env.Clusters.canWriteThrough(e, m) },
 	})
 	l.Close()
@@ -327,7 +327,7 @@ func (k *kubeRuntime) podProblems() []string {
 		k.quorumLostAt = time.Now()
 	}
 	for i, pod := range []string{"kube-controller-manager", "kube-scheduler"} {
-		if time.Since(k.quorumLostAt) >= n.w.Real(quorumPodsDelay+time.Duration(i)*15*time.Second) {
+		if time.Since(k.quorumLostAt) >= n.w.RealDuration(quorumPodsDelay+time.Duration(i)*15*time.Second) {
 			problems = append(problems, notReady(pod))
 		}
 	}

@@ -94,7 +94,7 @@ func newLabAt(t *testing.T, version string, speed float64) *lab {
 	t.Cleanup(w.Close)
 	env := talosnode.Env{Clusters: talosnode.NewClusters(), Kubernetes: kubeapi.New(w)}
 	w.BootDisk = func(m *world.Machine) world.System {
-		_, info, err := world.FindBoot(m)
+		_, info, err := world.FindBootDisk(m)
 		if err != nil {
 			return nil
 		}

@@ -156,7 +156,7 @@ func (d *logDestination) send(ctx context.Context, n *node, message map[string]a
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.conn == nil {
-		if !n.w.Net.Knows(d.endpoint.Host) {
+		if !n.w.Net.Contains(d.endpoint.Host) {
 			return false
 		}
 		if d.conn, err = n.w.Net.Dialer(n.primaryAddress())(ctx, "tcp", d.endpoint.Host); err != nil {

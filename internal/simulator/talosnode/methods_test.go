@@ -187,7 +187,7 @@ func TestTheMemberOfADeadNodeStaysInDiscovery(t *testing.T) {
 			return list.Len()
 		}
 		l.eventually("two members", func(ctx context.Context) bool { return count(ctx) == 2 })
-		m.PowerCut()
+		m.CutPower()
 		if _, err := l.applyWithMode(c, l.controlPlaneConfig(l.world.Machines()[0]), "AUTO", false); err != nil { // triggers a refresh of the resources
 			t.Fatal(err)
 		}

@@ -54,7 +54,7 @@ func (n *node) reconfigureNetwork(cfg config.Provider) {
 		if len(now.nodeIPs) == 0 {
 			now.nodeIPs = was.nodeIPs
 		}
-		now.previous, now.effectiveAt = was.effective(), time.Now().Add(n.w.Real(networkApplyDelay))
+		now.previous, now.effectiveAt = was.effective(), time.Now().Add(n.w.RealDuration(networkApplyDelay))
 	}
 	n.net.Store(now)
 }

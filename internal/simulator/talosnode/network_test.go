@@ -55,7 +55,7 @@ func (l *lab) applyNoReboot(c *client.Client, data []byte) {
 func (l *lab) canConnect(to netip.Addr) bool {
 	l.t.Helper()
 	l.world.Sleep(l.t.Context(), 5*time.Second)
-	ctx, cancel := context.WithTimeout(l.t.Context(), l.world.Real(time.Second))
+	ctx, cancel := context.WithTimeout(l.t.Context(), l.world.RealDuration(time.Second))
 	defer cancel()
 	c, err := l.world.Net.DialContext(ctx, "tcp", net.JoinHostPort(to.String(), "50000"))
 	if err == nil {
@@ -71,7 +71,7 @@ func TestTheConfigDecidesOverNewConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.14.1")
 		m := l.startMachine(2, nil)
-		m.PowerCut()
+		m.CutPower()
 		m.Gateway = l.ip(1)
 		m.PowerOn()
 		c := l.configure(m, l.controlPlaneConfig(m))
@@ -124,7 +124,7 @@ func TestTalosHasOnlyTheIPv6AddressThatItIsGiven(t *testing.T) {
 		m := l.startMachine(2, map[uint8]string{world.MetaNetworkConfig: `
 addresses: [{address: "2001:db8:2::2/64", linkName: enp1s0, family: inet6, scope: global, flags: permanent, layer: platform}]
 routes: [{gateway: "fe80::1", outLinkName: enp1s0, family: inet6, table: main, scope: global, type: unicast, protocol: static, layer: platform}]`})
-		m.PowerCut()
+		m.CutPower()
 		m.IPv4, m.IPv6Net = netip.Addr{}, netip.MustParsePrefix("2001:db8:2::/64")
 		m.PowerOn()
 		l.world.Sleep(t.Context(), time.Minute)

@@ -114,7 +114,7 @@ func (n *node) run(ctx context.Context) haltKind {
 			return haltPowerOff // the value is ignored
 		case end := <-n.halted:
 			return end
-		case <-n.machine.Buttons():
+		case <-n.machine.PowerButton():
 			n.spawn(func() { n.sequencer.shutdown(n.ctx, true) })
 		case <-n.ctrlAltDel:
 			n.spawn(func() { n.sequencer.reboot(n.ctx, machine.RebootRequest_FORCE, true) })
@@ -146,7 +146,7 @@ func (n *node) stop() {
 	n.mu.Unlock()
 	n.wg.Wait()
 	if wasOnline {
-		n.w.Net.Down(n.machine.Addresses()...)
+		n.w.Net.SetDown(n.machine.Addresses()...)
 		n.w.Net.SetFilter(nil, n.machine.Addresses()...)
 	}
 }
@@ -165,12 +165,12 @@ func (n *node) sleep(ctx context.Context, d time.Duration) bool { return n.w.Sle
 // pollInterval converts a simulated interval to real time, with a floor so that hundreds of nodes in a fast world do not
 // saturate the host.
 func (n *node) pollInterval(d time.Duration) time.Duration {
-	return max(n.w.Real(d), 25*time.Millisecond)
+	return max(n.w.RealDuration(d), 25*time.Millisecond)
 }
 
 // slowPollInterval is pollInterval with a higher floor, for more expensive work.
 func (n *node) slowPollInterval(d time.Duration) time.Duration {
-	return max(n.w.Real(d), 250*time.Millisecond)
+	return max(n.w.RealDuration(d), 250*time.Millisecond)
 }
 
 // waitPollInterval sleeps for pollInterval(d). It returns false if ctx ends first.
@@ -202,7 +202,7 @@ func (n *node) setOnline() {
 	}
 	n.online = true
 	n.w.Net.SetFilter(n.acceptsConnection, n.machine.Addresses()...)
-	n.w.Net.Up(n.machine.Addresses()...)
+	n.w.Net.SetUp(n.machine.Addresses()...)
 }
 
 func (n *node) config() config.Provider {

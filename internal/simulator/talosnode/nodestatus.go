@@ -125,7 +125,7 @@ func (k *kubeRuntime) fetchNodeStatus(ctx context.Context, client *http.Client) 
 		return nil, errAPIUnavailable
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, max(n.w.Real(10*time.Second), time.Second))
+	ctx, cancel := context.WithTimeout(ctx, max(n.w.RealDuration(10*time.Second), time.Second))
 	defer cancel()
 	where := "https://" + net.JoinHostPort(server.primaryAddress().String(), "6443") + "/api/v1/nodes/" + k.nodeName()
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, where, nil)

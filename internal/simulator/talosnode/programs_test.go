@@ -41,7 +41,7 @@ func TestKubernetesComponentsStayDownWithANameThatTheirVersionLacks(t *testing.T
 			{"machine: {kubelet: {extraConfig: {featureGates: {CSIMigration: true}}}}", "unrecognized feature gate: CSIMigration"},
 		} {
 			apply(withPatch(t, good, tc.patch))
-			time.Sleep(l.world.Real(3 * time.Minute))
+			time.Sleep(l.world.RealDuration(3 * time.Minute))
 			got := componentFailures(t.Context(), c)
 			for _, word := range strings.Fields(tc.want) {
 				if !strings.Contains(got, word) {
@@ -104,7 +104,7 @@ func TestEtcdStaysDownWithAFlagThatItsVersionLacks(t *testing.T) {
 			return withPatch(t, l.controlPlaneConfig(m), "cluster: {etcd: {extraArgs: {experimental-compaction-batch-limit: '9'}}}")
 		})
 		l.bootstrap(c, &machine.BootstrapRequest{})
-		time.Sleep(l.world.Real(3 * time.Minute))
+		time.Sleep(l.world.RealDuration(3 * time.Minute))
 		etcd, err := c.ServiceInfo(t.Context(), "etcd")
 		if err != nil || etcd[0].Service.GetHealth().GetHealthy() {
 			t.Errorf("etcd is %v, %v", etcd, err)

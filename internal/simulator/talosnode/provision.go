@@ -93,7 +93,7 @@ func (n *node) createVolume(v volumeSpec) (resources.Placement, error) {
 		switch found := probeDisk(d); {
 		case found != "" && found != "gpt":
 			wrongFormat++
-		case uint64(world.Room(d)) < v.MinSize:
+		case uint64(world.FreeSpace(d)) < v.MinSize:
 			small++
 		default:
 			return createPartition(v, d)
@@ -140,12 +140,12 @@ func (n *node) selectDisks(selector cel.Expression, withSystemDisk bool) (disks 
 }
 
 func createPartition(v volumeSpec, d *world.Disk) (resources.Placement, error) {
-	free := uint64(world.Room(d))
+	free := uint64(world.FreeSpace(d))
 	size, err := v.ResolveMaxSize(free)
 	if err != nil {
 		return resources.Placement{}, fmt.Errorf("error creating partition: error resolving max size: %w", err)
 	}
-	if _, err := world.EnsurePartition(d, v.Label, int64(min(size, free))/world.Sector*world.Sector); err != nil {
+	if _, err := world.EnsurePartition(d, v.Label, int64(min(size, free))/world.SectorSize*world.SectorSize); err != nil {
 		return resources.Placement{}, fmt.Errorf("error creating partition: error allocating partition: %w", err)
 	}
 	return formatPartition(v, d)
@@ -187,6 +187,6 @@ func probeDisk(d *world.Disk) string {
 	if _, err := world.ReadGPT(d, d.SizeBytes); err == nil {
 		return "gpt"
 	}
-	kind, _, _ := world.Signature(d, 0)
+	kind, _, _ := world.ReadSignature(d, 0)
 	return kind
 }

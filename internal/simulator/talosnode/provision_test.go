@@ -132,7 +132,7 @@ func TestVolumesAreMadeAsTalosMakesThem(t *testing.T) {
 				for id, want := range c.want {
 					l.awaitVolume(node, id, want)
 				}
-				time.Sleep(l.world.Real(time.Minute))
+				time.Sleep(l.world.RealDuration(time.Minute))
 				if kubelet := l.serviceState(t.Context(), node, "kubelet"); (kubelet == "") != c.stuck {
 					t.Errorf("the kubelet is %q", kubelet)
 				}
@@ -163,7 +163,7 @@ func TestOnlyAResetMakesEphemeralSmaller(t *testing.T) {
 
 		// At boot, a volume grows into the free space after it.
 		apply(sized("15GiB"))
-		m.PowerCut()
+		m.CutPower()
 		if err := world.DropPartition(m.Disks[0], "u-a"); err != nil {
 			t.Fatal(err)
 		}

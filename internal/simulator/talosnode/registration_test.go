@@ -46,7 +46,7 @@ func TestTheTaintsThatAWorkerJoinsWith(t *testing.T) {
 				l.bootstrap(plane, &machine.BootstrapRequest{})
 				_, worker := l.startConfiguredMachine(3, func(m *world.Machine) []byte { return l.patchConfig(l.workerConfig(m), c.patch) })
 				l.eventually("a healthy worker", func(ctx context.Context) bool { return machineStage(ctx, worker) == "running true" })
-				time.Sleep(l.world.Real(time.Minute))
+				time.Sleep(l.world.RealDuration(time.Minute))
 
 				workers, err := l.clientset(plane).CoreV1().Nodes().List(t.Context(), metav1.ListOptions{LabelSelector: "!node-role.kubernetes.io/control-plane"})
 				if err != nil || len(workers.Items) != 1 {

@@ -61,7 +61,7 @@ func TestAResetWipesWhatIsNamedToBeWiped(t *testing.T) {
 			{"a reset that fails", 1, []*machine.ResetPartitionSpec{wipeSpec("STATE"), wipeSpec("EPHEMERAL")}},
 		} {
 			before := l.bootID(context.Background(), c)
-			m.Fault(func(f *world.Faults) { f.ResetFails = step.fault })
+			m.SetFaults(func(f *world.Faults) { f.ResetFails = step.fault })
 			if err := l.reset(c, false, step.parts...); err != nil {
 				t.Fatal(err)
 			}
@@ -105,7 +105,7 @@ func TestAnotherNameAtTheSameAddressWaitsForTheOldMember(t *testing.T) {
 		l := newLab(t, "v1.13.9")
 		machines, clients := l.startThreeControlPlanes()
 		old, m := l.memberID(clients[0], "n4"), machines[2]
-		m.PowerCut()
+		m.CutPower()
 		if err := world.InstallImage(m.Disks[0], world.ImageSpec{Version: l.version, Arch: "amd64", Platform: "metal"}); err != nil {
 			t.Fatal(err)
 		}
@@ -129,9 +129,9 @@ func TestALostQuorumComesBackFromASurvivor(t *testing.T) {
 		l := newLab(t, "v1.13.9")
 		machines, clients := l.startThreeControlPlanes()
 		uid := l.nodeUID(clients[0])
-		machines[1].PowerCut()
-		machines[2].PowerCut()
-		machines[0].Fault(func(f *world.Faults) { f.SnapshotEnds = 1 })
+		machines[1].CutPower()
+		machines[2].CutPower()
+		machines[0].SetFaults(func(f *world.Faults) { f.SnapshotTruncated = 1 })
 		half, whole := l.takeSnapshot(clients[0]), l.takeSnapshot(clients[0])
 		if len(half) >= len(whole) {
 			t.Errorf("%d and %d bytes", len(half), len(whole))
@@ -215,7 +215,7 @@ func TestAnOlderEtcdDoesNotReadNewerData(t *testing.T) {
 				l.eventually("the old version", func(ctx context.Context) bool {
 					return l.talosVersion(ctx, node) == "v1.13.9" && l.serviceState(ctx, node, "etcd") == "Running"
 				})
-				time.Sleep(l.world.Real(5 * time.Minute)) // long enough for a working etcd to come up
+				time.Sleep(l.world.RealDuration(5 * time.Minute)) // long enough for a working etcd to come up
 				if now := machineStage(context.Background(), node); now != c.want {
 					t.Errorf("the node is %s, want %s", now, c.want)
 				}

@@ -143,7 +143,7 @@ func TestAShutdownGoesThroughTheRecordedPhasesAndAReportOfLockedForAReboot(t *te
 		if !slices.Contains(got, "reboot NOOP LOCKED") {
 			t.Errorf("no word of the reboot in %q", got)
 		}
-		l.eventually("a machine that is off", func(context.Context) bool { return !m.On() })
+		l.eventually("a machine that is off", func(context.Context) bool { return !m.IsOn() })
 	})
 }
 
@@ -169,9 +169,9 @@ func TestARebootDuringARebootStartsItAgainWithAnotherActor(t *testing.T) {
 		if m := firstMissingInOrder(got, []string{"reboot START", "reboot STOP", "reboot NOOP", "reboot START", "reboot NOOP", "reboot START", "phase kexec START"}); m != "" {
 			t.Errorf("%q is missing in %q", m, got)
 		}
-		boots := m.Boots()
+		boots := m.BootCount()
 		l.eventually("the next boot", func(ctx context.Context) bool { return l.serviceState(ctx, l.newClient(m), "etcd") == "Preparing" })
-		if m.Boots() != boots {
+		if m.BootCount() != boots {
 			t.Errorf("a reboot with kexec went through the firmware")
 		}
 	})
@@ -189,14 +189,14 @@ func TestAStreamEndsWithEOFWhenTheNodeGoesDownAndThenNobodyListens(t *testing.T)
 		if e, err := stream.Recv(); err != nil || len(e.GetData().GetValue()) > 0 {
 			t.Errorf("first event %v %v", e, err)
 		}
-		m.Button()
+		m.PressPowerButton()
 		for err == nil {
 			_, err = stream.Recv()
 		}
 		if status.Code(err) != codes.Unknown || status.Convert(err).Message() != "EOF" {
 			t.Errorf("the stream ended with %v", err)
 		}
-		l.eventually("a machine that is off", func(context.Context) bool { return !m.On() })
+		l.eventually("a machine that is off", func(context.Context) bool { return !m.IsOn() })
 	})
 }
 
@@ -209,7 +209,7 @@ func TestAPowerCutClosesEverythingAtOnceAndTheNodeComesBackAsItWas(t *testing.T)
 		l.eventually("a member", func(context.Context) bool { return l.countVoters(c) == 1 })
 		id := l.memberID(c, "n2")
 		l.eventually("a running node", func(ctx context.Context) bool { return machineStage(ctx, c) == "running true" })
-		m.PowerCut()
+		m.CutPower()
 		ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
 		defer cancel()
 		if conn, err := l.world.Net.DialContext(ctx, "tcp", "10.5.0.2:50000"); err == nil {
@@ -253,7 +253,7 @@ func TestAGracefulResetOfTheOnlyMemberFailsAndRebootsUnwiped(t *testing.T) {
 		l.bootstrap(c, &machine.BootstrapRequest{})
 		l.eventually("a running node", func(ctx context.Context) bool { return machineStage(ctx, c) == "running true" })
 		h := l.followEvents(c)
-		boots := m.Boots()
+		boots := m.BootCount()
 		if err := c.Reset(context.Background(), true, true); err != nil {
 			t.Fatal(err)
 		}
@@ -261,7 +261,7 @@ func TestAGracefulResetOfTheOnlyMemberFailsAndRebootsUnwiped(t *testing.T) {
 		if m := firstMissingInOrder(got, []string{"reset START", "phase leave START", "phase leave STOP", "reset STOP", "reset NOOP"}); m != "" {
 			t.Errorf("%q is missing in %q", m, got)
 		}
-		l.eventually("another boot", func(context.Context) bool { return m.Boots() > boots })
+		l.eventually("another boot", func(context.Context) bool { return m.BootCount() > boots })
 		c = l.waitForAPI(m)
 		l.eventually("the member", func(context.Context) bool { return l.countVoters(c) == 1 })
 	})
@@ -276,10 +276,10 @@ func TestAResetWithoutLabelsLeavesNothingToBoot(t *testing.T) {
 		if err := c.Reset(context.Background(), false, true); err != nil {
 			t.Fatal(err)
 		}
-		boots := m.Boots()
-		l.eventually("another boot", func(context.Context) bool { return m.Boots() > boots })
-		if m.Disks[0].Used() != 0 {
-			t.Errorf("%d bytes are left", m.Disks[0].Used())
+		boots := m.BootCount()
+		l.eventually("another boot", func(context.Context) bool { return m.BootCount() > boots })
+		if m.Disks[0].MemoryUsed() != 0 {
+			t.Errorf("%d bytes are left", m.Disks[0].MemoryUsed())
 		}
 	})
 }

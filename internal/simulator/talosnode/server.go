@@ -52,7 +52,7 @@ func (v *machineServer) Events(in *machine.EventsRequest, out grpc.ServerStreami
 		}
 	}
 
-	at := n.events.startPosition(int(in.GetTailEvents()), n.w.Real(time.Duration(in.GetTailSeconds())*time.Second), id)
+	at := n.events.startPosition(int(in.GetTailEvents()), n.w.RealDuration(time.Duration(in.GetTailSeconds())*time.Second), id)
 	for {
 		list, next, more := n.events.readFrom(at)
 		for _, e := range list {

@@ -35,7 +35,7 @@ func (v *machineServer) EtcdSnapshot(_ *machine.EtcdSnapshotRequest, out grpc.Se
 	data := v.node.buildEtcdDatabase(e, m)
 	sum := sha256.Sum256(data)
 	data = append(data, sum[:]...)
-	if v.node.machine.TakeFault(func(f *world.Faults) *int { return &f.SnapshotEnds }) {
+	if v.node.machine.TakeFault(func(f *world.Faults) *int { return &f.SnapshotTruncated }) {
 		data = data[:len(data)/2]
 	}
 	for part := range slices.Chunk(data, snapshotChunkSize) {

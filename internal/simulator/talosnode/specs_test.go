@@ -39,7 +39,7 @@ func TestAConfigThatTalosCannotDecodeShowsOnlyAfterTheNextBoot(t *testing.T) {
 			{`cluster: {scheduler: {config: {parallelism: "8"}}}`, "no static pods"},
 		} {
 			applyNow(l, c, withPatch(t, good, tc.patch))
-			time.Sleep(l.world.Real(time.Minute))
+			time.Sleep(l.world.RealDuration(time.Minute))
 			if got := componentFailures(t.Context(), c); got != "" {
 				t.Errorf("%s: before the reboot the node reports %q", tc.patch, got)
 			}
@@ -47,7 +47,7 @@ func TestAConfigThatTalosCannotDecodeShowsOnlyAfterTheNextBoot(t *testing.T) {
 			if err := c.Reboot(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(l.world.Real(10 * time.Minute))
+			time.Sleep(l.world.RealDuration(10 * time.Minute))
 			if got := componentFailures(t.Context(), c); !strings.Contains(got, tc.want) {
 				t.Errorf("%s: after the reboot the node reports %q, want %q", tc.patch, got, tc.want)
 			}
@@ -79,7 +79,7 @@ func TestKubeletAndSchedulerEndOverSettingsThatTheyRefuse(t *testing.T) {
 			{scheduler + "image: registry.k8s.io/kube-scheduler:v1.37.0\nconfig: {profiles: [{plugins: {podGroupPostFilter: {}}}]}", ""},
 		} {
 			applyNow(l, c, withPatch(t, good, tc.patch))
-			time.Sleep(l.world.Real(time.Minute))
+			time.Sleep(l.world.RealDuration(time.Minute))
 			if got := componentFailures(t.Context(), c); !strings.Contains(got, tc.want) || tc.want == "" && got != "" {
 				t.Errorf("%s: the node reports %q, want %q", tc.patch, got, tc.want)
 			}

@@ -111,7 +111,7 @@ func (k *kubeRuntime) tryStartPod(ctx context.Context, name string) bool {
 
 	p.mu.Lock()
 	p.secretsVersions[name] = version
-	pullFails := k.node.machine.Faulty().PodImageGone == name && p.lastRunImage[name] != "" && p.lastRunImage[name] != image
+	pullFails := k.node.machine.CurrentFaults().PodPullFails == name && p.lastRunImage[name] != "" && p.lastRunImage[name] != image
 	p.image[name], p.waitReason[name] = image, crashes[name]
 	if pullFails {
 		p.waitReason[name] = `ImagePullBackOff: Back-off pulling image "` + image + `"`
@@ -140,7 +140,7 @@ func (k *kubeRuntime) tryStartPod(ctx context.Context, name string) bool {
 func (k *kubeRuntime) apiServerVersion() string {
 	k.staticPods.mu.Lock()
 	defer k.staticPods.mu.Unlock()
-	if k.node.machine.Faulty().SameProgram {
+	if k.node.machine.CurrentFaults().StaleKubeBinaries {
 		return k.staticPods.initialVersion
 	}
 	return imageTag(k.staticPods.image[apiServerPod])
@@ -151,7 +151,7 @@ func (k *kubeRuntime) recordKubeletStart() string {
 	p, version := k.staticPods, k.version()
 	p.mu.Lock()
 	was := p.kubeletVersion
-	if was != "" && (k.node.machine.Faulty().KubeletStays || k.node.machine.Faulty().SameProgram) {
+	if was != "" && (k.node.machine.CurrentFaults().KubeletIgnoresUpgrade || k.node.machine.CurrentFaults().StaleKubeBinaries) {
 		version = was
 	}
 	p.kubeletVersion = version

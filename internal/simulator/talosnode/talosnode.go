@@ -54,17 +54,17 @@ func New(m *world.Machine, boot world.BootInfo, env Env) world.System {
 // armed rescue boot is not taken.
 func (s *system) Run(ctx context.Context) world.Halt {
 	for cold := s.info.Loader != ""; ; cold = false {
-		faults := s.machine.Faulty()
+		faults := s.machine.CurrentFaults()
 		if faults.WrongTalosVersion != "" {
 			s.info.Version = faults.WrongTalosVersion
 		}
-		if v := s.info.Version; v == faults.KernelHangs || cold && v == faults.ColdBootHangs {
+		if v := s.info.Version; v == faults.KernelHangsVersion || cold && v == faults.ColdBootHangsVersion {
 			<-ctx.Done() // hang until the power is cut
 			return world.PowerOff
 		}
 		switch newNode(s).run(ctx) {
 		case haltKexec:
-			_, next, err := world.FindBoot(s.machine)
+			_, next, err := world.FindBootDisk(s.machine)
 			if err != nil {
 				return world.Reboot
 			}

@@ -65,7 +65,7 @@ func (n *node) mountEphemeral(ctx context.Context) error {
 
 // startAllServices returns when every service is up, or fails on timeout. As in Talos, etcd counts as up once Bootstrap was called.
 func (n *node) startAllServices(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, max(n.w.Real(bootTimeout), time.Minute)) // a fast world does not make the test that repairs it any faster
+	ctx, cancel := context.WithTimeout(ctx, max(n.w.RealDuration(bootTimeout), time.Minute)) // a fast world does not make the test that repairs it any faster
 	defer cancel()
 	cfg := n.config()
 	n.mu.Lock()

@@ -165,7 +165,7 @@ func TestAnInstallerGoesOnWhenItsClientIsGone(t *testing.T) {
 			info, err := world.ReadBoot(m.Disks[0])
 			return err == nil && info.Version == "v1.13.10"
 		})
-		m.PowerCut() // the upgrade is installed: any reboot starts the new system
+		m.CutPower() // the upgrade is installed: any reboot starts the new system
 		m.PowerOn()
 		c = l.newClient(m)
 		l.eventually("the new version", func(ctx context.Context) bool { return l.talosVersion(ctx, c) == "v1.13.10" })
@@ -189,7 +189,7 @@ func TestAnInstallerFailsByItsExitCodeAlone(t *testing.T) {
 			{"older ones know one code", "v1.13.10", 7, 1, "input/output error"},
 			{"the version that runs is too new", "v1.11.0", 0, 1, "is too new to downgrade"},
 		} {
-			m.Fault(func(f *world.Faults) { f.InstallerExits = fault.exits })
+			m.SetFaults(func(f *world.Faults) { f.InstallerExitCode = fault.exits })
 			code, said, err := l.runInstaller(context.Background(), c, l.pullImage(c, installerRef(fault.version)))
 			if err != nil || code != fault.want || !strings.Contains(said, fault.says) {
 				t.Errorf("%s: exit code %d, %v\n%s", fault.why, code, err, said)
@@ -229,10 +229,10 @@ func TestANewTalosMayNotWorkHere(t *testing.T) {
 		mends func(*world.Machine) // the operator's remedy
 		want  string
 	}{
-		{"it fails, and is taken back", func(f *world.Faults) { f.TalosFails = "v1.13.10" }, nil, "v1.13.9"},
-		{"its kernel hangs, and nobody takes it back", func(f *world.Faults) { f.KernelHangs = "v1.13.10" }, nil, ""},
-		{"it comes up, and not after a power cut", func(f *world.Faults) { f.ColdBootHangs = "v1.13.10" }, nil, "v1.13.10"},
-		{"a power cut shows it", func(f *world.Faults) { f.ColdBootHangs = "v1.13.10" }, func(m *world.Machine) { m.PowerCut(); m.PowerOn() }, ""},
+		{"it fails, and is taken back", func(f *world.Faults) { f.TalosFailsVersion = "v1.13.10" }, nil, "v1.13.9"},
+		{"its kernel hangs, and nobody takes it back", func(f *world.Faults) { f.KernelHangsVersion = "v1.13.10" }, nil, ""},
+		{"it comes up, and not after a power cut", func(f *world.Faults) { f.ColdBootHangsVersion = "v1.13.10" }, nil, "v1.13.10"},
+		{"a power cut shows it", func(f *world.Faults) { f.ColdBootHangsVersion = "v1.13.10" }, func(m *world.Machine) { m.CutPower(); m.PowerOn() }, ""},
 	} {
 		t.Run(c.why, func(t *testing.T) {
 			t.Parallel()
@@ -240,7 +240,7 @@ func TestANewTalosMayNotWorkHere(t *testing.T) {
 				l := newLab(t, "v1.13.9")
 				_, _ = l.startConfiguredMachine(2, l.controlPlaneConfig)
 				m, node := l.startConfiguredMachine(6, l.workerConfig)
-				m.Fault(c.fault)
+				m.SetFaults(c.fault)
 				l.upgradeAndReboot(node, "v1.13.10")
 				if c.mends != nil {
 					node = l.newClient(m)
@@ -248,15 +248,15 @@ func TestANewTalosMayNotWorkHere(t *testing.T) {
 					c.mends(m)
 				}
 
-				boots := m.Boots()
+				boots := m.BootCount()
 				node = l.newClient(m)
 				if c.want != "" {
 					l.eventually(c.want, func(ctx context.Context) bool { return l.talosVersion(ctx, node) == c.want })
 					return
 				}
-				time.Sleep(l.world.Real(5 * time.Minute))
-				if tag := l.talosVersion(context.Background(), node); tag != "" || m.Boots() > boots+1 {
-					t.Errorf("%q answers after %d boots", tag, m.Boots()-boots)
+				time.Sleep(l.world.RealDuration(5 * time.Minute))
+				if tag := l.talosVersion(context.Background(), node); tag != "" || m.BootCount() > boots+1 {
+					t.Errorf("%q answers after %d boots", tag, m.BootCount()-boots)
 				}
 			})
 		})

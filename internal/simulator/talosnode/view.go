@@ -74,7 +74,7 @@ func (n *node) view() resources.View {
 	v := resources.View{
 		Version: n.info.Version, Platform: n.platformMetadata(), Booted: n.bootedAt, BootID: n.bootID,
 		Cmdline: n.info.Cmdline, Machine: n.machine, Running: n.runningConfig, Persistent: n.persistentConfig,
-		SecureBoot: n.machine.Faulty().SecureBoot, Maintenance: n.inMaintenance, TimeSynced: n.timeSynced, Meta: cloneMeta(n.meta), Encryption: maps.Clone(n.volumeLocks),
+		SecureBoot: n.machine.CurrentFaults().SecureBoot, Maintenance: n.inMaintenance, TimeSynced: n.timeSynced, Meta: cloneMeta(n.meta), Encryption: maps.Clone(n.volumeLocks),
 	}
 	online := n.online
 	n.mu.Unlock()
@@ -179,7 +179,7 @@ func (n *node) networkView(online bool) resources.Network {
 
 // linkName returns the name of the network interface. The Cloud image requests the legacy names.
 func (n *node) linkName() string {
-	if v, _ := n.info.Arg("net.ifnames"); v == "0" {
+	if v, _ := n.info.KernelArg("net.ifnames"); v == "0" {
 		return "eth0"
 	}
 	return "enp1s0"
@@ -212,7 +212,7 @@ func (n *node) newHost() *host.Host {
 			return ""
 		},
 		Maintenance: func() bool { return !n.isConfigured() },
-		Files:       n.nodeFiles, Services: n.processes, Pods: n.kube.runningPods, ImageExists: n.imageExists, UnusedImageTTL: n.w.Real(unusedImageTTL),
+		Files:       n.nodeFiles, Services: n.processes, Pods: n.kube.runningPods, ImageExists: n.imageExists, UnusedImageTTL: n.w.RealDuration(unusedImageTTL),
 		TimeServers: func() []string { return []string{"time.cloudflare.com"} },
 		Logs:        n.logs, Dmesg: n.dmesg,
 	})

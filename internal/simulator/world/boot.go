@@ -9,21 +9,21 @@ import (
 	"strings"
 )
 
-// ErrNoTalos says that no Talos is installed on a disk.
+// ErrNoTalos means that a disk has no Talos installation.
 var ErrNoTalos = errors.New("no Talos on the disk")
 
-// BootInfo is what firmware and loader find on a disk.
+// BootInfo describes the system that the firmware and boot loader find on a disk.
 type BootInfo struct {
 	Version, Arch, Platform, Schematic string
 	Extensions                         []string
-	Loader                             string // grub or sd-boot: which one boots on this firmware
-	Entry                              string // of the loader: A or B, or Talos-v1.14.1.efi
+	Loader                             string // grub or sd-boot, depending on the firmware
+	Entry                              string // loader entry: A, B, or Talos-v1.14.1.efi
 	Cmdline                            string
-	Meta                               map[uint8]string // nil: META is not valid
+	Meta                               map[uint8]string // nil if META is invalid
 }
 
-// Arg gives the last value of a kernel argument name=value.
-func (b BootInfo) Arg(name string) (string, bool) {
+// KernelArg returns the value of the last name=value argument on the kernel command line.
+func (b BootInfo) KernelArg(name string) (string, bool) {
 	value, found := "", false
 	for arg := range strings.FieldsSeq(b.Cmdline) {
 		if k, v, _ := strings.Cut(arg, "="); k == name {
@@ -33,24 +33,26 @@ func (b BootInfo) Arg(name string) (string, bool) {
 	return value, found
 }
 
-// FindBoot gives the first disk of a machine that boots Talos, in the order of its disks.
-func FindBoot(m *Machine) (*Disk, BootInfo, error) {
-	why := ErrNoTalos
+// FindBootDisk returns the machine's first disk that boots Talos.
+func FindBootDisk(m *Machine) (*Disk, BootInfo, error) {
+	lastErr := ErrNoTalos
 	for _, d := range m.Disks {
 		info, err := ReadBoot(d)
 		if err == nil {
 			return d, info, nil
 		}
 		if !errors.Is(err, ErrNoTalos) {
-			why = err
+			lastErr = err
 		}
 	}
-	return nil, BootInfo{}, why
+	return nil, BootInfo{}, lastErr
 }
 
-// ReadBoot reads what the machine's firmware would boot from a disk: BIOS runs GRUB, which takes the command line
-// from grub.cfg; UEFI runs systemd-boot, which takes it from the UKI and the addons beside it. ErrNoTalos: nothing of
-// Talos is there. ErrCorrupt: an image was written half, damaged, mixed with another or laid over data that was not wiped.
+// ReadBoot returns what the machine's firmware would boot from d. BIOS runs GRUB, which takes the command line from grub.cfg.
+// UEFI runs systemd-boot, which takes it from the UKI and its addons.
+//
+// The error is ErrNoTalos if the disk has no Talos. It is ErrCorrupt if the image is incomplete, damaged, mixed with another
+// image, or written over unwiped data.
 func ReadBoot(d *Disk) (BootInfo, error) {
 	g, err := ReadGPT(d, d.SizeBytes)
 	if err != nil {
@@ -59,7 +61,7 @@ func ReadBoot(d *Disk) (BootInfo, error) {
 	if g.Find("EFI") == nil || g.Find("META") == nil {
 		return BootInfo{}, fmt.Errorf("%s: %w", d.Name, ErrNoTalos)
 	}
-	info, err := readBoot(d, g, d.uefi())
+	info, err := readBootPartitions(d, g, d.isUEFI())
 	if err != nil {
 		return BootInfo{}, fmt.Errorf("%s: %w", d.Name, err)
 	}
@@ -70,42 +72,41 @@ func ReadBoot(d *Disk) (BootInfo, error) {
 	return info, nil
 }
 
-func readBoot(d *Disk, g *GPT, uefi bool) (BootInfo, error) {
-	efi, rec, err := systemVolume(d, g, "EFI")
+func readBootPartitions(d *Disk, g *GPT, uefi bool) (BootInfo, error) {
+	efi, rec, err := readSystemVolume(d, g, "EFI")
 	if err != nil {
 		return BootInfo{}, err
 	}
 	var boot *Volume
 	if g.Find("BOOT") != nil {
 		var other imageRecord
-		if boot, other, err = systemVolume(d, g, "BOOT"); err != nil {
+		if boot, other, err = readSystemVolume(d, g, "BOOT"); err != nil {
 			return BootInfo{}, err
 		}
 		if other.Build != rec.Build {
 			return BootInfo{}, fmt.Errorf("EFI and BOOT are of different images: %w", ErrCorrupt)
 		}
-		if err := checkCore(d, g); err != nil {
+		if err := checkGRUBCore(d, g); err != nil {
 			return BootInfo{}, err
 		}
 	}
 
-	grub := rec.grub(uefi)
+	grub := rec.usesGRUB(uefi)
 	switch {
 	case grub && boot != nil:
-		return grubBoot(boot)
+		return readGrubBoot(boot)
 	case !grub && uefi:
-		return ukiBoot(efi, d.loaderDefault(), rec.Arch)
+		return readUKIBoot(efi, d.loaderDefault(), rec.Arch)
 	}
 	return BootInfo{}, fmt.Errorf("%w: its loader %s does not suit this firmware", ErrNoTalos, rec.Loader)
 }
 
-// grub says whether GRUB boots the image on a machine.
-func (r imageRecord) grub(uefi bool) bool {
+func (r imageRecord) usesGRUB(uefi bool) bool {
 	return r.Loader == LoaderGRUB || r.Loader == LoaderDual && !uefi
 }
 
-// systemVolume reads EFI or BOOT and the image record on it.
-func systemVolume(d *Disk, g *GPT, label string) (*Volume, imageRecord, error) {
+// readSystemVolume reads the EFI or BOOT partition and its image record.
+func readSystemVolume(d *Disk, g *GPT, label string) (*Volume, imageRecord, error) {
 	p := g.Find(label)
 	if p.Start+p.Size > d.SizeBytes {
 		return nil, imageRecord{}, fmt.Errorf("%s ends behind the disk: %w", label, ErrCorrupt)
@@ -124,7 +125,7 @@ func systemVolume(d *Disk, g *GPT, label string) (*Volume, imageRecord, error) {
 	return v, rec, nil
 }
 
-func checkCore(d *Disk, g *GPT) error {
+func checkGRUBCore(d *Disk, g *GPT) error {
 	p := g.Find("BIOS")
 	if p == nil {
 		return fmt.Errorf("BIOS is missing: %w", ErrCorrupt)
@@ -139,7 +140,7 @@ func checkCore(d *Disk, g *GPT) error {
 	return nil
 }
 
-// InstallImage writes an image over a whole disk, as Talos' installer does with wipe.
+// InstallImage wipes the disk and writes an image to it, like the Talos installer with wipe.
 func InstallImage(d *Disk, s ImageSpec) error {
 	img, err := BuildImage(s)
 	if err != nil {
@@ -151,11 +152,11 @@ func InstallImage(d *Disk, s ImageSpec) error {
 			return err
 		}
 	}
-	return MoveBackup(d)
+	return MoveBackupGPT(d)
 }
 
-// MoveBackup rewrites the partition table with its backup at the end of the disk, as the first boot does.
-func MoveBackup(d *Disk) error {
+// MoveBackupGPT moves the backup partition table to the end of the disk, as the first boot does.
+func MoveBackupGPT(d *Disk) error {
 	g, err := ReadGPT(d, d.SizeBytes)
 	if err != nil {
 		return err

@@ -7,20 +7,20 @@ import (
 	"sync"
 )
 
-// chunk is the unit in which a disk remembers what was written.
-const chunk = 64 << 10
+// chunkSize is the unit in which a disk stores data.
+const chunkSize = 64 << 10
 
-// piece is a chunk; a shared one is never changed.
-type piece struct {
+// diskChunk holds chunkSize bytes of a disk. A shared chunk is read-only.
+type diskChunk struct {
 	data   []byte
 	shared bool
 }
 
-// ErrIO is what a failing disk says.
+// ErrIO is the error of a failing disk.
 var ErrIO = errors.New("input/output error")
 
-// Disk is a sparse block device: what was never written, or was written as zeroes, takes no memory. It
-// implements io.ReaderAt and io.WriterAt and survives power cuts.
+// Disk is a sparse block device: unwritten and zeroed ranges take no memory. It implements io.ReaderAt and io.WriterAt, and
+// survives power cuts.
 type Disk struct {
 	Name       string // sda, nvme0n1
 	Model      string
@@ -32,7 +32,7 @@ type Disk struct {
 
 	mu      sync.RWMutex
 	machine *Machine
-	chunks  map[int64]piece
+	chunks  map[int64]diskChunk
 	written int64
 }
 
@@ -42,7 +42,7 @@ func (d *Disk) attach(m *Machine) {
 	d.machine = m
 }
 
-// ReadAt reads; never written is zero.
+// ReadAt implements io.ReaderAt. Unwritten ranges read as zeroes.
 func (d *Disk) ReadAt(p []byte, off int64) (int, error) {
 	if off >= d.SizeBytes {
 		return 0, io.EOF
@@ -55,9 +55,9 @@ func (d *Disk) ReadAt(p []byte, off int64) (int, error) {
 	defer d.mu.RUnlock()
 	for done := 0; done < n; {
 		at := off + int64(done)
-		inside := int(at % chunk)
-		part := min(n-done, chunk-inside)
-		if c := d.chunks[at/chunk].data; c != nil {
+		inside := int(at % chunkSize)
+		part := min(n-done, chunkSize-inside)
+		if c := d.chunks[at/chunkSize].data; c != nil {
 			copy(p[done:done+part], c[inside:])
 		} else {
 			clear(p[done : done+part])
@@ -67,114 +67,114 @@ func (d *Disk) ReadAt(p []byte, off int64) (int, error) {
 	return n, short
 }
 
-// WriteAt writes. A disk with the fault DiskFails says ErrIO past its middle.
+// WriteAt implements io.WriterAt. With the DiskFails fault, writes past the middle of an image return ErrIO.
 func (d *Disk) WriteAt(p []byte, off int64) (int, error) {
 	if off+int64(len(p)) > d.SizeBytes {
 		return 0, errors.New("no space left on device")
 	}
-	if d.machine != nil && d.machine.Faulty().DiskFails && off > ImageSize/2 {
+	if d.machine != nil && d.machine.CurrentFaults().DiskFails && off > ImageSize/2 {
 		return 0, ErrIO
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.chunks == nil {
-		d.chunks = map[int64]piece{}
+		d.chunks = map[int64]diskChunk{}
 	}
 	for done := 0; done < len(p); {
 		at := off + int64(done)
-		inside := int(at % chunk)
-		part := min(len(p)-done, chunk-inside)
-		d.put(at/chunk, inside, p[done:done+part])
+		inside := int(at % chunkSize)
+		part := min(len(p)-done, chunkSize-inside)
+		d.writeChunk(at/chunkSize, inside, p[done:done+part])
 		done += part
 	}
 	d.written += int64(len(p))
 	return len(p), nil
 }
 
-// put changes one chunk. d.mu is held.
-func (d *Disk) put(index int64, inside int, p []byte) {
-	if d.chunks[index].data == nil && zero(p) {
+// writeChunk writes p at an offset within one chunk. The caller holds d.mu.
+func (d *Disk) writeChunk(index int64, offset int, p []byte) {
+	if d.chunks[index].data == nil && isZero(p) {
 		return
 	}
-	if len(p) == chunk {
+	if len(p) == chunkSize {
 		delete(d.chunks, index)
-		if !zero(p) {
-			d.chunks[index] = d.same(p)
+		if !isZero(p) {
+			d.chunks[index] = d.internChunk(p)
 		}
 		return
 	}
-	c := d.own(index)
+	c := d.writableChunk(index)
 	copy(c, d.chunks[index].data)
-	copy(c[inside:], p)
-	d.chunks[index] = piece{data: c}
-	if zero(p) && zero(c) {
+	copy(c[offset:], p)
+	d.chunks[index] = diskChunk{data: c}
+	if isZero(p) && isZero(c) {
 		delete(d.chunks, index)
 	}
 }
 
-// own gives a chunk that may be changed. d.mu is held.
-func (d *Disk) own(index int64) []byte {
+// writableChunk returns the chunk's buffer, or a new zeroed one if the chunk is missing or shared. The caller holds d.mu.
+func (d *Disk) writableChunk(index int64) []byte {
 	if c := d.chunks[index]; c.data != nil && !c.shared {
 		return c.data
 	}
-	return make([]byte, chunk)
+	return make([]byte, chunkSize)
 }
 
-// same gives a whole chunk of that content, one that another disk of the world has already if there is one.
-func (d *Disk) same(p []byte) piece {
+// internChunk returns a chunk with content p, shared with other disks of the world where possible.
+func (d *Disk) internChunk(p []byte) diskChunk {
 	if d.machine == nil {
-		return piece{data: bytes.Clone(p)}
+		return diskChunk{data: bytes.Clone(p)}
 	}
-	return piece{data: d.machine.World.shared.of(p), shared: true}
+	return diskChunk{data: d.machine.World.chunkPool.intern(p), shared: true}
 }
 
-// Discard forgets a range, as TRIM on a device that then reads zero.
+// Discard zeroes a range, like TRIM.
 func (d *Disk) Discard(off, n int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for i := range d.chunks {
-		start := i * chunk
+		start := i * chunkSize
 		switch {
-		case start >= off && start+chunk <= off+n:
+		case start >= off && start+chunkSize <= off+n:
 			delete(d.chunks, i)
-		case start < off+n && start+chunk > off:
-			from, to := max(off, start)-start, min(off+n, start+chunk)-start
-			c := d.own(i)
+		case start < off+n && start+chunkSize > off:
+			from, to := max(off, start)-start, min(off+n, start+chunkSize)-start
+			c := d.writableChunk(i)
 			copy(c, d.chunks[i].data)
 			clear(c[from:to])
-			d.chunks[i] = piece{data: c}
+			d.chunks[i] = diskChunk{data: c}
 		}
 	}
 }
 
-// Zero says whether a range reads as zero, without reading it.
+// Zero reports whether a range contains only zeroes. It is much faster than reading the range.
 func (d *Disk) Zero(off, n int64) bool {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	for i, c := range d.chunks {
-		from, to := max(off, i*chunk)-i*chunk, min(off+n, (i+1)*chunk)-i*chunk
-		if from < to && !zero(c.data[from:to]) {
+		from, to := max(off, i*chunkSize)-i*chunkSize, min(off+n, (i+1)*chunkSize)-i*chunkSize
+		if from < to && !isZero(c.data[from:to]) {
 			return false
 		}
 	}
 	return true
 }
 
-// Written counts the bytes written since the disk was made.
-func (d *Disk) Written() int64 {
+// BytesWritten returns the number of bytes written since the disk was created.
+func (d *Disk) BytesWritten() int64 {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	return d.written
 }
 
-// Used is the memory its contents take, what it shares with other disks included.
-func (d *Disk) Used() int64 {
+// MemoryUsed returns the bytes of memory that the contents take, including chunks shared with other disks.
+func (d *Disk) MemoryUsed() int64 {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
-	return int64(len(d.chunks)) * chunk
+	return int64(len(d.chunks)) * chunkSize
 }
 
-func zero(p []byte) bool {
+func isZero(p []byte) bool {
 	for len(p) >= 8 {
 		if p[0]|p[1]|p[2]|p[3]|p[4]|p[5]|p[6]|p[7] != 0 {
 			return false

@@ -9,12 +9,12 @@ import (
 )
 
 func TestDiskIsBytesThatTakeNoRoomWhereTheyAreZero(t *testing.T) {
-	const size = 5*chunk + 1000
+	const size = 5*chunkSize + 1000
 	d, want := &Disk{SizeBytes: size}, make([]byte, size)
 	r := rand.New(rand.NewPCG(1, 2))
 	for range 400 {
 		from := r.IntN(size)
-		n := r.IntN(min(size-from, 2*chunk) + 1)
+		n := r.IntN(min(size-from, 2*chunkSize) + 1)
 		p := make([]byte, n)
 		switch r.IntN(3) {
 		case 0: // zeroes
@@ -39,8 +39,8 @@ func TestDiskIsBytesThatTakeNoRoomWhereTheyAreZero(t *testing.T) {
 	}
 	d.Discard(0, size)
 
-	if d.Used() != 0 || !d.Zero(0, size) {
-		t.Errorf("%d bytes in use after all was discarded", d.Used())
+	if d.MemoryUsed() != 0 || !d.Zero(0, size) {
+		t.Errorf("%d bytes in use after all was discarded", d.MemoryUsed())
 	}
 }
 
@@ -52,16 +52,16 @@ func TestDiskStaysSparse(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if d.Used() != 0 || d.Written() != 64<<20 {
-		t.Errorf("zeroes take %d bytes; %d written", d.Used(), d.Written())
+	if d.MemoryUsed() != 0 || d.BytesWritten() != 64<<20 {
+		t.Errorf("zeroes take %d bytes; %d written", d.MemoryUsed(), d.BytesWritten())
 	}
 	d.WriteAt([]byte{1}, 1<<40)
-	if d.Used() != chunk {
-		t.Errorf("one byte takes %d", d.Used())
+	if d.MemoryUsed() != chunkSize {
+		t.Errorf("one byte takes %d", d.MemoryUsed())
 	}
 	d.WriteAt([]byte{0}, 1<<40)
-	if d.Used() != 0 {
-		t.Errorf("that byte zeroed takes %d", d.Used())
+	if d.MemoryUsed() != 0 {
+		t.Errorf("that byte zeroed takes %d", d.MemoryUsed())
 	}
 }
 
@@ -86,7 +86,7 @@ func TestDiskFailsWithItsMachine(t *testing.T) {
 	if _, err := d.WriteAt([]byte{1}, 100<<20); err != nil {
 		t.Error(err)
 	}
-	m.Fault(func(f *Faults) { f.DiskFails = true })
+	m.SetFaults(func(f *Faults) { f.DiskFails = true })
 	if _, err := d.WriteAt([]byte{1}, 0); err != nil {
 		t.Errorf("its start: %v", err)
 	}
@@ -103,26 +103,26 @@ func TestDisksShareEqualContent(t *testing.T) {
 		d := &Disk{Name: "sda", SizeBytes: 1 << 30}
 		w.AddMachine(Spec{Number: int64(i + 1), Disks: []*Disk{d}})
 		disks = append(disks, d)
-		if _, err := d.WriteAt(filler("same", 4*chunk), 0); err != nil {
+		if _, err := d.WriteAt(fillerBytes("same", 4*chunkSize), 0); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	if len(w.shared.chunks) != 4 {
-		t.Errorf("three equal disks take %d chunks", len(w.shared.chunks))
+	if len(w.chunkPool.chunks) != 4 {
+		t.Errorf("three equal disks take %d chunks", len(w.chunkPool.chunks))
 	}
 	_, _ = disks[0].WriteAt([]byte("mine"), 10)
-	disks[1].Discard(chunk+5, 7)
-	want := filler("same", 4*chunk)
+	disks[1].Discard(chunkSize+5, 7)
+	want := fillerBytes("same", 4*chunkSize)
 	for i, d := range disks {
-		got := make([]byte, 4*chunk)
+		got := make([]byte, 4*chunkSize)
 		_, _ = d.ReadAt(got, 0)
 		expected := bytes.Clone(want)
 		switch i {
 		case 0:
 			copy(expected[10:], "mine")
 		case 1:
-			clear(expected[chunk+5 : chunk+12])
+			clear(expected[chunkSize+5 : chunkSize+12])
 		}
 		if !bytes.Equal(got, expected) {
 			t.Errorf("disk %d holds something else", i)

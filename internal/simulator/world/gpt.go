@@ -13,8 +13,8 @@ import (
 	"unicode/utf16"
 )
 
-// Sector is the logical sector size of every disk of the world.
-const Sector = 512
+// SectorSize is the logical sector size of every simulated disk.
+const SectorSize = 512
 
 // Partition type GUIDs that Talos uses (siderolabs/talos, pkg/machinery/imager and internal/pkg/partition).
 const (
@@ -23,22 +23,22 @@ const (
 	TypeLinux = "0fc63daf-8483-4772-8e79-3d69d8477de4"
 )
 
-// ErrNoGPT says that a disk carries no valid GUID partition table.
+// ErrNoGPT means that a disk has no valid GUID partition table.
 var ErrNoGPT = errors.New("no valid GUID partition table")
 
 const (
-	gptEntries   = 128
-	gptEntrySize = 128
-	gptArray     = gptEntries * gptEntrySize
-	gptFirst     = 2*Sector + gptArray        // first byte partitions may use
-	gptTail      = gptArray + Sector          // bytes the backup takes at the end
-	partAlign    = int64(1 << 20)             // where partitions start
-	gptSignature = "EFI PART\x00\x00\x01\x00" // revision 1.0
+	gptEntries     = 128
+	gptEntrySize   = 128
+	gptArraySize   = gptEntries * gptEntrySize
+	gptFirstUsable = 2*SectorSize + gptArraySize // first byte partitions may use
+	gptBackupSize  = gptArraySize + SectorSize   // at the end of the disk
+	partAlign      = int64(1 << 20)              // alignment of partition starts
+	gptSignature   = "EFI PART\x00\x00\x01\x00"  // revision 1.0
 )
 
-// Partition of a disk. Start and Size are bytes.
+// Partition is a GPT entry. Start and Size are in bytes.
 type Partition struct {
-	Index      int // from 1
+	Index      int // starts at 1
 	Type, GUID string
 	Label      string
 	Start      int64
@@ -50,12 +50,12 @@ type Partition struct {
 type GPT struct {
 	DiskGUID   string
 	Partitions []Partition
-	// FromBackup says that the primary table was unusable; BackupAtEnd that an intact backup stands at the very
-	// end of the disk, which is not so when an image was written to a larger disk.
+	// FromBackup is set if the primary table was unusable. BackupAtEnd is set if an intact backup is at the very end of the
+	// disk; it is false after an image was written to a larger disk.
 	FromBackup, BackupAtEnd bool
 }
 
-// Find gives the partition with that label, nil if there is none.
+// Find returns the partition with the given label, or nil.
 func (g *GPT) Find(label string) *Partition {
 	i := slices.IndexFunc(g.Partitions, func(p Partition) bool { return p.Label == label })
 	if i < 0 {
@@ -64,10 +64,10 @@ func (g *GPT) Find(label string) *Partition {
 	return &g.Partitions[i]
 }
 
-// ReadGPT reads the table of a device of that size; ErrNoGPT if neither copy is valid.
+// ReadGPT reads the partition table of a device of size bytes. It returns ErrNoGPT if neither copy is valid.
 func ReadGPT(r io.ReaderAt, size int64) (*GPT, error) {
-	primary, err := readTable(r, Sector)
-	backup, backupErr := readTable(r, size-Sector)
+	primary, err := readTable(r, SectorSize)
+	backup, backupErr := readTable(r, size-SectorSize)
 	switch {
 	case err == nil:
 		primary.BackupAtEnd = backupErr == nil
@@ -80,8 +80,8 @@ func ReadGPT(r io.ReaderAt, size int64) (*GPT, error) {
 }
 
 func readTable(r io.ReaderAt, at int64) (*GPT, error) {
-	head := make([]byte, Sector)
-	if at < Sector {
+	head := make([]byte, SectorSize)
+	if at < SectorSize {
 		return nil, ErrNoGPT
 	}
 	if _, err := r.ReadAt(head, at); err != nil && err != io.EOF {
@@ -93,12 +93,12 @@ func readTable(r io.ReaderAt, at int64) (*GPT, error) {
 	}
 	le := binary.LittleEndian
 	length, sum := le.Uint32(head[12:]), le.Uint32(head[16:])
-	if length < 92 || length > Sector {
+	if length < 92 || length > SectorSize {
 		return nil, ErrNoGPT
 	}
 
 	clear(head[16:20])
-	if crc32.ChecksumIEEE(head[:length]) != sum || le.Uint64(head[24:]) != uint64(at/Sector) {
+	if crc32.ChecksumIEEE(head[:length]) != sum || le.Uint64(head[24:]) != uint64(at/SectorSize) {
 		return nil, fmt.Errorf("%w: header checksum", ErrNoGPT)
 	}
 	count, each := le.Uint32(head[80:]), le.Uint32(head[84:])
@@ -107,7 +107,7 @@ func readTable(r io.ReaderAt, at int64) (*GPT, error) {
 	}
 
 	array := make([]byte, count*each)
-	if _, err := r.ReadAt(array, int64(le.Uint64(head[72:]))*Sector); err != nil && err != io.EOF {
+	if _, err := r.ReadAt(array, int64(le.Uint64(head[72:]))*SectorSize); err != nil && err != io.EOF {
 		return nil, err
 	}
 	if crc32.ChecksumIEEE(array) != le.Uint32(head[88:]) {
@@ -117,7 +117,7 @@ func readTable(r io.ReaderAt, at int64) (*GPT, error) {
 	g := &GPT{DiskGUID: guidString(head[56:72])}
 	for i := range int(count) {
 		e := array[i*int(each):][:gptEntrySize]
-		if !zero(e[:16]) {
+		if !isZero(e[:16]) {
 			g.Partitions = append(g.Partitions, readEntry(i+1, e))
 		}
 	}
@@ -134,11 +134,11 @@ func readEntry(index int, e []byte) Partition {
 	label := strings.TrimRight(string(utf16.Decode(name)), "\x00")
 	return Partition{
 		Index: index, Type: guidString(e[:16]), GUID: guidString(e[16:32]), Label: label,
-		Start: first * Sector, Size: (last - first + 1) * Sector, Attributes: le.Uint64(e[48:]),
+		Start: first * SectorSize, Size: (last - first + 1) * SectorSize, Attributes: le.Uint64(e[48:]),
 	}
 }
 
-// Write writes protective MBR, table and backup to a device of that size.
+// Write writes the protective MBR, the table and its backup to a device of size bytes.
 func (g *GPT) Write(w io.WriterAt, size int64) error {
 	head, tail, err := g.encode(size)
 	if err != nil {
@@ -151,37 +151,37 @@ func (g *GPT) Write(w io.WriterAt, size int64) error {
 	return err
 }
 
-// encode gives the first 34 sectors and the last 33.
+// encode returns the first 34 and the last 33 sectors of the disk.
 func (g *GPT) encode(size int64) (head, tail []byte, err error) {
-	array := make([]byte, gptArray)
+	array := make([]byte, gptArraySize)
 	for _, p := range g.Partitions {
 		if p.Index < 1 || p.Index > gptEntries {
 			return nil, nil, fmt.Errorf("partition number %d is out of range", p.Index)
 		}
-		if p.Start < gptFirst || p.Start+p.Size > size-gptTail {
+		if p.Start < gptFirstUsable || p.Start+p.Size > size-gptBackupSize {
 			return nil, nil, fmt.Errorf("partition %s does not fit", p.Label)
 		}
 		writeEntry(array[(p.Index-1)*gptEntrySize:], p)
 	}
-	last := size/Sector - 1
-	head = make([]byte, gptFirst)
-	protectiveMBR(head, size/Sector)
-	g.header(head[Sector:2*Sector], array, 1, last, 2, last)
-	copy(head[2*Sector:], array)
-	tail = make([]byte, gptTail)
+	last := size/SectorSize - 1
+	head = make([]byte, gptFirstUsable)
+	writeProtectiveMBR(head, size/SectorSize)
+	g.writeHeader(head[SectorSize:2*SectorSize], array, 1, last, 2, last)
+	copy(head[2*SectorSize:], array)
+	tail = make([]byte, gptBackupSize)
 	copy(tail, array)
-	g.header(tail[gptArray:], array, last, 1, last-gptArray/Sector, last)
+	g.writeHeader(tail[gptArraySize:], array, last, 1, last-gptArraySize/SectorSize, last)
 	return head, tail, nil
 }
 
-func (g *GPT) header(h, array []byte, self, other, entries, last int64) {
+func (g *GPT) writeHeader(h, array []byte, self, other, entries, last int64) {
 	le := binary.LittleEndian
 	copy(h, gptSignature)
 	le.PutUint32(h[12:], 92)
 	le.PutUint64(h[24:], uint64(self))
 	le.PutUint64(h[32:], uint64(other))
-	le.PutUint64(h[40:], gptFirst/Sector)
-	le.PutUint64(h[48:], uint64(last-gptTail/Sector))
+	le.PutUint64(h[40:], gptFirstUsable/SectorSize)
+	le.PutUint64(h[48:], uint64(last-gptBackupSize/SectorSize))
 	copy(h[56:], guidBytes(g.DiskGUID))
 	le.PutUint64(h[72:], uint64(entries))
 	le.PutUint32(h[80:], gptEntries)
@@ -194,8 +194,8 @@ func writeEntry(e []byte, p Partition) {
 	le := binary.LittleEndian
 	copy(e, guidBytes(p.Type))
 	copy(e[16:], guidBytes(p.GUID))
-	le.PutUint64(e[32:], uint64(p.Start/Sector))
-	le.PutUint64(e[40:], uint64((p.Start+p.Size)/Sector-1))
+	le.PutUint64(e[32:], uint64(p.Start/SectorSize))
+	le.PutUint64(e[40:], uint64((p.Start+p.Size)/SectorSize-1))
 	le.PutUint64(e[48:], p.Attributes)
 	for i, c := range utf16.Encode([]rune(p.Label)) {
 		if i < 36 {
@@ -204,7 +204,7 @@ func writeEntry(e []byte, p Partition) {
 	}
 }
 
-func protectiveMBR(b []byte, sectors int64) {
+func writeProtectiveMBR(b []byte, sectors int64) {
 	e := b[446:462]
 	e[2], e[4] = 2, 0xee
 	copy(e[5:], []byte{0xff, 0xff, 0xff})
@@ -213,38 +213,38 @@ func protectiveMBR(b []byte, sectors int64) {
 	b[510], b[511] = 0x55, 0xaa
 }
 
-// Add puts a partition of that size into the largest free range, on a MiB; size 0 takes all of the range.
+// Add creates a MiB-aligned partition in the largest free range. Size 0 takes the whole range.
 func (g *GPT) Add(diskSize int64, label, typeGUID, guid string, size int64) (*Partition, error) {
 	index := 1
 	for slices.ContainsFunc(g.Partitions, func(p Partition) bool { return p.Index == index }) {
 		index++
 	}
-	start, room := g.largestFree(diskSize)
+	start, free := g.largestFreeRange(diskSize)
 	if size == 0 {
-		size = room
+		size = free
 	}
-	if size <= 0 || size > room {
+	if size <= 0 || size > free {
 		return nil, fmt.Errorf("partition %s: no space left on the disk", label)
 	}
 	g.Partitions = append(g.Partitions, Partition{Index: index, Type: typeGUID, GUID: guid, Label: label, Start: start, Size: size})
 	return &g.Partitions[len(g.Partitions)-1], nil
 }
 
-// Sorted gives the partitions by their place on the disk.
-func (g *GPT) Sorted() []Partition {
+// SortedPartitions returns the partitions ordered by their start.
+func (g *GPT) SortedPartitions() []Partition {
 	return slices.SortedFunc(slices.Values(g.Partitions), func(a, b Partition) int { return cmp.Compare(a.Start, b.Start) })
 }
 
 // ZapGPT wipes both copies of the table and the protective MBR, as sgdisk --zap-all does.
 func ZapGPT(w io.WriterAt, size int64) error {
-	if _, err := w.WriteAt(make([]byte, gptFirst), 0); err != nil {
+	if _, err := w.WriteAt(make([]byte, gptFirstUsable), 0); err != nil {
 		return err
 	}
-	_, err := w.WriteAt(make([]byte, gptTail), size-gptTail)
+	_, err := w.WriteAt(make([]byte, gptBackupSize), size-gptBackupSize)
 	return err
 }
 
-// guidBytes encodes a GUID in its mixed-endian form; anything malformed is all zero.
+// guidBytes encodes a GUID in its mixed-endian form. A malformed GUID encodes as all zeroes.
 func guidBytes(s string) []byte {
 	b := make([]byte, 16)
 	var a uint32
@@ -265,8 +265,7 @@ func guidString(b []byte) string {
 	return fmt.Sprintf("%08x-%04x-%04x-%x-%x", le.Uint32(b), le.Uint16(b[4:]), le.Uint16(b[6:]), b[8:10], b[10:16])
 }
 
-// guidFrom makes a GUID of 16 bytes of a hash.
-func guidFrom(sum []byte) string {
+func guidFromHash(sum []byte) string {
 	b := bytes.Clone(sum[:16])
 	b[7], b[8] = b[7]&0x0f|0x40, b[8]&0x3f|0x80
 	return guidString(b)

@@ -10,15 +10,15 @@ import (
 	"strings"
 )
 
-// GrubConfig is the grub.cfg that Talos writes with its first system (internal/app/machined/pkg/runtime/v1alpha1/bootloader/grub/encode.go).
+// GrubConfig returns the grub.cfg of a fresh Talos installation (internal/app/machined/pkg/runtime/v1alpha1/bootloader/grub/encode.go).
 func GrubConfig(version, cmdline string) []byte {
-	return grubMenu{chosen: "A", entries: map[string]grubEntry{"A": {version, grubQuote(cmdline)}}}.encode()
+	return grubMenu{defaultLabel: "A", entries: map[string]grubEntry{"A": {version, grubQuote(cmdline)}}}.encode()
 }
 
-// grubMenu is what Talos knows of its grub.cfg. The labels are A and B.
+// grubMenu is Talos' model of its grub.cfg. The entry labels are A and B.
 type grubMenu struct {
-	chosen, fallback string
-	entries          map[string]grubEntry
+	defaultLabel, fallbackLabel string
+	entries                     map[string]grubEntry
 }
 
 type grubEntry struct {
@@ -28,17 +28,17 @@ type grubEntry struct {
 
 func (m grubMenu) title(label string) string { return label + " - Talos " + m.entries[label].version }
 
-// flip changes the default, and gives the one before.
-func (m *grubMenu) flip() string {
-	m.fallback = m.chosen
-	m.chosen = map[string]string{"A": "B", "B": "A"}[m.chosen]
-	return m.fallback
+// flipDefault makes the other entry the default and returns the label of the previous default.
+func (m *grubMenu) flipDefault() string {
+	m.fallbackLabel = m.defaultLabel
+	m.defaultLabel = map[string]string{"A": "B", "B": "A"}[m.defaultLabel]
+	return m.fallbackLabel
 }
 
 func (m grubMenu) encode() []byte {
-	b := fmt.Appendf(nil, "set default=%q\n", m.title(m.chosen))
-	if m.fallback != "" {
-		b = fmt.Appendf(b, "set fallback=%q\n", m.title(m.fallback))
+	b := fmt.Appendf(nil, "set default=%q\n", m.title(m.defaultLabel))
+	if m.fallbackLabel != "" {
+		b = fmt.Appendf(b, "set fallback=%q\n", m.title(m.fallbackLabel))
 	}
 	b = append(b, `
 set timeout=3
@@ -50,42 +50,42 @@ terminal_output console
 
 `...)
 	for _, label := range slices.Sorted(maps.Keys(m.entries)) {
-		b = m.entry(b, m.title(label), label, "")
+		b = m.appendEntry(b, m.title(label), label, "")
 	}
-	return m.entry(b, "Reset Talos installation and return to maintenance mode", m.chosen, " talos.experimental.wipe=system:EPHEMERAL,STATE")
+	return m.appendEntry(b, "Reset Talos installation and return to maintenance mode", m.defaultLabel, " talos.experimental.wipe=system:EPHEMERAL,STATE")
 }
 
-func (m grubMenu) entry(b []byte, title, label, more string) []byte {
+func (m grubMenu) appendEntry(b []byte, title, label, extraArgs string) []byte {
 	return fmt.Appendf(b, `menuentry "%s" {
   set gfxmode=auto
   set gfxpayload=text
   linux /%[2]s/vmlinuz %[3]s%[4]s
   initrd /%[2]s/initramfs.xz
 }
-`, title, label, m.entries[label].cmdline, more)
+`, title, label, m.entries[label].cmdline, extraArgs)
 }
 
 var (
-	grubDefault = regexp.MustCompile(`(?m)^\s*set default="(.*)"\s*$`)
-	grubEntries = regexp.MustCompile(`(?ms)^menuentry "([AB]) - Talos ([^"]+)" \{.*?^\s*linux \S+ ?([^\n]*)$`)
+	grubDefaultPattern = regexp.MustCompile(`(?m)^\s*set default="(.*)"\s*$`)
+	grubEntryPattern   = regexp.MustCompile(`(?ms)^menuentry "([AB]) - Talos ([^"]+)" \{.*?^\s*linux \S+ ?([^\n]*)$`)
 )
 
-// readGrubMenu reads what Talos finds again of its own.
-func readGrubMenu(config []byte) grubMenu {
-	m := grubMenu{chosen: "A", entries: map[string]grubEntry{}}
-	if found := grubDefault.FindSubmatch(config); found != nil && bytes.HasPrefix(found[1], []byte("B")) {
-		m.chosen = "B"
+// parseGrubMenu extracts the default and the Talos entries from grub.cfg.
+func parseGrubMenu(config []byte) grubMenu {
+	m := grubMenu{defaultLabel: "A", entries: map[string]grubEntry{}}
+	if found := grubDefaultPattern.FindSubmatch(config); found != nil && bytes.HasPrefix(found[1], []byte("B")) {
+		m.defaultLabel = "B"
 	}
-	for _, e := range grubEntries.FindAllSubmatch(config, -1) {
+	for _, e := range grubEntryPattern.FindAllSubmatch(config, -1) {
 		m.entries[string(e[1])] = grubEntry{string(e[2]), string(e[3])}
 	}
 	return m
 }
 
-// grubBoot is what GRUB starts from a BOOT partition.
-func grubBoot(boot *Volume) (BootInfo, error) {
+// readGrubBoot returns what GRUB would start from a BOOT partition.
+func readGrubBoot(boot *Volume) (BootInfo, error) {
 	config := boot.Files[grubFile]
-	kernel, cmdline, err := grubLinux(config)
+	kernel, cmdline, err := parseGrubKernel(config)
 	if err != nil {
 		return BootInfo{}, err
 	}
@@ -105,20 +105,20 @@ func grubQuote(s string) string {
 }
 
 var (
-	grubKernel   = regexp.MustCompile(`(?m)^\s*linux\s+(.*)$`)
-	grubVariable = regexp.MustCompile(`^(\{[A-Za-z_0-9]+\}|[A-Za-z_][A-Za-z_0-9]*)`)
+	grubKernelPattern   = regexp.MustCompile(`(?m)^\s*linux\s+(.*)$`)
+	grubVariablePattern = regexp.MustCompile(`^(\{[A-Za-z_0-9]+\}|[A-Za-z_][A-Za-z_0-9]*)`)
 )
 
-// grubLinux gives the kernel of the default entry, else of the first one, and its arguments as GRUB passes them on: variables are
-// expanded, which are empty, unless quoted; an unquoted operator is a syntax error, after which GRUB has no menu (GRUB manual, "Shell-like
-// scripting").
-func grubLinux(config []byte) (kernel, cmdline string, err error) {
-	if chosen := grubDefault.FindSubmatch(config); chosen != nil {
+// parseGrubKernel returns the kernel and arguments of the default entry, or else of the first entry, as GRUB passes them on.
+// Unquoted variables expand to nothing. An unquoted operator is a syntax error, which leaves GRUB without a menu (GRUB manual,
+// "Shell-like scripting").
+func parseGrubKernel(config []byte) (kernel, cmdline string, err error) {
+	if chosen := grubDefaultPattern.FindSubmatch(config); chosen != nil {
 		if at := bytes.Index(config, fmt.Appendf(nil, "menuentry \"%s\" {", chosen[1])); at >= 0 {
 			config = config[at:]
 		}
 	}
-	m := grubKernel.FindSubmatch(config)
+	m := grubKernelPattern.FindSubmatch(config)
 	if m == nil {
 		return "", "", fmt.Errorf("grub.cfg has no kernel: %w", ErrCorrupt)
 	}
@@ -145,8 +145,8 @@ func grubExpand(s string) (string, error) {
 		case c == '\\' && i+1 < len(s):
 			i++
 			b.WriteByte(s[i])
-		case c == '$' && grubVariable.MatchString(s[i+1:]):
-			i += len(grubVariable.FindString(s[i+1:]))
+		case c == '$' && grubVariablePattern.MatchString(s[i+1:]):
+			i += len(grubVariablePattern.FindString(s[i+1:]))
 		case c == '"' || c == '\'' && quote == 0:
 			quote ^= c
 		case quote == 0 && c == ';':

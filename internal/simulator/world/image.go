@@ -14,15 +14,15 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/kernel"
 )
 
-// The layout of a Talos disk image of the world: as Talos 1.10 and newer make them, smaller. amd64 images carry
-// both loaders ("dual-boot"): GRUB for BIOS, which reads grub/grub.cfg on BOOT, and systemd-boot for UEFI, whose
-// kernel command line is sealed in the UKI on EFI. arm64 images have EFI and META only ("sd-boot").
+// Layout of a simulated Talos disk image: like that of Talos 1.10 and newer, but smaller. amd64 images carry both loaders
+// ("dual-boot"): GRUB for BIOS, which reads grub/grub.cfg on BOOT, and systemd-boot for UEFI, whose kernel command line is
+// sealed in the UKI on EFI. arm64 images have only EFI and META ("sd-boot").
 //
-//	1 MiB  EFI    6 MiB  vfat: systemd-boot, the UKI
-//	7      BIOS   1 MiB  GRUB's core image
-//	8      BOOT   5 MiB  xfs: grub/grub.cfg, A/vmlinuz, A/initramfs.xz
-//	13     META   1 MiB  key-value store
-//	then, made by the first boot: STATE 100 MiB, EPHEMERAL the rest of the disk
+//	 1 MiB  EFI   6 MiB  vfat: systemd-boot, the UKI
+//	 7      BIOS  1 MiB  GRUB's core image
+//	 8      BOOT  5 MiB  xfs: grub/grub.cfg, A/vmlinuz, A/initramfs.xz
+//	13      META  1 MiB  key-value store
+//	added by the first boot: STATE 100 MiB, EPHEMERAL the rest of the disk
 const (
 	ImageSize = 16 << 20
 
@@ -35,7 +35,7 @@ const (
 	kernelSize    = 640 << 10
 	initramfsSize = 896 << 10
 	coreSize      = 64 << 10
-	recordFile    = "talos-image.json" // on EFI and BOOT: what the image is
+	recordFile    = "talos-image.json" // on EFI and BOOT; describes the image
 	grubFile      = "grub/grub.cfg"
 	ukiCmdline    = ".cmdline"
 )
@@ -47,12 +47,12 @@ const (
 	LoaderSDBoot = "sd-boot"
 )
 
-// ImageSpec says what an image is made of. Equal specs give equal bytes.
+// ImageSpec describes an image. Equal specs produce identical bytes.
 type ImageSpec struct {
 	Version    string           `json:"Version"`   // v1.14.1
 	Arch       string           `json:"Arch"`      // amd64, arm64
 	Platform   string           `json:"Platform"`  // metal, hcloud
-	Schematic  string           `json:"Schematic"` // its id
+	Schematic  string           `json:"Schematic"` // schematic ID
 	Extensions []string         `json:"Extensions"`
 	KernelArgs []string         `json:"KernelArgs"` // the schematic's extraKernelArgs
 	Loader     string           `json:"Loader"`     // "": dual-boot on amd64, sd-boot on arm64
@@ -71,9 +71,8 @@ func (s ImageSpec) loader() string {
 	return s.Loader
 }
 
-// Cmdline is the kernel command line that the image is made with: platform, its console arguments, Talos'
-// defaults for the version, the schematic's arguments. As in Talos' imager, a "-name" argument removes name, and
-// an extra console replaces the platform's.
+// Cmdline returns the image's kernel command line: the platform, its console arguments, Talos' defaults for the version, and the
+// schematic's arguments. As in Talos' imager, "-name" removes an argument, and an extra console replaces the platform's.
 func (s ImageSpec) Cmdline() string {
 	args := []string{"talos.platform=" + s.Platform}
 	switch s.Platform {
@@ -99,7 +98,7 @@ func (s ImageSpec) Cmdline() string {
 	return strings.Join(args, " ")
 }
 
-// imageRecord is recordFile. Build is the same on every partition of one image.
+// imageRecord is the content of recordFile. Build is the same on every partition of one image.
 type imageRecord struct {
 	Version    string   `json:"Version"`
 	Arch       string   `json:"Arch"`
@@ -111,17 +110,17 @@ type imageRecord struct {
 }
 
 func (s ImageSpec) record() imageRecord {
-	b, _ := json.Marshal(s) // strings and a map with number keys: it cannot fail
+	b, _ := json.Marshal(s) // cannot fail for these types
 	sum := sha256.Sum256(b)
 	return imageRecord{
 		Version: s.Version, Arch: s.Arch, Platform: s.Platform, Schematic: s.Schematic,
-		Loader: s.loader(), Extensions: s.Extensions, Build: guidFrom(sum[:]),
+		Loader: s.loader(), Extensions: s.Extensions, Build: guidFromHash(sum[:]),
 	}
 }
 
-// Image is a disk image. It implements io.ReaderAt; Reader gives it from start to end.
+// Image is a disk image. It implements io.ReaderAt.
 type Image struct {
-	parts []imagePart // ascending, apart from each other
+	parts []imagePart // ascending, not overlapping
 }
 
 type imagePart struct {
@@ -129,13 +128,11 @@ type imagePart struct {
 	data []byte
 }
 
-// Size is the length of the image in bytes.
+// Size returns the length of the image in bytes.
 func (i *Image) Size() int64 { return ImageSize }
 
-// Reader reads the image from its start.
 func (i *Image) Reader() *io.SectionReader { return io.NewSectionReader(i, 0, ImageSize) }
 
-// ReadAt reads the image.
 func (i *Image) ReadAt(p []byte, off int64) (int, error) {
 	n, short := len(p), error(nil)
 	if int64(n) > ImageSize-off {
@@ -153,11 +150,10 @@ func (i *Image) ReadAt(p []byte, off int64) (int, error) {
 	return n, short
 }
 
-// BuildImage makes an image.
 func BuildImage(s ImageSpec) (*Image, error) {
 	rec := s.record()
 	g := &GPT{DiskGUID: rec.Build}
-	if err := g.layout(s.loader(), rec.Build); err != nil {
+	if err := g.addImagePartitions(s.loader(), rec.Build); err != nil {
 		return nil, err
 	}
 	head, tail, err := g.encode(ImageSize)
@@ -166,7 +162,7 @@ func BuildImage(s ImageSpec) (*Image, error) {
 	}
 	img := &Image{parts: []imagePart{{0, head}}}
 	for _, p := range g.Partitions {
-		data, err := s.content(p)
+		data, err := s.partitionContent(p)
 		if err != nil {
 			return nil, fmt.Errorf("build image: %s: %w", p.Label, err)
 		}
@@ -176,8 +172,7 @@ func BuildImage(s ImageSpec) (*Image, error) {
 	return img, nil
 }
 
-// layout lays the partitions of an image out.
-func (g *GPT) layout(loader, seed string) error {
+func (g *GPT) addImagePartitions(loader, seed string) error {
 	parts := []Partition{{Label: "EFI", Type: TypeEFI, Size: sizeEFI}}
 	if loader != LoaderSDBoot {
 		parts = append(parts, Partition{Label: "BIOS", Type: TypeBIOS, Size: sizeBIOS}, Partition{Label: "BOOT", Type: TypeLinux, Size: sizeBOOT})
@@ -185,30 +180,29 @@ func (g *GPT) layout(loader, seed string) error {
 	parts = append(parts, Partition{Label: "META", Type: TypeLinux, Size: sizeMETA})
 	for _, p := range parts {
 		sum := sha256.Sum256([]byte(seed + p.Label))
-		if _, err := g.Add(ImageSize, p.Label, p.Type, guidFrom(sum[:]), p.Size); err != nil {
+		if _, err := g.Add(ImageSize, p.Label, p.Type, guidFromHash(sum[:]), p.Size); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// content gives the bytes of one partition.
-func (s ImageSpec) content(p Partition) ([]byte, error) {
+func (s ImageSpec) partitionContent(p Partition) ([]byte, error) {
 	switch p.Label {
 	case "EFI":
 		return s.efiVolume().encode(p.Size)
 	case "BIOS":
-		return coreImage(s.Version), nil
+		return grubCoreImage(s.Version), nil
 	case "BOOT":
 		return s.bootVolume().encode(p.Size)
 	case "META":
-		return EncodeMeta(s.meta())
+		return EncodeMeta(s.initialMeta())
 	}
 	return nil, nil
 }
 
-// meta is what META holds before the first boot.
-func (s ImageSpec) meta() map[uint8]string {
+// initialMeta returns the META values before the first boot.
+func (s ImageSpec) initialMeta() map[uint8]string {
 	values := map[uint8]string{MetaDiskImageBootloader: s.loader()}
 	for k, v := range s.Meta {
 		values[k] = v
@@ -223,7 +217,7 @@ func (s ImageSpec) efiVolume() *Volume {
 	if s.Arch == "arm64" {
 		name, boot = "BOOTAA64.EFI", "systemd-bootaa64.efi"
 	}
-	loader := append([]byte("MZ"+boot), filler("sd-boot "+s.Version+s.Arch, coreSize)...)
+	loader := append([]byte("MZ"+boot), fillerBytes("sd-boot "+s.Version+s.Arch, coreSize)...)
 	files := map[string][]byte{recordFile: record, "EFI/BOOT/" + name: loader}
 	if rec.Loader != LoaderGRUB {
 		files["EFI/systemd/"+boot] = loader
@@ -244,19 +238,17 @@ func (s ImageSpec) bootVolume() *Volume {
 	}}
 }
 
-// Kernel is the Linux kernel of the image.
 func (s ImageSpec) Kernel() []byte {
-	return marked(kernelMark, kernelRecord{s.Version, s.Arch}, "kernel "+s.Version+s.Arch, kernelSize)
+	return encodeBootFile(kernelMagic, kernelRecord{s.Version, s.Arch}, "kernel "+s.Version+s.Arch, kernelSize)
 }
 
-// Initramfs is the initial root file system of the image.
 func (s ImageSpec) Initramfs() []byte {
 	rec := s.record()
-	rec.Build, rec.Platform, rec.Loader = "", "", "" // the same for all of them
-	return marked(initramfsMark, rec, "initramfs "+s.Version+s.Arch+s.Schematic+s.Platform, initramfsSize)
+	rec.Build, rec.Platform, rec.Loader = "", "", "" // the initramfs does not depend on these
+	return encodeBootFile(initramfsMagic, rec, "initramfs "+s.Version+s.Arch+s.Schematic+s.Platform, initramfsSize)
 }
 
-// UKI is the unified kernel image: a stand-in for the PE file, with its sections as name, length and data.
+// UKI returns a stand-in for the unified kernel image. It is not a PE file: each section is stored as name, length and data.
 func (s ImageSpec) UKI() []byte {
 	var b bytes.Buffer
 	b.WriteString("MZ")
@@ -276,7 +268,6 @@ func (s ImageSpec) UKI() []byte {
 	return b.Bytes()
 }
 
-// ukiSection gives a section of a UKI.
 func ukiSection(b []byte, want string) ([]byte, bool) {
 	for b = bytes.TrimPrefix(b, []byte("MZ")); len(b) >= 20; {
 		var size int
@@ -291,15 +282,15 @@ func ukiSection(b []byte, want string) ([]byte, bool) {
 	return nil, false
 }
 
-// coreImage fills BIOS: data that ends with its own checksum.
-func coreImage(version string) []byte {
-	data := filler("grub core "+version, coreSize)
+// grubCoreImage returns the content of the BIOS partition: filler followed by its checksum.
+func grubCoreImage(version string) []byte {
+	data := fillerBytes("grub core "+version, coreSize)
 	sum := sha256.Sum256(data)
 	return append(data, sum[:]...)
 }
 
-// filler is data that does not compress, the same for the same seed.
-func filler(seed string, n int) []byte {
+// fillerBytes returns n incompressible bytes determined by seed.
+func fillerBytes(seed string, n int) []byte {
 	b := make([]byte, n)
 	_, _ = rand.NewChaCha8(sha256.Sum256([]byte(seed))).Read(b)
 	return b

@@ -11,7 +11,7 @@ import (
 	"github.com/siderolabs/go-adv/adv/talos"
 )
 
-func spec() ImageSpec {
+func testImageSpec() ImageSpec {
 	return ImageSpec{
 		Version: "v1.14.1", Arch: "amd64", Platform: "metal", Schematic: strings.Repeat("ab", 32),
 		KernelArgs: []string{"talos.config=https://manager/config?u=${uuid}&m=${mac}", "-pti", "console=ttyS1"},
@@ -19,8 +19,8 @@ func spec() ImageSpec {
 	}
 }
 
-// machine has one 16 GiB disk and is not powered on.
-func machine(t *testing.T, change func(*Spec)) *Machine {
+// newTestMachine returns a powered-off machine with one 16 GiB disk.
+func newTestMachine(t *testing.T, change func(*Spec)) *Machine {
 	t.Helper()
 	w := New(Options{Speed: 1000})
 	t.Cleanup(w.Close)
@@ -31,8 +31,8 @@ func machine(t *testing.T, change func(*Spec)) *Machine {
 	return w.AddMachine(s)
 }
 
-// write copies an image to a disk, n bytes of it.
-func write(t *testing.T, d *Disk, s ImageSpec, n int64) {
+// writeImage copies the first n bytes of an image to a disk.
+func writeImage(t *testing.T, d *Disk, s ImageSpec, n int64) {
 	t.Helper()
 	img, err := BuildImage(s)
 	if err != nil {
@@ -44,7 +44,7 @@ func write(t *testing.T, d *Disk, s ImageSpec, n int64) {
 		if _, err := img.ReadAt(p, off); err != nil && err != io.EOF {
 			t.Fatal(err)
 		}
-		if zero(p) {
+		if isZero(p) {
 			continue // the disk is blank there
 		}
 		if _, err := d.WriteAt(p, off); err != nil {
@@ -65,18 +65,18 @@ func TestAWrittenImageBootsWithItsCommandLine(t *testing.T) {
 		{"a GRUB image boots GRUB on UEFI too", "amd64", LoaderGRUB, true, LoaderGRUB},
 	} {
 		t.Run(c.why, func(t *testing.T) {
-			m := machine(t, func(s *Spec) { s.Arch, s.UEFI = c.arch, c.uefi })
-			s := spec()
+			m := newTestMachine(t, func(s *Spec) { s.Arch, s.UEFI = c.arch, c.uefi })
+			s := testImageSpec()
 			s.Arch, s.Loader = c.arch, c.loader
-			write(t, m.Disks[0], s, ImageSize)
-			d, info, err := FindBoot(m)
+			writeImage(t, m.Disks[0], s, ImageSize)
+			d, info, err := FindBootDisk(m)
 			if err != nil || d != m.Disks[0] {
 				t.Fatal(err)
 			}
 			if info.Loader != c.want || info.Version != s.Version || info.Schematic != s.Schematic || info.Platform != "metal" {
 				t.Errorf("booted %+v", info)
 			}
-			if url, _ := info.Arg("talos.config"); url != "https://manager/config?u=${uuid}&m=${mac}" {
+			if url, _ := info.KernelArg("talos.config"); url != "https://manager/config?u=${uuid}&m=${mac}" {
 				t.Errorf("command line %q", info.Cmdline)
 			}
 			if strings.Contains(info.Cmdline, "pti=on") || strings.Contains(info.Cmdline, "console=tty0") {
@@ -96,36 +96,36 @@ func TestADamagedImageDoesNotBoot(t *testing.T) {
 		want   error
 	}{
 		{"nothing was written", func(t *testing.T, d *Disk) {}, ErrNoTalos},
-		{"half of it was written", func(t *testing.T, d *Disk) { write(t, d, spec(), ImageSize/2) }, ErrCorrupt},
-		{"only the table was written", func(t *testing.T, d *Disk) { write(t, d, spec(), 1<<20) }, ErrCorrupt},
+		{"half of it was written", func(t *testing.T, d *Disk) { writeImage(t, d, testImageSpec(), ImageSize/2) }, ErrCorrupt},
+		{"only the table was written", func(t *testing.T, d *Disk) { writeImage(t, d, testImageSpec(), 1<<20) }, ErrCorrupt},
 		{"a bit flipped in the kernel", func(t *testing.T, d *Disk) {
-			write(t, d, spec(), ImageSize)
+			writeImage(t, d, testImageSpec(), ImageSize)
 			b := make([]byte, 1)
 			_, _ = d.ReadAt(b, 9<<20)
 			_, _ = d.WriteAt([]byte{b[0] ^ 1}, 9<<20)
 		}, ErrCorrupt},
 		{"it was laid over old data with its zeroes left out", func(t *testing.T, d *Disk) {
-			write(t, d, spec(), ImageSize)
+			writeImage(t, d, testImageSpec(), ImageSize)
 			_, _ = d.WriteAt([]byte("old data"), 6<<20)
 		}, ErrCorrupt},
 		{"its first half is of another image", func(t *testing.T, d *Disk) {
-			other := spec()
+			other := testImageSpec()
 			other.Version = "v1.13.0"
-			write(t, d, other, ImageSize)
-			write(t, d, spec(), 7<<20)
+			writeImage(t, d, other, ImageSize)
+			writeImage(t, d, testImageSpec(), 7<<20)
 		}, ErrCorrupt},
 		{"the table was wiped", func(t *testing.T, d *Disk) {
-			write(t, d, spec(), ImageSize)
+			writeImage(t, d, testImageSpec(), ImageSize)
 			_ = ZapGPT(d, d.SizeBytes)
 		}, ErrNoTalos},
 		{"it is for another architecture", func(t *testing.T, d *Disk) {
-			s := spec()
+			s := testImageSpec()
 			s.Arch = "arm64"
-			write(t, d, s, ImageSize)
+			writeImage(t, d, s, ImageSize)
 		}, ErrNoTalos},
 	} {
 		t.Run(c.why, func(t *testing.T) {
-			m := machine(t, nil)
+			m := newTestMachine(t, nil)
 			c.damage(t, m.Disks[0])
 			if _, err := ReadBoot(m.Disks[0]); !errors.Is(err, c.want) {
 				t.Errorf("ReadBoot says %v, want %v", err, c.want)
@@ -135,11 +135,11 @@ func TestADamagedImageDoesNotBoot(t *testing.T) {
 }
 
 func TestImagesAreDeterministic(t *testing.T) {
-	a, _ := BuildImage(spec())
-	b, _ := BuildImage(spec())
+	a, _ := BuildImage(testImageSpec())
+	b, _ := BuildImage(testImageSpec())
 	x, _ := io.ReadAll(a.Reader())
 	y := make([]byte, ImageSize)
-	for off := 0; off < len(y); off += 777_777 { // in pieces that fit nothing
+	for off := 0; off < len(y); off += 777_777 { // an odd size, aligned with nothing
 		_, _ = b.ReadAt(y[off:min(off+777_777, len(y))], int64(off))
 	}
 	if !bytes.Equal(x, y) {
@@ -166,7 +166,7 @@ func TestMetaIsTalosADV(t *testing.T) {
 
 	theirs.SetTag(MetaUniqueMachineToken, "token")
 	b, _ = theirs.Bytes()
-	b[100] ^= 1 // the second copy must do
+	b[100] ^= 1 // the second copy must be used
 	got, err := DecodeMeta(b)
 	want[MetaUniqueMachineToken] = "token"
 
@@ -179,8 +179,8 @@ func TestMetaIsTalosADV(t *testing.T) {
 }
 
 func TestFirstBootMakesStateAndAnUpgradeKeepsIt(t *testing.T) {
-	d := machine(t, nil).Disks[0]
-	write(t, d, spec(), ImageSize)
+	d := newTestMachine(t, nil).Disks[0]
+	writeImage(t, d, testImageSpec(), ImageSize)
 	if g, _ := ReadGPT(d, d.SizeBytes); g.BackupAtEnd {
 		t.Error("the backup table of an image is at the end of a larger disk")
 	}
@@ -196,7 +196,7 @@ func TestFirstBootMakesStateAndAnUpgradeKeepsIt(t *testing.T) {
 	if err := WriteFile(d, "STATE", "config.yaml", []byte("machine: {}")); err != nil {
 		t.Fatal(err)
 	}
-	next := spec()
+	next := testImageSpec()
 	next.Version, next.KernelArgs = "v1.15.0", nil
 
 	if previous, err := UpgradeImage(d, next, ""); err != nil || previous != "A" {
@@ -220,8 +220,8 @@ func TestFirstBootMakesStateAndAnUpgradeKeepsIt(t *testing.T) {
 }
 
 func TestTheTableSurvivesTheLossOfItsStart(t *testing.T) {
-	d := machine(t, nil).Disks[0]
-	if err := InstallImage(d, spec()); err != nil {
+	d := newTestMachine(t, nil).Disks[0]
+	if err := InstallImage(d, testImageSpec()); err != nil {
 		t.Fatal(err)
 	}
 	_, _ = d.WriteAt(make([]byte, 4096), 0)
@@ -241,7 +241,7 @@ func TestGRUBReadsWhatIsQuoted(t *testing.T) {
 		{"an end of command ends it", "/A/vmlinuz a;b", "a"},
 	} {
 		t.Run(c.why, func(t *testing.T) {
-			_, got, err := grubLinux([]byte("menuentry x {\n  linux " + c.in + "\n}\n"))
+			_, got, err := parseGrubKernel([]byte("menuentry x {\n  linux " + c.in + "\n}\n"))
 			if got != c.want || (err != nil) != (c.want == "") {
 				t.Errorf("got %q, %v", got, err)
 			}

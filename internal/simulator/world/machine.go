@@ -10,16 +10,15 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-// Kind of a machine.
+// Kind distinguishes dedicated from cloud machines.
 type Kind int
 
-// The kinds.
 const (
 	Dedicated Kind = iota // rented through Robot
 	Cloud                 // rented through the Cloud API
 )
 
-// Spec is what a machine is made of. Zero fields get sensible values from AddMachine where noted.
+// Spec describes a machine. AddMachine fills in the defaults noted below.
 type Spec struct {
 	Kind         Kind
 	Number       int64 // Robot server number or Cloud server id; must be unique per kind
@@ -35,127 +34,127 @@ type Spec struct {
 	Cores        int
 	MemoryBytes  int64
 	MAC          string
-	IPv4         netip.Addr   // may be invalid: IPv6 only
+	IPv4         netip.Addr   // invalid on an IPv6-only machine
 	IPv6Net      netip.Prefix // may be invalid
-	AutoIPv6     bool         // its network gives Talos its IPv6 addresses without being told; Hetzner's does not
+	AutoIPv6     bool         // the network autoconfigures Talos' IPv6 addresses; Hetzner's does not
 	Gateway      netip.Addr
 	Disks        []*Disk
-	BootTime     time.Duration // firmware until the system starts; default 40 s dedicated, 8 s cloud
+	BootTime     time.Duration // time in the firmware; default 40 s dedicated, 8 s cloud
 	Project      string        // Cloud project (token) or Robot login it belongs to
-	OldSystem    bool          // something else is installed and answers SSH until overwritten
-	Stick        *BootInfo     // what it boots in memory while none of its disks has a Talos, as from a USB stick or by PXE
+	OldSystem    bool          // another OS is installed and answers SSH until overwritten
+	LiveImage    *BootInfo     // booted in memory while no disk has Talos, as from a USB stick or by PXE
 	Faults       Faults
 }
 
-// Faults of one machine. The zero value is a good machine.
+// Faults lists the failures to inject into one machine. The zero value is a healthy machine. Counters give how many more times a
+// failure occurs.
 type Faults struct {
-	RescueNeverComes  bool          // the rescue boot hangs for ever
-	RescueOldSystem   int           // so many rescue boots land in the installed system instead
-	RescueBootTime    time.Duration // instead of BootTime, e.g. 330 s
-	WrongHostKey      bool          // sshd in rescue presents other keys than those published
-	DiskFails         bool          // writing a disk fails with an I/O error half way
-	DiskSilent        string        // the name of a disk that keeps whoever asks it waiting
-	TalosNeverComes   bool          // the installed image does not boot
-	WrongTalosVersion string        // the image comes up as this version, whatever was written
-	ResetIgnored      int           // so many resets do nothing
-	RebootHangs       int           // so many reboots by the system itself hang in its shutdown
-	KeysIgnored       bool          // systems ignore Ctrl-Alt-Del and the power button
-	SSHDrops          int           // so many SSH sessions break in their middle
-	KubeletImageGone  bool          // the kubelet's image cannot be pulled
-	KubeletDies       bool          // its kubelet does not start with another config
-	KubeletStays      bool          // its kubelet is given another version, and runs on as it is
-	PodImageGone      string        // this static pod (kube-scheduler) is given another image, which cannot be pulled
-	SameProgram       bool          // images of another version of Kubernetes have the program in them that it had
-	APIServerTime     time.Duration // that its API server takes to start, e.g. 80 s on a busy machine: long after its node is Ready
-	EtcdTime          time.Duration // that its etcd takes to start, e.g. because its image is pulled
-	EtcdImageGone     int           // so many times the image of its etcd cannot be pulled
-	NotNow            int           // so many times it refuses a machine config, or to bootstrap, as if it were busy
-	EtcdAlone         int           // so many times it stops while its etcd joins, which begins a cluster of its own then
-	EtcdStuck         int           // so many times its etcd joins and is not given a vote
-	DiskUsed          int           // percent of Talos' data partition that are used; 0: a few
-	EtcdFull          int           // so many times the database of its etcd grows to its quota
-	KernelHangs       string        // this version of Talos hangs at its first line
-	ColdBootHangs     string        // this one starts by kexec, and hangs when the firmware starts it
-	TalosFails        string        // this one fails before it has a config: an upgrade to it is taken back
-	ResetFails        int           // so many resets end before they have wiped anything
-	SnapshotEnds      int           // so many snapshots of its etcd end in their middle, as if they were complete
-	InstallerExits    int           // the code with which installers end that could do nothing; 0: they work
-	SecureBoot        bool          // its firmware starts no Talos any more that is installed without a signature
+	RescueBootHangs       bool          // the rescue system never comes up
+	RescueBootSkipped     int           // number of rescue boots that start the installed system instead
+	RescueBootTime        time.Duration // instead of BootTime, e.g. 330 s
+	WrongHostKey          bool          // the rescue sshd presents keys other than the published ones
+	DiskFails             bool          // disk writes fail with an I/O error halfway through the image
+	HangingDisk           string        // name of a disk that blocks every request
+	TalosBootHangs        bool          // the installed image does not boot
+	WrongTalosVersion     string        // the image comes up as this version, whatever was written
+	ResetIgnored          int           // number of hardware resets that do nothing
+	RebootHangs           int           // number of self-initiated reboots that hang during shutdown
+	KeysIgnored           bool          // systems ignore Ctrl-Alt-Del and the power button
+	SSHDrops              int           // number of SSH sessions that break midway
+	KubeletPullFails      bool          // the kubelet's image cannot be pulled
+	KubeletDies           bool          // the kubelet does not start after a config change
+	KubeletIgnoresUpgrade bool          // the kubelet keeps running its old version after a version change
+	PodPullFails          string        // name of a static pod (kube-scheduler) whose new image cannot be pulled
+	StaleKubeBinaries     bool          // images of a new Kubernetes version contain the old binaries
+	APIServerStartTime    time.Duration // e.g. 80 s on a busy machine, long after its node is Ready
+	EtcdStartTime         time.Duration // e.g. for pulling the image
+	EtcdPullFails         int           // number of failed pulls of the etcd image
+	BusyRejections        int           // number of machine configs or bootstraps rejected as if the node were busy
+	EtcdJoinCrashes       int           // number of stops during an etcd join, after which etcd starts its own cluster
+	EtcdStaysLearner      int           // number of etcd joins that are never promoted to voter
+	DiskUsedPercent       int           // usage of Talos' data partition; 0: a few percent
+	EtcdFull              int           // number of times the etcd database reaches its quota
+	KernelHangsVersion    string        // Talos version that hangs at its first log line
+	ColdBootHangsVersion  string        // Talos version that starts by kexec but hangs when the firmware starts it
+	TalosFailsVersion     string        // Talos version that fails before it has a config; an upgrade to it is rolled back
+	ResetFails            int           // number of Talos resets that fail before wiping anything
+	SnapshotTruncated     int           // number of etcd snapshots that end midway without an error
+	InstallerExitCode     int           // installers do nothing and exit with this code; 0: they work
+	SecureBoot            bool          // the firmware no longer starts an unsigned Talos installation
 }
 
 // Rescue is an armed rescue boot.
 type Rescue struct {
 	Password string
 	Keys     []ssh.PublicKey
-	HostKeys []ssh.Signer // made for this boot; ECDSA, Ed25519, RSA
-	At       time.Time    // when it was armed
-	OS       string       // linux
+	HostKeys []ssh.Signer // generated for this boot: ECDSA, Ed25519, RSA
+	ArmedAt  time.Time
+	OS       string // linux
 }
 
-// Halt says how a system ended.
+// Halt is the way in which a system stopped.
 type Halt int
 
-// The ways a system ends.
 const (
 	Reboot Halt = iota
 	PowerOff
-	Kexec // into what Machine.Kexec was told
+	Kexec // into the kernel from Machine.LoadKexec
 )
 
-// System is what runs on a machine: a rescue system, a Talos node, an old installation. Run returns when the
-// system reboots or powers off by itself, or at once when ctx ends (power cut, reset button).
+// System is the software running on a machine: a rescue system, a Talos node or an old installation. Run returns when the system
+// reboots or powers itself off, or at once when ctx ends (power cut, reset button).
 type System interface {
 	Run(ctx context.Context) Halt
 }
 
-// Machine is one server.
+// Machine is a simulated server.
 type Machine struct {
 	Spec
 	World *World
 
-	power sync.Mutex // one change of power at a time; taken before mu
+	powerMu sync.Mutex // serializes power changes; taken before mu
 
-	mu      sync.Mutex
-	on      bool
-	turns   []turn             // of the power, first to last
-	cut     context.CancelFunc // of the running boot
-	done    chan struct{}      // the running boot's end
-	rescue  *Rescue            // armed for the next boot
-	system  System
-	next    *BootInfo // to be started by kexec
-	booted  time.Time
-	boots   int
-	faults  Faults
-	buttons chan struct{}
-	instant chan struct{} // not nil: the next boot takes no time, and closes it
-	entry   string        // LoaderEntryDefault, a variable of the firmware: which system of a disk boots
+	mu           sync.Mutex
+	on           bool
+	powerHistory []powerChange      // oldest first
+	cancelRun    context.CancelFunc // cuts the power
+	done         chan struct{}      // closed when run returns
+	rescue       *Rescue            // armed for the next boot
+	system       System
+	kexecBoot    *BootInfo
+	bootedAt     time.Time
+	boots        int
+	faults       Faults
+	buttons      chan struct{}
+	instantBoot  chan struct{} // if not nil, the next boot takes no time and closes it
+	defaultEntry string        // firmware variable LoaderEntryDefault: the system to boot from a disk
 
-	rescued   *Rescue // the rescue boot that last came up
-	rescuedAt time.Time
+	lastRescue   *Rescue
+	lastRescueAt time.Time
 }
 
-// turn is a change of the power.
-type turn struct {
+type powerChange struct {
 	on bool
 	at time.Time
 }
 
-// turned notes that the power is on or off; mu is held.
-func (m *Machine) turned(on bool) {
-	if m.on = on; len(m.turns) == 0 || m.turns[len(m.turns)-1].on != on {
-		m.turns = append(m.turns, turn{on, time.Now()})
+// setPowerState records the power state and its history. The caller holds m.mu.
+func (m *Machine) setPowerState(on bool) {
+	if m.on = on; len(m.powerHistory) == 0 || m.powerHistory[len(m.powerHistory)-1].on != on {
+		m.powerHistory = append(m.powerHistory, powerChange{on, time.Now()})
 	}
 }
 
-// OnAt says whether the power was on at a moment. Before anything was done to it, a machine was as that left it.
-func (m *Machine) OnAt(at time.Time) bool {
+// WasOnAt reports whether the power was on at the given time. For times before the first power change, it returns the state
+// after that change.
+func (m *Machine) WasOnAt(at time.Time) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if len(m.turns) == 0 {
+	if len(m.powerHistory) == 0 {
 		return m.on
 	}
-	was := m.turns[0].on
-	for _, t := range m.turns {
+	was := m.powerHistory[0].on
+	for _, t := range m.powerHistory {
 		if !t.at.After(at) {
 			was = t.on
 		}
@@ -163,34 +162,33 @@ func (m *Machine) OnAt(at time.Time) bool {
 	return was
 }
 
-// Keyboard is a System that hears Ctrl-Alt-Del; the others ignore it.
-type Keyboard interface{ CtrlAltDel() }
+// CtrlAltDelHandler is implemented by systems that react to Ctrl-Alt-Del.
+type CtrlAltDelHandler interface{ CtrlAltDel() }
 
-// AddMachine puts a machine into the world, powered off. Its addresses belong to the world from now on: nobody
-// answers there (a dial times out) until its system is up.
+// AddMachine adds a powered-off machine. Dials to its addresses time out until its system is up.
 func (w *World) AddMachine(s Spec) *Machine {
-	m := &Machine{Spec: w.complete(s), World: w, buttons: make(chan struct{}, 1)}
+	m := &Machine{Spec: w.withDefaults(s), World: w, buttons: make(chan struct{}, 1)}
 	m.faults = s.Faults
 	for _, d := range m.Disks {
 		d.attach(m)
 	}
-	w.Net.mark(0, m.Addresses())
+	w.Net.addUpCount(0, m.Addresses())
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.machines = append(w.machines, m)
 	return m
 }
 
-// RemoveMachine cuts the power of a machine and takes it and its addresses out of the world.
+// RemoveMachine cuts the machine's power and removes the machine and its addresses from the world.
 func (w *World) RemoveMachine(m *Machine) {
-	m.PowerCut()
+	m.CutPower()
 	w.mu.Lock()
 	w.machines = slices.DeleteFunc(w.machines, func(o *Machine) bool { return o == m })
 	w.mu.Unlock()
-	w.Net.forget(m.Addresses())
+	w.Net.removeAddrs(m.Addresses())
 }
 
-// Addresses of the machine on its network: IPv4 if any, and the ::1 and ::2 of its IPv6 net if any.
+// Addresses returns the machine's IPv4 address and the ::1 and ::2 addresses of its IPv6 network, where it has them.
 func (m *Machine) Addresses() []netip.Addr {
 	var all []netip.Addr
 	if m.IPv4.IsValid() {
@@ -203,57 +201,55 @@ func (m *Machine) Addresses() []netip.Addr {
 	return all
 }
 
-// On says whether the power is on.
-func (m *Machine) On() bool {
+func (m *Machine) IsOn() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.on
 }
 
-// System gives what runs now, nil during firmware and while off.
+// System returns the running system, or nil while the machine is off or in its firmware.
 func (m *Machine) System() System {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.system
 }
 
-// Boots counts the boots so far.
-func (m *Machine) Boots() int {
+func (m *Machine) BootCount() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.boots
 }
 
-// Arm makes the next boot enter the rescue system; nil disarms.
-func (m *Machine) Arm(r *Rescue) {
+// ArmRescue makes the next boot enter the rescue system; nil disarms it.
+func (m *Machine) ArmRescue(r *Rescue) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.rescue = r
 }
 
-// Armed gives the armed rescue boot, nil if none.
-func (m *Machine) Armed() *Rescue {
+// ArmedRescue returns the armed rescue boot, or nil.
+func (m *Machine) ArmedRescue() *Rescue {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.rescue
 }
 
-// Rescued gives the rescue boot that last came up, as it was given to Arm, and when its system started; nil if
-// none ever did. It is set just before the system runs.
-func (m *Machine) Rescued() (*Rescue, time.Time) {
+// LastRescue returns the last rescue boot that came up, as passed to ArmRescue, and its start time; nil if there was none. It is
+// set just before the system runs.
+func (m *Machine) LastRescue() (*Rescue, time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.rescued, m.rescuedAt
+	return m.lastRescue, m.lastRescueAt
 }
 
-// Fault changes the machine's faults.
-func (m *Machine) Fault(change func(*Faults)) {
+// SetFaults calls change to modify the machine's faults under its lock.
+func (m *Machine) SetFaults(change func(*Faults)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	change(&m.faults)
 }
 
-// TakeFault reports a countdown fault that fires now: it gives true and takes one off while *count(faults) is positive.
+// TakeFault reports whether a counted fault fires now, and decrements the counter if so.
 func (m *Machine) TakeFault(count func(*Faults) *int) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -265,8 +261,8 @@ func (m *Machine) TakeFault(count func(*Faults) *int) bool {
 	return true
 }
 
-// Faulty gives the machine's faults as they are now.
-func (m *Machine) Faulty() Faults {
+// CurrentFaults returns a copy of the machine's faults.
+func (m *Machine) CurrentFaults() Faults {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.faults
@@ -274,16 +270,16 @@ func (m *Machine) Faulty() Faults {
 
 // PowerOn starts the machine; nothing happens if it is on.
 func (m *Machine) PowerOn() {
-	m.power.Lock()
-	defer m.power.Unlock()
+	m.powerMu.Lock()
+	defer m.powerMu.Unlock()
 	m.powerOn()
 }
 
-// StartBooted starts a machine that is off without the time of its firmware, and returns when the boot is over.
+// StartBooted powers on a machine that is off, skips the firmware delay, and returns when the boot has finished.
 func (m *Machine) StartBooted() {
 	over := make(chan struct{})
 	m.mu.Lock()
-	m.instant = over
+	m.instantBoot = over
 	m.mu.Unlock()
 	m.PowerOn()
 	select {
@@ -300,24 +296,24 @@ func (m *Machine) powerOn() {
 	}
 	ctx, cut := context.WithCancel(m.World.ctx)
 	done := make(chan struct{})
-	if !m.World.start(func() { defer close(done); defer cut(); m.life(ctx) }) {
+	if !m.World.tryGo(func() { defer close(done); defer cut(); m.run(ctx) }) {
 		cut()
 		return
 	}
-	m.cut, m.done = cut, done
-	m.turned(true)
+	m.cancelRun, m.done = cut, done
+	m.setPowerState(true)
 }
 
-// PowerCut takes the power away and returns when the machine is dark.
-func (m *Machine) PowerCut() {
-	m.power.Lock()
-	defer m.power.Unlock()
-	m.powerCut()
+// CutPower turns the machine off at once and waits until its system has stopped.
+func (m *Machine) CutPower() {
+	m.powerMu.Lock()
+	defer m.powerMu.Unlock()
+	m.cutPower()
 }
 
-func (m *Machine) powerCut() {
+func (m *Machine) cutPower() {
 	m.mu.Lock()
-	cut, done := m.cut, m.done
+	cut, done := m.cancelRun, m.done
 	m.mu.Unlock()
 	if cut == nil {
 		return
@@ -327,27 +323,27 @@ func (m *Machine) powerCut() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.system = nil
-	m.turned(false)
+	m.setPowerState(false)
 }
 
-// Reset is the reset button: it does nothing on a machine that is off.
+// Reset presses the reset button. It does nothing if the machine is off.
 func (m *Machine) Reset() {
-	if !m.On() || m.TakeFault(func(f *Faults) *int { return &f.ResetIgnored }) {
+	if !m.IsOn() || m.TakeFault(func(f *Faults) *int { return &f.ResetIgnored }) {
 		return
 	}
-	m.power.Lock()
-	defer m.power.Unlock()
-	m.powerCut()
+	m.powerMu.Lock()
+	defer m.powerMu.Unlock()
+	m.cutPower()
 	m.powerOn()
 }
 
-// Button is a short press on the power button: power on when off, an ACPI event when on. Firmware ignores it.
-func (m *Machine) Button() {
-	if !m.On() {
+// PressPowerButton powers the machine on, or sends an ACPI event if it is already on. The firmware ignores the event.
+func (m *Machine) PressPowerButton() {
+	if !m.IsOn() {
 		m.PowerOn()
 		return
 	}
-	if m.System() == nil || m.Faulty().KeysIgnored {
+	if m.System() == nil || m.CurrentFaults().KeysIgnored {
 		return
 	}
 	select {
@@ -356,26 +352,26 @@ func (m *Machine) Button() {
 	}
 }
 
-// CtrlAltDel presses these keys; a system that is no Keyboard ignores them.
+// CtrlAltDel sends Ctrl-Alt-Del. Systems that do not implement CtrlAltDelHandler ignore it.
 func (m *Machine) CtrlAltDel() {
-	if m.Faulty().KeysIgnored {
+	if m.CurrentFaults().KeysIgnored {
 		return
 	}
-	if k, ok := m.System().(Keyboard); ok {
+	if k, ok := m.System().(CtrlAltDelHandler); ok {
 		k.CtrlAltDel()
 	}
 }
 
-// Buttons delivers the presses to the running system.
-func (m *Machine) Buttons() <-chan struct{} { return m.buttons }
+// PowerButton delivers power button presses to the running system.
+func (m *Machine) PowerButton() <-chan struct{} { return m.buttons }
 
-// life boots again and again until the system powers off or the power is cut.
-func (m *Machine) life(ctx context.Context) {
+// run boots and reboots the machine until the system powers off or the power is cut.
+func (m *Machine) run(ctx context.Context) {
 	halt := Reboot
 	for {
 		var sys System
 		if halt == Kexec {
-			sys = m.kexec()
+			sys = m.bootKexec()
 		} else {
 			sys = m.boot(ctx)
 		}
@@ -383,16 +379,16 @@ func (m *Machine) life(ctx context.Context) {
 		if sys != nil {
 			halt = sys.Run(ctx)
 		} else {
-			<-ctx.Done() // nothing boots: a screen nobody sees
+			<-ctx.Done() // nothing boots; hang until the power is cut
 		}
 		m.mu.Lock()
 		m.system = nil
 		if halt == PowerOff && ctx.Err() == nil {
-			m.turned(false)
+			m.setPowerState(false)
 		}
 		m.mu.Unlock()
 		if halt == Reboot && sys != nil && ctx.Err() == nil && m.TakeFault(func(f *Faults) *int { return &f.RebootHangs }) {
-			<-ctx.Done() // on, and dark
+			<-ctx.Done() // powered on but unresponsive
 		}
 		if ctx.Err() != nil || halt == PowerOff {
 			return
@@ -400,13 +396,13 @@ func (m *Machine) life(ctx context.Context) {
 	}
 }
 
-// boot is firmware: it takes its time, then picks what runs.
+// boot simulates the firmware: it waits for the boot time and then selects the system to run.
 func (m *Machine) boot(ctx context.Context) System {
 	m.mu.Lock()
 	armed, faults, wait := m.rescue, m.faults, m.BootTime
-	if m.instant != nil {
-		defer close(m.instant)
-		m.instant, wait = nil, 0
+	if m.instantBoot != nil {
+		defer close(m.instantBoot)
+		m.instantBoot, wait = nil, 0
 	}
 	m.mu.Unlock()
 	if armed != nil && faults.RescueBootTime > 0 {
@@ -418,20 +414,20 @@ func (m *Machine) boot(ctx context.Context) System {
 	}
 	m.mu.Lock()
 	armed, m.rescue = m.rescue, nil
-	m.next = nil
+	m.kexecBoot = nil
 
-	if armed != nil && time.Since(armed.At) > m.World.Real(time.Hour) {
-		armed = nil // lapsed
+	if armed != nil && time.Since(armed.ArmedAt) > m.World.RealDuration(time.Hour) {
+		armed = nil // expired
 	}
 	m.boots++
-	m.booted = time.Now()
+	m.bootedAt = time.Now()
 
 	select {
-	case <-m.buttons: // pressed on a system that is gone
+	case <-m.buttons: // drop a press meant for the previous system
 	default:
 	}
 	m.mu.Unlock()
-	sys := m.pick(armed)
+	sys := m.selectSystem(armed)
 	m.mu.Lock()
 	m.system = sys
 	m.mu.Unlock()
@@ -439,32 +435,32 @@ func (m *Machine) boot(ctx context.Context) System {
 	return sys
 }
 
-func (m *Machine) pick(armed *Rescue) System {
-	if armed != nil && m.TakeFault(func(f *Faults) *int { return &f.RescueOldSystem }) {
+func (m *Machine) selectSystem(armed *Rescue) System {
+	if armed != nil && m.TakeFault(func(f *Faults) *int { return &f.RescueBootSkipped }) {
 		armed = nil
 	}
 	switch {
-	case armed != nil && m.Faulty().RescueNeverComes:
+	case armed != nil && m.CurrentFaults().RescueBootHangs:
 		return nil
 	case armed != nil && m.World.BootRescue != nil:
 		m.mu.Lock()
-		m.rescued, m.rescuedAt = armed, m.booted
+		m.lastRescue, m.lastRescueAt = armed, m.bootedAt
 		m.mu.Unlock()
 		return m.World.BootRescue(m, *armed)
-	case m.Stick != nil && m.World.BootKernel != nil && !m.hasTalos():
-		return m.World.BootKernel(m, *m.Stick)
-	case m.World.BootDisk != nil && !m.Faulty().TalosNeverComes:
+	case m.LiveImage != nil && m.World.BootKernel != nil && !m.hasTalos():
+		return m.World.BootKernel(m, *m.LiveImage)
+	case m.World.BootDisk != nil && !m.CurrentFaults().TalosBootHangs:
 		return m.World.BootDisk(m)
 	}
 	return nil
 }
 
 func (m *Machine) hasTalos() bool {
-	_, _, err := FindBoot(m)
+	_, _, err := FindBootDisk(m)
 	return err == nil
 }
 
-// Disk finds a disk by its name of this boot (sda, nvme0n1).
+// Disk returns the disk with the given name in this boot (sda, nvme0n1), or nil.
 func (m *Machine) Disk(name string) *Disk {
 	i := slices.IndexFunc(m.Disks, func(d *Disk) bool { return d.Name == name })
 	if i < 0 {

@@ -10,17 +10,17 @@ import (
 	"slices"
 )
 
-// META is Talos' key-value store of 1 MiB, in the format of github.com/siderolabs/go-adv v1.0.0 adv/talos: a block
-// of 256 KiB written twice, all big-endian.
+// META is Talos' 1 MiB key-value store, in the format of github.com/siderolabs/go-adv v1.0.0 adv/talos: two copies of a
+// big-endian 256 KiB block.
 //
-//	0      magic 0x5a4b3c2d
-//	4      tag u32, size u32, value; again and again; tag 0 ends
-//	-36    sha256 of the block with these 32 bytes zero
-//	-4     magic 0xa5b4c3d2
+//	  0  magic 0x5a4b3c2d
+//	  4  tag u32, size u32, value; repeated until tag 0
+//	-36  sha256 of the block with these 32 bytes zeroed
+//	 -4  magic 0xa5b4c3d2
 const (
-	metaBlock  = 256 << 10
-	metaMagic1 = 0x5a4b3c2d
-	metaMagic2 = 0xa5b4c3d2
+	metaBlockSize = 256 << 10
+	metaMagic1    = 0x5a4b3c2d
+	metaMagic2    = 0xa5b4c3d2
 )
 
 // META keys (talos pkg/machinery/meta/constants.go).
@@ -35,16 +35,16 @@ const (
 	MetaDiskImageBootloader uint8 = 0x11
 )
 
-// ErrNoMeta says that a META partition holds no valid block.
+// ErrNoMeta means that a META partition has no valid block.
 var ErrNoMeta = errors.New("META: no valid block")
 
-// EncodeMeta gives both copies.
+// EncodeMeta returns both copies of the META block.
 func EncodeMeta(values map[uint8]string) ([]byte, error) {
-	buf := make([]byte, metaBlock)
+	buf := make([]byte, metaBlockSize)
 	be := binary.BigEndian
 	be.PutUint32(buf, metaMagic1)
-	be.PutUint32(buf[metaBlock-4:], metaMagic2)
-	data := buf[4 : metaBlock-36]
+	be.PutUint32(buf[metaBlockSize-4:], metaMagic2)
+	data := buf[4 : metaBlockSize-36]
 	for _, tag := range slices.Sorted(maps.Keys(values)) {
 		value := values[tag]
 		if len(value)+8 > len(data) {
@@ -56,33 +56,33 @@ func EncodeMeta(values map[uint8]string) ([]byte, error) {
 		data = data[8+len(value):]
 	}
 	sum := sha256.Sum256(buf)
-	copy(buf[metaBlock-36:], sum[:])
+	copy(buf[metaBlockSize-36:], sum[:])
 	return append(buf, buf...), nil
 }
 
 // DecodeMeta reads the first valid copy.
 func DecodeMeta(b []byte) (map[uint8]string, error) {
-	for len(b) >= metaBlock {
-		if values := decodeMetaBlock(b[:metaBlock]); values != nil {
+	for len(b) >= metaBlockSize {
+		if values := decodeMetaBlock(b[:metaBlockSize]); values != nil {
 			return values, nil
 		}
-		b = b[metaBlock:]
+		b = b[metaBlockSize:]
 	}
 	return nil, ErrNoMeta
 }
 
 func decodeMetaBlock(b []byte) map[uint8]string {
 	be := binary.BigEndian
-	if be.Uint32(b) != metaMagic1 || be.Uint32(b[metaBlock-4:]) != metaMagic2 {
+	if be.Uint32(b) != metaMagic1 || be.Uint32(b[metaBlockSize-4:]) != metaMagic2 {
 		return nil
 	}
 	plain := bytes.Clone(b)
-	clear(plain[metaBlock-36 : metaBlock-4])
-	if sum := sha256.Sum256(plain); !bytes.Equal(sum[:], b[metaBlock-36:metaBlock-4]) {
+	clear(plain[metaBlockSize-36 : metaBlockSize-4])
+	if sum := sha256.Sum256(plain); !bytes.Equal(sum[:], b[metaBlockSize-36:metaBlockSize-4]) {
 		return nil
 	}
 	values := map[uint8]string{}
-	for data := b[4 : metaBlock-36]; len(data) >= 8; {
+	for data := b[4 : metaBlockSize-36]; len(data) >= 8; {
 		tag, size := be.Uint32(data), be.Uint32(data[4:])
 		if tag == 0 {
 			break
@@ -96,13 +96,12 @@ func decodeMetaBlock(b []byte) map[uint8]string {
 	return values
 }
 
-// ReadMeta reads the META partition of a disk.
 func ReadMeta(d *Disk) (map[uint8]string, error) {
-	p, err := partition(d, "META")
+	p, err := findPartition(d, "META")
 	if err != nil {
 		return nil, err
 	}
-	buf := make([]byte, min(2*metaBlock, p.Size))
+	buf := make([]byte, min(2*metaBlockSize, p.Size))
 	if _, err := d.ReadAt(buf, p.Start); err != nil {
 		return nil, err
 	}
@@ -111,7 +110,7 @@ func ReadMeta(d *Disk) (map[uint8]string, error) {
 
 // WriteMeta replaces all values of the META partition of a disk.
 func WriteMeta(d *Disk, values map[uint8]string) error {
-	p, err := partition(d, "META")
+	p, err := findPartition(d, "META")
 	if err != nil {
 		return err
 	}
@@ -123,8 +122,7 @@ func WriteMeta(d *Disk, values map[uint8]string) error {
 	return err
 }
 
-// partition finds a partition of a disk by its label.
-func partition(d *Disk, label string) (*Partition, error) {
+func findPartition(d *Disk, label string) (*Partition, error) {
 	g, err := ReadGPT(d, d.SizeBytes)
 	if err != nil {
 		return nil, err

@@ -10,42 +10,42 @@ import (
 	"syscall"
 )
 
-// Network joins everything in the world without sockets. Addresses are "203.0.113.10:22" for machines and
-// "robot.sim:80" for services. An address nobody listens on refuses when its machine has power and times out
-// (with the dialer's context) when it has not.
+// Network connects everything in the world without sockets. Addresses look like "203.0.113.10:22" for machines and
+// "robot.sim:80" for services. A dial to a closed port is refused if the machine is up; otherwise it blocks until the dialer's
+// context ends.
 type Network struct {
 	expose, unprivileged bool
 
 	mu        sync.Mutex
 	listeners map[string]*listener
-	alive     map[netip.Addr]int // addresses of machines whose system has its network up
+	upCount   map[netip.Addr]int // machine addresses; positive while the system's network is up
 	filters   map[netip.Addr]Filter
-	real      map[string]string // exposed: name -> real address
+	realAddrs map[string]string // exposed listeners: simulated address -> real address
 }
 
 func newNetwork(expose, unprivileged bool) *Network {
 	return &Network{
 		expose: expose, unprivileged: unprivileged,
-		listeners: map[string]*listener{}, alive: map[netip.Addr]int{}, filters: map[netip.Addr]Filter{}, real: map[string]string{},
+		listeners: map[string]*listener{}, upCount: map[netip.Addr]int{}, filters: map[netip.Addr]Filter{}, realAddrs: map[string]string{},
 	}
 }
 
-// Up marks addresses as answering: a closed port refuses instead of timing out. Down undoes it.
-func (n *Network) Up(addrs ...netip.Addr)   { n.mark(1, addrs) }
-func (n *Network) Down(addrs ...netip.Addr) { n.mark(-1, addrs) }
+// SetUp marks addresses as reachable, so that a closed port refuses instead of timing out. SetDown undoes it.
+func (n *Network) SetUp(addrs ...netip.Addr)   { n.addUpCount(1, addrs) }
+func (n *Network) SetDown(addrs ...netip.Addr) { n.addUpCount(-1, addrs) }
 
-func (n *Network) mark(by int, addrs []netip.Addr) {
+func (n *Network) addUpCount(delta int, addrs []netip.Addr) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, a := range addrs {
-		n.alive[a] += by
+		n.upCount[a] += delta
 	}
 }
 
-// Filter reports whether a machine answers the first packet of a connection. If it does not, the dial times out. Connections that exist go on.
+// Filter reports whether a machine accepts a new connection. If it does not, the dial times out. Established connections are not affected.
 type Filter func(from netip.Addr, to netip.AddrPort) bool
 
-// SetFilter puts a filter before addresses; nil takes it away.
+// SetFilter installs a filter for the addresses; nil removes it.
 func (n *Network) SetFilter(f Filter, addrs ...netip.Addr) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -54,8 +54,8 @@ func (n *Network) SetFilter(f Filter, addrs ...netip.Addr) {
 	}
 }
 
-// drops reports whether a filter keeps a new connection from addr.
-func (n *Network) drops(from netip.Addr, addr string) bool {
+// isFiltered reports whether a filter drops a new connection to addr.
+func (n *Network) isFiltered(from netip.Addr, addr string) bool {
 	to, err := netip.ParseAddrPort(addr)
 	if err != nil {
 		return false
@@ -66,18 +66,17 @@ func (n *Network) drops(from netip.Addr, addr string) bool {
 	return passes != nil && !passes(from, to)
 }
 
-// forget takes addresses out of the world.
-func (n *Network) forget(addrs []netip.Addr) {
+func (n *Network) removeAddrs(addrs []netip.Addr) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, a := range addrs {
-		delete(n.alive, a)
+		delete(n.upCount, a)
 		delete(n.filters, a)
 	}
 }
 
-// Listen opens an address. Exposed worlds also open a real socket: at the address itself if it is a loopback
-// address, else (a service's name) at a free port of 127.0.0.1, which RealAddr tells.
+// Listen listens on a simulated address. An exposed world also opens a real socket: on the address itself if it is a loopback
+// address, or on a free port of 127.0.0.1 for a service name (see RealAddr).
 func (n *Network) Listen(addr string) (net.Listener, error) {
 	l := &listener{net: n, addr: addr, conns: make(chan net.Conn), done: make(chan struct{})}
 	n.mu.Lock()
@@ -88,7 +87,7 @@ func (n *Network) Listen(addr string) (net.Listener, error) {
 	n.listeners[addr] = l
 	n.mu.Unlock()
 	if n.expose {
-		if err := l.openReal(); err != nil {
+		if err := l.openRealSocket(); err != nil {
 			l.Close()
 			return nil, err
 		}
@@ -96,25 +95,25 @@ func (n *Network) Listen(addr string) (net.Listener, error) {
 	return l, nil
 }
 
-// RealAddr gives the real address of an exposed listener, "" if there is none.
+// RealAddr returns the real address of an exposed listener, or "".
 func (n *Network) RealAddr(addr string) string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.real[addr]
+	return n.realAddrs[addr]
 }
 
-// Dialer dials from a source address, which the other side sees. An invalid source is somebody outside.
+// Dialer returns a dial function with the given source address. An invalid address means a client outside the world.
 func (n *Network) Dialer(from netip.Addr) func(ctx context.Context, network, addr string) (net.Conn, error) {
 	return func(ctx context.Context, _, addr string) (net.Conn, error) { return n.dial(ctx, from, addr) }
 }
 
-// DialContext dials from outside.
+// DialContext dials as a client outside the world.
 func (n *Network) DialContext(ctx context.Context, _, addr string) (net.Conn, error) {
 	return n.dial(ctx, netip.Addr{}, addr)
 }
 
-// Knows says whether addr belongs to this world: a service listens on it, or it is a machine's address.
-func (n *Network) Knows(addr string) bool {
+// Contains reports whether addr belongs to this world, as the address of a service or of a machine.
+func (n *Network) Contains(addr string) bool {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
 		return false
@@ -125,25 +124,25 @@ func (n *Network) Knows(addr string) bool {
 		return true
 	}
 	ip, err := netip.ParseAddr(host)
-	_, known := n.alive[ip]
+	_, known := n.upCount[ip]
 	return err == nil && known
 }
 
 func (n *Network) dial(ctx context.Context, from netip.Addr, addr string) (net.Conn, error) {
 	n.mu.Lock()
-	l, up := n.listeners[addr], n.up(addr)
+	l, up := n.listeners[addr], n.isUp(addr)
 	n.mu.Unlock()
 	if !from.IsValid() {
-		from = outsider(addr)
+		from = externalSourceAddr(addr)
 	}
-	if l == nil && !up || n.drops(from, addr) {
+	if l == nil && !up || n.isFiltered(from, addr) {
 		<-ctx.Done()
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Addr: simAddr(addr), Err: fmt.Errorf("i/o timeout: %w", context.Cause(ctx))}
 	}
 	if l == nil {
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Addr: simAddr(addr), Err: syscall.ECONNREFUSED}
 	}
-	here, there := pipe(net.TCPAddrFromAddrPort(netip.AddrPortFrom(from, 40000)), tcpAddr(addr))
+	here, there := newPipe(net.TCPAddrFromAddrPort(netip.AddrPortFrom(from, 40000)), tcpAddr(addr))
 	select {
 	case l.conns <- there:
 		return here, nil
@@ -154,14 +153,14 @@ func (n *Network) dial(ctx context.Context, from netip.Addr, addr string) (net.C
 	}
 }
 
-// up says whether a closed port of addr refuses at once. Names of services always do.
-func (n *Network) up(addr string) bool {
+// isUp reports whether a closed port on addr refuses at once, which is always true for service names.
+func (n *Network) isUp(addr string) bool {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
 		return true
 	}
 	ip, err := netip.ParseAddr(host)
-	return err != nil || n.alive[ip] > 0
+	return err != nil || n.upCount[ip] > 0
 }
 
 func (n *Network) close() {
@@ -211,12 +210,12 @@ func (l *listener) Close() error {
 
 func (l *listener) Addr() net.Addr { return tcpAddr(l.addr) }
 
-// openReal opens a socket whose connections arrive at the same Accept.
-func (l *listener) openReal() error {
+// openRealSocket opens a host socket and forwards its connections to Accept.
+func (l *listener) openRealSocket() error {
 	at := "127.0.0.1:0"
 	if ap, err := netip.ParseAddrPort(l.addr); err == nil {
 		if !ap.Addr().IsLoopback() || ap.Addr().Is6() {
-			return nil // only IPv4 loopback addresses can be had without configuring the host
+			return nil // only IPv4 loopback addresses can be bound without configuring the host
 		}
 		if ap.Port() == 22 && l.net.unprivileged {
 			ap = netip.AddrPortFrom(ap.Addr(), 2222)
@@ -230,7 +229,7 @@ func (l *listener) openReal() error {
 	}
 	l.sock = sock
 	l.net.mu.Lock()
-	l.net.real[l.addr] = sock.Addr().String()
+	l.net.realAddrs[l.addr] = sock.Addr().String()
 	l.net.mu.Unlock()
 
 	go func() {
@@ -239,7 +238,7 @@ func (l *listener) openReal() error {
 			if err != nil {
 				return
 			}
-			if l.net.drops(outsider(l.addr), l.addr) { // the host's kernel has answered already
+			if l.net.isFiltered(externalSourceAddr(l.addr), l.addr) { // the host's kernel has already accepted it
 				c.Close()
 				continue
 			}
@@ -260,7 +259,7 @@ type simAddr string
 func (simAddr) Network() string  { return "tcp" }
 func (a simAddr) String() string { return string(a) }
 
-// tcpAddr is a *net.TCPAddr where addr is numeric, so that code which looks at addresses works.
+// tcpAddr returns a *net.TCPAddr if addr is numeric, so that code that inspects addresses works.
 func tcpAddr(addr string) net.Addr {
 	if ap, err := netip.ParseAddrPort(addr); err == nil {
 		return net.TCPAddrFromAddrPort(ap)
@@ -268,8 +267,8 @@ func tcpAddr(addr string) net.Addr {
 	return simAddr(addr)
 }
 
-// outsider is the address from which the manager, and everybody else outside the world, comes to addr.
-func outsider(addr string) netip.Addr {
+// externalSourceAddr returns the source address for connections to addr from outside the world, such as the manager's.
+func externalSourceAddr(addr string) netip.Addr {
 	to, _ := netip.ParseAddrPort(addr)
 	switch {
 	case to.Addr().Is6():

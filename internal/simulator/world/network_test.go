@@ -12,17 +12,17 @@ import (
 	"time"
 )
 
-// silent is what a dial gets where nobody answers.
-var silent = context.DeadlineExceeded
+// errDialTimeout is the result of dialing an unreachable address.
+var errDialTimeout = context.DeadlineExceeded
 
-// knock dials and wants that outcome. It waits long, except for silence.
-func knock(t *testing.T, n *Network, reason, addr string, want error) {
+// checkDial dials addr and checks the error. It uses a short timeout only if a timeout is expected.
+func checkDial(t *testing.T, n *Network, reason, addr string, want error) {
 	t.Helper()
-	patience := 10 * time.Second
-	if want == silent {
-		patience = 30 * time.Millisecond
+	timeout := 10 * time.Second
+	if want == errDialTimeout {
+		timeout = 30 * time.Millisecond
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	c, err := n.DialContext(ctx, "tcp", addr)
 	if err == nil {
@@ -33,8 +33,8 @@ func knock(t *testing.T, n *Network, reason, addr string, want error) {
 	}
 }
 
-// answer accepts until the listener is closed.
-func answer(t *testing.T, n *Network, addr string) net.Listener {
+// serveRemoteAddr listens on addr and sends each client its own address.
+func serveRemoteAddr(t *testing.T, n *Network, addr string) net.Listener {
 	t.Helper()
 	l, err := n.Listen(addr)
 	if err != nil {
@@ -59,9 +59,9 @@ func TestNetworkAnswersRefusesOrKeepsSilent(t *testing.T) {
 		w := New(Options{})
 		defer w.Close()
 		up, down := netip.MustParseAddr("203.0.113.10"), netip.MustParseAddr("203.0.113.11")
-		w.Net.Up(up)
-		answer(t, w.Net, "203.0.113.10:22")
-		answer(t, w.Net, "robot.sim:80")
+		w.Net.SetUp(up)
+		serveRemoteAddr(t, w.Net, "203.0.113.10:22")
+		serveRemoteAddr(t, w.Net, "robot.sim:80")
 		for _, tc := range []struct {
 			reason, addr string
 			want         error
@@ -70,13 +70,13 @@ func TestNetworkAnswersRefusesOrKeepsSilent(t *testing.T) {
 			{"a service", "robot.sim:80", nil},
 			{"another port of a machine that is up", "203.0.113.10:6443", syscall.ECONNREFUSED},
 			{"a service that does not run", "cloud.sim:80", syscall.ECONNREFUSED},
-			{"a machine that is down", net.JoinHostPort(down.String(), "22"), silent},
-			{"nobody's address", "198.51.100.1:22", silent},
+			{"a machine that is down", net.JoinHostPort(down.String(), "22"), errDialTimeout},
+			{"nobody's address", "198.51.100.1:22", errDialTimeout},
 		} {
-			knock(t, w.Net, tc.reason, tc.addr, tc.want)
+			checkDial(t, w.Net, tc.reason, tc.addr, tc.want)
 		}
-		w.Net.Down(up)
-		knock(t, w.Net, "after it went down", "203.0.113.10:6443", silent)
+		w.Net.SetDown(up)
+		checkDial(t, w.Net, "after it went down", "203.0.113.10:6443", errDialTimeout)
 	})
 }
 
@@ -84,14 +84,14 @@ func TestNetworkAddressIsOfOneListener(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := New(Options{})
 		defer w.Close()
-		l := answer(t, w.Net, "robot.sim:80")
+		l := serveRemoteAddr(t, w.Net, "robot.sim:80")
 		if _, err := w.Net.Listen("robot.sim:80"); !errors.Is(err, syscall.EADDRINUSE) {
 			t.Errorf("a second listener: %v", err)
 		}
 		l.Close()
-		knock(t, w.Net, "after it closed", "robot.sim:80", syscall.ECONNREFUSED)
-		answer(t, w.Net, "robot.sim:80")
-		knock(t, w.Net, "the next listener", "robot.sim:80", nil)
+		checkDial(t, w.Net, "after it closed", "robot.sim:80", syscall.ECONNREFUSED)
+		serveRemoteAddr(t, w.Net, "robot.sim:80")
+		checkDial(t, w.Net, "the next listener", "robot.sim:80", nil)
 	})
 }
 
@@ -99,7 +99,7 @@ func TestNetworkShowsWhereACallComesFrom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := New(Options{})
 		defer w.Close()
-		answer(t, w.Net, "manager.sim:80")
+		serveRemoteAddr(t, w.Net, "manager.sim:80")
 		for from, want := range map[netip.Addr]string{{}: "192.0.2.1", netip.MustParseAddr("203.0.113.10"): "203.0.113.10"} {
 			c, err := w.Net.Dialer(from)(t.Context(), "tcp", "manager.sim:80")
 			if err != nil {
@@ -122,13 +122,13 @@ func TestNetworkKnowsMachinesBeforeTheyAreUp(t *testing.T) {
 			"203.0.113.10:22": true, "[2001:db8:1::1]:22": true, "[2001:db8:1::2]:50000": true,
 			"203.0.113.11:22": false, "example.org:80": false, "any.sim:80": true, "nonsense": false,
 		} {
-			if got := w.Net.Knows(addr); got != want {
+			if got := w.Net.Contains(addr); got != want {
 				t.Errorf("%s: %v", addr, got)
 			}
 		}
-		knock(t, w.Net, "a machine without power", "203.0.113.10:22", silent)
+		checkDial(t, w.Net, "a machine without power", "203.0.113.10:22", errDialTimeout)
 		w.RemoveMachine(m)
-		if w.Net.Knows("203.0.113.10:22") || len(w.Machines()) != 0 {
+		if w.Net.Contains("203.0.113.10:22") || len(w.Machines()) != 0 {
 			t.Error("still there after RemoveMachine")
 		}
 	})
@@ -137,7 +137,7 @@ func TestNetworkKnowsMachinesBeforeTheyAreUp(t *testing.T) {
 func TestNetworkExposesRealSockets(t *testing.T) {
 	w := New(Options{Expose: true, Unprivileged: true})
 	defer w.Close()
-	answer(t, w.Net, "robot.sim:80")
+	serveRemoteAddr(t, w.Net, "robot.sim:80")
 	real := w.Net.RealAddr("robot.sim:80")
 	c, err := net.Dial("tcp", real)
 	if err != nil {
@@ -147,14 +147,14 @@ func TestNetworkExposesRealSockets(t *testing.T) {
 	if seen, err := io.ReadAll(c); err != nil || len(seen) == 0 {
 		t.Errorf("read %q, %v", seen, err)
 	}
-	knock(t, w.Net, "inside", "robot.sim:80", nil)
+	checkDial(t, w.Net, "inside", "robot.sim:80", nil)
 }
 
 func TestNetworkClosesWithTheWorld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := New(Options{})
-		answer(t, w.Net, "robot.sim:80")
+		serveRemoteAddr(t, w.Net, "robot.sim:80")
 		w.Close()
-		knock(t, w.Net, "after Close", "robot.sim:80", syscall.ECONNREFUSED)
+		checkDial(t, w.Net, "after Close", "robot.sim:80", syscall.ECONNREFUSED)
 	})
 }

@@ -8,15 +8,15 @@ import (
 	"time"
 )
 
-// window is how much one direction of a pipe holds before a writer waits. SSH peers both write before they
-// read, which a pipe without a buffer does not survive.
-const window = 256 << 10
+// pipeBufferSize is how many bytes one direction of a pipe holds before a writer blocks. Both SSH peers write before they read,
+// which would deadlock an unbuffered pipe.
+const pipeBufferSize = 256 << 10
 
-// keptRoom is how much memory a direction keeps for what comes next: most of what is said is short.
-const keptRoom = 16 << 10
+// maxReusedBuffer is the largest buffer that a stream keeps for reuse. Most messages are short.
+const maxReusedBuffer = 16 << 10
 
-// pipe returns two ends of a buffered, full-duplex connection.
-func pipe(a, b net.Addr) (net.Conn, net.Conn) {
+// newPipe returns two ends of a buffered, full-duplex connection.
+func newPipe(a, b net.Addr) (net.Conn, net.Conn) {
 	up, down := newStream(), newStream()
 	return &conn{r: down, w: up, local: a, remote: b}, &conn{r: up, w: down, local: b, remote: a}
 }
@@ -34,21 +34,21 @@ func (c *conn) LocalAddr() net.Addr         { return c.local }
 func (c *conn) RemoteAddr() net.Addr        { return c.remote }
 
 func (c *conn) SetDeadline(t time.Time) error {
-	c.r.reading.set(c.r, t)
-	c.w.writing.set(c.w, t)
+	c.r.readDeadline.set(c.r, t)
+	c.w.writeDeadline.set(c.w, t)
 	return nil
 }
-func (c *conn) SetReadDeadline(t time.Time) error  { c.r.reading.set(c.r, t); return nil }
-func (c *conn) SetWriteDeadline(t time.Time) error { c.w.writing.set(c.w, t); return nil }
+func (c *conn) SetReadDeadline(t time.Time) error  { c.r.readDeadline.set(c.r, t); return nil }
+func (c *conn) SetWriteDeadline(t time.Time) error { c.w.writeDeadline.set(c.w, t); return nil }
 
 // stream is one direction of a pipe.
 type stream struct {
-	mu               sync.Mutex
-	changed          *sync.Cond
-	buf              []byte // what is on its way
-	room             []byte // empty: buf begins there again once all was read
-	closed           bool
-	reading, writing deadline
+	mu                          sync.Mutex
+	changed                     *sync.Cond
+	buf                         []byte // unread data
+	spare                       []byte // empty slice that buf is reset to once drained
+	closed                      bool
+	readDeadline, writeDeadline deadline
 }
 
 func newStream() *stream {
@@ -64,7 +64,7 @@ func (s *stream) read(p []byte) (int, error) {
 		switch {
 		case s.closed:
 			return 0, io.EOF
-		case s.reading.passed():
+		case s.readDeadline.hasPassed():
 			return 0, os.ErrDeadlineExceeded
 		case len(p) == 0:
 			return 0, nil
@@ -74,7 +74,7 @@ func (s *stream) read(p []byte) (int, error) {
 	n := copy(p, s.buf)
 	s.buf = s.buf[n:]
 	if len(s.buf) == 0 {
-		s.buf = s.room
+		s.buf = s.spare
 	}
 	s.changed.Broadcast()
 	return n, nil
@@ -88,17 +88,17 @@ func (s *stream) write(p []byte) (int, error) {
 		switch {
 		case s.closed:
 			return written, io.ErrClosedPipe
-		case s.writing.passed():
+		case s.writeDeadline.hasPassed():
 			return written, os.ErrDeadlineExceeded
-		case len(s.buf) >= window:
+		case len(s.buf) >= pipeBufferSize:
 			s.changed.Wait()
 			continue
 		}
-		n := min(len(p), window-len(s.buf))
+		n := min(len(p), pipeBufferSize-len(s.buf))
 		had := cap(s.buf)
 		s.buf = append(s.buf, p[:n]...)
-		if cap(s.buf) > had && cap(s.buf) <= keptRoom {
-			s.room = s.buf[:0]
+		if cap(s.buf) > had && cap(s.buf) <= maxReusedBuffer {
+			s.spare = s.buf[:0]
 		}
 		p, written = p[n:], written+n
 		s.changed.Broadcast()
@@ -110,23 +110,23 @@ func (s *stream) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.closed = true
-	s.reading.stop()
-	s.writing.stop()
+	s.readDeadline.stop()
+	s.writeDeadline.stop()
 	s.changed.Broadcast()
 }
 
-// deadline of one direction; guarded by its stream's mutex.
+// deadline is a read or write deadline. Its stream's mutex guards it.
 type deadline struct {
 	at    time.Time
-	alarm *time.Timer
+	timer *time.Timer
 }
 
-func (d *deadline) passed() bool { return !d.at.IsZero() && !time.Now().Before(d.at) }
+func (d *deadline) hasPassed() bool { return !d.at.IsZero() && !time.Now().Before(d.at) }
 
 func (d *deadline) stop() {
-	if d.alarm != nil {
-		d.alarm.Stop()
-		d.alarm = nil
+	if d.timer != nil {
+		d.timer.Stop()
+		d.timer = nil
 	}
 }
 
@@ -136,7 +136,7 @@ func (d *deadline) set(s *stream, t time.Time) {
 	d.stop()
 	d.at = t
 	if left := time.Until(t); left > 0 && !s.closed {
-		d.alarm = time.AfterFunc(left, func() {
+		d.timer = time.AfterFunc(left, func() {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			s.changed.Broadcast()

@@ -13,33 +13,33 @@ import (
 	"golang.org/x/net/nettest"
 )
 
-// ends of a connection, closed at the end of the test.
-func ends(t *testing.T) (here, there net.Conn) {
+// newTestPipe returns both ends of a pipe and closes them when the test ends.
+func newTestPipe(t *testing.T) (here, there net.Conn) {
 	t.Helper()
-	here, there = pipe(simAddr("here"), simAddr("there"))
+	here, there = newPipe(simAddr("here"), simAddr("there"))
 	t.Cleanup(func() { here.Close(); there.Close() })
 	return here, there
 }
 
 func TestPipeIsAConnection(t *testing.T) {
 	nettest.TestConn(t, func() (c1, c2 net.Conn, stop func(), err error) {
-		c1, c2 = pipe(simAddr("here"), simAddr("there"))
+		c1, c2 = newPipe(simAddr("here"), simAddr("there"))
 		return c1, c2, func() { c1.Close(); c2.Close() }, nil
 	})
 }
 
 func TestPipeWriterWaitsForItsReader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		here, there := ends(t)
+		here, there := newTestPipe(t)
 		here.SetWriteDeadline(time.Now().Add(20 * time.Millisecond))
-		sent, err := here.Write(make([]byte, window+1))
-		if sent != window || !errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Fatalf("%d bytes, %v; want a full window of %d, then the deadline", sent, err, window)
+		sent, err := here.Write(make([]byte, pipeBufferSize+1))
+		if sent != pipeBufferSize || !errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Fatalf("%d bytes, %v; want a full window of %d, then the deadline", sent, err, pipeBufferSize)
 		}
 		here.SetWriteDeadline(time.Time{})
 		rest := make(chan error, 1)
 		go func() { _, err := here.Write([]byte("more")); rest <- err }()
-		if _, err := io.ReadFull(there, make([]byte, window)); err != nil {
+		if _, err := io.ReadFull(there, make([]byte, pipeBufferSize)); err != nil {
 			t.Fatal(err)
 		}
 		if err := <-rest; err != nil {
@@ -50,7 +50,7 @@ func TestPipeWriterWaitsForItsReader(t *testing.T) {
 
 func TestPipeBothEndsMayWriteFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		here, there := ends(t)
+		here, there := newTestPipe(t)
 		for _, c := range []net.Conn{here, there} { // as SSH does with its banners
 			if _, err := c.Write([]byte("SSH-2.0-x\r\n")); err != nil {
 				t.Fatal(err)
@@ -66,7 +66,7 @@ func TestPipeBothEndsMayWriteFirst(t *testing.T) {
 
 func TestPipeHalfCloseKeepsTheOtherDirection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		here, there := ends(t)
+		here, there := newTestPipe(t)
 		here.Write([]byte("question"))
 		here.(interface{ CloseWrite() error }).CloseWrite()
 		if got, err := io.ReadAll(there); string(got) != "question" || err != nil {
@@ -86,10 +86,10 @@ func TestPipeEndsWhatWaitsWhenItCloses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for reason, waiter := range map[string]func(c net.Conn) error{
 			"a reader": func(c net.Conn) error { _, err := c.Read(make([]byte, 1)); return err },
-			"a writer": func(c net.Conn) error { _, err := c.Write(make([]byte, 2*window)); return err },
+			"a writer": func(c net.Conn) error { _, err := c.Write(make([]byte, 2*pipeBufferSize)); return err },
 		} {
 			for who, closes := range map[string]int{"itself": 0, "the other side": 1} {
-				here, there := ends(t)
+				here, there := newTestPipe(t)
 				ended := make(chan error, 1)
 				go func() { ended <- waiter(here) }()
 				[]net.Conn{here, there}[closes].Close()
@@ -108,8 +108,8 @@ func TestPipeEndsWhatWaitsWhenItCloses(t *testing.T) {
 
 func TestPipeCarriesMuchInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		here, there := ends(t)
-		want := bytes.Repeat([]byte("0123456789abcdef!"), 300_000) // 5 MB, not a multiple of the window
+		here, there := newTestPipe(t)
+		want := bytes.Repeat([]byte("0123456789abcdef!"), 300_000) // 5 MB, not a multiple of the buffer size
 		go func() { here.Write(want); here.Close() }()
 		if got, err := io.ReadAll(there); err != nil || !bytes.Equal(got, want) {
 			t.Errorf("%d bytes of %d, %v", len(got), len(want), err)

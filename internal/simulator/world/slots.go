@@ -10,29 +10,29 @@ import (
 	"strings"
 )
 
-// A disk has room for two systems, and a default. GRUB has them in the folders A and B of BOOT, and the default in grub.cfg. For
-// systemd-boot they are unified kernel images on EFI, and the default is a variable of the firmware. An upgrade writes beside the default
-// and makes what it wrote the new one. It knows nothing of the system that runs: a second upgrade before a reboot writes over that.
-// Source: talos internal/app/machined/pkg/runtime/v1alpha1/bootloader/{grub,sdboot}.
+// A disk holds up to two systems, one of them the default. GRUB keeps them in the folders A and B of BOOT and names the default
+// in grub.cfg. systemd-boot keeps them as unified kernel images on EFI, and a firmware variable names the default. An upgrade
+// writes the other slot and makes it the default. It ignores which system is running, so a second upgrade before a reboot
+// overwrites the running one. Source: talos internal/app/machined/pkg/runtime/v1alpha1/bootloader/{grub,sdboot}.
 
-// UpgradeImage installs another system beside the one that boots by default, which it names, and has the new one boot from now on. META,
-// STATE, EPHEMERAL and the loader stay. Where GRUB boots, cmdline takes the place of the image's own unless it is "".
+// UpgradeImage installs a second system, makes it the default, and returns the entry of the previous default. META, STATE,
+// EPHEMERAL and the loader are unchanged. With GRUB, a non-empty cmdline replaces the image's own.
 func UpgradeImage(d *Disk, s ImageSpec, cmdline string) (previous string, err error) {
 	if cmdline == "" {
 		cmdline = s.Cmdline()
 	}
-	err = d.changeSystem(func(boot *Volume) error {
-		menu := readGrubMenu(boot.Files[grubFile])
-		previous = menu.flip()
-		menu.entries[menu.chosen] = grubEntry{version: s.Version, cmdline: grubQuote(cmdline)}
-		boot.Files[menu.chosen+"/vmlinuz"] = s.Kernel()
-		boot.Files[menu.chosen+"/initramfs.xz"] = s.Initramfs()
+	err = d.updateBootVolume(func(boot *Volume) error {
+		menu := parseGrubMenu(boot.Files[grubFile])
+		previous = menu.flipDefault()
+		menu.entries[menu.defaultLabel] = grubEntry{version: s.Version, cmdline: grubQuote(cmdline)}
+		boot.Files[menu.defaultLabel+"/vmlinuz"] = s.Kernel()
+		boot.Files[menu.defaultLabel+"/initramfs.xz"] = s.Initramfs()
 		boot.Files[grubFile] = menu.encode()
 		return nil
 	}, func(efi *Volume) error {
-		names := ukis(efi)
-		previous = chosenUKI(names, d.loaderDefault())
-		next := nextUKI(s.Version, names)
+		names := listUKIs(efi)
+		previous = selectUKI(names, d.loaderDefault())
+		next := nextUKIName(s.Version, names)
 		for _, name := range names {
 			if name != previous {
 				delete(efi.Files, path.Join(ukiDir, name))
@@ -45,19 +45,19 @@ func UpgradeImage(d *Disk, s ImageSpec, cmdline string) (previous string, err er
 	return previous, err
 }
 
-// RevertImage has the other system of a disk boot from now on.
+// RevertImage makes the disk's other system the default.
 func RevertImage(d *Disk) error {
-	return d.changeSystem(func(boot *Volume) error {
-		menu := readGrubMenu(boot.Files[grubFile])
-		menu.flip()
-		if _, ok := menu.entries[menu.chosen]; !ok {
+	return d.updateBootVolume(func(boot *Volume) error {
+		menu := parseGrubMenu(boot.Files[grubFile])
+		menu.flipDefault()
+		if _, ok := menu.entries[menu.defaultLabel]; !ok {
 			return errors.New(`cannot rollback to "", label does not exist`)
 		}
 		boot.Files[grubFile] = menu.encode()
 		return nil
 	}, func(efi *Volume) error {
-		names := ukis(efi)
-		now := chosenUKI(names, d.loaderDefault())
+		names := listUKIs(efi)
+		now := selectUKI(names, d.loaderDefault())
 		i := slices.IndexFunc(names, func(name string) bool { return name != now })
 		if i < 0 {
 			return errors.New("previous UKI not found")
@@ -67,8 +67,8 @@ func RevertImage(d *Disk) error {
 	})
 }
 
-// changeSystem changes the partition that holds the systems of a disk: BOOT of GRUB, or EFI of systemd-boot.
-func (d *Disk) changeSystem(grub, uki func(*Volume) error) error {
+// updateBootVolume modifies the partition that holds the disk's systems: it calls grub on BOOT, or uki on EFI for systemd-boot.
+func (d *Disk) updateBootVolume(grub, uki func(*Volume) error) error {
 	g, err := ReadGPT(d, d.SizeBytes)
 	if err != nil {
 		return err
@@ -76,17 +76,17 @@ func (d *Disk) changeSystem(grub, uki func(*Volume) error) error {
 	if g.Find("EFI") == nil {
 		return ErrNoTalos
 	}
-	v, rec, err := systemVolume(d, g, "EFI")
+	v, rec, err := readSystemVolume(d, g, "EFI")
 	if err != nil {
 		return err
 	}
 
 	label, change := "EFI", uki
-	if rec.grub(d.uefi()) {
+	if rec.usesGRUB(d.isUEFI()) {
 		if label, change = "BOOT", grub; g.Find(label) == nil {
 			return fmt.Errorf("no partition %s: %w", label, ErrCorrupt)
 		}
-		if v, _, err = systemVolume(d, g, label); err != nil {
+		if v, _, err = readSystemVolume(d, g, label); err != nil {
 			return err
 		}
 	}
@@ -98,8 +98,8 @@ func (d *Disk) changeSystem(grub, uki func(*Volume) error) error {
 	return v.Write(d, p.Start, p.Size)
 }
 
-// ukis lists the unified kernel images on EFI, the oldest version first.
-func ukis(efi *Volume) (names []string) {
+// listUKIs returns the unified kernel images on EFI, sorted by name, which puts the oldest version first.
+func listUKIs(efi *Volume) (names []string) {
 	for _, name := range slices.Sorted(maps.Keys(efi.Files)) {
 		if path.Dir(name) == ukiDir && strings.HasSuffix(name, ".efi") {
 			names = append(names, path.Base(name))
@@ -108,10 +108,10 @@ func ukis(efi *Volume) (names []string) {
 	return names
 }
 
-// chosenUKI is the one that boots: the default if it is there, else the newest.
-func chosenUKI(names []string, standard string) string {
+// selectUKI returns the image that boots: the default if it exists, or else the newest.
+func selectUKI(names []string, defaultEntry string) string {
 	for _, name := range names {
-		if strings.EqualFold(name, standard) {
+		if strings.EqualFold(name, defaultEntry) {
 			return name
 		}
 	}
@@ -121,16 +121,16 @@ func chosenUKI(names []string, standard string) string {
 	return names[len(names)-1]
 }
 
-// nextUKI is the name for another image of a version: Talos-v1.14.1.efi, then Talos-v1.14.1~1.efi.
-func nextUKI(version string, names []string) string {
+// nextUKIName returns an unused name for an image of a version: Talos-v1.14.1.efi, then Talos-v1.14.1~1.efi.
+func nextUKIName(version string, names []string) string {
 	highest := -1
 	for _, name := range names {
-		of, index, again := strings.Cut(strings.TrimSuffix(strings.TrimPrefix(name, "Talos-"), ".efi"), "~")
-		if of != version {
+		nameVersion, index, hasIndex := strings.Cut(strings.TrimSuffix(strings.TrimPrefix(name, "Talos-"), ".efi"), "~")
+		if nameVersion != version {
 			continue
 		}
 		n := 0
-		if again {
+		if hasIndex {
 			n, _ = strconv.Atoi(index)
 		}
 		highest = max(highest, n)
@@ -141,18 +141,20 @@ func nextUKI(version string, names []string) string {
 	return fmt.Sprintf("Talos-%s~%d.efi", version, highest+1)
 }
 
-// uefi says whether the machine of the disk has UEFI.
-func (d *Disk) uefi() bool { return d.machine != nil && (d.machine.UEFI || d.machine.Arch == "arm64") }
+// isUEFI reports whether the disk's machine boots by UEFI.
+func (d *Disk) isUEFI() bool {
+	return d.machine != nil && (d.machine.UEFI || d.machine.Arch == "arm64")
+}
 
-// loaderDefault is the variable LoaderEntryDefault of the machine's firmware. It is the machine's: another image on the disk does not
-// change it.
+// loaderDefault returns the firmware variable LoaderEntryDefault. It belongs to the machine, so writing another image to the
+// disk does not change it.
 func (d *Disk) loaderDefault() string {
 	if d.machine == nil {
 		return ""
 	}
 	d.machine.mu.Lock()
 	defer d.machine.mu.Unlock()
-	return d.machine.entry
+	return d.machine.defaultEntry
 }
 
 func (d *Disk) setLoaderDefault(name string) {
@@ -161,5 +163,5 @@ func (d *Disk) setLoaderDefault(name string) {
 	}
 	d.machine.mu.Lock()
 	defer d.machine.mu.Unlock()
-	d.machine.entry = name
+	d.machine.defaultEntry = name
 }

@@ -9,14 +9,14 @@ func TestADiskHasRoomForTwoSystems(t *testing.T) {
 	for _, c := range []struct {
 		why                  string
 		uefi                 bool
-		first, second, third string // entries
+		first, second, third string // loader entries
 	}{
 		{"GRUB", false, "A", "B", "A"},
 		{"systemd-boot", true, "Talos-v1.14.1.efi", "Talos-v1.14.2.efi", "Talos-v1.14.2~1.efi"},
 	} {
 		t.Run(c.why, func(t *testing.T) {
-			d := machine(t, func(s *Spec) { s.UEFI = c.uefi }).Disks[0]
-			if err := InstallImage(d, spec()); err != nil {
+			d := newTestMachine(t, func(s *Spec) { s.UEFI = c.uefi }).Disks[0]
+			if err := InstallImage(d, testImageSpec()); err != nil {
 				t.Fatal(err)
 			}
 			boots := func(entry, version string) {
@@ -31,7 +31,7 @@ func TestADiskHasRoomForTwoSystems(t *testing.T) {
 				t.Error("there is no other system to go back to")
 			}
 
-			next := spec()
+			next := testImageSpec()
 			next.Version, next.KernelArgs = "v1.14.2", []string{"quiet"}
 			if previous, err := UpgradeImage(d, next, ""); err != nil || previous != c.first {
 				t.Fatal(previous, err)
@@ -55,17 +55,17 @@ func TestADiskHasRoomForTwoSystems(t *testing.T) {
 			if err := RevertImage(d); err != nil {
 				t.Fatal(err)
 			}
-			boots(c.second, "v1.14.2") // the first is gone
+			boots(c.second, "v1.14.2") // the first was overwritten
 		})
 	}
 }
 
 func TestAnUpgradeWithGRUBMayHaveACommandLineOfItsOwn(t *testing.T) {
-	d := machine(t, nil).Disks[0]
-	if err := InstallImage(d, spec()); err != nil {
+	d := newTestMachine(t, nil).Disks[0]
+	if err := InstallImage(d, testImageSpec()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := UpgradeImage(d, spec(), "talos.platform=metal a=${b}"); err != nil {
+	if _, err := UpgradeImage(d, testImageSpec(), "talos.platform=metal a=${b}"); err != nil {
 		t.Fatal(err)
 	}
 	if info, err := ReadBoot(d); err != nil || info.Cmdline != "talos.platform=metal a=${b}" {

@@ -5,13 +5,12 @@ import (
 	"time"
 )
 
-// complete fills in what a Spec leaves open.
-func (w *World) complete(s Spec) Spec {
+func (w *World) withDefaults(s Spec) Spec {
 	if s.Arch == "" {
 		s.Arch = "amd64"
 	}
 	if s.UUID == "" {
-		s.UUID = w.uuid()
+		s.UUID = w.newUUID()
 	}
 
 	if s.Manufacturer == "" {
@@ -41,7 +40,7 @@ func (w *World) complete(s Spec) Spec {
 	return s
 }
 
-func (w *World) uuid() string {
+func (w *World) newUUID() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	a, b := w.rand.Uint64(), w.rand.Uint64()

@@ -7,13 +7,13 @@ import (
 	"fmt"
 )
 
-// EnsurePartition makes a partition with that label unless it is there, and says whether it
-// made it. Size 0 takes the largest free range. A disk without a table gets one.
+// EnsurePartition creates a partition with the given label unless it exists, and reports whether it created it. Size 0 takes the
+// largest free range. A disk without a partition table gets one.
 func EnsurePartition(d *Disk, label string, size int64) (bool, error) {
 	sum := sha256.Sum256([]byte(d.Serial + d.WWN + d.Name + label))
 	g, err := ReadGPT(d, d.SizeBytes)
 	if errors.Is(err, ErrNoGPT) {
-		g, err = &GPT{DiskGUID: guidFrom(sum[16:])}, nil
+		g, err = &GPT{DiskGUID: guidFromHash(sum[16:])}, nil
 	}
 	if err != nil {
 		return false, err
@@ -21,8 +21,8 @@ func EnsurePartition(d *Disk, label string, size int64) (bool, error) {
 	if g.Find(label) != nil {
 		return false, nil
 	}
-	_, _ = rand.Read(sum[:]) // a partition that is made again is another one
-	p, err := g.Add(d.SizeBytes, label, TypeLinux, guidFrom(sum[:]), size)
+	_, _ = rand.Read(sum[:]) // a recreated partition gets a new GUID
+	p, err := g.Add(d.SizeBytes, label, TypeLinux, guidFromHash(sum[:]), size)
 	if err != nil {
 		return false, fmt.Errorf("%s: %w", d.Name, err)
 	}
@@ -30,8 +30,8 @@ func EnsurePartition(d *Disk, label string, size int64) (bool, error) {
 	return true, g.Write(d, d.SizeBytes)
 }
 
-// EnsureState makes STATE and EPHEMERAL on the system disk, as the first boot does; the latter only if wanted
-// there (a VolumeConfig can put it on another disk: EnsurePartition).
+// EnsureState creates STATE on the system disk, as the first boot does, and EPHEMERAL if ephemeral is set. A VolumeConfig can
+// put EPHEMERAL on another disk; use EnsurePartition for that.
 func EnsureState(d *Disk, ephemeral bool) error {
 	if _, err := EnsurePartition(d, "STATE", sizeState); err != nil {
 		return err
@@ -43,7 +43,8 @@ func EnsureState(d *Disk, ephemeral bool) error {
 	return err
 }
 
-// WipePartition forgets what a partition holds; the next boot formats it again. Since 1.12 Talos makes a new one, with another GUID.
+// WipePartition discards a partition's content; the next boot formats it. The GUID changes, because Talos recreates the
+// partition since 1.12.
 func WipePartition(d *Disk, label string) error {
 	g, err := ReadGPT(d, d.SizeBytes)
 	if err != nil {
@@ -51,25 +52,24 @@ func WipePartition(d *Disk, label string) error {
 	}
 	p := g.Find(label)
 	if p == nil {
-		_, err := partition(d, label)
+		_, err := findPartition(d, label)
 		return err
 	}
 	d.Discard(p.Start, p.Size)
 	sum := sha256.Sum256([]byte(p.GUID))
-	p.GUID = guidFrom(sum[:])
+	p.GUID = guidFromHash(sum[:])
 	return g.Write(d, d.SizeBytes)
 }
 
-// HasPartition says whether a disk has a partition with that label.
 func HasPartition(d *Disk, label string) bool {
-	_, err := partition(d, label)
+	_, err := findPartition(d, label)
 	return err == nil
 }
 
-// WriteFile stores a file on a partition by its label, such as config.yaml on STATE; a partition that is not
-// formatted becomes xfs. nil data removes the file.
+// WriteFile writes a file to the partition with the given label, such as config.yaml on STATE. It formats an unformatted
+// partition as xfs. Nil data removes the file.
 func WriteFile(d *Disk, label, name string, data []byte) error {
-	p, err := partition(d, label)
+	p, err := findPartition(d, label)
 	if err != nil {
 		return err
 	}
@@ -87,9 +87,9 @@ func WriteFile(d *Disk, label, name string, data []byte) error {
 	return v.Write(d, p.Start, p.Size)
 }
 
-// ReadFile reads a file of a partition; nil if there is no such file, or the partition is not formatted.
+// ReadFile reads a file from a partition. It returns nil if the file does not exist or the partition is not formatted.
 func ReadFile(d *Disk, label, name string) ([]byte, error) {
-	p, err := partition(d, label)
+	p, err := findPartition(d, label)
 	if err != nil {
 		return nil, err
 	}

@@ -10,13 +10,13 @@ import (
 	"strings"
 )
 
-// ukiDir is where systemd-boot looks for unified kernel images.
+// ukiDir is the directory in which systemd-boot searches for unified kernel images.
 const ukiDir = "EFI/Linux"
 
-// ukiBoot is what systemd-boot starts from an EFI partition. The command line is that of the image, then those of its addons in the order
-// of their names (systemd src/boot/stub.c).
-func ukiBoot(efi *Volume, standard, arch string) (BootInfo, error) {
-	entry := chosenUKI(ukis(efi), standard)
+// readUKIBoot returns what systemd-boot would start from an EFI partition. The command line is the image's, followed by its
+// addons' in name order (systemd src/boot/stub.c).
+func readUKIBoot(efi *Volume, defaultEntry, arch string) (BootInfo, error) {
+	entry := selectUKI(listUKIs(efi), defaultEntry)
 	name := path.Join(ukiDir, entry)
 	image := efi.Files[name]
 	cmdline, ok := ukiSection(image, ukiCmdline)
@@ -26,7 +26,7 @@ func ukiBoot(efi *Volume, standard, arch string) (BootInfo, error) {
 
 	kernel, _ := ukiSection(image, ".linux")
 	initramfs, _ := ukiSection(image, ".initrd")
-	info, err := ReadKernel(kernel, initramfs, strings.Join(append([]string{string(cmdline)}, addons(efi, name, arch)...), " "))
+	info, err := ReadKernel(kernel, initramfs, strings.Join(append([]string{string(cmdline)}, addonCmdlines(efi, name, arch)...), " "))
 	if err != nil {
 		return BootInfo{}, fmt.Errorf("%s: %w: %w", entry, ErrCorrupt, err)
 	}
@@ -34,9 +34,9 @@ func ukiBoot(efi *Volume, standard, arch string) (BootInfo, error) {
 	return info, nil
 }
 
-// addons gives the command lines of the addons of an image. As firmware and stub do, it leaves out what is no
-// program for this machine and what holds a kernel.
-func addons(efi *Volume, image, arch string) []string {
+// addonCmdlines returns the command lines of an image's addons. Like the firmware and the stub, it skips files that are not
+// executables for this machine or that contain a kernel.
+func addonCmdlines(efi *Volume, image, arch string) []string {
 	machine := map[string]uint16{"amd64": pe.IMAGE_FILE_MACHINE_AMD64, "arm64": pe.IMAGE_FILE_MACHINE_ARM64}[arch]
 	var all []string
 	for _, name := range slices.Sorted(maps.Keys(efi.Files)) {

@@ -13,18 +13,17 @@ import (
 	"strings"
 )
 
-// A volume is what the world has instead of a file system: the first 4 KiB carry the magic, label and UUID of the
-// real one at their real places, so that blkid, lsblk and wipefs see XFS, ext4 or FAT; behind them stands a tar
-// archive of the files, and the rest must be zero. A checksum covers all of it, so a volume that was written half,
-// or over old data that was not wiped first, is corrupt, as a real file system would be.
+// A volume stands in for a file system. Its first 4 KiB have the magic, label and UUID at their real offsets, so that blkid,
+// lsblk and wipefs see XFS, ext4 or FAT. A tar archive of the files follows, and the rest must be zero. A checksum covers the
+// content, so a volume that is half written, or written over unwiped data, is corrupt like a real file system.
 //
-//	0      superblock of the pretended kind
-//	3072   "TMVOLUME", length of the archive (u64), sha256 of superblock and archive
-//	4096   archive, then zeroes
+//	   0  superblock of the imitated file system
+//	3072  "TMVOLUME", length of the archive (u64), sha256 of superblock and archive
+//	4096  archive, then zeroes
 const (
-	volumeHead   = 4096
-	volumeRecord = 3072
-	volumeMagic  = "TMVOLUME"
+	volumeHeaderSize   = 4096
+	volumeRecordOffset = 3072
+	volumeMagic        = "TMVOLUME"
 )
 
 // Errors of ReadVolume and ReadBoot.
@@ -33,8 +32,7 @@ var (
 	ErrCorrupt  = errors.New("structure needs cleaning")
 )
 
-// Volume is the content of a partition. Files are by slash-separated path without a leading slash; directories
-// exist by their files.
+// Volume is the content of a partition. Files is keyed by slash-separated path without a leading slash; directories are implicit.
 type Volume struct {
 	Kind  string // xfs, vfat, ext4
 	Label string
@@ -42,10 +40,10 @@ type Volume struct {
 	Files map[string][]byte
 }
 
-// encode gives the bytes of a volume; what follows in its partition is zero.
+// encode returns the volume's bytes, without the zeroes that fill the rest of its partition.
 func (v *Volume) encode(size int64) ([]byte, error) {
 	var b bytes.Buffer
-	b.Write(make([]byte, volumeHead))
+	b.Write(make([]byte, volumeHeaderSize))
 	t := tar.NewWriter(&b)
 	for _, name := range slices.Sorted(maps.Keys(v.Files)) {
 		data := v.Files[name]
@@ -65,25 +63,25 @@ func (v *Volume) encode(size int64) ([]byte, error) {
 		return nil, errors.New("no space left on device")
 	}
 
-	v.superblock(out[:volumeRecord])
-	copy(out[volumeRecord:], volumeMagic)
-	binary.LittleEndian.PutUint64(out[volumeRecord+8:], uint64(len(out)-volumeHead))
-	sum := volumeSum(out[:volumeHead], out[volumeHead:])
-	copy(out[volumeRecord+16:], sum[:])
+	v.writeSuperblock(out[:volumeRecordOffset])
+	copy(out[volumeRecordOffset:], volumeMagic)
+	binary.LittleEndian.PutUint64(out[volumeRecordOffset+8:], uint64(len(out)-volumeHeaderSize))
+	sum := volumeChecksum(out[:volumeHeaderSize], out[volumeHeaderSize:])
+	copy(out[volumeRecordOffset+16:], sum[:])
 	return out, nil
 }
 
-// volumeSum covers the head without the checksum itself, and the archive.
-func volumeSum(head, archive []byte) (sum [32]byte) {
+// volumeChecksum hashes the header, excluding the checksum field, and the archive.
+func volumeChecksum(head, archive []byte) (sum [32]byte) {
 	h := sha256.New()
-	h.Write(head[:volumeRecord+16])
+	h.Write(head[:volumeRecordOffset+16])
 	h.Write(archive)
 	h.Sum(sum[:0])
 	return sum
 }
 
-// superblock writes the marks that blkid looks for.
-func (v *Volume) superblock(b []byte) {
+// writeSuperblock writes the signatures that blkid looks for.
+func (v *Volume) writeSuperblock(b []byte) {
 	id := guidBytes(v.UUID)
 	switch v.Kind {
 	case "xfs":
@@ -97,7 +95,7 @@ func (v *Volume) superblock(b []byte) {
 		copy(b[1144:1160], v.Label)
 	case "vfat":
 		copy(b, "\xeb\x58\x90mkfs.fat")
-		binary.LittleEndian.PutUint16(b[11:], Sector)
+		binary.LittleEndian.PutUint16(b[11:], SectorSize)
 		copy(b[67:71], fatSerial(v.UUID))
 		copy(b[71:82], fmt.Sprintf("%-11s", v.Label))
 		copy(b[82:90], "FAT32   ")
@@ -105,7 +103,7 @@ func (v *Volume) superblock(b []byte) {
 	}
 }
 
-// fatSerial is the volume serial of a UUID as blkid prints it (1A2B-3C4D), or of the start of a GUID.
+// fatSerial returns the FAT volume serial for a UUID in blkid's form (1A2B-3C4D), or for the start of a GUID.
 func fatSerial(uuid string) []byte {
 	var high, low uint16
 	if n, _ := fmt.Sscanf(uuid, "%04X-%04X", &high, &low); n == 2 && len(uuid) == 9 {
@@ -114,10 +112,9 @@ func fatSerial(uuid string) []byte {
 	return guidBytes(uuid)[:4]
 }
 
-// Signature says what blkid finds at the start of a device or partition: the kind of file system, its label and
-// UUID; kind "" if nothing is known.
-func Signature(r io.ReaderAt, off int64) (kind, label, uuid string) {
-	b := make([]byte, volumeHead)
+// ReadSignature returns the file system type, label and UUID that blkid would find at off. The kind is "" if none is recognized.
+func ReadSignature(r io.ReaderAt, off int64) (kind, label, uuid string) {
+	b := make([]byte, volumeHeaderSize)
 	if n, _ := r.ReadAt(b, off); n < len(b) {
 		return "", "", ""
 	}
@@ -133,7 +130,7 @@ func Signature(r io.ReaderAt, off int64) (kind, label, uuid string) {
 	return "", "", ""
 }
 
-// Write formats a range and writes the volume there; what stood there before is gone.
+// Write formats a range of the disk with the volume, discarding the previous content.
 func (v *Volume) Write(d *Disk, off, size int64) error {
 	out, err := v.encode(size)
 	if err != nil {
@@ -144,28 +141,28 @@ func (v *Volume) Write(d *Disk, off, size int64) error {
 	return err
 }
 
-// ReadVolume reads the volume in a range. ErrNoVolume: it was never formatted; ErrCorrupt: it is damaged.
+// ReadVolume reads the volume in a range. It returns ErrNoVolume if the range is not formatted, and ErrCorrupt if the volume is damaged.
 func ReadVolume(r io.ReaderAt, off, size int64) (*Volume, error) {
-	kind, label, uuid := Signature(r, off)
+	kind, label, uuid := ReadSignature(r, off)
 	if kind == "" {
 		return nil, ErrNoVolume
 	}
-	head := make([]byte, volumeHead)
+	head := make([]byte, volumeHeaderSize)
 	if _, err := r.ReadAt(head, off); err != nil && err != io.EOF {
 		return nil, err
 	}
 
-	length := int64(binary.LittleEndian.Uint64(head[volumeRecord+8:]))
-	if string(head[volumeRecord:volumeRecord+8]) != volumeMagic || length < 0 || length > size-volumeHead {
+	length := int64(binary.LittleEndian.Uint64(head[volumeRecordOffset+8:]))
+	if string(head[volumeRecordOffset:volumeRecordOffset+8]) != volumeMagic || length < 0 || length > size-volumeHeaderSize {
 		return nil, fmt.Errorf("%s %s: %w", kind, label, ErrCorrupt)
 	}
 	archive := make([]byte, length)
-	if _, err := r.ReadAt(archive, off+volumeHead); err != nil && err != io.EOF {
+	if _, err := r.ReadAt(archive, off+volumeHeaderSize); err != nil && err != io.EOF {
 		return nil, err
 	}
 
-	sum := volumeSum(head, archive)
-	if !bytes.Equal(sum[:], head[volumeRecord+16:volumeRecord+48]) || !allZero(r, off+volumeHead+length, size-volumeHead-length) {
+	sum := volumeChecksum(head, archive)
+	if !bytes.Equal(sum[:], head[volumeRecordOffset+16:volumeRecordOffset+48]) || !isZeroRange(r, off+volumeHeaderSize+length, size-volumeHeaderSize-length) {
 		return nil, fmt.Errorf("%s %s: %w", kind, label, ErrCorrupt)
 	}
 	v := &Volume{Kind: kind, Label: label, UUID: uuid, Files: map[string][]byte{}}
@@ -186,18 +183,18 @@ func ReadVolume(r io.ReaderAt, off, size int64) (*Volume, error) {
 	}
 }
 
-// allZero says whether a range reads as zero. A Disk knows without reading.
-func allZero(r io.ReaderAt, off, n int64) bool {
+// isZeroRange reports whether a range contains only zeroes. It has a fast path for a Disk.
+func isZeroRange(r io.ReaderAt, off, n int64) bool {
 	if z, ok := r.(interface{ Zero(off, n int64) bool }); ok {
 		return z.Zero(off, n)
 	}
-	buf := make([]byte, chunk)
+	buf := make([]byte, chunkSize)
 	for n > 0 {
 		part := min(n, int64(len(buf)))
 		if _, err := r.ReadAt(buf[:part], off); err != nil && err != io.EOF {
 			return false
 		}
-		if !zero(buf[:part]) {
+		if !isZero(buf[:part]) {
 			return false
 		}
 		off, n = off+part, n-part

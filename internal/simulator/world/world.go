@@ -1,13 +1,13 @@
-// Package world is the pretend data centre behind the simulator: machines with disks and power, a network
-// between them, faults, and a clock that can run fast. It knows no protocol; packages hetzner, factory,
-// rescuehost, talosnode and kubeapi speak those over it. It imports none of the manager's code, so that a
-// misunderstanding of ours fails a test instead of being mirrored.
+// Package world is the simulated data centre behind the simulator: machines with disks and power, a network between them,
+// faults, and a clock that can run fast. It knows no protocols; packages hetzner, factory, rescuehost, talosnode and kubeapi
+// implement those on top of it. It imports none of the manager's code, so that a misunderstanding in the manager fails a test
+// instead of being mirrored.
 //
-// A machine's life:
+// A machine's life cycle:
 //
 //	off --PowerOn--> firmware --BootTime--> rescue (armed) | Talos (image on a disk) | old system | nothing
-//	 ^                  ^                      |
-//	 +---- PowerCut ----+------- Reboot -------+
+//	 ^                  ^                    |
+//	 +---- CutPower ----+------- Reboot -------+
 package world
 
 import (
@@ -18,41 +18,41 @@ import (
 	"time"
 )
 
-// Options of a world. The zero value is useful: a quiet world in real time.
+// Options configures a world. The zero value runs in real time without logging.
 type Options struct {
-	Speed  float64      // seconds of the world in a real second; 0 is 1
-	Seed   uint64       // of everything random, faults included
-	Logger *slog.Logger // nil: silent
-	// Expose opens a real socket for every listener too; addresses must then be loopback addresses.
+	Speed  float64      // simulated seconds per real second; 0 means 1
+	Seed   uint64       // seeds all randomness, including faults
+	Logger *slog.Logger // nil: no logging
+	// Expose also opens a real socket for every listener. Addresses must then be loopback addresses.
 	Expose bool
 	// Unprivileged maps port 22 to 2222 on exposed sockets.
 	Unprivileged bool
 }
 
-// World is one data centre.
+// World is a simulated data centre.
 type World struct {
 	Net *Network
 	Log *slog.Logger
 
-	// BootRescue and BootDisk make the system that a machine runs; wired by package simulator. BootDisk gives nil
-	// if no disk of the machine boots.
+	// BootRescue and BootDisk create the system that a machine runs; package simulator sets them. BootDisk returns nil if no
+	// disk of the machine boots.
 	BootRescue func(*Machine, Rescue) System
 	BootDisk   func(*Machine) System
-	// BootKernel makes the system that runs in memory: a running one starts it by kexec, or a stick has it.
+	// BootKernel creates a system that runs in memory, started by kexec or from a live image.
 	BootKernel func(*Machine, BootInfo) System
 
-	speed  float64
-	shared *pool
-	ctx    context.Context
-	cancel context.CancelFunc
-	wg     sync.WaitGroup
+	speed     float64
+	chunkPool *chunkPool
+	ctx       context.Context
+	cancel    context.CancelFunc
+	wg        sync.WaitGroup
 
 	mu       sync.Mutex
 	rand     *rand.Rand
 	machines []*Machine
 }
 
-// New makes an empty world. Close it.
+// New returns an empty world. The caller must close it.
 func New(o Options) *World {
 	if o.Speed <= 0 {
 		o.Speed = 1
@@ -61,33 +61,33 @@ func New(o Options) *World {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	w := &World{Log: o.Logger, speed: o.Speed, shared: newPool(), ctx: ctx, cancel: cancel, rand: rand.New(rand.NewPCG(o.Seed, 1))}
+	w := &World{Log: o.Logger, speed: o.Speed, chunkPool: newChunkPool(), ctx: ctx, cancel: cancel, rand: rand.New(rand.NewPCG(o.Seed, 1))}
 	w.Net = newNetwork(o.Expose, o.Unprivileged)
 	return w
 }
 
-// Close cuts the power of every machine, closes the network and waits for all that runs in the world.
+// Close cuts the power of every machine, closes the network and waits for the world's goroutines.
 func (w *World) Close() {
 	w.mu.Lock()
 	w.cancel() // under mu: nothing starts after this
 	w.mu.Unlock()
 	for _, m := range w.Machines() {
-		m.PowerCut()
+		m.CutPower()
 	}
 	w.Net.close()
 	w.wg.Wait()
 }
 
-// Context ends when the world does.
+// Context returns a context that ends when the world is closed.
 func (w *World) Context() context.Context { return w.ctx }
 
-// Go runs f until it returns; Close waits for it. f must end with its ctx. Nothing runs in a closed world.
+// Go runs f in a goroutine that Close waits for; f must return when its context ends. Go does nothing in a closed world.
 func (w *World) Go(f func(ctx context.Context)) {
-	w.start(func() { f(w.ctx) })
+	w.tryGo(func() { f(w.ctx) })
 }
 
-// start runs f, false if the world is closed.
-func (w *World) start(f func()) bool {
+// tryGo runs f in a goroutine, or returns false if the world is closed.
+func (w *World) tryGo(f func()) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.ctx.Err() != nil {
@@ -97,12 +97,14 @@ func (w *World) start(f func()) bool {
 	return true
 }
 
-// Real turns a duration of the world into one of the clock on the wall.
-func (w *World) Real(d time.Duration) time.Duration { return time.Duration(float64(d) / w.speed) }
+// RealDuration converts a simulated duration to wall-clock time.
+func (w *World) RealDuration(d time.Duration) time.Duration {
+	return time.Duration(float64(d) / w.speed)
+}
 
-// Sleep lets d pass in the world; false if ctx ended first.
+// Sleep waits for the simulated duration d. It returns false if ctx ends first.
 func (w *World) Sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(w.Real(d))
+	t := time.NewTimer(w.RealDuration(d))
 	defer t.Stop()
 	select {
 	case <-t.C:
@@ -112,7 +114,7 @@ func (w *World) Sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// Chance is true with probability p.
+// Chance returns true with probability p.
 func (w *World) Chance(p float64) bool {
 	if p <= 0 {
 		return false
@@ -122,14 +124,14 @@ func (w *World) Chance(p float64) bool {
 	return w.rand.Float64() < p
 }
 
-// IntN gives a number in [0, n).
+// IntN returns a random number in [0, n).
 func (w *World) IntN(n int) int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.rand.IntN(n)
 }
 
-// Machines lists the machines in the order they were added.
+// Machines returns the machines in the order they were added.
 func (w *World) Machines() []*Machine {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -126,7 +126,7 @@ func TestAStopLetsCallsEndButRefusesNewOnes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.Net.Up(netip.MustParseAddr("10.5.0.2"))
+	w.Net.SetUp(netip.MustParseAddr("10.5.0.2"))
 	served, stopped := make(chan error, 1), make(chan struct{})
 	go func() { served <- s.Serve(l) }()
 

@@ -98,7 +98,7 @@ func (h *Host) sysFiles() []File {
 		files = append(files, textFile("/sys/class/net/"+l+"/operstate", "up\n"))
 	}
 
-	if m.Faulty().SecureBoot { // simulated boards have a TPM only with Secure Boot
+	if m.CurrentFaults().SecureBoot { // simulated boards have a TPM only with Secure Boot
 		files = append(files, textFile("/sys/class/tpm/tpm0/tpm_version_major", "2\n"))
 	}
 	if m.UEFI {

@@ -214,7 +214,7 @@ func (h *Host) Mounts(context.Context, *emptypb.Empty) (*machine.MountsResponse,
 	if d := h.options.Machine.Disk(callOrZero(h.options.SystemDisk)); d != nil && !callOrZero(h.options.Maintenance) {
 		size := uint64(d.SizeBytes) - min(uint64(d.SizeBytes), 3<<30) // minus the small partitions
 		used := size / 16
-		if p := uint64(h.options.Machine.Faulty().DiskUsed); p > 0 {
+		if p := uint64(h.options.Machine.CurrentFaults().DiskUsedPercent); p > 0 {
 			used = size / 100 * p
 		}
 		for _, on := range []string{"/var", "/etc/cni", "/etc/kubernetes", "/usr/libexec/kubernetes", "/opt"} {

@@ -248,8 +248,8 @@ func TestWipeEmptiesADiskButNotTheSystems(t *testing.T) {
 	if _, err := callByName(t, conn, 10*time.Second, "storage.StorageService/BlockDeviceWipe", `{"devices":[{"device":"nvme1n1","method":"ZEROES"}]}`); err != nil {
 		t.Error(err)
 	}
-	if spare.Used() != 0 {
-		t.Errorf("%d bytes are left", spare.Used())
+	if spare.MemoryUsed() != 0 {
+		t.Errorf("%d bytes are left", spare.MemoryUsed())
 	}
 }
 

@@ -128,7 +128,7 @@ func (h *Host) DiskStats(context.Context, *emptypb.Empty) (*machine.DiskStatsRes
 }
 
 func (h *Host) diskStat(disk *world.Disk) *machine.DiskStat {
-	sectors, up := uint64(disk.Written())/512, uint64(h.uptimeSeconds())
+	sectors, up := uint64(disk.BytesWritten())/512, uint64(h.uptimeSeconds())
 	return &machine.DiskStat{
 		Name: disk.Name, ReadCompleted: 2000 + up, ReadMerged: 80, ReadSectors: 90000 + up*8, ReadTimeMs: 400 + up,
 		WriteCompleted: sectors/64 + up, WriteMerged: sectors/512 + up/2, WriteSectors: sectors + up*8, WriteTimeMs: sectors/2000 + up,

@@ -20,18 +20,18 @@ func Discover(m *world.Machine) []DiscoveredVolume {
 		whole := DiscoveredVolume{Name: d.Name, Bytes: uint64(d.SizeBytes)}
 		table, err := world.ReadGPT(d, d.SizeBytes)
 		if err != nil { // no table; perhaps a file system on the bare disk
-			whole.ContentType, whole.Label, whole.UUID = world.Signature(d, 0)
+			whole.ContentType, whole.Label, whole.UUID = world.ReadSignature(d, 0)
 			all = append(all, whole)
 			continue
 		}
 		whole.ContentType, whole.UUID = "gpt", table.DiskGUID
 		all = append(all, whole)
-		for _, p := range table.Sorted() {
+		for _, p := range table.SortedPartitions() {
 			v := DiscoveredVolume{
 				Name: partitionName(d.Name, p.Index), Disk: d.Name, Bytes: uint64(p.Size), Offset: uint64(p.Start),
 				PartitionLabel: p.Label, PartitionIndex: uint(p.Index), UUID: p.GUID,
 			}
-			v.ContentType, v.Label, v.FilesystemUUID = world.Signature(d, p.Start)
+			v.ContentType, v.Label, v.FilesystemUUID = world.ReadSignature(d, p.Start)
 			if v.ContentType == "" && p.Label == constants.MetaPartitionLabel {
 				v.ContentType = "talosmeta"
 			}

@@ -94,7 +94,7 @@ func listDisks() ([]*world.Disk, error) {
 		name := filepath.Base(dir)
 		d := &world.Disk{
 			Name: name, Model: readSysfs(dir, "device/model"), Serial: readSysfs(dir, "device/serial", "serial"), WWN: readSysfs(dir, "wwid", "device/wwid"),
-			SizeBytes: sectors * world.Sector, Rotational: readSysfs(dir, "queue/rotational") == "1",
+			SizeBytes: sectors * world.SectorSize, Rotational: readSysfs(dir, "queue/rotational") == "1",
 		}
 		switch {
 		case strings.HasPrefix(name, "nvme"):

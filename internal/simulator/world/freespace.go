@@ -2,20 +2,20 @@ package world
 
 import "slices"
 
-// Room returns the size of the largest partition that can be added to a disk.
-func Room(d *Disk) int64 {
+// FreeSpace returns the size of the largest partition that can be added to a disk.
+func FreeSpace(d *Disk) int64 {
 	g, err := ReadGPT(d, d.SizeBytes)
 	if err != nil {
 		g = &GPT{}
 	}
-	_, room := g.largestFree(d.SizeBytes)
-	return room
+	_, free := g.largestFreeRange(d.SizeBytes)
+	return free
 }
 
-// largestFree returns the largest range without a partition, in whole MiB.
-func (g *GPT) largestFree(diskSize int64) (start, size int64) {
+// largestFreeRange returns the largest unpartitioned range, rounded to whole MiB.
+func (g *GPT) largestFreeRange(diskSize int64) (start, size int64) {
 	from := partAlign
-	for _, p := range append(g.Sorted(), Partition{Start: diskSize - gptTail}) {
+	for _, p := range append(g.SortedPartitions(), Partition{Start: diskSize - gptBackupSize}) {
 		if free := (p.Start - from) / partAlign * partAlign; free > size {
 			start, size = from, free
 		}
@@ -24,13 +24,13 @@ func (g *GPT) largestFree(diskSize int64) (start, size int64) {
 	return start, size
 }
 
-// GrowPartition extends a partition into the free room behind it, up to limit bytes in all; 0 is no limit.
+// GrowPartition extends a partition into the free space after it, up to a total of limit bytes; 0 means no limit.
 func GrowPartition(d *Disk, label string, limit int64) error {
 	g, err := ReadGPT(d, d.SizeBytes)
 	if err != nil {
 		return err
 	}
-	p, end := g.Find(label), d.SizeBytes-gptTail
+	p, end := g.Find(label), d.SizeBytes-gptBackupSize
 	for _, next := range g.Partitions {
 		if next.Start > p.Start {
 			end = min(end, next.Start)
@@ -49,7 +49,7 @@ func GrowPartition(d *Disk, label string, limit int64) error {
 	return g.Write(d, d.SizeBytes)
 }
 
-// DropPartition wipes a partition and frees its room.
+// DropPartition wipes a partition and removes it from the table.
 func DropPartition(d *Disk, label string) error {
 	if err := WipePartition(d, label); err != nil {
 		return err

@@ -5,28 +5,28 @@ import (
 	"strings"
 )
 
-// Delivered is the system that a Cloud server is ordered with, as one of Hetzner's images and its first boot leave it: a Debian
-// that cloud-init has set up for this server.
-type Delivered struct {
+// StockSystem is the operating system that a Cloud server is ordered with: one of Hetzner's images, such as Debian, after
+// cloud-init has set it up on the first boot.
+type StockSystem struct {
 	Image    string // debian-12
-	Server   int64  // its id: cloud-init's instance-id
-	UserData string // what the order gave it to do
-	// Journal are messages since the first boot, besides those of the boot.
+	ServerID int64  // cloud-init's instance-id
+	UserData string // user data from the order
+	// Journal holds the messages logged since the first boot, in addition to the boot messages.
 	Journal []string
 }
 
-// Used are messages of a day on which somebody worked with it.
-func Used() []string {
+// LoginJournal returns the journal messages of an SSH login, which show that a server has been used.
+func LoginJournal() []string {
 	return []string{"sshd[812]: Accepted publickey for root from 198.51.100.9 port 51234 ssh2: ED25519 SHA256:47DEQpj8HBSa", "sshd[812]: pam_unix(sshd:session): session opened for user root(uid=0) by root(uid=0)"}
 }
 
-// Install writes it over a whole disk: partitions 14 (BIOS) and 15 (EFI) stand before the root, which is 1.
-func (s Delivered) Install(d *Disk) error {
+// Install overwrites the whole disk with the system. Partitions 14 (BIOS) and 15 (EFI) precede the root partition, number 1.
+func (s StockSystem) Install(d *Disk) error {
 	flavor, version, _ := strings.Cut(s.Image, "-")
 	name := map[string]string{"debian": "Debian GNU/Linux", "ubuntu": "Ubuntu", "rocky": "Rocky Linux"}[flavor]
-	id := fmt.Sprint(s.Server)
-	guid := func(n int) string { return fmt.Sprintf("de11%04x-0000-4000-8000-%012x", n, s.Server) }
-	rest := (d.SizeBytes - gptTail - 256*mib) / partAlign * partAlign
+	id := fmt.Sprint(s.ServerID)
+	guid := func(n int) string { return fmt.Sprintf("de11%04x-0000-4000-8000-%012x", n, s.ServerID) }
+	rest := (d.SizeBytes - gptBackupSize - 256*mib) / partAlign * partAlign
 	g := GPT{DiskGUID: guid(0), Partitions: []Partition{
 		{Index: 1, Type: TypeLinux, GUID: guid(1), Start: 256 * mib, Size: rest},
 		{Index: 14, Type: TypeBIOS, GUID: guid(14), Start: mib, Size: mib},
