@@ -1,5 +1,5 @@
-// Package skip ends a test where something is missing that it needs: root, a program, an emulated machine. It is for
-// developers' machines. CI runs everything, or fails: a test that nobody runs proves nothing.
+// Package skip skips a test on a developer's machine that lacks a prerequisite: root, a program or an emulated machine. In CI
+// the test fails instead, because a test that never runs proves nothing.
 package skip
 
 import (
@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// UnlessCI skips a test and says what is missing. Where the environment variable CI is set, that is a failure.
+// UnlessCI skips the test with a message about what is missing. If the environment variable CI is set, it fails the test.
 func UnlessCI(t testing.TB, format string, args ...any) {
 	t.Helper()
 	end, why := t.Skipf, "NOT TESTED HERE: "

@@ -5,19 +5,19 @@ import (
 	"testing"
 )
 
-// ended notes how a test was ended.
-type ended struct {
+// endRecorder records whether a test was skipped or failed.
+type endRecorder struct {
 	testing.TB
 	how string
 }
 
-func (e *ended) Helper() {}
+func (e *endRecorder) Helper() {}
 
-func (e *ended) Fatalf(format string, args ...any) {
+func (e *endRecorder) Fatalf(format string, args ...any) {
 	e.how += "failed: " + fmt.Sprintf(format, args...)
 }
 
-func (e *ended) Skipf(format string, args ...any) {
+func (e *endRecorder) Skipf(format string, args ...any) {
 	e.how += "skipped: " + fmt.Sprintf(format, args...)
 }
 
@@ -28,7 +28,7 @@ func TestWhatIsMissingFailsCI(t *testing.T) {
 		{"1", "failed: CI runs every test, and cannot run this one: no zstd"},
 	} {
 		t.Setenv("CI", tc.ci)
-		e := &ended{TB: t}
+		e := &endRecorder{TB: t}
 		if UnlessCI(e, "no %s", "zstd"); e.how != tc.want {
 			t.Errorf("CI=%q: it %s", tc.ci, e.how)
 		}
