@@ -299,7 +299,7 @@ func extractBackup(from io.Reader, identity []byte, into string) (facts snapshot
 			return withDiskFullHint(err)
 		}
 		if isSnapshot {
-			facts, err = snapshot.Look(file, f.Size)
+			facts, err = snapshot.Inspect(file, f.Size)
 		}
 		return err
 	})

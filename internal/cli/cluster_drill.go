@@ -117,7 +117,7 @@ func (p *program) startFromBackup(ctx context.Context, c *client.Client, cluster
 	switch {
 	case facts.Revision != b.Revision:
 		return f, fleet.Errorf(fleet.Invalid, "its snapshot has revision %d, and was written down with %d", facts.Revision, b.Revision).WithHint("take another one: talos-manager cluster backup now %s", cluster)
-	case len(facts.Authorities) > 0 && !facts.Of(plane.KubernetesCA()):
+	case len(facts.CACertificates) > 0 && !facts.MatchesCA(plane.KubernetesCA()):
 		return f, fleet.Errorf(fleet.Invalid, "its snapshot is of another cluster than its machine configs").WithHint("take another one: talos-manager cluster backup now %s", cluster)
 	}
 	p.notef("%s is whole: revision %d of etcd, members %s", b.Name, facts.Revision, strings.Join(facts.Members, ", "))
@@ -145,7 +145,7 @@ func unpackForDrill(from io.Reader, key []byte, sandbox *drill.Workspace) (plane
 			if _, err := io.Copy(file, f.Data); err != nil {
 				return sandbox.WrapWriteError(err)
 			}
-			facts, err = snapshot.Look(file, f.Size)
+			facts, err = snapshot.Inspect(file, f.Size)
 			return err
 		case f.Name == "about.json":
 			return json.NewDecoder(f.Data).Decode(&ran)

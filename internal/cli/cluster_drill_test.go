@@ -69,7 +69,7 @@ func newDrillFixture(t *testing.T) *drillFixture {
 // addBackup stores a backup with a snapshot and a machine config.
 func (d *drillFixture) addBackup(t *testing.T, name string, data, config []byte) {
 	t.Helper()
-	facts, err := snapshot.Look(bytes.NewReader(data), int64(len(data)))
+	facts, err := snapshot.Inspect(bytes.NewReader(data), int64(len(data)))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,47 +9,47 @@ import (
 	"io"
 )
 
-// etcd keeps its data in a database of bbolt: a tree of pages, in which a bucket is a tree of its own. bbolt itself trusts its pages: a damaged
-// one makes it read for ever, or ends the program. So this reads them, with every bound checked and no page twice. Source:
-// go.etcd.io/bbolt internal/common/{page,meta,bucket}.go; its version 2 is that of every etcd since 3.0.
+// etcd stores its data in a bbolt database: a tree of pages in which each bucket is its own tree. bbolt trusts its pages, so a
+// corrupt one can make it loop or crash. This reader checks every bound and visits no page twice. Source: go.etcd.io/bbolt
+// internal/common/{page,meta,bucket}.go; every etcd since 3.0 uses format version 2.
 
 const (
 	boltMagic, boltVersion    = 0xED0CDAED, 2
 	headerSize, elementSize   = 16, 16
-	metaSize, metaChecked     = 64, 56 // bytes of a meta, and of them before its checksum
+	metaSize, metaChecked     = 64, 56 // size of a meta, and of its checksummed part
 	branchPage, leafPage      = 0x01, 0x02
 	bucketElement, bucketSize = 0x01, 16
-	smallestPage, largestPage = 1 << 10, 1 << 16
-	deepest                   = 64 // pages above each other: four hold a terabyte
+	minPageSize, maxPageSize  = 1 << 10, 1 << 16
+	maxDepth                  = 64 // four levels already hold a terabyte
 )
 
 var (
 	errNoDatabase = errors.New("it is no database of etcd")
-	order         = binary.LittleEndian // as on every computer that Talos runs on
+	byteOrder     = binary.LittleEndian // on every platform that Talos supports
 )
 
-// database is one of bbolt, as it was at its last transaction.
+// database is a bbolt database as of its last transaction.
 type database struct {
 	file     io.ReaderAt
 	pageSize int64
 	root     uint64
-	end      uint64 // the first page that it does not use
+	end      uint64 // the first unused page
 	seen     map[uint64]bool
 }
 
-// openDatabase finds the newer of the two metas that are whole. size is that of the file.
+// openDatabase uses the newer of the two valid meta pages. size is the file's size.
 func openDatabase(file io.ReaderAt, size int64) (*database, error) {
 	var found *database
 	var newest uint64
-	for pageSize := int64(smallestPage); pageSize <= largestPage; pageSize *= 2 {
+	for pageSize := int64(minPageSize); pageSize <= maxPageSize; pageSize *= 2 {
 		for page := range int64(2) {
 			m := make([]byte, metaSize)
-			if _, err := file.ReadAt(m, page*pageSize+headerSize); err != nil || !isMeta(m, pageSize) {
+			if _, err := file.ReadAt(m, page*pageSize+headerSize); err != nil || !isValidMeta(m, pageSize) {
 				continue
 			}
-			if transaction := order.Uint64(m[48:]); found == nil || transaction > newest {
+			if transaction := byteOrder.Uint64(m[48:]); found == nil || transaction > newest {
 				newest = transaction
-				found = &database{file: file, pageSize: pageSize, root: order.Uint64(m[16:]), end: order.Uint64(m[40:]), seen: map[uint64]bool{}}
+				found = &database{file: file, pageSize: pageSize, root: byteOrder.Uint64(m[16:]), end: byteOrder.Uint64(m[40:]), seen: map[uint64]bool{}}
 			}
 		}
 	}
@@ -62,22 +62,22 @@ func openDatabase(file io.ReaderAt, size int64) (*database, error) {
 	return found, nil
 }
 
-func isMeta(m []byte, pageSize int64) bool {
+func isValidMeta(m []byte, pageSize int64) bool {
 	sum := fnv.New64a()
 	sum.Write(m[:metaChecked])
-	return order.Uint32(m) == boltMagic && order.Uint32(m[4:]) == boltVersion && int64(order.Uint32(m[8:])) == pageSize && order.Uint64(m[metaChecked:]) == sum.Sum64()
+	return byteOrder.Uint32(m) == boltMagic && byteOrder.Uint32(m[4:]) == boltVersion && int64(byteOrder.Uint32(m[8:])) == pageSize && byteOrder.Uint64(m[metaChecked:]) == sum.Sum64()
 }
 
-// element is a key of a bucket.
+// element is a key and its value or nested bucket.
 type element struct {
 	key, value []byte
-	bucket     bool
+	isBucket   bool
 }
 
-// each calls f for all buckets, without a key, and for all keys in them.
-func (d *database) each(f func(bucket string, key, value []byte) error) error {
+// forEach calls f once for each bucket, with a nil key, and then for each key in it.
+func (d *database) forEach(f func(bucket string, key, value []byte) error) error {
 	return d.walk(d.root, func(b element) error {
-		if !b.bucket {
+		if !b.isBucket {
 			return nil
 		}
 		if len(b.value) < bucketSize {
@@ -95,28 +95,28 @@ func (d *database) each(f func(bucket string, key, value []byte) error) error {
 			last = e.key
 			return f(name, e.key, e.value)
 		}
-		if root := order.Uint64(b.value); root != 0 {
+		if root := byteOrder.Uint64(b.value); root != 0 {
 			return d.walk(root, visit)
 		}
-		return d.visit(b.value[bucketSize:], 0, visit) // a small bucket stands in its element
+		return d.visitElements(b.value[bucketSize:], 0, visit) // a small bucket is stored inline
 	})
 }
 
-func (d *database) walk(page uint64, f func(element) error) error { return d.down(page, 0, f) }
+func (d *database) walk(page uint64, f func(element) error) error { return d.walkPage(page, 0, f) }
 
-func (d *database) down(id uint64, depth int, f func(element) error) error {
-	data, err := d.page(id)
+func (d *database) walkPage(id uint64, depth int, f func(element) error) error {
+	data, err := d.readPage(id)
 	if err != nil {
 		return err
 	}
-	if depth > deepest {
+	if depth > maxDepth {
 		return fmt.Errorf("page %d is too deep", id)
 	}
-	return d.visit(data, depth, f)
+	return d.visitElements(data, depth, f)
 }
 
-// page reads a page, with those that belong to it.
-func (d *database) page(id uint64) ([]byte, error) {
+// readPage reads a page and its overflow pages.
+func (d *database) readPage(id uint64) ([]byte, error) {
 	header := make([]byte, headerSize)
 	if id < 2 || id >= d.end {
 		return nil, fmt.Errorf("page %d is none of its %d", id, d.end)
@@ -125,8 +125,8 @@ func (d *database) page(id uint64) ([]byte, error) {
 		return nil, err
 	}
 
-	more := uint64(order.Uint32(header[12:]))
-	if order.Uint64(header) != id || id+more >= d.end {
+	more := uint64(byteOrder.Uint32(header[12:]))
+	if byteOrder.Uint64(header) != id || id+more >= d.end {
 		return nil, fmt.Errorf("page %d is damaged", id)
 	}
 	for i := id; i <= id+more; i++ {
@@ -140,12 +140,12 @@ func (d *database) page(id uint64) ([]byte, error) {
 	return data, err
 }
 
-// visit goes through the elements of a page, and those of the pages below it.
-func (d *database) visit(page []byte, depth int, f func(element) error) error {
+// visitElements calls f for the elements of a page and of all pages below it.
+func (d *database) visitElements(page []byte, depth int, f func(element) error) error {
 	if len(page) < headerSize {
 		return errors.New("a page is damaged")
 	}
-	kind, count := order.Uint16(page[8:]), int(order.Uint16(page[10:]))
+	kind, count := byteOrder.Uint16(page[8:]), int(byteOrder.Uint16(page[10:]))
 	for i := range count {
 		at := headerSize + i*elementSize
 		if at+elementSize > len(page) {
@@ -155,15 +155,15 @@ func (d *database) visit(page []byte, depth int, f func(element) error) error {
 
 		switch kind {
 		case branchPage:
-			if err := d.down(order.Uint64(e[8:]), depth+1, f); err != nil {
+			if err := d.walkPage(byteOrder.Uint64(e[8:]), depth+1, f); err != nil {
 				return err
 			}
 		case leafPage:
-			begin, key, value := uint64(order.Uint32(e[4:])), uint64(order.Uint32(e[8:])), uint64(order.Uint32(e[12:]))
+			begin, key, value := uint64(byteOrder.Uint32(e[4:])), uint64(byteOrder.Uint32(e[8:])), uint64(byteOrder.Uint32(e[12:]))
 			if begin+key+value > uint64(len(e)) {
 				return errors.New("an element is longer than its page")
 			}
-			if err := f(element{e[begin : begin+key], e[begin+key : begin+key+value], order.Uint32(e)&bucketElement != 0}); err != nil {
+			if err := f(element{e[begin : begin+key], e[begin+key : begin+key+value], byteOrder.Uint32(e)&bucketElement != 0}); err != nil {
 				return err
 			}
 		default:

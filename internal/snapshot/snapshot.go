@@ -1,5 +1,5 @@
-// Package snapshot looks into a snapshot of etcd before anybody relies on it: whether it is whole, how new it is, and whose it is. It
-// needs no etcd for that, and changes nothing.
+// Package snapshot inspects an etcd snapshot before it is relied on: its integrity, its revision and the cluster it belongs to.
+// It needs no etcd and changes nothing.
 package snapshot
 
 import (
@@ -17,34 +17,34 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Facts are what a snapshot says of itself.
+// Facts describes a snapshot.
 type Facts struct {
-	Revision int64    // of the last change: the higher, the newer
-	Hashed   bool     // it ends with its own checksum, which is right
-	Members  []string // names, as etcd had them
-	// Authorities are the certificates, in PEM, that pods in it trust for the Kubernetes API. They tell whose it is.
-	Authorities [][]byte
-	Encrypted   bool // there are Secrets that only a key opens
+	Revision    int64    // of the last change; higher is newer
+	HasChecksum bool     // it ends with a valid checksum
+	Members     []string // names of the etcd members
+	// CACertificates are the PEM certificates that its pods trust for the Kubernetes API. They identify the cluster.
+	CACertificates [][]byte
+	Encrypted      bool // it holds encrypted Secrets
 }
 
-// Look reads a snapshot of so many bytes, as etcd or talosctl writes it, or a copy of a member's database file. fleet.Invalid says what is
-// wrong with it.
-func Look(file io.ReaderAt, size int64) (f Facts, err error) {
-	if f.Hashed, err = hashed(file, size); err != nil {
-		return f, wrong(err)
+// Inspect reads a snapshot as etcd or talosctl writes it, or a copy of a member's database file. It returns fleet.Invalid for a
+// corrupt file.
+func Inspect(file io.ReaderAt, size int64) (f Facts, err error) {
+	if f.HasChecksum, err = verifyChecksum(file, size); err != nil {
+		return f, invalidSnapshotError(err)
 	}
 	d, err := openDatabase(file, size)
 	if err != nil {
-		return f, wrong(err)
+		return f, invalidSnapshotError(err)
 	}
 
 	buckets := map[string]bool{}
-	err = d.each(func(bucket string, key, value []byte) error {
+	err = d.forEach(func(bucket string, key, value []byte) error {
 		switch {
 		case key == nil:
 			buckets[bucket] = true
 		case bucket == "key":
-			return f.change(key, value)
+			return f.addRevision(key, value)
 		case bucket == "members":
 			var m struct {
 				Name string `json:"Name"`
@@ -58,19 +58,19 @@ func Look(file io.ReaderAt, size int64) (f Facts, err error) {
 	if err == nil && !buckets["key"] {
 		err = fmt.Errorf("it has no data of etcd")
 	}
-	return f, wrong(err)
+	return f, invalidSnapshotError(err)
 }
 
-func wrong(err error) error {
+func invalidSnapshotError(err error) error {
 	if err == nil {
 		return nil
 	}
 	return fleet.Errorf(fleet.Invalid, "this is no whole snapshot of etcd: %w", err).WithHint("take another one. `talosctl etcd snapshot FILE` makes one")
 }
 
-// hashed says whether a snapshot ends with a checksum: then its size is not that of whole sectors. A wrong one is an error. Source: etcd
-// server/etcdserver/api/v3rpc/maintenance.go.
-func hashed(file io.ReaderAt, size int64) (bool, error) {
+// verifyChecksum reports whether a snapshot ends with a checksum, which is the case if its size is not a multiple of 512. A
+// wrong checksum is an error. Source: etcd server/etcdserver/api/v3rpc/maintenance.go.
+func verifyChecksum(file io.ReaderAt, size int64) (bool, error) {
 	const sector = 512
 	switch {
 	case size == 0:
@@ -81,30 +81,30 @@ func hashed(file io.ReaderAt, size int64) (bool, error) {
 		return false, fmt.Errorf("it was cut short, or is something else")
 	}
 
-	sum, said := sha256.New(), make([]byte, sha256.Size)
+	sum, stored := sha256.New(), make([]byte, sha256.Size)
 	if _, err := io.Copy(sum, io.NewSectionReader(file, 0, size-sha256.Size)); err != nil {
 		return false, err
 	}
-	if _, err := file.ReadAt(said, size-sha256.Size); err != nil {
+	if _, err := file.ReadAt(stored, size-sha256.Size); err != nil {
 		return false, err
 	}
-	if !bytes.Equal(sum.Sum(nil), said) {
+	if !bytes.Equal(sum.Sum(nil), stored) {
 		return false, fmt.Errorf("its checksum is another one")
 	}
 	return true, nil
 }
 
 const (
-	secretKeys = "/registry/secrets/"
-	encrypted  = "k8s:enc:" // begins what Kubernetes has encrypted
+	secretKeyPrefix = "/registry/secrets/"
+	encryptedPrefix = "k8s:enc:" // starts every value that Kubernetes encrypted
 )
 
-// authorityKey is the ConfigMap by which pods know the Kubernetes API; there has been one since Kubernetes 1.20.
-const authorityKey = "/registry/configmaps/kube-system/kube-root-ca.crt"
+// rootCAKey is the ConfigMap with the CA that pods trust. It exists since Kubernetes 1.20.
+const rootCAKey = "/registry/configmaps/kube-system/kube-root-ca.crt"
 
-// change notes what a change of a key says. Its own key is the revision (8 bytes), '_', and a number within it, with a 't' behind if it
-// deletes. Source: etcd server/storage/mvcc/revision.go.
-func (f *Facts) change(key, value []byte) error {
+// addRevision updates f from one entry of the key bucket. The entry's key is the revision (8 bytes), '_', a sub-revision, and a
+// 't' for a deletion. Source: etcd server/storage/mvcc/revision.go.
+func (f *Facts) addRevision(key, value []byte) error {
 	const plain, deletes = 17, 18
 	if len(key) != plain && len(key) != deletes {
 		return fmt.Errorf("a revision has %d bytes", len(key))
@@ -114,22 +114,22 @@ func (f *Facts) change(key, value []byte) error {
 		return nil
 	}
 
-	name, err := field(value, 1)
-	secret := !f.Encrypted && bytes.HasPrefix(name, []byte(secretKeys))
-	if err != nil || string(name) != authorityKey && !secret {
+	name, err := protoBytesField(value, 1)
+	secret := !f.Encrypted && bytes.HasPrefix(name, []byte(secretKeyPrefix))
+	if err != nil || string(name) != rootCAKey && !secret {
 		return err
 	}
-	text, err := field(value, 5)
+	text, err := protoBytesField(value, 5)
 	if secret {
-		f.Encrypted = bytes.HasPrefix(text, []byte(encrypted))
+		f.Encrypted = bytes.HasPrefix(text, []byte(encryptedPrefix))
 		return err
 	}
-	f.Authorities = certificates(text) // the last one counts
+	f.CACertificates = extractCertificates(text) // the last one wins
 	return err
 }
 
-// certificates finds what is PEM in the middle of something else.
-func certificates(text []byte) (all [][]byte) {
+// extractCertificates returns the PEM certificates embedded in text.
+func extractCertificates(text []byte) (all [][]byte) {
 	for {
 		begin := bytes.Index(text, []byte("-----BEGIN CERTIFICATE-----"))
 		if begin < 0 {
@@ -143,16 +143,16 @@ func certificates(text []byte) (all [][]byte) {
 	}
 }
 
-// Of says whether a snapshot is of the cluster with this certificate authority of Kubernetes, in PEM.
-func (f Facts) Of(authority []byte) bool {
-	want := certificates(authority)
-	return slices.ContainsFunc(f.Authorities, func(a []byte) bool {
+// MatchesCA reports whether the snapshot belongs to the cluster with this Kubernetes CA.
+func (f Facts) MatchesCA(caPEM []byte) bool {
+	want := extractCertificates(caPEM)
+	return slices.ContainsFunc(f.CACertificates, func(a []byte) bool {
 		return slices.ContainsFunc(want, func(b []byte) bool { return bytes.Equal(a, b) })
 	})
 }
 
-// field reads a field of a change, which is a message of Protocol Buffers. Source: etcd api/mvccpb/kv.proto.
-func field(message []byte, number protowire.Number) ([]byte, error) {
+// protoBytesField returns a bytes field of a protobuf message, or nil. Source: etcd api/mvccpb/kv.proto.
+func protoBytesField(message []byte, number protowire.Number) ([]byte, error) {
 	for len(message) > 0 {
 		num, kind, n := protowire.ConsumeTag(message)
 		if n < 0 {

@@ -15,8 +15,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/snapshot"
 )
 
-// written is a snapshot that `etcdctl snapshot save` made of an etcd 3.4.23. It says itself: revision 5.
-func written(t *testing.T) []byte {
+// realSnapshot returns a snapshot that `etcdctl snapshot save` took of etcd 3.4.23, at revision 5.
+func realSnapshot(t *testing.T) []byte {
 	t.Helper()
 	packed, err := os.Open("testdata/etcd-3.4.db.gz")
 	if err != nil {
@@ -34,9 +34,9 @@ func written(t *testing.T) []byte {
 	return data
 }
 
-func look(t *testing.T, data []byte) (snapshot.Facts, error) {
+func inspect(t *testing.T, data []byte) (snapshot.Facts, error) {
 	t.Helper()
-	return snapshot.Look(bytes.NewReader(data), int64(len(data)))
+	return snapshot.Inspect(bytes.NewReader(data), int64(len(data)))
 }
 
 func TestWhatEtcdWroteIsRead(t *testing.T) {
@@ -45,25 +45,25 @@ func TestWhatEtcdWroteIsRead(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	data := written(t)
+	data := realSnapshot(t)
 	for _, hashed := range []bool{true, false} {
 		if !hashed { // a copy of a member's file has no checksum
 			data = data[:len(data)-sha256.Size]
 		}
-		f, err := look(t, data)
+		f, err := inspect(t, data)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if f.Revision != 5 || f.Hashed != hashed || !slices.Equal(f.Members, []string{"control-plane-1"}) || len(f.Authorities) != 1 || !f.Of(authority) || f.Of([]byte("another")) {
+		if f.Revision != 5 || f.HasChecksum != hashed || !slices.Equal(f.Members, []string{"control-plane-1"}) || len(f.CACertificates) != 1 || !f.MatchesCA(authority) || f.MatchesCA([]byte("another")) {
 			t.Errorf("it says %+v", f)
 		}
 	}
 }
 
-// Whatever a file is, it is refused with words, and never ends the program.
+// Any bad file is rejected with an error and never crashes the program.
 func TestWhatIsNoWholeSnapshotIsRefused(t *testing.T) {
 	t.Parallel()
-	whole := written(t)
+	whole := realSnapshot(t)
 	plain := whole[:len(whole)-sha256.Size]
 	changed := slices.Clone(whole)
 	changed[9000]++
@@ -79,17 +79,17 @@ func TestWhatIsNoWholeSnapshotIsRefused(t *testing.T) {
 		{"pages are missing", plain[:3*4096], "cut short: it has 3 pages of"},
 		{"a byte is another one", changed, "its checksum"},
 	} {
-		_, err := look(t, tc.data)
+		_, err := inspect(t, tc.data)
 		if fleet.KindOf(err) != fleet.Invalid || !strings.Contains(err.Error(), tc.says) {
 			t.Errorf("%s: %v", tc.why, err)
 		}
 	}
 
-	for at := 0; at+8 <= len(plain); at += 4 { // pages that lead anywhere, and to themselves
+	for at := 0; at+8 <= len(plain); at += 4 { // pages with arbitrary or cyclic links
 		for _, to := range []uint64{0, 2, 3, 4, 0xffff_ffff_ffff} {
 			broken := slices.Clone(plain)
 			binary.LittleEndian.PutUint64(broken[at:], to)
-			_, _ = look(t, broken)
+			_, _ = inspect(t, broken)
 		}
 	}
 }

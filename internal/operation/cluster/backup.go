@@ -168,12 +168,12 @@ func (o *Operations) readSnapshot(ctx context.Context, c fleet.Cluster, m etcd.M
 	if err = node.EtcdSnapshot(ctx, s); err == nil {
 		facts, err = s.inspect()
 	}
-	if err == nil && !facts.Hashed {
+	if err == nil && !facts.HasChecksum {
 		err = fleet.Errorf(fleet.Invalid, "the snapshot ended early")
 	}
 	if err == nil {
 		var authorities []byte
-		if authorities, err = machineconfig.KubernetesCABundle(&c); err == nil && len(facts.Authorities) > 0 && !facts.Of(authorities) {
+		if authorities, err = machineconfig.KubernetesCABundle(&c); err == nil && len(facts.CACertificates) > 0 && !facts.MatchesCA(authorities) {
 			err = fleet.Errorf(fleet.Invalid, "the snapshot is of another cluster")
 		}
 	}

@@ -99,8 +99,8 @@ func TestAClusterIsBackedUp(t *testing.T) {
 				}
 			case "etcd.db":
 				taken = data.Bytes()
-				facts, err := snapshot.Look(bytes.NewReader(data.Bytes()), f.Size)
-				if err != nil || facts.Revision != all[0].Revision || !facts.Hashed {
+				facts, err := snapshot.Inspect(bytes.NewReader(data.Bytes()), f.Size)
+				if err != nil || facts.Revision != all[0].Revision || !facts.HasChecksum {
 					t.Errorf("its snapshot is %+v, %v", facts, err)
 				}
 			}

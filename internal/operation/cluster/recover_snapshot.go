@@ -192,7 +192,7 @@ func (o *Operations) ImportSnapshot(ctx context.Context, actor, clusterRef, name
 	if err != nil {
 		return kept, err
 	}
-	if !facts.Of(ca) {
+	if !facts.MatchesCA(ca) {
 		return kept, fleet.Errorf(fleet.Refused, "%s is no snapshot of cluster %s: Kubernetes in it has another certificate authority", s.Source, cluster.Name).
 			WithHint("take a snapshot of this cluster")
 	}
@@ -305,7 +305,7 @@ func (s *tempSnapshot) inspect() (facts snapshot.Facts, err error) {
 	if err != nil {
 		return facts, err
 	}
-	facts, err = snapshot.Look(s.file, info.Size())
-	s.Size, s.Revision, s.HasChecksum = info.Size(), facts.Revision, facts.Hashed
+	facts, err = snapshot.Inspect(s.file, info.Size())
+	s.Size, s.Revision, s.HasChecksum = info.Size(), facts.Revision, facts.HasChecksum
 	return facts, err
 }
