@@ -64,7 +64,7 @@ func (a *Access) sessionActor(r *http.Request) (string, error) {
 		if value == "" {
 			continue
 		}
-		ended, err := a.store.SessionEnded(r.Context(), sha256Hex(value))
+		ended, err := a.store.IsSessionEnded(r.Context(), sha256Hex(value))
 		if err != nil {
 			return "", err
 		}

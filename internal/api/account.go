@@ -119,10 +119,10 @@ func (a *api) syncServers(ctx context.Context, _ *empty) (*body[client.List[clie
 	return respond(client.List[client.Synced]{Items: out}, ctx.Err())
 }
 
-func toSynced(v fleet.Account, s store.Sync) client.Synced {
+func toSynced(v fleet.Account, s store.SyncResult) client.Synced {
 	return client.Synced{
 		Account: client.Ref{ID: v.ID, Name: v.Name}, Added: serverNames(s.Added), Changed: serverNames(s.Changed),
-		Back: serverNames(s.Back), Missing: serverNames(s.Missing),
+		Back: serverNames(s.Returned), Missing: serverNames(s.Missing),
 	}
 }
 

@@ -13,7 +13,7 @@ func TestServersAndClustersSayHowTheyDo(t *testing.T) {
 	l.addClusterWithControlPlane()
 	s, err := l.Server(t.Context(), "worker-1")
 	l.must(err)
-	l.must(l.app.Store.SetStateWhy(t.Context(), s.ID, fleet.Known, fleet.Unhealthy, "it is switched off"))
+	l.must(l.app.Store.SetStateWithReason(t.Context(), s.ID, fleet.Known, fleet.Unhealthy, "it is switched off"))
 	if s, err = l.Server(t.Context(), "worker-1"); err != nil || s.State != "unhealthy" || s.Condition.Word != "Not Ready" || s.Condition.Why != "It is switched off" || s.Condition.Since.IsZero() {
 		t.Errorf("server %+v, condition %+v, %v", s, s.Condition, err)
 	}

@@ -74,7 +74,7 @@ func (a *api) showLayer(ctx context.Context, in *struct {
 		return nil, err
 	}
 
-	out := client.Layer{Scope: in.Scope, Role: in.Role, Revision: l.Revision, Base: store.BaseOf(l), Hidden: hidden[0], ConfigContents: toContents(l.Contents)}
+	out := client.Layer{Scope: in.Scope, Role: in.Role, Revision: l.Revision, Base: store.BaseRevision(l), Hidden: hidden[0], ConfigContents: toContents(l.Contents)}
 	if out.Owner, err = a.layerOwner(ctx, in.LayerRef); err != nil {
 		return nil, err
 	}
@@ -206,7 +206,7 @@ func (a *api) unsetVariable(ctx context.Context, in *struct {
 func (a *api) listLayerRevisions(ctx context.Context, in *client.LayerRef) (*body[client.List[client.LayerRevision]], error) {
 	all, err := a.Manager.Revisions(ctx, fromLayerRef(*in))
 	return respond(toList(all, func(r store.LayerRevision) client.LayerRevision {
-		return client.LayerRevision{Revision: r.Revision, Verb: r.Verb, Actor: r.Actor, Why: r.Why, At: r.At}
+		return client.LayerRevision{Revision: r.Revision, Verb: r.Verb, Actor: r.Actor, Why: r.Reason, At: r.At}
 	}), err)
 }
 

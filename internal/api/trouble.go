@@ -17,7 +17,7 @@ func (a *api) listTroubles(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	all, err := a.store.Troubles(ctx, c.ID, in.Since)
+	all, err := a.store.Faults(ctx, c.ID, in.Since)
 	if err != nil {
 		return nil, err
 	}

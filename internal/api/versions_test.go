@@ -18,7 +18,7 @@ func TestWhatRunsAndWhatIsWantedAreTwoFields(t *testing.T) {
 	l.must(err)
 	l.must(l.app.Store.MarkBootstrapped(l.Context(), old.ID, time.Now()))
 	l.must(l.app.Store.SetState(l.Context(), s.ID, fleet.Known, fleet.Ready))
-	l.must(l.app.Store.SetVersions(l.Context(), s.ID, "v1.13.9", "v1.35.1"))
+	l.must(l.app.Store.SetNodeVersions(l.Context(), s.ID, "v1.13.9", "v1.35.1"))
 
 	_, err = l.UpdateCluster(l.Context(), "old", client.ClusterChange{TalosVersion: new("v1.12.0")})
 	l.assertError(err, client.Invalid, 422, "", "")

@@ -194,7 +194,7 @@ func (a *App) newEngine(o Options) (*workflow.Engine, error) {
 		eo.SingleReplica = true
 		return workflow.NewEngine(riversqlite.New(db), a.Store, a.Operations.Kinds(), eo)
 	}
-	eo.PollOnly = a.Store.Pooled()
+	eo.PollOnly = a.Store.BehindPooler()
 	return workflow.NewEngine(riverpgxv5.New(a.Store.Postgres()), a.Store, a.Operations.Kinds(), eo)
 }
 
@@ -237,7 +237,7 @@ func (a *App) newHandler(o Options, factory *imagefactory.Client) http.Handler {
 func (a *App) handleHealthz(w http.ResponseWriter, r *http.Request) {
 	err := a.Store.Ping(r.Context())
 	if err == nil {
-		err = a.Store.Writable(r.Context())
+		err = a.Store.CheckWritable(r.Context())
 	}
 	a.writeHealth(w, r, err)
 }
@@ -337,7 +337,7 @@ func (a *App) Run(ctx context.Context, l net.Listener) error {
 	running.Go(func() { a.Boot.Run(ctx) })
 	running.Go(func() { a.Images.Run(ctx) })
 	running.Go(func() { a.runBackups(ctx) })
-	running.Go(func() { a.Store.WriteBack(ctx) })
+	running.Go(func() { a.Store.RunCheckpoints(ctx) })
 	running.Go(func() { a.runMarkerUpdates(ctx) })
 	running.Go(func() { serveKMS(ctx) })
 	running.Go(func() { serveLogs(ctx) })

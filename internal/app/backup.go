@@ -51,7 +51,7 @@ func CreateBackup(ctx context.Context, s Settings, file string) (Backup, error) 
 	if err != nil {
 		return Backup{}, err
 	}
-	from, err := store.Open(ctx, store.Options{DataDir: s.DataDir, DatabaseURL: s.DatabaseURL, Box: box, AsItIs: true})
+	from, err := store.Open(ctx, store.Options{DataDir: s.DataDir, DatabaseURL: s.DatabaseURL, Box: box, SkipMigrations: true})
 	if err != nil {
 		return Backup{}, err
 	}
@@ -62,7 +62,7 @@ func CreateBackup(ctx context.Context, s Settings, file string) (Backup, error) 
 // writeBackup writes a backup, verifies it, and encrypts it if a recipient is configured.
 func writeBackup(ctx context.Context, s Settings, from *store.Store, file string) (Backup, error) {
 	if s.BackupRecipient == "" {
-		if err := from.Backup(ctx, file); err != nil {
+		if err := from.BackUpDatabase(ctx, file); err != nil {
 			return Backup{}, err
 		}
 		return CheckBackup(ctx, s, file)
@@ -70,13 +70,13 @@ func writeBackup(ctx context.Context, s Settings, from *store.Store, file string
 	if _, err := os.Lstat(file); err == nil {
 		return Backup{}, fleet.Errorf(fleet.Conflict, "%s is there already", file).WithHint("choose another name")
 	}
-	work, err := store.Scratch(s.scratchDir())
+	work, err := store.NewScratchDir(s.scratchDir())
 	if err != nil {
 		return Backup{}, fleet.Errorf(fleet.Invalid, "write the backup %s: %w", file, err)
 	}
 	defer os.RemoveAll(work)
 	plain := filepath.Join(work, store.ScratchFile)
-	if err := from.Backup(ctx, plain); err != nil {
+	if err := from.BackUpDatabase(ctx, plain); err != nil {
 		return Backup{}, err
 	}
 	b, err := CheckBackup(ctx, s, plain)
@@ -106,7 +106,7 @@ func encryptFile(from, to, recipient string) error {
 		return fail(err)
 	}
 	defer in.Close()
-	work, err := store.Scratch(filepath.Dir(to))
+	work, err := store.NewScratchDir(filepath.Dir(to))
 	if err != nil {
 		return fail(err)
 	}
@@ -134,7 +134,7 @@ func encryptFile(from, to, recipient string) error {
 func CheckBackup(ctx context.Context, s Settings, file string) (Backup, error) {
 	b := Backup{File: file, KeyLocation: sealKeyLocation(s)}
 	err := withBackupCopy(ctx, s, file, func(from *store.Store) (err error) {
-		b.Summary, err = from.Check(ctx)
+		b.Summary, err = from.CheckIntegrity(ctx)
 		return err
 	})
 	return b, err
@@ -144,14 +144,14 @@ func CheckBackup(ctx context.Context, s Settings, file string) (Backup, error) {
 func RestoreBackup(ctx context.Context, s Settings, file string) (Backup, error) {
 	b := Backup{File: file, KeyLocation: sealKeyLocation(s)}
 	err := withBackupCopy(ctx, s, file, func(from *store.Store) (err error) {
-		if b.Summary, err = from.Check(ctx); err != nil {
+		if b.Summary, err = from.CheckIntegrity(ctx); err != nil {
 			return err
 		}
 		box, err := requireSealKey(s)
 		if err != nil {
 			return err
 		}
-		to, err := store.Open(ctx, store.Options{DataDir: s.DataDir, DatabaseURL: s.DatabaseURL, Box: box, Exclusive: true, Empty: true})
+		to, err := store.Open(ctx, store.Options{DataDir: s.DataDir, DatabaseURL: s.DatabaseURL, Box: box, Exclusive: true, RequireEmpty: true})
 		if err != nil {
 			return err
 		}
@@ -169,7 +169,7 @@ func restoreStore(ctx context.Context, s Settings, to, from *store.Store) error 
 		return err
 	}
 	if s.hasSealKeyFile() && s.SealKeyFile == "" {
-		store.Entrust(sealKeyLocation(s)) // the user has copied it there
+		store.ChownToDirOwner(sealKeyLocation(s)) // the user has copied it there
 	}
 	if err := writeMarker(s, identity); err != nil && s.DatabaseURL == "" { // with Postgres, the directory need not exist
 		return fleet.Errorf(fleet.Unavailable, "the backup is restored, but not noted in its folder: %w", err)
@@ -201,7 +201,7 @@ func withBackupCopy(ctx context.Context, s Settings, file string, fn func(*store
 	if err != nil {
 		return err
 	}
-	work, err := store.Scratch(os.TempDir())
+	work, err := store.NewScratchDir(os.TempDir())
 	if err != nil {
 		return fleet.Errorf(fleet.Unavailable, "open the backup %s: %w", file, err)
 	}
@@ -262,7 +262,7 @@ const backupCheckInterval = 10 * time.Minute
 func (a *App) runBackups(ctx context.Context) {
 	for {
 		for _, folder := range []string{a.Settings.scratchDir(), os.TempDir(), a.Settings.BackupDir} {
-			if err := store.ClearScratch(folder); err != nil && folder != "" {
+			if err := store.RemoveAbandonedScratchDirs(folder); err != nil && folder != "" {
 				a.log.Warn("what is left of a backup is not cleared away", "error", err)
 			}
 		}
@@ -311,7 +311,7 @@ func (a *App) backUpIfDue(ctx context.Context, now time.Time) error {
 		if _, err := writeBackup(ctx, a.Settings, a.Store, file); err != nil {
 			return err
 		}
-	} else if err := a.Store.Backup(ctx, file); err != nil {
+	} else if err := a.Store.BackUpDatabase(ctx, file); err != nil {
 		return err
 	}
 	a.log.Info("backup made", "file", file)

@@ -15,7 +15,7 @@ func StreamBackup(ctx context.Context, s Settings, to io.Writer) (Backup, error)
 	fail := func(err error) (Backup, error) {
 		return Backup{}, fleet.Errorf(fleet.Unavailable, "write the backup: %w", err).WithHint("check the free space and the permissions there")
 	}
-	work, err := store.Scratch(s.scratchDir())
+	work, err := store.NewScratchDir(s.scratchDir())
 	if err != nil {
 		return fail(err)
 	}

@@ -118,7 +118,7 @@ func writeMarker(s Settings, identity store.Identity) error {
 	if err := os.WriteFile(file+".new", append(text, '\n'), 0o600); err != nil {
 		return err
 	}
-	store.Entrust(file + ".new")
+	store.ChownToDirOwner(file + ".new")
 	return os.Rename(file+".new", file)
 }
 

@@ -38,7 +38,7 @@ func (d *driverCache) Driver(ctx context.Context, accountID string) (provider.Dr
 		return nil, err
 	}
 	if address, _ := d.apiURL(a.Provider); a.Address == "" && address != "" {
-		if err := d.store.BindAccount(ctx, a.ID, address); err != nil {
+		if err := d.store.BindAccountAddress(ctx, a.ID, address); err != nil {
 			return nil, err
 		}
 	}
@@ -119,5 +119,5 @@ func (b storeBudget) Take(ctx context.Context, group string, l provider.Limit) (
 
 // MarkExhausted implements provider.Budget.
 func (b storeBudget) MarkExhausted(ctx context.Context, group string, until time.Time) error {
-	return b.store.ExhaustCalls(ctx, b.account, group, until)
+	return b.store.MarkCallsExhausted(ctx, b.account, group, until)
 }

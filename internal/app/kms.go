@@ -72,7 +72,7 @@ func (r kmsRecords) Machines(ctx context.Context) ([]kms.Machine, error) {
 	if err != nil {
 		return nil, err
 	}
-	open, err := r.OpenDisks(ctx)
+	open, err := r.DiskUnlockWindows(ctx)
 	if err != nil {
 		return nil, err
 	}

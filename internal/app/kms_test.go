@@ -61,7 +61,7 @@ func TestEncryptedDisksOpenForKnownServersOnly(t *testing.T) {
 	if _, err := seals(uuid); status.Code(err) != codes.PermissionDenied || !strings.Contains(err.Error(), "127.0.0.1 is no address") {
 		t.Errorf("from another address it gets %v", err)
 	}
-	if err := db.OpenDisksOf(ctx, node.ID, time.Now().Add(time.Minute)); err != nil {
+	if err := db.AllowDiskUnlock(ctx, node.ID, time.Now().Add(time.Minute)); err != nil {
 		t.Fatal(err)
 	}
 	sealed, err := seals(strings.ToUpper(uuid))

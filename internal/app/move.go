@@ -48,10 +48,10 @@ func copyDatabase(ctx context.Context, s Settings, box *seal.Box) (rows int64, e
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, from.Close()) }()
-	to, err := store.Open(ctx, store.Options{DatabaseURL: s.DatabaseURL, Box: box, Empty: true})
+	to, err := store.Open(ctx, store.Options{DatabaseURL: s.DatabaseURL, Box: box, RequireEmpty: true})
 	if err != nil {
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, to.Close()) }()
-	return from.Move(ctx, to)
+	return from.CopyTo(ctx, to)
 }

@@ -100,7 +100,7 @@ func requireSealKey(s Settings) (*seal.Box, error) {
 // need them.
 func (a *App) rotateSealKey(ctx context.Context) (manage.SealKey, error) {
 	result := manage.SealKey{Place: sealKeyLocation(a.Settings)}
-	previousID, err := a.Store.SealedBy(ctx)
+	previousID, err := a.Store.SealedKeyID(ctx)
 	if err != nil {
 		return result, err
 	}
@@ -140,7 +140,7 @@ func (a *App) resealIfNeeded(ctx context.Context) {
 	if a.Store.Adapter() == store.Postgres {
 		return
 	}
-	by, err := a.Store.SealedBy(ctx)
+	by, err := a.Store.SealedKeyID(ctx)
 	if err != nil || by == a.box.KeyID() {
 		return
 	}

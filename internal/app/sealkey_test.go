@@ -43,7 +43,7 @@ func checkKeyOpensDatabase(t *testing.T, dir, key string) error {
 	if err != nil {
 		return err
 	}
-	_, err = s.Check(t.Context())
+	_, err = s.CheckIntegrity(t.Context())
 	return errors.Join(err, s.Close())
 }
 

@@ -35,7 +35,7 @@ func (l *lab) backUpAndRotateCAs() {
 	next := was
 	next.AcceptedSecrets, err = machineconfig.SecretsWithNewCAs(&was, []fleet.API{fleet.KubernetesAPI, fleet.TalosAPI}, time.Now())
 	l.must(err)
-	l.must(l.app.Store.SetAuthorities(ctx, was, next))
+	l.must(l.app.Store.SetClusterCAs(ctx, was, next))
 	l.secrets = append(l.secrets, secret{what: "the key of the storage", value: storage, notInConfig: true})
 	for _, s := range bundleSecrets(l.T, "prod, in an exchange", next.AcceptedSecrets) {
 		s.notInConfig = true

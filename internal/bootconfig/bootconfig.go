@@ -88,7 +88,7 @@ func (r *rejection) Error() string { return r.reason }
 // claimConfig returns the server's config and consumes its code; only one of two concurrent requests wins. The store makes the
 // final decision and rejects a config that was already served, has expired or is stale. So it is safe to try the cached config
 // first.
-func (h *Handler) claimConfig(ctx context.Context, req request) ([]byte, store.Arm, error) {
+func (h *Handler) claimConfig(ctx context.Context, req request) ([]byte, store.ConfigCode, error) {
 	if made := h.cache.lookup(req); made != nil {
 		err := h.recordServed(ctx, req, made)
 		if fleet.KindOf(err) != fleet.Conflict {
@@ -118,7 +118,7 @@ func (h *Handler) claimConfig(ctx context.Context, req request) ([]byte, store.A
 		}
 	}
 
-	return nil, store.Arm{}, fleet.Errorf(fleet.Unavailable, "what the config is made of changes faster than it can be made")
+	return nil, store.ConfigCode{}, fleet.Errorf(fleet.Unavailable, "what the config is made of changes faster than it can be made")
 }
 
 // maxRenderAttempts limits the retries when records change while a config is rendered.
@@ -126,15 +126,15 @@ const maxRenderAttempts = 5
 
 // renderedConfig is the config for one code, and the version of the records it came from.
 type renderedConfig struct {
-	code   store.Arm
-	stamp  store.Stamp
+	code   store.ConfigCode
+	stamp  store.ConfigStamp
 	config []byte // holds secrets; shared, so read-only
 	served atomic.Bool
 }
 
 // render generates the config from the current records.
-func (h *Handler) render(ctx context.Context, configCode store.Arm) (*renderedConfig, error) {
-	stamp, err := h.Store.StampOf(ctx, configCode) // must precede all reads
+func (h *Handler) render(ctx context.Context, configCode store.ConfigCode) (*renderedConfig, error) {
+	stamp, err := h.Store.CurrentConfigStamp(ctx, configCode) // must precede all reads
 	if err != nil {
 		return nil, err
 	}
@@ -151,8 +151,8 @@ func (h *Handler) render(ctx context.Context, configCode store.Arm) (*renderedCo
 
 // recordServed consumes the code and records the event. After it succeeds, the config must be sent.
 func (h *Handler) recordServed(ctx context.Context, req request, m *renderedConfig) error {
-	err := h.Store.HandOver(ctx, store.HandOver{
-		ArmID: m.code.ID, ServerID: m.code.ServerID, Stamp: m.stamp, At: h.Now(), Source: req.source, Text: "config handed over to UUID " + req.uuid + " at " + req.source,
+	err := h.Store.MarkConfigServed(ctx, store.ServedConfig{
+		CodeID: m.code.ID, ServerID: m.code.ServerID, Stamp: m.stamp, At: h.Now(), Source: req.source, Text: "config handed over to UUID " + req.uuid + " at " + req.source,
 	})
 	if err == nil {
 		m.served.Store(true)
@@ -162,20 +162,20 @@ func (h *Handler) recordServed(ctx context.Context, req request, m *renderedConf
 
 // recordServedAgain records a repeated fetch.
 func (h *Handler) recordServedAgain(ctx context.Context, req request, m *renderedConfig) error {
-	return h.Store.HandOverAgain(ctx, store.HandOver{
-		ArmID: m.code.ID, ServerID: m.code.ServerID, At: h.Now(), Source: req.source, Text: "config handed over once more to UUID " + req.uuid + " at " + req.source,
+	return h.Store.MarkConfigServedAgain(ctx, store.ServedConfig{
+		CodeID: m.code.ID, ServerID: m.code.ServerID, At: h.Now(), Source: req.source, Text: "config handed over once more to UUID " + req.uuid + " at " + req.source,
 	})
 }
 
 // findCode looks up the install's record by the one-time code, or by UUID if the request has none.
-func (h *Handler) findCode(ctx context.Context, req request) (store.Arm, error) {
+func (h *Handler) findCode(ctx context.Context, req request) (store.ConfigCode, error) {
 	if req.uuid == "" {
-		return store.Arm{}, &rejection{http.StatusForbidden, "no UUID given"}
+		return store.ConfigCode{}, &rejection{http.StatusForbidden, "no UUID given"}
 	}
-	var configCode store.Arm
+	var configCode store.ConfigCode
 	var err error
 	if req.code != "" {
-		configCode, err = h.Store.FindArm(ctx, req.codeHashHex())
+		configCode, err = h.Store.ConfigCodeByHash(ctx, req.codeHashHex())
 	} else {
 		configCode, err = h.findCodeByUUID(ctx, req.uuid)
 	}
@@ -189,17 +189,17 @@ func (h *Handler) findCode(ctx context.Context, req request) (store.Arm, error) 
 }
 
 // findCodeByUUID returns the open record for a UUID. If two servers share the UUID, both are rejected.
-func (h *Handler) findCodeByUUID(ctx context.Context, uuid string) (store.Arm, error) {
-	open, err := h.Store.ActiveArms(ctx, uuid, h.Now())
+func (h *Handler) findCodeByUUID(ctx context.Context, uuid string) (store.ConfigCode, error) {
+	open, err := h.Store.ActiveConfigCodes(ctx, uuid, h.Now())
 	switch {
 	case err != nil:
-		return store.Arm{}, err
+		return store.ConfigCode{}, err
 	case len(open) == 1:
 		return open[0], nil
 	case len(open) > 1:
-		return store.Arm{}, &rejection{http.StatusForbidden, "two machines with this UUID are being installed"}
+		return store.ConfigCode{}, &rejection{http.StatusForbidden, "two machines with this UUID are being installed"}
 	}
-	return store.Arm{}, fleet.Errorf(fleet.NotFound, "no install waits for UUID %s", uuid)
+	return store.ConfigCode{}, fleet.Errorf(fleet.NotFound, "no install waits for UUID %s", uuid)
 }
 
 // noMatchError distinguishes a wrong code from a server that may get its config later.
@@ -210,13 +210,13 @@ func noMatchError(req request) error {
 	return &rejection{http.StatusTooEarly, "no install is waiting for this machine"}
 }
 
-func (h *Handler) checkRequest(ctx context.Context, req request, configCode store.Arm) error {
+func (h *Handler) checkRequest(ctx context.Context, req request, configCode store.ConfigCode) error {
 	switch {
 	case req.uuid != configCode.UUID:
 		return &rejection{http.StatusForbidden, "its UUID is " + req.uuid + ", the install's is " + configCode.UUID}
 	case !configCode.ServedAt.IsZero() && (configCode.ServedTo != req.source || h.Now().Sub(configCode.ServedAt) < minRefetchDelay):
 		return &rejection{http.StatusForbidden, "the config was handed over at " + configCode.ServedAt.UTC().Format(time.DateTime) + " already, to " + cmp.Or(configCode.ServedTo, "another address")}
-	case configCode.Useless():
+	case configCode.FetchesExhausted():
 		return &rejection{http.StatusForbidden, fmt.Sprintf("it fetched its config already and asks again: it cannot use it (%d requests)", configCode.Attempts)}
 	case h.Now().After(configCode.ExpiresAt):
 		return &rejection{http.StatusForbidden, "the install's window ended at " + configCode.ExpiresAt.UTC().Format(time.DateTime)}
@@ -232,7 +232,7 @@ func (h *Handler) checkRequest(ctx context.Context, req request, configCode stor
 const minRefetchDelay = 2 * time.Second
 
 // checkSource verifies the source address of a request without a code. It is the third factor, after the UUID and the time window.
-func (h *Handler) checkSource(ctx context.Context, req request, configCode store.Arm) error {
+func (h *Handler) checkSource(ctx context.Context, req request, configCode store.ConfigCode) error {
 	s, err := h.Store.Server(ctx, configCode.ServerID)
 	if err != nil {
 		return err

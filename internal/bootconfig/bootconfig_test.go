@@ -36,7 +36,7 @@ var secrets = sync.OnceValues(func() ([]byte, error) {
 })
 
 // openInstallWindow returns a handler and an open config code for one server.
-func openInstallWindow(t *testing.T, noCode bool) (*Handler, store.Arm) {
+func openInstallWindow(t *testing.T, noCode bool) (*Handler, store.ConfigCode) {
 	t.Helper()
 	s := storetest.SQLite(t).Open(t)
 	ctx := t.Context()
@@ -70,9 +70,9 @@ func openInstallWindow(t *testing.T, noCode bool) (*Handler, store.Arm) {
 	}
 
 	sum := sha256.Sum256([]byte(code))
-	configCode, err := s.Arm(ctx, store.Arm{
+	configCode, err := s.CreateConfigCode(ctx, store.ConfigCode{
 		ServerID: server.ID, OperationID: "op", CodeHash: hex.EncodeToString(sum[:]), NoCode: noCode, UUID: uuid,
-		ArmedAt: time.Now(), ExpiresAt: time.Now().Add(time.Hour),
+		CreatedAt: time.Now(), ExpiresAt: time.Now().Add(time.Hour),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -110,7 +110,7 @@ func TestTheRightMachineGetsItsConfigOnce(t *testing.T) {
 	if status, _ := get(h, "/config?uuid="+uuid+"&code="+code, "198.51.100.2", ""); status != http.StatusForbidden {
 		t.Errorf("a request from another address got %d", status)
 	}
-	after, err := h.Store.ArmOf(t.Context(), configCode.ServerID)
+	after, err := h.Store.ConfigCodeOfServer(t.Context(), configCode.ServerID)
 	if err != nil || after.ServedAt.IsZero() || !strings.Contains(after.Refusal, "already") {
 		t.Errorf("recorded is %+v, %v", after, err)
 	}
@@ -131,10 +131,10 @@ func TestAMachineMayAskAgainSomeTimes(t *testing.T) {
 			t.Errorf("request %d got status %d", n, status)
 		}
 	}
-	if after, err := h.Store.ArmOf(t.Context(), configCode.ServerID); err != nil || !strings.Contains(after.Refusal, "cannot use it") {
+	if after, err := h.Store.ConfigCodeOfServer(t.Context(), configCode.ServerID); err != nil || !strings.Contains(after.Refusal, "cannot use it") {
 		t.Errorf("recorded is %+v, %v", after, err)
 	}
-	if err := h.Store.Disarm(t.Context(), configCode.ServerID); err != nil { // Talos has responded
+	if err := h.Store.RevokeConfigCode(t.Context(), configCode.ServerID); err != nil { // Talos has responded
 		t.Fatal(err)
 	}
 	if status, _ := get(h, "/config?uuid="+uuid+"&code="+code, "198.51.100.1", ""); status != http.StatusForbidden {
@@ -221,7 +221,7 @@ func TestOnlyAGetUsesUpTheCode(t *testing.T) {
 			t.Errorf("%s: %d", method, w.Code)
 		}
 	}
-	if after, err := h.Store.ArmOf(t.Context(), configCode.ServerID); err != nil || !after.ServedAt.IsZero() {
+	if after, err := h.Store.ConfigCodeOfServer(t.Context(), configCode.ServerID); err != nil || !after.ServedAt.IsZero() {
 		t.Errorf("the code is used up: %+v, %v", after, err)
 	}
 }
@@ -276,7 +276,7 @@ func TestAFloodOfRequestsIsAFewEvents(t *testing.T) {
 	if n := lines(); n != 1 {
 		t.Errorf("a machine that asks again and again is %d lines of the log", n)
 	}
-	if after, err := h.Store.ArmOf(t.Context(), configCode.ServerID); err != nil || after.Attempts != 20 {
+	if after, err := h.Store.ConfigCodeOfServer(t.Context(), configCode.ServerID); err != nil || after.Attempts != 20 {
 		t.Errorf("its requests are counted: %d, %v", after.Attempts, err)
 	}
 
@@ -288,7 +288,7 @@ func TestAFloodOfRequestsIsAFewEvents(t *testing.T) {
 	}
 
 	get(h, "/config?uuid="+uuid+"&code=WRONG", "198.51.100.1", "")
-	if after, err := h.Store.ArmOf(t.Context(), configCode.ServerID); err != nil || !strings.Contains(after.Refusal, "unknown or no longer valid") {
+	if after, err := h.Store.ConfigCodeOfServer(t.Context(), configCode.ServerID); err != nil || !strings.Contains(after.Refusal, "unknown or no longer valid") {
 		t.Errorf("the install does not hear of its machine's old code: %q, %v", after.Refusal, err)
 	}
 }

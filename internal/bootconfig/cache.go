@@ -22,7 +22,7 @@ type configCache struct {
 type codeHash [sha256.Size]byte
 
 // parseCodeHash returns false if the server has no code.
-func parseCodeHash(a store.Arm) (h codeHash, ok bool) {
+func parseCodeHash(a store.ConfigCode) (h codeHash, ok bool) {
 	b, err := hex.DecodeString(a.CodeHash)
 	if a.NoCode || err != nil || len(b) != len(h) {
 		return h, false
@@ -72,18 +72,18 @@ func (c *configCache) drop(code codeHash) {
 
 // prune evicts the configs of servers that no longer wait, and returns the waiting ones that lack a current config. A served
 // config stays until it leaves the list, which may be slightly stale.
-func (c *configCache) prune(waiting []store.Waiting) (missing []store.Arm) {
+func (c *configCache) prune(waiting []store.PendingFetch) (missing []store.ConfigCode) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	waits := make(map[codeHash]bool, len(waiting))
 	for _, w := range waiting {
-		code, ok := parseCodeHash(w.Arm)
+		code, ok := parseCodeHash(w.ConfigCode)
 		if !ok {
 			continue
 		}
 		waits[code] = true
 		if m := c.configs[code]; m == nil || m.code.ID != w.ID || m.stamp != w.Stamp {
-			missing = append(missing, w.Arm)
+			missing = append(missing, w.ConfigCode)
 		}
 	}
 	for code := range c.configs {
@@ -111,11 +111,11 @@ func (h *Handler) Run(ctx context.Context) {
 
 // fillCache renders the missing configs. It uses half of the CPUs and leaves the rest for interactive work.
 func (h *Handler) fillCache(ctx context.Context) error {
-	waiting, err := h.Store.Waiting(ctx, h.Now())
+	waiting, err := h.Store.PendingFetches(ctx, h.Now())
 	if err != nil {
 		return err
 	}
-	arms := make(chan store.Arm)
+	arms := make(chan store.ConfigCode)
 	var all sync.WaitGroup
 	for range max(1, runtime.GOMAXPROCS(0)/2) {
 		all.Go(func() {

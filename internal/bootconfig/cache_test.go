@@ -67,7 +67,7 @@ func booting(t *testing.T, s *store.Store, n int) (fleet.Cluster, []machine) {
 		must(err)
 		uuid, code := fmt.Sprintf("4c4c4544-0042-3510-8050-%012x", i), fmt.Sprintf("CODE%d", i)
 		sum := sha256.Sum256([]byte(code))
-		_, err = s.Arm(ctx, store.Arm{ServerID: v.ID, CodeHash: hex.EncodeToString(sum[:]), UUID: uuid, ArmedAt: time.Now(), ExpiresAt: time.Now().Add(time.Hour)})
+		_, err = s.CreateConfigCode(ctx, store.ConfigCode{ServerID: v.ID, CodeHash: hex.EncodeToString(sum[:]), UUID: uuid, CreatedAt: time.Now(), ExpiresAt: time.Now().Add(time.Hour)})
 		must(err)
 		all = append(all, machine{v.ID, "/config?uuid=" + uuid + "&code=" + code})
 	}
@@ -106,7 +106,7 @@ func TestAConfigIsNeverOlderThanTheRecords(t *testing.T) {
 			}, "renamed"},
 			{"its patch", func(s *store.Store, server string) error {
 				return s.Edit(t.Context(), "patch", nil, func(e *store.Edit) error {
-					_, err := e.Layer(t.Context(), store.LayerEdit{Scope: fleet.ScopeServer, OwnerID: server, Verb: store.VerbSave, Contents: fleet.Contents{
+					_, err := e.SaveLayer(t.Context(), store.LayerEdit{Scope: fleet.ScopeServer, OwnerID: server, Verb: store.VerbSave, Contents: fleet.Contents{
 						Patches: []fleet.Patch{{Name: "own", Text: "machine: {sysctls: {vm.max_map_count: '262144'}}"}},
 					}})
 					return err
@@ -115,7 +115,7 @@ func TestAConfigIsNeverOlderThanTheRecords(t *testing.T) {
 			{"its cluster", func(s *store.Store, _ string) error {
 				c := c
 				c.Endpoint = "https://203.0.113.10:6443"
-				return s.ChangeCluster(t.Context(), fleet.Cluster{ID: c.ID}, c)
+				return s.PatchCluster(t.Context(), fleet.Cluster{ID: c.ID}, c)
 			}, "https://203.0.113.10:6443"},
 		} {
 			if err := tc.change(there.Store, all[i].server); err != nil {
@@ -128,7 +128,7 @@ func TestAConfigIsNeverOlderThanTheRecords(t *testing.T) {
 				t.Errorf("%s: the other replica gave it a second time: %d", tc.why, status)
 			}
 		}
-		if err := there.Store.Disarm(t.Context(), all[4].server); err != nil {
+		if err := there.Store.RevokeConfigCode(t.Context(), all[4].server); err != nil {
 			t.Fatal(err)
 		}
 		if status, _ := get(here, all[4].path, "198.51.100.1", ""); status != http.StatusForbidden {
@@ -197,7 +197,7 @@ func TestConfigsAreMadeAheadAndForgotten(t *testing.T) {
 		t.Error("the config is used up, and still ready")
 	}
 
-	if err := h.Store.Disarm(t.Context(), all[1].server); err != nil {
+	if err := h.Store.RevokeConfigCode(t.Context(), all[1].server); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "the others to be forgotten", func() bool {
@@ -222,13 +222,13 @@ func TestOnlySoMuchIsMadeAhead(t *testing.T) {
 	big := make([]byte, 1<<20)
 	for i := range 2 * maxCacheBytes >> 20 {
 		sum := sha256.Sum256(fmt.Append(nil, i))
-		r.put(&renderedConfig{code: store.Arm{CodeHash: hex.EncodeToString(sum[:])}, config: big})
+		r.put(&renderedConfig{code: store.ConfigCode{CodeHash: hex.EncodeToString(sum[:])}, config: big})
 	}
 	if r.bytes > maxCacheBytes || len(r.configs) != maxCacheBytes>>20 {
 		t.Errorf("%d configs of together %d bytes", len(r.configs), r.bytes)
 	}
-	r.put(&renderedConfig{code: store.Arm{NoCode: true}, config: []byte("small")})
-	r.put(&renderedConfig{code: store.Arm{CodeHash: "no hash"}, config: []byte("small")})
+	r.put(&renderedConfig{code: store.ConfigCode{NoCode: true}, config: []byte("small")})
+	r.put(&renderedConfig{code: store.ConfigCode{CodeHash: "no hash"}, config: []byte("small")})
 	r.prune(nil)
 	if r.bytes != 0 || len(r.configs) != 0 {
 		t.Errorf("nobody waits, and %d bytes are kept", r.bytes)
@@ -265,7 +265,7 @@ func TestAConfigThatGotLostOnItsWayIsHandedOver(t *testing.T) {
 	if status, _ := get(h, all[0].path, "198.51.100.1", ""); status != http.StatusForbidden {
 		t.Errorf("the code opens a second time: %d", status)
 	}
-	if configCode, err := h.Store.ArmOf(t.Context(), all[0].server); err != nil || configCode.ServedAt.IsZero() {
+	if configCode, err := h.Store.ConfigCodeOfServer(t.Context(), all[0].server); err != nil || configCode.ServedAt.IsZero() {
 		t.Errorf("recorded is %+v, %v", configCode, err)
 	}
 }

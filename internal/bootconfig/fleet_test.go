@@ -113,9 +113,9 @@ func (f *booting) issueCodes(b *testing.B) {
 				m := &f.machines[i]
 				m.code = fmt.Sprintf("CODE%d-%d", f.round, i)
 				sum := sha256.Sum256([]byte(m.code))
-				_, err := f.store.Arm(b.Context(), store.Arm{
+				_, err := f.store.CreateConfigCode(b.Context(), store.ConfigCode{
 					ServerID: m.server, OperationID: "op", CodeHash: hex.EncodeToString(sum[:]), UUID: m.uuid,
-					ArmedAt: time.Now(), ExpiresAt: time.Now().Add(time.Hour),
+					CreatedAt: time.Now(), ExpiresAt: time.Now().Add(time.Hour),
 				})
 				if err != nil {
 					b.Error(err)
@@ -223,7 +223,7 @@ func fetch(conn net.Conn, in *bufio.Reader, query string, body []byte) (status i
 // checkServed verifies that every server is recorded as served, with an event.
 func (f *booting) checkServed(b *testing.B) {
 	b.Helper()
-	if left := must(f.store.Waiting(b.Context(), time.Now()))(b); len(left) > 0 {
+	if left := must(f.store.PendingFetches(b.Context(), time.Now()))(b); len(left) > 0 {
 		b.Fatalf("%d machines are not recorded as served", len(left))
 	}
 	told := map[string]int{}

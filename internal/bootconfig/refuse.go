@@ -11,14 +11,14 @@ import (
 )
 
 // reject sends the error response and records the reason for the waiting install.
-func (h *Handler) reject(ctx context.Context, w http.ResponseWriter, req request, configCode store.Arm, err error) {
+func (h *Handler) reject(ctx context.Context, w http.ResponseWriter, req request, configCode store.ConfigCode, err error) {
 	rej, expected := err.(*rejection)
 	if !expected {
 		rej = &rejection{http.StatusServiceUnavailable, "the config cannot be made: " + err.Error()}
 	}
 	var unrecorded error
 	if configCode.ID != "" {
-		unrecorded = h.Store.NoteRefusal(ctx, configCode.ID, rej.reason)
+		unrecorded = h.Store.RecordRefusedFetch(ctx, configCode.ID, rej.reason)
 	}
 	if configCode.ID == "" || configCode.Refusal != rej.reason {
 		h.reportRejection(ctx, req, configCode, rej, unrecorded)
@@ -28,7 +28,7 @@ func (h *Handler) reject(ctx context.Context, w http.ResponseWriter, req request
 
 // reportRejection logs a rejection, and records an event if it concerns an install or a code. It is throttled to a few a minute,
 // because anyone can send requests. A server that retries for hours is reported once per reason.
-func (h *Handler) reportRejection(ctx context.Context, req request, configCode store.Arm, rej *rejection, unrecorded error) {
+func (h *Handler) reportRejection(ctx context.Context, req request, configCode store.ConfigCode, rej *rejection, unrecorded error) {
 	subject := configCode.ID
 	if subject == "" && req.code != "" {
 		subject = "codes"

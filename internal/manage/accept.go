@@ -241,7 +241,7 @@ func (k *acceptor) tryLayer(ctx context.Context, l *AcceptedLayer) error {
 			}
 		}
 	}
-	l.Nodes, l.revision = len(nodes), store.BaseOf(records)
+	l.Nodes, l.revision = len(nodes), store.BaseRevision(records)
 	return nil
 }
 
@@ -300,7 +300,7 @@ func (k *acceptor) save(ctx context.Context, actor string, l AcceptedLayer) erro
 		if err != nil {
 			return err
 		}
-		if err := k.m.Store.SetDiffers(ctx, n.ID, fields, made.Hash()); err != nil {
+		if err := k.m.Store.SetConfigDrift(ctx, n.ID, fields, made.Hash()); err != nil {
 			return err
 		}
 	}

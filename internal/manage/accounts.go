@@ -76,7 +76,7 @@ func (m *Manager) CheckAccount(ctx context.Context, ref string) (fleet.Account, 
 	if checkErr != nil {
 		problem = checkErr.Error()
 	}
-	if err := m.Store.AccountChecked(ctx, a.ID, m.Now(), problem); err != nil {
+	if err := m.Store.RecordAccountCheck(ctx, a.ID, m.Now(), problem); err != nil {
 		return a, err
 	}
 	a.CheckedAt, a.Problem = m.Now(), problem

@@ -146,7 +146,7 @@ func (m *Manager) ChangeServerAddress(ctx context.Context, actor, ref string, ch
 	if err := m.CheckServerChange(ctx, s, updated, "moving server "+s.Name); err != nil {
 		return s, err
 	}
-	if err := m.Store.SetAddress(ctx, updated); err != nil {
+	if err := m.Store.SetManualAddress(ctx, updated); err != nil {
 		return s, err
 	}
 	return updated, m.Store.Audit(ctx, actor, "server.move", "server", s.ID, "moved "+s.Name+" from "+s.ProviderID+" to "+updated.ProviderID)

@@ -88,17 +88,17 @@ func (m *Manager) PreviewAssign(ctx context.Context, ref string, change client.A
 func writeServerLayer(ctx context.Context, e *store.Edit, actor string, previous fleet.Layer, contents fleet.Contents, leavesCluster bool) error {
 	edit := store.LayerEdit{Scope: fleet.ScopeServer, OwnerID: previous.OwnerID, Contents: contents, Verb: store.VerbSave, Actor: actor}
 	if leavesCluster {
-		edit.Why = "left its cluster"
+		edit.Reason = "left its cluster"
 		discard := edit
 		discard.Verb = store.VerbDiscard
-		if _, err := e.Layer(ctx, discard); err != nil {
+		if _, err := e.SaveLayer(ctx, discard); err != nil {
 			return err
 		}
 	}
 	if contents.Empty() && previous.Empty() {
 		return nil
 	}
-	_, err := e.Layer(ctx, edit)
+	_, err := e.SaveLayer(ctx, edit)
 	return err
 }
 
@@ -114,7 +114,7 @@ func (m *Manager) writeAssignment(ctx context.Context, e *store.Edit, actor stri
 		if before.IsNode() || ran {
 			left = "Talos still runs on it, as a node of its old cluster and with its secrets, until you install it again"
 		}
-		if err := e.SetStateWhy(ctx, s.ID, s.State, fleet.Known, left); err != nil {
+		if err := e.SetStateWithReason(ctx, s.ID, s.State, fleet.Known, left); err != nil {
 			return s, err
 		}
 		s.State, s.StateReason = fleet.Known, left

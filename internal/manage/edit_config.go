@@ -47,7 +47,7 @@ func (m *Manager) EditMachineConfig(ctx context.Context, actor, ref string, e cl
 	}
 	contents.Patches = append(contents.Patches, made...)
 
-	opts := patches.SaveOptions{Reason: e.Why, Base: store.BaseOf(layer), NextInstall: e.NextInstall}
+	opts := patches.SaveOptions{Reason: e.Why, Base: store.BaseRevision(layer), NextInstall: e.NextInstall}
 	if e.DryRun {
 		return made, m.CheckSave(ctx, own, contents, opts)
 	}

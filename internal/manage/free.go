@@ -35,7 +35,7 @@ func ReleaseServer(ctx context.Context, layers *patches.Layers, actor, id string
 			if _, err := e.Assign(ctx, s.ID, fleet.Assignment{}); err != nil {
 				return err
 			}
-			if err := e.SetStateWhy(ctx, s.ID, s.State, fleet.Known, left); err != nil {
+			if err := e.SetStateWithReason(ctx, s.ID, s.State, fleet.Known, left); err != nil {
 				return err
 			}
 			if err := e.SetLost(ctx, s.ID, loss); err != nil {

@@ -54,7 +54,7 @@ func (m *Manager) ChangeNotifier(ctx context.Context, actor, ref string, change 
 	}
 	if n.Address != was.Address {
 		n.Problem = ""
-		if err := m.Store.NotifierProblem(ctx, n.ID, ""); err != nil {
+		if err := m.Store.SetNotifierProblem(ctx, n.ID, ""); err != nil {
 			return n, err
 		}
 	}
@@ -71,7 +71,7 @@ func (m *Manager) TestNotifier(ctx context.Context, ref string) (fleet.Notifier,
 	if sent != nil {
 		problem = sent.Error()
 	}
-	if err := m.Store.NotifierProblem(ctx, n.ID, problem); err != nil {
+	if err := m.Store.SetNotifierProblem(ctx, n.ID, problem); err != nil {
 		return n, err
 	}
 	return n, sent

@@ -45,7 +45,7 @@ func (m *Manager) RotateCredentials(ctx context.Context, actor, ref string, to c
 		return a, err
 	}
 
-	if err := m.Store.AccountChecked(ctx, a.ID, m.Now(), ""); err != nil {
+	if err := m.Store.RecordAccountCheck(ctx, a.ID, m.Now(), ""); err != nil {
 		return a, err
 	}
 	a.CheckedAt, a.Problem = m.Now(), ""

@@ -30,7 +30,7 @@ func TestCredentialsAreReplacedByThoseThatListTheSameServers(t *testing.T) {
 		}
 	}
 
-	must(t, l.Store.AccountChecked(ctx, robot.ID, time.Now(), "401"))
+	must(t, l.Store.RecordAccountCheck(ctx, robot.ID, time.Now(), "401"))
 	after, err := l.RotateCredentials(ctx, "test", robot.ID, client.Credentials{User: login, Password: password})
 	if err != nil || after.Problem != "" {
 		t.Fatalf("the right ones: %+v, %v", after, err)

@@ -37,7 +37,7 @@ func (m *Manager) RenameServer(ctx context.Context, actor, ref, name string) (fl
 	}
 
 	old := s.Name
-	if err := m.Store.SetObserved(ctx, s.ID, name, s.Status, s.Power, s.Locked, m.Now()); err != nil {
+	if err := m.Store.SetProviderStatus(ctx, s.ID, name, s.Status, s.Power, s.Locked, m.Now()); err != nil {
 		return s, err
 	}
 	s.Name = name

@@ -22,7 +22,7 @@ type FleetStatus struct {
 // LoadFleetStatus reads the current status. The result is small, because a healthy server has no entry.
 func LoadFleetStatus(ctx context.Context, s *store.Store) (FleetStatus, error) {
 	out := FleetStatus{map[string]*fleet.Operation{}, map[string][]fleet.Operation{}, map[string][]fleet.Fault{}, map[string]time.Time{}}
-	troubles, err := s.Troubles(ctx, "", time.Time{})
+	troubles, err := s.Faults(ctx, "", time.Time{})
 	if err != nil {
 		return out, err
 	}
@@ -32,7 +32,7 @@ func LoadFleetStatus(ctx context.Context, s *store.Store) (FleetStatus, error) {
 			out.cordonedSince[t.ServerID] = t.Since
 		}
 	}
-	all, err := s.Operations(ctx, store.OperationFilter{Latest: true, Standing: true})
+	all, err := s.Operations(ctx, store.OperationFilter{Latest: true, StillRelevant: true})
 	for i, op := range all {
 		if op.ServerID != "" {
 			out.servers[op.ServerID] = &all[i]

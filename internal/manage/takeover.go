@@ -91,8 +91,8 @@ func (m *Manager) TakeOverCluster(ctx context.Context, actor string, n client.Ne
 			return err
 		}
 		for _, l := range layers {
-			l.Actor, l.Why, l.Verb = actor, "taken over from the machine config of a control plane", store.VerbSave
-			if _, err := e.Layer(ctx, l); err != nil {
+			l.Actor, l.Reason, l.Verb = actor, "taken over from the machine config of a control plane", store.VerbSave
+			if _, err := e.SaveLayer(ctx, l); err != nil {
 				return err
 			}
 		}

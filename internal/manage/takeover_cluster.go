@@ -306,8 +306,8 @@ func (w *adoption) write(ctx context.Context, e *store.Edit, actor string) error
 	}
 
 	for _, l := range w.layers {
-		edit := store.LayerEdit{Scope: l.Scope, OwnerID: l.OwnerID, Contents: l.Contents, Actor: actor, Why: "taken over from nodes that run", Verb: store.VerbSave}
-		if _, err := e.Layer(ctx, edit); err != nil {
+		edit := store.LayerEdit{Scope: l.Scope, OwnerID: l.OwnerID, Contents: l.Contents, Actor: actor, Reason: "taken over from nodes that run", Verb: store.VerbSave}
+		if _, err := e.SaveLayer(ctx, edit); err != nil {
 			return err
 		}
 	}
@@ -325,10 +325,10 @@ func (w *adoption) writeServer(ctx context.Context, e *store.Edit, actor string,
 	if _, err := e.Assign(ctx, s.ID, s.Assignment); err != nil {
 		return err
 	}
-	if err := e.SetStateWhy(ctx, s.ID, from, s.State, ""); err != nil {
+	if err := e.SetStateWithReason(ctx, s.ID, from, s.State, ""); err != nil {
 		return err
 	}
-	if err := e.RunsAs(ctx, s); err != nil {
+	if err := e.SetAdoptedNode(ctx, s); err != nil {
 		return err
 	}
 	return e.Audit(ctx, actor, "server.adopt", "server", s.ID, s.Name+" runs Talos "+s.TalosVersion+" as "+string(s.Assignment.Role)+" of "+w.Cluster.Name+" and was taken over")

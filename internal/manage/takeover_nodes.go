@@ -129,7 +129,7 @@ func (m *Manager) importForms(ctx context.Context, c fleet.Cluster, nodes []Runn
 		s := &nodes[i].Server
 		s.State, s.ConfigForm = fleet.Configured, form // the state after the takeover
 		if save {
-			if err := m.Store.SetForm(ctx, s.ID, form); err != nil {
+			if err := m.Store.SetConfigForm(ctx, s.ID, form); err != nil {
 				return nil, err
 			}
 		}

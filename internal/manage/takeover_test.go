@@ -115,8 +115,8 @@ func TestNodesOfAClusterThatWasBroughtAlongAreTakenOverAsTheyRun(t *testing.T) {
 				t.Errorf("left %q, %v", taken.Skipped, err)
 			}
 			for i, n := range running {
-				must(t, l.Store.SetRanAs(t.Context(), n.Server.ID, nodes[i].UUID))
-				must(t, l.Store.SetVersions(t.Context(), n.Server.ID, e.talos, ""))
+				must(t, l.Store.SetLastNodeUUID(t.Context(), n.Server.ID, nodes[i].UUID))
+				must(t, l.Store.SetNodeVersions(t.Context(), n.Server.ID, e.talos, ""))
 				l.SetServerState(t, n.Server.Name, fleet.Configured)
 			}
 			assertNoDrift(t, l, nodes)

@@ -41,7 +41,7 @@ func (o *Runner) DetectUnadoptedNode(ctx context.Context, s fleet.Server) (answe
 	if why == s.StateReason || why == "" && !s.IsUnadopted() {
 		return true, nil
 	}
-	if err := o.Store.SetStateWhy(ctx, s.ID, fleet.Known, fleet.Known, why); err != nil || why == "" {
+	if err := o.Store.SetStateWithReason(ctx, s.ID, fleet.Known, fleet.Known, why); err != nil || why == "" {
 		if fleet.KindOf(err) == fleet.Conflict {
 			err = nil // an operation changed the state first
 		}

@@ -156,7 +156,7 @@ func (o *Runner) RecordKubernetesVersion(ctx context.Context, clusterID, version
 		return err
 	}
 	was := cluster.KubernetesVersion
-	if err := o.Store.SetKubernetes(ctx, cluster, version, stillWantedVersion(cluster.WantedKubernetes, version), fleet.KubernetesUpgrade{}); err != nil {
+	if err := o.Store.SetKubernetesVersions(ctx, cluster, version, stillWantedVersion(cluster.WantedKubernetes, version), fleet.KubernetesUpgrade{}); err != nil {
 		return err
 	}
 	return o.Audit(ctx, "talos-manager", "cluster.kubernetes", "cluster", cluster.ID, cluster.Name+" runs Kubernetes "+version+", our records had "+was)
@@ -181,7 +181,7 @@ func (o *Runner) RecordTalosVersion(ctx context.Context, clusterID, version stri
 		cluster.ConfigForm = form
 	}
 	cluster.WantedTalos = stillWantedVersion(cluster.WantedTalos, version)
-	if err := o.Store.ChangeCluster(ctx, was, cluster); err != nil {
+	if err := o.Store.PatchCluster(ctx, was, cluster); err != nil {
 		return err
 	}
 	return o.Audit(ctx, "talos-manager", "cluster.talos", "cluster", cluster.ID, cluster.Name+" runs Talos "+version+", our records had "+was.TalosVersion)

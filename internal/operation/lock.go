@@ -35,7 +35,7 @@ func (o *Runner) UnlockPodMoves(ctx context.Context, run *workflow.Run, cluster 
 	if err != nil || !strings.HasPrefix(was, run.ID()+" ") {
 		return err
 	}
-	_, err = o.Store.ChangeSetting(ctx, podMovesLockKey(cluster), was, "")
+	_, err = o.Store.CompareAndSwapSetting(ctx, podMovesLockKey(cluster), was, "")
 	return err
 }
 
@@ -94,7 +94,7 @@ func (o *Runner) acquireLock(ctx context.Context, run *workflow.Run, lockKey, wa
 			return err
 		}
 	}
-	if acquired, err := o.Store.ChangeSetting(ctx, lockKey, was, run.ID()+" "+fleet.NewID()); acquired || err != nil {
+	if acquired, err := o.Store.CompareAndSwapSetting(ctx, lockKey, was, run.ID()+" "+fleet.NewID()); acquired || err != nil {
 		return err
 	}
 	return workflow.Wait(waitingFor, o.Paced(lockPollInterval))

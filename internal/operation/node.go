@@ -48,7 +48,7 @@ func (o *Runner) RecordNodeUUID(ctx context.Context, s fleet.Server, uuid string
 	if uuid = strings.ToLower(uuid); uuid == "" || uuid == s.LastNodeUUID {
 		return nil
 	}
-	return o.Store.SetRanAs(ctx, s.ID, uuid)
+	return o.Store.SetLastNodeUUID(ctx, s.ID, uuid)
 }
 
 // How often and how long to poll Kubernetes for a node.

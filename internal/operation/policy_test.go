@@ -230,7 +230,7 @@ func TestAPolicyWaitsForTheClusterThatGoesFirst(t *testing.T) {
 			t.Fatal(err)
 		}
 		stage.TalosVersion = "v1.14.1"
-		if err := a.Store.ChangeCluster(t.Context(), fleet.Cluster{ID: stage.ID}, stage); err != nil {
+		if err := a.Store.PatchCluster(t.Context(), fleet.Cluster{ID: stage.ID}, stage); err != nil {
 			t.Fatal(err)
 		}
 		upgrade, now := fleet.Operation{ID: fleet.NewID(), Kind: verb.UpgradeCluster.Kind, ClusterID: stage.ID, State: fleet.Pending}, a.Ops.Now()

@@ -23,12 +23,12 @@ func (o *Runner) RecordConfigDrift(ctx context.Context, s fleet.Server, made pat
 	if err != nil {
 		return err
 	}
-	if err := o.Store.SetDiffers(ctx, s.ID, fields, made.Hash()); err != nil {
+	if err := o.Store.SetConfigDrift(ctx, s.ID, fields, made.Hash()); err != nil {
 		return err
 	}
 	volumes, err := patches.StableVolumeSettings(n.running, n.persistent)
 	if err == nil {
-		err = o.Store.SetVolumes(ctx, s.ID, volumes)
+		err = o.Store.SetVolumeConfig(ctx, s.ID, volumes)
 	}
 	if err != nil {
 		return err
@@ -41,7 +41,7 @@ func (o *Runner) RecordConfigDrift(ctx context.Context, s fleet.Server, made pat
 	if err != nil {
 		return err
 	}
-	return o.Store.SetAtReboot(ctx, s.ID, s.PendingReboot, waits)
+	return o.Store.SetPendingReboot(ctx, s.ID, s.PendingReboot, waits)
 }
 
 // nodeConfigs holds a node's running machine config and the persistent one that it boots with, secrets included.

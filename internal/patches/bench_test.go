@@ -100,7 +100,7 @@ func newLargeCluster(b *testing.B) (*store.Store, *imagefactory.Client) {
 			}
 			if i%10 == 0 {
 				own := fleet.Contents{Patches: []fleet.Patch{{Name: "own", Text: fmt.Sprintf("machine:\n  sysctls:\n    vm.rack: r%d\n", i)}}}
-				if _, err := e.Layer(ctx, store.LayerEdit{Scope: fleet.ScopeServer, OwnerID: s.ID, Verb: store.VerbSave, Contents: own}); err != nil {
+				if _, err := e.SaveLayer(ctx, store.LayerEdit{Scope: fleet.ScopeServer, OwnerID: s.ID, Verb: store.VerbSave, Contents: own}); err != nil {
 					return err
 				}
 			}

@@ -50,7 +50,7 @@ func (ls *Layers) Blame(ctx context.Context, ref LayerRef) ([]PatchBlame, error)
 		b := PatchBlame{Patch: p.Name, Lines: []BlameLine{}}
 		for i, text := range redactLines(redactor, p.Text) {
 			r := by[p.Name][i]
-			b.Lines = append(b.Lines, BlameLine{Text: text, Revision: r.Revision, Actor: r.Actor, At: r.At, Why: r.Why})
+			b.Lines = append(b.Lines, BlameLine{Text: text, Revision: r.Revision, Actor: r.Actor, At: r.At, Why: r.Reason})
 		}
 		out = append(out, b)
 	}
@@ -59,7 +59,7 @@ func (ls *Layers) Blame(ctx context.Context, ref LayerRef) ([]PatchBlame, error)
 }
 
 // advanceBlame returns the origin of each line after the next save.
-func advanceBlame(old fleet.Contents, by map[string][]store.LayerRevision, save store.LayerSaved) map[string][]store.LayerRevision {
+func advanceBlame(old fleet.Contents, by map[string][]store.LayerRevision, save store.LayerHistoryEntry) map[string][]store.LayerRevision {
 	next := map[string][]store.LayerRevision{}
 	for _, p := range save.Contents.Patches {
 		lines := splitLines(p.Text)

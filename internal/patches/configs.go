@@ -41,7 +41,7 @@ func (ls *Layers) SaveConfigWithOptions(ctx context.Context, actor string, c fle
 		if err != nil {
 			return nil, err
 		}
-		edit := store.LayerEdit{Verb: store.VerbSave, Actor: actor, Why: t.RedactLine(opts.Reason)}
+		edit := store.LayerEdit{Verb: store.VerbSave, Actor: actor, Reason: t.RedactLine(opts.Reason)}
 		if opts.Draft {
 			edit.Verb = store.VerbDraft
 		}

@@ -72,7 +72,7 @@ func (t *Trial) migrateLayer(ctx context.Context, of resolvedLayer, c fleet.Clus
 	r := t.rewriteLayer(of, layer.Contents, servers, c.ConfigFormVersion())
 
 	if len(r.unmigrated) > 0 && layer.Draft != "" && layer.DraftBase == layer.Revision {
-		draft, err := t.owner.Store.Contents(ctx, layer.Draft)
+		draft, err := t.owner.Store.RevisionContents(ctx, layer.Draft)
 		if err != nil {
 			return err
 		}
@@ -194,8 +194,8 @@ func (t *Trial) WriteMigratedLayers(ctx context.Context, e *store.Edit, actor, r
 		}
 		layer := r.layer
 		was, c := t.before.contents(layer.scope, layer.owner), t.after.contents(layer.scope, layer.owner)
-		edit := store.LayerEdit{Scope: layer.scope, OwnerID: layer.owner, Contents: c, Verb: r.verb, Actor: actor, Why: reason}
-		saved, err := e.Layer(ctx, edit)
+		edit := store.LayerEdit{Scope: layer.scope, OwnerID: layer.owner, Contents: c, Verb: r.verb, Actor: actor, Reason: reason}
+		saved, err := e.SaveLayer(ctx, edit)
 		if err != nil {
 			return err
 		}

@@ -21,7 +21,7 @@ func (l *lab) createRunningClusters(t *testing.T, talos string, names ...string)
 		role := fleet.ControlPlane
 		s := ok(l.Assign(t.Context(), "test", name, client.AssignmentChange{Cluster: &c.Name, Role: new(string(role))}))(t)
 		l.SetServerState(t, name, fleet.Ready)
-		must(t, l.Store.SetVersions(t.Context(), s.ID, talos, "v1.36.1"))
+		must(t, l.Store.SetNodeVersions(t.Context(), s.ID, talos, "v1.36.1"))
 		must(t, l.Store.MarkBootstrapped(t.Context(), c.ID, time.Now()))
 	}
 }
@@ -32,8 +32,8 @@ func (l *lab) recordUpgrade(t *testing.T, cluster, talos string) {
 	was := ok(l.Store.Cluster(t.Context(), cluster))(t)
 	is := was
 	is.TalosVersion, is.ConfigForm = talos, was.ConfigFormVersion()
-	must(t, l.Store.ChangeCluster(t.Context(), was, is))
-	must(t, l.Store.SetVersions(t.Context(), ok(l.Store.Server(t.Context(), cluster))(t).ID, talos, "v1.36.1"))
+	must(t, l.Store.PatchCluster(t.Context(), was, is))
+	must(t, l.Store.SetNodeVersions(t.Context(), ok(l.Store.Server(t.Context(), cluster))(t).ID, talos, "v1.36.1"))
 }
 
 // An upgrade leaves patches unchanged. The later change of form rewrites the patches that the new form rejects.

@@ -58,7 +58,7 @@ func (ls *Layers) loadRevision(ctx context.Context, snap *snapshot, layer resolv
 			return c, "", err
 		}
 	}
-	c, err = ls.Store.Contents(ctx, hash)
+	c, err = ls.Store.RevisionContents(ctx, hash)
 	return c, hash, err
 }
 
@@ -98,7 +98,7 @@ func (ls *Layers) Revert(ctx context.Context, actor string, ref LayerRef, revisi
 			return nil, err
 		}
 		old := snap.Layer(layer.scope, layer.owner)
-		change := store.LayerEdit{Contents: c, Verb: store.VerbRevert, Base: opts.Base, Why: opts.Reason}
+		change := store.LayerEdit{Contents: c, Verb: store.VerbRevert, Base: opts.Base, Reason: opts.Reason}
 		if opts.Draft {
 			change.Verb = store.VerbDraft
 		}
@@ -118,7 +118,7 @@ func (ls *Layers) Publish(ctx context.Context, actor string, ref LayerRef, opts 
 		if old.DraftBase != old.Revision {
 			return nil, checkDraftNotStale(&layer, old, "")
 		}
-		change := store.LayerEdit{Contents: c, Verb: store.VerbPublish, Base: store.BaseOf(old), Why: opts.Reason}
+		change := store.LayerEdit{Contents: c, Verb: store.VerbPublish, Base: store.BaseRevision(old), Reason: opts.Reason}
 		return ls.prepareLayerWrite(ctx, snap, actor, layer, old, layerWrite{change, opts.NextInstall}, summarizeChanges(old.Contents, c), &saved)
 	})
 	return saved, err
@@ -136,9 +136,9 @@ func (ls *Layers) Discard(ctx context.Context, actor string, ref LayerRef, opts 
 		if err := t.addAffectedServers(ctx); err != nil {
 			return nil, err
 		}
-		c := store.LayerEdit{Scope: layer.scope, OwnerID: layer.owner, Verb: store.VerbDiscard, Actor: actor, Base: store.BaseOf(old), Why: t.RedactLine(opts.Reason)}
+		c := store.LayerEdit{Scope: layer.scope, OwnerID: layer.owner, Verb: store.VerbDiscard, Actor: actor, Base: store.BaseRevision(old), Reason: t.RedactLine(opts.Reason)}
 		return &PendingWrite{Action: "discard the draft of " + layer.title, Write: func(e *store.Edit) (err error) {
-			if saved, err = e.Layer(ctx, c); err != nil {
+			if saved, err = e.SaveLayer(ctx, c); err != nil {
 				return err
 			}
 			return e.Audit(ctx, actor, layer.eventSubject+".patches."+c.Verb, layer.eventSubject, layer.id, describeSave(layer.title, c, saved, ""))
@@ -203,7 +203,7 @@ func expandBaseRevision(base string, l fleet.Layer) string {
 // checkDraftNotStale rejects saving over a draft whose base is no longer published, because publishing it would undo later
 // changes. To allow it, base the save on the published revision.
 func checkDraftNotStale(layer *resolvedLayer, l fleet.Layer, base string) error {
-	if l.Draft == "" || l.DraftBase == l.Revision || base == store.BaseOf(l) {
+	if l.Draft == "" || l.DraftBase == l.Revision || base == store.BaseRevision(l) {
 		return nil
 	}
 	return fleet.Errorf(fleet.Conflict, "%s was changed since its draft was made", layer.title).
@@ -219,9 +219,9 @@ func (ls *Layers) loadDraft(ctx context.Context, snap *snapshot, ref LayerRef, b
 	if l.Draft == "" {
 		return layer, l, c, noDraftError(layer)
 	}
-	if base = expandBaseRevision(base, l); base != "" && base != l.Draft && base != store.BaseOf(l) {
+	if base = expandBaseRevision(base, l); base != "" && base != l.Draft && base != store.BaseRevision(l) {
 		return layer, l, c, fleet.Errorf(fleet.Conflict, "the draft of %s was changed by somebody else meanwhile", layer.title).WithHint("look at it again")
 	}
-	c, err = ls.Store.Contents(ctx, l.Draft)
+	c, err = ls.Store.RevisionContents(ctx, l.Draft)
 	return layer, l, c, err
 }

@@ -64,7 +64,7 @@ func TestOldContentsComeBackAsANewRevision(t *testing.T) {
 		t.Errorf("reverted to %s", back.Revision)
 	}
 	all := ok(l.Revisions(ctx, ref))(t)
-	if len(all) != 3 || all[0].Verb != "revert" || all[0].Actor != "ada" || all[0].Why != "it was better" || all[0].Revision != all[2].Revision {
+	if len(all) != 3 || all[0].Verb != "revert" || all[0].Actor != "ada" || all[0].Reason != "it was better" || all[0].Revision != all[2].Revision {
 		t.Errorf("history %+v", all)
 	}
 	_, err := l.Revert(ctx, "ada", ref, "0000", patches.SaveOptions{})

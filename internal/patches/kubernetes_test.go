@@ -65,7 +65,7 @@ func TestAPatchIsJudgedForTheKubernetesThatRunsAndTheWantedOne(t *testing.T) {
 	refused(t, "the version lacks the flags", err, fleet.Invalid, "would stop the upgrade to Kubernetes v1.37.0", "leave it out")
 
 	// Earlier releases allowed this target version.
-	must(t, l.Store.SetKubernetes(ctx, ok(l.Store.Cluster(ctx, c.ID))(t), "v1.36.3", "v1.37.0", fleet.KubernetesUpgrade{}))
+	must(t, l.Store.SetKubernetesVersions(ctx, ok(l.Store.Cluster(ctx, c.ID))(t), "v1.36.3", "v1.37.0", fleet.KubernetesUpgrade{}))
 	must(t, save("containerd: a"))
 	refused(t, "another removed flag", save("containerd: a, container-hints: b"), fleet.Invalid, "argument container-hints of kubelet: Kubernetes v1.37 has removed it", "as a draft")
 	refused(t, "a gate of the wanted version", save("feature-gates: CompositePodGroup=false"), fleet.Invalid, "only comes with Kubernetes v1.37", "add it after the upgrade")

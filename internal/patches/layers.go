@@ -148,7 +148,7 @@ func (ls *Layers) EditLayer(ctx context.Context, actor string, ref LayerRef, opt
 		}
 		snap.restoreSecrets(&c, base, old.Contents)
 		wanted = &c
-		change := store.LayerEdit{Contents: c, Verb: store.VerbSave, Base: opts.Base, Why: opts.Reason}
+		change := store.LayerEdit{Contents: c, Verb: store.VerbSave, Base: opts.Base, Reason: opts.Reason}
 		if opts.Draft {
 			change.Verb = store.VerbDraft
 		}
@@ -183,7 +183,7 @@ func (ls *Layers) prepareLayerWrite(ctx context.Context, snap *snapshot, actor s
 		return nil, err
 	}
 
-	c.Why = t.RedactLine(c.Why)
+	c.Reason = t.RedactLine(c.Reason)
 	if err := validateContents(&layer, &c.Contents); err != nil {
 		return nil, t.redactErrorAll(err)
 	}
@@ -194,7 +194,7 @@ func (ls *Layers) prepareLayerWrite(ctx context.Context, snap *snapshot, actor s
 	}
 
 	return &PendingWrite{Action: "save the patches of " + layer.title, Write: func(e *store.Edit) (err error) {
-		if *saved, err = e.Layer(ctx, c.LayerEdit); err != nil || sameRevisions(*saved, old) {
+		if *saved, err = e.SaveLayer(ctx, c.LayerEdit); err != nil || sameRevisions(*saved, old) {
 			return err
 		}
 		return e.Audit(ctx, actor, layer.eventSubject+".patches."+c.Verb, layer.eventSubject, layer.id, describeSave(layer.title, c.LayerEdit, *saved, summary))
@@ -221,8 +221,8 @@ func describeSave(name string, c store.LayerEdit, l fleet.Layer, summary string)
 	if summary != "" {
 		text += ": " + summary
 	}
-	if c.Why != "" {
-		text += " (" + c.Why + ")"
+	if c.Reason != "" {
+		text += " (" + c.Reason + ")"
 	}
 	return text
 }

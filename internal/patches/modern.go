@@ -90,7 +90,7 @@ func modernisePatch(snap *snapshot, layer *resolvedLayer, p fleet.Patch, servers
 func (ls *Layers) editBase(ctx context.Context, snap *snapshot, layer resolvedLayer, opts SaveOptions) (fleet.Contents, error) {
 	l := snap.Layer(layer.scope, layer.owner)
 	if opts.Draft && l.Draft != "" {
-		return ls.Store.Contents(ctx, l.Draft)
+		return ls.Store.RevisionContents(ctx, l.Draft)
 	}
 	return l.Clone(), nil
 }

@@ -18,7 +18,7 @@ func TestAStoredPatchThatRenamesANodeCanBeRemoved(t *testing.T) {
 	s := ok(l.Store.Server(ctx, "worker-1"))(t)
 	stored := fleet.Contents{Patches: []fleet.Patch{{Name: "name", Text: "machine: {network: {hostname: db-3}}"}}}
 	must(t, l.Store.Edit(ctx, "save as an earlier release", nil, func(e *store.Edit) error {
-		_, err := e.Layer(ctx, store.LayerEdit{Scope: fleet.ScopeServer, OwnerID: s.ID, Contents: stored, Verb: store.VerbSave, Actor: "test"})
+		_, err := e.SaveLayer(ctx, store.LayerEdit{Scope: fleet.ScopeServer, OwnerID: s.ID, Contents: stored, Verb: store.VerbSave, Actor: "test"})
 		return err
 	}))
 

@@ -217,7 +217,7 @@ func TestNoOutputContainsABundleSecret(t *testing.T) {
 	}
 
 	for _, r := range ok(l.Revisions(ctx, onCluster("prod")))(t) {
-		said = append(said, "revision: "+r.Why)
+		said = append(said, "revision: "+r.Reason)
 	}
 	for _, e := range ok(l.Store.Events(ctx, store.EventFilter{}))(t) {
 		said = append(said, "event: "+e.Text)

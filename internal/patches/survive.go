@@ -58,7 +58,7 @@ func (t *Trial) observedVolumes(ctx context.Context) (_ map[string][]byte, err e
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.volumeCache == nil {
-		t.volumeCache, err = t.owner.Store.Volumes(ctx)
+		t.volumeCache, err = t.owner.Store.VolumeConfigs(ctx)
 	}
 	return t.volumeCache, err
 }

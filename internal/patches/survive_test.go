@@ -53,7 +53,7 @@ func TestEncryptionForTheNextInstallCanBeTakenBack(t *testing.T) {
 	ctx, s := t.Context(), ok(l.Store.Server(t.Context(), "worker-1"))(t)
 	seen := func() { // its volumes now match the records
 		runs := ok(l.Renderer.MachineConfig(ctx, s))(t).YAML
-		must(t, l.Store.SetVolumes(ctx, s.ID, ok(patches.StableVolumeSettings(runs, runs))(t)))
+		must(t, l.Store.SetVolumeConfig(ctx, s.ID, ok(patches.StableVolumeSettings(runs, runs))(t)))
 	}
 	seen()
 

@@ -26,7 +26,7 @@ func TestEachConfigIsForTheTalosOfItsNode(t *testing.T) {
 			l.SetServerState(t, name, fleet.Ready)
 		}
 		if runs != "" {
-			ok(0, l.Store.SetVersions(ctx, s.ID, runs, "v1.35.1"))(t)
+			ok(0, l.Store.SetNodeVersions(ctx, s.ID, runs, "v1.35.1"))(t)
 		}
 	}
 	ok(0, l.Store.MarkBootstrapped(ctx, c.ID, time.Now()))(t)
@@ -55,8 +55,8 @@ func TestEachConfigIsForTheTalosOfItsNode(t *testing.T) {
 	// Once all nodes are upgraded, the user moves the cluster to the new form.
 	upgraded := before
 	upgraded.TalosVersion, upgraded.WantedTalos, upgraded.ConfigForm = "v1.14.1", "", "v1.13.9"
-	ok(0, l.Store.ChangeCluster(ctx, before, upgraded))(t)
-	ok(0, l.Store.SetVersions(ctx, ok(l.Store.Server(ctx, "worker-1"))(t).ID, "v1.14.1", "v1.35.1"))(t)
+	ok(0, l.Store.PatchCluster(ctx, before, upgraded))(t)
+	ok(0, l.Store.SetNodeVersions(ctx, ok(l.Store.Server(ctx, "worker-1"))(t).ID, "v1.14.1", "v1.35.1"))(t)
 	if strings.Contains(l.MachineConfigYAML(t, "worker-1"), "kind: KubeletConfig") {
 		t.Error("the upgrade changed the form")
 	}

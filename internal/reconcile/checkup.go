@@ -75,7 +75,7 @@ func (r *Reconciler) checkCluster(ctx context.Context, c fleet.Cluster) error {
 	if err != nil {
 		return err
 	}
-	open, err := r.Store.OpenTroubles(ctx, c.ID)
+	open, err := r.Store.OpenFaults(ctx, c.ID)
 	if err != nil {
 		return err
 	}
@@ -121,7 +121,7 @@ func (r *Reconciler) checkCluster(ctx context.Context, c fleet.Cluster) error {
 		}
 	}
 	r.scheduleNextCheckup(c.ID, begun, len(report.Nodes), soon, turnedUrgent)
-	return r.Store.NoteTroubles(ctx, c.ID, fresh, changed, ended)
+	return r.Store.UpdateFaults(ctx, c.ID, fresh, changed, ended)
 }
 
 func (r *Reconciler) scheduleNextCheckup(clusterID string, at time.Time, nodes int, soon bool, turnedUrgent []fleet.Fault) {

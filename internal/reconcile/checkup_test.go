@@ -25,7 +25,7 @@ func (l *lab) minutelyCheckup(t *testing.T, c fleet.Cluster) func() []fleet.Faul
 		time.Sleep(5 * time.Second) // minutes in simulated time
 		now = now.Add(time.Minute)
 		must(t, l.CheckClusters(t.Context()))
-		all, err := l.Store.Troubles(t.Context(), c.ID, now.Add(-time.Hour))
+		all, err := l.Store.Faults(t.Context(), c.ID, now.Add(-time.Hour))
 		must(t, err)
 		return all
 	}
@@ -77,7 +77,7 @@ func TestFaultsAreRecordedFromTheirBeginningToTheirEnd(t *testing.T) {
 // confirmedFaults returns the faults that people are notified of.
 func (l *lab) confirmedFaults(t *testing.T) []fleet.Fault {
 	t.Helper()
-	all, err := l.Store.Troubles(t.Context(), "", time.Time{})
+	all, err := l.Store.Faults(t.Context(), "", time.Time{})
 	must(t, err)
 	return all
 }
@@ -133,7 +133,7 @@ func TestTheHintOfAFaultIsUpdated(t *testing.T) {
 		was := report()[0]
 		old := was
 		old.Hint = fleet.Advicef("what held before")
-		must(t, l.Store.NoteTroubles(t.Context(), c.ID, nil, []fleet.Fault{old}, nil))
+		must(t, l.Store.UpdateFaults(t.Context(), c.ID, nil, []fleet.Fault{old}, nil))
 		if is := report()[0]; is.Hint.Text != was.Hint.Text {
 			t.Errorf("the hint is %q", is.Hint)
 		}

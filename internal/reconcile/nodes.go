@@ -126,7 +126,7 @@ func (r *Reconciler) recordVersions(ctx context.Context, c fleet.Cluster, server
 			continue
 		}
 		if n.TalosVersion != "" && (n.TalosVersion != s.TalosVersion || n.Version != s.KubernetesVersion) {
-			errs = append(errs, r.Store.SetVersions(ctx, s.ID, n.TalosVersion, n.Version))
+			errs = append(errs, r.Store.SetNodeVersions(ctx, s.ID, n.TalosVersion, n.Version))
 		}
 	}
 
@@ -202,7 +202,7 @@ func (r *Reconciler) setState(ctx context.Context, s fleet.Server, state fleet.S
 	if s.State == state && s.StateReason == reason {
 		return false, nil
 	}
-	err = r.Store.SetStateWhy(ctx, s.ID, s.State, state, reason)
+	err = r.Store.SetStateWithReason(ctx, s.ID, s.State, state, reason)
 	if fleet.KindOf(err) == fleet.Conflict {
 		return false, nil // an operation was faster
 	}

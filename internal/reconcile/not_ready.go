@@ -135,7 +135,7 @@ func (r *Reconciler) recordPower(ctx context.Context, s fleet.Server, power flee
 	if !s.MissingAt.IsZero() {
 		return nil
 	}
-	return r.Store.SetObserved(ctx, s.ID, s.Name, s.Status, power, s.Locked, r.Now())
+	return r.Store.SetProviderStatus(ctx, s.ID, s.Name, s.Status, power, s.Locked, r.Now())
 }
 
 // isPowerQueryDue reports whether to query a server's power now. The first query is due as soon as its node fails.

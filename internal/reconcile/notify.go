@@ -78,7 +78,7 @@ func (r *Reconciler) syncNotices(ctx context.Context) ([]fleet.Notice, error) {
 	if len(fresh)+len(over) == 0 {
 		return known, nil
 	}
-	if err := r.Store.NoteNotices(ctx, fresh, over); err != nil {
+	if err := r.Store.UpdateNotices(ctx, fresh, over); err != nil {
 		return nil, err
 	}
 	return r.Store.Notices(ctx)
@@ -86,41 +86,41 @@ func (r *Reconciler) syncNotices(ctx context.Context) ([]fleet.Notice, error) {
 
 // sendNotices sends a notifier the changes that it has not received yet.
 func (r *Reconciler) sendNotices(ctx context.Context, n fleet.Notifier, notices []fleet.Notice) error {
-	told, err := r.Store.Told(ctx, n.ID)
+	told, err := r.Store.SentNotices(ctx, n.ID)
 	if err != nil {
 		return err
 	}
-	before := map[string]store.Told{}
+	before := map[string]store.SentNotice{}
 	for _, t := range told {
-		before[t.About] = t
+		before[t.Key] = t
 	}
 	now := r.Now()
 	quiet := n.IsQuietAt(now)
 	var begun, over []fleet.Notice
 	for _, notice := range notices {
 		was := before[notice.Key]
-		again := !was.Over.IsZero() && now.Sub(was.Sent) > renotifyInterval || notice.Severity > was.Grade
+		again := !was.ResolvedSentAt.IsZero() && now.Sub(was.SentAt) > renotifyInterval || notice.Severity > was.Severity
 		switch {
 		case notice.Unconfirmed && notice.Until.IsZero(), quiet && !notice.Urgent:
-		case notice.Until.IsZero() && (was.Sent.IsZero() || again) && (notice.Urgent || !n.UrgentOnly):
+		case notice.Until.IsZero() && (was.SentAt.IsZero() || again) && (notice.Urgent || !n.UrgentOnly):
 			begun = append(begun, notice)
-		case !notice.Until.IsZero() && now.Sub(notice.Until) >= flapWindow && !was.Sent.IsZero() && was.Over.IsZero():
+		case !notice.Until.IsZero() && now.Sub(notice.Until) >= flapWindow && !was.SentAt.IsZero() && was.ResolvedSentAt.IsZero():
 			over = append(over, notice)
 		}
 	}
 	if len(begun)+len(over) == 0 {
 		return nil
 	}
-	if begun, err = r.Store.ClaimTelling(ctx, n.ID, begun, false); err != nil {
+	if begun, err = r.Store.ClaimNotices(ctx, n.ID, begun, false); err != nil {
 		return err
 	}
-	if over, err = r.Store.ClaimTelling(ctx, n.ID, over, true); err != nil || len(begun)+len(over) == 0 {
+	if over, err = r.Store.ClaimNotices(ctx, n.ID, over, true); err != nil || len(begun)+len(over) == 0 {
 		return err
 	}
 	if err := r.Send(ctx, n, begun, over); err != nil {
-		return errors.Join(err, r.Store.NotifierProblem(ctx, n.ID, err.Error()))
+		return errors.Join(err, r.Store.SetNotifierProblem(ctx, n.ID, err.Error()))
 	}
-	return errors.Join(r.Store.ToldNow(ctx, n.ID, begun, false), r.Store.ToldNow(ctx, n.ID, over, true), r.Store.NotifierProblem(ctx, n.ID, ""))
+	return errors.Join(r.Store.MarkNoticesSent(ctx, n.ID, begun, false), r.Store.MarkNoticesSent(ctx, n.ID, over, true), r.Store.SetNotifierProblem(ctx, n.ID, ""))
 }
 
 // currentNotices returns what needs a person now: operations that ask or have stopped, cluster faults, and accounts that cannot be read.
@@ -132,7 +132,7 @@ func (r *Reconciler) currentNotices(ctx context.Context) (all []fleet.Notice, er
 	if all, err = r.operationNotices(ctx, clusters); err != nil {
 		return nil, err
 	}
-	troubles, err := r.Store.Troubles(ctx, "", time.Time{})
+	troubles, err := r.Store.Faults(ctx, "", time.Time{})
 	if err != nil {
 		return nil, err
 	}

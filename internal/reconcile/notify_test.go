@@ -62,24 +62,24 @@ func newNotifyLab(t *testing.T, notifiers ...fleet.Notifier) *notifyLab {
 
 func (l *notifyLab) beginFault(check string, urgent bool) {
 	l.t.Helper()
-	must(l.t, l.Store.NoteTroubles(l.t.Context(), l.cluster.ID, []fleet.Fault{{Check: check, Reason: check, Urgent: urgent, Since: time.Now()}}, nil, nil))
+	must(l.t, l.Store.UpdateFaults(l.t.Context(), l.cluster.ID, []fleet.Fault{{Check: check, Reason: check, Urgent: urgent, Since: time.Now()}}, nil, nil))
 }
 
 func (l *notifyLab) endFault(check string) {
 	l.t.Helper()
-	must(l.t, l.Store.NoteTroubles(l.t.Context(), l.cluster.ID, nil, nil, []string{l.findFault(check).ID}))
+	must(l.t, l.Store.UpdateFaults(l.t.Context(), l.cluster.ID, nil, nil, []string{l.findFault(check).ID}))
 }
 
 func (l *notifyLab) changeFault(check, reason string, urgent bool) {
 	l.t.Helper()
 	t := l.findFault(check)
 	t.Reason, t.Urgent = reason, urgent
-	must(l.t, l.Store.NoteTroubles(l.t.Context(), l.cluster.ID, nil, []fleet.Fault{t}, nil))
+	must(l.t, l.Store.UpdateFaults(l.t.Context(), l.cluster.ID, nil, []fleet.Fault{t}, nil))
 }
 
 func (l *notifyLab) findFault(check string) fleet.Fault {
 	l.t.Helper()
-	all, err := l.Store.Troubles(l.t.Context(), l.cluster.ID, time.Time{})
+	all, err := l.Store.Faults(l.t.Context(), l.cluster.ID, time.Time{})
 	must(l.t, err)
 	i := slices.IndexFunc(all, func(t fleet.Fault) bool { return t.Check == check })
 	if i < 0 {
@@ -226,7 +226,7 @@ func TestAFaultOfANodeNamesIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newNotifyLab(t, fleet.Notifier{Name: "all"})
 		full := fleet.Fault{Node: "w-1", Check: "disk /var", Reason: "/var is 86 % full", Since: time.Now()}
-		must(t, p.Store.NoteTroubles(t.Context(), p.cluster.ID, []fleet.Fault{full}, nil, nil))
+		must(t, p.Store.UpdateFaults(t.Context(), p.cluster.ID, []fleet.Fault{full}, nil, nil))
 		p.wantMessages("its disk fills", time.Minute, "all: +node w-1: /var is 86 % full (w-1)")
 	})
 }
@@ -315,7 +315,7 @@ func TestAnAccountIsToldOfOnceItFailsAgain(t *testing.T) {
 		must(t, err)
 		lists := func(problem string) {
 			t.Helper()
-			must(t, p.Store.AccountChecked(t.Context(), a.ID, time.Now(), problem))
+			must(t, p.Store.RecordAccountCheck(t.Context(), a.ID, time.Now(), problem))
 		}
 		for range 3 {
 			lists("503")
@@ -342,7 +342,7 @@ func TestAFailedListingHidesNoEnd(t *testing.T) {
 		must(t, err)
 		lists := func(problem string) {
 			t.Helper()
-			must(t, p.Store.AccountChecked(t.Context(), a.ID, time.Now(), problem))
+			must(t, p.Store.RecordAccountCheck(t.Context(), a.ID, time.Now(), problem))
 		}
 		time.Sleep(21 * time.Hour) // it is 21:00
 		lists("503")

@@ -232,7 +232,7 @@ func (l *lab) checkManualUpgrade(t *testing.T, c fleet.Cluster) {
 	runs := c.KubernetesVersion
 	talos := c.TalosVersion
 	c.KubernetesVersion, c.TalosVersion, c.WantedTalos = "v1.35.0", "v1.13.9", talos // the outdated record
-	must(t, l.Store.ChangeCluster(t.Context(), fleet.Cluster{ID: c.ID}, c))
+	must(t, l.Store.PatchCluster(t.Context(), fleet.Cluster{ID: c.ID}, c))
 	must(t, l.ReconcileNodes(t.Context()))
 	if c, err = l.Store.Cluster(t.Context(), c.ID); err != nil || c.KubernetesVersion != runs {
 		t.Errorf("it runs %s, our records say %s, %v", runs, c.KubernetesVersion, err)

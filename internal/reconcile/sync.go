@@ -36,7 +36,7 @@ const maxParallelSyncs = 8
 
 // SyncOutcome is the result or error of syncing one account.
 type SyncOutcome struct {
-	Result store.Sync
+	Result store.SyncResult
 	Err    error
 }
 
@@ -74,10 +74,10 @@ func (r *Reconciler) SyncDue(ctx context.Context) error {
 
 // Sync lists one account and updates our records. Servers that it no longer lists are marked as missing, never removed. An
 // account that suddenly lists nothing changes nothing.
-func (r *Reconciler) Sync(ctx context.Context, accountRef string) (store.Sync, error) {
+func (r *Reconciler) Sync(ctx context.Context, accountRef string) (store.SyncResult, error) {
 	a, err := r.Store.Account(ctx, accountRef)
 	if err != nil {
-		return store.Sync{}, err
+		return store.SyncResult{}, err
 	}
 	one := r.SyncAccounts(ctx, []fleet.Account{a})[0]
 	return one.Result, one.Err
@@ -90,7 +90,7 @@ type syncRound struct {
 	owners serverOwners // nil: not read yet
 }
 
-func (x *syncRound) sync(ctx context.Context, a fleet.Account) (done store.Sync, err error) {
+func (x *syncRound) sync(ctx context.Context, a fleet.Account) (done store.SyncResult, err error) {
 	if a.Provider != fleet.Manual { // manual servers have no listing, so none is new or missing
 		var listing provider.Listing
 		if listing, err = x.r.listAccount(ctx, a); err == nil {
@@ -101,7 +101,7 @@ func (x *syncRound) sync(ctx context.Context, a fleet.Account) (done store.Sync,
 	if err != nil {
 		problem = err.Error()
 	}
-	return done, errors.Join(err, x.r.Store.AccountChecked(ctx, a.ID, x.r.Now(), problem))
+	return done, errors.Join(err, x.r.Store.RecordAccountCheck(ctx, a.ID, x.r.Now(), problem))
 }
 
 func (r *Reconciler) listAccount(ctx context.Context, a fleet.Account) (provider.Listing, error) {
@@ -120,7 +120,7 @@ func (r *Reconciler) listAccount(ctx context.Context, a fleet.Account) (provider
 }
 
 // storeListing writes an account's listing. It handles one account at a time, so that no server ends up in two.
-func (x *syncRound) storeListing(ctx context.Context, a fleet.Account, listing provider.Listing) (done store.Sync, err error) {
+func (x *syncRound) storeListing(ctx context.Context, a fleet.Account, listing provider.Listing) (done store.SyncResult, err error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	r := x.r
@@ -130,10 +130,10 @@ func (x *syncRound) storeListing(ctx context.Context, a fleet.Account, listing p
 		}
 	}
 	if err := r.checkNoSharedServers(ctx, a, listing, x.owners); err != nil {
-		return store.Sync{}, err
+		return store.SyncResult{}, err
 	}
 	if err := r.fillUnreadVSwitches(ctx, a.ID, &listing); err != nil {
-		return store.Sync{}, err
+		return store.SyncResult{}, err
 	}
 
 	done, err = r.Store.SyncServers(ctx, a.ID, serversFromListing(a, listing), listing.VSwitches, r.Now())
@@ -167,7 +167,7 @@ func (r *Reconciler) loadServerOwners(ctx context.Context) (serverOwners, error)
 }
 
 // update applies a sync's result, for the accounts that are synced next.
-func (known serverOwners) update(a fleet.Account, l provider.Listing, done store.Sync) {
+func (known serverOwners) update(a fleet.Account, l provider.Listing, done store.SyncResult) {
 	for _, s := range done.Missing {
 		delete(known, serverKey{s.Provider, s.ProviderID})
 	}

@@ -8,22 +8,22 @@ import (
 
 func assignmentColumns(a *fleet.Assignment) columns {
 	return columns{
-		{"cluster_id", optional{&a.ClusterID}},
+		{"cluster_id", nullStringScanner{&a.ClusterID}},
 		{"role", &a.Role},
-		{"config_id", optional{&a.ConfigID}},
+		{"config_id", nullStringScanner{&a.ConfigID}},
 		{"hostname", &a.Hostname},
 		{"private_ip", &a.PrivateIP},
 		{"install_disk", &a.InstallDisk},
 		{"ephemeral_disk", &a.EphemeralDisk},
-		{"schematic_id", optional{&a.SchematicID}},
+		{"schematic_id", nullStringScanner{&a.SchematicID}},
 		{"draft", &a.Draft},
 		{"disk_policy", &a.DiskPolicy},
 	}
 }
 
-// Assign writes the assignment of a server; the zero assignment takes it out of its cluster. fleet.Conflict names the
-// server of the cluster that has the node name or the private address already; fleet.NotFound the cluster,
-// config or schematic that does not exist.
+// Assign writes a server's assignment; the zero assignment takes it out of its cluster. The error is fleet.Conflict if another
+// server of the cluster has the node name or private address, and fleet.NotFound if the cluster, config or schematic does not
+// exist.
 func (s *Store) Assign(ctx context.Context, id string, a fleet.Assignment) (v fleet.Server, err error) {
 	err = s.Edit(ctx, "assign server "+id, nil, func(e *Edit) error {
 		v, err = e.Assign(ctx, id, a)
@@ -32,29 +32,28 @@ func (s *Store) Assign(ctx context.Context, id string, a fleet.Assignment) (v fl
 	return v, err
 }
 
-// Assign is Store.Assign as a part of an edit.
+// Assign is like Store.Assign, within the edit.
 func (e *Edit) Assign(ctx context.Context, id string, a fleet.Assignment) (v fleet.Server, err error) {
 	if err = lockAssignment(ctx, e.t, a); err != nil {
 		return v, err
 	}
-	if v, err = e.s.server(ctx, e.t, id); err != nil {
+	if v, err = e.s.readServer(ctx, e.t, id); err != nil {
 		return v, err
 	}
-	if err = checkAssignment(ctx, e.t, v, a); err != nil {
+	if err = checkAssignmentUnique(ctx, e.t, v, a); err != nil {
 		return v, err
 	}
 	n, err := e.t.update(ctx, "servers", v.ID, assignmentColumns(&a))
-	if duplicate(err) { // two at once, and the lock did not order them: the index did
+	if isUniqueViolation(err) { // two concurrent assignments got past the lock, and the index caught it
 		return v, fleet.Errorf(fleet.Conflict, "assign server %s: another server just took its hostname or private address", v.Name).WithHint("try again")
 	}
 	v.Assignment = a
-	e.t.changed("servers", v.ID)
+	e.t.markChanged("servers", v.ID)
 	e.t.assignments = true
-	return v, one(n, err, "server", id)
+	return v, requireRow(n, err, "server", id)
 }
 
-// lockAssignment makes sure that the records exist and, on Postgres, that assignments to one cluster come one
-// after the other.
+// lockAssignment checks that the referenced records exist. On Postgres it also serializes assignments to one cluster.
 func lockAssignment(ctx context.Context, t *tx, a fleet.Assignment) error {
 	for _, r := range []struct{ what, id, statement string }{
 		{"cluster", a.ClusterID, `UPDATE clusters SET name = name WHERE id = $1`},
@@ -64,20 +63,20 @@ func lockAssignment(ctx context.Context, t *tx, a fleet.Assignment) error {
 		if r.id == "" {
 			continue
 		}
-		n, err := affected(t.ExecContext(ctx, r.statement, r.id))
-		if err := one(n, err, r.what, r.id); err != nil {
+		n, err := rowsAffected(t.ExecContext(ctx, r.statement, r.id))
+		if err := requireRow(n, err, r.what, r.id); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func checkAssignment(ctx context.Context, t *tx, v fleet.Server, a fleet.Assignment) error {
+func checkAssignmentUnique(ctx context.Context, t *tx, v fleet.Server, a fleet.Assignment) error {
 	if !a.Assigned() {
 		return nil
 	}
 	v.Assignment = a
-	// Each of the three has an index: a cluster of thousands is not read for every one of its servers.
+	// Each of the three subqueries has an index, so a cluster of thousands is not scanned for each of its servers.
 	others, err := selectAll(ctx, t, serverColumns, `servers WHERE id <> $2 AND id IN (
 			SELECT id FROM servers WHERE cluster_id = $1 AND hostname <> '' AND hostname = $3
 			UNION SELECT id FROM servers WHERE cluster_id = $1 AND private_ip <> '' AND private_ip = $4

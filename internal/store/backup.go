@@ -13,26 +13,26 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// A backup is a SQLite database with our tables, whatever they came from. What is sealed stays sealed.
+// A backup is a SQLite database with our tables, whichever database they came from. Sealed values stay sealed.
 
-// Backup writes all records, as they are at one moment, to a new file. Others may go on writing meanwhile.
-func (s *Store) Backup(ctx context.Context, file string) error {
+// BackUpDatabase writes a consistent snapshot of all records to a new file. Writers may continue meanwhile.
+func (s *Store) BackUpDatabase(ctx context.Context, file string) error {
 	if _, err := os.Lstat(file); err == nil {
 		return fleet.Errorf(fleet.Conflict, "%s is there already", file).WithHint("choose another name")
 	}
-	work, err := Scratch(filepath.Dir(file))
+	work, err := NewScratchDir(filepath.Dir(file))
 	if err != nil {
-		return cannotWrite(file, err)
+		return cannotWriteError(file, err)
 	}
 	defer os.RemoveAll(work)
 	part := filepath.Join(work, ScratchFile)
 	if s.pool == nil {
-		db, err := openKept(sqliteName(s.place)) // of its own: who writes does not wait for it
+		db, err := openCachingSQLite(sqliteDSN(s.name)) // a separate connection, so that writers do not wait for it
 		if err != nil {
-			return s.explain("open the database", err)
+			return s.wrapError("open the database", err)
 		}
 		defer db.Close()
-		return vacuum(ctx, db, part, file)
+		return vacuumInto(ctx, db, part, file)
 	}
 
 	copied := &Store{box: s.box, log: s.log, now: s.now, hub: newHub(), stop: func() {}, unlock: func() {}}
@@ -41,57 +41,57 @@ func (s *Store) Backup(ctx context.Context, file string) error {
 	}
 	defer copied.Close()
 
-	if err := s.read(ctx, func(from queryer) error {
-		version, err := versionOf(ctx, from)
+	if err := s.readTx(ctx, func(from queryer) error {
+		version, err := readSchemaVersion(ctx, from)
 		if err == nil {
-			err = copied.migrateOurs(ctx, version)
+			err = copied.migrateTables(ctx, version)
 		}
 		if err != nil {
 			return err
 		}
-		return copied.take(ctx, from, nothing, nothing)
+		return copied.replaceAllRecords(ctx, from, noopHook, noopHook)
 	}); err != nil {
-		return s.explain("copy the database", err)
+		return s.wrapError("copy the database", err)
 	}
-	return vacuum(ctx, copied.writer, part, file)
+	return vacuumInto(ctx, copied.writer, part, file)
 }
 
-// vacuum writes a SQLite database into one file, which appears when it is whole and on the disk.
-func vacuum(ctx context.Context, db *sql.DB, part, file string) error {
-	if err := makeFile(part); err != nil { // SQLite takes an empty one, and leaves its mode
+// vacuumInto copies a SQLite database to file, which appears only once it is complete and synced.
+func vacuumInto(ctx context.Context, db *sql.DB, tempFile, file string) error {
+	if err := ensurePrivateFile(tempFile); err != nil { // SQLite accepts an empty file and keeps its mode
 		return err
 	}
-	if _, err := db.ExecContext(ctx, `VACUUM INTO $1`, part); err != nil {
+	if _, err := db.ExecContext(ctx, `VACUUM INTO $1`, tempFile); err != nil {
 		return fleet.Errorf(fleet.Unavailable, "write the backup %s: %w", file, err).WithHint("check the free space and the permissions there")
 	}
-	f, err := os.OpenFile(part, os.O_RDWR, 0)
+	f, err := os.OpenFile(tempFile, os.O_RDWR, 0)
 	if err != nil {
-		return cannotWrite(file, err)
+		return cannotWriteError(file, err)
 	}
 	if err := errors.Join(f.Sync(), f.Close()); err != nil {
-		return cannotWrite(file, err)
+		return cannotWriteError(file, err)
 	}
-	return os.Rename(part, file)
+	return os.Rename(tempFile, file)
 }
 
-// Restore puts the records of a backup into this database, which must have none. An operation that was under way when the
-// backup was made is stopped: the world has gone on since, and a person decides whether it is still right.
+// Restore copies the records of a backup into this database, which must be empty. Operations that were active in the backup are
+// marked failed: the world has moved on, and a person must decide whether to retry them.
 func (s *Store) Restore(ctx context.Context, from *Store) error {
-	return from.read(ctx, func(q queryer) error { return s.take(ctx, q, s.unused, s.stopAll) })
+	return from.readTx(ctx, func(q queryer) error { return s.replaceAllRecords(ctx, q, s.requireEmptyTx, s.failActiveOperations) })
 }
 
-// take replaces all records by those of another database with the same tables, and does what comes before and after, in one transaction.
-func (s *Store) take(ctx context.Context, from queryer, before, after func(context.Context, *tx) error) error {
-	ctx = patiently(ctx)
+// replaceAllRecords copies every table from another database with the same schema. It runs before and after in the same transaction.
+func (s *Store) replaceAllRecords(ctx context.Context, from queryer, before, after func(context.Context, *tx) error) error {
+	ctx = withoutStatementTimeout(ctx)
 	return s.write(ctx, "take over the records", func(t *tx) error {
-		tables, err := ours(ctx, t)
+		tables, err := listTables(ctx, t)
 		if err != nil {
 			return err
 		}
 		if err := before(ctx, t); err != nil {
 			return err
 		}
-		for _, table := range slices.Backward(tables) { // who refers to others goes first
+		for _, table := range slices.Backward(tables) { // referencing tables first
 			if _, err := t.ExecContext(ctx, `DELETE FROM `+table); err != nil {
 				return err
 			}
@@ -105,36 +105,36 @@ func (s *Store) take(ctx context.Context, from queryer, before, after func(conte
 	})
 }
 
-func nothing(context.Context, *tx) error { return nil }
+func noopHook(context.Context, *tx) error { return nil }
 
-// refuseUsed refuses a database that has records, whatever the version of its tables.
-func (s *Store) refuseUsed(ctx context.Context) error {
+// requireEmpty rejects a database that has records, whatever its schema version.
+func (s *Store) requireEmpty(ctx context.Context) error {
 	if version, err := s.schemaVersion(ctx); err != nil || version == 0 {
 		return err
 	}
-	return s.write(ctx, "look into the database", func(t *tx) error { return s.unused(ctx, t) })
+	return s.write(ctx, "look into the database", func(t *tx) error { return s.requireEmptyTx(ctx, t) })
 }
 
-// unused refuses a database that has records.
-func (s *Store) unused(ctx context.Context, t *tx) error {
+// requireEmptyTx rejects a database that has accounts, clusters, configs or servers.
+func (s *Store) requireEmptyTx(ctx context.Context, t *tx) error {
 	for _, table := range []string{"accounts", "clusters", "configs", "servers"} {
 		var n int
 		if err := t.QueryRowContext(ctx, `SELECT COUNT(*) FROM `+table).Scan(&n); err != nil {
 			return err
 		}
 		if n > 0 {
-			return fleet.Errorf(fleet.Refused, "database %s is in use: it has %d %s", s.place, n, table).
+			return fleet.Errorf(fleet.Refused, "database %s is in use: it has %d %s", s.name, n, table).
 				WithHint("restore into an empty one: another data folder or another database. Or move the old one away first")
 		}
 	}
 	return nil
 }
 
-// stopAll ends what was under way.
-func (s *Store) stopAll(ctx context.Context, t *tx) error {
+// failActiveOperations marks every active operation failed, and revokes its config code.
+func (s *Store) failActiveOperations(ctx context.Context, t *tx) error {
 	const active = `state NOT IN ('succeeded', 'failed', 'cancelled')`
-	const why = "a backup was restored that was made while this was under way"
-	now := micros(s.now())
+	const reason = "a backup was restored that was made while this was under way"
+	now := toMicros(s.now())
 	for _, statement := range []string{
 		`DELETE FROM arms WHERE operation_id IN (SELECT id FROM operations WHERE ` + active + `)`,
 		`UPDATE operation_steps SET state = 'failed', finished_at = $1, error = $2
@@ -142,7 +142,7 @@ func (s *Store) stopAll(ctx context.Context, t *tx) error {
 		`UPDATE operations SET state = 'failed', error = $2, hint = 'look how its server is now; then retry it, or leave it', question = '',
 			waiting_for = '', wait_until = 0, holder = '', lease_until = 0, revision = revision + 1, finished_at = $1, updated_at = $1 WHERE ` + active,
 	} {
-		args := []any{now, why}
+		args := []any{now, reason}
 		if !strings.Contains(statement, "$1") {
 			args = nil
 		}
@@ -153,9 +153,9 @@ func (s *Store) stopAll(ctx context.Context, t *tx) error {
 	return nil
 }
 
-// ours lists the tables of our migrations that a database has in the order of their creation: none refers to a later one.
-func ours(ctx context.Context, q queryer) ([]string, error) {
-	version, err := versionOf(ctx, q)
+// listTables returns the tables that our migrations have created in a database, in order of creation. None refers to a later one.
+func listTables(ctx context.Context, q queryer) ([]string, error) {
+	version, err := readSchemaVersion(ctx, q)
 	if err != nil {
 		return nil, err
 	}
@@ -181,9 +181,8 @@ func ours(ctx context.Context, q queryer) ([]string, error) {
 	return all, nil
 }
 
-// copyTable copies every row.
 func copyTable(ctx context.Context, from, to queryer, table string) error {
-	truth, err := truthColumns(ctx, to, table)
+	isBool, err := boolColumns(ctx, to, table)
 	if err != nil {
 		return err
 	}
@@ -208,7 +207,7 @@ func copyTable(ctx context.Context, from, to queryer, table string) error {
 			return err
 		}
 		for i, name := range columns {
-			if n, is := row[i].(int64); is && truth[name] {
+			if n, is := row[i].(int64); is && isBool[name] {
 				row[i] = n != 0
 			}
 		}
@@ -220,8 +219,8 @@ func copyTable(ctx context.Context, from, to queryer, table string) error {
 	return rows.Err()
 }
 
-// truthColumns are the columns of a Postgres table that take true and false alone. SQLite has numbers there, and needs none.
-func truthColumns(ctx context.Context, q queryer, table string) (map[string]bool, error) {
+// boolColumns returns the boolean columns of a Postgres table. SQLite stores these as numbers, which must be converted.
+func boolColumns(ctx context.Context, q queryer, table string) (map[string]bool, error) {
 	rows, err := q.QueryContext(ctx, `SELECT * FROM `+table+` LIMIT 0`)
 	if err != nil {
 		return nil, err
@@ -232,72 +231,72 @@ func truthColumns(ctx context.Context, q queryer, table string) (map[string]bool
 		return nil, err
 	}
 
-	truth := map[string]bool{}
+	isBool := map[string]bool{}
 	for _, t := range types {
-		truth[t.Name()] = t.DatabaseTypeName() == "BOOL"
+		isBool[t.Name()] = t.DatabaseTypeName() == "BOOL"
 	}
-	return truth, rows.Err()
+	return isBool, rows.Err()
 }
 
-// Summary counts what is in a database, for people.
+// Summary counts the records in a database, for display.
 type Summary struct {
 	Accounts   int `json:"accounts"`
 	Servers    int `json:"servers"`
 	Clusters   int `json:"clusters"`
 	Configs    int `json:"configs"`
-	Unfinished int `json:"unfinished"` // operations under way
+	Unfinished int `json:"unfinished"` // active operations
 }
 
-// Empty says that nothing would be lost with it.
+// Empty reports whether the database has no accounts, servers, clusters or configs.
 func (s *Summary) Empty() bool { return s.Accounts+s.Servers+s.Clusters+s.Configs == 0 }
 
-// Check proves that every page of a SQLite database can be read, and counts what is in it.
-func (s *Store) Check(ctx context.Context) (sum Summary, err error) {
+// CheckIntegrity verifies that every page of a SQLite database is readable, and counts its records.
+func (s *Store) CheckIntegrity(ctx context.Context) (sum Summary, err error) {
 	if s.pool == nil {
-		var said string
-		if err := s.reader.QueryRowContext(ctx, `PRAGMA integrity_check(1)`).Scan(&said); err != nil {
-			said = err.Error()
+		var result string
+		if err := s.reader.QueryRowContext(ctx, `PRAGMA integrity_check(1)`).Scan(&result); err != nil {
+			result = err.Error()
 		}
-		if said != "ok" {
-			return sum, fleet.Errorf(fleet.Refused, "database %s is damaged: %s", s.place, said).WithHint("take an older backup")
+		if result != "ok" {
+			return sum, fleet.Errorf(fleet.Refused, "database %s is damaged: %s", s.name, result).WithHint("take an older backup")
 		}
 	}
-	return s.summary(ctx)
+	return s.countRecords(ctx)
 }
 
-// Identity tells a database from others, and an older copy from what became of it.
+// Identity distinguishes a database from others, and an older copy from a newer one.
 type Identity struct {
 	ID      string `json:"id"`
-	Changes int64  `json:"changes"` // of assignments and of what machine configs are made of: it only grows
+	Changes int64  `json:"changes"` // counts changes to assignments and config inputs; never shrinks
 	Summary
 }
 
-// Identity reads what tells this database from others; backups of it have the same.
-func (s *Store) Identity(ctx context.Context) (is Identity, err error) {
-	if is.ID, err = s.Setting(ctx, identity); err == nil && is.ID == "" {
-		is.ID, err = s.EnsureSetting(ctx, identity, fleet.NewID())
+// Identity returns the database's identity. Its backups have the same ID.
+func (s *Store) Identity(ctx context.Context) (id Identity, err error) {
+	if id.ID, err = s.Setting(ctx, databaseIDSetting); err == nil && id.ID == "" {
+		id.ID, err = s.EnsureSetting(ctx, databaseIDSetting, fleet.NewID())
 	}
 	if err != nil {
-		return is, err
+		return id, err
 	}
 	v, err := s.Version(ctx)
 	if err != nil {
-		return is, err
+		return id, err
 	}
-	is.Changes = v.Records + v.Assignments
-	is.Summary, err = s.summary(ctx)
-	return is, err
+	id.Changes = v.Records + v.Assignments
+	id.Summary, err = s.countRecords(ctx)
+	return id, err
 }
 
-const identity = "database"
+const databaseIDSetting = "database"
 
-func (s *Store) summary(ctx context.Context) (sum Summary, err error) {
+func (s *Store) countRecords(ctx context.Context) (sum Summary, err error) {
 	for query, into := range map[string]*int{
 		"accounts": &sum.Accounts, "servers": &sum.Servers, "clusters": &sum.Clusters, "configs": &sum.Configs,
 		"operations WHERE state NOT IN ('succeeded', 'failed', 'cancelled')": &sum.Unfinished,
 	} {
 		if err := s.reader.QueryRowContext(ctx, `SELECT COUNT(*) FROM `+query).Scan(into); err != nil {
-			return sum, s.explain("look into the database", err)
+			return sum, s.wrapError("look into the database", err)
 		}
 	}
 	return sum, nil

@@ -13,15 +13,14 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// each runs a benchmark on both databases.
-func each(b *testing.B, run func(b *testing.B, s *store.Store)) {
+func benchBothDatabases(b *testing.B, run func(b *testing.B, s *store.Store)) {
 	b.Run("sqlite", func(b *testing.B) { run(b, storetest.SQLite(b).Open(b)) })
 	b.Run("postgres", func(b *testing.B) { run(b, storetest.Postgres(b).Open(b)) })
 }
 
 func BenchmarkListThousandServers(b *testing.B) {
-	each(b, func(b *testing.B, s *store.Store) {
-		thousand(b, s)
+	benchBothDatabases(b, func(b *testing.B, s *store.Store) {
+		createThousandServers(b, s)
 		for _, without := range []bool{false, true} {
 			b.Run(fmt.Sprintf("facts=%v", !without), func(b *testing.B) {
 				for b.Loop() {
@@ -35,7 +34,7 @@ func BenchmarkListThousandServers(b *testing.B) {
 }
 
 func BenchmarkSyncThousandServers(b *testing.B) {
-	each(b, func(b *testing.B, s *store.Store) {
+	benchBothDatabases(b, func(b *testing.B, s *store.Store) {
 		var wanted []string
 		for i := range 1000 {
 			wanted = append(wanted, fmt.Sprintf("server-%04d", i))
@@ -57,14 +56,13 @@ func BenchmarkSyncThousandServers(b *testing.B) {
 	})
 }
 
-// BenchmarkWriteOperations is what the journal does while 200 installs run: one write each of progress and three
-// log lines. An op is one write.
+// BenchmarkWriteOperations measures the journal while 200 installs run. Each op is one write of progress and three log lines.
 func BenchmarkWriteOperations(b *testing.B) {
-	each(b, func(b *testing.B, s *store.Store) {
+	benchBothDatabases(b, func(b *testing.B, s *store.Store) {
 		const installs = 200
 		var claims []workflow.Claim
 		for i := range installs {
-			op := mustCreate(b, s, operation(fmt.Sprint("s", i), "", "server.install"))
+			op := mustCreate(b, s, newOperation(fmt.Sprint("s", i), "", "server.install"))
 			claims = append(claims, mustClaim(b, s, op.ID, "r", time.Now()))
 		}
 		change := workflow.Change{Done: ptr(int64(1)), Log: []fleet.LogLine{{Text: "one"}, {Text: "two"}, {Text: "three"}}}
@@ -83,9 +81,9 @@ func BenchmarkWriteOperations(b *testing.B) {
 	})
 }
 
-// BenchmarkFindBySerial looks among 5,000 servers, each with the long texts of a machine, for one by the number of a disk.
+// BenchmarkFindBySerial searches 5,000 servers with full-size facts for a disk's serial number.
 func BenchmarkFindBySerial(b *testing.B) {
-	each(b, func(b *testing.B, s *store.Store) {
+	benchBothDatabases(b, func(b *testing.B, s *store.Store) {
 		var wanted []string
 		for i := range 5000 {
 			wanted = append(wanted, fmt.Sprintf("server-%04d", i))
@@ -95,13 +93,13 @@ func BenchmarkFindBySerial(b *testing.B) {
 			disks := []fleet.Disk{{Name: "nvme0n1", Serial: fmt.Sprintf("S4%06dA", i)}, {Name: "nvme1n1", Serial: fmt.Sprintf("S4%06dB", i)}}
 			must(0, s.SetFacts(b.Context(), v.ID, fleet.Facts{At: noon, UUID: "u", Serial: fmt.Sprintf("B%06d", i), Dmidecode: long, Disks: disks}))(b)
 		}
-		for why, serial := range map[string]string{"one": "s4004321b", "none": "s4nothing", "many": "S4"} {
-			b.Run(why, func(b *testing.B) {
+		for reason, serial := range map[string]string{"one": "s4004321b", "none": "s4nothing", "many": "S4"} {
+			b.Run(reason, func(b *testing.B) {
 				n := 0
 				for b.Loop() {
 					n = len(must(s.ServersBySerial(b.Context(), serial, 8))(b))
 				}
-				if want := map[string]int{"one": 1, "none": 0, "many": 8}[why]; n != want {
+				if want := map[string]int{"one": 1, "none": 0, "many": 8}[reason]; n != want {
 					b.Fatalf("%d servers are found, want %d", n, want)
 				}
 			})

@@ -9,33 +9,33 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Budget is what is counted of one group of endpoints of one account. The zero value: nothing was taken.
+// Budget is the call count of one group of endpoints of one account. The zero value means that no call was taken.
 type Budget struct {
-	start   time.Time // all at once: when the window began
-	used    int64     // all at once: calls since then
-	fullAt  time.Time // evenly: when every call will have come back
-	blocked time.Time // refused by the provider until then
+	start        time.Time // fixed window: when it began
+	used         int64     // fixed window: calls since then
+	fullAt       time.Time // refilling: when all calls will be restored
+	blockedUntil time.Time // the provider rejects calls until then
 }
 
-// Take takes one call at now, or says when there will be one. calls come back all at the window's end, or evenly
-// over it (refill). It is pure.
+// Take returns the budget after one call at now, or the time when the next call is available. Calls are restored all at the
+// window's end or, with refill, evenly over it. It has no side effects.
 func (b Budget) Take(calls int, window time.Duration, refill bool, now time.Time) (after Budget, next time.Time) {
-	b = b.possible(window, now)
-	if b.blocked.After(now) {
-		return b, b.blocked
+	b = b.clampToNow(window, now)
+	if b.blockedUntil.After(now) {
+		return b, b.blockedUntil
 	}
-	every := window / time.Duration(calls)
+	interval := window / time.Duration(calls)
 
-	if !b.blocked.IsZero() { // the provider's block is over: it starts where the provider does
+	if !b.blockedUntil.IsZero() { // the provider's block is over, so restart the count as it does
 		b.start, b.used = time.Time{}, 0
-		if empty := b.blocked.Add(window - every); refill && b.fullAt.Before(empty) {
-			b.fullAt = empty // one call is there, the others are still to come
+		if empty := b.blockedUntil.Add(window - interval); refill && b.fullAt.Before(empty) {
+			b.fullAt = empty // one call is available, and the rest still have to refill
 		}
-		b.blocked = time.Time{}
+		b.blockedUntil = time.Time{}
 	}
 
 	if refill {
-		return b.takeEvenly(every, window, now)
+		return b.takeEvenly(interval, window, now)
 	}
 	if b.start.IsZero() || !now.Before(b.start.Add(window)) {
 		b.start, b.used = now, 0
@@ -48,8 +48,8 @@ func (b Budget) Take(calls int, window time.Duration, refill bool, now time.Time
 	return b, time.Time{}
 }
 
-// possible cuts times to what they can be at most: after a clock was set back, those from before lie too far ahead.
-func (b Budget) possible(window time.Duration, now time.Time) Budget {
+// clampToNow limits the stored times to plausible values. After the clock is set back, they lie too far in the future.
+func (b Budget) clampToNow(window time.Duration, now time.Time) Budget {
 	if b.start.After(now) {
 		b.start = now
 	}
@@ -57,20 +57,19 @@ func (b Budget) possible(window time.Duration, now time.Time) Budget {
 	if b.fullAt.After(end) {
 		b.fullAt = end
 	}
-	if b.blocked.After(end) {
-		b.blocked = end
+	if b.blockedUntil.After(end) {
+		b.blockedUntil = end
 	}
 	return b
 }
 
-// takeEvenly is the generic cell rate algorithm: a full bucket allows a burst of all calls, then one comes back
-// every so often.
-func (b Budget) takeEvenly(every, window time.Duration, now time.Time) (Budget, time.Time) {
+// takeEvenly is the generic cell rate algorithm: a full bucket allows a burst of all calls, and then one is restored per interval.
+func (b Budget) takeEvenly(interval, window time.Duration, now time.Time) (Budget, time.Time) {
 	full := b.fullAt
 	if full.Before(now) {
 		full = now
 	}
-	full = full.Add(every)
+	full = full.Add(interval)
 	if full.Sub(now) > window {
 		return b, full.Add(-window)
 	}
@@ -78,34 +77,33 @@ func (b Budget) takeEvenly(every, window time.Duration, now time.Time) (Budget, 
 	return b, time.Time{}
 }
 
-// Used says how many calls of the window are taken at now, and when all of them are back: a zero time if none is taken.
-func (b Budget) Used(calls int, window time.Duration, refill bool, now time.Time) (used int, back time.Time) {
-	b = b.possible(window, now)
+// Used returns the number of calls in use at now, and when all of them will be restored. The time is zero if none is in use.
+func (b Budget) Used(calls int, window time.Duration, refill bool, now time.Time) (used int, restoredAt time.Time) {
+	b = b.clampToNow(window, now)
 	switch {
-	case b.blocked.After(now):
-		return calls, b.blocked
+	case b.blockedUntil.After(now):
+		return calls, b.blockedUntil
 	case refill && b.fullAt.After(now):
-		every := window / time.Duration(calls)
-		return int((b.fullAt.Sub(now) + every - 1) / every), b.fullAt
-	case refill || b.used == 0 || !now.Before(b.start.Add(window)) || !b.blocked.IsZero():
+		interval := window / time.Duration(calls)
+		return int((b.fullAt.Sub(now) + interval - 1) / interval), b.fullAt
+	case refill || b.used == 0 || !now.Before(b.start.Add(window)) || !b.blockedUntil.IsZero():
 		return 0, time.Time{}
 	}
 	return int(b.used), b.start.Add(window)
 }
 
-// Budget reads what is counted of a group of endpoints of an account.
+// Budget returns the call count of an account's group of endpoints.
 func (s *Store) Budget(ctx context.Context, account, group string) (b Budget, err error) {
 	err = s.reader.QueryRowContext(ctx, `SELECT window_start, used, full_at, blocked_till FROM budgets WHERE account_id = $1 AND endpoints = $2`, account, group).
-		Scan(moment{&b.start}, &b.used, moment{&b.fullAt}, moment{&b.blocked})
+		Scan(timeScanner{&b.start}, &b.used, timeScanner{&b.fullAt}, timeScanner{&b.blockedUntil})
 	if errors.Is(err, sql.ErrNoRows) {
 		return Budget{}, nil
 	}
-	return b, s.explain("read the budget for "+group, err)
+	return b, s.wrapError("read the budget for "+group, err)
 }
 
-// TakeCall takes one call from the account's budget for a group of endpoints, which allows calls in each window,
-// coming back all at its end or (refill) evenly over it. A zero next means taken; otherwise it is when to ask
-// again. Replicas share budgets.
+// TakeCall takes one call from an account's budget for a group of endpoints, which all replicas share. It returns the zero time
+// on success, or else when to retry. See Budget.Take for the limit's parameters.
 func (s *Store) TakeCall(ctx context.Context, account, group string, calls int, window time.Duration, refill bool, now time.Time) (next time.Time, err error) {
 	if calls < 1 || window <= 0 {
 		return time.Time{}, fleet.Errorf(fleet.Internal, "the budget for %s allows %d calls in %s", group, calls, window)
@@ -117,7 +115,7 @@ func (s *Store) TakeCall(ctx context.Context, account, group string, calls int, 
 			INSERT INTO budgets (account_id, endpoints) VALUES ($1, $2)
 			ON CONFLICT (account_id, endpoints) DO UPDATE SET used = budgets.used
 			RETURNING window_start, used, full_at, blocked_till`, account, group).
-			Scan(moment{&b.start}, &b.used, moment{&b.fullAt}, moment{&b.blocked})
+			Scan(timeScanner{&b.start}, &b.used, timeScanner{&b.fullAt}, timeScanner{&b.blockedUntil})
 		if err != nil {
 			return err
 		}
@@ -127,21 +125,21 @@ func (s *Store) TakeCall(ctx context.Context, account, group string, calls int, 
 		}
 		_, err = t.ExecContext(ctx, `
 			UPDATE budgets SET window_start = $3, used = $4, full_at = $5, blocked_till = $6 WHERE account_id = $1 AND endpoints = $2`,
-			account, group, micros(b.start), b.used, micros(b.fullAt), micros(b.blocked))
+			account, group, toMicros(b.start), b.used, toMicros(b.fullAt), toMicros(b.blockedUntil))
 		return err
 	})
 
 	return next, err
 }
 
-// ExhaustCalls notes that the provider itself refused until then, whatever was counted.
-func (s *Store) ExhaustCalls(ctx context.Context, account, group string, until time.Time) error {
+// MarkCallsExhausted records that the provider rejects calls until the given time, regardless of our count.
+func (s *Store) MarkCallsExhausted(ctx context.Context, account, group string, until time.Time) error {
 	return s.write(ctx, "note that the budget for "+group+" is used up", func(t *tx) error {
 		_, err := t.ExecContext(ctx, `
 			INSERT INTO budgets (account_id, endpoints, blocked_till) VALUES ($1, $2, $3)
 			ON CONFLICT (account_id, endpoints) DO UPDATE SET
 				blocked_till = CASE WHEN budgets.blocked_till > excluded.blocked_till THEN budgets.blocked_till ELSE excluded.blocked_till END`,
-			account, group, micros(until))
+			account, group, toMicros(until))
 		return err
 	})
 }

@@ -16,14 +16,14 @@ func TestBudgetComesBackAtTheEndOfTheWindow(t *testing.T) {
 		take := func(at time.Duration, wantNext time.Duration) {
 			t.Helper()
 			next := must(s.TakeCall(t.Context(), "a", "reset", 3, time.Hour, false, noon.Add(at)))(t)
-			expect(t, at, next, wantNext)
+			checkNextCall(t, at, next, wantNext)
 		}
 		take(0, 0)
 		take(time.Minute, 0)
 		take(2*time.Minute, 0)
 		take(3*time.Minute, time.Hour)
 		take(59*time.Minute, time.Hour)
-		take(time.Hour, 0) // all are back
+		take(time.Hour, 0) // all are restored
 		take(time.Hour, 0)
 		take(time.Hour, 0)
 		take(time.Hour+time.Second, 2*time.Hour)
@@ -41,16 +41,16 @@ func TestBudgetComesBackEvenly(t *testing.T) {
 		take := func(at time.Duration, wantNext time.Duration) {
 			t.Helper()
 			next := must(s.TakeCall(t.Context(), "a", "api", 4, time.Hour, true, noon.Add(at)))(t)
-			expect(t, at, next, wantNext)
+			checkNextCall(t, at, next, wantNext)
 		}
 		for range 4 {
 			take(0, 0) // a burst
 		}
 		take(0, 15*time.Minute)
 		take(14*time.Minute, 15*time.Minute)
-		take(15*time.Minute, 0) // one came back
+		take(15*time.Minute, 0) // one was restored
 		take(15*time.Minute, 30*time.Minute)
-		take(45*time.Minute, 0) // two did
+		take(45*time.Minute, 0) // two were
 		take(45*time.Minute, 0)
 		take(45*time.Minute, time.Hour)
 	})
@@ -60,7 +60,7 @@ func TestBudgetRefusedByTheProvider(t *testing.T) {
 	for _, test := range []struct {
 		why    string
 		refill bool
-		second time.Duration // next of the second call at the block's end; 0: taken
+		second time.Duration // when the second call after the block may be made; 0: at once
 	}{
 		{"all come back at once", false, 0},
 		{"one is back, the others come later", true, 30 * time.Minute},
@@ -70,10 +70,10 @@ func TestBudgetRefusedByTheProvider(t *testing.T) {
 				take := func(at time.Duration, wantNext time.Duration) {
 					t.Helper()
 					next := must(s.TakeCall(t.Context(), "a", "g", 6, time.Hour, test.refill, noon.Add(at)))(t)
-					expect(t, at, next, wantNext)
+					checkNextCall(t, at, next, wantNext)
 				}
-				must(0, s.ExhaustCalls(t.Context(), "a", "g", noon.Add(20*time.Minute)))(t)
-				must(0, s.ExhaustCalls(t.Context(), "a", "g", noon.Add(10*time.Minute)))(t) // an older answer shortens nothing
+				must(0, s.MarkCallsExhausted(t.Context(), "a", "g", noon.Add(20*time.Minute)))(t)
+				must(0, s.MarkCallsExhausted(t.Context(), "a", "g", noon.Add(10*time.Minute)))(t) // an older answer shortens nothing
 				take(0, 20*time.Minute)
 				take(19*time.Minute, 20*time.Minute)
 				take(20*time.Minute, 0)
@@ -83,7 +83,7 @@ func TestBudgetRefusedByTheProvider(t *testing.T) {
 	}
 }
 
-func expect(t *testing.T, at time.Duration, next time.Time, want time.Duration) {
+func checkNextCall(t *testing.T, at time.Duration, next time.Time, want time.Duration) {
 	t.Helper()
 	var at0 time.Time
 	if want != 0 {
@@ -120,7 +120,7 @@ func TestBudgetIsSharedByReplicas(t *testing.T) {
 func TestBudgetOfNothingIsABug(t *testing.T) {
 	storetest.Each(t, func(t *testing.T, s *store.Store) {
 		_, err := s.TakeCall(t.Context(), "a", "g", 0, time.Hour, false, noon)
-		want(t, err, fleet.Internal)
+		wantError(t, err, fleet.Internal)
 	})
 }
 
@@ -129,7 +129,7 @@ func TestAClockThatIsSetBackDoesNotStopCalls(t *testing.T) {
 	for _, c := range []struct {
 		why    string
 		refill bool
-		within time.Duration // until a call may be made, after an hour was taken back
+		within time.Duration // until a call is allowed, after the clock was set back an hour
 	}{
 		{"calls that come back evenly", true, time.Second},
 		{"calls that come back all at once", false, 0},

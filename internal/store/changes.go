@@ -5,45 +5,44 @@ import (
 	"sync"
 )
 
-// Change says that a record was written. The zero Change says that something was: some changes were dropped
-// because the reader was slow, or not heard of because the database was out of reach. Read everything again.
+// Change reports that a record was written. The zero Change means that changes were missed, because the reader was slow or the
+// database was unreachable. The reader must then reload everything.
 type Change struct {
 	Table string `json:"table"` // accounts, servers, vswitches, clusters, configs, rules, schematics, settings, events, tokens, arms, operations
 	ID    string `json:"id"`
 }
 
-// changeBuffer is how many changes wait for a slow reader before they become one zero Change.
+// changeBuffer is how many changes are queued for a slow reader before they collapse into one zero Change.
 const changeBuffer = 256
 
-// Changes tells what this program and, on Postgres, other replicas commit, from now until ctx ends or the store
-// is closed; then the channel is closed. A reader may be as slow as it likes: it may miss single changes, never
-// the fact that there were some.
+// Changes returns a channel of the commits by this process and, on Postgres, by other replicas. It is closed when ctx ends or
+// the store is closed. A slow reader may miss single changes, but always learns that it did.
 func (s *Store) Changes(ctx context.Context) <-chan Change {
-	ch := s.hub.add()
-	context.AfterFunc(ctx, func() { s.hub.remove(ch) })
+	ch := s.hub.subscribe()
+	context.AfterFunc(ctx, func() { s.hub.unsubscribe(ch) })
 	return ch
 }
 
-// publish tells the readers here, and the other replicas.
+// publish sends changes to local readers and to the other replicas.
 func (s *Store) publish(changes []Change) {
 	if len(changes) == 0 {
 		return
 	}
 	s.hub.send(changes)
-	s.hub.tellOthers(changes)
+	s.hub.notifyReplicas(changes)
 }
 
-// hub hands changes to the readers in this process.
+// hub fans out changes to the readers in this process.
 type hub struct {
 	mu      sync.Mutex
 	readers map[chan Change]bool
 	closed  bool
-	others  *outbox // to other replicas; nil on SQLite
+	outbox  *outbox // to other replicas; nil on SQLite
 }
 
 func newHub() *hub { return &hub{readers: map[chan Change]bool{}} }
 
-func (h *hub) add() chan Change {
+func (h *hub) subscribe() chan Change {
 	ch := make(chan Change, changeBuffer)
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -55,7 +54,7 @@ func (h *hub) add() chan Change {
 	return ch
 }
 
-func (h *hub) remove(ch chan Change) {
+func (h *hub) unsubscribe(ch chan Change) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.readers[ch] {
@@ -74,14 +73,14 @@ func (h *hub) close() {
 	}
 }
 
-// send never blocks. The last place of each buffer is kept for the zero Change: when it is taken, a reader that
-// comes there reads everything again, so that whatever is dropped before then is not lost.
+// send never blocks. It reserves the last slot of each buffer for the zero Change, which makes the reader reload everything, so
+// dropped changes are not lost.
 func (h *hub) send(changes []Change) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for ch := range h.readers {
 		for _, c := range changes {
-			if len(ch) < cap(ch)-1 { // only this function sends, under the lock: there is room
+			if len(ch) < cap(ch)-1 { // cannot block: only this function sends, under the lock
 				ch <- c
 				continue
 			}
@@ -94,9 +93,9 @@ func (h *hub) send(changes []Change) {
 	}
 }
 
-func (h *hub) tellOthers(changes []Change) {
+func (h *hub) notifyReplicas(changes []Change) {
 	h.mu.Lock()
-	o := h.others
+	o := h.outbox
 	h.mu.Unlock()
 	if o != nil {
 		o.add(changes)

@@ -9,8 +9,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
 )
 
-// next reads a change, or fails when there is none for long.
-func next(t testing.TB, changes <-chan store.Change) store.Change {
+// nextChange returns the next change, or fails the test after a timeout.
+func nextChange(t testing.TB, changes <-chan store.Change) store.Change {
 	t.Helper()
 	select {
 	case c, open := <-changes:
@@ -24,10 +24,9 @@ func next(t testing.TB, changes <-chan store.Change) store.Change {
 	}
 }
 
-// await reads changes until the wanted one.
-func await(t testing.TB, changes <-chan store.Change, wanted store.Change) {
+func waitForChange(t testing.TB, changes <-chan store.Change, wanted store.Change) {
 	t.Helper()
-	for next(t, changes) != wanted {
+	for nextChange(t, changes) != wanted {
 	}
 }
 
@@ -36,14 +35,14 @@ func TestChangesAreTold(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		changes := s.Changes(ctx)
 		a := mustAccount(t, s, "a")
-		await(t, changes, store.Change{Table: "accounts", ID: a.ID})
+		waitForChange(t, changes, store.Change{Table: "accounts", ID: a.ID})
 		v := mustSync(t, s, a.ID, "x").Added[0]
-		await(t, changes, store.Change{Table: "servers", ID: v.ID})
-		op := mustCreate(t, s, operation(v.ID, "", "server.reboot"))
-		await(t, changes, store.Change{Table: "operations", ID: op.ID})
-		_ = s.CreateOperation(t.Context(), operation(v.ID, "", "refused"), nil)
+		waitForChange(t, changes, store.Change{Table: "servers", ID: v.ID})
+		op := mustCreate(t, s, newOperation(v.ID, "", "server.reboot"))
+		waitForChange(t, changes, store.Change{Table: "operations", ID: op.ID})
+		_ = s.CreateOperation(t.Context(), newOperation(v.ID, "", "refused"), nil)
 		c := mustCluster(t, s, "prod")
-		await(t, changes, store.Change{Table: "clusters", ID: c.ID})
+		waitForChange(t, changes, store.Change{Table: "clusters", ID: c.ID})
 
 		cancel()
 		for range changes { // ends, because the channel is closed
@@ -64,16 +63,16 @@ func TestSlowReaderLearnsThatItMissedSomething(t *testing.T) {
 			must(0, s.SetSetting(t.Context(), "x", "y"))(t) // never blocks, though nobody reads
 		}
 		n := 0
-		for next(t, slow) != (store.Change{}) {
+		for nextChange(t, slow) != (store.Change{}) {
 			n++
 		}
-		for len(slow) > 0 && next(t, slow) == (store.Change{}) { // Postgres' listener adds one when it connects
+		for len(slow) > 0 && nextChange(t, slow) == (store.Change{}) { // Postgres' listener adds one when it connects
 		}
 		if n == 400 {
 			t.Error("the reader missed nothing: the test proves nothing")
 		}
 		must(0, s.SetSetting(t.Context(), "later", "y"))(t)
-		await(t, slow, store.Change{Table: "settings", ID: "later"})
+		waitForChange(t, slow, store.Change{Table: "settings", ID: "later"})
 	})
 }
 
@@ -81,8 +80,8 @@ func TestReplicasHearOfEachOthersChanges(t *testing.T) {
 	d := storetest.Postgres(t)
 	one, two := d.Open(t), d.Open(t)
 	here, there := one.Changes(t.Context()), two.Changes(t.Context())
-	await(t, there, store.Change{}) // two listens now
+	waitForChange(t, there, store.Change{}) // the second replica is listening now
 	a := mustAccount(t, one, "a")
-	await(t, here, store.Change{Table: "accounts", ID: a.ID})
-	await(t, there, store.Change{Table: "accounts", ID: a.ID})
+	waitForChange(t, here, store.Change{Table: "accounts", ID: a.ID})
+	waitForChange(t, there, store.Change{Table: "accounts", ID: a.ID})
 }

@@ -36,12 +36,12 @@ func ifSet(name string, value any) column {
 
 // secretColumn returns a sealed column. The seal is bound to the row's key, which must be scanned first.
 func (s *Store) secretColumn(table, name string, key *string, field *[]byte) column {
-	return column{name, s.sealed(field, table, name, key)}
+	return column{name, s.scanSealed(field, table, name, key)}
 }
 
 // secretTextColumn is secretColumn for a string.
 func (s *Store) secretTextColumn(table, name string, key, field *string) column {
-	return column{name, s.sealedText(field, table, name, key)}
+	return column{name, s.scanSealedText(field, table, name, key)}
 }
 
 // selectAll reads records with the columns that columnsOf lists. from is the rest of the query after FROM.
@@ -59,7 +59,7 @@ func selectAll[T any](ctx context.Context, q queryer, columnsOf func(*T) columns
 		err := r.Scan(fields...)
 		return record, err
 	}
-	return list(ctx, q, scan, `SELECT `+cols.names()+` FROM `+from, args...)
+	return queryAll(ctx, q, scan, `SELECT `+cols.names()+` FROM `+from, args...)
 }
 
 func (t *tx) insert(ctx context.Context, table string, cols columns) error {
@@ -83,7 +83,7 @@ func (t *tx) upsert(ctx context.Context, table, unique string, fixed, changing c
 // update writes columns to the row with the id, and returns the number of rows that it found.
 func (t *tx) update(ctx context.Context, table, id string, cols columns) (int64, error) {
 	query, args := cols.updateWhere(table, "id = $?", id)
-	return affected(t.ExecContext(ctx, query, args...))
+	return rowsAffected(t.ExecContext(ctx, query, args...))
 }
 
 func (cols columns) names() string {
@@ -158,7 +158,7 @@ func storedValue(value any) driver.Value {
 		panic(fmt.Errorf("column needs an adapter: %w", err))
 	}
 	if s, ok := v.(string); ok {
-		return text(s)
+		return sanitize(s)
 	}
 	return v
 }

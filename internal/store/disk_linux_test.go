@@ -8,7 +8,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/skip"
 )
 
-// smallDisk mounts a file system of that many bytes, which only root may.
+// smallDisk mounts a file system of size bytes, which needs root.
 func smallDisk(t *testing.T, size int) string {
 	t.Helper()
 	dir := t.TempDir()

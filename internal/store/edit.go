@@ -6,45 +6,45 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Edit is one transaction that changes what machine configs are made from, with the events that tell of it: all of it
-// is written, or nothing.
+// Edit is one atomic transaction that changes the inputs of machine configs and writes the matching events.
 type Edit struct {
 	s *Store
 	t *tx
 }
 
-// Version of what machine configs are made from. It grows with every change, by any replica.
+// Version counts the changes to the inputs of machine configs, across all replicas.
 type Version struct {
 	Records     int64 // clusters, configs, layers, schematics, vSwitches
-	Assignments int64 // changes of assignments
+	Assignments int64
 }
 
-// ErrStale says that something changed since it was checked: check again. It is a fleet.Conflict.
+// ErrStale means that something has changed since the caller checked it, and must be checked again. It is a fleet.Conflict.
 var ErrStale = fleet.Errorf(fleet.Conflict, "something that this depends on was changed meanwhile").WithHint("try again")
 
-// Edit runs fn in one transaction. base is what the caller has checked the change against; ErrStale when anything
-// changed since, nil: whatever is there. fn may run more than once, and must use nothing of the store but the edit.
-func (s *Store) Edit(ctx context.Context, doing string, base *Version, fn func(*Edit) error) error {
-	return s.write(ctx, doing, func(t *tx) error {
+// Edit runs fn in one transaction. base is the version that the caller checked the change against; the error is ErrStale if
+// anything has changed since. A nil base skips that check. fn may run more than once, and must use the store only through the
+// edit.
+func (s *Store) Edit(ctx context.Context, action string, base *Version, fn func(*Edit) error) error {
+	return s.write(ctx, action, func(t *tx) error {
 		if err := fn(&Edit{s: s, t: t}); err != nil {
 			return err
 		}
 		if base == nil {
 			return nil
 		}
-		if err := t.revise(ctx); err != nil {
+		if err := t.bumpServerRevisions(ctx); err != nil {
 			return err
 		}
-		// Last, because it keeps every other edit waiting until the commit.
-		if err := t.unchanged(ctx, "assignments", base.Assignments); err != nil {
+		// Do this last, because it blocks every other edit until the commit.
+		if err := t.lockCounterAt(ctx, "assignments", base.Assignments); err != nil {
 			return err
 		}
-		return t.unchanged(ctx, "records", base.Records)
+		return t.lockCounterAt(ctx, "records", base.Records)
 	})
 }
 
-// unchanged makes sure that a counter still is where it was, until the commit.
-func (t *tx) unchanged(ctx context.Context, name string, n int64) error {
+// lockCounterAt locks a counter until the commit, and returns ErrStale unless its value is n.
+func (t *tx) lockCounterAt(ctx context.Context, name string, n int64) error {
 	_, err := t.ExecContext(ctx, `INSERT INTO counters (name, n) VALUES ($1, 0) ON CONFLICT (name) DO UPDATE SET n = counters.n`, name)
 	if err != nil {
 		return err
@@ -59,12 +59,12 @@ func (t *tx) unchanged(ctx context.Context, name string, n int64) error {
 	return nil
 }
 
-// count makes the counters grow: the last thing before a commit.
-func (t *tx) count(ctx context.Context) error {
+// bumpCounters increments the counters of what has changed. It is the last step before a commit.
+func (t *tx) bumpCounters(ctx context.Context) error {
 	for _, c := range []struct {
 		name    string
 		changed bool
-	}{{"assignments", t.assignments}, {"records", t.records}} { // in this order everywhere: no deadlock
+	}{{"assignments", t.assignments}, {"records", t.records}} { // always in this order, to avoid deadlocks
 		if !c.changed {
 			continue
 		}
@@ -76,10 +76,9 @@ func (t *tx) count(ctx context.Context) error {
 	return nil
 }
 
-// Version reads the counters.
 func (s *Store) Version(ctx context.Context) (Version, error) {
 	v, err := readVersion(ctx, s.reader)
-	return v, s.explain("read what changed", err)
+	return v, s.wrapError("read what changed", err)
 }
 
 func readVersion(ctx context.Context, q queryer) (v Version, err error) {
@@ -89,7 +88,7 @@ func readVersion(ctx context.Context, q queryer) (v Version, err error) {
 	return v, err
 }
 
-// Audit notes who did what to whom, together with it; text is for people.
+// Audit writes an event within the edit. text is for people.
 func (e *Edit) Audit(ctx context.Context, actor, verb, subject, id, text string) error {
 	return e.s.addEvent(ctx, e.t, &fleet.Event{Actor: actor, Verb: verb, Subject: subject, TargetID: id, Text: text})
 }

@@ -18,32 +18,31 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// explain turns an error of the database into one for people. Errors that are ours already, and those of an ended
-// context, keep their kind.
-func (s *Store) explain(doing string, err error) error {
+// wrapError turns a database error into a user-facing one. Our own errors and context errors keep their kind.
+func (s *Store) wrapError(action string, err error) error {
 	if err == nil {
 		return nil
 	}
 	ours, known := errors.AsType[*fleet.Error](err)
 	switch {
 	case known && strings.HasPrefix(err.Error(), "sql: Scan error"):
-		return ours // package sql's words say nothing to a person
+		return ours // drop database/sql's wrapper text, which means nothing to a user
 	case known:
 		return err
 	case errors.Is(err, workflow.ErrFenced), errors.Is(err, workflow.ErrNotDue):
 		return err
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
-		return fmt.Errorf("%s: %w", doing, err)
+		return fmt.Errorf("%s: %w", action, err)
 	}
-	if why, hint := s.unavailable(err); why != "" {
-		e := fleet.Errorf(fleet.Unavailable, "%s: database %s %s: %w", doing, s.place, why, err)
+	if reason, hint := s.unavailableReason(err); reason != "" {
+		e := fleet.Errorf(fleet.Unavailable, "%s: database %s %s: %w", action, s.name, reason, err)
 		return e.WithHint("%s", hint)
 	}
-	return fmt.Errorf("%s: %w", doing, err)
+	return fmt.Errorf("%s: %w", action, err)
 }
 
-// unavailable says why the database cannot do anything at the moment, "" if err is of another sort.
-func (s *Store) unavailable(err error) (why, hint string) {
+// unavailableReason returns why the database is unusable at the moment, with a hint. It returns "" for other errors.
+func (s *Store) unavailableReason(err error) (reason, hint string) {
 	const tryAgain = "it continues by itself when the database answers again"
 	const room = "make room on its disk; nothing that was stored is lost"
 	if e, ok := errors.AsType[*sqlite.Error](err); ok {
@@ -78,13 +77,13 @@ func (s *Store) unavailable(err error) (why, hint string) {
 		return "", ""
 	}
 
-	if disconnected(err) {
+	if isConnectionError(err) {
 		return "does not answer", tryAgain
 	}
 	return "", ""
 }
 
-func disconnected(err error) bool {
+func isConnectionError(err error) bool {
 	if _, ok := errors.AsType[*pgconn.ConnectError](err); ok {
 		return true
 	}
@@ -99,14 +98,13 @@ func disconnected(err error) bool {
 	return pgconn.SafeToRetry(err) || strings.Contains(err.Error(), "conn closed")
 }
 
-// lostRace says that the database undid the transaction to let another through: trying again is right.
-func lostRace(err error) bool {
+// isSerializationFailure reports whether the database rolled back the transaction in favour of another, so that it should be retried.
+func isSerializationFailure(err error) bool {
 	e, ok := errors.AsType[*pgconn.PgError](err)
 	return ok && (e.Code == "40001" || e.Code == "40P01")
 }
 
-// duplicate says that a unique index refused.
-func duplicate(err error) bool {
+func isUniqueViolation(err error) bool {
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
 		return e.Code == "23505"
 	}
@@ -116,8 +114,8 @@ func duplicate(err error) bool {
 	return false
 }
 
-// dangling says that a foreign key refused: what is referred to does not exist, or is still referred to.
-func dangling(err error) bool {
+// isForeignKeyViolation reports whether a referenced record is missing, or a deleted record is still referenced.
+func isForeignKeyViolation(err error) bool {
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
 		return e.Code == "23503"
 	}
@@ -127,14 +125,13 @@ func dangling(err error) bool {
 	return false
 }
 
-// missing is a NotFound that says what was looked for.
-func missing(what, ref string) error {
-	return fleet.Errorf(fleet.NotFound, "no %s %q", what, ref).
-		WithHint("`talos-manager %s list` shows all", strings.ReplaceAll(what, " ", "-"))
+func notFoundError(kind, ref string) error {
+	return fleet.Errorf(fleet.NotFound, "no %s %q", kind, ref).
+		WithHint("`talos-manager %s list` shows all", strings.ReplaceAll(kind, " ", "-"))
 }
 
-// namesOf lists the names of records that people call by them.
-var namesOf = map[string]string{
+// nameQueries has, for each kind of record with a name, the query that lists all names.
+var nameQueries = map[string]string{
 	"account":   `SELECT name FROM accounts`,
 	"cluster":   `SELECT name FROM clusters`,
 	"config":    `SELECT name FROM configs`,
@@ -142,10 +139,10 @@ var namesOf = map[string]string{
 	"server":    `SELECT DISTINCT name FROM servers`,
 }
 
-// nearest adds to an error about a name that nothing has which one may be meant.
-func (s *Store) nearest(ctx context.Context, err error, what, ref string) error {
-	if query := namesOf[what]; query != "" && fleet.KindOf(err) == fleet.NotFound {
-		names, failed := list(ctx, s.reader, scanName, query)
+// suggestSimilarNames adds a "did you mean" hint to a NotFound error.
+func (s *Store) suggestSimilarNames(ctx context.Context, err error, kind, ref string) error {
+	if query := nameQueries[kind]; query != "" && fleet.KindOf(err) == fleet.NotFound {
+		names, failed := queryAll(ctx, s.reader, scanName, query)
 		if near := fleet.SimilarWords(ref, names); failed == nil && len(near) > 0 {
 			return fleet.Errorf(fleet.NotFound, "%w", err).WithHint("did you mean %s?", strings.Join(near, " or "))
 		}

@@ -15,7 +15,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// A snapshot comes back as it was, also when the key was changed meanwhile. One that was cut off is none.
+// A snapshot reads back unchanged, even after a key rotation. A truncated one does not count.
 func TestASnapshotOfEtcdIsKeptForAWhile(t *testing.T) {
 	storetest.EachDatabase(t, func(t *testing.T, d storetest.Database) {
 		now := noon
@@ -25,9 +25,9 @@ func TestASnapshotOfEtcdIsKeptForAWhile(t *testing.T) {
 		data := make([]byte, 2<<20+17)
 		_, _ = rand.NewChaCha8([32]byte{}).Read(data)
 
-		kept := must(s.KeepEtcdSnapshot(t.Context(), fleet.EtcdSnapshot{ClusterID: c.ID, Source: "cp-1", Revision: 7, HasChecksum: true}, iotest.HalfReader(bytes.NewReader(data))))(t)
+		kept := must(s.SaveEtcdSnapshot(t.Context(), fleet.EtcdSnapshot{ClusterID: c.ID, Source: "cp-1", Revision: 7, HasChecksum: true}, iotest.HalfReader(bytes.NewReader(data))))(t)
 		cut := io.MultiReader(bytes.NewReader(data[:2<<20]), iotest.ErrReader(errors.New("cut off")))
-		if _, err := s.KeepEtcdSnapshot(t.Context(), fleet.EtcdSnapshot{ClusterID: c.ID}, cut); err == nil {
+		if _, err := s.SaveEtcdSnapshot(t.Context(), fleet.EtcdSnapshot{ClusterID: c.ID}, cut); err == nil {
 			t.Error("a snapshot that was cut off was kept")
 		}
 		all := must(s.EtcdSnapshots(t.Context(), c.ID))(t)
@@ -44,7 +44,7 @@ func TestASnapshotOfEtcdIsKeptForAWhile(t *testing.T) {
 			t.Errorf("%d bytes came back as %d others", len(data), len(got))
 		}
 
-		// gone deletes what is long over, and says whether that was the snapshot.
+		// gone prunes, and reports whether that deleted the snapshot.
 		gone := func() bool {
 			t.Helper()
 			_, _, err := s.Prune(t.Context(), now.Add(-365*24*time.Hour), 100)
@@ -54,7 +54,7 @@ func TestASnapshotOfEtcdIsKeptForAWhile(t *testing.T) {
 		}
 		ended := func(kind, step string, state fleet.OperationState) {
 			t.Helper()
-			op := operation("", c.ID, kind)
+			op := newOperation("", c.ID, kind)
 			op.CreatedAt = now
 			mustWrite(t, s, mustClaim(t, s, mustCreate(t, s, op).ID, "r", now), workflow.Change{State: state, Step: &step, Release: true})
 		}
@@ -72,13 +72,13 @@ func TestASnapshotOfEtcdIsKeptForAWhile(t *testing.T) {
 		if !gone() {
 			t.Error("it is there after 15 days")
 		}
-		next := must(s.KeepEtcdSnapshot(t.Context(), fleet.EtcdSnapshot{ClusterID: c.ID}, bytes.NewReader(data[:5])))(t)
+		next := must(s.SaveEtcdSnapshot(t.Context(), fleet.EtcdSnapshot{ClusterID: c.ID}, bytes.NewReader(data[:5])))(t)
 		_, err := s.EtcdSnapshot(t.Context(), kept.ID)
-		want(t, err, fleet.NotFound, "kept for")
+		wantError(t, err, fleet.NotFound, "kept for")
 		_, err = io.ReadAll(s.OpenEtcdSnapshot(t.Context(), kept))
-		want(t, err, fleet.NotFound, kept.ID)
+		wantError(t, err, fleet.NotFound, kept.ID)
 		must(0, s.RemoveCluster(t.Context(), c.ID))(t)
 		_, err = s.EtcdSnapshot(t.Context(), next.ID)
-		want(t, err, fleet.NotFound, next.ID)
+		wantError(t, err, fleet.NotFound, next.ID)
 	})
 }

@@ -11,7 +11,7 @@ import (
 func eventColumns(e *fleet.Event) columns {
 	return columns{
 		{"id", &e.ID},
-		{"at", moment{&e.At}},
+		{"at", timeScanner{&e.At}},
 		{"actor", &e.Actor},
 		{"verb", &e.Verb},
 		{"subject", &e.Subject},
@@ -20,48 +20,47 @@ func eventColumns(e *fleet.Event) columns {
 	}
 }
 
-// AddEvent appends to the audit log; it fills in ID and At where they are empty.
+// AddEvent appends to the audit log, filling in ID and At if they are empty.
 func (s *Store) AddEvent(ctx context.Context, e fleet.Event) (fleet.Event, error) {
-	s.stamp(&e.ID, &e.At)
+	s.fillIDAndTime(&e.ID, &e.At)
 	err := s.write(ctx, "write event "+e.Verb, func(t *tx) error { return s.addEvent(ctx, t, &e) })
 	return e, err
 }
 
-// Audit notes who did what to whom; text is for people.
+// Audit is a shorthand for AddEvent. text is for people.
 func (s *Store) Audit(ctx context.Context, actor, verb, subject, id, text string) error {
 	_, err := s.AddEvent(ctx, fleet.Event{Actor: actor, Verb: verb, Subject: subject, TargetID: id, Text: text})
 	return err
 }
 
 func (s *Store) addEvent(ctx context.Context, t *tx, e *fleet.Event) error {
-	s.stamp(&e.ID, &e.At)
+	s.fillIDAndTime(&e.ID, &e.At)
 	err := t.insert(ctx, "events", eventColumns(e))
-	t.changed("events", e.ID)
+	t.markChanged("events", e.ID)
 	return err
 }
 
-// Event reads one event.
 func (s *Store) Event(ctx context.Context, id string) (fleet.Event, error) {
 	all, err := selectAll(ctx, s.reader, eventColumns, `events WHERE id = $1`, id)
 	if err != nil {
-		return fleet.Event{}, s.explain("read event "+id, err)
+		return fleet.Event{}, s.wrapError("read event "+id, err)
 	}
 	if len(all) == 0 {
-		return fleet.Event{}, missing("event", id)
+		return fleet.Event{}, notFoundError("event", id)
 	}
 	return all[0], nil
 }
 
-// EventFilter chooses events; zero fields choose all.
+// EventFilter selects events. Zero fields match everything.
 type EventFilter struct {
 	Actor    string
-	Verb     string // "config.refused", or "config." for all that begin so
+	Verb     string // "config.refused", or a prefix such as "config."
 	Subject  string
 	TargetID string
-	Search   string    // part of the text, in any case
+	Search   string    // substring of the text; case is ignored
 	Since    time.Time // at or after
 	Until    time.Time // before
-	Before   string    // id of the last event of the page before
+	Before   string    // ID of the last event of the previous page
 	Limit    int       // 0: all
 }
 
@@ -76,26 +75,26 @@ func (s *Store) Events(ctx context.Context, o EventFilter) ([]fleet.Event, error
 
 	switch {
 	case strings.HasSuffix(o.Verb, "."):
-		f.and("verb LIKE $? ESCAPE '!'", strings.TrimPrefix(like(o.Verb), "%"))
+		f.and("verb LIKE $? ESCAPE '!'", strings.TrimPrefix(containsPattern(o.Verb), "%"))
 	case o.Verb != "":
 		f.and("verb = $?", o.Verb)
 	}
 
 	if o.Search != "" {
-		f.and("LOWER(text) LIKE $? ESCAPE '!'", like(o.Search))
+		f.and("LOWER(text) LIKE $? ESCAPE '!'", containsPattern(o.Search))
 	}
 	if !o.Since.IsZero() {
-		f.and("at >= $?", micros(o.Since))
+		f.and("at >= $?", toMicros(o.Since))
 	}
 
 	if !o.Until.IsZero() {
-		f.and("at < $?", micros(o.Until))
+		f.and("at < $?", toMicros(o.Until))
 	}
 	if o.Before != "" {
 		f.and("(at, id) < (SELECT at, id FROM events WHERE id = $?)", o.Before)
 	}
 
 	where := f.where()
-	all, err := selectAll(ctx, s.reader, eventColumns, `events`+where+` ORDER BY at DESC, id DESC`+f.page(o.Limit, 0), f.args...)
-	return all, s.explain("list events", err)
+	all, err := selectAll(ctx, s.reader, eventColumns, `events`+where+` ORDER BY at DESC, id DESC`+f.limitOffset(o.Limit, 0), f.args...)
+	return all, s.wrapError("list events", err)
 }

@@ -19,9 +19,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// fill writes log lines to an operation until the disk is full, and returns the last number that was reported as
-// written, and the error.
-func fill(t *testing.T, s *store.Store, c workflow.Claim) (written int64, err error) {
+// fillDisk writes log lines to an operation until the disk is full. It returns the number of successful writes, and the error.
+func fillDisk(t *testing.T, s *store.Store, c workflow.Claim) (written int64, err error) {
 	t.Helper()
 	line := string(bytes.Repeat([]byte("x"), 10_000))
 	for written < 20_000 {
@@ -35,10 +34,10 @@ func fill(t *testing.T, s *store.Store, c workflow.Claim) (written int64, err er
 	return 0, nil
 }
 
-func expectFull(t *testing.T, s *store.Store, id string, written int64, err error) {
+func checkDiskFullError(t *testing.T, s *store.Store, id string, written int64, err error) {
 	t.Helper()
-	want(t, err, fleet.Unavailable, "disk full", store.FileName, "make room")
-	op := must(s.Operation(t.Context(), id))(t) // reading goes on
+	wantError(t, err, fleet.Unavailable, "disk full", store.FileName, "make room")
+	op := must(s.Operation(t.Context(), id))(t) // reads still work
 	lines := must(s.OperationLog(t.Context(), id, 0, 0))(t)
 	if op.Done != written || int64(len(lines)) != written {
 		t.Errorf("%d writes were reported; the record says %d, the log has %d lines", written, op.Done, len(lines))
@@ -53,29 +52,28 @@ func expectFull(t *testing.T, s *store.Store, id string, written int64, err erro
 func TestFullDatabase(t *testing.T) {
 	d := storetest.SQLite(t)
 	s := d.Open(t)
-	op := mustCreate(t, s, operation("s1", "", "server.install"))
+	op := mustCreate(t, s, newOperation("s1", "", "server.install"))
 	c := mustClaim(t, s, op.ID, "r", noon)
-	exec(t, s, `PRAGMA max_page_count = 400`) // 1.6 MB
-	written, err := fill(t, s, c)
-	expectFull(t, s, op.ID, written, err)
-	exec(t, s, `PRAGMA max_page_count = 1073741823`)
-	mustWrite(t, s, c, workflow.Change{State: fleet.Succeeded}) // with room it goes on
+	execSQL(t, s, `PRAGMA max_page_count = 400`) // 1.6 MB
+	written, err := fillDisk(t, s, c)
+	checkDiskFullError(t, s, op.ID, written, err)
+	execSQL(t, s, `PRAGMA max_page_count = 1073741823`)
+	mustWrite(t, s, c, workflow.Change{State: fleet.Succeeded}) // writes resume once there is room
 }
 
-// TestFullDisk fills a real file system.
 func TestFullDisk(t *testing.T) {
 	dir := smallDisk(t, 16<<20)
 	d := storetest.SQLite(t)
 	d.Options.DataDir = dir
 	s := d.Open(t)
 	t.Cleanup(func() { s.Close() })
-	op := mustCreate(t, s, operation("s1", "", "server.install"))
+	op := mustCreate(t, s, newOperation("s1", "", "server.install"))
 	ballast := dir + "/ballast"
 	must(0, os.WriteFile(ballast, make([]byte, 8<<20), 0o600))(t)
 	c := mustClaim(t, s, op.ID, "r", noon)
-	written, err := fill(t, s, c)
-	expectFull(t, s, op.ID, written, err)
-	want(t, s.Writable(t.Context()), fleet.Unavailable, "disk full")
+	written, err := fillDisk(t, s, c)
+	checkDiskFullError(t, s, op.ID, written, err)
+	wantError(t, s.CheckWritable(t.Context()), fleet.Unavailable, "disk full")
 	must(0, os.Remove(ballast))(t)
 	mustWrite(t, s, c, workflow.Change{State: fleet.Succeeded})
 	must(0, s.Close())(t)
@@ -84,7 +82,7 @@ func TestFullDisk(t *testing.T) {
 	}
 }
 
-// Whether anything can be written is known by the writes that there are, and only after a while without any one is made.
+// Writability is inferred from ordinary writes. A test write is made only after a while without any.
 func TestWhetherItCanBeWrittenIsKnownCheaply(t *testing.T) {
 	d := storetest.SQLite(t)
 	now := noon
@@ -93,14 +91,14 @@ func TestWhetherItCanBeWrittenIsKnownCheaply(t *testing.T) {
 	d.Options.Logger = slog.New(slog.NewTextHandler(&log, nil))
 	s := d.Open(t)
 	must(0, s.SetSetting(t.Context(), "a", "b"))(t)
-	exec(t, s, `PRAGMA query_only = 1`) // as a disk that became read-only
-	must(0, s.Writable(t.Context()))(t)
+	execSQL(t, s, `PRAGMA query_only = 1`) // like a disk that became read-only
+	must(0, s.CheckWritable(t.Context()))(t)
 	now = now.Add(freshWrite)
-	want(t, s.Writable(t.Context()), fleet.Unavailable, "cannot be read or written", store.FileName)
-	want(t, s.Writable(t.Context()), fleet.Unavailable, "cannot be read or written")
-	exec(t, s, `PRAGMA query_only = 0`)
+	wantError(t, s.CheckWritable(t.Context()), fleet.Unavailable, "cannot be read or written", store.FileName)
+	wantError(t, s.CheckWritable(t.Context()), fleet.Unavailable, "cannot be read or written")
+	execSQL(t, s, `PRAGMA query_only = 0`)
 	now = now.Add(freshWrite)
-	must(0, s.Writable(t.Context()))(t)
+	must(0, s.CheckWritable(t.Context()))(t)
 	if said := log.String(); strings.Count(said, "nothing can be written") != 1 || strings.Count(said, "takes writes again") != 1 {
 		t.Errorf("the log says %s", said)
 	}
@@ -111,14 +109,14 @@ const freshWrite = 30 * time.Second
 func TestPostgresRestartedUnderLoad(t *testing.T) {
 	server := storetest.OwnServer(t)
 	s := storetest.PostgresOn(t, server).Open(t)
-	heard := besides(s.Changes(t.Context()), "operations")
-	await(t, heard, store.Change{}) // it listens
+	heard := changesExceptTable(s.Changes(t.Context()), "operations")
+	waitForChange(t, heard, store.Change{}) // it is listening
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	var load sync.WaitGroup
 	refused := make(chan error, 1)
 	for i := range 4 {
-		op := mustCreate(t, s, operation(fmt.Sprint("s", i), "", "server.install"))
+		op := mustCreate(t, s, newOperation(fmt.Sprint("s", i), "", "server.install"))
 		c := mustClaim(t, s, op.ID, "r", noon)
 		load.Go(func() { keepWriting(ctx, t, s, c, refused) })
 	}
@@ -126,8 +124,8 @@ func TestPostgresRestartedUnderLoad(t *testing.T) {
 	if err := server.Stop(); err != nil {
 		t.Fatal(err)
 	}
-	want(t, <-refused, fleet.Unavailable, "does not answer", "by itself")
-	want(t, s.Ping(t.Context()), fleet.Unavailable)
+	wantError(t, <-refused, fleet.Unavailable, "does not answer", "by itself")
+	wantError(t, s.Ping(t.Context()), fleet.Unavailable)
 
 	if err := server.Start(); err != nil {
 		t.Fatal(err)
@@ -141,9 +139,9 @@ func TestPostgresRestartedUnderLoad(t *testing.T) {
 
 	stop()
 	load.Wait()
-	again, after := false, false // it listens again and says that it may have missed something; and hears what comes
+	again, after := false, false // it listens again and reports missed changes; it hears later ones
 	for !again || !after {
-		switch next(t, heard) {
+		switch nextChange(t, heard) {
 		case store.Change{}:
 			again = true
 		case store.Change{Table: "settings", ID: "after"}:
@@ -152,8 +150,8 @@ func TestPostgresRestartedUnderLoad(t *testing.T) {
 	}
 }
 
-// besides reads all changes and passes on those of other tables.
-func besides(changes <-chan store.Change, table string) <-chan store.Change {
+// changesExceptTable drains changes and passes on those of all other tables.
+func changesExceptTable(changes <-chan store.Change, table string) <-chan store.Change {
 	rest := make(chan store.Change, 1000)
 	go func() {
 		defer close(rest)
@@ -166,7 +164,7 @@ func besides(changes <-chan store.Change, table string) <-chan store.Change {
 	return rest
 }
 
-// keepWriting writes a line after the other; every write that was reported has to be there in the end.
+// keepWriting writes log lines until ctx ends. Every write that was reported as successful must be there afterwards.
 func keepWriting(ctx context.Context, t *testing.T, s *store.Store, c workflow.Claim, refused chan<- error) {
 	id := c.Operation.ID
 	reported := map[string]bool{}

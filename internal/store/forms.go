@@ -8,26 +8,27 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// KeepForm keeps a form that somebody sent, sealed, until a moment, and gives it an id that nobody guesses. Those whose
-// time is up go with it.
-func (s *Store) KeepForm(ctx context.Context, body []byte, until time.Time) (id string, err error) {
+// SaveForm stores a submitted form, sealed, until the given time, and returns an unguessable ID. It also deletes expired forms.
+func (s *Store) SaveForm(ctx context.Context, body []byte, until time.Time) (id string, err error) {
 	id = rand.Text()
 	err = s.write(ctx, "keep a form", func(t *tx) error {
-		if _, err := t.ExecContext(ctx, `DELETE FROM sent_forms WHERE expires_at <= $1`, micros(s.now())); err != nil {
+		if _, err := t.ExecContext(ctx, `DELETE FROM sent_forms WHERE expires_at <= $1`, toMicros(s.now())); err != nil {
 			return err
 		}
-		_, err := t.ExecContext(ctx, `INSERT INTO sent_forms (id, body, expires_at) VALUES ($1, $2, $3)`, id, s.seal(body, "sent_forms", "body", id), micros(until))
+		_, err := t.ExecContext(ctx, `INSERT INTO sent_forms (id, body, expires_at) VALUES ($1, $2, $3)`, id, s.seal(body, "sent_forms", "body", id), toMicros(until))
 		return err
 	})
 	return id, err
 }
 
-// KeptForm reads a form that was kept; fleet.NotFound when its time is up, or somebody forgot it.
-func (s *Store) KeptForm(ctx context.Context, id string) ([]byte, error) {
-	scan := func(r row) (body []byte, err error) { return body, r.Scan(s.sealed(&body, "sent_forms", "body", &id)) }
-	all, err := list(ctx, s.reader, scan, `SELECT body FROM sent_forms WHERE id = $1 AND expires_at > $2`, id, micros(s.now()))
+// SavedForm returns a stored form. The error is fleet.NotFound if it has expired or was deleted.
+func (s *Store) SavedForm(ctx context.Context, id string) ([]byte, error) {
+	scan := func(r row) (body []byte, err error) {
+		return body, r.Scan(s.scanSealed(&body, "sent_forms", "body", &id))
+	}
+	all, err := queryAll(ctx, s.reader, scan, `SELECT body FROM sent_forms WHERE id = $1 AND expires_at > $2`, id, toMicros(s.now()))
 	if err != nil {
-		return nil, s.explain("read a form that was sent", err)
+		return nil, s.wrapError("read a form that was sent", err)
 	}
 	if len(all) == 0 {
 		return nil, fleet.Errorf(fleet.NotFound, "the form is gone")
@@ -35,8 +36,8 @@ func (s *Store) KeptForm(ctx context.Context, id string) ([]byte, error) {
 	return all[0], nil
 }
 
-// ForgetForm forgets a form before its time; that there is none is no error.
-func (s *Store) ForgetForm(ctx context.Context, id string) error {
+// DeleteForm deletes a stored form, if it exists.
+func (s *Store) DeleteForm(ctx context.Context, id string) error {
 	return s.write(ctx, "forget a form", func(t *tx) error {
 		_, err := t.ExecContext(ctx, `DELETE FROM sent_forms WHERE id = $1`, id)
 		return err

@@ -11,86 +11,86 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Stamp says which state of the records a machine config is made from. It is taken before they are read: a change
-// in between makes the config look older than it is, never newer.
-type Stamp struct {
+// ConfigStamp identifies the state of the records that a machine config is rendered from. It is taken before they are read, so a
+// concurrent change makes the config look older than it is, never newer.
+type ConfigStamp struct {
 	server, records int64
 }
 
 const (
-	serverRevision = `COALESCE((SELECT revision FROM servers WHERE servers.id = arms.server_id), -1)`
-	recordsCounter = `COALESCE((SELECT n FROM counters WHERE name = 'records'), 0)`
+	serverRevisionSQL = `COALESCE((SELECT revision FROM servers WHERE servers.id = arms.server_id), -1)`
+	recordsCounterSQL = `COALESCE((SELECT n FROM counters WHERE name = 'records'), 0)`
 )
 
-// Waiting is an arm whose machine did not fetch its config yet, and the stamp of this moment.
-type Waiting struct {
-	Arm
-	Stamp Stamp
+// PendingFetch is a config code whose machine has not fetched its config yet, with the current stamp.
+type PendingFetch struct {
+	ConfigCode
+	Stamp ConfigStamp
 }
 
-func waitingColumns(w *Waiting) columns {
-	return append(armColumns(&w.Arm), column{serverRevision, &w.Stamp.server}, column{recordsCounter, &w.Stamp.records})
+func waitingColumns(w *PendingFetch) columns {
+	return append(configCodeColumns(&w.ConfigCode), column{serverRevisionSQL, &w.Stamp.server}, column{recordsCounterSQL, &w.Stamp.records})
 }
 
-// Waiting lists the arms that were not served and have not expired, oldest first.
-func (s *Store) Waiting(ctx context.Context, now time.Time) ([]Waiting, error) {
-	all, err := selectAll(ctx, s.reader, waitingColumns, `arms WHERE served_at = 0 AND expires_at > $1 ORDER BY armed_at, id`, micros(now))
-	return all, s.explain("list the machines that may fetch their config", err)
+// PendingFetches lists the config codes that are unserved and unexpired, oldest first.
+func (s *Store) PendingFetches(ctx context.Context, now time.Time) ([]PendingFetch, error) {
+	all, err := selectAll(ctx, s.reader, waitingColumns, `arms WHERE served_at = 0 AND expires_at > $1 ORDER BY armed_at, id`, toMicros(now))
+	return all, s.wrapError("list the machines that may fetch their config", err)
 }
 
-// StampOf takes the stamp of this moment for the config of an arm's server.
-func (s *Store) StampOf(ctx context.Context, a Arm) (stamp Stamp, err error) {
-	err = s.reader.QueryRowContext(ctx, `SELECT COALESCE((SELECT revision FROM servers WHERE id = $1), -1), `+recordsCounter, a.ServerID).
+// CurrentConfigStamp returns the current stamp for the config of a code's server.
+func (s *Store) CurrentConfigStamp(ctx context.Context, a ConfigCode) (stamp ConfigStamp, err error) {
+	err = s.reader.QueryRowContext(ctx, `SELECT COALESCE((SELECT revision FROM servers WHERE id = $1), -1), `+recordsCounterSQL, a.ServerID).
 		Scan(&stamp.server, &stamp.records)
-	return stamp, s.explain("read what changed", err)
+	return stamp, s.wrapError("read what changed", err)
 }
 
-// HandOver is a machine config on its way to its machine.
-type HandOver struct {
-	ArmID    string
+// ServedConfig describes a machine config that is about to be sent to its machine.
+type ServedConfig struct {
+	CodeID   string
 	ServerID string
-	Stamp    Stamp // of what the config was made from
+	Stamp    ConfigStamp // of the records that the config was rendered from
 	At       time.Time
 	Source   string // address of the machine
-	Text     string // of the event that tells of it
+	Text     string // for the event
 }
 
-// HandOver uses up the code of an arm and writes the event "config.served", both or neither. Only when it returns nil
-// may the config be sent. fleet.Conflict: the arm was served, is over or is gone, or something that the config was
-// made from changed after its stamp was taken; to know which, the caller looks again.
+// MarkConfigServed atomically uses up a config code and writes the event "config.served". The config may be sent only if it
+// returns nil. The error is fleet.Conflict if the code was served, expired or deleted, or the records changed after the stamp
+// was taken; the caller reads again to learn which.
 //
-// Every call waits for the disk. Calls of the same moment wait together, in one transaction.
-func (s *Store) HandOver(ctx context.Context, h HandOver) error {
-	return s.handOvers.join(ctx, h, s.handOverAll)
+// Every call waits for the disk. Concurrent calls share one transaction.
+func (s *Store) MarkConfigServed(ctx context.Context, h ServedConfig) error {
+	return s.batcher.submit(ctx, h, s.markServedBatch)
 }
 
-// HandOverAgain counts that a machine fetches its config once more, at the same address: the answer that it got may have been
-// lost. fleet.Conflict: its code has ended meanwhile.
-func (s *Store) HandOverAgain(ctx context.Context, h HandOver) error {
+// MarkConfigServedAgain counts a repeated fetch from the same address, whose earlier response may have been lost. The error is
+// fleet.Conflict if the code has expired meanwhile.
+func (s *Store) MarkConfigServedAgain(ctx context.Context, h ServedConfig) error {
 	return s.write(ctx, "hand over a machine config again", func(t *tx) error {
-		n, err := affected(t.ExecContext(ctx, `
-			UPDATE arms SET attempts = attempts + 1 WHERE id = $1 AND served_at > 0 AND served_to = $2 AND expires_at > $3`, h.ArmID, h.Source, micros(h.At)))
+		n, err := rowsAffected(t.ExecContext(ctx, `
+			UPDATE arms SET attempts = attempts + 1 WHERE id = $1 AND served_at > 0 AND served_to = $2 AND expires_at > $3`, h.CodeID, h.Source, toMicros(h.At)))
 		if err != nil {
 			return err
 		}
 		if n == 0 {
 			return fleet.Errorf(fleet.Conflict, "the time for this config ended this moment")
 		}
-		t.changed("arms", h.ArmID)
+		t.markChanged("arms", h.CodeID)
 		return s.addEvent(ctx, t, &fleet.Event{At: h.At, Actor: "machine", Verb: "config.served", Subject: "server", TargetID: h.ServerID, Text: h.Text})
 	})
 }
 
-// handOverAll does it for many, and gives each its error.
-func (s *Store) handOverAll(ctx context.Context, all []HandOver) []error {
+// markServedBatch is MarkConfigServed for a batch, with one error per item.
+func (s *Store) markServedBatch(ctx context.Context, all []ServedConfig) []error {
 	errs := make([]error, len(all))
 	err := s.write(ctx, "hand over machine configs", func(t *tx) error {
-		served, err := serve(ctx, t, all)
+		served, err := consumeCodes(ctx, t, all)
 		for i, h := range all {
-			if errs[i] = nil; !served[h.ArmID] {
+			if errs[i] = nil; !served[h.CodeID] {
 				errs[i] = fleet.Errorf(fleet.Conflict, "the config was handed over, its time is over, or something changed this moment")
 			}
-			delete(served, h.ArmID) // of two requests for one arm, the first gets it
+			delete(served, h.CodeID) // of two requests for one code, the first wins
 		}
 		return err
 	})
@@ -102,27 +102,27 @@ func (s *Store) handOverAll(ctx context.Context, all []HandOver) []error {
 	return errs
 }
 
-// serve uses up codes and writes the events, and says of which arms.
-func serve(ctx context.Context, t *tx, all []HandOver) (served map[string]bool, err error) {
+// consumeCodes uses up the codes and writes the events. It returns the IDs of the codes that it used.
+func consumeCodes(ctx context.Context, t *tx, all []ServedConfig) (served map[string]bool, err error) {
 	var records, at int64
-	if err := t.QueryRowContext(ctx, `SELECT `+recordsCounter).Scan(&records); err != nil {
+	if err := t.QueryRowContext(ctx, `SELECT `+recordsCounterSQL).Scan(&records); err != nil {
 		return nil, err
 	}
-	asked, first := make(map[string][2]string, len(all)), make(map[string]*HandOver, len(all))
+	asked, first := make(map[string][2]string, len(all)), make(map[string]*ServedConfig, len(all))
 	for i := range all {
 		h := &all[i]
-		at = max(at, micros(h.At))
-		if h.Stamp.records == records && first[h.ArmID] == nil {
-			first[h.ArmID], asked[h.ArmID] = h, [2]string{strconv.FormatInt(h.Stamp.server, 10), text(h.Source)}
+		at = max(at, toMicros(h.At))
+		if h.Stamp.records == records && first[h.CodeID] == nil {
+			first[h.CodeID], asked[h.CodeID] = h, [2]string{strconv.FormatInt(h.Stamp.server, 10), sanitize(h.Source)}
 		}
 	}
 
-	ids, err := list(ctx, t, scanName, `
+	ids, err := queryAll(ctx, t, scanName, `
 		UPDATE arms SET served_at = $2, served_to = asked.value->>1, attempts = 1
 		FROM json_each($1) AS asked, servers
 		WHERE arms.id = asked.key AND served_at = 0 AND expires_at > $2
 			AND servers.id = arms.server_id AND servers.revision = CAST(asked.value->>0 AS BIGINT)
-		RETURNING arms.id`, encode(asked), at)
+		RETURNING arms.id`, mustJSON(asked), at)
 	if err != nil {
 		return nil, err
 	}
@@ -131,42 +131,41 @@ func serve(ctx context.Context, t *tx, all []HandOver) (served map[string]bool, 
 	for _, id := range ids {
 		served[id] = true
 		event := fleet.NewID()
-		events[event] = [2]string{first[id].ServerID, text(first[id].Text)}
-		t.told("arms", id)
-		t.told("events", event)
+		events[event] = [2]string{first[id].ServerID, sanitize(first[id].Text)}
+		t.notifyOnly("arms", id)
+		t.notifyOnly("events", event)
 	}
 
 	_, err = t.ExecContext(ctx, `
 		INSERT INTO events (id, at, actor, verb, subject, target_id, text)
-		SELECT key, $2, 'machine', 'config.served', 'server', value->>0, value->>1 FROM json_each($1)`, encode(events), at)
+		SELECT key, $2, 'machine', 'config.served', 'server', value->>0, value->>1 FROM json_each($1)`, mustJSON(events), at)
 	return served, err
 }
 
-// handOvers gathers calls of the same moment: each call joins the next batch, which begins when the one
-// before it is done.
-type handOvers struct {
-	turn sync.Mutex // of the batch that is being done
-	mu   sync.Mutex
-	next *batch // nil: the next call makes it
+// serveBatcher groups concurrent calls. Each call joins the next batch, which starts when the previous one is done.
+type serveBatcher struct {
+	runMu sync.Mutex // held while a batch runs
+	mu    sync.Mutex
+	next  *batch // nil: the next call creates it
 }
 
 type batch struct {
-	all  []HandOver
-	from []context.Context // of the callers
-	errs []error           // once done
-	done chan struct{}
+	items []ServedConfig
+	ctxs  []context.Context // of the callers
+	errs  []error           // set once done is closed
+	done  chan struct{}
 }
 
-// errNotDone is what everybody gets when do panics.
+// errNotDone is the result of every call in a batch if do panics.
 var errNotDone = errors.New("the config was not handed over")
 
 const (
-	batchSize    = 512 // keeps transactions short: others want to write too
+	batchSize    = 512 // keeps transactions short for other writers
 	batchTimeout = 10 * time.Second
 )
 
-// join waits until do has done h, together with others.
-func (q *handOvers) join(ctx context.Context, h HandOver, do func(context.Context, []HandOver) []error) error {
+// submit adds h to a batch and waits until do has processed it.
+func (q *serveBatcher) submit(ctx context.Context, h ServedConfig, do func(context.Context, []ServedConfig) []error) error {
 	b, i := q.add(ctx, h)
 	if i == 0 {
 		q.run(ctx, b, do)
@@ -175,19 +174,19 @@ func (q *handOvers) join(ctx context.Context, h HandOver, do func(context.Contex
 	return b.errs[i]
 }
 
-func (q *handOvers) add(ctx context.Context, h HandOver) (b *batch, i int) {
+func (q *serveBatcher) add(ctx context.Context, h ServedConfig) (b *batch, i int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.next == nil || len(q.next.all) == batchSize {
+	if q.next == nil || len(q.next.items) == batchSize {
 		q.next = &batch{done: make(chan struct{})}
 	}
 	b = q.next
-	b.all, b.from = append(b.all, h), append(b.from, ctx)
-	return b, len(b.all) - 1
+	b.items, b.ctxs = append(b.items, h), append(b.ctxs, ctx)
+	return b, len(b.items) - 1
 }
 
-// close lets nobody join any more.
-func (q *handOvers) close(b *batch) {
+// detach stops further calls from joining b.
+func (q *serveBatcher) detach(b *batch) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.next == b {
@@ -195,19 +194,19 @@ func (q *handOvers) close(b *batch) {
 	}
 }
 
-// run does a batch when it is its turn. Calls that ended before are left out: their codes are not used up.
-func (q *handOvers) run(ctx context.Context, b *batch, do func(context.Context, []HandOver) []error) {
-	q.turn.Lock()
-	defer q.turn.Unlock()
+// run processes a batch after the previous one. It skips calls whose context has ended, so their codes are not used up.
+func (q *serveBatcher) run(ctx context.Context, b *batch, do func(context.Context, []ServedConfig) []error) {
+	q.runMu.Lock()
+	defer q.runMu.Unlock()
 	defer close(b.done)
-	runtime.Gosched() // who is about to come may come along
-	q.close(b)
-	b.errs = make([]error, len(b.all))
-	all, of := make([]HandOver, 0, len(b.all)), make([]int, 0, len(b.all))
-	for i, from := range b.from {
+	runtime.Gosched() // let concurrent callers join
+	q.detach(b)
+	b.errs = make([]error, len(b.items))
+	all, indexes := make([]ServedConfig, 0, len(b.items)), make([]int, 0, len(b.items))
+	for i, from := range b.ctxs {
 		if b.errs[i] = from.Err(); b.errs[i] == nil {
 			b.errs[i] = errNotDone
-			all, of = append(all, b.all[i]), append(of, i)
+			all, indexes = append(all, b.items[i]), append(indexes, i)
 		}
 	}
 	if len(all) == 0 {
@@ -216,6 +215,6 @@ func (q *handOvers) run(ctx context.Context, b *batch, do func(context.Context, 
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), batchTimeout)
 	defer cancel()
 	for i, err := range do(ctx, all) {
-		b.errs[of[i]] = err
+		b.errs[indexes[i]] = err
 	}
 }

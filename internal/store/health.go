@@ -9,27 +9,27 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// health is how writing went lately.
-type health struct {
-	mu     sync.Mutex
-	wrote  time.Time // the last write that was done
-	failed time.Time // the last that could not be: the disk is full, the database does not answer
-	err    error     // why; nil: all is well
+// writeHealth tracks the outcome of recent writes.
+type writeHealth struct {
+	mu          sync.Mutex
+	lastSuccess time.Time
+	lastFailure time.Time // the disk was full, or the database did not answer
+	err         error     // nil while writes succeed
 
-	looking sync.Mutex // by one at a time
+	probeMu sync.Mutex // serializes CheckWritable
 }
 
 const (
-	freshWrite = 30 * time.Second // what a write said holds for so long
-	healing    = 5 * time.Second  // on a disk that is nearly full some writes still are done
+	writeSuccessTTL = 30 * time.Second // how long a successful write counts as proof
+	writeFailureTTL = 5 * time.Second  // some writes still succeed on a nearly full disk
 )
 
-// Writable says why nothing can be written, nil if all is well. Mostly the last write has told; after a while without any, one is
-// made. So strangers may ask as often as they like.
-func (s *Store) Writable(ctx context.Context) error {
-	s.health.looking.Lock()
-	defer s.health.looking.Unlock()
-	if err, fresh := s.health.last(s.now()); fresh {
+// CheckWritable returns an error if the database rejects writes. It relies on the last write, and makes a test write only if
+// that is too old. Unauthenticated callers may therefore call it as often as they like.
+func (s *Store) CheckWritable(ctx context.Context) error {
+	s.health.probeMu.Lock()
+	defer s.health.probeMu.Unlock()
+	if err, fresh := s.health.lastResult(s.now()); fresh {
 		return err
 	}
 	err := s.write(ctx, "write to the database", func(t *tx) error {
@@ -40,22 +40,22 @@ func (s *Store) Writable(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	err, _ = s.health.last(s.now())
+	err, _ = s.health.lastResult(s.now())
 	return err
 }
 
-// last is what is known, and whether that is new enough to be believed.
-func (h *health) last(now time.Time) (err error, fresh bool) { //nolint:revive // both are the answer
+// lastResult returns the outcome of the last write, and whether it is recent enough to trust.
+func (h *writeHealth) lastResult(now time.Time) (err error, fresh bool) { //nolint:revive // both are the answer
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.err != nil {
-		return h.err, now.Sub(h.failed).Abs() < healing
+		return h.err, now.Sub(h.lastFailure).Abs() < writeFailureTTL
 	}
-	return nil, now.Sub(h.wrote).Abs() < freshWrite
+	return nil, now.Sub(h.lastSuccess).Abs() < writeSuccessTTL
 }
 
-// note learns from a write, and logs when the database begins to refuse them, and when it takes them again.
-func (s *Store) note(err error) {
+// recordWriteResult updates the write health. It logs when the database starts to reject writes, and when it recovers.
+func (s *Store) recordWriteResult(err error) {
 	h, now := &s.health, s.now()
 	unavailable := fleet.KindOf(err) == fleet.Unavailable
 	if err != nil && (!unavailable || errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)) {
@@ -65,9 +65,9 @@ func (s *Store) note(err error) {
 	before := h.err
 	switch {
 	case unavailable:
-		h.err, h.failed = err, now
-	case h.err == nil || now.Sub(h.failed).Abs() >= healing:
-		h.err, h.wrote = nil, now
+		h.err, h.lastFailure = err, now
+	case h.err == nil || now.Sub(h.lastFailure).Abs() >= writeFailureTTL:
+		h.err, h.lastSuccess = nil, now
 	}
 	after := h.err
 	h.mu.Unlock()

@@ -20,7 +20,7 @@ import (
 
 var noon = time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)
 
-func operation(server, cluster, kind string) fleet.Operation {
+func newOperation(server, cluster, kind string) fleet.Operation {
 	return fleet.Operation{ID: fleet.NewID(), Kind: kind, ServerID: server, ClusterID: cluster, Actor: "ada", CreatedAt: noon}
 }
 
@@ -52,9 +52,9 @@ func ptr[T any](v T) *T { return &v }
 
 func TestOperationIsKeptWhole(t *testing.T) {
 	sure := fleet.Question{Text: "sure?", Title: "sure", Answers: []string{"S1", "S2"}, RequireAll: true, Disks: []fleet.QuestionDisk{{Name: "S1", Disk: fleet.Disk{Serial: "S1"}, LosesData: true, Effects: []string{"gpt"}}}}
-	why := fleet.Cause{Code: fleet.CodeNoDisk, Disks: []fleet.Disk{{Serial: "S1"}}, Remedies: []fleet.Remedy{fleet.Command("server assign", "db-1", "--disk", "WWID")}}
+	reason := fleet.Cause{Code: fleet.CodeNoDisk, Disks: []fleet.Disk{{Serial: "S1"}}, Remedies: []fleet.Remedy{fleet.Command("server assign", "db-1", "--disk", "WWID")}}
 	storetest.Each(t, func(t *testing.T, s *store.Store) {
-		op := operation("s1", "", "server.install")
+		op := newOperation("s1", "", "server.install")
 		op.ParentID, op.Steps = "p1", []fleet.OperationStep{{Name: "b", State: fleet.Pending}, {Name: "a", State: fleet.Pending}}
 		mustCreate(t, s, op)
 		c := mustClaim(t, s, op.ID, "replica", noon)
@@ -63,7 +63,7 @@ func TestOperationIsKeptWhole(t *testing.T) {
 		}
 		mustWrite(t, s, c, workflow.Change{
 			State: fleet.Waiting, Step: ptr("a"), WaitingFor: ptr("rescue"), WaitUntil: ptr(noon.Add(time.Minute)), Question: &sure,
-			Answer: ptr("yes"), Error: ptr("error"), Hint: ptr("hint"), Cause: why, Done: ptr(int64(5)), Total: ptr(int64(9)), Unit: ptr("bytes"),
+			Answer: ptr("yes"), Error: ptr("error"), Hint: ptr("hint"), Cause: reason, Done: ptr(int64(5)), Total: ptr(int64(9)), Unit: ptr("bytes"),
 			Steps: []fleet.OperationStep{
 				{Name: "a", State: fleet.Running, Attempts: 2, StartedAt: noon, Error: "first try"},
 				{Name: "c", State: fleet.Failed, Attempts: 1, StartedAt: noon, FinishedAt: noon.Add(time.Second)},
@@ -80,7 +80,7 @@ func TestOperationIsKeptWhole(t *testing.T) {
 				{Name: "a", State: fleet.Running, Attempts: 2, StartedAt: noon, Error: "first try"},
 				{Name: "c", State: fleet.Failed, Attempts: 1, StartedAt: noon, FinishedAt: noon.Add(time.Second)},
 			},
-			WaitingFor: "rescue", WaitUntil: noon.Add(time.Minute), Question: sure, Answer: "yes", Error: "error", Hint: "hint", Cause: why,
+			WaitingFor: "rescue", WaitUntil: noon.Add(time.Minute), Question: sure, Answer: "yes", Error: "error", Hint: "hint", Cause: reason,
 			Done: 5, Total: 9, Unit: "bytes", CreatedAt: noon, UpdatedAt: got.UpdatedAt, FinishedAt: noon.Add(time.Hour),
 		}
 		if diff := cmp.Diff(wantOp, got); diff != "" {
@@ -109,16 +109,16 @@ func TestOneActiveOperation(t *testing.T) {
 			first, second fleet.Operation
 			conflict      bool
 		}{
-			{"a server is for one operation of any kind", operation("s1", "", "server.install"), operation("s1", "", "server.reboot"), true},
-			{"also when it is part of a cluster's", operation("s1", "c1", "server.install"), operation("s1", "", "server.install"), true},
-			{"two servers", operation("s1", "", "server.install"), operation("s2", "", "server.install"), false},
-			{"a cluster has one of a kind", operation("", "c1", "cluster.create"), operation("", "c1", "cluster.create"), true},
-			{"two kinds on a cluster", operation("", "c1", "cluster.create"), operation("", "c1", "cluster.upgrade"), false},
-			{"two servers of a cluster", operation("s1", "c1", "server.install"), operation("s2", "c1", "server.install"), false},
-			{"neither server nor cluster", operation("", "", "account.sync"), operation("", "", "account.sync"), false},
+			{"a server is for one operation of any kind", newOperation("s1", "", "server.install"), newOperation("s1", "", "server.reboot"), true},
+			{"also when it is part of a cluster's", newOperation("s1", "c1", "server.install"), newOperation("s1", "", "server.install"), true},
+			{"two servers", newOperation("s1", "", "server.install"), newOperation("s2", "", "server.install"), false},
+			{"a cluster has one of a kind", newOperation("", "c1", "cluster.create"), newOperation("", "c1", "cluster.create"), true},
+			{"two kinds on a cluster", newOperation("", "c1", "cluster.create"), newOperation("", "c1", "cluster.upgrade"), false},
+			{"two servers of a cluster", newOperation("s1", "c1", "server.install"), newOperation("s2", "c1", "server.install"), false},
+			{"neither server nor cluster", newOperation("", "", "account.sync"), newOperation("", "", "account.sync"), false},
 		} {
-			for _, op := range []*fleet.Operation{&test.first, &test.second} { // apart from the other cases
-				op.ServerID, op.ClusterID = own(op.ServerID, i), own(op.ClusterID, i)
+			for _, op := range []*fleet.Operation{&test.first, &test.second} { // isolate the cases
+				op.ServerID, op.ClusterID = caseID(op.ServerID, i), caseID(op.ClusterID, i)
 			}
 			mustCreate(t, s, test.first)
 			err := s.CreateOperation(t.Context(), test.second, nil)
@@ -128,14 +128,14 @@ func TestOneActiveOperation(t *testing.T) {
 				}
 				continue
 			}
-			want(t, err, fleet.Conflict, test.first.ID, test.first.Kind)
+			wantError(t, err, fleet.Conflict, test.first.ID, test.first.Kind)
 			c := mustClaim(t, s, test.first.ID, "r", noon)
 			mustWrite(t, s, c, workflow.Change{State: fleet.Failed, Release: true, Finished: ptr(noon)})
 			mustCreate(t, s, test.second)
 			err = s.RequestOperation(t.Context(), test.first.ID, func(fleet.Operation) (workflow.Change, error) {
 				return workflow.Change{State: fleet.Pending}, nil
 			})
-			want(t, err, fleet.Conflict, test.second.ID)
+			wantError(t, err, fleet.Conflict, test.second.ID)
 			if op := must(s.Operation(t.Context(), test.first.ID))(t); op.State != fleet.Failed {
 				t.Errorf("the refused retry left it %s", op.State)
 			}
@@ -143,8 +143,8 @@ func TestOneActiveOperation(t *testing.T) {
 	})
 }
 
-// own makes an id of a case's own, and leaves an empty one empty.
-func own(id string, i int) string {
+// caseID makes an ID unique to test case i. An empty ID stays empty.
+func caseID(id string, i int) string {
 	if id == "" {
 		return ""
 	}
@@ -152,7 +152,7 @@ func own(id string, i int) string {
 }
 
 func TestClaim(t *testing.T) {
-	noon := time.Now() // what is written has the time of the clock
+	noon := time.Now() // writes use the real clock
 	storetest.Each(t, func(t *testing.T, s *store.Store) {
 		for _, test := range []struct {
 			why      string
@@ -173,7 +173,7 @@ func TestClaim(t *testing.T) {
 			{"failed", workflow.Change{State: fleet.Failed, Release: true}, false, time.Hour, false, false},
 			{"cancelled", workflow.Change{State: fleet.Cancelled, Release: true}, false, time.Hour, false, false},
 		} {
-			op := mustCreate(t, s, operation("", "", test.why))
+			op := mustCreate(t, s, newOperation("", "", test.why))
 			first := mustClaim(t, s, op.ID, "first", noon)
 			mustWrite(t, s, first, test.change)
 			if test.released {
@@ -202,14 +202,14 @@ func TestClaim(t *testing.T) {
 	})
 }
 
-// A replica whose clock is ahead does not take over what another one is doing.
+// A replica whose clock is ahead must not take over another's operation.
 func TestLeasesHaveOneClock(t *testing.T) {
 	d := storetest.Postgres(t)
 	right := d.Open(t)
 	ahead := func() time.Time { return time.Now().Add(time.Minute) }
 	d.Options.Now = ahead
 	wrong := d.Open(t)
-	first, second := mustCreate(t, right, operation("s1", "", "test")), mustCreate(t, right, operation("s2", "", "test"))
+	first, second := mustCreate(t, right, newOperation("s1", "", "test")), mustCreate(t, right, newOperation("s2", "", "test"))
 	c := mustClaim(t, right, first.ID, "right", time.Now())
 	mustWrite(t, right, c, workflow.Change{Lease: ptr(time.Now().Add(20 * time.Second))})
 	mustClaim(t, wrong, second.ID, "wrong", ahead())
@@ -234,7 +234,7 @@ func TestLeasesHaveOneClock(t *testing.T) {
 func TestOneOfManyClaimsWins(t *testing.T) {
 	storetest.Each(t, func(t *testing.T, s *store.Store) {
 		for range 5 {
-			op := mustCreate(t, s, operation("", "", "test"))
+			op := mustCreate(t, s, newOperation("", "", "test"))
 			var won atomic.Int32
 			var wg sync.WaitGroup
 			for i := range 10 {
@@ -257,7 +257,7 @@ func TestOneOfManyClaimsWins(t *testing.T) {
 
 func TestFencedWriteWritesNothing(t *testing.T) {
 	storetest.Each(t, func(t *testing.T, s *store.Store) {
-		op := mustCreate(t, s, operation("s1", "", "server.install"))
+		op := mustCreate(t, s, newOperation("s1", "", "server.install"))
 		c := mustClaim(t, s, op.ID, "r", noon)
 		err := s.RequestOperation(t.Context(), op.ID, func(o fleet.Operation) (workflow.Change, error) {
 			if o.State != fleet.Running {
@@ -282,7 +282,7 @@ func TestFencedWriteWritesNothing(t *testing.T) {
 
 func TestRequestRefused(t *testing.T) {
 	storetest.Each(t, func(t *testing.T, s *store.Store) {
-		op := mustCreate(t, s, operation("s1", "", "server.install"))
+		op := mustCreate(t, s, newOperation("s1", "", "server.install"))
 		c := mustClaim(t, s, op.ID, "r", noon)
 		refusal := fleet.Errorf(fleet.Conflict, "not now")
 		err := s.RequestOperation(t.Context(), op.ID, func(fleet.Operation) (workflow.Change, error) { return workflow.Change{State: fleet.Failed}, refusal })
@@ -297,18 +297,18 @@ func TestUnknownOperationIsNotFound(t *testing.T) {
 	storetest.Each(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		_, err := s.Operation(ctx, "nope")
-		want(t, err, fleet.NotFound, "nope")
+		wantError(t, err, fleet.NotFound, "nope")
 		_, err = s.ClaimOperation(ctx, "nope", "r", noon, time.Second)
-		want(t, err, fleet.NotFound, "nope")
-		want(t, s.WriteOperation(ctx, "nope", 1, workflow.Change{}), fleet.NotFound, "nope")
-		want(t, s.CheckOperation(ctx, "nope", 1), fleet.NotFound, "nope")
-		want(t, s.RequestOperation(ctx, "nope", nil), fleet.NotFound, "nope")
+		wantError(t, err, fleet.NotFound, "nope")
+		wantError(t, s.WriteOperation(ctx, "nope", 1, workflow.Change{}), fleet.NotFound, "nope")
+		wantError(t, s.CheckOperation(ctx, "nope", 1), fleet.NotFound, "nope")
+		wantError(t, s.RequestOperation(ctx, "nope", nil), fleet.NotFound, "nope")
 	})
 }
 
 func TestLogIsOrderedAndPaged(t *testing.T) {
 	storetest.Each(t, func(t *testing.T, s *store.Store) {
-		op := mustCreate(t, s, operation("s1", "", "server.install"))
+		op := mustCreate(t, s, newOperation("s1", "", "server.install"))
 		c := mustClaim(t, s, op.ID, "r", noon)
 		for i := range 3 {
 			mustWrite(t, s, c, workflow.Change{Log: []fleet.LogLine{
@@ -330,7 +330,7 @@ func TestLogIsOrderedAndPaged(t *testing.T) {
 
 func TestLogTakesWhatMachinesPrint(t *testing.T) {
 	storetest.Each(t, func(t *testing.T, s *store.Store) {
-		op := mustCreate(t, s, operation("s1", "", "server.install"))
+		op := mustCreate(t, s, newOperation("s1", "", "server.install"))
 		c := mustClaim(t, s, op.ID, "r", noon)
 		mustWrite(t, s, c, workflow.Change{
 			Log: []fleet.LogLine{{Text: "zero\x00byte and \xff\xfe"}}, Error: ptr("a\x00b"), Steps: []fleet.OperationStep{{Name: "s", Error: "\xc3("}},
@@ -346,11 +346,11 @@ func TestOperationsAreListed(t *testing.T) {
 	storetest.Each(t, func(t *testing.T, s *store.Store) {
 		var ids []string
 		for i := range 6 {
-			op := operation(fmt.Sprintf("s%d", i), "c1", "server.install")
+			op := newOperation(fmt.Sprintf("s%d", i), "c1", "server.install")
 			if i%2 == 1 {
 				op.Kind, op.ClusterID, op.ParentID = "server.reboot", "c2", ids[0]
 			}
-			op.CreatedAt = noon.Add(time.Duration(i/2) * time.Second) // two at each time: the id decides
+			op.CreatedAt = noon.Add(time.Duration(i/2) * time.Second) // two share each time, so the ID decides
 			ids = append(ids, mustCreate(t, s, op).ID)
 		}
 		c := mustClaim(t, s, ids[0], "r", noon)
@@ -400,7 +400,7 @@ func TestConcurrentWritesLoseNothing(t *testing.T) {
 		const operations, writes = 8, 10
 		var wg sync.WaitGroup
 		for i := range operations {
-			op := mustCreate(t, s, operation(fmt.Sprint("s", i), "", "x"))
+			op := mustCreate(t, s, newOperation(fmt.Sprint("s", i), "", "x"))
 			c := mustClaim(t, s, op.ID, "r", noon)
 			wg.Go(func() {
 				for range writes {
@@ -419,11 +419,11 @@ func TestConcurrentWritesLoseNothing(t *testing.T) {
 	})
 }
 
-// The holder of a lease from before the clock was set back may be dead: it lasts as long as it would have, not until the old time comes again.
-// It is not taken from him at once, since he may be at work.
+// A lease from before the clock was set back lasts its normal length, not until the old time comes again, because its holder may
+// be dead. It is not revoked at once, because the holder may be working.
 func TestALeaseOutlivesNoClockThatIsSetBack(t *testing.T) {
 	storetest.Each(t, func(t *testing.T, s *store.Store) {
-		op := mustCreate(t, s, operation("s1", "", "server.install"))
+		op := mustCreate(t, s, newOperation("s1", "", "server.install"))
 		mustClaim(t, s, op.ID, "dead", noon)
 		for _, c := range []struct {
 			why string
@@ -447,10 +447,10 @@ func TestALeaseOutlivesNoClockThatIsSetBack(t *testing.T) {
 	})
 }
 
-// Waits are moments: after the clock is set back by an hour, one of a minute must not last for that hour.
+// Waits are stored as times. After the clock is set back by an hour, a one-minute wait must not last that hour.
 func TestAWaitOutlivesNoClockThatIsSetBack(t *testing.T) {
 	storetest.Each(t, func(t *testing.T, s *store.Store) {
-		op := mustCreate(t, s, operation("s1", "", "server.install"))
+		op := mustCreate(t, s, newOperation("s1", "", "server.install"))
 		now := time.Now()
 		claim := mustClaim(t, s, op.ID, "a", now)
 		until := now.Add(time.Minute)

@@ -9,22 +9,22 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
 )
 
-func TestAnArmIsExtendedWhileNobodyWasServed(t *testing.T) {
+func TestAConfigCodeIsExtendedUntilItIsServed(t *testing.T) {
 	storetest.Each(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
-		w := armed(t, s, 1)[0]
-		a := must(s.Arm(ctx, store.Arm{ServerID: w.ServerID, CodeHash: "h1", ArmedAt: noon, ExpiresAt: noon.Add(time.Minute)}))(t)
-		must(0, s.ExtendArm(ctx, a, noon.Add(time.Hour)))(t)
-		must(0, s.ExtendArm(ctx, a, noon.Add(time.Second)))(t) // never shorter
-		if got := must(s.ArmOf(ctx, w.ServerID))(t); !got.ExpiresAt.Equal(noon.Add(time.Hour)) {
+		w := createPendingFetches(t, s, 1)[0]
+		a := must(s.CreateConfigCode(ctx, store.ConfigCode{ServerID: w.ServerID, CodeHash: "h1", CreatedAt: noon, ExpiresAt: noon.Add(time.Minute)}))(t)
+		must(0, s.ExtendConfigCode(ctx, a, noon.Add(time.Hour)))(t)
+		must(0, s.ExtendConfigCode(ctx, a, noon.Add(time.Second)))(t) // never shorter
+		if got := must(s.ConfigCodeOfServer(ctx, w.ServerID))(t); !got.ExpiresAt.Equal(noon.Add(time.Hour)) {
 			t.Errorf("it expires at %s", got.ExpiresAt)
 		}
-		must(0, s.HandOver(ctx, store.HandOver{ArmID: a.ID, ServerID: a.ServerID, Stamp: w.Stamp, At: noon.Add(2 * time.Minute)}))(t)
-		must(0, s.ExtendArm(ctx, a, noon.Add(9*time.Hour)))(t)
-		if got := must(s.ArmOf(ctx, w.ServerID))(t); !got.ExpiresAt.Equal(noon.Add(time.Hour)) {
+		must(0, s.MarkConfigServed(ctx, store.ServedConfig{CodeID: a.ID, ServerID: a.ServerID, Stamp: w.Stamp, At: noon.Add(2 * time.Minute)}))(t)
+		must(0, s.ExtendConfigCode(ctx, a, noon.Add(9*time.Hour)))(t)
+		if got := must(s.ConfigCodeOfServer(ctx, w.ServerID))(t); !got.ExpiresAt.Equal(noon.Add(time.Hour)) {
 			t.Errorf("served, it expires at %s", got.ExpiresAt)
 		}
-		must(0, s.ExtendArm(ctx, store.Arm{ID: "nope"}, noon))(t)
+		must(0, s.ExtendConfigCode(ctx, store.ConfigCode{ID: "nope"}, noon))(t)
 	})
 }
 
@@ -37,16 +37,16 @@ func TestAnotherServerBootstrapsOnlyInPlaceOfTheOneThatIsLost(t *testing.T) {
 			{"the lost one", "a", "b", "b"},
 			{"somebody was faster", "a", "c", "b"},
 		} {
-			if got := must(s.ClaimBootstrapAgain(ctx, c.ID, tc.lost, tc.to))(t); got != tc.want {
+			if got := must(s.ReassignBootstrap(ctx, c.ID, tc.lost, tc.to))(t); got != tc.want {
 				t.Errorf("%s: %q is chosen, want %q", tc.why, got, tc.want)
 			}
 		}
 		must(0, s.MarkBootstrapped(ctx, c.ID, noon))(t)
-		if got := must(s.ClaimBootstrapAgain(ctx, c.ID, "b", "c"))(t); got != "b" {
+		if got := must(s.ReassignBootstrap(ctx, c.ID, "b", "c"))(t); got != "b" {
 			t.Errorf("after the bootstrap %q was chosen", got)
 		}
-		_, err := s.ClaimBootstrapAgain(ctx, "nope", "a", "b")
-		want(t, err, fleet.NotFound, "nope")
+		_, err := s.ReassignBootstrap(ctx, "nope", "a", "b")
+		wantError(t, err, fleet.NotFound, "nope")
 	})
 }
 
@@ -62,6 +62,6 @@ func TestAServersVSwitchIsNoted(t *testing.T) {
 				t.Errorf("it is in %q, want %q", got, id)
 			}
 		}
-		want(t, s.SetVSwitch(ctx, "nope", ""), fleet.NotFound, "nope")
+		wantError(t, s.SetVSwitch(ctx, "nope", ""), fleet.NotFound, "nope")
 	})
 }

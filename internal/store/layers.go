@@ -11,9 +11,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// contents is how a revision of a layer is stored; its JSON is hashed, so fields are only ever added, with
-// omitempty. The three patches of old are written no more, but revisions that have them stay readable.
-type contents struct {
+// storedContents is the stored form of a layer's revision. Its JSON is hashed, so fields may only be added, with omitempty. The
+// three legacy patch fields are no longer written, but are still read.
+type storedContents struct {
 	InstallImage      string            `json:"installImage,omitempty"`
 	KubernetesVersion string            `json:"kubernetesVersion,omitempty"`
 	KubeSpan          bool              `json:"kubeSpan,omitempty"`
@@ -25,14 +25,14 @@ type contents struct {
 }
 
 func encodeContents(c fleet.Contents) string {
-	return encode(contents{
+	return mustJSON(storedContents{
 		InstallImage: c.InstallImage, KubernetesVersion: c.KubernetesVersion, KubeSpan: c.KubeSpan,
 		Patches: c.Patches, Variables: c.Variables,
 	})
 }
 
 func decodeContents(body []byte) (fleet.Contents, error) {
-	var read contents
+	var read storedContents
 	if body == nil {
 		return fleet.Contents{}, nil // only a draft so far
 	}
@@ -43,20 +43,20 @@ func decodeContents(body []byte) (fleet.Contents, error) {
 		InstallImage: read.InstallImage, KubernetesVersion: read.KubernetesVersion, KubeSpan: read.KubeSpan,
 		Patches: read.Patches, Variables: read.Variables,
 	}
-	c.SetPatchText(fleet.PatchControlPlane, first(read.PatchControlPlane, c.PatchText(fleet.PatchControlPlane)))
-	c.SetPatchText(fleet.PatchWorker, first(read.PatchWorker, c.PatchText(fleet.PatchWorker)))
-	c.SetPatchText(fleet.PatchAll, first(read.PatchAll, c.PatchText(fleet.PatchAll)))
+	c.SetPatchText(fleet.PatchControlPlane, firstNonEmpty(read.PatchControlPlane, c.PatchText(fleet.PatchControlPlane)))
+	c.SetPatchText(fleet.PatchWorker, firstNonEmpty(read.PatchWorker, c.PatchText(fleet.PatchWorker)))
+	c.SetPatchText(fleet.PatchAll, firstNonEmpty(read.PatchAll, c.PatchText(fleet.PatchAll)))
 	return c, nil
 }
 
 // contentsColumn returns the column of a revision's contents, for reading. It is sealed because patches hold secrets of
 // users, such as registry logins and VPN keys.
 func (s *Store) contentsColumn(revision *string, c *fleet.Contents) column {
-	return column{"body", contentsAdapter{s.sealed(new([]byte), "config_contents", "body", revision), c}}
+	return column{"body", contentsAdapter{s.scanSealed(new([]byte), "config_contents", "body", revision), c}}
 }
 
 type contentsAdapter struct {
-	body     secret
+	body     sealedScanner
 	contents *fleet.Contents
 }
 
@@ -70,19 +70,19 @@ func (a contentsAdapter) Scan(v any) (err error) {
 
 // The verbs of a layer's history.
 const (
-	VerbSave    = "save"    // in effect at once
-	VerbDraft   = "draft"   // kept beside what is in effect
-	VerbPublish = "publish" // a draft became effective
-	VerbDiscard = "discard" // a draft was thrown away
+	VerbSave    = "save"    // takes effect at once
+	VerbDraft   = "draft"   // saved without taking effect
+	VerbPublish = "publish" // a draft took effect
+	VerbDiscard = "discard" // a draft was discarded
 	VerbRevert  = "revert"  // old contents are in effect again
 )
 
-// LayerRevision says who saved which contents of a layer, when and why.
+// LayerRevision records who saved a revision of a layer, when and why.
 type LayerRevision struct {
 	Revision string // sha256 of the contents, hex
 	Verb     string // VerbSave, …
 	Actor    string
-	Why      string
+	Reason   string
 	At       time.Time
 }
 
@@ -90,10 +90,10 @@ func layerColumns(l *fleet.Layer) columns {
 	return columns{
 		{"scope", &l.Scope},
 		{"owner_id", &l.OwnerID},
-		{"revision", optional{&l.Revision}},
-		{"draft", optional{&l.Draft}},
+		{"revision", nullStringScanner{&l.Revision}},
+		{"draft", nullStringScanner{&l.Draft}},
 		{"draft_base", &l.DraftBase},
-		{"saved_at", moment{&l.SavedAt}},
+		{"saved_at", timeScanner{&l.SavedAt}},
 	}
 }
 
@@ -106,18 +106,18 @@ func revisionColumns(v *LayerRevision) columns {
 		{"revision", &v.Revision},
 		{"verb", &v.Verb},
 		{"actor", &v.Actor},
-		{"why", &v.Why},
-		{"saved_at", moment{&v.At}},
+		{"why", &v.Reason},
+		{"saved_at", timeScanner{&v.At}},
 	}
 }
 
-// Layer reads what is in effect; a layer that nobody ever saved is empty and has no revision.
+// Layer returns the layer that is in effect. A layer that was never saved is empty and has no revision.
 func (s *Store) Layer(ctx context.Context, scope fleet.Scope, owner string) (fleet.Layer, error) {
-	l, err := s.layer(ctx, s.reader, scope, owner)
-	return l, s.explain("read the patches of "+string(scope)+" "+owner, err)
+	l, err := s.readLayer(ctx, s.reader, scope, owner)
+	return l, s.wrapError("read the patches of "+string(scope)+" "+owner, err)
 }
 
-func (s *Store) layer(ctx context.Context, q queryer, scope fleet.Scope, owner string) (fleet.Layer, error) {
+func (s *Store) readLayer(ctx context.Context, q queryer, scope fleet.Scope, owner string) (fleet.Layer, error) {
 	all, err := selectAll(ctx, q, s.layerColumnsWithContents, `layers LEFT JOIN config_contents USING (revision) WHERE scope = $1 AND owner_id = $2`, scope, owner)
 	if err != nil || len(all) == 0 {
 		return fleet.Layer{Scope: scope, OwnerID: owner}, err
@@ -125,31 +125,31 @@ func (s *Store) layer(ctx context.Context, q queryer, scope fleet.Scope, owner s
 	return all[0], nil
 }
 
-// LayerRevisions lists who saved what, newest first; also of owners that were removed.
+// LayerRevisions lists a layer's revisions, newest first. It also works for owners that were removed.
 func (s *Store) LayerRevisions(ctx context.Context, scope fleet.Scope, owner string) ([]LayerRevision, error) {
 	all, err := selectAll(ctx, s.reader, revisionColumns, `layer_revisions WHERE scope = $1 AND owner_id = $2 ORDER BY position DESC`, scope, owner)
-	return all, s.explain("list the revisions of "+string(scope)+" "+owner, err)
+	return all, s.wrapError("list the revisions of "+string(scope)+" "+owner, err)
 }
 
-// LayerSaved is an entry of a layer's history with its contents.
-type LayerSaved struct {
+// LayerHistoryEntry is a revision together with its contents.
+type LayerHistoryEntry struct {
 	LayerRevision
 	Contents fleet.Contents
 }
 
-// LayerHistory lists who saved what, oldest first, with the contents.
-func (s *Store) LayerHistory(ctx context.Context, scope fleet.Scope, owner string) ([]LayerSaved, error) {
-	all, err := selectAll(ctx, s.reader, func(v *LayerSaved) columns {
+// LayerHistory lists a layer's revisions with their contents, oldest first.
+func (s *Store) LayerHistory(ctx context.Context, scope fleet.Scope, owner string) ([]LayerHistoryEntry, error) {
+	all, err := selectAll(ctx, s.reader, func(v *LayerHistoryEntry) columns {
 		return append(revisionColumns(&v.LayerRevision), s.contentsColumn(&v.Revision, &v.Contents))
 	}, `layer_revisions JOIN config_contents USING (revision) WHERE scope = $1 AND owner_id = $2 ORDER BY position`, scope, owner)
-	return all, s.explain("read the history of "+string(scope)+" "+owner, err)
+	return all, s.wrapError("read the history of "+string(scope)+" "+owner, err)
 }
 
-// Contents reads what a revision holds, whichever layer it was saved in.
-func (s *Store) Contents(ctx context.Context, revision string) (fleet.Contents, error) {
+// RevisionContents returns the contents of a revision of any layer.
+func (s *Store) RevisionContents(ctx context.Context, revision string) (fleet.Contents, error) {
 	all, err := selectAll(ctx, s.reader, s.contentsColumns, `config_contents WHERE revision = $1`, revision)
 	if err != nil {
-		return fleet.Contents{}, s.explain("read revision "+revision, err)
+		return fleet.Contents{}, s.wrapError("read revision "+revision, err)
 	}
 	if len(all) == 0 {
 		return fleet.Contents{}, fleet.Errorf(fleet.NotFound, "no revision %q", revision).WithHint("`revisions` of the config, cluster or server lists them")
@@ -166,37 +166,37 @@ func (s *Store) contentsColumns(c *revisionContents) columns {
 	return columns{{"revision", &c.revision}, s.contentsColumn(&c.revision, &c.Contents)}
 }
 
-// NeverSaved is the base of a change of a layer that nobody has ever saved.
+// NeverSaved is the LayerEdit.Base for a layer that has never been saved.
 const NeverSaved = "none"
 
-// BaseOf is the base of a change of a layer as it is now.
-func BaseOf(l fleet.Layer) string { return cmp.Or(l.Revision, NeverSaved) }
+// BaseRevision returns the LayerEdit.Base for a change to l as it is now.
+func BaseRevision(l fleet.Layer) string { return cmp.Or(l.Revision, NeverSaved) }
 
-// LayerEdit is a change of one layer.
+// LayerEdit is a change to one layer.
 type LayerEdit struct {
 	Scope    fleet.Scope
 	OwnerID  string
-	Contents fleet.Contents // of VerbDiscard: ignored
+	Contents fleet.Contents // ignored for VerbDiscard
 	Verb     string
 	Actor    string
-	Why      string
-	// Base is the revision that the change is based on: fleet.Conflict when it is no longer the one in effect (of a
-	// draft: neither that nor the draft). NeverSaved: none was in effect. Empty: whichever is.
+	Reason   string
+	// Base is the revision that the change is based on. The edit fails with fleet.Conflict unless Base is still in effect or,
+	// for a draft, is the current draft. NeverSaved means that none was in effect. Empty skips the check.
 	Base string
 }
 
-// Layer writes a change of a layer. Contents that are in effect already make no revision.
-func (e *Edit) Layer(ctx context.Context, c LayerEdit) (fleet.Layer, error) {
+// SaveLayer applies a change to a layer. Contents that are already in effect make no new revision.
+func (e *Edit) SaveLayer(ctx context.Context, c LayerEdit) (fleet.Layer, error) {
 	old, err := e.lockLayer(ctx, c)
 	if err != nil {
 		return old, err
 	}
-	if c.Base != "" && c.Base != BaseOf(old) && !(c.Verb == VerbDraft && c.Base == old.Draft) {
+	if c.Base != "" && c.Base != BaseRevision(old) && !(c.Verb == VerbDraft && c.Base == old.Draft) {
 		return old, fleet.Errorf(fleet.Conflict, "the patches of %s %s were changed by somebody else meanwhile", c.Scope, c.OwnerID).
 			WithHint("check what changed, and save again")
 	}
 
-	new := old
+	updated := old
 	now := e.s.now().UTC().Truncate(time.Microsecond)
 	changes := old.Revision == "" || encodeContents(c.Contents) != encodeContents(old.Contents)
 	written := ""
@@ -205,7 +205,7 @@ func (e *Edit) Layer(ctx context.Context, c LayerEdit) (fleet.Layer, error) {
 		if old.Draft == "" {
 			return old, nil
 		}
-		written, new.Draft, new.DraftBase = old.Draft, "", ""
+		written, updated.Draft, updated.DraftBase = old.Draft, "", ""
 	case VerbDraft:
 		if written, err = e.s.writeContents(ctx, e.t, c.Contents); err != nil {
 			return old, err
@@ -213,33 +213,33 @@ func (e *Edit) Layer(ctx context.Context, c LayerEdit) (fleet.Layer, error) {
 		if written == old.Draft && old.DraftBase == old.Revision {
 			return old, nil
 		}
-		new.Draft, new.DraftBase = written, old.Revision
+		updated.Draft, updated.DraftBase = written, old.Revision
 	default:
 		if c.Verb == VerbPublish {
-			new.Draft, new.DraftBase = "", ""
+			updated.Draft, updated.DraftBase = "", ""
 		}
 		if changes {
-			if new.Revision, err = e.s.writeContents(ctx, e.t, c.Contents); err != nil {
+			if updated.Revision, err = e.s.writeContents(ctx, e.t, c.Contents); err != nil {
 				return old, err
 			}
-			new.Contents, new.SavedAt = c.Contents.Clone(), now
+			updated.Contents, updated.SavedAt = c.Contents.Clone(), now
 		} else if c.Verb != VerbPublish {
 			return old, nil
 		}
-		written = new.Revision
+		written = updated.Revision
 	}
 
-	return new, e.writeLayer(ctx, new, c, written, now)
+	return updated, e.writeLayer(ctx, updated, c, written, now)
 }
 
-// lockLayer reads a layer for a change; on Postgres, two changes of one layer come one after the other.
+// lockLayer reads a layer for a change. On Postgres it serializes changes to that layer.
 func (e *Edit) lockLayer(ctx context.Context, c LayerEdit) (fleet.Layer, error) {
 	_, err := e.t.ExecContext(ctx, `
 		INSERT INTO layers (scope, owner_id) VALUES ($1, $2) ON CONFLICT (scope, owner_id) DO UPDATE SET saved_at = layers.saved_at`, c.Scope, c.OwnerID)
 	if err != nil {
 		return fleet.Layer{}, err
 	}
-	return e.s.layer(ctx, e.t, c.Scope, c.OwnerID)
+	return e.s.readLayer(ctx, e.t, c.Scope, c.OwnerID)
 }
 
 func (e *Edit) writeLayer(ctx context.Context, l fleet.Layer, c LayerEdit, revision string, now time.Time) error {
@@ -247,18 +247,18 @@ func (e *Edit) writeLayer(ctx context.Context, l fleet.Layer, c LayerEdit, revis
 	if _, err := e.t.ExecContext(ctx, update, args...); err != nil {
 		return err
 	}
-	entry := LayerRevision{Revision: revision, Verb: c.Verb, Actor: c.Actor, Why: c.Why, At: now}
+	entry := LayerRevision{Revision: revision, Verb: c.Verb, Actor: c.Actor, Reason: c.Reason, At: now}
 	err := e.t.insert(ctx, "layer_revisions", append(revisionColumns(&entry), columns{
 		{"scope", l.Scope},
 		{"owner_id", l.OwnerID},
 		{"position", expr("(SELECT COUNT(*) FROM layer_revisions WHERE scope = $? AND owner_id = $?)", l.Scope, l.OwnerID)},
 	}...))
-	e.t.changed(layerTable(l.Scope), l.OwnerID)
+	e.t.markChanged(layerTable(l.Scope), l.OwnerID)
 	e.t.records = true
 	return err
 }
 
-// layerTable is the table whose readers want to hear of a change: a layer is part of its owner.
+// layerTable returns the table to report a layer's change under, which is its owner's.
 func layerTable(scope fleet.Scope) string {
 	switch scope {
 	case fleet.ScopeServer:
@@ -269,7 +269,7 @@ func layerTable(scope fleet.Scope) string {
 	return "clusters"
 }
 
-// writeContents keeps the contents under their hash.
+// writeContents stores the contents under their hash, which it returns.
 func (s *Store) writeContents(ctx context.Context, t *tx, c fleet.Contents) (revision string, err error) {
 	body := encodeContents(c)
 	sum := sha256.Sum256([]byte(body))
@@ -279,19 +279,19 @@ func (s *Store) writeContents(ctx context.Context, t *tx, c fleet.Contents) (rev
 	return revision, err
 }
 
-// removeLayers forgets what is in effect for an owner that is removed. Its revisions are kept.
+// removeLayers deletes the current layer of an owner that is being removed. Its revisions are kept.
 func removeLayers(ctx context.Context, t *tx, scope fleet.Scope, owner string) error {
 	_, err := t.ExecContext(ctx, `DELETE FROM layers WHERE scope = $1 AND owner_id = $2`, scope, owner)
 	return err
 }
 
-// moveServerPatches makes the patch that a server had in its assignment its layer.
+// moveServerPatches migrates the patch in each server's assignment to the server's layer.
 func (s *Store) moveServerPatches(ctx context.Context, t *tx) error {
 	type patch struct {
 		id, text string
 	}
-	all, err := list(ctx, t, func(r row) (p patch, err error) {
-		return p, r.Scan(&p.id, s.sealedText(&p.text, "servers", "patch", &p.id))
+	all, err := queryAll(ctx, t, func(r row) (p patch, err error) {
+		return p, r.Scan(&p.id, s.scanSealedText(&p.text, "servers", "patch", &p.id))
 	}, `SELECT id, patch FROM servers WHERE patch IS NOT NULL ORDER BY id`)
 	if err != nil {
 		return err
@@ -300,7 +300,7 @@ func (s *Store) moveServerPatches(ctx context.Context, t *tx) error {
 	for _, p := range all {
 		var c fleet.Contents
 		c.SetPatchText(fleet.PatchOwn, p.text)
-		_, err := e.Layer(ctx, LayerEdit{Scope: fleet.ScopeServer, OwnerID: p.id, Contents: c, Verb: VerbSave, Actor: "talos-manager", Why: "its patch moved here"})
+		_, err := e.SaveLayer(ctx, LayerEdit{Scope: fleet.ScopeServer, OwnerID: p.id, Contents: c, Verb: VerbSave, Actor: "talos-manager", Reason: "its patch moved here"})
 		if err != nil {
 			return err
 		}
@@ -308,7 +308,7 @@ func (s *Store) moveServerPatches(ctx context.Context, t *tx) error {
 	return nil
 }
 
-func first(values ...string) string {
+func firstNonEmpty(values ...string) string {
 	for _, v := range values {
 		if v != "" {
 			return v

@@ -13,29 +13,29 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
 )
 
-// edit saves contents in a layer of the cluster "c".
-func edit(t testing.TB, s *store.Store, verb, base, text string) (fleet.Layer, error) {
+// saveClusterLayer saves contents in the layer of cluster "c".
+func saveClusterLayer(t testing.TB, s *store.Store, verb, base, text string) (fleet.Layer, error) {
 	t.Helper()
 	var l fleet.Layer
 	err := s.Edit(t.Context(), "edit", nil, func(e *store.Edit) (err error) {
-		l, err = e.Layer(t.Context(), store.LayerEdit{
-			Scope: fleet.ScopeCluster, OwnerID: "c", Verb: verb, Base: base, Actor: "ada", Why: "why " + text, Contents: patched(text),
+		l, err = e.SaveLayer(t.Context(), store.LayerEdit{
+			Scope: fleet.ScopeCluster, OwnerID: "c", Verb: verb, Base: base, Actor: "ada", Reason: "why " + text, Contents: contentsWithPatch(text),
 		})
 		return err
 	})
 	return l, err
 }
 
-// Two people begin with an empty layer: the second one hears of the first.
+// Two people start from an empty layer. The second must get a conflict.
 func TestTheFirstSaveOfALayerIsNotReplacedUnseen(t *testing.T) {
 	storetest.Each(t, func(t *testing.T, s *store.Store) {
-		base := store.BaseOf(must(s.Layer(t.Context(), fleet.ScopeCluster, "c"))(t))
-		must(edit(t, s, store.VerbDraft, base, "draft"))(t)
-		first := must(edit(t, s, store.VerbSave, base, "one"))(t)
-		_, err := edit(t, s, store.VerbSave, base, "two")
-		want(t, err, fleet.Conflict, "meanwhile")
-		must(edit(t, s, store.VerbSave, store.BaseOf(first), "two"))(t)
-		must(edit(t, s, store.VerbSave, "", "three"))(t) // whatever is in effect
+		base := store.BaseRevision(must(s.Layer(t.Context(), fleet.ScopeCluster, "c"))(t))
+		must(saveClusterLayer(t, s, store.VerbDraft, base, "draft"))(t)
+		first := must(saveClusterLayer(t, s, store.VerbSave, base, "one"))(t)
+		_, err := saveClusterLayer(t, s, store.VerbSave, base, "two")
+		wantError(t, err, fleet.Conflict, "meanwhile")
+		must(saveClusterLayer(t, s, store.VerbSave, store.BaseRevision(first), "two"))(t)
+		must(saveClusterLayer(t, s, store.VerbSave, "", "three"))(t) // whatever is in effect
 	})
 }
 
@@ -45,36 +45,36 @@ func TestALayerKeepsEveryRevisionAndADraftBeside(t *testing.T) {
 		if l := must(s.Layer(ctx, fleet.ScopeCluster, "c"))(t); l.Revision != "" || !l.Empty() || l.OwnerID != "c" {
 			t.Errorf("never saved: %+v", l)
 		}
-		one := must(edit(t, s, store.VerbDraft, "", "one"))(t)
+		one := must(saveClusterLayer(t, s, store.VerbDraft, "", "one"))(t)
 		if one.Draft == "" || one.Revision != "" || !one.Empty() || one.DraftBase != "" {
 			t.Errorf("only a draft: %+v", one)
 		}
-		two := must(edit(t, s, store.VerbSave, "", "two"))(t)
+		two := must(saveClusterLayer(t, s, store.VerbSave, "", "two"))(t)
 		if two.Draft != one.Draft || two.Revision == "" || two.DraftBase != "" {
 			t.Errorf("saved beside a draft: %+v", two)
 		}
 		if diff := cmp.Diff(two, must(s.Layer(ctx, fleet.ScopeCluster, "c"))(t)); diff != "" {
 			t.Errorf("read back (-want +got):\n%s", diff)
 		}
-		must(edit(t, s, store.VerbSave, "", "two"))(t) // no change, no revision
-		_, err := edit(t, s, store.VerbSave, one.Draft, "three")
-		want(t, err, fleet.Conflict, "meanwhile")
-		again := must(edit(t, s, store.VerbDraft, one.Draft, "three"))(t) // a draft may be based on the draft
+		must(saveClusterLayer(t, s, store.VerbSave, "", "two"))(t) // no change, no revision
+		_, err := saveClusterLayer(t, s, store.VerbSave, one.Draft, "three")
+		wantError(t, err, fleet.Conflict, "meanwhile")
+		again := must(saveClusterLayer(t, s, store.VerbDraft, one.Draft, "three"))(t) // a draft may be based on the draft
 		if again.DraftBase != two.Revision {
 			t.Errorf("a new draft: %+v", again)
 		}
-		done := must(edit(t, s, store.VerbPublish, two.Revision, "three"))(t)
+		done := must(saveClusterLayer(t, s, store.VerbPublish, two.Revision, "three"))(t)
 		if done.Draft != "" || done.Revision != again.Draft || done.PatchText("all") != "three" {
 			t.Errorf("published: %+v", done)
 		}
-		must(edit(t, s, store.VerbDraft, "", "four"))(t)
-		if gone := must(edit(t, s, store.VerbDiscard, "", ""))(t); gone.Draft != "" || gone.Revision != done.Revision {
+		must(saveClusterLayer(t, s, store.VerbDraft, "", "four"))(t)
+		if gone := must(saveClusterLayer(t, s, store.VerbDiscard, "", ""))(t); gone.Draft != "" || gone.Revision != done.Revision {
 			t.Errorf("discarded: %+v", gone)
 		}
 		var got []string
 		history := must(s.LayerHistory(ctx, fleet.ScopeCluster, "c"))(t)
 		for _, r := range history {
-			got = append(got, r.Verb+" "+r.Contents.PatchText("all")+" "+r.Actor+" "+r.Why)
+			got = append(got, r.Verb+" "+r.Contents.PatchText("all")+" "+r.Actor+" "+r.Reason)
 		}
 		wanted := []string{"draft one ada why one", "save two ada why two", "draft three ada why three", "publish three ada why three", "draft four ada why four", "discard four ada why "}
 		if diff := cmp.Diff(wanted, got); diff != "" {
@@ -98,9 +98,9 @@ func TestAnEditIsRefusedWhenSomethingChangedSinceItWasChecked(t *testing.T) {
 			stale  bool
 		}{
 			{"nothing", func() {}, false},
-			{"a layer", func() { must(edit(t, s, store.VerbSave, "", "changed"))(t) }, true},
+			{"a layer", func() { must(saveClusterLayer(t, s, store.VerbSave, "", "changed"))(t) }, true},
 			{"a config", func() { must(s.CreateConfig(ctx, fleet.Config{Name: "base"}, "ada"))(t) }, true},
-			{"a cluster", func() { must(0, s.ChangeCluster(ctx, fleet.Cluster{ID: c.ID}, c))(t) }, true},
+			{"a cluster", func() { must(0, s.PatchCluster(ctx, fleet.Cluster{ID: c.ID}, c))(t) }, true},
 			{"a bootstrap", func() { must(0, s.MarkBootstrapped(ctx, c.ID, noon))(t) }, true},
 			{"a schematic", func() { must(s.CreateSchematic(ctx, fleet.Schematic{Name: "x"}))(t) }, true},
 			{"an assignment", func() { must(s.Assign(ctx, v.ID, fleet.Assignment{ClusterID: c.ID}))(t) }, true},
@@ -113,7 +113,7 @@ func TestAnEditIsRefusedWhenSomethingChangedSinceItWasChecked(t *testing.T) {
 				if err := e.Audit(ctx, "test", "written", "", "", tc.why); err != nil {
 					return err
 				}
-				_, err := e.Layer(ctx, store.LayerEdit{Scope: fleet.ScopeServer, OwnerID: "s", Verb: store.VerbSave, Contents: patched(tc.why)})
+				_, err := e.SaveLayer(ctx, store.LayerEdit{Scope: fleet.ScopeServer, OwnerID: "s", Verb: store.VerbSave, Contents: contentsWithPatch(tc.why)})
 				return err
 			})
 			if errors.Is(err, store.ErrStale) != tc.stale || !tc.stale && err != nil {
@@ -131,18 +131,18 @@ func TestRecordsAreReadAsTheyAre(t *testing.T) {
 	storetest.Each(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		c := mustCluster(t, s, "prod")
-		config := must(s.CreateConfig(ctx, fleet.Config{Name: "base", Contents: patched("one")}, "ada"))(t)
+		config := must(s.CreateConfig(ctx, fleet.Config{Name: "base", Contents: contentsWithPatch("one")}, "ada"))(t)
 		first := must(s.Records(ctx, nil))(t)
 		if first.Clusters[c.ID].Name != "prod" || first.Configs[config.ID].PatchText("all") != "one" || first.Configs[config.ID].Revision != config.Revision {
 			t.Errorf("records %+v", first)
 		}
 		for i := range 30 { // more than are read one by one
 			mustEdit(t, s, func(e *store.Edit) error {
-				_, err := e.Layer(ctx, store.LayerEdit{Scope: fleet.ScopeServer, OwnerID: string(rune('a' + i)), Verb: store.VerbSave, Contents: patched(string(rune('a' + i)))})
+				_, err := e.SaveLayer(ctx, store.LayerEdit{Scope: fleet.ScopeServer, OwnerID: string(rune('a' + i)), Verb: store.VerbSave, Contents: contentsWithPatch(string(rune('a' + i)))})
 				return err
 			})
 		}
-		must(edit(t, s, store.VerbDraft, "", "draft"))(t)
+		must(saveClusterLayer(t, s, store.VerbDraft, "", "draft"))(t)
 		second := must(s.Records(ctx, first))(t)
 		if l := second.Layer(fleet.ScopeServer, "c"); l.PatchText("all") != "c" {
 			t.Errorf("layer %+v", l)
@@ -172,7 +172,7 @@ func TestLayersGoWithTheirOwner(t *testing.T) {
 		owners := map[string]fleet.Scope{c.ID: fleet.ScopeCluster, fleet.RoleOwnerID(c.ID, fleet.Worker): fleet.ScopeRole, fleet.RoleOwnerID(c.ID, fleet.ControlPlane): fleet.ScopeRole}
 		for owner, scope := range owners {
 			mustEdit(t, s, func(e *store.Edit) error {
-				_, err := e.Layer(ctx, store.LayerEdit{Scope: scope, OwnerID: owner, Verb: store.VerbSave, Contents: patched("x")})
+				_, err := e.SaveLayer(ctx, store.LayerEdit{Scope: scope, OwnerID: owner, Verb: store.VerbSave, Contents: contentsWithPatch("x")})
 				return err
 			})
 		}
@@ -188,11 +188,10 @@ func TestLayersGoWithTheirOwner(t *testing.T) {
 	})
 }
 
-// A database of the first version, with what it held: a config with its three patches, two revisions of it, and a
-// server's own patch.
+// The database is at the first schema version. It holds a config with its three patches, two revisions of it, and a server's own patch.
 func TestPatchesOfTheFirstVersionBecomeLayers(t *testing.T) {
 	storetest.EachEmpty(t, func(t *testing.T, d storetest.Database) {
-		db, box := formerVersion(t, d, 1), d.Options.Box
+		db, box := createOldSchema(t, d, 1), d.Options.Box
 		body := `{"kubeSpan":true,"patchAll":"a: 1","patchControlPlane":"b: 2","patchWorker":"c: 3"}`
 		for _, statement := range []struct {
 			text string
@@ -219,7 +218,7 @@ func TestPatchesOfTheFirstVersionBecomeLayers(t *testing.T) {
 		if diff := cmp.Diff(fleet.Contents{KubeSpan: true, Patches: three}, config.Contents); diff != "" || config.Revision != "r1" {
 			t.Errorf("%s: config at %s (-want +got):\n%s", s.Adapter(), config.Revision, diff)
 		}
-		if old := must(s.Contents(t.Context(), "r2"))(t); old.PatchText("all") != "a: 2" {
+		if old := must(s.RevisionContents(t.Context(), "r2"))(t); old.PatchText("all") != "a: 2" {
 			t.Errorf("old revision %+v", old)
 		}
 		if all := must(s.LayerRevisions(t.Context(), fleet.ScopeConfig, "cfg"))(t); len(all) != 2 || all[0].Actor != "bob" || all[1].Revision != "r2" {
@@ -238,7 +237,7 @@ func TestPatchesOfTheFirstVersionBecomeLayers(t *testing.T) {
 	})
 }
 
-// Several programs read, check and write at once: nobody's change is lost, and nobody waits for ever.
+// Several processes read, check and write at once. No change is lost, and none waits forever.
 func TestEditsAtOnceLoseNothing(t *testing.T) {
 	storetest.Each(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
@@ -256,7 +255,7 @@ func TestEditsAtOnceLoseNothing(t *testing.T) {
 				}
 				l.Patches = append(l.Patches, fleet.Patch{Name: name, Text: name})
 				err = s.Edit(ctx, "add "+name, &base, func(e *store.Edit) error {
-					_, err := e.Layer(ctx, store.LayerEdit{Scope: fleet.ScopeCluster, OwnerID: c.ID, Contents: l.Contents, Verb: store.VerbSave})
+					_, err := e.SaveLayer(ctx, store.LayerEdit{Scope: fleet.ScopeCluster, OwnerID: c.ID, Contents: l.Contents, Verb: store.VerbSave})
 					return err
 				})
 				if !errors.Is(err, store.ErrStale) {

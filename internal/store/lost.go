@@ -8,25 +8,25 @@ import (
 
 func lossColumns(l *fleet.LostRecord) columns {
 	return columns{
-		{"lost_at", moment{&l.At}},
+		{"lost_at", timeScanner{&l.At}},
 		{"lost_cluster_id", &l.ClusterID},
 		{"lost_role", &l.Role},
 		{"lost_hostname", &l.Hostname},
 	}
 }
 
-// SetLost records that a server was given up as lost. The zero value takes that back.
+// SetLost records that a server was given up as lost. The zero value clears that.
 func (s *Store) SetLost(ctx context.Context, id string, loss fleet.LostRecord) error {
 	return s.write(ctx, "note the loss of server "+id, func(t *tx) error { return setLost(ctx, t, id, loss) })
 }
 
-// SetLost is Store.SetLost as a part of an edit.
+// SetLost is like Store.SetLost, within the edit.
 func (e *Edit) SetLost(ctx context.Context, id string, loss fleet.LostRecord) error {
 	return setLost(ctx, e.t, id, loss)
 }
 
 func setLost(ctx context.Context, t *tx, id string, loss fleet.LostRecord) error {
 	n, err := t.update(ctx, "servers", id, lossColumns(&loss))
-	t.told("servers", id)
-	return one(n, err, "server", id)
+	t.notifyOnly("servers", id)
+	return requireRow(n, err, "server", id)
 }

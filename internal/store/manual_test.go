@@ -21,19 +21,19 @@ func TestAServerThatNobodyListsIsKeptAndMoved(t *testing.T) {
 		twin := v
 		twin.ID, twin.Name = "", "db-2"
 		_, err := s.AddServer(t.Context(), twin)
-		want(t, err, fleet.Conflict, "192.0.2.10:22")
+		wantError(t, err, fleet.Conflict, "192.0.2.10:22")
 		v.ProviderID, v.IPv4, v.IPv6, v.HostKey = "[2001:db8::1]:22", "", "2001:db8::1", ""
-		must(0, s.SetAddress(t.Context(), v))(t)
+		must(0, s.SetManualAddress(t.Context(), v))(t)
 		if kept := must(s.Server(t.Context(), v.ID))(t); kept.Address() != "2001:db8::1" || kept.HostKey != "" || kept.ProviderID != v.ProviderID {
 			t.Errorf("kept is %+v", kept)
 		}
 		op := fleet.Operation{ID: fleet.NewID(), Kind: "server.rescue", ServerID: v.ID, State: fleet.Waiting, CreatedAt: noon, UpdatedAt: noon}
 		must(0, s.CreateOperation(t.Context(), op, []byte("{}")))(t)
-		want(t, s.SetAddress(t.Context(), v), fleet.Conflict, "operation")
-		want(t, s.RemoveServer(t.Context(), v.ID), fleet.Conflict, "operation")
+		wantError(t, s.SetManualAddress(t.Context(), v), fleet.Conflict, "operation")
+		wantError(t, s.RemoveServer(t.Context(), v.ID), fleet.Conflict, "operation")
 		gone := v
 		gone.ID = "nobody"
-		want(t, s.SetAddress(t.Context(), gone), fleet.NotFound)
+		wantError(t, s.SetManualAddress(t.Context(), gone), fleet.NotFound)
 	})
 }
 
@@ -57,7 +57,7 @@ func TestBudgetsTellWhatIsUsed(t *testing.T) {
 		used("api", true, 0, 3, 45*time.Minute)
 		used("api", true, 20*time.Minute, 2, 45*time.Minute)
 		used("api", true, 45*time.Minute, 0, 0)
-		must(0, s.ExhaustCalls(t.Context(), "a", "reset", noon.Add(10*time.Minute)))(t)
+		must(0, s.MarkCallsExhausted(t.Context(), "a", "reset", noon.Add(10*time.Minute)))(t)
 		used("reset", false, 5*time.Minute, 4, 10*time.Minute)
 		used("reset", false, 11*time.Minute, 0, 0)
 	})

@@ -24,21 +24,21 @@ import (
 //go:embed migrations/*.sql
 var migrationFiles embed.FS
 
-// migrationLock is the key of Postgres' advisory lock: "talosmgr" in ASCII.
-const migrationLock = 0x74616c6f736d6772
+// migrationLockKey is the key of Postgres' advisory lock: "talosmgr" in ASCII.
+const migrationLockKey = 0x74616c6f736d6772
 
 const lockTimeout = 2 * time.Minute
 
-// migrate brings the tables up to this program's version, ours and River's under one lock. Our own runner instead
-// of goose: some forty lines, because the one lock has to span both and a newer database has to be refused.
+// migrate brings our tables and River's up to this program's version. We use our own small runner instead of goose, because one
+// lock must span both, and a newer database must be rejected.
 func (s *Store) migrate(ctx context.Context) error {
-	ctx = patiently(ctx)
+	ctx = withoutStatementTimeout(ctx)
 	unlock, err := s.lockMigrations(ctx)
 	if err != nil {
-		return s.explain("lock the database for its migration", err)
+		return s.wrapError("lock the database for its migration", err)
 	}
 	defer unlock()
-	if err := s.migrateOurs(ctx, newest); err != nil {
+	if err := s.migrateTables(ctx, latestSchema); err != nil {
 		return err
 	}
 	if s.pool != nil {
@@ -47,30 +47,30 @@ func (s *Store) migrate(ctx context.Context) error {
 	return migrateRiver[*sql.Tx](ctx, s, riversqlite.New(s.writer))
 }
 
-// lockMigrations waits until no other program migrates.
+// lockMigrations waits until no other process is migrating, and takes the lock.
 func (s *Store) lockMigrations(ctx context.Context) (unlock func(), err error) {
 	if s.pool == nil {
-		return lockFile(ctx, s.place+".lock", lockTimeout)
+		return lockFile(ctx, s.name+".lock", lockTimeout)
 	}
 	ctx, cancel := context.WithTimeout(ctx, lockTimeout)
 	defer cancel()
 	return s.lockPostgres(ctx)
 }
 
-// lockPostgres polls instead of waiting inside Postgres: a waiting statement holds a snapshot, which would block
-// a migration that builds an index concurrently. The lock is that of a transaction: a pooler would give the lock of a session to somebody else.
+// lockPostgres polls instead of waiting inside Postgres: a waiting statement holds a snapshot, which would block a migration
+// that builds an index concurrently. It uses a transaction lock, because a pooler would hand a session lock to another client.
 func (s *Store) lockPostgres(ctx context.Context) (unlock func(), err error) {
 	err = wait.Until(ctx, "another talos-manager to migrate the database", 50*time.Millisecond, func(context.Context) (got bool, err error) {
-		t, err := s.pool.Begin(context.WithoutCancel(ctx)) // it outlives the wait
+		t, err := s.pool.Begin(context.WithoutCancel(ctx)) // the transaction outlives the wait
 		if err != nil {
 			return false, err
 		}
-		unlock = func() { _ = t.Rollback(context.WithoutCancel(ctx)) }     // it wrote nothing
-		if _, err = t.Exec(ctx, `SET LOCAL `+silence+` = 0`); err != nil { // it says nothing while others migrate
+		unlock = func() { _ = t.Rollback(context.WithoutCancel(ctx)) }              // it wrote nothing
+		if _, err = t.Exec(ctx, `SET LOCAL `+idleTimeoutParam+` = 0`); err != nil { // this transaction is idle during the migration
 			unlock()
 			return false, err
 		}
-		if err = t.QueryRow(ctx, `SELECT pg_try_advisory_xact_lock($1)`, int64(migrationLock)).Scan(&got); !got {
+		if err = t.QueryRow(ctx, `SELECT pg_try_advisory_xact_lock($1)`, int64(migrationLockKey)).Scan(&got); !got {
 			unlock()
 		}
 		return got, err
@@ -78,13 +78,13 @@ func (s *Store) lockPostgres(ctx context.Context) (unlock func(), err error) {
 	return unlock, err
 }
 
-// lockFile holds an exclusive transaction on a small database beside ours: a lock that every platform has and
-// that a killed program does not leave behind.
-func lockFile(ctx context.Context, path string, patience time.Duration) (func(), error) {
-	if err := makeFile(path); err != nil {
+// lockFile holds an exclusive transaction on a small database beside ours. That works on every platform, and a killed process
+// leaves no stale lock.
+func lockFile(ctx context.Context, path string, timeout time.Duration) (func(), error) {
+	if err := ensurePrivateFile(path); err != nil {
 		return nil, err
 	}
-	uri := fmt.Sprintf("%s?_txlock=exclusive&_pragma=busy_timeout(%d)", fileURI(path), patience.Milliseconds())
+	uri := fmt.Sprintf("%s?_txlock=exclusive&_pragma=busy_timeout(%d)", fileURI(path), timeout.Milliseconds())
 	db, err := sql.Open("sqlite", uri)
 	if err != nil {
 		return nil, err
@@ -100,11 +100,11 @@ func lockFile(ctx context.Context, path string, patience time.Duration) (func(),
 	}, nil
 }
 
-// newest is the version of the tables that this program is for.
-const newest = math.MaxInt
+// latestSchema makes migrateTables apply every migration.
+const latestSchema = math.MaxInt
 
-// migrateOurs runs every migration up to a version that was not run yet, each in a transaction of its own.
-func (s *Store) migrateOurs(ctx context.Context, to int) error {
+// migrateTables runs our pending migrations up to the given version, each in its own transaction.
+func (s *Store) migrateTables(ctx context.Context, to int) error {
 	files, err := fs.Glob(migrationFiles, "migrations/*.sql") // sorted; the first is version 1
 	if err != nil {
 		return err
@@ -114,7 +114,7 @@ func (s *Store) migrateOurs(ctx context.Context, to int) error {
 		return err
 	}
 	if at > len(files) {
-		return s.newer(fmt.Sprintf("version %d of its tables, this program knows %d", at, len(files)))
+		return s.newerDatabaseError(fmt.Sprintf("version %d of its tables, this program knows %d", at, len(files)))
 	}
 	for version := at + 1; version <= min(to, len(files)); version++ {
 		if err := s.runMigration(ctx, version, files[version-1]); err != nil {
@@ -131,14 +131,14 @@ func (s *Store) schemaVersion(ctx context.Context) (version int, err error) {
 		if err != nil {
 			return err
 		}
-		version, err = versionOf(ctx, t)
+		version, err = readSchemaVersion(ctx, t)
 		return err
 	})
 	return version, err
 }
 
-// versionOf is that of the tables, which are there.
-func versionOf(ctx context.Context, q queryer) (version int, err error) {
+// readSchemaVersion expects the table schema_versions to exist.
+func readSchemaVersion(ctx context.Context, q queryer) (version int, err error) {
 	return version, q.QueryRowContext(ctx, `SELECT COALESCE(MAX(version), 0) FROM schema_versions`).Scan(&version)
 }
 
@@ -149,7 +149,7 @@ func (s *Store) runMigration(ctx context.Context, version int, file string) erro
 	}
 	name := strings.TrimSuffix(strings.TrimPrefix(file, "migrations/"), ".sql")
 	return s.write(ctx, "migrate the database to "+name, func(t *tx) error {
-		if name == "0003_server_patches" { // what is sealed cannot be moved by SQL
+		if name == "0003_server_patches" { // SQL cannot move sealed values
 			if err := s.moveServerPatches(ctx, t); err != nil {
 				return err
 			}
@@ -157,14 +157,14 @@ func (s *Store) runMigration(ctx context.Context, version int, file string) erro
 		if _, err := t.ExecContext(ctx, string(text)); err != nil {
 			return err
 		}
-		if after := map[string]func(context.Context, *tx) error{"0009_capacity": s.fillCapacity, "0010_serials": s.fillSerials}[name]; after != nil {
+		if after := map[string]func(context.Context, *tx) error{"0009_capacity": s.backfillCapacity, "0010_serials": s.backfillSerials}[name]; after != nil {
 			if err := after(ctx, t); err != nil {
 				return err
 			}
 		}
-		clear(t.revised) // servers may have no revision yet
+		clear(t.changedServers) // servers may have no revision yet
 		_, err := t.ExecContext(ctx, `INSERT INTO schema_versions (version, name, applied_at) VALUES ($1, $2, $3)`,
-			version, name, micros(s.now()))
+			version, name, toMicros(s.now()))
 		return err
 	})
 }
@@ -176,13 +176,13 @@ func migrateRiver[TTx any](ctx context.Context, s *Store, driver riverdriver.Dri
 	}
 	if _, err := m.ExistingVersions(ctx); err != nil {
 		if strings.Contains(err.Error(), "not found in migrator bundle") {
-			return s.newer("queue tables that this program does not know: " + err.Error())
+			return s.newerDatabaseError("queue tables that this program does not know: " + err.Error())
 		}
-		return s.explain("read the queue's version", err)
+		return s.wrapError("read the queue's version", err)
 	}
 	done, err := m.Migrate(ctx, rivermigrate.DirectionUp, nil)
 	if err != nil {
-		return s.explain("migrate the queue", err)
+		return s.wrapError("migrate the queue", err)
 	}
 	for _, v := range done.Versions {
 		s.log.Debug("queue migrated", "version", v.Version)
@@ -190,7 +190,7 @@ func migrateRiver[TTx any](ctx context.Context, s *Store, driver riverdriver.Dri
 	return nil
 }
 
-func (s *Store) newer(why string) error {
-	return fleet.Errorf(fleet.Refused, "database %s was made by a newer talos-manager: it has %s", s.place, why).
+func (s *Store) newerDatabaseError(reason string) error {
+	return fleet.Errorf(fleet.Refused, "database %s was made by a newer talos-manager: it has %s", s.name, reason).
 		WithHint("run the newer program again, or restore the backup from before the upgrade")
 }

@@ -19,8 +19,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// formerVersion makes the tables of a former version, and leaves the handle open.
-func formerVersion(t *testing.T, d storetest.Database, version int) *sql.DB {
+// createOldSchema creates the tables of an earlier version and returns the open handle.
+func createOldSchema(t *testing.T, d storetest.Database, version int) *sql.DB {
 	t.Helper()
 	var db *sql.DB
 	if d.Options.DataDir != "" {
@@ -48,13 +48,12 @@ func formerVersion(t *testing.T, d storetest.Database, version int) *sql.DB {
 	return db
 }
 
-// What machines said before there were columns for it is in them after: what they have since version 9, their serial
-// numbers and whether their UUID is a bad one since version 10.
+// Migrations backfill new columns from stored facts: capacity in version 9, serial numbers and the bad-UUID flag in version 10.
 func TestColumnsAreFilledFromFactsOfBefore(t *testing.T) {
 	for _, version := range []int{8, 9} {
 		t.Run(fmt.Sprint("from version ", version), func(t *testing.T) {
 			storetest.EachEmpty(t, func(t *testing.T, d storetest.Database) {
-				db, box := formerVersion(t, d, version), d.Options.Box
+				db, box := createOldSchema(t, d, version), d.Options.Box
 				run := func(statement string, args ...any) {
 					t.Helper()
 					if _, err := db.ExecContext(t.Context(), statement, args...); err != nil {
@@ -64,8 +63,8 @@ func TestColumnsAreFilledFromFactsOfBefore(t *testing.T) {
 				run(`INSERT INTO accounts (id, name, provider, token, login, password, created_at) VALUES ('a', 'a', 'manual', $1, $1, $1, 1)`, box.Seal(nil, "accounts/token/a"))
 				for name, facts := range map[string]string{
 					"unseen": "",
-					"big":    told(t, fleet.Facts{UUID: "4c4c4544-0051-3610-8052-b4c04f4a0001", Serial: "BOARD-1", Cores: 8, MemoryBytes: 64, Disks: []fleet.Disk{{SizeBytes: 5, Serial: "S4X"}, {SizeBytes: 7, Serial: "S4X"}}}),
-					"small":  told(t, fleet.Facts{UUID: "03000200-0400-0500-0006-000700080009", Cores: 2}),
+					"big":    factsJSON(t, fleet.Facts{UUID: "4c4c4544-0051-3610-8052-b4c04f4a0001", Serial: "BOARD-1", Cores: 8, MemoryBytes: 64, Disks: []fleet.Disk{{SizeBytes: 5, Serial: "S4X"}, {SizeBytes: 7, Serial: "S4X"}}}),
+					"small":  factsJSON(t, fleet.Facts{UUID: "03000200-0400-0500-0006-000700080009", Cores: 2}),
 				} {
 					run(`INSERT INTO servers (id, account_id, provider, provider_id, name, product, location, architecture, status, power, locked, ipv4, ipv6, ipv6_net, cancelled, created_at, seen_at, state, facts)
 						VALUES ($1, 'a', 'manual', $1, $1, '', '', 'amd64', '', 'on', FALSE, '', '', '', FALSE, 1, 1, 'known', $2)`, name, facts)
@@ -84,11 +83,11 @@ func TestColumnsAreFilledFromFactsOfBefore(t *testing.T) {
 					}
 				}
 				for serial, want := range map[string]string{"s4": "big", "board": "big", "nothing": ""} {
-					if got := names(must(s.ServersBySerial(t.Context(), serial, 9))(t)); got != want {
+					if got := joinServerNames(must(s.ServersBySerial(t.Context(), serial, 9))(t)); got != want {
 						t.Errorf("serial number %s is of %q, want %q", serial, got, want)
 					}
 				}
-				if got := names(must(s.Servers(t.Context(), store.ServerFilter{Problem: fleet.ProblemUUID}))(t)); got != "small" {
+				if got := joinServerNames(must(s.Servers(t.Context(), store.ServerFilter{Problem: fleet.ProblemUUID}))(t)); got != "small" {
 					t.Errorf("a bad UUID have %q", got)
 				}
 			})
@@ -96,17 +95,15 @@ func TestColumnsAreFilledFromFactsOfBefore(t *testing.T) {
 	}
 }
 
-// told is how facts were stored.
-func told(t *testing.T, f fleet.Facts) string {
+func factsJSON(t *testing.T, f fleet.Facts) string {
 	t.Helper()
 	return string(must(json.Marshal(f))(t))
 }
 
-// Since when a node is Ready, or not any more, is known of what events told before there was a column for it. An earlier release
-// that changes a state alone meanwhile leaves no wrong time behind.
+// StateSince is backfilled from events. An earlier release that changes only the state meanwhile must not leave a wrong time.
 func TestSinceWhenComesFromEventsOfBefore(t *testing.T) {
 	storetest.EachEmpty(t, func(t *testing.T, d storetest.Database) {
-		db, box := formerVersion(t, d, 14), d.Options.Box
+		db, box := createOldSchema(t, d, 14), d.Options.Box
 		run := func(statement string, args ...any) {
 			t.Helper()
 			if _, err := db.ExecContext(t.Context(), statement, args...); err != nil {
@@ -140,10 +137,10 @@ func TestSinceWhenComesFromEventsOfBefore(t *testing.T) {
 	})
 }
 
-// Earlier releases kept versions as somebody had typed them.
+// Earlier releases stored versions as the user had typed them.
 func TestVersionsBecomeThoseOfNodes(t *testing.T) {
 	storetest.EachEmpty(t, func(t *testing.T, d storetest.Database) {
-		db := formerVersion(t, d, 32)
+		db := createOldSchema(t, d, 32)
 		for name, versions := range map[string][5]string{
 			"typed": {"1.13.9", "1.36.3", "1.14.1", "1.37.0", "1.12.4"}, "minor": {"v1.14", "1.36", "", "", ""}, "reached": {"v1.14.1", "v1.36.3", "1.14.1", "1.36.3", ""},
 		} {
@@ -167,16 +164,16 @@ func TestVersionsBecomeThoseOfNodes(t *testing.T) {
 	})
 }
 
-// An earlier release that stops an operation writes no cause: the one that is there is of another error then.
+// An earlier release that stops an operation writes no cause, so the stored cause belongs to another error.
 func TestACauseIsOfItsError(t *testing.T) {
 	storetest.EachEmpty(t, func(t *testing.T, d storetest.Database) {
-		db := formerVersion(t, d, 15)
+		db := createOldSchema(t, d, 15)
 		s := d.Open(t)
-		op := operation("s1", "", "server.install")
+		op := newOperation("s1", "", "server.install")
 		mustCreate(t, s, op)
-		why := fleet.Cause{Code: fleet.CodeChecksum}
-		mustWrite(t, s, mustClaim(t, s, op.ID, "r", noon), workflow.Change{State: fleet.Failed, Error: ptr("checksum"), Cause: why, Release: true})
-		if got := must(s.Operation(t.Context(), op.ID))(t).Cause; got.Code != why.Code {
+		reason := fleet.Cause{Code: fleet.CodeChecksum}
+		mustWrite(t, s, mustClaim(t, s, op.ID, "r", noon), workflow.Change{State: fleet.Failed, Error: ptr("checksum"), Cause: reason, Release: true})
+		if got := must(s.Operation(t.Context(), op.ID))(t).Cause; got.Code != reason.Code {
 			t.Errorf("it stopped for %q", got.Code)
 		}
 		if _, err := db.ExecContext(t.Context(), `UPDATE operations SET error = 'no disk' WHERE id = $1`, op.ID); err != nil {

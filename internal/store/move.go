@@ -10,23 +10,23 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Move copies all records to another database, which must have none, and proves that both have the same. Operations under way go on there: nobody may
-// write here meanwhile, or later.
-func (s *Store) Move(ctx context.Context, to *Store) (rows int64, err error) {
-	ctx = patiently(ctx)
-	if err := s.read(ctx, func(q queryer) error { return to.take(ctx, q, to.unused, nothing) }); err != nil {
+// CopyTo copies all records to another database, which must be empty, and verifies the copy. Active operations continue there,
+// so nothing may write to this database during or after the copy.
+func (s *Store) CopyTo(ctx context.Context, to *Store) (rows int64, err error) {
+	ctx = withoutStatementTimeout(ctx)
+	if err := s.readTx(ctx, func(q queryer) error { return to.replaceAllRecords(ctx, q, to.requireEmptyTx, noopHook) }); err != nil {
 		return 0, err
 	}
-	tables, err := ours(ctx, s.reader)
+	tables, err := listTables(ctx, s.reader)
 	if err != nil {
 		return 0, err
 	}
 	for _, table := range tables {
-		here, sum, err := s.sumOf(ctx, table)
+		here, sum, err := s.tableChecksum(ctx, table)
 		if err != nil {
 			return rows, err
 		}
-		there, other, err := to.sumOf(ctx, table)
+		there, other, err := to.tableChecksum(ctx, table)
 		if err != nil {
 			return rows, err
 		}
@@ -39,10 +39,10 @@ func (s *Store) Move(ctx context.Context, to *Store) (rows int64, err error) {
 	return rows, nil
 }
 
-// sumOf counts the rows of a table, and gives a sum of what is in them that depends neither on their order nor on the kind of database.
-func (s *Store) sumOf(ctx context.Context, table string) (n int64, sum *big.Int, err error) {
+// tableChecksum returns a table's row count, and a checksum that depends neither on the order of rows nor on the kind of database.
+func (s *Store) tableChecksum(ctx context.Context, table string) (n int64, sum *big.Int, err error) {
 	sum = &big.Int{}
-	err = s.read(ctx, func(q queryer) error {
+	err = s.readTx(ctx, func(q queryer) error {
 		rows, err := q.QueryContext(ctx, `SELECT * FROM `+table)
 		if err != nil {
 			return err
@@ -62,7 +62,7 @@ func (s *Store) sumOf(ctx context.Context, table string) (n int64, sum *big.Int,
 			}
 			values := make([]string, len(columns))
 			for i, name := range columns {
-				values[i] = name + "=" + plain(row[i])
+				values[i] = name + "=" + canonicalValue(row[i])
 			}
 			slices.Sort(values)
 			hash := sha256.Sum256(fmt.Appendf(nil, "%q", values))
@@ -70,11 +70,11 @@ func (s *Store) sumOf(ctx context.Context, table string) (n int64, sum *big.Int,
 		}
 		return rows.Err()
 	})
-	return n, sum, s.explain("read table "+table, err)
+	return n, sum, s.wrapError("read table "+table, err)
 }
 
-// plain is a value as both databases have it.
-func plain(v any) string {
+// canonicalValue formats a value the same way for SQLite and Postgres.
+func canonicalValue(v any) string {
 	switch v := v.(type) {
 	case nil:
 		return "null"

@@ -10,27 +10,27 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
 )
 
-// Of several replicas one tells what is new, what is worse by now, and that it is over.
+// Exactly one of several replicas sends a new notice, a worse one, and its end.
 func TestOneReplicaTells(t *testing.T) {
 	storetest.Each(t, func(t *testing.T, s *store.Store) {
 		people := must(s.CreateNotifier(t.Context(), fleet.Notifier{Name: "people", Kind: fleet.Slack, Address: "https://chat.example.com/x"}))(t)
 		disk := fleet.Notice{Key: "trouble/1", Text: "/var is 86 % full", Since: time.Now().UTC().Truncate(time.Second)}
-		tell := func(why string, over bool, want int) {
+		tell := func(reason string, over bool, want int) {
 			t.Helper()
 			for _, times := range []int{want, 0} {
-				if ours := must(s.ClaimTelling(t.Context(), people.ID, []fleet.Notice{disk}, over))(t); len(ours) != times {
-					t.Errorf("%s: %v is told, and not %d", why, ours, times)
+				if ours := must(s.ClaimNotices(t.Context(), people.ID, []fleet.Notice{disk}, over))(t); len(ours) != times {
+					t.Errorf("%s: %v is told, and not %d", reason, ours, times)
 				}
 			}
 			if want == 1 {
-				if err := s.ToldNow(t.Context(), people.ID, []fleet.Notice{disk}, over); err != nil {
+				if err := s.MarkNoticesSent(t.Context(), people.ID, []fleet.Notice{disk}, over); err != nil {
 					t.Fatal(err)
 				}
 			}
 		}
 		note := func(now []fleet.Notice, over ...string) {
 			t.Helper()
-			if err := s.NoteNotices(t.Context(), now, over); err != nil {
+			if err := s.UpdateNotices(t.Context(), now, over); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -50,10 +50,10 @@ func TestOneReplicaTells(t *testing.T) {
 	})
 }
 
-// A release that knew no grades has told what was there: nobody is told of that again.
+// Notices that a release without severities has sent are not sent again.
 func TestWhatWasToldByAnEarlierReleaseIsNotToldAgain(t *testing.T) {
 	storetest.EachEmpty(t, func(t *testing.T, d storetest.Database) {
-		db := formerVersion(t, d, 30)
+		db := createOldSchema(t, d, 30)
 		for _, statement := range []string{
 			`INSERT INTO notifiers (id, name, address, what, problem, problem_at, created_at) VALUES ('n', 'n', '', '{}', '', 0, 1)`,
 			`INSERT INTO notices (about, what, since, until) VALUES ('operation/1/x', '{}', 1, 0), ('trouble/1', '{"urgent":true}', 1, 0), ('trouble/2', '{}', 1, 0)`,
@@ -65,8 +65,8 @@ func TestWhatWasToldByAnEarlierReleaseIsNotToldAgain(t *testing.T) {
 		}
 		db.Close()
 		grades := map[string]int64{}
-		for _, told := range must(d.Open(t).Told(t.Context(), "n"))(t) {
-			grades[told.About] = told.Grade
+		for _, told := range must(d.Open(t).SentNotices(t.Context(), "n"))(t) {
+			grades[told.Key] = told.Severity
 		}
 		if grades["operation/1/x"] != 7 || grades["trouble/1"] != 1 || grades["trouble/2"] != 0 {
 			t.Errorf("the grades are %v", grades)

@@ -21,82 +21,81 @@ func (s *Store) notifierColumns(n *fleet.Notifier) columns {
 	return append(columns{
 		{"id", &n.ID},
 		{"problem", &n.Problem},
-		{"problem_at", moment{&n.ProblemAt}},
-		{"created_at", moment{&n.CreatedAt}},
+		{"problem_at", timeScanner{&n.ProblemAt}},
+		{"created_at", timeScanner{&n.CreatedAt}},
 	}, s.notifierSettings(n)...)
 }
 
-// notifierRest is what of a notifier is no column.
-type notifierRest struct {
+// notifierSettings holds the fields of a notifier that are stored as JSON.
+type notifierSettings struct {
 	Kind       fleet.NotifierKind `json:"kind"`
 	Quiet      []string           `json:"quiet,omitempty"`
 	TimeZone   string             `json:"timeZone,omitempty"`
 	UrgentOnly bool               `json:"urgentOnly,omitempty"`
 }
 
-// notifierAdapter stores the fields of notifierRest as JSON.
+// notifierAdapter stores the fields of notifierSettings as JSON.
 type notifierAdapter struct{ n *fleet.Notifier }
 
 func (a notifierAdapter) Scan(v any) error {
-	var rest notifierRest
-	err := document{&rest}.Scan(v)
+	var rest notifierSettings
+	err := jsonScanner{&rest}.Scan(v)
 	a.n.Kind, a.n.QuietHours, a.n.TimeZone, a.n.UrgentOnly = rest.Kind, rest.Quiet, rest.TimeZone, rest.UrgentOnly
 	return err
 }
 
 func (a notifierAdapter) Value() (driver.Value, error) {
-	return encode(notifierRest{Kind: a.n.Kind, Quiet: a.n.QuietHours, TimeZone: a.n.TimeZone, UrgentOnly: a.n.UrgentOnly}), nil
+	return mustJSON(notifierSettings{Kind: a.n.Kind, Quiet: a.n.QuietHours, TimeZone: a.n.TimeZone, UrgentOnly: a.n.UrgentOnly}), nil
 }
 
-// CreateNotifier writes a new one. fleet.Conflict when the name is taken.
+// CreateNotifier inserts a notifier. The error is fleet.Conflict if the name is taken.
 func (s *Store) CreateNotifier(ctx context.Context, n fleet.Notifier) (fleet.Notifier, error) {
-	s.stamp(&n.ID, &n.CreatedAt)
+	s.fillIDAndTime(&n.ID, &n.CreatedAt)
 	n.Problem, n.ProblemAt = "", time.Time{}
 	err := s.write(ctx, "add notifier "+n.Name, func(t *tx) error {
 		err := t.insert(ctx, "notifiers", s.notifierColumns(&n))
-		t.changed("notifiers", n.ID)
+		t.markChanged("notifiers", n.ID)
 		return err
 	})
-	return n, taken(err, "notifier", n.Name)
+	return n, wrapNameTaken(err, "notifier", n.Name)
 }
 
-// UpdateNotifier changes one. fleet.Conflict when its new name is taken.
+// UpdateNotifier updates a notifier. The error is fleet.Conflict if its new name is taken.
 func (s *Store) UpdateNotifier(ctx context.Context, n fleet.Notifier) error {
 	err := s.write(ctx, "change notifier "+n.Name, func(t *tx) error {
 		changed, err := t.update(ctx, "notifiers", n.ID, s.notifierSettings(&n))
-		t.changed("notifiers", n.ID)
-		return one(changed, err, "notifier", n.ID)
+		t.markChanged("notifiers", n.ID)
+		return requireRow(changed, err, "notifier", n.ID)
 	})
-	return taken(err, "notifier", n.Name)
+	return wrapNameTaken(err, "notifier", n.Name)
 }
 
-// Notifier reads one by id or name.
+// Notifier returns the notifier with this ID or name.
 func (s *Store) Notifier(ctx context.Context, ref string) (fleet.Notifier, error) {
-	return lookUp(ctx, s, "notifier", ref, s.notifierColumns, `notifiers WHERE id = $1 OR name = $1`)
+	return getByRef(ctx, s, "notifier", ref, s.notifierColumns, `notifiers WHERE id = $1 OR name = $1`)
 }
 
-// Notifiers lists all by name.
+// Notifiers lists all notifiers, sorted by name.
 func (s *Store) Notifiers(ctx context.Context) ([]fleet.Notifier, error) {
-	all, err := selectAll(ctx, s.reader, s.notifierColumns, `notifiers ORDER BY `+s.byName("name"))
-	return all, s.explain("list notifiers", err)
+	all, err := selectAll(ctx, s.reader, s.notifierColumns, `notifiers ORDER BY `+s.sortKeySQL("name"))
+	return all, s.wrapError("list notifiers", err)
 }
 
-// NotifierProblem notes why a message did not arrive; "" if it did.
-func (s *Store) NotifierProblem(ctx context.Context, id, problem string) error {
+// SetNotifierProblem records why a message was not delivered; "" means that it was.
+func (s *Store) SetNotifierProblem(ctx context.Context, id, problem string) error {
 	return s.write(ctx, "note whether notifier "+id+" works", func(t *tx) error {
-		n, err := affected(t.ExecContext(ctx, `UPDATE notifiers SET problem = $2, problem_at = $3 WHERE id = $1 AND problem <> $2`, id, text(problem), micros(s.now())))
+		n, err := rowsAffected(t.ExecContext(ctx, `UPDATE notifiers SET problem = $2, problem_at = $3 WHERE id = $1 AND problem <> $2`, id, sanitize(problem), toMicros(s.now())))
 		if n > 0 {
-			t.changed("notifiers", id)
+			t.markChanged("notifiers", id)
 		}
 		return err
 	})
 }
 
-// RemoveNotifier forgets one.
 func (s *Store) RemoveNotifier(ctx context.Context, id string) error {
 	return s.write(ctx, "remove notifier "+id, func(t *tx) error {
-		n, err := affected(t.ExecContext(ctx, `DELETE FROM notifiers WHERE id = $1`, id))
-		t.changed("notifiers", id)
-		return one(n, err, "notifier", id)
+		n, err := rowsAffected(t.ExecContext(ctx, `DELETE FROM notifiers WHERE id = $1`, id))
+		t.markChanged("notifiers", id)
+		return requireRow(n, err, "notifier", id)
 	})
 }

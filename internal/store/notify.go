@@ -12,19 +12,18 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// The channel of Postgres' LISTEN and NOTIFY that replicas tell each other changes on.
-const channel = "talos_manager_changes"
+// notifyChannel is the Postgres LISTEN/NOTIFY channel on which replicas announce changes.
+const notifyChannel = "talos_manager_changes"
 
 const (
-	notifyEvery  = 50 * time.Millisecond // changes are told in batches: NOTIFY serialises commits
-	notifyBatch  = 100                   // changes in one payload, which Postgres limits to 8000 bytes
-	notifyAtMost = 2000                  // changes that wait; more become one zero Change
-	reconnect    = time.Second
+	notifyInterval       = 50 * time.Millisecond // changes are batched, because NOTIFY serialises commits
+	maxChangesPerPayload = 100                   // Postgres limits a payload to 8000 bytes
+	maxQueuedChanges     = 2000                  // more collapse into one zero Change
+	reconnectDelay       = time.Second
 )
 
-// message is the payload of a notification.
-type message struct {
-	From    string   `json:"from"` // replica: its own are not heard twice
+type notifyPayload struct {
+	From    string   `json:"from"` // the sender, so that it can ignore its own messages
 	Changes []Change `json:"changes"`
 }
 
@@ -43,7 +42,7 @@ func newOutbox() *outbox {
 func (o *outbox) add(changes []Change) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if len(o.changes) >= notifyAtMost {
+	if len(o.changes) >= maxQueuedChanges {
 		changes = []Change{{}}
 	}
 	for _, c := range changes {
@@ -58,35 +57,35 @@ func (o *outbox) add(changes []Change) {
 	}
 }
 
-// take gives what waits, in payloads.
-func (o *outbox) take(from string) []string {
+// drainPayloads empties the outbox and returns its changes as NOTIFY payloads.
+func (o *outbox) drainPayloads(from string) []string {
 	o.mu.Lock()
 	changes := o.changes
 	o.changes, o.seen = nil, map[Change]bool{}
 	o.mu.Unlock()
 	var payloads []string
 	for len(changes) > 0 {
-		n := min(len(changes), notifyBatch)
-		payloads = append(payloads, encode(message{From: from, Changes: changes[:n]}))
+		n := min(len(changes), maxChangesPerPayload)
+		payloads = append(payloads, mustJSON(notifyPayload{From: from, Changes: changes[:n]}))
 		changes = changes[n:]
 	}
 	return payloads
 }
 
-// startNotifications tells other replicas what this one commits and hears what they do. Losing one is harmless:
-// a page is a little older until its next change.
+// startNotifications starts exchanging changes with the other replicas. A lost notification is harmless: a page stays slightly
+// stale until its next change.
 func (s *Store) startNotifications() {
 	ctx, cancel := context.WithCancel(context.Background())
 	o, self := newOutbox(), fleet.NewID()
 	s.hub.mu.Lock()
-	s.hub.others = o
+	s.hub.outbox = o
 	s.hub.mu.Unlock()
 	var running sync.WaitGroup
-	running.Go(func() { s.tell(ctx, o, self) })
+	running.Go(func() { s.runNotifier(ctx, o, self) })
 	if s.pooled {
-		running.Go(func() { s.poll(ctx) })
+		running.Go(func() { s.pollForWrites(ctx) })
 	} else {
-		running.Go(func() { s.listen(ctx, self) })
+		running.Go(func() { s.runListener(ctx, self) })
 	}
 	s.stop = func() {
 		cancel()
@@ -94,27 +93,27 @@ func (s *Store) startNotifications() {
 	}
 }
 
-func (s *Store) tell(ctx context.Context, o *outbox, self string) {
+func (s *Store) runNotifier(ctx context.Context, o *outbox, self string) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-o.ready:
 		}
-		pause := notifyEvery
-		if err := s.notify(ctx, o.take(self)); err != nil {
-			o.add([]Change{{}}) // so that they read everything once it works again
-			pause = reconnect
+		pause := notifyInterval
+		if err := s.sendPayloads(ctx, o.drainPayloads(self)); err != nil {
+			o.add([]Change{{}}) // make them reload everything once it works again
+			pause = reconnectDelay
 		}
-		if !rest(ctx, pause) {
+		if !sleep(ctx, pause) {
 			return
 		}
 	}
 }
 
-func (s *Store) notify(ctx context.Context, payloads []string) error {
+func (s *Store) sendPayloads(ctx context.Context, payloads []string) error {
 	for _, payload := range payloads {
-		if _, err := s.writer.ExecContext(ctx, `SELECT pg_notify($1, $2)`, channel, payload); err != nil {
+		if _, err := s.writer.ExecContext(ctx, `SELECT pg_notify($1, $2)`, notifyChannel, payload); err != nil {
 			s.log.Debug("other replicas were not told of a change", "error", err)
 			return err
 		}
@@ -122,13 +121,13 @@ func (s *Store) notify(ctx context.Context, payloads []string) error {
 	return nil
 }
 
-// pollEvery is how often we look whether others have written, where they cannot tell.
-const pollEvery = 2 * time.Second
+// pollInterval is how often we check for other replicas' writes when notifications are unavailable.
+const pollInterval = 2 * time.Second
 
-// poll has everything read again whenever anything was written to the database server.
-func (s *Store) poll(ctx context.Context) {
+// pollForWrites sends a zero Change whenever anything was written to the database server.
+func (s *Store) pollForWrites(ctx context.Context) {
 	last := ""
-	for rest(ctx, pollEvery) {
+	for sleep(ctx, pollInterval) {
 		var written string
 		if err := s.reader.QueryRowContext(ctx, `SELECT pg_current_wal_insert_lsn()::text`).Scan(&written); err != nil || written == last {
 			continue
@@ -138,36 +137,36 @@ func (s *Store) poll(ctx context.Context) {
 	}
 }
 
-// listen holds a connection of its own, and makes a new one when it is lost.
-func (s *Store) listen(ctx context.Context, self string) {
+// runListener receives other replicas' changes on a dedicated connection, and reconnects when that is lost.
+func (s *Store) runListener(ctx context.Context, self string) {
 	for {
-		err := s.hear(ctx, self)
+		err := s.listenUntilError(ctx, self)
 		if ctx.Err() != nil {
 			return
 		}
 		s.log.Warn("changes of other replicas are not heard at the moment", "error", err)
-		if !rest(ctx, reconnect) {
+		if !sleep(ctx, reconnectDelay) {
 			return
 		}
 	}
 }
 
-func (s *Store) hear(ctx context.Context, self string) error {
+func (s *Store) listenUntilError(ctx context.Context, self string) error {
 	conn, err := pgx.ConnectConfig(ctx, s.pool.Config().ConnConfig)
 	if err != nil {
 		return err
 	}
 	defer conn.Close(context.WithoutCancel(ctx))
-	if _, err := conn.Exec(ctx, "LISTEN "+channel); err != nil {
+	if _, err := conn.Exec(ctx, "LISTEN "+notifyChannel); err != nil {
 		return err
 	}
-	s.hub.send([]Change{{}}) // whatever happened before this moment was not heard
+	s.hub.send([]Change{{}}) // changes before this moment were missed
 	for {
 		n, err := nextNotification(ctx, conn)
 		if err != nil {
 			return err
 		}
-		var m message
+		var m notifyPayload
 		if json.Unmarshal([]byte(n.Payload), &m) != nil {
 			m.Changes = []Change{{}}
 		}
@@ -177,17 +176,17 @@ func (s *Store) hear(ctx context.Context, self string) error {
 	}
 }
 
-// nextNotification waits for one, and asks now and then whether anybody is there.
+// nextNotification waits for a notification, and pings the server periodically to detect a dead connection.
 func nextNotification(ctx context.Context, conn *pgx.Conn) (*pgconn.Notification, error) {
 	for {
-		waiting, cancel := context.WithTimeout(ctx, heartbeat)
+		waiting, cancel := context.WithTimeout(ctx, listenPingInterval)
 		n, err := conn.WaitForNotification(waiting)
 		cancel()
 		if err == nil || ctx.Err() != nil || !pgconn.Timeout(err) {
 			return n, err
 		}
 
-		asking, cancel := context.WithTimeout(ctx, longestPong)
+		asking, cancel := context.WithTimeout(ctx, pingTimeout)
 		err = conn.Ping(asking)
 		cancel()
 		if err != nil {
@@ -196,8 +195,8 @@ func nextNotification(ctx context.Context, conn *pgx.Conn) (*pgconn.Notification
 	}
 }
 
-// rest waits; false when ctx ended.
-func rest(ctx context.Context, d time.Duration) bool {
+// sleep waits for d. It returns false if ctx ends first.
+func sleep(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {

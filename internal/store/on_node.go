@@ -6,45 +6,45 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// SetDiffers notes in how many fields the machine config that a node runs differs from the one that the settings make; 0: in none. Then made
-// is the hash of that one.
-func (s *Store) SetDiffers(ctx context.Context, id string, fields int, made string) error {
+// SetConfigDrift records in how many fields a node's machine config differs from the settings. If there are none, it also stores
+// configHash as the config that the node runs.
+func (s *Store) SetConfigDrift(ctx context.Context, id string, fields int, configHash string) error {
 	return s.write(ctx, "note what the node on server "+id+" runs", func(t *tx) error {
-		n, err := affected(t.ExecContext(ctx, `
+		n, err := rowsAffected(t.ExecContext(ctx, `
 			UPDATE servers SET differs = $2, differs_since = CASE WHEN $2 = 0 THEN 0 WHEN differs > 0 THEN differs_since ELSE $3 END, runs = CASE WHEN $2 = 0 THEN $4 ELSE runs END
-			WHERE id = $1 AND (differs <> $2 OR ($2 = 0 AND runs <> $4))`, id, fields, micros(s.now()), made))
+			WHERE id = $1 AND (differs <> $2 OR ($2 = 0 AND runs <> $4))`, id, fields, toMicros(s.now()), configHash))
 		if n > 0 {
-			t.told("servers", id)
+			t.notifyOnly("servers", id)
 		}
 		return err
 	})
 }
 
-// SetAtReboot notes which settings a node does not follow before its next boot, unless somebody else has noted others since was was read.
-func (s *Store) SetAtReboot(ctx context.Context, id string, was, is fleet.PendingReboot) error {
+// SetPendingReboot records the settings that wait for a node's next boot. It does nothing if they have changed since old was read.
+func (s *Store) SetPendingReboot(ctx context.Context, id string, old, updated fleet.PendingReboot) error {
 	text := func(w fleet.PendingReboot) string {
 		if !w.Any() {
 			return ""
 		}
-		return encode(w)
+		return mustJSON(w)
 	}
-	before, after := text(was), text(is)
+	before, after := text(old), text(updated)
 	if before == after {
 		return nil
 	}
 	return s.write(ctx, "note what waits for the reboot of server "+id, func(t *tx) error {
-		n, err := affected(t.ExecContext(ctx, `UPDATE servers SET waits = $2 WHERE id = $1 AND waits = $3`, id, after, before))
+		n, err := rowsAffected(t.ExecContext(ctx, `UPDATE servers SET waits = $2 WHERE id = $1 AND waits = $3`, id, after, before))
 		if n > 0 {
-			t.told("servers", id)
+			t.notifyOnly("servers", id)
 		}
 		return err
 	})
 }
 
-// SetNodeFacts notes what the node of a server was seen to have.
+// SetNodeFacts stores the server's Observed state.
 func (s *Store) SetNodeFacts(ctx context.Context, id string, o fleet.Observed) error {
 	return s.write(ctx, "note what the node on server "+id+" has", func(t *tx) error {
-		_, err := t.ExecContext(ctx, `UPDATE servers SET observed = $2 WHERE id = $1 AND observed <> $2`, id, encode(o))
+		_, err := t.ExecContext(ctx, `UPDATE servers SET observed = $2 WHERE id = $1 AND observed <> $2`, id, mustJSON(o))
 		return err
 	})
 }

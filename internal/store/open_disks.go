@@ -6,12 +6,12 @@ import (
 	"time"
 )
 
-// openDisks is the setting that has, by the ids of servers, until when their disks may be opened from any address.
-const openDisks = "disks.open"
+// diskUnlockSetting maps server IDs to the time until which their disks may be unlocked from any address.
+const diskUnlockSetting = "disks.open"
 
-// OpenDisks lists the servers whose encrypted disks may be opened from any address, and until when.
-func (s *Store) OpenDisks(ctx context.Context) (map[string]time.Time, error) {
-	text, err := s.Setting(ctx, openDisks)
+// DiskUnlockWindows returns, by server ID, until when its encrypted disks may be unlocked from any address.
+func (s *Store) DiskUnlockWindows(ctx context.Context) (map[string]time.Time, error) {
+	text, err := s.Setting(ctx, diskUnlockSetting)
 	if err != nil || text == "" {
 		return nil, err
 	}
@@ -19,10 +19,10 @@ func (s *Store) OpenDisks(ctx context.Context) (map[string]time.Time, error) {
 	return all, json.Unmarshal([]byte(text), &all)
 }
 
-// OpenDisksOf lets the encrypted disks of a server be opened from any address until then.
-func (s *Store) OpenDisksOf(ctx context.Context, serverID string, until time.Time) error {
+// AllowDiskUnlock lets a server's encrypted disks be unlocked from any address until the given time.
+func (s *Store) AllowDiskUnlock(ctx context.Context, serverID string, until time.Time) error {
 	for {
-		was, err := s.Setting(ctx, openDisks)
+		was, err := s.Setting(ctx, diskUnlockSetting)
 		if err != nil {
 			return err
 		}
@@ -42,7 +42,7 @@ func (s *Store) OpenDisksOf(ctx context.Context, serverID string, until time.Tim
 		if err != nil {
 			return err
 		}
-		if done, err := s.ChangeSetting(ctx, openDisks, was, string(text)); done || err != nil {
+		if done, err := s.CompareAndSwapSetting(ctx, diskUnlockSetting, was, string(text)); done || err != nil {
 			return err
 		}
 	}

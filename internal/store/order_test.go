@@ -14,7 +14,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// Every list has worker-2 before worker-10, page by page too, on both databases and as Go compares names.
+// Every list has worker-2 before worker-10, across pages too, on both databases and in the same order as in Go.
 func TestListsAreInThePeoplesOrder(t *testing.T) {
 	storetest.Each(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
@@ -30,19 +30,19 @@ func TestListsAreInThePeoplesOrder(t *testing.T) {
 		must(s.SyncServers(ctx, a.ID, all, nil, noon))(t)
 		slices.SortFunc(called, fleet.CompareNames)
 		want := strings.Join(called, " ")
-		if got := names(must(s.Servers(ctx, store.ServerFilter{}))(t)); got != want {
+		if got := joinServerNames(must(s.Servers(ctx, store.ServerFilter{}))(t)); got != want {
 			t.Errorf("\n got %s\nwant %s", got, want)
 		}
 		var paged []string
 		for at := 0; at < len(called); at += 4 {
-			paged = append(paged, names(must(s.Servers(ctx, store.ServerFilter{Limit: 4, Offset: at}))(t)))
+			paged = append(paged, joinServerNames(must(s.Servers(ctx, store.ServerFilter{Limit: 4, Offset: at}))(t)))
 		}
 		if got := strings.Join(paged, " "); got != want {
 			t.Errorf("page by page\n got %s\nwant %s", got, want)
 		}
 		backwards := slices.Clone(called)
 		slices.Reverse(backwards)
-		if got := names(must(s.Servers(ctx, store.ServerFilter{Sort: "-name"}))(t)); got != strings.Join(backwards, " ") {
+		if got := joinServerNames(must(s.Servers(ctx, store.ServerFilter{Sort: "-name"}))(t)); got != strings.Join(backwards, " ") {
 			t.Errorf("backwards: %s", got)
 		}
 		var briefs []string
@@ -55,9 +55,9 @@ func TestListsAreInThePeoplesOrder(t *testing.T) {
 		if got := must(s.ServerLocations(ctx))(t); strings.Join(got, " ") != "FSN1-DC8 FSN1-DC9 FSN1-DC10 FSN1-DC11" {
 			t.Errorf("locations: %s", got)
 		}
-		// Alike in what they are sorted by, they stand by their names, backwards too.
-		last := names(must(s.Servers(ctx, store.ServerFilter{Sort: "-location", Location: "FSN1-DC9"}))(t))
-		if got := names(must(s.Servers(ctx, store.ServerFilter{Sort: "-location"}))(t)); !strings.Contains(got, last) || !strings.HasPrefix(last, "AX41 ") {
+		// Ties are sorted by name, also in descending order.
+		last := joinServerNames(must(s.Servers(ctx, store.ServerFilter{Sort: "-location", Location: "FSN1-DC9"}))(t))
+		if got := joinServerNames(must(s.Servers(ctx, store.ServerFilter{Sort: "-location"}))(t)); !strings.Contains(got, last) || !strings.HasPrefix(last, "AX41 ") {
 			t.Errorf("by location, backwards: %s; of one place: %s", got, last)
 		}
 	})
@@ -77,7 +77,7 @@ func TestSmallListsAreInThePeoplesOrder(t *testing.T) {
 		for _, a := range must(s.Accounts(ctx))(t) {
 			got = append(got, a.Name)
 		}
-		for _, n := range must(s.Named(ctx, "prod", 9))(t) {
+		for _, n := range must(s.SearchByName(ctx, "prod", 9))(t) {
 			got = append(got, n.Name)
 		}
 		if want := strings.TrimSpace(strings.Repeat("prod-1 prod-2 prod-10 ", 4)); strings.Join(got, " ") != want {
@@ -86,7 +86,7 @@ func TestSmallListsAreInThePeoplesOrder(t *testing.T) {
 	})
 }
 
-// The database sorts by trouble what package condition calls trouble, whatever state a server and the last operation on it are in.
+// The sort key "trouble" must agree with package condition, for every state of a server and its last operation.
 func TestServersThatNeedAPersonComeFirst(t *testing.T) {
 	storetest.Each(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
@@ -99,7 +99,7 @@ func TestServersThatNeedAPersonComeFirst(t *testing.T) {
 				all = append(all, string(state)+"-"+string(stand))
 			}
 		}
-		must(s.SyncServers(ctx, account.ID, listing(all...), nil, noon))(t)
+		must(s.SyncServers(ctx, account.ID, newListing(all...), nil, noon))(t)
 
 		for _, v := range must(s.Servers(ctx, store.ServerFilter{}))(t) {
 			state, stand, _ := strings.Cut(v.Name, "-")

@@ -2,5 +2,5 @@
 
 package store
 
-// Entrust does nothing: there is no root.
-func Entrust(string) {}
+// ChownToDirOwner does nothing on this platform.
+func ChownToDirOwner(string) {}

@@ -8,9 +8,9 @@ import (
 	"syscall"
 )
 
-// Entrust gives a file in a data folder that root has made to the owner of the folder: the manager that runs as that user could not open it. If it
-// cannot, all stays as it is. Links are left alone, for the owner may have made them to a file of somebody else.
-func Entrust(path string) {
+// ChownToDirOwner gives a file that root has created to the owner of its directory, so that a manager running as that user can
+// open it. Failures are ignored. It skips links, because the owner could point one at another user's file.
+func ChownToDirOwner(path string) {
 	if os.Geteuid() != 0 {
 		return
 	}

@@ -10,33 +10,34 @@ func scanPolicy(r row) (p fleet.Policy, err error) {
 	var cluster string
 	var revision int64
 	var course fleet.PolicyProgress
-	err = r.Scan(&cluster, document{&p}, document{&course}, &revision)
+	err = r.Scan(&cluster, jsonScanner{&p}, jsonScanner{&course}, &revision)
 	p.ClusterID, p.Revision, p.Progress = cluster, revision, course
 	return p, err
 }
 
-// Policy reads how a cluster stays current by itself; one without a channel if nobody has said that.
+// Policy returns a cluster's upgrade policy. Its Channel is empty if none was set.
 func (s *Store) Policy(ctx context.Context, clusterID string) (fleet.Policy, error) {
-	all, err := list(ctx, s.reader, scanPolicy, `SELECT cluster_id, policy, course, revision FROM policies WHERE cluster_id = $1`, clusterID)
+	all, err := queryAll(ctx, s.reader, scanPolicy, `SELECT cluster_id, policy, course, revision FROM policies WHERE cluster_id = $1`, clusterID)
 	if err != nil || len(all) == 0 {
-		return fleet.Policy{ClusterID: clusterID}, s.explain("read the policy of cluster "+clusterID, err)
+		return fleet.Policy{ClusterID: clusterID}, s.wrapError("read the policy of cluster "+clusterID, err)
 	}
 	return all[0], nil
 }
 
-// SavePolicy writes a policy with its course, if it still is as it was read, and says whether it did: of several who want that at once, one does.
+// SavePolicy writes a policy with its progress, if its revision is still current, and reports whether it did. Of several
+// concurrent writers, one wins.
 func (s *Store) SavePolicy(ctx context.Context, p fleet.Policy) (saved bool, err error) {
 	err = s.write(ctx, "write the policy of cluster "+p.ClusterID, func(t *tx) error {
-		n, err := affected(t.ExecContext(ctx, `INSERT INTO policies (cluster_id, policy, course, revision) VALUES ($1, $2, $3, $4)
+		n, err := rowsAffected(t.ExecContext(ctx, `INSERT INTO policies (cluster_id, policy, course, revision) VALUES ($1, $2, $3, $4)
 			ON CONFLICT (cluster_id) DO UPDATE SET policy = excluded.policy, course = excluded.course, revision = excluded.revision WHERE policies.revision = $5`,
-			p.ClusterID, encode(p), encode(p.Progress), p.Revision+1, p.Revision))
+			p.ClusterID, mustJSON(p), mustJSON(p.Progress), p.Revision+1, p.Revision))
 		if saved = n > 0; saved {
-			t.changed("policies", p.ClusterID)
+			t.markChanged("policies", p.ClusterID)
 		}
 		return err
 	})
-	if dangling(err) {
-		return false, missing("cluster", p.ClusterID)
+	if isForeignKeyViolation(err) {
+		return false, notFoundError("cluster", p.ClusterID)
 	}
 	return saved, err
 }

@@ -5,46 +5,46 @@ import (
 	"time"
 )
 
-// pruned is how many records are deleted at a time, so that nobody waits for it.
-const pruned = 500
+// pruneBatchSize keeps each delete transaction short.
+const pruneBatchSize = 500
 
-// Prune deletes events and operations that are over and older than before, or of which there are more than most newer ones, and says how many. The last
-// operation on each server stays, and the last one of each kind on each cluster: they say how it does. So do parts of one that runs. Snapshots of etcd have
-// a time of their own.
-func (s *Store) Prune(ctx context.Context, before time.Time, most int) (events, operations int64, err error) {
+// Prune deletes the events and finished operations that are older than before, or beyond the newest maxCount, and returns how
+// many. It keeps the last operation of each server and the last of each kind on each cluster, which determine their condition,
+// and the children of active operations. Etcd snapshots have their own retention.
+func (s *Store) Prune(ctx context.Context, before time.Time, maxCount int) (events, operations int64, err error) {
 	if err := s.pruneSnapshots(ctx); err != nil {
 		return 0, 0, err
 	}
-	events, err = s.pruneTable(ctx, "events", "at", "TRUE", before, most)
+	events, err = s.pruneTable(ctx, "events", "at", "TRUE", before, maxCount)
 	if err != nil {
 		return events, 0, err
 	}
-	operations, err = s.pruneTable(ctx, "operations", "created_at", `state IN ('succeeded', 'failed', 'cancelled') AND NOT (`+nothingNewer+`)
-		AND NOT EXISTS (SELECT 1 FROM operations whole WHERE whole.id = operations.parent_id AND whole.state NOT IN ('succeeded', 'failed', 'cancelled'))`, before, most)
+	operations, err = s.pruneTable(ctx, "operations", "created_at", `state IN ('succeeded', 'failed', 'cancelled') AND NOT (`+isLatestSQL+`)
+		AND NOT EXISTS (SELECT 1 FROM operations whole WHERE whole.id = operations.parent_id AND whole.state NOT IN ('succeeded', 'failed', 'cancelled'))`, before, maxCount)
 	return events, operations, err
 }
 
-func (s *Store) pruneTable(ctx context.Context, table, at, over string, before time.Time, most int) (removed int64, err error) {
-	last, err := list(ctx, s.reader, func(r row) (t time.Time, err error) { return t, r.Scan(moment{&t}) },
-		`SELECT `+at+` FROM `+table+` ORDER BY `+at+` DESC, id DESC LIMIT 1 OFFSET $1`, most)
+func (s *Store) pruneTable(ctx context.Context, table, timeColumn, condition string, before time.Time, maxCount int) (removed int64, err error) {
+	last, err := queryAll(ctx, s.reader, func(r row) (t time.Time, err error) { return t, r.Scan(timeScanner{&t}) },
+		`SELECT `+timeColumn+` FROM `+table+` ORDER BY `+timeColumn+` DESC, id DESC LIMIT 1 OFFSET $1`, maxCount)
 	if err != nil {
-		return 0, s.explain("count "+table, err)
+		return 0, s.wrapError("count "+table, err)
 	}
 	if len(last) > 0 && !last[0].Before(before) {
 		before = last[0].Add(time.Microsecond)
 	}
 	for {
-		n, err := s.pruneSome(ctx, table, `SELECT id FROM `+table+` WHERE `+at+` < $1 AND `+over+` ORDER BY `+at+`, id LIMIT $2`, before)
-		if removed += n; err != nil || n < pruned {
+		n, err := s.pruneBatch(ctx, table, `SELECT id FROM `+table+` WHERE `+timeColumn+` < $1 AND `+condition+` ORDER BY `+timeColumn+`, id LIMIT $2`, before)
+		if removed += n; err != nil || n < pruneBatchSize {
 			return removed, err
 		}
 	}
 }
 
-func (s *Store) pruneSome(ctx context.Context, table, which string, before time.Time) (removed int64, err error) {
+func (s *Store) pruneBatch(ctx context.Context, table, idQuery string, before time.Time) (removed int64, err error) {
 	err = s.write(ctx, "delete old "+table, func(t *tx) error {
 		removed = 0
-		ids, err := list(ctx, t, scanName, which, micros(before), pruned)
+		ids, err := queryAll(ctx, t, scanName, idQuery, toMicros(before), pruneBatchSize)
 		if err != nil || len(ids) == 0 {
 			return err
 		}
@@ -61,7 +61,7 @@ func (s *Store) pruneSome(ctx context.Context, table, which string, before time.
 			}
 			removed++
 		}
-		t.changed(table, "")
+		t.markChanged(table, "")
 		return nil
 	})
 	return removed, err

@@ -14,10 +14,10 @@ import (
 func TestWhatIsLongOverIsDeleted(t *testing.T) {
 	storetest.Each(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
-		// made makes an operation that began some hours after noon, with all that belongs to one.
+		// made creates a complete operation that began some hours after noon.
 		made := func(server, parent string, hours int, state fleet.OperationState) fleet.Operation {
 			t.Helper()
-			op := operation(server, "", "x")
+			op := newOperation(server, "", "x")
 			op.ParentID, op.CreatedAt = parent, noon.Add(time.Duration(hours)*time.Hour)
 			op = mustCreate(t, s, op)
 			if state != fleet.Pending {
@@ -29,7 +29,7 @@ func TestWhatIsLongOverIsDeleted(t *testing.T) {
 		}
 		whole := made("", "", 0, fleet.Pending)
 		all := map[string]fleet.Operation{"part of one that runs": made("s1", whole.ID, 0, fleet.Succeeded)}
-		for i := range 1200 { // more than go at a time
+		for i := range 1200 { // more than one batch
 			all[fmt.Sprint("old ", i)] = made("s1", "", 1, fleet.Succeeded)
 		}
 		all["young"] = made("s1", "", 5, fleet.Failed)
@@ -43,10 +43,10 @@ func TestWhatIsLongOverIsDeleted(t *testing.T) {
 		if err != nil || events != 5 || operations != 1200 {
 			t.Errorf("%d events and %d operations are gone, %v", events, operations, err)
 		}
-		for why, op := range all {
+		for reason, op := range all {
 			_, err := s.Operation(ctx, op.ID)
-			if gone := fleet.KindOf(err) == fleet.NotFound; gone != (why[:3] == "old") {
-				t.Fatalf("%s: %v", why, err)
+			if gone := fleet.KindOf(err) == fleet.NotFound; gone != (reason[:3] == "old") {
+				t.Fatalf("%s: %v", reason, err)
 			}
 		}
 		if events, operations, err = s.Prune(ctx, noon.Add(4*time.Hour), 5); events+operations != 0 || err != nil {

@@ -7,7 +7,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
 )
 
-// DATABASE_URL as Rails' users have it opens the same database.
+// A Rails-style DATABASE_URL opens the same database.
 func TestParametersOfRailsAreNoHindrance(t *testing.T) {
 	d := storetest.Postgres(t)
 	d.Options.DatabaseURL += map[bool]string{true: "&", false: "?"}[strings.Contains(d.Options.DatabaseURL, "?")] +

@@ -7,10 +7,10 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// What records have in common: ids, names, and the errors about them.
+// Helpers for what all records have in common: IDs, names, and the errors about them.
 
-// stamp gives a new record its id and time where it has none.
-func (s *Store) stamp(id *string, at *time.Time) {
+// fillIDAndTime sets a new record's ID and creation time if they are empty.
+func (s *Store) fillIDAndTime(id *string, at *time.Time) {
 	if *id == "" {
 		*id = fleet.NewID()
 	}
@@ -20,38 +20,37 @@ func (s *Store) stamp(id *string, at *time.Time) {
 	*at = at.UTC().Truncate(time.Microsecond)
 }
 
-// lookUp reads the one record that the query finds for ref. A record whose id is ref beats one of that name:
-// queries for records whose names are unique find at most one of each, and ids are not valid choices of names
-// that a person makes.
-func lookUp[T any](ctx context.Context, s *Store, what, ref string, columnsOf func(*T) columns, from string) (T, error) {
+// getByRef returns the record that query finds for ref, which is an ID or a name. A match by ID wins over a match by name. Where
+// names are unique, there is at most one of each.
+func getByRef[T any](ctx context.Context, s *Store, kind, ref string, columnsOf func(*T) columns, from string) (T, error) {
 	var none T
 	all, err := selectAll(ctx, s.reader, columnsOf, from+` ORDER BY CASE WHEN id = $1 THEN 0 ELSE 1 END LIMIT 1`, ref)
 	if err != nil {
-		return none, s.explain("read "+what+" "+ref, err)
+		return none, s.wrapError("read "+kind+" "+ref, err)
 	}
 	if len(all) == 0 {
-		return none, s.nearest(ctx, missing(what, ref), what, ref)
+		return none, s.suggestSimilarNames(ctx, notFoundError(kind, ref), kind, ref)
 	}
 	return all[0], nil
 }
 
-// one says NotFound for a statement that should have changed one row and changed none.
-func one(n int64, err error, what, ref string) error {
+// requireRow returns NotFound if a statement that should have changed one row changed none.
+func requireRow(n int64, err error, kind, ref string) error {
 	if err == nil && n == 0 {
-		return missing(what, ref)
+		return notFoundError(kind, ref)
 	}
 	return err
 }
 
-// taken turns the refusal of a unique index on names into a Conflict.
-func taken(err error, what, name string) error {
-	if !duplicate(err) {
+// wrapNameTaken turns a unique violation into a Conflict about the name. Other errors pass through.
+func wrapNameTaken(err error, kind, name string) error {
+	if !isUniqueViolation(err) {
 		return err
 	}
-	return fleet.Errorf(fleet.Conflict, "there is a %s %q already", what, name).WithHint("choose another name")
+	return fleet.Errorf(fleet.Conflict, "there is a %s %q already", kind, name).WithHint("choose another name")
 }
 
 func scanName(r row) (name string, err error) { return name, r.Scan(&name) }
 
-// some names at most five, and how many more there are.
-func some(names []string) string { return fleet.JoinTruncated(names, 5) }
+// joinFewNames lists about five names and counts the rest.
+func joinFewNames(names []string) string { return fleet.JoinTruncated(names, 5) }

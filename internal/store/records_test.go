@@ -19,9 +19,9 @@ func TestAccounts(t *testing.T) {
 		cloud := mustAccount(t, s, "cloud")
 		robot := must(s.CreateAccount(ctx, fleet.Account{Name: "robot", Provider: fleet.HetznerRobot, User: "#ws+x", Password: "secret", CreatedAt: noon}))(t)
 		_, err := s.CreateAccount(ctx, cloudAccount("cloud"))
-		want(t, err, fleet.Conflict, "cloud", "another name")
+		wantError(t, err, fleet.Conflict, "cloud", "another name")
 
-		must(0, s.AccountChecked(ctx, robot.ID, noon, "401: blocked\x00"))(t)
+		must(0, s.RecordAccountCheck(ctx, robot.ID, noon, "401: blocked\x00"))(t)
 		robot.CheckedAt, robot.Problem = noon, "401: blocked\uFFFD"
 		for _, ref := range []string{robot.ID, "robot"} {
 			if diff := cmp.Diff(robot, must(s.Account(ctx, ref))(t)); diff != "" {
@@ -35,12 +35,12 @@ func TestAccounts(t *testing.T) {
 			t.Errorf("accounts = %+v", all)
 		}
 		cloud.Name = "robot"
-		want(t, s.UpdateAccount(ctx, cloud), fleet.Conflict, "robot")
+		wantError(t, s.UpdateAccount(ctx, cloud), fleet.Conflict, "robot")
 		_, err = s.Account(ctx, "nobody")
-		want(t, err, fleet.NotFound, `no account "nobody"`)
-		want(t, s.UpdateAccount(ctx, fleet.Account{ID: "nobody"}), fleet.NotFound, "nobody")
-		want(t, s.AccountChecked(ctx, "nobody", noon, ""), fleet.NotFound, "nobody")
-		want(t, s.RemoveAccount(ctx, "nobody"), fleet.NotFound, "nobody")
+		wantError(t, err, fleet.NotFound, `no account "nobody"`)
+		wantError(t, s.UpdateAccount(ctx, fleet.Account{ID: "nobody"}), fleet.NotFound, "nobody")
+		wantError(t, s.RecordAccountCheck(ctx, "nobody", noon, ""), fleet.NotFound, "nobody")
+		wantError(t, s.RemoveAccount(ctx, "nobody"), fleet.NotFound, "nobody")
 	})
 }
 
@@ -48,7 +48,7 @@ func TestSecretsOfTheProgramItself(t *testing.T) {
 	storetest.Each(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		_, err := s.Secret(ctx, "key")
-		want(t, err, fleet.NotFound, "key")
+		wantError(t, err, fleet.NotFound, "key")
 		for _, value := range []string{"one", "two"} {
 			must(0, s.SetSecret(ctx, "key", value))(t)
 			if got := must(s.Secret(ctx, "key"))(t); got != value {
@@ -58,7 +58,7 @@ func TestSecretsOfTheProgramItself(t *testing.T) {
 		must(0, s.SetSecret(ctx, "other", "three"))(t)
 		must(0, s.RemoveSecret(ctx, "key"))(t)
 		_, err = s.Secret(ctx, "key")
-		want(t, err, fleet.NotFound, "key")
+		wantError(t, err, fleet.NotFound, "key")
 		if got := must(s.Secret(ctx, "other"))(t); got != "three" {
 			t.Errorf("the other one is %q", got)
 		}
@@ -72,14 +72,14 @@ func TestAccountWithServersInUseStays(t *testing.T) {
 		servers := mustSync(t, s, a.ID, "one", "two", "three").Added
 		c := mustCluster(t, s, "prod")
 		must(s.Assign(ctx, servers[0].ID, fleet.Assignment{ClusterID: c.ID, Role: fleet.Worker}))(t)
-		op := mustCreate(t, s, operation(servers[1].ID, "", "server.reboot"))
+		op := mustCreate(t, s, newOperation(servers[1].ID, "", "server.reboot"))
 
-		want(t, s.RemoveAccount(ctx, a.ID), fleet.Conflict, "one", "two")
+		wantError(t, s.RemoveAccount(ctx, a.ID), fleet.Conflict, "one", "two")
 		if n := len(must(s.Servers(ctx, store.ServerFilter{}))(t)); n != 3 {
 			t.Errorf("a refused removal left %d of 3 servers", n)
 		}
 		must(s.Assign(ctx, servers[0].ID, fleet.Assignment{}))(t)
-		mustWrite(t, s, mustClaim(t, s, op.ID, "r", noon), workflowDone())
+		mustWrite(t, s, mustClaim(t, s, op.ID, "r", noon), succeededChange())
 		must(0, s.RemoveAccount(ctx, a.ID))(t)
 		if n := len(must(s.Servers(ctx, store.ServerFilter{IncludeMissing: true}))(t)); n != 0 {
 			t.Errorf("%d servers are left of a removed account", n)
@@ -105,31 +105,31 @@ func TestClusters(t *testing.T) {
 			}
 		}
 		_, err := s.CreateCluster(ctx, fleet.Cluster{Name: "prod"})
-		want(t, err, fleet.Conflict, "prod")
+		wantError(t, err, fleet.Conflict, "prod")
 		_, err = s.CreateCluster(ctx, fleet.Cluster{Name: "other", ConfigID: "nope"})
-		want(t, err, fleet.NotFound, "nope")
+		wantError(t, err, fleet.NotFound, "nope")
 		_, err = s.Cluster(ctx, "nope")
-		want(t, err, fleet.NotFound, "nope")
+		wantError(t, err, fleet.NotFound, "nope")
 
 		was := c
 		c.TalosVersion, c.SchematicID = "v1.14.2", ""
 		changed := c
 		changed.Secrets, changed.BootstrapServerID = []byte("never"), "never"
-		must(0, s.ChangeCluster(ctx, was, changed))(t)
+		must(0, s.PatchCluster(ctx, was, changed))(t)
 		if diff := cmp.Diff([]fleet.Cluster{c}, must(s.Clusters(ctx))(t)); diff != "" {
 			t.Errorf("after an update (-want +got):\n%s", diff)
 		}
 
-		read, endpoint, wanted := c, c, c // two change what they had read before
+		read, endpoint, wanted := c, c, c // two writers change what they read earlier
 		endpoint.Endpoint, wanted.WantedTalos = "https://new:6443", "v1.14.3"
-		must(0, s.ChangeCluster(ctx, read, endpoint))(t)
-		must(0, s.ChangeCluster(ctx, read, wanted))(t)
+		must(0, s.PatchCluster(ctx, read, endpoint))(t)
+		must(0, s.PatchCluster(ctx, read, wanted))(t)
 		if is := must(s.Cluster(ctx, c.ID))(t); is.Endpoint != endpoint.Endpoint || is.WantedTalos != wanted.WantedTalos {
 			t.Errorf("of two changes, it has %s and %q", is.Endpoint, is.WantedTalos)
 		}
-		want(t, s.ChangeCluster(ctx, fleet.Cluster{ID: "nope"}, fleet.Cluster{ID: "nope", Name: "x"}), fleet.NotFound, "nope")
-		want(t, s.RemoveAccount(ctx, a.ID), fleet.Conflict, "vSwitch")
-		want(t, s.RemoveConfig(ctx, config.ID), fleet.Conflict, "cluster prod")
+		wantError(t, s.PatchCluster(ctx, fleet.Cluster{ID: "nope"}, fleet.Cluster{ID: "nope", Name: "x"}), fleet.NotFound, "nope")
+		wantError(t, s.RemoveAccount(ctx, a.ID), fleet.Conflict, "vSwitch")
+		wantError(t, s.RemoveConfig(ctx, config.ID), fleet.Conflict, "cluster prod")
 	})
 }
 
@@ -140,13 +140,13 @@ func TestClusterInUseStays(t *testing.T) {
 		server := mustSync(t, s, mustAccount(t, s, "a").ID, "one").Added[0]
 		must(s.CreateRule(ctx, fleet.Rule{ClusterID: c.ID, Match: "db"}))(t)
 		must(s.Assign(ctx, server.ID, fleet.Assignment{ClusterID: c.ID, Role: fleet.Worker}))(t)
-		want(t, s.RemoveCluster(ctx, c.ID), fleet.Conflict, "one")
+		wantError(t, s.RemoveCluster(ctx, c.ID), fleet.Conflict, "one")
 		must(s.Assign(ctx, server.ID, fleet.Assignment{}))(t)
-		op := mustCreate(t, s, operation("", c.ID, "cluster.create"))
-		want(t, s.RemoveCluster(ctx, c.ID), fleet.Conflict, op.ID)
-		mustWrite(t, s, mustClaim(t, s, op.ID, "r", noon), workflowDone())
+		op := mustCreate(t, s, newOperation("", c.ID, "cluster.create"))
+		wantError(t, s.RemoveCluster(ctx, c.ID), fleet.Conflict, op.ID)
+		mustWrite(t, s, mustClaim(t, s, op.ID, "r", noon), succeededChange())
 		must(0, s.RemoveCluster(ctx, c.ID))(t)
-		want(t, s.RemoveCluster(ctx, c.ID), fleet.NotFound, c.ID)
+		wantError(t, s.RemoveCluster(ctx, c.ID), fleet.NotFound, c.ID)
 		if rules := must(s.Rules(ctx, ""))(t); len(rules) != 0 {
 			t.Errorf("rules of a removed cluster: %v", rules)
 		}
@@ -180,8 +180,8 @@ func TestOneServerBootstraps(t *testing.T) {
 			t.Errorf("cluster says %s at %s, want %s at %s", got.BootstrapServerID, got.BootstrappedAt, chosen[0], noon)
 		}
 		_, err := s.ClaimBootstrap(t.Context(), "nope", "x")
-		want(t, err, fleet.NotFound, "nope")
-		want(t, s.MarkBootstrapped(t.Context(), "nope", noon), fleet.NotFound, "nope")
+		wantError(t, err, fleet.NotFound, "nope")
+		wantError(t, s.MarkBootstrapped(t.Context(), "nope", noon), fleet.NotFound, "nope")
 	})
 }
 
@@ -213,7 +213,7 @@ func TestConfigsKeepEveryRevision(t *testing.T) {
 			t.Errorf("revision %s after %s", second.Revision, first.Revision)
 		}
 		_, err := s.UpdateConfig(ctx, change, "eve") // still based on the first
-		want(t, err, fleet.Conflict, "meanwhile")
+		wantError(t, err, fleet.Conflict, "meanwhile")
 		same := must(s.UpdateConfig(ctx, second, "carol"))(t)
 		back := second
 		back.SetPatchText(fleet.PatchAll, "a: 1")
@@ -229,16 +229,16 @@ func TestConfigsKeepEveryRevision(t *testing.T) {
 			t.Errorf("who saved (-want +got):\n%s", diff)
 		}
 		must(0, s.RemoveConfig(ctx, first.ID))(t)
-		if old := must(s.Contents(ctx, second.Revision))(t); old.PatchText("all") != "a: 2" || old.PatchText("worker") != "c: 3" || !old.KubeSpan {
+		if old := must(s.RevisionContents(ctx, second.Revision))(t); old.PatchText("all") != "a: 2" || old.PatchText("worker") != "c: 3" || !old.KubeSpan {
 			t.Errorf("the second revision reads %+v", old)
 		}
 		if n := len(must(s.LayerRevisions(ctx, fleet.ScopeConfig, first.ID))(t)); n != 3 {
 			t.Errorf("%d revisions are left of a removed config, want 3", n)
 		}
-		_, err = s.Contents(ctx, "nope")
-		want(t, err, fleet.NotFound, "nope")
+		_, err = s.RevisionContents(ctx, "nope")
+		wantError(t, err, fleet.NotFound, "nope")
 		_, err = s.UpdateConfig(ctx, first, "ada")
-		want(t, err, fleet.NotFound, first.ID)
+		wantError(t, err, fleet.NotFound, first.ID)
 		if all := must(s.Configs(ctx))(t); len(all) != 0 {
 			t.Errorf("configs = %v", all)
 		}
@@ -250,15 +250,15 @@ func TestSchematicsAndRules(t *testing.T) {
 		ctx := t.Context()
 		sch := must(s.CreateSchematic(ctx, fleet.Schematic{Name: "gpu", YAML: "x", CreatedAt: noon}))(t)
 		_, err := s.CreateSchematic(ctx, fleet.Schematic{Name: "gpu"})
-		want(t, err, fleet.Conflict, "gpu")
+		wantError(t, err, fleet.Conflict, "gpu")
 		sch.YAML = "y"
 		must(0, s.UpdateSchematic(ctx, sch))(t)
 		if diff := cmp.Diff([]fleet.Schematic{must(s.Schematic(ctx, "gpu"))(t)}, must(s.Schematics(ctx))(t)); diff != "" {
 			t.Errorf("schematics (-want +got):\n%s", diff)
 		}
 		must(0, s.RemoveSchematic(ctx, sch.ID))(t)
-		want(t, s.RemoveSchematic(ctx, sch.ID), fleet.NotFound)
-		want(t, s.UpdateSchematic(ctx, sch), fleet.NotFound)
+		wantError(t, s.RemoveSchematic(ctx, sch.ID), fleet.NotFound)
+		wantError(t, s.UpdateSchematic(ctx, sch), fleet.NotFound)
 
 		c, other := mustCluster(t, s, "prod"), mustCluster(t, s, "other")
 		rule := must(s.CreateRule(ctx, fleet.Rule{
@@ -279,9 +279,9 @@ func TestSchematicsAndRules(t *testing.T) {
 			t.Errorf("rule after an update = %+v", got)
 		}
 		_, err = s.CreateRule(ctx, fleet.Rule{ClusterID: "nope"})
-		want(t, err, fleet.NotFound, "nope")
+		wantError(t, err, fleet.NotFound, "nope")
 		must(0, s.RemoveRule(ctx, rule.ID))(t)
-		want(t, s.RemoveRule(ctx, rule.ID), fleet.NotFound)
+		wantError(t, s.RemoveRule(ctx, rule.ID), fleet.NotFound)
 	})
 }
 
@@ -305,7 +305,7 @@ func TestSettings(t *testing.T) {
 			name, was string
 			changed   bool
 		}{{"host", "b", false}, {"host", "c", true}, {"holder", "", true}, {"holder", "", false}} {
-			if got := must(s.ChangeSetting(ctx, tc.name, tc.was, "d"))(t); got != tc.changed {
+			if got := must(s.CompareAndSwapSetting(ctx, tc.name, tc.was, "d"))(t); got != tc.changed {
 				t.Errorf("%s changed from %q: %v", tc.name, tc.was, got)
 			}
 		}
@@ -359,7 +359,7 @@ func TestTokens(t *testing.T) {
 		ctx := t.Context()
 		k := must(s.CreateToken(ctx, store.Token{Name: "ci", Hash: "h1", Actor: "ada", CreatedAt: noon, ExpiresAt: noon.Add(time.Hour)}))(t)
 		_, err := s.CreateToken(ctx, store.Token{Name: "ci", Hash: "h2"})
-		want(t, err, fleet.Conflict, "ci")
+		wantError(t, err, fleet.Conflict, "ci")
 		got := must(s.UseToken(ctx, "h1", noon.Add(time.Minute)))(t)
 		if got.ID != k.ID || !got.UsedAt.Equal(noon.Add(time.Minute)) {
 			t.Errorf("used token = %+v", got)
@@ -369,13 +369,13 @@ func TestTokens(t *testing.T) {
 			t.Errorf("tokens = %+v, want one whose use is noted to the minute", all)
 		}
 		_, err = s.UseToken(ctx, "h1", noon.Add(time.Hour))
-		want(t, err, fleet.Unauthorized, "expired")
+		wantError(t, err, fleet.Unauthorized, "expired")
 		_, err = s.UseToken(ctx, "h3", noon)
-		want(t, err, fleet.Unauthorized)
+		wantError(t, err, fleet.Unauthorized)
 		must(0, s.RemoveToken(ctx, "ci"))(t)
 		_, err = s.UseToken(ctx, "h1", noon)
-		want(t, err, fleet.Unauthorized)
-		want(t, s.RemoveToken(ctx, "ci"), fleet.NotFound, "ci")
+		wantError(t, err, fleet.Unauthorized)
+		wantError(t, s.RemoveToken(ctx, "ci"), fleet.NotFound, "ci")
 	})
 }
 
@@ -405,49 +405,49 @@ func TestSSHKeyIsMadeOnce(t *testing.T) {
 	})
 }
 
-func TestArms(t *testing.T) {
+func TestConfigCodes(t *testing.T) {
 	storetest.Each(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
-		a := must(s.Arm(ctx, store.Arm{
-			ServerID: "s1", OperationID: "o1", CodeHash: "h1", UUID: "ABC", ArmedAt: noon, ExpiresAt: noon.Add(time.Hour), NoCode: true,
+		a := must(s.CreateConfigCode(ctx, store.ConfigCode{
+			ServerID: "s1", OperationID: "o1", CodeHash: "h1", UUID: "ABC", CreatedAt: noon, ExpiresAt: noon.Add(time.Hour), NoCode: true,
 		}))(t)
-		if diff := cmp.Diff(a, must(s.FindArm(ctx, "h1"))(t)); diff != "" || a.UUID != "abc" {
+		if diff := cmp.Diff(a, must(s.ConfigCodeByHash(ctx, "h1"))(t)); diff != "" || a.UUID != "abc" {
 			t.Errorf("arm (-want +got):\n%s", diff)
 		}
-		must(s.Arm(ctx, store.Arm{ServerID: "s2", CodeHash: "h2", ArmedAt: noon, ExpiresAt: noon.Add(time.Minute)}))(t)
-		if n := len(must(s.ActiveArms(ctx, "", noon))(t)); n != 2 {
+		must(s.CreateConfigCode(ctx, store.ConfigCode{ServerID: "s2", CodeHash: "h2", CreatedAt: noon, ExpiresAt: noon.Add(time.Minute)}))(t)
+		if n := len(must(s.ActiveConfigCodes(ctx, "", noon))(t)); n != 2 {
 			t.Errorf("%d active, want 2", n)
 		}
-		if active := must(s.ActiveArms(ctx, "", noon.Add(time.Minute)))(t); len(active) != 1 || active[0].ID != a.ID {
+		if active := must(s.ActiveConfigCodes(ctx, "", noon.Add(time.Minute)))(t); len(active) != 1 || active[0].ID != a.ID {
 			t.Errorf("active after a minute = %+v", active)
 		}
-		if active := must(s.ActiveArms(ctx, "aBc", noon))(t); len(active) != 1 || active[0].ID != a.ID {
+		if active := must(s.ActiveConfigCodes(ctx, "aBc", noon))(t); len(active) != 1 || active[0].ID != a.ID {
 			t.Errorf("active by UUID = %+v", active)
 		}
-		if got := must(s.ArmOf(ctx, "s1"))(t); got.ID != a.ID || !got.NoCode {
+		if got := must(s.ConfigCodeOfServer(ctx, "s1"))(t); got.ID != a.ID || !got.NoCode {
 			t.Errorf("arm of the server = %+v", got)
 		}
-		must(0, s.NoteRefusal(ctx, a.ID, "another UUID\x00"))(t)
-		if got := must(s.ArmOf(ctx, "s1"))(t); got.Refusal != "another UUID\uFFFD" {
+		must(0, s.RecordRefusedFetch(ctx, a.ID, "another UUID\x00"))(t)
+		if got := must(s.ConfigCodeOfServer(ctx, "s1"))(t); got.Refusal != "another UUID\uFFFD" {
 			t.Errorf("refusal = %q", got.Refusal)
 		}
-		again := must(s.Arm(ctx, store.Arm{ServerID: "s1", CodeHash: "h3", ExpiresAt: noon.Add(time.Hour)}))(t)
-		_, err := s.FindArm(ctx, "h1")
-		want(t, err, fleet.NotFound)
-		if got := must(s.FindArm(ctx, "h3"))(t); !got.ServedAt.IsZero() || got.Attempts != 0 || got.Refusal != "" || got.NoCode || got.ID != again.ID {
+		again := must(s.CreateConfigCode(ctx, store.ConfigCode{ServerID: "s1", CodeHash: "h3", ExpiresAt: noon.Add(time.Hour)}))(t)
+		_, err := s.ConfigCodeByHash(ctx, "h1")
+		wantError(t, err, fleet.NotFound)
+		if got := must(s.ConfigCodeByHash(ctx, "h3"))(t); !got.ServedAt.IsZero() || got.Attempts != 0 || got.Refusal != "" || got.NoCode || got.ID != again.ID {
 			t.Errorf("a server armed again has %+v", got)
 		}
-		must(0, s.Disarm(ctx, "s1"))(t)
-		must(0, s.Disarm(ctx, "s1"))(t)
-		_, err = s.FindArm(ctx, "h3")
-		want(t, err, fleet.NotFound)
-		want(t, s.NoteRefusal(ctx, again.ID, ""), fleet.NotFound)
-		_, err = s.ArmOf(ctx, "s1")
-		want(t, err, fleet.NotFound, "s1")
+		must(0, s.RevokeConfigCode(ctx, "s1"))(t)
+		must(0, s.RevokeConfigCode(ctx, "s1"))(t)
+		_, err = s.ConfigCodeByHash(ctx, "h3")
+		wantError(t, err, fleet.NotFound)
+		wantError(t, s.RecordRefusedFetch(ctx, again.ID, ""), fleet.NotFound)
+		_, err = s.ConfigCodeOfServer(ctx, "s1")
+		wantError(t, err, fleet.NotFound, "s1")
 		for _, server := range []string{"s3", "s4"} { // without codes
-			must(s.Arm(ctx, store.Arm{ServerID: server, NoCode: true, ExpiresAt: noon.Add(time.Hour)}))(t)
+			must(s.CreateConfigCode(ctx, store.ConfigCode{ServerID: server, NoCode: true, ExpiresAt: noon.Add(time.Hour)}))(t)
 		}
-		_, err = s.FindArm(ctx, "")
-		want(t, err, fleet.NotFound)
+		_, err = s.ConfigCodeByHash(ctx, "")
+		wantError(t, err, fleet.NotFound)
 	})
 }

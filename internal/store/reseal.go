@@ -11,11 +11,10 @@ import (
 	"github.com/talos-manager/talos-manager/internal/seal"
 )
 
-// sealedColumn is a column of sealed values; key are the columns of the primary key, whose values, with table and column, name the place that a value is
-// bound to.
+// sealedColumn is a column of sealed values. key lists the primary key's columns. A value is bound to its table, column and key.
 type sealedColumn struct{ table, column, key string }
 
-// sealedColumns lists all of them; a test holds it to the migrations.
+// sealedColumns lists all sealed columns. A test checks the list against the migrations.
 func sealedColumns() []sealedColumn {
 	return []sealedColumn{
 		{"accounts", "token", "id"},
@@ -36,9 +35,9 @@ func sealedColumns() []sealedColumn {
 	}
 }
 
-// Reseal seals anew, with the first key, every value that was sealed with an older one, and says how many. When it
-// has returned without error, the older keys can be taken away. Replicas that write with an older key meanwhile
-// make another run necessary. It may be stopped at any moment and begun again, and others write meanwhile.
+// Reseal seals every value that uses an older key with the first key, and returns how many it changed. After it succeeds, the
+// older keys can be removed, unless a replica wrote with one meanwhile; that needs another run. It can be interrupted and
+// restarted, and others may write while it runs.
 func (s *Store) Reseal(ctx context.Context) (resealed int, err error) {
 	for _, c := range sealedColumns() {
 		n, err := s.resealColumn(ctx, c)
@@ -47,24 +46,24 @@ func (s *Store) Reseal(ctx context.Context) (resealed int, err error) {
 			return resealed, err
 		}
 	}
-	return resealed, s.resealCheck(ctx)
+	return resealed, s.resealCanary(ctx)
 }
 
 const (
-	resealedAtOnce = 100                   // values in one transaction
-	resealedFor    = 50 * time.Millisecond // which ends after that, so that others may write: there are large values
+	resealBatchSize = 100                   // values per transaction
+	resealBatchTime = 50 * time.Millisecond // values can be large, and other writers must not wait long
 )
 
 func (s *Store) resealColumn(ctx context.Context, c sealedColumn) (resealed int, err error) {
-	doing := fmt.Sprintf("seal %s of %s anew", c.column, c.table)
+	action := fmt.Sprintf("seal %s of %s anew", c.column, c.table)
 	var keys [][]any
 	for after := []any(nil); ; after = keys[len(keys)-1] {
-		if keys, err = c.next(ctx, s.reader, after); err != nil || len(keys) == 0 {
-			return resealed, s.explain(doing, err)
+		if keys, err = c.nextKeys(ctx, s.reader, after); err != nil || len(keys) == 0 {
+			return resealed, s.wrapError(action, err)
 		}
 		var done, changed int
-		err := s.write(ctx, doing, func(t *tx) (err error) {
-			done, changed, err = s.resealSome(ctx, t, c, keys)
+		err := s.write(ctx, action, func(t *tx) (err error) {
+			done, changed, err = s.resealBatch(ctx, t, c, keys)
 			return err
 		})
 		if err != nil {
@@ -74,27 +73,27 @@ func (s *Store) resealColumn(ctx context.Context, c sealedColumn) (resealed int,
 	}
 }
 
-// next lists the keys of the next values, after that one.
-func (c sealedColumn) next(ctx context.Context, q queryer, after []any) ([][]any, error) {
+// nextKeys returns the next batch of primary keys after the given one.
+func (c sealedColumn) nextKeys(ctx context.Context, q queryer, after []any) ([][]any, error) {
 	f := filter{}
 	f.and(c.column + " IS NOT NULL")
 	if after != nil {
-		f.and("("+c.key+") > "+marks(len(after)), after...)
+		f.and("("+c.key+") > "+placeholders(len(after)), after...)
 	}
-	return list(ctx, q, func(r row) ([]any, error) {
+	return queryAll(ctx, q, func(r row) ([]any, error) {
 		key := make([]any, strings.Count(c.key, ",")+1)
 		into := make([]any, len(key))
 		for i := range key {
 			into[i] = &key[i]
 		}
 		return key, r.Scan(into...)
-	}, `SELECT `+c.key+` FROM `+c.table+f.where()+` ORDER BY `+c.key+f.page(resealedAtOnce, 0), f.args...)
+	}, `SELECT `+c.key+` FROM `+c.table+f.where()+` ORDER BY `+c.key+f.limitOffset(resealBatchSize, 0), f.args...)
 }
 
-// resealSome does so until its time is over, and says how many keys it came through and how many values it changed.
-func (s *Store) resealSome(ctx context.Context, t *tx, c sealedColumn, keys [][]any) (done, changed int, err error) {
+// resealBatch reseals values until its time is up. It returns how many keys it processed and how many values it changed.
+func (s *Store) resealBatch(ctx context.Context, t *tx, c sealedColumn, keys [][]any) (done, changed int, err error) {
 	begun := time.Now()
-	for done < len(keys) && (done == 0 || time.Since(begun) < resealedFor) {
+	for done < len(keys) && (done == 0 || time.Since(begun) < resealBatchTime) {
 		n, err := s.resealOne(ctx, t, c, keys[done])
 		if err != nil {
 			return done, changed, err
@@ -106,11 +105,11 @@ func (s *Store) resealSome(ctx context.Context, t *tx, c sealedColumn, keys [][]
 
 func (s *Store) resealOne(ctx context.Context, t *tx, c sealedColumn, key []any) (changed int64, err error) {
 	f := filter{}
-	f.and("("+c.key+") = "+marks(len(key)), key...)
+	f.and("("+c.key+") = "+placeholders(len(key)), key...)
 	var sealed []byte
 	err = t.QueryRowContext(ctx, `SELECT `+c.column+` FROM `+c.table+f.where(), f.args...).Scan(&sealed)
 	if errors.Is(err, sql.ErrNoRows) || err == nil && (sealed == nil || s.box.UsesCurrentKey(sealed)) {
-		return 0, nil // somebody has deleted or written it meanwhile, or it was done before
+		return 0, nil // deleted or rewritten meanwhile, or already resealed
 	}
 	if err != nil {
 		return 0, err
@@ -120,26 +119,26 @@ func (s *Store) resealOne(ctx context.Context, t *tx, c sealedColumn, key []any)
 	for _, part := range key[1:] {
 		id += fmt.Sprint("/", part)
 	}
-	plain, err := s.box.Open(sealed, place(c.table, c.column, id))
+	plain, err := s.box.Open(sealed, sealLocation(c.table, c.column, id))
 	if err != nil {
 		return 0, err
 	}
 	f.and(c.column+" = $?", sealed)
 	f.args = append(f.args, s.seal(plain, c.table, c.column, id))
-	return affected(t.ExecContext(ctx, fmt.Sprintf(`UPDATE %s SET %s = $%d`, c.table, c.column, len(f.args))+f.where(), f.args...))
+	return rowsAffected(t.ExecContext(ctx, fmt.Sprintf(`UPDATE %s SET %s = $%d`, c.table, c.column, len(f.args))+f.where(), f.args...))
 }
 
-// The value that shows at start whether the key is the right one.
+// A sealed canary value, which shows at startup whether the key is right.
 const (
-	checkName  = "seal.check"
-	checkPlace = "settings/seal.check"
-	checkWord  = "sealed"
+	canarySetting  = "seal.check"
+	canaryLocation = "settings/seal.check"
+	canaryText     = "sealed"
 )
 
-// checkKey opens a value that was sealed when the database was made: a wrong key shows at start instead of in the
-// middle of an install.
+// checkKey opens the canary that was sealed when the database was created, so that a wrong key fails at startup instead of in
+// the middle of an install.
 func (s *Store) checkKey(ctx context.Context) error {
-	text, err := s.EnsureSetting(ctx, checkName, encodeHex(s.box.Seal([]byte(checkWord), checkPlace)))
+	text, err := s.EnsureSetting(ctx, canarySetting, encodeHex(s.box.Seal([]byte(canaryText), canaryLocation)))
 	if err != nil {
 		return err
 	}
@@ -147,13 +146,13 @@ func (s *Store) checkKey(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	_, err = s.box.Open(sealed, checkPlace)
+	_, err = s.box.Open(sealed, canaryLocation)
 	return err
 }
 
-// SealedBy is the id of the key with which everything is sealed: one that seals new values only is not it yet.
-func (s *Store) SealedBy(ctx context.Context) (keyID string, err error) {
-	text, err := s.Setting(ctx, checkName)
+// SealedKeyID returns the ID of the key that all values are sealed with. A new key counts only after Reseal.
+func (s *Store) SealedKeyID(ctx context.Context) (keyID string, err error) {
+	text, err := s.Setting(ctx, canarySetting)
 	if err != nil {
 		return "", err
 	}
@@ -164,6 +163,6 @@ func (s *Store) SealedBy(ctx context.Context) (keyID string, err error) {
 	return seal.KeyIDOf(sealed)
 }
 
-func (s *Store) resealCheck(ctx context.Context) error {
-	return s.SetSetting(ctx, checkName, encodeHex(s.box.Seal([]byte(checkWord), checkPlace)))
+func (s *Store) resealCanary(ctx context.Context) error {
+	return s.SetSetting(ctx, canarySetting, encodeHex(s.box.Seal([]byte(canaryText), canaryLocation)))
 }

@@ -2,25 +2,25 @@ package store
 
 import "context"
 
-// told notes a change that readers want to hear of, but that no machine config is made of: those made before are
-// still good.
-func (t *tx) told(table, id string) { t.changes = append(t.changes, Change{Table: table, ID: id}) }
+// notifyOnly records a change for readers that does not affect machine configs, so rendered configs stay valid.
+func (t *tx) notifyOnly(table, id string) {
+	t.changes = append(t.changes, Change{Table: table, ID: id})
+}
 
-// revise moves the revision of every server that changed, so that a config made before is not handed over any more:
-// see HandOver. It comes after everything else but the counters, for which others wait.
-func (t *tx) revise(ctx context.Context) error {
-	if len(t.revised) == 0 {
+// bumpServerRevisions increments the revision of every changed server, so that a config rendered earlier is no longer served;
+// see MarkConfigServed. It runs last, except for the counters, which other writers wait for.
+func (t *tx) bumpServerRevisions(ctx context.Context) error {
+	if len(t.changedServers) == 0 {
 		return nil
 	}
-	_, err := t.ExecContext(ctx, `UPDATE servers SET revision = revision + 1 WHERE id IN (SELECT key FROM json_each($1))`, encode(t.revised))
-	clear(t.revised)
+	_, err := t.ExecContext(ctx, `UPDATE servers SET revision = revision + 1 WHERE id IN (SELECT key FROM json_each($1))`, mustJSON(t.changedServers))
+	clear(t.changedServers)
 	return err
 }
 
-// settle is the last thing before a commit.
-func (t *tx) settle(ctx context.Context) error {
-	if err := t.revise(ctx); err != nil {
+func (t *tx) beforeCommit(ctx context.Context) error {
+	if err := t.bumpServerRevisions(ctx); err != nil {
 		return err
 	}
-	return t.count(ctx)
+	return t.bumpCounters(ctx)
 }

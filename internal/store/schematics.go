@@ -12,48 +12,48 @@ func schematicSettings(c *fleet.Schematic) columns {
 }
 
 func schematicColumns(c *fleet.Schematic) columns {
-	return append(schematicSettings(c), column{"id", &c.ID}, column{"created_at", moment{&c.CreatedAt}})
+	return append(schematicSettings(c), column{"id", &c.ID}, column{"created_at", timeScanner{&c.CreatedAt}})
 }
 
-// CreateSchematic writes a new schematic. fleet.Conflict when the name is taken.
+// CreateSchematic inserts a schematic. The error is fleet.Conflict if the name is taken.
 func (s *Store) CreateSchematic(ctx context.Context, c fleet.Schematic) (fleet.Schematic, error) {
-	s.stamp(&c.ID, &c.CreatedAt)
+	s.fillIDAndTime(&c.ID, &c.CreatedAt)
 	return c, s.write(ctx, "create schematic "+c.Name, func(t *tx) error { return (&Edit{s: s, t: t}).CreateSchematic(ctx, c) })
 }
 
-// CreateSchematic is Store.CreateSchematic as a part of an edit. The schematic has its id and time already.
+// CreateSchematic is like Store.CreateSchematic, within the edit. ID and CreatedAt must already be set.
 func (e *Edit) CreateSchematic(ctx context.Context, c fleet.Schematic) error {
 	err := e.t.insert(ctx, "schematics", schematicColumns(&c))
-	e.t.changed("schematics", c.ID)
-	return taken(err, "schematic", c.Name)
+	e.t.markChanged("schematics", c.ID)
+	return wrapNameTaken(err, "schematic", c.Name)
 }
 
-// UpdateSchematic writes name and YAML.
+// UpdateSchematic writes the name and YAML.
 func (s *Store) UpdateSchematic(ctx context.Context, c fleet.Schematic) error {
 	return s.Edit(ctx, "change schematic "+c.Name, nil, func(e *Edit) error { return e.UpdateSchematic(ctx, c) })
 }
 
-// UpdateSchematic is Store.UpdateSchematic as a part of an edit.
+// UpdateSchematic is like Store.UpdateSchematic, within the edit.
 func (e *Edit) UpdateSchematic(ctx context.Context, c fleet.Schematic) error {
 	n, err := e.t.update(ctx, "schematics", c.ID, schematicSettings(&c))
-	e.t.changed("schematics", c.ID)
-	return taken(one(n, err, "schematic", c.ID), "schematic", c.Name)
+	e.t.markChanged("schematics", c.ID)
+	return wrapNameTaken(requireRow(n, err, "schematic", c.ID), "schematic", c.Name)
 }
 
-// Schematic reads one by id or name.
+// Schematic returns the schematic with this ID or name.
 func (s *Store) Schematic(ctx context.Context, ref string) (fleet.Schematic, error) {
-	return lookUp(ctx, s, "schematic", ref, schematicColumns, `schematics WHERE id = $1 OR name = $1`)
+	return getByRef(ctx, s, "schematic", ref, schematicColumns, `schematics WHERE id = $1 OR name = $1`)
 }
 
-// Schematics lists all by name.
+// Schematics lists all schematics, sorted by name.
 func (s *Store) Schematics(ctx context.Context) ([]fleet.Schematic, error) {
-	all, err := selectAll(ctx, s.reader, schematicColumns, `schematics ORDER BY `+s.byName("name"))
-	return all, s.explain("list schematics", err)
+	all, err := selectAll(ctx, s.reader, schematicColumns, `schematics ORDER BY `+s.sortKeySQL("name"))
+	return all, s.wrapError("list schematics", err)
 }
 
-// RemoveSchematic removes a schematic. fleet.Conflict names who uses it.
+// RemoveSchematic deletes a schematic. If it is in use, a fleet.Conflict error names the users.
 func (s *Store) RemoveSchematic(ctx context.Context, id string) error {
-	return s.removeUsed(ctx, "schematic", "schematics", id, `DELETE FROM schematics WHERE id = $1`, `
+	return s.removeUnlessUsed(ctx, "schematic", "schematics", id, `DELETE FROM schematics WHERE id = $1`, `
 		SELECT 'cluster ' || name FROM clusters WHERE schematic_id = $1
 		UNION ALL SELECT 'server ' || name FROM servers WHERE schematic_id = $1`)
 }

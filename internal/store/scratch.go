@@ -8,53 +8,53 @@ import (
 	"time"
 )
 
-// What is not a backup yet is in a folder of its own. A program that is killed leaves it behind, with records that may not be encrypted.
+// An unfinished backup lives in its own scratch directory. A killed process leaves that behind, with records that may not be encrypted.
 
 const (
-	scratch      = ".backup-" // begins the names of such folders
-	scratchMark  = "unfinished"
-	scratchQuiet = time.Hour // without any write in it, its program is dead
+	scratchPrefix     = ".backup-" // of the directory names
+	scratchMarkerFile = "unfinished"
+	scratchMaxIdle    = time.Hour // without a write for this long, its process is dead
 )
 
-// ScratchFile is the name of a backup that is not encrypted yet, in such a folder.
+// ScratchFile is the name of a not yet encrypted backup in a scratch directory.
 const ScratchFile = "plain.db"
 
-// Scratch makes a folder for what is not a backup yet, which the caller removes, and clears away what others left there.
-func Scratch(parent string) (string, error) {
-	_ = ClearScratch(parent) // the manager tells if it cannot
-	folder, err := os.MkdirTemp(parent, scratch)
+// NewScratchDir creates a directory for an unfinished backup, which the caller must remove. It first removes abandoned ones.
+func NewScratchDir(parent string) (string, error) {
+	_ = RemoveAbandonedScratchDirs(parent) // the manager reports it if this fails
+	folder, err := os.MkdirTemp(parent, scratchPrefix)
 	if err != nil {
 		return "", err
 	}
-	return folder, os.WriteFile(filepath.Join(folder, scratchMark), nil, 0o600)
+	return folder, os.WriteFile(filepath.Join(folder, scratchMarkerFile), nil, 0o600)
 }
 
-// ClearScratch removes the folders of programs that were killed. One that somebody writes in stays.
-func ClearScratch(parent string) error {
+// RemoveAbandonedScratchDirs removes the scratch directories of killed processes. It keeps any with a recent write.
+func RemoveAbandonedScratchDirs(parent string) error {
 	all, err := os.ReadDir(parent)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
 	for _, folder := range all {
 		path := filepath.Join(parent, folder.Name())
-		if folder.IsDir() && strings.HasPrefix(folder.Name(), scratch) && abandoned(path) {
+		if folder.IsDir() && strings.HasPrefix(folder.Name(), scratchPrefix) && isAbandonedScratchDir(path) {
 			err = errors.Join(err, os.RemoveAll(path))
 		}
 	}
 	return err
 }
 
-func abandoned(folder string) bool {
+func isAbandonedScratchDir(folder string) bool {
 	ours := false
 	err := filepath.WalkDir(folder, func(_ string, file os.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
 		info, err := file.Info()
-		if err == nil && time.Since(info.ModTime()) < scratchQuiet {
+		if err == nil && time.Since(info.ModTime()) < scratchMaxIdle {
 			err = errors.New("somebody writes in it")
 		}
-		ours = ours || file.Name() == scratchMark || file.Name() == ScratchFile // which earlier releases have left in them
+		ours = ours || file.Name() == scratchMarkerFile || file.Name() == ScratchFile // earlier releases wrote no marker
 		return err
 	})
 	return err == nil && ours

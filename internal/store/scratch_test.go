@@ -11,8 +11,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
 )
 
-// A program that is killed while it makes a backup leaves records behind, which may not be encrypted. The next backup clears them away, but nothing that
-// somebody writes at the moment, and nothing of others.
+// A process that is killed during a backup leaves records behind that may not be encrypted. The next backup removes them, but
+// not a directory that is being written, nor unrelated files.
 func TestWhatKilledBackupsLeaveIsClearedAway(t *testing.T) {
 	storetest.Each(t, func(t *testing.T, s *store.Store) {
 		dir := t.TempDir()
@@ -25,13 +25,13 @@ func TestWhatKilledBackupsLeaveIsClearedAway(t *testing.T) {
 			must(0, os.Chtimes(filepath.Join(path, file), at, at))(t)
 			must(0, os.Chtimes(path, old, old))(t)
 		}
-		killed := must(store.Scratch(dir))(t)
+		killed := must(store.NewScratchDir(dir))(t)
 		put(filepath.Base(killed), "unfinished", old)
 		put(".backup-1", "plain.db", old)
 		put(".backup-2", "plain.db", time.Now())
 		put(".backup-3", store.FileName, old)
 
-		must(0, s.Backup(t.Context(), filepath.Join(dir, "today.db")))(t)
+		must(0, s.BackUpDatabase(t.Context(), filepath.Join(dir, "today.db")))(t)
 		var names []string
 		for _, file := range must(os.ReadDir(dir))(t) {
 			names = append(names, file.Name())

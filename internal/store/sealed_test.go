@@ -21,30 +21,32 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// hush is in every secret that writeSecrets writes.
-const hush = "hush-hush"
+// secretMarker is part of every secret that writeSecrets writes.
+const secretMarker = "hush-hush"
 
-// writeSecrets writes one of every secret there is, and returns how to read them all back.
+// writeSecrets writes one secret of every kind, and returns a function that reads them all back.
 func writeSecrets(t testing.TB, s *store.Store) (read func(t testing.TB, s *store.Store) []string) {
 	ctx := t.Context()
-	a := must(s.CreateAccount(ctx, fleet.Account{Name: "a", Provider: fleet.HetznerRobot, Token: hush + " 1", User: hush + " 2", Password: hush + " 3"}))(t)
-	a.Token = hush + " 1b"
+	a := must(s.CreateAccount(ctx, fleet.Account{Name: "a", Provider: fleet.HetznerRobot, Token: secretMarker + " 1", User: secretMarker + " 2", Password: secretMarker + " 3"}))(t)
+	a.Token = secretMarker + " 1b"
 	must(0, s.UpdateAccount(ctx, a))(t)
-	must(s.CreateCluster(ctx, fleet.Cluster{Name: "c", Secrets: []byte(hush + " 4")}))(t)
-	cfg := must(s.CreateConfig(ctx, fleet.Config{Name: "base", Contents: patched(hush + " 5")}, "ada"))(t)
+	must(s.CreateCluster(ctx, fleet.Cluster{Name: "c", Secrets: []byte(secretMarker + " 4")}))(t)
+	cfg := must(s.CreateConfig(ctx, fleet.Config{Name: "base", Contents: contentsWithPatch(secretMarker + " 5")}, "ada"))(t)
 	v := mustSync(t, s, a.ID, "x").Added[0]
 	mustEdit(t, s, func(e *store.Edit) error {
-		_, err := e.Layer(ctx, store.LayerEdit{Scope: fleet.ScopeServer, OwnerID: v.ID, Verb: store.VerbSave, Contents: patched(hush + " 6")})
+		_, err := e.SaveLayer(ctx, store.LayerEdit{Scope: fleet.ScopeServer, OwnerID: v.ID, Verb: store.VerbSave, Contents: contentsWithPatch(secretMarker + " 6")})
 		return err
 	})
-	must(0, s.SetVolumes(ctx, v.ID, []byte(hush+" 12")))(t)
-	key := func() (store.SSHKey, error) { return store.SSHKey{Public: "public", Private: []byte(hush + " 7")}, nil }
+	must(0, s.SetVolumeConfig(ctx, v.ID, []byte(secretMarker+" 12")))(t)
+	key := func() (store.SSHKey, error) {
+		return store.SSHKey{Public: "public", Private: []byte(secretMarker + " 7")}, nil
+	}
 	must(s.EnsureSSHKey(ctx, key))(t)
-	must(s.EnsureSecret(ctx, "password", hush+" 10"))(t)
-	form := must(s.KeepForm(ctx, []byte(hush+" 11"), time.Now().Add(time.Hour)))(t)
-	op := operation(v.ID, "", "server.install")
-	must(0, s.CreateOperation(ctx, op, []byte(`"`+hush+` 8"`)))(t)
-	mustWrite(t, s, mustClaim(t, s, op.ID, "r", noon), workflow.Change{Values: map[string][]byte{"code": []byte(`"` + hush + ` 9"`)}, Release: true})
+	must(s.EnsureSecret(ctx, "password", secretMarker+" 10"))(t)
+	form := must(s.SaveForm(ctx, []byte(secretMarker+" 11"), time.Now().Add(time.Hour)))(t)
+	op := newOperation(v.ID, "", "server.install")
+	must(0, s.CreateOperation(ctx, op, []byte(`"`+secretMarker+` 8"`)))(t)
+	mustWrite(t, s, mustClaim(t, s, op.ID, "r", noon), workflow.Change{Values: map[string][]byte{"code": []byte(`"` + secretMarker + ` 9"`)}, Release: true})
 
 	return func(t testing.TB, s *store.Store) []string {
 		account, cluster, config := must(s.Account(ctx, "a"))(t), must(s.Cluster(ctx, "c"))(t), must(s.Config(ctx, cfg.ID))(t)
@@ -54,12 +56,12 @@ func writeSecrets(t testing.TB, s *store.Store) (read func(t testing.TB, s *stor
 		return []string{
 			account.Token, account.User, account.Password, string(cluster.Secrets), config.PatchText("all"), server.PatchText("all"),
 			string(sshKey.Private), string(claim.Input), string(claim.Values["code"]), must(s.EnsureSecret(ctx, "password", "another"))(t),
-			string(must(s.KeptForm(ctx, form))(t)), string(must(s.Volumes(ctx))(t)[v.ID]),
+			string(must(s.SavedForm(ctx, form))(t)), string(must(s.VolumeConfigs(ctx))(t)[v.ID]),
 		}
 	}
 }
 
-func patched(text string) fleet.Contents {
+func contentsWithPatch(text string) fleet.Contents {
 	return fleet.Contents{Patches: []fleet.Patch{{Name: "all", Text: text}}}
 }
 
@@ -73,16 +75,16 @@ func TestNoSecretStandsInTheDatabase(t *testing.T) {
 		s := d.Open(t)
 		read := writeSecrets(t, s)
 		for _, secret := range read(t, s) {
-			if !strings.Contains(secret, hush) {
+			if !strings.Contains(secret, secretMarker) {
 				t.Fatalf("a secret came back as %q", secret)
 			}
 		}
 		cells := 0
-		for _, table := range tables(t, s) {
-			for _, row := range rows(t, s, table) {
+		for _, table := range tableNames(t, s) {
+			for _, row := range allRows(t, s, table) {
 				for _, cell := range row {
 					cells++
-					if said := fmt.Sprintf("%s", cell); strings.Contains(said, hush) || strings.Contains(said, fmt.Sprintf("%x", hush)) {
+					if said := fmt.Sprintf("%s", cell); strings.Contains(said, secretMarker) || strings.Contains(said, fmt.Sprintf("%x", secretMarker)) {
 						t.Errorf("table %s has a secret in clear: %.80q", table, said)
 					}
 				}
@@ -96,7 +98,7 @@ func TestNoSecretStandsInTheDatabase(t *testing.T) {
 		}
 		files, _ := filepath.Glob(filepath.Join(d.Options.DataDir, "*"))
 		for _, file := range files {
-			if content := must(os.ReadFile(file))(t); bytes.Contains(content, []byte(hush)) {
+			if content := must(os.ReadFile(file))(t); bytes.Contains(content, []byte(secretMarker)) {
 				t.Errorf("%s has a secret in clear", filepath.Base(file))
 			}
 			if info := must(os.Stat(file))(t); info.Mode().Perm()&0o077 != 0 {
@@ -109,9 +111,9 @@ func TestNoSecretStandsInTheDatabase(t *testing.T) {
 func TestSecretMovedToAnotherRecordDoesNotOpen(t *testing.T) {
 	storetest.Each(t, func(t *testing.T, s *store.Store) {
 		a, b := mustAccount(t, s, "a"), mustAccount(t, s, "b")
-		exec(t, s, `UPDATE accounts SET token = (SELECT token FROM accounts WHERE id = '`+a.ID+`') WHERE id = '`+b.ID+`'`)
+		execSQL(t, s, `UPDATE accounts SET token = (SELECT token FROM accounts WHERE id = '`+a.ID+`') WHERE id = '`+b.ID+`'`)
 		_, err := s.Account(t.Context(), "b")
-		want(t, err, fleet.Internal, "accounts/token/"+b.ID, "another place")
+		wantError(t, err, fleet.Internal, "accounts/token/"+b.ID, "another place")
 	})
 }
 
@@ -141,7 +143,7 @@ func TestKeysAreRotated(t *testing.T) {
 		}
 		d.Options.Box = seal.NewBox(old)
 		_, err := store.Open(t.Context(), d.Options)
-		want(t, err, fleet.Invalid, fresh.ID())
+		wantError(t, err, fleet.Invalid, fresh.ID())
 	})
 }
 
@@ -168,8 +170,8 @@ func TestEverySealedColumnIsResealed(t *testing.T) {
 	}
 }
 
-// raw is a handle past the store.
-func raw(t testing.TB, s *store.Store) *sql.DB {
+// rawDB returns a handle that bypasses the store.
+func rawDB(t testing.TB, s *store.Store) *sql.DB {
 	if db := s.SQLite(); db != nil {
 		return db
 	}
@@ -178,13 +180,13 @@ func raw(t testing.TB, s *store.Store) *sql.DB {
 	return db
 }
 
-func tables(t testing.TB, s *store.Store) (names []string) {
+func tableNames(t testing.TB, s *store.Store) (names []string) {
 	t.Helper()
 	query := `SELECT tablename FROM pg_tables WHERE schemaname = 'public'`
 	if s.Adapter() == store.SQLite {
 		query = `SELECT name FROM sqlite_master WHERE type = 'table'`
 	}
-	r := must(raw(t, s).QueryContext(t.Context(), query))(t)
+	r := must(rawDB(t, s).QueryContext(t.Context(), query))(t)
 	defer r.Close()
 	for r.Next() {
 		var name string
@@ -194,9 +196,9 @@ func tables(t testing.TB, s *store.Store) (names []string) {
 	return names
 }
 
-func rows(t testing.TB, s *store.Store, table string) (all [][]any) {
+func allRows(t testing.TB, s *store.Store, table string) (all [][]any) {
 	t.Helper()
-	r := must(raw(t, s).QueryContext(t.Context(), `SELECT * FROM `+table))(t)
+	r := must(rawDB(t, s).QueryContext(t.Context(), `SELECT * FROM `+table))(t)
 	defer r.Close()
 	columns := must(r.Columns())(t)
 	for r.Next() {
@@ -210,12 +212,12 @@ func rows(t testing.TB, s *store.Store, table string) (all [][]any) {
 	return all
 }
 
-// A change of the key takes time by the number of values, not by its square. Others write meanwhile, and what they delete is no error.
+// A key rotation takes linear time in the number of values. Others write meanwhile, and their deletions cause no error.
 func TestManyValuesAreSealedAnewWhileOthersWrite(t *testing.T) {
 	const values = 5_000
 	storetest.EachDatabase(t, func(t *testing.T, d storetest.Database) {
 		s := d.Open(t)
-		op := mustCreate(t, s, operation("", "", "test"))
+		op := mustCreate(t, s, newOperation("", "", "test"))
 		c := mustClaim(t, s, op.ID, "r", noon)
 		all, none := map[string][]byte{}, map[string][]byte{}
 		for i := range values {

@@ -29,7 +29,7 @@ func TestRecordsAreFoundByTheirNames(t *testing.T) {
 			{"nothing", "staging", 9, nil},
 		} {
 			var got []string
-			for _, n := range must(s.Named(t.Context(), c.words, c.limit))(t) {
+			for _, n := range must(s.SearchByName(t.Context(), c.words, c.limit))(t) {
 				got = append(got, n.Kind+" "+n.Name)
 			}
 			if !slices.Equal(got, c.want) {
@@ -83,7 +83,7 @@ func TestServersAreFoundByTheirProblems(t *testing.T) {
 	storetest.Each(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		a, c := mustAccount(t, s, "a"), mustCluster(t, s, "prod")
-		all := listing("fine", "placeholder", "overridden", "twin-1", "twin-2", "gone", "cancelled", "draft", "free-gone", "unseen")
+		all := newListing("fine", "placeholder", "overridden", "twin-1", "twin-2", "gone", "cancelled", "draft", "free-gone", "unseen")
 		must(s.SyncServers(ctx, a.ID, all, nil, noon))(t)
 		id := func(name string) string { return must(s.Server(ctx, name))(t).ID }
 		const placeholder, good = "03000200-0400-0500-0006-000700080009", "4c4c4544-0051-3610-8052-b4c04f4a0001"
@@ -117,7 +117,7 @@ func TestServersAreFoundByTheirProblems(t *testing.T) {
 			{"with another condition", store.ServerFilter{Problem: fleet.ProblemUUID, Search: "twin"}, "twin-1 twin-2"},
 			{"a problem that there is not", store.ServerFilter{Problem: "nonsense"}, ""},
 		} {
-			if got := names(must(s.Servers(ctx, tc.filter))(t)); got != tc.want {
+			if got := joinServerNames(must(s.Servers(ctx, tc.filter))(t)); got != tc.want {
 				t.Errorf("%s: %q, want %q", tc.why, got, tc.want)
 			}
 			if n := must(s.CountServers(ctx, tc.filter))(t); n != len(strings.Fields(tc.want)) {

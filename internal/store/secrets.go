@@ -6,8 +6,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// EnsureSecret reads a secret of the program itself, and keeps this one first if there is none: the first replica decides for all
-// replicas.
+// EnsureSecret returns one of the program's own secrets, and first stores value if there is none. The first replica to call it wins.
 func (s *Store) EnsureSecret(ctx context.Context, name, value string) (kept string, err error) {
 	err = s.write(ctx, "keep the secret "+name, func(t *tx) error {
 		_, err := t.ExecContext(ctx, `INSERT INTO own_secrets (name, value) VALUES ($1, $2) ON CONFLICT (name) DO NOTHING`,
@@ -15,19 +14,19 @@ func (s *Store) EnsureSecret(ctx context.Context, name, value string) (kept stri
 		if err != nil {
 			return err
 		}
-		return t.QueryRowContext(ctx, `SELECT value FROM own_secrets WHERE name = $1`, name).Scan(s.sealedText(&kept, "own_secrets", "value", &name))
+		return t.QueryRowContext(ctx, `SELECT value FROM own_secrets WHERE name = $1`, name).Scan(s.scanSealedText(&kept, "own_secrets", "value", &name))
 	})
 	return kept, err
 }
 
-// Secret reads a secret of the program itself; fleet.NotFound if it is not kept.
+// Secret returns one of the program's own secrets. The error is fleet.NotFound if it does not exist.
 func (s *Store) Secret(ctx context.Context, name string) (string, error) {
 	scan := func(r row) (value string, err error) {
-		return value, r.Scan(s.sealedText(&value, "own_secrets", "value", &name))
+		return value, r.Scan(s.scanSealedText(&value, "own_secrets", "value", &name))
 	}
-	all, err := list(ctx, s.reader, scan, `SELECT value FROM own_secrets WHERE name = $1`, name)
+	all, err := queryAll(ctx, s.reader, scan, `SELECT value FROM own_secrets WHERE name = $1`, name)
 	if err != nil {
-		return "", s.explain("read the secret "+name, err)
+		return "", s.wrapError("read the secret "+name, err)
 	}
 	if len(all) == 0 {
 		return "", fleet.Errorf(fleet.NotFound, "no secret %q is kept", name)
@@ -35,7 +34,7 @@ func (s *Store) Secret(ctx context.Context, name string) (string, error) {
 	return all[0], nil
 }
 
-// SetSecret keeps a secret of the program itself.
+// SetSecret stores one of the program's own secrets, sealed.
 func (s *Store) SetSecret(ctx context.Context, name, value string) error {
 	return s.write(ctx, "keep the secret "+name, func(t *tx) error {
 		_, err := t.ExecContext(ctx, `INSERT INTO own_secrets (name, value) VALUES ($1, $2) ON CONFLICT (name) DO UPDATE SET value = excluded.value`,
@@ -44,7 +43,6 @@ func (s *Store) SetSecret(ctx context.Context, name, value string) error {
 	})
 }
 
-// RemoveSecret forgets one.
 func (s *Store) RemoveSecret(ctx context.Context, name string) error {
 	return s.write(ctx, "forget the secret "+name, func(t *tx) error {
 		_, err := t.ExecContext(ctx, `DELETE FROM own_secrets WHERE name = $1`, name)

@@ -9,8 +9,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// runsAsNode is the condition of servers that run as nodes: what was seen of others before says nothing.
-const runsAsNode = `state IN ('configured', 'ready', 'unhealthy')`
+// isNodeSQL matches servers that run as nodes. For other servers, earlier node observations are meaningless.
+const isNodeSQL = `state IN ('configured', 'ready', 'unhealthy')`
 
 // serverIdentity lists the columns that a sync writes only for a new server.
 func serverIdentity(v *fleet.Server) columns {
@@ -36,11 +36,11 @@ func serverListing(v *fleet.Server) columns {
 		{"ipv4", &v.IPv4},
 		{"ipv6", &v.IPv6},
 		{"ipv6_net", &v.IPv6Net},
-		{"vswitch_id", optional{&v.VSwitchID}},
+		{"vswitch_id", nullStringScanner{&v.VSwitchID}},
 		{"cancelled", &v.Cancelled},
-		{"created_at", moment{&v.CreatedAt}},
-		{"seen_at", moment{&v.SeenAt}},
-		{"missing_at", moment{&v.MissingAt}},
+		{"created_at", timeScanner{&v.CreatedAt}},
+		{"seen_at", timeScanner{&v.SeenAt}},
+		{"missing_at", timeScanner{&v.MissingAt}},
 	}
 }
 
@@ -48,24 +48,24 @@ func serverListing(v *fleet.Server) columns {
 func serverColumns(v *fleet.Server) columns {
 	return slices.Concat(serverIdentity(v), serverListing(v), assignmentColumns(&v.Assignment), lossColumns(&v.Lost), columns{
 		{"uuid_override", &v.UUIDOverride},
-		{"installed", document{&v.Installed}},
+		{"installed", jsonScanner{&v.Installed}},
 		{"host_key", &v.HostKey},
 		{"ran_as", &v.LastNodeUUID},
 		{"talos_version", &v.TalosVersion},
 		{"kubernetes_version", &v.KubernetesVersion},
 		{"runs", &v.ConfigHash},
-		{stateSince, moment{&v.StateSince}},
+		{stateSince, timeScanner{&v.StateSince}},
 		{stateWhy, &v.StateReason},
 		{ifNode("differs", "0"), &v.DriftedFields},
-		{ifNode("differs_since", "0"), moment{&v.DriftedSince}},
-		{ifNode("waits", "''"), document{&v.PendingReboot}},
+		{ifNode("differs_since", "0"), timeScanner{&v.DriftedSince}},
+		{ifNode("waits", "''"), jsonScanner{&v.PendingReboot}},
 		{ifNode("config_form", "''"), &v.ConfigForm},
-		{ifNode("observed", "''"), document{&v.Observed}},
+		{ifNode("observed", "''"), jsonScanner{&v.Observed}},
 	})
 }
 
 func serverColumnsWithFacts(v *fleet.Server) columns {
-	return append(serverColumns(v), column{"facts", document{&v.Facts}})
+	return append(serverColumns(v), column{"facts", jsonScanner{&v.Facts}})
 }
 
 // The time and reason of a state are valid only for the state that they were written with, state_of.
@@ -76,26 +76,26 @@ const (
 
 // ifNode returns an expression that reads a column for nodes, and zero for other servers.
 func ifNode(name, zero string) string {
-	return `CASE WHEN ` + runsAsNode + ` THEN ` + name + ` ELSE ` + zero + ` END`
+	return `CASE WHEN ` + isNodeSQL + ` THEN ` + name + ` ELSE ` + zero + ` END`
 }
 
-// Server reads one by id or name. A name that several servers have is a fleet.Conflict listing their ids; a
-// server that is listed by its provider beats missing ones of its name.
+// Server returns the server with this ID or name. A listed server wins over missing ones of the same name. If the name is still
+// ambiguous, a fleet.Conflict error lists the IDs.
 func (s *Store) Server(ctx context.Context, ref string) (fleet.Server, error) {
-	v, err := s.server(ctx, s.reader, ref)
-	return v, s.nearest(ctx, err, "server", ref)
+	v, err := s.readServer(ctx, s.reader, ref)
+	return v, s.suggestSimilarNames(ctx, err, "server", ref)
 }
 
-func (s *Store) server(ctx context.Context, q queryer, ref string) (fleet.Server, error) {
+func (s *Store) readServer(ctx context.Context, q queryer, ref string) (fleet.Server, error) {
 	all, err := selectAll(ctx, q, serverColumnsWithFacts, `servers WHERE id = $1 OR name = $1 ORDER BY id`, ref)
 	if err != nil {
-		return fleet.Server{}, s.explain("read server "+ref, err)
+		return fleet.Server{}, s.wrapError("read server "+ref, err)
 	}
-	return choose(all, ref)
+	return pickServer(all, ref)
 }
 
-// choose decides which of the servers that have ref as id or name is meant.
-func choose(all []fleet.Server, ref string) (fleet.Server, error) {
+// pickServer selects the server that ref means from all servers with that ID or name.
+func pickServer(all []fleet.Server, ref string) (fleet.Server, error) {
 	var listed []fleet.Server
 	for _, v := range all {
 		if v.ID == ref {
@@ -111,7 +111,7 @@ func choose(all []fleet.Server, ref string) (fleet.Server, error) {
 	}
 	switch len(all) {
 	case 0:
-		return fleet.Server{}, missing("server", ref)
+		return fleet.Server{}, notFoundError("server", ref)
 	case 1:
 		return all[0], nil
 	}
@@ -124,24 +124,24 @@ func choose(all []fleet.Server, ref string) (fleet.Server, error) {
 		WithHint("name one by its id: %s", strings.Join(ids, ", "))
 }
 
-// ServerFilter chooses servers; zero fields choose all that are not missing.
+// ServerFilter selects servers. The zero value matches all that are not missing.
 type ServerFilter struct {
 	AccountID      string
 	ClusterID      string
 	Unassigned     bool   // only servers without a cluster
-	LostFrom       string // only servers that the cluster with this id has given up as lost
+	LostFrom       string // only servers that the cluster with this ID has given up as lost
 	IDs            []string
 	Role           fleet.Role
 	Location       string
 	Problem        fleet.ServerProblem
 	Power          fleet.Power
 	States         []fleet.State
-	Search         string // part of name, hostname, address, product, location or provider id, in any case
+	Search         string // substring of name, hostname, address, product, location or provider ID; case is ignored
 	IncludeMissing bool
-	Sort           string // name (default), trouble, or another key of serverOrder; "-name" backwards
+	Sort           string // name (default), trouble, or another key of serverOrderBy; a "-" prefix reverses
 	Limit          int    // 0: all
 	Offset         int
-	WithoutFacts   bool // leaves Facts empty: they are most of a server's size
+	WithoutFacts   bool // leaves Facts empty, which are most of a server's size
 }
 
 func (o ServerFilter) filter() filter {
@@ -159,8 +159,8 @@ func (o ServerFilter) filter() filter {
 		}
 	}
 
-	in(&f, "state", o.States)
-	among(&f, "id", o.IDs)
+	whereIn(&f, "state", o.States)
+	whereIDIn(&f, "id", o.IDs)
 	if o.Unassigned {
 		f.and("cluster_id IS NULL")
 	}
@@ -169,39 +169,38 @@ func (o ServerFilter) filter() filter {
 	}
 
 	if o.Problem != "" {
-		f.and(havingProblem(o.Problem))
+		f.and(problemSQL(o.Problem))
 	}
 	if o.Search != "" {
 		f.and(`LOWER(name || ' ' || hostname || ' ' || ipv4 || ' ' || ipv6 || ' ' || private_ip || ' ' || product || ' ' || location || ' ' || provider_id)
-			LIKE $? ESCAPE '!'`, like(o.Search))
+			LIKE $? ESCAPE '!'`, containsPattern(o.Search))
 	}
 	return f
 }
 
-// goesBy is the UUID that a server's Talos goes by.
-const goesBy = `(CASE WHEN uuid_override = '' THEN uuid ELSE uuid_override END)`
+// nodeUUIDSQL is the SQL form of fleet.Server.NodeUUID.
+const nodeUUIDSQL = `(CASE WHEN uuid_override = '' THEN uuid ELSE uuid_override END)`
 
-// havingProblem is the condition of servers with a problem; one that nobody knows has no server.
-func havingProblem(p fleet.ServerProblem) string {
+// problemSQL returns the condition for servers with a problem. An unknown problem matches none.
+func problemSQL(p fleet.ServerProblem) string {
 	switch p {
-	case fleet.ProblemUUID: // an override is never a bad one; but two may have the same
-		return `((uuid_override = '' AND uuid_bad) OR ` + goesBy + ` IN (
-			SELECT ` + goesBy + ` FROM servers WHERE missing_at = 0 AND ` + goesBy + ` <> '' GROUP BY 1 HAVING COUNT(*) > 1))`
+	case fleet.ProblemUUID: // an override is never bad, but two servers may share one
+		return `((uuid_override = '' AND uuid_bad) OR ` + nodeUUIDSQL + ` IN (
+			SELECT ` + nodeUUIDSQL + ` FROM servers WHERE missing_at = 0 AND ` + nodeUUIDSQL + ` <> '' GROUP BY 1 HAVING COUNT(*) > 1))`
 	case fleet.ProblemGone:
 		return `cluster_id IS NOT NULL AND (cancelled OR missing_at <> 0)`
 	case fleet.ProblemConfig:
-		return `differs > 0 AND ` + runsAsNode
+		return `differs > 0 AND ` + isNodeSQL
 	case fleet.ProblemReboot:
-		return `waits <> '' AND ` + runsAsNode
+		return `waits <> '' AND ` + isNodeSQL
 	case fleet.ProblemDraft:
 		return `cluster_id IS NOT NULL AND draft`
 	}
 	return `1 = 0`
 }
 
-// Servers lists servers.
 func (s *Store) Servers(ctx context.Context, o ServerFilter) ([]fleet.Server, error) {
-	order, err := s.serverOrder(o.Sort)
+	order, err := s.serverOrderBy(o.Sort)
 	if err != nil {
 		return nil, err
 	}
@@ -211,104 +210,104 @@ func (s *Store) Servers(ctx context.Context, o ServerFilter) ([]fleet.Server, er
 	}
 	f := o.filter()
 	where := f.where()
-	all, err := selectAll(ctx, s.reader, columnsOf, `servers`+where+order+f.page(o.Limit, o.Offset), f.args...)
-	return all, s.explain("list servers", err)
+	all, err := selectAll(ctx, s.reader, columnsOf, `servers`+where+order+f.limitOffset(o.Limit, o.Offset), f.args...)
+	return all, s.wrapError("list servers", err)
 }
 
-// CountServers counts the servers that the filter chooses, whatever its limit and offset.
+// CountServers counts the servers that match the filter, ignoring its limit and offset.
 func (s *Store) CountServers(ctx context.Context, o ServerFilter) (n int, err error) {
 	f := o.filter()
 	err = s.reader.QueryRowContext(ctx, `SELECT COUNT(*) FROM servers`+f.where(), f.args...).Scan(&n)
-	return n, s.explain("count servers", err)
+	return n, s.wrapError("count servers", err)
 }
 
-// ServersByUUID lists the servers that go by the UUID, which is the board's unless META overrides it: more than one
-// means that they cannot be told apart by it.
+// ServersByUUID lists the servers with this UUID, which is the board's unless META overrides it. More than one result means that
+// the UUID is ambiguous.
 func (s *Store) ServersByUUID(ctx context.Context, uuid string) ([]fleet.Server, error) {
 	all, err := selectAll(ctx, s.reader, serverColumnsWithFacts, `servers
 			WHERE (uuid = $1 AND uuid <> '' AND uuid_override = '') OR (uuid_override = $1 AND uuid_override <> '') ORDER BY id`,
 		strings.ToLower(strings.TrimSpace(uuid)))
-	return all, s.explain("look for servers with UUID "+uuid, err)
+	return all, s.wrapError("look for servers with UUID "+uuid, err)
 }
 
-// SetUUIDOverride notes the UUID that META gives to the machine; "" if it gives none any more.
+// SetUUIDOverride records the UUID override in a server's META; "" clears it.
 func (s *Store) SetUUIDOverride(ctx context.Context, id, uuid string) error {
 	return s.write(ctx, "note the UUID override of server "+id, func(t *tx) error {
-		n, err := affected(t.ExecContext(ctx, `UPDATE servers SET uuid_override = $2 WHERE id = $1`, id, strings.ToLower(uuid)))
-		t.changed("servers", id)
-		return one(n, err, "server", id)
+		n, err := rowsAffected(t.ExecContext(ctx, `UPDATE servers SET uuid_override = $2 WHERE id = $1`, id, strings.ToLower(uuid)))
+		t.markChanged("servers", id)
+		return requireRow(n, err, "server", id)
 	})
 }
 
-// SetRanAs notes the UUID by which a server's Talos was seen to run.
-func (s *Store) SetRanAs(ctx context.Context, id, uuid string) error {
+// SetLastNodeUUID records the UUID that a server's Talos reported.
+func (s *Store) SetLastNodeUUID(ctx context.Context, id, uuid string) error {
 	return s.write(ctx, "note the UUID of the node on server "+id, func(t *tx) error {
-		n, err := affected(t.ExecContext(ctx, `UPDATE servers SET ran_as = $2 WHERE id = $1`, id, strings.ToLower(uuid)))
-		t.told("servers", id)
-		return one(n, err, "server", id)
+		n, err := rowsAffected(t.ExecContext(ctx, `UPDATE servers SET ran_as = $2 WHERE id = $1`, id, strings.ToLower(uuid)))
+		t.notifyOnly("servers", id)
+		return requireRow(n, err, "server", id)
 	})
 }
 
-// SetVersions notes what the node of a server was seen to run.
-func (s *Store) SetVersions(ctx context.Context, id, talos, kubernetes string) error {
+// SetNodeVersions records the versions that a server's node was seen to run.
+func (s *Store) SetNodeVersions(ctx context.Context, id, talos, kubernetes string) error {
 	return s.write(ctx, "note what server "+id+" runs", func(t *tx) error {
-		n, err := affected(t.ExecContext(ctx, `UPDATE servers SET talos_version = $2, kubernetes_version = $3 WHERE id = $1`, id, talos, kubernetes))
-		t.changed("servers", id) // its machine config is made for them
-		return one(n, err, "server", id)
+		n, err := rowsAffected(t.ExecContext(ctx, `UPDATE servers SET talos_version = $2, kubernetes_version = $3 WHERE id = $1`, id, talos, kubernetes))
+		t.markChanged("servers", id) // its machine config is rendered for these versions
+		return requireRow(n, err, "server", id)
 	})
 }
 
-// SetInstalled notes what an install wrote on a server.
-func (s *Store) SetInstalled(ctx context.Context, id string, what fleet.InstallRecord) error {
+// SetInstalled records what an install wrote on a server, and clears what was known about its previous node.
+func (s *Store) SetInstalled(ctx context.Context, id string, install fleet.InstallRecord) error {
 	return s.write(ctx, "note what was installed on server "+id, func(t *tx) error {
-		n, err := affected(t.ExecContext(ctx, `UPDATE servers SET installed = $2, differs = 0, differs_since = 0, runs = '', waits = '', config_form = '', volumes = NULL, observed = '' WHERE id = $1`, id, encode(what)))
-		t.changed("servers", id) // the config of a server that installs itself says where to
-		if err := one(n, err, "server", id); err != nil {
+		n, err := rowsAffected(t.ExecContext(ctx, `UPDATE servers SET installed = $2, differs = 0, differs_since = 0, runs = '', waits = '', config_form = '', volumes = NULL, observed = '' WHERE id = $1`, id, mustJSON(install)))
+		t.markChanged("servers", id) // the config of a self-installing server names the disk
+		if err := requireRow(n, err, "server", id); err != nil {
 			return err
 		}
 		return setLost(ctx, t, id, fleet.LostRecord{}) // the old system is gone
 	})
 }
 
-// SetState moves a server from one state to another; fleet.Conflict when it is in a third one.
+// SetState moves a server from one state to another. The error is fleet.Conflict if it is not in state from.
 func (s *Store) SetState(ctx context.Context, id string, from, to fleet.State) error {
-	return s.SetStateWhy(ctx, id, from, to, "")
+	return s.SetStateWithReason(ctx, id, from, to, "")
 }
 
-// SetStateWhy is SetState with what is wrong. A server that is in the state already keeps since when.
-func (s *Store) SetStateWhy(ctx context.Context, id string, from, to fleet.State, why string) error {
-	return s.write(ctx, "set the state of server "+id, func(t *tx) error { return s.setState(ctx, t, id, from, to, why) })
+// SetStateWithReason is like SetState, and also stores a reason. StateSince is unchanged if the state is.
+func (s *Store) SetStateWithReason(ctx context.Context, id string, from, to fleet.State, reason string) error {
+	return s.write(ctx, "set the state of server "+id, func(t *tx) error { return s.setState(ctx, t, id, from, to, reason) })
 }
 
-// SetStateWhy is Store.SetStateWhy as a part of an edit.
-func (e *Edit) SetStateWhy(ctx context.Context, id string, from, to fleet.State, why string) error {
-	return e.s.setState(ctx, e.t, id, from, to, why)
+// SetStateWithReason is like Store.SetStateWithReason, within the edit.
+func (e *Edit) SetStateWithReason(ctx context.Context, id string, from, to fleet.State, reason string) error {
+	return e.s.setState(ctx, e.t, id, from, to, reason)
 }
 
-// SetState is Store.SetState as a part of an edit.
+// SetState is like Store.SetState, within the edit.
 func (e *Edit) SetState(ctx context.Context, id string, from, to fleet.State) error {
 	return e.s.setState(ctx, e.t, id, from, to, "")
 }
 
-func (s *Store) setState(ctx context.Context, t *tx, id string, from, to fleet.State, why string) error {
-	n, err := affected(t.ExecContext(ctx, `
+func (s *Store) setState(ctx context.Context, t *tx, id string, from, to fleet.State, reason string) error {
+	n, err := rowsAffected(t.ExecContext(ctx, `
 		UPDATE servers SET state = $3, state_of = $3, state_why = $4, state_since = CASE WHEN state = $3 AND state_of = $3 THEN state_since ELSE $5 END
-		WHERE id = $1 AND state = $2`, id, from, to, text(why), micros(s.now())))
+		WHERE id = $1 AND state = $2`, id, from, to, sanitize(reason), toMicros(s.now())))
 	if err != nil {
 		return err
 	}
 	if n == 0 {
-		return s.elsewhere(ctx, t, id, from, to)
+		return s.stateConflictError(ctx, t, id, from, to)
 	}
-	t.told("servers", id)
-	if from == fleet.Installing && to == fleet.Configured { // also where Talos has installed itself
+	t.notifyOnly("servers", id)
+	if from == fleet.Installing && to == fleet.Configured { // also covers a Talos that installed itself
 		return setLost(ctx, t, id, fleet.LostRecord{})
 	}
 	return nil
 }
 
-func (s *Store) elsewhere(ctx context.Context, t *tx, id string, from, to fleet.State) error {
-	v, err := s.server(ctx, t, id)
+func (s *Store) stateConflictError(ctx context.Context, t *tx, id string, from, to fleet.State) error {
+	v, err := s.readServer(ctx, t, id)
 	if err != nil {
 		return err
 	}
@@ -316,56 +315,56 @@ func (s *Store) elsewhere(ctx context.Context, t *tx, id string, from, to fleet.
 		WithHint("somebody was faster: check its operations")
 }
 
-// SetObserved writes what one server's provider says now between two syncs.
-func (s *Store) SetObserved(ctx context.Context, id, name, status string, power fleet.Power, locked bool, at time.Time) error {
+// SetProviderStatus stores what the provider reports about one server between two syncs.
+func (s *Store) SetProviderStatus(ctx context.Context, id, name, status string, power fleet.Power, locked bool, at time.Time) error {
 	return s.write(ctx, "note the status of server "+id, func(t *tx) error {
 		n, err := t.update(ctx, "servers", id, columns{
 			{"name", name},
 			{"status", status},
 			{"power", power},
 			{"locked", locked},
-			{"seen_at", micros(at)},
+			{"seen_at", toMicros(at)},
 			{"missing_at", 0},
 		})
-		t.changed("servers", id)
-		return one(n, err, "server", id)
+		t.markChanged("servers", id)
+		return requireRow(n, err, "server", id)
 	})
 }
 
-// SetVSwitch writes which vSwitch a server was put into, by our id; "" is none.
+// SetVSwitch records a server's vSwitch by our ID; "" means none.
 func (s *Store) SetVSwitch(ctx context.Context, id, vswitchID string) error {
 	return s.write(ctx, "note the vSwitch of server "+id, func(t *tx) error {
-		n, err := affected(t.ExecContext(ctx, `UPDATE servers SET vswitch_id = $2 WHERE id = $1`, id, ref(vswitchID)))
-		t.changed("servers", id)
-		return one(n, err, "server", id)
+		n, err := rowsAffected(t.ExecContext(ctx, `UPDATE servers SET vswitch_id = $2 WHERE id = $1`, id, nullIfEmpty(vswitchID)))
+		t.markChanged("servers", id)
+		return requireRow(n, err, "server", id)
 	})
 }
 
-// RemoveServer forgets a server that its provider does not list any more, or that was added by hand. fleet.Conflict
-// while it is listed, has a cluster or an active operation.
+// RemoveServer deletes a server that its provider no longer lists, or that was added manually. The error is fleet.Conflict while
+// it is listed, is in a cluster or has an active operation.
 func (s *Store) RemoveServer(ctx context.Context, id string) error {
 	return s.write(ctx, "forget server "+id, func(t *tx) error {
-		n, err := affected(t.ExecContext(ctx, `
+		n, err := rowsAffected(t.ExecContext(ctx, `
 			DELETE FROM servers WHERE id = $1 AND (missing_at > 0 OR provider = $2) AND cluster_id IS NULL AND id NOT IN (
 				SELECT server_id FROM operations WHERE state NOT IN ('succeeded', 'failed', 'cancelled'))`, id, fleet.Manual))
 		if err != nil {
 			return err
 		}
-		t.changed("servers", id)
+		t.markChanged("servers", id)
 		if n > 0 {
 			return removeLayers(ctx, t, fleet.ScopeServer, id)
 		}
-		v, err := s.server(ctx, t, id)
+		v, err := s.readServer(ctx, t, id)
 		if err != nil {
 			return err
 		}
-		why := "is still listed by its account"
+		reason := "is still listed by its account"
 		switch {
 		case v.Assignment.Assigned():
-			why = "belongs to a cluster"
+			reason = "belongs to a cluster"
 		case !v.MissingAt.IsZero() || v.Provider == fleet.Manual:
-			why = "has an operation that is not finished"
+			reason = "has an operation that is not finished"
 		}
-		return fleet.Errorf(fleet.Conflict, "server %s %s", v.Name, why)
+		return fleet.Errorf(fleet.Conflict, "server %s %s", v.Name, reason)
 	})
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-func workflowDone() workflow.Change {
+func succeededChange() workflow.Change {
 	return workflow.Change{State: fleet.Succeeded, Finished: ptr(noon), Release: true}
 }
 
@@ -23,8 +23,8 @@ func mustCluster(t testing.TB, s *store.Store, name string) fleet.Cluster {
 	return must(s.CreateCluster(t.Context(), fleet.Cluster{Name: name, Endpoint: "https://" + name + ":6443", Secrets: []byte("pki of " + name)}))(t)
 }
 
-// listing makes servers of the names; their provider ids are the names.
-func listing(names ...string) []fleet.Server {
+// newListing returns servers with these names, which are also their provider IDs.
+func newListing(names ...string) []fleet.Server {
 	var all []fleet.Server
 	for _, name := range names {
 		all = append(all, fleet.Server{
@@ -35,12 +35,12 @@ func listing(names ...string) []fleet.Server {
 	return all
 }
 
-func mustSync(t testing.TB, s *store.Store, account string, names ...string) store.Sync {
+func mustSync(t testing.TB, s *store.Store, account string, names ...string) store.SyncResult {
 	t.Helper()
-	return must(s.SyncServers(t.Context(), account, listing(names...), nil, noon))(t)
+	return must(s.SyncServers(t.Context(), account, newListing(names...), nil, noon))(t)
 }
 
-func names(all []fleet.Server) string {
+func joinServerNames(all []fleet.Server) string {
 	var n []string
 	for _, v := range all {
 		n = append(n, v.Name)
@@ -52,29 +52,29 @@ func TestSyncTellsWhatChanged(t *testing.T) {
 	storetest.Each(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		a := mustAccount(t, s, "a")
-		must(0, s.AccountChecked(ctx, a.ID, noon, "a problem"))(t)
-		expect := func(why string, r store.Sync, added, changed, back, missing string) {
+		must(0, s.RecordAccountCheck(ctx, a.ID, noon, "a problem"))(t)
+		expect := func(reason string, r store.SyncResult, added, changed, back, missing string) {
 			t.Helper()
-			got := []string{names(r.Added), names(r.Changed), names(r.Back), names(r.Missing)}
+			got := []string{joinServerNames(r.Added), joinServerNames(r.Changed), joinServerNames(r.Returned), joinServerNames(r.Missing)}
 			if diff := cmp.Diff([]string{added, changed, back, missing}, got); diff != "" {
-				t.Errorf("%s: added, changed, back, missing (-want +got):\n%s", why, diff)
+				t.Errorf("%s: added, changed, back, missing (-want +got):\n%s", reason, diff)
 			}
 		}
-		sync := func(servers []fleet.Server, minute int) store.Sync {
+		sync := func(servers []fleet.Server, minute int) store.SyncResult {
 			t.Helper()
 			return must(s.SyncServers(ctx, a.ID, servers, nil, noon.Add(time.Duration(minute)*time.Minute)))(t)
 		}
-		expect("a first listing", sync(listing("x", "y"), 0), "x y", "", "", "")
-		expect("the same again", sync(listing("x", "y"), 1), "", "", "", "")
-		expect("one stands on two pages", sync(listing("x", "y", "x"), 1), "", "", "", "")
-		unknown := listing("x", "y")
+		expect("a first listing", sync(newListing("x", "y"), 0), "x y", "", "", "")
+		expect("the same again", sync(newListing("x", "y"), 1), "", "", "", "")
+		expect("one stands on two pages", sync(newListing("x", "y", "x"), 1), "", "", "", "")
+		unknown := newListing("x", "y")
 		unknown[0].Power = fleet.PowerUnknown
 		expect("a listing that does not know the power", sync(unknown, 2), "", "", "", "")
-		changed := listing("x", "y")
+		changed := newListing("x", "y")
 		changed[1].Status = "in process"
 		expect("a status changed", sync(changed, 3), "", "y", "", "")
-		expect("one is gone", sync(listing("x"), 4), "", "", "", "y")
-		expect("it is still gone", sync(listing("x"), 5), "", "", "", "")
+		expect("one is gone", sync(newListing("x"), 4), "", "", "", "y")
+		expect("it is still gone", sync(newListing("x"), 5), "", "", "", "")
 		y := must(s.Server(ctx, "y"))(t)
 		if !y.MissingAt.Equal(noon.Add(4*time.Minute)) || !y.SeenAt.Equal(noon.Add(3*time.Minute)) {
 			t.Errorf("missing since %s, last seen %s", y.MissingAt, y.SeenAt)
@@ -84,15 +84,15 @@ func TestSyncTellsWhatChanged(t *testing.T) {
 		if !empty.Empty {
 			t.Error("an empty listing of an account with servers is not called so")
 		}
-		expect("it is back", sync(listing("x", "y"), 7), "", "", "y", "")
+		expect("it is back", sync(newListing("x", "y"), 7), "", "", "y", "")
 		if back := must(s.Server(ctx, "y"))(t); !back.MissingAt.IsZero() || back.ID != y.ID {
 			t.Errorf("back as %+v", back)
 		}
 		if got := must(s.Account(ctx, a.ID))(t); got.Problem != "" || !got.SyncedAt.Equal(noon.Add(7*time.Minute)) {
 			t.Errorf("account after a sync: problem %q, synced %s", got.Problem, got.SyncedAt)
 		}
-		_, err := s.SyncServers(ctx, "nope", listing("z"), nil, noon)
-		want(t, err, fleet.NotFound, "nope")
+		_, err := s.SyncServers(ctx, "nope", newListing("z"), nil, noon)
+		wantError(t, err, fleet.NotFound, "nope")
 	})
 }
 
@@ -108,7 +108,7 @@ func TestSyncLeavesWhatIsOurs(t *testing.T) {
 		v = must(s.Assign(ctx, v.ID, fleet.Assignment{
 			ClusterID: c.ID, Role: fleet.ControlPlane, Hostname: "cp-1", PrivateIP: "10.0.0.1", InstallDisk: "naa.1", EphemeralDisk: "wwid:x", Draft: true,
 		}))(t)
-		other := listing("x")
+		other := newListing("x")
 		other[0].Name, other[0].State, other[0].Facts, other[0].Assignment = "renamed", fleet.Ready, fleet.Facts{UUID: "evil"}, fleet.Assignment{Hostname: "evil"}
 		must(s.SyncServers(ctx, a.ID, other, nil, noon.Add(time.Minute)))(t)
 		got := must(s.Server(ctx, v.ID))(t)
@@ -123,7 +123,7 @@ func TestSyncOfVSwitches(t *testing.T) {
 	storetest.Each(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		a := mustAccount(t, s, "a")
-		servers := listing("x")
+		servers := newListing("x")
 		servers[0].VSwitchID = "4321"
 		lan := []fleet.VSwitch{{ProviderID: "4321", Name: "lan", VLAN: 4000}, {ProviderID: "5", Name: "san", VLAN: 4001}}
 		v := must(s.SyncServers(ctx, a.ID, servers, lan, noon))(t).Added[0]
@@ -140,7 +140,7 @@ func TestSyncOfVSwitches(t *testing.T) {
 			t.Error("a vSwitch that is back is still missing")
 		}
 		_, err := s.VSwitch(ctx, "nope")
-		want(t, err, fleet.NotFound, "nope")
+		wantError(t, err, fleet.NotFound, "nope")
 	})
 }
 
@@ -153,13 +153,13 @@ func TestServerByIDOrName(t *testing.T) {
 			t.Errorf("by id: %s", got.ID)
 		}
 		_, err := s.Server(ctx, "db")
-		want(t, err, fleet.Conflict, first.ID, second.ID)
-		mustSync(t, s, b.ID, "y") // the second goes missing: the name is unique among those that are there
+		wantError(t, err, fleet.Conflict, first.ID, second.ID)
+		mustSync(t, s, b.ID, "y") // the second goes missing, so the name is unique among listed servers
 		if got := must(s.Server(ctx, "db"))(t); got.ID != first.ID {
 			t.Errorf("by name: %s, want the one that is listed", got.ID)
 		}
 		_, err = s.Server(ctx, "nope")
-		want(t, err, fleet.NotFound, `no server "nope"`)
+		wantError(t, err, fleet.NotFound, `no server "nope"`)
 	})
 }
 
@@ -168,14 +168,14 @@ func TestServerStateMovesOnlyFromWhereItWas(t *testing.T) {
 		ctx := t.Context()
 		v := mustSync(t, s, mustAccount(t, s, "a").ID, "x").Added[0]
 		must(0, s.SetState(ctx, v.ID, fleet.Known, fleet.Installing))(t)
-		want(t, s.SetState(ctx, v.ID, fleet.Known, fleet.Ready), fleet.Conflict, "x is installing, not known")
-		want(t, s.SetState(ctx, "nope", fleet.Known, fleet.Ready), fleet.NotFound, "nope")
-		must(0, s.SetObserved(ctx, v.ID, "x2", "running", fleet.PowerOff, true, noon.Add(time.Hour)))(t)
+		wantError(t, s.SetState(ctx, v.ID, fleet.Known, fleet.Ready), fleet.Conflict, "x is installing, not known")
+		wantError(t, s.SetState(ctx, "nope", fleet.Known, fleet.Ready), fleet.NotFound, "nope")
+		must(0, s.SetProviderStatus(ctx, v.ID, "x2", "running", fleet.PowerOff, true, noon.Add(time.Hour)))(t)
 		got := must(s.Server(ctx, v.ID))(t)
 		if got.State != fleet.Installing || got.Name != "x2" || got.Power != fleet.PowerOff || !got.Locked || !got.SeenAt.Equal(noon.Add(time.Hour)) {
 			t.Errorf("server = %+v", got)
 		}
-		want(t, s.SetObserved(ctx, "nope", "", "", "", false, noon), fleet.NotFound, "nope")
+		wantError(t, s.SetProviderStatus(ctx, "nope", "", "", "", false, noon), fleet.NotFound, "nope")
 	})
 }
 
@@ -183,11 +183,11 @@ func TestSinceWhenAServerIsInItsState(t *testing.T) {
 	storetest.Each(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		v := mustSync(t, s, mustAccount(t, s, "a").ID, "x").Added[0]
-		since := func(why string) time.Time {
+		since := func(reason string) time.Time {
 			t.Helper()
 			got := must(s.Server(ctx, v.ID))(t)
-			if got.StateReason != why {
-				t.Errorf("%s because %q, want %q", got.State, got.StateReason, why)
+			if got.StateReason != reason {
+				t.Errorf("%s because %q, want %q", got.State, got.StateReason, reason)
 			}
 			return got.StateSince
 		}
@@ -196,12 +196,12 @@ func TestSinceWhenAServerIsInItsState(t *testing.T) {
 		}
 		must(0, s.SetState(ctx, v.ID, fleet.Known, fleet.Ready))(t)
 		ready := since("")
-		must(0, s.SetStateWhy(ctx, v.ID, fleet.Ready, fleet.Unhealthy, "it is switched off"))(t)
+		must(0, s.SetStateWithReason(ctx, v.ID, fleet.Ready, fleet.Unhealthy, "it is switched off"))(t)
 		lost := since("it is switched off")
 		if ready.IsZero() || !lost.After(ready) {
 			t.Errorf("ready since %s, unhealthy since %s", ready, lost)
 		}
-		must(0, s.SetStateWhy(ctx, v.ID, fleet.Unhealthy, fleet.Unhealthy, "its node is gone"))(t)
+		must(0, s.SetStateWithReason(ctx, v.ID, fleet.Unhealthy, fleet.Unhealthy, "its node is gone"))(t)
 		if at := since("its node is gone"); !at.Equal(lost) {
 			t.Errorf("another reason made it unhealthy since %s, it is since %s", at, lost)
 		}
@@ -218,12 +218,12 @@ func TestServersByUUID(t *testing.T) {
 			must(0, s.SetFacts(ctx, all[i].ID, fleet.Facts{UUID: uuid}))(t)
 		}
 		if got := must(s.ServersByUUID(ctx, "aaaa-1"))(t); len(got) != 2 {
-			t.Errorf("two servers with one UUID: found %s", names(got))
+			t.Errorf("two servers with one UUID: found %s", joinServerNames(got))
 		}
 		if got := must(s.ServersByUUID(ctx, ""))(t); len(got) != 0 {
-			t.Errorf("no UUID finds %s", names(got))
+			t.Errorf("no UUID finds %s", joinServerNames(got))
 		}
-		want(t, s.SetFacts(ctx, "nope", fleet.Facts{}), fleet.NotFound, "nope")
+		wantError(t, s.SetFacts(ctx, "nope", fleet.Facts{}), fleet.NotFound, "nope")
 	})
 }
 
@@ -251,16 +251,16 @@ func TestAssignmentsDoNotCollide(t *testing.T) {
 		} {
 			_, err := s.Assign(ctx, two.ID, test.a)
 			if test.kind != "" {
-				want(t, err, test.kind, test.words...)
+				wantError(t, err, test.kind, test.words...)
 			} else if err != nil {
 				t.Errorf("%s: %v", test.why, err)
 			}
 		}
 		must(s.Assign(ctx, two.ID, fleet.Assignment{ClusterID: c.ID}))(t) // its node name is its own name now
 		_, err := s.Assign(ctx, one.ID, fleet.Assignment{ClusterID: c.ID, Hostname: "two"})
-		want(t, err, fleet.Conflict, two.ID)
+		wantError(t, err, fleet.Conflict, two.ID)
 		_, err = s.Assign(ctx, "nope", fleet.Assignment{})
-		want(t, err, fleet.NotFound, "nope")
+		wantError(t, err, fleet.NotFound, "nope")
 	})
 }
 
@@ -280,7 +280,7 @@ func TestOneOfTwoAssignmentsAtOnceWins(t *testing.T) {
 			if err := <-errs; err == nil {
 				won++
 			} else {
-				want(t, err, fleet.Conflict)
+				wantError(t, err, fleet.Conflict)
 			}
 		}
 		if won != 1 {
@@ -293,7 +293,7 @@ func TestServersAreFiltered(t *testing.T) {
 	storetest.Each(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		a, b := mustAccount(t, s, "a"), mustAccount(t, s, "b")
-		servers := listing("c-db", "a-web", "b_web", "gone")
+		servers := newListing("c-db", "a-web", "b_web", "gone")
 		servers[0].IPv4, servers[1].Product = "203.0.113.7", "CX23"
 		all := must(s.SyncServers(ctx, a.ID, servers, nil, noon))(t).Added
 		must(s.SyncServers(ctx, a.ID, servers[:3], nil, noon.Add(time.Minute)))(t)
@@ -324,7 +324,7 @@ func TestServersAreFiltered(t *testing.T) {
 			{"by state", store.ServerFilter{Sort: "state", AccountID: a.ID, Unassigned: false, Limit: 3, Offset: 2}, "c-db"},
 			{"a page", store.ServerFilter{Limit: 2, Offset: 1}, "b_web c-db"},
 		} {
-			if got := names(must(s.Servers(ctx, test.filter))(t)); got != test.want {
+			if got := joinServerNames(must(s.Servers(ctx, test.filter))(t)); got != test.want {
 				t.Errorf("%s: %q, want %q", test.why, got, test.want)
 			}
 		}
@@ -335,7 +335,7 @@ func TestServersAreFiltered(t *testing.T) {
 			t.Error("facts are there without being asked for")
 		}
 		_, err := s.Servers(ctx, store.ServerFilter{Sort: "name; DROP TABLE servers"})
-		want(t, err, fleet.Invalid, "cannot be sorted")
+		wantError(t, err, fleet.Invalid, "cannot be sorted")
 	})
 }
 
@@ -345,19 +345,19 @@ func TestOnlyMissingServersAreForgotten(t *testing.T) {
 		a := mustAccount(t, s, "a")
 		all := mustSync(t, s, a.ID, "listed", "busy", "used", "free").Added
 		c := mustCluster(t, s, "prod")
-		mustCreate(t, s, operation(all[1].ID, "", "server.reboot"))
+		mustCreate(t, s, newOperation(all[1].ID, "", "server.reboot"))
 		must(s.Assign(ctx, all[2].ID, fleet.Assignment{ClusterID: c.ID}))(t)
 		mustSync(t, s, a.ID, "listed")
-		want(t, s.RemoveServer(ctx, all[0].ID), fleet.Conflict, "listed", "still listed")
-		want(t, s.RemoveServer(ctx, all[1].ID), fleet.Conflict, "busy", "operation")
-		want(t, s.RemoveServer(ctx, all[2].ID), fleet.Conflict, "used", "cluster")
+		wantError(t, s.RemoveServer(ctx, all[0].ID), fleet.Conflict, "listed", "still listed")
+		wantError(t, s.RemoveServer(ctx, all[1].ID), fleet.Conflict, "busy", "operation")
+		wantError(t, s.RemoveServer(ctx, all[2].ID), fleet.Conflict, "used", "cluster")
 		must(0, s.RemoveServer(ctx, all[3].ID))(t)
-		want(t, s.RemoveServer(ctx, all[3].ID), fleet.NotFound)
+		wantError(t, s.RemoveServer(ctx, all[3].ID), fleet.NotFound)
 	})
 }
 
-// thousand writes as many servers with facts of a usual size.
-func thousand(t testing.TB, s *store.Store) []fleet.Server {
+// createThousandServers stores 1000 servers with facts of a typical size.
+func createThousandServers(t testing.TB, s *store.Store) []fleet.Server {
 	var wanted []string
 	for i := range 1000 {
 		wanted = append(wanted, fmt.Sprintf("server-%04d", i))

@@ -5,19 +5,19 @@ import (
 	"time"
 )
 
-// EndSession remembers that a session is over, for as long as its cookie would be taken otherwise.
+// EndSession marks a session as ended until its cookie would have expired anyway.
 func (s *Store) EndSession(ctx context.Context, hash string, until time.Time) error {
 	return s.write(ctx, "end a session", func(t *tx) error {
-		if _, err := t.ExecContext(ctx, `DELETE FROM ended_sessions WHERE expires_at <= $1`, micros(s.now())); err != nil {
+		if _, err := t.ExecContext(ctx, `DELETE FROM ended_sessions WHERE expires_at <= $1`, toMicros(s.now())); err != nil {
 			return err
 		}
-		_, err := t.ExecContext(ctx, `INSERT INTO ended_sessions (hash, expires_at) VALUES ($1, $2) ON CONFLICT (hash) DO NOTHING`, hash, micros(until))
+		_, err := t.ExecContext(ctx, `INSERT INTO ended_sessions (hash, expires_at) VALUES ($1, $2) ON CONFLICT (hash) DO NOTHING`, hash, toMicros(until))
 		return err
 	})
 }
 
-// SessionEnded says whether somebody ended a session before its time.
-func (s *Store) SessionEnded(ctx context.Context, hash string) (bool, error) {
-	all, err := list(ctx, s.reader, scanName, `SELECT hash FROM ended_sessions WHERE hash = $1`, hash)
-	return len(all) > 0, s.explain("look whether a session was ended", err)
+// IsSessionEnded reports whether a session was ended before it expired.
+func (s *Store) IsSessionEnded(ctx context.Context, hash string) (bool, error) {
+	all, err := queryAll(ctx, s.reader, scanName, `SELECT hash FROM ended_sessions WHERE hash = $1`, hash)
+	return len(all) > 0, s.wrapError("look whether a session was ended", err)
 }

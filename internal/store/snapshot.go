@@ -7,8 +7,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Records are all records but the servers that machine configs are made from, as they were at one moment. They are
-// shared: do not change them.
+// Records is a consistent snapshot of all inputs of machine configs except the servers. It is shared: do not modify it.
 type Records struct {
 	Version    Version
 	Clusters   map[string]fleet.Cluster // by id
@@ -16,7 +15,7 @@ type Records struct {
 	Schematics map[string]fleet.Schematic
 	VSwitches  map[string]fleet.VSwitch
 	layers     map[layerKey]fleet.Layer
-	contents   map[string]fleet.Contents // by revision: they never change
+	contents   map[string]fleet.Contents // by revision; immutable
 }
 
 type layerKey struct {
@@ -24,7 +23,7 @@ type layerKey struct {
 	owner string
 }
 
-// Layer is what is in effect for an owner; empty if nothing ever was.
+// Layer returns the layer in effect for an owner. It is empty if none was ever saved.
 func (r *Records) Layer(scope fleet.Scope, owner string) fleet.Layer {
 	if l, ok := r.layers[layerKey{scope, owner}]; ok {
 		return l
@@ -32,7 +31,7 @@ func (r *Records) Layer(scope fleet.Scope, owner string) fleet.Layer {
 	return fleet.Layer{Scope: scope, OwnerID: owner}
 }
 
-// Layers lists all layers, of a scope or ("") of all, in no order.
+// Layers returns the layers of a scope, or of all scopes for "", in no particular order.
 func (r *Records) Layers(scope fleet.Scope) []fleet.Layer {
 	var all []fleet.Layer
 	for k, l := range r.layers {
@@ -43,28 +42,28 @@ func (r *Records) Layers(scope fleet.Scope) []fleet.Layer {
 	return all
 }
 
-// FindCluster finds a cluster by its id or name.
+// FindCluster returns the cluster with this ID or name.
 func (r *Records) FindCluster(ref string) (fleet.Cluster, error) {
-	return find(r.Clusters, ref, "cluster", func(c fleet.Cluster) string { return c.Name })
+	return findByRef(r.Clusters, ref, "cluster", func(c fleet.Cluster) string { return c.Name })
 }
 
-// FindConfig finds a config by its id or name; "" is none.
+// FindConfig returns the config with this ID or name. An empty ref yields the zero value.
 func (r *Records) FindConfig(ref string) (fleet.Config, error) {
 	if ref == "" {
 		return fleet.Config{}, nil
 	}
-	return find(r.Configs, ref, "config", func(c fleet.Config) string { return c.Name })
+	return findByRef(r.Configs, ref, "config", func(c fleet.Config) string { return c.Name })
 }
 
-// FindSchematic finds a schematic by its id or name; "" is none.
+// FindSchematic returns the schematic with this ID or name. An empty ref yields the zero value.
 func (r *Records) FindSchematic(ref string) (fleet.Schematic, error) {
 	if ref == "" {
 		return fleet.Schematic{}, nil
 	}
-	return find(r.Schematics, ref, "schematic", func(s fleet.Schematic) string { return s.Name })
+	return findByRef(r.Schematics, ref, "schematic", func(s fleet.Schematic) string { return s.Name })
 }
 
-func find[T any](all map[string]T, ref, what string, name func(T) string) (none T, err error) {
+func findByRef[T any](all map[string]T, ref, kind string, name func(T) string) (none T, err error) {
 	if v, ok := all[ref]; ok {
 		return v, nil
 	}
@@ -73,24 +72,24 @@ func find[T any](all map[string]T, ref, what string, name func(T) string) (none 
 			return v, nil
 		}
 	}
-	return none, missing(what, ref)
+	return none, notFoundError(kind, ref)
 }
 
-// Records reads all. old may be an earlier result, whose contents are not read again: only what changed is unsealed.
+// Records reads a new snapshot. old may be an earlier result; its contents are reused, so that only changed revisions are unsealed.
 func (s *Store) Records(ctx context.Context, old *Records) (*Records, error) {
 	r := &Records{contents: map[string]fleet.Contents{}}
 	if old != nil {
 		r.contents = old.contents
 	}
-	err := s.read(ctx, func(q queryer) error { return s.readRecords(ctx, q, r) })
+	err := s.readTx(ctx, func(q queryer) error { return s.readRecords(ctx, q, r) })
 	if err != nil {
-		return nil, s.explain("read what machine configs are made from", err)
+		return nil, s.wrapError("read what machine configs are made from", err)
 	}
 	return r, nil
 }
 
-// read runs fn on one state of the database.
-func (s *Store) read(ctx context.Context, fn func(queryer) error) error {
+// readTx runs fn in a read-only transaction on one consistent snapshot.
+func (s *Store) readTx(ctx context.Context, fn func(queryer) error) error {
 	options := &sql.TxOptions{ReadOnly: true}
 	if s.pool != nil {
 		options.Isolation = sql.LevelRepeatableRead
@@ -107,26 +106,26 @@ func (s *Store) readRecords(ctx context.Context, q queryer, r *Records) (err err
 	if r.Version, err = readVersion(ctx, q); err != nil {
 		return err
 	}
-	if r.Clusters, err = byID(ctx, q, s.clusterColumns, func(c fleet.Cluster) string { return c.ID }, "clusters"); err != nil {
+	if r.Clusters, err = queryByID(ctx, q, s.clusterColumns, func(c fleet.Cluster) string { return c.ID }, "clusters"); err != nil {
 		return err
 	}
-	if r.Schematics, err = byID(ctx, q, schematicColumns, func(c fleet.Schematic) string { return c.ID }, "schematics"); err != nil {
+	if r.Schematics, err = queryByID(ctx, q, schematicColumns, func(c fleet.Schematic) string { return c.ID }, "schematics"); err != nil {
 		return err
 	}
-	if r.VSwitches, err = byID(ctx, q, vswitchColumns, func(v fleet.VSwitch) string { return v.ID }, "vswitches"); err != nil {
+	if r.VSwitches, err = queryByID(ctx, q, vswitchColumns, func(v fleet.VSwitch) string { return v.ID }, "vswitches"); err != nil {
 		return err
 	}
 	if err := s.readLayers(ctx, q, r); err != nil {
 		return err
 	}
-	r.Configs, err = byID(ctx, q, configIdentity, func(c fleet.Config) string { return c.ID }, "configs")
+	r.Configs, err = queryByID(ctx, q, configIdentity, func(c fleet.Config) string { return c.ID }, "configs")
 	for id, c := range r.Configs {
 		r.Configs[id] = withLayer(c, r.Layer(fleet.ScopeConfig, id))
 	}
 	return err
 }
 
-func byID[T any](ctx context.Context, q queryer, columnsOf func(*T) columns, id func(T) string, table string) (map[string]T, error) {
+func queryByID[T any](ctx context.Context, q queryer, columnsOf func(*T) columns, id func(T) string, table string) (map[string]T, error) {
 	all, err := selectAll(ctx, q, columnsOf, table)
 	if err != nil {
 		return nil, err
@@ -138,7 +137,7 @@ func byID[T any](ctx context.Context, q queryer, columnsOf func(*T) columns, id 
 	return m, nil
 }
 
-// readLayers reads all layers, and the contents that are not known yet.
+// readLayers reads all layers, and the contents that are not cached yet.
 func (s *Store) readLayers(ctx context.Context, q queryer, r *Records) error {
 	layers, err := selectAll(ctx, q, layerColumns, "layers")
 	if err != nil {
@@ -167,7 +166,7 @@ func (s *Store) readLayers(ctx context.Context, q queryer, r *Records) error {
 	return nil
 }
 
-// readContents reads few revisions one by one, and many all at once with those that are known.
+// readContents reads a few revisions one by one. For many, it reads all current revisions and drafts in one query.
 func (s *Store) readContents(ctx context.Context, q queryer, revisions map[string]bool, into map[string]fleet.Contents) error {
 	const few = 20
 	if len(revisions) > few {
@@ -189,7 +188,7 @@ func (s *Store) readContents(ctx context.Context, q queryer, revisions map[strin
 	return nil
 }
 
-// ContentsOf reads what a revision of a layer holds, if it is in effect or a draft.
+// ContentsOf returns the contents of a revision that is in effect or a draft.
 func (r *Records) ContentsOf(revision string) (fleet.Contents, bool) {
 	c, ok := r.contents[revision]
 	return c, ok

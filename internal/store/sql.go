@@ -12,78 +12,77 @@ import (
 	"time"
 )
 
-// queryer is a transaction, or a pool outside of one.
+// queryer is a transaction or a connection pool.
 type queryer interface {
 	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
 	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
 	QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row
 }
 
-// row is one row: of *sql.Rows or *sql.Row.
+// row is implemented by *sql.Rows and *sql.Row.
 type row interface{ Scan(into ...any) error }
 
-// tx is a transaction that writes, and what it changed.
+// tx is a write transaction that tracks what it changes.
 type tx struct {
 	*sql.Tx
 	changes              []Change
 	records, assignments bool            // see Version
-	revised              map[string]bool // servers, see revise
+	changedServers       map[string]bool // see bumpServerRevisions
 }
 
-// changed notes a change, to be told once the transaction is committed.
-func (t *tx) changed(table, id string) {
+// markChanged records a change, which is published after the commit.
+func (t *tx) markChanged(table, id string) {
 	t.changes = append(t.changes, Change{Table: table, ID: id})
 	switch table {
 	case "clusters", "configs", "schematics", "vswitches":
 		t.records = true
 	case "servers":
-		t.revised[id] = true
+		t.changedServers[id] = true
 	}
 }
 
-// attempts of a transaction that the database itself gave up, to let another one through.
-const attempts = 5
+// maxTxAttempts limits the attempts of a transaction that fails to serialize.
+const maxTxAttempts = 5
 
-// write runs fn in a transaction and tells what it changed. fn may run more than once. doing says for errors what
-// was being done, to whom.
-func (s *Store) write(ctx context.Context, doing string, fn func(*tx) error) error {
+// write runs fn in a transaction and publishes its changes. fn may run more than once. action describes the write for errors.
+func (s *Store) write(ctx context.Context, action string, fn func(*tx) error) error {
 	for attempt := 1; ; attempt++ {
-		t, err := s.once(ctx, fn)
+		t, err := s.writeOnce(ctx, fn)
 		if err == nil {
-			s.note(nil)
+			s.recordWriteResult(nil)
 			s.publish(t.changes)
 			return nil
 		}
-		if attempt == attempts || !lostRace(err) || ctx.Err() != nil {
-			err = s.explain(doing, err)
-			s.note(err)
+		if attempt == maxTxAttempts || !isSerializationFailure(err) || ctx.Err() != nil {
+			err = s.wrapError(action, err)
+			s.recordWriteResult(err)
 			return err
 		}
 	}
 }
 
-func (s *Store) once(ctx context.Context, fn func(*tx) error) (*tx, error) {
+func (s *Store) writeOnce(ctx context.Context, fn func(*tx) error) (*tx, error) {
 	begun, err := s.writer.BeginTx(ctx, nil)
 	if err != nil {
 		return nil, err
 	}
-	t := &tx{Tx: begun, revised: map[string]bool{}}
+	t := &tx{Tx: begun, changedServers: map[string]bool{}}
 	if err := fn(t); err != nil {
-		_ = begun.Rollback() // whatever it says, err is why
+		_ = begun.Rollback() // err is the real cause
 		return nil, err
 	}
-	if err := t.settle(ctx); err != nil {
+	if err := t.beforeCommit(ctx); err != nil {
 		_ = begun.Rollback()
 		return nil, err
 	}
 	return t, begun.Commit()
 }
 
-// listPart is how many rows list gathers in one slice. To grow one for all takes five times the memory of a long list.
-const listPart = 512
+// listChunkSize is how many rows queryAll collects per slice. Growing a single slice takes five times the memory of a long list.
+const listChunkSize = 512
 
-// list reads all rows of a query.
-func list[T any](ctx context.Context, q queryer, scan func(row) (T, error), query string, args ...any) ([]T, error) {
+// queryAll runs a query and scans all its rows.
+func queryAll[T any](ctx context.Context, q queryer, scan func(row) (T, error), query string, args ...any) ([]T, error) {
 	rows, err := q.QueryContext(ctx, query, args...)
 	if err != nil {
 		return nil, err
@@ -96,8 +95,8 @@ func list[T any](ctx context.Context, q queryer, scan func(row) (T, error), quer
 		if err != nil {
 			return nil, err
 		}
-		if len(all) == listPart {
-			full, all = append(full, all), make([]T, 0, listPart)
+		if len(all) == listChunkSize {
+			full, all = append(full, all), make([]T, 0, listChunkSize)
 		}
 		all = append(all, one)
 	}
@@ -107,15 +106,14 @@ func list[T any](ctx context.Context, q queryer, scan func(row) (T, error), quer
 	return all, rows.Err()
 }
 
-// affected is how many rows a statement changed.
-func affected(r sql.Result, err error) (int64, error) {
+func rowsAffected(r sql.Result, err error) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
 	return r.RowsAffected()
 }
 
-// filter collects the conditions of a list; every $? becomes the next number.
+// filter builds a WHERE clause. Each $? becomes the next numbered placeholder.
 type filter struct {
 	conditions []string
 	args       params
@@ -126,8 +124,8 @@ func (f *filter) and(condition string, args ...any) {
 	f.conditions = append(f.conditions, f.args.add(condition, args...))
 }
 
-// among adds: column is one of these ids, of which there may be thousands. No ids: no condition.
-func among(f *filter, column string, ids []string) {
+// whereIDIn requires column to be one of ids, which may be thousands. It adds nothing if ids is empty.
+func whereIDIn(f *filter, column string, ids []string) {
 	if len(ids) == 0 {
 		return
 	}
@@ -135,11 +133,11 @@ func among(f *filter, column string, ids []string) {
 	for _, id := range ids {
 		set[id] = true
 	}
-	f.and(column+" IN (SELECT key FROM json_each($?))", encode(set))
+	f.and(column+" IN (SELECT key FROM json_each($?))", mustJSON(set))
 }
 
-// in adds: column is one of a few values. No values: no condition.
-func in[T ~string](f *filter, column string, values []T) {
+// whereIn requires column to be one of a few values. It adds nothing if values is empty.
+func whereIn[T ~string](f *filter, column string, values []T) {
 	if len(values) == 0 {
 		return
 	}
@@ -147,13 +145,15 @@ func in[T ~string](f *filter, column string, values []T) {
 	for i, v := range values {
 		args[i] = string(v)
 	}
-	f.and(column+" IN "+marks(len(values)), args...)
+	f.and(column+" IN "+placeholders(len(values)), args...)
 }
 
-// marks has a place for each of n arguments of a condition.
-func marks(n int) string { return "(" + strings.TrimSuffix(strings.Repeat("$?, ", n), ", ") + ")" }
+// placeholders returns a parenthesized list of n $? placeholders.
+func placeholders(n int) string {
+	return "(" + strings.TrimSuffix(strings.Repeat("$?, ", n), ", ") + ")"
+}
 
-// where is the clause, empty without conditions.
+// where returns the WHERE clause, or "" if there are no conditions.
 func (f *filter) where() string {
 	if len(f.conditions) == 0 {
 		return ""
@@ -161,79 +161,79 @@ func (f *filter) where() string {
 	return " WHERE " + strings.Join(f.conditions, " AND ")
 }
 
-// page is LIMIT and OFFSET; a limit of 0 means all.
-func (f *filter) page(limit, offset int) string {
+// limitOffset returns the LIMIT and OFFSET clause. A limit of 0 means all.
+func (f *filter) limitOffset(limit, offset int) string {
 	if limit <= 0 {
 		limit = 1 << 30
 	}
 	return f.args.add(" LIMIT $? OFFSET $?", limit, offset)
 }
 
-// micros is how a time is stored: Unix microseconds, 0 for the zero time.
-func micros(t time.Time) int64 {
+// toMicros returns the stored form of a time: Unix microseconds, or 0 for the zero time.
+func toMicros(t time.Time) int64 {
 	if t.IsZero() {
 		return 0
 	}
 	return t.UnixMicro()
 }
 
-// moment adapts a time that is stored as micros.
-type moment struct{ t *time.Time }
+// timeScanner adapts a time that is stored as micros.
+type timeScanner struct{ t *time.Time }
 
-// Scan is for package sql.
-func (m moment) Scan(v any) error {
+// Scan implements sql.Scanner.
+func (s timeScanner) Scan(v any) error {
 	n, ok := v.(int64)
 	if !ok {
 		return fmt.Errorf("a time is stored as %T", v)
 	}
-	*m.t = time.Time{}
+	*s.t = time.Time{}
 	if n != 0 {
-		*m.t = time.UnixMicro(n).UTC()
+		*s.t = time.UnixMicro(n).UTC()
 	}
 	return nil
 }
 
-func (m moment) Value() (driver.Value, error) { return micros(*m.t), nil }
+func (s timeScanner) Value() (driver.Value, error) { return toMicros(*s.t), nil }
 
-// ref writes a reference to another record: NULL when it is empty.
-func ref(id string) any {
+// nullIfEmpty returns the value for a foreign key column.
+func nullIfEmpty(id string) any {
 	if id == "" {
 		return nil
 	}
 	return id
 }
 
-// optional adapts a string that is stored as NULL when it is empty.
-type optional struct{ s *string }
+// nullStringScanner adapts a string that is stored as NULL when it is empty.
+type nullStringScanner struct{ s *string }
 
-// Scan is for package sql.
-func (o optional) Scan(v any) error {
+// Scan implements sql.Scanner.
+func (s nullStringScanner) Scan(v any) error {
 	var n sql.NullString
 	if err := n.Scan(v); err != nil {
 		return err
 	}
-	*o.s = n.String
+	*s.s = n.String
 	return nil
 }
 
-func (o optional) Value() (driver.Value, error) { return ref(*o.s), nil }
+func (s nullStringScanner) Value() (driver.Value, error) { return nullIfEmpty(*s.s), nil }
 
-// document adapts a value that is stored as JSON. An empty column leaves the zero value.
-type document struct{ into any }
+// jsonScanner adapts a value that is stored as JSON. An empty column leaves the zero value.
+type jsonScanner struct{ into any }
 
-// Scan is for package sql.
-func (d document) Scan(v any) error {
+// Scan implements sql.Scanner.
+func (s jsonScanner) Scan(v any) error {
 	var n sql.NullString
 	if err := n.Scan(v); err != nil || n.String == "" {
 		return err
 	}
-	return json.Unmarshal([]byte(n.String), d.into)
+	return json.Unmarshal([]byte(n.String), s.into)
 }
 
-func (d document) Value() (driver.Value, error) { return encode(d.into), nil }
+func (s jsonScanner) Value() (driver.Value, error) { return mustJSON(s.into), nil }
 
-// encode writes JSON of our own types, which always can be.
-func encode(v any) string {
+// mustJSON encodes one of our own types, which cannot fail.
+func mustJSON(v any) string {
 	b, err := json.Marshal(v)
 	if err != nil {
 		panic(err)
@@ -241,84 +241,83 @@ func encode(v any) string {
 	return string(b)
 }
 
-// text makes what machines and foreign systems print storable: Postgres refuses zero bytes and broken UTF-8.
-func text(s string) string {
+// sanitize makes the output of machines and external systems storable. Postgres rejects zero bytes and invalid UTF-8.
+func sanitize(s string) string {
 	if strings.IndexByte(s, 0) >= 0 {
 		s = strings.ReplaceAll(s, "\x00", "\uFFFD")
 	}
 	return strings.ToValidUTF8(s, "\uFFFD")
 }
 
-// microsRef is micros for an optional time.
-func microsRef(t *time.Time) *int64 {
+func toMicrosPtr(t *time.Time) *int64 {
 	if t == nil {
 		return nil
 	}
-	n := micros(*t)
+	n := toMicros(*t)
 	return &n
 }
 
-// like is a pattern that finds the words anywhere, for LIKE … ESCAPE '!'.
-func like(words string) string {
-	return "%" + strings.NewReplacer("!", "!!", "%", "!%", "_", "!_").Replace(strings.ToLower(text(words))) + "%"
+// containsPattern returns a lower-case pattern that matches search anywhere, for LIKE … ESCAPE '!'.
+func containsPattern(search string) string {
+	return "%" + strings.NewReplacer("!", "!!", "%", "!%", "_", "!_").Replace(strings.ToLower(sanitize(search))) + "%"
 }
 
 func encodeHex(b []byte) string          { return hex.EncodeToString(b) }
 func decodeHex(s string) ([]byte, error) { return hex.DecodeString(s) }
 
-// secret adapts a value that is stored sealed, bound to its table, column and row. NULL leaves it empty.
-type secret struct {
-	s     *Store
-	place func() string // asked after the row's id was read
-	into  *[]byte
+// sealedScanner adapts a value that is stored sealed, bound to its table, column and row. NULL leaves it empty.
+type sealedScanner struct {
+	s        *Store
+	location func() string // called after the row's ID has been scanned
+	into     *[]byte
 }
 
-// Scan is for package sql.
-func (x secret) Scan(v any) error {
+// Scan implements sql.Scanner.
+func (s sealedScanner) Scan(v any) error {
 	if v == nil {
-		*x.into = nil
+		*s.into = nil
 		return nil
 	}
 	sealed, ok := v.([]byte)
 	if !ok {
 		return fmt.Errorf("a sealed value is stored as %T", v)
 	}
-	plain, err := x.s.box.Open(sealed, x.place())
-	*x.into = plain
+	plain, err := s.s.box.Open(sealed, s.location())
+	*s.into = plain
 	return err
 }
 
-func (x secret) Value() (driver.Value, error) { return x.s.box.Seal(*x.into, x.place()), nil }
+func (s sealedScanner) Value() (driver.Value, error) { return s.s.box.Seal(*s.into, s.location()), nil }
 
-// seal seals a value for the column of the record.
+// seal encrypts a value and binds it to its table, column and record.
 func (s *Store) seal(plain []byte, table, column, id string) []byte {
-	return s.box.Seal(plain, place(table, column, id))
+	return s.box.Seal(plain, sealLocation(table, column, id))
 }
 
-// sealed reads what seal wrote for the record whose id stands earlier in the row.
-func (s *Store) sealed(into *[]byte, table, column string, id *string) secret {
-	return secret{s: s, into: into, place: func() string { return place(table, column, *id) }}
+// scanSealed returns a scanner for a sealed column. The record's ID must come earlier in the row.
+func (s *Store) scanSealed(into *[]byte, table, column string, id *string) sealedScanner {
+	return sealedScanner{s: s, into: into, location: func() string { return sealLocation(table, column, *id) }}
 }
 
-// sealedText is sealed for a string.
-func (s *Store) sealedText(into *string, table, column string, id *string) sql.Scanner {
-	return textSecret{secret: s.sealed(new([]byte), table, column, id), text: into}
+// scanSealedText is like scanSealed for a string.
+func (s *Store) scanSealedText(into *string, table, column string, id *string) sql.Scanner {
+	return sealedTextScanner{sealedScanner: s.scanSealed(new([]byte), table, column, id), text: into}
 }
 
-type textSecret struct {
-	secret
+type sealedTextScanner struct {
+	sealedScanner
 	text *string
 }
 
-// Scan is for package sql.
-func (x textSecret) Scan(v any) error {
-	err := x.secret.Scan(v)
-	*x.text = string(*x.into)
+// Scan implements sql.Scanner.
+func (s sealedTextScanner) Scan(v any) error {
+	err := s.sealedScanner.Scan(v)
+	*s.text = string(*s.into)
 	return err
 }
 
-func (x textSecret) Value() (driver.Value, error) {
-	return x.s.box.Seal([]byte(*x.text), x.place()), nil
+func (s sealedTextScanner) Value() (driver.Value, error) {
+	return s.s.box.Seal([]byte(*s.text), s.location()), nil
 }
 
-func place(table, column, id string) string { return table + "/" + column + "/" + id }
+func sealLocation(table, column, id string) string { return table + "/" + column + "/" + id }

@@ -18,35 +18,35 @@ import (
 
 const sqliteReaders = 4
 
-// openSQLite opens the file with one connection that writes and a few that only read: in WAL mode readers never
-// wait for the writer, and writers queue in Go, fairly, instead of polling a lock.
+// openSQLite opens the file with one writing connection and a few read-only ones. In WAL mode readers never wait for the writer,
+// and writers queue fairly in Go instead of polling a lock.
 //
-// synchronous=FULL: a commit that was reported is on disk even when the power fails; the journal's promise "a step
-// that was recorded did happen" needs it.
+// With synchronous=FULL, a reported commit survives a power failure. The journal's promise that a recorded step did happen
+// depends on that.
 func (s *Store) openSQLite(ctx context.Context, o Options) error {
 	path := filepath.Join(o.DataDir, FileName)
-	s.place = path
-	if err := makeFile(path); err != nil {
+	s.name = path
+	if err := ensurePrivateFile(path); err != nil {
 		return err
 	}
 
 	if o.Exclusive {
-		if err := s.lockAlone(ctx); err != nil {
+		if err := s.lockExclusive(ctx); err != nil {
 			return err
 		}
 	}
 
-	writer, err := openKept(sqliteName(path, "_txlock=immediate", "_pragma=synchronous(FULL)",
+	writer, err := openCachingSQLite(sqliteDSN(path, "_txlock=immediate", "_pragma=synchronous(FULL)",
 		"_pragma=cache_size(-32000)",        // kB
-		"_pragma=temp_store(MEMORY)",        // what a statement may have to undo is kept in memory, not in a file
-		"_pragma=wal_autocheckpoint(4000)")) // pages, 16 MB: pages that are written again and again are copied less often
+		"_pragma=temp_store(MEMORY)",        // keep statement journals in memory
+		"_pragma=wal_autocheckpoint(4000)")) // pages (16 MB); often rewritten pages are copied less often
 	if err != nil {
-		return s.explain("open the database", err)
+		return s.wrapError("open the database", err)
 	}
 
-	reader, err := openKept(sqliteName(path, "_pragma=query_only(1)"))
+	reader, err := openCachingSQLite(sqliteDSN(path, "_pragma=query_only(1)"))
 	if err != nil {
-		return s.explain("open the database", errors.Join(err, writer.Close()))
+		return s.wrapError("open the database", errors.Join(err, writer.Close()))
 	}
 	writer.SetMaxOpenConns(1)
 	reader.SetMaxOpenConns(sqliteReaders)
@@ -55,9 +55,9 @@ func (s *Store) openSQLite(ctx context.Context, o Options) error {
 	return nil
 }
 
-// WriteBack moves what was committed from the log into the database file each minute, until ctx ends: a copy of that file
-// alone has all but the last minute, though a backup is better. On Postgres it does nothing.
-func (s *Store) WriteBack(ctx context.Context) {
+// RunCheckpoints checkpoints SQLite's log every minute until ctx ends. A copy of the database file alone then lacks at most the
+// last minute, though a backup is better. On Postgres it does nothing.
+func (s *Store) RunCheckpoints(ctx context.Context) {
 	for s.pool == nil {
 		select {
 		case <-ctx.Done():
@@ -70,21 +70,21 @@ func (s *Store) WriteBack(ctx context.Context) {
 	}
 }
 
-func (s *Store) lockAlone(ctx context.Context) error {
-	unlock, err := lockFile(context.WithoutCancel(ctx), s.place+".running", 0) // longer than the opening lasts
+func (s *Store) lockExclusive(ctx context.Context) error {
+	unlock, err := lockFile(context.WithoutCancel(ctx), s.name+".running", 0) // the lock outlives Open
 	if e, ok := errors.AsType[*sqlite.Error](err); ok && e.Code()&0xff == sqlite3.SQLITE_BUSY {
-		return fleet.Errorf(fleet.Conflict, "another talos-manager runs with the database %s", s.place).
+		return fleet.Errorf(fleet.Conflict, "another talos-manager runs with the database %s", s.name).
 			WithHint("stop it first, or give this one another data directory; several replicas need Postgres")
 	}
 	if err != nil {
-		return s.explain("lock the database", err)
+		return s.wrapError("lock the database", err)
 	}
 	s.unlock = unlock
 	return nil
 }
 
-// sqliteName is the URI of the file. Pragmas apply in their order: busy_timeout first, it guards the others.
-func sqliteName(path string, more ...string) string {
+// sqliteDSN returns the URI of the file. Pragmas apply in order; busy_timeout comes first because it covers the others.
+func sqliteDSN(path string, more ...string) string {
 	options := append([]string{
 		"_pragma=busy_timeout(5000)", "_pragma=journal_mode(WAL)", "_pragma=foreign_keys(1)",
 		"_pragma=journal_size_limit(67108864)",
@@ -96,20 +96,20 @@ func fileURI(path string) string {
 	return "file:" + (&url.URL{Path: filepath.ToSlash(path)}).EscapedPath()
 }
 
-// makeFile makes directory and file for their owner only; SQLite gives its side files the mode of the main one.
-func makeFile(path string) error {
+// ensurePrivateFile creates the file and its directory for their owner only. SQLite gives its side files the same mode.
+func ensurePrivateFile(path string) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-		return cannotWrite(path, err)
+		return cannotWriteError(path, err)
 	}
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
-		return cannotWrite(path, err)
+		return cannotWriteError(path, err)
 	}
-	Entrust(path)
+	ChownToDirOwner(path)
 	return f.Close()
 }
 
-func cannotWrite(path string, err error) error {
+func cannotWriteError(path string, err error) error {
 	e := fleet.Errorf(fleet.Invalid, "open the database: %w", err)
 	if errors.Is(err, fs.ErrPermission) {
 		return e.WithHint("the user that runs talos-manager has to own %s and all files in it; or choose another data directory", filepath.Dir(path))

@@ -5,19 +5,18 @@ import (
 	"time"
 )
 
-// SSHKey is the key that opens rescue systems.
+// SSHKey is the key that logs in to rescue systems.
 type SSHKey struct {
 	Public    string // authorized_keys line
 	Private   []byte // PEM; sealed in the store
 	CreatedAt time.Time
 }
 
-const theKey = "talos-manager"
+const sshKeyName = "talos-manager"
 
-// EnsureSSHKey reads the key, and makes it first if there is none. When several replicas make one at once, all
-// get the same.
+// EnsureSSHKey returns the key, and first generates it if there is none. Replicas that do so at once all get the same key.
 func (s *Store) EnsureSSHKey(ctx context.Context, generate func() (SSHKey, error)) (SSHKey, error) {
-	k, found, err := s.sshKey(ctx)
+	k, found, err := s.readSSHKey(ctx)
 	if err != nil || found {
 		return k, err
 	}
@@ -27,24 +26,24 @@ func (s *Store) EnsureSSHKey(ctx context.Context, generate func() (SSHKey, error
 	err = s.write(ctx, "keep the SSH key", func(t *tx) error {
 		_, err := t.ExecContext(ctx, `
 			INSERT INTO ssh_keys (name, public, private, created_at) VALUES ($1, $2, $3, $4) ON CONFLICT (name) DO NOTHING`,
-			theKey, k.Public, s.seal(k.Private, "ssh_keys", "private", theKey), micros(s.now()))
-		t.changed("settings", "ssh-key")
+			sshKeyName, k.Public, s.seal(k.Private, "ssh_keys", "private", sshKeyName), toMicros(s.now()))
+		t.markChanged("settings", "ssh-key")
 		return err
 	})
 	if err != nil {
 		return SSHKey{}, err
 	}
-	k, _, err = s.sshKey(ctx)
+	k, _, err = s.readSSHKey(ctx)
 	return k, err
 }
 
-func (s *Store) sshKey(ctx context.Context) (SSHKey, bool, error) {
-	all, err := list(ctx, s.reader, func(r row) (k SSHKey, err error) {
+func (s *Store) readSSHKey(ctx context.Context) (SSHKey, bool, error) {
+	all, err := queryAll(ctx, s.reader, func(r row) (k SSHKey, err error) {
 		var name string
-		return k, r.Scan(&name, &k.Public, s.sealed(&k.Private, "ssh_keys", "private", &name), moment{&k.CreatedAt})
-	}, `SELECT name, public, private, created_at FROM ssh_keys WHERE name = $1`, theKey)
+		return k, r.Scan(&name, &k.Public, s.scanSealed(&k.Private, "ssh_keys", "private", &name), timeScanner{&k.CreatedAt})
+	}, `SELECT name, public, private, created_at FROM ssh_keys WHERE name = $1`, sshKeyName)
 	if err != nil || len(all) == 0 {
-		return SSHKey{}, false, s.explain("read the SSH key", err)
+		return SSHKey{}, false, s.wrapError("read the SSH key", err)
 	}
 	return all[0], true, nil
 }

@@ -7,37 +7,37 @@ import (
 	"regexp"
 )
 
-// SQLite compiles a statement's text each time it is run, which took a third of the engine's time. Connections here
-// keep what they compiled; SQLite itself compiles anew when the tables have changed. pgx does the same for Postgres.
+// SQLite compiles a statement each time it runs, which took a third of the engine's time. These connections cache compiled
+// statements, as pgx does for Postgres. SQLite recompiles them itself when the schema changes.
 
-// keptStatements is how many statements a connection keeps. The program has fewer; lists with filters may have more.
-const keptStatements = 400
+// maxCachedStatements limits each connection's cache. The program has fewer fixed statements, but filtered lists can add more.
+const maxCachedStatements = 400
 
-// limits are those that a statement is given when it is run. SQLite plans by the number, and compiles the statement anew for
-// each run, which took half of its time. It does not look into a sum.
-var limits = regexp.MustCompile(`(?i)(\bLIMIT\s+)([$?][0-9]+)\b`)
+// boundLimitPattern matches a LIMIT with a bound parameter. SQLite plans by its value and so recompiles the statement for each
+// run, which took half of its time. It does not look inside a sum.
+var boundLimitPattern = regexp.MustCompile(`(?i)(\bLIMIT\s+)([$?][0-9]+)\b`)
 
-// openKept is sql.Open("sqlite", name) with connections that keep compiled statements, and know how names are sorted.
-func openKept(name string) (*sql.DB, error) {
-	d, err := ordering()
+// openCachingSQLite is like sql.Open("sqlite", name), with a statement cache and our sort function on each connection.
+func openCachingSQLite(name string) (*sql.DB, error) {
+	d, err := sqliteDriver()
 	if err != nil {
 		return nil, err
 	}
-	return sql.OpenDB(keeper{orderingConnector{d, name}}), nil
+	return sql.OpenDB(cachingConnector{sqliteConnector{d, name}}), nil
 }
 
-type keeper struct{ driver.Connector }
+type cachingConnector struct{ driver.Connector }
 
-// Connect is for package sql.
-func (k keeper) Connect(ctx context.Context) (driver.Conn, error) {
+// Connect implements driver.Connector.
+func (k cachingConnector) Connect(ctx context.Context) (driver.Conn, error) {
 	c, err := k.Connector.Connect(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return &keptConn{sqliteConn: c.(sqliteConn), kept: map[string]*keptStatement{}}, nil
+	return &cachingConn{sqliteConn: c.(sqliteConn), cache: map[string]*cachedStatement{}}, nil
 }
 
-// sqliteConn is everything that package sql asks of the driver's connection.
+// sqliteConn is the set of interfaces that database/sql uses on the driver's connection.
 type sqliteConn interface {
 	driver.Conn
 	driver.ConnBeginTx
@@ -49,105 +49,103 @@ type sqliteConn interface {
 	driver.Validator
 }
 
-// keptConn is a connection, which package sql lets one goroutine use at a time.
-type keptConn struct {
+// cachingConn caches prepared statements. It needs no lock, because database/sql uses it from one goroutine at a time.
+type cachingConn struct {
 	sqliteConn
-	kept map[string]*keptStatement
+	cache map[string]*cachedStatement
 }
 
-// sqliteStatement is a statement of the driver.
 type sqliteStatement interface {
 	driver.Stmt
 	driver.StmtExecContext
 	driver.StmtQueryContext
 }
 
-type keptStatement struct {
-	run  sqliteStatement
+type cachedStatement struct {
+	stmt sqliteStatement
 	busy bool // its rows are being read
 }
 
-// statement compiles query, or finds it compiled; nil while its rows are being read.
-func (c *keptConn) statement(ctx context.Context, query string) (*keptStatement, error) {
-	if s, ok := c.kept[query]; ok {
+// prepareCached returns the cached statement for query, preparing it if necessary. It returns nil while that statement's rows
+// are being read.
+func (c *cachingConn) prepareCached(ctx context.Context, query string) (*cachedStatement, error) {
+	if s, ok := c.cache[query]; ok {
 		if s.busy {
 			return nil, nil
 		}
 		return s, nil
 	}
-	if len(c.kept) >= keptStatements {
-		if err := c.forget(); err != nil {
+	if len(c.cache) >= maxCachedStatements {
+		if err := c.evictIdle(); err != nil {
 			return nil, err
 		}
 	}
-	prepared, err := c.PrepareContext(ctx, limits.ReplaceAllString(query, "${1}0+${2}"))
+	prepared, err := c.PrepareContext(ctx, boundLimitPattern.ReplaceAllString(query, "${1}0+${2}"))
 	if err != nil {
 		return nil, err
 	}
-	s := &keptStatement{run: prepared.(sqliteStatement)}
-	c.kept[query] = s
+	s := &cachedStatement{stmt: prepared.(sqliteStatement)}
+	c.cache[query] = s
 	return s, nil
 }
 
-// forget drops all statements whose rows nobody reads.
-func (c *keptConn) forget() error {
-	for query, s := range c.kept {
+// evictIdle closes every cached statement that is not busy.
+func (c *cachingConn) evictIdle() error {
+	for query, s := range c.cache {
 		if s.busy {
 			continue
 		}
-		delete(c.kept, query)
-		if err := s.run.Close(); err != nil {
+		delete(c.cache, query)
+		if err := s.stmt.Close(); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// ExecContext is for package sql.
-func (c *keptConn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
-	s, err := c.statement(ctx, query)
+// ExecContext implements driver.ExecerContext.
+func (c *cachingConn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
+	s, err := c.prepareCached(ctx, query)
 	if err != nil {
 		return nil, err
 	}
 	if s == nil {
 		return c.sqliteConn.ExecContext(ctx, query, args)
 	}
-	return s.run.ExecContext(ctx, args)
+	return s.stmt.ExecContext(ctx, args)
 }
 
-// QueryContext is for package sql.
-func (c *keptConn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
-	s, err := c.statement(ctx, query)
+// QueryContext implements driver.QueryerContext.
+func (c *cachingConn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
+	s, err := c.prepareCached(ctx, query)
 	if err != nil {
 		return nil, err
 	}
 	if s == nil {
 		return c.sqliteConn.QueryContext(ctx, query, args)
 	}
-	rows, err := s.run.QueryContext(ctx, args)
+	rows, err := s.stmt.QueryContext(ctx, args)
 	if err != nil {
 		return nil, err
 	}
 	s.busy = true
-	return keptRows{rows, s}, nil
+	return cachedRows{rows, s}, nil
 }
 
-// Close is for package sql.
-func (c *keptConn) Close() error {
-	for _, s := range c.kept {
-		_ = s.run.Close() // closing the connection says what is wrong
+func (c *cachingConn) Close() error {
+	for _, s := range c.cache {
+		_ = s.stmt.Close() // closing the connection reports any problem
 	}
 	return c.sqliteConn.Close()
 }
 
-// keptRows gives the statement back when they are closed.
-type keptRows struct {
+// cachedRows releases its statement when it is closed.
+type cachedRows struct {
 	driver.Rows
-	statement *keptStatement
+	statement *cachedStatement
 }
 
-// Close is for package sql.
-func (r keptRows) Close() error {
+func (r cachedRows) Close() error {
 	r.statement.busy = false
 	return r.Rows.Close()
 }

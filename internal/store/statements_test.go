@@ -7,7 +7,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
 )
 
-// SQLite's connections keep compiled statements: nobody may notice.
+// The statement cache of SQLite connections must be invisible.
 func TestKeptStatementsBehaveLikeNewOnes(t *testing.T) {
 	db := storetest.SQLite(t).Open(t).SQLite()
 	tx, err := db.BeginTx(t.Context(), nil)
@@ -72,7 +72,7 @@ func TestKeptStatementsBehaveLikeNewOnes(t *testing.T) {
 	if got := names(query, func(string) {}); fmt.Sprint(got) != "[b2 c2 d2]" {
 		t.Errorf("after the table changed: %v", got)
 	}
-	names(query, func(name string) { // more statements than are kept, while one is being read
+	names(query, func(name string) { // overflow the cache while one statement is being read
 		for i := range 1000 {
 			exec(fmt.Sprintf(`UPDATE kept SET more = $1 || '%s%d' WHERE name = 'a'`, name, i), "x")
 		}

@@ -1,13 +1,13 @@
-// Package store keeps everything the program knows, in SQLite (one replica) or Postgres (several): every SQL
-// statement of the program is here, one text for both databases. It gives the records of package fleet, the
-// journal of package workflow, budgets of calls shared by replicas, and a stream of what changed.
+// Package store persists everything that the program knows, in SQLite (one replica) or Postgres (several). Every SQL statement
+// is here, with one text for both databases. It provides the records of package fleet, the journal of package workflow, call
+// budgets shared by replicas, and a stream of changes.
 //
-// Promises: every method is one transaction; what it returned nil for is on disk; secrets are sealed before they
-// are written; a sync never deletes a server; a state changes only from the state the caller saw. Errors are
-// *fleet.Error: NotFound says what was looked for, Conflict who was faster, Unavailable that the database does
-// not answer or its disk is full (the call may be tried again; nothing is half written).
+// Guarantees: every method is one transaction; a successful write is on disk; secrets are sealed before they are written; a sync
+// never deletes a server; a state changes only from the state that the caller saw. Errors are *fleet.Error: NotFound names what
+// was looked for, Conflict names who was faster, and Unavailable means that the database does not answer or its disk is full
+// (the call may be retried; nothing is half written).
 //
-// It refuses to decide: whether an operator may do something, or whether it is wise, is asked above.
+// It makes no decisions: higher layers check whether an operator may do something, and whether it is wise.
 package store
 
 import (
@@ -31,21 +31,21 @@ const (
 	Postgres = "postgresql"
 )
 
-// Options say which database to open.
+// Options configures Open.
 type Options struct {
-	DataDir     string           // of SQLite: FileName is made in it. Ignored when DatabaseURL is given
+	DataDir     string           // for SQLite; holds FileName. Ignored if DatabaseURL is set
 	DatabaseURL string           // postgres://…; empty: SQLite
 	Box         *seal.Box        // seals secrets; required
 	Logger      *slog.Logger     // nil: slog.Default
 	Now         func() time.Time // nil: time.Now
-	Dial        pgconn.DialFunc  // to Postgres; nil: the network
-	// Exclusive keeps other exclusive programs off a SQLite database until Close: fleet.Conflict. A program that
-	// runs operations sets it, since a second engine would take the first one for dead. On Postgres it does nothing.
+	Dial        pgconn.DialFunc  // for Postgres; nil: the default dialer
+	// Exclusive makes other exclusive Opens of a SQLite database fail with fleet.Conflict until Close. A process that runs
+	// operations sets it, because a second engine would take the first for dead. It has no effect on Postgres.
 	Exclusive bool
-	// AsItIs leaves the tables at their version, for a backup while an earlier release runs.
-	AsItIs bool
-	// Empty refuses a database that has records, and leaves its tables at their version: an earlier release may run on it.
-	Empty bool
+	// SkipMigrations leaves the schema at its version, for a backup while an earlier release runs.
+	SkipMigrations bool
+	// RequireEmpty rejects a database that has records, before migrating it: an earlier release may be running on it.
+	RequireEmpty bool
 }
 
 // FileName is the name of the SQLite database in the data directory.
@@ -54,26 +54,26 @@ const FileName = "talos-manager.db"
 // Store is an open database. It is safe for concurrent use.
 type Store struct {
 	writer *sql.DB // SQLite: one connection. Postgres: the pool
-	reader *sql.DB // SQLite: several connections that cannot write. Postgres: the pool
+	reader *sql.DB // SQLite: several read-only connections. Postgres: the pool
 	pool   *pgxpool.Pool
 	pooled bool // a pooler is between us and Postgres
 	box    *seal.Box
 	log    *slog.Logger
 	now    func() time.Time
-	place  string // what errors call the database; no password
+	name   string // for errors; has no password
 	hub    *hub
-	stop   func() // ends and awaits the goroutines of Postgres' notifications
-	unlock func() // gives up exclusive use
+	stop   func() // stops the notification goroutines and waits for them
+	unlock func() // releases the exclusive lock
 
-	handOvers handOvers
-	health    health
+	batcher serveBatcher
+	health  writeHealth
 }
 
 var _ workflow.Journal = (*Store)(nil)
 
-// Open opens the database, makes it when it is not there, and brings its tables up to this program's version.
-// Several programs may open one database at once. A database that a newer program has migrated is refused with
-// fleet.Refused, one sealed with another key with fleet.Invalid naming the key.
+// Open opens or creates the database and migrates it to this program's version. Several processes may open one database at once.
+// The error is fleet.Refused if a newer program has migrated it, and fleet.Invalid, naming the key, if it is sealed with another
+// key.
 func Open(ctx context.Context, o Options) (*Store, error) {
 	s := &Store{box: o.Box, log: o.Logger, now: o.Now, hub: newHub(), stop: func() {}, unlock: func() {}}
 	if s.box == nil {
@@ -89,7 +89,7 @@ func Open(ctx context.Context, o Options) (*Store, error) {
 		s.unlock()
 		return nil, err
 	}
-	if err := s.prepare(ctx, o); err != nil {
+	if err := s.initialize(ctx, o); err != nil {
 		s.Close()
 		return nil, err
 	}
@@ -109,15 +109,15 @@ func (s *Store) connect(ctx context.Context, o Options) error {
 		WithHint("set DATABASE_URL to postgres://USER:PASSWORD@HOST:5432/DATABASE, or unset it to use SQLite")
 }
 
-func (s *Store) prepare(ctx context.Context, o Options) error {
-	if o.Empty {
-		if err := s.refuseUsed(ctx); err != nil {
+func (s *Store) initialize(ctx context.Context, o Options) error {
+	if o.RequireEmpty {
+		if err := s.requireEmpty(ctx); err != nil {
 			return err
 		}
 	}
 	migrate := s.migrate
-	if o.AsItIs {
-		migrate = func(ctx context.Context) error { return s.migrateOurs(ctx, 0) } // which refuses a newer one
+	if o.SkipMigrations {
+		migrate = func(ctx context.Context) error { return s.migrateTables(ctx, 0) } // still rejects a newer schema
 	}
 	if err := migrate(ctx); err != nil {
 		return err
@@ -131,7 +131,7 @@ func (s *Store) prepare(ctx context.Context, o Options) error {
 	return nil
 }
 
-// Close ends everything. Channels from Changes are closed.
+// Close closes the database and the channels from Changes.
 func (s *Store) Close() error {
 	s.stop()
 	s.hub.close()
@@ -148,7 +148,7 @@ func (s *Store) Close() error {
 	return err
 }
 
-// Adapter is SQLite or Postgres.
+// Adapter returns SQLite or Postgres.
 func (s *Store) Adapter() string {
 	if s.pool != nil {
 		return Postgres
@@ -156,8 +156,8 @@ func (s *Store) Adapter() string {
 	return SQLite
 }
 
-// SQLite is the writing connection, nil on Postgres. It is a single one: who holds a transaction of it must not
-// call the store.
+// SQLite returns the writing connection, or nil on Postgres. There is only one, so a caller that holds a transaction on it must
+// not call the store.
 func (s *Store) SQLite() *sql.DB {
 	if s.pool != nil {
 		return nil
@@ -165,13 +165,13 @@ func (s *Store) SQLite() *sql.DB {
 	return s.writer
 }
 
-// Pooled says that a pooler gives connections to single transactions: nothing that belongs to a connection lasts.
-func (s *Store) Pooled() bool { return s.pooled }
+// BehindPooler reports whether a transaction pooler is in front of Postgres, so that no connection state lasts.
+func (s *Store) BehindPooler() bool { return s.pooled }
 
-// Postgres is the pool, nil on SQLite.
+// Postgres returns the pool, or nil on SQLite.
 func (s *Store) Postgres() *pgxpool.Pool { return s.pool }
 
-// Ping proves that the database answers.
+// Ping checks that the database answers.
 func (s *Store) Ping(ctx context.Context) error {
-	return s.explain("ask the database", s.reader.PingContext(ctx))
+	return s.wrapError("ask the database", s.reader.PingContext(ctx))
 }

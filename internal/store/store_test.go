@@ -61,7 +61,7 @@ func TestOpenRefusesANewerDatabase(t *testing.T) {
 	} {
 		t.Run(test.why, func(t *testing.T) {
 			storetest.EachEmpty(t, func(t *testing.T, d storetest.Database) {
-				exec(t, d.Open(t), test.statement)
+				execSQL(t, d.Open(t), test.statement)
 				_, err := store.Open(t.Context(), d.Options)
 				if fleet.KindOf(err) != fleet.Refused || !strings.Contains(err.Error(), "newer") {
 					t.Errorf("Open = %v, want Refused: made by a newer program", err)
@@ -109,17 +109,17 @@ func TestOpenRefusesUnusableOptions(t *testing.T) {
 
 func TestExclusiveUseOfSQLite(t *testing.T) {
 	d := storetest.EmptySQLite(t)
-	shared := d.Open(t)
+	dbNow := d.Open(t)
 	d.Options.Exclusive = true
 	first := d.Open(t)
 	_, err := store.Open(t.Context(), d.Options)
-	want(t, err, fleet.Conflict, "another talos-manager", d.Options.DataDir)
+	wantError(t, err, fleet.Conflict, "another talos-manager", d.Options.DataDir)
 	first.Close()
 	d.Open(t)
-	must(shared.Accounts(t.Context()))(t)
+	must(dbNow.Accounts(t.Context()))(t)
 }
 
-// TestSQLiteInABubble: tests of the simulated world run on fake time, store included.
+// Tests of the simulated world run on fake time, including the store.
 func TestSQLiteInABubble(t *testing.T) {
 	d := storetest.EmptySQLite(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -160,8 +160,8 @@ func TestSQLitePathWithOddCharacters(t *testing.T) {
 	}
 }
 
-// exec runs a statement past the store.
-func exec(t testing.TB, s *store.Store, statement string, args ...any) {
+// execSQL runs a statement, bypassing the store.
+func execSQL(t testing.TB, s *store.Store, statement string, args ...any) {
 	t.Helper()
 	var err error
 	if db := s.SQLite(); db != nil {
@@ -187,8 +187,8 @@ func mustAccount(t testing.TB, s *store.Store, name string) fleet.Account {
 	return a
 }
 
-// want fails unless the error is of the kind and mentions all the words.
-func want(t testing.TB, err error, kind fleet.Kind, words ...string) {
+// wantError fails unless err has this kind and mentions all the words.
+func wantError(t testing.TB, err error, kind fleet.Kind, words ...string) {
 	t.Helper()
 	if err == nil || fleet.KindOf(err) != kind {
 		t.Errorf("error %v is %s, want %s", err, fleet.KindOf(err), kind)
@@ -201,7 +201,7 @@ func want(t testing.TB, err error, kind fleet.Kind, words ...string) {
 	}
 }
 
-// must gives the value of a call that has to succeed: must(s.Account(ctx, "a"))(t).
+// must returns the value of a call that has to succeed: must(s.Account(ctx, "a"))(t).
 func must[T any](v T, err error) func(t testing.TB) T {
 	return func(t testing.TB) T {
 		t.Helper()

@@ -9,32 +9,32 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Sync is what a listing changed.
-type Sync struct {
-	Added   []fleet.Server
-	Changed []fleet.Server // as they are now
-	Back    []fleet.Server // were missing, are listed again
-	Missing []fleet.Server // are not listed any more, since now
-	// Empty: the provider listed no server though the account had some. Then nothing is marked missing: a wrong
-	// login or a fault is likelier than a fleet that is gone.
+// SyncResult is what a listing changed.
+type SyncResult struct {
+	Added    []fleet.Server
+	Changed  []fleet.Server // in their new state
+	Returned []fleet.Server // were missing, and are listed again
+	Missing  []fleet.Server // newly missing
+	// Empty is set if the provider listed no server although the account had some. Nothing is then marked missing, because a
+	// wrong login or an outage is more likely than a vanished fleet.
 	Empty bool
 }
 
-// SyncServers writes a complete listing of an account in one transaction. Servers are known by ProviderID, and
-// their VSwitchID is the vSwitch's provider id here (ours in everything that is returned). A listing never deletes:
-// absent servers get MissingAt, which goes when they are back. State, Facts and Assignment are not touched, except
-// that a new server is fleet.Known. SyncedAt of the account becomes now and its problem goes.
-func (s *Store) SyncServers(ctx context.Context, accountID string, servers []fleet.Server, vswitches []fleet.VSwitch, now time.Time) (Sync, error) {
-	var result Sync
+// SyncServers writes a complete listing of an account in one transaction. Servers are matched by ProviderID. Their VSwitchID is
+// the provider's ID in the input, and ours in the result. Absent servers are never deleted: they get a MissingAt, which is
+// cleared when they return. State, Facts and Assignment are unchanged, except that a new server is fleet.Known. The account's
+// SyncedAt is set and its problem cleared.
+func (s *Store) SyncServers(ctx context.Context, accountID string, servers []fleet.Server, vswitches []fleet.VSwitch, now time.Time) (SyncResult, error) {
+	var result SyncResult
 	now = now.UTC().Truncate(time.Microsecond)
 	err := s.write(ctx, "sync account "+accountID, func(t *tx) error {
-		result = Sync{}
-		// Also the lock that orders two syncs of one account.
-		n, err := affected(t.ExecContext(ctx, `UPDATE accounts SET synced_at = $2, problem = '' WHERE id = $1`, accountID, micros(now)))
-		if err := one(n, err, "account", accountID); err != nil {
+		result = SyncResult{}
+		// This also serializes two syncs of one account.
+		n, err := rowsAffected(t.ExecContext(ctx, `UPDATE accounts SET synced_at = $2, problem = '' WHERE id = $1`, accountID, toMicros(now)))
+		if err := requireRow(n, err, "account", accountID); err != nil {
 			return err
 		}
-		t.changed("accounts", accountID)
+		t.markChanged("accounts", accountID)
 		ids, err := s.syncVSwitches(ctx, t, accountID, vswitches, len(servers) > 0 || len(vswitches) > 0, now)
 		if err != nil {
 			return err
@@ -43,15 +43,14 @@ func (s *Store) SyncServers(ctx context.Context, accountID string, servers []fle
 		if err != nil {
 			return err
 		}
-		result = compare(known, listed(accountID, servers, ids), now)
+		result = diffListing(known, normalizeListing(accountID, servers, ids), now)
 		return s.writeSync(ctx, t, accountID, result, now)
 	})
 	return result, err
 }
 
-// listed makes records of a listing. A server that stands in it twice, because pages shifted while they were read,
-// counts once.
-func listed(accountID string, servers []fleet.Server, vswitches map[string]string) []fleet.Server {
+// normalizeListing turns a listing into records. It drops duplicates, which appear when pages shift while they are read.
+func normalizeListing(accountID string, servers []fleet.Server, vswitches map[string]string) []fleet.Server {
 	var all []fleet.Server
 	seen := map[string]bool{}
 	for _, v := range servers {
@@ -60,16 +59,16 @@ func listed(accountID string, servers []fleet.Server, vswitches map[string]strin
 		}
 		seen[v.ProviderID] = true
 		v.AccountID, v.VSwitchID = accountID, vswitches[v.VSwitchID]
-		v.Name, v.Status, v.Product, v.Location = text(v.Name), text(v.Status), text(v.Product), text(v.Location)
+		v.Name, v.Status, v.Product, v.Location = sanitize(v.Name), sanitize(v.Status), sanitize(v.Product), sanitize(v.Location)
 		v.CreatedAt = v.CreatedAt.UTC().Truncate(time.Microsecond)
 		all = append(all, v)
 	}
 	return all
 }
 
-// compare says what a listing changes of the known servers. It is pure.
-func compare(known, listed []fleet.Server, now time.Time) Sync {
-	var r Sync
+// diffListing computes what a listing changes in the known servers. It has no side effects.
+func diffListing(known, listed []fleet.Server, now time.Time) SyncResult {
+	var r SyncResult
 	before := map[string]fleet.Server{}
 	present := 0
 	for _, v := range known {
@@ -82,13 +81,13 @@ func compare(known, listed []fleet.Server, now time.Time) Sync {
 	for _, v := range listed {
 		old, ok := before[v.ProviderID]
 		delete(before, v.ProviderID)
-		merged := merge(old, v, now)
+		merged := mergeServer(old, v, now)
 		switch {
 		case !ok:
 			r.Added = append(r.Added, merged)
 		case !old.MissingAt.IsZero():
-			r.Back = append(r.Back, merged)
-		case provided(old) != provided(merged):
+			r.Returned = append(r.Returned, merged)
+		case providerFieldsOf(old) != providerFieldsOf(merged):
 			r.Changed = append(r.Changed, merged)
 		}
 	}
@@ -106,9 +105,9 @@ func compare(known, listed []fleet.Server, now time.Time) Sync {
 	return r
 }
 
-// merge is the listed server with what is ours of the old one. What Robot's listings do not say stays as it is known: the
-// power, and the architecture, which is guessed from the name of the product.
-func merge(old, v fleet.Server, now time.Time) fleet.Server {
+// mergeServer combines a listed server with our own fields of the old record. It keeps the known power state and architecture:
+// Robot's listings lack the first, and the second is only guessed from the product name.
+func mergeServer(old, v fleet.Server, now time.Time) fleet.Server {
 	v.State, v.Facts, v.Assignment = old.State, old.Facts, old.Assignment
 	v.SeenAt, v.MissingAt = now, time.Time{}
 	v.Architecture = cmp.Or(old.Facts.Architecture, v.Architecture)
@@ -137,8 +136,8 @@ func merge(old, v fleet.Server, now time.Time) fleet.Server {
 	return v
 }
 
-// fromProvider is what a listing says of a server, comparable.
-type fromProvider struct {
+// providerFields is the comparable part of a server that a listing sets.
+type providerFields struct {
 	provider                        fleet.Provider
 	name, product, location, status string
 	architecture                    fleet.Architecture
@@ -148,43 +147,43 @@ type fromProvider struct {
 	createdAt                       int64
 }
 
-func provided(v fleet.Server) fromProvider {
-	return fromProvider{
+func providerFieldsOf(v fleet.Server) providerFields {
+	return providerFields{
 		provider: v.Provider, name: v.Name, product: v.Product, location: v.Location, status: v.Status,
 		architecture: v.Architecture, power: v.Power, locked: v.Locked, cancelled: v.Cancelled,
-		ipv4: v.IPv4, ipv6: v.IPv6, ipv6Net: v.IPv6Net, vswitch: v.VSwitchID, createdAt: micros(v.CreatedAt),
+		ipv4: v.IPv4, ipv6: v.IPv6, ipv6Net: v.IPv6Net, vswitch: v.VSwitchID, createdAt: toMicros(v.CreatedAt),
 	}
 }
 
-// writeSync writes only rows that changed, and the time of the sighting for all others in one statement.
-func (s *Store) writeSync(ctx context.Context, t *tx, accountID string, r Sync, now time.Time) error {
-	for _, group := range [][]fleet.Server{r.Added, r.Changed, r.Back} {
+// writeSync writes the rows that changed, and updates seen_at of all others in one statement.
+func (s *Store) writeSync(ctx context.Context, t *tx, accountID string, r SyncResult, now time.Time) error {
+	for _, group := range [][]fleet.Server{r.Added, r.Changed, r.Returned} {
 		for _, v := range group {
-			if err := s.upsert(ctx, t, v); err != nil {
+			if err := s.upsertServer(ctx, t, v); err != nil {
 				return err
 			}
 		}
 	}
 	for _, v := range r.Missing {
-		if _, err := t.ExecContext(ctx, `UPDATE servers SET missing_at = $2 WHERE id = $1`, v.ID, micros(now)); err != nil {
+		if _, err := t.ExecContext(ctx, `UPDATE servers SET missing_at = $2 WHERE id = $1`, v.ID, toMicros(now)); err != nil {
 			return err
 		}
-		t.changed("servers", v.ID)
+		t.markChanged("servers", v.ID)
 	}
 	if r.Empty {
 		return nil
 	}
-	_, err := t.ExecContext(ctx, `UPDATE servers SET seen_at = $2 WHERE account_id = $1 AND missing_at = 0`, accountID, micros(now))
+	_, err := t.ExecContext(ctx, `UPDATE servers SET seen_at = $2 WHERE account_id = $1 AND missing_at = 0`, accountID, toMicros(now))
 	return err
 }
 
-func (s *Store) upsert(ctx context.Context, t *tx, v fleet.Server) error {
-	t.changed("servers", v.ID)
+func (s *Store) upsertServer(ctx context.Context, t *tx, v fleet.Server) error {
+	t.markChanged("servers", v.ID)
 	return t.upsert(ctx, "servers", "account_id, provider_id", serverIdentity(&v), serverListing(&v))
 }
 
-// syncVSwitches upserts the listed vSwitches and gives our ids by provider id. mark: absent ones become missing.
-func (s *Store) syncVSwitches(ctx context.Context, t *tx, accountID string, all []fleet.VSwitch, mark bool, now time.Time) (map[string]string, error) {
+// syncVSwitches upserts the listed vSwitches and returns our IDs by provider ID. With markMissing, it marks absent ones as missing.
+func (s *Store) syncVSwitches(ctx context.Context, t *tx, accountID string, all []fleet.VSwitch, markMissing bool, now time.Time) (map[string]string, error) {
 	ids := map[string]string{}
 	before, err := selectAll(ctx, t, vswitchColumns, `vswitches WHERE account_id = $1`, accountID)
 	if err != nil {
@@ -192,7 +191,7 @@ func (s *Store) syncVSwitches(ctx context.Context, t *tx, accountID string, all 
 	}
 
 	for _, v := range all {
-		v.Name = text(v.Name)
+		v.Name = sanitize(v.Name)
 		if i := slices.IndexFunc(before, func(o fleet.VSwitch) bool { return o.ProviderID == v.ProviderID }); i >= 0 {
 			if o := before[i]; o.Name == v.Name && o.VLAN == v.VLAN && o.MissingAt.IsZero() {
 				ids[v.ProviderID] = o.ID
@@ -209,20 +208,20 @@ func (s *Store) syncVSwitches(ctx context.Context, t *tx, accountID string, all 
 			return nil, err
 		}
 		ids[v.ProviderID] = id
-		t.changed("vswitches", id)
+		t.markChanged("vswitches", id)
 	}
 
-	if !mark {
+	if !markMissing {
 		return ids, nil
 	}
 	for _, v := range before {
 		if ids[v.ProviderID] != "" || !v.MissingAt.IsZero() {
 			continue
 		}
-		if _, err := t.ExecContext(ctx, `UPDATE vswitches SET missing_at = $2 WHERE id = $1`, v.ID, micros(now)); err != nil {
+		if _, err := t.ExecContext(ctx, `UPDATE vswitches SET missing_at = $2 WHERE id = $1`, v.ID, toMicros(now)); err != nil {
 			return nil, err
 		}
-		t.changed("vswitches", v.ID)
+		t.markChanged("vswitches", v.ID)
 	}
 
 	return ids, nil
@@ -235,21 +234,20 @@ func vswitchColumns(v *fleet.VSwitch) columns {
 		{"provider_id", &v.ProviderID},
 		{"name", &v.Name},
 		{"vlan", &v.VLAN},
-		{"missing_at", moment{&v.MissingAt}},
+		{"missing_at", timeScanner{&v.MissingAt}},
 	}
 }
 
-// VSwitches lists vSwitches by name, of one account or ("") of all, missing ones included.
+// VSwitches lists the vSwitches of an account, or of all accounts for "", sorted by name. It includes missing ones.
 func (s *Store) VSwitches(ctx context.Context, accountID string) ([]fleet.VSwitch, error) {
 	f := filter{}
 	if accountID != "" {
 		f.and("account_id = $?", accountID)
 	}
-	all, err := selectAll(ctx, s.reader, vswitchColumns, `vswitches`+f.where()+` ORDER BY `+s.byName("name")+`, id`, f.args...)
-	return all, s.explain("list vSwitches", err)
+	all, err := selectAll(ctx, s.reader, vswitchColumns, `vswitches`+f.where()+` ORDER BY `+s.sortKeySQL("name")+`, id`, f.args...)
+	return all, s.wrapError("list vSwitches", err)
 }
 
-// VSwitch reads one by its id.
 func (s *Store) VSwitch(ctx context.Context, id string) (fleet.VSwitch, error) {
-	return lookUp(ctx, s, "vSwitch", id, vswitchColumns, `vswitches WHERE id = $1`)
+	return getByRef(ctx, s, "vSwitch", id, vswitchColumns, `vswitches WHERE id = $1`)
 }

@@ -7,17 +7,17 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Beside chooses operations that were under way together with another one.
-type Beside struct {
-	ClusterID string // of this cluster; "": those of Kind that Actor asked for
+// OverlapQuery selects related operations that were active during a time span.
+type OverlapQuery struct {
+	ClusterID string // if empty, select by Kind and Actor instead
 	Kind      string
 	Actor     string
 	From, To  time.Time // a zero To is now
 	Limit     int
 }
 
-// OperationsBeside lists operations that were under way between two moments, oldest first, with their steps.
-func (s *Store) OperationsBeside(ctx context.Context, b Beside) ([]fleet.Operation, error) {
+// OverlappingOperations lists the operations that the query selects, oldest first, with their steps.
+func (s *Store) OverlappingOperations(ctx context.Context, b OverlapQuery) ([]fleet.Operation, error) {
 	f := filter{}
 	if b.ClusterID != "" {
 		f.and("cluster_id = $?", b.ClusterID)
@@ -26,34 +26,34 @@ func (s *Store) OperationsBeside(ctx context.Context, b Beside) ([]fleet.Operati
 		f.and("actor = $?", b.Actor)
 	}
 
-	f.and("(finished_at = 0 OR finished_at >= $?)", micros(b.From))
+	f.and("(finished_at = 0 OR finished_at >= $?)", toMicros(b.From))
 	if !b.To.IsZero() {
-		f.and("created_at <= $?", micros(b.To))
+		f.and("created_at <= $?", toMicros(b.To))
 	}
 	where := f.where()
-	chosen := where + ` ORDER BY created_at, id` + f.page(b.Limit, 0)
-	t, err := s.snapshot(ctx)
+	chosen := where + ` ORDER BY created_at, id` + f.limitOffset(b.Limit, 0)
+	t, err := s.beginSnapshotTx(ctx)
 	if err != nil {
-		return nil, s.explain("list operations of one time", err)
+		return nil, s.wrapError("list operations of one time", err)
 	}
 	defer t.Rollback()
 
 	all, err := selectAll(ctx, t, operationColumns, `operations`+chosen, f.args...)
 	if err != nil {
-		return nil, s.explain("list operations of one time", err)
+		return nil, s.wrapError("list operations of one time", err)
 	}
-	return all, s.explain("list the steps of operations of one time", addSteps(ctx, t, all, chosen, f.args))
+	return all, s.wrapError("list the steps of operations of one time", loadSteps(ctx, t, all, chosen, f.args))
 }
 
-// addSteps reads the steps of the operations that a clause chooses, all in one statement.
-func addSteps(ctx context.Context, q queryer, all []fleet.Operation, chosen string, args []any) error {
+// loadSteps fills in the steps of the operations that clause selects, in one statement.
+func loadSteps(ctx context.Context, q queryer, all []fleet.Operation, clause string, args []any) error {
 	type stepOf struct {
 		operation string
 		fleet.OperationStep
 	}
 	steps, err := selectAll(ctx, q, func(p *stepOf) columns {
 		return append(stepColumns(&p.OperationStep), column{"operation_id", &p.operation})
-	}, `operation_steps WHERE operation_id IN (SELECT id FROM operations`+chosen+`) ORDER BY operation_id, position`, args...)
+	}, `operation_steps WHERE operation_id IN (SELECT id FROM operations`+clause+`) ORDER BY operation_id, position`, args...)
 	if err != nil {
 		return err
 	}
@@ -69,8 +69,8 @@ func addSteps(ctx context.Context, q queryer, all []fleet.Operation, chosen stri
 	return nil
 }
 
-// OperationValue reads a value that an operation saved; nil if it has none of that name.
+// OperationValue returns a value that an operation saved, or nil.
 func (s *Store) OperationValue(ctx context.Context, id, name string) ([]byte, error) {
-	all, err := s.values(ctx, s.reader, id)
-	return all[name], s.explain("read value "+name+" of operation "+id, err)
+	all, err := s.readOperationValues(ctx, s.reader, id)
+	return all[name], s.wrapError("read value "+name+" of operation "+id, err)
 }

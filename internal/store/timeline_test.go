@@ -13,16 +13,15 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// installs makes installs that were asked for a minute apart and took as many minutes as their number, each with a step;
-// the last is not over.
-func installs(t *testing.T, s *store.Store, n int) (ids []string, noon time.Time) {
+// createInstalls creates n installs, a minute apart, each with one step. Install i took i minutes; the last is unfinished.
+func createInstalls(t *testing.T, s *store.Store, n int) (ids []string, noon time.Time) {
 	t.Helper()
 	noon = time.Now().Add(-time.Hour).Truncate(time.Second)
 	account := mustAccount(t, s, "a")
 	for i := range n {
 		_, err := s.SyncServers(t.Context(), account.ID, []fleet.Server{{ProviderID: fmt.Sprint(i), Name: fmt.Sprintf("web-%d", i)}}, nil, noon)
 		must(0, err)(t)
-		op := operation(must(s.Server(t.Context(), fmt.Sprintf("web-%d", i)))(t).ID, "c1", "server.install")
+		op := newOperation(must(s.Server(t.Context(), fmt.Sprintf("web-%d", i)))(t).ID, "c1", "server.install")
 		op.CreatedAt, op.Actor = noon.Add(time.Duration(i)*time.Minute), "ada"
 		if i%2 == 1 {
 			op.ClusterID, op.Actor = "c2", "bob"
@@ -42,7 +41,7 @@ func installs(t *testing.T, s *store.Store, n int) (ids []string, noon time.Time
 	return ids, noon
 }
 
-func chosenOf(t *testing.T, ids []string, want []int, got []fleet.Operation, why string) {
+func checkSelected(t *testing.T, ids []string, want []int, got []fleet.Operation, reason string) {
 	t.Helper()
 	var have, expected []string
 	for _, op := range got {
@@ -52,26 +51,26 @@ func chosenOf(t *testing.T, ids []string, want []int, got []fleet.Operation, why
 		expected = append(expected, ids[i])
 	}
 	if diff := cmp.Diff(expected, have); diff != "" {
-		t.Errorf("%s (-want +got):\n%s", why, diff)
+		t.Errorf("%s (-want +got):\n%s", reason, diff)
 	}
 }
 
 func TestOperationsOfOneTime(t *testing.T) {
 	storetest.Each(t, func(t *testing.T, s *store.Store) {
-		ids, noon := installs(t, s, 6)
+		ids, noon := createInstalls(t, s, 6)
 		for _, c := range []struct {
 			why    string
-			beside store.Beside
+			beside store.OverlapQuery
 			want   []int
 		}{
-			{"in the cluster, until now", store.Beside{ClusterID: "c1", From: noon}, []int{0, 2, 4}},
-			{"in the cluster, between", store.Beside{ClusterID: "c1", From: noon.Add(90 * time.Second), To: noon.Add(3 * time.Minute)}, []int{2}},
-			{"one that is not over is under way", store.Beside{ClusterID: "c2", From: noon.Add(time.Hour)}, []int{5}},
-			{"of one kind and person", store.Beside{Kind: "server.install", Actor: "bob", From: noon}, []int{1, 3, 5}},
-			{"at most so many", store.Beside{ClusterID: "c1", From: noon, Limit: 2}, []int{0, 2}},
+			{"in the cluster, until now", store.OverlapQuery{ClusterID: "c1", From: noon}, []int{0, 2, 4}},
+			{"in the cluster, between", store.OverlapQuery{ClusterID: "c1", From: noon.Add(90 * time.Second), To: noon.Add(3 * time.Minute)}, []int{2}},
+			{"one that is not over is under way", store.OverlapQuery{ClusterID: "c2", From: noon.Add(time.Hour)}, []int{5}},
+			{"of one kind and person", store.OverlapQuery{Kind: "server.install", Actor: "bob", From: noon}, []int{1, 3, 5}},
+			{"at most so many", store.OverlapQuery{ClusterID: "c1", From: noon, Limit: 2}, []int{0, 2}},
 		} {
-			all := must(s.OperationsBeside(t.Context(), c.beside))(t)
-			chosenOf(t, ids, c.want, all, c.why)
+			all := must(s.OverlappingOperations(t.Context(), c.beside))(t)
+			checkSelected(t, ids, c.want, all, c.why)
 			for _, op := range all {
 				if len(op.Steps) != 2 || op.Steps[0].Name != "check" || op.Steps[1].Name != "write" {
 					t.Errorf("%s: steps of %s are %v", c.why, op.ID, op.Steps)
@@ -89,7 +88,7 @@ func TestOperationsOfOneTime(t *testing.T) {
 
 func TestOperationsAreLookedThrough(t *testing.T) {
 	storetest.Each(t, func(t *testing.T, s *store.Store) {
-		ids, noon := installs(t, s, 6)
+		ids, noon := createInstalls(t, s, 6)
 		for _, c := range []struct {
 			why   string
 			query store.OperationQuery
@@ -113,13 +112,13 @@ func TestOperationsAreLookedThrough(t *testing.T) {
 		} {
 			all, total, err := s.OperationPage(t.Context(), c.query)
 			must(0, err)(t)
-			chosenOf(t, ids, c.want, all, c.why)
+			checkSelected(t, ids, c.want, all, c.why)
 			if total != c.total {
 				t.Errorf("%s: %d in all, want %d", c.why, total, c.total)
 			}
 		}
 		runs := must(s.RunTimes(t.Context(), "server.install", 2))(t)
-		if len(runs) != 2 || runs[0].ID != ids[3] || runs[0].Took != 4*time.Minute || runs[1].Took != 5*time.Minute {
+		if len(runs) != 2 || runs[0].ID != ids[3] || runs[0].Duration != 4*time.Minute || runs[1].Duration != 5*time.Minute {
 			t.Errorf("runs are %+v", runs)
 		}
 		if diff := cmp.Diff([]string{"ada", "bob"}, must(s.OperationActors(t.Context()))(t)); diff != "" {

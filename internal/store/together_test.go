@@ -11,13 +11,12 @@ import (
 	"github.com/talos-manager/talos-manager/internal/wait"
 )
 
-// While the disk is busy with one, those who come meanwhile gather: the next transaction is for all of them, but for
-// those who went away.
+// Calls that arrive while a batch is being written share the next transaction, except for those whose callers have left.
 func TestHandOversThatWaitShareATransaction(t *testing.T) {
-	var q handOvers
+	var q serveBatcher
 	var sizes []int
 	begun, finish := make(chan struct{}), make(chan struct{})
-	do := func(_ context.Context, all []HandOver) []error {
+	do := func(_ context.Context, all []ServedConfig) []error {
 		sizes = append(sizes, len(all))
 		if len(sizes) == 1 {
 			close(begun)
@@ -25,7 +24,7 @@ func TestHandOversThatWaitShareATransaction(t *testing.T) {
 		}
 		errs := make([]error, len(all))
 		for i, h := range all {
-			errs[i] = errors.New("of " + h.ArmID)
+			errs[i] = errors.New("of " + h.CodeID)
 		}
 		return errs
 	}
@@ -37,7 +36,7 @@ func TestHandOversThatWaitShareATransaction(t *testing.T) {
 		if i%10 == 9 {
 			ctx = gone
 		}
-		all.Go(func() { errs[i] = q.join(ctx, HandOver{ArmID: fmt.Sprint(i)}, do) })
+		all.Go(func() { errs[i] = q.submit(ctx, ServedConfig{CodeID: fmt.Sprint(i)}, do) })
 	}
 	join(0)
 	<-begun
@@ -50,7 +49,7 @@ func TestHandOversThatWaitShareATransaction(t *testing.T) {
 	err := wait.Until(ctx, "everyone to come", time.Millisecond, func(context.Context) (bool, error) {
 		q.mu.Lock()
 		defer q.mu.Unlock()
-		return q.next != nil && len(q.next.all) == len(errs)-1, nil
+		return q.next != nil && len(q.next.items) == len(errs)-1, nil
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -83,19 +82,19 @@ func TestHandOversThatWaitShareATransaction(t *testing.T) {
 }
 
 func TestNobodyIsServedWhenABatchPanics(t *testing.T) {
-	var q handOvers
+	var q serveBatcher
 	var all sync.WaitGroup
 	for i := range 20 {
 		all.Go(func() {
 			defer func() { _ = recover() }()
-			err := q.join(t.Context(), HandOver{ArmID: fmt.Sprint(i)}, func(context.Context, []HandOver) []error { panic("a bug") })
+			err := q.submit(t.Context(), ServedConfig{CodeID: fmt.Sprint(i)}, func(context.Context, []ServedConfig) []error { panic("a bug") })
 			if err == nil {
 				t.Errorf("%d was told that it may be sent", i)
 			}
 		})
 	}
 	all.Wait()
-	err := q.join(t.Context(), HandOver{}, func(_ context.Context, all []HandOver) []error { return make([]error, len(all)) })
+	err := q.submit(t.Context(), ServedConfig{}, func(_ context.Context, all []ServedConfig) []error { return make([]error, len(all)) })
 	if err != nil {
 		t.Errorf("the next one: %v", err)
 	}

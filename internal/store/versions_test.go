@@ -7,12 +7,12 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
 )
 
-// Release 39d8bdb knows one version of a cluster. What it stored says what runs, what is wanted and the form of configs. It goes on
-// beside a later release, and takes nothing from what that one wrote.
+// Release 39d8bdb stores only one version of a cluster, which serves as the running version, the wanted version and the config
+// format. It can run beside a later release without overwriting that release's data.
 func TestVersionsOfAnEarlierReleaseAreThoseThatRun(t *testing.T) {
 	storetest.EachEmpty(t, func(t *testing.T, d storetest.Database) {
 		const released = 10 // its last migration
-		db, box := formerVersion(t, d, released), d.Options.Box
+		db, box := createOldSchema(t, d, released), d.Options.Box
 		run := func(statement string, args ...any) {
 			t.Helper()
 			if _, err := db.ExecContext(t.Context(), statement, args...); err != nil {
@@ -35,7 +35,7 @@ func TestVersionsOfAnEarlierReleaseAreThoseThatRun(t *testing.T) {
 		c := must(s.Cluster(t.Context(), "before"))(t)
 		is(c, "v1.13.9", "v1.13.9", "v1.13.9")
 		c.WantedTalos, c.WantedKubernetes, c.ConfigForm = "v1.14.1", "v1.36.3", "v1.12.0"
-		must(0, s.ChangeCluster(t.Context(), fleet.Cluster{ID: c.ID}, c))(t)
+		must(0, s.PatchCluster(t.Context(), fleet.Cluster{ID: c.ID}, c))(t)
 
 		run(`UPDATE clusters SET name = $2, endpoint = $3, talos_version = $4, kubernetes_version = $5, config_id = $6,
 			schematic_id = $7, vswitch_id = $8, private_network = $9, private_mtu = $10, disk_policy = $11

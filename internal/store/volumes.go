@@ -5,10 +5,10 @@ import (
 	"context"
 )
 
-// SetVolumes notes how the volumes of a server's node were made, as a part of a machine config. nil: that is not known.
-func (s *Store) SetVolumes(ctx context.Context, id string, config []byte) error {
+// SetVolumeConfig stores the part of a machine config that a node's volumes were created with. Nil means unknown.
+func (s *Store) SetVolumeConfig(ctx context.Context, id string, config []byte) error {
 	return s.write(ctx, "note the volumes of server "+id, func(t *tx) error {
-		known, err := s.volumes(ctx, t, ` AND id = $1`, id)
+		known, err := s.readVolumeConfigs(ctx, t, ` AND id = $1`, id)
 		if err != nil || bytes.Equal(known[id], config) {
 			return err
 		}
@@ -21,19 +21,19 @@ func (s *Store) SetVolumes(ctx context.Context, id string, config []byte) error 
 	})
 }
 
-// Volumes are what SetVolumes noted, by server; of some, nothing is known.
-func (s *Store) Volumes(ctx context.Context) (map[string][]byte, error) {
-	known, err := s.volumes(ctx, s.reader, "")
-	return known, s.explain("read the volumes of nodes", err)
+// VolumeConfigs returns what SetVolumeConfig has stored, by server ID. Servers with unknown volumes are left out.
+func (s *Store) VolumeConfigs(ctx context.Context) (map[string][]byte, error) {
+	known, err := s.readVolumeConfigs(ctx, s.reader, "")
+	return known, s.wrapError("read the volumes of nodes", err)
 }
 
-func (s *Store) volumes(ctx context.Context, q queryer, which string, args ...any) (map[string][]byte, error) {
+func (s *Store) readVolumeConfigs(ctx context.Context, q queryer, condition string, args ...any) (map[string][]byte, error) {
 	known := map[string][]byte{}
-	_, err := list(ctx, q, func(r row) (id string, err error) {
+	_, err := queryAll(ctx, q, func(r row) (id string, err error) {
 		var config []byte
-		err = r.Scan(&id, s.sealed(&config, "servers", "volumes", &id))
+		err = r.Scan(&id, s.scanSealed(&config, "servers", "volumes", &id))
 		known[id] = config
 		return id, err
-	}, `SELECT id, volumes FROM servers WHERE volumes IS NOT NULL`+which, args...)
+	}, `SELECT id, volumes FROM servers WHERE volumes IS NOT NULL`+condition, args...)
 	return known, err
 }

@@ -8,21 +8,21 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
 )
 
-// What was seen of a node's volumes says nothing of those that the next install makes.
+// A node's recorded volumes say nothing about the volumes of the next install.
 func TestVolumesAreKnownUntilTheyChange(t *testing.T) {
 	storetest.Each(t, func(t *testing.T, s *store.Store) {
 		id, ctx := mustSync(t, s, mustAccount(t, s, "a").ID, "x").Added[0].ID, t.Context()
-		for why, forget := range map[string]func() error{
-			"they are about to change": func() error { return s.SetVolumes(ctx, id, nil) },
+		for reason, forget := range map[string]func() error{
+			"they are about to change": func() error { return s.SetVolumeConfig(ctx, id, nil) },
 			"an install":               func() error { return s.SetInstalled(ctx, id, fleet.InstallRecord{}) },
 		} {
-			must(0, s.SetVolumes(ctx, id, []byte("machine: {}\n")))(t)
-			if all := must(s.Volumes(ctx))(t); string(all[id]) != "machine: {}\n" {
+			must(0, s.SetVolumeConfig(ctx, id, []byte("machine: {}\n")))(t)
+			if all := must(s.VolumeConfigs(ctx))(t); string(all[id]) != "machine: {}\n" {
 				t.Errorf("known is %q", all)
 			}
 			must(0, forget())(t)
-			if all := must(s.Volumes(ctx))(t); len(all) != 0 {
-				t.Errorf("after %s, known is %q", why, all)
+			if all := must(s.VolumeConfigs(ctx))(t); len(all) != 0 {
+				t.Errorf("after %s, known is %q", reason, all)
 			}
 		}
 	})

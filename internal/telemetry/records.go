@@ -117,7 +117,7 @@ func (r *records) clusters(ctx context.Context, set gauge) error {
 
 // cluster is what is known of one besides its nodes.
 func (r *records) cluster(ctx context.Context, c fleet.Cluster, set gauge) error {
-	open, err := r.Store.Troubles(ctx, c.ID, time.Time{})
+	open, err := r.Store.Faults(ctx, c.ID, time.Time{})
 	if err != nil {
 		return err
 	}

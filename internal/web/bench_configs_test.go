@@ -39,7 +39,7 @@ func fiveThousandConfigs(b *testing.B) (l *lab, f fabric) {
 				continue
 			}
 			own := fleet.Contents{Patches: []fleet.Patch{{Name: fleet.PatchOwn, Text: fmt.Sprintf("machine:\n  sysctls:\n    vm.rack: r%d\n", i)}}}
-			if _, err := e.Layer(ctx, store.LayerEdit{Scope: fleet.ScopeServer, OwnerID: s.ID, Verb: store.VerbSave, Contents: own}); err != nil {
+			if _, err := e.SaveLayer(ctx, store.LayerEdit{Scope: fleet.ScopeServer, OwnerID: s.ID, Verb: store.VerbSave, Contents: own}); err != nil {
 				return err
 			}
 		}

@@ -101,15 +101,15 @@ func (l *lab) troubles(t testing.TB, c fleet.Cluster) {
 	t.Helper()
 	s := l.serverNamed(t, "big-3")
 	ago := func(d time.Duration) time.Time { return time.Now().Add(-d) }
-	must(t, l.store.NoteTroubles(t.Context(), c.ID, []fleet.Fault{
+	must(t, l.store.UpdateFaults(t.Context(), c.ID, []fleet.Fault{
 		{Check: "etcd", Reason: "2 of 3 members run", Urgent: true, Since: ago(0), Hint: fleet.Advicef("see which member has what: %s", fleet.Command("etcd status", "big"))},
 		{ServerID: s.ID, Node: s.Hostname(), Check: "talos", Reason: "Talos does not answer", Urgent: true, Since: ago(3 * time.Hour), Hint: fleet.Advicef("look at the server's screen, and reboot it by force: %s", fleet.Command("server reboot", s.Name, "--hard"))},
 		{ServerID: s.ID, Node: s.Hostname(), Check: "disk /var", Reason: "/var is 91 % full", Since: ago(50 * time.Hour), Hint: fleet.Advicef("see what takes the room: %s", fleet.ExternalCommand("talosctl -n %s usage -d 2 /var", s.Address()))},
 		{Check: "kubernetes", Reason: "it did not answer", Urgent: true, Since: ago(30 * time.Hour)},
 	}, nil, nil))
-	all, err := l.store.Troubles(t.Context(), c.ID, time.Time{})
+	all, err := l.store.Faults(t.Context(), c.ID, time.Time{})
 	must(t, err)
-	must(t, l.store.NoteTroubles(t.Context(), c.ID, nil, nil, []string{all[2].ID}))
+	must(t, l.store.UpdateFaults(t.Context(), c.ID, nil, nil, []string{all[2].ID}))
 }
 
 // joins makes a server a node of the cluster, by our records.

@@ -18,7 +18,7 @@ func TestADrainedNodeShowsAsCordonedWithItsWayBack(t *testing.T) {
 	n, now := nodes[2], time.Now()
 	drain := l.operation(t, fleet.Operation{Kind: verb.Drain.Kind, ServerID: n.ID, ClusterID: c.ID},
 		workflow.Change{State: fleet.Succeeded, Finished: &now, Release: true, Outcome: new("Drained, 2 pods stayed")})
-	must(t, l.store.NoteTroubles(t.Context(), c.ID, []fleet.Fault{{ServerID: n.ID, Node: n.Name, Check: fleet.FaultCordon, Since: now}}, nil, nil))
+	must(t, l.store.UpdateFaults(t.Context(), c.ID, []fleet.Fault{{ServerID: n.ID, Node: n.Name, Check: fleet.FaultCordon, Since: now}}, nil, nil))
 
 	for _, path := range []string{"/operations/" + drain.ID, "/servers/" + n.ID} {
 		l.get(t, path, http.StatusOK).has(t, "Drained, 2 pods stayed")

@@ -34,7 +34,7 @@ func (l *lab) galleryData(t testing.TB) []string {
 	cluster, err := l.store.Cluster(ctx, "prod")
 	must(t, err)
 	cluster.SchematicID = storage.ID
-	must(t, l.store.ChangeCluster(ctx, fleet.Cluster{ID: cluster.ID}, cluster))
+	must(t, l.store.PatchCluster(ctx, fleet.Cluster{ID: cluster.ID}, cluster))
 
 	for _, r := range []fleet.Rule{
 		{Match: "server", Labels: map[string]string{"node-role.kubernetes.io/worker": ""}},

@@ -234,7 +234,7 @@ func (l *lab) populate(t testing.TB) {
 	t.Helper()
 	ctx := t.Context()
 	robot, cloud := l.accounts(t)
-	must(t, l.store.AccountChecked(ctx, cloud.ID, time.Now(), "list account cloud: 401 unauthorized"))
+	must(t, l.store.RecordAccountCheck(ctx, cloud.ID, time.Now(), "list account cloud: 401 unauthorized"))
 	cluster, err := l.store.CreateCluster(ctx, fleet.Cluster{Name: "prod", Endpoint: "https://198.51.100.7:6443", TalosVersion: "v1.14.1", KubernetesVersion: "v1.37.0", Secrets: []byte("cluster: {}")})
 	must(t, err)
 	_, err = l.store.CreateCluster(ctx, fleet.Cluster{Name: "empty", Endpoint: "https://empty.example.com:6443", TalosVersion: "v1.14.1", KubernetesVersion: "v1.37.0", Secrets: []byte("cluster: {}")})

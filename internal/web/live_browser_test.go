@@ -105,7 +105,7 @@ func TestAPageSaysThatItsReaderIsLoggedOut(t *testing.T) {
 	b := l.tab(t, webtest.Options{Phone: true}, "/servers?search=server-1")
 	logOut(b)
 	changes := func(name string) {
-		must(t, l.store.SetObserved(t.Context(), l.serverNamed(t, "server-1").ID, "server-1", name, fleet.PowerOff, false, time.Now()))
+		must(t, l.store.SetProviderStatus(t.Context(), l.serverNamed(t, "server-1").ID, "server-1", name, fleet.PowerOff, false, time.Now()))
 	}
 	changes("away")
 	b.Says("You are logged out")
@@ -170,7 +170,7 @@ func TestAStreamThatComesBackSendsWhatChangedSince(t *testing.T) {
 	robot, _ := l.accounts(t)
 	l.list(t, robot, fleet.Server{ProviderID: "1", Name: "a-1"}, fleet.Server{ProviderID: "2", Name: "a-2"})
 	off := func(name string) {
-		must(t, l.store.SetObserved(t.Context(), l.serverNamed(t, name).ID, name, "ready", fleet.PowerOff, false, time.Now()))
+		must(t, l.store.SetProviderStatus(t.Context(), l.serverNamed(t, name).ID, name, "ready", fleet.PowerOff, false, time.Now()))
 	}
 	events := l.listen(t, l.get(t, "/servers?search=a-", http.StatusOK))
 	off("a-1")

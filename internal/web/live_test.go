@@ -112,7 +112,7 @@ func TestAChangeReachesTheTableOfServers(t *testing.T) {
 	p := l.get(t, "/servers", http.StatusOK)
 	events := l.listen(t, p)
 
-	must(t, l.store.SetObserved(t.Context(), s.ID, "a-1", "ready", fleet.PowerOff, false, time.Now()))
+	must(t, l.store.SetProviderStatus(t.Context(), s.ID, "a-1", "ready", fleet.PowerOff, false, time.Now()))
 	e, before := await(t, events, "patch", "Off")
 	if id := rootID(t, e); id != "server-"+s.ID || len(before) > 0 {
 		t.Errorf("patched %q after %v, want the one row", id, before)
@@ -174,9 +174,9 @@ func TestManyChangesAreToldAtMostAFewTimesASecond(t *testing.T) {
 	events := l.listen(t, l.get(t, "/servers", http.StatusOK))
 	begun := time.Now()
 	for i := range 100 {
-		must(t, l.store.SetObserved(t.Context(), s.ID, fmt.Sprintf("a-%d", i), "ready", fleet.PowerOn, false, time.Now()))
+		must(t, l.store.SetProviderStatus(t.Context(), s.ID, fmt.Sprintf("a-%d", i), "ready", fleet.PowerOn, false, time.Now()))
 	}
-	must(t, l.store.SetObserved(t.Context(), s.ID, "the-last", "ready", fleet.PowerOn, false, time.Now()))
+	must(t, l.store.SetProviderStatus(t.Context(), s.ID, "the-last", "ready", fleet.PowerOn, false, time.Now()))
 	_, before := await(t, events, "patch", "the-last")
 	before = slices.DeleteFunc(before, func(e sent) bool { return e.name != "patch" })
 	if most := 2 + int(time.Since(begun).Seconds()*4); len(before) > most {

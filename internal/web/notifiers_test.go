@@ -21,7 +21,7 @@ func (l *lab) notifierData(t testing.TB) []string {
 		n, err := l.store.CreateNotifier(t.Context(), n)
 		must(t, err)
 		if n.Kind == fleet.Ntfy {
-			must(t, l.store.NotifierProblem(t.Context(), n.ID, "tell notifier phone: ntfy.sh answers 429 Too Many Requests"))
+			must(t, l.store.SetNotifierProblem(t.Context(), n.ID, "tell notifier phone: ntfy.sh answers 429 Too Many Requests"))
 		}
 	}
 	return []string{"/notifiers"}

@@ -65,7 +65,7 @@ func (l *lab) runs(t testing.TB, account fleet.Account, name string, planes, wor
 func (l *lab) loses(t testing.TB, nodes ...fleet.Server) {
 	t.Helper()
 	for _, s := range nodes {
-		must(t, l.store.SetStateWhy(t.Context(), s.ID, fleet.Ready, fleet.Unhealthy, "kubelet stopped posting node status"))
+		must(t, l.store.SetStateWithReason(t.Context(), s.ID, fleet.Ready, fleet.Unhealthy, "kubelet stopped posting node status"))
 	}
 }
 
@@ -136,11 +136,11 @@ func TestTheFirstPageSaysWhatIsWrongWithClusters(t *testing.T) {
 	trouble := func(node int, check, why string, urgent bool) fleet.Fault {
 		return fleet.Fault{ServerID: nodes[node].ID, Node: nodes[node].Name, Check: check, Reason: why, Urgent: urgent, Since: time.Now()}
 	}
-	must(t, l.store.NoteTroubles(t.Context(), c.ID, []fleet.Fault{trouble(4, "disk /var", "/var is 86 % full", false)}, nil, nil))
+	must(t, l.store.UpdateFaults(t.Context(), c.ID, []fleet.Fault{trouble(4, "disk /var", "/var is 86 % full", false)}, nil, nil))
 	l.get(t, "/", http.StatusOK).has(t, "prod Talos v1.14.1 Healthy", "Trouble", "Node prod-w-5: /var is 86 % full")
 	l.get(t, "/clusters/prod", http.StatusOK).hasNot(t, "What is wrong")
 
-	must(t, l.store.NoteTroubles(t.Context(), c.ID, []fleet.Fault{trouble(3, "service kubelet", "service kubelet: Failed", true)}, nil, nil))
+	must(t, l.store.UpdateFaults(t.Context(), c.ID, []fleet.Fault{trouble(3, "service kubelet", "service kubelet: Failed", true)}, nil, nil))
 	p := l.get(t, "/", http.StatusOK)
 	p.has(t, "prod Talos v1.14.1 Degraded", "Urgent", "Node prod-w-4: service kubelet: Failed, and 1 more")
 	p.hasNot(t, "Nothing: no questions, no failures", "Healthy")
@@ -157,7 +157,7 @@ func TestTheFirstPageSaysWhatIsWrongWithClusters(t *testing.T) {
 	}
 
 	l.loses(t, nodes[3])
-	must(t, l.store.NoteTroubles(t.Context(), c.ID, []fleet.Fault{trouble(3, fleet.FaultNode, "Kubernetes says it is not Ready", true)}, nil, nil))
+	must(t, l.store.UpdateFaults(t.Context(), c.ID, []fleet.Fault{trouble(3, fleet.FaultNode, "Kubernetes says it is not Ready", true)}, nil, nil))
 	l.get(t, "/", http.StatusOK).hasNot(t, "Kubernetes says it is not Ready") // it has a line of its own
 }
 

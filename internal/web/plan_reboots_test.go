@@ -15,7 +15,7 @@ func TestAPlanCountsTheNodesThatAnApplyWouldReboot(t *testing.T) {
 	f := l.fabric(t, "fabric")
 	upgraded := f.cluster
 	upgraded.TalosVersion, upgraded.ConfigForm = "v1.14.1", f.cluster.TalosVersion
-	must(t, l.store.ChangeCluster(t.Context(), f.cluster, upgraded))
+	must(t, l.store.PatchCluster(t.Context(), f.cluster, upgraded))
 	must(t, l.store.SetState(t.Context(), f.servers[1].ID, fleet.Known, fleet.Ready))
 
 	at := "/configs/" + f.config.ID
@@ -27,7 +27,7 @@ func TestAHalfDoneUpgradeOfKubernetesShows(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	f := l.fabric(t, "fabric")
-	must(t, l.store.SetKubernetes(t.Context(), f.cluster, "v1.36.0", "v1.36.1", fleet.KubernetesUpgrade{Version: "v1.36.1", Components: []string{fleet.APIServer}}))
+	must(t, l.store.SetKubernetesVersions(t.Context(), f.cluster, "v1.36.0", "v1.36.1", fleet.KubernetesUpgrade{Version: "v1.36.1", Components: []string{fleet.APIServer}}))
 	for _, at := range []string{"/clusters", "/clusters/" + f.cluster.ID} {
 		l.get(t, at, http.StatusOK).has(t, "v1.36.0, v1.36.1 wanted (half-way to v1.36.1)")
 	}

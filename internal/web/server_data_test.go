@@ -147,7 +147,7 @@ func (l *lab) serverData(t testing.TB) []string {
 		must(t, err)
 	}
 
-	must(t, l.store.SetRanAs(ctx, used.ID, "4c4c4544-0051-3610-8052-b4c04f4a9999"))
+	must(t, l.store.SetLastNodeUUID(ctx, used.ID, "4c4c4544-0051-3610-8052-b4c04f4a9999"))
 	must(t, l.store.SetState(ctx, node.ID, fleet.Known, fleet.Unhealthy))
 	must(t, l.store.SetInstalled(ctx, node.ID, fleet.InstallRecord{Disk: "eui.0000000000000044", Serial: "S123", ClusterID: cluster.ID, Cluster: "tabs", At: time.Now().Add(-time.Hour)}))
 	l.patched(t, "tabs", "tab-node-1")

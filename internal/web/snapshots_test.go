@@ -21,7 +21,7 @@ func TestSnapshotsAreTakenAndSaved(t *testing.T) {
 
 	data := bytes.Repeat([]byte("of etcd "), 300_000) // more than any other form may have
 	l.upload(t, at+"/snapshots", data, url.Values{}, http.StatusUnprocessableEntity).has(t, "no whole snapshot of etcd")
-	kept, err := l.store.KeepEtcdSnapshot(t.Context(), fleet.EtcdSnapshot{ClusterID: c.ID, Source: "control-plane-7", Revision: 4711, Size: int64(len(data))}, bytes.NewReader(data))
+	kept, err := l.store.SaveEtcdSnapshot(t.Context(), fleet.EtcdSnapshot{ClusterID: c.ID, Source: "control-plane-7", Revision: 4711, Size: int64(len(data))}, bytes.NewReader(data))
 	must(t, err)
 	l.get(t, at+"/settings", http.StatusOK).has(t, "control-plane-7", "4711", "2.4 MB")
 	r, err := l.browser.Get(l.server.URL + at + "/snapshots/" + kept.ID)

@@ -223,7 +223,7 @@ func TestNamesAreNeverHTML(t *testing.T) {
 	f.UUID, f.CPU, f.Dmidecode, f.Manufacturer = "00000000-0000-0000-0000-000000000000", evil, evil, evil
 	f.Disks[0].Model, f.Disks[0].Serial, f.Disks[0].Contents = evil, evil, []string{evil}
 	must(t, l.store.SetFacts(t.Context(), s.ID, f))
-	must(t, l.store.AccountChecked(t.Context(), cloud.ID, time.Now(), evil))
+	must(t, l.store.RecordAccountCheck(t.Context(), cloud.ID, time.Now(), evil))
 	op := l.operation(t, fleet.Operation{Kind: "server.install", ServerID: s.ID, Actor: evil}, workflow.Change{
 		State: fleet.Asking, Step: ptr(evil), Question: &fleet.Question{Text: evil, Title: evil}, Release: true, Steps: []fleet.OperationStep{{Name: evil, State: fleet.Asking, Attempts: 2, Error: evil}},
 		Log: []fleet.LogLine{{Step: evil, Level: "info", Text: evil}},

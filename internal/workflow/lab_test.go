@@ -89,7 +89,7 @@ func memory(t testing.TB) lab {
 
 func onStore(s *store.Store) lab {
 	return lab{journal: s, engine: func(kinds []workflow.Kind, o workflow.Options) (*workflow.Engine, error) {
-		o.PollOnly = s.Pooled()
+		o.PollOnly = s.BehindPooler()
 		if db := s.SQLite(); db != nil {
 			return workflow.NewEngine(riversqlite.New(db), s, kinds, o)
 		}

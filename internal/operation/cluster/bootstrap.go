@@ -106,7 +106,7 @@ func (o *Operations) claimBootstrap(ctx context.Context, cluster fleet.Cluster, 
 	if previous == "" {
 		return o.Store.ClaimBootstrap(ctx, cluster.ID, serverID)
 	}
-	return o.Store.ClaimBootstrapAgain(ctx, cluster.ID, previous, serverID)
+	return o.Store.ReassignBootstrap(ctx, cluster.ID, previous, serverID)
 }
 
 // isControlPlaneOf reports whether the server is still assigned to the cluster as a control plane.
@@ -275,7 +275,7 @@ func (o *Operations) recordInitialKubernetes(ctx context.Context, cluster fleet.
 	}
 	updated := cluster
 	updated.KubernetesVersion = made.Input.KubernetesVersion
-	return o.Store.ChangeCluster(ctx, cluster, updated)
+	return o.Store.PatchCluster(ctx, cluster, updated)
 }
 
 // callBootstrap tells the node to start a new etcd, and records the boot that accepted the call.

@@ -151,7 +151,7 @@ func (o *Operations) saveEndpoint(ctx context.Context, run *workflow.Run) error 
 	run.Log(ctx, "endpoint: %s, it was %s", options.Endpoint, cluster.Endpoint)
 	moved := cluster
 	moved.Endpoint, moved.Issuer = options.Endpoint, issuer
-	return o.Store.ChangeCluster(ctx, cluster, moved)
+	return o.Store.PatchCluster(ctx, cluster, moved)
 }
 
 // setEndpointOnControlPlanes updates one control plane at a time and waits for its API server. Talos restarts the API server

@@ -55,7 +55,7 @@ func TestAWrongEndpointIsReportedAndChanged(t *testing.T) {
 		c := l.CreateCluster(t, nil, []string{"control-plane-1", "control-plane-2", "control-plane-3", "worker-1", "worker-2"})
 		right := c.Endpoint
 		c.Endpoint = "https://203.0.113.250:6443"
-		if err := l.Store.ChangeCluster(t.Context(), fleet.Cluster{ID: c.ID}, c); err != nil {
+		if err := l.Store.PatchCluster(t.Context(), fleet.Cluster{ID: c.ID}, c); err != nil {
 			t.Fatal(err)
 		}
 		l.StartEngine(t, workflow.Options{})

@@ -10,7 +10,7 @@ import (
 
 // lastCordons returns, for each node that was ever seen cordoned, whether it still is.
 func (o *Operations) lastCordons(ctx context.Context, clusterID string) (map[string]bool, error) {
-	history, err := o.Store.Troubles(ctx, clusterID, time.Unix(1, 0))
+	history, err := o.Store.Faults(ctx, clusterID, time.Unix(1, 0))
 	cordons := map[string]bool{}
 	for _, t := range history {
 		if t.Check == fleet.FaultCordon {

@@ -87,7 +87,7 @@ func (o *Operations) saveSnapshot(ctx context.Context, s *tempSnapshot) (fleet.E
 	if kept, err := o.findIdenticalSnapshot(ctx, s); err != nil || kept.ID != "" {
 		return kept, err
 	}
-	return o.Store.KeepEtcdSnapshot(ctx, s.EtcdSnapshot, io.NewSectionReader(s.file, 0, s.Size))
+	return o.Store.SaveEtcdSnapshot(ctx, s.EtcdSnapshot, io.NewSectionReader(s.file, 0, s.Size))
 }
 
 // confirmUnreadableData asks before giving up etcd data that cannot be read. It may be the newest, and is deleted next.

@@ -224,7 +224,7 @@ func (o *Operations) generateCAs(ctx context.Context, run *workflow.Run) error {
 	if req.Cluster.AcceptedSecrets, err = machineconfig.SecretsWithNewCAs(&was, req.Options.(verb.RotateCAOptions).Of(), o.Now()); err != nil {
 		return err
 	}
-	return o.Store.SetAuthorities(ctx, was, req.Cluster)
+	return o.Store.SetClusterCAs(ctx, was, req.Cluster)
 }
 
 // restartPodsForNewCA makes pods load the new CA. Kubernetes publishes only the issuing CA (Talos gives its controller manager
@@ -298,7 +298,7 @@ func (o *Operations) switchToNewCAs(ctx context.Context, run *workflow.Run) erro
 		if err := o.Store.SetSetting(ctx, issuingSinceKey(was), o.Now().UTC().Format(time.RFC3339Nano)); err != nil {
 			return err
 		}
-		if err := o.Store.SetAuthorities(ctx, was, req.Cluster); err != nil {
+		if err := o.Store.SetClusterCAs(ctx, was, req.Cluster); err != nil {
 			return err
 		}
 		run.Warn(ctx, "files that people have stop working now. For new ones: %s", newCredentialsCommands(req))
@@ -324,7 +324,7 @@ func (o *Operations) dropOldCAs(ctx context.Context, run *workflow.Run) error {
 	}
 	if len(was.AcceptedSecrets) > 0 {
 		req.Cluster.AcceptedSecrets = nil
-		if err := o.Store.SetAuthorities(ctx, was, req.Cluster); err != nil {
+		if err := o.Store.SetClusterCAs(ctx, was, req.Cluster); err != nil {
 			return err
 		}
 	}
@@ -340,7 +340,7 @@ func (o *Operations) dropOldCAs(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return fmt.Errorf("since when the new authorities issue: %w", err)
 	}
-	ended, err := o.Store.EndGrants(ctx, req.Cluster.ID, req.Options.(verb.RotateCAOptions).Of(), issued)
+	ended, err := o.Store.ExpireGrants(ctx, req.Cluster.ID, req.Options.(verb.RotateCAOptions).Of(), issued)
 	if err != nil {
 		return err
 	}

@@ -68,7 +68,7 @@ func (o *Operations) deliverConfig(ctx context.Context, run *workflow.Run) error
 		return o.pushConfig(ctx, run, s, driver)
 	}
 
-	code, err := o.Store.ArmOf(ctx, s.ID)
+	code, err := o.Store.ConfigCodeOfServer(ctx, s.ID)
 	if fleet.KindOf(err) == fleet.NotFound {
 		return fleet.Errorf(fleet.Refused, "server %s may not fetch its config any more", s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeConfigNotFetched}).WithHint("give it a new one-time code: %s", operation.RetryCommand(run))
@@ -83,7 +83,7 @@ func (o *Operations) deliverConfig(ctx context.Context, run *workflow.Run) error
 	}
 
 	if code.ExpiresAt.Sub(o.Now()) < configCodeTTL/2 {
-		if err := o.Store.ExtendArm(ctx, code, o.Now().Add(configCodeTTL)); err != nil {
+		if err := o.Store.ExtendConfigCode(ctx, code, o.Now().Add(configCodeTTL)); err != nil {
 			return err
 		}
 	}

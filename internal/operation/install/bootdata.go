@@ -48,9 +48,9 @@ func (o *Operations) writeBootData(ctx context.Context, run *workflow.Run) error
 // storeConfigCode lets the machine that presents the code and its UUID fetch the config. If its image cannot send a code
 // (codeless), the UUID and the server's own address are enough.
 func (o *Operations) storeConfigCode(ctx context.Context, run *workflow.Run, s fleet.Server, code string, codeless bool) error {
-	_, err := o.Store.Arm(ctx, store.Arm{
+	_, err := o.Store.CreateConfigCode(ctx, store.ConfigCode{
 		ID: fleet.NewID(), ServerID: s.ID, OperationID: run.ID(), CodeHash: operation.HashConfigCode(code), UUID: s.NodeUUID(), NoCode: codeless,
-		ArmedAt: o.Now(), ExpiresAt: o.Now().Add(configCodeTTL),
+		CreatedAt: o.Now(), ExpiresAt: o.Now().Add(configCodeTTL),
 	})
 	return err
 }

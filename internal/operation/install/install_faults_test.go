@@ -118,7 +118,7 @@ func TestAnInstallThatCannotSucceedSaysWhereWhyAndWhatNext(t *testing.T) {
 				if s, err := l.Store.Server(t.Context(), op.ServerID); err != nil || s.State != want {
 					t.Errorf("the server is %s, want %s (%v)", s.State, want, err)
 				}
-				if _, err := l.Store.ArmOf(t.Context(), op.ServerID); fleet.KindOf(err) != fleet.NotFound {
+				if _, err := l.Store.ConfigCodeOfServer(t.Context(), op.ServerID); fleet.KindOf(err) != fleet.NotFound {
 					t.Errorf("its config can still be fetched: %v", err)
 				}
 			})

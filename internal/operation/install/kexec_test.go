@@ -26,7 +26,7 @@ func TestAStaticNetworkIsRefusedToATalosThatCannotTakeIt(t *testing.T) {
 		l := operationtest.New(t)
 		c := l.CreateCluster(t, []string{"control-plane-1"}, nil)
 		c.TalosVersion, c.KubernetesVersion = "v1.8.4", "v1.31.2"
-		if err := l.Store.ChangeCluster(t.Context(), fleet.Cluster{ID: c.ID}, c); err != nil {
+		if err := l.Store.PatchCluster(t.Context(), fleet.Cluster{ID: c.ID}, c); err != nil {
 			t.Fatal(err)
 		}
 		l.StartEngine(t, workflow.Options{})

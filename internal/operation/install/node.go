@@ -71,7 +71,7 @@ func (o *Operations) verifyInstalledNode(ctx context.Context, run *workflow.Run)
 	}
 	err = talos.Look(ctx, func(ctx context.Context) error { return o.checkVersionAndUUID(ctx, run, node, s, state) })
 	if err == nil {
-		if err := o.Store.Disarm(ctx, s.ID); err != nil { // its one-time code has served its purpose
+		if err := o.Store.RevokeConfigCode(ctx, s.ID); err != nil { // its one-time code has served its purpose
 			return err
 		}
 		if err := o.syncEndpoint(ctx, run, s); err != nil {
@@ -88,7 +88,7 @@ func (o *Operations) verifyInstalledNode(ctx context.Context, run *workflow.Run)
 	}
 
 	hint, code := fleet.Advicef("it fetched its config, but port 50000 does not answer: %v", err), fleet.CodeTalosUnreachable
-	if configCode, err := o.Store.ArmOf(ctx, s.ID); err == nil && configCode.Useless() {
+	if configCode, err := o.Store.ConfigCodeOfServer(ctx, s.ID); err == nil && configCode.FetchesExhausted() {
 		hint = fleet.Advicef("it fetched its config and asked for it again: it cannot use it. Either another Talos than %s boots, from another disk perhaps, or it refuses the config; its screen says which. Correct that; then %s gives it a new one-time code", state.TalosVersion, operation.RetryCommand(run))
 		code = fleet.CodeConfigRefused
 	}
@@ -179,7 +179,7 @@ func (o *Operations) checkVersionAndUUID(ctx context.Context, run *workflow.Run,
 	}
 	run.Log(ctx, "Talos %s runs, hostname %s", version.Tag, id.Hostname)
 	if s.TalosVersion != version.Tag {
-		if err := o.Store.SetVersions(ctx, s.ID, version.Tag, ""); err != nil { // its Kubernetes version is known once it has joined
+		if err := o.Store.SetNodeVersions(ctx, s.ID, version.Tag, ""); err != nil { // its Kubernetes version is known once it has joined
 			return err
 		}
 	}
@@ -203,7 +203,7 @@ func (o *Operations) labelNode(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return err
 	}
-	if err := o.Store.Disarm(ctx, s.ID); err != nil { // its one-time code has served its purpose
+	if err := o.Store.RevokeConfigCode(ctx, s.ID); err != nil { // its one-time code has served its purpose
 		return err
 	}
 	state := finalState(run)

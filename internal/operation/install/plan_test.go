@@ -73,7 +73,7 @@ func (b accountBudget) Take(ctx context.Context, group string, l provider.Limit)
 
 // MarkExhausted implements provider.Budget.
 func (b accountBudget) MarkExhausted(ctx context.Context, group string, until time.Time) error {
-	return b.d.Store.ExhaustCalls(ctx, b.account, group, until)
+	return b.d.Store.MarkCallsExhausted(ctx, b.account, group, until)
 }
 
 // restartOffsets returns the times of the restarts relative to the first.

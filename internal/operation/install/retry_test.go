@@ -113,7 +113,7 @@ func TestAnInstallIsStoppedAtAnyStepAndTriedAgain(t *testing.T) {
 				if op.State != fleet.Cancelled || op.Step != step {
 					t.Fatalf("%s at %q", op.State, op.Step)
 				}
-				if _, err := l.Store.ArmOf(t.Context(), op.ServerID); fleet.KindOf(err) != fleet.NotFound {
+				if _, err := l.Store.ConfigCodeOfServer(t.Context(), op.ServerID); fleet.KindOf(err) != fleet.NotFound {
 					t.Errorf("its config can still be fetched: %v", err)
 				}
 				if s, err := l.Store.Server(t.Context(), op.ServerID); err != nil || s.State != fleet.Known && s.State != fleet.Broken {
@@ -173,14 +173,14 @@ func TestTheWindowStaysOpenWhileAnInstallWaits(t *testing.T) {
 		m.SetFaults(func(f *world.Faults) { f.TalosBootHangs = true })
 		l.StartEngine(t, workflow.Options{})
 		op := l.StartInstall(t, "control-plane-1")
-		arm := store.Arm{}
+		arm := store.ConfigCode{}
 		operationtest.Eventually(t, "the window", func() (err error) {
-			arm, err = l.Store.ArmOf(t.Context(), op.ServerID)
+			arm, err = l.Store.ConfigCodeOfServer(t.Context(), op.ServerID)
 			return err
 		})
 		l.ClockOffset.Store(int64(30 * time.Minute)) // of the window's 45 minutes
 		operationtest.Eventually(t, "a longer window", func() error {
-			longer, err := l.Store.ArmOf(t.Context(), op.ServerID)
+			longer, err := l.Store.ConfigCodeOfServer(t.Context(), op.ServerID)
 			if err == nil && !longer.ExpiresAt.After(arm.ExpiresAt) {
 				return fleet.Errorf(fleet.Unavailable, "it ends at %s", longer.ExpiresAt)
 			}

@@ -42,7 +42,7 @@ func (o *Operations) onSkipLabel(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return err
 	}
-	if err := o.Store.Disarm(ctx, s.ID); err != nil { // as labelNode does
+	if err := o.Store.RevokeConfigCode(ctx, s.ID); err != nil { // as labelNode does
 		return err
 	}
 	return o.SetServerState(ctx, s, finalState(run))

@@ -113,7 +113,7 @@ func TestAnInstallGoesOnWithoutKubernetes(t *testing.T) {
 		if err != nil || s.State != fleet.Unhealthy {
 			t.Errorf("the server is %s, %v", s.State, err)
 		}
-		if _, err := l.Store.ArmOf(t.Context(), s.ID); fleet.KindOf(err) != fleet.NotFound {
+		if _, err := l.Store.ConfigCodeOfServer(t.Context(), s.ID); fleet.KindOf(err) != fleet.NotFound {
 			t.Errorf("its config can still be fetched: %v", err)
 		}
 		if err := l.Ops.SkipStep(t.Context(), "anna", op.ID, "label the node"); fleet.KindOf(err) != fleet.Conflict {

@@ -16,7 +16,7 @@ func (o *Operations) cleanUpInstall(ctx context.Context, run *workflow.Run) erro
 	if err != nil {
 		return err
 	}
-	if err := o.Store.Disarm(ctx, s.ID); err != nil {
+	if err := o.Store.RevokeConfigCode(ctx, s.ID); err != nil {
 		return err
 	}
 	var state installState

@@ -263,7 +263,7 @@ func (o *Operations) requestUpgrade(ctx context.Context, run *workflow.Run, s fl
 func (o *Operations) waitForUpgradedNode(ctx context.Context, run *workflow.Run, req operation.Request, b talos.Booted) error {
 	s := req.Server
 	if s.TalosVersion != b.Tag {
-		if err := o.Store.SetVersions(ctx, s.ID, b.Tag, s.KubernetesVersion); err != nil {
+		if err := o.Store.SetNodeVersions(ctx, s.ID, b.Tag, s.KubernetesVersion); err != nil {
 			return err
 		}
 	}

@@ -72,7 +72,7 @@ func TestAServerIsMovedFromOneVSwitchToAnother(t *testing.T) {
 		refused("a cloud server has none", "worker-2", all[0].ID, fleet.Invalid, "cannot be in a vSwitch")
 		refused("there is no such vSwitch", "worker-1", "nope", fleet.NotFound, "nope")
 		c.VSwitchID = all[0].ID
-		if err := l.Store.ChangeCluster(t.Context(), fleet.Cluster{ID: c.ID}, c); err != nil {
+		if err := l.Store.PatchCluster(t.Context(), fleet.Cluster{ID: c.ID}, c); err != nil {
 			t.Fatal(err)
 		}
 		l.SetState(t, "worker-1", fleet.Ready)

@@ -39,5 +39,5 @@ func (o *Operations) recordPendingReboot(ctx context.Context, run *workflow.Run,
 			pending.Settings = append(pending.Settings, name)
 		}
 	}
-	return o.Store.SetAtReboot(ctx, req.Server.ID, was, pending)
+	return o.Store.SetPendingReboot(ctx, req.Server.ID, was, pending)
 }

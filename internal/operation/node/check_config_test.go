@@ -22,7 +22,7 @@ func TestRebootsAndUpgradesWarnOfAConfigThatFailsAfterTheBoot(t *testing.T) {
 			t.Helper()
 			contents := fleet.Contents{Patches: []fleet.Patch{{Name: "old", Text: text}}}
 			err := l.Store.Edit(t.Context(), "save as an earlier release", nil, func(e *store.Edit) error {
-				_, err := e.Layer(t.Context(), store.LayerEdit{Scope: fleet.ScopeServer, OwnerID: id, Contents: contents, Verb: store.VerbSave, Actor: "test"})
+				_, err := e.SaveLayer(t.Context(), store.LayerEdit{Scope: fleet.ScopeServer, OwnerID: id, Contents: contents, Verb: store.VerbSave, Actor: "test"})
 				return err
 			})
 			if err != nil {

@@ -11,7 +11,7 @@ import (
 // recordCordon records that a node was cordoned or uncordoned. The checkup would find out only after a minute or two, and pages
 // would show "Ready" until then.
 func (o *Operations) recordCordon(ctx context.Context, req operation.Request, cordoned bool) error {
-	open, err := o.Store.OpenTroubles(ctx, req.Cluster.ID)
+	open, err := o.Store.OpenFaults(ctx, req.Cluster.ID)
 	if err != nil {
 		return err
 	}
@@ -21,12 +21,12 @@ func (o *Operations) recordCordon(ctx context.Context, req operation.Request, co
 	i := slices.IndexFunc(open, t.SameAs)
 	switch {
 	case cordoned && i < 0:
-		return o.Store.NoteTroubles(ctx, req.Cluster.ID, []fleet.Fault{t}, nil, nil)
+		return o.Store.UpdateFaults(ctx, req.Cluster.ID, []fleet.Fault{t}, nil, nil)
 	case cordoned: // the checkup may have seen but not yet confirmed it
 		t.ID = open[i].ID
-		return o.Store.NoteTroubles(ctx, req.Cluster.ID, nil, []fleet.Fault{t}, nil)
+		return o.Store.UpdateFaults(ctx, req.Cluster.ID, nil, []fleet.Fault{t}, nil)
 	case i >= 0:
-		return o.Store.NoteTroubles(ctx, req.Cluster.ID, nil, nil, []string{open[i].ID})
+		return o.Store.UpdateFaults(ctx, req.Cluster.ID, nil, nil, []string{open[i].ID})
 	}
 	return nil
 }

@@ -208,7 +208,7 @@ func (o *Operations) waitForNewBoot(ctx context.Context, run *workflow.Run) erro
 	}
 	if err == nil && boot != state.BootID {
 		run.Log(ctx, "Talos answers after a new boot")
-		if err := o.Store.SetAtReboot(ctx, s.ID, s.PendingReboot, fleet.PendingReboot{}); err != nil {
+		if err := o.Store.SetPendingReboot(ctx, s.ID, s.PendingReboot, fleet.PendingReboot{}); err != nil {
 			return err
 		}
 		state.NewBootID = boot

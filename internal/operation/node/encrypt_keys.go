@@ -89,7 +89,7 @@ func (o *Operations) sendKeys(ctx context.Context, run *workflow.Run, req operat
 	if err := run.Set(ctx, encryptStateKey, progress); err != nil {
 		return err
 	}
-	if err := o.Store.SetVolumes(ctx, req.Server.ID, nil); err != nil { // they are read again afterwards
+	if err := o.Store.SetVolumeConfig(ctx, req.Server.ID, nil); err != nil { // they are read again afterwards
 		return err
 	}
 	return node.Give(ctx, config, how)

@@ -56,9 +56,9 @@ func (o *Operations) recreateVolumes(ctx context.Context, run *workflow.Run) err
 // issueConfigCode writes a new one-time code to the node, so that it can fetch its machine config again.
 func (o *Operations) issueConfigCode(ctx context.Context, run *workflow.Run, s fleet.Server, source string) error {
 	code := rand.Text()
-	if _, err := o.Store.Arm(ctx, store.Arm{
+	if _, err := o.Store.CreateConfigCode(ctx, store.ConfigCode{
 		ServerID: s.ID, OperationID: run.ID(), CodeHash: operation.HashConfigCode(code), UUID: s.NodeUUID(), NoCode: !strings.Contains(source, "${code}"),
-		ArmedAt: o.Now(), ExpiresAt: o.Now().Add(configFetchWindow),
+		CreatedAt: o.Now(), ExpiresAt: o.Now().Add(configFetchWindow),
 	}); err != nil {
 		return err
 	}
@@ -89,7 +89,7 @@ func (o *Operations) deleteVolumes(ctx context.Context, run *workflow.Run, req o
 			return err
 		}
 	}
-	if err := o.Store.SetVolumes(ctx, req.Server.ID, nil); err != nil { // they are read again afterwards
+	if err := o.Store.SetVolumeConfig(ctx, req.Server.ID, nil); err != nil { // they are read again afterwards
 		return err
 	}
 	run.Log(ctx, "Talos deletes %s", strings.Join(volumes, " and "))
@@ -159,7 +159,7 @@ func (o *Operations) redeliverConfig(ctx context.Context, run *workflow.Run) err
 	boot, bootErr := o.BootID(ctx, s)
 	if bootErr == nil && boot != state.BootID {
 		run.Log(ctx, "%s has its machine config", s.Name)
-		return o.Store.Disarm(ctx, s.ID)
+		return o.Store.RevokeConfigCode(ctx, s.ID)
 	}
 	what := "to stop what runs on it"
 	if bootErr != nil {
@@ -177,7 +177,7 @@ func (o *Operations) redeliverConfig(ctx context.Context, run *workflow.Run) err
 			what = "to take its machine config"
 		}
 	}
-	if arm, err := o.Store.ArmOf(ctx, s.ID); err == nil && arm.OperationID == run.ID() && arm.Refusal != "" {
+	if arm, err := o.Store.ConfigCodeOfServer(ctx, s.ID); err == nil && arm.OperationID == run.ID() && arm.Refusal != "" {
 		what += " (it got none: " + arm.Refusal + ")"
 	}
 	return workflow.Wait("Talos on "+s.Name+" "+what, o.Paced(bootPollInterval)).Within(o.Paced(wipeTimeout)).

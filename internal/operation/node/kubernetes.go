@@ -83,7 +83,7 @@ func (o *Operations) recordTargetKubernetes(ctx context.Context, run *workflow.R
 	if next.WantedKubernetes = u.To; u.To == c.KubernetesVersion {
 		next.WantedKubernetes = ""
 	}
-	if err := o.Store.SetKubernetes(ctx, c, c.KubernetesVersion, next.WantedKubernetes, next.WantedKubernetesUpgrade()); err != nil {
+	if err := o.Store.SetKubernetesVersions(ctx, c, c.KubernetesVersion, next.WantedKubernetes, next.WantedKubernetesUpgrade()); err != nil {
 		return err
 	}
 	return o.Audit(ctx, run.Operation().Actor, "cluster.kubernetes", "cluster", c.ID, c.Name+" is to run Kubernetes "+u.To)
@@ -156,13 +156,13 @@ func (o *Operations) recordComponentVersion(ctx context.Context, c fleet.Cluster
 	upgrade := c.KubernetesUpgrade
 	switch {
 	case component == fleet.Kubelet && (upgrade.Version != "" || c.KubernetesVersion != u.To):
-		return o.Store.SetKubernetes(ctx, c, u.To, "", fleet.KubernetesUpgrade{})
+		return o.Store.SetKubernetesVersions(ctx, c, u.To, "", fleet.KubernetesUpgrade{})
 	case c.KubernetesVersion == u.To, upgrade.Version == u.To && upgrade.Has(component):
 		return nil
 	}
 	upgrade = upgrade.Retarget(u.To)
 	upgrade.Components = union(upgrade.Components, []string{component})
-	return o.Store.SetKubernetes(ctx, c, c.KubernetesVersion, u.To, upgrade)
+	return o.Store.SetKubernetesVersions(ctx, c, c.KubernetesVersion, u.To, upgrade)
 }
 
 // waitForControlPlaneComponents waits until all control planes run the given components in the new version. One of them may have
@@ -239,7 +239,7 @@ func (o *Operations) verifyKubernetesUpgrade(ctx context.Context, run *workflow.
 		if i < 0 || nodes[i].Version == s.KubernetesVersion {
 			continue
 		}
-		if err := o.Store.SetVersions(ctx, s.ID, s.TalosVersion, nodes[i].Version); err != nil {
+		if err := o.Store.SetNodeVersions(ctx, s.ID, s.TalosVersion, nodes[i].Version); err != nil {
 			return err
 		}
 	}

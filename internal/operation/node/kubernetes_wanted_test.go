@@ -87,7 +87,7 @@ func TestPartsThatWereLeftAheadAreTakenBackOrNamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := operationtest.NewSmallInSync(t, 1)
 		for _, tc := range []struct{ ahead, says string }{{nextPatch, "half-way back from v1.36.4"}, {"v1.37.0", "half-way to v1.37.0"}} {
-			if err := a.Store.SetKubernetes(t.Context(), a.Cluster, operationtest.SmallKubernetes, "", fleet.KubernetesUpgrade{Version: tc.ahead, Components: []string{fleet.APIServer}}); err != nil {
+			if err := a.Store.SetKubernetesVersions(t.Context(), a.Cluster, operationtest.SmallKubernetes, "", fleet.KubernetesUpgrade{Version: tc.ahead, Components: []string{fleet.APIServer}}); err != nil {
 				t.Fatal(err)
 			}
 			if says := a.ClusterRecord(t).KubernetesProgress(nil); says != tc.says {

@@ -129,7 +129,7 @@ func (o *Operations) sendProviderReset(ctx context.Context, run *workflow.Run, s
 	if kind == provider.PowerOff {
 		power = fleet.PowerOff
 	}
-	if err := o.Store.SetObserved(ctx, s.ID, s.Name, s.Status, power, s.Locked, o.Now()); err != nil {
+	if err := o.Store.SetProviderStatus(ctx, s.ID, s.Name, s.Status, power, s.Locked, o.Now()); err != nil {
 		o.Log.Warn("power of a server not noted", "server", s.ID, "error", err) // do not fail: the reset was sent and must not be repeated
 	}
 	return nil

@@ -150,7 +150,7 @@ func TestAServerGetsThePrivateAddressOfAnotherOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := operationtest.NewSmallWithoutFaults(t)
 		a.Cluster.PrivateNetwork, a.Cluster.Endpoint = "10.0.0.0/16", "https://10.0.0.1:6443"
-		if err := a.Store.ChangeCluster(t.Context(), fleet.Cluster{ID: a.Cluster.ID}, a.Cluster); err != nil {
+		if err := a.Store.PatchCluster(t.Context(), fleet.Cluster{ID: a.Cluster.ID}, a.Cluster); err != nil {
 			t.Fatal(err)
 		}
 		for i, name := range operationtest.SmallNames[:5] {

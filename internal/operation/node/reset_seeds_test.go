@@ -39,7 +39,7 @@ func newWipeScenario(t testing.TB, seed uint64) *wipeScenario {
 		return a.Dial(ctx, network, addr)
 	}
 	for _, n := range a.Nodes {
-		if err := a.Store.SetRanAs(t.Context(), a.ServerID(t, n.Name), n.Machine.UUID); err != nil {
+		if err := a.Store.SetLastNodeUUID(t.Context(), a.ServerID(t, n.Name), n.Machine.UUID); err != nil {
 			t.Fatal(err)
 		}
 	}

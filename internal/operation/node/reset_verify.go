@@ -158,13 +158,13 @@ func (o *Operations) watchConfigRequests(ctx context.Context, run *workflow.Run,
 	if s.NodeUUID() == "" {
 		return nil
 	}
-	_, err := o.Store.Arm(ctx, store.Arm{ServerID: s.ID, OperationID: run.ID(), UUID: s.NodeUUID(), ArmedAt: o.Now(), ExpiresAt: o.Now().Add(configFetchWindow)})
+	_, err := o.Store.CreateConfigCode(ctx, store.ConfigCode{ServerID: s.ID, OperationID: run.ID(), UUID: s.NodeUUID(), CreatedAt: o.Now(), ExpiresAt: o.Now().Add(configFetchWindow)})
 	return err
 }
 
 // hasRequestedConfig reports whether the server has requested its machine config since watchConfigRequests.
 func (o *Operations) hasRequestedConfig(ctx context.Context, run *workflow.Run, s fleet.Server) (bool, error) {
-	arm, err := o.Store.ArmOf(ctx, s.ID)
+	arm, err := o.Store.ConfigCodeOfServer(ctx, s.ID)
 	if fleet.KindOf(err) == fleet.NotFound {
 		return false, nil
 	}

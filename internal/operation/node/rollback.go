@@ -311,7 +311,7 @@ func (o *Operations) verifyRollback(ctx context.Context, run *workflow.Run) erro
 			return err
 		}
 	}
-	return o.Store.SetVersions(ctx, req.Server.ID, b.Tag, req.Server.KubernetesVersion)
+	return o.Store.SetNodeVersions(ctx, req.Server.ID, b.Tag, req.Server.KubernetesVersion)
 }
 
 // rollbackRetryPoint resumes after the reboot if the node has rebooted by now, and otherwise starts over.

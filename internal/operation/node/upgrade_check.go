@@ -81,7 +81,7 @@ func (o *Operations) verifyUpgrade(ctx context.Context, run *workflow.Run) error
 			return err
 		}
 	}
-	return o.Store.SetVersions(ctx, req.Server.ID, b.Tag, req.Server.KubernetesVersion)
+	return o.Store.SetNodeVersions(ctx, req.Server.ID, b.Tag, req.Server.KubernetesVersion)
 }
 
 // fallbackRemovalTimeout is how long a Ready node may take to consider itself ready and remove its fallback.

@@ -127,7 +127,7 @@ func (o *Operations) recordTargetTalos(ctx context.Context, run *workflow.Run) e
 	}
 	was := req.Cluster
 	req.Cluster.WantedTalos = to
-	if err := o.Store.ChangeCluster(ctx, was, req.Cluster); err != nil {
+	if err := o.Store.PatchCluster(ctx, was, req.Cluster); err != nil {
 		return err
 	}
 	return o.Audit(ctx, run.Operation().Actor, "cluster.talos", "cluster", req.Cluster.ID, req.Cluster.Name+" is to run Talos "+to)
@@ -141,7 +141,7 @@ func (o *Operations) clearReachedTarget(ctx context.Context, run *workflow.Run) 
 	}
 	updated := c
 	updated.WantedTalos = ""
-	return o.Store.ChangeCluster(ctx, c, updated)
+	return o.Store.PatchCluster(ctx, c, updated)
 }
 
 // previewUpgrade describes the upgrade of one node. A node that already runs a later Talos is left alone.

@@ -185,7 +185,7 @@ func (o *Operations) recordStagedTalos(ctx context.Context, s fleet.Server, vers
 	if name := "Talos " + version; !slices.Contains(pending.Settings, name) {
 		pending.Settings = append(slices.Clone(pending.Settings), name)
 	}
-	return o.Store.SetAtReboot(ctx, s.ID, was, pending)
+	return o.Store.SetPendingReboot(ctx, s.ID, was, pending)
 }
 
 // rebootIntoUpgrade reboots the node into the installed Talos. Talos before 1.13 also installs in this step.

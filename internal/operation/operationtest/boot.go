@@ -103,8 +103,8 @@ func (l *Lab) pushConfig(ctx context.Context, s fleet.Server) error {
 	return errors.Join(
 		l.Store.SetFacts(ctx, s.ID, facts),
 		l.Store.SetInstalled(ctx, s.ID, fleet.InstallRecord{Disk: disk.ID(), Serial: disk.Serial, ClusterID: made.Cluster.ID, Cluster: made.Cluster.Name, At: l.Now()}),
-		l.Store.SetVersions(ctx, s.ID, made.Input.TalosVersion, ""),
-		l.Store.SetRanAs(ctx, s.ID, facts.UUID),
+		l.Store.SetNodeVersions(ctx, s.ID, made.Input.TalosVersion, ""),
+		l.Store.SetLastNodeUUID(ctx, s.ID, facts.UUID),
 		l.Store.SetState(ctx, s.ID, s.State, fleet.Configured),
 	)
 }

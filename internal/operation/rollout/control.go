@@ -119,7 +119,7 @@ func (c *Controller) updateControl(ctx context.Context, actor, id, action, audit
 		if err != nil {
 			return err
 		}
-		if changed, err = c.ops.Store.ChangeSetting(ctx, controlKey(id), was, string(text)); err != nil {
+		if changed, err = c.ops.Store.CompareAndSwapSetting(ctx, controlKey(id), was, string(text)); err != nil {
 			return err
 		}
 	}

@@ -145,7 +145,7 @@ func (s *Site) clusterData(ctx context.Context, ref string) (d clusterData, err 
 	}
 	c := d.Cluster
 	d.Rows = records.ServerRows(d.Nodes, page.Names{c.ID: c.Name}, d.standing)
-	turns, err := s.Store.NodeTurns(ctx, c.ID, time.Now().Add(-readyFor))
+	turns, err := s.Store.ReadinessChanges(ctx, c.ID, time.Now().Add(-readyFor))
 	if err != nil {
 		return d, err
 	}

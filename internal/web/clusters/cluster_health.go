@@ -65,7 +65,7 @@ func (s *Site) ClusterHealth(r *http.Request) (page.View, error) {
 	if err != nil {
 		return page.View{}, err
 	}
-	troubles, err := s.Store.Troubles(ctx, b.Cluster.ID, now.Add(-healthFor))
+	troubles, err := s.Store.Faults(ctx, b.Cluster.ID, now.Add(-healthFor))
 	if err != nil {
 		return page.View{}, err
 	}

@@ -23,7 +23,7 @@ const (
 )
 
 // readyOver goes back from how many are Ready now. There is no line where nothing changed.
-func readyOver(turns []store.NodeTurn, ready, all int, now time.Time) (l readyLine) {
+func readyOver(turns []store.ReadinessChange, ready, all int, now time.Time) (l readyLine) {
 	if len(turns) == 0 || all == 0 {
 		return l
 	}

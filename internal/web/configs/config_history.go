@@ -51,7 +51,7 @@ func (s *Site) ConfigHistory(r *http.Request) (page.View, error) {
 	v.Sheet = func() (page.Sheet, error) {
 		out := page.Sheet{Name: "revisions", Columns: []string{"saved", "what", "by", "reason", "revision"}}
 		for _, save := range d.Saves {
-			out.Rows = append(out.Rows, []string{save.At.UTC().Format(time.RFC3339), save.Verb, save.Actor, save.Why, save.Revision})
+			out.Rows = append(out.Rows, []string{save.At.UTC().Format(time.RFC3339), save.Verb, save.Actor, save.Reason, save.Revision})
 		}
 		return out, nil
 	}

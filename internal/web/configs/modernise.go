@@ -213,7 +213,7 @@ func (s *Site) rewriting(ctx context.Context, d moderniseData) (*modernised, err
 		return nil, err
 	}
 	out := rewritten(shown.PatchText(d.Patch), made.TalosVersion, &made.Result)
-	out.In, out.Plan, out.Patches, out.Schematics, out.Base = "Patch "+d.Patch+" of "+records.SayLayer(ref), &made.Plan, made.Patches, made.Schematics, store.BaseOf(l)
+	out.In, out.Plan, out.Patches, out.Schematics, out.Base = "Patch "+d.Patch+" of "+records.SayLayer(ref), &made.Plan, made.Patches, made.Schematics, store.BaseRevision(l)
 	return out, nil
 }
 

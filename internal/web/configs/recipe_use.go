@@ -241,7 +241,7 @@ func (s *Site) recipePreview(ctx context.Context, v recipe.Recipe, a asked) (p r
 		p.Into = to.Name
 	}
 
-	p.Layer, p.Base, p.Version, p.Plan = records.SayLayer(*a.layer), store.BaseOf(l), used.TalosVersion, &used.Plan
+	p.Layer, p.Base, p.Version, p.Plan = records.SayLayer(*a.layer), store.BaseRevision(l), used.TalosVersion, &used.Plan
 	p.Patches, p.Removed, p.Notes, p.Parts, p.Schematics = used.Patches, used.Removed, used.Notes, used.SchematicParts, used.Schematics
 	return p, err
 }

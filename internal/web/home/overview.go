@@ -52,7 +52,7 @@ type capacity struct {
 
 func (c *capacity) add(v store.ServerBrief) {
 	c.Servers++
-	if !v.Looked {
+	if !v.HasFacts {
 		c.Unknown++
 	}
 	c.Cores, c.Memory, c.Disks = c.Cores+v.Cores, c.Memory+v.MemoryBytes, c.Disks+v.DiskBytes

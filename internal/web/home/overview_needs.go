@@ -232,8 +232,8 @@ func goneNeeds(briefs []store.ServerBrief) (out []need) {
 // differingNeeds are nodes that run another machine config than the settings make.
 func differingNeeds(briefs []store.ServerBrief) (out []need) {
 	for _, v := range briefs {
-		if v.Differs > 0 && !v.AtReboot.Staged {
-			out = append(out, need{page.Status{Tone: page.Attention, Word: "Config", Detail: "It runs another machine config than the settings make"}, v.Name, "/servers/" + v.ID + "/config?running=true", "Look what differs, then apply it", v.DiffersSince})
+		if v.DriftedFields > 0 && !v.PendingReboot.Staged {
+			out = append(out, need{page.Status{Tone: page.Attention, Word: "Config", Detail: "It runs another machine config than the settings make"}, v.Name, "/servers/" + v.ID + "/config?running=true", "Look what differs, then apply it", v.DriftedSince})
 		}
 	}
 	return out
@@ -242,8 +242,8 @@ func differingNeeds(briefs []store.ServerBrief) (out []need) {
 // waitingNeeds are nodes with settings that they do not follow before their next boot.
 func waitingNeeds(briefs []store.ServerBrief) (out []need) {
 	for _, v := range briefs {
-		if v.AtReboot.Any() {
-			out = append(out, need{page.Status{Tone: page.Attention, Word: "Reboot", Detail: "It has settings that take effect with its next reboot: " + v.AtReboot.Summary()}, v.Name, "/servers/" + v.ID + "#at-reboot", "Reboot it when that suits you", v.AtReboot.Since})
+		if v.PendingReboot.Any() {
+			out = append(out, need{page.Status{Tone: page.Attention, Word: "Reboot", Detail: "It has settings that take effect with its next reboot: " + v.PendingReboot.Summary()}, v.Name, "/servers/" + v.ID + "#at-reboot", "Reboot it when that suits you", v.PendingReboot.Since})
 		}
 	}
 	return out
@@ -263,7 +263,7 @@ func draftNeeds(briefs []store.ServerBrief) (out []need) {
 func uuidNeeds(briefs []store.ServerBrief) (out []need) {
 	same := map[string][]store.ServerBrief{}
 	for _, v := range briefs {
-		if v.Missing || !v.Looked {
+		if v.Missing || !v.HasFacts {
 			continue
 		}
 		if err := fleet.CheckUUID(v.Name, v.UUID); err != nil {

@@ -250,7 +250,7 @@ func (f foundServers) group(words string) hitGroup {
 
 // findNamed looks for accounts, clusters, configs and schematics.
 func (s *Site) findNamed(ctx context.Context, d *searchData, words string) error {
-	all, err := s.Store.Named(ctx, words, 3*hitsShown)
+	all, err := s.Store.SearchByName(ctx, words, 3*hitsShown)
 	if err != nil {
 		return err
 	}

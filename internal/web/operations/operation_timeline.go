@@ -55,8 +55,8 @@ func (a axis) bar(class string, from, to time.Time) timelineBar {
 
 // timeline reads what was under way beside op: in its cluster, or asked for in one breath.
 func (s *Site) timeline(ctx context.Context, op fleet.Operation, restarts []operation.Restart) (timelineData, error) {
-	beside := store.Beside{ClusterID: op.ClusterID, Kind: op.Kind, Actor: op.Actor, From: op.CreatedAt, To: op.FinishedAt, Limit: besideMost}
-	all, err := s.Store.OperationsBeside(ctx, beside)
+	beside := store.OverlapQuery{ClusterID: op.ClusterID, Kind: op.Kind, Actor: op.Actor, From: op.CreatedAt, To: op.FinishedAt, Limit: besideMost}
+	all, err := s.Store.OverlappingOperations(ctx, beside)
 	if err != nil {
 		return timelineData{}, err
 	}

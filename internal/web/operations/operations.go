@@ -260,7 +260,7 @@ func (s *Site) lately(ctx context.Context, among []fleet.Operation) ([]latelyDat
 func latelyOf(kind string, runs []store.RunTime) latelyData {
 	var took []time.Duration
 	for _, r := range runs {
-		took = append(took, r.Took)
+		took = append(took, r.Duration)
 	}
 	sorted := slices.Sorted(slices.Values(took))
 	d := latelyData{

@@ -114,7 +114,7 @@ func (s *Site) Keep(ctx context.Context, f SentForm) (string, error) {
 	if f.Secrets || f.Made != nil {
 		kept = secretsAreKept
 	}
-	return s.Store.KeepForm(ctx, body, time.Now().Add(kept))
+	return s.Store.SaveForm(ctx, body, time.Now().Add(kept))
 }
 
 func WithSent(address, id string) string {
@@ -196,7 +196,7 @@ func (s *Site) unsaved(r *http.Request) (*http.Request, error) {
 }
 
 func (s *Site) keptForm(ctx context.Context, id string) (f SentForm, err error) {
-	body, err := s.Store.KeptForm(ctx, id)
+	body, err := s.Store.SavedForm(ctx, id)
 	if err == nil {
 		err = json.Unmarshal(body, &f)
 	}
@@ -214,7 +214,7 @@ func (s *Site) ForgetSent(r *http.Request) {
 	if err != nil || from.Query().Get(sentParam) == "" {
 		return
 	}
-	if err := s.Store.ForgetForm(r.Context(), from.Query().Get(sentParam)); err != nil {
+	if err := s.Store.DeleteForm(r.Context(), from.Query().Get(sentParam)); err != nil {
 		s.Log.Warn("a form that was sent is kept until its time is up", "error", err)
 	}
 }

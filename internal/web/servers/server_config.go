@@ -210,7 +210,7 @@ func (d serverConfigData) base(ctx context.Context) string {
 	if base := f.Form.Get("base"); base != "" && f.Form.Get("form") == "own" && f.Status != http.StatusConflict {
 		return base
 	}
-	return store.BaseOf(d.Own)
+	return store.BaseRevision(d.Own)
 }
 
 func saveOf(r *http.Request) patches.SaveOptions {

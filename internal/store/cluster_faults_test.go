@@ -9,18 +9,18 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
 )
 
-// Two replicas that see the same trouble write it down once. When it comes back later, it is another one.
-func TestATroubleIsNotedOnce(t *testing.T) {
+// Two replicas that see the same fault record it once. If it returns later, it is a new fault.
+func TestAFaultIsRecordedOnce(t *testing.T) {
 	storetest.Each(t, func(t *testing.T, s *store.Store) {
 		c := must(s.CreateCluster(t.Context(), fleet.Cluster{Name: "prod", Endpoint: "https://192.0.2.1:6443"}))(t)
 		begun := time.Now().Add(-time.Hour)
 		full := fleet.Fault{Node: "worker-1", Check: "disk /var", Reason: "/var is 91 % full", Since: begun, Hint: fleet.Advicef("see: %s", fleet.Command("server show", "worker-1"))}
 		note := func(begun []fleet.Fault, over ...string) []fleet.Fault {
 			t.Helper()
-			if err := s.NoteTroubles(t.Context(), c.ID, begun, nil, over); err != nil {
+			if err := s.UpdateFaults(t.Context(), c.ID, begun, nil, over); err != nil {
 				t.Fatal(err)
 			}
-			return must(s.Troubles(t.Context(), c.ID, time.Now().Add(-time.Minute)))(t)
+			return must(s.Faults(t.Context(), c.ID, time.Now().Add(-time.Minute)))(t)
 		}
 		note([]fleet.Fault{full})
 		all := note([]fleet.Fault{full})
@@ -33,7 +33,7 @@ func TestATroubleIsNotedOnce(t *testing.T) {
 		if all = note([]fleet.Fault{full}); len(all) != 2 || !all[0].Until.IsZero() {
 			t.Errorf("it comes back: %+v", all)
 		}
-		if now := must(s.Troubles(t.Context(), c.ID, time.Time{}))(t); len(now) != 1 {
+		if now := must(s.Faults(t.Context(), c.ID, time.Time{}))(t); len(now) != 1 {
 			t.Errorf("there now are %+v", now)
 		}
 	})

@@ -10,7 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
 )
 
-// The locks of a program that lost its power do not stay: Postgres ends a transaction in which nothing is said, and the next one gets the lock.
+// A process that lost power does not keep its locks. Postgres ends the idle transaction, and the next one gets the lock.
 func TestSilentTransactionsLoseTheirLocks(t *testing.T) {
 	d := storetest.Postgres(t)
 	s := d.Open(t)
@@ -35,16 +35,16 @@ func TestSilentTransactionsLoseTheirLocks(t *testing.T) {
 	}
 }
 
-// A database that lost its power says nothing, and a proxy may keep the connections to it open. Who asks is told in time, the next one gets a connection
-// that works, and changes of others are heard again.
+// A database that lost power goes silent, and a proxy may keep its connections open. A caller gets an error in time, the next
+// gets a working connection, and changes from other replicas arrive again.
 func TestSilentConnectionsAreGivenUp(t *testing.T) {
 	d := storetest.Postgres(t)
 	through, silence := d.Silence(t)
 	s := through.Open(t)
 	heard := s.Changes(t.Context())
-	await(t, heard, store.Change{}) // it listens
+	waitForChange(t, heard, store.Change{}) // it is listening
 	var using sync.WaitGroup
-	for range 8 { // all of the pool
+	for range 8 { // the whole pool
 		using.Go(func() {
 			_, err := s.Postgres().Exec(t.Context(), `SELECT pg_sleep(0.3)`)
 			must(0, err)(t)
@@ -54,7 +54,7 @@ func TestSilentConnectionsAreGivenUp(t *testing.T) {
 	silence(0)
 
 	begun := time.Now()
-	want(t, s.SetSetting(t.Context(), "a", "b"), fleet.Unavailable, "does not answer")
+	wantError(t, s.SetSetting(t.Context(), "a", "b"), fleet.Unavailable, "does not answer")
 	if took := time.Since(begun); took > 17*time.Second {
 		t.Errorf("it was said after %s", took)
 	}
@@ -65,7 +65,7 @@ func TestSilentConnectionsAreGivenUp(t *testing.T) {
 	if took := time.Since(begun); took > 5*time.Second {
 		t.Errorf("the next ones took %s", took)
 	}
-	await(t, heard, store.Change{})
+	waitForChange(t, heard, store.Change{})
 	must(0, d.Open(t).SetSetting(t.Context(), "c", "d"))(t)
-	await(t, heard, store.Change{Table: "settings", ID: "c"})
+	waitForChange(t, heard, store.Change{Table: "settings", ID: "c"})
 }

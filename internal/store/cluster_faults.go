@@ -1,0 +1,94 @@
+package store
+
+import (
+	"context"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+)
+
+// faultRetention is how long a fault is kept after it has ended.
+const faultRetention = 90 * 24 * time.Hour
+
+// troubleStatus lists the columns that change while a trouble lasts.
+func troubleStatus(t *fleet.Fault) columns {
+	return columns{
+		{"why", &t.Reason},
+		{"urgent", &t.Urgent},
+		{"hint", jsonScanner{&t.Hint}},
+		{"stage", &t.Stage},
+	}
+}
+
+func faultColumns(t *fleet.Fault) columns {
+	return append(troubleStatus(t), columns{
+		{"id", &t.ID},
+		{"cluster_id", &t.ClusterID},
+		{"server_id", &t.ServerID},
+		{"node", &t.Node},
+		{"look", &t.Check},
+		{"since", timeScanner{&t.Since}},
+		{"until", timeScanner{&t.Until}},
+	}...)
+}
+
+// Faults lists the open, confirmed faults of a cluster, or of all clusters for "". With a non-zero since, it lists the history
+// instead, including ended and merely seen faults. Open faults come first, worst first.
+func (s *Store) Faults(ctx context.Context, clusterID string, since time.Time) ([]fleet.Fault, error) {
+	f := filter{}
+	if clusterID != "" {
+		f.and("cluster_id = $?", clusterID)
+	}
+	if since.IsZero() {
+		f.and("until = 0 AND stage = $?", fleet.StageConfirmed)
+	} else {
+		f.and("(until = 0 OR until >= $?)", toMicros(since))
+		f.and("stage <> $?", fleet.StageExpected)
+	}
+	all, err := selectAll(ctx, s.reader, faultColumns, `troubles`+f.where()+`
+		ORDER BY until <> 0, CASE WHEN until <> 0 THEN 2 WHEN look = '`+fleet.FaultReturned+`' THEN 0 WHEN urgent THEN 1 ELSE 2 END, since DESC, id`, f.args...)
+	return all, s.wrapError("list troubles of cluster "+clusterID, err)
+}
+
+// OpenFaults lists the faults of a cluster that have not ended, at any stage.
+func (s *Store) OpenFaults(ctx context.Context, clusterID string) ([]fleet.Fault, error) {
+	all, err := selectAll(ctx, s.reader, faultColumns, `troubles WHERE cluster_id = $1 AND until = 0`, clusterID)
+	return all, s.wrapError("list troubles of cluster "+clusterID, err)
+}
+
+// UpdateFaults inserts new faults, updates changed ones and ends others. An expected fault is deleted when it ends.
+func (s *Store) UpdateFaults(ctx context.Context, clusterID string, begun, changed []fleet.Fault, endedIDs []string) error {
+	if len(begun)+len(changed)+len(endedIDs) == 0 {
+		return nil
+	}
+	return s.write(ctx, "note troubles", func(t *tx) error {
+		for _, v := range begun {
+			v.ID, v.ClusterID, v.Until = fleet.NewID(), clusterID, time.Time{}
+			insert, args := faultColumns(&v).insertInto("troubles")
+			if _, err := t.ExecContext(ctx, insert+` ON CONFLICT DO NOTHING`, args...); err != nil {
+				return err
+			}
+		}
+		for _, v := range changed {
+			if _, err := t.update(ctx, "troubles", v.ID, troubleStatus(&v)); err != nil {
+				return err
+			}
+		}
+		for _, id := range endedIDs {
+			if _, err := t.ExecContext(ctx, `UPDATE troubles SET until = $2 WHERE id = $1 AND until = 0`, id, toMicros(s.now())); err != nil {
+				return err
+			}
+		}
+		t.markChanged("clusters", clusterID)
+		_, err := t.ExecContext(ctx, `DELETE FROM troubles WHERE until <> 0 AND (until < $1 OR stage = $2)`, toMicros(s.now().Add(-faultRetention)), fleet.StageExpected)
+		return err
+	})
+}
+
+// EventsOfCluster lists the events of a cluster, its config and its current servers, newest first.
+func (s *Store) EventsOfCluster(ctx context.Context, clusterID string, since time.Time, limit int) ([]fleet.Event, error) {
+	all, err := selectAll(ctx, s.reader, eventColumns, `events
+		WHERE at >= $2 AND (target_id = $1 OR target_id IN (SELECT id FROM servers WHERE cluster_id = $1) OR target_id IN (SELECT config_id FROM clusters WHERE id = $1))
+		ORDER BY at DESC, id DESC LIMIT $3`, clusterID, toMicros(since), limit)
+	return all, s.wrapError("list events of cluster "+clusterID, err)
+}
