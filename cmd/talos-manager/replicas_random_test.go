@@ -90,8 +90,8 @@ const failureRoundsEnv = "TALOS_MANAGER_TEST_FAILURES"
 func TestReplicasThatFailAtRandomLoseNothing(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, 1, 3)
-	server := storetest.OwnServer(t, "max_connections=20")
-	address := storetest.Pooler(t, server, 10)
+	server := storetest.DedicatedServer(t, "max_connections=20")
+	address := storetest.StartPooler(t, server, 10)
 	config, err := pgx.ParseConfig(address)
 	if err != nil {
 		t.Fatal(err)
@@ -164,7 +164,7 @@ func TestReplicasThatFailAtRandomLoseNothing(t *testing.T) {
 // A load balancer polls each replica's readiness. The replicas restart one by one while they are in use.
 func TestARollingRestartRefusesNobody(t *testing.T) {
 	t.Parallel()
-	database := storetest.EmptyPostgres(t).Options.DatabaseURL
+	database := storetest.UnmigratedPostgres(t).Options.DatabaseURL
 	var all []*managerProcess
 	ready := make([]atomic.Bool, 3)
 	for range 3 {

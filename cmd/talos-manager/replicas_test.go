@@ -25,7 +25,7 @@ const sealKey = "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1
 func TestAReplicaFinishesWhatAKilledOneWasDoing(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, 1, 3)
-	database := storetest.EmptyPostgres(t).Options.DatabaseURL
+	database := storetest.UnmigratedPostgres(t).Options.DatabaseURL
 	front := newBalancer(t)
 	a := newSimulatedManager(t, l, "DATABASE_URL="+database, "SEAL_KEY="+sealKey, "HOST=http://"+front.addr)
 	b := newSimulatedManager(t, l, "DATABASE_URL="+database, "SEAL_KEY="+sealKey, "HOST=http://"+front.addr)
@@ -74,7 +74,7 @@ func TestAReplicaFinishesWhatAKilledOneWasDoing(t *testing.T) {
 func TestThreeInstallsSurviveARestartOfPostgres(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, 1, 2)
-	server := storetest.OwnServer(t)
+	server := storetest.DedicatedServer(t)
 	database := storetest.PostgresOn(t, server).Options.DatabaseURL
 	p := newSimulatedManager(t, l, "DATABASE_URL="+database, "SEAL_KEY="+sealKey)
 	p.start()

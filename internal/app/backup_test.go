@@ -88,7 +88,7 @@ func TestReplicasStartOnANewDatabase(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := nowhere(t, filepath.Join(dir, "one"))
-	s.DatabaseURL, s.SealKey = storetest.EmptyPostgres(t).Options.DatabaseURL, seal.NewKey().Base64()
+	s.DatabaseURL, s.SealKey = storetest.UnmigratedPostgres(t).Options.DatabaseURL, seal.NewKey().Base64()
 	s.BackupDir, s.BackupRecipient = filepath.Join(dir, "backups"), id.Recipient().String()
 	first := newApp(t, s)
 	if err := first.backUpIfDue(t.Context(), noon); err != nil {

@@ -15,7 +15,7 @@ func TestADatabaseMovesToPostgresWhole(t *testing.T) {
 	const released = "testdata/released/9d40c624"
 	a := openReleased(t, released)
 	s := a.Settings
-	s.DatabaseURL = storetest.EmptyPostgres(t).Options.DatabaseURL
+	s.DatabaseURL = storetest.UnmigratedPostgres(t).Options.DatabaseURL
 	if _, err := MoveDatabase(t.Context(), s); fleet.KindOf(err) != fleet.Conflict {
 		t.Fatalf("while a manager runs on it: %v", err)
 	}

@@ -28,7 +28,7 @@ func BenchmarkStorm(b *testing.B) {
 		benchmarkStorm(b, map[string]string{"data-dir": b.TempDir()})
 	})
 	b.Run("postgres", func(b *testing.B) {
-		d := storetest.PostgresOn(b, storetest.OwnServer(b, "fsync=on", "synchronous_commit=on", "full_page_writes=on"))
+		d := storetest.PostgresOn(b, storetest.DedicatedServer(b, "fsync=on", "synchronous_commit=on", "full_page_writes=on"))
 		benchmarkStorm(b, map[string]string{"data-dir": b.TempDir(), "database-url": d.Options.DatabaseURL})
 	})
 }

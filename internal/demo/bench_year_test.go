@@ -31,13 +31,13 @@ func BenchmarkYear(b *testing.B) {
 		from, to := operations[len(operations)-1].CreatedAt, time.Now()
 		for w := range 104 {
 			for fleet := range all / real {
-				storetest.Repeat(b, s.app.Store, from, to, time.Duration(w+1)*week, w+1, fleet)
+				storetest.DuplicateHistory(b, s.app.Store, from, to, time.Duration(w+1)*week, w+1, fleet)
 			}
 			if _, _, err := s.app.Store.Prune(ctx, to.Add(time.Duration(w+1)*week-s.app.Settings.HistoryMaxAge), s.app.Settings.HistoryMaxCount); err != nil {
 				b.Fatal(err)
 			}
 			if w == 51 || w == 103 {
-				b.ReportMetric(float64(storetest.Size(b, s.app.Store))/1e6, map[int]string{51: "MB-after-a-year", 103: "MB-after-two"}[w])
+				b.ReportMetric(float64(storetest.SQLiteSize(b, s.app.Store))/1e6, map[int]string{51: "MB-after-a-year", 103: "MB-after-two"}[w])
 			}
 		}
 		cancel()

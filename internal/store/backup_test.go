@@ -77,7 +77,7 @@ func TestABackupGoesIntoEitherDatabase(t *testing.T) {
 
 // An earlier release may be running on the database, and may later use the backup. It would not start on a newer schema.
 func TestABackupOfEarlierTablesHasThoseAlone(t *testing.T) {
-	storetest.EachEmpty(t, func(t *testing.T, d storetest.Database) {
+	storetest.EachUnmigrated(t, func(t *testing.T, d storetest.Database) {
 		const earlier = 10
 		db := createOldSchema(t, d, earlier)
 		defer db.Close()

@@ -13,7 +13,7 @@ import (
 )
 
 func TestServersAreToldInBrief(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		account := mustAccount(t, s, "a")
 		c := must(s.CreateCluster(ctx, fleet.Cluster{Name: "prod", Secrets: []byte("x")}))(t)
@@ -47,7 +47,7 @@ func TestServersAreToldInBrief(t *testing.T) {
 }
 
 func TestTheNewestOperationOfEachServerIsRead(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		for _, op := range []fleet.Operation{
 			{ID: "old", Kind: "server.rescue", ServerID: "a", CreatedAt: noon},

@@ -12,7 +12,7 @@ import (
 )
 
 func TestBudgetComesBackAtTheEndOfTheWindow(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		take := func(at time.Duration, wantNext time.Duration) {
 			t.Helper()
 			next := must(s.TakeCall(t.Context(), "a", "reset", 3, time.Hour, false, noon.Add(at)))(t)
@@ -37,7 +37,7 @@ func TestBudgetComesBackAtTheEndOfTheWindow(t *testing.T) {
 }
 
 func TestBudgetComesBackEvenly(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		take := func(at time.Duration, wantNext time.Duration) {
 			t.Helper()
 			next := must(s.TakeCall(t.Context(), "a", "api", 4, time.Hour, true, noon.Add(at)))(t)
@@ -66,7 +66,7 @@ func TestBudgetRefusedByTheProvider(t *testing.T) {
 		{"one is back, the others come later", true, 30 * time.Minute},
 	} {
 		t.Run(test.why, func(t *testing.T) {
-			storetest.Each(t, func(t *testing.T, s *store.Store) {
+			storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 				take := func(at time.Duration, wantNext time.Duration) {
 					t.Helper()
 					next := must(s.TakeCall(t.Context(), "a", "g", 6, time.Hour, test.refill, noon.Add(at)))(t)
@@ -118,7 +118,7 @@ func TestBudgetIsSharedByReplicas(t *testing.T) {
 }
 
 func TestBudgetOfNothingIsABug(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		_, err := s.TakeCall(t.Context(), "a", "g", 0, time.Hour, false, noon)
 		wantError(t, err, fleet.Internal)
 	})

@@ -31,7 +31,7 @@ func waitForChange(t testing.TB, changes <-chan store.Change, wanted store.Chang
 }
 
 func TestChangesAreTold(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx, cancel := context.WithCancel(t.Context())
 		changes := s.Changes(ctx)
 		a := mustAccount(t, s, "a")
@@ -57,7 +57,7 @@ func TestChangesAreTold(t *testing.T) {
 }
 
 func TestSlowReaderLearnsThatItMissedSomething(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		slow := s.Changes(t.Context())
 		for range 400 {
 			must(0, s.SetSetting(t.Context(), "x", "y"))(t) // never blocks, though nobody reads

@@ -11,7 +11,7 @@ import (
 
 // Two replicas that see the same fault record it once. If it returns later, it is a new fault.
 func TestAFaultIsRecordedOnce(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		c := must(s.CreateCluster(t.Context(), fleet.Cluster{Name: "prod", Endpoint: "https://192.0.2.1:6443"}))(t)
 		begun := time.Now().Add(-time.Hour)
 		full := fleet.Fault{Node: "worker-1", Check: "disk /var", Reason: "/var is 91 % full", Since: begun, Hint: fleet.Advicef("see: %s", fleet.Command("server show", "worker-1"))}

@@ -10,7 +10,7 @@ import (
 )
 
 func TestTheLastDrillsOfEachClusterStay(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		prod, test := mustCluster(t, s, "prod"), mustCluster(t, s, "test")
 		note := func(c fleet.Cluster, times int) {
 			for i := range times {

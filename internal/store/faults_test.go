@@ -107,7 +107,7 @@ func TestWhetherItCanBeWrittenIsKnownCheaply(t *testing.T) {
 const freshWrite = 30 * time.Second
 
 func TestPostgresRestartedUnderLoad(t *testing.T) {
-	server := storetest.OwnServer(t)
+	server := storetest.DedicatedServer(t)
 	s := storetest.PostgresOn(t, server).Open(t)
 	heard := changesExceptTable(s.Changes(t.Context()), "operations")
 	waitForChange(t, heard, store.Change{}) // it is listening
@@ -198,7 +198,7 @@ func keepWriting(ctx context.Context, t *testing.T, s *store.Store, c workflow.C
 }
 
 func TestEndedContextIsNotTheDatabasesFault(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		err := s.SetSetting(ctx, "a", "b")

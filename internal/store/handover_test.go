@@ -43,7 +43,7 @@ func countServedEvents(t testing.TB, s *store.Store) int {
 }
 
 func TestAConfigIsHandedOverOnceWithItsEvent(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		all := createPendingFetches(t, s, 4)
 		changes := s.Changes(ctx)
@@ -77,7 +77,7 @@ func TestAConfigIsHandedOverOnceWithItsEvent(t *testing.T) {
 
 // A change to any input of a config stops an older config from being served. Other records change all the time, and must not block it.
 func TestAConfigMadeBeforeAChangeIsNotHandedOver(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		c := must(s.CreateCluster(ctx, fleet.Cluster{Name: "prod", Endpoint: "https://a:6443", Secrets: []byte("x")}))(t)
 		config := must(s.CreateConfig(ctx, fleet.Config{Name: "base"}, "tester"))(t)
@@ -195,7 +195,7 @@ func TestOfManyConcurrentFetchesEachCodeServesOne(t *testing.T) {
 }
 
 func TestNothingIsHandedOverWithoutTheDatabase(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		all := createPendingFetches(t, s, 20)
 		must(0, s.Close())(t)
 		var wg sync.WaitGroup

@@ -53,7 +53,7 @@ func ptr[T any](v T) *T { return &v }
 func TestOperationIsKeptWhole(t *testing.T) {
 	sure := fleet.Question{Text: "sure?", Title: "sure", Answers: []string{"S1", "S2"}, RequireAll: true, Disks: []fleet.QuestionDisk{{Name: "S1", Disk: fleet.Disk{Serial: "S1"}, LosesData: true, Effects: []string{"gpt"}}}}
 	reason := fleet.Cause{Code: fleet.CodeNoDisk, Disks: []fleet.Disk{{Serial: "S1"}}, Remedies: []fleet.Remedy{fleet.Command("server assign", "db-1", "--disk", "WWID")}}
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		op := newOperation("s1", "", "server.install")
 		op.ParentID, op.Steps = "p1", []fleet.OperationStep{{Name: "b", State: fleet.Pending}, {Name: "a", State: fleet.Pending}}
 		mustCreate(t, s, op)
@@ -103,7 +103,7 @@ func TestOperationIsKeptWhole(t *testing.T) {
 }
 
 func TestOneActiveOperation(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		for i, test := range []struct {
 			why           string
 			first, second fleet.Operation
@@ -153,7 +153,7 @@ func caseID(id string, i int) string {
 
 func TestClaim(t *testing.T) {
 	noon := time.Now() // writes use the real clock
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		for _, test := range []struct {
 			why      string
 			change   workflow.Change // after a first claim at noon for 10 s
@@ -232,7 +232,7 @@ func TestLeasesHaveOneClock(t *testing.T) {
 }
 
 func TestOneOfManyClaimsWins(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		for range 5 {
 			op := mustCreate(t, s, newOperation("", "", "test"))
 			var won atomic.Int32
@@ -256,7 +256,7 @@ func TestOneOfManyClaimsWins(t *testing.T) {
 }
 
 func TestFencedWriteWritesNothing(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		op := mustCreate(t, s, newOperation("s1", "", "server.install"))
 		c := mustClaim(t, s, op.ID, "r", noon)
 		err := s.RequestOperation(t.Context(), op.ID, func(o fleet.Operation) (workflow.Change, error) {
@@ -281,7 +281,7 @@ func TestFencedWriteWritesNothing(t *testing.T) {
 }
 
 func TestRequestRefused(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		op := mustCreate(t, s, newOperation("s1", "", "server.install"))
 		c := mustClaim(t, s, op.ID, "r", noon)
 		refusal := fleet.Errorf(fleet.Conflict, "not now")
@@ -294,7 +294,7 @@ func TestRequestRefused(t *testing.T) {
 }
 
 func TestUnknownOperationIsNotFound(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		_, err := s.Operation(ctx, "nope")
 		wantError(t, err, fleet.NotFound, "nope")
@@ -307,7 +307,7 @@ func TestUnknownOperationIsNotFound(t *testing.T) {
 }
 
 func TestLogIsOrderedAndPaged(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		op := mustCreate(t, s, newOperation("s1", "", "server.install"))
 		c := mustClaim(t, s, op.ID, "r", noon)
 		for i := range 3 {
@@ -329,7 +329,7 @@ func TestLogIsOrderedAndPaged(t *testing.T) {
 }
 
 func TestLogTakesWhatMachinesPrint(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		op := mustCreate(t, s, newOperation("s1", "", "server.install"))
 		c := mustClaim(t, s, op.ID, "r", noon)
 		mustWrite(t, s, c, workflow.Change{
@@ -343,7 +343,7 @@ func TestLogTakesWhatMachinesPrint(t *testing.T) {
 }
 
 func TestOperationsAreListed(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		var ids []string
 		for i := range 6 {
 			op := newOperation(fmt.Sprintf("s%d", i), "c1", "server.install")
@@ -396,7 +396,7 @@ func TestOperationsAreListed(t *testing.T) {
 }
 
 func TestConcurrentWritesLoseNothing(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		const operations, writes = 8, 10
 		var wg sync.WaitGroup
 		for i := range operations {
@@ -422,7 +422,7 @@ func TestConcurrentWritesLoseNothing(t *testing.T) {
 // A lease from before the clock was set back lasts its normal length, not until the old time comes again, because its holder may
 // be dead. It is not revoked at once, because the holder may be working.
 func TestALeaseOutlivesNoClockThatIsSetBack(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		op := mustCreate(t, s, newOperation("s1", "", "server.install"))
 		mustClaim(t, s, op.ID, "dead", noon)
 		for _, c := range []struct {
@@ -449,7 +449,7 @@ func TestALeaseOutlivesNoClockThatIsSetBack(t *testing.T) {
 
 // Waits are stored as times. After the clock is set back by an hour, a one-minute wait must not last that hour.
 func TestAWaitOutlivesNoClockThatIsSetBack(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		op := mustCreate(t, s, newOperation("s1", "", "server.install"))
 		now := time.Now()
 		claim := mustClaim(t, s, op.ID, "a", now)

@@ -10,7 +10,7 @@ import (
 )
 
 func TestAConfigCodeIsExtendedUntilItIsServed(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		w := createPendingFetches(t, s, 1)[0]
 		a := must(s.CreateConfigCode(ctx, store.ConfigCode{ServerID: w.ServerID, CodeHash: "h1", CreatedAt: noon, ExpiresAt: noon.Add(time.Minute)}))(t)
@@ -29,7 +29,7 @@ func TestAConfigCodeIsExtendedUntilItIsServed(t *testing.T) {
 }
 
 func TestAnotherServerBootstrapsOnlyInPlaceOfTheOneThatIsLost(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		c := must(s.CreateCluster(ctx, fleet.Cluster{Name: "prod", Secrets: []byte("x")}))(t)
 		must(s.ClaimBootstrap(ctx, c.ID, "a"))(t)
@@ -51,7 +51,7 @@ func TestAnotherServerBootstrapsOnlyInPlaceOfTheOneThatIsLost(t *testing.T) {
 }
 
 func TestAServersVSwitchIsNoted(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		account := mustAccount(t, s, "a")
 		must(s.SyncServers(ctx, account.ID, []fleet.Server{{ProviderID: "1", Name: "one"}}, []fleet.VSwitch{{ProviderID: "4321", Name: "lan", VLAN: 4000}}, noon))(t)

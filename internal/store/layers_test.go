@@ -28,7 +28,7 @@ func saveClusterLayer(t testing.TB, s *store.Store, verb, base, text string) (fl
 
 // Two people start from an empty layer. The second must get a conflict.
 func TestTheFirstSaveOfALayerIsNotReplacedUnseen(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		base := store.BaseRevision(must(s.Layer(t.Context(), fleet.ScopeCluster, "c"))(t))
 		must(saveClusterLayer(t, s, store.VerbDraft, base, "draft"))(t)
 		first := must(saveClusterLayer(t, s, store.VerbSave, base, "one"))(t)
@@ -40,7 +40,7 @@ func TestTheFirstSaveOfALayerIsNotReplacedUnseen(t *testing.T) {
 }
 
 func TestALayerKeepsEveryRevisionAndADraftBeside(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		if l := must(s.Layer(ctx, fleet.ScopeCluster, "c"))(t); l.Revision != "" || !l.Empty() || l.OwnerID != "c" {
 			t.Errorf("never saved: %+v", l)
@@ -88,7 +88,7 @@ func TestALayerKeepsEveryRevisionAndADraftBeside(t *testing.T) {
 }
 
 func TestAnEditIsRefusedWhenSomethingChangedSinceItWasChecked(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		a, c := mustAccount(t, s, "a"), mustCluster(t, s, "prod")
 		v := mustSync(t, s, a.ID, "x").Added[0]
@@ -128,7 +128,7 @@ func TestAnEditIsRefusedWhenSomethingChangedSinceItWasChecked(t *testing.T) {
 }
 
 func TestRecordsAreReadAsTheyAre(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		c := mustCluster(t, s, "prod")
 		config := must(s.CreateConfig(ctx, fleet.Config{Name: "base", Contents: contentsWithPatch("one")}, "ada"))(t)
@@ -166,7 +166,7 @@ func TestRecordsAreReadAsTheyAre(t *testing.T) {
 }
 
 func TestLayersGoWithTheirOwner(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		c := mustCluster(t, s, "prod")
 		owners := map[string]fleet.Scope{c.ID: fleet.ScopeCluster, fleet.RoleOwnerID(c.ID, fleet.Worker): fleet.ScopeRole, fleet.RoleOwnerID(c.ID, fleet.ControlPlane): fleet.ScopeRole}
@@ -190,7 +190,7 @@ func TestLayersGoWithTheirOwner(t *testing.T) {
 
 // The database is at the first schema version. It holds a config with its three patches, two revisions of it, and a server's own patch.
 func TestPatchesOfTheFirstVersionBecomeLayers(t *testing.T) {
-	storetest.EachEmpty(t, func(t *testing.T, d storetest.Database) {
+	storetest.EachUnmigrated(t, func(t *testing.T, d storetest.Database) {
 		db, box := createOldSchema(t, d, 1), d.Options.Box
 		body := `{"kubeSpan":true,"patchAll":"a: 1","patchControlPlane":"b: 2","patchWorker":"c: 3"}`
 		for _, statement := range []struct {
@@ -239,7 +239,7 @@ func TestPatchesOfTheFirstVersionBecomeLayers(t *testing.T) {
 
 // Several processes read, check and write at once. No change is lost, and none waits forever.
 func TestEditsAtOnceLoseNothing(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		a, c := mustAccount(t, s, "a"), mustCluster(t, s, "prod")
 		servers := mustSync(t, s, a.ID, "x", "y", "z").Added

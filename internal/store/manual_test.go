@@ -11,7 +11,7 @@ import (
 )
 
 func TestAServerThatNobodyListsIsKeptAndMoved(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		a := must(s.CreateAccount(t.Context(), fleet.Account{Name: "manual", Provider: fleet.Manual}))(t)
 		v := fleet.Server{AccountID: a.ID, Provider: fleet.Manual, ProviderID: "192.0.2.10:22", Name: "db-1", Architecture: fleet.AMD64, IPv4: "192.0.2.10", Power: fleet.PowerUnknown, HostKey: "SHA256:x"}
 		v = must(s.AddServer(t.Context(), v))(t)
@@ -38,7 +38,7 @@ func TestAServerThatNobodyListsIsKeptAndMoved(t *testing.T) {
 }
 
 func TestBudgetsTellWhatIsUsed(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		used := func(group string, refill bool, at time.Duration, wantUsed int, wantBack time.Duration) {
 			t.Helper()
 			b := must(s.Budget(t.Context(), "a", group))(t)
@@ -64,7 +64,7 @@ func TestBudgetsTellWhatIsUsed(t *testing.T) {
 }
 
 func TestStepTimesAreThoseOfWhatSucceeded(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		a := must(s.CreateAccount(t.Context(), fleet.Account{Name: "manual", Provider: fleet.Manual}))(t)
 		v := must(s.AddServer(t.Context(), fleet.Server{AccountID: a.ID, Provider: fleet.Manual, ProviderID: "192.0.2.10:22", Name: "db-1"}))(t)
 		for i, state := range []fleet.OperationState{fleet.Succeeded, fleet.Failed, fleet.Succeeded} {

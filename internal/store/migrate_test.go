@@ -52,7 +52,7 @@ func createOldSchema(t *testing.T, d storetest.Database, version int) *sql.DB {
 func TestColumnsAreFilledFromFactsOfBefore(t *testing.T) {
 	for _, version := range []int{8, 9} {
 		t.Run(fmt.Sprint("from version ", version), func(t *testing.T) {
-			storetest.EachEmpty(t, func(t *testing.T, d storetest.Database) {
+			storetest.EachUnmigrated(t, func(t *testing.T, d storetest.Database) {
 				db, box := createOldSchema(t, d, version), d.Options.Box
 				run := func(statement string, args ...any) {
 					t.Helper()
@@ -102,7 +102,7 @@ func factsJSON(t *testing.T, f fleet.Facts) string {
 
 // StateSince is backfilled from events. An earlier release that changes only the state meanwhile must not leave a wrong time.
 func TestSinceWhenComesFromEventsOfBefore(t *testing.T) {
-	storetest.EachEmpty(t, func(t *testing.T, d storetest.Database) {
+	storetest.EachUnmigrated(t, func(t *testing.T, d storetest.Database) {
 		db, box := createOldSchema(t, d, 14), d.Options.Box
 		run := func(statement string, args ...any) {
 			t.Helper()
@@ -139,7 +139,7 @@ func TestSinceWhenComesFromEventsOfBefore(t *testing.T) {
 
 // Earlier releases stored versions as the user had typed them.
 func TestVersionsBecomeThoseOfNodes(t *testing.T) {
-	storetest.EachEmpty(t, func(t *testing.T, d storetest.Database) {
+	storetest.EachUnmigrated(t, func(t *testing.T, d storetest.Database) {
 		db := createOldSchema(t, d, 32)
 		for name, versions := range map[string][5]string{
 			"typed": {"1.13.9", "1.36.3", "1.14.1", "1.37.0", "1.12.4"}, "minor": {"v1.14", "1.36", "", "", ""}, "reached": {"v1.14.1", "v1.36.3", "1.14.1", "1.36.3", ""},
@@ -166,7 +166,7 @@ func TestVersionsBecomeThoseOfNodes(t *testing.T) {
 
 // An earlier release that stops an operation writes no cause, so the stored cause belongs to another error.
 func TestACauseIsOfItsError(t *testing.T) {
-	storetest.EachEmpty(t, func(t *testing.T, d storetest.Database) {
+	storetest.EachUnmigrated(t, func(t *testing.T, d storetest.Database) {
 		db := createOldSchema(t, d, 15)
 		s := d.Open(t)
 		op := newOperation("s1", "", "server.install")

@@ -12,7 +12,7 @@ import (
 // Half a year of hourly backups of 12 clusters, and as many operations on servers. The newest of each kind must be found without
 // comparing all pairs.
 func TestPagesOfManyOperationsAreQuick(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		// Every tenth has failed. They cover 1000 servers, and some have neither server nor cluster.
 		execSQL(t, s, fmt.Sprintf(`
 			WITH RECURSIVE n(i) AS (SELECT CAST(1 AS BIGINT) UNION ALL SELECT i + 1 FROM n WHERE i < 100000)

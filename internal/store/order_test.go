@@ -16,7 +16,7 @@ import (
 
 // Every list has worker-2 before worker-10, across pages too, on both databases and in the same order as in Go.
 func TestListsAreInThePeoplesOrder(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		a := mustAccount(t, s, "a")
 		called := []string{
@@ -64,7 +64,7 @@ func TestListsAreInThePeoplesOrder(t *testing.T) {
 }
 
 func TestSmallListsAreInThePeoplesOrder(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		for _, name := range []string{"prod-10", "prod-2", "prod-1"} {
 			mustCluster(t, s, name)
@@ -88,7 +88,7 @@ func TestSmallListsAreInThePeoplesOrder(t *testing.T) {
 
 // The sort key "trouble" must agree with package condition, for every state of a server and its last operation.
 func TestServersThatNeedAPersonComeFirst(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		account, last := mustAccount(t, s, "a"), map[string]*fleet.Operation{}
 		states := []fleet.State{fleet.Known, fleet.Installing, fleet.Configured, fleet.Ready, fleet.Unhealthy, fleet.Broken}

@@ -12,7 +12,7 @@ import (
 )
 
 func TestWhatIsLongOverIsDeleted(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		// made creates a complete operation that began some hours after noon.
 		made := func(server, parent string, hours int, state fleet.OperationState) fleet.Operation {

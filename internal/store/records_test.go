@@ -14,7 +14,7 @@ import (
 )
 
 func TestAccounts(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		cloud := mustAccount(t, s, "cloud")
 		robot := must(s.CreateAccount(ctx, fleet.Account{Name: "robot", Provider: fleet.HetznerRobot, User: "#ws+x", Password: "secret", CreatedAt: noon}))(t)
@@ -45,7 +45,7 @@ func TestAccounts(t *testing.T) {
 }
 
 func TestSecretsOfTheProgramItself(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		_, err := s.Secret(ctx, "key")
 		wantError(t, err, fleet.NotFound, "key")
@@ -66,7 +66,7 @@ func TestSecretsOfTheProgramItself(t *testing.T) {
 }
 
 func TestAccountWithServersInUseStays(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		a := mustAccount(t, s, "a")
 		servers := mustSync(t, s, a.ID, "one", "two", "three").Added
@@ -88,7 +88,7 @@ func TestAccountWithServersInUseStays(t *testing.T) {
 }
 
 func TestClusters(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		config := must(s.CreateConfig(ctx, fleet.Config{Name: "base"}, "ada"))(t)
 		schematic := must(s.CreateSchematic(ctx, fleet.Schematic{Name: "plain", YAML: "customization: {}"}))(t)
@@ -134,7 +134,7 @@ func TestClusters(t *testing.T) {
 }
 
 func TestClusterInUseStays(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		c := mustCluster(t, s, "prod")
 		server := mustSync(t, s, mustAccount(t, s, "a").ID, "one").Added[0]
@@ -154,7 +154,7 @@ func TestClusterInUseStays(t *testing.T) {
 }
 
 func TestOneServerBootstraps(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		c := mustCluster(t, s, "prod")
 		chosen := make([]string, 8)
 		var wg sync.WaitGroup
@@ -186,7 +186,7 @@ func TestOneServerBootstraps(t *testing.T) {
 }
 
 func TestImportedClusterIsNotBootstrappedAgain(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		c := must(s.CreateCluster(t.Context(), fleet.Cluster{Name: "old", BootstrappedAt: noon}))(t)
 		if chosen := must(s.ClaimBootstrap(t.Context(), c.ID, "s1"))(t); chosen != "" {
 			t.Errorf("%s may bootstrap a cluster that runs", chosen)
@@ -195,7 +195,7 @@ func TestImportedClusterIsNotBootstrappedAgain(t *testing.T) {
 }
 
 func TestConfigsKeepEveryRevision(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		first := must(s.CreateConfig(ctx, fleet.Config{
 			Name: "base", CreatedAt: noon, Contents: fleet.Contents{
@@ -246,7 +246,7 @@ func TestConfigsKeepEveryRevision(t *testing.T) {
 }
 
 func TestSchematicsAndRules(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		sch := must(s.CreateSchematic(ctx, fleet.Schematic{Name: "gpu", YAML: "x", CreatedAt: noon}))(t)
 		_, err := s.CreateSchematic(ctx, fleet.Schematic{Name: "gpu"})
@@ -286,7 +286,7 @@ func TestSchematicsAndRules(t *testing.T) {
 }
 
 func TestSettings(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		if v := must(s.Setting(ctx, "host"))(t); v != "" {
 			t.Errorf("a setting that was never set = %q", v)
@@ -313,7 +313,7 @@ func TestSettings(t *testing.T) {
 }
 
 func TestEvents(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		var ids []string
 		for i := range 6 {
@@ -355,7 +355,7 @@ func TestEvents(t *testing.T) {
 }
 
 func TestTokens(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		k := must(s.CreateToken(ctx, store.Token{Name: "ci", Hash: "h1", Actor: "ada", CreatedAt: noon, ExpiresAt: noon.Add(time.Hour)}))(t)
 		_, err := s.CreateToken(ctx, store.Token{Name: "ci", Hash: "h2"})
@@ -380,7 +380,7 @@ func TestTokens(t *testing.T) {
 }
 
 func TestSSHKeyIsMadeOnce(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		keys := make([]string, 6)
 		var wg sync.WaitGroup
 		for i := range keys {
@@ -406,7 +406,7 @@ func TestSSHKeyIsMadeOnce(t *testing.T) {
 }
 
 func TestConfigCodes(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		a := must(s.CreateConfigCode(ctx, store.ConfigCode{
 			ServerID: "s1", OperationID: "o1", CodeHash: "h1", UUID: "ABC", CreatedAt: noon, ExpiresAt: noon.Add(time.Hour), NoCode: true,

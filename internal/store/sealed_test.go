@@ -109,7 +109,7 @@ func TestNoSecretStandsInTheDatabase(t *testing.T) {
 }
 
 func TestSecretMovedToAnotherRecordDoesNotOpen(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		a, b := mustAccount(t, s, "a"), mustAccount(t, s, "b")
 		execSQL(t, s, `UPDATE accounts SET token = (SELECT token FROM accounts WHERE id = '`+a.ID+`') WHERE id = '`+b.ID+`'`)
 		_, err := s.Account(t.Context(), "b")

@@ -12,7 +12,7 @@ import (
 )
 
 func TestRecordsAreFoundByTheirNames(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		prod := must(s.CreateCluster(t.Context(), fleet.Cluster{Name: "prod", Endpoint: "https://api.example.com:6443"}))(t)
 		must(s.CreateConfig(t.Context(), fleet.Config{Name: "Prod-base"}, "admin"))(t)
 		must(s.CreateSchematic(t.Context(), fleet.Schematic{Name: "prod_100%"}))(t)
@@ -43,7 +43,7 @@ func TestRecordsAreFoundByTheirNames(t *testing.T) {
 }
 
 func TestServersAreFoundBySerialNumber(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		a := must(s.CreateAccount(t.Context(), fleet.Account{Name: "manual", Provider: fleet.Manual}))(t)
 		var ids []string
 		for i := range 3 {
@@ -80,7 +80,7 @@ func TestServersAreFoundBySerialNumber(t *testing.T) {
 }
 
 func TestServersAreFoundByTheirProblems(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		a, c := mustAccount(t, s, "a"), mustCluster(t, s, "prod")
 		all := newListing("fine", "placeholder", "overridden", "twin-1", "twin-2", "gone", "cancelled", "draft", "free-gone", "unseen")

@@ -49,7 +49,7 @@ func joinServerNames(all []fleet.Server) string {
 }
 
 func TestSyncTellsWhatChanged(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		a := mustAccount(t, s, "a")
 		must(0, s.RecordAccountCheck(ctx, a.ID, noon, "a problem"))(t)
@@ -97,7 +97,7 @@ func TestSyncTellsWhatChanged(t *testing.T) {
 }
 
 func TestSyncLeavesWhatIsOurs(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		a := mustAccount(t, s, "a")
 		c := mustCluster(t, s, "prod")
@@ -120,7 +120,7 @@ func TestSyncLeavesWhatIsOurs(t *testing.T) {
 }
 
 func TestSyncOfVSwitches(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		a := mustAccount(t, s, "a")
 		servers := newListing("x")
@@ -145,7 +145,7 @@ func TestSyncOfVSwitches(t *testing.T) {
 }
 
 func TestServerByIDOrName(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		a, b := mustAccount(t, s, "a"), mustAccount(t, s, "b")
 		first, second := mustSync(t, s, a.ID, "db", "x").Added[0], mustSync(t, s, b.ID, "db", "y").Added[0]
@@ -164,7 +164,7 @@ func TestServerByIDOrName(t *testing.T) {
 }
 
 func TestServerStateMovesOnlyFromWhereItWas(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		v := mustSync(t, s, mustAccount(t, s, "a").ID, "x").Added[0]
 		must(0, s.SetState(ctx, v.ID, fleet.Known, fleet.Installing))(t)
@@ -180,7 +180,7 @@ func TestServerStateMovesOnlyFromWhereItWas(t *testing.T) {
 }
 
 func TestSinceWhenAServerIsInItsState(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		v := mustSync(t, s, mustAccount(t, s, "a").ID, "x").Added[0]
 		since := func(reason string) time.Time {
@@ -211,7 +211,7 @@ func TestSinceWhenAServerIsInItsState(t *testing.T) {
 }
 
 func TestServersByUUID(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		all := mustSync(t, s, mustAccount(t, s, "a").ID, "x", "y", "z").Added
 		for i, uuid := range []string{"AAAA-1", "aaaa-1", ""} {
@@ -228,7 +228,7 @@ func TestServersByUUID(t *testing.T) {
 }
 
 func TestAssignmentsDoNotCollide(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		all := mustSync(t, s, mustAccount(t, s, "a").ID, "one", "two").Added
 		one, two := all[0], all[1]
@@ -265,7 +265,7 @@ func TestAssignmentsDoNotCollide(t *testing.T) {
 }
 
 func TestOneOfTwoAssignmentsAtOnceWins(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		all := mustSync(t, s, mustAccount(t, s, "a").ID, "one", "two", "three", "four").Added
 		c := mustCluster(t, s, "prod")
 		errs := make(chan error, len(all))
@@ -290,7 +290,7 @@ func TestOneOfTwoAssignmentsAtOnceWins(t *testing.T) {
 }
 
 func TestServersAreFiltered(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		a, b := mustAccount(t, s, "a"), mustAccount(t, s, "b")
 		servers := newListing("c-db", "a-web", "b_web", "gone")
@@ -340,7 +340,7 @@ func TestServersAreFiltered(t *testing.T) {
 }
 
 func TestOnlyMissingServersAreForgotten(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		a := mustAccount(t, s, "a")
 		all := mustSync(t, s, a.ID, "listed", "busy", "used", "free").Added

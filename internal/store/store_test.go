@@ -14,7 +14,7 @@ import (
 )
 
 func TestOpenTwiceAtOnce(t *testing.T) {
-	storetest.EachEmpty(t, func(t *testing.T, d storetest.Database) {
+	storetest.EachUnmigrated(t, func(t *testing.T, d storetest.Database) {
 		stores := make([]*store.Store, 4)
 		var wg sync.WaitGroup
 		for i := range stores {
@@ -41,7 +41,7 @@ func TestOpenTwiceAtOnce(t *testing.T) {
 }
 
 func TestExactlyOneHandleForTheEngine(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		if (s.SQLite() == nil) == (s.Postgres() == nil) {
 			t.Errorf("SQLite() = %v and Postgres() = %v; exactly one should be there", s.SQLite(), s.Postgres())
 		}
@@ -60,7 +60,7 @@ func TestOpenRefusesANewerDatabase(t *testing.T) {
 		{"the queue's tables are of a later version", `INSERT INTO river_migration (line, version) VALUES ('main', 9999)`},
 	} {
 		t.Run(test.why, func(t *testing.T) {
-			storetest.EachEmpty(t, func(t *testing.T, d storetest.Database) {
+			storetest.EachUnmigrated(t, func(t *testing.T, d storetest.Database) {
 				execSQL(t, d.Open(t), test.statement)
 				_, err := store.Open(t.Context(), d.Options)
 				if fleet.KindOf(err) != fleet.Refused || !strings.Contains(err.Error(), "newer") {
@@ -108,7 +108,7 @@ func TestOpenRefusesUnusableOptions(t *testing.T) {
 }
 
 func TestExclusiveUseOfSQLite(t *testing.T) {
-	d := storetest.EmptySQLite(t)
+	d := storetest.UnmigratedSQLite(t)
 	dbNow := d.Open(t)
 	d.Options.Exclusive = true
 	first := d.Open(t)
@@ -121,7 +121,7 @@ func TestExclusiveUseOfSQLite(t *testing.T) {
 
 // Tests of the simulated world run on fake time, including the store.
 func TestSQLiteInABubble(t *testing.T) {
-	d := storetest.EmptySQLite(t)
+	d := storetest.UnmigratedSQLite(t)
 	synctest.Test(t, func(t *testing.T) {
 		s, err := store.Open(t.Context(), d.Options)
 		if err != nil {
@@ -149,7 +149,7 @@ func TestSQLiteInABubble(t *testing.T) {
 }
 
 func TestSQLitePathWithOddCharacters(t *testing.T) {
-	d := storetest.EmptySQLite(t)
+	d := storetest.UnmigratedSQLite(t)
 	d.Options.DataDir += "/a dir?with#odd%20 characters"
 	s := d.Open(t)
 	if _, err := s.CreateAccount(t.Context(), cloudAccount("a")); err != nil {

@@ -56,7 +56,7 @@ func checkSelected(t *testing.T, ids []string, want []int, got []fleet.Operation
 }
 
 func TestOperationsOfOneTime(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ids, noon := createInstalls(t, s, 6)
 		for _, c := range []struct {
 			why    string
@@ -87,7 +87,7 @@ func TestOperationsOfOneTime(t *testing.T) {
 }
 
 func TestOperationsAreLookedThrough(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ids, noon := createInstalls(t, s, 6)
 		for _, c := range []struct {
 			why   string
@@ -128,7 +128,7 @@ func TestOperationsAreLookedThrough(t *testing.T) {
 }
 
 func TestWhatAFilterOfEventsOffers(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		for i, verb := range []string{"server.rename", "account.add", "server.rename"} {
 			must(s.AddEvent(t.Context(), fleet.Event{Actor: []string{"bob", "ada"}[i%2], Verb: verb}))(t)
 		}

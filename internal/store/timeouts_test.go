@@ -19,7 +19,7 @@ func TestSilentTransactionsLoseTheirLocks(t *testing.T) {
 		t.Errorf("transactions are ended after %q, %v", after, err)
 	}
 
-	lost, err := d.With("idle_in_transaction_session_timeout=100ms").Open(t).Postgres().Begin(t.Context())
+	lost, err := d.WithParam("idle_in_transaction_session_timeout=100ms").Open(t).Postgres().Begin(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -39,7 +39,7 @@ func TestSilentTransactionsLoseTheirLocks(t *testing.T) {
 // gets a working connection, and changes from other replicas arrive again.
 func TestSilentConnectionsAreGivenUp(t *testing.T) {
 	d := storetest.Postgres(t)
-	through, silence := d.Silence(t)
+	through, silence := d.WithBlackhole(t)
 	s := through.Open(t)
 	heard := s.Changes(t.Context())
 	waitForChange(t, heard, store.Change{}) // it is listening

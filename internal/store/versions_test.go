@@ -10,7 +10,7 @@ import (
 // Release 39d8bdb stores only one version of a cluster, which serves as the running version, the wanted version and the config
 // format. It can run beside a later release without overwriting that release's data.
 func TestVersionsOfAnEarlierReleaseAreThoseThatRun(t *testing.T) {
-	storetest.EachEmpty(t, func(t *testing.T, d storetest.Database) {
+	storetest.EachUnmigrated(t, func(t *testing.T, d storetest.Database) {
 		const released = 10 // its last migration
 		db, box := createOldSchema(t, d, released), d.Options.Box
 		run := func(statement string, args ...any) {

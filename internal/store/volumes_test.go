@@ -10,7 +10,7 @@ import (
 
 // A node's recorded volumes say nothing about the volumes of the next install.
 func TestVolumesAreKnownUntilTheyChange(t *testing.T) {
-	storetest.Each(t, func(t *testing.T, s *store.Store) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		id, ctx := mustSync(t, s, mustAccount(t, s, "a").ID, "x").Added[0].ID, t.Context()
 		for reason, forget := range map[string]func() error{
 			"they are about to change": func() error { return s.SetVolumeConfig(ctx, id, nil) },

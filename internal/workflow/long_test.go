@@ -75,7 +75,7 @@ func TestALongStepOutlivesSilentConnections(t *testing.T) {
 func silentCopy(t *testing.T, again time.Duration) (who string) {
 	t.Helper()
 	d := storetest.PostgresInBubble(t)
-	through, silence := d.Silence(t)
+	through, silence := d.WithBlackhole(t)
 	var tr trace
 	kind := func(replica string) workflow.Kind {
 		return workflow.Kind{Name: "copy", Steps: steps(workflow.Step{Name: "copy", Long: time.Hour, Do: func(ctx context.Context, _ *workflow.Run) error {

@@ -9,32 +9,33 @@ import (
 	"time"
 )
 
-// clockEvery is how exact the clock of PostgresInBubble is.
-const clockEvery = 10 * time.Millisecond
+// clockResolution is how often the clock of PostgresInBubble is updated.
+const clockResolution = 10 * time.Millisecond
 
-// bubbleClock are functions that are found before Postgres' own. A file's size is the clock: no reader sees half of a change. Nobody may wait for what
-// Postgres has to say of itself while time stands still, so a pooler seems to be there: then nobody does.
-const bubbleClock = `
+// bubbleClockSQL defines functions that shadow Postgres' own. The clock is the size of a file, so no reader sees a partial
+// update. Nothing may wait for a notification while fake time stands still, so it also fakes a pooler, behind which the store
+// does not listen.
+const bubbleClockSQL = `
 CREATE SCHEMA IF NOT EXISTS bubble;
 CREATE OR REPLACE FUNCTION bubble.now() RETURNS timestamptz STABLE LANGUAGE sql
 	AS $$ SELECT timestamptz '2000-01-01 00:00:00Z' + (pg_catalog.pg_stat_file('%s')).size * interval '1 microsecond' $$;
 CREATE OR REPLACE FUNCTION bubble.clock_timestamp() RETURNS timestamptz STABLE LANGUAGE sql AS $$ SELECT bubble.now() $$;
 CREATE OR REPLACE FUNCTION bubble.pg_backend_pid() RETURNS int STABLE LANGUAGE sql AS $$ SELECT 0 $$`
 
-// PostgresInBubble is Postgres for a test in a bubble of testing/synctest, whose clock it goes by: time passes only while everybody waits, and nobody
-// waits for an answer. It is always a private server.
+// PostgresInBubble is like Postgres, for a test in a testing/synctest bubble. The database follows the bubble's clock, which
+// advances only while all goroutines wait, and never during a query. It always uses the private server.
 func PostgresInBubble(t testing.TB) Database {
 	t.Helper()
-	f, err := shared()
+	f, err := sharedPool()
 	if err != nil {
-		without(t, err)
+		skipWithoutPostgres(t, err)
 	}
-	address := f.lend(t)
-	clock, err := os.Create(filepath.Join(f.server.dir, newName()))
+	address := f.acquire(t)
+	clock, err := os.Create(filepath.Join(f.server.dir, newDatabaseName()))
 	if err != nil {
 		t.Fatal(err)
 	}
-	execute(t, address, fmt.Sprintf(bubbleClock, strings.ReplaceAll(clock.Name(), "'", "''")))
+	execSQL(t, address, fmt.Sprintf(bubbleClockSQL, strings.ReplaceAll(clock.Name(), "'", "''")))
 
 	over, stopped := make(chan struct{}), make(chan struct{})
 	start := time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -46,7 +47,7 @@ func PostgresInBubble(t testing.TB) Database {
 	set()
 	go func() {
 		defer close(stopped)
-		tick := time.NewTicker(clockEvery)
+		tick := time.NewTicker(clockResolution)
 		defer tick.Stop()
 		for {
 			select {
@@ -63,5 +64,5 @@ func PostgresInBubble(t testing.TB) Database {
 		clock.Close()
 		os.Remove(clock.Name())
 	})
-	return database(t, address+"&search_path=bubble,pg_catalog,public")
+	return newDatabase(t, address+"&search_path=bubble,pg_catalog,public")
 }

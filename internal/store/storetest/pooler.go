@@ -17,9 +17,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/wait"
 )
 
-// Pooler starts PgBouncer before a server, as hosted databases have it: each transaction gets one of a few connections. It gives the address of a new
-// database.
-func Pooler(t testing.TB, server *Server, connections int) string {
+// StartPooler starts PgBouncer in transaction mode in front of a server, as hosted databases do, with a pool of the given size.
+// It returns the URL of a new database.
+func StartPooler(t testing.TB, server *Server, connections int) string {
 	t.Helper()
 	program, err := exec.LookPath("pgbouncer")
 	if err != nil {
@@ -35,9 +35,9 @@ func Pooler(t testing.TB, server *Server, connections int) string {
 	port := l.Addr().(*net.TCPAddr).Port
 	l.Close()
 
-	name := newName()
-	execute(t, server.Address("postgres"), "CREATE DATABASE "+name)
-	dir := filepath.Join(server.dir, name) // whose owner may read it
+	name := newDatabaseName()
+	execSQL(t, server.Address("postgres"), "CREATE DATABASE "+name)
+	dir := filepath.Join(server.dir, name) // readable by the server's user
 	settings := fmt.Sprintf("[databases]\n* = host=%s user=postgres\n[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = %d\nunix_socket_dir =\nauth_type = any\n"+
 		"pool_mode = transaction\ndefault_pool_size = %d\nmax_client_conn = 500\nignore_startup_parameters = extra_float_digits\n", server.dir, port, connections)
 	if err := os.WriteFile(dir+".ini", []byte(settings), 0o644); err != nil {
@@ -46,8 +46,8 @@ func Pooler(t testing.TB, server *Server, connections int) string {
 	c := exec.Command(program, dir+".ini")
 	detach(c)
 	dropRoot(c)
-	var said strings.Builder
-	c.Stderr = &said
+	var stderr strings.Builder
+	c.Stderr = &stderr
 	if err := c.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -65,7 +65,7 @@ func Pooler(t testing.TB, server *Server, connections int) string {
 		}
 		return true, conn.Close(ctx)
 	}); err != nil {
-		t.Fatalf("%v\n%s", err, said.String())
+		t.Fatalf("%v\n%s", err, stderr.String())
 	}
 	return address
 }

@@ -16,56 +16,56 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// AddressVariable names a Postgres to use instead of a private one: postgres://…, a user who may create databases.
-const AddressVariable = "TALOS_MANAGER_TEST_DATABASE_URL"
+// DatabaseURLEnv names a Postgres to use instead of a private one: postgres://…, with a user who may create databases.
+const DatabaseURLEnv = "TALOS_MANAGER_TEST_DATABASE_URL"
 
-// farm is the private Postgres of a test binary, with databases that tests gave back.
-type farm struct {
+// databasePool is the private Postgres of a test binary, with the databases that tests have returned.
+type databasePool struct {
 	server *Server
 	mu     sync.Mutex
 	free   []string
 }
 
-// shared gives the one farm of the test binary, started at its first use.
-var shared = sync.OnceValues(func() (*farm, error) {
+// sharedPool returns the test binary's pool, which it starts on first use.
+var sharedPool = sync.OnceValues(func() (*databasePool, error) {
 	server, err := StartServer()
-	return &farm{server: server}, err
+	return &databasePool{server: server}, err
 })
 
-// Postgres is a database without records. On the private server it may be one that an earlier test has used,
-// emptied: making a new one takes 200 ms. Without any Postgres the test is skipped, and fails in CI.
+// Postgres returns a database without records. On the private server it may reuse an emptied one, because creating one takes 200
+// ms. Without any Postgres, the test is skipped, or fails in CI.
 func Postgres(t testing.TB) Database {
 	t.Helper()
-	if address := os.Getenv(AddressVariable); address != "" {
-		return fresh(t, address)
+	if address := os.Getenv(DatabaseURLEnv); address != "" {
+		return createDatabase(t, address)
 	}
-	f, err := shared()
+	f, err := sharedPool()
 	if err != nil {
-		without(t, err)
+		skipWithoutPostgres(t, err)
 	}
-	return database(t, f.lend(t))
+	return newDatabase(t, f.acquire(t))
 }
 
-// EmptyPostgres is Postgres, but no store was ever opened on it, and it is dropped when the test ends.
-func EmptyPostgres(t testing.TB) Database {
+// UnmigratedPostgres is like Postgres, but the database has no tables yet, and is dropped when the test ends.
+func UnmigratedPostgres(t testing.TB) Database {
 	t.Helper()
-	if address := os.Getenv(AddressVariable); address != "" {
-		return fresh(t, address)
+	if address := os.Getenv(DatabaseURLEnv); address != "" {
+		return createDatabase(t, address)
 	}
-	f, err := shared()
+	f, err := sharedPool()
 	if err != nil {
-		without(t, err)
+		skipWithoutPostgres(t, err)
 	}
 	return PostgresOn(t, f.server)
 }
 
-// OwnServer starts a Postgres for one test, to stop it or restart it, or with settings of its own; see Postgres for
-// where there is none.
-func OwnServer(t testing.TB, settings ...string) *Server {
+// DedicatedServer starts a Postgres for one test that must stop it, restart it or change its settings. Without Postgres it
+// behaves like the function Postgres.
+func DedicatedServer(t testing.TB, settings ...string) *Server {
 	t.Helper()
 	server, err := StartServer(settings...)
 	if err != nil {
-		without(t, err)
+		skipWithoutPostgres(t, err)
 	}
 	t.Cleanup(func() {
 		if err := server.Remove(); err != nil {
@@ -75,61 +75,61 @@ func OwnServer(t testing.TB, settings ...string) *Server {
 	return server
 }
 
-// PostgresOn is an empty database on a server that the test started.
+// PostgresOn creates an empty database on a server that the test started.
 func PostgresOn(t testing.TB, server *Server) Database {
 	t.Helper()
-	return fresh(t, server.Address("postgres"))
+	return createDatabase(t, server.Address("postgres"))
 }
 
-// without ends a test that needs Postgres where there is none.
-func without(t testing.TB, err error) {
+// skipWithoutPostgres skips the test, or fails it in CI.
+func skipWithoutPostgres(t testing.TB, err error) {
 	t.Helper()
-	skip.UnlessCI(t, "no Postgres to test on: %v\ninstall it (apt-get install postgresql), or set %s", err, AddressVariable)
+	skip.UnlessCI(t, "no Postgres to test on: %v\ninstall it (apt-get install postgresql), or set %s", err, DatabaseURLEnv)
 }
 
-func fresh(t testing.TB, address string) Database {
+func createDatabase(t testing.TB, address string) Database {
 	t.Helper()
-	name := newName()
-	execute(t, address, "CREATE DATABASE "+name)
-	t.Cleanup(func() { execute(t, address, "DROP DATABASE IF EXISTS "+name+" WITH (FORCE)") })
+	name := newDatabaseName()
+	execSQL(t, address, "CREATE DATABASE "+name)
+	t.Cleanup(func() { execSQL(t, address, "DROP DATABASE IF EXISTS "+name+" WITH (FORCE)") })
 	u, err := url.Parse(address)
 	if err != nil {
-		t.Fatalf("%s is not an address", AddressVariable)
+		t.Fatalf("%s is not an address", DatabaseURLEnv)
 	}
 	u.Path = "/" + name
-	return database(t, u.String())
+	return newDatabase(t, u.String())
 }
 
-// lend gives the address of a database until the test ends.
-func (f *farm) lend(t testing.TB) string {
+// acquire returns the URL of a database that the test may use until it ends.
+func (p *databasePool) acquire(t testing.TB) string {
 	t.Helper()
-	name := f.take()
+	name := p.popFree()
 	if name == "" {
-		name = newName()
-		execute(t, f.server.Address("postgres"), "CREATE DATABASE "+name)
+		name = newDatabaseName()
+		execSQL(t, p.server.Address("postgres"), "CREATE DATABASE "+name)
 	}
-	address := f.server.Address(name)
+	address := p.server.Address(name)
 	t.Cleanup(func() {
-		execute(t, address, emptyAll)
-		f.mu.Lock()
-		defer f.mu.Unlock()
-		f.free = append(f.free, name)
+		execSQL(t, address, resetDatabaseSQL)
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.free = append(p.free, name)
 	})
 	return address
 }
 
-func (f *farm) take() (name string) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if n := len(f.free); n > 0 {
-		name, f.free = f.free[n-1], f.free[:n-1]
+func (p *databasePool) popFree() (name string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if n := len(p.free); n > 0 {
+		name, p.free = p.free[n-1], p.free[:n-1]
 	}
 	return name
 }
 
-// emptyAll ends what a test has left connected and empties every table but those that say how they were made.
-// DELETE without foreign keys checked, not TRUNCATE: that makes a hundred new files.
-const emptyAll = `
+// resetDatabaseSQL ends leftover connections and empties every table except the migration records. It uses DELETE without
+// foreign key checks, because TRUNCATE creates a hundred new files.
+const resetDatabaseSQL = `
 DO $$ DECLARE name TEXT; BEGIN
 	PERFORM pg_terminate_backend(pid, 5000) FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid();
 	SET session_replication_role = replica;
@@ -140,10 +140,10 @@ DO $$ DECLARE name TEXT; BEGIN
 	END LOOP;
 END $$`
 
-func newName() string { return "test_" + fleet.NewID() }
+func newDatabaseName() string { return "test_" + fleet.NewID() }
 
-// database keeps the pools of many stores within the server's connections.
-func database(t testing.TB, address string) Database {
+// newDatabase limits the pool size, so that many stores fit within the server's connections.
+func newDatabase(t testing.TB, address string) Database {
 	t.Helper()
 	if !strings.Contains(address, "pool_max_conns") {
 		separator := "?"
@@ -155,9 +155,9 @@ func database(t testing.TB, address string) Database {
 	return Database{Options: store.Options{DatabaseURL: address, Box: Box(t)}}
 }
 
-func execute(t testing.TB, address, statement string) {
+func execSQL(t testing.TB, address, statement string) {
 	t.Helper()
-	ctx := context.Background() // also after the test's own context ended
+	ctx := context.Background() // must also work after the test's context has ended
 	conn, err := pgx.Connect(ctx, address)
 	if err != nil {
 		t.Fatalf("connect to the Postgres for tests: %v", err)

@@ -8,27 +8,27 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// Repeat writes down what was done between two moments once more, so much later, by the servers of another fleet. It is for SQLite, and for up to a
-// hundred fleets.
-func Repeat(t testing.TB, s *store.Store, from, to time.Time, later time.Duration, times, fleet int) {
+// DuplicateHistory copies the operations and events between from and to, shifted by offset, as if another fleet had done them.
+// It supports only SQLite, and up to a hundred fleets.
+func DuplicateHistory(t testing.TB, s *store.Store, from, to time.Time, offset time.Duration, round, fleetIndex int) {
 	t.Helper()
-	shift := later.Microseconds()
+	shift := offset.Microseconds()
 	run := func(statement string, args ...any) {
 		t.Helper()
 		if _, err := s.SQLite().ExecContext(t.Context(), statement, args...); err != nil {
 			t.Fatalf("%s: %v", statement, err)
 		}
 	}
-	// Ids begin with their time, which all of them share.
+	// IDs begin with their time, which all of them share, so replace that part.
 	other := func(column string, number int) string {
 		return fmt.Sprintf(`%[1]s = CASE WHEN %[1]s = '' THEN '' ELSE '%04[2]d' || substr(%[1]s, 5) END`, column, number)
 	}
-	mine := times*100 + fleet
+	mine := round*100 + fleetIndex
 	const parts = `operation_id IN (SELECT id FROM operations WHERE created_at BETWEEN $1 AND $2)`
 	for _, c := range []struct{ table, which, change string }{
 		{"operations", "created_at BETWEEN $1 AND $2", fmt.Sprintf(
 			`%s, %s, %s, created_at = created_at + %[4]d, updated_at = updated_at + %[4]d, finished_at = finished_at + %[4]d`,
-			other("id", mine), other("parent_id", mine), other("server_id", fleet), shift)},
+			other("id", mine), other("parent_id", mine), other("server_id", fleetIndex), shift)},
 		{"operation_steps", parts, fmt.Sprintf(`%s, started_at = started_at + %[2]d, finished_at = finished_at + %[2]d`, other("operation_id", mine), shift)},
 		{"operation_log", parts, fmt.Sprintf(`%s, at = at + %d`, other("operation_id", mine), shift)},
 		{"operation_values", parts, other("operation_id", mine)},
@@ -41,8 +41,8 @@ func Repeat(t testing.TB, s *store.Store, from, to time.Time, later time.Duratio
 	}
 }
 
-// Size is how many bytes the database has. It is for SQLite.
-func Size(t testing.TB, s *store.Store) (bytes int64) {
+// SQLiteSize returns the size of a SQLite database in bytes.
+func SQLiteSize(t testing.TB, s *store.Store) (bytes int64) {
 	t.Helper()
 	if err := s.SQLite().QueryRowContext(t.Context(), `SELECT page_count * page_size FROM pragma_page_count(), pragma_page_size()`).Scan(&bytes); err != nil {
 		t.Fatal(err)

@@ -17,24 +17,24 @@ import (
 	"github.com/talos-manager/talos-manager/internal/wait"
 )
 
-// Server is a private Postgres: its data, socket and life belong to this process.
+// Server is a private Postgres whose data, socket and lifetime belong to this process.
 type Server struct {
-	bin, dir string
-	settings []string
-	running  *exec.Cmd
-	lifeline io.Closer // the watch's input: it acts when this closes, with us at the latest
+	bin, dir      string
+	settings      []string
+	running       *exec.Cmd
+	watchdogStdin io.Closer // closing it triggers the cleanup; closes when we exit
 }
 
-// StartServer makes a database cluster in a temporary directory and starts a Postgres on it. It ends with this
-// process; Stop ends it earlier.
+// StartServer creates a database cluster in a temporary directory and starts Postgres on it. It ends with this process, or
+// earlier with Stop.
 //
-// Settings come after ours, and win: "fsync=on".
+// Settings such as "fsync=on" override the defaults.
 func StartServer(settings ...string) (*Server, error) {
-	bin, err := binaries()
+	bin, err := findPostgresBinDir()
 	if err != nil {
 		return nil, err
 	}
-	dir, err := os.MkdirTemp("", "pg") // short: a socket's path has 107 characters at most
+	dir, err := os.MkdirTemp("", "pg") // keep it short: a socket path has at most 107 characters
 	if err != nil {
 		return nil, err
 	}
@@ -42,7 +42,7 @@ func StartServer(settings ...string) (*Server, error) {
 	if err := ownDirectory(dir); err != nil {
 		return nil, err
 	}
-	initdb := s.command("initdb", "--pgdata", s.data(), "--username", "postgres", "--auth", "trust", "--no-sync", "--no-instructions",
+	initdb := s.command("initdb", "--pgdata", s.dataDir(), "--username", "postgres", "--auth", "trust", "--no-sync", "--no-instructions",
 		"--encoding", "UTF8", "--locale", "C")
 	if out, err := initdb.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("initdb: %w\n%s", err, out)
@@ -50,10 +50,10 @@ func StartServer(settings ...string) (*Server, error) {
 	if err := s.Start(); err != nil {
 		return nil, err
 	}
-	return s, s.watchOver()
+	return s, s.startWatchdog()
 }
 
-// Start starts the server, again after Stop, and waits until it answers.
+// Start starts the server, or restarts it after Stop, and waits until it answers.
 func (s *Server) Start() error {
 	log, err := os.OpenFile(filepath.Join(s.dir, "log"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
@@ -61,7 +61,7 @@ func (s *Server) Start() error {
 	}
 	defer log.Close()
 
-	args := []string{"-D", s.data(), "-k", s.dir}
+	args := []string{"-D", s.dataDir(), "-k", s.dir}
 	for _, setting := range append([]string{
 		"listen_addresses=", "fsync=off", "synchronous_commit=off", "full_page_writes=off", "max_connections=300", "shared_buffers=64MB",
 		"wal_level=minimal", "max_wal_senders=0", "autovacuum=off", "jit=off",
@@ -92,25 +92,25 @@ func (s *Server) Start() error {
 	return nil
 }
 
-// watchOver starts a shell that waits for the end of this process, however it ends, and clears up after it.
-func (s *Server) watchOver() error {
+// startWatchdog starts a shell that waits for this process to end in any way, and then cleans up.
+func (s *Server) startWatchdog() error {
 	const clearUp = `read nothing
 		if pid=$(head -n 1 "$1/postmaster.pid"); then
 			kill -QUIT "$pid"
 			while kill -0 "$pid"; do sleep 0.05; done
 		fi
 		rm -rf "$0"`
-	watch := exec.Command("sh", "-c", clearUp, s.dir, s.data())
+	watch := exec.Command("sh", "-c", clearUp, s.dir, s.dataDir())
 	detach(watch)
 	lifeline, err := watch.StdinPipe()
 	if err != nil {
 		return err
 	}
-	s.lifeline = lifeline
+	s.watchdogStdin = lifeline
 	return watch.Start()
 }
 
-// command prepares a program of Postgres, which refuses to run as root.
+// command prepares a Postgres program. These refuse to run as root.
 func (s *Server) command(name string, args ...string) *exec.Cmd {
 	c := exec.Command(filepath.Join(s.bin, name), args...)
 	c.Dir = s.dir
@@ -120,7 +120,7 @@ func (s *Server) command(name string, args ...string) *exec.Cmd {
 	return c
 }
 
-// Stop ends the server at once, as a crash would: clients lose their connections, what was committed stays.
+// Stop ends the server at once. As in a crash, clients lose their connections, and committed data stays.
 func (s *Server) Stop() error {
 	if err := s.running.Process.Signal(os.Interrupt); err != nil { // SIGINT: fast shutdown
 		return err
@@ -132,22 +132,22 @@ func (s *Server) Stop() error {
 	return nil
 }
 
-// Remove ends the server and removes its data.
+// Remove stops the server and removes its data.
 func (s *Server) Remove() error {
 	go s.running.Wait() //nolint:errcheck // the watcher polls for as long as the process exists, even as a zombie
-	return s.lifeline.Close()
+	return s.watchdogStdin.Close()
 }
 
-// Address is the connection string for a database of the server.
+// Address returns the connection string for one of the server's databases.
 func (s *Server) Address(database string) string {
 	query := url.Values{"host": {s.dir}, "user": {"postgres"}}
 	return "postgres:///" + database + "?" + query.Encode()
 }
 
-func (s *Server) data() string { return filepath.Join(s.dir, "data") }
+func (s *Server) dataDir() string { return filepath.Join(s.dir, "data") }
 
-// binaries finds the newest installed Postgres.
-func binaries() (string, error) {
+// findPostgresBinDir returns the directory of the newest installed Postgres.
+func findPostgresBinDir() (string, error) {
 	found, err := filepath.Glob("/usr/lib/postgresql/*/bin/initdb")
 	if err != nil {
 		return "", err

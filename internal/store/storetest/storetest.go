@@ -1,8 +1,7 @@
-// Package storetest opens stores for tests, on SQLite and on Postgres, so that what is promised of one is tested
-// on both. It starts a private Postgres of its own (unix socket, no fsync) unless TALOS_MANAGER_TEST_DATABASE_URL
-// names one; each test has a database for itself.
+// Package storetest opens stores for tests, on SQLite and on Postgres, so that every promise is tested on both. It starts a
+// private Postgres (unix socket, no fsync) unless TALOS_MANAGER_TEST_DATABASE_URL names one. Each test gets its own database.
 //
-// It is for tests only, and refuses to touch any database that it did not make.
+// It is for tests only, and never touches a database that it did not create.
 package storetest
 
 import (
@@ -17,36 +16,36 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// Each runs the test on SQLite and on Postgres, each time with a fresh store.
-func Each(t *testing.T, run func(t *testing.T, s *store.Store)) {
+// EachStore runs the test on SQLite and on Postgres, each time with a fresh store.
+func EachStore(t *testing.T, run func(t *testing.T, s *store.Store)) {
 	t.Helper()
 	EachDatabase(t, func(t *testing.T, d Database) { run(t, d.Open(t)) })
 }
 
-// Database is a database that may be opened several times, by replicas, or again after a crash.
+// Database is a test database that can be opened several times, as by replicas or after a crash.
 type Database struct {
 	Options store.Options
 }
 
-// EachDatabase runs the test on a database of either sort without records.
+// EachDatabase runs the test on an empty SQLite and an empty Postgres database.
 func EachDatabase(t *testing.T, run func(t *testing.T, d Database)) {
 	t.Helper()
 	t.Run("sqlite", func(t *testing.T) { run(t, SQLite(t)) })
 	t.Run("postgres", func(t *testing.T) { run(t, Postgres(t)) })
 }
 
-// EachEmpty is EachDatabase, on databases that no store was opened on yet.
-func EachEmpty(t *testing.T, run func(t *testing.T, d Database)) {
+// EachUnmigrated is like EachDatabase, with databases that have no tables yet.
+func EachUnmigrated(t *testing.T, run func(t *testing.T, d Database)) {
 	t.Helper()
-	t.Run("sqlite", func(t *testing.T) { run(t, EmptySQLite(t)) })
-	t.Run("postgres", func(t *testing.T) { run(t, EmptyPostgres(t)) })
+	t.Run("sqlite", func(t *testing.T) { run(t, UnmigratedSQLite(t)) })
+	t.Run("postgres", func(t *testing.T) { run(t, UnmigratedPostgres(t)) })
 }
 
-// SQLite is a database without records in the test's temporary directory.
+// SQLite returns a migrated database without records in the test's temporary directory.
 func SQLite(t testing.TB) Database {
 	t.Helper()
-	d := EmptySQLite(t)
-	file, err := migrated()
+	d := UnmigratedSQLite(t)
+	file, err := migratedTemplate()
 	if err == nil {
 		err = os.WriteFile(filepath.Join(d.Options.DataDir, store.FileName), file, 0o600)
 	}
@@ -56,20 +55,20 @@ func SQLite(t testing.TB) Database {
 	return d
 }
 
-// EmptySQLite is SQLite, but no store was ever opened on it.
-func EmptySQLite(t testing.TB) Database {
+// UnmigratedSQLite is like SQLite, but the database has no tables yet.
+func UnmigratedSQLite(t testing.TB) Database {
 	t.Helper()
-	return Database{Options: store.Options{DataDir: t.TempDir(), Box: box()}}
+	return Database{Options: store.Options{DataDir: t.TempDir(), Box: fixedBox()}}
 }
 
-// migrated is the file of a database that has all tables: to make them takes longer than many a test.
-var migrated = sync.OnceValues(func() ([]byte, error) {
+// migratedTemplate returns the file of a fully migrated database. Migrating takes longer than many tests do.
+var migratedTemplate = sync.OnceValues(func() ([]byte, error) {
 	dir, err := os.MkdirTemp("", "storetest")
 	if err != nil {
 		return nil, err
 	}
 	defer os.RemoveAll(dir)
-	s, err := store.Open(context.Background(), store.Options{DataDir: dir, Box: box()})
+	s, err := store.Open(context.Background(), store.Options{DataDir: dir, Box: fixedBox()})
 	if err != nil {
 		return nil, err
 	}
@@ -79,8 +78,8 @@ var migrated = sync.OnceValues(func() ([]byte, error) {
 	return os.ReadFile(filepath.Join(dir, store.FileName))
 })
 
-// With is a Postgres that is used with another parameter: NAME=VALUE.
-func (d Database) With(parameter string) Database {
+// WithParam adds a NAME=VALUE parameter to a Postgres URL.
+func (d Database) WithParam(parameter string) Database {
 	separator := "?"
 	if strings.Contains(d.Options.DatabaseURL, "?") {
 		separator = "&"
@@ -96,17 +95,17 @@ func (d Database) Open(t testing.TB) *store.Store {
 	if err != nil {
 		t.Fatalf("open the store: %v", err)
 	}
-	t.Cleanup(func() { _ = s.Close() }) // a test may have closed it, or its server, already
+	t.Cleanup(func() { _ = s.Close() }) // the test may already have closed it, or its server
 	return s
 }
 
-// Box seals with a fixed key, so that a database opened twice opens.
+// Box returns a box with a fixed key, so that a database can be opened twice.
 func Box(t testing.TB) *seal.Box {
 	t.Helper()
-	return box()
+	return fixedBox()
 }
 
-func box() *seal.Box {
+func fixedBox() *seal.Box {
 	key, err := seal.ParseKey("000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f")
 	if err != nil {
 		panic(err)

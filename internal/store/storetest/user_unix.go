@@ -11,26 +11,26 @@ import (
 	"syscall"
 )
 
-// detach keeps a ctrl-C at the terminal from a child: it ends when the test binary does.
+// detach keeps a Ctrl-C at the terminal from reaching the child, which ends with the test binary instead.
 func detach(c *exec.Cmd) { c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} }
 
 // dropRoot runs the command as the user that ownDirectory gave the directory to.
 func dropRoot(c *exec.Cmd) {
-	if id, err := unprivileged(); err == nil && id != nil {
+	if id, err := unprivilegedUser(); err == nil && id != nil {
 		c.SysProcAttr.Credential = id
 	}
 }
 
 func ownDirectory(dir string) error {
-	id, err := unprivileged()
+	id, err := unprivilegedUser()
 	if err != nil || id == nil {
 		return err
 	}
 	return os.Chown(dir, int(id.Uid), int(id.Gid))
 }
 
-// unprivileged is whom to run as when we are root; nil: as ourselves.
-func unprivileged() (*syscall.Credential, error) {
+// unprivilegedUser returns the user to run as when we are root, or nil otherwise.
+func unprivilegedUser() (*syscall.Credential, error) {
 	if os.Getuid() != 0 {
 		return nil, nil
 	}
