@@ -50,7 +50,7 @@ func (a *api) showNode(ctx context.Context, in *struct {
 		in.Show = []string{string(talos.PartServices), string(talos.PartLoad)}
 	}
 	var parts []talos.Part
-	for _, p := range talos.Parts() {
+	for _, p := range talos.AllParts() {
 		if slices.Contains(in.Show, string(p)) {
 			parts = append(parts, p)
 		}
@@ -67,20 +67,20 @@ func (a *api) showNode(ctx context.Context, in *struct {
 	return &body[client.NodeInside]{out}, nil
 }
 
-func toNodeInside(in talos.Inside) client.NodeInside {
+func toNodeInside(in talos.Details) client.NodeInside {
 	return client.NodeInside{
-		Services:   convert(in.Services, func(s talos.ServiceInside) client.NodeService { return client.NodeService(s) }),
+		Services:   convert(in.Services, func(s talos.ServiceDetails) client.NodeService { return client.NodeService(s) }),
 		Load:       (*client.NodeLoad)(in.Load),
 		Memory:     (*client.NodeMemory)(in.Memory),
 		Processes:  convert(in.Processes, func(p talos.Process) client.NodeProcess { return client.NodeProcess(p) }),
-		Disks:      convert(in.Disks, func(d talos.DiskInside) client.NodeDisk { return client.NodeDisk(d) }),
-		Volumes:    convert(in.Volumes, func(v talos.VolumeInside) client.NodeVolume { return client.NodeVolume(v) }),
+		Disks:      convert(in.Disks, func(d talos.DiskDetails) client.NodeDisk { return client.NodeDisk(d) }),
+		Volumes:    convert(in.Volumes, func(v talos.VolumeDetails) client.NodeVolume { return client.NodeVolume(v) }),
 		Links:      convert(in.Links, func(l talos.Link) client.NodeLink { return client.NodeLink(l) }),
-		Peers:      convert(in.Peers, func(p talos.Peer) client.NodePeer { return client.NodePeer(p) }),
+		Peers:      convert(in.Peers, func(p talos.KubeSpanPeer) client.NodePeer { return client.NodePeer(p) }),
 		Containers: convert(in.Containers, func(c talos.Container) client.NodeContainer { return client.NodeContainer(c) }),
 		Extensions: convert(in.Extensions, func(e talos.Extension) client.NodeExtension { return client.NodeExtension(e) }),
 		Modules:    in.Modules,
-		Arguments:  in.Arguments,
+		Arguments:  in.KernelArgs,
 		Events:     convert(in.Events, func(e talos.Event) client.NodeEvent { return client.NodeEvent(e) }),
 	}
 }

@@ -168,7 +168,7 @@ func cmdTalosctl(ts *testscript.TestScript, _ bool, args []string) {
 	defer cancel()
 	for _, m := range slices.Concat(e.ControlPlanes, e.Workers) {
 		ts.Check(wait.Until(ctx, m.Name+" to have its config", 20*time.Millisecond, func(ctx context.Context) (bool, error) {
-			_, configured, _ := talos.Fingerprint(ctx, m.IPv4.String(), sim.Dial)
+			_, configured, _ := talos.FetchFingerprint(ctx, m.IPv4.String(), sim.Dial)
 			return configured, nil
 		}))
 	}
@@ -185,7 +185,7 @@ func cmdPowerOn(ts *testscript.TestScript, _ bool, args []string) {
 	ts.Check(wait.Until(ctx, m.Name+" to answer", 20*time.Millisecond, func(ctx context.Context) (bool, error) {
 		ctx, cancel := context.WithTimeout(ctx, time.Second) // a booting machine does not respond
 		defer cancel()
-		_, configured, _ := talos.Fingerprint(ctx, m.IPv4.String(), sim.Dial)
+		_, configured, _ := talos.FetchFingerprint(ctx, m.IPv4.String(), sim.Dial)
 		return configured, nil
 	}))
 }

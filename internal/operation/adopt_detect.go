@@ -33,7 +33,7 @@ func (o *Runner) DetectUnadoptedNode(ctx context.Context, s fleet.Server) (answe
 			return false, nil // the address has moved to another server since the last sync
 		case err == nil:
 			why = fleet.UnadoptedReason(n.Hostname)
-		case !talos.Foreign(err):
+		case !talos.IsUnknownCA(err):
 			return true, nil // Talos is busy; it may be a node
 		}
 	}
@@ -57,7 +57,7 @@ func (o *Runner) RunsAsNode(ctx context.Context, s fleet.Server) bool {
 		return false
 	}
 	defer node.Close()
-	return talos.Look(ctx, func(ctx context.Context) error {
+	return talos.Probe(ctx, func(ctx context.Context) error {
 		id, err := node.Identity(ctx)
 		if err == nil && id.UUID != s.NodeUUID() {
 			return fleet.Errorf(fleet.Refused, "another machine answers")
@@ -82,7 +82,7 @@ func (o *Runner) IdentifyNode(ctx context.Context, cluster *fleet.Cluster, s fle
 	}
 	defer node.Close()
 
-	err = talos.Look(ctx, func(ctx context.Context) error {
+	err = talos.Probe(ctx, func(ctx context.Context) error {
 		version, err := node.Version(ctx)
 		if err != nil {
 			return err

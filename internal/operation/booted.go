@@ -8,14 +8,14 @@ import (
 )
 
 // BootInfo queries the node for its current boot.
-func (o *Runner) BootInfo(ctx context.Context, s fleet.Server) (b talos.Booted, err error) {
+func (o *Runner) BootInfo(ctx context.Context, s fleet.Server) (b talos.BootInfo, err error) {
 	node, err := o.Connect(ctx, s)
 	if err != nil {
 		return b, err
 	}
 	defer node.Close()
-	err = talos.Look(ctx, func(ctx context.Context) error {
-		b, err = node.Booted(ctx)
+	err = talos.Probe(ctx, func(ctx context.Context) error {
+		b, err = node.BootInfo(ctx)
 		return err
 	})
 	return b, err

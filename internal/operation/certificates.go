@@ -49,8 +49,8 @@ func (o *Runner) certificateExpiry(ctx context.Context, s fleet.Server, port str
 	if since, closed := o.closedPorts.since.Load(at); closed && o.Now().Sub(since.(time.Time)) < closedPortTTL {
 		return until, false
 	}
-	err := talos.Look(ctx, func(ctx context.Context) (err error) {
-		until, err = talos.Serves(ctx, s.Address(), port, o.Dial)
+	err := talos.Probe(ctx, func(ctx context.Context) (err error) {
+		until, err = talos.CertificateExpiry(ctx, s.Address(), port, o.Dial)
 		return err
 	})
 	if err != nil {

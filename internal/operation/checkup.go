@@ -57,9 +57,9 @@ func (r ClusterReport) Warnings() (all []fleet.Fault) {
 	for _, n := range r.Nodes {
 		for _, f := range n.FullFilesystems {
 			all = append(all, fleet.Fault{
-				ServerID: n.Server.ID, Node: n.Server.Hostname(), Check: fleet.FaultDisk + " " + f.On, Urgent: f.Percent >= 95,
-				Reason: fmt.Sprintf("%s is %d %% full", f.On, f.Percent),
-				Hint:   fleet.Advicef("see what takes the room: %s", fleet.ExternalCommand("talosctl -n %s usage -d 2 %s", n.Server.Address(), f.On)),
+				ServerID: n.Server.ID, Node: n.Server.Hostname(), Check: fleet.FaultDisk + " " + f.MountPoint, Urgent: f.UsedPercent >= 95,
+				Reason: fmt.Sprintf("%s is %d %% full", f.MountPoint, f.UsedPercent),
+				Hint:   fleet.Advicef("see what takes the room: %s", fleet.ExternalCommand("talosctl -n %s usage -d 2 %s", n.Server.Address(), f.MountPoint)),
 			})
 		}
 	}

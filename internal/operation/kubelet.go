@@ -16,8 +16,8 @@ func (o *Runner) KubeletFailure(ctx context.Context, s fleet.Server) string {
 	}
 	defer node.Close()
 	why := ""
-	err = talos.Look(ctx, func(ctx context.Context) (err error) {
-		why, err = node.ServiceError(ctx, "kubelet")
+	err = talos.Probe(ctx, func(ctx context.Context) (err error) {
+		why, err = node.LastServiceError(ctx, "kubelet")
 		return err
 	})
 	if err != nil || why == "" {

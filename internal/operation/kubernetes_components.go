@@ -23,7 +23,7 @@ func (o *Runner) ComponentsPendingReason(ctx context.Context, cluster fleet.Clus
 	defer node.Close()
 	var config []byte
 	var pods []talos.StaticPod
-	err = talos.Look(ctx, func(ctx context.Context) (err error) {
+	err = talos.Probe(ctx, func(ctx context.Context) (err error) {
 		if config, err = node.MachineConfig(ctx); err == nil && s.Assignment.Role == fleet.ControlPlane {
 			pods, err = node.StaticPods(ctx)
 		}
@@ -63,8 +63,8 @@ func staticPodPendingReason(component, image string, checkVersion bool, pods []t
 	}
 	want, has := machineconfig.ImageVersion(image), machineconfig.ImageVersion(pods[i].Image)
 	switch p := pods[i]; {
-	case p.Why != "":
-		return fmt.Sprintf("%s does not start: %s", component, p.Why)
+	case p.Reason != "":
+		return fmt.Sprintf("%s does not start: %s", component, p.Reason)
 	case checkVersion && has != "" && has != want: // the image is named by digest if several tags are identical
 		return fmt.Sprintf("%s still runs %s, or %s is the same image", component, has, want)
 	case !p.Ready:

@@ -44,15 +44,15 @@ func TestNodesThatSwappedAddressesAreNotChanged(t *testing.T) {
 		ctx := t.Context()
 		l.WithNode(t, "worker-1", func(n *talos.Node) error {
 			for what, err := range map[string]error{
-				"reset":        n.Reset(ctx, talos.Wipe{Volumes: []string{"EPHEMERAL"}}),
+				"reset":        n.Reset(ctx, talos.ResetOptions{Volumes: []string{"EPHEMERAL"}}),
 				"wipe etcd":    n.WipeEtcd(ctx),
 				"recover etcd": n.RecoverEtcd(ctx, strings.NewReader("snapshot"), true),
 				"bootstrap":    n.Bootstrap(ctx),
 				"install":      n.Install(ctx, "installer", func(string) {}),
 				"upgrade":      n.Upgrade(ctx, "installer", false, false),
 				"roll back":    n.Rollback(ctx),
-				"apply":        n.ApplyRunning(ctx, []byte("machine: {}")),
-				"write META":   n.WriteCode(ctx, "code"),
+				"apply":        n.ApplyWithoutReboot(ctx, []byte("machine: {}")),
+				"write META":   n.WriteConfigCode(ctx, "code"),
 				"reboot":       n.Reboot(ctx),
 				"shut down":    n.Shutdown(ctx),
 			} {
@@ -81,7 +81,7 @@ func TestANodeWithoutANumberIsKnownByItsUUID(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer n.Close()
-			return n.WriteCode(ctx, "code")
+			return n.WriteConfigCode(ctx, "code")
 		}
 
 		newBoard := s

@@ -75,7 +75,7 @@ func (o *Runner) WaitForReady(ctx context.Context, run *workflow.Run, s fleet.Se
 // WaitForReadyQuietly is like WaitForReady but logs nothing. It is for nodes that were Ready before.
 func (o *Runner) WaitForReadyQuietly(ctx context.Context, run *workflow.Run, s fleet.Server, notReadyReason func(context.Context, fleet.Server) (string, error)) error {
 	why := ""
-	err := talos.Look(ctx, func(ctx context.Context) (err error) {
+	err := talos.Probe(ctx, func(ctx context.Context) (err error) {
 		why, err = notReadyReason(ctx, s)
 		return err
 	})
@@ -145,7 +145,7 @@ func (o *Runner) apiServerNotReadyReason(ctx context.Context, s fleet.Server) (s
 		return "", err
 	}
 	defer node.Close()
-	if serves, err := node.ServesKubernetes(ctx); serves || err != nil {
+	if serves, err := node.APIServerReady(ctx); serves || err != nil {
 		return "", err
 	}
 	return "its API server is not ready yet", nil
@@ -165,7 +165,7 @@ type TalosProbe struct {
 func (o *Runner) ProbeTalos(ctx context.Context, s fleet.Server) TalosProbe {
 	ctx, cancel := context.WithTimeout(ctx, max(o.Paced(ProbeTimeout), 300*time.Millisecond))
 	defer cancel()
-	fingerprint, configured, err := talos.Fingerprint(ctx, s.Address(), o.Dial)
+	fingerprint, configured, err := talos.FetchFingerprint(ctx, s.Address(), o.Dial)
 	if configured {
 		err = nil // a configured node is expected to abort the handshake
 	}

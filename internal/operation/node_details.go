@@ -16,7 +16,7 @@ import (
 
 const nodeDetailsTimeout = 10 * time.Second
 
-func (o *Runner) NodeDetails(ctx context.Context, s fleet.Server, parts ...talos.Part) (details talos.Inside, err error) {
+func (o *Runner) NodeDetails(ctx context.Context, s fleet.Server, parts ...talos.Part) (details talos.Details, err error) {
 	ctx, cancel := context.WithTimeout(ctx, nodeDetailsTimeout)
 	defer cancel()
 	node, err := o.connectIfNode(ctx, s)
@@ -24,7 +24,7 @@ func (o *Runner) NodeDetails(ctx context.Context, s fleet.Server, parts ...talos
 		return details, err
 	}
 	defer node.Close()
-	return node.Inside(ctx, parts...)
+	return node.Details(ctx, parts...)
 }
 
 // connectIfNode is like Connect but refuses a server that is not a node.
@@ -64,18 +64,18 @@ func (o *Runner) ControlService(ctx context.Context, actor string, s fleet.Serve
 		return err
 	}
 	defer node.Close()
-	details, err := node.Inside(ctx, talos.PartServices)
+	details, err := node.Details(ctx, talos.PartServices)
 	if err != nil {
 		return err
 	}
-	i := slices.IndexFunc(details.Services, func(x talos.ServiceInside) bool { return x.ID == id })
+	i := slices.IndexFunc(details.Services, func(x talos.ServiceDetails) bool { return x.ID == id })
 	if i < 0 {
 		return fleet.Errorf(fleet.NotFound, "node %s has no service %q", s.Hostname(), id).WithHint("see which it has: %s", fleet.Command("node services", s.Name))
 	}
 	if can := details.Services[i].Can; !slices.Contains(can, action) {
 		return fleet.Errorf(fleet.Refused, "Talos lets nobody %s service %s", action, id).WithHint("%s", serviceActionHint(s, can))
 	}
-	if err := node.ChangeService(ctx, id, action); err != nil {
+	if err := node.ControlService(ctx, id, action); err != nil {
 		return err
 	}
 	return o.Audit(ctx, actor, "server.service", "server", s.ID, action+" service "+id+" of "+s.Name)
@@ -108,7 +108,7 @@ func (o *Runner) ReadNodeFile(ctx context.Context, s fleet.Server, name string) 
 		return nil, err
 	}
 	defer node.Close()
-	text, err := node.File(ctx, name)
+	text, err := node.ReadFile(ctx, name)
 	if kind := fleet.KindOf(err); err != nil && kind != fleet.Unavailable {
 		return nil, fleet.Errorf(kind, "node %s: %s", s.Hostname(), talos.ErrorText(err))
 	}
@@ -124,12 +124,12 @@ func (o *Runner) StreamNodeLog(ctx context.Context, s fleet.Server, source strin
 	defer node.Close()
 	switch source {
 	case "events":
-		return node.Events(ctx, last, func(e talos.Event) error { return emit(e.Kind + "  " + e.Text) })
+		return node.StreamEvents(ctx, last, func(e talos.Event) error { return emit(e.Kind + "  " + e.Text) })
 	case "kernel":
 		return streamKernelLog(ctx, node, int(last), follow, emit)
 	}
-	err = node.Lines(ctx, source, last, follow, emit)
-	if talos.Answered(err) {
+	err = node.StreamLogs(ctx, source, last, follow, emit)
+	if talos.IsRejectedByNode(err) {
 		return fleet.Errorf(fleet.NotFound, "node %s has no log of %q", s.Hostname(), source).
 			WithHint("name a service (%s), or a container by its ID (%s)", fleet.Command("node services", s.Name), fleet.Command("node containers", s.Name))
 	}
@@ -139,7 +139,7 @@ func (o *Runner) StreamNodeLog(ctx context.Context, s fleet.Server, source strin
 // streamKernelLog selects the last lines itself, because Talos returns either the whole kernel log or none of it.
 func streamKernelLog(ctx context.Context, node *talos.Node, last int, follow bool, emit func(string) error) error {
 	var lines []string
-	if err := node.Lines(ctx, "kernel", -1, false, func(line string) error {
+	if err := node.StreamLogs(ctx, "kernel", -1, false, func(line string) error {
 		lines = append(lines, line)
 		return nil
 	}); err != nil {
@@ -156,5 +156,5 @@ func streamKernelLog(ctx context.Context, node *talos.Node, last int, follow boo
 	if !follow {
 		return nil
 	}
-	return node.Lines(ctx, "kernel", 0, true, emit)
+	return node.StreamLogs(ctx, "kernel", 0, true, emit)
 }

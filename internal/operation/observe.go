@@ -20,7 +20,7 @@ func (o *Runner) observeWithConfigs(ctx context.Context, s fleet.Server) (n node
 		return n, seen, err
 	}
 	defer node.Close()
-	err = talos.Look(ctx, func(ctx context.Context) (err error) {
+	err = talos.Probe(ctx, func(ctx context.Context) (err error) {
 		if err = n.read(ctx, node); err == nil {
 			seen, err = ObserveNode(ctx, node, n.running, s.TalosVersion)
 		}

@@ -35,15 +35,15 @@ func (r ClusterReport) IsSwitchedOff(serverID string) bool { return r.poweredOff
 // NodeReport is what Talos reports on one server.
 type NodeReport struct {
 	Server            fleet.Server
-	Talos             string         // v1.14.1
-	Etcd              string         // state of the etcd service, such as Running; "" on workers
-	UnhealthyServices []string       // such as "kubelet: Failed (exit code 1)"
-	Diagnostics       []string       // what its boot stage waits for, and Talos' own diagnostics
-	Problem           string         // why it did not answer; "" if it did
-	Skipped           bool           // time ran out before it could answer; its state is unknown
-	OtherCluster      bool           // Talos answers with another cluster's certificates
-	FullFilesystems   []talos.Filled // at least diskWarnPercent full
-	Joining           bool           // it is an etcd learner, without a vote
+	Talos             string                  // v1.14.1
+	Etcd              string                  // state of the etcd service, such as Running; "" on workers
+	UnhealthyServices []string                // such as "kubelet: Failed (exit code 1)"
+	Diagnostics       []string                // what its boot stage waits for, and Talos' own diagnostics
+	Problem           string                  // why it did not answer; "" if it did
+	Skipped           bool                    // time ran out before it could answer; its state is unknown
+	OtherCluster      bool                    // Talos answers with another cluster's certificates
+	FullFilesystems   []talos.FilesystemUsage // at least diskWarnPercent full
+	Joining           bool                    // it is an etcd learner, without a vote
 	etcdAnswer        etcd.Answer
 	unchecked         []string // fault checks that could not be made although it answered
 }
@@ -142,7 +142,7 @@ func (o *Runner) InspectNode(ctx context.Context, cluster *fleet.Cluster, s flee
 	}
 	defer node.Close()
 
-	err = talos.Look(ctx, func(ctx context.Context) error {
+	err = talos.Probe(ctx, func(ctx context.Context) error {
 		version, err := node.Version(ctx)
 		if err != nil {
 			return err
@@ -150,12 +150,12 @@ func (o *Runner) InspectNode(ctx context.Context, cluster *fleet.Cluster, s flee
 		l.Talos = version.Tag
 		services, err := node.Services(ctx)
 		l.recordServices(services)
-		if says, failed := node.Trouble(ctx); failed == nil { // older versions have no diagnostics
+		if says, failed := node.Diagnostics(ctx); failed == nil { // older versions have no diagnostics
 			l.Diagnostics = says
 		} else if ctx.Err() != nil {
 			l.unchecked = append(l.unchecked, fleet.FaultDiagnostic)
 		}
-		full, failed := node.Filled(ctx, diskWarnPercent)
+		full, failed := node.FullFilesystems(ctx, diskWarnPercent)
 		if l.FullFilesystems = full; failed != nil {
 			l.unchecked = append(l.unchecked, fleet.FaultDisk)
 		}
@@ -170,10 +170,10 @@ func (o *Runner) InspectNode(ctx context.Context, cluster *fleet.Cluster, s flee
 	case err != nil && ctx.Err() != nil: // it had less time than the others
 		l.Skipped, l.Problem = true, skippedMessage
 	case err != nil:
-		l.Problem = talos.ErrorText(talos.Reason(err))
+		l.Problem = talos.ErrorText(talos.CallCause(err))
 	}
 
-	if l.OtherCluster = talos.Foreign(err); l.OtherCluster {
+	if l.OtherCluster = talos.IsUnknownCA(err); l.OtherCluster {
 		l.Problem = "Talos answers there, but with the certificates of another cluster"
 	}
 	return l
@@ -189,7 +189,7 @@ func (r *NodeReport) recordServices(services []talos.Service) {
 		switch {
 		case s.ID == "etcd" && etcd.IsLearner(s):
 			r.Joining = true
-		case s.Known && !s.Healthy:
+		case s.HealthKnown && !s.Healthy:
 			r.UnhealthyServices = append(r.UnhealthyServices, fmt.Sprintf("%s: not healthy (%s)", s.ID, s.Message))
 		case s.State == "Failed":
 			r.UnhealthyServices = append(r.UnhealthyServices, fmt.Sprintf("%s: %s (%s)", s.ID, s.State, s.Message))

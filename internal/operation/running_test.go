@@ -81,7 +81,7 @@ func addDocumentByHand(t *testing.T, l *operationtest.Lab, name, url string, nod
 			t.Fatal(err)
 		}
 		text := strings.TrimRight(string(running), "\n") + "\n---\napiVersion: v1alpha1\nkind: KmsgLogConfig\nname: " + name + "\nurl: " + url + "\n"
-		err = node.Give(t.Context(), []byte(text), talos.AtOnce)
+		err = node.ApplyConfig(t.Context(), []byte(text), talos.ApplyNow)
 		node.Close()
 		if err != nil {
 			t.Fatal(err)

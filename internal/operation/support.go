@@ -56,7 +56,7 @@ func (o *Runner) WriteSupportBundle(ctx context.Context, actor string, servers [
 		node, err := o.connectIfNode(ctx, s)
 		if err == nil {
 			defer node.Close()
-			err = node.Support(ctx, func(name string, text []byte) error { return write(path.Join(s.Name, name), text) },
+			err = node.CollectSupportFiles(ctx, func(name string, text []byte) error { return write(path.Join(s.Name, name), text) },
 				func(what string, err error) { failed(s.Name+": "+what, err) })
 		}
 		if err != nil {

@@ -140,7 +140,7 @@ func (r *Reconciler) setAnswered(serverID string, answers bool) {
 func (r *Reconciler) pingTalos(ctx context.Context, s fleet.Server) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	_, configured, err := talos.Fingerprint(ctx, s.Address(), r.Operations.Dial)
+	_, configured, err := talos.FetchFingerprint(ctx, s.Address(), r.Operations.Dial)
 	switch {
 	case configured:
 		return nil

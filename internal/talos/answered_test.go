@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-func TestWhoHasAnsweredIsToldFromWhoIsSilent(t *testing.T) {
+func TestARejectionIsDistinguishedFromNoAnswer(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		err  error
@@ -21,7 +21,7 @@ func TestWhoHasAnsweredIsToldFromWhoIsSilent(t *testing.T) {
 		{status.Error(codes.DeadlineExceeded, "context deadline exceeded"), false},
 		{fmt.Errorf("reset: %w", status.Error(codes.Unknown, `failed to reset: volume "EPHEMERAL" is not located`)), true},
 	} {
-		if got := Answered(c.err); got != c.want {
+		if got := IsRejectedByNode(c.err); got != c.want {
 			t.Errorf("%v: %t", c.err, got)
 		}
 	}
@@ -33,7 +33,7 @@ func TestAnInstallerThatIsGoneHasWrittenNothing(t *testing.T) {
 		`installer image "x" not found in containerd store: not found`: true,
 		"failed to start the installer's task: exit status 1":          false,
 	} {
-		if got := (&InstallError{Said: said}).Untouched(); got != want {
+		if got := (&InstallError{LastLine: said}).WroteNothing(); got != want {
 			t.Errorf("%s: %t", said, got)
 		}
 	}

@@ -8,41 +8,43 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 )
 
-// Taking is how a node that runs takes another machine config. In none of these ways does it reboot by itself.
-type Taking string
+// ApplyMode is how a running node applies a new machine config. No mode reboots the node.
+type ApplyMode string
 
-// The ways. What a node does not take at once, it refuses to take so (before Talos 1.14).
+// The modes. Before Talos 1.14, a node rejects ApplyNow for a change that needs a reboot.
 const (
-	AtOnce   Taking = "at once"        // it runs it, and boots with it
-	NextBoot Taking = "with next boot" // it boots with it
-	OnTrial  Taking = "on trial"       // it runs it for TrialTime, then again what it ran before
+	ApplyNow    ApplyMode = "at once"        // takes effect now and persists
+	ApplyStaged ApplyMode = "with next boot" // takes effect at the next boot
+	ApplyTry    ApplyMode = "on trial"       // takes effect for TryTimeout, then reverts
 )
 
-// TrialTime is how long a node tries a machine config.
-const TrialTime = time.Minute
+// TryTimeout is how long a config applied with ApplyTry stays in effect.
+const TryTimeout = time.Minute
 
-var modes = map[Taking]machine.ApplyConfigurationRequest_Mode{
-	AtOnce: machine.ApplyConfigurationRequest_NO_REBOOT, NextBoot: machine.ApplyConfigurationRequest_STAGED, OnTrial: machine.ApplyConfigurationRequest_TRY,
+var requestModes = map[ApplyMode]machine.ApplyConfigurationRequest_Mode{
+	ApplyNow: machine.ApplyConfigurationRequest_NO_REBOOT, ApplyStaged: machine.ApplyConfigurationRequest_STAGED, ApplyTry: machine.ApplyConfigurationRequest_TRY,
 }
 
-// Give gives a node that runs another machine config.
-func (n *Node) Give(ctx context.Context, text []byte, how Taking) error {
-	in := &machine.ApplyConfigurationRequest{Data: text, Mode: modes[how]}
-	if how == OnTrial {
-		in.TryModeTimeout = durationpb.New(TrialTime)
+// ApplyConfig sends a new machine config to a running node.
+func (n *Node) ApplyConfig(ctx context.Context, text []byte, mode ApplyMode) error {
+	in := &machine.ApplyConfigurationRequest{Data: text, Mode: requestModes[mode]}
+	if mode == ApplyTry {
+		in.TryModeTimeout = durationpb.New(TryTimeout)
 	}
-	_, err := n.apply(ctx, in)
+	_, err := n.applyConfiguration(ctx, in)
 	return err
 }
 
-// ApplyRunning gives a node that runs another machine config without a restart. What would need one is refused.
-func (n *Node) ApplyRunning(ctx context.Context, text []byte) error { return n.Give(ctx, text, AtOnce) }
+// ApplyWithoutReboot is ApplyConfig with ApplyNow. The node rejects a change that needs a reboot.
+func (n *Node) ApplyWithoutReboot(ctx context.Context, text []byte) error {
+	return n.ApplyConfig(ctx, text, ApplyNow)
+}
 
-// Rehearse asks a node that runs what it says to a machine config, and whether it would reboot for it; from Talos 1.14 on it never does.
-// Not while the node tries another one: Talos would keep that for good (ApplyConfiguration in v1alpha1_server.go stops the timer of a
-// trial before it looks at the request).
-func (n *Node) Rehearse(ctx context.Context, text []byte) (reboots bool, err error) {
-	resp, err := n.apply(ctx, &machine.ApplyConfigurationRequest{Data: text, Mode: machine.ApplyConfigurationRequest_AUTO, DryRun: true})
+// DryRunApply validates a machine config on a running node and reports whether it would reboot for it; from Talos 1.14 on it
+// never does. Do not call it during an ApplyTry, or Talos keeps that config for good: ApplyConfiguration in v1alpha1_server.go
+// stops the rollback timer before it reads the request.
+func (n *Node) DryRunApply(ctx context.Context, text []byte) (reboots bool, err error) {
+	resp, err := n.applyConfiguration(ctx, &machine.ApplyConfigurationRequest{Data: text, Mode: machine.ApplyConfigurationRequest_AUTO, DryRun: true})
 	for _, m := range resp.GetMessages() {
 		//lint:ignore SA1019 nodes before Talos 1.14 answer it
 		reboots = reboots || m.GetMode() == machine.ApplyConfigurationRequest_REBOOT
@@ -50,10 +52,9 @@ func (n *Node) Rehearse(ctx context.Context, text []byte) (reboots bool, err err
 	return reboots, err
 }
 
-// Apply hands the node a machine config: in maintenance mode it boots with it, else it is applied as AUTO. The
-// answer is Talos' own sentence.
-func (n *Node) Apply(ctx context.Context, text []byte) (string, error) {
-	resp, err := n.apply(ctx, &machine.ApplyConfigurationRequest{Data: text, Mode: machine.ApplyConfigurationRequest_AUTO})
+// ApplyAuto sends a machine config in AUTO mode; a node in maintenance mode boots with it. It returns Talos' description of what it did.
+func (n *Node) ApplyAuto(ctx context.Context, text []byte) (string, error) {
+	resp, err := n.applyConfiguration(ctx, &machine.ApplyConfigurationRequest{Data: text, Mode: machine.ApplyConfigurationRequest_AUTO})
 	if err != nil {
 		return "", err
 	}
@@ -63,7 +64,7 @@ func (n *Node) Apply(ctx context.Context, text []byte) (string, error) {
 	return "", nil
 }
 
-func (n *Node) apply(ctx context.Context, in *machine.ApplyConfigurationRequest) (*machine.ApplyConfigurationResponse, error) {
+func (n *Node) applyConfiguration(ctx context.Context, in *machine.ApplyConfigurationRequest) (*machine.ApplyConfigurationResponse, error) {
 	resp, err := n.c.ApplyConfiguration(ctx, in)
-	return resp, n.fail("apply the config", err)
+	return resp, n.wrapError("apply the config", err)
 }

@@ -9,19 +9,19 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Serves says until when the certificate is valid that a program on a node presents at a port. It is believed by nobody here.
-func Serves(ctx context.Context, address, port string, dial Dialer) (until time.Time, err error) {
+// CertificateExpiry returns when the certificate served at a node's port expires. It does not verify the certificate.
+func CertificateExpiry(ctx context.Context, address, port string, dial Dialer) (until time.Time, err error) {
 	if dial == nil {
 		dial = (&net.Dialer{}).DialContext
 	}
 	raw, err := dial(ctx, "tcp", net.JoinHostPort(address, port))
 	if err != nil {
-		return until, unreachable(address, err)
+		return until, unreachableError(address, err)
 	}
 	defer raw.Close()
 	conn := tls.Client(raw, &tls.Config{InsecureSkipVerify: true}) //nolint:gosec // only looks
 	if err := conn.HandshakeContext(ctx); err != nil {
-		return until, unreachable(address, err)
+		return until, unreachableError(address, err)
 	}
 	all := conn.ConnectionState().PeerCertificates
 	if len(all) == 0 {

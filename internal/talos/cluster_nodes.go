@@ -12,17 +12,17 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/resources/runtime"
 )
 
-// ClusterNode is a node that another one of its cluster knows of.
+// ClusterNode is a node that cluster discovery has found.
 type ClusterNode struct {
-	Hostname  string // without its domain, as Identity has it
+	Hostname  string // without its domain, as in Identity
 	Addresses []netip.Addr
 }
 
-// ClusterNodes lists the nodes of the cluster that discovery has told this one of, itself included. None: discovery is off.
+// ClusterNodes lists the nodes that this node has discovered, including itself. The list is empty if discovery is off.
 func (n *Node) ClusterNodes(ctx context.Context) ([]ClusterNode, error) {
 	found, err := safe.StateListAll[*cluster.Member](ctx, n.c.COSI)
 	if err != nil {
-		return nil, n.fail("list of nodes", err)
+		return nil, n.wrapError("list of nodes", err)
 	}
 	var all []ClusterNode
 	for m := range found.All() {
@@ -32,24 +32,24 @@ func (n *Node) ClusterNodes(ctx context.Context) ([]ClusterNode, error) {
 	return all, nil
 }
 
-// Extensions are what a node's image has beside Talos.
+// Extensions describes the system extensions in a node's image.
 type Extensions struct {
-	Schematic     string // id at the image factory that the image was made by; "" if none did
-	SchematicYAML string // as the image has it; "" of images that do not
+	Schematic     string // image factory ID; "" if the image is from elsewhere
+	SchematicYAML string // "" if the image does not include it
 	Names         []string
 }
 
-// Extensions reads them from the node. The image factory adds one that is called schematic, with the id for its version.
+// Extensions reads the node's extensions. The image factory adds one named "schematic", whose version is the schematic ID.
 func (n *Node) Extensions(ctx context.Context) (e Extensions, err error) {
 	found, err := safe.StateListAll[*runtime.ExtensionStatus](ctx, n.c.COSI)
 	if err != nil {
-		return e, n.fail("extensions", err)
+		return e, n.wrapError("extensions", err)
 	}
 	for x := range found.All() {
 		switch m := x.TypedSpec().Metadata; m.Name {
 		case constants.ImageFactorySchematicExtensionName:
 			e.Schematic, e.SchematicYAML = m.Version, m.ExtraInfo
-		case "modules.dep": // made from the others
+		case "modules.dep": // generated from the others
 		default:
 			e.Names = append(e.Names, m.Name)
 		}

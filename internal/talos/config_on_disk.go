@@ -9,12 +9,12 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// configPath is where ApplyConfiguration writes what the node boots with, before Talos 1.10.
+// configPath is where ApplyConfiguration stores the config for the next boot, before Talos 1.10.
 const configPath = "/system/state/config.yaml"
 
-// configOnDisk reads what a node boots with that has no resource "persistent". From Talos 1.10 on, that means it runs what it booted with. Earlier
-// versions never have the resource, and keep STATE mounted.
-func (n *Node) configOnDisk(ctx context.Context, running []byte) ([]byte, error) {
+// readConfigOnDisk returns the next boot's config of a node without the "persistent" resource. From Talos 1.10 on, such a node
+// still runs the config that it booted with. Earlier versions never have the resource, and keep STATE mounted.
+func (n *Node) readConfigOnDisk(ctx context.Context, running []byte) ([]byte, error) {
 	version, err := n.Version(ctx)
 	if err != nil {
 		return nil, err
@@ -25,15 +25,15 @@ func (n *Node) configOnDisk(ctx context.Context, running []byte) ([]byte, error)
 
 	file, err := n.c.Read(ctx, configPath)
 	if err != nil {
-		return nil, n.fail("machine config on the disk", err)
+		return nil, n.wrapError("machine config on the disk", err)
 	}
 	defer file.Close()
 	text, err := io.ReadAll(file)
 	switch {
-	case status.Code(unwrap(err)) == codes.NotFound: // it is not written yet
+	case status.Code(findStatusError(err)) == codes.NotFound: // not written yet
 		return running, nil
 	case err == nil && len(text) == 0: // it is being written
 		err = io.ErrUnexpectedEOF
 	}
-	return text, n.fail("machine config on the disk", err)
+	return text, n.wrapError("machine config on the disk", err)
 }

@@ -12,30 +12,30 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// KeepsConfig says whether a node runs with the machine config that it has booted with: Talos names the one on its disk only once it was given
-// another (AcquireController).
-func (n *Node) KeepsConfig(ctx context.Context) (bool, error) {
+// RunsBootConfig reports whether the node still runs the machine config that it booted with. Talos creates the "persistent"
+// resource only once another config is applied (AcquireController).
+func (n *Node) RunsBootConfig(ctx context.Context) (bool, error) {
 	_, err := safe.StateGetByID[*config.MachineConfig](ctx, n.c.COSI, config.PersistentID)
 	if state.IsNotFoundError(err) {
 		return true, nil
 	}
-	return false, n.fail("machine config", err)
+	return false, n.wrapError("machine config", err)
 }
 
-// HasTPM says whether a node has a chip that keeps keys for disks.
+// HasTPM reports whether the node has a TPM, which can hold disk keys.
 func (n *Node) HasTPM(ctx context.Context) (bool, error) {
 	file, err := n.c.Read(ctx, "/sys/class/tpm/tpm0/tpm_version_major")
 	if err == nil {
 		defer file.Close()
 		_, err = io.ReadAll(file)
 	}
-	if Answered(err) || status.Code(unwrap(err)) == codes.NotFound { // there is no such file
+	if IsRejectedByNode(err) || status.Code(findStatusError(err)) == codes.NotFound { // there is no such file
 		return false, nil
 	}
-	return err == nil, n.fail("TPM", err)
+	return err == nil, n.wrapError("TPM", err)
 }
 
-// WriteCode has a node bring a one-time code when it asks for its next first machine config.
-func (n *Node) WriteCode(ctx context.Context, code string) error {
-	return n.fail("write META", n.c.MetaWrite(ctx, meta.DownloadURLCode, []byte(code)))
+// WriteConfigCode stores a one-time code in META. The node sends it the next time that it downloads an initial machine config.
+func (n *Node) WriteConfigCode(ctx context.Context, code string) error {
+	return n.wrapError("write META", n.c.MetaWrite(ctx, meta.DownloadURLCode, []byte(code)))
 }

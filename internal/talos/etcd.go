@@ -20,25 +20,24 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Member of etcd.
-type Member struct {
+type EtcdMember struct {
 	ID       uint64
-	Hostname string // empty while a learner that just joined
+	Hostname string // empty for a learner that has just joined
 	Learner  bool
-	Address  string // where its etcd answers, and so its Talos; empty likewise
+	Address  string // host of its etcd, and so of its Talos; empty like Hostname
 }
 
-// Members lists the members of etcd as this control plane sees them. Before bootstrap the call hangs until ctx
-// ends, so give it a deadline.
-func (n *Node) Members(ctx context.Context) ([]Member, error) {
+// EtcdMembers lists the members of etcd as this control plane sees them. Before bootstrap the call hangs until ctx ends, so give
+// it a deadline.
+func (n *Node) EtcdMembers(ctx context.Context) ([]EtcdMember, error) {
 	resp, err := n.c.EtcdMemberList(ctx, &machine.EtcdMemberListRequest{QueryLocal: true})
 	if err != nil {
-		return nil, n.fail("etcd members", err)
+		return nil, n.wrapError("etcd members", err)
 	}
-	var out []Member
+	var out []EtcdMember
 	for _, m := range resp.GetMessages() {
 		for _, e := range m.GetMembers() {
-			m := Member{ID: e.GetId(), Hostname: e.GetHostname(), Learner: e.GetIsLearner()}
+			m := EtcdMember{ID: e.GetId(), Hostname: e.GetHostname(), Learner: e.GetIsLearner()}
 			for _, at := range append(e.GetClientUrls(), e.GetPeerUrls()...) {
 				if u, err := url.Parse(at); err == nil && m.Address == "" {
 					m.Address = u.Hostname()
@@ -50,134 +49,132 @@ func (n *Node) Members(ctx context.Context) ([]Member, error) {
 	return out, nil
 }
 
-// EtcdStatus is what a control plane says of its own member of etcd.
+// EtcdStatus is the status of a control plane's own etcd member.
 type EtcdStatus struct {
-	ID       uint64
-	Leader   uint64 // 0: none is known
-	Learner  bool
-	Problems []string // "etcdserver: no leader"
-	Alarms   []Alarm  // of all members, as this one knows them
-	Term     uint64   // of the leader: another one after each election
-	Index    uint64   // of the last change that it has heard of
-	Applied  uint64   // of the last change that it has made
-	Size     int64    // bytes of its database's file
-	InUse    int64    // of them, that hold data
-	Version  string   // of etcd: 3.6.12
-	Storage  string   // in whose form it keeps its data: 3.6.0
+	ID             uint64
+	Leader         uint64 // 0: none is known
+	Learner        bool
+	Problems       []string    // "etcdserver: no leader"
+	Alarms         []EtcdAlarm // of all members, as known to this one
+	Term           uint64      // Raft term; changes with each election
+	Index          uint64      // Raft index of the last known entry
+	Applied        uint64      // Raft index of the last applied entry
+	Size           int64       // database file size in bytes
+	InUse          int64       // bytes that hold data
+	Version        string      // of etcd: 3.6.12
+	StorageVersion string      // version of the data format: 3.6.0
 }
 
-// Alarm of a member of etcd: NOSPACE, after which etcd takes no writes, or CORRUPT.
-type Alarm struct {
+// EtcdAlarm is an alarm of an etcd member: NOSPACE, after which etcd accepts no writes, or CORRUPT.
+type EtcdAlarm struct {
 	Member uint64
 	Kind   string
 }
 
-// alarm is how etcd's status tells of one, so that no second call is needed, which would need a leader. Source: etcd
+// alarmPattern matches an alarm in etcd's status. Parsing it avoids a second call, which would need a leader. Source: etcd
 // server/etcdserver/api/v3rpc/maintenance.go.
-var alarm = regexp.MustCompile(`^memberID:(\d+) +alarm:(\w+)`)
+var alarmPattern = regexp.MustCompile(`^memberID:(\d+) +alarm:(\w+)`)
 
-// EtcdStatus asks for the node's own member. It answers without a quorum, too; while no member runs here the call hangs until
-// ctx ends.
+// EtcdStatus queries the node's own member, which works without a quorum. If no member runs on the node, the call hangs until ctx ends.
 func (n *Node) EtcdStatus(ctx context.Context) (EtcdStatus, error) {
 	resp, err := n.c.EtcdStatus(ctx)
 	if err != nil {
-		return EtcdStatus{}, n.fail("etcd status", err)
+		return EtcdStatus{}, n.wrapError("etcd status", err)
 	}
 	for _, m := range resp.GetMessages() {
 		s := m.GetMemberStatus()
 		out := EtcdStatus{
 			ID: s.GetMemberId(), Leader: s.GetLeader(), Learner: s.GetIsLearner(), Term: s.GetRaftTerm(), Index: s.GetRaftIndex(),
-			Applied: s.GetRaftAppliedIndex(), Size: s.GetDbSize(), InUse: s.GetDbSizeInUse(), Version: s.GetProtocolVersion(), Storage: s.GetStorageVersion(),
+			Applied: s.GetRaftAppliedIndex(), Size: s.GetDbSize(), InUse: s.GetDbSizeInUse(), Version: s.GetProtocolVersion(), StorageVersion: s.GetStorageVersion(),
 		}
 		for _, text := range s.GetErrors() {
-			if found := alarm.FindStringSubmatch(text); found != nil {
+			if found := alarmPattern.FindStringSubmatch(text); found != nil {
 				id, _ := strconv.ParseUint(found[1], 10, 64)
-				out.Alarms = append(out.Alarms, Alarm{id, found[2]})
+				out.Alarms = append(out.Alarms, EtcdAlarm{id, found[2]})
 				continue
 			}
 			out.Problems = append(out.Problems, text)
 		}
 		return out, nil
 	}
-	return EtcdStatus{}, n.fail("etcd status", fmt.Errorf("the answer is empty"))
+	return EtcdStatus{}, n.wrapError("etcd status", fmt.Errorf("the answer is empty"))
 }
 
-// ForfeitLeadership has another member lead etcd, and names it; "" if this one did not lead. With a member off the call hangs until ctx
-// ends.
-func (n *Node) ForfeitLeadership(ctx context.Context) (to string, err error) {
+// ForfeitEtcdLeadership hands leadership to another member and returns its name, or "" if this member was not the leader. If a
+// member is down, the call hangs until ctx ends.
+func (n *Node) ForfeitEtcdLeadership(ctx context.Context) (newLeader string, err error) {
 	resp, err := n.c.EtcdForfeitLeadership(ctx, &machine.EtcdForfeitLeadershipRequest{})
 	if err != nil {
-		return "", n.fail("hand over the leadership of etcd", err)
+		return "", n.wrapError("hand over the leadership of etcd", err)
 	}
 	for _, m := range resp.GetMessages() {
-		to = m.GetMember()
+		newLeader = m.GetMember()
 	}
-	return to, nil
+	return newLeader, nil
 }
 
-// RemoveMember takes a member out of etcd. Its data is of no use any more.
-func (n *Node) RemoveMember(ctx context.Context, id uint64) error {
-	return n.fail("remove a member of etcd", n.c.EtcdRemoveMemberByID(ctx, &machine.EtcdRemoveMemberByIDRequest{MemberId: id}))
+// RemoveEtcdMember removes a member from etcd. The member's data becomes useless.
+func (n *Node) RemoveEtcdMember(ctx context.Context, id uint64) error {
+	return n.wrapError("remove a member of etcd", n.c.EtcdRemoveMemberByID(ctx, &machine.EtcdRemoveMemberByIDRequest{MemberId: id}))
 }
 
-// Defragment gives the room back that the database of the node's own member does not use. The member answers nobody meanwhile.
-func (n *Node) Defragment(ctx context.Context) error {
+// DefragmentEtcd frees the unused space in the database of the node's own member. The member does not answer meanwhile.
+func (n *Node) DefragmentEtcd(ctx context.Context) error {
 	_, err := n.c.EtcdDefragment(ctx)
-	return n.fail("defragment etcd", err)
+	return n.wrapError("defragment etcd", err)
 }
 
-// WipeEtcd deletes the data of the node's own etcd, and reboots the node: then it joins anew. Without a partition of its own, that data is in
-// EPHEMERAL, which goes as a whole.
+// WipeEtcd deletes the node's etcd data and reboots it, so that it joins again. Unless etcd has its own partition, this wipes
+// all of EPHEMERAL.
 func (n *Node) WipeEtcd(ctx context.Context) error {
-	const what = "delete the data of etcd"
+	const action = "delete the data of etcd"
 	label := constants.EphemeralPartitionLabel
-	own, err := n.etcdOnItsOwn(ctx)
+	own, err := n.hasEtcdPartition(ctx)
 	if err != nil {
-		return n.fail(what, err)
+		return n.wrapError(action, err)
 	}
 	if own {
 		label = constants.EtcdDataVolumeID
 	}
-	return n.reset(ctx, what, &machine.ResetRequest{Reboot: true, SystemPartitionsToWipe: []*machine.ResetPartitionSpec{{Label: label, Wipe: true}}})
+	return n.sendReset(ctx, action, &machine.ResetRequest{Reboot: true, SystemPartitionsToWipe: []*machine.ResetPartitionSpec{{Label: label, Wipe: true}}})
 }
 
-// etcdOnItsOwn says whether the data of etcd has a partition of its own.
-func (n *Node) etcdOnItsOwn(ctx context.Context) (bool, error) {
+func (n *Node) hasEtcdPartition(ctx context.Context) (bool, error) {
 	own, err := safe.StateGetByID[*block.VolumeStatus](ctx, n.c.COSI, constants.EtcdDataVolumeID)
-	if state.IsNotFoundError(err) || status.Code(unwrap(err)) == codes.PermissionDenied { // a type that older ones do not know
+	if state.IsNotFoundError(err) || status.Code(findStatusError(err)) == codes.PermissionDenied { // older versions do not know the type
 		return false, nil
 	}
 	return err == nil && own.TypedSpec().Location != "", err
 }
 
-// DisarmAlarms takes back the alarms of all members. One whose reason is still there comes again.
-func (n *Node) DisarmAlarms(ctx context.Context) error {
+// DisarmEtcdAlarms clears the alarms of all members. An alarm returns if its cause remains.
+func (n *Node) DisarmEtcdAlarms(ctx context.Context) error {
 	_, err := n.c.EtcdAlarmDisarm(ctx)
-	return n.fail("disarm the alarms of etcd", err)
+	return n.wrapError("disarm the alarms of etcd", err)
 }
 
-// ErrNoEtcd is of a control plane that boots: it answers before it starts etcd.
-var ErrNoEtcd = errors.New("etcd is not started yet")
+// ErrEtcdNotStarted is returned by a booting control plane, whose API answers before it starts etcd.
+var ErrEtcdNotStarted = errors.New("etcd is not started yet")
 
-// EtcdState says how etcd of this node stands, in the service's words, and whether it has data, with calls that never hang.
-func (n *Node) EtcdState(ctx context.Context) (Service, error) {
+// EtcdService returns the state of the node's etcd service and whether it has data. It uses only calls that never hang.
+func (n *Node) EtcdService(ctx context.Context) (Service, error) {
 	services, err := n.Services(ctx)
 	if err != nil {
 		return Service{}, err
 	}
 	for _, s := range services {
 		if s.ID == "etcd" {
-			s.Data, err = n.hasEtcdData(ctx, s)
+			s.HasData, err = n.hasEtcdData(ctx, s)
 			return s, err
 		}
 	}
-	return Service{}, fleet.Errorf(fleet.Unavailable, "node %s: %w", n.Address, ErrNoEtcd)
+	return Service{}, fleet.Errorf(fleet.Unavailable, "node %s: %w", n.Address, ErrEtcdNotStarted)
 }
 
-// hasEtcdData looks into the folder of etcd, as Talos does before it bootstraps one: the service does not tell. It is Failed, for example, when it
-// has waited half an hour to join.
+// hasEtcdData checks etcd's data directory, as Talos does before a bootstrap. The service state is no guide: it is Failed, for
+// example, after waiting half an hour to join.
 func (n *Node) hasEtcdData(ctx context.Context, s Service) (bool, error) {
-	const what = "data of etcd"
+	const action = "data of etcd"
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	files, err := n.c.LS(ctx, &machine.ListRequest{Root: constants.EtcdDataPath})
@@ -187,16 +184,16 @@ func (n *Node) hasEtcdData(ctx context.Context, s Service) (bool, error) {
 			return true, nil
 		}
 	}
-	if !errors.Is(err, io.EOF) && !Answered(err) { // there is no such folder before the first start
-		return false, n.fail(what, err)
+	if !errors.Is(err, io.EOF) && !IsRejectedByNode(err) { // the directory does not exist before the first start
+		return false, n.wrapError(action, err)
 	}
-	if !s.Down() || s.Crashes() {
+	if !s.IsDown() || s.IsCrashLooping() {
 		return false, nil
 	}
 
-	own, err := n.etcdOnItsOwn(ctx) // it is mounted only while the service starts or runs
+	own, err := n.hasEtcdPartition(ctx) // the partition is mounted only while the service starts or runs
 	if own {
 		err = fmt.Errorf("etcd is %s, and its partition is not mounted: only after a reboot it tells", s.State)
 	}
-	return false, n.fail(what, err)
+	return false, n.wrapError(action, err)
 }

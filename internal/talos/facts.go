@@ -16,30 +16,29 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Facts asks a node what machine it runs on, in the rescue system's words as far as it knows them: firmware, arrays
-// and boot entries it does not tell. UUID is what META makes of it, if META overrides the board's. A node in
-// maintenance mode answers too: all of it is open to os:reader, whose rights everybody has there (recorded from 1.13; before
-// that: ReadOnlyWithAdminOnSiderolink of internal/app/machined/pkg/controllers/runtime/maintenance_service.go).
+// Facts reads the node's hardware in the same form as the rescue system does, but without firmware, arrays and boot entries.
+// UUID includes a META override. It also works in maintenance mode, where every client has the os:reader role (recorded from
+// 1.13; before that: ReadOnlyWithAdminOnSiderolink of internal/app/machined/pkg/controllers/runtime/maintenance_service.go).
 func (n *Node) Facts(ctx context.Context) (fleet.Facts, error) {
 	var f fleet.Facts
-	for _, ask := range []func(context.Context, *fleet.Facts) error{n.board, n.memory, n.cards, n.disks} {
-		if err := ask(ctx, &f); err != nil {
+	for _, read := range []func(context.Context, *fleet.Facts) error{n.readBoard, n.readMemorySize, n.readNICs, n.readDisks} {
+		if err := read(ctx, &f); err != nil {
 			return fleet.Facts{}, err
 		}
 	}
 	return f, nil
 }
 
-func (n *Node) board(ctx context.Context, f *fleet.Facts) error {
+func (n *Node) readBoard(ctx context.Context, f *fleet.Facts) error {
 	info, err := safe.StateGet[*hardware.SystemInformation](ctx, n.c.COSI, resource.NewMetadata(hardware.NamespaceName, hardware.SystemInformationType, hardware.SystemInformationID, resource.VersionUndefined))
 	if err != nil {
-		return n.fail("system information", err)
+		return n.wrapError("system information", err)
 	}
 	s := info.TypedSpec()
 	f.UUID, f.Serial, f.Manufacturer, f.Product = strings.ToLower(s.UUID), s.SerialNumber, s.Manufacturer, s.ProductName
 	all, err := safe.StateListAll[*hardware.Processor](ctx, n.c.COSI)
 	if err != nil {
-		return n.fail("processors", err)
+		return n.wrapError("processors", err)
 	}
 	for p := range all.All() {
 		s := p.TypedSpec()
@@ -52,22 +51,22 @@ func (n *Node) board(ctx context.Context, f *fleet.Facts) error {
 	return nil
 }
 
-func (n *Node) memory(ctx context.Context, f *fleet.Facts) error {
+func (n *Node) readMemorySize(ctx context.Context, f *fleet.Facts) error {
 	all, err := safe.StateListAll[*hardware.MemoryModule](ctx, n.c.COSI)
 	for m := range all.All() {
 		f.MemoryBytes += int64(m.TypedSpec().Size) << 20
 	}
-	return n.fail("memory modules", err)
+	return n.wrapError("memory modules", err)
 }
 
-func (n *Node) cards(ctx context.Context, f *fleet.Facts) error {
+func (n *Node) readNICs(ctx context.Context, f *fleet.Facts) error {
 	links, err := safe.StateListAll[*network.LinkStatus](ctx, n.c.COSI)
 	if err != nil {
-		return n.fail("links", err)
+		return n.wrapError("links", err)
 	}
 	addresses, err := safe.StateListAll[*network.AddressStatus](ctx, n.c.COSI)
 	if err != nil {
-		return n.fail("addresses", err)
+		return n.wrapError("addresses", err)
 	}
 
 	for l := range links.All() {
@@ -90,12 +89,12 @@ func (n *Node) cards(ctx context.Context, f *fleet.Facts) error {
 	return nil
 }
 
-func (n *Node) disks(ctx context.Context, f *fleet.Facts) (err error) {
+func (n *Node) readDisks(ctx context.Context, f *fleet.Facts) (err error) {
 	f.Disks, err = n.listDisks(ctx, false)
 	return err
 }
 
-// VolumeDisks lists the disks and md arrays that a node can put volumes on; none before Talos 1.8. Of their partitions it returns only
+// VolumeDisks lists the disks and md arrays that a node can put volumes on; none before Talos 1.8. Their partitions have only
 // number, label and size.
 func (n *Node) VolumeDisks(ctx context.Context) ([]fleet.Disk, error) {
 	disks, err := n.listDisks(ctx, true)
@@ -113,7 +112,7 @@ func (n *Node) VolumeDisks(ctx context.Context) ([]fleet.Disk, error) {
 
 func (n *Node) listDisks(ctx context.Context, withArrays bool) (disks []fleet.Disk, err error) {
 	all, err := safe.StateListAll[*block.Disk](ctx, n.c.COSI)
-	if err = n.fail("disks", err); fleet.KindOf(err) == fleet.Forbidden { // everybody may read them where they are known
+	if err = n.wrapError("disks", err); fleet.KindOf(err) == fleet.Forbidden { // versions that know the type let every role read it
 		return nil, fleet.Errorf(fleet.Refused, "%w: Talos tells of its disks since 1.8", err).
 			WithHint("install a newer Talos, or have the machine fetch its config")
 	}
@@ -123,21 +122,21 @@ func (n *Node) listDisks(ctx context.Context, withArrays bool) (disks []fleet.Di
 	}
 	volumes, err := safe.StateListAll[*block.DiscoveredVolume](ctx, n.c.COSI)
 	if err != nil {
-		return nil, n.fail("volumes", err)
+		return nil, n.wrapError("volumes", err)
 	}
 
 	for d := range all.All() {
 		s := d.TypedSpec()
 		array := withArrays && strings.HasPrefix(d.Metadata().ID(), "md")
-		if !array && (s.Readonly || s.CDROM || len(s.SecondaryDisks) > 0 || virtual(d.Metadata().ID())) {
+		if !array && (s.Readonly || s.CDROM || len(s.SecondaryDisks) > 0 || isVirtualDevice(d.Metadata().ID())) {
 			continue
 		}
 		disk := fleet.Disk{
-			Name: d.Metadata().ID(), WWID: s.WWID, Serial: cmp.Or(strings.TrimSpace(s.Serial), serialOf(s)), Model: strings.TrimSpace(s.Model),
+			Name: d.Metadata().ID(), WWID: s.WWID, Serial: cmp.Or(strings.TrimSpace(s.Serial), serialFromSymlinks(s)), Model: strings.TrimSpace(s.Model),
 			SizeBytes: int64(s.Size), SectorBytes: int(s.SectorSize), Rotational: s.Rotational, Transport: s.Transport,
 		}
 		for v := range volumes.All() {
-			hold(&disk, v.Metadata().ID(), v.TypedSpec())
+			addVolumeToDisk(&disk, v.Metadata().ID(), v.TypedSpec())
 		}
 		slices.SortFunc(disk.Partitions, func(a, b fleet.Partition) int { return cmp.Compare(a.Number, b.Number) })
 		disks = append(disks, disk)
@@ -146,14 +145,14 @@ func (n *Node) listDisks(ctx context.Context, withArrays bool) (disks []fleet.Di
 	return disks, nil
 }
 
-// virtual says whether a block device is the kernel's own rather than a disk.
-func virtual(name string) bool {
+// isVirtualDevice reports whether a block device is a loop, RAM, mapped or similar device rather than a disk.
+func isVirtualDevice(name string) bool {
 	return slices.ContainsFunc([]string{"loop", "zram", "ram", "nbd", "dm-", "md", "sr"}, func(kind string) bool { return strings.HasPrefix(name, kind) })
 }
 
-// serialOf finds the serial number of a disk whose driver does not tell it (SATA, virtio-scsi) in the names that udev
-// gives it: /dev/disk/by-id/ata-ST4000NM0245-1Z2107_ZC1…, scsi-0QEMU_QEMU_HARDDISK_52685044.
-func serialOf(s *block.DiskSpec) string {
+// serialFromSymlinks extracts the serial number from a disk's udev links, for drivers that do not report it (SATA, virtio-scsi):
+// /dev/disk/by-id/ata-ST4000NM0245-1Z2107_ZC1…, scsi-0QEMU_QEMU_HARDDISK_52685044.
+func serialFromSymlinks(s *block.DiskSpec) string {
 	for _, link := range s.Symlinks {
 		name, ok := strings.CutPrefix(link, "/dev/disk/by-id/")
 		if i := strings.LastIndex(name, "_"); ok && i >= 0 && (strings.HasPrefix(name, "ata-") || strings.HasPrefix(name, "scsi-0")) {
@@ -163,8 +162,8 @@ func serialOf(s *block.DiskSpec) string {
 	return ""
 }
 
-// hold notes what stands on a disk, if the volume is the disk or a part of it.
-func hold(d *fleet.Disk, name string, v *block.DiscoveredVolumeSpec) {
+// addVolumeToDisk records a discovered volume in d, if it is the disk itself or one of its partitions.
+func addVolumeToDisk(d *fleet.Disk, name string, v *block.DiscoveredVolumeSpec) {
 	switch {
 	case v.Parent == d.Name:
 		d.Partitions = append(d.Partitions, fleet.Partition{

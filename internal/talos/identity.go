@@ -9,9 +9,9 @@ import (
 	"google.golang.org/grpc"
 )
 
-// verified are the calls that delete, write or stop something. Addresses move between machines, and all nodes of a cluster take
-// the same credentials, so the node is asked who it is right before each of them.
-var verified = []string{
+// destructiveMethods are the calls that delete, write or stop something. Addresses move between machines and all nodes of a
+// cluster accept the same credentials, so the node's identity is checked right before each of them.
+var destructiveMethods = []string{
 	machine.MachineService_ApplyConfiguration_FullMethodName,
 	machine.MachineService_Bootstrap_FullMethodName,
 	machine.MachineService_EtcdRecover_FullMethodName,
@@ -24,12 +24,11 @@ var verified = []string{
 	machine.LifecycleService_Upgrade_FullMethodName,
 }
 
-// unverified is the error of a call that was not made. Node.fail passes the reason on as it is.
-type unverified struct{ error }
+// verifyError is the error of a call that was not made because verification failed. Node.wrapError returns its cause unchanged.
+type verifyError struct{ error }
 
-// verify runs Node.Verify if the method needs it.
-func (n *Node) verify(ctx context.Context, method string) error {
-	if n.Verify == nil || !slices.Contains(verified, method) {
+func (n *Node) verifyIfDestructive(ctx context.Context, method string) error {
+	if n.Verify == nil || !slices.Contains(destructiveMethods, method) {
 		return nil
 	}
 	is, err := n.Identity(ctx)
@@ -37,21 +36,21 @@ func (n *Node) verify(ctx context.Context, method string) error {
 		err = n.Verify(ctx, is)
 	}
 	if err != nil {
-		return unverified{err}
+		return verifyError{err}
 	}
 	return nil
 }
 
-// verifyOption puts verify before every call of the client.
+// verifyOption installs verifyIfDestructive as an interceptor of every call.
 func (n *Node) verifyOption() client.OptionFunc {
 	unary := func(ctx context.Context, method string, in, out any, conn *grpc.ClientConn, call grpc.UnaryInvoker, options ...grpc.CallOption) error {
-		if err := n.verify(ctx, method); err != nil {
+		if err := n.verifyIfDestructive(ctx, method); err != nil {
 			return err
 		}
 		return call(ctx, method, in, out, conn, options...)
 	}
 	stream := func(ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn, method string, call grpc.Streamer, options ...grpc.CallOption) (grpc.ClientStream, error) {
-		if err := n.verify(ctx, method); err != nil {
+		if err := n.verifyIfDestructive(ctx, method); err != nil {
 			return nil, err
 		}
 		return call(ctx, desc, conn, method, options...)

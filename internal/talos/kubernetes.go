@@ -9,29 +9,28 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/resources/k8s"
 )
 
-// StaticPod is a part of Kubernetes that the kubelet of a control plane runs by itself, as that kubelet sees it.
+// StaticPod is a control plane component as the node's kubelet reports it.
 type StaticPod struct {
-	Name  string // kube-apiserver
-	Image string // registry.k8s.io/kube-apiserver:v1.36.3, of the container that runs, or is to
-	Ready bool
-	Why   string // it does not run: "ImagePullBackOff: …"
+	Name   string // kube-apiserver
+	Image  string // running or pending: registry.k8s.io/kube-apiserver:v1.36.3
+	Ready  bool
+	Reason string // why it does not run: "ImagePullBackOff: …"
 }
 
-// StaticPods lists those of a control plane.
 func (n *Node) StaticPods(ctx context.Context) (all []StaticPod, err error) {
 	listed, err := safe.StateListAll[*k8s.StaticPodStatus](ctx, n.c.COSI)
 	if err != nil {
-		return nil, n.fail("static pods", err)
+		return nil, n.wrapError("static pods", err)
 	}
 	for p := range listed.All() {
 		status := p.TypedSpec().PodStatus
-		for _, c := range items(status["containerStatuses"]) { // Talos gives each pod one
-			pod := StaticPod{Name: text(c["name"]), Image: text(c["image"]), Ready: isReady(status)}
+		for _, c := range asObjects(status["containerStatuses"]) { // each of Talos' pods has one container
+			pod := StaticPod{Name: asString(c["name"]), Image: asString(c["image"]), Ready: isPodReady(status)}
 			state, _ := c["state"].(map[string]any)
 			if waiting, ok := state["waiting"].(map[string]any); ok {
-				pod.Why = text(waiting["reason"])
-				if message := text(waiting["message"]); message != "" {
-					pod.Why += ": " + message
+				pod.Reason = asString(waiting["reason"])
+				if message := asString(waiting["message"]); message != "" {
+					pod.Reason += ": " + message
 				}
 			}
 			all = append(all, pod)
@@ -40,9 +39,8 @@ func (n *Node) StaticPods(ctx context.Context) (all []StaticPod, err error) {
 	return all, nil
 }
 
-// isReady reads that from the status of a pod.
-func isReady(status map[string]any) bool {
-	for _, c := range items(status["conditions"]) {
+func isPodReady(status map[string]any) bool {
+	for _, c := range asObjects(status["conditions"]) {
 		if c["type"] == "Ready" && c["status"] == "True" {
 			return true
 		}
@@ -50,7 +48,7 @@ func isReady(status map[string]any) bool {
 	return false
 }
 
-func items(list any) (all []map[string]any) {
+func asObjects(list any) (all []map[string]any) {
 	each, _ := list.([]any)
 	for _, v := range each {
 		if item, ok := v.(map[string]any); ok {
@@ -60,28 +58,28 @@ func items(list any) (all []map[string]any) {
 	return all
 }
 
-func text(v any) string {
+func asString(v any) string {
 	s, _ := v.(string)
 	return s
 }
 
-// PullKubernetes fetches the image of a part of Kubernetes to where the node looks for it when the part starts: that of the kubelet is Talos' own. It
-// takes as long as the network does.
-func (n *Node) PullKubernetes(ctx context.Context, image string, kubelet bool) error {
+// PullKubernetesImage pulls a component's image into the containerd namespace that it starts from; the kubelet's is Talos'
+// system namespace. It blocks until the download is complete.
+func (n *Node) PullKubernetesImage(ctx context.Context, image string, kubelet bool) error {
 	into := &common.ContainerdInstance{Driver: common.ContainerDriver_CRI, Namespace: common.ContainerdNamespace_NS_CRI}
 	if kubelet {
 		into.Namespace = common.ContainerdNamespace_NS_SYSTEM
 	}
-	_, err := n.pull(ctx, "fetch image "+image, into, image)
+	_, err := n.pullImage(ctx, "fetch image "+image, into, image)
 	return err
 }
 
-// Manifests are the objects of Kubernetes that a control plane makes from its machine config: kube-proxy, CoreDNS, flannel, and what people have added.
-// They hold secrets.
+// Manifests returns the Kubernetes objects that a control plane generates from its machine config: kube-proxy, CoreDNS, flannel
+// and user-supplied manifests. They contain secrets.
 func (n *Node) Manifests(ctx context.Context) (all []map[string]any, err error) {
 	listed, err := safe.StateListAll[*k8s.Manifest](ctx, n.c.COSI)
 	if err != nil {
-		return nil, n.fail("manifests", err)
+		return nil, n.wrapError("manifests", err)
 	}
 	for m := range listed.All() {
 		for _, item := range m.TypedSpec().Items {
@@ -91,15 +89,15 @@ func (n *Node) Manifests(ctx context.Context) (all []map[string]any, err error) 
 	return all, nil
 }
 
-// FetchesManifests says from where a control plane fetches some of its manifests, "" if it has all of them itself. While one of these does not answer,
-// its manifests are missing.
-func (n *Node) FetchesManifests(ctx context.Context) (from string, err error) {
+// RemoteManifestURL returns the first URL that a control plane downloads manifests from, or "" if there is none. While such a
+// URL is down, its manifests are missing from Manifests.
+func (n *Node) RemoteManifestURL(ctx context.Context) (from string, err error) {
 	c, err := safe.StateGetByID[*k8s.ExtraManifestsConfig](ctx, n.c.COSI, k8s.ExtraManifestsConfigID)
 	if state.IsNotFoundError(err) {
 		return "", nil
 	}
 	if err != nil {
-		return "", n.fail("where its manifests come from", err)
+		return "", n.wrapError("where its manifests come from", err)
 	}
 	for _, m := range c.TypedSpec().ExtraManifests {
 		if m.InlineManifest == "" && m.URL != "" {

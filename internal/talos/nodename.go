@@ -16,7 +16,7 @@ func (n *Node) KubernetesName(ctx context.Context) (string, error) {
 		return "", nil
 	}
 	if err != nil {
-		return "", n.fail("node name", err)
+		return "", n.wrapError("node name", err)
 	}
 	name := nodename.TypedSpec().Nodename
 
@@ -26,7 +26,7 @@ func (n *Node) KubernetesName(ctx context.Context) (string, error) {
 		return name, nil
 	}
 	if err != nil {
-		return "", n.fail("arguments of the kubelet", err)
+		return "", n.wrapError("arguments of the kubelet", err)
 	}
 	for _, arg := range kubelet.TypedSpec().Args {
 		if override, ok := strings.CutPrefix(arg, "--hostname-override="); ok && override != "" {

@@ -9,7 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-func TestNotNowIsNotNever(t *testing.T) {
+func TestATemporaryRefusalCanBeRetried(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]fleet.Kind{
 		"another apply configuration is already in progress":                                                                 fleet.Unavailable,
@@ -22,7 +22,7 @@ func TestNotNowIsNotNever(t *testing.T) {
 		"k8s API server CA config is not set":                                                                                fleet.Invalid,
 		"bootstrap can only be performed on a control plane node":                                                            fleet.Invalid,
 	} {
-		if got := fleet.KindOf((&Node{}).fail("bootstrap", status.Error(codes.FailedPrecondition, text))); got != want {
+		if got := fleet.KindOf((&Node{}).wrapError("bootstrap", status.Error(codes.FailedPrecondition, text))); got != want {
 			t.Errorf("%s: %s", text, got)
 		}
 	}

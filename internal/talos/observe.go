@@ -12,7 +12,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/resources/network"
 )
 
-// Addresses reads the addresses from which Talos picks those of etcd and the kubelet.
+// Addresses returns the addresses that Talos chooses from for etcd and the kubelet.
 func (n *Node) Addresses(ctx context.Context) ([]netip.Addr, error) {
 	id := network.FilteredNodeAddressID(network.NodeAddressCurrentID, k8s.NodeAddressFilterNoK8s)
 	current, err := safe.StateGetByID[*network.NodeAddress](ctx, n.c.COSI, id)
@@ -20,16 +20,16 @@ func (n *Node) Addresses(ctx context.Context) ([]netip.Addr, error) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, n.fail("addresses", err)
+		return nil, n.wrapError("addresses", err)
 	}
 	return current.TypedSpec().IPs(), nil
 }
 
 // OwnedTaints reads the keys of the taints that Talos has set in Kubernetes. It returns nil if they are not known.
 func (n *Node) OwnedTaints(ctx context.Context) ([]string, error) {
-	all, err := listed[*k8s.NodeStatus](ctx, n)
+	all, err := listResources[*k8s.NodeStatus](ctx, n)
 	if err != nil {
-		return nil, n.fail("node in Kubernetes", err)
+		return nil, n.wrapError("node in Kubernetes", err)
 	}
 	if len(all) == 0 {
 		return nil, nil

@@ -12,11 +12,11 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// OtherDisks lists the disks of a node but for the one that it is on.
-func (n *Node) OtherDisks(ctx context.Context) ([]fleet.Disk, error) {
+// NonSystemDisks lists all disks of the node except the system disk.
+func (n *Node) NonSystemDisks(ctx context.Context) ([]fleet.Disk, error) {
 	system, err := safe.StateGetByID[*block.SystemDisk](ctx, n.c.COSI, block.SystemDiskID)
 	if err != nil {
-		return nil, n.fail("find the system disk", err)
+		return nil, n.wrapError("find the system disk", err)
 	}
 	facts, err := n.Facts(ctx)
 	if err != nil {
@@ -25,46 +25,46 @@ func (n *Node) OtherDisks(ctx context.Context) ([]fleet.Disk, error) {
 	return slices.DeleteFunc(facts.Disks, func(d fleet.Disk) bool { return d.Name == system.TypedSpec().DiskID }), nil
 }
 
-// Wipe is what a reset deletes.
-type Wipe struct {
-	Volumes []string // by name
-	Whole   bool     // the whole system disk instead: Talos switches the server off, which does not boot from it any more
-	Disks   []string // other disks, by their names in this boot: /dev/sdb
-	// Leaves has a control plane leave etcd first. If it cannot, Talos reboots without having deleted anything.
-	Leaves bool
+// ResetOptions selects what Reset deletes.
+type ResetOptions struct {
+	Volumes    []string // by name
+	SystemDisk bool     // wipe the whole system disk instead; Talos then powers the server off
+	Disks      []string // other disks, by their names in this boot: /dev/sdb
+	// LeaveEtcd makes a control plane leave etcd first. If that fails, Talos reboots without deleting anything.
+	LeaveEtcd bool
 }
 
-// WholeDisks returns the disks that are wiped as a whole. With its system disk, Talos wipes every disk that has one of its own volumes.
-// Source: talos pkg/machinery/resources/block/block.go, GetSystemDiskPaths.
-func (w Wipe) WholeDisks(all []Volume) []string {
-	disks := slices.Clone(w.Disks)
+// WipedDisks returns the disks that are wiped as a whole. With its system disk, Talos wipes every disk that has one of its own
+// volumes. Source: talos pkg/machinery/resources/block/block.go, GetSystemDiskPaths.
+func (o ResetOptions) WipedDisks(all []Volume) []string {
+	disks := slices.Clone(o.Disks)
 	for _, v := range all {
-		if w.Whole && IsSystemVolume(v.Name) && !slices.Contains(disks, v.Disk) {
+		if o.SystemDisk && IsSystemVolume(v.Name) && !slices.Contains(disks, v.Disk) {
 			disks = append(disks, v.Disk)
 		}
 	}
 	return disks
 }
 
-// Deleted returns the names of the volumes that are deleted, by name or with their disk.
-func (w Wipe) Deleted(all []Volume) (names []string) {
-	disks := w.WholeDisks(all)
+// DeletedVolumes returns the names of the volumes that are deleted, by name or with their disk.
+func (o ResetOptions) DeletedVolumes(all []Volume) (names []string) {
+	disks := o.WipedDisks(all)
 	for _, v := range all {
-		if slices.Contains(w.Volumes, v.Name) || slices.Contains(disks, v.Disk) {
+		if slices.Contains(o.Volumes, v.Name) || slices.Contains(disks, v.Disk) {
 			names = append(names, v.Name)
 		}
 	}
 	return names
 }
 
-// Reset deletes data of a node, and reboots it. It answers before anything is done.
-func (n *Node) Reset(ctx context.Context, w Wipe) error {
-	in := &machine.ResetRequest{Graceful: w.Leaves, Reboot: !w.Whole, UserDisksToWipe: w.Disks, Mode: machine.ResetRequest_ALL}
-	if !w.Whole && len(w.Volumes) == 0 {
-		in.Mode = machine.ResetRequest_USER_DISKS // no volume would be all of them
+// Reset deletes the selected data and reboots the node. It returns before anything has been deleted.
+func (n *Node) Reset(ctx context.Context, w ResetOptions) error {
+	in := &machine.ResetRequest{Graceful: w.LeaveEtcd, Reboot: !w.SystemDisk, UserDisksToWipe: w.Disks, Mode: machine.ResetRequest_ALL}
+	if !w.SystemDisk && len(w.Volumes) == 0 {
+		in.Mode = machine.ResetRequest_USER_DISKS // an empty volume list would mean all volumes
 	}
 
-	// Talos wipes them in this order. With STATE last, a node that has lost its machine config was not cut off before the others.
+	// Talos wipes volumes in this order. With STATE last, a missing machine config proves that the other volumes were wiped too.
 	names := slices.Clone(w.Volumes)
 	if i := slices.Index(names, constants.StatePartitionLabel); i >= 0 {
 		names = append(slices.Delete(names, i, i+1), constants.StatePartitionLabel)
@@ -72,13 +72,13 @@ func (n *Node) Reset(ctx context.Context, w Wipe) error {
 	for _, name := range names {
 		in.SystemPartitionsToWipe = append(in.SystemPartitionsToWipe, &machine.ResetPartitionSpec{Label: name, Wipe: true})
 	}
-	return n.reset(ctx, "reset", in)
+	return n.sendReset(ctx, "reset", in)
 }
 
-func (n *Node) reset(ctx context.Context, what string, in *machine.ResetRequest) error {
+func (n *Node) sendReset(ctx context.Context, action string, in *machine.ResetRequest) error {
 	err := n.c.ResetGeneric(ctx, in)
-	if Answered(err) { // it has looked at its volumes, and will say the same next time
-		return fleet.Errorf(fleet.Refused, "%w", &failed{what, n.Address, err})
+	if IsRejectedByNode(err) { // it has checked its volumes, so a retry would fail too
+		return fleet.Errorf(fleet.Refused, "%w", &callError{action, n.Address, err})
 	}
-	return n.fail(what, err)
+	return n.wrapError(action, err)
 }

@@ -8,12 +8,12 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/api/machine"
 )
 
-// ServiceError reads the last error of a service since it was last healthy, "" if it had none. The state of the moment does not tell it: a
-// service that crashes is started again every few seconds, and runs for a moment each time.
-func (n *Node) ServiceError(ctx context.Context, id string) (string, error) {
+// LastServiceError returns the last error of a service since it was last healthy, or "". The current state is no guide: a
+// crashing service is restarted every few seconds and runs briefly each time.
+func (n *Node) LastServiceError(ctx context.Context, id string) (string, error) {
 	resp, err := n.c.ServiceList(ctx)
 	if err != nil {
-		return "", n.fail("services", err)
+		return "", n.wrapError("services", err)
 	}
 	for _, m := range resp.GetMessages() {
 		for _, s := range m.GetServices() {
@@ -25,7 +25,7 @@ func (n *Node) ServiceError(ctx context.Context, id string) (string, error) {
 	return "", nil
 }
 
-// lastError reads events as Talos writes them (system/service_runner.go, system/runner/restart).
+// lastError finds that error in the events that Talos writes (system/service_runner.go, system/runner/restart).
 func lastError(events []*machine.ServiceEvent) string {
 	for _, e := range slices.Backward(events) {
 		text := e.GetMsg()

@@ -11,35 +11,35 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/api/machine"
 )
 
-// EtcdSnapshot writes a snapshot of the node's own member of etcd, which must run; a quorum is not needed. A read error inside the node ends
-// it as if it were whole: only its checksum tells. If to cannot be written, the error is its own.
-func (n *Node) EtcdSnapshot(ctx context.Context, to io.Writer) error {
-	const what = "snapshot of etcd"
+// WriteEtcdSnapshot writes a snapshot of the node's own etcd member, which must be running; no quorum is needed. A read error on
+// the node silently truncates it, which only its checksum reveals. An error from the writer is returned unchanged.
+func (n *Node) WriteEtcdSnapshot(ctx context.Context, to io.Writer) error {
+	const action = "snapshot of etcd"
 	data, err := n.c.EtcdSnapshot(ctx, &machine.EtcdSnapshotRequest{})
 	if err != nil {
-		return n.fail(what, err)
+		return n.wrapError(action, err)
 	}
 	defer data.Close()
-	return n.written(what, to, data)
+	return n.copyFromNode(action, to, data)
 }
 
-// written copies what the node gives. If it cannot be written, that is no fault of the node: the error is that of the writer, as it is.
-func (n *Node) written(what string, to io.Writer, from io.Reader) error {
-	read := &remembers{Reader: from}
+// copyFromNode copies a stream from the node. It wraps read errors as node errors, and returns write errors unchanged.
+func (n *Node) copyFromNode(action string, to io.Writer, from io.Reader) error {
+	read := &errorRecordingReader{Reader: from}
 	_, err := io.Copy(to, read)
 	if read.err != nil {
-		return n.fail(what, read.err)
+		return n.wrapError(action, read.err)
 	}
 	return err
 }
 
-// remembers tells an error in reading from one in writing.
-type remembers struct {
+// errorRecordingReader distinguishes read errors from write errors in io.Copy.
+type errorRecordingReader struct {
 	io.Reader
 	err error
 }
 
-func (r *remembers) Read(b []byte) (int, error) {
+func (r *errorRecordingReader) Read(b []byte) (int, error) {
 	n, err := r.Reader.Read(b)
 	if !errors.Is(err, io.EOF) {
 		r.err = err
@@ -47,17 +47,17 @@ func (r *remembers) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// EtcdFile writes the file of the database of the node's own member of etcd, which need not run. It has no checksum.
-func (n *Node) EtcdFile(ctx context.Context, to io.Writer) error {
-	const what = "database of etcd"
+// CopyEtcdDatabase writes the database file of the node's own etcd member, which need not be running. The file has no checksum.
+func (n *Node) CopyEtcdDatabase(ctx context.Context, to io.Writer) error {
+	const action = "database of etcd"
 	packed, err := n.c.Copy(ctx, "/var/lib/etcd/member/snap/db")
 	if err != nil {
-		return n.fail(what, err)
+		return n.wrapError(action, err)
 	}
 	defer packed.Close()
 	unpacked, err := gzip.NewReader(packed)
 	if err != nil {
-		return n.fail(what, err)
+		return n.wrapError(action, err)
 	}
 	for files := tar.NewReader(unpacked); ; {
 		file, err := files.Next()
@@ -65,27 +65,27 @@ func (n *Node) EtcdFile(ctx context.Context, to io.Writer) error {
 			err = fmt.Errorf("there is none")
 		}
 		if err != nil {
-			return n.fail(what, err)
+			return n.wrapError(action, err)
 		}
 		if file.Typeflag == tar.TypeReg {
-			return n.written(what, to, files)
+			return n.copyFromNode(action, to, files)
 		}
 	}
 }
 
-// RecoverEtcd starts etcd of a cluster on this node, from a snapshot. It is for one node of a cluster in which no etcd has data any more.
-// hashed says that the snapshot ends with its checksum, which Talos compares. fleet.Conflict says that etcd has data.
-func (n *Node) RecoverEtcd(ctx context.Context, snapshot io.Reader, hashed bool) error {
-	const what = "recover etcd"
+// RecoverEtcd bootstraps etcd on this node from a snapshot. Call it on one node only, in a cluster where no etcd has data. If
+// hasChecksum is set, Talos verifies the checksum at the snapshot's end. The error is fleet.Conflict if etcd has data.
+func (n *Node) RecoverEtcd(ctx context.Context, snapshot io.Reader, hasChecksum bool) error {
+	const action = "recover etcd"
 	if _, err := n.c.EtcdRecover(ctx, snapshot); err != nil {
-		return n.fail(what, err)
+		return n.wrapError(action, err)
 	}
-	// At once: both are only in the node's memory, or in a file that a reboot deletes.
-	return n.fail(what, n.c.Bootstrap(ctx, &machine.BootstrapRequest{RecoverEtcd: true, RecoverSkipHashCheck: !hashed}))
+	// Bootstrap immediately: the upload is only in the node's memory, or in a file that a reboot deletes.
+	return n.wrapError(action, n.c.Bootstrap(ctx, &machine.BootstrapRequest{RecoverEtcd: true, RecoverSkipHashCheck: !hasChecksum}))
 }
 
-// RestartKubelet has the kubelet of the node begin anew. Its pods run on.
+// RestartKubelet restarts the node's kubelet. Its pods keep running.
 func (n *Node) RestartKubelet(ctx context.Context) error {
 	_, err := n.c.ServiceRestart(ctx, "kubelet")
-	return n.fail("restart the kubelet", err)
+	return n.wrapError("restart the kubelet", err)
 }

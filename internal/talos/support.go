@@ -6,28 +6,28 @@ import (
 	"github.com/siderolabs/go-talos-support/support/collectors"
 )
 
-// writes is an archive that hands on each file.
-type writes func(name string, text []byte) error
+// archiveFunc is a support archive that passes each file to a function.
+type archiveFunc func(name string, text []byte) error
 
-func (w writes) Write(name string, text []byte) error { return w(name, text) }
-func (writes) Close() error                           { return nil }
+func (f archiveFunc) Write(name string, text []byte) error { return f(name, text) }
+func (archiveFunc) Close() error                           { return nil }
 
-// Support collects what helps others to find out what is wrong with a node: its logs, its resources without secrets, and what runs. write gets each
-// file, failed what could not be collected.
-func (n *Node) Support(ctx context.Context, write func(name string, text []byte) error, failed func(what string, err error)) error {
+// CollectSupportFiles gathers a node's support bundle: its logs, its resources without secrets, and what runs on it. It calls
+// write for each file, and onError for each item that could not be collected.
+func (n *Node) CollectSupportFiles(ctx context.Context, write func(name string, text []byte) error, onError func(action string, err error)) error {
 	all, err := collectors.GetTalosNodeCollectors(ctx, func(string, ...any) {}, n.c)
 	if err != nil && len(all) == 0 {
-		return n.fail("collect what helps others", err)
+		return n.wrapError("collect what helps others", err)
 	}
 	if err != nil {
-		failed("list of what can be collected", err)
+		onError("list of what can be collected", err)
 	}
 	for _, c := range all {
-		if err := c.Run(writes(write)); err != nil {
-			failed(c.String(), err)
+		if err := c.Run(archiveFunc(write)); err != nil {
+			onError(c.String(), err)
 		}
 		if ctx.Err() != nil {
-			return n.fail("collect what helps others", ctx.Err())
+			return n.wrapError("collect what helps others", ctx.Err())
 		}
 	}
 	return nil

@@ -1,7 +1,6 @@
-// Package talos speaks with Talos nodes over their gRPC API, in maintenance mode too, with Siderolabs' own
-// client. One Node is one connection to one machine; nothing is proxied through another node, so that an answer
-// is certainly from the machine it was asked of. The package makes calls and reports; it decides nothing, waits
-// for nothing, and never bootstraps or applies unless told.
+// Package talos is a client for the gRPC API of Talos nodes, also in maintenance mode, built on Siderolabs' own client. One Node
+// is one connection to one machine. Nothing is proxied through another node, so an answer always comes from the machine that was
+// addressed. The package only makes calls: it decides nothing, waits for nothing, and never bootstraps or applies unless asked.
 package talos
 
 import (
@@ -23,17 +22,17 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Dialer opens connections to nodes; nil is the system's network.
+// Dialer opens connections to nodes. Nil means the system's network.
 type Dialer func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// Node is a connection to one machine that runs Talos. Close it.
+// Node is a connection to one machine that runs Talos. The caller must close it.
 type Node struct {
 	Address string // as it was opened, without port
-	// Verify gets the node's identity right before each call that deletes, writes or stops something. If it returns an error, the
-	// call is not made. nil accepts any node.
-	Verify   func(context.Context, Identity) error
-	c        *client.Client
-	stranger atomic.Bool // another certificate than the pinned one was presented
+	// Verify is called with the node's identity right before each call that deletes, writes or stops something. If it returns an
+	// error, the call is not made. Nil accepts any node.
+	Verify      func(context.Context, Identity) error
+	c           *client.Client
+	pinMismatch atomic.Bool // the peer's certificate did not match the pin
 }
 
 // Open connects to a configured node with the cluster's credentials. Nothing is sent before the first call.
@@ -49,16 +48,16 @@ func Open(ctx context.Context, talosconfig []byte, address string, dial Dialer) 
 	return n, nil
 }
 
-// OpenMaintenance connects to a node that has no config yet. Its certificate is signed by nobody: pin is its
-// fingerprint as Fingerprint gave it, or "" to take whatever answers (only to look, never to hand it a config).
-// Calls to a machine that presents another one are fleet.Refused.
+// OpenMaintenance connects to a node that has no config yet, and therefore a self-signed certificate. pin is its fingerprint
+// from FetchFingerprint; calls fail with fleet.Refused if the node presents another. An empty pin accepts any peer: use it only
+// to read, never to send a config.
 func OpenMaintenance(ctx context.Context, address, pin string, dial Dialer) (*Node, error) {
 	n := &Node{Address: address}
 	config := &tls.Config{InsecureSkipVerify: true} //nolint:gosec // a maintenance certificate is self-signed; the pin below is the check
 	if pin != "" {
 		config.VerifyConnection = func(s tls.ConnectionState) error {
-			if got := fingerprint(s); got != pin {
-				n.stranger.Store(true)
+			if got := peerFingerprint(s); got != pin {
+				n.pinMismatch.Store(true)
 				return fmt.Errorf("its certificate is %s, pinned was %s: another machine answers there", got, pin)
 			}
 			return nil
@@ -71,16 +70,16 @@ func OpenMaintenance(ctx context.Context, address, pin string, dial Dialer) (*No
 	return n, nil
 }
 
-// Fingerprint reads that of the certificate that the node presents now, as its screen shows it in maintenance mode and
-// talosctl --cert-fingerprint takes it (SHA-256 of the public key, in base64), and whether it wants a
-// client certificate, which is to say that it has left maintenance mode.
-func Fingerprint(ctx context.Context, address string, dial Dialer) (pin string, configured bool, err error) {
+// FetchFingerprint returns the fingerprint of the node's current certificate, as its console shows it in maintenance mode and
+// talosctl --cert-fingerprint takes it (SHA-256 of the public key, in base64). configured is true if the node asks for a client
+// certificate, which means that it has left maintenance mode.
+func FetchFingerprint(ctx context.Context, address string, dial Dialer) (pin string, configured bool, err error) {
 	if dial == nil {
 		dial = (&net.Dialer{}).DialContext
 	}
 	raw, err := dial(ctx, "tcp", net.JoinHostPort(address, "50000"))
 	if err != nil {
-		return "", false, unreachable(address, err)
+		return "", false, unreachableError(address, err)
 	}
 	defer raw.Close()
 	config := &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h2"}, //nolint:gosec // only looks
@@ -90,12 +89,12 @@ func Fingerprint(ctx context.Context, address string, dial Dialer) (pin string, 
 		}}
 	conn := tls.Client(raw, config)
 	if err := conn.HandshakeContext(ctx); err != nil {
-		return "", configured, unreachable(address, err)
+		return "", configured, unreachableError(address, err)
 	}
-	return fingerprint(conn.ConnectionState()), configured, nil
+	return peerFingerprint(conn.ConnectionState()), configured, nil
 }
 
-func fingerprint(s tls.ConnectionState) string {
+func peerFingerprint(s tls.ConnectionState) string {
 	if len(s.PeerCertificates) == 0 {
 		return ""
 	}
@@ -110,63 +109,63 @@ func dialOptions(dial Dialer) []client.OptionFunc {
 		func(ctx context.Context, addr string) (net.Conn, error) { return dial(ctx, "tcp", addr) }))}
 }
 
-// Close ends the connection.
 func (n *Node) Close() error { return n.c.Close() }
 
-// failed is a call to a node that came to nothing.
-type failed struct {
-	what, node string
-	err        error
+// callError is a failed call to a node.
+type callError struct {
+	action, node string
+	err          error
 }
 
-func (f *failed) Error() string { return f.what + " of node " + f.node + ": " + f.err.Error() }
-func (f *failed) Unwrap() error { return f.err }
+func (e *callError) Error() string { return e.action + " of node " + e.node + ": " + e.err.Error() }
+func (e *callError) Unwrap() error { return e.err }
 
-// Reason is why a call to a node failed, for who knows which call and which node it was.
-func Reason(err error) error {
-	if f, ok := errors.AsType[*failed](err); ok {
+// CallCause returns the underlying error of a failed call, without the action and the node's address.
+func CallCause(err error) error {
+	if f, ok := errors.AsType[*callError](err); ok {
 		return f.err
 	}
 	return err
 }
 
-// Answered says whether a call failed because the node itself said that it cannot: then nothing was begun. Talos gives such errors no code.
-func Answered(err error) bool {
+// IsRejectedByNode reports whether the node itself answered with an error, which means that nothing was started. Talos gives
+// such errors no gRPC code.
+func IsRejectedByNode(err error) bool {
 	if err == nil {
 		return false
 	}
-	s, said := status.FromError(unwrap(err))
+	s, said := status.FromError(findStatusError(err))
 	return said && s.Code() == codes.Unknown
 }
 
-// OnItsWay says whether a call failed before the node had said its word.
-func OnItsWay(err error) bool {
-	code := status.Code(unwrap(err))
+// IsTransportError reports whether a call failed before the node had answered.
+func IsTransportError(err error) bool {
+	code := status.Code(findStatusError(err))
 	return code == codes.Unavailable || code == codes.DeadlineExceeded || code == codes.Canceled
 }
 
-// notNow is how a node refuses what it would do a little later: while its container runtime or its clock is not ready, while it does such a thing
-// already, and while it goes down. Source: talos internal/app/machined/internal/server/v1alpha1/v1alpha1_server.go.
-var notNow = regexp.MustCompile(`\byet\b|already in progress|is rebooting`)
+// temporaryRefusal matches refusals that will pass: the container runtime or the clock is not ready, the same action is already
+// running, or the node is going down. Source: talos internal/app/machined/internal/server/v1alpha1/v1alpha1_server.go.
+var temporaryRefusal = regexp.MustCompile(`\byet\b|already in progress|is rebooting`)
 
-// fail names the call and the node, and gives the error a kind.
-func (n *Node) fail(what string, err error) error {
+// wrapError adds the action and the node's address to err, and gives it a kind. It returns nil for nil.
+func (n *Node) wrapError(action string, err error) error {
 	if err == nil {
 		return nil
 	}
-	if u, ok := errors.AsType[unverified](err); ok {
+	if u, ok := errors.AsType[verifyError](err); ok {
 		return u.error
 	}
-	if n.stranger.Load() {
-		return fleet.Errorf(fleet.Refused, "%w", &failed{what, n.Address, err}).
+	if n.pinMismatch.Load() {
+		return fleet.Errorf(fleet.Refused, "%w", &callError{action, n.Address, err}).
 			WithHint("its certificate is new with every boot: look at its fingerprint once more, and compare it with the one on its screen")
 	}
 	kind := fleet.Unavailable
-	switch status.Code(unwrap(err)) {
+	switch status.Code(findStatusError(err)) {
 	case codes.PermissionDenied, codes.Unauthenticated:
 		kind = fleet.Forbidden
 	case codes.FailedPrecondition:
-		if !notNow.MatchString(err.Error()) {
+		if !temporaryRefusal.MatchString(err.Error()) {
 			kind = fleet.Invalid
 		}
 	case codes.InvalidArgument:
@@ -178,10 +177,10 @@ func (n *Node) fail(what string, err error) error {
 	case codes.Unimplemented:
 		kind = fleet.Refused
 	}
-	return fleet.Errorf(kind, "%w", &failed{what, n.Address, err})
+	return fleet.Errorf(kind, "%w", &callError{action, n.Address, err})
 }
 
-func unwrap(err error) error {
+func findStatusError(err error) error {
 	for {
 		if _, ok := status.FromError(err); ok {
 			return err
@@ -194,12 +193,12 @@ func unwrap(err error) error {
 	}
 }
 
-func unreachable(address string, err error) error {
+func unreachableError(address string, err error) error {
 	return fleet.Errorf(fleet.Unavailable, "node %s: %w", address, err)
 }
 
-// Kubeconfig fetches an admin kubeconfig of the node's cluster; control planes only. It works before etcd does.
+// Kubeconfig fetches an admin kubeconfig from a control plane. It works before etcd is up.
 func (n *Node) Kubeconfig(ctx context.Context) ([]byte, error) {
 	out, err := n.c.Kubeconfig(ctx)
-	return out, n.fail("kubeconfig", err)
+	return out, n.wrapError("kubeconfig", err)
 }

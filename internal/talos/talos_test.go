@@ -23,7 +23,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/talos"
 )
 
-// lab is a world of machines on which Talos is installed, in maintenance mode until they are given a config.
+// lab is a simulated world of machines with Talos installed. They stay in maintenance mode until they get a config.
 type lab struct {
 	w       *world.World
 	cluster fleet.Cluster
@@ -59,8 +59,8 @@ func address(number int) string { return fmt.Sprintf("10.5.0.%d", number) }
 
 func uuid(number int) string { return fmt.Sprintf("4c4c4544-0042-4510-8050-b4c04f38%04d", number) }
 
-// machine switches on a machine with Talos on its disk.
-func (l *lab) machine(t *testing.T, number int) {
+// addMachine powers on a machine with Talos on its disk.
+func (l *lab) addMachine(t *testing.T, number int) {
 	t.Helper()
 	m := l.w.AddMachine(world.Spec{
 		Number: int64(number), Name: fmt.Sprint("m", number), UUID: strings.ToUpper(uuid(number)), IPv4: netip.MustParseAddr(address(number)), BootTime: 2 * time.Second, Faults: l.faults,
@@ -72,8 +72,7 @@ func (l *lab) machine(t *testing.T, number int) {
 	m.PowerOn()
 }
 
-// until asks until there is no error.
-func until(t *testing.T, what string, f func(ctx context.Context) error) {
+func retryUntilOK(t *testing.T, action string, f func(ctx context.Context) error) {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -83,7 +82,7 @@ func until(t *testing.T, what string, f func(ctx context.Context) error) {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("%s: %v", what, err)
+			t.Fatalf("%s: %v", action, err)
 		}
 		select {
 		case <-time.After(20 * time.Millisecond):
@@ -92,11 +91,11 @@ func until(t *testing.T, what string, f func(ctx context.Context) error) {
 	}
 }
 
-// pin waits for maintenance mode and gives the certificate's fingerprint.
-func (l *lab) pin(t *testing.T, number int) (pin string) {
+// waitForFingerprint waits for maintenance mode and returns the certificate's fingerprint.
+func (l *lab) waitForFingerprint(t *testing.T, number int) (pin string) {
 	t.Helper()
-	until(t, "maintenance mode", func(ctx context.Context) error {
-		got, configured, err := talos.Fingerprint(ctx, address(number), l.w.Net.DialContext)
+	retryUntilOK(t, "maintenance mode", func(ctx context.Context) error {
+		got, configured, err := talos.FetchFingerprint(ctx, address(number), l.w.Net.DialContext)
 		if err == nil && configured {
 			t.Error("a machine in maintenance mode wants a client certificate")
 		}
@@ -106,7 +105,7 @@ func (l *lab) pin(t *testing.T, number int) (pin string) {
 	return pin
 }
 
-func (l *lab) maintenance(t *testing.T, number int, pin string) *talos.Node {
+func (l *lab) openMaintenance(t *testing.T, number int, pin string) *talos.Node {
 	t.Helper()
 	n, err := talos.OpenMaintenance(t.Context(), address(number), pin, l.w.Net.DialContext)
 	if err != nil {
@@ -116,7 +115,7 @@ func (l *lab) maintenance(t *testing.T, number int, pin string) *talos.Node {
 	return n
 }
 
-func (l *lab) config(t *testing.T, number int, role fleet.Role) []byte {
+func (l *lab) renderConfig(t *testing.T, number int, role fleet.Role) []byte {
 	t.Helper()
 	text, err := machineconfig.Render(machineconfig.Input{
 		Server: fmt.Sprint("m", number), ClusterName: l.cluster.Name, Endpoint: l.cluster.Endpoint, Secrets: l.cluster.Secrets, TalosVersion: l.cluster.TalosVersion,
@@ -129,11 +128,11 @@ func (l *lab) config(t *testing.T, number int, role fleet.Role) []byte {
 	return text
 }
 
-// What a machine in maintenance mode tells anybody is what its owner is asked about before it is handed a config.
+// The user confirms these facts before the machine is sent a config.
 func TestAMachineInMaintenanceModeTellsWhatItIs(t *testing.T) {
 	l := newLab(t)
-	l.machine(t, 1)
-	n := l.maintenance(t, 1, l.pin(t, 1))
+	l.addMachine(t, 1)
+	n := l.openMaintenance(t, 1, l.waitForFingerprint(t, 1))
 	f, err := n.Facts(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -159,11 +158,11 @@ func TestAMachineInMaintenanceModeTellsWhatItIs(t *testing.T) {
 	}
 }
 
-// A person compares it with the machine's screen, which shows what talosctl takes.
+// A person compares the fingerprint with the machine's console, which uses talosctl's format.
 func TestTheFingerprintIsTheOneThatTalosShows(t *testing.T) {
 	l := newLab(t)
-	l.machine(t, 1)
-	shown, err := x509.ParseFingerprint(l.pin(t, 1))
+	l.addMachine(t, 1)
+	shown, err := x509.ParseFingerprint(l.waitForFingerprint(t, 1))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -178,14 +177,14 @@ func TestTheFingerprintIsTheOneThatTalosShows(t *testing.T) {
 	}
 }
 
-// A config is pushed to a machine only if it runs what was installed: each Talos tells that in its own way.
+// A config is pushed only to a machine that runs the installed version. Each Talos release reports it differently.
 func TestAMachineInMaintenanceModeTellsItsVersionAsFarAsItsTalosDoes(t *testing.T) {
 	for version, want := range map[string]string{"v1.14.1": "v1.14.1", "v1.12.3": "v1.12.3", "v1.10.0": "v1.10.0", "v1.9.6": "", "v1.7.7": ""} {
 		t.Run(version, func(t *testing.T) {
 			l := newLab(t)
 			l.cluster.TalosVersion = version
-			l.machine(t, 1)
-			n := l.maintenance(t, 1, l.pin(t, 1))
+			l.addMachine(t, 1)
+			n := l.openMaintenance(t, 1, l.waitForFingerprint(t, 1))
 			if v, err := n.Version(t.Context()); err != nil || v.Tag != want {
 				t.Errorf("it says %+v, %v", v, err)
 			}
@@ -202,17 +201,17 @@ func TestAMachineInMaintenanceModeTellsItsVersionAsFarAsItsTalosDoes(t *testing.
 	}
 }
 
-// node configures a machine and opens it with the cluster's credentials.
-func (l *lab) node(t *testing.T, number int, role fleet.Role) *talos.Node {
+// addNode configures a machine and opens it with the cluster's credentials.
+func (l *lab) addNode(t *testing.T, number int, role fleet.Role) *talos.Node {
 	t.Helper()
-	l.machine(t, number)
-	m := l.maintenance(t, number, l.pin(t, number))
-	if _, err := m.Apply(t.Context(), l.config(t, number, role)); err != nil {
+	l.addMachine(t, number)
+	m := l.openMaintenance(t, number, l.waitForFingerprint(t, number))
+	if _, err := m.ApplyAuto(t.Context(), l.renderConfig(t, number, role)); err != nil {
 		t.Fatal(err)
 	}
 	m.Close()
 	n := l.open(t, number, l.cluster)
-	until(t, "the node to answer with its cluster's certificate", func(ctx context.Context) error {
+	retryUntilOK(t, "the node to answer with its cluster's certificate", func(ctx context.Context) error {
 		_, err := n.Version(ctx)
 		return err
 	})
@@ -235,31 +234,31 @@ func (l *lab) open(t *testing.T, number int, c fleet.Cluster) *talos.Node {
 
 func TestAConfigGoesOnlyToTheMachineThatWasPinned(t *testing.T) {
 	l := newLab(t)
-	l.machine(t, 1)
-	pin := l.pin(t, 1)
-	config := l.config(t, 1, fleet.ControlPlane)
+	l.addMachine(t, 1)
+	pin := l.waitForFingerprint(t, 1)
+	config := l.renderConfig(t, 1, fleet.ControlPlane)
 
-	_, err := l.maintenance(t, 1, strings.Repeat("0", 64)).Apply(t.Context(), config)
+	_, err := l.openMaintenance(t, 1, strings.Repeat("0", 64)).ApplyAuto(t.Context(), config)
 	if fleet.KindOf(err) != fleet.Refused || fleet.HintOf(err) == "" {
 		t.Errorf("another machine was handed the config: %v", err)
 	}
-	n := l.maintenance(t, 1, pin)
+	n := l.openMaintenance(t, 1, pin)
 	id, err := n.Identity(t.Context())
 	if err != nil || id.UUID != uuid(1) || len(id.MACs) != 1 || id.MACs[0] != "90:1b:0e:00:00:01" {
 		t.Errorf("in maintenance mode it is %+v, %v", id, err)
 	}
-	if _, err := n.Apply(t.Context(), []byte("machine: {nonsense: 1}")); fleet.KindOf(err) != fleet.Invalid {
+	if _, err := n.ApplyAuto(t.Context(), []byte("machine: {nonsense: 1}")); fleet.KindOf(err) != fleet.Invalid {
 		t.Errorf("a config that is none: %s %v", fleet.KindOf(err), err)
 	}
 	if err := n.Bootstrap(t.Context()); fleet.KindOf(err) != fleet.Forbidden {
 		t.Errorf("bootstrap in maintenance mode: %s %v", fleet.KindOf(err), err)
 	}
-	said, err := n.Apply(t.Context(), config)
+	said, err := n.ApplyAuto(t.Context(), config)
 	if err != nil || !strings.Contains(said, "Applied configuration without a reboot") {
 		t.Errorf("it says %q, %v", said, err)
 	}
-	until(t, "the machine to leave maintenance mode", func(ctx context.Context) error {
-		_, configured, err := talos.Fingerprint(ctx, address(1), l.w.Net.DialContext)
+	retryUntilOK(t, "the machine to leave maintenance mode", func(ctx context.Context) error {
+		_, configured, err := talos.FetchFingerprint(ctx, address(1), l.w.Net.DialContext)
 		if err == nil && !configured {
 			return fmt.Errorf("it takes anybody yet")
 		}
@@ -269,7 +268,7 @@ func TestAConfigGoesOnlyToTheMachineThatWasPinned(t *testing.T) {
 
 func TestAControlPlaneFromItsConfigToKubernetes(t *testing.T) {
 	l := newLab(t)
-	n := l.node(t, 1, fleet.ControlPlane)
+	n := l.addNode(t, 1, fleet.ControlPlane)
 	v, err := n.Version(t.Context())
 	if want := (talos.Version{Tag: l.cluster.TalosVersion, Arch: "amd64", Platform: "metal"}); err != nil || v != want {
 		t.Errorf("version %+v, %v", v, err)
@@ -282,24 +281,24 @@ func TestAControlPlaneFromItsConfigToKubernetes(t *testing.T) {
 		t.Errorf("it runs with %d bytes of config, %v", len(text), err)
 	}
 
-	until(t, "etcd to wait for its bootstrap", func(ctx context.Context) error {
-		s, err := n.EtcdState(ctx)
+	retryUntilOK(t, "etcd to wait for its bootstrap", func(ctx context.Context) error {
+		s, err := n.EtcdService(ctx)
 		if err == nil && s.State != "Preparing" {
 			return fmt.Errorf("etcd is %s", s.State)
 		}
 		return err
 	})
 	began := time.Now()
-	if err := talos.Look(t.Context(), func(ctx context.Context) error { _, err := n.Members(ctx); return err }); fleet.KindOf(err) != fleet.Unavailable || time.Since(began) > 10*time.Second {
+	if err := talos.Probe(t.Context(), func(ctx context.Context) error { _, err := n.EtcdMembers(ctx); return err }); fleet.KindOf(err) != fleet.Unavailable || time.Since(began) > 10*time.Second {
 		t.Errorf("members before the bootstrap, after %s: %v", time.Since(began), err)
 	}
 
 	if err := n.Bootstrap(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "etcd to be healthy", func(ctx context.Context) error {
-		s, err := n.EtcdState(ctx)
-		if err == nil && (s.State != "Running" || !s.Known || !s.Healthy) {
+	retryUntilOK(t, "etcd to be healthy", func(ctx context.Context) error {
+		s, err := n.EtcdService(ctx)
+		if err == nil && (s.State != "Running" || !s.HealthKnown || !s.Healthy) {
 			return fmt.Errorf("etcd is %+v", s)
 		}
 		return err
@@ -308,7 +307,7 @@ func TestAControlPlaneFromItsConfigToKubernetes(t *testing.T) {
 	if err := n.Bootstrap(t.Context()); fleet.KindOf(err) != fleet.Conflict {
 		t.Errorf("a second bootstrap: %s %v", fleet.KindOf(err), err)
 	}
-	members, err := n.Members(t.Context())
+	members, err := n.EtcdMembers(t.Context())
 	if err != nil || len(members) != 1 || members[0].Hostname != "m1" || members[0].Learner || members[0].ID == 0 {
 		t.Errorf("members %+v, %v", members, err)
 	}
@@ -323,15 +322,15 @@ func TestAControlPlaneFromItsConfigToKubernetes(t *testing.T) {
 	}
 }
 
-// A service that has failed tells nothing of data: Talos gives up on an etcd that nobody takes.
+// A failed service does not imply data: Talos gives up on an etcd that no cluster admits.
 func TestAnEtcdThatGaveUpHasNoData(t *testing.T) {
 	l := newLab(t)
 	l.faults = world.Faults{EtcdPullFails: 1}
-	n := l.node(t, 1, fleet.ControlPlane)
+	n := l.addNode(t, 1, fleet.ControlPlane)
 	is := func(state string, data bool) {
-		until(t, "etcd to be "+state, func(ctx context.Context) error {
-			s, err := n.EtcdState(ctx)
-			if err == nil && (s.State != state || s.Data != data) {
+		retryUntilOK(t, "etcd to be "+state, func(ctx context.Context) error {
+			s, err := n.EtcdService(ctx)
+			if err == nil && (s.State != state || s.HasData != data) {
 				return fmt.Errorf("etcd is %+v", s)
 			}
 			return err
@@ -344,18 +343,18 @@ func TestAnEtcdThatGaveUpHasNoData(t *testing.T) {
 	is("Running", true)
 }
 
-func TestWhatAWorkerAndAStrangerAreRefused(t *testing.T) {
+func TestCallsThatWorkersAndOtherClustersAreRefused(t *testing.T) {
 	l := newLab(t)
-	l.node(t, 1, fleet.ControlPlane) // a worker gets its certificate from one
-	n := l.node(t, 2, fleet.Worker)
-	if _, err := n.EtcdState(t.Context()); fleet.KindOf(err) != fleet.Unavailable {
+	l.addNode(t, 1, fleet.ControlPlane) // a worker gets its certificate from a control plane
+	n := l.addNode(t, 2, fleet.Worker)
+	if _, err := n.EtcdService(t.Context()); fleet.KindOf(err) != fleet.Unavailable {
 		t.Errorf("etcd of a worker: %v", err)
 	}
 
 	if err := n.Bootstrap(t.Context()); fleet.KindOf(err) != fleet.Refused {
 		t.Errorf("bootstrap of a worker: %s %v", fleet.KindOf(err), err)
 	}
-	until(t, "the kubelet", func(ctx context.Context) error {
+	retryUntilOK(t, "the kubelet", func(ctx context.Context) error {
 		all, err := n.Services(ctx)
 		for _, s := range all {
 			if s.ID == "kubelet" {
@@ -379,7 +378,7 @@ func TestWhatAWorkerAndAStrangerAreRefused(t *testing.T) {
 	if _, err := l.open(t, 9, l.cluster).Version(ctx); fleet.KindOf(err) != fleet.Unavailable || !strings.Contains(err.Error(), address(9)) {
 		t.Errorf("of a machine that is not there: %s %v", fleet.KindOf(err), err)
 	}
-	if _, _, err := talos.Fingerprint(ctx, address(9), l.w.Net.DialContext); fleet.KindOf(err) != fleet.Unavailable {
+	if _, _, err := talos.FetchFingerprint(ctx, address(9), l.w.Net.DialContext); fleet.KindOf(err) != fleet.Unavailable {
 		t.Errorf("fingerprint of a machine that is not there: %v", err)
 	}
 

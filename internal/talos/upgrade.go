@@ -16,19 +16,20 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Talos has two ways to upgrade itself. Since 1.13, LifecycleService installs while everything runs on, and whoever called reboots. Before, and
-// until 1.18, MachineService.Upgrade does all of it: it cordons, drains, stops what runs, installs and reboots.
+// Talos has two ways to upgrade itself. Since 1.13, LifecycleService installs while everything keeps running, and the caller
+// reboots. The older MachineService.Upgrade, available until 1.18, does everything: it cordons, drains, stops the workloads,
+// installs and reboots.
 
-// inMemory is Talos' own containerd. The other one, of the pods, is stopped while an installer works.
-var inMemory = &common.ContainerdInstance{Driver: common.ContainerDriver_CONTAINERD, Namespace: common.ContainerdNamespace_NS_SYSTEM}
+// systemContainerd is Talos' own containerd. The containerd of the pods is stopped while an installer runs.
+var systemContainerd = &common.ContainerdInstance{Driver: common.ContainerDriver_CONTAINERD, Namespace: common.ContainerdNamespace_NS_SYSTEM}
 
-// PullInstaller fetches an installer image, and gives the name to install it by. It takes as long as the network does.
+// PullInstaller pulls an installer image and returns the name to pass to Install. It blocks until the download is complete.
 func (n *Node) PullInstaller(ctx context.Context, image string) (name string, err error) {
-	return n.pull(ctx, "fetch the installer", inMemory, image)
+	return n.pullImage(ctx, "fetch the installer", systemContainerd, image)
 }
 
-// pull fetches an image into one of the two containerds of a node.
-func (n *Node) pull(ctx context.Context, what string, into *common.ContainerdInstance, image string) (name string, err error) {
+// pullImage pulls an image into one of the node's two containerd instances.
+func (n *Node) pullImage(ctx context.Context, action string, into *common.ContainerdInstance, image string) (name string, err error) {
 	stream, err := n.c.ImageClient.Pull(ctx, &machine.ImageServicePullRequest{Containerd: into, ImageRef: image})
 	for err == nil {
 		var in *machine.ImageServicePullResponse
@@ -37,59 +38,60 @@ func (n *Node) pull(ctx context.Context, what string, into *common.ContainerdIns
 		}
 	}
 	switch {
-	case status.Code(unwrap(err)) == codes.Unimplemented: // before 1.13
+	case status.Code(findStatusError(err)) == codes.Unimplemented: // before 1.13
 		//lint:ignore SA1019 they have no other
-		return image, n.fail(what, n.c.ImagePull(ctx, into.GetNamespace(), image))
+		return image, n.wrapError(action, n.c.ImagePull(ctx, into.GetNamespace(), image))
 	case !errors.Is(err, io.EOF):
-		return "", n.fail(what, err)
+		return "", n.wrapError(action, err)
 	case name == "":
-		return "", n.fail(what, errors.New("the node does not say under which name it has it"))
+		return "", n.wrapError(action, errors.New("the node does not say under which name it has it"))
 	}
 	return name, nil
 }
 
 var errInstalling = errors.New("another installer works on it")
 
-// InstallError is how an installer ended that did not install.
+// InstallError reports that the installer failed.
 type InstallError struct {
-	Code int32  // it ended with; 0: it could not be run
-	Said string // last
+	ExitCode int32  // 0: it could not be run
+	LastLine string // of its output
 }
 
-// Error implements error.
 func (e *InstallError) Error() string {
-	text := fmt.Sprintf("the installer ended with exit code %d", e.Code)
-	if e.Code == 0 {
+	text := fmt.Sprintf("the installer ended with exit code %d", e.ExitCode)
+	if e.ExitCode == 0 {
 		text = "the installer could not be run"
 	}
-	if why := exits[e.Code]; why != "" {
+	if why := exitCodeMeanings[e.ExitCode]; why != "" {
 		text += " (" + why + ")"
 	}
-	if e.Said != "" {
-		text += ": " + e.Said
+	if e.LastLine != "" {
+		text += ": " + e.LastLine
 	}
 	return text
 }
 
-// Untouched says that nothing was written: the installer refused before it began, or the node does not have it any more.
-func (e *InstallError) Untouched() bool {
-	return e.Code >= 2 && e.Code <= 5 || e.Code == 0 && strings.Contains(e.Said, "not found in containerd store")
+// WroteNothing reports whether the disk is unchanged: the installer refused before it began, or the node no longer has its image.
+func (e *InstallError) WroteNothing() bool {
+	return e.ExitCode >= 2 && e.ExitCode <= 5 || e.ExitCode == 0 && strings.Contains(e.LastLine, "not found in containerd store")
 }
 
-// exits are the codes of installers since 1.14; older ones say 1. Source: talos pkg/machinery/constants.
-var exits = map[int32]string{
+// exitCodeMeanings explains the installer's exit codes since 1.14; older installers always exit with 1. Source: talos
+// pkg/machinery/constants.
+var exitCodeMeanings = map[int32]string{
 	2: "it refuses the machine config, or what it was told", 3: "it does not support this", 4: "it refuses the Talos that runs, or the firmware", 5: "something that it needs is missing",
 	6: "it could not read or write", 7: "it could not install",
 }
 
-// Install has a node from Talos 1.13 on install another Talos beside the one that runs. The node boots it next, whoever reboots it. say gets what
-// the installer says. It works on when the call has ended: an error that is no ExitError, ErrInstalling or fleet.Refused leaves open what it did.
+// Install makes a node with Talos 1.13 or later install another Talos beside the running one, for its next boot. onOutput
+// receives the installer's output. The installer keeps running if the call ends, so the outcome is unknown unless the error is
+// an InstallError, fleet.Refused, or says that another installer is running.
 //
-// Never call it twice in one boot: the second installer would write over the Talos that runs.
-func (n *Node) Install(ctx context.Context, image string, say func(line string)) error {
-	const what = "install Talos"
+// Never call it twice in one boot: the second installer would overwrite the running Talos.
+func (n *Node) Install(ctx context.Context, image string, onOutput func(line string)) error {
+	const action = "install Talos"
 	last, over := "", false
-	stream, err := n.c.LifecycleClient.Upgrade(ctx, &machine.LifecycleServiceUpgradeRequest{Containerd: inMemory, Source: &machine.InstallArtifactsSource{ImageName: image}})
+	stream, err := n.c.LifecycleClient.Upgrade(ctx, &machine.LifecycleServiceUpgradeRequest{Containerd: systemContainerd, Source: &machine.InstallArtifactsSource{ImageName: image}})
 	for err == nil {
 		var in *machine.LifecycleServiceUpgradeResponse
 		if in, err = stream.Recv(); err != nil {
@@ -99,10 +101,10 @@ func (n *Node) Install(ctx context.Context, image string, say func(line string))
 		case *machine.LifecycleServiceInstallProgress_Message:
 			if line := strings.TrimSpace(p.Message); line != "" {
 				last = line
-				say(line)
+				onOutput(line)
 			}
 		case *machine.LifecycleServiceInstallProgress_ExitCode:
-			if over = true; p.ExitCode != 0 { // the stream ends as if all were well
+			if over = true; p.ExitCode != 0 { // the stream itself ends without an error
 				return &InstallError{p.ExitCode, last}
 			}
 		}
@@ -111,78 +113,77 @@ func (n *Node) Install(ctx context.Context, image string, say func(line string))
 	switch {
 	case over:
 		return nil
-	case installing(err):
-		return fleet.Errorf(fleet.Unavailable, "%w", &failed{what, n.Address, errInstalling})
+	case isInstallInProgressError(err):
+		return fleet.Errorf(fleet.Unavailable, "%w", &callError{action, n.Address, errInstalling})
 	case errors.Is(err, io.EOF):
-		return n.fail(what, errors.New("the installer did not say how it ended"))
-	case status.Code(unwrap(err)) == codes.Internal && strings.Contains(err.Error(), "upgrade failed: "):
+		return n.wrapError(action, errors.New("the installer did not say how it ended"))
+	case status.Code(findStatusError(err)) == codes.Internal && strings.Contains(err.Error(), "upgrade failed: "):
 		_, why, _ := strings.Cut(err.Error(), "upgrade failed: ")
-		return &InstallError{Said: why}
+		return &InstallError{LastLine: why}
 	}
-	return n.fail(what, err)
+	return n.wrapError(action, err)
 }
 
-// Installing says whether an installer works on the node. Talos looks for that before it looks at the request, and refuses one that names no
-// installer. Source: talos internal/app/lifecycle/lifecycle.go.
-func (n *Node) Installing(ctx context.Context) (bool, error) {
-	stream, err := n.c.LifecycleClient.Upgrade(ctx, &machine.LifecycleServiceUpgradeRequest{Containerd: inMemory, Source: &machine.InstallArtifactsSource{}})
+// IsInstalling reports whether an installer is running on the node. It sends a request without an image: Talos checks for a
+// running installer first, and then rejects the request. Source: talos internal/app/lifecycle/lifecycle.go.
+func (n *Node) IsInstalling(ctx context.Context) (bool, error) {
+	stream, err := n.c.LifecycleClient.Upgrade(ctx, &machine.LifecycleServiceUpgradeRequest{Containerd: systemContainerd, Source: &machine.InstallArtifactsSource{}})
 	if err == nil {
 		_, err = stream.Recv()
 	}
 	switch {
-	case installing(err):
+	case isInstallInProgressError(err):
 		return true, nil
-	case status.Code(unwrap(err)) == codes.InvalidArgument:
+	case status.Code(findStatusError(err)) == codes.InvalidArgument:
 		return false, nil
 	}
-	return false, n.fail("look for an installer", err)
+	return false, n.wrapError("look for an installer", err)
 }
 
-func installing(err error) bool {
-	return status.Code(unwrap(err)) == codes.FailedPrecondition && strings.Contains(err.Error(), "already in progress")
+func isInstallInProgressError(err error) bool {
+	return status.Code(findStatusError(err)) == codes.FailedPrecondition && strings.Contains(err.Error(), "already in progress")
 }
 
-// Upgrade has a node install another Talos and reboot into it. It answers once it has the installer; the rest takes minutes, and ends with a reboot
-// whatever becomes of it. force leaves out Talos' own look at etcd; cold has the machine go through its firmware.
-func (n *Node) Upgrade(ctx context.Context, image string, force, cold bool) error {
+// Upgrade makes a node install another Talos and reboot into it. It returns once the node has pulled the installer; the rest
+// takes minutes and always ends with a reboot. force skips Talos' own etcd check. powerCycle reboots through the firmware.
+func (n *Node) Upgrade(ctx context.Context, image string, force, powerCycle bool) error {
 	version, err := n.Version(ctx)
 	if err != nil {
 		return err
 	}
 	mode := machine.UpgradeRequest_DEFAULT
-	if cold {
+	if powerCycle {
 		mode = machine.UpgradeRequest_POWERCYCLE
 	}
 	//lint:ignore SA1019 nodes before Talos 1.13 have no other
 	_, err = n.c.UpgradeWithOptions(ctx, client.WithUpgradeImage(image), client.WithUpgradeForce(force), client.WithUpgradeRebootMode(mode),
-		client.WithUpgradePreserve(wipes(version.Tag)))
-	if text := fmt.Sprint(err); strings.Contains(text, "error validating") { // it has refused; gRPC has no code for that
-		return fleet.Errorf(fleet.Refused, "%w", &failed{"upgrade", n.Address, err})
+		client.WithUpgradePreserve(wipesEphemeralByDefault(version.Tag)))
+	if text := fmt.Sprint(err); strings.Contains(text, "error validating") { // a refusal, but without a gRPC code
+		return fleet.Errorf(fleet.Refused, "%w", &callError{"upgrade", n.Address, err})
 	}
-	return n.fail("upgrade", err)
+	return n.wrapError("upgrade", err)
 }
 
-// wipes says whether an upgrade deletes EPHEMERAL unless it is told not to: before Talos 1.8.
-func wipes(version string) bool {
+// wipesEphemeralByDefault reports whether an upgrade deletes EPHEMERAL unless asked to preserve it, as before Talos 1.8.
+func wipesEphemeralByDefault(version string) bool {
 	var minor int
 	_, err := fmt.Sscanf(version, "v1.%d.", &minor)
 	return err == nil && minor < 8
 }
 
-// RebootCold is Reboot through the firmware and the boot loader, which Talos leaves out otherwise.
+// RebootCold is like Reboot, but goes through the firmware and the boot loader, which Talos normally skips.
 func (n *Node) RebootCold(ctx context.Context) error {
-	return n.fail("restart", n.c.Reboot(ctx, client.WithRebootMode(machine.RebootRequest_POWERCYCLE)))
+	return n.wrapError("restart", n.c.Reboot(ctx, client.WithRebootMode(machine.RebootRequest_POWERCYCLE)))
 }
 
-// Rollback has a node boot the Talos that it ran before the last one was installed. Where there is none on its disk, the error is
-// fleet.NotFound, and nothing has changed.
+// Rollback makes the node boot its previous Talos. If there is none on its disk, the error is fleet.NotFound and nothing has changed.
 func (n *Node) Rollback(ctx context.Context) error {
 	err := n.c.Rollback(ctx)
 	switch text := fmt.Sprint(err); {
-	case strings.Contains(text, "previous UKI not found"), strings.Contains(text, "label does not exist"): // as systemd-boot says it, and GRUB
-		return fleet.Errorf(fleet.NotFound, "%w", &failed{"rollback", n.Address, err})
-	case Answered(err):
-		return fleet.Errorf(fleet.Refused, "%w", &failed{"rollback", n.Address, err})
+	case strings.Contains(text, "previous UKI not found"), strings.Contains(text, "label does not exist"): // the messages of systemd-boot and GRUB
+		return fleet.Errorf(fleet.NotFound, "%w", &callError{"rollback", n.Address, err})
+	case IsRejectedByNode(err):
+		return fleet.Errorf(fleet.Refused, "%w", &callError{"rollback", n.Address, err})
 	}
-	return n.fail("rollback", err)
+	return n.wrapError("rollback", err)
 }

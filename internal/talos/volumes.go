@@ -15,26 +15,26 @@ import (
 
 // Volume is a partition or a disk that a node keeps data on.
 type Volume struct {
-	Name   string // "STATE", "u-data", or "/dev/sdb-1" for a partition of machine.disks
-	Size   string // "107 GB"; "" if the node does not say
-	Disk   string // that it is on, "/dev/sdb"; "" if the node does not say
-	Locked bool   // it is encrypted, and cannot be opened without STATE
+	Name          string // "STATE", "u-data", or "/dev/sdb-1" for a partition of machine.disks
+	Size          string // "107 GB"; "" if not reported
+	Disk          string // "/dev/sdb"; "" if not reported
+	LockedToState bool   // encrypted, and cannot be opened without STATE
 
-	Told      bool     // the node says how it has opened it
-	Encrypted bool     // it is
-	Slot      *int     // of the key that has opened it in this boot; nil: unknown, or not encrypted
-	Failed    []string // why its keys are not as the machine config says
+	HasStatus     bool // the node reports how it opened the volume
+	Encrypted     bool
+	KeySlot       *int     // opened it in this boot; nil if unknown or not encrypted
+	KeySyncErrors []string // why its keys do not match the machine config
 
-	partition, filesystem string // UUIDs
-	formatted             bool   // its file system was made in this boot
+	partitionUUID, filesystemUUID string
+	formatted                     bool // its file system was made in this boot
 }
 
-// Volumes lists the volumes of a node that a reset can delete, by name. Those without a partition of their own are in EPHEMERAL. Before
-// Talos 1.8 nodes do not list them: then they are the two that each node has.
+// Volumes lists the volumes that a reset can delete, sorted by name. Volumes without their own partition are part of EPHEMERAL.
+// Talos before 1.8 does not list volumes; the result is then EPHEMERAL and STATE.
 func (n *Node) Volumes(ctx context.Context) ([]Volume, error) {
 	found, err := safe.StateListAll[*block.VolumeStatus](ctx, n.c.COSI)
-	if code := status.Code(unwrap(err)); err != nil && code != codes.PermissionDenied && code != codes.NotFound {
-		return nil, n.fail("list the volumes", err)
+	if code := status.Code(findStatusError(err)); err != nil && code != codes.PermissionDenied && code != codes.NotFound {
+		return nil, n.wrapError("list the volumes", err)
 	}
 	var all []Volume
 	if err == nil {
@@ -56,14 +56,14 @@ func newVolume(name string, s *block.VolumeStatusSpec) Volume {
 	// Source: talos internal/app/machined/pkg/controllers/block/internal/volumes/locate.go.
 	formatted := s.UUID == "" && (s.Filesystem == block.FilesystemTypeXFS || s.Filesystem == block.FilesystemTypeEXT4)
 	return Volume{
-		Name: name, Size: s.PrettySize, Disk: cmp.Or(s.ParentLocation, s.Location), Locked: s.EncryptionLockedToState,
-		Told: true, Encrypted: s.EncryptionProvider != block.EncryptionProviderNone, Slot: s.EncryptionSlot, Failed: s.EncryptionFailedSyncs,
-		partition: s.PartitionUUID, filesystem: s.UUID, formatted: formatted,
+		Name: name, Size: s.PrettySize, Disk: cmp.Or(s.ParentLocation, s.Location), LockedToState: s.EncryptionLockedToState,
+		HasStatus: true, Encrypted: s.EncryptionProvider != block.EncryptionProviderNone, KeySlot: s.EncryptionSlot, KeySyncErrors: s.EncryptionFailedSyncs,
+		partitionUUID: s.PartitionUUID, filesystemUUID: s.UUID, formatted: formatted,
 	}
 }
 
-// IsSystemVolume reports whether Talos keeps its own data in the volume of this name. Every other volume has people's data, including kinds
-// that a later Talos adds, and is deleted only if somebody names it.
+// IsSystemVolume reports whether the named volume holds Talos' own data. Every other volume, including kinds that a later Talos
+// adds, holds user data and is deleted only if it is named explicitly.
 func IsSystemVolume(name string) bool {
 	return slices.Contains([]string{
 		constants.StatePartitionLabel, constants.EphemeralPartitionLabel,
@@ -71,7 +71,7 @@ func IsSystemVolume(name string) bool {
 	}, name)
 }
 
-// EtcdVolume returns the name of the volume that has a control plane's data of etcd.
+// EtcdVolume returns the name of the volume that holds a control plane's etcd data.
 func EtcdVolume(all []Volume) string {
 	if _, own := FindVolume(all, constants.EtcdDataVolumeID); own {
 		return constants.EtcdDataVolumeID
@@ -79,7 +79,6 @@ func EtcdVolume(all []Volume) string {
 	return constants.EphemeralPartitionLabel
 }
 
-// FindVolume returns the volume with a name, and whether there is one.
 func FindVolume(all []Volume, name string) (Volume, bool) {
 	i := slices.IndexFunc(all, func(v Volume) bool { return v.Name == name })
 	if i < 0 {
@@ -88,22 +87,26 @@ func FindVolume(all []Volume, name string) (Volume, bool) {
 	return all[i], true
 }
 
-// Mark returns what NewSince needs in a later boot: the UUIDs of the partition and of the file system, as far as the node tells them.
-// Operations store it, so its form stays. Two marks of the same data may differ: do not compare them.
-func (v Volume) Mark() string { return strings.TrimSpace(v.partition + " " + v.filesystem) }
+// Fingerprint returns the value that RecreatedSince needs in a later boot: the UUIDs of the partition and the file system, as
+// far as the node reports them. Operations store it, so its format must not change. Two fingerprints of the same data may
+// differ: do not compare them.
+func (v Volume) Fingerprint() string {
+	return strings.TrimSpace(v.partitionUUID + " " + v.filesystemUUID)
+}
 
-// NewSince reports whether the volume is proven to be made anew since an earlier boot, in which it had a mark. A reset makes a new partition
-// since Talos 1.12, and a new file system in the same partition before that. Source: talos internal/pkg/partition/wipe.go.
-func (v Volume) NewSince(mark string) bool {
-	partition, filesystem, _ := strings.Cut(mark, " ")
-	if v.partition == "" { // a whole disk
-		partition, filesystem = "", mark
+// RecreatedSince reports whether the volume was provably recreated since the earlier boot in which it had this fingerprint. A
+// reset creates a new partition since Talos 1.12, and before that a new file system in the same partition. Source: talos
+// internal/pkg/partition/wipe.go.
+func (v Volume) RecreatedSince(fingerprint string) bool {
+	partition, filesystem, _ := strings.Cut(fingerprint, " ")
+	if v.partitionUUID == "" { // a whole disk
+		partition, filesystem = "", fingerprint
 	}
 	switch {
-	case partition != "" && partition != v.partition:
+	case partition != "" && partition != v.partitionUUID:
 		return true
-	case filesystem != "" && v.filesystem != "":
-		return filesystem != v.filesystem
+	case filesystem != "" && v.filesystemUUID != "":
+		return filesystem != v.filesystemUUID
 	}
-	return v.formatted || v.Told && filesystem != "" // no file system was found at this boot
+	return v.formatted || v.HasStatus && filesystem != "" // no file system was found at this boot
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/resources/block"
 )
 
-// The marks are written out because operations of earlier releases have stored them in this form.
+// The fingerprints are spelled out because earlier releases have stored them in this format.
 func TestAVolumeIsNewOnlyIfThatIsProven(t *testing.T) {
 	t.Parallel()
 	const xfs, raw = block.FilesystemTypeXFS, block.FilesystemTypeNone
@@ -30,11 +30,11 @@ func TestAVolumeIsNewOnlyIfThatIsProven(t *testing.T) {
 		{"nothing was known before", "", "p1", "f1", xfs, false},
 	} {
 		v := newVolume("EPHEMERAL", &block.VolumeStatusSpec{PartitionUUID: tc.partition, UUID: tc.filesystem, Filesystem: tc.kind})
-		if got := v.NewSince(tc.mark); got != tc.want {
+		if got := v.RecreatedSince(tc.mark); got != tc.want {
 			t.Errorf("%s: new is %v", tc.why, got)
 		}
 	}
-	if (Volume{Name: "EPHEMERAL"}).NewSince("p1 f1") {
+	if (Volume{Name: "EPHEMERAL"}).RecreatedSince("p1 f1") {
 		t.Error("a volume of which the node tells nothing counts as new")
 	}
 }

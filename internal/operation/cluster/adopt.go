@@ -109,7 +109,7 @@ func checkSameNodeName(hostname, inKubernetes string) error {
 // adoptEtcd marks the cluster as bootstrapped if the control plane has etcd data, so that it is never bootstrapped again.
 func (o *Operations) adoptEtcd(ctx context.Context, cluster fleet.Cluster, s fleet.Server) error {
 	state, err := o.Etcd.Service(ctx, &cluster, s)
-	if err != nil || !state.Data || !cluster.BootstrappedAt.IsZero() {
+	if err != nil || !state.HasData || !cluster.BootstrappedAt.IsZero() {
 		return err
 	}
 	if _, err := o.Store.ClaimBootstrap(ctx, cluster.ID, s.ID); err != nil {

@@ -107,7 +107,7 @@ func (h *unmanagedCluster) patch(t *testing.T, m *world.Machine, text string) {
 	if config, err = machineconfig.PatchFile(config, []machineconfig.Patch{{Name: "hand", Text: text}}); err != nil {
 		t.Fatal(err)
 	}
-	if err := node.ApplyRunning(t.Context(), config); err != nil {
+	if err := node.ApplyWithoutReboot(t.Context(), config); err != nil {
 		t.Fatal(err)
 	}
 }

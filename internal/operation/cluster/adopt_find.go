@@ -44,7 +44,7 @@ func (f *nodeFinder) listNodes(ctx context.Context, addresses, named []string) (
 		if err == nil {
 			return all, nil
 		}
-		if talos.Foreign(err) {
+		if talos.IsUnknownCA(err) {
 			err = fleet.Errorf(fleet.Refused, "the Talos at %s is of another cluster", address)
 			otherCluster++
 		}
@@ -130,7 +130,7 @@ func (f *nodeFinder) readNode(ctx context.Context, n talos.ClusterNode) (r nodeI
 			}
 			return r
 		}
-		if talos.Foreign(r.err) {
+		if talos.IsUnknownCA(r.err) {
 			foreign = address
 		} else if kind := fleet.KindOf(r.err); r.err != nil && kind != fleet.Unavailable {
 			return r
@@ -172,7 +172,7 @@ func (f *nodeFinder) queryAddress(ctx context.Context, address string) (r nodeIn
 		return r
 	}
 	defer node.Close()
-	r.err = talos.Look(ctx, func(ctx context.Context) error { return r.fetch(ctx, node) })
+	r.err = talos.Probe(ctx, func(ctx context.Context) error { return r.fetch(ctx, node) })
 	r.Server.Name, r.facts.At = address, f.o.Now()
 	return r
 }
@@ -204,11 +204,11 @@ func (i *nodeInfo) fetch(ctx context.Context, node *talos.Node) error {
 	}
 	i.Schematic, i.SchematicYAML, i.Extensions = extensions.Schematic, extensions.SchematicYAML, extensions.Names
 
-	etcd, err := node.EtcdState(ctx)
-	if errors.Is(err, talos.ErrNoEtcd) { // a worker
+	etcd, err := node.EtcdService(ctx)
+	if errors.Is(err, talos.ErrEtcdNotStarted) { // a worker
 		err = nil
 	}
-	i.hasEtcdData = etcd.Data
+	i.hasEtcdData = etcd.HasData
 	if facts, err := node.Facts(ctx); err == nil { // Talos before 1.8 does not report them
 		i.facts = facts
 		for _, card := range facts.NICs {

@@ -125,7 +125,7 @@ func (o *Operations) probeCandidate(ctx context.Context, cluster fleet.Cluster, 
 		return n
 	}
 	if n.RunningNode, n.Err = o.IdentifyNode(ctx, &cluster, s); n.Err != nil {
-		if talos.Foreign(n.Err) {
+		if talos.IsUnknownCA(n.Err) {
 			n.Err = fleet.Errorf(fleet.Refused, "the Talos at %s is of another cluster than %s", s.Address(), cluster.Name).WithHint("bring the secrets of its cluster along: %s", fleet.Command("cluster create", fleet.NamePlaceholder, "--secrets", "@controlplane.yaml"))
 		}
 		return n

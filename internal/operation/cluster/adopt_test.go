@@ -83,7 +83,7 @@ func checkStagedConfigStopsAdoption(t *testing.T, l *operationtest.Lab, c fleet.
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := node.Give(t.Context(), next, talos.NextBoot); err != nil {
+	if err := node.ApplyConfig(t.Context(), next, talos.ApplyStaged); err != nil {
 		t.Fatal(err)
 	}
 	done, err := l.Ops.AdoptNodes(t.Context(), l.Manager, "ada", c.Name, cluster.AdoptOptions{Servers: []string{"cloud-1"}})
@@ -91,7 +91,7 @@ func checkStagedConfigStopsAdoption(t *testing.T, l *operationtest.Lab, c fleet.
 		err = done.Nodes[0].Err
 	}
 	operationtest.WantError(t, "a node that boots with another config", err, "boots with another machine config than it runs", "talosctl -n "+l.Machine(t, "cloud-1").IPv4.String()+" reboot")
-	if err := node.Give(t.Context(), runs, talos.NextBoot); err != nil {
+	if err := node.ApplyConfig(t.Context(), runs, talos.ApplyStaged); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -165,7 +165,7 @@ func (o *Operations) readSnapshot(ctx context.Context, c fleet.Cluster, m etcd.M
 		return nil, facts, err
 	}
 	s.ClusterID, s.Source, s.etcdVersion = c.ID, m.Name(), m.Version
-	if err = node.EtcdSnapshot(ctx, s); err == nil {
+	if err = node.WriteEtcdSnapshot(ctx, s); err == nil {
 		facts, err = s.inspect()
 	}
 	if err == nil && !facts.HasChecksum {

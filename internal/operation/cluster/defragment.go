@@ -143,7 +143,7 @@ func (o *Operations) defragmentMember(ctx context.Context, run *workflow.Run, e 
 		if err := run.Set(ctx, defragmentKey, *d); err != nil {
 			return err
 		}
-		err := o.Etcd.WithMemberNode(ctx, &e.Cluster, m, func(ctx context.Context, n *talos.Node) error { return n.Defragment(ctx) })
+		err := o.Etcd.WithMemberNode(ctx, &e.Cluster, m, func(ctx context.Context, n *talos.Node) error { return n.DefragmentEtcd(ctx) })
 		if fleet.KindOf(err) == fleet.Unavailable {
 			return busy
 		}

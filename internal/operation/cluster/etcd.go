@@ -19,7 +19,7 @@ type etcdReport struct {
 // isAwaitingBootstrap reports whether an etcd without data waits for its bootstrap or has given up waiting. Talos accepts the
 // call in both cases.
 func isAwaitingBootstrap(s talos.Service) bool {
-	return s.State == "Preparing" || s.State == "Failed" && !s.Data
+	return s.State == "Preparing" || s.State == "Failed" && !s.HasData
 }
 
 // queryEtcdServices queries the control planes in parallel. In sequence, five that are off would exceed the step's timeout.

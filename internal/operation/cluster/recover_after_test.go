@@ -29,7 +29,7 @@ func TestChangesSinceASnapshotAreReappliedAfterARecovery(t *testing.T) {
 		}
 		order(verb.Drain, "worker-repaired", `{"yes": true}`)
 		var data bytes.Buffer
-		l.WithNode(t, "control-plane-1", func(n *talos.Node) error { return n.EtcdSnapshot(t.Context(), &data) })
+		l.WithNode(t, "control-plane-1", func(n *talos.Node) error { return n.WriteEtcdSnapshot(t.Context(), &data) })
 
 		order(verb.Uncordon, "worker-repaired", `{}`)
 		order(verb.Drain, "worker-drained", `{"yes": true}`)
@@ -70,7 +70,7 @@ func TestARecoveryTakesNoRecordBackToAnOlderTalos(t *testing.T) {
 		const name = "control-plane-1"
 		l := operationtest.NewRunningVersions(t, "v1.14.0", "v1.36.3", name)
 		var data bytes.Buffer
-		l.WithNode(t, name, func(n *talos.Node) error { return n.EtcdSnapshot(t.Context(), &data) })
+		l.WithNode(t, name, func(n *talos.Node) error { return n.WriteEtcdSnapshot(t.Context(), &data) })
 		l.WaitSuccess(t, l.Start(t, verb.Upgrade, name, `{"to": "v1.14.1", "yes": true, "loseQuorum": true, "pods": "stop"}`).ID)
 		l.SettledNode(t, name)
 
@@ -96,7 +96,7 @@ func TestANodeThatASnapshotLacksRegistersAgainAsHealthAdvises(t *testing.T) {
 		l.StartEngine(t, workflow.Options{})
 		l.WaitSuccess(t, l.StartInstall(t, plane).ID)
 		var data bytes.Buffer
-		l.WithNode(t, plane, func(n *talos.Node) error { return n.EtcdSnapshot(t.Context(), &data) })
+		l.WithNode(t, plane, func(n *talos.Node) error { return n.WriteEtcdSnapshot(t.Context(), &data) })
 		l.WaitSuccess(t, l.StartInstall(t, worker).ID)
 		recoverByHand(t, l, plane, &data)
 		time.Sleep(l.Ops.Paced(5 * time.Minute))

@@ -137,16 +137,16 @@ func (o *Operations) fetchNewestData(ctx context.Context, run *workflow.Run, clu
 	}()
 	for _, report := range reports {
 		got, err := o.fetchEtcdData(ctx, cluster, report)
-		if err != nil && !talos.OnItsWay(err) { // a node ends a broken transfer as if it were complete
+		if err != nil && !talos.IsTransportError(err) { // a node ends a broken transfer as if it were complete
 			got, err = o.fetchEtcdData(ctx, cluster, report)
 		}
 		_, ours := errors.AsType[*fs.PathError](err)
 		switch {
 		case ours:
 			return best, nil, err
-		case talos.OnItsWay(err) && o.Now().Sub(run.StepStarted()) < o.Paced(dataFetchTimeout):
+		case talos.IsTransportError(err) && o.Now().Sub(run.StepStarted()) < o.Paced(dataFetchTimeout):
 			return best, nil, wait(report)
-		case err != nil && (etcd.HasData(report.etcd) || talos.OnItsWay(err)): // an etcd that has just started may have data too
+		case err != nil && (etcd.HasData(report.etcd) || talos.IsTransportError(err)): // an etcd that has just started may have data too
 			run.Warn(ctx, "the data of etcd on %s cannot be used: %s", report.server.Name, err)
 			report.err = err
 			unreadable = append(unreadable, report)
@@ -287,9 +287,9 @@ func (o *Operations) fetchEtcdData(ctx context.Context, cluster fleet.Cluster, r
 
 	err = o.withNode(ctx, cluster, report.server, func(ctx context.Context, node *talos.Node) error {
 		if report.etcd.State == "Running" {
-			return node.EtcdSnapshot(ctx, s)
+			return node.WriteEtcdSnapshot(ctx, s)
 		}
-		return node.EtcdFile(ctx, s)
+		return node.CopyEtcdDatabase(ctx, s)
 	})
 	if err != nil {
 		return nil, err

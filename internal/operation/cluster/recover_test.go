@@ -122,7 +122,7 @@ func checkBadSnapshotsAreRefused(t *testing.T, l *operationtest.Lab) {
 	operationtest.WantError(t, "a snapshot of another cluster", err, "other.db is no snapshot of cluster prod", "of this cluster")
 
 	var own bytes.Buffer
-	l.WithNode(t, "control-plane-1", func(n *talos.Node) error { return n.EtcdSnapshot(t.Context(), &own) })
+	l.WithNode(t, "control-plane-1", func(n *talos.Node) error { return n.WriteEtcdSnapshot(t.Context(), &own) })
 	_, err = l.Ops.ImportSnapshot(t.Context(), "test", "prod", "own.db", bytes.NewReader(own.Bytes()[:own.Len()-1000]))
 	operationtest.WantError(t, "a snapshot that was cut short", err, "cut short", "etcd snapshot")
 	if kept, err := l.Store.EtcdSnapshots(t.Context(), l.Server(t, "control-plane-1").Assignment.ClusterID); err != nil || len(kept) > 0 {

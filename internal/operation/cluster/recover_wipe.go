@@ -44,7 +44,7 @@ func (s wipeState) nextAction(now wipeObservation, justRequested bool) wipeActio
 		return wipeRequest
 	case !isAwaitingBootstrap(now.etcd): // until then, some volumes may not be discovered
 		return wipeWait
-	case s.VolumeFingerprint == "" && !now.volume.Told, now.volume.NewSince(s.VolumeFingerprint): // before Talos 1.8, only the service state is available
+	case s.VolumeFingerprint == "" && !now.volume.HasStatus, now.volume.RecreatedSince(s.VolumeFingerprint): // before Talos 1.8, only the service state is available
 		return wipeDone
 	}
 	return wipeRequest
@@ -82,7 +82,7 @@ func (o *Operations) wipeEtcdOnAll(ctx context.Context, run *workflow.Run) error
 			if p.BootID != "" {
 				run.Warn(ctx, "%s still has its data of etcd: it is told once more", name)
 			}
-			p.BootID, p.VolumeFingerprint, p.RequestedAt = now.bootID, now.volume.Mark(), o.Now()
+			p.BootID, p.VolumeFingerprint, p.RequestedAt = now.bootID, now.volume.Fingerprint(), o.Now()
 			toWipe = append(toWipe, now.server)
 		}
 	}
@@ -129,7 +129,7 @@ func (o *Operations) observeWipes(ctx context.Context, cluster *fleet.Cluster, p
 // etcdVolume returns the volume that holds the node's etcd data.
 func (o *Operations) etcdVolume(ctx context.Context, cluster fleet.Cluster, s fleet.Server) (v talos.Volume, err error) {
 	err = o.withNode(ctx, cluster, s, func(ctx context.Context, node *talos.Node) error {
-		return talos.Look(ctx, func(ctx context.Context) error {
+		return talos.Probe(ctx, func(ctx context.Context) error {
 			all, err := node.Volumes(ctx)
 			v, _ = talos.FindVolume(all, talos.EtcdVolume(all))
 			return err
@@ -141,13 +141,13 @@ func (o *Operations) etcdVolume(ctx context.Context, cluster fleet.Cluster, s fl
 func (o *Operations) requestEtcdWipe(ctx context.Context, run *workflow.Run, cluster fleet.Cluster, planes []fleet.Server) error {
 	failed := make([]error, len(planes))
 	operation.ForEachParallel(len(planes), func(i int) {
-		failed[i] = o.withNode(ctx, cluster, planes[i], func(ctx context.Context, node *talos.Node) error { return talos.Look(ctx, node.WipeEtcd) })
+		failed[i] = o.withNode(ctx, cluster, planes[i], func(ctx context.Context, node *talos.Node) error { return talos.Probe(ctx, node.WipeEtcd) })
 	})
 	for i, s := range planes {
 		if failed[i] == nil {
 			run.Log(ctx, "%s was told to delete the data of etcd and to reboot", s.Name)
 		} else {
-			run.Warn(ctx, "%s did not accept the order to delete the data of etcd: %s", s.Name, talos.ErrorText(talos.Reason(failed[i])))
+			run.Warn(ctx, "%s did not accept the order to delete the data of etcd: %s", s.Name, talos.ErrorText(talos.CallCause(failed[i])))
 		}
 	}
 	return cmp.Or(failed...)

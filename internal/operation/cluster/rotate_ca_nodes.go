@@ -156,7 +156,7 @@ func (o *Operations) applyCAs(ctx context.Context, c *fleet.Cluster, s fleet.Ser
 		return "", err
 	}
 	defer node.Close()
-	err = talos.Look(ctx, func(ctx context.Context) error {
+	err = talos.Probe(ctx, func(ctx context.Context) error {
 		running, err := readSettledConfig(ctx, node, s)
 		if err != nil {
 			return err
@@ -165,16 +165,16 @@ func (o *Operations) applyCAs(ctx context.Context, c *fleet.Cluster, s fleet.Ser
 		if err != nil || same {
 			return err
 		}
-		return node.ApplyRunning(ctx, config)
+		return node.ApplyWithoutReboot(ctx, config)
 	})
 	if err == nil {
 		err = o.verifyNextRoundLogin(ctx, *c, s)
 	}
 	switch {
-	case talos.Foreign(err):
+	case talos.IsUnknownCA(err):
 		return "its Talos does not know the new one yet", nil
 	case fleet.KindOf(err) == fleet.Unavailable:
-		return talos.ErrorText(talos.Reason(err)), nil
+		return talos.ErrorText(talos.CallCause(err)), nil
 	}
 	return "", err
 }
@@ -195,7 +195,7 @@ func (o *Operations) verifyNextRoundLogin(ctx context.Context, c fleet.Cluster, 
 		return err
 	}
 	defer node.Close()
-	return talos.Look(ctx, func(ctx context.Context) error {
+	return talos.Probe(ctx, func(ctx context.Context) error {
 		_, err := node.Version(ctx)
 		return err
 	})
@@ -209,15 +209,15 @@ func (o *Operations) staleCertificatesReason(ctx context.Context, c fleet.Cluste
 		return "", err
 	}
 	defer node.Close()
-	var made talos.Credentials
-	err = talos.Look(ctx, func(ctx context.Context) error {
-		made, err = node.Credentials(ctx)
+	var made talos.StaticPodSecrets
+	err = talos.Probe(ctx, func(ctx context.Context) error {
+		made, err = node.StaticPodSecrets(ctx)
 		return err
 	})
 	if err != nil {
 		return transientAsReason(err)
 	}
-	if why, err := machineconfig.KubeconfigStaleReason(made.Manager, &c); why != "" || err != nil {
+	if why, err := machineconfig.KubeconfigStaleReason(made.ControllerManagerKubeconfig, &c); why != "" || err != nil {
 		return why, err
 	}
 

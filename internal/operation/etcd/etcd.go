@@ -38,8 +38,8 @@ func (c *Client) Service(ctx context.Context, cluster *fleet.Cluster, s fleet.Se
 	}
 	defer node.Close()
 	var service talos.Service
-	err = talos.Look(ctx, func(ctx context.Context) error {
-		service, err = node.EtcdState(ctx)
+	err = talos.Probe(ctx, func(ctx context.Context) error {
+		service, err = node.EtcdService(ctx)
 		return err
 	})
 	return service, err
@@ -48,7 +48,7 @@ func (c *Client) Service(ctx context.Context, cluster *fleet.Cluster, s fleet.Se
 // HasData reports whether an etcd runs with data, or would if it could start. An etcd that waits to be bootstrapped or to join,
 // or has given up waiting, has none. While etcd prepares to start, only s.HasData can tell.
 func HasData(s talos.Service) bool {
-	return s.State == "Running" || s.State == "Failed" && s.Data || s.Crashes() || IsLearner(s)
+	return s.State == "Running" || s.State == "Failed" && s.HasData || s.IsCrashLooping() || IsLearner(s)
 }
 
 // IsLearner reports whether the etcd service belongs to a member without a vote. Such a member refuses to list the others.

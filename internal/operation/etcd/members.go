@@ -57,14 +57,14 @@ func (c *Client) stillMemberError(ctx context.Context, cluster fleet.Cluster, s,
 		WithCause(fleet.Cause{Code: fleet.CodeEtcdMember, Servers: []string{plane.Name}}).WithHint("%s; then retry the operation", leave)
 }
 
-func (c *Client) fetchMembers(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (members []talos.Member, err error) {
+func (c *Client) fetchMembers(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (members []talos.EtcdMember, err error) {
 	node, err := c.Connect(ctx, cluster, s)
 	if err != nil {
 		return nil, err
 	}
 	defer node.Close()
-	err = talos.Look(ctx, func(ctx context.Context) error {
-		members, err = node.Members(ctx)
+	err = talos.Probe(ctx, func(ctx context.Context) error {
+		members, err = node.EtcdMembers(ctx)
 		return err
 	})
 	return members, err
@@ -104,7 +104,7 @@ func (c *Client) RemoveMemberUnchecked(ctx context.Context, cluster *fleet.Clust
 		return fleet.Errorf(fleet.Unavailable, "etcd of cluster %s has no leader to take a member out", cluster.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at it: %s", fleet.Command("etcd status", cluster.Name))
 	}
-	err := c.WithMemberNode(ctx, cluster, view.Members[i], func(ctx context.Context, n *talos.Node) error { return n.RemoveMember(ctx, id) })
+	err := c.WithMemberNode(ctx, cluster, view.Members[i], func(ctx context.Context, n *talos.Node) error { return n.RemoveEtcdMember(ctx, id) })
 	if err != nil && fleet.KindOf(err) != fleet.NotFound { // not found means that it was already removed
 		return err
 	}
@@ -133,13 +133,13 @@ func (c *Client) SignOfLife(ctx context.Context, cluster fleet.Cluster, m Member
 		}
 		service, err := c.Service(ctx, &cluster, s)
 		switch {
-		case service.State != "" && service.Down(): // regardless of its data
+		case service.State != "" && service.IsDown(): // regardless of its data
 			return "", nil
-		case errors.Is(err, talos.ErrNoEtcd):
+		case errors.Is(err, talos.ErrEtcdNotStarted):
 			return "its node has yet to start it", nil
 		case err == nil && service.State == "Running":
 			return "its node says that it runs", nil
-		case err == nil && !service.Down():
+		case err == nil && !service.IsDown():
 			return fmt.Sprintf("its node is starting it (%s)", service.State), nil
 		case err == nil:
 			return "", nil

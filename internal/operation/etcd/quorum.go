@@ -154,7 +154,7 @@ func (c *Client) NotVotingReason(ctx context.Context, s fleet.Server) (string, e
 	defer cancel()
 	type reply struct {
 		own     bool
-		members []talos.Member
+		members []talos.EtcdMember
 		err     error
 	}
 	replies := make(chan reply, len(planes))

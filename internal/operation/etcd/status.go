@@ -185,7 +185,7 @@ func (c *Client) ForfeitLeadership(ctx context.Context, actor, clusterRef, name 
 
 	to := ""
 	err = c.WithMemberNode(ctx, &st.Cluster, leader, func(ctx context.Context, n *talos.Node) error {
-		to, err = n.ForfeitLeadership(ctx)
+		to, err = n.ForfeitEtcdLeadership(ctx)
 		return err
 	})
 	if err != nil {
@@ -211,7 +211,7 @@ func (c *Client) DisarmAlarms(ctx context.Context, actor, clusterRef string) (St
 		return st, nil
 	}
 
-	if err := c.WithMemberNode(ctx, &st.Cluster, leader, func(ctx context.Context, n *talos.Node) error { return n.DisarmAlarms(ctx) }); err != nil {
+	if err := c.WithMemberNode(ctx, &st.Cluster, leader, func(ctx context.Context, n *talos.Node) error { return n.DisarmEtcdAlarms(ctx) }); err != nil {
 		return st, err
 	}
 	if err := c.Store.Audit(ctx, actor, "cluster.etcd-disarm", "cluster", st.Cluster.ID, st.Cluster.Name+": alarms of etcd disarmed"); err != nil {

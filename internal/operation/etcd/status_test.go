@@ -127,7 +127,7 @@ func checkBootingMemberStays(t *testing.T, l *operationtest.Lab, m *world.Machin
 	}
 	for n := 0; ; n++ {
 		service, err := l.Ops.Etcd.Service(t.Context(), &prod, server)
-		if errors.Is(err, talos.ErrNoEtcd) || err == nil && service.State != "Running" {
+		if errors.Is(err, talos.ErrEtcdNotStarted) || err == nil && service.State != "Running" {
 			break
 		}
 		if n == 300 {

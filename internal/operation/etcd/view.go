@@ -98,7 +98,7 @@ func (m *Member) updateFrom(answer Answer, newest uint64) {
 	case answer.err == nil:
 		m.Replaced = true
 	case !errors.Is(answer.err, errNotQueried):
-		m.Problem = talos.ErrorText(talos.Reason(answer.err))
+		m.Problem = talos.ErrorText(talos.CallCause(answer.err))
 	}
 }
 
@@ -128,7 +128,7 @@ func (c *Client) Inspect(ctx context.Context, cluster fleet.Cluster, planes []fl
 type Answer struct {
 	hostname  string
 	serverID  string // "" if it is none of our servers
-	members   []talos.Member
+	members   []talos.EtcdMember
 	status    talos.EtcdStatus
 	err       error
 	reachable bool // its Talos answers, even if etcd does not
@@ -154,7 +154,7 @@ func (c *Client) queryServer(ctx context.Context, cluster *fleet.Cluster, s flee
 		return Answer{hostname: s.Hostname(), serverID: s.ID, err: err}
 	}
 	defer node.Close()
-	_ = talos.Look(ctx, func(ctx context.Context) error {
+	_ = talos.Probe(ctx, func(ctx context.Context) error {
 		if _, err := node.Version(ctx); err != nil { // distinguishes an unreachable node from a stopped etcd
 			answer = Answer{hostname: s.Hostname(), serverID: s.ID, err: err}
 			return err
@@ -172,7 +172,7 @@ func Query(ctx context.Context, node *talos.Node, s fleet.Server) Answer {
 	if answer.status, answer.err = node.EtcdStatus(ctx); answer.err != nil || answer.status.Learner || answer.status.Leader == 0 {
 		return answer
 	}
-	if answer.members, answer.err = node.Members(ctx); answer.status.ID != 0 && !errors.Is(answer.err, context.Canceled) {
+	if answer.members, answer.err = node.EtcdMembers(ctx); answer.status.ID != 0 && !errors.Is(answer.err, context.Canceled) {
 		answer.err = nil // its member runs, even if the list call failed
 	}
 	return answer

@@ -109,9 +109,9 @@ func (o *Operations) upgradeInstalled(ctx context.Context, run *workflow.Run) er
 
 	s := req.Server
 	b, err := o.BootInfo(ctx, s)
-	rebooted := ended.BootID != "" && b.Boot != ended.BootID
+	rebooted := ended.BootID != "" && b.BootID != ended.BootID
 	switch {
-	case err != nil, b.Leaving:
+	case err != nil, b.GoingDown:
 		return o.upgradePause(run, s)
 	case state.isRunningOn(b, rebooted):
 		return o.waitForUpgradedNode(ctx, run, req, b)
@@ -152,7 +152,7 @@ func (o *Operations) setCordon(ctx context.Context, run *workflow.Run, s fleet.S
 
 // isRunningOn reports whether the boot b runs the planned Talos. An installer from outside the factory names no schematic, so
 // only the reboot after the upgrade shows that the node has it.
-func (state *installState) isRunningOn(b talos.Booted, rebooted bool) bool {
+func (state *installState) isRunningOn(b talos.BootInfo, rebooted bool) bool {
 	schematic, _, _ := strings.Cut(path.Base(state.Installer), ":")
 	switch {
 	case !state.isPlannedVersion(b.Tag):
@@ -231,7 +231,7 @@ func (o *Operations) joiningControlPlane(ctx context.Context, req operation.Requ
 }
 
 // requestUpgrade records the boot ID before sending the request, so that a repeated step does not send it again.
-func (o *Operations) requestUpgrade(ctx context.Context, run *workflow.Run, s fleet.Server, b talos.Booted, installer string) error {
+func (o *Operations) requestUpgrade(ctx context.Context, run *workflow.Run, s fleet.Server, b talos.BootInfo, installer string) error {
 	node, err := o.Connect(ctx, s)
 	if err != nil {
 		return err
@@ -241,7 +241,7 @@ func (o *Operations) requestUpgrade(ctx context.Context, run *workflow.Run, s fl
 		installer = strings.Replace(installer, "installer/", "installer-secureboot/", 1)
 	}
 
-	if err := run.Set(ctx, operation.ShutdownKey, operation.ShutdownRecord{BootID: b.Boot, RequestedAt: o.Now()}); err != nil {
+	if err := run.Set(ctx, operation.ShutdownKey, operation.ShutdownRecord{BootID: b.BootID, RequestedAt: o.Now()}); err != nil {
 		return err
 	}
 	const force, cold = true, false // waitUntilSafeToReboot has checked etcd
@@ -250,7 +250,7 @@ func (o *Operations) requestUpgrade(ctx context.Context, run *workflow.Run, s fl
 			WithHint("it is a node of its cluster, with Talos %s. It must reach the registry of %s. Then: %s", b.Tag, installer, operation.RetryCommand(run))
 	}
 	run.Log(ctx, "Talos %s, which was on the disk, was told to upgrade itself to %s, and to restart", b.Tag, installer)
-	if err := run.Set(ctx, operation.ShutdownKey, operation.ShutdownRecord{BootID: b.Boot, RequestedAt: o.Now()}); err != nil {
+	if err := run.Set(ctx, operation.ShutdownKey, operation.ShutdownRecord{BootID: b.BootID, RequestedAt: o.Now()}); err != nil {
 		return err
 	}
 	if err := o.RecordRestart(run, s.Provider, operation.TalosReboot, ""); err != nil {
@@ -260,7 +260,7 @@ func (o *Operations) requestUpgrade(ctx context.Context, run *workflow.Run, s fl
 }
 
 // waitForUpgradedNode waits until the node is back in Kubernetes and etcd with the boot that runs the planned Talos.
-func (o *Operations) waitForUpgradedNode(ctx context.Context, run *workflow.Run, req operation.Request, b talos.Booted) error {
+func (o *Operations) waitForUpgradedNode(ctx context.Context, run *workflow.Run, req operation.Request, b talos.BootInfo) error {
 	s := req.Server
 	if s.TalosVersion != b.Tag {
 		if err := o.Store.SetNodeVersions(ctx, s.ID, b.Tag, s.KubernetesVersion); err != nil {
@@ -268,7 +268,9 @@ func (o *Operations) waitForUpgradedNode(ctx context.Context, run *workflow.Run,
 		}
 	}
 	if finalState(run) == fleet.Ready { // otherwise a person has skipped that wait
-		err := o.WaitForReadyQuietly(ctx, run, s, func(ctx context.Context, s fleet.Server) (string, error) { return o.NotReadyAfterBoot(ctx, s, b.Boot) })
+		err := o.WaitForReadyQuietly(ctx, run, s, func(ctx context.Context, s fleet.Server) (string, error) {
+			return o.NotReadyAfterBoot(ctx, s, b.BootID)
+		})
 		if err != nil {
 			return err
 		}

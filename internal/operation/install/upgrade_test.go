@@ -40,7 +40,7 @@ func TestServersThatKeptTheirTalosGetTheVersionAndSchematicOfTheirInstall(t *tes
 			t.Fatal(err)
 		}
 		defer n.Close()
-		if b, err := n.Booted(ctx); err != nil || !strings.Contains(strings.Join(b.Extensions, " "), "iscsi-tools") {
+		if b, err := n.BootInfo(ctx); err != nil || !strings.Contains(strings.Join(b.Extensions, " "), "iscsi-tools") {
 			t.Errorf("its extensions are %v, %v", b.Extensions, err)
 		}
 

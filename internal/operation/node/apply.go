@@ -156,7 +156,7 @@ func (o *Operations) sendNewConfig(ctx context.Context, run *workflow.Run, req o
 		return o.waitIfUnavailable(req, err)
 	case plan.reboots && !state.Reboots && plan.mode != "":
 		return fleet.Errorf(fleet.Conflict, "the settings of %s have changed since they were compared, and need a reboot now", req.Server.Name).WithHint("%s", operation.RetryCommand(run))
-	case plan.changesNetwork() && (plan.reboots || plan.mode == talos.AtOnce):
+	case plan.changesNetwork() && (plan.reboots || plan.mode == talos.ApplyNow):
 		err = o.WaitForNetworkCanary(ctx, run, req, plan.Diff.NetworkChanges().ChangeNames())
 	}
 	if err != nil || plan.mode == "" {
@@ -168,8 +168,8 @@ func (o *Operations) sendNewConfig(ctx context.Context, run *workflow.Run, req o
 	}
 
 	state.SentAt, state.Summary, state.Services, state.AfterReboot = o.Now(), plan.summary(), plan.Prediction.Services, plan.deferredSettings()
-	state.MayDisrupt = plan.mode == talos.AtOnce && plan.Prediction.MayDisruptNow()
-	if state.Reboots || plan.mode == talos.AtOnce {
+	state.MayDisrupt = plan.mode == talos.ApplyNow && plan.Prediction.MayDisruptNow()
+	if state.Reboots || plan.mode == talos.ApplyNow {
 		state.Components = union(state.Components, plan.components)
 	}
 	if err := run.Set(ctx, applyKey, state); err != nil {
@@ -178,7 +178,7 @@ func (o *Operations) sendNewConfig(ctx context.Context, run *workflow.Run, req o
 	switch {
 	case plan.needsNetworkTrial():
 		return o.startNetworkTrial(ctx, run, req, plan)
-	case plan.mode == talos.OnTrial:
+	case plan.mode == talos.ApplyTry:
 		err = o.recordTrialStart(ctx, run, req, plan)
 	default:
 		err = o.ClearTrial(ctx, req.Server.ID) // any other config ends a trial
@@ -197,7 +197,7 @@ func (o *Operations) logApplied(ctx context.Context, run *workflow.Run, req oper
 	switch {
 	case req.Options.(verb.ApplyOptions).Mode == verb.ApplyTry:
 		run.Log(ctx, "%s After %s, the node takes back what it ran before. To keep it: %s. To take it back now: %s",
-			state.Summary, fleet.FormatDuration(talos.TrialTime), fleet.Command("server keep", req.Server.Name), fleet.Command("server revert", req.Server.Name))
+			state.Summary, fleet.FormatDuration(talos.TryTimeout), fleet.Command("server keep", req.Server.Name), fleet.Command("server revert", req.Server.Name))
 	case state.Reboots:
 		run.Log(ctx, "the node has the new config, and reboots with it")
 	case awaitsReboot:
@@ -228,12 +228,12 @@ func (o *Operations) applyPlannedConfig(ctx context.Context, req operation.Reque
 	defer node.Close()
 	ctx, cancel := context.WithTimeout(ctx, configCheckTimeout)
 	defer cancel()
-	if plan.mode == talos.OnTrial {
-		if err := node.Settle(ctx); err != nil {
+	if plan.mode == talos.ApplyTry {
+		if err := node.EnsurePersistentConfig(ctx); err != nil {
 			return err
 		}
 	}
-	return node.Give(ctx, plan.Wanted, plan.mode)
+	return node.ApplyConfig(ctx, plan.Wanted, plan.mode)
 }
 
 // waitIfUnavailable turns an Unavailable error into a pause: the node does not answer or is busy with another config.

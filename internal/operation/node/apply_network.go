@@ -34,13 +34,13 @@ func checksum(config []byte) string { return fmt.Sprintf("%x", sha256.Sum256(con
 
 // changesNetwork reports whether the node permanently gets a config that can cut it off.
 func (plan *applyPlan) changesNetwork() bool {
-	return !plan.isNoop() && plan.mode != talos.OnTrial && !plan.Diff.NetworkChanges().Empty()
+	return !plan.isNoop() && plan.mode != talos.ApplyTry && !plan.Diff.NetworkChanges().Empty()
 }
 
 // needsNetworkTrial reports whether the node must try the config before keeping it. Talos before 1.10 does not report the config
 // that it boots with.
 func (plan *applyPlan) needsNetworkTrial() bool {
-	return plan.changesNetwork() && plan.mode == talos.AtOnce && !machineconfig.IsNewerMinor("v1.10.0", plan.Prediction.TalosVersion)
+	return plan.changesNetwork() && plan.mode == talos.ApplyNow && !machineconfig.IsNewerMinor("v1.10.0", plan.Prediction.TalosVersion)
 }
 
 // networkNote describes how a network change is safeguarded, or returns "" if the network does not change.
@@ -53,10 +53,10 @@ func (plan *applyPlan) networkNote() string {
 	case !plan.changesNetwork():
 		return ""
 	case plan.needsNetworkTrial():
-		return risk + "So it is given on trial, one node first, and kept only if the manager can connect anew. Otherwise the node takes it back after " + fleet.FormatDuration(talos.TrialTime) + "."
+		return risk + "So it is given on trial, one node first, and kept only if the manager can connect anew. Otherwise the node takes it back after " + fleet.FormatDuration(talos.TryTimeout) + "."
 	case plan.reboots:
 		return risk + "It cannot be given on trial, because it comes with a reboot." + first
-	case plan.mode == talos.NextBoot:
+	case plan.mode == talos.ApplyStaged:
 		return risk + "It cannot be given on trial, because it waits for the next boot. Reboot one node first, and see that it answers."
 	}
 	return risk + "It cannot be given on trial before Talos v1.10." + first
@@ -75,7 +75,7 @@ func (o *Operations) startNetworkTrial(ctx context.Context, run *workflow.Run, r
 	defer node.Close()
 	bounded, cancel := context.WithTimeout(ctx, configCheckTimeout)
 	defer cancel()
-	if err := node.Settle(bounded); err != nil {
+	if err := node.EnsurePersistentConfig(bounded); err != nil {
 		return o.waitIfUnavailable(req, plan.RedactError(err))
 	}
 	before, err := node.MachineConfig(bounded)
@@ -90,7 +90,7 @@ func (o *Operations) startNetworkTrial(ctx context.Context, run *workflow.Run, r
 	if err := o.recordTrialStart(ctx, run, req, plan); err != nil {
 		return err
 	}
-	switch err := node.Give(bounded, plan.Wanted, talos.OnTrial); {
+	switch err := node.ApplyConfig(bounded, plan.Wanted, talos.ApplyTry); {
 	case err == nil:
 		trial.AppliedAt = o.Now()
 		run.Log(ctx, "%s tries the config, because it changes the network", req.Server.Name)
@@ -112,7 +112,7 @@ func (o *Operations) verifyNetworkTrial(ctx context.Context, run *workflow.Run, 
 	}
 	defer node.Close()
 	var runs, boots []byte
-	err = talos.Look(ctx, func(ctx context.Context) (err error) {
+	err = talos.Probe(ctx, func(ctx context.Context) (err error) {
 		runs, boots, err = node.MachineConfigs(ctx)
 		return err
 	})
@@ -140,7 +140,7 @@ func (o *Operations) verifyNetworkTrial(ctx context.Context, run *workflow.Run, 
 		return o.waitForConfigEffect(req, servicePollInterval)
 	}
 
-	if err := talos.Look(ctx, func(ctx context.Context) error { return node.Give(ctx, runs, talos.AtOnce) }); err != nil {
+	if err := talos.Probe(ctx, func(ctx context.Context) error { return node.ApplyConfig(ctx, runs, talos.ApplyNow) }); err != nil {
 		return o.waitIfUnavailable(req, err)
 	}
 	run.Log(ctx, "%s answers a new connection, and keeps the config", req.Server.Name)
@@ -150,13 +150,13 @@ func (o *Operations) verifyNetworkTrial(ctx context.Context, run *workflow.Run, 
 // handleRevertedTrial ends the trial of a node that runs its old config. If no connection has failed, the manager was down or
 // the node never got the new config, so the trial is repeated.
 func (o *Operations) handleRevertedTrial(ctx context.Context, run *workflow.Run, req operation.Request, trial networkTrial, node *talos.Node, runs, boots []byte) error {
-	if tried := !trial.AppliedAt.IsZero() || o.Now().Sub(trial.RequestedAt) >= o.Paced(talos.TrialTime); !tried || !trial.WasUnreachable {
+	if tried := !trial.AppliedAt.IsZero() || o.Now().Sub(trial.RequestedAt) >= o.Paced(talos.TryTimeout); !tried || !trial.WasUnreachable {
 		return o.clearNetworkTrial(ctx, run, req, workflow.Wait(req.Server.Name+" to try the config again", o.Paced(servicePollInterval)).Within(o.Paced(serviceTimeout)))
 	}
 
 	same, err := patches.Equivalent(runs, boots)
 	if err == nil && !same { // the config was staged before the trial; the next boot would cut the node off for good
-		err = talos.Look(ctx, func(ctx context.Context) error { return node.Give(ctx, runs, talos.AtOnce) })
+		err = talos.Probe(ctx, func(ctx context.Context) error { return node.ApplyConfig(ctx, runs, talos.ApplyNow) })
 	}
 	if err == nil {
 		err = o.ClearTrial(ctx, req.Server.ID)
@@ -194,7 +194,7 @@ func (o *Operations) waitForUserNetworkTrial(ctx context.Context, req operation.
 	if err != nil || !trying || !trial.ChangesNetwork {
 		return err
 	}
-	if trial.Until.Sub(o.Now()) > o.Paced(talos.TrialTime-configEffectDelay) {
+	if trial.Until.Sub(o.Now()) > o.Paced(talos.TryTimeout-configEffectDelay) {
 		return o.waitForConfigEffect(req, servicePollInterval)
 	}
 	runs, boots, err := o.MachineConfigs(ctx, req.Server)

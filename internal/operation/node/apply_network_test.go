@@ -11,7 +11,7 @@ import (
 func TestTalosBefore110GetsNoTrial(t *testing.T) {
 	t.Parallel()
 	for version, want := range map[string]string{"v1.9.6": "cannot be given on trial before Talos v1.10", "v1.10.0": "it is given on trial"} {
-		l := applyPlan{mode: talos.AtOnce}
+		l := applyPlan{mode: talos.ApplyNow}
 		l.Diff = &diff.Diff{Documents: []diff.Document{{Kind: "NetworkRuleConfig"}}}
 		l.Prediction = &diff.Prediction{TalosVersion: version}
 		if got := l.networkNote(); !strings.Contains(got, want) {

@@ -50,7 +50,7 @@ func wantQuestion(t *testing.T, l *operationtest.Lab, v verb.Verb, name, options
 // wantFirewall waits until any trial is over, then checks whether a node's running and boot configs admit the subnet.
 func wantFirewall(t *testing.T, l *operationtest.Lab, name, subnet string, want bool) {
 	t.Helper()
-	time.Sleep(l.Ops.Paced(2 * talos.TrialTime))
+	time.Sleep(l.Ops.Paced(2 * talos.TryTimeout))
 	runs, boots, err := l.Ops.MachineConfigs(t.Context(), l.Server(t, name))
 	if now, next := strings.Contains(string(runs), subnet), strings.Contains(string(boots), subnet); err != nil || now != want || next != want {
 		t.Errorf("%s runs %s: %t, boots with it: %t, %v", name, subnet, now, next, err)

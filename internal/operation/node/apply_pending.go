@@ -12,7 +12,7 @@ import (
 
 // deferredSettings lists the settings that are applied at once but take effect only at the next boot.
 func (plan *applyPlan) deferredSettings() []string {
-	if plan.mode != talos.AtOnce || !plan.leavesRebootPending() {
+	if plan.mode != talos.ApplyNow || !plan.leavesRebootPending() {
 		return nil
 	}
 	return plan.Prediction.ChangesAfterReboot()

@@ -20,10 +20,10 @@ const configCheckTimeout = 15 * time.Second
 type applyPlan struct {
 	patches.NodeDiff
 	configState
-	mode       talos.Taking // "" if the node already has the config
-	reboots    bool         // after its pods have moved
-	warnings   []error      // problems that do not block the config
-	components []string     // Kubernetes components whose version changes
+	mode       talos.ApplyMode // "" if the node already has the config
+	reboots    bool            // after its pods have moved
+	warnings   []error         // problems that do not block the config
+	components []string        // Kubernetes components whose version changes
 }
 
 // configState compares a node's running and persistent configs with the wanted one. The two differ while a config is staged or on trial.
@@ -77,7 +77,7 @@ func (o *Operations) planApply(ctx context.Context, req operation.Request) (plan
 		return plan, err
 	}
 	if plan.settled && !plan.runsWanted && !trying { // a dry run would end a trial
-		if plan.onlyWithReboot, err = node.Rehearse(ctx, plan.Wanted); err != nil {
+		if plan.onlyWithReboot, err = node.DryRunApply(ctx, plan.Wanted); err != nil {
 			return plan, wrapConfigRejection(req.Server, plan.RedactError(err))
 		}
 	}
@@ -88,7 +88,7 @@ func (o *Operations) planApply(ctx context.Context, req operation.Request) (plan
 	if plan.mode, plan.reboots, err = plan.chooseMode(req.Server, options.Mode); err != nil || plan.isNoop() {
 		return plan, err
 	}
-	if err := plan.checkOnNode(ctx, node, running, version.Tag); err != nil || plan.bootsWanted || plan.mode == talos.OnTrial {
+	if err := plan.checkOnNode(ctx, node, running, version.Tag); err != nil || plan.bootsWanted || plan.mode == talos.ApplyTry {
 		return plan, err
 	}
 	return plan, o.checkConfigForAutoRollback(ctx, req, version.Tag, plan.Wanted)
@@ -103,8 +103,8 @@ func wrapConfigRejection(s fleet.Server, err error) error {
 }
 
 // chooseMode decides how the node gets the config, and whether it is then rebooted.
-func (n configState) chooseMode(s fleet.Server, mode string) (how talos.Taking, reboots bool, err error) {
-	next := talos.NextBoot
+func (n configState) chooseMode(s fleet.Server, mode string) (how talos.ApplyMode, reboots bool, err error) {
+	next := talos.ApplyStaged
 	if n.bootsWanted {
 		next = ""
 	}
@@ -122,9 +122,9 @@ func (n configState) chooseMode(s fleet.Server, mode string) (how talos.Taking, 
 			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
 			WithHint("let it reboot: %s; or leave it to the next reboot: %s", fleet.Command("server apply", s.Name), fleet.Command("server apply", s.Name, "--mode=staged"))
 	case mode == verb.ApplyTry:
-		return talos.OnTrial, false, nil
+		return talos.ApplyTry, false, nil
 	case mode == verb.ApplyNoReboot || !n.needsReboot && mode != verb.ApplyReboot:
-		return talos.AtOnce, false, nil
+		return talos.ApplyNow, false, nil
 	}
 	return next, true, nil
 }
@@ -139,13 +139,13 @@ func rebootHint(s fleet.Server) fleet.Advice {
 
 // leavesRebootPending reports whether some changes wait for a reboot that this operation does not do.
 func (plan *applyPlan) leavesRebootPending() bool {
-	return !plan.reboots && plan.mode != talos.OnTrial && (plan.needsReboot || plan.mode == talos.NextBoot)
+	return !plan.reboots && plan.mode != talos.ApplyTry && (plan.needsReboot || plan.mode == talos.ApplyStaged)
 }
 
 // summary describes what changes, and when it takes effect.
 func (plan *applyPlan) summary() string {
 	switch {
-	case plan.mode == talos.NextBoot && !plan.reboots:
+	case plan.mode == talos.ApplyStaged && !plan.reboots:
 		return fmt.Sprintf("%s: not in effect before the next reboot.", formatChangeCount(len(plan.Prediction.Outcomes)))
 	case plan.runsWanted && plan.reboots:
 		return "The node had this config already."
@@ -221,8 +221,8 @@ func (o *Operations) applyQuestion(ctx context.Context, req operation.Request) (
 	}
 
 	q := fleet.Question{Title: fmt.Sprintf("Give %s its new machine config?", req.Server.Name), Answers: []string{req.Server.Name}}
-	if plan.mode == talos.OnTrial {
-		q.Title = fmt.Sprintf("Have %s try this machine config for %s?", req.Server.Name, fleet.FormatDuration(talos.TrialTime))
+	if plan.mode == talos.ApplyTry {
+		q.Title = fmt.Sprintf("Have %s try this machine config for %s?", req.Server.Name, fleet.FormatDuration(talos.TryTimeout))
 	}
 	q.Text = q.Title + " " + plan.summary()
 	if plan.FatalReason != "" {

@@ -26,19 +26,19 @@ func TestADiskIsWipedOnlyIfItsNameIsUnique(t *testing.T) {
 
 func TestAWipeDeletesOnlyWhatWasNamed(t *testing.T) {
 	t.Parallel()
-	volumes := []talos.Volume{{Name: "EPHEMERAL", Disk: "/dev/sdb"}, {Name: "STATE", Disk: "/dev/sda"}, {Name: "u-data", Disk: "/dev/sdc", Locked: true}}
+	volumes := []talos.Volume{{Name: "EPHEMERAL", Disk: "/dev/sdb"}, {Name: "STATE", Disk: "/dev/sda"}, {Name: "u-data", Disk: "/dev/sdc", LockedToState: true}}
 	others := []fleet.Disk{{Name: "sdb", Serial: "B", Partitions: []fleet.Partition{{Name: "sdb1", Label: "EPHEMERAL"}, {Name: "sdb2", Label: "ceph"}}}, {Name: "sdc"}}
 	for _, tc := range []struct {
 		why  string
-		wipe talos.Wipe
+		wipe talos.ResetOptions
 		want string // in the error, or else in the question
 	}{
-		{"Talos wipes the disk of EPHEMERAL with its own", talos.Wipe{Whole: true}, "and with it sdb2: keep that partition by leaving out --whole-disk. To lose it, name its disk: --disks serial:B"},
-		{"both disks are named", talos.Wipe{Whole: true, Disks: []string{"/dev/sdb", "/dev/sdc"}}, "itself included: EPHEMERAL, STATE, u-data."},
-		{"the key of a volume is on STATE", talos.Wipe{Volumes: []string{"EPHEMERAL", "STATE"}}, "server reset db-1 --volumes=EPHEMERAL,STATE,u-data"},
-		{"a volume goes with its disk", talos.Wipe{Disks: []string{"/dev/sdc"}}, "Talos deletes u-data. It wipes the disks /dev/sdc. These volumes stay: EPHEMERAL, STATE."},
+		{"Talos wipes the disk of EPHEMERAL with its own", talos.ResetOptions{SystemDisk: true}, "and with it sdb2: keep that partition by leaving out --whole-disk. To lose it, name its disk: --disks serial:B"},
+		{"both disks are named", talos.ResetOptions{SystemDisk: true, Disks: []string{"/dev/sdb", "/dev/sdc"}}, "itself included: EPHEMERAL, STATE, u-data."},
+		{"the key of a volume is on STATE", talos.ResetOptions{Volumes: []string{"EPHEMERAL", "STATE"}}, "server reset db-1 --volumes=EPHEMERAL,STATE,u-data"},
+		{"a volume goes with its disk", talos.ResetOptions{Disks: []string{"/dev/sdc"}}, "Talos deletes u-data. It wipes the disks /dev/sdc. These volumes stay: EPHEMERAL, STATE."},
 	} {
-		p := wipePlan{Wipe: tc.wipe, volumes: volumes, otherDisks: others}
+		p := wipePlan{ResetOptions: tc.wipe, volumes: volumes, otherDisks: others}
 		got := p.String()
 		if err := p.check(operation.Request{Server: fleet.Server{Name: "db-1"}}); err != nil {
 			got = err.Error() + ": " + fleet.HintOf(err)

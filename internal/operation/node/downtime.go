@@ -170,7 +170,7 @@ func (o *Operations) requestShutdownOnce(ctx context.Context, run *workflow.Run,
 		return err
 	}
 	switch err = request(); {
-	case operation.WasRejected(err) || talos.Answered(err):
+	case operation.WasRejected(err) || talos.IsRejectedByNode(err):
 		return cmp.Or(run.Set(ctx, downtimeKey, was), err)
 	case hard: // the provider may have accepted it; wait and see before sending it again
 		return workflow.Retry(err, o.Paced(providerActionDelay))

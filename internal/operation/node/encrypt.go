@@ -161,7 +161,7 @@ func (o *Operations) verifyEncryption(ctx context.Context, run *workflow.Run) er
 			WithHint("find out why, and reboot it: Talos tries again at each boot. %s", fleet.Command("server reboot", req.Server.Name))
 	}
 	for _, v := range plan.volumes {
-		if slot := v.Slot; slot != nil {
+		if slot := v.KeySlot; slot != nil {
 			run.Log(ctx, "volume %s opens with the key in slot %d", v.Name, *slot)
 		}
 	}

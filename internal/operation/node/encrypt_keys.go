@@ -77,13 +77,13 @@ func (o *Operations) sendKeys(ctx context.Context, run *workflow.Run, req operat
 	defer node.Close()
 	ctx, cancel := context.WithTimeout(ctx, configCheckTimeout)
 	defer cancel()
-	refuses, err := node.Rehearse(ctx, config)
+	refuses, err := node.DryRunApply(ctx, config)
 	if err != nil {
 		return err
 	}
-	how := talos.AtOnce
+	how := talos.ApplyNow
 	if refuses {
-		how = talos.NextBoot
+		how = talos.ApplyStaged
 	}
 	progress.KeyChangesSent, progress.KeysOnDisk, progress.NeedsExtraBoot = progress.KeyChangesSent+1, false, refuses
 	if err := run.Set(ctx, encryptStateKey, progress); err != nil {
@@ -92,7 +92,7 @@ func (o *Operations) sendKeys(ctx context.Context, run *workflow.Run, req operat
 	if err := o.Store.SetVolumeConfig(ctx, req.Server.ID, nil); err != nil { // they are read again afterwards
 		return err
 	}
-	return node.Give(ctx, config, how)
+	return node.ApplyConfig(ctx, config, how)
 }
 
 // waitForKeyReboot waits for the node and its etcd if a reboot was requested.

@@ -40,11 +40,11 @@ func (o *Operations) planEncryption(ctx context.Context, req operation.Request) 
 	defer node.Close()
 	ctx, cancel := context.WithTimeout(ctx, configCheckTimeout)
 	defer cancel()
-	b, err := node.Booted(ctx)
+	b, err := node.BootInfo(ctx)
 	if err != nil {
 		return plan, err
 	}
-	plan.configSource = configSourceOf(b.Arguments)
+	plan.configSource = configSourceOf(b.KernelArgs)
 	running, persistent, err := node.MachineConfigs(ctx)
 	if err != nil {
 		return plan, err
@@ -54,7 +54,7 @@ func (o *Operations) planEncryption(ctx context.Context, req operation.Request) 
 			WithHint("a trial ends by itself after a minute. If it does not, reboot the node: %s", fleet.Command("server reboot", req.Server.Name))
 	}
 	plan.running = running
-	if plan.bootedWithConfig, err = node.KeepsConfig(ctx); err != nil {
+	if plan.bootedWithConfig, err = node.RunsBootConfig(ctx); err != nil {
 		return plan, err
 	}
 	if plan.volumes, err = node.Volumes(ctx); err != nil {
@@ -69,7 +69,7 @@ func (o *Operations) planEncryption(ctx context.Context, req operation.Request) 
 	}
 	plan.opened = map[string]diff.VolumeStatus{}
 	for _, v := range plan.volumes {
-		plan.opened[v.Name] = diff.VolumeStatus{Reported: v.Told, Encrypted: v.Encrypted, Slot: v.Slot, KeysInSync: len(v.Failed) == 0}
+		plan.opened[v.Name] = diff.VolumeStatus{Reported: v.HasStatus, Encrypted: v.Encrypted, Slot: v.KeySlot, KeysInSync: len(v.KeySyncErrors) == 0}
 	}
 	plan.changes, err = diff.PlanEncryption(plan.running, plan.WantedWithEncryption, plan.opened)
 	return plan, plan.RedactError(err)
@@ -119,7 +119,7 @@ func (plan *encryptPlan) hasKeysOnDisk() bool {
 func (plan *encryptPlan) keyErrors() string {
 	var all []string
 	for _, v := range plan.volumes {
-		for _, why := range v.Failed {
+		for _, why := range v.KeySyncErrors {
 			all = append(all, v.Name+": "+plan.RedactError(fmt.Errorf("%s", why)).Error())
 		}
 	}

@@ -67,7 +67,7 @@ func (o *Operations) issueConfigCode(ctx context.Context, run *workflow.Run, s f
 		return err
 	}
 	defer node.Close()
-	return talos.Look(ctx, func(ctx context.Context) error { return node.WriteCode(ctx, code) })
+	return talos.Probe(ctx, func(ctx context.Context) error { return node.WriteConfigCode(ctx, code) })
 }
 
 // deleteVolumes has Talos delete the volumes and reboot. A node that keeps its machine config first gets the new encryption
@@ -78,8 +78,8 @@ func (o *Operations) deleteVolumes(ctx context.Context, run *workflow.Run, req o
 		return err
 	}
 	defer node.Close()
-	w := talos.Wipe{Volumes: volumes}
-	if w.Leaves, err = o.shouldLeaveEtcdFirst(ctx, req, node, volumes); err != nil {
+	w := talos.ResetOptions{Volumes: volumes}
+	if w.LeaveEtcd, err = o.shouldLeaveEtcdFirst(ctx, req, node, volumes); err != nil {
 		return err
 	}
 
@@ -93,9 +93,9 @@ func (o *Operations) deleteVolumes(ctx context.Context, run *workflow.Run, req o
 		return err
 	}
 	run.Log(ctx, "Talos deletes %s", strings.Join(volumes, " and "))
-	err = talos.Look(ctx, func(ctx context.Context) error { return node.Reset(ctx, w) })
-	if running != nil && talos.Answered(err) { // refused: unstage, or the next boot would not find the disks as configured
-		return cmp.Or(talos.Look(ctx, func(ctx context.Context) error { return node.Give(ctx, running, talos.AtOnce) }), err)
+	err = talos.Probe(ctx, func(ctx context.Context) error { return node.Reset(ctx, w) })
+	if running != nil && talos.IsRejectedByNode(err) { // refused: unstage, or the next boot would not find the disks as configured
+		return cmp.Or(talos.Probe(ctx, func(ctx context.Context) error { return node.ApplyConfig(ctx, running, talos.ApplyNow) }), err)
 	}
 	return err
 }
@@ -117,7 +117,7 @@ func (o *Operations) stageEncryption(ctx context.Context, req operation.Request,
 	}
 	next, err := diff.WithEncryptionOf(running, to.WantedWithEncryption)
 	if err == nil {
-		err = node.Give(ctx, next, talos.NextBoot)
+		err = node.ApplyConfig(ctx, next, talos.ApplyStaged)
 	}
 	return running, to.RedactError(err)
 }
@@ -199,7 +199,7 @@ func (o *Operations) pushConfigInMaintenance(ctx context.Context, run *workflow.
 	}
 	defer node.Close()
 	var facts fleet.Facts
-	if err := talos.Look(ctx, func(ctx context.Context) (err error) {
+	if err := talos.Probe(ctx, func(ctx context.Context) (err error) {
 		facts, err = node.Facts(ctx)
 		return err
 	}); err != nil {
@@ -215,8 +215,8 @@ func (o *Operations) pushConfigInMaintenance(ctx context.Context, run *workflow.
 	if err != nil {
 		return err
 	}
-	return talos.Look(ctx, func(ctx context.Context) error {
-		reply, err := node.Apply(ctx, made.YAML)
+	return talos.Probe(ctx, func(ctx context.Context) error {
+		reply, err := node.ApplyAuto(ctx, made.YAML)
 		if err == nil {
 			run.Log(ctx, "%s is in maintenance mode, and gets its machine config: %s", req.Server.Name, reply)
 		}

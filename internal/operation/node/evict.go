@@ -42,8 +42,8 @@ func (o *Operations) forfeitEtcdLeadership(ctx context.Context, run *workflow.Ru
 	node, err := o.Connect(ctx, req.Server)
 	if err == nil {
 		defer node.Close()
-		err = talos.Look(ctx, func(ctx context.Context) error {
-			to, err = node.ForfeitLeadership(ctx)
+		err = talos.Probe(ctx, func(ctx context.Context) error {
+			to, err = node.ForfeitEtcdLeadership(ctx)
 			return err
 		})
 	}

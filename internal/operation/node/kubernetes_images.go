@@ -83,7 +83,7 @@ func (o *Operations) pullImagesOn(ctx context.Context, node *talos.Node, s fleet
 	}
 	for _, component := range fleet.KubernetesComponents() {
 		if image := images[component]; image != "" {
-			if err := node.PullKubernetes(ctx, image, component == fleet.Kubelet); err != nil {
+			if err := node.PullKubernetesImage(ctx, image, component == fleet.Kubelet); err != nil {
 				return err
 			}
 		}

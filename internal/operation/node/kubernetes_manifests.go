@@ -43,9 +43,9 @@ func (o *Operations) fetchManifestsFrom(ctx context.Context, cluster fleet.Clust
 		return nil, "", err
 	}
 	defer node.Close()
-	err = talos.Look(ctx, func(ctx context.Context) (err error) {
+	err = talos.Probe(ctx, func(ctx context.Context) (err error) {
 		if all, err = node.Manifests(ctx); err == nil {
-			remoteURL, err = node.FetchesManifests(ctx)
+			remoteURL, err = node.RemoteManifestURL(ctx)
 		}
 		return err
 	})

@@ -169,7 +169,7 @@ func (o *Operations) describeWipe(ctx context.Context, req operation.Request) (s
 			return "", err
 		}
 	}
-	if slices.Contains(p.Deleted(p.volumes), ephemeralVolume) {
+	if slices.Contains(p.DeletedVolumes(p.volumes), ephemeralVolume) {
 		text = append(text, "What pods keep on its disk is lost.")
 	}
 	if source := o.externalConfigHost(ctx, req.Server, p); source != "" {

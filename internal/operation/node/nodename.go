@@ -22,7 +22,7 @@ func (o *Operations) checkNodeName(ctx context.Context, req operation.Request) e
 	}
 	defer node.Close()
 	name := ""
-	err = talos.Look(ctx, func(ctx context.Context) (err error) {
+	err = talos.Probe(ctx, func(ctx context.Context) (err error) {
 		name, err = node.KubernetesName(ctx)
 		return err
 	})

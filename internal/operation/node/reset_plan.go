@@ -14,7 +14,7 @@ import (
 
 // wipePlan is what a reset, leave or replacement deletes on a node, and what the node has.
 type wipePlan struct {
-	talos.Wipe
+	talos.ResetOptions
 	volumes    []talos.Volume
 	otherDisks []fleet.Disk // besides the system disk; read only if one of them is wiped
 }
@@ -28,10 +28,10 @@ func (o *Operations) planWipe(ctx context.Context, req operation.Request) (p wip
 	}
 	defer node.Close()
 
-	p.Whole = options.WholeDisk
-	err = talos.Look(ctx, func(ctx context.Context) (err error) {
-		if p.volumes, err = node.Volumes(ctx); err == nil && (options.Disks != "" || len(p.WholeDisks(p.volumes)) > 1) {
-			p.otherDisks, err = node.OtherDisks(ctx)
+	p.SystemDisk = options.WholeDisk
+	err = talos.Probe(ctx, func(ctx context.Context) (err error) {
+		if p.volumes, err = node.Volumes(ctx); err == nil && (options.Disks != "" || len(p.WipedDisks(p.volumes)) > 1) {
+			p.otherDisks, err = node.NonSystemDisks(ctx)
 		}
 		return err
 	})
@@ -42,7 +42,7 @@ func (o *Operations) planWipe(ctx context.Context, req operation.Request) (p wip
 	if p.Disks, err = resolveDisks(req.Server, options.NamedDisks(), p.otherDisks); err != nil {
 		return p, err
 	}
-	if !p.Whole {
+	if !p.SystemDisk {
 		if p.Volumes, err = resolveVolumes(req.Server, options.Named(), p.volumes); err != nil {
 			return p, err
 		}
@@ -95,7 +95,7 @@ func resolveDisks(s fleet.Server, named []string, all []fleet.Disk) (paths []str
 // check refuses a plan that deletes nothing, or that would lose data which the request does not name.
 func (p wipePlan) check(req operation.Request) error {
 	s := req.Server
-	if !p.Whole && len(p.Volumes)+len(p.Disks) == 0 {
+	if !p.SystemDisk && len(p.Volumes)+len(p.Disks) == 0 {
 		return fleet.Errorf(fleet.Invalid, "nothing is chosen to be deleted on %s", s.Name).WithHint("name volumes, or a disk: --volumes EPHEMERAL, --disks serial:NUMBER")
 	}
 
@@ -107,7 +107,7 @@ func (p wipePlan) check(req operation.Request) error {
 		}
 	}
 
-	deleted := p.Deleted(p.volumes)
+	deleted := p.DeletedVolumes(p.volumes)
 	locked := lockedOutVolumes(deleted, p.volumes)
 	if len(locked) == 0 {
 		return nil
@@ -123,7 +123,7 @@ func (p wipePlan) check(req operation.Request) error {
 // lockedOutVolumes returns the remaining volumes that can never be opened again once deleted are gone.
 func lockedOutVolumes(deleted []string, all []talos.Volume) (names []string) {
 	for _, v := range all {
-		if v.Locked && slices.Contains(deleted, stateVolume) && !slices.Contains(deleted, v.Name) {
+		if v.LockedToState && slices.Contains(deleted, stateVolume) && !slices.Contains(deleted, v.Name) {
 			names = append(names, v.Name)
 		}
 	}
@@ -132,14 +132,14 @@ func lockedOutVolumes(deleted []string, all []talos.Volume) (names []string) {
 
 // wipedOtherDisks returns the disks that are wiped besides the system disk.
 func (p wipePlan) wipedOtherDisks() []fleet.Disk {
-	wiped := p.WholeDisks(p.volumes)
+	wiped := p.WipedDisks(p.volumes)
 	return slices.DeleteFunc(slices.Clone(p.otherDisks), func(d fleet.Disk) bool { return !slices.Contains(wiped, "/dev/"+d.Name) })
 }
 
 // String describes in sentences what is deleted and what stays.
 func (p wipePlan) String() string {
 	var goes, stays, disks []string
-	deleted := p.Deleted(p.volumes)
+	deleted := p.DeletedVolumes(p.volumes)
 	for _, v := range p.volumes {
 		name := v.Name
 		if v.Size != "" {
@@ -157,7 +157,7 @@ func (p wipePlan) String() string {
 
 	var text []string
 	switch {
-	case p.Whole:
+	case p.SystemDisk:
 		text = append(text, fmt.Sprintf("Talos deletes its whole disk, itself included: %s. The server does not boot from it any more.", strings.Join(goes, ", ")))
 	case len(goes) > 0:
 		text = append(text, "Talos deletes "+strings.Join(goes, ", ")+".")
@@ -176,7 +176,7 @@ func (p wipePlan) String() string {
 func (o *Operations) willLeaveEtcd(ctx context.Context, req operation.Request) (bool, error) {
 	if options, ok := req.Options.(verb.ResetOptions); ok && !options.Forgets() && operation.HasVote(req) {
 		p, err := o.planWipe(ctx, req)
-		return err == nil && includesEtcdVolume(p.Deleted(p.volumes), p.volumes), err
+		return err == nil && includesEtcdVolume(p.DeletedVolumes(p.volumes), p.volumes), err
 	}
 	leaver, ok := req.Options.(interface{ LeavesEtcd() bool })
 	return ok && leaver.LeavesEtcd(), nil

@@ -41,13 +41,13 @@ func (o *Operations) externalConfigHost(ctx context.Context, s fleet.Server, p w
 		return ""
 	}
 	defer node.Close()
-	var booted talos.Booted
-	_ = talos.Look(ctx, func(ctx context.Context) (err error) { // without an answer, only the other checks count
-		booted, err = node.Booted(ctx)
+	var booted talos.BootInfo
+	_ = talos.Probe(ctx, func(ctx context.Context) (err error) { // without an answer, only the other checks count
+		booted, err = node.BootInfo(ctx)
 		return err
 	})
 
-	source := configSourceOf(booted.Arguments)
+	source := configSourceOf(booted.KernelArgs)
 	if o.isOwnConfigURL(source) {
 		return ""
 	}

@@ -32,7 +32,7 @@ func (o *Operations) resetNode(ctx context.Context, run *workflow.Run) error {
 		if err != nil {
 			return err
 		}
-		if p.Leaves, err = o.shouldLeaveEtcdOnReset(ctx, req); err != nil {
+		if p.LeaveEtcd, err = o.shouldLeaveEtcdOnReset(ctx, req); err != nil {
 			return err
 		}
 		node, err := o.Connect(ctx, req.Server)
@@ -44,7 +44,7 @@ func (o *Operations) resetNode(ctx context.Context, run *workflow.Run) error {
 			return err
 		}
 
-		if err := talos.Look(ctx, func(ctx context.Context) error { return node.Reset(ctx, p.Wipe) }); err != nil {
+		if err := talos.Probe(ctx, func(ctx context.Context) error { return node.Reset(ctx, p.ResetOptions) }); err != nil {
 			return err
 		}
 		run.Log(ctx, "%s", p)

@@ -109,7 +109,7 @@ func TestALeaveGoesOnWithANodeThatIsWipedAlready(t *testing.T) {
 			t.Fatal(err)
 		}
 		a.WithNode(t, n.Name, func(node *talos.Node) error {
-			return node.Reset(t.Context(), talos.Wipe{Volumes: []string{"STATE", "EPHEMERAL"}})
+			return node.Reset(t.Context(), talos.ResetOptions{Volumes: []string{"STATE", "EPHEMERAL"}})
 		})
 		a.Sleep(2 * time.Minute)
 

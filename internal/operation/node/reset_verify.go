@@ -43,7 +43,7 @@ func loadPreResetState(run *workflow.Run) (b preResetState, err error) {
 // recordPreResetState records what is needed to verify the reset afterwards.
 func (o *Operations) recordPreResetState(ctx context.Context, run *workflow.Run, req operation.Request, node *talos.Node, p wipePlan) error {
 	var id talos.Identity
-	_ = talos.Look(ctx, func(ctx context.Context) (err error) { // without an answer, the records identify the server
+	_ = talos.Probe(ctx, func(ctx context.Context) (err error) { // without an answer, the records identify the server
 		id, err = node.Identity(ctx)
 		return err
 	})
@@ -54,9 +54,9 @@ func (o *Operations) recordPreResetState(ctx context.Context, run *workflow.Run,
 		}
 	}
 	fingerprints := map[string]string{}
-	for _, name := range p.Deleted(p.volumes) {
+	for _, name := range p.DeletedVolumes(p.volumes) {
 		v, _ := talos.FindVolume(p.volumes, name)
-		fingerprints[name] = v.Mark()
+		fingerprints[name] = v.Fingerprint()
 	}
 
 	if err := run.Set(ctx, preResetKey, before); err != nil {
@@ -89,7 +89,7 @@ func (o *Operations) verifyVolumesRecreated(ctx context.Context, run *workflow.R
 		return err
 	}
 	for _, v := range all {
-		if mark, deleted := fingerprints[v.Name]; deleted && v.Told && !v.NewSince(mark) {
+		if mark, deleted := fingerprints[v.Name]; deleted && v.HasStatus && !v.RecreatedSince(mark) {
 			old = append(old, v.Name)
 		}
 	}
@@ -99,7 +99,7 @@ func (o *Operations) verifyVolumesRecreated(ctx context.Context, run *workflow.R
 		return notWipedError(req.Server, "it has rebooted with the old data of "+strings.Join(old, ", "), run)
 	case len(fingerprints) == 0:
 		run.Log(ctx, "%s is back", req.Server.Name)
-	case !all[0].Told:
+	case !all[0].HasStatus:
 		run.Warn(ctx, "%s is back, and does not tell new volumes from old ones: look if its data is gone", req.Server.Name)
 	default:
 		run.Log(ctx, "%s is back with empty volumes", req.Server.Name)
@@ -116,7 +116,7 @@ func (o *Operations) fetchVolumes(ctx context.Context, s fleet.Server) (all []ta
 		return nil, err
 	}
 	defer node.Close()
-	err = talos.Look(ctx, func(ctx context.Context) error {
+	err = talos.Probe(ctx, func(ctx context.Context) error {
 		all, err = node.Volumes(ctx)
 		return err
 	})
@@ -135,8 +135,8 @@ func (o *Operations) survivingPartitions(ctx context.Context, run *workflow.Run,
 	}
 	defer node.Close()
 	var disks []fleet.Disk
-	err = talos.Look(ctx, func(ctx context.Context) (err error) {
-		disks, err = node.OtherDisks(ctx)
+	err = talos.Probe(ctx, func(ctx context.Context) (err error) {
+		disks, err = node.NonSystemDisks(ctx)
 		return err
 	})
 
@@ -229,7 +229,7 @@ func (o *Operations) waitUntilNodeGone(ctx context.Context, run *workflow.Run, s
 		return err
 	}
 	all, err := o.fetchVolumes(ctx, s)
-	if state, _ := talos.FindVolume(all, stateVolume); err == nil && state.NewSince(fingerprints[stateVolume]) {
+	if state, _ := talos.FindVolume(all, stateVolume); err == nil && state.RecreatedSince(fingerprints[stateVolume]) {
 		return reconfiguredError(s, run)
 	}
 	return notWipedError(s, "it has rebooted, and runs as the same node", run)

@@ -85,7 +85,7 @@ func (o *Operations) planRollback(ctx context.Context, req operation.Request) (v
 	if err := i.checkSafeToRollBack(s, b); err != nil {
 		return versions, err
 	}
-	if i.BootID == b.Boot && !i.WroteNothing { // installed but not booted
+	if i.BootID == b.BootID && !i.WroteNothing { // installed but not booted
 		return rollbackVersions{From: b.Tag, To: b.Tag, DiscardsStaged: true}, nil
 	}
 
@@ -101,11 +101,11 @@ func (o *Operations) planRollback(ctx context.Context, req operation.Request) (v
 
 // checkSafeToRollBack refuses a rollback if it is unknown what an installer wrote. If the installer did not reach the boot
 // loader, a rollback switches from the running Talos to one that may be half written.
-func (i *installerRun) checkSafeToRollBack(s fleet.Server, b talos.Booted) error {
+func (i *installerRun) checkSafeToRollBack(s fleet.Server, b talos.BootInfo) error {
 	switch {
 	case i.BootID == "" || i.WroteNothing || i.hasEnded() && i.Problem == "":
 		return nil
-	case i.BootID == b.Boot:
+	case i.BootID == b.BootID:
 		return fleet.Errorf(fleet.Refused, "the installer of Talos %s has not ended well on %s, as far as anybody knows: a rollback may boot what it has half written", i.Version, s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("if no upgrade is on its way there, reboot it: %s", fleet.Command("server reboot", s.Name))
 	case i.StartedAt.After(s.Installed.At):
@@ -174,7 +174,7 @@ func (o *Operations) checkConfigForAutoRollback(ctx context.Context, req operati
 	if why == "" {
 		return nil
 	}
-	if b, err := o.BootInfo(ctx, s); err != nil || !b.OnTrial {
+	if b, err := o.BootInfo(ctx, s); err != nil || !b.CanRollBack {
 		return err
 	}
 	hint := fleet.Advicef("have the node be well first: %s", fleet.Command("cluster health", req.Cluster.Name))
@@ -198,7 +198,7 @@ func (o *Operations) checkRollbackEtcd(ctx context.Context, req operation.Reques
 	}
 	var status talos.EtcdStatus
 	_, err := o.nodeCall(s, func(ctx context.Context, node *talos.Node) (string, error) {
-		return "", talos.Look(ctx, func(ctx context.Context) (err error) {
+		return "", talos.Probe(ctx, func(ctx context.Context) (err error) {
 			status, err = node.EtcdStatus(ctx)
 			return err
 		})
@@ -208,10 +208,10 @@ func (o *Operations) checkRollbackEtcd(ctx context.Context, req operation.Reques
 			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at it: %s", fleet.Command("etcd status", req.Cluster.Name))
 	}
 	reads := machineconfig.EtcdMinorFor(versions.To)
-	if !machineconfig.IsOlder(reads+".0", status.Storage) {
+	if !machineconfig.IsOlder(reads+".0", status.StorageVersion) {
 		return nil
 	}
-	minor, _, _ := strings.Cut(strings.TrimPrefix(status.Storage, "3."), ".")
+	minor, _, _ := strings.Cut(strings.TrimPrefix(status.StorageVersion, "3."), ".")
 	return fleet.Errorf(fleet.Refused, "%s cannot go back to Talos %s: its etcd %s does not read the data, which is in the form of 3.%s", s.Name, versions.To, reads, minor).
 		WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("have etcd go back to that form first: %s", fleet.ExternalCommand("talosctl -n %s etcd downgrade enable %s", s.Address(), reads))
 }
@@ -256,7 +256,7 @@ func (o *Operations) rollBack(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return err
 	}
-	if b, err := o.BootInfo(ctx, req.Server); !state.RequestedAt.IsZero() && (err != nil || b.Leaving) { // it is restarting
+	if b, err := o.BootInfo(ctx, req.Server); !state.RequestedAt.IsZero() && (err != nil || b.GoingDown) { // it is restarting
 		return nil
 	}
 	if state.RequestedAt.IsZero() {

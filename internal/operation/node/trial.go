@@ -65,7 +65,7 @@ func (o *Operations) recordTrialStart(ctx context.Context, run *workflow.Run, re
 	if err != nil {
 		return err
 	}
-	trial := operation.Trial{Until: o.Now().Add(o.Paced(talos.TrialTime)), OperationID: run.ID(), ChangesNetwork: !plan.Diff.NetworkChanges().Empty()}
+	trial := operation.Trial{Until: o.Now().Add(o.Paced(talos.TryTimeout)), OperationID: run.ID(), ChangesNetwork: !plan.Diff.NetworkChanges().Empty()}
 	if t.Text != "" {
 		layer := t.Layer
 		if layer.Scope == fleet.ScopeServer {
@@ -84,7 +84,7 @@ func (o *Operations) checkTrialActive(ctx context.Context, req operation.Request
 	if err != nil || trying {
 		return err
 	}
-	return fleet.Errorf(fleet.Refused, "%s tries no machine config: a trial ends after %s", req.Server.Name, fleet.FormatDuration(talos.TrialTime)).
+	return fleet.Errorf(fleet.Refused, "%s tries no machine config: a trial ends after %s", req.Server.Name, fleet.FormatDuration(talos.TryTimeout)).
 		WithHint("begin one: %s", fleet.Command("server apply", req.Server.Name, "--mode=try"))
 }
 
@@ -114,7 +114,7 @@ func (o *Operations) finishTrial(ctx context.Context, run *workflow.Run, choose 
 		run.Warn(ctx, "%s tries nothing any more. To give it the config of the settings: %s", req.Server.Name, fleet.Command("server apply", req.Server.Name))
 		return o.ClearTrial(ctx, req.Server.ID)
 	}
-	if err := node.Give(bounded, choose(running, before), talos.AtOnce); err != nil {
+	if err := node.ApplyConfig(bounded, choose(running, before), talos.ApplyNow); err != nil {
 		return o.waitIfUnavailable(req, err)
 	}
 	run.Log(ctx, logFormat, req.Server.Name)

@@ -151,7 +151,7 @@ func (o *Operations) upgradeRetryPoint(ctx context.Context, op fleet.Operation, 
 		return "", nil, err
 	}
 	if slices.Contains([]string{"wait for Talos", "check the new Talos", "wait for the node", "wait for etcd", "wait until it is kept", "uncordon the node"}, op.Step) {
-		if b, err := o.BootInfo(ctx, s); err == nil && b.Boot != u.BootID && b.Tag == u.To {
+		if b, err := o.BootInfo(ctx, s); err == nil && b.BootID != u.BootID && b.Tag == u.To {
 			return "", nil, nil
 		}
 	}

@@ -153,7 +153,7 @@ func (o *Operations) runInstaller(ctx context.Context, s fleet.Server, i install
 	i.EndedAt = o.Now()
 	if err != nil {
 		ran, began := errors.AsType[*talos.InstallError](err)
-		i.Problem, i.WroteNothing = talos.ErrorText(err), !began || ran.Untouched()
+		i.Problem, i.WroteNothing = talos.ErrorText(err), !began || ran.WroteNothing()
 	}
 	return o.saveInstallerRun(ctx, s, i)
 }

@@ -62,7 +62,7 @@ func (o *Operations) verifyUpgrade(ctx context.Context, run *workflow.Run) error
 	if lost := subtract(u.Extensions, append(slices.Clone(b.Extensions), u.RemovedExtensions...)); len(lost) > 0 {
 		run.Warn(ctx, "extensions that it had before, and has no more: %s", strings.Join(lost, ", "))
 	}
-	if lost := subtract(u.KernelArgs, b.Arguments); len(lost) > 0 {
+	if lost := subtract(u.KernelArgs, b.KernelArgs); len(lost) > 0 {
 		run.Warn(ctx, "kernel arguments that it is to have, and has not: %s. They belong into its schematic", strings.Join(lost, " "))
 	}
 
@@ -98,7 +98,7 @@ func (o *Operations) waitForFallbackRemoval(ctx context.Context, run *workflow.R
 	if err != nil {
 		return o.waitIfUnavailable(req, err)
 	}
-	if !b.OnTrial {
+	if !b.CanRollBack {
 		return nil
 	}
 	what := "Talos on " + req.Server.Name + " to find itself ready, and to keep its new version" + o.KubeletFailure(ctx, req.Server)

@@ -111,7 +111,7 @@ func (o *Operations) startInstaller(ctx context.Context, run *workflow.Run, req 
 	_, done, err := o.pullInstaller(ctx, run, req, u)
 	switch {
 	case err != nil:
-		run.Warn(ctx, "the node does not reach the registry of the installer any more, and uses what it has: %s", talos.ErrorText(talos.Reason(err)))
+		run.Warn(ctx, "the node does not reach the registry of the installer any more, and uses what it has: %s", talos.ErrorText(talos.CallCause(err)))
 	case !done:
 		return workflow.Wait(req.Server.Name+" to see whether it still has the installer", o.Paced(installPollInterval)).Within(o.Paced(installTimeout))
 	}
@@ -152,8 +152,8 @@ func (o *Operations) waitForInstaller(ctx context.Context, run *workflow.Run, re
 
 func (o *Operations) isInstallerRunning(ctx context.Context, s fleet.Server) (busy bool, err error) {
 	_, err = o.nodeCall(s, func(ctx context.Context, node *talos.Node) (string, error) {
-		return "", talos.Look(ctx, func(ctx context.Context) (err error) {
-			busy, err = node.Installing(ctx)
+		return "", talos.Probe(ctx, func(ctx context.Context) (err error) {
+			busy, err = node.IsInstalling(ctx)
 			return err
 		})
 	})(ctx)
@@ -213,7 +213,7 @@ func (o *Operations) rebootIntoUpgrade(ctx context.Context, run *workflow.Run) e
 			return err
 		}
 		_, err := o.nodeCall(req.Server, func(ctx context.Context, node *talos.Node) (string, error) {
-			return "", talos.Look(ctx, node.RebootCold)
+			return "", talos.Probe(ctx, node.RebootCold)
 		})(ctx)
 		return err
 	})
@@ -250,7 +250,7 @@ func (o *Operations) upgradeInOneCall(ctx context.Context, run *workflow.Run, re
 	b, bootErr := o.BootInfo(ctx, req.Server)
 	requested := !state.RequestedAt.IsZero()
 	switch {
-	case requested && (bootErr != nil || b.Boot != state.BootID || b.Leaving): // restarting, or already back
+	case requested && (bootErr != nil || b.BootID != state.BootID || b.GoingDown): // restarting, or already back
 		return nil
 	case bootErr != nil:
 		return talosUnreachableError(req.Server, bootErr)
@@ -260,13 +260,13 @@ func (o *Operations) upgradeInOneCall(ctx context.Context, run *workflow.Run, re
 		if err := o.waitUntilMayGoDown(ctx, run, req); err != nil {
 			return err
 		}
-		state.BootID, state.RequestedAt = b.Boot, o.Now()
+		state.BootID, state.RequestedAt = b.BootID, o.Now()
 		if err := run.Set(ctx, downtimeKey, state); err != nil {
 			return err
 		}
 	}
 	force := req.Options.(disruptionOptions).LosesQuorum() // or Talos would refuse what was confirmed
-	_, done, err := o.calls.startOrPoll(ctx, run.ID()+" upgrade "+b.Boot+" "+u.Image, o.nodeCall(req.Server, func(ctx context.Context, node *talos.Node) (string, error) {
+	_, done, err := o.calls.startOrPoll(ctx, run.ID()+" upgrade "+b.BootID+" "+u.Image, o.nodeCall(req.Server, func(ctx context.Context, node *talos.Node) (string, error) {
 		return "", node.Upgrade(ctx, u.Image, force, u.ColdBoot)
 	}))
 	switch {

@@ -25,7 +25,7 @@ func TestAnOlderTalosKeepsTrialsAndStagedConfigs(t *testing.T) {
 			t.Fatal(err)
 		}
 		l.WaitSuccess(t, keep.ID)
-		time.Sleep(l.Ops.Paced(2 * talos.TrialTime))
+		time.Sleep(l.Ops.Paced(2 * talos.TryTimeout))
 		if d := l.ConfigDiff(t); d != "" {
 			t.Errorf("it has taken back what was to be kept: %s", d)
 		}

@@ -71,7 +71,7 @@ func (o *Operations) planUpgrade(ctx context.Context, req operation.Request) (u 
 		return u, talosUnreachableError(s, err)
 	}
 
-	u = upgradePlan{BootID: b.Boot, From: b.Tag, Extensions: b.Extensions, KernelArgs: b.Own}
+	u = upgradePlan{BootID: b.BootID, From: b.Tag, Extensions: b.Extensions, KernelArgs: b.ConfigKernelArgs}
 	if err := o.chooseVersion(ctx, req, &u); err != nil {
 		return u, err
 	}
@@ -90,7 +90,7 @@ func (o *Operations) planUpgrade(ctx context.Context, req operation.Request) (u 
 
 	// Only Talos' own upgrade call keeps the kernel arguments that the machine config adds to the image's, as long as
 	// https://github.com/siderolabs/talos/issues/13967 is open.
-	u.InOneCall = machineconfig.IsNewerMinor("v1.13.0", u.From) || len(b.Own) > 0
+	u.InOneCall = machineconfig.IsNewerMinor("v1.13.0", u.From) || len(b.ConfigKernelArgs) > 0
 	u.ColdBoot, err = o.needsColdBoot(ctx, s, u.To)
 	return u, err
 }
@@ -175,7 +175,7 @@ func splitImageVersion(image string) (name, version string) {
 }
 
 // chooseImage picks the installer image. It uses the schematic of the settings or, if they have none, the node's current schematic.
-func (o *Operations) chooseImage(ctx context.Context, req operation.Request, b *talos.Booted, u *upgradePlan) error {
+func (o *Operations) chooseImage(ctx context.Context, req operation.Request, b *talos.BootInfo, u *upgradePlan) error {
 	if u.Image = req.Options.(verb.UpgradeOptions).Image; u.Image != "" {
 		if name, _ := splitImageVersion(u.Image); len(path.Base(name)) == len(fleet.VanillaSchematic) { // the name is an image factory schematic ID
 			u.Schematic = path.Base(name)
@@ -217,7 +217,7 @@ func (o *Operations) chooseImage(ctx context.Context, req operation.Request, b *
 		return err
 	}
 
-	u.KernelArgs = append(slices.DeleteFunc(slices.Clone(wanted.KernelArgs), func(arg string) bool { return strings.HasPrefix(arg, "-") }), b.Own...)
+	u.KernelArgs = append(slices.DeleteFunc(slices.Clone(wanted.KernelArgs), func(arg string) bool { return strings.HasPrefix(arg, "-") }), b.ConfigKernelArgs...)
 	if u.schematicYAML, err = imagefactory.FormatSchematic(wanted); err != nil {
 		return err
 	}
@@ -237,7 +237,7 @@ func (o *Operations) chooseImage(ctx context.Context, req operation.Request, b *
 
 // runningCustomization returns the customization of the node's running image, without its talos.config argument. If that is
 // unknown, the settings must name a schematic.
-func (o *Operations) runningCustomization(ctx context.Context, req operation.Request, b *talos.Booted) (c fleet.Customization, known bool, err error) {
+func (o *Operations) runningCustomization(ctx context.Context, req operation.Request, b *talos.BootInfo) (c fleet.Customization, known bool, err error) {
 	why := "it is not from an image factory"
 	if b.Schematic != "" {
 		text, err := o.Factory.Schematic(ctx, b.Schematic)

@@ -41,7 +41,7 @@ func (l *Lab) BootNodes(t *testing.T, names ...string) {
 func (l *Lab) retry(t *testing.T, what string, f func(context.Context) error) {
 	t.Helper()
 	for attempt := 1; ; attempt++ {
-		err := talos.Look(t.Context(), f)
+		err := talos.Probe(t.Context(), f)
 		if err == nil {
 			return
 		}
@@ -94,7 +94,7 @@ func (l *Lab) pushConfig(ctx context.Context, s fleet.Server) error {
 	if err != nil {
 		return err
 	}
-	if _, err := node.Apply(ctx, made.YAML); err != nil {
+	if _, err := node.ApplyAuto(ctx, made.YAML); err != nil {
 		return err
 	}
 

@@ -31,7 +31,7 @@ type insideData struct {
 	serverTop
 	Show   string // the part that shows
 	Source string // of the log that shows
-	Inside talos.Inside
+	Inside talos.Details
 	Lines  []string
 	Table  insideTable
 	Silent page.Notice // why the node says nothing; zero if it does
@@ -189,7 +189,7 @@ func (c *curves) add(id string, value float64) string {
 }
 
 // tableOf is the part that was asked for, but for services.
-func tableOf(in talos.Inside) (t insideTable) {
+func tableOf(in talos.Details) (t insideTable) {
 	add := func(cells ...string) { t.Rows = append(t.Rows, cells) }
 	switch {
 	case in.Processes != nil:
@@ -236,12 +236,12 @@ func tableOf(in talos.Inside) (t insideTable) {
 			}
 			add(c.Name, pod, c.State, c.Image)
 		}
-	case in.Arguments != nil:
+	case in.KernelArgs != nil:
 		t.Columns = []string{"Name", "Kind", "Version"}
 		for _, e := range in.Extensions {
 			add(e.Name, "extension", e.Version)
 		}
-		for _, a := range in.Arguments {
+		for _, a := range in.KernelArgs {
 			add(a, "kernel argument", "")
 		}
 		for _, m := range in.Modules {

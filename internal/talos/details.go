@@ -11,27 +11,26 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 )
 
-// Inside is what a node says of itself. What was not asked for is empty.
-type Inside struct {
-	Services   []ServiceInside
+// Details is the live state of a node. Parts that were not requested are empty.
+type Details struct {
+	Services   []ServiceDetails
 	Load       *Load
 	Memory     *Memory
 	Processes  []Process
-	Disks      []DiskInside
-	Volumes    []VolumeInside
+	Disks      []DiskDetails
+	Volumes    []VolumeDetails
 	Links      []Link
-	Peers      []Peer
+	Peers      []KubeSpanPeer
 	Containers []Container
 	Extensions []Extension
 	Modules    []string
-	Arguments  []string
+	KernelArgs []string
 	Events     []Event
 }
 
-// Part is something that a node can say of itself.
+// Part selects a section of Details.
 type Part string
 
-// The parts of Inside.
 const (
 	PartServices   Part = "services"
 	PartLoad       Part = "load"
@@ -43,37 +42,36 @@ const (
 	PartEvents     Part = "events"
 )
 
-// Parts are all of them.
-func Parts() []Part {
+func AllParts() []Part {
 	return []Part{PartServices, PartLoad, PartProcesses, PartDisks, PartNetwork, PartContainers, PartSystem, PartEvents}
 }
 
-// measured is how long it is watched how busy a node is.
-const measured = 300 * time.Millisecond
+// sampleInterval is the time between the two samples that CPU usage is computed from.
+const sampleInterval = 300 * time.Millisecond
 
-// Inside asks a node for some parts of what it can say.
-func (n *Node) Inside(ctx context.Context, parts ...Part) (in Inside, err error) {
+// Details queries the given parts of a node's state.
+func (n *Node) Details(ctx context.Context, parts ...Part) (in Details, err error) {
 	wants := func(p Part) bool { return slices.Contains(parts, p) }
-	var before sample
+	var before cpuSample
 	if wants(PartLoad) || wants(PartProcesses) {
-		if before, err = n.sample(ctx, wants(PartProcesses)); err != nil {
+		if before, err = n.takeCPUSample(ctx, wants(PartProcesses)); err != nil {
 			return in, err
 		}
 	}
-	for _, ask := range []struct {
+	for _, query := range []struct {
 		part Part
-		do   func(context.Context, *Inside) error
+		do   func(context.Context, *Details) error
 	}{
-		{PartServices, n.servicesInside},
-		{PartLoad, n.memoryInside},
-		{PartDisks, n.disksInside},
-		{PartNetwork, n.networkInside},
-		{PartContainers, n.containersInside},
-		{PartSystem, n.systemInside},
-		{PartEvents, n.eventsInside},
+		{PartServices, n.readServiceDetails},
+		{PartLoad, n.readMemoryDetails},
+		{PartDisks, n.readDiskDetails},
+		{PartNetwork, n.readNetworkDetails},
+		{PartContainers, n.readContainerDetails},
+		{PartSystem, n.readSystemDetails},
+		{PartEvents, n.readRecentEvents},
 	} {
-		if wants(ask.part) {
-			if err := ask.do(ctx, &in); err != nil {
+		if wants(query.part) {
+			if err := query.do(ctx, &in); err != nil {
 				return in, err
 			}
 		}
@@ -82,41 +80,41 @@ func (n *Node) Inside(ctx context.Context, parts ...Part) (in Inside, err error)
 		return in, nil
 	}
 
-	select { // what is shorter says nothing
-	case <-time.After(measured - time.Since(before.at)):
+	select { // a shorter interval would be meaningless
+	case <-time.After(sampleInterval - time.Since(before.at)):
 	case <-ctx.Done():
-		return in, n.fail("load", ctx.Err())
+		return in, n.wrapError("load", ctx.Err())
 	}
-	after, err := n.sample(ctx, wants(PartProcesses))
+	after, err := n.takeCPUSample(ctx, wants(PartProcesses))
 	if err != nil {
 		return in, err
 	}
 	if wants(PartLoad) {
 		in.Load = &after.load
-		in.Load.Busy = share(after.busy-before.busy, after.total-before.total)
+		in.Load.Busy = percentOf(after.busy-before.busy, after.total-before.total)
 	}
-	in.Processes = after.since(before)
+	in.Processes = after.processesSince(before)
 	return in, nil
 }
 
-// ServiceInside is a service of Talos, and what can be done to it.
-type ServiceInside struct {
+// ServiceDetails describes a Talos service and the actions that it allows.
+type ServiceDetails struct {
 	ID        string
 	State     string // Running, Preparing, …
-	Health    string // ok, fails, or "" if nobody looks
+	Health    string // "ok", "fails", or "" if unknown
 	Since     time.Time
 	Message   string // of the last event
 	Extension bool
-	Can       []string // start, stop, restart: Talos refuses it for others
+	Can       []string // start, stop, restart; Talos rejects any that is not listed
 }
 
-func (n *Node) servicesInside(ctx context.Context, in *Inside) error {
+func (n *Node) readServiceDetails(ctx context.Context, in *Details) error {
 	resp, err := n.c.ServiceList(ctx)
 	for _, m := range resp.GetMessages() {
 		for _, s := range m.GetServices() {
-			known := serviceOf(s)
-			one := ServiceInside{ID: known.ID, State: known.State, Message: known.Message, Extension: strings.HasPrefix(known.ID, "ext-"), Can: may(known.ID)}
-			if known.Known {
+			known := convertService(s)
+			one := ServiceDetails{ID: known.ID, State: known.State, Message: known.Message, Extension: strings.HasPrefix(known.ID, "ext-"), Can: allowedActions(known.ID)}
+			if known.HealthKnown {
 				one.Health = map[bool]string{true: "ok", false: "fails"}[known.Healthy]
 			}
 			if events := s.GetEvents().GetEvents(); len(events) > 0 {
@@ -125,18 +123,19 @@ func (n *Node) servicesInside(ctx context.Context, in *Inside) error {
 			in.Services = append(in.Services, one)
 		}
 	}
-	return n.fail("services", err)
+	return n.wrapError("services", err)
 }
 
-// What can be done to a service.
+// Actions of ControlService.
 const (
 	StartService   = "start"
 	StopService    = "stop"
 	RestartService = "restart"
 )
 
-// may is what Talos lets people do to a service: APIStartAllowed and its like in internal/app/machined/pkg/system/services.
-func may(id string) []string {
+// allowedActions returns the actions that Talos permits on a service. Source: APIStartAllowed and similar methods in
+// internal/app/machined/pkg/system/services.
+func allowedActions(id string) []string {
 	switch {
 	case id == "kubelet":
 		return []string{RestartService}
@@ -146,9 +145,9 @@ func may(id string) []string {
 	return nil
 }
 
-// ChangeService starts, stops or restarts a service.
-func (n *Node) ChangeService(ctx context.Context, id, what string) (err error) {
-	switch what {
+// ControlService starts, stops or restarts a service.
+func (n *Node) ControlService(ctx context.Context, id, action string) (err error) {
+	switch action {
 	case StartService:
 		_, err = n.c.ServiceStart(ctx, id)
 	case StopService:
@@ -156,54 +155,54 @@ func (n *Node) ChangeService(ctx context.Context, id, what string) (err error) {
 	default:
 		_, err = n.c.ServiceRestart(ctx, id)
 	}
-	return n.fail(what+" service "+id, err)
+	return n.wrapError(action+" service "+id, err)
 }
 
-// Load is how busy a node is.
+// Load is a node's CPU load.
 type Load struct {
 	Booted  time.Time
 	Cores   int
-	Busy    float64    // percent of its processors, just now
-	Average [3]float64 // processes that ran or waited, over 1, 5 and 15 minutes
+	Busy    float64    // current, over all cores
+	Average [3]float64 // load average over 1, 5 and 15 minutes
 }
 
-// Memory is that of a node, in bytes.
+// Memory is a node's memory usage in bytes.
 type Memory struct{ Total, Available, Free, Cached, Buffers uint64 }
 
-func (n *Node) memoryInside(ctx context.Context, in *Inside) error {
+func (n *Node) readMemoryDetails(ctx context.Context, in *Details) error {
 	resp, err := n.c.Memory(ctx)
 	for _, m := range resp.GetMessages() {
 		i := m.GetMeminfo()
 		in.Memory = &Memory{i.GetMemtotal() << 10, i.GetMemavailable() << 10, i.GetMemfree() << 10, i.GetCached() << 10, i.GetBuffers() << 10}
 	}
-	return n.fail("memory", err)
+	return n.wrapError("memory", err)
 }
 
-// Process is a program that runs on a node.
+// Process is a process on a node.
 type Process struct {
 	PID       int32
 	Parent    int32
 	State     string
 	Threads   int32
-	Busy      float64 // percent of one processor, just now
-	Seconds   float64 // of processors, since it began
+	Busy      float64 // current, of one core
+	Seconds   float64 // since it started
 	Memory    uint64  // resident, in bytes
 	Command   string
 	Arguments string
 }
 
-// sample is what a node has counted until a moment.
-type sample struct {
+// cpuSample holds a node's CPU counters at one moment.
+type cpuSample struct {
 	at          time.Time
 	load        Load
 	busy, total float64
 	processes   []*machine.ProcessInfo
 }
 
-func (n *Node) sample(ctx context.Context, processes bool) (s sample, err error) {
+func (n *Node) takeCPUSample(ctx context.Context, withProcesses bool) (s cpuSample, err error) {
 	stat, err := n.c.MachineClient.SystemStat(ctx, &emptypb.Empty{})
 	if err != nil {
-		return s, n.fail("load", err)
+		return s, n.wrapError("load", err)
 	}
 	s.at = time.Now()
 	for _, m := range stat.GetMessages() {
@@ -215,23 +214,23 @@ func (n *Node) sample(ctx context.Context, processes bool) (s sample, err error)
 	}
 	averages, err := n.c.MachineClient.LoadAvg(ctx, &emptypb.Empty{})
 	if err != nil {
-		return s, n.fail("load", err)
+		return s, n.wrapError("load", err)
 	}
 	for _, m := range averages.GetMessages() {
 		s.load.Average = [3]float64{m.GetLoad1(), m.GetLoad5(), m.GetLoad15()}
 	}
-	if !processes {
+	if !withProcesses {
 		return s, nil
 	}
 	all, err := n.c.Processes(ctx)
 	for _, m := range all.GetMessages() {
 		s.processes = m.GetProcesses()
 	}
-	return s, n.fail("processes", err)
+	return s, n.wrapError("processes", err)
 }
 
-// since compares the processes of two moments. Those that work most come first.
-func (s *sample) since(before sample) []Process {
+// processesSince returns the processes with their CPU usage since an earlier sample, busiest first.
+func (s *cpuSample) processesSince(before cpuSample) []Process {
 	was := map[int32]float64{}
 	for _, p := range before.processes {
 		was[p.GetPid()] = p.GetCpuTime()
@@ -243,7 +242,7 @@ func (s *sample) since(before sample) []Process {
 			Seconds: p.GetCpuTime(), Command: cmp.Or(p.GetCommand(), p.GetExecutable()), Arguments: p.GetArgs(),
 		}
 		if old, known := was[p.GetPid()]; known {
-			all[i].Busy = share(p.GetCpuTime()-old, s.at.Sub(before.at).Seconds())
+			all[i].Busy = percentOf(p.GetCpuTime()-old, s.at.Sub(before.at).Seconds())
 		}
 	}
 	slices.SortStableFunc(all, func(a, b Process) int {
@@ -252,8 +251,8 @@ func (s *sample) since(before sample) []Process {
 	return all
 }
 
-// share is a part in percent, with one digit behind the point.
-func share(part, whole float64) float64 {
+// percentOf returns part as a percentage of whole, rounded to one decimal.
+func percentOf(part, whole float64) float64 {
 	if whole <= 0 || part <= 0 {
 		return 0
 	}

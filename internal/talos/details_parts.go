@@ -28,25 +28,24 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// listed reads all resources of a kind. A Talos that does not know the kind has none.
-func listed[T meta.ResourceWithRD](ctx context.Context, n *Node) ([]T, error) {
+// listResources returns all resources of a type, or none if this Talos version does not know the type.
+func listResources[T meta.ResourceWithRD](ctx context.Context, n *Node) ([]T, error) {
 	all, err := safe.StateListAll[T](ctx, n.c.COSI)
-	if code := status.Code(unwrap(err)); state.IsNotFoundError(err) || code == codes.PermissionDenied || code == codes.NotFound {
+	if code := status.Code(findStatusError(err)); state.IsNotFoundError(err) || code == codes.PermissionDenied || code == codes.NotFound {
 		return nil, nil
 	}
 	return slices.Collect(all.All()), err
 }
 
-// DiskInside is a disk of a node.
-type DiskInside struct {
+type DiskDetails struct {
 	Name, Model, Serial, Transport string
 	Size                           uint64
 	Rotational                     bool
-	System                         bool // Talos is on it
+	System                         bool // Talos is installed on it
 }
 
-// VolumeInside is something that Talos has made on a disk, or a place where a file system is mounted.
-type VolumeInside struct {
+// VolumeDetails describes a volume that Talos has on a disk, and where it is mounted.
+type VolumeDetails struct {
 	Name       string // EPHEMERAL, u-data
 	At         string // /dev/sda6
 	Mounted    string
@@ -57,40 +56,40 @@ type VolumeInside struct {
 	Problem    string
 }
 
-func (n *Node) disksInside(ctx context.Context, in *Inside) error {
-	system, err := listed[*block.SystemDisk](ctx, n)
+func (n *Node) readDiskDetails(ctx context.Context, in *Details) error {
+	system, err := listResources[*block.SystemDisk](ctx, n)
 	if err != nil {
-		return n.fail("disks", err)
+		return n.wrapError("disks", err)
 	}
-	disks, err := listed[*block.Disk](ctx, n)
+	disks, err := listResources[*block.Disk](ctx, n)
 	if err != nil {
-		return n.fail("disks", err)
+		return n.wrapError("disks", err)
 	}
 	for _, d := range disks {
 		s, name := d.TypedSpec(), d.Metadata().ID()
-		if s.CDROM || virtual(name) {
+		if s.CDROM || isVirtualDevice(name) {
 			continue
 		}
-		in.Disks = append(in.Disks, DiskInside{
+		in.Disks = append(in.Disks, DiskDetails{
 			Name: name, Model: strings.TrimSpace(s.Model), Serial: strings.TrimSpace(s.Serial), Transport: s.Transport, Size: s.Size, Rotational: s.Rotational,
 			System: slices.ContainsFunc(system, func(x *block.SystemDisk) bool { return x.TypedSpec().DiskID == name }),
 		})
 	}
 
-	volumes, err := listed[*block.VolumeStatus](ctx, n)
+	volumes, err := listResources[*block.VolumeStatus](ctx, n)
 	if err != nil {
-		return n.fail("volumes", err)
+		return n.wrapError("volumes", err)
 	}
 	mounts, err := n.c.MachineClient.Mounts(ctx, &emptypb.Empty{})
 	if err != nil {
-		return n.fail("mounts", err)
+		return n.wrapError("mounts", err)
 	}
 	for _, v := range volumes {
 		s := v.TypedSpec()
 		if s.Location == "" {
-			continue // a directory of another one
+			continue // a directory in another volume
 		}
-		one := VolumeInside{
+		one := VolumeDetails{
 			Name: v.Metadata().ID(), At: s.Location, Filesystem: s.Filesystem.String(), Size: s.Size,
 			Encrypted: s.EncryptionProvider != block.EncryptionProviderNone, Phase: s.Phase.String(), Problem: s.ErrorMessage,
 		}
@@ -109,7 +108,7 @@ func (n *Node) disksInside(ctx context.Context, in *Inside) error {
 	return nil
 }
 
-// Link is a network card, or something that acts as one.
+// Link is a physical or virtual network interface.
 type Link struct {
 	Name, Kind, MAC string
 	Up              bool
@@ -118,21 +117,21 @@ type Link struct {
 	Addresses       []string
 }
 
-// Peer is another node in the network that KubeSpan makes.
-type Peer struct {
+// KubeSpanPeer is another node in the KubeSpan network.
+type KubeSpanPeer struct {
 	Name, Endpoint, State string
 	Received, Sent        int64
 	Handshake             time.Time
 }
 
-func (n *Node) networkInside(ctx context.Context, in *Inside) error {
-	links, err := listed[*network.LinkStatus](ctx, n)
+func (n *Node) readNetworkDetails(ctx context.Context, in *Details) error {
+	links, err := listResources[*network.LinkStatus](ctx, n)
 	if err != nil {
-		return n.fail("network", err)
+		return n.wrapError("network", err)
 	}
-	addresses, err := listed[*network.AddressStatus](ctx, n)
+	addresses, err := listResources[*network.AddressStatus](ctx, n)
 	if err != nil {
-		return n.fail("network", err)
+		return n.wrapError("network", err)
 	}
 	for _, l := range links {
 		s := l.TypedSpec()
@@ -145,17 +144,17 @@ func (n *Node) networkInside(ctx context.Context, in *Inside) error {
 		in.Links = append(in.Links, one)
 	}
 
-	peers, err := listed[*kubespan.PeerStatus](ctx, n)
+	peers, err := listResources[*kubespan.PeerStatus](ctx, n)
 	for _, p := range peers {
 		s := p.TypedSpec()
-		in.Peers = append(in.Peers, Peer{s.Label, s.Endpoint.String(), s.State.String(), s.ReceiveBytes, s.TransmitBytes, s.LastHandshakeTime})
+		in.Peers = append(in.Peers, KubeSpanPeer{s.Label, s.Endpoint.String(), s.State.String(), s.ReceiveBytes, s.TransmitBytes, s.LastHandshakeTime})
 	}
-	return n.fail("KubeSpan", err)
+	return n.wrapError("KubeSpan", err)
 }
 
-// Container of a node: those of pods, and those in which Talos runs its own services.
+// Container is a container of a pod, or of one of Talos' own services.
 type Container struct {
-	ID        string // as its logs are asked for
+	ID        string // the source to pass to StreamLogs
 	Name, Pod string
 	Image     string
 	State     string
@@ -163,14 +162,14 @@ type Container struct {
 	System    bool
 }
 
-func (n *Node) containersInside(ctx context.Context, in *Inside) error {
+func (n *Node) readContainerDetails(ctx context.Context, in *Details) error {
 	for _, of := range []struct {
 		namespace string
 		driver    common.ContainerDriver
 	}{{constants.K8sContainerdNamespace, common.ContainerDriver_CRI}, {constants.SystemContainerdNamespace, common.ContainerDriver_CONTAINERD}} {
 		resp, err := n.c.Containers(ctx, of.namespace, of.driver)
 		if err != nil {
-			return n.fail("containers", err)
+			return n.wrapError("containers", err)
 		}
 		for _, m := range resp.GetMessages() {
 			for _, c := range m.GetContainers() {
@@ -186,20 +185,20 @@ func (n *Node) containersInside(ctx context.Context, in *Inside) error {
 	return nil
 }
 
-// Extension of the system.
+// Extension is an installed system extension.
 type Extension struct{ Name, Version, Author, Description string }
 
-func (n *Node) systemInside(ctx context.Context, in *Inside) error {
-	all, err := listed[*runtime.ExtensionStatus](ctx, n)
+func (n *Node) readSystemDetails(ctx context.Context, in *Details) error {
+	all, err := listResources[*runtime.ExtensionStatus](ctx, n)
 	if err != nil {
-		return n.fail("extensions", err)
+		return n.wrapError("extensions", err)
 	}
 	for _, e := range all {
 		m := e.TypedSpec().Metadata
 		in.Extensions = append(in.Extensions, Extension{m.Name, m.Version, m.Author, m.Description})
 	}
-	for path, into := range map[string]*[]string{"/proc/cmdline": &in.Arguments, "/proc/modules": &in.Modules} {
-		text, err := n.File(ctx, path)
+	for path, into := range map[string]*[]string{"/proc/cmdline": &in.KernelArgs, "/proc/modules": &in.Modules} {
+		text, err := n.ReadFile(ctx, path)
 		if fleet.KindOf(err) == fleet.NotFound { // a kernel without modules has no list of them
 			continue
 		}
@@ -219,37 +218,35 @@ func (n *Node) systemInside(ctx context.Context, in *Inside) error {
 	return nil
 }
 
-// mostOfFile is how much of a file is read.
-const mostOfFile = 4 << 20
+const maxFileBytes = 4 << 20
 
-// File reads a file of a node.
-func (n *Node) File(ctx context.Context, path string) ([]byte, error) {
+// ReadFile returns up to 4 MiB of a file on the node.
+func (n *Node) ReadFile(ctx context.Context, path string) ([]byte, error) {
 	file, err := n.c.Read(ctx, path)
 	if err != nil {
-		return nil, n.fail("read "+path, err)
+		return nil, n.wrapError("read "+path, err)
 	}
 	defer file.Close()
-	text, err := io.ReadAll(io.LimitReader(file, mostOfFile))
-	return text, n.fail("read "+path, err)
+	text, err := io.ReadAll(io.LimitReader(file, maxFileBytes))
+	return text, n.wrapError("read "+path, err)
 }
 
-// Event is something that has happened on a node.
+// Event is an event that Talos has emitted.
 type Event struct {
 	ID   string
 	Kind string // Sequence, ServiceState, …
 	Text string
 }
 
-// lastEvents is how many are read of those that were.
-const lastEvents = 100
+const recentEventCount = 100
 
-func (n *Node) eventsInside(ctx context.Context, in *Inside) error {
+func (n *Node) readRecentEvents(ctx context.Context, in *Details) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	quiet := time.AfterFunc(measured, cancel) // the stream never ends: it is over when nothing more comes
+	quiet := time.AfterFunc(sampleInterval, cancel) // the stream never ends, so stop when it goes quiet
 	defer quiet.Stop()
-	err := n.Events(ctx, lastEvents, func(e Event) error {
-		quiet.Reset(measured)
+	err := n.StreamEvents(ctx, recentEventCount, func(e Event) error {
+		quiet.Reset(sampleInterval)
 		in.Events = append(in.Events, e)
 		return nil
 	})
@@ -259,27 +256,27 @@ func (n *Node) eventsInside(ctx context.Context, in *Inside) error {
 	return err
 }
 
-// Events calls g for the last events of a node, and for each that comes, until ctx ends or g fails.
-func (n *Node) Events(ctx context.Context, last int32, g func(Event) error) error {
-	stream, err := n.c.Events(ctx, client.WithTailEvents(last))
+// StreamEvents calls fn for the node's last tail events and for each new one, until ctx ends or fn fails.
+func (n *Node) StreamEvents(ctx context.Context, tail int32, fn func(Event) error) error {
+	stream, err := n.c.Events(ctx, client.WithTailEvents(tail))
 	if err != nil {
-		return n.fail("events", err)
+		return n.wrapError("events", err)
 	}
 	for {
 		m, err := stream.Recv()
 		if err != nil {
-			return n.fail("events", err)
+			return n.wrapError("events", err)
 		}
-		if e, ok := eventOf(m); ok {
-			if err := g(e); err != nil {
+		if e, ok := convertEvent(m); ok {
+			if err := fn(e); err != nil {
 				return err
 			}
 		}
 	}
 }
 
-// eventOf says in words what an event is about.
-func eventOf(m *machine.Event) (e Event, ok bool) {
+// convertEvent turns an event into readable text. ok is false if its payload cannot be decoded.
+func convertEvent(m *machine.Event) (e Event, ok bool) {
 	payload, err := m.GetData().UnmarshalNew()
 	if err != nil {
 		return e, false
@@ -315,23 +312,23 @@ func eventOf(m *machine.Event) (e Event, ok bool) {
 	return e, true
 }
 
-// Lines calls g for the last lines of a log, and with follow for each that comes, until ctx ends or g fails. The source is "kernel", a service, or
-// the ID of a container of a pod. last is how many lines, -1 all.
-func (n *Node) Lines(ctx context.Context, source string, last int32, follow bool, g func(line string) error) error {
+// StreamLogs calls fn for the last tail lines of a log (-1 for all) and, with follow, for each new line, until ctx ends or fn
+// fails. source is "kernel", a service, or the ID of a pod's container.
+func (n *Node) StreamLogs(ctx context.Context, source string, tail int32, follow bool, fn func(line string) error) error {
 	var stream interface {
 		Recv() (*common.Data, error)
 	}
 	var err error
 	switch {
 	case source == "kernel":
-		stream, err = n.c.Dmesg(ctx, follow, last == 0)
+		stream, err = n.c.Dmesg(ctx, follow, tail == 0)
 	case strings.Contains(source, "/"):
-		stream, err = n.c.Logs(ctx, constants.K8sContainerdNamespace, common.ContainerDriver_CRI, source, follow, last)
+		stream, err = n.c.Logs(ctx, constants.K8sContainerdNamespace, common.ContainerDriver_CRI, source, follow, tail)
 	default:
-		stream, err = n.c.Logs(ctx, constants.SystemContainerdNamespace, common.ContainerDriver_CONTAINERD, source, follow, last)
+		stream, err = n.c.Logs(ctx, constants.SystemContainerdNamespace, common.ContainerDriver_CONTAINERD, source, follow, tail)
 	}
 	if err != nil {
-		return n.fail("logs of "+source, err)
+		return n.wrapError("logs of "+source, err)
 	}
 
 	rest := ""
@@ -340,12 +337,12 @@ func (n *Node) Lines(ctx context.Context, source string, last int32, follow bool
 		if errors.Is(err, io.EOF) {
 			err = nil
 			if rest != "" {
-				err = g(rest)
+				err = fn(rest)
 			}
 			return err
 		}
 		if err != nil {
-			return n.fail("logs of "+source, err)
+			return n.wrapError("logs of "+source, err)
 		}
 		rest += string(data.GetBytes())
 		for {
@@ -353,7 +350,7 @@ func (n *Node) Lines(ctx context.Context, source string, last int32, follow bool
 			if !whole {
 				break
 			}
-			if err := g(strings.TrimSuffix(line, "\r")); err != nil {
+			if err := fn(strings.TrimSuffix(line, "\r")); err != nil {
 				return err
 			}
 			rest = more
