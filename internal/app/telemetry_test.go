@@ -52,7 +52,7 @@ func scrapeMetrics(t *testing.T) string {
 	if err := a.Store.SetBackupPlan(t.Context(), fleet.BackupPlan{ClusterID: clusters[0].ID, Destination: "/backups", Interval: 7 * 24 * time.Hour}); err != nil {
 		t.Fatal(err)
 	}
-	a.telemetry.Ended(finishedOperation())
+	a.telemetry.RecordOperation(finishedOperation())
 
 	ask := func(login bool) (int, string) {
 		r := httptest.NewRequest(http.MethodGet, "/metrics", nil)
@@ -202,7 +202,7 @@ func TestOperationsAreTraced(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer a.Close()
-	a.telemetry.Ended(finishedOperation())
+	a.telemetry.RecordOperation(finishedOperation())
 	if err := a.shutdownTracing(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -247,7 +247,7 @@ func TestTracesFollowTheVariablesOfOTLP(t *testing.T) {
 
 			op := finishedOperation()
 			op.Steps = nil // one span is one request
-			a.telemetry.Ended(op)
+			a.telemetry.RecordOperation(op)
 			select {
 			case tenant := <-gaveUp:
 				if tenant != "ops" {

@@ -12,43 +12,43 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// records are figures that are read from the records each time.
-type records struct{ *manage.Manager }
+// recordsCollector reads its metrics from the records at each scrape.
+type recordsCollector struct{ *manage.Manager }
 
-func desc(name, help string, labels ...string) *prometheus.Desc {
+func newDesc(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc(prometheus.BuildFQName(namespace, "", name), help, labels, nil)
 }
 
 var (
-	active      = desc("operations_active", "Operations that run, wait or ask.", "kind", "state")
-	servers     = desc("servers", "Servers, by how they do.", "condition")
-	ready       = desc("node_ready", "Whether a node is Ready in Kubernetes. Servers that are not installed yet are none.", "cluster", "node", "role")
-	clusters    = desc("cluster_condition", "How a cluster does; always 1.", "cluster", "condition")
-	troubles    = desc("cluster_troubles", "What is not well with a cluster now. The urgent ones keep it or a node from working.", "cluster", "urgent")
-	authorities = desc("certificate_authority_expiry_timestamp_seconds", "When a certificate authority of a cluster ends.", "cluster", "authority")
-	backups     = desc("cluster_backup_last_timestamp_seconds", "When etcd of a cluster was last backed up.", "cluster")
-	backupDue   = desc("cluster_backup_due_timestamp_seconds", "When the next backup of a cluster is due by its plan, or since when.", "cluster")
-	accounts    = desc("account_up", "Whether the last look at an account went well.", "account")
-	callsLeft   = desc("provider_calls_left", "How many calls of a group an account can make now.", "account", "group")
-	callsMost   = desc("provider_calls_limit", "How many calls of a group an account can make at most.", "account", "group")
+	activeOperationsDesc = newDesc("operations_active", "Operations that run, wait or ask.", "kind", "state")
+	serversDesc          = newDesc("servers", "Servers, by how they do.", "condition")
+	nodeReadyDesc        = newDesc("node_ready", "Whether a node is Ready in Kubernetes. Servers that are not installed yet are none.", "cluster", "node", "role")
+	clusterConditionDesc = newDesc("cluster_condition", "How a cluster does; always 1.", "cluster", "condition")
+	clusterTroublesDesc  = newDesc("cluster_troubles", "What is not well with a cluster now. The urgent ones keep it or a node from working.", "cluster", "urgent")
+	caExpiryDesc         = newDesc("certificate_authority_expiry_timestamp_seconds", "When a certificate authority of a cluster ends.", "cluster", "authority")
+	lastBackupDesc       = newDesc("cluster_backup_last_timestamp_seconds", "When etcd of a cluster was last backed up.", "cluster")
+	backupDueDesc        = newDesc("cluster_backup_due_timestamp_seconds", "When the next backup of a cluster is due by its plan, or since when.", "cluster")
+	accountUpDesc        = newDesc("account_up", "Whether the last look at an account went well.", "account")
+	callsLeftDesc        = newDesc("provider_calls_left", "How many calls of a group an account can make now.", "account", "group")
+	callsLimitDesc       = newDesc("provider_calls_limit", "How many calls of a group an account can make at most.", "account", "group")
 )
 
-// Describe lists them.
-func (r *records) Describe(to chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{active, servers, ready, clusters, troubles, authorities, backups, backupDue, accounts, callsLeft, callsMost} {
+// Describe implements prometheus.Collector.
+func (r *recordsCollector) Describe(to chan<- *prometheus.Desc) {
+	for _, d := range []*prometheus.Desc{activeOperationsDesc, serversDesc, nodeReadyDesc, clusterConditionDesc, clusterTroublesDesc, caExpiryDesc, lastBackupDesc, backupDueDesc, accountUpDesc, callsLeftDesc, callsLimitDesc} {
 		to <- d
 	}
 }
 
-// Collect reads them. What cannot be read is an error of the answer, so that nobody takes it for nothing.
-func (r *records) Collect(to chan<- prometheus.Metric) {
+// Collect implements prometheus.Collector. A failed read is reported as a scrape error, so that it is not mistaken for an empty result.
+func (r *recordsCollector) Collect(to chan<- prometheus.Metric) {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
 	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
 		to <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
 	}
 	for d, read := range map[*prometheus.Desc]func(context.Context, func(*prometheus.Desc, float64, ...string)) error{
-		active: r.operations, clusters: r.clusters, accounts: r.accounts,
+		activeOperationsDesc: r.collectOperations, clusterConditionDesc: r.collectClusters, accountUpDesc: r.collectAccounts,
 	} {
 		if err := read(ctx, gauge); err != nil {
 			to <- prometheus.NewInvalidMetric(d, err)
@@ -56,21 +56,21 @@ func (r *records) Collect(to chan<- prometheus.Metric) {
 	}
 }
 
-type gauge = func(*prometheus.Desc, float64, ...string)
+type setGaugeFunc = func(*prometheus.Desc, float64, ...string)
 
-func (r *records) operations(ctx context.Context, set gauge) error {
+func (r *recordsCollector) collectOperations(ctx context.Context, set setGaugeFunc) error {
 	all, err := r.Store.Operations(ctx, store.OperationFilter{Active: true})
 	counts := map[[2]string]float64{}
 	for _, op := range all {
 		counts[[2]string{op.Kind, string(op.State)}]++
 	}
 	for of, n := range counts {
-		set(active, n, of[0], of[1])
+		set(activeOperationsDesc, n, of[0], of[1])
 	}
 	return err
 }
 
-func (r *records) clusters(ctx context.Context, set gauge) error {
+func (r *recordsCollector) collectClusters(ctx context.Context, set setGaugeFunc) error {
 	standing, err := manage.LoadFleetStatus(ctx, r.Store)
 	if err != nil {
 		return err
@@ -101,22 +101,22 @@ func (r *records) clusters(ctx context.Context, set gauge) error {
 		if b.State == fleet.Ready {
 			is = 1
 		}
-		set(ready, is, names[b.ClusterID], b.Name, string(b.Role))
+		set(nodeReadyDesc, is, names[b.ClusterID], b.Name, string(b.Role))
 	}
 	for code, n := range counts {
-		set(servers, n, code)
+		set(serversDesc, n, code)
 	}
 	for _, c := range all {
-		set(clusters, 1, c.Name, string(standing.ClusterCondition(c, nodes[c.ID]).Code))
-		if err := r.cluster(ctx, c, set); err != nil {
+		set(clusterConditionDesc, 1, c.Name, string(standing.ClusterCondition(c, nodes[c.ID]).Code))
+		if err := r.collectCluster(ctx, c, set); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// cluster is what is known of one besides its nodes.
-func (r *records) cluster(ctx context.Context, c fleet.Cluster, set gauge) error {
+// collectCluster sets a cluster's problem, backup and CA metrics.
+func (r *recordsCollector) collectCluster(ctx context.Context, c fleet.Cluster, set setGaugeFunc) error {
 	open, err := r.Store.Faults(ctx, c.ID, time.Time{})
 	if err != nil {
 		return err
@@ -129,10 +129,10 @@ func (r *records) cluster(ctx context.Context, c fleet.Cluster, set gauge) error
 			other++
 		}
 	}
-	set(troubles, urgent, c.Name, "true")
-	set(troubles, other, c.Name, "false")
+	set(clusterTroublesDesc, urgent, c.Name, "true")
+	set(clusterTroublesDesc, other, c.Name, "false")
 
-	if err := r.backups(ctx, c, set); err != nil {
+	if err := r.collectBackups(ctx, c, set); err != nil {
 		return err
 	}
 	if len(c.Secrets) == 0 {
@@ -140,18 +140,18 @@ func (r *records) cluster(ctx context.Context, c fleet.Cluster, set gauge) error
 	}
 	ends, err := machineconfig.ListCAs(&c)
 	for _, a := range ends {
-		set(authorities, float64(a.NotAfter.Unix()), c.Name, a.Component)
+		set(caExpiryDesc, float64(a.NotAfter.Unix()), c.Name, a.Component)
 	}
 	return err
 }
 
-func (r *records) backups(ctx context.Context, c fleet.Cluster, set gauge) error {
+func (r *recordsCollector) collectBackups(ctx context.Context, c fleet.Cluster, set setGaugeFunc) error {
 	made, err := r.Store.Backups(ctx, c.ID)
 	if err != nil {
 		return err
 	}
 	if made = fleet.FutureDatedLast(made, time.Now()); len(made) > 0 {
-		set(backups, float64(made[0].At.Unix()), c.Name)
+		set(lastBackupDesc, float64(made[0].At.Unix()), c.Name)
 	}
 	plan, err := r.Store.BackupPlan(ctx, c.ID)
 	if err != nil || plan.Interval == 0 || c.BootstrappedAt.IsZero() {
@@ -161,25 +161,25 @@ func (r *records) backups(ctx context.Context, c fleet.Cluster, set gauge) error
 	if len(made) > 0 {
 		due = made[0].At.Add(plan.Interval)
 	}
-	set(backupDue, float64(due.Unix()), c.Name)
+	set(backupDueDesc, float64(due.Unix()), c.Name)
 	return nil
 }
 
-func (r *records) accounts(ctx context.Context, set gauge) error {
+func (r *recordsCollector) collectAccounts(ctx context.Context, set setGaugeFunc) error {
 	all, err := r.Store.Accounts(ctx)
 	for _, a := range all {
 		up := 1.0
 		if a.Problem != "" {
 			up = 0
 		}
-		set(accounts, up, a.Name)
+		set(accountUpDesc, up, a.Name)
 		budgets, err := r.Budgets(ctx, a.ID)
 		if err != nil {
 			return err
 		}
 		for _, b := range budgets {
-			set(callsLeft, float64(b.Remaining()), a.Name, b.Group)
-			set(callsMost, float64(b.Limit.Calls), a.Name, b.Group)
+			set(callsLeftDesc, float64(b.Remaining()), a.Name, b.Group)
+			set(callsLimitDesc, float64(b.Limit.Calls), a.Name, b.Group)
 		}
 	}
 	return err

@@ -1,5 +1,5 @@
-// Package telemetry shows other programs how clusters and operations do: figures for Prometheus, traces for what speaks OpenTelemetry. It reads
-// the records when somebody asks; only what ended since the start of the program is counted here.
+// Package telemetry exports the state of clusters and operations as Prometheus metrics and OpenTelemetry traces. It reads the
+// records at each scrape, and itself counts only the operations that ended since the program started.
 package telemetry
 
 import (
@@ -19,16 +19,16 @@ import (
 
 const namespace = "talos_manager"
 
-// Telemetry counts what ends, and answers Prometheus.
+// Telemetry counts finished operations and serves the metrics.
 type Telemetry struct {
 	http.Handler
 	ended *prometheus.CounterVec
 	steps *prometheus.HistogramVec
-	trace func(fleet.Operation) // nil: nobody wants traces
+	trace func(fleet.Operation) // nil if tracing is off
 	log   *slog.Logger
 }
 
-// New makes it. The traces of operations go where the variable OTEL_EXPORTER_OTLP_ENDPOINT says, if it is set; close ends them.
+// New returns a Telemetry. If OTEL_EXPORTER_OTLP_ENDPOINT is set, it also exports traces; closeTraces flushes and stops them.
 func New(ctx context.Context, version string, m *manage.Manager) (t *Telemetry, closeTraces func(context.Context) error, err error) {
 	t = &Telemetry{
 		ended: prometheus.NewCounterVec(prometheus.CounterOpts{
@@ -40,7 +40,7 @@ func New(ctx context.Context, version string, m *manage.Manager) (t *Telemetry, 
 		}, []string{"kind", "step"}),
 		log: m.Log,
 	}
-	for _, kind := range verb.Kinds() { // Prometheus sees a counter rise only from a value that it has seen
+	for _, kind := range verb.Kinds() { // start at zero, or Prometheus misses the first increase
 		for _, state := range []fleet.OperationState{fleet.Succeeded, fleet.Failed, fleet.Cancelled} {
 			t.ended.WithLabelValues(kind, string(state))
 		}
@@ -50,14 +50,14 @@ func New(ctx context.Context, version string, m *manage.Manager) (t *Telemetry, 
 	})
 	build.Set(1)
 	all := prometheus.NewRegistry()
-	all.MustRegister(t.ended, t.steps, build, &records{m}, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	all.MustRegister(t.ended, t.steps, build, &recordsCollector{m}, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	t.Handler = promhttp.HandlerFor(all, promhttp.HandlerOpts{ErrorLog: slog.NewLogLogger(m.Log.Handler(), slog.LevelWarn), ErrorHandling: promhttp.ContinueOnError, Timeout: 30 * time.Second})
-	t.trace, closeTraces, err = traces(ctx, version)
+	t.trace, closeTraces, err = startTracing(ctx, version)
 	return t, closeTraces, err
 }
 
-// Ended notes an operation that has ended, with its steps.
-func (t *Telemetry) Ended(op fleet.Operation) {
+// RecordOperation records a finished operation. op must include its steps.
+func (t *Telemetry) RecordOperation(op fleet.Operation) {
 	t.ended.WithLabelValues(op.Kind, string(op.State)).Inc()
 	for _, s := range op.Steps {
 		if s.State == fleet.Succeeded {

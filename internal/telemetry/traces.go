@@ -14,13 +14,13 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// traces sends a trace of each operation that has ended, with a span for each step. Where to, and with which headers, the variables of OpenTelemetry
-// say. Nothing is sent without them.
-func traces(ctx context.Context, version string) (send func(fleet.Operation), end func(context.Context) error, err error) {
+// startTracing returns a function that sends a finished operation as a trace, with a span for each step. The OpenTelemetry
+// environment variables set the endpoint and headers. Without them, send is nil.
+func startTracing(ctx context.Context, version string) (send func(fleet.Operation), end func(context.Context) error, err error) {
 	if os.Getenv("OTEL_EXPORTER_OTLP_ENDPOINT") == "" && os.Getenv("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT") == "" || os.Getenv("OTEL_SDK_DISABLED") == "true" {
 		return nil, func(context.Context) error { return nil }, nil
 	}
-	// With an HTTP client of ours, the exporter would ignore the variables for certificates and the timeout.
+	// With our own HTTP client, the exporter would ignore the variables for certificates and the timeout.
 	exporter, err := otlptracehttp.New(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -31,10 +31,10 @@ func traces(ctx context.Context, version string) (send func(fleet.Operation), en
 	}
 	provider := sdk.NewTracerProvider(sdk.WithBatcher(exporter), sdk.WithResource(about))
 	tracer := provider.Tracer("github.com/talos-manager/talos-manager")
-	return func(op fleet.Operation) { span(tracer, op) }, provider.Shutdown, nil
+	return func(op fleet.Operation) { emitSpans(tracer, op) }, provider.Shutdown, nil
 }
 
-func span(tracer trace.Tracer, op fleet.Operation) {
+func emitSpans(tracer trace.Tracer, op fleet.Operation) {
 	ctx, whole := tracer.Start(context.Background(), op.Kind, trace.WithTimestamp(op.CreatedAt), trace.WithAttributes(
 		attribute.String("talos_manager.operation", op.ID), attribute.String("talos_manager.server", op.ServerID), attribute.String("talos_manager.cluster", op.ClusterID),
 		attribute.String("talos_manager.actor", op.Actor), attribute.String("talos_manager.state", string(op.State)),
