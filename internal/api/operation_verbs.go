@@ -17,22 +17,22 @@ import (
 
 // verbRoutes registers two routes for each operation that package verb describes: one starts it, the other previews it.
 func (a *api) verbRoutes(h huma.API) {
-	for _, v := range append(verb.Described(verb.Server), verb.Described(verb.Cluster)...) {
-		name, path := v.Name()+"-"+string(v.On()), "POST /"+string(v.On())+"s/{ref}/"+v.Path()
-		if noun, verb, _ := strings.Cut(v.Command(), " "); noun != string(v.On()) {
+	for _, v := range append(verb.Generated(verb.Server), verb.Generated(verb.Cluster)...) {
+		name, path := v.Name()+"-"+string(v.Target()), "POST /"+string(v.Target())+"s/{ref}/"+v.Path()
+		if noun, verb, _ := strings.Cut(v.Command(), " "); noun != string(v.Target()) {
 			name = verb + "-" + noun
 		}
 		about := func(o *huma.Operation) {
-			o.Description = strings.Join(append(v.Does, "What is lost: "+v.Takes), " ")
+			o.Description = strings.Join(append(v.Does, "What is lost: "+v.Loses), " ")
 			o.RequestBody = &huma.RequestBody{Content: map[string]*huma.MediaType{"application/json": {
 				Schema: h.OpenAPI().Components.Schemas.Schema(reflect.TypeOf(v.Options), true, ""),
 			}}}
 		}
-		addRoute(a, h, name, path, v.To(v.Title, "a "+string(v.On())), func(ctx context.Context, in *verbInput) (*body[client.Operation], error) {
+		addRoute(a, h, name, path, v.Phrase(v.Title, "a "+string(v.Target())), func(ctx context.Context, in *verbInput) (*body[client.Operation], error) {
 			o, err := a.Operations.Start(ctx, access.Actor(ctx), v.Kind, in.Ref, in.optionsJSON())
 			return a.operationResponse(ctx, o, err)
 		}, statusAccepted, about)
-		addRoute(a, h, "preview-"+name, path+"/preview", "Show what the "+v.Noun+" of a "+string(v.On())+" would do", func(ctx context.Context, in *verbInput) (*body[client.OperationPreview], error) {
+		addRoute(a, h, "preview-"+name, path+"/preview", "Show what the "+v.Noun+" of a "+string(v.Target())+" would do", func(ctx context.Context, in *verbInput) (*body[client.OperationPreview], error) {
 			return a.previewOperation(ctx, v, in)
 		}, about)
 	}
@@ -62,7 +62,7 @@ func (a *api) previewOperation(ctx context.Context, v verb.Verb, in *verbInput) 
 
 func toOperationPreview(f operation.DryRunResult) client.OperationPreview {
 	out := client.OperationPreview{
-		Kind: f.Kind, Name: f.Name, Does: f.Does, Takes: f.Takes, Guards: f.Guards, Question: f.Question.Text, Answer: f.Question.ExampleAnswer(),
+		Kind: f.Kind, Name: f.Name, Does: f.Does, Takes: f.Loses, Guards: f.Guards, Question: f.Question.Text, Answer: f.Question.ExampleAnswer(),
 	}
 	if f.Question.Text == "" {
 		out.Finds = f.Question.Title

@@ -36,7 +36,7 @@ func (a *api) leaveOut(ctx context.Context, in *struct {
 
 // rolloutNodes returns the nodes of a roll-out, or nil for other operations.
 func (a *api) rolloutNodes(ctx context.Context, o fleet.Operation) (all []client.Rolled, err error) {
-	if !verb.Of(o.Kind).IsRollout() {
+	if !verb.ByKind(o.Kind).IsRollout() {
 		return nil, nil
 	}
 	r, err := a.rollouts.State(ctx, o.ID)

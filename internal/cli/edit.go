@@ -31,7 +31,7 @@ the file, nothing happens.`,
 		ValidArgsFunction: p.completeArgs(serverNames, true),
 	}
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, refs []string) error {
-		options, err := p.optionsFromFlags(cmd, verb.GivesConfigs())
+		options, err := p.optionsFromFlags(cmd, verb.ConfigApplyVerb())
 		if err != nil {
 			return err
 		}
@@ -55,14 +55,14 @@ the file, nothing happens.`,
 		if len(nodes) == 0 {
 			return nil
 		}
-		if err := p.confirmAndStart(ctx, c, verb.GivesConfigs(), nodes, options, w); err != nil {
+		if err := p.confirmAndStart(ctx, c, verb.ConfigApplyVerb(), nodes, options, w); err != nil {
 			p.notef("your changes are saved")
 			return err
 		}
 		return nil
 	})
 
-	addOptionFlags(cmd, verb.GivesConfigs(), "patch", "as", "layer") // the patch is what the editor changes
+	addOptionFlags(cmd, verb.ConfigApplyVerb(), "patch", "as", "layer") // the patch is what the editor changes
 	addDryRunFlag(cmd, &e.DryRun, "only show the patch that your change becomes (or --plan)")
 	cmd.Flags().StringVar(&e.Why, "why", "", "reason, for the history")
 	addNextInstallFlag(cmd, &e.NextInstall)

@@ -19,7 +19,7 @@ import (
 // verbCommands returns the commands under noun that are generated from package verb.
 func (p *program) verbCommands(noun string) (all []*cobra.Command) {
 	for _, v := range verb.All() {
-		if command := v.Command(); !v.ByHand && command[:strings.LastIndex(command, " ")] == noun {
+		if command := v.Command(); !v.HandWritten && command[:strings.LastIndex(command, " ")] == noun {
 			all = append(all, p.newVerbCommand(v))
 		}
 	}
@@ -30,7 +30,7 @@ func (p *program) newVerbCommand(v verb.Verb) *cobra.Command {
 	var w waitFlags
 	var dryRun bool
 	what, names, example := "SERVER...", serverNames, "worker-1"
-	if v.On() == verb.Cluster {
+	if v.Target() == verb.Cluster {
 		what, names, example = "CLUSTER...", clusterNames, "prod"
 	}
 
@@ -45,14 +45,14 @@ func (p *program) newVerbCommand(v verb.Verb) *cobra.Command {
 		example += " " + last.Values[0]
 	}
 
-	for _, o := range v.Told() {
-		if o.Server {
+	for _, o := range v.OptionList() {
+		if o.FreeServer {
 			example += " --" + o.Flag() + " worker-9"
 		}
 	}
 
-	about := strings.Join(append(v.Does, "What is lost: "+v.Takes), " ")
-	if v.Asks() {
+	about := strings.Join(append(v.Does, "What is lost: "+v.Loses), " ")
+	if v.NeedsConfirmation() {
 		about += "\nYou confirm it by its name, or with --yes."
 	}
 	cmd := &cobra.Command{
@@ -83,8 +83,8 @@ func (p *program) newVerbCommand(v verb.Verb) *cobra.Command {
 	if cmd.Flags().Lookup("yes") == nil { // scripts pass it to every operation
 		cmd.Flags().BoolP("yes", "y", false, "has no effect: this command does not ask")
 	}
-	for _, o := range v.Told() {
-		if o.Server {
+	for _, o := range v.OptionList() {
+		if o.FreeServer {
 			p.completeFlag(cmd, o.Flag(), serverNames)
 		}
 	}
@@ -104,8 +104,8 @@ func (p *program) confirmAndStart(ctx context.Context, c *client.Client, v verb.
 
 // addOptionFlags adds a flag for each option of an operation, except the named ones.
 func addOptionFlags(cmd *cobra.Command, v verb.Verb, without ...string) {
-	for _, o := range v.Told() {
-		if o.Last || slices.Contains(without, o.Name) {
+	for _, o := range v.OptionList() {
+		if o.Positional || slices.Contains(without, o.Name) {
 			continue
 		}
 		switch o.Kind {
@@ -113,7 +113,7 @@ func addOptionFlags(cmd *cobra.Command, v verb.Verb, without ...string) {
 			cmd.Flags().BoolP(o.Flag(), o.Short, o.Default == "true", o.Doc)
 		default:
 			cmd.Flags().StringP(o.Flag(), o.Short, o.Default, o.Doc)
-			if !o.Server { // server names are completed from the manager
+			if !o.FreeServer { // server names are completed from the manager
 				completeFlagValues(cmd, o.Flag(), o.Values...)
 			}
 		}
@@ -134,13 +134,13 @@ func addDryRunFlag(cmd *cobra.Command, dryRun *bool, usage string) {
 // optionsFromFlags returns the operation's options that were given as flags.
 func (p *program) optionsFromFlags(cmd *cobra.Command, v verb.Verb) (options map[string]any, err error) {
 	options = map[string]any{}
-	for _, o := range v.Told() {
+	for _, o := range v.OptionList() {
 		f := cmd.Flags().Lookup(o.Flag())
 		switch {
 		case f == nil || !f.Changed:
 		case o.Kind == reflect.Bool:
 			options[o.Name] = f.Value.String() == "true"
-		case o.File:
+		case o.FromFile:
 			if options[o.Name], err = p.readFlagText(o.Flag(), f.Value.String()); err != nil {
 				return nil, err
 			}
@@ -154,7 +154,7 @@ func (p *program) optionsFromFlags(cmd *cobra.Command, v verb.Verb) (options map
 // confirmOperations asks the operations' questions up front, unless --yes was given, and then sets the option yes. It fails if
 // any operation would be rejected.
 func (p *program) confirmOperations(ctx context.Context, c *client.Client, v verb.Verb, refs []string, options map[string]any) error {
-	if !v.Asks() || options["yes"] == true {
+	if !v.NeedsConfirmation() || options["yes"] == true {
 		return nil
 	}
 	if err := p.confirmPreviews(ctx, c, v, refs, options); err != nil {
@@ -208,7 +208,7 @@ func (p *program) showOperationPreviews(ctx context.Context, c *client.Client, v
 	}
 	return p.show(l, func(t *table) {
 		for _, f := range l.Items {
-			t.field(string(v.On()), f.Name)
+			t.field(string(v.Target()), f.Name)
 			t.block("what it does", wrapText(strings.Join(f.Does, "\n"), maxTextWidth-2))
 			t.block("what is lost", wrapText(f.Takes, maxTextWidth-2))
 			t.block("it finds", wrapText(f.Finds, maxTextWidth-2))

@@ -50,7 +50,7 @@ func (p *program) rolloutSkip() *cobra.Command {
 func (p *program) actOnRollout(ctx context.Context, c *client.Client, ref string, do func(id string) (client.Operation, error)) error {
 	id := ref
 	if l, err := c.Operations(ctx, client.OperationFilter{Cluster: ref, States: []string{"active"}}); err == nil {
-		i := slices.IndexFunc(l.Items, func(o client.Operation) bool { return verb.Of(o.Kind).IsRollout() })
+		i := slices.IndexFunc(l.Items, func(o client.Operation) bool { return verb.ByKind(o.Kind).IsRollout() })
 		if i < 0 {
 			return &client.Error{Kind: client.NotFound, Message: fmt.Sprintf("nothing goes through the nodes of cluster %s now", ref), Hint: "talos-manager operation list --cluster " + ref}
 		}

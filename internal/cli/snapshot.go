@@ -69,7 +69,7 @@ const idLength = 20
 
 // uploadFileOptions uploads the files that an operation's options name, and replaces each name with the resulting ID.
 func (p *program) uploadFileOptions(ctx context.Context, c *client.Client, v verb.Verb, refs []string, options map[string]any) error {
-	for _, o := range v.Told() {
+	for _, o := range v.OptionList() {
 		name, given := options[o.Name].(string)
 		if !o.Upload || !given {
 			continue
@@ -83,7 +83,7 @@ func (p *program) uploadFileOptions(ctx context.Context, c *client.Client, v ver
 		}
 		defer file.Close()
 		if len(refs) != 1 {
-			return &usageError{text: "--" + o.Flag() + " is for one " + string(v.On()) + " at a time"}
+			return &usageError{text: "--" + o.Flag() + " is for one " + string(v.Target()) + " at a time"}
 		}
 		kept, err := c.TakeEtcdSnapshot(ctx, refs[0], filepath.Base(name), file)
 		if err != nil {

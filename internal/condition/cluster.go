@@ -224,7 +224,7 @@ func groupNodes(nodes []Node, latest []fleet.Operation) (s nodeGroups) {
 		case fleet.Asking:
 			s.asks.add("etcd", Condition{Word: "Asks", Reason: op.Question.Title, Since: op.UpdatedAt})
 		case fleet.Failed:
-			s.stopped.add(cmp.Or(verb.Of(op.Kind).Part, "etcd"), cond)
+			s.stopped.add(cmp.Or(verb.ByKind(op.Kind).Part, "etcd"), cond)
 		}
 	}
 

@@ -63,8 +63,8 @@ func OfServer(s fleet.Server, latest *fleet.Operation) Condition {
 	switch {
 	case op.State == fleet.Asking:
 		return Condition{Attention, Asks, "Asks", op.Question.Title, op.UpdatedAt}
-	case active && (!unhealthy || verb.Of(op.Kind).StopsNode):
-		return Condition{Working, Busy, verb.Of(op.Kind).Doing, DescribeProgress(op), op.CreatedAt}
+	case active && (!unhealthy || verb.ByKind(op.Kind).StopsNode):
+		return Condition{Working, Busy, verb.ByKind(op.Kind).ProgressTitle, DescribeProgress(op), op.CreatedAt}
 	case !s.MissingAt.IsZero():
 		return Condition{absenceLevel(unhealthy), Missing, "Missing", "Its account does not list it any more", s.MissingAt}
 	case isLeftInRescue(s, op):
@@ -73,7 +73,7 @@ func OfServer(s fleet.Server, latest *fleet.Operation) Condition {
 		return Condition{Broken, NotReady, "Not Ready", cmp.Or(fleet.Capitalize(s.StateReason), "Its node was Ready and is not any more"), s.StateSince}
 	case op.State == fleet.Failed && s.State == fleet.Ready:
 		return Condition{Attention, Ready, "Ready", stoppedWord(op.Kind) + " " + describeFailure(op), op.FinishedAt}
-	case op.State == fleet.Failed && (s.State != fleet.Broken || verb.Of(op.Kind).StopsNode):
+	case op.State == fleet.Failed && (s.State != fleet.Broken || verb.ByKind(op.Kind).StopsNode):
 		return Condition{Broken, Stopped, stoppedWord(op.Kind), fleet.Capitalize(describeFailure(op)), op.FinishedAt}
 	}
 
@@ -92,7 +92,7 @@ func (c Condition) WithCordon(since time.Time) Condition {
 func ofServerState(s fleet.Server, op fleet.Operation) Condition {
 	cancelled := ""
 	if op.State == fleet.Cancelled {
-		cancelled = "Its " + verb.Of(op.Kind).Noun + " was cancelled"
+		cancelled = "Its " + verb.ByKind(op.Kind).Noun + " was cancelled"
 	}
 	switch s.State {
 	case fleet.Ready:
@@ -139,7 +139,7 @@ const maxDetectionDelay = 10 * time.Minute
 // isLeftInRescue reports whether op left the server in the rescue system. A node that has become Ready since, or failed long
 // afterwards, has left it.
 func isLeftInRescue(s fleet.Server, op fleet.Operation) bool {
-	if !verb.Of(op.Kind).EndsRescued || op.State != fleet.Succeeded {
+	if !verb.ByKind(op.Kind).EndsInRescue || op.State != fleet.Succeeded {
 		return false
 	}
 	switch since := s.StateSince.Sub(op.FinishedAt); s.State {

@@ -8,7 +8,7 @@ import (
 )
 
 // stoppedWord returns the word for a failed operation of this kind: "Install stopped".
-func stoppedWord(kind string) string { return fleet.Capitalize(verb.Of(kind).Noun) + " stopped" }
+func stoppedWord(kind string) string { return fleet.Capitalize(verb.ByKind(kind).Noun) + " stopped" }
 
 // OfOperation returns the condition of an operation.
 func OfOperation(op fleet.Operation) Condition {

@@ -37,7 +37,7 @@ func BenchmarkRollout(b *testing.B) {
 		for _, n := range nodes {
 			role := n.Assignment.Role
 			if alone[role] == 0 {
-				alone[role] = s.timeOperation(ctx, b, verb.Reboot.Kind, n.Name, verb.RebootOptions{Sure: verb.Sure{Yes: true}})
+				alone[role] = s.timeOperation(ctx, b, verb.Reboot.Kind, n.Name, verb.RebootOptions{Confirmation: verb.Confirmation{Yes: true}})
 			}
 			if role == fleet.ControlPlane {
 				least += alone[role]
@@ -49,7 +49,7 @@ func BenchmarkRollout(b *testing.B) {
 			least += alone[fleet.Worker] * time.Duration((n+atOnce-1)/atOnce)
 		}
 
-		options := verb.RebootClusterOptions{Sure: verb.Sure{Yes: true}, Among: verb.Among{AtOnce: "10"}}
+		options := verb.RebootClusterOptions{Confirmation: verb.Confirmation{Yes: true}, RolloutOptions: verb.RolloutOptions{AtOnce: "10"}}
 		text, err := json.Marshal(options)
 		if err != nil {
 			b.Fatal(err)

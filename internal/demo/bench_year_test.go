@@ -24,7 +24,7 @@ func BenchmarkYear(b *testing.B) {
 		if err := s.runWithTimeout(ctx); err != nil {
 			b.Fatal(err)
 		}
-		operations, err := s.app.Store.Operations(ctx, store.OperationFilter{Kind: verb.Of(string(verb.Server) + ".upgrade").Kind})
+		operations, err := s.app.Store.Operations(ctx, store.OperationFilter{Kind: verb.ByKind(string(verb.Server) + ".upgrade").Kind})
 		if err != nil || len(operations) != real {
 			b.Fatalf("%d upgrades, %v", len(operations), err)
 		}

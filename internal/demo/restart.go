@@ -45,7 +45,7 @@ func (s *runner) restartAllNodes(ctx context.Context, kubeconfig []byte) error {
 	if err != nil {
 		return err
 	}
-	desc, begun := verb.Of(string(verb.Server)+"."+s.opts.Story), time.Now()
+	desc, begun := verb.ByKind(string(verb.Server)+"."+s.opts.Story), time.Now()
 	var operations []client.Operation
 	for _, m := range slices.Backward(s.inventory.machines) { // workers first
 		op, err := s.client.StartOperation(ctx, desc.Kind, m.Name, map[string]any{"yes": true})

@@ -62,7 +62,7 @@ func formatBar(op client.Operation, desc verb.Verb, begun, end time.Time) string
 	}
 	sign := ' '
 	for _, step := range op.Steps {
-		if i := desc.PhaseOf(step.Name); i >= 0 {
+		if i := desc.PhaseIndex(step.Name); i >= 0 {
 			sign = phaseGlyphs[i]
 		}
 		if step.StartedAt.IsZero() {

@@ -44,7 +44,7 @@ func (o *Runner) downgradeShutdownFaults(ctx context.Context, report ClusterRepo
 // leftServerOff reports whether the operation left its server powered off on request.
 func (o *Runner) leftServerOff(ctx context.Context, op fleet.Operation) (bool, error) {
 	type switching interface{ StaysOff() bool }
-	v := verb.Of(op.Kind)
+	v := verb.ByKind(op.Kind)
 	if _, may := v.Options.(switching); !may || op.State != fleet.Succeeded {
 		return false, nil
 	}
@@ -52,6 +52,6 @@ func (o *Runner) leftServerOff(ctx context.Context, op fleet.Operation) (bool, e
 	if err != nil {
 		return false, err
 	}
-	options, err := v.Read(input)
+	options, err := v.ParseOptions(input)
 	return err == nil && options.(switching).StaysOff(), nil // a later release may have stored unknown options
 }

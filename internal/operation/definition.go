@@ -45,7 +45,7 @@ func (o *Runner) definitionOf(kind string) Definition {
 	if i := slices.IndexFunc(all, func(def Definition) bool { return def.Kind == kind }); i >= 0 {
 		return all[i]
 	}
-	return Definition{Verb: verb.Of(kind)}
+	return Definition{Verb: verb.ByKind(kind)}
 }
 
 // Kinds lists the operations for the engine.

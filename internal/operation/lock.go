@@ -68,7 +68,7 @@ func (o *Runner) waitForNodeOf(ctx context.Context, run *workflow.Run, last flee
 	if why == "" {
 		return nil
 	}
-	return workflow.Wait(fmt.Sprintf("node %s to be Ready (%s): its %s has failed", s.Hostname(), why, verb.Of(last.Kind).Noun), o.Paced(lockPollInterval)).
+	return workflow.Wait(fmt.Sprintf("node %s to be Ready (%s): its %s has failed", s.Hostname(), why, verb.ByKind(last.Kind).Noun), o.Paced(lockPollInterval)).
 		Meanwhile("To go on without it, cancel this and order it again").Within(o.Paced(failedNodeTimeout)).WithHint("%s", RetryCommand(run))
 }
 
@@ -88,7 +88,7 @@ func (o *Runner) acquireLock(ctx context.Context, run *workflow.Run, lockKey, wa
 
 	if last != nil && last.ID != run.ID() {
 		if !last.State.IsFinal() { // it may take long: a CA rotation waits for people
-			return workflow.Wait(fmt.Sprintf("%s: operation %s (%s) has its place", waitingFor, last.ID, verb.Of(last.Kind).Noun), o.Paced(lockPollInterval))
+			return workflow.Wait(fmt.Sprintf("%s: operation %s (%s) has its place", waitingFor, last.ID, verb.ByKind(last.Kind).Noun), o.Paced(lockPollInterval))
 		}
 		if err := checkPrevious(*last); err != nil {
 			return err

@@ -228,7 +228,7 @@ func (o *Runner) RunPolicy(ctx context.Context, c fleet.Cluster) error {
 		return err
 	}
 	p.Revision++
-	order := verb.UpgradeClusterOptions{Sure: verb.Sure{Yes: !p.Approve}, Talos: next.Talos}
+	order := verb.UpgradeClusterOptions{Confirmation: verb.Confirmation{Yes: !p.Approve}, Talos: next.Talos}
 	if next.canaryOnly {
 		order.Nodes = p.Canary
 	}

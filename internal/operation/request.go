@@ -58,10 +58,10 @@ func (o *Runner) Start(ctx context.Context, actor, kind, ref string, options []b
 		return op, err
 	}
 	subject := req.Server.ID
-	if def.On() == verb.Cluster {
+	if def.Target() == verb.Cluster {
 		subject = req.Cluster.ID
 	}
-	return op, o.Audit(ctx, actor, kind, string(def.On()), subject, def.Noun+" of "+req.targetName())
+	return op, o.Audit(ctx, actor, kind, string(def.Target()), subject, def.Noun+" of "+req.targetName())
 }
 
 // DryRun reports what Start would do now.
@@ -86,13 +86,13 @@ func (o *Runner) DryRun(ctx context.Context, kind, ref string, options []byte) (
 // loadRequest finds the operation's definition, parses its options and loads its target.
 func (o *Runner) loadRequest(ctx context.Context, kind, ref string, options []byte) (def Definition, req Request, err error) {
 	def, req.Kind, req.etcd = o.definitionOf(kind), kind, &etcdCache{}
-	if def.Steps == nil || def.ByHand {
+	if def.Steps == nil || def.HandWritten {
 		return def, req, fleet.Errorf(fleet.NotFound, "there is no operation %s to order in this way", kind)
 	}
-	if req.Options, err = def.Read(options); err != nil {
+	if req.Options, err = def.ParseOptions(options); err != nil {
 		return def, req, err
 	}
-	if def.On() == verb.Cluster {
+	if def.Target() == verb.Cluster {
 		req.Cluster, err = o.Store.Cluster(ctx, ref)
 		return def, req, err
 	}
@@ -128,7 +128,7 @@ func (o *Runner) confirmationStep(ask func(context.Context, Request) (fleet.Ques
 		if err != nil || q.Text == "" {
 			return err
 		}
-		if verb.IsSure(in.Options) {
+		if verb.IsConfirmed(in.Options) {
 			run.Log(ctx, "agreed to beforehand: %s", q.Text)
 			return nil
 		}

@@ -31,5 +31,5 @@ func FinishRotationCommand(cluster fleet.Cluster, unfinished []fleet.API) fleet.
 	if len(unfinished) == 1 {
 		options.API = string(unfinished[0])
 	}
-	return fleet.Command(verb.RotateCA.Command(), cluster.Name, verb.RotateCA.Flags(options)...)
+	return fleet.Command(verb.RotateCA.Command(), cluster.Name, verb.RotateCA.FormatArgs(options)...)
 }

@@ -65,7 +65,7 @@ func (o *Runner) checkResumable(ctx context.Context, op fleet.Operation) error {
 		if later.ID == op.ID {
 			break
 		}
-		if !verb.Of(later.Kind).Aside {
+		if !verb.ByKind(later.Kind).KeepsState {
 			return fleet.Errorf(fleet.Refused, "something else was done to server %s after operation %s: %s", s.Name, op.ID, later.Kind).
 				WithHint("%s", fleet.Command("operation show", later.ID))
 		}
@@ -75,7 +75,7 @@ func (o *Runner) checkResumable(ctx context.Context, op fleet.Operation) error {
 	switch {
 	case def.Precheck == nil:
 		return nil
-	case def.ByHand:
+	case def.HandWritten:
 		return def.Precheck(ctx, Request{Server: s})
 	}
 	input, err := o.Store.OperationInput(ctx, op.ID)

@@ -165,7 +165,7 @@ func (r *Reconciler) operationNotices(ctx context.Context, clusters map[string]s
 	for _, s := range stops {
 		// Operations that stopped for the same cause share the text of the first.
 		is := condition.OfOperation(s.Operations[0])
-		text := verb.Of(s.Operations[0].Kind).Noun + " " + strings.ToLower(is.Word) + ": " + is.Reason
+		text := verb.ByKind(s.Operations[0].Kind).Noun + " " + strings.ToLower(is.Word) + ": " + is.Reason
 		for _, op := range s.Operations {
 			subject := servers[op.ServerID]
 			if subject == "" {

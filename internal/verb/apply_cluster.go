@@ -1,29 +1,29 @@
 package verb
 
-// ApplyCluster gives the nodes of a cluster the machine config that the settings make, one after the other.
+// ApplyCluster applies the settings to the nodes of a cluster, one at a time.
 var ApplyCluster = Verb{
-	Kind: "cluster.apply", Title: "Configure the nodes", Doing: "Configuring the nodes", Noun: "config change", Part: "nodes",
-	Short:   "Give all nodes of clusters the machine config of the settings",
+	Kind: "cluster.apply", Title: "Configure the nodes", ProgressTitle: "Configuring the nodes", Noun: "config change", Part: "nodes",
+	Short:   "Apply the saved settings to all nodes of clusters",
 	Options: ApplyClusterOptions{},
 	Does: []string{
-		"Each node that runs another machine config than the settings make gets the one of the settings.",
-		"One node follows the other: workers first, then control planes. Those that have it already are left alone.",
+		"Each node whose machine config differs from the settings gets the new config.",
+		"Nodes are done one at a time: workers first, then control planes. Nodes that are up to date are skipped.",
 	},
-	Takes:     "nothing on their disks. If a node reboots, pods that move lose what they keep outside of volumes.",
-	Guards:    append([]string{Apply.Guards[0]}, guardsOfRollout...),
-	Cancelled: []Leaves{{nil, "nothing: nodes that have the new config keep it, and the others keep the old one."}},
-	Resumes:   "The nodes are compared again, and those that are left get their config.",
+	Loses:         "nothing on their disks. If a node reboots, pods that move lose what they keep outside of volumes.",
+	Guards:        append([]string{Apply.Guards[0]}, rolloutGuards...),
+	CancelEffects: []CancelEffect{{nil, "nothing: nodes that have the new config keep it, and the others keep the old one."}},
+	Resumes:       "The nodes are compared again, and the remaining nodes get their config.",
 }
 
-// ApplyClusterOptions are how the nodes get their machine config. A trial is for one node: it would be over before the last one has begun.
+// ApplyClusterOptions has no try mode, because a trial would end before the last node began.
 type ApplyClusterOptions struct {
-	Sure
+	Confirmation
 	Mode string `json:"mode,omitempty" short:"m" enum:"auto,no-reboot,reboot,staged" default:"auto" doc:"when it takes effect: auto reboots a node only if a change needs it, no-reboot never does, reboot does for each node that gets a new config, staged leaves it to the next reboot"`
-	Among
-	Away
+	RolloutOptions
+	DowntimeOptions
 }
 
-// Each is how one of them gets it. Who ordered it for the cluster has agreed.
-func (o ApplyClusterOptions) Each() ApplyOptions {
-	return ApplyOptions{Sure: Sure{Yes: true}, Mode: o.Mode, Away: o.Away}
+// NodeOptions returns the options for one node. The cluster's confirmation covers all nodes.
+func (o ApplyClusterOptions) NodeOptions() ApplyOptions {
+	return ApplyOptions{Confirmation: Confirmation{Yes: true}, Mode: o.Mode, DowntimeOptions: o.DowntimeOptions}
 }

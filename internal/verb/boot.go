@@ -1,7 +1,7 @@
 package verb
 
-// Boot leads a server out of the rescue system.
+// Boot reboots a server from the rescue system into the system on its disks.
 var Boot = Verb{
-	Kind: "server.boot", Title: "Leave the rescue system", Doing: "Leaving the rescue system", Noun: "boot", ByHand: true, StopsNode: true,
-	ResumesAt: "leave the rescue system", // if it is still there, it was not told to
+	Kind: "server.boot", Title: "Leave the rescue system", ProgressTitle: "Leaving the rescue system", Noun: "boot", HandWritten: true, StopsNode: true,
+	ResumesAt: "leave the rescue system", // if it is still in rescue, it never got the command
 }

@@ -1,8 +1,8 @@
 package verb
 
-// Bootstrap starts etcd of a new cluster, once in its life.
+// Bootstrap starts etcd in a new cluster. It runs once per cluster.
 var Bootstrap = Verb{
-	Kind: "cluster.bootstrap", Title: "Bootstrap etcd", Doing: "Bootstrapping", Noun: "bootstrap", ByHand: true, Part: "etcd",
-	ResumesAt: "choose the control plane", // the one that was chosen may be lost
+	Kind: "cluster.bootstrap", Title: "Bootstrap etcd", ProgressTitle: "Bootstrapping", Noun: "bootstrap", HandWritten: true, Part: "etcd",
+	ResumesAt: "choose the control plane", // the chosen one may be gone
 	Resumes:   "The control plane is chosen again; what etcd has already stays.",
 }

@@ -1,12 +1,12 @@
 package verb
 
-// Endpoint gives a cluster another address for its Kubernetes API.
+// Endpoint changes the address of a cluster's Kubernetes API.
 var Endpoint = Verb{
-	Kind: "cluster.endpoint", Title: "Change the endpoint", Doing: "Changing the endpoint", Noun: "endpoint change", ByHand: true, Part: "endpoint",
+	Kind: "cluster.endpoint", Title: "Change the endpoint", ProgressTitle: "Changing the endpoint", Noun: "endpoint change", HandWritten: true, Part: "endpoint",
 	Does: []string{
 		"All running nodes get the new endpoint, the control planes first. No node reboots, but the API servers restart one after the other.",
 		"A node that does not answer keeps the old one: give the cluster the same endpoint again when it is back.",
 	},
-	Takes:  "kubeconfigs that people have still name the old endpoint. Before Talos 1.14, pods lose their tokens until they restart.",
+	Loses:  "kubeconfigs that people have still name the old endpoint. Before Talos 1.14, pods lose their tokens until they restart.",
 	Guards: []string{"It does not begin while a node has a machine config that waits for its reboot, or tries one."},
 }

@@ -4,32 +4,32 @@ import "slices"
 
 // Install puts Talos on a server and makes it a node of its cluster.
 var Install = Verb{
-	Kind: "server.install", Title: "Install Talos", Doing: "Installing", Noun: "install", ByHand: true, StopsNode: true, Wipes: true,
+	Kind: "server.install", Title: "Install Talos", ProgressTitle: "Installing", Noun: "install", HandWritten: true, StopsNode: true, Wipes: true,
 	Phases: []Phase{
-		{"to rescue", "until the rescue system has told of the machine", stepsOf(PhasePrepare, PhaseRescue)},
-		{"image", "the disk is chosen and written", stepsOf(PhaseWrite)},
-		{"boot", "until Talos has its config", stepsOf(PhaseBoot)},
-		{"Kubernetes", "until the node is Ready", stepsOf(PhaseNode, PhaseJoin)},
+		{"to rescue", "until the rescue system has told of the machine", installSteps(PhasePrepare, PhaseRescue)},
+		{"image", "the disk is chosen and written", installSteps(PhaseWrite)},
+		{"boot", "until Talos has its config", installSteps(PhaseBoot)},
+		{"Kubernetes", "until the node is Ready", installSteps(PhaseNode, PhaseJoin)},
 	},
-	Cancelled: []Leaves{
+	CancelEffects: []CancelEffect{
 		{nil, "nothing on the disks. The server stays where it is: in the rescue system, once that was booted."},
 		{[]string{"write the image", "load Talos' kernel"}, "the disk is being overwritten or was: the old system on it is gone, and the server does not run before the install is done."},
 	},
-	Resumes:  "A node that runs by now is only checked. Otherwise the records are checked again and the rescue system is booted once more; the disk stays the one that was agreed to.",
-	InRescue: []string{"read the facts", "choose the disk", "release the disk", "write the image", "write the boot data"},
+	Resumes:     "A node that runs by now is only checked. Otherwise the records are checked again and the rescue system is booted once more; the confirmed disk stays the same.",
+	RescueSteps: []string{"read the facts", "choose the disk", "release the disk", "write the image", "write the boot data"},
 }
 
-// The phases that an install is planned by, in order. Its timeline joins some of them.
+// The phases of an install plan, in order. The timeline merges some of them.
 const (
-	PhasePrepare = "prepare"                // the records are checked, the rescue system is armed
-	PhaseRescue  = "boot the rescue system" // from the restart until the facts are read. Waits for the budget
-	PhaseWrite   = "write the image"        // the disk is chosen, image and boot data are written
-	PhaseBoot    = "boot Talos"             // until it has its config
-	PhaseNode    = "start the node"         // until it answers with its cluster's certificates. Workers wait for the bootstrap
-	PhaseJoin    = "join Kubernetes"        // until the node is Ready. Waits for the Kubernetes API
+	PhasePrepare = "prepare"                // check the records and activate the rescue system
+	PhaseRescue  = "boot the rescue system" // from the restart until the facts are read; waits for API budget
+	PhaseWrite   = "write the image"        // choose the disk, write image and boot data
+	PhaseBoot    = "boot Talos"             // until Talos has its config
+	PhaseNode    = "start the node"         // until it responds with the cluster's certificates; workers wait for the bootstrap
+	PhaseJoin    = "join Kubernetes"        // until the node is Ready; waits for the Kubernetes API
 )
 
-// InstallPhases are the phases that an install is planned by, each with all of its steps.
+// InstallPhases returns the phases of an install plan, each with all of its steps.
 func InstallPhases() []Phase {
 	return []Phase{
 		{Name: PhasePrepare, From: []string{"check the records", "ask for the rescue system"}},
@@ -41,8 +41,8 @@ func InstallPhases() []Phase {
 	}
 }
 
-// stepsOf are the steps of some phases of an install.
-func stepsOf(phases ...string) (all []string) {
+// installSteps returns the steps of the given install phases.
+func installSteps(phases ...string) (all []string) {
 	for _, p := range InstallPhases() {
 		if slices.Contains(phases, p.Name) {
 			all = append(all, p.From...)

@@ -1,13 +1,12 @@
 package verb
 
-// Keep has a node keep the machine config that it tries.
+// Keep makes a node's trial config permanent.
 var Keep = Verb{
-	Kind: "server.keep", Title: "Keep the config", Doing: "Keeping the config", Noun: "keeping", Part: "config", Aside: true, WhileTrying: true,
-	Short:   "Keep the machine config that nodes try",
+	Kind: "server.keep", Title: "Keep the config", ProgressTitle: "Keeping the config", Noun: "keeping", Part: "config", KeepsState: true, TrialOnly: true,
+	Short:   "Keep the machine config that nodes are trying",
 	Options: KeepOptions{},
 	Does:    []string{"The node keeps the machine config that it tries. If a patch was tried that is not saved yet, it is saved first."},
-	Takes:   "nothing.",
+	Loses:   "nothing.",
 }
 
-// KeepOptions are none.
 type KeepOptions struct{}

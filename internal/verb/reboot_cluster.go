@@ -2,26 +2,25 @@ package verb
 
 // RebootCluster reboots the nodes of a cluster.
 var RebootCluster = Verb{
-	Kind: "cluster.reboot", Title: "Reboot the nodes", Doing: "Rebooting the nodes", Noun: "reboot", Alias: "restart", Part: "nodes",
-	Short:     "Reboot the nodes of clusters, one after the other",
-	Options:   RebootClusterOptions{},
-	Does:      []string{"One node after the other reboots, each as by the reboot of a single node. What waits for a reboot, takes effect: a machine config, or another Talos."},
-	Takes:     Reboot.Takes,
-	Guards:    guardsOfRollout,
-	Cancelled: []Leaves{{nil, "nothing: nodes that have rebooted are back, and the others were not touched."}},
-	Resumes:   "Nodes that have rebooted are left alone.",
+	Kind: "cluster.reboot", Title: "Reboot the nodes", ProgressTitle: "Rebooting the nodes", Noun: "reboot", Alias: "restart", Part: "nodes",
+	Short:         "Reboot the nodes of clusters, one after the other",
+	Options:       RebootClusterOptions{},
+	Does:          []string{"One node after the other reboots, each as by the reboot of a single node. What waits for a reboot, takes effect: a machine config, or another Talos."},
+	Loses:         Reboot.Loses,
+	Guards:        rolloutGuards,
+	CancelEffects: []CancelEffect{{nil, "nothing: nodes that have rebooted are back, and the others were not touched."}},
+	Resumes:       "Nodes that have rebooted are left alone.",
 }
 
-// RebootClusterOptions are which nodes reboot, and how.
 type RebootClusterOptions struct {
-	Sure
+	Confirmation
 	Waiting bool `json:"waiting,omitempty" doc:"only nodes on which something waits for a reboot"`
 	Ending  bool `json:"ending,omitempty" doc:"only nodes whose kubelet has a certificate that ends within 90 days: a reboot renews it for a year"`
-	Among
-	Away
+	RolloutOptions
+	DowntimeOptions
 }
 
-// Each is how one of them reboots. Who ordered it for the cluster has agreed.
-func (o RebootClusterOptions) Each() RebootOptions {
-	return RebootOptions{Sure: Sure{Yes: true}, Away: o.Away}
+// NodeOptions returns the options for one node. The cluster's confirmation covers all nodes.
+func (o RebootClusterOptions) NodeOptions() RebootOptions {
+	return RebootOptions{Confirmation: Confirmation{Yes: true}, DowntimeOptions: o.DowntimeOptions}
 }

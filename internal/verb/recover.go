@@ -2,24 +2,24 @@ package verb
 
 import "strings"
 
-// Recover gives a cluster an etcd again that lost its quorum for good.
+// Recover rebuilds the etcd of a cluster that has permanently lost its quorum.
 var Recover = Verb{
-	Kind: "cluster.recover", Title: "Recover etcd", Doing: "Recovering etcd", Noun: "recovery of etcd", Part: "etcd",
+	Kind: "cluster.recover", Title: "Recover etcd", ProgressTitle: "Recovering etcd", Noun: "recovery of etcd", Part: "etcd",
 	Short:   "Recover a cluster whose etcd has lost its quorum for good",
 	Options: RecoverOptions{},
 	Does: []string{
 		"This is for a cluster with too many control planes that never come back.",
 		"The manager keeps a snapshot of the newest etcd data that is left. Then Talos deletes the data of etcd on all control planes that answer, and reboots them.",
 		"etcd starts from the snapshot on one of them, and the others join. Then the kubelets and the pods of kube-system restart.",
-		"With a snapshot of your own, etcd starts from that one.",
+		"If you give a snapshot, etcd starts from it instead.",
 	},
-	Takes: "what Kubernetes changed after the snapshot, and what pods keep on the disks of the control planes outside of volumes of their own: Talos deletes all of EPHEMERAL, unless etcd has a partition of its own.",
+	Loses: "what Kubernetes changed after the snapshot, and what pods keep on the disks of the control planes outside of volumes of their own: Talos deletes all of EPHEMERAL, unless etcd has a partition of its own.",
 	Guards: []string{
 		"It is refused while etcd has its quorum, or could have it again, unless you want it to go back to a snapshot.",
 		"Each control plane that does not answer must be named as lost: started again, it would still have the old etcd.",
 		"Nothing is deleted before the snapshot is checked and stored in the manager's database.",
 	},
-	Cancelled: []Leaves{
+	CancelEffects: []CancelEffect{
 		{nil, "nothing: etcd is as it was."},
 		{[]string{"delete the data of etcd"}, "control planes without etcd data. The snapshot is kept: try the operation again."},
 		{[]string{"wait for etcd"}, "an etcd that starts from the snapshot."},
@@ -27,15 +27,15 @@ var Recover = Verb{
 	Resumes: "Its snapshot is kept. If etcd does not run by then, its data is deleted and recovered again.",
 }
 
-// RecoverOptions are what is lost, and what is left.
+// RecoverOptions names the lost control planes and the data to recover from.
 type RecoverOptions struct {
-	Sure
+	Confirmation
 	Lost     string `json:"lost,omitempty" doc:"control planes that are lost for good, with commas between them: they must never start again with their disks"`
-	Snapshot string `json:"snapshot,omitempty" arg:"upload" doc:"recover from this snapshot, not from what the control planes have: the ID of one that the manager keeps. Commands take a file, too"`
-	RollBack bool   `json:"rollBack,omitempty" doc:"also while etcd is well: it goes back to the snapshot, and what it has now is lost. For servers that were all installed anew, or data that somebody deleted"`
+	Snapshot string `json:"snapshot,omitempty" arg:"upload" doc:"recover from this snapshot, not from what the control planes have: the ID of a stored snapshot. Commands also take a file"`
+	RollBack bool   `json:"rollBack,omitempty" doc:"also while etcd is healthy: it goes back to the snapshot, and what it has now is lost. Use it after all servers were reinstalled, or to get deleted data back"`
 }
 
-// LostServers are the names in Lost.
+// LostServers splits Lost into names.
 func (o RecoverOptions) LostServers() []string {
 	return strings.FieldsFunc(o.Lost, func(r rune) bool { return r == ',' || r == ' ' })
 }

@@ -1,9 +1,9 @@
 package verb
 
-// Rescue boots a server into the rescue system and asks it what it is.
+// Rescue boots a server into the rescue system and inspects its hardware.
 var Rescue = Verb{
-	Kind: "server.rescue", Title: "Boot the rescue system", Doing: "Booting rescue", Noun: "rescue", ByHand: true,
-	StopsNode: true, EndsRescued: true,
-	Takes:     "whatever runs on it now stops without warning. Its disks are only looked at.",
-	ResumesAt: "ask for the rescue system", Resumes: "The rescue system is asked for and booted once more.",
+	Kind: "server.rescue", Title: "Boot the rescue system", ProgressTitle: "Booting rescue", Noun: "rescue", HandWritten: true,
+	StopsNode: true, EndsInRescue: true,
+	Loses:     "whatever runs on it now stops without warning. Its disks are only read.",
+	ResumesAt: "ask for the rescue system", Resumes: "The rescue system is activated and booted again.",
 }

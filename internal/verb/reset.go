@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// Reset deletes what is on a node.
+// Reset deletes a node's data.
 var Reset = Verb{
-	Kind: "server.reset", Title: "Reset", Doing: "Resetting", Noun: "reset", Alias: "wipe", StopsNode: true, Wipes: true, ForNodes: true,
+	Kind: "server.reset", Title: "Reset", ProgressTitle: "Resetting", Noun: "reset", Alias: "wipe", StopsNode: true, Wipes: true, NodesOnly: true,
 	Short:   "Delete the data of nodes, or some of their volumes",
 	Options: ResetOptions{},
 	Does: []string{
@@ -15,19 +15,19 @@ var Reset = Verb{
 		"Without its machine config (volume STATE), the server is no node any more. It keeps its place in the cluster here: install it again, or take it out.",
 		"If the machine config stays, the node comes back with empty volumes, and takes pods again.",
 	},
-	Takes: "the volumes that you choose, else all that Talos keeps: the machine config, what pods keep on the disk, images, logs, and on a control plane its copy of etcd. Your own volumes, swap and the partitions of machine.disks stay, unless you name them.",
+	Loses: "the volumes that you choose, else all that Talos keeps: the machine config, what pods keep on the disk, images, logs, and on a control plane its copy of etcd. Your own volumes, swap and the partitions of machine.disks stay, unless you name them.",
 	Guards: []string{
-		guardsOfAway[0], guardsOfAway[1],
-		"A control plane without which etcd has no quorum, or ends, is not reset, unless you accept that.",
-		"A server that comes back with its data is a failure, and is told.",
+		downtimeGuards[0], downtimeGuards[1],
+		"A control plane that etcd needs for its quorum, or its last member, is not reset, unless you accept that.",
+		"If the server comes back with its data, the operation fails and says so.",
 	},
-	Cancelled: []Leaves{{nil, "nothing: it is a node as before, and takes pods again."}, {[]string{"reset the server"}, "a server whose data is deleted all the same, once it was told to."}},
-	Resumes:   "If the server is wiped by now, it goes on from there. Otherwise it begins anew.",
+	CancelEffects: []CancelEffect{{nil, "nothing: it is a node as before, and takes pods again."}, {[]string{"reset the server"}, "a server whose data is deleted all the same, once it was told to."}},
+	Resumes:       "If the server is wiped by now, it goes on from there. Otherwise it starts over.",
 }
 
-// ResetOptions are what a reset deletes.
+// ResetOptions selects what a reset deletes.
 type ResetOptions struct {
-	Sure
+	Confirmation
 	Volumes    string `json:"volumes,omitempty" doc:"volumes to delete, with commas between them: EPHEMERAL,u-data. Without it: all volumes of Talos. none: only the disks that you name"`
 	Disks      string `json:"disks,omitempty" doc:"other disks to wipe, by WWID or serial:NUMBER, with commas between them"`
 	WholeDisk  bool   `json:"wholeDisk,omitempty" doc:"wipe the whole system disk, Talos too: the server does not boot from it any more"`
@@ -35,31 +35,29 @@ type ResetOptions struct {
 	LoseQuorum bool   `json:"loseQuorum,omitempty" doc:"accept that etcd has no quorum without it. If it is the last control plane, the cluster and all its data are lost"`
 }
 
-// MovesPods says whether pods are moved to other nodes first.
+// MovesPods reports whether pods are evicted first.
 func (o ResetOptions) MovesPods() bool { return o.Pods != "stop" }
 
-// LeavesPods says whether pods that cannot leave stay without a question.
+// LeavesPods reports whether pods that cannot be evicted stay without a question.
 func (o ResetOptions) LeavesPods() bool { return o.Pods == "leave" }
 
-// LosesQuorum says whether it is accepted that etcd has no quorum.
+// LosesQuorum reports whether the user accepts that etcd loses its quorum.
 func (o ResetOptions) LosesQuorum() bool { return o.LoseQuorum }
 
-// LeavesEtcd says whether its member of etcd goes for certain. Other resets remove it if they delete the volume with its data, which only
-// the node knows.
-func (o ResetOptions) LeavesEtcd() bool { return o.Forgets() }
+// LeavesEtcd reports whether the etcd member is certain to be removed. Other resets remove it only if they delete its data
+// volume, which only the node knows.
+func (o ResetOptions) LeavesEtcd() bool { return o.DeletesConfig() }
 
-// Named are the volumes that were chosen.
-func (o ResetOptions) Named() []string { return listOf(o.Volumes) }
+func (o ResetOptions) VolumeNames() []string { return splitList(o.Volumes) }
 
-// NamedDisks are the disks that were chosen.
-func (o ResetOptions) NamedDisks() []string { return listOf(o.Disks) }
+func (o ResetOptions) DiskNames() []string { return splitList(o.Disks) }
 
-// Forgets says whether the machine config goes, and with it the node.
-func (o ResetOptions) Forgets() bool {
-	return o.WholeDisk || o.Volumes == "" || slices.Contains(o.Named(), "STATE")
+// DeletesConfig reports whether the reset deletes the machine config, so that the server is no longer a node.
+func (o ResetOptions) DeletesConfig() bool {
+	return o.WholeDisk || o.Volumes == "" || slices.Contains(o.VolumeNames(), "STATE")
 }
 
-func listOf(text string) (all []string) {
+func splitList(text string) (all []string) {
 	for name := range strings.SplitSeq(text, ",") {
 		if name = strings.TrimSpace(name); name != "" {
 			all = append(all, name)

@@ -1,13 +1,12 @@
 package verb
 
-// Revert has a node take back the machine config that it tries.
+// Revert ends a node's config trial and restores the previous config.
 var Revert = Verb{
-	Kind: "server.revert", Title: "Take back the config", Doing: "Taking back the config", Noun: "taking back", Part: "config", Aside: true, WhileTrying: true,
-	Short:   "Take back the machine config that nodes try, now",
+	Kind: "server.revert", Title: "Take back the config", ProgressTitle: "Taking back the config", Noun: "taking back", Part: "config", KeepsState: true, TrialOnly: true,
+	Short:   "Revert the machine config that nodes are trying, now",
 	Options: RevertOptions{},
 	Does:    []string{"The node runs again what it ran before it tried another machine config. The settings stay as they are."},
-	Takes:   "nothing.",
+	Loses:   "nothing.",
 }
 
-// RevertOptions are none.
 type RevertOptions struct{}

@@ -1,25 +1,24 @@
 package verb
 
-// Shutdown switches a server off in good order.
+// Shutdown shuts a server down gracefully.
 var Shutdown = Verb{
-	Kind: "server.shutdown", Title: "Shut down", Doing: "Shutting down", Noun: "shutdown", StopsNode: true, ForNodes: true,
-	Short:   "Shut servers down in good order",
+	Kind: "server.shutdown", Title: "Shut down", ProgressTitle: "Shutting down", Noun: "shutdown", StopsNode: true, NodesOnly: true,
+	Short:   "Shut servers down gracefully",
 	Options: ShutdownOptions{},
 	Does: []string{
-		"The node takes no new pods, and those that can run elsewhere move to other nodes. Then Talos shuts the server down.",
-		"The server stays off until somebody switches it on. Then it is the same node, and takes pods again.",
+		"The node takes no new pods, and its pods move to other nodes where possible. Then Talos shuts the server down.",
+		"The server stays off until it is switched on. Then it is the same node, and takes pods again.",
 	},
-	Takes:     "nothing on its disks. Pods that move lose what they keep outside of volumes. Those that stay do not run while it is off.",
-	Guards:    guardsOfAway,
-	Cancelled: []Leaves{{nil, "nothing: it runs, and takes pods again."}, {[]string{"shut the server down"}, "nothing. The server shuts down all the same, once it was told to."}},
-	Resumes:   "It begins anew, unless the server is off.",
+	Loses:         "nothing on its disks. Pods that move lose what they keep outside of volumes. Pods that stay do not run while the server is off.",
+	Guards:        downtimeGuards,
+	CancelEffects: []CancelEffect{{nil, "nothing: it runs, and takes pods again."}, {[]string{"shut the server down"}, "nothing. The server shuts down all the same, once it was told to."}},
+	Resumes:       "It starts over, unless the server is off.",
 }
 
-// ShutdownOptions are how a server is shut down.
 type ShutdownOptions struct {
-	Sure
-	Away
+	Confirmation
+	DowntimeOptions
 }
 
-// StaysOff says that the server is off when it is done.
+// StaysOff always returns true.
 func (o ShutdownOptions) StaysOff() bool { return true }

@@ -1,13 +1,12 @@
 package verb
 
-// Uncordon lets a node take pods again.
+// Uncordon makes a node schedulable again.
 var Uncordon = Verb{
-	Kind: "server.uncordon", Title: "Uncordon", Doing: "Uncordoning", Noun: "uncordoning", Aside: true, ForNodes: true,
+	Kind: "server.uncordon", Title: "Uncordon", ProgressTitle: "Uncordoning", Noun: "uncordoning", KeepsState: true, NodesOnly: true,
 	Short:   "Let nodes take pods again",
 	Options: UncordonOptions{},
-	Does:    []string{"The node takes new pods again, whoever cordoned it. Pods that left it do not come back by themselves."},
-	Takes:   "nothing.",
+	Does:    []string{"The node takes new pods again, no matter who cordoned it. Pods that left it do not come back by themselves."},
+	Loses:   "nothing.",
 }
 
-// UncordonOptions are none.
 type UncordonOptions struct{}

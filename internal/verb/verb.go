@@ -1,7 +1,7 @@
-// Package verb describes what can be done to servers and clusters: one description an operation, in a file of its own. Engine,
-// retry, REST, commands and pages read it, so that none of them knows an operation by its name.
+// Package verb describes the operations on servers and clusters, each in its own file. The engine, retries, REST, commands and
+// pages read these descriptions, so none of them knows an operation by name.
 //
-// It is data and decides nothing: what an operation does, step by step, is package operation's.
+// The package is only data. Package operation implements the steps.
 package verb
 
 import (
@@ -12,152 +12,148 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// On is what an operation is done to.
-type On string
+// Target is the type of record that an operation acts on.
+type Target string
 
-// A server or a whole cluster.
 const (
-	Server  On = "server"
-	Cluster On = "cluster"
+	Server  Target = "server"
+	Cluster Target = "cluster"
 )
 
 // Verb describes an operation.
 type Verb struct {
-	// Kind is what it is done to, a dot, and the name of its command and route: "server.reboot". What is done to a part of a cluster has
-	// the part between them: "cluster.etcd.defragment". It is stored, and promised to clients: never rename one, never reuse one.
-	Kind  string
-	Title string // what is to be done, as on a button: "Reboot"
-	Doing string // while it runs: "Rebooting"
-	Noun  string // "reboot", as in "its reboot stopped"
-	Short string // what it does, for lists of commands: "Reboot a server"
-	Alias string // another name of its command, "" if it has none
+	// Kind is the target, a dot, and the name of the command and route: "server.reboot". An operation on part of a cluster has
+	// the part in between: "cluster.etcd.defragment". Kinds are stored and part of the API: never rename or reuse one.
+	Kind          string
+	Title         string // button label: "Reboot"
+	ProgressTitle string // while it runs: "Rebooting"
+	Noun          string // "reboot", as in "its reboot stopped"
+	Short         string // summary for command lists: "Reboot a server"
+	Alias         string // optional second name of the command
 
-	// Options are what it can be told, as the zero value of a struct: see Option for the tags. nil: nothing.
+	// Options is the zero value of the options struct, or nil. See Option for the tags.
 	Options any
-	// What it does, in sentences, first to last; what is lost by it, and who loses that; what protects you.
+	// Help text, in sentences: what the operation does, in order; what is lost, and by whom; and the safeguards.
 	Does   []string
-	Takes  string
+	Loses  string
 	Guards []string
 
-	// Phases are the stretches of its steps that a timeline shows; none: it is drawn in one piece.
+	// Phases groups the steps for the timeline. Without phases the timeline is one bar.
 	Phases []Phase
-	// Cancelled is what stopping it leaves behind, from a step on; the last that was begun counts.
-	Cancelled []Leaves
-	// ResumesAt is the step at which it is taken up when it is tried again, "" where it stood; Resumes says more than that, in sentences.
+	// CancelEffects describes what a cancel leaves behind. The last entry whose step has begun applies.
+	CancelEffects []CancelEffect
+	// ResumesAt is the step at which a retry starts; "" means the current step. Resumes explains it in sentences.
 	ResumesAt, Resumes string
 
-	ForNodes    bool     // only for servers that run as nodes
-	ForPlanes   bool     // only for control planes
-	ForRented   bool     // only for servers that have a provider
-	StopsNode   bool     // the server does not run as a node meanwhile
-	Wipes       bool     // it can delete or overwrite data of the server
-	InRescue    []string // steps that leave the server in the rescue system if it stops at them
-	EndsRescued bool     // the server is in the rescue system when it is done
-	Aside       bool     // what other operations saw of the server stays true
-	Part        string   // of the cluster or server that it is about: "etcd"
-	WhileTrying bool     // only while the server tries a machine config: its page has the buttons then
+	NodesOnly         bool
+	ControlPlanesOnly bool
+	ProviderOnly      bool     // not for manually added servers
+	StopsNode         bool     // the node is down meanwhile
+	Wipes             bool     // can delete or overwrite the server's data
+	RescueSteps       []string // stopping at these leaves the server in the rescue system
+	EndsInRescue      bool
+	KeepsState        bool   // what other operations observed of the server stays valid
+	Part              string // the affected part of the target, e.g. "etcd"
+	TrialOnly         bool   // offered only during a config trial, by its own buttons
 
-	// Now says that its command is one of several about the same: "cluster backup now".
-	Now bool
-	// ByHand says that route, command and form are older than descriptions, and written by hand.
-	ByHand bool
+	// NowSubcommand appends "now" to a command that has siblings: "cluster backup now".
+	NowSubcommand bool
+	// HandWritten marks operations whose route, command and form predate these descriptions and are not generated.
+	HandWritten bool
 }
 
-// Phase is a stretch of an operation's steps.
+// Phase is a group of consecutive steps.
 type Phase struct {
 	Name, Hint string
-	From       []string // steps that it begins with, or all of its steps
+	From       []string // its possible first steps, or all of its steps
 }
 
-// Leaves is what an operation that is stopped leaves behind once it has begun one of these steps; none: from its start on.
-type Leaves struct {
+// CancelEffect describes what a cancel leaves behind once one of the steps in From has begun. An empty From applies from the start.
+type CancelEffect struct {
 	From []string
 	Text string
 }
 
-// all are the operations, in the order in which lists show them.
-var all = []Verb{Install, Rescue, Bootstrap, RecoverUUID, VSwitch, Endpoint, Boot, Reboot, RebootCluster, Apply, ApplyCluster, Keep, Revert, Encrypt, EncryptCluster, Upgrade, UpgradeCluster, Kubernetes, Rollback, Drain, Uncordon, Shutdown, Power, RenewEtcd, Reset, Leave, Replace, Defragment, Recover, RotateCA, Backup}
+// registry holds all operations in display order.
+var registry = []Verb{Install, Rescue, Bootstrap, RecoverUUID, VSwitch, Endpoint, Boot, Reboot, RebootCluster, Apply, ApplyCluster, Keep, Revert, Encrypt, EncryptCluster, Upgrade, UpgradeCluster, Kubernetes, Rollback, Drain, Uncordon, Shutdown, Power, RenewEtcd, Reset, Leave, Replace, Defragment, Recover, RotateCA, Backup}
 
-// All lists the operations.
-func All() []Verb { return slices.Clone(all) }
+// All returns all operations in display order.
+func All() []Verb { return slices.Clone(registry) }
 
-// Kinds lists the kinds of all operations.
 func Kinds() []string {
-	kinds := make([]string, len(all))
-	for i, v := range all {
+	kinds := make([]string, len(registry))
+	for i, v := range registry {
 		kinds[i] = v.Kind
 	}
 	return kinds
 }
 
-// Of describes an operation by its kind. One that a later release has begun goes by its kind alone.
-func Of(kind string) Verb {
-	if i := slices.IndexFunc(all, func(v Verb) bool { return v.Kind == kind }); i >= 0 {
-		return all[i]
+// ByKind returns the description of a kind. For an unknown kind, e.g. from a later release, it uses the kind as every title.
+func ByKind(kind string) Verb {
+	if i := slices.IndexFunc(registry, func(v Verb) bool { return v.Kind == kind }); i >= 0 {
+		return registry[i]
 	}
-	return Verb{Kind: kind, Title: kind, Doing: kind, Noun: kind}
+	return Verb{Kind: kind, Title: kind, ProgressTitle: kind, Noun: kind}
 }
 
-// Described lists the operations on servers, or on clusters, whose routes, commands and forms are made from their descriptions.
-func Described(on On) []Verb {
-	return slices.DeleteFunc(All(), func(v Verb) bool { return v.ByHand || v.On() != on })
+// Generated returns the operations on a target whose routes, commands and forms are generated from their descriptions.
+func Generated(on Target) []Verb {
+	return slices.DeleteFunc(All(), func(v Verb) bool { return v.HandWritten || v.Target() != on })
 }
 
-// For lists the described operations that can be done to a server as it is.
-func For(s fleet.Server) []Verb {
-	return slices.DeleteFunc(Described(Server), func(v Verb) bool {
-		return v.WhileTrying || v.ForNodes && !s.IsNode() || v.ForPlanes && s.Assignment.Role != fleet.ControlPlane || v.ForRented && s.Provider == fleet.Manual
+// AvailableFor returns the generated operations that apply to s in its current state.
+func AvailableFor(s fleet.Server) []Verb {
+	return slices.DeleteFunc(Generated(Server), func(v Verb) bool {
+		return v.TrialOnly || v.NodesOnly && !s.IsNode() || v.ControlPlanesOnly && s.Assignment.Role != fleet.ControlPlane || v.ProviderOnly && s.Provider == fleet.Manual
 	})
 }
 
-// On is what it is done to.
-func (v Verb) On() On {
+func (v Verb) Target() Target {
 	on, _, _ := strings.Cut(v.Kind, ".")
-	return On(on)
+	return Target(on)
 }
 
-// Name is that of its command: "reboot".
+// Name returns the last part of the kind, e.g. "reboot".
 func (v Verb) Name() string { return v.Kind[strings.LastIndex(v.Kind, ".")+1:] }
 
-// Path is its route below what it is done to: "reboot", "etcd/defragment".
+// Path returns the route below the target, e.g. "reboot" or "etcd/defragment".
 func (v Verb) Path() string {
 	_, path, _ := strings.Cut(v.Kind, ".")
 	return strings.ReplaceAll(path, ".", "/")
 }
 
-// Command is what it is called at a terminal: "server reboot", "etcd defragment".
+// Command returns the CLI command, e.g. "server reboot" or "etcd defragment".
 func (v Verb) Command() string {
 	words := strings.Split(v.Kind, ".")
 	command := strings.Join(words[max(0, len(words)-2):], " ")
-	if v.Now {
+	if v.NowSubcommand {
 		command += " now"
 	}
 	return command
 }
 
-// To says what is done, or being done, to whom: "Reboot db-1", "Defragment etcd of prod".
-func (v Verb) To(does, name string) string {
+// Phrase joins a title and a target's name: "Reboot db-1", "Defragment etcd of prod".
+func (v Verb) Phrase(title, name string) string {
 	if v.Part != "" {
-		return does + " of " + name
+		return title + " of " + name
 	}
-	return does + " " + name
+	return title + " " + name
 }
 
-// PhaseOf is the phase that a step begins or is named in, as an index of Phases; -1: none, it goes on with the phase before.
-func (v Verb) PhaseOf(step string) int { return phaseWith(v.Phases, step) }
+// PhaseIndex returns the index of the phase that lists step. It returns -1 if none does; the step then belongs to the preceding phase.
+func (v Verb) PhaseIndex(step string) int { return findPhase(v.Phases, step) }
 
-// InstallPhaseOf is the phase that a step of an install belongs to, as an index of InstallPhases. What a later release does goes by
-// the first.
-func InstallPhaseOf(step string) int { return max(0, phaseWith(InstallPhases(), step)) }
+// InstallPhaseIndex returns the index in InstallPhases of a step's phase. Unknown steps, from a later release, map to the first.
+func InstallPhaseIndex(step string) int { return max(0, findPhase(InstallPhases(), step)) }
 
-func phaseWith(phases []Phase, step string) int {
+func findPhase(phases []Phase, step string) int {
 	return slices.IndexFunc(phases, func(p Phase) bool { return slices.Contains(p.From, step) })
 }
 
-// Left is what it leaves behind if it is stopped now.
-func (v Verb) Left(op fleet.Operation) string {
+// DescribeCancel describes what op leaves behind if it is cancelled now.
+func (v Verb) DescribeCancel(op fleet.Operation) string {
 	text := ""
-	for _, l := range v.Cancelled {
+	for _, l := range v.CancelEffects {
 		begun := func(s fleet.OperationStep) bool { return s.State != fleet.Pending && slices.Contains(l.From, s.Name) }
 		if len(l.From) == 0 || slices.ContainsFunc(op.Steps, begun) {
 			text = l.Text
@@ -166,13 +162,13 @@ func (v Verb) Left(op fleet.Operation) string {
 	return cmp.Or(text, "nothing.")
 }
 
-// Rescued says whether an operation has left its server in the rescue system.
-func Rescued(op fleet.Operation) bool {
-	v := Of(op.Kind)
-	return v.EndsRescued && op.State == fleet.Succeeded || StoppedInRescue(op)
+// LeftInRescue reports whether op left its server in the rescue system.
+func LeftInRescue(op fleet.Operation) bool {
+	v := ByKind(op.Kind)
+	return v.EndsInRescue && op.State == fleet.Succeeded || StoppedInRescue(op)
 }
 
-// StoppedInRescue says whether an operation stopped at a step that leaves its server in the rescue system.
+// StoppedInRescue reports whether op stopped at a step that leaves its server in the rescue system.
 func StoppedInRescue(op fleet.Operation) bool {
-	return (op.State == fleet.Failed || op.State == fleet.Cancelled) && slices.Contains(Of(op.Kind).InRescue, op.Step)
+	return (op.State == fleet.Failed || op.State == fleet.Cancelled) && slices.Contains(ByKind(op.Kind).RescueSteps, op.Step)
 }

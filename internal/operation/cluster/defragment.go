@@ -56,7 +56,7 @@ func (o *Operations) membersToDefragment(ctx context.Context, req operation.Requ
 		}
 	}
 	if all = append(all, leader...); len(all) == 0 {
-		flags := append(verb.Defragment.Flags(req.Options), "--always")
+		flags := append(verb.Defragment.FormatArgs(req.Options), "--always")
 		return nil, fleet.Errorf(fleet.Refused, "etcd of cluster %s: more than half of the database is in use, so this would free little", req.Cluster.Name).
 			WithHint("to do it all the same: %s", fleet.Command("etcd defragment", req.Cluster.Name, flags...))
 	}

@@ -50,7 +50,7 @@ func (o *Operations) surveyAndCheck(ctx context.Context, req operation.Request, 
 		if wanted.ID != "" {
 			options.RollBack = true
 			err = err.WithHint("it says how it does: %s. To go back to the snapshot all the same, and lose what etcd has now: %s",
-				fleet.Command("etcd status", survey.Cluster.Name), fleet.Command(verb.Recover.Command(), survey.Cluster.Name, verb.Recover.Flags(options)...))
+				fleet.Command("etcd status", survey.Cluster.Name), fleet.Command(verb.Recover.Command(), survey.Cluster.Name, verb.Recover.FormatArgs(options)...))
 		}
 		return survey, err
 	}
@@ -75,7 +75,7 @@ func (o *Operations) noDataError(ctx context.Context, req operation.Request) err
 	}
 	options := req.Options.(verb.RecoverOptions)
 	options.Snapshot = kept[0].ID
-	return refused.WithHint("the manager keeps a snapshot of %s: %s", kept[0].MadeAt.Format(time.DateTime), fleet.Command(verb.Recover.Command(), req.Cluster.Name, verb.Recover.Flags(options)...))
+	return refused.WithHint("the manager keeps a snapshot of %s: %s", kept[0].MadeAt.Format(time.DateTime), fleet.Command(verb.Recover.Command(), req.Cluster.Name, verb.Recover.FormatArgs(options)...))
 }
 
 // requestedSnapshot returns the snapshot that the request names, or the zero value if it names none.
@@ -184,7 +184,7 @@ func (o *Operations) recheckBeforeWipe(ctx context.Context, run *workflow.Run, w
 	options.Lost = strings.Join(slices.DeleteFunc(lost, back), ",")
 	return fleet.Errorf(fleet.Refused, "%s was said to be lost, and answers again: its data of etcd may be the newest", name).
 		WithCause(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{name}}).
-		WithHint("nothing is deleted yet. If etcd does not recover by itself, begin anew: %s", fleet.Command(verb.Recover.Command(), req.Cluster.Name, verb.Recover.Flags(options)...))
+		WithHint("nothing is deleted yet. If etcd does not recover by itself, begin anew: %s", fleet.Command(verb.Recover.Command(), req.Cluster.Name, verb.Recover.FormatArgs(options)...))
 }
 
 // checkDeclaredLost returns an error if an unreachable control plane is not declared lost, or a declared one answers.
@@ -211,10 +211,10 @@ func (survey memberSurvey) checkDeclaredLost(req operation.Request) error {
 	slices.SortFunc(left, fleet.CompareNames)
 	all := strings.Join(slices.SortedFunc(slices.Values(append(named, left...)), fleet.CompareNames), ",")
 	options.Lost = all
-	v := verb.Of(req.Kind)
+	v := verb.ByKind(req.Kind)
 	return fleet.Errorf(fleet.Refused, "%s may still have data of etcd of cluster %s, and does not answer (%s)", left[0], req.Cluster.Name, survey.unreachable[left[0]]).
 		WithCause(fleet.Cause{Code: fleet.CodeEtcd, Servers: left}).
-		WithHint("bring it back first: %s. Only if nothing can: %s", survey.powerOnHint(left[0]), fleet.Command(v.Command(), req.Cluster.Name, v.Flags(options)...))
+		WithHint("bring it back first: %s. Only if nothing can: %s", survey.powerOnHint(left[0]), fleet.Command(v.Command(), req.Cluster.Name, v.FormatArgs(options)...))
 }
 
 func (survey memberSurvey) powerOnHint(name string) fleet.Advice {
@@ -237,7 +237,7 @@ func (o *Operations) checkNoOtherOperation(ctx context.Context, survey memberSur
 		if op.Kind == verb.Recover.Kind || op.ServerID != "" && !plane {
 			continue
 		}
-		return fleet.Errorf(fleet.Refused, "another operation works on cluster %s: %s", survey.Cluster.Name, verb.Of(op.Kind).Noun).
+		return fleet.Errorf(fleet.Refused, "another operation works on cluster %s: %s", survey.Cluster.Name, verb.ByKind(op.Kind).Noun).
 			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("cancel it, so that it does not go on in the middle: %s", fleet.Command("operation cancel", op.ID))
 	}
 	return nil

@@ -68,7 +68,7 @@ func (o *Operations) checkRotate(ctx context.Context, req operation.Request) err
 	if err != nil {
 		return err
 	}
-	if len(unfinished) > 0 && !slices.Equal(unfinished, req.Options.(verb.RotateCAOptions).Of()) {
+	if len(unfinished) > 0 && !slices.Equal(unfinished, req.Options.(verb.RotateCAOptions).APIs()) {
 		return fleet.Errorf(fleet.Refused, "cluster %s is between two authorities of another exchange", c.Name).
 			WithHint("finish that first: %s", operation.FinishRotationCommand(c, unfinished))
 	}
@@ -158,7 +158,7 @@ func (o *Operations) findHalfInstalledNode(ctx context.Context, servers []fleet.
 func (o *Operations) rotateQuestion(ctx context.Context, req operation.Request) (q fleet.Question, err error) {
 	options := req.Options.(verb.RotateCAOptions)
 	var of []string
-	for _, api := range options.Of() {
+	for _, api := range options.APIs() {
 		of = append(of, strings.ToUpper(string(api[:1]))+string(api[1:]))
 	}
 	grants, err := o.Store.Grants(ctx, req.Cluster.ID)
@@ -167,14 +167,14 @@ func (o *Operations) rotateQuestion(ctx context.Context, req operation.Request) 
 	}
 	files := 0
 	for _, g := range grants {
-		if slices.Contains(options.Of(), g.API) && g.ExpiresAt.After(o.Now()) {
+		if slices.Contains(options.APIs(), g.API) && g.ExpiresAt.After(o.Now()) {
 			files++
 		}
 	}
 	q = fleet.Question{Title: fmt.Sprintf("Exchange the certificate authority of %s of cluster %s?", strings.Join(of, " and "), req.Cluster.Name), Answers: []string{req.Cluster.Name}}
 	q.Text = fmt.Sprintf("%s In its middle, when the new one begins to issue certificates, the files that open it today stop working: %d that the manager has handed out, and all others. "+
 		"Fetch new ones then, which work at once: %s. Nodes accept the keys of the old files until its end.", q.Title, files, newCredentialsCommands(req))
-	if slices.Contains(options.Of(), fleet.KubernetesAPI) {
+	if slices.Contains(options.APIs(), fleet.KubernetesAPI) {
 		q.Text += " The API servers and the kubelets restart three times."
 		switch options.Restart {
 		case "all":
@@ -189,7 +189,7 @@ func (o *Operations) rotateQuestion(ctx context.Context, req operation.Request) 
 // newCredentialsCommands returns the commands that replace the config files which the rotation invalidates.
 func newCredentialsCommands(req operation.Request) string {
 	var commands []string
-	for _, api := range req.Options.(verb.RotateCAOptions).Of() {
+	for _, api := range req.Options.(verb.RotateCAOptions).APIs() {
 		command := "cluster talosconfig"
 		if api == fleet.KubernetesAPI {
 			command = "cluster kubeconfig"
@@ -221,7 +221,7 @@ func (o *Operations) generateCAs(ctx context.Context, run *workflow.Run) error {
 		run.Log(ctx, "it goes on with the authorities that were made for it before")
 		return nil
 	}
-	if req.Cluster.AcceptedSecrets, err = machineconfig.SecretsWithNewCAs(&was, req.Options.(verb.RotateCAOptions).Of(), o.Now()); err != nil {
+	if req.Cluster.AcceptedSecrets, err = machineconfig.SecretsWithNewCAs(&was, req.Options.(verb.RotateCAOptions).APIs(), o.Now()); err != nil {
 		return err
 	}
 	return o.Store.SetClusterCAs(ctx, was, req.Cluster)
@@ -340,7 +340,7 @@ func (o *Operations) dropOldCAs(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return fmt.Errorf("since when the new authorities issue: %w", err)
 	}
-	ended, err := o.Store.ExpireGrants(ctx, req.Cluster.ID, req.Options.(verb.RotateCAOptions).Of(), issued)
+	ended, err := o.Store.ExpireGrants(ctx, req.Cluster.ID, req.Options.(verb.RotateCAOptions).APIs(), issued)
 	if err != nil {
 		return err
 	}

@@ -65,7 +65,7 @@ func (o *Operations) dropOldCAsOnWorkers(ctx context.Context, run *workflow.Run,
 }
 
 func rotatesKubernetes(req operation.Request) bool {
-	return slices.Contains(req.Options.(verb.RotateCAOptions).Of(), fleet.KubernetesAPI)
+	return slices.Contains(req.Options.(verb.RotateCAOptions).APIs(), fleet.KubernetesAPI)
 }
 
 // lockAndWaitForInstalls takes the control plane lock and waits for servers that are becoming nodes.

@@ -23,7 +23,7 @@ func TestVerbsAndDefinitionsAgree(t *testing.T) {
 	}
 
 	for _, w := range works {
-		if !slices.Contains(verb.Kinds(), w.Kind) || w.Title == "" || w.Doing == "" || w.Noun == "" {
+		if !slices.Contains(verb.Kinds(), w.Kind) || w.Title == "" || w.ProgressTitle == "" || w.Noun == "" {
 			t.Errorf("%s is not described", w.Kind)
 		}
 		var steps []string
@@ -42,14 +42,14 @@ func TestVerbsAndDefinitionsAgree(t *testing.T) {
 				steps = append(steps, s.Name)
 			}
 		}
-		named := slices.Clone(w.InRescue)
+		named := slices.Clone(w.RescueSteps)
 		if w.ResumesAt != "" {
 			named = append(named, w.ResumesAt)
 		}
 		for _, p := range w.Phases {
 			named = append(named, p.From...)
 		}
-		for _, l := range w.Cancelled {
+		for _, l := range w.CancelEffects {
 			named = append(named, l.From...)
 		}
 		for _, step := range named {

@@ -68,8 +68,8 @@ func TestEveryPolicySaysWhatBecomesOfEveryDisk(t *testing.T) {
 			t.Errorf("a disk that is too small: %+v", all[3])
 		}
 		for i, step := range []string{"check the records", "reach the rescue system", "write the image", "boot Talos", "check the node", "label the node"} {
-			if verb.InstallPhaseOf(step) != i {
-				t.Errorf("step %q is in phase %d", step, verb.InstallPhaseOf(step))
+			if verb.InstallPhaseIndex(step) != i {
+				t.Errorf("step %q is in phase %d", step, verb.InstallPhaseIndex(step))
 			}
 		}
 	})

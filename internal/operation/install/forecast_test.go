@@ -115,7 +115,7 @@ func TestEveryStepOfAnInstallHasItsPhase(t *testing.T) {
 	for _, boot := range []fleet.BootMethod{fleet.BootImage, fleet.BootKexec} {
 		at := 0
 		for _, step := range New(cluster.New(operation.New(operation.Env{}))).installSteps(boot) {
-			next := verb.InstallPhaseOf(step.Name)
+			next := verb.InstallPhaseIndex(step.Name)
 			if next < at || next > at+1 {
 				t.Errorf("%s: %q is of phase %d, the step before it of %d", boot, step.Name, next, at)
 			}

@@ -104,7 +104,7 @@ func (o *Operations) addActiveInstalls(ctx context.Context, in *forecastInput) e
 		if err != nil {
 			return err
 		}
-		j.alreadyRunning, j.startPhase = true, verb.InstallPhaseOf(op.Step)
+		j.alreadyRunning, j.startPhase = true, verb.InstallPhaseIndex(op.Step)
 		if op.Step == stepReach || op.Step == "read the facts" { // the restart was already requested
 			for i := range j.costs {
 				j.costs[i].Restart = 0

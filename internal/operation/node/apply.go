@@ -23,7 +23,7 @@ func (o *Operations) applyDefinition() operation.Definition {
 			err := run.Input(&options)
 			send := workflow.Step{Name: "give it the config", Do: o.sendConfig}
 			steps := []workflow.Step{send}
-			if options.Reboots() {
+			if options.MayReboot() {
 				steps = o.withDowntimeSteps(options.MovesPods(), send, workflow.Step{Name: "reboot the server", Do: o.rebootWithNewConfig})
 			}
 
@@ -215,7 +215,7 @@ func (o *Operations) logRetryHint(ctx context.Context, run *workflow.Run, s flee
 	}
 	all, err := o.Store.Operations(ctx, store.OperationFilter{ServerID: s.ID, States: []fleet.OperationState{fleet.Failed}, Limit: 1})
 	for _, op := range all {
-		run.Log(ctx, "the %s of %s had stopped. To go on with it: %s", verb.Of(op.Kind).Noun, s.Name, fleet.Command("operation retry", op.ID))
+		run.Log(ctx, "the %s of %s had stopped. To go on with it: %s", verb.ByKind(op.Kind).Noun, s.Name, fleet.Command("operation retry", op.ID))
 	}
 	return err
 }

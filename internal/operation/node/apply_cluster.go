@@ -15,7 +15,7 @@ import (
 func (o *Operations) applyClusterDefinition() operation.Definition {
 	sr := rollout.Series{
 		Verb: verb.Apply, CompareStep: "compare the nodes", UpToDate: "run the machine config of the settings already", Recompare: true, Preview: o.previewApply,
-		Options: func(options any) any { return options.(verb.ApplyClusterOptions).Each() },
+		Options: func(options any) any { return options.(verb.ApplyClusterOptions).NodeOptions() },
 	}
 	return operation.Definition{
 		Verb: verb.ApplyCluster, RetryPoint: o.rollouts.RetryPointFunc(sr), OnCancel: cancelChildren, Steps: operation.FixedSteps(o.rollouts.Steps(sr, "configure one after the other")...),

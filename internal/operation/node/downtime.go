@@ -279,7 +279,7 @@ func (o *Operations) describeDowntime(ctx context.Context, req operation.Request
 		return "", err
 	}
 	text := fmt.Sprintf("It is a node of cluster %s. %s", req.Cluster.Name, pods)
-	if verb.Of(req.Kind).Part != "Talos" { // Talos upgrades and rollbacks mention this themselves
+	if verb.ByKind(req.Kind).Part != "Talos" { // Talos upgrades and rollbacks mention this themselves
 		version, err := o.stagedTalosVersion(ctx, req.Server)
 		if err != nil {
 			return "", err
@@ -308,6 +308,6 @@ func loseQuorumHint(req operation.Request) fleet.Advice {
 
 // commandWithFlag returns the command line of the request with one more flag.
 func commandWithFlag(req operation.Request, flag string) fleet.Remedy {
-	v := verb.Of(req.Kind)
-	return fleet.Command(v.Command(), req.Server.Name, append(v.Flags(req.Options), flag)...)
+	v := verb.ByKind(req.Kind)
+	return fleet.Command(v.Command(), req.Server.Name, append(v.FormatArgs(req.Options), flag)...)
 }

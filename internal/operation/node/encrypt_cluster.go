@@ -13,7 +13,7 @@ import (
 func (o *Operations) encryptClusterDefinition() operation.Definition {
 	sr := rollout.Series{
 		Verb: verb.Encrypt, CompareStep: "compare the nodes", UpToDate: "have their disks as the settings say", Recompare: true, Preview: o.previewEncrypt,
-		Options: func(options any) any { return options.(verb.EncryptClusterOptions).Each() },
+		Options: func(options any) any { return options.(verb.EncryptClusterOptions).NodeOptions() },
 	}
 	return operation.Definition{
 		Verb: verb.EncryptCluster, RetryPoint: o.rollouts.RetryPointFunc(sr), OnCancel: cancelChildren, Steps: operation.FixedSteps(o.rollouts.Steps(sr, "encrypt one after the other")...),

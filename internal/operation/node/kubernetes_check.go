@@ -89,7 +89,7 @@ func (o *Operations) checkKubernetesCompatible(ctx context.Context, req operatio
 		}
 		if behind := len(machineconfig.UpgradeMinors(s.KubernetesVersion, u.To)); s.KubernetesVersion != "" && behind > maxKubeletSkew {
 			return fleet.Errorf(fleet.Refused, "the kubelet of %s is %s, too old for API servers of %s", s.Name, s.KubernetesVersion, u.To).
-				WithHint("give it the machine config of the settings first: %s", fleet.Command(verb.GivesConfigs().Command(), s.Name))
+				WithHint("give it the machine config of the settings first: %s", fleet.Command(verb.ConfigApplyVerb().Command(), s.Name))
 		}
 		if err := o.checkNoPinnedImages(ctx, s, u.To); err != nil {
 			return err

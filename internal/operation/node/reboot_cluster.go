@@ -16,7 +16,7 @@ import (
 const certExpiryWindow = 90 * 24 * time.Hour
 
 func (o *Operations) rebootClusterDefinition() operation.Definition {
-	sr := rollout.Series{Verb: verb.Reboot, CompareStep: "choose the nodes", UpToDate: "need no reboot", Preview: o.previewReboot, Options: func(options any) any { return options.(verb.RebootClusterOptions).Each() }}
+	sr := rollout.Series{Verb: verb.Reboot, CompareStep: "choose the nodes", UpToDate: "need no reboot", Preview: o.previewReboot, Options: func(options any) any { return options.(verb.RebootClusterOptions).NodeOptions() }}
 	return operation.Definition{
 		Verb: verb.RebootCluster, RetryPoint: o.rollouts.RetryPointFunc(sr), OnCancel: cancelChildren, Steps: operation.FixedSteps(o.rollouts.Steps(sr, "reboot one after the other")...),
 		Precheck: func(ctx context.Context, req operation.Request) error { return o.rollouts.Check(ctx, req, sr) },

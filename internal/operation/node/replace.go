@@ -27,7 +27,7 @@ func (o *Operations) replaceDefinition() operation.Definition {
 			switch {
 			case options.Lost:
 				return slices.Concat(inspect, o.removeAndUnassignSteps(), move, o.newServerJoinSteps()), err
-			case options.OldFirst():
+			case options.RemovesOldFirst():
 				return slices.Concat(inspect, o.prepareSuccessorSteps(), move, o.oldServerLeaveSteps(options), o.newServerJoinSteps()), err
 			}
 			return slices.Concat(inspect, o.newServerJoinSteps(), move, o.oldServerLeaveSteps(options)), err
@@ -62,7 +62,7 @@ func (o *Operations) checkReplace(ctx context.Context, req operation.Request) er
 	if err := o.checkOldServer(ctx, req); err != nil {
 		return err
 	}
-	if req.Options.(verb.ReplaceOptions).OldFirst() {
+	if req.Options.(verb.ReplaceOptions).RemovesOldFirst() {
 		return o.checkCanLeaveEtcd(ctx, req)
 	}
 	return o.checkEtcdCanGrow(ctx, req)
@@ -106,7 +106,7 @@ func (o *Operations) checkOldServer(ctx context.Context, req operation.Request) 
 	s, options := req.Server, req.Options.(verb.ReplaceOptions)
 	graceful := options
 	graceful.Lost = false
-	inOrder := fleet.Advicef("replace it in good order: %s", fleet.Command(verb.Replace.Command(), s.Name, verb.Replace.Flags(graceful)...))
+	inOrder := fleet.Advicef("replace it in good order: %s", fleet.Command(verb.Replace.Command(), s.Name, verb.Replace.FormatArgs(graceful)...))
 	lostHint := fleet.Advicef("If the server is lost for good: %s", commandWithFlag(req, "--lost"))
 	if err := o.checkLostFlag(ctx, s, options.Lost, inOrder, lostHint); err != nil {
 		if !options.Lost && o.isAlreadyWiped(ctx, req) { // it has no vote and cannot accept a new endpoint, so it must go first

@@ -169,7 +169,7 @@ func (o *Operations) waitForSuccessor(ctx context.Context, run *workflow.Run, re
 	if !ok {
 		return nil
 	}
-	if options.OldFirst() {
+	if options.RemovesOldFirst() {
 		return o.waitForSuccessorPrepared(ctx, run)
 	}
 	_, s, err := o.loadSuccessor(ctx, run)
@@ -209,7 +209,7 @@ func (o *Operations) ensureChild(ctx context.Context, run *workflow.Run, n workf
 		}
 		return o.Store.Operation(ctx, id)
 	}
-	return op, fleet.Errorf(fleet.Refused, "the %s of %s %s", verb.Of(op.Kind).Noun, name, operation.DescribeOutcome(op)).WithCause(op.Cause).
+	return op, fleet.Errorf(fleet.Refused, "the %s of %s %s", verb.ByKind(op.Kind).Noun, name, operation.DescribeOutcome(op)).WithCause(op.Cause).
 		WithHint("see what stopped it: %s. Then go on: %s", fleet.Command("operation show", op.ID), operation.RetryCommand(run))
 }
 

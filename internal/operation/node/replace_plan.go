@@ -30,7 +30,7 @@ func (o *Operations) replaceQuestion(ctx context.Context, req operation.Request)
 	switch options := req.Options.(verb.ReplaceOptions); {
 	case options.Lost:
 		text = []string{q.Title, "First: " + goes, "Then: " + comes}
-	case options.OldFirst():
+	case options.RemovesOldFirst():
 		text = []string{q.Title, "First: " + next.Name + " is checked in its rescue system." + asks, "Then: " + goes, "Then: " + becomes}
 	}
 	votes, err := o.describeVotesDuringReplace(ctx, req, next.Name)
@@ -97,7 +97,7 @@ func (o *Operations) describeVotesDuringReplace(ctx context.Context, req operati
 	}
 	now, end := format("now", run, v.Voters), format("at the end", v.Left+1, v.OtherVoters()+1)
 	between := format("when "+next+" has joined", run+1, v.Voters+1)
-	if req.Options.(verb.ReplaceOptions).OldFirst() {
+	if req.Options.(verb.ReplaceOptions).RemovesOldFirst() {
 		between = format("without "+req.Server.Name, v.Left, v.OtherVoters())
 	}
 	return fmt.Sprintf("In etcd, %s; %s; %s.", now, between, end), nil

@@ -25,7 +25,7 @@ func (o *Operations) resetDefinition() operation.Definition {
 			if options.WholeDisk {
 				wiping = append(wiping, workflow.Step{Name: verifyOffStep, Do: o.verifyStaysOff})
 			}
-			if options.Forgets() {
+			if options.DeletesConfig() {
 				return slices.Concat(o.beforeWipeSteps(options.MovesPods()), wiping, o.removeFromClusterSteps(), []workflow.Step{{Name: "note that it is wiped", Do: o.recordWiped}}), err
 			}
 			return slices.Concat(o.withDowntimeSteps(options.MovesPods(), workflow.Step{Name: resetStep, Do: o.resetNode}), []workflow.Step{{Name: verifyVolumesStep, Do: o.verifyVolumesRecreated}}), err
@@ -101,7 +101,7 @@ func (o *Operations) resetQuestion(ctx context.Context, req operation.Request) (
 		}
 	}
 	q.Text = q.Title + " " + lost + etcd
-	if options.Forgets() {
+	if options.DeletesConfig() {
 		q.Text += " It is no node afterwards, until you install it again."
 	}
 	return q, nil
@@ -139,7 +139,7 @@ func (o *Operations) resetRetryPoint(ctx context.Context, op fleet.Operation, s 
 	if err := json.Unmarshal(input, &options); err != nil {
 		return "", nil, err
 	}
-	if options.Forgets() {
+	if options.DeletesConfig() {
 		return o.leaveRetryPoint(ctx, op, s)
 	}
 
@@ -161,10 +161,10 @@ func (o *Operations) checkNotSuperseded(ctx context.Context, op fleet.Operation,
 		return err
 	}
 	for _, other := range all {
-		if other.ID == op.ID || other.Step == "" || !other.FinishedAt.After(op.FinishedAt) || !verb.Of(other.Kind).Wipes {
+		if other.ID == op.ID || other.Step == "" || !other.FinishedAt.After(op.FinishedAt) || !verb.ByKind(other.Kind).Wipes {
 			continue
 		}
-		return fleet.Errorf(fleet.Refused, "the data of server %s may be other than when this reset was ordered: it has had another %s since (%s)", s.Name, verb.Of(other.Kind).Noun, other.ID).
+		return fleet.Errorf(fleet.Refused, "the data of server %s may be other than when this reset was ordered: it has had another %s since (%s)", s.Name, verb.ByKind(other.Kind).Noun, other.ID).
 			WithHint("if it is still to be wiped, order that anew: %s", fleet.Command("server reset", s.Name))
 	}
 	return nil

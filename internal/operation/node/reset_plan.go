@@ -39,11 +39,11 @@ func (o *Operations) planWipe(ctx context.Context, req operation.Request) (p wip
 		return p, err
 	}
 
-	if p.Disks, err = resolveDisks(req.Server, options.NamedDisks(), p.otherDisks); err != nil {
+	if p.Disks, err = resolveDisks(req.Server, options.DiskNames(), p.otherDisks); err != nil {
 		return p, err
 	}
 	if !p.SystemDisk {
-		if p.Volumes, err = resolveVolumes(req.Server, options.Named(), p.volumes); err != nil {
+		if p.Volumes, err = resolveVolumes(req.Server, options.VolumeNames(), p.volumes); err != nil {
 			return p, err
 		}
 	}
@@ -174,7 +174,7 @@ func (p wipePlan) String() string {
 // willLeaveEtcd reports whether the request's server gives up its etcd membership. If the node keeps its machine config, that
 // depends on which volume holds the etcd data.
 func (o *Operations) willLeaveEtcd(ctx context.Context, req operation.Request) (bool, error) {
-	if options, ok := req.Options.(verb.ResetOptions); ok && !options.Forgets() && operation.HasVote(req) {
+	if options, ok := req.Options.(verb.ResetOptions); ok && !options.DeletesConfig() && operation.HasVote(req) {
 		p, err := o.planWipe(ctx, req)
 		return err == nil && includesEtcdVolume(p.DeletedVolumes(p.volumes), p.volumes), err
 	}

@@ -18,7 +18,7 @@ import (
 func (o *Operations) upgradeClusterDefinition() operation.Definition {
 	sr := rollout.Series{
 		Verb: verb.Upgrade, CompareStep: "choose the nodes", UpToDate: "run that Talos already", Recompare: true, Preview: o.previewUpgrade,
-		Options: func(options any) any { return options.(verb.UpgradeClusterOptions).Each() },
+		Options: func(options any) any { return options.(verb.UpgradeClusterOptions).NodeOptions() },
 	}
 	return operation.Definition{
 		Verb: verb.UpgradeCluster, OnCancel: cancelChildren, TextChanges: o.previewClusterManifestChanges,

@@ -91,7 +91,7 @@ func (c *Controller) updateControl(ctx context.Context, actor, id, action, audit
 		return err
 	}
 	switch {
-	case !verb.Of(op.Kind).IsRollout():
+	case !verb.ByKind(op.Kind).IsRollout():
 		return fleet.Errorf(fleet.Refused, "operation %s is no roll-out over several nodes", id).WithHint("to stop it: %s", fleet.Command("operation cancel", id))
 	case op.State.IsFinal():
 		return fleet.Errorf(fleet.Conflict, "operation %s is over already: %s", id, op.State)

@@ -57,11 +57,11 @@ func (c *Controller) SelectServers(ctx context.Context, req operation.Request) (
 		return cmp.Or(strings.Compare(string(b.Assignment.Role), string(a.Assignment.Role)), strings.Compare(a.Location, b.Location), fleet.CompareNames(a.Name, b.Name))
 	})
 
-	options, ok := req.Options.(interface{ Chosen() string })
-	if !ok || options.Chosen() == "" {
+	options, ok := req.Options.(interface{ NodeSelector() string })
+	if !ok || options.NodeSelector() == "" {
 		return servers, nil
 	}
-	choice, err := fleet.ParseNodeSelector(options.Chosen())
+	choice, err := fleet.ParseNodeSelector(options.NodeSelector())
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +76,7 @@ func (c *Controller) SelectServers(ctx context.Context, req operation.Request) (
 	}
 	servers = slices.DeleteFunc(servers, func(s fleet.Server) bool { return !choice.Matches(&s, labels[s.Hostname()]) })
 	if len(servers) == 0 {
-		return nil, fleet.Errorf(fleet.NotFound, "no node of cluster %s is %s", req.Cluster.Name, options.Chosen()).WithHint("see its nodes: %s", fleet.Command("cluster show", req.Cluster.Name))
+		return nil, fleet.Errorf(fleet.NotFound, "no node of cluster %s is %s", req.Cluster.Name, options.NodeSelector()).WithHint("see its nodes: %s", fleet.Command("cluster show", req.Cluster.Name))
 	}
 	return servers, nil
 }
@@ -98,14 +98,14 @@ func (c *Controller) nodeLabels(ctx context.Context, cluster fleet.Cluster) (map
 
 // MaxUnavailable returns how many workers may be down at once in a roll-out over the given number of nodes.
 func MaxUnavailable(options any, nodes int) (int, error) {
-	limit, ok := options.(interface{ Together() string })
-	if !ok || limit.Together() == "" {
+	limit, ok := options.(interface{ MaxParallel() string })
+	if !ok || limit.MaxParallel() == "" {
 		return 1, nil
 	}
-	text, isPercent := strings.CutSuffix(strings.TrimSpace(limit.Together()), "%")
+	text, isPercent := strings.CutSuffix(strings.TrimSpace(limit.MaxParallel()), "%")
 	n, err := strconv.Atoi(text)
 	if err != nil || n < 1 || isPercent && n > 100 {
-		return 0, fleet.Errorf(fleet.Invalid, "%q is no number of nodes that may be away at the same time", limit.Together()).WithHint("write a number from 1, or a share as 20%%")
+		return 0, fleet.Errorf(fleet.Invalid, "%q is no number of nodes that may be away at the same time", limit.MaxParallel()).WithHint("write a number from 1, or a share as 20%%")
 	}
 	if isPercent {
 		n = nodes * n / 100
@@ -163,8 +163,8 @@ func (c *Controller) Check(ctx context.Context, req operation.Request, sr Series
 		if !p.Away {
 			continue
 		}
-		v := verb.Of(req.Kind)
-		override := fleet.Command(v.Command(), req.Cluster.Name, append(v.Flags(req.Options), "--lose-quorum")...)
+		v := verb.ByKind(req.Kind)
+		override := fleet.Command(v.Command(), req.Cluster.Name, append(v.FormatArgs(req.Options), "--lose-quorum")...)
 		if err := c.ops.CheckQuorumWithout(ctx, p.Request, fleet.Advicef("%s", override)); err != nil {
 			return err
 		}
@@ -287,7 +287,7 @@ func (c *Controller) chooseNodes(ctx context.Context, run *workflow.Run, sr Seri
 		return err
 	}
 	if len(unreachable) > 0 {
-		run.Warn(ctx, "left out, because they do not answer: %s. When they are back: %s", strings.Join(unreachable, ", "), fleet.Command(verb.Of(req.Kind).Command(), req.Cluster.Name))
+		run.Warn(ctx, "left out, because they do not answer: %s. When they are back: %s", strings.Join(unreachable, ", "), fleet.Command(verb.ByKind(req.Kind).Command(), req.Cluster.Name))
 	}
 	r := State{Round: fleet.NewID(), Nodes: []Node{}}
 	for _, p := range due {

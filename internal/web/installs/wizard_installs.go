@@ -168,7 +168,7 @@ func cardPhases(op fleet.Operation) []cardPhase {
 	all := make([]cardPhase, len(install.Phases()))
 	steps := make([][]fleet.OperationStep, len(all))
 	for _, step := range op.Steps {
-		i := verb.InstallPhaseOf(step.Name)
+		i := verb.InstallPhaseIndex(step.Name)
 		steps[i] = append(steps[i], step)
 	}
 	for i, name := range install.Phases() {

@@ -75,7 +75,7 @@ func squaresOfInstalls(cards []installCard) []page.SquareGroup {
 	groups := make([]page.SquareGroup, len(titles))
 	for _, c := range cards {
 		state, step := progress.CourseState(c.Op), c.Op.Step
-		at := 1 + verb.InstallPhaseOf(step)
+		at := 1 + verb.InstallPhaseIndex(step)
 		switch {
 		case state.Tone == page.Ok:
 			at, step = len(titles)-1, "done"

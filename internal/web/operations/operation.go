@@ -45,7 +45,7 @@ func (s *Site) Operation(r *http.Request) (page.View, error) {
 		return page.View{}, err
 	}
 	d.Log = logFilterOf(r.URL.Query())
-	actions := []any{actionsOf(op), verb.Of(op.Kind).Left(op), op.Step, op.Question, d.NotDone}
+	actions := []any{actionsOf(op), verb.ByKind(op.Kind).DescribeCancel(op), op.Step, op.Question, d.NotDone}
 	return page.View{
 		Title: d.Title, Section: "/operations", Crumbs: []page.Crumb{{Name: "Operations", Href: "/operations"}}, Address: "/operations/" + id + d.Log.query(), Log: id, Line: progress.LogLine,
 		Body: func(lines []fleet.LogLine) templ.Component { return operationPage(d, lines) },

@@ -752,9 +752,9 @@ func operationActions(d operationData) templ.Component {
 					return templ_7745c5c3_Err
 				}
 				var templ_7745c5c3_Var30 string
-				templ_7745c5c3_Var30, templ_7745c5c3_Err = templ.JoinStringErrs(verb.Of(d.Run.Op.Kind).Left(d.Run.Op))
+				templ_7745c5c3_Var30, templ_7745c5c3_Err = templ.JoinStringErrs(verb.ByKind(d.Run.Op.Kind).DescribeCancel(d.Run.Op))
 				if templ_7745c5c3_Err != nil {
-					return templ.Error{Err: templ_7745c5c3_Err, FileName: `operations/operation.templ`, Line: 156, Col: 45}
+					return templ.Error{Err: templ_7745c5c3_Err, FileName: `operations/operation.templ`, Line: 156, Col: 59}
 				}
 				_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var30))
 				if templ_7745c5c3_Err != nil {

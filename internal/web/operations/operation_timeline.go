@@ -107,7 +107,7 @@ func drawTimeline(op fleet.Operation, all []fleet.Operation, rows []progress.Ope
 // phasedAmong is the kind of operation whose phases a timeline shows: the page's own, or that of the first beside it that has some.
 func phasedAmong(op fleet.Operation, all []fleet.Operation) verb.Verb {
 	for _, o := range append([]fleet.Operation{op}, all...) {
-		if v := verb.Of(o.Kind); len(v.Phases) > 0 {
+		if v := verb.ByKind(o.Kind); len(v.Phases) > 0 {
 			return v
 		}
 	}
@@ -199,7 +199,7 @@ func phaseStretches(op fleet.Operation, v verb.Verb, now time.Time) []phaseStret
 	out := make([]phaseStretch, max(1, len(v.Phases)))
 	in := 0
 	for _, step := range op.Steps {
-		in = max(in, v.PhaseOf(step.Name))
+		in = max(in, v.PhaseIndex(step.Name))
 		if step.StartedAt.IsZero() {
 			continue
 		}

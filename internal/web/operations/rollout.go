@@ -36,7 +36,7 @@ type rolledNode struct {
 const nodesListed = 24
 
 func (s *Site) rolloutData(ctx context.Context, op fleet.Operation) (d rolloutData, err error) {
-	if !verb.Of(op.Kind).IsRollout() {
+	if !verb.ByKind(op.Kind).IsRollout() {
 		return d, nil
 	}
 	r, err := s.Rollouts.State(ctx, op.ID)

@@ -118,14 +118,14 @@ func WaysOf(op fleet.Operation) []fleet.Remedy {
 // describedRemedy is the form for a command of such an operation, an empty option if it is none.
 func describedRemedy(w fleet.Remedy) Option {
 	for _, v := range verb.All() {
-		if v.Command() != w.Action || v.ByHand || w.Target == "" {
+		if v.Command() != w.Action || v.HandWritten || w.Target == "" {
 			continue
 		}
 		page := "/servers/" + w.Target
-		if v.On() == verb.Cluster {
+		if v.Target() == verb.Cluster {
 			page = "/clusters/" + w.Target + "/settings"
 		}
-		return Option{page + "#at-" + v.Name(), v.To(v.Title, w.Target) + "…"}
+		return Option{page + "#at-" + v.Name(), v.Phrase(v.Title, w.Target) + "…"}
 	}
 	return Option{}
 }

@@ -52,7 +52,7 @@ func WithoutSteps(op fleet.Operation) string { return condition.DescribeSkippedS
 
 func WaitingFor(op fleet.Operation) string { return condition.DescribeWait(op) }
 
-func KindTitle(kind string) string { return verb.Of(kind).Title }
+func KindTitle(kind string) string { return verb.ByKind(kind).Title }
 
 func PowerStatus(p fleet.Power) string {
 	switch p {

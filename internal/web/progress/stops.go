@@ -17,7 +17,7 @@ import (
 
 // RetryWords say where an operation is taken up again: what a machine was in the middle of is gone by then.
 func RetryWords(op fleet.Operation) string {
-	v := verb.Of(op.Kind)
+	v := verb.ByKind(op.Kind)
 	switch {
 	case v.Resumes != "":
 		return v.Resumes

@@ -22,10 +22,10 @@ import (
 // DescribedActions are where their forms go.
 func (s *Site) DescribedActions() map[string]page.Handler {
 	actions := map[string]page.Handler{}
-	for _, v := range verb.Described(verb.Server) {
+	for _, v := range verb.Generated(verb.Server) {
 		actions["POST /servers/{ref}/"+v.Path()] = s.startOnServer(v)
 	}
-	for _, v := range verb.Described(verb.Cluster) {
+	for _, v := range verb.Generated(verb.Cluster) {
 		actions["POST /clusters/{ref}/"+v.Path()] = s.startOnCluster(v)
 	}
 	return actions
@@ -61,12 +61,12 @@ func (s *Site) startOnCluster(v verb.Verb) page.Handler {
 }
 
 // TriedDescribed says what the form of such an operation would do, if that is all it asks; nil if it does not. on is what the page is of.
-func (s *Site) TriedDescribed(r *http.Request, on verb.On) (*Trial, error) {
+func (s *Site) TriedDescribed(r *http.Request, on verb.Target) (*Trial, error) {
 	if !page.AsksOnly(r) || !OnlyTried(r) {
 		return nil, nil
 	}
 	form := r.PostFormValue("form")
-	for _, v := range verb.Described(on) {
+	for _, v := range verb.Generated(on) {
 		if v.Name() == form {
 			f, err := s.Operations.DryRun(r.Context(), v.Kind, r.PathValue("ref"), ToldBy(r, v))
 			f.Problem = InForm(v, f.Problem)
@@ -79,8 +79,8 @@ func (s *Site) TriedDescribed(r *http.Request, on verb.On) (*Trial, error) {
 // startDescribed begins the operation. Who typed the name need not be asked again.
 func (s *Site) startDescribed(w http.ResponseWriter, r *http.Request, v verb.Verb, name, back string) error {
 	load, _ := s.PageAt(r, back)
-	if v.Asks() {
-		if err := page.Insist(r, strings.ToLower(v.To(v.Title, name)), name); err != nil {
+	if v.NeedsConfirmation() {
+		if err := page.Insist(r, strings.ToLower(v.Phrase(v.Title, name)), name); err != nil {
 			return s.Again(w, r, load, err)
 		}
 		r.PostForm.Set("yes", "true")
@@ -88,16 +88,16 @@ func (s *Site) startDescribed(w http.ResponseWriter, r *http.Request, v verb.Ver
 	if _, err := s.Operations.Start(r.Context(), access.Actor(r.Context()), v.Kind, r.PathValue("ref"), ToldBy(r, v)); err != nil {
 		return s.Again(w, r, load, InForm(v, err))
 	}
-	return s.Begun(w, r, back, v.To(v.Doing, name))
+	return s.Begun(w, r, back, v.Phrase(v.ProgressTitle, name))
 }
 
 // TryPatch has a node run its machine config with a patch that is not saved yet, for a while.
 func (s *Site) TryPatch(r *http.Request, server, layer, name, text string) error {
-	options, err := json.Marshal(verb.ApplyOptions{Sure: verb.Sure{Yes: true}, Mode: verb.ApplyTry, Patch: text, As: name, Layer: layer})
+	options, err := json.Marshal(verb.ApplyOptions{Confirmation: verb.Confirmation{Yes: true}, Mode: verb.ApplyTry, Patch: text, As: name, Layer: layer})
 	if err != nil {
 		return err
 	}
-	_, err = s.Operations.Start(r.Context(), access.Actor(r.Context()), verb.GivesConfigs().Kind, server, options)
+	_, err = s.Operations.Start(r.Context(), access.Actor(r.Context()), verb.ConfigApplyVerb().Kind, server, options)
 	return err
 }
 
@@ -125,12 +125,12 @@ func fieldsFor(v verb.Verb, w fleet.Remedy) string {
 		return ""
 	}
 	var ticks, choices []string
-	for _, o := range v.Told() {
+	for _, o := range v.OptionList() {
 		for _, word := range w.Args {
 			switch flag, value, chosen := strings.Cut(word, "="); {
 			case flag != "--"+o.Flag():
-			case o.Server && value != fleet.NamePlaceholder: // it is chosen already
-			case o.Server:
+			case o.FreeServer && value != fleet.NamePlaceholder: // it is chosen already
+			case o.FreeServer:
 				choices = append(choices, "choose one for "+page.Quoted(toldLabel(o)))
 			case chosen:
 				choices = append(choices, "choose "+page.Quoted(page.Upper(value))+" for "+page.Quoted(toldLabel(o)))
@@ -149,7 +149,7 @@ func fieldsFor(v verb.Verb, w fleet.Remedy) string {
 // ToldBy reads the options of an operation from its form, as JSON.
 func ToldBy(r *http.Request, v verb.Verb) []byte {
 	options := map[string]any{}
-	for _, o := range v.Told() {
+	for _, o := range v.OptionList() {
 		switch value := strings.TrimSpace(r.PostFormValue(o.Name)); {
 		case o.Kind == reflect.Bool:
 			options[o.Name] = value == "true"
@@ -186,12 +186,12 @@ func DescribedCommands(verbs []verb.Verb, id, name string) (all []page.Command) 
 		if last := v.LastArgument(); len(last.Values) > 0 {
 			command, options = command+" "+last.Values[0], fmt.Sprintf("{%q: %q}", last.Name, last.Values[0])
 		}
-		for _, o := range v.Told() {
-			if o.Server {
+		for _, o := range v.OptionList() {
+			if o.FreeServer {
 				command, options = command+" --"+o.Flag()+" "+fleet.NamePlaceholder, fmt.Sprintf("{%q: %q}", o.Name, fleet.NamePlaceholder)
 			}
 		}
-		all = append(all, page.Command{What: v.Title, CLI: command + " --wait", API: "POST /api/v1/" + string(v.On()) + "s/" + id + "/" + v.Path() + " " + options})
+		all = append(all, page.Command{What: v.Title, CLI: command + " --wait", API: "POST /api/v1/" + string(v.Target()) + "s/" + id + "/" + v.Path() + " " + options})
 	}
 	return all
 }

@@ -58,9 +58,9 @@ func DescribedPanels(all []verb.Verb, id, name string, rented bool, choices []pa
 					return templ_7745c5c3_Err
 				}
 				var templ_7745c5c3_Var3 templ.SafeURL
-				templ_7745c5c3_Var3, templ_7745c5c3_Err = templ.JoinURLErrs(templ.SafeURL("/" + string(v.On()) + "s/" + id + "/" + v.Path()))
+				templ_7745c5c3_Var3, templ_7745c5c3_Err = templ.JoinURLErrs(templ.SafeURL("/" + string(v.Target()) + "s/" + id + "/" + v.Path()))
 				if templ_7745c5c3_Err != nil {
-					return templ.Error{Err: templ_7745c5c3_Err, FileName: `records/described.templ`, Line: 17, Col: 96}
+					return templ.Error{Err: templ_7745c5c3_Err, FileName: `records/described.templ`, Line: 17, Col: 100}
 				}
 				_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var3))
 				if templ_7745c5c3_Err != nil {
@@ -83,19 +83,19 @@ func DescribedPanels(all []verb.Verb, id, name string, rented bool, choices []pa
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = page.Risks(page.Risk{Steps: v.Does, Lost: v.Takes, Guards: v.Guards}).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.Risks(page.Risk{Steps: v.Does, Lost: v.Loses, Guards: v.Guards}).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				for _, o := range v.Told() {
-					if o.Name != "yes" && !o.NoForm && (rented || !o.Rented) {
+				for _, o := range v.OptionList() {
+					if o.Name != "yes" && !o.NoForm && (rented || !o.ProviderOnly) {
 						templ_7745c5c3_Err = toldField(v, o, choices).Render(ctx, templ_7745c5c3_Buffer)
 						if templ_7745c5c3_Err != nil {
 							return templ_7745c5c3_Err
 						}
 					}
 				}
-				if v.Asks() {
+				if v.NeedsConfirmation() {
 					templ_7745c5c3_Err = page.ConfirmField(v.Name(), name).Render(ctx, templ_7745c5c3_Buffer)
 					if templ_7745c5c3_Err != nil {
 						return templ_7745c5c3_Err
@@ -105,7 +105,7 @@ func DescribedPanels(all []verb.Verb, id, name string, rented bool, choices []pa
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				var templ_7745c5c3_Var5 = []any{templ.KV("danger", v.Asks())}
+				var templ_7745c5c3_Var5 = []any{templ.KV("danger", v.NeedsConfirmation())}
 				templ_7745c5c3_Err = templ.RenderCSSItems(ctx, templ_7745c5c3_Buffer, templ_7745c5c3_Var5...)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
@@ -128,9 +128,9 @@ func DescribedPanels(all []verb.Verb, id, name string, rented bool, choices []pa
 					return templ_7745c5c3_Err
 				}
 				var templ_7745c5c3_Var7 string
-				templ_7745c5c3_Var7, templ_7745c5c3_Err = templ.JoinStringErrs(v.To(v.Title, name))
+				templ_7745c5c3_Var7, templ_7745c5c3_Err = templ.JoinStringErrs(v.Phrase(v.Title, name))
 				if templ_7745c5c3_Err != nil {
-					return templ.Error{Err: templ_7745c5c3_Err, FileName: `records/described.templ`, Line: 29, Col: 73}
+					return templ.Error{Err: templ_7745c5c3_Err, FileName: `records/described.templ`, Line: 29, Col: 90}
 				}
 				_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var7))
 				if templ_7745c5c3_Err != nil {
@@ -187,7 +187,7 @@ func toldField(v verb.Verb, o verb.Option, choices []page.Option) templ.Componen
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-		} else if o.Server || o.Upload {
+		} else if o.FreeServer || o.Upload {
 			templ_7745c5c3_Err = page.SelectField(page.Field{Form: v.Name(), Name: o.Name, Label: toldLabel(o), Options: choices, Hint: toldHint(o)}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err

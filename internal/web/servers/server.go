@@ -92,7 +92,7 @@ type serverData struct {
 }
 
 // inRescue says whether the last operation left the server in the rescue system.
-func (d serverData) inRescue() bool { return d.Latest != nil && verb.Rescued(*d.Latest) }
+func (d serverData) inRescue() bool { return d.Latest != nil && verb.LeftInRescue(*d.Latest) }
 
 func (d serverData) busy() bool { return d.Active != nil }
 

@@ -20,7 +20,7 @@ import (
 func (s *Site) triedServer(r *http.Request) (page.View, error) {
 	t, ctx, ref := records.Trial{Form: r.PostFormValue("form")}, r.Context(), r.PathValue("ref")
 	var err error
-	if v := verb.Of("server." + t.Form); len(v.Does) > 0 {
+	if v := verb.ByKind("server." + t.Form); len(v.Does) > 0 {
 		var f operation.DryRunResult
 		f, err = s.Operations.DryRun(ctx, v.Kind, ref, records.ToldBy(r, v))
 		f.Problem = records.InForm(v, f.Problem)

@@ -81,7 +81,7 @@ func serverActions(d serverData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = records.DescribedPanels(verb.For(d.Server), d.Server.ID, d.Server.Name, d.Server.Provider != fleet.Manual, d.Free, d.Trial).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = records.DescribedPanels(verb.AvailableFor(d.Server), d.Server.ID, d.Server.Name, d.Server.Provider != fleet.Manual, d.Free, d.Trial).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -178,7 +178,7 @@ func serverActions(d serverData) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			if d.Server.Provider != fleet.Manual {
-				templ_7745c5c3_Err = records.DescribedPanels(verb.For(d.Server), d.Server.ID, d.Server.Name, true, nil, d.Trial).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = records.DescribedPanels(verb.AvailableFor(d.Server), d.Server.ID, d.Server.Name, true, nil, d.Trial).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}

@@ -23,7 +23,7 @@ func assignRisk(d serverData) page.Risk {
 func rescueRisk(s fleet.Server) page.Risk {
 	r := page.Risk{
 		Steps:  []string{"The manager reads its hardware, its disks and their contents."},
-		Lost:   verb.Rescue.Takes,
+		Lost:   verb.Rescue.Loses,
 		Guards: []string{"For a node that is Ready, this is refused.", "Nothing is written to a disk. A restart boots the old system."},
 	}
 	before := map[fleet.Provider][]string{
@@ -87,7 +87,7 @@ func recoverRisk(s fleet.Server) page.Risk {
 			"META on the disk of its Talos gets the old UUID. Nothing else on the disk changes.",
 			"Talos boots. The operation waits until the node answers with this UUID, and Kubernetes knows it.",
 		},
-		Lost:   verb.RecoverUUID.Takes,
+		Lost:   verb.RecoverUUID.Loses,
 		Guards: []string{"A UUID of another server is refused.", "If several disks have a Talos, it stops before it writes."},
 	}
 }
@@ -103,7 +103,7 @@ func overrideRisk(d serverData) page.Risk {
 func vswitchRisk(d serverData) page.Risk {
 	return page.Risk{
 		Steps:  []string{"Robot takes " + d.Server.Name + " out of every other vSwitch, and puts it into the chosen one. Each change takes 10 to 120 seconds."},
-		Lost:   verb.VSwitch.Takes,
+		Lost:   verb.VSwitch.Loses,
 		Guards: []string{"For a node that would lose the private network of its cluster, this is refused."},
 	}
 }
