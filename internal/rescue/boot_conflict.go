@@ -76,11 +76,11 @@ func nonEmptyLines(text string) func(func(string) bool) {
 
 // HideBootConflict hides another system's boot loaders or Talos partition in place, which can be undone by hand. It locates the
 // partition in f. It returns what it did, or "" if nothing was left to do.
-func (s *Session) HideBootConflict(ctx context.Context, f fleet.Facts, r verdict.Rival) (string, error) {
+func (s *Session) HideBootConflict(ctx context.Context, f fleet.Facts, r verdict.BootConflict) (string, error) {
 	for _, d := range f.Disks {
 		for _, p := range d.Partitions {
 			switch {
-			case p.UUID != r.Part || p.UUID == "" || d.ID() != r.Disk:
+			case p.UUID != r.PartitionUUID || p.UUID == "" || d.ID() != r.Disk:
 				continue
 			case r.Label == "":
 				out, err := s.runScript(ctx, "disarm-loaders.sh", "/dev/"+p.Name)

@@ -59,7 +59,7 @@ func TestAConfigThatNamesNoClusterIsNotNone(t *testing.T) {
 		st := storageInfo{talos: firstValues(parseDeviceBlocks("device=sda5\n"+runTalosProbe(t, tc.config), "device"))}
 		d := fleet.Disk{Name: "sda", Partitions: []fleet.Partition{{Number: 5, Name: "sda5", Label: "STATE"}}}
 		d.Talos = st.findExistingTalos(d)
-		if only, why := verdict.OnlyTalos(fleet.Facts{}, d, "old", "b2xkIGNsdXN0ZXI="); d.Talos.NoClusterName != tc.nameless || only == tc.nameless {
+		if only, why := verdict.HoldsOnlyTalos(fleet.Facts{}, d, "old", "b2xkIGNsdXN0ZXI="); d.Talos.NoClusterName != tc.nameless || only == tc.nameless {
 			t.Errorf("%s: %+v; only Talos: %v, %s", tc.why, d.Talos, only, why)
 		}
 	}

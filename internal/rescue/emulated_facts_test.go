@@ -200,9 +200,9 @@ func checkRelease(t *testing.T, after fleet.Facts) {
 }
 
 // disarm disarms the rivals of Talos on MIRROR-A and returns them.
-func disarm(t *testing.T, s *rescue.Session, f fleet.Facts) []verdict.Rival {
+func disarm(t *testing.T, s *rescue.Session, f fleet.Facts) []verdict.BootConflict {
 	t.Helper()
-	rivals := verdict.Rivals(f, diskBySerial(t, f, "MIRROR-A"), "")
+	rivals := verdict.FindBootConflicts(f, diskBySerial(t, f, "MIRROR-A"), "")
 	if len(rivals) != 4 { // META, STATE and EPHEMERAL of the old Talos, the loaders of Debian; the EFI of the old Talos is empty
 		t.Fatalf("rivals: %+v", rivals)
 	}
@@ -218,7 +218,7 @@ func disarm(t *testing.T, s *rescue.Session, f fleet.Facts) []verdict.Rival {
 }
 
 // checkConflictsHidden checks that nothing on another disk boots before Talos on the chosen disk, and that every change is reversible.
-func checkConflictsHidden(t *testing.T, m *emulated.Machine, s *rescue.Session, after fleet.Facts, rivals []verdict.Rival) {
+func checkConflictsHidden(t *testing.T, m *emulated.Machine, s *rescue.Session, after fleet.Facts, rivals []verdict.BootConflict) {
 	t.Helper()
 	chosen := diskBySerial(t, after, "MIRROR-A")
 	for _, r := range rivals {
@@ -227,7 +227,7 @@ func checkConflictsHidden(t *testing.T, m *emulated.Machine, s *rescue.Session, 
 		}
 	}
 
-	if rest := verdict.Rivals(after, chosen, ""); len(rest) > 0 {
+	if rest := verdict.FindBootConflicts(after, chosen, ""); len(rest) > 0 {
 		t.Errorf("rivals are left: %+v", rest)
 	}
 	order := rescue.PlanBootOrder(after.UEFI, chosen, true)

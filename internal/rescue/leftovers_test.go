@@ -62,7 +62,7 @@ func TestTheClusterOfATalosThatKeepsItInDocumentsIsKnown(t *testing.T) {
 	if d.Talos == nil || d.Talos.ClusterID != "b2xkIGNsdXN0ZXI=" || d.Talos.String() != "Talos of cluster old (https://198.51.100.7:6443)" {
 		t.Fatalf("the earlier Talos is %+v", d.Talos)
 	}
-	if only, why := verdict.OnlyTalos(f, d, "prod", ""); only || !strings.Contains(why, "of cluster old") {
+	if only, why := verdict.HoldsOnlyTalos(f, d, "prod", ""); only || !strings.Contains(why, "of cluster old") {
 		t.Errorf("it may be overwritten without a question: %s", why)
 	}
 }
@@ -87,10 +87,10 @@ func TestWhatWouldWinTheBootIsHiddenAndNothingElse(t *testing.T) {
 		t.Fatalf("the earlier Talos is %+v", other.Talos)
 	}
 
-	if keep := verdict.Rivals(before, chosen, other.WWID); len(keep) != 3 {
+	if keep := verdict.FindBootConflicts(before, chosen, other.WWID); len(keep) != 3 {
 		t.Errorf("with EPHEMERAL meant to be kept there, rivals are %+v", keep)
 	}
-	rivals := verdict.Rivals(before, chosen, "")
+	rivals := verdict.FindBootConflicts(before, chosen, "")
 	var labels []string
 	for _, r := range rivals {
 		labels = append(labels, r.Label)
@@ -128,7 +128,7 @@ func TestWhatWouldWinTheBootIsHiddenAndNothingElse(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if rest := verdict.Rivals(after, chosen, ""); len(rest) > 0 || rescue.PlanBootOrder(after.UEFI, chosen, true) != nil {
+	if rest := verdict.FindBootConflicts(after, chosen, ""); len(rest) > 0 || rescue.PlanBootOrder(after.UEFI, chosen, true) != nil {
 		t.Errorf("left are %+v, boot order %v", rest, after.UEFI.Order)
 	}
 
@@ -194,7 +194,7 @@ func TestArraysOfEveryKindAreToldByTheirMembers(t *testing.T) {
 		if len(a) != 1 || a[0].Kind != want.kind || a[0].Name != want.name || len(f.DisksOf(a[0])) != 2 || a[0].Active {
 			t.Errorf("%s %s: got %+v", want.kind, want.name, a)
 		}
-		losses := verdict.Of(verdict.Case{Server: fleet.Server{Facts: f, Assignment: fleet.Assignment{InstallDisk: f.Disks[2*i].ID()}}}).Losses
+		losses := verdict.Decide(verdict.Input{Server: fleet.Server{Facts: f, Assignment: fleet.Assignment{InstallDisk: f.Disks[2*i].ID()}}}).Losses
 		if len(losses) != 2 || losses[1].Name != f.Disks[2*i+1].Serial || !strings.Contains(losses[1].Lines[0], "loses a member") {
 			t.Errorf("%s: lost are %+v", want.kind, losses)
 		}

@@ -9,14 +9,14 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// A Talos in maintenance mode installs itself only if no disk has a partition META. Else it takes the first such disk as it is,
-// whatever its config says, and deletes nothing there. Resets leave META in place. Source: talos
+// Talos in maintenance mode installs itself only if no disk has a META partition. Otherwise it uses the first such disk as it
+// is, regardless of its config, and deletes nothing there. Resets leave META in place. Source: talos
 // internal/app/machined/pkg/controllers/block/system_disk.go, and Installed in pkg/runtime/v1alpha1/v1alpha1_state.go.
 
-// SystemDisk returns the disk on which a Talos in maintenance mode counts as installed.
+// SystemDisk returns the disk that a Talos in maintenance mode considers itself installed on.
 func SystemDisk(f fleet.Facts) (fleet.Disk, bool) {
 	for _, d := range f.Disks {
-		written := d.Talos != nil && len(d.Partitions) == 0 // since the facts were read, see fleet.Server.Today
+		written := d.Talos != nil && len(d.Partitions) == 0 // written since the facts were read; see fleet.Server.CurrentFacts
 		if written || slices.ContainsFunc(d.Partitions, func(p fleet.Partition) bool { return p.Label == "META" }) {
 			return d, true
 		}
@@ -24,14 +24,14 @@ func SystemDisk(f fleet.Facts) (fleet.Disk, bool) {
 	return fleet.Disk{}, false
 }
 
-// ofInstalled decides the case of a Talos in maintenance mode that is installed on a disk already.
-func (c *Case) ofInstalled(system fleet.Disk) (v Verdict) {
-	s, name := c.Server, AnswerName(system)
+// decideInstalled returns the verdict for a Talos in maintenance mode that is already installed on a disk.
+func (i *Input) decideInstalled(system fleet.Disk) (v Verdict) {
+	s, name := i.Server, AnswerName(system)
 	s.Assignment.InstallDisk = cmp.Or(s.Assignment.InstallDisk, system.ID())
 	if named, err := fleet.ChooseDisk(s.Name, s.Assignment.InstallDisk, s.Facts.Disks); err != nil || named.Name != system.Name {
 		v.Refusals = []error{fleet.Errorf(fleet.Refused, "Talos in maintenance mode on server %s is installed on disk %s, and would stay there: it does not install itself on another one", s.Name, name).
 			WithCause(fleet.Cause{Code: fleet.CodeNoDisk, Disks: []fleet.Disk{system}}).
-			WithHint("use that disk: %s. Or boot the server's rescue system, from which any disk can be installed on; then %s", fleet.Command("server assign", s.Name, "--disk", system.ID()), c.again())}
+			WithHint("use that disk: %s. Or boot the server's rescue system, from which any disk can be installed on; then %s", fleet.Command("server assign", s.Name, "--disk", system.ID()), i.retryAdvice())}
 		return v
 	}
 	if _, err := InstallDisk(s); err != nil {
@@ -40,22 +40,22 @@ func (c *Case) ofInstalled(system fleet.Disk) (v Verdict) {
 	}
 
 	v.Disk, v.Installed = system, true
-	v.Text = "Talos is installed on it already: nothing is deleted, and the node is upgraded if its version or schematic differs"
+	v.Summary = "Talos is installed on it already: nothing is deleted, and the node is upgraded if its version or schematic differs"
 	var stays []string
 	for _, p := range system.Partitions {
 		if (p.Label == "EPHEMERAL" || p.Label == "ETCD") && p.FSType != "" {
-			stays = append(stays, "partition "+partitionText(p)+" is not emptied, and the node starts with its data")
+			stays = append(stays, "partition "+describePartition(p)+" is not emptied, and the node starts with its data")
 		}
 	}
 	if len(stays) == 0 {
 		return v
 	}
 
-	v.Losses = []Loss{{Name: name, Lines: stays}}
-	v.Text += " (" + strings.Join(stays, "; ") + ")"
-	if c.Policy != fleet.WipeAll {
+	v.Losses = []DiskLoss{{Name: name, Lines: stays}}
+	v.Summary += " (" + strings.Join(stays, "; ") + ")"
+	if i.Policy != fleet.WipeAll {
 		title := fmt.Sprintf("Installing server %s on disk %s keeps the data of an earlier node", s.Name, fleet.DescribeDisks([]fleet.Disk{system}))
-		v.Asked, v.Question = v.Losses, diskListQuestion(title, s.Facts, "", v.Losses)
+		v.ToConfirm, v.Question = v.Losses, diskListQuestion(title, s.Facts, "", v.Losses)
 	}
 	return v
 }

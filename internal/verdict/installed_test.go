@@ -19,9 +19,9 @@ func TestAnInstalledTalosInMaintenanceModeStaysOnItsDisk(t *testing.T) {
 		{why: "old data would be used", more: fleet.Partition{Number: 3, Label: "EPHEMERAL", FSType: "xfs"}, asks: "the node starts with its data"},
 		{why: "another disk was named", named: "eui.01", refusal: "is installed on disk eui.02, and would stay there"},
 	} {
-		f := twoDisks()
+		f := twoDiskFacts()
 		f.Arrays, f.Disks[1].Partitions = nil, append(boot[:2:2], c.more)
-		v := Of(Case{Server: fleet.Server{Name: "db-1", Facts: f, Assignment: fleet.Assignment{InstallDisk: c.named}}, Policy: fleet.CleanOnly, Maintenance: true})
+		v := Decide(Input{Server: fleet.Server{Name: "db-1", Facts: f, Assignment: fleet.Assignment{InstallDisk: c.named}}, Policy: fleet.CleanOnly, Maintenance: true})
 		if c.refusal != "" {
 			if len(v.Refusals) != 1 || !strings.Contains(v.Refusals[0].Error(), c.refusal) {
 				t.Errorf("%s: refusals %v", c.why, v.Refusals)

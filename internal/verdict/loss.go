@@ -9,42 +9,42 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Loss is what happens to a disk of a machine when one of them is installed on.
-type Loss struct {
-	Name  string   // by which an answer calls the disk: its serial number, else its WWID, else its name
-	Lines []string // for people: what is on it, and what becomes of that
+// DiskLoss describes what an install does to one disk of the machine.
+type DiskLoss struct {
+	Name  string   // see AnswerName
+	Lines []string // for display: what is on it, and what happens to that
 }
 
-// losses lists the disks whose contents change when chosen is installed on: chosen itself, then those that share an array
-// with it, then those with rivals. allowed says whether a disk's contents may go without a question.
-func losses(f fleet.Facts, chosen fleet.Disk, rivals []Rival, allowed func(fleet.Disk) bool) []Loss {
-	var all []Loss
+// listLosses returns the disks that an install on chosen affects: chosen itself, then disks that share an array with it, then
+// disks with boot conflicts. It skips a disk if allowed reports that its contents may go without asking.
+func listLosses(f fleet.Facts, chosen fleet.Disk, conflicts []BootConflict, allowed func(fleet.Disk) bool) []DiskLoss {
+	var all []DiskLoss
 	add := func(d fleet.Disk, line string) {
 		name := AnswerName(d)
-		i := slices.IndexFunc(all, func(l Loss) bool { return l.Name == name })
+		i := slices.IndexFunc(all, func(l DiskLoss) bool { return l.Name == name })
 		if i < 0 {
-			all = append(all, Loss{Name: name})
+			all = append(all, DiskLoss{Name: name})
 			i = len(all) - 1
 		}
 		all[i].Lines = append(all[i].Lines, line)
 	}
 
 	if !chosen.IsBlank() && !allowed(chosen) {
-		for _, line := range onIt(f, chosen) {
+		for _, line := range describeContents(f, chosen) {
 			add(chosen, line)
 		}
 		for _, a := range f.ArraysOn(chosen) {
 			for _, other := range f.DisksOf(a) {
 				if other.Name != chosen.Name {
-					add(other, fmt.Sprintf("%s loses a member: %s", arrayText(a), consequence(a)))
+					add(other, fmt.Sprintf("%s loses a member: %s", describeArray(a), describeMemberLoss(a)))
 				}
 			}
 		}
 	}
 
-	for _, r := range rivals {
+	for _, r := range conflicts {
 		for _, d := range f.Disks {
-			if d.Name != chosen.Name && r.on(d) && !allowed(d) {
+			if d.Name != chosen.Name && r.isOn(d) && !allowed(d) {
 				add(d, r.Text+", are hidden; nothing of it is lost")
 			}
 		}
@@ -52,20 +52,20 @@ func losses(f fleet.Facts, chosen fleet.Disk, rivals []Rival, allowed func(fleet
 	return all
 }
 
-// AnswerName is what an answer calls a disk: its serial number, or what it has instead.
+// AnswerName returns the name for a disk in questions and answers: its serial number, else its WWID, else its device name.
 func AnswerName(d fleet.Disk) string { return cmp.Or(d.Serial, d.WWID, d.Name) }
 
-// onIt tells what is lost with a disk: whose node it is first, for nothing matters more.
-func onIt(f fleet.Facts, d fleet.Disk) []string {
+// describeContents lists what is lost with a disk. A Talos installation comes first, because it matters most.
+func describeContents(f fleet.Facts, d fleet.Disk) []string {
 	var out []string
 	if d.Talos != nil {
 		out = append(out, d.Talos.String())
 	}
 	for _, a := range f.ArraysOn(d) {
-		out = append(out, arrayText(a))
+		out = append(out, describeArray(a))
 	}
 	for _, p := range d.Partitions {
-		out = append(out, "partition "+partitionText(p))
+		out = append(out, "partition "+describePartition(p))
 	}
 	if len(d.Partitions) == 0 {
 		out = append(out, strings.Join(d.Contents, ", "))
@@ -73,12 +73,12 @@ func onIt(f fleet.Facts, d fleet.Disk) []string {
 	return out
 }
 
-func partitionText(p fleet.Partition) string {
+func describePartition(p fleet.Partition) string {
 	words := []string{fmt.Sprint(p.Number)}
 	if p.Label != "" {
 		words = append(words, p.Label)
 	}
-	words = append(words, sizeText(p.SizeBytes), cmp.Or(p.FSType, "no known file system"))
+	words = append(words, formatSize(p.SizeBytes), cmp.Or(p.FSType, "no known file system"))
 	if p.FSLabel != "" && p.FSLabel != p.Label {
 		words = append(words, p.FSLabel)
 	}
@@ -88,14 +88,14 @@ func partitionText(p fleet.Partition) string {
 	return strings.Join(words, " ")
 }
 
-func sizeText(n int64) string {
+func formatSize(n int64) string {
 	if n < 1e9 {
 		return fmt.Sprintf("%d MB", n/1e6)
 	}
 	return fmt.Sprintf("%d GB", n/1e9)
 }
 
-func arrayText(a fleet.Array) string {
+func describeArray(a fleet.Array) string {
 	kind := map[string]string{"md": "RAID array", "lvm": "LVM volume group", "luks": "LUKS volume", "zfs": "ZFS pool", "btrfs": "btrfs", "ceph": "Ceph OSD"}[a.Kind]
 	text := strings.Join(strings.Fields(cmp.Or(kind, a.Kind)+" "+cmp.Or(a.Name, a.ID)+" "+a.Level), " ")
 	if a.Missing > 0 {
@@ -104,8 +104,8 @@ func arrayText(a fleet.Array) string {
 	return text
 }
 
-// consequence says what the loss of a member means.
-func consequence(a fleet.Array) string {
+// describeMemberLoss explains what losing one member does to the array.
+func describeMemberLoss(a fleet.Array) string {
 	if slices.Contains([]string{"raid1", "raid4", "raid5", "raid6", "raid10"}, a.Level) && a.Missing == 0 {
 		return "it is degraded"
 	}
@@ -115,19 +115,19 @@ func consequence(a fleet.Array) string {
 	return "its data is lost"
 }
 
-// Differs says how what is on a disk differs between two looks; "" if it does not. Arrays that were stopped in between
-// leave their marks where they were.
-func Differs(was, is fleet.Disk) string {
-	if !slices.Equal(was.Signatures, is.Signatures) {
-		return fmt.Sprintf("it had %s and has %s", cmp.Or(strings.Join(was.Signatures, ", "), "nothing"), cmp.Or(strings.Join(is.Signatures, ", "), "nothing"))
+// DescribeDiskChange describes how a disk's contents differ between two readings, or returns "". Stopping an array is not a
+// change, because its signatures stay.
+func DescribeDiskChange(before, after fleet.Disk) string {
+	if !slices.Equal(before.Signatures, after.Signatures) {
+		return fmt.Sprintf("it had %s and has %s", cmp.Or(strings.Join(before.Signatures, ", "), "nothing"), cmp.Or(strings.Join(after.Signatures, ", "), "nothing"))
 	}
-	if len(was.Partitions) != len(is.Partitions) {
-		return fmt.Sprintf("it had %d partitions and has %d", len(was.Partitions), len(is.Partitions))
+	if len(before.Partitions) != len(after.Partitions) {
+		return fmt.Sprintf("it had %d partitions and has %d", len(before.Partitions), len(after.Partitions))
 	}
-	for i, p := range was.Partitions {
-		q := is.Partitions[i]
+	for i, p := range before.Partitions {
+		q := after.Partitions[i]
 		if p.Label != q.Label || p.UUID != q.UUID || p.SizeBytes != q.SizeBytes || p.FSType != q.FSType || p.FSUUID != q.FSUUID {
-			return fmt.Sprintf("partition %s is now %s", partitionText(p), partitionText(q))
+			return fmt.Sprintf("partition %s is now %s", describePartition(p), describePartition(q))
 		}
 	}
 	return ""

@@ -8,8 +8,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// mirror is a machine with a mirror over two disks and one disk besides.
-func mirror() fleet.Facts {
+// mirroredFacts describes a machine with a two-disk mirror and a third disk.
+func mirroredFacts() fleet.Facts {
 	part := func(name string) []fleet.Partition {
 		return []fleet.Partition{{Number: 1, Name: name, Label: "root", SizeBytes: 100e9, FSType: "linux_raid_member", UUID: "u-" + name}}
 	}
@@ -25,8 +25,8 @@ func mirror() fleet.Facts {
 }
 
 func TestEveryDiskThatLosesSomethingIsNamed(t *testing.T) {
-	f := mirror()
-	lost := losses(f, f.Disks[0], nil, never)
+	f := mirroredFacts()
+	lost := listLosses(f, f.Disks[0], nil, allowNone)
 	if len(lost) != 2 || lost[0].Name != "A" || lost[1].Name != "B" {
 		t.Fatalf("lost are %+v", lost)
 	}
@@ -38,10 +38,10 @@ func TestEveryDiskThatLosesSomethingIsNamed(t *testing.T) {
 		t.Errorf("of the other: %s", lost[1].Lines[0])
 	}
 
-	if got := losses(f, f.Disks[2], nil, never); len(got) > 0 {
+	if got := listLosses(f, f.Disks[2], nil, allowNone); len(got) > 0 {
 		t.Errorf("a blank disk loses %+v", got)
 	}
-	if got := losses(f, f.Disks[0], nil, func(fleet.Disk) bool { return true }); len(got) > 0 {
+	if got := listLosses(f, f.Disks[0], nil, func(fleet.Disk) bool { return true }); len(got) > 0 {
 		t.Errorf("what is allowed is asked for: %+v", got)
 	}
 
@@ -55,22 +55,22 @@ func TestEveryDiskThatLosesSomethingIsNamed(t *testing.T) {
 		{"a volume group", func(a *fleet.Array) { *a = fleet.Array{Kind: "lvm", Name: "vg0", Members: a.Members} }, "LVM volume group vg0 loses a member: its data is lost"},
 		{"a pool", func(a *fleet.Array) { *a = fleet.Array{Kind: "zfs", Name: "tank", Members: a.Members} }, "ZFS pool tank loses a member: what it keeps"},
 	} {
-		f := mirror()
+		f := mirroredFacts()
 		tc.change(&f.Arrays[0])
-		if got := losses(f, f.Disks[0], nil, never); !strings.Contains(got[1].Lines[0], tc.text) {
+		if got := listLosses(f, f.Disks[0], nil, allowNone); !strings.Contains(got[1].Lines[0], tc.text) {
 			t.Errorf("%s: %s", tc.why, got[1].Lines[0])
 		}
 	}
 }
 
-// A disk that neither WWID nor serial number names is hidden from no question.
-func TestARivalOnADiskWithoutANameIsAskedFor(t *testing.T) {
+// A disk without WWID and serial number must still appear in the question.
+func TestABootConflictOnADiskWithoutAnIDNeedsConfirmation(t *testing.T) {
 	esp := []fleet.Partition{{Number: 1, Name: "vdb1", Type: fleet.PartitionTypeEFI, UUID: "u-esp", FSType: "vfat", Loaders: []string{"EFI/debian"}}}
 	f := fleet.Facts{Firmware: "uefi", Disks: []fleet.Disk{
 		{Name: "vda", Serial: "A", SizeBytes: 40e9},
 		{Name: "vdb", SizeBytes: 40e9, Partitions: esp, Contents: []string{"vdb1 vfat"}},
 	}}
-	lost := losses(f, f.Disks[0], Rivals(f, f.Disks[0], ""), never)
+	lost := listLosses(f, f.Disks[0], FindBootConflicts(f, f.Disks[0], ""), allowNone)
 	if len(lost) != 1 || lost[0].Name != "vdb" || !strings.Contains(lost[0].Lines[0], "EFI/debian") {
 		t.Errorf("asked for are %+v", lost)
 	}
@@ -125,20 +125,20 @@ func TestOursIsOnlyWhatWeWroteAndNothingBesides(t *testing.T) {
 		f := fleet.Facts{}
 		tc.change(&f, &d, &was)
 		f.Disks = []fleet.Disk{d}
-		ours, why := Recognise(f, d, was, "id")
-		if ours != (tc.text == "") || !strings.Contains(why, tc.text) {
-			t.Errorf("%s: %v, %s", tc.why, ours, why)
+		ours, reason := IsOurInstall(f, d, was, "id")
+		if ours != (tc.text == "") || !strings.Contains(reason, tc.text) {
+			t.Errorf("%s: %v, %s", tc.why, ours, reason)
 		}
 	}
 
 	worker := fleet.Disk{Name: "sda", Talos: &fleet.ExistingTalos{ClusterID: "id"}}
-	if only, why := OnlyTalos(fleet.Facts{}, worker, "prod", ""); only || !strings.Contains(why, "not certainly prod") {
-		t.Errorf("a worker of a cluster whose id nobody knows: %v, %s", only, why)
+	if only, reason := HoldsOnlyTalos(fleet.Facts{}, worker, "prod", ""); only || !strings.Contains(reason, "not certainly prod") {
+		t.Errorf("a worker of a cluster whose id nobody knows: %v, %s", only, reason)
 	}
 }
 
 func TestAMissingProgramIsSaidBeforeAnythingIsDone(t *testing.T) {
-	f := mirror()
+	f := mirroredFacts()
 	f.Arrays[0].Active = true
 	f.Disks = append(f.Disks, fleet.Disk{Name: "sdz", SizeBytes: 100e9})
 	f.Arrays = append(f.Arrays, fleet.Array{Kind: "lvm", Name: "vg0", Members: []string{"sdz"}, Active: true})
@@ -157,8 +157,8 @@ func TestAMissingProgramIsSaidBeforeAnythingIsDone(t *testing.T) {
 		{"several", "https://e.org/a.raw.xz", "lacks curl, sfdisk, xz", []string{"curl", "sfdisk", "xz"}, 2},
 	} {
 		f.MissingTools = tc.missing
-		c := Case{Server: fleet.Server{Name: "db-1", Facts: f}, Image: Image{File: tc.image}}
-		err := c.missingTools(f.Disks[tc.disk])
+		c := Input{Server: fleet.Server{Name: "db-1", Facts: f}, Image: Image{File: tc.image}}
+		err := c.checkTools(f.Disks[tc.disk])
 		if (err == nil) != (tc.text == "") || err != nil && (!strings.Contains(err.Error(), tc.text) || fleet.HintOf(err) == "") {
 			t.Errorf("%s: %v", tc.why, err)
 		}
@@ -166,7 +166,7 @@ func TestAMissingProgramIsSaidBeforeAnythingIsDone(t *testing.T) {
 }
 
 func TestADiskThatChangedSinceItWasChosenIsToldFromOneThatWasReleased(t *testing.T) {
-	was := mirror().Disks[0]
+	was := mirroredFacts().Disks[0]
 	was.Signatures, was.Partitions[0].MountedAt = []string{"gpt"}, "/mnt"
 	for _, tc := range []struct {
 		why    string
@@ -182,7 +182,7 @@ func TestADiskThatChangedSinceItWasChosenIsToldFromOneThatWasReleased(t *testing
 		is := was
 		is.Partitions = slices.Clone(was.Partitions)
 		tc.change(&is)
-		if got := Differs(was, is); (got == "") != (tc.text == "") || !strings.Contains(got, tc.text) {
+		if got := DescribeDiskChange(was, is); (got == "") != (tc.text == "") || !strings.Contains(got, tc.text) {
 			t.Errorf("%s: %q", tc.why, got)
 		}
 	}

@@ -8,23 +8,24 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// overwriteQuestion asks whether these losses may be. The answer names every disk that is touched.
-func overwriteQuestion(s fleet.Server, disk fleet.Disk, losses []Loss) fleet.Question {
+// overwriteQuestion asks to confirm the losses. The answer must name every affected disk.
+func overwriteQuestion(s fleet.Server, disk fleet.Disk, losses []DiskLoss) fleet.Question {
 	does := "hides what would boot from other disks"
-	if slices.Contains(Names(losses), AnswerName(disk)) {
+	if slices.Contains(DiskNames(losses), AnswerName(disk)) {
 		does = "overwrites what is on it"
 	}
 	title := fmt.Sprintf("Installing server %s on disk %s %s", s.Name, fleet.DescribeDisks([]fleet.Disk{disk}), does)
 	return diskListQuestion(title, s.Facts, AnswerName(disk), losses)
 }
 
-// diskListQuestion lists what becomes of some disks, and wants all their names. overwritten names the disk that loses everything, if any.
-func diskListQuestion(title string, f fleet.Facts, overwritten string, losses []Loss) fleet.Question {
+// diskListQuestion lists what happens to some disks, and requires all their names as the answer. overwritten names the disk that
+// loses everything, if any.
+func diskListQuestion(title string, f fleet.Facts, overwritten string, losses []DiskLoss) fleet.Question {
 	q := fleet.Question{Title: title, RequireAll: true}
 	var b strings.Builder
 	b.WriteString(q.Title + ":\n")
 	for _, l := range losses {
-		asked := fleet.QuestionDisk{Name: l.Name, Disk: diskCalled(f, l.Name), LosesData: l.Name == overwritten, Effects: l.Lines}
+		asked := fleet.QuestionDisk{Name: l.Name, Disk: diskByAnswerName(f, l.Name), LosesData: l.Name == overwritten, Effects: l.Lines}
 		q.Disks, q.Answers = append(q.Disks, asked), append(q.Answers, l.Name)
 		lost := ""
 		if asked.LosesData {
@@ -36,7 +37,7 @@ func diskListQuestion(title string, f fleet.Facts, overwritten string, losses []
 	return q
 }
 
-func diskCalled(f fleet.Facts, name string) fleet.Disk {
+func diskByAnswerName(f fleet.Facts, name string) fleet.Disk {
 	for _, d := range f.Disks {
 		if AnswerName(d) == name {
 			return d
@@ -45,16 +46,16 @@ func diskCalled(f fleet.Facts, name string) fleet.Disk {
 	return fleet.Disk{}
 }
 
-// diskQuestion asks on which disk to install, where the records name none, or none that is there; ok is false if there is none
-// to choose. A person who chooses a disk has seen what is lost with it.
-func diskQuestion(s fleet.Server, why error) (q fleet.Question, ok bool) {
-	q.Title = fmt.Sprintf("On which disk is Talos to be installed? %s", fleet.AsSentence(why.Error()))
+// diskChoiceQuestion asks which disk to install on, if the records name none or a missing one. It shows what each choice would
+// lose. ok is false if there is no candidate.
+func diskChoiceQuestion(s fleet.Server, cause error) (q fleet.Question, ok bool) {
+	q.Title = fmt.Sprintf("On which disk is Talos to be installed? %s", fleet.AsSentence(cause.Error()))
 	var b strings.Builder
 	b.WriteString(q.Title + "\n")
-	for _, d := range choosable(s) {
+	for _, d := range candidateDisks(s) {
 		name := AnswerName(d)
 		asked := fleet.QuestionDisk{Name: name, Disk: d, LosesData: !d.IsBlank()}
-		for _, l := range losses(s.Facts, d, nil, never) {
+		for _, l := range listLosses(s.Facts, d, nil, allowNone) {
 			for _, line := range l.Lines {
 				if l.Name != name {
 					line = "on disk " + l.Name + ": " + line
@@ -74,8 +75,8 @@ func diskQuestion(s fleet.Server, why error) (q fleet.Question, ok bool) {
 	return q, len(q.Disks) > 0
 }
 
-// choosable lists the disks that Talos fits on and that a config can name.
-func choosable(s fleet.Server) (all []fleet.Disk) {
+// candidateDisks lists the disks that are large enough for Talos and that a config can name.
+func candidateDisks(s fleet.Server) (all []fleet.Disk) {
 	for _, d := range s.Facts.Disks {
 		twins := slices.ContainsFunc(s.Facts.Disks, func(other fleet.Disk) bool {
 			return other.Name != d.Name && (other.MatchesID(d.ID()) || AnswerName(other) == AnswerName(d))

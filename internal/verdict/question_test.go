@@ -9,7 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-func twoDisks() fleet.Facts {
+func twoDiskFacts() fleet.Facts {
 	return fleet.Facts{
 		Disks: []fleet.Disk{
 			{
@@ -23,9 +23,9 @@ func twoDisks() fleet.Facts {
 }
 
 func TestAQuestionAboutDisksTellsWhatBecomesOfEach(t *testing.T) {
-	f := twoDisks()
+	f := twoDiskFacts()
 	s := fleet.Server{Name: "db-1", Facts: f}
-	q := overwriteQuestion(s, f.Disks[0], losses(f, f.Disks[0], nil, never))
+	q := overwriteQuestion(s, f.Disks[0], listLosses(f, f.Disks[0], nil, allowNone))
 	if len(q.Disks) != 2 {
 		t.Fatalf("%d disks in %q", len(q.Disks), q.Text)
 	}
@@ -46,31 +46,31 @@ func TestAQuestionAboutDisksTellsWhatBecomesOfEach(t *testing.T) {
 	}
 }
 
-// Only disks that Talos fits on and that a config can name are offered, and none that is meant for data.
+// Only disks that are large enough and that a config can name are offered, and none that is meant for data.
 func TestAChoiceOfDisksOffersThoseThatCanBeInstalledOn(t *testing.T) {
-	f := twoDisks()
+	f := twoDiskFacts()
 	f.Disks = append(
 		f.Disks, fleet.Disk{Name: "sda", SizeBytes: 512e9}, fleet.Disk{Name: "sdb", Serial: "USB", SizeBytes: 4e9},
 		fleet.Disk{Name: "sdc", WWID: "naa.9", Serial: "DATA", SizeBytes: 8e12}, fleet.Disk{Name: "sdd", Serial: "TWIN", SizeBytes: 1e12}, fleet.Disk{Name: "sde", Serial: "TWIN", SizeBytes: 1e12},
 	)
 	s := fleet.Server{Name: "db-1", Facts: f, Assignment: fleet.Assignment{EphemeralDisk: "wwid:naa.9"}}
-	q, ok := diskQuestion(s, fleet.Errorf(fleet.Refused, "none was chosen"))
+	q, ok := diskChoiceQuestion(s, fleet.Errorf(fleet.Refused, "none was chosen"))
 	if want := []string{"S64G NX0T", "eui.02"}; !ok || cmp.Diff(want, q.Answers) != "" || !q.IsDiskChoice() {
 		t.Errorf("offered are %v", q.Answers)
 	}
 	if q.CheckAnswer("eui.02") != nil || q.CheckAnswer("S64G NX0T eui.02") == nil {
 		t.Error("one disk is to be chosen, and not both")
 	}
-	if _, ok := diskQuestion(fleet.Server{}, fleet.Errorf(fleet.Refused, "no disk")); ok {
+	if _, ok := diskChoiceQuestion(fleet.Server{}, fleet.Errorf(fleet.Refused, "no disk")); ok {
 		t.Error("it asks although there is nothing to choose")
 	}
 }
 
 func TestTheTitleOfAQuestionSaysWhatHappens(t *testing.T) {
-	f := twoDisks()
+	f := twoDiskFacts()
 	s := fleet.Server{Name: "db-1", Facts: f}
 	for disk, want := range map[string]string{"S64G NX0T": "overwrites what is on it", "eui.02": "hides what would boot from other disks"} {
-		if q := overwriteQuestion(s, f.Disks[0], []Loss{{Name: disk}}); !strings.HasSuffix(q.Title, want) {
+		if q := overwriteQuestion(s, f.Disks[0], []DiskLoss{{Name: disk}}); !strings.HasSuffix(q.Title, want) {
 			t.Errorf("a change of disk %s has the title %q", disk, q.Title)
 		}
 	}

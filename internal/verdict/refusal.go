@@ -9,13 +9,13 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// refusals are why an install on a disk would stop half way, or boot nothing.
-func (c *Case) refusals(d fleet.Disk) []error {
-	if c.Maintenance { // Talos sees to all of it itself
+// refusals returns the reasons why an install on d would stop halfway or fail to boot.
+func (i *Input) refusals(d fleet.Disk) []error {
+	if i.Maintenance { // Talos handles all of this itself
 		return nil
 	}
 	var all []error
-	for _, err := range []error{c.silent(d), c.missingTools(d), c.otherSectors(d)} {
+	for _, err := range []error{i.checkDiskResponds(d), i.checkTools(d), i.checkSectorSize(d)} {
 		if err != nil {
 			all = append(all, err)
 		}
@@ -23,27 +23,25 @@ func (c *Case) refusals(d fleet.Disk) []error {
 	return all
 }
 
-// silent refuses a disk that fails.
-func (c *Case) silent(d fleet.Disk) error {
+func (i *Input) checkDiskResponds(d fleet.Disk) error {
 	if !d.Unresponsive {
 		return nil
 	}
-	return fleet.Errorf(fleet.Refused, "disk %s of server %s does not answer", AnswerName(d), c.Server.Name).
+	return fleet.Errorf(fleet.Refused, "disk %s of server %s does not answer", AnswerName(d), i.Server.Name).
 		WithCause(fleet.Cause{Code: fleet.CodeDiskFailing, Disks: []fleet.Disk{d}}).
-		WithHint("ask Hetzner to exchange it, or install on another one: %s", fleet.Command("server assign", c.Server.Name, "--disk", "WWID"))
+		WithHint("ask Hetzner to exchange it, or install on another one: %s", fleet.Command("server assign", i.Server.Name, "--disk", "WWID"))
 }
 
-// missingTools refuses, before anything is done, an install that would stop half way for want of a program. Facts of
-// before it was asked for programs are not held against a machine.
-func (c *Case) missingTools(d fleet.Disk) error {
-	f := c.Server.Facts
+// checkTools rejects up front an install that would stop halfway for lack of a program. Facts from before tools were recorded pass.
+func (i *Input) checkTools(d fleet.Disk) error {
+	f := i.Server.Facts
 	needs := []string{"curl", "flock", "setsid", "lsblk", "wipefs", "blockdev", "sfdisk", "mount", "umount", "cmp"}
-	file, _, _ := strings.Cut(c.Image.File, "?")
+	file, _, _ := strings.Cut(i.Image.File, "?")
 	if packer, ok := map[string]string{".zst": "zstd", ".xz": "xz", ".gz": "gzip"}[path.Ext(file)]; ok {
 		needs = append(needs, packer)
 	}
 
-	if c.Image.Kexec {
+	if i.Image.Kexec {
 		needs = append(needs, "kexec")
 	}
 	for _, a := range f.ArraysOn(d) {
@@ -52,7 +50,7 @@ func (c *Case) missingTools(d fleet.Disk) error {
 		}
 	}
 
-	if slices.ContainsFunc(Rivals(f, d, ""), func(r Rival) bool { return r.Label != "" }) {
+	if slices.ContainsFunc(FindBootConflicts(f, d, ""), func(r BootConflict) bool { return r.Label != "" }) {
 		needs = append(needs, "sgdisk")
 	}
 	var missing []string
@@ -65,44 +63,43 @@ func (c *Case) missingTools(d fleet.Disk) error {
 	if len(missing) == 0 {
 		return nil
 	}
-	return fleet.Errorf(fleet.Refused, "the rescue system of server %s lacks %s%s", c.Server.Name, strings.Join(missing, ", "), c.undone(": nothing was done")).
+	return fleet.Errorf(fleet.Refused, "the rescue system of server %s lacks %s%s", i.Server.Name, strings.Join(missing, ", "), i.ifInstalling(": nothing was done")).
 		WithCause(fleet.Cause{Code: fleet.CodeTools}).
-		WithHint("log in to it (%s) and install the missing programs: apt-get install %s; then %s", fleet.Command("server ssh", c.Server.Name), strings.Join(packages(missing), " "), c.again())
+		WithHint("log in to it (%s) and install the missing programs: apt-get install %s; then %s", fleet.Command("server ssh", i.Server.Name), strings.Join(debianPackages(missing), " "), i.retryAdvice())
 }
 
-// undone is that of an install that stops: who only asks what one would do knows that nothing is done.
-func (c *Case) undone(words string) string {
-	if c.Again == "" {
+// ifInstalling returns text for a real install, and "" for a preview, where "nothing was done" goes without saying.
+func (i *Input) ifInstalling(text string) string {
+	if i.RetryHint == "" {
 		return ""
 	}
-	return words
+	return text
 }
 
-// again is what has a machine looked at once more.
-func (c *Case) again() fleet.Advice {
+// retryAdvice tells the user how to have the machine inspected again.
+func (i *Input) retryAdvice() fleet.Advice {
 	switch {
-	case c.Again != "":
-		return fleet.Advicef("%s", c.Again)
-	case c.Server.Provider == fleet.Manual:
-		return fleet.Advicef("check it first: %s", fleet.Command("server probe", c.Server.Name))
+	case i.RetryHint != "":
+		return fleet.Advicef("%s", i.RetryHint)
+	case i.Server.Provider == fleet.Manual:
+		return fleet.Advicef("check it first: %s", fleet.Command("server probe", i.Server.Name))
 	}
-	return fleet.Advicef("check it first: %s", fleet.Command("server rescue", c.Server.Name))
+	return fleet.Advicef("check it first: %s", fleet.Command("server rescue", i.Server.Name))
 }
 
-// otherSectors refuses a disk with other sectors than an image was made for: its partition table would not be found where
-// it is written.
-func (c *Case) otherSectors(d fleet.Disk) error {
-	if c.Image.Sector == 0 || d.SectorBytes == 0 || d.SectorBytes == c.Image.Sector {
+// checkSectorSize rejects a disk whose sector size differs from the image's, because the partition table would be at the wrong offset.
+func (i *Input) checkSectorSize(d fleet.Disk) error {
+	if i.Image.SectorBytes == 0 || d.SectorBytes == 0 || d.SectorBytes == i.Image.SectorBytes {
 		return nil
 	}
-	return fleet.Errorf(fleet.Refused, "disk %s of server %s has sectors of %d bytes, and its image is for %d: it would not boot%s", d.ID(), c.Server.Name, d.SectorBytes, c.Image.Sector, c.undone(". Nothing was done")).
+	return fleet.Errorf(fleet.Refused, "disk %s of server %s has sectors of %d bytes, and its image is for %d: it would not boot%s", d.ID(), i.Server.Name, d.SectorBytes, i.Image.SectorBytes, i.ifInstalling(". Nothing was done")).
 		WithCause(fleet.Cause{Code: fleet.CodeImage, Disks: []fleet.Disk{d}}).
 		WithHint("use a schematic for such disks (%s), or let Talos install itself: %s",
-			fleet.Command("schematic create", fleet.NamePlaceholder, "--sector-size", strconv.Itoa(d.SectorBytes)), fleet.Command("server install", c.Server.Name, "--boot", "kexec"))
+			fleet.Command("schematic create", fleet.NamePlaceholder, "--sector-size", strconv.Itoa(d.SectorBytes)), fleet.Command("server install", i.Server.Name, "--boot", "kexec"))
 }
 
-// packages are those of Debian that have the programs.
-func packages(programs []string) []string {
+// debianPackages returns the Debian packages that provide the programs.
+func debianPackages(programs []string) []string {
 	var all []string
 	for _, name := range programs {
 		p := name

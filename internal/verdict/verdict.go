@@ -1,8 +1,8 @@
-// Package verdict decides what an install of a server would find, lose or be refused for: which disk Talos goes to, what
-// becomes of what is there, what a person is asked, and what stands in the way. It is pure. The install itself asks it,
-// and so does everybody who says beforehand what an install would do: they cannot differ.
+// Package verdict decides what an install of a server would find, lose or be refused for: which disk Talos goes to, what happens
+// to the data there, what a person is asked, and what stands in the way. It is pure. The install and every preview of it use
+// this package, so they cannot disagree.
 //
-//	the disk ──▶ refused? ──▶ what is lost ──▶ what the policy, an earlier install or the provider answers for ──▶ the question
+//	the disk ──▶ refused? ──▶ what is lost ──▶ what the policy, an earlier install or a stock image allows ──▶ the question
 package verdict
 
 import (
@@ -13,59 +13,57 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Case is all that a verdict is made of.
-type Case struct {
-	Server  fleet.Server     // with what it said of itself last
+// Input is everything that a verdict depends on.
+type Input struct {
+	Server  fleet.Server     // with its latest facts
 	Cluster string           // name of its cluster
-	Policy  fleet.DiskPolicy // that the install goes by
+	Policy  fleet.DiskPolicy // in effect for this install
 	Image   Image
-	// Maintenance says that a Talos in maintenance mode answers: it installs itself, unless it is installed already.
+	// Maintenance is set if a Talos in maintenance mode answers. It installs itself, unless it is already installed.
 	Maintenance bool
-	// LastID is what Talos itself calls the cluster of the server's last install, OwnID the one of this; "" if that is not
-	// known, or does not matter.
-	LastID, OwnID string
-	// Written is the disk that an earlier attempt of this install wrote to; nil: none was.
-	Written *fleet.Disk
-	Again   string // what to do once something was mended, for hints; "": have the server looked at
+	// LastClusterID is Talos' own ID of the cluster of the server's last install, and ClusterID the same for this install.
+	// Either is "" if unknown or irrelevant.
+	LastClusterID, ClusterID string
+	// Written is the disk that an earlier attempt of this install wrote to, or nil.
+	Written   *fleet.Disk
+	RetryHint string // what to do after a fix; "": inspect the server again
 }
 
-// Image is what is known of what Talos is installed from.
+// Image is what is known about the image that Talos is installed from.
 type Image struct {
-	File   string // its address, which says how it is packed; "" if it is not known, or none is written
-	Sector int    // bytes, of the disks that it is for; 0: unknown
-	Kexec  bool   // Talos' kernel is to be started, whatever comes
+	File        string // URL, whose extension gives the compression; "" if unknown or unused
+	SectorBytes int    // of the disks that it is built for; 0: unknown
+	Kexec       bool   // the install must boot by kexec
 }
 
-// Verdict is what an install comes to.
+// Verdict is the predicted outcome of an install.
 type Verdict struct {
-	Disk     fleet.Disk // that Talos goes to; zero if that is refused, or asked for
-	Refusals []error    // none: it may go on. Each has a next step
-	// Question is what a person is asked: on which disk (Question.Choice), or whether the losses may be. Its Text is "" if
-	// nothing is asked.
-	Question fleet.Question
-	Rivals   []Rival  // on other disks
-	Losses   []Loss   // of every disk that changes, with or without a question
-	Asked    []Loss   // those that a person is asked about
-	Notes    []string // why a disk is not taken for what it may look like
-	Text     string   // one sentence of the disk; "" if it is refused
-	// Provided is the system of the provider's own image on the chosen disk, if nobody has worked with it; "" if there is
-	// none.
-	Provided string
-	// Installed says that the Talos in maintenance mode is installed on Disk already, and stays there.
+	Disk     fleet.Disk // the install disk; zero if it is refused or must be chosen
+	Refusals []error    // empty if the install may proceed; each has a hint
+	// Question asks a person to choose a disk (Question.IsDiskChoice) or to confirm the losses. Its Text is "" if there is no question.
+	Question      fleet.Question
+	BootConflicts []BootConflict // on other disks
+	Losses        []DiskLoss     // every affected disk
+	ToConfirm     []DiskLoss     // the losses that a person must confirm
+	Notes         []string       // why a disk does not count as ours or as a stock image
+	Summary       string         // one sentence about the disk; "" if it is refused
+	// StockSystem names the provider's unused stock system on the chosen disk, or is "".
+	StockSystem string
+	// Installed is set if the Talos in maintenance mode is already installed on Disk, and stays there.
 	Installed bool
 }
 
-// Of decides a case.
-func Of(c Case) (v Verdict) {
+// Decide returns the verdict for an install, from the server's facts as given.
+func Decide(c Input) (v Verdict) {
 	f := c.Server.Facts
 	if system, ok := SystemDisk(f); ok && c.Maintenance {
-		return c.ofInstalled(system)
+		return c.decideInstalled(system)
 	}
 	disk, err := InstallDisk(c.Server)
 	if err != nil {
 		var ok bool
-		if v.Question, ok = diskQuestion(c.Server, err); ok {
-			v.Text = "no disk is chosen: it asks"
+		if v.Question, ok = diskChoiceQuestion(c.Server, err); ok {
+			v.Summary = "no disk is chosen: it asks"
 			return v
 		}
 		v.Refusals = []error{err}
@@ -73,37 +71,37 @@ func Of(c Case) (v Verdict) {
 	}
 
 	v.Disk, v.Refusals = disk, c.refusals(disk)
-	v.Rivals = Rivals(f, disk, c.Server.Assignment.EphemeralWWID())
-	v.Provided = provided(f, disk)
-	v.Losses = losses(f, disk, v.Rivals, never)
-	v.Asked = losses(f, disk, v.Rivals, func(d fleet.Disk) bool {
-		may, why := c.may(d)
-		if why != "" && !slices.Contains(v.Notes, why) {
-			v.Notes = append(v.Notes, why)
+	v.BootConflicts = FindBootConflicts(f, disk, c.Server.Assignment.EphemeralWWID())
+	v.StockSystem = unusedStockSystem(f, disk)
+	v.Losses = listLosses(f, disk, v.BootConflicts, allowNone)
+	v.ToConfirm = listLosses(f, disk, v.BootConflicts, func(d fleet.Disk) bool {
+		may, reason := c.mayOverwrite(d)
+		if reason != "" && !slices.Contains(v.Notes, reason) {
+			v.Notes = append(v.Notes, reason)
 		}
 		return may
 	})
 
-	if len(v.Asked) > 0 {
-		v.Question = overwriteQuestion(c.Server, disk, v.Asked)
+	if len(v.ToConfirm) > 0 {
+		v.Question = overwriteQuestion(c.Server, disk, v.ToConfirm)
 	}
-	v.Text = v.sentence(c.Policy)
+	v.Summary = v.summarize(c.Policy)
 	return v
 }
 
-// Foresee decides the case of an install that is not begun: by what is known today, which the install will read anew.
-func Foresee(c Case) Verdict {
+// Predict returns the verdict for an install that has not started, from what is known now. The install will read the facts again.
+func Predict(c Input) Verdict {
 	c.Server.Facts = c.Server.CurrentFacts()
 	for _, d := range c.Server.Facts.Disks {
-		if d.Talos != nil && len(d.Partitions) == 0 { // what was written, see fleet.Server.Today
-			d.Talos.ClusterID = c.LastID
+		if d.Talos != nil && len(d.Partitions) == 0 { // written by the last install; see fleet.Server.CurrentFacts
+			d.Talos.ClusterID = c.LastClusterID
 		}
 	}
-	return Of(c)
+	return Decide(c)
 }
 
-// InstallDisk is the disk that an install of the server takes. It may be called otherwise than the one that is meant for
-// EPHEMERAL, and be the same.
+// InstallDisk returns the disk that an install of s would use. It rejects the disk meant for EPHEMERAL, which the assignment may
+// name differently.
 func InstallDisk(s fleet.Server) (fleet.Disk, error) {
 	d, err := fleet.ChooseDisk(s.Name, s.Assignment.InstallDisk, s.Facts.Disks)
 	if keep := s.Assignment.EphemeralWWID(); err == nil && keep != "" && d.WWID == keep {
@@ -114,38 +112,38 @@ func InstallDisk(s fleet.Server) (fleet.Disk, error) {
 	return d, err
 }
 
-// may says whether what is on a disk may be overwritten, or hidden, without a question; if not, perhaps why not.
-func (c *Case) may(d fleet.Disk) (may bool, why string) {
-	f := c.Server.Facts
+// mayOverwrite reports whether the contents of d may be overwritten or hidden without asking. If not, reason may explain why.
+func (i *Input) mayOverwrite(d fleet.Disk) (ok bool, reason string) {
+	f := i.Server.Facts
 	switch {
-	case c.Policy == fleet.WipeAll, provided(f, d) != "":
+	case i.Policy == fleet.WipeAll, unusedStockSystem(f, d) != "":
 		return true, ""
-	case c.Written != nil && d.ID() == c.Written.ID() && d.SizeBytes == c.Written.SizeBytes:
-		only, why := OnlyTalos(f, d, c.Cluster, c.OwnID) // somebody may have used it since
+	case i.Written != nil && d.ID() == i.Written.ID() && d.SizeBytes == i.Written.SizeBytes:
+		only, reason := HoldsOnlyTalos(f, d, i.Cluster, i.ClusterID) // it may have been used since
 		if !only && !d.IsBlank() {
-			return false, fmt.Sprintf("disk %s was written by an earlier attempt, but %s", AnswerName(d), why)
+			return false, fmt.Sprintf("disk %s was written by an earlier attempt, but %s", AnswerName(d), reason)
 		}
 		return only, ""
-	case c.Policy != fleet.WipeOurs:
-		return false, touched(f, d)
+	case i.Policy != fleet.WipeOurs:
+		return false, stockSystemDoubt(f, d)
 	}
-	ours, why := Recognise(f, d, c.Server.Installed, c.LastID)
+	ours, reason := IsOurInstall(f, d, i.Server.Installed, i.LastClusterID)
 	if !ours && !d.IsBlank() {
-		return false, fmt.Sprintf("disk %s is not taken for ours: %s", AnswerName(d), why)
+		return false, fmt.Sprintf("disk %s is not taken for ours: %s", AnswerName(d), reason)
 	}
 	return ours, ""
 }
 
-func never(fleet.Disk) bool { return false }
+func allowNone(fleet.Disk) bool { return false }
 
-// sentence says what becomes of the chosen disk.
-func (v *Verdict) sentence(policy fleet.DiskPolicy) string {
+// summarize describes what happens to the chosen disk.
+func (v *Verdict) summarize(policy fleet.DiskPolicy) string {
 	text := "the disk is blank: nothing is lost"
 	switch {
-	case len(v.Asked) > 0:
+	case len(v.ToConfirm) > 0:
 		text = fmt.Sprintf("the policy %s does not allow this: it asks", policy)
-	case v.Provided != "" && policy != fleet.WipeAll:
-		text = fmt.Sprintf("only %s is on it, as its provider put it there: it is overwritten without a question", v.Provided)
+	case v.StockSystem != "" && policy != fleet.WipeAll:
+		text = fmt.Sprintf("only %s is on it, as its provider put it there: it is overwritten without a question", v.StockSystem)
 	case len(v.Losses) > 0:
 		text = fmt.Sprintf("the policy %s allows this: it is overwritten without a question", policy)
 	case v.Disk.Stale:
@@ -157,8 +155,8 @@ func (v *Verdict) sentence(policy fleet.DiskPolicy) string {
 	return text
 }
 
-// Names are what an answer calls these disks by.
-func Names(all []Loss) []string {
+// DiskNames returns the names by which an answer refers to these disks.
+func DiskNames(all []DiskLoss) []string {
 	var names []string
 	for _, l := range all {
 		names = append(names, l.Name)

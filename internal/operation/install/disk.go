@@ -63,7 +63,7 @@ func (o *Operations) chooseDisk(ctx context.Context, run *workflow.Run) error {
 		state.Writing = false
 	}
 
-	state.Disk, state.BootConflicts, state.Firmware = disk, v.Rivals, s.Facts.Firmware
+	state.Disk, state.BootConflicts, state.Firmware = disk, v.BootConflicts, s.Facts.Firmware
 	if err := run.Set(ctx, installStateKey, state); err != nil {
 		return err
 	}
@@ -72,7 +72,7 @@ func (o *Operations) chooseDisk(ctx context.Context, run *workflow.Run) error {
 	}
 	run.Log(ctx, "disk %s", fleet.DescribeDisks([]fleet.Disk{disk}))
 	if v.Installed {
-		run.Log(ctx, "%s", v.Text)
+		run.Log(ctx, "%s", v.Summary)
 	}
 	warnAboutBootCode(ctx, run, s.Facts, disk)
 	return o.pinDiskAndHostname(ctx, run, s, disk)
@@ -92,23 +92,23 @@ func (o *Operations) currentVerdict(ctx context.Context, run *workflow.Run, s fl
 	if err != nil {
 		return verdict.Verdict{}, "", err
 	}
-	c.Image = verdict.Image{File: state.Image, Sector: state.SectorBytes, Kexec: options.Boot == fleet.BootKexec}
-	c.Maintenance, c.Again = boot.MaintenanceFingerprint != "", "retry the operation"
+	c.Image = verdict.Image{File: state.Image, SectorBytes: state.SectorBytes, Kexec: options.Boot == fleet.BootKexec}
+	c.Maintenance, c.RetryHint = boot.MaintenanceFingerprint != "", "retry the operation"
 	if state.Writing {
-		c.Written, c.OwnID = &state.Disk, o.talosClusterID(ctx, s.Assignment.ClusterID)
+		c.Written, c.ClusterID = &state.Disk, o.talosClusterID(ctx, s.Assignment.ClusterID)
 	}
-	return verdict.Of(c), c.Policy, nil
+	return verdict.Decide(c), c.Policy, nil
 }
 
 // verdictInput builds the verdict's input for an assigned server from the records.
-func (o *Operations) verdictInput(ctx context.Context, s fleet.Server, options Options) (verdict.Case, error) {
+func (o *Operations) verdictInput(ctx context.Context, s fleet.Server, options Options) (verdict.Input, error) {
 	cluster, err := o.Store.Cluster(ctx, s.Assignment.ClusterID)
 	if err != nil {
-		return verdict.Case{}, err
+		return verdict.Input{}, err
 	}
-	c := verdict.Case{Server: s, Cluster: cluster.Name, Policy: options.effectiveDiskPolicy(s, cluster)}
+	c := verdict.Input{Server: s, Cluster: cluster.Name, Policy: options.effectiveDiskPolicy(s, cluster)}
 	if c.Policy == fleet.WipeOurs {
-		c.LastID = o.talosClusterID(ctx, s.Installed.ClusterID)
+		c.LastClusterID = o.talosClusterID(ctx, s.Installed.ClusterID)
 	}
 	return c, nil
 }
@@ -164,10 +164,10 @@ func confirmOverwrite(ctx context.Context, run *workflow.Run, v verdict.Verdict,
 	for _, note := range v.Notes {
 		run.Log(ctx, "%s", note)
 	}
-	if len(v.Asked) == 0 {
+	if len(v.ToConfirm) == 0 {
 		why := "policy " + string(policy)
-		if v.Provided != "" && policy != fleet.WipeAll {
-			why = "only " + v.Provided + " is there, as its provider installed it"
+		if v.StockSystem != "" && policy != fleet.WipeAll {
+			why = "only " + v.StockSystem + " is there, as its provider installed it"
 		}
 		for _, l := range v.Losses {
 			run.Warn(ctx, "not asked for (%s): disk %s: %s", why, l.Name, strings.Join(l.Lines, "; "))
@@ -177,7 +177,7 @@ func confirmOverwrite(ctx context.Context, run *workflow.Run, v verdict.Verdict,
 	if state.ConfirmedQuestion == v.Question.Text { // confirmed in an earlier attempt
 		return nil
 	}
-	if answer, ok := run.Answer(); ok && fleet.ListsExactly(answer, verdict.Names(v.Asked)) {
+	if answer, ok := run.Answer(); ok && fleet.ListsExactly(answer, verdict.DiskNames(v.ToConfirm)) {
 		run.Log(ctx, "agreed: %s", v.Question.Text)
 		state.ConfirmedQuestion = v.Question.Text
 		return nil

@@ -56,7 +56,7 @@ func (o *Operations) DiskChoices(ctx context.Context, s fleet.Server, options Op
 		return nil, nil
 	}
 	maintenance := o.probeMaintenanceMode(ctx, s)[s.ID]
-	cases := make([]verdict.Case, 0, len(DiskPolicies()))
+	cases := make([]verdict.Input, 0, len(DiskPolicies()))
 	for _, policy := range DiskPolicies() {
 		options.Wipe, options.DiskPolicy = false, policy
 		c, err := o.verdictInput(ctx, s, options)
@@ -75,7 +75,7 @@ func (o *Operations) DiskChoices(ctx context.Context, s fleet.Server, options Op
 		l := DiskChoice{Disk: d}
 		for _, c := range cases {
 			c.Server.Assignment.InstallDisk, c.Image = d.ID(), image
-			v := verdict.Foresee(c)
+			v := verdict.Predict(c)
 			if l.Problem = diskProblem(c.Server, v); l.Problem != "" {
 				l.Outcomes = nil
 				break
@@ -100,7 +100,7 @@ func diskProblem(s fleet.Server, v verdict.Verdict) string {
 }
 
 func newDiskOutcome(policy fleet.DiskPolicy, v verdict.Verdict) DiskOutcome {
-	c := DiskOutcome{Policy: policy, ToConfirm: verdict.Names(v.Asked), Notes: v.Notes, StockSystem: v.Provided, Installed: v.Installed}
+	c := DiskOutcome{Policy: policy, ToConfirm: verdict.DiskNames(v.ToConfirm), Notes: v.Notes, StockSystem: v.StockSystem, Installed: v.Installed}
 	for _, l := range v.Losses {
 		c.Losses = append(c.Losses, DiskLoss{Disk: l.Name, Lines: l.Lines})
 	}

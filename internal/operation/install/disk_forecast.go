@@ -36,12 +36,12 @@ func (o *Operations) ForecastDisks(ctx context.Context, s fleet.Server) (f DiskF
 		return f, nil
 	}
 
-	v := verdict.Foresee(verdict.Case{Server: s})
+	v := verdict.Predict(verdict.Input{Server: s})
 	if s.Assignment.Assigned() {
 		if v, f.Policy, err = o.predictVerdict(ctx, s, Options{}, false); err != nil {
 			return f, err
 		}
-		f.Verdict, f.Question = v.Text, v.Question.Text
+		f.Verdict, f.Question = v.Summary, v.Question.Text
 	}
 
 	if len(v.Refusals) > 0 && !o.probeMaintenanceMode(ctx, s)[s.ID] {

@@ -204,8 +204,8 @@ type installState struct {
 	Installer string `json:"installer,omitempty"`
 	// BootConflicts are the systems on other disks that would boot instead of Talos. ConfirmedQuestion is the text that a person
 	// agreed to.
-	BootConflicts     []verdict.Rival `json:"rivals,omitempty"`
-	ConfirmedQuestion string          `json:"agreed,omitempty"`
+	BootConflicts     []verdict.BootConflict `json:"rivals,omitempty"`
+	ConfirmedQuestion string                 `json:"agreed,omitempty"`
 }
 
 const installStateKey = "plan"

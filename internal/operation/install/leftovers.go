@@ -35,7 +35,7 @@ func (o *Operations) releaseDisk(ctx context.Context, run *workflow.Run) error {
 	defer session.Close()
 
 	// A question may have been open for days, so the disk may have changed. An earlier attempt's writer may also still be running.
-	if what := verdict.Differs(state.Disk, disk); what != "" && !state.Writing {
+	if what := verdict.DescribeDiskChange(state.Disk, disk); what != "" && !state.Writing {
 		return fleet.Errorf(fleet.Refused, "disk %s of server %s changed after it was chosen: %s; nothing was written", disk.ID(), s.Name, what).
 			WithCause(fleet.Cause{Code: fleet.CodeDiskHeld}).WithHint("somebody works on it. To install on it anyway: %s", operation.RetryCommand(run))
 	}
@@ -121,7 +121,7 @@ func (o *Operations) resolveBootConflicts(ctx context.Context, run *workflow.Run
 
 // hideBootConflicts never touches the chosen disk, even if two disks look alike: an image's partitions have the same UUIDs
 // wherever it is written.
-func hideBootConflicts(ctx context.Context, run *workflow.Run, session *rescue.Session, facts fleet.Facts, chosen fleet.Disk, conflicts []verdict.Rival) error {
+func hideBootConflicts(ctx context.Context, run *workflow.Run, session *rescue.Session, facts fleet.Facts, chosen fleet.Disk, conflicts []verdict.BootConflict) error {
 	facts.Disks = slices.DeleteFunc(slices.Clone(facts.Disks), func(d fleet.Disk) bool { return d.Name == chosen.Name })
 	for _, r := range conflicts {
 		done, err := session.HideBootConflict(ctx, facts, r)

@@ -28,7 +28,7 @@ func (o *Operations) predictVerdict(ctx context.Context, s fleet.Server, options
 			return verdict.Verdict{}, "", err
 		}
 	}
-	return verdict.Foresee(c), c.Policy, nil
+	return verdict.Predict(c), c.Policy, nil
 }
 
 // predictImage describes the image without contacting the factory. It returns the zero value if the server's config cannot be rendered.
@@ -51,7 +51,7 @@ func (o *Operations) predictImage(ctx context.Context, s fleet.Server, options O
 		return verdict.Image{}, ctx.Err() // the install is refused for that anyway
 	}
 	sector, err := imageSectorSize(made)
-	return verdict.Image{File: o.Factory.ImageURL("", made.Input.TalosVersion, "metal", string(s.Architecture)), Sector: sector}, err
+	return verdict.Image{File: o.Factory.ImageURL("", made.Input.TalosVersion, "metal", string(s.Architecture)), SectorBytes: sector}, err
 }
 
 // imageSectorSize returns the disk sector size, in bytes, for which the factory builds the server's image.

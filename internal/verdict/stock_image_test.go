@@ -7,8 +7,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// delivered is a Cloud server as it was ordered.
-func delivered() fleet.Facts {
+func newCloudServerFacts() fleet.Facts {
 	return fleet.Facts{Image: "debian-12", Disks: []fleet.Disk{{Name: "sda", SizeBytes: 40e9, Contents: []string{"sda1 ext4", "sda15 vfat"}, Partitions: []fleet.Partition{
 		{Number: 1, Name: "sda1", FSType: "ext4", SizeBytes: 39e9, System: &fleet.InstalledOS{Name: "Debian GNU/Linux 12"}},
 		{Number: 14, Name: "sda14", Type: fleet.PartitionTypeBIOS, SizeBytes: 1e6},
@@ -41,11 +40,11 @@ func TestOnlyAnUntouchedImageOfTheProviderGoesUnasked(t *testing.T) {
 		}, "", true},
 		{"nobody looked into it", func(_ *fleet.Facts, d *fleet.Disk) { d.Partitions[0].System = nil }, "", true},
 	} {
-		f := delivered()
+		f := newCloudServerFacts()
 		tc.change(&f, &f.Disks[0])
-		v := Of(Case{Server: fleet.Server{Name: "db-1", Facts: f}, Policy: fleet.CleanOnly})
+		v := Decide(Input{Server: fleet.Server{Name: "db-1", Facts: f}, Policy: fleet.CleanOnly})
 		if (v.Question.Text != "") != tc.asks || !strings.Contains(strings.Join(v.Notes, "; "), tc.note) || len(v.Losses) != 1 {
-			t.Errorf("%s: %s; it asks %q", tc.why, v.Text, v.Question.Text)
+			t.Errorf("%s: %s; it asks %q", tc.why, v.Summary, v.Question.Text)
 		}
 	}
 }
