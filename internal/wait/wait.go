@@ -1,5 +1,5 @@
-// Package wait polls until something is true, always saying what it waits for. It is for short waits inside
-// one call; an operation that waits for a machine returns workflow.Wait instead.
+// Package wait polls until a condition is true, and always names what it waits for. It is for short waits inside one call; an
+// operation that waits for a machine returns workflow.Wait instead.
 package wait
 
 import (
@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// Until asks check every interval until it says true or fails, or ctx ends. The error of an ended context names
-// what was waited for.
+// Until calls check at once and then every interval, until it returns true or an error, or ctx ends. The error for an ended
+// context includes what.
 func Until(ctx context.Context, what string, interval time.Duration, check func(context.Context) (bool, error)) error {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
