@@ -14,12 +14,12 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/webtest"
 )
 
-// Somebody uploads the config of a control plane, and takes over what runs: nothing is installed.
+// The user uploads a control plane's config and takes over the running cluster. Nothing is installed.
 func TestARunningClusterIsTakenOverByItsPages(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.accounts(t)
-	l.rent(t, "home-1", "home-2")
+	l.addAccounts(t)
+	l.rentServers(t, "home-1", "home-2")
 	m := l.sim.World.Machines()[0]
 	secrets, err := machineconfig.QuickSecrets("v1.13.9", time.Now())
 	must(t, err)
@@ -31,34 +31,34 @@ func TestARunningClusterIsTakenOverByItsPages(t *testing.T) {
 	must(t, l.sim.CreateExternalCluster(t.Context(), simulator.ExternalCluster{TalosVersion: "v1.13.9", ControlPlaneConfig: files.ControlPlane, Talosconfig: files.Talosconfig, ControlPlanes: []*world.Machine{m}}))
 
 	p := l.upload(t, "/clusters", files.ControlPlane, url.Values{"form": {"cluster"}, "name": {"home"}}, http.StatusOK)
-	p.has(t, "Created home. Now take over its nodes", "What its machine config says", "Talos v1.13.9", "10.42.0.0/16", "somaxconn")
+	p.assertText(t, "Created home. Now take over its nodes", "What its machine config says", "Talos v1.13.9", "10.42.0.0/16", "somaxconn")
 	server := "/servers/" + l.serverNamed(t, "home-1").ID
 	home, role := "home", fleet.ControlPlane
 	_, err = l.app.Manager.Assign(t.Context(), "ada", "home-1", client.AssignmentChange{Cluster: &home, Role: new(string(role))})
 	must(t, err)
-	l.get(t, server, http.StatusOK).has(t, "Runs already", "an install would wipe it", "Take over home-1")
-	l.get(t, "/install?server=home-1", http.StatusOK).has(t, "Left out: 1 server", "It runs as a node of its cluster already; take it over")
+	l.get(t, server, http.StatusOK).assertText(t, "Runs already", "an install would wipe it", "Take over home-1")
+	l.get(t, "/install?server=home-1", http.StatusOK).assertText(t, "Left out: 1 server", "It runs as a node of its cluster already; take it over")
 	c, err := l.store.Cluster(t.Context(), "home")
 	must(t, err)
-	l.get(t, "/clusters/"+c.ID, http.StatusOK).has(t, "Take over its nodes")
+	l.get(t, "/clusters/"+c.ID, http.StatusOK).assertText(t, "Take over its nodes")
 
 	at := "/clusters/" + c.ID + "/adopt"
-	b := l.tab(t, webtest.Options{}, at)
+	b := l.openTab(t, webtest.Options{}, at)
 	b.Press("Find and take over its nodes")
 	b.Says("Taken over: 1 node", "home-1", "v1.13.9")
 	b.Quiet()
-	l.submit(t, l.get(t, at, http.StatusOK), at, nil, http.StatusOK).has(t, "None of 1 server runs as a node of this cluster")
+	l.submit(t, l.get(t, at, http.StatusOK), at, nil, http.StatusOK).assertText(t, "None of 1 server runs as a node of this cluster")
 	if s := l.serverNamed(t, "home-1"); s.State != fleet.Configured && s.State != fleet.Ready {
 		t.Errorf("it is %s", s.State)
 	}
 }
 
-// Somebody uploads the talosconfig of a cluster that is not here, looks, and takes it over.
+// The user uploads the talosconfig of an unknown cluster, previews the result and takes it over.
 func TestAClusterIsTakenOverByItsTalosconfigOnAPage(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.accounts(t)
-	l.rent(t, "home-1")
+	l.addAccounts(t)
+	l.rentServers(t, "home-1")
 	m := l.sim.World.Machines()[0]
 	secrets, err := machineconfig.QuickSecrets("v1.13.9", time.Now())
 	must(t, err)
@@ -71,12 +71,12 @@ func TestAClusterIsTakenOverByItsTalosconfigOnAPage(t *testing.T) {
 
 	const at = "/clusters/adopt"
 	form := url.Values{"form": {"whole"}, "name": {"home"}, "nodes": {m.IPv4.String()}, "do": {"try"}}
-	l.upload(t, at, files.Talosconfig, form, http.StatusOK).has(t, "Not taken over yet", "home-1", "This would be taken over", "somaxconn")
+	l.upload(t, at, files.Talosconfig, form, http.StatusOK).assertText(t, "Not taken over yet", "home-1", "This would be taken over", "somaxconn")
 	if _, err := l.store.Cluster(t.Context(), "home"); fleet.KindOf(err) != fleet.NotFound {
 		t.Errorf("looking wrote it: %v", err)
 	}
 	form.Set("do", "adopt")
-	l.upload(t, at, files.Talosconfig, form, http.StatusOK).has(t, "Taken over: 1 node", "home-1", "somaxconn")
+	l.upload(t, at, files.Talosconfig, form, http.StatusOK).assertText(t, "Taken over: 1 node", "home-1", "somaxconn")
 	if s := l.serverNamed(t, "home-1"); !s.IsNode() {
 		t.Errorf("it is %s", s.State)
 	}

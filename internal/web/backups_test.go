@@ -11,22 +11,22 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Somebody says where backups go. The place and the key are tried before anything is saved.
+// The backup destination and the key are tested before anything is saved.
 func TestBackupsArePlannedOnAPage(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	c := l.prod(t)
+	c := l.createProdCluster(t)
 	at, plan := "/clusters/"+c.ID+"/settings", "/clusters/"+c.ID+"/backup-plan"
 	p := l.get(t, at, http.StatusOK)
-	p.has(t, "There are none. If the cluster loses its etcd")
+	p.assertText(t, "There are none. If the cluster loses its etcd")
 
 	dir := filepath.Join(t.TempDir(), "backups")
 	const key = "age14rx5zcyu476a3dqakeqyt0s9mnwpuzcnmtz6wvxvgqke0c6qyyds6z8358"
-	l.submit(t, p, plan, url.Values{"to": {"backups"}, "recipient": {key}}, http.StatusUnprocessableEntity).has(t, "name a folder")
-	l.submit(t, p, plan, url.Values{"to": {dir}, "recipient": {"AGE-SECRET-KEY-1KTG"}}, http.StatusUnprocessableEntity).has(t, "secret key of the recipient")
-	l.submit(t, p, plan, url.Values{"to": {dir}, "recipient": {key}, "every": {"often"}}, http.StatusUnprocessableEntity).has(t, "is no number")
-	l.submit(t, p, plan, url.Values{"to": {dir}, "recipient": {key}, "every": {"6"}, "days": {"90"}}, http.StatusOK).has(t, "One is made every 6 h, and goes to "+dir)
-	if files, err := os.ReadDir(dir); err != nil || len(files) != 1 { // that it is the folder of a plan
+	l.submit(t, p, plan, url.Values{"to": {"backups"}, "recipient": {key}}, http.StatusUnprocessableEntity).assertText(t, "name a folder")
+	l.submit(t, p, plan, url.Values{"to": {dir}, "recipient": {"AGE-SECRET-KEY-1KTG"}}, http.StatusUnprocessableEntity).assertText(t, "secret key of the recipient")
+	l.submit(t, p, plan, url.Values{"to": {dir}, "recipient": {key}, "every": {"often"}}, http.StatusUnprocessableEntity).assertText(t, "is no number")
+	l.submit(t, p, plan, url.Values{"to": {dir}, "recipient": {key}, "every": {"6"}, "days": {"90"}}, http.StatusOK).assertText(t, "One is made every 6 h, and goes to "+dir)
+	if files, err := os.ReadDir(dir); err != nil || len(files) != 1 { // the file that marks the folder as a plan's
 		t.Errorf("its try has left %v: %v", files, err)
 	}
 	saved, err := l.store.BackupPlan(t.Context(), c.ID)
@@ -36,10 +36,10 @@ func TestBackupsArePlannedOnAPage(t *testing.T) {
 
 	b := fleet.Backup{ID: fleet.NewID(), ClusterID: c.ID, At: time.Now(), Name: "prod-1.tar.age", Destination: dir}
 	must(t, l.store.AddBackup(t.Context(), b))
-	l.get(t, at, http.StatusOK).has(t, "No drill has passed yet")
+	l.get(t, at, http.StatusOK).assertText(t, "No drill has passed yet")
 	for _, d := range []fleet.Drill{{Result: fleet.DrillPassed, Nodes: 3, Namespaces: 12, Secrets: 45}, {Result: fleet.DrillFailed, Reason: "its keys do not fit"}} {
 		_, err := l.app.Manager.RecordDrill(t.Context(), "maria", "prod", b.ID, d)
 		must(t, err)
 	}
-	l.get(t, at, http.StatusOK).has(t, "The last drill passed", "by maria: a cluster of 3 nodes", "The last drill failed", "its keys do not fit")
+	l.get(t, at, http.StatusOK).assertText(t, "The last drill passed", "by maria: a cluster of 3 nodes", "The last drill failed", "its keys do not fit")
 }

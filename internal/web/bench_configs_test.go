@@ -11,8 +11,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// fiveThousandConfigs are servers that all use one config of three patches, every tenth with a patch of its own.
-func fiveThousandConfigs(b *testing.B) (l *lab, f fabric) {
+// newConfigBenchLab returns a lab whose servers share one config of three patches. Every tenth server also has its own patch.
+func newConfigBenchLab(b *testing.B) (l *lab, f configFixture) {
 	b.Helper()
 	l = newLab(b)
 	ctx, m := b.Context(), l.app.Manager
@@ -21,13 +21,13 @@ func fiveThousandConfigs(b *testing.B) (l *lab, f fabric) {
 	must(b, err)
 	f.cluster, err = m.CreateCluster(ctx, "admin", client.NewCluster{Name: "prod", Endpoint: "https://203.0.113.5:6443", TalosVersion: "v1.13.3", KubernetesVersion: "v1.36.0", Config: f.config.ID})
 	must(b, err)
-	robot, _ := l.accounts(b)
+	robot, _ := l.addAccounts(b)
 	all := make([]fleet.Server, benchServers)
 	for i := range all {
 		all[i] = fleet.Server{ProviderID: fmt.Sprint(i), Name: fmt.Sprintf("server-%04d", i), Product: "AX41-NVMe", Location: "FSN1-DC8", Architecture: fleet.AMD64, Power: fleet.PowerOn, IPv4: fmt.Sprintf("10.0.%d.%d", i/250, i%250+1)}
 	}
 
-	l.list(b, robot, all...)
+	l.storeServers(b, robot, all...)
 	f.servers, err = l.store.Servers(ctx, store.ServerFilter{})
 	must(b, err)
 	must(b, l.store.Edit(ctx, "fill the cluster", nil, func(e *store.Edit) error {
@@ -47,18 +47,18 @@ func fiveThousandConfigs(b *testing.B) (l *lab, f fabric) {
 	}))
 
 	for i, s := range f.servers {
-		must(b, l.store.SetFacts(ctx, s.ID, someFacts(i)))
+		must(b, l.store.SetFacts(ctx, s.ID, sampleFacts(i)))
 	}
 	_, err = m.SetLayer(ctx, "admin", f.layer(), fleet.Contents{Patches: []fleet.Patch{{Name: "sysctls", Text: sysctls}, {Name: "mirror", Text: mirror}, {Name: "rack", Text: "machine:\n  nodeLabels:\n    rack: ${hostname}\n"}}}, patches.SaveOptions{})
 	must(b, err)
 	return l, f
 }
 
-// BenchmarkWebConfigs makes the pages of configs and of the install's plan. A plan for all is reckoned for each of them:
-// how long that takes is said beside the page, which has to be as small as the others.
+// BenchmarkWebConfigs renders the config pages and the install plan. A plan is computed for every server; that time is reported
+// separately, and the page must stay as small as the others.
 func BenchmarkWebConfigs(b *testing.B) {
-	l, f := fiveThousandConfigs(b)
-	mux := l.pages()
+	l, f := newConfigBenchLab(b)
+	mux := l.newMux()
 	config := "/configs/" + f.config.ID
 	some := func(n int) string {
 		q := url.Values{}

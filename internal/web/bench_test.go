@@ -19,7 +19,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// Goals of the pages, with benchServers servers, and of a log that benchBrowsers follow.
+// Performance goals for pages with benchServers servers, and for a log that benchBrowsers browsers follow.
 const (
 	benchServers  = 5000
 	benchBrowsers = 200
@@ -28,18 +28,18 @@ const (
 	goalLine      = 2 * time.Second
 )
 
-// fiveThousand are servers in two clusters at four places, most told what they have, 200 with an operation.
-func fiveThousand(b *testing.B) *lab {
+// newBenchLab returns a lab with 5,000 servers in two clusters and four locations. Most have hardware facts, and 200 have an operation.
+func newBenchLab(b *testing.B) *lab {
 	b.Helper()
 	l := newLab(b)
-	robot, _ := l.accounts(b)
+	robot, _ := l.addAccounts(b)
 	places := []string{"FSN1-DC8", "FSN1-DC14", "NBG1-DC3", "HEL1-DC2"}
 	all := make([]fleet.Server, benchServers)
 	for i := range all {
 		all[i] = fleet.Server{ProviderID: fmt.Sprint(i), Name: fmt.Sprintf("server-%04d", i), Product: "AX41-NVMe", Location: places[i%4], Architecture: fleet.AMD64, Power: fleet.PowerOn, IPv4: fmt.Sprintf("10.0.%d.%d", i/250, i%250+1)}
 	}
 
-	l.list(b, robot, all...)
+	l.storeServers(b, robot, all...)
 	var clusters []fleet.Cluster
 	for _, name := range []string{"prod", "staging"} {
 		c, err := l.store.CreateCluster(b.Context(), fleet.Cluster{Name: name, Endpoint: "https://198.51.100.7:6443", TalosVersion: "v1.14.1", KubernetesVersion: "v1.37.0", Secrets: []byte("cluster: {}")})
@@ -49,22 +49,21 @@ func fiveThousand(b *testing.B) *lab {
 
 	for i := range 400 {
 		s := l.serverNamed(b, all[i].Name)
-		must(b, l.store.SetFacts(b.Context(), s.ID, someFacts(i)))
+		must(b, l.store.SetFacts(b.Context(), s.ID, sampleFacts(i)))
 		_, err := l.store.Assign(b.Context(), s.ID, fleet.Assignment{ClusterID: clusters[i%2].ID, Role: fleet.Worker})
 		must(b, err)
 		if i < 200 {
-			l.operation(b, fleet.Operation{Kind: "server.install", ServerID: s.ID}, workflow.Change{State: fleet.Waiting, Step: ptr("write the image"), WaitingFor: ptr("the image to be written"), WaitUntil: ptr(time.Now()), Release: true})
+			l.addOperation(b, fleet.Operation{Kind: "server.install", ServerID: s.ID}, workflow.Change{State: fleet.Waiting, Step: ptr("write the image"), WaitingFor: ptr("the image to be written"), WaitUntil: ptr(time.Now()), Release: true})
 		}
 	}
 
 	return l
 }
 
-// BenchmarkWebPages makes pages as a server does, without a network, and beside them a handler that only sends as many
-// bytes.
+// BenchmarkWebPages renders pages without a network. A handler that only sends the same number of bytes is the baseline.
 func BenchmarkWebPages(b *testing.B) {
-	l := fiveThousand(b)
-	mux := l.pages()
+	l := newBenchLab(b)
+	mux := l.newMux()
 	for _, path := range []string{"/servers", "/servers?search=server-1&sort=-location&page=3", "/servers?state=known&cluster=none", "/servers?problem=uuid", "/search?q=S1234", "/", "/clusters/prod", "/install", "/installs"} {
 		b.Run(strings.Trim(strings.ReplaceAll(path, "/", "_"), "?"), func(b *testing.B) {
 			measurePage(b, mux, 25, path, nil)
@@ -72,14 +71,14 @@ func BenchmarkWebPages(b *testing.B) {
 	}
 }
 
-// pages are the pages of the lab, to be asked without a network.
-func (l *lab) pages() *http.ServeMux {
+// newMux returns the lab's routes, for requests without a network.
+func (l *lab) newMux() *http.ServeMux {
 	mux := http.NewServeMux()
-	web.Routes(mux, web.Parts{Version: "test", Manager: l.app.Manager, Operations: l.app.Operations, Reconciler: l.app.Reconciler, Access: l.app.Access, Key: l.app.Key})
+	web.Routes(mux, web.Deps{Version: "test", Manager: l.app.Manager, Operations: l.app.Operations, Reconciler: l.app.Reconciler, Access: l.app.Access, Key: l.app.Key})
 	return mux
 }
 
-// measurePage asks for a page, or sends a form if there is one, and reports the median of so many times.
+// measurePage requests path, posting form if it is set, and reports the median of the given number of runs.
 func measurePage(b *testing.B, mux http.Handler, times int, path string, form url.Values) {
 	b.Helper()
 	ask := func(h http.Handler) *httptest.ResponseRecorder {
@@ -120,12 +119,12 @@ func measurePage(b *testing.B, mux http.Handler, times int, path string, form ur
 	b.ReportMetric(float64(page.Body.Len()), fmt.Sprintf("bytes(<=%d)", goalBytes))
 }
 
-// BenchmarkWebStream has 200 browsers look at one operation: how long until all have a new line of its log.
+// BenchmarkWebStream measures how long a new log line takes to reach 200 browsers that watch one operation.
 func BenchmarkWebStream(b *testing.B) {
 	l := newLab(b)
-	robot, _ := l.accounts(b)
-	l.list(b, robot, fleet.Server{ProviderID: "1", Name: "box"})
-	op := l.operation(b, fleet.Operation{Kind: "server.install", ServerID: l.serverNamed(b, "box").ID}, workflow.Change{State: fleet.Running, Step: ptr("write the image"), Release: true})
+	robot, _ := l.addAccounts(b)
+	l.storeServers(b, robot, fleet.Server{ProviderID: "1", Name: "box"})
+	op := l.addOperation(b, fleet.Operation{Kind: "server.install", ServerID: l.serverNamed(b, "box").ID}, workflow.Change{State: fleet.Running, Step: ptr("write the image"), Release: true})
 	stream := attr(l.get(b, "/operations/"+op.ID, http.StatusOK).byID("stream"), "data-live")
 	client := &http.Client{Jar: l.browser.Jar, Transport: &http.Transport{MaxIdleConnsPerHost: benchBrowsers}}
 	heard := make(chan string, 10*benchBrowsers)
@@ -154,7 +153,7 @@ func BenchmarkWebStream(b *testing.B) {
 		n++
 		word := fmt.Sprintf("%04d", n)
 		begun := time.Now()
-		l.change(b, op.ID, workflow.Change{State: fleet.Running, Release: true, Log: []fleet.LogLine{{At: begun, Step: "write the image", Level: "info", Text: "sent as " + word}}})
+		l.updateOperation(b, op.ID, workflow.Change{State: fleet.Running, Release: true, Log: []fleet.LogLine{{At: begun, Step: "write the image", Level: "info", Text: "sent as " + word}}})
 		for seen := 0; seen < benchBrowsers; {
 			select {
 			case got := <-heard:

@@ -7,8 +7,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/webtest"
 )
 
-// tab opens a browser's tab that is logged in and looks at path.
-func (l *lab) tab(t testing.TB, o webtest.Options, path string) *webtest.Tab {
+// openTab opens a logged-in browser tab at path.
+func (l *lab) openTab(t testing.TB, o webtest.Options, path string) *webtest.Tab {
 	t.Helper()
 	b := webtest.Open(t, l.server.URL, o)
 	b.Go("/login")
@@ -19,14 +19,14 @@ func (l *lab) tab(t testing.TB, o webtest.Options, path string) *webtest.Tab {
 	return b
 }
 
-// paths are the addresses of all pages, at least one of each kind. The areas have theirs beside their own tests.
-func (l *lab) paths(t testing.TB) []string {
+// pagePaths returns at least one URL for each kind of page. Each area lists its URLs next to its own tests.
+func (l *lab) pagePaths(t testing.TB) []string {
 	t.Helper()
 	all := []string{"/", "/servers", "/servers?state=broken", "/clusters", "/accounts", "/operations", "/events", "/clusters/prod", "/clusters/empty", "/install?server=server-6", "/rescue?server=server-6"}
 	for _, name := range []string{"server-0", "server-1", "server-5", "server-7"} {
 		all = append(all, "/servers/"+l.serverNamed(t, name).ID)
 	}
-	for _, more := range []func(testing.TB) []string{l.frameData, l.serversTableData, l.wizardData, l.serverData, l.configsData, l.galleryData, l.clusterData, l.operationData, l.someLogs, l.mirrorData, l.notifierData} {
+	for _, more := range []func(testing.TB) []string{l.framePagePaths, l.serverTablePaths, l.seedWizardPages, l.seedServerPages, l.seedConfigPages, l.seedGalleryPages, l.seedClusterPages, l.seedOperationPages, l.seedLogPages, l.seedMirrorPage, l.seedNotifierPage} {
 		all = append(all, more(t)...)
 	}
 	seen := map[string]bool{}

@@ -10,15 +10,14 @@ import (
 	"github.com/talos-manager/talos-manager/internal/patches"
 )
 
-// clusterData makes records for what clusters, accounts and settings show, besides those of populate, and gives the
-// addresses of the pages that show them.
-func (l *lab) clusterData(t testing.TB) []string {
+// seedClusterPages adds records for the cluster, account and settings pages on top of populate, and returns the pages' URLs.
+func (l *lab) seedClusterPages(t testing.TB) []string {
 	t.Helper()
-	big := l.bigCluster(t)
-	l.usedBudgets(t)
+	big := l.addBigCluster(t)
+	l.drainBudgets(t)
 	_, _, err := l.app.Access.NewToken(t.Context(), "admin", "ci")
 	must(t, err)
-	l.app.Operations.URL = l.server.URL // where /healthz and /config answer in a test
+	l.app.Operations.URL = l.server.URL // serves /healthz and /config in tests
 	paths := []string{"/accounts", "/settings", "/settings?ask=now", "/clusters/prod/secrets"}
 	for _, tab := range []string{
 		"", "/health", "/nodes", "/nodes?ask=now", "/versions", "/versions?lint=" + big.TalosVersion, "/versions?lint=v1.2", "/versions?plan=yes&talos=v1.14.1", "/rollouts", "/rollouts?ask=now", "/access",
@@ -29,9 +28,9 @@ func (l *lab) clusterData(t testing.TB) []string {
 	return paths
 }
 
-// bigCluster runs, by our records, in three sites, with more workers in one of them than are drawn. At their addresses
-// nothing listens.
-func (l *lab) bigCluster(t testing.TB) fleet.Cluster {
+// addBigCluster records a running cluster in three sites. One site has more workers than the diagram draws. Nothing listens at
+// their addresses.
+func (l *lab) addBigCluster(t testing.TB) fleet.Cluster {
 	t.Helper()
 	ctx := t.Context()
 	account, err := l.store.CreateAccount(ctx, fleet.Account{Name: "big", Provider: fleet.HetznerRobot, User: "#ws+big", Password: "x"})
@@ -57,7 +56,7 @@ func (l *lab) bigCluster(t testing.TB) fleet.Cluster {
 	must(t, l.store.MarkBootstrapped(ctx, c.ID, time.Now()))
 
 	for i := range all {
-		l.joins(t, c, i)
+		l.addBigClusterNode(t, c, i)
 	}
 	ref := patches.LayerRef{Scope: fleet.ScopeCluster, Owner: "big"}
 	contents := fleet.Contents{Patches: []fleet.Patch{{Name: "old", Text: "machine:\n  time:\n    servers: [pool.ntp.org]\n"}}}
@@ -70,7 +69,7 @@ func (l *lab) bigCluster(t testing.TB) fleet.Cluster {
 		_, err := l.app.Manager.SetGate(ctx, "test", c.ID, g)
 		must(t, err)
 	}
-	l.troubles(t, c)
+	l.addClusterProblems(t, c)
 	policy := client.Policy{Channel: "patch", Windows: []string{"Sat 02:00-06:00", "Sun 02:00-06:00"}, TimeZone: "Europe/Berlin", Canary: "role=worker,location=fsn1-dc8", Soak: "72h"}
 	_, err = l.app.Manager.SetPolicy(ctx, "test", c.ID, policy)
 	must(t, err)
@@ -96,8 +95,8 @@ func (l *lab) bigCluster(t testing.TB) fleet.Cluster {
 	return c
 }
 
-// troubles have a cluster be in a bad way, and have been in another one.
-func (l *lab) troubles(t testing.TB, c fleet.Cluster) {
+// addClusterProblems records current and past health problems of a cluster.
+func (l *lab) addClusterProblems(t testing.TB, c fleet.Cluster) {
 	t.Helper()
 	s := l.serverNamed(t, "big-3")
 	ago := func(d time.Duration) time.Time { return time.Now().Add(-d) }
@@ -112,8 +111,8 @@ func (l *lab) troubles(t testing.TB, c fleet.Cluster) {
 	must(t, l.store.UpdateFaults(t.Context(), c.ID, nil, nil, []string{all[2].ID}))
 }
 
-// joins makes a server a node of the cluster, by our records.
-func (l *lab) joins(t testing.TB, c fleet.Cluster, i int) {
+// addBigClusterNode records server big-i as a node of the cluster.
+func (l *lab) addBigClusterNode(t testing.TB, c fleet.Cluster, i int) {
 	t.Helper()
 	s := l.serverNamed(t, fmt.Sprintf("big-%d", i))
 	role, state := fleet.Worker, fleet.Ready
@@ -137,8 +136,8 @@ func (l *lab) joins(t testing.TB, c fleet.Cluster, i int) {
 	}
 }
 
-// usedBudgets has one account with little left, and nothing of one group.
-func (l *lab) usedBudgets(t testing.TB) {
+// drainBudgets uses up one group of an account's API calls and most of another.
+func (l *lab) drainBudgets(t testing.TB) {
 	t.Helper()
 	big, err := l.store.Account(t.Context(), "big")
 	must(t, err)

@@ -17,13 +17,13 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/webtest"
 )
 
-// The drawing has every control plane, counts what it has no room for, and leads where the table does.
+// The diagram shows every control plane, counts the nodes that do not fit, and has the same links as the table.
 func TestAClusterIsDrawnWithItsSites(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	big := l.bigCluster(t)
+	big := l.addBigCluster(t)
 	p := l.get(t, "/clusters/"+big.ID, http.StatusOK)
-	p.has(t, "What is lost then: the secrets of big, its own patches (1) with their history")
+	p.assertText(t, "What is lost then: the secrets of big, its own patches (1) with their history")
 	drawing := textOf(p.byID("cluster-topology"))
 	for _, words := range []string{"FSN1 · 14 servers", "NBG1 · 1 server", "HEL1 · 3 servers", "Elsewhere · 1 server", "Endpoint: name in DNS", "Ready, control plane", "more workers"} {
 		if !strings.Contains(drawing, words) {
@@ -34,8 +34,8 @@ func TestAClusterIsDrawnWithItsSites(t *testing.T) {
 	if !strings.Contains(drawing, "Not Ready") && !strings.Contains(drawing, "Not installed") {
 		t.Error("what is not well is not drawn, though what is has room")
 	}
-	for _, a := range p.tags("a") {
-		if insideOf(a, "svg") && attr(a, "tabindex") != "-1" {
+	for _, a := range p.byTag("a") {
+		if hasAncestor(a, "svg") && attr(a, "tabindex") != "-1" {
 			t.Error("a link of the drawing, which screen readers do not see, is reached by keyboard")
 		}
 	}
@@ -46,12 +46,12 @@ func TestAClusterIsDrawnWithItsSites(t *testing.T) {
 	}
 }
 
-// The drawing follows what happens, and its tiles lead to the servers.
+// The diagram updates live, and its tiles link to the servers.
 func TestTheDrawingOfAClusterIsLive(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	big := l.bigCluster(t)
-	b := l.tab(t, webtest.Options{}, "/clusters/"+big.ID)
+	big := l.addBigCluster(t)
+	b := l.openTab(t, webtest.Options{}, "/clusters/"+big.ID)
 	b.Says("FSN1 · 14 servers", "5 more workers")
 	plane := l.serverNamed(t, "big-2")
 	must(t, l.store.SetState(t.Context(), plane.ID, fleet.Ready, fleet.Unhealthy))
@@ -66,45 +66,45 @@ func TestTheDrawingOfAClusterIsLive(t *testing.T) {
 	b.Quiet()
 }
 
-// Nodes are asked when somebody wants it, and who does not answer is named with the reason.
+// Unreachable nodes are listed with the reason.
 func TestNodesAreAskedOnRequestOnly(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	big := l.bigCluster(t)
+	big := l.addBigCluster(t)
 	at := "/clusters/" + big.ID + "/nodes"
 	p := l.get(t, at, http.StatusOK)
-	p.has(t, "This is the last known state", "node-3-of-the-big-cluster", "Not Ready")
-	p.hasNot(t, "Talos says", "No answer")
+	p.assertText(t, "This is the last known state", "node-3-of-the-big-cluster", "Not Ready")
+	p.assertNoText(t, "Talos says", "No answer")
 	p = l.submit(t, p, at, nil, http.StatusOK)
-	p.has(t, "0 of 18 nodes answered, the Kubernetes API did not", "Talos says", "No answer", "connection refused", "Not asked: it is no node yet", "No control plane told of members")
-	// A stream loads its page again and again: it must not ask the nodes each time.
+	p.assertText(t, "0 of 18 nodes answered, the Kubernetes API did not", "Talos says", "No answer", "connection refused", "Not asked: it is no node yet", "No control plane told of members")
+	// A stream reloads its page repeatedly, and must not query the nodes each time.
 	if p.byID("stream") == nil || hasAttr(p.byID("stream"), "data-live") {
 		t.Error("a page with answers of one moment follows changes")
 	}
 }
 
-func TestAClustersRecordIsChangedAfterALook(t *testing.T) {
+func TestAClustersRecordIsChangedAfterAPreview(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	c, err := l.app.Manager.CreateCluster(t.Context(), "test", client.NewCluster{Name: "prod", Endpoint: "https://api.example.com:6443"})
 	must(t, err)
 	at := "/clusters/" + c.ID
 	p := l.get(t, at+"/settings?plan=yes&network=10.0.0.1%2F16", http.StatusOK)
-	p.has(t, "What it would change", `private network "10.0.0.1/16"`, "Write it as 10.0.0.0/16")
+	p.assertText(t, "What it would change", `private network "10.0.0.1/16"`, "Write it as 10.0.0.0/16")
 
-	if got := fieldsOf(p.form(t, at+"/change")).Get("network"); got != "10.0.0.1/16" {
+	if got := defaultFormValues(p.form(t, at+"/change")).Get("network"); got != "10.0.0.1/16" {
 		t.Errorf("what was asked about is gone from the form: %q", got)
 	}
 	p = l.submit(t, l.get(t, at+"/settings", http.StatusOK), at+"/change", url.Values{"network": {"10.0.0.0/16"}, "mtu": {"many"}}, http.StatusUnprocessableEntity)
-	p.has(t, `MTU: "many" is no number`)
+	p.assertText(t, `MTU: "many" is no number`)
 	p = l.submit(t, p, at+"/change", url.Values{"mtu": {"1400"}}, http.StatusOK)
-	p.has(t, "Saved prod")
+	p.assertText(t, "Saved prod")
 	p = l.get(t, at+"/versions", http.StatusOK)
 	p = l.submit(t, p, at+"/change", url.Values{"talos": {"v1.2"}}, http.StatusUnprocessableEntity)
-	p.has(t, "v1.2")
+	p.assertText(t, "v1.2")
 	older := "v1.13.0"
 	p = l.submit(t, p, at+"/change", url.Values{"talos": {older}, "kubernetes": {machineconfig.DefaultKubernetesFor(older)}, "why": {"as the others"}}, http.StatusOK)
-	if p.has(t, "Saved prod", older); p.path != at+"/versions" {
+	if p.assertText(t, "Saved prod", older); p.path != at+"/versions" {
 		t.Errorf("led to %s", p.path)
 	}
 
@@ -114,26 +114,26 @@ func TestAClustersRecordIsChangedAfterALook(t *testing.T) {
 	}
 	must(t, l.store.MarkBootstrapped(t.Context(), c.ID, time.Now()))
 	p = l.get(t, at+"/versions", http.StatusOK)
-	p.has(t, "Nodes keep the versions that they run", "on the page of its settings")
+	p.assertText(t, "Nodes keep the versions that they run", "on the page of its settings")
 	p = l.submit(t, p, at+"/change", url.Values{"talos": {"v1.14.1"}}, http.StatusOK)
-	p.has(t, "Saved prod", older+", v1.14.1 wanted")
-	l.get(t, at, http.StatusOK).has(t, older+", v1.14.1 wanted")
+	p.assertText(t, "Saved prod", older+", v1.14.1 wanted")
+	l.get(t, at, http.StatusOK).assertText(t, older+", v1.14.1 wanted")
 }
 
-func TestPatchesAreLookedAtForAVersion(t *testing.T) {
+func TestPatchesAreCheckedForAVersion(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	big := l.bigCluster(t)
+	big := l.addBigCluster(t)
 	at := "/clusters/" + big.ID + "/versions"
 	p := l.get(t, at, http.StatusOK)
-	p.has(t, "Drafts", "Cluster big", "Server big-4")
-	p.hasNot(t, "patch old")
-	l.submit(t, p, at, url.Values{"lint": {big.TalosVersion}}, http.StatusOK).has(t, "Cluster big, patch old", "In effect for", "Line ")
-	l.submit(t, p, at, url.Values{"lint": {"v1.2"}}, http.StatusOK).has(t, "v1.2")
+	p.assertText(t, "Drafts", "Cluster big", "Server big-4")
+	p.assertNoText(t, "patch old")
+	l.submit(t, p, at, url.Values{"lint": {big.TalosVersion}}, http.StatusOK).assertText(t, "Cluster big, patch old", "In effect for", "Line ")
+	l.submit(t, p, at, url.Values{"lint": {"v1.2"}}, http.StatusOK).assertText(t, "v1.2")
 }
 
-// Secrets come as a file or pasted, a bundle or a control plane's config, and are never shown again.
-func TestSecretsAreBroughtAlongByForms(t *testing.T) {
+// Secrets can be uploaded or pasted, as a bundle or as a control plane's config. They are never shown again.
+func TestSecretsAreImportedByForms(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	c, err := l.app.Manager.CreateCluster(t.Context(), "test", client.NewCluster{Name: "prod", Endpoint: "https://api.example.com:6443"})
@@ -143,34 +143,34 @@ func TestSecretsAreBroughtAlongByForms(t *testing.T) {
 	at := "/clusters/" + c.ID + "/secrets"
 	p := l.get(t, at, http.StatusOK)
 	p = l.submit(t, p, at, url.Values{"secrets": {string(bundle)}, "confirm": {"another"}}, http.StatusUnprocessableEntity)
-	if p.has(t, "its name was not typed"); strings.Contains(p.source, "BEGIN") || strings.Contains(p.source, "bootstraptoken") {
+	if p.assertText(t, "its name was not typed"); strings.Contains(p.source, "BEGIN") || strings.Contains(p.source, "bootstraptoken") {
 		t.Error("the secrets are written into the page")
 	}
 
-	l.submit(t, p, at, url.Values{"confirm": {"prod"}}, http.StatusUnprocessableEntity).has(t, "No secrets were given")
+	l.submit(t, p, at, url.Values{"confirm": {"prod"}}, http.StatusUnprocessableEntity).assertText(t, "No secrets were given")
 	p = l.upload(t, at, bundle, url.Values{"form": {"secrets"}, "confirm": {"prod"}}, http.StatusOK)
-	p.has(t, "Replaced the secrets of prod")
+	p.assertText(t, "Replaced the secrets of prod")
 	if now, err := l.store.Cluster(t.Context(), c.ID); err != nil || !bytes.Equal(now.Secrets, bundle) {
 		t.Errorf("the cluster has others, %v", err)
 	}
 
 	p = l.upload(t, "/clusters", bundle, url.Values{"form": {"cluster"}, "name": {"taken"}, "endpoint": {"https://old.example.com:6443"}, "disks": {"wipe-ours"}}, http.StatusOK)
-	p.has(t, "Created taken")
+	p.assertText(t, "Created taken")
 	taken, err := l.store.Cluster(t.Context(), "taken")
 	if err != nil || !bytes.Equal(taken.Secrets, bundle) || taken.DiskPolicy != fleet.WipeOurs {
 		t.Errorf("the cluster that was taken over has others, or another policy: %v", err)
 	}
 
 	l.upload(t, "/clusters", []byte("no: bundle\n"), url.Values{"form": {"cluster"}, "name": {"other"}, "endpoint": {"https://old.example.com:6443"}}, http.StatusUnprocessableEntity).
-		has(t, "Secrets bundle: it lacks")
+		assertText(t, "Secrets bundle: it lacks")
 	must(t, l.store.MarkBootstrapped(t.Context(), c.ID, time.Now()))
 	if p := l.get(t, at, http.StatusOK); p.hasForm(at) {
 		t.Error("the secrets of a cluster that runs can be replaced")
 	}
 }
 
-// upload sends a form with a file, as a browser does.
-func (l *lab) upload(t *testing.T, action string, file []byte, values url.Values, want int) *page {
+// upload posts a multipart form with a file.
+func (l *lab) upload(t *testing.T, action string, file []byte, values url.Values, want int) *parsedPage {
 	t.Helper()
 	var body bytes.Buffer
 	w := multipart.NewWriter(&body)
@@ -183,16 +183,16 @@ func (l *lab) upload(t *testing.T, action string, file []byte, values url.Values
 	must(t, err)
 	must(t, w.Close())
 	r, err := l.browser.Post(l.server.URL+action, w.FormDataContentType(), &body)
-	return l.read(t, r, err, want)
+	return l.readPage(t, r, err, want)
 }
 
-func TestWhoGotAccessIsTold(t *testing.T) {
+func TestGrantedAccessIsListed(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	big := l.bigCluster(t)
+	big := l.addBigCluster(t)
 	at := "/clusters/" + big.ID
 	p := l.get(t, at+"/access", http.StatusOK)
-	p.has(t, "os:admin", "a year from its download", "127.0.0.10", "Nobody downloaded one yet")
+	p.assertText(t, "os:admin", "a year from its download", "127.0.0.10", "Nobody downloaded one yet")
 	r, err := l.browser.PostForm(l.server.URL+at+"/talosconfig", nil)
 	must(t, err)
 	r.Body.Close()
@@ -203,9 +203,9 @@ func TestWhoGotAccessIsTold(t *testing.T) {
 	must(t, err)
 	r.Body.Close()
 	p = l.get(t, at+"/access", http.StatusOK)
-	p.has(t, "admin: talos, os:admin, until", "the dashboard: talos, os:reader, ends on", "Downloaded by admin")
+	p.assertText(t, "admin: talos, os:admin, until", "the dashboard: talos, os:reader, ends on", "Downloaded by admin")
 	r, err = l.browser.PostForm(l.server.URL+at+"/talosconfig", url.Values{"form": {"talosconfig"}, "days": {"soon"}})
-	l.read(t, r, err, http.StatusUnprocessableEntity).has(t, "is no number of days")
+	l.readPage(t, r, err, http.StatusUnprocessableEntity).assertText(t, "is no number of days")
 	events, err := l.store.Events(t.Context(), store.EventFilter{Verb: "cluster.talosconfig"})
 	if err != nil || len(events) != 2 {
 		t.Errorf("%d events, %v", len(events), err)
@@ -215,16 +215,16 @@ func TestWhoGotAccessIsTold(t *testing.T) {
 func TestBudgetsAreShownWithWhatIsLeft(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.bigCluster(t)
-	l.usedBudgets(t)
+	l.addBigCluster(t)
+	l.drainBudgets(t)
 	p := l.get(t, "/accounts", http.StatusOK)
-	p.has(t, "Restarts", "6 of 50 left", "Running short", "0 of 10 left", "Used up", "All back in 39 min", "188")
+	p.assertText(t, "Restarts", "6 of 50 left", "Running short", "0 of 10 left", "Used up", "All back in 39 min", "188")
 	rows, err := csv.NewReader(strings.NewReader(l.get(t, "/accounts?export=csv", http.StatusOK).source)).ReadAll()
 	if err != nil || len(rows) < 8 {
 		t.Errorf("%d rows are exported, %v", len(rows), err)
 	}
 	for _, secret := range []string{"#ws+big"} {
-		p.has(t, secret) // the user is none
+		p.assertText(t, secret) // the user name is not secret
 	}
 }
 
@@ -232,28 +232,28 @@ func TestCredentialsAreRotatedByAForm(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.sim.AddDedicated(robotUser, "db-1")
-	robot, _ := l.accounts(t)
+	robot, _ := l.addAccounts(t)
 	must(t, l.app.Reconciler.SyncAll(t.Context()))
 	at := "/accounts/" + robot.ID + "/rotate"
 	p := l.submit(t, l.get(t, "/accounts", http.StatusOK), at, url.Values{"user": {robotUser}, "password": {"not-the-password"}}, http.StatusUnauthorized)
-	if p.has(t, "new credentials of account robot"); strings.Contains(p.source, "not-the-password") {
+	if p.assertText(t, "new credentials of account robot"); strings.Contains(p.source, "not-the-password") {
 		t.Error("the password is written into the page")
 	}
 	p = l.submit(t, p, at, url.Values{"password": {robotPassword}}, http.StatusOK)
-	p.has(t, "robot has its new credentials")
+	p.assertText(t, "robot has its new credentials")
 }
 
-// A dead member of etcd is removed by its name, and only while the others can agree to it.
+// Removing a dead etcd member requires its name, and a quorum of the other members.
 func TestADeadMemberOfEtcdIsRemovedKnowingly(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	c := l.bigCluster(t)
+	c := l.addBigCluster(t)
 	must(t, l.store.SetClusterHealth(t.Context(), c.ID, fleet.ClusterHealth{Members: []fleet.EtcdMember{{ID: 1, Name: "gone-1"}, {ID: 2, Name: "gone-2"}}}))
 	at, action := "/clusters/"+c.ID+"/nodes?ask=now", "/clusters/"+c.ID+"/etcd/remove?ask=now"
 	p := l.get(t, at, http.StatusOK)
-	p.has(t, "Remove gone-1 from etcd", "of the 1 that remain, 1 have to run", "Defragment…")
+	p.assertText(t, "Remove gone-1 from etcd", "of the 1 that remain, 1 have to run", "Defragment…")
 	p = l.submit(t, p, action, url.Values{"confirm": {"gone"}}, http.StatusUnprocessableEntity)
-	p.has(t, "gone-1")
+	p.assertText(t, "gone-1")
 	p = l.submit(t, p, action, url.Values{"confirm": {"gone-1"}}, http.StatusPreconditionFailed)
-	p.has(t, "without a quorum etcd changes no member")
+	p.assertText(t, "without a quorum etcd changes no member")
 }

@@ -8,18 +8,18 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/webtest"
 )
 
-// inEditor is an element of the editor, which is in a shadow root of its own.
+// inEditor returns a JavaScript expression for an element in the editor's shadow root.
 func inEditor(css string) string {
 	return `document.querySelector(".config-editor")?.shadowRoot.querySelector("` + css + `")`
 }
 
-// In a browser: a field is completed and explained, a mistake is marked as it is typed, what a save would change is shown
-// first. The policy for content stays as strict as it is: a tab fails for every complaint on its console.
+// The editor completes and explains fields, marks mistakes while typing, and previews a save. The Content-Security-Policy is not
+// relaxed: any console error fails the test.
 func TestAPatchIsWrittenInTheEditor(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	f := l.fabric(t, "fabric")
-	b := l.tab(t, webtest.Options{}, "/configs/"+f.config.ID+"/edit")
+	f := l.newConfigFixture(t, "fabric")
+	b := l.openTab(t, webtest.Options{}, "/configs/"+f.config.ID+"/edit")
 	b.Until("the editor is there", inEditor(".cm-content"))
 	b.Type("#patch-name", "sysctls")
 	webtest.Eval[bool](b, `(`+inEditor(".cm-content")+`.focus(), true)`)
@@ -44,12 +44,12 @@ func TestAPatchIsWrittenInTheEditor(t *testing.T) {
 	b.Press("Save for 3 servers")
 	b.Says("Saved: Add patch sysctls")
 
-	// What is typed stands beside what is saved, in the same editor.
+	// The editor shows the typed and the saved text side by side.
 	b.Go("/configs/" + f.config.ID + "/edit?patch=sysctls&line=1")
 	b.Until("the editor is there", inEditor(".cm-content"))
 	b.Press("Compare with the saved text")
 	b.Until("there are two texts", inEditor(".cm-merge-a .cm-content")+`?.textContent.includes("262144")`)
-	b.Keys("# first, ") // of these letters, some are keys of the page elsewhere
+	b.Keys("# first, ") // includes letters that are page shortcuts
 	b.Until("it can be typed into", `document.querySelector("#patch-text").value.startsWith("# first, machine")`)
 	b.Keys("a", chromedp.KeyModifiers(chromedp.ModifierCtrl))
 	b.Keys("machine: {sysctls: {vm.max_map_count: '300000'")
@@ -57,7 +57,7 @@ func TestAPatchIsWrittenInTheEditor(t *testing.T) {
 	b.Axe()
 	b.Press("Compare with the saved text")
 	b.Until("the editor is alone, with what was typed", `!`+inEditor(".cm-merge-a")+` && `+inEditor(".cm-content")+`.textContent.includes("300000")`)
-	for range 50 { // what is typed slowly is undone in many steps
+	for range 50 { // slowly typed text takes many undo steps
 		b.Keys("z", chromedp.KeyModifiers(chromedp.ModifierCtrl))
 		if webtest.Eval[bool](b, `!document.querySelector("#patch-text").value.includes("300000")`) {
 			return

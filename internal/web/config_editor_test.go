@@ -17,8 +17,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/webtest"
 )
 
-// ask is what the editor asks.
-func ask[T any](t testing.TB, l *lab, address string, form url.Values) (out T) {
+// postForJSON posts a form as the editor does and decodes the response.
+func postForJSON[T any](t testing.TB, l *lab, address string, form url.Values) (out T) {
 	t.Helper()
 	r, err := l.browser.PostForm(l.server.URL+address, form)
 	must(t, err)
@@ -30,7 +30,7 @@ func ask[T any](t testing.TB, l *lab, address string, form url.Values) (out T) {
 	return out
 }
 
-type editorAnswers struct {
+type editorResponse struct {
 	From  int
 	Items []struct {
 		Label, Insert, Detail, Kind string
@@ -47,10 +47,10 @@ type editorAnswers struct {
 	}
 }
 
-func TestTheEditorIsToldFieldsValuesAndVariables(t *testing.T) {
+func TestTheEditorCompletesFieldsValuesAndVariables(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	f := l.fabric(t, "fabric")
+	f := l.newConfigFixture(t, "fabric")
 	at := "/configs/" + f.config.ID
 	place := func(text, line, column string) url.Values {
 		return url.Values{"text": {text}, "line": {line}, "column": {column}}
@@ -63,32 +63,32 @@ func TestTheEditorIsToldFieldsValuesAndVariables(t *testing.T) {
 		{"a value", "machine:\n  install:\n    wipe: t", "3", "12", "true", "true", "value", 11},
 		{"a variable", "machine:\n  env:\n    A: ${hostn", "3", "15", "${hostname}", "${hostname}", "variable", 8},
 	} {
-		got := ask[editorAnswers](t, l, at+"/complete", place(tc.text, tc.line, tc.column))
+		got := postForJSON[editorResponse](t, l, at+"/complete", place(tc.text, tc.line, tc.column))
 		if len(got.Items) == 0 || got.From != tc.from || got.Items[0].Label != tc.label || got.Items[0].Insert != tc.insert || got.Items[0].Kind != tc.kind {
 			t.Errorf("%s: %+v", tc.why, got)
 		}
 	}
 
-	about := ask[editorAnswers](t, l, at+"/hover", place("machine:\n  sysctls:\n", "2", "5")).About
+	about := postForJSON[editorResponse](t, l, at+"/hover", place("machine:\n  sysctls:\n", "2", "5")).About
 	if about == nil || about.Title != "machine.sysctls" || len(about.Description) == 0 {
 		t.Errorf("explained as %+v", about)
 	}
-	if got := ask[editorAnswers](t, l, at+"/hover", place("# nothing\n", "1", "3")); got.About != nil {
+	if got := postForJSON[editorResponse](t, l, at+"/hover", place("# nothing\n", "1", "3")); got.About != nil {
 		t.Errorf("explained as %+v", got.About)
 	}
 	r, err := l.browser.PostForm(l.server.URL+at+"/complete", place("a", "7", "1"))
-	l.read(t, r, err, http.StatusUnprocessableEntity).has(t, "the text has no such place")
+	l.readPage(t, r, err, http.StatusUnprocessableEntity).assertText(t, "the text has no such place")
 }
 
-// What is typed is checked by what checks a save: on every server, and with the finding's place and what to write.
-func TestTheEditorIsToldWhatWouldBeRefused(t *testing.T) {
+// Typed text gets the same checks as a save, on every server, with the location and a suggested fix.
+func TestTheEditorReportsWhatWouldBeRefused(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	f := l.fabric(t, "fabric")
-	l.patch(t, f, fleet.Patch{Name: "mtu", Text: "machine: {network: {interfaces: [{interface: eth0, dhcp: true, mtu: 1400}]}}\n"}, patches.SaveOptions{})
+	f := l.newConfigFixture(t, "fabric")
+	l.addPatch(t, f, fleet.Patch{Name: "mtu", Text: "machine: {network: {interfaces: [{interface: eth0, dhcp: true, mtu: 1400}]}}\n"}, patches.SaveOptions{})
 	at := "/configs/" + f.config.ID
-	check := func(text string) editorAnswers {
-		return ask[editorAnswers](t, l, at+"/check", url.Values{"do": {"add"}, "name": {"new"}, "text": {text}})
+	check := func(text string) editorResponse {
+		return postForJSON[editorResponse](t, l, at+"/check", url.Values{"do": {"add"}, "name": {"new"}, "text": {text}})
 	}
 	if got := check(sysctls); len(got.Problems) != 0 {
 		t.Errorf("fine: %+v", got.Problems)
@@ -111,17 +111,17 @@ func TestTheEditorIsToldWhatWouldBeRefused(t *testing.T) {
 		t.Errorf("too new: %+v", got.Problems)
 	}
 
-	if got := ask[editorAnswers](t, l, at+"/check", url.Values{"do": {"patch"}, "patch": {"gone"}, "name": {"gone"}, "text": {sysctls}}); len(got.Problems) != 1 || !strings.Contains(got.Problems[0].Message, "has no patch") {
+	if got := postForJSON[editorResponse](t, l, at+"/check", url.Values{"do": {"patch"}, "patch": {"gone"}, "name": {"gone"}, "text": {sysctls}}); len(got.Problems) != 1 || !strings.Contains(got.Problems[0].Message, "has no patch") {
 		t.Errorf("a patch that is gone: %+v", got.Problems)
 	}
 }
 
-// A patch is refused with its line, mended, looked at and saved in a browser without JavaScript.
+// Without JavaScript, a patch is rejected with its line, corrected, previewed and saved.
 func TestAPatchIsWrittenWithoutJavaScript(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	f := l.fabric(t, "fabric")
-	b := l.tab(t, webtest.Options{NoScript: true}, "/configs/"+f.config.ID+"/edit")
+	f := l.newConfigFixture(t, "fabric")
+	b := l.openTab(t, webtest.Options{NoScript: true}, "/configs/"+f.config.ID+"/edit")
 	b.Click("#patch-name")
 	b.Keys("sysctls")
 	b.Click("#patch-text")
@@ -138,7 +138,7 @@ func TestAPatchIsWrittenWithoutJavaScript(t *testing.T) {
 	b.Says("Saved: Add patch sysctls")
 }
 
-// The editor that is committed is what its sources and the lock file build.
+// The committed editor bundle matches a build from its sources and the lock file.
 func TestTheEditorIsBuiltFromItsSources(t *testing.T) {
 	t.Parallel()
 	tools := filepath.Join("..", "..", "tools", "web")

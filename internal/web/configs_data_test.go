@@ -8,8 +8,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/patches"
 )
 
-// fabric is a cluster whose machine configs can be made, with a config that its three servers use.
-type fabric struct {
+// configFixture is a cluster with valid machine configs, and a config that its three servers use.
+type configFixture struct {
 	cluster fleet.Cluster
 	config  fleet.Config
 	servers []fleet.Server
@@ -20,11 +20,10 @@ const (
 	mirror  = "machine:\n  env:\n    PASSWORD: s3cr3t-of-mirror\n    REGION: ${location}\n"
 )
 
-// fabric makes it, under a name.
-func (l *lab) fabric(t testing.TB, name string) fabric {
+func (l *lab) newConfigFixture(t testing.TB, name string) configFixture {
 	t.Helper()
 	ctx, m := t.Context(), l.app.Manager
-	var f fabric
+	var f configFixture
 	var err error
 	f.config, err = m.SaveConfig(ctx, "admin", fleet.Config{Name: name + "-base"})
 	must(t, err)
@@ -40,7 +39,7 @@ func (l *lab) fabric(t testing.TB, name string) fabric {
 		})
 	}
 
-	l.list(t, account, all...)
+	l.storeServers(t, account, all...)
 	for i, s := range all {
 		s = l.serverNamed(t, s.Name)
 		role := fleet.Worker
@@ -56,25 +55,24 @@ func (l *lab) fabric(t testing.TB, name string) fabric {
 	return f
 }
 
-// layer is the config as a layer.
-func (f fabric) layer() patches.LayerRef {
+// layer returns the reference of the config's layer.
+func (f configFixture) layer() patches.LayerRef {
 	return patches.LayerRef{Scope: fleet.ScopeConfig, Owner: f.config.ID}
 }
 
-// patch adds a patch to the config.
-func (l *lab) patch(t testing.TB, f fabric, p fleet.Patch, how patches.SaveOptions) {
+func (l *lab) addPatch(t testing.TB, f configFixture, p fleet.Patch, how patches.SaveOptions) {
 	t.Helper()
 	_, err := l.app.Manager.AddPatch(t.Context(), "admin", f.layer(), p, -1, how)
 	must(t, err)
 }
 
-// configsData makes records for configs with patches, drafts and variables, besides those of populate, and gives the addresses of the pages that show them.
-func (l *lab) configsData(t testing.TB) []string {
+// seedConfigPages adds configs with patches, drafts and variables on top of populate, and returns the URLs of their pages.
+func (l *lab) seedConfigPages(t testing.TB) []string {
 	t.Helper()
-	f := l.fabric(t, "fabric")
-	l.patch(t, f, fleet.Patch{Name: "sysctls", Text: sysctls}, patches.SaveOptions{Reason: "elasticsearch wants it"})
-	l.patch(t, f, fleet.Patch{Name: "mirror", Text: mirror, Role: fleet.Worker}, patches.SaveOptions{})
-	l.patch(t, f, fleet.Patch{Name: "of-a-very-long-name-that-somebody-gave-it-in-a-hurry-at-night", Text: "machine: {sysctls: {a.b: c}}\n", Architecture: fleet.ARM64, Off: true}, patches.SaveOptions{})
+	f := l.newConfigFixture(t, "fabric")
+	l.addPatch(t, f, fleet.Patch{Name: "sysctls", Text: sysctls}, patches.SaveOptions{Reason: "elasticsearch wants it"})
+	l.addPatch(t, f, fleet.Patch{Name: "mirror", Text: mirror, Role: fleet.Worker}, patches.SaveOptions{})
+	l.addPatch(t, f, fleet.Patch{Name: "of-a-very-long-name-that-somebody-gave-it-in-a-hurry-at-night", Text: "machine: {sysctls: {a.b: c}}\n", Architecture: fleet.ARM64, Off: true}, patches.SaveOptions{})
 	m := l.app.Manager
 	_, err := m.SetVariable(t.Context(), "admin", f.layer(), "registry", "registry.example.com", patches.SaveOptions{})
 	must(t, err)

@@ -13,20 +13,20 @@ import (
 func TestADrainedNodeShowsAsCordonedWithItsWayBack(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	robot, _ := l.accounts(t)
-	c, nodes := l.runs(t, robot, "prod", 1, 2)
+	robot, _ := l.addAccounts(t)
+	c, nodes := l.addRunningCluster(t, robot, "prod", 1, 2)
 	n, now := nodes[2], time.Now()
-	drain := l.operation(t, fleet.Operation{Kind: verb.Drain.Kind, ServerID: n.ID, ClusterID: c.ID},
+	drain := l.addOperation(t, fleet.Operation{Kind: verb.Drain.Kind, ServerID: n.ID, ClusterID: c.ID},
 		workflow.Change{State: fleet.Succeeded, Finished: &now, Release: true, Outcome: new("Drained, 2 pods stayed")})
 	must(t, l.store.UpdateFaults(t.Context(), c.ID, []fleet.Fault{{ServerID: n.ID, Node: n.Name, Check: fleet.FaultCordon, Since: now}}, nil, nil))
 
 	for _, path := range []string{"/operations/" + drain.ID, "/servers/" + n.ID} {
-		l.get(t, path, http.StatusOK).has(t, "Drained, 2 pods stayed")
+		l.get(t, path, http.StatusOK).assertText(t, "Drained, 2 pods stayed")
 	}
 	for _, path := range []string{"/servers/" + n.ID, "/servers", "/clusters/prod/nodes"} {
-		l.get(t, path, http.StatusOK).has(t, "Ready, cordoned")
+		l.get(t, path, http.StatusOK).assertText(t, "Ready, cordoned")
 	}
-	l.get(t, "/servers/"+nodes[1].ID, http.StatusOK).hasNot(t, "Ready, cordoned")
+	l.get(t, "/servers/"+nodes[1].ID, http.StatusOK).assertNoText(t, "Ready, cordoned")
 
-	l.submit(t, l.get(t, "/servers", http.StatusOK), "/servers/"+n.ID+"/uncordon", nil, http.StatusOK).has(t, "Uncordoning")
+	l.submit(t, l.get(t, "/servers", http.StatusOK), "/servers/"+n.ID+"/uncordon", nil, http.StatusOK).assertText(t, "Uncordoning")
 }

@@ -9,24 +9,24 @@ import (
 	"github.com/talos-manager/talos-manager/internal/operation"
 )
 
-// orders an operation by the form that its description makes: first it is only said what it would do.
-func (l *lab) orders(t *testing.T, server, operation string, option url.Values) {
+// startByForm starts an operation through its generated form, after a dry run.
+func (l *lab) startByForm(t *testing.T, server, operation string, option url.Values) {
 	t.Helper()
 	page := "/servers/" + l.serverNamed(t, server).ID
 	form := page + "/" + operation
 	p := l.get(t, page, http.StatusOK)
-	p.has(t, "What will happen", "What is lost:", "Type "+server+" to go on")
-	l.submit(t, p, form, one("dry", "true"), http.StatusOK).has(t, "What would be done", "only its provider can reboot it", "tick “Its provider reboots it by force”")
-	l.submit(t, p, form, one("confirm", "somebody"), http.StatusUnprocessableEntity).has(t, "its name was not typed")
+	p.assertText(t, "What will happen", "What is lost:", "Type "+server+" to go on")
+	l.submit(t, p, form, oneValue("dry", "true"), http.StatusOK).assertText(t, "What would be done", "only its provider can reboot it", "tick “Its provider reboots it by force”")
+	l.submit(t, p, form, oneValue("confirm", "somebody"), http.StatusUnprocessableEntity).assertText(t, "its name was not typed")
 	option.Set("confirm", server)
-	l.submit(t, p, form, option, http.StatusOK).has(t, "Rebooting "+server)
+	l.submit(t, p, form, option, http.StatusOK).assertText(t, "Rebooting "+server)
 	if all := l.operationsOf(t, server); len(all) != 1 || all[0].Kind != "server."+operation {
 		t.Errorf("operations %+v", all)
 	}
 }
 
-// keeps what a server tries, by the button on its page.
-func (l *lab) keeps(t *testing.T, server string) {
+// keepTrial keeps a server's trial config by pressing the button on its page.
+func (l *lab) keepTrial(t *testing.T, server string) {
 	t.Helper()
 	s := l.serverNamed(t, server)
 	page := "/servers/" + s.ID
@@ -35,8 +35,8 @@ func (l *lab) keeps(t *testing.T, server string) {
 	}
 	must(t, l.app.Operations.RecordTrial(t.Context(), s.ID, operation.Trial{Until: time.Now().Add(time.Hour), Patch: "swap", Layer: "cluster/prod"}))
 	p := l.get(t, page, http.StatusOK)
-	p.has(t, server+" tries patch swap of cluster/prod", "Take it back now")
-	l.submit(t, p, page+"/keep", nil, http.StatusOK).has(t, "Keeping the config of "+server)
+	p.assertText(t, server+" tries patch swap of cluster/prod", "Take it back now")
+	l.submit(t, p, page+"/keep", nil, http.StatusOK).assertText(t, "Keeping the config of "+server)
 	if all := l.operationsOf(t, server); len(all) == 0 || all[0].Kind != "server.keep" {
 		t.Errorf("operations %+v", all)
 	}

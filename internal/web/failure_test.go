@@ -33,15 +33,15 @@ func TestAnErrorPageSaysWhatToDo(t *testing.T) {
 	}
 }
 
-// When the database is away the page stands alone, and can be tried again where it was.
+// When the database is down, the error page renders without the frame and offers a retry of the same URL.
 func TestAPageWithoutTheDatabaseCanBeTriedAgain(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	must(t, l.store.Close())
 	r, err := l.browser.Get(l.server.URL + "/servers?state=ready")
 	must(t, err)
-	p := l.read(t, r, nil, r.StatusCode)
-	if p.has(t, "Try again"); !p.leadsTo("/servers?state=ready") || p.byID("palette") != nil {
+	p := l.readPage(t, r, nil, r.StatusCode)
+	if p.assertText(t, "Try again"); !p.linksTo("/servers?state=ready") || p.byID("palette") != nil {
 		t.Errorf("it says %s", p.text())
 	}
 }

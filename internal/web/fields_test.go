@@ -13,11 +13,11 @@ import (
 func TestEveryFieldHasAnInput(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.accounts(t)
-	l.rent(t, "worker-1")
+	l.addAccounts(t)
+	l.rentServers(t, "worker-1")
 	config, err := l.app.Manager.SaveConfig(t.Context(), "test", fleet.Config{Name: "base"})
 	must(t, err)
-	cluster, server := "/clusters/"+l.prod(t).ID, "/servers/"+l.serverNamed(t, "worker-1").ID
+	cluster, server := "/clusters/"+l.createProdCluster(t).ID, "/servers/"+l.serverNamed(t, "worker-1").ID
 
 	for _, c := range []struct {
 		request any
@@ -45,7 +45,7 @@ func TestEveryFieldHasAnInput(t *testing.T) {
 }
 
 // inputNames returns the names of the inputs of all forms with this action.
-func (p *page) inputNames(action string) (names []string) {
+func (p *parsedPage) inputNames(action string) (names []string) {
 	for form := range p.root.Descendants() {
 		if form.Data != "form" || attr(form, "action") != action {
 			continue

@@ -6,13 +6,13 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/webtest"
 )
 
-// Each field of a filter works when it is left; none needs Enter.
+// Each filter field applies when it loses focus, without Enter.
 func TestEachFieldOfAFilterWorksWhenItIsLeft(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.populate(t)
-	l.someLogs(t)
-	b := l.tab(t, webtest.Options{}, "/")
+	l.seedLogPages(t)
+	b := l.openTab(t, webtest.Options{}, "/")
 	for _, c := range []struct{ page, field, value string }{
 		{"/logs", "service", "kubelet"},
 		{"/operations", "server", "server-2"},
@@ -27,46 +27,46 @@ func TestEachFieldOfAFilterWorksWhenItIsLeft(t *testing.T) {
 	}
 }
 
-// A filter that is refused says why above its list, until it is corrected.
+// An invalid filter shows its error above the list until it is corrected.
 func TestARefusedFilterSaysWhy(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.populate(t)
-	l.someLogs(t)
-	b := l.tab(t, webtest.Options{Phone: true}, "/logs?regexp=true")
+	l.seedLogPages(t)
+	b := l.openTab(t, webtest.Options{Phone: true}, "/logs?regexp=true")
 	b.Type("#logs-text", "*etcd")
 	b.Says("missing argument to repetition operator")
-	shots(b, "refused-filter")
+	saveScreenshots(b, "refused-filter")
 	b.Type("#logs-text", "kube-api-access-39[89]")
 	b.Until("it is filtered, and nothing is refused", `document.querySelectorAll(".node-log li").length === 2 && !document.querySelector("main .notice.broken")`)
 }
 
-// A filter that meets the end of the session leads to the login, and from there to what it was to show.
+// After the session ends, a filter leads to the login and then to the filtered page.
 func TestAFilterOfSomebodyLoggedOutLeadsToTheLogin(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.populate(t)
-	b := l.tab(t, webtest.Options{}, "/servers")
+	b := l.openTab(t, webtest.Options{}, "/servers")
 	logOut(b)
-	// At once, as somebody pastes it: who types slowly is led away after some letters.
+	// Set the text at once, like a paste. Typing would trigger the redirect after a few letters.
 	webtest.Eval[bool](b, `((f) => { f.value = "server-1"; return f.dispatchEvent(new Event("input", { bubbles: true })) })(document.querySelector("#filter-search"))`)
 	b.Type("#password", password)
 	b.Press("Log in")
 	b.Until("the servers are filtered", `location.search === "?search=server-1" && document.querySelectorAll("#servers-table tbody tr").length === 1`)
 }
 
-// A filter that nobody answers is asked for again when somebody does.
+// A filter request that gets no response is retried when the server is back.
 func TestAFilterOutlivesARestartOfTheProgram(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.populate(t)
-	b := l.tab(t, webtest.Options{}, "/servers")
+	b := l.openTab(t, webtest.Options{}, "/servers")
 	l.restart(t, func() {
 		b.Type("#filter-search", "server-1")
 		b.Says("Reconnecting")
 	})
 	b.Until("the servers are filtered", `location.search === "?search=server-1" && document.querySelectorAll("#servers-table tbody tr").length === 1`)
 	b.Until("it is connected again", `document.getElementById("reconnecting").hidden`)
-	b.Forgive("/live/", "/servers", "[object Event]", "htmx:", "ERR_CONNECTION") // that nobody answered
+	b.Forgive("/live/", "/servers", "[object Event]", "htmx:", "ERR_CONNECTION") // the failed requests
 	b.Go("/nowhere")
 }

@@ -10,17 +10,17 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// fleetStopped is how many installs of halfInstalled have stopped.
-const fleetStopped = 8
+// failedFleetInstalls is the number of failed installs in addInstallingFleet.
+const failedFleetInstalls = 8
 
-// halfInstalled is a cluster of so many servers in the middle of its installation, and beside it a small one that is well and a few
-// free servers. A third of the installs are done, some go on, some have stopped; the others wait for the account's restarts.
-func (l *lab) halfInstalled(t testing.TB, size int) fleet.Cluster {
+// addInstallingFleet records a cluster of size servers in mid-install, a small healthy cluster and a few free servers. A third
+// of the installs are done, some are running and some failed. The rest wait for the account's restart budget.
+func (l *lab) addInstallingFleet(t testing.TB, size int) fleet.Cluster {
 	t.Helper()
 	ctx := t.Context()
 	other, err := l.store.CreateAccount(ctx, fleet.Account{Name: "robot-1", Provider: fleet.HetznerRobot, User: robotUser, Password: robotPassword})
 	must(t, err)
-	l.runs(t, other, "staging", 3, 2)
+	l.addRunningCluster(t, other, "staging", 3, 2)
 	account, err := l.store.CreateAccount(ctx, fleet.Account{Name: "robot-2", Provider: fleet.HetznerRobot, User: robotUser, Password: robotPassword})
 	must(t, err)
 	c, err := l.app.Manager.CreateCluster(ctx, "admin", client.NewCluster{Name: "prod", Endpoint: "https://api.prod.example.com:6443"})
@@ -31,7 +31,7 @@ func (l *lab) halfInstalled(t testing.TB, size int) fleet.Cluster {
 	places := []string{"FSN1-DC8", "FSN1-DC14", "NBG1-DC3", "HEL1-DC2"}
 	all := make([]fleet.Server, size+6)
 	for i := range all {
-		name := fleetName(i)
+		name := fleetServerName(i)
 		if i >= size {
 			name = fmt.Sprintf("spare-%d", i-size+1)
 		}
@@ -41,7 +41,7 @@ func (l *lab) halfInstalled(t testing.TB, size int) fleet.Cluster {
 		}
 	}
 
-	l.list(t, account, all...)
+	l.storeServers(t, account, all...)
 	for i, v := range all[:size] {
 		id := l.serverNamed(t, v.Name).ID
 		role := fleet.Worker
@@ -51,22 +51,22 @@ func (l *lab) halfInstalled(t testing.TB, size int) fleet.Cluster {
 		}
 		_, err := l.store.Assign(ctx, id, fleet.Assignment{ClusterID: c.ID, Role: role})
 		must(t, err)
-		l.fleetInstall(t, c, id, i, size)
+		l.addFleetInstall(t, c, id, i, size)
 	}
 	must(t, l.store.SetClusterHealth(ctx, c.ID, h))
 
 	return c
 }
 
-func fleetName(i int) string {
+func fleetServerName(i int) string {
 	if i < 3 {
 		return fmt.Sprintf("control-plane-%d", i+1)
 	}
 	return fmt.Sprintf("worker-%d", i-2)
 }
 
-// fleetInstall is the install of one of them, as far as it is.
-func (l *lab) fleetInstall(t testing.TB, c fleet.Cluster, server string, i, size int) {
+// addFleetInstall records the install of the fleet's i-th server at its current stage.
+func (l *lab) addFleetInstall(t testing.TB, c fleet.Cluster, server string, i, size int) {
 	t.Helper()
 	begun := time.Now().Add(-2*time.Hour + time.Duration(i)*100*time.Millisecond)
 	steps := []string{"boot the rescue system", "reach the rescue system", "write the image", "write the image", "boot Talos", "hand over the config", "check the node", "wait for Kubernetes"}
@@ -80,11 +80,11 @@ func (l *lab) fleetInstall(t testing.TB, c fleet.Cluster, server string, i, size
 		change.State, change.Finished, change.Step, state = fleet.Failed, ptr(time.Now().Add(-4*time.Minute)), ptr("reach the rescue system"), fleet.Known
 		change.Error, change.Hint = ptr("the rescue system did not start after 2 resets"), ptr("look at the server's screen, by KVM console, then retry")
 	case stopped < 7:
-		change.State, change.Question, change.Step, state = fleet.Asking, whichDisk(), ptr("choose the disk"), fleet.Known
-	case stopped < fleetStopped:
+		change.State, change.Question, change.Step, state = fleet.Asking, chooseDiskQuestion(), ptr("choose the disk"), fleet.Known
+	case stopped < failedFleetInstalls:
 		change.State, change.Finished, change.Step, state = fleet.Failed, ptr(time.Now().Add(-9*time.Minute)), ptr("write the image"), fleet.Broken
 		change.Error, change.Hint = ptr("write the image: nvme0n1: input/output error"), ptr("have Hetzner replace the disk, then retry")
-	case stopped < fleetStopped+size*14/100:
+	case stopped < failedFleetInstalls+size*14/100:
 		step := steps[i%len(steps)]
 		change.State, change.Step, change.WaitUntil = fleet.Waiting, ptr(step), ptr(time.Now())
 		change.WaitingFor = ptr("the machine")
@@ -98,7 +98,7 @@ func (l *lab) fleetInstall(t testing.TB, c fleet.Cluster, server string, i, size
 
 	op := fleet.Operation{ID: fleet.NewID(), Kind: "server.install", ServerID: server, ClusterID: c.ID, Actor: "admin", State: fleet.Pending, CreatedAt: begun}
 	must(t, l.store.CreateOperation(t.Context(), op, []byte("{}")))
-	l.change(t, op.ID, change)
+	l.updateOperation(t, op.ID, change)
 	if state != fleet.Known {
 		must(t, l.store.SetState(t.Context(), server, fleet.Known, state))
 	}

@@ -6,17 +6,16 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/webtest"
 )
 
-// Pictures of 300 servers in the middle of their installation, of which some have stopped, where somebody wants them: make
-// screenshots.
+// Takes screenshots of 300 servers in mid-install, some of them failed. Run it with make screenshots.
 func TestPicturesOfAFleet(t *testing.T) {
 	t.Parallel()
-	dir := pictures()
+	dir := screenshotDir()
 	if dir == "" {
 		return
 	}
 	l := newLab(t)
-	c := l.halfInstalled(t, 300)
-	b := l.tab(t, webtest.Options{}, "/")
+	c := l.addInstallingFleet(t, 300)
+	b := l.openTab(t, webtest.Options{}, "/")
 	for name, path := range map[string]string{"fleet": "/", "fleet-installs": "/installs", "fleet-cluster": "/clusters/" + c.ID} {
 		for look, o := range map[string]webtest.Options{"light": {}, "dark": {Dark: true}, "phone": {Phone: true}} {
 			b.Become(o)

@@ -15,9 +15,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-func one(name, value string) url.Values { return url.Values{name: {value}} }
+func oneValue(name, value string) url.Values { return url.Values{name: {value}} }
 
-// The way from nothing to installs under way, by forms alone.
+// From an empty manager to running installs, using only forms.
 func TestTheFirstClusterIsMadeByFormsAlone(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
@@ -26,17 +26,17 @@ func TestTheFirstClusterIsMadeByFormsAlone(t *testing.T) {
 
 	p := l.get(t, "/accounts", http.StatusOK)
 	p = l.submit(t, p, "/accounts", url.Values{"name": {"robot"}, "provider": {"hetzner_robot"}, "user": {robotUser}, "password": {robotPassword}}, http.StatusOK)
-	p.has(t, "Added robot: it lists 1 server")
+	p.assertText(t, "Added robot: it lists 1 server")
 	p = l.submit(t, p, "/accounts", url.Values{"name": {"cloud"}, "provider": {"hetzner_cloud"}, "token": {cloudToken}}, http.StatusOK)
-	p.has(t, "Added cloud: it lists 1 server")
-	l.get(t, "/", http.StatusOK).has(t, "2 servers known", "Create a cluster")
+	p.assertText(t, "Added cloud: it lists 1 server")
+	l.get(t, "/", http.StatusOK).assertText(t, "2 servers known", "Create a cluster")
 
 	p = l.get(t, "/clusters", http.StatusOK)
-	if endpoint := fieldsOf(p.form(t, "/clusters")).Get("endpoint"); !strings.HasPrefix(endpoint, "https://") {
+	if endpoint := defaultFormValues(p.form(t, "/clusters")).Get("endpoint"); !strings.HasPrefix(endpoint, "https://") {
 		t.Errorf("no endpoint is proposed, though a server is named control-plane-1: %q", endpoint)
 	}
 	p = l.submit(t, p, "/clusters", url.Values{"name": {"prod"}}, http.StatusOK)
-	p.has(t, "Created prod", "Choose servers")
+	p.assertText(t, "Created prod", "Choose servers")
 	if again := l.get(t, p.path, http.StatusOK); strings.Contains(again.text(), "Created prod: assign") {
 		t.Error("what was done is said twice")
 	}
@@ -45,16 +45,16 @@ func TestTheFirstClusterIsMadeByFormsAlone(t *testing.T) {
 
 	for name, role := range map[string]fleet.Role{"control-plane-1": fleet.ControlPlane, "worker-1": fleet.Worker} {
 		s := l.serverNamed(t, name)
-		p = l.submit(t, l.get(t, "/servers/"+s.ID, http.StatusOK), "/servers/"+s.ID+"/assign", one("cluster", cluster.ID), http.StatusOK)
-		p.has(t, "is assigned as a", "Not installed", "Install Talos on "+name)
+		p = l.submit(t, l.get(t, "/servers/"+s.ID, http.StatusOK), "/servers/"+s.ID+"/assign", oneValue("cluster", cluster.ID), http.StatusOK)
+		p.assertText(t, "is assigned as a", "Not installed", "Install Talos on "+name)
 		if a := l.serverNamed(t, name).Assignment; a.Role != role || a.ClusterID != cluster.ID {
 			t.Errorf("%s: %+v", name, a)
 		}
 	}
 	p = l.get(t, "/install/plan?server="+l.serverNamed(t, "control-plane-1").ID+"&server="+l.serverNamed(t, "worker-1").ID, http.StatusOK)
-	p.has(t, "Install Talos on 2 servers", "What is lost", "Control plane · prod", "An install asks before it overwrites data")
-	l.submit(t, p, "/install/start", nil, http.StatusOK).has(t, "Installing Talos on 2 servers", "Queued", "Etcd of prod")
-	l.get(t, "/", http.StatusOK).has(t, "3 operations running")
+	p.assertText(t, "Install Talos on 2 servers", "What is lost", "Control plane · prod", "An install asks before it overwrites data")
+	l.submit(t, p, "/install/start", nil, http.StatusOK).assertText(t, "Installing Talos on 2 servers", "Queued", "Etcd of prod")
+	l.get(t, "/", http.StatusOK).assertText(t, "3 operations running")
 }
 
 func TestARefusedFormKeepsWhatWasTyped(t *testing.T) {
@@ -62,8 +62,8 @@ func TestARefusedFormKeepsWhatWasTyped(t *testing.T) {
 	l := newLab(t)
 	p := l.submit(t, l.get(t, "/accounts", http.StatusOK), "/accounts",
 		url.Values{"name": {"my robot"}, "provider": {"hetzner_cloud"}, "token": {cloudToken}}, http.StatusUnprocessableEntity)
-	p.has(t, `Account name "my robot" is not a DNS label`, "use 1 to 63 of a-z")
-	form := fieldsOf(p.form(t, "/accounts"))
+	p.assertText(t, `Account name "my robot" is not a DNS label`, "use 1 to 63 of a-z")
+	form := defaultFormValues(p.form(t, "/accounts"))
 	if form.Get("name") != "my robot" || form.Get("provider") != "hetzner_cloud" {
 		t.Errorf("what was typed is gone: %v", form)
 	}
@@ -72,26 +72,26 @@ func TestARefusedFormKeepsWhatWasTyped(t *testing.T) {
 		t.Error("the token is written into the page")
 	}
 	p = l.submit(t, p, "/accounts", url.Values{"name": {"robot"}, "provider": {"hetzner_robot"}, "user": {robotUser}, "password": {"wrong-password"}}, http.StatusUnauthorized)
-	if p.has(t, "robot"); strings.Contains(p.source, "wrong-password") {
+	if p.assertText(t, "robot"); strings.Contains(p.source, "wrong-password") {
 		t.Error("the password is written into the page")
 	}
 
 	p = l.submit(t, l.get(t, "/clusters", http.StatusOK), "/clusters",
 		url.Values{"name": {"prod"}, "endpoint": {"api.example.com"}}, http.StatusUnprocessableEntity)
-	p.has(t, `endpoint "api.example.com"`, "write it as https://HOST:6443")
+	p.assertText(t, `endpoint "api.example.com"`, "write it as https://HOST:6443")
 	p = l.submit(t, p, "/clusters", url.Values{"name": {"prod"}, "secrets": {"very: secret"}}, http.StatusUnprocessableEntity)
-	p.has(t, "Secrets bundle", "talosctl gen secrets")
+	p.assertText(t, "Secrets bundle", "talosctl gen secrets")
 
-	if strings.Contains(p.source, "very: secret") || fieldsOf(p.form(t, "/clusters")).Get("name") != "prod" {
+	if strings.Contains(p.source, "very: secret") || defaultFormValues(p.form(t, "/clusters")).Get("name") != "prod" {
 		t.Error("secrets are shown, or what was typed is not")
 	}
 }
 
-// Who corrects only what was refused must not send a tick, or none, that he did not set.
+// A user who corrects only the rejected field must resubmit the checkboxes as they set them.
 func TestARefusedFormKeepsItsTicks(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	c := l.prod(t)
+	c := l.createProdCluster(t)
 	at := "/clusters/" + c.ID
 	for _, asks := range []bool{false, true} {
 		_, err := l.app.Manager.SetPolicy(t.Context(), "ada", c.ID, client.Policy{Channel: "patch", Windows: []string{"Sat 02:00-06:00"}, Approve: asks})
@@ -101,26 +101,26 @@ func TestARefusedFormKeepsItsTicks(t *testing.T) {
 			approve.Set("approve", "yes")
 		}
 		p := l.submit(t, l.get(t, at+"/rollouts", http.StatusOK), at+"/policy", approve, http.StatusUnprocessableEntity)
-		l.submit(t, p, at+"/policy", one("windows", "Sun 02:00-06:00"), http.StatusOK)
+		l.submit(t, p, at+"/policy", oneValue("windows", "Sun 02:00-06:00"), http.StatusOK)
 		if now, err := l.store.Policy(t.Context(), c.ID); err != nil || now.Approve == asks {
 			t.Errorf("it asked before each version: %v, and after the policy was changed and corrected: %v, %v", asks, now.Approve, err)
 		}
 	}
 
 	p := l.submit(t, l.get(t, at+"/settings", http.StatusOK), at+"/endpoint", url.Values{"endpoint": {"nowhere"}, "tokens": {"yes"}}, http.StatusUnprocessableEntity)
-	if fieldsOf(p.form(t, at+"/endpoint")).Get("tokens") != "yes" {
+	if defaultFormValues(p.form(t, at+"/endpoint")).Get("tokens") != "yes" {
 		t.Error("the tick for tokens is gone")
 	}
 }
 
-func TestWhatLosesSomethingWantsItsName(t *testing.T) {
+func TestDestructiveActionsRequireTheName(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.populate(t)
 	node := l.serverNamed(t, "server-3")
 	empty, err := l.store.Cluster(t.Context(), "empty")
 	must(t, err)
-	l.rent(t, "spare") // and the account works again
+	l.rentServers(t, "spare") // the account works again
 	cloud, err := l.store.CreateAccount(t.Context(), fleet.Account{Name: "unused", Provider: fleet.HetznerCloud, Token: cloudToken})
 	must(t, err)
 	for _, c := range []struct {
@@ -133,14 +133,14 @@ func TestWhatLosesSomethingWantsItsName(t *testing.T) {
 		{"an account is forgotten", "/accounts", "/accounts/" + cloud.ID + "/remove", "unused", nil, "Forgot account unused"},
 	} {
 		for _, typed := range []string{"", "another"} {
-			l.submit(t, l.get(t, c.page, http.StatusOK), c.action, one("confirm", typed), http.StatusUnprocessableEntity).
-				has(t, "its name was not typed", "type "+c.name+" into the field")
+			l.submit(t, l.get(t, c.page, http.StatusOK), c.action, oneValue("confirm", typed), http.StatusUnprocessableEntity).
+				assertText(t, "its name was not typed", "type "+c.name+" into the field")
 		}
 		p := l.get(t, c.page, http.StatusOK)
 		if !strings.Contains(textOf(p.form(t, c.action)), "What is lost:") {
 			t.Errorf("%s: the form does not say what is lost", c.reason)
 		}
-		l.submit(t, p, c.action, one("confirm", c.name), http.StatusOK).has(t, c.done)
+		l.submit(t, p, c.action, oneValue("confirm", c.name), http.StatusOK).assertText(t, c.done)
 	}
 
 	if l.serverNamed(t, "server-3").Assignment.Assigned() {
@@ -151,29 +151,29 @@ func TestWhatLosesSomethingWantsItsName(t *testing.T) {
 func TestOverwritingUnaskedWantsTheServersName(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.accounts(t)
-	l.rent(t, "control-plane-1")
-	l.assign(t, "control-plane-1", l.prod(t))
+	l.addAccounts(t)
+	l.rentServers(t, "control-plane-1")
+	l.assign(t, "control-plane-1", l.createProdCluster(t))
 	s := l.serverNamed(t, "control-plane-1")
 	page, action := "/servers/"+s.ID, "/servers/"+s.ID+"/install"
-	l.get(t, page, http.StatusOK).has(t, "What is lost:", "Its contents are not known yet")
+	l.get(t, page, http.StatusOK).assertText(t, "What is lost:", "Its contents are not known yet")
 
 	for _, typed := range []string{"", "worker-1"} {
 		l.submit(t, l.get(t, page, http.StatusOK), action, url.Values{"wipe": {"true"}, "confirm": {typed}}, http.StatusUnprocessableEntity).
-			has(t, "Overwrite the disk of server control-plane-1: its name was not typed")
+			assertText(t, "Overwrite the disk of server control-plane-1: its name was not typed")
 	}
 	if n := len(l.operationsOf(t, s.Name)); n != 0 {
 		t.Fatalf("%d operations were begun", n)
 	}
 
-	l.submit(t, l.get(t, page, http.StatusOK), action, url.Values{"wipe": {"true"}, "confirm": {s.Name}}, http.StatusOK).has(t, "Installing Talos on control-plane-1")
+	l.submit(t, l.get(t, page, http.StatusOK), action, url.Values{"wipe": {"true"}, "confirm": {s.Name}}, http.StatusOK).assertText(t, "Installing Talos on control-plane-1")
 	op := l.operationsOf(t, s.Name)
 	if len(op) != 1 || op[0].Actor != "admin" {
 		t.Fatalf("operations: %+v", op)
 	}
 
 	p := l.get(t, page, http.StatusOK)
-	if p.has(t, "Queued", "Cancel that operation to do something else"); p.hasForm(action) {
+	if p.assertText(t, "Queued", "Cancel that operation to do something else"); p.hasForm(action) {
 		t.Error("a second install is offered")
 	}
 }
@@ -181,12 +181,12 @@ func TestOverwritingUnaskedWantsTheServersName(t *testing.T) {
 func TestAnInstallIsOrderedAsItIsFilledIn(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.accounts(t)
-	l.rent(t, "control-plane-1")
-	l.assign(t, "control-plane-1", l.prod(t))
+	l.addAccounts(t)
+	l.rentServers(t, "control-plane-1")
+	l.assign(t, "control-plane-1", l.createProdCluster(t))
 	s := l.serverNamed(t, "control-plane-1")
 	page, action := "/servers/"+s.ID, "/servers/"+s.ID+"/install"
-	l.get(t, page, http.StatusOK).has(t, "control-plane-1 is restarted by force into the rescue system; then")
+	l.get(t, page, http.StatusOK).assertText(t, "control-plane-1 is restarted by force into the rescue system; then")
 	fill := url.Values{"boot": {"kexec"}, "delivery": {"push"}, "viaManager": {"true"}, "overrideUUID": {"true"}, "staticNetwork": {"true"}}
 	l.submit(t, l.get(t, page, http.StatusOK), action, fill, http.StatusOK)
 	op := l.operationsOf(t, s.Name)
@@ -202,7 +202,7 @@ func TestAnInstallIsOrderedAsItIsFilledIn(t *testing.T) {
 	}
 }
 
-// Nobody but a person starts the rescue system of a server that was added by hand.
+// Only a person can boot the rescue system of a manually added server.
 func TestAServerThatWasAddedByHandIsNotSaidToBeRestarted(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
@@ -211,20 +211,20 @@ func TestAServerThatWasAddedByHandIsNotSaidToBeRestarted(t *testing.T) {
 	s, err := l.store.AddServer(t.Context(), fleet.Server{AccountID: a.ID, Provider: fleet.Manual, ProviderID: "192.0.2.10:22", Name: "rack-7", IPv4: "192.0.2.10", Architecture: fleet.AMD64})
 	must(t, err)
 	p := l.get(t, "/servers/"+s.ID, http.StatusOK)
-	p.has(t, "SSH at 192.0.2.10:22", "rack-7 waits until somebody boots its rescue system")
-	p.hasNot(t, "by force")
+	p.assertText(t, "SSH at 192.0.2.10:22", "rack-7 waits until somebody boots its rescue system")
+	p.assertNoText(t, "by force")
 }
 
 func TestAServerIsAssignedByItsDisk(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.accounts(t)
-	l.rent(t, "control-plane-1")
-	cluster, s := l.prod(t), l.serverNamed(t, "control-plane-1")
-	must(t, l.store.SetFacts(t.Context(), s.ID, someFacts(1)))
+	l.addAccounts(t)
+	l.rentServers(t, "control-plane-1")
+	cluster, s := l.createProdCluster(t), l.serverNamed(t, "control-plane-1")
+	must(t, l.store.SetFacts(t.Context(), s.ID, sampleFacts(1)))
 	page, action := "/servers/"+s.ID, "/servers/"+s.ID+"/assign"
 	fill := url.Values{"cluster": {cluster.ID}, "role": {"worker"}, "hostname": {"node-1"}, "privateIP": {"10.0.1.1"}, "installDisk": {"naa.5000000000000001"}}
-	l.submit(t, l.get(t, page, http.StatusOK), action, fill, http.StatusOK).has(t, "is assigned as a worker, node name node-1", "Talos goes here")
+	l.submit(t, l.get(t, page, http.StatusOK), action, fill, http.StatusOK).assertText(t, "is assigned as a worker, node name node-1", "Talos goes here")
 	want := fleet.Assignment{ClusterID: cluster.ID, Role: fleet.Worker, Hostname: "node-1", PrivateIP: "10.0.1.1", InstallDisk: "naa.5000000000000001"}
 	if got := l.serverNamed(t, s.Name).Assignment; got != want {
 		t.Errorf("assignment %+v, want %+v", got, want)
@@ -232,24 +232,24 @@ func TestAServerIsAssignedByItsDisk(t *testing.T) {
 	fill.Set("privateIP", "10.0.1.1/24")
 	fill.Set("role", "controlplane")
 	p := l.submit(t, l.get(t, page, http.StatusOK), action, fill, http.StatusUnprocessableEntity)
-	p.has(t, "private address", "without a prefix length")
-	if typed := fieldsOf(p.form(t, action)); typed.Get("privateIP") != "10.0.1.1/24" || typed.Get("role") != "controlplane" {
+	p.assertText(t, "private address", "without a prefix length")
+	if typed := defaultFormValues(p.form(t, action)); typed.Get("privateIP") != "10.0.1.1/24" || typed.Get("role") != "controlplane" {
 		t.Errorf("what was typed is gone: %v", typed)
 	}
 	if !hasAttr(p.byID("panel-assign"), "open") {
 		t.Error("the panel with what was typed is closed")
 	}
-	l.get(t, page, http.StatusOK).has(t, "Talos is written to sda (4 TB, naa.5000000000000001 )")
-	want.InstallDisk = "serial:WD456" // of a disk that has a WWID, too
+	l.get(t, page, http.StatusOK).assertText(t, "Talos is written to sda (4 TB, naa.5000000000000001 )")
+	want.InstallDisk = "serial:WD456" // this disk also has a WWID
 	_, err := l.store.Assign(t.Context(), s.ID, want)
 	must(t, err)
-	l.get(t, page, http.StatusOK).has(t, "Talos is written to sda (4 TB, naa.5000000000000001 )")
+	l.get(t, page, http.StatusOK).assertText(t, "Talos is written to sda (4 TB, naa.5000000000000001 )")
 
-	l.submit(t, l.get(t, page, http.StatusOK), "/servers/"+s.ID+"/rename", one("name", "db-1"), http.StatusOK).has(t, "It is named db-1")
+	l.submit(t, l.get(t, page, http.StatusOK), "/servers/"+s.ID+"/rename", oneValue("name", "db-1"), http.StatusOK).assertText(t, "It is named db-1")
 	if l.serverNamed(t, "db-1").ID != s.ID {
 		t.Error("another server was renamed")
 	}
-	l.submit(t, l.get(t, page, http.StatusOK), "/servers/"+s.ID+"/rescue", nil, http.StatusOK).has(t, "Booting the rescue system")
+	l.submit(t, l.get(t, page, http.StatusOK), "/servers/"+s.ID+"/rescue", nil, http.StatusOK).assertText(t, "Booting the rescue system")
 }
 
 func TestQuestionsAreAnsweredAndOperationsStopped(t *testing.T) {
@@ -258,27 +258,27 @@ func TestQuestionsAreAnsweredAndOperationsStopped(t *testing.T) {
 	l.populate(t)
 	asking, failed := l.operationsOf(t, "server-2")[0], l.operationsOf(t, "server-3")[0]
 	p := l.get(t, "/operations/"+asking.ID, http.StatusOK)
-	p.has(t, "It asks before it goes on", "is not blank: ext4. To go on, answer with S123", "Your answer")
-	l.submit(t, p, "/operations/"+asking.ID+"/answer", one("answer", " "), http.StatusUnprocessableEntity).has(t, "No answer was given")
-	l.submit(t, p, "/operations/"+asking.ID+"/answer", one("answer", " S123 "), http.StatusOK).has(t, "Answered")
+	p.assertText(t, "It asks before it goes on", "is not blank: ext4. To go on, answer with S123", "Your answer")
+	l.submit(t, p, "/operations/"+asking.ID+"/answer", oneValue("answer", " "), http.StatusUnprocessableEntity).assertText(t, "No answer was given")
+	l.submit(t, p, "/operations/"+asking.ID+"/answer", oneValue("answer", " S123 "), http.StatusOK).assertText(t, "Answered")
 	op, err := l.store.Operation(t.Context(), asking.ID)
 	must(t, err)
 	if op.Answer != "S123" || op.State == fleet.Asking {
 		t.Errorf("answer %q, state %s", op.Answer, op.State)
 	}
 	p = l.get(t, "/operations/"+asking.ID, http.StatusOK)
-	p.has(t, "What is lost:", "the old system on it is gone")
+	p.assertText(t, "What is lost:", "the old system on it is gone")
 	p = l.submit(t, p, "/operations/"+asking.ID+"/cancel", nil, http.StatusOK)
-	p.has(t, "Cancelled", "It was cancelled and tidies up")
+	p.assertText(t, "Cancelled", "It was cancelled and tidies up")
 	if p.hasForm("/operations/" + asking.ID + "/cancel") {
 		t.Error("a cancelled operation can be cancelled")
 	}
 	p = l.get(t, "/operations/"+failed.ID, http.StatusOK)
-	p.has(t, "Stopped at “write the image”", "Write the image: the disk is gone", "Look at the server's disks")
-	l.submit(t, p, "/operations/"+failed.ID+"/retry", nil, http.StatusPreconditionFailed).has(t, "is a node of its cluster already")
+	p.assertText(t, "Stopped at “write the image”", "Write the image: the disk is gone", "Look at the server's disks")
+	l.submit(t, p, "/operations/"+failed.ID+"/retry", nil, http.StatusPreconditionFailed).assertText(t, "is a node of its cluster already")
 	must(t, l.store.SetState(t.Context(), failed.ServerID, fleet.Ready, fleet.Broken))
-	for range 2 { // somebody clicks twice
-		l.submit(t, p, "/operations/"+failed.ID+"/retry", nil, http.StatusOK).has(t, "Tried again at")
+	for range 2 { // a double click
+		l.submit(t, p, "/operations/"+failed.ID+"/retry", nil, http.StatusOK).assertText(t, "Tried again at")
 	}
 
 	r, err := l.browser.Get(l.server.URL + "/operations/" + failed.ID + "/log.txt")
@@ -294,9 +294,9 @@ func TestQuestionsAreAnsweredAndOperationsStopped(t *testing.T) {
 func TestAccessToAClusterIsHandedOutAndNoted(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.accounts(t)
-	l.rent(t, "control-plane-1")
-	cluster := l.prod(t)
+	l.addAccounts(t)
+	l.rentServers(t, "control-plane-1")
+	cluster := l.createProdCluster(t)
 	l.assign(t, "control-plane-1", cluster)
 
 	if p := l.get(t, "/clusters/prod", http.StatusOK); p.hasForm("/clusters/" + cluster.ID + "/kubeconfig") {
@@ -318,40 +318,40 @@ func TestAccessToAClusterIsHandedOutAndNoted(t *testing.T) {
 	}
 
 	p := l.submit(t, l.get(t, "/clusters/prod", http.StatusOK), "/clusters/"+cluster.ID+"/bootstrap", nil, http.StatusOK)
-	if p.has(t, "Bootstrapping etcd"); !strings.HasPrefix(p.path, "/operations/") {
+	if p.assertText(t, "Bootstrapping etcd"); !strings.HasPrefix(p.path, "/operations/") {
 		t.Errorf("led to %s", p.path)
 	}
-	l.get(t, "/clusters/prod", http.StatusOK).has(t, "Bootstrap is under way", "belongs to it: take it out first")
+	l.get(t, "/clusters/prod", http.StatusOK).assertText(t, "Bootstrap is under way", "belongs to it: take it out first")
 }
 
 func TestAccountsAreCheckedAndSynced(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	robot, cloud := l.accounts(t)
+	robot, cloud := l.addAccounts(t)
 	l.sim.AddDedicated(robotUser, "a-1")
 	l.sim.AddCloud(cloudToken, "b-1")
 	p := l.get(t, "/accounts", http.StatusOK)
-	p.has(t, "Not synced")
+	p.assertText(t, "Not synced")
 	p = l.submit(t, p, "/accounts/"+robot.ID+"/check", nil, http.StatusOK)
-	p.has(t, "The credentials of robot work")
-	l.submit(t, p, "/accounts/"+cloud.ID+"/sync", nil, http.StatusOK).has(t, "cloud lists 1 server", "Works")
+	p.assertText(t, "The credentials of robot work")
+	l.submit(t, p, "/accounts/"+cloud.ID+"/sync", nil, http.StatusOK).assertText(t, "cloud lists 1 server", "Works")
 	p = l.get(t, "/servers", http.StatusOK)
-	p.hasNot(t, "a-1")
-	l.submit(t, p, "/servers/sync", nil, http.StatusOK).has(t, "Synced all accounts: 2 servers listed", "a-1", "b-1")
+	p.assertNoText(t, "a-1")
+	l.submit(t, p, "/servers/sync", nil, http.StatusOK).assertText(t, "Synced all accounts: 2 servers listed", "a-1", "b-1")
 
 	cloud.Token = "wrong"
 	must(t, l.store.UpdateAccount(t.Context(), cloud))
-	l.submit(t, p, "/servers/sync", nil, http.StatusUnauthorized).has(t, "cloud", "a-1")
+	l.submit(t, p, "/servers/sync", nil, http.StatusUnauthorized).assertText(t, "cloud", "a-1")
 	p = l.get(t, "/accounts", http.StatusOK)
-	p.has(t, "Problem")
-	l.submit(t, p, "/accounts/"+cloud.ID+"/check", nil, http.StatusUnauthorized).has(t, "cloud")
-	l.get(t, "/", http.StatusOK).has(t, "Account cloud", "Check the credentials")
+	p.assertText(t, "Problem")
+	l.submit(t, p, "/accounts/"+cloud.ID+"/check", nil, http.StatusUnauthorized).assertText(t, "cloud")
+	l.get(t, "/", http.StatusOK).assertText(t, "Account cloud", "Check the credentials")
 }
 
 func TestOtherSitesCannotSendForms(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.accounts(t)
+	l.addAccounts(t)
 	req, err := http.NewRequest(http.MethodPost, l.server.URL+"/servers/sync", nil)
 	must(t, err)
 	req.Header.Set("Sec-Fetch-Site", "cross-site")
@@ -363,11 +363,10 @@ func TestOtherSitesCannotSendForms(t *testing.T) {
 	}
 }
 
-// prod makes a cluster.
-func (l *lab) prod(t *testing.T) fleet.Cluster {
+func (l *lab) createProdCluster(t *testing.T) fleet.Cluster {
 	t.Helper()
 	p := l.submit(t, l.get(t, "/clusters", http.StatusOK), "/clusters", url.Values{"name": {"prod"}, "endpoint": {"https://198.51.100.7:6443"}}, http.StatusOK)
-	p.has(t, "prod")
+	p.assertText(t, "prod")
 	c, err := l.store.Cluster(t.Context(), "prod")
 	must(t, err)
 	return c
@@ -376,7 +375,7 @@ func (l *lab) prod(t *testing.T) fleet.Cluster {
 func (l *lab) assign(t *testing.T, name string, c fleet.Cluster) {
 	t.Helper()
 	s := l.serverNamed(t, name)
-	l.submit(t, l.get(t, "/servers/"+s.ID, http.StatusOK), "/servers/"+s.ID+"/assign", one("cluster", c.ID), http.StatusOK)
+	l.submit(t, l.get(t, "/servers/"+s.ID, http.StatusOK), "/servers/"+s.ID+"/assign", oneValue("cluster", c.ID), http.StatusOK)
 }
 
 func (l *lab) operationsOf(t *testing.T, server string) []fleet.Operation {

@@ -2,8 +2,8 @@ package web_test
 
 import "testing"
 
-// frameData makes records for search results and the frame, besides those of populate, and gives the addresses of the pages that show them.
-func (l *lab) frameData(t testing.TB) []string {
+// framePagePaths returns the URLs of the search and login pages.
+func (l *lab) framePagePaths(t testing.TB) []string {
 	t.Helper()
 	return []string{"/search", "/search?q=server", "/search?q=install+server-6", "/search?q=nothing+like+this", "/login"}
 }

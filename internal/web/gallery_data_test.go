@@ -7,7 +7,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/manage"
 )
 
-// oldPatch is as people wrote it for Talos 1.11.
+// oldPatch is a typical patch for Talos 1.11.
 const oldPatch = `# Nodes at Hetzner.
 machine:
   network:
@@ -19,8 +19,8 @@ machine:
     vm.max_map_count: "262144" # for search engines
 `
 
-// galleryData makes records for recipes, schematics and rules, besides those of populate, and gives the addresses of the pages that show them.
-func (l *lab) galleryData(t testing.TB) []string {
+// seedGalleryPages adds records for recipes, schematics and rules on top of populate, and returns the URLs of their pages.
+func (l *lab) seedGalleryPages(t testing.TB) []string {
 	t.Helper()
 	ctx := t.Context()
 	_, err := l.store.CreateConfig(ctx, fleet.Config{Name: "before-1-12", Contents: fleet.Contents{Patches: []fleet.Patch{{Name: "network", Text: oldPatch}}}}, "admin")

@@ -32,8 +32,8 @@ const (
 
 var cloudToken = hetzner.Token("test")
 
-// lab is the whole program on a simulated Hetzner, and a browser without JavaScript that is logged in. Its engine
-// does not run: what is asked for stays queued.
+// lab is the whole program on a simulated Hetzner, with a logged-in client without JavaScript. The engine does not run, so
+// operations stay queued.
 type lab struct {
 	sim     *simulator.Simulator
 	app     *app.App
@@ -55,7 +55,7 @@ func newLab(t testing.TB) *lab {
 
 	t.Cleanup(sim.Close)
 	dir := t.TempDir()
-	someImages(t, dir)
+	seedMirrorImages(t, dir)
 	settings, err := app.Read(map[string]string{
 		"data-dir": dir, "password": password, "host": "https://manager.example.com", "node-logs-listen": "127.0.0.1:0", "node-logs-from": "127.0.0.1",
 		"mirror-listen": "127.0.0.1:0",
@@ -80,7 +80,7 @@ func newLab(t testing.TB) *lab {
 	return l
 }
 
-// newBrowser is one nobody has logged in with.
+// newBrowser returns a client that is not logged in.
 func (l *lab) newBrowser(t testing.TB) *http.Client {
 	t.Helper()
 	jar, err := cookiejar.New(nil)
@@ -90,9 +90,9 @@ func (l *lab) newBrowser(t testing.TB) *http.Client {
 	return &http.Client{Jar: jar, Timeout: time.Minute}
 }
 
-func (l *lab) login(t testing.TB, with string) {
+func (l *lab) login(t testing.TB, secret string) {
 	t.Helper()
-	r, err := l.browser.PostForm(l.server.URL+"/login", url.Values{"password": {with}})
+	r, err := l.browser.PostForm(l.server.URL+"/login", url.Values{"password": {secret}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -102,14 +102,14 @@ func (l *lab) login(t testing.TB, with string) {
 	}
 }
 
-// get reads a page and checks its structure.
-func (l *lab) get(t testing.TB, path string, want int) *page {
+// get fetches a page and checks its structure.
+func (l *lab) get(t testing.TB, path string, want int) *parsedPage {
 	t.Helper()
 	r, err := l.browser.Get(l.server.URL + path)
-	return l.read(t, r, err, want)
+	return l.readPage(t, r, err, want)
 }
 
-func (l *lab) read(t testing.TB, r *http.Response, err error, want int) *page {
+func (l *lab) readPage(t testing.TB, r *http.Response, err error, want int) *parsedPage {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -123,22 +123,21 @@ func (l *lab) read(t testing.TB, r *http.Response, err error, want int) *page {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &page{root: root, source: string(body), path: r.Request.URL.RequestURI(), header: r.Header}
+	p := &parsedPage{root: root, source: string(body), path: r.Request.URL.RequestURI(), header: r.Header}
 	if r.StatusCode != want {
 		t.Fatalf("%s %s: %s, want %d\n%s", r.Request.Method, p.path, r.Status, want, p.text())
 	}
 	if want != http.StatusNotModified && strings.HasPrefix(r.Header.Get("Content-Type"), "text/html") {
-		p.check(t)
+		p.checkStructure(t)
 	}
 	return p
 }
 
-// submit fills in the form with this action and sends it, as a browser without JavaScript does, and follows the
-// redirect.
-func (l *lab) submit(t testing.TB, p *page, action string, fill url.Values, want int) *page {
+// submit fills in and submits the form with this action, like a browser without JavaScript, and follows the redirect.
+func (l *lab) submit(t testing.TB, p *parsedPage, action string, fill url.Values, want int) *parsedPage {
 	t.Helper()
 	form := p.form(t, action)
-	values := fieldsOf(form)
+	values := defaultFormValues(form)
 	for name, value := range fill {
 		if _, there := values[name]; !there && !hasField(form, name) {
 			t.Fatalf("%s: form %s has no field %s", p.path, action, name)
@@ -147,14 +146,14 @@ func (l *lab) submit(t testing.TB, p *page, action string, fill url.Values, want
 	}
 	if attr(form, "method") != "post" {
 		r, err := l.browser.Get(l.server.URL + action + "?" + values.Encode())
-		return l.read(t, r, err, want)
+		return l.readPage(t, r, err, want)
 	}
 	r, err := l.browser.PostForm(l.server.URL+action, values)
-	return l.read(t, r, err, want)
+	return l.readPage(t, r, err, want)
 }
 
-// accounts adds both accounts as records; nobody is asked.
-func (l *lab) accounts(t testing.TB) (robot, cloud fleet.Account) {
+// addAccounts stores a Robot and a Cloud account without calling the provider.
+func (l *lab) addAccounts(t testing.TB) (robot, cloud fleet.Account) {
 	t.Helper()
 	robot, err := l.store.CreateAccount(t.Context(), fleet.Account{Name: "robot", Provider: fleet.HetznerRobot, User: robotUser, Password: robotPassword})
 	if err != nil {
@@ -167,8 +166,8 @@ func (l *lab) accounts(t testing.TB) (robot, cloud fleet.Account) {
 	return robot, cloud
 }
 
-// rent adds machines to the simulated world and syncs.
-func (l *lab) rent(t testing.TB, names ...string) {
+// rentServers adds servers to the simulator and syncs the accounts.
+func (l *lab) rentServers(t testing.TB, names ...string) {
 	t.Helper()
 	for i, name := range names {
 		if i%2 == 0 {
@@ -191,7 +190,7 @@ func (l *lab) serverNamed(t testing.TB, name string) fleet.Server {
 	return s
 }
 
-func (l *lab) list(t testing.TB, account fleet.Account, all ...fleet.Server) {
+func (l *lab) storeServers(t testing.TB, account fleet.Account, all ...fleet.Server) {
 	t.Helper()
 	for i := range all {
 		all[i].Provider = account.Provider
@@ -201,8 +200,8 @@ func (l *lab) list(t testing.TB, account fleet.Account, all ...fleet.Server) {
 	}
 }
 
-// operation writes an operation as the engine would.
-func (l *lab) operation(t testing.TB, op fleet.Operation, change workflow.Change) fleet.Operation {
+// addOperation stores an operation as the engine would.
+func (l *lab) addOperation(t testing.TB, op fleet.Operation, change workflow.Change) fleet.Operation {
 	t.Helper()
 	op.ID, op.State, op.CreatedAt = fleet.NewID(), fleet.Pending, time.Now()
 	if op.Actor == "" {
@@ -211,12 +210,12 @@ func (l *lab) operation(t testing.TB, op fleet.Operation, change workflow.Change
 	if err := l.store.CreateOperation(t.Context(), op, []byte("{}")); err != nil {
 		t.Fatal(err)
 	}
-	l.change(t, op.ID, change)
+	l.updateOperation(t, op.ID, change)
 	return op
 }
 
-// change claims an operation and writes to it.
-func (l *lab) change(t testing.TB, id string, change workflow.Change) {
+// updateOperation claims an operation and applies a change.
+func (l *lab) updateOperation(t testing.TB, id string, change workflow.Change) {
 	t.Helper()
 	claim, err := l.store.ClaimOperation(t.Context(), id, "test", time.Now().Add(24*time.Hour), time.Minute)
 	if err != nil {
@@ -229,11 +228,11 @@ func (l *lab) change(t testing.TB, id string, change workflow.Change) {
 
 func ptr[T any](v T) *T { return &v }
 
-// populate makes a record of everything that pages show, in every state.
+// populate stores every kind of record that pages show, in every state.
 func (l *lab) populate(t testing.TB) {
 	t.Helper()
 	ctx := t.Context()
-	robot, cloud := l.accounts(t)
+	robot, cloud := l.addAccounts(t)
 	must(t, l.store.RecordAccountCheck(ctx, cloud.ID, time.Now(), "list account cloud: 401 unauthorized"))
 	cluster, err := l.store.CreateCluster(ctx, fleet.Cluster{Name: "prod", Endpoint: "https://198.51.100.7:6443", TalosVersion: "v1.14.1", KubernetesVersion: "v1.37.0", Secrets: []byte("cluster: {}")})
 	must(t, err)
@@ -249,11 +248,11 @@ func (l *lab) populate(t testing.TB) {
 	}
 
 	all[7].IPv4, all[7].IPv6, all[7].Cancelled = "", "", true
-	l.list(t, robot, all...)
+	l.storeServers(t, robot, all...)
 	for i, state := range states {
 		s := l.serverNamed(t, fmt.Sprintf("server-%d", i))
 		if i < 6 || i == 7 {
-			must(t, l.store.SetFacts(ctx, s.ID, someFacts(i)))
+			must(t, l.store.SetFacts(ctx, s.ID, sampleFacts(i)))
 		}
 		if i > 0 && i < 6 {
 			role := fleet.Worker
@@ -268,17 +267,17 @@ func (l *lab) populate(t testing.TB) {
 		}
 	}
 
-	l.operations(t, cluster)
+	l.addOperations(t, cluster)
 	_, err = l.store.AddEvent(ctx, fleet.Event{Actor: "admin", Verb: "cluster.create", Subject: "cluster", TargetID: cluster.ID, Text: "created prod at https://198.51.100.7:6443"})
 	must(t, err)
 	_, err = l.store.AddEvent(ctx, fleet.Event{Actor: "talos-manager", Verb: "rule.delete", Subject: "rule", TargetID: "gone", Text: "deleted"})
 	must(t, err)
-	// The last listing lacks one server.
-	l.list(t, robot, all[:7]...)
+	// The last sync omits one server.
+	l.storeServers(t, robot, all[:7]...)
 }
 
-// operations makes one in every state.
-func (l *lab) operations(t testing.TB, cluster fleet.Cluster) {
+// addOperations stores an operation in each state.
+func (l *lab) addOperations(t testing.TB, cluster fleet.Cluster) {
 	t.Helper()
 	begun := time.Now().Add(-time.Minute)
 	steps := []fleet.OperationStep{
@@ -301,12 +300,12 @@ func (l *lab) operations(t testing.TB, cluster fleet.Cluster) {
 	} {
 		c.Step, c.Steps, c.Log, c.Release = ptr("write the image"), steps, log, true
 		s := l.serverNamed(t, fmt.Sprintf("server-%d", i+1))
-		l.operation(t, fleet.Operation{Kind: "server.install", ServerID: s.ID, ClusterID: cluster.ID}, c)
+		l.addOperation(t, fleet.Operation{Kind: "server.install", ServerID: s.ID, ClusterID: cluster.ID}, c)
 	}
-	l.operation(t, fleet.Operation{Kind: "cluster.bootstrap", ClusterID: cluster.ID}, workflow.Change{State: fleet.Running, Step: ptr("bootstrap etcd")})
+	l.addOperation(t, fleet.Operation{Kind: "cluster.bootstrap", ClusterID: cluster.ID}, workflow.Change{State: fleet.Running, Step: ptr("bootstrap etcd")})
 }
 
-func someFacts(i int) fleet.Facts {
+func sampleFacts(i int) fleet.Facts {
 	return fleet.Facts{
 		At: time.Now(), UUID: fmt.Sprintf("4c4c4544-0051-3610-8052-b4c04f4a%04d", i), Serial: "ABC", Manufacturer: "ASUSTeK", Product: "PRIME B450",
 		Firmware: "uefi", CPU: "AMD Ryzen 5 3600", Cores: 12, MemoryBytes: 64 << 30, Gateway: "198.51.100.1", Dmidecode: "System Information",

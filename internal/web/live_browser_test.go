@@ -12,32 +12,32 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// logOut ends the session of a tab, as another tab of the same browser does.
+// logOut ends the session as if from another tab.
 func logOut(b *webtest.Tab) {
 	webtest.Eval[bool](b, `fetch("/logout", { method: "POST", redirect: "manual" }).then(() => true)`)
 }
 
-// logIn is a login in another tab; the page hears of it when it has the focus again.
+// logIn logs in as if from another tab, then refocuses the page so that it notices.
 func logIn(b *webtest.Tab) {
 	webtest.Eval[bool](b, `fetch("/login", { method: "POST", body: new URLSearchParams({ password: "`+password+`" }) })
   .then((answer) => answer.ok && dispatchEvent(new Event("focus")))`)
 }
 
-// sources keeps the streams that a page opens from now on.
-const sources = `(() => {
+// trackStreamsJS records every EventSource that the page opens from now on.
+const trackStreamsJS = `(() => {
   window.sources = [];
   window.EventSource = class extends EventSource { constructor(address) { super(address); sources.push(this); } };
   window.open = () => sources.filter((s) => s.readyState !== EventSource.CLOSED);
   return true;
 })()`
 
-// A disk that was chosen, and a rule that was typed, stay when the part they are in is renewed.
+// A selected disk and a typed rule survive a live update of their part.
 func TestAChosenDiskStaysWhenItsServerIsReadAgain(t *testing.T) {
 	t.Parallel()
-	l, plane, worker := wizardLab(t)
-	l.inCluster(t, plane, worker)
+	l, plane, worker := newWizardLab(t)
+	l.assignToNewCluster(t, plane, worker)
 	other := worker.Facts.Disks[1].ID()
-	b := l.tab(t, webtest.Options{}, servers("/install/disks", plane, worker))
+	b := l.openTab(t, webtest.Options{}, withServerQuery("/install/disks", plane, worker))
 	b.Click(fmt.Sprintf(`[name="disk-%s"][value="%s"]`, worker.ID, other))
 	b.Type(fmt.Sprintf(`[name="rule-%s"]`, plane.ID), "rule:largest")
 
@@ -51,35 +51,35 @@ func TestAChosenDiskStaysWhenItsServerIsReadAgain(t *testing.T) {
 	b.Until("the rule is there", fmt.Sprintf(`document.querySelector('[name="rule-%s"]').value === "rule:largest"`, plane.ID))
 }
 
-// What has the focus says where it leads, also when that changes, and keeps the focus when others come.
+// A focused link gets its new target, and keeps the focus when other links appear.
 func TestALinkWithTheFocusIsRenewed(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.populate(t)
-	b := l.tab(t, webtest.Options{}, "/")
+	b := l.openTab(t, webtest.Options{}, "/")
 	const focused = `document.activeElement.innerText.trim() + " " + document.activeElement.getAttribute("href")`
 	webtest.Eval[bool](b, `(document.querySelector("#running").focus(), true)`)
 	before := webtest.Eval[string](b, focused)
-	asks := workflow.Change{State: fleet.Asking, Question: whichDisk(), Release: true}
-	l.operation(t, fleet.Operation{Kind: "server.rescue", ServerID: l.serverNamed(t, "server-5").ID}, asks)
+	asks := workflow.Change{State: fleet.Asking, Question: chooseDiskQuestion(), Release: true}
+	l.addOperation(t, fleet.Operation{Kind: "server.rescue", ServerID: l.serverNamed(t, "server-5").ID}, asks)
 	b.Until("it says what runs now", fmt.Sprintf(`%s !== %q`, focused, before))
 
 	webtest.Eval[bool](b, `([...document.querySelectorAll("#overview-needs li a")].at(-1).focus(), true)`)
 	before = webtest.Eval[string](b, focused)
-	l.operation(t, fleet.Operation{Kind: "server.boot", ServerID: l.serverNamed(t, "server-6").ID}, asks)
+	l.addOperation(t, fleet.Operation{Kind: "server.boot", ServerID: l.serverNamed(t, "server-6").ID}, asks)
 	b.Until("another need is there", `document.querySelector("#overview-needs").innerText.includes("server-6")`)
 	if now := webtest.Eval[string](b, focused); now != before {
 		t.Errorf("the focus was on %q, and is on %q", before, now)
 	}
 }
 
-// However often it was cut off and filtered, a page has one stream: that of what it shows.
+// After any number of disconnects and filter changes, a page has exactly one stream, for its current content.
 func TestAPageHasOneStream(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.populate(t)
-	b := l.tab(t, webtest.Options{}, "/servers")
-	webtest.Eval[bool](b, sources)
+	b := l.openTab(t, webtest.Options{}, "/servers")
+	webtest.Eval[bool](b, trackStreamsJS)
 	const one = `open().length === 1 && open()[0].readyState === EventSource.OPEN &&
   open()[0].url === location.origin + document.getElementById("stream").dataset.live`
 	for _, search := range []string{"server-1", "server-2"} {
@@ -87,7 +87,7 @@ func TestAPageHasOneStream(t *testing.T) {
 			webtest.Eval[bool](b, `document.getElementById("stream").source.dispatchEvent(new Event("error"))`)
 			b.Until("it tries again", fmt.Sprintf("sources.length > %d && %s", n, one))
 		}
-		webtest.Eval[bool](b, `document.getElementById("stream").source.dispatchEvent(new Event("error"))`) // and waits to try again when the filter changes
+		webtest.Eval[bool](b, `document.getElementById("stream").source.dispatchEvent(new Event("error"))`) // a reconnect is pending when the filter changes
 		b.Type("#filter-search", search)
 		b.Until("the stream is that of "+search, fmt.Sprintf(`open().some((s) => s.url.includes(%q)) && %s`, search, one))
 	}
@@ -97,19 +97,19 @@ func TestAPageHasOneStream(t *testing.T) {
 	}
 }
 
-// Whose session has ended is told so, with the way back to the page.
+// When the session ends, the page says so and offers a login that returns to it.
 func TestAPageSaysThatItsReaderIsLoggedOut(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.populate(t)
-	b := l.tab(t, webtest.Options{Phone: true}, "/servers?search=server-1")
+	b := l.openTab(t, webtest.Options{Phone: true}, "/servers?search=server-1")
 	logOut(b)
 	changes := func(name string) {
 		must(t, l.store.SetProviderStatus(t.Context(), l.serverNamed(t, "server-1").ID, "server-1", name, fleet.PowerOff, false, time.Now()))
 	}
 	changes("away")
 	b.Says("You are logged out")
-	shots(b, "logged-out")
+	saveScreenshots(b, "logged-out")
 	logIn(b)
 	b.Until("it goes on", `document.getElementById("logged-out").hidden`)
 	logOut(b)
@@ -121,11 +121,11 @@ func TestAPageSaysThatItsReaderIsLoggedOut(t *testing.T) {
 	b.Until("it is the page again", `location.pathname + location.search === "/servers?search=server-1"`)
 }
 
-// A connection that was lost without a word is noticed by the silence.
-func TestASilentStreamIsConnectedAnew(t *testing.T) {
+// Missing heartbeats reveal a connection that dropped without an error.
+func TestASilentStreamIsReconnected(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	b := l.tab(t, webtest.Options{Phone: true}, "/")
+	b := l.openTab(t, webtest.Options{Phone: true}, "/")
 	b.Until("it is connected", `document.getElementById("stream").source?.readyState === EventSource.OPEN`)
 	webtest.Eval[bool](b, `(() => {
   window.real = { EventSource, now: Date.now };
@@ -134,52 +134,52 @@ func TestASilentStreamIsConnectedAnew(t *testing.T) {
   return true;
 })()`)
 	b.Says("Reconnecting")
-	shots(b, "reconnecting")
+	saveScreenshots(b, "reconnecting")
 	webtest.Eval[bool](b, `(() => { window.EventSource = real.EventSource; Date.now = () => real.now() + 82000; return true; })()`)
 	b.Until("it is connected", `document.getElementById("reconnecting").hidden`)
 }
 
-// renewedAround renews the part with the log, as a stream does: the lines follow by themselves.
-const renewedAround = `(() => {
+// patchLogParentJS replaces the part that contains the log, as a stream does. The lines arrive separately.
+const patchLogParentJS = `(() => {
   const part = document.getElementById("server-latest").cloneNode(true);
   part.querySelector("h2").textContent = "Renewed";
   part.querySelector("[data-log]").replaceChildren();
   return document.getElementById("stream").source.dispatchEvent(new MessageEvent("patch", { data: part.outerHTML }));
 })()`
 
-// The log of a server stays where its reader is when what is around it changes.
+// A server's log keeps its scroll position when the part around it changes.
 func TestALogThatIsReadStaysWhereItIs(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	id := l.installAt(t, "web-0", l.webServers(t, 1), time.Now().Add(-5*time.Minute), 3)
-	l.tell(t, id, "write the image", strings.Split(strings.Repeat("a block\n", 80), "\n")...)
-	b := l.tab(t, webtest.Options{}, "/servers/web-0")
+	id := l.addInstall(t, "web-0", l.addWebCluster(t, 1), time.Now().Add(-5*time.Minute), 3)
+	l.appendLog(t, id, "write the image", strings.Split(strings.Repeat("a block\n", 80), "\n")...)
+	b := l.openTab(t, webtest.Options{}, "/servers/web-0")
 	b.Until("it is connected", `document.getElementById("stream").source`)
 	webtest.Eval[float64](b, `(document.querySelector("[data-log]").scrollTop = 40)`)
-	webtest.Eval[bool](b, renewedAround)
+	webtest.Eval[bool](b, patchLogParentJS)
 	b.Says("Renewed", "a block")
 	if at := webtest.Eval[float64](b, `document.querySelector("[data-log]").scrollTop`); at != 40 {
 		t.Errorf("it was read at 40, and stands at %v", at)
 	}
 }
 
-// A stream that comes back goes on where the one before it ended.
+// A reconnected stream resumes where the previous one ended.
 func TestAStreamThatComesBackSendsWhatChangedSince(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	robot, _ := l.accounts(t)
-	l.list(t, robot, fleet.Server{ProviderID: "1", Name: "a-1"}, fleet.Server{ProviderID: "2", Name: "a-2"})
+	robot, _ := l.addAccounts(t)
+	l.storeServers(t, robot, fleet.Server{ProviderID: "1", Name: "a-1"}, fleet.Server{ProviderID: "2", Name: "a-2"})
 	off := func(name string) {
 		must(t, l.store.SetProviderStatus(t.Context(), l.serverNamed(t, name).ID, name, "ready", fleet.PowerOff, false, time.Now()))
 	}
-	events := l.listen(t, l.get(t, "/servers?search=a-", http.StatusOK))
+	events := l.openStream(t, l.get(t, "/servers?search=a-", http.StatusOK))
 	off("a-1")
-	await(t, events, "patch", "a-1")
-	seen, _ := await(t, events, "seen", "/live/servers?search=a-")
+	waitForEvent(t, events, "patch", "a-1")
+	seen, _ := waitForEvent(t, events, "seen", "/live/servers?search=a-")
 	off("a-2")
-	_, before := await(t, l.listenAt(t, strings.TrimSpace(seen.data), ""), "patch", "a-2")
+	_, before := waitForEvent(t, l.openStreamAt(t, strings.TrimSpace(seen.data), ""), "patch", "a-2")
 	if len(before) > 0 {
 		t.Errorf("it sends again %v", before)
 	}
-	await(t, events, "here", "")
+	waitForEvent(t, events, "here", "")
 }

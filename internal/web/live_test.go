@@ -17,16 +17,15 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// sent is an event of a stream.
-type sent struct{ name, id, data string }
+type streamEvent struct{ name, id, data string }
 
-// listen opens the stream that a page names.
-func (l *lab) listen(t *testing.T, p *page) <-chan sent {
+// openStream opens the page's event stream.
+func (l *lab) openStream(t *testing.T, p *parsedPage) <-chan streamEvent {
 	t.Helper()
-	return l.listenAt(t, attr(p.byID("stream"), "data-live"), "")
+	return l.openStreamAt(t, attr(p.byID("stream"), "data-live"), "")
 }
 
-func (l *lab) listenAt(t *testing.T, address, last string) <-chan sent {
+func (l *lab) openStreamAt(t *testing.T, address, last string) <-chan streamEvent {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	t.Cleanup(cancel)
@@ -43,11 +42,11 @@ func (l *lab) listenAt(t *testing.T, address, last string) <-chan sent {
 		t.Fatalf("%s: %s, %s", address, r.Status, kind)
 	}
 
-	out := make(chan sent, 1000)
+	out := make(chan streamEvent, 1000)
 	go func() {
 		defer close(out)
 		defer r.Body.Close()
-		var e sent
+		var e streamEvent
 		for lines := bufio.NewScanner(r.Body); lines.Scan(); {
 			name, value, _ := strings.Cut(lines.Text(), ": ")
 			switch name {
@@ -61,7 +60,7 @@ func (l *lab) listenAt(t *testing.T, address, last string) <-chan sent {
 				if e.name != "" {
 					out <- e
 				}
-				e = sent{}
+				e = streamEvent{}
 			}
 		}
 	}()
@@ -69,10 +68,10 @@ func (l *lab) listenAt(t *testing.T, address, last string) <-chan sent {
 	return out
 }
 
-// await gives the next event of this name whose data contains the words, and what came before it.
-func await(t *testing.T, events <-chan sent, name, words string) (sent, []sent) {
+// waitForEvent returns the next event with this name whose data contains words, and the events before it.
+func waitForEvent(t *testing.T, events <-chan streamEvent, name, words string) (streamEvent, []streamEvent) {
 	t.Helper()
-	var before []sent
+	var before []streamEvent
 	timeout := time.After(time.Minute)
 	for {
 		select {
@@ -90,8 +89,8 @@ func await(t *testing.T, events <-chan sent, name, words string) (sent, []sent) 
 	}
 }
 
-// rootID is the id of the element that an event carries.
-func rootID(t *testing.T, e sent) string {
+// rootID returns the id of the element in an event.
+func rootID(t *testing.T, e streamEvent) string {
 	t.Helper()
 	nodes, err := html.ParseFragment(strings.NewReader(e.data), &html.Node{Type: html.ElementNode, Data: "template", DataAtom: atom.Template})
 	must(t, err)
@@ -106,100 +105,100 @@ func rootID(t *testing.T, e sent) string {
 func TestAChangeReachesTheTableOfServers(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	robot, _ := l.accounts(t)
-	l.list(t, robot, fleet.Server{ProviderID: "1", Name: "a-1", Product: "AX41"}, fleet.Server{ProviderID: "2", Name: "a-2", Product: "AX41"})
+	robot, _ := l.addAccounts(t)
+	l.storeServers(t, robot, fleet.Server{ProviderID: "1", Name: "a-1", Product: "AX41"}, fleet.Server{ProviderID: "2", Name: "a-2", Product: "AX41"})
 	s := l.serverNamed(t, "a-1")
 	p := l.get(t, "/servers", http.StatusOK)
-	events := l.listen(t, p)
+	events := l.openStream(t, p)
 
 	must(t, l.store.SetProviderStatus(t.Context(), s.ID, "a-1", "ready", fleet.PowerOff, false, time.Now()))
-	e, before := await(t, events, "patch", "Off")
+	e, before := waitForEvent(t, events, "patch", "Off")
 	if id := rootID(t, e); id != "server-"+s.ID || len(before) > 0 {
 		t.Errorf("patched %q after %v, want the one row", id, before)
 	}
-	l.list(t, robot, fleet.Server{ProviderID: "1", Name: "a-1"}, fleet.Server{ProviderID: "2", Name: "a-2"}, fleet.Server{ProviderID: "3", Name: "a-3"})
-	e, _ = await(t, events, "patch", "a-3")
+	l.storeServers(t, robot, fleet.Server{ProviderID: "1", Name: "a-1"}, fleet.Server{ProviderID: "2", Name: "a-2"}, fleet.Server{ProviderID: "3", Name: "a-3"})
+	e, _ = waitForEvent(t, events, "patch", "a-3")
 	if id := rootID(t, e); id != "servers-table" {
 		t.Errorf("a new server patched %q, want the table", id)
 	}
-	l.operation(t, fleet.Operation{Kind: "server.install", ServerID: s.ID}, workflow.Change{State: fleet.Waiting, Step: ptr("boot Talos"), WaitingFor: ptr("the machine"), WaitUntil: ptr(time.Now()), Release: true})
-	await(t, events, "patch", "Boot Talos: waiting for the machine")
-	await(t, events, "patch", "1 operation")
+	l.addOperation(t, fleet.Operation{Kind: "server.install", ServerID: s.ID}, workflow.Change{State: fleet.Waiting, Step: ptr("boot Talos"), WaitingFor: ptr("the machine"), WaitUntil: ptr(time.Now()), Release: true})
+	waitForEvent(t, events, "patch", "Boot Talos: waiting for the machine")
+	waitForEvent(t, events, "patch", "1 operation")
 }
 
 func TestALogIsFollowedWithoutGapsOrRepeats(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	robot, _ := l.accounts(t)
-	l.list(t, robot, fleet.Server{ProviderID: "1", Name: "a-1"})
+	robot, _ := l.addAccounts(t)
+	l.storeServers(t, robot, fleet.Server{ProviderID: "1", Name: "a-1"})
 	s := l.serverNamed(t, "a-1")
 	line := func(text string) []fleet.LogLine {
 		return []fleet.LogLine{{At: time.Now(), Step: "boot", Level: "info", Text: text}}
 	}
-	op := l.operation(t, fleet.Operation{Kind: "server.rescue", ServerID: s.ID}, workflow.Change{State: fleet.Waiting, Step: ptr("boot"), WaitUntil: ptr(time.Now()), Release: true, Log: line("first")})
+	op := l.addOperation(t, fleet.Operation{Kind: "server.rescue", ServerID: s.ID}, workflow.Change{State: fleet.Waiting, Step: ptr("boot"), WaitUntil: ptr(time.Now()), Release: true, Log: line("first")})
 	for _, path := range []string{"/operations/" + op.ID, "/servers/" + s.ID} {
 		p := l.get(t, path, http.StatusOK)
-		p.has(t, "first")
-		l.change(t, op.ID, workflow.Change{State: fleet.Waiting, Release: true, Log: line("between page and stream of " + path)})
-		events := l.listen(t, p)
-		e, before := await(t, events, "log", "between page and stream of "+path)
+		p.assertText(t, "first")
+		l.updateOperation(t, op.ID, workflow.Change{State: fleet.Waiting, Release: true, Log: line("between page and stream of " + path)})
+		events := l.openStream(t, p)
+		e, before := waitForEvent(t, events, "log", "between page and stream of "+path)
 		for _, b := range before {
 			if b.name == "log" {
 				t.Errorf("%s: a line came that the page has: %v", path, b)
 			}
 		}
-		l.change(t, op.ID, workflow.Change{State: fleet.Waiting, Release: true, Log: line("two\nlines, \r<b>not bold</b>")})
-		next, _ := await(t, events, "log", "&lt;b&gt;not bold")
+		l.updateOperation(t, op.ID, workflow.Change{State: fleet.Waiting, Release: true, Log: line("two\nlines, \r<b>not bold</b>")})
+		next, _ := waitForEvent(t, events, "log", "&lt;b&gt;not bold")
 		if e.id == "" || e.id == next.id {
 			t.Errorf("%s: ids %q and %q", path, e.id, next.id)
 		}
-		again := l.listenAt(t, attr(p.byID("stream"), "data-live"), e.id)
-		if _, before := await(t, again, "log", "not bold"); len(before) > 0 && before[0].name == "log" {
+		again := l.openStreamAt(t, attr(p.byID("stream"), "data-live"), e.id)
+		if _, before := waitForEvent(t, again, "log", "not bold"); len(before) > 0 && before[0].name == "log" {
 			t.Errorf("%s: a resumed stream repeats %v", path, before)
 		}
 	}
 
-	events := l.listen(t, l.get(t, "/operations/"+op.ID, http.StatusOK))
-	l.change(t, op.ID, workflow.Change{State: fleet.Failed, Error: ptr("it burnt"), Finished: ptr(time.Now()), Release: true})
-	await(t, events, "patch", "It burnt")
-	await(t, events, "patch", "Retry")
+	events := l.openStream(t, l.get(t, "/operations/"+op.ID, http.StatusOK))
+	l.updateOperation(t, op.ID, workflow.Change{State: fleet.Failed, Error: ptr("it burnt"), Finished: ptr(time.Now()), Release: true})
+	waitForEvent(t, events, "patch", "It burnt")
+	waitForEvent(t, events, "patch", "Retry")
 }
 
-func TestManyChangesAreToldAtMostAFewTimesASecond(t *testing.T) {
+func TestManyChangesAreSentAtMostAFewTimesASecond(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	robot, _ := l.accounts(t)
-	l.list(t, robot, fleet.Server{ProviderID: "1", Name: "a-1"})
+	robot, _ := l.addAccounts(t)
+	l.storeServers(t, robot, fleet.Server{ProviderID: "1", Name: "a-1"})
 	s := l.serverNamed(t, "a-1")
-	events := l.listen(t, l.get(t, "/servers", http.StatusOK))
+	events := l.openStream(t, l.get(t, "/servers", http.StatusOK))
 	begun := time.Now()
 	for i := range 100 {
 		must(t, l.store.SetProviderStatus(t.Context(), s.ID, fmt.Sprintf("a-%d", i), "ready", fleet.PowerOn, false, time.Now()))
 	}
 	must(t, l.store.SetProviderStatus(t.Context(), s.ID, "the-last", "ready", fleet.PowerOn, false, time.Now()))
-	_, before := await(t, events, "patch", "the-last")
-	before = slices.DeleteFunc(before, func(e sent) bool { return e.name != "patch" })
+	_, before := waitForEvent(t, events, "patch", "the-last")
+	before = slices.DeleteFunc(before, func(e streamEvent) bool { return e.name != "patch" })
 	if most := 2 + int(time.Since(begun).Seconds()*4); len(before) > most {
 		t.Errorf("%d patches in %s, want at most %d", len(before), time.Since(begun), most)
 	}
 }
 
-// Another operation begins while a server's page is open: the page turns to it, with its log from the beginning.
+// When a new operation starts, an open server page switches to it and shows its log from the start.
 func TestAServersPageTurnsToItsNewOperation(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	robot, _ := l.accounts(t)
-	l.list(t, robot, fleet.Server{ProviderID: "1", Name: "a-1"})
+	robot, _ := l.addAccounts(t)
+	l.storeServers(t, robot, fleet.Server{ProviderID: "1", Name: "a-1"})
 	s := l.serverNamed(t, "a-1")
 	log := []fleet.LogLine{{At: time.Now(), Level: "info", Text: "one line"}, {At: time.Now(), Level: "info", Text: "and another"}}
-	l.operation(t, fleet.Operation{Kind: "server.rescue", ServerID: s.ID}, workflow.Change{State: fleet.Succeeded, Finished: ptr(time.Now()), Release: true, Log: log})
-	events := l.listen(t, l.get(t, "/servers/"+s.ID, http.StatusOK))
-	op := l.operation(t, fleet.Operation{Kind: "server.install", ServerID: s.ID}, workflow.Change{State: fleet.Running, Log: log[:1]})
-	e, _ := await(t, events, "patch", "Install Talos</a>")
+	l.addOperation(t, fleet.Operation{Kind: "server.rescue", ServerID: s.ID}, workflow.Change{State: fleet.Succeeded, Finished: ptr(time.Now()), Release: true, Log: log})
+	events := l.openStream(t, l.get(t, "/servers/"+s.ID, http.StatusOK))
+	op := l.addOperation(t, fleet.Operation{Kind: "server.install", ServerID: s.ID}, workflow.Change{State: fleet.Running, Log: log[:1]})
+	e, _ := waitForEvent(t, events, "patch", "Install Talos</a>")
 	if rootID(t, e) != "server-latest" || !strings.Contains(e.data, `id="log-`+op.ID) {
 		t.Errorf("patched %s", e.data)
 	}
-	await(t, events, "log", "line-"+op.ID+"-1")
+	waitForEvent(t, events, "log", "line-"+op.ID+"-1")
 }
 
 func TestAStreamThatMissedNothingSendsNothing(t *testing.T) {
@@ -208,7 +207,7 @@ func TestAStreamThatMissedNothingSendsNothing(t *testing.T) {
 	l.populate(t)
 	for _, path := range []string{"/", "/servers", "/servers/server-1", "/clusters", "/clusters/prod", "/accounts", "/operations", "/events"} {
 		p := l.get(t, path, http.StatusOK)
-		events := l.listen(t, p)
+		events := l.openStream(t, p)
 		select {
 		case e := <-events:
 			t.Errorf("%s: %v", path, e)
@@ -218,8 +217,8 @@ func TestAStreamThatMissedNothingSendsNothing(t *testing.T) {
 	p := l.get(t, "/servers", http.StatusOK)
 	robot, err := l.store.Account(t.Context(), "robot")
 	must(t, err)
-	l.list(t, robot, fleet.Server{ProviderID: "1000", Name: "renamed"})
-	await(t, l.listen(t, p), "patch", "renamed")
+	l.storeServers(t, robot, fleet.Server{ProviderID: "1000", Name: "renamed"})
+	waitForEvent(t, l.openStream(t, p), "patch", "renamed")
 }
 
 func TestARecordThatGoesReloadsItsPage(t *testing.T) {
@@ -229,8 +228,8 @@ func TestARecordThatGoesReloadsItsPage(t *testing.T) {
 	c, err := l.store.Cluster(t.Context(), "empty")
 	must(t, err)
 	p := l.get(t, "/clusters/empty", http.StatusOK)
-	events := l.listen(t, p)
+	events := l.openStream(t, p)
 	must(t, l.store.RemoveCluster(t.Context(), c.ID))
-	await(t, events, "reload", "")
-	await(t, l.listen(t, p), "reload", "") // of a page that was not looked at when it went
+	waitForEvent(t, events, "reload", "")
+	waitForEvent(t, l.openStream(t, p), "reload", "") // the stream opened only after the deletion
 }

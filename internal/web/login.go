@@ -11,26 +11,25 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// loginData is what the login page shows.
 type loginData struct {
-	Next    string // where to go after
-	Problem string
-	Hint    string
-	Where   string // file of the generated password, "" if the operator chose one
+	Next         string // where to go after login
+	Problem      string
+	Hint         string
+	PasswordFile string // "" if the operator set the password
 }
 
 func (s *site) loginPage(w http.ResponseWriter, r *http.Request) error {
 	d, status := loginData{Next: page.OwnAddress(r.URL.Query().Get("next"))}, http.StatusOK
-	if said := strings.SplitN(page.TakeFlash(w, r), "\n", 3); len(said) == 3 { // of a login that was refused just now
-		if code, err := strconv.Atoi(said[0]); err == nil && code >= 400 && code < 600 {
-			status, d.Problem, d.Hint = code, said[1], said[2]
+	if flash := strings.SplitN(page.TakeFlash(w, r), "\n", 3); len(flash) == 3 { // left by a rejected login
+		if code, err := strconv.Atoi(flash[0]); err == nil && code >= 400 && code < 600 {
+			status, d.Problem, d.Hint = code, flash[1], flash[2]
 		}
 	}
-	return s.showLogin(w, r, status, d)
+	return s.renderLogin(w, r, status, d)
 }
 
-func (s *site) showLogin(w http.ResponseWriter, r *http.Request, status int, d loginData) error {
-	d.Where = s.Access.PasswordFile
+func (s *site) renderLogin(w http.ResponseWriter, r *http.Request, status int, d loginData) error {
+	d.PasswordFile = s.Access.PasswordFile
 	f := page.FrameData{Title: "Log in", Version: s.Version, Theme: page.ThemeOf(r), Assets: s.Assets}
 	return page.Write(r.Context(), w, status, page.Frame(f, loginForm(d, s.Assets)))
 }
@@ -41,7 +40,7 @@ func (s *site) login(w http.ResponseWriter, r *http.Request) error {
 	if err := s.Access.Login(w, r, r.PostFormValue("password")); err != nil {
 		n := page.NoticeOf(err)
 		page.SetFlash(w, r, strings.Join([]string{strconv.Itoa(httpd.Status(fleet.KindOf(err))), n.Text, n.Hint}, "\n"))
-		http.Redirect(w, r, "/login?"+url.Values{"next": {next}}.Encode(), http.StatusSeeOther) // a reload is no other guess
+		http.Redirect(w, r, "/login?"+url.Values{"next": {next}}.Encode(), http.StatusSeeOther) // so that a reload does not count as another attempt
 		return nil
 	}
 	http.Redirect(w, r, next, http.StatusSeeOther)
@@ -57,8 +56,8 @@ func (s *site) logout(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// toLogin sends somebody to the login page, and back after to what they wanted to see, or to the page whose form they sent.
-func (s *site) toLogin(w http.ResponseWriter, r *http.Request) {
+// redirectToLogin sends the user to the login page. Afterwards they return to the requested page, or to the page of the submitted form.
+func (s *site) redirectToLogin(w http.ResponseWriter, r *http.Request) {
 	next := r.URL.RequestURI()
 	if r.Method != http.MethodGet {
 		next = "/"
@@ -73,8 +72,8 @@ func (s *site) toLogin(w http.ResponseWriter, r *http.Request) {
 	http.Redirect(w, r, to, http.StatusSeeOther)
 }
 
-// refuse sends unknown people to the login page; a stream, which cannot show one, is told plainly.
-func (s *site) refuse(w http.ResponseWriter, r *http.Request, err error) {
+// handleAuthError redirects unauthenticated users to the login page. Streams cannot show a page and get a plain error.
+func (s *site) handleAuthError(w http.ResponseWriter, r *http.Request, err error) {
 	kind := fleet.KindOf(err)
 	if kind != fleet.Unauthorized {
 		s.Fail(w, r, err)
@@ -84,5 +83,5 @@ func (s *site) refuse(w http.ResponseWriter, r *http.Request, err error) {
 		http.Error(w, err.Error(), httpd.Status(kind))
 		return
 	}
-	s.toLogin(w, r)
+	s.redirectToLogin(w, r)
 }

@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// someImages are some that nodes got before the program started.
-func someImages(t testing.TB, dir string) {
+// seedMirrorImages records images that nodes pulled before the program started.
+func seedMirrorImages(t testing.TB, dir string) {
 	t.Helper()
 	now := time.Now().UTC()
 	tag := map[string]any{"type": "application/vnd.oci.image.index.v1+json", "digest": "sha256:" + strings.Repeat("a", 64), "size": 600, "asked": now, "used": now}
@@ -33,8 +33,8 @@ func someImages(t testing.TB, dir string) {
 	must(t, os.WriteFile(filepath.Join(dir, "mirror", "known.json"), text, 0o600))
 }
 
-// mirrorData has strangers ask for images, and gives the address of the page that shows them.
-func (l *lab) mirrorData(t testing.TB) []string {
+// seedMirrorPage requests images from unknown addresses and returns the mirror page's URL.
+func (l *lab) seedMirrorPage(t testing.TB) []string {
 	t.Helper()
 	for i := range 3 {
 		r := httptest.NewRequest(http.MethodGet, "/v2/library/nginx/manifests/latest?ns=docker.io", nil)
@@ -51,7 +51,7 @@ func (l *lab) mirrorData(t testing.TB) []string {
 func TestThePageOfImagesSaysWhatNodesGotAndWhatNot(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.mirrorData(t)
+	l.seedMirrorPage(t)
 	p := l.get(t, "/mirror", http.StatusOK)
-	p.has(t, "registry.k8s.io/kube-apiserver", "v1.35.8, v1.35.9, v1.36.1 and 1 more", "3 GB", "ghcr.io does not give it without a login", "10.9.8.1 and 2 more")
+	p.assertText(t, "registry.k8s.io/kube-apiserver", "v1.35.8, v1.35.9, v1.36.1 and 1 more", "3 GB", "ghcr.io does not give it without a login", "10.9.8.1 and 2 more")
 }

@@ -14,7 +14,7 @@ import (
 func TestAnOldPatchIsPutInItsNewForm(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	c := l.withNodes(t, "control-plane-1")
+	c := l.addProdWithServers(t, "control-plane-1")
 	ctx := t.Context()
 	_, err := l.app.Manager.SaveConfig(ctx, "admin", fleet.Config{Name: "base"})
 	must(t, err)
@@ -26,21 +26,21 @@ func TestAnOldPatchIsPutInItsNewForm(t *testing.T) {
 	must(t, err)
 
 	p := l.get(t, "/modernise", http.StatusOK)
-	p.has(t, "search", "Config base", "Deprecated form")
-	l.get(t, "/modernise?version=v1.9.0", http.StatusOK).has(t, "No patch is out of date")
+	p.assertText(t, "search", "Config base", "Deprecated form")
+	l.get(t, "/modernise?version=v1.9.0", http.StatusOK).assertText(t, "No patch is out of date")
 	at := "/modernise?" + url.Values{"layer": {"config/base"}, "patch": {"search"}, "version": {"v1.14.1"}, "all": {"true"}}.Encode()
 	p = l.get(t, at, http.StatusOK)
-	p.has(t, "Patch search of config base", "Proven equal", "vm.max_map_count", "SysctlConfig", "# tuned for search", "control-plane-1", "patch modernise config/base search --talos-version v1.14.1 --all")
+	p.assertText(t, "Patch search of config base", "Proven equal", "vm.max_map_count", "SysctlConfig", "# tuned for search", "control-plane-1", "patch modernise config/base search --talos-version v1.14.1 --all")
 	if l.layerOf(t, ref).PatchText("search") != old {
 		t.Fatal("looking has changed the patch")
 	}
 	p = l.submit(t, p, "/modernise/patch", url.Values{"why": {"1.14"}}, http.StatusOK)
-	p.has(t, "Patch search of config base is updated for Talos v1.14.1")
+	p.assertText(t, "Patch search of config base is updated for Talos v1.14.1")
 	if text := l.layerOf(t, ref).PatchText("search"); !strings.Contains(text, "kind: SysctlConfig") || !strings.Contains(text, "# tuned for search") {
 		t.Errorf("the patch is\n%s", text)
 	}
-	l.get(t, "/modernise", http.StatusOK).has(t, "No patch is out of date")
-	l.get(t, at, http.StatusOK).has(t, "Nothing to do")
+	l.get(t, "/modernise", http.StatusOK).assertText(t, "No patch is out of date")
+	l.get(t, at, http.StatusOK).assertText(t, "Nothing to do")
 }
 
 func TestAnyTextIsModernised(t *testing.T) {
@@ -49,9 +49,9 @@ func TestAnyTextIsModernised(t *testing.T) {
 	p := l.get(t, "/modernise", http.StatusOK)
 	fill := url.Values{"text": {"machine:\r\n  network:\r\n    hostname: node-1\r\n"}, "version": {"v1.14.1"}}
 	p = l.submit(t, p, "/modernise/text", fill, http.StatusOK)
-	p.has(t, "HostnameConfig", "hostname: node-1", "Proven equal", "is now HostnameConfig")
+	p.assertText(t, "HostnameConfig", "hostname: node-1", "Proven equal", "is now HostnameConfig")
 	fill.Set("version", "v1.10.0")
-	l.submit(t, p, "/modernise/text", fill, http.StatusOK).has(t, "Nothing to do")
-	l.submit(t, p, "/modernise/text", url.Values{"text": {"machine: ["}}, http.StatusUnprocessableEntity).has(t, "machine: [")
-	l.submit(t, p, "/modernise/text", url.Values{"text": {""}}, http.StatusUnprocessableEntity).has(t, "no text to rewrite")
+	l.submit(t, p, "/modernise/text", fill, http.StatusOK).assertText(t, "Nothing to do")
+	l.submit(t, p, "/modernise/text", url.Values{"text": {"machine: ["}}, http.StatusUnprocessableEntity).assertText(t, "machine: [")
+	l.submit(t, p, "/modernise/text", url.Values{"text": {""}}, http.StatusUnprocessableEntity).assertText(t, "no text to rewrite")
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/webtest"
 )
 
-// nodes takes lines as from nodes, until the test ends.
-func (l *lab) nodes(t testing.TB) (send func(text []byte)) {
+// startLogReceiver receives node logs until the test ends. It returns a function that sends lines.
+func (l *lab) startLogReceiver(t testing.TB) (send func(text []byte)) {
 	t.Helper()
 	at, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
@@ -36,54 +36,53 @@ func (l *lab) nodes(t testing.TB) (send func(text []byte)) {
 	}
 }
 
-// logged is a line of a node.
-func logged(out []byte, node, service, level string, at time.Time, text string) []byte {
+func appendLogLine(out []byte, node, service, level string, at time.Time, text string) []byte {
 	return fmt.Appendf(out, `{"msg":%q,"node":%q,"talos-level":%q,"talos-service":%q,"talos-time":%q}`+"\n", text, node, level, service, at.UTC().Format(time.RFC3339Nano))
 }
 
-// someLogs are lines of all kinds, and gives the addresses of pages that show them.
-func (l *lab) someLogs(t testing.TB) []string {
+// seedLogPages stores log lines of all kinds and returns the URLs of the pages that show them.
+func (l *lab) seedLogPages(t testing.TB) []string {
 	t.Helper()
 	var text []byte
 	begin := time.Now().Add(-time.Hour)
 	for i := range 400 {
-		text = logged(text, fmt.Sprintf("web-%d", i%3), []string{"kubelet", "etcd", "machined"}[i%3], []string{"info", "info", "info", "warn", "debug", "error"}[i%6], begin.Add(time.Duration(i)*time.Second),
+		text = appendLogLine(text, fmt.Sprintf("web-%d", i%3), []string{"kubelet", "etcd", "machined"}[i%3], []string{"info", "info", "info", "warn", "debug", "error"}[i%6], begin.Add(time.Duration(i)*time.Second),
 			fmt.Sprintf(`operation_generator.go:615] "MountVolume.SetUp succeeded for volume" volume="kube-api-access-%d" pod="default/web-%d"`, i, i))
 	}
 	text = fmt.Appendf(text, `{"msg":"link is up\n","facility":"kern","priority":"info","seq":1,"clock":2,"talos-level":"info","talos-time":%q}`+"\n", begin.UTC().Format(time.RFC3339Nano))
 	text = fmt.Appendf(text, "panic: no JSON %s\n", strings.Repeat("and-one-long-word", 30))
-	l.nodes(t)(text)
+	l.startLogReceiver(t)(text)
 	return []string{"/logs", "/logs?level=warn&service=kubelet", "/logs?text=nothing+like+it", "/logs?text=Volume.*7&regexp=true&from=2020-01-01T00:00", "/servers/" + l.serverNamed(t, "server-1").ID + "/logs"}
 }
 
-// A list of many lines is scrolled without loading all of them, searched, and followed, with and without JavaScript.
+// A long log can be scrolled without loading all of it, searched and followed, with and without JavaScript.
 func TestManyLinesAreScrolled(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	send := l.nodes(t)
+	send := l.startLogReceiver(t)
 	const lines = 20_000
 	var text []byte
 	begin := time.Now().Add(-lines * 100 * time.Millisecond)
 	for i := range lines {
-		text = logged(text, "worker-1", "kubelet", "info", begin.Add(time.Duration(i)*100*time.Millisecond), fmt.Sprintf("line %d of many", i))
+		text = appendLogLine(text, "worker-1", "kubelet", "info", begin.Add(time.Duration(i)*100*time.Millisecond), fmt.Sprintf("line %d of many", i))
 	}
-	b := l.tab(t, webtest.Options{}, "/logs")
+	b := l.openTab(t, webtest.Options{}, "/logs")
 	b.Says("No line yet")
 	send(text)
 	b.Says("line 19999 of many")
 
 	p := l.get(t, "/logs?text=line+19999", http.StatusOK)
-	p.has(t, "line 19999 of many")
-	p.hasNot(t, "line 19998 of many")
+	p.assertText(t, "line 19999 of many")
+	p.assertNoText(t, "line 19998 of many")
 	p = l.get(t, "/logs", http.StatusOK)
-	p.has(t, "line 19750 of many")
-	for _, a := range p.tags("a") {
+	p.assertText(t, "line 19750 of many")
+	for _, a := range p.byTag("a") {
 		if textOf(a) == "Older" {
-			l.get(t, attr(a, "href"), http.StatusOK).has(t, "line 19749 of many", "line 19500 of many", "Newer")
+			l.get(t, attr(a, "href"), http.StatusOK).assertText(t, "line 19749 of many", "line 19500 of many", "Newer")
 		}
 	}
 
-	// Whoever scrolls while the list asks for new lines gets the older ones all the same.
+	// Scrolling up loads older lines even while a request for new lines is in flight.
 	webtest.Eval[bool](b, `(() => { const ask = fetch; window.fetch = async (...of) => { window.fetch = ask; window.asks = true; await new Promise((go) => setTimeout(go, 500)); return ask(...of); }; return true; })()`)
 	b.Until("it asks for new lines", `window.asks === true`)
 	for first := 19_750; first > 17_000; first -= 250 {
@@ -95,14 +94,14 @@ func TestManyLinesAreScrolled(t *testing.T) {
 	}
 	b.Press("To the end")
 	b.Until("the end is there", `document.querySelector(".node-log").lastElementChild.textContent.includes("line 19999 of many")`)
-	send(logged(nil, "worker-1", "kubelet", "error", time.Now(), "the newest of all"))
+	send(appendLogLine(nil, "worker-1", "kubelet", "error", time.Now(), "the newest of all"))
 	b.Says("the newest of all")
 	b.Type("#logs-text", "line 77 of")
 	b.Until("the search is done", `document.querySelectorAll(".node-log li").length === 1`)
 }
 
-// slowed has the next request for lines answered when answers() is called; asks is true when it is under way.
-const slowed = `(() => {
+// holdNextFetchJS holds the next fetch until answers() is called. window.asks is true once it has started.
+const holdNextFetchJS = `(() => {
   const ask = fetch;
   window.asks = false;
   window.fetch = async (...of) => {
@@ -114,18 +113,18 @@ const slowed = `(() => {
   return true;
 })()`
 
-// Whoever wants to see the end gets there, whatever the list asked for before.
+// Jumping to the end works regardless of earlier requests in flight.
 func TestTheEndOfTheLinesIsReachedWhileOthersAreFetched(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	send := l.nodes(t)
+	send := l.startLogReceiver(t)
 	var text []byte
 	begin := time.Now().Add(-time.Hour)
 	for i := range 4000 {
-		text = logged(text, "worker-1", "kubelet", "info", begin.Add(time.Duration(i)*100*time.Millisecond), fmt.Sprintf("line %d of many", i))
+		text = appendLogLine(text, "worker-1", "kubelet", "info", begin.Add(time.Duration(i)*100*time.Millisecond), fmt.Sprintf("line %d of many", i))
 	}
 	send(text)
-	b := l.tab(t, webtest.Options{}, "/logs")
+	b := l.openTab(t, webtest.Options{}, "/logs")
 	b.Says("line 3999 of many")
 	const (
 		up  = `document.querySelector(".node-log").scrollTop = 0`
@@ -135,10 +134,10 @@ func TestTheEndOfTheLinesIsReachedWhileOthersAreFetched(t *testing.T) {
 	)
 	older := func() {
 		t.Helper()
-		webtest.Eval[bool](b, slowed)
+		webtest.Eval[bool](b, holdNextFetchJS)
 		b.Until("older lines are asked for", "("+up+", asks)")
 	}
-	for range 7 { // until the newest lines are gone
+	for range 7 { // until the newest lines are evicted
 		before := webtest.Eval[string](b, first)
 		webtest.Eval[float64](b, up)
 		b.Until("older lines are there", first+" !== "+fmt.Sprintf("%q", before))
@@ -148,7 +147,7 @@ func TestTheEndOfTheLinesIsReachedWhileOthersAreFetched(t *testing.T) {
 	webtest.Eval[bool](b, "(answers(), true)")
 	b.Until("the end is there", end)
 
-	for range 5 { // and now as many as there may be at once
+	for range 5 { // now fill the list to its limit
 		before := webtest.Eval[string](b, first)
 		webtest.Eval[float64](b, up)
 		b.Until("older lines are there", first+" !== "+fmt.Sprintf("%q", before))
@@ -156,17 +155,17 @@ func TestTheEndOfTheLinesIsReachedWhileOthersAreFetched(t *testing.T) {
 	older()
 	b.Press("To the end")
 	webtest.Eval[bool](b, "(answers(), true)")
-	send(logged(nil, "worker-1", "kubelet", "info", begin.Add(time.Hour), "line 3999 of many, and one more"))
+	send(appendLogLine(nil, "worker-1", "kubelet", "info", begin.Add(time.Hour), "line 3999 of many, and one more"))
 	b.Says("and one more")
 	b.Until("it is still the end", end)
 }
 
-// Lines that come no more say why: nobody is logged in, or the manager is away.
+// When lines stop arriving, the page says why: the user is logged out, or the manager is unreachable.
 func TestLinesThatComeNoMoreSayWhy(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.nodes(t)(logged(nil, "worker-1", "kubelet", "info", time.Now(), "the only line"))
-	b := l.tab(t, webtest.Options{}, "/logs")
+	l.startLogReceiver(t)(appendLogLine(nil, "worker-1", "kubelet", "info", time.Now(), "the only line"))
+	b := l.openTab(t, webtest.Options{}, "/logs")
 	b.Says("the only line")
 	logOut(b)
 	b.Says("You are logged out")

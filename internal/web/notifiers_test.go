@@ -10,8 +10,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// notifierData are some notifiers, and gives the address of their page.
-func (l *lab) notifierData(t testing.TB) []string {
+// seedNotifierPage adds notifiers and returns the URL of their page.
+func (l *lab) seedNotifierPage(t testing.TB) []string {
 	t.Helper()
 	for _, n := range []fleet.Notifier{
 		{Name: "ops", Kind: fleet.Slack, Address: "https://hooks.slack.com/services/T0/B0/secret"},
@@ -35,28 +35,28 @@ func TestANotifierIsAddedOnceATestMessageArrived(t *testing.T) {
 	defer chat.Close()
 	fill := url.Values{"name": {"ops"}, "kind": {"slack"}, "address": {chat.URL + "/services/secret"}, "quiet": {"daily 22:00-07:00"}, "zone": {"Europe/Berlin"}}
 	p := l.submit(t, l.get(t, "/notifiers", http.StatusOK), "/notifiers", fill, http.StatusServiceUnavailable)
-	p.has(t, "answers 404 Not Found", "Nobody is told")
+	p.assertText(t, "answers 404 Not Found", "Nobody is told")
 
 	status = http.StatusOK
 	p = l.submit(t, p, "/notifiers", fill, http.StatusOK)
-	p.has(t, "ops was sent a test message", "Everything; daily 22:00-07:00 (Europe/Berlin) only what is urgent", chat.URL+"/…")
-	p.hasNot(t, "services/secret")
+	p.assertText(t, "ops was sent a test message", "Everything; daily 22:00-07:00 (Europe/Berlin) only what is urgent", chat.URL+"/…")
+	p.assertNoText(t, "services/secret")
 
 	n, err := l.store.Notifier(t.Context(), "ops")
 	must(t, err)
 	change := "/notifiers/" + n.ID + "/update"
 	p = l.submit(t, p, change, url.Values{"name": {"night"}, "quiet": {"daily 23:00-06:00, Sat-Sun 00:00-24:00"}}, http.StatusOK)
-	p.has(t, "night is changed", "Everything; daily 23:00-06:00, Sat-Sun 00:00-24:00 (Europe/Berlin) only what is urgent", chat.URL+"/…")
+	p.assertText(t, "night is changed", "Everything; daily 23:00-06:00, Sat-Sun 00:00-24:00 (Europe/Berlin) only what is urgent", chat.URL+"/…")
 
 	status = http.StatusGone
 	p = l.submit(t, p, change, url.Values{"address": {chat.URL + "/other"}}, http.StatusServiceUnavailable)
-	p.has(t, "answers 410 Gone")
+	p.assertText(t, "answers 410 Gone")
 	is, err := l.store.Notifier(t.Context(), n.ID)
 	must(t, err)
 	if is.Name != "night" || is.Address != n.Address || is.Problem != "" {
 		t.Errorf("a change that was refused made it %+v", is)
 	}
 	p = l.submit(t, p, "/notifiers/"+n.ID+"/test", nil, http.StatusServiceUnavailable)
-	p.has(t, "Does not arrive", "answers 410 Gone")
-	l.submit(t, p, "/notifiers/"+n.ID+"/remove", nil, http.StatusOK).has(t, "Nobody is told")
+	p.assertText(t, "Does not arrive", "answers 410 Gone")
+	l.submit(t, p, "/notifiers/"+n.ID+"/remove", nil, http.StatusOK).assertText(t, "Nobody is told")
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// diskQuestion is what an install asks before it writes to a disk of a mirror.
-func diskQuestion() *fleet.Question {
+// eraseDiskQuestion returns the question that an install asks before it overwrites a RAID member.
+func eraseDiskQuestion() *fleet.Question {
 	first := fleet.Disk{
 		Name: "nvme0n1", Serial: "S64GNX0T123", Model: "SAMSUNG MZVL2512", SizeBytes: 512e9, Contents: []string{"gpt"},
 		Partitions: []fleet.Partition{{Number: 1, Label: "boot", SizeBytes: 512e6, FSType: "ext4"}, {Number: 2, SizeBytes: 511e9, FSType: "linux_raid_member"}},
@@ -28,9 +28,9 @@ func diskQuestion() *fleet.Question {
 	}
 }
 
-// whichDisk asks on which of three disks to install.
-func whichDisk() *fleet.Question {
-	q := diskQuestion()
+// chooseDiskQuestion returns a question that offers three install disks.
+func chooseDiskQuestion() *fleet.Question {
+	q := eraseDiskQuestion()
 	q.Text, q.Title, q.RequireAll = "On which disk?", "On which disk is Talos to be installed? Server web-7 has 3 disks and none was chosen.", false
 	q.Disks[1].LosesData = true
 	q.Disks = append(q.Disks, fleet.QuestionDisk{Name: "Z1", Disk: fleet.Disk{Name: "sda", Serial: "Z1", Model: "ST4000NM0245", SizeBytes: 4e12}})
@@ -38,8 +38,8 @@ func whichDisk() *fleet.Question {
 	return q
 }
 
-// stuckPods asks what becomes of pods that cannot leave their node.
-func stuckPods() *fleet.Question {
+// stuckPodsQuestion returns a question about pods that cannot be evicted.
+func stuckPodsQuestion() *fleet.Question {
 	title := "What is to become of the pods that cannot leave node web-1?"
 	return &fleet.Question{
 		Title: title, Answers: []string{"wait", "leave", "give-up"},
@@ -48,53 +48,53 @@ func stuckPods() *fleet.Question {
 	}
 }
 
-// operationData makes records for operations in their states, besides those of populate, and gives the addresses of the pages that show them.
-func (l *lab) operationData(t testing.TB) []string {
+// seedOperationPages adds operations in various states on top of populate, and returns the URLs of their pages.
+func (l *lab) seedOperationPages(t testing.TB) []string {
 	t.Helper()
-	cluster := l.webServers(t, 8)
+	cluster := l.addWebCluster(t, 8)
 	begun := time.Now().Add(-9 * time.Minute)
-	done := l.installAt(t, "web-0", cluster, begun, 12)
-	l.installAt(t, "web-1", cluster, begun.Add(20*time.Second), 12)
-	asking := l.installAt(t, "web-2", cluster, begun.Add(40*time.Second), 5)
-	l.change(t, asking, workflow.Change{State: fleet.Asking, Question: diskQuestion(), Release: true})
-	writing := l.installAt(t, "web-3", cluster, begun.Add(60*time.Second), 7)
-	l.change(t, writing, workflow.Change{
+	done := l.addInstall(t, "web-0", cluster, begun, 12)
+	l.addInstall(t, "web-1", cluster, begun.Add(20*time.Second), 12)
+	asking := l.addInstall(t, "web-2", cluster, begun.Add(40*time.Second), 5)
+	l.updateOperation(t, asking, workflow.Change{State: fleet.Asking, Question: eraseDiskQuestion(), Release: true})
+	writing := l.addInstall(t, "web-3", cluster, begun.Add(60*time.Second), 7)
+	l.updateOperation(t, writing, workflow.Change{
 		State: fleet.Waiting, WaitingFor: ptr("the image to be written (417 of 1024 MB)"), WaitUntil: ptr(time.Now().Add(2 * time.Second)), Release: true,
-		Done: ptr(int64(417e6)), Total: ptr(int64(1024e6)), Unit: ptr("bytes"), Values: waitingSince(time.Now().Add(-40 * time.Second)),
+		Done: ptr(int64(417e6)), Total: ptr(int64(1024e6)), Unit: ptr("bytes"), Values: waitingSinceValues(time.Now().Add(-40 * time.Second)),
 	})
-	budget := l.installAt(t, "web-4", cluster, begun.Add(80*time.Second), 2)
-	l.change(t, budget, workflow.Change{
+	budget := l.addInstall(t, "web-4", cluster, begun.Add(80*time.Second), 2)
+	l.updateOperation(t, budget, workflow.Change{
 		State: fleet.Waiting, WaitingFor: ptr("the rate budget to come back"), WaitUntil: ptr(time.Now().Add(40 * time.Minute)), Release: true,
 		Error: ptr("the budget for resets is used up"),
 	})
-	stuck := l.notReadyAt(t, "web-5", cluster, begun.Add(100*time.Second))
-	without := l.installAt(t, "web-6", cluster, begun.Add(120*time.Second), 12)
-	l.skippedAt(t, without, "wait for Kubernetes")
-	choosing := l.installAt(t, "web-7", cluster, begun.Add(140*time.Second), 5)
-	l.change(t, choosing, workflow.Change{State: fleet.Asking, Question: whichDisk(), Release: true})
+	stuck := l.addWaitingInstall(t, "web-5", cluster, begun.Add(100*time.Second))
+	without := l.addInstall(t, "web-6", cluster, begun.Add(120*time.Second), 12)
+	l.markStepSkipped(t, without, "wait for Kubernetes")
+	choosing := l.addInstall(t, "web-7", cluster, begun.Add(140*time.Second), 5)
+	l.updateOperation(t, choosing, workflow.Change{State: fleet.Asking, Question: chooseDiskQuestion(), Release: true})
 	many, err := l.store.CreateCluster(t.Context(), fleet.Cluster{Name: "many", Endpoint: "https://198.51.100.9:6443", TalosVersion: "v1.14.1", KubernetesVersion: "v1.37.0", Secrets: []byte("cluster: {}")})
 	must(t, err)
 	all := []string{"/operations?sort=-duration", "/operations?kind=server.install&search=web", "/operations?page=9", "/events?actor=admin", "/events?subject=operation&target=" + asking}
-	for _, id := range []string{done, asking, writing, budget, stuck, without, choosing, l.rolloutAt(t, cluster, "web-0", 8), l.rolloutAt(t, many, "web-1", 300)} {
+	for _, id := range []string{done, asking, writing, budget, stuck, without, choosing, l.addRollout(t, cluster, "web-0", 8), l.addRollout(t, many, "web-1", 300)} {
 		all = append(all, "/operations/"+id)
 	}
 
 	return append(all, "/operations/"+done+"?log=image&level=warn&times=elapsed&wrap=no")
 }
 
-// notReadyAt is an install that waits for its node to be Ready.
-func (l *lab) notReadyAt(t testing.TB, server string, cluster fleet.Cluster, at time.Time) (id string) {
+// addWaitingInstall stores an install that waits for its node to be Ready.
+func (l *lab) addWaitingInstall(t testing.TB, server string, cluster fleet.Cluster, at time.Time) (id string) {
 	t.Helper()
-	id = l.installAt(t, server, cluster, at, 11)
-	l.change(t, id, workflow.Change{
+	id = l.addInstall(t, server, cluster, at, 11)
+	l.updateOperation(t, id, workflow.Change{
 		State: fleet.Waiting, WaitingFor: ptr("node " + server + " to be Ready: it has not joined yet"), WaitUntil: ptr(time.Now().Add(2 * time.Second)), Release: true,
-		Values: waitingSince(time.Now().Add(-4 * time.Minute)),
+		Values: waitingSinceValues(time.Now().Add(-4 * time.Minute)),
 	})
 	return id
 }
 
-// skippedAt has a step of an operation that is over be one that was skipped.
-func (l *lab) skippedAt(t testing.TB, id, name string) {
+// markStepSkipped marks a step of a finished operation as skipped.
+func (l *lab) markStepSkipped(t testing.TB, id, name string) {
 	t.Helper()
 	must(t, l.store.RequestOperation(t.Context(), id, func(op fleet.Operation) (workflow.Change, error) {
 		i := slices.IndexFunc(op.Steps, func(s fleet.OperationStep) bool { return s.Name == name })
@@ -103,12 +103,12 @@ func (l *lab) skippedAt(t testing.TB, id, name string) {
 	}))
 }
 
-func waitingSince(at time.Time) map[string][]byte {
+func waitingSinceValues(at time.Time) map[string][]byte {
 	return map[string][]byte{workflow.MemoValue: fmt.Appendf(nil, `{"waiting": %q}`, at.Format(time.RFC3339Nano))}
 }
 
-// webServers adds dedicated servers web-0 and so on to a cluster of their own.
-func (l *lab) webServers(t testing.TB, n int) fleet.Cluster {
+// addWebCluster adds a cluster with n dedicated servers, named web-0 and up.
+func (l *lab) addWebCluster(t testing.TB, n int) fleet.Cluster {
 	t.Helper()
 	account, err := l.store.CreateAccount(t.Context(), fleet.Account{Name: "web", Provider: fleet.HetznerRobot, User: robotUser, Password: robotPassword})
 	must(t, err)
@@ -118,7 +118,7 @@ func (l *lab) webServers(t testing.TB, n int) fleet.Cluster {
 	for i := range n {
 		all = append(all, fleet.Server{ProviderID: fmt.Sprint(9000 + i), Name: fmt.Sprintf("web-%d", i), Product: "AX41-NVMe", Location: "FSN1-DC8", Architecture: fleet.AMD64, Status: "ready", IPv4: fmt.Sprintf("198.51.100.%d", 100+i)})
 	}
-	l.list(t, account, all...)
+	l.storeServers(t, account, all...)
 	for i := range n {
 		s := l.serverNamed(t, fmt.Sprintf("web-%d", i))
 		must(t, l.store.SetFacts(t.Context(), s.ID, fleet.Facts{At: time.Now(), UUID: fmt.Sprintf("5c4c4544-0051-3610-8052-b4c04f4a%04d", i), Firmware: "uefi", Disks: []fleet.Disk{
@@ -131,9 +131,8 @@ func (l *lab) webServers(t testing.TB, n int) fleet.Cluster {
 	return cluster
 }
 
-// installAt writes an install as the engine would have, that was asked for at a time and has done so many steps; with all
-// twelve it is over. A step takes half a minute.
-func (l *lab) installAt(t testing.TB, server string, cluster fleet.Cluster, at time.Time, done int) (id string) {
+// addInstall stores an install that started at the given time and has finished done steps of half a minute each. Twelve steps complete it.
+func (l *lab) addInstall(t testing.TB, server string, cluster fleet.Cluster, at time.Time, done int) (id string) {
 	t.Helper()
 	names := []string{
 		"check the records", "ask for the rescue system", "boot the rescue system", "reach the rescue system", "read the facts", "choose the disk",
@@ -168,6 +167,6 @@ func (l *lab) installAt(t testing.TB, server string, cluster fleet.Cluster, at t
 	slices.SortStableFunc(c.Log, func(a, b fleet.LogLine) int { return a.At.Compare(b.At) })
 	op := fleet.Operation{ID: fleet.NewID(), Kind: "server.install", ServerID: l.serverNamed(t, server).ID, ClusterID: cluster.ID, Actor: "admin", State: fleet.Pending, CreatedAt: at}
 	must(t, l.store.CreateOperation(t.Context(), op, []byte("{}")))
-	l.change(t, op.ID, c)
+	l.updateOperation(t, op.ID, c)
 	return op.ID
 }

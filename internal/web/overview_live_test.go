@@ -16,8 +16,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// runs makes a running cluster of so many control planes and workers, as the loops that look at it have it.
-func (l *lab) runs(t testing.TB, account fleet.Account, name string, planes, workers int) (fleet.Cluster, []fleet.Server) {
+// addRunningCluster records a running cluster as the reconcile loops would.
+func (l *lab) addRunningCluster(t testing.TB, account fleet.Account, name string, planes, workers int) (fleet.Cluster, []fleet.Server) {
 	t.Helper()
 	ctx := t.Context()
 	c, err := l.app.Manager.CreateCluster(ctx, "admin", client.NewCluster{Name: name, Endpoint: "https://" + name + ".example.com:6443"})
@@ -26,7 +26,7 @@ func (l *lab) runs(t testing.TB, account fleet.Account, name string, planes, wor
 	known, err := l.store.ServerBriefs(ctx)
 	must(t, err)
 	var all []fleet.Server
-	for _, v := range known { // else the listing would lack them
+	for _, v := range known { // otherwise the sync would mark them missing
 		all = append(all, fleet.Server{ProviderID: v.Name, Name: v.Name, Location: v.Location})
 	}
 
@@ -40,7 +40,7 @@ func (l *lab) runs(t testing.TB, account fleet.Account, name string, planes, wor
 		all = append(all, fleet.Server{ProviderID: id, Name: id, Product: "AX41-NVMe", Location: []string{"FSN1-DC8", "HEL1-DC2"}[i%2], Architecture: fleet.AMD64, Power: fleet.PowerOn, IPv4: fmt.Sprintf("10.%d.%d.%d", first%250, i/250, i%250+1)})
 	}
 
-	l.list(t, account, all...)
+	l.storeServers(t, account, all...)
 	h := fleet.ClusterHealth{API: fleet.HealthStatus{OK: true, Since: time.Now()}, Endpoint: fleet.HealthStatus{OK: true, Since: time.Now()}, Etcd: fleet.HealthStatus{OK: true, Since: time.Now()}}
 	nodes := make([]fleet.Server, 0, planes+workers)
 	for i, v := range all[first:] {
@@ -61,31 +61,30 @@ func (l *lab) runs(t testing.TB, account fleet.Account, name string, planes, wor
 	return c, nodes
 }
 
-// loses has nodes of a cluster stop to answer.
-func (l *lab) loses(t testing.TB, nodes ...fleet.Server) {
+func (l *lab) markNotReady(t testing.TB, nodes ...fleet.Server) {
 	t.Helper()
 	for _, s := range nodes {
 		must(t, l.store.SetStateWithReason(t.Context(), s.ID, fleet.Ready, fleet.Unhealthy, "kubelet stopped posting node status"))
 	}
 }
 
-// The first page says whether the clusters live, then what needs a person, equal troubles as one line, then who changed what.
+// The overview shows cluster health first, then what needs attention, with equal problems merged, then recent changes.
 func TestTheFirstPageSaysWhetherTheClustersLive(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	robot, _ := l.accounts(t)
-	l.runs(t, robot, "prod", 3, 4)
-	l.runs(t, robot, "edge", 1, 2)
-	dead, nodes := l.runs(t, robot, "stage", 3, 4)
+	robot, _ := l.addAccounts(t)
+	l.addRunningCluster(t, robot, "prod", 3, 4)
+	l.addRunningCluster(t, robot, "edge", 1, 2)
+	dead, nodes := l.addRunningCluster(t, robot, "stage", 3, 4)
 	p := l.get(t, "/", http.StatusOK)
 	for _, want := range []string{"prod Talos v1.14.1 Healthy for", "Answers 3 of 3 run prod-cp-2 leads 3 of 3 ready 4 of 4 ready", "edge Talos v1.14.1 Healthy"} {
 		if !strings.Contains(p.text(), want) {
 			t.Errorf("healthy clusters do not say %q:\n%s", want, p.text())
 		}
 	}
-	p.has(t, "Nothing: no questions, no failures")
+	p.assertText(t, "Nothing: no questions, no failures")
 
-	l.loses(t, nodes...)
+	l.markNotReady(t, nodes...)
 	since := time.Now()
 	h := dead.Health
 	h.API = h.API.WithResult("the Kubernetes API does not answer", since)
@@ -112,12 +111,12 @@ func TestTheFirstPageSaysWhetherTheClustersLive(t *testing.T) {
 	for path, want := range map[string]string{
 		"/clusters/stage": "No quorum", "/clusters": "No quorum", "/servers?state=not-ready": "stage-w-7", "/servers?state=unhealthy": "stage-w-7", "/servers/stage-w-7": "Not Ready for",
 	} {
-		l.get(t, path, http.StatusOK).has(t, want)
+		l.get(t, path, http.StatusOK).assertText(t, want)
 	}
-	l.get(t, "/servers?state=not-ready", http.StatusOK).hasNot(t, "prod-w-5")
-	if dir := pictures(); dir != "" {
+	l.get(t, "/servers?state=not-ready", http.StatusOK).assertNoText(t, "prod-w-5")
+	if dir := screenshotDir(); dir != "" {
 		for name, o := range map[string]webtest.Options{"light": {}, "phone": {Phone: true, Dark: true}} {
-			b := l.tab(t, o, "/")
+			b := l.openTab(t, o, "/")
 			b.Shot(dir + "/trouble-" + name + ".webp")
 			b.Go("/clusters/stage")
 			b.Shot(dir + "/dead-cluster-" + name + ".webp")
@@ -127,47 +126,47 @@ func TestTheFirstPageSaysWhetherTheClustersLive(t *testing.T) {
 	}
 }
 
-// Whoever is called in the night and opens the first page sees what it was for, though all nodes are Ready.
+// The overview shows the problem behind an alert, even if all nodes are Ready.
 func TestTheFirstPageSaysWhatIsWrongWithClusters(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	robot, _ := l.accounts(t)
-	c, nodes := l.runs(t, robot, "prod", 3, 4)
+	robot, _ := l.addAccounts(t)
+	c, nodes := l.addRunningCluster(t, robot, "prod", 3, 4)
 	trouble := func(node int, check, why string, urgent bool) fleet.Fault {
 		return fleet.Fault{ServerID: nodes[node].ID, Node: nodes[node].Name, Check: check, Reason: why, Urgent: urgent, Since: time.Now()}
 	}
 	must(t, l.store.UpdateFaults(t.Context(), c.ID, []fleet.Fault{trouble(4, "disk /var", "/var is 86 % full", false)}, nil, nil))
-	l.get(t, "/", http.StatusOK).has(t, "prod Talos v1.14.1 Healthy", "Trouble", "Node prod-w-5: /var is 86 % full")
-	l.get(t, "/clusters/prod", http.StatusOK).hasNot(t, "What is wrong")
+	l.get(t, "/", http.StatusOK).assertText(t, "prod Talos v1.14.1 Healthy", "Trouble", "Node prod-w-5: /var is 86 % full")
+	l.get(t, "/clusters/prod", http.StatusOK).assertNoText(t, "What is wrong")
 
 	must(t, l.store.UpdateFaults(t.Context(), c.ID, []fleet.Fault{trouble(3, "service kubelet", "service kubelet: Failed", true)}, nil, nil))
 	p := l.get(t, "/", http.StatusOK)
-	p.has(t, "prod Talos v1.14.1 Degraded", "Urgent", "Node prod-w-4: service kubelet: Failed, and 1 more")
-	p.hasNot(t, "Nothing: no questions, no failures", "Healthy")
-	if !slices.ContainsFunc(p.tags("a"), func(a *html.Node) bool { return attr(a, "href") == "/clusters/"+c.ID+"/health" }) {
+	p.assertText(t, "prod Talos v1.14.1 Degraded", "Urgent", "Node prod-w-4: service kubelet: Failed, and 1 more")
+	p.assertNoText(t, "Nothing: no questions, no failures", "Healthy")
+	if !slices.ContainsFunc(p.byTag("a"), func(a *html.Node) bool { return attr(a, "href") == "/clusters/"+c.ID+"/health" }) {
 		t.Error("nothing leads to the page that says more")
 	}
-	l.get(t, "/clusters/prod", http.StatusOK).has(t, "What is wrong")
-	l.operation(t, fleet.Operation{Kind: "server.install", ServerID: nodes[6].ID, ClusterID: c.ID}, workflow.Change{State: fleet.Failed})
-	l.get(t, "/clusters/prod", http.StatusOK).has(t, "Install stopped", "What is wrong")
-	if dir := pictures(); dir != "" {
+	l.get(t, "/clusters/prod", http.StatusOK).assertText(t, "What is wrong")
+	l.addOperation(t, fleet.Operation{Kind: "server.install", ServerID: nodes[6].ID, ClusterID: c.ID}, workflow.Change{State: fleet.Failed})
+	l.get(t, "/clusters/prod", http.StatusOK).assertText(t, "Install stopped", "What is wrong")
+	if dir := screenshotDir(); dir != "" {
 		for name, o := range map[string]webtest.Options{"light": {}, "dark": {Dark: true}, "phone": {Phone: true}} {
-			l.tab(t, o, "/").Shot(dir + "/needs-" + name + ".webp")
+			l.openTab(t, o, "/").Shot(dir + "/needs-" + name + ".webp")
 		}
 	}
 
-	l.loses(t, nodes[3])
+	l.markNotReady(t, nodes[3])
 	must(t, l.store.UpdateFaults(t.Context(), c.ID, []fleet.Fault{trouble(3, fleet.FaultNode, "Kubernetes says it is not Ready", true)}, nil, nil))
-	l.get(t, "/", http.StatusOK).hasNot(t, "Kubernetes says it is not Ready") // it has a line of its own
+	l.get(t, "/", http.StatusOK).assertNoText(t, "Kubernetes says it is not Ready") // shown in its own row
 }
 
-// How many nodes were Ready over the last day is a line, and said in words.
+// The number of Ready nodes over the last day appears as a chart and as text.
 func TestAClusterShowsHowManyNodesWereReadyLately(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	robot, _ := l.accounts(t)
-	c, nodes := l.runs(t, robot, "prod", 1, 3)
-	l.get(t, "/clusters/prod", http.StatusOK).hasNot(t, "last 24 hours")
+	robot, _ := l.addAccounts(t)
+	c, nodes := l.addRunningCluster(t, robot, "prod", 1, 3)
+	l.get(t, "/clusters/prod", http.StatusOK).assertNoText(t, "last 24 hours")
 	for _, e := range []struct {
 		verb string
 		node int
@@ -176,21 +175,21 @@ func TestAClusterShowsHowManyNodesWereReadyLately(t *testing.T) {
 		must(t, err)
 	}
 	p := l.get(t, "/clusters/"+c.ID, http.StatusOK)
-	p.has(t, "Ready, last 24 hours Fewest: 2 of 4, just now")
-	lines := p.tags("polyline")
+	p.assertText(t, "Ready, last 24 hours Fewest: 2 of 4, just now")
+	lines := p.byTag("polyline")
 	if len(lines) != 1 || !strings.HasPrefix(attr(lines[0], "points"), "240.0,2.0 ") || !strings.HasSuffix(attr(lines[0], "points"), " 0.0,2.0") || !strings.Contains(attr(lines[0], "points"), ",16.0 ") {
 		t.Errorf("the line: %v", lines)
 	}
 }
 
-// The numbers of the tiles add up, and each leads to just those servers.
+// The tiles' numbers add up, and each tile links to exactly its servers.
 func TestTheTilesOfTheFirstPageAddUp(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.populate(t)
 	p := l.get(t, "/", http.StatusOK)
 	sum, all := 0, 0
-	for _, a := range p.tags("a") {
+	for _, a := range p.byTag("a") {
 		if !strings.Contains(attr(a, "class"), "count") {
 			continue
 		}
@@ -200,7 +199,7 @@ func TestTheTilesOfTheFirstPageAddUp(t *testing.T) {
 		}
 		href := attr(a, "href")
 		rows := 0
-		for _, tr := range l.get(t, href, http.StatusOK).tags("tr") {
+		for _, tr := range l.get(t, href, http.StatusOK).byTag("tr") {
 			if strings.HasPrefix(attr(tr, "id"), "server-") {
 				rows++
 			}

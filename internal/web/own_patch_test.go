@@ -6,11 +6,12 @@ import (
 	"testing"
 )
 
-// Two people open the page of a server without patches of its own. Who saves second hears of the first, whatever else was wrong before.
+// Two users open a server that has no patches yet. The second save is rejected as a conflict, even after an earlier rejection
+// for another reason.
 func TestTheFirstPatchOfAServerIsNotReplacedUnseen(t *testing.T) {
 	l := newLab(t)
-	l.accounts(t)
-	l.rent(t, "worker-1")
+	l.addAccounts(t)
+	l.rentServers(t, "worker-1")
 	at := "/servers/" + l.serverNamed(t, "worker-1").ID + "/config"
 	patch := func(value string) url.Values {
 		return url.Values{"patch": {"machine: {sysctls: {vm.swappiness: " + value + "}}"}}
@@ -20,6 +21,6 @@ func TestTheFirstPatchOfAServerIsNotReplacedUnseen(t *testing.T) {
 	l.submit(t, anna, at+"/patch", patch(`"1"`), http.StatusOK)
 	ben = l.submit(t, ben, at+"/patch", patch("["), http.StatusUnprocessableEntity)
 	ben = l.submit(t, ben, at+"/patch", patch(`"2"`), http.StatusConflict)
-	ben.has(t, "changed by somebody else meanwhile")
-	l.submit(t, ben, at+"/patch", patch(`"2"`), http.StatusOK) // Ben knows now
+	ben.assertText(t, "changed by somebody else meanwhile")
+	l.submit(t, ben, at+"/patch", patch(`"2"`), http.StatusOK) // Ben has been warned
 }

@@ -10,15 +10,15 @@ import (
 	"golang.org/x/net/html"
 )
 
-// page is an answer, parsed.
-type page struct {
+// parsedPage is a parsed HTML response.
+type parsedPage struct {
 	root   *html.Node
 	source string
 	path   string
 	header http.Header
 }
 
-func (p *page) all(match func(*html.Node) bool) []*html.Node {
+func (p *parsedPage) findAll(match func(*html.Node) bool) []*html.Node {
 	var out []*html.Node
 	for n := range p.root.Descendants() {
 		if n.Type == html.ElementNode && match(n) {
@@ -28,21 +28,21 @@ func (p *page) all(match func(*html.Node) bool) []*html.Node {
 	return out
 }
 
-func (p *page) tags(names ...string) []*html.Node {
-	return p.all(func(n *html.Node) bool { return slices.Contains(names, n.Data) })
+func (p *parsedPage) byTag(names ...string) []*html.Node {
+	return p.findAll(func(n *html.Node) bool { return slices.Contains(names, n.Data) })
 }
 
-func (p *page) byID(id string) *html.Node {
-	for _, n := range p.all(func(n *html.Node) bool { return attr(n, "id") == id }) {
+func (p *parsedPage) byID(id string) *html.Node {
+	for _, n := range p.findAll(func(n *html.Node) bool { return attr(n, "id") == id }) {
 		return n
 	}
 	return nil
 }
 
-// text is what a person reads, in one line.
-func (p *page) text() string { return textOf(p.root) }
+// text returns the page's text on one line.
+func (p *parsedPage) text() string { return textOf(p.root) }
 
-func (p *page) has(t testing.TB, words ...string) {
+func (p *parsedPage) assertText(t testing.TB, words ...string) {
 	t.Helper()
 	for _, w := range words {
 		if !strings.Contains(p.text(), w) {
@@ -51,7 +51,7 @@ func (p *page) has(t testing.TB, words ...string) {
 	}
 }
 
-func (p *page) hasNot(t testing.TB, words ...string) {
+func (p *parsedPage) assertNoText(t testing.TB, words ...string) {
 	t.Helper()
 	for _, w := range words {
 		if strings.Contains(p.text(), w) {
@@ -60,9 +60,9 @@ func (p *page) hasNot(t testing.TB, words ...string) {
 	}
 }
 
-func (p *page) form(t testing.TB, action string) *html.Node {
+func (p *parsedPage) form(t testing.TB, action string) *html.Node {
 	t.Helper()
-	for _, f := range p.tags("form") {
+	for _, f := range p.byTag("form") {
 		if attr(f, "action") == action {
 			return f
 		}
@@ -71,12 +71,12 @@ func (p *page) form(t testing.TB, action string) *html.Node {
 	return nil
 }
 
-func (p *page) hasForm(action string) bool {
-	return slices.ContainsFunc(p.tags("form"), func(f *html.Node) bool { return attr(f, "action") == action })
+func (p *parsedPage) hasForm(action string) bool {
+	return slices.ContainsFunc(p.byTag("form"), func(f *html.Node) bool { return attr(f, "action") == action })
 }
 
-// fieldsOf is what a browser sends if nothing is typed.
-func fieldsOf(form *html.Node) url.Values {
+// defaultFormValues returns what a browser submits for an untouched form.
+func defaultFormValues(form *html.Node) url.Values {
 	values := url.Values{}
 	for n := range form.Descendants() {
 		name := attr(n, "name")
@@ -91,16 +91,16 @@ func fieldsOf(form *html.Node) url.Values {
 			}
 			values.Add(name, attr(n, "value"))
 		case "textarea":
-			values.Add(name, rawOf(n))
+			values.Add(name, rawText(n))
 		case "select":
-			values.Add(name, chosenOf(n))
+			values.Add(name, selectedOption(n))
 		}
 	}
 	return values
 }
 
-// rawOf is the text of an element as it stands, with its line breaks.
-func rawOf(n *html.Node) string {
+// rawText returns an element's text with its white space preserved.
+func rawText(n *html.Node) string {
 	var text strings.Builder
 	for d := range n.Descendants() {
 		if d.Type == html.TextNode {
@@ -110,7 +110,7 @@ func rawOf(n *html.Node) string {
 	return text.String()
 }
 
-func chosenOf(list *html.Node) string {
+func selectedOption(list *html.Node) string {
 	first, any := "", false
 	for n := range list.Descendants() {
 		if n.Data != "option" {
@@ -158,32 +158,32 @@ func textOf(n *html.Node) string {
 	return strings.Join(words, " ")
 }
 
-// check holds a page to what every page promises: one heading and one main part, fields with labels, ids used
-// once, buttons and links with words, nothing inline, nothing from elsewhere.
-func (p *page) check(t testing.TB) {
+// checkStructure checks the rules for every page: one h1 and one main, labelled fields, unique ids, text on buttons and links,
+// nothing inline and nothing cross-origin.
+func (p *parsedPage) checkStructure(t testing.TB) {
 	t.Helper()
 	for _, tag := range []string{"h1", "main", "title"} {
-		if n := len(p.tags(tag)); n != 1 {
+		if n := len(p.byTag(tag)); n != 1 {
 			t.Errorf("%s has %d <%s>", p.path, n, tag)
 		}
 	}
 	p.checkIDs(t)
 	p.checkFields(t)
-	p.checkWords(t)
+	p.checkLabels(t)
 	p.checkNothingInline(t)
 }
 
-func (p *page) checkIDs(t testing.TB) {
+func (p *parsedPage) checkIDs(t testing.TB) {
 	t.Helper()
 	seen := map[string]bool{}
-	for _, n := range p.all(func(n *html.Node) bool { return attr(n, "id") != "" }) {
+	for _, n := range p.findAll(func(n *html.Node) bool { return attr(n, "id") != "" }) {
 		id := attr(n, "id")
 		if seen[id] {
 			t.Errorf("%s has two elements %q", p.path, id)
 		}
 		seen[id] = true
 	}
-	for _, n := range p.all(func(n *html.Node) bool { return true }) {
+	for _, n := range p.findAll(func(n *html.Node) bool { return true }) {
 		for _, name := range []string{"for", "aria-describedby", "aria-labelledby"} {
 			for _, id := range strings.Fields(attr(n, name)) {
 				if !seen[id] {
@@ -194,21 +194,21 @@ func (p *page) checkIDs(t testing.TB) {
 	}
 }
 
-func (p *page) checkFields(t testing.TB) {
+func (p *parsedPage) checkFields(t testing.TB) {
 	t.Helper()
 	labelled := map[string]bool{}
-	for _, n := range p.tags("label") {
+	for _, n := range p.byTag("label") {
 		labelled[attr(n, "for")] = true
 	}
-	for _, n := range p.tags("input", "select", "textarea") {
-		if attr(n, "type") == "hidden" || labelled[attr(n, "id")] && attr(n, "id") != "" || insideOf(n, "label") {
+	for _, n := range p.byTag("input", "select", "textarea") {
+		if attr(n, "type") == "hidden" || labelled[attr(n, "id")] && attr(n, "id") != "" || hasAncestor(n, "label") {
 			continue
 		}
 		t.Errorf("%s: field %q has no label", p.path, attr(n, "name"))
 	}
 }
 
-func insideOf(n *html.Node, tag string) bool {
+func hasAncestor(n *html.Node, tag string) bool {
 	for a := range n.Ancestors() {
 		if a.Data == tag {
 			return true
@@ -217,19 +217,19 @@ func insideOf(n *html.Node, tag string) bool {
 	return false
 }
 
-func (p *page) checkWords(t testing.TB) {
+func (p *parsedPage) checkLabels(t testing.TB) {
 	t.Helper()
-	for _, n := range p.tags("button", "a", "summary", "th", "legend", "option", "h1", "h2", "h3") {
+	for _, n := range p.byTag("button", "a", "summary", "th", "legend", "option", "h1", "h2", "h3") {
 		if textOf(n) == "" && attr(n, "aria-label")+attr(n, "title") == "" {
 			t.Errorf("%s: a <%s> without words: %v", p.path, n.Data, n.Attr)
 		}
 	}
-	for _, n := range p.tags("img") {
+	for _, n := range p.byTag("img") {
 		if !hasAttr(n, "alt") {
 			t.Errorf("%s: an image without alt", p.path)
 		}
 	}
-	for _, n := range p.tags("svg") {
+	for _, n := range p.byTag("svg") {
 		if attr(n, "aria-hidden") != "true" {
 			t.Errorf("%s: a picture that is read aloud", p.path)
 		}
@@ -239,10 +239,10 @@ func (p *page) checkWords(t testing.TB) {
 	}
 }
 
-// checkNothingInline holds the page to the Content-Security-Policy.
-func (p *page) checkNothingInline(t testing.TB) {
+// checkNothingInline checks that the page complies with the Content-Security-Policy.
+func (p *parsedPage) checkNothingInline(t testing.TB) {
 	t.Helper()
-	for _, n := range p.all(func(n *html.Node) bool { return true }) {
+	for _, n := range p.findAll(func(n *html.Node) bool { return true }) {
 		for _, a := range n.Attr {
 			if a.Key == "style" || strings.HasPrefix(a.Key, "on") {
 				t.Errorf("%s: <%s> has %s inline", p.path, n.Data, a.Key)

@@ -13,56 +13,56 @@ import (
 )
 
 const (
-	paletteOpen = `document.querySelector("#palette").open`
-	loaded      = ` && document.readyState === "complete"`
+	paletteOpenJS = `document.querySelector("#palette").open`
+	andLoadedJS   = ` && document.readyState === "complete"`
 )
 
 func TestThePaletteLeadsAnywhereByKeys(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.populate(t)
-	b := l.tab(t, webtest.Options{}, "/servers")
+	b := l.openTab(t, webtest.Options{}, "/servers")
 	b.Click("#filter-search")
 	b.Keys("k", chromedp.KeyModifiers(chromedp.ModifierCtrl))
-	b.Until("Ctrl-K opens the palette from a field, too", paletteOpen)
+	b.Until("Ctrl-K opens the palette from a field, too", paletteOpenJS)
 	b.Until("it offers pages before anything is typed", `document.querySelectorAll("#palette-hits [role=option]").length > 5`)
 	b.Axe()
 	b.Keys(kb.Escape)
-	b.Until("Escape closes it and gives the focus back", `!`+paletteOpen+` && document.activeElement.id === "filter-search"`)
+	b.Until("Escape closes it and gives the focus back", `!`+paletteOpenJS+` && document.activeElement.id === "filter-search"`)
 	webtest.Eval[bool](b, `(document.activeElement.blur(), true)`)
 	b.Keys("/")
-	b.Until("a slash opens it", paletteOpen)
+	b.Until("a slash opens it", paletteOpenJS)
 	b.Keys("server-")
 	b.Until("servers are found", `[...document.querySelectorAll("#palette-hits .hit-title")].some((o) => o.innerText.startsWith("server-4"))`)
 	b.Keys(kb.ArrowDown)
 	b.Keys(kb.ArrowDown)
 	b.Until("the third is marked, and the focus stays", `document.querySelectorAll("#palette-hits [role=option]")[2].ariaSelected === "true" && document.activeElement.id === "palette-words"`)
 	b.Keys("\r")
-	b.Until("Enter opens it", `location.pathname === "/servers/`+l.serverNamed(t, "server-2").ID+`"`+loaded)
+	b.Until("Enter opens it", `location.pathname === "/servers/`+l.serverNamed(t, "server-2").ID+`"`+andLoadedJS)
 	b.Keys("/")
-	b.Until("a slash opens it", paletteOpen)
-	b.Keys("install server-6\r") // faster than any answer: Enter waits for it
-	b.Until("what was said is begun", `location.pathname === "/install"`+loaded)
+	b.Until("a slash opens it", paletteOpenJS)
+	b.Keys("install server-6\r") // faster than any response, so Enter must wait
+	b.Until("what was said is begun", `location.pathname === "/install"`+andLoadedJS)
 	b.Keys("/")
-	b.Until("a slash opens it", paletteOpen)
+	b.Until("a slash opens it", paletteOpenJS)
 	b.Keys("dark col\r")
-	b.Until("what can be done is done, and the page is the same", `document.documentElement.dataset.theme === "dark" && location.pathname === "/install"`+loaded)
+	b.Until("what can be done is done, and the page is the same", `document.documentElement.dataset.theme === "dark" && location.pathname === "/install"`+andLoadedJS)
 }
 
 func TestTheDrawerShowsWhatRunsAsItRuns(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.populate(t)
-	b := l.tab(t, webtest.Options{}, "/clusters")
+	b := l.openTab(t, webtest.Options{}, "/clusters")
 	b.Keys("r")
 	b.Says("Waits for your answer", "Install Talos on server-2", "Write the image: waiting for the image to be written", "Lately")
 	b.Axe()
 	six := l.serverNamed(t, "server-6")
-	l.operation(t, fleet.Operation{Kind: "server.rescue", ServerID: six.ID}, workflow.Change{State: fleet.Running, Step: ptr("ask for the rescue system")})
+	l.addOperation(t, fleet.Operation{Kind: "server.rescue", ServerID: six.ID}, workflow.Change{State: fleet.Running, Step: ptr("ask for the rescue system")})
 	b.Says("Boot the rescue system on server-6", "Ask for the rescue system")
 	b.Press("Close")
 	b.Until("it is closed", `!document.querySelector("#drawer").open`)
-	phone := l.tab(t, webtest.Options{Phone: true, Dark: true}, "/clusters")
+	phone := l.openTab(t, webtest.Options{Phone: true, Dark: true}, "/clusters")
 	phone.Click("#running")
 	phone.Says("Boot the rescue system on server-6")
 	phone.Axe()
@@ -72,7 +72,7 @@ func TestRowsAreReachedByKeys(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.populate(t)
-	b := l.tab(t, webtest.Options{}, "/servers?sort=name")
+	b := l.openTab(t, webtest.Options{}, "/servers?sort=name")
 	b.Keys(kb.Tab)
 	b.Until("the first Tab leads past the rail", `document.activeElement.className === "skip"`)
 	b.Keys("\r")
@@ -96,9 +96,9 @@ func TestRowsAreReachedByKeys(t *testing.T) {
 	b.Keys("X", chromedp.KeyModifiers(chromedp.ModifierShift))
 	b.Says("3 servers chosen")
 	b.Keys("\r")
-	b.Until("Enter opens the row", `location.pathname === "/servers/`+l.serverNamed(t, "server-3").ID+`"`+loaded)
+	b.Until("Enter opens the row", `location.pathname === "/servers/`+l.serverNamed(t, "server-3").ID+`"`+andLoadedJS)
 	b.Keys("go")
-	b.Until("g and o lead to the operations", `location.pathname === "/operations"`+loaded)
+	b.Until("g and o lead to the operations", `location.pathname === "/operations"`+andLoadedJS)
 	b.Keys("?")
 	b.Says("Keyboard shortcuts", "Next row")
 	b.Axe()
@@ -106,7 +106,7 @@ func TestRowsAreReachedByKeys(t *testing.T) {
 	b.Keys(kb.Escape)
 	b.Keys("gs")
 	b.Keys("k", chromedp.KeyModifiers(chromedp.ModifierCtrl))
-	b.Until("only Ctrl-K is left when single keys are off", paletteOpen)
+	b.Until("only Ctrl-K is left when single keys are off", paletteOpenJS)
 
 	if at := b.Path(); !strings.HasPrefix(at, "/operations") {
 		t.Errorf("single keys are off, and lead to %s", at)
@@ -117,9 +117,9 @@ func TestTextIsCopied(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.populate(t)
-	b := l.tab(t, webtest.Options{}, "/servers")
+	b := l.openTab(t, webtest.Options{}, "/servers")
 	b.Press("The same from a shell")
-	// As on a page of plain HTTP: there the old way has to do, and says whether it did.
+	// Simulate plain HTTP, where only the legacy copy method is available and reports whether it worked.
 	webtest.Eval[bool](b, `(Object.defineProperty(navigator, "clipboard", { value: undefined }), document.addEventListener("copy", () => (window.copied = String(getSelection()) || document.activeElement.value)), true)`)
 	b.Press("Copy")
 	b.Until("the command was copied", `window.copied === document.querySelector("#as-cli-0").textContent`)

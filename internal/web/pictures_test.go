@@ -12,19 +12,19 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/webtest"
 )
 
-// Every page, in every state that records can be in, fits its screen and is read by axe-core, wide in light colours and on a
-// phone in dark ones. It is loaded once: loading is most of the work, and styles know a change of the screen. With SCREENSHOTS
-// in the environment pictures of all of them go to that directory: make screenshots.
+// Every page, with records in every state, must fit its screen and pass axe-core: on a desktop in light colours and on a phone
+// in dark ones. Each page is loaded only once, because loading dominates and the styles adapt to the screen. If SCREENSHOTS is
+// set, screenshots go to that directory (make screenshots).
 func TestEveryPageFitsItsScreenAndIsAccessible(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.populate(t)
-	dir, paths, names := pictures(), l.paths(t), l.ids(t)
+	dir, paths, names := screenshotDir(), l.pagePaths(t), l.namesByID(t)
 	half := len(paths) / 2
 	for name, paths := range map[string][]string{"first half": paths[:half], "second half": paths[half:]} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b := l.tab(t, webtest.Options{}, "/")
+			b := l.openTab(t, webtest.Options{}, "/")
 			for _, path := range paths {
 				b.Go(path)
 				for _, screen := range []struct {
@@ -32,10 +32,10 @@ func TestEveryPageFitsItsScreenAndIsAccessible(t *testing.T) {
 					webtest.Options
 				}{{"light", webtest.Options{}}, {"dark", webtest.Options{Dark: true}}, {"phone", webtest.Options{Phone: true, Dark: true}}} {
 					if screen.name == "dark" && dir == "" {
-						continue // the phone has these colours
+						continue // the phone covers these colours
 					}
 					b.Become(screen.Options)
-					fits(b, t, screen.Phone)
+					assertFitsScreen(b, t, screen.Phone)
 					if screen.name == "light" {
 						b.Axe()
 					} else {
@@ -50,8 +50,8 @@ func TestEveryPageFitsItsScreenAndIsAccessible(t *testing.T) {
 	}
 }
 
-// fits looks at the page that a tab shows on the screens that people have.
-func fits(b *webtest.Tab, t *testing.T, phone bool) {
+// assertFitsScreen checks the current page's layout at common screen widths.
+func assertFitsScreen(b *webtest.Tab, t *testing.T, phone bool) {
 	t.Helper()
 	widths := []int64{1440, 1024}
 	if phone {
@@ -61,29 +61,29 @@ func fits(b *webtest.Tab, t *testing.T, phone bool) {
 		if !phone {
 			b.Widen(screen)
 		}
-		// A phone's browser widens the window itself to what sticks out.
+		// A phone's browser widens its viewport to fit overflowing content.
 		if wide := webtest.Eval[int64](b, "document.documentElement.scrollWidth"); wide > screen {
-			t.Errorf("%s: the page is %d wide, the screen %d: %s", b.Path(), wide, screen, webtest.Eval[string](b, fmt.Sprintf(widest, screen)))
+			t.Errorf("%s: the page is %d wide, the screen %d: %s", b.Path(), wide, screen, webtest.Eval[string](b, fmt.Sprintf(overflowingElementsJS, screen)))
 		}
-		if thin := webtest.Eval[string](b, squeezed); thin != "" {
+		if thin := webtest.Eval[string](b, squeezedTextJS); thin != "" {
 			t.Errorf("%s, %d wide: text is squeezed into columns: %s", b.Path(), screen, thin)
 		}
-		if cut := webtest.Eval[string](b, cutOff); cut != "" {
+		if cut := webtest.Eval[string](b, clippedTablesJS); cut != "" {
 			t.Errorf("%s, %d wide: a table is cut off: %s", b.Path(), screen, cut)
 		}
 	}
 }
 
-// widest names the elements that stick out.
-const widest = `[...document.querySelectorAll("body *")].filter((e) => e.getBoundingClientRect().right > %d + 1 && !e.closest(".scroll, pre"))
+// overflowingElementsJS lists the elements that extend beyond the screen.
+const overflowingElementsJS = `[...document.querySelectorAll("body *")].filter((e) => e.getBoundingClientRect().right > %d + 1 && !e.closest(".scroll, pre"))
   .slice(0, 5).map((e) => e.tagName + "." + e.className + " " + Math.round(e.getBoundingClientRect().right)).join(", ")`
 
-// cutOff names the tables of which a column is out of sight.
-const cutOff = `[...document.querySelectorAll("main table")].filter((t) => t.checkVisibility() && t.closest(".scroll") && t.closest(".scroll").scrollWidth > t.closest(".scroll").clientWidth + 1)
+// clippedTablesJS lists the tables with a column out of view.
+const clippedTablesJS = `[...document.querySelectorAll("main table")].filter((t) => t.checkVisibility() && t.closest(".scroll") && t.closest(".scroll").scrollWidth > t.closest(".scroll").clientWidth + 1)
   .map((t) => (t.closest("[id]")?.id ?? t.className) + " by " + (t.closest(".scroll").scrollWidth - t.closest(".scroll").clientWidth)).join(", ")`
 
-// squeezed names the elements whose text runs down the page, a word or less in a line.
-const squeezed = `(() => {
+// squeezedTextJS lists the elements so narrow that each line holds one word at most.
+const squeezedTextJS = `(() => {
   const found = [], texts = document.createTreeWalker(document.getElementById("main") ?? document.body, NodeFilter.SHOW_TEXT);
   for (let n; (n = texts.nextNode()) && found.length < 5; ) {
     if (n.data.trim().length < 12 || !n.parentElement.checkVisibility() || n.parentElement.closest("pre, svg")) continue;
@@ -95,9 +95,9 @@ const squeezed = `(() => {
   return found.join(", ");
 })()`
 
-var unnamed = regexp.MustCompile(`[^a-z0-9]+`)
+var nonSlugChars = regexp.MustCompile(`[^a-z0-9]+`)
 
-// slug is an address as a file's name; ids in it, which differ each time, become the names of what they are of.
+// slug converts a URL to a file name. It replaces ids, which differ between runs, with record names.
 func slug(path string, names map[string]string) string {
 	for id, name := range names {
 		path = strings.ReplaceAll(path, id, name)
@@ -105,11 +105,10 @@ func slug(path string, names map[string]string) string {
 	if path == "/" {
 		return "overview"
 	}
-	return strings.Trim(unnamed.ReplaceAllString(strings.ToLower(path), "-"), "-")
+	return strings.Trim(nonSlugChars.ReplaceAllString(strings.ToLower(path), "-"), "-")
 }
 
-// ids are the names of records by their ids.
-func (l *lab) ids(t testing.TB) map[string]string {
+func (l *lab) namesByID(t testing.TB) map[string]string {
 	t.Helper()
 	names := map[string]string{}
 	servers, err := l.store.Servers(t.Context(), store.ServerFilter{IncludeMissing: true})
@@ -130,5 +129,5 @@ func (l *lab) ids(t testing.TB) map[string]string {
 	return names
 }
 
-// pictures is where pictures of pages go, "" if nobody wants them.
-func pictures() string { return os.Getenv("SCREENSHOTS") }
+// screenshotDir returns the directory for screenshots, or "" if none are wanted.
+func screenshotDir() string { return os.Getenv("SCREENSHOTS") }

@@ -8,11 +8,12 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Talos 1.14 takes a file without a reboot, and writes it only at the next one. An apply reboots the node for that, and no other server.
+// Talos 1.14 accepts a file without a reboot but writes it only at the next boot. An apply therefore reboots that node, and no
+// other server.
 func TestAPlanCountsTheNodesThatAnApplyWouldReboot(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	f := l.fabric(t, "fabric")
+	f := l.newConfigFixture(t, "fabric")
 	upgraded := f.cluster
 	upgraded.TalosVersion, upgraded.ConfigForm = "v1.14.1", f.cluster.TalosVersion
 	must(t, l.store.PatchCluster(t.Context(), f.cluster, upgraded))
@@ -20,15 +21,15 @@ func TestAPlanCountsTheNodesThatAnApplyWouldReboot(t *testing.T) {
 
 	at := "/configs/" + f.config.ID
 	patch := url.Values{"name": {"motd"}, "text": {"machine: {files: [{path: /var/etc/motd, op: create, permissions: 0o644, content: hello}]}"}}
-	l.submit(t, l.get(t, at+"/edit", http.StatusOK), at+"/plan", patch, http.StatusOK).has(t, "3 servers change; 1 node will reboot when you apply it")
+	l.submit(t, l.get(t, at+"/edit", http.StatusOK), at+"/plan", patch, http.StatusOK).assertText(t, "3 servers change; 1 node will reboot when you apply it")
 }
 
 func TestAHalfDoneUpgradeOfKubernetesShows(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	f := l.fabric(t, "fabric")
+	f := l.newConfigFixture(t, "fabric")
 	must(t, l.store.SetKubernetesVersions(t.Context(), f.cluster, "v1.36.0", "v1.36.1", fleet.KubernetesUpgrade{Version: "v1.36.1", Components: []string{fleet.APIServer}}))
 	for _, at := range []string{"/clusters", "/clusters/" + f.cluster.ID} {
-		l.get(t, at, http.StatusOK).has(t, "v1.36.0, v1.36.1 wanted (half-way to v1.36.1)")
+		l.get(t, at, http.StatusOK).assertText(t, "v1.36.0, v1.36.1 wanted (half-way to v1.36.1)")
 	}
 }

@@ -13,15 +13,14 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/webtest"
 )
 
-// Every page that is not about one record is two clicks from the menu at most, and the tabs of a section are the same on all of
-// its pages.
+// Every page that is not about a single record is at most two clicks from the menu. All pages of a section have the same tabs.
 func TestEveryPageIsReachedInTwoClicks(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.populate(t)
 	links := func(path, within string) (out []string) {
 		p := l.get(t, path, http.StatusOK)
-		for _, a := range p.tags("a") {
+		for _, a := range p.byTag("a") {
 			to, _, _ := strings.Cut(strings.TrimSuffix(attr(a, "href"), "#"), "?")
 			if within == "" || slices.ContainsFunc(slices.Collect(a.Ancestors()), func(n *html.Node) bool { return strings.Contains(attr(n, "class"), within) }) {
 				out = append(out, to)
@@ -34,8 +33,8 @@ func TestEveryPageIsReachedInTwoClicks(t *testing.T) {
 		reached = append(reached, links(path, "")...)
 	}
 
-	elsewhere := []string{"/{$}", "/failed", "/search", "/rescue", "/apply", "/servers/assign", "/servers/vswitch", "/install/disks", "/install/boot", "/install/plan", // of a search, of chosen servers
-		"/schematics/new"} // the button of a list
+	elsewhere := []string{"/{$}", "/failed", "/search", "/rescue", "/apply", "/servers/assign", "/servers/vswitch", "/install/disks", "/install/boot", "/install/plan", // need a search or selected servers
+		"/schematics/new"} // reached by a button on its list
 	for _, path := range web.PagePaths() {
 		if !strings.Contains(path, "{") && !slices.Contains(elsewhere, path) && !slices.Contains(reached, path) {
 			t.Errorf("%s is not two clicks from the menu", path)
@@ -50,14 +49,14 @@ func TestEveryPageIsReachedInTwoClicks(t *testing.T) {
 	}
 }
 
-// What a form was refused for stands at its field; the top of the page, and the address, lead there.
+// A form's error appears at its field. The notice at the top and the URL's anchor both link to it.
 func TestARefusalStandsAtItsField(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.accounts(t)
-	l.rent(t, "control-plane-1")
+	l.addAccounts(t)
+	l.rentServers(t, "control-plane-1")
 	server := "/servers/" + l.serverNamed(t, "control-plane-1").ID
-	l.prod(t)
+	l.createProdCluster(t)
 
 	for _, c := range []struct {
 		page, action, field string
@@ -66,11 +65,11 @@ func TestARefusalStandsAtItsField(t *testing.T) {
 		{"/clusters", "/clusters", "cluster-endpoint", url.Values{"name": {"stage"}, "endpoint": {"api.example.com"}}},
 		{"/clusters", "/clusters", "cluster-name", url.Values{"name": {"Stage Two"}, "endpoint": {"https://192.0.2.1:6443"}}},
 		{"/accounts", "/accounts", "account-name", url.Values{"name": {"my robot"}, "provider": {"hetzner_cloud"}, "token": {cloudToken}}},
-		{"/configs", "/configs", "config-name", one("name", "not a name")},
+		{"/configs", "/configs", "config-name", oneValue("name", "not a name")},
 		{"/rules", "/rules", "rule-taints", url.Values{"match": {"web"}, "taints": {"a=b:Never"}}},
 		{server, server + "/assign", "assign-privateIP", url.Values{"privateIP": {"10.0.1.1/24"}}},
 	} {
-		fill := fieldsOf(l.get(t, c.page, http.StatusOK).form(t, c.action))
+		fill := defaultFormValues(l.get(t, c.page, http.StatusOK).form(t, c.action))
 		for name, value := range c.fill {
 			fill[name] = value
 		}
@@ -79,7 +78,7 @@ func TestARefusalStandsAtItsField(t *testing.T) {
 			must(t, err)
 			fill.Set("cluster", cluster.ID)
 		}
-		to := l.post(t, c.action, fill).Header.Get("Location")
+		to := l.postNoRedirect(t, c.action, fill).Header.Get("Location")
 		if !strings.HasSuffix(to, "#"+c.field) {
 			t.Errorf("%s %v leads to %s, not to %s", c.action, c.fill, to, c.field)
 			continue
@@ -89,25 +88,25 @@ func TestARefusalStandsAtItsField(t *testing.T) {
 		if field == nil || why == nil || attr(field, "aria-invalid") != "true" && field.Data != "textarea" || textOf(why) == "" {
 			t.Errorf("%s: the field %s does not say what is wrong", c.action, c.field)
 		}
-		if !slices.ContainsFunc(p.tags("a"), func(a *html.Node) bool { return attr(a, "href") == "#"+c.field }) {
+		if !slices.ContainsFunc(p.byTag("a"), func(a *html.Node) bool { return attr(a, "href") == "#"+c.field }) {
 			t.Errorf("%s: the top does not lead to the field", c.action)
 		}
 	}
 }
 
-// small are what can be pressed and is too low for a finger; links within sentences may be as high as their line.
-const small = `[...document.querySelectorAll("a, button, summary, select, textarea, input:not([type=hidden], [type=checkbox], [type=radio])")]
+// smallTargetsJS lists the controls that are too short for a finger. Links inside sentences are exempt.
+const smallTargetsJS = `[...document.querySelectorAll("a, button, summary, select, textarea, input:not([type=hidden], [type=checkbox], [type=radio])")]
   .filter((e) => e.checkVisibility({ visibilityProperty: true }) && !e.closest("p, svg, pre, thead, dialog, .visually-hidden, .skip"))
   .map((e) => [e, e.getBoundingClientRect().height]).filter(([e, h]) => h > 1 && (h < 24 || h < 44 && e.matches("button:not(.quiet), .button, main summary, .tabs a")))
   .map(([e, h]) => e.tagName + " " + e.textContent.trim().slice(0, 30) + " " + Math.round(h)).slice(0, 5).join(", ")`
 
-// On a phone the first server is in sight: filters are one line, which says how many are set. The same table shows every column
-// that somebody chooses on a desk's screen.
+// On a phone the first server is visible, because the filters collapse to one line with a count. On a desktop the table fits any
+// choice of columns.
 func TestServersFitAPhoneAndAnyColumns(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.populate(t)
-	b := l.tab(t, webtest.Options{Phone: true}, "/servers?state=ready&role=controlplane")
+	b := l.openTab(t, webtest.Options{Phone: true}, "/servers?state=ready&role=controlplane")
 	b.Says("Filters (2)", "server-3")
 	b.Until("filters are folded away", `!document.getElementById("filter-cluster").checkVisibility()`)
 
@@ -120,7 +119,7 @@ func TestServersFitAPhoneAndAnyColumns(t *testing.T) {
 
 	for _, path := range []string{"/", "/servers", "/clusters/prod", "/operations", "/configs", "/rules", "/settings"} {
 		b.Go(path)
-		if low := webtest.Eval[string](b, small); low != "" {
+		if low := webtest.Eval[string](b, smallTargetsJS); low != "" {
 			t.Errorf("%s: too low for a thumb: %s", path, low)
 		}
 	}
@@ -134,7 +133,7 @@ func TestServersFitAPhoneAndAnyColumns(t *testing.T) {
 
 	for _, screen := range []int64{1024, 1440} {
 		b.Widen(screen)
-		if cut := webtest.Eval[string](b, cutOff); cut != "" {
+		if cut := webtest.Eval[string](b, clippedTablesJS); cut != "" {
 			t.Errorf("%d wide, with all columns: %s", screen, cut)
 		}
 	}

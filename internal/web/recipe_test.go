@@ -12,12 +12,12 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/webtest"
 )
 
-// node is a cluster prod with servers in it.
-func (l *lab) withNodes(t *testing.T, names ...string) fleet.Cluster {
+// addProdWithServers creates cluster prod and assigns new servers to it.
+func (l *lab) addProdWithServers(t *testing.T, names ...string) fleet.Cluster {
 	t.Helper()
-	l.accounts(t)
-	l.rent(t, names...)
-	c := l.prod(t)
+	l.addAccounts(t)
+	l.rentServers(t, names...)
+	c := l.createProdCluster(t)
 	for _, name := range names {
 		l.assign(t, name, c)
 	}
@@ -31,39 +31,39 @@ func (l *lab) layerOf(t *testing.T, ref patches.LayerRef) fleet.Layer {
 	return layer
 }
 
-func TestARecipeIsLookedAtBeforeItIsApplied(t *testing.T) {
+func TestARecipeIsPreviewedBeforeItIsApplied(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.withNodes(t, "control-plane-1", "worker-1")
+	l.addProdWithServers(t, "control-plane-1", "worker-1")
 	workers := patches.LayerRef{Scope: fleet.ScopeRole, Owner: "prod", Role: fleet.Worker}
 	const to = "/recipes/kubespan"
 
 	p := l.get(t, to+"?layer=role/prod/worker", http.StatusOK)
-	p.has(t, "WireGuard", "Risks to know", "The MTU must be 80 less", "Empty: 1320")
+	p.assertText(t, "WireGuard", "Risks to know", "The MTU must be 80 less", "Empty: 1320")
 	if p.hasForm("apply") || strings.Contains(p.text(), "Put it into") {
 		t.Error("it can be applied before it was looked at")
 	}
 	p = l.submit(t, p, to, url.Values{"p_mtu": {"1400"}, "do": {"preview"}}, http.StatusOK)
-	p.has(t, "What it does to workers of prod", "kind: KubeSpanConfig", "mtu: 1400", "worker-1", "+ KubeSpanConfig", "talosctl get kubespanpeerstatuses", "Add it to workers of prod")
+	p.assertText(t, "What it does to workers of prod", "kind: KubeSpanConfig", "mtu: 1400", "worker-1", "+ KubeSpanConfig", "talosctl get kubespanpeerstatuses", "Add it to workers of prod")
 	if changes := textOf(p.byID("recipe-preview")); strings.Contains(changes, "control-plane-1") {
 		t.Errorf("a server of another role is said to change: %s", changes)
 	}
-	p.has(t, "recipe apply kubespan --layer role/prod/worker --set mtu=1400")
+	p.assertText(t, "recipe apply kubespan --layer role/prod/worker --set mtu=1400")
 	if n := len(l.layerOf(t, workers).Patches); n != 0 {
 		t.Fatalf("looking has made %d patches", n)
 	}
-	// What was not looked at is not applied.
+	// A form that was not previewed is not applied.
 	p = l.submit(t, p, to, url.Values{"p_mtu": {"1380"}, "do": {"apply"}}, http.StatusOK)
-	p.has(t, "Nothing is saved yet", "mtu: 1380")
+	p.assertText(t, "Nothing is saved yet", "mtu: 1380")
 	if n := len(l.layerOf(t, workers).Patches); n != 0 {
 		t.Fatalf("a changed form was applied unseen: %d patches", n)
 	}
 	p = l.submit(t, p, to, url.Values{"do": {"apply"}}, http.StatusOK)
-	p.has(t, "Recipe kubespan: workers of prod has kubespan now")
+	p.assertText(t, "Recipe kubespan: workers of prod has kubespan now")
 	if text := l.layerOf(t, workers).PatchText("kubespan"); !strings.Contains(text, "mtu: 1380") {
 		t.Errorf("the patch is\n%s", text)
 	}
-	l.get(t, "/recipes", http.StatusOK).has(t, "In use: workers of prod")
+	l.get(t, "/recipes", http.StatusOK).assertText(t, "In use: workers of prod")
 }
 
 func TestWhatIsWrongWithAParameterStandsBesideIt(t *testing.T) {
@@ -76,22 +76,22 @@ func TestWhatIsWrongWithAParameterStandsBesideIt(t *testing.T) {
 	if other := textOf(p.byID("recipe-p_endpoint_filters-problem")); other != "" {
 		t.Errorf("beside another field stands %q", other)
 	}
-	if typed := fieldsOf(p.form(t, "/recipes/kubespan")).Get("p_mtu"); typed != "9" {
+	if typed := defaultFormValues(p.form(t, "/recipes/kubespan")).Get("p_mtu"); typed != "9" {
 		t.Errorf("what was typed is %q now", typed)
 	}
 	l.submit(t, p, "/recipes/kubespan", url.Values{"p_mtu": {""}, "layer": {"server/"}, "do": {"preview"}}, http.StatusUnprocessableEntity).
-		has(t, `There is no layer "server/"`, "write config/NAME, cluster/NAME")
-	l.get(t, "/recipes/kubspan", http.StatusNotFound).has(t, "did you mean kubespan?")
+		assertText(t, `There is no layer "server/"`, "write config/NAME, cluster/NAME")
+	l.get(t, "/recipes/kubspan", http.StatusNotFound).assertText(t, "did you mean kubespan?")
 }
 
 func TestASecretOfARecipeIsInNoPage(t *testing.T) {
 	t.Parallel()
 	const to, secret = "/recipes/registry-auth", "open-sesame-4711"
 	l := newLab(t)
-	l.withNodes(t, "control-plane-1")
+	l.addProdWithServers(t, "control-plane-1")
 	fill := url.Values{"p_registry": {"r.example.com"}, "p_username": {"ci"}, "p_password": {secret}, "layer": {"cluster/prod"}, "do": {"preview"}}
 	p := l.submit(t, l.get(t, to, http.StatusOK), to, fill, http.StatusOK)
-	p.has(t, "r.example.com", "[secret]", "Add it to cluster prod", "password=@FILE")
+	p.assertText(t, "r.example.com", "[secret]", "Add it to cluster prod", "password=@FILE")
 	if strings.Contains(p.source, secret) {
 		t.Error("the preview holds the password")
 	}
@@ -111,17 +111,17 @@ func TestRecipesAreFoundByWhatTheyAreFor(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	p := l.get(t, "/recipes", http.StatusOK)
-	p.has(t, "Network", "Disks", "GPUs", "md RAID: mirror two disks", "Talos 1.14 and newer")
+	p.assertText(t, "Network", "Disks", "GPUs", "md RAID: mirror two disks", "Talos 1.14 and newer")
 	p = l.get(t, "/recipes?search=RAID+mirror&version=v1.14.1", http.StatusOK)
-	p.has(t, "md RAID: mirror two disks")
-	p.hasNot(t, "KubeSpan")
-	l.get(t, "/recipes?search=RAID+mirror&version=v1.13.0", http.StatusOK).has(t, "No recipe matches")
+	p.assertText(t, "md RAID: mirror two disks")
+	p.assertNoText(t, "KubeSpan")
+	l.get(t, "/recipes?search=RAID+mirror&version=v1.13.0", http.StatusOK).assertText(t, "No recipe matches")
 	rows := strings.Count(l.get(t, "/recipes?group=gpu&export=csv", http.StatusOK).source, "nvidia-")
 	if rows < 3 {
 		t.Errorf("the sheet has %d recipes for GPUs", rows)
 	}
 	p = l.get(t, "/recipes/registry-mirrors?example", http.StatusOK)
-	if filled := fieldsOf(p.form(t, "/recipes/registry-mirrors")); len(filled.Get("p_mirrors")) == 0 {
+	if filled := defaultFormValues(p.form(t, "/recipes/registry-mirrors")); len(filled.Get("p_mirrors")) == 0 {
 		t.Errorf("the example fills in nothing: %v", filled)
 	}
 }
@@ -130,32 +130,32 @@ func TestARecipesExtensionsGoIntoASchematic(t *testing.T) {
 	t.Parallel()
 	const to = "/recipes/nvidia-open"
 	l := newLab(t)
-	l.withNodes(t, "control-plane-1")
+	l.addProdWithServers(t, "control-plane-1")
 	v, err := l.app.Manager.CreateSchematic(t.Context(), "admin", manage.SchematicEdit{Name: "gpu", Parts: &fleet.Customization{Extensions: []string{"zfs"}}})
 	must(t, err)
 	fill := url.Values{"layer": {"cluster/prod"}, "do": {"preview"}}
 	p := l.submit(t, l.get(t, to, http.StatusOK), to, fill, http.StatusOK)
-	p.has(t, "This needs a schematic. These servers have none", "siderolabs/nvidia-open-gpu-kernel-modules-lts", "create one")
+	p.assertText(t, "This needs a schematic. These servers have none", "siderolabs/nvidia-open-gpu-kernel-modules-lts", "create one")
 	fill.Set("schematic", v.ID)
 	p = l.submit(t, p, to, fill, http.StatusOK)
-	p.has(t, "Added to schematic gpu")
+	p.assertText(t, "Added to schematic gpu")
 	fill.Set("do", "apply")
-	l.submit(t, p, to, fill, http.StatusOK).has(t, "added to schematic gpu")
-	if c := l.parts(t, "gpu"); len(c.Extensions) != 3 {
+	l.submit(t, p, to, fill, http.StatusOK).assertText(t, "added to schematic gpu")
+	if c := l.schematicParts(t, "gpu"); len(c.Extensions) != 3 {
 		t.Errorf("it has %v", c.Extensions)
 	}
 }
 
-// The whole by clicks: a recipe with a secret, typed once; extensions picked; a rule with the servers it is for.
+// End to end in a browser: a recipe whose secret is typed once, picking extensions, and a rule with its matching servers.
 func TestRecipesSchematicsAndRulesByClicks(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.withNodes(t, "control-plane-1", "worker-1", "worker-2")
-	b := l.tab(t, webtest.Options{}, "/recipes?layer=cluster/prod")
+	l.addProdWithServers(t, "control-plane-1", "worker-1", "worker-2")
+	b := l.openTab(t, webtest.Options{}, "/recipes?layer=cluster/prod")
 
 	b.Type("#recipes-search", "private registry")
 	b.Until("other recipes are gone", "!document.body.innerText.includes('KubeSpan')")
-	b.Until("all that was typed is searched for", "location.search.includes('registry')") // a slow browser searches in between, too
+	b.Until("all that was typed is searched for", "location.search.includes('registry')") // a slow browser also searches for prefixes
 	b.Press("Access to a private registry")
 	b.Type("#recipe-p_registry", "r.example.com")
 	b.Type("#recipe-p_username", "ci")

@@ -11,12 +11,12 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// rolloutAt writes an upgrade of a cluster that is under way: all but the last five nodes are done, one of these has failed, one is left out, one is
-// on, and two wait.
-func (l *lab) rolloutAt(t testing.TB, cluster fleet.Cluster, server string, nodes int) (id string) {
+// addRollout stores a running cluster upgrade. All but the last five nodes are done; of those, one failed, one is skipped, one
+// is running and two wait.
+func (l *lab) addRollout(t testing.TB, cluster fleet.Cluster, server string, nodes int) (id string) {
 	t.Helper()
 	r := rollout.State{Round: "1"}
-	on := l.notReadyAt(t, server, cluster, time.Now().Add(-2*time.Minute))
+	on := l.addWaitingInstall(t, server, cluster, time.Now().Add(-2*time.Minute))
 	for i := range nodes {
 		n := rollout.Node{ServerID: l.serverNamed(t, server).ID, Name: fmt.Sprintf("web-%d", i), Status: rollout.NodeDone, OperationID: on}
 		switch nodes - i {
@@ -37,7 +37,7 @@ func (l *lab) rolloutAt(t testing.TB, cluster fleet.Cluster, server string, node
 	op := fleet.Operation{ID: fleet.NewID(), Kind: "cluster.upgrade", ClusterID: cluster.ID, Actor: "admin", State: fleet.Pending, CreatedAt: begun}
 	must(t, l.store.CreateOperation(t.Context(), op, []byte("{}")))
 	const step = "upgrade one after the other"
-	l.change(t, op.ID, workflow.Change{
+	l.updateOperation(t, op.ID, workflow.Change{
 		State: fleet.Waiting, Step: ptr(step), WaitingFor: ptr("web-3 to be done"), WaitUntil: ptr(time.Now().Add(time.Hour)), Release: true,
 		Steps:  []fleet.OperationStep{{Name: "choose the nodes", State: fleet.Succeeded, Attempts: 1, StartedAt: begun, FinishedAt: begun.Add(time.Second)}, {Name: step, State: fleet.Waiting, Attempts: 1, StartedAt: begun.Add(time.Second)}},
 		Values: map[string][]byte{rollout.StateKey: text}, Done: ptr(int64(nodes - 4)), Total: ptr(int64(nodes)), Unit: ptr("nodes"),

@@ -1,10 +1,10 @@
-// Package web is the pages: rendered on the server, useful without JavaScript, live with it. This file lists every route; package
-// page is what all pages have, packages progress and records are what several areas show, and each area (servers, clusters, configs,
-// installs, operations, settings, home) is a package of its own: a page has a file with its loader and its actions there, and a
-// template beside it.
+// Package web serves the pages. They are rendered on the server, work without JavaScript, and update live with it. This file
+// lists every route. Package page holds what all pages share, and packages progress and records hold views that several areas
+// use. Each area (servers, clusters, configs, installs, operations, settings, home) is its own package, with one file for each
+// page's loader and handlers and a template beside it.
 //
-// It refuses to decide anything about records or machines: manage, operation and reconcile do. No inline script
-// or style is ever written, nothing is loaded from elsewhere, and nobody unknown sees more than the login page.
+// The pages make no decisions about records or servers; manage, operation and reconcile do. They contain no inline scripts or
+// styles and load nothing from other origins. Unauthenticated users see only the login page.
 package web
 
 import (
@@ -23,10 +23,10 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/settings"
 )
 
-// Parts are what the pages call; About is how this program is set, for the page of settings.
+// Aliases for callers of Routes.
 type (
-	Parts = records.Parts
-	About = records.About
+	Deps        = records.Parts
+	AppSettings = records.About
 )
 
 type site struct {
@@ -40,17 +40,17 @@ type site struct {
 	settings *settings.Site
 }
 
-func newSite(parts Parts) *site {
-	r := records.New(parts)
-	ops := progress.New(r.Site, parts.Operations)
+func newSite(deps Deps) *site {
+	r := records.New(deps)
+	ops := progress.New(r.Site, deps.Operations)
 	return &site{
 		Site: r, home: home.New(r, ops), servers: servers.New(r, ops), clusters: clusters.New(r, ops), configs: configs.New(r),
 		installs: installs.New(r, ops), ops: operations.New(r, ops), settings: settings.New(r),
 	}
 }
 
-// Routes adds the pages to mux: everything that no other surface answers.
-func Routes(mux *http.ServeMux, p Parts) {
+// Routes registers the pages on mux. They handle every path that no other surface does.
+func Routes(mux *http.ServeMux, p Deps) {
 	s := newSite(p)
 	known := http.NewServeMux()
 	for path, load := range s.pages() {
@@ -62,13 +62,13 @@ func Routes(mux *http.ServeMux, p Parts) {
 		known.HandleFunc(route, s.Serve(h))
 	}
 	known.HandleFunc("POST /clusters/{ref}/snapshots", s.Take(s.clusters.TakeSnapshot))
-	mux.Handle("/", p.Access.Require(known, s.refuse))
-	for route, h := range s.open() {
+	mux.Handle("/", p.Access.Require(known, s.handleAuthError))
+	for route, h := range s.publicRoutes() {
 		mux.HandleFunc(route, s.Serve(h))
 	}
 }
 
-// pages are what can be looked at. Each has its stream of changes under /live.
+// pages returns the page loaders by path. Each page also has an event stream under /live.
 func (s *site) pages() map[string]page.Loader {
 	all := map[string]page.Loader{
 		"/{$}":       s.home.Overview,
@@ -126,7 +126,7 @@ func (s *site) pages() map[string]page.Loader {
 		"/rules":                  s.configs.Rules,
 		"/rules/{id}":             s.configs.Rule,
 	}
-	for _, layer := range layerAddresses() {
+	for _, layer := range layerPathPrefixes() {
 		for tab, load := range s.layerPages() {
 			all[layer+tab] = load
 		}
@@ -134,9 +134,8 @@ func (s *site) pages() map[string]page.Loader {
 	return all
 }
 
-// layerAddresses are where layers of patches are. A config is one, like those of clusters, roles and servers: all have the same
-// pages.
-func layerAddresses() []string { return []string{"/configs/{ref}", "/layers/{scope}/{owner}"} }
+// layerPathPrefixes returns the paths of layers. Configs and the layers of clusters, roles and servers all have the same pages.
+func layerPathPrefixes() []string { return []string{"/configs/{ref}", "/layers/{scope}/{owner}"} }
 
 func (s *site) layerPages() map[string]page.Loader {
 	return map[string]page.Loader{
@@ -151,17 +150,17 @@ func (s *site) layerPages() map[string]page.Loader {
 	}
 }
 
-// actions are what can be done, and what is handed out.
+// actions returns the handlers of forms and downloads, by route.
 func (s *site) actions() map[string]page.Handler {
 	all := map[string]page.Handler{"/": s.NoPage}
-	for _, some := range []map[string]page.Handler{s.frameActions(), s.serversActions(), s.serverActions(), s.installActions(), s.clusterActions(), s.configActions(), s.DescribedActions()} {
+	for _, some := range []map[string]page.Handler{s.generalActions(), s.serverListActions(), s.serverActions(), s.installActions(), s.clusterActions(), s.configActions(), s.DescribedActions()} {
 		maps.Copy(all, some)
 	}
 	return all
 }
 
-// frameActions are those of the search, the overview, accounts and settings.
-func (s *site) frameActions() map[string]page.Handler {
+// generalActions returns the handlers for search, the overview, accounts and settings.
+func (s *site) generalActions() map[string]page.Handler {
 	return map[string]page.Handler{
 		"GET /search/hits": s.home.SearchHits,
 		"GET /running":     s.ops.RunningList,
@@ -187,8 +186,8 @@ func (s *site) frameActions() map[string]page.Handler {
 	}
 }
 
-// serversActions are done to many servers, or in the table of all.
-func (s *site) serversActions() map[string]page.Handler {
+// serverListActions returns the handlers for the server table and its bulk actions.
+func (s *site) serverListActions() map[string]page.Handler {
 	return map[string]page.Handler{
 		"POST /servers/add":              s.installs.AddServer,
 		"POST /servers/add/probe":        s.installs.ProbeAdded,
@@ -236,7 +235,7 @@ func (s *site) serverActions() map[string]page.Handler {
 	}
 }
 
-// installActions are those of the wizard, and of operations that run or stopped.
+// installActions returns the handlers for the wizard and for running or stopped operations.
 func (s *site) installActions() map[string]page.Handler {
 	return map[string]page.Handler{
 		"GET /install/chosen":   s.installs.WizardChosen,
@@ -282,7 +281,7 @@ func (s *site) clusterActions() map[string]page.Handler {
 	}
 }
 
-// configActions are those of configs and other layers, and of what is beside them in the menu.
+// configActions returns the handlers for layers, recipes, schematics and rules.
 func (s *site) configActions() map[string]page.Handler {
 	all := map[string]page.Handler{
 		"POST /configs":              s.configs.CreateConfig,
@@ -299,7 +298,7 @@ func (s *site) configActions() map[string]page.Handler {
 		"POST /rules/{id}":              s.configs.ChangeRule,
 		"POST /rules/{id}/delete":       s.configs.DeleteRule,
 	}
-	for _, layer := range layerAddresses() {
+	for _, layer := range layerPathPrefixes() {
 		for verb, h := range map[string]page.Handler{
 			"/plan": s.configs.PlanConfig, "/save": s.configs.SaveConfig, "/draft": s.configs.DraftConfig, "/try": s.configs.TryConfig, "/edit": s.configs.EditAgain, "/secrets": s.configs.ShowSecrets,
 			"/discard": s.configs.DiscardConfig, "/rebase": s.configs.RebaseConfig, "/complete": s.configs.CompleteConfig, "/hover": s.configs.HoverConfig, "/check": s.configs.CheckConfig,
@@ -310,8 +309,8 @@ func (s *site) configActions() map[string]page.Handler {
 	return all
 }
 
-// open are the only routes for people who are not known.
-func (s *site) open() map[string]page.Handler {
+// publicRoutes returns the only routes that need no login.
+func (s *site) publicRoutes() map[string]page.Handler {
 	return map[string]page.Handler{
 		"GET /login":         s.loginPage,
 		"POST /login":        s.login,

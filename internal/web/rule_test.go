@@ -12,22 +12,22 @@ import (
 func TestARuleSaysWhomItIsForBeforeAndAfterItIsSaved(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	c := l.withNodes(t, "db-1", "web-1")
+	c := l.addProdWithServers(t, "db-1", "web-1")
 	p := l.get(t, "/rules", http.StatusOK)
-	p.has(t, "No rules yet")
+	p.assertText(t, "No rules yet")
 	r, err := l.browser.Get(l.server.URL + "/rules?match=db&labels=tier%3Ddatabase&taints=dedicated%3Ddb")
-	p = l.read(t, r, err, http.StatusOK)
-	p.has(t, "It matches 1 server : db-1", "They get: tier=database, dedicated=db:NoSchedule", "rule create --match db --label tier=database --taint dedicated=db:NoSchedule")
+	p = l.readPage(t, r, err, http.StatusOK)
+	p.assertText(t, "It matches 1 server : db-1", "They get: tier=database, dedicated=db:NoSchedule", "rule create --match db --label tier=database --taint dedicated=db:NoSchedule")
 
 	if all, err := l.store.Rules(t.Context(), ""); err != nil || len(all) != 0 {
 		t.Fatalf("looking has made rules: %v, %v", all, err)
 	}
 	p = l.submit(t, p, "/rules", url.Values{"cluster": {c.ID}}, http.StatusOK)
-	p.has(t, "Created the rule for “db”. It matches 1 server", "db-1", "tier=database", "dedicated=db:NoSchedule", "prod")
+	p.assertText(t, "Created the rule for “db”. It matches 1 server", "db-1", "tier=database", "dedicated=db:NoSchedule", "prod")
 	bad := l.submit(t, p, "/rules", url.Values{"match": {"web"}, "taints": {"a=b:Never"}}, http.StatusUnprocessableEntity)
-	bad.has(t, `unknown effect "Never"`)
+	bad.assertText(t, `unknown effect "Never"`)
 
-	if typed := fieldsOf(bad.form(t, "/rules")); typed.Get("match") != "web" || typed.Get("taints") != "a=b:Never" {
+	if typed := defaultFormValues(bad.form(t, "/rules")); typed.Get("match") != "web" || typed.Get("taints") != "a=b:Never" {
 		t.Errorf("what was typed is gone: %v", typed)
 	}
 	if rows := l.get(t, "/rules?export=csv", http.StatusOK).source; !strings.Contains(rows, "db,prod,tier=database,dedicated=db:NoSchedule,db-1,") {
@@ -37,28 +37,28 @@ func TestARuleSaysWhomItIsForBeforeAndAfterItIsSaved(t *testing.T) {
 	all, err := l.store.Rules(t.Context(), "")
 	must(t, err)
 	p = l.get(t, "/rules/"+all[0].ID, http.StatusOK)
-	l.submit(t, p, "/rules/"+all[0].ID+"/delete", nil, http.StatusOK).has(t, "Deleted the rule for “db”", "No rules yet")
+	l.submit(t, p, "/rules/"+all[0].ID+"/delete", nil, http.StatusOK).assertText(t, "Deleted the rule for “db”", "No rules yet")
 }
 
 func TestTheServersOfARuleAreShownAsTheyChange(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	robot, _ := l.accounts(t)
-	l.list(t, robot, fleet.Server{ProviderID: "1", Name: "db-1"})
+	robot, _ := l.addAccounts(t)
+	l.storeServers(t, robot, fleet.Server{ProviderID: "1", Name: "db-1"})
 	_, err := l.app.Manager.AddRule(t.Context(), "admin", fleet.Rule{Match: "db", Labels: map[string]string{"tier": "database"}})
 	must(t, err)
 	p := l.get(t, "/rules?match=db-2", http.StatusOK)
-	p.has(t, "No server matches “db-2” now")
-	events := l.listen(t, p)
-	l.list(t, robot, fleet.Server{ProviderID: "1", Name: "db-1"}, fleet.Server{ProviderID: "2", Name: "db-2"})
-	await(t, events, "patch", "db-1, db-2")
-	await(t, events, "patch", "It matches")
+	p.assertText(t, "No server matches “db-2” now")
+	events := l.openStream(t, p)
+	l.storeServers(t, robot, fleet.Server{ProviderID: "1", Name: "db-1"}, fleet.Server{ProviderID: "2", Name: "db-2"})
+	waitForEvent(t, events, "patch", "db-1, db-2")
+	waitForEvent(t, events, "patch", "It matches")
 }
 
 func TestARuleIsChangedInItsPlace(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.withNodes(t, "db-1", "web-1")
+	l.addProdWithServers(t, "db-1", "web-1")
 	for _, match := range []string{"db", "web"} {
 		_, err := l.app.Manager.AddRule(t.Context(), "admin", fleet.Rule{Match: match, Labels: map[string]string{"tier": match}, Taints: []fleet.Taint{{Key: "only", Value: match, Effect: "NoSchedule"}}})
 		must(t, err)
@@ -68,21 +68,21 @@ func TestARuleIsChangedInItsPlace(t *testing.T) {
 	must(t, err)
 	at := "/rules/" + before[0].ID
 	p := l.get(t, at, http.StatusOK)
-	p.has(t, "Rule for db", "It matches 1 server : db-1")
+	p.assertText(t, "Rule for db", "It matches 1 server : db-1")
 
-	if is := fieldsOf(p.form(t, at)); is.Get("labels") != "tier=db" || is.Get("taints") != "only=db:NoSchedule" {
+	if is := defaultFormValues(p.form(t, at)); is.Get("labels") != "tier=db" || is.Get("taints") != "only=db:NoSchedule" {
 		t.Errorf("the form has %v", is)
 	}
-	bad := l.submit(t, p, at, one("labels", "tier=no good"), http.StatusUnprocessableEntity)
-	if is := fieldsOf(bad.form(t, at)); is.Get("labels") != "tier=no good" {
+	bad := l.submit(t, p, at, oneValue("labels", "tier=no good"), http.StatusUnprocessableEntity)
+	if is := defaultFormValues(bad.form(t, at)); is.Get("labels") != "tier=no good" {
 		t.Errorf("what was typed is gone: %v", is)
 	}
 
-	l.submit(t, p, at, url.Values{"match": {"1"}, "labels": {"tier=first"}, "taints": {""}}, http.StatusOK).has(t, "Saved the rule for “1”", "tier=first")
+	l.submit(t, p, at, url.Values{"match": {"1"}, "labels": {"tier=first"}, "taints": {""}}, http.StatusOK).assertText(t, "Saved the rule for “1”", "tier=first")
 	after, err := l.store.Rules(t.Context(), "")
 	must(t, err)
 	if len(after) != 2 || after[0].ID != before[0].ID || after[0].Labels["tier"] != "first" || len(after[0].Taints) != 0 || after[1].Match != "web" {
 		t.Errorf("the rules are %+v", after)
 	}
-	l.get(t, "/events", http.StatusOK).has(t, "Rule for 1")
+	l.get(t, "/events", http.StatusOK).assertText(t, "Rule for 1")
 }

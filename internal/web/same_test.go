@@ -19,17 +19,17 @@ import (
 	"github.com/talos-manager/talos-manager/internal/cli"
 )
 
-// What a page says does the same is tried with the real command line, and held against the API's own description.
-func TestWhatDoesTheSameExists(t *testing.T) {
+// The commands that pages show are run through the real CLI, and the API calls are checked against the OpenAPI document.
+func TestShellEquivalentsAreValid(t *testing.T) {
 	l := newLab(t)
 	l.populate(t)
-	paths := l.paths(t)
-	shell := newShell(t)
-	api := l.description(t)
+	paths := l.pagePaths(t)
+	shell := newCLIChecker(t)
+	api := l.fetchOpenAPIDoc(t)
 	commands, addresses := map[string]bool{}, map[string]bool{}
 	for _, path := range paths {
 		p := l.get(t, path, http.StatusOK)
-		for _, box := range p.all(func(n *html.Node) bool { return strings.HasPrefix(attr(n, "id"), "as-") && n.Data == "pre" }) {
+		for _, box := range p.findAll(func(n *html.Node) bool { return strings.HasPrefix(attr(n, "id"), "as-") && n.Data == "pre" }) {
 			text := textWithSpaces(box)
 			said, problem := commands, shell.check
 			if strings.HasPrefix(attr(box, "id"), "as-api-") {
@@ -50,12 +50,12 @@ func TestWhatDoesTheSameExists(t *testing.T) {
 	}
 }
 
-// Every page with records says how a shell does the same; pages of the browser alone need not.
-func TestEveryPageSaysTheSameForAShell(t *testing.T) {
+// Every page with records shows its shell equivalents. Browser-only pages are exempt.
+func TestEveryPageHasShellEquivalents(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.populate(t)
-	for _, path := range l.paths(t) {
+	for _, path := range l.pagePaths(t) {
 		if p := l.get(t, path, http.StatusOK); p.byID("as-commands") == nil && p.path != "/login" {
 			t.Errorf("%s does not", path)
 		}
@@ -72,13 +72,13 @@ func textWithSpaces(n *html.Node) string {
 	return strings.TrimSpace(out.String())
 }
 
-// shell runs talos-manager against a manager that lets nobody in: what is written wrong fails before that, with exit code 2.
-type shell struct {
+// cliChecker runs talos-manager against a server that rejects every request. Usage errors fail earlier, with exit code 2.
+type cliChecker struct {
 	t   *testing.T
 	url string
 }
 
-func newShell(t *testing.T) shell {
+func newCLIChecker(t *testing.T) cliChecker {
 	t.Helper()
 	closed := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
@@ -89,14 +89,14 @@ func newShell(t *testing.T) shell {
 	t.Chdir(t.TempDir())
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	t.Setenv("HOME", t.TempDir())
-	return shell{t, closed.URL}
+	return cliChecker{t, closed.URL}
 }
 
 var missingFile = regexp.MustCompile(`open ([^:]+): no such file`)
 
-// check runs a command line; files that it reads are made, empty objects that they are.
-func (s shell) check(line string) error {
-	words, err := split(line)
+// check runs a command line. It creates any file that the command reads, as an empty object.
+func (c cliChecker) check(line string) error {
+	words, err := splitCommandLine(line)
 	if err != nil {
 		return err
 	}
@@ -112,7 +112,7 @@ func (s shell) check(line string) error {
 		args = args[:i]
 	}
 
-	args = append(args, "--url", s.url, "--token", "tm_none")
+	args = append(args, "--url", c.url, "--token", "tm_none")
 	for range 3 {
 		var out, said bytes.Buffer
 		code := cli.Run("test", args, strings.NewReader("secret\n"), &out, &said)
@@ -131,8 +131,8 @@ func (s shell) check(line string) error {
 	return fmt.Errorf("it reads ever more files")
 }
 
-// split takes a command line apart as a shell does, as far as our pages go: words, single and double quotes.
-func split(line string) ([]string, error) {
+// splitCommandLine splits line like a shell. It supports only what our pages use: words, single and double quotes.
+func splitCommandLine(line string) ([]string, error) {
 	var words []string
 	var word strings.Builder
 	var quote rune
@@ -168,8 +168,8 @@ func split(line string) ([]string, error) {
 	return words, nil
 }
 
-// description is the OpenAPI document, as far as it is asked.
-type description struct {
+// openAPIDoc holds the parts of the OpenAPI document that the test needs.
+type openAPIDoc struct {
 	Paths map[string]map[string]struct {
 		Parameters []struct {
 			In, Name string
@@ -192,18 +192,18 @@ type description struct {
 	}
 }
 
-func (l *lab) description(t *testing.T) description {
+func (l *lab) fetchOpenAPIDoc(t *testing.T) openAPIDoc {
 	t.Helper()
 	r, err := l.browser.Get(l.server.URL + "/openapi.json")
 	must(t, err)
 	defer r.Body.Close()
-	var d description
+	var d openAPIDoc
 	must(t, json.NewDecoder(r.Body).Decode(&d))
 	return d
 }
 
-// check finds a request in the document: its method and path, its query, and the fields of its body.
-func (d description) check(line string) error {
+// check verifies a request's method, path, query and body fields against the document.
+func (d openAPIDoc) check(line string) error {
 	method, rest, _ := strings.Cut(line, " ")
 	address, body, hasBody := strings.Cut(rest, " ")
 	u, err := url.Parse(address)
@@ -213,7 +213,7 @@ func (d description) check(line string) error {
 
 	for template, methods := range d.Paths {
 		known, there := methods[strings.ToLower(method)]
-		if !there || !matches(template, u.Path) {
+		if !there || !matchesPathTemplate(template, u.Path) {
 			continue
 		}
 		for name := range u.Query() {
@@ -245,7 +245,7 @@ func (d description) check(line string) error {
 	return fmt.Errorf("there is no such address")
 }
 
-func (d description) checkBody(ref, body string) error {
+func (d openAPIDoc) checkBody(ref, body string) error {
 	var fields map[string]any
 	if err := json.Unmarshal([]byte(body), &fields); err != nil {
 		return fmt.Errorf("its body is no JSON: %w", err)
@@ -264,8 +264,8 @@ func (d description) checkBody(ref, body string) error {
 	return nil
 }
 
-// matches says whether a path is one of a template's, as /servers/db-1 is of /servers/{ref}.
-func matches(template, path string) bool {
+// matchesPathTemplate reports whether path fits template, as /servers/db-1 fits /servers/{ref}.
+func matchesPathTemplate(template, path string) bool {
 	a, b := strings.Split(template, "/"), strings.Split(path, "/")
 	if len(a) != len(b) {
 		return false

@@ -20,16 +20,16 @@ func TestSearchFindsWhateverHasAName(t *testing.T) {
 	_, err = l.store.CreateSchematic(t.Context(), fleet.Schematic{Name: "with-iscsi"})
 	must(t, err)
 	four := l.serverNamed(t, "server-4")
-	asking := l.operationOf(t, "server-2")
+	asking := l.latestOperationID(t, "server-2")
 	for _, c := range []struct {
 		reason, words string
-		want          []string // addresses
+		want          []string // URLs
 	}{
-		{"by name", "server-4", []string{"/servers/" + four.ID, "/operations/" + l.operationOf(t, "server-4")}},
+		{"by name", "server-4", []string{"/servers/" + four.ID, "/operations/" + l.latestOperationID(t, "server-4")}},
 		{"by hostname, in any case", "NODE-4", []string{"/servers/" + four.ID}},
 		{"by address", "198.51.100.14", []string{"/servers/" + four.ID}},
 		{"by id", four.ID, []string{"/servers/" + four.ID}},
-		{"by UUID", someFacts(4).UUID, []string{"/servers/" + four.ID}},
+		{"by UUID", sampleFacts(4).UUID, []string{"/servers/" + four.ID}},
 		{"by serial number of a disk", "wd45", []string{"/servers/" + four.ID}},
 		{"a cluster", "prod", []string{"/clusters/"}},
 		{"a config", "base", []string{"/configs/"}},
@@ -42,13 +42,13 @@ func TestSearchFindsWhateverHasAName(t *testing.T) {
 	} {
 		p := l.get(t, "/search?"+url.Values{"q": {c.words}}.Encode(), http.StatusOK)
 		for _, want := range c.want {
-			if !p.leadsTo(want) {
+			if !p.linksTo(want) {
 				t.Errorf("%s: %q does not lead to %s:\n%s", c.reason, c.words, want, p.text())
 			}
 		}
 	}
 
-	l.get(t, "/search?q=zzz", http.StatusOK).has(t, "Nothing found for “zzz”")
+	l.get(t, "/search?q=zzz", http.StatusOK).assertText(t, "Nothing found for “zzz”")
 	csv := l.get(t, "/search?q=server-4&export=csv", http.StatusOK).source
 	if !strings.Contains(csv, "Servers,server-4,") {
 		t.Errorf("the export is\n%s", csv)
@@ -58,28 +58,27 @@ func TestSearchFindsWhateverHasAName(t *testing.T) {
 func TestWhatIsFoundCanBeDone(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.accounts(t)
-	l.rent(t, "db-1", "db-2")
+	l.addAccounts(t)
+	l.rentServers(t, "db-1", "db-2")
 	p := l.get(t, "/search?q=sync+accounts", http.StatusOK)
-	l.submit(t, p, "/servers/sync", nil, http.StatusOK).has(t, "Synced all accounts: 2 servers listed")
+	l.submit(t, p, "/servers/sync", nil, http.StatusOK).assertText(t, "Synced all accounts: 2 servers listed")
 }
 
-// leadsTo says whether the content of a page has a link to this address, or to one below it.
-func (p *page) leadsTo(address string) bool {
-	for _, a := range p.tags("a") {
+// linksTo reports whether the page's main content links to address, or below it if address ends in a slash.
+func (p *parsedPage) linksTo(address string) bool {
+	for _, a := range p.byTag("a") {
 		to := attr(a, "href")
-		if insideOf(a, "main") && (to == address || strings.HasSuffix(address, "/") && strings.HasPrefix(to, address)) {
+		if hasAncestor(a, "main") && (to == address || strings.HasSuffix(address, "/") && strings.HasPrefix(to, address)) {
 			return true
 		}
 	}
 	return false
 }
 
-// operationOf is the id of the newest operation of a server.
-func (l *lab) operationOf(t testing.TB, server string) string {
+func (l *lab) latestOperationID(t testing.TB, server string) string {
 	t.Helper()
 	p := l.get(t, "/servers/"+l.serverNamed(t, server).ID, http.StatusOK)
-	for _, a := range p.tags("a") {
+	for _, a := range p.byTag("a") {
 		if id, is := strings.CutPrefix(attr(a, "href"), "/operations/"); is && id != "" {
 			return id
 		}
@@ -91,16 +90,16 @@ func (l *lab) operationOf(t testing.TB, server string) string {
 func TestTheServerOfThisVeryNameIsFoundFirst(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	robot, _ := l.accounts(t)
+	robot, _ := l.addAccounts(t)
 	all := []fleet.Server{{ProviderID: "1", Name: "DB-1", Architecture: fleet.AMD64}}
 	for i := range 20 {
 		all = append(all, fleet.Server{ProviderID: fmt.Sprint(10 + i), Name: fmt.Sprintf("a-db-1%02d", i), Architecture: fleet.AMD64})
 	}
-	l.list(t, robot, all...)
+	l.storeServers(t, robot, all...)
 	id := l.serverNamed(t, "DB-1").ID
 	for words, want := range map[string]string{"DB-1": "/servers/" + id, "Install Talos on DB-1": "/install?server=" + id} {
 		p := l.get(t, "/search?"+url.Values{"q": {words}}.Encode(), http.StatusOK)
-		for _, a := range p.tags("a") {
+		for _, a := range p.byTag("a") {
 			if attr(a, "class") != "hit" {
 				continue
 			}
@@ -109,16 +108,16 @@ func TestTheServerOfThisVeryNameIsFoundFirst(t *testing.T) {
 			}
 			break
 		}
-		p.has(t, "All 21 servers like this")
+		p.assertText(t, "All 21 servers like this")
 	}
 }
 
-// The palette asks with every letter: among 5,000 servers, too, it shows a few, not all.
+// The palette searches on every keystroke, so it shows only a few results even among 5,000 servers.
 func TestThePaletteShowsFewOfMany(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	robot, _ := l.accounts(t)
-	l.list(t, robot, manyServers(5000)...)
+	robot, _ := l.addAccounts(t)
+	l.storeServers(t, robot, manyServers(5000)...)
 	r, err := l.browser.Get(l.server.URL + "/search/hits?q=box")
 	must(t, err)
 	defer r.Body.Close()
@@ -134,11 +133,11 @@ func TestThePaletteShowsFewOfMany(t *testing.T) {
 
 func BenchmarkSearch(b *testing.B) {
 	l := newLab(b)
-	robot, _ := l.accounts(b)
-	l.list(b, robot, manyServers(5000)...)
+	robot, _ := l.addAccounts(b)
+	l.storeServers(b, robot, manyServers(5000)...)
 	for i := range 5000 {
-		facts := someFacts(i)
-		facts.Dmidecode = strings.Repeat("Handle 0x0001, DMI type 1, 27 bytes\n", 30) // as long as they are
+		facts := sampleFacts(i)
+		facts.Dmidecode = strings.Repeat("Handle 0x0001, DMI type 1, 27 bytes\n", 30) // a realistic length
 		must(b, l.store.SetFacts(b.Context(), l.serverID(b, 7000+i), facts))
 	}
 	for _, words := range []string{"box-4711", "box", "S123", "nothing"} {

@@ -9,16 +9,16 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/webtest"
 )
 
-// What was written at length is neither sent to the login page nor left by a wrong click.
+// Long input survives both an expired session and a stray click.
 func TestWhatWasWrittenIsNotLost(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	b := l.tab(t, webtest.Options{Phone: true}, "/modernise")
+	b := l.openTab(t, webtest.Options{Phone: true}, "/modernise")
 	b.Type("#paste-text", "machine: {}")
 	logOut(b)
 	b.Press("Show the new patch")
 	b.Says("Not sent: you are logged out", "What you wrote is still here")
-	shots(b, "unsent")
+	saveScreenshots(b, "unsent")
 	b.Until("the text is there", `document.getElementById("paste-text").value === "machine: {}"`)
 	b.Until("the login opens beside it", `document.querySelector("[data-unsent] a").target === "_blank"`)
 	logIn(b)
@@ -35,8 +35,8 @@ func TestWhatWasWrittenIsNotLost(t *testing.T) {
 	}
 }
 
-// stopped has each form that is sent from now on stopped at once, as Escape does, and half a minute pass by passes().
-const stopped = `(() => {
+// abortSubmitsJS aborts every form submission from now on, as Escape does. Calling passes() simulates half a minute passing.
+const abortSubmitsJS = `(() => {
   const later = setTimeout, late = [];
   window.times = 0;
   window.setTimeout = (f, ms, ...with_) => (ms < 30000 ? later(f, ms, ...with_) : late.push(f));
@@ -48,13 +48,13 @@ const stopped = `(() => {
   return true;
 })()`
 
-// Whatever button sends it, a form is sent once, and again when it was stopped.
+// A form is submitted only once, whichever button is used. It can be submitted again after it was aborted.
 func TestAFormIsSentOnce(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.populate(t)
-	b := l.tab(t, webtest.Options{}, "/servers")
-	webtest.Eval[bool](b, stopped)
+	b := l.openTab(t, webtest.Options{}, "/servers")
+	webtest.Eval[bool](b, abortSubmitsJS)
 	b.Click(`input[name="server"]`)
 	const sync = `#servers-bulk [formaction="/servers/sync"]`
 	b.Click(sync)
@@ -68,13 +68,13 @@ func TestAFormIsSentOnce(t *testing.T) {
 	b.Until("it is sent again", "times === 2")
 }
 
-// A download leaves its page as it is: only such forms can be sent again at once.
+// A download does not leave the page, so only download forms can be resubmitted immediately.
 func TestDownloadsAreMarked(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.populate(t)
 	for _, path := range []string{"/clusters/prod", "/clusters/prod/access", "/servers/server-5/config", "/recipes/extension-service-config"} {
-		for _, f := range l.get(t, path, http.StatusOK).tags("form") {
+		for _, f := range l.get(t, path, http.StatusOK).byTag("form") {
 			action := attr(f, "action")
 			downloads := strings.HasSuffix(action, "/talosconfig") || strings.HasSuffix(action, "/kubeconfig") || strings.HasSuffix(action, "/machine-config")
 			if downloads != hasAttr(f, "data-download") {
@@ -84,7 +84,7 @@ func TestDownloadsAreMarked(t *testing.T) {
 	}
 }
 
-// A form that meets the end of the session leads back to its page after the login.
+// A form submitted after the session ended returns to its page after the login.
 func TestAFormOfSomebodyLoggedOutLeadsBackToItsPage(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)

@@ -11,8 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web"
 )
 
-// post sends a form and does not follow where it leads.
-func (l *lab) post(t testing.TB, path string, form url.Values) *http.Response {
+func (l *lab) postNoRedirect(t testing.TB, path string, form url.Values) *http.Response {
 	t.Helper()
 	b := *l.browser
 	b.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
@@ -22,14 +21,14 @@ func (l *lab) post(t testing.TB, path string, form url.Values) *http.Response {
 	return r
 }
 
-// A page that a POST answers with is sent for again by back and reload: "Confirm form resubmission". None is. Where a form
-// leads to can be loaded again, and says the same.
+// No POST returns a page, because back and reload would then ask to "Confirm form resubmission". The redirect target can be
+// reloaded and shows the same content.
 func TestNoFormIsAnsweredWithAPage(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.populate(t)
-	l.paths(t) // makes records of every kind
-	refs := l.refs(t)
+	l.pagePaths(t) // creates records of every kind
+	refs := l.sampleRefs(t)
 	tried := 0
 	for _, route := range append(web.ActionRoutes(), "POST /login", "POST /theme") {
 		path, posts := strings.CutPrefix(route, "POST ")
@@ -37,8 +36,8 @@ func TestNoFormIsAnsweredWithAPage(t *testing.T) {
 			continue
 		}
 		for _, there := range []bool{true, false} {
-			to := pathOf(path, refs, there)
-			r := l.post(t, to, nil)
+			to := fillRoute(path, refs, there)
+			r := l.postNoRedirect(t, to, nil)
 			if strings.HasPrefix(r.Header.Get("Content-Type"), "text/html") && r.StatusCode != http.StatusSeeOther {
 				t.Errorf("%s: %s with a page", to, r.Status)
 			}
@@ -49,11 +48,11 @@ func TestNoFormIsAnsweredWithAPage(t *testing.T) {
 			first, err := l.browser.Get(l.server.URL + next)
 			if !strings.Contains(next, "sent=") {
 				must(t, err)
-				first.Body.Close() // says what was done, once
+				first.Body.Close() // consumes the flash message
 				continue
 			}
 			tried++
-			p := l.read(t, first, err, first.StatusCode)
+			p := l.readPage(t, first, err, first.StatusCode)
 			again := l.get(t, next, first.StatusCode)
 			if why := noticeText(p); why != noticeText(again) || why == "" && first.StatusCode != http.StatusOK {
 				t.Errorf("%s leads to %s, which says %q, then %q", to, next, why, noticeText(again))
@@ -66,9 +65,9 @@ func TestNoFormIsAnsweredWithAPage(t *testing.T) {
 	}
 }
 
-// noticeText is what a page says of what was done or refused.
-func noticeText(p *page) string {
-	for _, n := range p.tags("div") {
+// noticeText returns the page's success or error message.
+func noticeText(p *parsedPage) string {
+	for _, n := range p.byTag("div") {
 		if strings.HasPrefix(attr(n, "class"), "notice") || strings.HasSuffix(attr(n, "class"), "failure") {
 			return textOf(n)
 		}
@@ -76,7 +75,7 @@ func noticeText(p *page) string {
 	return ""
 }
 
-// A text that was written before somebody else saved is not saved over that by going back and forth.
+// Going back and forth must not let an old text overwrite another user's save.
 func TestGoingBackDoesNotHideWhatOthersSaved(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
@@ -86,7 +85,7 @@ func TestGoingBackDoesNotHideWhatOthersSaved(t *testing.T) {
 	swap := func(n string) string { return "machine:\n  sysctls:\n    vm.swappiness: \"" + n + "\"\n" }
 	_, err = l.app.Manager.EditLayer(t.Context(), "admin", ref, patches.SaveOptions{}, patches.AddPatchEdit(fleet.Patch{Name: "swap", Text: swap("1")}, -1))
 	must(t, err)
-	l.submit(t, l.get(t, at+"/edit?patch=swap", http.StatusOK), at+"/plan", one("text", swap("2")), http.StatusOK)
+	l.submit(t, l.get(t, at+"/edit?patch=swap", http.StatusOK), at+"/plan", oneValue("text", swap("2")), http.StatusOK)
 	_, err = l.app.Manager.EditLayer(t.Context(), "ada", ref, patches.SaveOptions{}, patches.UpdatePatchEdit(ref, "swap", func(p *fleet.Patch) { p.Text = swap("3") }))
 	must(t, err)
 	plan := l.submit(t, l.get(t, at+"/edit?patch=swap", http.StatusOK), at+"/plan", nil, http.StatusOK)
@@ -96,28 +95,28 @@ func TestGoingBackDoesNotHideWhatOthersSaved(t *testing.T) {
 	}
 }
 
-// The patches of both roles are written on one page: what is not saved yet for one does not show up for the other.
+// Both roles share one editor path, but an unsaved edit of one role does not appear for the other.
 func TestWhatIsNotSavedStaysWithItsRole(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	at := "/layers/role/" + l.prod(t).ID
+	at := "/layers/role/" + l.createProdCluster(t).ID
 	for _, role := range []string{"worker", "controlplane"} {
 		text := "machine:\n  sysctls:\n    kernel.domainname: " + role + "\n"
 		p := l.get(t, at+"/edit?role="+role, http.StatusOK)
-		p.hasNot(t, "not saved yet")
+		p.assertNoText(t, "not saved yet")
 		l.submitForm(t, p, "patch-form", at+"/plan?role="+role, url.Values{"name": {"domain"}, "text": {text}})
 	}
 	for _, role := range []string{"worker", "controlplane"} {
 		p := l.get(t, at+"/edit?role="+role, http.StatusOK)
-		p.has(t, "not saved yet")
+		p.assertText(t, "not saved yet")
 		if !strings.Contains(p.source, "domainname: "+role) {
 			t.Errorf("what was written for a %s is gone", role)
 		}
 	}
 }
 
-// refs are records of each kind, by how addresses begin.
-func (l *lab) refs(t *testing.T) map[string]string {
+// sampleRefs returns a record of each kind, keyed by the first path segment.
+func (l *lab) sampleRefs(t *testing.T) map[string]string {
 	t.Helper()
 	ctx := t.Context()
 	refs := map[string]string{"servers": l.serverNamed(t, "server-6").ID}
@@ -137,18 +136,17 @@ func (l *lab) refs(t *testing.T) map[string]string {
 	return refs
 }
 
-// pathOf is the address of a route for a record that is there, or for none.
-func pathOf(route string, refs map[string]string, there bool) string {
+// fillRoute fills a route's wildcards with an existing or a nonexistent record.
+func fillRoute(route string, refs map[string]string, exists bool) string {
 	section, _, _ := strings.Cut(strings.TrimPrefix(route, "/"), "/")
 	ref := refs[section]
-	if !there || ref == "" {
+	if !exists || ref == "" {
 		ref = "nobody"
 	}
 	return strings.NewReplacer("{ref}", ref, "{id}", ref, "{name}", ref, "{owner}", ref, "{scope}", "cluster").Replace(route)
 }
 
-// The plan of a patch has an address: it can be loaded again, sent to somebody, and gone back to. Once the patch is saved,
-// going back shows the patches.
+// A patch's plan has its own URL, which can be reloaded, shared and returned to. After the save, going back shows the patches.
 func TestAPlanHasAnAddress(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
@@ -160,37 +158,37 @@ func TestAPlanHasAnAddress(t *testing.T) {
 		t.Fatalf("the plan is at %s", p.path)
 	}
 	p = l.get(t, p.path, http.StatusOK)
-	p.has(t, "Nothing is saved yet", "Add patch logs")
+	p.assertText(t, "Nothing is saved yet", "Add patch logs")
 	colleague := l.newBrowser(t)
 	mine := l.browser
 	l.browser = colleague
 	l.login(t, password)
-	l.get(t, p.path, http.StatusOK).has(t, "Add patch logs")
+	l.get(t, p.path, http.StatusOK).assertText(t, "Add patch logs")
 	l.browser = mine
 
-	back := l.get(t, at+"/edit", http.StatusOK) // the browser's own way back
-	back.has(t, "What you wrote here is not saved yet")
-	if typed := fieldsOf(back.form(t, at+"/plan")); typed.Get("name") != "logs" || !strings.Contains(typed.Get("text"), "swappiness") {
+	back := l.get(t, at+"/edit", http.StatusOK) // the browser's back button
+	back.assertText(t, "What you wrote here is not saved yet")
+	if typed := defaultFormValues(back.form(t, at+"/plan")); typed.Get("name") != "logs" || !strings.Contains(typed.Get("text"), "swappiness") {
 		t.Errorf("back at the editor, what was typed is gone: %v", typed)
 	}
-	if saved := fieldsOf(l.get(t, at+"/edit?saved=yes", http.StatusOK).form(t, at+"/plan")); saved.Get("name") != "" {
+	if saved := defaultFormValues(l.get(t, at+"/edit?saved=yes", http.StatusOK).form(t, at+"/plan")); saved.Get("name") != "" {
 		t.Errorf("what is saved cannot be seen: %v", saved)
 	}
-	r, err := l.browser.PostForm(l.server.URL+at+"/edit", fieldsOf(p.form(t, at+"/save"))) // "Change it"
-	back = l.read(t, r, err, http.StatusOK)
-	if typed := fieldsOf(back.form(t, at+"/plan")); typed.Get("name") != "logs" || !strings.Contains(typed.Get("text"), "swappiness") {
+	r, err := l.browser.PostForm(l.server.URL+at+"/edit", defaultFormValues(p.form(t, at+"/save"))) // "Change it"
+	back = l.readPage(t, r, err, http.StatusOK)
+	if typed := defaultFormValues(back.form(t, at+"/plan")); typed.Get("name") != "logs" || !strings.Contains(typed.Get("text"), "swappiness") {
 		t.Errorf("back at the editor, what was typed is gone: %v", typed)
 	}
-	save, err := http.NewRequest(http.MethodPost, l.server.URL+at+"/save", strings.NewReader(fieldsOf(p.form(t, at+"/save")).Encode()))
+	save, err := http.NewRequest(http.MethodPost, l.server.URL+at+"/save", strings.NewReader(defaultFormValues(p.form(t, at+"/save")).Encode()))
 	must(t, err)
 	save.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	save.Header.Set("Referer", l.server.URL+p.path) // as browsers do
 	r, err = l.browser.Do(save)
-	l.read(t, r, err, http.StatusOK).has(t, "Saved: Add patch logs")
+	l.readPage(t, r, err, http.StatusOK).assertText(t, "Saved: Add patch logs")
 	after := l.get(t, p.path, http.StatusOK)
-	after.has(t, "This plan is gone: the change is saved")
+	after.assertText(t, "This plan is gone: the change is saved")
 	if after.path != at {
 		t.Errorf("going back leads to %s", after.path)
 	}
-	l.get(t, at+"/edit", http.StatusOK).hasNot(t, "not saved yet")
+	l.get(t, at+"/edit", http.StatusOK).assertNoText(t, "not saved yet")
 }

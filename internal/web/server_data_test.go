@@ -11,12 +11,12 @@ import (
 	"github.com/talos-manager/talos-manager/internal/patches"
 )
 
-// realSecrets are made once for all clusters whose configs are rendered: looking for RSA primes takes a second.
+// realSecrets are generated once for all clusters with rendered configs, because finding RSA primes takes a second.
 var realSecrets = sync.OnceValues(func() ([]byte, error) { return machineconfig.QuickSecrets(machineconfig.NewestTalos(), time.Now()) })
 
-// usedFacts are of a machine that had owners before: a mirror of Debian, a Talos of somebody else's, volumes, a pool.
-func usedFacts() fleet.Facts {
-	f := someFacts(42)
+// usedServerFacts describes a second-hand server with a Debian RAID mirror, a foreign Talos install, volumes and a pool.
+func usedServerFacts() fleet.Facts {
+	f := sampleFacts(42)
 	f.Board = fleet.Board{Vendor: "ASUSTeK", Product: "Pro WS 565-ACE", Serial: "B-4711"}
 	f.MissingTools = []string{"mdadm"}
 	f.ClockOffset = 95 * time.Second
@@ -74,8 +74,8 @@ func usedFacts() fleet.Facts {
 	return f
 }
 
-// renderable makes a cluster whose machine configs can be made.
-func (l *lab) renderable(t testing.TB, name string) fleet.Cluster {
+// addRenderableCluster creates a cluster with real secrets, so that its machine configs can be generated.
+func (l *lab) addRenderableCluster(t testing.TB, name string) fleet.Cluster {
 	t.Helper()
 	secrets, err := realSecrets()
 	must(t, err)
@@ -84,8 +84,8 @@ func (l *lab) renderable(t testing.TB, name string) fleet.Cluster {
 	return c
 }
 
-// ofItsOwn makes an account of dedicated servers with these names, and two vSwitches.
-func (l *lab) ofItsOwn(t testing.TB, account string, names ...string) fleet.Account {
+// addRobotAccount adds an account with the named dedicated servers and two vSwitches.
+func (l *lab) addRobotAccount(t testing.TB, account string, names ...string) fleet.Account {
 	t.Helper()
 	a, err := l.store.CreateAccount(t.Context(), fleet.Account{Name: account, Provider: fleet.HetznerRobot, User: "#ws+" + account, Password: "x"})
 	must(t, err)
@@ -101,8 +101,8 @@ func (l *lab) ofItsOwn(t testing.TB, account string, names ...string) fleet.Acco
 	return a
 }
 
-// patched gives a cluster and a server patches and variables.
-func (l *lab) patched(t testing.TB, cluster, server string) {
+// addLayerPatches gives a cluster and a server patches and variables.
+func (l *lab) addLayerPatches(t testing.TB, cluster, server string) {
 	t.Helper()
 	save := func(ref patches.LayerRef, c fleet.Contents, how patches.SaveOptions) {
 		t.Helper()
@@ -124,20 +124,19 @@ func (l *lab) patched(t testing.TB, cluster, server string) {
 	save(own, fleet.Contents{Patches: []fleet.Patch{{Name: "own", Text: "machine:\n  sysctls:\n    net.core.somaxconn: \"8192\"\n"}}}, patches.SaveOptions{Draft: true})
 }
 
-// serverData makes records for what the pages of a server show, besides those of populate, and gives the addresses of the
-// pages that show them.
-func (l *lab) serverData(t testing.TB) []string {
+// seedServerPages adds records for a server's tabs on top of populate, and returns the pages' URLs.
+func (l *lab) seedServerPages(t testing.TB) []string {
 	t.Helper()
 	ctx := t.Context()
 	const long = "a-server-with-a-name-that-is-as-long-as-a-dns-label-may-be-1234"
-	l.ofItsOwn(t, "second-robot", "used-1", "board-1", "tab-node-1", long)
-	cluster := l.renderable(t, "tabs")
+	l.addRobotAccount(t, "second-robot", "used-1", "board-1", "tab-node-1", long)
+	cluster := l.addRenderableCluster(t, "tabs")
 	used, board, node := l.serverNamed(t, "used-1"), l.serverNamed(t, "board-1"), l.serverNamed(t, "tab-node-1")
-	must(t, l.store.SetFacts(ctx, used.ID, usedFacts()))
-	bad := someFacts(43)
+	must(t, l.store.SetFacts(ctx, used.ID, usedServerFacts()))
+	bad := sampleFacts(43)
 	bad.UUID, bad.Dmidecode = "00000000-0000-0000-0000-000000000000", "System Information\n\tUUID: 00000000-0000-0000-0000-000000000000"
 	must(t, l.store.SetFacts(ctx, board.ID, bad))
-	must(t, l.store.SetFacts(ctx, node.ID, someFacts(44)))
+	must(t, l.store.SetFacts(ctx, node.ID, sampleFacts(44)))
 
 	for s, a := range map[string]fleet.Assignment{
 		used.ID: {ClusterID: cluster.ID, Role: fleet.Worker, Hostname: "worker-used", InstallDisk: "eui.00253885019e01aa", EphemeralDisk: "wwid:naa.5000c50000000000", DiskPolicy: fleet.WipeOurs},
@@ -150,7 +149,7 @@ func (l *lab) serverData(t testing.TB) []string {
 	must(t, l.store.SetLastNodeUUID(ctx, used.ID, "4c4c4544-0051-3610-8052-b4c04f4a9999"))
 	must(t, l.store.SetState(ctx, node.ID, fleet.Known, fleet.Unhealthy))
 	must(t, l.store.SetInstalled(ctx, node.ID, fleet.InstallRecord{Disk: "eui.0000000000000044", Serial: "S123", ClusterID: cluster.ID, Cluster: "tabs", At: time.Now().Add(-time.Hour)}))
-	l.patched(t, "tabs", "tab-node-1")
+	l.addLayerPatches(t, "tabs", "tab-node-1")
 	for _, text := range []string{"disk: disk naa.01 (WDC WD40, 4000 GB, serial number WD1) was exchanged for naa.02 (WDC WD40, 4000 GB, serial number WD2)", "memory: its memory was 128 GB and is 64 GB now"} {
 		_, err := l.store.AddEvent(ctx, fleet.Event{Actor: "admin", Verb: "server.changed", Subject: "server", TargetID: used.ID, Text: text})
 		must(t, err)

@@ -2,8 +2,8 @@ package web_test
 
 import "testing"
 
-// serversTableData gives the pages of the table of servers that have an address of their own.
-func (l *lab) serversTableData(t testing.TB) []string {
+// serverTablePaths returns the URLs of the server table's variants and bulk pages.
+func (l *lab) serverTablePaths(t testing.TB) []string {
 	t.Helper()
 	return []string{
 		"/servers?edit=" + l.serverNamed(t, "server-0").ID, "/servers?edit=" + l.serverNamed(t, "server-3").ID, "/servers?missing=true&search=server&state=known&cluster=none",

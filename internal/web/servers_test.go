@@ -20,8 +20,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-func (p *page) classed(class string) []*html.Node {
-	return p.all(func(n *html.Node) bool { return attr(n, "class") == class })
+func (p *parsedPage) byClass(class string) []*html.Node {
+	return p.findAll(func(n *html.Node) bool { return attr(n, "class") == class })
 }
 
 func TestEachFilterIsTakenAwayByItself(t *testing.T) {
@@ -29,8 +29,8 @@ func TestEachFilterIsTakenAwayByItself(t *testing.T) {
 	l := newLab(t)
 	l.populate(t)
 	p := l.get(t, "/servers?state=known&search=server&location=FSN1-DC8&missing=true", http.StatusOK)
-	p.has(t, "State: Free or not installed", "Search: server", "Location: FSN1-DC8", "Missing: shown too", "Clear all", "server-6", "server-7")
-	chips := p.classed("chip")
+	p.assertText(t, "State: Free or not installed", "Search: server", "Location: FSN1-DC8", "Missing: shown too", "Clear all", "server-6", "server-7")
+	chips := p.byClass("chip")
 	if len(chips) != 4 {
 		t.Fatalf("%d chips", len(chips))
 	}
@@ -45,36 +45,36 @@ func TestEachFilterIsTakenAwayByItself(t *testing.T) {
 func TestServersWithAProblemAreFoundAtTheirPlace(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	robot, _ := l.accounts(t)
+	robot, _ := l.addAccounts(t)
 	all := manyServers(3)
 	all[1].Location = "HEL1-DC2"
-	l.list(t, robot, all...)
+	l.storeServers(t, robot, all...)
 	for _, v := range all[1:] {
 		must(t, l.store.SetFacts(t.Context(), l.serverNamed(t, v.Name).ID, fleet.Facts{At: time.Now()}))
 	}
 	p := l.get(t, "/servers?problem=uuid&location=HEL1-DC2", http.StatusOK)
-	p.has(t, "box-1", "1–1 of 1", "Problem: Bad UUID", "Location: HEL1-DC2", "server list --location=HEL1-DC2 --problem=uuid",
+	p.assertText(t, "box-1", "1–1 of 1", "Problem: Bad UUID", "Location: HEL1-DC2", "server list --location=HEL1-DC2 --problem=uuid",
 		"GET /api/v1/servers?location=HEL1-DC2&problem=uuid")
-	p.hasNot(t, "box-2")
-	if form := fieldsOf(p.form(t, "/servers")); form.Get("problem") != "uuid" || form.Get("location") != "HEL1-DC2" {
+	p.assertNoText(t, "box-2")
+	if form := defaultFormValues(p.form(t, "/servers")); form.Get("problem") != "uuid" || form.Get("location") != "HEL1-DC2" {
 		t.Errorf("the filter has %v", form)
 	}
-	l.get(t, "/servers?problem=draft", http.StatusOK).has(t, "No server matches")
+	l.get(t, "/servers?problem=draft", http.StatusOK).assertText(t, "No server matches")
 }
 
-// What the overview has no room for is in the table that its link leads to, and nothing else.
+// The overview's "more" link leads to a table with exactly the servers of that kind.
 func TestMoreOfAKindIsInTheTableThatTheOverviewLeadsTo(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	robot, _ := l.accounts(t)
+	robot, _ := l.addAccounts(t)
 	const each = 22
 	all := manyServers(5 * each)
 	for i := each; i < 2*each; i++ {
 		all[i].Cancelled = true
 	}
 
-	l.list(t, robot, all...)
-	cluster := l.prod(t)
+	l.storeServers(t, robot, all...)
+	cluster := l.createProdCluster(t)
 	for i, v := range all {
 		s := l.serverNamed(t, v.Name)
 		switch i / each {
@@ -91,12 +91,12 @@ func TestMoreOfAKindIsInTheTableThatTheOverviewLeadsTo(t *testing.T) {
 	}
 
 	var led []string
-	for _, a := range l.get(t, "/", http.StatusOK).tags("a") {
+	for _, a := range l.get(t, "/", http.StatusOK).byTag("a") {
 		if textOf(a) != "22 servers" && textOf(a) != "22 nodes of prod" {
 			continue
 		}
 		led = append(led, attr(a, "href"))
-		l.get(t, attr(a, "href"), http.StatusOK).has(t, "1–22 of 22")
+		l.get(t, attr(a, "href"), http.StatusOK).assertText(t, "1–22 of 22")
 	}
 
 	if want := []string{"/servers?cluster=" + cluster.ID + "&state=not-ready", "/servers?problem=gone", "/servers?problem=uuid", "/servers?problem=draft"}; !slices.Equal(led, want) {
@@ -109,29 +109,29 @@ func TestColumnsAreChosenAndKept(t *testing.T) {
 	l := newLab(t)
 	l.populate(t)
 	p := l.get(t, "/servers?state=ready", http.StatusOK)
-	p.hasNot(t, "64 GiB")
+	p.assertNoText(t, "64 GiB")
 	p = l.submit(t, p, "/servers/columns", url.Values{"column": {"memory", "disks", "cores", "nonsense"}, "usual": nil}, http.StatusOK)
 	if p.path != "/servers?state=ready" {
 		t.Errorf("led to %s", p.path)
 	}
-	p.has(t, "64 GiB", "4.5 TB", "server-3")
-	if heads := len(p.tags("th")); heads != 7 { // the box, the name, three columns, the menu; and the row's name
+	p.assertText(t, "64 GiB", "4.5 TB", "server-3")
+	if heads := len(p.byTag("th")); heads != 7 { // checkbox, name, three columns, menu, and the row header
 		t.Errorf("%d heads", heads)
 	}
 	l.get(t, "/servers?sort=-memory", http.StatusOK)
 	p = l.submit(t, p, "/servers/columns", url.Values{"usual": {"true"}}, http.StatusOK)
-	p.hasNot(t, "64 GiB")
+	p.assertNoText(t, "64 GiB")
 }
 
 func TestAServerIsChangedInItsRow(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.accounts(t)
-	l.rent(t, "control-plane-1", "worker-1")
-	cluster, s := l.prod(t), l.serverNamed(t, "control-plane-1")
+	l.addAccounts(t)
+	l.rentServers(t, "control-plane-1", "worker-1")
+	cluster, s := l.createProdCluster(t), l.serverNamed(t, "control-plane-1")
 	address := "/servers?edit=" + s.ID + "&search=control"
-	action := func(p *page, what string) string {
-		for _, f := range p.tags("form") {
+	action := func(p *parsedPage, what string) string {
+		for _, f := range p.byTag("form") {
 			if strings.Contains(attr(f, "action"), "/row/"+what+"?") {
 				return attr(f, "action")
 			}
@@ -140,50 +140,50 @@ func TestAServerIsChangedInItsRow(t *testing.T) {
 		return ""
 	}
 	p := l.get(t, address, http.StatusOK)
-	p = l.submit(t, p, action(p, "name"), one("name", "Not a name"), http.StatusUnprocessableEntity)
-	p.has(t, "is not a DNS label", "1–1 of 1")
+	p = l.submit(t, p, action(p, "name"), oneValue("name", "Not a name"), http.StatusUnprocessableEntity)
+	p.assertText(t, "is not a DNS label", "1–1 of 1")
 
-	if fieldsOf(p.form(t, action(p, "name"))).Get("name") != "Not a name" {
+	if defaultFormValues(p.form(t, action(p, "name"))).Get("name") != "Not a name" {
 		t.Error("what was typed is gone")
 	}
-	p = l.submit(t, p, action(p, "name"), one("name", "control-plane-7"), http.StatusOK)
-	if p.has(t, "It is named control-plane-7"); p.path != "/servers?search=control" {
+	p = l.submit(t, p, action(p, "name"), oneValue("name", "control-plane-7"), http.StatusOK)
+	if p.assertText(t, "It is named control-plane-7"); p.path != "/servers?search=control" {
 		t.Errorf("led to %s", p.path)
 	}
 
 	p = l.get(t, address, http.StatusOK)
 	p = l.submit(t, p, action(p, "assign"), url.Values{"cluster": {cluster.ID}, "role": {"controlplane"}, "hostname": {"cp-7"}, "privateIP": {"10.0.0.300"}}, http.StatusUnprocessableEntity)
-	p.has(t, "private address")
+	p.assertText(t, "private address")
 	p = l.submit(t, p, action(p, "assign"), url.Values{"privateIP": {"10.0.0.7"}}, http.StatusOK)
-	p.has(t, "is assigned as a control plane, node name cp-7", "node cp-7", "prod")
+	p.assertText(t, "is assigned as a control plane, node name cp-7", "node cp-7", "prod")
 
 	if a := l.serverNamed(t, "control-plane-7").Assignment; a.ClusterID != cluster.ID || a.PrivateIP != "10.0.0.7" || a.Hostname != "cp-7" {
 		t.Errorf("assignment %+v", a)
 	}
 	must(t, l.store.SetState(t.Context(), s.ID, fleet.Known, fleet.Ready))
-	l.get(t, address, http.StatusOK).has(t, "It is a node of prod")
+	l.get(t, address, http.StatusOK).assertText(t, "It is a node of prod")
 }
 
 func TestManyServersAreAssignedAtOnce(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	robot, _ := l.accounts(t)
-	l.list(t, robot, manyServers(130)...)
-	cluster := l.prod(t)
+	robot, _ := l.addAccounts(t)
+	l.storeServers(t, robot, manyServers(130)...)
+	cluster := l.createProdCluster(t)
 	p := l.get(t, "/servers/assign?"+url.Values{"all": {"true"}, "of": {"search=box-1"}}.Encode(), http.StatusOK)
-	p.has(t, "Assign 41 servers", "box-129")
-	p.hasNot(t, "box-29 ")
-	l.submit(t, p, "/servers/assign", nil, http.StatusUnprocessableEntity).has(t, "Nothing would change")
-	l.submit(t, p, "/servers/assign", url.Values{"cluster": {cluster.ID}, "role": {"worker"}}, http.StatusOK).has(t, "Assigned: 41 servers")
-	l.get(t, "/servers?cluster="+cluster.ID+"&role=worker", http.StatusOK).has(t, "1–41 of 41")
+	p.assertText(t, "Assign 41 servers", "box-129")
+	p.assertNoText(t, "box-29 ")
+	l.submit(t, p, "/servers/assign", nil, http.StatusUnprocessableEntity).assertText(t, "Nothing would change")
+	l.submit(t, p, "/servers/assign", url.Values{"cluster": {cluster.ID}, "role": {"worker"}}, http.StatusOK).assertText(t, "Assigned: 41 servers")
+	l.get(t, "/servers?cluster="+cluster.ID+"&role=worker", http.StatusOK).assertText(t, "1–41 of 41")
 
 	free, node := l.serverNamed(t, "box-2"), l.serverNamed(t, "box-12")
 	must(t, l.store.SetState(t.Context(), node.ID, fleet.Known, fleet.Ready))
 	q := url.Values{"server": {free.ID, node.ID}}.Encode()
-	l.get(t, "/servers/assign?"+q, http.StatusOK).has(t, "Assign 1 server", "Left out", "It runs as a node")
+	l.get(t, "/servers/assign?"+q, http.StatusOK).assertText(t, "Assign 1 server", "Left out", "It runs as a node")
 	r, err := l.browser.PostForm(l.server.URL+"/rescue", url.Values{"servers": {free.ID + " " + node.ID}})
-	p = l.read(t, r, err, http.StatusPreconditionFailed)
-	p.has(t, "Booting the rescue system on 1 server; 1 server refused", "server box-12 is a node")
+	p = l.readPage(t, r, err, http.StatusPreconditionFailed)
+	p.assertText(t, "Booting the rescue system on 1 server; 1 server refused", "server box-12 is a node")
 	if got := len(l.operationsOf(t, "box-2")); got != 1 {
 		t.Errorf("box-2 has %d operations", got)
 	}
@@ -191,48 +191,48 @@ func TestManyServersAreAssignedAtOnce(t *testing.T) {
 	if !strings.HasPrefix(p.path, "/install?") || strings.Count(p.path, "server=") != 11 {
 		t.Errorf("led to %s", p.path)
 	}
-	l.list(t, robot, manyServers(1100)...)
-	l.get(t, "/rescue?all=true&of=", http.StatusUnprocessableEntity).has(t, "You chose 1100 servers; at most 1000")
-	l.get(t, "/servers/install?all=true&of=", http.StatusUnprocessableEntity).has(t, "the install wizard takes at most 200")
+	l.storeServers(t, robot, manyServers(1100)...)
+	l.get(t, "/rescue?all=true&of=", http.StatusUnprocessableEntity).assertText(t, "You chose 1100 servers; at most 1000")
+	l.get(t, "/servers/install?all=true&of=", http.StatusUnprocessableEntity).assertText(t, "the install wizard takes at most 200")
 }
 
 func TestTheTableSaysWhatIsInTheRescueSystem(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	robot, _ := l.accounts(t)
-	l.list(t, robot, manyServers(2)...)
+	robot, _ := l.addAccounts(t)
+	l.storeServers(t, robot, manyServers(2)...)
 	s := l.serverNamed(t, "box-1")
-	l.operation(t, fleet.Operation{Kind: "server.rescue", ServerID: s.ID}, workflow.Change{State: fleet.Succeeded, Finished: ptr(s.SeenAt), Release: true})
+	l.addOperation(t, fleet.Operation{Kind: "server.rescue", ServerID: s.ID}, workflow.Change{State: fleet.Succeeded, Finished: ptr(s.SeenAt), Release: true})
 	p := l.get(t, "/servers?search=box-1", http.StatusOK)
-	p.has(t, "Rescue system,")
-	l.get(t, "/servers?search=box-0", http.StatusOK).hasNot(t, "Rescue system,")
+	p.assertText(t, "Rescue system,")
+	l.get(t, "/servers?search=box-0", http.StatusOK).assertNoText(t, "Rescue system,")
 }
 
 func TestTheOverviewSaysWhatNeedsAPerson(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	robot, _ := l.accounts(t)
+	robot, _ := l.addAccounts(t)
 	all := manyServers(5)
 	all[1].Cancelled = true
-	l.list(t, robot, all...)
-	cluster := l.prod(t)
+	l.storeServers(t, robot, all...)
+	cluster := l.createProdCluster(t)
 	for _, name := range []string{"box-1", "box-2"} {
 		_, err := l.store.Assign(t.Context(), l.serverNamed(t, name).ID, fleet.Assignment{ClusterID: cluster.ID, Role: fleet.Worker})
 		must(t, err)
 	}
 
 	for name, i := range map[string]int{"box-3": 1, "box-4": 1} {
-		must(t, l.store.SetFacts(t.Context(), l.serverNamed(t, name).ID, someFacts(i)))
+		must(t, l.store.SetFacts(t.Context(), l.serverNamed(t, name).ID, sampleFacts(i)))
 	}
-	f := someFacts(2)
+	f := sampleFacts(2)
 	f.UUID = "00000000-0000-0000-0000-000000000000"
 	must(t, l.store.SetFacts(t.Context(), l.serverNamed(t, `box-0 "a", b`).ID, f))
-	l.list(t, robot, append(all[:2:2], all[3:]...)...)
+	l.storeServers(t, robot, append(all[:2:2], all[3:]...)...)
 	p := l.get(t, "/", http.StatusOK)
-	p.has(t, "It was cancelled at its provider, and belongs to a cluster", "Its account does not list it any more, and it belongs to a cluster",
+	p.assertText(t, "It was cancelled at its provider, and belongs to a cluster", "Its account does not list it any more, and it belongs to a cluster",
 		"They have the same UUID", "box-3, box-4", "Capacity", "192 GiB", "0 of 2 ready", "its SMBIOS UUID", "From nothing to the first cluster")
 	must(t, l.store.SetState(t.Context(), l.serverNamed(t, "box-1").ID, fleet.Known, fleet.Ready))
-	l.get(t, "/", http.StatusOK).hasNot(t, "From nothing to the first cluster")
+	l.get(t, "/", http.StatusOK).assertNoText(t, "From nothing to the first cluster")
 }
 
 func TestTheGuideLeadsToTheFirstInstall(t *testing.T) {
@@ -240,17 +240,17 @@ func TestTheGuideLeadsToTheFirstInstall(t *testing.T) {
 	l := newLab(t)
 	l.sim.AddDedicated(robotUser, "control-plane-1")
 	p := l.submit(t, l.get(t, "/", http.StatusOK), "/guide/account", url.Values{"name": {"robot"}, "user": {robotUser}, "password": {"wrong-password"}}, http.StatusUnauthorized)
-	if strings.Contains(p.source, "wrong-password") || fieldsOf(p.form(t, "/guide/account")).Get("name") != "robot" {
+	if strings.Contains(p.source, "wrong-password") || defaultFormValues(p.form(t, "/guide/account")).Get("name") != "robot" {
 		t.Error("the password is shown again, or the name is not")
 	}
 	p = l.submit(t, p, "/guide/account", url.Values{"password": {robotPassword}, "provider": {"hetzner_robot"}}, http.StatusOK)
-	p.has(t, "Added robot: it lists 1 server", "Create a cluster")
-	p = l.submit(t, p, "/guide/cluster", one("name", "prod"), http.StatusOK)
-	p.has(t, "Created prod", "Assign them to prod")
+	p.assertText(t, "Added robot: it lists 1 server", "Create a cluster")
+	p = l.submit(t, p, "/guide/cluster", oneValue("name", "prod"), http.StatusOK)
+	p.assertText(t, "Created prod", "Assign them to prod")
 	id := l.serverNamed(t, "control-plane-1").ID
-	l.submit(t, p, "/guide/assign", one("role-"+id, ""), http.StatusUnprocessableEntity).has(t, "No server was given a role")
+	l.submit(t, p, "/guide/assign", oneValue("role-"+id, ""), http.StatusUnprocessableEntity).assertText(t, "No server was given a role")
 	p = l.submit(t, p, "/guide/assign", nil, http.StatusOK)
-	p.has(t, "1 server assigned", "Install Talos…")
+	p.assertText(t, "1 server assigned", "Install Talos…")
 	if a := l.serverNamed(t, "control-plane-1").Assignment; a.Role != fleet.ControlPlane {
 		t.Errorf("assignment %+v", a)
 	}
@@ -262,9 +262,9 @@ func TestTheGuideLeadsToTheFirstInstall(t *testing.T) {
 func TestTheTableInABrowser(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	robot, _ := l.accounts(t)
-	l.list(t, robot, manyServers(60)...)
-	b := l.tab(t, webtest.Options{}, "/servers")
+	robot, _ := l.addAccounts(t)
+	l.storeServers(t, robot, manyServers(60)...)
+	b := l.openTab(t, webtest.Options{}, "/servers")
 	webtest.Eval[bool](b, `document.getElementById("as-commands").open = true`)
 	b.Click("#filter-search")
 	b.Keys("box-1")
@@ -297,20 +297,20 @@ func TestTheTableInABrowser(t *testing.T) {
 	b.Says("Assign 56 servers")
 }
 
-// The command and the request that the page offers list what it lists, whatever it is filtered by.
+// The CLI command and API call on the page list the same servers as the page, for every filter.
 func TestTheCommandsOfTheServersPageListItsServers(t *testing.T) {
 	l := newLab(t)
 	l.populate(t)
 	_, token, err := l.app.Access.NewToken(t.Context(), "admin", "same")
 	must(t, err)
-	states := []string{"known", "installing", "configured", "unhealthy", "broken"} // of addresses of earlier releases
+	states := []string{"known", "installing", "configured", "unhealthy", "broken"} // used in URLs of earlier releases
 	for _, o := range records.StateOptions() {
 		states = append(states, o.Value)
 	}
 	for _, state := range states {
 		for _, missing := range []string{"", "&missing=true"} {
 			p := l.get(t, "/servers?state="+state+missing, http.StatusOK)
-			words, err := split(textWithSpaces(p.byID("as-cli-0")))
+			words, err := splitCommandLine(textWithSpaces(p.byID("as-cli-0")))
 			must(t, err)
 			var out, said bytes.Buffer
 			code := cli.Run("test", append(words[1:], "-o", "json", "--url", l.server.URL, "--token", token), strings.NewReader(""), &out, &said)
@@ -324,7 +324,7 @@ func TestTheCommandsOfTheServersPageListItsServers(t *testing.T) {
 			must(t, err)
 			err = json.NewDecoder(r.Body).Decode(&asked)
 			r.Body.Close()
-			shown := len(p.all(func(n *html.Node) bool { return attr(n, "name") == "server" && attr(n, "type") == "checkbox" }))
+			shown := len(p.findAll(func(n *html.Node) bool { return attr(n, "name") == "server" && attr(n, "type") == "checkbox" }))
 			if err != nil || listed.Total != shown || asked.Total != shown {
 				t.Errorf("%s%s: %d servers on the page, %d by %v, %d by %s, %v", state, missing, shown, listed.Total, words, asked.Total, address, err)
 			}

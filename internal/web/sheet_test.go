@@ -11,12 +11,12 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// What a page exports is all that its filter chooses, over its pages, and names with commas and quotes stay whole.
+// An export has all rows that match the filter, across pages. Names with commas and quotes stay intact.
 func TestATableIsExportedWhole(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	robot, _ := l.accounts(t)
-	l.list(t, robot, manyServers(130)...)
+	robot, _ := l.addAccounts(t)
+	l.storeServers(t, robot, manyServers(130)...)
 	r := l.get(t, "/servers?search=box&page=2&export=csv", http.StatusOK)
 	rows, err := csv.NewReader(strings.NewReader(r.source)).ReadAll()
 	if err != nil || len(rows) != 131 || rows[0][0] != "name" {
@@ -49,24 +49,24 @@ func manyServers(n int) []fleet.Server {
 	return all
 }
 
-// The foot of a page speaks of a table to export only where there is one with rows.
+// The footer offers an export only for a table with rows.
 func TestOnlyTablesAreOfferedForExport(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	for _, path := range []string{"/servers", "/clusters", "/rules"} {
-		l.get(t, path, http.StatusOK).hasNot(t, "Export this table")
+		l.get(t, path, http.StatusOK).assertNoText(t, "Export this table")
 	}
 	l.populate(t)
 	for _, path := range []string{"/servers", "/clusters", "/operations", "/events"} {
-		l.get(t, path, http.StatusOK).has(t, "Export this table")
+		l.get(t, path, http.StatusOK).assertText(t, "Export this table")
 	}
 	for _, path := range []string{"/recipes", "/accounts", "/search?q=server", "/servers/server-0"} {
-		l.get(t, path, http.StatusOK).hasNot(t, "Export this table")
-		l.get(t, exportOf(path), http.StatusOK) // an address that is kept works
+		l.get(t, path, http.StatusOK).assertNoText(t, "Export this table")
+		l.get(t, csvExportURL(path), http.StatusOK) // a bookmarked URL still works
 	}
 }
 
-func exportOf(path string) string {
+func csvExportURL(path string) string {
 	if strings.Contains(path, "?") {
 		return path + "&export=csv"
 	}

@@ -10,20 +10,20 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// A snapshot of etcd is kept by a form, and saved from the same page. Files that are none are refused.
+// An etcd snapshot is uploaded with a form and downloaded from the same page. Other files are rejected.
 func TestSnapshotsAreTakenAndSaved(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	c := l.bigCluster(t)
+	c := l.addBigCluster(t)
 	at := "/clusters/" + c.ID
-	l.get(t, at+"/settings", http.StatusOK).has(t, "None is kept")
-	l.upload(t, at+"/snapshots", []byte("no database"), url.Values{}, http.StatusUnprocessableEntity).has(t, "no whole snapshot of etcd")
+	l.get(t, at+"/settings", http.StatusOK).assertText(t, "None is kept")
+	l.upload(t, at+"/snapshots", []byte("no database"), url.Values{}, http.StatusUnprocessableEntity).assertText(t, "no whole snapshot of etcd")
 
-	data := bytes.Repeat([]byte("of etcd "), 300_000) // more than any other form may have
-	l.upload(t, at+"/snapshots", data, url.Values{}, http.StatusUnprocessableEntity).has(t, "no whole snapshot of etcd")
+	data := bytes.Repeat([]byte("of etcd "), 300_000) // exceeds the limit of other forms
+	l.upload(t, at+"/snapshots", data, url.Values{}, http.StatusUnprocessableEntity).assertText(t, "no whole snapshot of etcd")
 	kept, err := l.store.SaveEtcdSnapshot(t.Context(), fleet.EtcdSnapshot{ClusterID: c.ID, Source: "control-plane-7", Revision: 4711, Size: int64(len(data))}, bytes.NewReader(data))
 	must(t, err)
-	l.get(t, at+"/settings", http.StatusOK).has(t, "control-plane-7", "4711", "2.4 MB")
+	l.get(t, at+"/settings", http.StatusOK).assertText(t, "control-plane-7", "4711", "2.4 MB")
 	r, err := l.browser.Get(l.server.URL + at + "/snapshots/" + kept.ID)
 	must(t, err)
 	defer r.Body.Close()

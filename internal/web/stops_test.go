@@ -11,16 +11,16 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// stoppedAlike has five servers whose rescue system did not come, the last of which belongs elsewhere by now, and three that
-// ask on which of two disks to install: the second one is blank.
-func (l *lab) stoppedAlike(t testing.TB) (failed, asking []string) {
+// addStoppedInstalls stores five installs whose rescue system did not come up; the last one's server has since been reassigned.
+// Three more ask for a choice between two disks, the second blank.
+func (l *lab) addStoppedInstalls(t testing.TB) (failed, asking []string) {
 	t.Helper()
-	cluster, begun := l.webServers(t, 8), time.Now().Add(-9*time.Minute)
+	cluster, begun := l.addWebCluster(t, 8), time.Now().Add(-9*time.Minute)
 	for i := range 8 {
 		name := fmt.Sprintf("web-%d", i)
 		if i < 5 {
-			id := l.installAt(t, name, cluster, begun, 3)
-			l.change(t, id, workflow.Change{
+			id := l.addInstall(t, name, cluster, begun, 3)
+			l.updateOperation(t, id, workflow.Change{
 				State: fleet.Failed, Finished: ptr(time.Now()), Release: true,
 				Error: ptr(fmt.Sprintf("waited 20 min for the rescue system of %s to answer SSH at 198.51.100.%d", name, 100+i)),
 				Hint:  ptr("look at its screen; if it boots from its disk, the network must be first in the order of its firmware. Look at what it is: talos-manager server show " + name),
@@ -28,11 +28,11 @@ func (l *lab) stoppedAlike(t testing.TB) (failed, asking []string) {
 			failed = append(failed, id)
 			continue
 		}
-		id := l.installAt(t, name, cluster, begun, 5)
-		q := whichDisk()
+		id := l.addInstall(t, name, cluster, begun, 5)
+		q := chooseDiskQuestion()
 		q.Disks, q.Answers = q.Disks[:2], q.Answers[:2]
 		q.Disks[1].Disk.Partitions, q.Disks[1].Disk.Contents, q.Disks[1].Effects, q.Disks[1].LosesData = nil, nil, nil, false
-		l.change(t, id, workflow.Change{State: fleet.Asking, Question: q, Release: true})
+		l.updateOperation(t, id, workflow.Change{State: fleet.Asking, Question: q, Release: true})
 		asking = append(asking, id)
 	}
 
@@ -43,8 +43,8 @@ func (l *lab) stoppedAlike(t testing.TB) (failed, asking []string) {
 	return failed, asking
 }
 
-// shots takes pictures of the page a phone is at, for who works on it.
-func shots(b *webtest.Tab, name string) {
+// saveScreenshots captures the current page on a phone, in dark and on a desktop, if SHOTS is set.
+func saveScreenshots(b *webtest.Tab, name string) {
 	dir := os.Getenv("SHOTS")
 	if dir == "" {
 		return
@@ -57,18 +57,18 @@ func shots(b *webtest.Tab, name string) {
 	b.Become(webtest.Options{Phone: true})
 }
 
-// inSight waits until a button of a box can be pressed without scrolling.
-func inSight(b *webtest.Tab, button string) {
+// waitForButtonInView waits until a stop box's button is visible without scrolling.
+func waitForButtonInView(b *webtest.Tab, button string) {
 	b.Until(button+" is in sight", fmt.Sprintf(`[...document.querySelectorAll(".stop button")].some((b) => b.innerText === %q && b.getBoundingClientRect().bottom < innerHeight)`, button))
 }
 
-// What stopped on several servers for one reason is helped by one button; it is in sight on a phone, on every page that shows
-// the trouble. A server that is refused is named, and does not keep the others from it.
-func TestWhatStoppedAlikeIsHelpedByOneButton(t *testing.T) {
+// One button continues all operations that stopped for the same reason. It is visible on a phone on every page that shows them.
+// A rejected server is named and does not block the others.
+func TestOperationsThatStoppedAlikeShareOneButton(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	failed, asking := l.stoppedAlike(t)
-	b := l.tab(t, webtest.Options{Phone: true}, "/")
+	failed, asking := l.addStoppedInstalls(t)
+	b := l.openTab(t, webtest.Options{Phone: true}, "/")
 	for _, page := range []struct{ path, button string }{
 		{"/installs", "Install each on its smallest disk"},
 		{"/operations/" + failed[0], "Retry all 5 like it"},
@@ -76,8 +76,8 @@ func TestWhatStoppedAlikeIsHelpedByOneButton(t *testing.T) {
 		{"/clusters/web", "Install each on its smallest disk"},
 	} {
 		b.Go(page.path)
-		inSight(b, page.button)
-		shots(b, page.path[1:6])
+		waitForButtonInView(b, page.button)
+		saveScreenshots(b, page.path[1:6])
 	}
 	b.Press("Install each on its smallest disk")
 	b.Says("Answered: 3 servers")
@@ -96,9 +96,9 @@ func TestWhatStoppedAlikeIsHelpedByOneButton(t *testing.T) {
 		}
 	}
 
-	// Some of them are chosen in a list, where what needs a person stands first.
+	// Select some of them in a list, which shows the ones needing attention first.
 	for _, id := range failed[:2] {
-		l.change(t, id, workflow.Change{State: fleet.Failed, Finished: ptr(time.Now()), Release: true, Error: ptr("gone")})
+		l.updateOperation(t, id, workflow.Change{State: fleet.Failed, Finished: ptr(time.Now()), Release: true, Error: ptr("gone")})
 	}
 	b.Go("/operations")
 	b.Until("what stopped is first", `document.querySelector("table.operations tbody tr").innerText.includes("Failed")`)
@@ -106,10 +106,10 @@ func TestWhatStoppedAlikeIsHelpedByOneButton(t *testing.T) {
 		b.Click(fmt.Sprintf("input[name=stopped][value=%q]", id))
 	}
 	b.Says("2 operations chosen:")
-	shots(b, "lists")
+	saveScreenshots(b, "lists")
 	b.Press("Retry 2")
 	b.Says("Tried again: 2 servers")
-	l.change(t, failed[1], workflow.Change{State: fleet.Failed, Finished: ptr(time.Now()), Release: true, Error: ptr("gone")})
+	l.updateOperation(t, failed[1], workflow.Change{State: fleet.Failed, Finished: ptr(time.Now()), Release: true, Error: ptr("gone")})
 	b.Go("/servers?search=web")
 	for _, name := range []string{"web-0", "web-1"} {
 		b.Click(fmt.Sprintf("input[name=server][value=%q]", l.serverNamed(t, name).ID))

@@ -9,25 +9,25 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/webtest"
 )
 
-// No page needs an inline script or style (get refuses those that have one), so that browsers are told to run none.
+// No page needs an inline script or style (get rejects such pages), so the policy can forbid them.
 func TestNoPageNeedsInlineScriptOrStyle(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.populate(t)
-	for _, path := range append(l.paths(t), "/nowhere") {
+	for _, path := range append(l.pagePaths(t), "/nowhere") {
 		want := http.StatusOK
 		if path == "/nowhere" {
 			want = http.StatusNotFound
 		}
 		p := l.get(t, path, want)
-		for _, why := range lax(p.header.Get("Content-Security-Policy")) {
+		for _, why := range findLaxDirectives(p.header.Get("Content-Security-Policy")) {
 			t.Errorf("%s: %s", path, why)
 		}
 	}
 }
 
-// lax says what a Content-Security-Policy lets through that it should not.
-func lax(policy string) []string {
+// findLaxDirectives returns the parts of a Content-Security-Policy that are too permissive.
+func findLaxDirectives(policy string) []string {
 	var out []string
 	allowed := map[string]string{}
 	for part := range strings.SplitSeq(policy, ";") {
@@ -60,7 +60,7 @@ func lax(policy string) []string {
 func TestALaxPolicyIsNoticed(t *testing.T) {
 	t.Parallel()
 	const strict = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; font-src 'self'; connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
-	if why := lax(strict); len(why) > 0 {
+	if why := findLaxDirectives(strict); len(why) > 0 {
 		t.Errorf("strict: %v", why)
 	}
 	for _, with := range [][2]string{
@@ -73,19 +73,18 @@ func TestALaxPolicyIsNoticed(t *testing.T) {
 		{"; script-src 'self'", ""},
 		{strict, ""},
 	} {
-		if len(lax(strings.Replace(strict, with[0], with[1], 1))) == 0 {
+		if len(findLaxDirectives(strings.Replace(strict, with[0], with[1], 1))) == 0 {
 			t.Errorf("%q is taken for strict", with)
 		}
 	}
 }
 
-// A real browser with JavaScript off: it logs in, filters, asks for the servers of one cluster, and submits forms; one is refused
-// and keeps what was typed.
+// A real browser with JavaScript off logs in, filters, lists one cluster's servers and submits forms. A rejected form keeps its input.
 func TestEverythingWorksWithoutJavaScript(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.populate(t)
-	b := l.tab(t, webtest.Options{NoScript: true}, "/servers")
+	b := l.openTab(t, webtest.Options{NoScript: true}, "/servers")
 	b.Says("1–7 of 7")
 	b.Click("#filter-search")
 	b.Keys("server-4\r")

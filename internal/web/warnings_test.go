@@ -18,17 +18,17 @@ func TestAWarningShowsWhereAPatchIsWrittenPlannedAndUsed(t *testing.T) {
 		way     = "rule create --match NAME --label node-role.kubernetes.io/db="
 	)
 	l := newLab(t)
-	f := l.fabric(t, "fabric")
+	f := l.newConfigFixture(t, "fabric")
 	at, patch := "/configs/"+f.config.ID, url.Values{"do": {"add"}, "name": {"label"}, "text": {label}}
 
-	got := ask[editorAnswers](t, l, at+"/check", patch).Problems
+	got := postForJSON[editorResponse](t, l, at+"/check", patch).Problems
 	if len(got) != 1 || got[0].Severity != "warning" || got[0].Line != 3 || !strings.Contains(got[0].Message, warning) {
 		t.Errorf("the editor: %+v", got)
 	}
-	l.submit(t, l.get(t, at+"/edit", http.StatusOK), at+"/plan", patch, http.StatusOK).has(t, "Warning for fabric-worker-1, fabric-worker-2", warning, way)
+	l.submit(t, l.get(t, at+"/edit", http.StatusOK), at+"/plan", patch, http.StatusOK).assertText(t, "Warning for fabric-worker-1, fabric-worker-2", warning, way)
 
-	l.patch(t, f, fleet.Patch{Name: "label", Text: label}, patches.SaveOptions{})
+	l.addPatch(t, f, fleet.Patch{Name: "label", Text: label}, patches.SaveOptions{})
 	for _, page := range []string{at, "/servers/" + f.servers[1].ID + "/config", "/clusters/" + f.cluster.ID + "/versions?lint=" + f.cluster.TalosVersion} {
-		l.get(t, page, http.StatusOK).has(t, "line 3", warning, way)
+		l.get(t, page, http.StatusOK).assertText(t, "line 3", warning, way)
 	}
 }

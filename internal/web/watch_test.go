@@ -16,15 +16,15 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// Two hundred people follow one install: each gets every line once, and the records are read as if it were one.
+// Two hundred users watch one install. Each gets every line once, and the records are read no more often than for one user.
 func TestAnOperationIsStreamedToMany(t *testing.T) {
 	t.Parallel()
 	const people, lines = 200, 40
 	l := newLab(t)
-	cluster := l.webServers(t, 1)
-	id := l.installAt(t, "web-0", cluster, time.Now(), 5)
+	cluster := l.addWebCluster(t, 1)
+	id := l.addInstall(t, "web-0", cluster, time.Now(), 5)
 	var looks atomic.Int64
-	server := httptest.NewServer(web.LiveOperations(web.Parts{Manager: l.app.Manager, Operations: l.app.Operations, Log: l.app.Manager.Log}, &looks))
+	server := httptest.NewServer(web.LiveOperations(web.Deps{Manager: l.app.Manager, Operations: l.app.Operations, Log: l.app.Manager.Log}, &looks))
 	defer server.Close()
 
 	var ready, over sync.WaitGroup
@@ -33,7 +33,7 @@ func TestAnOperationIsStreamedToMany(t *testing.T) {
 	for range people {
 		ready.Add(1)
 		over.Go(func() {
-			if err := follow(client, server.URL+"/live/operations/"+id, lines, ready.Done); err != nil && wrong.Add(1) == 1 {
+			if err := readLogStream(client, server.URL+"/live/operations/"+id, lines, ready.Done); err != nil && wrong.Add(1) == 1 {
 				t.Error(err)
 			}
 		})
@@ -41,7 +41,7 @@ func TestAnOperationIsStreamedToMany(t *testing.T) {
 	ready.Wait()
 	before, begun := looks.Load(), time.Now()
 	for i := range lines {
-		l.change(t, id, workflow.Change{State: fleet.Waiting, Release: true, Log: []fleet.LogLine{{At: time.Now(), Step: "choose the disk", Level: "info", Text: fmt.Sprintf("told %d.", i)}}})
+		l.updateOperation(t, id, workflow.Change{State: fleet.Waiting, Release: true, Log: []fleet.LogLine{{At: time.Now(), Step: "choose the disk", Level: "info", Text: fmt.Sprintf("told %d.", i)}}})
 	}
 	over.Wait()
 	took := time.Since(begun)
@@ -58,10 +58,10 @@ func TestAnOperationIsStreamedToMany(t *testing.T) {
 	}
 }
 
-// follow reads a stream until it had all lines, in order and each once. begun is called at the first event.
-func follow(client *http.Client, address string, lines int, begun func()) error {
+// readLogStream reads a stream until it has seen all lines, in order and once each.
+func readLogStream(client *http.Client, address string, lines int, onFirstEvent func()) error {
 	var once sync.Once
-	defer once.Do(begun)
+	defer once.Do(onFirstEvent)
 	r, err := client.Get(address)
 	if err != nil {
 		return err
@@ -70,7 +70,7 @@ func follow(client *http.Client, address string, lines int, begun func()) error 
 
 	next := 0
 	for text := bufio.NewScanner(r.Body); next < lines && text.Scan(); {
-		once.Do(begun)
+		once.Do(onFirstEvent)
 		_, rest, told := strings.Cut(text.Text(), "<span>told ")
 		if !told {
 			continue
@@ -87,21 +87,21 @@ func follow(client *http.Client, address string, lines int, begun func()) error 
 	return nil
 }
 
-// A stream that ends lets go of its page; the next one begins anew.
+// The last stream to end stops the page's watch. The next stream starts a new one.
 func TestAPageIsWatchedOnlyWhileSomebodyLooks(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	id := l.installAt(t, "web-0", l.webServers(t, 1), time.Now(), 5)
+	id := l.addInstall(t, "web-0", l.addWebCluster(t, 1), time.Now(), 5)
 	var looks atomic.Int64
-	server := httptest.NewServer(web.LiveOperations(web.Parts{Manager: l.app.Manager, Operations: l.app.Operations, Log: l.app.Manager.Log}, &looks))
+	server := httptest.NewServer(web.LiveOperations(web.Deps{Manager: l.app.Manager, Operations: l.app.Operations, Log: l.app.Manager.Log}, &looks))
 	for range 2 {
-		if err := follow(server.Client(), server.URL+"/live/operations/"+id, 0, func() {}); err != nil {
+		if err := readLogStream(server.Client(), server.URL+"/live/operations/"+id, 0, func() {}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	server.Close() // ends when the streams have
+	server.Close() // blocks until the streams end
 	before := looks.Load()
-	l.change(t, id, workflow.Change{State: fleet.Waiting, Release: true})
+	l.updateOperation(t, id, workflow.Change{State: fleet.Waiting, Release: true})
 	if n := looks.Load(); n != before || n == 0 {
 		t.Errorf("%d looks, and %d before the change", n, before)
 	}

@@ -19,7 +19,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// crawl opens every page that can be reached by links, and gives their addresses.
+// crawl opens every page that is reachable by links and returns the URLs.
 func crawl(t *testing.T, l *lab) []string {
 	t.Helper()
 	seen, queue := map[string]bool{"/": true}, []string{"/"}
@@ -31,7 +31,7 @@ func crawl(t *testing.T, l *lab) []string {
 			continue
 		}
 		out = append(out, path)
-		for _, a := range l.get(t, path, http.StatusOK).tags("a") {
+		for _, a := range l.get(t, path, http.StatusOK).byTag("a") {
 			to, _, _ := strings.Cut(attr(a, "href"), "#")
 			if to != "" && !seen[to] {
 				seen[to] = true
@@ -57,7 +57,7 @@ func TestEveryPageIsSoundWithoutRecords(t *testing.T) {
 		"/rescue":     {"No server was chosen"},
 		"/apply":      {"No server was chosen"},
 	} {
-		l.get(t, path, http.StatusOK).has(t, words...)
+		l.get(t, path, http.StatusOK).assertText(t, words...)
 	}
 }
 
@@ -91,32 +91,32 @@ func TestEveryPageIsSoundWithRecords(t *testing.T) {
 		"/events":                  {"created prod at", "rule.delete"},
 		"/events?search=prod":      {"created prod at"},
 	} {
-		l.get(t, path, http.StatusOK).has(t, words...)
+		l.get(t, path, http.StatusOK).assertText(t, words...)
 	}
 
-	l.get(t, "/servers?state=ready", http.StatusOK).hasNot(t, "server-1")
-	l.get(t, "/servers", http.StatusOK).hasNot(t, "server-7")
-	l.get(t, "/servers?missing=true", http.StatusOK).has(t, "server-7", "Its account does not list it any more")
-	l.get(t, "/servers?search=100.14", http.StatusOK).has(t, "server-4", "1–1 of 1")
-	l.get(t, "/servers?search=nothing", http.StatusOK).has(t, "No server matches")
+	l.get(t, "/servers?state=ready", http.StatusOK).assertNoText(t, "server-1")
+	l.get(t, "/servers", http.StatusOK).assertNoText(t, "server-7")
+	l.get(t, "/servers?missing=true", http.StatusOK).assertText(t, "server-7", "Its account does not list it any more")
+	l.get(t, "/servers?search=100.14", http.StatusOK).assertText(t, "server-4", "1–1 of 1")
+	l.get(t, "/servers?search=nothing", http.StatusOK).assertText(t, "No server matches")
 	p := l.submit(t, l.get(t, "/servers", http.StatusOK), "/servers", url.Values{"search": {"server-4"}, "role": {"worker"}}, http.StatusOK)
-	if p.has(t, "1–1 of 1"); attr(p.byID("filter-search"), "value") != "server-4" || p.byID("server-"+l.serverNamed(t, "server-4").ID) == nil {
+	if p.assertText(t, "1–1 of 1"); attr(p.byID("filter-search"), "value") != "server-4" || p.byID("server-"+l.serverNamed(t, "server-4").ID) == nil {
 		t.Error("the filter without JavaScript does not filter, or forgets what was searched")
 	}
-	l.get(t, "/nowhere", http.StatusNotFound).has(t, "There is no page /nowhere", "1 question")
-	l.get(t, "/servers/server-7", http.StatusOK).has(t, "was cancelled at its provider")
+	l.get(t, "/nowhere", http.StatusNotFound).assertText(t, "There is no page /nowhere", "1 question")
+	l.get(t, "/servers/server-7", http.StatusOK).assertText(t, "was cancelled at its provider")
 }
 
 func TestWhatIsNotThereIsSaidSo(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	for _, path := range []string{"/servers/nobody", "/clusters/nobody", "/operations/nobody", "/no/such/page", "/assets/none.js", "/operations/nobody/log.txt", "/live/servers/nobody", "/live/install"} {
-		l.get(t, path, http.StatusNotFound).has(t, "Not found")
+		l.get(t, path, http.StatusNotFound).assertText(t, "Not found")
 	}
-	l.get(t, "/servers?sort=password", http.StatusUnprocessableEntity).has(t, "cannot be sorted by")
+	l.get(t, "/servers?sort=password", http.StatusUnprocessableEntity).assertText(t, "cannot be sorted by")
 }
 
-func TestNobodyUnknownSeesAnything(t *testing.T) {
+func TestEveryPageRequiresALogin(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.populate(t)
@@ -190,7 +190,7 @@ func TestLoginLeadsBackAndNowhereElse(t *testing.T) {
 		t.Fatalf("led to %s", p.path)
 	}
 
-	l.submit(t, p, "/login", url.Values{"password": {"wrong"}}, http.StatusUnauthorized).has(t, "The password is wrong")
+	l.submit(t, p, "/login", url.Values{"password": {"wrong"}}, http.StatusUnauthorized).assertText(t, "The password is wrong")
 	if in := l.submit(t, p, "/login", url.Values{"password": {password}}, http.StatusOK); in.path != "/clusters" {
 		t.Errorf("after the login: %s", in.path)
 	}
@@ -211,20 +211,20 @@ func TestLoginLeadsBackAndNowhereElse(t *testing.T) {
 	}
 }
 
-// A page asked for by a name in the address shows it; nothing of it may become HTML.
+// A name from the URL is displayed as text, never as HTML.
 func TestNamesAreNeverHTML(t *testing.T) {
 	t.Parallel()
 	const evil = `<script>alert(1)</script><img src=x onerror=alert(2)>"'`
 	l := newLab(t)
-	robot, cloud := l.accounts(t)
-	l.list(t, robot, fleet.Server{ProviderID: "1", Name: evil, Product: evil, Location: evil, Status: evil, Architecture: fleet.AMD64, IPv4: "198.51.100.1"})
+	robot, cloud := l.addAccounts(t)
+	l.storeServers(t, robot, fleet.Server{ProviderID: "1", Name: evil, Product: evil, Location: evil, Status: evil, Architecture: fleet.AMD64, IPv4: "198.51.100.1"})
 	s := l.serverNamed(t, evil)
-	f := someFacts(1)
+	f := sampleFacts(1)
 	f.UUID, f.CPU, f.Dmidecode, f.Manufacturer = "00000000-0000-0000-0000-000000000000", evil, evil, evil
 	f.Disks[0].Model, f.Disks[0].Serial, f.Disks[0].Contents = evil, evil, []string{evil}
 	must(t, l.store.SetFacts(t.Context(), s.ID, f))
 	must(t, l.store.RecordAccountCheck(t.Context(), cloud.ID, time.Now(), evil))
-	op := l.operation(t, fleet.Operation{Kind: "server.install", ServerID: s.ID, Actor: evil}, workflow.Change{
+	op := l.addOperation(t, fleet.Operation{Kind: "server.install", ServerID: s.ID, Actor: evil}, workflow.Change{
 		State: fleet.Asking, Step: ptr(evil), Question: &fleet.Question{Text: evil, Title: evil}, Release: true, Steps: []fleet.OperationStep{{Name: evil, State: fleet.Asking, Attempts: 2, Error: evil}},
 		Log: []fleet.LogLine{{Step: evil, Level: "info", Text: evil}},
 	})
@@ -236,13 +236,13 @@ func TestNamesAreNeverHTML(t *testing.T) {
 		"/servers?sort=&state=" + q + "&cluster=" + q, "/install?server=" + s.ID, "/rescue?server=" + s.ID, "/operations?state=" + q,
 	} {
 		p := l.get(t, path, http.StatusOK)
-		injected := slices.ContainsFunc(p.tags("b"), func(b *html.Node) bool { _, err := strconv.Atoi(textOf(b)); return err != nil }) // ours hold figures
+		injected := slices.ContainsFunc(p.byTag("b"), func(b *html.Node) bool { _, err := strconv.Atoi(textOf(b)); return err != nil }) // our own <b> elements hold numbers
 		if injected || strings.Contains(p.source, "<script>alert") || strings.Contains(p.source, "<img src=x") {
 			t.Errorf("%s: a name became HTML", path)
 		}
 	}
 
-	l.get(t, "/servers/"+s.ID, http.StatusOK).has(t, "<script>alert(1)</script>", "Hi, We have found that this server has an invalid SMBIOS UUID")
+	l.get(t, "/servers/"+s.ID, http.StatusOK).assertText(t, "<script>alert(1)</script>", "Hi, We have found that this server has an invalid SMBIOS UUID")
 	l.get(t, "/servers/"+url.PathEscape(evil), http.StatusOK)
 	l.get(t, "/clusters/"+url.PathEscape(evil), http.StatusNotFound)
 	l.get(t, "/install?server="+q+"x", http.StatusNotFound)
@@ -257,7 +257,7 @@ func TestAssetsAreKeptByBrowsers(t *testing.T) {
 	}
 
 	total := 0
-	for _, n := range p.tags("script", "link") {
+	for _, n := range p.byTag("script", "link") {
 		to := attr(n, "src") + attr(n, "href")
 		req, err := http.NewRequest(http.MethodGet, l.server.URL+to, nil)
 		must(t, err)
@@ -285,15 +285,15 @@ func TestColoursCanBeChosen(t *testing.T) {
 	l := newLab(t)
 	for _, theme := range []string{"dark", "light", ""} {
 		r, err := l.browser.PostForm(l.server.URL+"/theme", url.Values{"theme": {theme}, "next": {"/events"}})
-		p := l.read(t, r, err, http.StatusOK)
-		if got := attr(p.tags("html")[0], "data-theme"); got != theme || p.path != "/events" {
+		p := l.readPage(t, r, err, http.StatusOK)
+		if got := attr(p.byTag("html")[0], "data-theme"); got != theme || p.path != "/events" {
 			t.Errorf("theme %q at %s, want %q", got, p.path, theme)
 		}
 	}
 }
 
-// app.js rewrites times as they pass; it must say what the server says.
-func TestTheScriptKnowsTheServersWords(t *testing.T) {
+// app.js updates relative times, and must format them as the server does.
+func TestTheScriptFormatsTimesLikeTheServer(t *testing.T) {
 	t.Parallel()
 	script, err := os.ReadFile("page/assets/app.js")
 	must(t, err)
@@ -314,10 +314,10 @@ func TestWithoutTheDatabaseThePageSaysSo(t *testing.T) {
 	must(t, l.store.Close())
 	r, err := l.browser.Get(l.server.URL + "/servers")
 	must(t, err)
-	p := l.read(t, r, nil, r.StatusCode)
+	p := l.readPage(t, r, nil, r.StatusCode)
 	if r.StatusCode < 500 {
 		t.Errorf("status %s", r.Status)
 	}
-	p.hasNot(t, "Nothing running")
-	p.has(t, "To the overview")
+	p.assertNoText(t, "Nothing running")
+	p.assertText(t, "To the overview")
 }

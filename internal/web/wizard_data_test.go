@@ -8,8 +8,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// wizardData makes records for what the install wizard shows, besides those of populate, and gives the addresses of the pages that show them.
-func (l *lab) wizardData(t testing.TB) []string {
+// seedWizardPages adds records for the install wizard on top of populate, and returns the URLs of its pages.
+func (l *lab) seedWizardPages(t testing.TB) []string {
 	t.Helper()
 	ctx := t.Context()
 	rack, err := l.store.CreateAccount(ctx, fleet.Account{Name: "rack", Provider: fleet.Manual})
