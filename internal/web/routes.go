@@ -114,17 +114,17 @@ func (s *site) pages() map[string]page.Loader {
 		"/clusters/{ref}/health":   s.clusters.ClusterHealth,
 		"/clusters/{ref}/secrets":  s.clusters.ClusterSecrets,
 
-		"/configs":                s.configs.ConfigList,
-		"/configs/{ref}/settings": s.configs.ConfigSettings,
-		"/recipes":                s.configs.Recipes,
-		"/recipes/{name}":         s.configs.Recipe,
-		"/modernise":              s.configs.Modernise,
-		"/schematics":             s.configs.Schematics,
-		"/schematics/new":         s.configs.NewSchematic,
-		"/schematics/{ref}":       s.configs.Schematic,
-		"/schematics/{ref}/edit":  s.configs.EditedSchematic,
-		"/rules":                  s.configs.Rules,
-		"/rules/{id}":             s.configs.Rule,
+		"/configs":                s.configs.LoadConfigsPage,
+		"/configs/{ref}/settings": s.configs.LoadSettingsPage,
+		"/recipes":                s.configs.LoadRecipesPage,
+		"/recipes/{name}":         s.configs.LoadRecipePage,
+		"/modernise":              s.configs.LoadModernisePage,
+		"/schematics":             s.configs.LoadSchematicsPage,
+		"/schematics/new":         s.configs.LoadNewSchematicPage,
+		"/schematics/{ref}":       s.configs.LoadSchematicPage,
+		"/schematics/{ref}/edit":  s.configs.LoadEditSchematicPage,
+		"/rules":                  s.configs.LoadRulesPage,
+		"/rules/{id}":             s.configs.LoadRulePage,
 	}
 	for _, layer := range layerPathPrefixes() {
 		for tab, load := range s.layerPages() {
@@ -139,14 +139,14 @@ func layerPathPrefixes() []string { return []string{"/configs/{ref}", "/layers/{
 
 func (s *site) layerPages() map[string]page.Loader {
 	return map[string]page.Loader{
-		"":           s.configs.ConfigPatches,
-		"/edit":      s.configs.ConfigEdit,
-		"/variables": s.configs.ConfigVariables,
-		"/preview":   s.configs.ConfigPreview,
-		"/history":   s.configs.ConfigHistory,
-		"/diff":      s.configs.ConfigDiff,
-		"/blame":     s.configs.ConfigBlame,
-		"/plan":      s.configs.ConfigPlan,
+		"":           s.configs.LoadPatchesPage,
+		"/edit":      s.configs.LoadEditorPage,
+		"/variables": s.configs.LoadVariablesPage,
+		"/preview":   s.configs.LoadPreviewPage,
+		"/history":   s.configs.LoadHistoryPage,
+		"/diff":      s.configs.LoadDiffPage,
+		"/blame":     s.configs.LoadBlamePage,
+		"/plan":      s.configs.LoadPlanPage,
 	}
 }
 
@@ -295,13 +295,13 @@ func (s *site) configActions() map[string]page.Handler {
 		"POST /schematics/{ref}":        s.configs.UpdateSchematic,
 		"POST /schematics/{ref}/delete": s.configs.DeleteSchematic,
 		"POST /rules":                   s.configs.CreateRule,
-		"POST /rules/{id}":              s.configs.ChangeRule,
+		"POST /rules/{id}":              s.configs.UpdateRule,
 		"POST /rules/{id}/delete":       s.configs.DeleteRule,
 	}
 	for _, layer := range layerPathPrefixes() {
 		for verb, h := range map[string]page.Handler{
-			"/plan": s.configs.PlanConfig, "/save": s.configs.SaveConfig, "/draft": s.configs.DraftConfig, "/try": s.configs.TryConfig, "/edit": s.configs.EditAgain, "/secrets": s.configs.ShowSecrets,
-			"/discard": s.configs.DiscardConfig, "/rebase": s.configs.RebaseConfig, "/complete": s.configs.CompleteConfig, "/hover": s.configs.HoverConfig, "/check": s.configs.CheckConfig,
+			"/plan": s.configs.SubmitChange, "/save": s.configs.SaveConfig, "/draft": s.configs.SaveDraft, "/try": s.configs.TryConfig, "/edit": s.configs.ReturnToEditor, "/secrets": s.configs.ShowSecrets,
+			"/discard": s.configs.DiscardDraft, "/rebase": s.configs.RebaseDraft, "/complete": s.configs.CompleteConfig, "/hover": s.configs.HoverConfig, "/check": s.configs.CheckConfig,
 		} {
 			all["POST "+layer+verb] = h
 		}

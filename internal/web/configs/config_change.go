@@ -16,20 +16,19 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// configChange is what somebody wants to change of a layer, as a form says it. Every change is planned by /plan, which
-// shows what it does to servers and sends the same form on to /save.
+// configChange is a change to a layer, as posted by a form. Every change goes to /plan first, which shows its effect on servers
+// and posts the same form to /save.
 type configChange struct {
-	ref   patches.LayerRef
-	do    string // patch, add, move, switch, remove, variable, unset, settings, publish or revert
-	patch string // that it is about
-	draft bool   // of the draft
-	form  url.Values
-	shown fleet.Contents // as the page showed it
+	ref    patches.LayerRef
+	action string // patch, add, move, switch, remove, variable, unset, settings, publish or revert
+	patch  string // name of the affected patch
+	draft  bool   // the change applies to the draft
+	form   url.Values
+	shown  fleet.Contents // the redacted contents that the page showed
 }
 
-// changeFrom reads a change from a form.
-func (s *Site) changeFrom(r *http.Request) (configChange, error) {
-	c := configChange{ref: layerRef(r), do: r.PostFormValue("do"), patch: r.PostFormValue("patch"), draft: r.PostFormValue("of") == "draft", form: r.PostForm}
+func (s *Site) parseChange(r *http.Request) (configChange, error) {
+	c := configChange{ref: requestedLayer(r), action: r.PostFormValue("do"), patch: r.PostFormValue("patch"), draft: r.PostFormValue("of") == "draft", form: r.PostForm}
 	var err error
 	if c.shown, err = s.Manager.PreviewEdit(r.Context(), c.ref, c.draft, func(*fleet.Contents) error { return nil }); err != nil {
 		return c, err
@@ -38,59 +37,59 @@ func (s *Site) changeFrom(r *http.Request) (configChange, error) {
 	return c, err
 }
 
-func (c configChange) value(name string) string { return strings.TrimSpace(c.form.Get(name)) }
+func (c configChange) formValue(name string) string { return strings.TrimSpace(c.form.Get(name)) }
 
-// text is what was typed as a text of several lines.
-func (c configChange) text(name string) string { return plainText(c.form.Get(name)) }
+// formText returns a multi-line field with normalized line endings.
+func (c configChange) formText(name string) string { return normalizeNewlines(c.form.Get(name)) }
 
-// title says in a few words what is changed.
+// title returns a short description of the change.
 func (c configChange) title() string {
-	switch c.do {
+	switch c.action {
 	case "add":
-		return "Add patch " + c.value("name")
+		return "Add patch " + c.formValue("name")
 	case "move":
 		return "Move patch " + c.patch
 	case "switch":
-		return "Switch patch " + c.patch + " " + c.value("value")
+		return "Switch patch " + c.patch + " " + c.formValue("value")
 	case "remove":
 		return "Remove patch " + c.patch
 	case "variable":
-		return "Set variable " + c.value("name")
+		return "Set variable " + c.formValue("name")
 	case "unset":
-		return "Remove variable " + c.value("name")
+		return "Remove variable " + c.formValue("name")
 	case "settings":
 		return "Change the settings"
 	case "publish":
 		return "Publish the draft"
 	case "revert":
-		return "Go back to revision " + short(c.value("revision"))
+		return "Go back to revision " + shortRevision(c.formValue("revision"))
 	}
 	return "Change patch " + c.patch
 }
 
-// edit is the change as manage makes it; nil for those that replace all of a layer.
-func (c configChange) edit() (patches.Edit, error) {
-	switch c.do {
+// toEdit converts the change to an edit. It fails for publish and revert, which replace the whole layer.
+func (c configChange) toEdit() (patches.Edit, error) {
+	switch c.action {
 	case "add":
 		p := fleet.Patch{}
-		c.fill(&p)
+		c.fillPatch(&p)
 		return patches.AddPatchEdit(p, -1), nil
 	case "patch":
-		return patches.UpdatePatchEdit(c.ref, c.patch, c.fill), nil
+		return patches.UpdatePatchEdit(c.ref, c.patch, c.fillPatch), nil
 	case "move":
-		place, err := strconv.Atoi(c.value("value"))
+		place, err := strconv.Atoi(c.formValue("value"))
 		if err != nil {
-			return nil, fleet.Errorf(fleet.Invalid, "patch %s: %q is no place", c.patch, c.value("value"))
+			return nil, fleet.Errorf(fleet.Invalid, "patch %s: %q is no place", c.patch, c.formValue("value"))
 		}
 		return patches.MovePatchEdit(c.ref, c.patch, place), nil
 	case "switch":
-		return patches.UpdatePatchEdit(c.ref, c.patch, func(p *fleet.Patch) { p.Off = c.value("value") == "off" }), nil
+		return patches.UpdatePatchEdit(c.ref, c.patch, func(p *fleet.Patch) { p.Off = c.formValue("value") == "off" }), nil
 	case "remove":
 		return patches.RemovePatchEdit(c.ref, c.patch), nil
 	case "variable":
-		return c.setVariable(), nil
+		return c.variableEdit(), nil
 	case "unset":
-		return patches.UnsetVariableEdit(c.ref, c.value("name")), nil
+		return patches.UnsetVariableEdit(c.ref, c.formValue("name")), nil
 	case "settings":
 		settings, err := field.ReadForm[client.ConfigContents](c.form)
 		return func(to *fleet.Contents) error {
@@ -99,102 +98,101 @@ func (c configChange) edit() (patches.Edit, error) {
 		}, err
 	}
 
-	return nil, fleet.Errorf(fleet.Invalid, "there is no change %q of a layer", c.do)
+	return nil, fleet.Errorf(fleet.Invalid, "there is no change %q of a layer", c.action)
 }
 
-// fill writes what the editor's form says into a patch. A text that is as it was shown keeps its secrets.
-func (c configChange) fill(p *fleet.Patch) {
-	p.Name, p.Role, p.Architecture = c.value("name"), fleet.Role(c.value("role")), fleet.Architecture(c.value("architecture"))
-	p.Provider, p.Off = fleet.Provider(c.value("provider")), c.value("off") == "true"
-	text := c.text("text")
-	if i := c.shown.PatchIndex(c.patch); c.do == "patch" && i >= 0 && c.shown.Patches[i].Text == text {
+// fillPatch copies the editor's fields into p. An unchanged text is not copied, so that p keeps its secrets.
+func (c configChange) fillPatch(p *fleet.Patch) {
+	p.Name, p.Role, p.Architecture = c.formValue("name"), fleet.Role(c.formValue("role")), fleet.Architecture(c.formValue("architecture"))
+	p.Provider, p.Off = fleet.Provider(c.formValue("provider")), c.formValue("off") == "true"
+	text := c.formText("text")
+	if i := c.shown.PatchIndex(c.patch); c.action == "patch" && i >= 0 && c.shown.Patches[i].Text == text {
 		return
 	}
 	p.Text = text
 }
 
-// setVariable sets a variable; one that is as it was shown keeps its secret.
-func (c configChange) setVariable() patches.Edit {
-	name, value := c.value("name"), c.text("value")
+// variableEdit returns the edit that sets a variable. An unchanged value is not written, so that the variable keeps its secret.
+func (c configChange) variableEdit() patches.Edit {
+	name, value := c.formValue("name"), c.formText("value")
 	if was, there := c.shown.Variables[name]; there && was == value {
 		return func(*fleet.Contents) error { return nil }
 	}
 	return patches.SetVariableEdit(name, value)
 }
 
-// contents are those of the layer after the change.
+// contentsAfter returns the layer's contents with the change applied.
 func (s *Site) contentsAfter(ctx context.Context, c configChange) (fleet.Contents, error) {
-	switch c.do {
+	switch c.action {
 	case "publish":
 		contents, _, err := s.Manager.Revision(ctx, c.ref, patches.RevisionDraft)
 		return contents, err
 	case "revert":
-		contents, _, err := s.Manager.Revision(ctx, c.ref, c.value("revision"))
+		contents, _, err := s.Manager.Revision(ctx, c.ref, c.formValue("revision"))
 		return contents, err
 	}
-	edit, err := c.edit()
+	edit, err := c.toEdit()
 	if err != nil {
 		return fleet.Contents{}, err
 	}
-	if c.how().Modernise {
+	if c.saveOptions().Modernise {
 		edit = s.Manager.WithModernise(ctx, c.ref, edit)
 	}
 	return s.Manager.PreviewEdit(ctx, c.ref, c.draft, edit)
 }
 
-// how the form wants it saved.
-func (c configChange) how() patches.SaveOptions {
-	return patches.SaveOptions{Reason: c.value("why"), Base: c.value("base"), Modernise: c.value(patches.WayModernise) == "true", NextInstall: c.value(patches.WayNextInstall) == "true"}
+func (c configChange) saveOptions() patches.SaveOptions {
+	return patches.SaveOptions{Reason: c.formValue("why"), Base: c.formValue("base"), Modernise: c.formValue(patches.WayModernise) == "true", NextInstall: c.formValue(patches.WayNextInstall) == "true"}
 }
 
-// write saves the change, or keeps it as a draft.
-func (s *Site) write(ctx context.Context, c configChange, draft bool) error {
-	actor, how := access.Actor(ctx), c.how()
-	how.Draft = draft
+// saveChange saves the change, either live or as a draft.
+func (s *Site) saveChange(ctx context.Context, c configChange, draft bool) error {
+	actor, opts := access.Actor(ctx), c.saveOptions()
+	opts.Draft = draft
 	var err error
-	switch c.do {
+	switch c.action {
 	case "publish":
-		_, err = s.Manager.Publish(ctx, actor, c.ref, how)
+		_, err = s.Manager.Publish(ctx, actor, c.ref, opts)
 		return err
 	case "revert":
-		_, err = s.Manager.Revert(ctx, actor, c.ref, c.value("revision"), how)
+		_, err = s.Manager.Revert(ctx, actor, c.ref, c.formValue("revision"), opts)
 		return err
 	}
-	edit, err := c.edit()
+	edit, err := c.toEdit()
 	if err != nil {
 		return err
 	}
-	_, err = s.Manager.EditLayer(ctx, actor, c.ref, how, edit)
+	_, err = s.Manager.EditLayer(ctx, actor, c.ref, opts, edit)
 	return err
 }
 
-// pageOf is the page that a change is made on: it is shown again when the change is refused.
-func (s *Site) pageOf(do string) page.Loader {
-	switch do {
+// formPageLoader returns the loader of the page that holds an action's form. That page is shown again if the change is rejected.
+func (s *Site) formPageLoader(action string) page.Loader {
+	switch action {
 	case "add", "patch":
-		return s.ConfigEdit
+		return s.LoadEditorPage
 	case "variable", "unset":
-		return s.ConfigVariables
+		return s.LoadVariablesPage
 	case "settings":
-		return s.ConfigSettings
+		return s.LoadSettingsPage
 	case "revert":
-		return s.ConfigHistory
+		return s.LoadHistoryPage
 	}
-	return s.ConfigPatches
+	return s.LoadPatchesPage
 }
 
-// baseOf is what a change is made on: what stands now, or what stood when a text was written that is shown again. Who was
-// refused because of that knows it, and goes on from now.
-func baseOf(ctx context.Context, standing string) string {
+// baseRevision returns the revision that a change is based on. A restored form keeps its original base, unless it was rejected
+// for a conflict: then the user has been warned and continues from current.
+func baseRevision(ctx context.Context, current string) string {
 	if f := page.SentFrom(ctx); f.Status != http.StatusConflict && f.Form.Get("base") != "" {
 		return f.Form.Get("base")
 	}
-	return standing
+	return current
 }
 
-// writtenOn is the tab that a change is typed on; "" for those of one click.
-func writtenOn(do string) string {
-	switch do {
+// editorPath returns the path of the tab where an action is typed, or "" for one-click actions.
+func editorPath(action string) string {
+	switch action {
 	case "add", "patch":
 		return "/edit"
 	case "variable":
@@ -205,70 +203,69 @@ func writtenOn(do string) string {
 	return ""
 }
 
-// SaveConfig makes a change effective. Of a draft, it is the draft that is saved.
+// SaveConfig saves a change. A change to the draft is saved to the draft.
 func (s *Site) SaveConfig(w http.ResponseWriter, r *http.Request) error {
-	return s.saved(w, r, r.PostFormValue("of") == "draft" && r.PostFormValue("do") != "publish")
+	return s.handleSave(w, r, r.PostFormValue("of") == "draft" && r.PostFormValue("do") != "publish")
 }
 
-// DraftConfig keeps a change beside what is in effect.
-func (s *Site) DraftConfig(w http.ResponseWriter, r *http.Request) error {
-	return s.saved(w, r, true)
+// SaveDraft saves a change as a draft, leaving the live contents unchanged.
+func (s *Site) SaveDraft(w http.ResponseWriter, r *http.Request) error {
+	return s.handleSave(w, r, true)
 }
 
-func (s *Site) saved(w http.ResponseWriter, r *http.Request, draft bool) error {
-	c, err := s.changeFrom(r)
+func (s *Site) handleSave(w http.ResponseWriter, r *http.Request, draft bool) error {
+	c, err := s.parseChange(r)
 	if err != nil {
 		return err
 	}
-	if err := s.write(r.Context(), c, draft); err != nil {
-		return s.Again(w, r, s.pageOf(c.do), err)
+	if err := s.saveChange(r.Context(), c, draft); err != nil {
+		return s.Again(w, r, s.formPageLoader(c.action), err)
 	}
-	if path := writtenOn(c.do); path != "" {
+	if path := editorPath(c.action); path != "" {
 		page.KeepUnsaved(w, page.LayerPage(c.ref, path, nil), "")
 	}
 	to := page.LayerPage(c.ref, "", nil)
-	if c.do == "variable" || c.do == "unset" {
+	if c.action == "variable" || c.action == "unset" {
 		to = page.LayerPage(c.ref, "/variables", nil)
 	}
-	said := "Saved: " + c.title()
+	message := "Saved: " + c.title()
 	if draft {
-		said = "Saved as a draft. It is not used until you publish it: " + c.title()
+		message = "Saved as a draft. It is not used until you publish it: " + c.title()
 	}
-	return s.Done(w, r, to, said)
+	return s.Done(w, r, to, message)
 }
 
-// DiscardConfig throws the draft away.
-func (s *Site) DiscardConfig(w http.ResponseWriter, r *http.Request) error {
-	ref := layerRef(r)
-	how := patches.SaveOptions{Reason: strings.TrimSpace(r.PostFormValue("why")), Base: r.PostFormValue("base")}
-	if _, err := s.Manager.Discard(r.Context(), access.Actor(r.Context()), ref, how); err != nil {
-		return s.Again(w, r, s.ConfigPatches, err)
+func (s *Site) DiscardDraft(w http.ResponseWriter, r *http.Request) error {
+	ref := requestedLayer(r)
+	opts := patches.SaveOptions{Reason: strings.TrimSpace(r.PostFormValue("why")), Base: r.PostFormValue("base")}
+	if _, err := s.Manager.Discard(r.Context(), access.Actor(r.Context()), ref, opts); err != nil {
+		return s.Again(w, r, s.LoadPatchesPage, err)
 	}
 	return s.Done(w, r, page.LayerPage(ref, "", nil), "Deleted the draft. The history keeps it")
 }
 
-// RebaseConfig keeps a draft on what is in effect now: somebody has looked at what was changed since it was made.
-func (s *Site) RebaseConfig(w http.ResponseWriter, r *http.Request) error {
-	ctx, ref := r.Context(), layerRef(r)
+// RebaseDraft bases the draft on the current revision, after the user has reviewed the changes made since.
+func (s *Site) RebaseDraft(w http.ResponseWriter, r *http.Request) error {
+	ctx, ref := r.Context(), requestedLayer(r)
 	l, _, err := s.Manager.Layer(ctx, ref)
 	if err != nil {
 		return err
 	}
 	if l.Draft != r.PostFormValue("base") {
-		return s.Again(w, r, s.ConfigPatches, fleet.Errorf(fleet.Conflict, "the draft was changed by somebody else meanwhile").WithHint("look at it again"))
+		return s.Again(w, r, s.LoadPatchesPage, fleet.Errorf(fleet.Conflict, "the draft was changed by somebody else meanwhile").WithHint("look at it again"))
 	}
-	how := patches.SaveOptions{Draft: true, Base: l.Revision, Reason: "made on what is in effect now"}
-	if _, err := s.Manager.EditLayer(ctx, access.Actor(ctx), ref, how, func(*fleet.Contents) error { return nil }); err != nil {
-		return s.Again(w, r, s.ConfigPatches, err)
+	opts := patches.SaveOptions{Draft: true, Base: l.Revision, Reason: "made on what is in effect now"}
+	if _, err := s.Manager.EditLayer(ctx, access.Actor(ctx), ref, opts, func(*fleet.Contents) error { return nil }); err != nil {
+		return s.Again(w, r, s.LoadPatchesPage, err)
 	}
 	return s.Done(w, r, page.LayerPage(ref, "", nil), "The draft is up to date. You can publish it")
 }
 
-// hidden are the fields of the change for another form, but those that the form has itself.
-func (c configChange) hidden(but ...string) []page.Option {
+// hiddenFields returns the change's fields for resubmission in another form, without those named in except.
+func (c configChange) hiddenFields(except ...string) []page.Option {
 	var all []page.Option
 	for name, values := range c.form {
-		if !slices.Contains(but, name) && len(values) > 0 {
+		if !slices.Contains(except, name) && len(values) > 0 {
 			all = append(all, page.Option{Value: name, Name: values[0]})
 		}
 	}

@@ -20,23 +20,22 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
-// What the editor asks as one types: the form as it is, as text; it is answered in JSON.
+// These handlers serve the editor while the user types. It posts the current form, and they respond with JSON.
 
-// answerJSON sends what the editor asked for.
-func answerJSON(w http.ResponseWriter, v any) error {
+func writeJSON(w http.ResponseWriter, v any) error {
 	text, err := json.Marshal(v)
 	if err != nil {
 		return err
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
-	_, _ = w.Write(text) // a client that is gone needs no answer
+	_, _ = w.Write(text) // fails only if the client is gone
 	return nil
 }
 
-// completions are what can be written at a place.
+// completions holds the suggestions for a cursor position.
 type completions struct {
-	From  int          `json:"from"` // column, from 1, where what is replaced begins
+	From  int          `json:"from"` // 1-based column where the replaced text starts
 	Items []completion `json:"items"`
 }
 
@@ -48,17 +47,17 @@ type completion struct {
 	About  *fieldInfo `json:"about,omitempty"`
 }
 
-// fieldInfo explains a field or kind.
+// fieldInfo documents a field or a document kind.
 type fieldInfo struct {
 	Title       string   `json:"title"`
 	Type        string   `json:"type"`
-	Notes       []string `json:"notes"` // "Required.", "Since Talos v1.12."
+	Notes       []string `json:"notes"` // e.g. "Required.", "Known since Talos v1.12."
 	Description []string `json:"description"`
 	Values      []string `json:"values"`
 	Examples    []string `json:"examples"`
 }
 
-func infoOf(i schema.Info) *fieldInfo {
+func newFieldInfo(i schema.Info) *fieldInfo {
 	out := fieldInfo{Title: cmp.Or(i.Path, i.Kind), Type: i.Type, Values: i.Values, Examples: i.Examples}
 	if i.Required {
 		out.Notes = append(out.Notes, "Required.")
@@ -83,26 +82,25 @@ func infoOf(i schema.Info) *fieldInfo {
 	return &out
 }
 
-// editorPlace is where the cursor is.
-type editorPlace struct {
+type cursorPosition struct {
 	text         string
-	line, column int    // from 1, in characters
+	line, column int    // 1-based, in characters
 	before       string // the line up to the cursor
-	version      string // of Talos: the oldest that the patch is for
+	version      string // the oldest Talos version that the patch targets
 }
 
-func (s *Site) editorPlace(r *http.Request) (editorPlace, error) {
-	p := editorPlace{text: plainText(r.PostFormValue("text"))}
-	var err, wrong error
+func (s *Site) parseCursor(r *http.Request) (cursorPosition, error) {
+	p := cursorPosition{text: normalizeNewlines(r.PostFormValue("text"))}
+	var err, columnErr error
 	p.line, err = strconv.Atoi(r.PostFormValue("line"))
-	p.column, wrong = strconv.Atoi(r.PostFormValue("column"))
+	p.column, columnErr = strconv.Atoi(r.PostFormValue("column"))
 	lines := strings.Split(p.text, "\n")
-	if err != nil || wrong != nil || p.line < 1 || p.line > len(lines) {
+	if err != nil || columnErr != nil || p.line < 1 || p.line > len(lines) {
 		return p, fleet.Errorf(fleet.Invalid, "line %q, column %q: the text has no such place", r.PostFormValue("line"), r.PostFormValue("column"))
 	}
 	line := []rune(lines[p.line-1])
 	p.before = string(line[:max(0, min(p.column-1, len(line)))])
-	versions, err := s.Manager.TalosVersions(r.Context(), layerRef(r))
+	versions, err := s.Manager.TalosVersions(r.Context(), requestedLayer(r))
 	if err == nil {
 		p.version = versions[0]
 		err = patches.CheckLintable(p.version)
@@ -111,55 +109,55 @@ func (s *Site) editorPlace(r *http.Request) (editorPlace, error) {
 }
 
 var (
-	wordBefore     = regexp.MustCompile(`["']?[A-Za-z0-9_][A-Za-z0-9_./-]*$`)
-	variableBefore = regexp.MustCompile(`\$\{[a-z0-9_.-]*$`)
+	trailingWordPattern     = regexp.MustCompile(`["']?[A-Za-z0-9_][A-Za-z0-9_./-]*$`)
+	trailingVariablePattern = regexp.MustCompile(`\$\{[a-z0-9_.-]*$`)
 )
 
-// CompleteConfig lists what can be written at the cursor.
+// CompleteConfig responds with the completions at the cursor.
 func (s *Site) CompleteConfig(w http.ResponseWriter, r *http.Request) error {
-	p, err := s.editorPlace(r)
+	p, err := s.parseCursor(r)
 	if err != nil {
 		return err
 	}
-	if word := variableBefore.FindString(p.before); word != "" {
+	if word := trailingVariablePattern.FindString(p.before); word != "" {
 		items, err := s.completeVariable(r, word)
 		if err != nil {
 			return err
 		}
-		return answerJSON(w, completions{From: p.column - utf8.RuneCountInString(word), Items: items})
+		return writeJSON(w, completions{From: p.column - utf8.RuneCountInString(word), Items: items})
 	}
-	out := completions{From: p.column - utf8.RuneCountInString(wordBefore.FindString(p.before)), Items: []completion{}}
+	out := completions{From: p.column - utf8.RuneCountInString(trailingWordPattern.FindString(p.before)), Items: []completion{}}
 	for _, i := range schema.Complete([]byte(p.text), p.line, p.column, p.version) {
 		kind := "value"
 		if strings.HasPrefix(i.Insert, i.Label+":") {
 			kind = "property"
 		}
-		out.Items = append(out.Items, completion{Label: i.Label, Insert: i.Insert, Detail: i.Info.Type, Kind: kind, About: infoOf(i.Info)})
+		out.Items = append(out.Items, completion{Label: i.Label, Insert: i.Insert, Detail: i.Info.Type, Kind: kind, About: newFieldInfo(i.Info)})
 	}
-	return answerJSON(w, out)
+	return writeJSON(w, out)
 }
 
-// completeVariable lists the variables whose names begin so: the built-in ones, and own ones of the layer and of a
-// server that uses it.
+// completeVariable returns the variables that start with word: built-in variables, the layer's own, and those of a server that
+// uses the layer.
 func (s *Site) completeVariable(r *http.Request, word string) ([]completion, error) {
 	var all []patches.VariableValue
 	for _, v := range machineconfig.BuiltInVariables() {
 		all = append(all, patches.VariableValue{Name: v.Name, Description: v.Description})
 	}
-	h, err := s.layer(r.Context(), layerRef(r), "/edit")
+	h, err := s.loadLayer(r.Context(), requestedLayer(r), "/edit")
 	if err != nil {
 		return nil, err
 	}
 
-	if d := (configEditData{configHead: h}); h.Users > 0 {
-		if s.exampleValues(r.Context(), &d); d.Variables != nil {
+	if d := (configEditData{layerInfo: h}); h.ServerCount > 0 {
+		if s.loadExampleValues(r.Context(), &d); d.Variables != nil {
 			all = d.Variables
 		}
 	}
 
 	for name, value := range h.Layer.Variables {
 		if !slices.ContainsFunc(all, func(v patches.VariableValue) bool { return v.Name == name }) {
-			all = append(all, patches.VariableValue{Name: name, Value: value, SetBy: h.what()})
+			all = append(all, patches.VariableValue{Name: name, Value: value, SetBy: h.label()})
 		}
 	}
 
@@ -172,9 +170,9 @@ func (s *Site) completeVariable(r *http.Request, word string) ([]completion, err
 	return out, nil
 }
 
-// HoverConfig explains what stands under the pointer.
+// HoverConfig responds with the documentation of the field under the pointer.
 func (s *Site) HoverConfig(w http.ResponseWriter, r *http.Request) error {
-	p, err := s.editorPlace(r)
+	p, err := s.parseCursor(r)
 	if err != nil {
 		return err
 	}
@@ -182,76 +180,76 @@ func (s *Site) HoverConfig(w http.ResponseWriter, r *http.Request) error {
 		About *fieldInfo `json:"about"`
 	}{}
 	if info, there := schema.Hover([]byte(p.text), p.line, p.column, p.version); there {
-		out.About = infoOf(info)
+		out.About = newFieldInfo(info)
 	}
-	return answerJSON(w, out)
+	return writeJSON(w, out)
 }
 
-// problem is something wrong with what is typed.
-type problem struct {
-	Line     int    `json:"line"` // from 1; 0: of no line
+// diagnostic is an error or warning that the editor displays.
+type diagnostic struct {
+	Line     int    `json:"line"` // 1-based; 0 if it concerns no line
 	Column   int    `json:"column"`
 	Severity string `json:"severity"` // error or warning
 	Message  string `json:"message"`
-	Instead  string `json:"instead"` // what to write, "" where nothing is known
-	Servers  string `json:"servers"` // that it would break; "" for a finding about the text alone
-	Patch    string `json:"patch"`   // another patch that it shows in
-	Where    string `json:"where"`   // the place in that, in words
-	Href     string `json:"href"`    // leads there; "" if nobody knows whose patch it is
+	Instead  string `json:"instead"` // suggested replacement; "" if none
+	Servers  string `json:"servers"` // the servers it would break; "" for a lint finding
+	Patch    string `json:"patch"`   // set if the problem is in another patch
+	Where    string `json:"where"`   // readable location in that patch
+	Href     string `json:"href"`    // link to that location; "" if the patch's owner is unknown
 }
 
-// CheckConfig says what is wrong with what is typed: of the text alone, and on every server that would get it.
+// CheckConfig responds with the diagnostics for the text, both by itself and on every server that would get it.
 func (s *Site) CheckConfig(w http.ResponseWriter, r *http.Request) error {
-	c, err := s.changeFrom(r)
+	c, err := s.parseChange(r)
 	if err != nil {
 		return err
 	}
 	out := struct {
-		Problems []problem `json:"problems"`
-	}{Problems: []problem{}}
+		Problems []diagnostic `json:"problems"`
+	}{Problems: []diagnostic{}}
 
-	if strings.TrimSpace(c.text("text")) == "" {
-		return answerJSON(w, out)
+	if strings.TrimSpace(c.formText("text")) == "" {
+		return writeJSON(w, out)
 	}
-	if c.value("name") == "" {
-		c.form.Set("name", "unnamed") // it is named before it is saved
+	if c.formValue("name") == "" {
+		c.form.Set("name", "unnamed") // the user names it before saving
 	}
 
-	found, err := s.refusals(r.Context(), c)
+	found, err := s.validateChange(r.Context(), c)
 	if err != nil {
 		return err
 	}
-	lint, err := s.findings(r.Context(), c)
+	lint, err := s.lintPatch(r.Context(), c)
 	if err != nil {
 		return err
 	}
 
 	for _, f := range lint {
-		said := slices.ContainsFunc(found, func(p problem) bool { return p.Patch == "" && p.Line == f.Line && f.Severity == p.Severity })
-		if !said {
+		duplicate := slices.ContainsFunc(found, func(p diagnostic) bool { return p.Patch == "" && p.Line == f.Line && f.Severity == p.Severity })
+		if !duplicate {
 			out.Problems = append(out.Problems, f)
 		}
 	}
 
 	out.Problems = append(out.Problems, found...)
-	slices.SortStableFunc(out.Problems, func(a, b problem) int { return cmp.Or(cmp.Compare(a.Line, b.Line), cmp.Compare(a.Column, b.Column)) })
-	return answerJSON(w, out)
+	slices.SortStableFunc(out.Problems, func(a, b diagnostic) int { return cmp.Or(cmp.Compare(a.Line, b.Line), cmp.Compare(a.Column, b.Column)) })
+	return writeJSON(w, out)
 }
 
-// findings are what Talos of the versions that the patch is for would make of the text by itself.
-func (s *Site) findings(ctx context.Context, c configChange) ([]problem, error) {
+// lintPatch lints the text by itself, for each Talos version that the patch targets.
+func (s *Site) lintPatch(ctx context.Context, c configChange) ([]diagnostic, error) {
 	versions, err := s.Manager.TalosVersions(ctx, c.ref)
 	if err != nil {
 		return nil, err
 	}
-	var out []problem
+	var out []diagnostic
 	for _, version := range versions {
-		found, err := patches.LintSchemaOnly(c.text("text"), version)
+		found, err := patches.LintSchemaOnly(c.formText("text"), version)
 		if err != nil {
-			continue // of a version whose fields are not known, the validator says what it can
+			continue // no schema for this version; the validator still runs
 		}
 		for _, f := range found {
-			p := problem{Line: f.Line, Column: f.Column, Severity: string(f.Severity), Message: f.Message, Instead: f.Hint}
+			p := diagnostic{Line: f.Line, Column: f.Column, Severity: string(f.Severity), Message: f.Message, Instead: f.Hint}
 			if !slices.Contains(out, p) {
 				out = append(out, p)
 			}
@@ -260,8 +258,9 @@ func (s *Site) findings(ctx context.Context, c configChange) ([]problem, error) 
 	return out, nil
 }
 
-// refusals are why the change would not be saved: which servers it would break, and where. If it would be saved, they are the warnings.
-func (s *Site) refusals(ctx context.Context, c configChange) ([]problem, error) {
+// validateChange returns the errors that would block the save, with the servers and lines they concern. If there are none, it
+// returns the warnings.
+func (s *Site) validateChange(ctx context.Context, c configChange) ([]diagnostic, error) {
 	contents, err := s.contentsAfter(ctx, c)
 	if err == nil {
 		err = s.Manager.CheckLayer(ctx, c.ref, contents)
@@ -269,34 +268,34 @@ func (s *Site) refusals(ctx context.Context, c configChange) ([]problem, error) 
 	if err != nil && fleet.KindOf(err) == fleet.Internal {
 		return nil, err
 	}
-	h := configHead{Ref: c.ref}
-	if err := s.nameLayer(ctx, &h); err != nil {
+	h := layerInfo{Ref: c.ref}
+	if err := s.resolveOwner(ctx, &h); err != nil {
 		return nil, err
 	}
 
-	edited := h.patchOf(c.value("name"))
+	edited := h.patchRef(c.formValue("name"))
 	if err == nil {
 		warnings, err := s.Manager.Warnings(ctx, c.ref, &contents)
-		return problemsOf(warnings, schema.Warning, edited), err
+		return groupDiagnostics(warnings, schema.Warning, edited), err
 	}
 	if broken, several := errors.AsType[*patches.BrokenServersError](err); several {
-		return problemsOf(broken.Groups, schema.Error, edited), nil
+		return groupDiagnostics(broken.Groups, schema.Error, edited), nil
 	}
-	return []problem{problemOf(err.Error(), fleet.HintOf(err), "", fleet.LocationsOf(err), edited)}, nil
+	return []diagnostic{newDiagnostic(err.Error(), fleet.HintOf(err), "", fleet.LocationsOf(err), edited)}, nil
 }
 
-func problemsOf(groups []patches.BrokenGroup, severity schema.Severity, edited page.EditedPatch) (all []problem) {
+func groupDiagnostics(groups []patches.BrokenGroup, severity schema.Severity, edited page.EditedPatch) (all []diagnostic) {
 	for _, g := range groups {
-		p := problemOf(g.Reason, g.Hint, page.Some(g.Servers, records.PlanNames), g.Places, edited)
+		p := newDiagnostic(g.Reason, g.Hint, page.Some(g.Servers, records.PlanNames), g.Places, edited)
 		p.Severity = string(severity)
 		all = append(all, p)
 	}
 	return all
 }
 
-// problemOf is a refusal in the place that it is about.
-func problemOf(text, hint, servers string, places []fleet.PatchLocation, edited page.EditedPatch) problem {
-	p := problem{Severity: string(schema.Error), Message: page.Upper(text), Instead: hint, Servers: servers}
+// newDiagnostic returns an error diagnostic located at the first of places.
+func newDiagnostic(text, hint, servers string, places []fleet.PatchLocation, edited page.EditedPatch) diagnostic {
+	p := diagnostic{Severity: string(schema.Error), Message: page.Upper(text), Instead: hint, Servers: servers}
 	if len(places) == 0 || places[0].Line == 0 {
 		return p
 	}

@@ -14,24 +14,23 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
-// configHistoryData is who saved what of a layer, newest first.
+// configHistoryData lists a layer's saves, newest first.
 type configHistoryData struct {
-	configHead
+	layerInfo
 	Saves []savedRevision
 }
 
-// savedRevision is a save with the one before it that was in effect.
+// savedRevision is one save of a layer and its predecessor.
 type savedRevision struct {
 	store.LayerRevision
-	Before  string // revision that was in effect before; "" for the first
+	Before  string // the previously live revision; "" for the first
 	Current bool
-	Draft   bool // it is the draft
+	Draft   bool // this is the current draft
 }
 
-// ConfigHistory is the page of a layer's revisions.
-func (s *Site) ConfigHistory(r *http.Request) (page.View, error) {
+func (s *Site) LoadHistoryPage(r *http.Request) (page.View, error) {
 	ctx := r.Context()
-	h, err := s.layer(ctx, layerRef(r), "/history")
+	h, err := s.loadLayer(ctx, requestedLayer(r), "/history")
 	if err != nil {
 		return page.View{}, err
 	}
@@ -40,13 +39,13 @@ func (s *Site) ConfigHistory(r *http.Request) (page.View, error) {
 	if err != nil {
 		return page.View{}, err
 	}
-	d := configHistoryData{configHead: h, Saves: revisionsOf(h.Layer, all)}
-	layer := h.cli()
-	v := h.view(
+	d := configHistoryData{layerInfo: h, Saves: linkRevisions(h.Layer, all)}
+	layer := h.cliRef()
+	v := h.newView(
 		"", configHistoryPage(d),
-		page.Command{What: "List the revisions", CLI: "layer revisions " + layer, API: "GET " + h.api("/revisions")},
-		page.Command{What: "Compare two", CLI: "layer diff " + layer + " FROM TO", API: "GET " + h.api("/diff")},
-		page.Command{What: "Go back to one", CLI: "layer revert " + layer + " REVISION --why '…'", API: "POST " + h.api("/revert") + ` {"revision": "…", "why": "…"}`},
+		page.Command{What: "List the revisions", CLI: "layer revisions " + layer, API: "GET " + h.apiPath("/revisions")},
+		page.Command{What: "Compare two", CLI: "layer diff " + layer + " FROM TO", API: "GET " + h.apiPath("/diff")},
+		page.Command{What: "Go back to one", CLI: "layer revert " + layer + " REVISION --why '…'", API: "POST " + h.apiPath("/revert") + ` {"revision": "…", "why": "…"}`},
 	)
 	v.Sheet = func() (page.Sheet, error) {
 		out := page.Sheet{Name: "revisions", Columns: []string{"saved", "what", "by", "reason", "revision"}}
@@ -56,11 +55,11 @@ func (s *Site) ConfigHistory(r *http.Request) (page.View, error) {
 		return out, nil
 	}
 
-	return v.Live(page.PartOf("config-head", h, configHeading), page.PartOf("config-saves", d, configSaves)), nil
+	return v.Live(page.PartOf("config-head", h, layerHeader), page.PartOf("config-saves", d, historyTable)), nil
 }
 
-// revisionsOf finds for each save, newest first, what was in effect before it.
-func revisionsOf(l fleet.Layer, all []store.LayerRevision) []savedRevision {
+// linkRevisions pairs each save with the revision that was live before it. all is sorted newest first.
+func linkRevisions(l fleet.Layer, all []store.LayerRevision) []savedRevision {
 	out := make([]savedRevision, len(all))
 	effective, seen := "", false
 	for i := len(all) - 1; i >= 0; i-- {
@@ -77,8 +76,7 @@ func revisionsOf(l fleet.Layer, all []store.LayerRevision) []savedRevision {
 	return out
 }
 
-// saveWords says what a save was.
-func saveWords(verb string) string {
+func saveVerbLabel(verb string) string {
 	switch verb {
 	case store.VerbDraft:
 		return "Saved as a draft"
@@ -92,33 +90,33 @@ func saveWords(verb string) string {
 	return "Saved"
 }
 
-// configDiffData is what two revisions of a layer differ in.
+// configDiffData is the diff between two revisions of a layer.
 type configDiffData struct {
-	configHead
-	From, To string // as they were asked for
+	layerInfo
+	From, To string // as given in the request
 	Diff     patches.LayerDiff
 }
 
-// ConfigDiff is the page of what two revisions differ in.
-func (s *Site) ConfigDiff(r *http.Request) (page.View, error) {
+// LoadDiffPage loads the diff between two revisions of a layer.
+func (s *Site) LoadDiffPage(r *http.Request) (page.View, error) {
 	ctx := r.Context()
-	h, err := s.layer(ctx, layerRef(r), "/diff")
+	h, err := s.loadLayer(ctx, requestedLayer(r), "/diff")
 	if err != nil {
 		return page.View{}, err
 	}
-	d := configDiffData{configHead: h, From: cmp.Or(r.FormValue("from"), patches.RevisionCurrent), To: cmp.Or(r.FormValue("to"), patches.RevisionCurrent)}
+	d := configDiffData{layerInfo: h, From: cmp.Or(r.FormValue("from"), patches.RevisionCurrent), To: cmp.Or(r.FormValue("to"), patches.RevisionCurrent)}
 	if d.Diff, err = s.Manager.DiffRevisions(ctx, h.Ref, d.From, d.To); err != nil {
 		return page.View{}, err
 	}
-	v := h.view(
-		revisionName(d.From)+" and "+revisionName(d.To), configDiffPage(d),
-		page.Command{What: "Compare them", CLI: "layer diff " + h.cli() + " " + short(d.From) + " " + short(d.To), API: "GET " + layerDiffAPI(h, d.From, d.To)},
+	v := h.newView(
+		revisionLabel(d.From)+" and "+revisionLabel(d.To), configDiffPage(d),
+		page.Command{What: "Compare them", CLI: "layer diff " + h.cliRef() + " " + shortRevision(d.From) + " " + shortRevision(d.To), API: "GET " + layerDiffAPIPath(h, d.From, d.To)},
 	)
 	v.Address = page.LayerPage(h.Ref, "/diff", url.Values{"from": {d.From}, "to": {d.To}})
 	return v, nil
 }
 
-func layerDiffAPI(h configHead, from, to string) string {
+func layerDiffAPIPath(h layerInfo, from, to string) string {
 	q := url.Values{"from": {from}, "to": {to}}
 	if h.Ref.Scope == fleet.ScopeRole {
 		q.Set("role", string(h.Ref.Role))
@@ -126,18 +124,16 @@ func layerDiffAPI(h configHead, from, to string) string {
 	return "/api/v1/layers/" + string(h.Ref.Scope) + "/" + h.Ref.Owner + "/diff?" + q.Encode()
 }
 
-// revisionName is a revision in words.
-func revisionName(revision string) string {
+func revisionLabel(revision string) string {
 	switch revision {
 	case patches.RevisionCurrent:
 		return "What is used now"
 	case patches.RevisionDraft:
 		return "the draft"
 	}
-	return short(revision)
+	return shortRevision(revision)
 }
 
-// patchDiffTitle says what became of a patch.
 func patchDiffTitle(p patches.PatchDiff) string {
 	switch p.Op {
 	case diff.Added:
@@ -153,7 +149,7 @@ func patchDiffTitle(p patches.PatchDiff) string {
 	return "Patch " + p.Name + " changed"
 }
 
-// patchDiffLines are the lines of both texts, of long stretches that are the same only the ends.
+// patchDiffLines returns a patch's diff, with long unchanged runs collapsed.
 func patchDiffLines(p patches.PatchDiff) []records.DiffLine {
 	const around = 3
 	var out []records.DiffLine
@@ -192,27 +188,26 @@ func patchDiffLines(p patches.PatchDiff) []records.DiffLine {
 	return out
 }
 
-// configBlameData is who brought each line of the patches that are in effect.
+// configBlameData holds the author of each line of the live patches.
 type configBlameData struct {
-	configHead
+	layerInfo
 	Patches []patches.PatchBlame
 }
 
-// ConfigBlame is the page of who brought each line.
-func (s *Site) ConfigBlame(r *http.Request) (page.View, error) {
-	h, err := s.layer(r.Context(), layerRef(r), "/blame")
+func (s *Site) LoadBlamePage(r *http.Request) (page.View, error) {
+	h, err := s.loadLayer(r.Context(), requestedLayer(r), "/blame")
 	if err != nil {
 		return page.View{}, err
 	}
-	d := configBlameData{configHead: h}
+	d := configBlameData{layerInfo: h}
 	if d.Patches, err = s.Manager.Blame(r.Context(), h.Ref); err != nil {
 		return page.View{}, err
 	}
-	v := h.view("", configBlamePage(d), page.Command{What: "Show who wrote each line", CLI: "layer blame " + h.cli(), API: "GET " + h.api("/blame")})
-	return v.Live(page.PartOf("config-head", h, configHeading), page.PartOf("config-blame", d, configBlamed)), nil
+	v := h.newView("", configBlamePage(d), page.Command{What: "Show who wrote each line", CLI: "layer blame " + h.cliRef(), API: "GET " + h.apiPath("/blame")})
+	return v.Live(page.PartOf("config-head", h, layerHeader), page.PartOf("config-blame", d, blameList)), nil
 }
 
-// blameFirst says that a line begins a stretch that one save brought.
-func blameFirst(lines []patches.BlameLine, i int) bool {
+// startsBlameBlock reports whether line i comes from a different save than the line before.
+func startsBlameBlock(lines []patches.BlameLine, i int) bool {
 	return i == 0 || lines[i-1].Revision != lines[i].Revision || !lines[i-1].At.Equal(lines[i].At)
 }

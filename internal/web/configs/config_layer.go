@@ -14,32 +14,30 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// layerRef is the layer that an address names.
-func layerRef(r *http.Request) patches.LayerRef {
+func requestedLayer(r *http.Request) patches.LayerRef {
 	if scope := r.PathValue("scope"); scope != "" {
 		return patches.LayerRef{Scope: fleet.Scope(scope), Owner: r.PathValue("owner"), Role: fleet.Role(r.URL.Query().Get("role"))}
 	}
 	return patches.LayerRef{Scope: fleet.ScopeConfig, Owner: r.PathValue("ref")}
 }
 
-// configHead is what all pages of a layer show.
-type configHead struct {
-	Ref      patches.LayerRef // the owner by id
-	Name     string           // of the config, cluster or server
-	Tab      string           // "" is patches
-	Layer    fleet.Layer      // without secrets
-	Draft    fleet.Contents   // without secrets
-	Hidden   bool             // something was taken out
-	Users    int              // servers that it is a part of
-	Some     []page.Option    // the first of them, to choose one
-	Versions []string         // of Talos that it is written for, the oldest first
-	Clusters []page.Option    // that its servers are in, or that give it to theirs
-	Late     []fleet.Server   // nodes that do not run the saved settings yet
-	Warnings []patches.BrokenGroup
+// layerInfo holds the data that all pages of a layer show.
+type layerInfo struct {
+	Ref           patches.LayerRef // with the owner's id
+	Name          string           // name of the config, cluster or server
+	Tab           string           // "" for the patches tab
+	Layer         fleet.Layer      // redacted
+	Draft         fleet.Contents   // redacted
+	Redacted      bool             // secrets were removed
+	ServerCount   int              // servers that use the layer
+	ServerOptions []page.Option    // the first of those servers, for a select field
+	Versions      []string         // targeted Talos versions, oldest first
+	Clusters      []page.Option    // clusters that contain those servers or assign the config
+	Unapplied     []fleet.Server   // nodes that do not run the saved settings yet
+	Warnings      []patches.BrokenGroup
 }
 
-// layer reads what all pages of a layer show.
-func (s *Site) layer(ctx context.Context, ref patches.LayerRef, tab string) (h configHead, err error) {
+func (s *Site) loadLayer(ctx context.Context, ref patches.LayerRef, tab string) (h layerInfo, err error) {
 	h.Ref, h.Tab = ref, tab
 	if h.Layer, h.Draft, err = s.Manager.Layer(ctx, ref); err != nil {
 		return h, err
@@ -49,8 +47,8 @@ func (s *Site) layer(ctx context.Context, ref patches.LayerRef, tab string) (h c
 		return h, err
 	}
 
-	h.Hidden = hidden[0] || hidden[1]
-	if err := s.nameLayer(ctx, &h); err != nil {
+	h.Redacted = hidden[0] || hidden[1]
+	if err := s.resolveOwner(ctx, &h); err != nil {
 		return h, err
 	}
 	users, versions, err := s.Manager.ServersUsing(ctx, ref)
@@ -59,7 +57,7 @@ func (s *Site) layer(ctx context.Context, ref patches.LayerRef, tab string) (h c
 	}
 
 	if tab == "" || tab == "/variables" || tab == "/settings" {
-		if h.Late, err = s.Manager.OutdatedNodes(ctx, ref); err != nil {
+		if h.Unapplied, err = s.Manager.OutdatedNodes(ctx, ref); err != nil {
 			return h, err
 		}
 		if h.Warnings, err = s.Manager.Warnings(ctx, ref, nil); err != nil {
@@ -72,7 +70,7 @@ func (s *Site) layer(ctx context.Context, ref patches.LayerRef, tab string) (h c
 		in[v.Assignment.ClusterID] = true
 	}
 	h.Versions = versions
-	h.Users, h.Some = len(users), page.Options(nil, users[:min(len(users), fewToChoose)], func(v fleet.Server) page.Option { return page.Option{Value: v.ID, Name: v.Name} })
+	h.ServerCount, h.ServerOptions = len(users), page.Options(nil, users[:min(len(users), maxServerOptions)], func(v fleet.Server) page.Option { return page.Option{Value: v.ID, Name: v.Name} })
 	all, err := s.Store.Clusters(ctx)
 	for _, c := range all {
 		gives := ref.Scope == fleet.ScopeConfig && c.ConfigID == h.Ref.Owner
@@ -84,8 +82,8 @@ func (s *Site) layer(ctx context.Context, ref patches.LayerRef, tab string) (h c
 	return h, err
 }
 
-// nameLayer looks up whose layer it is.
-func (s *Site) nameLayer(ctx context.Context, h *configHead) error {
+// resolveOwner sets the id and name of the layer's owner in h.
+func (s *Site) resolveOwner(ctx context.Context, h *layerInfo) error {
 	switch h.Ref.Scope {
 	case fleet.ScopeConfig:
 		c, err := s.Store.Config(ctx, h.Ref.Owner)
@@ -101,10 +99,10 @@ func (s *Site) nameLayer(ctx context.Context, h *configHead) error {
 	return err
 }
 
-func (h configHead) at(path string) string { return page.LayerPage(h.Ref, path, nil) }
+func (h layerInfo) pageURL(path string) string { return page.LayerPage(h.Ref, path, nil) }
 
-// with is the address of a page with fields of its query, in pairs.
-func (h configHead) with(path string, pairs ...string) string {
+// pageURLWithQuery returns the URL of one of the layer's pages. pairs alternates query keys and values.
+func (h layerInfo) pageURLWithQuery(path string, pairs ...string) string {
 	q := url.Values{}
 	for i := 0; i+1 < len(pairs); i += 2 {
 		q.Set(pairs[i], pairs[i+1])
@@ -112,30 +110,29 @@ func (h configHead) with(path string, pairs ...string) string {
 	return page.LayerPage(h.Ref, path, q)
 }
 
-// title is what the pages of the layer are called.
-func (h configHead) title() string {
+func (h layerInfo) title() string {
 	switch h.Ref.Scope {
 	case fleet.ScopeConfig:
 		return h.Name
 	case fleet.ScopeRole:
-		return "Patches of the " + roleWords(h.Ref.Role) + " of " + h.Name
+		return "Patches of the " + rolePlural(h.Ref.Role) + " of " + h.Name
 	}
 	return "Patches of " + string(h.Ref.Scope) + " " + h.Name
 }
 
-// what is the layer in errors and plans.
-func (h configHead) what() string {
+// label returns the layer's name as errors and plans write it.
+func (h layerInfo) label() string {
 	if h.Ref.Scope == fleet.ScopeRole {
 		return "role " + string(h.Ref.Role) + " of " + h.Name
 	}
 	return string(h.Ref.Scope) + " " + h.Name
 }
 
-// cli is the layer as commands name it.
-func (h configHead) cli() string {
+// cliRef returns the layer's name as a CLI argument.
+func (h layerInfo) cliRef() string {
 	name := h.Name
 	if h.Ref.Scope == fleet.ScopeServer {
-		name = h.Ref.Owner // names of servers need not be unique
+		name = h.Ref.Owner // server names are not unique
 	}
 	if h.Ref.Scope == fleet.ScopeRole {
 		return "role/" + name + "/" + string(h.Ref.Role)
@@ -143,8 +140,7 @@ func (h configHead) cli() string {
 	return string(h.Ref.Scope) + "/" + name
 }
 
-// api is the layer's address in the REST API.
-func (h configHead) api(path string) string {
+func (h layerInfo) apiPath(path string) string {
 	address := "/api/v1/layers/" + string(h.Ref.Scope) + "/" + h.Ref.Owner + path
 	if h.Ref.Scope == fleet.ScopeRole {
 		address += "?role=" + string(h.Ref.Role)
@@ -152,11 +148,11 @@ func (h configHead) api(path string) string {
 	return address
 }
 
-// behind says that what the draft was made on was changed since.
-func (h configHead) behind() bool { return h.Layer.DraftBase != h.Layer.Revision }
+// isDraftStale reports whether the layer has changed since the draft was based on it.
+func (h layerInfo) isDraftStale() bool { return h.Layer.DraftBase != h.Layer.Revision }
 
-// owner is the page of the cluster, config or server that the layer belongs to.
-func (h configHead) owner() page.Option {
+// ownerLink links to the cluster or server that owns the layer. It is empty for a config.
+func (h layerInfo) ownerLink() page.Option {
 	switch h.Ref.Scope {
 	case fleet.ScopeServer:
 		return page.Option{Value: "/servers/" + h.Ref.Owner, Name: "server " + h.Name}
@@ -166,8 +162,7 @@ func (h configHead) owner() page.Option {
 	return page.Option{Value: "/clusters/" + h.Ref.Owner, Name: "cluster " + h.Name}
 }
 
-// tabs are the pages of a layer.
-func (h configHead) tabs() []page.Option {
+func (h layerInfo) tabs() []page.Option {
 	all := []page.Option{{Value: "", Name: "Patches"}, {Value: "/variables", Name: "Variables"}, {Value: "/preview", Name: "Preview"}, {Value: "/history", Name: "History"}, {Value: "/blame", Name: "Blame"}}
 	if h.Ref.Scope == fleet.ScopeConfig {
 		all = append(all, page.Option{Value: "/settings", Name: "Settings"})
@@ -175,52 +170,52 @@ func (h configHead) tabs() []page.Option {
 	return all
 }
 
-// contents are what a page shows or changes: the draft's where it is asked for.
-func (h configHead) contents(draft bool) fleet.Contents {
+// contents returns the draft if it is requested and exists, and the live contents otherwise.
+func (h layerInfo) contents(draft bool) fleet.Contents {
 	if draft && h.Layer.Draft != "" {
 		return h.Draft
 	}
 	return h.Layer.Contents
 }
 
-// view is a page of the layer.
-func (h configHead) view(title string, body templ.Component, same ...page.Command) page.View {
+func (h layerInfo) newView(title string, body templ.Component, commands ...page.Command) page.View {
 	v := page.View{
-		Title: cmp.Or(title, h.title()), Section: "/configs", Crumbs: []page.Crumb{{Name: "Configs", Href: "/configs"}}, Address: h.at(h.Tab), Same: same,
+		Title: cmp.Or(title, h.title()), Section: "/configs", Crumbs: []page.Crumb{{Name: "Configs", Href: "/configs"}}, Address: h.pageURL(h.Tab), Same: commands,
 		Body: func([]fleet.LogLine) templ.Component { return body },
 	}
 	if title != "" {
-		v.Crumbs = append(v.Crumbs, page.Crumb{Name: h.title(), Href: h.at("")})
+		v.Crumbs = append(v.Crumbs, page.Crumb{Name: h.title(), Href: h.pageURL("")})
 	}
 	return v
 }
 
-// short is a revision as people read it.
-func short(revision string) string { return revision[:min(len(revision), 12)] }
+func shortRevision(revision string) string { return revision[:min(len(revision), 12)] }
 
-// fewToChoose is up to how many servers a field lists, to choose one; of more, one is named.
-const fewToChoose = 100
+// maxServerOptions limits the servers in a select field. Beyond it, the user types a name.
+const maxServerOptions = 100
 
-// chosenServer is the one that is asked for, or the first that uses the layer; "" if none does.
-func (h configHead) chosenServer(r *http.Request) string {
+// selectedServer returns the requested server, else the first that uses the layer, else "".
+func (h layerInfo) selectedServer(r *http.Request) string {
 	if ref := strings.TrimSpace(r.FormValue("server")); ref != "" {
 		return ref
 	}
-	if len(h.Some) > 0 {
-		return h.Some[0].Value
+	if len(h.ServerOptions) > 0 {
+		return h.ServerOptions[0].Value
 	}
 	return ""
 }
 
-// serverName is what a server of the list is called; one that is not in it stands as it was named.
-func (h configHead) serverName(ref string) string { return cmp.Or(page.NameOf(h.Some, ref), ref) }
+// serverName returns the name of a listed server, or ref if it is not listed.
+func (h layerInfo) serverName(ref string) string {
+	return cmp.Or(page.NameOf(h.ServerOptions, ref), ref)
+}
 
-// patchOf is a patch of the layer, as errors name it.
-func (h configHead) patchOf(name string) page.EditedPatch {
+// patchRef identifies a patch of the layer the way errors do.
+func (h layerInfo) patchRef(name string) page.EditedPatch {
 	return page.EditedPatch{Layer: patches.LayerRef{Scope: h.Ref.Scope, Owner: h.Name, Role: h.Ref.Role}, Name: name}
 }
 
-func roleWords(role fleet.Role) string {
+func rolePlural(role fleet.Role) string {
 	if role == fleet.ControlPlane {
 		return "control planes"
 	}

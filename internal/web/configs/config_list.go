@@ -14,30 +14,29 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// configsData is the page of all configs, and of the layers of clusters, roles and servers.
+// configsData lists all configs and the layers of clusters, roles and servers.
 type configsData struct {
 	Configs []configRow
 	Layers  []configRow
 	Drafts  []configRow
 }
 
-// configRow is one layer in a table.
+// configRow is a table row for one layer.
 type configRow struct {
-	Href      string
-	Name      string
-	Kind      string   // "Config", "Cluster", "Workers", "Server"
-	Patches   []string // names
-	Off       int
-	Variables int
-	Servers   int
-	Clusters  []string // that give it to their servers
-	SavedAt   time.Time
-	Draft     string
-	Behind    bool
+	Href            string
+	Name            string
+	Kind            string   // "Config", "Cluster", "Workers", "Server"
+	Patches         []string // names
+	DisabledPatches int
+	Variables       int
+	Servers         int
+	Clusters        []string // clusters that assign the config to their servers
+	SavedAt         time.Time
+	Draft           string
+	DraftStale      bool
 }
 
-// ConfigList is the page of all configs.
-func (s *Site) ConfigList(r *http.Request) (page.View, error) {
+func (s *Site) LoadConfigsPage(r *http.Request) (page.View, error) {
 	all, err := s.Manager.ListLayers(r.Context())
 	if err != nil {
 		return page.View{}, err
@@ -49,7 +48,7 @@ func (s *Site) ConfigList(r *http.Request) (page.View, error) {
 
 	var d configsData
 	for _, l := range all {
-		row := configRowOf(l)
+		row := newConfigRow(l)
 		for _, c := range clusters {
 			if l.Scope == fleet.ScopeConfig && c.ConfigID == l.Owner {
 				row.Clusters = append(row.Clusters, c.Name)
@@ -74,40 +73,39 @@ func (s *Site) ConfigList(r *http.Request) (page.View, error) {
 			{What: "List the drafts", CLI: "layer drafts", API: "GET /api/v1/drafts"},
 			{What: "Create a config", CLI: "config create NAME", API: `POST /api/v1/configs {"name": "NAME"}`},
 		},
-	}.Live(page.PartOf("configs-drafts", d.Drafts, configsDrafts), page.PartOf("configs-table", d.Configs, configsTable), page.PartOf("configs-layers", d.Layers, configsLayers)), nil
+	}.Live(page.PartOf("configs-drafts", d.Drafts, draftsCard), page.PartOf("configs-table", d.Configs, configsTable), page.PartOf("configs-layers", d.Layers, layersTable)), nil
 }
 
-func configRowOf(l patches.LayerSummary) configRow {
+func newConfigRow(l patches.LayerSummary) configRow {
 	row := configRow{
-		Href: page.LayerPage(l.LayerRef, "", nil), Name: l.Name, Kind: layerKind(l.LayerRef), Patches: l.Patches, Off: l.Off, Variables: l.Variables,
-		Servers: l.Servers, SavedAt: l.SavedAt, Draft: l.Draft, Behind: l.DraftIsStale,
+		Href: page.LayerPage(l.LayerRef, "", nil), Name: l.Name, Kind: layerKindLabel(l.LayerRef), Patches: l.Patches, DisabledPatches: l.Off, Variables: l.Variables,
+		Servers: l.Servers, SavedAt: l.SavedAt, Draft: l.Draft, DraftStale: l.DraftIsStale,
 	}
 	return row
 }
 
-// layerKind says what a layer is for.
-func layerKind(ref patches.LayerRef) string {
+func layerKindLabel(ref patches.LayerRef) string {
 	switch ref.Scope {
 	case fleet.ScopeCluster:
 		return "Cluster"
 	case fleet.ScopeRole:
-		return page.Upper(roleWords(ref.Role))
+		return page.Upper(rolePlural(ref.Role))
 	case fleet.ScopeServer:
 		return "Server"
 	}
 	return "Config"
 }
 
-// holds says in words what a layer has.
-func (row configRow) holds() string {
+// summary counts the layer's patches and variables, e.g. "2 patches, 1 variable".
+func (row configRow) summary() string {
 	var all []string
 	if n := len(row.Patches); n == 1 {
 		all = append(all, "1 patch")
 	} else if n > 1 {
 		all = append(all, strconv.Itoa(n)+" patches")
 	}
-	if row.Off > 0 {
-		all = append(all, strconv.Itoa(row.Off)+" switched off")
+	if row.DisabledPatches > 0 {
+		all = append(all, strconv.Itoa(row.DisabledPatches)+" switched off")
 	}
 	if row.Variables > 0 {
 		all = append(all, page.Count(row.Variables, "variable"))
@@ -129,11 +127,11 @@ func configsSheet(d configsData) page.Sheet {
 	return out
 }
 
-// CreateConfig keeps a new config, empty.
+// CreateConfig creates an empty config.
 func (s *Site) CreateConfig(w http.ResponseWriter, r *http.Request) error {
 	c, err := s.Manager.SaveConfig(r.Context(), access.Actor(r.Context()), fleet.Config{Name: strings.TrimSpace(r.PostFormValue("name"))})
 	if err != nil {
-		return s.Again(w, r, s.ConfigList, err)
+		return s.Again(w, r, s.LoadConfigsPage, err)
 	}
 	return s.Done(w, r, "/configs/"+c.ID, "Created "+c.Name+". Add patches, then choose it for a cluster or for servers")
 }

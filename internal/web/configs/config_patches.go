@@ -8,25 +8,25 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// ConfigPatches is the first page of a layer: its patches in the order they are applied.
-func (s *Site) ConfigPatches(r *http.Request) (page.View, error) {
-	h, err := s.layer(r.Context(), layerRef(r), "")
+// LoadPatchesPage loads a layer's main page, which lists its patches in the order they are applied.
+func (s *Site) LoadPatchesPage(r *http.Request) (page.View, error) {
+	h, err := s.loadLayer(r.Context(), requestedLayer(r), "")
 	if err != nil {
 		return page.View{}, err
 	}
-	layer := h.cli()
-	v := h.view(
+	layer := h.cliRef()
+	v := h.newView(
 		"", configPatchesPage(h),
-		page.Command{What: "Show it", CLI: "layer show " + layer, API: "GET " + h.api("")},
-		page.Command{What: "Add a patch", CLI: "patch add " + layer + " NAME @FILE --dry-run", API: "POST " + h.api("/patches") + ` {"patch": {"name": "NAME", "text": "…"}, "why": "…"}`},
-		page.Command{What: "Move a patch", CLI: "patch move " + layer + " NAME 0", API: "PATCH " + h.api("/patches/NAME") + ` {"place": 0}`},
-		page.Command{What: "Switch a patch off", CLI: "patch off " + layer + " NAME", API: "PATCH " + h.api("/patches/NAME") + ` {"off": true}`},
-		page.Command{What: "Remove a patch", CLI: "patch remove " + layer + " NAME", API: "POST " + h.api("/patches/NAME/remove") + ` {"why": "…"}`},
-		page.Command{What: "Publish the draft", CLI: "layer publish " + layer, API: "POST " + h.api("/publish") + ` {"why": "…"}`},
+		page.Command{What: "Show it", CLI: "layer show " + layer, API: "GET " + h.apiPath("")},
+		page.Command{What: "Add a patch", CLI: "patch add " + layer + " NAME @FILE --dry-run", API: "POST " + h.apiPath("/patches") + ` {"patch": {"name": "NAME", "text": "…"}, "why": "…"}`},
+		page.Command{What: "Move a patch", CLI: "patch move " + layer + " NAME 0", API: "PATCH " + h.apiPath("/patches/NAME") + ` {"place": 0}`},
+		page.Command{What: "Switch a patch off", CLI: "patch off " + layer + " NAME", API: "PATCH " + h.apiPath("/patches/NAME") + ` {"off": true}`},
+		page.Command{What: "Remove a patch", CLI: "patch remove " + layer + " NAME", API: "POST " + h.apiPath("/patches/NAME/remove") + ` {"why": "…"}`},
+		page.Command{What: "Publish the draft", CLI: "layer publish " + layer, API: "POST " + h.apiPath("/publish") + ` {"why": "…"}`},
 	)
 	v.Sheet = func() (page.Sheet, error) { return patchSheet(h.Layer.Contents), nil }
 	return v.Live(
-		page.PartOf("config-head", h, configHeading), page.PartOf("config-draft", h, configDraft), page.PartOf("config-patches", h, configPatchList),
+		page.PartOf("config-head", h, layerHeader), page.PartOf("config-draft", h, draftCard), page.PartOf("config-patches", h, configPatchList),
 	), nil
 }
 
@@ -42,11 +42,11 @@ func patchSheet(c fleet.Contents) page.Sheet {
 	return out
 }
 
-// limitsOf says in words for which servers a patch is.
-func limitsOf(p fleet.Patch) string {
+// describePatchScope describes the servers that a patch applies to.
+func describePatchScope(p fleet.Patch) string {
 	var all []string
 	if p.Role != "" {
-		all = append(all, roleWords(p.Role))
+		all = append(all, rolePlural(p.Role))
 	}
 	if p.Architecture != "" {
 		all = append(all, string(p.Architecture))
@@ -60,12 +60,12 @@ func limitsOf(p fleet.Patch) string {
 	return strings.Join(all, ", ")
 }
 
-// firstLines is the beginning of a patch, to tell it by.
-func firstLines(text string) string {
-	const few = 6
+// patchExcerpt returns the first lines of a patch.
+func patchExcerpt(text string) string {
+	const maxLines = 6
 	lines := strings.Split(strings.TrimRight(text, "\n"), "\n")
-	if len(lines) > few {
-		return strings.Join(lines[:few-1], "\n") + "\n… " + page.Count(len(lines)-few+1, "line") + " more"
+	if len(lines) > maxLines {
+		return strings.Join(lines[:maxLines-1], "\n") + "\n… " + page.Count(len(lines)-maxLines+1, "line") + " more"
 	}
 	return strings.Join(lines, "\n")
 }
@@ -78,7 +78,7 @@ func patchNames(all []fleet.Patch) []string {
 	return names
 }
 
-func orNoneOfThem(text string) string {
+func textOrNone(text string) string {
 	if text == "" {
 		return "it has none"
 	}

@@ -15,67 +15,67 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
-// configPlanData is what a change does to servers, before it is saved.
+// configPlanData is the effect of an unsaved change on servers.
 type configPlanData struct {
-	configHead
-	Change  configChange
-	Plan    patches.Plan
-	Preview *patches.Preview // for the server that was chosen
-	Server  string
-	Patches []patchSides  // that change, before and after
-	Running *patches.Plan // compared with what the nodes run; nil: they were not asked
-	Tryable bool          // a node may run it before it is saved: it is the text of one patch
+	layerInfo
+	Change      configChange
+	Plan        patches.Plan
+	Preview     *patches.Preview // for the selected server
+	Server      string
+	Patches     []patchComparison // the changed patches, before and after
+	RunningPlan *patches.Plan     // against the nodes' running configs; nil if not queried
+	CanTry      bool              // only one patch's text changes, so a node can try it unsaved
 }
 
-// PlanConfig leads to the plan of a change.
-func (s *Site) PlanConfig(w http.ResponseWriter, r *http.Request) error {
-	f, ref := page.SentForm{Form: r.PostForm}, layerRef(r)
+// SubmitChange stores a posted change and redirects to its plan.
+func (s *Site) SubmitChange(w http.ResponseWriter, r *http.Request) error {
+	f, ref := page.SentForm{Form: r.PostForm}, requestedLayer(r)
 	id, err := s.Keep(r.Context(), f)
 	if err != nil {
 		return err
 	}
-	if path := writtenOn(r.PostFormValue("do")); path != "" {
+	if path := editorPath(r.PostFormValue("do")); path != "" {
 		page.KeepUnsaved(w, page.LayerPage(ref, path, nil), id)
 	}
 	http.Redirect(w, r, page.WithSent(page.LayerPage(ref, "/plan", nil), id), http.StatusSeeOther)
 	return nil
 }
 
-// ConfigPlan shows what a change does to the config of every server that uses the layer. One that would break a server
-// is refused, with the line that does.
-func (s *Site) ConfigPlan(r *http.Request) (page.View, error) {
+// LoadPlanPage shows a change's effect on every server that uses the layer. A change that would break a server is rejected, with
+// the offending line.
+func (s *Site) LoadPlanPage(r *http.Request) (page.View, error) {
 	ctx := r.Context()
 	if !page.AsksOnly(r) {
-		return page.View{}, page.LeadTo{To: page.LayerPage(layerRef(r), "", nil), Said: "This plan is gone: the change is saved, or the plan is older than a day."}
+		return page.View{}, page.LeadTo{To: page.LayerPage(requestedLayer(r), "", nil), Said: "This plan is gone: the change is saved, or the plan is older than a day."}
 	}
-	c, err := s.changeFrom(r)
+	c, err := s.parseChange(r)
 	if err != nil {
 		return page.View{}, err
 	}
 
 	contents, err := s.contentsAfter(ctx, c)
 	if err == nil {
-		err = s.Manager.CheckSave(ctx, c.ref, contents, c.how())
+		err = s.Manager.CheckSave(ctx, c.ref, contents, c.saveOptions())
 	}
 	if err != nil {
-		return page.View{}, page.RefusedForm{Load: s.pageOf(c.do), Why: err}
+		return page.View{}, page.RefusedForm{Load: s.formPageLoader(c.action), Why: err}
 	}
 
 	d := configPlanData{Change: c}
-	if d.Patches, err = s.patchesBeside(ctx, c, contents); err != nil {
+	if d.Patches, err = s.comparePatches(ctx, c, contents); err != nil {
 		return page.View{}, err
 	}
-	if d.configHead, err = s.layer(ctx, c.ref, "/plan"); err != nil {
+	if d.layerInfo, err = s.loadLayer(ctx, c.ref, "/plan"); err != nil {
 		return page.View{}, err
 	}
 
-	if c.do == "add" || c.do == "patch" {
-		name := c.value("name")
+	if c.action == "add" || c.action == "patch" {
+		name := c.formValue("name")
 		alone, err := s.Manager.PreviewEdit(ctx, c.ref, false, patches.PutPatchEdit(name, contents.PatchText(name)))
-		d.Tryable = err == nil && !c.draft && reflect.DeepEqual(alone, contents)
+		d.CanTry = err == nil && !c.draft && reflect.DeepEqual(alone, contents)
 	}
 
-	change := patches.Change{Layers: []patches.LayerChange{{LayerRef: c.ref, Contents: contents}}, NextInstall: c.how().NextInstall}
+	change := patches.Change{Layers: []patches.LayerChange{{LayerRef: c.ref, Contents: contents}}, NextInstall: c.saveOptions().NextInstall}
 	if d.Plan, err = s.Manager.Plan(ctx, change, patches.PlanOptions{}); err != nil {
 		return page.View{}, err
 	}
@@ -88,50 +88,50 @@ func (s *Site) ConfigPlan(r *http.Request) (page.View, error) {
 	}
 
 	if r.PostFormValue("running") == "true" {
-		p, err := s.Manager.Plan(ctx, change, patches.PlanOptions{Running: s.runningUntil(time.Now().Add(askingTakes))})
+		p, err := s.Manager.Plan(ctx, change, patches.PlanOptions{Running: s.runningConfigFetcher(time.Now().Add(runningConfigTimeout))})
 		if err != nil {
 			return page.View{}, err
 		}
-		d.Running = &p
+		d.RunningPlan = &p
 	}
-	return d.view(
+	return d.newView(
 		c.title(), configPlanPage(d),
 		page.Command{What: "Plan it", CLI: "", API: `POST /api/v1/plan {"layers": [{"scope": "` + string(d.Ref.Scope) + `", "owner": "` + d.Ref.Owner + `", "patches": []}]}`},
 		page.Command{What: "Compare it with what the nodes run", CLI: "plan --running", API: `POST /api/v1/plan {"running": true, "layers": [{"scope": "` + string(d.Ref.Scope) + `", "owner": "` + d.Ref.Owner + `", "patches": []}]}`},
 	), nil
 }
 
-// TryConfig has a node run its config with a patch that is not saved yet.
+// TryConfig temporarily applies an unsaved patch to a node.
 func (s *Site) TryConfig(w http.ResponseWriter, r *http.Request) error {
 	ctx := r.Context()
-	c, err := s.changeFrom(r)
+	c, err := s.parseChange(r)
 	if err != nil {
 		return err
 	}
 	contents, err := s.contentsAfter(ctx, c)
 	if err != nil {
-		return s.Again(w, r, s.pageOf(c.do), err)
+		return s.Again(w, r, s.formPageLoader(c.action), err)
 	}
-	h, err := s.layer(ctx, c.ref, "")
+	h, err := s.loadLayer(ctx, c.ref, "")
 	if err != nil {
 		return err
 	}
 	v, err := s.Store.Server(ctx, r.PostFormValue("server"))
 	if err != nil {
-		return s.Again(w, r, s.pageOf(c.do), err)
+		return s.Again(w, r, s.formPageLoader(c.action), err)
 	}
 
-	name := c.value("name")
-	if err := s.TryPatch(r, v.ID, h.cli(), name, contents.PatchText(name)); err != nil {
-		return s.Again(w, r, s.pageOf(c.do), err)
+	name := c.formValue("name")
+	if err := s.TryPatch(r, v.ID, h.cliRef(), name, contents.PatchText(name)); err != nil {
+		return s.Again(w, r, s.formPageLoader(c.action), err)
 	}
 	return s.Begun(w, r, "/servers/"+v.ID, v.Name+" tries patch "+name)
 }
 
-// patchesBeside are the patches that change, as they are and as they would be, without secrets.
-func (s *Site) patchesBeside(ctx context.Context, c configChange, contents fleet.Contents) ([]patchSides, error) {
+// comparePatches returns the changed patches before and after the change, redacted.
+func (s *Site) comparePatches(ctx context.Context, c configChange, contents fleet.Contents) ([]patchComparison, error) {
 	before, after := c.shown, contents.Clone()
-	if c.do == "publish" || c.do == "revert" {
+	if c.action == "publish" || c.action == "revert" {
 		l, _, err := s.Manager.Layer(ctx, c.ref)
 		if err != nil {
 			return nil, err
@@ -141,24 +141,24 @@ func (s *Site) patchesBeside(ctx context.Context, c configChange, contents fleet
 	if _, err := s.Manager.Redact(ctx, &before, &after); err != nil {
 		return nil, err
 	}
-	return changedPatches(before, after, c.patch, c.value("name")), nil
+	return changedPatches(before, after, c.patch, c.formValue("name")), nil
 }
 
-// askingTakes is how long a page may take to ask nodes what they run. Of thousands that do not answer, some are not asked.
-const askingTakes = 30 * time.Second
+// runningConfigTimeout limits the total time for fetching running configs. If many nodes are unreachable, the rest are skipped.
+const runningConfigTimeout = 30 * time.Second
 
-// runningUntil asks nodes what they run, as long as there is time.
-func (s *Site) runningUntil(end time.Time) patches.RunningConfigFunc {
+// runningConfigFetcher returns a function that fetches a node's running config and fails after deadline.
+func (s *Site) runningConfigFetcher(deadline time.Time) patches.RunningConfigFunc {
 	return func(ctx context.Context, v fleet.Server) ([]byte, error) {
-		if time.Now().After(end) {
-			return nil, fleet.Errorf(fleet.Unavailable, "after %s there was no time left to ask it", page.Span(askingTakes)).WithHint("talos-manager plan SERVER --running asks fewer of them")
+		if time.Now().After(deadline) {
+			return nil, fleet.Errorf(fleet.Unavailable, "after %s there was no time left to ask it", page.Span(runningConfigTimeout)).WithHint("talos-manager plan SERVER --running asks fewer of them")
 		}
 		return s.Operations.RunningConfig(ctx, v)
 	}
 }
 
-// nodes counts the servers of the plan that run as nodes, and can be asked.
-func (d configPlanData) nodes() (n int) {
+// nodeCount counts the plan's servers that run as nodes and so can be queried.
+func (d configPlanData) nodeCount() (n int) {
 	count := func(all []patches.PlanServer) {
 		for _, v := range all {
 			if v.IsNode {
@@ -173,74 +173,72 @@ func (d configPlanData) nodes() (n int) {
 	return n
 }
 
-// answered says how many nodes told what they run.
-func (d configPlanData) answered() string {
+// responseSummary describes how many nodes returned their running config.
+func (d configPlanData) responseSummary() string {
 	silent := 0
-	for _, g := range d.Running.Unreachable {
+	for _, g := range d.RunningPlan.Unreachable {
 		silent += len(g.Servers)
 	}
 	if silent == 0 {
-		return page.Count(d.nodes(), "node") + " answered."
+		return page.Count(d.nodeCount(), "node") + " answered."
 	}
-	return strconv.Itoa(d.nodes()-silent) + " of " + page.Count(d.nodes(), "node") + " answered. The others are compared with their last saved config."
+	return strconv.Itoa(d.nodeCount()-silent) + " of " + page.Count(d.nodeCount(), "node") + " answered. The others are compared with their last saved config."
 }
 
-// changing counts the servers whose configs change.
-func (d configPlanData) changing() (n int) {
+// changedCount counts the servers whose configs change.
+func (d configPlanData) changedCount() (n int) {
 	for _, g := range d.Plan.Groups {
 		n += len(g.Servers)
 	}
 	return n
 }
 
-// rebooting counts the nodes that reboot when the change is applied to them.
-func (d configPlanData) rebooting() int { return d.Plan.RebootCount() }
+// rebootCount counts the nodes that reboot when the change is applied.
+func (d configPlanData) rebootCount() int { return d.Plan.RebootCount() }
 
-// shown is the plan as the page shows it: what could not be made before is not for this change to answer.
-func (d configPlanData) shown() patches.Plan {
+// planWithoutBroken omits the configs that were already broken, because this change did not cause that.
+func (d configPlanData) planWithoutBroken() patches.Plan {
 	p := d.Plan
 	p.Broken = nil
 	return p
 }
 
-// sentence says how much the change does.
-func (d configPlanData) sentence() string {
-	switch n := d.changing(); {
-	case d.Users == 0:
+// summary describes the change's effect in one sentence.
+func (d configPlanData) summary() string {
+	switch n := d.changedCount(); {
+	case d.ServerCount == 0:
 		return "No server uses it yet. Talos accepts it on example servers."
 	case n == 0:
 		return "The machine config of no server changes."
-	case d.rebooting() > 0:
-		return "The machine configs of " + page.Count(n, "server") + " change; " + page.Count(d.rebooting(), "node") + " will reboot when you apply it."
+	case d.rebootCount() > 0:
+		return "The machine configs of " + page.Count(n, "server") + " change; " + page.Count(d.rebootCount(), "node") + " will reboot when you apply it."
 	default:
 		return "The machine configs of " + page.Count(n, "server") + " change; no node will reboot when you apply it."
 	}
 }
 
-// verb is what the button says.
-func (d configPlanData) verb() string {
+func (d configPlanData) submitLabel() string {
 	switch {
-	case d.Change.do == "publish":
-		return "Publish the draft for " + page.Count(d.changing(), "server")
+	case d.Change.action == "publish":
+		return "Publish the draft for " + page.Count(d.changedCount(), "server")
 	case d.Change.draft:
 		return "Save the draft"
-	case d.changing() == 0:
+	case d.changedCount() == 0:
 		return "Save"
 	}
-	return "Save for " + page.Count(d.changing(), "server")
+	return "Save for " + page.Count(d.changedCount(), "server")
 }
 
-// tried names the server of the preview.
-func (d configPlanData) tried() string {
+func (d configPlanData) previewServerName() string {
 	if d.Preview == nil {
 		return ""
 	}
 	return cmp.Or(d.Preview.Server.Name, d.Server)
 }
 
-// layerPatch is the patch of this layer that set a line, "" for all else.
-func (h configHead) layerPatch(by string) string {
-	name, of := strings.CutPrefix(by, h.what()+`, patch "`)
+// ownPatchName returns the name of the patch that source refers to, or "" if it is not in this layer.
+func (h layerInfo) ownPatchName(source string) string {
+	name, of := strings.CutPrefix(source, h.label()+`, patch "`)
 	if !of {
 		return ""
 	}
@@ -251,28 +249,28 @@ func (h configHead) layerPatch(by string) string {
 	return name
 }
 
-// lines are those of a preview; the layer's own are marked.
-func (h configHead) lines(p *patches.Preview) []records.ConfigLine {
+// previewLines returns the lines of a preview, with this layer's lines highlighted.
+func (h layerInfo) previewLines(p *patches.Preview) []records.ConfigLine {
 	var out []records.ConfigLine
 	for i, text := range strings.Split(strings.TrimSuffix(p.YAML, "\n"), "\n") {
 		by := ""
 		if i < len(p.LineOrigins) {
 			by = p.LineOrigins[i]
 		}
-		l := records.ConfigLine{Number: i + 1, Text: text, By: cmp.Or(by, "Talos"), Own: strings.HasPrefix(by, h.what()+", patch ")}
-		if patch := h.layerPatch(by); patch != "" {
-			l.Href = editAddress(h, patch, false)
+		l := records.ConfigLine{Number: i + 1, Text: text, By: cmp.Or(by, "Talos"), Own: strings.HasPrefix(by, h.label()+", patch ")}
+		if patch := h.ownPatchName(by); patch != "" {
+			l.Href = editorURL(h, patch, false)
 		}
 		out = append(out, l)
 	}
 	return out
 }
 
-// unused are patches of this layer that change nothing on a server.
-func (h configHead) unused(p *patches.Preview) []string {
+// ineffectivePatches returns the layer's patches that change nothing on the previewed server.
+func (h layerInfo) ineffectivePatches(p *patches.Preview) []string {
 	var out []string
 	for _, by := range p.NoOpPatches {
-		if name, of := strings.CutPrefix(by, h.what()+`, patch "`); of {
+		if name, of := strings.CutPrefix(by, h.label()+`, patch "`); of {
 			out = append(out, strings.TrimSuffix(name, `"`))
 		}
 	}

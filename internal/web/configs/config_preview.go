@@ -10,27 +10,27 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// configPreviewData is the machine config of a chosen server, line by line.
+// configPreviewData holds the machine config of the selected server.
 type configPreviewData struct {
-	configHead
-	Server  string // id of the chosen one
-	OfDraft bool
+	layerInfo
+	Server  string // id of the selected server
+	IsDraft bool
 	Preview *patches.Preview
-	Problem page.Notice // why there is none
+	Problem page.Notice // set if Preview is nil
 }
 
-// ConfigPreview is the page of what the layer comes to on a server: its whole machine config, and which patch set each line.
-func (s *Site) ConfigPreview(r *http.Request) (page.View, error) {
+// LoadPreviewPage shows a server's whole machine config and the patch that set each line.
+func (s *Site) LoadPreviewPage(r *http.Request) (page.View, error) {
 	ctx := r.Context()
-	h, err := s.layer(ctx, layerRef(r), "/preview")
+	h, err := s.loadLayer(ctx, requestedLayer(r), "/preview")
 	if err != nil {
 		return page.View{}, err
 	}
 
-	d := configPreviewData{configHead: h, Server: h.chosenServer(r), OfDraft: r.FormValue("of") == "draft" && h.Layer.Draft != ""}
+	d := configPreviewData{layerInfo: h, Server: h.selectedServer(r), IsDraft: r.FormValue("of") == "draft" && h.Layer.Draft != ""}
 	if d.Server != "" {
 		var change patches.Change
-		if d.OfDraft {
+		if d.IsDraft {
 			change.Publish = []patches.LayerRef{h.Ref}
 		}
 		p, err := s.Manager.Preview(ctx, change, d.Server)
@@ -44,7 +44,7 @@ func (s *Site) ConfigPreview(r *http.Request) (page.View, error) {
 		}
 	}
 
-	v := h.view(
+	v := h.newView(
 		"", configPreviewPage(d),
 		page.Command{What: "Show which patch set each line", CLI: "machine-config explain SERVER", API: "GET /api/v1/servers/" + cmp.Or(d.Server, "SERVER") + "/machine-config/explain"},
 		page.Command{What: "Print it, with its secrets", CLI: "machine-config show SERVER --secrets", API: "GET /api/v1/servers/" + cmp.Or(d.Server, "SERVER") + "/machine-config?secrets=true"},
@@ -52,10 +52,10 @@ func (s *Site) ConfigPreview(r *http.Request) (page.View, error) {
 
 	if d.Server != "" {
 		q := url.Values{"server": {d.Server}}
-		if d.OfDraft {
+		if d.IsDraft {
 			q.Set("of", "draft")
 		}
 		v.Address = page.LayerPage(h.Ref, "/preview", q)
 	}
-	return v.Live(page.PartOf("config-head", h, configHeading), page.PartOf("config-preview", d, configPreviewed)), nil
+	return v.Live(page.PartOf("config-head", h, layerHeader), page.PartOf("config-preview", d, previewBody)), nil
 }

@@ -8,21 +8,20 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// ConfigSettings is the page of what a config has beside its patches: name, installer image, versions.
-func (s *Site) ConfigSettings(r *http.Request) (page.View, error) {
-	h, err := s.layer(r.Context(), layerRef(r), "/settings")
+// LoadSettingsPage loads a config's settings other than patches: name, installer image and versions.
+func (s *Site) LoadSettingsPage(r *http.Request) (page.View, error) {
+	h, err := s.loadLayer(r.Context(), requestedLayer(r), "/settings")
 	if err != nil {
 		return page.View{}, err
 	}
-	v := h.view(
+	v := h.newView(
 		"", configSettingsPage(h),
 		page.Command{What: "Rename it", CLI: "config update " + h.Name + " --name NAME", API: ""},
 		page.Command{What: "Forget it", CLI: "config delete " + h.Name, API: "DELETE /api/v1/configs/" + h.Ref.Owner},
 	)
-	return v.Live(page.PartOf("config-head", h, configHeading), page.PartOf("config-forget", h, configForget)), nil
+	return v.Live(page.PartOf("config-head", h, layerHeader), page.PartOf("config-forget", h, deleteConfigPanel)), nil
 }
 
-// RenameConfig gives a config another name.
 func (s *Site) RenameConfig(w http.ResponseWriter, r *http.Request) error {
 	ctx := r.Context()
 	c, err := s.Store.Config(ctx, r.PathValue("ref"))
@@ -31,12 +30,12 @@ func (s *Site) RenameConfig(w http.ResponseWriter, r *http.Request) error {
 	}
 	c.Name = strings.TrimSpace(r.PostFormValue("name"))
 	if c, err = s.Manager.SaveConfig(ctx, access.Actor(ctx), c); err != nil {
-		return s.Again(w, r, s.ConfigSettings, err)
+		return s.Again(w, r, s.LoadSettingsPage, err)
 	}
 	return s.Done(w, r, "/configs/"+c.ID+"/settings", "Renamed to "+c.Name)
 }
 
-// DeleteConfig forgets a config that nobody uses.
+// DeleteConfig deletes an unused config.
 func (s *Site) DeleteConfig(w http.ResponseWriter, r *http.Request) error {
 	ctx := r.Context()
 	c, err := s.Store.Config(ctx, r.PathValue("ref"))
@@ -44,10 +43,10 @@ func (s *Site) DeleteConfig(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if err := page.Insist(r, "forget config "+c.Name, c.Name); err != nil {
-		return s.Again(w, r, s.ConfigSettings, err)
+		return s.Again(w, r, s.LoadSettingsPage, err)
 	}
 	if err := s.Manager.DeleteConfig(ctx, access.Actor(ctx), c.ID); err != nil {
-		return s.Again(w, r, s.ConfigSettings, err)
+		return s.Again(w, r, s.LoadSettingsPage, err)
 	}
 	return s.Done(w, r, "/configs", "Deleted config "+c.Name)
 }

@@ -9,28 +9,28 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// configVariablesData is the variables of a layer, and what they are on a chosen server.
+// configVariablesData holds a layer's variables and the values on the selected server.
 type configVariablesData struct {
-	configHead
-	Own     []page.Option // names and values, by name
-	Server  string        // id of the chosen one
+	layerInfo
+	Own     []page.Option // sorted by name; Value is the name and Name the value
+	Server  string        // id of the selected server
 	Values  []patches.VariableValue
-	Problem string // why they cannot be told
+	Problem string // why Values could not be loaded
 }
 
-// ConfigVariables is the page of a layer's own variables, and of all that patches can use on a chosen server.
-func (s *Site) ConfigVariables(r *http.Request) (page.View, error) {
+// LoadVariablesPage shows the layer's own variables and all variables available on the selected server.
+func (s *Site) LoadVariablesPage(r *http.Request) (page.View, error) {
 	ctx := r.Context()
-	h, err := s.layer(ctx, layerRef(r), "/variables")
+	h, err := s.loadLayer(ctx, requestedLayer(r), "/variables")
 	if err != nil {
 		return page.View{}, err
 	}
 
-	d := configVariablesData{configHead: h, Server: h.chosenServer(r)}
+	d := configVariablesData{layerInfo: h, Server: h.selectedServer(r)}
 	for name, value := range h.Layer.Variables {
 		d.Own = append(d.Own, page.Option{Value: name, Name: value})
 	}
-	slices.SortFunc(d.Own, byValue)
+	slices.SortFunc(d.Own, compareByValue)
 
 	if d.Server != "" {
 		if d.Values, err = s.Manager.Variables(ctx, d.Server); err != nil {
@@ -38,12 +38,12 @@ func (s *Site) ConfigVariables(r *http.Request) (page.View, error) {
 		}
 	}
 
-	layer := h.cli()
-	v := h.view(
+	layer := h.cliRef()
+	v := h.newView(
 		"", configVariablesPage(d),
-		page.Command{What: "List them", CLI: "variable list " + layer, API: "GET " + h.api("")},
-		page.Command{What: "Set one", CLI: "variable set " + layer + " NAME VALUE", API: "PUT " + h.api("/variables/NAME") + ` {"value": "…"}`},
-		page.Command{What: "Take one away", CLI: "variable unset " + layer + " NAME", API: "POST " + h.api("/variables/NAME/remove") + ` {"why": "…"}`},
+		page.Command{What: "List them", CLI: "variable list " + layer, API: "GET " + h.apiPath("")},
+		page.Command{What: "Set one", CLI: "variable set " + layer + " NAME VALUE", API: "PUT " + h.apiPath("/variables/NAME") + ` {"value": "…"}`},
+		page.Command{What: "Take one away", CLI: "variable unset " + layer + " NAME", API: "POST " + h.apiPath("/variables/NAME/remove") + ` {"why": "…"}`},
 	)
 
 	if d.Server != "" {
@@ -57,10 +57,10 @@ func (s *Site) ConfigVariables(r *http.Request) (page.View, error) {
 		return out, nil
 	}
 
-	return v.Live(page.PartOf("config-head", h, configHeading), page.PartOf("config-own", d, configOwn), page.PartOf("config-values", d, configServerValues)), nil
+	return v.Live(page.PartOf("config-head", h, layerHeader), page.PartOf("config-own", d, ownVariables), page.PartOf("config-values", d, serverVariables)), nil
 }
 
-func byValue(a, b page.Option) int {
+func compareByValue(a, b page.Option) int {
 	if a.Value < b.Value {
 		return -1
 	}

@@ -21,62 +21,62 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
-// moderniseData is the page that rewrites patches: what could be, and one patch or text with what it would become.
+// moderniseData is the view model of the page that rewrites old patches. It holds either the list of candidates or one rewrite.
 type moderniseData struct {
-	Old        []oldPatch
-	Alone      bool // patches of single servers are listed too
-	Layer      string
-	Patch      string
-	Version    string
-	All        bool
-	Versions   []page.Option
-	Schematics []page.Option
-	Rewriting  *modernised
+	Old            []oldPatch
+	IncludeServers bool // also list the patches of single servers
+	Layer          string
+	Patch          string
+	Version        string
+	All            bool
+	Versions       []page.Option
+	Schematics     []page.Option
+	Rewrite        *rewriteResult
 }
 
-// oldPatch is a patch in the list.
+// oldPatch is a row in the list of outdated patches.
 type oldPatch struct {
-	Layer, In  string // as in addresses, in words
-	Patch      string
-	Version    string
-	Off        bool
-	Deprecated bool
-	Problem    string
+	Layer, LayerLabel string // as in URLs; for display
+	Patch             string
+	Version           string
+	Off               bool
+	Deprecated        bool
+	Problem           string
 }
 
-// modernised is an old text beside a new one. That of a layer holds no secrets; a pasted one is as it was given.
-type modernised struct {
+// rewriteResult holds an old text and its rewrite. A layer's patch is redacted; pasted text is not.
+type rewriteResult struct {
 	Result     modernise.Result
 	Old, New   string
 	Version    string
-	Lines      []sideLine
-	In         string // layer and patch in words; "" for pasted text
+	Lines      []diffRow
+	Title      string // names the layer and patch; "" for pasted text
 	Plan       *patches.Plan
-	Patches    []string // that the old one becomes
+	Patches    []string // the patches that replace the old one
 	Schematics []string
 	Base       string
 }
 
-// moderniseForm and pasteForm name the forms: for the patch of a layer, and for any text.
+// Names of the forms for a layer's patch and for pasted text.
 const (
 	moderniseForm = "modernise"
 	pasteForm     = "paste"
 )
 
-// Modernise is the page: all that is old, or one patch of a layer.
-func (s *Site) Modernise(r *http.Request) (page.View, error) {
-	d, err := s.moderniseData(r)
+// LoadModernisePage lists all outdated patches, or shows the rewrite of one.
+func (s *Site) LoadModernisePage(r *http.Request) (page.View, error) {
+	d, err := s.loadModerniseData(r)
 	if err != nil {
 		return page.View{}, err
 	}
 	if page.AsksOnly(r) {
-		return s.moderniseText(r, d)
+		return s.loadPastedRewrite(r, d)
 	}
 	if d.Layer != "" {
-		if d.Rewriting, err = s.rewriting(r.Context(), d); err != nil {
+		if d.Rewrite, err = s.previewRewrite(r.Context(), d); err != nil {
 			return page.View{}, err
 		}
-	} else if d.Old, err = s.oldPatches(r.Context(), d); err != nil {
+	} else if d.Old, err = s.listOldPatches(r.Context(), d); err != nil {
 		return page.View{}, err
 	}
 	return s.moderniseView(d), nil
@@ -88,7 +88,7 @@ func (s *Site) moderniseView(d moderniseData) page.View {
 		Body: func([]fleet.LogLine) templ.Component { return modernisePage(d) },
 		Same: []page.Command{{
 			What: "Rewrite a file, without a manager", CLI: "config modernise FILE --talos-version " + cmp.Or(d.Version, machineconfig.NewestTalos()),
-			API: "POST /api/v1/modernise " + jsonOf(map[string]any{"text": "machine: {}", "talosVersion": cmp.Or(d.Version, machineconfig.NewestTalos())}),
+			API: "POST /api/v1/modernise " + formatJSON(map[string]any{"text": "machine: {}", "talosVersion": cmp.Or(d.Version, machineconfig.NewestTalos())}),
 		}},
 	}
 	if d.Layer != "" {
@@ -96,7 +96,7 @@ func (s *Site) moderniseView(d moderniseData) page.View {
 		v.Same = d.commands()
 		return v
 	}
-	if d.Rewriting == nil {
+	if d.Rewrite == nil {
 		v.Parts, v.Wants = []page.Part{page.PartOf("modernise-list", d, moderniseList)}, page.ChangeOf("clusters", "configs")
 		v.Sheet = func() (page.Sheet, error) { return d.sheet(), nil }
 	}
@@ -105,7 +105,7 @@ func (s *Site) moderniseView(d moderniseData) page.View {
 
 func (d *moderniseData) address() string {
 	q := url.Values{}
-	if d.Alone {
+	if d.IncludeServers {
 		q.Set("servers", "true")
 	}
 	if d.Version != "" {
@@ -124,7 +124,7 @@ func (d *moderniseData) address() string {
 	return "/modernise?" + q.Encode()
 }
 
-// commands are what does the same for the patch of a layer.
+// commands returns the CLI and REST equivalents for a layer's patch.
 func (d *moderniseData) commands() []page.Command {
 	l, err := fleet.ParseLayerRef(d.Layer)
 	if err != nil {
@@ -139,12 +139,12 @@ func (d *moderniseData) commands() []page.Command {
 		cli += " --all"
 		body["all"] = true
 	}
-	path, query := layerAPI(l)
+	path, query := layerAPIPath(l)
 	path = "POST " + path + "/patches/" + url.PathEscape(d.Patch) + "/modernise" + query + " "
-	apply := path + jsonOf(body)
+	apply := path + formatJSON(body)
 	body["dryRun"] = true
 	return []page.Command{
-		{What: "Only look", CLI: cli + " --dry-run", API: path + jsonOf(body)},
+		{What: "Only look", CLI: cli + " --dry-run", API: path + formatJSON(body)},
 		{What: "Rewrite it", CLI: cli, API: apply},
 	}
 }
@@ -152,32 +152,31 @@ func (d *moderniseData) commands() []page.Command {
 func (d *moderniseData) sheet() page.Sheet {
 	out := page.Sheet{Name: "old-patches", Columns: []string{"layer", "patch", "talos", "what can be done", "off", "problem"}}
 	for _, p := range d.Old {
-		out.Rows = append(out.Rows, []string{p.Layer, p.Patch, p.Version, p.status().Word, yesNo(p.Off), p.Problem})
+		out.Rows = append(out.Rows, []string{p.Layer, p.Patch, p.Version, p.status().Word, formatBool(p.Off), p.Problem})
 	}
 	return out
 }
 
-func (s *Site) moderniseData(r *http.Request) (d moderniseData, err error) {
+func (s *Site) loadModerniseData(r *http.Request) (d moderniseData, err error) {
 	ctx := r.Context()
 	value := func(name string) string { return r.FormValue(name) }
-	d = moderniseData{Layer: value("layer"), Patch: value("patch"), Version: value("version"), All: value("all") == "true", Alone: value("servers") == "true"}
-	if d.Versions, err = s.talosVersions(ctx, page.Option{Value: "", Name: "The version of its clusters"}); err != nil {
+	d = moderniseData{Layer: value("layer"), Patch: value("patch"), Version: value("version"), All: value("all") == "true", IncludeServers: value("servers") == "true"}
+	if d.Versions, err = s.talosVersionOptions(ctx, page.Option{Value: "", Name: "The version of its clusters"}); err != nil {
 		return d, err
 	}
 	d.Schematics, err = s.SchematicOptions(ctx, page.Option{Value: "", Name: "None"})
 	return d, err
 }
 
-func (s *Site) oldPatches(ctx context.Context, d moderniseData) ([]oldPatch, error) {
-	all, err := s.Manager.ListLegacyPatches(ctx, d.Version, d.Alone)
+func (s *Site) listOldPatches(ctx context.Context, d moderniseData) ([]oldPatch, error) {
+	all, err := s.Manager.ListLegacyPatches(ctx, d.Version, d.IncludeServers)
 	var out []oldPatch
 	for _, p := range all {
-		out = append(out, oldPatch{Layer: p.Layer.Name(), In: records.SayLayer(p.Layer), Patch: p.Patch, Version: p.TalosVersion, Off: p.Off, Deprecated: p.Deprecated, Problem: p.Problem})
+		out = append(out, oldPatch{Layer: p.Layer.Name(), LayerLabel: records.SayLayer(p.Layer), Patch: p.Patch, Version: p.TalosVersion, Off: p.Off, Deprecated: p.Deprecated, Problem: p.Problem})
 	}
 	return out, err
 }
 
-// status says what can be done for a patch of the list.
 func (p oldPatch) status() page.Status {
 	switch {
 	case p.Problem != "":
@@ -188,14 +187,13 @@ func (p oldPatch) status() page.Status {
 	return page.Status{Tone: page.Attention, Word: "Out of date", Detail: "Talos " + p.Version + " does not accept it"}
 }
 
-// to is where a patch of the list is rewritten.
-func (p oldPatch) to() string {
+func (p oldPatch) rewriteURL() string {
 	d := moderniseData{Layer: p.Layer, Patch: p.Patch, Version: p.Version, All: p.Deprecated}
 	return d.address()
 }
 
-// rewriting tries the patch of a layer.
-func (s *Site) rewriting(ctx context.Context, d moderniseData) (*modernised, error) {
+// previewRewrite rewrites a layer's patch in a dry run.
+func (s *Site) previewRewrite(ctx context.Context, d moderniseData) (*rewriteResult, error) {
 	ref, err := fleet.ParseLayerRef(d.Layer)
 	if err != nil {
 		return nil, err
@@ -204,7 +202,7 @@ func (s *Site) rewriting(ctx context.Context, d moderniseData) (*modernised, err
 	if err != nil {
 		return nil, err
 	}
-	made, err := s.Manager.Modernise(ctx, access.Actor(ctx), ref, d.Patch, manage.ModerniseOptions{TalosVersion: d.Version, All: d.All, DryRun: true}, patches.SaveOptions{})
+	result, err := s.Manager.Modernise(ctx, access.Actor(ctx), ref, d.Patch, manage.ModerniseOptions{TalosVersion: d.Version, All: d.All, DryRun: true}, patches.SaveOptions{})
 	if err != nil {
 		return nil, err
 	}
@@ -212,80 +210,79 @@ func (s *Site) rewriting(ctx context.Context, d moderniseData) (*modernised, err
 	if _, err := s.Manager.Redact(ctx, &shown); err != nil {
 		return nil, err
 	}
-	out := rewritten(shown.PatchText(d.Patch), made.TalosVersion, &made.Result)
-	out.In, out.Plan, out.Patches, out.Schematics, out.Base = "Patch "+d.Patch+" of "+records.SayLayer(ref), &made.Plan, made.Patches, made.Schematics, store.BaseRevision(l)
+	out := newRewriteResult(shown.PatchText(d.Patch), result.TalosVersion, &result.Result)
+	out.Title, out.Plan, out.Patches, out.Schematics, out.Base = "Patch "+d.Patch+" of "+records.SayLayer(ref), &result.Plan, result.Patches, result.Schematics, store.BaseRevision(l)
 	return out, nil
 }
 
-// rewritten puts an old text and what it became side by side.
-func rewritten(old, version string, made *modernise.Result) *modernised {
-	out := &modernised{Result: *made, Version: version, Old: old, New: made.Text}
-	if strings.TrimSpace(made.ControlPlane) != "" {
-		if strings.TrimSpace(made.Text) != "" {
-			out.New = strings.TrimRight(made.Text, "\n") + "\n---\n"
+// newRewriteResult lays out an old text and its rewrite side by side.
+func newRewriteResult(old, version string, result *modernise.Result) *rewriteResult {
+	out := &rewriteResult{Result: *result, Version: version, Old: old, New: result.Text}
+	if strings.TrimSpace(result.ControlPlane) != "" {
+		if strings.TrimSpace(result.Text) != "" {
+			out.New = strings.TrimRight(result.Text, "\n") + "\n---\n"
 		}
-		out.New += "# For control planes only: a patch of its own.\n" + strings.TrimPrefix(made.ControlPlane, "---\n")
+		out.New += "# For control planes only: a patch of its own.\n" + strings.TrimPrefix(result.ControlPlane, "---\n")
 	}
 	out.Lines = sideBySide(out.Old, out.New)
 	return out
 }
 
-// ModernisePasted leads to a pasted text and what it becomes.
+// ModernisePasted redirects to the preview of a pasted text's rewrite.
 func (s *Site) ModernisePasted(w http.ResponseWriter, r *http.Request) error {
-	return s.Preview(w, r, "/modernise", s.Modernise)
+	return s.Preview(w, r, "/modernise", s.LoadModernisePage)
 }
 
-// moderniseText rewrites a text that was pasted.
-func (s *Site) moderniseText(r *http.Request, d moderniseData) (page.View, error) {
+func (s *Site) loadPastedRewrite(r *http.Request, d moderniseData) (page.View, error) {
 	text := strings.ReplaceAll(r.PostFormValue("text"), "\r\n", "\n")
 	version := cmp.Or(r.PostFormValue("version"), machineconfig.NewestTalos())
-	made, err := patches.ModerniseText(text, version, modernise.Options{Role: fleet.Role(r.PostFormValue("role")), All: r.PostFormValue("all") == "true"})
+	result, err := patches.ModerniseText(text, version, modernise.Options{Role: fleet.Role(r.PostFormValue("role")), All: r.PostFormValue("all") == "true"})
 	if err == nil && strings.TrimSpace(text) == "" {
 		err = fleet.Errorf(fleet.Invalid, "there is no text to rewrite").WithHint("paste a patch, or choose one of the list")
 	}
 	if err != nil {
-		return page.View{}, page.RefusedForm{Load: s.Modernise, Why: err}
+		return page.View{}, page.RefusedForm{Load: s.LoadModernisePage, Why: err}
 	}
-	d.Rewriting, d.Version = rewritten(text, version, made), ""
+	d.Rewrite, d.Version = newRewriteResult(text, version, result), ""
 	return s.moderniseView(d), nil
 }
 
-// ModernisePatch puts the new form of a patch in the place of the old one.
+// ModernisePatch replaces a patch with its rewrite.
 func (s *Site) ModernisePatch(w http.ResponseWriter, r *http.Request) error {
 	ctx, value := r.Context(), func(name string) string { return strings.TrimSpace(r.PostFormValue(name)) }
 	ref, err := fleet.ParseLayerRef(value("layer"))
 	if err != nil {
 		return err
 	}
-	how := manage.ModerniseOptions{TalosVersion: value("version"), All: value("all") == "true", Schematic: value("schematic")}
+	opts := manage.ModerniseOptions{TalosVersion: value("version"), All: value("all") == "true", Schematic: value("schematic")}
 	save := patches.SaveOptions{Reason: value("why"), Base: value("base"), Draft: value("draft") == "true"}
-	made, err := s.Manager.Modernise(ctx, access.Actor(ctx), ref, value("patch"), how, save)
+	result, err := s.Manager.Modernise(ctx, access.Actor(ctx), ref, value("patch"), opts, save)
 	if err != nil {
-		return s.Again(w, r, s.Modernise, err)
+		return s.Again(w, r, s.LoadModernisePage, err)
 	}
-	return s.Done(w, r, page.LayerPage(ref, "", nil), saidOfModernising(value("patch"), ref, made, save.Draft))
+	return s.Done(w, r, page.LayerPage(ref, "", nil), modernisedMessage(value("patch"), ref, result, save.Draft))
 }
 
-func saidOfModernising(patch string, ref patches.LayerRef, made manage.ModerniseResult, draft bool) string {
+func modernisedMessage(patch string, ref patches.LayerRef, result manage.ModerniseResult, draft bool) string {
 	text := "Patch " + patch + " of " + records.SayLayer(ref)
 	switch {
-	case !made.Saved:
-		return text + " is up to date for Talos " + made.TalosVersion
+	case !result.Saved:
+		return text + " is up to date for Talos " + result.TalosVersion
 	case draft:
 		text += ": the new one is saved as a draft"
-	case len(made.Patches) == 0:
+	case len(result.Patches) == 0:
 		text += " is removed: the new one was empty"
 	default:
-		text += " is updated for Talos " + made.TalosVersion
+		text += " is updated for Talos " + result.TalosVersion
 	}
-	if made.Schematic != nil {
-		text += "; added to schematic " + made.Schematic.Name
+	if result.Schematic != nil {
+		text += "; added to schematic " + result.Schematic.Name
 	}
 	return text
 }
 
-// proofStatus says what the proof found.
-func proofStatus(w *modernised) page.Status {
+// proofStatus returns the result of the equivalence proof as a status.
+func proofStatus(w *rewriteResult) page.Status {
 	p := w.Result.Proof
 	switch p.Verdict {
 	case modernise.Equal:
@@ -300,31 +297,30 @@ func proofStatus(w *modernised) page.Status {
 	return page.Status{Tone: page.Broken, Word: "Refused", Detail: "Talos " + w.Version + " refuses the new one: " + p.Problem}
 }
 
-// mayApply says whether the new form may be saved: at once, or as a draft.
-func (w *modernised) mayApply() (now, draft bool) {
-	if !w.Result.Changed || w.Result.Proof.Verdict == modernise.Refused {
+// canSave reports whether the rewrite may be saved directly, and whether it may be saved as a draft.
+func (r *rewriteResult) canSave() (now, draft bool) {
+	if !r.Result.Changed || r.Result.Proof.Verdict == modernise.Refused {
 		return false, false
 	}
-	proven := w.Result.Proof.Verdict == modernise.Equal || w.Result.Proof.Verdict == modernise.EqualOlder
-	return proven && w.Plan != nil && len(w.Plan.Broken) == 0, true
+	proven := r.Result.Proof.Verdict == modernise.Equal || r.Result.Proof.Verdict == modernise.EqualOlder
+	return proven && r.Plan != nil && len(r.Plan.Broken) == 0, true
 }
 
-// atLine says where in the old text something stands.
-func atLine(line int, path string) string {
+// formatLocation formats a position in the old text.
+func formatLocation(line int, path string) string {
 	if line == 0 {
 		return path
 	}
 	return strings.TrimSpace("line " + strconv.Itoa(line) + " " + path)
 }
 
-func orNothing(text string) string {
+func textOrNothing(text string) string {
 	if text == "" {
 		return "nothing"
 	}
 	return text
 }
 
-// noteStatus says how much a note matters.
 func noteStatus(kind modernise.NoteKind) page.Status {
 	switch kind {
 	case modernise.ByHand:

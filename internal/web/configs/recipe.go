@@ -13,37 +13,35 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
-// recipesData is the gallery of all recipes.
+// recipesData is the view model of the recipe gallery.
 type recipesData struct {
 	Filter   recipeFilter
 	Groups   []recipeGroup
-	All      int
+	Total    int
 	Shown    int
 	Headings []page.Option
 	Versions []page.Option
 }
 
-// recipeFilter narrows the gallery. It is the query of its address.
+// recipeFilter is the gallery's URL query.
 type recipeFilter struct {
 	Search, Group, Version, Layer string
 }
 
-// recipeGroup is a heading with its recipes.
 type recipeGroup struct {
 	Name, Title string
 	Cards       []recipeCard
 }
 
-// recipeCard is a recipe in the gallery.
 type recipeCard struct {
-	Name, Title, What string
-	Versions          string
-	Roles             string // "" for all
-	Traps             []string
-	In                []string // layers that it is used in
+	Name, Title, Summary string
+	Versions             string
+	Roles                string // "" for all
+	Risks                []string
+	UsedIn               []string // layers that use the recipe
 }
 
-func recipeFilterOf(q url.Values) recipeFilter {
+func parseRecipeFilter(q url.Values) recipeFilter {
 	return recipeFilter{Search: strings.TrimSpace(q.Get("search")), Group: q.Get("group"), Version: q.Get("version"), Layer: q.Get("layer")}
 }
 
@@ -60,8 +58,8 @@ func (f recipeFilter) address() string {
 	return "/recipes?" + q.Encode()
 }
 
-// to is the address of a recipe, for the layer that the gallery was opened for.
-func (f recipeFilter) to(name string) string {
+// recipeURL returns a recipe's URL, keeping the layer that the gallery was opened for.
+func (f recipeFilter) recipeURL(name string) string {
 	address := "/recipes/" + url.PathEscape(name)
 	if f.Layer != "" {
 		address += "?" + url.Values{"layer": {f.Layer}}.Encode()
@@ -69,12 +67,11 @@ func (f recipeFilter) to(name string) string {
 	return address
 }
 
-// Recipes is the gallery.
-func (s *Site) Recipes(r *http.Request) (page.View, error) {
+func (s *Site) LoadRecipesPage(r *http.Request) (page.View, error) {
 	ctx, all := r.Context(), recipe.List()
-	d := recipesData{Filter: recipeFilterOf(r.URL.Query()), All: len(all), Headings: []page.Option{{Value: "", Name: "All"}}}
+	d := recipesData{Filter: parseRecipeFilter(r.URL.Query()), Total: len(all), Headings: []page.Option{{Value: "", Name: "All"}}}
 	var err error
-	if d.Versions, err = s.talosVersions(ctx, page.Option{Value: "", Name: "All"}); err != nil {
+	if d.Versions, err = s.talosVersionOptions(ctx, page.Option{Value: "", Name: "All"}); err != nil {
 		return page.View{}, err
 	}
 
@@ -101,12 +98,12 @@ func (s *Site) Recipes(r *http.Request) (page.View, error) {
 	}, nil
 }
 
-// add puts a recipe under its heading if the filter chooses it.
-func (d *recipesData) add(v recipe.Recipe, in []string) {
+// add puts a recipe under its heading if it matches the filter.
+func (d *recipesData) add(v recipe.Recipe, usedIn []string) {
 	if n := len(d.Headings); d.Headings[n-1].Value != v.Group {
 		d.Headings = append(d.Headings, page.Option{Value: v.Group, Name: recipeHeading(v.Group)})
 	}
-	if !d.Filter.chooses(v) {
+	if !d.Filter.matches(v) {
 		return
 	}
 	d.Shown++
@@ -115,11 +112,11 @@ func (d *recipesData) add(v recipe.Recipe, in []string) {
 	}
 	g := &d.Groups[len(d.Groups)-1]
 	g.Cards = append(g.Cards, recipeCard{
-		Name: v.Name, Title: v.Title, What: firstSentence(v.Description), Versions: v.VersionRange.String(), Roles: rolesOf(v), Traps: v.Traps, In: in,
+		Name: v.Name, Title: v.Title, Summary: firstSentence(v.Description), Versions: v.VersionRange.String(), Roles: describeRoles(v), Risks: v.Traps, UsedIn: usedIn,
 	})
 }
 
-func (f recipeFilter) chooses(v recipe.Recipe) bool {
+func (f recipeFilter) matches(v recipe.Recipe) bool {
 	if f.Group != "" && f.Group != v.Group || f.Version != "" && !v.Contains(f.Version) {
 		return false
 	}
@@ -136,13 +133,12 @@ func (d *recipesData) sheet() page.Sheet {
 	out := page.Sheet{Name: "recipes", Drawn: true, Columns: []string{"name", "title", "group", "versions", "for", "risks", "used by"}}
 	for _, g := range d.Groups {
 		for _, c := range g.Cards {
-			out.Rows = append(out.Rows, []string{c.Name, c.Title, g.Name, c.Versions, c.Roles, strings.Join(c.Traps, "\n"), strings.Join(c.In, ", ")})
+			out.Rows = append(out.Rows, []string{c.Name, c.Title, g.Name, c.Versions, c.Roles, strings.Join(c.Risks, "\n"), strings.Join(c.UsedIn, ", ")})
 		}
 	}
 	return out
 }
 
-// recipeHeading is the title of a group of recipes.
 func recipeHeading(group string) string {
 	if group == "gpu" {
 		return "GPUs"
@@ -150,8 +146,8 @@ func recipeHeading(group string) string {
 	return page.Upper(group)
 }
 
-// rolesOf says which servers a recipe is for; "" for all.
-func rolesOf(v recipe.Recipe) string {
+// describeRoles names the roles that a recipe is for, or returns "" for all.
+func describeRoles(v recipe.Recipe) string {
 	var all []string
 	for _, role := range v.Roles {
 		all = append(all, strings.ToLower(page.RoleTitle(role))+"s")
@@ -159,7 +155,6 @@ func rolesOf(v recipe.Recipe) string {
 	return page.Upper(strings.Join(all, " and "))
 }
 
-// firstSentence is the beginning of a text of several lines.
 func firstSentence(text string) string {
 	text = oneLine(text)
 	if i := strings.Index(text, ". "); i > 0 {

@@ -8,8 +8,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// recipeCommand is what does the same in a shell. Secrets are left for who types it.
-func recipeCommand(name string, a asked) string {
+// recipeCLICommand returns the equivalent CLI command, with placeholders for secrets.
+func recipeCLICommand(name string, a recipeRequest) string {
 	words := []string{"recipe", "apply", name}
 	if a.layer == nil {
 		words = append(words, "--layer", "config/NAME")
@@ -27,7 +27,7 @@ func recipeCommand(name string, a asked) string {
 		case given && p.Secret:
 			words = append(words, "--set", page.ShellWord(p.Name+"=@FILE"))
 		case given:
-			words = append(words, "--set", page.ShellWord(p.Name+"="+flat(value)))
+			words = append(words, "--set", page.ShellWord(p.Name+"="+formatFieldValue(value)))
 		}
 	}
 
@@ -43,8 +43,8 @@ func recipeCommand(name string, a asked) string {
 	return strings.Join(words, " ")
 }
 
-// recipeCall is what does the same by the REST API.
-func recipeCall(v recipe.Recipe, a asked) string {
+// recipeAPICall returns the equivalent REST call, with secrets masked.
+func recipeAPICall(v recipe.Recipe, a recipeRequest) string {
 	params := recipe.Params{}
 	for _, p := range v.Parameters {
 		if value, given := a.use.Parameters[p.Name]; given {
@@ -72,16 +72,16 @@ func recipeCall(v recipe.Recipe, a asked) string {
 	if a.save.Draft {
 		body["draft"] = true
 	}
-	return "POST /api/v1/recipes/" + v.Name + "/apply " + jsonOf(body)
+	return "POST /api/v1/recipes/" + v.Name + "/apply " + formatJSON(body)
 }
 
-// jsonOf writes the body of a call.
-func jsonOf(body any) string {
+// formatJSON formats the body of an example API call.
+func formatJSON(body any) string {
 	var out strings.Builder
 	w := json.NewEncoder(&out)
 	w.SetEscapeHTML(false)
 	if err := w.Encode(body); err != nil {
-		return err.Error() // of our own maps none fails
+		return err.Error() // never happens for our own maps
 	}
 	return strings.TrimSpace(out.String())
 }

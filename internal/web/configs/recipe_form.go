@@ -12,35 +12,35 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// recipeField is a parameter of a recipe as a field of its form.
+// recipeField is the form field for a recipe parameter.
 type recipeField struct {
 	page.Field
 	Type     recipe.Type
-	Secret   bool // what is typed is not written into a page again
+	Secret   bool // the input is never rendered back
 	Choices  []recipe.EnumValue
-	Versions string // that know it, "" for all
-	Problem  string // why what was typed will not do, and what to write
+	Versions string // Talos versions that support it; "" for all
+	Problem  string // validation error and suggested fix
 }
 
-// recipeForm names the form of a recipe; recipeFieldPrefix its fields for parameters.
+// The name of the recipe form and the name prefix of its parameter fields.
 const (
 	recipeForm        = "recipe"
 	recipeFieldPrefix = "p_"
 )
 
-// recipeFields are the fields for the parameters; example fills them in.
-func recipeFields(r recipe.Recipe, example bool) []recipeField {
+// recipeFields returns a field for each parameter, optionally filled with the recipe's example.
+func recipeFields(r recipe.Recipe, fillExample bool) []recipeField {
 	fields := make([]recipeField, 0, len(r.Parameters))
 	for _, p := range r.Parameters {
 		f := recipeField{
-			Field: page.Field{Form: recipeForm, Name: recipeFieldPrefix + p.Name, Label: parameterLabel(p.Name), Value: flat(p.Default), Required: p.Required && !p.Secret},
+			Field: page.Field{Form: recipeForm, Name: recipeFieldPrefix + p.Name, Label: parameterLabel(p.Name), Value: formatFieldValue(p.Default), Required: p.Required && !p.Secret},
 			Type:  p.Type, Secret: p.Secret, Choices: p.Values,
 		}
 		if p.VersionRange != (recipe.VersionRange{}) {
 			f.Versions = p.VersionRange.String()
 		}
-		if v, there := r.Example[p.Name]; there && example && !p.Secret {
-			f.Value = flat(v)
+		if v, there := r.Example[p.Name]; there && fillExample && !p.Secret {
+			f.Value = formatFieldValue(v)
 		}
 		f.Hint = parameterHint(p)
 		fields = append(fields, f)
@@ -48,13 +48,12 @@ func recipeFields(r recipe.Recipe, example bool) []recipeField {
 	return fields
 }
 
-// abbreviations are the words of parameters that are not written small.
+// abbreviations maps words in parameter names to their display spelling.
 var abbreviations = map[string]string{
 	"mtu": "MTU", "ca": "CA", "kms": "KMS", "tpm": "TPM", "wwid": "WWID", "wwids": "WWIDs", "url": "URL", "ipv6": "IPv6", "mac": "MAC address", "vlan": "VLAN", "dhcp": "DHCP",
 	"cpus": "CPUs", "md": "md", "uuid": "UUID", "nvidia": "NVIDIA", "kubernetes": "Kubernetes", "uvm": "UVM", "drm": "DRM",
 }
 
-// parameterLabel makes words of a parameter's name.
 func parameterLabel(name string) string {
 	words := strings.FieldsFunc(name, func(r rune) bool { return r == '_' || r == '-' })
 	for i, w := range words {
@@ -65,7 +64,6 @@ func parameterLabel(name string) string {
 	return page.Upper(strings.Join(words, " "))
 }
 
-// parameterHint is what there is to say of a parameter under its field.
 func parameterHint(p recipe.Parameter) string {
 	hint := oneLine(p.Help)
 	switch p.Type {
@@ -74,58 +72,58 @@ func parameterHint(p recipe.Parameter) string {
 	case recipe.TypeMap:
 		hint += " One a line, as key=value."
 	}
-	if value := flat(p.Default); value != "" && p.Type != recipe.TypeBool && p.Type != recipe.TypeEnum && !strings.Contains(value, "\n") {
+	if value := formatFieldValue(p.Default); value != "" && p.Type != recipe.TypeBool && p.Type != recipe.TypeEnum && !strings.Contains(value, "\n") {
 		hint += " Empty: " + value + "."
 	}
 	return hint
 }
 
-// flat writes a value as a field has it: lists and maps one entry a line.
-func flat(v any) string {
+// formatFieldValue formats v for a form field, with one line per list or map entry.
+func formatFieldValue(v any) string {
 	switch v := v.(type) {
 	case nil:
 		return ""
 	case []any:
 		lines := make([]string, len(v))
 		for i, e := range v {
-			lines[i] = flat(e)
+			lines[i] = formatFieldValue(e)
 		}
 		return strings.Join(lines, "\n")
 	case map[string]any:
 		var lines []string
 		for _, key := range slices.Sorted(maps.Keys(v)) {
-			lines = append(lines, key+"="+flat(v[key]))
+			lines = append(lines, key+"="+formatFieldValue(v[key]))
 		}
 		return strings.Join(lines, "\n")
 	}
 	return fmt.Sprint(v)
 }
 
-// recipeParams reads the parameters of a form. What stands at its default is left out: it may be one that the version
-// does not know.
-func recipeParams(r recipe.Recipe, form url.Values) recipe.Params {
+// parseRecipeParams reads the parameters from a form. It omits values at their default, because the Talos version may not
+// support the parameter.
+func parseRecipeParams(r recipe.Recipe, form url.Values) recipe.Params {
 	params := recipe.Params{}
 	for _, p := range r.Parameters {
-		value, standing := strings.ReplaceAll(form.Get(recipeFieldPrefix+p.Name), "\r\n", "\n"), flat(p.Default)
+		value, current := strings.ReplaceAll(form.Get(recipeFieldPrefix+p.Name), "\r\n", "\n"), formatFieldValue(p.Default)
 		if p.Type == recipe.TypeBool {
-			value, standing = yesNo(value == "true"), yesNo(standing == "true")
+			value, current = formatBool(value == "true"), formatBool(current == "true")
 		}
-		if strings.TrimSpace(value) != "" && value != standing {
+		if strings.TrimSpace(value) != "" && value != current {
 			params[p.Name] = value
 		}
 	}
 	return params
 }
 
-func yesNo(yes bool) string {
+func formatBool(yes bool) string {
 	if yes {
 		return "true"
 	}
 	return "false"
 }
 
-// forgetSecrets takes the secrets out of a form, which is shown again.
-func forgetSecrets(r recipe.Recipe, form url.Values) {
+// removeSecrets deletes secret parameters from a form that will be shown again.
+func removeSecrets(r recipe.Recipe, form url.Values) {
 	for _, p := range r.Parameters {
 		if p.Secret {
 			form.Del(recipeFieldPrefix + p.Name)
@@ -133,8 +131,7 @@ func forgetSecrets(r recipe.Recipe, form url.Values) {
 	}
 }
 
-// markProblems puts what is wrong with parameters beside their fields.
-func markProblems(fields []recipeField, problems []recipe.Problem) {
+func setFieldProblems(fields []recipeField, problems []recipe.Problem) {
 	for _, p := range problems {
 		for i := range fields {
 			if fields[i].Name == recipeFieldPrefix+p.Parameter {
@@ -147,10 +144,9 @@ func markProblems(fields []recipeField, problems []recipe.Problem) {
 	}
 }
 
-// ticked says whether a box of a form is ticked; of a refused form, as it was.
-func ticked(ctx context.Context, form, name string, standing bool) bool {
-	return page.Typed(ctx, form, name, yesNo(standing)) == "true"
+// isChecked reports whether a checkbox is checked. A rejected form's input overrides current.
+func isChecked(ctx context.Context, form, name string, current bool) bool {
+	return page.Typed(ctx, form, name, formatBool(current)) == "true"
 }
 
-// recipeNumber makes an id of a place in a list.
-func recipeNumber(i int) string { return fmt.Sprint(i + 1) }
+func oneBasedIndex(i int) string { return fmt.Sprint(i + 1) }

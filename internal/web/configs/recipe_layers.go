@@ -10,8 +10,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
-// layerAPI is the address of a layer in the REST API, before what is done with it, and its query.
-func layerAPI(l patches.LayerRef) (path, query string) {
+// layerAPIPath returns the base path and query of a layer in the REST API.
+func layerAPIPath(l patches.LayerRef) (path, query string) {
 	path = "/api/v1/layers/" + string(l.Scope) + "/" + url.PathEscape(l.Owner)
 	if l.Role != "" {
 		query = "?role=" + url.QueryEscape(string(l.Role))
@@ -19,7 +19,7 @@ func layerAPI(l patches.LayerRef) (path, query string) {
 	return path, query
 }
 
-// layerOptions are the layers of all configs and clusters; chosen is another one that belongs among them.
+// layerOptions returns options for the layers of all configs and clusters. It adds chosen if that is a different layer.
 func (s *Site) layerOptions(ctx context.Context, chosen string) ([]page.Option, error) {
 	out := []page.Option{{Value: "", Name: "Nothing yet: only show it"}}
 	configs, err := s.Store.Configs(ctx)
@@ -48,8 +48,8 @@ func (s *Site) layerOptions(ctx context.Context, chosen string) ([]page.Option, 
 	if l, err := fleet.ParseLayerRef(chosen); err == nil && !known {
 		out = append(out, page.Option{Value: chosen, Name: page.Upper(records.SayLayer(l))})
 	}
-	return append(out, page.Option{Value: ofServer, Name: "One server, by its name…"}), nil
+	return append(out, page.Option{Value: serverLayerOption, Name: "One server, by its name…"}), nil
 }
 
-// ofServer is the choice of a server that is named in a field of its own.
-const ofServer = "server/"
+// serverLayerOption is the layer option for a server that is named in a separate field.
+const serverLayerOption = "server/"

@@ -21,51 +21,50 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
-// recipeData is the page of one recipe.
+// recipeData is the view model of a recipe's page.
 type recipeData struct {
 	Recipe     recipe.Recipe
 	Fields     []recipeField
 	Versions   []page.Option
-	Layer      string // that is chosen, as writeLayer writes it
+	Layer      string // the selected layer, e.g. "config/base"
 	Layers     []page.Option
 	Schematics []page.Option
 	Preview    *recipePreview
-	Changed    bool // the form was to be applied, but was changed after it was looked at
+	Changed    bool // the user pressed apply, but had changed the form since the preview
 }
 
-// recipePreview is what a recipe would do. It holds no secrets.
+// recipePreview is the effect that a recipe would have. It holds no secrets.
 type recipePreview struct {
-	Layer      string // in words; "" for none
-	Version    string
-	Patches    []fleet.Patch
-	Removed    []string
-	Notes      []string
-	Parts      recipe.Schematic
-	Schematics []string // of the servers
-	Into       string   // schematic that gets the parts; "" for none
-	Plan       *patches.Plan
-	Base       string // revision of the layer
-	Key        string // of what was asked for
-	Draft      bool
+	Layer           string // for display; "" if none
+	Version         string
+	Patches         []fleet.Patch
+	Removed         []string
+	Notes           []string
+	Parts           recipe.Schematic
+	Schematics      []string // the schematics that the servers use
+	TargetSchematic string   // receives Parts; "" if none
+	Plan            *patches.Plan
+	Base            string // the layer's revision
+	Key             string // hash of the previewed request
+	Draft           bool
 }
 
-// refuses says that the layer would not be saved like this.
-func (p *recipePreview) refuses() bool { return p.Plan != nil && len(p.Plan.Broken) > 0 && !p.Draft }
+// blocksSave reports whether the save would be rejected because it breaks servers.
+func (p *recipePreview) blocksSave() bool { return p.Plan != nil && len(p.Plan.Broken) > 0 && !p.Draft }
 
-// asked is what a recipe's form asks for.
-type asked struct {
+// recipeRequest is a parsed recipe form.
+type recipeRequest struct {
 	use   manage.RecipeOptions
-	layer *patches.LayerRef // nil: none
+	layer *patches.LayerRef // nil if none is selected
 	save  patches.SaveOptions
 }
 
-// Recipe is the page of one recipe.
-func (s *Site) Recipe(r *http.Request) (page.View, error) {
+func (s *Site) LoadRecipePage(r *http.Request) (page.View, error) {
 	if page.AsksOnly(r) {
-		return s.recipeWith(r)
+		return s.loadRecipePreviewPage(r)
 	}
-	d, err := s.recipeData(r)
-	return s.recipeView(d, page.Command{What: "Apply it", CLI: recipeCommand(d.Recipe.Name, asked{}), API: "POST /api/v1/recipes/" + d.Recipe.Name + "/apply {}"}), err
+	d, err := s.loadRecipeData(r)
+	return s.recipeView(d, page.Command{What: "Apply it", CLI: recipeCLICommand(d.Recipe.Name, recipeRequest{}), API: "POST /api/v1/recipes/" + d.Recipe.Name + "/apply {}"}), err
 }
 
 func (s *Site) recipeView(d recipeData, apply page.Command) page.View {
@@ -77,7 +76,7 @@ func (s *Site) recipeView(d recipeData, apply page.Command) page.View {
 	}
 }
 
-func (s *Site) recipeData(r *http.Request) (d recipeData, err error) {
+func (s *Site) loadRecipeData(r *http.Request) (d recipeData, err error) {
 	ctx := r.Context()
 	if d.Recipe, err = recipe.Get(r.PathValue("name")); err != nil {
 		return d, err
@@ -88,7 +87,7 @@ func (s *Site) recipeData(r *http.Request) (d recipeData, err error) {
 	if d.Layers, err = s.layerOptions(ctx, d.Layer); err != nil {
 		return d, err
 	}
-	if d.Versions, err = s.talosVersions(ctx, page.Option{Value: "", Name: "The version of its clusters"}); err != nil {
+	if d.Versions, err = s.talosVersionOptions(ctx, page.Option{Value: "", Name: "The version of its clusters"}); err != nil {
 		return d, err
 	}
 
@@ -96,18 +95,18 @@ func (s *Site) recipeData(r *http.Request) (d recipeData, err error) {
 		return d, err
 	}
 	if page.Refused(ctx, recipeForm) {
-		a, _ := s.askedOf(r, d.Recipe)
-		problems, err := d.Recipe.Check(s.recipeVersion(ctx, a), recipeParams(d.Recipe, r.Form))
+		a, _ := s.parseRecipeForm(r, d.Recipe)
+		problems, err := d.Recipe.Check(s.recipeVersion(ctx, a), parseRecipeParams(d.Recipe, r.Form))
 		if err == nil {
-			markProblems(d.Fields, problems)
+			setFieldProblems(d.Fields, problems)
 		}
 	}
 
 	return d, nil
 }
 
-// recipeVersion is the Talos version that a form's parameters are checked for.
-func (s *Site) recipeVersion(ctx context.Context, a asked) string {
+// recipeVersion returns the Talos version to validate a form's parameters for.
+func (s *Site) recipeVersion(ctx context.Context, a recipeRequest) string {
 	if a.use.TalosVersion != "" {
 		return a.use.TalosVersion
 	}
@@ -119,15 +118,14 @@ func (s *Site) recipeVersion(ctx context.Context, a asked) string {
 	return machineconfig.NewestTalos()
 }
 
-// askedOf reads a recipe's form.
-func (s *Site) askedOf(r *http.Request, v recipe.Recipe) (a asked, err error) {
+func (s *Site) parseRecipeForm(r *http.Request, v recipe.Recipe) (a recipeRequest, err error) {
 	value := func(name string) string { return strings.TrimSpace(r.PostFormValue(name)) }
 	a.use = manage.RecipeOptions{
-		Recipe: v.Name, Parameters: recipeParams(v, r.PostForm), TalosVersion: value("version"), As: value("as"), Schematic: value("schematic"),
+		Recipe: v.Name, Parameters: parseRecipeParams(v, r.PostForm), TalosVersion: value("version"), As: value("as"), Schematic: value("schematic"),
 	}
 	a.save = patches.SaveOptions{Reason: value("why"), Base: value("base"), Draft: value("draft") == "true"}
 	layer := value("layer")
-	if layer == ofServer {
+	if layer == serverLayerOption {
 		layer += value("server")
 	}
 	if layer == "" {
@@ -140,41 +138,40 @@ func (s *Site) askedOf(r *http.Request, v recipe.Recipe) (a asked, err error) {
 	return a, err
 }
 
-// key tells whether a form asks for the same as another one: for all but its secrets, which nobody sees.
-func (a asked) key(v recipe.Recipe) string {
+// key returns a hash that detects changes to the form. It ignores secrets, which are never displayed.
+func (r recipeRequest) key(v recipe.Recipe) string {
 	params := recipe.Params{}
 	for _, p := range v.Parameters {
 		if !p.Secret {
-			params[p.Name] = a.use.Parameters[p.Name]
+			params[p.Name] = r.use.Parameters[p.Name]
 		}
 	}
-	return page.KeyOf([]any{params, a.use.TalosVersion, a.use.As, a.use.Schematic, a.layer, a.save.Draft})
+	return page.KeyOf([]any{params, r.use.TalosVersion, r.use.As, r.use.Schematic, r.layer, r.save.Draft})
 }
 
-// UseRecipe shows what a recipe would do, or puts its patches into a layer: those that were shown.
+// UseRecipe adds a recipe's patches to a layer if the user has previewed exactly this form. Otherwise it shows the preview.
 func (s *Site) UseRecipe(w http.ResponseWriter, r *http.Request) error {
 	ctx := r.Context()
 	v, err := recipe.Get(r.PathValue("name"))
 	if err != nil {
 		return err
 	}
-	a, err := s.askedOf(r, v)
+	a, err := s.parseRecipeForm(r, v)
 	if err == nil && (r.PostFormValue("do") != "apply" || a.layer == nil || r.PostFormValue("previewed") != a.key(v)) {
-		return s.Preview(w, r, "/recipes/"+url.PathEscape(v.Name), s.Recipe)
+		return s.Preview(w, r, "/recipes/"+url.PathEscape(v.Name), s.LoadRecipePage)
 	}
 	var used manage.RecipeResult
 	if err == nil {
 		used, err = s.Manager.ApplyRecipe(ctx, access.Actor(ctx), *a.layer, a.use, a.save)
 	}
 	if err != nil {
-		forgetSecrets(v, r.PostForm)
-		return s.Again(w, r, s.Recipe, err)
+		removeSecrets(v, r.PostForm)
+		return s.Again(w, r, s.LoadRecipePage, err)
 	}
-	return s.Done(w, r, page.LayerPage(*a.layer, "", nil), saidOfRecipe(v, a, used))
+	return s.Done(w, r, page.LayerPage(*a.layer, "", nil), recipeAppliedMessage(v, a, used))
 }
 
-// saidOfRecipe says what was done.
-func saidOfRecipe(v recipe.Recipe, a asked, used manage.RecipeResult) string {
+func recipeAppliedMessage(v recipe.Recipe, a recipeRequest, used manage.RecipeResult) string {
 	var names []string
 	for _, p := range used.Patches {
 		names = append(names, p.Name)
@@ -192,36 +189,36 @@ func saidOfRecipe(v recipe.Recipe, a asked, used manage.RecipeResult) string {
 	return text
 }
 
-// recipeWith is the page with what the recipe would do as its form has it.
-func (s *Site) recipeWith(r *http.Request) (page.View, error) {
+// loadRecipePreviewPage loads the recipe's page with a preview of the posted form.
+func (s *Site) loadRecipePreviewPage(r *http.Request) (page.View, error) {
 	v, err := recipe.Get(r.PathValue("name"))
 	if err != nil {
 		return page.View{}, err
 	}
-	a, err := s.askedOf(r, v)
-	forgetSecrets(v, r.PostForm)
+	a, err := s.parseRecipeForm(r, v)
+	removeSecrets(v, r.PostForm)
 	var p recipePreview
 	if err == nil {
-		p, err = s.recipePreview(r.Context(), v, a)
+		p, err = s.previewRecipe(r.Context(), v, a)
 	}
 	if err != nil {
-		return page.View{}, page.RefusedForm{Load: s.Recipe, Why: err}
+		return page.View{}, page.RefusedForm{Load: s.LoadRecipePage, Why: err}
 	}
-	d, err := s.recipeData(r)
+	d, err := s.loadRecipeData(r)
 	d.Preview = &p
 	d.Changed = r.PostFormValue("do") == "apply"
-	return s.recipeView(d, page.Command{What: "Apply it like this", CLI: recipeCommand(v.Name, a), API: recipeCall(v, a)}), err
+	return s.recipeView(d, page.Command{What: "Apply it like this", CLI: recipeCLICommand(v.Name, a), API: recipeAPICall(v, a)}), err
 }
 
-func (s *Site) recipePreview(ctx context.Context, v recipe.Recipe, a asked) (p recipePreview, err error) {
+func (s *Site) previewRecipe(ctx context.Context, v recipe.Recipe, a recipeRequest) (p recipePreview, err error) {
 	p.Key, p.Draft = a.key(v), a.save.Draft
 	if a.layer == nil {
 		p.Version = cmp.Or(a.use.TalosVersion, machineconfig.NewestTalos())
-		made, err := v.Apply(p.Version, a.use.Parameters)
-		for _, patch := range made.Patches {
+		result, err := v.Apply(p.Version, a.use.Parameters)
+		for _, patch := range result.Patches {
 			p.Patches = append(p.Patches, fleet.Patch{Name: patch.Name, Role: patch.Role, Text: patch.Redacted})
 		}
-		p.Notes, p.Parts = made.Notes, made.Schematic
+		p.Notes, p.Parts = result.Notes, result.Schematic
 		return p, err
 	}
 
@@ -238,7 +235,7 @@ func (s *Site) recipePreview(ctx context.Context, v recipe.Recipe, a asked) (p r
 		if err != nil {
 			return p, err
 		}
-		p.Into = to.Name
+		p.TargetSchematic = to.Name
 	}
 
 	p.Layer, p.Base, p.Version, p.Plan = records.SayLayer(*a.layer), store.BaseRevision(l), used.TalosVersion, &used.Plan
@@ -246,8 +243,8 @@ func (s *Site) recipePreview(ctx context.Context, v recipe.Recipe, a asked) (p r
 	return p, err
 }
 
-// intoSchematic says where extensions and kernel arguments belong.
-func intoSchematic(schematics []string) string {
+// schematicAdvice names the schematics that need the extensions and kernel arguments.
+func schematicAdvice(schematics []string) string {
 	switch {
 	case len(schematics) == 0:
 		return "Add this to the schematic of the servers"

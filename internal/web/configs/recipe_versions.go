@@ -10,8 +10,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// talosVersions are the versions to choose from: those of the clusters, the newest, and each minor that is known.
-func (s *Site) talosVersions(ctx context.Context, first ...page.Option) ([]page.Option, error) {
+// talosVersionOptions returns the clusters' versions, the newest version and each known minor release.
+func (s *Site) talosVersionOptions(ctx context.Context, first ...page.Option) ([]page.Option, error) {
 	clusters, err := s.Store.Clusters(ctx)
 	if err != nil {
 		return nil, err
@@ -49,7 +49,7 @@ func (s *Site) talosVersions(ctx context.Context, first ...page.Option) ([]page.
 	return out, nil
 }
 
-// talosMinors are the first releases of the minors that are known, newest first, with the newest of all.
+// talosMinors returns the newest Talos version, followed by the .0 release of each older supported minor.
 func talosMinors() []string {
 	newest := machineconfig.NewestTalos()
 	out := []string{newest}

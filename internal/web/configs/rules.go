@@ -16,14 +16,14 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// rulesData is the page of all label and taint rules.
+// rulesData is the view model of the page of label and taint rules.
 type rulesData struct {
 	Rows     []ruleRow
 	Clusters []page.Option
 	Draft    ruleDraft
 }
 
-// ruleRow is a rule with the servers it is for now.
+// ruleRow is a rule and the servers that it currently matches.
 type ruleRow struct {
 	ID, Match          string
 	ClusterID, Cluster string
@@ -33,36 +33,34 @@ type ruleRow struct {
 	Created            time.Time
 }
 
-// ruleServers are the servers that a rule is for.
+// ruleServers lists the servers that a rule matches.
 type ruleServers struct {
-	Names []string // by name, all
-	Loose int      // those of them that are in no cluster: nodes they are not yet
-	// ByLabel says that labels of Kubernetes decide, which are not known here.
+	Names      []string
+	Unassigned int // how many of them are in no cluster yet
+	// ByLabel is set if the match depends on Kubernetes labels, which are not known here.
 	ByLabel bool
 }
 
-// ruleDraft is a rule that somebody is writing: what of the form is in the address, and whom it would be for.
+// ruleDraft is a rule being edited, with a preview of the servers it would match.
 type ruleDraft struct {
-	ID                             string // of the rule that is changed; "" for a new one
+	ID                             string // "" for a new rule
 	Match, Cluster, Labels, Taints string
 	Servers                        ruleServers
-	Puts                           string // what it would put on them
-	Problem                        string // what is wrong with its labels or taints
-	Asked                          bool
+	Effect                         string // the labels and taints it would set
+	Problem                        string // parse error of the labels or taints
+	HasMatch                       bool
 }
 
-// ruleForm names the form of a rule.
 const ruleForm = "rule"
 
-// Rules is the page of all rules.
-func (s *Site) Rules(r *http.Request) (page.View, error) {
+func (s *Site) LoadRulesPage(r *http.Request) (page.View, error) {
 	ctx := r.Context()
 	servers, err := s.Store.Servers(ctx, store.ServerFilter{IncludeMissing: true, WithoutFacts: true})
 	if err != nil {
 		return page.View{}, err
 	}
 
-	d := rulesData{Draft: ruleDraftOf(written(r), servers)}
+	d := rulesData{Draft: parseRuleDraft(formValues(r), servers)}
 	if d.Rows, err = s.ruleRows(ctx, servers); err != nil {
 		return page.View{}, err
 	}
@@ -83,23 +81,22 @@ func (s *Site) Rules(r *http.Request) (page.View, error) {
 	}, nil
 }
 
-// written is what a form has, whether it was sent or stands in the address.
-func written(r *http.Request) url.Values {
+// formValues returns the posted form of a POST, and the URL query otherwise.
+func formValues(r *http.Request) url.Values {
 	if r.Method == http.MethodPost {
 		return r.PostForm
 	}
 	return r.URL.Query()
 }
 
-// ruleData is the page of one rule.
 type ruleData struct {
 	Rule     ruleRow
 	Clusters []page.Option
 	Draft    ruleDraft
 }
 
-// Rule is the page that a rule is changed on. It keeps its place among the others.
-func (s *Site) Rule(r *http.Request) (page.View, error) {
+// LoadRulePage loads the page that edits a rule.
+func (s *Site) LoadRulePage(r *http.Request) (page.View, error) {
 	ctx := r.Context()
 	servers, err := s.Store.Servers(ctx, store.ServerFilter{IncludeMissing: true, WithoutFacts: true})
 	if err != nil {
@@ -115,11 +112,11 @@ func (s *Site) Rule(r *http.Request) (page.View, error) {
 		return page.View{}, err
 	}
 
-	form := written(r)
+	form := formValues(r)
 	if !form.Has("match") {
 		form = url.Values{"match": {v.Match}, "cluster": {v.ClusterID}, "labels": {strings.Join(labelLines(v.Labels), "\n")}, "taints": {strings.Join(taintLines(v.Taints), "\n")}}
 	}
-	d := ruleData{Draft: ruleDraftOf(form, servers)}
+	d := ruleData{Draft: parseRuleDraft(form, servers)}
 	d.Draft.ID = v.ID
 
 	for _, row := range rows {
@@ -152,20 +149,19 @@ func (s *Site) ruleRows(ctx context.Context, servers []fleet.Server) ([]ruleRow,
 	for _, v := range all {
 		rows = append(rows, ruleRow{
 			ID: v.ID, Match: v.Match, ClusterID: v.ClusterID, Cluster: clusters[v.ClusterID], Labels: labelLines(v.Labels), Taints: taintLines(v.Taints),
-			Servers: serversOf(v, servers), Created: v.CreatedAt,
+			Servers: matchServers(v, servers), Created: v.CreatedAt,
 		})
 	}
 	return rows, err
 }
 
-// serversOf are the servers that a rule is for.
-func serversOf(v fleet.Rule, servers []fleet.Server) (out ruleServers) {
+func matchServers(v fleet.Rule, servers []fleet.Server) (out ruleServers) {
 	out.ByLabel = v.UsesLabels()
 	for i := range servers {
 		if v.AppliesTo(&servers[i], nil) {
 			out.Names = append(out.Names, servers[i].Name)
 			if !servers[i].Assignment.Assigned() {
-				out.Loose++
+				out.Unassigned++
 			}
 		}
 	}
@@ -195,25 +191,23 @@ func rulesSheet(rows []ruleRow) page.Sheet {
 	return out
 }
 
-// ruleDraftOf reads what is being written.
-func ruleDraftOf(q url.Values, servers []fleet.Server) ruleDraft {
+func parseRuleDraft(q url.Values, servers []fleet.Server) ruleDraft {
 	d := ruleDraft{Match: strings.TrimSpace(q.Get("match")), Cluster: q.Get("cluster"), Labels: q.Get("labels"), Taints: q.Get("taints")}
 	if d.Match == "" {
 		return d
 	}
-	d.Asked = true
-	d.Servers = serversOf(fleet.Rule{Match: d.Match, ClusterID: d.Cluster}, servers)
-	v, err := d.rule()
+	d.HasMatch = true
+	d.Servers = matchServers(fleet.Rule{Match: d.Match, ClusterID: d.Cluster}, servers)
+	v, err := d.toRule()
 	if err != nil {
 		d.Problem = page.Upper(err.Error())
 		return d
 	}
-	d.Puts = strings.Join(append(labelLines(v.Labels), taintLines(v.Taints)...), ", ")
+	d.Effect = strings.Join(append(labelLines(v.Labels), taintLines(v.Taints)...), ", ")
 	return d
 }
 
-// Rule is what is written, as a rule.
-func (d *ruleDraft) rule() (v fleet.Rule, err error) {
+func (d *ruleDraft) toRule() (v fleet.Rule, err error) {
 	v = fleet.Rule{Match: d.Match, ClusterID: d.Cluster}
 	if v.Labels, err = fleet.ParseLabels(d.Labels); err != nil {
 		return v, err
@@ -222,8 +216,8 @@ func (d *ruleDraft) rule() (v fleet.Rule, err error) {
 	return v, err
 }
 
-// page is where the rule is written.
-func (d *ruleDraft) page() string {
+// formPath returns the path of the page that holds the rule's form.
+func (d *ruleDraft) formPath() string {
 	if d.ID != "" {
 		return "/rules/" + url.PathEscape(d.ID)
 	}
@@ -231,8 +225,8 @@ func (d *ruleDraft) page() string {
 }
 
 func (d *ruleDraft) address() string {
-	if !d.Asked || d.ID != "" {
-		return d.page()
+	if !d.HasMatch || d.ID != "" {
+		return d.formPath()
 	}
 	q := url.Values{"match": {d.Match}}
 	for name, value := range map[string]string{"cluster": d.Cluster, "labels": d.Labels, "taints": d.Taints} {
@@ -243,10 +237,10 @@ func (d *ruleDraft) address() string {
 	return "/rules?" + q.Encode()
 }
 
-// command is what creates the rule in a shell.
+// command returns the CLI and REST equivalents of creating the rule.
 func (d *ruleDraft) command() page.Command {
-	v, err := d.rule()
-	if err != nil || !d.Asked {
+	v, err := d.toRule()
+	if err != nil || !d.HasMatch {
 		return page.Command{What: "Create one", CLI: "rule create --match TEXT --label KEY=VALUE --taint KEY=VALUE:NoSchedule", API: `POST /api/v1/rules {"match":"TEXT","labels":{"KEY":"VALUE"}}`}
 	}
 	cli, body := "rule create --match "+page.ShellWord(v.Match), map[string]any{"match": v.Match}
@@ -262,47 +256,45 @@ func (d *ruleDraft) command() page.Command {
 		cli += " --taint " + page.ShellWord(t.String())
 		body["taints"] = v.Taints
 	}
-	return page.Command{What: "Create it like this", CLI: cli, API: "POST /api/v1/rules " + jsonOf(body)}
+	return page.Command{What: "Create it like this", CLI: cli, API: "POST /api/v1/rules " + formatJSON(body)}
 }
 
-// CreateRule keeps a rule.
 func (s *Site) CreateRule(w http.ResponseWriter, r *http.Request) error {
 	d := ruleDraft{Match: strings.TrimSpace(r.PostFormValue("match")), Cluster: r.PostFormValue("cluster"), Labels: r.PostFormValue("labels"), Taints: r.PostFormValue("taints")}
-	v, err := d.rule()
+	v, err := d.toRule()
 	if err == nil {
 		v, err = s.Manager.AddRule(r.Context(), access.Actor(r.Context()), v)
 	}
 	if err != nil {
-		return s.Again(w, r, s.Rules, err)
+		return s.Again(w, r, s.LoadRulesPage, err)
 	}
 	servers, err := s.Store.Servers(r.Context(), store.ServerFilter{IncludeMissing: true, WithoutFacts: true})
 	if err != nil {
 		return err
 	}
-	return s.Done(w, r, "/rules", "Created the rule for “"+v.Match+"”. It matches "+page.Count(len(serversOf(v, servers).Names), "server"))
+	return s.Done(w, r, "/rules", "Created the rule for “"+v.Match+"”. It matches "+page.Count(len(matchServers(v, servers).Names), "server"))
 }
 
-// ChangeRule saves a rule in its place.
-func (s *Site) ChangeRule(w http.ResponseWriter, r *http.Request) error {
+// UpdateRule saves a rule, which keeps its position in the order.
+func (s *Site) UpdateRule(w http.ResponseWriter, r *http.Request) error {
 	d := ruleDraft{Match: strings.TrimSpace(r.PostFormValue("match")), Cluster: r.PostFormValue("cluster"), Labels: r.PostFormValue("labels"), Taints: r.PostFormValue("taints")}
-	v, err := d.rule()
+	v, err := d.toRule()
 	if err == nil {
 		v, err = s.Manager.ChangeRule(r.Context(), access.Actor(r.Context()), r.PathValue("id"), manage.RuleChange{Match: &v.Match, Cluster: &v.ClusterID, Labels: &v.Labels, Taints: &v.Taints})
 	}
 	if err != nil {
-		return s.Again(w, r, s.Rule, err)
+		return s.Again(w, r, s.LoadRulePage, err)
 	}
 	return s.Done(w, r, "/rules", "Saved the rule for “"+v.Match+"”")
 }
 
-// DeleteRule forgets a rule.
 func (s *Site) DeleteRule(w http.ResponseWriter, r *http.Request) error {
 	v, err := s.Store.Rule(r.Context(), r.PathValue("id"))
 	if err != nil {
 		return err
 	}
 	if err := s.Manager.DeleteRule(r.Context(), access.Actor(r.Context()), v.ID); err != nil {
-		return s.Again(w, r, s.Rule, err)
+		return s.Again(w, r, s.LoadRulePage, err)
 	}
 	return s.Done(w, r, "/rules", "Deleted the rule for “"+v.Match+"”. Nodes lose what it put on them")
 }

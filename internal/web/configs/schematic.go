@@ -19,41 +19,39 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// factoryPatience is how long a page waits for the image factory: what it says is kept, so that few have to.
-const factoryPatience = 4 * time.Second
+// factoryTimeout limits how long a page waits for the image factory. Responses are cached, so few pages wait at all.
+const factoryTimeout = 4 * time.Second
 
-// schematicData is the page of one schematic.
 type schematicData struct {
-	Schematic fleet.Schematic
-	Row       schematicRow
-	Parts     fleet.Customization
-	Unread    string // why it cannot be read, "" if it can
-	Clusters  []fleet.Cluster
-	Servers   []schematicServer
-	Version   string // that is shown
-	Versions  []page.Option
-	Reports   []fleet.SchematicReport
-	Silent    string // why the factory could not be asked
-	Images    []schematicImage
+	Schematic    fleet.Schematic
+	Row          schematicRow
+	Parts        fleet.Customization
+	ParseError   string
+	Clusters     []fleet.Cluster
+	Servers      []schematicServer
+	Version      string // the selected Talos version
+	Versions     []page.Option
+	Reports      []fleet.SchematicReport
+	FactoryError string // why the factory check failed
+	Images       []schematicImage
 }
 
-// schematicServer is a server that gets the schematic.
+// schematicServer is a server that uses the schematic.
 type schematicServer struct {
 	ID, Name, Cluster string
-	Own               bool // it was given to it itself
+	Direct            bool // assigned to the server, not inherited from its cluster
 }
 
-// schematicImage is what machines of a platform boot and are installed from.
+// schematicImage holds the installer and disk image URLs for one platform.
 type schematicImage struct {
 	ID, Title, Installer, Image string
 }
 
-// shownServers is how many servers a page lists beside something; its sheet has all.
-const shownServers = 100
+// maxListedServers limits the servers that a page lists. The export has all of them.
+const maxListedServers = 100
 
-// Schematic is the page of one schematic.
-func (s *Site) Schematic(r *http.Request) (page.View, error) {
-	d, err := s.schematicData(r.Context(), r.PathValue("ref"), r.URL.Query().Get("version"))
+func (s *Site) LoadSchematicPage(r *http.Request) (page.View, error) {
+	d, err := s.loadSchematicData(r.Context(), r.PathValue("ref"), r.URL.Query().Get("version"))
 	if err != nil {
 		return page.View{}, err
 	}
@@ -80,7 +78,7 @@ func (s *Site) Schematic(r *http.Request) (page.View, error) {
 	}, nil
 }
 
-func (s *Site) schematicData(ctx context.Context, ref, version string) (d schematicData, err error) {
+func (s *Site) loadSchematicData(ctx context.Context, ref, version string) (d schematicData, err error) {
 	if d.Schematic, err = s.Store.Schematic(ctx, ref); err != nil {
 		return d, err
 	}
@@ -97,7 +95,7 @@ func (s *Site) schematicData(ctx context.Context, ref, version string) (d schema
 	d.Version, d.Clusters, d.Row = version, use.Clusters, s.schematicRow(d.Schematic, use, twins[d.Schematic.ID])
 
 	if d.Parts, err = s.Manager.Customization(d.Schematic); err != nil {
-		d.Unread = err.Error()
+		d.ParseError = err.Error()
 	}
 	clusters, err := s.ClusterNames(ctx)
 	if err != nil {
@@ -107,32 +105,32 @@ func (s *Site) schematicData(ctx context.Context, ref, version string) (d schema
 	for _, v := range use.Servers {
 		d.Servers = append(d.Servers, schematicServer{v.ID, v.Name, clusters[v.Assignment.ClusterID], v.Assignment.SchematicID != ""})
 	}
-	if d.Versions, err = s.talosVersions(ctx, page.Option{Value: "", Name: "Those of the clusters that use it"}); err != nil {
+	if d.Versions, err = s.talosVersionOptions(ctx, page.Option{Value: "", Name: "Those of the clusters that use it"}); err != nil {
 		return d, err
 	}
 
-	d.report(ctx, s.Manager)
+	d.fetchReports(ctx, s.Manager)
 	if d.Row.FactoryID != "" {
-		d.Images = s.imagesOf(d.Row.FactoryID, cmp.Or(version, d.newestUsed()))
+		d.Images = s.schematicImages(d.Row.FactoryID, cmp.Or(version, d.newestUsedVersion()))
 	}
 	return d, nil
 }
 
-// report asks the factory what the versions lack.
-func (d *schematicData) report(ctx context.Context, m *manage.Manager) {
-	if d.Unread != "" {
+// fetchReports queries the factory for the parts of the schematic that each version lacks.
+func (d *schematicData) fetchReports(ctx context.Context, m *manage.Manager) {
+	if d.ParseError != "" {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, factoryPatience)
+	ctx, cancel := context.WithTimeout(ctx, factoryTimeout)
 	defer cancel()
 	var err error
 	if d.Reports, err = m.CheckSchematic(ctx, d.Schematic.ID, d.Version); err != nil {
-		d.Silent = page.ByForm.Error(err).Error()
+		d.FactoryError = page.ByForm.Error(err).Error()
 	}
 }
 
-// newestUsed is the newest Talos version it is used with; the newest of all if it is not used.
-func (d *schematicData) newestUsed() string {
+// newestUsedVersion returns the newest Talos version among the schematic's clusters, or the newest known version.
+func (d *schematicData) newestUsedVersion() string {
 	newest := ""
 	for _, c := range d.Clusters {
 		if newest == "" || machineconfig.IsNewerMinor(c.TalosVersion, newest) {
@@ -142,8 +140,8 @@ func (d *schematicData) newestUsed() string {
 	return cmp.Or(newest, machineconfig.NewestTalos())
 }
 
-// imagesOf are the addresses of what the factory builds of a schematic for the machines that Hetzner has.
-func (s *Site) imagesOf(id, version string) []schematicImage {
+// schematicImages returns the factory's image URLs for each platform that Hetzner offers.
+func (s *Site) schematicImages(id, version string) []schematicImage {
 	f := s.Manager.Factory
 	var out []schematicImage
 	for _, p := range []struct{ platform, arch, title string }{
@@ -161,22 +159,22 @@ func (s *Site) imagesOf(id, version string) []schematicImage {
 }
 
 func (d *schematicData) sheet() page.Sheet {
-	out := page.Sheet{Name: "schematic-" + d.Schematic.Name, Drawn: len(d.Servers) <= shownServers, Columns: []string{"server", "cluster", "given to"}}
+	out := page.Sheet{Name: "schematic-" + d.Schematic.Name, Drawn: len(d.Servers) <= maxListedServers, Columns: []string{"server", "cluster", "given to"}}
 	for _, v := range d.Servers {
-		out.Rows = append(out.Rows, []string{v.Name, v.Cluster, v.givenTo()})
+		out.Rows = append(out.Rows, []string{v.Name, v.Cluster, v.assignedTo()})
 	}
 	return out
 }
 
-func (v schematicServer) givenTo() string {
-	if v.Own {
+func (v schematicServer) assignedTo() string {
+	if v.Direct {
 		return "the server"
 	}
 	return "its cluster"
 }
 
-// more are the parts of a schematic that are few words.
-func (d schematicData) more() [][2]string {
+// extraFacts returns the schematic's short settings as label and value pairs.
+func (d schematicData) extraFacts() [][2]string {
 	p := d.Parts
 	var out [][2]string
 	add := func(name, value string) {
@@ -199,12 +197,12 @@ func (d schematicData) more() [][2]string {
 		add("META key "+strconv.Itoa(int(m.Key)), m.Value)
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.Overlay.Options)) {
-		add("Option "+name+" of the overlay", flat(p.Overlay.Options[name]))
+		add("Option "+name+" of the overlay", formatFieldValue(p.Overlay.Options[name]))
 	}
 	return out
 }
 
-// reportStatus says whether a version has all of a schematic.
+// reportStatus returns whether a Talos version supports all of a schematic, as a status.
 func reportStatus(r fleet.SchematicReport) page.Status {
 	switch {
 	case len(r.Missing) > 0:
@@ -215,8 +213,8 @@ func reportStatus(r fleet.SchematicReport) page.Status {
 	return page.Status{Tone: page.Ok, Word: "Has all", Detail: ""}
 }
 
-// missingWords are what there is to say of a thing that a version lacks.
-func missingWords(m fleet.MissingItem) string {
+// describeMissing returns the details and alternatives for an item that a version lacks.
+func describeMissing(m fleet.MissingItem) string {
 	text := ""
 	if m.Text != "" {
 		text = ": " + m.Text
@@ -227,17 +225,16 @@ func missingWords(m fleet.MissingItem) string {
 	return text
 }
 
-// DeleteSchematic forgets a schematic.
 func (s *Site) DeleteSchematic(w http.ResponseWriter, r *http.Request) error {
 	v, err := s.Store.Schematic(r.Context(), r.PathValue("ref"))
 	if err != nil {
 		return err
 	}
 	if err := page.Insist(r, "delete schematic "+v.Name, v.Name); err != nil {
-		return s.Again(w, r, s.Schematic, err)
+		return s.Again(w, r, s.LoadSchematicPage, err)
 	}
 	if err := s.Manager.DeleteSchematic(r.Context(), access.Actor(r.Context()), v.ID); err != nil {
-		return s.Again(w, r, s.Schematic, err)
+		return s.Again(w, r, s.LoadSchematicPage, err)
 	}
 	return s.Done(w, r, "/schematics", "Deleted schematic "+v.Name)
 }

@@ -12,10 +12,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// schematicRow is a schematic in the list.
 type schematicRow struct {
 	ID, Name   string
-	FactoryID  string // "" for one that cannot be read
+	FactoryID  string // "" if the YAML cannot be parsed
 	Extensions []string
 	KernelArgs []string
 	Overlay    string
@@ -25,8 +24,7 @@ type schematicRow struct {
 	Created    time.Time
 }
 
-// Schematics is the page of all schematics.
-func (s *Site) Schematics(r *http.Request) (page.View, error) {
+func (s *Site) LoadSchematicsPage(r *http.Request) (page.View, error) {
 	rows, err := s.schematicRows(r)
 	if err != nil {
 		return page.View{}, err
@@ -87,7 +85,7 @@ func schematicsSheet(rows []schematicRow) page.Sheet {
 	return out
 }
 
-// short is the name of an official extension without the folder that all of them are in.
+// shortExtension strips the "siderolabs/" prefix that all official extensions share.
 func shortExtension(name string) string { return strings.TrimPrefix(name, "siderolabs/") }
 
 func shortExtensions(names []string) []string {
@@ -98,8 +96,8 @@ func shortExtensions(names []string) []string {
 	return out
 }
 
-// usedBy says who uses a schematic.
-func (v schematicRow) usedBy() string {
+// describeUsage lists the clusters and counts the servers that use the schematic.
+func (v schematicRow) describeUsage() string {
 	var parts []string
 	if len(v.Clusters) > 0 {
 		parts = append(parts, page.Some(v.Clusters, 3))

@@ -1,14 +1,14 @@
-// Package configs is pages of what machines are made of: layers of patches with their editor, recipes, schematics, rules.
+// Package configs serves the pages that define how servers are configured: layers of patches and their editor, recipes,
+// schematics and rules.
 package configs
 
 import "github.com/talos-manager/talos-manager/internal/web/records"
 
-// Site has the loaders and actions of these pages; the list of all routes names them.
+// Site provides the loaders and handlers of these pages. Package web routes to them.
 type Site struct {
 	*records.Site
 }
 
-// New makes them on top of what all areas share.
 func New(r *records.Site) *Site {
 	return &Site{Site: r}
 }

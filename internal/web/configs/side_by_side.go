@@ -6,26 +6,25 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// sideLine is a line of two texts side by side: of both, or of one beside nothing, or a pair of which one became the
-// other.
-type sideLine struct {
+// diffRow is a row of a side-by-side diff: a common line, an added or removed line, or a changed pair.
+type diffRow struct {
 	Left, Right     string
-	LeftNo, RightNo int // from 1; 0: there is none on this side
+	LeftNo, RightNo int // 1-based; 0 if this side has no line
 	Same            bool
-	Skipped         int // this many lines of both, which are the same, stand here and are not shown
+	Skipped         int // if set, the row stands for this many hidden common lines
 }
 
-// mostSideCells is how many pairs of lines are compared to find what stayed; beyond, all between is other.
-const mostSideCells = 1 << 20
+// maxLCSCells limits the size of the comparison table. For larger texts, all lines count as changed.
+const maxLCSCells = 1 << 20
 
-// sideBySide lays two texts side by side, equal lines in one row.
-func sideBySide(old, new string) []sideLine {
-	a, b := linesOfText(old), linesOfText(new)
-	var out []sideLine
+// sideBySide aligns two texts so that equal lines share a row.
+func sideBySide(old, new string) []diffRow {
+	a, b := splitLines(old), splitLines(new)
+	var out []diffRow
 	i, j := 0, 0
 	for _, p := range append(commonLines(a, b), [2]int{len(a), len(b)}) {
 		for i < p[0] || j < p[1] {
-			var l sideLine
+			var l diffRow
 			if i < p[0] {
 				l.Left, l.LeftNo = a[i], i+1
 				i++
@@ -37,15 +36,15 @@ func sideBySide(old, new string) []sideLine {
 			out = append(out, l)
 		}
 		if i < len(a) && j < len(b) {
-			out = append(out, sideLine{Left: a[i], Right: b[j], LeftNo: i + 1, RightNo: j + 1, Same: true})
+			out = append(out, diffRow{Left: a[i], Right: b[j], LeftNo: i + 1, RightNo: j + 1, Same: true})
 			i, j = i+1, j+1
 		}
 	}
 	return out
 }
 
-// folded leaves out of long stretches that are the same all but their ends.
-func folded(lines []sideLine) (out []sideLine) {
+// foldUnchanged collapses long runs of equal lines, keeping a few for context.
+func foldUnchanged(lines []diffRow) (out []diffRow) {
 	const around = 3
 	for i := 0; i < len(lines); {
 		end := i
@@ -60,7 +59,7 @@ func folded(lines []sideLine) (out []sideLine) {
 			to = end
 		}
 		if to-from > 1 {
-			out = append(append(out, lines[i:from]...), sideLine{Skipped: to - from})
+			out = append(append(out, lines[i:from]...), diffRow{Skipped: to - from})
 			i = to
 		}
 		end = min(end+1, len(lines))
@@ -70,38 +69,37 @@ func folded(lines []sideLine) (out []sideLine) {
 	return out
 }
 
-// patchSides is a patch before and after a change.
-type patchSides struct {
+// patchComparison is a side-by-side diff of one patch.
+type patchComparison struct {
 	Name  string
-	Lines []sideLine
+	Lines []diffRow
 }
 
-// changedPatches lays the patches that a change changes side by side; renamed is the name before of the one that is
-// called name now.
-func changedPatches(before, after fleet.Contents, renamed, name string) (all []patchSides) {
+// changedPatches returns a diff for each patch that differs. oldName is the previous name of the patch that is now called name.
+func changedPatches(before, after fleet.Contents, oldName, name string) (all []patchComparison) {
 	add := func(name, old, new string) {
 		if old != new {
-			all = append(all, patchSides{name, folded(sideBySide(old, new))})
+			all = append(all, patchComparison{name, foldUnchanged(sideBySide(old, new))})
 		}
 	}
 	for _, p := range after.Patches {
 		was := p.Name
 		if was == name {
-			was = renamed
+			was = oldName
 		}
 		add(p.Name, before.PatchText(was), p.Text)
 	}
 	for _, p := range before.Patches {
-		if after.PatchIndex(p.Name) < 0 && p.Name != renamed {
+		if after.PatchIndex(p.Name) < 0 && p.Name != oldName {
 			add(p.Name, p.Text, "")
 		}
 	}
 	return all
 }
 
-// commonLines are the places of the longest run of lines that both have in this order.
+// commonLines returns the index pairs of the longest common subsequence of a and b.
 func commonLines(a, b []string) (pairs [][2]int) {
-	if len(a)*len(b) > mostSideCells {
+	if len(a)*len(b) > maxLCSCells {
 		return nil
 	}
 	table := make([][]int, len(a)+1)
@@ -132,7 +130,7 @@ func commonLines(a, b []string) (pairs [][2]int) {
 	return pairs
 }
 
-func linesOfText(text string) []string {
+func splitLines(text string) []string {
 	if strings.TrimSpace(text) == "" {
 		return nil
 	}
