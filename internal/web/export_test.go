@@ -20,17 +20,17 @@ func emptySite() *site { return &site{Site: new(records.Site)} }
 
 // Formatters that app.js must match.
 var (
-	Age  = page.Age
-	Span = page.Span
+	Age  = page.FormatAge
+	Span = page.FormatDuration
 )
 
-var FailureOf = page.FailureOf
+var FailureOf = page.NewFailure
 
 // LiveOperations serves the streams of operation pages and counts how often they load the records.
 func LiveOperations(p Deps, loads *atomic.Int64) http.Handler {
 	s := newSite(p)
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET "+page.LivePrefix+"/operations/{id}", s.Serve(s.Live(func(r *http.Request) (page.View, error) {
+	mux.HandleFunc("GET "+page.LivePrefix+"/operations/{id}", s.Wrap(s.StreamHandler(func(r *http.Request) (page.View, error) {
 		loads.Add(1)
 		return s.ops.Operation(r)
 	})))

@@ -27,7 +27,7 @@ func TestAnErrorPageSaysWhatToDo(t *testing.T) {
 		{http.ErrBodyNotAllowed, "GET", "A bug in Talos Manager", "with path /servers/db-1", "/servers/db-1?tab=log", "", "/servers"},
 	} {
 		f := web.FailureOf(httptest.NewRequest(c.method, "/servers/db-1?tab=log", nil), c.err)
-		if f.Title != c.title || !strings.Contains(f.Next, c.next) || f.Again != c.again || f.Search != c.search || f.List.Href != c.list {
+		if f.Title != c.title || !strings.Contains(f.Advice, c.next) || f.RetryURL != c.again || f.Search != c.search || f.List.Href != c.list {
 			t.Errorf("%v by %s: %+v", c.err, c.method, f)
 		}
 	}

@@ -19,7 +19,7 @@ type loginData struct {
 }
 
 func (s *site) loginPage(w http.ResponseWriter, r *http.Request) error {
-	d, status := loginData{Next: page.OwnAddress(r.URL.Query().Get("next"))}, http.StatusOK
+	d, status := loginData{Next: page.SafeRedirectURL(r.URL.Query().Get("next"))}, http.StatusOK
 	if flash := strings.SplitN(page.TakeFlash(w, r), "\n", 3); len(flash) == 3 { // left by a rejected login
 		if code, err := strconv.Atoi(flash[0]); err == nil && code >= 400 && code < 600 {
 			status, d.Problem, d.Hint = code, flash[1], flash[2]
@@ -30,15 +30,15 @@ func (s *site) loginPage(w http.ResponseWriter, r *http.Request) error {
 
 func (s *site) renderLogin(w http.ResponseWriter, r *http.Request, status int, d loginData) error {
 	d.PasswordFile = s.Access.PasswordFile
-	f := page.FrameData{Title: "Log in", Version: s.Version, Theme: page.ThemeOf(r), Assets: s.Assets}
-	return page.Write(r.Context(), w, status, page.Frame(f, loginForm(d, s.Assets)))
+	f := page.FrameData{Title: "Log in", Version: s.Version, Theme: page.RequestTheme(r), Assets: s.Assets}
+	return page.WriteHTML(r.Context(), w, status, page.Frame(f, loginForm(d, s.Assets)))
 }
 
 // login starts a session.
 func (s *site) login(w http.ResponseWriter, r *http.Request) error {
-	next := page.OwnAddress(r.PostFormValue("next"))
+	next := page.SafeRedirectURL(r.PostFormValue("next"))
 	if err := s.Access.Login(w, r, r.PostFormValue("password")); err != nil {
-		n := page.NoticeOf(err)
+		n := page.ErrorNotice(err)
 		page.SetFlash(w, r, strings.Join([]string{strconv.Itoa(httpd.Status(fleet.KindOf(err))), n.Text, n.Hint}, "\n"))
 		http.Redirect(w, r, "/login?"+url.Values{"next": {next}}.Encode(), http.StatusSeeOther) // so that a reload does not count as another attempt
 		return nil
@@ -76,7 +76,7 @@ func (s *site) redirectToLogin(w http.ResponseWriter, r *http.Request) {
 func (s *site) handleAuthError(w http.ResponseWriter, r *http.Request, err error) {
 	kind := fleet.KindOf(err)
 	if kind != fleet.Unauthorized {
-		s.Fail(w, r, err)
+		s.ServeError(w, r, err)
 		return
 	}
 	if strings.HasPrefix(r.URL.Path, page.LivePrefix+"/") {

@@ -79,7 +79,7 @@ func loginForm(d loginData, a page.Assets) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = page.Coded(d.Hint).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.TextWithCode(d.Hint).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}

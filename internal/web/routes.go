@@ -54,17 +54,17 @@ func Routes(mux *http.ServeMux, p Deps) {
 	s := newSite(p)
 	known := http.NewServeMux()
 	for path, load := range s.pages() {
-		s.Known.Handle("GET "+path, page.Listed{Load: load})
-		known.HandleFunc("GET "+path, s.Serve(s.Page(load)))
-		known.HandleFunc("GET "+page.LivePrefix+path, s.Serve(s.Live(load)))
+		s.PageMux.Handle("GET "+path, page.PageRoute{Load: load})
+		known.HandleFunc("GET "+path, s.Wrap(s.PageHandler(load)))
+		known.HandleFunc("GET "+page.LivePrefix+path, s.Wrap(s.StreamHandler(load)))
 	}
 	for route, h := range s.actions() {
-		known.HandleFunc(route, s.Serve(h))
+		known.HandleFunc(route, s.Wrap(h))
 	}
-	known.HandleFunc("POST /clusters/{ref}/snapshots", s.Take(s.clusters.TakeSnapshot))
+	known.HandleFunc("POST /clusters/{ref}/snapshots", s.WrapUpload(s.clusters.TakeSnapshot))
 	mux.Handle("/", p.Access.Require(known, s.handleAuthError))
 	for route, h := range s.publicRoutes() {
-		mux.HandleFunc(route, s.Serve(h))
+		mux.HandleFunc(route, s.Wrap(h))
 	}
 }
 
@@ -77,7 +77,7 @@ func (s *site) pages() map[string]page.Loader {
 		"/accounts":  s.settings.Accounts,
 		"/notifiers": s.settings.Notifiers,
 		"/settings":  s.settings.Settings,
-		"/failed":    s.Failed,
+		"/failed":    s.LoadFailurePage,
 
 		"/servers":                  s.servers.List,
 		"/servers/add":              s.installs.AddServerPage,
@@ -152,7 +152,7 @@ func (s *site) layerPages() map[string]page.Loader {
 
 // actions returns the handlers of forms and downloads, by route.
 func (s *site) actions() map[string]page.Handler {
-	all := map[string]page.Handler{"/": s.NoPage}
+	all := map[string]page.Handler{"/": s.NotFound}
 	for _, some := range []map[string]page.Handler{s.generalActions(), s.serverListActions(), s.serverActions(), s.installActions(), s.clusterActions(), s.configActions(), s.DescribedActions()} {
 		maps.Copy(all, some)
 	}
@@ -315,7 +315,7 @@ func (s *site) publicRoutes() map[string]page.Handler {
 		"GET /login":         s.loginPage,
 		"POST /login":        s.login,
 		"POST /theme":        s.SetTheme,
-		"GET /assets/{file}": s.Asset,
-		"GET /favicon.ico":   s.Favicon,
+		"GET /assets/{file}": s.ServeAsset,
+		"GET /favicon.ico":   s.ServeFavicon,
 	}
 }

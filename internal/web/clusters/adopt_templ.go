@@ -121,7 +121,7 @@ func adoptTab(d adoptData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = page.Risks(adoptRisk()).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.RiskSummary(adoptRisk()).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -129,7 +129,7 @@ func adoptTab(d adoptData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		if page.Typed(ctx, "adopt", "leave", "") != "" {
+		if page.FieldValue(ctx, "adopt", "leave", "") != "" {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 11, " checked")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
@@ -143,7 +143,7 @@ func adoptTab(d adoptData) templ.Component {
 	})
 }
 
-func adoptedCard(a page.Adopted) templ.Component {
+func adoptedCard(a page.AdoptResult) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
 		templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context
 		if templ_7745c5c3_CtxErr := ctx.Err(); templ_7745c5c3_CtxErr != nil {
@@ -181,7 +181,7 @@ func adoptedCard(a page.Adopted) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		if a.Asked && !a.Tried && len(a.Nodes) == 0 {
+		if a.Queried && !a.DryRun && len(a.Nodes) == 0 {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 15, "<p>Are its servers in your accounts, and is port 50000 open to this manager? Did you bring the secrets of this cluster along?</p>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
@@ -197,7 +197,7 @@ func adoptedCard(a page.Adopted) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				if a.Tried {
+				if a.DryRun {
 					var templ_7745c5c3_Var8 string
 					templ_7745c5c3_Var8, templ_7745c5c3_Err = templ.JoinStringErrs(n.Hostname)
 					if templ_7745c5c3_Err != nil {
@@ -304,18 +304,18 @@ func adoptedCard(a page.Adopted) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				if a.Tried {
-					templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: page.Ok, Word: "Found", Detail: ""}).Render(ctx, templ_7745c5c3_Buffer)
+				if a.DryRun {
+					templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: page.Ok, Label: "Found", Detail: ""}).Render(ctx, templ_7745c5c3_Buffer)
 					if templ_7745c5c3_Err != nil {
 						return templ_7745c5c3_Err
 					}
 				} else if n.Problem == "" {
-					templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: page.Ok, Word: "Taken over", Detail: ""}).Render(ctx, templ_7745c5c3_Buffer)
+					templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: page.Ok, Label: "Taken over", Detail: ""}).Render(ctx, templ_7745c5c3_Buffer)
 					if templ_7745c5c3_Err != nil {
 						return templ_7745c5c3_Err
 					}
 				} else {
-					templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: page.Attention, Word: "Not taken over", Detail: ""}).Render(ctx, templ_7745c5c3_Buffer)
+					templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: page.Attention, Label: "Not taken over", Detail: ""}).Render(ctx, templ_7745c5c3_Buffer)
 					if templ_7745c5c3_Err != nil {
 						return templ_7745c5c3_Err
 					}
@@ -337,9 +337,9 @@ func adoptedCard(a page.Adopted) templ.Component {
 						return templ_7745c5c3_Err
 					}
 					var templ_7745c5c3_Var16 string
-					templ_7745c5c3_Var16, templ_7745c5c3_Err = templ.JoinStringErrs(page.Upper(n.Hint))
+					templ_7745c5c3_Var16, templ_7745c5c3_Err = templ.JoinStringErrs(page.Capitalize(n.Hint))
 					if templ_7745c5c3_Err != nil {
-						return templ.Error{Err: templ_7745c5c3_Err, FileName: `clusters/adopt.templ`, Line: 81, Col: 37}
+						return templ.Error{Err: templ_7745c5c3_Err, FileName: `clusters/adopt.templ`, Line: 81, Col: 42}
 					}
 					_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var16))
 					if templ_7745c5c3_Err != nil {
@@ -360,7 +360,7 @@ func adoptedCard(a page.Adopted) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		}
-		if a.Tried {
+		if a.DryRun {
 			templ_7745c5c3_Err = adoptedList("This would be taken over", a.Over).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err

@@ -17,13 +17,13 @@ const wholeAddress = "/clusters/adopt"
 
 // WholePage is the page that takes over a cluster which is in no record yet.
 func (s *Site) WholePage(r *http.Request) (page.View, error) {
-	done := page.SentFrom(r.Context()).Adopted
+	done := page.SentFormFrom(r.Context()).Adopted
 	return page.View{
 		Title: "Take over a cluster", Section: "/clusters", Address: wholeAddress,
 		Body: func([]fleet.LogLine) templ.Component { return wholePage(done) },
-		Same: []page.Command{
-			{What: "Show what would be taken over", CLI: "cluster adopt NAME --talosconfig FILE --dry-run", API: `POST /api/v1/clusters/NAME/adopt {"talosconfig": "…", "dryRun": true}`},
-			{What: "Take over a cluster that runs already", CLI: "cluster adopt NAME --talosconfig FILE", API: `POST /api/v1/clusters/NAME/adopt {"talosconfig": "…"}`},
+		Commands: []page.Command{
+			{Label: "Show what would be taken over", CLI: "cluster adopt NAME --talosconfig FILE --dry-run", API: `POST /api/v1/clusters/NAME/adopt {"talosconfig": "…", "dryRun": true}`},
+			{Label: "Take over a cluster that runs already", CLI: "cluster adopt NAME --talosconfig FILE", API: `POST /api/v1/clusters/NAME/adopt {"talosconfig": "…"}`},
 		},
 	}, nil
 }
@@ -35,7 +35,7 @@ func (s *Site) AdoptWhole(w http.ResponseWriter, r *http.Request) error {
 		err = fleet.Errorf(fleet.Invalid, "the talosconfig is missing").WithHint("choose its file, or paste it")
 	}
 	if err != nil {
-		return s.Again(w, r, s.WholePage, err)
+		return s.RejectForm(w, r, s.WholePage, err)
 	}
 	value := func(name string) string { return strings.TrimSpace(r.PostFormValue(name)) }
 	o := cluster.AdoptClusterOptions{Context: value("context"), Nodes: strings.FieldsFunc(value("nodes"), separates), Try: value("do") == "try", Sure: value("sure") == "true"}
@@ -46,19 +46,19 @@ func (s *Site) AdoptWhole(w http.ResponseWriter, r *http.Request) error {
 	}
 	done, err := s.Operations.AdoptCluster(r.Context(), s.Manager, access.Actor(r.Context()), value("name"), o)
 	if err != nil && (o.Sure || len(done.Skipped) == 0) { // else it is asked whether that is all right
-		return s.Again(w, r, s.WholePage, err)
+		return s.RejectForm(w, r, s.WholePage, err)
 	}
 
 	out := records.Adopted(done)
-	if out.Tried = o.Try || err != nil; out.Tried {
+	if out.DryRun = o.Try || err != nil; out.DryRun {
 		f := page.SentForm{Form: r.PostForm, Adopted: &out}
 		if err != nil {
 			f.Notice = &page.Notice{Tone: page.Attention, Text: "Nothing was taken over yet: look at what would stay different"}
 		}
-		return s.Answer(w, r, wholeAddress, f)
+		return s.RedirectWithForm(w, r, wholeAddress, f)
 	}
-	s.ForgetSent(r)
-	return s.Answer(w, r, "/clusters/"+done.Nodes[0].Server.Assignment.ClusterID+"/adopt", page.SentForm{ByAddress: true, Adopted: &out})
+	s.DeleteSentForm(r)
+	return s.RedirectWithForm(w, r, "/clusters/"+done.Nodes[0].Server.Assignment.ClusterID+"/adopt", page.SentForm{InputOnly: true, Adopted: &out})
 }
 
 // separates says what stands between addresses.
@@ -71,7 +71,7 @@ func wholeRisk() page.Risk {
 			"It finds their servers in your accounts, and adds the others by their address.",
 			"What somebody set in the machine configs becomes patches.",
 		},
-		Lost:   "nothing. No machine changes.",
-		Guards: []string{"Before anything is written, the manager checks that it would give each node exactly what the node runs. If something would stay different, it shows that and stops."},
+		Lost:       "nothing. No machine changes.",
+		Safeguards: []string{"Before anything is written, the manager checks that it would give each node exactly what the node runs. If something would stay different, it shows that and stops."},
 	}
 }

@@ -75,7 +75,7 @@ func clusterTabs() []clusterTab {
 
 // clusterView is the view of a tab, but for its body.
 func clusterView(b clusterBase, path string) page.View {
-	v := page.View{Title: b.Row.Name, Section: "/clusters", Crumbs: []page.Crumb{{Name: "Clusters", Href: "/clusters"}}, Address: "/clusters/" + b.Row.ID + path, Wants: page.ChangeOf("clusters", "servers")}
+	v := page.View{Title: b.Row.Name, Section: "/clusters", Crumbs: []page.Crumb{{Name: "Clusters", Href: "/clusters"}}, Address: "/clusters/" + b.Row.ID + path, ReloadOn: page.MatchTables("clusters", "servers")}
 	for _, tab := range clusterTabs() {
 		if path != "" && tab.path == path {
 			v.Title, v.Crumbs = tab.name, append(v.Crumbs, page.Crumb{Name: b.Row.Name, Href: "/clusters/" + b.Row.ID})
@@ -110,20 +110,20 @@ func (s *Site) Cluster(r *http.Request) (page.View, error) {
 	v := clusterView(d.clusterBase, "")
 	v.Body = func([]fleet.LogLine) templ.Component { return clusterPage(d) }
 	v.Parts = []page.Part{
-		{ID: "cluster-head", Key: page.KeyOf(d.Row), Piece: clusterHead(d.Row)},
-		{ID: "cluster-stops", Key: page.KeyOf(d.Stops), Piece: progress.StopsCard("cluster-stops", d.Stops)},
-		{ID: "cluster-facts", Key: page.KeyOf([]any{d.Row, d.Config, d.Schematic, d.VSwitch, d.Bootstrap, d.Bootstrapped}), Piece: clusterFacts(d)},
-		page.PartOf("cluster-topology", d.Topology, topologyCard),
-		{ID: "cluster-nodes", Key: page.KeyOf([]any{len(d.Rows), d.Rows[:min(len(d.Rows), clusterServers)]}), Piece: clusterNodes(d.Cluster.ID, d.Rows)},
-		page.PartOf("cluster-history", d.History, clusterHistory),
-		{ID: "cluster-actions", Key: page.KeyOf([]any{d.Row.Name, d.Bootstrapped, d.Bootstrapping, d.Row.Planes, len(d.Nodes), d.Lost}), Piece: clusterActions(d)},
+		{ID: "cluster-head", Key: page.HashKey(d.Row), Component: clusterHead(d.Row)},
+		{ID: "cluster-stops", Key: page.HashKey(d.Stops), Component: progress.StopsCard("cluster-stops", d.Stops)},
+		{ID: "cluster-facts", Key: page.HashKey([]any{d.Row, d.Config, d.Schematic, d.VSwitch, d.Bootstrap, d.Bootstrapped}), Component: clusterFacts(d)},
+		page.NewPart("cluster-topology", d.Topology, topologyCard),
+		{ID: "cluster-nodes", Key: page.HashKey([]any{len(d.Rows), d.Rows[:min(len(d.Rows), clusterServers)]}), Component: clusterNodes(d.Cluster.ID, d.Rows)},
+		page.NewPart("cluster-history", d.History, clusterHistory),
+		{ID: "cluster-actions", Key: page.HashKey([]any{d.Row.Name, d.Bootstrapped, d.Bootstrapping, d.Row.Planes, len(d.Nodes), d.Lost}), Component: clusterActions(d)},
 	}
 	v.Sheet = func() (page.Sheet, error) { return nodeSheet(d), nil }
 	at := "/api/v1/clusters/" + d.Row.Name
-	v.Same = []page.Command{
-		{What: "Show it and its servers", CLI: "cluster show " + d.Row.Name, API: "GET " + at},
-		{What: "Start etcd of a new cluster", CLI: "cluster bootstrap " + d.Row.Name + " --wait", API: "POST " + at + "/bootstrap"},
-		{What: "Forget it and its secrets", CLI: "cluster delete " + d.Row.Name, API: "DELETE " + at},
+	v.Commands = []page.Command{
+		{Label: "Show it and its servers", CLI: "cluster show " + d.Row.Name, API: "GET " + at},
+		{Label: "Start etcd of a new cluster", CLI: "cluster bootstrap " + d.Row.Name + " --wait", API: "POST " + at + "/bootstrap"},
+		{Label: "Forget it and its secrets", CLI: "cluster delete " + d.Row.Name, API: "DELETE " + at},
 	}
 
 	return v, nil
@@ -134,7 +134,7 @@ func nodeSheet(d clusterData) page.Sheet {
 	out := page.Sheet{Name: d.Row.Name + "-servers", Columns: []string{"name", "node", "state", "role", "location", "address", "private address", "product"}}
 	for i, row := range d.Rows {
 		v := d.Nodes[i]
-		out.Rows = append(out.Rows, []string{row.Name, v.Hostname(), row.Status.Word, string(row.Role), row.Location, row.Address, v.Assignment.PrivateIP, row.Product})
+		out.Rows = append(out.Rows, []string{row.Name, v.Hostname(), row.Status.Label, string(row.Role), row.Location, row.Address, v.Assignment.PrivateIP, row.Product})
 	}
 	return out
 }
@@ -214,7 +214,7 @@ func (s *Site) lostWith(ctx context.Context, c fleet.Cluster) (string, error) {
 	}
 
 	if own > 0 {
-		lost = append(lost, page.Count(own, "rule")+" for labels and taints")
+		lost = append(lost, page.FormatCount(own, "rule")+" for labels and taints")
 	}
 	return strings.Join(lost, ", "), err
 }
@@ -264,9 +264,9 @@ func (s *Site) clusterReferences(ctx context.Context, c fleet.Cluster, d *cluste
 func (s *Site) BootstrapCluster(w http.ResponseWriter, r *http.Request) error {
 	op, err := s.Operations.Bootstrap(r.Context(), access.Actor(r.Context()), r.PathValue("ref"))
 	if err != nil {
-		return s.Again(w, r, s.Cluster, err)
+		return s.RejectForm(w, r, s.Cluster, err)
 	}
-	return s.Begun(w, r, "/operations/"+op.ID, "Bootstrapping etcd")
+	return s.RedirectStarted(w, r, "/operations/"+op.ID, "Bootstrapping etcd")
 }
 
 // Talosconfig hands out an admin talosconfig. It is asked for by POST: it is written to the audit log, and no
@@ -278,7 +278,7 @@ func (s *Site) Talosconfig(w http.ResponseWriter, r *http.Request) error {
 	}
 	lasts, err := days(r.PostFormValue("days"))
 	if err != nil {
-		return s.Again(w, r, s.ClusterAccess, err)
+		return s.RejectForm(w, r, s.ClusterAccess, err)
 	}
 	n := manage.GrantRequest{API: fleet.TalosAPI, Holder: r.PostFormValue("for"), Lifetime: lasts}
 	if role := r.PostFormValue("role"); role != "" {
@@ -286,9 +286,9 @@ func (s *Site) Talosconfig(w http.ResponseWriter, r *http.Request) error {
 	}
 	config, err := s.Manager.IssueGrant(r.Context(), access.Actor(r.Context()), c.ID, n)
 	if err != nil {
-		return s.Again(w, r, s.ClusterAccess, err)
+		return s.RejectForm(w, r, s.ClusterAccess, err)
 	}
-	page.Download(w, "text/yaml; charset=utf-8", c.Name+"-talosconfig.yaml", config)
+	page.ServeDownload(w, "text/yaml; charset=utf-8", c.Name+"-talosconfig.yaml", config)
 	return nil
 }
 
@@ -312,9 +312,9 @@ func (s *Site) Kubeconfig(w http.ResponseWriter, r *http.Request) error {
 	}
 	config, err := s.kubeconfig(r, c)
 	if err != nil {
-		return s.Again(w, r, s.ClusterAccess, err)
+		return s.RejectForm(w, r, s.ClusterAccess, err)
 	}
-	page.Download(w, "text/yaml; charset=utf-8", c.Name+"-kubeconfig.yaml", config)
+	page.ServeDownload(w, "text/yaml; charset=utf-8", c.Name+"-kubeconfig.yaml", config)
 	return nil
 }
 
@@ -340,11 +340,11 @@ func (s *Site) DeleteCluster(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if err := page.Insist(r, "forget cluster "+c.Name, c.Name); err != nil {
-		return s.Again(w, r, s.Cluster, err)
+	if err := page.CheckConfirmation(r, "forget cluster "+c.Name, c.Name); err != nil {
+		return s.RejectForm(w, r, s.Cluster, err)
 	}
 	if err := s.Manager.DeleteCluster(r.Context(), access.Actor(r.Context()), c.ID); err != nil {
-		return s.Again(w, r, s.Cluster, err)
+		return s.RejectForm(w, r, s.Cluster, err)
 	}
-	return s.Done(w, r, "/clusters", "Forgot cluster "+c.Name)
+	return s.RedirectDone(w, r, "/clusters", "Forgot cluster "+c.Name)
 }

@@ -52,19 +52,19 @@ func (s *Site) ClusterAccess(r *http.Request) (page.View, error) {
 	}
 
 	v := clusterView(b, "/access")
-	v.Wants = page.ChangeOf("clusters", "servers", "events")
+	v.ReloadOn = page.MatchTables("clusters", "servers", "events")
 	v.Body = func([]fleet.LogLine) templ.Component { return accessTab(d) }
 	v.Parts = []page.Part{
-		{ID: "cluster-head", Key: page.KeyOf(d.Row), Piece: clusterHead(d.Row)},
-		{ID: "cluster-access", Key: page.KeyOf([]any{d.Bootstrapped, d.Planes}), Piece: accessCards(d)},
-		{ID: "cluster-handed", Key: page.KeyOf([]any{d.Granted, d.Handed}), Piece: handedCard(d)},
+		{ID: "cluster-head", Key: page.HashKey(d.Row), Component: clusterHead(d.Row)},
+		{ID: "cluster-access", Key: page.HashKey([]any{d.Bootstrapped, d.Planes}), Component: accessCards(d)},
+		{ID: "cluster-handed", Key: page.HashKey([]any{d.Granted, d.Handed}), Component: handedCard(d)},
 	}
 	at := "/api/v1/clusters/" + b.Row.Name
-	v.Same = []page.Command{
-		{What: "Create an admin talosconfig", CLI: "cluster talosconfig " + b.Row.Name + " -f talosconfig", API: "GET " + at + "/talosconfig"},
-		{What: "Make a talosconfig that may only read, for a month", CLI: "cluster talosconfig " + b.Row.Name + " --role os:reader --lasts 30d -f talosconfig", API: "POST " + at + `/access {"opens": "talos", "as": ["os:reader"], "lasts": "30d"}`},
-		{What: "List who has access", CLI: "cluster access list " + b.Row.Name, API: "GET " + at + "/access"},
-		{What: "Fetch an admin kubeconfig", CLI: "cluster kubeconfig " + b.Row.Name + " -f kubeconfig", API: "GET " + at + "/kubeconfig"},
+	v.Commands = []page.Command{
+		{Label: "Create an admin talosconfig", CLI: "cluster talosconfig " + b.Row.Name + " -f talosconfig", API: "GET " + at + "/talosconfig"},
+		{Label: "Make a talosconfig that may only read, for a month", CLI: "cluster talosconfig " + b.Row.Name + " --role os:reader --lasts 30d -f talosconfig", API: "POST " + at + `/access {"opens": "talos", "as": ["os:reader"], "lasts": "30d"}`},
+		{Label: "List who has access", CLI: "cluster access list " + b.Row.Name, API: "GET " + at + "/access"},
+		{Label: "Fetch an admin kubeconfig", CLI: "cluster kubeconfig " + b.Row.Name + " -f kubeconfig", API: "GET " + at + "/kubeconfig"},
 	}
 
 	return v, nil

@@ -99,7 +99,7 @@ func accessCards(d accessData) templ.Component {
 			}
 			return nil
 		})
-		templ_7745c5c3_Err = page.Fact("Role").Render(templ.WithChildren(ctx, templ_7745c5c3_Var3), templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.FactRow("Role").Render(templ.WithChildren(ctx, templ_7745c5c3_Var3), templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -121,7 +121,7 @@ func accessCards(d accessData) templ.Component {
 			}
 			return nil
 		})
-		templ_7745c5c3_Err = page.Fact("Valid").Render(templ.WithChildren(ctx, templ_7745c5c3_Var4), templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.FactRow("Valid").Render(templ.WithChildren(ctx, templ_7745c5c3_Var4), templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -163,7 +163,7 @@ func accessCards(d accessData) templ.Component {
 			}
 			return nil
 		})
-		templ_7745c5c3_Err = page.Fact("Endpoints").Render(templ.WithChildren(ctx, templ_7745c5c3_Var5), templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.FactRow("Endpoints").Render(templ.WithChildren(ctx, templ_7745c5c3_Var5), templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -231,7 +231,7 @@ func accessCards(d accessData) templ.Component {
 			}
 			return nil
 		})
-		templ_7745c5c3_Err = page.Panel("talosconfig", "With fewer rights, or for somebody else").Render(templ.WithChildren(ctx, templ_7745c5c3_Var8), templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.ActionPanel("talosconfig", "With fewer rights, or for somebody else").Render(templ.WithChildren(ctx, templ_7745c5c3_Var8), templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -239,7 +239,7 @@ func accessCards(d accessData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = page.Copyable("use-talosconfig", "talosctl config merge "+d.Row.Name+"-talosconfig.yaml\ntalosctl --context "+d.Row.Name+" -n "+d.firstPlane()+" version\ntalosctl --context "+d.Row.Name+" -n "+d.firstPlane()+" dashboard").Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.CopyBox("use-talosconfig", "talosctl config merge "+d.Row.Name+"-talosconfig.yaml\ntalosctl --context "+d.Row.Name+" -n "+d.firstPlane()+" version\ntalosctl --context "+d.Row.Name+" -n "+d.firstPlane()+" dashboard").Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -265,7 +265,7 @@ func accessCards(d accessData) templ.Component {
 			}
 			return nil
 		})
-		templ_7745c5c3_Err = page.Fact("Group").Render(templ.WithChildren(ctx, templ_7745c5c3_Var10), templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.FactRow("Group").Render(templ.WithChildren(ctx, templ_7745c5c3_Var10), templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -287,7 +287,7 @@ func accessCards(d accessData) templ.Component {
 			}
 			return nil
 		})
-		templ_7745c5c3_Err = page.Fact("Valid").Render(templ.WithChildren(ctx, templ_7745c5c3_Var11), templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.FactRow("Valid").Render(templ.WithChildren(ctx, templ_7745c5c3_Var11), templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -303,13 +303,13 @@ func accessCards(d accessData) templ.Component {
 				}()
 			}
 			ctx = templ.InitializeContext(ctx)
-			templ_7745c5c3_Err = page.CopyWord(d.Row.Endpoint, "endpoint").Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.CopyInline(d.Row.Endpoint, "endpoint").Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 			return nil
 		})
-		templ_7745c5c3_Err = page.Fact("Endpoint").Render(templ.WithChildren(ctx, templ_7745c5c3_Var12), templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.FactRow("Endpoint").Render(templ.WithChildren(ctx, templ_7745c5c3_Var12), templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -382,7 +382,7 @@ func accessCards(d accessData) templ.Component {
 				}
 				return nil
 			})
-			templ_7745c5c3_Err = page.Panel("kubeconfig", "For a person, with chosen rights").Render(templ.WithChildren(ctx, templ_7745c5c3_Var14), templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.ActionPanel("kubeconfig", "For a person, with chosen rights").Render(templ.WithChildren(ctx, templ_7745c5c3_Var14), templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -396,7 +396,7 @@ func accessCards(d accessData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = page.Copyable("use-kubeconfig", "export KUBECONFIG=$PWD/"+d.Row.Name+"-kubeconfig.yaml\nkubectl get nodes -o wide").Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.CopyBox("use-kubeconfig", "export KUBECONFIG=$PWD/"+d.Row.Name+"-kubeconfig.yaml\nkubectl get nodes -o wide").Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -461,7 +461,7 @@ func handedCard(d accessData) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = page.Ago(g.At).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.TimeAgo(g.At).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -550,7 +550,7 @@ func handedCard(d accessData) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = page.Ago(e.At).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.TimeAgo(e.At).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}

@@ -80,19 +80,19 @@ func (s *Site) SetBackupPlan(w http.ResponseWriter, r *http.Request) error {
 	}
 	var err error
 	if p.Interval, err = number("every", time.Hour); err != nil {
-		return s.Again(w, r, s.ClusterSettings, err)
+		return s.RejectForm(w, r, s.ClusterSettings, err)
 	}
 	if p.KeepFor, err = number("days", 24*time.Hour); err != nil {
-		return s.Again(w, r, s.ClusterSettings, err)
+		return s.RejectForm(w, r, s.ClusterSettings, err)
 	}
 	keep, err := number("keep", 1)
 	if err != nil {
-		return s.Again(w, r, s.ClusterSettings, err)
+		return s.RejectForm(w, r, s.ClusterSettings, err)
 	}
 	p.Keep = int(keep)
 	if p, err = s.Manager.SetBackupPlan(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), p); err != nil {
-		return s.Again(w, r, s.ClusterSettings, err)
+		return s.RejectForm(w, r, s.ClusterSettings, err)
 	}
 	d := backupsData{Plan: p}
-	return s.Done(w, r, "/clusters/"+p.ClusterID+"/settings", "Saved. "+d.says())
+	return s.RedirectDone(w, r, "/clusters/"+p.ClusterID+"/settings", "Saved. "+d.says())
 }

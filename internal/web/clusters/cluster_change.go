@@ -26,13 +26,13 @@ func (s *Site) ChangeCluster(w http.ResponseWriter, r *http.Request) error {
 	}
 	change, err := field.ReadForm[client.ClusterChange](r.PostForm)
 	if err != nil {
-		return s.Again(w, r, load, err)
+		return s.RejectForm(w, r, load, err)
 	}
 	c, err := s.Manager.UpdateCluster(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), change)
 	if err != nil {
-		return s.Again(w, r, load, err)
+		return s.RejectForm(w, r, load, err)
 	}
-	return s.Done(w, r, "/clusters/"+c.ID+path, "Saved "+c.Name+"; machines keep what they have until they are installed or given a new config")
+	return s.RedirectDone(w, r, "/clusters/"+c.ID+path, "Saved "+c.Name+"; machines keep what they have until they are installed or given a new config")
 }
 
 // planning says whether a page was asked what a change would do.
@@ -55,8 +55,8 @@ func (s *Site) planOf(r *http.Request, c fleet.Cluster) *clusterPlan {
 	if err == nil {
 		return &out
 	}
-	n := page.NoticeOf(err)
-	n.Hint = page.Upper(n.Hint)
+	n := page.ErrorNotice(err)
+	n.Hint = page.Capitalize(n.Hint)
 	return &clusterPlan{Problem: n}
 }
 
@@ -74,7 +74,7 @@ func (s *Site) ChangeEndpoint(w http.ResponseWriter, r *http.Request) error {
 		Endpoint: r.PostFormValue("endpoint"), InvalidateTokens: r.PostFormValue("tokens") != "",
 	})
 	if err != nil {
-		return s.Again(w, r, s.ClusterSettings, err)
+		return s.RejectForm(w, r, s.ClusterSettings, err)
 	}
-	return s.Done(w, r, "/operations/"+op.ID, "Its nodes are told")
+	return s.RedirectDone(w, r, "/operations/"+op.ID, "Its nodes are told")
 }

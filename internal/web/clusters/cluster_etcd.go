@@ -27,7 +27,7 @@ func (s *Site) DisarmEtcd(w http.ResponseWriter, r *http.Request) error {
 // RemoveEtcdMember takes a dead member out of etcd.
 func (s *Site) RemoveEtcdMember(w http.ResponseWriter, r *http.Request) error {
 	member := r.PostFormValue("member")
-	err := page.Insist(r, "remove "+member+" from etcd", member)
+	err := page.CheckConfirmation(r, "remove "+member+" from etcd", member)
 	if err == nil {
 		_, err = s.Operations.Etcd.RemoveMember(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), member)
 	}
@@ -37,7 +37,7 @@ func (s *Site) RemoveEtcdMember(w http.ResponseWriter, r *http.Request) error {
 // etcdChanged shows the members as they are then.
 func (s *Site) etcdChanged(w http.ResponseWriter, r *http.Request, text string, err error) error {
 	if err != nil {
-		return s.Again(w, r, s.ClusterNodesPage, err)
+		return s.RejectForm(w, r, s.ClusterNodesPage, err)
 	}
-	return s.Done(w, r, "/clusters/"+r.PathValue("ref")+"/nodes?ask=now", text)
+	return s.RedirectDone(w, r, "/clusters/"+r.PathValue("ref")+"/nodes?ask=now", text)
 }

@@ -86,17 +86,17 @@ func (s *Site) ClusterHealth(r *http.Request) (page.View, error) {
 	d.Happened = d.Happened[:min(len(d.Happened), healthLines)]
 
 	v := clusterView(b, "/health")
-	v.Wants = page.ChangeOf("clusters", "servers", "operations")
+	v.ReloadOn = page.MatchTables("clusters", "servers", "operations")
 	v.Body = func([]fleet.LogLine) templ.Component { return healthTab(d) }
 	v.Parts = []page.Part{
-		{ID: "cluster-head", Key: page.KeyOf(d.Row), Piece: clusterHead(d.Row)},
-		{ID: "cluster-troubles", Key: page.KeyOf([]any{d.Troubles, d.More}), Piece: troublesCard(d)},
-		page.PartOf("cluster-happened", d.Happened, happenedCard),
+		{ID: "cluster-head", Key: page.HashKey(d.Row), Component: clusterHead(d.Row)},
+		{ID: "cluster-troubles", Key: page.HashKey([]any{d.Troubles, d.More}), Component: troublesCard(d)},
+		page.NewPart("cluster-happened", d.Happened, happenedCard),
 	}
 	at := "/api/v1/clusters/" + b.Row.Name
-	v.Same = []page.Command{
-		{What: "List what was not well", CLI: "cluster health " + b.Row.Name + " --since 24h", API: "GET " + at + "/troubles?since=TIME"},
-		{What: "Ask the nodes now", CLI: "cluster health " + b.Row.Name, API: "GET " + at + "/health"},
+	v.Commands = []page.Command{
+		{Label: "List what was not well", CLI: "cluster health " + b.Row.Name + " --since 24h", API: "GET " + at + "/troubles?since=TIME"},
+		{Label: "Ask the nodes now", CLI: "cluster health " + b.Row.Name, API: "GET " + at + "/health"},
 	}
 	return v, nil
 }
@@ -125,7 +125,7 @@ func (s *Site) doneTo(ctx context.Context, b clusterBase, since time.Time) (out 
 		return nil, err
 	}
 	for _, e := range rows {
-		out = append(out, happened{At: e.At, By: e.Actor, Text: page.Upper(e.Text), Href: e.Href})
+		out = append(out, happened{At: e.At, By: e.Actor, Text: page.Capitalize(e.Text), Href: e.Href})
 	}
 
 	operations, err := s.Store.Operations(ctx, store.OperationFilter{ClusterID: b.Cluster.ID, Limit: healthLines})
@@ -149,12 +149,12 @@ func (s *Site) doneTo(ctx context.Context, b clusterBase, since time.Time) (out 
 	return out, nil
 }
 
-func operationLine(o progress.OperationRow) string { return o.Title() + ": " + o.Status.Word }
+func operationLine(o progress.OperationRow) string { return o.Title() + ": " + o.Status.Label }
 
 // said is a trouble as a sentence begins; etcd is always written like this.
 func said(t fleet.Fault) string {
 	if t.Node == "" && t.Check == fleet.FaultEtcd {
 		return t.String()
 	}
-	return page.Upper(t.String())
+	return page.Capitalize(t.String())
 }

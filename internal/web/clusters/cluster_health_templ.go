@@ -136,7 +136,7 @@ func troublesCard(d healthData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.ForHow(t.Since).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.ForDuration(t.Since).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -149,7 +149,7 @@ func troublesCard(d healthData) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = page.Coded(page.Upper(t.Hint.Text)).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.TextWithCode(page.Capitalize(t.Hint.Text)).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -278,7 +278,7 @@ func happenedList(all []happened) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.Ago(h.At).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.TimeAgo(h.At).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -287,7 +287,7 @@ func happenedList(all []happened) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			if h.Tone != "" {
-				templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: h.Tone, Word: toneWord(h.Tone)}).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: h.Tone, Label: toneWord(h.Tone)}).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}

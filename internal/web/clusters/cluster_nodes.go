@@ -53,31 +53,31 @@ func (s *Site) ClusterNodesPage(r *http.Request) (page.View, error) {
 	d := nodesData{Row: b.Row}
 	for _, v := range b.Nodes {
 		d.Nodes = append(d.Nodes, nodeRow{
-			ID: v.ID, Name: v.Name, Hostname: v.Hostname(), Role: v.Assignment.Role, Recorded: page.Said(b.standing.ServerCondition(v)), Installed: v.Installed,
+			ID: v.ID, Name: v.Name, Hostname: v.Hostname(), Role: v.Assignment.Role, Recorded: page.ConditionStatus(b.standing.ServerCondition(v)), Installed: v.Installed,
 		})
 	}
 
 	v := clusterView(b, "/nodes")
-	if page.Asking(r) {
+	if page.WantsQuery(r) {
 		look, err := s.Operations.InspectCluster(r.Context(), b.Cluster.ID)
 		if err != nil {
 			return page.View{}, err
 		}
 		d.answered(look)
-		v.Address, v.Wants = v.Address+"?ask=now", nil // what was answered is of one moment
+		v.Address, v.ReloadOn = v.Address+"?ask=now", nil // what was answered is of one moment
 	}
 
 	v.Body = func([]fleet.LogLine) templ.Component { return clusterNodesTab(d) }
 	v.Parts = []page.Part{
-		{ID: "cluster-head", Key: page.KeyOf(d.Row), Piece: clusterHead(d.Row)},
-		page.PartOf("cluster-health", d, clusterHealth),
+		{ID: "cluster-head", Key: page.HashKey(d.Row), Component: clusterHead(d.Row)},
+		page.NewPart("cluster-health", d, clusterHealth),
 	}
 	v.Sheet = func() (page.Sheet, error) { return healthSheet(d), nil }
-	v.Same = []page.Command{
-		{What: "Check its nodes, etcd and Kubernetes API", CLI: "cluster health " + b.Row.Name, API: "GET /api/v1/clusters/" + b.Row.Name + "/health"},
-		{What: "Show how each member of its etcd does", CLI: "etcd status " + b.Row.Name, API: "GET /api/v1/clusters/" + b.Row.Name + "/etcd"},
-		{What: "Show the cluster and its servers", CLI: "cluster show " + b.Row.Name, API: "GET /api/v1/clusters/" + b.Row.Name},
-		{What: "List its servers", CLI: "server list --cluster " + b.Row.Name, API: "GET /api/v1/servers?cluster=" + b.Row.Name},
+	v.Commands = []page.Command{
+		{Label: "Check its nodes, etcd and Kubernetes API", CLI: "cluster health " + b.Row.Name, API: "GET /api/v1/clusters/" + b.Row.Name + "/health"},
+		{Label: "Show how each member of its etcd does", CLI: "etcd status " + b.Row.Name, API: "GET /api/v1/clusters/" + b.Row.Name + "/etcd"},
+		{Label: "Show the cluster and its servers", CLI: "cluster show " + b.Row.Name, API: "GET /api/v1/clusters/" + b.Row.Name},
+		{Label: "List its servers", CLI: "server list --cluster " + b.Row.Name, API: "GET /api/v1/servers?cluster=" + b.Row.Name},
 	}
 
 	return v, nil
@@ -118,47 +118,47 @@ func (d *nodesData) answered(look operation.ClusterReport) {
 func talosStatus(n operation.NodeReport) page.Status {
 	switch {
 	case n.OtherCluster:
-		return page.Status{Tone: page.Broken, Word: "Another cluster’s", Detail: n.Problem}
+		return page.Status{Tone: page.Broken, Label: "Another cluster’s", Detail: n.Problem}
 	case n.Skipped:
-		return page.Status{Tone: page.Attention, Word: "Not asked", Detail: n.Problem}
+		return page.Status{Tone: page.Attention, Label: "Not asked", Detail: n.Problem}
 	case n.Problem != "" && n.Talos == "":
-		return page.Status{Tone: page.Broken, Word: "No answer", Detail: n.Problem}
+		return page.Status{Tone: page.Broken, Label: "No answer", Detail: n.Problem}
 	case n.Problem != "":
-		return page.Status{Tone: page.Attention, Word: "Answers in part", Detail: n.Problem}
+		return page.Status{Tone: page.Attention, Label: "Answers in part", Detail: n.Problem}
 	case len(n.UnhealthyServices) > 0:
-		return page.Status{Tone: page.Attention, Word: "Answers", Detail: strings.Join(n.UnhealthyServices, "; ")}
+		return page.Status{Tone: page.Attention, Label: "Answers", Detail: strings.Join(n.UnhealthyServices, "; ")}
 	}
-	return page.Status{Tone: page.Ok, Word: "Answers", Detail: ""}
+	return page.Status{Tone: page.Ok, Label: "Answers", Detail: ""}
 }
 
 // kubeStatus says what Kubernetes says of a node.
 func kubeStatus(n *operation.KubeNode, all operation.KubernetesReport) page.Status {
 	switch {
 	case n == nil && all.Problem != "":
-		return page.Status{Tone: page.Attention, Word: "Unknown", Detail: ""}
+		return page.Status{Tone: page.Attention, Label: "Unknown", Detail: ""}
 	case n == nil:
-		return page.Status{Tone: page.Broken, Word: "No node", Detail: "Kubernetes has no node of its name"}
+		return page.Status{Tone: page.Broken, Label: "No node", Detail: "Kubernetes has no node of its name"}
 	case !n.Ready:
-		return page.Status{Tone: page.Broken, Word: "Not Ready", Detail: n.Reason}
+		return page.Status{Tone: page.Broken, Label: "Not Ready", Detail: n.Reason}
 	case n.Cordoned:
-		return page.Status{Tone: page.Attention, Word: "Ready, cordoned", Detail: "Nothing new is scheduled on it"}
+		return page.Status{Tone: page.Attention, Label: "Ready, cordoned", Detail: "Nothing new is scheduled on it"}
 	}
-	return page.Status{Tone: page.Ok, Word: "Ready", Detail: ""}
+	return page.Status{Tone: page.Ok, Label: "Ready", Detail: ""}
 }
 
 // etcdStatus says how many losses etcd survives.
 func etcdStatus(look operation.ClusterReport) page.Status {
 	switch h := look.EtcdHealth(); {
 	case h.Voters == 0:
-		return page.Status{Tone: page.Attention, Word: "Unknown", Detail: "No control plane told of members"}
+		return page.Status{Tone: page.Attention, Label: "Unknown", Detail: "No control plane told of members"}
 	case h.Split:
-		return page.Status{Tone: page.Broken, Word: "Members differ", Detail: "Control planes list different members: etcd may be split. Restore none of them before you know why"}
+		return page.Status{Tone: page.Broken, Label: "Members differ", Detail: "Control planes list different members: etcd may be split. Restore none of them before you know why"}
 	case h.Running < h.Quorum:
-		return page.Status{Tone: page.Broken, Word: "No quorum", Detail: fmt.Sprintf("%d of %d members run, %d are needed", h.Running, h.Voters, h.Quorum)}
+		return page.Status{Tone: page.Broken, Label: "No quorum", Detail: fmt.Sprintf("%d of %d members run, %d are needed", h.Running, h.Voters, h.Quorum)}
 	case h.Running < h.Voters:
-		return page.Status{Tone: page.Attention, Word: "Degraded", Detail: fmt.Sprintf("%d of %d members run: %s", h.Running, h.Voters, survives(h.Running-h.Quorum))}
+		return page.Status{Tone: page.Attention, Label: "Degraded", Detail: fmt.Sprintf("%d of %d members run: %s", h.Running, h.Voters, survives(h.Running-h.Quorum))}
 	default:
-		return page.Status{Tone: page.Ok, Word: "Healthy", Detail: fmt.Sprintf("%s, %s", page.Count(h.Voters, "member"), survives(h.Running-h.Quorum))}
+		return page.Status{Tone: page.Ok, Label: "Healthy", Detail: fmt.Sprintf("%s, %s", page.FormatCount(h.Voters, "member"), survives(h.Running-h.Quorum))}
 	}
 }
 
@@ -179,7 +179,7 @@ func healthSheet(d nodesData) page.Sheet {
 				problems = append(problems, s.Detail)
 			}
 		}
-		out.Rows = append(out.Rows, []string{n.Hostname, n.Name, string(n.Role), n.Recorded.Word, n.Says.Word, n.Talos, n.Kubernetes.Word, n.Kubelet, strings.Join(problems, "; ")})
+		out.Rows = append(out.Rows, []string{n.Hostname, n.Name, string(n.Role), n.Recorded.Label, n.Says.Label, n.Talos, n.Kubernetes.Label, n.Kubelet, strings.Join(problems, "; ")})
 	}
 	return out
 }

@@ -100,14 +100,14 @@ func clusterHealth(d nodesData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.Ago(d.Look.At).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.TimeAgo(d.Look.At).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 			var templ_7745c5c3_Var4 string
-			templ_7745c5c3_Var4, templ_7745c5c3_Err = templ.JoinStringErrs(" in " + page.Span(d.Look.Duration) + ": " + heard(*d.Look))
+			templ_7745c5c3_Var4, templ_7745c5c3_Err = templ.JoinStringErrs(" in " + page.FormatDuration(d.Look.Duration) + ": " + heard(*d.Look))
 			if templ_7745c5c3_Err != nil {
-				return templ.Error{Err: templ_7745c5c3_Err, FileName: `clusters/cluster_nodes.templ`, Line: 30, Col: 67}
+				return templ.Error{Err: templ_7745c5c3_Err, FileName: `clusters/cluster_nodes.templ`, Line: 30, Col: 77}
 			}
 			_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var4))
 			if templ_7745c5c3_Err != nil {
@@ -217,7 +217,7 @@ func heard(l operation.ClusterReport) string {
 			answered++
 		}
 	}
-	said := fmt.Sprintf("%d of %s answered", answered, page.Count(len(l.Nodes), "node"))
+	said := fmt.Sprintf("%d of %s answered", answered, page.FormatCount(len(l.Nodes), "node"))
 	if l.Kubernetes.Problem == "" {
 		return said + ", Kubernetes " + l.Kubernetes.Version + " too"
 	}
@@ -416,7 +416,7 @@ func nodeTable(d nodesData) templ.Component {
 							}
 						}
 					} else {
-						templ_7745c5c3_Err = page.None().Render(ctx, templ_7745c5c3_Buffer)
+						templ_7745c5c3_Err = page.EmptyCell().Render(ctx, templ_7745c5c3_Buffer)
 						if templ_7745c5c3_Err != nil {
 							return templ_7745c5c3_Err
 						}
@@ -431,12 +431,12 @@ func nodeTable(d nodesData) templ.Component {
 					return templ_7745c5c3_Err
 				}
 				if n.Installed.At.IsZero() {
-					templ_7745c5c3_Err = page.None().Render(ctx, templ_7745c5c3_Buffer)
+					templ_7745c5c3_Err = page.EmptyCell().Render(ctx, templ_7745c5c3_Buffer)
 					if templ_7745c5c3_Err != nil {
 						return templ_7745c5c3_Err
 					}
 				} else {
-					templ_7745c5c3_Err = page.Ago(n.Installed.At).Render(ctx, templ_7745c5c3_Buffer)
+					templ_7745c5c3_Err = page.TimeAgo(n.Installed.At).Render(ctx, templ_7745c5c3_Buffer)
 					if templ_7745c5c3_Err != nil {
 						return templ_7745c5c3_Err
 					}
@@ -507,9 +507,9 @@ func statusWithDetail(s page.Status) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			var templ_7745c5c3_Var16 string
-			templ_7745c5c3_Var16, templ_7745c5c3_Err = templ.JoinStringErrs(page.Upper(s.Detail))
+			templ_7745c5c3_Var16, templ_7745c5c3_Err = templ.JoinStringErrs(page.Capitalize(s.Detail))
 			if templ_7745c5c3_Err != nil {
-				return templ.Error{Err: templ_7745c5c3_Err, FileName: `clusters/cluster_nodes.templ`, Line: 152, Col: 31}
+				return templ.Error{Err: templ_7745c5c3_Err, FileName: `clusters/cluster_nodes.templ`, Line: 152, Col: 36}
 			}
 			_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var16))
 			if templ_7745c5c3_Err != nil {
@@ -778,15 +778,15 @@ func memberLine(m etcd.Member) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		if m.Size == 0 {
-			templ_7745c5c3_Err = page.None().Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.EmptyCell().Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 		} else {
 			var templ_7745c5c3_Var27 string
-			templ_7745c5c3_Var27, templ_7745c5c3_Err = templ.JoinStringErrs(page.DiskSize(m.Size))
+			templ_7745c5c3_Var27, templ_7745c5c3_Err = templ.JoinStringErrs(page.FormatDiskSize(m.Size))
 			if templ_7745c5c3_Err != nil {
-				return templ.Error{Err: templ_7745c5c3_Err, FileName: `clusters/cluster_nodes.templ`, Line: 226, Col: 27}
+				return templ.Error{Err: templ_7745c5c3_Err, FileName: `clusters/cluster_nodes.templ`, Line: 226, Col: 33}
 			}
 			_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var27))
 			if templ_7745c5c3_Err != nil {
@@ -992,7 +992,7 @@ func mendEtcd(cluster records.ClusterRow, e etcdRow) templ.Component {
 					}
 					return nil
 				})
-				templ_7745c5c3_Err = page.Panel("remove-"+m.Name(), "Remove "+m.Name()+" from etcd").Render(templ.WithChildren(ctx, templ_7745c5c3_Var33), templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.ActionPanel("remove-"+m.Name(), "Remove "+m.Name()+" from etcd").Render(templ.WithChildren(ctx, templ_7745c5c3_Var33), templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -1005,11 +1005,11 @@ func mendEtcd(cluster records.ClusterRow, e etcdRow) templ.Component {
 func memberStatus(m etcd.Member) page.Status {
 	switch m.State {
 	case "Running":
-		return page.Status{Tone: page.Ok, Word: "Running", Detail: ""}
+		return page.Status{Tone: page.Ok, Label: "Running", Detail: ""}
 	case "":
-		return page.Status{Tone: page.Attention, Word: "Unknown", Detail: ""}
+		return page.Status{Tone: page.Attention, Label: "Unknown", Detail: ""}
 	}
-	return page.Status{Tone: page.Attention, Word: m.State, Detail: ""}
+	return page.Status{Tone: page.Attention, Label: m.State, Detail: ""}
 }
 
 // strangeNodes are nodes of Kubernetes that are no servers of ours.

@@ -35,13 +35,13 @@ func (s *Site) policyOf(ctx context.Context, c fleet.Cluster, d *rolloutsData) (
 func (s *Site) SetPolicy(w http.ResponseWriter, r *http.Request) error {
 	settings, err := readPolicy(r)
 	if err != nil {
-		return s.Again(w, r, s.ClusterRollouts, err)
+		return s.RejectForm(w, r, s.ClusterRollouts, err)
 	}
 	p, err := s.Manager.SetPolicy(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), settings)
 	if err != nil {
-		return s.Again(w, r, s.ClusterRollouts, err)
+		return s.RejectForm(w, r, s.ClusterRollouts, err)
 	}
-	return s.Done(w, r, "/clusters/"+p.ClusterID+"/rollouts", "Saved the policy: "+p.Summary())
+	return s.RedirectDone(w, r, "/clusters/"+p.ClusterID+"/rollouts", "Saved the policy: "+p.Summary())
 }
 
 // readPolicy reads the policy form. Unlike REST, the form accepts a soak time of zero.

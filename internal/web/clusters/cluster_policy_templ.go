@@ -150,7 +150,7 @@ func policyCard(d rolloutsData) templ.Component {
 			}
 			return nil
 		})
-		templ_7745c5c3_Err = page.Panel("policy", "Change the policy").Render(templ.WithChildren(ctx, templ_7745c5c3_Var5), templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.ActionPanel("policy", "Change the policy").Render(templ.WithChildren(ctx, templ_7745c5c3_Var5), templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}

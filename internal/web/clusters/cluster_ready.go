@@ -30,7 +30,7 @@ func readyOver(turns []store.ReadinessChange, ready, all int, now time.Time) (l 
 	l = readyLine{Least: ready, All: all, At: now}
 	at := func(t time.Time, n int) string {
 		x := readyWidth * max(0, 1-float64(now.Sub(t))/float64(readyFor))
-		return page.Coordinate(x) + "," + page.Coordinate(readyHeight-2-(readyHeight-4)*float64(min(max(n, 0), all))/float64(all))
+		return page.FormatCoordinate(x) + "," + page.FormatCoordinate(readyHeight-2-(readyHeight-4)*float64(min(max(n, 0), all))/float64(all))
 	}
 	points := []string{at(now, ready)}
 	n := ready

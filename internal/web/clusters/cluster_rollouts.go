@@ -74,22 +74,22 @@ func (s *Site) ClusterRollouts(r *http.Request) (page.View, error) {
 
 	v := clusterView(b, "/rollouts")
 	if d.Asked {
-		v.Address, v.Wants = v.Address+"?ask=now", nil
+		v.Address, v.ReloadOn = v.Address+"?ask=now", nil
 	} else {
-		v.Wants = page.ChangeOf("clusters", "servers", "gates", "policies", "operations")
+		v.ReloadOn = page.MatchTables("clusters", "servers", "gates", "policies", "operations")
 	}
 	v.Body = func([]fleet.LogLine) templ.Component { return rolloutsTab(d) }
 	v.Parts = []page.Part{
-		{ID: "cluster-head", Key: page.KeyOf(d.Row), Piece: clusterHead(d.Row)},
-		{ID: "cluster-policy", Key: page.KeyOf([]any{d.Policy, d.Next}), Piece: policyCard(d)},
-		{ID: "cluster-gates", Key: page.KeyOf(d.Gates), Piece: gatesCard(d)},
+		{ID: "cluster-head", Key: page.HashKey(d.Row), Component: clusterHead(d.Row)},
+		{ID: "cluster-policy", Key: page.HashKey([]any{d.Policy, d.Next}), Component: policyCard(d)},
+		{ID: "cluster-gates", Key: page.HashKey(d.Gates), Component: gatesCard(d)},
 	}
 	at := "/api/v1/clusters/" + b.Row.Name + "/gates"
-	v.Same = []page.Command{
-		{What: "Show how it stays current", CLI: "cluster policy " + b.Row.Name, API: "GET /api/v1/clusters/" + b.Row.Name + "/policy"},
-		{What: "List the gates", CLI: "gate list " + b.Row.Name, API: "GET " + at},
-		{What: "Ask what they say now", CLI: "gate test " + b.Row.Name, API: "POST " + at + "/test"},
-		{What: "Wait until all nodes are Ready", CLI: "gate set " + b.Row.Name + " nodes", API: "PUT " + at + "/nodes {}"},
+	v.Commands = []page.Command{
+		{Label: "Show how it stays current", CLI: "cluster policy " + b.Row.Name, API: "GET /api/v1/clusters/" + b.Row.Name + "/policy"},
+		{Label: "List the gates", CLI: "gate list " + b.Row.Name, API: "GET " + at},
+		{Label: "Ask what they say now", CLI: "gate test " + b.Row.Name, API: "POST " + at + "/test"},
+		{Label: "Wait until all nodes are Ready", CLI: "gate set " + b.Row.Name + " nodes", API: "PUT " + at + "/nodes {}"},
 	}
 	return v, nil
 }
@@ -104,25 +104,25 @@ func (s *Site) SetGate(w http.ResponseWriter, r *http.Request) error {
 	var err error
 	if status := typed("status"); status != "" {
 		if g.Status, err = strconv.Atoi(status); err != nil {
-			return s.Again(w, r, s.ClusterRollouts, fleet.Errorf(fleet.Invalid, "%q is no HTTP status", status).WithHint("write 200, for example"))
+			return s.RejectForm(w, r, s.ClusterRollouts, fleet.Errorf(fleet.Invalid, "%q is no HTTP status", status).WithHint("write 200, for example"))
 		}
 	}
 	if lasts := typed("for"); lasts != "" {
 		if g.StableFor, err = time.ParseDuration(lasts); err != nil {
-			return s.Again(w, r, s.ClusterRollouts, fleet.Errorf(fleet.Invalid, "%q is no duration", lasts).WithHint("write it as 30s or 2m"))
+			return s.RejectForm(w, r, s.ClusterRollouts, fleet.Errorf(fleet.Invalid, "%q is no duration", lasts).WithHint("write it as 30s or 2m"))
 		}
 	}
 	if g, err = s.Manager.SetGate(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), g); err != nil {
-		return s.Again(w, r, s.ClusterRollouts, err)
+		return s.RejectForm(w, r, s.ClusterRollouts, err)
 	}
-	return s.Done(w, r, "/clusters/"+g.ClusterID+"/rollouts", "Roll-outs wait until "+g.Description())
+	return s.RedirectDone(w, r, "/clusters/"+g.ClusterID+"/rollouts", "Roll-outs wait until "+g.Description())
 }
 
 // RemoveGate has roll-outs go on without a gate.
 func (s *Site) RemoveGate(w http.ResponseWriter, r *http.Request) error {
 	name := r.PathValue("name")
 	if err := s.Manager.RemoveGate(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), name); err != nil {
-		return s.Again(w, r, s.ClusterRollouts, err)
+		return s.RejectForm(w, r, s.ClusterRollouts, err)
 	}
-	return s.Done(w, r, "/clusters/"+r.PathValue("ref")+"/rollouts", "Roll-outs do not wait for "+name+" any more")
+	return s.RedirectDone(w, r, "/clusters/"+r.PathValue("ref")+"/rollouts", "Roll-outs do not wait for "+name+" any more")
 }

@@ -471,7 +471,7 @@ func newGateCard(cluster string) templ.Component {
 			}
 			return nil
 		})
-		templ_7745c5c3_Err = page.Panel("website", "Wait until a website answers").Render(templ.WithChildren(ctx, templ_7745c5c3_Var19), templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.ActionPanel("website", "Wait until a website answers").Render(templ.WithChildren(ctx, templ_7745c5c3_Var19), templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -538,7 +538,7 @@ func newGateCard(cluster string) templ.Component {
 			}
 			return nil
 		})
-		templ_7745c5c3_Err = page.Panel("object", "Wait for objects in Kubernetes").Render(templ.WithChildren(ctx, templ_7745c5c3_Var21), templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.ActionPanel("object", "Wait for objects in Kubernetes").Render(templ.WithChildren(ctx, templ_7745c5c3_Var21), templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}

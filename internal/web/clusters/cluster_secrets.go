@@ -33,16 +33,16 @@ func (s *Site) ClusterSecrets(r *http.Request) (page.View, error) {
 	v := clusterView(b, "/secrets")
 	v.Body = func([]fleet.LogLine) templ.Component { return secretsTab(d) }
 	v.Parts = []page.Part{
-		{ID: "cluster-head", Key: page.KeyOf(d.Row), Piece: clusterHead(d.Row)},
-		{ID: "cluster-secrets", Key: page.KeyOf([]any{d.Row.Name, d.Begun}), Piece: secretsCard(d)},
+		{ID: "cluster-head", Key: page.HashKey(d.Row), Component: clusterHead(d.Row)},
+		{ID: "cluster-secrets", Key: page.HashKey([]any{d.Row.Name, d.Begun}), Component: secretsCard(d)},
 	}
-	v.Same = []page.Command{
+	v.Commands = []page.Command{
 		{
-			What: "Replace its secrets, before it runs", CLI: "cluster replace-secrets " + b.Row.Name + " --secrets @secrets.yaml",
+			Label: "Replace its secrets, before it runs", CLI: "cluster replace-secrets " + b.Row.Name + " --secrets @secrets.yaml",
 			API: "PUT /api/v1/clusters/" + b.Row.Name + `/secrets {"secrets": "…"}`,
 		},
-		{What: "Create a bundle from the machine config of a control plane", CLI: "secrets generate --from-controlplane-config controlplane.yaml -o secrets.yaml", API: ""},
-		{What: "Create a cluster with existing secrets", CLI: "cluster create NAME --endpoint https://HOST:6443 --secrets @secrets.yaml", API: `POST /api/v1/clusters {"name": "NAME", "endpoint": "https://HOST:6443", "secrets": "…"}`},
+		{Label: "Create a bundle from the machine config of a control plane", CLI: "secrets generate --from-controlplane-config controlplane.yaml -o secrets.yaml", API: ""},
+		{Label: "Create a cluster with existing secrets", CLI: "cluster create NAME --endpoint https://HOST:6443 --secrets @secrets.yaml", API: `POST /api/v1/clusters {"name": "NAME", "endpoint": "https://HOST:6443", "secrets": "…"}`},
 	}
 
 	return v, nil
@@ -59,15 +59,15 @@ func (s *Site) ReplaceSecrets(w http.ResponseWriter, r *http.Request) error {
 		err = fleet.Errorf(fleet.Invalid, "no secrets were given").WithHint("choose a file, or paste its contents")
 	}
 	if err == nil {
-		err = page.Insist(r, "replace the secrets of cluster "+c.Name, c.Name)
+		err = page.CheckConfirmation(r, "replace the secrets of cluster "+c.Name, c.Name)
 	}
 	if err == nil {
 		err = s.Manager.ReplaceSecrets(r.Context(), access.Actor(r.Context()), c.ID, bundle)
 	}
 	if err != nil {
-		return s.Again(w, r, s.ClusterSecrets, err)
+		return s.RejectForm(w, r, s.ClusterSecrets, err)
 	}
-	return s.Done(w, r, "/clusters/"+c.ID+"/secrets", "Replaced the secrets of "+c.Name+": its installs use them from now on")
+	return s.RedirectDone(w, r, "/clusters/"+c.ID+"/secrets", "Replaced the secrets of "+c.Name+": its installs use them from now on")
 }
 
 // broughtSecrets reads the secrets that a form brings, as a file or pasted, as a bundle; nil if it brings none. They are
@@ -83,7 +83,7 @@ func (s *Site) broughtSecrets(r *http.Request) ([]byte, error) {
 // broughtText is the text of broughtSecrets, as it was given.
 func (s *Site) broughtText(r *http.Request) ([]byte, error) {
 	if strings.HasPrefix(r.Header.Get("Content-Type"), "multipart/form-data") {
-		if err := r.ParseMultipartForm(page.MaxForm); err != nil {
+		if err := r.ParseMultipartForm(page.MaxFormBytes); err != nil {
 			return nil, fleet.Errorf(fleet.Invalid, "read the form: %w", err).WithHint("a secrets bundle has some 10 kB, a machine config not much more")
 		}
 	}

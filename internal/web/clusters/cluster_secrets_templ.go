@@ -177,7 +177,7 @@ func secretsCard(d secretsData) templ.Component {
 				}
 				return nil
 			})
-			templ_7745c5c3_Err = page.Panel("secrets", "Use the secrets of an existing cluster").Render(templ.WithChildren(ctx, templ_7745c5c3_Var5), templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.ActionPanel("secrets", "Use the secrets of an existing cluster").Render(templ.WithChildren(ctx, templ_7745c5c3_Var5), templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

@@ -78,7 +78,7 @@ func (s *Site) ClusterSettings(r *http.Request) (page.View, error) {
 	}
 
 	if d.Tried, err = s.TriedDescribed(r, verb.Cluster); err != nil {
-		return page.View{}, page.RefusedForm{Load: s.ClusterSettings, Why: err}
+		return page.View{}, page.RejectedFormError{Load: s.ClusterSettings, Err: err}
 	}
 	if d.Late, err = s.Manager.OutdatedNodes(ctx, patches.LayerRef{Scope: fleet.ScopeCluster, Owner: c.ID}); err != nil {
 		return page.View{}, err
@@ -99,28 +99,28 @@ func (s *Site) ClusterSettings(r *http.Request) (page.View, error) {
 	}
 	d.Plan = s.planOf(r, c)
 	v := clusterView(b, "/settings")
-	v.Wants = page.ChangeOf("clusters", "servers", "backups")
+	v.ReloadOn = page.MatchTables("clusters", "servers", "backups")
 	if d.Plan != nil {
-		v.Address, v.Wants = v.Address+"?"+r.URL.RawQuery, nil
+		v.Address, v.ReloadOn = v.Address+"?"+r.URL.RawQuery, nil
 	}
 
 	v.Body = func([]fleet.LogLine) templ.Component { return clusterSettingsTab(d) }
 	v.Parts = []page.Part{
-		{ID: "cluster-head", Key: page.KeyOf(d.Row), Piece: clusterHead(d.Row)},
-		{ID: "cluster-network", Key: page.KeyOf([]any{d.Recorded, d.VSwitches}), Piece: networkCard(d)},
-		{ID: "cluster-endpoint", Key: page.KeyOf([]any{d.Recorded, d.Note}), Piece: endpointCard(d)},
-		{ID: "cluster-backups", Key: page.KeyOf([]any{d.Backups.Plan.Destination, d.Backups.Plan.Interval, d.Backups.Made, d.Backups.Drills}), Piece: backupsCard(d.Backups)},
-		{ID: "cluster-snapshots", Key: page.KeyOf(d.Snapshots), Piece: snapshotsCard(d)},
-		{ID: "cluster-members", Key: page.KeyOf([]any{d.Members, d.Named}), Piece: membersCard(d)},
-		{ID: "cluster-defaults", Key: page.KeyOf([]any{d.Recorded, d.Configs}), Piece: defaultsCard(d)},
+		{ID: "cluster-head", Key: page.HashKey(d.Row), Component: clusterHead(d.Row)},
+		{ID: "cluster-network", Key: page.HashKey([]any{d.Recorded, d.VSwitches}), Component: networkCard(d)},
+		{ID: "cluster-endpoint", Key: page.HashKey([]any{d.Recorded, d.Note}), Component: endpointCard(d)},
+		{ID: "cluster-backups", Key: page.HashKey([]any{d.Backups.Plan.Destination, d.Backups.Plan.Interval, d.Backups.Made, d.Backups.Drills}), Component: backupsCard(d.Backups)},
+		{ID: "cluster-snapshots", Key: page.HashKey(d.Snapshots), Component: snapshotsCard(d)},
+		{ID: "cluster-members", Key: page.HashKey([]any{d.Members, d.Named}), Component: membersCard(d)},
+		{ID: "cluster-defaults", Key: page.HashKey([]any{d.Recorded, d.Configs}), Component: defaultsCard(d)},
 	}
 	at := "/api/v1/clusters/" + b.Row.Name
-	v.Same = []page.Command{
-		{What: "Change its endpoint", CLI: "cluster endpoint " + b.Row.Name + " https://HOST:6443 --wait", API: "POST " + at + `/endpoint {"endpoint": "https://HOST:6443"}`},
-		{What: "Say where backups go", CLI: "cluster backup plan " + b.Row.Name + " --to /var/lib/talos-manager/backups --recipient age1... --every 6h", API: "PUT " + at + `/backup-plan {"to": "/var/lib/talos-manager/backups", "recipient": "age1...", "every": "6h"}`},
-		{What: "Set its private network", CLI: "cluster update " + b.Row.Name + " --private-network 10.0.0.0/16 --private-mtu 1400 --dry-run", API: "PATCH " + at + ` {"privateNetwork": "10.0.0.0/16", "privateMTU": 1400}`},
-		{What: "Set what installs may overwrite without a question", CLI: "cluster update " + b.Row.Name + " --disk-policy wipe-ours", API: "PATCH " + at + ` {"diskPolicy": "wipe-ours"}`},
-		{What: "Move a dedicated server into a vSwitch", CLI: "server vswitch SERVER VSWITCH", API: `PATCH /api/v1/servers/SERVER {"vSwitch": "ID"}`},
+	v.Commands = []page.Command{
+		{Label: "Change its endpoint", CLI: "cluster endpoint " + b.Row.Name + " https://HOST:6443 --wait", API: "POST " + at + `/endpoint {"endpoint": "https://HOST:6443"}`},
+		{Label: "Say where backups go", CLI: "cluster backup plan " + b.Row.Name + " --to /var/lib/talos-manager/backups --recipient age1... --every 6h", API: "PUT " + at + `/backup-plan {"to": "/var/lib/talos-manager/backups", "recipient": "age1...", "every": "6h"}`},
+		{Label: "Set its private network", CLI: "cluster update " + b.Row.Name + " --private-network 10.0.0.0/16 --private-mtu 1400 --dry-run", API: "PATCH " + at + ` {"privateNetwork": "10.0.0.0/16", "privateMTU": 1400}`},
+		{Label: "Set what installs may overwrite without a question", CLI: "cluster update " + b.Row.Name + " --disk-policy wipe-ours", API: "PATCH " + at + ` {"diskPolicy": "wipe-ours"}`},
+		{Label: "Move a dedicated server into a vSwitch", CLI: "server vswitch SERVER VSWITCH", API: `PATCH /api/v1/servers/SERVER {"vSwitch": "ID"}`},
 	}
 
 	return v, nil
@@ -154,11 +154,11 @@ func (s *Site) networkOf(ctx context.Context, b clusterBase, d *clusterSettingsD
 func vswitchStatus(v fleet.Server, id string) page.Status {
 	switch {
 	case v.Provider != fleet.HetznerRobot:
-		return page.Status{Tone: "", Word: "Not a dedicated server", Detail: ""}
+		return page.Status{Tone: "", Label: "Not a dedicated server", Detail: ""}
 	case v.VSwitchID == id:
-		return page.Status{Tone: page.Ok, Word: "In it", Detail: ""}
+		return page.Status{Tone: page.Ok, Label: "In it", Detail: ""}
 	case v.VSwitchID == "":
-		return page.Status{Tone: page.Attention, Word: "In none", Detail: ""}
+		return page.Status{Tone: page.Attention, Label: "In none", Detail: ""}
 	}
-	return page.Status{Tone: page.Attention, Word: "In another", Detail: ""}
+	return page.Status{Tone: page.Attention, Label: "In another", Detail: ""}
 }

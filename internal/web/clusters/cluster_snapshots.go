@@ -29,9 +29,9 @@ func (s *Site) TakeSnapshot(w http.ResponseWriter, r *http.Request) error {
 	}
 	kept, err := s.sentSnapshot(r, c.ID)
 	if err != nil {
-		return s.Again(w, r, s.ClusterSettings, err)
+		return s.RejectForm(w, r, s.ClusterSettings, err)
 	}
-	return s.Done(w, r, "/clusters/"+c.ID+"/settings", fmt.Sprintf("Kept %s, revision %d: a recovery of %s can begin with it", kept.Source, kept.Revision, c.Name))
+	return s.RedirectDone(w, r, "/clusters/"+c.ID+"/settings", fmt.Sprintf("Kept %s, revision %d: a recovery of %s can begin with it", kept.Source, kept.Revision, c.Name))
 }
 
 func (s *Site) sentSnapshot(r *http.Request, cluster string) (kept fleet.EtcdSnapshot, err error) {

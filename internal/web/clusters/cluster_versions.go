@@ -59,7 +59,7 @@ func (s *Site) ClusterVersions(r *http.Request) (page.View, error) {
 	if d.Schematics, err = s.SchematicOptions(ctx, page.Option{Value: "", Name: "Plain Talos"}); err != nil {
 		return page.View{}, err
 	}
-	d.Named = page.NameOf(d.Schematics[1:], b.Cluster.SchematicID)
+	d.Named = page.OptionName(d.Schematics[1:], b.Cluster.SchematicID)
 	if d.Drafts, err = s.draftsOf(ctx, b); err != nil {
 		return page.View{}, err
 	}
@@ -68,25 +68,25 @@ func (s *Site) ClusterVersions(r *http.Request) (page.View, error) {
 	s.lint(r, &d)
 	v := clusterView(b, "/versions")
 	if d.Plan != nil || r.URL.Query().Has("lint") {
-		v.Address, v.Wants = v.Address+"?"+r.URL.RawQuery, nil
+		v.Address, v.ReloadOn = v.Address+"?"+r.URL.RawQuery, nil
 	}
 
 	v.Body = func([]fleet.LogLine) templ.Component { return versionsTab(d) }
 	v.Parts = []page.Part{
-		{ID: "cluster-head", Key: page.KeyOf(d.Row), Piece: clusterHead(d.Row)},
-		{ID: "cluster-versions", Key: page.KeyOf([]any{d.Row.Talos, d.Row.WantedTalos, d.Row.KubernetesVersions(), d.Begun, d.Runs, d.Named, d.Schematics}), Piece: versionsCard(d)},
-		page.PartOf("cluster-drafts", d.Drafts, draftsCard),
+		{ID: "cluster-head", Key: page.HashKey(d.Row), Component: clusterHead(d.Row)},
+		{ID: "cluster-versions", Key: page.HashKey([]any{d.Row.Talos, d.Row.WantedTalos, d.Row.KubernetesVersions(), d.Begun, d.Runs, d.Named, d.Schematics}), Component: versionsCard(d)},
+		page.NewPart("cluster-drafts", d.Drafts, draftsCard),
 	}
-	v.Same = versionCommands(b.Row.Name, d.LintFor)
+	v.Commands = versionCommands(b.Row.Name, d.LintFor)
 	return v, nil
 }
 
 func versionCommands(name, version string) []page.Command {
 	at := "/api/v1/clusters/" + name
 	return []page.Command{
-		{What: "Change versions and schematic", CLI: "cluster update " + name + " --talos-version " + version + " --dry-run", API: "PATCH " + at + ` {"talosVersion": "` + version + `"}`},
-		{What: "Check its patches for another Talos version", CLI: "cluster lint " + name + " --talos-version " + version, API: "GET " + at + "/lint?talosVersion=" + version},
-		{What: "List the drafts of all layers", CLI: "layer drafts", API: "GET /api/v1/drafts"},
+		{Label: "Change versions and schematic", CLI: "cluster update " + name + " --talos-version " + version + " --dry-run", API: "PATCH " + at + ` {"talosVersion": "` + version + `"}`},
+		{Label: "Check its patches for another Talos version", CLI: "cluster lint " + name + " --talos-version " + version, API: "GET " + at + "/lint?talosVersion=" + version},
+		{Label: "List the drafts of all layers", CLI: "layer drafts", API: "GET /api/v1/drafts"},
 	}
 }
 
@@ -103,7 +103,7 @@ func (s *Site) lint(r *http.Request, d *versionsData) {
 	d.LintFor = strings.TrimSpace(q.Get("lint"))
 	l, err := s.Manager.LintUpgrade(r.Context(), d.Row.ID, d.LintFor)
 	if err != nil {
-		n := page.NoticeOf(err)
+		n := page.ErrorNotice(err)
 		d.LintNotice = &n
 		return
 	}
@@ -151,7 +151,7 @@ func (s *Site) draftsOf(ctx context.Context, b clusterBase) ([]draftRow, error) 
 }
 
 func draftOf(l patches.Draft) draftRow {
-	row := draftRow{What: l.Title, Why: "It has no effect until you publish it", Href: page.LayerPage(l.LayerRef, "", nil)}
+	row := draftRow{What: l.Title, Why: "It has no effect until you publish it", Href: page.LayerURL(l.LayerRef, "", nil)}
 	if l.Stale {
 		row.Why = "Its base changed: save it again before you publish it"
 	}

@@ -137,7 +137,7 @@ func versionsCard(d versionsData) templ.Component {
 			}
 			return nil
 		})
-		templ_7745c5c3_Err = page.Fact("Talos").Render(templ.WithChildren(ctx, templ_7745c5c3_Var3), templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.FactRow("Talos").Render(templ.WithChildren(ctx, templ_7745c5c3_Var3), templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -172,7 +172,7 @@ func versionsCard(d versionsData) templ.Component {
 			}
 			return nil
 		})
-		templ_7745c5c3_Err = page.Fact("Kubernetes").Render(templ.WithChildren(ctx, templ_7745c5c3_Var5), templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.FactRow("Kubernetes").Render(templ.WithChildren(ctx, templ_7745c5c3_Var5), templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -206,7 +206,7 @@ func versionsCard(d versionsData) templ.Component {
 			}
 			return nil
 		})
-		templ_7745c5c3_Err = page.Fact("Schematic").Render(templ.WithChildren(ctx, templ_7745c5c3_Var7), templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.FactRow("Schematic").Render(templ.WithChildren(ctx, templ_7745c5c3_Var7), templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -303,7 +303,7 @@ func versionsCard(d versionsData) templ.Component {
 			}
 			return nil
 		})
-		templ_7745c5c3_Err = page.Panel("versions", "Change versions and schematic").Render(templ.WithChildren(ctx, templ_7745c5c3_Var10), templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.ActionPanel("versions", "Change versions and schematic").Render(templ.WithChildren(ctx, templ_7745c5c3_Var10), templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -401,9 +401,9 @@ func offeredField(f page.Field, offers []string) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		var templ_7745c5c3_Var17 string
-		templ_7745c5c3_Var17, templ_7745c5c3_Err = templ.JoinStringErrs(page.Typed(ctx, f.Form, f.Name, f.Value))
+		templ_7745c5c3_Var17, templ_7745c5c3_Err = templ.JoinStringErrs(page.FieldValue(ctx, f.Form, f.Name, f.Value))
 		if templ_7745c5c3_Err != nil {
-			return templ.Error{Err: templ_7745c5c3_Err, FileName: `clusters/cluster_versions.templ`, Line: 83, Col: 51}
+			return templ.Error{Err: templ_7745c5c3_Err, FileName: `clusters/cluster_versions.templ`, Line: 83, Col: 56}
 		}
 		_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var17))
 		if templ_7745c5c3_Err != nil {
@@ -602,7 +602,7 @@ func planCard(p clusterPlan) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		if p.Problem.Text != "" {
-			templ_7745c5c3_Err = page.ToldBox(p.Problem).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.NoticeBox(p.Problem).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -679,7 +679,7 @@ func lintCard(d versionsData) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		if d.LintNotice != nil {
-			templ_7745c5c3_Err = page.ToldBox(*d.LintNotice).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.NoticeBox(*d.LintNotice).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -720,7 +720,7 @@ func lintCard(d versionsData) templ.Component {
 				}
 			}
 			for _, b := range d.Lint.Broken {
-				templ_7745c5c3_Err = page.ToldBox(records.BrokenNotice("It would break ", b)).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.NoticeBox(records.BrokenNotice("It would break ", b)).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -800,9 +800,9 @@ func patchLint(p patches.PatchLint, upgrade bool) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		var templ_7745c5c3_Var33 string
-		templ_7745c5c3_Var33, templ_7745c5c3_Err = templ.JoinStringErrs(page.Some(p.Servers, records.PlanNames))
+		templ_7745c5c3_Var33, templ_7745c5c3_Err = templ.JoinStringErrs(page.JoinTruncated(p.Servers, records.PlanNames))
 		if templ_7745c5c3_Err != nil {
-			return templ.Error{Err: templ_7745c5c3_Err, FileName: `clusters/cluster_versions.templ`, Line: 161, Col: 73}
+			return templ.Error{Err: templ_7745c5c3_Err, FileName: `clusters/cluster_versions.templ`, Line: 161, Col: 82}
 		}
 		_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var33))
 		if templ_7745c5c3_Err != nil {
@@ -815,7 +815,7 @@ func patchLint(p patches.PatchLint, upgrade bool) templ.Component {
 		var templ_7745c5c3_Var34 string
 		templ_7745c5c3_Var34, templ_7745c5c3_Err = templ.JoinStringErrs(rewriting(p))
 		if templ_7745c5c3_Err != nil {
-			return templ.Error{Err: templ_7745c5c3_Err, FileName: `clusters/cluster_versions.templ`, Line: 161, Col: 91}
+			return templ.Error{Err: templ_7745c5c3_Err, FileName: `clusters/cluster_versions.templ`, Line: 161, Col: 100}
 		}
 		_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var34))
 		if templ_7745c5c3_Err != nil {
@@ -914,16 +914,16 @@ func patchLint(p patches.PatchLint, upgrade bool) templ.Component {
 
 func severityStatus(severity string) page.Status {
 	if severity == "error" {
-		return page.Status{Tone: page.Broken, Word: "Refused", Detail: ""}
+		return page.Status{Tone: page.Broken, Label: "Refused", Detail: ""}
 	}
-	return page.Status{Tone: page.Attention, Word: "Warning", Detail: ""}
+	return page.Status{Tone: page.Attention, Label: "Warning", Detail: ""}
 }
 
 func layerName(l patches.LayerRef) string {
 	if l.Role != "" {
-		return page.Upper(strings.ToLower(page.RoleTitle(l.Role))) + "s of " + l.Owner
+		return page.Capitalize(strings.ToLower(page.RoleTitle(l.Role))) + "s of " + l.Owner
 	}
-	return page.Upper(string(l.Scope)) + " " + l.Owner
+	return page.Capitalize(string(l.Scope)) + " " + l.Owner
 }
 
 // rewriting says whether modernise helps.
@@ -981,7 +981,7 @@ func draftsCard(rows []draftRow) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = page.Link(row.Href, page.Upper(row.What)).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.Link(row.Href, page.Capitalize(row.What)).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}

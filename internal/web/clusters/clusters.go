@@ -61,11 +61,11 @@ func (s *Site) List(r *http.Request) (page.View, error) {
 	return page.View{
 		Title: "Clusters", Section: "/clusters", Address: "/clusters",
 		Body:  func([]fleet.LogLine) templ.Component { return clustersPage(d) },
-		Parts: []page.Part{page.PartOf("clusters-table", d.Rows, clustersTable)}, Wants: page.ChangeOf("clusters", "servers"),
+		Parts: []page.Part{page.NewPart("clusters-table", d.Rows, clustersTable)}, ReloadOn: page.MatchTables("clusters", "servers"),
 		Sheet: func() (page.Sheet, error) { return clusterSheet(d.Rows), nil },
-		Same: []page.Command{
-			{What: "List the clusters", CLI: "cluster list", API: "GET /api/v1/clusters"},
-			{What: "Create a cluster", CLI: "cluster create NAME --endpoint https://HOST:6443", API: `POST /api/v1/clusters {"name": "NAME", "endpoint": "https://HOST:6443"}`},
+		Commands: []page.Command{
+			{Label: "List the clusters", CLI: "cluster list", API: "GET /api/v1/clusters"},
+			{Label: "Create a cluster", CLI: "cluster create NAME --endpoint https://HOST:6443", API: `POST /api/v1/clusters {"name": "NAME", "endpoint": "https://HOST:6443"}`},
 		},
 	}, nil
 }
@@ -75,7 +75,7 @@ func clusterSheet(rows []records.ClusterRow) page.Sheet {
 	out := page.Sheet{Name: "clusters", Columns: []string{"name", "endpoint", "state", "detail", "control planes", "ready control planes", "workers", "ready workers", "sites", "talos", "kubernetes", "created"}}
 	for _, row := range rows {
 		out.Rows = append(out.Rows, []string{
-			row.Name, row.Endpoint, row.Status.Word, row.Status.Detail, strconv.Itoa(row.Planes), strconv.Itoa(row.ReadyPlanes),
+			row.Name, row.Endpoint, row.Status.Label, row.Status.Detail, strconv.Itoa(row.Planes), strconv.Itoa(row.ReadyPlanes),
 			strconv.Itoa(row.Workers), strconv.Itoa(row.ReadyWorkers), strings.Join(row.Sites, " "), row.Talos, row.Kubernetes, row.Created.UTC().Format(time.RFC3339),
 		})
 	}
@@ -114,19 +114,19 @@ func (s *Site) clusterRows(r *http.Request, all []fleet.Cluster) ([]records.Clus
 func (s *Site) CreateCluster(w http.ResponseWriter, r *http.Request) error {
 	text, err := s.broughtText(r)
 	if err != nil {
-		return s.Again(w, r, s.List, err)
+		return s.RejectForm(w, r, s.List, err)
 	}
 	n, err := field.ReadForm[client.NewCluster](r.PostForm)
 	if err != nil {
-		return s.Again(w, r, s.List, err)
+		return s.RejectForm(w, r, s.List, err)
 	}
 	n.Secrets = string(text)
 	c, taken, err := s.Manager.TakeOverCluster(r.Context(), access.Actor(r.Context()), n, strings.TrimSpace(r.PostFormValue("suggested")))
 	if err != nil {
-		return s.Again(w, r, s.List, err)
+		return s.RejectForm(w, r, s.List, err)
 	}
 	if text != nil {
 		return s.tookOver(w, r, c, taken)
 	}
-	return s.Done(w, r, "/clusters/"+c.ID, "Created "+c.Name+": assign servers to it now")
+	return s.RedirectDone(w, r, "/clusters/"+c.ID, "Created "+c.Name+": assign servers to it now")
 }

@@ -115,7 +115,7 @@ func clustersTable(rows []records.ClusterRow) templ.Component {
 				}
 				return nil
 			})
-			templ_7745c5c3_Err = page.Empty("No clusters yet").Render(templ.WithChildren(ctx, templ_7745c5c3_Var4), templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.EmptyState("No clusters yet").Render(templ.WithChildren(ctx, templ_7745c5c3_Var4), templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -216,7 +216,7 @@ func clustersTable(rows []records.ClusterRow) templ.Component {
 					return templ_7745c5c3_Err
 				}
 				if len(row.Sites) == 0 {
-					templ_7745c5c3_Err = page.None().Render(ctx, templ_7745c5c3_Buffer)
+					templ_7745c5c3_Err = page.EmptyCell().Render(ctx, templ_7745c5c3_Buffer)
 					if templ_7745c5c3_Err != nil {
 						return templ_7745c5c3_Err
 					}

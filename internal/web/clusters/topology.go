@@ -74,9 +74,9 @@ func squaresOf(sites []siteNodes) (t topology) {
 		g := page.SquareGroup{Name: s.title()}
 		for _, row := range slices.Concat(s.planes, s.workers) {
 			g.Squares = append(g.Squares, page.Square{
-				Href: "/servers/" + row.ID, Title: cmp.Or(row.Hostname, row.Name) + ": " + row.Status.Word, Tone: row.Status.Tone, Plane: row.Role == fleet.ControlPlane,
+				Href: "/servers/" + row.ID, Title: cmp.Or(row.Hostname, row.Name) + ": " + row.Status.Label, Tone: row.Status.Tone, ControlPlane: row.Role == fleet.ControlPlane,
 			})
-			t.States.Add(page.Share{Tone: row.Status.Tone, Word: row.Status.Word})
+			t.States.Add(page.Share{Tone: row.Status.Tone, Label: row.Status.Label})
 		}
 		t.Squares = append(t.Squares, g)
 	}
@@ -128,7 +128,7 @@ type siteNodes struct {
 
 // title names the site and counts what is there.
 func (s siteNodes) title() string {
-	return s.name + " · " + page.Count(len(s.planes)+len(s.workers), "server")
+	return s.name + " · " + page.FormatCount(len(s.planes)+len(s.workers), "server")
 }
 
 // sitesOf groups nodes by site. Those with control planes come first.
@@ -192,7 +192,7 @@ func (t *topology) site(clusterID string, s siteNodes, x, top, width int) {
 func tileOf(row *records.ServerRow) drawnNode {
 	n := drawnNode{Href: "/servers/" + row.ID, Full: cmp.Or(row.Hostname, row.Name), Tone: row.Status.Tone, ControlPlane: row.Role == fleet.ControlPlane}
 	n.Name = cut(n.Full, nameLength)
-	n.Words = cut(row.Status.Word+", "+strings.ToLower(page.RoleTitle(row.Role)), wordsLength)
+	n.Words = cut(row.Status.Label+", "+strings.ToLower(page.RoleTitle(row.Role)), wordsLength)
 	return n
 }
 
@@ -204,11 +204,11 @@ func moreOf(clusterID string, rows []*records.ServerRow) drawnNode {
 	n := drawnNode{Href: records.ServerFilter{Cluster: clusterID, Role: string(fleet.Worker)}.Address(), Name: strconv.Itoa(len(rows)) + " more workers", Tone: worst.Status.Tone}
 	same := 0
 	for _, row := range rows {
-		if row.Status.Word == worst.Status.Word {
+		if row.Status.Label == worst.Status.Label {
 			same++
 		}
 	}
-	n.Full, n.Words = n.Name, strconv.Itoa(same)+" "+worst.Status.Word
+	n.Full, n.Words = n.Name, strconv.Itoa(same)+" "+worst.Status.Label
 	return n
 }
 

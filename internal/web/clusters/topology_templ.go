@@ -64,7 +64,7 @@ func topologyCard(t topology) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.ShareWords(t.States).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.ShareLegend(t.States).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

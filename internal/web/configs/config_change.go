@@ -184,7 +184,7 @@ func (s *Site) formPageLoader(action string) page.Loader {
 // baseRevision returns the revision that a change is based on. A restored form keeps its original base, unless it was rejected
 // for a conflict: then the user has been warned and continues from current.
 func baseRevision(ctx context.Context, current string) string {
-	if f := page.SentFrom(ctx); f.Status != http.StatusConflict && f.Form.Get("base") != "" {
+	if f := page.SentFormFrom(ctx); f.Status != http.StatusConflict && f.Form.Get("base") != "" {
 		return f.Form.Get("base")
 	}
 	return current
@@ -219,29 +219,29 @@ func (s *Site) handleSave(w http.ResponseWriter, r *http.Request, draft bool) er
 		return err
 	}
 	if err := s.saveChange(r.Context(), c, draft); err != nil {
-		return s.Again(w, r, s.formPageLoader(c.action), err)
+		return s.RejectForm(w, r, s.formPageLoader(c.action), err)
 	}
 	if path := editorPath(c.action); path != "" {
-		page.KeepUnsaved(w, page.LayerPage(c.ref, path, nil), "")
+		page.SetUnsavedCookie(w, page.LayerURL(c.ref, path, nil), "")
 	}
-	to := page.LayerPage(c.ref, "", nil)
+	to := page.LayerURL(c.ref, "", nil)
 	if c.action == "variable" || c.action == "unset" {
-		to = page.LayerPage(c.ref, "/variables", nil)
+		to = page.LayerURL(c.ref, "/variables", nil)
 	}
 	message := "Saved: " + c.title()
 	if draft {
 		message = "Saved as a draft. It is not used until you publish it: " + c.title()
 	}
-	return s.Done(w, r, to, message)
+	return s.RedirectDone(w, r, to, message)
 }
 
 func (s *Site) DiscardDraft(w http.ResponseWriter, r *http.Request) error {
 	ref := requestedLayer(r)
 	opts := patches.SaveOptions{Reason: strings.TrimSpace(r.PostFormValue("why")), Base: r.PostFormValue("base")}
 	if _, err := s.Manager.Discard(r.Context(), access.Actor(r.Context()), ref, opts); err != nil {
-		return s.Again(w, r, s.LoadPatchesPage, err)
+		return s.RejectForm(w, r, s.LoadPatchesPage, err)
 	}
-	return s.Done(w, r, page.LayerPage(ref, "", nil), "Deleted the draft. The history keeps it")
+	return s.RedirectDone(w, r, page.LayerURL(ref, "", nil), "Deleted the draft. The history keeps it")
 }
 
 // RebaseDraft bases the draft on the current revision, after the user has reviewed the changes made since.
@@ -252,13 +252,13 @@ func (s *Site) RebaseDraft(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if l.Draft != r.PostFormValue("base") {
-		return s.Again(w, r, s.LoadPatchesPage, fleet.Errorf(fleet.Conflict, "the draft was changed by somebody else meanwhile").WithHint("look at it again"))
+		return s.RejectForm(w, r, s.LoadPatchesPage, fleet.Errorf(fleet.Conflict, "the draft was changed by somebody else meanwhile").WithHint("look at it again"))
 	}
 	opts := patches.SaveOptions{Draft: true, Base: l.Revision, Reason: "made on what is in effect now"}
 	if _, err := s.Manager.EditLayer(ctx, access.Actor(ctx), ref, opts, func(*fleet.Contents) error { return nil }); err != nil {
-		return s.Again(w, r, s.LoadPatchesPage, err)
+		return s.RejectForm(w, r, s.LoadPatchesPage, err)
 	}
-	return s.Done(w, r, page.LayerPage(ref, "", nil), "The draft is up to date. You can publish it")
+	return s.RedirectDone(w, r, page.LayerURL(ref, "", nil), "The draft is up to date. You can publish it")
 }
 
 // hiddenFields returns the change's fields for resubmission in another form, without those named in except.

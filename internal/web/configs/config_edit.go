@@ -47,7 +47,7 @@ func (s *Site) LoadEditorPage(r *http.Request) (page.View, error) {
 	if d.New {
 		v.Address = h.pageURL("/edit")
 	}
-	v.Scripts, v.Edits = []string{"editor.min.js"}, d.editedPatch(ctx)
+	v.Scripts, v.EditedPatch = []string{"editor.min.js"}, d.editedPatch(ctx)
 	return v, nil
 }
 
@@ -63,7 +63,7 @@ func (s *Site) loadEditedPatch(ctx context.Context, d *configEditData, name stri
 		return err
 	}
 	secret := whole.PatchText(name) != d.Patch.Text
-	if page.SentFrom(ctx).Secrets {
+	if page.SentFormFrom(ctx).ShowSecrets {
 		d.Patch.Text, d.SecretsShown = whole.PatchText(name), secret
 		return nil
 	}
@@ -85,13 +85,13 @@ func (s *Site) loadExampleValues(ctx context.Context, d *configEditData) {
 
 func patchCommands(d configEditData) []page.Command {
 	if d.New {
-		return []page.Command{{What: "Add a patch", CLI: "patch add " + d.cliRef() + " NAME @FILE --dry-run", API: "POST " + d.apiPath("/patches") + ` {"patch": {"name": "NAME", "text": "…"}}`}}
+		return []page.Command{{Label: "Add a patch", CLI: "patch add " + d.cliRef() + " NAME @FILE --dry-run", API: "POST " + d.apiPath("/patches") + ` {"patch": {"name": "NAME", "text": "…"}}`}}
 	}
 	name := d.Patch.Name
 	return []page.Command{
-		{What: "Show what a change would do", CLI: "patch update " + d.cliRef() + " " + name + " @FILE --dry-run", API: `POST /api/v1/plan {"layers": [{"scope": "` + string(d.Ref.Scope) + `", "owner": "` + d.Ref.Owner + `", "patches": []}]}`},
-		{What: "Change it", CLI: "patch update " + d.cliRef() + " " + name + " @FILE", API: "PATCH " + d.apiPath("/patches/"+name) + ` {"text": "…", "why": "…"}`},
-		{What: "Show what Talos would refuse", CLI: "", API: `POST /api/v1/lint {"text": "…", "talosVersion": "` + d.Versions[0] + `"}`},
+		{Label: "Show what a change would do", CLI: "patch update " + d.cliRef() + " " + name + " @FILE --dry-run", API: `POST /api/v1/plan {"layers": [{"scope": "` + string(d.Ref.Scope) + `", "owner": "` + d.Ref.Owner + `", "patches": []}]}`},
+		{Label: "Change it", CLI: "patch update " + d.cliRef() + " " + name + " @FILE", API: "PATCH " + d.apiPath("/patches/"+name) + ` {"text": "…", "why": "…"}`},
+		{Label: "Show what Talos would refuse", CLI: "", API: `POST /api/v1/lint {"text": "…", "talosVersion": "` + d.Versions[0] + `"}`},
 	}
 }
 
@@ -106,17 +106,17 @@ func (s *Site) ShowSecrets(w http.ResponseWriter, r *http.Request) error {
 	if _, err := s.Manager.RedactOrAudit(ctx, access.Actor(ctx), ref, true, &c); err != nil {
 		return err
 	}
-	return s.Answer(w, r, editorURL(layerInfo{Ref: ref}, r.PostFormValue("patch"), r.PostFormValue("of") == "draft"), page.SentForm{Form: r.PostForm, Secrets: true})
+	return s.RedirectWithForm(w, r, editorURL(layerInfo{Ref: ref}, r.PostFormValue("patch"), r.PostFormValue("of") == "draft"), page.SentForm{Form: r.PostForm, ShowSecrets: true})
 }
 
 // ReturnToEditor goes back from the plan to the editor, preserving the input.
 func (s *Site) ReturnToEditor(w http.ResponseWriter, r *http.Request) error {
 	f := page.SentForm{Form: r.PostForm}
-	v, err := s.formPageLoader(r.PostFormValue("do"))(f.On(r))
+	v, err := s.formPageLoader(r.PostFormValue("do"))(f.ApplyTo(r))
 	if err != nil {
 		return err
 	}
-	return s.Answer(w, r, v.Address, f)
+	return s.RedirectWithForm(w, r, v.Address, f)
 }
 
 // excerptLine is the line that an error points to, or a line of its context.
@@ -128,13 +128,13 @@ type excerptLine struct {
 
 // errorLine returns the line to highlight, or 0. It comes from the page's notice or from the link that led here.
 func (d configEditData) errorLine(ctx context.Context) int {
-	if !page.Refused(ctx, "patch") {
+	if !page.WasRejected(ctx, "patch") {
 		return d.Line
 	}
 	n, _ := page.NoticeFrom(ctx)
 	edited := d.editedPatch(ctx)
 	for _, p := range n.Places {
-		if edited.Has(p) {
+		if edited.Contains(p) {
 			return p.Line
 		}
 	}
@@ -143,7 +143,7 @@ func (d configEditData) errorLine(ctx context.Context) int {
 
 // editedPatch identifies the edited patch the way errors do.
 func (d configEditData) editedPatch(ctx context.Context) page.EditedPatch {
-	return d.patchRef(page.Typed(ctx, "patch", "name", d.Patch.Name))
+	return d.patchRef(page.FieldValue(ctx, "patch", "name", d.Patch.Name))
 }
 
 // linesAround returns line at of text with its context, or nil if at is 0.

@@ -286,7 +286,7 @@ func (s *Site) validateChange(ctx context.Context, c configChange) ([]diagnostic
 
 func groupDiagnostics(groups []patches.BrokenGroup, severity schema.Severity, edited page.EditedPatch) (all []diagnostic) {
 	for _, g := range groups {
-		p := newDiagnostic(g.Reason, g.Hint, page.Some(g.Servers, records.PlanNames), g.Places, edited)
+		p := newDiagnostic(g.Reason, g.Hint, page.JoinTruncated(g.Servers, records.PlanNames), g.Places, edited)
 		p.Severity = string(severity)
 		all = append(all, p)
 	}
@@ -295,14 +295,14 @@ func groupDiagnostics(groups []patches.BrokenGroup, severity schema.Severity, ed
 
 // newDiagnostic returns an error diagnostic located at the first of places.
 func newDiagnostic(text, hint, servers string, places []fleet.PatchLocation, edited page.EditedPatch) diagnostic {
-	p := diagnostic{Severity: string(schema.Error), Message: page.Upper(text), Instead: hint, Servers: servers}
+	p := diagnostic{Severity: string(schema.Error), Message: page.Capitalize(text), Instead: hint, Servers: servers}
 	if len(places) == 0 || places[0].Line == 0 {
 		return p
 	}
 	at := places[0]
 	p.Message = at.Message()
-	if !edited.Has(at) {
-		p.Patch, p.Where, p.Href = at.Patch, page.Upper(at.String()), page.PlaceHref(at)
+	if !edited.Contains(at) {
+		p.Patch, p.Where, p.Href = at.Patch, page.Capitalize(at.String()), page.PatchLineURL(at)
 		return p
 	}
 	p.Line, p.Column = at.Line, at.Column

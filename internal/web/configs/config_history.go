@@ -43,9 +43,9 @@ func (s *Site) LoadHistoryPage(r *http.Request) (page.View, error) {
 	layer := h.cliRef()
 	v := h.newView(
 		"", configHistoryPage(d),
-		page.Command{What: "List the revisions", CLI: "layer revisions " + layer, API: "GET " + h.apiPath("/revisions")},
-		page.Command{What: "Compare two", CLI: "layer diff " + layer + " FROM TO", API: "GET " + h.apiPath("/diff")},
-		page.Command{What: "Go back to one", CLI: "layer revert " + layer + " REVISION --why '…'", API: "POST " + h.apiPath("/revert") + ` {"revision": "…", "why": "…"}`},
+		page.Command{Label: "List the revisions", CLI: "layer revisions " + layer, API: "GET " + h.apiPath("/revisions")},
+		page.Command{Label: "Compare two", CLI: "layer diff " + layer + " FROM TO", API: "GET " + h.apiPath("/diff")},
+		page.Command{Label: "Go back to one", CLI: "layer revert " + layer + " REVISION --why '…'", API: "POST " + h.apiPath("/revert") + ` {"revision": "…", "why": "…"}`},
 	)
 	v.Sheet = func() (page.Sheet, error) {
 		out := page.Sheet{Name: "revisions", Columns: []string{"saved", "what", "by", "reason", "revision"}}
@@ -55,7 +55,7 @@ func (s *Site) LoadHistoryPage(r *http.Request) (page.View, error) {
 		return out, nil
 	}
 
-	return v.Live(page.PartOf("config-head", h, layerHeader), page.PartOf("config-saves", d, historyTable)), nil
+	return v.WithLiveParts(page.NewPart("config-head", h, layerHeader), page.NewPart("config-saves", d, historyTable)), nil
 }
 
 // linkRevisions pairs each save with the revision that was live before it. all is sorted newest first.
@@ -110,9 +110,9 @@ func (s *Site) LoadDiffPage(r *http.Request) (page.View, error) {
 	}
 	v := h.newView(
 		revisionLabel(d.From)+" and "+revisionLabel(d.To), configDiffPage(d),
-		page.Command{What: "Compare them", CLI: "layer diff " + h.cliRef() + " " + shortRevision(d.From) + " " + shortRevision(d.To), API: "GET " + layerDiffAPIPath(h, d.From, d.To)},
+		page.Command{Label: "Compare them", CLI: "layer diff " + h.cliRef() + " " + shortRevision(d.From) + " " + shortRevision(d.To), API: "GET " + layerDiffAPIPath(h, d.From, d.To)},
 	)
-	v.Address = page.LayerPage(h.Ref, "/diff", url.Values{"from": {d.From}, "to": {d.To}})
+	v.Address = page.LayerURL(h.Ref, "/diff", url.Values{"from": {d.From}, "to": {d.To}})
 	return v, nil
 }
 
@@ -164,7 +164,7 @@ func patchDiffLines(p patches.PatchDiff) []records.DiffLine {
 	left := 0
 	skipped := func() {
 		if left > 0 {
-			out = append(out, records.DiffLine{Class: "note", Text: "… " + page.Count(left, "line") + " the same"})
+			out = append(out, records.DiffLine{Class: "note", Text: "… " + page.FormatCount(left, "line") + " the same"})
 		}
 		left = 0
 	}
@@ -203,8 +203,8 @@ func (s *Site) LoadBlamePage(r *http.Request) (page.View, error) {
 	if d.Patches, err = s.Manager.Blame(r.Context(), h.Ref); err != nil {
 		return page.View{}, err
 	}
-	v := h.newView("", configBlamePage(d), page.Command{What: "Show who wrote each line", CLI: "layer blame " + h.cliRef(), API: "GET " + h.apiPath("/blame")})
-	return v.Live(page.PartOf("config-head", h, layerHeader), page.PartOf("config-blame", d, blameList)), nil
+	v := h.newView("", configBlamePage(d), page.Command{Label: "Show who wrote each line", CLI: "layer blame " + h.cliRef(), API: "GET " + h.apiPath("/blame")})
+	return v.WithLiveParts(page.NewPart("config-head", h, layerHeader), page.NewPart("config-blame", d, blameList)), nil
 }
 
 // startsBlameBlock reports whether line i comes from a different save than the line before.

@@ -70,7 +70,7 @@ func (s *Site) loadLayer(ctx context.Context, ref patches.LayerRef, tab string) 
 		in[v.Assignment.ClusterID] = true
 	}
 	h.Versions = versions
-	h.ServerCount, h.ServerOptions = len(users), page.Options(nil, users[:min(len(users), maxServerOptions)], func(v fleet.Server) page.Option { return page.Option{Value: v.ID, Name: v.Name} })
+	h.ServerCount, h.ServerOptions = len(users), page.BuildOptions(nil, users[:min(len(users), maxServerOptions)], func(v fleet.Server) page.Option { return page.Option{Value: v.ID, Name: v.Name} })
 	all, err := s.Store.Clusters(ctx)
 	for _, c := range all {
 		gives := ref.Scope == fleet.ScopeConfig && c.ConfigID == h.Ref.Owner
@@ -99,7 +99,7 @@ func (s *Site) resolveOwner(ctx context.Context, h *layerInfo) error {
 	return err
 }
 
-func (h layerInfo) pageURL(path string) string { return page.LayerPage(h.Ref, path, nil) }
+func (h layerInfo) pageURL(path string) string { return page.LayerURL(h.Ref, path, nil) }
 
 // pageURLWithQuery returns the URL of one of the layer's pages. pairs alternates query keys and values.
 func (h layerInfo) pageURLWithQuery(path string, pairs ...string) string {
@@ -107,7 +107,7 @@ func (h layerInfo) pageURLWithQuery(path string, pairs ...string) string {
 	for i := 0; i+1 < len(pairs); i += 2 {
 		q.Set(pairs[i], pairs[i+1])
 	}
-	return page.LayerPage(h.Ref, path, q)
+	return page.LayerURL(h.Ref, path, q)
 }
 
 func (h layerInfo) title() string {
@@ -180,7 +180,7 @@ func (h layerInfo) contents(draft bool) fleet.Contents {
 
 func (h layerInfo) newView(title string, body templ.Component, commands ...page.Command) page.View {
 	v := page.View{
-		Title: cmp.Or(title, h.title()), Section: "/configs", Crumbs: []page.Crumb{{Name: "Configs", Href: "/configs"}}, Address: h.pageURL(h.Tab), Same: commands,
+		Title: cmp.Or(title, h.title()), Section: "/configs", Crumbs: []page.Crumb{{Name: "Configs", Href: "/configs"}}, Address: h.pageURL(h.Tab), Commands: commands,
 		Body: func([]fleet.LogLine) templ.Component { return body },
 	}
 	if title != "" {
@@ -207,7 +207,7 @@ func (h layerInfo) selectedServer(r *http.Request) string {
 
 // serverName returns the name of a listed server, or ref if it is not listed.
 func (h layerInfo) serverName(ref string) string {
-	return cmp.Or(page.NameOf(h.ServerOptions, ref), ref)
+	return cmp.Or(page.OptionName(h.ServerOptions, ref), ref)
 }
 
 // patchRef identifies a patch of the layer the way errors do.

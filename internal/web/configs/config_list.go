@@ -68,17 +68,17 @@ func (s *Site) LoadConfigsPage(r *http.Request) (page.View, error) {
 		Title: "Configs", Section: "/configs", Address: "/configs",
 		Body:  func([]fleet.LogLine) templ.Component { return configsPage(d) },
 		Sheet: func() (page.Sheet, error) { return configsSheet(d), nil },
-		Same: []page.Command{
-			{What: "List the configs", CLI: "config list", API: "GET /api/v1/configs"},
-			{What: "List the drafts", CLI: "layer drafts", API: "GET /api/v1/drafts"},
-			{What: "Create a config", CLI: "config create NAME", API: `POST /api/v1/configs {"name": "NAME"}`},
+		Commands: []page.Command{
+			{Label: "List the configs", CLI: "config list", API: "GET /api/v1/configs"},
+			{Label: "List the drafts", CLI: "layer drafts", API: "GET /api/v1/drafts"},
+			{Label: "Create a config", CLI: "config create NAME", API: `POST /api/v1/configs {"name": "NAME"}`},
 		},
-	}.Live(page.PartOf("configs-drafts", d.Drafts, draftsCard), page.PartOf("configs-table", d.Configs, configsTable), page.PartOf("configs-layers", d.Layers, layersTable)), nil
+	}.WithLiveParts(page.NewPart("configs-drafts", d.Drafts, draftsCard), page.NewPart("configs-table", d.Configs, configsTable), page.NewPart("configs-layers", d.Layers, layersTable)), nil
 }
 
 func newConfigRow(l patches.LayerSummary) configRow {
 	row := configRow{
-		Href: page.LayerPage(l.LayerRef, "", nil), Name: l.Name, Kind: layerKindLabel(l.LayerRef), Patches: l.Patches, DisabledPatches: l.Off, Variables: l.Variables,
+		Href: page.LayerURL(l.LayerRef, "", nil), Name: l.Name, Kind: layerKindLabel(l.LayerRef), Patches: l.Patches, DisabledPatches: l.Off, Variables: l.Variables,
 		Servers: l.Servers, SavedAt: l.SavedAt, Draft: l.Draft, DraftStale: l.DraftIsStale,
 	}
 	return row
@@ -89,7 +89,7 @@ func layerKindLabel(ref patches.LayerRef) string {
 	case fleet.ScopeCluster:
 		return "Cluster"
 	case fleet.ScopeRole:
-		return page.Upper(rolePlural(ref.Role))
+		return page.Capitalize(rolePlural(ref.Role))
 	case fleet.ScopeServer:
 		return "Server"
 	}
@@ -108,7 +108,7 @@ func (row configRow) summary() string {
 		all = append(all, strconv.Itoa(row.DisabledPatches)+" switched off")
 	}
 	if row.Variables > 0 {
-		all = append(all, page.Count(row.Variables, "variable"))
+		all = append(all, page.FormatCount(row.Variables, "variable"))
 	}
 	return strings.Join(all, ", ")
 }
@@ -131,7 +131,7 @@ func configsSheet(d configsData) page.Sheet {
 func (s *Site) CreateConfig(w http.ResponseWriter, r *http.Request) error {
 	c, err := s.Manager.SaveConfig(r.Context(), access.Actor(r.Context()), fleet.Config{Name: strings.TrimSpace(r.PostFormValue("name"))})
 	if err != nil {
-		return s.Again(w, r, s.LoadConfigsPage, err)
+		return s.RejectForm(w, r, s.LoadConfigsPage, err)
 	}
-	return s.Done(w, r, "/configs/"+c.ID, "Created "+c.Name+". Add patches, then choose it for a cluster or for servers")
+	return s.RedirectDone(w, r, "/configs/"+c.ID, "Created "+c.Name+". Add patches, then choose it for a cluster or for servers")
 }

@@ -224,12 +224,12 @@ func configDraftStatus(row configRow) templ.Component {
 		}
 		ctx = templ.ClearChildren(ctx)
 		if row.DraftStale {
-			templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: page.Attention, Word: "Draft, out of date", Detail: ""}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: page.Attention, Label: "Draft, out of date", Detail: ""}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 		} else {
-			templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: page.Working, Word: "Draft", Detail: ""}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: page.Working, Label: "Draft", Detail: ""}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -292,7 +292,7 @@ func configsTable(rows []configRow) templ.Component {
 				}
 				return nil
 			})
-			templ_7745c5c3_Err = page.Empty("No configs yet").Render(templ.WithChildren(ctx, templ_7745c5c3_Var9), templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.EmptyState("No configs yet").Render(templ.WithChildren(ctx, templ_7745c5c3_Var9), templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -382,7 +382,7 @@ func configsRow(row configRow, title string) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		if row.summary() == "" {
-			templ_7745c5c3_Err = page.None().Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.EmptyCell().Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -423,7 +423,7 @@ func configsRow(row configRow, title string) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		if row.Servers == 0 && len(row.Clusters) == 0 {
-			templ_7745c5c3_Err = page.None().Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.EmptyCell().Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -433,9 +433,9 @@ func configsRow(row configRow, title string) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			var templ_7745c5c3_Var15 string
-			templ_7745c5c3_Var15, templ_7745c5c3_Err = templ.JoinStringErrs(page.Count(row.Servers, "server"))
+			templ_7745c5c3_Var15, templ_7745c5c3_Err = templ.JoinStringErrs(page.FormatCount(row.Servers, "server"))
 			if templ_7745c5c3_Err != nil {
-				return templ.Error{Err: templ_7745c5c3_Err, FileName: `configs/config_list.templ`, Line: 114, Col: 45}
+				return templ.Error{Err: templ_7745c5c3_Err, FileName: `configs/config_list.templ`, Line: 114, Col: 51}
 			}
 			_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var15))
 			if templ_7745c5c3_Err != nil {
@@ -469,7 +469,7 @@ func configsRow(row configRow, title string) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = page.Ago(row.SavedAt).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.TimeAgo(row.SavedAt).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}

@@ -17,16 +17,16 @@ func (s *Site) LoadPatchesPage(r *http.Request) (page.View, error) {
 	layer := h.cliRef()
 	v := h.newView(
 		"", configPatchesPage(h),
-		page.Command{What: "Show it", CLI: "layer show " + layer, API: "GET " + h.apiPath("")},
-		page.Command{What: "Add a patch", CLI: "patch add " + layer + " NAME @FILE --dry-run", API: "POST " + h.apiPath("/patches") + ` {"patch": {"name": "NAME", "text": "…"}, "why": "…"}`},
-		page.Command{What: "Move a patch", CLI: "patch move " + layer + " NAME 0", API: "PATCH " + h.apiPath("/patches/NAME") + ` {"place": 0}`},
-		page.Command{What: "Switch a patch off", CLI: "patch off " + layer + " NAME", API: "PATCH " + h.apiPath("/patches/NAME") + ` {"off": true}`},
-		page.Command{What: "Remove a patch", CLI: "patch remove " + layer + " NAME", API: "POST " + h.apiPath("/patches/NAME/remove") + ` {"why": "…"}`},
-		page.Command{What: "Publish the draft", CLI: "layer publish " + layer, API: "POST " + h.apiPath("/publish") + ` {"why": "…"}`},
+		page.Command{Label: "Show it", CLI: "layer show " + layer, API: "GET " + h.apiPath("")},
+		page.Command{Label: "Add a patch", CLI: "patch add " + layer + " NAME @FILE --dry-run", API: "POST " + h.apiPath("/patches") + ` {"patch": {"name": "NAME", "text": "…"}, "why": "…"}`},
+		page.Command{Label: "Move a patch", CLI: "patch move " + layer + " NAME 0", API: "PATCH " + h.apiPath("/patches/NAME") + ` {"place": 0}`},
+		page.Command{Label: "Switch a patch off", CLI: "patch off " + layer + " NAME", API: "PATCH " + h.apiPath("/patches/NAME") + ` {"off": true}`},
+		page.Command{Label: "Remove a patch", CLI: "patch remove " + layer + " NAME", API: "POST " + h.apiPath("/patches/NAME/remove") + ` {"why": "…"}`},
+		page.Command{Label: "Publish the draft", CLI: "layer publish " + layer, API: "POST " + h.apiPath("/publish") + ` {"why": "…"}`},
 	)
 	v.Sheet = func() (page.Sheet, error) { return patchSheet(h.Layer.Contents), nil }
-	return v.Live(
-		page.PartOf("config-head", h, layerHeader), page.PartOf("config-draft", h, draftCard), page.PartOf("config-patches", h, configPatchList),
+	return v.WithLiveParts(
+		page.NewPart("config-head", h, layerHeader), page.NewPart("config-draft", h, draftCard), page.NewPart("config-patches", h, configPatchList),
 	), nil
 }
 
@@ -65,7 +65,7 @@ func patchExcerpt(text string) string {
 	const maxLines = 6
 	lines := strings.Split(strings.TrimRight(text, "\n"), "\n")
 	if len(lines) > maxLines {
-		return strings.Join(lines[:maxLines-1], "\n") + "\n… " + page.Count(len(lines)-maxLines+1, "line") + " more"
+		return strings.Join(lines[:maxLines-1], "\n") + "\n… " + page.FormatCount(len(lines)-maxLines+1, "line") + " more"
 	}
 	return strings.Join(lines, "\n")
 }

@@ -98,9 +98,9 @@ func layerHeader(h layerInfo) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			var templ_7745c5c3_Var5 string
-			templ_7745c5c3_Var5, templ_7745c5c3_Err = templ.JoinStringErrs(page.Upper(o.Name))
+			templ_7745c5c3_Var5, templ_7745c5c3_Err = templ.JoinStringErrs(page.Capitalize(o.Name))
 			if templ_7745c5c3_Err != nil {
-				return templ.Error{Err: templ_7745c5c3_Err, FileName: `configs/config_patches.templ`, Line: 22, Col: 59}
+				return templ.Error{Err: templ_7745c5c3_Err, FileName: `configs/config_patches.templ`, Line: 22, Col: 64}
 			}
 			_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var5))
 			if templ_7745c5c3_Err != nil {
@@ -151,7 +151,7 @@ func layerHeader(h layerInfo) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.Ago(h.Layer.SavedAt).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.TimeAgo(h.Layer.SavedAt).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -253,7 +253,7 @@ func describeUsage(h layerInfo) string {
 	if h.ServerCount == 0 {
 		return "No server uses it yet."
 	}
-	text := "Used by " + page.Count(h.ServerCount, "server")
+	text := "Used by " + page.FormatCount(h.ServerCount, "server")
 	for i, c := range h.Clusters {
 		text += []string{" of ", ", "}[min(i, 1)] + c.Name
 	}
@@ -504,7 +504,7 @@ func draftCard(h layerInfo) templ.Component {
 				}
 				return nil
 			})
-			templ_7745c5c3_Err = page.Panel("discard", "Delete the draft").Render(templ.WithChildren(ctx, templ_7745c5c3_Var20), templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.ActionPanel("discard", "Delete the draft").Render(templ.WithChildren(ctx, templ_7745c5c3_Var20), templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -574,7 +574,7 @@ func configPatchList(h layerInfo) templ.Component {
 				}
 				return nil
 			})
-			templ_7745c5c3_Err = page.Empty("No patches yet").Render(templ.WithChildren(ctx, templ_7745c5c3_Var25), templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.EmptyState("No patches yet").Render(templ.WithChildren(ctx, templ_7745c5c3_Var25), templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

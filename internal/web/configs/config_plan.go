@@ -30,14 +30,14 @@ type configPlanData struct {
 // SubmitChange stores a posted change and redirects to its plan.
 func (s *Site) SubmitChange(w http.ResponseWriter, r *http.Request) error {
 	f, ref := page.SentForm{Form: r.PostForm}, requestedLayer(r)
-	id, err := s.Keep(r.Context(), f)
+	id, err := s.SaveForm(r.Context(), f)
 	if err != nil {
 		return err
 	}
 	if path := editorPath(r.PostFormValue("do")); path != "" {
-		page.KeepUnsaved(w, page.LayerPage(ref, path, nil), id)
+		page.SetUnsavedCookie(w, page.LayerURL(ref, path, nil), id)
 	}
-	http.Redirect(w, r, page.WithSent(page.LayerPage(ref, "/plan", nil), id), http.StatusSeeOther)
+	http.Redirect(w, r, page.URLWithFormID(page.LayerURL(ref, "/plan", nil), id), http.StatusSeeOther)
 	return nil
 }
 
@@ -45,8 +45,8 @@ func (s *Site) SubmitChange(w http.ResponseWriter, r *http.Request) error {
 // the offending line.
 func (s *Site) LoadPlanPage(r *http.Request) (page.View, error) {
 	ctx := r.Context()
-	if !page.AsksOnly(r) {
-		return page.View{}, page.LeadTo{To: page.LayerPage(requestedLayer(r), "", nil), Said: "This plan is gone: the change is saved, or the plan is older than a day."}
+	if !page.IsPreview(r) {
+		return page.View{}, page.RedirectError{To: page.LayerURL(requestedLayer(r), "", nil), Message: "This plan is gone: the change is saved, or the plan is older than a day."}
 	}
 	c, err := s.parseChange(r)
 	if err != nil {
@@ -58,7 +58,7 @@ func (s *Site) LoadPlanPage(r *http.Request) (page.View, error) {
 		err = s.Manager.CheckSave(ctx, c.ref, contents, c.saveOptions())
 	}
 	if err != nil {
-		return page.View{}, page.RefusedForm{Load: s.formPageLoader(c.action), Why: err}
+		return page.View{}, page.RejectedFormError{Load: s.formPageLoader(c.action), Err: err}
 	}
 
 	d := configPlanData{Change: c}
@@ -96,8 +96,8 @@ func (s *Site) LoadPlanPage(r *http.Request) (page.View, error) {
 	}
 	return d.newView(
 		c.title(), configPlanPage(d),
-		page.Command{What: "Plan it", CLI: "", API: `POST /api/v1/plan {"layers": [{"scope": "` + string(d.Ref.Scope) + `", "owner": "` + d.Ref.Owner + `", "patches": []}]}`},
-		page.Command{What: "Compare it with what the nodes run", CLI: "plan --running", API: `POST /api/v1/plan {"running": true, "layers": [{"scope": "` + string(d.Ref.Scope) + `", "owner": "` + d.Ref.Owner + `", "patches": []}]}`},
+		page.Command{Label: "Plan it", CLI: "", API: `POST /api/v1/plan {"layers": [{"scope": "` + string(d.Ref.Scope) + `", "owner": "` + d.Ref.Owner + `", "patches": []}]}`},
+		page.Command{Label: "Compare it with what the nodes run", CLI: "plan --running", API: `POST /api/v1/plan {"running": true, "layers": [{"scope": "` + string(d.Ref.Scope) + `", "owner": "` + d.Ref.Owner + `", "patches": []}]}`},
 	), nil
 }
 
@@ -110,7 +110,7 @@ func (s *Site) TryConfig(w http.ResponseWriter, r *http.Request) error {
 	}
 	contents, err := s.contentsAfter(ctx, c)
 	if err != nil {
-		return s.Again(w, r, s.formPageLoader(c.action), err)
+		return s.RejectForm(w, r, s.formPageLoader(c.action), err)
 	}
 	h, err := s.loadLayer(ctx, c.ref, "")
 	if err != nil {
@@ -118,14 +118,14 @@ func (s *Site) TryConfig(w http.ResponseWriter, r *http.Request) error {
 	}
 	v, err := s.Store.Server(ctx, r.PostFormValue("server"))
 	if err != nil {
-		return s.Again(w, r, s.formPageLoader(c.action), err)
+		return s.RejectForm(w, r, s.formPageLoader(c.action), err)
 	}
 
 	name := c.formValue("name")
 	if err := s.TryPatch(r, v.ID, h.cliRef(), name, contents.PatchText(name)); err != nil {
-		return s.Again(w, r, s.formPageLoader(c.action), err)
+		return s.RejectForm(w, r, s.formPageLoader(c.action), err)
 	}
-	return s.Begun(w, r, "/servers/"+v.ID, v.Name+" tries patch "+name)
+	return s.RedirectStarted(w, r, "/servers/"+v.ID, v.Name+" tries patch "+name)
 }
 
 // comparePatches returns the changed patches before and after the change, redacted.
@@ -151,7 +151,7 @@ const runningConfigTimeout = 30 * time.Second
 func (s *Site) runningConfigFetcher(deadline time.Time) patches.RunningConfigFunc {
 	return func(ctx context.Context, v fleet.Server) ([]byte, error) {
 		if time.Now().After(deadline) {
-			return nil, fleet.Errorf(fleet.Unavailable, "after %s there was no time left to ask it", page.Span(runningConfigTimeout)).WithHint("talos-manager plan SERVER --running asks fewer of them")
+			return nil, fleet.Errorf(fleet.Unavailable, "after %s there was no time left to ask it", page.FormatDuration(runningConfigTimeout)).WithHint("talos-manager plan SERVER --running asks fewer of them")
 		}
 		return s.Operations.RunningConfig(ctx, v)
 	}
@@ -180,9 +180,9 @@ func (d configPlanData) responseSummary() string {
 		silent += len(g.Servers)
 	}
 	if silent == 0 {
-		return page.Count(d.nodeCount(), "node") + " answered."
+		return page.FormatCount(d.nodeCount(), "node") + " answered."
 	}
-	return strconv.Itoa(d.nodeCount()-silent) + " of " + page.Count(d.nodeCount(), "node") + " answered. The others are compared with their last saved config."
+	return strconv.Itoa(d.nodeCount()-silent) + " of " + page.FormatCount(d.nodeCount(), "node") + " answered. The others are compared with their last saved config."
 }
 
 // changedCount counts the servers whose configs change.
@@ -211,22 +211,22 @@ func (d configPlanData) summary() string {
 	case n == 0:
 		return "The machine config of no server changes."
 	case d.rebootCount() > 0:
-		return "The machine configs of " + page.Count(n, "server") + " change; " + page.Count(d.rebootCount(), "node") + " will reboot when you apply it."
+		return "The machine configs of " + page.FormatCount(n, "server") + " change; " + page.FormatCount(d.rebootCount(), "node") + " will reboot when you apply it."
 	default:
-		return "The machine configs of " + page.Count(n, "server") + " change; no node will reboot when you apply it."
+		return "The machine configs of " + page.FormatCount(n, "server") + " change; no node will reboot when you apply it."
 	}
 }
 
 func (d configPlanData) submitLabel() string {
 	switch {
 	case d.Change.action == "publish":
-		return "Publish the draft for " + page.Count(d.changedCount(), "server")
+		return "Publish the draft for " + page.FormatCount(d.changedCount(), "server")
 	case d.Change.draft:
 		return "Save the draft"
 	case d.changedCount() == 0:
 		return "Save"
 	}
-	return "Save for " + page.Count(d.changedCount(), "server")
+	return "Save for " + page.FormatCount(d.changedCount(), "server")
 }
 
 func (d configPlanData) previewServerName() string {

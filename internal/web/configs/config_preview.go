@@ -38,7 +38,7 @@ func (s *Site) LoadPreviewPage(r *http.Request) (page.View, error) {
 		case err == nil:
 			d.Preview = &p
 		case fleet.KindOf(err) == fleet.Invalid:
-			d.Problem = page.NoticeOf(err)
+			d.Problem = page.ErrorNotice(err)
 		default:
 			return page.View{}, err
 		}
@@ -46,8 +46,8 @@ func (s *Site) LoadPreviewPage(r *http.Request) (page.View, error) {
 
 	v := h.newView(
 		"", configPreviewPage(d),
-		page.Command{What: "Show which patch set each line", CLI: "machine-config explain SERVER", API: "GET /api/v1/servers/" + cmp.Or(d.Server, "SERVER") + "/machine-config/explain"},
-		page.Command{What: "Print it, with its secrets", CLI: "machine-config show SERVER --secrets", API: "GET /api/v1/servers/" + cmp.Or(d.Server, "SERVER") + "/machine-config?secrets=true"},
+		page.Command{Label: "Show which patch set each line", CLI: "machine-config explain SERVER", API: "GET /api/v1/servers/" + cmp.Or(d.Server, "SERVER") + "/machine-config/explain"},
+		page.Command{Label: "Print it, with its secrets", CLI: "machine-config show SERVER --secrets", API: "GET /api/v1/servers/" + cmp.Or(d.Server, "SERVER") + "/machine-config?secrets=true"},
 	)
 
 	if d.Server != "" {
@@ -55,7 +55,7 @@ func (s *Site) LoadPreviewPage(r *http.Request) (page.View, error) {
 		if d.IsDraft {
 			q.Set("of", "draft")
 		}
-		v.Address = page.LayerPage(h.Ref, "/preview", q)
+		v.Address = page.LayerURL(h.Ref, "/preview", q)
 	}
-	return v.Live(page.PartOf("config-head", h, layerHeader), page.PartOf("config-preview", d, previewBody)), nil
+	return v.WithLiveParts(page.NewPart("config-head", h, layerHeader), page.NewPart("config-preview", d, previewBody)), nil
 }

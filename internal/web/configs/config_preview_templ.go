@@ -155,12 +155,12 @@ func previewBody(d configPreviewData) templ.Component {
 				}
 				return nil
 			})
-			templ_7745c5c3_Err = page.Empty("No server uses it yet").Render(templ.WithChildren(ctx, templ_7745c5c3_Var5), templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.EmptyState("No server uses it yet").Render(templ.WithChildren(ctx, templ_7745c5c3_Var5), templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 		} else if d.Preview == nil {
-			templ_7745c5c3_Err = page.ToldBox(page.Notice{Tone: page.Broken, Text: "The machine config cannot be made. " + d.Problem.Text, Hint: d.Problem.Hint}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.NoticeBox(page.Notice{Tone: page.Broken, Text: "The machine config cannot be made. " + d.Problem.Text, Hint: d.Problem.Hint}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -235,9 +235,9 @@ func previewBody(d configPreviewData) templ.Component {
 					return templ_7745c5c3_Err
 				}
 				var templ_7745c5c3_Var8 string
-				templ_7745c5c3_Var8, templ_7745c5c3_Err = templ.JoinStringErrs(page.Count(len(d.Preview.Removed), "value") + " removed by patches")
+				templ_7745c5c3_Var8, templ_7745c5c3_Err = templ.JoinStringErrs(page.FormatCount(len(d.Preview.Removed), "value") + " removed by patches")
 				if templ_7745c5c3_Err != nil {
-					return templ.Error{Err: templ_7745c5c3_Err, FileName: `configs/config_preview.templ`, Line: 51, Col: 83}
+					return templ.Error{Err: templ_7745c5c3_Err, FileName: `configs/config_preview.templ`, Line: 51, Col: 89}
 				}
 				_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var8))
 				if templ_7745c5c3_Err != nil {

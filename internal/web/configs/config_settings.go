@@ -16,10 +16,10 @@ func (s *Site) LoadSettingsPage(r *http.Request) (page.View, error) {
 	}
 	v := h.newView(
 		"", configSettingsPage(h),
-		page.Command{What: "Rename it", CLI: "config update " + h.Name + " --name NAME", API: ""},
-		page.Command{What: "Forget it", CLI: "config delete " + h.Name, API: "DELETE /api/v1/configs/" + h.Ref.Owner},
+		page.Command{Label: "Rename it", CLI: "config update " + h.Name + " --name NAME", API: ""},
+		page.Command{Label: "Forget it", CLI: "config delete " + h.Name, API: "DELETE /api/v1/configs/" + h.Ref.Owner},
 	)
-	return v.Live(page.PartOf("config-head", h, layerHeader), page.PartOf("config-forget", h, deleteConfigPanel)), nil
+	return v.WithLiveParts(page.NewPart("config-head", h, layerHeader), page.NewPart("config-forget", h, deleteConfigPanel)), nil
 }
 
 func (s *Site) RenameConfig(w http.ResponseWriter, r *http.Request) error {
@@ -30,9 +30,9 @@ func (s *Site) RenameConfig(w http.ResponseWriter, r *http.Request) error {
 	}
 	c.Name = strings.TrimSpace(r.PostFormValue("name"))
 	if c, err = s.Manager.SaveConfig(ctx, access.Actor(ctx), c); err != nil {
-		return s.Again(w, r, s.LoadSettingsPage, err)
+		return s.RejectForm(w, r, s.LoadSettingsPage, err)
 	}
-	return s.Done(w, r, "/configs/"+c.ID+"/settings", "Renamed to "+c.Name)
+	return s.RedirectDone(w, r, "/configs/"+c.ID+"/settings", "Renamed to "+c.Name)
 }
 
 // DeleteConfig deletes an unused config.
@@ -42,11 +42,11 @@ func (s *Site) DeleteConfig(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if err := page.Insist(r, "forget config "+c.Name, c.Name); err != nil {
-		return s.Again(w, r, s.LoadSettingsPage, err)
+	if err := page.CheckConfirmation(r, "forget config "+c.Name, c.Name); err != nil {
+		return s.RejectForm(w, r, s.LoadSettingsPage, err)
 	}
 	if err := s.Manager.DeleteConfig(ctx, access.Actor(ctx), c.ID); err != nil {
-		return s.Again(w, r, s.LoadSettingsPage, err)
+		return s.RejectForm(w, r, s.LoadSettingsPage, err)
 	}
-	return s.Done(w, r, "/configs", "Deleted config "+c.Name)
+	return s.RedirectDone(w, r, "/configs", "Deleted config "+c.Name)
 }

@@ -136,9 +136,9 @@ func deleteConfigPanel(h layerInfo) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			var templ_7745c5c3_Var5 string
-			templ_7745c5c3_Var5, templ_7745c5c3_Err = templ.JoinStringErrs(page.Count(h.ServerCount, "server") + " use this config. Choose another one for them before you delete it.")
+			templ_7745c5c3_Var5, templ_7745c5c3_Err = templ.JoinStringErrs(page.FormatCount(h.ServerCount, "server") + " use this config. Choose another one for them before you delete it.")
 			if templ_7745c5c3_Err != nil {
-				return templ.Error{Err: templ_7745c5c3_Err, FileName: `configs/config_settings.templ`, Line: 42, Col: 128}
+				return templ.Error{Err: templ_7745c5c3_Err, FileName: `configs/config_settings.templ`, Line: 42, Col: 134}
 			}
 			_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var5))
 			if templ_7745c5c3_Err != nil {
@@ -201,7 +201,7 @@ func deleteConfigPanel(h layerInfo) templ.Component {
 				}
 				return nil
 			})
-			templ_7745c5c3_Err = page.Panel("forget", "Delete the config").Render(templ.WithChildren(ctx, templ_7745c5c3_Var6), templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.ActionPanel("forget", "Delete the config").Render(templ.WithChildren(ctx, templ_7745c5c3_Var6), templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

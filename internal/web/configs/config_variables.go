@@ -34,20 +34,20 @@ func (s *Site) LoadVariablesPage(r *http.Request) (page.View, error) {
 
 	if d.Server != "" {
 		if d.Values, err = s.Manager.Variables(ctx, d.Server); err != nil {
-			d.Problem = page.NoticeOf(err).Text
+			d.Problem = page.ErrorNotice(err).Text
 		}
 	}
 
 	layer := h.cliRef()
 	v := h.newView(
 		"", configVariablesPage(d),
-		page.Command{What: "List them", CLI: "variable list " + layer, API: "GET " + h.apiPath("")},
-		page.Command{What: "Set one", CLI: "variable set " + layer + " NAME VALUE", API: "PUT " + h.apiPath("/variables/NAME") + ` {"value": "…"}`},
-		page.Command{What: "Take one away", CLI: "variable unset " + layer + " NAME", API: "POST " + h.apiPath("/variables/NAME/remove") + ` {"why": "…"}`},
+		page.Command{Label: "List them", CLI: "variable list " + layer, API: "GET " + h.apiPath("")},
+		page.Command{Label: "Set one", CLI: "variable set " + layer + " NAME VALUE", API: "PUT " + h.apiPath("/variables/NAME") + ` {"value": "…"}`},
+		page.Command{Label: "Take one away", CLI: "variable unset " + layer + " NAME", API: "POST " + h.apiPath("/variables/NAME/remove") + ` {"why": "…"}`},
 	)
 
 	if d.Server != "" {
-		v.Address = page.LayerPage(h.Ref, "/variables", url.Values{"server": {d.Server}})
+		v.Address = page.LayerURL(h.Ref, "/variables", url.Values{"server": {d.Server}})
 	}
 	v.Sheet = func() (page.Sheet, error) {
 		out := page.Sheet{Name: "variables", Columns: []string{"name", "value", "set by"}}
@@ -57,7 +57,7 @@ func (s *Site) LoadVariablesPage(r *http.Request) (page.View, error) {
 		return out, nil
 	}
 
-	return v.Live(page.PartOf("config-head", h, layerHeader), page.PartOf("config-own", d, ownVariables), page.PartOf("config-values", d, serverVariables)), nil
+	return v.WithLiveParts(page.NewPart("config-head", h, layerHeader), page.NewPart("config-own", d, ownVariables), page.NewPart("config-values", d, serverVariables)), nil
 }
 
 func compareByValue(a, b page.Option) int {

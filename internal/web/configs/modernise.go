@@ -69,7 +69,7 @@ func (s *Site) LoadModernisePage(r *http.Request) (page.View, error) {
 	if err != nil {
 		return page.View{}, err
 	}
-	if page.AsksOnly(r) {
+	if page.IsPreview(r) {
 		return s.loadPastedRewrite(r, d)
 	}
 	if d.Layer != "" {
@@ -84,20 +84,20 @@ func (s *Site) LoadModernisePage(r *http.Request) (page.View, error) {
 
 func (s *Site) moderniseView(d moderniseData) page.View {
 	v := page.View{
-		Title: "Update old patches", Section: "/configs", Crumbs: []page.Crumb{{Name: "Configs", Href: "/configs"}}, Address: d.address(), Wants: page.ChangeOf(),
+		Title: "Update old patches", Section: "/configs", Crumbs: []page.Crumb{{Name: "Configs", Href: "/configs"}}, Address: d.address(), ReloadOn: page.MatchTables(),
 		Body: func([]fleet.LogLine) templ.Component { return modernisePage(d) },
-		Same: []page.Command{{
-			What: "Rewrite a file, without a manager", CLI: "config modernise FILE --talos-version " + cmp.Or(d.Version, machineconfig.NewestTalos()),
+		Commands: []page.Command{{
+			Label: "Rewrite a file, without a manager", CLI: "config modernise FILE --talos-version " + cmp.Or(d.Version, machineconfig.NewestTalos()),
 			API: "POST /api/v1/modernise " + formatJSON(map[string]any{"text": "machine: {}", "talosVersion": cmp.Or(d.Version, machineconfig.NewestTalos())}),
 		}},
 	}
 	if d.Layer != "" {
 		v.Title, v.Crumbs = d.Patch, append(v.Crumbs, page.Crumb{Name: "Update old patches", Href: "/modernise"})
-		v.Same = d.commands()
+		v.Commands = d.commands()
 		return v
 	}
 	if d.Rewrite == nil {
-		v.Parts, v.Wants = []page.Part{page.PartOf("modernise-list", d, moderniseList)}, page.ChangeOf("clusters", "configs")
+		v.Parts, v.ReloadOn = []page.Part{page.NewPart("modernise-list", d, moderniseList)}, page.MatchTables("clusters", "configs")
 		v.Sheet = func() (page.Sheet, error) { return d.sheet(), nil }
 	}
 	return v
@@ -130,9 +130,9 @@ func (d *moderniseData) commands() []page.Command {
 	if err != nil {
 		return nil
 	}
-	cli, body := "patch modernise "+page.ShellWord(d.Layer)+" "+page.ShellWord(d.Patch), map[string]any{}
+	cli, body := "patch modernise "+page.ShellQuote(d.Layer)+" "+page.ShellQuote(d.Patch), map[string]any{}
 	if d.Version != "" {
-		cli += " --talos-version " + page.ShellWord(d.Version)
+		cli += " --talos-version " + page.ShellQuote(d.Version)
 		body["talosVersion"] = d.Version
 	}
 	if d.All {
@@ -144,15 +144,15 @@ func (d *moderniseData) commands() []page.Command {
 	apply := path + formatJSON(body)
 	body["dryRun"] = true
 	return []page.Command{
-		{What: "Only look", CLI: cli + " --dry-run", API: path + formatJSON(body)},
-		{What: "Rewrite it", CLI: cli, API: apply},
+		{Label: "Only look", CLI: cli + " --dry-run", API: path + formatJSON(body)},
+		{Label: "Rewrite it", CLI: cli, API: apply},
 	}
 }
 
 func (d *moderniseData) sheet() page.Sheet {
 	out := page.Sheet{Name: "old-patches", Columns: []string{"layer", "patch", "talos", "what can be done", "off", "problem"}}
 	for _, p := range d.Old {
-		out.Rows = append(out.Rows, []string{p.Layer, p.Patch, p.Version, p.status().Word, formatBool(p.Off), p.Problem})
+		out.Rows = append(out.Rows, []string{p.Layer, p.Patch, p.Version, p.status().Label, formatBool(p.Off), p.Problem})
 	}
 	return out
 }
@@ -180,11 +180,11 @@ func (s *Site) listOldPatches(ctx context.Context, d moderniseData) ([]oldPatch,
 func (p oldPatch) status() page.Status {
 	switch {
 	case p.Problem != "":
-		return page.Status{Tone: page.Attention, Word: "Cannot be read", Detail: p.Problem}
+		return page.Status{Tone: page.Attention, Label: "Cannot be read", Detail: p.Problem}
 	case p.Deprecated:
-		return page.Status{Tone: "", Word: "Deprecated form", Detail: "Talos " + p.Version + " still accepts it"}
+		return page.Status{Tone: "", Label: "Deprecated form", Detail: "Talos " + p.Version + " still accepts it"}
 	}
-	return page.Status{Tone: page.Attention, Word: "Out of date", Detail: "Talos " + p.Version + " does not accept it"}
+	return page.Status{Tone: page.Attention, Label: "Out of date", Detail: "Talos " + p.Version + " does not accept it"}
 }
 
 func (p oldPatch) rewriteURL() string {
@@ -241,7 +241,7 @@ func (s *Site) loadPastedRewrite(r *http.Request, d moderniseData) (page.View, e
 		err = fleet.Errorf(fleet.Invalid, "there is no text to rewrite").WithHint("paste a patch, or choose one of the list")
 	}
 	if err != nil {
-		return page.View{}, page.RefusedForm{Load: s.LoadModernisePage, Why: err}
+		return page.View{}, page.RejectedFormError{Load: s.LoadModernisePage, Err: err}
 	}
 	d.Rewrite, d.Version = newRewriteResult(text, version, result), ""
 	return s.moderniseView(d), nil
@@ -258,9 +258,9 @@ func (s *Site) ModernisePatch(w http.ResponseWriter, r *http.Request) error {
 	save := patches.SaveOptions{Reason: value("why"), Base: value("base"), Draft: value("draft") == "true"}
 	result, err := s.Manager.Modernise(ctx, access.Actor(ctx), ref, value("patch"), opts, save)
 	if err != nil {
-		return s.Again(w, r, s.LoadModernisePage, err)
+		return s.RejectForm(w, r, s.LoadModernisePage, err)
 	}
-	return s.Done(w, r, page.LayerPage(ref, "", nil), modernisedMessage(value("patch"), ref, result, save.Draft))
+	return s.RedirectDone(w, r, page.LayerURL(ref, "", nil), modernisedMessage(value("patch"), ref, result, save.Draft))
 }
 
 func modernisedMessage(patch string, ref patches.LayerRef, result manage.ModerniseResult, draft bool) string {
@@ -286,15 +286,15 @@ func proofStatus(w *rewriteResult) page.Status {
 	p := w.Result.Proof
 	switch p.Verdict {
 	case modernise.Equal:
-		return page.Status{Tone: page.Ok, Word: "Proven equal", Detail: "Nodes do the same with both."}
+		return page.Status{Tone: page.Ok, Label: "Proven equal", Detail: "Nodes do the same with both."}
 	case modernise.EqualOlder:
-		return page.Status{Tone: page.Ok, Word: "Proven equal", Detail: "The new one does on " + w.Version + " what the old one did on Talos " + p.Against + "."}
+		return page.Status{Tone: page.Ok, Label: "Proven equal", Detail: "The new one does on " + w.Version + " what the old one did on Talos " + p.Against + "."}
 	case modernise.Differs:
-		return page.Status{Tone: page.Attention, Word: "Differs", Detail: "The new one does something else in " + page.Count(len(p.Differences), "place") + ": see below."}
+		return page.Status{Tone: page.Attention, Label: "Differs", Detail: "The new one does something else in " + page.FormatCount(len(p.Differences), "place") + ": see below."}
 	case modernise.Unproven:
-		return page.Status{Tone: page.Attention, Word: "Not proven", Detail: "No Talos version accepts the old one, so they cannot be compared: " + p.Problem}
+		return page.Status{Tone: page.Attention, Label: "Not proven", Detail: "No Talos version accepts the old one, so they cannot be compared: " + p.Problem}
 	}
-	return page.Status{Tone: page.Broken, Word: "Refused", Detail: "Talos " + w.Version + " refuses the new one: " + p.Problem}
+	return page.Status{Tone: page.Broken, Label: "Refused", Detail: "Talos " + w.Version + " refuses the new one: " + p.Problem}
 }
 
 // canSave reports whether the rewrite may be saved directly, and whether it may be saved as a draft.
@@ -324,9 +324,9 @@ func textOrNothing(text string) string {
 func noteStatus(kind modernise.NoteKind) page.Status {
 	switch kind {
 	case modernise.ByHand:
-		return page.Status{Tone: page.Attention, Word: "Do this by hand", Detail: ""}
+		return page.Status{Tone: page.Attention, Label: "Do this by hand", Detail: ""}
 	case modernise.ToSchematic:
-		return page.Status{Tone: page.Attention, Word: "For the schematic", Detail: ""}
+		return page.Status{Tone: page.Attention, Label: "For the schematic", Detail: ""}
 	}
-	return page.Status{Tone: "", Word: "Hint", Detail: ""}
+	return page.Status{Tone: "", Label: "Hint", Detail: ""}
 }

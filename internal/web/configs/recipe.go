@@ -92,9 +92,9 @@ func (s *Site) LoadRecipesPage(r *http.Request) (page.View, error) {
 	return page.View{
 		Title: "Recipes", Section: "/configs", Crumbs: []page.Crumb{{Name: "Configs", Href: "/configs"}}, Address: d.Filter.address(),
 		Body:  func([]fleet.LogLine) templ.Component { return recipesPage(d) },
-		Parts: []page.Part{page.PartOf("recipes-list", d, recipesList)}, Wants: page.ChangeOf("clusters", "configs"),
-		Sheet: func() (page.Sheet, error) { return d.sheet(), nil },
-		Same:  []page.Command{{What: "List the recipes", CLI: "recipe list", API: "GET /api/v1/recipes"}},
+		Parts: []page.Part{page.NewPart("recipes-list", d, recipesList)}, ReloadOn: page.MatchTables("clusters", "configs"),
+		Sheet:    func() (page.Sheet, error) { return d.sheet(), nil },
+		Commands: []page.Command{{Label: "List the recipes", CLI: "recipe list", API: "GET /api/v1/recipes"}},
 	}, nil
 }
 
@@ -130,7 +130,7 @@ func (f recipeFilter) matches(v recipe.Recipe) bool {
 }
 
 func (d *recipesData) sheet() page.Sheet {
-	out := page.Sheet{Name: "recipes", Drawn: true, Columns: []string{"name", "title", "group", "versions", "for", "risks", "used by"}}
+	out := page.Sheet{Name: "recipes", NoFooterLink: true, Columns: []string{"name", "title", "group", "versions", "for", "risks", "used by"}}
 	for _, g := range d.Groups {
 		for _, c := range g.Cards {
 			out.Rows = append(out.Rows, []string{c.Name, c.Title, g.Name, c.Versions, c.Roles, strings.Join(c.Risks, "\n"), strings.Join(c.UsedIn, ", ")})
@@ -143,7 +143,7 @@ func recipeHeading(group string) string {
 	if group == "gpu" {
 		return "GPUs"
 	}
-	return page.Upper(group)
+	return page.Capitalize(group)
 }
 
 // describeRoles names the roles that a recipe is for, or returns "" for all.
@@ -152,7 +152,7 @@ func describeRoles(v recipe.Recipe) string {
 	for _, role := range v.Roles {
 		all = append(all, strings.ToLower(page.RoleTitle(role))+"s")
 	}
-	return page.Upper(strings.Join(all, " and "))
+	return page.Capitalize(strings.Join(all, " and "))
 }
 
 func firstSentence(text string) string {

@@ -25,15 +25,15 @@ func recipeCLICommand(name string, a recipeRequest) string {
 		value, given := a.use.Parameters[p.Name]
 		switch {
 		case given && p.Secret:
-			words = append(words, "--set", page.ShellWord(p.Name+"=@FILE"))
+			words = append(words, "--set", page.ShellQuote(p.Name+"=@FILE"))
 		case given:
-			words = append(words, "--set", page.ShellWord(p.Name+"="+formatFieldValue(value)))
+			words = append(words, "--set", page.ShellQuote(p.Name+"="+formatFieldValue(value)))
 		}
 	}
 
 	for _, f := range [][2]string{{"--talos-version", a.use.TalosVersion}, {"--as", a.use.As}, {"--schematic", a.use.Schematic}, {"--why", a.save.Reason}} {
 		if f[1] != "" {
-			words = append(words, f[0], page.ShellWord(f[1]))
+			words = append(words, f[0], page.ShellQuote(f[1]))
 		}
 	}
 

@@ -61,7 +61,7 @@ func parameterLabel(name string) string {
 			words[i] = known
 		}
 	}
-	return page.Upper(strings.Join(words, " "))
+	return page.Capitalize(strings.Join(words, " "))
 }
 
 func parameterHint(p recipe.Parameter) string {
@@ -135,7 +135,7 @@ func setFieldProblems(fields []recipeField, problems []recipe.Problem) {
 	for _, p := range problems {
 		for i := range fields {
 			if fields[i].Name == recipeFieldPrefix+p.Parameter {
-				fields[i].Problem = strings.TrimSuffix(page.Upper(p.Text), ".")
+				fields[i].Problem = strings.TrimSuffix(page.Capitalize(p.Text), ".")
 				if p.Hint != "" {
 					fields[i].Problem += ": " + p.Hint
 				}
@@ -146,7 +146,7 @@ func setFieldProblems(fields []recipeField, problems []recipe.Problem) {
 
 // isChecked reports whether a checkbox is checked. A rejected form's input overrides current.
 func isChecked(ctx context.Context, form, name string, current bool) bool {
-	return page.Typed(ctx, form, name, formatBool(current)) == "true"
+	return page.FieldValue(ctx, form, name, formatBool(current)) == "true"
 }
 
 func oneBasedIndex(i int) string { return fmt.Sprint(i + 1) }

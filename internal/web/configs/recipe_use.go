@@ -60,19 +60,19 @@ type recipeRequest struct {
 }
 
 func (s *Site) LoadRecipePage(r *http.Request) (page.View, error) {
-	if page.AsksOnly(r) {
+	if page.IsPreview(r) {
 		return s.loadRecipePreviewPage(r)
 	}
 	d, err := s.loadRecipeData(r)
-	return s.recipeView(d, page.Command{What: "Apply it", CLI: recipeCLICommand(d.Recipe.Name, recipeRequest{}), API: "POST /api/v1/recipes/" + d.Recipe.Name + "/apply {}"}), err
+	return s.recipeView(d, page.Command{Label: "Apply it", CLI: recipeCLICommand(d.Recipe.Name, recipeRequest{}), API: "POST /api/v1/recipes/" + d.Recipe.Name + "/apply {}"}), err
 }
 
 func (s *Site) recipeView(d recipeData, apply page.Command) page.View {
 	return page.View{
 		Title: d.Recipe.Title, Section: "/configs", Crumbs: []page.Crumb{{Name: "Configs", Href: "/configs"}, {Name: "Recipes", Href: "/recipes"}},
-		Address: "/recipes/" + url.PathEscape(d.Recipe.Name), Scripts: []string{"gallery.js"}, Wants: page.ChangeOf(),
-		Body: func([]fleet.LogLine) templ.Component { return recipePage(d) },
-		Same: []page.Command{{What: "Show it with its parameters", CLI: "recipe show " + d.Recipe.Name, API: "GET /api/v1/recipes/" + d.Recipe.Name}, apply},
+		Address: "/recipes/" + url.PathEscape(d.Recipe.Name), Scripts: []string{"gallery.js"}, ReloadOn: page.MatchTables(),
+		Body:     func([]fleet.LogLine) templ.Component { return recipePage(d) },
+		Commands: []page.Command{{Label: "Show it with its parameters", CLI: "recipe show " + d.Recipe.Name, API: "GET /api/v1/recipes/" + d.Recipe.Name}, apply},
 	}
 }
 
@@ -82,7 +82,7 @@ func (s *Site) loadRecipeData(r *http.Request) (d recipeData, err error) {
 		return d, err
 	}
 	d.Fields = recipeFields(d.Recipe, r.URL.Query().Has("example"))
-	d.Layer = page.Typed(ctx, recipeForm, "layer", r.URL.Query().Get("layer"))
+	d.Layer = page.FieldValue(ctx, recipeForm, "layer", r.URL.Query().Get("layer"))
 
 	if d.Layers, err = s.layerOptions(ctx, d.Layer); err != nil {
 		return d, err
@@ -94,7 +94,7 @@ func (s *Site) loadRecipeData(r *http.Request) (d recipeData, err error) {
 	if d.Schematics, err = s.SchematicOptions(ctx, page.Option{Value: "", Name: "None"}); err != nil {
 		return d, err
 	}
-	if page.Refused(ctx, recipeForm) {
+	if page.WasRejected(ctx, recipeForm) {
 		a, _ := s.parseRecipeForm(r, d.Recipe)
 		problems, err := d.Recipe.Check(s.recipeVersion(ctx, a), parseRecipeParams(d.Recipe, r.Form))
 		if err == nil {
@@ -146,7 +146,7 @@ func (r recipeRequest) key(v recipe.Recipe) string {
 			params[p.Name] = r.use.Parameters[p.Name]
 		}
 	}
-	return page.KeyOf([]any{params, r.use.TalosVersion, r.use.As, r.use.Schematic, r.layer, r.save.Draft})
+	return page.HashKey([]any{params, r.use.TalosVersion, r.use.As, r.use.Schematic, r.layer, r.save.Draft})
 }
 
 // UseRecipe adds a recipe's patches to a layer if the user has previewed exactly this form. Otherwise it shows the preview.
@@ -166,9 +166,9 @@ func (s *Site) UseRecipe(w http.ResponseWriter, r *http.Request) error {
 	}
 	if err != nil {
 		removeSecrets(v, r.PostForm)
-		return s.Again(w, r, s.LoadRecipePage, err)
+		return s.RejectForm(w, r, s.LoadRecipePage, err)
 	}
-	return s.Done(w, r, page.LayerPage(*a.layer, "", nil), recipeAppliedMessage(v, a, used))
+	return s.RedirectDone(w, r, page.LayerURL(*a.layer, "", nil), recipeAppliedMessage(v, a, used))
 }
 
 func recipeAppliedMessage(v recipe.Recipe, a recipeRequest, used manage.RecipeResult) string {
@@ -202,12 +202,12 @@ func (s *Site) loadRecipePreviewPage(r *http.Request) (page.View, error) {
 		p, err = s.previewRecipe(r.Context(), v, a)
 	}
 	if err != nil {
-		return page.View{}, page.RefusedForm{Load: s.LoadRecipePage, Why: err}
+		return page.View{}, page.RejectedFormError{Load: s.LoadRecipePage, Err: err}
 	}
 	d, err := s.loadRecipeData(r)
 	d.Preview = &p
 	d.Changed = r.PostFormValue("do") == "apply"
-	return s.recipeView(d, page.Command{What: "Apply it like this", CLI: recipeCLICommand(v.Name, a), API: recipeAPICall(v, a)}), err
+	return s.recipeView(d, page.Command{Label: "Apply it like this", CLI: recipeCLICommand(v.Name, a), API: recipeAPICall(v, a)}), err
 }
 
 func (s *Site) previewRecipe(ctx context.Context, v recipe.Recipe, a recipeRequest) (p recipePreview, err error) {

@@ -41,7 +41,7 @@ func (s *Site) talosVersionOptions(ctx context.Context, first ...page.Option) ([
 	for _, v := range versions {
 		name := v
 		if by := used[v]; by != nil {
-			name += ", of " + page.Some(by, 2)
+			name += ", of " + page.JoinTruncated(by, 2)
 		}
 		out = append(out, page.Option{Value: v, Name: name})
 	}

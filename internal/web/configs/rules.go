@@ -70,13 +70,13 @@ func (s *Site) LoadRulesPage(r *http.Request) (page.View, error) {
 	return page.View{
 		Title: "Rules", Section: "/configs", Crumbs: []page.Crumb{{Name: "Configs", Href: "/configs"}}, Address: d.Draft.address(),
 		Body:  func([]fleet.LogLine) templ.Component { return rulesPage(d) },
-		Parts: []page.Part{page.PartOf("rules-table", d.Rows, rulesTable), page.PartOf("rule-preview", d.Draft, rulePreview)}, Wants: page.ChangeOf("rules", "servers", "clusters"),
+		Parts: []page.Part{page.NewPart("rules-table", d.Rows, rulesTable), page.NewPart("rule-preview", d.Draft, rulePreview)}, ReloadOn: page.MatchTables("rules", "servers", "clusters"),
 		Sheet: func() (page.Sheet, error) { return rulesSheet(d.Rows), nil },
-		Same: []page.Command{
-			{What: "List the rules", CLI: "rule list", API: "GET /api/v1/rules"},
+		Commands: []page.Command{
+			{Label: "List the rules", CLI: "rule list", API: "GET /api/v1/rules"},
 			d.Draft.command(),
-			{What: "Change one", CLI: "rule update ID --label KEY=VALUE --remove KEY", API: `PATCH /api/v1/rules/ID {"labels":{"KEY":"VALUE"}}`},
-			{What: "Delete one", CLI: "rule delete ID", API: "DELETE /api/v1/rules/ID"},
+			{Label: "Change one", CLI: "rule update ID --label KEY=VALUE --remove KEY", API: `PATCH /api/v1/rules/ID {"labels":{"KEY":"VALUE"}}`},
+			{Label: "Delete one", CLI: "rule delete ID", API: "DELETE /api/v1/rules/ID"},
 		},
 	}, nil
 }
@@ -131,10 +131,10 @@ func (s *Site) LoadRulePage(r *http.Request) (page.View, error) {
 	return page.View{
 		Title: "Rule for " + v.Match, Section: "/configs", Crumbs: []page.Crumb{{Name: "Configs", Href: "/configs"}, {Name: "Rules", Href: "/rules"}}, Address: d.Draft.address(),
 		Body:  func([]fleet.LogLine) templ.Component { return rulePage(d) },
-		Parts: []page.Part{page.PartOf("rule-preview", d.Draft, rulePreview)}, Wants: page.ChangeOf("rules", "servers", "clusters"),
-		Same: []page.Command{
-			{What: "Change it", CLI: "rule update " + v.ID + " --label KEY=VALUE --remove KEY", API: "PATCH /api/v1/rules/" + v.ID + ` {"match":"TEXT"}`},
-			{What: "Delete it", CLI: "rule delete " + v.ID, API: "DELETE /api/v1/rules/" + v.ID},
+		Parts: []page.Part{page.NewPart("rule-preview", d.Draft, rulePreview)}, ReloadOn: page.MatchTables("rules", "servers", "clusters"),
+		Commands: []page.Command{
+			{Label: "Change it", CLI: "rule update " + v.ID + " --label KEY=VALUE --remove KEY", API: "PATCH /api/v1/rules/" + v.ID + ` {"match":"TEXT"}`},
+			{Label: "Delete it", CLI: "rule delete " + v.ID, API: "DELETE /api/v1/rules/" + v.ID},
 		},
 	}, nil
 }
@@ -186,7 +186,7 @@ func taintLines(taints []fleet.Taint) []string {
 func rulesSheet(rows []ruleRow) page.Sheet {
 	out := page.Sheet{Name: "rules", Columns: []string{"id", "match", "cluster", "labels", "taints", "servers", "created"}}
 	for _, v := range rows {
-		out.Rows = append(out.Rows, []string{v.ID, v.Match, v.Cluster, strings.Join(v.Labels, " "), strings.Join(v.Taints, " "), strings.Join(v.Servers.Names, " "), page.Exact(v.Created)})
+		out.Rows = append(out.Rows, []string{v.ID, v.Match, v.Cluster, strings.Join(v.Labels, " "), strings.Join(v.Taints, " "), strings.Join(v.Servers.Names, " "), page.FormatTimestamp(v.Created)})
 	}
 	return out
 }
@@ -200,7 +200,7 @@ func parseRuleDraft(q url.Values, servers []fleet.Server) ruleDraft {
 	d.Servers = matchServers(fleet.Rule{Match: d.Match, ClusterID: d.Cluster}, servers)
 	v, err := d.toRule()
 	if err != nil {
-		d.Problem = page.Upper(err.Error())
+		d.Problem = page.Capitalize(err.Error())
 		return d
 	}
 	d.Effect = strings.Join(append(labelLines(v.Labels), taintLines(v.Taints)...), ", ")
@@ -241,22 +241,22 @@ func (d *ruleDraft) address() string {
 func (d *ruleDraft) command() page.Command {
 	v, err := d.toRule()
 	if err != nil || !d.HasMatch {
-		return page.Command{What: "Create one", CLI: "rule create --match TEXT --label KEY=VALUE --taint KEY=VALUE:NoSchedule", API: `POST /api/v1/rules {"match":"TEXT","labels":{"KEY":"VALUE"}}`}
+		return page.Command{Label: "Create one", CLI: "rule create --match TEXT --label KEY=VALUE --taint KEY=VALUE:NoSchedule", API: `POST /api/v1/rules {"match":"TEXT","labels":{"KEY":"VALUE"}}`}
 	}
-	cli, body := "rule create --match "+page.ShellWord(v.Match), map[string]any{"match": v.Match}
+	cli, body := "rule create --match "+page.ShellQuote(v.Match), map[string]any{"match": v.Match}
 	if v.ClusterID != "" {
-		cli += " --cluster " + page.ShellWord(v.ClusterID)
+		cli += " --cluster " + page.ShellQuote(v.ClusterID)
 		body["cluster"] = v.ClusterID
 	}
 	for _, l := range labelLines(v.Labels) {
-		cli += " --label " + page.ShellWord(l)
+		cli += " --label " + page.ShellQuote(l)
 		body["labels"] = v.Labels
 	}
 	for _, t := range v.Taints {
-		cli += " --taint " + page.ShellWord(t.String())
+		cli += " --taint " + page.ShellQuote(t.String())
 		body["taints"] = v.Taints
 	}
-	return page.Command{What: "Create it like this", CLI: cli, API: "POST /api/v1/rules " + formatJSON(body)}
+	return page.Command{Label: "Create it like this", CLI: cli, API: "POST /api/v1/rules " + formatJSON(body)}
 }
 
 func (s *Site) CreateRule(w http.ResponseWriter, r *http.Request) error {
@@ -266,13 +266,13 @@ func (s *Site) CreateRule(w http.ResponseWriter, r *http.Request) error {
 		v, err = s.Manager.AddRule(r.Context(), access.Actor(r.Context()), v)
 	}
 	if err != nil {
-		return s.Again(w, r, s.LoadRulesPage, err)
+		return s.RejectForm(w, r, s.LoadRulesPage, err)
 	}
 	servers, err := s.Store.Servers(r.Context(), store.ServerFilter{IncludeMissing: true, WithoutFacts: true})
 	if err != nil {
 		return err
 	}
-	return s.Done(w, r, "/rules", "Created the rule for “"+v.Match+"”. It matches "+page.Count(len(matchServers(v, servers).Names), "server"))
+	return s.RedirectDone(w, r, "/rules", "Created the rule for “"+v.Match+"”. It matches "+page.FormatCount(len(matchServers(v, servers).Names), "server"))
 }
 
 // UpdateRule saves a rule, which keeps its position in the order.
@@ -283,9 +283,9 @@ func (s *Site) UpdateRule(w http.ResponseWriter, r *http.Request) error {
 		v, err = s.Manager.ChangeRule(r.Context(), access.Actor(r.Context()), r.PathValue("id"), manage.RuleChange{Match: &v.Match, Cluster: &v.ClusterID, Labels: &v.Labels, Taints: &v.Taints})
 	}
 	if err != nil {
-		return s.Again(w, r, s.LoadRulePage, err)
+		return s.RejectForm(w, r, s.LoadRulePage, err)
 	}
-	return s.Done(w, r, "/rules", "Saved the rule for “"+v.Match+"”")
+	return s.RedirectDone(w, r, "/rules", "Saved the rule for “"+v.Match+"”")
 }
 
 func (s *Site) DeleteRule(w http.ResponseWriter, r *http.Request) error {
@@ -294,7 +294,7 @@ func (s *Site) DeleteRule(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if err := s.Manager.DeleteRule(r.Context(), access.Actor(r.Context()), v.ID); err != nil {
-		return s.Again(w, r, s.LoadRulePage, err)
+		return s.RejectForm(w, r, s.LoadRulePage, err)
 	}
-	return s.Done(w, r, "/rules", "Deleted the rule for “"+v.Match+"”. Nodes lose what it put on them")
+	return s.RedirectDone(w, r, "/rules", "Deleted the rule for “"+v.Match+"”. Nodes lose what it put on them")
 }

@@ -60,20 +60,20 @@ func (s *Site) LoadSchematicPage(r *http.Request) (page.View, error) {
 	if d.Version != "" {
 		address += "?version=" + d.Version
 	}
-	name := page.ShellWord(d.Schematic.Name)
+	name := page.ShellQuote(d.Schematic.Name)
 	return page.View{
 		Title: d.Schematic.Name, Section: "/configs", Crumbs: []page.Crumb{{Name: "Configs", Href: "/configs"}, {Name: "Schematics", Href: "/schematics"}}, Address: address,
 		Body: func([]fleet.LogLine) templ.Component { return schematicPage(d) },
 		Parts: []page.Part{
-			page.PartOf("schematic-facts", d, schematicFacts), page.PartOf("schematic-check", d, schematicCheck),
-			page.PartOf("schematic-users", d, schematicUsers),
+			page.NewPart("schematic-facts", d, schematicFacts), page.NewPart("schematic-check", d, schematicCheck),
+			page.NewPart("schematic-users", d, schematicUsers),
 		},
-		Wants: page.ChangeOf("schematics", "clusters", "servers"),
-		Sheet: func() (page.Sheet, error) { return d.sheet(), nil },
-		Same: []page.Command{
-			{What: "Show it", CLI: "schematic show " + name, API: "GET /api/v1/schematics/" + d.Schematic.ID},
-			{What: "Check it against Talos versions", CLI: "schematic check " + name, API: "GET /api/v1/schematics/" + d.Schematic.ID + "/check"},
-			{What: "Delete it", CLI: "schematic delete " + name, API: "DELETE /api/v1/schematics/" + d.Schematic.ID},
+		ReloadOn: page.MatchTables("schematics", "clusters", "servers"),
+		Sheet:    func() (page.Sheet, error) { return d.sheet(), nil },
+		Commands: []page.Command{
+			{Label: "Show it", CLI: "schematic show " + name, API: "GET /api/v1/schematics/" + d.Schematic.ID},
+			{Label: "Check it against Talos versions", CLI: "schematic check " + name, API: "GET /api/v1/schematics/" + d.Schematic.ID + "/check"},
+			{Label: "Delete it", CLI: "schematic delete " + name, API: "DELETE /api/v1/schematics/" + d.Schematic.ID},
 		},
 	}, nil
 }
@@ -125,7 +125,7 @@ func (d *schematicData) fetchReports(ctx context.Context, m *manage.Manager) {
 	defer cancel()
 	var err error
 	if d.Reports, err = m.CheckSchematic(ctx, d.Schematic.ID, d.Version); err != nil {
-		d.FactoryError = page.ByForm.Error(err).Error()
+		d.FactoryError = page.PatternRedactor.Error(err).Error()
 	}
 }
 
@@ -159,7 +159,7 @@ func (s *Site) schematicImages(id, version string) []schematicImage {
 }
 
 func (d *schematicData) sheet() page.Sheet {
-	out := page.Sheet{Name: "schematic-" + d.Schematic.Name, Drawn: len(d.Servers) <= maxListedServers, Columns: []string{"server", "cluster", "given to"}}
+	out := page.Sheet{Name: "schematic-" + d.Schematic.Name, NoFooterLink: len(d.Servers) <= maxListedServers, Columns: []string{"server", "cluster", "given to"}}
 	for _, v := range d.Servers {
 		out.Rows = append(out.Rows, []string{v.Name, v.Cluster, v.assignedTo()})
 	}
@@ -206,11 +206,11 @@ func (d schematicData) extraFacts() [][2]string {
 func reportStatus(r fleet.SchematicReport) page.Status {
 	switch {
 	case len(r.Missing) > 0:
-		return page.Status{Tone: page.Broken, Word: "Lacks " + page.Count(len(r.Missing), "thing"), Detail: "the factory cannot build images for it"}
+		return page.Status{Tone: page.Broken, Label: "Lacks " + page.FormatCount(len(r.Missing), "thing"), Detail: "the factory cannot build images for it"}
 	case len(r.Renamed) > 0:
-		return page.Status{Tone: page.Ok, Word: "Has all", Detail: page.Count(len(r.Renamed), "extension") + " by another name"}
+		return page.Status{Tone: page.Ok, Label: "Has all", Detail: page.FormatCount(len(r.Renamed), "extension") + " by another name"}
 	}
-	return page.Status{Tone: page.Ok, Word: "Has all", Detail: ""}
+	return page.Status{Tone: page.Ok, Label: "Has all", Detail: ""}
 }
 
 // describeMissing returns the details and alternatives for an item that a version lacks.
@@ -230,11 +230,11 @@ func (s *Site) DeleteSchematic(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if err := page.Insist(r, "delete schematic "+v.Name, v.Name); err != nil {
-		return s.Again(w, r, s.LoadSchematicPage, err)
+	if err := page.CheckConfirmation(r, "delete schematic "+v.Name, v.Name); err != nil {
+		return s.RejectForm(w, r, s.LoadSchematicPage, err)
 	}
 	if err := s.Manager.DeleteSchematic(r.Context(), access.Actor(r.Context()), v.ID); err != nil {
-		return s.Again(w, r, s.LoadSchematicPage, err)
+		return s.RejectForm(w, r, s.LoadSchematicPage, err)
 	}
-	return s.Done(w, r, "/schematics", "Deleted schematic "+v.Name)
+	return s.RedirectDone(w, r, "/schematics", "Deleted schematic "+v.Name)
 }

@@ -69,17 +69,17 @@ func (s *Site) LoadEditSchematicPage(r *http.Request) (page.View, error) {
 func (s *Site) schematicEditView(d schematicEditData) page.View {
 	v := page.View{
 		Title: "Create a schematic", Section: "/configs", Crumbs: []page.Crumb{{Name: "Configs", Href: "/configs"}, {Name: "Schematics", Href: "/schematics"}}, Address: "/schematics/new",
-		Body: func([]fleet.LogLine) templ.Component { return schematicEditPage(d) }, Scripts: []string{"gallery.js"}, Wants: page.ChangeOf(),
-		Same: []page.Command{
-			{What: "Create it", CLI: "schematic create NAME --extension EXTENSION --kernel-arg ARGUMENT", API: `POST /api/v1/schematics {"name":"NAME","parts":{"extensions":["EXTENSION"]}}`},
-			{What: "Search the extensions", CLI: "schematic extensions --search TEXT", API: "GET /api/v1/factory/extensions?search=TEXT"},
-			{What: "List the overlays", CLI: "schematic overlays", API: "GET /api/v1/factory/overlays"},
+		Body: func([]fleet.LogLine) templ.Component { return schematicEditPage(d) }, Scripts: []string{"gallery.js"}, ReloadOn: page.MatchTables(),
+		Commands: []page.Command{
+			{Label: "Create it", CLI: "schematic create NAME --extension EXTENSION --kernel-arg ARGUMENT", API: `POST /api/v1/schematics {"name":"NAME","parts":{"extensions":["EXTENSION"]}}`},
+			{Label: "Search the extensions", CLI: "schematic extensions --search TEXT", API: "GET /api/v1/factory/extensions?search=TEXT"},
+			{Label: "List the overlays", CLI: "schematic overlays", API: "GET /api/v1/factory/overlays"},
 		},
 	}
 	if d.ID != "" {
 		v.Title, v.Address = "Change "+d.Name, d.formAction()+"/edit"
 		v.Crumbs = append(v.Crumbs, page.Crumb{Name: d.Name, Href: d.formAction()})
-		v.Same[0] = page.Command{What: "Change it", CLI: "schematic update " + page.ShellWord(d.Name) + " --extension EXTENSION --remove-extension OTHER", API: "PUT /api/v1" + d.formAction() + ` {"parts":{"extensions":["EXTENSION"]}}`}
+		v.Commands[0] = page.Command{Label: "Change it", CLI: "schematic update " + page.ShellQuote(d.Name) + " --extension EXTENSION --remove-extension OTHER", API: "PUT /api/v1" + d.formAction() + ` {"parts":{"extensions":["EXTENSION"]}}`}
 	}
 	if d.AsYAML {
 		v.Address += "?as=yaml"
@@ -112,13 +112,13 @@ func (s *Site) loadSchematicOptions(r *http.Request, d *schematicEditData) (err 
 	if d.Versions, err = s.talosVersionOptions(ctx); err != nil {
 		return err
 	}
-	d.AsYAML = d.AsYAML || page.Typed(ctx, schematicForm, "as", r.URL.Query().Get("as")) == "yaml"
-	d.Search = page.Typed(ctx, schematicForm, "search", r.URL.Query().Get("search"))
-	d.Version = cmp.Or(page.Typed(ctx, schematicForm, "version", r.URL.Query().Get("version")), d.Versions[0].Value)
+	d.AsYAML = d.AsYAML || page.FieldValue(ctx, schematicForm, "as", r.URL.Query().Get("as")) == "yaml"
+	d.Search = page.FieldValue(ctx, schematicForm, "search", r.URL.Query().Get("search"))
+	d.Version = cmp.Or(page.FieldValue(ctx, schematicForm, "version", r.URL.Query().Get("version")), d.Versions[0].Value)
 	factoryCtx, cancel := context.WithTimeout(ctx, factoryTimeout)
 	defer cancel()
 	s.loadExtensionOptions(factoryCtx, d, fieldValues(ctx, schematicForm, "extension", d.Parts.Extensions))
-	s.loadOverlayOptions(factoryCtx, d, page.Typed(ctx, schematicForm, "overlay", d.Parts.Overlay.Name))
+	s.loadOverlayOptions(factoryCtx, d, page.FieldValue(ctx, schematicForm, "overlay", d.Parts.Overlay.Name))
 	return nil
 }
 
@@ -126,7 +126,7 @@ func (s *Site) loadSchematicOptions(r *http.Request, d *schematicEditData) (err 
 func (s *Site) loadExtensionOptions(ctx context.Context, d *schematicEditData, chosen []string) {
 	_, all, err := s.Manager.SearchExtensions(ctx, d.Version, "")
 	if err != nil {
-		d.FactoryError = page.ByForm.Error(err).Error()
+		d.FactoryError = page.PatternRedactor.Error(err).Error()
 	}
 	known := map[string]bool{}
 	for _, e := range all {
@@ -147,7 +147,7 @@ func (s *Site) loadOverlayOptions(ctx context.Context, d *schematicEditData, cho
 	d.Overlays = []page.Option{{Value: "", Name: "None"}}
 	_, all, err := s.Manager.SearchOverlays(ctx, d.Version, "")
 	if err != nil && d.FactoryError == "" {
-		d.FactoryError = page.ByForm.Error(err).Error()
+		d.FactoryError = page.PatternRedactor.Error(err).Error()
 	}
 	for _, o := range all {
 		d.Overlays = append(d.Overlays, page.Option{Value: o.Name, Name: o.Name})
@@ -180,10 +180,10 @@ func (d schematicEditData) hasNoMatches() bool {
 
 // fieldValues is page.FieldValue for a repeated field. It also includes the names typed into the "otherExtensions" field.
 func fieldValues(ctx context.Context, form, field string, current []string) []string {
-	if !page.Refused(ctx, form) {
+	if !page.WasRejected(ctx, form) {
 		return current
 	}
-	values, _ := ctx.Value(page.TypedKey{}).(url.Values)
+	values, _ := ctx.Value(page.FormInputKey{}).(url.Values)
 	return slices.Concat(values[field], splitWords(values.Get("otherExtensions")))
 }
 
@@ -198,13 +198,13 @@ func (s *Site) CreateSchematic(w http.ResponseWriter, r *http.Request) error {
 	}
 	edit, err := parseSchematicForm(r.PostForm, fleet.Customization{})
 	if err != nil {
-		return s.Again(w, r, s.LoadNewSchematicPage, err)
+		return s.RejectForm(w, r, s.LoadNewSchematicPage, err)
 	}
 	v, err := s.Manager.CreateSchematic(r.Context(), access.Actor(r.Context()), edit)
 	if err != nil {
-		return s.Again(w, r, s.LoadNewSchematicPage, err)
+		return s.RejectForm(w, r, s.LoadNewSchematicPage, err)
 	}
-	return s.Done(w, r, "/schematics/"+v.ID, "Created schematic "+v.Name)
+	return s.RedirectDone(w, r, "/schematics/"+v.ID, "Created schematic "+v.Name)
 }
 
 func (s *Site) UpdateSchematic(w http.ResponseWriter, r *http.Request) error {
@@ -217,16 +217,16 @@ func (s *Site) UpdateSchematic(w http.ResponseWriter, r *http.Request) error {
 	}
 	current, err := s.Manager.Customization(v)
 	if err != nil && r.PostFormValue("as") != "yaml" {
-		return s.Again(w, r, s.LoadEditSchematicPage, err)
+		return s.RejectForm(w, r, s.LoadEditSchematicPage, err)
 	}
 	edit, err := parseSchematicForm(r.PostForm, current)
 	if err != nil {
-		return s.Again(w, r, s.LoadEditSchematicPage, err)
+		return s.RejectForm(w, r, s.LoadEditSchematicPage, err)
 	}
 	if v, err = s.Manager.UpdateSchematic(r.Context(), access.Actor(r.Context()), v.ID, edit); err != nil {
-		return s.Again(w, r, s.LoadEditSchematicPage, err)
+		return s.RejectForm(w, r, s.LoadEditSchematicPage, err)
 	}
-	return s.Done(w, r, "/schematics/"+v.ID, "Changed schematic "+v.Name+". Servers get it with their next install or upgrade")
+	return s.RedirectDone(w, r, "/schematics/"+v.ID, "Changed schematic "+v.Name+". Servers get it with their next install or upgrade")
 }
 
 // parseSchematicForm reads the form. Settings that the form does not show keep their current values.

@@ -127,9 +127,9 @@ func schematicEditPage(d schematicEditData) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			var templ_7745c5c3_Var6 string
-			templ_7745c5c3_Var6, templ_7745c5c3_Err = templ.JoinStringErrs(page.Typed(ctx, schematicForm, "yaml", d.YAML))
+			templ_7745c5c3_Var6, templ_7745c5c3_Err = templ.JoinStringErrs(page.FieldValue(ctx, schematicForm, "yaml", d.YAML))
 			if templ_7745c5c3_Err != nil {
-				return templ.Error{Err: templ_7745c5c3_Err, FileName: `configs/schematic_edit.templ`, Line: 34, Col: 148}
+				return templ.Error{Err: templ_7745c5c3_Err, FileName: `configs/schematic_edit.templ`, Line: 34, Col: 153}
 			}
 			_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var6))
 			if templ_7745c5c3_Err != nil {
@@ -264,7 +264,7 @@ func extensionPicker(d schematicEditData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.AreaField(page.Field{Form: schematicForm, Name: "otherExtensions", Label: "Extensions by name", Placeholder: "siderolabs/iscsi-tools", Hint: "One per line, with the name that the factory uses."}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.TextAreaField(page.Field{Form: schematicForm, Name: "otherExtensions", Label: "Extensions by name", Placeholder: "siderolabs/iscsi-tools", Hint: "One per line, with the name that the factory uses."}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -493,9 +493,9 @@ func otherSchematicFields(d schematicEditData) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		var templ_7745c5c3_Var20 string
-		templ_7745c5c3_Var20, templ_7745c5c3_Err = templ.JoinStringErrs(page.Typed(ctx, schematicForm, "kernelArgs", strings.Join(d.Parts.KernelArgs, "\n")))
+		templ_7745c5c3_Var20, templ_7745c5c3_Err = templ.JoinStringErrs(page.FieldValue(ctx, schematicForm, "kernelArgs", strings.Join(d.Parts.KernelArgs, "\n")))
 		if templ_7745c5c3_Err != nil {
-			return templ.Error{Err: templ_7745c5c3_Err, FileName: `configs/schematic_edit.templ`, Line: 111, Col: 262}
+			return templ.Error{Err: templ_7745c5c3_Err, FileName: `configs/schematic_edit.templ`, Line: 111, Col: 267}
 		}
 		_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var20))
 		if templ_7745c5c3_Err != nil {

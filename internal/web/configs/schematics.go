@@ -32,11 +32,11 @@ func (s *Site) LoadSchematicsPage(r *http.Request) (page.View, error) {
 	return page.View{
 		Title: "Schematics", Section: "/configs", Crumbs: []page.Crumb{{Name: "Configs", Href: "/configs"}}, Address: "/schematics",
 		Body:  func([]fleet.LogLine) templ.Component { return schematicsPage(rows) },
-		Parts: []page.Part{page.PartOf("schematics-table", rows, schematicsTable)}, Wants: page.ChangeOf("schematics", "clusters", "servers"),
+		Parts: []page.Part{page.NewPart("schematics-table", rows, schematicsTable)}, ReloadOn: page.MatchTables("schematics", "clusters", "servers"),
 		Sheet: func() (page.Sheet, error) { return schematicsSheet(rows), nil },
-		Same: []page.Command{
-			{What: "List the schematics", CLI: "schematic list", API: "GET /api/v1/schematics"},
-			{What: "Create one", CLI: "schematic create NAME --extension EXTENSION", API: `POST /api/v1/schematics {"name":"NAME","parts":{"extensions":["EXTENSION"]}}`},
+		Commands: []page.Command{
+			{Label: "List the schematics", CLI: "schematic list", API: "GET /api/v1/schematics"},
+			{Label: "Create one", CLI: "schematic create NAME --extension EXTENSION", API: `POST /api/v1/schematics {"name":"NAME","parts":{"extensions":["EXTENSION"]}}`},
 		},
 	}, nil
 }
@@ -79,7 +79,7 @@ func schematicsSheet(rows []schematicRow) page.Sheet {
 	out := page.Sheet{Name: "schematics", Columns: []string{"name", "factory id", "extensions", "kernel arguments", "overlay", "clusters", "servers", "created"}}
 	for _, v := range rows {
 		out.Rows = append(out.Rows, []string{
-			v.Name, v.FactoryID, strings.Join(v.Extensions, " "), strings.Join(v.KernelArgs, " "), v.Overlay, strings.Join(v.Clusters, " "), page.Count(v.Servers, "server"), page.Exact(v.Created),
+			v.Name, v.FactoryID, strings.Join(v.Extensions, " "), strings.Join(v.KernelArgs, " "), v.Overlay, strings.Join(v.Clusters, " "), page.FormatCount(v.Servers, "server"), page.FormatTimestamp(v.Created),
 		})
 	}
 	return out
@@ -100,10 +100,10 @@ func shortExtensions(names []string) []string {
 func (v schematicRow) describeUsage() string {
 	var parts []string
 	if len(v.Clusters) > 0 {
-		parts = append(parts, page.Some(v.Clusters, 3))
+		parts = append(parts, page.JoinTruncated(v.Clusters, 3))
 	}
 	if v.Servers > 0 {
-		parts = append(parts, page.Count(v.Servers, "server"))
+		parts = append(parts, page.FormatCount(v.Servers, "server"))
 	}
 	return strings.Join(parts, ", ")
 }

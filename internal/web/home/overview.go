@@ -75,7 +75,7 @@ type lostNode struct {
 func lostNodes(nodes []fleet.Server, standing manage.FleetStatus) (lost []lostNode) {
 	for _, v := range nodes {
 		if is := standing.ServerCondition(v); is.Code == condition.NotReady {
-			lost = append(lost, lostNode{v.ID, v.Hostname(), page.Said(is), is.Since})
+			lost = append(lost, lostNode{v.ID, v.Hostname(), page.ConditionStatus(is), is.Since})
 		}
 	}
 	slices.SortStableFunc(lost, func(a, b lostNode) int { return a.Since.Compare(b.Since) })
@@ -98,22 +98,22 @@ func (s *Site) Overview(r *http.Request) (page.View, error) {
 		Title: "Overview", Section: "/", Address: "/",
 		Body: func([]fleet.LogLine) templ.Component { return overviewPage(d) },
 		Parts: []page.Part{
-			page.PartOf("overview-guide", d.Guide, guideCard),
-			{ID: "overview-clusters", Key: page.KeyOf(d.Clusters), Piece: vitalsCard(d)},
-			{ID: "overview-needs", Key: page.KeyOf([]any{d.Needs, d.Ways, d.Untried}), Piece: needsCard(d)},
-			{ID: "overview-active", Key: page.KeyOf([]any{d.Active, d.More, d.Course}), Piece: activeCard(d)},
-			page.PartOf("overview-lately", d.Changed, changedCard),
-			page.PartOf("overview-counts", d.Counts, countsCard),
-			{ID: "overview-capacity", Key: page.KeyOf([]any{d.Clusters, d.Free}), Piece: capacityCard(d)},
-			page.PartOf("overview-map", d.Map, mapCard),
+			page.NewPart("overview-guide", d.Guide, guideCard),
+			{ID: "overview-clusters", Key: page.HashKey(d.Clusters), Component: vitalsCard(d)},
+			{ID: "overview-needs", Key: page.HashKey([]any{d.Needs, d.Ways, d.Untried}), Component: needsCard(d)},
+			{ID: "overview-active", Key: page.HashKey([]any{d.Active, d.More, d.Course}), Component: activeCard(d)},
+			page.NewPart("overview-lately", d.Changed, changedCard),
+			page.NewPart("overview-counts", d.Counts, countsCard),
+			{ID: "overview-capacity", Key: page.HashKey([]any{d.Clusters, d.Free}), Component: capacityCard(d)},
+			page.NewPart("overview-map", d.Map, mapCard),
 		},
-		Wants: page.ChangeOf("servers", "clusters", "accounts", "configs", "layers", "budgets", "events"),
-		Sheet: func() (page.Sheet, error) { return d.sheet(), nil },
-		Same: []page.Command{
-			{What: "List the clusters", CLI: "cluster list", API: "GET /api/v1/clusters"},
-			{What: "List what runs", CLI: "operation list --state active", API: "GET /api/v1/operations?state=pending,running,waiting,asking"},
-			{What: "List the free servers", CLI: "server list --unassigned", API: "GET /api/v1/servers?unassigned=true"},
-			{What: "Try the machine configs of all servers, against what the nodes run", CLI: "plan --running", API: `POST /api/v1/plan {"running": true}`},
+		ReloadOn: page.MatchTables("servers", "clusters", "accounts", "configs", "layers", "budgets", "events"),
+		Sheet:    func() (page.Sheet, error) { return d.sheet(), nil },
+		Commands: []page.Command{
+			{Label: "List the clusters", CLI: "cluster list", API: "GET /api/v1/clusters"},
+			{Label: "List what runs", CLI: "operation list --state active", API: "GET /api/v1/operations?state=pending,running,waiting,asking"},
+			{Label: "List the free servers", CLI: "server list --unassigned", API: "GET /api/v1/servers?unassigned=true"},
+			{Label: "Try the machine configs of all servers, against what the nodes run", CLI: "plan --running", API: `POST /api/v1/plan {"running": true}`},
 		},
 	}, nil
 }
@@ -234,7 +234,7 @@ func (d overviewData) sheet() page.Sheet {
 	}
 	for _, c := range d.Clusters {
 		out.Rows = append(out.Rows, append([]string{
-			c.Name, c.Status.Word, strconv.Itoa(c.Planes), strconv.Itoa(c.ReadyPlanes), strconv.Itoa(c.Workers), strconv.Itoa(c.ReadyWorkers), c.Talos, c.Kubernetes,
+			c.Name, c.Status.Label, strconv.Itoa(c.Planes), strconv.Itoa(c.ReadyPlanes), strconv.Itoa(c.Workers), strconv.Itoa(c.ReadyWorkers), c.Talos, c.Kubernetes,
 		}, sums(c.capacity)...))
 	}
 	out.Rows = append(out.Rows, append([]string{"", "Free", "", "", "", "", "", ""}, sums(d.Free)...))

@@ -68,7 +68,7 @@ func (s *Site) guideOf(r *http.Request, briefs []store.ServerBrief, existing []f
 		switch {
 		case v.ClusterID != "":
 			g.Assigned++
-			if v.State == fleet.Known && len(install["server"]) < page.WizardMost {
+			if v.State == fleet.Known && len(install["server"]) < page.MaxWizardServers {
 				install.Add("server", v.ID)
 			}
 		case len(g.Free) < guideFree:
@@ -96,17 +96,17 @@ func (s *Site) GuideAccount(w http.ResponseWriter, r *http.Request) error {
 	ctx := r.Context()
 	account, err := records.AccountOf(r)
 	if err != nil {
-		return s.Again(w, r, s.Overview, err)
+		return s.RejectForm(w, r, s.Overview, err)
 	}
 	a, err := s.Manager.AddAccount(ctx, access.Actor(ctx), account)
 	if err != nil {
-		return s.Again(w, r, s.Overview, err)
+		return s.RejectForm(w, r, s.Overview, err)
 	}
 	n, err := s.Store.CountServers(ctx, store.ServerFilter{AccountID: a.ID})
 	if err != nil {
 		return err
 	}
-	return s.Done(w, r, "/", "Added "+a.Name+": it lists "+page.Count(n, "server"))
+	return s.RedirectDone(w, r, "/", "Added "+a.Name+": it lists "+page.FormatCount(n, "server"))
 }
 
 // GuideCluster creates the first cluster.
@@ -114,9 +114,9 @@ func (s *Site) GuideCluster(w http.ResponseWriter, r *http.Request) error {
 	value := func(name string) string { return strings.TrimSpace(r.PostFormValue(name)) }
 	c, err := s.Manager.CreateCluster(r.Context(), access.Actor(r.Context()), client.NewCluster{Name: value("name"), Endpoint: value("endpoint")})
 	if err != nil {
-		return s.Again(w, r, s.Overview, err)
+		return s.RejectForm(w, r, s.Overview, err)
 	}
-	return s.Done(w, r, "/", "Created "+c.Name+": choose its servers now")
+	return s.RedirectDone(w, r, "/", "Created "+c.Name+": choose its servers now")
 }
 
 // GuideAssign gives free servers their roles in the first cluster.
@@ -128,7 +128,7 @@ func (s *Site) GuideAssign(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	if len(refs) == 0 {
-		return s.Again(w, r, s.Overview, fleet.Errorf(fleet.Invalid, "no server was given a role").WithHint("a cluster needs one control plane at least; three survive the loss of one"))
+		return s.RejectForm(w, r, s.Overview, fleet.Errorf(fleet.Invalid, "no server was given a role").WithHint("a cluster needs one control plane at least; three survive the loss of one"))
 	}
 	slices.Sort(refs)
 	refused := s.Each(r, refs, func(v fleet.Server) error {
@@ -137,7 +137,7 @@ func (s *Site) GuideAssign(w http.ResponseWriter, r *http.Request) error {
 		return err
 	})
 	if refused.Why != nil {
-		return s.Again(w, r, s.Overview, refused.Why)
+		return s.RejectForm(w, r, s.Overview, refused.Why)
 	}
-	return s.Done(w, r, "/", page.Count(len(refs), "server")+" assigned: install Talos on them now")
+	return s.RedirectDone(w, r, "/", page.FormatCount(len(refs), "server")+" assigned: install Talos on them now")
 }

@@ -97,5 +97,5 @@ func (r *mapRow) add(v store.ServerBrief, is condition.Condition, where records.
 		r.Clusters[i].Free++
 	}
 	where.Cluster, where.State = "", string(is.Code)
-	r.States.Add(page.Share{Tone: is.Level, Word: records.StateWord(string(is.Code)), Href: where.Address()})
+	r.States.Add(page.Share{Tone: is.Level, Label: records.StateWord(string(is.Code)), Href: where.Address()})
 }

@@ -144,7 +144,7 @@ func mapCard(m fleetMap) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = page.ShareWords(r.worth()).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.ShareLegend(r.worth()).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}

@@ -30,7 +30,7 @@ type need struct {
 }
 
 // id keeps the focus with a need when others come and go.
-func (n need) id() string { return "need-" + page.KeyOf([]string{n.Href, n.Title, n.Status.Word}) }
+func (n need) id() string { return "need-" + page.HashKey([]string{n.Href, n.Title, n.Status.Label}) }
 
 // needWay is the button that deals with operations from the overview.
 type needWay struct {
@@ -93,7 +93,7 @@ func alike(all []need, where string) []need {
 	}
 	one := all[0]
 	one.Status.Detail = all[0].Title + ", " + all[1].Title + " and " + strconv.Itoa(len(all)-alikeShown) + " more"
-	one.Title, one.Href = page.Count(len(all), "server"), where
+	one.Title, one.Href = page.FormatCount(len(all), "server"), where
 	return []need{one}
 }
 
@@ -146,7 +146,7 @@ func lostNeeds(d *overviewData) (out []need) {
 		}
 		n := need{Status: lost[0].Status, Title: lost[0].Name + " of " + c.Name, Href: "/servers/" + lost[0].ID, Since: lost[0].Since, Next: "Ask the nodes what is wrong"}
 		if len(lost) > 1 {
-			n.Title, n.Href = page.Count(len(lost), "node")+" of "+c.Name, records.ServerFilter{Cluster: c.ID, State: string(condition.NotReady)}.Address()
+			n.Title, n.Href = page.FormatCount(len(lost), "node")+" of "+c.Name, records.ServerFilter{Cluster: c.ID, State: string(condition.NotReady)}.Address()
 			n.Status.Detail = lostNames(lost)
 		}
 		d.Ways[n.Href] = needWay{Answer: "Ask the nodes", To: "/clusters/" + c.ID + "/nodes?ask=now"}
@@ -164,11 +164,11 @@ func troubleNeeds(d *overviewData) (out []need) {
 		}
 		first := all[0]
 		n := need{
-			Status: page.Status{Tone: page.Attention, Word: "Trouble", Detail: first.String()}, Title: c.Name,
+			Status: page.Status{Tone: page.Attention, Label: "Trouble", Detail: first.String()}, Title: c.Name,
 			Href: "/clusters/" + c.ID + "/health", Since: first.Since, Next: "See since when, and what helps",
 		}
 		if first.Urgent {
-			n.Status.Tone, n.Status.Word = page.Broken, "Urgent"
+			n.Status.Tone, n.Status.Label = page.Broken, "Urgent"
 		}
 		if len(all) > 1 {
 			n.Status.Detail += ", and " + strconv.Itoa(len(all)-1) + " more"
@@ -221,9 +221,9 @@ func goneNeeds(briefs []store.ServerBrief) (out []need) {
 		switch {
 		case v.ClusterID == "":
 		case v.Missing:
-			out = append(out, need{page.Status{Tone: page.Attention, Word: "Missing", Detail: "Its account does not list it any more, and it belongs to a cluster"}, v.Name, "/servers/" + v.ID, "Take it out of its cluster, or find out who gave it back", v.MissingAt})
+			out = append(out, need{page.Status{Tone: page.Attention, Label: "Missing", Detail: "Its account does not list it any more, and it belongs to a cluster"}, v.Name, "/servers/" + v.ID, "Take it out of its cluster, or find out who gave it back", v.MissingAt})
 		case v.Cancelled:
-			out = append(out, need{page.Status{Tone: page.Attention, Word: "Cancelled", Detail: "It was cancelled at its provider, and belongs to a cluster"}, v.Name, "/servers/" + v.ID, "Put another in its place before it is switched off", time.Time{}})
+			out = append(out, need{page.Status{Tone: page.Attention, Label: "Cancelled", Detail: "It was cancelled at its provider, and belongs to a cluster"}, v.Name, "/servers/" + v.ID, "Put another in its place before it is switched off", time.Time{}})
 		}
 	}
 	return out
@@ -233,7 +233,7 @@ func goneNeeds(briefs []store.ServerBrief) (out []need) {
 func differingNeeds(briefs []store.ServerBrief) (out []need) {
 	for _, v := range briefs {
 		if v.DriftedFields > 0 && !v.PendingReboot.Staged {
-			out = append(out, need{page.Status{Tone: page.Attention, Word: "Config", Detail: "It runs another machine config than the settings make"}, v.Name, "/servers/" + v.ID + "/config?running=true", "Look what differs, then apply it", v.DriftedSince})
+			out = append(out, need{page.Status{Tone: page.Attention, Label: "Config", Detail: "It runs another machine config than the settings make"}, v.Name, "/servers/" + v.ID + "/config?running=true", "Look what differs, then apply it", v.DriftedSince})
 		}
 	}
 	return out
@@ -243,7 +243,7 @@ func differingNeeds(briefs []store.ServerBrief) (out []need) {
 func waitingNeeds(briefs []store.ServerBrief) (out []need) {
 	for _, v := range briefs {
 		if v.PendingReboot.Any() {
-			out = append(out, need{page.Status{Tone: page.Attention, Word: "Reboot", Detail: "It has settings that take effect with its next reboot: " + v.PendingReboot.Summary()}, v.Name, "/servers/" + v.ID + "#at-reboot", "Reboot it when that suits you", v.PendingReboot.Since})
+			out = append(out, need{page.Status{Tone: page.Attention, Label: "Reboot", Detail: "It has settings that take effect with its next reboot: " + v.PendingReboot.Summary()}, v.Name, "/servers/" + v.ID + "#at-reboot", "Reboot it when that suits you", v.PendingReboot.Since})
 		}
 	}
 	return out
@@ -253,7 +253,7 @@ func waitingNeeds(briefs []store.ServerBrief) (out []need) {
 func draftNeeds(briefs []store.ServerBrief) (out []need) {
 	for _, v := range briefs {
 		if v.Draft && v.ClusterID != "" {
-			out = append(out, need{page.Status{Tone: page.Attention, Word: "Draft", Detail: "Its assignment is a draft. Publish it before you install"}, v.Name, "/servers/" + v.ID, "Assign it again", time.Time{}})
+			out = append(out, need{page.Status{Tone: page.Attention, Label: "Draft", Detail: "Its assignment is a draft. Publish it before you install"}, v.Name, "/servers/" + v.ID, "Assign it again", time.Time{}})
 		}
 	}
 	return out
@@ -268,7 +268,7 @@ func uuidNeeds(briefs []store.ServerBrief) (out []need) {
 		}
 		if err := fleet.CheckUUID(v.Name, v.UUID); err != nil {
 			if v.State == fleet.Known || v.State == fleet.Broken {
-				out = append(out, need{page.Status{Tone: page.Attention, Word: "UUID", Detail: err.Error()}, v.Name, "/servers/" + v.ID, "The mail to Hetzner is on its page; or have Talos given another UUID", time.Time{}})
+				out = append(out, need{page.Status{Tone: page.Attention, Label: "UUID", Detail: err.Error()}, v.Name, "/servers/" + v.ID, "The mail to Hetzner is on its page; or have Talos given another UUID", time.Time{}})
 			}
 			continue
 		}
@@ -285,7 +285,7 @@ func uuidNeeds(briefs []store.ServerBrief) (out []need) {
 			called[i] = o.Name
 		}
 		out = append(out, need{
-			page.Status{Tone: page.Attention, Word: "UUID", Detail: "They have the same UUID " + v.UUID + ": a machine that asks for its config cannot be told from the others by it"},
+			page.Status{Tone: page.Attention, Label: "UUID", Detail: "They have the same UUID " + v.UUID + ": a machine that asks for its config cannot be told from the others by it"},
 			strings.Join(called, ", "), "/servers/" + v.ID, "Install with its own UUID, or ask Hetzner to correct it",
 			time.Time{},
 		})
@@ -311,9 +311,9 @@ func (s *Site) budgetNeeds(ctx context.Context, accounts []fleet.Account) ([]nee
 			}
 			detail := fmt.Sprintf("%s: all %d are used", b.Description, b.Limit.Calls)
 			if !b.RefilledAt.IsZero() {
-				detail += "; all are back at " + page.Day(b.RefilledAt) + " UTC"
+				detail += "; all are back at " + page.FormatDateTime(b.RefilledAt) + " UTC"
 			}
-			out = append(out, need{page.Status{Tone: page.Attention, Word: "Budget used up", Detail: detail}, "Account " + a.Name, "/accounts", "Installs and restarts wait until then by themselves", time.Time{}})
+			out = append(out, need{page.Status{Tone: page.Attention, Label: "Budget used up", Detail: detail}, "Account " + a.Name, "/accounts", "Installs and restarts wait until then by themselves", time.Time{}})
 		}
 	}
 	return out, nil
@@ -365,18 +365,18 @@ func (s *Site) configNeeds(r *http.Request, briefs []store.ServerBrief) (out []n
 	}
 
 	for _, g := range t.groups {
-		what := page.Count(len(g.Servers), "server")
+		what := page.FormatCount(len(g.Servers), "server")
 		if len(g.Servers) == 1 {
 			what = g.Servers[0]
 		}
-		out = append(out, need{page.Status{Tone: page.Broken, Word: "Config", Detail: g.Reason}, "Machine config of " + what, "/servers?" + url.Values{"search": {g.Servers[0]}}.Encode(), nextOf(g), time.Time{}})
+		out = append(out, need{page.Status{Tone: page.Broken, Label: "Config", Detail: g.Reason}, "Machine config of " + what, "/servers?" + url.Values{"search": {g.Servers[0]}}.Encode(), nextOf(g), time.Time{}})
 	}
 	return out, t.tried && t.of == now, nil
 }
 
 func nextOf(g patches.BrokenGroup) string {
 	if g.Hint != "" {
-		return page.Upper(g.Hint)
+		return page.Capitalize(g.Hint)
 	}
 	return "Correct the patch: an install would be refused"
 }

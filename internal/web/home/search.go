@@ -54,16 +54,16 @@ func (s *Site) Search(r *http.Request) (page.View, error) {
 	if err != nil {
 		return page.View{}, err
 	}
-	title, same := "Search", page.Command{What: "List the servers", CLI: "server list", API: "GET /api/v1/servers"}
+	title, same := "Search", page.Command{Label: "List the servers", CLI: "server list", API: "GET /api/v1/servers"}
 	if words != "" {
 		title = "Search for " + words
-		same = page.Command{What: "Search the servers", CLI: "server list --search " + page.ShellWord(words), API: "GET /api/v1/servers?" + url.Values{"search": {words}}.Encode()}
+		same = page.Command{Label: "Search the servers", CLI: "server list --search " + page.ShellQuote(words), API: "GET /api/v1/servers?" + url.Values{"search": {words}}.Encode()}
 	}
 	return page.View{
 		Title: title, Address: searchAddress(words),
-		Body:  func([]fleet.LogLine) templ.Component { return searchPage(d) },
-		Sheet: func() (page.Sheet, error) { return searchSheet(d), nil },
-		Same:  []page.Command{same},
+		Body:     func([]fleet.LogLine) templ.Component { return searchPage(d) },
+		Sheet:    func() (page.Sheet, error) { return searchSheet(d), nil },
+		Commands: []page.Command{same},
 	}, nil
 }
 
@@ -84,14 +84,14 @@ func (s *Site) SearchHits(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return page.Write(r.Context(), w, http.StatusOK, paletteHits(d))
+	return page.WriteHTML(r.Context(), w, http.StatusOK, paletteHits(d))
 }
 
 func searchSheet(d searchData) page.Sheet {
-	out := page.Sheet{Name: "search", Drawn: true, Columns: []string{"kind", "name", "detail", "status", "address"}}
+	out := page.Sheet{Name: "search", NoFooterLink: true, Columns: []string{"kind", "name", "detail", "status", "address"}}
 	for _, g := range d.Groups {
 		for _, h := range g.Hits {
-			out.Rows = append(out.Rows, []string{g.Name, h.Title, h.Detail, h.Status.Word, h.Href})
+			out.Rows = append(out.Rows, []string{g.Name, h.Title, h.Detail, h.Status.Label, h.Href})
 		}
 	}
 	return out
@@ -243,7 +243,7 @@ func serverHit(row records.ServerRow) hit {
 func (f foundServers) group(words string) hitGroup {
 	g := hitGroup{Name: "Servers", Hits: f.hits}
 	if f.total > len(f.hits) {
-		g.More, g.All = records.ServerFilter{Search: words, Missing: true, Page: 1}.Address(), "All "+page.Count(f.total, "server")+" like this"
+		g.More, g.All = records.ServerFilter{Search: words, Missing: true, Page: 1}.Address(), "All "+page.FormatCount(f.total, "server")+" like this"
 	}
 	return g
 }
@@ -327,7 +327,7 @@ func (s *Site) newestOf(ctx context.Context, words string, servers []fleet.Serve
 func operationHits(rows []progress.OperationRow) []hit {
 	out := make([]hit, 0, len(rows))
 	for _, row := range rows {
-		out = append(out, hit{Icon: "operation", Title: row.Title(), Detail: page.Upper(row.Status.Detail), Href: "/operations/" + row.ID, Status: row.Status})
+		out = append(out, hit{Icon: "operation", Title: row.Title(), Detail: page.Capitalize(row.Status.Detail), Href: "/operations/" + row.ID, Status: row.Status})
 	}
 	return out
 }

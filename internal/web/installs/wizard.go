@@ -34,7 +34,7 @@ func wizardOf(r *http.Request) wizard {
 	}
 	value := func(name string) string { return strings.TrimSpace(q.Get(name)) }
 	return wizard{
-		Refs: page.Chosen(r), Cluster: value("cluster"), Policy: value("policy"), Delivery: value("delivery"), Boot: value("boot"), SHA256: value("sha256"),
+		Refs: page.SelectedServers(r), Cluster: value("cluster"), Policy: value("policy"), Delivery: value("delivery"), Boot: value("boot"), SHA256: value("sha256"),
 		ViaManager: value("viaManager") == "true", StaticNetwork: value("staticNetwork") == "true", OverrideUUID: value("overrideUUID") == "true",
 		Started: q["started"],
 	}
@@ -123,7 +123,7 @@ func (d wizardData) title() string {
 	if len(d.Servers) == 0 {
 		return "Install Talos"
 	}
-	return "Install Talos on " + page.Count(len(d.Servers), "server")
+	return "Install Talos on " + page.FormatCount(len(d.Servers), "server")
 }
 
 // wizardServers reads the chosen servers; Refs are those that can be installed on, by id.
@@ -213,11 +213,11 @@ func (d wizardData) view(v page.View) page.View {
 
 // withRefusals keeps why single servers were refused, for their rows to say it.
 func withRefusals(r *http.Request, why map[string]page.Notice) *http.Request {
-	return r.WithContext(context.WithValue(r.Context(), page.RefusalsKey{}, why))
+	return r.WithContext(context.WithValue(r.Context(), page.RowErrorsKey{}, why))
 }
 
 func refusalOf(ctx context.Context, id string) (page.Notice, bool) {
-	all, _ := ctx.Value(page.RefusalsKey{}).(map[string]page.Notice)
+	all, _ := ctx.Value(page.RowErrorsKey{}).(map[string]page.Notice)
 	n, there := all[id]
 	return n, there
 }

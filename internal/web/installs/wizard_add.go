@@ -37,10 +37,10 @@ func (s *Site) AddServerPage(r *http.Request) (page.View, error) {
 	return page.View{
 		Title: "Add a server by hand", Section: "/servers", Crumbs: []page.Crumb{{Name: "Servers", Href: "/servers"}}, Address: address,
 		Body: func([]fleet.LogLine) templ.Component { return addServerPage(d) },
-		Same: []page.Command{
-			{What: "Add a server by hand", CLI: "server add rack-7 198.51.100.7 --probe", API: `POST /api/v1/servers {"name": "rack-7", "address": "198.51.100.7"}`},
-			{What: "Check what answers there", CLI: "server probe rack-7", API: "POST /api/v1/servers/rack-7/probe"},
-			{What: "Show the key to let in", CLI: "ssh-key show"},
+		Commands: []page.Command{
+			{Label: "Add a server by hand", CLI: "server add rack-7 198.51.100.7 --probe", API: `POST /api/v1/servers {"name": "rack-7", "address": "198.51.100.7"}`},
+			{Label: "Check what answers there", CLI: "server probe rack-7", API: "POST /api/v1/servers/rack-7/probe"},
+			{Label: "Show the key to let in", CLI: "ssh-key show"},
 		},
 	}, nil
 }
@@ -49,11 +49,11 @@ func (s *Site) AddServerPage(r *http.Request) (page.View, error) {
 func (s *Site) AddServer(w http.ResponseWriter, r *http.Request) error {
 	n, err := field.ReadForm[client.NewServer](r.PostForm)
 	if err != nil {
-		return s.Again(w, r, s.AddServerPage, err)
+		return s.RejectForm(w, r, s.AddServerPage, err)
 	}
 	v, err := s.Manager.AddServer(r.Context(), access.Actor(r.Context()), n)
 	if err != nil {
-		return s.Again(w, r, s.AddServerPage, err)
+		return s.RejectForm(w, r, s.AddServerPage, err)
 	}
 	return s.probed(w, r, v, "Added "+v.Name+". ")
 }
@@ -71,14 +71,14 @@ func (s *Site) ProbeAdded(w http.ResponseWriter, r *http.Request) error {
 func (s *Site) probed(w http.ResponseWriter, r *http.Request, v fleet.Server, said string) error {
 	found, err := s.Operations.Probe(r.Context(), access.Actor(r.Context()), v.ID)
 	if err != nil {
-		return s.Again(w, r, s.AddServerPage, err)
+		return s.RejectForm(w, r, s.AddServerPage, err)
 	}
-	text := said + page.Upper(page.ByForm.String(found.Text))
+	text := said + page.Capitalize(page.PatternRedactor.String(found.Text))
 	if found.Found == install.FoundRescue || found.Found == install.FoundMaintenance {
-		return s.Done(w, r, "/servers/"+v.ID, text+": "+page.Count(len(found.Facts.Disks), "disk")+" known now")
+		return s.RedirectDone(w, r, "/servers/"+v.ID, text+": "+page.FormatCount(len(found.Facts.Disks), "disk")+" known now")
 	}
 	if found.Hint != "" {
 		text += ": " + found.Hint
 	}
-	return s.Done(w, r, "/servers/add?server="+v.ID, text)
+	return s.RedirectDone(w, r, "/servers/add?server="+v.ID, text)
 }

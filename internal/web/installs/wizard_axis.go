@@ -56,10 +56,10 @@ func (a planAxis) phases(s install.PlannedInstall) []stretch {
 }
 
 func (a planAxis) stretch(from, to time.Time, class, number string) stretch {
-	if a.At(to)-a.At(from) < 4 { // narrower than its number
+	if a.PercentAt(to)-a.PercentAt(from) < 4 { // narrower than its number
 		number = ""
 	}
-	return stretch{X: page.Percent(a.At(from)), Width: page.Percent(a.At(to) - a.At(from)), Middle: page.Percent((a.At(from) + a.At(to)) / 2), Number: number, Class: class}
+	return stretch{X: page.FormatPercent(a.PercentAt(from)), Width: page.FormatPercent(a.PercentAt(to) - a.PercentAt(from)), Middle: page.FormatPercent((a.PercentAt(from) + a.PercentAt(to)) / 2), Number: number, Class: class}
 }
 
 // wait is what an install waits for, and how long.
@@ -88,16 +88,16 @@ func waitsOf(s install.PlannedInstall) []wait {
 // saving says what a shorter way saves.
 func saving(s install.Alternative) string {
 	if s.SavesTotal >= time.Second {
-		return "Over " + page.Span(s.SavesTotal) + " earlier"
+		return "Over " + page.FormatDuration(s.SavesTotal) + " earlier"
 	}
-	return page.Span(s.SavesAverage) + " earlier for each, on the average"
+	return page.FormatDuration(s.SavesAverage) + " earlier for each, on the average"
 }
 
 // budgetText says what a plan takes from a budget.
 func budgetText(p install.Plan, b install.PlannedBudget) string {
-	text := fmt.Sprintf("%s of %s: %s needed, %d in %s are allowed, %d used now", b.Group, b.Account, page.Count(b.Needed, "call"), b.Limit.Calls, fleet.FormatDuration(b.Limit.Window), b.Used)
+	text := fmt.Sprintf("%s of %s: %s needed, %d in %s are allowed, %d used now", b.Group, b.Account, page.FormatCount(b.Needed, "call"), b.Limit.Calls, fleet.FormatDuration(b.Limit.Window), b.Used)
 	if back := b.RestoredAt.Sub(p.At); b.Used > 0 && back > 0 {
-		text += ", all back in " + page.Span(back)
+		text += ", all back in " + page.FormatDuration(back)
 	}
 	return text
 }

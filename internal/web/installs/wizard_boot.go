@@ -25,7 +25,7 @@ func (s *Site) WizardBoot(r *http.Request) (page.View, error) {
 		return page.View{}, err
 	}
 	if err := d.options().Check(); err != nil {
-		d.Problem = page.NoticeOf(err)
+		d.Problem = page.ErrorNotice(err)
 	}
 	for _, v := range d.Servers {
 		if !v.Facts.At.IsZero() && fleet.CheckUUID(v.Name, v.NodeUUID()) != nil {
@@ -33,8 +33,8 @@ func (s *Site) WizardBoot(r *http.Request) (page.View, error) {
 		}
 	}
 	return d.view(page.View{
-		Body: func([]fleet.LogLine) templ.Component { return wizardBootPage(d) },
-		Same: []page.Command{{What: "What can be chosen here", CLI: "server install --help"}},
+		Body:     func([]fleet.LogLine) templ.Component { return wizardBootPage(d) },
+		Commands: []page.Command{{Label: "What can be chosen here", CLI: "server install --help"}},
 	}), nil
 }
 

@@ -40,7 +40,7 @@ func wizardBootPage(d wizardBootData) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		if _, told := page.NoticeFrom(ctx); !told && d.Problem.Text != "" {
-			templ_7745c5c3_Err = page.ToldBox(d.Problem).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.NoticeBox(d.Problem).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

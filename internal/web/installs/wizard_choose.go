@@ -64,14 +64,14 @@ func (s *Site) choice(ctx context.Context, f records.ServerFilter) (d choiceData
 	if err != nil {
 		return d, err
 	}
-	d.Locations = page.Options([]page.Option{{Value: "", Name: "Any location"}}, locations, func(l string) page.Option { return page.Option{Value: l, Name: l} })
+	d.Locations = page.BuildOptions([]page.Option{{Value: "", Name: "Any location"}}, locations, func(l string) page.Option { return page.Option{Value: l, Name: l} })
 	d.Clusters, err = s.ClusterOptions(ctx, page.Option{Value: "", Name: "Any cluster"}, page.Option{Value: records.Unassigned, Name: "No cluster"})
 	return d, err
 }
 
 // WizardChosen goes on with the servers that were ticked, or all that the filter chooses.
 func (s *Site) WizardChosen(w http.ResponseWriter, r *http.Request) error {
-	ids := page.Chosen(r)
+	ids := page.SelectedServers(r)
 	if r.URL.Query().Get("all") == "true" {
 		q, err := url.ParseQuery(r.URL.Query().Get("of"))
 		if err != nil {
@@ -87,7 +87,7 @@ func (s *Site) WizardChosen(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	if len(ids) == 0 {
-		return s.Again(w, r, s.WizardCluster, fleet.Errorf(fleet.Invalid, "no server was chosen").WithHint("tick the servers for Talos"))
+		return s.RejectForm(w, r, s.WizardCluster, fleet.Errorf(fleet.Invalid, "no server was chosen").WithHint("tick the servers for Talos"))
 	}
 	http.Redirect(w, r, wizard{Refs: ids}.address("/install"), http.StatusSeeOther)
 	return nil

@@ -60,14 +60,14 @@ func (s *Site) WizardCluster(r *http.Request) (page.View, error) {
 	same := []page.Command{}
 	if d.Chosen.ID != "" {
 		same = append(same, page.Command{
-			What: "Assign them", CLI: "server assign " + d.names() + " --cluster " + d.Chosen.Name,
+			Label: "Assign them", CLI: "server assign " + d.names() + " --cluster " + d.Chosen.Name,
 			API: "PATCH /api/v1/servers/" + d.Servers[0].ID + `/assignment {"cluster": "` + d.Chosen.Name + `", "role": "` + string(d.Proposals[0].Role) + `"}`,
 		})
 	}
 
 	v := d.view(page.View{
-		Body: func([]fleet.LogLine) templ.Component { return wizardClusterPage(d) },
-		Same: append(same, page.Command{What: "List servers", CLI: "server list", API: "GET /api/v1/servers"}),
+		Body:     func([]fleet.LogLine) templ.Component { return wizardClusterPage(d) },
+		Commands: append(same, page.Command{Label: "List servers", CLI: "server list", API: "GET /api/v1/servers"}),
 	})
 	if len(d.Servers) == 0 {
 		v.Address, v.Scripts = d.Free.address(d.Free.Filter.Page), []string{"servers.js"}
@@ -105,7 +105,7 @@ func (s *Site) wizardClusters(ctx context.Context, d *wizardClusterData) error {
 	if err != nil {
 		return err
 	}
-	d.Clusters = page.Options(nil, all, func(c fleet.Cluster) page.Option { return page.Option{Value: c.ID, Name: c.Name} })
+	d.Clusters = page.BuildOptions(nil, all, func(c fleet.Cluster) page.Option { return page.Option{Value: c.ID, Name: c.Name} })
 
 	if d.Schematics, err = s.SchematicOptions(ctx, page.Option{Value: "", Name: "From the cluster"}); err != nil {
 		return err
@@ -128,7 +128,7 @@ func (s *Site) wizardClusters(ctx context.Context, d *wizardClusterData) error {
 		return nil
 	}
 	d.Chosen = all[i]
-	d.Schematic = cmp.Or(page.NamesOf(d.New.Schematics)[d.Chosen.SchematicID], "Plain Talos")
+	d.Schematic = cmp.Or(page.OptionNames(d.New.Schematics)[d.Chosen.SchematicID], "Plain Talos")
 	members, err := s.Store.Servers(ctx, store.ServerFilter{ClusterID: d.Chosen.ID, IncludeMissing: true, WithoutFacts: true})
 	d.Proposals = manage.ProposeAssignments(d.Chosen, members, d.Servers)
 	return err
@@ -160,17 +160,17 @@ func (s *Site) WizardNewCluster(w http.ResponseWriter, r *http.Request) error {
 		Schematic: value("schematic"), PrivateNetwork: value("privateNetwork"),
 	})
 	if err != nil {
-		return s.Again(w, r, s.WizardCluster, err)
+		return s.RejectForm(w, r, s.WizardCluster, err)
 	}
 	next.Cluster = c.ID
-	return s.Done(w, r, next.address("/install"), "Created "+c.Name)
+	return s.RedirectDone(w, r, next.address("/install"), "Created "+c.Name)
 }
 
 // WizardAssign changes the assignments of the servers. One that is refused does not keep the others from it.
 func (s *Site) WizardAssign(w http.ResponseWriter, r *http.Request) error {
 	next := wizardOf(r)
 	if len(next.Refs) == 0 {
-		return s.Again(w, r, s.WizardCluster, fleet.Errorf(fleet.Invalid, "no server was chosen").WithHint("tick the servers for Talos"))
+		return s.RejectForm(w, r, s.WizardCluster, fleet.Errorf(fleet.Invalid, "no server was chosen").WithHint("tick the servers for Talos"))
 	}
 	refused := s.Each(r, next.Refs, func(v fleet.Server) error {
 		value := func(name string) *string {
@@ -187,9 +187,9 @@ func (s *Site) WizardAssign(w http.ResponseWriter, r *http.Request) error {
 		return err
 	})
 	if refused.Why != nil {
-		return s.Again(w, withRefusals(r, refused.Rows), s.WizardCluster, refused.Why)
+		return s.RejectForm(w, withRefusals(r, refused.Rows), s.WizardCluster, refused.Why)
 	}
 	next.Cluster = ""
 
-	return s.Done(w, r, next.address("/install/disks"), "Assigned "+page.Count(len(next.Refs), "server")+". No machine was touched")
+	return s.RedirectDone(w, r, next.address("/install/disks"), "Assigned "+page.FormatCount(len(next.Refs), "server")+". No machine was touched")
 }

@@ -51,7 +51,7 @@ func (d diskRow) chosen(ctx context.Context) string {
 	case standing == "" && !d.Single:
 		standing = d.best()
 	}
-	return page.Typed(ctx, "wizard-disks", "disk-"+d.Server.ID, standing)
+	return page.FieldValue(ctx, "wizard-disks", "disk-"+d.Server.ID, standing)
 }
 
 // best is the disk that is proposed where several will do: none, if they are alike.
@@ -102,9 +102,9 @@ func (s *Site) WizardDisks(r *http.Request) (page.View, error) {
 	}
 
 	return d.view(page.View{
-		Body: func([]fleet.LogLine) templ.Component { return wizardDisksPage(d) }, Parts: diskParts(d), Wants: page.ChangeOf("servers"),
-		Sheet: func() (page.Sheet, error) { return disksSheet(d), nil },
-		Same:  disksSame(d),
+		Body: func([]fleet.LogLine) templ.Component { return wizardDisksPage(d) }, Parts: diskParts(d), ReloadOn: page.MatchTables("servers"),
+		Sheet:    func() (page.Sheet, error) { return disksSheet(d), nil },
+		Commands: disksSame(d),
 	}), nil
 }
 
@@ -138,21 +138,21 @@ func careful(a, b fleet.DiskPolicy) fleet.DiskPolicy {
 // diskParts are renewed when a rescue system has read the disks.
 func diskParts(d wizardDisksData) []page.Part {
 	if len(d.Rows) > singly {
-		return []page.Part{{ID: "disk-groups", Key: page.KeyOf(diskGroups(d.Rows)), Piece: diskGroupList(d)}}
+		return []page.Part{{ID: "disk-groups", Key: page.HashKey(diskGroups(d.Rows)), Component: diskGroupList(d)}}
 	}
 	parts := make([]page.Part, 0, len(d.Rows))
 	for _, row := range d.Rows {
-		key := page.KeyOf([]any{row.Server.Facts.Disks, row.Server.Assignment, row.Outlook})
-		parts = append(parts, page.Part{ID: "disks-" + row.Server.ID, Key: key, Piece: disksOfServer(row)})
+		key := page.HashKey([]any{row.Server.Facts.Disks, row.Server.Assignment, row.Outlook})
+		parts = append(parts, page.Part{ID: "disks-" + row.Server.ID, Key: key, Component: disksOfServer(row)})
 	}
 	return parts
 }
 
 func disksSheet(d wizardDisksData) page.Sheet {
-	out := page.Sheet{Name: "disks", Drawn: true, Columns: []string{"server", "disk", "id", "serial", "model", "bytes", "contents", "clean-only", "wipe-ours", "wipe-all"}}
+	out := page.Sheet{Name: "disks", NoFooterLink: true, Columns: []string{"server", "disk", "id", "serial", "model", "bytes", "contents", "clean-only", "wipe-ours", "wipe-all"}}
 	for _, row := range d.Rows {
 		for _, l := range row.Outlook {
-			line := []string{row.Server.Name, l.Disk.Name, l.Disk.ID(), l.Disk.Serial, l.Disk.Model, page.DiskSize(l.Disk.SizeBytes), page.Contents(l.Disk)}
+			line := []string{row.Server.Name, l.Disk.Name, l.Disk.ID(), l.Disk.Serial, l.Disk.Model, page.FormatDiskSize(l.Disk.SizeBytes), page.DescribeContents(l.Disk)}
 			for _, p := range install.DiskPolicies() {
 				line = append(line, verdict(l, p).Text)
 			}
@@ -168,8 +168,8 @@ func disksSame(d wizardDisksData) []page.Command {
 	}
 	v := d.Servers[0]
 	return []page.Command{
-		{What: "Read the disks in the rescue system", CLI: "server rescue " + d.names(), API: "POST /api/v1/servers/" + v.ID + "/rescue"},
-		{What: "Choose the disk of " + v.Name, CLI: "server assign " + v.Name + " --disk 'rule:smallest,transport=nvme'", API: "PATCH /api/v1/servers/" + v.ID + `/assignment {"installDisk": "rule:smallest,transport=nvme"}`},
+		{Label: "Read the disks in the rescue system", CLI: "server rescue " + d.names(), API: "POST /api/v1/servers/" + v.ID + "/rescue"},
+		{Label: "Choose the disk of " + v.Name, CLI: "server assign " + v.Name + " --disk 'rule:smallest,transport=nvme'", API: "PATCH /api/v1/servers/" + v.ID + `/assignment {"installDisk": "rule:smallest,transport=nvme"}`},
 	}
 }
 
@@ -183,7 +183,7 @@ type consequence struct {
 // verdict says what a policy does to the disks of a machine, as they are known now.
 func verdict(l install.DiskChoice, p fleet.DiskPolicy) consequence {
 	if l.Problem != "" {
-		return consequence{page.Attention, "Cannot", page.Upper(l.Problem)}
+		return consequence{page.Attention, "Cannot", page.Capitalize(l.Problem)}
 	}
 	c := l.Outcome(p)
 	own := cmp.Or(l.Disk.Serial, l.Disk.WWID, l.Disk.Name)
@@ -196,7 +196,7 @@ func verdict(l install.DiskChoice, p fleet.DiskPolicy) consequence {
 
 	asked, also := strings.Join(c.ToConfirm, " and "), ""
 	if len(others) > 0 {
-		also = " " + page.Upper(strings.Join(others, " and ")) + " changes, too."
+		also = " " + page.Capitalize(strings.Join(others, " and ")) + " changes, too."
 	}
 	switch {
 	case c.Installed && len(c.ToConfirm) > 0:
@@ -239,7 +239,7 @@ func policyText(p fleet.DiskPolicy) string {
 func (s *Site) WizardChooseDisks(w http.ResponseWriter, r *http.Request) error {
 	next := wizardOf(r)
 	if err := fleet.DiskPolicy(next.Policy).Check(); err != nil {
-		return s.Again(w, r, s.WizardDisks, err)
+		return s.RejectForm(w, r, s.WizardDisks, err)
 	}
 	refused := s.Each(r, next.Refs, func(v fleet.Server) error {
 		disk, said := diskSaid(r, v)
@@ -250,7 +250,7 @@ func (s *Site) WizardChooseDisks(w http.ResponseWriter, r *http.Request) error {
 		return err
 	})
 	if refused.Why != nil {
-		return s.Again(w, withRefusals(r, refused.Rows), s.WizardDisks, refused.Why)
+		return s.RejectForm(w, withRefusals(r, refused.Rows), s.WizardDisks, refused.Why)
 	}
 	http.Redirect(w, r, next.address("/install/boot"), http.StatusSeeOther)
 	return nil

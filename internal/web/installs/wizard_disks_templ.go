@@ -159,7 +159,7 @@ func noServers() templ.Component {
 			}
 			return nil
 		})
-		templ_7745c5c3_Err = page.Empty("No server was chosen").Render(templ.WithChildren(ctx, templ_7745c5c3_Var4), templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.EmptyState("No server was chosen").Render(templ.WithChildren(ctx, templ_7745c5c3_Var4), templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -219,7 +219,7 @@ func firstTheCluster(d wizardData) templ.Component {
 			}
 			return nil
 		})
-		templ_7745c5c3_Err = page.Empty(page.Count(d.unassigned(), "server")+" without a cluster").Render(templ.WithChildren(ctx, templ_7745c5c3_Var6), templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.EmptyState(page.FormatCount(d.unassigned(), "server")+" without a cluster").Render(templ.WithChildren(ctx, templ_7745c5c3_Var6), templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -261,9 +261,9 @@ func disksUnknown(ids []string) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		var templ_7745c5c3_Var9 string
-		templ_7745c5c3_Var9, templ_7745c5c3_Err = templ.JoinStringErrs(page.Count(len(ids), "server"))
+		templ_7745c5c3_Var9, templ_7745c5c3_Err = templ.JoinStringErrs(page.FormatCount(len(ids), "server"))
 		if templ_7745c5c3_Err != nil {
-			return templ.Error{Err: templ_7745c5c3_Err, FileName: `installs/wizard_disks.templ`, Line: 64, Col: 59}
+			return templ.Error{Err: templ_7745c5c3_Err, FileName: `installs/wizard_disks.templ`, Line: 64, Col: 65}
 		}
 		_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var9))
 		if templ_7745c5c3_Err != nil {
@@ -287,9 +287,9 @@ func disksUnknown(ids []string) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		var templ_7745c5c3_Var11 string
-		templ_7745c5c3_Var11, templ_7745c5c3_Err = templ.JoinStringErrs(page.Count(len(ids), "server"))
+		templ_7745c5c3_Var11, templ_7745c5c3_Err = templ.JoinStringErrs(page.FormatCount(len(ids), "server"))
 		if templ_7745c5c3_Err != nil {
-			return templ.Error{Err: templ_7745c5c3_Err, FileName: `installs/wizard_disks.templ`, Line: 66, Col: 154}
+			return templ.Error{Err: templ_7745c5c3_Err, FileName: `installs/wizard_disks.templ`, Line: 66, Col: 160}
 		}
 		_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var11))
 		if templ_7745c5c3_Err != nil {
@@ -347,7 +347,7 @@ func policyChoice(d wizardDisksData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			if string(p) == page.Typed(ctx, "wizard-disks", "policy", string(d.Standing)) {
+			if string(p) == page.FieldValue(ctx, "wizard-disks", "policy", string(d.Standing)) {
 				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 17, " checked")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
@@ -575,7 +575,7 @@ func disksOfServer(d diskRow) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.Ago(d.Server.Facts.At).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.TimeAgo(d.Server.Facts.At).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -782,9 +782,9 @@ func diskOption(d diskRow, l install.DiskChoice) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		var templ_7745c5c3_Var34 string
-		templ_7745c5c3_Var34, templ_7745c5c3_Err = templ.JoinStringErrs(page.DiskSize(l.Disk.SizeBytes))
+		templ_7745c5c3_Var34, templ_7745c5c3_Err = templ.JoinStringErrs(page.FormatDiskSize(l.Disk.SizeBytes))
 		if templ_7745c5c3_Err != nil {
-			return templ.Error{Err: templ_7745c5c3_Err, FileName: `installs/wizard_disks.templ`, Line: 141, Col: 45}
+			return templ.Error{Err: templ_7745c5c3_Err, FileName: `installs/wizard_disks.templ`, Line: 141, Col: 51}
 		}
 		_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var34))
 		if templ_7745c5c3_Err != nil {
@@ -795,9 +795,9 @@ func diskOption(d diskRow, l install.DiskChoice) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		var templ_7745c5c3_Var35 string
-		templ_7745c5c3_Var35, templ_7745c5c3_Err = templ.JoinStringErrs(page.Joined(l.Disk.Model, page.DiskKind(l.Disk)))
+		templ_7745c5c3_Var35, templ_7745c5c3_Err = templ.JoinStringErrs(page.JoinNonEmpty(l.Disk.Model, page.DescribeDisk(l.Disk)))
 		if templ_7745c5c3_Err != nil {
-			return templ.Error{Err: templ_7745c5c3_Err, FileName: `installs/wizard_disks.templ`, Line: 141, Col: 107}
+			return templ.Error{Err: templ_7745c5c3_Err, FileName: `installs/wizard_disks.templ`, Line: 141, Col: 123}
 		}
 		_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var35))
 		if templ_7745c5c3_Err != nil {
@@ -808,9 +808,9 @@ func diskOption(d diskRow, l install.DiskChoice) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		var templ_7745c5c3_Var36 string
-		templ_7745c5c3_Var36, templ_7745c5c3_Err = templ.JoinStringErrs(page.Joined(l.Disk.Name, l.Disk.ID()))
+		templ_7745c5c3_Var36, templ_7745c5c3_Err = templ.JoinStringErrs(page.JoinNonEmpty(l.Disk.Name, l.Disk.ID()))
 		if templ_7745c5c3_Err != nil {
-			return templ.Error{Err: templ_7745c5c3_Err, FileName: `installs/wizard_disks.templ`, Line: 142, Col: 68}
+			return templ.Error{Err: templ_7745c5c3_Err, FileName: `installs/wizard_disks.templ`, Line: 142, Col: 74}
 		}
 		_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var36))
 		if templ_7745c5c3_Err != nil {
@@ -820,8 +820,8 @@ func diskOption(d diskRow, l install.DiskChoice) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		for _, s := range page.SegmentsOf(d.Server.Facts, l.Disk) {
-			templ_7745c5c3_Err = page.SegmentDrawn(s).Render(ctx, templ_7745c5c3_Buffer)
+		for _, s := range page.DiskSegments(d.Server.Facts, l.Disk) {
+			templ_7745c5c3_Err = page.SegmentSVG(s).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -889,7 +889,7 @@ func diskOption(d diskRow, l install.DiskChoice) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: verdict(l, p).Tone, Word: verdict(l, p).Word}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: verdict(l, p).Tone, Label: verdict(l, p).Word}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -923,7 +923,7 @@ func diskOption(d diskRow, l install.DiskChoice) templ.Component {
 func onDisk(l install.DiskChoice) []string {
 	losses := l.Outcome(fleet.CleanOnly).Losses
 	if len(losses) == 0 {
-		return []string{page.Contents(l.Disk)}
+		return []string{page.DescribeContents(l.Disk)}
 	}
 	var all []string
 	for _, loss := range losses {
@@ -931,7 +931,7 @@ func onDisk(l install.DiskChoice) []string {
 			if loss.Disk != l.Disk.Serial && loss.Disk != l.Disk.WWID && loss.Disk != l.Disk.Name {
 				line = "disk " + loss.Disk + ": " + line
 			}
-			all = append(all, page.Upper(line))
+			all = append(all, page.Capitalize(line))
 		}
 	}
 	return all

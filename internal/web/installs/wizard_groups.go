@@ -40,7 +40,7 @@ func diskGroups(rows []diskRow) []diskGroup {
 		for _, p := range install.DiskPolicies() {
 			sum := all[i].Becomes[p]
 			becomes := row.becomes(p)
-			sum.Add(page.Share{Tone: becomes.Tone, Word: becomes.Word})
+			sum.Add(page.Share{Tone: becomes.Tone, Label: becomes.Word})
 			all[i].Becomes[p] = sum
 		}
 	}
@@ -51,7 +51,7 @@ func diskGroups(rows []diskRow) []diskGroup {
 func disksOf(v fleet.Server) []string {
 	var all []string
 	for _, d := range v.Facts.Disks {
-		all = append(all, page.Joined(page.DiskSize(d.SizeBytes), d.Model))
+		all = append(all, page.JoinNonEmpty(page.FormatDiskSize(d.SizeBytes), d.Model))
 	}
 	slices.Sort(all)
 	return all
@@ -63,7 +63,7 @@ func diskGroupOf(v fleet.Server) string {
 	if chosen != "" && !strings.HasPrefix(chosen, fleet.DiskRulePrefix) {
 		chosen = "one"
 	}
-	return page.KeyOf([]any{disksOf(v), chosen})
+	return page.HashKey([]any{disksOf(v), chosen})
 }
 
 // goes says where Talos goes.

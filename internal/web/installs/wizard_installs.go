@@ -68,9 +68,9 @@ func (s *Site) Installs(r *http.Request) (page.View, error) {
 func installsView(d installsData, parts []page.Part) page.View {
 	return page.View{
 		Title: "Installs", Section: "/operations", Crumbs: []page.Crumb{{Name: "Operations", Href: "/operations"}}, Address: progress.InstallsAddress(d.Chosen...),
-		Body: func([]fleet.LogLine) templ.Component { return installsPage(d) }, Parts: parts, Wants: page.ChangeOf("servers"),
-		Sheet: func() (page.Sheet, error) { return installsSheet(d.Cards), nil },
-		Same:  installsSame(d),
+		Body: func([]fleet.LogLine) templ.Component { return installsPage(d) }, Parts: parts, ReloadOn: page.MatchTables("servers"),
+		Sheet:    func() (page.Sheet, error) { return installsSheet(d.Cards), nil },
+		Commands: installsSame(d),
 	}
 }
 
@@ -179,7 +179,7 @@ func cardPhases(op fleet.Operation) []cardPhase {
 }
 
 func cardPhaseOf(name string, steps []fleet.OperationStep) cardPhase {
-	p := cardPhase{Name: name, Status: page.Status{Word: "To do"}}
+	p := cardPhase{Name: name, Status: page.Status{Label: "To do"}}
 	done := 0
 	for _, step := range steps {
 		if p.From.IsZero() || !step.StartedAt.IsZero() && step.StartedAt.Before(p.From) {
@@ -197,12 +197,12 @@ func cardPhaseOf(name string, steps []fleet.OperationStep) cardPhase {
 
 	switch {
 	case len(steps) > 0 && done == len(steps):
-		p.Status = page.Status{Tone: page.Ok, Word: "Done", Detail: ""}
-		if page.WithoutSteps(fleet.Operation{Steps: steps}) != "" {
-			p.Status = page.Status{Tone: page.Skipped, Word: "Done in part", Detail: ""}
+		p.Status = page.Status{Tone: page.Ok, Label: "Done", Detail: ""}
+		if page.DescribeSkippedSteps(fleet.Operation{Steps: steps}) != "" {
+			p.Status = page.Status{Tone: page.Skipped, Label: "Done in part", Detail: ""}
 		}
 	case p.Status.Tone == "" && done > 0: // between two steps
-		p.Status = page.Status{Tone: page.Working, Word: "Running", Detail: ""}
+		p.Status = page.Status{Tone: page.Working, Label: "Running", Detail: ""}
 	}
 
 	if p.Status.Tone == page.Working || p.Status.Tone == page.Attention {
@@ -218,18 +218,18 @@ func installParts(d installsData) []page.Part {
 		ids = append(ids, c.Op.ID)
 	}
 	parts := []page.Part{
-		{ID: "installs-head", Key: page.KeyOf([]any{d.Course, d.Bootstraps}), Piece: installsHead(d)},
-		{ID: "installs-alike", Key: page.KeyOf(d.Alike), Piece: progress.StopsCard("installs-alike", d.Alike)},
-		{ID: "installs", Key: page.KeyOf(ids), Piece: installsGrid(d)},
+		{ID: "installs-head", Key: page.HashKey([]any{d.Course, d.Bootstraps}), Component: installsHead(d)},
+		{ID: "installs-alike", Key: page.HashKey(d.Alike), Component: progress.StopsCard("installs-alike", d.Alike)},
+		{ID: "installs", Key: page.HashKey(ids), Component: installsGrid(d)},
 	}
 	for _, c := range d.Cards {
-		parts = append(parts, page.Part{ID: "install-" + c.Op.ID, Key: c.Run.Key(), Within: "installs", Piece: installPiece(c)})
+		parts = append(parts, page.Part{ID: "install-" + c.Op.ID, Key: c.Run.Key(), ParentID: "installs", Component: installPiece(c)})
 	}
 	return parts
 }
 
 func installsSheet(cards []installCard) page.Sheet {
-	out := page.Sheet{Name: "installs", Drawn: true, Columns: []string{"server", "cluster", "state", "step", "waiting for", "question", "error", "begun", "finished", "id"}}
+	out := page.Sheet{Name: "installs", NoFooterLink: true, Columns: []string{"server", "cluster", "state", "step", "waiting for", "question", "error", "begun", "finished", "id"}}
 	for _, c := range cards {
 		finished := ""
 		if !c.Op.FinishedAt.IsZero() {
@@ -244,9 +244,9 @@ func installsSheet(cards []installCard) page.Sheet {
 }
 
 func installsSame(d installsData) []page.Command {
-	all := []page.Command{{What: "List the installs that run", CLI: "operation list --kind server.install --state active", API: "GET /api/v1/operations?kind=server.install&state=active"}}
+	all := []page.Command{{Label: "List the installs that run", CLI: "operation list --kind server.install --state active", API: "GET /api/v1/operations?kind=server.install&state=active"}}
 	for _, c := range d.Cards[:min(len(d.Cards), 3)] {
-		all = append(all, page.Command{What: "Follow " + c.Row.Server, CLI: "operation logs " + c.Op.ID + " --follow", API: "GET /api/v1/operations/" + c.Op.ID + "/follow"})
+		all = append(all, page.Command{Label: "Follow " + c.Row.Server, CLI: "operation logs " + c.Op.ID + " --follow", API: "GET /api/v1/operations/" + c.Op.ID + "/follow"})
 	}
 	return all
 }

@@ -45,9 +45,9 @@ func (s *Site) installsOfMany(r *http.Request, d installsData, all []fleet.Opera
 	}
 
 	parts := []page.Part{
-		{ID: "installs-head", Key: page.KeyOf([]any{m.Course, m.Bootstraps}), Piece: installsHead(m.installsData)},
-		{ID: "installs-alike", Key: page.KeyOf(m.Stops), Piece: progress.StopsCard("installs-alike", m.Stops)},
-		{ID: "installs", Key: page.KeyOf([]any{m.At, m.More}), Piece: installSquares(m)},
+		{ID: "installs-head", Key: page.HashKey([]any{m.Course, m.Bootstraps}), Component: installsHead(m.installsData)},
+		{ID: "installs-alike", Key: page.HashKey(m.Stops), Component: progress.StopsCard("installs-alike", m.Stops)},
+		{ID: "installs", Key: page.HashKey([]any{m.At, m.More}), Component: installSquares(m)},
 	}
 	v := installsView(m.installsData, parts)
 	v.Body = func([]fleet.LogLine) templ.Component { return installsOfManyPage(m) }
@@ -68,7 +68,7 @@ func squaresOfInstalls(cards []installCard) []page.SquareGroup {
 	phases := install.Phases()
 	titles := []string{"Need you"}
 	for _, phase := range phases {
-		titles = append(titles, page.Upper(phase))
+		titles = append(titles, page.Capitalize(phase))
 	}
 
 	titles = append(titles, "Wait for their turn", "Done")
@@ -82,7 +82,7 @@ func squaresOfInstalls(cards []installCard) []page.SquareGroup {
 		case state.Tone == "":
 			at = len(titles) - 2
 		case state.Tone != page.Working:
-			at, step = 0, state.Word+" at "+page.Quoted(step)
+			at, step = 0, state.Label+" at "+page.Quote(step)
 		}
 		groups[at].Squares = append(groups[at].Squares, page.Square{
 			Href: "/operations/" + c.Op.ID, Title: installName(c) + ": " + cmp.Or(step, "queued"), Tone: state.Tone,

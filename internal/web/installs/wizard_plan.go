@@ -115,9 +115,9 @@ func (s *Site) WizardPlan(r *http.Request) (page.View, error) {
 		return page.View{}, err
 	}
 	return d.view(page.View{
-		Body:  func([]fleet.LogLine) templ.Component { return wizardPlanPage(d) },
-		Sheet: func() (page.Sheet, error) { return planSheet(d), nil },
-		Same:  planSame(d),
+		Body:     func([]fleet.LogLine) templ.Component { return wizardPlanPage(d) },
+		Sheet:    func() (page.Sheet, error) { return planSheet(d), nil },
+		Commands: planSame(d),
 	}), nil
 }
 
@@ -222,7 +222,7 @@ func (s *Site) foreseen(ctx context.Context, v fleet.Server, policy fleet.DiskPo
 
 	i := slices.IndexFunc(all, func(l install.DiskChoice) bool { return l.Disk.Name == disk.Name })
 	f.consequence, f.Lines = verdict(all[i], policy), onDisk(all[i])
-	f.Disk = page.Joined(page.DiskSize(disk.SizeBytes), disk.Model, "serial "+cmp.Or(disk.Serial, "unknown"))
+	f.Disk = page.JoinNonEmpty(page.FormatDiskSize(disk.SizeBytes), disk.Model, "serial "+cmp.Or(disk.Serial, "unknown"))
 	c := all[i].Outcome(policy)
 	f.Unasked = !c.Installed && len(c.Losses) > len(c.ToConfirm) && !all[i].Disk.IsBlank() && (c.StockSystem == "" || policy == fleet.WipeAll)
 	return f, nil
@@ -250,7 +250,7 @@ func planSheet(d wizardPlanData) page.Sheet {
 	for _, row := range d.Rows {
 		var why []string
 		for _, p := range row.Problems {
-			why = append(why, page.ByForm.String(p.Text))
+			why = append(why, page.PatternRedactor.String(p.Text))
 		}
 		problem, phases := strings.Join(why, "; "), row.Phases
 		if len(phases) == 0 { // it does not begin
@@ -267,10 +267,10 @@ func planSheet(d wizardPlanData) page.Sheet {
 func (s *Site) WizardStart(w http.ResponseWriter, r *http.Request) error {
 	order := wizardOf(r)
 	if len(order.Refs) == 0 {
-		return s.Again(w, r, s.WizardPlan, fleet.Errorf(fleet.Invalid, "no server was chosen"))
+		return s.RejectForm(w, r, s.WizardPlan, fleet.Errorf(fleet.Invalid, "no server was chosen"))
 	}
 	if err := s.insistOnNames(r, order); err != nil {
-		return s.Again(w, r, s.WizardPlan, err)
+		return s.RejectForm(w, r, s.WizardPlan, err)
 	}
 	refused := s.Each(r, order.Refs, func(v fleet.Server) error {
 		op, err := s.Operations.Install(r.Context(), access.Actor(r.Context()), v.ID, order.options())
@@ -284,9 +284,9 @@ func (s *Site) WizardStart(w http.ResponseWriter, r *http.Request) error {
 			r.PostForm["server"] = slices.DeleteFunc(r.PostForm["server"], func(ref string) bool { return ref == v.ID || ref == v.Name })
 		}
 		r.PostForm["started"] = order.Started
-		return s.Again(w, withRefusals(r, refused.Rows), s.WizardPlan, refused.Why)
+		return s.RejectForm(w, withRefusals(r, refused.Rows), s.WizardPlan, refused.Why)
 	}
-	return s.Begun(w, r, progress.InstallsAddress(order.Started...), "Installing Talos on "+page.Count(len(refused.Done), "server"))
+	return s.RedirectStarted(w, r, progress.InstallsAddress(order.Started...), "Installing Talos on "+page.FormatCount(len(refused.Done), "server"))
 }
 
 // twice says of an install that was refused because there is one already, who asked for that.
@@ -296,7 +296,7 @@ func (s *Site) twice(ctx context.Context, v fleet.Server, err error) error {
 	}
 	active, e := s.activeByServer(ctx, store.OperationFilter{ServerID: v.ID})
 	if op := active[v.ID]; e == nil && op != nil && op.Kind == verb.Install.Kind {
-		return fleet.Errorf(fleet.Conflict, "Talos is being installed on %s already: %s asked for it %s", v.Name, op.Actor, page.Age(time.Since(op.CreatedAt))).
+		return fleet.Errorf(fleet.Conflict, "Talos is being installed on %s already: %s asked for it %s", v.Name, op.Actor, page.FormatAge(time.Since(op.CreatedAt))).
 			WithHint("it is not begun a second time; nothing was changed")
 	}
 	return err
@@ -347,9 +347,9 @@ func planSame(d wizardPlanData) []page.Command {
 	}
 	all, one := strings.Join(names, " ")+flags, "/api/v1/servers/"+d.Rows[0].ServerID
 	return []page.Command{
-		{What: "Show the plan", CLI: "server install " + all + " --plan", API: "POST /api/v1/servers/install-plan" + body(`"servers": [`+strings.Join(quoted, ", ")+`]`)},
-		{What: "Show the dry run", CLI: "server install " + all + " --dry-run", API: "POST " + one + "/install/preview" + body()},
-		{What: "Install Talos", CLI: "server install " + all, API: "POST " + one + "/install" + body()},
+		{Label: "Show the plan", CLI: "server install " + all + " --plan", API: "POST /api/v1/servers/install-plan" + body(`"servers": [`+strings.Join(quoted, ", ")+`]`)},
+		{Label: "Show the dry run", CLI: "server install " + all + " --dry-run", API: "POST " + one + "/install/preview" + body()},
+		{Label: "Install Talos", CLI: "server install " + all, API: "POST " + one + "/install" + body()},
 	}
 }
 

@@ -24,14 +24,14 @@ func (s *Site) RunningList(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 
-	sum := page.RunningOf(counts)
-	asking, active, err := s.UnderWay(ctx, sum)
+	sum := page.ActivityFromCounts(counts)
+	asking, active, err := s.ListActiveOperations(ctx, sum)
 	if err != nil {
 		return err
 	}
 
 	lately, err := s.Store.Operations(ctx, store.OperationFilter{
-		States: []fleet.OperationState{fleet.Succeeded, fleet.Failed, fleet.Cancelled}, Limit: page.DrawerLately,
+		States: []fleet.OperationState{fleet.Succeeded, fleet.Failed, fleet.Cancelled}, Limit: page.MaxDrawerRecent,
 	})
 	if err != nil {
 		return err
@@ -43,5 +43,5 @@ func (s *Site) RunningList(w http.ResponseWriter, r *http.Request) error {
 	}
 	a, b := len(asking), len(asking)+len(active)
 	d := drawerData{Asking: rows[:a], Active: rows[a:b], Lately: rows[b:], More: sum.Active - b}
-	return page.Write(ctx, w, http.StatusOK, drawerList(d))
+	return page.WriteHTML(ctx, w, http.StatusOK, drawerList(d))
 }

@@ -88,7 +88,7 @@ func subjectOptions() []page.Option {
 func (s *Site) Events(r *http.Request) (page.View, error) {
 	f := eventFilterOf(r.URL.Query())
 	find := f.store()
-	if page.Exporting(r) == "" {
+	if page.ExportFormat(r) == "" {
 		find.Limit = page.PerPage + 1 // one more tells whether there is a next page
 	}
 	d, err := s.eventsData(r.Context(), f, find)
@@ -98,8 +98,8 @@ func (s *Site) Events(r *http.Request) (page.View, error) {
 	return page.View{
 		Title: "Events", Section: "/settings", Crumbs: []page.Crumb{{Name: "Settings", Href: "/settings"}}, Address: f.address(),
 		Body:  func([]fleet.LogLine) templ.Component { return eventsPage(d) },
-		Parts: []page.Part{{ID: "events-table", Key: page.KeyOf([]any{d.Rows, d.Filter, d.Older}), Piece: eventsTable(d)}}, Wants: page.ChangeOf("events"),
-		Sheet: func() (page.Sheet, error) { return eventsSheet(d.Rows), nil }, Same: eventsCommands(f),
+		Parts: []page.Part{{ID: "events-table", Key: page.HashKey([]any{d.Rows, d.Filter, d.Older}), Component: eventsTable(d)}}, ReloadOn: page.MatchTables("events"),
+		Sheet: func() (page.Sheet, error) { return eventsSheet(d.Rows), nil }, Commands: eventsCommands(f),
 	}, nil
 }
 

@@ -39,9 +39,9 @@ func eventsPage(d eventsData) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		var templ_7745c5c3_Var2 string
-		templ_7745c5c3_Var2, templ_7745c5c3_Err = templ.JoinStringErrs(page.Beside + page.FilterCount)
+		templ_7745c5c3_Var2, templ_7745c5c3_Err = templ.JoinStringErrs(page.FilterSwapTargets + page.FilterCountTarget)
 		if templ_7745c5c3_Err != nil {
-			return templ.Error{Err: templ_7745c5c3_Err, FileName: `operations/events.templ`, Line: 21, Col: 48}
+			return templ.Error{Err: templ_7745c5c3_Err, FileName: `operations/events.templ`, Line: 21, Col: 65}
 		}
 		_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var2))
 		if templ_7745c5c3_Err != nil {
@@ -64,7 +64,7 @@ func eventsPage(d eventsData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = page.FilterFold(d.Filter.Subject, d.Filter.Actor, d.Filter.Verb, d.Filter.From, d.Filter.To).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.FilterToggle(d.Filter.Subject, d.Filter.Actor, d.Filter.Verb, d.Filter.From, d.Filter.To).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -291,7 +291,7 @@ func eventsTable(d eventsData) templ.Component {
 				}
 				return nil
 			})
-			templ_7745c5c3_Err = page.Empty("No event matches").Render(templ.WithChildren(ctx, templ_7745c5c3_Var12), templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.EmptyState("No event matches").Render(templ.WithChildren(ctx, templ_7745c5c3_Var12), templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -314,7 +314,7 @@ func eventsTable(d eventsData) templ.Component {
 				}
 				return nil
 			})
-			templ_7745c5c3_Err = page.Empty("Nothing happened yet").Render(templ.WithChildren(ctx, templ_7745c5c3_Var13), templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.EmptyState("Nothing happened yet").Render(templ.WithChildren(ctx, templ_7745c5c3_Var13), templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -341,7 +341,7 @@ func eventsTable(d eventsData) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = page.Ago(row.At).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.TimeAgo(row.At).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -508,7 +508,7 @@ func eventAbout(row records.EventRow) templ.Component {
 		ctx = templ.ClearChildren(ctx)
 		switch {
 		case row.Only == "":
-			templ_7745c5c3_Err = page.None().Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.EmptyCell().Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

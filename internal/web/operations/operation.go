@@ -47,23 +47,23 @@ func (s *Site) Operation(r *http.Request) (page.View, error) {
 	d.Log = logFilterOf(r.URL.Query())
 	actions := []any{actionsOf(op), verb.ByKind(op.Kind).DescribeCancel(op), op.Step, op.Question, d.NotDone}
 	return page.View{
-		Title: d.Title, Section: "/operations", Crumbs: []page.Crumb{{Name: "Operations", Href: "/operations"}}, Address: "/operations/" + id + d.Log.query(), Log: id, Line: progress.LogLine,
+		Title: d.Title, Section: "/operations", Crumbs: []page.Crumb{{Name: "Operations", Href: "/operations"}}, Address: "/operations/" + id + d.Log.query(), LogOperation: id, RenderLogLine: progress.LogLine,
 		Body: func(lines []fleet.LogLine) templ.Component { return operationPage(d, lines) },
 		Parts: []page.Part{
-			{ID: "operation-head", Key: page.KeyOf([]any{d.Row, d.Title}), Piece: operationHead(d)},
-			{ID: "operation-stop", Key: page.KeyOf(d.Run.Stop()), Piece: operationStop(d.Run)},
-			{ID: "operation-facts", Key: page.KeyOf(d.Row), Piece: operationFacts(d)},
-			{ID: "operation-steps", Key: d.Run.Key(), Piece: runList(d.Run)},
-			{ID: "operation-actions", Key: page.KeyOf(actions), Piece: operationActions(d)},
-			page.PartOf("operation-nodes", d.Rollout, rolloutCard),
-			page.PartOf("operation-restarts", d.Restarts, restartsCard),
-			page.PartOf("operation-acts", d.Acts, actsCard),
-			page.PartOf("operation-timeline", d.Timeline, timelineCard),
+			{ID: "operation-head", Key: page.HashKey([]any{d.Row, d.Title}), Component: operationHead(d)},
+			{ID: "operation-stop", Key: page.HashKey(d.Run.Stop()), Component: operationStop(d.Run)},
+			{ID: "operation-facts", Key: page.HashKey(d.Row), Component: operationFacts(d)},
+			{ID: "operation-steps", Key: d.Run.Key(), Component: runList(d.Run)},
+			{ID: "operation-actions", Key: page.HashKey(actions), Component: operationActions(d)},
+			page.NewPart("operation-nodes", d.Rollout, rolloutCard),
+			page.NewPart("operation-restarts", d.Restarts, restartsCard),
+			page.NewPart("operation-acts", d.Acts, actsCard),
+			page.NewPart("operation-timeline", d.Timeline, timelineCard),
 		},
-		Wants: func(c store.Change) bool {
+		ReloadOn: func(c store.Change) bool {
 			return c.Table == "events" || c.Table == "servers" && c.ID == op.ServerID
 		},
-		Sheet: func() (page.Sheet, error) { return stepsSheet(op), nil }, Same: operationCommands(op, d.NotDone != "", d.Run.Ways.Alike), Scripts: []string{"log.js"},
+		Sheet: func() (page.Sheet, error) { return stepsSheet(op), nil }, Commands: operationCommands(op, d.NotDone != "", d.Run.Ways.Alike), Scripts: []string{"log.js"},
 	}, nil
 }
 
@@ -124,8 +124,8 @@ func stepsSheet(op fleet.Operation) page.Sheet {
 
 func operationCommands(op fleet.Operation, skippable bool, alike []progress.StopRow) []page.Command {
 	all := []page.Command{
-		{What: "Show it", CLI: "operation show " + op.ID, API: "GET /api/v1/operations/" + op.ID},
-		{What: "Follow its log", CLI: "operation logs " + op.ID + " --follow", API: "GET /api/v1/operations/" + op.ID + "/follow"},
+		{Label: "Show it", CLI: "operation show " + op.ID, API: "GET /api/v1/operations/" + op.ID},
+		{Label: "Follow its log", CLI: "operation logs " + op.ID + " --follow", API: "GET /api/v1/operations/" + op.ID + "/follow"},
 	}
 	can := actionsOf(op)
 
@@ -135,24 +135,24 @@ func operationCommands(op fleet.Operation, skippable bool, alike []progress.Stop
 			answer = "ANSWER"
 		}
 		all = append(all, page.Command{
-			What: "Answer it", CLI: "operation approve " + op.ID + " --answer " + page.ShellWord(answer),
+			Label: "Answer it", CLI: "operation approve " + op.ID + " --answer " + page.ShellQuote(answer),
 			API: "POST /api/v1/operations/" + op.ID + `/approve {"answer": ` + jsonWord(answer) + "}",
 		})
 	}
 
 	if can.Cancel {
-		all = append(all, page.Command{What: "Cancel it", CLI: "operation cancel " + op.ID, API: "POST /api/v1/operations/" + op.ID + "/cancel"})
+		all = append(all, page.Command{Label: "Cancel it", CLI: "operation cancel " + op.ID, API: "POST /api/v1/operations/" + op.ID + "/cancel"})
 	}
 	if len(alike) > 1 && op.State == fleet.Failed {
-		all = append(all, page.Command{What: "Retry all that stopped for the same reason", CLI: "operation retry " + op.ID + " --alike", API: `POST /api/v1/operations/retry {"operations": ["` + strings.Join(progress.IDsOf(alike), `", "`) + `"]}`})
+		all = append(all, page.Command{Label: "Retry all that stopped for the same reason", CLI: "operation retry " + op.ID + " --alike", API: `POST /api/v1/operations/retry {"operations": ["` + strings.Join(progress.IDsOf(alike), `", "`) + `"]}`})
 	}
 
 	if can.Retry {
-		all = append(all, page.Command{What: "Retry it", CLI: "operation retry " + op.ID, API: "POST /api/v1/operations/" + op.ID + "/retry"})
+		all = append(all, page.Command{Label: "Retry it", CLI: "operation retry " + op.ID, API: "POST /api/v1/operations/" + op.ID + "/retry"})
 	}
 	if skippable {
 		all = append(all, page.Command{
-			What: "Skip its step", CLI: "operation skip " + op.ID + " --step " + page.ShellWord(op.Step),
+			Label: "Skip its step", CLI: "operation skip " + op.ID + " --step " + page.ShellQuote(op.Step),
 			API: "POST /api/v1/operations/" + op.ID + `/skip {"step": ` + jsonWord(op.Step) + "}",
 		})
 	}

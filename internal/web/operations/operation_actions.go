@@ -30,19 +30,19 @@ func actionsOf(op fleet.Operation) operationActionsData {
 func (s *Site) CancelOperation(w http.ResponseWriter, r *http.Request) error {
 	id := r.PathValue("id")
 	if err := s.Operations.Cancel(r.Context(), access.Actor(r.Context()), id); err != nil {
-		return s.Again(w, r, s.Operation, err)
+		return s.RejectForm(w, r, s.Operation, err)
 	}
-	return s.Done(w, r, "/operations/"+id, "Cancelled")
+	return s.RedirectDone(w, r, "/operations/"+id, "Cancelled")
 }
 
 // RetryOperation continues an operation where it stopped.
 func (s *Site) RetryOperation(w http.ResponseWriter, r *http.Request) error {
 	id := r.PathValue("id")
 	if err := one(s.Operations.RetryAll(r.Context(), access.Actor(r.Context()), []string{id}, changeOfRetry(r))); err != nil {
-		load, asked := s.PageAt(r, cmp.Or(r.PostFormValue("back"), "/operations/"+id))
-		return s.Again(w, asked, load, err)
+		load, asked := s.FindPage(r, cmp.Or(r.PostFormValue("back"), "/operations/"+id))
+		return s.RejectForm(w, asked, load, err)
 	}
-	return s.Begun(w, r, page.OwnAddress(cmp.Or(r.PostFormValue("back"), "/operations/"+id)), "Tried again at "+page.Clock(time.Now())+" UTC")
+	return s.RedirectStarted(w, r, page.SafeRedirectURL(cmp.Or(r.PostFormValue("back"), "/operations/"+id)), "Tried again at "+page.FormatClock(time.Now())+" UTC")
 }
 
 // changeOfRetry reads what is to be otherwise when an operation is tried again.
@@ -58,9 +58,9 @@ func changeOfRetry(r *http.Request) (change operation.RetryOptions) {
 func (s *Site) SkipStep(w http.ResponseWriter, r *http.Request) error {
 	id, step := r.PathValue("id"), r.PostFormValue("step")
 	if err := s.Operations.SkipStep(r.Context(), access.Actor(r.Context()), id, step); err != nil {
-		return s.Again(w, r, s.Operation, err)
+		return s.RejectForm(w, r, s.Operation, err)
 	}
-	return s.Done(w, r, "/operations/"+id, "Skipped "+page.Quoted(step))
+	return s.RedirectDone(w, r, "/operations/"+id, "Skipped "+page.Quote(step))
 }
 
 // AnswerOperation answers the question an operation asks.
@@ -68,10 +68,10 @@ func (s *Site) AnswerOperation(w http.ResponseWriter, r *http.Request) error {
 	id := r.PathValue("id")
 	answer := strings.TrimSpace(r.PostFormValue("answer"))
 	if err := one(s.Operations.ApproveAll(r.Context(), access.Actor(r.Context()), []string{id}, answer)); err != nil {
-		load, asked := s.PageAt(r, cmp.Or(r.PostFormValue("back"), "/operations/"+id))
-		return s.Again(w, asked, load, err)
+		load, asked := s.FindPage(r, cmp.Or(r.PostFormValue("back"), "/operations/"+id))
+		return s.RejectForm(w, asked, load, err)
 	}
-	return s.Done(w, r, page.OwnAddress(cmp.Or(r.PostFormValue("back"), "/operations/"+id)), "Answered")
+	return s.RedirectDone(w, r, page.SafeRedirectURL(cmp.Or(r.PostFormValue("back"), "/operations/"+id)), "Answered")
 }
 
 // DownloadLog hands out the log as a file.
@@ -88,7 +88,7 @@ func (s *Site) DownloadLog(w http.ResponseWriter, r *http.Request) error {
 	for _, l := range lines {
 		out.WriteString(l.At.UTC().Format(time.RFC3339) + " " + l.Level + " [" + l.Step + "] " + l.Text + "\n")
 	}
-	page.Download(w, "text/plain; charset=utf-8", op.Kind+"-"+op.ID+".log", []byte(out.String()))
+	page.ServeDownload(w, "text/plain; charset=utf-8", op.Kind+"-"+op.ID+".log", []byte(out.String()))
 	return nil
 }
 
@@ -98,7 +98,7 @@ func restartsSum(all []operation.Restart) string {
 	for _, r := range all {
 		cost += r.Cost
 	}
-	text := page.Count(len(all), "restart")
+	text := page.FormatCount(len(all), "restart")
 	if cost == 0 {
 		return text + "; they do not count against a limit"
 	}
@@ -109,7 +109,7 @@ func restartCost(r operation.Restart) string {
 	if r.Cost == 0 {
 		return "costs nothing"
 	}
-	return "costs " + page.Count(r.Cost, "reset")
+	return "costs " + page.FormatCount(r.Cost, "reset")
 }
 
 // RetryAlike takes several operations up again.

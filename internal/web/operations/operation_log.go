@@ -51,7 +51,7 @@ func (f logFilter) time(l, first fleet.LogLine) string {
 	if f.Elapsed {
 		return elapsed(l.At.Sub(first.At))
 	}
-	return page.Clock(l.At)
+	return page.FormatClock(l.At)
 }
 
 func (f logFilter) kept(lines []fleet.LogLine) int {
@@ -74,7 +74,7 @@ func stepOptions(lines []fleet.LogLine) []page.Option {
 	for _, l := range lines {
 		if !seen[l.Step] {
 			seen[l.Step] = true
-			all = append(all, page.Option{Value: l.Step, Name: page.Upper(l.Step)})
+			all = append(all, page.Option{Value: l.Step, Name: page.Capitalize(l.Step)})
 		}
 	}
 	return all
@@ -83,9 +83,9 @@ func stepOptions(lines []fleet.LogLine) []page.Option {
 // logCount says how many lines are shown. log.js knows the same words.
 func logCount(shown, all int) string {
 	if shown == all {
-		return page.Count(all, "line")
+		return page.FormatCount(all, "line")
 	}
-	return fmt.Sprintf("%d of %s", shown, page.Count(all, "line"))
+	return fmt.Sprintf("%d of %s", shown, page.FormatCount(all, "line"))
 }
 
 // elapsed is a time since a log's first line. log.js knows the same words.

@@ -49,8 +49,8 @@ const (
 type axis struct{ page.TimeAxis }
 
 func (a axis) bar(class string, from, to time.Time) timelineBar {
-	x := a.At(from)
-	return timelineBar{class, page.Percent(x), page.Percent(max(0.3, a.At(to)-x))}
+	x := a.PercentAt(from)
+	return timelineBar{class, page.FormatPercent(x), page.FormatPercent(max(0.3, a.PercentAt(to)-x))}
 }
 
 // timeline reads what was under way beside op: in its cluster, or asked for in one breath.
@@ -89,14 +89,14 @@ func drawTimeline(op fleet.Operation, all []fleet.Operation, rows []progress.Ope
 	d := timelineData{Phases: phased.Phases, Ticks: a.Ticks(), Marks: len(restarts) > 0}
 	for i, o := range all {
 		row := timelineRow{
-			ID: o.ID, Name: rowSubject(rows[i]), What: page.KindTitle(o.Kind), Own: o.ID == op.ID, Status: page.Status{Tone: rows[i].Status.Tone, Word: rows[i].Status.Word},
-			Begun: o.CreatedAt, End: o.FinishedAt, Skipped: page.WithoutSteps(o),
+			ID: o.ID, Name: rowSubject(rows[i]), What: page.KindTitle(o.Kind), Own: o.ID == op.ID, Status: page.Status{Tone: rows[i].Status.Tone, Label: rows[i].Status.Label},
+			Begun: o.CreatedAt, End: o.FinishedAt, Skipped: page.DescribeSkippedSteps(o),
 		}
 		d.Skips = d.Skips || row.Skipped != ""
 		row.Bars, row.Phases = a.bars(o, phased, now)
 		if row.Own {
 			for _, r := range restarts {
-				row.Marks = append(row.Marks, page.Percent(a.At(r.At)))
+				row.Marks = append(row.Marks, page.FormatPercent(a.PercentAt(r.At)))
 			}
 		}
 		d.Rows = append(d.Rows, row)
@@ -136,7 +136,7 @@ func (a axis) along(all []fleet.Operation, now time.Time) axis {
 			out.To = end
 		}
 	}
-	if unit := out.Unit(50); out.To.Equal(now) { // so that it is not drawn anew for every second
+	if unit := out.TickInterval(50); out.To.Equal(now) { // so that it is not drawn anew for every second
 		out.To = now.Truncate(unit).Add(unit)
 	}
 	return out
@@ -165,7 +165,7 @@ func (a axis) bars(op fleet.Operation, phased verb.Verb, now time.Time) (bars []
 		if len(phased.Phases) == 0 {
 			class = "phase-0"
 		} else {
-			took[i] = page.Span(s.to.Sub(s.from))
+			took[i] = page.FormatDuration(s.to.Sub(s.from))
 		}
 		bars = append(bars, a.bar(class, s.from, s.to))
 	}
@@ -180,7 +180,7 @@ func (a axis) bars(op fleet.Operation, phased verb.Verb, now time.Time) (bars []
 	}
 
 	if end := operationEnd(op, now); op.State == fleet.Failed || op.State == fleet.Cancelled {
-		bars = append(bars, timelineBar{"stopped", page.Percent(max(0, a.At(end)-0.6)), "0.60%"})
+		bars = append(bars, timelineBar{"stopped", page.FormatPercent(max(0, a.PercentAt(end)-0.6)), "0.60%"})
 	}
 	return bars, took
 }
@@ -189,7 +189,7 @@ func (a axis) rounded(now time.Time) time.Time {
 	if now.After(a.To) {
 		return a.To
 	}
-	return now.Truncate(a.Unit(50))
+	return now.Truncate(a.TickInterval(50))
 }
 
 type phaseStretch struct{ from, to time.Time }

@@ -133,7 +133,7 @@ func operationStates() []page.Option {
 }
 
 func kindOptions() []page.Option {
-	return page.Options([]page.Option{{Value: "", Name: "Any kind"}}, verb.Kinds(), func(kind string) page.Option { return page.Option{Value: kind, Name: page.KindTitle(kind)} })
+	return page.BuildOptions([]page.Option{{Value: "", Name: "Any kind"}}, verb.Kinds(), func(kind string) page.Option { return page.Option{Value: kind, Name: page.KindTitle(kind)} })
 }
 
 func (o operationQuery) states() []fleet.OperationState {
@@ -149,7 +149,7 @@ func (o operationQuery) states() []fleet.OperationState {
 // List is the page of all operations: what waits for a person first, then the newest.
 func (s *Site) List(r *http.Request) (page.View, error) {
 	q := operationQueryOf(r.URL.Query())
-	if page.Exporting(r) != "" {
+	if page.ExportFormat(r) != "" {
 		q.Page = 0
 	}
 	d, err := s.operationsData(r.Context(), q)
@@ -160,12 +160,12 @@ func (s *Site) List(r *http.Request) (page.View, error) {
 		Title: "Operations", Section: "/operations", Address: q.address(),
 		Body: func([]fleet.LogLine) templ.Component { return operationsPage(d) },
 		Parts: []page.Part{
-			{ID: "operations-table", Key: page.KeyOf([]any{d.Rows, d.Total, d.Query}), Piece: operationsTable(d)},
-			page.PartOf("operations-course", d.Course, operationsCourse),
-			{ID: "operations-lately", Key: page.KeyOf(d.Lately), Piece: latelyCard(d.Lately)},
+			{ID: "operations-table", Key: page.HashKey([]any{d.Rows, d.Total, d.Query}), Component: operationsTable(d)},
+			page.NewPart("operations-course", d.Course, operationsCourse),
+			{ID: "operations-lately", Key: page.HashKey(d.Lately), Component: latelyCard(d.Lately)},
 		},
-		Wants: page.ChangeOf("operations"),
-		Sheet: func() (page.Sheet, error) { return operationsSheet(d.Rows), nil }, Same: operationsCommands(q),
+		ReloadOn: page.MatchTables("operations"),
+		Sheet:    func() (page.Sheet, error) { return operationsSheet(d.Rows), nil }, Commands: operationsCommands(q),
 	}, nil
 }
 
@@ -217,7 +217,7 @@ func operationsSheet(rows []progress.OperationRow) page.Sheet {
 	out := page.Sheet{Name: "operations", Columns: []string{"id", "kind", "state", "server", "cluster", "actor", "begun", "finished", "seconds", "detail"}}
 	for _, r := range rows {
 		out.Rows = append(out.Rows, []string{
-			r.ID, r.Kind, r.Status.Word, r.Server, r.Cluster, r.Actor, page.SheetTime(r.Created), page.SheetTime(r.Finished), sheetSeconds(r.Created, r.Finished), r.Status.Detail,
+			r.ID, r.Kind, r.Status.Label, r.Server, r.Cluster, r.Actor, page.SheetTime(r.Created), page.SheetTime(r.Finished), sheetSeconds(r.Created, r.Finished), r.Status.Detail,
 		})
 	}
 	return out
@@ -264,14 +264,14 @@ func latelyOf(kind string, runs []store.RunTime) latelyData {
 	}
 	sorted := slices.Sorted(slices.Values(took))
 	d := latelyData{
-		Kind: kind, Runs: len(runs), Fastest: page.Span(sorted[0]), Usual: page.Span(sorted[len(sorted)/2]), Slowest: page.Span(sorted[len(sorted)-1]),
+		Kind: kind, Runs: len(runs), Fastest: page.FormatDuration(sorted[0]), Usual: page.FormatDuration(sorted[len(sorted)/2]), Slowest: page.FormatDuration(sorted[len(sorted)-1]),
 	}
 	top := max(sorted[len(sorted)-1], time.Second)
 	var points []string
 	for i, t := range took {
 		x := 2 + (latelyWidth-4)*float64(i)/float64(len(took)-1)
 		y := latelyHeight - 3 - (latelyHeight-6)*float64(t)/float64(top)
-		d.LastX, d.LastY = page.Coordinate(x), page.Coordinate(y)
+		d.LastX, d.LastY = page.FormatCoordinate(x), page.FormatCoordinate(y)
 		points = append(points, d.LastX+","+d.LastY)
 	}
 	d.Points = strings.Join(points, " ")

@@ -66,8 +66,8 @@ func (s *Site) rolloutData(ctx context.Context, op fleet.Operation) (d rolloutDa
 		if n.OperationID != "" {
 			row.Href = "/operations/" + n.OperationID
 		}
-		d.States.Add(page.Share{Tone: row.Status.Tone, Word: row.Status.Word})
-		squares.Squares = append(squares.Squares, page.Square{Href: row.Href, Title: n.Name + ": " + row.Status.Word, Tone: row.Status.Tone})
+		d.States.Add(page.Share{Tone: row.Status.Tone, Label: row.Status.Label})
+		squares.Squares = append(squares.Squares, page.Square{Href: row.Href, Title: n.Name + ": " + row.Status.Label, Tone: row.Status.Tone})
 		if n.Status == rollout.NodePending {
 			d.Waiting = append(d.Waiting, page.Option{Value: n.Name, Name: n.Name})
 		}
@@ -84,18 +84,18 @@ func (s *Site) rolloutData(ctx context.Context, op fleet.Operation) (d rolloutDa
 func rolledStatus(n rollout.Node, op fleet.Operation) page.Status {
 	switch n.Status {
 	case rollout.NodeDone:
-		return page.Status{Tone: page.Ok, Word: "Done"}
+		return page.Status{Tone: page.Ok, Label: "Done"}
 	case rollout.NodeFailed:
-		return page.Status{Tone: page.Broken, Word: "Failed", Detail: n.Reason}
+		return page.Status{Tone: page.Broken, Label: "Failed", Detail: n.Reason}
 	case rollout.NodeSkipped:
-		return page.Status{Tone: page.Attention, Word: "Left out", Detail: n.Reason}
+		return page.Status{Tone: page.Attention, Label: "Left out", Detail: n.Reason}
 	case rollout.NodeActive:
 		if op.State == fleet.Asking {
-			return page.Status{Tone: page.Attention, Word: "Asks you", Detail: op.Question.Title}
+			return page.Status{Tone: page.Attention, Label: "Asks you", Detail: op.Question.Title}
 		}
-		return page.Status{Tone: page.Working, Word: "Under way", Detail: op.Step}
+		return page.Status{Tone: page.Working, Label: "Under way", Detail: op.Step}
 	}
-	return page.Status{Word: "Waits"}
+	return page.Status{Label: "Waits"}
 }
 
 // PauseRollout has a roll-out begin with no other node.
@@ -124,7 +124,7 @@ func (s *Site) LeaveOut(w http.ResponseWriter, r *http.Request) error {
 func (s *Site) wish(w http.ResponseWriter, r *http.Request, do func(ctx context.Context, actor, id string) error, done string) error {
 	id := r.PathValue("id")
 	if err := do(r.Context(), access.Actor(r.Context()), id); err != nil {
-		return s.Again(w, r, s.Operation, err)
+		return s.RejectForm(w, r, s.Operation, err)
 	}
-	return s.Done(w, r, "/operations/"+id, done)
+	return s.RedirectDone(w, r, "/operations/"+id, done)
 }

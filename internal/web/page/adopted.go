@@ -6,14 +6,14 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Adopted is what became of taking over. It holds no secrets.
-type Adopted struct {
-	Nodes  []AdoptedNode `json:"Nodes"`
-	Asked  bool          `json:"Asked"`           // servers were asked, not only a file read
-	Tried  bool          `json:"Tried,omitempty"` // nothing was written
-	Silent int           `json:"Silent"`
-	Over   []string      `json:"Over"`
-	Left   []string      `json:"Left"`
+// AdoptResult is the outcome of taking over a cluster. It holds no secrets.
+type AdoptResult struct {
+	Nodes    []AdoptedNode `json:"Nodes"`
+	Queried  bool          `json:"Asked"`           // the servers were queried, not just a file read
+	DryRun   bool          `json:"Tried,omitempty"` // nothing was written
+	NoAnswer int           `json:"Silent"`
+	Over     []string      `json:"Over"`
+	Left     []string      `json:"Left"`
 }
 
 type AdoptedNode struct {
@@ -26,8 +26,8 @@ type AdoptedNode struct {
 	Hint     string     `json:"Hint"`
 }
 
-// Heading says in a line what became of it.
-func (a Adopted) Heading() string {
+// Heading returns a one-line summary of the result.
+func (a AdoptResult) Heading() string {
 	taken := 0
 	for _, n := range a.Nodes {
 		if n.Problem == "" {
@@ -35,12 +35,12 @@ func (a Adopted) Heading() string {
 		}
 	}
 	switch {
-	case !a.Asked:
+	case !a.Queried:
 		return "What its machine config says"
-	case a.Tried:
+	case a.DryRun:
 		return "Not taken over yet"
 	case len(a.Nodes) == 0:
-		return fmt.Sprintf("None of %s runs as a node of this cluster", Count(a.Silent, "server"))
+		return fmt.Sprintf("None of %s runs as a node of this cluster", FormatCount(a.NoAnswer, "server"))
 	}
-	return "Taken over: " + Count(taken, "node")
+	return "Taken over: " + FormatCount(taken, "node")
 }

@@ -22,22 +22,21 @@ import (
 //go:embed assets/*.css assets/*.js assets/*.svg assets/*.woff2
 var embedded embed.FS
 
-// Assets are the files that pages load, with a hash of their contents in their addresses: browsers may keep them
-// for ever.
+// Assets holds the static files that pages load. Their URLs contain a content hash, so browsers may cache them forever.
 type Assets struct {
 	files   map[string]asset
-	Styles  []string // addresses, in the order they are loaded
+	Styles  []string // URLs, in load order
 	Scripts []string
 	Icon    string
 }
 
 type asset struct {
-	kind, hash string
-	plain      []byte
-	zipped     func() []byte // made when it is first asked for: a start need not wait for all of them
+	contentType, hash string
+	plain             []byte
+	gzipped           func() []byte // compressed on first use, to keep startup fast
 }
 
-// newAssets reads the embedded files; that they are there is the compiler's promise.
+// newAssets reads the embedded files. It panics on errors, because the compiler guarantees that the files exist.
 func newAssets() Assets {
 	a := Assets{files: map[string]asset{}}
 	entries, err := embedded.ReadDir("assets")
@@ -45,7 +44,7 @@ func newAssets() Assets {
 		panic(err)
 	}
 
-	slices.SortFunc(entries, func(x, y fs.DirEntry) int { return strings.Compare(path.Ext(y.Name()), path.Ext(x.Name())) }) // fonts before styles, which name them
+	slices.SortFunc(entries, func(x, y fs.DirEntry) int { return strings.Compare(path.Ext(y.Name()), path.Ext(x.Name())) }) // fonts first: stylesheets refer to them
 	for _, e := range entries {
 		content, err := embedded.ReadFile("assets/" + e.Name())
 		if err != nil {
@@ -58,34 +57,34 @@ func newAssets() Assets {
 		"tokens.css", "base.css", "parts.css", "frame.css", "servers.css", "server.css", "install.css", "operation.css", "cluster.css", "configs.css",
 		"gallery.css", "overview.css", "tables.css",
 	} {
-		a.Styles = append(a.Styles, a.address(name))
+		a.Styles = append(a.Styles, a.hashedURL(name))
 	}
 
 	for _, name := range []string{"htmx-2.0.11.min.js", "idiomorph-0.8.0.min.js", "reach.js", "live.js", "filters.js", "forms.js", "app.js", "palette.js"} {
-		a.Scripts = append(a.Scripts, a.address(name))
+		a.Scripts = append(a.Scripts, a.hashedURL(name))
 	}
-	a.Icon = a.address("icon.svg")
+	a.Icon = a.hashedURL("icon.svg")
 	return a
 }
 
-// fontOf is how a style names a font of ours.
-var fontOf = regexp.MustCompile(`url\("([^"/]+\.woff2)"\)`)
+// fontURLPattern matches a stylesheet's reference to an embedded font.
+var fontURLPattern = regexp.MustCompile(`url\("([^"/]+\.woff2)"\)`)
 
 func (a Assets) add(name string, content []byte) {
 	kind := mime.TypeByExtension(path.Ext(name))
 	switch path.Ext(name) {
 	case ".woff2":
-		kind = "font/woff2" // not every machine knows
+		kind = "font/woff2" // missing from some systems' MIME tables
 	case ".css":
-		content = fontOf.ReplaceAllFunc(content, func(m []byte) []byte {
-			return []byte(`url("` + a.address(string(fontOf.FindSubmatch(m)[1])) + `")`)
+		content = fontURLPattern.ReplaceAllFunc(content, func(m []byte) []byte {
+			return []byte(`url("` + a.hashedURL(string(fontURLPattern.FindSubmatch(m)[1])) + `")`)
 		})
 	}
 	sum := sha256.Sum256(content)
-	a.files[name] = asset{kind: kind, hash: hex.EncodeToString(sum[:6]), plain: content, zipped: sync.OnceValue(func() []byte { return zip(content) })}
+	a.files[name] = asset{contentType: kind, hash: hex.EncodeToString(sum[:6]), plain: content, gzipped: sync.OnceValue(func() []byte { return gzipBytes(content) })}
 }
 
-func zip(content []byte) []byte {
+func gzipBytes(content []byte) []byte {
 	var out bytes.Buffer
 	w, err := gzip.NewWriterLevel(&out, gzip.BestCompression)
 	if err == nil {
@@ -95,12 +94,12 @@ func zip(content []byte) []byte {
 		err = w.Close()
 	}
 	if err != nil {
-		panic(err) // a buffer takes everything
+		panic(err) // writes to a buffer cannot fail
 	}
 	return out.Bytes()
 }
 
-func (a Assets) address(name string) string {
+func (a Assets) hashedURL(name string) string {
 	f, there := a.files[name]
 	if !there {
 		panic(fmt.Sprintf("no asset %s", name))
@@ -108,14 +107,13 @@ func (a Assets) address(name string) string {
 	return "/assets/" + name + "?v=" + f.hash
 }
 
-// Asset sends a file.
-func (s *Site) Asset(w http.ResponseWriter, r *http.Request) error {
+func (s *Site) ServeAsset(w http.ResponseWriter, r *http.Request) error {
 	f, there := s.Assets.files[r.PathValue("file")]
 	if !there {
 		return fleet.Errorf(fleet.NotFound, "there is no file %s", r.URL.Path)
 	}
 	h := w.Header()
-	h.Set("Content-Type", f.kind)
+	h.Set("Content-Type", f.contentType)
 	h.Set("Vary", "Accept-Encoding")
 	h.Set("ETag", `"`+f.hash+`"`)
 	h.Set("Cache-Control", "no-cache")
@@ -131,14 +129,14 @@ func (s *Site) Asset(w http.ResponseWriter, r *http.Request) error {
 	body := f.plain
 	if strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
 		h.Set("Content-Encoding", "gzip")
-		body = f.zipped()
+		body = f.gzipped()
 	}
 	_, _ = w.Write(body)
 	return nil
 }
 
-// Favicon is for what asks without reading the page's link to its icon.
-func (s *Site) Favicon(w http.ResponseWriter, r *http.Request) error {
+// ServeFavicon redirects to the icon, for clients that ignore the page's icon link.
+func (s *Site) ServeFavicon(w http.ResponseWriter, r *http.Request) error {
 	http.Redirect(w, r, s.Assets.Icon, http.StatusFound)
 	return nil
 }

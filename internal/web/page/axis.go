@@ -5,11 +5,11 @@ import (
 	"time"
 )
 
-// TimeAxis goes from one moment to another: what was when is drawn on it.
+// TimeAxis is the time range of a chart.
 type TimeAxis struct{ From, To time.Time }
 
-// At is how far along the axis a moment is, in percent.
-func (a TimeAxis) At(t time.Time) float64 {
+// PercentAt returns the position of t on the axis, clamped to 0..100.
+func (a TimeAxis) PercentAt(t time.Time) float64 {
 	length := a.To.Sub(a.From)
 	if length <= 0 {
 		return 0
@@ -17,8 +17,8 @@ func (a TimeAxis) At(t time.Time) float64 {
 	return min(100, max(0, 100*float64(t.Sub(a.From))/float64(length)))
 }
 
-// Unit is a round time of which about n are as long as the axis.
-func (a TimeAxis) Unit(n int) time.Duration {
+// TickInterval returns a round duration that divides the axis into at most about n parts.
+func (a TimeAxis) TickInterval(n int) time.Duration {
 	for _, d := range []time.Duration{
 		time.Second, 2 * time.Second, 5 * time.Second, 10 * time.Second, 30 * time.Second, time.Minute, 2 * time.Minute, 5 * time.Minute,
 		10 * time.Minute, 30 * time.Minute, time.Hour, 3 * time.Hour, 6 * time.Hour, 12 * time.Hour,
@@ -30,23 +30,22 @@ func (a TimeAxis) Unit(n int) time.Duration {
 	return 24 * time.Hour * time.Duration(1+int(a.To.Sub(a.From)/(24*time.Hour))/n)
 }
 
-// Tick is a time that stands at an axis, and where.
+// Tick is a label on an axis and its position.
 type Tick struct{ X, Text string }
 
-// Ticks are the times at the axis, from its begin.
+// Ticks returns the axis labels, as offsets from the start.
 func (a TimeAxis) Ticks() []Tick {
 	var all []Tick
-	unit := a.Unit(6)
+	unit := a.TickInterval(6)
 	for d := time.Duration(0); a.From.Add(d).Before(a.To); d += unit {
-		if x := a.At(a.From.Add(d)); x < 94 { // its words need room
-			all = append(all, Tick{Percent(x), tickText(d)})
+		if x := a.PercentAt(a.From.Add(d)); x < 94 { // leave space for the label
+			all = append(all, Tick{FormatPercent(x), formatTick(d)})
 		}
 	}
 	return all
 }
 
-// tickText is a round time in one unit.
-func tickText(d time.Duration) string {
+func formatTick(d time.Duration) string {
 	switch {
 	case d == 0:
 		return "0"

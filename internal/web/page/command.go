@@ -5,15 +5,15 @@ import (
 	"strings"
 )
 
-// Command is something that can be done on a page, as done by a shell.
+// Command is the CLI and REST equivalent of an action on a page.
 type Command struct {
-	What string // as "Install Talos on it"
-	CLI  string // arguments of talos-manager, quoted for a shell; "" where there is none
-	API  string // method, path and body of the REST API, as `POST /api/v1/servers/ID/install {"wipe": true}`; "" where there is none
+	Label string // e.g. "Install Talos on it"
+	CLI   string // shell-quoted arguments of talos-manager; "" if none
+	API   string // method, path and body, e.g. `POST /api/v1/servers/ID/install {"wipe": true}`; "" if none
 }
 
-// ShellWord writes a word such that a shell takes it for one, whatever is in it.
-func ShellWord(word string) string {
+// ShellQuote quotes word, if necessary, so that a shell reads it as one argument.
+func ShellQuote(word string) string {
 	plain := func(r rune) bool {
 		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("-_./:@,+=%", r)
 	}
@@ -23,17 +23,18 @@ func ShellWord(word string) string {
 	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }
 
-// ListCommands are what lists the same as a page whose filter has these values.
-func ListCommands(what, cli, api string, filter ...Option) []Command {
+// ListCommands returns the commands that list the same rows as a filtered page. In each filter option, Value is the parameter's
+// name and Name is its value.
+func ListCommands(label, cli, api string, filter ...Option) []Command {
 	q := url.Values{}
 	for _, f := range filter {
 		if f.Name != "" {
-			cli += " --" + f.Value + " " + ShellWord(f.Name)
+			cli += " --" + f.Value + " " + ShellQuote(f.Name)
 			q.Set(f.Value, f.Name)
 		}
 	}
 	if len(q) > 0 {
 		api += "?" + q.Encode()
 	}
-	return []Command{{What: what, CLI: cli, API: api}}
+	return []Command{{Label: label, CLI: cli, API: api}}
 }

@@ -2,17 +2,15 @@ package page
 
 import "strings"
 
-// tab is a page beside others of its kind.
 type tab struct{ Href, Name string }
 
-// configTabList are the pages of what machines are made of.
-func configTabList() []tab {
+func configTabs() []tab {
 	return []tab{{"/configs", "Configs"}, {"/recipes", "Recipes"}, {"/schematics", "Schematics"}, {"/rules", "Rules"}, {"/modernise", "Update old patches"}}
 }
 
-// configTabOf is the tab that a page belongs to: that of the configs, if it is none of another's.
-func configTabOf(address string) string {
-	for _, t := range configTabList() {
+// activeConfigTab returns the href of the tab that contains address, by default "/configs".
+func activeConfigTab(address string) string {
+	for _, t := range configTabs() {
 		if strings.HasPrefix(address, t.Href) {
 			return t.Href
 		}

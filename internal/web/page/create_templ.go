@@ -8,9 +8,9 @@ package page
 import "github.com/a-h/templ"
 import templruntime "github.com/a-h/templ/runtime"
 
-// CreatePanel is the form that makes a new record, on every list page in the same place: a button at the top right, in the page's
-// head, opens it. Addresses lead to it by #new-cluster and the like; it is open while there is no record yet.
-func CreatePanel(what, title string, open bool) templ.Component {
+// CreatePanel holds the form for a new record. Every list page opens it with a button at the top right, and anchors such as
+// #new-cluster link to it. Pages open it while they have no records.
+func CreatePanel(form, title string, open bool) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
 		templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context
 		if templ_7745c5c3_CtxErr := ctx.Err(); templ_7745c5c3_CtxErr != nil {
@@ -36,7 +36,7 @@ func CreatePanel(what, title string, open bool) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		var templ_7745c5c3_Var2 string
-		templ_7745c5c3_Var2, templ_7745c5c3_Err = templ.JoinStringErrs("panel-" + what)
+		templ_7745c5c3_Var2, templ_7745c5c3_Err = templ.JoinStringErrs("panel-" + form)
 		if templ_7745c5c3_Err != nil {
 			return templ.Error{Err: templ_7745c5c3_Err, FileName: `page/create.templ`, Line: 6, Col: 45}
 		}
@@ -48,7 +48,7 @@ func CreatePanel(what, title string, open bool) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		if open || Refused(ctx, what) {
+		if open || WasRejected(ctx, form) {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 3, " open")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
@@ -72,7 +72,7 @@ func CreatePanel(what, title string, open bool) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		var templ_7745c5c3_Var4 string
-		templ_7745c5c3_Var4, templ_7745c5c3_Err = templ.JoinStringErrs("new-" + what)
+		templ_7745c5c3_Var4, templ_7745c5c3_Err = templ.JoinStringErrs("new-" + form)
 		if templ_7745c5c3_Err != nil {
 			return templ.Error{Err: templ_7745c5c3_Err, FileName: `page/create.templ`, Line: 8, Col: 42}
 		}

@@ -9,28 +9,27 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// SegmentKind is what a stretch of a disk is for.
+// SegmentKind is the purpose of a disk segment.
 type SegmentKind string
 
-// Title is the kind in words.
 func (k SegmentKind) Title() string {
 	return map[SegmentKind]string{
-		talosPart: "Talos", bootPart: "boots", dataPart: "file system", memberPart: "member of an array, volume or pool",
-		otherPart: "contents not known", freePart: "free",
+		segmentTalos: "Talos", segmentBoot: "boots", segmentData: "file system", segmentMember: "member of an array, volume or pool",
+		segmentOther: "contents not known", segmentFree: "free",
 	}[k]
 }
 
-// Segment is a stretch of a drawn disk.
+// Segment is one section of a disk bar.
 type Segment struct {
-	Kind        SegmentKind
-	Label, Sub  string
-	Bytes       int64
-	X, Width    float64 // per cent
-	Left, Right string  // the same, for SVG
+	Kind             SegmentKind
+	Label, SizeLabel string
+	Bytes            int64
+	X, Width         float64 // percent
+	SVGX, SVGWidth   string  // X and Width, formatted
 }
 
-// Room says how much can be written on a segment: "wide" everywhere, "some" not on phones, "none" nowhere.
-func (s Segment) Room() string {
+// LabelClass returns the CSS class that decides where the label fits: "wide" (everywhere), "some" (not on phones) or "none".
+func (s Segment) LabelClass() string {
 	switch {
 	case s.Width >= 28:
 		return "wide"
@@ -40,60 +39,61 @@ func (s Segment) Room() string {
 	return "none"
 }
 
-// narrowest is the least share of a bar that a stretch takes, in per cent: small ones have to be seen, too.
-const narrowest = 2.2
+// minSegmentPercent keeps small segments visible.
+const minSegmentPercent = 2.2
 
-// SegmentsOf divides a disk by its partitions. Where each begins is not known: they stand in the order of their numbers.
-func SegmentsOf(f fleet.Facts, d fleet.Disk) []Segment {
+// DiskSegments returns a segment for each partition of d, and one for free space. Offsets are unknown, so partitions are ordered
+// by number.
+func DiskSegments(f fleet.Facts, d fleet.Disk) []Segment {
 	var all []Segment
 	used := int64(0)
 	for _, p := range d.Partitions {
-		all = append(all, segmentOf(f, d, p))
+		all = append(all, partitionSegment(f, d, p))
 		used += p.SizeBytes
 	}
 	switch rest := d.SizeBytes - used; {
 	case len(d.Partitions) == 0:
-		all = append(all, wholeDisk(f, d))
+		all = append(all, wholeDiskSegment(f, d))
 	case rest > d.SizeBytes/100:
-		all = append(all, Segment{Kind: freePart, Label: "free", Sub: DiskSize(rest), Bytes: rest})
+		all = append(all, Segment{Kind: segmentFree, Label: "free", SizeLabel: FormatDiskSize(rest), Bytes: rest})
 	}
-	layOut(all)
+	layOutSegments(all)
 	return all
 }
 
-func wholeDisk(f fleet.Facts, d fleet.Disk) Segment {
-	s := Segment{Kind: dataPart, Label: Contents(d), Sub: DiskSize(d.SizeBytes), Bytes: d.SizeBytes}
+func wholeDiskSegment(f fleet.Facts, d fleet.Disk) Segment {
+	s := Segment{Kind: segmentData, Label: DescribeContents(d), SizeLabel: FormatDiskSize(d.SizeBytes), Bytes: d.SizeBytes}
 	switch on := f.ArraysOn(d); {
 	case len(on) > 0:
-		s.Kind, s.Label = memberPart, MemberOf(on)
+		s.Kind, s.Label = segmentMember, FormatArrays(on)
 	case d.Talos != nil:
-		s.Kind, s.Label = talosPart, d.Talos.String()
+		s.Kind, s.Label = segmentTalos, d.Talos.String()
 	case d.IsBlank():
-		s.Kind, s.Label = freePart, strings.ToLower(Contents(d))
+		s.Kind, s.Label = segmentFree, strings.ToLower(DescribeContents(d))
 	}
 	return s
 }
 
-func segmentOf(f fleet.Facts, d fleet.Disk, p fleet.Partition) Segment {
-	s := Segment{Kind: otherPart, Label: cmp.Or(p.Label, p.FSLabel, p.MountedAt, p.FSType, strconv.Itoa(p.Number)), Sub: DiskSize(p.SizeBytes), Bytes: p.SizeBytes}
-	on := ArraysOf(f, p.Name)
+func partitionSegment(f fleet.Facts, d fleet.Disk, p fleet.Partition) Segment {
+	s := Segment{Kind: segmentOther, Label: cmp.Or(p.Label, p.FSLabel, p.MountedAt, p.FSType, strconv.Itoa(p.Number)), SizeLabel: FormatDiskSize(p.SizeBytes), Bytes: p.SizeBytes}
+	on := ArraysOnDevice(f, p.Name)
 	switch {
 	case d.Talos != nil && slices.Contains(d.Talos.Partitions, p.Label):
-		s.Kind = talosPart
+		s.Kind = segmentTalos
 	case len(on) > 0:
-		s.Kind, s.Label = memberPart, MemberOf(on)
+		s.Kind, s.Label = segmentMember, FormatArrays(on)
 	case p.IsEFI() || len(p.Loaders) > 0:
-		s.Kind = bootPart
+		s.Kind = segmentBoot
 	case strings.HasSuffix(p.FSType, "_member") || strings.HasPrefix(p.FSType, "crypto_"):
-		s.Kind = memberPart
+		s.Kind = segmentMember
 	case p.FSType != "":
-		s.Kind = dataPart
+		s.Kind = segmentData
 	}
 	return s
 }
 
-// ArraysOf lists what stands on a partition or disk of that name.
-func ArraysOf(f fleet.Facts, device string) []fleet.Array {
+// ArraysOnDevice returns the arrays that have the named partition or disk as a member.
+func ArraysOnDevice(f fleet.Facts, device string) []fleet.Array {
 	var all []fleet.Array
 	for _, a := range f.Arrays {
 		if slices.Contains(a.Members, device) {
@@ -103,23 +103,23 @@ func ArraysOf(f fleet.Facts, device string) []fleet.Array {
 	return all
 }
 
-func MemberOf(on []fleet.Array) string {
+func FormatArrays(arrays []fleet.Array) string {
 	var all []string
-	for _, a := range on {
-		all = append(all, ArrayKind(a)+" "+cmp.Or(a.Name, a.ID))
+	for _, a := range arrays {
+		all = append(all, ArrayKindTitle(a)+" "+cmp.Or(a.Name, a.ID))
 	}
 	return strings.Join(all, ", ")
 }
 
-// layOut gives each stretch its share of the bar, none less than can be seen.
-func layOut(all []Segment) {
+// layOutSegments sets the position and width of each segment, keeping small ones visible.
+func layOutSegments(all []Segment) {
 	total, wide := int64(0), 100.0
 	for _, s := range all {
 		total += max(s.Bytes, 1)
 	}
 	share := func(s Segment) float64 { return 100 * float64(max(s.Bytes, 1)) / float64(total) }
-	seen := min(narrowest, 100/float64(max(len(all), 1)))
-	left := 0.0 // of those that are wide enough by themselves
+	seen := min(minSegmentPercent, 100/float64(max(len(all), 1)))
+	left := 0.0 // total share of the segments that need no widening
 	for _, s := range all {
 		if share(s) < seen {
 			wide -= seen
@@ -135,12 +135,11 @@ func layOut(all []Segment) {
 			all[i].Width = share(all[i]) * wide / left
 		}
 		x += all[i].Width
-		all[i].Left, all[i].Right = Percent(all[i].X), Percent(all[i].Width)
+		all[i].SVGX, all[i].SVGWidth = FormatPercent(all[i].X), FormatPercent(all[i].Width)
 	}
 }
 
-// ArrayKind is what people call such a thing.
-func ArrayKind(a fleet.Array) string {
+func ArrayKindTitle(a fleet.Array) string {
 	switch a.Kind {
 	case "md":
 		return "RAID"
@@ -152,7 +151,7 @@ func ArrayKind(a fleet.Array) string {
 	return strings.ToUpper(a.Kind)
 }
 
-func DiskKind(d fleet.Disk) string {
+func DescribeDisk(d fleet.Disk) string {
 	kind := strings.ToUpper(d.Transport)
 	if d.Rotational {
 		kind += " hard disk"
@@ -163,7 +162,7 @@ func DiskKind(d fleet.Disk) string {
 	return strings.TrimSpace(kind)
 }
 
-func Contents(d fleet.Disk) string {
+func DescribeContents(d fleet.Disk) string {
 	switch {
 	case len(d.Contents) == 0 && d.Stale:
 		return "Blank before the last install"
@@ -174,10 +173,10 @@ func Contents(d fleet.Disk) string {
 }
 
 const (
-	talosPart  SegmentKind = "talos"
-	bootPart   SegmentKind = "boot"
-	dataPart   SegmentKind = "data"
-	memberPart SegmentKind = "member"
-	otherPart  SegmentKind = "other"
-	freePart   SegmentKind = "free"
+	segmentTalos  SegmentKind = "talos"
+	segmentBoot   SegmentKind = "boot"
+	segmentData   SegmentKind = "data"
+	segmentMember SegmentKind = "member"
+	segmentOther  SegmentKind = "other"
+	segmentFree   SegmentKind = "free"
 )

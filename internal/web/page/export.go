@@ -13,28 +13,27 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Sheet is the table of a page for other programs: all its rows under the page's filter, not only those of one page.
+// Sheet is a page's table for export. It holds all rows that match the filter, without pagination.
 type Sheet struct {
-	Name    string // of the file, without its ending
-	Drawn   bool   // the page draws or lists it instead of a table: its foot does not speak of one
-	Columns []string
-	Rows    [][]string // each as long as columns
+	Name         string // file name without extension
+	NoFooterLink bool   // the page shows no table, so its footer offers no export
+	Columns      []string
+	Rows         [][]string // each as long as Columns
 }
 
-// exports says whether the page has a table with rows.
-func (v View) exports() bool {
+// canExport reports whether the page has a table with rows.
+func (v View) canExport() bool {
 	if v.Sheet == nil {
 		return false
 	}
 	s, err := v.Sheet()
-	return err == nil && len(s.Rows) > 0 && !s.Drawn
+	return err == nil && len(s.Rows) > 0 && !s.NoFooterLink
 }
 
-// Exporting says whether a request wants the page's sheet, and in which format. A loader then reads all rows.
-func Exporting(r *http.Request) string { return r.URL.Query().Get("export") }
+// ExportFormat returns the requested export format, or "" for a normal page. Loaders read all rows for an export.
+func ExportFormat(r *http.Request) string { return r.URL.Query().Get("export") }
 
-// exportAddress is where the sheet of the page at address is.
-func exportAddress(address, format string) string {
+func exportURL(address, format string) string {
 	path, query, _ := strings.Cut(address, "?")
 	q, err := url.ParseQuery(query)
 	if err != nil {
@@ -46,8 +45,8 @@ func exportAddress(address, format string) string {
 	return path + "?" + q.Encode()
 }
 
-// export answers with the page's sheet as CSV or JSON.
-func (s *Site) export(w http.ResponseWriter, v View, format string) error {
+// serveExport writes the page's sheet as CSV or JSON.
+func (s *Site) serveExport(w http.ResponseWriter, v View, format string) error {
 	if v.Sheet == nil {
 		return fleet.Errorf(fleet.NotFound, "page %s has no table to export", v.Address)
 	}
@@ -66,7 +65,7 @@ func (s *Site) export(w http.ResponseWriter, v View, format string) error {
 		}
 	case "json":
 		kind = "application/json"
-		if err := sheet.json(&out); err != nil {
+		if err := sheet.writeJSON(&out); err != nil {
 			return err
 		}
 	default:
@@ -76,12 +75,12 @@ func (s *Site) export(w http.ResponseWriter, v View, format string) error {
 	w.Header().Set("Content-Type", kind)
 	w.Header().Set("Content-Disposition", `attachment; filename="`+sheet.Name+"."+format+`"`)
 	w.Header().Set("Cache-Control", "no-store")
-	_, _ = w.Write(out.Bytes()) // a client that is gone needs no answer
+	_, _ = w.Write(out.Bytes()) // fails only if the client is gone
 	return nil
 }
 
-// json writes the rows as objects, in the order of the columns.
-func (s Sheet) json(out *bytes.Buffer) error {
+// writeJSON writes the rows as objects, with keys in column order.
+func (s Sheet) writeJSON(out *bytes.Buffer) error {
 	out.WriteString("[")
 	for i, row := range s.Rows {
 		if i > 0 {
@@ -104,7 +103,7 @@ func (s Sheet) json(out *bytes.Buffer) error {
 	return nil
 }
 
-// SheetTime and sheetSeconds are moments and durations for other programs, empty where there are none.
+// SheetTime formats t as RFC 3339 for an export, or returns "" if t is zero.
 func SheetTime(t time.Time) string {
 	if t.IsZero() {
 		return ""
@@ -112,16 +111,16 @@ func SheetTime(t time.Time) string {
 	return t.UTC().Format(time.RFC3339)
 }
 
-// Download sends a file; name is of our own making and holds no quotes.
-func Download(w http.ResponseWriter, kind, name string, content []byte) {
-	w.Header().Set("Content-Type", kind)
+// ServeDownload sends content as an attachment. name must be trusted and contain no quotes.
+func ServeDownload(w http.ResponseWriter, contentType, name string, content []byte) {
+	w.Header().Set("Content-Type", contentType)
 	w.Header().Set("Content-Disposition", `attachment; filename="`+name+`"`)
 	w.Header().Set("Cache-Control", "no-store")
 	_, _ = w.Write(content)
 }
 
-// Figure is what a sheet says: a bare figure, and nothing where nothing is known.
-func Figure(n int64) string {
+// SheetNumber formats n for an export. Zero means unknown and becomes "".
+func SheetNumber(n int64) string {
 	if n == 0 {
 		return ""
 	}

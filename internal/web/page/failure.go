@@ -8,21 +8,21 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Failure is what an error page says: what is wrong, what became of what was asked for, and where to go from there.
+// Failure is the content of an error page: the error, its effect on the request, and links to continue.
 type Failure struct {
-	Title  string  `json:"Title"`
-	Notice Notice  `json:"Notice"`
-	Next   string  `json:"Next"`
-	Again  string  `json:"Again"`  // address to try once more, "" if that may do something twice
-	Search string  `json:"Search"` // words that a search may find what was looked for by
-	List   Section `json:"List"`
+	Title    string  `json:"Title"`
+	Notice   Notice  `json:"Notice"`
+	Advice   string  `json:"Next"`
+	RetryURL string  `json:"Again"`  // "" if a retry could repeat an action
+	Search   string  `json:"Search"` // search terms for the missing record
+	List     Section `json:"List"`
 }
 
-func FailureOf(r *http.Request, err error) Failure {
+func NewFailure(r *http.Request, err error) Failure {
 	kind := fleet.KindOf(err)
-	f := Failure{Title: failureTitle(kind), Notice: NoticeOf(err), Next: failureNext(kind), List: listOf(r.URL.Path)}
+	f := Failure{Title: failureTitle(kind), Notice: ErrorNotice(err), Advice: failureAdvice(kind), List: sectionForPath(r.URL.Path)}
 	if kind == fleet.Internal {
-		f.Next += " It is the line of " + Clock(time.Now()) + " UTC with path " + r.URL.Path + "."
+		f.Advice += " It is the line of " + FormatClock(time.Now()) + " UTC with path " + r.URL.Path + "."
 	}
 	switch {
 	case r.Method != http.MethodGet:
@@ -30,13 +30,13 @@ func FailureOf(r *http.Request, err error) Failure {
 		path := strings.Trim(r.URL.Path, "/")
 		f.Search = path[strings.LastIndexByte(path, '/')+1:]
 	case kind != fleet.Forbidden:
-		f.Again = r.URL.RequestURI()
+		f.RetryURL = r.URL.RequestURI()
 	}
 	return f
 }
 
-// listOf is the section that an address belongs to; the overview if it is none's.
-func listOf(path string) Section {
+// sectionForPath returns the section that contains path, by default the overview.
+func sectionForPath(path string) Section {
 	all := Sections()
 	for _, s := range all[1:] {
 		if strings.HasPrefix(path, s.Href+"/") {
@@ -66,7 +66,7 @@ func failureTitle(kind fleet.Kind) string {
 	return "Not done"
 }
 
-func failureNext(kind fleet.Kind) string {
+func failureAdvice(kind fleet.Kind) string {
 	switch kind {
 	case fleet.NotFound:
 		return "It may have been removed or renamed meanwhile."

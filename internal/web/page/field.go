@@ -11,13 +11,13 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Field is a field of a form.
+// Field describes a form field.
 type Field struct {
 	Form, Name, Label string
-	Value             string // what it stands at; what was typed into a refused form wins
+	Value             string // current value; input from a rejected form overrides it
 	Hint              string
 	Placeholder       string
-	Kind              string // of an input; "" is text
+	InputType         string // "" means text
 	Required          bool
 	Options           []Option
 }
@@ -29,48 +29,48 @@ type Option struct {
 
 func (f Field) ID() string { return f.Form + "-" + f.Name }
 
-func (f Field) kind() string {
-	if f.Kind == "" {
+func (f Field) inputType() string {
+	if f.InputType == "" {
 		return "text"
 	}
-	return f.Kind
+	return f.InputType
 }
 
 func (f Field) autocomplete() string {
-	if f.Kind == "password" {
+	if f.InputType == "password" {
 		return "new-password"
 	}
 	return "off"
 }
 
-// problem is what is wrong with a field: what its form was refused for, if that is about it.
-func (f Field) problem(ctx context.Context) (Notice, bool) { return problemAt(ctx, f.ID()) }
+// errorNotice returns the notice of the rejected form if it concerns this field.
+func (f Field) errorNotice(ctx context.Context) (Notice, bool) { return noticeForField(ctx, f.ID()) }
 
-func problemAt(ctx context.Context, id string) (Notice, bool) {
+func noticeForField(ctx context.Context, id string) (Notice, bool) {
 	n, there := NoticeFrom(ctx)
 	return n, there && n.Field == id
 }
 
-// describedBy names what is said of a field under it.
+// describedBy returns the field's aria-describedby value: the ids of its hint and its error.
 func (f Field) describedBy(ctx context.Context) string {
 	var ids []string
 	if f.Hint != "" {
 		ids = append(ids, f.ID()+"-hint")
 	}
-	if _, wrong := f.problem(ctx); wrong {
+	if _, wrong := f.errorNotice(ctx); wrong {
 		ids = append(ids, f.ID()+"-problem")
 	}
 	return strings.Join(ids, " ")
 }
 
-// fieldOf finds the field that a refusal is about, as the id that it has on the page: that with the value which is wrong, or with the
-// longest part of it.
-func fieldOf(form url.Values, why error) string {
+// findInvalidField returns the element id of the field that an error concerns, or "". It picks the field that contains the
+// longest of the rejected values.
+func findInvalidField(form url.Values, reason error) string {
 	id := form.Get("form")
-	if id == "" || len(fleet.LocationsOf(why)) > 0 { // a place in a patch is shown by the editor
+	if id == "" || len(fleet.LocationsOf(reason)) > 0 { // the editor shows errors in patches
 		return ""
 	}
-	if errors.Is(why, errNotTyped) {
+	if errors.Is(reason, errNotConfirmed) {
 		return id + "-confirm"
 	}
 	best, found := 0, ""
@@ -78,16 +78,16 @@ func fieldOf(form url.Values, why error) string {
 		if slices.Contains([]string{"form", "base", "do", "of", "next", "back", "confirm"}, name) {
 			continue
 		}
-		if score := blames(fleet.ValuesOf(why), form.Get(name)); score > best {
+		if score := matchScore(fleet.ValuesOf(reason), form.Get(name)); score > best {
 			best, found = score, id+"-"+name
 		}
 	}
 	return found
 }
 
-// blames says how surely a refusal of some values is about a field with this one; 0: it is not.
-func blames(refused []string, value string) (score int) {
-	for _, v := range refused {
+// matchScore rates how well a field's value matches the rejected values. Zero means no match.
+func matchScore(rejected []string, value string) (score int) {
+	for _, v := range rejected {
 		if strings.Contains(value, v) {
 			score = max(score, 2*len(v))
 		}

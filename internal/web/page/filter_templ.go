@@ -10,9 +10,9 @@ import templruntime "github.com/a-h/templ/runtime"
 
 import "strconv"
 
-// FilterFold is the line that a phone shows in the place of a filter's fields, but for the search: it says how many are set, and
-// opens them. On wide screens it is not there. It stands after the search; a filter renews what it says (filterCount).
-func FilterFold(values ...string) templ.Component {
+// FilterToggle replaces the filter fields, except the search, on phones. It shows how many are set and expands them. Place it
+// after the search; the filter updates the count through FilterCountTarget.
+func FilterToggle(values ...string) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
 		templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context
 		if templ_7745c5c3_CtxErr := ctx.Err(); templ_7745c5c3_CtxErr != nil {
@@ -46,7 +46,7 @@ func FilterFold(values ...string) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = filterSet(values).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = activeFilterCount(values).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -58,10 +58,10 @@ func FilterFold(values ...string) templ.Component {
 	})
 }
 
-// FilterCount is what a filter renews of itself.
-const FilterCount = ",#filter-set"
+// FilterCountTarget is appended to a filter's swap targets to update the count of active filters.
+const FilterCountTarget = ",#filter-set"
 
-func filterSet(values []string) templ.Component {
+func activeFilterCount(values []string) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
 		templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context
 		if templ_7745c5c3_CtxErr := ctx.Err(); templ_7745c5c3_CtxErr != nil {
@@ -86,7 +86,7 @@ func filterSet(values []string) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		if n := filtersSet(values); n > 0 {
+		if n := countNonEmpty(values); n > 0 {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 4, "(")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
@@ -113,7 +113,7 @@ func filterSet(values []string) templ.Component {
 	})
 }
 
-func filtersSet(values []string) (n int) {
+func countNonEmpty(values []string) (n int) {
 	for _, v := range values {
 		if v != "" {
 			n++
@@ -249,7 +249,7 @@ func FilterSelect(name, label, value string, all []Option) templ.Component {
 	})
 }
 
-func OnlyIf(yes bool) string {
+func TrueOrEmpty(yes bool) string {
 	if yes {
 		return "true"
 	}

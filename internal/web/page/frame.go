@@ -1,23 +1,23 @@
 package page
 
-// FrameData is what every page shows around its content.
+// FrameData holds the data for the layout around a page's content.
 type FrameData struct {
-	Title   string
-	Section string
-	Crumbs  []Crumb
-	Actor   string // "": nobody is known; no rail is shown
-	Version string
-	Theme   string // light, dark or ""
-	Address string // of this page
-	Stream  string // where its changes are heard, "" for nowhere
-	Running Running
-	Assets  Assets
-	Sheet   bool      // the page's table can be exported
-	Same    []Command // what does the same from a shell
-	Scripts []string  // addresses of those that only this page loads
+	Title     string
+	Section   string
+	Crumbs    []Crumb
+	Actor     string // "" if not logged in, which hides the sidebar
+	Version   string
+	Theme     string // light, dark or ""
+	Address   string // URL of this page
+	Stream    string // URL of the live updates; "" if none
+	Activity  Activity
+	Assets    Assets
+	CanExport bool
+	Commands  []Command // CLI and REST equivalents
+	Scripts   []string  // URLs of page-specific scripts
 }
 
-// Section is an entry of the rail. After g, its key leads there.
+// Section is an entry of the sidebar. Pressing g and then Key opens it.
 type Section struct {
 	Name string `json:"Name"`
 	Href string `json:"Href"`
@@ -36,8 +36,8 @@ func Sections() []Section {
 	}
 }
 
-// shortcut is keys and what they do. Keys that follow each other are words apart.
-type shortcut struct{ Keys, Does string }
+// shortcut is a keyboard shortcut. Spaces separate the keys of a sequence.
+type shortcut struct{ Keys, Description string }
 
 func shortcuts() []shortcut {
 	all := []shortcut{
@@ -57,7 +57,6 @@ func shortcuts() []shortcut {
 	return all
 }
 
-// themeChoice is what the switch offers: the other scheme, or the system's.
 type themeChoice struct{ Value, Name string }
 
 func themeChoices() []themeChoice {

@@ -6,22 +6,22 @@ import (
 	"strings"
 )
 
-// PerPage is how many rows a table has.
+// PerPage is the number of rows on one page of a table.
 const PerPage = 50
 
-// Pages is how many pages a table has.
-func Pages(total int) int { return max(1, (total+PerPage-1)/PerPage) }
+// PageCount returns the number of pages for total rows, at least 1.
+func PageCount(total int) int { return max(1, (total+PerPage-1)/PerPage) }
 
-// HistoryLength is how much of what was is listed beside other things.
+// HistoryLength is the number of past entries that a page lists next to other content.
 const HistoryLength = 10
 
-// Percent is a share of a picture, for SVG.
-func Percent(v float64) string { return strconv.FormatFloat(v, 'f', 2, 64) + "%" }
+// FormatPercent formats v as an SVG percentage.
+func FormatPercent(v float64) string { return strconv.FormatFloat(v, 'f', 2, 64) + "%" }
 
-func Coordinate(v float64) string { return strconv.FormatFloat(v, 'f', 1, 64) }
+func FormatCoordinate(v float64) string { return strconv.FormatFloat(v, 'f', 1, 64) }
 
-// Chosen are the servers that a request names, each once.
-func Chosen(r *http.Request) []string {
+// SelectedServers returns the servers named in the request, without duplicates.
+func SelectedServers(r *http.Request) []string {
 	refs := r.URL.Query()["server"]
 	if r.Method == http.MethodPost {
 		refs = append(r.PostForm["server"], strings.Fields(r.PostFormValue("servers"))...)
@@ -37,5 +37,5 @@ func Chosen(r *http.Request) []string {
 	return out
 }
 
-// WizardMost is how many servers that fit into the address of the install wizard.
-const WizardMost = 200
+// MaxWizardServers is the number of servers that fit in the install wizard's URL.
+const MaxWizardServers = 200

@@ -21,64 +21,62 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// LivePrefix is where the streams of the pages are.
+// LivePrefix is the path prefix of the pages' event streams.
 const LivePrefix = "/live"
 
-const eventStream = "text/event-stream" // the type of streams, and the only one that browsers take for one
+const eventStream = "text/event-stream" // browsers accept no other type for a stream
 
 const (
-	breath    = 300 * time.Millisecond // between two looks at the records: a few a second, however much changes
-	heartbeat = 15 * time.Second       // so that proxies and browsers know that we are there
-	patience  = 10 * time.Second       // for a browser that does not read
+	reloadInterval    = 300 * time.Millisecond // minimum time between two reads of the records
+	heartbeatInterval = 15 * time.Second       // keeps proxies and browsers from timing out
+	writeTimeout      = 10 * time.Second       // for a browser that stops reading
 )
 
-// Part is a piece of a page that is renewed by itself: the element with its id. Its key tells whether it changed;
-// it is made of the data the piece shows.
+// Part is a page element that is updated live, identified by its id. Key is derived from the data it shows and detects changes.
 type Part struct {
-	ID     string
-	Key    string
-	Within string // id of the part that contains it, "" for none
-	Log    bool   // it contains the log, empty: the lines follow
-	Piece  templ.Component
+	ID        string
+	Key       string
+	ParentID  string // id of the enclosing part; "" if none
+	HasLog    bool   // contains the log, rendered empty; the lines are sent separately
+	Component templ.Component
 }
 
-// PartOf is a piece that shows data and nothing else.
-func PartOf[T any](id string, data T, piece func(T) templ.Component) Part {
-	return Part{ID: id, Key: KeyOf(data), Piece: piece(data)}
+// NewPart returns a part whose content must depend only on data.
+func NewPart[T any](id string, data T, render func(T) templ.Component) Part {
+	return Part{ID: id, Key: HashKey(data), Component: render(data)}
 }
 
-// KeyOf is short and differs when data does.
-func KeyOf(data any) string {
+// HashKey returns a short hash of data's JSON encoding.
+func HashKey(data any) string {
 	text, err := json.Marshal(data)
 	if err != nil {
-		text = fmt.Append(nil, err) // of our own structs none fails
+		text = fmt.Append(nil, err) // never happens for our own structs
 	}
 	sum := sha256.Sum256(text)
 	return base64.RawURLEncoding.EncodeToString(sum[:9])
 }
 
-// markLength is enough letters for parts that change to differ, and few enough for hundreds of them in an address.
-const markLength = 6
+// fingerprintLength is long enough to detect changes and short enough for hundreds of parts in one URL.
+const fingerprintLength = 6
 
-// mark is short, and differs when the part is another one or shows something else.
-func (p Part) mark() string {
+// fingerprint returns a short hash of the part's id and key.
+func (p Part) fingerprint() string {
 	sum := sha256.Sum256([]byte(p.ID + " " + p.Key))
-	return base64.RawURLEncoding.EncodeToString(sum[:])[:markLength]
+	return base64.RawURLEncoding.EncodeToString(sum[:])[:fingerprintLength]
 }
 
-// marksOf are what a browser has, which shows these parts.
-func marksOf(parts []Part) string {
+func joinFingerprints(parts []Part) string {
 	var out strings.Builder
 	for _, p := range parts {
-		out.WriteString(p.mark())
+		out.WriteString(p.fingerprint())
 	}
 	return out.String()
 }
 
-// streamAddress is where a page that shows these parts, and the log up to this line, hears what changes after.
-func streamAddress(address string, parts []Part, last int64) string {
+// streamURL returns the URL that streams changes to a page that shows parts and the log up to line last.
+func streamURL(address string, parts []Part, last int64) string {
 	path, query, _ := strings.Cut(address, "?")
-	q := url.Values{"seen": {marksOf(parts)}}
+	q := url.Values{"seen": {joinFingerprints(parts)}}
 	if last > 0 {
 		q.Set("after", strconv.FormatInt(last, 10))
 	}
@@ -88,26 +86,30 @@ func streamAddress(address string, parts []Part, last int64) string {
 	return LivePrefix + path + "?" + query + q.Encode()
 }
 
-// Live answers with the changes of the page that load reads: event "patch" is an element to put in the place of
-// the one with its id, event "log" a line to append to the log, "seen" the address of the stream that goes on from here, "here" says
-// that the manager is there, "reload" that the page is another one now.
-func (s *Site) Live(load Loader) Handler {
+// StreamHandler streams the changes of a page as server-sent events:
+//
+//	patch   an element that replaces the element with the same id
+//	log     a line to append to the log
+//	seen    the URL that resumes the stream from this point
+//	here    a heartbeat
+//	reload  the browser must load the page again
+func (s *Site) StreamHandler(load Loader) Handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		ctx := r.Context()
 		page := s.watches.join(s, r, load)
 		defer s.watches.leave(page)
-		st := &stream{page: page, address: addressOf(r), w: w, control: http.NewResponseController(w), sent: map[string]string{}}
-		err := st.begin(ctx, r)
-		gone := err != nil && fleet.KindOf(err) == fleet.NotFound && r.Header.Get("Accept") == eventStream // scripts see no status
+		st := &stream{page: page, address: streamedPageURL(r), w: w, control: http.NewResponseController(w), sent: map[string]string{}}
+		err := st.resume(ctx, r)
+		gone := err != nil && fleet.KindOf(err) == fleet.NotFound && r.Header.Get("Accept") == eventStream // scripts cannot see the status
 		if err != nil && !gone {
 			return err
 		}
 		h := w.Header()
 		h.Set("Content-Type", eventStream)
 		h.Set("Cache-Control", "no-store")
-		h.Set("X-Accel-Buffering", "no") // nginx would keep events back
+		h.Set("X-Accel-Buffering", "no") // stop nginx from buffering events
 		if gone {
-			return st.reload()
+			return st.sendReload()
 		}
 		if err := st.run(ctx); err != nil && ctx.Err() == nil {
 			s.Log.Debug("page stream", "path", r.URL.Path, "error", err)
@@ -116,67 +118,67 @@ func (s *Site) Live(load Loader) Handler {
 	}
 }
 
-// addressOf is the page whose stream is asked for.
-func addressOf(r *http.Request) string {
+// streamedPageURL returns the URL of the page whose stream r requests.
+func streamedPageURL(r *http.Request) string {
 	q := r.URL.Query()
 	q.Del("seen")
 	q.Del("after")
 	return strings.TrimPrefix(r.URL.EscapedPath(), LivePrefix) + "?" + q.Encode()
 }
 
-// stream is one browser that looks at one page.
+// stream is one browser's connection to the live updates of one page.
 type stream struct {
-	page    *watch
-	address string
-	look    *pageLook
-	w       http.ResponseWriter
-	control *http.ResponseController
+	page     *watch
+	address  string
+	snapshot *pageSnapshot
+	w        http.ResponseWriter
+	control  *http.ResponseController
 
-	sent map[string]string // keys of the parts as the browser has them
-	log  string            // operation whose log it follows
-	last int64             // number of the last line it has
+	sent         map[string]string // keys of the parts that the browser has, by id
+	logOperation string            // id of the operation whose log is streamed
+	lastSeq      int64             // last log line that the browser has
 }
 
-// begin takes up where the page, or an earlier stream of it, stopped.
-func (st *stream) begin(ctx context.Context, r *http.Request) (err error) {
+// resume restores the state that the page, or its previous stream, left in the browser.
+func (st *stream) resume(ctx context.Context, r *http.Request) (err error) {
 	q := r.URL.Query()
 	seen := q.Get("seen")
-	if st.look = st.page.latest(); st.look == nil || st.look.err != nil || marksOf(st.look.view.Parts) != seen {
-		if st.look, err = st.page.fresh(ctx); err != nil {
+	if st.snapshot = st.page.latest(); st.snapshot == nil || st.snapshot.err != nil || joinFingerprints(st.snapshot.view.Parts) != seen {
+		if st.snapshot, err = st.page.waitForFresh(ctx); err != nil {
 			return err
 		}
 	}
-	v := st.look.view
-	if v.Wants == nil {
+	v := st.snapshot.view
+	if v.ReloadOn == nil {
 		return fleet.Errorf(fleet.NotFound, "page %s has no stream", v.Address)
 	}
-	st.log = v.Log
-	st.last, _ = strconv.ParseInt(q.Get("after"), 10, 64)
+	st.logOperation = v.LogOperation
+	st.lastSeq, _ = strconv.ParseInt(q.Get("after"), 10, 64)
 	if seq, err := strconv.ParseInt(r.Header.Get("Last-Event-ID"), 10, 64); err == nil {
-		st.last = max(st.last, seq)
+		st.lastSeq = max(st.lastSeq, seq)
 	}
 	has := map[string]bool{}
-	for mark := range slices.Chunk([]byte(seen), markLength) {
+	for mark := range slices.Chunk([]byte(seen), fingerprintLength) {
 		has[string(mark)] = true
 	}
 	for _, p := range v.Parts {
-		if has[p.mark()] {
+		if has[p.fingerprint()] {
 			st.sent[p.ID] = p.Key
 		}
 	}
 	return nil
 }
 
-func (st *stream) remember() {
+func (st *stream) markPartsSent() {
 	clear(st.sent)
-	for _, p := range st.look.view.Parts {
+	for _, p := range st.snapshot.view.Parts {
 		st.sent[p.ID] = p.Key
 	}
 }
 
-// run sends until ctx ends or the browser is gone.
+// run sends updates until ctx ends or the browser disconnects.
 func (st *stream) run(ctx context.Context) error {
-	alive := time.NewTicker(heartbeat)
+	alive := time.NewTicker(heartbeatInterval)
 	defer alive.Stop()
 	if err := st.write([]byte(": hello\n\n")); err != nil {
 		return err
@@ -186,12 +188,12 @@ func (st *stream) run(ctx context.Context) error {
 		if err := access.Reauthenticate(ctx); err != nil {
 			return err
 		}
-		if err := st.news(); err != nil {
+		if err := st.sendChanges(); err != nil {
 			return err
 		}
-		for shown := st.look; st.look == shown; {
+		for shown := st.snapshot; st.snapshot == shown; {
 			var renewed <-chan struct{}
-			if st.look, renewed = st.page.now(); st.look != shown {
+			if st.snapshot, renewed = st.page.current(); st.snapshot != shown {
 				break
 			}
 			select {
@@ -207,61 +209,61 @@ func (st *stream) run(ctx context.Context) error {
 				return ctx.Err()
 			}
 		}
-		if fleet.KindOf(st.look.err) == fleet.NotFound && st.look.err != nil {
-			return st.reload()
+		if fleet.KindOf(st.snapshot.err) == fleet.NotFound && st.snapshot.err != nil {
+			return st.sendReload()
 		}
-		if st.look.err != nil {
-			return st.look.err // the browser comes back
+		if st.snapshot.err != nil {
+			return st.snapshot.err // the browser reconnects
 		}
 	}
 }
 
-// news sends the parts that changed and the lines that are new.
-func (st *stream) news() error {
+// sendChanges sends the changed parts and the new log lines.
+func (st *stream) sendChanges() error {
 	var out bytes.Buffer
 	renewed := map[string]bool{}
-	for _, p := range st.look.view.Parts {
+	for _, p := range st.snapshot.view.Parts {
 		if st.sent[p.ID] == p.Key {
 			continue
 		}
-		if renewed[p.ID] = true; renewed[p.Within] {
-			continue // it came with the part around it
+		if renewed[p.ID] = true; renewed[p.ParentID] {
+			continue // already sent with its parent
 		}
-		html, err := st.look.html(p)
+		html, err := st.snapshot.renderPart(p)
 		if err != nil {
 			return err
 		}
-		event(&out, "patch", "", html)
-		if p.Log {
-			st.last = 0
+		writeEvent(&out, "patch", "", html)
+		if p.HasLog {
+			st.lastSeq = 0
 		}
 	}
 
-	st.remember()
-	if log := st.look.view.Log; st.log != log {
-		st.log, st.last = log, 0
+	st.markPartsSent()
+	if log := st.snapshot.view.LogOperation; st.logOperation != log {
+		st.logOperation, st.lastSeq = log, 0
 	}
-	if err := st.lines(&out); err != nil || out.Len() == 0 {
+	if err := st.writeLogLines(&out); err != nil || out.Len() == 0 {
 		return err
 	}
-	event(&out, "seen", "", streamAddress(st.address, st.look.view.Parts, st.last))
+	writeEvent(&out, "seen", "", streamURL(st.address, st.snapshot.view.Parts, st.lastSeq))
 	return st.write(out.Bytes())
 }
 
-func (st *stream) lines(out *bytes.Buffer) error {
-	for _, l := range st.look.after(st.last) {
+func (st *stream) writeLogLines(out *bytes.Buffer) error {
+	for _, l := range st.snapshot.linesAfter(st.lastSeq) {
 		var html bytes.Buffer
-		if err := st.look.view.Line(st.log, l).Render(st.look.ctx, &html); err != nil {
+		if err := st.snapshot.view.RenderLogLine(st.logOperation, l).Render(st.snapshot.ctx, &html); err != nil {
 			return err
 		}
-		st.last = l.Seq
-		event(out, "log", strconv.FormatInt(l.Seq, 10), html.String())
+		st.lastSeq = l.Seq
+		writeEvent(out, "log", strconv.FormatInt(l.Seq, 10), html.String())
 	}
 	return nil
 }
 
-// event writes one server-sent event; a line break in data begins a line of its own, as the protocol wants.
-func event(out *bytes.Buffer, name, id, data string) {
+// writeEvent writes one server-sent event. The protocol requires a data field for each line.
+func writeEvent(out *bytes.Buffer, name, id, data string) {
 	fmt.Fprintf(out, "event: %s\n", name)
 	if id != "" {
 		fmt.Fprintf(out, "id: %s\n", id)
@@ -272,19 +274,19 @@ func event(out *bytes.Buffer, name, id, data string) {
 	out.WriteString("\n")
 }
 
-// reload has the browser load the page, which says why it is another one now.
-func (st *stream) reload() error { return st.write([]byte("event: reload\ndata:\n\n")) }
+// sendReload makes the browser reload the page, which then explains what changed.
+func (st *stream) sendReload() error { return st.write([]byte("event: reload\ndata:\n\n")) }
 
 func (st *stream) write(text []byte) error {
-	_ = st.control.SetWriteDeadline(time.Now().Add(patience)) // not every writer has one
+	_ = st.control.SetWriteDeadline(time.Now().Add(writeTimeout)) // not every writer supports deadlines
 	if _, err := st.w.Write(text); err != nil {
 		return err
 	}
 	return st.control.Flush()
 }
 
-// ChangeOf wants the changes of these tables.
-func ChangeOf(tables ...string) func(store.Change) bool {
+// MatchTables returns a filter that accepts changes to the given tables.
+func MatchTables(tables ...string) func(store.Change) bool {
 	return func(c store.Change) bool {
 		for _, t := range tables {
 			if c.Table == t {
@@ -295,13 +297,14 @@ func ChangeOf(tables ...string) func(store.Change) bool {
 	}
 }
 
-// Live makes a page renew its parts.
-func (v View) Live(parts ...Part) View {
-	v.Parts, v.Wants = parts, ChangeOf("configs", "clusters", "servers")
+// WithLiveParts returns v with parts that update when configs, clusters or servers change.
+func (v View) WithLiveParts(parts ...Part) View {
+	v.Parts, v.ReloadOn = parts, MatchTables("configs", "clusters", "servers")
 	return v
 }
 
-// Asking says whether a page was asked to go and look. A stream never is: it loads its page whenever a record changes.
-func Asking(r *http.Request) bool {
+// WantsQuery reports whether the request wants the page to query its source now (?ask=now). It is always false for streams,
+// which reload the page on every change of a record.
+func WantsQuery(r *http.Request) bool {
 	return r.URL.Query().Get("ask") == "now" && !strings.HasPrefix(r.URL.Path, LivePrefix+"/")
 }

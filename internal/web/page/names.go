@@ -10,20 +10,19 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Names are what records are called, by id.
+// Names maps record ids to names.
 type Names map[string]string
 
-// ClusterNames reads what the clusters are called.
 func (s *Site) ClusterNames(ctx context.Context) (Names, error) {
 	return s.Store.ClusterNames(ctx)
 }
 
-// ServerNames reads what these servers are called; one that was removed has no name.
+// ServerNames returns the names of the given servers. Removed servers have no entry.
 func (s *Site) ServerNames(ctx context.Context, ids ...string) (Names, error) {
 	return s.Store.ServerNames(ctx, slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return id == "" })...)
 }
 
-func Options[T any](first []Option, all []T, convert func(T) Option) []Option {
+func BuildOptions[T any](first []Option, all []T, convert func(T) Option) []Option {
 	out := append([]Option(nil), first...)
 	for _, v := range all {
 		out = append(out, convert(v))
@@ -31,15 +30,15 @@ func Options[T any](first []Option, all []T, convert func(T) Option) []Option {
 	return out
 }
 
-// Some names the first of many, and says how many more there are.
-func Some(names []string, most int) string { return fleet.JoinTruncated(names, most) }
+// JoinTruncated joins the first limit names and appends the number of omitted ones.
+func JoinTruncated(names []string, limit int) string { return fleet.JoinTruncated(names, limit) }
 
-// Breakable is an address that may break after a colon, without a space that a copy of it would hold.
-func Breakable(address string) templ.Component {
+// WrapAtColons lets an address wrap after each colon. It adds no spaces, so the text can still be copied.
+func WrapAtColons(address string) templ.Component {
 	return templ.Raw(strings.ReplaceAll(templ.EscapeString(address), ":", ":<wbr>"))
 }
 
-func NamesOf(all []Option) Names {
+func OptionNames(all []Option) Names {
 	n := Names{}
 	for _, o := range all {
 		n[o.Value] = o.Name
@@ -47,8 +46,8 @@ func NamesOf(all []Option) Names {
 	return n
 }
 
-// NameOf is what the option with a value is called, "" if there is none.
-func NameOf(all []Option, value string) string {
+// OptionName returns the name of the option with the given value, or "".
+func OptionName(all []Option, value string) string {
 	for _, o := range all {
 		if o.Value == value {
 			return o.Name
@@ -57,8 +56,8 @@ func NameOf(all []Option, value string) string {
 	return ""
 }
 
-// Joined puts what is known behind one another.
-func Joined(words ...string) string {
+// JoinNonEmpty joins the non-empty words with " · ".
+func JoinNonEmpty(words ...string) string {
 	var known []string
 	for _, w := range words {
 		if w != "" {

@@ -13,31 +13,32 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 )
 
-// Notice is what a page says above its content: that something was done, or why it was not.
+// Notice is a success or error message above a page's content.
 type Notice struct {
-	Tone  Tone   `json:"Tone"`
-	Text  string `json:"Text"`
-	Hint  string `json:"Hint"`
-	More  Option `json:"More,omitzero"`   // a link after the text: where it leads, its words
-	Field string `json:"Field,omitempty"` // id of the form's field that it is about; "" if it is about none, or nobody knows
-	Way   string `json:"Way,omitempty"`   // a field of the refused form with which it would work
+	Tone          Tone   `json:"Tone"`
+	Text          string `json:"Text"`
+	Hint          string `json:"Hint"`
+	Link          Option `json:"More,omitzero"`   // optional link after the text
+	Field         string `json:"Field,omitempty"` // id of the form field it concerns; "" if none or unknown
+	OverrideField string `json:"Way,omitempty"`   // form field that would make the rejected form succeed
 
-	Ways   []fleet.Remedy        `json:"Ways,omitempty"`   // on, as Hint has them
-	Places []fleet.PatchLocation `json:"Places,omitempty"` // in patches, that Text names
+	Remedies []fleet.Remedy        `json:"Ways,omitempty"`   // the remedies that Hint mentions
+	Places   []fleet.PatchLocation `json:"Places,omitempty"` // the patch locations that Text mentions
 }
 
-// ByForm takes out of errors what looks like a secret, of this program or not: passwords in URLs, private keys.
-var ByForm = &diff.Redactor{}
+// PatternRedactor removes anything that looks like a secret from errors, such as passwords in URLs and private keys. It also
+// catches secrets that the manager does not know.
+var PatternRedactor = &diff.Redactor{}
 
-func NoticeOf(err error) Notice {
-	err = ByForm.Error(err)
+func ErrorNotice(err error) Notice {
+	err = PatternRedactor.Error(err)
 	advice := fleet.AdviceOf(err)
-	return Notice{Tone: Broken, Text: Upper(err.Error()), Hint: advice.Text, Way: fleet.SuggestedFieldOf(err), Ways: advice.Remedies, Places: fleet.LocationsOf(err)}
+	return Notice{Tone: Broken, Text: Capitalize(err.Error()), Hint: advice.Text, OverrideField: fleet.SuggestedFieldOf(err), Remedies: advice.Remedies, Places: fleet.LocationsOf(err)}
 }
 
 type (
-	noticeKey struct{}
-	TypedKey  struct{}
+	noticeKey    struct{}
+	FormInputKey struct{}
 )
 
 func withNotice(ctx context.Context, n Notice) context.Context {
@@ -49,26 +50,26 @@ func NoticeFrom(ctx context.Context) (Notice, bool) {
 	return n, there
 }
 
-// withTyped keeps what was typed into a refused form, for its fields to show again.
-func withTyped(ctx context.Context, form url.Values) context.Context {
-	return context.WithValue(ctx, TypedKey{}, form)
+// withFormInput stores the input of a rejected form, so that its fields can show it again.
+func withFormInput(ctx context.Context, form url.Values) context.Context {
+	return context.WithValue(ctx, FormInputKey{}, form)
 }
 
-// Typed is what a field of a form shows: what was typed when it was refused just now, else what it stands at.
-func Typed(ctx context.Context, form, field, standing string) string {
-	if values, there := ctx.Value(TypedKey{}).(url.Values); there && values.Get("form") == form {
+// FieldValue returns the field's input if its form was just rejected, and current otherwise.
+func FieldValue(ctx context.Context, form, field, current string) string {
+	if values, there := ctx.Value(FormInputKey{}).(url.Values); there && values.Get("form") == form {
 		return values.Get(field)
 	}
-	return standing
+	return current
 }
 
-// Refused says whether this form was refused just now.
-func Refused(ctx context.Context, form string) bool {
-	values, there := ctx.Value(TypedKey{}).(url.Values)
+// WasRejected reports whether the named form was just rejected.
+func WasRejected(ctx context.Context, form string) bool {
+	values, there := ctx.Value(FormInputKey{}).(url.Values)
 	return there && values.Get("form") == form
 }
 
-// flashCookie carries one sentence over a redirect.
+// flashCookie carries a message across a redirect.
 const flashCookie = "said"
 
 func SetFlash(w http.ResponseWriter, r *http.Request, text string) {
@@ -91,30 +92,30 @@ func TakeFlash(w http.ResponseWriter, r *http.Request) string {
 	return string(text)
 }
 
-// errNotTyped is how Insist refuses.
-var errNotTyped = errors.New("its name was not typed")
+var errNotConfirmed = errors.New("its name was not typed")
 
-// Insist refuses what loses something until its name was typed.
-func Insist(r *http.Request, what, name string) error {
+// CheckConfirmation returns an error unless the user typed name into the form's confirm field. It guards destructive actions.
+func CheckConfirmation(r *http.Request, what, name string) error {
 	if r.PostFormValue("confirm") == name {
 		return nil
 	}
-	return fleet.Errorf(fleet.Invalid, "%s: %w", what, errNotTyped).WithHint("type %s into the field to go on", name)
+	return fleet.Errorf(fleet.Invalid, "%s: %w", what, errNotConfirmed).WithHint("type %s into the field to go on", name)
 }
 
-// Refusals says why some servers were refused, and how many were not.
-func Refusals(problems []error, said string, done int) error {
-	const most = 5
+// SummarizeRejections combines the errors of a bulk action into one, which also counts the servers that succeeded. problems must
+// not be empty.
+func SummarizeRejections(problems []error, donePrefix string, done int) error {
+	const maxListed = 5
 	var words []string
-	for _, p := range problems[:min(most, len(problems))] {
+	for _, p := range problems[:min(maxListed, len(problems))] {
 		words = append(words, p.Error())
 	}
-	if more := len(problems) - most; more > 0 {
+	if more := len(problems) - maxListed; more > 0 {
 		words = append(words, fmt.Sprintf("and %d more", more))
 	}
 	text := strings.Join(words, "; ")
 	if done > 0 {
-		text = said + Count(done, "server") + "; " + Count(len(problems), "server") + " refused: " + text
+		text = donePrefix + FormatCount(done, "server") + "; " + FormatCount(len(problems), "server") + " refused: " + text
 	}
 	return fleet.Errorf(fleet.KindOf(problems[0]), "%s", text).WithHint("%s", fleet.AdviceOf(problems[0]))
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// buttonOf is where a page does what a way on has a command for; an empty option where only a terminal can.
-func buttonOf(w fleet.Remedy) Option {
+// remedyButton returns the link to the page that performs a remedy. The option is empty if only the CLI can perform it.
+func remedyButton(w fleet.Remedy) Option {
 	server, cluster := "/servers/"+w.Target, "/clusters/"+w.Target
 	if w.Target == "" {
 		server, cluster = "/servers", "/clusters"
@@ -68,25 +68,25 @@ func buttonOf(w fleet.Remedy) Option {
 		return Option{"/operations", "To the operations"}
 	}
 
-	return describedRemedy(w)
+	return verbRemedyButton(w)
 }
 
-// ButtonsOf are the pages that ways on lead to, each once.
-func ButtonsOf(ways []fleet.Remedy) (all []Option) {
-	for _, w := range ways {
-		if o := buttonOf(w); o.Value != "" && !slices.Contains(all, o) {
+// RemedyLinks returns the links for the given remedies, without duplicates.
+func RemedyLinks(remedies []fleet.Remedy) (all []Option) {
+	for _, w := range remedies {
+		if o := remedyButton(w); o.Value != "" && !slices.Contains(all, o) {
 			all = append(all, o)
 		}
 	}
 	return all
 }
 
-// HintPiece is a piece of a hint: words, or a command that only a terminal takes.
-type HintPiece struct{ Words, Command string }
+// HintPiece is a part of a hint: either text or a command that has no equivalent in the UI.
+type HintPiece struct{ Text, Command string }
 
-// Advised is the hint of a stopped operation for a page: a command that has a button there is called as the button is.
-func Advised(op fleet.Operation) (all []HintPiece) {
-	rest := Upper(op.Hint)
+// SplitHint splits the hint of a stopped operation for display. It replaces each command that has a button with the button's label.
+func SplitHint(op fleet.Operation) (all []HintPiece) {
+	rest := Capitalize(op.Hint)
 	for _, w := range op.Cause.Remedies {
 		before, after, found := strings.Cut(rest, w.Command)
 		if !found {
@@ -95,28 +95,28 @@ func Advised(op fleet.Operation) (all []HintPiece) {
 		if strings.HasSuffix(before, "`") && strings.HasPrefix(after, "`") {
 			before, after = before[:len(before)-1], after[1:]
 		}
-		piece := HintPiece{Words: Quoted(strings.TrimSuffix(buttonOf(w).Name, "…"))}
+		piece := HintPiece{Text: Quote(strings.TrimSuffix(remedyButton(w).Name, "…"))}
 		if w.Action == "operation retry" && w.Target == op.ID {
-			piece.Words = Quoted("Retry")
-		} else if buttonOf(w).Value == "" {
+			piece.Text = Quote("Retry")
+		} else if remedyButton(w).Value == "" {
 			piece = HintPiece{Command: w.Command}
 		}
-		all, rest = append(all, HintPiece{Words: before}, piece), after
+		all, rest = append(all, HintPiece{Text: before}, piece), after
 	}
-	return append(all, HintPiece{Words: rest})
+	return append(all, HintPiece{Text: rest})
 }
 
-// WaysOf are the ways on from where an operation stopped, but to take it up again: that is the box's own button.
-func WaysOf(op fleet.Operation) []fleet.Remedy {
-	ways := op.Cause.Remedies
+// OperationRemedies returns the remedies of a stopped operation. It omits retry, which has its own button.
+func OperationRemedies(op fleet.Operation) []fleet.Remedy {
+	remedies := op.Cause.Remedies
 	if op.Cause.Empty() {
-		ways = waysOfEarlierRelease(op.Hint)
+		remedies = parseLegacyRemedies(op.Hint)
 	}
-	return slices.DeleteFunc(slices.Clone(ways), func(w fleet.Remedy) bool { return w.Action == "operation retry" && w.Target == op.ID })
+	return slices.DeleteFunc(slices.Clone(remedies), func(w fleet.Remedy) bool { return w.Action == "operation retry" && w.Target == op.ID })
 }
 
-// describedRemedy is the form for a command of such an operation, an empty option if it is none.
-func describedRemedy(w fleet.Remedy) Option {
+// verbRemedyButton returns the link to the generated form of the verb that w runs, or an empty option.
+func verbRemedyButton(w fleet.Remedy) Option {
 	for _, v := range verb.All() {
 		if v.Command() != w.Action || v.HandWritten || w.Target == "" {
 			continue

@@ -28,14 +28,14 @@ func (r Request) fields() []field.Field {
 
 func (r Request) input(f field.Field) Field {
 	input := Field{
-		Form: r.Form, Name: f.Input(), Label: Upper(f.Label), Value: f.Text(), Hint: Upper(f.Doc) + ".",
+		Form: r.Form, Name: f.Input(), Label: Capitalize(f.Label), Value: f.Text(), Hint: Capitalize(f.Doc) + ".",
 		Placeholder: f.Tag.Get("placeholder"), Options: r.Options[f.Name],
 	}
 	if f.Kind == reflect.Slice {
 		input.Hint += " Separate them with commas."
 	}
 	if f.Tag.Get("writeOnly") == "true" {
-		input.Kind = "password"
+		input.InputType = "password"
 	}
 	if input.Options == nil && len(f.Values) > 0 {
 		input.Options, input.Value = valueOptions(f), cmp.Or(input.Value, f.EmptyValue())
@@ -52,5 +52,5 @@ func valueOptions(f field.Field) []Option {
 	if f.EmptyValue() == "" {
 		first = []Option{{Value: "", Name: "None"}}
 	}
-	return Options(first, f.Values, func(value string) Option { return Option{Value: value, Name: value} })
+	return BuildOptions(first, f.Values, func(value string) Option { return Option{Value: value, Name: value} })
 }

@@ -121,7 +121,7 @@ func CheckField(f Field) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		if field.IsTrue(Typed(ctx, f.Form, f.Name, f.Value)) {
+		if field.IsTrue(FieldValue(ctx, f.Form, f.Name, f.Value)) {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 6, " checked")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err

@@ -1,8 +1,8 @@
 package page
 
-// Risk is what an action does, step by step, what is lost by it, and what protects you.
+// Risk describes an action's steps, the data it destroys, and its safeguards.
 type Risk struct {
-	Steps  []string
-	Lost   string
-	Guards []string
+	Steps      []string
+	Lost       string
+	Safeguards []string
 }

@@ -7,49 +7,49 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// Running is how much is going on, for the top of every page.
-type Running struct {
-	Active int    // operations that are not final
-	Asking int    // those of them that ask a person
-	Key    string // differs when the drawer has something else to show
+// Activity counts the unfinished operations, for the top bar.
+type Activity struct {
+	Active    int    // unfinished operations
+	Asking    int    // the subset that waits for an answer
+	DrawerKey string // changes when the drawer's content does
 }
 
 const (
-	drawerShown  = 20 // operations of a kind in the drawer
-	DrawerLately = 5
+	maxDrawerRows   = 20 // per group of operations
+	MaxDrawerRecent = 5
 )
 
-// UnderWay reads what asks and what runs, the newest of each; nothing is read when counts say that there is nothing.
-func (s *Site) UnderWay(ctx context.Context, r Running) (asking, active []fleet.Operation, err error) {
+// ListActiveOperations returns the newest operations that wait for an answer and the newest other unfinished ones. It skips a
+// query if the counts in r show that it would be empty.
+func (s *Site) ListActiveOperations(ctx context.Context, r Activity) (asking, active []fleet.Operation, err error) {
 	if r.Asking > 0 {
-		asking, err = s.Store.Operations(ctx, store.OperationFilter{States: []fleet.OperationState{fleet.Asking}, Limit: drawerShown})
+		asking, err = s.Store.Operations(ctx, store.OperationFilter{States: []fleet.OperationState{fleet.Asking}, Limit: maxDrawerRows})
 	}
 	if err == nil && r.Active > r.Asking {
 		active, err = s.Store.Operations(ctx, store.OperationFilter{
-			States: []fleet.OperationState{fleet.Pending, fleet.Running, fleet.Waiting}, Limit: drawerShown,
+			States: []fleet.OperationState{fleet.Pending, fleet.Running, fleet.Waiting}, Limit: maxDrawerRows,
 		})
 	}
 	return asking, active, err
 }
 
-// Running reads how much is going on.
-func (s *Site) running(ctx context.Context) (Running, error) {
+func (s *Site) loadActivity(ctx context.Context) (Activity, error) {
 	counts, err := s.Store.OperationCounts(ctx)
 	if err != nil {
-		return Running{}, err
+		return Activity{}, err
 	}
-	r := RunningOf(counts)
-	asking, active, err := s.UnderWay(ctx, r)
+	r := ActivityFromCounts(counts)
+	asking, active, err := s.ListActiveOperations(ctx, r)
 	key := []any{counts}
 	for _, op := range append(asking, active...) {
 		key = append(key, op.ID, op.State, StepDetail(op))
 	}
-	r.Key = KeyOf(key)
+	r.DrawerKey = HashKey(key)
 	return r, err
 }
 
-func RunningOf(counts map[fleet.OperationState]int) Running {
-	r := Running{Asking: counts[fleet.Asking]}
+func ActivityFromCounts(counts map[fleet.OperationState]int) Activity {
+	r := Activity{Asking: counts[fleet.Asking]}
 	for state, n := range counts {
 		if !state.IsFinal() {
 			r.Active += n
@@ -58,4 +58,4 @@ func RunningOf(counts map[fleet.OperationState]int) Running {
 	return r
 }
 
-func runningPart(r Running) Part { return PartOf("running", r, runningBadge) }
+func activityPart(r Activity) Part { return NewPart("running", r, activityBadge) }

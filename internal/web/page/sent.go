@@ -18,58 +18,58 @@ import (
 	"github.com/talos-manager/talos-manager/internal/httpd"
 )
 
-// A POST never answers with a page: a browser would send the form again to show that page once more. What the form said
-// is kept, and the browser is led to the page that answers it, at an address of its own (sentParam): back, reload and a
-// link to it work, with JavaScript and without. When what the form was about is done, the form is forgotten.
+// A POST never returns a page, because the browser would resubmit the form to show that page again. Instead the form is stored,
+// and the browser is redirected to a URL that names it (sentParam). Back, reload and links then work with and without
+// JavaScript. The stored form is deleted once its action is done.
 
-// sentParam names the form that a page is the answer to.
+// sentParam is the query parameter that holds the id of a stored form.
 const sentParam = "sent"
 
 const (
-	formsAreKept   = 24 * time.Hour
-	secretsAreKept = 10 * time.Minute // forms whose pages show secrets
+	formTTL       = 24 * time.Hour
+	secretFormTTL = 10 * time.Minute // for forms whose pages show secrets
 )
 
-// SentForm is a form that a page is the answer to.
+// SentForm is a submitted form, stored across the redirect to its result page.
 type SentForm struct {
-	Actor     string            `json:"Actor"` // who sent it; nobody else is shown it
-	Form      url.Values        `json:"Form"`
-	ByAddress bool              `json:"ByAddress,omitempty"` // what the page shows stands in its address; the form only says what was typed
-	Notice    *Notice           `json:"Notice,omitempty"`
-	Status    int               `json:"Status,omitempty"`  // of HTTP, of a form that was refused
-	Rows      map[string]Notice `json:"Rows,omitempty"`    // why single servers were refused
-	Secrets   bool              `json:"Secrets,omitempty"` // the patch is shown with its secrets
-	Made      *MadeToken        `json:"Made,omitempty"`
-	Failure   *Failure          `json:"Failure,omitempty"`
-	Adopted   *Adopted          `json:"Adopted,omitempty"`
+	Actor       string            `json:"Actor"` // the sender; no other user may see the form
+	Form        url.Values        `json:"Form"`
+	InputOnly   bool              `json:"ByAddress,omitempty"` // the URL determines the page; Form only refills the fields
+	Notice      *Notice           `json:"Notice,omitempty"`
+	Status      int               `json:"Status,omitempty"`  // HTTP status, if the form was rejected
+	RowErrors   map[string]Notice `json:"Rows,omitempty"`    // why individual servers were rejected
+	ShowSecrets bool              `json:"Secrets,omitempty"` // show the patch unredacted
+	NewToken    *CreatedToken     `json:"Made,omitempty"`
+	Failure     *Failure          `json:"Failure,omitempty"`
+	Adopted     *AdoptResult      `json:"Adopted,omitempty"`
 
-	id string // that it is kept under
+	id string // key in the store
 }
 
 type sentKey struct{}
 
-// SentFrom is the form that a page answers; an empty one if it answers none.
-func SentFrom(ctx context.Context) SentForm {
+// SentFormFrom returns the form that the page responds to, or the zero value.
+func SentFormFrom(ctx context.Context) SentForm {
 	f, _ := ctx.Value(sentKey{}).(SentForm)
 	return f
 }
 
-// AsksOnly says whether a page is to show what a form would do: it was sent, and not refused.
-func AsksOnly(r *http.Request) bool {
-	return r.Method == http.MethodPost && SentFrom(r.Context()).Form != nil && SentFrom(r.Context()).Status == 0
+// IsPreview reports whether the page should preview a form that was submitted and not rejected.
+func IsPreview(r *http.Request) bool {
+	return r.Method == http.MethodPost && SentFormFrom(r.Context()).Form != nil && SentFormFrom(r.Context()).Status == 0
 }
 
-// On is a request for the page that answers the form: its loader reads it as if it were sent to it.
-func (f SentForm) On(r *http.Request) *http.Request {
-	ctx := withTyped(context.WithValue(r.Context(), sentKey{}, f), f.Form)
+// ApplyTo returns a copy of r that carries the form, so that a loader reads it as if it had been posted.
+func (f SentForm) ApplyTo(r *http.Request) *http.Request {
+	ctx := withFormInput(context.WithValue(r.Context(), sentKey{}, f), f.Form)
 	if f.Notice != nil {
 		ctx = withNotice(ctx, *f.Notice)
 	}
-	if f.Rows != nil {
-		ctx = context.WithValue(ctx, RefusalsKey{}, f.Rows)
+	if f.RowErrors != nil {
+		ctx = context.WithValue(ctx, RowErrorsKey{}, f.RowErrors)
 	}
 	r = r.Clone(ctx)
-	if f.ByAddress {
+	if f.InputOnly {
 		return r
 	}
 	r.Method, r.PostForm, r.Form = http.MethodPost, f.Form, maps.Clone(f.Form)
@@ -82,69 +82,69 @@ func (f SentForm) On(r *http.Request) *http.Request {
 	return r
 }
 
-// navigates says whether a browser shows the answer as a page. Scripts of ours take what they need out of it: nothing is
-// kept for them.
-func navigates(r *http.Request) bool {
+// isNavigation reports whether the browser will show the response as a page. Our scripts read the response directly, so no form
+// is stored for them.
+func isNavigation(r *http.Request) bool {
 	mode := r.Header.Get("Sec-Fetch-Mode")
 	return mode == "" || mode == "navigate"
 }
 
-// Answer leads to the page that answers a form: the one at this address.
-func (s *Site) Answer(w http.ResponseWriter, r *http.Request, address string, f SentForm) error {
-	id, err := s.Keep(r.Context(), f)
+// RedirectWithForm stores f and redirects to the page at address, which shows its result.
+func (s *Site) RedirectWithForm(w http.ResponseWriter, r *http.Request, address string, f SentForm) error {
+	id, err := s.SaveForm(r.Context(), f)
 	if err != nil {
 		return err
 	}
-	to := WithSent(address, id)
+	to := URLWithFormID(address, id)
 	if f.Notice != nil && f.Notice.Field != "" {
-		to += "#" + url.PathEscape(f.Notice.Field) // a browser opens what it is folded in
+		to += "#" + url.PathEscape(f.Notice.Field) // browsers expand the panel around the anchor
 	}
 	http.Redirect(w, r, to, http.StatusSeeOther)
 	return nil
 }
 
-// Keep keeps a form, and gives the id that addresses name it by.
-func (s *Site) Keep(ctx context.Context, f SentForm) (string, error) {
+// SaveForm stores f and returns its id for use in URLs.
+func (s *Site) SaveForm(ctx context.Context, f SentForm) (string, error) {
 	f.Actor = access.Actor(ctx)
 	body, err := json.Marshal(f)
 	if err != nil {
 		return "", err
 	}
-	kept := formsAreKept
-	if f.Secrets || f.Made != nil {
-		kept = secretsAreKept
+	ttl := formTTL
+	if f.ShowSecrets || f.NewToken != nil {
+		ttl = secretFormTTL
 	}
-	return s.Store.SaveForm(ctx, body, time.Now().Add(kept))
+	return s.Store.SaveForm(ctx, body, time.Now().Add(ttl))
 }
 
-func WithSent(address, id string) string {
+func URLWithFormID(address, id string) string {
 	path, query, _ := strings.Cut(address, "?")
-	const longest = 4000 // proxies refuse more; the form has it all
-	if query == "" || len(query) > longest {
+	const maxQueryLength = 4000 // proxies reject more; the stored form has all values
+	if query == "" || len(query) > maxQueryLength {
 		return path + "?" + sentParam + "=" + id
 	}
 	return path + "?" + query + "&" + sentParam + "=" + id
 }
 
-// Preview leads to the page that shows what a form would do. Its loader reads the form (asksOnly).
+// Preview redirects to the page that previews the posted form. That page's loader reads the form (see IsPreview).
 func (s *Site) Preview(w http.ResponseWriter, r *http.Request, address string, load Loader) error {
 	f := SentForm{Form: r.PostForm}
-	if !navigates(r) {
-		return s.Page(load)(w, f.On(r))
+	if !isNavigation(r) {
+		return s.PageHandler(load)(w, f.ApplyTo(r))
 	}
-	return s.Answer(w, r, address, f)
+	return s.RedirectWithForm(w, r, address, f)
 }
 
-// recalled is the request with the form that its address names, or that was written on this page and looked at since.
-func (s *Site) recalled(r *http.Request) (*http.Request, error) {
+// restoreForm returns r with the stored form that its URL names or, failing that, with the page's unsaved edit.
+func (s *Site) restoreForm(r *http.Request) (*http.Request, error) {
 	id := r.URL.Query().Get(sentParam)
 	if r.Method != http.MethodGet {
 		return r, nil
 	}
 	if id == "" {
-		return s.unsaved(r)
+		return s.restoreUnsavedForm(r)
 	}
-	f, err := s.keptForm(r.Context(), id)
+	f, err := s.loadForm(r.Context(), id)
 	if fleet.KindOf(err) == fleet.NotFound && err != nil {
 		text := "This form was sent, or is older than a day. You see the page as it is now."
 		return r.WithContext(withNotice(r.Context(), Notice{Tone: Ok, Text: text})), nil
@@ -152,37 +152,37 @@ func (s *Site) recalled(r *http.Request) (*http.Request, error) {
 	if err != nil {
 		return nil, err
 	}
-	return f.On(r), nil
+	return f.ApplyTo(r), nil
 }
 
-// A change that is looked at before it is saved is not lost when its writer goes back to correct it: a cookie, for the page that it
-// was written on alone, names its form. The pages of both roles of a cluster have one path, so its name says the role.
+// A previewed change must survive when the user goes back to correct it. A cookie, limited to the editor's path, holds the id of
+// its form. Both roles of a cluster share one path, so the cookie's name includes the role.
 const (
 	unsavedCookie = "unsaved"
-	savedParam    = "saved" // of an address: show what is saved
+	savedParam    = "saved" // query parameter: show the saved version
 )
 
-func unsavedName(query url.Values) string { return unsavedCookie + query.Get("role") }
+func unsavedCookieName(query url.Values) string { return unsavedCookie + query.Get("role") }
 
-// KeepUnsaved names the form that was written on the page at this address, for an hour; "" forgets it.
-func KeepUnsaved(w http.ResponseWriter, address, id string) {
+// SetUnsavedCookie remembers the form id for the page at address for an hour. An empty id deletes the cookie.
+func SetUnsavedCookie(w http.ResponseWriter, address, id string) {
 	path, query, _ := strings.Cut(address, "?")
-	q, _ := url.ParseQuery(query) // LayerPage has made it
-	c := http.Cookie{Name: unsavedName(q), Value: id, Path: path, MaxAge: int(time.Hour.Seconds()), HttpOnly: true, SameSite: http.SameSiteLaxMode}
+	q, _ := url.ParseQuery(query) // built by LayerURL, so it is valid
+	c := http.Cookie{Name: unsavedCookieName(q), Value: id, Path: path, MaxAge: int(time.Hour.Seconds()), HttpOnly: true, SameSite: http.SameSiteLaxMode}
 	if id == "" {
 		c.MaxAge = -1
 	}
 	http.SetCookie(w, &c)
 }
 
-// unsaved is the request with the form that was written on its page, if that was about the same patch.
-func (s *Site) unsaved(r *http.Request) (*http.Request, error) {
+// restoreUnsavedForm returns r with the page's unsaved edit, if the edit is for the same patch.
+func (s *Site) restoreUnsavedForm(r *http.Request) (*http.Request, error) {
 	q := r.URL.Query()
-	c, err := r.Cookie(unsavedName(q))
+	c, err := r.Cookie(unsavedCookieName(q))
 	if err != nil || q.Has(savedParam) {
 		return r, nil
 	}
-	f, err := s.keptForm(r.Context(), c.Value)
+	f, err := s.loadForm(r.Context(), c.Value)
 	if fleet.KindOf(err) == fleet.NotFound && err != nil || err == nil && (f.Form.Get("patch") != q.Get("patch") || f.Form.Get("of") != q.Get("of")) {
 		return r, nil
 	}
@@ -191,11 +191,11 @@ func (s *Site) unsaved(r *http.Request) (*http.Request, error) {
 	}
 	q.Set(savedParam, "yes")
 	f.id = ""
-	f.Notice = &Notice{Tone: Attention, Text: "What you wrote here is not saved yet.", More: Option{r.URL.Path + "?" + q.Encode(), "Show what is saved"}}
-	return f.On(r), nil
+	f.Notice = &Notice{Tone: Attention, Text: "What you wrote here is not saved yet.", Link: Option{r.URL.Path + "?" + q.Encode(), "Show what is saved"}}
+	return f.ApplyTo(r), nil
 }
 
-func (s *Site) keptForm(ctx context.Context, id string) (f SentForm, err error) {
+func (s *Site) loadForm(ctx context.Context, id string) (f SentForm, err error) {
 	body, err := s.Store.SavedForm(ctx, id)
 	if err == nil {
 		err = json.Unmarshal(body, &f)
@@ -207,9 +207,9 @@ func (s *Site) keptForm(ctx context.Context, id string) (f SentForm, err error) 
 	return f, err
 }
 
-// ForgetSent forgets the form that the page answered on which something was done now: who goes back to it sees how things
-// stand, not what there was to do.
-func (s *Site) ForgetSent(r *http.Request) {
+// DeleteSentForm deletes the stored form of the referring page after an action succeeded. Going back then shows the current
+// state instead of a stale preview.
+func (s *Site) DeleteSentForm(r *http.Request) {
 	from, err := url.Parse(r.Referer())
 	if err != nil || from.Query().Get(sentParam) == "" {
 		return
@@ -219,76 +219,77 @@ func (s *Site) ForgetSent(r *http.Request) {
 	}
 }
 
-// LeadTo is the error of a loader that has nothing to show: where to go instead, and what to say there.
-type LeadTo struct{ To, Said string }
+// RedirectError is returned by a loader that has nothing to show. The browser is redirected to To, which shows Message.
+type RedirectError struct{ To, Message string }
 
-func (e LeadTo) Error() string { return e.Said }
+func (e RedirectError) Error() string { return e.Message }
 
-// RefusedForm is the error of a loader that finds a form refused when it tries it: load is the page that the form is on.
-type RefusedForm struct {
+// RejectedFormError is returned by a loader whose dry run rejected the form. Load loads the page that contains the form.
+type RejectedFormError struct {
 	Load Loader
-	Why  error
+	Err  error
 }
 
-func (e RefusedForm) Error() string { return e.Why.Error() }
-func (e RefusedForm) Unwrap() error { return e.Why }
+func (e RejectedFormError) Error() string { return e.Err.Error() }
+func (e RejectedFormError) Unwrap() error { return e.Err }
 
-// insteadOf answers where a loader could not: it leads elsewhere, or back to the form.
-func (s *Site) insteadOf(w http.ResponseWriter, r *http.Request, err error) error {
-	if e, is := errors.AsType[LeadTo](err); is {
-		if e.Said != "" {
-			SetFlash(w, r, e.Said)
+// handleLoadError responds to a RedirectError or RejectedFormError, and returns other errors unchanged.
+func (s *Site) handleLoadError(w http.ResponseWriter, r *http.Request, err error) error {
+	if e, is := errors.AsType[RedirectError](err); is {
+		if e.Message != "" {
+			SetFlash(w, r, e.Message)
 		}
 		http.Redirect(w, r, e.To, http.StatusSeeOther)
 		return nil
 	}
-	if e, is := errors.AsType[RefusedForm](err); is {
-		return s.Again(w, r, e.Load, e.Why)
+	if e, is := errors.AsType[RejectedFormError](err); is {
+		return s.RejectForm(w, r, e.Load, e.Err)
 	}
 	return err
 }
 
-// Again leads back to a page because an action on it was refused: with why, and with what was typed.
-func (s *Site) Again(w http.ResponseWriter, r *http.Request, load Loader, why error) error {
-	if fleet.KindOf(why) == fleet.Internal {
-		s.Log.Error("page action", "path", r.URL.Path, "error", why)
+// RejectForm returns the user to the form's page, with the reason for the rejection and the input preserved.
+func (s *Site) RejectForm(w http.ResponseWriter, r *http.Request, load Loader, reason error) error {
+	if fleet.KindOf(reason) == fleet.Internal {
+		s.Log.Error("page action", "path", r.URL.Path, "error", reason)
 	}
-	n := NoticeOf(why)
-	n.Field = fieldOf(r.PostForm, why)
-	f := SentForm{Form: r.PostForm, ByAddress: r.Method == http.MethodGet, Notice: &n, Status: httpd.Status(fleet.KindOf(why))}
-	f.Rows, _ = r.Context().Value(RefusalsKey{}).(map[string]Notice)
-	asked := f.On(r)
-	v, err := load(asked)
+	n := ErrorNotice(reason)
+	n.Field = findInvalidField(r.PostForm, reason)
+	f := SentForm{Form: r.PostForm, InputOnly: r.Method == http.MethodGet, Notice: &n, Status: httpd.Status(fleet.KindOf(reason))}
+	f.RowErrors, _ = r.Context().Value(RowErrorsKey{}).(map[string]Notice)
+	req := f.ApplyTo(r)
+	v, err := load(req)
 	if err != nil {
-		return why // the page cannot be shown any more; the first reason is the better one
+		return reason // the page no longer loads; the original error is more useful
 	}
-	if !navigates(r) {
-		return s.show(w, asked, f.Status, v)
+	if !isNavigation(r) {
+		return s.renderPage(w, req, f.Status, v)
 	}
-	return s.Answer(w, r, v.Address, f)
+	return s.RedirectWithForm(w, r, v.Address, f)
 }
 
-// Failed is the page that says why a form came to nothing, where no page can show it again.
-func (s *Site) Failed(r *http.Request) (View, error) {
-	f := SentFrom(r.Context()).Failure
+// LoadFailurePage loads the error page for a failed form that cannot be shown again.
+func (s *Site) LoadFailurePage(r *http.Request) (View, error) {
+	f := SentFormFrom(r.Context()).Failure
 	if f == nil {
-		return View{}, LeadTo{To: "/"}
+		return View{}, RedirectError{To: "/"}
 	}
 	return View{Title: f.Title, Address: "/failed", Body: func([]fleet.LogLine) templ.Component { return failurePage(*f) }}, nil
 }
 
-// leadToFailure leads to the page of a failure; false if it cannot be kept, as without the database.
-func (s *Site) leadToFailure(w http.ResponseWriter, r *http.Request, f Failure, status int) bool {
-	if r.Method != http.MethodPost || !navigates(r) || access.Actor(r.Context()) == "" {
+// redirectToFailure redirects a form submission to the error page and reports whether it did. It fails if f cannot be stored,
+// e.g. when the database is down.
+func (s *Site) redirectToFailure(w http.ResponseWriter, r *http.Request, f Failure, status int) bool {
+	if r.Method != http.MethodPost || !isNavigation(r) || access.Actor(r.Context()) == "" {
 		return false
 	}
-	return s.Answer(w, r, "/failed", SentForm{ByAddress: true, Status: status, Failure: &f}) == nil
+	return s.RedirectWithForm(w, r, "/failed", SentForm{InputOnly: true, Status: status, Failure: &f}) == nil
 }
 
-type RefusalsKey struct{}
+type RowErrorsKey struct{}
 
-// MadeToken is a token that was made just now: its text is shown this once.
-type MadeToken struct {
+// CreatedToken is a new API token. Its text is shown only once.
+type CreatedToken struct {
 	Name string `json:"Name"`
 	Text string `json:"Text"`
 }

@@ -5,50 +5,50 @@ import (
 	"slices"
 )
 
-// Pictures of many: a square for each, or a bar with a share for each state. Shape and colour say the same, and words beside them.
+// Charts for large sets: one square per item, or a bar with one share per state. Shape, colour and text all convey the state.
 
-// Square is one of many.
+// Square represents one item in a grid.
 type Square struct {
-	Href  string
-	Title string // "worker-5: Ready"
-	Tone  Tone   // "" if there is nothing to say of it
-	Plane bool   // a control plane has a frame
+	Href         string
+	Title        string // e.g. "worker-5: Ready"
+	Tone         Tone   // "" for neutral
+	ControlPlane bool   // drawn with a border
 }
 
-// SquareGroup are squares that belong together, as those of one place.
+// SquareGroup is a labelled group of squares, e.g. for one location.
 type SquareGroup struct {
 	Name, Href string // Href may be ""
 	Squares    []Square
 }
 
-// Share is how many of all are in one state.
+// Share is the number of items in one state.
 type Share struct {
-	Tone   Tone
-	Number int
-	Word   string // "Ready"
-	Href   string // where just these are, "" if that is nowhere
+	Tone  Tone
+	Count int
+	Label string // e.g. "Ready"
+	Href  string // page that lists these items; "" if none
 }
 
-// Shares are counted one by one.
+// Shares counts items by state.
 type Shares []Share
 
-// Add counts one more of a state.
-func (all *Shares) Add(one Share) {
-	one.Number = max(one.Number, 1)
-	i := slices.IndexFunc(*all, func(s Share) bool { return s.Tone == one.Tone && s.Word == one.Word })
+// Add adds a share's count, at least 1, to the total for its state.
+func (all *Shares) Add(share Share) {
+	share.Count = max(share.Count, 1)
+	i := slices.IndexFunc(*all, func(s Share) bool { return s.Tone == share.Tone && s.Label == share.Label })
 	if i < 0 {
-		*all = append(*all, one)
+		*all = append(*all, share)
 		return
 	}
-	(*all)[i].Number += one.Number
+	(*all)[i].Count += share.Count
 }
 
-// Sorted has what is well first, as a bar fills up, and what is nothing yet last.
+// Sorted returns the shares with healthy states first, like a progress bar, and the neutral state last.
 func (all Shares) Sorted() Shares {
 	order := []Tone{Ok, Working, Attention, Broken, ""}
 	out := slices.Clone(all)
 	slices.SortStableFunc(out, func(a, b Share) int {
-		return cmp.Or(cmp.Compare(slices.Index(order, a.Tone), slices.Index(order, b.Tone)), cmp.Compare(b.Number, a.Number), cmp.Compare(a.Word, b.Word))
+		return cmp.Or(cmp.Compare(slices.Index(order, a.Tone), slices.Index(order, b.Tone)), cmp.Compare(b.Count, a.Count), cmp.Compare(a.Label, b.Label))
 	})
 	return out
 }
@@ -56,41 +56,41 @@ func (all Shares) Sorted() Shares {
 func (all Shares) Total() int {
 	n := 0
 	for _, s := range all {
-		n += s.Number
+		n += s.Count
 	}
 	return n
 }
 
-// drawnShare is a piece of a bar, in percent of its width.
-type drawnShare struct {
+// barSegment is a section of a share bar, in percent of the bar's width.
+type barSegment struct {
 	X, Width string
 	Tone     Tone
 }
 
-// thinnest is what the smallest share has of a bar: one of thousands is still to be seen.
-const thinnest = 0.8
+// minSharePercent keeps one item among thousands visible.
+const minSharePercent = 0.8
 
-// drawn are the pieces of a bar that is as wide as so many.
-func (all Shares) drawn(of int) []drawnShare {
+// barSegments lays out the shares in a bar whose full width represents total items.
+func (all Shares) barSegments(total int) []barSegment {
 	var wide, grown float64
 	widths := make([]float64, len(all))
 	for i, s := range all {
-		widths[i] = 100 * float64(s.Number) / float64(max(of, 1))
-		if widths[i] < thinnest {
-			grown += thinnest - widths[i]
-			widths[i] = thinnest
+		widths[i] = 100 * float64(s.Count) / float64(max(total, 1))
+		if widths[i] < minSharePercent {
+			grown += minSharePercent - widths[i]
+			widths[i] = minSharePercent
 		} else {
 			wide += widths[i]
 		}
 	}
-	out := make([]drawnShare, len(all))
+	out := make([]barSegment, len(all))
 	x := 0.0
 	for i, s := range all {
 		w := widths[i]
-		if w > thinnest && wide > grown {
-			w *= 1 - grown/wide // the wide ones make room
+		if w > minSharePercent && wide > grown {
+			w *= 1 - grown/wide // shrink wide segments to compensate
 		}
-		out[i] = drawnShare{X: Percent(x), Width: Percent(w), Tone: s.Tone}
+		out[i] = barSegment{X: FormatPercent(x), Width: FormatPercent(w), Tone: s.Tone}
 		x += w
 	}
 	return out

@@ -10,7 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// Tone is how much something wants a person. Each has an icon and is always said in words too.
+// Tone is the severity of a status. Each tone has an icon and is always accompanied by text.
 type Tone = condition.Level
 
 const (
@@ -18,23 +18,21 @@ const (
 	Working   = condition.Working
 	Attention = condition.Attention
 	Broken    = condition.Broken
-	Skipped   = Tone("skipped") // of a step: a person had it left out
+	Skipped   = Tone("skipped") // a step that a user skipped
 )
 
-// Status is a tone and its words.
+// Status is a tone with its text.
 type Status struct {
 	Tone   Tone
-	Word   string // "Ready"
-	Detail string // "Waiting for the rescue system to answer SSH", "" if there is nothing to add
+	Label  string // e.g. "Ready"
+	Detail string // e.g. "Waiting for the rescue system to answer SSH"; optional
 }
 
-// Said is a condition as a status. Since when is told beside it.
-func Said(c condition.Condition) Status { return Status{c.Level, c.Word, c.Reason} }
+// ConditionStatus converts a condition to a status. Callers show the condition's start time separately.
+func ConditionStatus(c condition.Condition) Status { return Status{c.Level, c.Word, c.Reason} }
 
-// OperationStatus says how an operation does.
-func OperationStatus(op fleet.Operation) Status { return Said(condition.OfOperation(op)) }
+func OperationStatus(op fleet.Operation) Status { return ConditionStatus(condition.OfOperation(op)) }
 
-// StepStatus says how a step does.
 func StepStatus(s fleet.OperationStep) Status {
 	switch s.State {
 	case fleet.Pending:
@@ -45,10 +43,10 @@ func StepStatus(s fleet.OperationStep) Status {
 	return OperationStatus(fleet.Operation{State: s.State})
 }
 
-// StepDetail is where an operation stands, and what for it waits or asks.
+// StepDetail returns the operation's current step and what it is waiting for or asking.
 func StepDetail(op fleet.Operation) string { return condition.DescribeProgress(op) }
 
-func WithoutSteps(op fleet.Operation) string { return condition.DescribeSkippedSteps(op) }
+func DescribeSkippedSteps(op fleet.Operation) string { return condition.DescribeSkippedSteps(op) }
 
 func WaitingFor(op fleet.Operation) string { return condition.DescribeWait(op) }
 
@@ -76,7 +74,7 @@ func ProviderTitle(p fleet.Provider) string {
 	return string(p)
 }
 
-// AccountTitle is Hetzner's name for where such an account is.
+// AccountTitle returns Hetzner's product name for an account of provider p.
 func AccountTitle(p fleet.Provider) string {
 	if p == fleet.HetznerRobot {
 		return "Robot"
@@ -94,15 +92,14 @@ func RoleTitle(r fleet.Role) string {
 	return string(r)
 }
 
-// Day and clock are moments in words that need no ticking; times are in UTC, as in the logs.
-func Day(t time.Time) string   { return t.UTC().Format("2 January 2006, 15:04") }
-func Clock(t time.Time) string { return t.UTC().Format("15:04:05") }
+// FormatDateTime formats t in UTC, like the logs, to the minute.
+func FormatDateTime(t time.Time) string { return t.UTC().Format("2 January 2006, 15:04") }
+func FormatClock(t time.Time) string    { return t.UTC().Format("15:04:05") }
 
-// Exact is a moment as machines and careful people read it.
-func Exact(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") }
+func FormatTimestamp(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") }
 
-// Age is how long ago something was, in one unit. app.js knows the same words.
-func Age(d time.Duration) string {
+// FormatAge formats d in one unit, e.g. "5 min ago". Keep it in sync with app.js.
+func FormatAge(d time.Duration) string {
 	switch {
 	case d < 5*time.Second:
 		return "just now"
@@ -116,8 +113,8 @@ func Age(d time.Duration) string {
 	return fmt.Sprintf("%d d ago", int(d.Hours()/24))
 }
 
-// Span is how long something took, in two units. app.js knows the same words.
-func Span(d time.Duration) string {
+// FormatDuration formats d in at most two units. Keep it in sync with app.js.
+func FormatDuration(d time.Duration) string {
 	d = d.Truncate(time.Second)
 	switch {
 	case d < time.Second:
@@ -130,8 +127,8 @@ func Span(d time.Duration) string {
 	return fmt.Sprintf("%d h %d min", int(d.Hours()), int(d.Minutes())%60)
 }
 
-// size is a disk's or a memory's size; disks are sold in powers of ten, memory in powers of two.
-func size(n int64, unit int64, names ...string) string {
+// formatBytes formats n in powers of unit: 1000 for disks, 1024 for memory.
+func formatBytes(n int64, unit int64, names ...string) string {
 	v, i := float64(n), 0
 	for v >= float64(unit) && i < len(names)-1 {
 		v, i = v/float64(unit), i+1
@@ -142,14 +139,15 @@ func size(n int64, unit int64, names ...string) string {
 	return fmt.Sprintf("%.1f %s", v, names[i])
 }
 
-func DiskSize(n int64) string   { return size(n, 1000, "B", "kB", "MB", "GB", "TB", "PB") }
-func MemorySize(n int64) string { return size(n, 1024, "B", "KiB", "MiB", "GiB", "TiB") }
+func FormatDiskSize(n int64) string { return formatBytes(n, 1000, "B", "kB", "MB", "GB", "TB", "PB") }
 
-// Progress says how far a step is.
-func Progress(op fleet.Operation) string {
+func FormatMemorySize(n int64) string { return formatBytes(n, 1024, "B", "KiB", "MiB", "GiB", "TiB") }
+
+// FormatProgress formats the progress of the current step, e.g. "1 GB of 4 GB".
+func FormatProgress(op fleet.Operation) string {
 	one := func(n int64) string {
 		if op.Unit == "bytes" {
-			return DiskSize(n)
+			return FormatDiskSize(n)
 		}
 		return strings.TrimSpace(fmt.Sprintf("%d %s", n, op.Unit))
 	}
@@ -159,21 +157,21 @@ func Progress(op fleet.Operation) string {
 	return one(op.Done)
 }
 
-// Upper begins a sentence; errors and steps are written in lower case.
-func Upper(s string) string { return fleet.Capitalize(s) }
+// Capitalize upper-cases the first letter. Errors and step names are written in lower case.
+func Capitalize(s string) string { return fleet.Capitalize(s) }
 
-func Quoted(s string) string { return "“" + s + "”" }
+func Quote(s string) string { return "“" + s + "”" }
 
-// Count says how many, in the right number.
-func Count(n int, one string) string {
+// FormatCount returns n followed by noun, with a plural s unless n is 1.
+func FormatCount(n int, noun string) string {
 	if n == 1 {
-		return "1 " + one
+		return "1 " + noun
 	}
-	return fmt.Sprintf("%d %ss", n, one)
+	return fmt.Sprintf("%d %ss", n, noun)
 }
 
-// Agreed is the form of a word for one or for several.
-func Agreed(n int, one, several string) string {
+// Plural returns one if n is 1, and several otherwise.
+func Plural(n int, one, several string) string {
 	if n == 1 {
 		return one
 	}

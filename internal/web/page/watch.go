@@ -14,45 +14,45 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// watches are the pages that browsers look at now. All streams of one page share its looks at the records: two hundred
-// people who follow one install cost no more reads than one.
-type watches struct {
+// watchRegistry holds a watch for each open page. All streams of a page share one watch, so two hundred viewers of an install
+// cause no more reads than one.
+type watchRegistry struct {
 	mu  sync.Mutex
 	all map[string]*watch
 }
 
-// watch looks at the records for the streams of one page, at most once in a breath and only when something changed.
+// watch reloads one page for all its streams. It reloads only after a change, and at most once per reloadInterval.
 type watch struct {
-	site *Site
-	key  string
-	load Loader
-	r    *http.Request // of the first stream; its context is the watch's
-	stop context.CancelFunc
-	over chan struct{}
-	want chan struct{} // somebody wants a look though nothing changed
+	site           *Site
+	key            string
+	load           Loader
+	r              *http.Request // the first stream's request, with the watch's context
+	stop           context.CancelFunc
+	done           chan struct{}
+	reloadRequests chan struct{} // forces a reload without a change
 
-	readers int // guarded by the watches' lock
+	readers int // guarded by watchRegistry.mu
 
-	mu      sync.Mutex
-	begun   int // looks
-	look    *pageLook
-	renewed chan struct{} // closed when there is another look
+	mu           sync.Mutex
+	loadsStarted int
+	snapshot     *pageSnapshot
+	updated      chan struct{} // closed when snapshot is replaced
 }
 
-// pageLook is a page as it was at one moment, with its log.
-type pageLook struct {
+// pageSnapshot is one load of a page, with its log.
+type pageSnapshot struct {
 	ctx    context.Context
 	number int
 	view   View
 	lines  []fleet.LogLine
-	err    error // the records could not be read; it is the last look
+	err    error // set if the load failed; no snapshot follows
 
 	mu       sync.Mutex
-	rendered map[string]string // parts that somebody needed, by id
+	rendered map[string]string // cache of rendered parts, by id
 }
 
-// join gives the watch of a page and starts it if it is the first to look; leave ends it with the last.
-func (ws *watches) join(s *Site, r *http.Request, load Loader) *watch {
+// join returns the page's watch, starting it for the first reader. leave stops it after the last.
+func (ws *watchRegistry) join(s *Site, r *http.Request, load Loader) *watch {
 	key := watchKey(r)
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
@@ -63,40 +63,40 @@ func (ws *watches) join(s *Site, r *http.Request, load Loader) *watch {
 	ctx, stop := context.WithCancel(context.WithoutCancel(r.Context()))
 	w := &watch{
 		site: s, key: key, load: load, r: r.WithContext(ctx), stop: stop, readers: 1,
-		over: make(chan struct{}), want: make(chan struct{}, 1), renewed: make(chan struct{}),
+		done: make(chan struct{}), reloadRequests: make(chan struct{}, 1), updated: make(chan struct{}),
 	}
 	if ws.all == nil {
 		ws.all = map[string]*watch{}
 	}
 	ws.all[key] = w
-	changes := s.Store.Changes(ctx) // before the first look, so that nothing falls between
+	changes := s.Store.Changes(ctx) // subscribe before the first load, to miss no change
 	go w.run(ctx, changes)
 	return w
 }
 
-func (ws *watches) leave(w *watch) {
+func (ws *watchRegistry) leave(w *watch) {
 	ws.mu.Lock()
 	w.readers--
 	last := w.readers == 0
 	if last {
-		ws.forget(w)
+		ws.removeLocked(w)
 	}
 	ws.mu.Unlock()
 	if last {
 		w.stop()
-		<-w.over
+		<-w.done
 	}
 }
 
-// forget has the next stream of the page start anew. The caller has the lock.
-func (ws *watches) forget(w *watch) {
+// removeLocked unregisters w, so that the page's next stream starts a new watch. The caller must hold the lock.
+func (ws *watchRegistry) removeLocked(w *watch) {
 	if ws.all[w.key] == w {
 		delete(ws.all, w.key)
 	}
 }
 
-// watchKey is the same for requests that see the same page: who asks and their settings are part of it, their session
-// and what they have of the page already are not.
+// watchKey is equal for requests that see the same page. It includes the actor and the preference cookies, but not the session
+// or the stream's position.
 func watchKey(r *http.Request) string {
 	q := r.URL.Query()
 	q.Del("seen")
@@ -110,81 +110,80 @@ func watchKey(r *http.Request) string {
 	return strings.Join(words, "\n")
 }
 
-// run looks until ctx ends, the store is closed or the records cannot be read.
+// run reloads the page until ctx ends, the store closes or a load fails.
 func (w *watch) run(ctx context.Context, changes <-chan store.Change) {
-	defer close(w.over)
+	defer close(w.done)
 	for {
-		l := w.take(ctx)
+		l := w.loadSnapshot(ctx)
 		if l.err != nil {
 			w.end(l)
 			return
 		}
 		w.publish(l)
-		if !rest(ctx, breath) || !w.await(ctx, changes, l.view) {
-			w.end(&pageLook{number: l.number + 1, err: context.Canceled})
+		if !sleep(ctx, reloadInterval) || !w.waitForChange(ctx, changes, l.view) {
+			w.end(&pageSnapshot{number: l.number + 1, err: context.Canceled})
 			return
 		}
 	}
 }
 
-func (w *watch) end(l *pageLook) {
+func (w *watch) end(l *pageSnapshot) {
 	w.site.watches.mu.Lock()
-	w.site.watches.forget(w)
+	w.site.watches.removeLocked(w)
 	w.site.watches.mu.Unlock()
 	w.publish(l)
 }
 
-// take looks at the records.
-func (w *watch) take(ctx context.Context) *pageLook {
+func (w *watch) loadSnapshot(ctx context.Context) *pageSnapshot {
 	w.mu.Lock()
-	w.begun++
-	l := &pageLook{ctx: ctx, number: w.begun, rendered: map[string]string{}}
-	before := w.look
+	w.loadsStarted++
+	l := &pageSnapshot{ctx: ctx, number: w.loadsStarted, rendered: map[string]string{}}
+	before := w.snapshot
 	w.mu.Unlock()
 
 	if l.view, l.err = w.load(w.r); l.err != nil {
 		return l
 	}
-	now, err := w.site.running(ctx)
+	now, err := w.site.loadActivity(ctx)
 	if err != nil {
 		l.err = err
 		return l
 	}
 
-	l.view.Parts = append(l.view.Parts, runningPart(now))
-	if log := l.view.Log; log != "" {
-		if before != nil && before.view.Log == log {
+	l.view.Parts = append(l.view.Parts, activityPart(now))
+	if log := l.view.LogOperation; log != "" {
+		if before != nil && before.view.LogOperation == log {
 			l.lines = before.lines
 		}
 		var fresh []fleet.LogLine
-		fresh, l.err = w.site.Store.OperationLog(ctx, log, lastOf(l.lines), 0)
+		fresh, l.err = w.site.Store.OperationLog(ctx, log, lastLogSeq(l.lines), 0)
 		l.lines = append(slices.Clip(l.lines), fresh...)
 	}
 
 	return l
 }
 
-func lastOf(lines []fleet.LogLine) int64 {
+func lastLogSeq(lines []fleet.LogLine) int64 {
 	if len(lines) == 0 {
 		return 0
 	}
 	return lines[len(lines)-1].Seq
 }
 
-func (w *watch) publish(l *pageLook) {
+func (w *watch) publish(l *pageSnapshot) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.look = l
-	close(w.renewed)
-	w.renewed = make(chan struct{})
+	w.snapshot = l
+	close(w.updated)
+	w.updated = make(chan struct{})
 }
 
-// await returns when something changed that the page may show, or somebody wants a look; of what else has queued up,
-// nothing is lost by being read along. false: there is nobody to look for any more.
-func (w *watch) await(ctx context.Context, changes <-chan store.Change, v View) bool {
+// waitForChange blocks until a relevant record changes, a reload is requested or v.RefreshInterval passes. It then drains the
+// queued changes, which the next load covers. It returns false if the watch should stop.
+func (w *watch) waitForChange(ctx context.Context, changes <-chan store.Change, v View) bool {
 	var again <-chan time.Time
-	if v.Every > 0 {
-		timer := time.NewTimer(v.Every)
+	if v.RefreshInterval > 0 {
+		timer := time.NewTimer(v.RefreshInterval)
 		defer timer.Stop()
 		again = timer.C
 	}
@@ -196,8 +195,8 @@ func (w *watch) await(ctx context.Context, changes <-chan store.Change, v View) 
 			if !open {
 				return false
 			}
-			due = c == store.Change{} || c.Table == "operations" || v.Wants != nil && v.Wants(c)
-		case <-w.want:
+			due = c == store.Change{} || c.Table == "operations" || v.ReloadOn != nil && v.ReloadOn(c)
+		case <-w.reloadRequests:
 			due = true
 		case <-ctx.Done():
 			return false
@@ -216,31 +215,31 @@ func (w *watch) await(ctx context.Context, changes <-chan store.Change, v View) 
 	}
 }
 
-// now is the latest look, and what is closed when there is another.
-func (w *watch) now() (*pageLook, <-chan struct{}) {
+// current returns the latest snapshot and a channel that is closed when it is replaced.
+func (w *watch) current() (*pageSnapshot, <-chan struct{}) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.look, w.renewed
+	return w.snapshot, w.updated
 }
 
-func (w *watch) latest() *pageLook {
-	l, _ := w.now()
+func (w *watch) latest() *pageSnapshot {
+	l, _ := w.current()
 	return l
 }
 
-// fresh waits for a look that begins after this moment.
-func (w *watch) fresh(ctx context.Context) (*pageLook, error) {
+// waitForFresh waits for a snapshot whose load starts after this call.
+func (w *watch) waitForFresh(ctx context.Context) (*pageSnapshot, error) {
 	w.mu.Lock()
-	number, first := w.begun+1, w.begun == 0
+	number, first := w.loadsStarted+1, w.loadsStarted == 0
 	w.mu.Unlock()
 	if !first {
 		select {
-		case w.want <- struct{}{}:
-		default: // somebody else wants it, too
+		case w.reloadRequests <- struct{}{}:
+		default: // a reload is already pending
 		}
 	}
 	for {
-		l, renewed := w.now()
+		l, renewed := w.current()
 		if l != nil && (l.number >= number || l.err != nil) {
 			return l, l.err
 		}
@@ -252,34 +251,33 @@ func (w *watch) fresh(ctx context.Context) (*pageLook, error) {
 	}
 }
 
-// html renders a part once for all streams.
-func (l *pageLook) html(p Part) (string, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if text, done := l.rendered[p.ID]; done {
+// renderPart renders a part once and caches it for all streams.
+func (s *pageSnapshot) renderPart(p Part) (string, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if text, done := s.rendered[p.ID]; done {
 		return text, nil
 	}
 	var out bytes.Buffer
-	if err := p.Piece.Render(l.ctx, &out); err != nil {
+	if err := p.Component.Render(s.ctx, &out); err != nil {
 		return "", err
 	}
-	l.rendered[p.ID] = out.String()
+	s.rendered[p.ID] = out.String()
 	return out.String(), nil
 }
 
-// after gives the lines of the log behind the one with this number.
-func (l *pageLook) after(seq int64) []fleet.LogLine {
-	i, found := slices.BinarySearchFunc(l.lines, seq, func(line fleet.LogLine, seq int64) int {
+func (s *pageSnapshot) linesAfter(seq int64) []fleet.LogLine {
+	i, found := slices.BinarySearchFunc(s.lines, seq, func(line fleet.LogLine, seq int64) int {
 		return int(line.Seq - seq)
 	})
 	if found {
 		i++
 	}
-	return l.lines[i:]
+	return s.lines[i:]
 }
 
-// rest waits; false when ctx ended.
-func rest(ctx context.Context, d time.Duration) bool {
+// sleep waits for d. It returns false if ctx ends first.
+func sleep(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {

@@ -1,9 +1,8 @@
-// Package page is what all pages share: the frame around them, forms and what answers them, tables, statuses, live updates, and the
-// files that browsers load.
+// Package page provides what all pages share: the frame, form handling, tables, statuses, live updates and static files.
 //
-// A page is a function of records: its loader reads them into typed structs, its template writes HTML. Its parts are renewed one by
-// one over server-sent events when their data changes (live.go). Every action is a plain form that redirects when it is done; one
-// that is refused leads back to its page, with the reason and what was typed (sent.go).
+// A page is a function of records: its loader reads them into typed structs, and its template writes HTML. Each part of a page
+// is updated over server-sent events when its data changes (live.go). Every action is a plain form that redirects on success. A
+// rejected form returns to its page with the reason and the user's input (sent.go).
 package page
 
 import (
@@ -24,208 +23,205 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// Parts are what every page needs, whatever it shows.
-type Parts struct {
-	Version string // of this program
+// Deps holds the dependencies of all pages.
+type Deps struct {
+	Version string // version of this program
 	Access  *access.Access
 	Store   *store.Store
 	Log     *slog.Logger
 }
 
-// Site is what pages are made with.
+// Site renders pages and handles their forms.
 type Site struct {
-	Parts
+	Deps
 	Assets  Assets
-	watches *watches
-	Known   *http.ServeMux // the pages, to be found by their addresses
+	watches *watchRegistry
+	PageMux *http.ServeMux // maps addresses to pages for FindPage
 }
 
-// New makes what all pages build on.
-func New(p Parts) *Site {
-	return &Site{Parts: p, Assets: newAssets(), watches: &watches{}, Known: http.NewServeMux()}
+func New(p Deps) *Site {
+	return &Site{Deps: p, Assets: newAssets(), watches: &watchRegistry{}, PageMux: http.NewServeMux()}
 }
 
-// Handler answers a request, or returns why it cannot.
+// Handler is an HTTP handler that returns an error.
 type Handler func(w http.ResponseWriter, r *http.Request) error
 
-// MaxForm is more than any form needs; a secrets bundle is some 10 kB.
-const MaxForm = 1 << 20
+// MaxFormBytes limits a form's body. It is generous: a secrets bundle is about 10 kB.
+const MaxFormBytes = 1 << 20
 
-// Serve answers with h; what h returns becomes an error page.
-func (s *Site) Serve(h Handler) http.HandlerFunc {
+// Wrap adapts h to net/http. It parses posted forms and turns h's errors into error pages.
+func (s *Site) Wrap(h Handler) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodPost {
-			r.Body = http.MaxBytesReader(w, r.Body, MaxForm)
+			r.Body = http.MaxBytesReader(w, r.Body, MaxFormBytes)
 			if err := r.ParseForm(); err != nil {
-				s.Fail(w, r, fleet.Errorf(fleet.Invalid, "read the form: %w", err))
+				s.ServeError(w, r, fleet.Errorf(fleet.Invalid, "read the form: %w", err))
 				return
 			}
 		}
-		s.Take(h)(w, r)
+		s.WrapUpload(h)(w, r)
 	}
 }
 
-// Take is Serve for forms with a file that may be larger than there is memory: h reads it as it comes.
-func (s *Site) Take(h Handler) http.HandlerFunc {
+// WrapUpload is like Wrap but leaves the body unread, so that h can stream files that do not fit in memory.
+func (s *Site) WrapUpload(h Handler) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if err := h(w, r); err != nil {
-			s.Fail(w, r, err)
+			s.ServeError(w, r, err)
 		}
 	}
 }
 
-// View is a page as its loader made it.
+// View is a loaded page.
 type View struct {
-	Title   string
-	Section string // of the rail: the address it begins with
-	Crumbs  []Crumb
-	Address string // of the page itself, with its query
-	Body    func(lines []fleet.LogLine) templ.Component
-	Parts   []Part
-	Log     string                                                  // operation whose log the page follows, "" for none
-	Line    func(operation string, l fleet.LogLine) templ.Component // of that log
-	Wants   func(store.Change) bool
-	Every   time.Duration         // it also changes without the records, and is looked at again after this; 0: it does not
-	Sheet   func() (Sheet, error) // its table for other programs, nil if it has none
-	Same    []Command             // what does the same from a shell
-	Scripts []string              // names of assets that only this page loads
-	Edits   EditedPatch           // the patch that it is the editor of
+	Title           string
+	Section         string // href of the sidebar section
+	Crumbs          []Crumb
+	Address         string // URL of the page, with its query
+	Body            func(lines []fleet.LogLine) templ.Component
+	Parts           []Part
+	LogOperation    string // id of the operation whose log is streamed; "" if none
+	RenderLogLine   func(operation string, l fleet.LogLine) templ.Component
+	ReloadOn        func(store.Change) bool
+	RefreshInterval time.Duration         // reload this often even if no record changes; 0 for never
+	Sheet           func() (Sheet, error) // the table to export; nil if none
+	Commands        []Command             // CLI and REST equivalents
+	Scripts         []string              // names of page-specific assets
+	EditedPatch     EditedPatch           // set on editor pages
 }
 
 type Crumb struct{ Name, Href string }
 
-// Loader reads what a page shows.
+// Loader reads the data for a page.
 type Loader func(r *http.Request) (View, error)
 
-// Page answers with what load reads; if its address names a form that was sent, with the answer to that.
-func (s *Site) Page(load Loader) Handler {
+// PageHandler serves the page that load returns. If the URL names a stored form, it shows that form's result.
+func (s *Site) PageHandler(load Loader) Handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
-		r, err := s.recalled(r)
+		r, err := s.restoreForm(r)
 		if err != nil {
 			return err
 		}
 		v, err := load(r)
 		if err != nil {
-			return s.insteadOf(w, r, err)
+			return s.handleLoadError(w, r, err)
 		}
-		if format := Exporting(r); format != "" {
-			return s.export(w, v, format)
+		if format := ExportFormat(r); format != "" {
+			return s.serveExport(w, v, format)
 		}
-		return s.show(w, r, cmp.Or(SentFrom(r.Context()).Status, http.StatusOK), v)
+		return s.renderPage(w, r, cmp.Or(SentFormFrom(r.Context()).Status, http.StatusOK), v)
 	}
 }
 
-// Done redirects after an action, and says on the next page what was done.
-func (s *Site) Done(w http.ResponseWriter, r *http.Request, to, text string) error {
-	s.ForgetSent(r)
+// RedirectDone redirects after a successful action and shows text on the next page.
+func (s *Site) RedirectDone(w http.ResponseWriter, r *http.Request, to, text string) error {
+	s.DeleteSentForm(r)
 	SetFlash(w, r, text)
 	http.Redirect(w, r, to, http.StatusSeeOther)
 	return nil
 }
 
-// Begun is done for what goes on when the next page is shown, and may have failed by then: nothing is green before it is over.
-func (s *Site) Begun(w http.ResponseWriter, r *http.Request, to, text string) error {
-	return s.Done(w, r, to, begunMark+text)
+// RedirectStarted is like RedirectDone for work that is still running and may yet fail. Its notice is not green.
+func (s *Site) RedirectStarted(w http.ResponseWriter, r *http.Request, to, text string) error {
+	return s.RedirectDone(w, r, to, startedFlashPrefix+text)
 }
 
-const begunMark = "\x00"
+const startedFlashPrefix = "\x00"
 
-// show writes a whole page.
-func (s *Site) show(w http.ResponseWriter, r *http.Request, status int, v View) error {
-	ctx := context.WithValue(r.Context(), editedKey{}, v.Edits)
-	f, err := s.frameOf(ctx, r, v)
+func (s *Site) renderPage(w http.ResponseWriter, r *http.Request, status int, v View) error {
+	ctx := context.WithValue(r.Context(), editedKey{}, v.EditedPatch)
+	f, err := s.loadFrameData(ctx, r, v)
 	if err != nil {
 		return err
 	}
 
 	var lines []fleet.LogLine
-	if v.Log != "" {
-		if lines, err = s.Store.OperationLog(ctx, v.Log, 0, 0); err != nil {
+	if v.LogOperation != "" {
+		if lines, err = s.Store.OperationLog(ctx, v.LogOperation, 0, 0); err != nil {
 			return err
 		}
 	}
 
-	if v.Wants != nil {
-		f.Stream = streamAddress(v.Address, append(v.Parts, runningPart(f.Running)), lastOf(lines))
+	if v.ReloadOn != nil {
+		f.Stream = streamURL(v.Address, append(v.Parts, activityPart(f.Activity)), lastLogSeq(lines))
 	}
-	if _, told := NoticeFrom(ctx); !told {
+	if _, hasNotice := NoticeFrom(ctx); !hasNotice {
 		if text := TakeFlash(w, r); text != "" {
-			said := Notice{Tone: Ok, Text: text}
-			if rest, goesOn := strings.CutPrefix(text, begunMark); goesOn {
-				said = Notice{Tone: "do", Text: rest}
+			notice := Notice{Tone: Ok, Text: text}
+			if rest, started := strings.CutPrefix(text, startedFlashPrefix); started {
+				notice = Notice{Tone: "do", Text: rest}
 			}
-			ctx = withNotice(ctx, said)
+			ctx = withNotice(ctx, notice)
 		}
 	}
 
-	return Write(ctx, w, status, Frame(f, v.Body(lines)))
+	return WriteHTML(ctx, w, status, Frame(f, v.Body(lines)))
 }
 
-// frameOf gathers what every page shows around its content.
-func (s *Site) frameOf(ctx context.Context, r *http.Request, v View) (FrameData, error) {
-	now, err := s.running(ctx)
+func (s *Site) loadFrameData(ctx context.Context, r *http.Request, v View) (FrameData, error) {
+	now, err := s.loadActivity(ctx)
 	f := FrameData{
 		Title: v.Title, Section: v.Section, Crumbs: v.Crumbs, Actor: access.Actor(ctx), Version: s.Version,
-		Theme: ThemeOf(r), Address: v.Address, Running: now, Assets: s.Assets,
-		Sheet: v.exports(), Same: v.Same,
+		Theme: RequestTheme(r), Address: v.Address, Activity: now, Assets: s.Assets,
+		CanExport: v.canExport(), Commands: v.Commands,
 	}
-	if id := SentFrom(ctx).id; id != "" {
-		f.Address = WithSent(f.Address, id)
+	if id := SentFormFrom(ctx).id; id != "" {
+		f.Address = URLWithFormID(f.Address, id)
 	}
 	for _, name := range v.Scripts {
-		f.Scripts = append(f.Scripts, s.Assets.address(name))
+		f.Scripts = append(f.Scripts, s.Assets.hashedURL(name))
 	}
 	return f, err
 }
 
-// Write renders first and sends then, so that a failure does not leave half a page.
-func Write(ctx context.Context, w http.ResponseWriter, status int, c templ.Component) error {
+// WriteHTML renders c into a buffer before sending it, so that an error cannot leave half a page.
+func WriteHTML(ctx context.Context, w http.ResponseWriter, status int, c templ.Component) error {
 	var out bytes.Buffer
 	if err := c.Render(ctx, &out); err != nil {
 		return err
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	w.Header().Set("Cache-Control", "no-store") // what one person saw is not for the next at this browser
+	w.Header().Set("Cache-Control", "no-store") // the next user of this browser must not see the page
 	w.Header().Set("Content-Length", strconv.Itoa(out.Len()))
 	w.WriteHeader(status)
-	_, _ = w.Write(out.Bytes()) // a client that is gone needs no answer
+	_, _ = w.Write(out.Bytes()) // fails only if the client is gone
 	return nil
 }
 
-// Fail shows an error page.
-func (s *Site) Fail(w http.ResponseWriter, r *http.Request, err error) {
+// ServeError responds with an error page.
+func (s *Site) ServeError(w http.ResponseWriter, r *http.Request, err error) {
 	if r.Context().Err() != nil {
-		return // nobody reads it
+		return // the client is gone
 	}
 	kind := fleet.KindOf(err)
 	if kind == fleet.Internal {
 		s.Log.Error("page", "path", r.URL.Path, "error", err)
 	}
-	if r.Header.Get("HX-Request") != "" { // a filter, which shows it above its list
-		_ = Write(r.Context(), w, httpd.Status(kind), ToldBox(NoticeOf(err)))
+	if r.Header.Get("HX-Request") != "" { // a filter request; the notice appears above the list
+		_ = WriteHTML(r.Context(), w, httpd.Status(kind), NoticeBox(ErrorNotice(err)))
 		return
 	}
-	if s.leadToFailure(w, r, FailureOf(r, err), httpd.Status(kind)) {
+	if s.redirectToFailure(w, r, NewFailure(r, err), httpd.Status(kind)) {
 		return
 	}
-	f, e := s.frameOf(r.Context(), r, View{Title: failureTitle(kind), Address: "/"})
+	f, e := s.loadFrameData(r.Context(), r, View{Title: failureTitle(kind), Address: "/"})
 	if e != nil {
-		f.Actor = "" // without the database nothing can be said of what runs: the page stands alone
+		f.Actor = "" // the database is down: render the page without the frame
 	}
-	if e = Write(r.Context(), w, httpd.Status(kind), Frame(f, failurePage(FailureOf(r, err)))); e != nil {
+	if e = WriteHTML(r.Context(), w, httpd.Status(kind), Frame(f, failurePage(NewFailure(r, err)))); e != nil {
 		http.Error(w, err.Error(), httpd.Status(kind))
 	}
 }
 
-// NoPage answers for addresses that are none.
-func (s *Site) NoPage(_ http.ResponseWriter, r *http.Request) error {
+// NotFound handles unknown addresses.
+func (s *Site) NotFound(_ http.ResponseWriter, r *http.Request) error {
 	return fleet.Errorf(fleet.NotFound, "there is no page %s", r.URL.Path)
 }
 
-// themeCookie keeps which colours a browser wants; it is no secret.
+// themeCookie stores the colour scheme. It is not secret.
 const themeCookie = "theme"
 
-func ThemeOf(r *http.Request) string {
+func RequestTheme(r *http.Request) string {
 	c, err := r.Cookie(themeCookie)
 	if err == nil && (c.Value == "light" || c.Value == "dark") {
 		return c.Value
@@ -233,19 +229,19 @@ func ThemeOf(r *http.Request) string {
 	return ""
 }
 
-// SetTheme changes the colours: light, dark, or as the system says.
+// SetTheme sets the colour scheme: light, dark or the system's.
 func (s *Site) SetTheme(w http.ResponseWriter, r *http.Request) error {
 	value := r.PostFormValue("theme")
 	if value != "light" && value != "dark" {
 		value = ""
 	}
 	http.SetCookie(w, &http.Cookie{Name: themeCookie, Value: value, Path: "/", MaxAge: int((365 * 24 * time.Hour).Seconds()), HttpOnly: true, SameSite: http.SameSiteLaxMode})
-	http.Redirect(w, r, OwnAddress(r.PostFormValue("next")), http.StatusSeeOther)
+	http.Redirect(w, r, SafeRedirectURL(r.PostFormValue("next")), http.StatusSeeOther)
 	return nil
 }
 
-// OwnAddress is next if it is an address of ours, else the overview: nobody is sent elsewhere by a link to us.
-func OwnAddress(next string) string {
+// SafeRedirectURL returns next if it is a local page, and "/" otherwise. It prevents open redirects.
+func SafeRedirectURL(next string) string {
 	if !strings.HasPrefix(next, "/") || strings.HasPrefix(next, "//") || strings.ContainsAny(next, "\\\r\n\t") || strings.HasPrefix(next, LivePrefix+"/") {
 		return "/"
 	}

@@ -65,15 +65,15 @@ func waveOf(all []fleet.Operation, now time.Time) []fleet.Operation {
 func CourseState(op fleet.Operation) page.Share {
 	switch {
 	case op.State == fleet.Succeeded:
-		return page.Share{Tone: page.Ok, Word: "done"}
+		return page.Share{Tone: page.Ok, Label: "done"}
 	case op.State == fleet.Asking:
-		return page.Share{Tone: page.Attention, Word: "asking"}
+		return page.Share{Tone: page.Attention, Label: "asking"}
 	case op.State.IsFinal():
-		return page.Share{Tone: page.Broken, Word: "stopped"}
+		return page.Share{Tone: page.Broken, Label: "stopped"}
 	case RunData{Op: op}.looksLate(): // the account's budget is used up, as a rule
-		return page.Share{Word: "waiting for their turn"}
+		return page.Share{Label: "waiting for their turn"}
 	}
-	return page.Share{Tone: page.Working, Word: "under way"}
+	return page.Share{Tone: page.Working, Label: "under way"}
 }
 
 func (s *Site) CourseOf(ctx context.Context, all []fleet.Operation) (c Course, err error) {

@@ -111,7 +111,7 @@ func (r rate) text(op fleet.Operation) string {
 	}
 	var text []string
 	if op.Unit == "bytes" {
-		text = append(text, page.DiskSize(int64(r.perSecond))+"/s")
+		text = append(text, page.FormatDiskSize(int64(r.perSecond))+"/s")
 	}
 	if op.Total > op.Done {
 		text = append(text, roughly(time.Duration(float64(op.Total-op.Done)/r.perSecond*float64(time.Second)))+" left")

@@ -14,11 +14,11 @@ func TestAHintCallsItsCommandsAsTheButtonsAre(t *testing.T) {
 	op := fleet.Operation{ID: "o1", State: fleet.Failed}
 	a := fleet.Advicef("log in to it (%s); else `%s`, then %s", fleet.Command("server ssh", "db-1"), fleet.Command("server install", "db-2", "--override-uuid"), fleet.Command("operation retry", "o1"))
 	op.Hint, op.Cause.Remedies = a.Text, a.Remedies
-	want := []page.HintPiece{{Words: "Log in to it ("}, {Command: "talos-manager server ssh db-1"}, {Words: "); else "}, {Words: "“Install Talos on db-2”"}, {Words: ", then "}, {Words: "“Retry”"}, {}}
-	if diff := cmp.Diff(want, page.Advised(op)); diff != "" {
+	want := []page.HintPiece{{Text: "Log in to it ("}, {Command: "talos-manager server ssh db-1"}, {Text: "); else "}, {Text: "“Install Talos on db-2”"}, {Text: ", then "}, {Text: "“Retry”"}, {}}
+	if diff := cmp.Diff(want, page.SplitHint(op)); diff != "" {
 		t.Errorf("the hint (-want +got):\n%s", diff)
 	}
-	if diff := cmp.Diff([]page.Option{{Value: "/install?server=db-2", Name: "Install Talos on db-2…"}}, page.ButtonsOf(page.WaysOf(op))); diff != "" {
+	if diff := cmp.Diff([]page.Option{{Value: "/install?server=db-2", Name: "Install Talos on db-2…"}}, page.RemedyLinks(page.OperationRemedies(op))); diff != "" {
 		t.Errorf("the buttons (-want +got):\n%s", diff)
 	}
 	here := RunData{Op: op, Ways: WaysOn{Back: "/servers/s1", Server: "db-1"}}
@@ -42,7 +42,7 @@ func TestAHintsCommandsLeadToPages(t *testing.T) {
 		{"twice the same", "`talos-manager account check robot`, then talos-manager server sync", []page.Option{{Value: "/accounts", Name: "To the accounts"}}},
 		{"what only a shell does", "talos-manager server ssh db-1", nil},
 	} {
-		if diff := cmp.Diff(tc.want, page.ButtonsOf(page.WaysOf(fleet.Operation{Hint: tc.hint}))); diff != "" {
+		if diff := cmp.Diff(tc.want, page.RemedyLinks(page.OperationRemedies(fleet.Operation{Hint: tc.hint}))); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", tc.why, diff)
 		}
 	}

@@ -189,7 +189,7 @@ func OperationLine(row OperationRow, choose bool) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = page.StatusDetail(page.Upper(row.Status.Detail), "").Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.StatusDetail(page.Capitalize(row.Status.Detail), "").Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -197,7 +197,7 @@ func OperationLine(row OperationRow, choose bool) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = page.Reference("/servers/", row.ServerID, row.Server).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.RecordLink("/servers/", row.ServerID, row.Server).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -205,7 +205,7 @@ func OperationLine(row OperationRow, choose bool) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = page.Reference("/clusters/", row.ClusterID, row.Cluster).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.RecordLink("/clusters/", row.ClusterID, row.Cluster).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -226,7 +226,7 @@ func OperationLine(row OperationRow, choose bool) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = page.Ago(row.Created).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.TimeAgo(row.Created).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -234,7 +234,7 @@ func OperationLine(row OperationRow, choose bool) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = page.Lasting(row.Created, row.Finished).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.ElapsedTime(row.Created, row.Finished).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}

@@ -30,7 +30,7 @@ func (d RunData) Key() string {
 		d.Op.WaitUntil = time.Time{}
 	}
 	d.Op.UpdatedAt = time.Time{}
-	return page.KeyOf(d)
+	return page.HashKey(d)
 }
 
 // lateLook is how far the next look has to be away to be worth a word.
@@ -54,7 +54,7 @@ func (s *Site) RunData(ctx context.Context, op fleet.Operation) (d RunData, err 
 
 // elsewhere are the buttons for the ways on that lead to another page than the box is on, or to a form of this one.
 func (d RunData) elsewhere() []page.Option {
-	return slices.DeleteFunc(page.ButtonsOf(page.WaysOf(d.Op)), func(o page.Option) bool {
+	return slices.DeleteFunc(page.RemedyLinks(page.OperationRemedies(d.Op)), func(o page.Option) bool {
 		page, form, _ := strings.Cut(o.Value, "#")
 		return form == "" && (page == d.Ways.Back || page == "/operations/"+d.Op.ID || page == "/servers/"+d.Ways.Server && strings.HasPrefix(d.Ways.Back, "/servers/"))
 	})

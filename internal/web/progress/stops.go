@@ -22,9 +22,9 @@ func RetryWords(op fleet.Operation) string {
 	case v.Resumes != "":
 		return v.Resumes
 	case v.ResumesAt != "":
-		return "It begins once more at " + page.Quoted(v.ResumesAt) + "."
+		return "It begins once more at " + page.Quote(v.ResumesAt) + "."
 	}
-	return "It goes on at " + page.Quoted(op.Step) + "; what was done before is not done again."
+	return "It goes on at " + page.Quote(op.Step) + "; what was done before is not done again."
 }
 
 // WaysOn are how an operation that waits for a person can go on. They stand in its box, whatever page that is on.
@@ -78,11 +78,11 @@ func (d StopData) headline() string {
 	disk, lost := nodeOn(op.Question)
 	switch {
 	case op.State == fleet.Cancelled:
-		return "cancelled at " + page.Quoted(op.Step)
+		return "cancelled at " + page.Quote(op.Step)
 	case op.State == fleet.Failed && op.Cause.Code.String() != "":
 		return op.Cause.Code.String()
 	case op.State == fleet.Failed:
-		return "stopped at " + page.Quoted(op.Step)
+		return "stopped at " + page.Quote(op.Step)
 	case op.Question.IsDiskChoice():
 		return "on which disk is Talos to be installed?"
 	case lost:
@@ -102,7 +102,7 @@ func (d StopData) where() string {
 	case d.asks():
 		return page.KindTitle(op.Kind) + " asked"
 	case op.Cause.Code.String() != "":
-		return page.KindTitle(op.Kind) + " stopped at " + page.Quoted(op.Step) + ","
+		return page.KindTitle(op.Kind) + " stopped at " + page.Quote(op.Step) + ","
 	case d.Many():
 		return "The first of them"
 	}
@@ -134,12 +134,12 @@ func (d StopData) Many() bool { return len(d.Rows) > 1 }
 
 // Title says what they wait for, or where they stopped.
 func (d StopData) Title() string {
-	op, servers := d.Run.Op, page.Count(len(d.Rows), "server")
+	op, servers := d.Run.Op, page.FormatCount(len(d.Rows), "server")
 	switch {
 	case op.State == fleet.Failed && op.Cause.Code.String() != "":
 		return servers + ": " + op.Cause.Code.String()
 	case op.State == fleet.Failed:
-		return page.KindTitle(op.Kind) + " stopped at " + page.Quoted(op.Step) + " on " + servers
+		return page.KindTitle(op.Kind) + " stopped at " + page.Quote(op.Step) + " on " + servers
 	case op.Question.IsDiskChoice():
 		return servers + " ask on which disk to install"
 	case d.Shared == fleet.AnswerHide:
@@ -152,7 +152,7 @@ func (d StopData) Title() string {
 
 // Href is where all of them are.
 func (d StopData) Href() string {
-	if d.Run.Op.Kind == verb.Install.Kind && len(d.Rows) <= page.WizardMost { // more do not fit into an address
+	if d.Run.Op.Kind == verb.Install.Kind && len(d.Rows) <= page.MaxWizardServers { // more do not fit into an address
 		return InstallsAddress(IDsOf(d.Rows)...)
 	}
 	return "/operations?" + url.Values{"kind": {d.Run.Op.Kind}, "state": {string(d.Run.Op.State)}}.Encode()
@@ -163,7 +163,7 @@ func fate(q fleet.Question) string {
 	switch q.BulkAnswer() {
 	case fleet.AnswerSmallest:
 		d := q.SmallestDisk()
-		return page.Joined(d.Disk.Name, page.DiskSize(d.Disk.SizeBytes), d.Disk.Model, d.Name) + ": blank, nothing is lost"
+		return page.JoinNonEmpty(d.Disk.Name, page.FormatDiskSize(d.Disk.SizeBytes), d.Disk.Model, d.Name) + ": blank, nothing is lost"
 	case fleet.AnswerHide:
 		var all []string
 		for _, d := range q.Disks {
@@ -246,12 +246,12 @@ func (s *Site) Helped(w http.ResponseWriter, r *http.Request, all []operation.Bu
 	}
 	switch {
 	case err == nil && len(problems) == 0:
-		return s.Begun(w, r, page.OwnAddress(r.PostFormValue("back")), said+page.Count(len(all), "server"))
+		return s.RedirectStarted(w, r, page.SafeRedirectURL(r.PostFormValue("back")), said+page.FormatCount(len(all), "server"))
 	case err == nil:
-		err = page.Refusals(problems, said, len(all)-len(problems))
+		err = page.SummarizeRejections(problems, said, len(all)-len(problems))
 	}
-	load, asked := s.PageAt(r, cmp.Or(r.PostFormValue("back"), "/"))
-	return s.Again(w, asked, load, err)
+	load, asked := s.FindPage(r, cmp.Or(r.PostFormValue("back"), "/"))
+	return s.RejectForm(w, asked, load, err)
 }
 
 // reasonShown is how much of a reason stands in a box without being unfolded.

@@ -56,7 +56,7 @@ func (a About) ShownImages() []Setting {
 	if a.ViaManager {
 		how = "Servers get images from this program, which fetches each once"
 	}
-	return append(all, Setting{"Images for servers", how, "IMAGE_VIA_MANAGER"}, Setting{"Space for images", page.DiskSize(a.ImageBytes), "IMAGE_CACHE_SIZE"})
+	return append(all, Setting{"Images for servers", how, "IMAGE_VIA_MANAGER"}, Setting{"Space for images", page.FormatDiskSize(a.ImageBytes), "IMAGE_CACHE_SIZE"})
 }
 
 // Looks is how often the world is looked at, and where.

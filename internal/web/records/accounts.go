@@ -11,15 +11,15 @@ import (
 
 func AccountStatus(a fleet.Account) page.Status {
 	if a.Provider == fleet.Manual {
-		return page.Status{Tone: page.Ok, Word: "By hand", Detail: ""}
+		return page.Status{Tone: page.Ok, Label: "By hand", Detail: ""}
 	}
 	if a.Problem != "" {
-		return page.Status{Tone: page.Broken, Word: "Problem", Detail: a.Problem}
+		return page.Status{Tone: page.Broken, Label: "Problem", Detail: a.Problem}
 	}
 	if a.SyncedAt.IsZero() {
-		return page.Status{Tone: page.Attention, Word: "Not synced", Detail: "Sync it to list its servers"}
+		return page.Status{Tone: page.Attention, Label: "Not synced", Detail: "Sync it to list its servers"}
 	}
-	return page.Status{Tone: page.Ok, Word: "Works", Detail: ""}
+	return page.Status{Tone: page.Ok, Label: "Works", Detail: ""}
 }
 
 // AccountOf reads a new account from its form. What was typed is shown again when it is refused, secrets are not.

@@ -17,19 +17,19 @@ func (s *Site) Adopt(w http.ResponseWriter, r *http.Request, ref string, load pa
 		err = done.Nodes[0].Err
 	}
 	if err != nil {
-		return s.Again(w, r, load, err)
+		return s.RejectForm(w, r, load, err)
 	}
 	out := Adopted(done)
-	return s.Answer(w, r, "/clusters/"+ref+"/adopt", page.SentForm{ByAddress: true, Adopted: &out})
+	return s.RedirectWithForm(w, r, "/clusters/"+ref+"/adopt", page.SentForm{InputOnly: true, Adopted: &out})
 }
 
 // Adopted is what became of taking nodes over, for its card.
-func Adopted(done cluster.AdoptResult) page.Adopted {
-	out := page.Adopted{Asked: true, Silent: done.Unanswered, Over: done.Imported, Left: done.Skipped}
+func Adopted(done cluster.AdoptResult) page.AdoptResult {
+	out := page.AdoptResult{Queried: true, NoAnswer: done.Unanswered, Over: done.Imported, Left: done.Skipped}
 	for _, n := range done.Nodes {
 		row := page.AdoptedNode{ID: n.Server.ID, Name: n.Server.Name, Hostname: n.Hostname, Talos: n.Talos, Role: n.Role}
 		if n.Err != nil {
-			row.Problem, row.Hint = page.Upper(n.Err.Error()), fleet.HintOf(n.Err)
+			row.Problem, row.Hint = page.Capitalize(n.Err.Error()), fleet.HintOf(n.Err)
 		}
 		out.Nodes = append(out.Nodes, row)
 	}

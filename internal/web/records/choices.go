@@ -11,17 +11,17 @@ import (
 // ClusterOptions, ConfigOptions and SchematicOptions are what a form offers to choose from.
 func (s *Site) ClusterOptions(ctx context.Context, first ...page.Option) ([]page.Option, error) {
 	all, err := s.Store.Clusters(ctx)
-	return page.Options(first, all, func(c fleet.Cluster) page.Option { return page.Option{Value: c.ID, Name: c.Name} }), err
+	return page.BuildOptions(first, all, func(c fleet.Cluster) page.Option { return page.Option{Value: c.ID, Name: c.Name} }), err
 }
 
 func (s *Site) ConfigOptions(ctx context.Context, first ...page.Option) ([]page.Option, error) {
 	all, err := s.Store.Configs(ctx)
-	return page.Options(first, all, func(c fleet.Config) page.Option { return page.Option{Value: c.ID, Name: c.Name} }), err
+	return page.BuildOptions(first, all, func(c fleet.Config) page.Option { return page.Option{Value: c.ID, Name: c.Name} }), err
 }
 
 func (s *Site) SchematicOptions(ctx context.Context, first ...page.Option) ([]page.Option, error) {
 	all, err := s.Store.Schematics(ctx)
-	return page.Options(first, all, func(c fleet.Schematic) page.Option { return page.Option{Value: c.ID, Name: c.Name} }), err
+	return page.BuildOptions(first, all, func(c fleet.Schematic) page.Option { return page.Option{Value: c.ID, Name: c.Name} }), err
 }
 
 // ByRule is what the choice of install disks calls one that a rule chooses.

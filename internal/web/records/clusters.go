@@ -62,7 +62,7 @@ func ClusterRowOf(c fleet.Cluster, nodes []fleet.Server, standing manage.FleetSt
 	row := ClusterRow{
 		ID: c.ID, Name: c.Name, Endpoint: c.Endpoint, Talos: c.TalosVersion, Kubernetes: c.KubernetesVersion, Created: c.CreatedAt,
 		WantedTalos: c.WantedTalos, WantedKubernetes: c.WantedKubernetes, KubernetesProgress: c.KubernetesProgress(nodes),
-		Status: page.Said(is.Condition), Since: is.Since, Code: is.Code, Urgent: standing.HasUrgentFault(c.ID), Health: c.Health,
+		Status: page.ConditionStatus(is.Condition), Since: is.Since, Code: is.Code, Urgent: standing.HasUrgentFault(c.ID), Health: c.Health,
 		Planes: is.ControlPlanes, ReadyPlanes: is.ReadyControlPlanes, Workers: is.Workers, ReadyWorkers: is.ReadyWorkers,
 	}
 	for _, v := range nodes {

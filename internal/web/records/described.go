@@ -38,7 +38,7 @@ func (s *Site) startOnServer(v verb.Verb) page.Handler {
 			return err
 		}
 		if OnlyTried(r) {
-			load, _ := s.PageAt(r, "/servers/"+server.ID)
+			load, _ := s.FindPage(r, "/servers/"+server.ID)
 			return s.Preview(w, r, "/servers/"+server.ID, load)
 		}
 		return s.startDescribed(w, r, v, server.Name, "/servers/"+server.ID)
@@ -53,7 +53,7 @@ func (s *Site) startOnCluster(v verb.Verb) page.Handler {
 		}
 		back := "/clusters/" + c.ID + "/settings"
 		if OnlyTried(r) {
-			load, _ := s.PageAt(r, back)
+			load, _ := s.FindPage(r, back)
 			return s.Preview(w, r, back, load)
 		}
 		return s.startDescribed(w, r, v, c.Name, back)
@@ -62,7 +62,7 @@ func (s *Site) startOnCluster(v verb.Verb) page.Handler {
 
 // TriedDescribed says what the form of such an operation would do, if that is all it asks; nil if it does not. on is what the page is of.
 func (s *Site) TriedDescribed(r *http.Request, on verb.Target) (*Trial, error) {
-	if !page.AsksOnly(r) || !OnlyTried(r) {
+	if !page.IsPreview(r) || !OnlyTried(r) {
 		return nil, nil
 	}
 	form := r.PostFormValue("form")
@@ -78,17 +78,17 @@ func (s *Site) TriedDescribed(r *http.Request, on verb.Target) (*Trial, error) {
 
 // startDescribed begins the operation. Who typed the name need not be asked again.
 func (s *Site) startDescribed(w http.ResponseWriter, r *http.Request, v verb.Verb, name, back string) error {
-	load, _ := s.PageAt(r, back)
+	load, _ := s.FindPage(r, back)
 	if v.NeedsConfirmation() {
-		if err := page.Insist(r, strings.ToLower(v.Phrase(v.Title, name)), name); err != nil {
-			return s.Again(w, r, load, err)
+		if err := page.CheckConfirmation(r, strings.ToLower(v.Phrase(v.Title, name)), name); err != nil {
+			return s.RejectForm(w, r, load, err)
 		}
 		r.PostForm.Set("yes", "true")
 	}
 	if _, err := s.Operations.Start(r.Context(), access.Actor(r.Context()), v.Kind, r.PathValue("ref"), ToldBy(r, v)); err != nil {
-		return s.Again(w, r, load, InForm(v, err))
+		return s.RejectForm(w, r, load, InForm(v, err))
 	}
-	return s.Begun(w, r, back, v.Phrase(v.ProgressTitle, name))
+	return s.RedirectStarted(w, r, back, v.Phrase(v.ProgressTitle, name))
 }
 
 // TryPatch has a node run its machine config with a patch that is not saved yet, for a while.
@@ -131,11 +131,11 @@ func fieldsFor(v verb.Verb, w fleet.Remedy) string {
 			case flag != "--"+o.Flag():
 			case o.FreeServer && value != fleet.NamePlaceholder: // it is chosen already
 			case o.FreeServer:
-				choices = append(choices, "choose one for "+page.Quoted(toldLabel(o)))
+				choices = append(choices, "choose one for "+page.Quote(toldLabel(o)))
 			case chosen:
-				choices = append(choices, "choose "+page.Quoted(page.Upper(value))+" for "+page.Quoted(toldLabel(o)))
+				choices = append(choices, "choose "+page.Quote(page.Capitalize(value))+" for "+page.Quote(toldLabel(o)))
 			case o.Kind == reflect.Bool:
-				ticks = append(ticks, page.Quoted(toldLabel(o)))
+				ticks = append(ticks, page.Quote(toldLabel(o)))
 			}
 		}
 	}
@@ -167,22 +167,22 @@ func ToldBy(r *http.Request, v verb.Verb) []byte {
 // toldLabel and toldHint are what a form says of an option: what it means, and behind a colon when one wants it.
 func toldLabel(o verb.Option) string {
 	label, _, _ := strings.Cut(o.Doc, ": ")
-	return page.Upper(label)
+	return page.Capitalize(label)
 }
 
 func toldHint(o verb.Option) string {
 	_, hint, _ := strings.Cut(o.Doc, ": ")
-	return page.Upper(hint)
+	return page.Capitalize(hint)
 }
 
 func toldOptions(o verb.Option) []page.Option {
-	return page.Options(nil, o.Values, func(value string) page.Option { return page.Option{Value: value, Name: page.Upper(value)} })
+	return page.BuildOptions(nil, o.Values, func(value string) page.Option { return page.Option{Value: value, Name: page.Capitalize(value)} })
 }
 
 // DescribedCommands do at a terminal what the forms do.
 func DescribedCommands(verbs []verb.Verb, id, name string) (all []page.Command) {
 	for _, v := range verbs {
-		command, options := v.Command()+" "+page.ShellWord(name), "{}"
+		command, options := v.Command()+" "+page.ShellQuote(name), "{}"
 		if last := v.LastArgument(); len(last.Values) > 0 {
 			command, options = command+" "+last.Values[0], fmt.Sprintf("{%q: %q}", last.Name, last.Values[0])
 		}
@@ -191,7 +191,7 @@ func DescribedCommands(verbs []verb.Verb, id, name string) (all []page.Command) 
 				command, options = command+" --"+o.Flag()+" "+fleet.NamePlaceholder, fmt.Sprintf("{%q: %q}", o.Name, fleet.NamePlaceholder)
 			}
 		}
-		all = append(all, page.Command{What: v.Title, CLI: command + " --wait", API: "POST /api/v1/" + string(v.Target()) + "s/" + id + "/" + v.Path() + " " + options})
+		all = append(all, page.Command{Label: v.Title, CLI: command + " --wait", API: "POST /api/v1/" + string(v.Target()) + "s/" + id + "/" + v.Path() + " " + options})
 	}
 	return all
 }

@@ -38,7 +38,7 @@ func (s *Site) Each(r *http.Request, refs []string, do func(fleet.Server) error)
 			out.Done = append(out.Done, v)
 			continue
 		}
-		out.Rows[cmp.Or(v.ID, ref)] = page.NoticeOf(err)
+		out.Rows[cmp.Or(v.ID, ref)] = page.ErrorNotice(err)
 		problems, names = append(problems, err), append(names, cmp.Or(v.Name, ref))
 	}
 
@@ -49,7 +49,7 @@ func (s *Site) Each(r *http.Request, refs []string, do func(fleet.Server) error)
 
 	first := fleet.Errorf(fleet.KindOf(problems[0]), "%s", strings.ReplaceAll(errors.Join(problems...).Error(), "\n", "; ")).WithHint("%s", fleet.AdviceOf(problems[0]))
 	if len(out.Done) > 0 {
-		first.Text = strconv.Itoa(len(out.Done)) + " of " + page.Count(len(refs), "server") + " accepted; " + strings.Join(names, " and ") + " refused: " + first.Text
+		first.Text = strconv.Itoa(len(out.Done)) + " of " + page.FormatCount(len(refs), "server") + " accepted; " + strings.Join(names, " and ") + " refused: " + first.Text
 	}
 	out.Why = first
 	return out

@@ -23,7 +23,7 @@ func notOnText(nodes []fleet.Server) string {
 	if len(nodes) == 1 {
 		do = " does not run the saved settings yet: "
 	}
-	return page.Count(len(nodes), "node") + do + page.Some(names, PlanNames) + "."
+	return page.FormatCount(len(nodes), "node") + do + page.JoinTruncated(names, PlanNames) + "."
 }
 
 // applyTo is the button that gives exactly these nodes their settings.
@@ -33,7 +33,7 @@ func applyTo(nodes []fleet.Server) page.Option {
 	for i, s := range some {
 		ids[i] = s.ID
 	}
-	text := "Apply to " + page.Count(len(some), "node") + "…"
+	text := "Apply to " + page.FormatCount(len(some), "node") + "…"
 	if len(some) < len(nodes) {
 		text = strings.Replace(text, "to ", "to the first ", 1)
 	}

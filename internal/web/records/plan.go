@@ -67,7 +67,7 @@ func leftOutOf(groups []planGroup) string {
 	for _, g := range groups[PlanMost:] {
 		names = append(names, namesOfPlan(g.Servers)...)
 	}
-	return fmt.Sprintf("%s in %d more groups change in other ways: %s", page.Count(len(names), "more server"), len(groups)-PlanMost, page.Some(names, PlanNames))
+	return fmt.Sprintf("%s in %d more groups change in other ways: %s", page.FormatCount(len(names), "more server"), len(groups)-PlanMost, page.JoinTruncated(names, PlanNames))
 }
 
 // comma stands behind one of a list but the last.
@@ -115,13 +115,13 @@ func diffClass(line string) string {
 func planStatus(g patches.PlanGroup) page.Status {
 	switch {
 	case g.Prediction == nil:
-		return page.Status{Tone: page.Ok, Word: "First config", Detail: "there is none that works so far"}
+		return page.Status{Tone: page.Ok, Label: "First config", Detail: "there is none that works so far"}
 	case g.Prediction.Refused != "", g.Prediction.Fatal != "":
-		return page.Status{Tone: page.Broken, Word: "Refused", Detail: g.Prediction.Summary()}
+		return page.Status{Tone: page.Broken, Label: "Refused", Detail: g.Prediction.Summary()}
 	case g.Prediction.NeedsReboot():
-		return page.Status{Tone: page.Attention, Word: "Reboots", Detail: g.Prediction.Summary()}
+		return page.Status{Tone: page.Attention, Label: "Reboots", Detail: g.Prediction.Summary()}
 	}
-	return page.Status{Tone: page.Ok, Word: "Without a reboot", Detail: g.Prediction.Summary()}
+	return page.Status{Tone: page.Ok, Label: "Without a reboot", Detail: g.Prediction.Summary()}
 }
 
 func namesOfPlan(all []patches.PlanServer) []string {
@@ -141,17 +141,17 @@ func BrokenBefore(b patches.BrokenGroup) page.Notice {
 
 // BrokenNotice says whose machine config cannot be made, and where the reason stands.
 func BrokenNotice(first string, b patches.BrokenGroup) page.Notice {
-	return page.Notice{Tone: page.Broken, Text: first + page.Count(len(b.Servers), "server") + ": " + page.Some(b.Servers, PlanNames) + ". " + page.Upper(b.Reason), Hint: b.Hint, Ways: b.Ways, Places: b.Places}
+	return page.Notice{Tone: page.Broken, Text: first + page.FormatCount(len(b.Servers), "server") + ": " + page.JoinTruncated(b.Servers, PlanNames) + ". " + page.Capitalize(b.Reason), Hint: b.Hint, Remedies: b.Ways, Places: b.Places}
 }
 
 func warningNotice(w patches.BrokenGroup) page.Notice {
-	text := page.Upper(w.Reason)
+	text := page.Capitalize(w.Reason)
 	if len(w.Servers) > 0 {
-		text = "Warning for " + page.Some(w.Servers, PlanNames) + ". " + text
+		text = "Warning for " + page.JoinTruncated(w.Servers, PlanNames) + ". " + text
 	}
-	return page.Notice{Tone: page.Attention, Text: text, Hint: w.Hint, Ways: w.Ways, Places: w.Places}
+	return page.Notice{Tone: page.Attention, Text: text, Hint: w.Hint, Remedies: w.Ways, Places: w.Places}
 }
 
 func configWarningNotice(w error) page.Notice {
-	return page.Notice{Tone: page.Attention, Text: page.Upper(w.Error()), Hint: fleet.HintOf(w), Places: fleet.LocationsOf(w)}
+	return page.Notice{Tone: page.Attention, Text: page.Capitalize(w.Error()), Hint: fleet.HintOf(w), Places: fleet.LocationsOf(w)}
 }

@@ -42,7 +42,7 @@ func ServerRows(all []fleet.Server, clusters page.Names, standing manage.FleetSt
 	for _, v := range all {
 		is := standing.ServerCondition(v)
 		row := ServerRow{
-			ID: v.ID, Name: v.Name, Status: page.Said(is), Since: is.Since, Power: v.Power, Provider: v.Provider, Product: v.Product,
+			ID: v.ID, Name: v.Name, Status: page.ConditionStatus(is), Since: is.Since, Power: v.Power, Provider: v.Provider, Product: v.Product,
 			Location: v.Location, Address: v.Address(), ClusterID: v.Assignment.ClusterID, Role: v.Assignment.Role, PrivateIP: v.Assignment.PrivateIP,
 			Cancelled: v.Cancelled, Number: v.ProviderID, Seen: v.SeenAt.UTC(), Cores: v.Facts.Cores, Memory: v.Facts.MemoryBytes, UUID: v.NodeUUID(),
 		}

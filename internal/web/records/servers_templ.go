@@ -33,7 +33,7 @@ func RowSince(row ServerRow) templ.Component {
 		}
 		ctx = templ.ClearChildren(ctx)
 		if row.Status.Tone == page.Broken || row.Status.Tone == page.Attention {
-			templ_7745c5c3_Err = page.ForHow(row.Since).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.ForDuration(row.Since).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

@@ -47,7 +47,7 @@ type Site struct {
 
 // New makes what all areas build on.
 func New(p Parts) *Site {
-	frame := page.New(page.Parts{Version: p.Version, Access: p.Access, Store: p.Manager.Store, Log: p.Log})
+	frame := page.New(page.Deps{Version: p.Version, Access: p.Access, Store: p.Manager.Store, Log: p.Log})
 	return &Site{
 		Site: frame, Manager: p.Manager, Operations: p.Operations, Rollouts: rollout.New(p.Operations.Runner), Reconciler: p.Reconciler,
 		Key: p.Key, About: p.About, Logs: p.Logs, Mirror: p.Mirror,

@@ -45,7 +45,7 @@ func APIVital(h fleet.ClusterHealth) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		case !h.API.OK:
-			templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: page.Broken, Word: "No answer"}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: page.Broken, Label: "No answer"}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -58,7 +58,7 @@ func APIVital(h fleet.ClusterHealth) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		case h.Endpoint.Known() && !h.Endpoint.OK:
-			templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: page.Attention, Word: "Not at its endpoint"}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: page.Attention, Label: "Not at its endpoint"}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -71,7 +71,7 @@ func APIVital(h fleet.ClusterHealth) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		default:
-			templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: page.Ok, Word: "Answers"}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: page.Ok, Label: "Answers"}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -108,7 +108,7 @@ func EtcdVital(h fleet.ClusterHealth) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		} else if untold(h) {
-			templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: page.Attention, Word: "Not known"}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: page.Attention, Label: "Not known"}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -192,7 +192,7 @@ func vitalSince(f fleet.HealthStatus) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = page.Lasting(f.Since, time.Time{}).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.ElapsedTime(f.Since, time.Time{}).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -210,13 +210,13 @@ func etcdWord(h fleet.ClusterHealth) page.Status {
 	members := strconv.Itoa(running) + " of " + strconv.Itoa(voters) + " run"
 	switch {
 	case !h.Etcd.OK && h.Leader() != "":
-		return page.Status{Tone: page.Broken, Word: "Takes no writes", Detail: ""}
+		return page.Status{Tone: page.Broken, Label: "Takes no writes", Detail: ""}
 	case !h.Etcd.OK:
-		return page.Status{Tone: page.Broken, Word: "No quorum, " + members, Detail: ""}
+		return page.Status{Tone: page.Broken, Label: "No quorum, " + members, Detail: ""}
 	case running < voters:
-		return page.Status{Tone: page.Attention, Word: members, Detail: ""}
+		return page.Status{Tone: page.Attention, Label: members, Detail: ""}
 	}
-	return page.Status{Tone: page.Ok, Word: members, Detail: ""}
+	return page.Status{Tone: page.Ok, Label: members, Detail: ""}
 }
 
 // untold says that nobody tells of etcd any more: its members are those of before.
@@ -282,13 +282,13 @@ func memberWord(m fleet.EtcdMember) page.Status {
 	}
 	switch {
 	case m.Learner:
-		return page.Status{Tone: page.Working, Word: name + ", joining", Detail: ""}
+		return page.Status{Tone: page.Working, Label: name + ", joining", Detail: ""}
 	case !m.Running:
-		return page.Status{Tone: page.Broken, Word: name + ", down", Detail: ""}
+		return page.Status{Tone: page.Broken, Label: name + ", down", Detail: ""}
 	case m.Leader:
-		return page.Status{Tone: page.Ok, Word: name + ", leads", Detail: ""}
+		return page.Status{Tone: page.Ok, Label: name + ", leads", Detail: ""}
 	}
-	return page.Status{Tone: page.Ok, Word: name, Detail: ""}
+	return page.Status{Tone: page.Ok, Label: name, Detail: ""}
 }
 
 var _ = templruntime.GeneratedTemplate

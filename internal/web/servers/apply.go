@@ -28,14 +28,14 @@ func (s *Site) ApplyMany(r *http.Request) (page.View, error) {
 			row.Problem = "It runs as no node. An install gives it the settings"
 		case !asked:
 		case f.Problem != nil:
-			row.Problem = page.Upper(f.Problem.Error())
+			row.Problem = page.Capitalize(f.Problem.Error())
 		case f.Question.Text == "":
-			row.Problem = page.Upper(f.Question.Title)
+			row.Problem = page.Capitalize(f.Question.Title)
 		default:
 			row.Loss = strings.TrimSpace(strings.TrimPrefix(f.Question.Text, f.Question.Title))
 		}
 	})
-	return s.manyView(r, d, applyManyPage, page.Command{What: "Apply the settings to nodes", CLI: "server apply SERVER SERVER", API: "POST /api/v1/servers/SERVER/apply {}"}), err
+	return s.manyView(r, d, applyManyPage, page.Command{Label: "Apply the settings to nodes", CLI: "server apply SERVER SERVER", API: "POST /api/v1/servers/SERVER/apply {}"}), err
 }
 
 // foretold says what an apply would do to nodes, some of which are asked at once.

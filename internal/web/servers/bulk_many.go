@@ -103,13 +103,13 @@ func placed(row records.ServerRow) string {
 
 // manyView is the page.
 func (s *Site) manyView(r *http.Request, d manyData, body func(manyData) templ.Component, same ...page.Command) page.View {
-	q := url.Values{"server": page.Chosen(r)}
+	q := url.Values{"server": page.SelectedServers(r)}
 	if r.URL.Query().Get("all") == "true" {
 		q = url.Values{"all": {"true"}, "of": {r.URL.Query().Get("of")}}
 	}
 	return page.View{
 		Title: d.Title, Section: "/servers", Crumbs: []page.Crumb{{Name: "Servers", Href: "/servers"}}, Address: d.Path + "?" + q.Encode(),
-		Body: func([]fleet.LogLine) templ.Component { return body(d) }, Same: same,
+		Body: func([]fleet.LogLine) templ.Component { return body(d) }, Commands: same,
 	}
 }
 
@@ -119,8 +119,8 @@ func (s *Site) InstallMany(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if len(ids) > page.WizardMost {
-		return fleet.Errorf(fleet.Invalid, "you chose %d servers; the install wizard takes at most %d", len(ids), page.WizardMost).WithHint("choose fewer, for example by location or cluster")
+	if len(ids) > page.MaxWizardServers {
+		return fleet.Errorf(fleet.Invalid, "you chose %d servers; the install wizard takes at most %d", len(ids), page.MaxWizardServers).WithHint("choose fewer, for example by location or cluster")
 	}
 	http.Redirect(w, r, "/install?"+url.Values{"server": ids}.Encode(), http.StatusSeeOther)
 	return nil
@@ -138,7 +138,7 @@ func (s *Site) RescueMany(r *http.Request) (page.View, error) {
 			row.Problem = "It is a node; take it out of its cluster first"
 		}
 	})
-	return s.manyView(r, d, rescueManyPage, page.Command{What: "Boot them into the rescue system", CLI: "server rescue SERVER", API: "POST /api/v1/servers/SERVER/rescue"}), err
+	return s.manyView(r, d, rescueManyPage, page.Command{Label: "Boot them into the rescue system", CLI: "server rescue SERVER", API: "POST /api/v1/servers/SERVER/rescue"}), err
 }
 
 func (s *Site) DoRescueMany(w http.ResponseWriter, r *http.Request) error {
@@ -177,7 +177,7 @@ func (s *Site) AssignMany(r *http.Request) (page.View, error) {
 		return page.View{}, err
 	}
 	return s.manyView(r, d, assignManyPage, page.Command{
-		What: "Assign servers", CLI: "server assign SERVER SERVER --cluster CLUSTER --role worker", API: `PATCH /api/v1/servers/SERVER/assignment {"cluster": "CLUSTER", "role": "worker"}`,
+		Label: "Assign servers", CLI: "server assign SERVER SERVER --cluster CLUSTER --role worker", API: `PATCH /api/v1/servers/SERVER/assignment {"cluster": "CLUSTER", "role": "worker"}`,
 	}), nil
 }
 
@@ -192,7 +192,7 @@ func (s *Site) DoAssignMany(w http.ResponseWriter, r *http.Request) error {
 		change.Role = &role
 	}
 	if change == (client.AssignmentChange{}) {
-		return s.Again(w, r, s.AssignMany, fleet.Errorf(fleet.Invalid, "nothing would change").WithHint("choose a cluster, a role, a config or a schematic"))
+		return s.RejectForm(w, r, s.AssignMany, fleet.Errorf(fleet.Invalid, "nothing would change").WithHint("choose a cluster, a role, a config or a schematic"))
 	}
 	said := "Assigned: "
 	if change.Cluster != nil && *change.Cluster == records.Unassigned {
@@ -235,7 +235,7 @@ func (s *Site) VswitchMany(r *http.Request) (page.View, error) {
 		}
 	})
 
-	return s.manyView(r, d, vswitchManyPage, page.Command{What: "Move one of them", CLI: "server vswitch SERVER VSWITCH", API: `PATCH /api/v1/servers/SERVER {"vSwitch": "VSWITCH-ID"}`}), err
+	return s.manyView(r, d, vswitchManyPage, page.Command{Label: "Move one of them", CLI: "server vswitch SERVER VSWITCH", API: `PATCH /api/v1/servers/SERVER {"vSwitch": "VSWITCH-ID"}`}), err
 }
 
 func (s *Site) DoVSwitchMany(w http.ResponseWriter, r *http.Request) error {
@@ -248,12 +248,12 @@ func (s *Site) DoVSwitchMany(w http.ResponseWriter, r *http.Request) error {
 
 // forMany does something to each chosen server; one that is refused does not keep the others from it.
 func (s *Site) forMany(w http.ResponseWriter, r *http.Request, ask page.Loader, next, said string, do func(actor, id string) error) error {
-	ids := page.Chosen(r)
+	ids := page.SelectedServers(r)
 	if len(ids) == 0 || len(ids) > bulkMost {
-		return s.Again(w, r, ask, fleet.Errorf(fleet.Invalid, "you chose no server, or more than %d", bulkMost).WithHint("tick some in the table of servers"))
+		return s.RejectForm(w, r, ask, fleet.Errorf(fleet.Invalid, "you chose no server, or more than %d", bulkMost).WithHint("tick some in the table of servers"))
 	}
 	if _, err := s.ServersByRef(r.Context(), ids); err != nil { // one that is gone: nothing is begun
-		return s.Again(w, r, ask, err)
+		return s.RejectForm(w, r, ask, err)
 	}
 
 	var left []string
@@ -269,9 +269,9 @@ func (s *Site) forMany(w http.ResponseWriter, r *http.Request, ask page.Loader, 
 	}
 
 	if len(problems) == 0 {
-		return s.Done(w, r, next, said+page.Count(len(ids), "server"))
+		return s.RedirectDone(w, r, next, said+page.FormatCount(len(ids), "server"))
 	}
 	r.PostForm["server"] = left // the page shows those that are left
 	r.PostForm.Del("servers")
-	return s.Again(w, r, ask, page.Refusals(problems, said, len(ids)-len(problems)))
+	return s.RejectForm(w, r, ask, page.SummarizeRejections(problems, said, len(ids)-len(problems)))
 }

@@ -24,7 +24,7 @@ func chosenDisk(ctx context.Context, d serverData) string {
 	case !listedDisk(d):
 		standing = otherDisk
 	}
-	return page.Typed(ctx, "assign", "installDisk", standing)
+	return page.FieldValue(ctx, "assign", "installDisk", standing)
 }
 
 // diskRule is the rule that the assignment form shows.
@@ -33,7 +33,7 @@ func diskRule(ctx context.Context, d serverData) string {
 	if !is {
 		rule = ""
 	}
-	return page.Typed(ctx, "assign", "diskRule", rule)
+	return page.FieldValue(ctx, "assign", "diskRule", rule)
 }
 
 // listedDisk says whether the install disk is one of those the machine was seen to have, or none is set.
@@ -51,7 +51,7 @@ func ephemeralOptions(s fleet.Server) []page.Option {
 	all := []page.Option{{Value: "", Name: "On the install disk"}}
 	for _, d := range s.Facts.Disks {
 		if d.WWID != "" {
-			all = append(all, page.Option{Value: "wwid:" + d.WWID, Name: fmt.Sprintf("%s, %s, %s (%s)", d.Name, page.DiskSize(d.SizeBytes), d.Model, d.WWID)})
+			all = append(all, page.Option{Value: "wwid:" + d.WWID, Name: fmt.Sprintf("%s, %s, %s (%s)", d.Name, page.FormatDiskSize(d.SizeBytes), d.Model, d.WWID)})
 		}
 	}
 	for _, a := range s.Facts.Arrays {

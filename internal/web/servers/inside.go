@@ -93,7 +93,7 @@ func (s *Site) Inside(r *http.Request) (page.View, error) {
 		return page.View{}, ctx.Err()
 	}
 	if err != nil {
-		d.Silent = page.NoticeOf(err)
+		d.Silent = page.ErrorNotice(err)
 	}
 	if d.Inside.Load != nil {
 		d.Busy = s.curves.add(top.Server.ID, d.Inside.Load.Busy)
@@ -107,8 +107,8 @@ func (s *Site) Inside(r *http.Request) (page.View, error) {
 		v.Address += "?show=" + d.Show
 	}
 	v.Body = func([]fleet.LogLine) templ.Component { return insidePage(d) }
-	v.Parts, v.Every = []page.Part{top.part(), {ID: "inside", Key: page.KeyOf(d), Piece: insideCard(d)}}, insideEvery
-	v.Same = insideCommands(d)
+	v.Parts, v.RefreshInterval = []page.Part{top.part(), {ID: "inside", Key: page.HashKey(d), Component: insideCard(d)}}, insideEvery
+	v.Commands = insideCommands(d)
 	return v, nil
 }
 
@@ -121,15 +121,15 @@ func (s *Site) lastLines(ctx context.Context, d *insideData) error {
 }
 
 func insideCommands(d insideData) []page.Command {
-	name, id := page.ShellWord(d.Server.Name), d.Server.ID
+	name, id := page.ShellQuote(d.Server.Name), d.Server.ID
 	if d.Source != "" {
-		return []page.Command{{What: "Follow this log", CLI: "node logs " + name + " " + page.ShellWord(d.Source) + " --follow", API: "GET /api/v1/nodes/" + id + "/log?source=" + templ.EscapeString(d.Source)}}
+		return []page.Command{{Label: "Follow this log", CLI: "node logs " + name + " " + page.ShellQuote(d.Source) + " --follow", API: "GET /api/v1/nodes/" + id + "/log?source=" + templ.EscapeString(d.Source)}}
 	}
 	command := d.Show
 	if d.Show == string(talos.PartProcesses) {
 		command = "top"
 	}
-	return []page.Command{{What: "Show the same", CLI: "node " + command + " " + name, API: "GET /api/v1/nodes/" + id + "?show=" + d.Show}}
+	return []page.Command{{Label: "Show the same", CLI: "node " + command + " " + name, API: "GET /api/v1/nodes/" + id + "?show=" + d.Show}}
 }
 
 // ServeService starts, stops or restarts a service of the node.
@@ -143,9 +143,9 @@ func (s *Site) ServeService(w http.ResponseWriter, r *http.Request) error {
 		err = s.Operations.ControlService(ctx, access.Actor(ctx), v, id, do)
 	}
 	if err != nil {
-		return s.Again(w, r, s.Inside, err)
+		return s.RejectForm(w, r, s.Inside, err)
 	}
-	return s.Done(w, r, "/servers/"+v.ID+"/inside", fmt.Sprintf("Talos was told to %s %s", do, id))
+	return s.RedirectDone(w, r, "/servers/"+v.ID+"/inside", fmt.Sprintf("Talos was told to %s %s", do, id))
 }
 
 // curves remember how busy nodes were that somebody looks at.
@@ -195,7 +195,7 @@ func tableOf(in talos.Details) (t insideTable) {
 	case in.Processes != nil:
 		t.Columns = []string{"Program", "Busy", "Time", "Memory", "PID"}
 		for _, p := range in.Processes[:min(mostRunning, len(in.Processes))] {
-			add(cmp.Or(p.Arguments, p.Command), fmt.Sprintf("%.1f %%", p.Busy), page.Span(time.Duration(p.Seconds*float64(time.Second))), page.MemorySize(int64(p.Memory)), fmt.Sprint(p.PID)) //nolint:gosec // bytes of memory
+			add(cmp.Or(p.Arguments, p.Command), fmt.Sprintf("%.1f %%", p.Busy), page.FormatDuration(time.Duration(p.Seconds*float64(time.Second))), page.FormatMemorySize(int64(p.Memory)), fmt.Sprint(p.PID)) //nolint:gosec // bytes of memory
 		}
 	case in.Disks != nil:
 		t.Columns = []string{"Volume", "Where", "Size", "Used", "State"}
@@ -207,10 +207,10 @@ func tableOf(in talos.Details) (t insideTable) {
 			if v.Encrypted {
 				state += ", encrypted"
 			}
-			add(v.Name, strings.TrimSpace(v.At+" "+v.Mounted), page.DiskSize(int64(v.Size)), used, state) //nolint:gosec // bytes of a disk
+			add(v.Name, strings.TrimSpace(v.At+" "+v.Mounted), page.FormatDiskSize(int64(v.Size)), used, state) //nolint:gosec // bytes of a disk
 		}
 		for _, d := range in.Disks {
-			add(strings.TrimSpace("Disk "+d.Model), "/dev/"+d.Name, page.DiskSize(int64(d.Size)), "", strings.TrimSpace(d.Transport+" "+d.Serial)) //nolint:gosec // bytes of a disk
+			add(strings.TrimSpace("Disk "+d.Model), "/dev/"+d.Name, page.FormatDiskSize(int64(d.Size)), "", strings.TrimSpace(d.Transport+" "+d.Serial)) //nolint:gosec // bytes of a disk
 		}
 	case in.Links != nil:
 		t.Columns = []string{"Link", "State", "Addresses", "MAC", "MTU"}

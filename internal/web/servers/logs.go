@@ -76,7 +76,7 @@ func (f logsFilter) narrow() bool {
 func (f logsFilter) query() url.Values {
 	q := url.Values{}
 	for name, value := range map[string]string{
-		"text": f.Text, "regexp": page.OnlyIf(f.Regexp), "node": f.Node, "service": f.Service, "level": f.Level, "from": f.From, "to": f.To, "before": f.Before, "after": f.After,
+		"text": f.Text, "regexp": page.TrueOrEmpty(f.Regexp), "node": f.Node, "service": f.Service, "level": f.Level, "from": f.From, "to": f.To, "before": f.Before, "after": f.After,
 	} {
 		if value != "" && (name != "node" || f.Base == "/logs") {
 			q.Set(name, value)
@@ -158,9 +158,9 @@ func (s *Site) ServerLogs(r *http.Request) (page.View, error) {
 
 // finish adds what both pages have.
 func (d logsData) finish(v page.View) page.View {
-	v.Scripts, v.Same = []string{"nodelogs.js"}, logsCommands(d)
+	v.Scripts, v.Commands = []string{"nodelogs.js"}, logsCommands(d)
 	v.Sheet = func() (page.Sheet, error) {
-		out := page.Sheet{Name: "logs", Drawn: true, Columns: []string{"at", "node", "service", "level", "text", "fields"}}
+		out := page.Sheet{Name: "logs", NoFooterLink: true, Columns: []string{"at", "node", "service", "level", "text", "fields"}}
 		for _, l := range d.Lines {
 			out.Rows = append(out.Rows, []string{l.At.UTC().Format(time.RFC3339Nano), l.Name, l.Service, l.Level, l.Text, l.Line.Fields})
 		}
@@ -242,26 +242,26 @@ func (s *Site) LogLines(w http.ResponseWriter, r *http.Request) error {
 	if found.More {
 		w.Header().Set("X-More", "true")
 	}
-	return page.Write(r.Context(), w, http.StatusOK, logItems(found.lines))
+	return page.WriteHTML(r.Context(), w, http.StatusOK, logItems(found.lines))
 }
 
 // logsWarnings are what is lost.
 func logsWarnings(s logs.Status) (all []page.Notice) {
 	if s.Lost > 0 {
-		all = append(all, page.Notice{Tone: page.Attention, Text: page.Count(int(s.Lost), "line") + " could not be kept since the start of the manager: " + s.LostReason})
+		all = append(all, page.Notice{Tone: page.Attention, Text: page.FormatCount(int(s.Lost), "line") + " could not be kept since the start of the manager: " + s.LostReason})
 	}
 	if s.Dropped > 0 {
-		all = append(all, page.Notice{Tone: page.Attention, Text: page.Count(int(s.Dropped), "packet") + " came too fast over UDP, and the kernel dropped them", Hint: "Have the nodes send over TCP."})
+		all = append(all, page.Notice{Tone: page.Attention, Text: page.FormatCount(int(s.Dropped), "packet") + " came too fast over UDP, and the kernel dropped them", Hint: "Have the nodes send over TCP."})
 	}
 	if f := s.Forward; f != nil && f.Problem != "" {
-		all = append(all, page.Notice{Tone: page.Attention, Text: "Lines are not passed on to " + f.To + " at the moment: " + f.Problem, Hint: page.Count(int(f.Lost), "line") + " lost so far. Others wait in memory."})
+		all = append(all, page.Notice{Tone: page.Attention, Text: "Lines are not passed on to " + f.To + " at the moment: " + f.Problem, Hint: page.FormatCount(int(f.Lost), "line") + " lost so far. Others wait in memory."})
 	}
 	if s.Refused > 0 {
 		from := s.RejectedSenders[0].From.String()
 		if more := len(s.RejectedSenders) - 1; more > 0 {
 			from += fmt.Sprintf(" and %d more", more)
 		}
-		all = append(all, page.Notice{Tone: page.Attention, Text: page.Count(int(s.Refused), "line") + " were refused: no known server has the address " + from, Hint: "If these are your nodes, add their network to the setting `node-logs-from`."})
+		all = append(all, page.Notice{Tone: page.Attention, Text: page.FormatCount(int(s.Refused), "line") + " were refused: no known server has the address " + from, Hint: "If these are your nodes, add their network to the setting `node-logs-from`."})
 	}
 	return all
 }
@@ -288,16 +288,16 @@ func logsCommands(d logsData) []page.Command {
 		}
 		q.Set(o.Value, o.Name)
 		if o.Value == "text" {
-			cli += " " + page.ShellWord(o.Name)
+			cli += " " + page.ShellQuote(o.Name)
 			continue
 		}
-		cli += " --" + o.Value + " " + page.ShellWord(o.Name)
+		cli += " --" + o.Value + " " + page.ShellQuote(o.Name)
 	}
 	api := "GET /api/v1/logs"
 	if len(q) > 0 {
 		api += "?" + q.Encode()
 	}
-	return []page.Command{{What: "Find these lines", CLI: cli, API: api}, {What: "Follow them", CLI: cli + " --follow", API: strings.Replace(api, "/logs", "/logs/follow", 1)}}
+	return []page.Command{{Label: "Find these lines", CLI: cli, API: api}, {Label: "Follow them", CLI: cli + " --follow", API: strings.Replace(api, "/logs", "/logs/follow", 1)}}
 }
 
 // levelWord is what stands before a line that is no information.
@@ -315,9 +315,9 @@ func levelWord(level string) (word, class string) {
 
 // logsState says what is received.
 func logsState(s logs.Status) string {
-	text := page.Count(len(s.Nodes), "node") + ", " + page.DiskSize(s.Bytes) + " of " + page.DiskSize(s.MaxBytes)
+	text := page.FormatCount(len(s.Nodes), "node") + ", " + page.FormatDiskSize(s.Bytes) + " of " + page.FormatDiskSize(s.MaxBytes)
 	if !s.Oldest.IsZero() {
-		text += ", back to " + page.Exact(s.Oldest)
+		text += ", back to " + page.FormatTimestamp(s.Oldest)
 	}
 	return text
 }

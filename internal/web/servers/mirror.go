@@ -31,7 +31,7 @@ func (s *Site) MirrorPage(*http.Request) (page.View, error) {
 	return page.View{
 		Title: "Images", Section: "/servers", Crumbs: []page.Crumb{{Name: "Servers", Href: "/servers"}}, Address: "/mirror",
 		Body:  func([]fleet.LogLine) templ.Component { return mirrorPage(d) },
-		Parts: []page.Part{page.PartOf("mirror", d, mirrorView)}, Wants: page.ChangeOf(), Every: 5 * time.Second,
+		Parts: []page.Part{page.NewPart("mirror", d, mirrorView)}, ReloadOn: page.MatchTables(), RefreshInterval: 5 * time.Second,
 		Sheet: func() (page.Sheet, error) {
 			out := page.Sheet{Name: "images", Columns: []string{"image", "tags", "given", "fetched", "last", "lacked"}}
 			for _, i := range d.Images {
@@ -39,7 +39,7 @@ func (s *Site) MirrorPage(*http.Request) (page.View, error) {
 			}
 			return out, nil
 		},
-		Same: []page.Command{{What: "Show these images", CLI: "mirror status", API: "GET /api/v1/mirror"}},
+		Commands: []page.Command{{Label: "Show these images", CLI: "mirror status", API: "GET /api/v1/mirror"}},
 	}, nil
 }
 
@@ -60,9 +60,9 @@ func (d mirrorData) warning() page.Notice {
 
 // saved says what nodes got, and what had to come from far away.
 func (d mirrorData) saved() string {
-	text := page.DiskSize(d.Bytes) + " of " + page.DiskSize(d.MaxBytes) + " on disk"
+	text := page.FormatDiskSize(d.Bytes) + " of " + page.FormatDiskSize(d.MaxBytes) + " on disk"
 	if d.ServedBytes > 0 {
-		text += ". Nodes got " + page.DiskSize(d.ServedBytes) + "; " + page.DiskSize(d.FetchedBytes) + " came from registries"
+		text += ". Nodes got " + page.FormatDiskSize(d.ServedBytes) + "; " + page.FormatDiskSize(d.FetchedBytes) + " came from registries"
 	}
 	return text + "."
 }

@@ -34,7 +34,7 @@ func (t serverTop) href(path string) string { return "/servers/" + t.Server.ID +
 
 // view begins the view of the page.
 func (t serverTop) view() page.View {
-	v := page.View{Title: t.Server.Name, Section: "/servers", Crumbs: []page.Crumb{{Name: "Servers", Href: "/servers"}}, Address: t.href(t.Tab.Path), Wants: page.ChangeOf("servers", "clusters")}
+	v := page.View{Title: t.Server.Name, Section: "/servers", Crumbs: []page.Crumb{{Name: "Servers", Href: "/servers"}}, Address: t.href(t.Tab.Path), ReloadOn: page.MatchTables("servers", "clusters")}
 	if t.Tab.Path != "" {
 		v.Title, v.Crumbs = t.Tab.Name, append(v.Crumbs, page.Crumb{Name: t.Server.Name, Href: t.href("")})
 	}
@@ -43,7 +43,7 @@ func (t serverTop) view() page.View {
 
 func (t serverTop) part() page.Part {
 	s := t.Server
-	return page.Part{ID: "server-head", Key: page.KeyOf([]any{t.Row, t.Tab, s.MissingAt, s.Cancelled, s.Locked, s.Status}), Piece: serverHead(t)}
+	return page.Part{ID: "server-head", Key: page.HashKey([]any{t.Row, t.Tab, s.MissingAt, s.Cancelled, s.Locked, s.Status}), Component: serverHead(t)}
 }
 
 // serverTop reads what a page of a server begins with.
@@ -122,7 +122,7 @@ func (d serverData) disk() (fleet.Disk, bool) {
 
 // Server is the first page of one server.
 func (s *Site) Server(r *http.Request) (page.View, error) {
-	if page.AsksOnly(r) && records.OnlyTried(r) {
+	if page.IsPreview(r) && records.OnlyTried(r) {
 		return s.triedServer(r)
 	}
 	return s.serverWith(r, nil)
@@ -147,13 +147,13 @@ func (s *Site) serverWith(r *http.Request, tried *records.Trial) (page.View, err
 	top := serverTop{Server: d.Server, Row: d.Row, Tab: serverTabs()[0]}
 	v := top.view()
 	v.Body = func(lines []fleet.LogLine) templ.Component { return serverPage(top, d, lines) }
-	v.Parts, v.Wants = serverPageParts(top, d), page.ChangeOf("servers", "clusters", "configs", "schematics", "settings")
-	v.Same = serverCommands(d)
+	v.Parts, v.ReloadOn = serverPageParts(top, d), page.MatchTables("servers", "clusters", "configs", "schematics", "settings")
+	v.Commands = serverCommands(d)
 	if len(d.Server.Facts.Disks) > 0 {
 		v.Sheet = func() (page.Sheet, error) { return diskSheet(d.Server), nil }
 	}
 	if d.Latest != nil {
-		v.Log, v.Line = d.Latest.ID, progress.LogLine
+		v.LogOperation, v.RenderLogLine = d.Latest.ID, progress.LogLine
 	}
 	return v, nil
 }
@@ -201,7 +201,7 @@ func (s *Site) serverData(ctx context.Context, ref string) (d serverData, err er
 		return d, err
 	}
 
-	d.Row = records.ServerRows([]fleet.Server{d.Server}, page.NamesOf(d.Clusters), standing)[0]
+	d.Row = records.ServerRows([]fleet.Server{d.Server}, page.OptionNames(d.Clusters), standing)[0]
 	if facts := d.Server.Facts; !facts.At.IsZero() {
 		if err := fleet.CheckUUID(d.Server.Name, d.Server.NodeUUID()); err != nil {
 			d.BadUUID = err.Error()
@@ -222,7 +222,7 @@ func (s *Site) serverChoices(ctx context.Context, d *serverData) (err error) {
 		return err
 	}
 
-	d.Config = page.NamesOf(d.Configs[1:])[d.Server.Assignment.ConfigID]
+	d.Config = page.OptionNames(d.Configs[1:])[d.Server.Assignment.ConfigID]
 	if d.Schematics, err = s.SchematicOptions(ctx, page.Option{Value: "", Name: "The cluster’s"}); err != nil {
 		return err
 	}
@@ -266,20 +266,20 @@ func serverPageParts(top serverTop, d serverData) []page.Part {
 	v := d.Server
 	return append(latestParts(d), []page.Part{
 		top.part(),
-		{ID: "server-tries", Key: page.KeyOf(d.Tries), Piece: serverTries(d)},
-		{ID: "server-facts", Key: page.KeyOf([]any{v, d.Account, d.Config, d.Row.Cluster, d.BadUUID, d.Changes, d.VSwitches}), Piece: serverFacts(d)},
-		{ID: "server-disks", Key: page.KeyOf([]any{v.Facts, v.Assignment, v.Installed, d.Forecast}), Piece: serverDisks(d)},
-		{ID: "server-actions", Key: page.KeyOf([]any{v.State, v.Name, v.MissingAt, v.Assignment, v.Facts, v.UUIDOverride, v.LastNodeUUID, v.VSwitchID, v.ProviderID, v.HostKey, d.busy(), d.Clusters, d.Configs, d.Schematics, d.VSwitches, d.Forecast}), Piece: serverActions(d)},
+		{ID: "server-tries", Key: page.HashKey(d.Tries), Component: serverTries(d)},
+		{ID: "server-facts", Key: page.HashKey([]any{v, d.Account, d.Config, d.Row.Cluster, d.BadUUID, d.Changes, d.VSwitches}), Component: serverFacts(d)},
+		{ID: "server-disks", Key: page.HashKey([]any{v.Facts, v.Assignment, v.Installed, d.Forecast}), Component: serverDisks(d)},
+		{ID: "server-actions", Key: page.HashKey([]any{v.State, v.Name, v.MissingAt, v.Assignment, v.Facts, v.UUIDOverride, v.LastNodeUUID, v.VSwitchID, v.ProviderID, v.HostKey, d.busy(), d.Clusters, d.Configs, d.Schematics, d.VSwitches, d.Forecast}), Component: serverActions(d)},
 	}...)
 }
 
 // latestParts are the newest operation: all of it when another one begins, else its steps.
 func latestParts(d serverData) []page.Part {
 	if d.Latest == nil {
-		return []page.Part{{ID: "server-latest", Key: "none", Piece: serverLatest(d, nil)}}
+		return []page.Part{{ID: "server-latest", Key: "none", Component: serverLatest(d, nil)}}
 	}
 	return []page.Part{
-		{ID: "server-latest", Key: d.Latest.ID, Log: true, Piece: serverLatest(d, nil)},
-		{ID: "operation-steps", Key: d.run().Key(), Within: "server-latest", Piece: progress.RunSteps(d.run())},
+		{ID: "server-latest", Key: d.Latest.ID, HasLog: true, Component: serverLatest(d, nil)},
+		{ID: "operation-steps", Key: d.run().Key(), ParentID: "server-latest", Component: progress.RunSteps(d.run())},
 	}
 }

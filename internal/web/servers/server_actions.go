@@ -35,7 +35,7 @@ func (s *Site) triedServer(r *http.Request) (page.View, error) {
 		t.Plan = &p
 	}
 	if err != nil {
-		return page.View{}, page.RefusedForm{Load: s.Server, Why: err}
+		return page.View{}, page.RejectedFormError{Load: s.Server, Err: err}
 	}
 	return s.serverWith(r, &t)
 }
@@ -61,17 +61,17 @@ func (s *Site) AssignServer(w http.ResponseWriter, r *http.Request) error {
 	}
 	change, err := assignmentOf(r)
 	if err != nil {
-		return s.Again(w, r, s.Server, err)
+		return s.RejectForm(w, r, s.Server, err)
 	}
 	v, err := s.Manager.Assign(ctx, access.Actor(ctx), r.PathValue("ref"), change)
 	if err != nil {
-		return s.Again(w, r, s.Server, err)
+		return s.RejectForm(w, r, s.Server, err)
 	}
 	text := v.Name + " is assigned as a " + strings.ToLower(page.RoleTitle(v.Assignment.Role)) + ", node name " + v.Hostname()
 	if v.Assignment.Draft {
 		text += ". It is a draft: publish it before you install"
 	}
-	return s.Done(w, r, "/servers/"+v.ID, text)
+	return s.RedirectDone(w, r, "/servers/"+v.ID, text)
 }
 
 // assignmentOf reads the form of an assignment.
@@ -94,55 +94,55 @@ func (s *Site) ReleaseServer(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if err := page.Insist(r, "take server "+v.Name+" out of its cluster", v.Name); err != nil {
-		return s.Again(w, r, s.Server, err)
+	if err := page.CheckConfirmation(r, "take server "+v.Name+" out of its cluster", v.Name); err != nil {
+		return s.RejectForm(w, r, s.Server, err)
 	}
 	nothing := ""
 	change := client.AssignmentChange{Cluster: &nothing, Force: r.PostFormValue("force") == "true"}
 	left, err := s.Manager.Assign(r.Context(), access.Actor(r.Context()), v.ID, change)
 	if err != nil {
-		return s.Again(w, r, s.Server, err)
+		return s.RejectForm(w, r, s.Server, err)
 	}
-	return s.Done(w, r, "/servers/"+v.ID, strings.TrimSuffix(v.Name+" belongs to no cluster now. "+left.StateReason, ". "))
+	return s.RedirectDone(w, r, "/servers/"+v.ID, strings.TrimSuffix(v.Name+" belongs to no cluster now. "+left.StateReason, ". "))
 }
 
 // RenameServer names the server at its provider.
 func (s *Site) RenameServer(w http.ResponseWriter, r *http.Request) error {
 	v, err := s.Manager.RenameServer(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), strings.TrimSpace(r.PostFormValue("name")))
 	if err != nil {
-		return s.Again(w, r, s.Server, err)
+		return s.RejectForm(w, r, s.Server, err)
 	}
 	if v.Provider == fleet.Manual {
-		return s.Done(w, r, "/servers/"+v.ID, "It is named "+v.Name+" now")
+		return s.RedirectDone(w, r, "/servers/"+v.ID, "It is named "+v.Name+" now")
 	}
-	return s.Done(w, r, "/servers/"+v.ID, "It is named "+v.Name+" at its provider now")
+	return s.RedirectDone(w, r, "/servers/"+v.ID, "It is named "+v.Name+" at its provider now")
 }
 
 // MoveToVSwitch moves the server into a vSwitch.
 func (s *Site) MoveToVSwitch(w http.ResponseWriter, r *http.Request) error {
 	op, err := s.Operations.SetVSwitch(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), r.PostFormValue("vswitch"))
 	if err != nil {
-		return s.Again(w, r, s.Server, err)
+		return s.RejectForm(w, r, s.Server, err)
 	}
-	return s.Begun(w, r, "/servers/"+op.ServerID, "Robot is asked to change its vSwitch; that takes a minute or two")
+	return s.RedirectStarted(w, r, "/servers/"+op.ServerID, "Robot is asked to change its vSwitch; that takes a minute or two")
 }
 
 // RescueServer boots the server into the rescue system.
 func (s *Site) RescueServer(w http.ResponseWriter, r *http.Request) error {
 	op, err := s.Operations.Rescue(r.Context(), access.Actor(r.Context()), r.PathValue("ref"))
 	if err != nil {
-		return s.Again(w, r, s.Server, err)
+		return s.RejectForm(w, r, s.Server, err)
 	}
-	return s.Begun(w, r, "/servers/"+op.ServerID, "Booting the rescue system")
+	return s.RedirectStarted(w, r, "/servers/"+op.ServerID, "Booting the rescue system")
 }
 
 // BootServer leads the server out of the rescue system.
 func (s *Site) BootServer(w http.ResponseWriter, r *http.Request) error {
 	op, err := s.Operations.BootFromDisk(r.Context(), access.Actor(r.Context()), r.PathValue("ref"))
 	if err != nil {
-		return s.Again(w, r, s.Server, err)
+		return s.RejectForm(w, r, s.Server, err)
 	}
-	return s.Done(w, r, "/servers/"+op.ServerID, "It leaves the rescue system")
+	return s.RedirectDone(w, r, "/servers/"+op.ServerID, "It leaves the rescue system")
 }
 
 // InstallServer installs Talos. Overwriting a disk without being asked again wants the server's name.
@@ -157,14 +157,14 @@ func (s *Site) InstallServer(w http.ResponseWriter, r *http.Request) error {
 		return s.Preview(w, r, "/servers/"+v.ID, s.Server)
 	}
 	if options.Wipe {
-		if err := page.Insist(r, "overwrite the disk of server "+v.Name, v.Name); err != nil {
-			return s.Again(w, r, s.Server, err)
+		if err := page.CheckConfirmation(r, "overwrite the disk of server "+v.Name, v.Name); err != nil {
+			return s.RejectForm(w, r, s.Server, err)
 		}
 	}
 	if _, err = s.Operations.Install(ctx, access.Actor(ctx), v.ID, options); err != nil {
-		return s.Again(w, r, s.Server, err)
+		return s.RejectForm(w, r, s.Server, err)
 	}
-	return s.Begun(w, r, "/servers/"+v.ID, "Installing Talos on "+v.Name)
+	return s.RedirectStarted(w, r, "/servers/"+v.ID, "Installing Talos on "+v.Name)
 }
 
 // installOptionsOf reads the form of an install.
@@ -181,37 +181,37 @@ func installOptionsOf(r *http.Request) install.Options {
 func (s *Site) OverrideUUID(w http.ResponseWriter, r *http.Request) error {
 	v, err := s.Operations.OverrideUUID(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), r.PostFormValue("uuid"))
 	if err != nil {
-		return s.Again(w, r, s.Server, err)
+		return s.RejectForm(w, r, s.Server, err)
 	}
 	if v.UUIDOverride == "" {
-		return s.Done(w, r, "/servers/"+v.ID, "The next install leaves Talos the UUID of the board")
+		return s.RedirectDone(w, r, "/servers/"+v.ID, "The next install leaves Talos the UUID of the board")
 	}
-	return s.Done(w, r, "/servers/"+v.ID, "The next install gives Talos UUID "+v.UUIDOverride)
+	return s.RedirectDone(w, r, "/servers/"+v.ID, "The next install gives Talos UUID "+v.UUIDOverride)
 }
 
 // RecoverUUID has META give Talos the UUID back by which it ran.
 func (s *Site) RecoverUUID(w http.ResponseWriter, r *http.Request) error {
 	op, err := s.Operations.RecoverUUID(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), r.PostFormValue("uuid"))
 	if err != nil {
-		return s.Again(w, r, s.Server, err)
+		return s.RejectForm(w, r, s.Server, err)
 	}
-	return s.Begun(w, r, "/servers/"+op.ServerID, "Giving Talos its UUID back")
+	return s.RedirectStarted(w, r, "/servers/"+op.ServerID, "Giving Talos its UUID back")
 }
 
 // ProbeServer looks at what answers at the address of a server that was added by hand.
 func (s *Site) ProbeServer(w http.ResponseWriter, r *http.Request) error {
 	p, err := s.Operations.Probe(r.Context(), access.Actor(r.Context()), r.PathValue("ref"))
 	if err != nil {
-		return s.Again(w, r, s.Server, err)
+		return s.RejectForm(w, r, s.Server, err)
 	}
-	text := page.Upper(p.Text)
+	text := page.Capitalize(p.Text)
 	if p.HostKey != "" {
 		text += "; its host key is " + p.HostKey
 	}
 	if p.Found == install.FoundRescue || p.Found == install.FoundMaintenance {
-		return s.Done(w, r, "/servers/"+r.PathValue("ref"), text)
+		return s.RedirectDone(w, r, "/servers/"+r.PathValue("ref"), text)
 	}
-	return s.Answer(w, r, "/servers/"+r.PathValue("ref"), page.SentForm{ByAddress: true, Notice: &page.Notice{Tone: page.Attention, Text: text, Hint: p.Hint, Ways: p.Remedies}})
+	return s.RedirectWithForm(w, r, "/servers/"+r.PathValue("ref"), page.SentForm{InputOnly: true, Notice: &page.Notice{Tone: page.Attention, Text: text, Hint: p.Hint, Remedies: p.Remedies}})
 }
 
 // MoveServer tells where a server that was added by hand is now.
@@ -219,9 +219,9 @@ func (s *Site) MoveServer(w http.ResponseWriter, r *http.Request) error {
 	address, key := strings.TrimSpace(r.PostFormValue("address")), r.PostFormValue("hostKey")
 	v, err := s.Manager.ChangeServerAddress(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), client.ServerChange{Address: &address, HostKey: &key})
 	if err != nil {
-		return s.Again(w, r, s.Server, err)
+		return s.RejectForm(w, r, s.Server, err)
 	}
-	return s.Done(w, r, "/servers/"+v.ID, v.Name+" is reached at "+v.ProviderID+" now")
+	return s.RedirectDone(w, r, "/servers/"+v.ID, v.Name+" is reached at "+v.ProviderID+" now")
 }
 
 // RemoveServer forgets the server.
@@ -230,13 +230,13 @@ func (s *Site) RemoveServer(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if err := page.Insist(r, "forget server "+v.Name, v.Name); err != nil {
-		return s.Again(w, r, s.Server, err)
+	if err := page.CheckConfirmation(r, "forget server "+v.Name, v.Name); err != nil {
+		return s.RejectForm(w, r, s.Server, err)
 	}
 	if err := s.Manager.RemoveServer(r.Context(), access.Actor(r.Context()), v.ID); err != nil {
-		return s.Again(w, r, s.Server, err)
+		return s.RejectForm(w, r, s.Server, err)
 	}
-	return s.Done(w, r, "/servers", "Forgot server "+v.Name)
+	return s.RedirectDone(w, r, "/servers", "Forgot server "+v.Name)
 }
 
 // AdoptServer takes over one server that runs as a node of its cluster.

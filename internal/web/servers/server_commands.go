@@ -32,46 +32,46 @@ func serverCall(method, path string, s fleet.Server, fields map[string]any) stri
 
 // serverCommands are the commands that do what the first page of a server does.
 func serverCommands(d serverData) []page.Command {
-	s, name := d.Server, page.ShellWord(d.Server.Name)
-	all := []page.Command{{What: "Show its details", CLI: "server show " + name, API: serverCall("GET", "", s, nil)}, assignCommand(d)}
+	s, name := d.Server, page.ShellQuote(d.Server.Name)
+	all := []page.Command{{Label: "Show its details", CLI: "server show " + name, API: serverCall("GET", "", s, nil)}, assignCommand(d)}
 	if s.Assignment.Assigned() {
 		all = append(all,
-			page.Command{What: "Show what an install would do", CLI: "server install " + name + " --dry-run", API: serverCall("POST", "/install/preview", s, map[string]any{})},
-			page.Command{What: "Install Talos on it", CLI: "server install " + name + " --wait", API: serverCall("POST", "/install", s, map[string]any{})},
-			page.Command{What: "Take it out of its cluster", CLI: "server assign " + name + " --cluster ''", API: serverCall("PATCH", "/assignment", s, map[string]any{"cluster": ""})},
+			page.Command{Label: "Show what an install would do", CLI: "server install " + name + " --dry-run", API: serverCall("POST", "/install/preview", s, map[string]any{})},
+			page.Command{Label: "Install Talos on it", CLI: "server install " + name + " --wait", API: serverCall("POST", "/install", s, map[string]any{})},
+			page.Command{Label: "Take it out of its cluster", CLI: "server assign " + name + " --cluster ''", API: serverCall("PATCH", "/assignment", s, map[string]any{"cluster": ""})},
 		)
 	}
 
 	all = append(all,
-		page.Command{What: "Boot the rescue system", CLI: "server rescue " + name + " --wait", API: serverCall("POST", "/rescue", s, nil)},
-		page.Command{What: "Rename it", CLI: "server rename " + name + " NAME", API: serverCall("PATCH", "", s, map[string]any{"name": "NAME"})},
+		page.Command{Label: "Boot the rescue system", CLI: "server rescue " + name + " --wait", API: serverCall("POST", "/rescue", s, nil)},
+		page.Command{Label: "Rename it", CLI: "server rename " + name + " NAME", API: serverCall("PATCH", "", s, map[string]any{"name": "NAME"})},
 	)
 	if len(d.VSwitches) > 1 {
 		to := d.VSwitches[1].Value
-		all = append(all, page.Command{What: "Move it to vSwitch " + d.VSwitches[1].Name, CLI: "server vswitch " + name + " " + to, API: serverCall("PATCH", "", s, map[string]any{"vSwitch": to})})
+		all = append(all, page.Command{Label: "Move it to vSwitch " + d.VSwitches[1].Name, CLI: "server vswitch " + name + " " + to, API: serverCall("PATCH", "", s, map[string]any{"vSwitch": to})})
 	}
 
 	if recoverable(s) {
 		uuid := cmp.Or(s.LastNodeUUID, "UUID")
-		all = append(all, page.Command{What: "Give Talos its UUID back", CLI: "server recover-uuid " + name + " --uuid " + uuid, API: serverCall("POST", "/recover-uuid", s, map[string]any{"uuid": uuid})})
+		all = append(all, page.Command{Label: "Give Talos its UUID back", CLI: "server recover-uuid " + name + " --uuid " + uuid, API: serverCall("POST", "/recover-uuid", s, map[string]any{"uuid": uuid})})
 	}
 	if !d.Server.IsNode() {
 		uuid := cmp.Or(s.UUIDOverride, "UUID")
-		all = append(all, page.Command{What: "Set the UUID that the next install gives to Talos", CLI: "server override-uuid " + name + " " + uuid, API: serverCall("PATCH", "", s, map[string]any{"uuidOverride": uuid})})
+		all = append(all, page.Command{Label: "Set the UUID that the next install gives to Talos", CLI: "server override-uuid " + name + " " + uuid, API: serverCall("PATCH", "", s, map[string]any{"uuidOverride": uuid})})
 	}
 	return append(append(all, records.DescribedCommands(verb.AvailableFor(s), s.ID, s.Name)...), manualCommands(s)...)
 }
 
 func manualCommands(s fleet.Server) (all []page.Command) {
-	name := page.ShellWord(s.Name)
+	name := page.ShellQuote(s.Name)
 	if s.Provider == fleet.Manual {
 		all = append(all,
-			page.Command{What: "Check what answers at its address", CLI: "server probe " + name, API: serverCall("POST", "/probe", s, nil)},
-			page.Command{What: "Change its address", CLI: "server move " + name + " --address " + page.ShellWord(s.ProviderID), API: serverCall("PATCH", "", s, map[string]any{"address": s.ProviderID})},
+			page.Command{Label: "Check what answers at its address", CLI: "server probe " + name, API: serverCall("POST", "/probe", s, nil)},
+			page.Command{Label: "Change its address", CLI: "server move " + name + " --address " + page.ShellQuote(s.ProviderID), API: serverCall("PATCH", "", s, map[string]any{"address": s.ProviderID})},
 		)
 	}
 	if removable(s) {
-		all = append(all, page.Command{What: "Forget it", CLI: "server remove " + name, API: serverCall("DELETE", "", s, nil)})
+		all = append(all, page.Command{Label: "Forget it", CLI: "server remove " + name, API: serverCall("DELETE", "", s, nil)})
 	}
 	return all
 }
@@ -79,10 +79,10 @@ func manualCommands(s fleet.Server) (all []page.Command) {
 // assignCommand is the command for its assignment, as it is now or as it could be.
 func assignCommand(d serverData) page.Command {
 	a := d.Server.Assignment
-	words, fields := "server assign "+page.ShellWord(d.Server.Name), map[string]any{}
+	words, fields := "server assign "+page.ShellQuote(d.Server.Name), map[string]any{}
 	add := func(flag, name, value string) {
 		if value != "" {
-			words += " --" + flag + " " + page.ShellWord(value)
+			words += " --" + flag + " " + page.ShellQuote(value)
 			fields[name] = value
 		}
 	}
@@ -91,11 +91,11 @@ func assignCommand(d serverData) page.Command {
 	add("hostname", "hostname", a.Hostname)
 	add("private-ip", "privateIP", a.PrivateIP)
 	add("config", "config", d.Config)
-	add("schematic", "schematic", page.NamesOf(d.Schematics[1:])[a.SchematicID])
+	add("schematic", "schematic", page.OptionNames(d.Schematics[1:])[a.SchematicID])
 	add("disk", "installDisk", a.InstallDisk)
 	add("disk-policy", "diskPolicy", string(a.DiskPolicy))
 	add("ephemeral-disk", "ephemeralDisk", a.EphemeralDisk)
-	return page.Command{What: "Assign it", CLI: words, API: serverCall("PATCH", "/assignment", d.Server, fields)}
+	return page.Command{Label: "Assign it", CLI: words, API: serverCall("PATCH", "/assignment", d.Server, fields)}
 }
 
 func firstName(all []page.Option) string {
@@ -107,29 +107,29 @@ func firstName(all []page.Option) string {
 
 // configCommands are the commands that do what the page of a machine config does.
 func configCommands(s fleet.Server) []page.Command {
-	name, layer, of := page.ShellWord(s.Name), page.ShellWord("server/"+s.Name), "/api/v1/layers/server/"+url.PathEscape(s.ID)
+	name, layer, of := page.ShellQuote(s.Name), page.ShellQuote("server/"+s.Name), "/api/v1/layers/server/"+url.PathEscape(s.ID)
 	all := []page.Command{
-		{What: "Show its own patches and variables", CLI: "layer show " + layer, API: "GET " + of},
-		{What: "Show who wrote each line of its own patches", CLI: "layer blame " + layer, API: "GET " + of + "/blame"},
-		{What: "Change its own patch", CLI: "patch update " + layer + " own @FILE", API: "PATCH " + of + "/patches/own " + jsonBody(map[string]any{"text": "…"})},
-		{What: "Set a variable of its own", CLI: "variable set " + layer + " NAME VALUE", API: "PUT " + of + "/variables/NAME " + jsonBody(map[string]any{"value": "VALUE"})},
+		{Label: "Show its own patches and variables", CLI: "layer show " + layer, API: "GET " + of},
+		{Label: "Show who wrote each line of its own patches", CLI: "layer blame " + layer, API: "GET " + of + "/blame"},
+		{Label: "Change its own patch", CLI: "patch update " + layer + " own @FILE", API: "PATCH " + of + "/patches/own " + jsonBody(map[string]any{"text": "…"})},
+		{Label: "Set a variable of its own", CLI: "variable set " + layer + " NAME VALUE", API: "PUT " + of + "/variables/NAME " + jsonBody(map[string]any{"value": "VALUE"})},
 	}
 	if !s.Assignment.Assigned() {
 		return all
 	}
 	return append([]page.Command{
-		{What: "Show its machine config", CLI: "machine-config show " + name, API: serverCall("GET", "/machine-config", s, nil)},
-		{What: "Show which patch set each line", CLI: "machine-config explain " + name, API: serverCall("GET", "/machine-config/explain", s, nil)},
-		{What: "Compare with what the node runs", CLI: "plan " + name + " --running", API: "POST /api/v1/plan " + jsonBody(map[string]any{"servers": []string{s.ID}, "running": true})},
-		{What: "Take what the node runs into its settings", CLI: "server accept " + name + " --dry-run", API: serverCall("POST", "/accept/preview", s, map[string]any{})},
-		{What: "Compare with another server", CLI: "machine-config diff " + name + " OTHER", API: serverCall("GET", "/machine-config/diff?with=OTHER", s, nil)},
+		{Label: "Show its machine config", CLI: "machine-config show " + name, API: serverCall("GET", "/machine-config", s, nil)},
+		{Label: "Show which patch set each line", CLI: "machine-config explain " + name, API: serverCall("GET", "/machine-config/explain", s, nil)},
+		{Label: "Compare with what the node runs", CLI: "plan " + name + " --running", API: "POST /api/v1/plan " + jsonBody(map[string]any{"servers": []string{s.ID}, "running": true})},
+		{Label: "Take what the node runs into its settings", CLI: "server accept " + name + " --dry-run", API: serverCall("POST", "/accept/preview", s, map[string]any{})},
+		{Label: "Compare with another server", CLI: "machine-config diff " + name + " OTHER", API: serverCall("GET", "/machine-config/diff?with=OTHER", s, nil)},
 	}, all...)
 }
 
 func historyCommands(s fleet.Server) []page.Command {
-	return []page.Command{{What: "List its operations", CLI: "operation list --server " + page.ShellWord(s.Name), API: "GET /api/v1/operations?server=" + url.QueryEscape(s.ID)}}
+	return []page.Command{{Label: "List its operations", CLI: "operation list --server " + page.ShellQuote(s.Name), API: "GET /api/v1/operations?server=" + url.QueryEscape(s.ID)}}
 }
 
 func eventCommands(s fleet.Server) []page.Command {
-	return []page.Command{{What: "List its events", CLI: "event list --subject server --target " + page.ShellWord(s.Name), API: "GET /api/v1/events?subject=server&target=" + url.QueryEscape(s.ID)}}
+	return []page.Command{{Label: "List its events", CLI: "event list --subject server --target " + page.ShellQuote(s.Name), API: "GET /api/v1/events?subject=server&target=" + url.QueryEscape(s.ID)}}
 }

@@ -75,21 +75,21 @@ func (s *Site) ServerConfig(r *http.Request) (page.View, error) {
 	if d.By != "" {
 		v.Address += "?" + url.Values{"by": {d.By}}.Encode()
 	}
-	v.Parts, v.Wants = []page.Part{top.part(), {ID: "server-config", Key: page.KeyOf([]any{d.Made, d.Problem, d.By}), Piece: configCard(d)}}, page.ChangeOf("servers", "clusters", "configs", "schematics")
+	v.Parts, v.ReloadOn = []page.Part{top.part(), {ID: "server-config", Key: page.HashKey([]any{d.Made, d.Problem, d.By}), Component: configCard(d)}}, page.MatchTables("servers", "clusters", "configs", "schematics")
 
 	if q.Get("running") == "true" && top.Server.Assignment.Assigned() { // the node is asked for every look: it is not live
 		accept := q.Get("accept") == "true"
 		if d.Running, err = s.compareRunning(ctx, top.Server, accept); err != nil {
 			return page.View{}, err
 		}
-		v.Address, v.Wants = top.href("/config?running=true"), nil
+		v.Address, v.ReloadOn = top.href("/config?running=true"), nil
 		if accept {
 			v.Address += "&accept=true"
 		}
 	}
 
 	v.Body = func([]fleet.LogLine) templ.Component { return serverConfigPage(d) }
-	v.Same = configCommands(top.Server)
+	v.Commands = configCommands(top.Server)
 	if len(d.Made.Lines) > 0 {
 		v.Sheet = func() (page.Sheet, error) { return configSheet(d), nil }
 	}
@@ -100,7 +100,7 @@ func (s *Site) ServerConfig(r *http.Request) (page.View, error) {
 func (s *Site) explainConfig(ctx context.Context, d *serverConfigData) (err error) {
 	d.Made, err = s.Manager.Explain(ctx, d.Server)
 	if err != nil {
-		d.Problem = page.NoticeOf(err)
+		d.Problem = page.ErrorNotice(err)
 		return ctx.Err()
 	}
 	d.Sources = sourcesOf(d.Made, d.Server.ID)
@@ -137,7 +137,7 @@ func patchAddress(p patches.ExplainedPatch, server string) string {
 		}
 		of.Owner = server // names of servers need not be unique
 	}
-	return page.LayerPage(of, "/edit", url.Values{"patch": {p.Patch}})
+	return page.LayerURL(of, "/edit", url.Values{"patch": {p.Patch}})
 }
 
 // lines are those of the source chosen, or all; what a patch set is marked.
@@ -206,7 +206,7 @@ func (d serverConfigData) variables() []string {
 // base is what a change of the server's own patch is made on: what stands now, or what stood when a text was written that is shown again.
 // Who was refused because of a change meanwhile knows of it, and goes on from now.
 func (d serverConfigData) base(ctx context.Context) string {
-	f := page.SentFrom(ctx)
+	f := page.SentFormFrom(ctx)
 	if base := f.Form.Get("base"); base != "" && f.Form.Get("form") == "own" && f.Status != http.StatusConflict {
 		return base
 	}
@@ -224,9 +224,9 @@ func (s *Site) editOwn(w http.ResponseWriter, r *http.Request, text string, edit
 		return err
 	}
 	if err := edit(r.Context(), access.Actor(r.Context()), ownLayerOf(v.ID)); err != nil {
-		return s.Again(w, r, s.ServerConfig, err)
+		return s.RejectForm(w, r, s.ServerConfig, err)
 	}
-	return s.Done(w, r, "/servers/"+v.ID+"/config", text)
+	return s.RedirectDone(w, r, "/servers/"+v.ID+"/config", text)
 }
 
 // PatchServer changes the patch of the server that is named "own".
@@ -288,12 +288,12 @@ func (s *Site) DownloadMachineConfig(w http.ResponseWriter, r *http.Request) err
 	}
 	made, err := s.Manager.Renderer.MachineConfig(ctx, v)
 	if err != nil {
-		return s.Again(w, r, s.ServerConfig, err)
+		return s.RejectForm(w, r, s.ServerConfig, err)
 	}
 	if err := s.Store.Audit(ctx, access.Actor(ctx), "server.machine-config", "server", v.ID, "machine config of "+v.Name+" shown with secrets"); err != nil {
 		return err
 	}
-	page.Download(w, "text/yaml; charset=utf-8", "machine-config-"+v.ID+".yaml", made.YAML)
+	page.ServeDownload(w, "text/yaml; charset=utf-8", "machine-config-"+v.ID+".yaml", made.YAML)
 	return nil
 }
 

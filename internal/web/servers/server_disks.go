@@ -29,7 +29,7 @@ func diskViews(d serverData) []diskView {
 	var all []diskView
 	for _, disk := range d.Server.Facts.Disks {
 		v := diskView{
-			Disk: disk, ID: "disk-" + disk.Name, Segments: page.SegmentsOf(d.Server.Facts, disk),
+			Disk: disk, ID: "disk-" + disk.Name, Segments: page.DiskSegments(d.Server.Facts, disk),
 			Chosen: d.Forecast.Disk.Name == disk.Name, Data: data != "" && disk.WWID == data, Ours: disk.MatchesID(d.Server.Installed.Disk),
 		}
 		for _, s := range v.Segments {
@@ -62,11 +62,11 @@ func place(v diskView) int {
 func arrayState(a fleet.Array) page.Status {
 	switch {
 	case a.Missing > 0:
-		return page.Status{Tone: page.Attention, Word: page.Count(a.Missing, "member") + " missing", Detail: ""}
+		return page.Status{Tone: page.Attention, Label: page.FormatCount(a.Missing, "member") + " missing", Detail: ""}
 	case a.Active:
-		return page.Status{Tone: page.Ok, Word: "Running in the rescue system", Detail: ""}
+		return page.Status{Tone: page.Ok, Label: "Running in the rescue system", Detail: ""}
 	}
-	return page.Status{Tone: "", Word: "Not running", Detail: ""}
+	return page.Status{Tone: "", Label: "Not running", Detail: ""}
 }
 
 // partitionHolds says what is in a partition.
@@ -76,10 +76,10 @@ func partitionHolds(f fleet.Facts, p fleet.Partition) string {
 		words = append(words, p.FSType)
 	}
 	if p.FSLabel != "" && p.FSLabel != p.Label {
-		words = append(words, page.Quoted(p.FSLabel))
+		words = append(words, page.Quote(p.FSLabel))
 	}
-	if on := page.ArraysOf(f, p.Name); len(on) > 0 {
-		words = append(words, "member of "+page.MemberOf(on))
+	if on := page.ArraysOnDevice(f, p.Name); len(on) > 0 {
+		words = append(words, "member of "+page.FormatArrays(on))
 	}
 	if p.MountedAt != "" {
 		words = append(words, "mounted at "+p.MountedAt)
@@ -105,16 +105,16 @@ func partitionType(p fleet.Partition) string {
 func serials(all []fleet.Disk) string {
 	words := make([]string, len(all))
 	for i, d := range all {
-		words[i] = fmt.Sprintf("%s (%s, serial %s)", d.Name, page.DiskSize(d.SizeBytes), cmp.Or(d.Serial, "unknown"))
+		words[i] = fmt.Sprintf("%s (%s, serial %s)", d.Name, page.FormatDiskSize(d.SizeBytes), cmp.Or(d.Serial, "unknown"))
 	}
 	return strings.Join(words, ", ")
 }
 
 // diskSheet is what is on the disks of a server, a row a partition.
 func diskSheet(s fleet.Server) page.Sheet {
-	out := page.Sheet{Name: "disks-" + s.ID, Drawn: true, Columns: []string{"disk", "model", "serial", "wwid", "bytes", "partition", "label", "type", "partition bytes", "holds", "earlier talos"}}
+	out := page.Sheet{Name: "disks-" + s.ID, NoFooterLink: true, Columns: []string{"disk", "model", "serial", "wwid", "bytes", "partition", "label", "type", "partition bytes", "holds", "earlier talos"}}
 	for _, d := range s.Facts.Disks {
-		row := []string{d.Name, d.Model, d.Serial, d.WWID, strconv.FormatInt(d.SizeBytes, 10), "", "", "", "", page.Contents(d), ""}
+		row := []string{d.Name, d.Model, d.Serial, d.WWID, strconv.FormatInt(d.SizeBytes, 10), "", "", "", "", page.DescribeContents(d), ""}
 		if d.Talos != nil {
 			row[10] = d.Talos.String()
 		}

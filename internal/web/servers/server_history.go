@@ -32,7 +32,7 @@ func (s *Site) ServerHistory(r *http.Request) (page.View, error) {
 	}
 
 	f := store.OperationFilter{ServerID: top.Server.ID, Before: before, Limit: page.PerPage + 1}
-	if page.Exporting(r) != "" {
+	if page.ExportFormat(r) != "" {
 		f.Before, f.Limit = "", 0
 	}
 	all, err := s.Store.Operations(ctx, f)
@@ -55,16 +55,16 @@ func (s *Site) ServerHistory(r *http.Request) (page.View, error) {
 	}
 
 	v.Body = func([]fleet.LogLine) templ.Component { return serverHistoryPage(d) }
-	v.Parts = []page.Part{top.part(), {ID: "server-history", Key: page.KeyOf(d), Piece: serverHistoryCard(d)}}
+	v.Parts = []page.Part{top.part(), {ID: "server-history", Key: page.HashKey(d), Component: serverHistoryCard(d)}}
 	v.Sheet = func() (page.Sheet, error) { return operationSheet("operations-"+top.Server.ID, d.Rows), nil }
-	v.Same = historyCommands(top.Server)
+	v.Commands = historyCommands(top.Server)
 	return v, nil
 }
 
 func operationSheet(name string, rows []progress.OperationRow) page.Sheet {
 	out := page.Sheet{Name: name, Columns: []string{"operation", "kind", "state", "detail", "by", "begun", "finished"}}
 	for _, r := range rows {
-		out.Rows = append(out.Rows, []string{r.ID, r.Kind, r.Status.Word, r.Status.Detail, r.Actor, moment(r.Created), moment(r.Finished)})
+		out.Rows = append(out.Rows, []string{r.ID, r.Kind, r.Status.Label, r.Status.Detail, r.Actor, moment(r.Created), moment(r.Finished)})
 	}
 	return out
 }
@@ -95,7 +95,7 @@ func (s *Site) ServerEvents(r *http.Request) (page.View, error) {
 	}
 
 	f := store.EventFilter{Subject: "server", TargetID: top.Server.ID, Search: search, Before: before, Limit: page.PerPage + 1}
-	if page.Exporting(r) != "" {
+	if page.ExportFormat(r) != "" {
 		f.Before, f.Limit = "", 0
 	}
 	all, err := s.Store.Events(ctx, f)
@@ -115,8 +115,8 @@ func (s *Site) ServerEvents(r *http.Request) (page.View, error) {
 	v := top.view()
 	v.Address = d.address(before)
 	v.Body = func([]fleet.LogLine) templ.Component { return serverEventsPage(d) }
-	v.Parts, v.Wants = []page.Part{top.part(), {ID: "server-events", Key: page.KeyOf(d), Piece: serverEventsCard(d)}}, page.ChangeOf("servers", "clusters", "events")
-	v.Sheet, v.Same = func() (page.Sheet, error) { return eventSheet("events-"+top.Server.ID, d.Rows), nil }, eventCommands(top.Server)
+	v.Parts, v.ReloadOn = []page.Part{top.part(), {ID: "server-events", Key: page.HashKey(d), Component: serverEventsCard(d)}}, page.MatchTables("servers", "clusters", "events")
+	v.Sheet, v.Commands = func() (page.Sheet, error) { return eventSheet("events-"+top.Server.ID, d.Rows), nil }, eventCommands(top.Server)
 	return v, nil
 }
 

@@ -15,16 +15,16 @@ func assignRisk(d serverData) page.Risk {
 			"The machine config is made and checked with what you enter; if it does not work, nothing is saved.",
 			"Only the record of " + d.Server.Name + " changes. The server itself does not change before you install Talos.",
 		},
-		Lost:   "nothing on the server. The new assignment replaces the old one.",
-		Guards: []string{"You cannot change the assignment of a running node.", "An unknown disk is refused, and so is a rule that chooses none or several."},
+		Lost:       "nothing on the server. The new assignment replaces the old one.",
+		Safeguards: []string{"You cannot change the assignment of a running node.", "An unknown disk is refused, and so is a rule that chooses none or several."},
 	}
 }
 
 func rescueRisk(s fleet.Server) page.Risk {
 	r := page.Risk{
-		Steps:  []string{"The manager reads its hardware, its disks and their contents."},
-		Lost:   verb.Rescue.Loses,
-		Guards: []string{"For a node that is Ready, this is refused.", "Nothing is written to a disk. A restart boots the old system."},
+		Steps:      []string{"The manager reads its hardware, its disks and their contents."},
+		Lost:       verb.Rescue.Loses,
+		Safeguards: []string{"For a node that is Ready, this is refused.", "Nothing is written to a disk. A restart boots the old system."},
 	}
 	before := map[fleet.Provider][]string{
 		fleet.HetznerRobot: {"Robot boots the rescue system at the next start, with the SSH key of this manager.", s.Name + " " + toRescue(s) + "; Robot allows 50 such restarts an hour.", "The manager accepts only the SSH host key that Robot publishes for this boot."},
@@ -43,11 +43,11 @@ func installRisk(d serverData) page.Risk {
 			"Talos is written to the disk and read back. From here on, the old system is gone.",
 			"Talos boots, gets its machine config once by a one-time code, and joins the cluster.",
 		},
-		Lost:   loss(d),
-		Guards: []string{"Before it writes, the install checks the config, the UUID of the server and the WWID of the disk.", "If you cancel before the write, nothing on the disk has changed."},
+		Lost:       loss(d),
+		Safeguards: []string{"Before it writes, the install checks the config, the UUID of the server and the WWID of the disk.", "If you cancel before the write, nothing on the disk has changed."},
 	}
 	if d.Forecast.Question != "" {
-		r.Guards = append(r.Guards, "By its disk policy ("+string(d.Forecast.Policy)+") the install stops and asks. You answer with the serial number of each disk that changes.")
+		r.Safeguards = append(r.Safeguards, "By its disk policy ("+string(d.Forecast.Policy)+") the install stops and asks. You answer with the serial number of each disk that changes.")
 	}
 	return r
 }
@@ -58,9 +58,9 @@ func renameRisk(s fleet.Server) page.Risk {
 		first = "Its record gets the new name."
 	}
 	return page.Risk{
-		Steps:  []string{first, "If its node has no name of its own, the next install gives it this name."},
-		Lost:   "nothing.",
-		Guards: []string{"For a running node with the old name, this is refused.", "Two nodes of a cluster cannot have the same name."},
+		Steps:      []string{first, "If its node has no name of its own, the next install gives it this name."},
+		Lost:       "nothing.",
+		Safeguards: []string{"For a running node with the old name, this is refused.", "Two nodes of a cluster cannot have the same name."},
 	}
 }
 
@@ -73,9 +73,9 @@ func releaseRisk(d serverData) page.Risk {
 	if disks := d.Server.Facts.Disks; len(disks) > 0 {
 		steps[1] = "The machine is not touched: what is on " + serials(disks) + " stays."
 	}
-	r := page.Risk{Steps: steps, Lost: lost, Guards: []string{"The history keeps its own patches."}}
+	r := page.Risk{Steps: steps, Lost: lost, Safeguards: []string{"The history keeps its own patches."}}
 	if d.Server.Assignment.Role == fleet.ControlPlane {
-		r.Guards = append(r.Guards, "A control plane that etcd still counts as a member is refused, unless you tick the box below.")
+		r.Safeguards = append(r.Safeguards, "A control plane that etcd still counts as a member is refused, unless you tick the box below.")
 	}
 	return r
 }
@@ -87,40 +87,40 @@ func recoverRisk(s fleet.Server) page.Risk {
 			"META on the disk of its Talos gets the old UUID. Nothing else on the disk changes.",
 			"Talos boots. The operation waits until the node answers with this UUID, and Kubernetes knows it.",
 		},
-		Lost:   verb.RecoverUUID.Loses,
-		Guards: []string{"A UUID of another server is refused.", "If several disks have a Talos, it stops before it writes."},
+		Lost:       verb.RecoverUUID.Loses,
+		Safeguards: []string{"A UUID of another server is refused.", "If several disks have a Talos, it stops before it writes."},
 	}
 }
 
 func overrideRisk(d serverData) page.Risk {
 	return page.Risk{
-		Steps:  []string{"The next install writes this UUID into META. Before that, the server does not change."},
-		Lost:   "nothing now. Disks that Talos encrypts by nodeID will only open with this UUID.",
-		Guards: []string{"A UUID that is no proper one, or belongs to another server, is refused.", "For a running node, this is refused."},
+		Steps:      []string{"The next install writes this UUID into META. Before that, the server does not change."},
+		Lost:       "nothing now. Disks that Talos encrypts by nodeID will only open with this UUID.",
+		Safeguards: []string{"A UUID that is no proper one, or belongs to another server, is refused.", "For a running node, this is refused."},
 	}
 }
 
 func vswitchRisk(d serverData) page.Risk {
 	return page.Risk{
-		Steps:  []string{"Robot takes " + d.Server.Name + " out of every other vSwitch, and puts it into the chosen one. Each change takes 10 to 120 seconds."},
-		Lost:   verb.VSwitch.Loses,
-		Guards: []string{"For a node that would lose the private network of its cluster, this is refused."},
+		Steps:      []string{"Robot takes " + d.Server.Name + " out of every other vSwitch, and puts it into the chosen one. Each change takes 10 to 120 seconds."},
+		Lost:       verb.VSwitch.Loses,
+		Safeguards: []string{"For a node that would lose the private network of its cluster, this is refused."},
 	}
 }
 
 func probeRisk() page.Risk {
 	return page.Risk{
-		Steps:  []string{"SSH is tried at its address, then Talos’ API.", "A rescue system, or Talos without a config, gives the hardware."},
-		Lost:   "nothing.",
-		Guards: []string{"The manager reads nothing from a system that runs from a disk."},
+		Steps:      []string{"SSH is tried at its address, then Talos’ API.", "A rescue system, or Talos without a config, gives the hardware."},
+		Lost:       "nothing.",
+		Safeguards: []string{"The manager reads nothing from a system that runs from a disk."},
 	}
 }
 
 func moveRisk() page.Risk {
 	return page.Risk{
-		Steps:  []string{"The record gets the new address. The server itself does not change."},
-		Lost:   "the old address and host keys.",
-		Guards: []string{"The address of another server is refused, and so is one that breaks the machine config."},
+		Steps:      []string{"The record gets the new address. The server itself does not change."},
+		Lost:       "the old address and host keys.",
+		Safeguards: []string{"The address of another server is refused, and so is one that breaks the machine config."},
 	}
 }
 
@@ -133,7 +133,7 @@ func removeRisk(s fleet.Server) page.Risk {
 	if s.Provider != fleet.Manual {
 		steps = append(steps, "If its account lists it again, it comes back as a new server.")
 	}
-	return page.Risk{Steps: steps, Lost: lost, Guards: []string{"For a server with a cluster or a running operation, this is refused.", "Its events stay."}}
+	return page.Risk{Steps: steps, Lost: lost, Safeguards: []string{"For a server with a cluster or a running operation, this is refused.", "Its events stay."}}
 }
 
 // toRescue says how a server comes into its rescue system.

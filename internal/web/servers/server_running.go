@@ -34,12 +34,12 @@ func (s *Site) compareRunning(ctx context.Context, v fleet.Server, accept bool) 
 	running := func(context.Context, fleet.Server) ([]byte, error) { return runs, silent }
 	p, err := s.Manager.Plan(ctx, patches.Change{}, patches.PlanOptions{Servers: []string{v.ID}, Running: running})
 	if err != nil {
-		return &runningConfig{Silent: page.NoticeOf(err)}, ctx.Err()
+		return &runningConfig{Silent: page.ErrorNotice(err)}, ctx.Err()
 	}
 
 	out := &runningConfig{Plan: p}
 	for _, silent := range p.Unreachable {
-		out.Silent = page.Notice{Tone: page.Attention, Text: "The node did not say what it runs: " + silent.Reason, Hint: silent.Hint, Ways: silent.Ways}
+		out.Silent = page.Notice{Tone: page.Attention, Text: "The node did not say what it runs: " + silent.Reason, Hint: silent.Hint, Remedies: silent.Ways}
 	}
 	if silent != nil || !v.IsNode() {
 		return out, nil
@@ -59,7 +59,7 @@ func (s *Site) compareRunning(ctx context.Context, v fleet.Server, accept bool) 
 	if accept {
 		k, err := s.Manager.Accept(ctx, access.Actor(ctx), v.ID, s.Operations.SettledConfig, manage.AcceptOptions{DryRun: true})
 		if out.Accept = &k; err != nil {
-			out.Loses = page.NoticeOf(err)
+			out.Loses = page.ErrorNotice(err)
 		}
 	}
 	return out, ctx.Err()
@@ -72,8 +72,8 @@ func (c runningConfig) same() bool {
 
 // acceptLayers are where the patches can go, the best place first.
 func acceptLayers(k manage.AcceptResult) []page.Option {
-	return page.Options(nil, k.Layers, func(l manage.AcceptedLayer) page.Option {
-		name := page.Upper(l.LayerRef.String())
+	return page.BuildOptions(nil, k.Layers, func(l manage.AcceptedLayer) page.Option {
+		name := page.Capitalize(l.LayerRef.String())
 		if l.Nodes > 1 {
 			name += ": all " + strconv.Itoa(l.Nodes) + " nodes run the same"
 		}
@@ -86,11 +86,11 @@ func (s *Site) AcceptRunning(w http.ResponseWriter, r *http.Request) error {
 	ctx := r.Context()
 	k, err := s.Manager.Accept(ctx, access.Actor(ctx), r.PathValue("ref"), s.Operations.SettledConfig, manage.AcceptOptions{Scope: fleet.Scope(r.PostFormValue("layer"))})
 	if err != nil {
-		return s.Again(w, r, s.ServerConfig, err)
+		return s.RejectForm(w, r, s.ServerConfig, err)
 	}
 	said := "The settings said already what " + k.Server.Name + " runs"
 	if len(k.Layers) > 0 {
 		said = "Saved in the settings of " + k.Layers[0].LayerRef.String() + " what " + k.Server.Name + " runs"
 	}
-	return s.Done(w, r, "/servers/"+k.Server.ID+"/config", said)
+	return s.RedirectDone(w, r, "/servers/"+k.Server.ID+"/config", said)
 }

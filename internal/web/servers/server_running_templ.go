@@ -54,7 +54,7 @@ func runningCard(d serverConfigData) templ.Component {
 		}
 		switch {
 		case d.Running.Silent.Text != "":
-			templ_7745c5c3_Err = page.ToldBox(d.Running.Silent).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.NoticeBox(d.Running.Silent).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -117,7 +117,7 @@ func runningCard(d serverConfigData) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = page.Until(d.Running.Tries.Until).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.TimeUntil(d.Running.Tries.Until).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -234,7 +234,7 @@ func acceptForm(d serverConfigData) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		if d.Running.Loses.Text != "" {
-			templ_7745c5c3_Err = page.ToldBox(d.Running.Loses).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.NoticeBox(d.Running.Loses).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

@@ -32,7 +32,7 @@ type serversData struct {
 // List is the page of all servers.
 func (s *Site) List(r *http.Request) (page.View, error) {
 	f := records.ServerFilterOf(r.URL.Query())
-	if page.Exporting(r) != "" {
+	if page.ExportFormat(r) != "" {
 		f.Page, f.Edit = 0, ""
 	}
 	d, err := s.serversData(r, f)
@@ -42,9 +42,9 @@ func (s *Site) List(r *http.Request) (page.View, error) {
 	return page.View{
 		Title: "Servers", Section: "/servers", Address: f.Address(), Scripts: []string{"servers.js"},
 		Body:  func([]fleet.LogLine) templ.Component { return serversPage(d) },
-		Parts: serverParts(d), Wants: page.ChangeOf("servers", "clusters", "accounts", "vswitches"),
-		Sheet: func() (page.Sheet, error) { return serversSheet(d.Rows), nil },
-		Same:  d.commands(),
+		Parts: serverParts(d), ReloadOn: page.MatchTables("servers", "clusters", "accounts", "vswitches"),
+		Sheet:    func() (page.Sheet, error) { return serversSheet(d.Rows), nil },
+		Commands: d.commands(),
 	}, nil
 }
 
@@ -56,7 +56,7 @@ func (s *Site) serversData(r *http.Request, f records.ServerFilter) (d serversDa
 		return d, err
 	}
 
-	chosen.WithoutFacts = page.Exporting(r) == "" && !slices.ContainsFunc(d.Columns, column.ofFacts)
+	chosen.WithoutFacts = page.ExportFormat(r) == "" && !slices.ContainsFunc(d.Columns, column.ofFacts)
 	all, err := s.Store.Servers(ctx, chosen)
 	if err != nil {
 		return d, err
@@ -86,12 +86,12 @@ func (s *Site) filterChoices(ctx context.Context, d *serversData) error {
 		return err
 	}
 	d.Accounts = len(accounts)
-	d.Owners = page.Options([]page.Option{{Value: "", Name: "Any account"}}, accounts, func(a fleet.Account) page.Option { return page.Option{Value: a.ID, Name: a.Name} })
+	d.Owners = page.BuildOptions([]page.Option{{Value: "", Name: "Any account"}}, accounts, func(a fleet.Account) page.Option { return page.Option{Value: a.ID, Name: a.Name} })
 	locations, err := s.Store.ServerLocations(ctx)
 	if err != nil {
 		return err
 	}
-	d.Locations = page.Options([]page.Option{{Value: "", Name: "Any location"}}, locations, func(l string) page.Option { return page.Option{Value: l, Name: l} })
+	d.Locations = page.BuildOptions([]page.Option{{Value: "", Name: "Any location"}}, locations, func(l string) page.Option { return page.Option{Value: l, Name: l} })
 	d.Clusters, err = s.ClusterOptions(ctx, page.Option{Value: "", Name: "Any cluster"}, page.Option{Value: records.Unassigned, Name: "No cluster"})
 	return err
 }
@@ -110,11 +110,11 @@ func (s *Site) serverTable(ctx context.Context, all []fleet.Server, d serversDat
 	if err != nil {
 		return nil, err
 	}
-	owners, own, lans := page.NamesOf(d.Owners), page.NamesOf(configs), page.Names{}
+	owners, own, lans := page.OptionNames(d.Owners), page.OptionNames(configs), page.Names{}
 	for _, v := range vswitches {
 		lans[v.ID] = v.Name
 	}
-	rows := records.ServerRows(all, page.NamesOf(d.Clusters), standing)
+	rows := records.ServerRows(all, page.OptionNames(d.Clusters), standing)
 	for i, v := range all {
 		row := &rows[i]
 		row.Account, row.Config, row.VSwitch = owners[v.AccountID], own[v.Assignment.ConfigID], lans[v.VSwitchID]
@@ -132,13 +132,13 @@ func serverParts(d serversData) []page.Part {
 	if d.Edit != nil {
 		edited = d.Edit.Row.ID
 	}
-	table := page.Part{ID: "servers-table", Key: page.KeyOf([]any{ids, d.Total, d.All, d.Accounts, d.Filter, edited}), Piece: serversTable(d)}
+	table := page.Part{ID: "servers-table", Key: page.HashKey([]any{ids, d.Total, d.All, d.Accounts, d.Filter, edited}), Component: serversTable(d)}
 	parts := []page.Part{table}
 	for _, row := range d.Rows {
-		parts = append(parts, page.Part{ID: records.RowID(row), Key: page.KeyOf(row), Within: "servers-table", Piece: serverLine(d, row)})
+		parts = append(parts, page.Part{ID: records.RowID(row), Key: page.HashKey(row), ParentID: "servers-table", Component: serverLine(d, row)})
 	}
 	if d.Edit != nil {
-		parts = append(parts, page.Part{ID: "server-edit", Key: page.KeyOf(d.Edit), Within: "servers-table", Piece: serverEditRow(d)})
+		parts = append(parts, page.Part{ID: "server-edit", Key: page.HashKey(d.Edit), ParentID: "servers-table", Component: serverEditRow(d)})
 	}
 	return parts
 }
@@ -178,13 +178,13 @@ func (s *Site) SyncServers(w http.ResponseWriter, r *http.Request) error {
 
 	if len(ids) == 0 {
 		if err := s.Reconciler.SyncAll(ctx); err != nil {
-			return s.Again(w, r, s.List, err)
+			return s.RejectForm(w, r, s.List, err)
 		}
 		n, err := s.Store.CountServers(ctx, store.ServerFilter{})
 		if err != nil {
 			return err
 		}
-		return s.Done(w, r, "/servers", "Synced all accounts: "+page.Count(n, "server")+" listed")
+		return s.RedirectDone(w, r, "/servers", "Synced all accounts: "+page.FormatCount(n, "server")+" listed")
 	}
 
 	all, err := s.Store.Servers(ctx, store.ServerFilter{IDs: ids, IncludeMissing: true, WithoutFacts: true})
@@ -197,10 +197,10 @@ func (s *Site) SyncServers(w http.ResponseWriter, r *http.Request) error {
 			continue
 		}
 		if _, err := s.Reconciler.Sync(ctx, v.AccountID); err != nil {
-			return s.Again(w, r, s.List, err)
+			return s.RejectForm(w, r, s.List, err)
 		}
 		synced = append(synced, v.AccountID)
 	}
 
-	return s.Done(w, r, "/servers", "Synced "+page.Count(len(synced), "account")+" of "+page.Count(len(all), "chosen server"))
+	return s.RedirectDone(w, r, "/servers", "Synced "+page.FormatCount(len(synced), "account")+" of "+page.FormatCount(len(all), "chosen server"))
 }

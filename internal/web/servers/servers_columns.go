@@ -23,7 +23,7 @@ type column struct {
 // serverColumns are all columns, in their order.
 func serverColumns() []column {
 	return []column{
-		{"state", "State", "state", "state", true, func(r records.ServerRow) string { return r.Status.Word }},
+		{"state", "State", "state", "state", true, func(r records.ServerRow) string { return r.Status.Label }},
 		{"power", "Power", "power", "short", true, func(r records.ServerRow) string { return page.PowerStatus(r.Power) }},
 		{"product", "Product", "product", "product", true, func(r records.ServerRow) string { return r.Product }},
 		{"location", "Location", "location", "short", true, func(r records.ServerRow) string { return r.Location }},
@@ -32,9 +32,9 @@ func serverColumns() []column {
 		{"cluster", "Cluster", "", "", true, func(r records.ServerRow) string { return r.Cluster }},
 		{"role", "Role", "role", "short", true, func(r records.ServerRow) string { return string(r.Role) }},
 		{"config", "Config", "", "", false, func(r records.ServerRow) string { return r.Config }},
-		{"cores", "Cores", "cores", "number", false, func(r records.ServerRow) string { return page.Figure(int64(r.Cores)) }},
-		{"memory", "Memory", "memory", "number", false, func(r records.ServerRow) string { return page.Figure(r.Memory) }},
-		{"disks", "Disks", "disks", "number", false, func(r records.ServerRow) string { return page.Figure(r.Disks) }},
+		{"cores", "Cores", "cores", "number", false, func(r records.ServerRow) string { return page.SheetNumber(int64(r.Cores)) }},
+		{"memory", "Memory", "memory", "number", false, func(r records.ServerRow) string { return page.SheetNumber(r.Memory) }},
+		{"disks", "Disks", "disks", "number", false, func(r records.ServerRow) string { return page.SheetNumber(r.Disks) }},
 		{"uuid", "UUID", "", "mono wrap", false, func(r records.ServerRow) string { return r.UUID }},
 		{"account", "Account", "", "", false, func(r records.ServerRow) string { return r.Account }},
 		{"number", "Number", "", "mono", false, func(r records.ServerRow) string { return r.Number }},
@@ -80,7 +80,7 @@ func (s *Site) ChooseColumns(w http.ResponseWriter, r *http.Request) error {
 		cookie.MaxAge = -1
 	}
 	http.SetCookie(w, &cookie)
-	http.Redirect(w, r, page.OwnAddress(r.PostFormValue("next")), http.StatusSeeOther)
+	http.Redirect(w, r, page.SafeRedirectURL(r.PostFormValue("next")), http.StatusSeeOther)
 	return nil
 }
 

@@ -23,7 +23,7 @@ func (d serversData) listing() (flags []string, query url.Values) {
 	query = url.Values{}
 	add := func(name, value string) {
 		if value != "" {
-			flags = append(flags, "--"+name+"="+page.ShellWord(value))
+			flags = append(flags, "--"+name+"="+page.ShellQuote(value))
 			query.Set(name, value)
 		}
 	}
@@ -42,11 +42,11 @@ func (d serversData) listing() (flags []string, query url.Values) {
 		flags = append(flags, "--unassigned")
 		query.Set("unassigned", "true")
 	default:
-		add("cluster", page.NamesOf(d.Clusters)[f.Cluster])
+		add("cluster", page.OptionNames(d.Clusters)[f.Cluster])
 	}
 
 	if f.Account != "" {
-		add("account", page.NamesOf(d.Owners)[f.Account])
+		add("account", page.OptionNames(d.Owners)[f.Account])
 	}
 	if f.Missing {
 		flags = append(flags, "--missing")
@@ -64,11 +64,11 @@ func (d serversData) commands() []page.Command {
 		address += "?" + query.Encode()
 	}
 	return []page.Command{
-		{What: "List these servers", CLI: strings.Join(append([]string{"server list"}, flags...), " "), API: address},
-		{What: "Read the servers of all accounts now", CLI: "server sync", API: "POST /api/v1/servers/sync"},
-		{What: "Rename a server", CLI: "server rename SERVER NAME", API: `PATCH /api/v1/servers/SERVER {"name": "NAME"}`},
-		{What: "Assign servers", CLI: "server assign SERVER --cluster CLUSTER --role worker", API: `PATCH /api/v1/servers/SERVER/assignment {"cluster": "CLUSTER", "role": "worker"}`},
-		{What: "Move a dedicated server into a vSwitch", CLI: "server vswitch SERVER VSWITCH", API: `PATCH /api/v1/servers/SERVER {"vSwitch": "VSWITCH-ID"}`},
-		{What: "Boot servers into the rescue system", CLI: "server rescue SERVER", API: "POST /api/v1/servers/SERVER/rescue"},
+		{Label: "List these servers", CLI: strings.Join(append([]string{"server list"}, flags...), " "), API: address},
+		{Label: "Read the servers of all accounts now", CLI: "server sync", API: "POST /api/v1/servers/sync"},
+		{Label: "Rename a server", CLI: "server rename SERVER NAME", API: `PATCH /api/v1/servers/SERVER {"name": "NAME"}`},
+		{Label: "Assign servers", CLI: "server assign SERVER --cluster CLUSTER --role worker", API: `PATCH /api/v1/servers/SERVER/assignment {"cluster": "CLUSTER", "role": "worker"}`},
+		{Label: "Move a dedicated server into a vSwitch", CLI: "server vswitch SERVER VSWITCH", API: `PATCH /api/v1/servers/SERVER {"vSwitch": "VSWITCH-ID"}`},
+		{Label: "Boot servers into the rescue system", CLI: "server rescue SERVER", API: "POST /api/v1/servers/SERVER/rescue"},
 	}
 }

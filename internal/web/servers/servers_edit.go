@@ -82,32 +82,32 @@ func backToRow(r *http.Request, id string) string {
 func (s *Site) RenameRow(w http.ResponseWriter, r *http.Request) error {
 	v, err := s.Manager.RenameServer(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), strings.TrimSpace(r.PostFormValue("name")))
 	if err != nil {
-		return s.Again(w, r, s.List, err)
+		return s.RejectForm(w, r, s.List, err)
 	}
-	return s.Done(w, r, backToRow(r, v.ID), "It is named "+v.Name+" at its provider now")
+	return s.RedirectDone(w, r, backToRow(r, v.ID), "It is named "+v.Name+" at its provider now")
 }
 
 // AssignRow changes the assignment of a server, as far as the panel has it.
 func (s *Site) AssignRow(w http.ResponseWriter, r *http.Request) error {
 	change, err := field.ReadForm[client.AssignmentChange](r.PostForm)
 	if err != nil {
-		return s.Again(w, r, s.List, err)
+		return s.RejectForm(w, r, s.List, err)
 	}
 	v, err := s.Manager.Assign(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), change)
 	if err != nil {
-		return s.Again(w, r, s.List, err)
+		return s.RejectForm(w, r, s.List, err)
 	}
 	if !v.Assignment.Assigned() {
-		return s.Done(w, r, backToRow(r, v.ID), v.Name+" belongs to no cluster")
+		return s.RedirectDone(w, r, backToRow(r, v.ID), v.Name+" belongs to no cluster")
 	}
-	return s.Done(w, r, backToRow(r, v.ID), v.Name+" is assigned as a "+strings.ToLower(page.RoleTitle(v.Assignment.Role))+", node name "+v.Hostname())
+	return s.RedirectDone(w, r, backToRow(r, v.ID), v.Name+" is assigned as a "+strings.ToLower(page.RoleTitle(v.Assignment.Role))+", node name "+v.Hostname())
 }
 
 // MoveRow moves a server into a vSwitch, or out of all.
 func (s *Site) MoveRow(w http.ResponseWriter, r *http.Request) error {
 	op, err := s.Operations.SetVSwitch(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), r.PostFormValue("vswitch"))
 	if err != nil {
-		return s.Again(w, r, s.List, err)
+		return s.RejectForm(w, r, s.List, err)
 	}
-	return s.Begun(w, r, backToRow(r, op.ServerID), "Robot is asked to change its vSwitch")
+	return s.RedirectStarted(w, r, backToRow(r, op.ServerID), "Robot is asked to change its vSwitch")
 }

@@ -295,7 +295,7 @@ func (d serversData) editRole() fleet.Role {
 	return fleet.GuessRole(d.Edit.Row.Name)
 }
 
-func clusterOf(d serversData) string { return page.NamesOf(d.Edit.Clusters)[d.Edit.Row.ClusterID] }
+func clusterOf(d serversData) string { return page.OptionNames(d.Edit.Clusters)[d.Edit.Row.ClusterID] }
 
 func moveRowForm(d serversData) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {

@@ -66,7 +66,7 @@ func problemOptions() []page.Option {
 // chosenOrAll are the servers that a request names, or, if it says so, all that the filter of its page chooses.
 func (s *Site) chosenOrAll(r *http.Request) ([]string, error) {
 	if r.Method == http.MethodPost && r.PostFormValue("all") != "true" || r.Method != http.MethodPost && r.URL.Query().Get("all") != "true" {
-		return page.Chosen(r), nil
+		return page.SelectedServers(r), nil
 	}
 	q, err := url.ParseQuery(r.FormValue("of"))
 	if err != nil {

@@ -33,7 +33,7 @@ func (s *Site) inState(ctx context.Context, f records.ServerFilter, o *store.Ser
 
 // RetryServers takes up again what stopped on the chosen servers, and leads to what asks on them.
 func (s *Site) RetryServers(w http.ResponseWriter, r *http.Request) error {
-	ctx, back := r.Context(), page.OwnAddress("/servers?"+r.PostFormValue("of"))
+	ctx, back := r.Context(), page.SafeRedirectURL("/servers?"+r.PostFormValue("of"))
 	r.PostForm.Set("back", back)
 	ids, err := s.chosenOrAll(r)
 	if err != nil {
@@ -56,14 +56,14 @@ func (s *Site) RetryServers(w http.ResponseWriter, r *http.Request) error {
 	}
 
 	if len(stopped) == 0 && len(asking) == 0 {
-		return s.Again(w, r, s.List, fleet.Errorf(fleet.Invalid, "nothing stopped on the chosen servers").WithHint("those on which something did, or asks, come first in the table"))
+		return s.RejectForm(w, r, s.List, fleet.Errorf(fleet.Invalid, "nothing stopped on the chosen servers").WithHint("those on which something did, or asks, come first in the table"))
 	}
-	if len(asking) > 0 && len(asking) <= page.WizardMost {
+	if len(asking) > 0 && len(asking) <= page.MaxWizardServers {
 		r.PostForm.Set("back", progress.InstallsAddress(asking...))
 	}
 
 	if len(stopped) == 0 {
-		return s.Done(w, r, r.PostForm.Get("back"), page.Count(len(asking), "server")+" asked something")
+		return s.RedirectDone(w, r, r.PostForm.Get("back"), page.FormatCount(len(asking), "server")+" asked something")
 	}
 	all, err := s.Operations.RetryAll(ctx, access.Actor(ctx), stopped, operation.RetryOptions{})
 	return s.ops.Helped(w, r, all, err, "Tried again: ")

@@ -101,9 +101,9 @@ func serversFilter(d serversData) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		var templ_7745c5c3_Var3 string
-		templ_7745c5c3_Var3, templ_7745c5c3_Err = templ.JoinStringErrs(page.Beside + page.FilterCount)
+		templ_7745c5c3_Var3, templ_7745c5c3_Err = templ.JoinStringErrs(page.FilterSwapTargets + page.FilterCountTarget)
 		if templ_7745c5c3_Err != nil {
-			return templ.Error{Err: templ_7745c5c3_Err, FileName: `servers/servers.templ`, Line: 42, Col: 48}
+			return templ.Error{Err: templ_7745c5c3_Err, FileName: `servers/servers.templ`, Line: 42, Col: 65}
 		}
 		_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var3))
 		if templ_7745c5c3_Err != nil {
@@ -126,7 +126,7 @@ func serversFilter(d serversData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = page.FilterFold(d.Filter.State, d.Filter.Cluster, d.Filter.Role, d.Filter.Location, d.Filter.Account, d.Filter.Problem, page.OnlyIf(d.Filter.Missing)).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.FilterToggle(d.Filter.State, d.Filter.Cluster, d.Filter.Role, d.Filter.Location, d.Filter.Account, d.Filter.Problem, page.TrueOrEmpty(d.Filter.Missing)).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -236,7 +236,7 @@ func serversTable(d serversData) templ.Component {
 				}
 				return nil
 			})
-			templ_7745c5c3_Err = page.Empty("No servers yet").Render(templ.WithChildren(ctx, templ_7745c5c3_Var7), templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.EmptyState("No servers yet").Render(templ.WithChildren(ctx, templ_7745c5c3_Var7), templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -259,7 +259,7 @@ func serversTable(d serversData) templ.Component {
 				}
 				return nil
 			})
-			templ_7745c5c3_Err = page.Empty("The accounts list no servers").Render(templ.WithChildren(ctx, templ_7745c5c3_Var8), templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.EmptyState("The accounts list no servers").Render(templ.WithChildren(ctx, templ_7745c5c3_Var8), templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -289,9 +289,9 @@ func serversTable(d serversData) templ.Component {
 					return templ_7745c5c3_Err
 				}
 				var templ_7745c5c3_Var10 string
-				templ_7745c5c3_Var10, templ_7745c5c3_Err = templ.JoinStringErrs(page.Count(d.All, "server"))
+				templ_7745c5c3_Var10, templ_7745c5c3_Err = templ.JoinStringErrs(page.FormatCount(d.All, "server"))
 				if templ_7745c5c3_Err != nil {
-					return templ.Error{Err: templ_7745c5c3_Err, FileName: `servers/servers.templ`, Line: 84, Col: 37}
+					return templ.Error{Err: templ_7745c5c3_Err, FileName: `servers/servers.templ`, Line: 84, Col: 43}
 				}
 				_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var10))
 				if templ_7745c5c3_Err != nil {
@@ -303,7 +303,7 @@ func serversTable(d serversData) templ.Component {
 				}
 				return nil
 			})
-			templ_7745c5c3_Err = page.Empty("No server matches").Render(templ.WithChildren(ctx, templ_7745c5c3_Var9), templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.EmptyState("No server matches").Render(templ.WithChildren(ctx, templ_7745c5c3_Var9), templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -1076,12 +1076,12 @@ func serverCell(column string, row records.ServerRow) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		case "location":
-			templ_7745c5c3_Err = page.OrNone(row.Location).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.TextOrDash(row.Location).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 		case "address":
-			templ_7745c5c3_Err = page.Address(row.Address).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.IPAddress(row.Address).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -1090,7 +1090,7 @@ func serverCell(column string, row records.ServerRow) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.Address(row.PrivateIP).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.IPAddress(row.PrivateIP).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -1119,7 +1119,7 @@ func serverCell(column string, row records.ServerRow) templ.Component {
 			}
 		case "cluster":
 			if row.ClusterID == "" {
-				templ_7745c5c3_Err = page.None().Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.EmptyCell().Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -1156,47 +1156,47 @@ func serverCell(column string, row records.ServerRow) templ.Component {
 				}
 			}
 		case "role":
-			templ_7745c5c3_Err = page.OrNone(page.RoleTitle(row.Role)).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.TextOrDash(page.RoleTitle(row.Role)).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 		case "config":
-			templ_7745c5c3_Err = page.OrNone(row.Config).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.TextOrDash(row.Config).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 		case "cores":
-			templ_7745c5c3_Err = page.OrNone(page.Figure(int64(row.Cores))).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.TextOrDash(page.SheetNumber(int64(row.Cores))).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 		case "memory":
-			templ_7745c5c3_Err = page.OrNone(page.Sized(row.Memory, page.MemorySize)).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.TextOrDash(page.FormatNonZero(row.Memory, page.FormatMemorySize)).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 		case "disks":
-			templ_7745c5c3_Err = page.OrNone(page.Sized(row.Disks, page.DiskSize)).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.TextOrDash(page.FormatNonZero(row.Disks, page.FormatDiskSize)).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 		case "uuid":
-			templ_7745c5c3_Err = page.OrNone(row.UUID).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.TextOrDash(row.UUID).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 		case "account":
-			templ_7745c5c3_Err = page.OrNone(row.Account).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.TextOrDash(row.Account).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 		case "number":
-			templ_7745c5c3_Err = page.OrNone(row.Number).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.TextOrDash(row.Number).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 		case "seen":
-			templ_7745c5c3_Err = page.Ago(row.Seen).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.TimeAgo(row.Seen).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -1229,12 +1229,12 @@ func powerBadge(row records.ServerRow) templ.Component {
 		ctx = templ.ClearChildren(ctx)
 		switch row.Power {
 		case fleet.PowerOn:
-			templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: page.Ok, Word: "On"}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: page.Ok, Label: "On"}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 		case fleet.PowerOff:
-			templ_7745c5c3_Err = page.StatusBadge(page.Status{Word: "Off"}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.StatusBadge(page.Status{Label: "Off"}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -1249,7 +1249,7 @@ func powerBadge(row records.ServerRow) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.Ago(row.Rescue).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.TimeAgo(row.Rescue).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -1354,7 +1354,7 @@ func pager(f records.ServerFilter, total int) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		}
-		if f.Page < page.Pages(total) {
+		if f.Page < page.PageCount(total) {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 100, "<a class=\"button\" rel=\"next\" href=\"")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err

@@ -75,16 +75,16 @@ func (s *Site) Accounts(r *http.Request) (page.View, error) {
 	return page.View{
 		Title: "Accounts", Section: "/settings", Crumbs: []page.Crumb{{Name: "Settings", Href: "/settings"}}, Address: "/accounts",
 		Body:  func([]fleet.LogLine) templ.Component { return accountsPage(d) },
-		Parts: []page.Part{page.PartOf("accounts-table", d.Rows, accountsTable)}, Wants: page.ChangeOf("accounts"),
+		Parts: []page.Part{page.NewPart("accounts-table", d.Rows, accountsTable)}, ReloadOn: page.MatchTables("accounts"),
 		Sheet: func() (page.Sheet, error) { return budgetSheet(d.Rows), nil },
-		Same: []page.Command{
-			{What: "List the accounts", CLI: "account list", API: "GET /api/v1/accounts"},
-			{What: "Add an account", CLI: "account add --name NAME --token-stdin < token", API: `POST /api/v1/accounts {"name": "NAME", "provider": "hetzner_cloud", "token": "…"}`},
-			{What: "Test the credentials of accounts", CLI: "account check ACCOUNT", API: "POST /api/v1/accounts/ACCOUNT/check"},
-			{What: "Show how many calls are left", CLI: "account budgets", API: "GET /api/v1/accounts/ACCOUNT/budgets"},
-			{What: "Change the credentials of an account", CLI: "account rotate ACCOUNT --token-stdin < token", API: `PUT /api/v1/accounts/ACCOUNT/credentials {"token": "…"}`},
-			{What: "List their servers now", CLI: "server sync", API: "POST /api/v1/servers/sync"},
-			{What: "Forget an account", CLI: "account remove ACCOUNT", API: "DELETE /api/v1/accounts/ACCOUNT"},
+		Commands: []page.Command{
+			{Label: "List the accounts", CLI: "account list", API: "GET /api/v1/accounts"},
+			{Label: "Add an account", CLI: "account add --name NAME --token-stdin < token", API: `POST /api/v1/accounts {"name": "NAME", "provider": "hetzner_cloud", "token": "…"}`},
+			{Label: "Test the credentials of accounts", CLI: "account check ACCOUNT", API: "POST /api/v1/accounts/ACCOUNT/check"},
+			{Label: "Show how many calls are left", CLI: "account budgets", API: "GET /api/v1/accounts/ACCOUNT/budgets"},
+			{Label: "Change the credentials of an account", CLI: "account rotate ACCOUNT --token-stdin < token", API: `PUT /api/v1/accounts/ACCOUNT/credentials {"token": "…"}`},
+			{Label: "List their servers now", CLI: "server sync", API: "POST /api/v1/servers/sync"},
+			{Label: "Forget an account", CLI: "account remove ACCOUNT", API: "DELETE /api/v1/accounts/ACCOUNT"},
 		},
 	}, nil
 }
@@ -116,16 +116,16 @@ func (s *Site) accountRow(ctx context.Context, a fleet.Account) (row accountRow,
 func budgetStatus(left, calls int) page.Status {
 	switch {
 	case left == 0:
-		return page.Status{Tone: page.Broken, Word: "Used up", Detail: ""}
+		return page.Status{Tone: page.Broken, Label: "Used up", Detail: ""}
 	case left*5 < calls:
-		return page.Status{Tone: page.Attention, Word: "Running short", Detail: ""}
+		return page.Status{Tone: page.Attention, Label: "Running short", Detail: ""}
 	}
-	return page.Status{Tone: page.Ok, Word: "Enough", Detail: ""}
+	return page.Status{Tone: page.Ok, Label: "Enough", Detail: ""}
 }
 
 // budgetSheet is the table of budgets for other programs.
 func budgetSheet(rows []accountRow) page.Sheet {
-	out := page.Sheet{Name: "budgets", Drawn: true, Columns: []string{"account", "provider", "group", "calls", "left", "all back at"}}
+	out := page.Sheet{Name: "budgets", NoFooterLink: true, Columns: []string{"account", "provider", "group", "calls", "left", "all back at"}}
 	for _, row := range rows {
 		for _, b := range row.Budgets {
 			back := ""
@@ -143,20 +143,20 @@ func (s *Site) AddAccount(w http.ResponseWriter, r *http.Request) error {
 	ctx := r.Context()
 	account, err := records.AccountOf(r)
 	if err != nil {
-		return s.Again(w, r, s.Accounts, err)
+		return s.RejectForm(w, r, s.Accounts, err)
 	}
 	a, err := s.Manager.AddAccount(ctx, access.Actor(ctx), account)
 	if err != nil {
-		return s.Again(w, r, s.Accounts, err)
+		return s.RejectForm(w, r, s.Accounts, err)
 	}
 	if a.Problem != "" {
-		return s.Done(w, r, "/accounts", "Added "+a.Name+"; its servers could not be listed yet: "+a.Problem)
+		return s.RedirectDone(w, r, "/accounts", "Added "+a.Name+"; its servers could not be listed yet: "+a.Problem)
 	}
 	n, err := s.Store.CountServers(ctx, store.ServerFilter{AccountID: a.ID})
 	if err != nil {
 		return err
 	}
-	return s.Done(w, r, "/accounts", "Added "+a.Name+": it lists "+page.Count(n, "server"))
+	return s.RedirectDone(w, r, "/accounts", "Added "+a.Name+": it lists "+page.FormatCount(n, "server"))
 }
 
 // RotateAccount gives an account other credentials, once they work.
@@ -165,22 +165,22 @@ func (s *Site) RotateAccount(w http.ResponseWriter, r *http.Request) error {
 	r.PostForm.Del("password")
 	r.PostForm.Del("token")
 	if err != nil {
-		return s.Again(w, r, s.Accounts, err)
+		return s.RejectForm(w, r, s.Accounts, err)
 	}
 	a, err := s.Manager.RotateCredentials(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), to)
 	if err != nil {
-		return s.Again(w, r, s.Accounts, err)
+		return s.RejectForm(w, r, s.Accounts, err)
 	}
-	return s.Done(w, r, "/accounts", a.Name+" has its new credentials: revoke the old ones at Hetzner now")
+	return s.RedirectDone(w, r, "/accounts", a.Name+" has its new credentials: revoke the old ones at Hetzner now")
 }
 
 // CheckAccount tries the credentials once more.
 func (s *Site) CheckAccount(w http.ResponseWriter, r *http.Request) error {
 	a, err := s.Manager.CheckAccount(r.Context(), r.PathValue("ref"))
 	if err != nil {
-		return s.Again(w, r, s.Accounts, err)
+		return s.RejectForm(w, r, s.Accounts, err)
 	}
-	return s.Done(w, r, "/accounts", "The credentials of "+a.Name+" work")
+	return s.RedirectDone(w, r, "/accounts", "The credentials of "+a.Name+" work")
 }
 
 // SyncAccount lists the account's servers.
@@ -190,13 +190,13 @@ func (s *Site) SyncAccount(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if _, err := s.Reconciler.Sync(r.Context(), a.ID); err != nil {
-		return s.Again(w, r, s.Accounts, err)
+		return s.RejectForm(w, r, s.Accounts, err)
 	}
 	n, err := s.Store.CountServers(r.Context(), store.ServerFilter{AccountID: a.ID})
 	if err != nil {
 		return err
 	}
-	return s.Done(w, r, "/accounts", a.Name+" lists "+page.Count(n, "server"))
+	return s.RedirectDone(w, r, "/accounts", a.Name+" lists "+page.FormatCount(n, "server"))
 }
 
 // RemoveAccount forgets an account.
@@ -205,11 +205,11 @@ func (s *Site) RemoveAccount(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if err := page.Insist(r, "forget account "+a.Name, a.Name); err != nil {
-		return s.Again(w, r, s.Accounts, err)
+	if err := page.CheckConfirmation(r, "forget account "+a.Name, a.Name); err != nil {
+		return s.RejectForm(w, r, s.Accounts, err)
 	}
 	if err := s.Manager.RemoveAccount(r.Context(), access.Actor(r.Context()), a.ID); err != nil {
-		return s.Again(w, r, s.Accounts, err)
+		return s.RejectForm(w, r, s.Accounts, err)
 	}
-	return s.Done(w, r, "/accounts", "Forgot account "+a.Name)
+	return s.RedirectDone(w, r, "/accounts", "Forgot account "+a.Name)
 }

@@ -19,7 +19,7 @@ func (s *Site) Notifiers(r *http.Request) (page.View, error) {
 	return page.View{
 		Title: "Notifiers", Section: "/settings", Crumbs: []page.Crumb{{Name: "Settings", Href: "/settings"}}, Address: "/notifiers",
 		Body:  func([]fleet.LogLine) templ.Component { return notifiersPage(all) },
-		Parts: []page.Part{page.PartOf("notifiers", all, notifierList)}, Wants: page.ChangeOf("notifiers"),
+		Parts: []page.Part{page.NewPart("notifiers", all, notifierList)}, ReloadOn: page.MatchTables("notifiers"),
 		Sheet: func() (page.Sheet, error) {
 			out := page.Sheet{Name: "notifiers", Columns: []string{"name", "kind", "address", "quiet", "time zone", "problem"}}
 			for _, n := range all {
@@ -27,12 +27,12 @@ func (s *Site) Notifiers(r *http.Request) (page.View, error) {
 			}
 			return out, nil
 		},
-		Same: []page.Command{
-			{What: "List the notifiers", CLI: "notifier list", API: "GET /api/v1/notifiers"},
-			{What: "Add a notifier", CLI: "notifier add NAME --kind slack --address-stdin < address", API: `POST /api/v1/notifiers {"name": "NAME", "kind": "slack", "address": "…"}`},
-			{What: "Change a notifier", CLI: "notifier update NAME --quiet 'daily 22:00-07:00'", API: `PATCH /api/v1/notifiers/NAME {"quiet": ["daily 22:00-07:00"]}`},
-			{What: "Send a test message", CLI: "notifier test NAME", API: "POST /api/v1/notifiers/NAME/test"},
-			{What: "Forget a notifier", CLI: "notifier remove NAME", API: "DELETE /api/v1/notifiers/NAME"},
+		Commands: []page.Command{
+			{Label: "List the notifiers", CLI: "notifier list", API: "GET /api/v1/notifiers"},
+			{Label: "Add a notifier", CLI: "notifier add NAME --kind slack --address-stdin < address", API: `POST /api/v1/notifiers {"name": "NAME", "kind": "slack", "address": "…"}`},
+			{Label: "Change a notifier", CLI: "notifier update NAME --quiet 'daily 22:00-07:00'", API: `PATCH /api/v1/notifiers/NAME {"quiet": ["daily 22:00-07:00"]}`},
+			{Label: "Send a test message", CLI: "notifier test NAME", API: "POST /api/v1/notifiers/NAME/test"},
+			{Label: "Forget a notifier", CLI: "notifier remove NAME", API: "DELETE /api/v1/notifiers/NAME"},
 		},
 	}, err
 }
@@ -73,9 +73,9 @@ func (s *Site) AddNotifier(w http.ResponseWriter, r *http.Request) error {
 	n.Kind = fleet.NotifierKind(r.PostFormValue("kind"))
 	n, err := s.Manager.AddNotifier(r.Context(), access.Actor(r.Context()), n)
 	if err != nil {
-		return s.Again(w, r, s.Notifiers, err)
+		return s.RejectForm(w, r, s.Notifiers, err)
 	}
-	return s.Done(w, r, "/notifiers", n.Name+" was sent a test message, and is told what needs a person from now on")
+	return s.RedirectDone(w, r, "/notifiers", n.Name+" was sent a test message, and is told what needs a person from now on")
 }
 
 // typed is what a form says of a notifier.
@@ -99,24 +99,24 @@ func (s *Site) ChangeNotifier(w http.ResponseWriter, r *http.Request) error {
 	}
 	n, err := s.Manager.ChangeNotifier(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), change)
 	if err != nil {
-		return s.Again(w, r, s.Notifiers, err)
+		return s.RejectForm(w, r, s.Notifiers, err)
 	}
-	return s.Done(w, r, "/notifiers", n.Name+" is changed")
+	return s.RedirectDone(w, r, "/notifiers", n.Name+" is changed")
 }
 
 // TestNotifier sends a test message.
 func (s *Site) TestNotifier(w http.ResponseWriter, r *http.Request) error {
 	n, err := s.Manager.TestNotifier(r.Context(), r.PathValue("ref"))
 	if err != nil {
-		return s.Again(w, r, s.Notifiers, err)
+		return s.RejectForm(w, r, s.Notifiers, err)
 	}
-	return s.Done(w, r, "/notifiers", n.Name+" has taken a test message at "+time.Now().UTC().Format("15:04:05")+" UTC")
+	return s.RedirectDone(w, r, "/notifiers", n.Name+" has taken a test message at "+time.Now().UTC().Format("15:04:05")+" UTC")
 }
 
 // RemoveNotifier forgets one.
 func (s *Site) RemoveNotifier(w http.ResponseWriter, r *http.Request) error {
 	if err := s.Manager.RemoveNotifier(r.Context(), access.Actor(r.Context()), r.PathValue("ref")); err != nil {
-		return s.Again(w, r, s.Notifiers, err)
+		return s.RejectForm(w, r, s.Notifiers, err)
 	}
-	return s.Done(w, r, "/notifiers", "Removed")
+	return s.RedirectDone(w, r, "/notifiers", "Removed")
 }

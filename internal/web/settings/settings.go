@@ -27,7 +27,7 @@ type settingsData struct {
 	Key        records.SSHKey
 	Address    []install.AddressCheck // nil: nobody asked
 	Tokens     []tokenRow
-	Made       *page.MadeToken
+	Made       *page.CreatedToken
 	Counts     settingCounts
 }
 
@@ -43,7 +43,7 @@ type tokenRow struct {
 func (s *Site) Settings(r *http.Request) (page.View, error) {
 	d := settingsData{
 		About: s.About, Version: s.Version, Talos: machineconfig.NewestTalos(), Kubernetes: machineconfig.DefaultKubernetes(),
-		Actor: access.Actor(r.Context()), Key: records.SSHKeyOf(s.Key), Made: page.SentFrom(r.Context()).Made,
+		Actor: access.Actor(r.Context()), Key: records.SSHKeyOf(s.Key), Made: page.SentFormFrom(r.Context()).NewToken,
 	}
 	if err := s.readSettings(r.Context(), &d); err != nil {
 		return page.View{}, err
@@ -52,26 +52,26 @@ func (s *Site) Settings(r *http.Request) (page.View, error) {
 	v := page.View{
 		Title: "Settings", Section: "/settings", Address: "/settings",
 		Body:  func([]fleet.LogLine) templ.Component { return settingsPage(d) },
-		Parts: []page.Part{{ID: "settings-tokens", Key: page.KeyOf(d.Tokens), Piece: tokensCard(d)}}, Wants: page.ChangeOf("tokens"),
+		Parts: []page.Part{{ID: "settings-tokens", Key: page.HashKey(d.Tokens), Component: tokensCard(d)}}, ReloadOn: page.MatchTables("tokens"),
 		Sheet: func() (page.Sheet, error) { return tokenSheet(d.Tokens), nil },
-		Same: []page.Command{
-			{What: "Print the versions of this program", CLI: "version", API: "GET /api/v1/version"},
-			{What: "Test the public address", CLI: "address check", API: "POST /api/v1/address/check"},
-			{What: "Show the SSH key of rescue systems", CLI: "ssh-key show", API: "GET /api/v1/ssh-key"},
-			{What: "List the API tokens", CLI: "token list", API: "GET /api/v1/tokens"},
-			{What: "Create an API token", CLI: "token create NAME", API: `POST /api/v1/tokens {"name": "NAME"}`},
-			{What: "Create one that expires", CLI: "token create NAME --expires 90d", API: `POST /api/v1/tokens {"name": "NAME", "expiresAt": "2030-01-31T00:00:00Z"}`},
-			{What: "Revoke an API token", CLI: "token delete NAME", API: "DELETE /api/v1/tokens/NAME"},
-			{What: "List what happened", CLI: "event list", API: "GET /api/v1/events"},
+		Commands: []page.Command{
+			{Label: "Print the versions of this program", CLI: "version", API: "GET /api/v1/version"},
+			{Label: "Test the public address", CLI: "address check", API: "POST /api/v1/address/check"},
+			{Label: "Show the SSH key of rescue systems", CLI: "ssh-key show", API: "GET /api/v1/ssh-key"},
+			{Label: "List the API tokens", CLI: "token list", API: "GET /api/v1/tokens"},
+			{Label: "Create an API token", CLI: "token create NAME", API: `POST /api/v1/tokens {"name": "NAME"}`},
+			{Label: "Create one that expires", CLI: "token create NAME --expires 90d", API: `POST /api/v1/tokens {"name": "NAME", "expiresAt": "2030-01-31T00:00:00Z"}`},
+			{Label: "Revoke an API token", CLI: "token delete NAME", API: "DELETE /api/v1/tokens/NAME"},
+			{Label: "List what happened", CLI: "event list", API: "GET /api/v1/events"},
 		},
 	}
 
-	if page.Asking(r) {
+	if page.WantsQuery(r) {
 		d.Address = s.Operations.CheckPublicAddress(r.Context())
-		v.Address, v.Wants = "/settings?ask=now", nil // what was answered is of one moment
+		v.Address, v.ReloadOn = "/settings?ask=now", nil // what was answered is of one moment
 	}
 	if d.Made != nil {
-		v.Wants = nil
+		v.ReloadOn = nil
 	}
 	return v, nil
 }
@@ -128,12 +128,12 @@ func (s *Site) CreateToken(w http.ResponseWriter, r *http.Request) error {
 	}
 	t, text, err := s.Access.NewTokenUntil(r.Context(), actor, strings.TrimSpace(r.PostFormValue("name")), end)
 	if err != nil {
-		return s.Again(w, r, s.Settings, err)
+		return s.RejectForm(w, r, s.Settings, err)
 	}
 	if err := s.Store.Audit(r.Context(), actor, "token.create", "token", t.ID, "created "+t.Name); err != nil {
 		return err
 	}
-	return s.Answer(w, r, "/settings", page.SentForm{ByAddress: true, Made: &page.MadeToken{Name: t.Name, Text: text}})
+	return s.RedirectWithForm(w, r, "/settings", page.SentForm{InputOnly: true, NewToken: &page.CreatedToken{Name: t.Name, Text: text}})
 }
 
 // RevokeToken makes a token open nothing from now on.
@@ -152,17 +152,17 @@ func (s *Site) RevokeToken(w http.ResponseWriter, r *http.Request) error {
 	}
 
 	if name == "" {
-		return s.Again(w, r, s.Settings, fleet.Errorf(fleet.NotFound, "there is no such token: it was revoked already"))
+		return s.RejectForm(w, r, s.Settings, fleet.Errorf(fleet.NotFound, "there is no such token: it was revoked already"))
 	}
-	if err := page.Insist(r, "revoke token "+name, name); err != nil {
-		return s.Again(w, r, s.Settings, err)
+	if err := page.CheckConfirmation(r, "revoke token "+name, name); err != nil {
+		return s.RejectForm(w, r, s.Settings, err)
 	}
 
 	if err := s.Store.RemoveToken(r.Context(), ref); err != nil {
-		return s.Again(w, r, s.Settings, err)
+		return s.RejectForm(w, r, s.Settings, err)
 	}
 	if err := s.Store.Audit(r.Context(), access.Actor(r.Context()), "token.delete", "token", ref, "revoked "+name); err != nil {
 		return err
 	}
-	return s.Done(w, r, "/settings", "Revoked "+name+": it does not work any more")
+	return s.RedirectDone(w, r, "/settings", "Revoked "+name+": it does not work any more")
 }

@@ -100,9 +100,9 @@ func accountsLine(c settingCounts) string {
 	case c.Accounts == 0:
 		return "None yet: add one to list servers."
 	case c.Problems > 0:
-		return page.Count(c.Accounts, "account") + ", " + strconv.Itoa(c.Problems) + " with a problem."
+		return page.FormatCount(c.Accounts, "account") + ", " + strconv.Itoa(c.Problems) + " with a problem."
 	}
-	return page.Count(c.Accounts, "account") + ", no problem."
+	return page.FormatCount(c.Accounts, "account") + ", no problem."
 }
 
 func addressCard(d settingsData) templ.Component {
@@ -195,9 +195,9 @@ func addressCard(d settingsData) templ.Component {
 						return templ_7745c5c3_Err
 					}
 					var templ_7745c5c3_Var6 string
-					templ_7745c5c3_Var6, templ_7745c5c3_Err = templ.JoinStringErrs(page.Upper(c.Problem))
+					templ_7745c5c3_Var6, templ_7745c5c3_Err = templ.JoinStringErrs(page.Capitalize(c.Problem))
 					if templ_7745c5c3_Err != nil {
-						return templ.Error{Err: templ_7745c5c3_Err, FileName: `settings/settings.templ`, Line: 79, Col: 34}
+						return templ.Error{Err: templ_7745c5c3_Err, FileName: `settings/settings.templ`, Line: 79, Col: 39}
 					}
 					_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var6))
 					if templ_7745c5c3_Err != nil {
@@ -214,9 +214,9 @@ func addressCard(d settingsData) templ.Component {
 						return templ_7745c5c3_Err
 					}
 					var templ_7745c5c3_Var7 string
-					templ_7745c5c3_Var7, templ_7745c5c3_Err = templ.JoinStringErrs(page.Upper(c.Hint))
+					templ_7745c5c3_Var7, templ_7745c5c3_Err = templ.JoinStringErrs(page.Capitalize(c.Hint))
 					if templ_7745c5c3_Err != nil {
-						return templ.Error{Err: templ_7745c5c3_Err, FileName: `settings/settings.templ`, Line: 82, Col: 44}
+						return templ.Error{Err: templ_7745c5c3_Err, FileName: `settings/settings.templ`, Line: 82, Col: 49}
 					}
 					_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var7))
 					if templ_7745c5c3_Err != nil {
@@ -248,11 +248,11 @@ func addressCard(d settingsData) templ.Component {
 func checkStatus(c install.AddressCheck) page.Status {
 	switch {
 	case c.Problem == "":
-		return page.Status{Tone: page.Ok, Word: "Good", Detail: ""}
+		return page.Status{Tone: page.Ok, Label: "Good", Detail: ""}
 	case c.Warning:
-		return page.Status{Tone: page.Attention, Word: "Look at it", Detail: ""}
+		return page.Status{Tone: page.Attention, Label: "Look at it", Detail: ""}
 	}
-	return page.Status{Tone: page.Broken, Word: "Fails", Detail: ""}
+	return page.Status{Tone: page.Broken, Label: "Fails", Detail: ""}
 }
 
 func settingsTokens(d settingsData) templ.Component {
@@ -306,7 +306,7 @@ func settingsTokens(d settingsData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.Copyable("made-token", d.Made.Text).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.CopyBox("made-token", d.Made.Text).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -405,7 +405,7 @@ func tokensCard(d settingsData) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = page.Ago(t.Created).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.TimeAgo(t.Created).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -413,7 +413,7 @@ func tokensCard(d settingsData) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = page.Ago(t.Used).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.TimeAgo(t.Used).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -512,7 +512,7 @@ func tokensCard(d settingsData) templ.Component {
 					}
 					return nil
 				})
-				templ_7745c5c3_Err = page.Panel("revoke-"+t.ID, "Revoke").Render(templ.WithChildren(ctx, templ_7745c5c3_Var14), templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.ActionPanel("revoke-"+t.ID, "Revoke").Render(templ.WithChildren(ctx, templ_7745c5c3_Var14), templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -707,7 +707,7 @@ func aboutCard(d settingsData) templ.Component {
 			}
 			return nil
 		})
-		templ_7745c5c3_Err = page.Fact("Version").Render(templ.WithChildren(ctx, templ_7745c5c3_Var27), templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.FactRow("Version").Render(templ.WithChildren(ctx, templ_7745c5c3_Var27), templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -734,7 +734,7 @@ func aboutCard(d settingsData) templ.Component {
 			}
 			return nil
 		})
-		templ_7745c5c3_Err = page.Fact("Logged in as").Render(templ.WithChildren(ctx, templ_7745c5c3_Var29), templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.FactRow("Logged in as").Render(templ.WithChildren(ctx, templ_7745c5c3_Var29), templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -769,7 +769,7 @@ func aboutCard(d settingsData) templ.Component {
 			}
 			return nil
 		})
-		templ_7745c5c3_Err = page.Fact("Newest Talos it knows").Render(templ.WithChildren(ctx, templ_7745c5c3_Var31), templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.FactRow("Newest Talos it knows").Render(templ.WithChildren(ctx, templ_7745c5c3_Var31), templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -804,7 +804,7 @@ func aboutCard(d settingsData) templ.Component {
 			}
 			return nil
 		})
-		templ_7745c5c3_Err = page.Fact("With Kubernetes").Render(templ.WithChildren(ctx, templ_7745c5c3_Var33), templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.FactRow("With Kubernetes").Render(templ.WithChildren(ctx, templ_7745c5c3_Var33), templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -831,7 +831,7 @@ func aboutCard(d settingsData) templ.Component {
 			}
 			return nil
 		})
-		templ_7745c5c3_Err = page.Fact("Database").Render(templ.WithChildren(ctx, templ_7745c5c3_Var35), templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.FactRow("Database").Render(templ.WithChildren(ctx, templ_7745c5c3_Var35), templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -868,7 +868,7 @@ func ownKeyCard(d settingsData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = page.Copyable("ssh-key", d.Key.Line).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.CopyBox("ssh-key", d.Key.Line).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
