@@ -170,7 +170,7 @@ func (s *Site) clusterData(ctx context.Context, ref string) (d clusterData, err 
 	if err != nil {
 		return d, err
 	}
-	if d.Stops, err = s.ops.Stops(ctx, stops, "/clusters/"+c.ID); err != nil {
+	if d.Stops, err = s.ops.LoadStops(ctx, stops, "/clusters/"+c.ID); err != nil {
 		return d, err
 	}
 

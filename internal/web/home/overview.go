@@ -25,9 +25,9 @@ type overviewData struct {
 	Ways     map[string]needWay // by the address of the need
 	Untried  bool               // nobody has tried the machine configs since the records changed
 	Active   []progress.OperationRow
-	More     int                // active operations that are not in Active
-	Course   progress.Course    // of many installs, which are not in Active
-	Changed  []records.EventRow // last
+	More     int                    // active operations that are not in Active
+	Course   progress.BatchProgress // of many installs, which are not in Active
+	Changed  []records.EventRow     // last
 	Counts   []tally
 	Free     capacity
 	Map      fleetMap
@@ -215,10 +215,10 @@ func (s *Site) active(ctx context.Context, d *overviewData) error {
 	if err != nil {
 		return err
 	}
-	if d.Course, err = s.ops.InstallCourse(ctx); err != nil {
+	if d.Course, err = s.ops.CurrentBatchProgress(ctx); err != nil {
 		return err
 	}
-	all = d.Course.Beside(all)
+	all = d.Course.Uncovered(all)
 	if d.More = max(0, len(all)-overviewActive); d.More > 0 {
 		all = all[:overviewActive]
 	}

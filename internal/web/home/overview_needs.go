@@ -113,18 +113,18 @@ func (s *Site) operationNeeds(ctx context.Context, shown *overviewData) ([]need,
 	if err != nil {
 		return nil, err
 	}
-	all, err := s.ops.Stops(ctx, stops[:min(len(stops), overviewNeeds+1)], "/")
+	all, err := s.ops.LoadStops(ctx, stops[:min(len(stops), overviewNeeds+1)], "/")
 	out := make([]need, 0, len(all))
 	shown.Ways = map[string]needWay{}
 
 	for _, d := range all {
 		op := d.Run.Op
-		n := need{Status: page.OperationStatus(op), Since: progress.StoppedAt(op), Title: page.KindTitle(op.Kind) + " on " + d.Run.Ways.Name, Href: "/operations/" + op.ID, Next: "Answer the question, or cancel"}
+		n := need{Status: page.OperationStatus(op), Since: progress.StoppedAt(op), Title: page.KindTitle(op.Kind) + " on " + d.Run.Recovery.Name, Href: "/operations/" + op.ID, Next: "Answer the question, or cancel"}
 		way := needWay{Answer: "Answer"}
 		if op.ServerID == "" {
-			n.Title = page.KindTitle(op.Kind) + " of " + d.Run.Ways.Name
+			n.Title = page.KindTitle(op.Kind) + " of " + d.Run.Recovery.Name
 		}
-		if d.Many() {
+		if d.IsGroup() {
 			n.Title, n.Href, way.Answer = d.Title(), d.Href(), "Look, and answer all "+strconv.Itoa(len(d.Rows))
 		}
 		if op.State == fleet.Failed {

@@ -655,7 +655,7 @@ func needWays(href string, n needWay) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = progress.StopFields(n.Retry).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = progress.StopHiddenFields(n.Retry).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -748,7 +748,7 @@ func activeCard(d overviewData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = progress.CourseCard(d.Course).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = progress.BatchCard(d.Course).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}

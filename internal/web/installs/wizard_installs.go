@@ -20,7 +20,7 @@ import (
 // installsData is several installs side by side.
 type installsData struct {
 	Chosen     []string // operations that were asked for; none: those that run, and those that ended lately
-	Course     progress.Course
+	Course     progress.BatchProgress
 	Cards      []installCard
 	Alike      []progress.StopData     // those of them that stopped for one reason, or ask one thing
 	Bootstraps []progress.OperationRow // of their clusters, the newest of each
@@ -50,10 +50,10 @@ func (s *Site) Installs(r *http.Request) (page.View, error) {
 	if err != nil {
 		return page.View{}, err
 	}
-	if d.Course, err = s.ops.CourseOf(ctx, all); err != nil {
+	if d.Course, err = s.ops.SummarizeBatch(ctx, all); err != nil {
 		return page.View{}, err
 	}
-	if len(all) >= progress.ManyInstalls {
+	if len(all) >= progress.MinBatchSize {
 		return s.installsOfMany(r, d, all)
 	}
 	if err := s.installCards(ctx, &d, all); err != nil {
@@ -67,7 +67,7 @@ func (s *Site) Installs(r *http.Request) (page.View, error) {
 
 func installsView(d installsData, parts []page.Part) page.View {
 	return page.View{
-		Title: "Installs", Section: "/operations", Crumbs: []page.Crumb{{Name: "Operations", Href: "/operations"}}, Address: progress.InstallsAddress(d.Chosen...),
+		Title: "Installs", Section: "/operations", Crumbs: []page.Crumb{{Name: "Operations", Href: "/operations"}}, Address: progress.InstallsURL(d.Chosen...),
 		Body: func([]fleet.LogLine) templ.Component { return installsPage(d) }, Parts: parts, ReloadOn: page.MatchTables("servers"),
 		Sheet:    func() (page.Sheet, error) { return installsSheet(d.Cards), nil },
 		Commands: installsSame(d),
@@ -77,7 +77,7 @@ func installsView(d installsData, parts []page.Part) page.View {
 // chosenInstalls are the operations that were asked for, or those that go on and ended lately, oldest first.
 func (s *Site) chosenInstalls(ctx context.Context, ids []string) ([]fleet.Operation, error) {
 	if len(ids) == 0 {
-		all, err := s.ops.InstallWave(ctx)
+		all, err := s.ops.ListCurrentBatch(ctx)
 		slices.Reverse(all)
 		return all, err
 	}
@@ -108,12 +108,12 @@ func (s *Site) installCards(ctx context.Context, d *installsData, all []fleet.Op
 		return err
 	}
 	for i, op := range all {
-		run, err := s.ops.RunData(ctx, op)
+		run, err := s.ops.LoadRunData(ctx, op)
 		if err != nil {
 			return err
 		}
-		run.Ways.Back = progress.InstallsAddress(d.Chosen...)
-		if run.Ways.Checksum, err = s.Operations.SuspectChecksum(ctx, op); err != nil {
+		run.Recovery.BackURL = progress.InstallsURL(d.Chosen...)
+		if run.Recovery.Checksum, err = s.Operations.SuspectChecksum(ctx, op); err != nil {
 			return err
 		}
 		d.Cards = append(d.Cards, installCard{Op: op, Run: run, Row: rows[i], Phases: cardPhases(op)})
@@ -137,9 +137,9 @@ func (s *Site) alikeInstalls(ctx context.Context, d *installsData, all []fleet.O
 		}
 	}
 	for i := range d.Cards {
-		d.Cards[i].Run.Ways.Above = above[d.Cards[i].Op.ID]
+		d.Cards[i].Run.Recovery.InGroupBox = above[d.Cards[i].Op.ID]
 	}
-	d.Alike, err = s.ops.Stops(ctx, stops, progress.InstallsAddress(d.Chosen...))
+	d.Alike, err = s.ops.LoadStops(ctx, stops, progress.InstallsURL(d.Chosen...))
 	return err
 }
 

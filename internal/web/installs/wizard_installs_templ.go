@@ -76,7 +76,7 @@ func installsHead(d installsData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = progress.CourseBar(d.Course).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = progress.BatchBar(d.Course).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -332,8 +332,8 @@ func installPiece(c installCard) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		if !c.Run.Ways.Above && (c.Op.State == fleet.Asking || c.Op.State == fleet.Failed || c.Op.State == fleet.Cancelled) {
-			templ_7745c5c3_Err = progress.StopBox(c.Run.Stop()).Render(ctx, templ_7745c5c3_Buffer)
+		if !c.Run.Recovery.InGroupBox && (c.Op.State == fleet.Asking || c.Op.State == fleet.Failed || c.Op.State == fleet.Cancelled) {
+			templ_7745c5c3_Err = progress.StopBox(c.Run.StopData()).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -418,7 +418,7 @@ func installPiece(c installCard) templ.Component {
 						return templ_7745c5c3_Err
 					}
 				}
-				templ_7745c5c3_Err = progress.StepNow(c.Run).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = progress.CurrentStep(c.Run).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}

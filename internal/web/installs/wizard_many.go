@@ -37,7 +37,7 @@ func (s *Site) installsOfMany(r *http.Request, d installsData, all []fleet.Opera
 	}
 
 	m.More = max(0, len(stops)-stopsShown)
-	if m.Stops, err = s.ops.Stops(ctx, stops[:len(stops)-m.More], progress.InstallsAddress(d.Chosen...)); err != nil {
+	if m.Stops, err = s.ops.LoadStops(ctx, stops[:len(stops)-m.More], progress.InstallsURL(d.Chosen...)); err != nil {
 		return page.View{}, err
 	}
 	if err := s.bootstraps(ctx, &m.installsData); err != nil {
@@ -74,7 +74,7 @@ func squaresOfInstalls(cards []installCard) []page.SquareGroup {
 	titles = append(titles, "Wait for their turn", "Done")
 	groups := make([]page.SquareGroup, len(titles))
 	for _, c := range cards {
-		state, step := progress.CourseState(c.Op), c.Op.Step
+		state, step := progress.InstallShare(c.Op), c.Op.Step
 		at := 1 + verb.InstallPhaseIndex(step)
 		switch {
 		case state.Tone == page.Ok:

@@ -286,7 +286,7 @@ func (s *Site) WizardStart(w http.ResponseWriter, r *http.Request) error {
 		r.PostForm["started"] = order.Started
 		return s.RejectForm(w, withRefusals(r, refused.Rows), s.WizardPlan, refused.Why)
 	}
-	return s.RedirectStarted(w, r, progress.InstallsAddress(order.Started...), "Installing Talos on "+page.FormatCount(len(refused.Done), "server"))
+	return s.RedirectStarted(w, r, progress.InstallsURL(order.Started...), "Installing Talos on "+page.FormatCount(len(refused.Done), "server"))
 }
 
 // twice says of an install that was refused because there is one already, who asked for that.

@@ -51,7 +51,7 @@ func (s *Site) Operation(r *http.Request) (page.View, error) {
 		Body: func(lines []fleet.LogLine) templ.Component { return operationPage(d, lines) },
 		Parts: []page.Part{
 			{ID: "operation-head", Key: page.HashKey([]any{d.Row, d.Title}), Component: operationHead(d)},
-			{ID: "operation-stop", Key: page.HashKey(d.Run.Stop()), Component: operationStop(d.Run)},
+			{ID: "operation-stop", Key: page.HashKey(d.Run.StopData()), Component: operationStop(d.Run)},
 			{ID: "operation-facts", Key: page.HashKey(d.Row), Component: operationFacts(d)},
 			{ID: "operation-steps", Key: d.Run.Key(), Component: runList(d.Run)},
 			{ID: "operation-actions", Key: page.HashKey(actions), Component: operationActions(d)},
@@ -63,7 +63,7 @@ func (s *Site) Operation(r *http.Request) (page.View, error) {
 		ReloadOn: func(c store.Change) bool {
 			return c.Table == "events" || c.Table == "servers" && c.ID == op.ServerID
 		},
-		Sheet: func() (page.Sheet, error) { return stepsSheet(op), nil }, Commands: operationCommands(op, d.NotDone != "", d.Run.Ways.Alike), Scripts: []string{"log.js"},
+		Sheet: func() (page.Sheet, error) { return stepsSheet(op), nil }, Commands: operationCommands(op, d.NotDone != "", d.Run.Recovery.Similar), Scripts: []string{"log.js"},
 	}, nil
 }
 
@@ -73,10 +73,10 @@ func (s *Site) operationData(ctx context.Context, op fleet.Operation) (d operati
 		return d, err
 	}
 	d = operationData{Title: rows[0].Title(), Row: rows[0], ParentID: op.ParentID, NotDone: s.Operations.SkipConsequence(op)}
-	if d.Run, err = s.ops.RunData(ctx, op); err != nil {
+	if d.Run, err = s.ops.LoadRunData(ctx, op); err != nil {
 		return d, err
 	}
-	if d.Run.Ways, err = s.ops.WaysOn(ctx, op, "/operations/"+op.ID); err != nil {
+	if d.Run.Recovery, err = s.ops.LoadRecovery(ctx, op, "/operations/"+op.ID); err != nil {
 		return d, err
 	}
 	lines, err := s.Store.OperationLog(ctx, op.ID, 0, 0)
@@ -144,7 +144,7 @@ func operationCommands(op fleet.Operation, skippable bool, alike []progress.Stop
 		all = append(all, page.Command{Label: "Cancel it", CLI: "operation cancel " + op.ID, API: "POST /api/v1/operations/" + op.ID + "/cancel"})
 	}
 	if len(alike) > 1 && op.State == fleet.Failed {
-		all = append(all, page.Command{Label: "Retry all that stopped for the same reason", CLI: "operation retry " + op.ID + " --alike", API: `POST /api/v1/operations/retry {"operations": ["` + strings.Join(progress.IDsOf(alike), `", "`) + `"]}`})
+		all = append(all, page.Command{Label: "Retry all that stopped for the same reason", CLI: "operation retry " + op.ID + " --alike", API: `POST /api/v1/operations/retry {"operations": ["` + strings.Join(progress.OperationIDs(alike), `", "`) + `"]}`})
 	}
 
 	if can.Retry {

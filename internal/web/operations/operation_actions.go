@@ -115,13 +115,13 @@ func restartCost(r operation.Restart) string {
 // RetryAlike takes several operations up again.
 func (s *Site) RetryAlike(w http.ResponseWriter, r *http.Request) error {
 	all, err := s.Operations.RetryAll(r.Context(), access.Actor(r.Context()), r.PostForm["stopped"], changeOfRetry(r))
-	return s.ops.Helped(w, r, all, err, "Tried again: ")
+	return s.ops.RespondToBulk(w, r, all, err, "Tried again: ")
 }
 
 // AnswerAlike gives several operations the answer that they share.
 func (s *Site) AnswerAlike(w http.ResponseWriter, r *http.Request) error {
 	all, err := s.Operations.ApproveAll(r.Context(), access.Actor(r.Context()), r.PostForm["stopped"], r.PostFormValue("shared"))
-	return s.ops.Helped(w, r, all, err, "Answered: ")
+	return s.ops.RespondToBulk(w, r, all, err, "Answered: ")
 }
 
 // one is what became of a single operation.

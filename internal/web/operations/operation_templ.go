@@ -197,7 +197,7 @@ func operationStop(d progress.RunData) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		if d.Op.State == fleet.Asking || d.Op.State == fleet.Failed {
-			templ_7745c5c3_Err = progress.StopBox(d.Stop()).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = progress.StopBox(d.StopData()).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -808,9 +808,9 @@ func operationActions(d operationData) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			var templ_7745c5c3_Var33 string
-			templ_7745c5c3_Var33, templ_7745c5c3_Err = templ.JoinStringErrs(progress.RetryWords(d.Run.Op))
+			templ_7745c5c3_Var33, templ_7745c5c3_Err = templ.JoinStringErrs(progress.DescribeRetry(d.Run.Op))
 			if templ_7745c5c3_Err != nil {
-				return templ.Error{Err: templ_7745c5c3_Err, FileName: `operations/operation.templ`, Line: 166, Col: 38}
+				return templ.Error{Err: templ_7745c5c3_Err, FileName: `operations/operation.templ`, Line: 166, Col: 41}
 			}
 			_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var33))
 			if templ_7745c5c3_Err != nil {

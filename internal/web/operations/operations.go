@@ -27,13 +27,13 @@ type operationsData struct {
 	Clusters []page.Option
 	Actors   []string
 	Lately   []latelyData
-	Course   progress.Course // of many installs
-	Server   string          // name of the one that is asked for, "" if none is
+	Course   progress.BatchProgress // of many installs
+	Server   string                 // name of the one that is asked for, "" if none is
 }
 
 // choosable says whether the page has operations to choose.
 func (d operationsData) choosable() bool {
-	return slices.ContainsFunc(d.Rows, func(row progress.OperationRow) bool { return row.Takes != "" })
+	return slices.ContainsFunc(d.Rows, func(row progress.OperationRow) bool { return row.CheckboxName != "" })
 }
 
 // operationQuery is the address of the page: what is chosen, in which order, which page of it.
@@ -186,7 +186,7 @@ func (s *Site) operationsData(ctx context.Context, q operationQuery) (d operatio
 		find.ServerID, d.Server = cmp.Or(server.ID, q.Server), cmp.Or(server.Name, q.Server)
 	}
 
-	if d.Course, err = s.ops.InstallCourse(ctx); err != nil {
+	if d.Course, err = s.ops.CurrentBatchProgress(ctx); err != nil {
 		return d, err
 	}
 	all, total, err := s.Store.OperationPage(ctx, find)

@@ -638,7 +638,7 @@ func operationsTable(d operationsData) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			for _, row := range d.Rows {
-				templ_7745c5c3_Err = progress.OperationLine(row, true).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = progress.OperationTableRow(row, true).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -960,7 +960,7 @@ func operationsBulk(d operationsData) templ.Component {
 	})
 }
 
-func operationsCourse(c progress.Course) templ.Component {
+func operationsCourse(c progress.BatchProgress) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
 		templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context
 		if templ_7745c5c3_CtxErr := ctx.Err(); templ_7745c5c3_CtxErr != nil {
@@ -1003,7 +1003,7 @@ func operationsCourse(c progress.Course) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = progress.CourseCard(c).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = progress.BatchCard(c).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}

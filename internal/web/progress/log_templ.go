@@ -15,7 +15,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// LogBox is the log alone; new lines are appended as they come.
+// LogBox renders an operation's log. New lines are appended live.
 func LogBox(id string, lines []fleet.LogLine) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
 		templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context
@@ -81,7 +81,7 @@ func LogBox(id string, lines []fleet.LogLine) templ.Component {
 	})
 }
 
-// LogLine is a line as it comes: with the clock's time, and shown.
+// LogLine renders a streamed log line, visible and with its time of day.
 func LogLine(operation string, l fleet.LogLine) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
 		templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context
@@ -111,7 +111,7 @@ func LogLine(operation string, l fleet.LogLine) templ.Component {
 	})
 }
 
-// LogItem is a line; one that a filter does not choose is there, for log.js to show it when the filter changes.
+// LogItem renders a log line. Filtered-out lines are rendered hidden, so that log.js can show them when the filter changes.
 func LogItem(operation string, l fleet.LogLine, clock string, shown bool) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
 		templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context

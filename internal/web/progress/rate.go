@@ -12,39 +12,38 @@ import (
 )
 
 const (
-	rateWindow  = 30 * time.Second // a rate is the mean of so long: calm, and soon right again
-	rateLeast   = time.Second      // what is nearer together says nothing
-	ratesKept   = 500              // operations; more are not written to at once
-	rateForgets = 10 * time.Minute
+	rateWindow         = 30 * time.Second // averaging window: steady, yet quick to adapt
+	minRateSpan        = time.Second      // closer samples give no useful rate
+	rateEvictThreshold = 500              // operations; more than ever run at once
+	rateTTL            = 10 * time.Minute
 )
 
-// rates remembers how far operations were when somebody looked, to say how fast they go. The records hold only how far
-// they are.
-type rates struct {
+// rateTracker samples the progress of operations when pages load, to compute their speed. Records store only the progress.
+type rateTracker struct {
 	mu  sync.Mutex
-	all map[string]*rateCourse
+	all map[string]*rateHistory
 }
 
-// rateCourse is how a step came on. It begins anew with every step, and when the step does.
-type rateCourse struct {
+// rateHistory holds the samples of one step. It is reset when the step changes or restarts.
+type rateHistory struct {
 	step, unit string
 	total      int64
-	points     []ratePoint
+	samples    []rateSample
 }
 
-type ratePoint struct {
-	at   time.Time // the record's: two who look at one record see the same
+type rateSample struct {
+	at   time.Time // from the record, so that all viewers get the same rate
 	done int64
 }
 
-// rate is how fast a step goes, as of a moment; 0: nobody knows.
+// rate is a step's speed at a given time. Zero means unknown.
 type rate struct {
 	perSecond float64
 	at        time.Time
 }
 
-// of notes where an operation stands and gives its rate.
-func (rs *rates) of(op fleet.Operation) rate {
+// observe records op's progress and returns its rate.
+func (rs *rateTracker) observe(op fleet.Operation) rate {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	if op.State.IsFinal() || op.Done <= 0 {
@@ -52,60 +51,61 @@ func (rs *rates) of(op fleet.Operation) rate {
 		return rate{}
 	}
 	if rs.all == nil {
-		rs.all = map[string]*rateCourse{}
+		rs.all = map[string]*rateHistory{}
 	}
 	c := rs.all[op.ID]
 	if c == nil || c.step != op.Step || c.unit != op.Unit || c.total != op.Total || c.last().done > op.Done {
-		rs.forget(op.UpdatedAt)
-		c = &rateCourse{step: op.Step, unit: op.Unit, total: op.Total}
+		rs.evictStale(op.UpdatedAt)
+		c = &rateHistory{step: op.Step, unit: op.Unit, total: op.Total}
 		rs.all[op.ID] = c
 	}
 	if c.last().done != op.Done {
-		c.add(ratePoint{op.UpdatedAt, op.Done})
+		c.add(rateSample{op.UpdatedAt, op.Done})
 	}
 	return c.rate(op.CurrentStep())
 }
 
-// forget drops what nobody looked at for long, once there is much.
-func (rs *rates) forget(now time.Time) {
-	if len(rs.all) < ratesKept {
+// evictStale drops old histories once there are many.
+func (rs *rateTracker) evictStale(now time.Time) {
+	if len(rs.all) < rateEvictThreshold {
 		return
 	}
 	for id, c := range rs.all {
-		if now.Sub(c.last().at) > rateForgets {
+		if now.Sub(c.last().at) > rateTTL {
 			delete(rs.all, id)
 		}
 	}
 }
 
-func (c *rateCourse) last() ratePoint {
-	if len(c.points) == 0 {
-		return ratePoint{}
+func (h *rateHistory) last() rateSample {
+	if len(h.samples) == 0 {
+		return rateSample{}
 	}
-	return c.points[len(c.points)-1]
+	return h.samples[len(h.samples)-1]
 }
 
-func (c *rateCourse) add(p ratePoint) {
-	c.points = append(c.points, p)
-	for len(c.points) > 2 && p.at.Sub(c.points[1].at) >= rateWindow {
-		c.points = c.points[1:]
+func (h *rateHistory) add(p rateSample) {
+	h.samples = append(h.samples, p)
+	for len(h.samples) > 2 && p.at.Sub(h.samples[1].at) >= rateWindow {
+		h.samples = h.samples[1:]
 	}
 }
 
-// rate is the mean between two looks; as long as there was only one, since the step began, if it was tried once.
-func (c *rateCourse) rate(step fleet.OperationStep) rate {
-	first, last := c.points[0], c.last()
-	if passed := last.at.Sub(first.at); passed >= rateLeast {
+// rate returns the average between the first and last sample. With only one sample, it averages since the step's start, unless
+// the step was retried.
+func (h *rateHistory) rate(step fleet.OperationStep) rate {
+	first, last := h.samples[0], h.last()
+	if passed := last.at.Sub(first.at); passed >= minRateSpan {
 		return rate{float64(last.done-first.done) / passed.Seconds(), last.at}
 	}
-	if passed := last.at.Sub(step.StartedAt); step.Attempts <= 1 && !step.StartedAt.IsZero() && passed >= rateLeast {
+	if passed := last.at.Sub(step.StartedAt); step.Attempts <= 1 && !step.StartedAt.IsZero() && passed >= minRateSpan {
 		return rate{float64(last.done) / passed.Seconds(), last.at}
 	}
 	return rate{at: last.at}
 }
 
-// text says the rate, where things are so many that it means something, and the time that is left.
-func (r rate) text(op fleet.Operation) string {
+// format returns the speed (for bytes only) and the remaining time.
+func (r rate) format(op fleet.Operation) string {
 	if r.perSecond <= 0 {
 		return ""
 	}
@@ -114,13 +114,13 @@ func (r rate) text(op fleet.Operation) string {
 		text = append(text, page.FormatDiskSize(int64(r.perSecond))+"/s")
 	}
 	if op.Total > op.Done {
-		text = append(text, roughly(time.Duration(float64(op.Total-op.Done)/r.perSecond*float64(time.Second)))+" left")
+		text = append(text, formatEstimate(time.Duration(float64(op.Total-op.Done)/r.perSecond*float64(time.Second)))+" left")
 	}
 	return strings.Join(text, ", ")
 }
 
-// roughly is a time nobody can know exactly; rounded up, and the rougher the longer it is.
-func roughly(d time.Duration) string {
+// formatEstimate formats an estimated duration. It rounds up, more coarsely for longer durations.
+func formatEstimate(d time.Duration) string {
 	up := func(to time.Duration) time.Duration { return time.Duration(math.Ceil(float64(d)/float64(to))) * to }
 	switch {
 	case d > 99*time.Hour:

@@ -9,7 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// What a hint gives as a command, a person who looks at a page does by clicks. What only a terminal can is there to copy.
+// Commands in a hint appear as button labels. CLI-only commands appear as copyable text.
 func TestAHintCallsItsCommandsAsTheButtonsAre(t *testing.T) {
 	op := fleet.Operation{ID: "o1", State: fleet.Failed}
 	a := fleet.Advicef("log in to it (%s); else `%s`, then %s", fleet.Command("server ssh", "db-1"), fleet.Command("server install", "db-2", "--override-uuid"), fleet.Command("operation retry", "o1"))
@@ -21,14 +21,14 @@ func TestAHintCallsItsCommandsAsTheButtonsAre(t *testing.T) {
 	if diff := cmp.Diff([]page.Option{{Value: "/install?server=db-2", Name: "Install Talos on db-2…"}}, page.RemedyLinks(page.OperationRemedies(op))); diff != "" {
 		t.Errorf("the buttons (-want +got):\n%s", diff)
 	}
-	here := RunData{Op: op, Ways: WaysOn{Back: "/servers/s1", Server: "db-1"}}
+	here := RunData{Op: op, Recovery: Recovery{BackURL: "/servers/s1", Server: "db-1"}}
 	here.Op.Cause.Remedies = []fleet.Remedy{fleet.Command("server show", "db-1"), fleet.Command("server rescue", "db-1"), fleet.Command("server show", "db-2")}
-	if diff := cmp.Diff([]page.Option{{Value: "/servers/db-1#at-rescue", Name: "Boot the rescue system of db-1…"}, {Value: "/servers/db-2", Name: "To db-2"}}, here.elsewhere()); diff != "" {
+	if diff := cmp.Diff([]page.Option{{Value: "/servers/db-1#at-rescue", Name: "Boot the rescue system of db-1…"}, {Value: "/servers/db-2", Name: "To db-2"}}, here.remedyLinks()); diff != "" {
 		t.Errorf("on the page of its server (-want +got):\n%s", diff)
 	}
 }
 
-// Operations that an earlier release has stopped have their commands in a text only.
+// Operations that an earlier release stopped store their commands only as text.
 func TestAHintsCommandsLeadToPages(t *testing.T) {
 	for _, tc := range []struct {
 		why, hint string

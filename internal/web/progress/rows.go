@@ -9,7 +9,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// OperationRow is one operation in a table.
 type OperationRow struct {
 	ID, Kind           string
 	Status             page.Status
@@ -17,10 +16,10 @@ type OperationRow struct {
 	ClusterID, Cluster string
 	Actor              string
 	Created, Finished  time.Time
-	Takes              string // name of the box that chooses it together with others: to be tried again, or answered; "" if neither can be
+	CheckboxName       string // selects the row for a bulk retry or answer; "" if neither applies
 }
 
-// Title names an operation and what it is done to.
+// Title returns the operation's kind and its target.
 func (r OperationRow) Title() string {
 	switch {
 	case r.Server != "":
@@ -31,7 +30,7 @@ func (r OperationRow) Title() string {
 	return page.KindTitle(r.Kind)
 }
 
-// OperationRows names what operations are about; known are servers whose names are at hand.
+// OperationRows builds table rows and looks up the names of their servers and clusters. known holds server names that need no lookup.
 func (s *Site) OperationRows(ctx context.Context, all []fleet.Operation, known page.Names) ([]OperationRow, error) {
 	clusters, err := s.ClusterNames(ctx)
 	if err != nil {
@@ -59,9 +58,9 @@ func (s *Site) OperationRows(ctx context.Context, all []fleet.Operation, known p
 		}
 		switch {
 		case op.State == fleet.Failed || op.State == fleet.Cancelled:
-			row.Takes = "stopped"
+			row.CheckboxName = "stopped"
 		case op.State == fleet.Asking && op.Kind == verb.Install.Kind:
-			row.Takes = "operation"
+			row.CheckboxName = "operation"
 		}
 		rows = append(rows, row)
 	}
@@ -69,7 +68,7 @@ func (s *Site) OperationRows(ctx context.Context, all []fleet.Operation, known p
 	return rows, nil
 }
 
-// rowStatus adds to an operation's status the step it stands at.
+// rowStatus returns the operation's status, with its current step as the detail.
 func rowStatus(op fleet.Operation) page.Status {
 	st := page.OperationStatus(op)
 	if op.State == fleet.Running || op.State == fleet.Waiting {

@@ -10,55 +10,57 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// RunData is where an operation stands, for its steps.
+// RunData is the view model of an operation's steps.
 type RunData struct {
-	Op     fleet.Operation
-	Rate   string    // "41 MB/s, about 2 min left", "" if nobody knows
-	RateAt time.Time // when that was so
-	Since  time.Time // it waits
-	Ways   WaysOn    // if it waits for a person
+	Op           fleet.Operation
+	Rate         string    // e.g. "41 MB/s, about 2 min left"; "" if unknown
+	RateAt       time.Time // when Rate was measured
+	WaitingSince time.Time
+	Recovery     Recovery // set if the operation waits for a person
 }
 
-// RunOf is where an operation stands by its record alone.
-func RunOf(op fleet.Operation) RunData {
+// NewRunData returns the RunData that follows from the record alone.
+func NewRunData(op fleet.Operation) RunData {
 	return RunData{Op: op}
 }
 
-// Key tells whether anything but the log changed.
+// Key returns a hash that changes with anything but the log.
 func (d RunData) Key() string {
-	if !d.looksLate() {
+	if !d.hasLongWait() {
 		d.Op.WaitUntil = time.Time{}
 	}
 	d.Op.UpdatedAt = time.Time{}
 	return page.HashKey(d)
 }
 
-// lateLook is how far the next look has to be away to be worth a word.
-const lateLook = 30 * time.Second
+// longWaitThreshold is the delay from which a page mentions the time of the next check.
+const longWaitThreshold = 30 * time.Second
 
-// looksLate says that the operation looks again only after a while, as when a budget is used up.
-func (d RunData) looksLate() bool {
-	return d.Op.State == fleet.Waiting && d.Op.WaitUntil.Sub(d.Op.UpdatedAt) >= lateLook
+// hasLongWait reports whether the operation's next check is far off, e.g. because an API budget is exhausted.
+func (d RunData) hasLongWait() bool {
+	return d.Op.State == fleet.Waiting && d.Op.WaitUntil.Sub(d.Op.UpdatedAt) >= longWaitThreshold
 }
 
-// RunData adds to an operation's record what the others know of it.
-func (s *Site) RunData(ctx context.Context, op fleet.Operation) (d RunData, err error) {
+// LoadRunData returns op with its rate and the time it started waiting.
+func (s *Site) LoadRunData(ctx context.Context, op fleet.Operation) (d RunData, err error) {
 	d = RunData{Op: op}
-	speed := s.rates.of(op)
-	if d.Rate = speed.text(op); d.Rate != "" {
+	speed := s.rates.observe(op)
+	if d.Rate = speed.format(op); d.Rate != "" {
 		d.RateAt = speed.at
 	}
-	d.Since, err = s.Operations.WaitingSince(ctx, op)
+	d.WaitingSince, err = s.Operations.WaitingSince(ctx, op)
 	return d, err
 }
 
-// elsewhere are the buttons for the ways on that lead to another page than the box is on, or to a form of this one.
-func (d RunData) elsewhere() []page.Option {
+// remedyLinks returns the remedy buttons, except links to the current page that open no form.
+func (d RunData) remedyLinks() []page.Option {
 	return slices.DeleteFunc(page.RemedyLinks(page.OperationRemedies(d.Op)), func(o page.Option) bool {
 		page, form, _ := strings.Cut(o.Value, "#")
-		return form == "" && (page == d.Ways.Back || page == "/operations/"+d.Op.ID || page == "/servers/"+d.Ways.Server && strings.HasPrefix(d.Ways.Back, "/servers/"))
+		return form == "" && (page == d.Recovery.BackURL || page == "/operations/"+d.Op.ID || page == "/servers/"+d.Recovery.Server && strings.HasPrefix(d.Recovery.BackURL, "/servers/"))
 	})
 }
 
-// Stop is the box of one operation.
-func (d RunData) Stop() StopData { return StopData{Run: d, Shared: d.Op.Question.BulkAnswer()} }
+// StopData returns the data for this operation's StopBox.
+func (d RunData) StopData() StopData {
+	return StopData{Run: d, SharedAnswer: d.Op.Question.BulkAnswer()}
+}

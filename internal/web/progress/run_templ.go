@@ -15,7 +15,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// RunSteps is where an operation stands: its steps below what it waits for a person for.
+// RunSteps renders an operation's steps, below its question or failure, if any.
 func RunSteps(d RunData) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
 		templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context
@@ -42,7 +42,7 @@ func RunSteps(d RunData) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		if d.Op.State == fleet.Asking || d.Op.State == fleet.Failed {
-			templ_7745c5c3_Err = StopBox(d.Stop()).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = StopBox(d.StopData()).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -193,7 +193,7 @@ func StepList(d RunData) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			if step.Name == d.Op.Step && !d.Op.State.IsFinal() {
-				templ_7745c5c3_Err = StepNow(d).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = CurrentStep(d).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -230,8 +230,8 @@ func StepList(d RunData) templ.Component {
 	})
 }
 
-// StepNow says what the running step waits for, since when, and how far it is.
-func StepNow(d RunData) templ.Component {
+// CurrentStep renders the running step's progress, what it waits for, and for how long.
+func CurrentStep(d RunData) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
 		templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context
 		if templ_7745c5c3_CtxErr := ctx.Err(); templ_7745c5c3_CtxErr != nil {
@@ -270,17 +270,17 @@ func StepNow(d RunData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			if !d.Since.IsZero() {
+			if !d.WaitingSince.IsZero() {
 				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 22, "<span>for</span>")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = page.ElapsedTime(d.Since, d.Op.FinishedAt).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.ElapsedTime(d.WaitingSince, d.Op.FinishedAt).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
 			}
-			if d.looksLate() {
+			if d.hasLongWait() {
 				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 23, "<span>· looks again at</span> <time datetime=\"")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err

@@ -1,5 +1,5 @@
-// Package progress is how operations show on any page that has them: as rows, with their steps and log, many as one course, and those
-// that wait for a person as a box with the buttons that lead on.
+// Package progress renders operations on any page: as table rows, as steps and log, as one bar for many installs, or as a box
+// with recovery buttons when they wait for a person.
 package progress
 
 import (
@@ -7,15 +7,14 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// Site reads what is shown of operations.
+// Site loads the data that pages show about operations.
 type Site struct {
 	*page.Site
 	Operations *install.Operations
-	rates      *rates
-	ends       *installEnds
+	rates      *rateTracker
+	ends       *endTimeCache
 }
 
-// New makes it on top of what all pages share.
 func New(p *page.Site, ops *install.Operations) *Site {
-	return &Site{Site: p, Operations: ops, rates: &rates{}, ends: &installEnds{}}
+	return &Site{Site: p, Operations: ops, rates: &rateTracker{}, ends: &endTimeCache{}}
 }

@@ -15,8 +15,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// RetryWords say where an operation is taken up again: what a machine was in the middle of is gone by then.
-func RetryWords(op fleet.Operation) string {
+// DescribeRetry explains where a retry resumes. Some operations restart at an earlier step, because the server's intermediate
+// state is gone by then.
+func DescribeRetry(op fleet.Operation) string {
 	v := verb.ByKind(op.Kind)
 	switch {
 	case v.Resumes != "":
@@ -27,55 +28,54 @@ func RetryWords(op fleet.Operation) string {
 	return "It goes on at " + page.Quote(op.Step) + "; what was done before is not done again."
 }
 
-// WaysOn are how an operation that waits for a person can go on. They stand in its box, whatever page that is on.
-type WaysOn struct {
-	Back     string    // address of the page, "" for the operation's own
-	Name     string    // of the server or cluster, where the page does not say it
-	Server   string    // name of the server that it is done to, "" if it is none or not asked for
-	Checksum string    // of the image, that may be wrong; "" if it was not that
-	Above    bool      // its box is that of all alike, above the others
-	Alike    []StopRow // those that stopped for the same reason, itself among them; empty if it is the only one
+// Recovery holds what a StopBox needs to let a person continue an operation, on any page.
+type Recovery struct {
+	BackURL    string    // page to return to; "" for the operation's page
+	Name       string    // server or cluster name, if the page does not show it
+	Server     string    // name of the target server; "" if none or not loaded
+	Checksum   string    // the image checksum, if a mismatch stopped the operation
+	InGroupBox bool      // a shared box for all similar operations is shown above
+	Similar    []StopRow // operations that stopped for the same reason, including this one; empty if there are no others
 }
 
-// StopRow is one of several operations that stopped alike.
+// StopRow is one of several operations that stopped for the same reason.
 type StopRow struct {
 	ID, Name string
-	Fate     string // what the answer that they share does there
+	Effect   string // effect of the shared answer on this server
 }
 
-// StopData is what waits for a person, as its box shows it on whatever page: one operation, or several that stopped alike. Pages of
-// many get it from Site.Stops, the page of one operation from RunData.Stop.
+// StopData is the view model of a StopBox: one operation that waits for a person, or several that stopped for the same reason.
+// List pages get it from Site.LoadStops, an operation's page from RunData.StopData.
 type StopData struct {
-	Run    RunData // the oldest of them
-	Rows   []StopRow
-	Shared string // the word that answers all of them without a loss, "" if there is none
+	Run          RunData // the oldest operation
+	Rows         []StopRow
+	SharedAnswer string // an answer for all of them that loses no data; "" if none
 }
 
-func (d StopData) asks() bool { return d.Run.Op.State == fleet.Asking }
+func (d StopData) isQuestion() bool { return d.Run.Op.State == fleet.Asking }
 
 func (d StopData) tone() page.Tone {
-	if d.asks() {
+	if d.isQuestion() {
 		return page.Attention
 	}
 	return page.Broken
 }
 
-// action is what the box's form does.
-func (d StopData) action() string {
+func (d StopData) formAction() string {
 	path := "/operations/"
-	if !d.Many() {
+	if !d.IsGroup() {
 		path += d.Run.Op.ID + "/"
 	}
-	if d.asks() {
+	if d.isQuestion() {
 		return path + "answer"
 	}
 	return path + "retry"
 }
 
-// headline says what is so now, of one operation: behind the name of its server on pages of many.
+// headline summarizes why a single operation stopped. List pages show it after the server's name.
 func (d StopData) headline() string {
 	op := d.Run.Op
-	disk, lost := nodeOn(op.Question)
+	disk, lost := findLostNodeDisk(op.Question)
 	switch {
 	case op.State == fleet.Cancelled:
 		return "cancelled at " + page.Quote(op.Step)
@@ -87,7 +87,7 @@ func (d StopData) headline() string {
 		return "on which disk is Talos to be installed?"
 	case lost:
 		return "disk " + disk.Disk.Name + " holds " + disk.Disk.Talos.String()
-	case len(op.Question.Disks) > 0 && d.Shared == fleet.AnswerHide:
+	case len(op.Question.Disks) > 0 && d.SharedAnswer == fleet.AnswerHide:
 		return "leftovers on other disks would be booted"
 	case len(op.Question.Disks) > 0:
 		return "data is lost if it goes on"
@@ -95,22 +95,22 @@ func (d StopData) headline() string {
 	return "it asks before it goes on"
 }
 
-// where says what asked or stopped, for the time behind it.
-func (d StopData) where() string {
+// timeLabel returns the text that precedes the time of the stop.
+func (d StopData) timeLabel() string {
 	op := d.Run.Op
 	switch {
-	case d.asks():
+	case d.isQuestion():
 		return page.KindTitle(op.Kind) + " asked"
 	case op.Cause.Code.String() != "":
 		return page.KindTitle(op.Kind) + " stopped at " + page.Quote(op.Step) + ","
-	case d.Many():
+	case d.IsGroup():
 		return "The first of them"
 	}
 	return page.KindTitle(op.Kind) + ","
 }
 
-// disksAsked are the disks of a question, those that lose nothing first where one is to be chosen.
-func disksAsked(q fleet.Question) []fleet.QuestionDisk {
+// sortedQuestionDisks returns a question's disks. For a choice, disks with the least to lose come first.
+func sortedQuestionDisks(q fleet.Question) []fleet.QuestionDisk {
 	if !q.IsDiskChoice() {
 		return q.Disks
 	}
@@ -119,8 +119,8 @@ func disksAsked(q fleet.Question) []fleet.QuestionDisk {
 	})
 }
 
-// nodeOn is the disk that would be lost with a node of a known cluster on it.
-func nodeOn(q fleet.Question) (fleet.QuestionDisk, bool) {
+// findLostNodeDisk returns the first disk to be erased that holds a node of a known cluster.
+func findLostNodeDisk(q fleet.Question) (fleet.QuestionDisk, bool) {
 	i := slices.IndexFunc(q.Disks, func(d fleet.QuestionDisk) bool {
 		return d.LosesData && d.Disk.Talos != nil && d.Disk.Talos.Cluster != ""
 	})
@@ -130,9 +130,9 @@ func nodeOn(q fleet.Question) (fleet.QuestionDisk, bool) {
 	return q.Disks[i], true
 }
 
-func (d StopData) Many() bool { return len(d.Rows) > 1 }
+func (d StopData) IsGroup() bool { return len(d.Rows) > 1 }
 
-// Title says what they wait for, or where they stopped.
+// Title summarizes what a group of operations asks or where it stopped.
 func (d StopData) Title() string {
 	op, servers := d.Run.Op, page.FormatCount(len(d.Rows), "server")
 	switch {
@@ -142,7 +142,7 @@ func (d StopData) Title() string {
 		return page.KindTitle(op.Kind) + " stopped at " + page.Quote(op.Step) + " on " + servers
 	case op.Question.IsDiskChoice():
 		return servers + " ask on which disk to install"
-	case d.Shared == fleet.AnswerHide:
+	case d.SharedAnswer == fleet.AnswerHide:
 		return servers + " ask whether leftovers on other disks may be hidden"
 	case len(op.Question.Disks) == 0:
 		return servers + " ask before they go on"
@@ -150,16 +150,16 @@ func (d StopData) Title() string {
 	return servers + " ask before data is lost"
 }
 
-// Href is where all of them are.
+// Href returns the URL of a page that lists the group.
 func (d StopData) Href() string {
-	if d.Run.Op.Kind == verb.Install.Kind && len(d.Rows) <= page.MaxWizardServers { // more do not fit into an address
-		return InstallsAddress(IDsOf(d.Rows)...)
+	if d.Run.Op.Kind == verb.Install.Kind && len(d.Rows) <= page.MaxWizardServers { // more would not fit in a URL
+		return InstallsURL(OperationIDs(d.Rows)...)
 	}
 	return "/operations?" + url.Values{"kind": {d.Run.Op.Kind}, "state": {string(d.Run.Op.State)}}.Encode()
 }
 
-// fate is what the answer that several questions share does to one server.
-func fate(q fleet.Question) string {
+// describeSharedAnswer describes the effect of the shared answer on the server that q concerns.
+func describeSharedAnswer(q fleet.Question) string {
 	switch q.BulkAnswer() {
 	case fleet.AnswerSmallest:
 		d := q.SmallestDisk()
@@ -174,7 +174,7 @@ func fate(q fleet.Question) string {
 	return ""
 }
 
-func IDsOf(rows []StopRow) []string {
+func OperationIDs(rows []StopRow) []string {
 	ids := make([]string, len(rows))
 	for i, row := range rows {
 		ids[i] = row.ID
@@ -182,21 +182,21 @@ func IDsOf(rows []StopRow) []string {
 	return ids
 }
 
-// Stops are what waits for a person, for a page that is at back.
-func (s *Site) Stops(ctx context.Context, all []operation.StopGroup, back string) ([]StopData, error) {
+// LoadStops builds the StopData for each stop. back is the URL of the page that shows them.
+func (s *Site) LoadStops(ctx context.Context, all []operation.StopGroup, back string) ([]StopData, error) {
 	out := make([]StopData, 0, len(all))
 	for _, stop := range all {
 		rows, err := s.stopRows(ctx, stop)
 		if err != nil {
 			return nil, err
 		}
-		op, err := s.Store.Operation(ctx, stop.Operations[0].ID) // with its steps
+		op, err := s.Store.Operation(ctx, stop.Operations[0].ID) // reload to get the steps
 		if err != nil {
 			return nil, err
 		}
-		d := StopData{Run: RunOf(op), Rows: rows, Shared: stop.BulkAnswer}
-		d.Run.Ways = WaysOn{Back: back, Name: rows[0].Name}
-		if d.Run.Ways.Checksum, err = s.Operations.SuspectChecksum(ctx, op); err != nil {
+		d := StopData{Run: NewRunData(op), Rows: rows, SharedAnswer: stop.BulkAnswer}
+		d.Run.Recovery = Recovery{BackURL: back, Name: rows[0].Name}
+		if d.Run.Recovery.Checksum, err = s.Operations.SuspectChecksum(ctx, op); err != nil {
 			return nil, err
 		}
 		out = append(out, d)
@@ -208,15 +208,15 @@ func (s *Site) stopRows(ctx context.Context, stop operation.StopGroup) ([]StopRo
 	rows, err := s.OperationRows(ctx, stop.Operations, page.Names{})
 	out := make([]StopRow, len(rows))
 	for i, row := range rows {
-		out[i] = StopRow{ID: row.ID, Name: cmp.Or(row.Server, row.Cluster, "removed"), Fate: fate(stop.Operations[i].Question)}
+		out[i] = StopRow{ID: row.ID, Name: cmp.Or(row.Server, row.Cluster, "removed"), Effect: describeSharedAnswer(stop.Operations[i].Question)}
 	}
 	slices.SortStableFunc(out, func(a, b StopRow) int { return fleet.CompareNames(a.Name, b.Name) })
 	return out, err
 }
 
-// WaysOn reads how an operation can go on, for its box on the page at back.
-func (s *Site) WaysOn(ctx context.Context, op fleet.Operation, back string) (w WaysOn, err error) {
-	w.Back = back
+// LoadRecovery loads the recovery options of op. back is the URL of the page that shows them.
+func (s *Site) LoadRecovery(ctx context.Context, op fleet.Operation, back string) (w Recovery, err error) {
+	w.BackURL = back
 	if op.State != fleet.Failed && op.State != fleet.Asking {
 		return w, nil
 	}
@@ -232,12 +232,12 @@ func (s *Site) WaysOn(ctx context.Context, op fleet.Operation, back string) (w W
 	if err != nil || len(stop.Operations) < 2 {
 		return w, err
 	}
-	w.Alike, err = s.stopRows(ctx, stop)
+	w.Similar, err = s.stopRows(ctx, stop)
 	return w, err
 }
 
-// Helped leads back to where several operations were helped from, and says which of them were refused.
-func (s *Site) Helped(w http.ResponseWriter, r *http.Request, all []operation.BulkResult, err error, said string) error {
+// RespondToBulk finishes a bulk retry or answer. It returns to the originating page and reports the operations that were rejected.
+func (s *Site) RespondToBulk(w http.ResponseWriter, r *http.Request, all []operation.BulkResult, err error, donePrefix string) error {
 	var problems []error
 	for _, o := range all {
 		if o.Err != nil {
@@ -246,26 +246,26 @@ func (s *Site) Helped(w http.ResponseWriter, r *http.Request, all []operation.Bu
 	}
 	switch {
 	case err == nil && len(problems) == 0:
-		return s.RedirectStarted(w, r, page.SafeRedirectURL(r.PostFormValue("back")), said+page.FormatCount(len(all), "server"))
+		return s.RedirectStarted(w, r, page.SafeRedirectURL(r.PostFormValue("back")), donePrefix+page.FormatCount(len(all), "server"))
 	case err == nil:
-		err = page.SummarizeRejections(problems, said, len(all)-len(problems))
+		err = page.SummarizeRejections(problems, donePrefix, len(all)-len(problems))
 	}
-	load, asked := s.FindPage(r, cmp.Or(r.PostFormValue("back"), "/"))
-	return s.RejectForm(w, asked, load, err)
+	load, req := s.FindPage(r, cmp.Or(r.PostFormValue("back"), "/"))
+	return s.RejectForm(w, req, load, err)
 }
 
-// reasonShown is how much of a reason stands in a box without being unfolded.
-const reasonShown = 200
+// maxReasonBytes is how much of a reason a box shows before it is expanded.
+const maxReasonBytes = 200
 
-// firstWords are the first words of a text, in so many bytes.
-func firstWords(text string, most int) string {
-	if i := strings.LastIndexByte(text[:most], ' '); i > 0 {
-		most = i
+// truncateAtWord cuts text to maxBytes, at a space if possible, and appends an ellipsis. text must not be shorter.
+func truncateAtWord(text string, maxBytes int) string {
+	if i := strings.LastIndexByte(text[:maxBytes], ' '); i > 0 {
+		maxBytes = i
 	}
-	return strings.ToValidUTF8(text[:most], "") + " …"
+	return strings.ToValidUTF8(text[:maxBytes], "") + " …"
 }
 
-// StoppedAt is when an operation stopped, the zero time if it did not.
+// StoppedAt returns when op finished or began asking, or the zero time.
 func StoppedAt(op fleet.Operation) time.Time {
 	if op.State == fleet.Asking {
 		return op.UpdatedAt
@@ -273,7 +273,7 @@ func StoppedAt(op fleet.Operation) time.Time {
 	return op.FinishedAt
 }
 
-func InstallsAddress(ids ...string) string {
+func InstallsURL(ids ...string) string {
 	if len(ids) == 0 {
 		return "/installs"
 	}

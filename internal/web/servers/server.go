@@ -77,8 +77,8 @@ type serverData struct {
 	Account    string
 	Config     string // name of the one that is in effect
 	Active     *fleet.Operation
-	Latest     *fleet.Operation // with its steps; active or not
-	Ways       progress.WaysOn  // of it, if it stopped
+	Latest     *fleet.Operation  // with its steps; active or not
+	Ways       progress.Recovery // of it, if it stopped
 	Clusters   []page.Option
 	Configs    []page.Option
 	Schematics []page.Option
@@ -103,8 +103,8 @@ func (d serverData) latestFirst() bool {
 
 // run is where the newest operation stands.
 func (d serverData) run() progress.RunData {
-	run := progress.RunOf(*d.Latest)
-	run.Ways = d.Ways
+	run := progress.NewRunData(*d.Latest)
+	run.Recovery = d.Ways
 	return run
 }
 
@@ -258,7 +258,7 @@ func (s *Site) latestOperation(ctx context.Context, d *serverData) error {
 	if !latest.State.IsFinal() {
 		d.Active = &latest
 	}
-	d.Ways, err = s.ops.WaysOn(ctx, latest, "/servers/"+d.Server.ID)
+	d.Ways, err = s.ops.LoadRecovery(ctx, latest, "/servers/"+d.Server.ID)
 	return err
 }
 

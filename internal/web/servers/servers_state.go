@@ -59,12 +59,12 @@ func (s *Site) RetryServers(w http.ResponseWriter, r *http.Request) error {
 		return s.RejectForm(w, r, s.List, fleet.Errorf(fleet.Invalid, "nothing stopped on the chosen servers").WithHint("those on which something did, or asks, come first in the table"))
 	}
 	if len(asking) > 0 && len(asking) <= page.MaxWizardServers {
-		r.PostForm.Set("back", progress.InstallsAddress(asking...))
+		r.PostForm.Set("back", progress.InstallsURL(asking...))
 	}
 
 	if len(stopped) == 0 {
 		return s.RedirectDone(w, r, r.PostForm.Get("back"), page.FormatCount(len(asking), "server")+" asked something")
 	}
 	all, err := s.Operations.RetryAll(ctx, access.Actor(ctx), stopped, operation.RetryOptions{})
-	return s.ops.Helped(w, r, all, err, "Tried again: ")
+	return s.ops.RespondToBulk(w, r, all, err, "Tried again: ")
 }
