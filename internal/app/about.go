@@ -15,16 +15,16 @@ func (a *App) aboutSettings() web.AppSettings {
 		proxies[i] = p.String()
 	}
 	about := web.AppSettings{
-		URL: s.URL, Listen: s.Listen, TLS: a.tls != nil, Proxies: strings.Join(proxies, ", "), DataDir: s.DataDir, Database: "SQLite",
-		SealKey: sealKeyLocation(s), PasswordFile: a.Access.PasswordFile, Factory: s.FactoryURL, Images: s.Images,
-		ViaManager: s.ViaManager, ImageBytes: s.ImageCacheBytes, Robot: s.RobotURL, Cloud: s.CloudURL, SyncEvery: s.SyncInterval, LookEvery: s.CheckInterval,
-		OwnKey: s.SSHKey != nil,
+		URL: s.URL, Listen: s.Listen, TLS: a.tls != nil, TrustedProxies: strings.Join(proxies, ", "), DataDir: s.DataDir, Database: "SQLite",
+		SealKeyFile: sealKeyLocation(s), PasswordFile: a.Access.PasswordFile, Factory: s.FactoryURL, Images: s.Images,
+		ViaManager: s.ViaManager, ImageBytes: s.ImageCacheBytes, Robot: s.RobotURL, Cloud: s.CloudURL, SyncInterval: s.SyncInterval, CheckInterval: s.CheckInterval,
+		CustomSSHKey: s.SSHKey != nil,
 	}
 	if a.Store.Adapter() == store.Postgres {
 		about.Database = "PostgreSQL"
 	}
 	if !s.hasSealKeyFile() {
-		about.SealKey = ""
+		about.SealKeyFile = ""
 	}
 	return about
 }

@@ -25,8 +25,8 @@ import (
 
 // Aliases for callers of Routes.
 type (
-	Deps        = records.Parts
-	AppSettings = records.About
+	Deps        = records.Deps
+	AppSettings = records.AppSettings
 )
 
 type site struct {
@@ -153,7 +153,7 @@ func (s *site) layerPages() map[string]page.Loader {
 // actions returns the handlers of forms and downloads, by route.
 func (s *site) actions() map[string]page.Handler {
 	all := map[string]page.Handler{"/": s.NotFound}
-	for _, some := range []map[string]page.Handler{s.generalActions(), s.serverListActions(), s.serverActions(), s.installActions(), s.clusterActions(), s.configActions(), s.DescribedActions()} {
+	for _, some := range []map[string]page.Handler{s.generalActions(), s.serverListActions(), s.serverActions(), s.installActions(), s.clusterActions(), s.configActions(), s.VerbHandlers()} {
 		maps.Copy(all, some)
 	}
 	return all

@@ -49,7 +49,7 @@ func (s *Site) AdoptWhole(w http.ResponseWriter, r *http.Request) error {
 		return s.RejectForm(w, r, s.WholePage, err)
 	}
 
-	out := records.Adopted(done)
+	out := records.NewAdoptResult(done)
 	if out.DryRun = o.Try || err != nil; out.DryRun {
 		f := page.SentForm{Form: r.PostForm, Adopted: &out}
 		if err != nil {

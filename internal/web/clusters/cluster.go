@@ -42,8 +42,8 @@ func (s *Site) clusterBase(ctx context.Context, ref string) (b clusterBase, err 
 		return b, err
 	}
 	b.Nodes = byRole(nodes)
-	b.standing, err = s.Standing(ctx)
-	b.Row = records.ClusterRowOf(b.Cluster, b.Nodes, b.standing)
+	b.standing, err = s.LoadStanding(ctx)
+	b.Row = records.NewClusterRow(b.Cluster, b.Nodes, b.standing)
 	return b, err
 }
 

@@ -32,10 +32,10 @@ type clusterSettingsData struct {
 	Endpoint  string // as the form has it
 	Note      string // what is odd about the recorded endpoint
 	Plan      *clusterPlan
-	Proposed  url.Values           // the change that Plan is for
-	Tried     *records.Trial       // what a form that was only tried would do
-	Late      []fleet.Server       // nodes that do not run the saved settings yet
-	Snapshots []fleet.EtcdSnapshot // of etcd, that it can be recovered from
+	Proposed  url.Values            // the change that Plan is for
+	Tried     *records.DryRunResult // what a form that was only tried would do
+	Late      []fleet.Server        // nodes that do not run the saved settings yet
+	Snapshots []fleet.EtcdSnapshot  // of etcd, that it can be recovered from
 	Backups   backupsData
 }
 
@@ -77,7 +77,7 @@ func (s *Site) ClusterSettings(r *http.Request) (page.View, error) {
 		return page.View{}, err
 	}
 
-	if d.Tried, err = s.TriedDescribed(r, verb.Cluster); err != nil {
+	if d.Tried, err = s.DryRunVerb(r, verb.Cluster); err != nil {
 		return page.View{}, page.RejectedFormError{Load: s.ClusterSettings, Err: err}
 	}
 	if d.Late, err = s.Manager.OutdatedNodes(ctx, patches.LayerRef{Scope: fleet.ScopeCluster, Owner: c.ID}); err != nil {

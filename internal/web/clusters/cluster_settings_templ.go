@@ -51,7 +51,7 @@ func clusterSettingsTab(d clusterSettingsData) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		} else {
-			templ_7745c5c3_Err = records.NotOnBox(d.Late).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = records.UnappliedBox(d.Late).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -80,7 +80,7 @@ func clusterSettingsTab(d clusterSettingsData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = records.DescribedPanels(verb.Generated(verb.Cluster), d.Row.ID, d.Row.Name, true, snapshotOptions(d.Snapshots), d.Tried).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = records.VerbPanels(verb.Generated(verb.Cluster), d.Row.ID, d.Row.Name, true, snapshotOptions(d.Snapshots), d.Tried).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -323,7 +323,7 @@ func defaultsCard(d clusterSettingsData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = page.SelectField(page.Field{Form: "defaults", Name: "disks", Label: "What installs may overwrite without asking", Value: d.Disks, Options: records.DiskPolicies(), Hint: "For all other disks the install asks you. A server can have its own policy."}).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.SelectField(page.Field{Form: "defaults", Name: "disks", Label: "What installs may overwrite without asking", Value: d.Disks, Options: records.DiskPolicyOptions(), Hint: "For all other disks the install asks you. A server can have its own policy."}).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -339,7 +339,7 @@ func defaultsCard(d clusterSettingsData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = records.WayOn().Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = records.OverrideButton().Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}

@@ -95,7 +95,7 @@ func (s *Site) vswitchOptions(r *http.Request) ([]page.Option, error) {
 
 func (s *Site) clusterRows(r *http.Request, all []fleet.Cluster) ([]records.ClusterRow, error) {
 	rows := make([]records.ClusterRow, 0, len(all))
-	standing, err := s.Standing(r.Context())
+	standing, err := s.LoadStanding(r.Context())
 	if err != nil {
 		return nil, err
 	}
@@ -104,9 +104,9 @@ func (s *Site) clusterRows(r *http.Request, all []fleet.Cluster) ([]records.Clus
 		if err != nil {
 			return nil, err
 		}
-		rows = append(rows, records.ClusterRowOf(c, nodes, standing))
+		rows = append(rows, records.NewClusterRow(c, nodes, standing))
 	}
-	slices.SortFunc(rows, records.TroubleFirst)
+	slices.SortFunc(rows, records.CompareByUrgency)
 	return rows, nil
 }
 

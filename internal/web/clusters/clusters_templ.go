@@ -190,9 +190,9 @@ func clustersTable(rows []records.ClusterRow) templ.Component {
 					return templ_7745c5c3_Err
 				}
 				var templ_7745c5c3_Var9 string
-				templ_7745c5c3_Var9, templ_7745c5c3_Err = templ.JoinStringErrs(records.ReadyOf(row.ReadyPlanes, row.Planes))
+				templ_7745c5c3_Var9, templ_7745c5c3_Err = templ.JoinStringErrs(records.FormatReadyCount(row.ReadyPlanes, row.Planes))
 				if templ_7745c5c3_Err != nil {
-					return templ.Error{Err: templ_7745c5c3_Err, FileName: `clusters/clusters.templ`, Line: 51, Col: 101}
+					return templ.Error{Err: templ_7745c5c3_Err, FileName: `clusters/clusters.templ`, Line: 51, Col: 110}
 				}
 				_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var9))
 				if templ_7745c5c3_Err != nil {
@@ -203,9 +203,9 @@ func clustersTable(rows []records.ClusterRow) templ.Component {
 					return templ_7745c5c3_Err
 				}
 				var templ_7745c5c3_Var10 string
-				templ_7745c5c3_Var10, templ_7745c5c3_Err = templ.JoinStringErrs(records.ReadyOf(row.ReadyWorkers, row.Workers))
+				templ_7745c5c3_Var10, templ_7745c5c3_Err = templ.JoinStringErrs(records.FormatReadyCount(row.ReadyWorkers, row.Workers))
 				if templ_7745c5c3_Err != nil {
-					return templ.Error{Err: templ_7745c5c3_Err, FileName: `clusters/clusters.templ`, Line: 52, Col: 96}
+					return templ.Error{Err: templ_7745c5c3_Err, FileName: `clusters/clusters.templ`, Line: 52, Col: 105}
 				}
 				_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var10))
 				if templ_7745c5c3_Err != nil {
@@ -361,7 +361,7 @@ func newCluster(d clustersData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.SelectField(page.Field{Form: "cluster", Name: "disks", Label: "What installs may overwrite without asking", Value: string(fleet.CleanOnly), Options: records.DiskPolicies()}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.SelectField(page.Field{Form: "cluster", Name: "disks", Label: "What installs may overwrite without asking", Value: string(fleet.CleanOnly), Options: records.DiskPolicyOptions()}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

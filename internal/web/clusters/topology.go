@@ -150,7 +150,7 @@ func sitesOf(rows []records.ServerRow) []siteNodes {
 	slices.SortFunc(all, func(a, b siteNodes) int {
 		return cmp.Or(
 			cmp.Compare(min(len(b.planes), 1), min(len(a.planes), 1)),
-			cmp.Compare(strings.Count(a.name, records.NoSite), strings.Count(b.name, records.NoSite)), fleet.CompareNames(a.name, b.name),
+			cmp.Compare(strings.Count(a.name, records.UnknownSite), strings.Count(b.name, records.UnknownSite)), fleet.CompareNames(a.name, b.name),
 		)
 	})
 	return all
@@ -201,7 +201,7 @@ func moreOf(clusterID string, rows []*records.ServerRow) drawnNode {
 	worst := slices.MaxFunc(rows, func(a, b *records.ServerRow) int {
 		return cmp.Compare(records.Urgency(a.Status.Tone), records.Urgency(b.Status.Tone))
 	})
-	n := drawnNode{Href: records.ServerFilter{Cluster: clusterID, Role: string(fleet.Worker)}.Address(), Name: strconv.Itoa(len(rows)) + " more workers", Tone: worst.Status.Tone}
+	n := drawnNode{Href: records.ServerFilter{Cluster: clusterID, Role: string(fleet.Worker)}.URL(), Name: strconv.Itoa(len(rows)) + " more workers", Tone: worst.Status.Tone}
 	same := 0
 	for _, row := range rows {
 		if row.Status.Label == worst.Status.Label {

@@ -192,7 +192,7 @@ func configEditPage(d configEditData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = records.WayOn().Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = records.OverrideButton().Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}

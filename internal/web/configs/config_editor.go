@@ -286,7 +286,7 @@ func (s *Site) validateChange(ctx context.Context, c configChange) ([]diagnostic
 
 func groupDiagnostics(groups []patches.BrokenGroup, severity schema.Severity, edited page.EditedPatch) (all []diagnostic) {
 	for _, g := range groups {
-		p := newDiagnostic(g.Reason, g.Hint, page.JoinTruncated(g.Servers, records.PlanNames), g.Places, edited)
+		p := newDiagnostic(g.Reason, g.Hint, page.JoinTruncated(g.Servers, records.MaxPlanNames), g.Places, edited)
 		p.Severity = string(severity)
 		all = append(all, p)
 	}

@@ -237,7 +237,7 @@ func layerHeader(h layerInfo) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = records.NotOnBox(h.Unapplied).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = records.UnappliedBox(h.Unapplied).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}

@@ -257,7 +257,7 @@ func (h layerInfo) previewLines(p *patches.Preview) []records.ConfigLine {
 		if i < len(p.LineOrigins) {
 			by = p.LineOrigins[i]
 		}
-		l := records.ConfigLine{Number: i + 1, Text: text, By: cmp.Or(by, "Talos"), Own: strings.HasPrefix(by, h.label()+", patch ")}
+		l := records.ConfigLine{Number: i + 1, Text: text, Source: cmp.Or(by, "Talos"), Highlighted: strings.HasPrefix(by, h.label()+", patch ")}
 		if patch := h.ownPatchName(by); patch != "" {
 			l.Href = editorURL(h, patch, false)
 		}

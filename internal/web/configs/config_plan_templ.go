@@ -107,7 +107,7 @@ func configPlanPage(d configPlanData) templ.Component {
 			}
 		}
 		for _, b := range d.Plan.Broken {
-			templ_7745c5c3_Err = page.NoticeBox(records.BrokenBefore(b)).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.NoticeBox(records.AlreadyBrokenNotice(b)).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -359,7 +359,7 @@ func configPlanPatches(all []patchComparison) templ.Component {
 			templ_7745c5c3_Var15 = templ.NopComponent
 		}
 		ctx = templ.ClearChildren(ctx)
-		for _, p := range all[:min(len(all), records.PlanMost)] {
+		for _, p := range all[:min(len(all), records.MaxPlanGroups)] {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 29, "<section class=\"card\" aria-label=\"")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err

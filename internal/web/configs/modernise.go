@@ -172,7 +172,7 @@ func (s *Site) listOldPatches(ctx context.Context, d moderniseData) ([]oldPatch,
 	all, err := s.Manager.ListLegacyPatches(ctx, d.Version, d.IncludeServers)
 	var out []oldPatch
 	for _, p := range all {
-		out = append(out, oldPatch{Layer: p.Layer.Name(), LayerLabel: records.SayLayer(p.Layer), Patch: p.Patch, Version: p.TalosVersion, Off: p.Off, Deprecated: p.Deprecated, Problem: p.Problem})
+		out = append(out, oldPatch{Layer: p.Layer.Name(), LayerLabel: records.DescribeLayer(p.Layer), Patch: p.Patch, Version: p.TalosVersion, Off: p.Off, Deprecated: p.Deprecated, Problem: p.Problem})
 	}
 	return out, err
 }
@@ -211,7 +211,7 @@ func (s *Site) previewRewrite(ctx context.Context, d moderniseData) (*rewriteRes
 		return nil, err
 	}
 	out := newRewriteResult(shown.PatchText(d.Patch), result.TalosVersion, &result.Result)
-	out.Title, out.Plan, out.Patches, out.Schematics, out.Base = "Patch "+d.Patch+" of "+records.SayLayer(ref), &result.Plan, result.Patches, result.Schematics, store.BaseRevision(l)
+	out.Title, out.Plan, out.Patches, out.Schematics, out.Base = "Patch "+d.Patch+" of "+records.DescribeLayer(ref), &result.Plan, result.Patches, result.Schematics, store.BaseRevision(l)
 	return out, nil
 }
 
@@ -264,7 +264,7 @@ func (s *Site) ModernisePatch(w http.ResponseWriter, r *http.Request) error {
 }
 
 func modernisedMessage(patch string, ref patches.LayerRef, result manage.ModerniseResult, draft bool) string {
-	text := "Patch " + patch + " of " + records.SayLayer(ref)
+	text := "Patch " + patch + " of " + records.DescribeLayer(ref)
 	switch {
 	case !result.Saved:
 		return text + " is up to date for Talos " + result.TalosVersion

@@ -81,8 +81,8 @@ func (s *Site) LoadRecipesPage(r *http.Request) (page.View, error) {
 	}
 	used := map[string][]string{}
 	for _, p := range patches {
-		if layers := used[p.Recipe]; len(layers) == 0 || layers[len(layers)-1] != records.SayLayer(p.Layer) {
-			used[p.Recipe] = append(layers, records.SayLayer(p.Layer))
+		if layers := used[p.Recipe]; len(layers) == 0 || layers[len(layers)-1] != records.DescribeLayer(p.Layer) {
+			used[p.Recipe] = append(layers, records.DescribeLayer(p.Layer))
 		}
 	}
 

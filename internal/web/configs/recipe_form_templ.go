@@ -1084,7 +1084,7 @@ func recipePreviewCard(d recipeData) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				if records.PlanServers(*d.Preview.Plan) == 0 {
+				if records.CountPlanServers(*d.Preview.Plan) == 0 {
 					templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 97, "<p class=\"hint\">No server uses it yet. It is tested on example servers.</p>")
 					if templ_7745c5c3_Err != nil {
 						return templ_7745c5c3_Err

@@ -176,12 +176,12 @@ func recipeAppliedMessage(v recipe.Recipe, a recipeRequest, used manage.RecipeRe
 	for _, p := range used.Patches {
 		names = append(names, p.Name)
 	}
-	text := "Recipe " + v.Name + ": " + records.SayLayer(*a.layer) + " has " + strings.Join(names, " and ") + " now"
+	text := "Recipe " + v.Name + ": " + records.DescribeLayer(*a.layer) + " has " + strings.Join(names, " and ") + " now"
 	if len(names) == 0 {
-		text = "Recipe " + v.Name + " has no patch for " + records.SayLayer(*a.layer)
+		text = "Recipe " + v.Name + " has no patch for " + records.DescribeLayer(*a.layer)
 	}
 	if a.save.Draft {
-		text = "Recipe " + v.Name + " is saved as a draft of " + records.SayLayer(*a.layer) + ". Publish it to use it"
+		text = "Recipe " + v.Name + " is saved as a draft of " + records.DescribeLayer(*a.layer) + ". Publish it to use it"
 	}
 	if used.Schematic != nil {
 		text += "; added to schematic " + used.Schematic.Name
@@ -238,7 +238,7 @@ func (s *Site) previewRecipe(ctx context.Context, v recipe.Recipe, a recipeReque
 		p.TargetSchematic = to.Name
 	}
 
-	p.Layer, p.Base, p.Version, p.Plan = records.SayLayer(*a.layer), store.BaseRevision(l), used.TalosVersion, &used.Plan
+	p.Layer, p.Base, p.Version, p.Plan = records.DescribeLayer(*a.layer), store.BaseRevision(l), used.TalosVersion, &used.Plan
 	p.Patches, p.Removed, p.Notes, p.Parts, p.Schematics = used.Patches, used.Removed, used.Notes, used.SchematicParts, used.Schematics
 	return p, err
 }

@@ -134,7 +134,7 @@ func (s *Site) overviewData(r *http.Request) (d overviewData, err error) {
 		return d, err
 	}
 
-	if d.standing, err = s.Standing(ctx); err != nil {
+	if d.standing, err = s.LoadStanding(ctx); err != nil {
 		return d, err
 	}
 	d.Counts = tallies(briefs, d.standing)
@@ -172,7 +172,7 @@ func tallies(briefs []store.ServerBrief, standing manage.FleetStatus) []tally {
 	for _, o := range records.StateOptions()[1:] {
 		code := condition.Code(o.Value)
 		at[code] = len(all)
-		all = append(all, tally{Name: o.Name, Href: records.ServerFilter{State: o.Value}.Address()})
+		all = append(all, tally{Name: o.Name, Href: records.ServerFilter{State: o.Value}.URL()})
 	}
 	for _, v := range briefs {
 		if v.Missing {
@@ -203,9 +203,9 @@ func capacities(briefs []store.ServerBrief, existing []fleet.Cluster, standing m
 		}
 	}
 	for _, c := range existing {
-		all = append(all, clusterCapacity{records.ClusterRowOf(c, nodes[c.ID], standing), *sums[c.ID], lostNodes(nodes[c.ID], standing)})
+		all = append(all, clusterCapacity{records.NewClusterRow(c, nodes[c.ID], standing), *sums[c.ID], lostNodes(nodes[c.ID], standing)})
 	}
-	slices.SortFunc(all, func(a, b clusterCapacity) int { return records.TroubleFirst(a.ClusterRow, b.ClusterRow) })
+	slices.SortFunc(all, func(a, b clusterCapacity) int { return records.CompareByUrgency(a.ClusterRow, b.ClusterRow) })
 	return all, free
 }
 

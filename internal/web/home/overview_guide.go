@@ -51,7 +51,7 @@ func (g guide) step() int {
 const guideSteps = 6
 
 func (s *Site) guideOf(r *http.Request, briefs []store.ServerBrief, existing []fleet.Cluster, accounts []fleet.Account) (guide, error) {
-	g := guide{Accounts: len(accounts), Clusters: len(existing), Key: records.SSHKeyOf(s.Key), Talos: s.Manager.DefaultTalos(r.Context())}
+	g := guide{Accounts: len(accounts), Clusters: len(existing), Key: records.PublicSSHKey(s.Key), Talos: s.Manager.DefaultTalos(r.Context())}
 	g.Kubernetes = machineconfig.DefaultKubernetesFor(g.Talos)
 	install := url.Values{}
 	for _, v := range briefs {
@@ -94,7 +94,7 @@ func (s *Site) guideOf(r *http.Request, briefs []store.ServerBrief, existing []f
 // GuideAccount adds the first account.
 func (s *Site) GuideAccount(w http.ResponseWriter, r *http.Request) error {
 	ctx := r.Context()
-	account, err := records.AccountOf(r)
+	account, err := records.ParseAccountForm(r)
 	if err != nil {
 		return s.RejectForm(w, r, s.Overview, err)
 	}
@@ -131,13 +131,13 @@ func (s *Site) GuideAssign(w http.ResponseWriter, r *http.Request) error {
 		return s.RejectForm(w, r, s.Overview, fleet.Errorf(fleet.Invalid, "no server was given a role").WithHint("a cluster needs one control plane at least; three survive the loss of one"))
 	}
 	slices.Sort(refs)
-	refused := s.Each(r, refs, func(v fleet.Server) error {
+	refused := s.ForEachServer(r, refs, func(v fleet.Server) error {
 		role := r.PostFormValue("role-" + v.ID)
 		_, err := s.Manager.Assign(r.Context(), access.Actor(r.Context()), v.ID, client.AssignmentChange{Cluster: &cluster, Role: &role})
 		return err
 	})
-	if refused.Why != nil {
-		return s.RejectForm(w, r, s.Overview, refused.Why)
+	if refused.Err != nil {
+		return s.RejectForm(w, r, s.Overview, refused.Err)
 	}
 	return s.RedirectDone(w, r, "/", page.FormatCount(len(refs), "server")+" assigned: install Talos on them now")
 }

@@ -61,7 +61,7 @@ func fleetMapOf(briefs []store.ServerBrief, existing []fleet.Cluster, standing m
 		i, known := at[name]
 		if !known {
 			i, at[name] = len(m.Rows), len(m.Rows)
-			m.Rows = append(m.Rows, mapRow{Name: name, Href: where.Address()})
+			m.Rows = append(m.Rows, mapRow{Name: name, Href: where.URL()})
 		}
 		m.Rows[i].add(v, standing.ServerCondition(v.Server()), where, existing)
 	}
@@ -90,12 +90,12 @@ func (r *mapRow) add(v store.ServerBrief, is condition.Condition, where records.
 	}
 	i := slices.IndexFunc(r.Clusters, func(p mapPart) bool { return p.Name == name })
 	if i < 0 {
-		i, r.Clusters = len(r.Clusters), append(r.Clusters, mapPart{Name: name, Href: where.Address()})
+		i, r.Clusters = len(r.Clusters), append(r.Clusters, mapPart{Name: name, Href: where.URL()})
 	}
 	r.Clusters[i].Number++
 	if v.ClusterID == "" {
 		r.Clusters[i].Free++
 	}
 	where.Cluster, where.State = "", string(is.Code)
-	r.States.Add(page.Share{Tone: is.Level, Label: records.StateWord(string(is.Code)), Href: where.Address()})
+	r.States.Add(page.Share{Tone: is.Level, Label: records.StateFilterLabel(string(is.Code)), Href: where.URL()})
 }

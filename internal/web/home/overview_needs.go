@@ -62,7 +62,7 @@ func (s *Site) needs(r *http.Request, d *overviewData, briefs []store.ServerBrie
 		all   string // where all of them are
 	}{
 		{asked, "/operations"},
-		{lostNeeds(d), records.ServerFilter{State: string(condition.NotReady)}.Address()},
+		{lostNeeds(d), records.ServerFilter{State: string(condition.NotReady)}.URL()},
 		{troubleNeeds(d), "/clusters"},
 		{accountNeeds(accounts), "/accounts"},
 		{spent, "/accounts"},
@@ -80,7 +80,7 @@ func (s *Site) needs(r *http.Request, d *overviewData, briefs []store.ServerBrie
 }
 
 func problemAddress(p fleet.ServerProblem) string {
-	return records.ServerFilter{Problem: string(p)}.Address()
+	return records.ServerFilter{Problem: string(p)}.URL()
 }
 
 // alikeShown is how many servers with one trouble have a line each.
@@ -146,7 +146,7 @@ func lostNeeds(d *overviewData) (out []need) {
 		}
 		n := need{Status: lost[0].Status, Title: lost[0].Name + " of " + c.Name, Href: "/servers/" + lost[0].ID, Since: lost[0].Since, Next: "Ask the nodes what is wrong"}
 		if len(lost) > 1 {
-			n.Title, n.Href = page.FormatCount(len(lost), "node")+" of "+c.Name, records.ServerFilter{Cluster: c.ID, State: string(condition.NotReady)}.Address()
+			n.Title, n.Href = page.FormatCount(len(lost), "node")+" of "+c.Name, records.ServerFilter{Cluster: c.ID, State: string(condition.NotReady)}.URL()
 			n.Status.Detail = lostNames(lost)
 		}
 		d.Ways[n.Href] = needWay{Answer: "Ask the nodes", To: "/clusters/" + c.ID + "/nodes?ask=now"}

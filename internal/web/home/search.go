@@ -194,7 +194,7 @@ func (s *Site) findServers(ctx context.Context, words string) (f foundServers, e
 		return f, err
 	}
 
-	standing, err := s.Standing(ctx)
+	standing, err := s.LoadStanding(ctx)
 	if err != nil {
 		return f, err
 	}
@@ -243,7 +243,7 @@ func serverHit(row records.ServerRow) hit {
 func (f foundServers) group(words string) hitGroup {
 	g := hitGroup{Name: "Servers", Hits: f.hits}
 	if f.total > len(f.hits) {
-		g.More, g.All = records.ServerFilter{Search: words, Missing: true, Page: 1}.Address(), "All "+page.FormatCount(f.total, "server")+" like this"
+		g.More, g.All = records.ServerFilter{Search: words, Missing: true, Page: 1}.URL(), "All "+page.FormatCount(f.total, "server")+" like this"
 	}
 	return g
 }

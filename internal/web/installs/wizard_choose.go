@@ -27,7 +27,7 @@ const choiceFew = 10
 
 // address is where a page of the table is.
 func (d choiceData) address(page int) string {
-	return "/install" + strings.TrimPrefix(d.Filter.PageAt(page), "/servers")
+	return "/install" + strings.TrimPrefix(d.Filter.PageURL(page), "/servers")
 }
 
 // allOfThem is what the box says that chooses more than those of one page.
@@ -40,7 +40,7 @@ func (d choiceData) allOfThem() string {
 
 // choiceFilterOf is what of the filter of servers can be asked for here.
 func choiceFilterOf(q url.Values) records.ServerFilter {
-	f := records.ServerFilterOf(q)
+	f := records.ParseServerFilter(q)
 	return records.ServerFilter{Search: f.Search, Cluster: f.Cluster, Role: f.Role, Location: f.Location, Page: f.Page}
 }
 

@@ -78,13 +78,13 @@ func (s *Site) WizardCluster(r *http.Request) (page.View, error) {
 // freeServers are those that Talos can be installed on now: without a cluster first.
 func (s *Site) freeServers(ctx context.Context, f records.ServerFilter) ([]records.ServerRow, error) {
 	f.Page = 0
-	o := f.Store()
+	o := f.StoreFilter()
 	o.States, o.WithoutFacts = []fleet.State{fleet.Known, fleet.Broken}, true
 	all, err := s.Store.Servers(ctx, o)
 	if err != nil {
 		return nil, err
 	}
-	standing, err := s.Standing(ctx)
+	standing, err := s.LoadStanding(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -172,7 +172,7 @@ func (s *Site) WizardAssign(w http.ResponseWriter, r *http.Request) error {
 	if len(next.Refs) == 0 {
 		return s.RejectForm(w, r, s.WizardCluster, fleet.Errorf(fleet.Invalid, "no server was chosen").WithHint("tick the servers for Talos"))
 	}
-	refused := s.Each(r, next.Refs, func(v fleet.Server) error {
+	refused := s.ForEachServer(r, next.Refs, func(v fleet.Server) error {
 		value := func(name string) *string {
 			if !r.PostForm.Has(name + "-" + v.ID) {
 				return nil
@@ -186,8 +186,8 @@ func (s *Site) WizardAssign(w http.ResponseWriter, r *http.Request) error {
 		})
 		return err
 	})
-	if refused.Why != nil {
-		return s.RejectForm(w, withRefusals(r, refused.Rows), s.WizardCluster, refused.Why)
+	if refused.Err != nil {
+		return s.RejectForm(w, withRefusals(r, refused.RowErrors), s.WizardCluster, refused.Err)
 	}
 	next.Cluster = ""
 

@@ -47,7 +47,7 @@ func (d diskRow) chosen(ctx context.Context) string {
 	standing := d.Server.Assignment.InstallDisk
 	switch {
 	case strings.HasPrefix(standing, fleet.DiskRulePrefix):
-		standing = records.ByRule
+		standing = records.DiskByRule
 	case standing == "" && !d.Single:
 		standing = d.best()
 	}
@@ -241,7 +241,7 @@ func (s *Site) WizardChooseDisks(w http.ResponseWriter, r *http.Request) error {
 	if err := fleet.DiskPolicy(next.Policy).Check(); err != nil {
 		return s.RejectForm(w, r, s.WizardDisks, err)
 	}
-	refused := s.Each(r, next.Refs, func(v fleet.Server) error {
+	refused := s.ForEachServer(r, next.Refs, func(v fleet.Server) error {
 		disk, said := diskSaid(r, v)
 		if !said || v.Assignment.InstallDisk == disk {
 			return nil
@@ -249,8 +249,8 @@ func (s *Site) WizardChooseDisks(w http.ResponseWriter, r *http.Request) error {
 		_, err := s.Manager.Assign(r.Context(), access.Actor(r.Context()), v.ID, client.AssignmentChange{InstallDisk: &disk})
 		return err
 	})
-	if refused.Why != nil {
-		return s.RejectForm(w, withRefusals(r, refused.Rows), s.WizardDisks, refused.Why)
+	if refused.Err != nil {
+		return s.RejectForm(w, withRefusals(r, refused.RowErrors), s.WizardDisks, refused.Err)
 	}
 	http.Redirect(w, r, next.address("/install/boot"), http.StatusSeeOther)
 	return nil

@@ -106,7 +106,7 @@ func diskSaid(r *http.Request, v fleet.Server) (disk string, said bool) {
 		return value(group), value(group) != was
 	}
 	disk = value("disk-" + v.ID)
-	if disk == records.ByRule {
+	if disk == records.DiskByRule {
 		disk = value("rule-" + v.ID)
 	}
 	return disk, r.PostForm.Has("disk-" + v.ID)

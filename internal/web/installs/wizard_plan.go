@@ -272,19 +272,19 @@ func (s *Site) WizardStart(w http.ResponseWriter, r *http.Request) error {
 	if err := s.insistOnNames(r, order); err != nil {
 		return s.RejectForm(w, r, s.WizardPlan, err)
 	}
-	refused := s.Each(r, order.Refs, func(v fleet.Server) error {
+	refused := s.ForEachServer(r, order.Refs, func(v fleet.Server) error {
 		op, err := s.Operations.Install(r.Context(), access.Actor(r.Context()), v.ID, order.options())
 		if err == nil {
 			order.Started = append(order.Started, op.ID)
 		}
 		return s.twice(r.Context(), v, err)
 	})
-	if refused.Why != nil {
+	if refused.Err != nil {
 		for _, v := range refused.Done { // the page shows those that are left
 			r.PostForm["server"] = slices.DeleteFunc(r.PostForm["server"], func(ref string) bool { return ref == v.ID || ref == v.Name })
 		}
 		r.PostForm["started"] = order.Started
-		return s.RejectForm(w, withRefusals(r, refused.Rows), s.WizardPlan, refused.Why)
+		return s.RejectForm(w, withRefusals(r, refused.RowErrors), s.WizardPlan, refused.Err)
 	}
 	return s.RedirectStarted(w, r, progress.InstallsURL(order.Started...), "Installing Talos on "+page.FormatCount(len(refused.Done), "server"))
 }

@@ -10,32 +10,32 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// About is how this program is set. Nothing secret is in it: where a secret is kept, not what it is.
-type About struct {
-	URL          string // HOST, "" if it is not set
-	Listen       string
-	TLS          bool   // it serves TLS itself
-	Proxies      string // whose word for addresses is believed
-	DataDir      string
-	Database     string // SQLite or PostgreSQL
-	SealKey      string // file with the key that seals secrets; "": it is a setting
-	PasswordFile string // file with the generated password; "": it is a setting
-	OwnKey       bool   // the SSH key is a setting; else it was generated
-	Factory      string
-	Images       map[fleet.Architecture]string // to write instead of the factory's
-	ViaManager   bool
-	ImageBytes   int64
-	Robot, Cloud string // base addresses
-	SyncEvery    time.Duration
-	LookEvery    time.Duration
+// AppSettings is the program's configuration for display. It holds the locations of secrets, never their values.
+type AppSettings struct {
+	URL            string // HOST; "" if unset
+	Listen         string
+	TLS            bool   // the program terminates TLS itself
+	TrustedProxies string // trusted to report client addresses
+	DataDir        string
+	Database       string // SQLite or PostgreSQL
+	SealKeyFile    string // "" if the key is given as a setting
+	PasswordFile   string // "" if the password is given as a setting
+	CustomSSHKey   bool   // false if the key was generated
+	Factory        string
+	Images         map[fleet.Architecture]string // override the factory's images
+	ViaManager     bool
+	ImageBytes     int64
+	Robot, Cloud   string // base URLs
+	SyncInterval   time.Duration
+	CheckInterval  time.Duration
 }
 
-// Data is where things are kept.
-func (a About) Data() []Setting {
+// StorageSettings lists where data and secrets are stored.
+func (a AppSettings) StorageSettings() []Setting {
 	all := []Setting{{"Database", a.Database, "DATABASE_URL"}, {"Folder of its data", a.DataDir, "DATA_DIR"}}
 	seal := Setting{"Key that encrypts secrets", "set, not kept in a file here", "SEAL_KEY"}
-	if a.SealKey != "" {
-		seal.Value = "in the file " + a.SealKey + ": back it up, apart from the database"
+	if a.SealKeyFile != "" {
+		seal.Value = "in the file " + a.SealKeyFile + ": back it up, apart from the database"
 	}
 	password := Setting{"Password of this page", "set, not kept in a file here", "BASIC_AUTH_PASSWORD"}
 	if a.PasswordFile != "" {
@@ -44,8 +44,8 @@ func (a About) Data() []Setting {
 	return append(all, seal, password)
 }
 
-// ShownImages are where images of Talos come from, for people.
-func (a About) ShownImages() []Setting {
+// ImageSettings lists where Talos images come from.
+func (a AppSettings) ImageSettings() []Setting {
 	all := []Setting{{"Image factory", a.Factory, "FACTORY_URL"}}
 	for _, arch := range slices.Sorted(maps.Keys(a.Images)) {
 		if url := a.Images[arch]; url != "" {
@@ -59,10 +59,10 @@ func (a About) ShownImages() []Setting {
 	return append(all, Setting{"Images for servers", how, "IMAGE_VIA_MANAGER"}, Setting{"Space for images", page.FormatDiskSize(a.ImageBytes), "IMAGE_CACHE_SIZE"})
 }
 
-// Looks is how often the world is looked at, and where.
-func (a About) Looks() []Setting {
-	proxies := Setting{"Trusted proxies", a.Proxies, "TRUSTED_PROXIES"}
-	if a.Proxies == "" {
+// NetworkSettings lists the listener, the polling intervals and the provider URLs.
+func (a AppSettings) NetworkSettings() []Setting {
+	proxies := Setting{"Trusted proxies", a.TrustedProxies, "TRUSTED_PROXIES"}
+	if a.TrustedProxies == "" {
 		proxies.Value = "none: the address of a request is its peer’s"
 	}
 	listen := Setting{"Listens on", a.Listen + ", plain HTTP: a proxy before it does TLS", "LISTEN"}
@@ -71,12 +71,12 @@ func (a About) Looks() []Setting {
 	}
 	return []Setting{
 		listen, proxies,
-		{"Reads accounts every", fleet.FormatDuration(a.SyncEvery), "SYNC_EVERY"},
-		{"Checks nodes every", fleet.FormatDuration(a.LookEvery), "LOOK_EVERY"},
+		{"Reads accounts every", fleet.FormatDuration(a.SyncInterval), "SYNC_EVERY"},
+		{"Checks nodes every", fleet.FormatDuration(a.CheckInterval), "LOOK_EVERY"},
 		{"Robot webservice", a.Robot, "ROBOT_URL"},
 		{"Cloud API", a.Cloud, "HCLOUD_ENDPOINT"},
 	}
 }
 
-// Setting is a line of what is set: set where the program is started, not here.
-type Setting struct{ What, Value, Env string }
+// Setting is a read-only row of the settings page. Env names the variable that sets it at startup.
+type Setting struct{ Label, Value, Env string }

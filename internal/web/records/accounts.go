@@ -22,8 +22,8 @@ func AccountStatus(a fleet.Account) page.Status {
 	return page.Status{Tone: page.Ok, Label: "Works", Detail: ""}
 }
 
-// AccountOf reads a new account from its form. What was typed is shown again when it is refused, secrets are not.
-func AccountOf(r *http.Request) (client.NewAccount, error) {
+// ParseAccountForm reads a new account from r. It removes the secrets from the form, so that a rejected form does not show them again.
+func ParseAccountForm(r *http.Request) (client.NewAccount, error) {
 	n, err := field.ReadForm[client.NewAccount](r.PostForm)
 	if n.Provider == client.HetznerRobot {
 		n.Token = ""

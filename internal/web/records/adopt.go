@@ -9,7 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// Adopt takes nodes of a cluster over, and leads to the page that says what became of it.
+// Adopt takes over nodes of a cluster and redirects to the result page.
 func (s *Site) Adopt(w http.ResponseWriter, r *http.Request, ref string, load page.Loader, servers ...string) error {
 	options := cluster.AdoptOptions{Servers: servers, SkipSettings: r.PostFormValue("leave") == "true"}
 	done, err := s.Operations.AdoptNodes(r.Context(), s.Manager, access.Actor(r.Context()), ref, options)
@@ -19,12 +19,11 @@ func (s *Site) Adopt(w http.ResponseWriter, r *http.Request, ref string, load pa
 	if err != nil {
 		return s.RejectForm(w, r, load, err)
 	}
-	out := Adopted(done)
+	out := NewAdoptResult(done)
 	return s.RedirectWithForm(w, r, "/clusters/"+ref+"/adopt", page.SentForm{InputOnly: true, Adopted: &out})
 }
 
-// Adopted is what became of taking nodes over, for its card.
-func Adopted(done cluster.AdoptResult) page.AdoptResult {
+func NewAdoptResult(done cluster.AdoptResult) page.AdoptResult {
 	out := page.AdoptResult{Queried: true, NoAnswer: done.Unanswered, Over: done.Imported, Left: done.Skipped}
 	for _, n := range done.Nodes {
 		row := page.AdoptedNode{ID: n.Server.ID, Name: n.Server.Name, Hostname: n.Hostname, Talos: n.Talos, Role: n.Role}

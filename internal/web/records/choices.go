@@ -8,7 +8,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// ClusterOptions, ConfigOptions and SchematicOptions are what a form offers to choose from.
+// ClusterOptions returns the options of a select field, after first. ConfigOptions and SchematicOptions do the same.
 func (s *Site) ClusterOptions(ctx context.Context, first ...page.Option) ([]page.Option, error) {
 	all, err := s.Store.Clusters(ctx)
 	return page.BuildOptions(first, all, func(c fleet.Cluster) page.Option { return page.Option{Value: c.ID, Name: c.Name} }), err
@@ -24,10 +24,10 @@ func (s *Site) SchematicOptions(ctx context.Context, first ...page.Option) ([]pa
 	return page.BuildOptions(first, all, func(c fleet.Schematic) page.Option { return page.Option{Value: c.ID, Name: c.Name} }), err
 }
 
-// ByRule is what the choice of install disks calls one that a rule chooses.
-const ByRule = "rule"
+// DiskByRule is the form value for an install disk that a rule selects.
+const DiskByRule = "rule"
 
-func DiskPolicies() []page.Option {
+func DiskPolicyOptions() []page.Option {
 	return []page.Option{
 		{Value: string(fleet.CleanOnly), Name: "Blank disks only"},
 		{Value: string(fleet.WipeOurs), Name: "Blank disks, and disks that our install wrote on this server"},

@@ -13,23 +13,22 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// ClusterRow is one cluster in a table.
 type ClusterRow struct {
 	ID, Name, Endpoint, Talos, Kubernetes string
-	WantedTalos, WantedKubernetes         string // if that is not what runs
-	KubernetesProgress                    string // of an upgrade that is not finished
+	WantedTalos, WantedKubernetes         string // set if different from the running version
+	KubernetesProgress                    string // progress of an unfinished upgrade
 	Status                                page.Status
-	Since                                 time.Time // of the status; zero: not known
+	Since                                 time.Time // start of the status; zero if unknown
 	Code                                  condition.Code
-	Urgent                                bool // something urgent is wrong with it
+	Urgent                                bool // has an urgent problem
 	Health                                fleet.ClusterHealth
 	Planes, ReadyPlanes                   int
 	Workers, ReadyWorkers                 int
-	Sites                                 []string // FSN1, HEL1
+	Sites                                 []string // e.g. FSN1, HEL1
 	Created                               time.Time
 }
 
-// SuggestEndpoint is the address of the first server whose name says control plane, as an endpoint.
+// SuggestEndpoint returns an endpoint URL for the first server whose name suggests a control plane, or "".
 func SuggestEndpoint(free []fleet.Server) string {
 	for _, v := range free {
 		if fleet.GuessRole(v.Name) == fleet.ControlPlane && v.IPv4 != "" {
@@ -39,25 +38,26 @@ func SuggestEndpoint(free []fleet.Server) string {
 	return ""
 }
 
-// TalosVersions is what runs, with what is wanted.
+// TalosVersions formats the running and the wanted version.
 func (r ClusterRow) TalosVersions() string { return fleet.FormatVersions(r.Talos, r.WantedTalos) }
 
-// KubernetesVersions is what runs, with what is wanted.
+// KubernetesVersions formats the running and the wanted version.
 func (r ClusterRow) KubernetesVersions() string {
 	return fleet.FormatKubernetesVersions(r.Kubernetes, r.WantedKubernetes, r.KubernetesProgress)
 }
 
-// Unwell says that there is more to know of what is wrong, whatever else is said of it first: that it grows, or that an install stopped.
-func (r ClusterRow) Unwell() bool {
+// IsUnhealthy reports whether the cluster has a problem with further details, even if its status shows something else, such as
+// growth or a stopped install.
+func (r ClusterRow) IsUnhealthy() bool {
 	return r.Urgent || slices.Contains([]condition.Code{condition.Degraded, condition.NoQuorum, condition.NoAPI}, r.Code)
 }
 
-// TroubleFirst sorts clusters by how much they want a person.
-func TroubleFirst(a, b ClusterRow) int {
+// CompareByUrgency orders clusters by descending urgency, then by name.
+func CompareByUrgency(a, b ClusterRow) int {
 	return cmp.Or(cmp.Compare(Urgency(b.Status.Tone), Urgency(a.Status.Tone)), fleet.CompareNames(a.Name, b.Name))
 }
 
-func ClusterRowOf(c fleet.Cluster, nodes []fleet.Server, standing manage.FleetStatus) ClusterRow {
+func NewClusterRow(c fleet.Cluster, nodes []fleet.Server, standing manage.FleetStatus) ClusterRow {
 	is := standing.ClusterCondition(c, nodes)
 	row := ClusterRow{
 		ID: c.ID, Name: c.Name, Endpoint: c.Endpoint, Talos: c.TalosVersion, Kubernetes: c.KubernetesVersion, Created: c.CreatedAt,
@@ -74,23 +74,23 @@ func ClusterRowOf(c fleet.Cluster, nodes []fleet.Server, standing manage.FleetSt
 	return row
 }
 
-func ReadyOf(ready, all int) string {
+func FormatReadyCount(ready, all int) string {
 	if all == 0 {
 		return "0"
 	}
 	return strconv.Itoa(ready) + " of " + strconv.Itoa(all) + " ready"
 }
 
-// NoSite is the site of servers whose location nobody knows.
-const NoSite = "Elsewhere"
+// UnknownSite is the site of servers without a known location.
+const UnknownSite = "Elsewhere"
 
-// SiteOf is the site of a data centre: FSN1-DC8 and fsn1 are both FSN1.
+// SiteOf returns the site of a data centre: FSN1 for both FSN1-DC8 and fsn1.
 func SiteOf(location string) string {
 	name, _, _ := strings.Cut(strings.ToUpper(location), "-")
-	return cmp.Or(name, NoSite)
+	return cmp.Or(name, UnknownSite)
 }
 
-// Urgency orders tones by how much they want to be seen.
+// Urgency ranks a tone. Higher is more urgent.
 func Urgency(t page.Tone) int {
 	return slices.Index([]page.Tone{"", page.Ok, page.Working, page.Attention, page.Broken}, t)
 }

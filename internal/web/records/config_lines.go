@@ -1,19 +1,19 @@
 package records
 
-// ConfigLine is a line of a machine config, and who set it.
+// ConfigLine is a line of a machine config and its source.
 type ConfigLine struct {
-	Number int
-	Text   string
-	By     string // for people
-	Href   string // where what set it is changed; "" if nowhere
-	Own    bool   // marked
+	Number      int
+	Text        string
+	Source      string // display name
+	Href        string // where to edit the source; "" if nowhere
+	Highlighted bool
 }
 
-// begins says whether it is the first of lines that follow one another and are of one source.
-func (l ConfigLine) begins(before []ConfigLine) bool {
+// startsBlock reports whether l is the first of a run of consecutive lines from one source.
+func (l ConfigLine) startsBlock(before []ConfigLine) bool {
 	if len(before) == 0 {
 		return true
 	}
 	last := before[len(before)-1]
-	return last.By != l.By || last.Number != l.Number-1
+	return last.Source != l.Source || last.Number != l.Number-1
 }

@@ -10,18 +10,18 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// EventRow is one line of the audit log.
+// EventRow is a row of the audit log.
 type EventRow struct {
 	ID, Actor, Verb, Subject, Text string
-	Name, Href                     string // of what it is about
-	Only                           string // address of all that is about it
-	Gone                           bool   // it was removed
+	Name, Href                     string // the event's target
+	FilterURL                      string // lists all events of the target
+	Removed                        bool   // the target no longer exists
 	At                             time.Time
 }
 
-// EventRows names what events are about.
+// EventRows builds table rows and looks up the names of the events' targets.
 func (s *Site) EventRows(ctx context.Context, all []fleet.Event) ([]EventRow, error) {
-	known, err := s.eventNames(ctx, all)
+	known, err := s.loadTargetNames(ctx, all)
 	if err != nil {
 		return nil, err
 	}
@@ -29,19 +29,19 @@ func (s *Site) EventRows(ctx context.Context, all []fleet.Event) ([]EventRow, er
 	for _, e := range all {
 		row := EventRow{ID: e.ID, Actor: e.Actor, Verb: e.Verb, Subject: e.Subject, Text: e.Text, At: e.At}
 		if e.TargetID != "" {
-			row.Only = "/events?" + url.Values{"subject": {e.Subject}, "target": {e.TargetID}}.Encode()
-			row.Name, row.Href = known[e.Subject][e.TargetID], eventTarget(e)
+			row.FilterURL = "/events?" + url.Values{"subject": {e.Subject}, "target": {e.TargetID}}.Encode()
+			row.Name, row.Href = known[e.Subject][e.TargetID], eventTargetURL(e)
 		}
 		if row.Name == "" {
-			row.Href, row.Gone = "", known[e.Subject] != nil
+			row.Href, row.Removed = "", known[e.Subject] != nil
 		}
 		rows = append(rows, row)
 	}
 	return rows, nil
 }
 
-// eventNames reads what the records that events are about are called, by subject.
-func (s *Site) eventNames(ctx context.Context, all []fleet.Event) (map[string]page.Names, error) {
+// loadTargetNames returns the names of the events' targets, by subject.
+func (s *Site) loadTargetNames(ctx context.Context, all []fleet.Event) (map[string]page.Names, error) {
 	ids := map[string][]string{}
 	for _, e := range all {
 		ids[e.Subject] = append(ids[e.Subject], e.TargetID)
@@ -63,11 +63,11 @@ func (s *Site) eventNames(ctx context.Context, all []fleet.Event) (map[string]pa
 		}
 	}
 	out := map[string]page.Names{"server": servers, "cluster": clusters, "operation": operations}
-	return out, s.eventRecordNames(ctx, out)
+	return out, s.addSmallTableNames(ctx, out)
 }
 
-// eventRecordNames adds the kinds of records of which there are few.
-func (s *Site) eventRecordNames(ctx context.Context, out map[string]page.Names) error {
+// addSmallTableNames adds the names of all accounts, configs, schematics, rules and tokens. These tables are small enough to read whole.
+func (s *Site) addSmallTableNames(ctx context.Context, out map[string]page.Names) error {
 	accounts, err := s.Store.Accounts(ctx)
 	if err != nil {
 		return err
@@ -95,8 +95,8 @@ func (s *Site) eventRecordNames(ctx context.Context, out map[string]page.Names) 
 	return err
 }
 
-// eventTarget is the page of what an event is about, "" if it has none.
-func eventTarget(e fleet.Event) string {
+// eventTargetURL returns the page of the event's target, or "".
+func eventTargetURL(e fleet.Event) string {
 	switch e.Subject {
 	case "server":
 		return "/servers/" + url.PathEscape(e.TargetID)

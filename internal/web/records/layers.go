@@ -8,8 +8,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// SayLayer names a layer in a sentence.
-func SayLayer(l patches.LayerRef) string {
+// DescribeLayer returns a layer's name for use in a sentence.
+func DescribeLayer(l patches.LayerRef) string {
 	if l.Scope == fleet.ScopeRole {
 		return strings.ToLower(page.RoleTitle(l.Role)) + "s of " + l.Owner
 	}

@@ -11,14 +11,14 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// Of a plan for many, a page shows so much; the commands and API calls beside it give all of it.
+// Limits on how much of a large plan a page shows. The CLI and the API return all of it.
 const (
-	PlanNames  = 6  // servers of a group
-	PlanMost   = 12 // groups
-	planLength = 300
+	MaxPlanNames  = 6 // servers per group
+	MaxPlanGroups = 12
+	maxDiffLines  = 300
 )
 
-// planGroup are servers whose machine configs change in the same way, as people see it.
+// planGroup holds servers whose config changes look the same on the page.
 type planGroup struct {
 	Servers []patches.PlanServer
 	Status  page.Status
@@ -26,8 +26,8 @@ type planGroup struct {
 	Lines   []DiffLine
 }
 
-// planGroups puts servers together whose changes read the same: control planes and workers often do.
-func planGroups(p patches.Plan) []planGroup {
+// mergePlanGroups merges groups whose changes look the same, as is common for control planes and workers.
+func mergePlanGroups(p patches.Plan) []planGroup {
 	var out []planGroup
 	at := map[string]int{}
 	for _, g := range p.Groups {
@@ -46,8 +46,7 @@ func planGroups(p patches.Plan) []planGroup {
 	return out
 }
 
-// PlanServers counts the servers that a plan is about.
-func PlanServers(p patches.Plan) int {
+func CountPlanServers(p patches.Plan) int {
 	n := len(p.Unchanged)
 	for _, g := range p.Groups {
 		n += len(g.Servers)
@@ -58,30 +57,29 @@ func PlanServers(p patches.Plan) int {
 	return n
 }
 
-// leftOutOf says what a page does not show of the groups of a plan; "" if it shows all.
-func leftOutOf(groups []planGroup) string {
-	if len(groups) <= PlanMost {
+// describeOmittedGroups summarizes the groups beyond MaxPlanGroups, or returns "".
+func describeOmittedGroups(groups []planGroup) string {
+	if len(groups) <= MaxPlanGroups {
 		return ""
 	}
 	var names []string
-	for _, g := range groups[PlanMost:] {
-		names = append(names, namesOfPlan(g.Servers)...)
+	for _, g := range groups[MaxPlanGroups:] {
+		names = append(names, planServerNames(g.Servers)...)
 	}
-	return fmt.Sprintf("%s in %d more groups change in other ways: %s", page.FormatCount(len(names), "more server"), len(groups)-PlanMost, page.JoinTruncated(names, PlanNames))
+	return fmt.Sprintf("%s in %d more groups change in other ways: %s", page.FormatCount(len(names), "more server"), len(groups)-MaxPlanGroups, page.JoinTruncated(names, MaxPlanNames))
 }
 
-// comma stands behind one of a list but the last.
-func comma(i, n int) string {
+func commaUnlessLast(i, n int) string {
 	if i < n-1 {
 		return ", "
 	}
 	return ""
 }
 
-// DiffLine is a line of a difference, and what it is: added, removed, changed, note, or "" for one that stayed.
+// DiffLine is a line of a diff. Class is "added", "removed", "changed", "note", or "" for context.
 type DiffLine struct{ Class, Text string }
 
-// planLines are the lines of what changes, without the summary at their end.
+// planLines returns a group's diff lines without the trailing summary.
 func planLines(g patches.PlanGroup) []DiffLine {
 	text := strings.TrimRight(diff.Format(g.Diff, g.Prediction), "\n")
 	if g.Prediction != nil {
@@ -89,8 +87,8 @@ func planLines(g patches.PlanGroup) []DiffLine {
 	}
 	var out []DiffLine
 	for line := range strings.SplitSeq(text, "\n") {
-		if len(out) == planLength {
-			return append(out, DiffLine{"note", fmt.Sprintf("… and %d lines more", strings.Count(text, "\n")+1-planLength)})
+		if len(out) == maxDiffLines {
+			return append(out, DiffLine{"note", fmt.Sprintf("… and %d lines more", strings.Count(text, "\n")+1-maxDiffLines)})
 		}
 		out = append(out, DiffLine{diffClass(line), line})
 	}
@@ -111,7 +109,7 @@ func diffClass(line string) string {
 	return ""
 }
 
-// planStatus says what a node does with a change.
+// planStatus returns how a node takes a change: with or without a reboot, or not at all.
 func planStatus(g patches.PlanGroup) page.Status {
 	switch {
 	case g.Prediction == nil:
@@ -124,7 +122,7 @@ func planStatus(g patches.PlanGroup) page.Status {
 	return page.Status{Tone: page.Ok, Label: "Without a reboot", Detail: g.Prediction.Summary()}
 }
 
-func namesOfPlan(all []patches.PlanServer) []string {
+func planServerNames(all []patches.PlanServer) []string {
 	names := make([]string, len(all))
 	for i, s := range all {
 		names[i] = s.Name
@@ -132,22 +130,22 @@ func namesOfPlan(all []patches.PlanServer) []string {
 	return names
 }
 
-// BrokenBefore says whose machine config could not be made before a change either.
-func BrokenBefore(b patches.BrokenGroup) page.Notice {
+// AlreadyBrokenNotice reports servers whose machine config was invalid even before the change.
+func AlreadyBrokenNotice(b patches.BrokenGroup) page.Notice {
 	n := BrokenNotice("This change is not to blame, but no config can be made for ", b)
 	n.Tone = page.Attention
 	return n
 }
 
-// BrokenNotice says whose machine config cannot be made, and where the reason stands.
-func BrokenNotice(first string, b patches.BrokenGroup) page.Notice {
-	return page.Notice{Tone: page.Broken, Text: first + page.FormatCount(len(b.Servers), "server") + ": " + page.JoinTruncated(b.Servers, PlanNames) + ". " + page.Capitalize(b.Reason), Hint: b.Hint, Remedies: b.Ways, Places: b.Places}
+// BrokenNotice reports servers whose machine config cannot be generated, with the location of the cause.
+func BrokenNotice(prefix string, b patches.BrokenGroup) page.Notice {
+	return page.Notice{Tone: page.Broken, Text: prefix + page.FormatCount(len(b.Servers), "server") + ": " + page.JoinTruncated(b.Servers, MaxPlanNames) + ". " + page.Capitalize(b.Reason), Hint: b.Hint, Remedies: b.Ways, Places: b.Places}
 }
 
 func warningNotice(w patches.BrokenGroup) page.Notice {
 	text := page.Capitalize(w.Reason)
 	if len(w.Servers) > 0 {
-		text = "Warning for " + page.JoinTruncated(w.Servers, PlanNames) + ". " + text
+		text = "Warning for " + page.JoinTruncated(w.Servers, MaxPlanNames) + ". " + text
 	}
 	return page.Notice{Tone: page.Attention, Text: text, Hint: w.Hint, Remedies: w.Ways, Places: w.Places}
 }

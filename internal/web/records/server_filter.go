@@ -11,18 +11,18 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// ServerFilter is the address of the page of servers: what is chosen, in which order, which page of it.
+// ServerFilter is the query of the servers page: filters, sort order and page number.
 type ServerFilter struct {
 	Search, State, Cluster, Account, Role, Location, Problem, Sort string
 	Missing                                                        bool
-	Page                                                           int    // from 1; 0 is all of them
+	Page                                                           int    // starts at 1; 0 means all rows
 	Edit                                                           string // id of the server whose panel is open
 }
 
-// Unassigned is what the filter calls servers without a cluster; no id looks like it.
+// Unassigned is the cluster filter value for servers without a cluster. It cannot collide with an id.
 const Unassigned = "none"
 
-func ServerFilterOf(q url.Values) ServerFilter {
+func ParseServerFilter(q url.Values) ServerFilter {
 	f := ServerFilter{
 		Search: strings.TrimSpace(q.Get("search")), State: q.Get("state"), Cluster: q.Get("cluster"), Account: q.Get("account"),
 		Role: q.Get("role"), Location: q.Get("location"), Problem: q.Get("problem"), Sort: q.Get("sort"), Missing: q.Get("missing") == "true", Page: 1, Edit: q.Get("edit"),
@@ -33,7 +33,7 @@ func ServerFilterOf(q url.Values) ServerFilter {
 	return f
 }
 
-func (f ServerFilter) Store() store.ServerFilter {
+func (f ServerFilter) StoreFilter() store.ServerFilter {
 	o := store.ServerFilter{
 		Search: f.Search, AccountID: f.Account, Role: fleet.Role(f.Role), Location: f.Location, Problem: fleet.ServerProblem(f.Problem), Sort: cmp.Or(f.Sort, "trouble"), IncludeMissing: f.Missing,
 	}
@@ -48,7 +48,7 @@ func (f ServerFilter) Store() store.ServerFilter {
 	return o
 }
 
-// Query is what chooses servers, without the place in their list.
+// Query returns the filter parameters, without sorting and paging.
 func (f ServerFilter) Query() url.Values {
 	q := url.Values{}
 	for name, value := range map[string]string{
@@ -64,8 +64,8 @@ func (f ServerFilter) Query() url.Values {
 	return q
 }
 
-// Address is where the page with this filter is; what is not set is not in it.
-func (f ServerFilter) Address() string {
+// URL returns the address of the filtered page. It omits unset values.
+func (f ServerFilter) URL() string {
 	q := f.Query()
 	for name, value := range map[string]string{"sort": f.Sort, "edit": f.Edit} {
 		if value != "" {
@@ -81,28 +81,28 @@ func (f ServerFilter) Address() string {
 	return "/servers?" + q.Encode()
 }
 
-func (f ServerFilter) PageAt(n int) string {
+func (f ServerFilter) PageURL(n int) string {
 	f.Page, f.Edit = n, ""
-	return f.Address()
+	return f.URL()
 }
 
-// Opening is the page with the panel of a server open; "" closes it.
-func (f ServerFilter) Opening(id string) string {
+// EditURL returns the URL with the given server's panel open. An empty id closes the panel.
+func (f ServerFilter) EditURL(id string) string {
 	f.Edit = id
-	return f.Address()
+	return f.URL()
 }
 
-// Sorted is the address with another order: backwards if it is the column's already.
-func (f ServerFilter) Sorted(column string) string {
+// SortURL returns the URL that sorts by column, descending if it is already the sort column.
+func (f ServerFilter) SortURL(column string) string {
 	if f.Sort == column {
 		column = "-" + column
 	}
 	f.Sort, f.Page, f.Edit = column, 1, ""
-	return f.Address()
+	return f.URL()
 }
 
-// Direction is what a column's header tells people who cannot see arrows.
-func (f ServerFilter) Direction(column string) string {
+// AriaSort returns the aria-sort value of a column's header.
+func (f ServerFilter) AriaSort(column string) string {
 	switch {
 	case f.Sort == column:
 		return "ascending"

@@ -12,31 +12,30 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// ServerRow is one server in a table.
 type ServerRow struct {
-	ID, Name, Hostname string // Hostname only where it differs
-	Status             page.Status
-	Since              time.Time // of the status; zero: not known
-	OperationID        string    // that has it now, or that it waits for a person with
-	Cordoned           bool      // its node is Ready, and takes no new pods
-	Power              fleet.Power
-	Rescue             time.Time // when it was booted into the rescue system, if nothing else was done since
-	Provider           fleet.Provider
-	Product, Location  string
-	Address            string
-	ClusterID, Cluster string
-	Role               fleet.Role
-	PrivateIP, VSwitch string
-	Config             string // its own
-	Cancelled          bool   // at its provider
-	Account, Number    string // Number is the provider's
-	Seen               time.Time
-	Cores              int
-	Memory, Disks      int64
-	UUID               string
+	ID, Name, Hostname     string // Hostname is set only if it differs from Name
+	Status                 page.Status
+	Since                  time.Time // start of the status; zero if unknown
+	OperationID            string    // the running, asking or failed operation
+	Cordoned               bool      // Ready, but accepts no new pods
+	Power                  fleet.Power
+	RescueSince            time.Time // when it booted the rescue system, if that was the last action
+	Provider               fleet.Provider
+	Product, Location      string
+	Address                string
+	ClusterID, Cluster     string
+	Role                   fleet.Role
+	PrivateIP, VSwitch     string
+	Config                 string // the server's own config
+	Cancelled              bool   // at the provider
+	Account, Number        string // Number is the provider's id
+	Seen                   time.Time
+	Cores                  int
+	MemoryBytes, DiskBytes int64
+	UUID                   string
 }
 
-// ServerRows are servers with how they do.
+// ServerRows builds the table rows of servers, including their status.
 func ServerRows(all []fleet.Server, clusters page.Names, standing manage.FleetStatus) []ServerRow {
 	rows := make([]ServerRow, 0, len(all))
 	for _, v := range all {
@@ -44,10 +43,10 @@ func ServerRows(all []fleet.Server, clusters page.Names, standing manage.FleetSt
 		row := ServerRow{
 			ID: v.ID, Name: v.Name, Status: page.ConditionStatus(is), Since: is.Since, Power: v.Power, Provider: v.Provider, Product: v.Product,
 			Location: v.Location, Address: v.Address(), ClusterID: v.Assignment.ClusterID, Role: v.Assignment.Role, PrivateIP: v.Assignment.PrivateIP,
-			Cancelled: v.Cancelled, Number: v.ProviderID, Seen: v.SeenAt.UTC(), Cores: v.Facts.Cores, Memory: v.Facts.MemoryBytes, UUID: v.NodeUUID(),
+			Cancelled: v.Cancelled, Number: v.ProviderID, Seen: v.SeenAt.UTC(), Cores: v.Facts.Cores, MemoryBytes: v.Facts.MemoryBytes, UUID: v.NodeUUID(),
 		}
 		for _, disk := range v.Facts.Disks {
-			row.Disks += disk.SizeBytes
+			row.DiskBytes += disk.SizeBytes
 		}
 		if row.ClusterID != "" {
 			row.Cluster = clusters[row.ClusterID]
@@ -60,7 +59,7 @@ func ServerRows(all []fleet.Server, clusters page.Names, standing manage.FleetSt
 		}
 		row.Cordoned = is.Code == condition.Ready && standing.IsCordoned(v.ID)
 		if is.Code == condition.InRescue {
-			row.Rescue = is.Since
+			row.RescueSince = is.Since
 		}
 		rows = append(rows, row)
 	}
@@ -68,10 +67,11 @@ func ServerRows(all []fleet.Server, clusters page.Names, standing manage.FleetSt
 	return rows
 }
 
-func RowID(row ServerRow) string { return "server-" + row.ID }
+func RowElementID(row ServerRow) string { return "server-" + row.ID }
 
-// CodesOf are the conditions that the address of a filter means. Addresses of earlier releases name the records' own states.
-func CodesOf(state string) []condition.Code {
+// CodesForStateFilter returns the conditions that a state filter matches. It also accepts the record states that URLs of earlier
+// releases used.
+func CodesForStateFilter(state string) []condition.Code {
 	switch fleet.State(state) {
 	case fleet.Known:
 		return []condition.Code{condition.Free, condition.NotInstalled}
@@ -87,10 +87,10 @@ func CodesOf(state string) []condition.Code {
 	return []condition.Code{condition.Code(state)}
 }
 
-// StateWord is what a filter's state is called: "Free or not installed".
-func StateWord(state string) string {
+// StateFilterLabel returns the label of a state filter, e.g. "Free or not installed".
+func StateFilterLabel(state string) string {
 	var words []string
-	for _, code := range CodesOf(state) {
+	for _, code := range CodesForStateFilter(state) {
 		if i := slices.IndexFunc(StateOptions(), func(o page.Option) bool { return o.Value == string(code) }); i > 0 {
 			words = append(words, StateOptions()[i].Name)
 		}

@@ -10,8 +10,8 @@ import templruntime "github.com/a-h/templ/runtime"
 
 import "github.com/talos-manager/talos-manager/internal/web/page"
 
-// RowSince says it of a server in a table, where it is not well: those that are need no second line.
-func RowSince(row ServerRow) templ.Component {
+// ProblemDuration renders how long a server has had a problem. Healthy rows get no second line.
+func ProblemDuration(row ServerRow) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
 		templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context
 		if templ_7745c5c3_CtxErr := ctx.Err(); templ_7745c5c3_CtxErr != nil {
@@ -42,8 +42,8 @@ func RowSince(row ServerRow) templ.Component {
 	})
 }
 
-// Uncordon is the button beside the state of a node that is cordoned.
-func Uncordon(row ServerRow) templ.Component {
+// UncordonButton renders nothing unless the node is cordoned.
+func UncordonButton(row ServerRow) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
 		templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context
 		if templ_7745c5c3_CtxErr := ctx.Err(); templ_7745c5c3_CtxErr != nil {

@@ -1,5 +1,5 @@
-// Package records is how servers, clusters, configs, accounts and events show on any page that has them, and the forms that several
-// pages have for them. Areas build on its Site, which has the use cases that pages call.
+// Package records renders servers, clusters, configs, accounts and events on any page, and provides the forms that several pages
+// share. The areas build on its Site, which holds the use cases that pages call.
 package records
 
 import (
@@ -18,21 +18,21 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// Parts are what the pages call.
-type Parts struct {
-	Version    string // of this program
+// Deps holds the dependencies of the pages.
+type Deps struct {
+	Version    string // version of this program
 	Manager    *manage.Manager
 	Operations *install.Operations
 	Reconciler *reconcile.Reconciler
 	Access     *access.Access
-	Key        ssh.Signer // of rescue systems; only its public half is shown
+	Key        ssh.Signer // for rescue systems; only the public key is shown
 	Log        *slog.Logger
-	About      About          // how this program is set, for the page of settings
-	Logs       *logs.Receiver // of nodes; nil: none are received
-	Mirror     *mirror.Mirror // of registries; nil: there is none
+	About      AppSettings    // for the settings page
+	Logs       *logs.Receiver // receives node logs; nil if disabled
+	Mirror     *mirror.Mirror // registry mirror; nil if disabled
 }
 
-// Site is what the pages of an area are made with. Each area has one of its own on top of it.
+// Site is the base that each area's own Site embeds.
 type Site struct {
 	*page.Site
 	Manager    *manage.Manager
@@ -40,13 +40,12 @@ type Site struct {
 	Rollouts   *rollout.Controller
 	Reconciler *reconcile.Reconciler
 	Key        ssh.Signer
-	About      About
+	About      AppSettings
 	Logs       *logs.Receiver
 	Mirror     *mirror.Mirror
 }
 
-// New makes what all areas build on.
-func New(p Parts) *Site {
+func New(p Deps) *Site {
 	frame := page.New(page.Deps{Version: p.Version, Access: p.Access, Store: p.Manager.Store, Log: p.Log})
 	return &Site{
 		Site: frame, Manager: p.Manager, Operations: p.Operations, Rollouts: rollout.New(p.Operations.Runner), Reconciler: p.Reconciler,
@@ -54,7 +53,7 @@ func New(p Parts) *Site {
 	}
 }
 
-// Standing reads the operations by which pages say how servers and clusters do.
-func (s *Site) Standing(ctx context.Context) (manage.FleetStatus, error) {
+// LoadStanding reads the operations from which pages derive the status of servers and clusters.
+func (s *Site) LoadStanding(ctx context.Context) (manage.FleetStatus, error) {
 	return manage.LoadFleetStatus(ctx, s.Store)
 }

@@ -6,13 +6,13 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-// SSHKey is the public half of the key that rescue systems are booted with.
+// SSHKey is the public key that rescue systems are booted with.
 type SSHKey struct {
-	Line        string // as in authorized_keys
+	Line        string // in authorized_keys format
 	Fingerprint string // SHA256:…
 }
 
-func SSHKeyOf(s ssh.Signer) SSHKey {
+func PublicSSHKey(s ssh.Signer) SSHKey {
 	if s == nil {
 		return SSHKey{}
 	}

@@ -16,8 +16,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// APIVital says whether Kubernetes answers.
-func APIVital(h fleet.ClusterHealth) templ.Component {
+// APIStatus renders whether the Kubernetes API responds.
+func APIStatus(h fleet.ClusterHealth) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
 		templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context
 		if templ_7745c5c3_CtxErr := ctx.Err(); templ_7745c5c3_CtxErr != nil {
@@ -53,7 +53,7 @@ func APIVital(h fleet.ClusterHealth) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = vitalSince(h.API).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = findingDuration(h.API).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -66,7 +66,7 @@ func APIVital(h fleet.ClusterHealth) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = vitalSince(h.Endpoint).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = findingDuration(h.Endpoint).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -80,8 +80,8 @@ func APIVital(h fleet.ClusterHealth) templ.Component {
 	})
 }
 
-// EtcdVital says whether etcd has its quorum, who is in it, and who leads.
-func EtcdVital(h fleet.ClusterHealth) templ.Component {
+// EtcdStatus renders etcd's quorum, its member count and its leader.
+func EtcdStatus(h fleet.ClusterHealth) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
 		templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context
 		if templ_7745c5c3_CtxErr := ctx.Err(); templ_7745c5c3_CtxErr != nil {
@@ -107,7 +107,7 @@ func EtcdVital(h fleet.ClusterHealth) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-		} else if untold(h) {
+		} else if isEtcdStale(h) {
 			templ_7745c5c3_Err = page.StatusBadge(page.Status{Tone: page.Attention, Label: "Not known"}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
@@ -116,12 +116,12 @@ func EtcdVital(h fleet.ClusterHealth) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = vitalSince(h.Talos).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = findingDuration(h.Talos).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 		} else {
-			templ_7745c5c3_Err = page.StatusBadge(etcdWord(h)).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.StatusBadge(quorumStatus(h)).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -130,7 +130,7 @@ func EtcdVital(h fleet.ClusterHealth) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			if !h.Etcd.OK {
-				templ_7745c5c3_Err = vitalSince(h.Etcd).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = findingDuration(h.Etcd).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -158,7 +158,7 @@ func EtcdVital(h fleet.ClusterHealth) templ.Component {
 	})
 }
 
-func vitalSince(f fleet.HealthStatus) templ.Component {
+func findingDuration(f fleet.HealthStatus) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
 		templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context
 		if templ_7745c5c3_CtxErr := ctx.Err(); templ_7745c5c3_CtxErr != nil {
@@ -204,8 +204,8 @@ func vitalSince(f fleet.HealthStatus) templ.Component {
 	})
 }
 
-// etcdWord says how many members of etcd run.
-func etcdWord(h fleet.ClusterHealth) page.Status {
+// quorumStatus returns a status with the number of running etcd members.
+func quorumStatus(h fleet.ClusterHealth) page.Status {
 	running, voters := h.CountVoters()
 	members := strconv.Itoa(running) + " of " + strconv.Itoa(voters) + " run"
 	switch {
@@ -219,12 +219,11 @@ func etcdWord(h fleet.ClusterHealth) page.Status {
 	return page.Status{Tone: page.Ok, Label: members, Detail: ""}
 }
 
-// untold says that nobody tells of etcd any more: its members are those of before.
-func untold(h fleet.ClusterHealth) bool {
+// isEtcdStale reports whether the etcd data is out of date because the Talos API does not respond.
+func isEtcdStale(h fleet.ClusterHealth) bool {
 	return h.Etcd.OK && h.Talos.Known() && !h.Talos.OK
 }
 
-// EtcdMembers names the members of etcd.
 func EtcdMembers(h fleet.ClusterHealth) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
 		templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context
@@ -246,7 +245,7 @@ func EtcdMembers(h fleet.ClusterHealth) templ.Component {
 			templ_7745c5c3_Var6 = templ.NopComponent
 		}
 		ctx = templ.ClearChildren(ctx)
-		if len(h.Members) > 0 && !untold(h) {
+		if len(h.Members) > 0 && !isEtcdStale(h) {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 11, "<ul class=\"members\">")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
@@ -256,7 +255,7 @@ func EtcdMembers(h fleet.ClusterHealth) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = page.StatusBadge(memberWord(m)).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.StatusBadge(memberStatus(m)).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -274,8 +273,7 @@ func EtcdMembers(h fleet.ClusterHealth) templ.Component {
 	})
 }
 
-// memberWord says how a member of etcd does.
-func memberWord(m fleet.EtcdMember) page.Status {
+func memberStatus(m fleet.EtcdMember) page.Status {
 	name := m.Name
 	if name == "" {
 		name = "a new member"

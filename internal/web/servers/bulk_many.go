@@ -59,7 +59,7 @@ func (s *Site) many(r *http.Request, d *manyData, fill rowFiller) error {
 		return err
 	}
 
-	standing, err := s.Standing(ctx)
+	standing, err := s.LoadStanding(ctx)
 	if err != nil {
 		return err
 	}

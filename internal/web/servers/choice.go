@@ -20,7 +20,7 @@ func chosenDisk(ctx context.Context, d serverData) string {
 	standing := d.Server.Assignment.InstallDisk
 	switch {
 	case strings.HasPrefix(standing, fleet.DiskRulePrefix):
-		standing = records.ByRule
+		standing = records.DiskByRule
 	case !listedDisk(d):
 		standing = otherDisk
 	}
@@ -86,7 +86,7 @@ func (s *Site) freeServers(ctx context.Context, node fleet.Server) ([]page.Optio
 
 // serverPolicies are what an install may overwrite without asking.
 func serverPolicies() []page.Option {
-	return append([]page.Option{{Value: "", Name: "As its cluster has it"}}, records.DiskPolicies()...)
+	return append([]page.Option{{Value: "", Name: "As its cluster has it"}}, records.DiskPolicyOptions()...)
 }
 
 func vswitchTitle(v fleet.VSwitch) string { return fmt.Sprintf("%s, VLAN %d", v.Name, v.VLAN) }

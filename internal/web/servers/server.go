@@ -60,7 +60,7 @@ func (s *Site) serverTop(ctx context.Context, ref, path string) (t serverTop, er
 	if err != nil {
 		return t, err
 	}
-	standing, err := s.Standing(ctx)
+	standing, err := s.LoadStanding(ctx)
 	if err != nil {
 		return t, err
 	}
@@ -87,8 +87,8 @@ type serverData struct {
 	Changes    []fleet.Event // what was found changed in the machine, newest first
 	BadUUID    string        // why its UUID will not do, "" if it will or is not known yet
 	Forecast   install.DiskForecast
-	Trial      *records.Trial   // what a form that was only tried would do
-	Tries      *operation.Trial // machine config that its node runs for a while
+	Trial      *records.DryRunResult // what a form that was only tried would do
+	Tries      *operation.Trial      // machine config that its node runs for a while
 }
 
 // inRescue says whether the last operation left the server in the rescue system.
@@ -122,14 +122,14 @@ func (d serverData) disk() (fleet.Disk, bool) {
 
 // Server is the first page of one server.
 func (s *Site) Server(r *http.Request) (page.View, error) {
-	if page.IsPreview(r) && records.OnlyTried(r) {
+	if page.IsPreview(r) && records.IsDryRun(r) {
 		return s.triedServer(r)
 	}
 	return s.serverWith(r, nil)
 }
 
 // serverWith is the first page of one server, with what a form that was only tried would do.
-func (s *Site) serverWith(r *http.Request, tried *records.Trial) (page.View, error) {
+func (s *Site) serverWith(r *http.Request, tried *records.DryRunResult) (page.View, error) {
 	ctx := r.Context()
 	d, err := s.serverData(ctx, r.PathValue("ref"))
 	if err != nil {
@@ -196,7 +196,7 @@ func (s *Site) serverData(ctx context.Context, ref string) (d serverData, err er
 	if err := s.serverChoices(ctx, &d); err != nil {
 		return d, err
 	}
-	standing, err := s.Standing(ctx)
+	standing, err := s.LoadStanding(ctx)
 	if err != nil {
 		return d, err
 	}

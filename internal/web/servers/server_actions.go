@@ -18,12 +18,12 @@ import (
 
 // triedServer is a server's page with what its form would do; what was typed stays.
 func (s *Site) triedServer(r *http.Request) (page.View, error) {
-	t, ctx, ref := records.Trial{Form: r.PostFormValue("form")}, r.Context(), r.PathValue("ref")
+	t, ctx, ref := records.DryRunResult{Form: r.PostFormValue("form")}, r.Context(), r.PathValue("ref")
 	var err error
 	if v := verb.ByKind("server." + t.Form); len(v.Does) > 0 {
 		var f operation.DryRunResult
-		f, err = s.Operations.DryRun(ctx, v.Kind, ref, records.ToldBy(r, v))
-		f.Problem = records.InForm(v, f.Problem)
+		f, err = s.Operations.DryRun(ctx, v.Kind, ref, records.FormOptionsJSON(r, v))
+		f.Problem = records.RewriteHintForForm(v, f.Problem)
 		t.Forecast = &f
 	} else if t.Form == "install" {
 		var p install.Preview
@@ -56,7 +56,7 @@ func (s *Site) planAssignment(r *http.Request) (patches.Plan, error) {
 // AssignServer changes the assignment of the server.
 func (s *Site) AssignServer(w http.ResponseWriter, r *http.Request) error {
 	ctx := r.Context()
-	if records.OnlyTried(r) {
+	if records.IsDryRun(r) {
 		return s.Preview(w, r, "/servers/"+r.PathValue("ref"), s.Server)
 	}
 	change, err := assignmentOf(r)
@@ -81,7 +81,7 @@ func assignmentOf(r *http.Request) (client.AssignmentChange, error) {
 	switch value("installDisk") {
 	case otherDisk:
 		change.InstallDisk = new(value("otherDisk"))
-	case records.ByRule:
+	case records.DiskByRule:
 		change.InstallDisk = new(fleet.DiskRulePrefix + strings.TrimPrefix(value("diskRule"), fleet.DiskRulePrefix))
 	}
 	change.Patch = new(strings.ReplaceAll(r.PostFormValue("patch"), "\r\n", "\n")) // not trimmed: spaces count in YAML
@@ -153,7 +153,7 @@ func (s *Site) InstallServer(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	options := installOptionsOf(r)
-	if records.OnlyTried(r) {
+	if records.IsDryRun(r) {
 		return s.Preview(w, r, "/servers/"+v.ID, s.Server)
 	}
 	if options.Wipe {

@@ -59,7 +59,7 @@ func serverCommands(d serverData) []page.Command {
 		uuid := cmp.Or(s.UUIDOverride, "UUID")
 		all = append(all, page.Command{Label: "Set the UUID that the next install gives to Talos", CLI: "server override-uuid " + name + " " + uuid, API: serverCall("PATCH", "", s, map[string]any{"uuidOverride": uuid})})
 	}
-	return append(append(all, records.DescribedCommands(verb.AvailableFor(s), s.ID, s.Name)...), manualCommands(s)...)
+	return append(append(all, records.VerbCommands(verb.AvailableFor(s), s.ID, s.Name)...), manualCommands(s)...)
 }
 
 func manualCommands(s fleet.Server) (all []page.Command) {

@@ -149,7 +149,7 @@ func (d serverConfigData) lines() []records.ConfigLine {
 	var out []records.ConfigLine
 	for i, l := range d.Made.Lines {
 		if d.By == "" || d.By == l.By {
-			out = append(out, records.ConfigLine{Number: i + 1, Text: l.Text, By: sourceTitle(l.By), Href: where[l.By], Own: l.By != ""})
+			out = append(out, records.ConfigLine{Number: i + 1, Text: l.Text, Source: sourceTitle(l.By), Href: where[l.By], Highlighted: l.By != ""})
 		}
 	}
 	return out

@@ -50,7 +50,7 @@ func serverConfigPage(d serverConfigData) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		} else {
-			templ_7745c5c3_Err = records.NotOnBox(d.Late).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = records.UnappliedBox(d.Late).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

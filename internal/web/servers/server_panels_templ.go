@@ -81,7 +81,7 @@ func serverActions(d serverData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = records.DescribedPanels(verb.AvailableFor(d.Server), d.Server.ID, d.Server.Name, d.Server.Provider != fleet.Manual, d.Free, d.Trial).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = records.VerbPanels(verb.AvailableFor(d.Server), d.Server.ID, d.Server.Name, d.Server.Provider != fleet.Manual, d.Free, d.Trial).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -178,7 +178,7 @@ func serverActions(d serverData) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			if d.Server.Provider != fleet.Manual {
-				templ_7745c5c3_Err = records.DescribedPanels(verb.AvailableFor(d.Server), d.Server.ID, d.Server.Name, true, nil, d.Trial).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = records.VerbPanels(verb.AvailableFor(d.Server), d.Server.ID, d.Server.Name, true, nil, d.Trial).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -451,7 +451,7 @@ func assignPanel(d serverData) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			if page.FieldValue(ctx, "assign", "patch", "") != "" {
-				templ_7745c5c3_Err = records.WayOn().Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = records.OverrideButton().Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -645,9 +645,9 @@ func diskChoice(d serverData) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			var templ_7745c5c3_Var19 string
-			templ_7745c5c3_Var19, templ_7745c5c3_Err = templ.JoinStringErrs(records.ByRule)
+			templ_7745c5c3_Var19, templ_7745c5c3_Err = templ.JoinStringErrs(records.DiskByRule)
 			if templ_7745c5c3_Err != nil {
-				return templ.Error{Err: templ_7745c5c3_Err, FileName: `servers/server_panels.templ`, Line: 156, Col: 65}
+				return templ.Error{Err: templ_7745c5c3_Err, FileName: `servers/server_panels.templ`, Line: 156, Col: 69}
 			}
 			_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var19))
 			if templ_7745c5c3_Err != nil {
@@ -657,7 +657,7 @@ func diskChoice(d serverData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			if chosenDisk(ctx, d) == records.ByRule {
+			if chosenDisk(ctx, d) == records.DiskByRule {
 				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 53, " checked")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err

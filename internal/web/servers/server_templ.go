@@ -176,7 +176,7 @@ func serverHead(t serverTop) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		}
-		templ_7745c5c3_Err = records.Uncordon(t.Row).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = records.UncordonButton(t.Row).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}

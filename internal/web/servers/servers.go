@@ -31,7 +31,7 @@ type serversData struct {
 
 // List is the page of all servers.
 func (s *Site) List(r *http.Request) (page.View, error) {
-	f := records.ServerFilterOf(r.URL.Query())
+	f := records.ParseServerFilter(r.URL.Query())
 	if page.ExportFormat(r) != "" {
 		f.Page, f.Edit = 0, ""
 	}
@@ -40,7 +40,7 @@ func (s *Site) List(r *http.Request) (page.View, error) {
 		return page.View{}, err
 	}
 	return page.View{
-		Title: "Servers", Section: "/servers", Address: f.Address(), Scripts: []string{"servers.js"},
+		Title: "Servers", Section: "/servers", Address: f.URL(), Scripts: []string{"servers.js"},
 		Body:  func([]fleet.LogLine) templ.Component { return serversPage(d) },
 		Parts: serverParts(d), ReloadOn: page.MatchTables("servers", "clusters", "accounts", "vswitches"),
 		Sheet:    func() (page.Sheet, error) { return serversSheet(d.Rows), nil },
@@ -51,7 +51,7 @@ func (s *Site) List(r *http.Request) (page.View, error) {
 func (s *Site) serversData(r *http.Request, f records.ServerFilter) (d serversData, err error) {
 	ctx := r.Context()
 	d.Filter, d.Columns = f, columnsOf(r)
-	chosen := f.Store()
+	chosen := f.StoreFilter()
 	if err := s.inState(ctx, f, &chosen); err != nil {
 		return d, err
 	}
@@ -98,7 +98,7 @@ func (s *Site) filterChoices(ctx context.Context, d *serversData) error {
 
 // serverTable is what the table says of servers, whatever columns it has.
 func (s *Site) serverTable(ctx context.Context, all []fleet.Server, d serversData) ([]records.ServerRow, error) {
-	standing, err := s.Standing(ctx)
+	standing, err := s.LoadStanding(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -135,7 +135,7 @@ func serverParts(d serversData) []page.Part {
 	table := page.Part{ID: "servers-table", Key: page.HashKey([]any{ids, d.Total, d.All, d.Accounts, d.Filter, edited}), Component: serversTable(d)}
 	parts := []page.Part{table}
 	for _, row := range d.Rows {
-		parts = append(parts, page.Part{ID: records.RowID(row), Key: page.HashKey(row), ParentID: "servers-table", Component: serverLine(d, row)})
+		parts = append(parts, page.Part{ID: records.RowElementID(row), Key: page.HashKey(row), ParentID: "servers-table", Component: serverLine(d, row)})
 	}
 	if d.Edit != nil {
 		parts = append(parts, page.Part{ID: "server-edit", Key: page.HashKey(d.Edit), ParentID: "servers-table", Component: serverEditRow(d)})
@@ -149,7 +149,7 @@ func serversSheet(rows []records.ServerRow) page.Sheet {
 		{Name: "hostname", text: func(r records.ServerRow) string { return cmp.Or(r.Hostname, r.Name) }},
 		{Name: "provider", text: func(r records.ServerRow) string { return string(r.Provider) }},
 		{Name: "vswitch", text: func(r records.ServerRow) string { return r.VSwitch }},
-		{Name: "rescue_since", text: func(r records.ServerRow) string { return page.SheetTime(r.Rescue) }},
+		{Name: "rescue_since", text: func(r records.ServerRow) string { return page.SheetTime(r.RescueSince) }},
 		{Name: "cancelled", text: func(r records.ServerRow) string { return strconv.FormatBool(r.Cancelled) }},
 		{Name: "id", text: func(r records.ServerRow) string { return r.ID }},
 	}

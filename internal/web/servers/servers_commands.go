@@ -30,7 +30,7 @@ func (d serversData) listing() (flags []string, query url.Values) {
 	f := d.Filter
 	add("search", f.Search)
 	if f.State != "" {
-		add("condition", joined(records.CodesOf(f.State)))
+		add("condition", joined(records.CodesForStateFilter(f.State)))
 	}
 	add("role", f.Role)
 	add("location", f.Location)

@@ -35,7 +35,7 @@ func (s *Site) serverEdit(ctx context.Context, f records.ServerFilter, all []fle
 	}
 	v := all[i]
 	e := &serverEdit{Hostname: v.Assignment.Hostname, ConfigID: v.Assignment.ConfigID, VSwitchID: v.VSwitchID, Node: v.IsNode()}
-	standing, err := s.Standing(ctx)
+	standing, err := s.LoadStanding(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -75,7 +75,7 @@ func (s *Site) vswitchesFor(ctx context.Context, v fleet.Server) ([]page.Option,
 
 // backToRow is the table as it was, without the panel, at the server's row.
 func backToRow(r *http.Request, id string) string {
-	return records.ServerFilterOf(r.URL.Query()).Opening("") + "#server-" + id
+	return records.ParseServerFilter(r.URL.Query()).EditURL("") + "#server-" + id
 }
 
 // RenameRow names a server at its provider.

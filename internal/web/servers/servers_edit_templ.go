@@ -73,9 +73,9 @@ func serverEditRow(d serversData) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		var templ_7745c5c3_Var3 templ.SafeURL
-		templ_7745c5c3_Var3, templ_7745c5c3_Err = templ.JoinURLErrs(templ.SafeURL(d.Filter.Opening("") + "#" + records.RowID(d.Edit.Row)))
+		templ_7745c5c3_Var3, templ_7745c5c3_Err = templ.JoinURLErrs(templ.SafeURL(d.Filter.EditURL("") + "#" + records.RowElementID(d.Edit.Row)))
 		if templ_7745c5c3_Err != nil {
-			return templ.Error{Err: templ_7745c5c3_Err, FileName: `servers/servers_edit.templ`, Line: 21, Col: 100}
+			return templ.Error{Err: templ_7745c5c3_Err, FileName: `servers/servers_edit.templ`, Line: 21, Col: 107}
 		}
 		_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var3))
 		if templ_7745c5c3_Err != nil {
@@ -91,7 +91,7 @@ func serverEditRow(d serversData) templ.Component {
 
 // rowAction is where a form of the panel is sent: with the page's filter, so that it is the page that is shown again.
 func (d serversData) rowAction(what string) templ.SafeURL {
-	_, query, _ := strings.Cut(d.Filter.Address(), "?")
+	_, query, _ := strings.Cut(d.Filter.URL(), "?")
 	return templ.SafeURL("/servers/" + d.Edit.Row.ID + "/row/" + what + "?" + query)
 }
 

@@ -29,7 +29,7 @@ func (d serversData) chips() []chip {
 		field       *string
 	}{
 		{"Search", f.Search, &f.Search},
-		{"State", records.StateWord(f.State), &f.State},
+		{"State", records.StateFilterLabel(f.State), &f.State},
 		{"Cluster", word(d.Clusters, f.Cluster), &f.Cluster},
 		{"Role", word(records.RoleOptions(), f.Role), &f.Role},
 		{"Location", f.Location, &f.Location},
@@ -41,13 +41,13 @@ func (d serversData) chips() []chip {
 			continue
 		}
 		*c.field = ""
-		out = append(out, chip{c.name, c.value, f.Address()})
+		out = append(out, chip{c.name, c.value, f.URL()})
 		*c.field = was
 	}
 
 	if f.Missing {
 		f.Missing = false
-		out = append(out, chip{"Missing", "shown too", f.Address()})
+		out = append(out, chip{"Missing", "shown too", f.URL()})
 	}
 	return out
 }
@@ -72,9 +72,9 @@ func (s *Site) chosenOrAll(r *http.Request) ([]string, error) {
 	if err != nil {
 		return nil, fleet.Errorf(fleet.Invalid, "the filter of servers: %w", err)
 	}
-	f := records.ServerFilterOf(q)
+	f := records.ParseServerFilter(q)
 	f.Page = 0
-	o := f.Store()
+	o := f.StoreFilter()
 	o.WithoutFacts = true
 	if err := s.inState(r.Context(), f, &o); err != nil {
 		return nil, err

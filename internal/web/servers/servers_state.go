@@ -21,7 +21,7 @@ func (s *Site) inState(ctx context.Context, f records.ServerFilter, o *store.Ser
 	if f.State == "" {
 		return nil
 	}
-	codes := records.CodesOf(f.State)
+	codes := records.CodesForStateFilter(f.State)
 	if f.Missing {
 		codes = append(codes, condition.Missing)
 	}

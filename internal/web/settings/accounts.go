@@ -63,7 +63,7 @@ func (s *Site) Accounts(r *http.Request) (page.View, error) {
 	if err != nil {
 		return page.View{}, err
 	}
-	d := accountsData{Key: records.SSHKeyOf(s.Key)}
+	d := accountsData{Key: records.PublicSSHKey(s.Key)}
 	for _, a := range all {
 		row, err := s.accountRow(r.Context(), a)
 		if err != nil {
@@ -141,7 +141,7 @@ func budgetSheet(rows []accountRow) page.Sheet {
 // AddAccount tries the credentials, keeps the account and lists what it has.
 func (s *Site) AddAccount(w http.ResponseWriter, r *http.Request) error {
 	ctx := r.Context()
-	account, err := records.AccountOf(r)
+	account, err := records.ParseAccountForm(r)
 	if err != nil {
 		return s.RejectForm(w, r, s.Accounts, err)
 	}

@@ -19,7 +19,7 @@ import (
 
 // settingsData is the page of settings.
 type settingsData struct {
-	About      records.About
+	About      records.AppSettings
 	Version    string
 	Talos      string // newest it knows
 	Kubernetes string
@@ -43,7 +43,7 @@ type tokenRow struct {
 func (s *Site) Settings(r *http.Request) (page.View, error) {
 	d := settingsData{
 		About: s.About, Version: s.Version, Talos: machineconfig.NewestTalos(), Kubernetes: machineconfig.DefaultKubernetes(),
-		Actor: access.Actor(r.Context()), Key: records.SSHKeyOf(s.Key), Made: page.SentFormFrom(r.Context()).NewToken,
+		Actor: access.Actor(r.Context()), Key: records.PublicSSHKey(s.Key), Made: page.SentFormFrom(r.Context()).NewToken,
 	}
 	if err := s.readSettings(r.Context(), &d); err != nil {
 		return page.View{}, err

@@ -50,15 +50,15 @@ func settingsPage(d settingsData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = settingsTable("images", "Images of Talos", d.About.ShownImages()).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = settingsTable("images", "Images of Talos", d.About.ImageSettings()).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = settingsTable("data", "Data", d.About.Data()).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = settingsTable("data", "Data", d.About.StorageSettings()).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = settingsTable("looks", "Network and intervals", d.About.Looks()).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = settingsTable("looks", "Network and intervals", d.About.NetworkSettings()).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -604,9 +604,9 @@ func settingsTable(id, title string, all []records.Setting) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			var templ_7745c5c3_Var23 string
-			templ_7745c5c3_Var23, templ_7745c5c3_Err = templ.JoinStringErrs(s.What)
+			templ_7745c5c3_Var23, templ_7745c5c3_Err = templ.JoinStringErrs(s.Label)
 			if templ_7745c5c3_Err != nil {
-				return templ.Error{Err: templ_7745c5c3_Err, FileName: `settings/settings.templ`, Line: 180, Col: 17}
+				return templ.Error{Err: templ_7745c5c3_Err, FileName: `settings/settings.templ`, Line: 180, Col: 18}
 			}
 			_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var23))
 			if templ_7745c5c3_Err != nil {
@@ -889,7 +889,7 @@ func ownKeyCard(d settingsData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		if d.About.OwnKey {
+		if d.About.CustomSSHKey {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 66, "It is the setting <code>SSH_PRIVATE_KEY</code>. ")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err

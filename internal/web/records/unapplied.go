@@ -10,11 +10,11 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// applyMost is how many nodes one click applies settings to: an address holds no more.
-const applyMost = 100
+// maxApplyNodes limits the nodes of one apply button, because their ids must fit in a URL.
+const maxApplyNodes = 100
 
-// notOnText says which nodes do not run the saved settings yet.
-func notOnText(nodes []fleet.Server) string {
+// describeUnapplied names the nodes that do not run the saved settings yet.
+func describeUnapplied(nodes []fleet.Server) string {
 	names := make([]string, len(nodes))
 	for i, s := range nodes {
 		names[i] = s.Name
@@ -23,12 +23,12 @@ func notOnText(nodes []fleet.Server) string {
 	if len(nodes) == 1 {
 		do = " does not run the saved settings yet: "
 	}
-	return page.FormatCount(len(nodes), "node") + do + page.JoinTruncated(names, PlanNames) + "."
+	return page.FormatCount(len(nodes), "node") + do + page.JoinTruncated(names, MaxPlanNames) + "."
 }
 
-// applyTo is the button that gives exactly these nodes their settings.
-func applyTo(nodes []fleet.Server) page.Option {
-	some := nodes[:min(len(nodes), applyMost)]
+// applyButton returns the link that applies the saved settings to these nodes, up to maxApplyNodes.
+func applyButton(nodes []fleet.Server) page.Option {
+	some := nodes[:min(len(nodes), maxApplyNodes)]
 	ids := make([]string, len(some))
 	for i, s := range some {
 		ids[i] = s.ID
@@ -40,5 +40,5 @@ func applyTo(nodes []fleet.Server) page.Option {
 	return page.Option{Value: "/apply?" + url.Values{"server": ids}.Encode(), Name: text}
 }
 
-// DiffLines are the lines of a difference between two machine configs.
+// DiffLines splits the diff of two machine configs into display lines.
 func DiffLines(d *diff.Diff) []DiffLine { return planLines(patches.PlanGroup{Diff: d}) }

@@ -17,9 +17,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// DescribedPanels are the forms of operations that package verb describes, for the page of what they are done to. choices are what there is to
-// choose from: free servers where an operation needs one, snapshots of etcd where it can begin with one.
-func DescribedPanels(all []verb.Verb, id, name string, rented bool, choices []page.Option, tried *Trial) templ.Component {
+// VerbPanels renders the generated forms on their target's page. choices fills the select fields: free servers, or etcd
+// snapshots, depending on the operation.
+func VerbPanels(all []verb.Verb, id, name string, rented bool, choices []page.Option, dryRun *DryRunResult) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
 		templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context
 		if templ_7745c5c3_CtxErr := ctx.Err(); templ_7745c5c3_CtxErr != nil {
@@ -60,7 +60,7 @@ func DescribedPanels(all []verb.Verb, id, name string, rented bool, choices []pa
 				var templ_7745c5c3_Var3 templ.SafeURL
 				templ_7745c5c3_Var3, templ_7745c5c3_Err = templ.JoinURLErrs(templ.SafeURL("/" + string(v.Target()) + "s/" + id + "/" + v.Path()))
 				if templ_7745c5c3_Err != nil {
-					return templ.Error{Err: templ_7745c5c3_Err, FileName: `records/described.templ`, Line: 17, Col: 100}
+					return templ.Error{Err: templ_7745c5c3_Err, FileName: `records/verb_forms.templ`, Line: 17, Col: 100}
 				}
 				_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var3))
 				if templ_7745c5c3_Err != nil {
@@ -73,7 +73,7 @@ func DescribedPanels(all []verb.Verb, id, name string, rented bool, choices []pa
 				var templ_7745c5c3_Var4 string
 				templ_7745c5c3_Var4, templ_7745c5c3_Err = templ.JoinStringErrs(v.Name())
 				if templ_7745c5c3_Err != nil {
-					return templ.Error{Err: templ_7745c5c3_Err, FileName: `records/described.templ`, Line: 18, Col: 53}
+					return templ.Error{Err: templ_7745c5c3_Err, FileName: `records/verb_forms.templ`, Line: 18, Col: 53}
 				}
 				_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var4))
 				if templ_7745c5c3_Err != nil {
@@ -89,7 +89,7 @@ func DescribedPanels(all []verb.Verb, id, name string, rented bool, choices []pa
 				}
 				for _, o := range v.OptionList() {
 					if o.Name != "yes" && !o.NoForm && (rented || !o.ProviderOnly) {
-						templ_7745c5c3_Err = toldField(v, o, choices).Render(ctx, templ_7745c5c3_Buffer)
+						templ_7745c5c3_Err = optionField(v, o, choices).Render(ctx, templ_7745c5c3_Buffer)
 						if templ_7745c5c3_Err != nil {
 							return templ_7745c5c3_Err
 						}
@@ -117,7 +117,7 @@ func DescribedPanels(all []verb.Verb, id, name string, rented bool, choices []pa
 				var templ_7745c5c3_Var6 string
 				templ_7745c5c3_Var6, templ_7745c5c3_Err = templ.JoinStringErrs(templ.CSSClasses(templ_7745c5c3_Var5).String())
 				if templ_7745c5c3_Err != nil {
-					return templ.Error{Err: templ_7745c5c3_Err, FileName: `records/described.templ`, Line: 1, Col: 0}
+					return templ.Error{Err: templ_7745c5c3_Err, FileName: `records/verb_forms.templ`, Line: 1, Col: 0}
 				}
 				_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var6))
 				if templ_7745c5c3_Err != nil {
@@ -130,7 +130,7 @@ func DescribedPanels(all []verb.Verb, id, name string, rented bool, choices []pa
 				var templ_7745c5c3_Var7 string
 				templ_7745c5c3_Var7, templ_7745c5c3_Err = templ.JoinStringErrs(v.Phrase(v.Title, name))
 				if templ_7745c5c3_Err != nil {
-					return templ.Error{Err: templ_7745c5c3_Err, FileName: `records/described.templ`, Line: 29, Col: 90}
+					return templ.Error{Err: templ_7745c5c3_Err, FileName: `records/verb_forms.templ`, Line: 29, Col: 90}
 				}
 				_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var7))
 				if templ_7745c5c3_Err != nil {
@@ -140,8 +140,8 @@ func DescribedPanels(all []verb.Verb, id, name string, rented bool, choices []pa
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				if tried != nil && tried.Forecast != nil && tried.Form == v.Name() {
-					templ_7745c5c3_Err = forecastShown(*tried.Forecast).Render(ctx, templ_7745c5c3_Buffer)
+				if dryRun != nil && dryRun.Forecast != nil && dryRun.Form == v.Name() {
+					templ_7745c5c3_Err = forecastBox(*dryRun.Forecast).Render(ctx, templ_7745c5c3_Buffer)
 					if templ_7745c5c3_Err != nil {
 						return templ_7745c5c3_Err
 					}
@@ -161,7 +161,7 @@ func DescribedPanels(all []verb.Verb, id, name string, rented bool, choices []pa
 	})
 }
 
-func toldField(v verb.Verb, o verb.Option, choices []page.Option) templ.Component {
+func optionField(v verb.Verb, o verb.Option, choices []page.Option) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
 		templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context
 		if templ_7745c5c3_CtxErr := ctx.Err(); templ_7745c5c3_CtxErr != nil {
@@ -183,22 +183,22 @@ func toldField(v verb.Verb, o verb.Option, choices []page.Option) templ.Componen
 		}
 		ctx = templ.ClearChildren(ctx)
 		if o.Kind == reflect.Bool {
-			templ_7745c5c3_Err = page.CheckField(page.Field{Form: v.Name(), Name: o.Name, Label: toldLabel(o), Value: o.Default, Hint: toldHint(o)}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.CheckField(page.Field{Form: v.Name(), Name: o.Name, Label: optionLabel(o), Value: o.Default, Hint: optionHint(o)}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 		} else if o.FreeServer || o.Upload {
-			templ_7745c5c3_Err = page.SelectField(page.Field{Form: v.Name(), Name: o.Name, Label: toldLabel(o), Options: choices, Hint: toldHint(o)}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.SelectField(page.Field{Form: v.Name(), Name: o.Name, Label: optionLabel(o), Options: choices, Hint: optionHint(o)}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 		} else if len(o.Values) > 0 {
-			templ_7745c5c3_Err = page.SelectField(page.Field{Form: v.Name(), Name: o.Name, Label: toldLabel(o), Value: o.Default, Options: toldOptions(o), Hint: toldHint(o)}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.SelectField(page.Field{Form: v.Name(), Name: o.Name, Label: optionLabel(o), Value: o.Default, Options: optionChoices(o), Hint: optionHint(o)}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 		} else {
-			templ_7745c5c3_Err = page.TextField(page.Field{Form: v.Name(), Name: o.Name, Label: toldLabel(o), Value: o.Default, Hint: toldHint(o)}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.TextField(page.Field{Form: v.Name(), Name: o.Name, Label: optionLabel(o), Value: o.Default, Hint: optionHint(o)}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -207,8 +207,8 @@ func toldField(v verb.Verb, o verb.Option, choices []page.Option) templ.Componen
 	})
 }
 
-// forecastShown is what an operation would do now.
-func forecastShown(f operation.DryRunResult) templ.Component {
+// forecastBox renders what an operation would do now.
+func forecastBox(f operation.DryRunResult) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
 		templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context
 		if templ_7745c5c3_CtxErr := ctx.Err(); templ_7745c5c3_CtxErr != nil {
@@ -246,7 +246,7 @@ func forecastShown(f operation.DryRunResult) templ.Component {
 			var templ_7745c5c3_Var10 string
 			templ_7745c5c3_Var10, templ_7745c5c3_Err = templ.JoinStringErrs(f.Question.Text)
 			if templ_7745c5c3_Err != nil {
-				return templ.Error{Err: templ_7745c5c3_Err, FileName: `records/described.templ`, Line: 59, Col: 23}
+				return templ.Error{Err: templ_7745c5c3_Err, FileName: `records/verb_forms.templ`, Line: 59, Col: 23}
 			}
 			_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var10))
 			if templ_7745c5c3_Err != nil {
@@ -264,7 +264,7 @@ func forecastShown(f operation.DryRunResult) templ.Component {
 			var templ_7745c5c3_Var11 string
 			templ_7745c5c3_Var11, templ_7745c5c3_Err = templ.JoinStringErrs(f.Question.Title)
 			if templ_7745c5c3_Err != nil {
-				return templ.Error{Err: templ_7745c5c3_Err, FileName: `records/described.templ`, Line: 61, Col: 24}
+				return templ.Error{Err: templ_7745c5c3_Err, FileName: `records/verb_forms.templ`, Line: 61, Col: 24}
 			}
 			_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var11))
 			if templ_7745c5c3_Err != nil {
@@ -288,7 +288,7 @@ func forecastShown(f operation.DryRunResult) templ.Component {
 			var templ_7745c5c3_Var12 string
 			templ_7745c5c3_Var12, templ_7745c5c3_Err = templ.JoinStringErrs(page.Capitalize(text.Name))
 			if templ_7745c5c3_Err != nil {
-				return templ.Error{Err: templ_7745c5c3_Err, FileName: `records/described.templ`, Line: 66, Col: 35}
+				return templ.Error{Err: templ_7745c5c3_Err, FileName: `records/verb_forms.templ`, Line: 66, Col: 35}
 			}
 			_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var12))
 			if templ_7745c5c3_Err != nil {
@@ -301,7 +301,7 @@ func forecastShown(f operation.DryRunResult) templ.Component {
 			var templ_7745c5c3_Var13 string
 			templ_7745c5c3_Var13, templ_7745c5c3_Err = templ.JoinStringErrs(text.Was)
 			if templ_7745c5c3_Err != nil {
-				return templ.Error{Err: templ_7745c5c3_Err, FileName: `records/described.templ`, Line: 67, Col: 52}
+				return templ.Error{Err: templ_7745c5c3_Err, FileName: `records/verb_forms.templ`, Line: 67, Col: 52}
 			}
 			_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var13))
 			if templ_7745c5c3_Err != nil {
@@ -314,7 +314,7 @@ func forecastShown(f operation.DryRunResult) templ.Component {
 			var templ_7745c5c3_Var14 string
 			templ_7745c5c3_Var14, templ_7745c5c3_Err = templ.JoinStringErrs(page.Capitalize(text.Name))
 			if templ_7745c5c3_Err != nil {
-				return templ.Error{Err: templ_7745c5c3_Err, FileName: `records/described.templ`, Line: 68, Col: 35}
+				return templ.Error{Err: templ_7745c5c3_Err, FileName: `records/verb_forms.templ`, Line: 68, Col: 35}
 			}
 			_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var14))
 			if templ_7745c5c3_Err != nil {
@@ -327,7 +327,7 @@ func forecastShown(f operation.DryRunResult) templ.Component {
 			var templ_7745c5c3_Var15 string
 			templ_7745c5c3_Var15, templ_7745c5c3_Err = templ.JoinStringErrs(cmp.Or(text.Is, "Nothing is left of it."))
 			if templ_7745c5c3_Err != nil {
-				return templ.Error{Err: templ_7745c5c3_Err, FileName: `records/described.templ`, Line: 69, Col: 85}
+				return templ.Error{Err: templ_7745c5c3_Err, FileName: `records/verb_forms.templ`, Line: 69, Col: 85}
 			}
 			_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var15))
 			if templ_7745c5c3_Err != nil {

@@ -16,68 +16,69 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// Operations that package verb describes have their form, their button and their commands from there: DescribedPanels draws them on
-// the page of a server and on the settings of a cluster.
+// Forms, buttons and commands are generated for the operations that package verb describes. VerbPanels renders them on a
+// server's page and in a cluster's settings.
 
-// DescribedActions are where their forms go.
-func (s *Site) DescribedActions() map[string]page.Handler {
+// VerbHandlers returns the handlers of the generated forms, by route pattern.
+func (s *Site) VerbHandlers() map[string]page.Handler {
 	actions := map[string]page.Handler{}
 	for _, v := range verb.Generated(verb.Server) {
-		actions["POST /servers/{ref}/"+v.Path()] = s.startOnServer(v)
+		actions["POST /servers/{ref}/"+v.Path()] = s.serverVerbHandler(v)
 	}
 	for _, v := range verb.Generated(verb.Cluster) {
-		actions["POST /clusters/{ref}/"+v.Path()] = s.startOnCluster(v)
+		actions["POST /clusters/{ref}/"+v.Path()] = s.clusterVerbHandler(v)
 	}
 	return actions
 }
 
-func (s *Site) startOnServer(v verb.Verb) page.Handler {
+func (s *Site) serverVerbHandler(v verb.Verb) page.Handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		server, err := s.Store.Server(r.Context(), r.PathValue("ref"))
 		if err != nil {
 			return err
 		}
-		if OnlyTried(r) {
+		if IsDryRun(r) {
 			load, _ := s.FindPage(r, "/servers/"+server.ID)
 			return s.Preview(w, r, "/servers/"+server.ID, load)
 		}
-		return s.startDescribed(w, r, v, server.Name, "/servers/"+server.ID)
+		return s.startVerb(w, r, v, server.Name, "/servers/"+server.ID)
 	}
 }
 
-func (s *Site) startOnCluster(v verb.Verb) page.Handler {
+func (s *Site) clusterVerbHandler(v verb.Verb) page.Handler {
 	return func(w http.ResponseWriter, r *http.Request) error {
 		c, err := s.Store.Cluster(r.Context(), r.PathValue("ref"))
 		if err != nil {
 			return err
 		}
 		back := "/clusters/" + c.ID + "/settings"
-		if OnlyTried(r) {
+		if IsDryRun(r) {
 			load, _ := s.FindPage(r, back)
 			return s.Preview(w, r, back, load)
 		}
-		return s.startDescribed(w, r, v, c.Name, back)
+		return s.startVerb(w, r, v, c.Name, back)
 	}
 }
 
-// TriedDescribed says what the form of such an operation would do, if that is all it asks; nil if it does not. on is what the page is of.
-func (s *Site) TriedDescribed(r *http.Request, on verb.Target) (*Trial, error) {
-	if !page.IsPreview(r) || !OnlyTried(r) {
+// DryRunVerb previews the operation of a generated form. It returns nil unless the form requests a dry run. on is the kind of
+// record that the page shows.
+func (s *Site) DryRunVerb(r *http.Request, on verb.Target) (*DryRunResult, error) {
+	if !page.IsPreview(r) || !IsDryRun(r) {
 		return nil, nil
 	}
 	form := r.PostFormValue("form")
 	for _, v := range verb.Generated(on) {
 		if v.Name() == form {
-			f, err := s.Operations.DryRun(r.Context(), v.Kind, r.PathValue("ref"), ToldBy(r, v))
-			f.Problem = InForm(v, f.Problem)
-			return &Trial{Form: form, Forecast: &f}, err
+			f, err := s.Operations.DryRun(r.Context(), v.Kind, r.PathValue("ref"), FormOptionsJSON(r, v))
+			f.Problem = RewriteHintForForm(v, f.Problem)
+			return &DryRunResult{Form: form, Forecast: &f}, err
 		}
 	}
 	return nil, nil
 }
 
-// startDescribed begins the operation. Who typed the name need not be asked again.
-func (s *Site) startDescribed(w http.ResponseWriter, r *http.Request, v verb.Verb, name, back string) error {
+// startVerb starts the operation. Typing the name counts as confirmation, so the operation does not ask again.
+func (s *Site) startVerb(w http.ResponseWriter, r *http.Request, v verb.Verb, name, back string) error {
 	load, _ := s.FindPage(r, back)
 	if v.NeedsConfirmation() {
 		if err := page.CheckConfirmation(r, strings.ToLower(v.Phrase(v.Title, name)), name); err != nil {
@@ -85,13 +86,13 @@ func (s *Site) startDescribed(w http.ResponseWriter, r *http.Request, v verb.Ver
 		}
 		r.PostForm.Set("yes", "true")
 	}
-	if _, err := s.Operations.Start(r.Context(), access.Actor(r.Context()), v.Kind, r.PathValue("ref"), ToldBy(r, v)); err != nil {
-		return s.RejectForm(w, r, load, InForm(v, err))
+	if _, err := s.Operations.Start(r.Context(), access.Actor(r.Context()), v.Kind, r.PathValue("ref"), FormOptionsJSON(r, v)); err != nil {
+		return s.RejectForm(w, r, load, RewriteHintForForm(v, err))
 	}
 	return s.RedirectStarted(w, r, back, v.Phrase(v.ProgressTitle, name))
 }
 
-// TryPatch has a node run its machine config with a patch that is not saved yet, for a while.
+// TryPatch temporarily applies an unsaved patch to a node.
 func (s *Site) TryPatch(r *http.Request, server, layer, name, text string) error {
 	options, err := json.Marshal(verb.ApplyOptions{Confirmation: verb.Confirmation{Yes: true}, Mode: verb.ApplyTry, Patch: text, As: name, Layer: layer})
 	if err != nil {
@@ -101,12 +102,12 @@ func (s *Site) TryPatch(r *http.Request, server, layer, name, text string) error
 	return err
 }
 
-// InForm is a refusal with the fields of the form in place of a command that does the same with more flags.
-func InForm(v verb.Verb, err error) error {
+// RewriteHintForForm returns err with a hint that names the form's fields instead of the equivalent command flags.
+func RewriteHintForForm(v verb.Verb, err error) error {
 	advice := fleet.AdviceOf(err)
 	instead := fleet.Advice{Text: advice.Text}
 	for _, w := range advice.Remedies {
-		if fields := fieldsFor(v, w); fields != "" {
+		if fields := describeFieldsForRemedy(v, w); fields != "" {
 			instead.Text = strings.Replace(instead.Text, w.Command, fields, 1)
 			continue
 		}
@@ -119,8 +120,8 @@ func InForm(v verb.Verb, err error) error {
 	return fleet.Errorf(fleet.KindOf(err), "%w", err).WithHint("%s", instead)
 }
 
-// fieldsFor says which fields of the form do what a command does by its flags; "" if none does.
-func fieldsFor(v verb.Verb, w fleet.Remedy) string {
+// describeFieldsForRemedy describes the form inputs that match the flags of w's command, or returns "".
+func describeFieldsForRemedy(v verb.Verb, w fleet.Remedy) string {
 	if w.Action != v.Command() {
 		return ""
 	}
@@ -129,13 +130,13 @@ func fieldsFor(v verb.Verb, w fleet.Remedy) string {
 		for _, word := range w.Args {
 			switch flag, value, chosen := strings.Cut(word, "="); {
 			case flag != "--"+o.Flag():
-			case o.FreeServer && value != fleet.NamePlaceholder: // it is chosen already
+			case o.FreeServer && value != fleet.NamePlaceholder: // already selected
 			case o.FreeServer:
-				choices = append(choices, "choose one for "+page.Quote(toldLabel(o)))
+				choices = append(choices, "choose one for "+page.Quote(optionLabel(o)))
 			case chosen:
-				choices = append(choices, "choose "+page.Quote(page.Capitalize(value))+" for "+page.Quote(toldLabel(o)))
+				choices = append(choices, "choose "+page.Quote(page.Capitalize(value))+" for "+page.Quote(optionLabel(o)))
 			case o.Kind == reflect.Bool:
-				ticks = append(ticks, page.Quote(toldLabel(o)))
+				ticks = append(ticks, page.Quote(optionLabel(o)))
 			}
 		}
 	}
@@ -146,8 +147,8 @@ func fieldsFor(v verb.Verb, w fleet.Remedy) string {
 	return strings.Join(choices, ", ")
 }
 
-// ToldBy reads the options of an operation from its form, as JSON.
-func ToldBy(r *http.Request, v verb.Verb) []byte {
+// FormOptionsJSON returns the operation options in r's form as JSON.
+func FormOptionsJSON(r *http.Request, v verb.Verb) []byte {
 	options := map[string]any{}
 	for _, o := range v.OptionList() {
 		switch value := strings.TrimSpace(r.PostFormValue(o.Name)); {
@@ -159,28 +160,28 @@ func ToldBy(r *http.Request, v verb.Verb) []byte {
 	}
 	text, err := json.Marshal(options)
 	if err != nil {
-		return nil // of strings and truths it never fails
+		return nil // cannot fail for strings and bools
 	}
 	return text
 }
 
-// toldLabel and toldHint are what a form says of an option: what it means, and behind a colon when one wants it.
-func toldLabel(o verb.Option) string {
+// optionLabel returns the part of an option's doc before the colon. The rest is its hint.
+func optionLabel(o verb.Option) string {
 	label, _, _ := strings.Cut(o.Doc, ": ")
 	return page.Capitalize(label)
 }
 
-func toldHint(o verb.Option) string {
+func optionHint(o verb.Option) string {
 	_, hint, _ := strings.Cut(o.Doc, ": ")
 	return page.Capitalize(hint)
 }
 
-func toldOptions(o verb.Option) []page.Option {
+func optionChoices(o verb.Option) []page.Option {
 	return page.BuildOptions(nil, o.Values, func(value string) page.Option { return page.Option{Value: value, Name: page.Capitalize(value)} })
 }
 
-// DescribedCommands do at a terminal what the forms do.
-func DescribedCommands(verbs []verb.Verb, id, name string) (all []page.Command) {
+// VerbCommands returns the CLI and REST equivalents of the generated forms.
+func VerbCommands(verbs []verb.Verb, id, name string) (all []page.Command) {
 	for _, v := range verbs {
 		command, options := v.Command()+" "+page.ShellQuote(name), "{}"
 		if last := v.LastArgument(); len(last.Values) > 0 {
@@ -196,13 +197,12 @@ func DescribedCommands(verbs []verb.Verb, id, name string) (all []page.Command) 
 	return all
 }
 
-// Trial is what a form of a server would do, when it was only tried.
-type Trial struct {
-	Form     string // "assign", "install", or the name of an operation that is described
+// DryRunResult is the preview of a server's form.
+type DryRunResult struct {
+	Form     string // "assign", "install", or the name of a verb
 	Plan     *patches.Plan
 	Install  *install.Preview
 	Forecast *operation.DryRunResult
 }
 
-// OnlyTried says whether a form asks what would be done, and nothing else.
-func OnlyTried(r *http.Request) bool { return r.PostFormValue("dry") == "true" }
+func IsDryRun(r *http.Request) bool { return r.PostFormValue("dry") == "true" }

@@ -13,19 +13,19 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// RefusedRows are what of an action on several servers was refused.
-type RefusedRows struct {
-	Rows map[string]page.Notice // by server
-	Why  error                  // nil if nothing was
-	Done []fleet.Server
+// BulkResult is the outcome of an action on several servers.
+type BulkResult struct {
+	RowErrors map[string]page.Notice // by server
+	Err       error                  // nil if no server was rejected
+	Done      []fleet.Server
 }
 
-// Each does something to each of several servers.
-func (s *Site) Each(r *http.Request, refs []string, do func(fleet.Server) error) RefusedRows {
-	out := RefusedRows{Rows: map[string]page.Notice{}}
+// ForEachServer calls do for each server and collects the errors.
+func (s *Site) ForEachServer(r *http.Request, refs []string, do func(fleet.Server) error) BulkResult {
+	out := BulkResult{RowErrors: map[string]page.Notice{}}
 	var problems []error
 	var names []string
-	_, unknown := s.ServersByRef(r.Context(), refs) // somebody may have meant another one: nothing is begun
+	_, unknown := s.ServersByRef(r.Context(), refs) // an unknown ref may be a typo, so start nothing
 	for _, ref := range refs {
 		v, err := s.Store.Server(r.Context(), ref)
 		if err == nil && unknown != nil {
@@ -38,12 +38,12 @@ func (s *Site) Each(r *http.Request, refs []string, do func(fleet.Server) error)
 			out.Done = append(out.Done, v)
 			continue
 		}
-		out.Rows[cmp.Or(v.ID, ref)] = page.ErrorNotice(err)
+		out.RowErrors[cmp.Or(v.ID, ref)] = page.ErrorNotice(err)
 		problems, names = append(problems, err), append(names, cmp.Or(v.Name, ref))
 	}
 
 	if len(problems) == 0 {
-		out.Why = unknown
+		out.Err = unknown
 		return out
 	}
 
@@ -51,11 +51,11 @@ func (s *Site) Each(r *http.Request, refs []string, do func(fleet.Server) error)
 	if len(out.Done) > 0 {
 		first.Text = strconv.Itoa(len(out.Done)) + " of " + page.FormatCount(len(refs), "server") + " accepted; " + strings.Join(names, " and ") + " refused: " + first.Text
 	}
-	out.Why = first
+	out.Err = first
 	return out
 }
 
-// ServersByRef reads servers by id, in the order of their names. A few may be given by name.
+// ServersByRef returns the given servers, sorted by name. Refs may also be names; those cost a query each and come last.
 func (s *Site) ServersByRef(ctx context.Context, refs []string) ([]fleet.Server, error) {
 	all, err := s.Store.Servers(ctx, store.ServerFilter{IDs: refs, IncludeMissing: true, WithoutFacts: true})
 	if err != nil || len(all) == len(refs) {
