@@ -13,17 +13,17 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// ApplyMany asks before nodes get the machine config of their settings, with what that does to each of them.
-func (s *Site) ApplyMany(r *http.Request) (page.View, error) {
-	d := manyData{Path: "/apply", Title: "Apply the settings"}
-	ids, err := s.chosenOrAll(r)
+// LoadBulkApplyPage asks for confirmation before the saved settings are applied to nodes, and shows the effect on each.
+func (s *Site) LoadBulkApplyPage(r *http.Request) (page.View, error) {
+	d := bulkData{Path: "/apply", Title: "Apply the settings"}
+	ids, err := s.selectedServerIDs(r)
 	if err != nil {
 		return page.View{}, err
 	}
-	said := s.foretold(r.Context(), ids[:min(len(ids), bulkShown)])
-	err = s.many(r, &d, func(v fleet.Server, row *manyRow) {
-		row.Becomes = "Gets the settings"
-		switch f, asked := said[v.ID]; {
+	forecasts := s.previewApplies(r.Context(), ids[:min(len(ids), maxBulkRows)])
+	err = s.loadBulkRows(r, &d, func(v fleet.Server, row *bulkRow) {
+		row.Outcome = "Gets the settings"
+		switch f, asked := forecasts[v.ID]; {
 		case !v.IsNode():
 			row.Problem = "It runs as no node. An install gives it the settings"
 		case !asked:
@@ -35,19 +35,19 @@ func (s *Site) ApplyMany(r *http.Request) (page.View, error) {
 			row.Loss = strings.TrimSpace(strings.TrimPrefix(f.Question.Text, f.Question.Title))
 		}
 	})
-	return s.manyView(r, d, applyManyPage, page.Command{Label: "Apply the settings to nodes", CLI: "server apply SERVER SERVER", API: "POST /api/v1/servers/SERVER/apply {}"}), err
+	return s.bulkView(r, d, bulkApplyPage, page.Command{Label: "Apply the settings to nodes", CLI: "server apply SERVER SERVER", API: "POST /api/v1/servers/SERVER/apply {}"}), err
 }
 
-// foretold says what an apply would do to nodes, some of which are asked at once.
-func (s *Site) foretold(ctx context.Context, ids []string) map[string]operation.DryRunResult {
-	const atOnce = 16
-	all, turns := map[string]operation.DryRunResult{}, make(chan struct{}, atOnce)
+// previewApplies predicts the effect of an apply on each node, querying several in parallel.
+func (s *Site) previewApplies(ctx context.Context, ids []string) map[string]operation.DryRunResult {
+	const maxParallel = 16
+	all, sem := map[string]operation.DryRunResult{}, make(chan struct{}, maxParallel)
 	var mu sync.Mutex
 	var wait sync.WaitGroup
 	for _, id := range ids {
-		turns <- struct{}{}
+		sem <- struct{}{}
 		wait.Go(func() {
-			defer func() { <-turns }()
+			defer func() { <-sem }()
 			f, err := s.Operations.DryRun(ctx, verb.Apply.Kind, id, nil)
 			if err != nil {
 				f.Problem = err
@@ -61,20 +61,19 @@ func (s *Site) foretold(ctx context.Context, ids []string) map[string]operation.
 	return all
 }
 
-// DoApplyMany gives the chosen nodes the machine config of their settings.
-func (s *Site) DoApplyMany(w http.ResponseWriter, r *http.Request) error {
+// BulkApply applies the saved settings to the selected nodes.
+func (s *Site) BulkApply(w http.ResponseWriter, r *http.Request) error {
 	options, err := json.Marshal(map[string]any{"yes": true, "mode": r.PostFormValue("mode")})
 	if err != nil {
 		return err
 	}
-	return s.forMany(w, r, s.ApplyMany, "/operations?state=active", "Applying the settings to ", func(actor, id string) error {
+	return s.runBulk(w, r, s.LoadBulkApplyPage, "/operations?state=active", "Applying the settings to ", func(actor, id string) error {
 		_, err := s.Operations.Start(r.Context(), actor, verb.Apply.Kind, id, options)
 		return err
 	})
 }
 
-// applyModes are when the settings take effect.
-func applyModes() []page.Option {
+func applyModeOptions() []page.Option {
 	return []page.Option{
 		{Value: verb.ApplyAuto, Name: "Now"},
 		{Value: verb.ApplyNoReboot, Name: "Now, without a reboot"},

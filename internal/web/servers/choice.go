@@ -12,22 +12,22 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
-// otherDisk is what the choice of install disks calls one that is not listed.
+// otherDisk is the form value for an install disk that is not listed.
 const otherDisk = "other"
 
-// chosenDisk is the install disk that the assignment form shows as chosen.
-func chosenDisk(ctx context.Context, d serverData) string {
-	standing := d.Server.Assignment.InstallDisk
+// selectedDisk returns the install disk that the assignment form preselects.
+func selectedDisk(ctx context.Context, d serverData) string {
+	current := d.Server.Assignment.InstallDisk
 	switch {
-	case strings.HasPrefix(standing, fleet.DiskRulePrefix):
-		standing = records.DiskByRule
-	case !listedDisk(d):
-		standing = otherDisk
+	case strings.HasPrefix(current, fleet.DiskRulePrefix):
+		current = records.DiskByRule
+	case !isInstallDiskListed(d):
+		current = otherDisk
 	}
-	return page.FieldValue(ctx, "assign", "installDisk", standing)
+	return page.FieldValue(ctx, "assign", "installDisk", current)
 }
 
-// diskRule is the rule that the assignment form shows.
+// diskRule returns the disk rule that the assignment form shows.
 func diskRule(ctx context.Context, d serverData) string {
 	rule, is := strings.CutPrefix(d.Server.Assignment.InstallDisk, fleet.DiskRulePrefix)
 	if !is {
@@ -36,8 +36,8 @@ func diskRule(ctx context.Context, d serverData) string {
 	return page.FieldValue(ctx, "assign", "diskRule", rule)
 }
 
-// listedDisk says whether the install disk is one of those the machine was seen to have, or none is set.
-func listedDisk(d serverData) bool {
+// isInstallDiskListed reports whether the install disk is unset or among the server's known disks.
+func isInstallDiskListed(d serverData) bool {
 	for _, disk := range d.Server.Facts.Disks {
 		if disk.ID() == d.Server.Assignment.InstallDisk {
 			return true
@@ -46,7 +46,7 @@ func listedDisk(d serverData) bool {
 	return d.Server.Assignment.InstallDisk == ""
 }
 
-// ephemeralOptions are where EPHEMERAL can go, by what the machine was seen to have.
+// ephemeralOptions returns the known disks and arrays that can hold the EPHEMERAL volume.
 func ephemeralOptions(s fleet.Server) []page.Option {
 	all := []page.Option{{Value: "", Name: "On the install disk"}}
 	for _, d := range s.Facts.Disks {
@@ -66,8 +66,8 @@ func ephemeralOptions(s fleet.Server) []page.Option {
 	return all
 }
 
-// freeServers are those that can take the place of a node: in no cluster, and with the same processors.
-func (s *Site) freeServers(ctx context.Context, node fleet.Server) ([]page.Option, error) {
+// replacementOptions returns the servers that can replace a node: unassigned, and of the same architecture.
+func (s *Site) replacementOptions(ctx context.Context, node fleet.Server) ([]page.Option, error) {
 	if !node.IsNode() {
 		return nil, nil
 	}
@@ -84,8 +84,8 @@ func (s *Site) freeServers(ctx context.Context, node fleet.Server) ([]page.Optio
 	return free, nil
 }
 
-// serverPolicies are what an install may overwrite without asking.
-func serverPolicies() []page.Option {
+// serverDiskPolicyOptions returns the disk policies, preceded by the option to inherit the cluster's.
+func serverDiskPolicyOptions() []page.Option {
 	return append([]page.Option{{Value: "", Name: "As its cluster has it"}}, records.DiskPolicyOptions()...)
 }
 

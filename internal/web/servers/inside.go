@@ -19,33 +19,32 @@ import (
 )
 
 const (
-	insideEvery    = 3 * time.Second // how often a node is asked while somebody looks
-	insidePatience = 4 * time.Second // how long a page waits for a node
-	insideLines    = 200             // of a log
-	curveLength    = 60
-	mostRunning    = 25 // programs
+	insideRefreshInterval = 3 * time.Second // while the page is open
+	nodeQueryTimeout      = 4 * time.Second
+	logTailLines          = 200
+	cpuHistoryLength      = 60
+	maxProcessRows        = 25
 )
 
-// insideData is what a node says of itself at this moment.
+// insideData is a node's live state, for the Inside tab.
 type insideData struct {
-	serverTop
-	Show   string // the part that shows
-	Source string // of the log that shows
-	Inside talos.Details
-	Lines  []string
-	Table  insideTable
-	Silent page.Notice // why the node says nothing; zero if it does
-	Busy   string      // points of the curve of its processors, in percent
+	serverHeaderData
+	Show       string // the selected section
+	Source     string // the selected log
+	Inside     talos.Details
+	Lines      []string
+	Table      insideTable
+	QueryError page.Notice // zero if the node responded
+	CPUPoints  string      // SVG points of the CPU chart
 }
 
-// insideTable is a part that people only read.
+// insideTable is a read-only section.
 type insideTable struct {
 	Columns []string
 	Rows    [][]string
 }
 
-// insideParts are the parts that can be chosen, with what they are called.
-func insideParts() []page.Option {
+func insideSections() []page.Option {
 	return []page.Option{
 		{Value: string(talos.PartServices), Name: "Services"},
 		{Value: string(talos.PartProcesses), Name: "Programs"},
@@ -58,63 +57,62 @@ func insideParts() []page.Option {
 	}
 }
 
-func (d insideData) to(show string) templ.SafeURL {
+func (d insideData) sectionURL(show string) templ.SafeURL {
 	return templ.SafeURL(d.href("/inside?show=" + show))
 }
 
-func (d insideData) log(source string) templ.SafeURL {
+func (d insideData) logURL(source string) templ.SafeURL {
 	return templ.SafeURL(d.href("/inside?log=" + templ.EscapeString(source)))
 }
 
-// Inside is the page that looks into a node.
-func (s *Site) Inside(r *http.Request) (page.View, error) {
+// LoadInsidePage queries a node for its load and the selected section or log.
+func (s *Site) LoadInsidePage(r *http.Request) (page.View, error) {
 	ctx, q := r.Context(), r.URL.Query()
-	top, err := s.serverTop(ctx, r.PathValue("ref"), "/inside")
+	top, err := s.loadServerHeader(ctx, r.PathValue("ref"), "/inside")
 	if err != nil {
 		return page.View{}, err
 	}
-	d := insideData{serverTop: top, Show: cmp.Or(q.Get("show"), string(talos.PartServices)), Source: q.Get("log")}
+	d := insideData{serverHeaderData: top, Show: cmp.Or(q.Get("show"), string(talos.PartServices)), Source: q.Get("log")}
 	if d.Show == "kernel" {
 		d.Source = "kernel"
 	}
 	parts := []talos.Part{talos.PartLoad}
 	if d.Source == "" {
-		if !slices.ContainsFunc(insideParts(), func(o page.Option) bool { return o.Value == d.Show }) {
+		if !slices.ContainsFunc(insideSections(), func(o page.Option) bool { return o.Value == d.Show }) {
 			d.Show = string(talos.PartServices)
 		}
 		parts = append(parts, talos.Part(d.Show))
 	}
-	soon, cancel := context.WithTimeout(ctx, insidePatience)
+	queryCtx, cancel := context.WithTimeout(ctx, nodeQueryTimeout)
 	defer cancel()
-	if d.Inside, err = s.Operations.NodeDetails(soon, top.Server, parts...); err == nil && d.Source != "" {
-		err = s.lastLines(soon, &d)
+	if d.Inside, err = s.Operations.NodeDetails(queryCtx, top.Server, parts...); err == nil && d.Source != "" {
+		err = s.loadLogTail(queryCtx, &d)
 	}
 	if ctx.Err() != nil {
 		return page.View{}, ctx.Err()
 	}
 	if err != nil {
-		d.Silent = page.ErrorNotice(err)
+		d.QueryError = page.ErrorNotice(err)
 	}
 	if d.Inside.Load != nil {
-		d.Busy = s.curves.add(top.Server.ID, d.Inside.Load.Busy)
+		d.CPUPoints = s.cpu.add(top.Server.ID, d.Inside.Load.Busy)
 	}
-	d.Table = tableOf(d.Inside)
+	d.Table = newInsideTable(d.Inside)
 
-	v := top.view()
+	v := top.newView()
 	if d.Source != "" {
 		v.Address += "?log=" + templ.EscapeString(d.Source)
 	} else {
 		v.Address += "?show=" + d.Show
 	}
 	v.Body = func([]fleet.LogLine) templ.Component { return insidePage(d) }
-	v.Parts, v.RefreshInterval = []page.Part{top.part(), {ID: "inside", Key: page.HashKey(d), Component: insideCard(d)}}, insideEvery
+	v.Parts, v.RefreshInterval = []page.Part{top.livePart(), {ID: "inside", Key: page.HashKey(d), Component: insideCard(d)}}, insideRefreshInterval
 	v.Commands = insideCommands(d)
 	return v, nil
 }
 
-// lastLines reads the end of a log.
-func (s *Site) lastLines(ctx context.Context, d *insideData) error {
-	return s.Operations.StreamNodeLog(ctx, d.Server, d.Source, insideLines, false, func(line string) error {
+func (s *Site) loadLogTail(ctx context.Context, d *insideData) error {
+	return s.Operations.StreamNodeLog(ctx, d.Server, d.Source, logTailLines, false, func(line string) error {
 		d.Lines = append(d.Lines, line)
 		return nil
 	})
@@ -132,8 +130,8 @@ func insideCommands(d insideData) []page.Command {
 	return []page.Command{{Label: "Show the same", CLI: "node " + command + " " + name, API: "GET /api/v1/nodes/" + id + "?show=" + d.Show}}
 }
 
-// ServeService starts, stops or restarts a service of the node.
-func (s *Site) ServeService(w http.ResponseWriter, r *http.Request) error {
+// ControlService starts, stops or restarts a service on the node.
+func (s *Site) ControlService(w http.ResponseWriter, r *http.Request) error {
 	ctx, id, do := r.Context(), r.PostFormValue("service"), r.PostFormValue("do")
 	v, err := s.Store.Server(ctx, r.PathValue("ref"))
 	if err == nil && !slices.Contains([]string{talos.StartService, talos.StopService, talos.RestartService}, do) {
@@ -143,58 +141,58 @@ func (s *Site) ServeService(w http.ResponseWriter, r *http.Request) error {
 		err = s.Operations.ControlService(ctx, access.Actor(ctx), v, id, do)
 	}
 	if err != nil {
-		return s.RejectForm(w, r, s.Inside, err)
+		return s.RejectForm(w, r, s.LoadInsidePage, err)
 	}
 	return s.RedirectDone(w, r, "/servers/"+v.ID+"/inside", fmt.Sprintf("Talos was told to %s %s", do, id))
 }
 
-// curves remember how busy nodes were that somebody looks at.
-type curves struct {
+// cpuHistories holds the recent CPU usage of the nodes whose pages are open.
+type cpuHistories struct {
 	mu  sync.Mutex
-	all map[string]*curve
+	all map[string]*cpuHistory
 }
 
-type curve struct {
+type cpuHistory struct {
 	last   time.Time
 	values []float64
 }
 
-// add takes up a value, and gives the points of the curve in a box of 60 by 100.
-func (c *curves) add(id string, value float64) string {
+// add records a sample and returns the chart's SVG points for a 60 by 100 box.
+func (c *cpuHistories) add(id string, value float64) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Now()
 	if c.all == nil {
-		c.all = map[string]*curve{}
+		c.all = map[string]*cpuHistory{}
 	}
-	for other, x := range c.all { // nobody looks at them any more
-		if now.Sub(x.last) > 10*insideEvery {
+	for other, x := range c.all { // evict nodes whose pages were closed
+		if now.Sub(x.last) > 10*insideRefreshInterval {
 			delete(c.all, other)
 		}
 	}
 	x := c.all[id]
 	if x == nil {
-		x = &curve{}
+		x = &cpuHistory{}
 		c.all[id] = x
 	}
-	if now.Sub(x.last) > insideEvery/2 {
+	if now.Sub(x.last) > insideRefreshInterval/2 {
 		x.values, x.last = append(x.values, value), now
-		x.values = x.values[max(0, len(x.values)-curveLength):]
+		x.values = x.values[max(0, len(x.values)-cpuHistoryLength):]
 	}
 	var points []string
 	for i, v := range x.values {
-		points = append(points, fmt.Sprintf("%d,%.1f", curveLength-len(x.values)+i+1, 100-min(v, 100)))
+		points = append(points, fmt.Sprintf("%d,%.1f", cpuHistoryLength-len(x.values)+i+1, 100-min(v, 100)))
 	}
 	return strings.Join(points, " ")
 }
 
-// tableOf is the part that was asked for, but for services.
-func tableOf(in talos.Details) (t insideTable) {
+// newInsideTable formats the queried section. Services have their own table.
+func newInsideTable(in talos.Details) (t insideTable) {
 	add := func(cells ...string) { t.Rows = append(t.Rows, cells) }
 	switch {
 	case in.Processes != nil:
 		t.Columns = []string{"Program", "Busy", "Time", "Memory", "PID"}
-		for _, p := range in.Processes[:min(mostRunning, len(in.Processes))] {
+		for _, p := range in.Processes[:min(maxProcessRows, len(in.Processes))] {
 			add(cmp.Or(p.Arguments, p.Command), fmt.Sprintf("%.1f %%", p.Busy), page.FormatDuration(time.Duration(p.Seconds*float64(time.Second))), page.FormatMemorySize(int64(p.Memory)), fmt.Sprint(p.PID)) //nolint:gosec // bytes of memory
 		}
 	case in.Disks != nil:

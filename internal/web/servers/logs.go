@@ -16,60 +16,59 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// linesShown is how many lines a page begins with, and how many come each time that it is scrolled further. nodelogs.js asks for them.
-const linesShown = 250
+// logPageSize is the number of lines on the initial page and in each batch that nodelogs.js fetches on scrolling.
+const logPageSize = 250
 
-// logsData is the page of what nodes log.
+// logsData is the view model of the node logs page.
 type logsData struct {
 	Filter       logsFilter
 	Nodes        []page.Option
 	Lines        []nodeLine
-	Older, Newer string // addresses; "" if there are none
+	Older, Newer string // URLs; "" if there are no such lines
 	Status       logs.Status
 	Warnings     []page.Notice
-	Off          bool
+	Disabled     bool
 }
 
-// longestShown is how many bytes of a line a page has; the command line has all.
-const longestShown = 4000
+// maxLineBytes limits a log line on the page. The CLI shows whole lines.
+const maxLineBytes = 4000
 
-// cut shortens what nobody reads on a page.
-func cut(text string) string {
-	if len(text) <= longestShown {
+func truncateLine(text string) string {
+	if len(text) <= maxLineBytes {
 		return text
 	}
-	return strings.ToValidUTF8(text[:longestShown], "") + fmt.Sprintf("… and %d bytes more", len(text)-longestShown)
+	return strings.ToValidUTF8(text[:maxLineBytes], "") + fmt.Sprintf("… and %d bytes more", len(text)-maxLineBytes)
 }
 
-// nodeLine is a line as it shows.
+// nodeLine is a log line prepared for display.
 type nodeLine struct {
 	logs.Line
-	Name   string // of its node
+	Name   string // the node's name
 	Fields string
 }
 
-// logsFilter is the address of the page.
+// logsFilter is the URL of the logs page, parsed.
 type logsFilter struct {
-	Base          string // its path
+	Base          string // the page's path
 	Text          string
 	Regexp        bool
-	Node          string // id, or the name of a sender that is no server
+	Node          string // server id, or the name of an unknown sender
 	Service       string
 	Level         string
-	From, To      string // in UTC, as forms have times
-	Before, After string // ids of lines
-	Newest        bool   // the newest after that line, not the next ones
+	From, To      string // UTC, in formTimeLayout
+	Before, After string // line ids
+	Newest        bool   // with After: the newest lines instead of the next
 }
 
-func logsFilterOf(q url.Values) logsFilter {
+func parseLogsFilter(q url.Values) logsFilter {
 	return logsFilter{
 		Base: "/logs", Text: strings.TrimSpace(q.Get("text")), Regexp: q.Get("regexp") == "true", Node: q.Get("node"), Service: strings.TrimSpace(q.Get("service")), Level: q.Get("level"),
 		From: q.Get("from"), To: q.Get("to"), Before: q.Get("before"), After: q.Get("after"), Newest: q.Get("newest") == "true",
 	}
 }
 
-// narrow says that some lines are left out.
-func (f logsFilter) narrow() bool {
+// isFiltering reports whether the filter excludes any lines.
+func (f logsFilter) isFiltering() bool {
 	return f != logsFilter{Base: f.Base, Before: f.Before, After: f.After} && (f.Base == "/logs" || f != logsFilter{Base: f.Base, Node: f.Node, Before: f.Before, After: f.After})
 }
 
@@ -92,23 +91,23 @@ func (f logsFilter) address() string {
 	return f.Base
 }
 
-// lines is where the lines alone are, without a place among them.
-func (f logsFilter) lines() string {
+// linesURL returns the URL that serves the bare lines, without a paging position.
+func (f logsFilter) linesURL() string {
 	f.Base, f.Before, f.After = "/logs", "", ""
 	return "/logs/lines?" + f.query().Encode()
 }
 
-func (f logsFilter) with(change func(*logsFilter)) string {
+func (f logsFilter) urlWith(change func(*logsFilter)) string {
 	f.Before, f.After = "", ""
 	change(&f)
 	return f.address()
 }
 
-const formTime = "2006-01-02T15:04"
+const formTimeLayout = "2006-01-02T15:04"
 
-func (f logsFilter) search() (q logs.Query, err error) {
+func (f logsFilter) toSearchQuery() (q logs.Query, err error) {
 	q = logs.Query{
-		Filter: logs.Filter{Level: f.Level}, Limit: linesShown, Before: f.Before, After: f.After, Oldest: f.After != "" && !f.Newest,
+		Filter: logs.Filter{Level: f.Level}, Limit: logPageSize, Before: f.Before, After: f.After, Oldest: f.After != "" && !f.Newest,
 	}
 	if f.Node != "" {
 		q.Nodes = []string{f.Node}
@@ -123,41 +122,41 @@ func (f logsFilter) search() (q logs.Query, err error) {
 		if text == "" {
 			continue
 		}
-		if *at, err = time.Parse(formTime, text[:min(len(text), len(formTime))]); err != nil {
+		if *at, err = time.Parse(formTimeLayout, text[:min(len(text), len(formTimeLayout))]); err != nil {
 			return q, fleet.Errorf(fleet.Invalid, "%q is not a time", text).WithHint("write it like 2027-01-31T13:00")
 		}
 	}
 	return q, q.Validate()
 }
 
-// NodeLogs is the page of what all nodes log.
-func (s *Site) NodeLogs(r *http.Request) (page.View, error) {
-	d, err := s.logsData(r.Context(), logsFilterOf(r.URL.Query()))
+// LoadNodeLogsPage loads the logs of all nodes.
+func (s *Site) LoadNodeLogsPage(r *http.Request) (page.View, error) {
+	d, err := s.loadLogsData(r.Context(), parseLogsFilter(r.URL.Query()))
 	v := page.View{
 		Title: "Logs", Section: "/servers", Crumbs: []page.Crumb{{Name: "Servers", Href: "/servers"}}, Address: d.Filter.address(),
 		Body: func([]fleet.LogLine) templ.Component { return logsPage(d) },
 	}
-	return d.finish(v), err
+	return d.completeView(v), err
 }
 
-// ServerLogs is the page of what one node logs.
-func (s *Site) ServerLogs(r *http.Request) (page.View, error) {
-	top, err := s.serverTop(r.Context(), r.PathValue("ref"), "/logs")
+// LoadServerLogsPage loads the logs of one node.
+func (s *Site) LoadServerLogsPage(r *http.Request) (page.View, error) {
+	top, err := s.loadServerHeader(r.Context(), r.PathValue("ref"), "/logs")
 	if err != nil {
 		return page.View{}, err
 	}
-	f := logsFilterOf(r.URL.Query())
+	f := parseLogsFilter(r.URL.Query())
 	f.Base, f.Node = top.href("/logs"), top.Server.ID
-	d, err := s.logsData(r.Context(), f)
-	v := top.view()
+	d, err := s.loadLogsData(r.Context(), f)
+	v := top.newView()
 	v.Address = f.address()
 	v.Body = func([]fleet.LogLine) templ.Component { return serverLogsPage(top, d) }
-	v.Parts = []page.Part{top.part()}
-	return d.finish(v), err
+	v.Parts = []page.Part{top.livePart()}
+	return d.completeView(v), err
 }
 
-// finish adds what both pages have.
-func (d logsData) finish(v page.View) page.View {
+// completeView adds the script, commands and export that both log pages share.
+func (d logsData) completeView(v page.View) page.View {
 	v.Scripts, v.Commands = []string{"nodelogs.js"}, logsCommands(d)
 	v.Sheet = func() (page.Sheet, error) {
 		out := page.Sheet{Name: "logs", NoFooterLink: true, Columns: []string{"at", "node", "service", "level", "text", "fields"}}
@@ -169,10 +168,10 @@ func (d logsData) finish(v page.View) page.View {
 	return v
 }
 
-func (s *Site) logsData(ctx context.Context, f logsFilter) (d logsData, err error) {
+func (s *Site) loadLogsData(ctx context.Context, f logsFilter) (d logsData, err error) {
 	d.Filter = f
 	if s.Logs == nil {
-		d.Off = true
+		d.Disabled = true
 		return d, nil
 	}
 	names, err := s.Store.ServerNames(ctx)
@@ -186,17 +185,17 @@ func (s *Site) logsData(ctx context.Context, f logsFilter) (d logsData, err erro
 		id, name := logs.SplitNodeKey(n.Node)
 		d.Nodes = append(d.Nodes, page.Option{Value: cmp.Or(id, name), Name: cmp.Or(names[id], name)})
 	}
-	found, err := s.find(ctx, f, names)
+	found, err := s.searchLogs(ctx, f, names)
 	if err != nil {
 		return d, err
 	}
 	d.Lines = found.lines
 	if n := len(d.Lines); n > 0 {
 		if found.More || f.After != "" {
-			d.Older = f.with(func(f *logsFilter) { f.Before = d.Lines[0].ID() })
+			d.Older = f.urlWith(func(f *logsFilter) { f.Before = d.Lines[0].ID() })
 		}
 		if f.Before != "" || f.After != "" && found.More {
-			d.Newer = f.with(func(f *logsFilter) { f.After = d.Lines[n-1].ID() })
+			d.Newer = f.urlWith(func(f *logsFilter) { f.After = d.Lines[n-1].ID() })
 		}
 	}
 	return d, nil
@@ -207,8 +206,8 @@ type foundLines struct {
 	lines []nodeLine
 }
 
-func (s *Site) find(ctx context.Context, f logsFilter, names map[string]string) (out foundLines, err error) {
-	q, err := f.search()
+func (s *Site) searchLogs(ctx context.Context, f logsFilter, names map[string]string) (out foundLines, err error) {
+	q, err := f.toSearchQuery()
 	if err != nil {
 		return out, err
 	}
@@ -216,26 +215,26 @@ func (s *Site) find(ctx context.Context, f logsFilter, names map[string]string) 
 	for _, l := range out.Lines {
 		id, name := logs.SplitNodeKey(l.Node)
 		shown := nodeLine{Line: l, Name: cmp.Or(names[id], name)}
-		if l.Service != "kernel" { // whose fields say what stands before the text
-			shown.Fields = cut(l.Fields)
+		if l.Service != "kernel" { // kernel fields only repeat the line's prefix
+			shown.Fields = truncateLine(l.Fields)
 		}
-		shown.Text = cut(l.Text)
+		shown.Text = truncateLine(l.Text)
 		out.lines = append(out.lines, shown)
 	}
 	return out, err
 }
 
-// LogLines answers with lines alone, for a page that is scrolled: the ones before or after a line. X-More says that there are others beyond.
-func (s *Site) LogLines(w http.ResponseWriter, r *http.Request) error {
+// ServeLogLines serves the bare lines before or after a given line, for scrolling. The X-More header signals further lines.
+func (s *Site) ServeLogLines(w http.ResponseWriter, r *http.Request) error {
 	if s.Logs == nil {
 		return fleet.Errorf(fleet.NotFound, "this manager receives no logs of nodes")
 	}
-	f := logsFilterOf(r.URL.Query())
+	f := parseLogsFilter(r.URL.Query())
 	names, err := s.Store.ServerNames(r.Context())
 	if err != nil {
 		return err
 	}
-	found, err := s.find(r.Context(), f, names)
+	found, err := s.searchLogs(r.Context(), f, names)
 	if err != nil {
 		return err
 	}
@@ -245,7 +244,7 @@ func (s *Site) LogLines(w http.ResponseWriter, r *http.Request) error {
 	return page.WriteHTML(r.Context(), w, http.StatusOK, logItems(found.lines))
 }
 
-// logsWarnings are what is lost.
+// logsWarnings returns notices about lost, dropped or rejected lines.
 func logsWarnings(s logs.Status) (all []page.Notice) {
 	if s.Lost > 0 {
 		all = append(all, page.Notice{Tone: page.Attention, Text: page.FormatCount(int(s.Lost), "line") + " could not be kept since the start of the manager: " + s.LostReason})
@@ -300,8 +299,8 @@ func logsCommands(d logsData) []page.Command {
 	return []page.Command{{Label: "Find these lines", CLI: cli, API: api}, {Label: "Follow them", CLI: cli + " --follow", API: strings.Replace(api, "/logs", "/logs/follow", 1)}}
 }
 
-// levelWord is what stands before a line that is no information.
-func levelWord(level string) (word, class string) {
+// levelLabel returns a level's label and CSS class. Both are empty for info.
+func levelLabel(level string) (word, class string) {
 	switch level {
 	case "", "info":
 		return "", ""
@@ -313,8 +312,8 @@ func levelWord(level string) (word, class string) {
 	return "Error", "error"
 }
 
-// logsState says what is received.
-func logsState(s logs.Status) string {
+// describeLogStorage summarizes the senders, the space used and the age of the stored logs.
+func describeLogStorage(s logs.Status) string {
 	text := page.FormatCount(len(s.Nodes), "node") + ", " + page.FormatDiskSize(s.Bytes) + " of " + page.FormatDiskSize(s.MaxBytes)
 	if !s.Oldest.IsZero() {
 		text += ", back to " + page.FormatTimestamp(s.Oldest)

@@ -13,18 +13,17 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// imagesShown is how many images the page has; the command line has all.
-const imagesShown = 300
+// maxImageRows limits the images on the page. The CLI lists all.
+const maxImageRows = 300
 
-// mirrorData is the page of images that nodes get from here.
+// mirrorData is the view model of the registry mirror page.
 type mirrorData struct {
 	mirror.Status
-	Off bool
+	Disabled bool
 }
 
-// MirrorPage is the page of images that nodes get from here.
-func (s *Site) MirrorPage(*http.Request) (page.View, error) {
-	d := mirrorData{Off: s.Mirror == nil}
+func (s *Site) LoadMirrorPage(*http.Request) (page.View, error) {
+	d := mirrorData{Disabled: s.Mirror == nil}
 	if s.Mirror != nil {
 		d.Status = s.Mirror.Status()
 	}
@@ -43,14 +42,14 @@ func (s *Site) MirrorPage(*http.Request) (page.View, error) {
 	}, nil
 }
 
-// shown are the images that the page has room for, and how many there are beyond.
-func (d mirrorData) shown() (images []mirror.ImageStatus, more int) {
-	n := min(imagesShown, len(d.Images))
+// visibleImages returns the images to list and the number omitted.
+func (d mirrorData) visibleImages() (images []mirror.ImageStatus, more int) {
+	n := min(maxImageRows, len(d.Images))
 	return d.Images[:n], len(d.Images) - n
 }
 
-// warning is who asks and gets nothing.
-func (d mirrorData) warning() page.Notice {
+// unknownClientsNotice warns about clients that the mirror rejects.
+func (d mirrorData) unknownClientsNotice() page.Notice {
 	who := d.RejectedClients[0].Address.String()
 	if more := len(d.RejectedClients) - 1; more > 0 {
 		who += " and " + strconv.Itoa(more) + " more"
@@ -58,8 +57,8 @@ func (d mirrorData) warning() page.Notice {
 	return page.Notice{Tone: page.Attention, Text: "No images are given to " + who + ": no known node has this address", Hint: "If these are your nodes, add their network to the setting `mirror-from`."}
 }
 
-// saved says what nodes got, and what had to come from far away.
-func (d mirrorData) saved() string {
+// trafficSummary describes the disk usage and the bytes served and fetched.
+func (d mirrorData) trafficSummary() string {
 	text := page.FormatDiskSize(d.Bytes) + " of " + page.FormatDiskSize(d.MaxBytes) + " on disk"
 	if d.ServedBytes > 0 {
 		text += ". Nodes got " + page.FormatDiskSize(d.ServedBytes) + "; " + page.FormatDiskSize(d.FetchedBytes) + " came from registries"
@@ -67,7 +66,7 @@ func (d mirrorData) saved() string {
 	return text + "."
 }
 
-func tagsOf(i mirror.ImageStatus) string {
+func formatTags(i mirror.ImageStatus) string {
 	text := strings.Join(i.Tags[:min(3, len(i.Tags))], ", ")
 	if more := len(i.Tags) - 3; more > 0 {
 		text += " and " + strconv.Itoa(more) + " more"

@@ -16,38 +16,36 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
-// serverTab is one of the pages of a server.
 type serverTab struct{ Name, Path string }
 
 func serverTabs() []serverTab {
 	return []serverTab{{"Overview", ""}, {"Machine config", "/config"}, {"Inside", "/inside"}, {"Operations", "/operations"}, {"Logs", "/logs"}, {"Events", "/events"}}
 }
 
-// serverTop is what all pages of a server begin with.
-type serverTop struct {
+// serverHeaderData holds the data that all pages of a server show at the top.
+type serverHeaderData struct {
 	Server fleet.Server
 	Row    records.ServerRow
 	Tab    serverTab
 }
 
-func (t serverTop) href(path string) string { return "/servers/" + t.Server.ID + path }
+func (d serverHeaderData) href(path string) string { return "/servers/" + d.Server.ID + path }
 
-// view begins the view of the page.
-func (t serverTop) view() page.View {
-	v := page.View{Title: t.Server.Name, Section: "/servers", Crumbs: []page.Crumb{{Name: "Servers", Href: "/servers"}}, Address: t.href(t.Tab.Path), ReloadOn: page.MatchTables("servers", "clusters")}
-	if t.Tab.Path != "" {
-		v.Title, v.Crumbs = t.Tab.Name, append(v.Crumbs, page.Crumb{Name: t.Server.Name, Href: t.href("")})
+// newView returns a view with the title, breadcrumbs and address set.
+func (d serverHeaderData) newView() page.View {
+	v := page.View{Title: d.Server.Name, Section: "/servers", Crumbs: []page.Crumb{{Name: "Servers", Href: "/servers"}}, Address: d.href(d.Tab.Path), ReloadOn: page.MatchTables("servers", "clusters")}
+	if d.Tab.Path != "" {
+		v.Title, v.Crumbs = d.Tab.Name, append(v.Crumbs, page.Crumb{Name: d.Server.Name, Href: d.href("")})
 	}
 	return v
 }
 
-func (t serverTop) part() page.Part {
-	s := t.Server
-	return page.Part{ID: "server-head", Key: page.HashKey([]any{t.Row, t.Tab, s.MissingAt, s.Cancelled, s.Locked, s.Status}), Component: serverHead(t)}
+func (d serverHeaderData) livePart() page.Part {
+	s := d.Server
+	return page.Part{ID: "server-head", Key: page.HashKey([]any{d.Row, d.Tab, s.MissingAt, s.Cancelled, s.Locked, s.Status}), Component: serverHeader(d)}
 }
 
-// serverTop reads what a page of a server begins with.
-func (s *Site) serverTop(ctx context.Context, ref, path string) (t serverTop, err error) {
+func (s *Site) loadServerHeader(ctx context.Context, ref, path string) (t serverHeaderData, err error) {
 	for _, tab := range serverTabs() {
 		if tab.Path == path {
 			t.Tab = tab
@@ -68,84 +66,83 @@ func (s *Site) serverTop(ctx context.Context, ref, path string) (t serverTop, er
 	return t, nil
 }
 
-// serverData is the first page of one server.
+// serverData is the view model of a server's overview tab.
 type serverData struct {
-	Server     fleet.Server
-	Patch      string // its own, without secrets
-	Talos      string // that its node runs, and is to run; "" if that is not known
-	Row        records.ServerRow
-	Account    string
-	Config     string // name of the one that is in effect
-	Active     *fleet.Operation
-	Latest     *fleet.Operation  // with its steps; active or not
-	Ways       progress.Recovery // of it, if it stopped
-	Clusters   []page.Option
-	Configs    []page.Option
-	Schematics []page.Option
-	VSwitches  []page.Option // it can be in; none for cloud servers
-	Free       []page.Option // servers that can take its place
-	Changes    []fleet.Event // what was found changed in the machine, newest first
-	BadUUID    string        // why its UUID will not do, "" if it will or is not known yet
-	Forecast   install.DiskForecast
-	Trial      *records.DryRunResult // what a form that was only tried would do
-	Tries      *operation.Trial      // machine config that its node runs for a while
+	Server       fleet.Server
+	Patch        string // the server's own patch, redacted
+	Talos        string // running and wanted version; "" if unknown
+	Row          records.ServerRow
+	Account      string
+	Config       string // name of the effective config
+	Active       *fleet.Operation
+	Latest       *fleet.Operation  // with steps; may be finished
+	Recovery     progress.Recovery // set if Latest stopped
+	Clusters     []page.Option
+	Configs      []page.Option
+	Schematics   []page.Option
+	VSwitches    []page.Option // empty for cloud servers
+	Replacements []page.Option // free servers that can replace this node
+	Changes      []fleet.Event // detected hardware changes, newest first
+	BadUUID      string        // why the UUID is unusable; "" if fine or unknown
+	Forecast     install.DiskForecast
+	DryRun       *records.DryRunResult // set if a form was only previewed
+	ConfigTrial  *operation.Trial      // a config that the node runs temporarily
 }
 
-// inRescue says whether the last operation left the server in the rescue system.
+// inRescue reports whether the last operation left the server in the rescue system.
 func (d serverData) inRescue() bool { return d.Latest != nil && verb.LeftInRescue(*d.Latest) }
 
-func (d serverData) busy() bool { return d.Active != nil }
+func (d serverData) isBusy() bool { return d.Active != nil }
 
-// latestFirst says whether the newest operation is what somebody comes for: it is under way, or stopped.
-func (d serverData) latestFirst() bool {
-	return d.busy() || d.Latest != nil && d.Latest.State == fleet.Failed
+// showsLatestFirst reports whether the latest operation belongs at the top, because it is running or failed.
+func (d serverData) showsLatestFirst() bool {
+	return d.isBusy() || d.Latest != nil && d.Latest.State == fleet.Failed
 }
 
-// run is where the newest operation stands.
-func (d serverData) run() progress.RunData {
+func (d serverData) latestRun() progress.RunData {
 	run := progress.NewRunData(*d.Latest)
-	run.Recovery = d.Ways
+	run.Recovery = d.Recovery
 	return run
 }
 
-// blank says that the disk is known to hold nothing.
-func (d serverData) blank() bool {
-	disk, known := d.disk()
+// isInstallDiskBlank reports whether the install disk is known to be empty.
+func (d serverData) isInstallDiskBlank() bool {
+	disk, known := d.installDisk()
 	return known && len(disk.Contents) == 0
 }
 
-// disk is the one that an install will write, where that is certain.
-func (d serverData) disk() (fleet.Disk, bool) {
+// installDisk returns the disk that an install will write, if that is certain.
+func (d serverData) installDisk() (fleet.Disk, bool) {
 	disk, err := fleet.ChooseDisk(d.Server.Name, d.Server.Assignment.InstallDisk, d.Server.Facts.Disks)
 	return disk, err == nil
 }
 
-// Server is the first page of one server.
-func (s *Site) Server(r *http.Request) (page.View, error) {
+// LoadServerPage loads a server's overview tab.
+func (s *Site) LoadServerPage(r *http.Request) (page.View, error) {
 	if page.IsPreview(r) && records.IsDryRun(r) {
-		return s.triedServer(r)
+		return s.loadDryRunPage(r)
 	}
-	return s.serverWith(r, nil)
+	return s.loadOverview(r, nil)
 }
 
-// serverWith is the first page of one server, with what a form that was only tried would do.
-func (s *Site) serverWith(r *http.Request, tried *records.DryRunResult) (page.View, error) {
+// loadOverview loads a server's overview tab, with an optional dry-run result.
+func (s *Site) loadOverview(r *http.Request, dryRun *records.DryRunResult) (page.View, error) {
 	ctx := r.Context()
-	d, err := s.serverData(ctx, r.PathValue("ref"))
+	d, err := s.loadServerData(ctx, r.PathValue("ref"))
 	if err != nil {
 		return page.View{}, err
 	}
 	if d.Forecast, err = s.Operations.ForecastDisks(ctx, d.Server); err != nil {
 		return page.View{}, err
 	}
-	d.Trial = tried
+	d.DryRun = dryRun
 	if trial, trying, err := s.Operations.ActiveTrial(ctx, d.Server.ID); err != nil {
 		return page.View{}, err
 	} else if trying {
-		d.Tries = &trial
+		d.ConfigTrial = &trial
 	}
-	top := serverTop{Server: d.Server, Row: d.Row, Tab: serverTabs()[0]}
-	v := top.view()
+	top := serverHeaderData{Server: d.Server, Row: d.Row, Tab: serverTabs()[0]}
+	v := top.newView()
 	v.Body = func(lines []fleet.LogLine) templ.Component { return serverPage(top, d, lines) }
 	v.Parts, v.ReloadOn = serverPageParts(top, d), page.MatchTables("servers", "clusters", "configs", "schematics", "settings")
 	v.Commands = serverCommands(d)
@@ -158,7 +155,7 @@ func (s *Site) serverWith(r *http.Request, tried *records.DryRunResult) (page.Vi
 	return v, nil
 }
 
-func (s *Site) serverData(ctx context.Context, ref string) (d serverData, err error) {
+func (s *Site) loadServerData(ctx context.Context, ref string) (d serverData, err error) {
 	if d.Server, err = s.Store.Server(ctx, ref); err != nil {
 		return d, err
 	}
@@ -179,7 +176,7 @@ func (s *Site) serverData(ctx context.Context, ref string) (d serverData, err er
 		}
 		d.Talos = fleet.FormatVersions(c.NodeTalosVersions(&d.Server))
 	}
-	if err := s.latestOperation(ctx, &d); err != nil {
+	if err := s.loadLatestOperation(ctx, &d); err != nil {
 		return d, err
 	}
 
@@ -193,7 +190,7 @@ func (s *Site) serverData(ctx context.Context, ref string) (d serverData, err er
 	}
 
 	d.Account = account.Name
-	if err := s.serverChoices(ctx, &d); err != nil {
+	if err := s.loadFormOptions(ctx, &d); err != nil {
 		return d, err
 	}
 	standing, err := s.LoadStanding(ctx)
@@ -210,9 +207,8 @@ func (s *Site) serverData(ctx context.Context, ref string) (d serverData, err er
 	return d, nil
 }
 
-// serverChoices reads what the forms of a server offer.
-func (s *Site) serverChoices(ctx context.Context, d *serverData) (err error) {
-	if d.Free, err = s.freeServers(ctx, d.Server); err != nil {
+func (s *Site) loadFormOptions(ctx context.Context, d *serverData) (err error) {
+	if d.Replacements, err = s.replacementOptions(ctx, d.Server); err != nil {
 		return err
 	}
 	if d.Clusters, err = s.ClusterOptions(ctx); err != nil {
@@ -244,8 +240,8 @@ func (s *Site) serverChoices(ctx context.Context, d *serverData) (err error) {
 	return nil
 }
 
-// latestOperation reads the newest operation on the server, all of it.
-func (s *Site) latestOperation(ctx context.Context, d *serverData) error {
+// loadLatestOperation loads the server's newest operation with its steps.
+func (s *Site) loadLatestOperation(ctx context.Context, d *serverData) error {
 	all, err := s.Store.Operations(ctx, store.OperationFilter{ServerID: d.Server.ID, Limit: 1})
 	if err != nil || len(all) == 0 {
 		return err
@@ -258,28 +254,28 @@ func (s *Site) latestOperation(ctx context.Context, d *serverData) error {
 	if !latest.State.IsFinal() {
 		d.Active = &latest
 	}
-	d.Ways, err = s.ops.LoadRecovery(ctx, latest, "/servers/"+d.Server.ID)
+	d.Recovery, err = s.ops.LoadRecovery(ctx, latest, "/servers/"+d.Server.ID)
 	return err
 }
 
-func serverPageParts(top serverTop, d serverData) []page.Part {
+func serverPageParts(top serverHeaderData, d serverData) []page.Part {
 	v := d.Server
 	return append(latestParts(d), []page.Part{
-		top.part(),
-		{ID: "server-tries", Key: page.HashKey(d.Tries), Component: serverTries(d)},
+		top.livePart(),
+		{ID: "server-tries", Key: page.HashKey(d.ConfigTrial), Component: configTrialNotice(d)},
 		{ID: "server-facts", Key: page.HashKey([]any{v, d.Account, d.Config, d.Row.Cluster, d.BadUUID, d.Changes, d.VSwitches}), Component: serverFacts(d)},
 		{ID: "server-disks", Key: page.HashKey([]any{v.Facts, v.Assignment, v.Installed, d.Forecast}), Component: serverDisks(d)},
-		{ID: "server-actions", Key: page.HashKey([]any{v.State, v.Name, v.MissingAt, v.Assignment, v.Facts, v.UUIDOverride, v.LastNodeUUID, v.VSwitchID, v.ProviderID, v.HostKey, d.busy(), d.Clusters, d.Configs, d.Schematics, d.VSwitches, d.Forecast}), Component: serverActions(d)},
+		{ID: "server-actions", Key: page.HashKey([]any{v.State, v.Name, v.MissingAt, v.Assignment, v.Facts, v.UUIDOverride, v.LastNodeUUID, v.VSwitchID, v.ProviderID, v.HostKey, d.isBusy(), d.Clusters, d.Configs, d.Schematics, d.VSwitches, d.Forecast}), Component: serverActions(d)},
 	}...)
 }
 
-// latestParts are the newest operation: all of it when another one begins, else its steps.
+// latestParts returns the live parts of the newest operation. A new operation replaces the whole card; otherwise only the steps update.
 func latestParts(d serverData) []page.Part {
 	if d.Latest == nil {
-		return []page.Part{{ID: "server-latest", Key: "none", Component: serverLatest(d, nil)}}
+		return []page.Part{{ID: "server-latest", Key: "none", Component: latestOperationCard(d, nil)}}
 	}
 	return []page.Part{
-		{ID: "server-latest", Key: d.Latest.ID, HasLog: true, Component: serverLatest(d, nil)},
-		{ID: "operation-steps", Key: d.run().Key(), ParentID: "server-latest", Component: progress.RunSteps(d.run())},
+		{ID: "server-latest", Key: d.Latest.ID, HasLog: true, Component: latestOperationCard(d, nil)},
+		{ID: "operation-steps", Key: d.latestRun().Key(), ParentID: "server-latest", Component: progress.RunSteps(d.latestRun())},
 	}
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
-// triedServer is a server's page with what its form would do; what was typed stays.
-func (s *Site) triedServer(r *http.Request) (page.View, error) {
+// loadDryRunPage loads a server's page with a preview of the posted form, preserving the input.
+func (s *Site) loadDryRunPage(r *http.Request) (page.View, error) {
 	t, ctx, ref := records.DryRunResult{Form: r.PostFormValue("form")}, r.Context(), r.PathValue("ref")
 	var err error
 	if v := verb.ByKind("server." + t.Form); len(v.Does) > 0 {
@@ -27,7 +27,7 @@ func (s *Site) triedServer(r *http.Request) (page.View, error) {
 		t.Forecast = &f
 	} else if t.Form == "install" {
 		var p install.Preview
-		p, err = s.Operations.DryRunInstall(ctx, ref, installOptionsOf(r))
+		p, err = s.Operations.DryRunInstall(ctx, ref, parseInstallForm(r))
 		t.Install = &p
 	} else {
 		var p patches.Plan
@@ -35,14 +35,14 @@ func (s *Site) triedServer(r *http.Request) (page.View, error) {
 		t.Plan = &p
 	}
 	if err != nil {
-		return page.View{}, page.RejectedFormError{Load: s.Server, Err: err}
+		return page.View{}, page.RejectedFormError{Load: s.LoadServerPage, Err: err}
 	}
-	return s.serverWith(r, &t)
+	return s.loadOverview(r, &t)
 }
 
 // planAssignment returns what the form of an assignment would change in machine configs.
 func (s *Site) planAssignment(r *http.Request) (patches.Plan, error) {
-	change, err := assignmentOf(r)
+	change, err := parseAssignmentForm(r)
 	if err != nil {
 		return patches.Plan{}, err
 	}
@@ -53,19 +53,19 @@ func (s *Site) planAssignment(r *http.Request) (patches.Plan, error) {
 	return s.Manager.Plan(r.Context(), patches.Change{Servers: []patches.ServerChange{to}}, patches.PlanOptions{})
 }
 
-// AssignServer changes the assignment of the server.
+// AssignServer changes the server's assignment, or previews the change.
 func (s *Site) AssignServer(w http.ResponseWriter, r *http.Request) error {
 	ctx := r.Context()
 	if records.IsDryRun(r) {
-		return s.Preview(w, r, "/servers/"+r.PathValue("ref"), s.Server)
+		return s.Preview(w, r, "/servers/"+r.PathValue("ref"), s.LoadServerPage)
 	}
-	change, err := assignmentOf(r)
+	change, err := parseAssignmentForm(r)
 	if err != nil {
-		return s.RejectForm(w, r, s.Server, err)
+		return s.RejectForm(w, r, s.LoadServerPage, err)
 	}
 	v, err := s.Manager.Assign(ctx, access.Actor(ctx), r.PathValue("ref"), change)
 	if err != nil {
-		return s.RejectForm(w, r, s.Server, err)
+		return s.RejectForm(w, r, s.LoadServerPage, err)
 	}
 	text := v.Name + " is assigned as a " + strings.ToLower(page.RoleTitle(v.Assignment.Role)) + ", node name " + v.Hostname()
 	if v.Assignment.Draft {
@@ -74,8 +74,7 @@ func (s *Site) AssignServer(w http.ResponseWriter, r *http.Request) error {
 	return s.RedirectDone(w, r, "/servers/"+v.ID, text)
 }
 
-// assignmentOf reads the form of an assignment.
-func assignmentOf(r *http.Request) (client.AssignmentChange, error) {
+func parseAssignmentForm(r *http.Request) (client.AssignmentChange, error) {
 	change, err := field.ReadForm[client.AssignmentChange](r.PostForm)
 	value := func(name string) string { return strings.TrimSpace(r.PostFormValue(name)) }
 	switch value("installDisk") {
@@ -95,22 +94,22 @@ func (s *Site) ReleaseServer(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if err := page.CheckConfirmation(r, "take server "+v.Name+" out of its cluster", v.Name); err != nil {
-		return s.RejectForm(w, r, s.Server, err)
+		return s.RejectForm(w, r, s.LoadServerPage, err)
 	}
 	nothing := ""
 	change := client.AssignmentChange{Cluster: &nothing, Force: r.PostFormValue("force") == "true"}
 	left, err := s.Manager.Assign(r.Context(), access.Actor(r.Context()), v.ID, change)
 	if err != nil {
-		return s.RejectForm(w, r, s.Server, err)
+		return s.RejectForm(w, r, s.LoadServerPage, err)
 	}
 	return s.RedirectDone(w, r, "/servers/"+v.ID, strings.TrimSuffix(v.Name+" belongs to no cluster now. "+left.StateReason, ". "))
 }
 
-// RenameServer names the server at its provider.
+// RenameServer renames the server, also at its provider.
 func (s *Site) RenameServer(w http.ResponseWriter, r *http.Request) error {
 	v, err := s.Manager.RenameServer(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), strings.TrimSpace(r.PostFormValue("name")))
 	if err != nil {
-		return s.RejectForm(w, r, s.Server, err)
+		return s.RejectForm(w, r, s.LoadServerPage, err)
 	}
 	if v.Provider == fleet.Manual {
 		return s.RedirectDone(w, r, "/servers/"+v.ID, "It is named "+v.Name+" now")
@@ -118,11 +117,10 @@ func (s *Site) RenameServer(w http.ResponseWriter, r *http.Request) error {
 	return s.RedirectDone(w, r, "/servers/"+v.ID, "It is named "+v.Name+" at its provider now")
 }
 
-// MoveToVSwitch moves the server into a vSwitch.
 func (s *Site) MoveToVSwitch(w http.ResponseWriter, r *http.Request) error {
 	op, err := s.Operations.SetVSwitch(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), r.PostFormValue("vswitch"))
 	if err != nil {
-		return s.RejectForm(w, r, s.Server, err)
+		return s.RejectForm(w, r, s.LoadServerPage, err)
 	}
 	return s.RedirectStarted(w, r, "/servers/"+op.ServerID, "Robot is asked to change its vSwitch; that takes a minute or two")
 }
@@ -131,57 +129,56 @@ func (s *Site) MoveToVSwitch(w http.ResponseWriter, r *http.Request) error {
 func (s *Site) RescueServer(w http.ResponseWriter, r *http.Request) error {
 	op, err := s.Operations.Rescue(r.Context(), access.Actor(r.Context()), r.PathValue("ref"))
 	if err != nil {
-		return s.RejectForm(w, r, s.Server, err)
+		return s.RejectForm(w, r, s.LoadServerPage, err)
 	}
 	return s.RedirectStarted(w, r, "/servers/"+op.ServerID, "Booting the rescue system")
 }
 
-// BootServer leads the server out of the rescue system.
+// BootServer reboots the server from the rescue system into the system on its disks.
 func (s *Site) BootServer(w http.ResponseWriter, r *http.Request) error {
 	op, err := s.Operations.BootFromDisk(r.Context(), access.Actor(r.Context()), r.PathValue("ref"))
 	if err != nil {
-		return s.RejectForm(w, r, s.Server, err)
+		return s.RejectForm(w, r, s.LoadServerPage, err)
 	}
 	return s.RedirectDone(w, r, "/servers/"+op.ServerID, "It leaves the rescue system")
 }
 
-// InstallServer installs Talos. Overwriting a disk without being asked again wants the server's name.
+// InstallServer starts a Talos install. To wipe the disk without a further question, the user must type the server's name.
 func (s *Site) InstallServer(w http.ResponseWriter, r *http.Request) error {
 	ctx := r.Context()
 	v, err := s.Store.Server(ctx, r.PathValue("ref"))
 	if err != nil {
 		return err
 	}
-	options := installOptionsOf(r)
+	options := parseInstallForm(r)
 	if records.IsDryRun(r) {
-		return s.Preview(w, r, "/servers/"+v.ID, s.Server)
+		return s.Preview(w, r, "/servers/"+v.ID, s.LoadServerPage)
 	}
 	if options.Wipe {
 		if err := page.CheckConfirmation(r, "overwrite the disk of server "+v.Name, v.Name); err != nil {
-			return s.RejectForm(w, r, s.Server, err)
+			return s.RejectForm(w, r, s.LoadServerPage, err)
 		}
 	}
 	if _, err = s.Operations.Install(ctx, access.Actor(ctx), v.ID, options); err != nil {
-		return s.RejectForm(w, r, s.Server, err)
+		return s.RejectForm(w, r, s.LoadServerPage, err)
 	}
 	return s.RedirectStarted(w, r, "/servers/"+v.ID, "Installing Talos on "+v.Name)
 }
 
-// installOptionsOf reads the form of an install.
-func installOptionsOf(r *http.Request) install.Options {
-	yes := func(name string) bool { return r.PostFormValue(name) == "true" }
+func parseInstallForm(r *http.Request) install.Options {
+	checked := func(name string) bool { return r.PostFormValue(name) == "true" }
 	return install.Options{
-		Wipe: yes("wipe"), ImageSHA256: strings.TrimSpace(r.PostFormValue("sha256")), ViaManager: yes("viaManager"),
-		OverrideUUID: yes("overrideUUID"), StaticNetwork: yes("staticNetwork"),
+		Wipe: checked("wipe"), ImageSHA256: strings.TrimSpace(r.PostFormValue("sha256")), ViaManager: checked("viaManager"),
+		OverrideUUID: checked("overrideUUID"), StaticNetwork: checked("staticNetwork"),
 		Boot: fleet.BootMethod(r.PostFormValue("boot")), Delivery: fleet.Delivery(r.PostFormValue("delivery")),
 	}
 }
 
-// OverrideUUID notes which UUID the next install gives to Talos.
+// OverrideUUID sets the UUID that the next install gives Talos.
 func (s *Site) OverrideUUID(w http.ResponseWriter, r *http.Request) error {
 	v, err := s.Operations.OverrideUUID(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), r.PostFormValue("uuid"))
 	if err != nil {
-		return s.RejectForm(w, r, s.Server, err)
+		return s.RejectForm(w, r, s.LoadServerPage, err)
 	}
 	if v.UUIDOverride == "" {
 		return s.RedirectDone(w, r, "/servers/"+v.ID, "The next install leaves Talos the UUID of the board")
@@ -189,20 +186,20 @@ func (s *Site) OverrideUUID(w http.ResponseWriter, r *http.Request) error {
 	return s.RedirectDone(w, r, "/servers/"+v.ID, "The next install gives Talos UUID "+v.UUIDOverride)
 }
 
-// RecoverUUID has META give Talos the UUID back by which it ran.
+// RecoverUUID writes the UUID that Talos previously ran with into META.
 func (s *Site) RecoverUUID(w http.ResponseWriter, r *http.Request) error {
 	op, err := s.Operations.RecoverUUID(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), r.PostFormValue("uuid"))
 	if err != nil {
-		return s.RejectForm(w, r, s.Server, err)
+		return s.RejectForm(w, r, s.LoadServerPage, err)
 	}
 	return s.RedirectStarted(w, r, "/servers/"+op.ServerID, "Giving Talos its UUID back")
 }
 
-// ProbeServer looks at what answers at the address of a server that was added by hand.
+// ProbeServer checks what responds at the address of a manually added server.
 func (s *Site) ProbeServer(w http.ResponseWriter, r *http.Request) error {
 	p, err := s.Operations.Probe(r.Context(), access.Actor(r.Context()), r.PathValue("ref"))
 	if err != nil {
-		return s.RejectForm(w, r, s.Server, err)
+		return s.RejectForm(w, r, s.LoadServerPage, err)
 	}
 	text := page.Capitalize(p.Text)
 	if p.HostKey != "" {
@@ -214,36 +211,36 @@ func (s *Site) ProbeServer(w http.ResponseWriter, r *http.Request) error {
 	return s.RedirectWithForm(w, r, "/servers/"+r.PathValue("ref"), page.SentForm{InputOnly: true, Notice: &page.Notice{Tone: page.Attention, Text: text, Hint: p.Hint, Remedies: p.Remedies}})
 }
 
-// MoveServer tells where a server that was added by hand is now.
-func (s *Site) MoveServer(w http.ResponseWriter, r *http.Request) error {
+// ChangeServerAddress updates the address and host keys of a manually added server.
+func (s *Site) ChangeServerAddress(w http.ResponseWriter, r *http.Request) error {
 	address, key := strings.TrimSpace(r.PostFormValue("address")), r.PostFormValue("hostKey")
 	v, err := s.Manager.ChangeServerAddress(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), client.ServerChange{Address: &address, HostKey: &key})
 	if err != nil {
-		return s.RejectForm(w, r, s.Server, err)
+		return s.RejectForm(w, r, s.LoadServerPage, err)
 	}
 	return s.RedirectDone(w, r, "/servers/"+v.ID, v.Name+" is reached at "+v.ProviderID+" now")
 }
 
-// RemoveServer forgets the server.
+// RemoveServer deletes the server's record.
 func (s *Site) RemoveServer(w http.ResponseWriter, r *http.Request) error {
 	v, err := s.Store.Server(r.Context(), r.PathValue("ref"))
 	if err != nil {
 		return err
 	}
 	if err := page.CheckConfirmation(r, "forget server "+v.Name, v.Name); err != nil {
-		return s.RejectForm(w, r, s.Server, err)
+		return s.RejectForm(w, r, s.LoadServerPage, err)
 	}
 	if err := s.Manager.RemoveServer(r.Context(), access.Actor(r.Context()), v.ID); err != nil {
-		return s.RejectForm(w, r, s.Server, err)
+		return s.RejectForm(w, r, s.LoadServerPage, err)
 	}
 	return s.RedirectDone(w, r, "/servers", "Forgot server "+v.Name)
 }
 
-// AdoptServer takes over one server that runs as a node of its cluster.
+// AdoptServer takes over a server that already runs as a node of its cluster.
 func (s *Site) AdoptServer(w http.ResponseWriter, r *http.Request) error {
 	v, err := s.Store.Server(r.Context(), r.PathValue("ref"))
 	if err != nil {
 		return err
 	}
-	return s.Adopt(w, r, v.Assignment.ClusterID, s.Server, v.ID)
+	return s.Adopt(w, r, v.Assignment.ClusterID, s.LoadServerPage, v.ID)
 }

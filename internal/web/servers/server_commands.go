@@ -12,52 +12,51 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
-// jsonBody writes an object for a request.
-func jsonBody(fields map[string]any) string {
+func formatJSONBody(fields map[string]any) string {
 	var out strings.Builder
 	enc := json.NewEncoder(&out)
 	enc.SetEscapeHTML(false)
-	_ = enc.Encode(fields) // plain values: none fails
+	_ = enc.Encode(fields) // cannot fail for plain values
 	return strings.TrimSpace(out.String())
 }
 
-// serverCall is a request about a server.
-func serverCall(method, path string, s fleet.Server, fields map[string]any) string {
+// formatServerCall formats an example REST call on a server.
+func formatServerCall(method, path string, s fleet.Server, fields map[string]any) string {
 	call := method + " /api/v1/servers/" + url.PathEscape(s.ID) + path
 	if fields == nil {
 		return call
 	}
-	return call + " " + jsonBody(fields)
+	return call + " " + formatJSONBody(fields)
 }
 
-// serverCommands are the commands that do what the first page of a server does.
+// serverCommands returns the CLI and REST equivalents of the overview tab.
 func serverCommands(d serverData) []page.Command {
 	s, name := d.Server, page.ShellQuote(d.Server.Name)
-	all := []page.Command{{Label: "Show its details", CLI: "server show " + name, API: serverCall("GET", "", s, nil)}, assignCommand(d)}
+	all := []page.Command{{Label: "Show its details", CLI: "server show " + name, API: formatServerCall("GET", "", s, nil)}, assignCommand(d)}
 	if s.Assignment.Assigned() {
 		all = append(all,
-			page.Command{Label: "Show what an install would do", CLI: "server install " + name + " --dry-run", API: serverCall("POST", "/install/preview", s, map[string]any{})},
-			page.Command{Label: "Install Talos on it", CLI: "server install " + name + " --wait", API: serverCall("POST", "/install", s, map[string]any{})},
-			page.Command{Label: "Take it out of its cluster", CLI: "server assign " + name + " --cluster ''", API: serverCall("PATCH", "/assignment", s, map[string]any{"cluster": ""})},
+			page.Command{Label: "Show what an install would do", CLI: "server install " + name + " --dry-run", API: formatServerCall("POST", "/install/preview", s, map[string]any{})},
+			page.Command{Label: "Install Talos on it", CLI: "server install " + name + " --wait", API: formatServerCall("POST", "/install", s, map[string]any{})},
+			page.Command{Label: "Take it out of its cluster", CLI: "server assign " + name + " --cluster ''", API: formatServerCall("PATCH", "/assignment", s, map[string]any{"cluster": ""})},
 		)
 	}
 
 	all = append(all,
-		page.Command{Label: "Boot the rescue system", CLI: "server rescue " + name + " --wait", API: serverCall("POST", "/rescue", s, nil)},
-		page.Command{Label: "Rename it", CLI: "server rename " + name + " NAME", API: serverCall("PATCH", "", s, map[string]any{"name": "NAME"})},
+		page.Command{Label: "Boot the rescue system", CLI: "server rescue " + name + " --wait", API: formatServerCall("POST", "/rescue", s, nil)},
+		page.Command{Label: "Rename it", CLI: "server rename " + name + " NAME", API: formatServerCall("PATCH", "", s, map[string]any{"name": "NAME"})},
 	)
 	if len(d.VSwitches) > 1 {
 		to := d.VSwitches[1].Value
-		all = append(all, page.Command{Label: "Move it to vSwitch " + d.VSwitches[1].Name, CLI: "server vswitch " + name + " " + to, API: serverCall("PATCH", "", s, map[string]any{"vSwitch": to})})
+		all = append(all, page.Command{Label: "Move it to vSwitch " + d.VSwitches[1].Name, CLI: "server vswitch " + name + " " + to, API: formatServerCall("PATCH", "", s, map[string]any{"vSwitch": to})})
 	}
 
-	if recoverable(s) {
+	if canRecoverUUID(s) {
 		uuid := cmp.Or(s.LastNodeUUID, "UUID")
-		all = append(all, page.Command{Label: "Give Talos its UUID back", CLI: "server recover-uuid " + name + " --uuid " + uuid, API: serverCall("POST", "/recover-uuid", s, map[string]any{"uuid": uuid})})
+		all = append(all, page.Command{Label: "Give Talos its UUID back", CLI: "server recover-uuid " + name + " --uuid " + uuid, API: formatServerCall("POST", "/recover-uuid", s, map[string]any{"uuid": uuid})})
 	}
 	if !d.Server.IsNode() {
 		uuid := cmp.Or(s.UUIDOverride, "UUID")
-		all = append(all, page.Command{Label: "Set the UUID that the next install gives to Talos", CLI: "server override-uuid " + name + " " + uuid, API: serverCall("PATCH", "", s, map[string]any{"uuidOverride": uuid})})
+		all = append(all, page.Command{Label: "Set the UUID that the next install gives to Talos", CLI: "server override-uuid " + name + " " + uuid, API: formatServerCall("PATCH", "", s, map[string]any{"uuidOverride": uuid})})
 	}
 	return append(append(all, records.VerbCommands(verb.AvailableFor(s), s.ID, s.Name)...), manualCommands(s)...)
 }
@@ -66,17 +65,17 @@ func manualCommands(s fleet.Server) (all []page.Command) {
 	name := page.ShellQuote(s.Name)
 	if s.Provider == fleet.Manual {
 		all = append(all,
-			page.Command{Label: "Check what answers at its address", CLI: "server probe " + name, API: serverCall("POST", "/probe", s, nil)},
-			page.Command{Label: "Change its address", CLI: "server move " + name + " --address " + page.ShellQuote(s.ProviderID), API: serverCall("PATCH", "", s, map[string]any{"address": s.ProviderID})},
+			page.Command{Label: "Check what answers at its address", CLI: "server probe " + name, API: formatServerCall("POST", "/probe", s, nil)},
+			page.Command{Label: "Change its address", CLI: "server move " + name + " --address " + page.ShellQuote(s.ProviderID), API: formatServerCall("PATCH", "", s, map[string]any{"address": s.ProviderID})},
 		)
 	}
-	if removable(s) {
-		all = append(all, page.Command{Label: "Forget it", CLI: "server remove " + name, API: serverCall("DELETE", "", s, nil)})
+	if canRemove(s) {
+		all = append(all, page.Command{Label: "Forget it", CLI: "server remove " + name, API: formatServerCall("DELETE", "", s, nil)})
 	}
 	return all
 }
 
-// assignCommand is the command for its assignment, as it is now or as it could be.
+// assignCommand returns the command that reproduces the server's assignment, with suggestions for unset values.
 func assignCommand(d serverData) page.Command {
 	a := d.Server.Assignment
 	words, fields := "server assign "+page.ShellQuote(d.Server.Name), map[string]any{}
@@ -86,8 +85,8 @@ func assignCommand(d serverData) page.Command {
 			fields[name] = value
 		}
 	}
-	add("cluster", "cluster", cmp.Or(d.Row.Cluster, firstName(d.Clusters), "CLUSTER"))
-	add("role", "role", string(roleOf(d.Server)))
+	add("cluster", "cluster", cmp.Or(d.Row.Cluster, firstOptionName(d.Clusters), "CLUSTER"))
+	add("role", "role", string(assignedOrGuessedRole(d.Server)))
 	add("hostname", "hostname", a.Hostname)
 	add("private-ip", "privateIP", a.PrivateIP)
 	add("config", "config", d.Config)
@@ -95,34 +94,34 @@ func assignCommand(d serverData) page.Command {
 	add("disk", "installDisk", a.InstallDisk)
 	add("disk-policy", "diskPolicy", string(a.DiskPolicy))
 	add("ephemeral-disk", "ephemeralDisk", a.EphemeralDisk)
-	return page.Command{Label: "Assign it", CLI: words, API: serverCall("PATCH", "/assignment", d.Server, fields)}
+	return page.Command{Label: "Assign it", CLI: words, API: formatServerCall("PATCH", "/assignment", d.Server, fields)}
 }
 
-func firstName(all []page.Option) string {
+func firstOptionName(all []page.Option) string {
 	if len(all) == 0 {
 		return ""
 	}
 	return all[0].Name
 }
 
-// configCommands are the commands that do what the page of a machine config does.
+// configCommands returns the CLI and REST equivalents of the machine config tab.
 func configCommands(s fleet.Server) []page.Command {
 	name, layer, of := page.ShellQuote(s.Name), page.ShellQuote("server/"+s.Name), "/api/v1/layers/server/"+url.PathEscape(s.ID)
 	all := []page.Command{
 		{Label: "Show its own patches and variables", CLI: "layer show " + layer, API: "GET " + of},
 		{Label: "Show who wrote each line of its own patches", CLI: "layer blame " + layer, API: "GET " + of + "/blame"},
-		{Label: "Change its own patch", CLI: "patch update " + layer + " own @FILE", API: "PATCH " + of + "/patches/own " + jsonBody(map[string]any{"text": "…"})},
-		{Label: "Set a variable of its own", CLI: "variable set " + layer + " NAME VALUE", API: "PUT " + of + "/variables/NAME " + jsonBody(map[string]any{"value": "VALUE"})},
+		{Label: "Change its own patch", CLI: "patch update " + layer + " own @FILE", API: "PATCH " + of + "/patches/own " + formatJSONBody(map[string]any{"text": "…"})},
+		{Label: "Set a variable of its own", CLI: "variable set " + layer + " NAME VALUE", API: "PUT " + of + "/variables/NAME " + formatJSONBody(map[string]any{"value": "VALUE"})},
 	}
 	if !s.Assignment.Assigned() {
 		return all
 	}
 	return append([]page.Command{
-		{Label: "Show its machine config", CLI: "machine-config show " + name, API: serverCall("GET", "/machine-config", s, nil)},
-		{Label: "Show which patch set each line", CLI: "machine-config explain " + name, API: serverCall("GET", "/machine-config/explain", s, nil)},
-		{Label: "Compare with what the node runs", CLI: "plan " + name + " --running", API: "POST /api/v1/plan " + jsonBody(map[string]any{"servers": []string{s.ID}, "running": true})},
-		{Label: "Take what the node runs into its settings", CLI: "server accept " + name + " --dry-run", API: serverCall("POST", "/accept/preview", s, map[string]any{})},
-		{Label: "Compare with another server", CLI: "machine-config diff " + name + " OTHER", API: serverCall("GET", "/machine-config/diff?with=OTHER", s, nil)},
+		{Label: "Show its machine config", CLI: "machine-config show " + name, API: formatServerCall("GET", "/machine-config", s, nil)},
+		{Label: "Show which patch set each line", CLI: "machine-config explain " + name, API: formatServerCall("GET", "/machine-config/explain", s, nil)},
+		{Label: "Compare with what the node runs", CLI: "plan " + name + " --running", API: "POST /api/v1/plan " + formatJSONBody(map[string]any{"servers": []string{s.ID}, "running": true})},
+		{Label: "Take what the node runs into its settings", CLI: "server accept " + name + " --dry-run", API: formatServerCall("POST", "/accept/preview", s, map[string]any{})},
+		{Label: "Compare with another server", CLI: "machine-config diff " + name + " OTHER", API: formatServerCall("GET", "/machine-config/diff?with=OTHER", s, nil)},
 	}, all...)
 }
 

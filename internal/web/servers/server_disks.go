@@ -11,26 +11,25 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// diskView is a disk as it is drawn.
 type diskView struct {
-	Disk     fleet.Disk
-	ID       string // of its element
-	Segments []page.Segment
-	Kinds    []page.SegmentKind // that it has, for the legend
-	Chosen   bool               // Talos goes here
-	Data     bool               // EPHEMERAL goes here
-	Ours     bool               // the last install of ours wrote it
-	Fate     []string           // what becomes of what is on it; nil if nothing does
+	Disk            fleet.Disk
+	ID              string // element id
+	Segments        []page.Segment
+	Kinds           []page.SegmentKind // for the legend
+	IsInstallTarget bool
+	HoldsEphemeral  bool
+	WrittenByUs     bool     // by our last install
+	Effects         []string // what an install does to the contents; nil if nothing
 }
 
-// diskViews are the disks of a server, the one that Talos goes to first.
+// diskViews returns a server's disks, the install disk first.
 func diskViews(d serverData) []diskView {
 	data := d.Server.Assignment.EphemeralWWID()
 	var all []diskView
 	for _, disk := range d.Server.Facts.Disks {
 		v := diskView{
 			Disk: disk, ID: "disk-" + disk.Name, Segments: page.DiskSegments(d.Server.Facts, disk),
-			Chosen: d.Forecast.Disk.Name == disk.Name, Data: data != "" && disk.WWID == data, Ours: disk.MatchesID(d.Server.Installed.Disk),
+			IsInstallTarget: d.Forecast.Disk.Name == disk.Name, HoldsEphemeral: data != "" && disk.WWID == data, WrittenByUs: disk.MatchesID(d.Server.Installed.Disk),
 		}
 		for _, s := range v.Segments {
 			if !slices.Contains(v.Kinds, s.Kind) {
@@ -39,27 +38,26 @@ func diskViews(d serverData) []diskView {
 		}
 		for _, f := range d.Forecast.Effects {
 			if f.Disk == disk.Name {
-				v.Fate = f.Lines
+				v.Effects = f.Lines
 			}
 		}
 		all = append(all, v)
 	}
 
 	slices.SortStableFunc(all, func(a, b diskView) int {
-		return cmp.Compare(place(a), place(b))
+		return cmp.Compare(diskSortKey(a), diskSortKey(b))
 	})
 	return all
 }
 
-func place(v diskView) int {
-	if v.Chosen {
+func diskSortKey(v diskView) int {
+	if v.IsInstallTarget {
 		return 0
 	}
 	return 1
 }
 
-// arrayState says how an array is.
-func arrayState(a fleet.Array) page.Status {
+func arrayStatus(a fleet.Array) page.Status {
 	switch {
 	case a.Missing > 0:
 		return page.Status{Tone: page.Attention, Label: page.FormatCount(a.Missing, "member") + " missing", Detail: ""}
@@ -69,8 +67,8 @@ func arrayState(a fleet.Array) page.Status {
 	return page.Status{Tone: "", Label: "Not running", Detail: ""}
 }
 
-// partitionHolds says what is in a partition.
-func partitionHolds(f fleet.Facts, p fleet.Partition) string {
+// describePartition describes a partition's contents.
+func describePartition(f fleet.Facts, p fleet.Partition) string {
 	var words []string
 	if p.FSType != "" {
 		words = append(words, p.FSType)
@@ -93,7 +91,7 @@ func partitionHolds(f fleet.Facts, p fleet.Partition) string {
 	return strings.Join(words, ", ")
 }
 
-// partitionType is the type in words where it is one that matters.
+// partitionType returns a readable name for an EFI partition and the raw type for others.
 func partitionType(p fleet.Partition) string {
 	if p.IsEFI() {
 		return "EFI system partition"
@@ -101,8 +99,8 @@ func partitionType(p fleet.Partition) string {
 	return p.Type
 }
 
-// serials names disks by their serial numbers, with their sizes.
-func serials(all []fleet.Disk) string {
+// describeDisks lists disks with their sizes and serial numbers.
+func describeDisks(all []fleet.Disk) string {
 	words := make([]string, len(all))
 	for i, d := range all {
 		words[i] = fmt.Sprintf("%s (%s, serial %s)", d.Name, page.FormatDiskSize(d.SizeBytes), cmp.Or(d.Serial, "unknown"))
@@ -110,7 +108,7 @@ func serials(all []fleet.Disk) string {
 	return strings.Join(words, ", ")
 }
 
-// diskSheet is what is on the disks of a server, a row a partition.
+// diskSheet returns an export with a row for each disk and each partition.
 func diskSheet(s fleet.Server) page.Sheet {
 	out := page.Sheet{Name: "disks-" + s.ID, NoFooterLink: true, Columns: []string{"disk", "model", "serial", "wwid", "bytes", "partition", "label", "type", "partition bytes", "holds", "earlier talos"}}
 	for _, d := range s.Facts.Disks {
@@ -120,7 +118,7 @@ func diskSheet(s fleet.Server) page.Sheet {
 		}
 		out.Rows = append(out.Rows, row)
 		for _, p := range d.Partitions {
-			out.Rows = append(out.Rows, append(slices.Clone(row[:5]), strconv.Itoa(p.Number), p.Label, partitionType(p), strconv.FormatInt(p.SizeBytes, 10), partitionHolds(s.Facts, p), ""))
+			out.Rows = append(out.Rows, append(slices.Clone(row[:5]), strconv.Itoa(p.Number), p.Label, partitionType(p), strconv.FormatInt(p.SizeBytes, 10), describePartition(s.Facts, p), ""))
 		}
 	}
 	return out

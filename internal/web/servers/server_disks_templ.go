@@ -16,7 +16,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// serverDisks is what is on the disks, and what an install would do to it.
+// serverDisks renders the disks' contents and the effect of an install.
 func serverDisks(d serverData) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
 		templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context
@@ -61,7 +61,7 @@ func serverDisks(d serverData) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		} else {
-			templ_7745c5c3_Err = diskVerdict(d).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = installDiskSummary(d).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -70,7 +70,7 @@ func serverDisks(d serverData) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			for _, v := range diskViews(d) {
-				templ_7745c5c3_Err = diskDrawn(d.Server.Facts, v).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = diskDiagram(d.Server.Facts, v).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -115,8 +115,8 @@ func serverDisks(d serverData) templ.Component {
 	})
 }
 
-// diskVerdict says where Talos goes, and whether it would be asked before.
-func diskVerdict(d serverData) templ.Component {
+// installDiskSummary names the install disk and says whether the install would ask first.
+func installDiskSummary(d serverData) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
 		templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context
 		if templ_7745c5c3_CtxErr := ctx.Err(); templ_7745c5c3_CtxErr != nil {
@@ -263,7 +263,7 @@ func diskVerdict(d serverData) templ.Component {
 	})
 }
 
-func diskDrawn(f fleet.Facts, v diskView) templ.Component {
+func diskDiagram(f fleet.Facts, v diskView) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
 		templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context
 		if templ_7745c5c3_CtxErr := ctx.Err(); templ_7745c5c3_CtxErr != nil {
@@ -327,7 +327,7 @@ func diskDrawn(f fleet.Facts, v diskView) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = diskMarks(v).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = diskBadges(v).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -479,8 +479,8 @@ func diskDrawn(f fleet.Facts, v diskView) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		}
-		if len(v.Fate) > 0 {
-			templ_7745c5c3_Err = diskFate(v).Render(ctx, templ_7745c5c3_Buffer)
+		if len(v.Effects) > 0 {
+			templ_7745c5c3_Err = diskEffects(v).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -499,7 +499,7 @@ func diskDrawn(f fleet.Facts, v diskView) templ.Component {
 	})
 }
 
-func diskMarks(v diskView) templ.Component {
+func diskBadges(v diskView) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
 		templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context
 		if templ_7745c5c3_CtxErr := ctx.Err(); templ_7745c5c3_CtxErr != nil {
@@ -520,19 +520,19 @@ func diskMarks(v diskView) templ.Component {
 			templ_7745c5c3_Var22 = templ.NopComponent
 		}
 		ctx = templ.ClearChildren(ctx)
-		if v.Chosen {
+		if v.IsInstallTarget {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 44, "<span class=\"disk-mark chosen\">Talos goes here</span> ")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 		}
-		if v.Data {
+		if v.HoldsEphemeral {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 45, "<span class=\"disk-mark\">EPHEMERAL goes here</span> ")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 		}
-		if v.Ours {
+		if v.WrittenByUs {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 46, "<span class=\"disk-mark\">our install wrote it</span> ")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
@@ -548,8 +548,8 @@ func diskMarks(v diskView) templ.Component {
 	})
 }
 
-// diskFate is what becomes of a disk when Talos is installed.
-func diskFate(v diskView) templ.Component {
+// diskEffects lists what an install does to a disk.
+func diskEffects(v diskView) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
 		templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context
 		if templ_7745c5c3_CtxErr := ctx.Err(); templ_7745c5c3_CtxErr != nil {
@@ -574,7 +574,7 @@ func diskFate(v diskView) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		if v.Chosen {
+		if v.IsInstallTarget {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 49, "What an install takes from it")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
@@ -589,7 +589,7 @@ func diskFate(v diskView) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		for _, line := range v.Fate {
+		for _, line := range v.Effects {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 52, "<li>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
@@ -718,7 +718,7 @@ func partitionTable(f fleet.Facts, v diskView) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			if holds := partitionHolds(f, p); holds != "" {
+			if holds := describePartition(f, p); holds != "" {
 				var templ_7745c5c3_Var31 string
 				templ_7745c5c3_Var31, templ_7745c5c3_Err = templ.JoinStringErrs(holds)
 				if templ_7745c5c3_Err != nil {
@@ -783,7 +783,7 @@ func partitionTable(f fleet.Facts, v diskView) templ.Component {
 	})
 }
 
-// arrayTable is what stands on the disks together.
+// arrayTable lists the arrays, volumes and pools on the disks.
 func arrayTable(all []fleet.Array) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
 		templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context
@@ -879,7 +879,7 @@ func arrayTable(all []fleet.Array) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.StatusBadge(arrayState(a)).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.StatusBadge(arrayStatus(a)).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

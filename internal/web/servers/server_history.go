@@ -15,18 +15,18 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
-// serverHistoryData is what was done to a server.
+// serverHistoryData is the view model of a server's operations tab.
 type serverHistoryData struct {
-	serverTop
-	Rows  []progress.OperationRow
-	Older string // address of the next page, "" if this is the last
-	First bool   // nothing newer is before it
+	serverHeaderData
+	Rows        []progress.OperationRow
+	OlderURL    string // "" on the last page
+	IsFirstPage bool
 }
 
-// ServerHistory is the page of what was done to a server, newest first.
-func (s *Site) ServerHistory(r *http.Request) (page.View, error) {
+// LoadOperationsPage lists a server's operations, newest first.
+func (s *Site) LoadOperationsPage(r *http.Request) (page.View, error) {
 	ctx, before := r.Context(), r.URL.Query().Get("before")
-	top, err := s.serverTop(ctx, r.PathValue("ref"), "/operations")
+	top, err := s.loadServerHeader(ctx, r.PathValue("ref"), "/operations")
 	if err != nil {
 		return page.View{}, err
 	}
@@ -40,22 +40,22 @@ func (s *Site) ServerHistory(r *http.Request) (page.View, error) {
 		return page.View{}, err
 	}
 
-	d := serverHistoryData{serverTop: top, First: before == ""}
+	d := serverHistoryData{serverHeaderData: top, IsFirstPage: before == ""}
 	if f.Limit > 0 && len(all) > page.PerPage {
 		all = all[:page.PerPage]
-		d.Older = top.href("/operations?" + url.Values{"before": {all[page.PerPage-1].ID}}.Encode())
+		d.OlderURL = top.href("/operations?" + url.Values{"before": {all[page.PerPage-1].ID}}.Encode())
 	}
 
 	if d.Rows, err = s.ops.OperationRows(ctx, all, page.Names{top.Server.ID: top.Server.Name}); err != nil {
 		return page.View{}, err
 	}
-	v := top.view()
+	v := top.newView()
 	if before != "" {
 		v.Address += "?" + url.Values{"before": {before}}.Encode()
 	}
 
 	v.Body = func([]fleet.LogLine) templ.Component { return serverHistoryPage(d) }
-	v.Parts = []page.Part{top.part(), {ID: "server-history", Key: page.HashKey(d), Component: serverHistoryCard(d)}}
+	v.Parts = []page.Part{top.livePart(), {ID: "server-history", Key: page.HashKey(d), Component: serverHistoryCard(d)}}
 	v.Sheet = func() (page.Sheet, error) { return operationSheet("operations-"+top.Server.ID, d.Rows), nil }
 	v.Commands = historyCommands(top.Server)
 	return v, nil
@@ -64,32 +64,32 @@ func (s *Site) ServerHistory(r *http.Request) (page.View, error) {
 func operationSheet(name string, rows []progress.OperationRow) page.Sheet {
 	out := page.Sheet{Name: name, Columns: []string{"operation", "kind", "state", "detail", "by", "begun", "finished"}}
 	for _, r := range rows {
-		out.Rows = append(out.Rows, []string{r.ID, r.Kind, r.Status.Label, r.Status.Detail, r.Actor, moment(r.Created), moment(r.Finished)})
+		out.Rows = append(out.Rows, []string{r.ID, r.Kind, r.Status.Label, r.Status.Detail, r.Actor, formatSheetTime(r.Created), formatSheetTime(r.Finished)})
 	}
 	return out
 }
 
-// moment is a time for other programs, "" for none.
-func moment(t time.Time) string {
+// formatSheetTime formats t as RFC 3339, or returns "" if t is zero.
+func formatSheetTime(t time.Time) string {
 	if t.IsZero() {
 		return ""
 	}
 	return t.UTC().Format(time.RFC3339)
 }
 
-// serverEventsData is the audit log of a server.
+// serverEventsData is the view model of a server's audit log.
 type serverEventsData struct {
-	serverTop
-	Search string
-	Rows   []records.EventRow
-	Older  string
-	First  bool
+	serverHeaderData
+	Search      string
+	Rows        []records.EventRow
+	OlderURL    string
+	IsFirstPage bool
 }
 
-// ServerEvents is the page of who did what with a server, newest first.
-func (s *Site) ServerEvents(r *http.Request) (page.View, error) {
+// LoadEventsPage lists a server's audit events, newest first.
+func (s *Site) LoadEventsPage(r *http.Request) (page.View, error) {
 	ctx, before, search := r.Context(), r.URL.Query().Get("before"), strings.TrimSpace(r.URL.Query().Get("search"))
-	top, err := s.serverTop(ctx, r.PathValue("ref"), "/events")
+	top, err := s.loadServerHeader(ctx, r.PathValue("ref"), "/events")
 	if err != nil {
 		return page.View{}, err
 	}
@@ -103,24 +103,24 @@ func (s *Site) ServerEvents(r *http.Request) (page.View, error) {
 		return page.View{}, err
 	}
 
-	d := serverEventsData{serverTop: top, Search: search, First: before == ""}
+	d := serverEventsData{serverHeaderData: top, Search: search, IsFirstPage: before == ""}
 	if f.Limit > 0 && len(all) > page.PerPage {
 		all = all[:page.PerPage]
-		d.Older = d.address(all[page.PerPage-1].ID)
+		d.OlderURL = d.address(all[page.PerPage-1].ID)
 	}
 
 	for _, e := range all {
 		d.Rows = append(d.Rows, records.EventRow{ID: e.ID, Actor: e.Actor, Verb: e.Verb, Subject: e.Subject, Text: e.Text, At: e.At})
 	}
-	v := top.view()
+	v := top.newView()
 	v.Address = d.address(before)
 	v.Body = func([]fleet.LogLine) templ.Component { return serverEventsPage(d) }
-	v.Parts, v.ReloadOn = []page.Part{top.part(), {ID: "server-events", Key: page.HashKey(d), Component: serverEventsCard(d)}}, page.MatchTables("servers", "clusters", "events")
+	v.Parts, v.ReloadOn = []page.Part{top.livePart(), {ID: "server-events", Key: page.HashKey(d), Component: serverEventsCard(d)}}, page.MatchTables("servers", "clusters", "events")
 	v.Sheet, v.Commands = func() (page.Sheet, error) { return eventSheet("events-"+top.Server.ID, d.Rows), nil }, eventCommands(top.Server)
 	return v, nil
 }
 
-// address is the page of events before the one of this id.
+// address returns the URL of the events older than the event with id before.
 func (d serverEventsData) address(before string) string {
 	q := url.Values{}
 	for name, value := range map[string]string{"search": d.Search, "before": before} {
@@ -137,7 +137,7 @@ func (d serverEventsData) address(before string) string {
 func eventSheet(name string, rows []records.EventRow) page.Sheet {
 	out := page.Sheet{Name: name, Columns: []string{"when", "who", "what", "text"}}
 	for _, r := range rows {
-		out.Rows = append(out.Rows, []string{moment(r.At), r.Actor, r.Verb, r.Text})
+		out.Rows = append(out.Rows, []string{formatSheetTime(r.At), r.Actor, r.Verb, r.Text})
 	}
 	return out
 }

@@ -27,9 +27,9 @@ func rescueRisk(s fleet.Server) page.Risk {
 		Safeguards: []string{"For a node that is Ready, this is refused.", "Nothing is written to a disk. A restart boots the old system."},
 	}
 	before := map[fleet.Provider][]string{
-		fleet.HetznerRobot: {"Robot boots the rescue system at the next start, with the SSH key of this manager.", s.Name + " " + toRescue(s) + "; Robot allows 50 such restarts an hour.", "The manager accepts only the SSH host key that Robot publishes for this boot."},
-		fleet.HetznerCloud: {"The Cloud boots the rescue system at the next start, with the SSH key of this manager.", s.Name + " " + toRescue(s) + ".", "The manager trusts the first SSH host key during this operation."},
-		fleet.Manual:       {s.Name + " " + toRescue(s) + " with the SSH key of this manager in it.", "The manager accepts only the SSH host keys that you gave; without any, it trusts the first."},
+		fleet.HetznerRobot: {"Robot boots the rescue system at the next start, with the SSH key of this manager.", s.Name + " " + describeRescueBoot(s) + "; Robot allows 50 such restarts an hour.", "The manager accepts only the SSH host key that Robot publishes for this boot."},
+		fleet.HetznerCloud: {"The Cloud boots the rescue system at the next start, with the SSH key of this manager.", s.Name + " " + describeRescueBoot(s) + ".", "The manager trusts the first SSH host key during this operation."},
+		fleet.Manual:       {s.Name + " " + describeRescueBoot(s) + " with the SSH key of this manager in it.", "The manager accepts only the SSH host keys that you gave; without any, it trusts the first."},
 	}
 	r.Steps = append(before[s.Provider], r.Steps...)
 	return r
@@ -38,12 +38,12 @@ func rescueRisk(s fleet.Server) page.Risk {
 func installRisk(d serverData) page.Risk {
 	r := page.Risk{
 		Steps: []string{
-			d.Server.Name + " " + toRescue(d.Server) + "; then it joins " + d.Row.Cluster + " as " + strings.ToLower(page.RoleTitle(d.Server.Assignment.Role)) + ".",
+			d.Server.Name + " " + describeRescueBoot(d.Server) + "; then it joins " + d.Row.Cluster + " as " + strings.ToLower(page.RoleTitle(d.Server.Assignment.Role)) + ".",
 			"The install chooses among the disks that it finds now, and stops arrays on the chosen one.",
 			"Talos is written to the disk and read back. From here on, the old system is gone.",
 			"Talos boots, gets its machine config once by a one-time code, and joins the cluster.",
 		},
-		Lost:       loss(d),
+		Lost:       describeInstallLoss(d),
 		Safeguards: []string{"Before it writes, the install checks the config, the UUID of the server and the WWID of the disk.", "If you cancel before the write, nothing on the disk has changed."},
 	}
 	if d.Forecast.Question != "" {
@@ -71,7 +71,7 @@ func releaseRisk(d serverData) page.Risk {
 	}
 	steps := []string{d.Server.Name + " is free: you can assign and install it again.", "The server itself does not change, and its disks keep their data."}
 	if disks := d.Server.Facts.Disks; len(disks) > 0 {
-		steps[1] = "The machine is not touched: what is on " + serials(disks) + " stays."
+		steps[1] = "The machine is not touched: what is on " + describeDisks(disks) + " stays."
 	}
 	r := page.Risk{Steps: steps, Lost: lost, Safeguards: []string{"The history keeps its own patches."}}
 	if d.Server.Assignment.Role == fleet.ControlPlane {
@@ -80,10 +80,10 @@ func releaseRisk(d serverData) page.Risk {
 	return r
 }
 
-func recoverRisk(s fleet.Server) page.Risk {
+func recoverUUIDRisk(s fleet.Server) page.Risk {
 	return page.Risk{
 		Steps: []string{
-			s.Name + " " + toRescue(s) + ".",
+			s.Name + " " + describeRescueBoot(s) + ".",
 			"META on the disk of its Talos gets the old UUID. Nothing else on the disk changes.",
 			"Talos boots. The operation waits until the node answers with this UUID, and Kubernetes knows it.",
 		},
@@ -92,7 +92,7 @@ func recoverRisk(s fleet.Server) page.Risk {
 	}
 }
 
-func overrideRisk(d serverData) page.Risk {
+func overrideUUIDRisk(d serverData) page.Risk {
 	return page.Risk{
 		Steps:      []string{"The next install writes this UUID into META. Before that, the server does not change."},
 		Lost:       "nothing now. Disks that Talos encrypts by nodeID will only open with this UUID.",
@@ -116,7 +116,7 @@ func probeRisk() page.Risk {
 	}
 }
 
-func moveRisk() page.Risk {
+func changeAddressRisk() page.Risk {
 	return page.Risk{
 		Steps:      []string{"The record gets the new address. The server itself does not change."},
 		Lost:       "the old address and host keys.",
@@ -127,7 +127,7 @@ func moveRisk() page.Risk {
 func removeRisk(s fleet.Server) page.Risk {
 	lost := "its record: hardware, its own patches and their history."
 	if disks := s.Facts.Disks; len(disks) > 0 {
-		lost += " Of its disks " + serials(disks) + " nothing is lost."
+		lost += " Of its disks " + describeDisks(disks) + " nothing is lost."
 	}
 	steps := []string{"The record is removed. The server itself does not change."}
 	if s.Provider != fleet.Manual {
@@ -136,20 +136,20 @@ func removeRisk(s fleet.Server) page.Risk {
 	return page.Risk{Steps: steps, Lost: lost, Safeguards: []string{"For a server with a cluster or a running operation, this is refused.", "Its events stay."}}
 }
 
-// toRescue says how a server comes into its rescue system.
-func toRescue(s fleet.Server) string {
+// describeRescueBoot describes how a server enters its rescue system.
+func describeRescueBoot(s fleet.Server) string {
 	if s.Provider == fleet.Manual {
 		return "waits until somebody boots its rescue system"
 	}
 	return "is restarted by force into the rescue system"
 }
 
-// loss says what an install destroys, by what is known of the disk.
-func loss(d serverData) string {
+// describeInstallLoss describes what an install destroys, as far as the disk's contents are known.
+func describeInstallLoss(d serverData) string {
 	stops := "what runs on it now stops without warning"
-	disk, known := d.disk()
+	disk, known := d.installDisk()
 	switch {
-	case d.blank():
+	case d.isInstallDiskBlank():
 		return stops + "; the disk is blank."
 	case known:
 		return fmt.Sprintf("%s; everything on %s (serial %s): %s.", stops, disk.Name, disk.Serial, strings.Join(disk.Contents, ", "))
@@ -157,7 +157,7 @@ func loss(d serverData) string {
 	return stops + "; everything on that disk. Its contents are not known yet: the install reads them before it writes."
 }
 
-func roleOf(s fleet.Server) fleet.Role {
+func assignedOrGuessedRole(s fleet.Server) fleet.Role {
 	if s.Assignment.Role != "" {
 		return s.Assignment.Role
 	}
@@ -171,13 +171,13 @@ func assignTitle(d serverData) string {
 	return "Assign to a cluster"
 }
 
-// recoverable says whether there may be a Talos to give its UUID back.
-func recoverable(s fleet.Server) bool {
+// canRecoverUUID reports whether the server may hold a Talos install whose UUID can be restored.
+func canRecoverUUID(s fleet.Server) bool {
 	return s.Assignment.Assigned() && s.State != fleet.Ready && s.State != fleet.Configured && s.State != fleet.Installing &&
 		(s.LastNodeUUID != "" || !s.Installed.At.IsZero() || s.State == fleet.Unhealthy)
 }
 
-// removable says whether the server can be forgotten.
-func removable(s fleet.Server) bool {
+// canRemove reports whether the server's record can be deleted.
+func canRemove(s fleet.Server) bool {
 	return !s.Assignment.Assigned() && (s.Provider == fleet.Manual || !s.MissingAt.IsZero())
 }

@@ -14,34 +14,35 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
-// runningConfig is what the node runs, compared with what the records give it.
-type runningConfig struct {
-	Silent page.Notice // why the node could not be asked; zero if it could
-	Plan   patches.Plan
-	Tries  operation.Trial      // zero: nothing that we know of
-	Boots  []records.DiffLine   // from what it runs to what it boots with; none: that is the same
-	Accept *manage.AcceptResult // what the settings could take of it; nil: nobody has asked
-	Loses  page.Notice          // why they cannot; zero if it can
+// runningComparison compares a node's running config with the config generated from the records.
+type runningComparison struct {
+	QueryError  page.Notice // zero if the node responded
+	Plan        patches.Plan
+	Trial       operation.Trial      // zero if no trial is known
+	BootDiff    []records.DiffLine   // from the running to the boot config; empty if equal
+	Accept      *manage.AcceptResult // preview of importing it into the settings; nil if not requested
+	AcceptError page.Notice          // why the import is impossible
 }
 
-// compareRunning asks the node what it runs, and what it boots with. accept: what its settings could take of that, too.
-func (s *Site) compareRunning(ctx context.Context, v fleet.Server, accept bool) (*runningConfig, error) {
+// compareRunning fetches the node's running and boot configs and compares them. With accept, it also previews importing the
+// running config into the settings.
+func (s *Site) compareRunning(ctx context.Context, v fleet.Server, accept bool) (*runningComparison, error) {
 	var runs, boots []byte
-	var silent error
+	var queryErr error
 	if v.IsNode() {
-		runs, boots, silent = s.Operations.MachineConfigs(ctx, v)
+		runs, boots, queryErr = s.Operations.MachineConfigs(ctx, v)
 	}
-	running := func(context.Context, fleet.Server) ([]byte, error) { return runs, silent }
+	running := func(context.Context, fleet.Server) ([]byte, error) { return runs, queryErr }
 	p, err := s.Manager.Plan(ctx, patches.Change{}, patches.PlanOptions{Servers: []string{v.ID}, Running: running})
 	if err != nil {
-		return &runningConfig{Silent: page.ErrorNotice(err)}, ctx.Err()
+		return &runningComparison{QueryError: page.ErrorNotice(err)}, ctx.Err()
 	}
 
-	out := &runningConfig{Plan: p}
-	for _, silent := range p.Unreachable {
-		out.Silent = page.Notice{Tone: page.Attention, Text: "The node did not say what it runs: " + silent.Reason, Hint: silent.Hint, Remedies: silent.Ways}
+	out := &runningComparison{Plan: p}
+	for _, queryErr := range p.Unreachable {
+		out.QueryError = page.Notice{Tone: page.Attention, Text: "The node did not say what it runs: " + queryErr.Reason, Hint: queryErr.Hint, Remedies: queryErr.Ways}
 	}
-	if silent != nil || !v.IsNode() {
+	if queryErr != nil || !v.IsNode() {
 		return out, nil
 	}
 	d, err := s.Manager.DiffConfigs(ctx, v, runs, boots)
@@ -49,29 +50,29 @@ func (s *Site) compareRunning(ctx context.Context, v fleet.Server, accept bool) 
 		return nil, err
 	}
 	if !d.Empty() {
-		out.Boots = records.DiffLines(d)
+		out.BootDiff = records.DiffLines(d)
 	}
 	if t, trying, err := s.Operations.ActiveTrial(ctx, v.ID); err != nil {
 		return nil, err
 	} else if trying {
-		out.Tries = t
+		out.Trial = t
 	}
 	if accept {
 		k, err := s.Manager.Accept(ctx, access.Actor(ctx), v.ID, s.Operations.SettledConfig, manage.AcceptOptions{DryRun: true})
 		if out.Accept = &k; err != nil {
-			out.Loses = page.ErrorNotice(err)
+			out.AcceptError = page.ErrorNotice(err)
 		}
 	}
 	return out, ctx.Err()
 }
 
-// same says that the node runs what the records give it.
-func (c runningConfig) same() bool {
-	return c.Silent.Text == "" && len(c.Plan.Groups) == 0 && len(c.Plan.Broken) == 0
+// isInSync reports whether the node runs the generated config.
+func (c runningComparison) isInSync() bool {
+	return c.QueryError.Text == "" && len(c.Plan.Groups) == 0 && len(c.Plan.Broken) == 0
 }
 
-// acceptLayers are where the patches can go, the best place first.
-func acceptLayers(k manage.AcceptResult) []page.Option {
+// acceptLayerOptions returns the layers that can receive the patches, best first.
+func acceptLayerOptions(k manage.AcceptResult) []page.Option {
 	return page.BuildOptions(nil, k.Layers, func(l manage.AcceptedLayer) page.Option {
 		name := page.Capitalize(l.LayerRef.String())
 		if l.Nodes > 1 {
@@ -81,16 +82,16 @@ func acceptLayers(k manage.AcceptResult) []page.Option {
 	})
 }
 
-// AcceptRunning takes what the node runs into the settings.
+// AcceptRunning imports the node's running config into the settings.
 func (s *Site) AcceptRunning(w http.ResponseWriter, r *http.Request) error {
 	ctx := r.Context()
 	k, err := s.Manager.Accept(ctx, access.Actor(ctx), r.PathValue("ref"), s.Operations.SettledConfig, manage.AcceptOptions{Scope: fleet.Scope(r.PostFormValue("layer"))})
 	if err != nil {
-		return s.RejectForm(w, r, s.ServerConfig, err)
+		return s.RejectForm(w, r, s.LoadMachineConfigPage, err)
 	}
-	said := "The settings said already what " + k.Server.Name + " runs"
+	message := "The settings said already what " + k.Server.Name + " runs"
 	if len(k.Layers) > 0 {
-		said = "Saved in the settings of " + k.Layers[0].LayerRef.String() + " what " + k.Server.Name + " runs"
+		message = "Saved in the settings of " + k.Layers[0].LayerRef.String() + " what " + k.Server.Name + " runs"
 	}
-	return s.RedirectDone(w, r, "/servers/"+k.Server.ID+"/config", said)
+	return s.RedirectDone(w, r, "/servers/"+k.Server.ID+"/config", message)
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
-// runningCard is what the node runs, compared with the records.
+// runningCard compares the node's running config with the records.
 func runningCard(d serverConfigData) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
 		templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context
@@ -53,8 +53,8 @@ func runningCard(d serverConfigData) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		switch {
-		case d.Running.Silent.Text != "":
-			templ_7745c5c3_Err = page.NoticeBox(d.Running.Silent).Render(ctx, templ_7745c5c3_Buffer)
+		case d.Running.QueryError.Text != "":
+			templ_7745c5c3_Err = page.NoticeBox(d.Running.QueryError).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -75,7 +75,7 @@ func runningCard(d serverConfigData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-		case d.Running.same():
+		case d.Running.isInSync():
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 6, "<p class=\"notice ok\">")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
@@ -98,12 +98,12 @@ func runningCard(d serverConfigData) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		}
-		if len(d.Running.Boots) > 0 {
+		if len(d.Running.BootDiff) > 0 {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 9, "<h3>On its disk</h3>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			if !d.Running.Tries.Until.IsZero() {
+			if !d.Running.Trial.Until.IsZero() {
 				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 10, "<p>")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
@@ -117,7 +117,7 @@ func runningCard(d serverConfigData) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = page.TimeUntil(d.Running.Tries.Until).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.TimeUntil(d.Running.Trial.Until).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -144,7 +144,7 @@ func runningCard(d serverConfigData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = records.DiffBox(d.Running.Boots, "From what "+d.Server.Name+" runs to what it boots with").Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = records.DiffBox(d.Running.BootDiff, "From what "+d.Server.Name+" runs to what it boots with").Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -154,7 +154,7 @@ func runningCard(d serverConfigData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-		} else if d.Running.Silent.Text == "" && d.Server.IsNode() && !d.Running.same() {
+		} else if d.Running.QueryError.Text == "" && d.Server.IsNode() && !d.Running.isInSync() {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 14, "<div class=\"row\"><a class=\"button primary\" href=\"")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
@@ -194,7 +194,7 @@ func runningCard(d serverConfigData) templ.Component {
 	})
 }
 
-// acceptForm takes what the node runs into the settings.
+// acceptForm imports the node's running config into the settings.
 func acceptForm(d serverConfigData) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
 		templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context
@@ -233,8 +233,8 @@ func acceptForm(d serverConfigData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		if d.Running.Loses.Text != "" {
-			templ_7745c5c3_Err = page.NoticeBox(d.Running.Loses).Render(ctx, templ_7745c5c3_Buffer)
+		if d.Running.AcceptError.Text != "" {
+			templ_7745c5c3_Err = page.NoticeBox(d.Running.AcceptError).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -284,7 +284,7 @@ func acceptForm(d serverConfigData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.SelectField(page.Field{Form: "accept", Name: "layer", Label: "Where", Options: acceptLayers(*d.Running.Accept)}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.SelectField(page.Field{Form: "accept", Name: "layer", Label: "Where", Options: acceptLayerOptions(*d.Running.Accept)}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

@@ -15,27 +15,26 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
-// serversData is the page of all servers.
+// serversData is the view model of the server list.
 type serversData struct {
-	Filter    records.ServerFilter
-	Columns   []column
-	Rows      []records.ServerRow
-	Edit      *serverEdit // the open panel of one of them
-	Total     int         // that the filter chooses
-	All       int         // whatever the filter
-	Accounts  int
-	Clusters  []page.Option
-	Owners    []page.Option // accounts to choose from
-	Locations []page.Option
+	Filter         records.ServerFilter
+	Columns        []column
+	Rows           []records.ServerRow
+	Edit           *editPanelData // the open edit panel, if any
+	Matching       int            // servers that match the filter
+	AllCount       int            // all servers
+	AccountCount   int
+	Clusters       []page.Option
+	AccountOptions []page.Option
+	Locations      []page.Option
 }
 
-// List is the page of all servers.
-func (s *Site) List(r *http.Request) (page.View, error) {
+func (s *Site) LoadServersPage(r *http.Request) (page.View, error) {
 	f := records.ParseServerFilter(r.URL.Query())
 	if page.ExportFormat(r) != "" {
 		f.Page, f.Edit = 0, ""
 	}
-	d, err := s.serversData(r, f)
+	d, err := s.loadServersData(r, f)
 	if err != nil {
 		return page.View{}, err
 	}
@@ -48,45 +47,44 @@ func (s *Site) List(r *http.Request) (page.View, error) {
 	}, nil
 }
 
-func (s *Site) serversData(r *http.Request, f records.ServerFilter) (d serversData, err error) {
+func (s *Site) loadServersData(r *http.Request, f records.ServerFilter) (d serversData, err error) {
 	ctx := r.Context()
-	d.Filter, d.Columns = f, columnsOf(r)
+	d.Filter, d.Columns = f, visibleColumns(r)
 	chosen := f.StoreFilter()
-	if err := s.inState(ctx, f, &chosen); err != nil {
+	if err := s.applyStateFilter(ctx, f, &chosen); err != nil {
 		return d, err
 	}
 
-	chosen.WithoutFacts = page.ExportFormat(r) == "" && !slices.ContainsFunc(d.Columns, column.ofFacts)
+	chosen.WithoutFacts = page.ExportFormat(r) == "" && !slices.ContainsFunc(d.Columns, column.needsFacts)
 	all, err := s.Store.Servers(ctx, chosen)
 	if err != nil {
 		return d, err
 	}
 
-	if d.Total, err = s.Store.CountServers(ctx, chosen); err != nil {
+	if d.Matching, err = s.Store.CountServers(ctx, chosen); err != nil {
 		return d, err
 	}
-	if d.All, err = s.Store.CountServers(ctx, store.ServerFilter{IncludeMissing: true}); err != nil {
+	if d.AllCount, err = s.Store.CountServers(ctx, store.ServerFilter{IncludeMissing: true}); err != nil {
 		return d, err
 	}
 
-	if err := s.filterChoices(ctx, &d); err != nil {
+	if err := s.loadFilterOptions(ctx, &d); err != nil {
 		return d, err
 	}
-	if d.Rows, err = s.serverTable(ctx, all, d); err != nil {
+	if d.Rows, err = s.loadServerRows(ctx, all, d); err != nil {
 		return d, err
 	}
-	d.Edit, err = s.serverEdit(ctx, f, all)
+	d.Edit, err = s.loadEditPanel(ctx, f, all)
 	return d, err
 }
 
-// filterChoices reads what the filter offers.
-func (s *Site) filterChoices(ctx context.Context, d *serversData) error {
+func (s *Site) loadFilterOptions(ctx context.Context, d *serversData) error {
 	accounts, err := s.Store.Accounts(ctx)
 	if err != nil {
 		return err
 	}
-	d.Accounts = len(accounts)
-	d.Owners = page.BuildOptions([]page.Option{{Value: "", Name: "Any account"}}, accounts, func(a fleet.Account) page.Option { return page.Option{Value: a.ID, Name: a.Name} })
+	d.AccountCount = len(accounts)
+	d.AccountOptions = page.BuildOptions([]page.Option{{Value: "", Name: "Any account"}}, accounts, func(a fleet.Account) page.Option { return page.Option{Value: a.ID, Name: a.Name} })
 	locations, err := s.Store.ServerLocations(ctx)
 	if err != nil {
 		return err
@@ -96,8 +94,8 @@ func (s *Site) filterChoices(ctx context.Context, d *serversData) error {
 	return err
 }
 
-// serverTable is what the table says of servers, whatever columns it has.
-func (s *Site) serverTable(ctx context.Context, all []fleet.Server, d serversData) ([]records.ServerRow, error) {
+// loadServerRows builds the table's rows, with the data for every column.
+func (s *Site) loadServerRows(ctx context.Context, all []fleet.Server, d serversData) ([]records.ServerRow, error) {
 	standing, err := s.LoadStanding(ctx)
 	if err != nil {
 		return nil, err
@@ -110,7 +108,7 @@ func (s *Site) serverTable(ctx context.Context, all []fleet.Server, d serversDat
 	if err != nil {
 		return nil, err
 	}
-	owners, own, lans := page.OptionNames(d.Owners), page.OptionNames(configs), page.Names{}
+	owners, own, lans := page.OptionNames(d.AccountOptions), page.OptionNames(configs), page.Names{}
 	for _, v := range vswitches {
 		lans[v.ID] = v.Name
 	}
@@ -122,7 +120,7 @@ func (s *Site) serverTable(ctx context.Context, all []fleet.Server, d serversDat
 	return rows, nil
 }
 
-// serverParts are the rows, and around them the table for when other servers come into it.
+// serverParts returns a live part for each row, inside a table part that is replaced when the set of rows changes.
 func serverParts(d serversData) []page.Part {
 	ids := make([]string, 0, len(d.Rows))
 	for _, row := range d.Rows {
@@ -132,10 +130,10 @@ func serverParts(d serversData) []page.Part {
 	if d.Edit != nil {
 		edited = d.Edit.Row.ID
 	}
-	table := page.Part{ID: "servers-table", Key: page.HashKey([]any{ids, d.Total, d.All, d.Accounts, d.Filter, edited}), Component: serversTable(d)}
+	table := page.Part{ID: "servers-table", Key: page.HashKey([]any{ids, d.Matching, d.AllCount, d.AccountCount, d.Filter, edited}), Component: serversTable(d)}
 	parts := []page.Part{table}
 	for _, row := range d.Rows {
-		parts = append(parts, page.Part{ID: records.RowElementID(row), Key: page.HashKey(row), ParentID: "servers-table", Component: serverLine(d, row)})
+		parts = append(parts, page.Part{ID: records.RowElementID(row), Key: page.HashKey(row), ParentID: "servers-table", Component: serverTableRow(d, row)})
 	}
 	if d.Edit != nil {
 		parts = append(parts, page.Part{ID: "server-edit", Key: page.HashKey(d.Edit), ParentID: "servers-table", Component: serverEditRow(d)})
@@ -143,7 +141,7 @@ func serverParts(d serversData) []page.Part {
 	return parts
 }
 
-// serversSheet has every column, whatever the page shows.
+// serversSheet exports every column, including hidden ones.
 func serversSheet(rows []records.ServerRow) page.Sheet {
 	more := []column{
 		{Name: "hostname", text: func(r records.ServerRow) string { return cmp.Or(r.Hostname, r.Name) }},
@@ -168,17 +166,17 @@ func serversSheet(rows []records.ServerRow) page.Sheet {
 	return out
 }
 
-// SyncServers lists accounts at their providers: those of the chosen servers, or all.
+// SyncServers syncs the accounts of the selected servers, or all accounts if none is selected.
 func (s *Site) SyncServers(w http.ResponseWriter, r *http.Request) error {
 	ctx := r.Context()
-	ids, err := s.chosenOrAll(r)
+	ids, err := s.selectedServerIDs(r)
 	if err != nil {
 		return err
 	}
 
 	if len(ids) == 0 {
 		if err := s.Reconciler.SyncAll(ctx); err != nil {
-			return s.RejectForm(w, r, s.List, err)
+			return s.RejectForm(w, r, s.LoadServersPage, err)
 		}
 		n, err := s.Store.CountServers(ctx, store.ServerFilter{})
 		if err != nil {
@@ -197,7 +195,7 @@ func (s *Site) SyncServers(w http.ResponseWriter, r *http.Request) error {
 			continue
 		}
 		if _, err := s.Reconciler.Sync(ctx, v.AccountID); err != nil {
-			return s.RejectForm(w, r, s.List, err)
+			return s.RejectForm(w, r, s.LoadServersPage, err)
 		}
 		synced = append(synced, v.AccountID)
 	}

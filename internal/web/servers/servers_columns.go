@@ -10,17 +10,17 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
-// column is one that the table of servers can have, besides the name, which it always has.
+// column is an optional column of the server table. The name column is always shown.
 type column struct {
-	Name   string // in addresses and in the cookie
-	Title  string
-	Sort   string // what the store calls the order by it, "" if there is none
-	Class  string // of its cells
-	Chosen bool   // unless somebody chose otherwise
-	text   func(records.ServerRow) string
+	Name    string // used in URLs and in the cookie
+	Title   string
+	Sort    string // the store's sort key; "" if not sortable
+	Class   string // CSS class of the cells
+	Default bool   // shown unless the user chose other columns
+	text    func(records.ServerRow) string
 }
 
-// serverColumns are all columns, in their order.
+// serverColumns returns all optional columns in display order.
 func serverColumns() []column {
 	return []column{
 		{"state", "State", "state", "state", true, func(r records.ServerRow) string { return r.Status.Label }},
@@ -42,11 +42,11 @@ func serverColumns() []column {
 	}
 }
 
-// columnCookie keeps which columns somebody chose, as names between dots; it is no secret.
+// columnCookie stores the chosen columns as dot-separated names. It is not secret.
 const columnCookie = "server-columns"
 
-// columnsOf are the columns that a browser wants.
-func columnsOf(r *http.Request) []column {
+// visibleColumns returns the columns in the request's cookie, or the defaults.
+func visibleColumns(r *http.Request) []column {
 	wanted := map[string]bool{}
 	c, err := r.Cookie(columnCookie)
 	for name := range strings.SplitSeq(cookieValue(c), ".") {
@@ -54,7 +54,7 @@ func columnsOf(r *http.Request) []column {
 	}
 	return slices.DeleteFunc(serverColumns(), func(o column) bool {
 		if err != nil {
-			return !o.Chosen
+			return !o.Default
 		}
 		return !wanted[o.Name]
 	})
@@ -67,7 +67,7 @@ func cookieValue(c *http.Cookie) string {
 	return c.Value
 }
 
-// ChooseColumns keeps which columns the table is to have.
+// ChooseColumns stores the chosen columns in a cookie.
 func (s *Site) ChooseColumns(w http.ResponseWriter, r *http.Request) error {
 	var names []string
 	for _, c := range serverColumns() {
@@ -84,7 +84,7 @@ func (s *Site) ChooseColumns(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// ofFacts says that a column needs what the machine said of itself.
-func (c column) ofFacts() bool {
+// needsFacts reports whether the column shows hardware facts.
+func (c column) needsFacts() bool {
 	return c.Name == "cores" || c.Name == "memory" || c.Name == "disks" || c.Name == "uuid"
 }

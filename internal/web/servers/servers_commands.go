@@ -9,8 +9,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
-// joined writes conditions as a flag and a query take several.
-func joined(codes []condition.Code) string {
+// joinCodes joins conditions with commas, as flags and queries expect.
+func joinCodes(codes []condition.Code) string {
 	var all []string
 	for _, c := range codes {
 		all = append(all, string(c))
@@ -18,8 +18,8 @@ func joined(codes []condition.Code) string {
 	return strings.Join(all, ",")
 }
 
-// listing is what the filter of the page is called from a shell: as flags, and as a query.
-func (d serversData) listing() (flags []string, query url.Values) {
+// filterArgs returns the page's filter as CLI flags and as an API query.
+func (d serversData) filterArgs() (flags []string, query url.Values) {
 	query = url.Values{}
 	add := func(name, value string) {
 		if value != "" {
@@ -30,7 +30,7 @@ func (d serversData) listing() (flags []string, query url.Values) {
 	f := d.Filter
 	add("search", f.Search)
 	if f.State != "" {
-		add("condition", joined(records.CodesForStateFilter(f.State)))
+		add("condition", joinCodes(records.CodesForStateFilter(f.State)))
 	}
 	add("role", f.Role)
 	add("location", f.Location)
@@ -46,7 +46,7 @@ func (d serversData) listing() (flags []string, query url.Values) {
 	}
 
 	if f.Account != "" {
-		add("account", page.OptionNames(d.Owners)[f.Account])
+		add("account", page.OptionNames(d.AccountOptions)[f.Account])
 	}
 	if f.Missing {
 		flags = append(flags, "--missing")
@@ -56,9 +56,9 @@ func (d serversData) listing() (flags []string, query url.Values) {
 	return flags, query
 }
 
-// commands are what does the same as the page.
+// commands returns the page's CLI and REST equivalents.
 func (d serversData) commands() []page.Command {
-	flags, query := d.listing()
+	flags, query := d.filterArgs()
 	address := "GET /api/v1/servers"
 	if len(query) > 0 {
 		address += "?" + query.Encode()

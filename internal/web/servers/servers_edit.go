@@ -14,27 +14,27 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
-// serverEdit is the panel of one server in the table: what can be changed without leaving it.
-type serverEdit struct {
-	Row       records.ServerRow
-	Hostname  string // as assigned, "" if it is the server's name
-	ConfigID  string
-	VSwitchID string
-	Node      bool // it runs as a node: its assignment stays
-	Busy      string
-	Clusters  []page.Option
-	Configs   []page.Option
-	VSwitches []page.Option // of its account; none: it cannot be in one
+// editPanelData is the view model of the panel that edits a server inside the table.
+type editPanelData struct {
+	Row              records.ServerRow
+	Hostname         string // "" if it defaults to the server's name
+	ConfigID         string
+	VSwitchID        string
+	IsNode           bool // a node's assignment cannot be changed
+	RunningOperation string
+	Clusters         []page.Option
+	Configs          []page.Option
+	VSwitches        []page.Option // empty if the server cannot join a vSwitch
 }
 
-// serverEdit reads the panel that the address opens, if its server is on the page.
-func (s *Site) serverEdit(ctx context.Context, f records.ServerFilter, all []fleet.Server) (*serverEdit, error) {
+// loadEditPanel loads the panel that the URL opens. It returns nil if that server is not on the page.
+func (s *Site) loadEditPanel(ctx context.Context, f records.ServerFilter, all []fleet.Server) (*editPanelData, error) {
 	i := slices.IndexFunc(all, func(v fleet.Server) bool { return v.ID == f.Edit })
 	if i < 0 {
 		return nil, nil
 	}
 	v := all[i]
-	e := &serverEdit{Hostname: v.Assignment.Hostname, ConfigID: v.Assignment.ConfigID, VSwitchID: v.VSwitchID, Node: v.IsNode()}
+	e := &editPanelData{Hostname: v.Assignment.Hostname, ConfigID: v.Assignment.ConfigID, VSwitchID: v.VSwitchID, IsNode: v.IsNode()}
 	standing, err := s.LoadStanding(ctx)
 	if err != nil {
 		return nil, err
@@ -42,7 +42,7 @@ func (s *Site) serverEdit(ctx context.Context, f records.ServerFilter, all []fle
 
 	e.Row = records.ServerRows(all[i:i+1], page.Names{}, standing)[0]
 	if standing.IsBusy(v.ID) {
-		e.Busy = page.KindTitle(standing.LatestOperation(v.ID).Kind)
+		e.RunningOperation = page.KindTitle(standing.LatestOperation(v.ID).Kind)
 	}
 	if e.Clusters, err = s.ClusterOptions(ctx); err != nil {
 		return nil, err
@@ -54,12 +54,12 @@ func (s *Site) serverEdit(ctx context.Context, f records.ServerFilter, all []fle
 	if e.Configs, err = s.ConfigOptions(ctx, page.Option{Value: "", Name: "From the cluster"}); err != nil {
 		return nil, err
 	}
-	e.VSwitches, err = s.vswitchesFor(ctx, v)
+	e.VSwitches, err = s.vswitchOptions(ctx, v)
 	return e, err
 }
 
-// vswitchesFor are the vSwitches that a server can be moved into, and none; nothing for one that cannot be in any.
-func (s *Site) vswitchesFor(ctx context.Context, v fleet.Server) ([]page.Option, error) {
+// vswitchOptions returns "None" and the vSwitches that a server can join, or nil if it is not a Robot server.
+func (s *Site) vswitchOptions(ctx context.Context, v fleet.Server) ([]page.Option, error) {
 	if v.Provider != fleet.HetznerRobot {
 		return nil, nil
 	}
@@ -73,41 +73,41 @@ func (s *Site) vswitchesFor(ctx context.Context, v fleet.Server) ([]page.Option,
 	return out, err
 }
 
-// backToRow is the table as it was, without the panel, at the server's row.
-func backToRow(r *http.Request, id string) string {
+// rowURL returns the URL of the server's row in the filtered table, with the panel closed.
+func rowURL(r *http.Request, id string) string {
 	return records.ParseServerFilter(r.URL.Query()).EditURL("") + "#server-" + id
 }
 
-// RenameRow names a server at its provider.
+// RenameRow renames a server from the table's edit panel.
 func (s *Site) RenameRow(w http.ResponseWriter, r *http.Request) error {
 	v, err := s.Manager.RenameServer(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), strings.TrimSpace(r.PostFormValue("name")))
 	if err != nil {
-		return s.RejectForm(w, r, s.List, err)
+		return s.RejectForm(w, r, s.LoadServersPage, err)
 	}
-	return s.RedirectDone(w, r, backToRow(r, v.ID), "It is named "+v.Name+" at its provider now")
+	return s.RedirectDone(w, r, rowURL(r, v.ID), "It is named "+v.Name+" at its provider now")
 }
 
-// AssignRow changes the assignment of a server, as far as the panel has it.
+// AssignRow changes the assignment fields that the edit panel shows.
 func (s *Site) AssignRow(w http.ResponseWriter, r *http.Request) error {
 	change, err := field.ReadForm[client.AssignmentChange](r.PostForm)
 	if err != nil {
-		return s.RejectForm(w, r, s.List, err)
+		return s.RejectForm(w, r, s.LoadServersPage, err)
 	}
 	v, err := s.Manager.Assign(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), change)
 	if err != nil {
-		return s.RejectForm(w, r, s.List, err)
+		return s.RejectForm(w, r, s.LoadServersPage, err)
 	}
 	if !v.Assignment.Assigned() {
-		return s.RedirectDone(w, r, backToRow(r, v.ID), v.Name+" belongs to no cluster")
+		return s.RedirectDone(w, r, rowURL(r, v.ID), v.Name+" belongs to no cluster")
 	}
-	return s.RedirectDone(w, r, backToRow(r, v.ID), v.Name+" is assigned as a "+strings.ToLower(page.RoleTitle(v.Assignment.Role))+", node name "+v.Hostname())
+	return s.RedirectDone(w, r, rowURL(r, v.ID), v.Name+" is assigned as a "+strings.ToLower(page.RoleTitle(v.Assignment.Role))+", node name "+v.Hostname())
 }
 
-// MoveRow moves a server into a vSwitch, or out of all.
-func (s *Site) MoveRow(w http.ResponseWriter, r *http.Request) error {
+// SetRowVSwitch moves a server into a vSwitch, or out of all, from the edit panel.
+func (s *Site) SetRowVSwitch(w http.ResponseWriter, r *http.Request) error {
 	op, err := s.Operations.SetVSwitch(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), r.PostFormValue("vswitch"))
 	if err != nil {
-		return s.RejectForm(w, r, s.List, err)
+		return s.RejectForm(w, r, s.LoadServersPage, err)
 	}
-	return s.RedirectStarted(w, r, backToRow(r, op.ServerID), "Robot is asked to change its vSwitch")
+	return s.RedirectStarted(w, r, rowURL(r, op.ServerID), "Robot is asked to change its vSwitch")
 }

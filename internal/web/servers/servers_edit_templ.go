@@ -17,7 +17,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
-// serverEditRow is the panel below a server's row: forms of their own, so that one that is refused leaves the others.
+// serverEditRow renders the edit panel below a server's row. It has separate forms, so that rejecting one does not affect the others.
 func serverEditRow(d serversData) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
 		templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context
@@ -64,7 +64,7 @@ func serverEditRow(d serversData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = moveRowForm(d).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = vswitchRowForm(d).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -89,10 +89,10 @@ func serverEditRow(d serversData) templ.Component {
 	})
 }
 
-// rowAction is where a form of the panel is sent: with the page's filter, so that it is the page that is shown again.
-func (d serversData) rowAction(what string) templ.SafeURL {
+// rowAction returns the action URL of a panel's form. It carries the filter, so that the same page is shown afterwards.
+func (d serversData) rowAction(action string) templ.SafeURL {
 	_, query, _ := strings.Cut(d.Filter.URL(), "?")
-	return templ.SafeURL("/servers/" + d.Edit.Row.ID + "/row/" + what + "?" + query)
+	return templ.SafeURL("/servers/" + d.Edit.Row.ID + "/row/" + action + "?" + query)
 }
 
 func renameRowForm(d serversData) templ.Component {
@@ -179,15 +179,15 @@ func assignRowForm(d serversData) templ.Component {
 			templ_7745c5c3_Var7 = templ.NopComponent
 		}
 		ctx = templ.ClearChildren(ctx)
-		if d.Edit.Node {
+		if d.Edit.IsNode {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 9, "<div class=\"stack\"><p class=\"hint\">It is a node of ")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 			var templ_7745c5c3_Var8 string
-			templ_7745c5c3_Var8, templ_7745c5c3_Err = templ.JoinStringErrs(clusterOf(d))
+			templ_7745c5c3_Var8, templ_7745c5c3_Err = templ.JoinStringErrs(editedClusterName(d))
 			if templ_7745c5c3_Err != nil {
-				return templ.Error{Err: templ_7745c5c3_Err, FileName: `servers/servers_edit.templ`, Line: 43, Col: 49}
+				return templ.Error{Err: templ_7745c5c3_Err, FileName: `servers/servers_edit.templ`, Line: 43, Col: 57}
 			}
 			_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var8))
 			if templ_7745c5c3_Err != nil {
@@ -223,15 +223,15 @@ func assignRowForm(d serversData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-		} else if d.Edit.Busy != "" {
+		} else if d.Edit.RunningOperation != "" {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 13, "<p class=\"hint\">You can change its assignment after this ends: ")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 			var templ_7745c5c3_Var11 string
-			templ_7745c5c3_Var11, templ_7745c5c3_Err = templ.JoinStringErrs(d.Edit.Busy)
+			templ_7745c5c3_Var11, templ_7745c5c3_Err = templ.JoinStringErrs(d.Edit.RunningOperation)
 			if templ_7745c5c3_Err != nil {
-				return templ.Error{Err: templ_7745c5c3_Err, FileName: `servers/servers_edit.templ`, Line: 47, Col: 78}
+				return templ.Error{Err: templ_7745c5c3_Err, FileName: `servers/servers_edit.templ`, Line: 47, Col: 90}
 			}
 			_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var11))
 			if templ_7745c5c3_Err != nil {
@@ -295,9 +295,11 @@ func (d serversData) editRole() fleet.Role {
 	return fleet.GuessRole(d.Edit.Row.Name)
 }
 
-func clusterOf(d serversData) string { return page.OptionNames(d.Edit.Clusters)[d.Edit.Row.ClusterID] }
+func editedClusterName(d serversData) string {
+	return page.OptionNames(d.Edit.Clusters)[d.Edit.Row.ClusterID]
+}
 
-func moveRowForm(d serversData) templ.Component {
+func vswitchRowForm(d serversData) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
 		templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context
 		if templ_7745c5c3_CtxErr := ctx.Err(); templ_7745c5c3_CtxErr != nil {

@@ -10,44 +10,43 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
-// chip is one condition of a filter, and the address without it.
-type chip struct{ Name, Value, Without string }
+// filterChip is an active filter condition and the URL that removes it.
+type filterChip struct{ Name, Value, RemoveURL string }
 
-// chips are the conditions of the page's filter, each to be taken away by itself.
-func (d serversData) chips() []chip {
+func (d serversData) filterChips() []filterChip {
 	f := d.Filter
 	f.Page, f.Edit = 1, ""
-	word := func(all []page.Option, value string) string {
+	label := func(all []page.Option, value string) string {
 		if i := slices.IndexFunc(all, func(o page.Option) bool { return o.Value == value }); i >= 0 {
 			return all[i].Name
 		}
 		return value
 	}
-	var out []chip
+	var out []filterChip
 	for _, c := range []struct {
 		name, value string
 		field       *string
 	}{
 		{"Search", f.Search, &f.Search},
 		{"State", records.StateFilterLabel(f.State), &f.State},
-		{"Cluster", word(d.Clusters, f.Cluster), &f.Cluster},
-		{"Role", word(records.RoleOptions(), f.Role), &f.Role},
+		{"Cluster", label(d.Clusters, f.Cluster), &f.Cluster},
+		{"Role", label(records.RoleOptions(), f.Role), &f.Role},
 		{"Location", f.Location, &f.Location},
-		{"Account", word(d.Owners, f.Account), &f.Account},
-		{"Problem", word(problemOptions(), f.Problem), &f.Problem},
+		{"Account", label(d.AccountOptions, f.Account), &f.Account},
+		{"Problem", label(problemOptions(), f.Problem), &f.Problem},
 	} {
 		was := *c.field
 		if was == "" {
 			continue
 		}
 		*c.field = ""
-		out = append(out, chip{c.name, c.value, f.URL()})
+		out = append(out, filterChip{c.name, c.value, f.URL()})
 		*c.field = was
 	}
 
 	if f.Missing {
 		f.Missing = false
-		out = append(out, chip{"Missing", "shown too", f.URL()})
+		out = append(out, filterChip{"Missing", "shown too", f.URL()})
 	}
 	return out
 }
@@ -63,8 +62,8 @@ func problemOptions() []page.Option {
 	}
 }
 
-// chosenOrAll are the servers that a request names, or, if it says so, all that the filter of its page chooses.
-func (s *Site) chosenOrAll(r *http.Request) ([]string, error) {
+// selectedServerIDs returns the servers named in the request or, with all=true, every server that matches the page's filter.
+func (s *Site) selectedServerIDs(r *http.Request) ([]string, error) {
 	if r.Method == http.MethodPost && r.PostFormValue("all") != "true" || r.Method != http.MethodPost && r.URL.Query().Get("all") != "true" {
 		return page.SelectedServers(r), nil
 	}
@@ -76,7 +75,7 @@ func (s *Site) chosenOrAll(r *http.Request) ([]string, error) {
 	f.Page = 0
 	o := f.StoreFilter()
 	o.WithoutFacts = true
-	if err := s.inState(r.Context(), f, &o); err != nil {
+	if err := s.applyStateFilter(r.Context(), f, &o); err != nil {
 		return nil, err
 	}
 	all, err := s.Store.Servers(r.Context(), o)

@@ -16,8 +16,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
-// inState narrows a search to servers that are in the state of the filter, as the page shows it.
-func (s *Site) inState(ctx context.Context, f records.ServerFilter, o *store.ServerFilter) error {
+// applyStateFilter restricts o to the servers whose displayed state matches f.
+func (s *Site) applyStateFilter(ctx context.Context, f records.ServerFilter, o *store.ServerFilter) error {
 	if f.State == "" {
 		return nil
 	}
@@ -27,15 +27,15 @@ func (s *Site) inState(ctx context.Context, f records.ServerFilter, o *store.Ser
 	}
 	o.IncludeMissing = slices.Contains(codes, condition.Missing)
 	ids, err := manage.ServerIDsInCondition(ctx, s.Store, codes...)
-	o.IDs = append(ids, "") // no server has it: none chosen is not all
+	o.IDs = append(ids, "") // a dummy id: an empty list would match all servers
 	return err
 }
 
-// RetryServers takes up again what stopped on the chosen servers, and leads to what asks on them.
+// RetryServers retries the failed operations of the selected servers, then redirects to their open questions, if any.
 func (s *Site) RetryServers(w http.ResponseWriter, r *http.Request) error {
 	ctx, back := r.Context(), page.SafeRedirectURL("/servers?"+r.PostFormValue("of"))
 	r.PostForm.Set("back", back)
-	ids, err := s.chosenOrAll(r)
+	ids, err := s.selectedServerIDs(r)
 	if err != nil {
 		return err
 	}
@@ -56,7 +56,7 @@ func (s *Site) RetryServers(w http.ResponseWriter, r *http.Request) error {
 	}
 
 	if len(stopped) == 0 && len(asking) == 0 {
-		return s.RejectForm(w, r, s.List, fleet.Errorf(fleet.Invalid, "nothing stopped on the chosen servers").WithHint("those on which something did, or asks, come first in the table"))
+		return s.RejectForm(w, r, s.LoadServersPage, fleet.Errorf(fleet.Invalid, "nothing stopped on the chosen servers").WithHint("those on which something did, or asks, come first in the table"))
 	}
 	if len(asking) > 0 && len(asking) <= page.MaxWizardServers {
 		r.PostForm.Set("back", progress.InstallsURL(asking...))

@@ -1,4 +1,4 @@
-// Package servers is pages of servers: the table of all, one of them, and what is done to many.
+// Package servers serves the pages of servers: the table, a single server, and bulk actions.
 package servers
 
 import (
@@ -6,14 +6,13 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
-// Site has the loaders and actions of these pages; the list of all routes names them.
+// Site provides the loaders and handlers of these pages. Package web routes to them.
 type Site struct {
 	*records.Site
-	ops    *progress.Site
-	curves curves
+	ops *progress.Site
+	cpu cpuHistories
 }
 
-// New makes them on top of what all areas share.
 func New(r *records.Site, ops *progress.Site) *Site {
 	return &Site{Site: r, ops: ops}
 }
