@@ -74,9 +74,9 @@ func (s *site) pages() map[string]page.Loader {
 		"/{$}":       s.home.Overview,
 		"/search":    s.home.Search,
 		"/events":    s.ops.Events,
-		"/accounts":  s.settings.Accounts,
-		"/notifiers": s.settings.Notifiers,
-		"/settings":  s.settings.Settings,
+		"/accounts":  s.settings.LoadAccountsPage,
+		"/notifiers": s.settings.LoadNotifiersPage,
+		"/settings":  s.settings.LoadSettingsPage,
 		"/failed":    s.LoadFailurePage,
 
 		"/servers":                  s.servers.LoadServersPage,
@@ -177,7 +177,7 @@ func (s *site) generalActions() map[string]page.Handler {
 		"POST /accounts/{ref}/remove": s.settings.RemoveAccount,
 
 		"POST /notifiers":              s.settings.AddNotifier,
-		"POST /notifiers/{ref}/update": s.settings.ChangeNotifier,
+		"POST /notifiers/{ref}/update": s.settings.UpdateNotifier,
 		"POST /notifiers/{ref}/test":   s.settings.TestNotifier,
 		"POST /notifiers/{ref}/remove": s.settings.RemoveNotifier,
 

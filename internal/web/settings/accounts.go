@@ -17,55 +17,52 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
-// accountsData is the page of all accounts. It never holds credentials.
+// accountsData is the view model of the accounts page. It never holds credentials.
 type accountsData struct {
 	Rows []accountRow
 	Key  records.SSHKey
 }
 
-// accountRow is one account.
 type accountRow struct {
 	ID, Name        string
 	Provider        fleet.Provider
 	Status          page.Status
 	Problem         string
 	Servers         int
-	Missing         int    // that it does not list any more
-	User            string // of the webservice, "" at the Cloud
+	Missing         int    // servers that the account no longer lists
+	User            string // Robot webservice user; "" for the Cloud
 	Checked, Synced time.Time
 	Created         time.Time
 	Budgets         []budgetRow
 }
 
-// budgetRow is a group of calls that the provider counts.
+// budgetRow is the rate limit of one group of provider API calls.
 type budgetRow struct {
-	What, Group string
-	Calls, Left int
-	Back        time.Time // when all are back; zero while none is used
-	Evenly      bool      // they come back one by one
-	Status      page.Status
+	Label, Group     string
+	Calls, Left      int
+	RefilledAt       time.Time // zero while no call is used
+	RefillsGradually bool
+	Status           page.Status
 }
 
-// percent is how much is left of it, for the drawing.
-func (b budgetRow) percent() int {
+func (b budgetRow) percentLeft() int {
 	if b.Calls == 0 {
 		return 0
 	}
 	return b.Left * 100 / b.Calls
 }
 
-// manual says that its servers were added by hand: there is nobody to ask.
-func (a accountRow) manual() bool { return a.Provider == fleet.Manual }
+// isManual reports whether the account holds manually added servers, and so has no provider API.
+func (a accountRow) isManual() bool { return a.Provider == fleet.Manual }
 
-// Accounts is the page of all accounts.
-func (s *Site) Accounts(r *http.Request) (page.View, error) {
+func (s *Site) LoadAccountsPage(r *http.Request) (page.View, error) {
 	all, err := s.Store.Accounts(r.Context())
 	if err != nil {
 		return page.View{}, err
 	}
 	d := accountsData{Key: records.PublicSSHKey(s.Key)}
 	for _, a := range all {
-		row, err := s.accountRow(r.Context(), a)
+		row, err := s.loadAccountRow(r.Context(), a)
 		if err != nil {
 			return page.View{}, err
 		}
@@ -89,8 +86,8 @@ func (s *Site) Accounts(r *http.Request) (page.View, error) {
 	}, nil
 }
 
-// accountRow reads one account, without what opens it.
-func (s *Site) accountRow(ctx context.Context, a fleet.Account) (row accountRow, err error) {
+// loadAccountRow builds an account's row, without its credentials.
+func (s *Site) loadAccountRow(ctx context.Context, a fleet.Account) (row accountRow, err error) {
 	row = accountRow{
 		ID: a.ID, Name: a.Name, Provider: a.Provider, Status: records.AccountStatus(a), Problem: a.Problem, User: a.User, Checked: a.CheckedAt, Synced: a.SyncedAt, Created: a.CreatedAt,
 	}
@@ -105,14 +102,14 @@ func (s *Site) accountRow(ctx context.Context, a fleet.Account) (row accountRow,
 	budgets, err := s.Manager.Budgets(ctx, a.ID)
 	for _, b := range budgets {
 		row.Budgets = append(row.Budgets, budgetRow{
-			What: b.Description, Group: b.Group, Calls: b.Limit.Calls, Left: b.Remaining(), Back: b.RefilledAt, Evenly: b.Limit.Refill,
+			Label: b.Description, Group: b.Group, Calls: b.Limit.Calls, Left: b.Remaining(), RefilledAt: b.RefilledAt, RefillsGradually: b.Limit.Refill,
 			Status: budgetStatus(b.Remaining(), b.Limit.Calls),
 		})
 	}
 	return row, err
 }
 
-// budgetStatus says whether calls run short: below a fifth, what is under way may use up the rest.
+// budgetStatus warns when less than a fifth of the calls is left, because running operations may use up the rest.
 func budgetStatus(left, calls int) page.Status {
 	switch {
 	case left == 0:
@@ -123,14 +120,13 @@ func budgetStatus(left, calls int) page.Status {
 	return page.Status{Tone: page.Ok, Label: "Enough", Detail: ""}
 }
 
-// budgetSheet is the table of budgets for other programs.
 func budgetSheet(rows []accountRow) page.Sheet {
 	out := page.Sheet{Name: "budgets", NoFooterLink: true, Columns: []string{"account", "provider", "group", "calls", "left", "all back at"}}
 	for _, row := range rows {
 		for _, b := range row.Budgets {
 			back := ""
-			if !b.Back.IsZero() {
-				back = b.Back.UTC().Format(time.RFC3339)
+			if !b.RefilledAt.IsZero() {
+				back = b.RefilledAt.UTC().Format(time.RFC3339)
 			}
 			out.Rows = append(out.Rows, []string{row.Name, string(row.Provider), b.Group, strconv.Itoa(b.Calls), strconv.Itoa(b.Left), back})
 		}
@@ -138,16 +134,16 @@ func budgetSheet(rows []accountRow) page.Sheet {
 	return out
 }
 
-// AddAccount tries the credentials, keeps the account and lists what it has.
+// AddAccount verifies the credentials, stores the account and syncs its servers.
 func (s *Site) AddAccount(w http.ResponseWriter, r *http.Request) error {
 	ctx := r.Context()
 	account, err := records.ParseAccountForm(r)
 	if err != nil {
-		return s.RejectForm(w, r, s.Accounts, err)
+		return s.RejectForm(w, r, s.LoadAccountsPage, err)
 	}
 	a, err := s.Manager.AddAccount(ctx, access.Actor(ctx), account)
 	if err != nil {
-		return s.RejectForm(w, r, s.Accounts, err)
+		return s.RejectForm(w, r, s.LoadAccountsPage, err)
 	}
 	if a.Problem != "" {
 		return s.RedirectDone(w, r, "/accounts", "Added "+a.Name+"; its servers could not be listed yet: "+a.Problem)
@@ -159,38 +155,38 @@ func (s *Site) AddAccount(w http.ResponseWriter, r *http.Request) error {
 	return s.RedirectDone(w, r, "/accounts", "Added "+a.Name+": it lists "+page.FormatCount(n, "server"))
 }
 
-// RotateAccount gives an account other credentials, once they work.
+// RotateAccount verifies new credentials and then replaces the old ones.
 func (s *Site) RotateAccount(w http.ResponseWriter, r *http.Request) error {
 	to, err := field.ReadForm[client.Credentials](r.PostForm)
 	r.PostForm.Del("password")
 	r.PostForm.Del("token")
 	if err != nil {
-		return s.RejectForm(w, r, s.Accounts, err)
+		return s.RejectForm(w, r, s.LoadAccountsPage, err)
 	}
 	a, err := s.Manager.RotateCredentials(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), to)
 	if err != nil {
-		return s.RejectForm(w, r, s.Accounts, err)
+		return s.RejectForm(w, r, s.LoadAccountsPage, err)
 	}
 	return s.RedirectDone(w, r, "/accounts", a.Name+" has its new credentials: revoke the old ones at Hetzner now")
 }
 
-// CheckAccount tries the credentials once more.
+// CheckAccount verifies the stored credentials.
 func (s *Site) CheckAccount(w http.ResponseWriter, r *http.Request) error {
 	a, err := s.Manager.CheckAccount(r.Context(), r.PathValue("ref"))
 	if err != nil {
-		return s.RejectForm(w, r, s.Accounts, err)
+		return s.RejectForm(w, r, s.LoadAccountsPage, err)
 	}
 	return s.RedirectDone(w, r, "/accounts", "The credentials of "+a.Name+" work")
 }
 
-// SyncAccount lists the account's servers.
+// SyncAccount fetches the account's servers from the provider.
 func (s *Site) SyncAccount(w http.ResponseWriter, r *http.Request) error {
 	a, err := s.Store.Account(r.Context(), r.PathValue("ref"))
 	if err != nil {
 		return err
 	}
 	if _, err := s.Reconciler.Sync(r.Context(), a.ID); err != nil {
-		return s.RejectForm(w, r, s.Accounts, err)
+		return s.RejectForm(w, r, s.LoadAccountsPage, err)
 	}
 	n, err := s.Store.CountServers(r.Context(), store.ServerFilter{AccountID: a.ID})
 	if err != nil {
@@ -199,17 +195,16 @@ func (s *Site) SyncAccount(w http.ResponseWriter, r *http.Request) error {
 	return s.RedirectDone(w, r, "/accounts", a.Name+" lists "+page.FormatCount(n, "server"))
 }
 
-// RemoveAccount forgets an account.
 func (s *Site) RemoveAccount(w http.ResponseWriter, r *http.Request) error {
 	a, err := s.Store.Account(r.Context(), r.PathValue("ref"))
 	if err != nil {
 		return err
 	}
 	if err := page.CheckConfirmation(r, "forget account "+a.Name, a.Name); err != nil {
-		return s.RejectForm(w, r, s.Accounts, err)
+		return s.RejectForm(w, r, s.LoadAccountsPage, err)
 	}
 	if err := s.Manager.RemoveAccount(r.Context(), access.Actor(r.Context()), a.ID); err != nil {
-		return s.RejectForm(w, r, s.Accounts, err)
+		return s.RejectForm(w, r, s.LoadAccountsPage, err)
 	}
 	return s.RedirectDone(w, r, "/accounts", "Forgot account "+a.Name)
 }

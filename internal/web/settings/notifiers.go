@@ -13,8 +13,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// Notifiers is the page of who is told what needs a person.
-func (s *Site) Notifiers(r *http.Request) (page.View, error) {
+func (s *Site) LoadNotifiersPage(r *http.Request) (page.View, error) {
 	all, err := s.Store.Notifiers(r.Context())
 	return page.View{
 		Title: "Notifiers", Section: "/settings", Crumbs: []page.Crumb{{Name: "Settings", Href: "/settings"}}, Address: "/notifiers",
@@ -37,8 +36,7 @@ func (s *Site) Notifiers(r *http.Request) (page.View, error) {
 	}, err
 }
 
-// kindOptions are the kinds of notifiers.
-func kindOptions() []page.Option {
+func notifierKindOptions() []page.Option {
 	return []page.Option{
 		{Value: string(fleet.Slack), Name: "Slack, Mattermost, Rocket.Chat, Discord"},
 		{Value: string(fleet.Email), Name: "E-mail"},
@@ -47,13 +45,12 @@ func kindOptions() []page.Option {
 	}
 }
 
-// kindName is a kind for people.
-func kindName(kind fleet.NotifierKind) string {
+func notifierKindLabel(kind fleet.NotifierKind) string {
 	return map[fleet.NotifierKind]string{fleet.Slack: "Slack, or alike", fleet.Email: "E-mail", fleet.Ntfy: "ntfy", fleet.Webhook: "Webhook"}[kind]
 }
 
-// quietText says when a notifier is left alone.
-func quietText(n fleet.Notifier) string {
+// describeSchedule describes which messages a notifier gets and when.
+func describeSchedule(n fleet.Notifier) string {
 	zone := n.TimeZone
 	if zone == "" {
 		zone = "UTC"
@@ -67,19 +64,18 @@ func quietText(n fleet.Notifier) string {
 	return "Everything, at any time"
 }
 
-// AddNotifier sends a test message, and keeps a notifier if it was taken.
+// AddNotifier sends a test message and stores the notifier if it is accepted.
 func (s *Site) AddNotifier(w http.ResponseWriter, r *http.Request) error {
-	n := typed(r)
+	n := parseNotifierForm(r)
 	n.Kind = fleet.NotifierKind(r.PostFormValue("kind"))
 	n, err := s.Manager.AddNotifier(r.Context(), access.Actor(r.Context()), n)
 	if err != nil {
-		return s.RejectForm(w, r, s.Notifiers, err)
+		return s.RejectForm(w, r, s.LoadNotifiersPage, err)
 	}
 	return s.RedirectDone(w, r, "/notifiers", n.Name+" was sent a test message, and is told what needs a person from now on")
 }
 
-// typed is what a form says of a notifier.
-func typed(r *http.Request) fleet.Notifier {
+func parseNotifierForm(r *http.Request) fleet.Notifier {
 	value := func(name string) string { return strings.TrimSpace(r.PostFormValue(name)) }
 	n := fleet.Notifier{Name: value("name"), Address: value("address"), TimeZone: value("zone"), UrgentOnly: value("urgent") == "true"}
 	for text := range strings.SplitSeq(value("quiet"), ",") {
@@ -90,16 +86,16 @@ func typed(r *http.Request) fleet.Notifier {
 	return n
 }
 
-// ChangeNotifier changes one. It keeps its address if none is typed.
-func (s *Site) ChangeNotifier(w http.ResponseWriter, r *http.Request) error {
-	n := typed(r)
+// UpdateNotifier updates a notifier. An empty address field keeps the current address.
+func (s *Site) UpdateNotifier(w http.ResponseWriter, r *http.Request) error {
+	n := parseNotifierForm(r)
 	change := client.NotifierUpdate{Name: &n.Name, Quiet: &n.QuietHours, TimeZone: &n.TimeZone, UrgentOnly: &n.UrgentOnly}
 	if n.Address != "" {
 		change.Address = &n.Address
 	}
 	n, err := s.Manager.ChangeNotifier(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), change)
 	if err != nil {
-		return s.RejectForm(w, r, s.Notifiers, err)
+		return s.RejectForm(w, r, s.LoadNotifiersPage, err)
 	}
 	return s.RedirectDone(w, r, "/notifiers", n.Name+" is changed")
 }
@@ -108,15 +104,14 @@ func (s *Site) ChangeNotifier(w http.ResponseWriter, r *http.Request) error {
 func (s *Site) TestNotifier(w http.ResponseWriter, r *http.Request) error {
 	n, err := s.Manager.TestNotifier(r.Context(), r.PathValue("ref"))
 	if err != nil {
-		return s.RejectForm(w, r, s.Notifiers, err)
+		return s.RejectForm(w, r, s.LoadNotifiersPage, err)
 	}
 	return s.RedirectDone(w, r, "/notifiers", n.Name+" has taken a test message at "+time.Now().UTC().Format("15:04:05")+" UTC")
 }
 
-// RemoveNotifier forgets one.
 func (s *Site) RemoveNotifier(w http.ResponseWriter, r *http.Request) error {
 	if err := s.Manager.RemoveNotifier(r.Context(), access.Actor(r.Context()), r.PathValue("ref")); err != nil {
-		return s.RejectForm(w, r, s.Notifiers, err)
+		return s.RejectForm(w, r, s.LoadNotifiersPage, err)
 	}
 	return s.RedirectDone(w, r, "/notifiers", "Removed")
 }

@@ -17,35 +17,33 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
-// settingsData is the page of settings.
 type settingsData struct {
-	About      records.AppSettings
-	Version    string
-	Talos      string // newest it knows
-	Kubernetes string
-	Actor      string
-	Key        records.SSHKey
-	Address    []install.AddressCheck // nil: nobody asked
-	Tokens     []tokenRow
-	Made       *page.CreatedToken
-	Counts     settingCounts
+	About         records.AppSettings
+	Version       string
+	Talos         string // newest supported version
+	Kubernetes    string
+	Actor         string
+	Key           records.SSHKey
+	AddressChecks []install.AddressCheck // nil unless the check was requested
+	Tokens        []tokenRow
+	NewToken      *page.CreatedToken
+	Counts        accountCounts
 }
 
-type settingCounts struct{ Accounts, Problems int }
+type accountCounts struct{ Accounts, Problems int }
 
-// tokenRow is an API token, without its text.
+// tokenRow is an API token without its secret text.
 type tokenRow struct {
 	ID, Name, Actor        string
 	Created, Used, Expires time.Time
 }
 
-// Settings is the page of settings.
-func (s *Site) Settings(r *http.Request) (page.View, error) {
+func (s *Site) LoadSettingsPage(r *http.Request) (page.View, error) {
 	d := settingsData{
 		About: s.About, Version: s.Version, Talos: machineconfig.NewestTalos(), Kubernetes: machineconfig.DefaultKubernetes(),
-		Actor: access.Actor(r.Context()), Key: records.PublicSSHKey(s.Key), Made: page.SentFormFrom(r.Context()).NewToken,
+		Actor: access.Actor(r.Context()), Key: records.PublicSSHKey(s.Key), NewToken: page.SentFormFrom(r.Context()).NewToken,
 	}
-	if err := s.readSettings(r.Context(), &d); err != nil {
+	if err := s.loadTokensAndCounts(r.Context(), &d); err != nil {
 		return page.View{}, err
 	}
 
@@ -67,16 +65,16 @@ func (s *Site) Settings(r *http.Request) (page.View, error) {
 	}
 
 	if page.WantsQuery(r) {
-		d.Address = s.Operations.CheckPublicAddress(r.Context())
-		v.Address, v.ReloadOn = "/settings?ask=now", nil // what was answered is of one moment
+		d.AddressChecks = s.Operations.CheckPublicAddress(r.Context())
+		v.Address, v.ReloadOn = "/settings?ask=now", nil // a one-time result, so no live updates
 	}
-	if d.Made != nil {
+	if d.NewToken != nil {
 		v.ReloadOn = nil
 	}
 	return v, nil
 }
 
-func (s *Site) readSettings(ctx context.Context, d *settingsData) error {
+func (s *Site) loadTokensAndCounts(ctx context.Context, d *settingsData) error {
 	tokens, err := s.Store.Tokens(ctx)
 	if err != nil {
 		return err
@@ -102,13 +100,12 @@ func tokenSheet(rows []tokenRow) page.Sheet {
 	return out
 }
 
-// tokenEnds are the ends that a new token may be given here; the command line knows more.
-func tokenEnds() []page.Option {
+// tokenExpiryOptions returns the lifetimes that the form offers. The CLI accepts others.
+func tokenExpiryOptions() []page.Option {
 	return []page.Option{{Value: "", Name: "Never"}, {Value: "30", Name: "In 30 days"}, {Value: "90", Name: "In 90 days"}, {Value: "365", Name: "In a year"}}
 }
 
-// ends says when a token ends, or that it has.
-func (t *tokenRow) ends(now time.Time) string {
+func (t *tokenRow) expiryLabel(now time.Time) string {
 	switch {
 	case t.Expires.IsZero():
 		return "Never"
@@ -118,17 +115,17 @@ func (t *tokenRow) ends(now time.Time) string {
 	return t.Expires.UTC().Format(time.DateOnly)
 }
 
-// CreateToken makes an API token. The page that answers shows it for some minutes.
+// CreateToken creates an API token. The result page shows it for a few minutes.
 func (s *Site) CreateToken(w http.ResponseWriter, r *http.Request) error {
 	actor := access.Actor(r.Context())
-	days, _ := strconv.Atoi(r.PostFormValue("days")) // of a list; what is none of it is refused below
+	days, _ := strconv.Atoi(r.PostFormValue("days")) // an invalid value is rejected below
 	var end time.Time
 	if r.PostFormValue("days") != "" {
 		end = s.Manager.Now().AddDate(0, 0, days)
 	}
 	t, text, err := s.Access.NewTokenUntil(r.Context(), actor, strings.TrimSpace(r.PostFormValue("name")), end)
 	if err != nil {
-		return s.RejectForm(w, r, s.Settings, err)
+		return s.RejectForm(w, r, s.LoadSettingsPage, err)
 	}
 	if err := s.Store.Audit(r.Context(), actor, "token.create", "token", t.ID, "created "+t.Name); err != nil {
 		return err
@@ -136,7 +133,6 @@ func (s *Site) CreateToken(w http.ResponseWriter, r *http.Request) error {
 	return s.RedirectWithForm(w, r, "/settings", page.SentForm{InputOnly: true, NewToken: &page.CreatedToken{Name: t.Name, Text: text}})
 }
 
-// RevokeToken makes a token open nothing from now on.
 func (s *Site) RevokeToken(w http.ResponseWriter, r *http.Request) error {
 	ref := r.PathValue("ref")
 	tokens, err := s.Store.Tokens(r.Context())
@@ -152,14 +148,14 @@ func (s *Site) RevokeToken(w http.ResponseWriter, r *http.Request) error {
 	}
 
 	if name == "" {
-		return s.RejectForm(w, r, s.Settings, fleet.Errorf(fleet.NotFound, "there is no such token: it was revoked already"))
+		return s.RejectForm(w, r, s.LoadSettingsPage, fleet.Errorf(fleet.NotFound, "there is no such token: it was revoked already"))
 	}
 	if err := page.CheckConfirmation(r, "revoke token "+name, name); err != nil {
-		return s.RejectForm(w, r, s.Settings, err)
+		return s.RejectForm(w, r, s.LoadSettingsPage, err)
 	}
 
 	if err := s.Store.RemoveToken(r.Context(), ref); err != nil {
-		return s.RejectForm(w, r, s.Settings, err)
+		return s.RejectForm(w, r, s.LoadSettingsPage, err)
 	}
 	if err := s.Store.Audit(r.Context(), access.Actor(r.Context()), "token.delete", "token", ref, "revoked "+name); err != nil {
 		return err

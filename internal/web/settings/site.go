@@ -1,14 +1,13 @@
-// Package settings is pages of accounts, API tokens and how this program is set.
+// Package settings serves the pages of accounts, notifiers, API tokens and the program's settings.
 package settings
 
 import "github.com/talos-manager/talos-manager/internal/web/records"
 
-// Site has the loaders and actions of these pages; the list of all routes names them.
+// Site provides the loaders and handlers of these pages. Package web routes to them.
 type Site struct {
 	*records.Site
 }
 
-// New makes them on top of what all areas share.
 func New(r *records.Site) *Site {
 	return &Site{Site: r}
 }
