@@ -25,43 +25,43 @@ func (l *lab) rebootByClicks(t *testing.T, b *webtest.Tab, c *client.Client) {
 		t.Fatal(err)
 	}
 
-	b.Go("/clusters/" + cluster.ID + "/settings#at-reboot")
+	b.Navigate("/clusters/" + cluster.ID + "/settings#at-reboot")
 	b.Press("Only say what it would do")
-	b.Says("What would be done", "Reboot 5 nodes of "+clusterName+"?", "These cannot leave now: pod default/shop-", "In this order: worker-")
+	b.WaitForText("What would be done", "Reboot 5 nodes of "+clusterName+"?", "These cannot leave now: pod default/shop-", "In this order: worker-")
 	takeScreenshots(b, "rollout-plan")
 	b.Type("#reboot-confirm", clusterName)
 	b.Press("Reboot the nodes of " + clusterName)
-	b.Says("Rebooting the nodes of " + clusterName)
+	b.WaitForText("Rebooting the nodes of " + clusterName)
 	all, err := c.Operations(t.Context(), client.OperationFilter{Kind: "cluster.reboot"})
 	if err != nil || len(all.Items) != 1 {
 		t.Fatalf("%+v, %v", all.Items, err)
 	}
-	b.Go("/operations/" + all.Items[0].ID)
-	b.Says("Stop after these nodes")
+	b.Navigate("/operations/" + all.Items[0].ID)
+	b.WaitForText("Stop after these nodes")
 	whole := b.Path()
 	b.Press("Pause")
-	b.Says("no other node is begun with")
+	b.WaitForText("no other node is begun with")
 	takeScreenshots(b, "rollout-paused")
 	b.Press("Resume")
-	b.Says("Resumed") // the previous page may also show the worker with the question
+	b.WaitForText("Resumed") // the previous page may also show the worker with the question
 
 	const (
 		asks = `[...document.querySelectorAll(".rolled li")].find((row) => row.innerText.includes("Asks you"))`
 		over = `document.querySelectorAll(".rolled li").length === 5 && !document.body.innerText.includes("Stop after these nodes")`
 	)
-	b.Until("the worker with the pod asks", asks+" !== undefined")
+	b.WaitUntil("the worker with the pod asks", asks+" !== undefined")
 	for { // the pod may start on the next node
-		b.Go(webtest.Eval[string](b, asks+`.querySelector("a").getAttribute("href")`))
-		b.Says("What is to become of the pods that cannot leave node", "kubectl -n default edit pdb shop")
+		b.Navigate(webtest.Eval[string](b, asks+`.querySelector("a").getAttribute("href")`))
+		b.WaitForText("What is to become of the pods that cannot leave node", "kubectl -n default edit pdb shop")
 		b.Press("Leave")
-		b.Says("these stay until the node stops them")
-		b.Go(whole)
-		b.Until("another node asks, or all are back", asks+" !== undefined || "+over)
+		b.WaitForText("these stay until the node stops them")
+		b.Navigate(whole)
+		b.WaitUntil("another node asks, or all are back", asks+" !== undefined || "+over)
 		if webtest.Eval[bool](b, over) {
 			break
 		}
 	}
-	b.Says("Done")
+	b.WaitForText("Done")
 	takeScreenshots(b, "rollout")
 	l.waitForAllReady(t.Context(), t, c)
 }

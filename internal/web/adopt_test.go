@@ -45,8 +45,8 @@ func TestARunningClusterIsTakenOverByItsPages(t *testing.T) {
 	at := "/clusters/" + c.ID + "/adopt"
 	b := l.openTab(t, webtest.Options{}, at)
 	b.Press("Find and take over its nodes")
-	b.Says("Taken over: 1 node", "home-1", "v1.13.9")
-	b.Quiet()
+	b.WaitForText("Taken over: 1 node", "home-1", "v1.13.9")
+	b.AssertNoErrors()
 	l.submit(t, l.get(t, at, http.StatusOK), at, nil, http.StatusOK).assertText(t, "None of 1 server runs as a node of this cluster")
 	if s := l.serverNamed(t, "home-1"); s.State != fleet.Configured && s.State != fleet.Ready {
 		t.Errorf("it is %s", s.State)

@@ -11,11 +11,11 @@ import (
 func (l *lab) openTab(t testing.TB, o webtest.Options, path string) *webtest.Tab {
 	t.Helper()
 	b := webtest.Open(t, l.server.URL, o)
-	b.Go("/login")
+	b.Navigate("/login")
 	b.Type("#password", password)
 	b.Press("Log in")
-	b.Says("Overview")
-	b.Go(path)
+	b.WaitForText("Overview")
+	b.Navigate(path)
 	return b
 }
 

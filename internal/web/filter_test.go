@@ -20,10 +20,10 @@ func TestEachFieldOfAFilterWorksWhenItIsLeft(t *testing.T) {
 		{"/events", "actor", "admin"},
 		{"/events", "verb", "server"},
 	} {
-		b.Go(c.page)
+		b.Navigate(c.page)
 		b.Type(`main .filter [name="`+c.field+`"]`, c.value)
-		b.Keys("\t")
-		b.Until(c.page+" is filtered by "+c.field, `new URLSearchParams(location.search).get("`+c.field+`") === "`+c.value+`"`)
+		b.SendKeys("\t")
+		b.WaitUntil(c.page+" is filtered by "+c.field, `new URLSearchParams(location.search).get("`+c.field+`") === "`+c.value+`"`)
 	}
 }
 
@@ -35,10 +35,10 @@ func TestARefusedFilterSaysWhy(t *testing.T) {
 	l.seedLogPages(t)
 	b := l.openTab(t, webtest.Options{Phone: true}, "/logs?regexp=true")
 	b.Type("#logs-text", "*etcd")
-	b.Says("missing argument to repetition operator")
+	b.WaitForText("missing argument to repetition operator")
 	saveScreenshots(b, "refused-filter")
 	b.Type("#logs-text", "kube-api-access-39[89]")
-	b.Until("it is filtered, and nothing is refused", `document.querySelectorAll(".node-log li").length === 2 && !document.querySelector("main .notice.broken")`)
+	b.WaitUntil("it is filtered, and nothing is refused", `document.querySelectorAll(".node-log li").length === 2 && !document.querySelector("main .notice.broken")`)
 }
 
 // After the session ends, a filter leads to the login and then to the filtered page.
@@ -52,7 +52,7 @@ func TestAFilterOfSomebodyLoggedOutLeadsToTheLogin(t *testing.T) {
 	webtest.Eval[bool](b, `((f) => { f.value = "server-1"; return f.dispatchEvent(new Event("input", { bubbles: true })) })(document.querySelector("#filter-search"))`)
 	b.Type("#password", password)
 	b.Press("Log in")
-	b.Until("the servers are filtered", `location.search === "?search=server-1" && document.querySelectorAll("#servers-table tbody tr").length === 1`)
+	b.WaitUntil("the servers are filtered", `location.search === "?search=server-1" && document.querySelectorAll("#servers-table tbody tr").length === 1`)
 }
 
 // A filter request that gets no response is retried when the server is back.
@@ -63,10 +63,10 @@ func TestAFilterOutlivesARestartOfTheProgram(t *testing.T) {
 	b := l.openTab(t, webtest.Options{}, "/servers")
 	l.restart(t, func() {
 		b.Type("#filter-search", "server-1")
-		b.Says("Reconnecting")
+		b.WaitForText("Reconnecting")
 	})
-	b.Until("the servers are filtered", `location.search === "?search=server-1" && document.querySelectorAll("#servers-table tbody tr").length === 1`)
-	b.Until("it is connected again", `document.getElementById("reconnecting").hidden`)
-	b.Forgive("/live/", "/servers", "[object Event]", "htmx:", "ERR_CONNECTION") // the failed requests
-	b.Go("/nowhere")
+	b.WaitUntil("the servers are filtered", `location.search === "?search=server-1" && document.querySelectorAll("#servers-table tbody tr").length === 1`)
+	b.WaitUntil("it is connected again", `document.getElementById("reconnecting").hidden`)
+	b.IgnoreErrors("/live/", "/servers", "[object Event]", "htmx:", "ERR_CONNECTION") // the failed requests
+	b.Navigate("/nowhere")
 }

@@ -18,9 +18,9 @@ func TestPicturesOfAFleet(t *testing.T) {
 	b := l.openTab(t, webtest.Options{}, "/")
 	for name, path := range map[string]string{"fleet": "/", "fleet-installs": "/installs", "fleet-cluster": "/clusters/" + c.ID} {
 		for look, o := range map[string]webtest.Options{"light": {}, "dark": {Dark: true}, "phone": {Phone: true}} {
-			b.Become(o)
-			b.Go(path)
-			b.Screen(dir + "/" + name + "-" + look + ".webp")
+			b.Emulate(o)
+			b.Navigate(path)
+			b.Screenshot(dir + "/" + name + "-" + look + ".webp")
 		}
 	}
 }

@@ -47,18 +47,18 @@ func TestManyServersAreSquaresAndBars(t *testing.T) {
 	b := l.openTab(t, webtest.Options{}, "/clusters/"+c.ID)
 	at := func(name string) string { return `document.activeElement.title.startsWith("` + name + `:")` }
 	webtest.Eval[bool](b, `(document.querySelector(".squares a.square").focus(), true)`)
-	b.Keys(kb.ArrowRight + kb.ArrowRight)
-	b.Until("arrows move along a row", at("worker-2"))
-	b.Keys(kb.ArrowDown)
-	b.Until("and to the next one", at("worker-8"))
+	b.SendKeys(kb.ArrowRight + kb.ArrowRight)
+	b.WaitUntil("arrows move along a row", at("worker-2"))
+	b.SendKeys(kb.ArrowDown)
+	b.WaitUntil("and to the next one", at("worker-8"))
 	if stops := webtest.Eval[int](b, `document.querySelectorAll('.squares a[tabindex="0"]').length`); stops != 1 {
 		t.Errorf("Tab stops at %d squares", stops)
 	}
-	b.Keys("\r")
-	b.Until("Enter opens the server", `document.querySelector("h1").innerText === "worker-8"`)
+	b.SendKeys("\r")
+	b.WaitUntil("Enter opens the server", `document.querySelector("h1").innerText === "worker-8"`)
 	for _, path := range []string{"/clusters/" + c.ID, "/installs", "/"} {
-		b.Go(path)
-		b.Axe()
+		b.Navigate(path)
+		b.CheckAccessibility()
 	}
 }
 
@@ -85,14 +85,14 @@ func TestManyServersAreChosenAtOnce(t *testing.T) {
 
 	b := l.openTab(t, webtest.Options{}, "/install")
 	b.Click("#filter-search")
-	b.Keys("worker-12")
-	b.Says("1–11 of 11")
+	b.SendKeys("worker-12")
+	b.WaitForText("1–11 of 11")
 	b.Click("tbody tr:nth-child(2) .choose label")
-	b.Says("1 server chosen")
+	b.WaitForText("1 server chosen")
 	b.Press("All 11 that match")
-	b.Says("11 servers chosen")
+	b.WaitForText("11 servers chosen")
 	b.Press("Install Talos…")
-	b.Says("Install Talos on 11 servers")
+	b.WaitForText("Install Talos on 11 servers")
 }
 
 // With many servers, the wizard has fields for groups. Servers that a form omits stay unchanged.

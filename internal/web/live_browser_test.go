@@ -45,10 +45,10 @@ func TestAChosenDiskStaysWhenItsServerIsReadAgain(t *testing.T) {
 		facts := v.Facts
 		facts.Disks = append([]fleet.Disk{{Name: "sdz", WWID: "naa.1", Model: "new in " + v.Name, SizeBytes: 1e12}}, facts.Disks...)
 		must(t, l.store.SetFacts(t.Context(), v.ID, facts))
-		b.Says("new in " + v.Name)
+		b.WaitForText("new in " + v.Name)
 	}
-	b.Until("the disk is the chosen one", fmt.Sprintf(`document.querySelector('[name="disk-%s"]:checked').value === %q`, worker.ID, other))
-	b.Until("the rule is there", fmt.Sprintf(`document.querySelector('[name="rule-%s"]').value === "rule:largest"`, plane.ID))
+	b.WaitUntil("the disk is the chosen one", fmt.Sprintf(`document.querySelector('[name="disk-%s"]:checked').value === %q`, worker.ID, other))
+	b.WaitUntil("the rule is there", fmt.Sprintf(`document.querySelector('[name="rule-%s"]').value === "rule:largest"`, plane.ID))
 }
 
 // A focused link gets its new target, and keeps the focus when other links appear.
@@ -62,12 +62,12 @@ func TestALinkWithTheFocusIsRenewed(t *testing.T) {
 	before := webtest.Eval[string](b, focused)
 	asks := workflow.Change{State: fleet.Asking, Question: chooseDiskQuestion(), Release: true}
 	l.addOperation(t, fleet.Operation{Kind: "server.rescue", ServerID: l.serverNamed(t, "server-5").ID}, asks)
-	b.Until("it says what runs now", fmt.Sprintf(`%s !== %q`, focused, before))
+	b.WaitUntil("it says what runs now", fmt.Sprintf(`%s !== %q`, focused, before))
 
 	webtest.Eval[bool](b, `([...document.querySelectorAll("#overview-needs li a")].at(-1).focus(), true)`)
 	before = webtest.Eval[string](b, focused)
 	l.addOperation(t, fleet.Operation{Kind: "server.boot", ServerID: l.serverNamed(t, "server-6").ID}, asks)
-	b.Until("another need is there", `document.querySelector("#overview-needs").innerText.includes("server-6")`)
+	b.WaitUntil("another need is there", `document.querySelector("#overview-needs").innerText.includes("server-6")`)
 	if now := webtest.Eval[string](b, focused); now != before {
 		t.Errorf("the focus was on %q, and is on %q", before, now)
 	}
@@ -85,11 +85,11 @@ func TestAPageHasOneStream(t *testing.T) {
 	for _, search := range []string{"server-1", "server-2"} {
 		for n := range 2 {
 			webtest.Eval[bool](b, `document.getElementById("stream").source.dispatchEvent(new Event("error"))`)
-			b.Until("it tries again", fmt.Sprintf("sources.length > %d && %s", n, one))
+			b.WaitUntil("it tries again", fmt.Sprintf("sources.length > %d && %s", n, one))
 		}
 		webtest.Eval[bool](b, `document.getElementById("stream").source.dispatchEvent(new Event("error"))`) // a reconnect is pending when the filter changes
 		b.Type("#filter-search", search)
-		b.Until("the stream is that of "+search, fmt.Sprintf(`open().some((s) => s.url.includes(%q)) && %s`, search, one))
+		b.WaitUntil("the stream is that of "+search, fmt.Sprintf(`open().some((s) => s.url.includes(%q)) && %s`, search, one))
 	}
 	webtest.Eval[bool](b, `(dispatchEvent(new Event("focus")), document.dispatchEvent(new Event("visibilitychange")))`)
 	if !webtest.Eval[bool](b, one) {
@@ -108,17 +108,17 @@ func TestAPageSaysThatItsReaderIsLoggedOut(t *testing.T) {
 		must(t, l.store.SetProviderStatus(t.Context(), l.serverNamed(t, "server-1").ID, "server-1", name, fleet.PowerOff, false, time.Now()))
 	}
 	changes("away")
-	b.Says("You are logged out")
+	b.WaitForText("You are logged out")
 	saveScreenshots(b, "logged-out")
 	logIn(b)
-	b.Until("it goes on", `document.getElementById("logged-out").hidden`)
+	b.WaitUntil("it goes on", `document.getElementById("logged-out").hidden`)
 	logOut(b)
 	changes("back")
-	b.Says("You are logged out")
+	b.WaitForText("You are logged out")
 	b.Press("Log in")
 	b.Type("#password", password)
 	b.Press("Log in")
-	b.Until("it is the page again", `location.pathname + location.search === "/servers?search=server-1"`)
+	b.WaitUntil("it is the page again", `location.pathname + location.search === "/servers?search=server-1"`)
 }
 
 // Missing heartbeats reveal a connection that dropped without an error.
@@ -126,17 +126,17 @@ func TestASilentStreamIsReconnected(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	b := l.openTab(t, webtest.Options{Phone: true}, "/")
-	b.Until("it is connected", `document.getElementById("stream").source?.readyState === EventSource.OPEN`)
+	b.WaitUntil("it is connected", `document.getElementById("stream").source?.readyState === EventSource.OPEN`)
 	webtest.Eval[bool](b, `(() => {
   window.real = { EventSource, now: Date.now };
   window.EventSource = class extends EventTarget { close() {} };
   Date.now = () => real.now() + 41000;
   return true;
 })()`)
-	b.Says("Reconnecting")
+	b.WaitForText("Reconnecting")
 	saveScreenshots(b, "reconnecting")
 	webtest.Eval[bool](b, `(() => { window.EventSource = real.EventSource; Date.now = () => real.now() + 82000; return true; })()`)
-	b.Until("it is connected", `document.getElementById("reconnecting").hidden`)
+	b.WaitUntil("it is connected", `document.getElementById("reconnecting").hidden`)
 }
 
 // patchLogParentJS replaces the part that contains the log, as a stream does. The lines arrive separately.
@@ -154,10 +154,10 @@ func TestALogThatIsReadStaysWhereItIs(t *testing.T) {
 	id := l.addInstall(t, "web-0", l.addWebCluster(t, 1), time.Now().Add(-5*time.Minute), 3)
 	l.appendLog(t, id, "write the image", strings.Split(strings.Repeat("a block\n", 80), "\n")...)
 	b := l.openTab(t, webtest.Options{}, "/servers/web-0")
-	b.Until("it is connected", `document.getElementById("stream").source`)
+	b.WaitUntil("it is connected", `document.getElementById("stream").source`)
 	webtest.Eval[float64](b, `(document.querySelector("[data-log]").scrollTop = 40)`)
 	webtest.Eval[bool](b, patchLogParentJS)
-	b.Says("Renewed", "a block")
+	b.WaitForText("Renewed", "a block")
 	if at := webtest.Eval[float64](b, `document.querySelector("[data-log]").scrollTop`); at != 40 {
 		t.Errorf("it was read at 40, and stands at %v", at)
 	}

@@ -67,9 +67,9 @@ func TestManyLinesAreScrolled(t *testing.T) {
 		text = appendLogLine(text, "worker-1", "kubelet", "info", begin.Add(time.Duration(i)*100*time.Millisecond), fmt.Sprintf("line %d of many", i))
 	}
 	b := l.openTab(t, webtest.Options{}, "/logs")
-	b.Says("No line yet")
+	b.WaitForText("No line yet")
 	send(text)
-	b.Says("line 19999 of many")
+	b.WaitForText("line 19999 of many")
 
 	p := l.get(t, "/logs?text=line+19999", http.StatusOK)
 	p.assertText(t, "line 19999 of many")
@@ -84,20 +84,20 @@ func TestManyLinesAreScrolled(t *testing.T) {
 
 	// Scrolling up loads older lines even while a request for new lines is in flight.
 	webtest.Eval[bool](b, `(() => { const ask = fetch; window.fetch = async (...of) => { window.fetch = ask; window.asks = true; await new Promise((go) => setTimeout(go, 500)); return ask(...of); }; return true; })()`)
-	b.Until("it asks for new lines", `window.asks === true`)
+	b.WaitUntil("it asks for new lines", `window.asks === true`)
 	for first := 19_750; first > 17_000; first -= 250 {
 		webtest.Eval[float64](b, `document.querySelector(".node-log").scrollTop = 0`)
-		b.Until("older lines are there", fmt.Sprintf(`[...document.querySelectorAll(".node-log li")].some((l) => l.textContent.includes("line %d of many"))`, first-250))
+		b.WaitUntil("older lines are there", fmt.Sprintf(`[...document.querySelectorAll(".node-log li")].some((l) => l.textContent.includes("line %d of many"))`, first-250))
 	}
 	if n := webtest.Eval[int](b, `document.querySelectorAll(".node-log li").length`); n > 1600 {
 		t.Errorf("there are %d lines at once", n)
 	}
 	b.Press("To the end")
-	b.Until("the end is there", `document.querySelector(".node-log").lastElementChild.textContent.includes("line 19999 of many")`)
+	b.WaitUntil("the end is there", `document.querySelector(".node-log").lastElementChild.textContent.includes("line 19999 of many")`)
 	send(appendLogLine(nil, "worker-1", "kubelet", "error", time.Now(), "the newest of all"))
-	b.Says("the newest of all")
+	b.WaitForText("the newest of all")
 	b.Type("#logs-text", "line 77 of")
-	b.Until("the search is done", `document.querySelectorAll(".node-log li").length === 1`)
+	b.WaitUntil("the search is done", `document.querySelectorAll(".node-log li").length === 1`)
 }
 
 // holdNextFetchJS holds the next fetch until answers() is called. window.asks is true once it has started.
@@ -125,7 +125,7 @@ func TestTheEndOfTheLinesIsReachedWhileOthersAreFetched(t *testing.T) {
 	}
 	send(text)
 	b := l.openTab(t, webtest.Options{}, "/logs")
-	b.Says("line 3999 of many")
+	b.WaitForText("line 3999 of many")
 	const (
 		up  = `document.querySelector(".node-log").scrollTop = 0`
 		end = `((log) => log.scrollHeight - log.scrollTop - log.clientHeight < 24 &&
@@ -135,29 +135,29 @@ func TestTheEndOfTheLinesIsReachedWhileOthersAreFetched(t *testing.T) {
 	older := func() {
 		t.Helper()
 		webtest.Eval[bool](b, holdNextFetchJS)
-		b.Until("older lines are asked for", "("+up+", asks)")
+		b.WaitUntil("older lines are asked for", "("+up+", asks)")
 	}
 	for range 7 { // until the newest lines are evicted
 		before := webtest.Eval[string](b, first)
 		webtest.Eval[float64](b, up)
-		b.Until("older lines are there", first+" !== "+fmt.Sprintf("%q", before))
+		b.WaitUntil("older lines are there", first+" !== "+fmt.Sprintf("%q", before))
 	}
 	older()
 	b.Press("To the end")
 	webtest.Eval[bool](b, "(answers(), true)")
-	b.Until("the end is there", end)
+	b.WaitUntil("the end is there", end)
 
 	for range 5 { // now fill the list to its limit
 		before := webtest.Eval[string](b, first)
 		webtest.Eval[float64](b, up)
-		b.Until("older lines are there", first+" !== "+fmt.Sprintf("%q", before))
+		b.WaitUntil("older lines are there", first+" !== "+fmt.Sprintf("%q", before))
 	}
 	older()
 	b.Press("To the end")
 	webtest.Eval[bool](b, "(answers(), true)")
 	send(appendLogLine(nil, "worker-1", "kubelet", "info", begin.Add(time.Hour), "line 3999 of many, and one more"))
-	b.Says("and one more")
-	b.Until("it is still the end", end)
+	b.WaitForText("and one more")
+	b.WaitUntil("it is still the end", end)
 }
 
 // When lines stop arriving, the page says why: the user is logged out, or the manager is unreachable.
@@ -166,13 +166,13 @@ func TestLinesThatComeNoMoreSayWhy(t *testing.T) {
 	l := newLab(t)
 	l.startLogReceiver(t)(appendLogLine(nil, "worker-1", "kubelet", "info", time.Now(), "the only line"))
 	b := l.openTab(t, webtest.Options{}, "/logs")
-	b.Says("the only line")
+	b.WaitForText("the only line")
 	logOut(b)
-	b.Says("You are logged out")
+	b.WaitForText("You are logged out")
 	logIn(b)
-	b.Until("it goes on", `document.getElementById("logged-out").hidden`)
+	b.WaitUntil("it goes on", `document.getElementById("logged-out").hidden`)
 	webtest.Eval[bool](b, `(() => { window.ask = fetch; window.fetch = () => Promise.reject(new TypeError("nobody answers")); return true; })()`)
-	b.Says("Reconnecting")
+	b.WaitForText("Reconnecting")
 	webtest.Eval[bool](b, `(() => { window.fetch = ask; return true; })()`)
-	b.Until("it goes on", `document.getElementById("reconnecting").hidden`)
+	b.WaitUntil("it goes on", `document.getElementById("reconnecting").hidden`)
 }

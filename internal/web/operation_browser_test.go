@@ -38,7 +38,7 @@ func TestTwoBrowsersSeeOneOperation(t *testing.T) {
 	a, b := l.openTab(t, webtest.Options{}, "/operations/"+id), l.openTab(t, webtest.Options{Phone: true, Dark: true}, "/operations/"+id)
 	both := []*webtest.Tab{a, b}
 	for _, tab := range both {
-		tab.Says("Choose the disk", "about to read the facts")
+		tab.WaitForText("Choose the disk", "about to read the facts")
 		webtest.Eval[bool](tab, "(window.stillTheSame = true)")
 	}
 
@@ -46,15 +46,15 @@ func TestTwoBrowsersSeeOneOperation(t *testing.T) {
 	l.appendLog(t, id, "choose the disk", "the first of both")
 	l.updateOperation(t, id, workflow.Change{State: fleet.Waiting, Release: true, Step: ptr("wait for a miracle"), WaitingFor: ptr("one"), Steps: []fleet.OperationStep{{Name: "wait for a miracle", State: fleet.Waiting, StartedAt: time.Now()}}})
 	for _, tab := range both {
-		tab.Says("the first of both", "Wait for a miracle", "Waiting for one")
-		tab.Until("it was not loaded again", "window.stillTheSame")
+		tab.WaitForText("the first of both", "Wait for a miracle", "Waiting for one")
+		tab.WaitUntil("it was not loaded again", "window.stillTheSame")
 	}
 
 	b.Reload()
-	b.Says("the first of both")
+	b.WaitForText("the first of both")
 	l.appendLog(t, id, "wait for a miracle", "after the reload", "and one more")
 	for _, tab := range both {
-		tab.Says("after the reload", "and one more")
+		tab.WaitForText("after the reload", "and one more")
 		if got := visibleLogLines(tab)[before:]; !slices.Equal(got, []string{"the first of both", "after the reload", "and one more"}) {
 			t.Errorf("the log goes on with %q", got)
 		}
@@ -62,7 +62,7 @@ func TestTwoBrowsersSeeOneOperation(t *testing.T) {
 
 	l.updateOperation(t, id, workflow.Change{State: fleet.Succeeded, Finished: ptr(time.Now()), Release: true})
 	for _, tab := range both {
-		tab.Says("It is done: there is nothing to decide")
+		tab.WaitForText("It is done: there is nothing to decide")
 	}
 }
 
@@ -94,26 +94,26 @@ func TestALogOutlivesARestartOfTheProgram(t *testing.T) {
 	l := newLab(t)
 	id := l.addInstall(t, "web-0", l.addWebCluster(t, 1), time.Now().Add(-time.Minute), 2)
 	b := l.openTab(t, webtest.Options{}, "/operations/"+id)
-	b.Says("about to check the records")
+	b.WaitForText("about to check the records")
 	before := len(visibleLogLines(b))
 	l.appendLog(t, id, "boot the rescue system", "line 1")
-	b.Says("line 1")
+	b.WaitForText("line 1")
 	webtest.Eval[bool](b, "(window.stillTheSame = true)")
 	l.restart(t, func() {
-		b.Says("Reconnecting")
+		b.WaitForText("Reconnecting")
 		l.appendLog(t, id, "boot the rescue system", "line 2", "line 3")
 	})
-	b.Says("line 3")
-	b.Until("it is connected again", `document.getElementById("reconnecting").hidden`)
+	b.WaitForText("line 3")
+	b.WaitUntil("it is connected again", `document.getElementById("reconnecting").hidden`)
 	l.appendLog(t, id, "boot the rescue system", "line 4")
-	b.Says("line 4")
+	b.WaitForText("line 4")
 
 	if got := visibleLogLines(b)[before:]; !slices.Equal(got, []string{"line 1", "line 2", "line 3", "line 4"}) {
 		t.Errorf("the log goes on with %q", got)
 	}
-	b.Until("it was not loaded again", "window.stillTheSame")
-	b.Forgive("/live/", "[object Event]") // the interrupted stream
-	b.Go("/nowhere")                      // has no stream that would delay shutdown
+	b.WaitUntil("it was not loaded again", "window.stillTheSame")
+	b.IgnoreErrors("/live/", "[object Event]") // the interrupted stream
+	b.Navigate("/nowhere")                     // has no stream that would delay shutdown
 }
 
 // patchQuestionJS replaces the part with the question, as a stream does. The new part lacks the typed answer.
@@ -130,22 +130,22 @@ func TestAQuestionAboutDisksIsAnsweredInTheBrowser(t *testing.T) {
 	cluster := l.addWebCluster(t, 1)
 	id := l.addInstall(t, "web-0", cluster, time.Now().Add(-3*time.Minute), 5)
 	b := l.openTab(t, webtest.Options{Phone: true}, "/operations/"+id)
-	b.Says("Choose the disk")
+	b.WaitForText("Choose the disk")
 	q := eraseDiskQuestion()
 	q.Disks[0].Disk.Talos = &fleet.ExistingTalos{Cluster: "stage", Hostname: "cp-1", Endpoint: "https://198.51.100.9:6443"}
 	q.Disks[0].Effects = append([]string{q.Disks[0].Disk.Talos.String()}, q.Disks[0].Effects...)
 	l.updateOperation(t, id, workflow.Change{State: fleet.Asking, Question: q, Release: true})
-	b.Says("Disk nvme0n1 holds Talos of node cp-1 in cluster stage", "S64GNX0T123", "512 GB", "All of it is lost", "RAID array md1 raid1 loses a member: it is degraded")
+	b.WaitForText("Disk nvme0n1 holds Talos of node cp-1 in cluster stage", "S64GNX0T123", "512 GB", "All of it is lost", "RAID array md1 raid1 loses a member: it is degraded")
 	waitForButtonInView(b, "Go on, and lose what is listed")
 	saveScreenshots(b, "asked")
 	b.Type("[name=answer]", "S64GNX0T123")
 	b.Press("Go on, and lose what is listed")
-	b.Says("does not name what the question is about", "answer with S64GNX0T123 S64GNX0T456")
+	b.WaitForText("does not name what the question is about", "answer with S64GNX0T123 S64GNX0T456")
 	webtest.Eval[bool](b, patchQuestionJS)
-	b.Until("what was typed is there", `document.querySelector("[name=answer]").value === "S64GNX0T123"`)
+	b.WaitUntil("what was typed is there", `document.querySelector("[name=answer]").value === "S64GNX0T123"`)
 	b.Type("[name=answer]", "S64GNX0T456, S64GNX0T123")
 	b.Press("Go on, and lose what is listed")
-	b.Says("Answered", "Who did what")
+	b.WaitForText("Answered", "Who did what")
 	op, err := l.store.Operation(t.Context(), id)
 	must(t, err)
 	if op.State == fleet.Asking || op.Answer != "S64GNX0T456, S64GNX0T123" {
@@ -161,11 +161,11 @@ func TestADiskIsChosenInTheBrowser(t *testing.T) {
 	id := l.addInstall(t, "web-0", cluster, time.Now().Add(-3*time.Minute), 5)
 	l.updateOperation(t, id, workflow.Change{State: fleet.Asking, Question: chooseDiskQuestion(), Release: true})
 	b := l.openTab(t, webtest.Options{Phone: true}, "/operations/"+id)
-	b.Says("On which disk is Talos to be installed?", "Partition 1 boot 512 MB ext4", "It is blank: nothing is lost.")
+	b.WaitForText("On which disk is Talos to be installed?", "Partition 1 boot 512 MB ext4", "It is blank: nothing is lost.")
 	waitForButtonInView(b, "Install on nvme0n1, and lose all of this")
 	saveScreenshots(b, "which")
 	b.Press("Install on sda")
-	b.Says("Answered")
+	b.WaitForText("Answered")
 	op, err := l.store.Operation(t.Context(), id)
 	must(t, err)
 	if op.State == fleet.Asking || op.Answer != "Z1" {
@@ -174,12 +174,12 @@ func TestADiskIsChosenInTheBrowser(t *testing.T) {
 
 	id = l.addInstall(t, "web-1", cluster, time.Now().Add(-3*time.Minute), 5)
 	l.updateOperation(t, id, workflow.Change{State: fleet.Asking, Question: stuckPodsQuestion(), Release: true})
-	b.Go("/operations/" + id)
-	b.Says("What is to become of the pods", "These are stuck: pod shop/db-0")
+	b.Navigate("/operations/" + id)
+	b.WaitForText("What is to become of the pods", "These are stuck: pod shop/db-0")
 	waitForButtonInView(b, "Give up")
 	saveScreenshots(b, "stuck")
 	b.Press("Leave")
-	b.Says("Answered")
+	b.WaitForText("Answered")
 	op, err = l.store.Operation(t.Context(), id)
 	must(t, err)
 	if op.State == fleet.Asking || op.Answer != "leave" {
@@ -199,33 +199,33 @@ func TestALogIsSearchedAndFollowed(t *testing.T) {
 	l.appendLog(t, id, "write the image", many...)
 	b := l.openTab(t, webtest.Options{}, "/operations/"+id)
 	const end = `((l) => l.scrollHeight - l.scrollTop - l.clientHeight < 24)(document.querySelector("[data-log]"))`
-	b.Says("91 lines")
-	b.Until("it is at its end", end)
+	b.WaitForText("91 lines")
+	b.WaitUntil("it is at its end", end)
 	l.appendLog(t, id, "write the image", "block 80")
-	b.Says("block 80")
-	b.Until("it follows", end)
+	b.WaitForText("block 80")
+	b.WaitUntil("it follows", end)
 	webtest.Eval[float64](b, `(document.querySelector("[data-log]").scrollTop = 0)`)
-	b.Says("To the end")
+	b.WaitForText("To the end")
 	l.appendLog(t, id, "write the image", "block 81")
-	b.Says("1 new line")
-	b.Until("it stays where it was", `document.querySelector("[data-log]").scrollTop === 0`)
+	b.WaitForText("1 new line")
+	b.WaitUntil("it stays where it was", `document.querySelector("[data-log]").scrollTop === 0`)
 	b.Press("1 new line")
-	b.Until("it is at its end", end)
+	b.WaitUntil("it is at its end", end)
 
 	b.Type("#log-text", "BLOCK 7")
-	b.Says("11 of 93 lines")
+	b.WaitForText("11 of 93 lines")
 	l.appendLog(t, id, "boot Talos", "block 7 is read back", "nobody looks for this")
-	b.Says("12 of 95 lines")
-	b.Until("the address keeps it", `location.search === "?log=BLOCK+7"`)
-	b.Pick("#log-step", "boot Talos")
-	b.Says("1 of 95 lines")
+	b.WaitForText("12 of 95 lines")
+	b.WaitUntil("the address keeps it", `location.search === "?log=BLOCK+7"`)
+	b.SelectOption("#log-step", "boot Talos")
+	b.WaitForText("1 of 95 lines")
 	b.Type("#log-text", "")
-	b.Pick("#log-step", "")
-	b.Pick("#log-level", "warn")
-	b.Says("2 of 95 lines")
-	b.Pick("#log-times", "elapsed")
-	b.Until("times count from its begin", `document.querySelector("[data-log] > li:not([hidden]) time").textContent === "+01:40"`)
+	b.SelectOption("#log-step", "")
+	b.SelectOption("#log-level", "warn")
+	b.WaitForText("2 of 95 lines")
+	b.SelectOption("#log-times", "elapsed")
+	b.WaitUntil("times count from its begin", `document.querySelector("[data-log] > li:not([hidden]) time").textContent === "+01:40"`)
 	b.Reload()
-	b.Says("2 of 95 lines")
-	b.Axe()
+	b.WaitForText("2 of 95 lines")
+	b.CheckAccessibility()
 }

@@ -117,11 +117,11 @@ func TestTheFirstPageSaysWhetherTheClustersLive(t *testing.T) {
 	if dir := screenshotDir(); dir != "" {
 		for name, o := range map[string]webtest.Options{"light": {}, "phone": {Phone: true, Dark: true}} {
 			b := l.openTab(t, o, "/")
-			b.Shot(dir + "/trouble-" + name + ".webp")
-			b.Go("/clusters/stage")
-			b.Shot(dir + "/dead-cluster-" + name + ".webp")
-			b.Go("/clusters/prod")
-			b.Shot(dir + "/healthy-cluster-" + name + ".webp")
+			b.FullScreenshot(dir + "/trouble-" + name + ".webp")
+			b.Navigate("/clusters/stage")
+			b.FullScreenshot(dir + "/dead-cluster-" + name + ".webp")
+			b.Navigate("/clusters/prod")
+			b.FullScreenshot(dir + "/healthy-cluster-" + name + ".webp")
 		}
 	}
 }
@@ -151,7 +151,7 @@ func TestTheFirstPageSaysWhatIsWrongWithClusters(t *testing.T) {
 	l.get(t, "/clusters/prod", http.StatusOK).assertText(t, "Install stopped", "What is wrong")
 	if dir := screenshotDir(); dir != "" {
 		for name, o := range map[string]webtest.Options{"light": {}, "dark": {Dark: true}, "phone": {Phone: true}} {
-			l.openTab(t, o, "/").Shot(dir + "/needs-" + name + ".webp")
+			l.openTab(t, o, "/").FullScreenshot(dir + "/needs-" + name + ".webp")
 		}
 	}
 

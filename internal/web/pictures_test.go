@@ -26,7 +26,7 @@ func TestEveryPageFitsItsScreenAndIsAccessible(t *testing.T) {
 			t.Parallel()
 			b := l.openTab(t, webtest.Options{}, "/")
 			for _, path := range paths {
-				b.Go(path)
+				b.Navigate(path)
 				for _, screen := range []struct {
 					name string
 					webtest.Options
@@ -34,15 +34,15 @@ func TestEveryPageFitsItsScreenAndIsAccessible(t *testing.T) {
 					if screen.name == "dark" && dir == "" {
 						continue // the phone covers these colours
 					}
-					b.Become(screen.Options)
+					b.Emulate(screen.Options)
 					assertFitsScreen(b, t, screen.Phone)
 					if screen.name == "light" {
-						b.Axe()
+						b.CheckAccessibility()
 					} else {
-						b.AxeAgain()
+						b.RecheckAccessibility()
 					}
 					if dir != "" {
-						b.Shot(filepath.Join(dir, slug(path, names)+"-"+screen.name+".webp"))
+						b.FullScreenshot(filepath.Join(dir, slug(path, names)+"-"+screen.name+".webp"))
 					}
 				}
 			}
@@ -59,7 +59,7 @@ func assertFitsScreen(b *webtest.Tab, t *testing.T, phone bool) {
 	}
 	for _, screen := range widths {
 		if !phone {
-			b.Widen(screen)
+			b.SetWidth(screen)
 		}
 		// A phone's browser widens its viewport to fit overflowing content.
 		if wide := webtest.Eval[int64](b, "document.documentElement.scrollWidth"); wide > screen {

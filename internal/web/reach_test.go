@@ -107,32 +107,32 @@ func TestServersFitAPhoneAndAnyColumns(t *testing.T) {
 	l := newLab(t)
 	l.populate(t)
 	b := l.openTab(t, webtest.Options{Phone: true}, "/servers?state=ready&role=controlplane")
-	b.Says("Filters (2)", "server-3")
-	b.Until("filters are folded away", `!document.getElementById("filter-cluster").checkVisibility()`)
+	b.WaitForText("Filters (2)", "server-3")
+	b.WaitUntil("filters are folded away", `!document.getElementById("filter-cluster").checkVisibility()`)
 
 	if at := webtest.Eval[float64](b, `document.querySelector("tbody tr").getBoundingClientRect().top`); at > 500 {
 		t.Errorf("the first server is %.0f points down", at)
 	}
 	b.Press("Filters")
-	b.Pick("#filter-role", "")
-	b.Says("Filters (1)")
+	b.SelectOption("#filter-role", "")
+	b.WaitForText("Filters (1)")
 
 	for _, path := range []string{"/", "/servers", "/clusters/prod", "/operations", "/configs", "/rules", "/settings"} {
-		b.Go(path)
+		b.Navigate(path)
 		if low := webtest.Eval[string](b, smallTargetsJS); low != "" {
 			t.Errorf("%s: too low for a thumb: %s", path, low)
 		}
 	}
 
-	b.Become(webtest.Options{})
-	b.Go("/servers")
+	b.Emulate(webtest.Options{})
+	b.Navigate("/servers")
 	b.Press("Columns")
 	webtest.Eval[bool](b, `(document.querySelectorAll("[name=column]").forEach((c) => { c.checked = true }), true)`)
 	b.Press("Show these")
-	b.Until("the table has every column", `document.readyState === "complete" && [...document.querySelectorAll("thead th")].some((th) => th.textContent.includes("Listed"))`)
+	b.WaitUntil("the table has every column", `document.readyState === "complete" && [...document.querySelectorAll("thead th")].some((th) => th.textContent.includes("Listed"))`)
 
 	for _, screen := range []int64{1024, 1440} {
-		b.Widen(screen)
+		b.SetWidth(screen)
 		if cut := webtest.Eval[string](b, clippedTablesJS); cut != "" {
 			t.Errorf("%d wide, with all columns: %s", screen, cut)
 		}

@@ -17,20 +17,20 @@ func TestWhatWasWrittenIsNotLost(t *testing.T) {
 	b.Type("#paste-text", "machine: {}")
 	logOut(b)
 	b.Press("Show the new patch")
-	b.Says("Not sent: you are logged out", "What you wrote is still here")
+	b.WaitForText("Not sent: you are logged out", "What you wrote is still here")
 	saveScreenshots(b, "unsent")
-	b.Until("the text is there", `document.getElementById("paste-text").value === "machine: {}"`)
-	b.Until("the login opens beside it", `document.querySelector("[data-unsent] a").target === "_blank"`)
+	b.WaitUntil("the text is there", `document.getElementById("paste-text").value === "machine: {}"`)
+	b.WaitUntil("the login opens beside it", `document.querySelector("[data-unsent] a").target === "_blank"`)
 	logIn(b)
 	b.Press("Show the new patch")
-	b.Until("it was sent", `location.search.includes("sent=")`)
-	if n := b.Asked(); n != 0 {
+	b.WaitUntil("it was sent", `location.search.includes("sent=")`)
+	if n := b.DialogCount(); n != 0 {
 		t.Errorf("it was asked %d times whether to leave a text that was sent", n)
 	}
 
 	b.Type("#paste-text", "cluster: {}")
-	b.Go("/servers")
-	if n := b.Asked(); n != 1 {
+	b.Navigate("/servers")
+	if n := b.DialogCount(); n != 1 {
 		t.Errorf("it was asked %d times whether to leave a text that was not sent", n)
 	}
 }
@@ -58,14 +58,14 @@ func TestAFormIsSentOnce(t *testing.T) {
 	b.Click(`input[name="server"]`)
 	const sync = `#servers-bulk [formaction="/servers/sync"]`
 	b.Click(sync)
-	b.Says("Syncing…")
+	b.WaitForText("Syncing…")
 	b.Click(sync)
 	if n := webtest.Eval[int](b, "times"); n != 1 {
 		t.Errorf("it was sent %d times", n)
 	}
 	webtest.Eval[bool](b, "(passes(), true)")
 	b.Click(sync)
-	b.Until("it is sent again", "times === 2")
+	b.WaitUntil("it is sent again", "times === 2")
 }
 
 // A download does not leave the page, so only download forms can be resubmitted immediately.

@@ -368,7 +368,7 @@ func TestANodeIsReleasedByItsNameInABrowser(t *testing.T) {
 	b := l.openTab(t, webtest.Options{}, "/servers/"+s.ID)
 	release := func(name string, force bool) {
 		t.Helper()
-		b.Until("the panel is closed or open", "document.querySelector('#panel-release')")
+		b.WaitUntil("the panel is closed or open", "document.querySelector('#panel-release')")
 		if !webtest.Eval[bool](b, "document.querySelector('#panel-release').open") {
 			b.Press("Take out of the cluster")
 		}
@@ -379,11 +379,11 @@ func TestANodeIsReleasedByItsNameInABrowser(t *testing.T) {
 		b.Press("Take tab-node-1 out of tabs")
 	}
 	release("tab-node-2", false)
-	b.Says("its name was not typed")
+	b.WaitForText("its name was not typed")
 	release("tab-node-1", false)
-	b.Says("etcd counts it as a member until it leaves")
+	b.WaitForText("etcd counts it as a member until it leaves")
 	release("tab-node-1", true)
-	b.Says("tab-node-1 belongs to no cluster now")
+	b.WaitForText("tab-node-1 belongs to no cluster now")
 
 	if l.serverNamed(t, "tab-node-1").Assignment.Assigned() {
 		t.Error("it is in its cluster still")

@@ -267,34 +267,34 @@ func TestTheTableInABrowser(t *testing.T) {
 	b := l.openTab(t, webtest.Options{}, "/servers")
 	webtest.Eval[bool](b, `document.getElementById("as-commands").open = true`)
 	b.Click("#filter-search")
-	b.Keys("box-1")
-	b.Until("the table is filtered", `document.querySelector(".pager").innerText.includes("1–11 of 11")`)
-	b.Keys("2")
-	b.Until("the table is filtered again", `document.querySelector(".pager").innerText.includes("1–1 of 1")`)
+	b.SendKeys("box-1")
+	b.WaitUntil("the table is filtered", `document.querySelector(".pager").innerText.includes("1–11 of 11")`)
+	b.SendKeys("2")
+	b.WaitUntil("the table is filtered again", `document.querySelector(".pager").innerText.includes("1–1 of 1")`)
 
 	if !webtest.Eval[bool](b, `document.activeElement.id === "filter-search" && document.activeElement.value === "box-12" && location.search === "?search=box-12"`) {
 		t.Errorf("the focus, or what was typed, is gone; at %s", b.Path())
 	}
-	b.Until("the export, the commands, and where forms lead back to, are those of the filter", `document.querySelector("#export-links a").search.includes("search=box-12") &&
+	b.WaitUntil("the export, the commands, and where forms lead back to, are those of the filter", `document.querySelector("#export-links a").search.includes("search=box-12") &&
 		document.getElementById("as-commands").open && document.getElementById("as-cli-0").innerText.includes("--search=box-12") && !document.querySelector("#as-list [data-copy]").hidden &&
 		document.getElementById("theme-next").value === "/servers?search=box-12" && document.getElementById("palette-next").value === "/servers?search=box-12"`)
-	b.Go("/servers?search=box-1")
+	b.Navigate("/servers?search=box-1")
 	b.Click("tbody tr:nth-child(2) .choose input")
 	webtest.Eval[bool](b, `document.querySelectorAll(".choose input")[4].dispatchEvent(new MouseEvent("click", { bubbles: true, cancelable: true, shiftKey: true }))`)
-	b.Says("4 servers chosen:")
+	b.WaitForText("4 servers chosen:")
 	b.Click("tbody tr:nth-child(3) .row-do summary")
 	b.Press("Name, cluster, network")
-	b.Until("the panel is open and the rest is as it was", `document.activeElement.name === "name" && document.querySelectorAll(".choose input:checked").length === 4`)
-	b.Says("4 servers chosen:")
+	b.WaitUntil("the panel is open and the rest is as it was", `document.activeElement.name === "name" && document.querySelectorAll(".choose input:checked").length === 4`)
+	b.WaitForText("4 servers chosen:")
 	b.Press("Boot rescue")
-	b.Says("Boot the rescue system on 4 servers")
+	b.WaitForText("Boot the rescue system on 4 servers")
 	b.Press("Boot the rescue system on 4 servers")
-	b.Says("Booting the rescue system on 4 servers")
-	b.Go("/servers")
+	b.WaitForText("Booting the rescue system on 4 servers")
+	b.Navigate("/servers")
 	b.Press("All 60 that match")
-	b.Says("60 servers chosen:")
+	b.WaitForText("60 servers chosen:")
 	b.Press("Cluster, role, config")
-	b.Says("Assign 56 servers")
+	b.WaitForText("Assign 56 servers")
 }
 
 // The CLI command and API call on the page list the same servers as the page, for every filter.

@@ -49,17 +49,17 @@ func saveScreenshots(b *webtest.Tab, name string) {
 	if dir == "" {
 		return
 	}
-	b.Shot(dir + "/" + name + "-phone.png")
-	b.Become(webtest.Options{Dark: true})
-	b.Shot(dir + "/" + name + "-dark.png")
-	b.Become(webtest.Options{})
-	b.Shot(dir + "/" + name + "-wide.png")
-	b.Become(webtest.Options{Phone: true})
+	b.FullScreenshot(dir + "/" + name + "-phone.png")
+	b.Emulate(webtest.Options{Dark: true})
+	b.FullScreenshot(dir + "/" + name + "-dark.png")
+	b.Emulate(webtest.Options{})
+	b.FullScreenshot(dir + "/" + name + "-wide.png")
+	b.Emulate(webtest.Options{Phone: true})
 }
 
 // waitForButtonInView waits until a stop box's button is visible without scrolling.
 func waitForButtonInView(b *webtest.Tab, button string) {
-	b.Until(button+" is in sight", fmt.Sprintf(`[...document.querySelectorAll(".stop button")].some((b) => b.innerText === %q && b.getBoundingClientRect().bottom < innerHeight)`, button))
+	b.WaitUntil(button+" is in sight", fmt.Sprintf(`[...document.querySelectorAll(".stop button")].some((b) => b.innerText === %q && b.getBoundingClientRect().bottom < innerHeight)`, button))
 }
 
 // One button continues all operations that stopped for the same reason. It is visible on a phone on every page that shows them.
@@ -75,21 +75,21 @@ func TestOperationsThatStoppedAlikeShareOneButton(t *testing.T) {
 		{"/servers/" + l.serverNamed(t, "web-0").ID, "Retry all 5 like it"},
 		{"/clusters/web", "Install each on its smallest disk"},
 	} {
-		b.Go(page.path)
+		b.Navigate(page.path)
 		waitForButtonInView(b, page.button)
 		saveScreenshots(b, page.path[1:6])
 	}
 	b.Press("Install each on its smallest disk")
-	b.Says("Answered: 3 servers")
+	b.WaitForText("Answered: 3 servers")
 	for _, id := range asking {
 		if op, err := l.store.Operation(t.Context(), id); err != nil || op.Answer != "S64GNX0T456" {
 			t.Errorf("the blank disk is S64GNX0T456, chosen is %q, %v", op.Answer, err)
 		}
 	}
-	b.Go("/")
-	b.Says("Install Talos stopped at “reach the rescue system” on 5 servers")
+	b.Navigate("/")
+	b.WaitForText("Install Talos stopped at “reach the rescue system” on 5 servers")
 	b.Press("Retry all 5")
-	b.Says("Tried again: 4 servers; 1 server refused: server web-4 belongs to another cluster")
+	b.WaitForText("Tried again: 4 servers; 1 server refused: server web-4 belongs to another cluster")
 	for i, id := range failed {
 		if op, err := l.store.Operation(t.Context(), id); err != nil || op.State.IsFinal() != (i == 4) {
 			t.Errorf("install %d is %s, %v", i, op.State, err)
@@ -100,20 +100,20 @@ func TestOperationsThatStoppedAlikeShareOneButton(t *testing.T) {
 	for _, id := range failed[:2] {
 		l.updateOperation(t, id, workflow.Change{State: fleet.Failed, Finished: ptr(time.Now()), Release: true, Error: ptr("gone")})
 	}
-	b.Go("/operations")
-	b.Until("what stopped is first", `document.querySelector("table.operations tbody tr").innerText.includes("Failed")`)
+	b.Navigate("/operations")
+	b.WaitUntil("what stopped is first", `document.querySelector("table.operations tbody tr").innerText.includes("Failed")`)
 	for _, id := range failed[:2] {
 		b.Click(fmt.Sprintf("input[name=stopped][value=%q]", id))
 	}
-	b.Says("2 operations chosen:")
+	b.WaitForText("2 operations chosen:")
 	saveScreenshots(b, "lists")
 	b.Press("Retry 2")
-	b.Says("Tried again: 2 servers")
+	b.WaitForText("Tried again: 2 servers")
 	l.updateOperation(t, failed[1], workflow.Change{State: fleet.Failed, Finished: ptr(time.Now()), Release: true, Error: ptr("gone")})
-	b.Go("/servers?search=web")
+	b.Navigate("/servers?search=web")
 	for _, name := range []string{"web-0", "web-1"} {
 		b.Click(fmt.Sprintf("input[name=server][value=%q]", l.serverNamed(t, name).ID))
 	}
 	b.Press("Retry")
-	b.Says("Tried again: 1 server")
+	b.WaitForText("Tried again: 1 server")
 }

@@ -376,32 +376,32 @@ func TestTwoServersAreInstalledByClicks(t *testing.T) {
 	b.Click(`input[name=server][value="` + plane.ID + `"]`)
 	b.Click(`input[name=server][value="` + worker.ID + `"]`)
 	b.Press("Install Talos…")
-	b.Says("Create a cluster here")
+	b.WaitForText("Create a cluster here")
 	b.Type("#wizard-new-name", "prod")
 	b.Press("Create the cluster and go on")
 	b.Press("Go on to the disks")
-	b.Says("What may be overwritten without asking")
+	b.WaitForText("What may be overwritten without asking")
 
 	for _, s := range []fleet.Server{plane, worker} {
 		b.Click(`input[name="disk-` + s.ID + `"][value="` + l.serverNamed(t, s.Name).Facts.Disks[0].ID() + `"]`)
 	}
-	b.Says("It stops and asks before it touches DATA-worker-1")
+	b.WaitForText("It stops and asks before it touches DATA-worker-1")
 	b.Click("input[value=wipe-all]")
-	b.Says("Everything on DATA-worker-1 is lost without a question")
-	b.Until("what the other policies do is hidden", `!document.body.innerText.includes("It stops and asks before it touches DATA-worker-1")`)
+	b.WaitForText("Everything on DATA-worker-1 is lost without a question")
+	b.WaitUntil("what the other policies do is hidden", `!document.body.innerText.includes("It stops and asks before it touches DATA-worker-1")`)
 	b.Press("Go on to boot and config")
 	b.Press("Show the plan")
-	b.Says("2 servers done in", "Everything on DATA-worker-1 is lost without a question")
+	b.WaitForText("2 servers done in", "Everything on DATA-worker-1 is lost without a question")
 	b.Type("#wizard-start-confirm", "control-plane-1 worker-1")
 	b.Click("#start button.danger")
-	b.Says("2 under way", "Queued")
+	b.WaitForText("2 under way", "Queued")
 	op := l.operationsOf(t, "worker-1")[0]
 	l.updateOperation(t, op.ID, workflow.Change{
 		State: fleet.Asking, Step: ptr("choose the disk"), Question: &fleet.Question{Text: "To go on, answer with S9", Title: "To go on, answer with S9", Answers: []string{"S9"}}, Release: true,
 		Steps: []fleet.OperationStep{{Name: "check the records", State: fleet.Succeeded, StartedAt: time.Now(), FinishedAt: time.Now()}, {Name: "choose the disk", State: fleet.Asking, StartedAt: time.Now()}},
 	})
-	b.Says("1 asking", "To go on, answer with S9")
+	b.WaitForText("1 asking", "To go on, answer with S9")
 	b.Type("#answer-"+op.ID, "S9")
 	b.Press("Answer and go on")
-	b.Says("Answered")
+	b.WaitForText("Answered")
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/skip"
 )
 
-// axeScript is axe-core, which npm puts into tools/web: above the directory that tests run in.
-func axeScript() ([]byte, error) {
+// readAxeScript reads axe-core from tools/web, where npm installs it. It searches upwards from the test's directory.
+func readAxeScript() ([]byte, error) {
 	dir, err := os.Getwd()
 	for err == nil {
 		script, missing := os.ReadFile(filepath.Join(dir, "tools/web/node_modules/axe-core/axe.min.js"))
@@ -23,7 +23,7 @@ func axeScript() ([]byte, error) {
 	return nil, err
 }
 
-// violation is what axe-core says of a page.
+// violation is an accessibility violation that axe-core reports.
 type violation struct {
 	ID, Impact, Help string
 	Nodes            []struct {
@@ -32,10 +32,12 @@ type violation struct {
 	}
 }
 
-// look runs the rules whose violations can be serious, or those of them that are asked for; what it would preload, sheets of other
-// origins, no page has. A part that was read on another page of the tab is left out: one that says the same but for numbers and ids, at the
-// same place among elements of the same classes, on the same screen. That is true of most rows and menus.
-const look = `((only) => {
+// runAxeJS runs the axe rules that can be serious, optionally limited to a given list. It disables preloading, because no page
+// has cross-origin stylesheets.
+//
+// It skips elements already checked on another page of the tab: same markup apart from numbers and ids, same position, same
+// screen. That covers most rows and menus.
+const runAxeJS = `((only) => {
   const screen = [only.length, innerWidth, matchMedia("(prefers-color-scheme: dark)").matches].join();
   const read = new Set(JSON.parse(sessionStorage.getItem(screen) ?? "[]")), known = [];
   const hash = (text) => { let h = 7, g = 11; for (let i = 0; i < text.length; i++) { const c = text.charCodeAt(i); h = Math.imul(h ^ c, 16777619); g = Math.imul(g + c, 2654435761) ^ (g >>> 13); } return h + "," + g; };
@@ -56,28 +58,28 @@ const look = `((only) => {
     ID: v.id, Impact: v.impact, Help: v.help, Nodes: v.nodes.slice(0, 3).map((n) => ({ HTML: n.html, failureSummary: n.failureSummary })) })));
 })(%s)`
 
-// ofScreens are the rules that a page may keep on one screen and break on another: they look at colours, sizes, and at what is hidden
-// elsewhere. The others read the document alone.
-var ofScreens = []string{
+// screenDependentRules can pass on one screen and fail on another, because they depend on colours, sizes or visibility. All
+// other rules depend only on the document.
+var screenDependentRules = []string{
 	"aria-hidden-focus", "button-name", "color-contrast", "label", "link-in-text-block", "link-name", "nested-interactive",
 	"scrollable-region-focusable", "select-name", "target-size",
 }
 
-// Axe fails the test for every serious or critical violation that axe-core finds on the page as it is now.
-func (b *Tab) Axe() {
+// CheckAccessibility fails the test for each serious or critical violation that axe-core finds on the current page.
+func (b *Tab) CheckAccessibility() {
 	b.t.Helper()
-	b.axe([]string{})
+	b.runAxe([]string{})
 }
 
-// AxeAgain is Axe for a page that it has read before, on another screen or in other colours.
-func (b *Tab) AxeAgain() {
+// RecheckAccessibility runs only the screen-dependent rules, for a page already checked on another screen or colour scheme.
+func (b *Tab) RecheckAccessibility() {
 	b.t.Helper()
-	b.axe(ofScreens)
+	b.runAxe(screenDependentRules)
 }
 
-func (b *Tab) axe(rules []string) {
+func (b *Tab) runAxe(rules []string) {
 	b.t.Helper()
-	script, err := axeScript()
+	script, err := readAxeScript()
 	if err != nil {
 		skip.UnlessCI(b.t, "axe-core is not installed: run npm ci in tools/web")
 	}
@@ -88,7 +90,7 @@ func (b *Tab) axe(rules []string) {
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	for _, v := range Eval[[]violation](b, fmt.Sprintf(look, only)) {
+	for _, v := range Eval[[]violation](b, fmt.Sprintf(runAxeJS, only)) {
 		if v.Impact != "serious" && v.Impact != "critical" {
 			continue
 		}

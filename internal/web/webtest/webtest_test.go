@@ -10,25 +10,25 @@ import (
 	"time"
 )
 
-// told notes what a tab reports.
-type told struct {
+// errorRecorder captures the errors that a tab reports.
+type errorRecorder struct {
 	testing.TB
 	errors []string
 }
 
-func (t *told) Helper() {}
+func (r *errorRecorder) Helper() {}
 
-func (t *told) Errorf(format string, args ...any) {
-	t.errors = append(t.errors, fmt.Sprintf(format, args...))
+func (r *errorRecorder) Errorf(format string, args ...any) {
+	r.errors = append(r.errors, fmt.Sprintf(format, args...))
 }
 
-func (b *Tab) complained() bool {
+func (b *Tab) hasProblems() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return len(b.faults) > 0
+	return len(b.problems) > 0
 }
 
-// What the other tests rely on: a page that complains, asks another server or cannot be read fails its test.
+// Other tests rely on this: console errors, cross-origin requests and accessibility violations fail the test.
 func TestAPageWithFaultsFails(t *testing.T) {
 	pages := map[string]string{
 		"/good":    `<h1>Good</h1><p>Nothing to say.</p><button>Go on</button>`,
@@ -48,15 +48,15 @@ func TestAPageWithFaultsFails(t *testing.T) {
 		"/unread": {"image-alt", "label", "link-name"},
 	} {
 		t.Run(strings.TrimPrefix(path, "/"), func(t *testing.T) {
-			n := &told{TB: t}
+			n := &errorRecorder{TB: t}
 			b := Open(t, server.URL, Options{})
-			b.Go(path)
+			b.Navigate(path)
 			b.t = n
-			b.Axe()
-			for deadline := time.Now().Add(5 * time.Second); path != "/good" && path != "/unread" && !b.complained() && time.Now().Before(deadline); {
-				<-time.After(10 * time.Millisecond) // they come a moment after the page
+			b.CheckAccessibility()
+			for deadline := time.Now().Add(5 * time.Second); path != "/good" && path != "/unread" && !b.hasProblems() && time.Now().Before(deadline); {
+				<-time.After(10 * time.Millisecond) // they arrive shortly after the page
 			}
-			b.Quiet()
+			b.AssertNoErrors()
 			for _, w := range want {
 				if !slices.ContainsFunc(n.errors, func(e string) bool { return strings.Contains(e, w) }) {
 					t.Errorf("%s is not told of: %q", w, n.errors)
@@ -69,7 +69,6 @@ func TestAPageWithFaultsFails(t *testing.T) {
 	}
 }
 
-// A button that moves away while it is pressed is pressed once more, as people do.
 func TestWhatMovesAwayIsPressedOnceMore(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/html; charset=utf-8")
@@ -78,7 +77,7 @@ func TestWhatMovesAwayIsPressedOnceMore(t *testing.T) {
 	}))
 	defer server.Close()
 	b := Open(t, server.URL, Options{})
-	b.Go("/")
+	b.Navigate("/")
 	b.Press("Go on")
-	b.Says("Done")
+	b.WaitForText("Done")
 }
