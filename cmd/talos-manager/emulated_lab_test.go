@@ -100,7 +100,7 @@ func (l *emulatedLab) startManager(c emulatedCase, factory string) {
 	l.app, err = app.New(l.Context(), settings, app.Options{
 		Version: "test", Dial: l.dial, QuickSecrets: true, Log: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})),
 		// An emulated CPU that shares a real core is ten times slower.
-		Engine: workflow.Options{Poll: 500 * time.Millisecond, Backoff: 100 * time.Millisecond, StepTimeout: time.Minute, Lease: 90 * time.Second},
+		Engine: workflow.Options{PollInterval: 500 * time.Millisecond, Backoff: 100 * time.Millisecond, StepTimeout: time.Minute, Lease: 90 * time.Second},
 	})
 	l.must(err)
 	ctx, stop := context.WithCancel(context.Background())

@@ -189,7 +189,7 @@ func (a *App) buildComponents(ctx context.Context, o Options) (err error) {
 
 func (a *App) newEngine(o Options) (*workflow.Engine, error) {
 	eo := o.Engine
-	eo.Log, eo.Ended = o.Log, a.telemetry.RecordOperation
+	eo.Log, eo.OnEnd = o.Log, a.telemetry.RecordOperation
 	if db := a.Store.SQLite(); db != nil {
 		eo.SingleReplica = true
 		return workflow.NewEngine(riversqlite.New(db), a.Store, a.Operations.Kinds(), eo)

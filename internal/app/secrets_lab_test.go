@@ -75,7 +75,7 @@ func newLabWithEnv(t *testing.T, env map[string]string) *lab {
 	l.must(err)
 	l.app, err = app.New(t.Context(), settings, app.Options{
 		Version: "v1.2.3", Dial: sim.Dial, Log: slog.New(slog.NewTextHandler(l.recordingWriter("log"), &slog.HandlerOptions{Level: slog.LevelDebug})),
-		Engine: workflow.Options{Poll: 50 * time.Millisecond, Backoff: 100 * time.Millisecond},
+		Engine: workflow.Options{PollInterval: 50 * time.Millisecond, Backoff: 100 * time.Millisecond},
 	})
 	l.must(err)
 	ctx, stop := context.WithCancel(context.Background())

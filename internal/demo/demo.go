@@ -203,7 +203,7 @@ func startRunner(ctx context.Context, o Options) (*runner, error) {
 			Version: o.Version, Log: o.Log, Dial: s.sim.Dial, UserSSHPort: s.sim.SSHPort(), QuickSecrets: true,
 			ListenLogs: func() (net.Listener, error) { return s.sim.World.Net.Listen(logsAddr) },
 			// All simulated servers share this machine's CPU.
-			Engine: workflow.Options{Poll: 100 * time.Millisecond, Backoff: 200 * time.Millisecond, StepTimeout: time.Minute, Lease: 90 * time.Second},
+			Engine: workflow.Options{PollInterval: 100 * time.Millisecond, Backoff: 200 * time.Millisecond, StepTimeout: time.Minute, Lease: 90 * time.Second},
 		})
 	}
 

@@ -14,7 +14,7 @@ type Definition struct {
 	verb.Verb
 	// Steps, SkippableSteps, OnFail, OnCancel and NeedsNoCleanup are passed to the engine; see workflow.Kind.
 	Steps            func(run *workflow.Run) ([]workflow.Step, error)
-	SkippableSteps   map[string]workflow.Skipping
+	SkippableSteps   map[string]workflow.SkipRule
 	OnFail, OnCancel func(ctx context.Context, run *workflow.Run) error
 	NeedsNoCleanup   func(fleet.Operation) bool
 	// Precheck, if set, validates a request before anything is stored, and again before a stopped operation continues.
@@ -52,7 +52,7 @@ func (o *Runner) definitionOf(kind string) Definition {
 func (o *Runner) Kinds() []workflow.Kind {
 	var all []workflow.Kind
 	for _, def := range o.Definitions() {
-		all = append(all, workflow.Kind{Name: def.Kind, Steps: o.stepsOf(def), Skips: def.SkippableSteps, OnFail: def.OnFail, OnCancel: def.OnCancel, Free: def.NeedsNoCleanup})
+		all = append(all, workflow.Kind{Name: def.Kind, Steps: o.stepsOf(def), SkippableSteps: def.SkippableSteps, OnFail: def.OnFail, OnCancel: def.OnCancel, NeedsNoCleanup: def.NeedsNoCleanup})
 	}
 	return all
 }

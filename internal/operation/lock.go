@@ -69,7 +69,7 @@ func (o *Runner) waitForNodeOf(ctx context.Context, run *workflow.Run, last flee
 		return nil
 	}
 	return workflow.Wait(fmt.Sprintf("node %s to be Ready (%s): its %s has failed", s.Hostname(), why, verb.ByKind(last.Kind).Noun), o.Paced(lockPollInterval)).
-		Meanwhile("To go on without it, cancel this and order it again").Within(o.Paced(failedNodeTimeout)).WithHint("%s", RetryCommand(run))
+		WithNote("To go on without it, cancel this and order it again").WithTimeout(o.Paced(failedNodeTimeout)).WithHint("%s", RetryCommand(run))
 }
 
 // failedNodeTimeout is how long a person has to repair a node that a failed operation left down.

@@ -87,8 +87,8 @@ func (o *Runner) WaitForReadyQuietly(ctx context.Context, run *workflow.Run, s f
 		why, hint, code = "the Kubernetes API does not answer", err.Error()+". ", fleet.CodeAPIUnreachable
 	}
 	if why != "" {
-		return workflow.Wait("node "+s.Hostname()+" to be Ready: "+why+o.diagnosticsSuffix(ctx, s), o.Paced(NodePollInterval)).Within(o.Paced(NodeReadyTimeout)).
-			Because(fleet.Cause{Code: code}).
+		return workflow.Wait("node "+s.Hostname()+" to be Ready: "+why+o.diagnosticsSuffix(ctx, s), o.Paced(NodePollInterval)).WithTimeout(o.Paced(NodeReadyTimeout)).
+			WithCause(fleet.Cause{Code: code}).
 			WithHint("%sAsk the node: %s. When the node is well: %s", hint, fleet.ExternalCommand("talosctl -n %s health", s.Address()), RetryCommand(run))
 	}
 	return nil

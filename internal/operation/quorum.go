@@ -147,8 +147,8 @@ func (o *Runner) waitForHealthyMembers(req Request, view etcd.View, what string,
 	if why == "" {
 		return nil
 	}
-	return workflow.Wait("etcd of "+req.Cluster.Name+" "+what+": "+why, o.Paced(lockPollInterval)).Within(o.Paced(etcdHealthyTimeout)).
-		Because(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at the control planes: %s", fleet.Command("cluster health", req.Cluster.Name))
+	return workflow.Wait("etcd of "+req.Cluster.Name+" "+what+": "+why, o.Paced(lockPollInterval)).WithTimeout(o.Paced(etcdHealthyTimeout)).
+		WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at the control planes: %s", fleet.Command("cluster health", req.Cluster.Name))
 }
 
 // CheckNotEtcdMember refuses to wipe a control plane that is a member of its running cluster's etcd, which would wait for it

@@ -53,7 +53,7 @@ func (o *Runner) Start(ctx context.Context, actor, kind, ref string, options []b
 		}
 	}
 
-	op, err := o.Engine.Enqueue(ctx, workflow.New{Kind: kind, ServerID: req.Server.ID, ClusterID: req.Cluster.ID, Actor: actor, Input: req.Options})
+	op, err := o.Engine.Enqueue(ctx, workflow.Request{Kind: kind, ServerID: req.Server.ID, ClusterID: req.Cluster.ID, Actor: actor, Input: req.Options})
 	if err != nil {
 		return op, err
 	}

@@ -61,8 +61,8 @@ const BusyTimeout = 15 * time.Minute
 // errors unchanged.
 func (o *Runner) WaitIfBusy(err error, waitingFor string) error {
 	if fleet.KindOf(err) == fleet.Conflict {
-		return workflow.Wait(waitingFor+" ("+err.Error()+")", o.Paced(5*time.Second)).Within(o.Paced(BusyTimeout)).
-			Because(fleet.Cause{Code: fleet.CodeBusy}).WithHint("%s", fleet.AdviceOf(err))
+		return workflow.Wait(waitingFor+" ("+err.Error()+")", o.Paced(5*time.Second)).WithTimeout(o.Paced(BusyTimeout)).
+			WithCause(fleet.Cause{Code: fleet.CodeBusy}).WithHint("%s", fleet.AdviceOf(err))
 	}
 	return err
 }

@@ -27,7 +27,7 @@ func (o *Runner) RecordRestart(run *workflow.Run, p fleet.Provider, kind provide
 	if _, err := run.Get(restartsKey, &all); err != nil {
 		return err
 	}
-	return run.Note(restartsKey, append(all, Restart{At: o.Now(), Kind: string(kind), Cost: resetCost(p, kind), Reason: why}))
+	return run.SetBuffered(restartsKey, append(all, Restart{At: o.Now(), Kind: string(kind), Cost: resetCost(p, kind), Reason: why}))
 }
 
 // Restarts lists the restarts that an operation requested, oldest first. log is that operation's log.
@@ -51,6 +51,6 @@ func (o *Runner) WaitingSince(ctx context.Context, op fleet.Operation) (time.Tim
 	if op.State != fleet.Waiting {
 		return time.Time{}, nil
 	}
-	value, err := o.Store.OperationValue(ctx, op.ID, workflow.MemoValue)
+	value, err := o.Store.OperationValue(ctx, op.ID, workflow.StepStateKey)
 	return workflow.WaitingSince(value), err
 }

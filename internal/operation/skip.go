@@ -35,11 +35,11 @@ func (o *Runner) SkipStep(ctx context.Context, actor, id, step string) error {
 
 // SkipConsequence describes what stays undone if the operation's current step is skipped, or returns "" if it cannot be skipped.
 func (o *Runner) SkipConsequence(op fleet.Operation) string {
-	skip, err := o.Engine.Skippable(op)
+	skip, err := o.Engine.CheckSkip(op)
 	if err != nil {
 		return ""
 	}
-	return skip.NotDone
+	return skip.Consequence
 }
 
 // checkResumable refuses to resume a failed operation past its failed step if another operation has changed the server since.

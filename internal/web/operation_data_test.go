@@ -104,7 +104,7 @@ func (l *lab) markStepSkipped(t testing.TB, id, name string) {
 }
 
 func waitingSinceValues(at time.Time) map[string][]byte {
-	return map[string][]byte{workflow.MemoValue: fmt.Appendf(nil, `{"waiting": %q}`, at.Format(time.RFC3339Nano))}
+	return map[string][]byte{workflow.StepStateKey: fmt.Appendf(nil, `{"waiting": %q}`, at.Format(time.RFC3339Nano))}
 }
 
 // addWebCluster adds a cluster with n dedicated servers, named web-0 and up.

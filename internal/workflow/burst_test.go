@@ -14,12 +14,12 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
 )
 
-// burst is an operation of many steps, each of which waits a few times.
-func burst(nSteps, waits int, wait time.Duration, looks *atomic.Int64, late *atomic.Int64) workflow.Kind {
+// burstKind returns a kind with many steps that each wait a few times.
+func burstKind(nSteps, waits int, wait time.Duration, calls *atomic.Int64, late *atomic.Int64) workflow.Kind {
 	var all []workflow.Step
 	for i := range nSteps {
-		all = append(all, step(fmt.Sprint("step ", i), func(ctx context.Context, run *workflow.Run) error {
-			looks.Add(1)
+		all = append(all, newStep(fmt.Sprint("step ", i), func(ctx context.Context, run *workflow.Run) error {
+			calls.Add(1)
 			key := fmt.Sprint("looks ", i)
 			var n int
 			if _, err := run.Get(key, &n); err != nil {
@@ -37,13 +37,13 @@ func burst(nSteps, waits int, wait time.Duration, looks *atomic.Int64, late *ato
 			return workflow.Wait("the world", wait)
 		}))
 	}
-	return workflow.Kind{Name: "burst", Steps: steps(all...)}
+	return workflow.Kind{Name: "burst", Steps: fixedSteps(all...)}
 }
 
 func TestABurstOfOperationsLosesNone(t *testing.T) {
-	each(t, func(t *testing.T, l lab) {
+	forEachJournal(t, func(t *testing.T, l lab) {
 		var looks, late atomic.Int64
-		kind := burst(3, 1, 20*time.Millisecond, &looks, &late)
+		kind := burstKind(3, 1, 20*time.Millisecond, &looks, &late)
 		e := l.start(t, workflow.Options{Replica: "a"}, kind)
 		l.start(t, workflow.Options{Replica: "b"}, kind)
 		runBurst(t, l, e, 30)
@@ -61,13 +61,13 @@ func TestOperationsSurviveARestartOfPostgres(t *testing.T) {
 	}
 
 	t.Cleanup(func() { _ = server.Remove() })
-	l := onStore(storetest.PostgresOn(t, server).Open(t))
+	l := newStoreLab(storetest.PostgresOn(t, server).Open(t))
 	var looks, late atomic.Int64
-	o := quick("a")
+	o := fastOptions("a")
 	o.Backoff = 100 * time.Millisecond
-	e := l.start(t, o, burst(6, 2, 50*time.Millisecond, &looks, &late))
+	e := l.start(t, o, burstKind(6, 2, 50*time.Millisecond, &looks, &late))
 	ids := enqueueBurst(t, e, 20)
-	awaitLooks(t, &looks, 100)
+	awaitCalls(t, &looks, 100)
 
 	if err := server.Stop(); err != nil {
 		t.Fatal(err)
@@ -82,7 +82,7 @@ func TestOperationsSurviveARestartOfPostgres(t *testing.T) {
 	t.Logf("stopped after %d looks, back for %s until all were done", down, time.Since(back).Round(time.Millisecond))
 }
 
-func awaitLooks(t *testing.T, looks *atomic.Int64, n int64) {
+func awaitCalls(t *testing.T, looks *atomic.Int64, n int64) {
 	t.Helper()
 	err := wait.Until(t.Context(), "steps to run", 5*time.Millisecond, func(context.Context) (bool, error) { return looks.Load() >= n, nil })
 	if err != nil {
@@ -99,7 +99,7 @@ func enqueueBurst(t testing.TB, e *workflow.Engine, n int) []string {
 	t.Helper()
 	ids := make([]string, n)
 	for i := range ids {
-		op, err := e.Enqueue(t.Context(), workflow.New{Kind: "burst", ServerID: fmt.Sprint("s", i)})
+		op, err := e.Enqueue(t.Context(), workflow.Request{Kind: "burst", ServerID: fmt.Sprint("s", i)})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -125,7 +125,7 @@ func BenchmarkOperations(b *testing.B) {
 			b.StopTimer()
 			l := open(b)
 			var looks, late atomic.Int64
-			e, err := l.engine([]workflow.Kind{burst(nSteps, waits, wait, &looks, &late)}, workflow.Options{})
+			e, err := l.engine([]workflow.Kind{burstKind(nSteps, waits, wait, &looks, &late)}, workflow.Options{})
 			if err != nil {
 				b.Fatal(err)
 			}
@@ -146,6 +146,10 @@ func BenchmarkOperations(b *testing.B) {
 			b.StartTimer()
 		}
 	}
-	b.Run("sqlite", func(b *testing.B) { bench(b, func(b *testing.B) lab { return onStore(storetest.SQLite(b).Open(b)) }) })
-	b.Run("postgres", func(b *testing.B) { bench(b, func(b *testing.B) lab { return onStore(storetest.Postgres(b).Open(b)) }) })
+	b.Run("sqlite", func(b *testing.B) {
+		bench(b, func(b *testing.B) lab { return newStoreLab(storetest.SQLite(b).Open(b)) })
+	})
+	b.Run("postgres", func(b *testing.B) {
+		bench(b, func(b *testing.B) lab { return newStoreLab(storetest.Postgres(b).Open(b)) })
+	})
 }

@@ -7,35 +7,35 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// ApplyTo does to op what the change does to its record; log lines, values and the lease are no part of it. An
-// implementation of Journal without SQL can use it, and must set UpdatedAt itself.
+// ApplyTo applies the change to op, except for log lines, values and the lease. A Journal without SQL can use it, but must set
+// UpdatedAt itself.
 func (c Change) ApplyTo(op *fleet.Operation) {
 	if c.State != "" {
 		op.State = c.State
 	}
-	set(&op.Step, c.Step)
-	set(&op.WaitingFor, c.WaitingFor)
-	set(&op.WaitUntil, c.WaitUntil)
-	set(&op.Question, c.Question)
-	set(&op.Answer, c.Answer)
+	assignIfSet(&op.Step, c.Step)
+	assignIfSet(&op.WaitingFor, c.WaitingFor)
+	assignIfSet(&op.WaitUntil, c.WaitUntil)
+	assignIfSet(&op.Question, c.Question)
+	assignIfSet(&op.Answer, c.Answer)
 	if c.Error != nil {
 		op.Error, op.Cause = *c.Error, c.Cause
 	}
-	set(&op.Hint, c.Hint)
-	set(&op.Done, c.Done)
-	set(&op.Total, c.Total)
-	set(&op.Unit, c.Unit)
-	set(&op.Outcome, c.Outcome)
-	set(&op.FinishedAt, c.Finished)
+	assignIfSet(&op.Hint, c.Hint)
+	assignIfSet(&op.Done, c.Done)
+	assignIfSet(&op.Total, c.Total)
+	assignIfSet(&op.Unit, c.Unit)
+	assignIfSet(&op.Outcome, c.Outcome)
+	assignIfSet(&op.FinishedAt, c.Finished)
 	if len(c.Steps) > 0 {
-		op.Steps = slices.Clone(op.Steps) // others may read the old list
+		op.Steps = slices.Clone(op.Steps) // others may still read the old slice
 	}
 	for _, s := range c.Steps {
 		upsertStep(&op.Steps, s)
 	}
 }
 
-func set[T any](field *T, v *T) {
+func assignIfSet[T any](field *T, v *T) {
 	if v != nil {
 		*field = *v
 	}
@@ -50,28 +50,28 @@ func upsertStep(steps *[]fleet.OperationStep, s fleet.OperationStep) {
 	(*steps)[i] = s
 }
 
-// then is one change that does what c does and after it what d does.
-func (c Change) then(d Change) Change {
+// merge returns one change with the effect of c followed by d.
+func (c Change) merge(d Change) Change {
 	out := c
 	if d.State != "" {
 		out.State = d.State
 	}
-	later(&out.Step, d.Step)
-	later(&out.WaitingFor, d.WaitingFor)
-	later(&out.WaitUntil, d.WaitUntil)
-	later(&out.Question, d.Question)
-	later(&out.Answer, d.Answer)
+	overrideIfSet(&out.Step, d.Step)
+	overrideIfSet(&out.WaitingFor, d.WaitingFor)
+	overrideIfSet(&out.WaitUntil, d.WaitUntil)
+	overrideIfSet(&out.Question, d.Question)
+	overrideIfSet(&out.Answer, d.Answer)
 
 	if d.Error != nil {
 		out.Error, out.Cause = d.Error, d.Cause
 	}
-	later(&out.Hint, d.Hint)
-	later(&out.Done, d.Done)
-	later(&out.Total, d.Total)
-	later(&out.Unit, d.Unit)
-	later(&out.Outcome, d.Outcome)
-	later(&out.Finished, d.Finished)
-	later(&out.Lease, d.Lease)
+	overrideIfSet(&out.Hint, d.Hint)
+	overrideIfSet(&out.Done, d.Done)
+	overrideIfSet(&out.Total, d.Total)
+	overrideIfSet(&out.Unit, d.Unit)
+	overrideIfSet(&out.Outcome, d.Outcome)
+	overrideIfSet(&out.Finished, d.Finished)
+	overrideIfSet(&out.Lease, d.Lease)
 	out.Release = c.Release || d.Release
 	out.Log = slices.Concat(c.Log, d.Log)
 	out.Steps = slices.Clone(c.Steps)
@@ -87,14 +87,13 @@ func (c Change) then(d Change) Change {
 	return out
 }
 
-func later[T any](field **T, v *T) {
+func overrideIfSet[T any](field **T, v *T) {
 	if v != nil {
 		*field = v
 	}
 }
 
-// empty says that there is nothing to write.
-func (c Change) empty() bool {
+func (c Change) isEmpty() bool {
 	return c.State == "" && len(c.Log) == 0 && len(c.Steps) == 0 && len(c.Values) == 0 && !c.Release &&
 		c.Step == nil && c.WaitingFor == nil && c.WaitUntil == nil && c.Question == nil && c.Answer == nil &&
 		c.Error == nil && c.Hint == nil && c.Done == nil && c.Total == nil && c.Unit == nil && c.Outcome == nil && c.Finished == nil && c.Lease == nil

@@ -1,6 +1,6 @@
-// Package workflow runs operations durably: a list of named steps, written down in a [Journal] as they happen, that
-// survives the death of the program in any line of it. It knows no domain: kinds of operations come from package
-// operation, the tables are package store's, and River only carries "look at operation X" from here to there.
+// Package workflow runs operations durably. An operation is a list of named steps, recorded in a [Journal] as they happen, and
+// survives a crash at any point. The package knows no domain: package operation defines the kinds, package store owns the
+// tables, and River only delivers "check operation X" jobs.
 //
 // The states of an operation:
 //
@@ -17,23 +17,22 @@
 //	└───│───────────┴─────────────────────────────────────▶ cancelled ──┐  │
 //	    └───────────────────────── Retry, at the step it stood at ──────┴──┘
 //
-// SkipStep leaves the step out that an operation waits or failed at, if its kind allows that, and makes it pending: the step
-// is Skipped from that moment on, and the next slice enters the one after it.
+// SkipStep skips the step that an operation waits or failed at, if its kind allows that. The step is marked Skipped at once, the
+// operation becomes pending, and the next slice enters the following step.
 //
-// A kind with OnCancel or OnFail stands waiting for its clean-up before it becomes cancelled or failed.
+// A kind with OnCancel or OnFail stays in the waiting state until its clean-up has run, and only then becomes cancelled or failed.
 //
-// An operation advances in slices. A slice claims the operation for a lease, runs the step it stands at and those
-// that follow, until one waits, asks or fails or the slice's budget is over, writes and lets go. Every write names
-// the revision of the claim: if somebody else has the operation meanwhile, or a person cancelled it, the write is
-// refused and the slice stops. So no two replicas finish one step, and none is inside a step another has, as long as
-// steps obey their context: it always ends before the lease does.
+// An operation advances in slices. A slice claims the operation for a lease and runs steps until one waits, asks or fails, or
+// the slice's time budget ends. It then writes the result and releases the lease. Every write carries the claim's revision. If
+// another replica has claimed the operation, or a person has cancelled it, the write is rejected and the slice stops. So no two
+// replicas finish or run the same step, provided that steps respect their context, which always ends before the lease.
 //
-// River is not trusted to remember. Its jobs are inserted outside the journal's transactions, and may be lost or
-// doubled: whether an operation is due, the claim decides. Every replica asks the journal every few seconds what is
-// due and sees to it that there is a job. A replica that was killed leaves a lease behind; when it has passed,
-// another goes on at the step that was running. A step therefore looks before it acts: it will run twice one day.
+// River is not the source of truth. Its jobs are inserted outside the journal's transactions and may be lost or duplicated; the
+// claim decides whether an operation is due. Every few seconds each replica queries the journal for due operations and makes
+// sure that they have a job. When a killed replica's lease expires, another replica resumes at the step that was running. Steps
+// must therefore check the current state before they act: any step may run twice.
 //
-// What this package refuses: to hold a database transaction or a step's call while a machine boots (a step looks,
-// and returns [Wait]), to run compensations (a step can be retried; what must be let go of is let go of in OnCancel
-// and OnFail), and to rename steps: their names are stored.
+// The package deliberately does not hold a database transaction or block in a step while a server boots (the step checks and
+// returns [Wait]). It runs no compensations: steps are retried, and OnCancel and OnFail release resources. Steps cannot be
+// renamed, because their names are stored.
 package workflow

@@ -15,61 +15,61 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Kind is a sort of operation.
+// Kind defines a type of operation.
 type Kind struct {
-	Name string // "server.install"
-	// Steps lists what it does, in order. It is called at the start of every slice and may read the run's input and
-	// values, but must not act. Step names are stored: never rename one, never reuse one.
+	Name string // e.g. "server.install"
+	// Steps returns the steps in order. It is called at the start of every slice. It may read the run's input and values, but
+	// must have no side effects. Step names are stored: never rename or reuse one.
 	Steps func(run *Run) ([]Step, error)
-	// OnCancel and OnFail let go of what steps hold, before the operation becomes cancelled or failed. They look
-	// before they act, as steps do: after a crash they run again. They may return Wait; other errors are tried
-	// again a few times, then written to the log and given up. Both may be nil.
+	// OnCancel and OnFail release the resources that steps hold, before the operation becomes cancelled or failed. Like steps,
+	// they must be idempotent, because they run again after a crash. They may return Wait. Other errors are retried a few times,
+	// then logged and ignored. Both may be nil.
 	OnCancel func(ctx context.Context, run *Run) error
 	OnFail   func(ctx context.Context, run *Run) error
-	// Free says that OnCancel has nothing to let go of where an operation stands: cancelled there, it ends at once. Of a step that only a newer release
-	// knows it cannot say so. nil: never.
-	Free func(op fleet.Operation) bool
-	// Skips are the steps that a person may have left out, by name: those that keep nothing safe, and that no later
-	// step needs. A step that is not among them is never skipped.
-	Skips map[string]Skipping
+	// NeedsNoCleanup reports whether OnCancel has nothing to release at op's current step, so that a cancel can finish at once.
+	// It must return false for a step that only a newer release knows. nil means never.
+	NeedsNoCleanup func(op fleet.Operation) bool
+	// SkippableSteps holds, by name, the steps that a person may skip. List only steps that protect nothing and that no later
+	// step depends on.
+	SkippableSteps map[string]SkipRule
 }
 
-// Step is one named step of an operation. Do looks before it acts: it runs again if the program died in the middle.
+// Step is one named step of an operation. Do must check the current state before it acts, because it runs again after a crash.
 // Its context ends before the lease does.
 type Step struct {
 	Name string
 	Do   func(ctx context.Context, run *Run) error
-	// Long is how long one call may take, where the engine's StepTimeout is too short for the data that it moves; at most LongestStep. Its
-	// lease is renewed meanwhile.
-	Long time.Duration
+	// Timeout replaces the engine's StepTimeout for a step that moves a lot of data. It is capped at MaxStepTimeout. The lease
+	// is renewed while the step runs.
+	Timeout time.Duration
 }
 
-// Options are the engine's settings; zero values have good defaults.
+// Options configures an Engine. Zero values select the defaults.
 type Options struct {
-	Replica       string        // who holds a claim; unique among replicas; the host's name and a random part by default
-	Workers       int           // slices at the same time, 128
-	Lease         time.Duration // how long a claim holds, 17 s
-	SliceBudget   time.Duration // how long a slice starts further steps, 4 s
-	StepTimeout   time.Duration // how long one call of a step may take, 11 s; SliceBudget + StepTimeout < Lease
-	Revive        time.Duration // how often the journal is asked for due operations, 2 s
-	Poll          time.Duration // how often River looks for jobs nobody told it about, 200 ms
-	Rest          time.Duration // how long River runs on when there is nothing to do, 2 min: it deletes completed jobs meanwhile
-	MaxAttempts   int           // attempts of a step in a row before the operation fails, 8
-	Backoff       time.Duration // before the second attempt, 1 s; doubles up to MaxBackoff
-	MaxBackoff    time.Duration // 60 s
-	PollOnly      bool          // River cannot be told of jobs: a pooler is before the database
-	SingleReplica bool          // the holder of older leases under this Replica's name is dead: continue at once (SQLite)
+	Replica       string        // unique name of this claim holder; default: host name and a random suffix
+	Workers       int           // concurrent slices; default 128
+	Lease         time.Duration // duration of a claim; default 17 s
+	SliceBudget   time.Duration // a slice starts no new step after this; default 4 s
+	StepTimeout   time.Duration // per call of a step; default 11 s; SliceBudget + StepTimeout < Lease
+	ScanInterval  time.Duration // between queries for due operations; default 2 s
+	PollInterval  time.Duration // River's polling for jobs it was not notified of; default 200 ms
+	IdleTimeout   time.Duration // River stops after this idle time, in which it deletes completed jobs; default 2 min
+	MaxAttempts   int           // consecutive attempts of a step before the operation fails; default 8
+	Backoff       time.Duration // first retry delay, doubled up to MaxBackoff; default 1 s
+	MaxBackoff    time.Duration // default 60 s
+	PollOnly      bool          // River cannot use notifications, because the database is behind a pooler
+	SingleReplica bool          // leases under this Replica name belong to a dead process and are released at start (SQLite)
 	Log           *slog.Logger
 	Now           func() time.Time
-	Ended         func(op fleet.Operation) // hears of each operation that ends here, with its steps
+	OnEnd         func(op fleet.Operation) // called for each operation that ends on this replica, with its steps
 
 	// WaitInterval returns when a waiting step runs again, given the interval that it requested and for how long its reason has
 	// been the same. By default the interval grows slowly. Tests let it grow faster, since most of their work is polling.
 	WaitInterval func(requested, unchanged time.Duration) time.Duration
 
-	// AfterStep and BeforeWrite are for tests that kill the program. They see the operation as it is about to be
-	// written, after a step's call returned and before every write of a slice. An error makes the slice die on the
-	// spot: nothing more is written, its lease stays.
+	// AfterStep and BeforeWrite let tests simulate a crash. They receive the operation as it is about to be written: after a
+	// step returns, and before every write of a slice. An error kills the slice at once. It writes nothing more and keeps its
+	// lease.
 	AfterStep   func(op fleet.Operation, step string) error
 	BeforeWrite func(op fleet.Operation, step string) error
 }
@@ -87,9 +87,9 @@ func (o Options) withDefaults() Options {
 	o.Lease = cmp.Or(o.Lease, 17*time.Second)
 	o.SliceBudget = cmp.Or(o.SliceBudget, min(4*time.Second, o.Lease/4))
 	o.StepTimeout = cmp.Or(o.StepTimeout, min(12*time.Second, o.Lease*2/3))
-	o.Revive = cmp.Or(o.Revive, 2*time.Second)
-	o.Poll = cmp.Or(o.Poll, 200*time.Millisecond)
-	o.Rest = cmp.Or(o.Rest, 2*time.Minute)
+	o.ScanInterval = cmp.Or(o.ScanInterval, 2*time.Second)
+	o.PollInterval = cmp.Or(o.PollInterval, 200*time.Millisecond)
+	o.IdleTimeout = cmp.Or(o.IdleTimeout, 2*time.Minute)
 	o.MaxAttempts = cmp.Or(o.MaxAttempts, 8)
 	o.Backoff = cmp.Or(o.Backoff, time.Second)
 	o.MaxBackoff = cmp.Or(o.MaxBackoff, 60*time.Second)
@@ -103,24 +103,24 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// Engine runs operations. Make one with NewEngine.
+// Engine runs operations. Create one with NewEngine.
 type Engine struct {
 	journal Journal
 	kinds   map[string]Kind
-	o       Options
-	policy  policy
-	queue   *resting
-	slots   chan struct{} // a slice runs while it has one
+	opts    Options
+	policy  retryPolicy
+	queue   *idleQueue
+	slots   chan struct{} // semaphore that limits concurrent slices
 
-	stopping chan struct{} // closed by Stop: no further step, no further slice
+	stopping chan struct{} // closed by Stop; no new step or slice starts after that
 	stopOnce sync.Once
-	revive   sync.WaitGroup
+	scanWG   sync.WaitGroup
 
 	mu   sync.Mutex
-	held map[string]*hold // operations that a job of this replica looks after
+	held map[string]*heldOperation // operations that a job on this replica is handling
 }
 
-// NewEngine builds an engine on River's driver, for a database that has River's tables; usually the journal's.
+// NewEngine returns an engine that uses River's driver. The driver's database, usually the journal's, must have River's tables.
 func NewEngine[TTx any](driver riverdriver.Driver[TTx], journal Journal, kinds []Kind, o Options) (*Engine, error) {
 	o = o.withDefaults()
 	if o.SliceBudget+o.StepTimeout >= o.Lease {
@@ -131,11 +131,11 @@ func NewEngine[TTx any](driver riverdriver.Driver[TTx], journal Journal, kinds [
 	e := &Engine{
 		journal:  journal,
 		kinds:    map[string]Kind{},
-		o:        o,
-		policy:   policy{maxAttempts: o.MaxAttempts, backoff: o.Backoff, maxBackoff: o.MaxBackoff, interval: o.WaitInterval},
+		opts:     o,
+		policy:   retryPolicy{maxAttempts: o.MaxAttempts, backoff: o.Backoff, maxBackoff: o.MaxBackoff, interval: o.WaitInterval},
 		slots:    make(chan struct{}, o.Workers),
 		stopping: make(chan struct{}),
-		held:     map[string]*hold{},
+		held:     map[string]*heldOperation{},
 	}
 	for _, k := range kinds {
 		if _, ok := e.kinds[k.Name]; ok || k.Name == "" || k.Steps == nil {
@@ -144,48 +144,48 @@ func NewEngine[TTx any](driver riverdriver.Driver[TTx], journal Journal, kinds [
 		e.kinds[k.Name] = k
 	}
 
-	q, err := newQueue(driver, e.work, o)
+	q, err := newQueue(driver, e.runJob, o)
 	if err != nil {
 		return nil, err
 	}
-	e.queue = newResting(q, o.Rest)
+	e.queue = newIdleQueue(q, o.IdleTimeout)
 	return e, nil
 }
 
-// Start begins to run operations, those of an earlier life first. ctx is for starting only; Stop stops.
+// Start starts running operations, beginning with any left over from a previous process. ctx applies only to startup; call Stop to stop.
 func (e *Engine) Start(ctx context.Context) error {
-	if e.o.SingleReplica {
-		if err := e.journal.ReleaseLeases(ctx, e.o.Replica); err != nil {
+	if e.opts.SingleReplica {
+		if err := e.journal.ReleaseLeases(ctx, e.opts.Replica); err != nil {
 			return fmt.Errorf("release the leases of an earlier life: %w", err)
 		}
 	}
-	if err := e.queue.begin(ctx); err != nil {
+	if err := e.queue.open(ctx); err != nil {
 		return err
 	}
-	e.revive.Go(e.reviveLoop)
+	e.scanWG.Go(e.scanLoop)
 	return nil
 }
 
-// Stop lets the steps that run now return and starts no others. When ctx ends first, their contexts are cancelled;
-// what they did not finish goes on at the next start, or on another replica at once.
+// Stop waits for the running steps to return and starts no others. If ctx ends first, it cancels their contexts. Unfinished work
+// resumes at the next start, or immediately on another replica.
 func (e *Engine) Stop(ctx context.Context) error {
 	e.stopOnce.Do(func() { close(e.stopping) })
-	e.revive.Wait()
-	err := e.queue.end(ctx)
+	e.scanWG.Wait()
+	err := e.queue.shutdown(ctx)
 	if err == nil {
 		return nil
 	}
 	e.interruptAll(errStopping)
 	hard, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 	defer cancel()
-	if err := e.queue.end(hard); err != nil {
+	if err := e.queue.shutdown(hard); err != nil {
 		return errors.Join(err, e.queue.kill(hard))
 	}
 	return nil
 }
 
-// AtOnce is how many slices run at the same time. An operation that waits takes none.
-func (e *Engine) AtOnce() int { return e.o.Workers }
+// Concurrency returns the maximum number of slices that run at once. Waiting operations do not count.
+func (e *Engine) Concurrency() int { return e.opts.Workers }
 
 func (e *Engine) isStopping() bool {
 	select {
@@ -196,17 +196,17 @@ func (e *Engine) isStopping() bool {
 	}
 }
 
-// now is the time as databases keep it, so that a time written and read again is not later than it was.
-func (e *Engine) now() time.Time { return e.o.Now().UTC().Truncate(time.Millisecond) }
+// now returns the time at database precision, so that a stored time never reads back later than it was.
+func (e *Engine) now() time.Time { return e.opts.Now().UTC().Truncate(time.Millisecond) }
 
-// reviveLoop sees to it that everything that is due has a job: River may have lost one, its inserter or its worker
-// may have been killed.
-func (e *Engine) reviveLoop() {
-	tick := time.NewTicker(e.o.Revive)
+// scanLoop makes sure that every due operation has a job. River may have lost one, or the process that inserted or ran it may
+// have been killed.
+func (e *Engine) scanLoop() {
+	tick := time.NewTicker(e.opts.ScanInterval)
 	defer tick.Stop()
 	for {
-		e.reviveOnce()
-		e.rest()
+		e.enqueueDueJobs()
+		e.stopQueueIfIdle()
 		select {
 		case <-tick.C:
 		case <-e.stopping:
@@ -215,33 +215,33 @@ func (e *Engine) reviveLoop() {
 	}
 }
 
-// rest stops River while there is nothing to do. What becomes due meanwhile wakes it, see reviveOnce.
-func (e *Engine) rest() {
+// stopQueueIfIdle stops River while there is no work. enqueueDueJobs restarts it when an operation becomes due.
+func (e *Engine) stopQueueIfIdle() {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	e.mu.Lock()
 	busy := len(e.held) > 0
 	e.mu.Unlock()
-	if err := e.queue.rest(ctx, busy); err != nil {
-		e.o.Log.Warn("the queue does not rest", "error", err)
+	if err := e.queue.stopIfIdle(ctx, busy); err != nil {
+		e.opts.Log.Warn("the queue does not rest", "error", err)
 	}
 }
 
-func (e *Engine) reviveOnce() {
+func (e *Engine) enqueueDueJobs() {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	ids, err := e.journal.DueOperations(ctx, e.now(), 1000)
 	if err != nil {
-		e.o.Log.Warn("cannot ask for due operations", "error", err)
+		e.opts.Log.Warn("cannot ask for due operations", "error", err)
 		return
 	}
-	ids = e.notHeld(ids)
+	ids = e.filterUnheld(ids)
 	if len(ids) == 0 {
 		return
 	}
-	// A job of a killed replica, or of this one's earlier life, stays "running" in River for minutes and must not
-	// stand in the way of a new one: jobs are unique within one length of a lease, and for one inserter.
-	if err := e.queue.insert(ctx, ids, e.now().UnixMilli()/e.o.Lease.Milliseconds()); err != nil {
-		e.o.Log.Warn("cannot insert jobs for due operations", "error", err)
+	// A job of a killed process stays "running" in River for minutes and must not block a new one. Jobs are therefore unique
+	// only per lease period and per inserting process.
+	if err := e.queue.insert(ctx, ids, e.now().UnixMilli()/e.opts.Lease.Milliseconds()); err != nil {
+		e.opts.Log.Warn("cannot insert jobs for due operations", "error", err)
 	}
 }

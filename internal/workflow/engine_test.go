@@ -49,15 +49,15 @@ func (tr *trace) count(line string) (n int) {
 	return n
 }
 
-func steps(all ...workflow.Step) func(*workflow.Run) ([]workflow.Step, error) {
+func fixedSteps(all ...workflow.Step) func(*workflow.Run) ([]workflow.Step, error) {
 	return func(*workflow.Run) ([]workflow.Step, error) { return all, nil }
 }
 
-func step(name string, do func(ctx context.Context, run *workflow.Run) error) workflow.Step {
+func newStep(name string, do func(ctx context.Context, run *workflow.Run) error) workflow.Step {
 	return workflow.Step{Name: name, Do: do}
 }
 
-func enqueue(t *testing.T, e *workflow.Engine, n workflow.New) string {
+func enqueue(t *testing.T, e *workflow.Engine, n workflow.Request) string {
 	t.Helper()
 	op, err := e.Enqueue(t.Context(), n)
 	if err != nil {
@@ -67,11 +67,11 @@ func enqueue(t *testing.T, e *workflow.Engine, n workflow.New) string {
 }
 
 func TestStepsRunInOrderAndAreWrittenDown(t *testing.T) {
-	each(t, func(t *testing.T, l lab) {
+	forEachJournal(t, func(t *testing.T, l lab) {
 		var tr trace
 		type input struct{ Disk string }
-		e := l.start(t, workflow.Options{}, workflow.Kind{Name: "install", Steps: steps(
-			step("one", func(ctx context.Context, run *workflow.Run) error {
+		e := l.start(t, workflow.Options{}, workflow.Kind{Name: "install", Steps: fixedSteps(
+			newStep("one", func(ctx context.Context, run *workflow.Run) error {
 				var in input
 				if err := run.Input(&in); err != nil {
 					return err
@@ -81,7 +81,7 @@ func TestStepsRunInOrderAndAreWrittenDown(t *testing.T) {
 				run.Progress(ctx, 5, 10, "bytes")
 				return run.Set(ctx, "disk", in.Disk)
 			}),
-			step("two", func(ctx context.Context, run *workflow.Run) error {
+			newStep("two", func(ctx context.Context, run *workflow.Run) error {
 				var disk string
 				ok, err := run.Get("disk", &disk)
 				tr.add("two %v %s attempt %d", ok, disk, run.Attempt())
@@ -90,8 +90,8 @@ func TestStepsRunInOrderAndAreWrittenDown(t *testing.T) {
 			}),
 		)})
 		begun := time.Now()
-		id := enqueue(t, e, workflow.New{Kind: "install", ServerID: "s1", Actor: "anna", Input: input{"sda"}})
-		op := workflowtest.Await(t, l.journal, id, slower*5*time.Second, workflowtest.Final)
+		id := enqueue(t, e, workflow.Request{Kind: "install", ServerID: "s1", Actor: "anna", Input: input{"sda"}})
+		op := workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.Final)
 		t.Logf("%s after Enqueue", time.Since(begun).Round(time.Millisecond))
 		if got, want := tr.all(), []string{"one sda", "two true sda attempt 1"}; !slices.Equal(got, want) {
 			t.Errorf("steps did %q, want %q", got, want)
@@ -104,19 +104,19 @@ func TestStepsRunInOrderAndAreWrittenDown(t *testing.T) {
 				t.Errorf("step is %+v", s)
 			}
 		}
-		if got := l.log(t, id); !slices.Equal(got, []string{"info one: disk sda", "warn two: nearly done"}) {
+		if got := l.logLines(t, id); !slices.Equal(got, []string{"info one: disk sda", "warn two: nearly done"}) {
 			t.Errorf("log is %q", got)
 		}
 	})
 }
 
-func TestAStepThatWaitsLooksAgain(t *testing.T) {
-	each(t, func(t *testing.T, l lab) {
+func TestAStepThatWaitsRunsAgain(t *testing.T) {
+	forEachJournal(t, func(t *testing.T, l lab) {
 		var mu sync.Mutex
 		var looks []time.Time
 		seen := false
-		e := l.start(t, workflow.Options{}, workflow.Kind{Name: "boot", Steps: steps(
-			step("wait", func(ctx context.Context, run *workflow.Run) error {
+		e := l.start(t, workflow.Options{}, workflow.Kind{Name: "boot", Steps: fixedSteps(
+			newStep("wait", func(ctx context.Context, run *workflow.Run) error {
 				mu.Lock()
 				defer mu.Unlock()
 				if looks = append(looks, time.Now()); len(looks) < 4 || !seen {
@@ -125,15 +125,15 @@ func TestAStepThatWaitsLooksAgain(t *testing.T) {
 				return nil
 			}),
 		)})
-		id := enqueue(t, e, workflow.New{Kind: "boot"})
-		waiting := workflowtest.Await(t, l.journal, id, slower*5*time.Second, workflowtest.In(fleet.Waiting))
+		id := enqueue(t, e, workflow.Request{Kind: "boot"})
+		waiting := workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.In(fleet.Waiting))
 		mu.Lock()
 		seen = true
 		mu.Unlock()
 		if waiting.WaitingFor != "the server to boot" || waiting.WaitUntil.IsZero() {
 			t.Errorf("waits for %q until %s", waiting.WaitingFor, waiting.WaitUntil)
 		}
-		op := workflowtest.Await(t, l.journal, id, slower*5*time.Second, workflowtest.Final)
+		op := workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.Final)
 		if op.State != fleet.Succeeded || op.WaitingFor != "" || op.Steps[0].Attempts != 1 {
 			t.Errorf("operation is %+v", op)
 		}
@@ -146,13 +146,13 @@ func TestAStepThatWaitsLooksAgain(t *testing.T) {
 }
 
 func TestAWaitThatTakesTooLongFailsWithItsReason(t *testing.T) {
-	each(t, func(t *testing.T, l lab) {
-		e := l.start(t, workflow.Options{}, workflow.Kind{Name: "boot", Steps: steps(
-			step("wait", func(ctx context.Context, run *workflow.Run) error {
-				return workflow.Wait("rescue system to answer SSH", 20*time.Millisecond).Within(100 * time.Millisecond).WithHint("look at the console")
+	forEachJournal(t, func(t *testing.T, l lab) {
+		e := l.start(t, workflow.Options{}, workflow.Kind{Name: "boot", Steps: fixedSteps(
+			newStep("wait", func(ctx context.Context, run *workflow.Run) error {
+				return workflow.Wait("rescue system to answer SSH", 20*time.Millisecond).WithTimeout(100 * time.Millisecond).WithHint("look at the console")
 			}),
 		)})
-		op := workflowtest.Await(t, l.journal, enqueue(t, e, workflow.New{Kind: "boot"}), slower*5*time.Second, workflowtest.Final)
+		op := workflowtest.Await(t, l.journal, enqueue(t, e, workflow.Request{Kind: "boot"}), raceSlowdown*5*time.Second, workflowtest.Final)
 		if op.State != fleet.Failed || op.Error != "waited 100 ms for rescue system to answer SSH" || op.Hint != "look at the console" {
 			t.Errorf("operation is %s: %q (%s)", op.State, op.Error, op.Hint)
 		}
@@ -160,22 +160,22 @@ func TestAWaitThatTakesTooLongFailsWithItsReason(t *testing.T) {
 }
 
 func TestWakeShortensAWait(t *testing.T) {
-	each(t, func(t *testing.T, l lab) {
+	forEachJournal(t, func(t *testing.T, l lab) {
 		var looks trace
-		e := l.start(t, workflow.Options{}, workflow.Kind{Name: "boot", Steps: steps(
-			step("wait", func(ctx context.Context, run *workflow.Run) error {
+		e := l.start(t, workflow.Options{}, workflow.Kind{Name: "boot", Steps: fixedSteps(
+			newStep("wait", func(ctx context.Context, run *workflow.Run) error {
 				if looks.add("look"); looks.count("look") < 2 {
 					return workflow.Wait("the config to be fetched", time.Hour)
 				}
 				return nil
 			}),
 		)})
-		id := enqueue(t, e, workflow.New{Kind: "boot"})
-		workflowtest.Await(t, l.journal, id, slower*5*time.Second, workflowtest.In(fleet.Waiting))
+		id := enqueue(t, e, workflow.Request{Kind: "boot"})
+		workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.In(fleet.Waiting))
 		if err := e.Wake(t.Context(), id); err != nil {
 			t.Fatal(err)
 		}
-		workflowtest.Await(t, l.journal, id, slower*5*time.Second, workflowtest.In(fleet.Succeeded))
+		workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.In(fleet.Succeeded))
 		if err := e.Wake(t.Context(), id); err != nil {
 			t.Errorf("waking a finished operation: %v", err)
 		}
@@ -183,10 +183,10 @@ func TestWakeShortensAWait(t *testing.T) {
 }
 
 func TestAQuestionStopsUntilItIsAnswered(t *testing.T) {
-	each(t, func(t *testing.T, l lab) {
+	forEachJournal(t, func(t *testing.T, l lab) {
 		var tr trace
-		e := l.start(t, workflow.Options{}, workflow.Kind{Name: "wipe", Steps: steps(
-			step("ask", func(ctx context.Context, run *workflow.Run) error {
+		e := l.start(t, workflow.Options{}, workflow.Kind{Name: "wipe", Steps: fixedSteps(
+			newStep("ask", func(ctx context.Context, run *workflow.Run) error {
 				answer, ok := run.Answer()
 				if !ok {
 					return workflow.Ask(fleet.Question{Text: "wipe sda of db-1?", Answers: []string{"yes"}})
@@ -197,15 +197,15 @@ func TestAQuestionStopsUntilItIsAnswered(t *testing.T) {
 				}
 				return nil
 			}),
-			step("next", func(ctx context.Context, run *workflow.Run) error {
+			newStep("next", func(ctx context.Context, run *workflow.Run) error {
 				if _, ok := run.Answer(); ok {
 					tr.add("an answer of an earlier step")
 				}
 				return nil
 			}),
 		)})
-		id := enqueue(t, e, workflow.New{Kind: "wipe"})
-		op := workflowtest.Await(t, l.journal, id, slower*5*time.Second, workflowtest.In(fleet.Asking))
+		id := enqueue(t, e, workflow.Request{Kind: "wipe"})
+		op := workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.In(fleet.Asking))
 		if op.Question.Text != "wipe sda of db-1?" {
 			t.Errorf("it asks %q", op.Question.Text)
 		}
@@ -217,7 +217,7 @@ func TestAQuestionStopsUntilItIsAnswered(t *testing.T) {
 		if err := e.Answer(t.Context(), id, "yes", "anna"); err != nil {
 			t.Fatal(err)
 		}
-		op = workflowtest.Await(t, l.journal, id, slower*5*time.Second, workflowtest.Final)
+		op = workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.Final)
 		if got := tr.all(); op.State != fleet.Succeeded || !slices.Equal(got, []string{"answer yes", "answer yes"}) || op.Question.Text != "" {
 			t.Errorf("operation is %s, steps did %q, question %q", op.State, got, op.Question.Text)
 		}
@@ -228,7 +228,7 @@ func TestAQuestionStopsUntilItIsAnswered(t *testing.T) {
 }
 
 func TestErrorsAreRetriedOrFailByTheirKind(t *testing.T) {
-	each(t, func(t *testing.T, l lab) {
+	forEachJournal(t, func(t *testing.T, l lab) {
 		cases := []struct {
 			reason   string
 			err      func(now time.Time) error
@@ -248,13 +248,13 @@ func TestErrorsAreRetriedOrFailByTheirKind(t *testing.T) {
 		}
 		var kinds []workflow.Kind
 		for i, c := range cases {
-			kinds = append(kinds, workflow.Kind{Name: fmt.Sprint("case", i), Steps: steps(
-				step("do", func(context.Context, *workflow.Run) error { return c.err(time.Now()) }),
+			kinds = append(kinds, workflow.Kind{Name: fmt.Sprint("case", i), Steps: fixedSteps(
+				newStep("do", func(context.Context, *workflow.Run) error { return c.err(time.Now()) }),
 			)})
 		}
 		e := l.start(t, workflow.Options{MaxAttempts: 3, Backoff: 10 * time.Millisecond}, kinds...)
 		for i, c := range cases {
-			op := workflowtest.Await(t, l.journal, enqueue(t, e, workflow.New{Kind: fmt.Sprint("case", i)}), slower*5*time.Second, workflowtest.Final)
+			op := workflowtest.Await(t, l.journal, enqueue(t, e, workflow.Request{Kind: fmt.Sprint("case", i)}), raceSlowdown*5*time.Second, workflowtest.Final)
 			if op.State != c.state || op.Steps[0].Attempts != c.attempts || op.Hint != c.hint || op.Error == "" || strings.Contains(op.Error, "boom") {
 				t.Errorf("%s: %s after %d attempts: %q (%s)", c.reason, op.State, op.Steps[0].Attempts, op.Error, op.Hint)
 			}
@@ -269,30 +269,30 @@ func (b *budgetError) Unwrap() error      { return fleet.Errorf(fleet.Exhausted,
 func (b *budgetError) RetryAt() time.Time { return b.until }
 
 func TestAUsedUpBudgetWaitsTillItComesBack(t *testing.T) {
-	each(t, func(t *testing.T, l lab) {
+	forEachJournal(t, func(t *testing.T, l lab) {
 		var mu sync.Mutex
-		var told []time.Time // when the budget is to be back, at each try
+		var told []time.Time // the budget's refill time at each attempt
 		back := false
-		e := l.start(t, workflow.Options{MaxAttempts: 1}, workflow.Kind{Name: "reset", Steps: steps(
-			step("reset", func(context.Context, *workflow.Run) error {
+		e := l.start(t, workflow.Options{MaxAttempts: 1}, workflow.Kind{Name: "reset", Steps: fixedSteps(
+			newStep("reset", func(context.Context, *workflow.Run) error {
 				mu.Lock()
 				defer mu.Unlock()
 				if back {
 					return nil
 				}
-				told = append(told, time.Now().Add(300*slower*time.Millisecond))
+				told = append(told, time.Now().Add(300*raceSlowdown*time.Millisecond))
 				return fmt.Errorf("reset db-1: %w", &budgetError{told[len(told)-1]})
 			}),
 		)})
-		id := enqueue(t, e, workflow.New{Kind: "reset"})
-		op := workflowtest.Await(t, l.journal, id, slower*5*time.Second, workflowtest.In(fleet.Waiting))
+		id := enqueue(t, e, workflow.Request{Kind: "reset"})
+		op := workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.In(fleet.Waiting))
 		mu.Lock()
 		back = true
 		if !slices.ContainsFunc(told, func(until time.Time) bool { return op.WaitUntil.Sub(until).Abs() <= 2*time.Millisecond }) || op.Error == "" {
 			t.Errorf("it waits until %s, want one of %s; error %q", op.WaitUntil, told, op.Error)
 		}
 		mu.Unlock()
-		op = workflowtest.Await(t, l.journal, id, slower*5*time.Second, workflowtest.Final)
+		op = workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.Final)
 		if op.State != fleet.Succeeded || op.Error != "" {
 			t.Errorf("operation is %s: %s", op.State, op.Error)
 		}
@@ -300,23 +300,23 @@ func TestAUsedUpBudgetWaitsTillItComesBack(t *testing.T) {
 }
 
 func TestRetryGoesOnAtTheStepItStoodAt(t *testing.T) {
-	each(t, func(t *testing.T, l lab) {
+	forEachJournal(t, func(t *testing.T, l lab) {
 		var tr trace
-		e := l.start(t, workflow.Options{}, workflow.Kind{Name: "install", Steps: steps(
-			step("one", func(context.Context, *workflow.Run) error { tr.add("one"); return nil }),
-			step("two", func(context.Context, *workflow.Run) error {
+		e := l.start(t, workflow.Options{}, workflow.Kind{Name: "install", Steps: fixedSteps(
+			newStep("one", func(context.Context, *workflow.Run) error { tr.add("one"); return nil }),
+			newStep("two", func(context.Context, *workflow.Run) error {
 				if tr.add("two"); tr.count("two") == 1 {
 					return fleet.Errorf(fleet.Refused, "not now")
 				}
 				return nil
 			}),
 		)})
-		id := enqueue(t, e, workflow.New{Kind: "install", ServerID: "s1"})
-		workflowtest.Await(t, l.journal, id, slower*5*time.Second, workflowtest.In(fleet.Failed))
+		id := enqueue(t, e, workflow.Request{Kind: "install", ServerID: "s1"})
+		workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.In(fleet.Failed))
 		if err := e.Retry(t.Context(), id, "anna"); err != nil {
 			t.Fatal(err)
 		}
-		op := workflowtest.Await(t, l.journal, id, slower*5*time.Second, workflowtest.In(fleet.Succeeded))
+		op := workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.In(fleet.Succeeded))
 		if got := tr.all(); !slices.Equal(got, []string{"one", "two", "two"}) || op.Error != "" {
 			t.Errorf("steps did %q, error %q", got, op.Error)
 		}
@@ -326,11 +326,11 @@ func TestRetryGoesOnAtTheStepItStoodAt(t *testing.T) {
 	})
 }
 
-func TestRetryFromAnEarlierStepForgetsWhatItIsTold(t *testing.T) {
-	each(t, func(t *testing.T, l lab) {
+func TestRetryFromAnEarlierStepReplacesValues(t *testing.T) {
+	forEachJournal(t, func(t *testing.T, l lab) {
 		var tr trace
-		e := l.start(t, workflow.Options{}, workflow.Kind{Name: "install", Steps: steps(
-			step("one", func(ctx context.Context, run *workflow.Run) error {
+		e := l.start(t, workflow.Options{}, workflow.Kind{Name: "install", Steps: fixedSteps(
+			newStep("one", func(ctx context.Context, run *workflow.Run) error {
 				var old string
 				if known, err := run.Get("boot", &old); known || err != nil {
 					tr.add("remembered")
@@ -338,7 +338,7 @@ func TestRetryFromAnEarlierStepForgetsWhatItIsTold(t *testing.T) {
 				tr.add("one")
 				return errors.Join(run.Set(ctx, "boot", "first"), run.Set(ctx, "plan", "kept"))
 			}),
-			step("two", func(_ context.Context, run *workflow.Run) error {
+			newStep("two", func(_ context.Context, run *workflow.Run) error {
 				if tr.add("two"); tr.count("two") == 1 {
 					return fleet.Errorf(fleet.Refused, "not now")
 				}
@@ -349,12 +349,12 @@ func TestRetryFromAnEarlierStepForgetsWhatItIsTold(t *testing.T) {
 				return nil
 			}),
 		)})
-		id := enqueue(t, e, workflow.New{Kind: "install", ServerID: "s1"})
-		workflowtest.Await(t, l.journal, id, slower*5*time.Second, workflowtest.In(fleet.Failed))
+		id := enqueue(t, e, workflow.Request{Kind: "install", ServerID: "s1"})
+		workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.In(fleet.Failed))
 		if err := e.RetryFrom(t.Context(), id, "anna", "one", map[string]any{"boot": nil}); err != nil {
 			t.Fatal(err)
 		}
-		op := workflowtest.Await(t, l.journal, id, slower*5*time.Second, workflowtest.In(fleet.Succeeded))
+		op := workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.In(fleet.Succeeded))
 		if got := tr.all(); !slices.Equal(got, []string{"one", "two", "one", "two"}) {
 			t.Errorf("steps did %q", got)
 		}
@@ -367,10 +367,10 @@ func TestRetryFromAnEarlierStepForgetsWhatItIsTold(t *testing.T) {
 }
 
 func TestAServerHasOneActiveOperation(t *testing.T) {
-	each(t, func(t *testing.T, l lab) {
+	forEachJournal(t, func(t *testing.T, l lab) {
 		release := make(chan struct{})
-		e := l.start(t, workflow.Options{}, workflow.Kind{Name: "install", Steps: steps(
-			step("wait", func(context.Context, *workflow.Run) error {
+		e := l.start(t, workflow.Options{}, workflow.Kind{Name: "install", Steps: fixedSteps(
+			newStep("wait", func(context.Context, *workflow.Run) error {
 				select {
 				case <-release:
 					return nil
@@ -379,7 +379,7 @@ func TestAServerHasOneActiveOperation(t *testing.T) {
 				}
 			}),
 		)})
-		n := workflow.New{Kind: "install", ServerID: "s1"}
+		n := workflow.Request{Kind: "install", ServerID: "s1"}
 		first := enqueue(t, e, n)
 		if _, err := e.Enqueue(t.Context(), n); fleet.KindOf(err) != fleet.Conflict || !strings.Contains(err.Error(), first) {
 			t.Errorf("a second operation gives %v, want a conflict that names %s", err, first)
@@ -392,16 +392,16 @@ func TestAServerHasOneActiveOperation(t *testing.T) {
 			t.Errorf("retrying the first beside the second gives %v", err)
 		}
 		close(release)
-		workflowtest.Await(t, l.journal, second, slower*5*time.Second, workflowtest.In(fleet.Succeeded))
+		workflowtest.Await(t, l.journal, second, raceSlowdown*5*time.Second, workflowtest.In(fleet.Succeeded))
 	})
 }
 
 func TestCancelStopsARunningStepAndCleansUp(t *testing.T) {
-	each(t, func(t *testing.T, l lab) {
+	forEachJournal(t, func(t *testing.T, l lab) {
 		var tr trace
 		kind := workflow.Kind{
 			Name: "install",
-			Steps: steps(step("long", func(ctx context.Context, run *workflow.Run) error {
+			Steps: fixedSteps(newStep("long", func(ctx context.Context, run *workflow.Run) error {
 				tr.add("enter")
 				<-ctx.Done()
 				tr.add("leave")
@@ -412,17 +412,17 @@ func TestCancelStopsARunningStepAndCleansUp(t *testing.T) {
 				return nil
 			},
 		}
-		other := l.start(t, workflow.Options{Replica: "a"}, kind) // the one that asks is not always the one that runs
+		other := l.start(t, workflow.Options{Replica: "a"}, kind) // the cancelling replica may differ from the running one
 		e := l.start(t, workflow.Options{Replica: "b"}, kind)
 		for i := range 4 {
-			id := enqueue(t, e, workflow.New{Kind: "install", ServerID: fmt.Sprint("s", i)})
-			workflowtest.Await(t, l.journal, id, slower*5*time.Second, func(op fleet.Operation) bool { return tr.count("enter") == i+1 })
+			id := enqueue(t, e, workflow.Request{Kind: "install", ServerID: fmt.Sprint("s", i)})
+			workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, func(op fleet.Operation) bool { return tr.count("enter") == i+1 })
 			begun := time.Now()
 			asked := []*workflow.Engine{e, other}[i%2]
 			if err := asked.Cancel(t.Context(), id, "anna"); err != nil {
 				t.Fatal(err)
 			}
-			op := workflowtest.Await(t, l.journal, id, slower*5*time.Second, workflowtest.Final)
+			op := workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.Final)
 			if d := time.Since(begun); op.State != fleet.Cancelled || op.Steps[0].State != fleet.Cancelled || d > 2*time.Second {
 				t.Errorf("operation is %s after %s: %+v", op.State, d, op.Steps)
 			}
@@ -435,11 +435,11 @@ func TestCancelStopsARunningStepAndCleansUp(t *testing.T) {
 }
 
 func TestCleanUpAfterAFailureIsTriedAgain(t *testing.T) {
-	each(t, func(t *testing.T, l lab) {
+	forEachJournal(t, func(t *testing.T, l lab) {
 		var tr trace
 		e := l.start(t, workflow.Options{Backoff: 10 * time.Millisecond}, workflow.Kind{
 			Name: "install",
-			Steps: steps(step("do", func(context.Context, *workflow.Run) error {
+			Steps: fixedSteps(newStep("do", func(context.Context, *workflow.Run) error {
 				return fleet.Errorf(fleet.Invalid, "bad").WithHint("fix it")
 			})),
 			OnFail: func(ctx context.Context, run *workflow.Run) error {
@@ -449,7 +449,7 @@ func TestCleanUpAfterAFailureIsTriedAgain(t *testing.T) {
 				return nil
 			},
 		})
-		op := workflowtest.Await(t, l.journal, enqueue(t, e, workflow.New{Kind: "install"}), slower*5*time.Second, workflowtest.Final)
+		op := workflowtest.Await(t, l.journal, enqueue(t, e, workflow.Request{Kind: "install"}), raceSlowdown*5*time.Second, workflowtest.Final)
 		if op.State != fleet.Failed || op.Error != "bad" || op.Hint != "fix it" || tr.count("clean") != 3 {
 			t.Errorf("operation is %s: %q (%s) after %d clean-ups", op.State, op.Error, op.Hint, tr.count("clean"))
 		}
@@ -457,10 +457,10 @@ func TestCleanUpAfterAFailureIsTriedAgain(t *testing.T) {
 }
 
 func TestStopLetsGoOfWhatRuns(t *testing.T) {
-	each(t, func(t *testing.T, l lab) {
+	forEachJournal(t, func(t *testing.T, l lab) {
 		var tr trace
-		kind := workflow.Kind{Name: "install", Steps: steps(
-			step("long", func(ctx context.Context, run *workflow.Run) error {
+		kind := workflow.Kind{Name: "install", Steps: fixedSteps(
+			newStep("long", func(ctx context.Context, run *workflow.Run) error {
 				if tr.add("enter"); tr.count("enter") == 1 {
 					<-ctx.Done()
 					return ctx.Err()
@@ -469,21 +469,21 @@ func TestStopLetsGoOfWhatRuns(t *testing.T) {
 			}),
 		)}
 		e := l.start(t, workflow.Options{Replica: "a"}, kind)
-		id := enqueue(t, e, workflow.New{Kind: "install"})
-		workflowtest.Await(t, l.journal, id, slower*5*time.Second, func(fleet.Operation) bool { return tr.count("enter") == 1 })
+		id := enqueue(t, e, workflow.Request{Kind: "install"})
+		workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, func(fleet.Operation) bool { return tr.count("enter") == 1 })
 		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 		defer cancel()
 		if err := e.Stop(ctx); err != nil {
 			t.Fatal(err)
 		}
 		l.start(t, workflow.Options{Replica: "b"}, kind)
-		op := workflowtest.Await(t, l.journal, id, slower*5*time.Second, workflowtest.Final) // far less than the lease
+		op := workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.Final) // far less than the lease
 		if op.State != fleet.Succeeded || op.Error != "" {
 			t.Errorf("operation is %s: %s", op.State, op.Error)
 		}
 	})
 }
 
-func logger(t *testing.T) *slog.Logger {
+func testLogger(t *testing.T) *slog.Logger {
 	return slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))
 }

@@ -8,56 +8,55 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// ErrFenced says that a slice wrote with an old revision: another replica has the operation now, or a person
-// cancelled it. The slice stops at once and writes nothing more.
+// ErrFenced means that a slice wrote with a stale revision: another replica has the operation, or a person cancelled it. The
+// slice stops at once and writes nothing more.
 var ErrFenced = errors.New("another replica has this operation")
 
-// ErrNotDue says that an operation cannot be claimed now: it is final, asks a person, waits, or is held.
+// ErrNotDue means that an operation cannot be claimed now, because it is final, asking, waiting or leased.
 var ErrNotDue = errors.New("operation is not due")
 
-// Journal is where operations are written down. It is implemented by package store on SQLite and Postgres, and
-// judged there; every method is one transaction.
+// Journal stores operations. Package store implements and tests it on SQLite and Postgres. Every method is one transaction.
 type Journal interface {
-	// CreateOperation writes a pending operation with its input (JSON). fleet.Conflict names the active
-	// operation that has the server (or the cluster) already: a partial unique index over non-final operations
-	// on ServerID, and on (ClusterID, Kind) for operations without a server, decides.
+	// CreateOperation stores a pending operation and its JSON input. If the server or cluster is busy, it returns a
+	// fleet.Conflict that names the active operation. Partial unique indexes over non-final operations enforce this: on
+	// ServerID, and on (ClusterID, Kind) for operations without a server.
 	CreateOperation(ctx context.Context, op fleet.Operation, input []byte) error
-	// Operation reads one with its steps; fleet.NotFound.
+	// Operation returns an operation with its steps, or fleet.NotFound.
 	Operation(ctx context.Context, id string) (fleet.Operation, error)
 	// Children lists the operations whose parent is id, oldest first.
 	Children(ctx context.Context, id string) ([]fleet.Operation, error)
-	// ClaimOperation takes an operation for one slice: it must be pending, or waiting with WaitUntil passed, or
-	// running; and its lease, if it has one, must have passed (or be that of the same holder's earlier life, see
-	// ReleaseLeases). It becomes running with revision+1 and a lease until now+lease. ErrNotDue otherwise. Leases are
-	// compared by one clock, whatever those of the replicas say.
+	// ClaimOperation claims an operation for one slice, or returns ErrNotDue. The operation must be pending, running, or waiting
+	// with WaitUntil in the past. Any lease must have expired or been released (see ReleaseLeases). The operation becomes
+	// running, with the next revision and a lease until now+lease. Leases are compared on a single clock, regardless of the
+	// replicas' clocks.
 	ClaimOperation(ctx context.Context, id, holder string, now time.Time, lease time.Duration) (Claim, error)
-	// WriteOperation writes what a slice did, if the revision is still the claim's: ErrFenced otherwise.
+	// WriteOperation stores a slice's change. It returns ErrFenced if revision is stale.
 	WriteOperation(ctx context.Context, id string, revision int64, change Change) error
-	// CheckOperation says ErrFenced if the revision is not the claim's any more. It writes nothing.
+	// CheckOperation returns ErrFenced if revision is stale. It writes nothing.
 	CheckOperation(ctx context.Context, id string, revision int64) error
-	// RequestOperation is what a person asks of an operation: it runs change against the current record in one
-	// transaction and adds one to the revision, which fences a running slice. The lease stays, unless change releases
-	// it: until then the step may still run. change returns an error (fleet.Conflict) to refuse.
+	// RequestOperation applies a person's request. In one transaction it calls change with the current record and increments the
+	// revision, which fences a running slice. The lease remains unless change releases it, because the step may still be
+	// running. change returns an error (fleet.Conflict) to reject the request.
 	RequestOperation(ctx context.Context, id string, change func(fleet.Operation) (Change, error)) error
-	// DueOperations lists the ids of operations that could be claimed now, oldest first.
+	// DueOperations returns the ids of the operations that can be claimed now, oldest first.
 	DueOperations(ctx context.Context, now time.Time, limit int) ([]string, error)
-	// ReleaseLeases ends the leases of a holder: on SQLite the holder's earlier life is certainly dead when it
-	// starts again, so its operations go on at once.
+	// ReleaseLeases ends a holder's leases. On SQLite the previous process is certainly dead when a new one starts, so its
+	// operations can resume at once.
 	ReleaseLeases(ctx context.Context, holder string) error
 }
 
 // Claim is an operation held for one slice.
 type Claim struct {
 	Operation fleet.Operation
-	Input     []byte            // JSON, as created
+	Input     []byte            // JSON, as given at creation
 	Values    map[string][]byte // JSON, as saved by earlier steps
 	Revision  int64
-	TakenOver bool // it was running: its holder died in the middle of a step
+	TakenOver bool // the previous holder died in the middle of a step
 }
 
-// Change is what one write does to an operation: nil or zero means unchanged.
+// Change is one write to an operation. Nil and zero fields stay unchanged.
 type Change struct {
-	State      fleet.OperationState // "" unchanged
+	State      fleet.OperationState
 	Step       *string
 	WaitingFor *string
 	WaitUntil  *time.Time
@@ -65,15 +64,15 @@ type Change struct {
 	Answer     *string
 	Error      *string
 	Hint       *string
-	Cause      fleet.Cause // of Error: written with it, and only then
+	Cause      fleet.Cause // written only together with Error
 	Done       *int64
 	Total      *int64
 	Unit       *string
 	Outcome    *string
 	Steps      []fleet.OperationStep // upserted by name, in the order first seen
-	Log        []fleet.LogLine       // appended; Seq is given by the journal
+	Log        []fleet.LogLine       // appended; the journal assigns Seq
 	Values     map[string][]byte     // upserted; a nil value deletes
-	Lease      *time.Time            // how long the claim holds now
-	Release    bool                  // end the lease: the slice is over
+	Lease      *time.Time            // new expiry of the lease
+	Release    bool                  // ends the lease
 	Finished   *time.Time
 }

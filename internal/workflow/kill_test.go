@@ -12,25 +12,26 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
 )
 
-// mission is an operation that does everything an operation can: it saves, waits, asks, starts a child and fails once.
-func mission(tr *trace) []workflow.Kind {
+// allFeaturesKinds returns an operation, and its child, that uses every feature: it saves a value, waits, asks, starts a child
+// and fails once.
+func allFeaturesKinds(tr *trace) []workflow.Kind {
 	return []workflow.Kind{
-		{Name: "child", Steps: steps(step("work", func(ctx context.Context, run *workflow.Run) error {
+		{Name: "child", Steps: fixedSteps(newStep("work", func(ctx context.Context, run *workflow.Run) error {
 			tr.add("child")
 			return nil
 		}))},
-		{Name: "mission", Steps: steps(
-			step("prepare", func(ctx context.Context, run *workflow.Run) error {
+		{Name: "mission", Steps: fixedSteps(
+			newStep("prepare", func(ctx context.Context, run *workflow.Run) error {
 				tr.add("prepare")
 				return run.Set(ctx, "token", "t1")
 			}),
-			step("wait", func(ctx context.Context, run *workflow.Run) error {
+			newStep("wait", func(ctx context.Context, run *workflow.Run) error {
 				if tr.add("wait"); tr.count("wait") < 3 {
-					return workflow.Wait("the world", 20*time.Millisecond).Within(20 * time.Second)
+					return workflow.Wait("the world", 20*time.Millisecond).WithTimeout(20 * time.Second)
 				}
 				return nil
 			}),
-			step("ask", func(ctx context.Context, run *workflow.Run) error {
+			newStep("ask", func(ctx context.Context, run *workflow.Run) error {
 				answer, ok := run.Answer()
 				if !ok {
 					return workflow.Ask(fleet.Question{Text: "go on?"})
@@ -38,8 +39,8 @@ func mission(tr *trace) []workflow.Kind {
 				tr.add("answer %s", answer)
 				return nil
 			}),
-			step("delegate", func(ctx context.Context, run *workflow.Run) error {
-				id, err := run.Start(ctx, workflow.New{Kind: "child", Key: "only"})
+			newStep("delegate", func(ctx context.Context, run *workflow.Run) error {
+				id, err := run.Start(ctx, workflow.Request{Kind: "child", Key: "only"})
 				if err != nil {
 					return err
 				}
@@ -55,7 +56,7 @@ func mission(tr *trace) []workflow.Kind {
 				}
 				return nil
 			}),
-			step("finish", func(ctx context.Context, run *workflow.Run) error {
+			newStep("finish", func(ctx context.Context, run *workflow.Run) error {
 				var token string
 				if ok, err := run.Get("token", &token); !ok || token != "t1" || err != nil {
 					tr.add("the token is lost")
@@ -71,26 +72,26 @@ func TestAnOperationSurvivesADeathAnywhere(t *testing.T) {
 	t.Parallel()
 	workflowtest.KillEverywhere(t, func(t *testing.T) workflowtest.Scenario {
 		var tr trace
-		l := memory(t)
+		l := newMemoryLab(t)
 		return workflowtest.Scenario{
 			Journal: l.journal,
 			Engine: func(o workflow.Options) (*workflow.Engine, error) {
-				o.Log = logger(t)
-				return l.engine(mission(&tr), o)
+				o.Log = testLogger(t)
+				return l.engine(allFeaturesKinds(&tr), o)
 			},
 			Begin: func(ctx context.Context, e *workflow.Engine) (string, error) {
-				op, err := e.Enqueue(ctx, workflow.New{Kind: "mission", ServerID: "s1"})
+				op, err := e.Enqueue(ctx, workflow.Request{Kind: "mission", ServerID: "s1"})
 				return op.ID, err
 			},
 			Answer: func(string) string { return "yes" },
 			Within: 15 * time.Second,
-			Check:  func(t *testing.T, op fleet.Operation) { checkMission(t, op, tr.all()) },
+			Check:  func(t *testing.T, op fleet.Operation) { checkAllFeaturesRun(t, op, tr.all()) },
 		}
 	})
 }
 
-// checkMission wants everything done in order, steps that were cut off done again, and nothing else again.
-func checkMission(t *testing.T, op fleet.Operation, did []string) {
+// checkAllFeaturesRun checks that all steps ran in order, and that only interrupted steps were repeated.
+func checkAllFeaturesRun(t *testing.T, op fleet.Operation, did []string) {
 	t.Helper()
 	if op.State != fleet.Succeeded {
 		t.Errorf("operation is %s: %s", op.State, op.Error)
@@ -110,13 +111,13 @@ func TestAnOperationSurvivesADeathInADatabase(t *testing.T) {
 	t.Parallel()
 	for _, p := range []struct {
 		reason string
-		after  int64 // writes
+		after  int64 // number of writes
 	}{{"before the first write", 1}, {"in the middle", 5}} {
 		t.Run(p.reason, func(t *testing.T) {
-			each(t, func(t *testing.T, l lab) {
+			forEachJournal(t, func(t *testing.T, l lab) {
 				var tr trace
 				var writes atomic.Int64
-				o := quick("one")
+				o := fastOptions("one")
 				o.SingleReplica = true
 				dead := make(chan struct{})
 				hooked := o
@@ -130,24 +131,24 @@ func TestAnOperationSurvivesADeathInADatabase(t *testing.T) {
 					}
 					return nil
 				}
-				first, err := l.engine(mission(&tr), hooked)
+				first, err := l.engine(allFeaturesKinds(&tr), hooked)
 				if err != nil {
 					t.Fatal(err)
 				}
 				if err := first.Start(t.Context()); err != nil {
 					t.Fatal(err)
 				}
-				id := enqueue(t, first, workflow.New{Kind: "mission", ServerID: "s1"})
+				id := enqueue(t, first, workflow.Request{Kind: "mission", ServerID: "s1"})
 				<-dead
 				if err := first.Stop(t.Context()); err != nil {
 					t.Fatal(err)
 				}
-				second := l.start(t, o, mission(&tr)...)
-				workflowtest.Await(t, l.journal, id, slower*10*time.Second, workflowtest.In(fleet.Asking))
+				second := l.start(t, o, allFeaturesKinds(&tr)...)
+				workflowtest.Await(t, l.journal, id, raceSlowdown*10*time.Second, workflowtest.In(fleet.Asking))
 				if err := second.Answer(t.Context(), id, "yes", "anna"); err != nil {
 					t.Fatal(err)
 				}
-				checkMission(t, workflowtest.Await(t, l.journal, id, slower*10*time.Second, workflowtest.Final), tr.all())
+				checkAllFeaturesRun(t, workflowtest.Await(t, l.journal, id, raceSlowdown*10*time.Second, workflowtest.Final), tr.all())
 			})
 		})
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
 )
 
-// lab is a journal and a way to build engines on it.
+// lab is a journal and a constructor for engines on it.
 type lab struct {
 	journal interface {
 		workflow.Journal
@@ -29,7 +29,7 @@ type lab struct {
 func (l lab) start(t *testing.T, o workflow.Options, kinds ...workflow.Kind) *workflow.Engine {
 	t.Helper()
 	if o.Log == nil {
-		o.Log = logger(t)
+		o.Log = testLogger(t)
 	}
 	e, err := l.engine(kinds, o)
 	if err != nil {
@@ -48,8 +48,7 @@ func (l lab) start(t *testing.T, o workflow.Options, kinds ...workflow.Kind) *wo
 	return e
 }
 
-// log is an operation's log, a line each.
-func (l lab) log(t *testing.T, id string) (out []string) {
+func (l lab) logLines(t *testing.T, id string) (out []string) {
 	t.Helper()
 	lines, err := l.journal.OperationLog(t.Context(), id, 0, 0)
 	if err != nil {
@@ -61,33 +60,33 @@ func (l lab) log(t *testing.T, id string) (out []string) {
 	return out
 }
 
-// each runs a test in memory, on SQLite and on Postgres. But for Postgres, which has a clock of its own, time passes only
-// while everybody waits.
-func each(t *testing.T, test func(t *testing.T, l lab)) {
+// forEachJournal runs a test in memory, on SQLite and on Postgres, each in a synctest bubble. Time advances only while all
+// goroutines are blocked, except for Postgres's own clock.
+func forEachJournal(t *testing.T, test func(t *testing.T, l lab)) {
 	t.Helper()
 	t.Parallel()
 	t.Run("memory", func(t *testing.T) {
 		t.Parallel()
-		synctest.Test(t, func(t *testing.T) { test(t, memory(t)) })
+		synctest.Test(t, func(t *testing.T) { test(t, newMemoryLab(t)) })
 	})
 	t.Run("sqlite", func(t *testing.T) {
 		t.Parallel()
-		synctest.Test(t, func(t *testing.T) { test(t, onStore(storetest.SQLite(t).Open(t))) })
+		synctest.Test(t, func(t *testing.T) { test(t, newStoreLab(storetest.SQLite(t).Open(t))) })
 	})
 	t.Run("postgres", func(t *testing.T) {
 		t.Parallel()
-		synctest.Test(t, func(t *testing.T) { test(t, onStore(storetest.PostgresInBubble(t).Open(t))) })
+		synctest.Test(t, func(t *testing.T) { test(t, newStoreLab(storetest.PostgresInBubble(t).Open(t))) })
 	})
 }
 
-func memory(t testing.TB) lab {
+func newMemoryLab(t testing.TB) lab {
 	j, driver := workflowtest.NewJournal(), workflowtest.Driver(t)
 	return lab{journal: j, engine: func(kinds []workflow.Kind, o workflow.Options) (*workflow.Engine, error) {
 		return workflow.NewEngine(driver, j, kinds, o)
 	}}
 }
 
-func onStore(s *store.Store) lab {
+func newStoreLab(s *store.Store) lab {
 	return lab{journal: s, engine: func(kinds []workflow.Kind, o workflow.Options) (*workflow.Engine, error) {
 		o.PollOnly = s.BehindPooler()
 		if db := s.SQLite(); db != nil {

@@ -10,25 +10,24 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// LongestStep is how long one call of a step may take that says so.
-const LongestStep = 30 * time.Minute
+// MaxStepTimeout is the upper limit of Step.Timeout.
+const MaxStepTimeout = 30 * time.Minute
 
 var errLeaseLost = errors.New("the database did not take in time that this goes on")
 
-// callLong runs a step that moves much data, and renews the lease while it works. Its context ends before the lease does, as that of any
-// step.
-func (r *Run) callLong(ctx context.Context, s Step) error {
-	limit := min(s.Long, LongestStep)
+// callWithRenewal runs a long step and renews the lease while it works. As for any step, its context ends before the lease does.
+func (r *Run) callWithRenewal(ctx context.Context, s Step) error {
+	limit := min(s.Timeout, MaxStepTimeout)
 	timed, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	stepCtx, stop := context.WithCancelCause(timed)
 	defer stop(nil)
 
-	over := make(chan struct{})
+	finished := make(chan struct{})
 	var renewing sync.WaitGroup
-	renewing.Go(func() { r.renew(stepCtx, stop, over) })
-	err := r.protect(s.Name, func() error { return r.doing(s)(stepCtx, r) })
-	close(over)
+	renewing.Go(func() { r.renewLease(stepCtx, stop, finished) })
+	err := r.recoverPanic(s.Name, func() error { return r.stepFunc(s)(stepCtx, r) })
+	close(finished)
 	renewing.Wait()
 
 	switch {
@@ -42,24 +41,24 @@ func (r *Run) callLong(ctx context.Context, s Step) error {
 	return err
 }
 
-// renew has the claim hold for another lease, again and again. When that was not written in time the step is stopped, whatever the writes wait for.
-func (r *Run) renew(ctx context.Context, stop context.CancelCauseFunc, over chan struct{}) {
+// renewLease extends the lease periodically. If a renewal is not stored in time, it stops the step, even if the write is still blocked.
+func (r *Run) renewLease(ctx context.Context, stop context.CancelCauseFunc, finished chan struct{}) {
 	lost := time.AfterFunc(time.Until(r.deadline), func() { stop(errLeaseLost) })
 	defer lost.Stop()
-	tick := time.NewTicker(r.e.o.Lease / 6)
+	tick := time.NewTicker(r.engine.opts.Lease / 6)
 	defer tick.Stop()
 	for {
 		select {
 		case <-tick.C:
-		case <-over:
+		case <-finished:
 			return
 		case <-ctx.Done():
 			return
 		}
 
-		began, until := time.Now(), r.e.now().Add(r.e.o.Lease)
+		began, until := time.Now(), r.engine.now().Add(r.engine.opts.Lease)
 		if r.write(ctx, Change{Lease: &until}) == nil {
-			r.deadline = began.Add(r.e.o.Lease - r.e.margin())
+			r.deadline = began.Add(r.engine.opts.Lease - r.engine.leaseMargin())
 			lost.Reset(time.Until(r.deadline))
 		}
 	}

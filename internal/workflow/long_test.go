@@ -14,9 +14,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
 )
 
-// A step that moves much data takes longer than a lease, and no other replica begins it meanwhile. One that never ends is ended.
+// A long step outlasts a lease without another replica starting it. A step that never returns times out.
 func TestALongStepKeepsItsLease(t *testing.T) {
-	each(t, func(t *testing.T, l lab) {
+	forEachJournal(t, func(t *testing.T, l lab) {
 		var tr trace
 		lasts := func(d time.Duration) func(context.Context, *workflow.Run) error {
 			return func(ctx context.Context, _ *workflow.Run) error {
@@ -31,18 +31,18 @@ func TestALongStepKeepsItsLease(t *testing.T) {
 			}
 		}
 		kind := func(name string, long, takes time.Duration) workflow.Kind {
-			return workflow.Kind{Name: name, Steps: steps(workflow.Step{Name: "copy", Long: long, Do: lasts(takes)}, step("look", func(context.Context, *workflow.Run) error { return nil }))}
+			return workflow.Kind{Name: name, Steps: fixedSteps(workflow.Step{Name: "copy", Timeout: long, Do: lasts(takes)}, newStep("look", func(context.Context, *workflow.Run) error { return nil }))}
 		}
-		kinds := []workflow.Kind{kind("long", time.Minute, slower*2500*time.Millisecond), kind("endless", slower*1500*time.Millisecond, time.Hour)}
+		kinds := []workflow.Kind{kind("long", time.Minute, raceSlowdown*2500*time.Millisecond), kind("endless", raceSlowdown*1500*time.Millisecond, time.Hour)}
 
-		o := quick("a")
+		o := fastOptions("a")
 		o.MaxAttempts = 1
 		e := l.start(t, o, kinds...)
 		o.Replica = "b"
 		l.start(t, o, kinds...)
 		for name, want := range map[string]fleet.OperationState{"long": fleet.Succeeded, "endless": fleet.Failed} {
 			before := len(tr.all())
-			op := workflowtest.Await(t, l.journal, enqueue(t, e, workflow.New{Kind: name}), slower*20*time.Second, workflowtest.Final)
+			op := workflowtest.Await(t, l.journal, enqueue(t, e, workflow.Request{Kind: name}), raceSlowdown*20*time.Second, workflowtest.Final)
 			if got := tr.all()[before:]; !slices.Equal(got, []string{"enter", "leave"}) || op.State != want {
 				t.Errorf("%s is %s (%s), and went %q", name, op.State, op.Error, got)
 			}
@@ -50,35 +50,35 @@ func TestALongStepKeepsItsLease(t *testing.T) {
 	})
 }
 
-// The connections of a replica to the database fall silent while it is in a long step. If new ones do, too, the step ends before another replica begins it.
+// A replica's database connections hang during a long step. If new connections hang too, the step ends before another replica starts it.
 func TestALongStepEndsWithItsConnections(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		if who := silentCopy(t, 30*time.Second); who != "ab" {
+		if who := runWithHungConnections(t, 30*time.Second); who != "ab" {
 			t.Errorf("the replicas %s were in the step, want first a, then b", who)
 		}
 	})
 }
 
-// If new ones work, the step goes on.
+// If new connections work, the step continues.
 func TestALongStepOutlivesSilentConnections(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		if who := silentCopy(t, 0); who != "a" {
+		if who := runWithHungConnections(t, 0); who != "a" {
 			t.Errorf("the replicas %s were in the step, want a alone", who)
 		}
 	})
 }
 
-// silentCopy has replica a begin a long step, silences its connections, those it makes for a while, too, and gives the names of the replicas that were
-// in the step: each time one alone.
-func silentCopy(t *testing.T, again time.Duration) (who string) {
+// runWithHungConnections starts a long step on replica a, then hangs its connections, including new ones for a while. It returns
+// the replicas that ran the step, which must never overlap.
+func runWithHungConnections(t *testing.T, again time.Duration) (who string) {
 	t.Helper()
 	d := storetest.PostgresInBubble(t)
 	through, silence := d.WithBlackhole(t)
 	var tr trace
 	kind := func(replica string) workflow.Kind {
-		return workflow.Kind{Name: "copy", Steps: steps(workflow.Step{Name: "copy", Long: time.Hour, Do: func(ctx context.Context, _ *workflow.Run) error {
+		return workflow.Kind{Name: "copy", Steps: fixedSteps(workflow.Step{Name: "copy", Timeout: time.Hour, Do: func(ctx context.Context, _ *workflow.Run) error {
 			tr.add("%s enters", replica)
 			defer tr.add("%s leaves", replica)
 			select {
@@ -90,13 +90,13 @@ func silentCopy(t *testing.T, again time.Duration) (who string) {
 		}})}
 	}
 
-	a, b := onStore(through.Open(t)), onStore(d.Open(t))
-	id := enqueue(t, a.start(t, workflow.Options{Replica: "a"}, kind("a")), workflow.New{Kind: "copy"})
+	a, b := newStoreLab(through.Open(t)), newStoreLab(d.Open(t))
+	id := enqueue(t, a.start(t, workflow.Options{Replica: "a"}, kind("a")), workflow.Request{Kind: "copy"})
 	workflowtest.Await(t, b.journal, id, time.Minute, func(fleet.Operation) bool { return tr.count("a enters") == 1 })
 	b.start(t, workflow.Options{Replica: "b"}, kind("b"))
-	synctest.Wait() // or locks of a transaction that is under way would stay
+	synctest.Wait() // otherwise an open transaction would keep its locks
 	silence(again)
-	time.Sleep(90 * time.Second) // it has ended by then, or soon
+	time.Sleep(90 * time.Second) // the step has ended by then, or will soon
 	op := workflowtest.Await(t, b.journal, id, 10*time.Minute, workflowtest.Final)
 	if op.State != fleet.Succeeded {
 		t.Errorf("it is %s: %s", op.State, op.Error)

@@ -9,254 +9,256 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Pause is what Wait and WaitUntil return: not a failure, but the reason and the time of the next look.
+// Pause is the error that Wait and WaitUntil return. It is not a failure: it holds the reason for the wait and the time of the next check.
 type Pause struct {
-	what      string
-	again     time.Duration
-	until     time.Time
-	within    time.Duration
-	meanwhile string
-	advice    fleet.Advice
-	cause     fleet.Cause
+	reason   string
+	interval time.Duration
+	until    time.Time
+	timeout  time.Duration
+	note     string
+	advice   fleet.Advice
+	cause    fleet.Cause
 }
 
-// Wait says that the world is not ready and the step should look again after this time. what is read by people:
-// "rescue system to answer SSH".
-func Wait(what string, again time.Duration) *Pause { return &Pause{what: what, again: again} }
+// Wait makes the step run again after interval, because the world is not ready. what is shown to people, e.g. "rescue system to
+// answer SSH".
+func Wait(what string, interval time.Duration) *Pause {
+	return &Pause{reason: what, interval: interval}
+}
 
-// WaitUntil says that the step should look again at this time.
-func WaitUntil(what string, at time.Time) *Pause { return &Pause{what: what, until: at} }
+// WaitUntil makes the step run again at the given time.
+func WaitUntil(what string, at time.Time) *Pause { return &Pause{reason: what, until: at} }
 
-// Within makes the operation fail once the step has been waiting (for whatever) this long. Waits without a limit do not count, and whatever
-// waits after one has its whole time.
-func (p *Pause) Within(d time.Duration) *Pause {
+// WithTimeout fails the operation once the step has been waiting for d, for any reason. Waits without a timeout do not count,
+// and reset the clock.
+func (p *Pause) WithTimeout(d time.Duration) *Pause {
 	c := *p
-	c.within = d
+	c.timeout = d
 	return &c
 }
 
-// Meanwhile says what a person can do while the step waits, as a sentence without its full stop. It is no part of the error when the wait took too
-// long: who reads that has other ways.
-func (p *Pause) Meanwhile(text string) *Pause {
+// WithNote adds what a person can do during the wait, as a sentence without a full stop. The note is omitted from the timeout
+// error, where other remedies apply.
+func (p *Pause) WithNote(text string) *Pause {
 	c := *p
-	c.meanwhile = text
+	c.note = text
 	return &c
 }
 
-// WithHint says what a person can do when the wait took too long, as fleet.Error has it.
+// WithHint sets the hint of the timeout error, like fleet.Error's.
 func (p *Pause) WithHint(format string, args ...any) *Pause {
 	c := *p
 	c.advice = fleet.Advicef(format, args...)
 	return &c
 }
 
-// Because is why the operation failed, as data, when the wait took too long.
-func (p *Pause) Because(cause fleet.Cause) *Pause {
+// WithCause sets the structured cause of the timeout error.
+func (p *Pause) WithCause(cause fleet.Cause) *Pause {
 	c := *p
 	c.cause = cause
 	return &c
 }
 
-// Error says what is waited for.
-func (p *Pause) Error() string { return "waiting for " + p.what }
+func (p *Pause) Error() string { return "waiting for " + p.reason }
 
-type question struct{ fleet.Question }
+type questionError struct{ fleet.Question }
 
-func (q *question) Error() string { return "asking: " + q.Text }
+func (q *questionError) Error() string { return "asking: " + q.Text }
 
-// Ask stops the operation until a person answers; the step then runs again and finds Run.Answer.
-func Ask(q fleet.Question) error { return &question{q} }
+// Ask stops the operation until a person answers. The step then runs again and reads Run.Answer.
+func Ask(q fleet.Question) error { return &questionError{q} }
 
-type permanent struct{ err error }
+type permanentError struct{ err error }
 
-func (p *permanent) Error() string { return p.err.Error() }
-func (p *permanent) Unwrap() error { return p.err }
+func (p *permanentError) Error() string { return p.err.Error() }
+func (p *permanentError) Unwrap() error { return p.err }
 
-// Permanent makes err fail the operation at once, whatever its kind. Permanent(nil) is nil.
+// Permanent makes err fail the operation at once, regardless of its kind. Permanent(nil) is nil.
 func Permanent(err error) error {
 	if err == nil {
 		return nil
 	}
-	return &permanent{err: err}
+	return &permanentError{err: err}
 }
 
-type retry struct {
+type retryError struct {
 	err   error
 	after time.Duration
-	// next of how many attempts; 0: the engine counts.
-	next, of int
+	// next is the number of the coming attempt, out of total. If total is 0, the engine counts.
+	next, total int
 }
 
-func (r *retry) Error() string { return r.err.Error() }
-func (r *retry) Unwrap() error { return r.err }
+func (r *retryError) Error() string { return r.err.Error() }
+func (r *retryError) Unwrap() error { return r.err }
 
-// Retry makes the step run again after this time, instead of a backoff of the engine's choice. It counts as a
-// failed attempt all the same. Retry(nil, …) is nil.
+// Retry makes the step run again after the given delay instead of the engine's backoff. It still counts as a failed attempt.
+// Retry(nil, …) is nil.
 func Retry(err error, after time.Duration) error {
 	if err == nil {
 		return nil
 	}
-	return &retry{err: err, after: after}
+	return &retryError{err: err, after: after}
 }
 
-// RetryCounted is Retry for a step that counts its attempts itself, because it waits in between: this was the one before next.
-func RetryCounted(err error, after time.Duration, next, of int) error {
+// RetryCounted is Retry for a step that counts its own attempts, because it waits between them. next is the number of the coming attempt.
+func RetryCounted(err error, after time.Duration, next, total int) error {
 	if err == nil {
 		return nil
 	}
-	return &retry{err: err, after: after, next: next, of: of}
+	return &retryError{err: err, after: after, next: next, total: total}
 }
 
-// memo is what the engine remembers about the step an operation stands at; it is kept among its values.
-type memo struct {
-	Errors  int                  `json:"errors,omitempty"` // failed attempts in a row
-	Waiting time.Time            `json:"waiting,omitzero"` // since when the step waits
-	Limited time.Time            `json:"limited,omitzero"` // since when it does so with a limit; zero: its last wait has none
-	Same    time.Time            `json:"same,omitzero"`    // since when it waits for the same thing
-	Ending  fleet.OperationState `json:"ending,omitempty"` // what it becomes once its clean-up ran
+// stepState is the engine's own state for the current step. It is stored among the operation's values.
+type stepState struct {
+	Errors          int                  `json:"errors,omitempty"` // consecutive failed attempts
+	WaitingSince    time.Time            `json:"waiting,omitzero"`
+	TimeoutSince    time.Time            `json:"limited,omitzero"` // zero if the last wait had no timeout
+	SameReasonSince time.Time            `json:"same,omitzero"`
+	FinalState      fleet.OperationState `json:"ending,omitempty"` // the state to enter after the clean-up
 }
 
-// longestGap is how late a look may be before it counts as a time when nobody looked.
-const longestGap = time.Minute
+// downtimeThreshold is how late a check may be before the delay counts as downtime.
+const downtimeThreshold = time.Minute
 
-// resumed takes the time off a wait in which nobody looked, because no replica ran: a machine must not be given up at
-// the first look after it.
-func (m memo) resumed(due, now time.Time) memo {
-	if late := now.Sub(due); !due.IsZero() && late > longestGap {
-		return m.without(late)
+// excludeDowntime does not count time in which no replica ran as waiting time. Otherwise the first check after an outage could
+// give up on a server.
+func (s stepState) excludeDowntime(due, now time.Time) stepState {
+	if late := now.Sub(due); !due.IsZero() && late > downtimeThreshold {
+		return s.shiftedBy(late)
 	}
-	return m
+	return s
 }
 
-// without takes a time off a wait.
-func (m memo) without(d time.Duration) memo {
-	for _, since := range []*time.Time{&m.Waiting, &m.Limited, &m.Same} {
+// shiftedBy moves the start of each wait forward by d.
+func (s stepState) shiftedBy(d time.Duration) stepState {
+	for _, since := range []*time.Time{&s.WaitingSince, &s.TimeoutSince, &s.SameReasonSince} {
 		if !since.IsZero() {
 			*since = since.Add(d)
 		}
 	}
-	return m
+	return s
 }
 
-// outcome is what becomes of an operation after a step returned.
+// outcome is the engine's decision after a step returns.
 type outcome struct {
-	state      fleet.OperationState // Succeeded (the step, not the operation), Waiting, Asking or Failed
-	until      time.Time            // while Waiting
+	state      fleet.OperationState // Succeeded (for the step only), Waiting, Asking or Failed
+	until      time.Time            // if Waiting
 	waitingFor string
 	question   fleet.Question
-	err        error // why it failed, or is tried again
+	err        error // reason for the failure or retry
 	hint       string
 	cause      fleet.Cause
-	memo       memo
+	stepState  stepState
 }
 
-// policy is the part of Options that decides about errors and waits.
-type policy struct {
+// retryPolicy is the part of Options that decides about errors and waits.
+type retryPolicy struct {
 	maxAttempts int
-	backoff     time.Duration // the first; doubles
+	backoff     time.Duration // initial delay; doubles
 	maxBackoff  time.Duration
 	interval    func(requested, unchanged time.Duration) time.Duration // may be nil
 }
 
-const shortestWait = 10 * time.Millisecond
+const minWait = 10 * time.Millisecond
 
-// decide turns what a step returned into what becomes of the operation. It acts on nothing.
-func (p policy) decide(err error, m memo, now time.Time) outcome {
-	out := p.choose(err, m, now)
-	if part := out.until.Sub(out.until.Truncate(time.Millisecond)); part > 0 { // as databases keep it, and not earlier
+// decide maps a step's result to an outcome. It has no side effects.
+func (p retryPolicy) decide(err error, m stepState, now time.Time) outcome {
+	out := p.classify(err, m, now)
+	if part := out.until.Sub(out.until.Truncate(time.Millisecond)); part > 0 { // round up to database precision
 		out.until = out.until.Add(time.Millisecond - part)
 	}
 	return out
 }
 
-func (p policy) choose(err error, m memo, now time.Time) outcome {
+func (p retryPolicy) classify(err error, m stepState, now time.Time) outcome {
 	if err == nil {
 		return outcome{state: fleet.Succeeded}
 	}
 	if pause, ok := errors.AsType[*Pause](err); ok {
-		return pause.outcome(m, now, p.interval)
+		return pause.toOutcome(m, now, p.interval)
 	}
 
-	if q, ok := errors.AsType[*question](err); ok {
+	if q, ok := errors.AsType[*questionError](err); ok {
 		return outcome{state: fleet.Asking, question: q.Question}
 	}
 	if isPermanent(err) {
-		return failed(err)
+		return failedOutcome(err)
 	}
 
-	if at, what := passes(err); at.After(now) {
-		m = m.without(at.Sub(now)) // an hour without calls is no hour of looking
+	if at, what := retryTime(err); at.After(now) {
+		m = m.shiftedBy(at.Sub(now)) // time without API budget does not count toward the timeout
 		m.Errors = 0
 		return outcome{
 			state: fleet.Waiting, until: at, waitingFor: what, err: err,
-			hint: fleet.HintOf(err), cause: fleet.CauseOf(err), memo: m,
+			hint: fleet.HintOf(err), cause: fleet.CauseOf(err), stepState: m,
 		}
 	}
 
 	m.Errors++
 	if m.Errors >= p.maxAttempts {
-		return failed(err)
+		return failedOutcome(err)
 	}
-	next, of := m.Errors+1, p.maxAttempts
-	if r, ok := errors.AsType[*retry](err); ok && r.of > 0 {
-		next, of = r.next, r.of
+	next, total := m.Errors+1, p.maxAttempts
+	if r, ok := errors.AsType[*retryError](err); ok && r.total > 0 {
+		next, total = r.next, r.total
 	}
 	return outcome{
-		state: fleet.Waiting, until: now.Add(p.delay(err, m.Errors)), err: err, hint: fleet.HintOf(err), cause: fleet.CauseOf(err), memo: m,
-		waitingFor: fmt.Sprintf("attempt %d of %d", next, of),
+		state: fleet.Waiting, until: now.Add(p.retryDelay(err, m.Errors)), err: err, hint: fleet.HintOf(err), cause: fleet.CauseOf(err), stepState: m,
+		waitingFor: fmt.Sprintf("attempt %d of %d", next, total),
 	}
 }
 
-func (p *Pause) outcome(m memo, now time.Time, interval func(requested, unchanged time.Duration) time.Duration) outcome {
+func (p *Pause) toOutcome(m stepState, now time.Time, interval func(requested, unchanged time.Duration) time.Duration) outcome {
 	m.Errors = 0
-	if m.Waiting.IsZero() {
-		m.Waiting = now
+	if m.WaitingSince.IsZero() {
+		m.WaitingSince = now
 	}
 	switch {
-	case p.within <= 0:
-		m.Limited = time.Time{}
-	case m.Limited.IsZero():
-		m.Limited = now
+	case p.timeout <= 0:
+		m.TimeoutSince = time.Time{}
+	case m.TimeoutSince.IsZero():
+		m.TimeoutSince = now
 	}
-	if p.within > 0 && now.Sub(m.Limited) >= p.within {
-		return failed(fleet.Errorf(fleet.Unavailable, "waited %s for %s", fleet.FormatDuration(p.within), p.what).WithHint("%s", p.advice).WithCause(p.cause))
+	if p.timeout > 0 && now.Sub(m.TimeoutSince) >= p.timeout {
+		return failedOutcome(fleet.Errorf(fleet.Unavailable, "waited %s for %s", fleet.FormatDuration(p.timeout), p.reason).WithHint("%s", p.advice).WithCause(p.cause))
 	}
-	if m.Same.IsZero() {
-		m.Same = now
+	if m.SameReasonSince.IsZero() {
+		m.SameReasonSince = now
 	}
 	if interval == nil {
-		interval = rarer
+		interval = stretchInterval
 	}
 	until := p.until
 	if until.IsZero() {
-		until = now.Add(max(interval(p.again, now.Sub(m.Same)), shortestWait))
+		until = now.Add(max(interval(p.interval, now.Sub(m.SameReasonSince)), minWait))
 	}
-	return outcome{state: fleet.Waiting, until: until, waitingFor: p.text(), memo: m}
+	return outcome{state: fleet.Waiting, until: until, waitingFor: p.describe(), stepState: m}
 }
 
-// text is what people read of a wait.
-func (p *Pause) text() string {
-	if p.meanwhile == "" {
-		return p.what
+// describe returns the wait's reason and note.
+func (p *Pause) describe() string {
+	if p.note == "" {
+		return p.reason
 	}
-	return p.what + ". " + p.meanwhile
+	return p.reason + ". " + p.note
 }
 
-// rarer is when to look again at what has been the same for so long: it may stay so for hours, and each look asks nodes and writes. What was
-// waited for is seen later by a sixtieth of that time, and by a minute at most.
-func rarer(again, same time.Duration) time.Duration {
-	return max(again, min(same/60, 6*again, time.Minute))
+// stretchInterval slows the checks of a wait that has not changed for a long time. Such a wait may last hours, and each check
+// queries nodes and writes. The interval grows to a sixtieth of the elapsed time, but to no more than six times its value or a
+// minute.
+func stretchInterval(interval, unchangedFor time.Duration) time.Duration {
+	return max(interval, min(unchangedFor/60, 6*interval, time.Minute))
 }
 
-func failed(err error) outcome {
+func failedOutcome(err error) outcome {
 	return outcome{state: fleet.Failed, err: err, hint: fleet.HintOf(err), cause: fleet.CauseOf(err)}
 }
 
 func isPermanent(err error) bool {
-	if _, ok := errors.AsType[*permanent](err); ok {
+	if _, ok := errors.AsType[*permanentError](err); ok {
 		return true
 	}
-	if _, ok := errors.AsType[*retry](err); ok {
+	if _, ok := errors.AsType[*retryError](err); ok {
 		return false
 	}
 	switch fleet.KindOf(err) {
@@ -266,25 +268,25 @@ func isPermanent(err error) bool {
 	return false
 }
 
-// passes finds when an error is over by itself, and what is waited for until then: a used-up budget, if it does not say. Zero if
-// nobody knows.
-func passes(err error) (at time.Time, what string) {
+// retryTime returns when an error will clear by itself, or the zero time if unknown. what describes the wait, and defaults to an
+// exhausted rate budget.
+func retryTime(err error) (at time.Time, what string) {
 	var known interface{ RetryAt() time.Time }
 	if !errors.As(err, &known) {
 		return time.Time{}, ""
 	}
-	var says interface{ WaitsFor() string }
-	if errors.As(err, &says) {
-		return known.RetryAt(), says.WaitsFor()
+	var waiter interface{ WaitsFor() string }
+	if errors.As(err, &waiter) {
+		return known.RetryAt(), waiter.WaitsFor()
 	}
 	return known.RetryAt(), "the rate budget to come back"
 }
 
-// delay is how long to wait before the next attempt: what Retry says, or exponential with a jitter of a fifth, so
-// that a hundred operations that failed together do not come back together.
-func (p policy) delay(err error, errs int) time.Duration {
-	if r, ok := errors.AsType[*retry](err); ok {
-		return max(r.after, shortestWait)
+// retryDelay returns the delay given to Retry, or an exponential backoff. The backoff has 20% jitter, so that operations that
+// failed together do not retry together.
+func (p retryPolicy) retryDelay(err error, errs int) time.Duration {
+	if r, ok := errors.AsType[*retryError](err); ok {
+		return max(r.after, minWait)
 	}
 	d := min(p.backoff<<min(errs-1, 16), p.maxBackoff)
 	return d + time.Duration((rand.Float64()-0.5)*0.4*float64(d))

@@ -12,17 +12,17 @@ import (
 )
 
 func TestChildrenAreStartedOnceAndWakeTheirParent(t *testing.T) {
-	each(t, func(t *testing.T, l lab) {
+	forEachJournal(t, func(t *testing.T, l lab) {
 		var tr trace
-		e := l.start(t, workflow.Options{}, workflow.Kind{Name: "child", Steps: steps(
-			step("do", func(ctx context.Context, run *workflow.Run) error {
+		e := l.start(t, workflow.Options{}, workflow.Kind{Name: "child", Steps: fixedSteps(
+			newStep("do", func(ctx context.Context, run *workflow.Run) error {
 				tr.add("child of %s", run.Operation().Actor)
 				return nil
 			}),
-		)}, workflow.Kind{Name: "parent", Steps: steps(
-			step("roll out", func(ctx context.Context, run *workflow.Run) error {
+		)}, workflow.Kind{Name: "parent", Steps: fixedSteps(
+			newStep("roll out", func(ctx context.Context, run *workflow.Run) error {
 				for _, server := range []string{"s1", "s2"} {
-					if _, err := run.Start(ctx, workflow.New{Kind: "child", Key: server, ServerID: server}); err != nil {
+					if _, err := run.Start(ctx, workflow.Request{Kind: "child", Key: server, ServerID: server}); err != nil {
 						return err
 					}
 				}
@@ -39,26 +39,26 @@ func TestChildrenAreStartedOnceAndWakeTheirParent(t *testing.T) {
 				return nil
 			}),
 		)})
-		id := enqueue(t, e, workflow.New{Kind: "parent", ClusterID: "c1", Actor: "anna"})
-		op := workflowtest.Await(t, l.journal, id, slower*10*time.Second, workflowtest.Final)
+		id := enqueue(t, e, workflow.Request{Kind: "parent", ClusterID: "c1", Actor: "anna"})
+		op := workflowtest.Await(t, l.journal, id, raceSlowdown*10*time.Second, workflowtest.Final)
 		if got := tr.all(); op.State != fleet.Succeeded || !slices.Equal(got, []string{"child of anna", "child of anna", "2 children"}) {
 			t.Errorf("operation is %s, it did %q", op.State, got)
 		}
 	})
 }
 
-func TestAParentLooksWhenItsChildAsksAndWhenThatIsAnswered(t *testing.T) {
-	each(t, func(t *testing.T, l lab) {
-		e := l.start(t, workflow.Options{}, workflow.Kind{Name: "child", Steps: steps(
-			step("wipe", func(_ context.Context, run *workflow.Run) error {
+func TestAParentIsWokenWhenItsChildAsksOrIsAnswered(t *testing.T) {
+	forEachJournal(t, func(t *testing.T, l lab) {
+		e := l.start(t, workflow.Options{}, workflow.Kind{Name: "child", Steps: fixedSteps(
+			newStep("wipe", func(_ context.Context, run *workflow.Run) error {
 				if _, ok := run.Answer(); !ok {
 					return workflow.Ask(fleet.Question{Text: "wipe it?", Answers: []string{"yes"}})
 				}
 				return workflow.Wait("the disk", time.Hour)
 			}),
-		)}, workflow.Kind{Name: "parent", Steps: steps(
-			step("follow", func(ctx context.Context, run *workflow.Run) error {
-				if _, err := run.Start(ctx, workflow.New{Kind: "child", Key: "only"}); err != nil {
+		)}, workflow.Kind{Name: "parent", Steps: fixedSteps(
+			newStep("follow", func(ctx context.Context, run *workflow.Run) error {
+				if _, err := run.Start(ctx, workflow.Request{Kind: "child", Key: "only"}); err != nil {
 					return err
 				}
 				children, err := run.Children(ctx)
@@ -71,11 +71,11 @@ func TestAParentLooksWhenItsChildAsksAndWhenThatIsAnswered(t *testing.T) {
 				return workflow.Wait("its child", time.Hour)
 			}),
 		)})
-		id := enqueue(t, e, workflow.New{Kind: "parent"})
+		id := enqueue(t, e, workflow.Request{Kind: "parent"})
 		waits := func(what string) func(fleet.Operation) bool {
 			return func(op fleet.Operation) bool { return op.State == fleet.Waiting && op.WaitingFor == what }
 		}
-		workflowtest.Await(t, l.journal, id, slower*5*time.Second, waits("an answer"))
+		workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, waits("an answer"))
 		children, err := l.journal.Children(t.Context(), id)
 		if err != nil || len(children) != 1 {
 			t.Fatalf("%d children, %v", len(children), err)
@@ -83,6 +83,6 @@ func TestAParentLooksWhenItsChildAsksAndWhenThatIsAnswered(t *testing.T) {
 		if err := e.Answer(t.Context(), children[0].ID, "yes", "anna"); err != nil {
 			t.Fatal(err)
 		}
-		workflowtest.Await(t, l.journal, id, slower*5*time.Second, waits("its child"))
+		workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, waits("its child"))
 	})
 }

@@ -2,6 +2,5 @@
 
 package workflow_test
 
-// slower is how much slower the race detector makes this program: pretend worlds run that much slower, and promises about
-// time are that much wider.
-const slower = 4
+// slower is the factor by which the race detector slows the program. Simulated time and timeouts are scaled by it.
+const raceSlowdown = 4

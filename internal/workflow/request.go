@@ -14,24 +14,24 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// New is an operation to be started.
-type New struct {
+// Request describes an operation to start.
+type Request struct {
 	Kind      string
-	ServerID  string // the server it has for itself, or ""
+	ServerID  string // the server that it locks, or ""
 	ClusterID string // the cluster it belongs to, or ""
 	ParentID  string // or ""
-	Key       string // for Run.Start: what makes two starts of one parent the same child
-	Actor     string // who asked for it
-	Input     any    // kept as JSON; no secrets
+	Key       string // for Run.Start: identifies the child within its parent
+	Actor     string // the requester
+	Input     any    // stored as JSON; must hold no secrets
 }
 
-// Enqueue writes an operation down and sees to it that it starts at once, here or on another replica. fleet.Conflict
-// names the operation that has the server already.
-func (e *Engine) Enqueue(ctx context.Context, n New) (fleet.Operation, error) {
+// Enqueue stores an operation and schedules it to start at once, on any replica. If the server is busy, it returns a
+// fleet.Conflict that names the active operation.
+func (e *Engine) Enqueue(ctx context.Context, n Request) (fleet.Operation, error) {
 	return e.enqueue(ctx, fleet.NewID(), n)
 }
 
-func (e *Engine) enqueue(ctx context.Context, id string, n New) (fleet.Operation, error) {
+func (e *Engine) enqueue(ctx context.Context, id string, n Request) (fleet.Operation, error) {
 	if _, ok := e.kinds[n.Kind]; !ok {
 		return fleet.Operation{}, fleet.Errorf(fleet.Invalid, "there is no operation %q", n.Kind)
 	}
@@ -47,30 +47,29 @@ func (e *Engine) enqueue(ctx context.Context, id string, n New) (fleet.Operation
 	if err := e.journal.CreateOperation(ctx, op, input); err != nil {
 		return fleet.Operation{}, err
 	}
-	e.look(ctx, id)
+	e.scheduleCheck(ctx, id)
 	return op, nil
 }
 
-// childID is the same for the same parent and key: a step that starts a child and dies starts no second one.
+// childID is deterministic, so that a step that starts a child and then crashes does not start a second one.
 func childID(parent, key string) string {
 	sum := sha256.Sum256([]byte(parent + "\x00" + key))
 	return strings.ToLower(base32.HexEncoding.EncodeToString(sum[:])[:20])
 }
 
-// Cancel stops an operation. A step that runs is stopped within a second, on whatever replica it is. A kind with
-// OnCancel is cancelled when that has run; until then the operation waits for its clean-up. Its children go on,
-// unless OnCancel cancels them.
+// Cancel stops an operation. A running step is stopped within a second, on any replica. If the kind has OnCancel, the operation
+// waits for that clean-up before it becomes cancelled. Its children continue unless OnCancel cancels them.
 func (e *Engine) Cancel(ctx context.Context, id, actor string) error {
-	stop := e.stopper(id)
+	stop := e.sliceCanceller(id)
 	var after fleet.Operation
 	err := e.journal.RequestOperation(ctx, id, func(op fleet.Operation) (Change, error) {
 		if op.State.IsFinal() {
 			return Change{}, fleet.Errorf(fleet.Conflict, "operation %s is over already: %s", id, op.State)
 		}
-		if op.WaitingFor == cleaning {
+		if op.WaitingFor == waitingForCleanup {
 			return Change{}, fleet.Errorf(fleet.Conflict, "operation %s is being stopped already", id)
 		}
-		c := e.cancelling(op, actor)
+		c := e.cancelChange(op, actor)
 		c.ApplyTo(&op)
 		after = op
 		return c, nil
@@ -83,21 +82,21 @@ func (e *Engine) Cancel(ctx context.Context, id, actor string) error {
 		stop(ErrFenced)
 	}
 	if after.State.IsFinal() {
-		e.ended(context.WithoutCancel(ctx), after)
+		e.notifyEnded(context.WithoutCancel(ctx), after)
 		return nil
 	}
-	e.look(ctx, id)
+	e.scheduleCheck(ctx, id)
 	return nil
 }
 
-// cancelling is the change that cancels op. The lease of a step that runs stays until it has stopped, see letGo: neither a clean-up nor another try
-// begins before.
-func (e *Engine) cancelling(op fleet.Operation, actor string) Change {
+// cancelChange returns the change that cancels op. A running step keeps its lease until it has stopped (see releaseAfterFence),
+// so that no clean-up or retry starts earlier.
+func (e *Engine) cancelChange(op fleet.Operation, actor string) Change {
 	now := e.now()
 	c := Change{
 		State: fleet.Cancelled, Finished: &now, WaitingFor: new(string), Question: new(fleet.Question), Release: op.State != fleet.Running,
 		Log:    []fleet.LogLine{{At: now, Step: op.Step, Level: "warn", Text: "cancelled by " + actor}},
-		Values: map[string][]byte{memoKey: nil},
+		Values: map[string][]byte{stepStateKey: nil},
 	}
 	for _, st := range op.Steps {
 		if st.Name == op.Step && !st.State.IsFinal() {
@@ -105,26 +104,25 @@ func (e *Engine) cancelling(op fleet.Operation, actor string) Change {
 			c.Steps = []fleet.OperationStep{st}
 		}
 	}
-	k, known := e.kinds[op.Kind] // one that only a newer replica knows may hold something
-	if known && (k.OnCancel == nil || k.Free != nil && k.Free(op)) {
+	k, known := e.kinds[op.Kind] // a kind from a newer replica may hold resources
+	if known && (k.OnCancel == nil || k.NeedsNoCleanup != nil && k.NeedsNoCleanup(op)) {
 		return c
 	}
-	what := cleaning
+	what := waitingForCleanup
 	c.State, c.Finished, c.WaitingFor, c.WaitUntil = fleet.Waiting, nil, &what, &now
-	c.Values[memoKey], _ = json.Marshal(memo{Ending: fleet.Cancelled})
+	c.Values[stepStateKey], _ = json.Marshal(stepState{FinalState: fleet.Cancelled})
 	return c
 }
 
-// Retry takes a failed or cancelled operation up again at the step it stood at. fleet.Conflict when its server is
-// busy with another one.
+// Retry resumes a failed or cancelled operation at its current step. It returns fleet.Conflict if another operation has the server.
 func (e *Engine) Retry(ctx context.Context, id, actor string) error {
 	return e.RetryFrom(ctx, id, actor, "", nil)
 }
 
-// RetryFrom is Retry at an earlier step: that one and those after it are done again, with these values in place of what was
-// saved under their names; nil is none. "" is the step it stood at.
+// RetryFrom is like Retry but restarts at an earlier step; "" means the current step. values replace the saved values of the
+// same names, and a nil value deletes one.
 func (e *Engine) RetryFrom(ctx context.Context, id, actor, step string, values map[string]any) error {
-	saved := map[string][]byte{memoKey: nil}
+	saved := map[string][]byte{stepStateKey: nil}
 	for name, value := range values {
 		if saved[name] = nil; value == nil {
 			continue
@@ -136,7 +134,7 @@ func (e *Engine) RetryFrom(ctx context.Context, id, actor, step string, values m
 		saved[name] = data
 	}
 
-	return e.request(ctx, id, func(op fleet.Operation) (Change, error) {
+	return e.applyRequest(ctx, id, func(op fleet.Operation) (Change, error) {
 		if op.State != fleet.Failed && op.State != fleet.Cancelled {
 			return Change{}, fleet.Errorf(fleet.Conflict, "operation %s is %s: only a failed or cancelled one can be retried", id, op.State)
 		}
@@ -156,18 +154,18 @@ func (e *Engine) RetryFrom(ctx context.Context, id, actor, step string, values m
 		if reached {
 			return c, nil
 		}
-		for _, st := range op.Steps { // it never came to that step, in an older version perhaps
+		for _, st := range op.Steps { // the step is not recorded, perhaps from an older version
 			c.Steps = append(c.Steps, fleet.OperationStep{Name: st.Name, State: fleet.Pending, Attempts: st.Attempts})
 		}
 		return c, nil
 	})
 }
 
-// Answer answers the question of an operation; its step runs again and finds it. An answer that the question does not
-// accept is refused, fleet.Invalid.
+// Answer answers an operation's question and runs the step again. It returns fleet.Invalid for an answer that the question does
+// not accept.
 func (e *Engine) Answer(ctx context.Context, id, answer, actor string) error {
 	var asked fleet.Operation
-	err := e.request(ctx, id, func(op fleet.Operation) (Change, error) {
+	err := e.applyRequest(ctx, id, func(op fleet.Operation) (Change, error) {
 		asked = op
 		if op.State != fleet.Asking {
 			return Change{}, fleet.Errorf(fleet.Conflict, "operation %s asks nothing: it is %s", id, op.State)
@@ -186,39 +184,39 @@ func (e *Engine) Answer(ctx context.Context, id, answer, actor string) error {
 		}, nil
 	})
 	if err == nil {
-		e.tellParent(context.WithoutCancel(ctx), asked)
+		e.wakeParent(context.WithoutCancel(ctx), asked)
 	}
 	return err
 }
 
-// request has a person's change made, and somebody look at the operation.
-func (e *Engine) request(ctx context.Context, id string, change func(fleet.Operation) (Change, error)) error {
+// applyRequest applies a person's change and schedules a check of the operation.
+func (e *Engine) applyRequest(ctx context.Context, id string, change func(fleet.Operation) (Change, error)) error {
 	if err := e.journal.RequestOperation(ctx, id, change); err != nil {
 		return err
 	}
-	e.look(ctx, id)
+	e.scheduleCheck(ctx, id)
 	return nil
 }
 
 var errNotWaiting = errors.New("operation does not wait")
 
-// Wake has a waiting operation look at once: something it may wait for has happened. It is a hint: for an operation
-// that does not wait nothing happens, and one that meets a step running on another replica is lost; the wait's own
-// time makes up for it.
+// Wake makes a waiting operation check at once, because something it waits for may have happened. It is only a hint. It does
+// nothing if the operation is not waiting, and is lost if the step is running on another replica; the wait's own interval covers
+// that case.
 func (e *Engine) Wake(ctx context.Context, id string) error {
-	err := e.hasten(ctx, id)
+	err := e.makeDue(ctx, id)
 	if errors.Is(err, errNotWaiting) {
-		e.wakeSoon(id)
+		e.wakeAfterSlice(id)
 		return nil
 	}
 	if err == nil {
-		e.look(ctx, id)
+		e.scheduleCheck(ctx, id)
 	}
 	return err
 }
 
-// hasten makes a waiting operation due.
-func (e *Engine) hasten(ctx context.Context, id string) error {
+// makeDue ends a waiting operation's delay.
+func (e *Engine) makeDue(ctx context.Context, id string) error {
 	return e.journal.RequestOperation(ctx, id, func(op fleet.Operation) (Change, error) {
 		if op.State != fleet.Waiting {
 			return Change{}, errNotWaiting
@@ -228,11 +226,11 @@ func (e *Engine) hasten(ctx context.Context, id string) error {
 	})
 }
 
-// wakeSoon remembers a wake that met a running slice of this replica.
-func (e *Engine) wakeSoon(id string) {
+// wakeAfterSlice records a wake that arrived while this replica was running a slice.
+func (e *Engine) wakeAfterSlice(id string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if h := e.held[id]; h != nil && h.cancel != nil {
-		h.wake = true
+		h.wakePending = true
 	}
 }

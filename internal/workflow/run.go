@@ -12,51 +12,51 @@ import (
 )
 
 const (
-	memoKey     = "workflow:memo" // the engine's own value
-	longestLine = 8 << 10         // bytes of a log line
+	stepStateKey    = "workflow:memo" // reserved for the engine
+	maxLogLineBytes = 8 << 10
 )
 
-// Run is an operation in the hands of a slice: what its steps may read, save and say. It may be used by several
-// goroutines of a step, but not after the step returned.
+// Run gives steps access to their operation's input, values and log during a slice. It is safe for concurrent use, but not after
+// the step returns.
 type Run struct {
-	e        *Engine
-	input    []byte
-	revision int64
-	deadline time.Time // by the computer's clock: the last step's context has ended
-	stop     context.CancelCauseFunc
-	takeover bool
-	due, at  time.Time // when it was to be looked at, and was
+	engine         *Engine
+	input          []byte
+	revision       int64
+	deadline       time.Time // on the local clock; every step's context ends by then
+	stop           context.CancelCauseFunc
+	takeover       bool
+	due, claimedAt time.Time // scheduled and actual time of this check
 
-	writing sync.Mutex // one write at a time, in order
-	mu      sync.Mutex // guards what follows
-	op      fleet.Operation
-	values  map[string][]byte
-	memo    memo
-	staged  Change // to be written with the next write
-	dead    bool   // killed by a test hook
+	writeMu   sync.Mutex // serializes writes
+	mu        sync.Mutex // guards the fields below
+	op        fleet.Operation
+	values    map[string][]byte
+	stepState stepState
+	staged    Change // sent with the next write
+	killed    bool   // by a test hook
 }
 
 func newRun(e *Engine, c Claim, deadline time.Time, stop context.CancelCauseFunc) *Run {
 	r := &Run{
-		e: e, input: c.Input, revision: c.Revision, deadline: deadline, stop: stop, takeover: c.TakenOver,
-		due: c.Operation.WaitUntil, at: e.now(),
+		engine: e, input: c.Input, revision: c.Revision, deadline: deadline, stop: stop, takeover: c.TakenOver,
+		due: c.Operation.WaitUntil, claimedAt: e.now(),
 		op: c.Operation, values: c.Values,
 	}
 	if r.values == nil {
 		r.values = map[string][]byte{}
 	}
-	if m, ok := r.values[memoKey]; ok {
-		if err := json.Unmarshal(m, &r.memo); err != nil {
-			e.o.Log.Error("cannot read the engine's own value", "operation", r.op.ID, "error", err)
+	if m, ok := r.values[stepStateKey]; ok {
+		if err := json.Unmarshal(m, &r.stepState); err != nil {
+			e.opts.Log.Error("cannot read the engine's own value", "operation", r.op.ID, "error", err)
 		}
 	}
 	return r
 }
 
-// ID is the operation's id.
+// ID returns the operation's id.
 func (r *Run) ID() string { return r.op.ID }
 
-// Operation is the operation as far as this slice knows it.
+// Operation returns this slice's view of the operation.
 func (r *Run) Operation() fleet.Operation {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -65,7 +65,8 @@ func (r *Run) Operation() fleet.Operation {
 	return op
 }
 
-// Input reads what the operation was started with into v, a pointer. Who only wants the list of steps has no run, and no input.
+// Input decodes the operation's input into the pointer v. It does nothing on a nil Run, which callers pass to Kind.Steps when
+// they only want the list of steps.
 func (r *Run) Input(v any) error {
 	if r == nil {
 		return nil
@@ -76,7 +77,7 @@ func (r *Run) Input(v any) error {
 	return nil
 }
 
-// Get reads a saved value into v, a pointer, and says whether there is one.
+// Get decodes a saved value into the pointer v and reports whether it exists.
 func (r *Run) Get(key string, v any) (bool, error) {
 	r.mu.Lock()
 	data, ok := r.values[key]
@@ -90,8 +91,8 @@ func (r *Run) Get(key string, v any) (bool, error) {
 	return true, nil
 }
 
-// Set saves a value for this step's next life and for later steps. It is written when Set returns; ErrFenced means
-// that somebody else has the operation, and the step must return. A nil v deletes.
+// Set saves a value for later calls of this step and for later steps. The value is stored when Set returns. On ErrFenced the
+// step must return, because it has lost the operation. A nil v deletes the value.
 func (r *Run) Set(ctx context.Context, key string, v any) error {
 	if strings.HasPrefix(key, "workflow:") {
 		return Permanent(fmt.Errorf("value %q is the engine's", key))
@@ -109,37 +110,37 @@ func (r *Run) Set(ctx context.Context, key string, v any) error {
 	return nil
 }
 
-// Note saves a value with the lines of the log that are said now, at the latest half a second later: for what people are told
-// of the operation, and no step goes by.
-func (r *Run) Note(key string, v any) error {
+// SetBuffered saves a value together with the pending log lines, within half a second. Use it only for information shown to
+// people, never for values that steps depend on.
+func (r *Run) SetBuffered(key string, v any) error {
 	data, err := json.Marshal(v)
 	if err != nil {
 		return Permanent(fmt.Errorf("save value %q: %w", key, err))
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.staged = r.staged.then(Change{Values: map[string][]byte{key: data}})
+	r.staged = r.staged.merge(Change{Values: map[string][]byte{key: data}})
 	r.values[key] = data
 	return nil
 }
 
-// Log adds a line to the operation's log, at the latest half a second later.
-func (r *Run) Log(_ context.Context, format string, args ...any) { r.say("info", format, args...) }
+// Log adds a line to the operation's log. It is stored within half a second.
+func (r *Run) Log(_ context.Context, format string, args ...any) { r.logf("info", format, args...) }
 
-// Warn is Log for what a person should notice.
-func (r *Run) Warn(_ context.Context, format string, args ...any) { r.say("warn", format, args...) }
+// Warn is like Log, at warning level.
+func (r *Run) Warn(_ context.Context, format string, args ...any) { r.logf("warn", format, args...) }
 
-func (r *Run) say(level, format string, args ...any) {
+func (r *Run) logf(level, format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
-	if len(text) > longestLine {
-		text = strings.ToValidUTF8(text[:longestLine], "") + " …"
+	if len(text) > maxLogLineBytes {
+		text = strings.ToValidUTF8(text[:maxLogLineBytes], "") + " …"
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.staged.Log = append(r.staged.Log, fleet.LogLine{At: r.e.now(), Step: r.op.Step, Level: level, Text: text})
+	r.staged.Log = append(r.staged.Log, fleet.LogLine{At: r.engine.now(), Step: r.op.Step, Level: level, Text: text})
 }
 
-// Progress says how far the step is; it is shown at the latest half a second later. 0 of 0 means that it has none.
+// Progress reports the step's progress, which is stored within half a second. 0 of 0 clears it.
 func (r *Run) Progress(_ context.Context, done, total int64, unit string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -148,46 +149,46 @@ func (r *Run) Progress(_ context.Context, done, total int64, unit string) {
 	}
 	c := Change{Done: &done, Total: &total, Unit: &unit}
 	c.ApplyTo(&r.op)
-	r.staged = r.staged.then(c)
+	r.staged = r.staged.merge(c)
 }
 
-// SetOutcome says in a few words that the operation succeeds only in part: people see them in place of "Done". "" takes them back.
+// SetOutcome sets a short text for an operation that succeeded only in part. It is shown instead of "Done"; "" clears it.
 func (r *Run) SetOutcome(text string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	c := Change{Outcome: &text}
 	c.ApplyTo(&r.op)
-	r.staged = r.staged.then(c)
+	r.staged = r.staged.merge(c)
 }
 
-// Attempt counts from 1 how often the step was tried in a row; it starts again after a Wait and a person's Retry.
+// Attempt returns the number of the step's current consecutive attempt, starting at 1. A Wait or a manual retry resets it.
 func (r *Run) Attempt() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.memo.Errors + 1
+	return r.stepState.Errors + 1
 }
 
-// StepStarted is when the step was first entered, since a person's Retry if there was one.
+// StepStarted returns when the step was first entered. A manual retry resets it.
 func (r *Run) StepStarted() time.Time {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.record(r.op.Step).StartedAt
+	return r.stepRecord(r.op.Step).StartedAt
 }
 
-// Answer is what a person answered to this step's question, if it asked one and they did.
+// Answer returns the answer to this step's question, if there is one.
 func (r *Run) Answer() (string, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.op.Answer, r.op.Answer != ""
 }
 
-// Start starts a child operation and gives its id. It is the same one for the same key, however often and in
-// whatever life of the step it is called. fleet.Conflict when its server is busy. The parent is woken when it ends.
-func (r *Run) Start(ctx context.Context, n New) (string, error) {
+// Start starts a child operation and returns its id. The same key always yields the same child, even across crashes. It returns
+// fleet.Conflict if the child's server is busy. The parent is woken when the child ends.
+func (r *Run) Start(ctx context.Context, n Request) (string, error) {
 	if n.Key == "" {
 		return "", Permanent(fmt.Errorf("a child of operation %s needs a key", r.op.ID))
 	}
-	if err := r.check(ctx); err != nil {
+	if err := r.checkClaim(ctx); err != nil {
 		return "", err
 	}
 	n.ParentID = r.op.ID
@@ -195,19 +196,19 @@ func (r *Run) Start(ctx context.Context, n New) (string, error) {
 		n.Actor = r.op.Actor
 	}
 	id := childID(r.op.ID, n.Key)
-	if _, err := r.e.journal.Operation(ctx, id); fleet.KindOf(err) != fleet.NotFound {
+	if _, err := r.engine.journal.Operation(ctx, id); fleet.KindOf(err) != fleet.NotFound {
 		return id, err
 	}
-	op, err := r.e.enqueue(ctx, id, n)
+	op, err := r.engine.enqueue(ctx, id, n)
 	return op.ID, err
 }
 
 // Children lists the operations this one started, oldest first.
 func (r *Run) Children(ctx context.Context) ([]fleet.Operation, error) {
-	return r.e.journal.Children(ctx, r.op.ID)
+	return r.engine.journal.Children(ctx, r.op.ID)
 }
 
-// CancelChildren cancels the children that are not final yet, in the name of the person or program that started this operation.
+// CancelChildren cancels the unfinished children on behalf of this operation's actor.
 func (r *Run) CancelChildren(ctx context.Context) error {
 	children, err := r.Children(ctx)
 	if err != nil {
@@ -217,15 +218,15 @@ func (r *Run) CancelChildren(ctx context.Context) error {
 		if c.State.IsFinal() {
 			continue
 		}
-		if err := r.e.Cancel(ctx, c.ID, r.op.Actor); err != nil && fleet.KindOf(err) != fleet.Conflict {
+		if err := r.engine.Cancel(ctx, c.ID, r.op.Actor); err != nil && fleet.KindOf(err) != fleet.Conflict {
 			return err
 		}
 	}
 	return nil
 }
 
-// record is what is written about a step, or a fresh one. The caller has the lock.
-func (r *Run) record(name string) fleet.OperationStep {
+// stepRecord returns the stored record of a step, or a new one. The caller must hold r.mu.
+func (r *Run) stepRecord(name string) fleet.OperationStep {
 	for _, s := range r.op.Steps {
 		if s.Name == name {
 			return s

@@ -8,59 +8,59 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// settle writes what becomes of the operation when its step did not succeed.
-func (r *Run) settle(ctx context.Context, err error) verdict {
-	if v, over := r.interrupted(ctx); over {
+// handleStepError stores the outcome of a step that returned an error, including a wait or a question.
+func (r *Run) handleStepError(ctx context.Context, err error) nextCheck {
+	if v, finished := r.handleInterrupt(ctx); finished {
 		return v
 	}
-	m := r.memo.resumed(r.due, r.at)
-	if pause, ok := errors.AsType[*Pause](err); !ok || pause.text() != r.Operation().WaitingFor {
-		m.Same = time.Time{}
+	m := r.stepState.excludeDowntime(r.due, r.claimedAt)
+	if pause, ok := errors.AsType[*Pause](err); !ok || pause.describe() != r.Operation().WaitingFor {
+		m.SameReasonSince = time.Time{}
 	}
-	out := r.e.policy.decide(err, m, r.e.now())
-	c := r.settled(out)
-	if !r.done(ctx, c) {
-		return verdict{}
+	out := r.engine.policy.decide(err, m, r.engine.now())
+	c := r.outcomeChange(out)
+	if !r.commitStep(ctx, c) {
+		return nextCheck{}
 	}
 	if c.State == fleet.Waiting {
-		return verdict{next: *c.WaitUntil}
+		return nextCheck{at: *c.WaitUntil}
 	}
-	return verdict{}
+	return nextCheck{}
 }
 
-// interrupted says whether the step returned because its slice was stopped, which is nobody's failure. A slice that
-// was fenced or killed writes nothing; one that is stopped with its program lets the operation go.
-func (r *Run) interrupted(ctx context.Context) (verdict, bool) {
+// handleInterrupt reports whether the step returned because its slice was stopped, which is not a failure. A fenced or killed
+// slice writes nothing. On shutdown, the slice releases the operation.
+func (r *Run) handleInterrupt(ctx context.Context) (nextCheck, bool) {
 	cause := context.Cause(ctx)
 	switch {
 	case cause == nil:
-		return verdict{}, false
+		return nextCheck{}, false
 	case errors.Is(cause, ErrFenced), errors.Is(cause, errKilled):
-		return verdict{}, true
+		return nextCheck{}, true
 	}
 	c := Change{Release: true}
 	r.mu.Lock()
-	st := r.record(r.op.Step)
+	st := r.stepRecord(r.op.Step)
 	r.mu.Unlock()
 	if st.State == fleet.Running {
 		st.State = fleet.Pending
 		c.Steps = []fleet.OperationStep{st}
 	}
 	if r.persist(ctx, c) != nil {
-		return verdict{}, true
+		return nextCheck{}, true
 	}
-	return verdict{next: r.e.now()}, true
+	return nextCheck{at: r.engine.now()}, true
 }
 
-// settled is the change for an outcome other than success.
-func (r *Run) settled(out outcome) Change {
-	now := r.e.now()
+// outcomeChange returns the change for an outcome other than success.
+func (r *Run) outcomeChange(out outcome) Change {
+	now := r.engine.now()
 	r.mu.Lock()
-	st := r.record(r.op.Step)
+	st := r.stepRecord(r.op.Step)
 	waitedFor := r.op.WaitingFor
 	r.mu.Unlock()
 
-	if st.Error = ""; st.State != fleet.Skipped || out.state != fleet.Waiting { // what is done instead of a step may wait
+	if st.Error = ""; st.State != fleet.Skipped || out.state != fleet.Waiting { // a skipped step's replacement may wait
 		st.State = out.state
 	}
 	c := Change{State: out.state, Release: true, WaitingFor: &out.waitingFor, Question: &out.question, Hint: &out.hint, Error: new(string)}
@@ -72,22 +72,22 @@ func (r *Run) settled(out outcome) Change {
 	switch {
 	case out.state == fleet.Asking:
 		c.Answer = new(string)
-		r.say("info", "asking: %s", out.question.Text)
+		r.logf("info", "asking: %s", out.question.Text)
 	case out.state == fleet.Failed:
 		st.FinishedAt = now
-		r.say("error", "%s", st.Error)
-		c = c.then(r.endIn(fleet.Failed, now))
-		out.memo = memo{}
+		r.logf("error", "%s", st.Error)
+		c = c.merge(r.endChange(fleet.Failed, now))
+		out.stepState = stepState{}
 		if c.State == fleet.Waiting {
-			out.memo = memo{Ending: fleet.Failed}
+			out.stepState = stepState{FinalState: fleet.Failed}
 		}
 	case out.err != nil:
 		c.WaitUntil = &out.until
-		r.say("warn", "%s: %s, in %s", st.Error, out.waitingFor, out.until.Sub(now).Round(100*time.Millisecond))
+		r.logf("warn", "%s: %s, in %s", st.Error, out.waitingFor, out.until.Sub(now).Round(100*time.Millisecond))
 	default:
 		c.WaitUntil = &out.until
 		if waitedFor != out.waitingFor {
-			r.say("info", "waiting for %s", out.waitingFor)
+			r.logf("info", "waiting for %s", out.waitingFor)
 		}
 	}
 
@@ -95,22 +95,22 @@ func (r *Run) settled(out outcome) Change {
 		c.Steps = []fleet.OperationStep{st}
 	}
 	if out.state == fleet.Asking {
-		out.memo = memo{}
+		out.stepState = stepState{}
 	}
-	return c.then(r.memoChange(out.memo))
+	return c.merge(r.stepStateChange(out.stepState))
 }
 
-// endIn is the change that ends an operation, or first makes it wait for its clean-up.
-func (r *Run) endIn(state fleet.OperationState, now time.Time) Change {
-	kind := r.e.kinds[r.op.Kind]
-	if kind.cleanUp(state) != nil {
-		what := cleaning
+// endChange returns the change that ends an operation in state, or first makes it wait for its clean-up.
+func (r *Run) endChange(state fleet.OperationState, now time.Time) Change {
+	kind := r.engine.kinds[r.op.Kind]
+	if kind.cleanupHook(state) != nil {
+		what := waitingForCleanup
 		return Change{State: fleet.Waiting, WaitingFor: &what, WaitUntil: &now}
 	}
 	return Change{State: state, Finished: &now}
 }
 
-func (k Kind) cleanUp(state fleet.OperationState) func(context.Context, *Run) error {
+func (k Kind) cleanupHook(state fleet.OperationState) func(context.Context, *Run) error {
 	switch state {
 	case fleet.Cancelled:
 		return k.OnCancel
@@ -120,50 +120,50 @@ func (k Kind) cleanUp(state fleet.OperationState) func(context.Context, *Run) er
 	return nil
 }
 
-// cleanUp runs OnCancel or OnFail, and ends the operation after it.
-func (r *Run) cleanUp(ctx context.Context) verdict {
-	m := r.memo
+// runCleanup calls OnCancel or OnFail and then ends the operation.
+func (r *Run) runCleanup(ctx context.Context) nextCheck {
+	m := r.stepState
 	var err error
-	if hook := r.e.kinds[r.op.Kind].cleanUp(m.Ending); hook != nil {
-		err = r.call(ctx, cleaning, hook)
+	if hook := r.engine.kinds[r.op.Kind].cleanupHook(m.FinalState); hook != nil {
+		err = r.callWithTimeout(ctx, waitingForCleanup, hook)
 	}
 
 	if err != nil {
-		if v, over := r.interrupted(ctx); over {
+		if v, finished := r.handleInterrupt(ctx); finished {
 			return v
 		}
 	}
 
 	if err != nil {
-		if again, ok := r.cleanAgain(err, m); ok {
-			if r.done(ctx, again) {
-				return verdict{next: *again.WaitUntil}
+		if again, ok := r.cleanupRetryChange(err, m); ok {
+			if r.commitStep(ctx, again) {
+				return nextCheck{at: *again.WaitUntil}
 			}
-			return verdict{}
+			return nextCheck{}
 		}
-		r.say("error", "the clean-up failed: %s", err)
+		r.logf("error", "the clean-up failed: %s", err)
 	}
 
-	now := r.e.now()
-	c := Change{State: m.Ending, Finished: &now, Release: true, WaitingFor: new(string)}
-	r.done(ctx, c.then(r.memoChange(memo{})))
-	return verdict{}
+	now := r.engine.now()
+	c := Change{State: m.FinalState, Finished: &now, Release: true, WaitingFor: new(string)}
+	r.commitStep(ctx, c.merge(r.stepStateChange(stepState{})))
+	return nextCheck{}
 }
 
-// cleanAgain is the change that has a clean-up tried once more, unless it was tried often enough.
-func (r *Run) cleanAgain(err error, m memo) (Change, bool) {
-	out := r.e.policy.decide(err, memo{Errors: m.Errors, Waiting: m.Waiting, Limited: m.Limited}, r.e.now())
+// cleanupRetryChange returns the change that schedules another clean-up attempt, or false if it gives up.
+func (r *Run) cleanupRetryChange(err error, m stepState) (Change, bool) {
+	out := r.engine.policy.decide(err, stepState{Errors: m.Errors, WaitingSince: m.WaitingSince, TimeoutSince: m.TimeoutSince}, r.engine.now())
 	if out.err != nil {
-		out.memo.Errors = m.Errors + 1 // also what passes by itself: its server is busy until then
+		out.stepState.Errors = m.Errors + 1 // count self-clearing errors too: the server stays locked meanwhile
 	}
-	if out.state != fleet.Waiting || out.memo.Errors >= cleanAttempts {
+	if out.state != fleet.Waiting || out.stepState.Errors >= maxCleanupAttempts {
 		return Change{}, false
 	}
 	if out.err != nil {
-		r.say("warn", "the clean-up starts again: %s", out.err)
+		r.logf("warn", "the clean-up starts again: %s", out.err)
 	}
-	out.memo.Ending = m.Ending
-	what := cleaning
+	out.stepState.FinalState = m.FinalState
+	what := waitingForCleanup
 	c := Change{State: fleet.Waiting, WaitUntil: &out.until, WaitingFor: &what, Release: true}
-	return c.then(r.memoChange(out.memo)), true
+	return c.merge(r.stepStateChange(out.stepState)), true
 }

@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// MemoValue is the name of the value in which the engine keeps how its operation stands.
-const MemoValue = memoKey
+// StepStateKey names the value in which the engine stores the state of the current step.
+const StepStateKey = stepStateKey
 
-// WaitingSince reads from that value since when the operation's step waits without a break; zero: it does not.
+// WaitingSince decodes that value and returns when the step's current wait began, or the zero time.
 func WaitingSince(value []byte) time.Time {
-	var m memo
+	var m stepState
 	if len(value) == 0 || json.Unmarshal(value, &m) != nil {
 		return time.Time{}
 	}
-	return m.Waiting
+	return m.WaitingSince
 }

@@ -8,12 +8,12 @@ import (
 
 func TestSinceWhenAStepWaitsIsRead(t *testing.T) {
 	now := time.Date(2026, 5, 1, 12, 0, 0, 0, time.UTC)
-	first := policy{maxAttempts: 3}.decide(Wait("SSH", time.Second), memo{}, now)
-	again := policy{maxAttempts: 3}.decide(Wait("SSH", time.Second), first.memo, now.Add(time.Minute))
+	first := retryPolicy{maxAttempts: 3}.decide(Wait("SSH", time.Second), stepState{}, now)
+	again := retryPolicy{maxAttempts: 3}.decide(Wait("SSH", time.Second), first.stepState, now.Add(time.Minute))
 	for why, c := range map[string]struct {
-		m    memo
+		m    stepState
 		want time.Time
-	}{"it waits": {again.memo, now}, "it does not": {memo{Errors: 1}, time.Time{}}} {
+	}{"it waits": {again.stepState, now}, "it does not": {stepState{Errors: 1}, time.Time{}}} {
 		value, err := json.Marshal(c.m)
 		if err != nil {
 			t.Fatal(err)

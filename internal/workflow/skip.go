@@ -7,60 +7,60 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Skipping is what it means to leave a step out.
-type Skipping struct {
-	NotDone string // what is then not done, in sentences for people
-	// Instead does what has to be done all the same. Like a step it looks before it acts; it asks nothing. It may be nil.
-	Instead func(ctx context.Context, run *Run) error
+// SkipRule describes the effect of skipping a step.
+type SkipRule struct {
+	Consequence string // explains to people what is left undone
+	// Fallback, if not nil, does the part of the work that is still required. It must be idempotent and must not ask.
+	Fallback func(ctx context.Context, run *Run) error
 }
 
-// Skippable says what it means to leave out the step that an operation stands at, or why that cannot be asked for: its
-// kind has to allow it, and the step has to be in trouble. It wants the operation with its steps.
-func (e *Engine) Skippable(op fleet.Operation) (Skipping, error) {
+// CheckSkip returns the SkipRule of op's current step, or an error if the step cannot be skipped. The kind must allow it, and
+// the step must be waiting or have failed. op must include its steps.
+func (e *Engine) CheckSkip(op fleet.Operation) (SkipRule, error) {
 	st := op.CurrentStep()
-	skip, may := e.kinds[op.Kind].Skips[op.Step]
+	skip, may := e.kinds[op.Kind].SkippableSteps[op.Step]
 	switch {
 	case op.Step == "":
-		return Skipping{}, fleet.Errorf(fleet.Conflict, "operation %s has not begun: there is nothing to skip", op.ID)
+		return SkipRule{}, fleet.Errorf(fleet.Conflict, "operation %s has not begun: there is nothing to skip", op.ID)
 	case op.State == fleet.Cancelled:
-		return Skipping{}, fleet.Errorf(fleet.Conflict, "operation %s is cancelled: there is nothing to skip", op.ID).
+		return SkipRule{}, fleet.Errorf(fleet.Conflict, "operation %s is cancelled: there is nothing to skip", op.ID).
 			WithHint("%s", fleet.Command("operation retry", op.ID))
 	case op.State == fleet.Succeeded:
-		return Skipping{}, fleet.Errorf(fleet.Conflict, "operation %s is over already: %s", op.ID, op.State)
-	case op.WaitingFor == cleaning:
-		return Skipping{}, fleet.Errorf(fleet.Conflict, "operation %s is being stopped: there is nothing to skip", op.ID).
+		return SkipRule{}, fleet.Errorf(fleet.Conflict, "operation %s is over already: %s", op.ID, op.State)
+	case op.WaitingFor == waitingForCleanup:
+		return SkipRule{}, fleet.Errorf(fleet.Conflict, "operation %s is being stopped: there is nothing to skip", op.ID).
 			WithHint("look again once it is over")
 	case !may:
-		return Skipping{}, fleet.Errorf(fleet.Refused, "step %q cannot be skipped: it keeps something safe, or what follows needs it", op.Step).
+		return SkipRule{}, fleet.Errorf(fleet.Refused, "step %q cannot be skipped: it keeps something safe, or what follows needs it", op.Step).
 			WithHint("repair what it waits for, or cancel the operation: %s", fleet.Command("operation cancel", op.ID))
 	case st.State == fleet.Skipped:
-		return Skipping{}, fleet.Errorf(fleet.Conflict, "step %q is being skipped already", op.Step)
+		return SkipRule{}, fleet.Errorf(fleet.Conflict, "step %q is being skipped already", op.Step)
 	case op.State == fleet.Asking:
-		return Skipping{}, fleet.Errorf(fleet.Conflict, "operation %s asks a question", op.ID).
+		return SkipRule{}, fleet.Errorf(fleet.Conflict, "operation %s asks a question", op.ID).
 			WithHint("answer it: %s", fleet.Command("operation approve", op.ID))
 	case op.State != fleet.Failed && op.WaitingFor == "" && op.Error == "" && st.Attempts <= 1:
-		return Skipping{}, fleet.Errorf(fleet.Conflict, "step %q has only begun", op.Step).
+		return SkipRule{}, fleet.Errorf(fleet.Conflict, "step %q has only begun", op.Step).
 			WithHint("it can be skipped once it waits, or failed")
 	}
 
 	return skip, nil
 }
 
-// SkipStep has an operation go on after a step, which is the one that it stands at: who asks says which they mean, so that two
-// who ask at once skip one step. A step that runs is stopped, as by Cancel.
+// SkipStep skips the operation's current step. The caller names the step, so that two concurrent requests skip only one. A
+// running step is stopped, as by Cancel.
 func (e *Engine) SkipStep(ctx context.Context, id, step, actor string) error {
-	stop := e.stopper(id)
+	stop := e.sliceCanceller(id)
 	err := e.journal.RequestOperation(ctx, id, func(op fleet.Operation) (Change, error) {
-		skip, err := e.Skippable(op)
-		over := op.State == fleet.Succeeded || op.State == fleet.Cancelled
-		if !over && op.Step != "" && op.Step != step {
+		skip, err := e.CheckSkip(op)
+		finished := op.State == fleet.Succeeded || op.State == fleet.Cancelled
+		if !finished && op.Step != "" && op.Step != step {
 			err = fleet.Errorf(fleet.Conflict, "operation %s does not stand at step %q, but at %q", id, step, op.Step).
 				WithHint("%s", fleet.Command("operation show", id))
 		}
 		if err != nil {
 			return Change{}, err
 		}
-		return e.skipping(op, skip, actor), nil
+		return e.skipChange(op, skip, actor), nil
 	})
 	if err != nil {
 		return err
@@ -68,13 +68,13 @@ func (e *Engine) SkipStep(ctx context.Context, id, step, actor string) error {
 	if stop != nil {
 		stop(ErrFenced)
 	}
-	e.look(ctx, id)
+	e.scheduleCheck(ctx, id)
 	return nil
 }
 
-// skipping is the change that has a step left out. The slice that finds it Skipped does what has to be done instead, and
-// enters the next one; it begins when a step that runs has stopped, see letGo.
-func (e *Engine) skipping(op fleet.Operation, skip Skipping, actor string) Change {
+// skipChange returns the change that marks the current step Skipped. The next slice runs the fallback and enters the following
+// step. It starts only after a running step has stopped (see releaseAfterFence).
+func (e *Engine) skipChange(op fleet.Operation, skip SkipRule, actor string) Change {
 	now := e.now()
 	st := op.CurrentStep()
 	st.State, st.Error, st.FinishedAt = fleet.Skipped, "", now
@@ -84,8 +84,8 @@ func (e *Engine) skipping(op fleet.Operation, skip Skipping, actor string) Chang
 	c := Change{
 		State: fleet.Pending, Error: new(string), Hint: new(string), Answer: new(string), WaitingFor: new(string), WaitUntil: new(time.Time),
 		Finished: new(time.Time), Release: op.State != fleet.Running, Steps: []fleet.OperationStep{st},
-		Log:    []fleet.LogLine{{At: now, Step: op.Step, Level: "warn", Text: "skipped by " + actor + ". " + skip.NotDone}},
-		Values: map[string][]byte{memoKey: nil},
+		Log:    []fleet.LogLine{{At: now, Step: op.Step, Level: "warn", Text: "skipped by " + actor + ". " + skip.Consequence}},
+		Values: map[string][]byte{stepStateKey: nil},
 	}
 	if op.State == fleet.Running {
 		what := "the step to stop"
@@ -94,20 +94,20 @@ func (e *Engine) skipping(op fleet.Operation, skip Skipping, actor string) Chang
 	return c
 }
 
-// skipped says whether a step is to be left out. The caller has the lock.
-func (r *Run) skipped(name string) bool {
-	_, may := r.e.kinds[r.op.Kind].Skips[name]
-	return may && r.record(name).State == fleet.Skipped
+// isSkipped reports whether a step is marked as skipped. The caller must hold r.mu.
+func (r *Run) isSkipped(name string) bool {
+	_, may := r.engine.kinds[r.op.Kind].SkippableSteps[name]
+	return may && r.stepRecord(name).State == fleet.Skipped
 }
 
-// doing is what is done in a step, or instead of it.
-func (r *Run) doing(s Step) func(context.Context, *Run) error {
+// stepFunc returns the step's function, or its fallback if it is skipped.
+func (r *Run) stepFunc(s Step) func(context.Context, *Run) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !r.skipped(s.Name) {
+	if !r.isSkipped(s.Name) {
 		return s.Do
 	}
-	if do := r.e.kinds[r.op.Kind].Skips[s.Name].Instead; do != nil {
+	if do := r.engine.kinds[r.op.Kind].SkippableSteps[s.Name].Fallback; do != nil {
 		return do
 	}
 	return func(context.Context, *Run) error { return nil }

@@ -15,8 +15,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
 )
 
-// voyage does its first step, hangs in the second, which can be skipped, and has a third.
-func voyage(tr *trace, hang func(ctx context.Context) error, instead func(ctx context.Context, run *workflow.Run) error) workflow.Kind {
+// skippableKind returns a kind with three steps. The second hangs and can be skipped.
+func skippableKind(tr *trace, hang func(ctx context.Context) error, fallback func(ctx context.Context, run *workflow.Run) error) workflow.Kind {
 	note := func(what string) func(context.Context, *workflow.Run) error {
 		return func(context.Context, *workflow.Run) error {
 			tr.add("%s", what)
@@ -25,24 +25,24 @@ func voyage(tr *trace, hang func(ctx context.Context) error, instead func(ctx co
 	}
 	return workflow.Kind{
 		Name: "voyage",
-		Steps: steps(step("depart", note("depart")), step("hang", func(ctx context.Context, _ *workflow.Run) error {
+		Steps: fixedSteps(newStep("depart", note("depart")), newStep("hang", func(ctx context.Context, _ *workflow.Run) error {
 			tr.add("hang")
 			return hang(ctx)
-		}), step("arrive", note("arrive"))),
-		Skips: map[string]workflow.Skipping{"hang": {NotDone: "Nobody hangs.", Instead: instead}},
+		}), newStep("arrive", note("arrive"))),
+		SkippableSteps: map[string]workflow.SkipRule{"hang": {Consequence: "Nobody hangs.", Fallback: fallback}},
 	}
 }
 
-func insteadOf(tr *trace) func(context.Context, *workflow.Run) error {
+func tracingFallback(tr *trace) func(context.Context, *workflow.Run) error {
 	return func(context.Context, *workflow.Run) error {
 		tr.add("instead")
 		return nil
 	}
 }
 
-func forever(context.Context) error { return workflow.Wait("the wind", time.Hour) }
+func waitForever(context.Context) error { return workflow.Wait("the wind", time.Hour) }
 
-// checkSkipped wants the operation to have gone on after the step that was skipped, once.
+// checkSkipped checks that the operation continued exactly once after the skipped step.
 func checkSkipped(t *testing.T, l lab, op fleet.Operation, did []string) {
 	t.Helper()
 	if op.State != fleet.Succeeded || op.Error != "" || op.WaitingFor != "" {
@@ -60,47 +60,47 @@ func checkSkipped(t *testing.T, l lab, op fleet.Operation, did []string) {
 	if got, want := slices.Compact(slices.Clone(did)), []string{"depart", "hang", "instead", "arrive"}; !slices.Equal(got, want) {
 		t.Errorf("it did %q, want %q", did, want)
 	}
-	said := slices.DeleteFunc(l.log(t, op.ID), func(line string) bool { return !strings.Contains(line, "skipped by") })
+	said := slices.DeleteFunc(l.logLines(t, op.ID), func(line string) bool { return !strings.Contains(line, "skipped by") })
 	if want := []string{"warn hang: skipped by anna. Nobody hangs."}; !slices.Equal(said, want) {
 		t.Errorf("the log says %q, want %q", said, want)
 	}
 }
 
 func TestAStepThatWaitsOrFailedIsSkipped(t *testing.T) {
-	each(t, func(t *testing.T, l lab) {
+	forEachJournal(t, func(t *testing.T, l lab) {
 		var tr trace
 		var hang func(context.Context) error
-		e := l.start(t, workflow.Options{}, voyage(&tr, func(ctx context.Context) error { return hang(ctx) }, insteadOf(&tr)))
+		e := l.start(t, workflow.Options{}, skippableKind(&tr, func(ctx context.Context) error { return hang(ctx) }, tracingFallback(&tr)))
 		for _, c := range []struct {
 			why  string
 			hang func(context.Context) error
 			when func(fleet.Operation) bool
 		}{
-			{"it waits", forever, workflowtest.In(fleet.Waiting)},
+			{"it waits", waitForever, workflowtest.In(fleet.Waiting)},
 			{"it is tried again", func(context.Context) error { return workflow.Retry(errors.New("no wind"), time.Hour) }, workflowtest.In(fleet.Waiting)},
 			{"it failed", func(context.Context) error { return workflow.Permanent(errors.New("no wind")) }, workflowtest.In(fleet.Failed)},
 		} {
 			tr.reset()
 			hang = c.hang
-			id := enqueue(t, e, workflow.New{Kind: "voyage"})
-			op := workflowtest.Await(t, l.journal, id, slower*5*time.Second, c.when)
-			if skip, err := e.Skippable(op); err != nil || skip.NotDone != "Nobody hangs." {
-				t.Fatalf("%s: %q %v", c.why, skip.NotDone, err)
+			id := enqueue(t, e, workflow.Request{Kind: "voyage"})
+			op := workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, c.when)
+			if skip, err := e.CheckSkip(op); err != nil || skip.Consequence != "Nobody hangs." {
+				t.Fatalf("%s: %q %v", c.why, skip.Consequence, err)
 			}
 			if err := e.SkipStep(t.Context(), id, "hang", "anna"); err != nil {
 				t.Fatalf("%s: %v", c.why, err)
 			}
-			over := workflowtest.Await(t, l.journal, id, slower*5*time.Second, func(op fleet.Operation) bool { return op.State == fleet.Succeeded })
-			checkSkipped(t, l, over, tr.all())
+			finished := workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, func(op fleet.Operation) bool { return op.State == fleet.Succeeded })
+			checkSkipped(t, l, finished, tr.all())
 		}
 	})
 }
 
-// What is done instead of a step may have to wait, and may fail: until it is done, the next step is not entered.
+// A skipped step's fallback may wait or fail. The next step starts only after it succeeds.
 func TestWhatIsDoneInsteadOfAStepIsDoneToItsEnd(t *testing.T) {
-	each(t, func(t *testing.T, l lab) {
+	forEachJournal(t, func(t *testing.T, l lab) {
 		var tr trace
-		e := l.start(t, workflow.Options{Backoff: 10 * time.Millisecond}, voyage(&tr, forever, func(context.Context, *workflow.Run) error {
+		e := l.start(t, workflow.Options{Backoff: 10 * time.Millisecond}, skippableKind(&tr, waitForever, func(context.Context, *workflow.Run) error {
 			switch tr.add("instead"); tr.count("instead") {
 			case 1:
 				return workflow.Wait("the harbour", 10*time.Millisecond)
@@ -109,34 +109,34 @@ func TestWhatIsDoneInsteadOfAStepIsDoneToItsEnd(t *testing.T) {
 			}
 			return nil
 		}))
-		id := enqueue(t, e, workflow.New{Kind: "voyage"})
-		workflowtest.Await(t, l.journal, id, slower*5*time.Second, workflowtest.In(fleet.Waiting))
+		id := enqueue(t, e, workflow.Request{Kind: "voyage"})
+		workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.In(fleet.Waiting))
 		if err := e.SkipStep(t.Context(), id, "hang", "anna"); err != nil {
 			t.Fatal(err)
 		}
-		checkSkipped(t, l, workflowtest.Await(t, l.journal, id, slower*5*time.Second, workflowtest.Final), tr.all())
+		checkSkipped(t, l, workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.Final), tr.all())
 		if n := tr.count("instead"); n != 3 {
 			t.Errorf("it was done %d times", n)
 		}
 	})
 }
 
-// A skip is of one attempt: who cancels and retries has the step done.
+// A skip applies to one attempt. After a cancel and retry, the step runs.
 func TestARetryDoesWhatWasSkippedBefore(t *testing.T) {
-	each(t, func(t *testing.T, l lab) {
+	forEachJournal(t, func(t *testing.T, l lab) {
 		var tr trace
-		e := l.start(t, workflow.Options{}, voyage(&tr, func(context.Context) error {
+		e := l.start(t, workflow.Options{}, skippableKind(&tr, func(context.Context) error {
 			if tr.count("hang") > 1 {
 				return nil
 			}
 			return workflow.Wait("the wind", time.Hour)
 		}, func(context.Context, *workflow.Run) error { return workflow.Wait("the harbour", time.Hour) }))
-		id := enqueue(t, e, workflow.New{Kind: "voyage"})
-		workflowtest.Await(t, l.journal, id, slower*5*time.Second, workflowtest.In(fleet.Waiting))
+		id := enqueue(t, e, workflow.Request{Kind: "voyage"})
+		workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.In(fleet.Waiting))
 		if err := e.SkipStep(t.Context(), id, "hang", "anna"); err != nil {
 			t.Fatal(err)
 		}
-		op := workflowtest.Await(t, l.journal, id, slower*5*time.Second, func(op fleet.Operation) bool { return op.WaitingFor == "the harbour" })
+		op := workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, func(op fleet.Operation) bool { return op.WaitingFor == "the harbour" })
 		if st := op.CurrentStep(); st.State != fleet.Skipped {
 			t.Errorf("the step is %s", st.State)
 		}
@@ -146,7 +146,7 @@ func TestARetryDoesWhatWasSkippedBefore(t *testing.T) {
 		if err := e.Retry(t.Context(), id, "anna"); err != nil {
 			t.Fatal(err)
 		}
-		op = workflowtest.Await(t, l.journal, id, slower*5*time.Second, workflowtest.Final)
+		op = workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.Final)
 		if got, want := tr.all(), []string{"depart", "hang", "hang", "arrive"}; op.State != fleet.Succeeded || op.Steps[1].State != fleet.Succeeded || !slices.Equal(got, want) {
 			t.Errorf("operation is %s, its step %s, it did %q", op.State, op.Steps[1].State, got)
 		}
@@ -154,11 +154,11 @@ func TestARetryDoesWhatWasSkippedBefore(t *testing.T) {
 }
 
 func TestTwoWhoSkipAtOnceSkipOneStep(t *testing.T) {
-	each(t, func(t *testing.T, l lab) {
+	forEachJournal(t, func(t *testing.T, l lab) {
 		var tr trace
-		e := l.start(t, workflow.Options{}, voyage(&tr, forever, insteadOf(&tr)))
-		id := enqueue(t, e, workflow.New{Kind: "voyage"})
-		workflowtest.Await(t, l.journal, id, slower*5*time.Second, workflowtest.In(fleet.Waiting))
+		e := l.start(t, workflow.Options{}, skippableKind(&tr, waitForever, tracingFallback(&tr)))
+		id := enqueue(t, e, workflow.Request{Kind: "voyage"})
+		workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.In(fleet.Waiting))
 		refusals := make([]error, 8)
 		var wg sync.WaitGroup
 		for i := range refusals {
@@ -176,37 +176,37 @@ func TestTwoWhoSkipAtOnceSkipOneStep(t *testing.T) {
 		if heard != 1 {
 			t.Errorf("%d of them skipped it", heard)
 		}
-		checkSkipped(t, l, workflowtest.Await(t, l.journal, id, slower*5*time.Second, workflowtest.Final), tr.all())
+		checkSkipped(t, l, workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.Final), tr.all())
 		if n := tr.count("instead") + tr.count("arrive"); n != 2 {
 			t.Errorf("it did %q", tr.all())
 		}
 	})
 }
 
-// The step is inside its call, here or on another replica: it is stopped before what is done instead begins.
+// A running step, on this or another replica, is stopped before its fallback starts.
 func TestAStepThatRunsIsStoppedBeforeItIsSkipped(t *testing.T) {
-	each(t, func(t *testing.T, l lab) {
+	forEachJournal(t, func(t *testing.T, l lab) {
 		var tr trace
-		kind := voyage(&tr, func(ctx context.Context) error {
+		kind := skippableKind(&tr, func(ctx context.Context) error {
 			if tr.count("hang") == 1 {
 				return errors.New("no wind")
 			}
 			<-ctx.Done()
 			tr.add("left")
 			return ctx.Err()
-		}, insteadOf(&tr))
+		}, tracingFallback(&tr))
 		o := workflow.Options{Replica: "a", Backoff: 10 * time.Millisecond}
 		other := l.start(t, o, kind)
 		o.Replica = "b"
 		e := l.start(t, o, kind)
 		for i, asked := range []*workflow.Engine{e, other} {
 			tr.reset()
-			id := enqueue(t, e, workflow.New{Kind: "voyage", ServerID: fmt.Sprint("s", i)})
-			workflowtest.Await(t, l.journal, id, slower*5*time.Second, func(fleet.Operation) bool { return tr.count("hang") == 2 })
+			id := enqueue(t, e, workflow.Request{Kind: "voyage", ServerID: fmt.Sprint("s", i)})
+			workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, func(fleet.Operation) bool { return tr.count("hang") == 2 })
 			if err := asked.SkipStep(t.Context(), id, "hang", "anna"); err != nil {
 				t.Fatal(err)
 			}
-			op := workflowtest.Await(t, l.journal, id, slower*5*time.Second, workflowtest.Final)
+			op := workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.Final)
 			if got, want := tr.all(), []string{"depart", "hang", "hang", "left", "instead", "arrive"}; op.State != fleet.Succeeded || !slices.Equal(got, want) {
 				t.Errorf("operation is %s, it did %q, want %q", op.State, got, want)
 			}
@@ -215,20 +215,20 @@ func TestAStepThatRunsIsStoppedBeforeItIsSkipped(t *testing.T) {
 }
 
 func TestWhatMayNotBeSkippedIsRefused(t *testing.T) {
-	each(t, func(t *testing.T, l lab) {
+	forEachJournal(t, func(t *testing.T, l lab) {
 		free := func(s workflow.Step) workflow.Kind {
-			return workflow.Kind{Name: s.Name, Steps: steps(s), Skips: map[string]workflow.Skipping{s.Name: {NotDone: "It is not done."}}}
+			return workflow.Kind{Name: s.Name, Steps: fixedSteps(s), SkippableSteps: map[string]workflow.SkipRule{s.Name: {Consequence: "It is not done."}}}
 		}
-		bound := workflow.Kind{Name: "bound", Steps: steps(step("wipe", func(context.Context, *workflow.Run) error { return workflow.Wait("the disk", time.Hour) }))}
-		tidies := free(step("tidies", func(context.Context, *workflow.Run) error { return workflow.Permanent(errors.New("no")) }))
+		bound := workflow.Kind{Name: "bound", Steps: fixedSteps(newStep("wipe", func(context.Context, *workflow.Run) error { return workflow.Wait("the disk", time.Hour) }))}
+		tidies := free(newStep("tidies", func(context.Context, *workflow.Run) error { return workflow.Permanent(errors.New("no")) }))
 		tidies.OnFail = func(context.Context, *workflow.Run) error { return workflow.Wait("the broom", time.Hour) }
 		begun := make(chan struct{}, 1)
 		e := l.start(
 			t, workflow.Options{}, bound, tidies,
-			free(step("asks", func(context.Context, *workflow.Run) error { return workflow.Ask(fleet.Question{Text: "go on?"}) })),
-			free(step("ends", func(context.Context, *workflow.Run) error { return nil })),
-			free(step("waits", func(context.Context, *workflow.Run) error { return workflow.Wait("the wind", time.Hour) })),
-			free(step("runs", func(ctx context.Context, _ *workflow.Run) error {
+			free(newStep("asks", func(context.Context, *workflow.Run) error { return workflow.Ask(fleet.Question{Text: "go on?"}) })),
+			free(newStep("ends", func(context.Context, *workflow.Run) error { return nil })),
+			free(newStep("waits", func(context.Context, *workflow.Run) error { return workflow.Wait("the wind", time.Hour) })),
+			free(newStep("runs", func(ctx context.Context, _ *workflow.Run) error {
 				begun <- struct{}{}
 				<-ctx.Done()
 				return ctx.Err()
@@ -250,14 +250,14 @@ func TestWhatMayNotBeSkippedIsRefused(t *testing.T) {
 			}, fleet.Conflict, "is being stopped"},
 			{"a step that has only begun", "runs", "runs", func(op fleet.Operation) bool { return op.Step == "runs" && len(begun) == 1 }, fleet.Conflict, "has only begun"},
 		} {
-			id := enqueue(t, e, workflow.New{Kind: c.kind})
-			before := workflowtest.Await(t, l.journal, id, slower*5*time.Second, c.when)
+			id := enqueue(t, e, workflow.Request{Kind: c.kind})
+			before := workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, c.when)
 			err := e.SkipStep(t.Context(), id, c.step, "anna")
 			if fleet.KindOf(err) != c.want || !strings.Contains(err.Error(), c.text) {
 				t.Errorf("%s: %v", c.why, err)
 			}
 			after, err := l.journal.Operation(t.Context(), id)
-			looks := after.State == fleet.Running // again, at the step where it waits
+			looks := after.State == fleet.Running // rechecking the step it waits at
 			if err != nil || after.State != before.State && !looks || !slices.Equal(after.Steps, before.Steps) {
 				t.Errorf("%s: was %+v, is %+v, %v", c.why, before, after, err)
 			}
@@ -280,20 +280,20 @@ func TestASkipSurvivesADeathAnywhere(t *testing.T) {
 	t.Parallel()
 	workflowtest.KillEverywhere(t, func(t *testing.T) workflowtest.Scenario {
 		var tr trace
-		l := memory(t)
+		l := newMemoryLab(t)
 		return workflowtest.Scenario{
 			Journal: l.journal,
 			Engine: func(o workflow.Options) (*workflow.Engine, error) {
-				o.Log = logger(t)
-				return l.engine([]workflow.Kind{voyage(&tr, forever, insteadOf(&tr))}, o)
+				o.Log = testLogger(t)
+				return l.engine([]workflow.Kind{skippableKind(&tr, waitForever, tracingFallback(&tr))}, o)
 			},
 			Begin: func(ctx context.Context, e *workflow.Engine) (string, error) {
-				op, err := e.Enqueue(ctx, workflow.New{Kind: "voyage", ServerID: "s1"})
+				op, err := e.Enqueue(ctx, workflow.Request{Kind: "voyage", ServerID: "s1"})
 				return op.ID, err
 			},
 			Person: func(ctx context.Context, e *workflow.Engine, op fleet.Operation) {
-				if _, err := e.Skippable(op); err == nil {
-					_ = e.SkipStep(ctx, op.ID, "hang", "anna") // refused if it was done meanwhile
+				if _, err := e.CheckSkip(op); err == nil {
+					_ = e.SkipStep(ctx, op.ID, "hang", "anna") // rejected if it is already skipped
 				}
 			},
 			Within: 15 * time.Second,

@@ -8,43 +8,43 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// While replicas are replaced one by one, an older one meets operations and steps that only newer ones know. It leaves them to those.
+// During a rolling update, an older replica may meet operations and steps that only newer ones know. It leaves them to the newer replicas.
 
 const (
-	othersEvery  = 5 * time.Second  // how often a replica looks again at an operation that it does not know
-	othersWithin = 15 * time.Minute // it ends if nobody has known it for so long
+	unknownRetryInterval = 5 * time.Second  // between checks of an unknown operation
+	unknownTimeout       = 15 * time.Minute // the operation fails if no replica knows it by then
 )
 
-// unknownMemo is the memo of an operation while it is left to others.
-type unknownMemo struct {
-	memo
-	Unknown time.Time `json:"unknown,omitzero"` // since when
-	Look    int64     `json:"look,omitempty"`   // the last claim that did not know it. If there were others since, somebody does
+// unknownStepState is the stepState of an operation that is left to other replicas.
+type unknownStepState struct {
+	stepState
+	UnknownSince time.Time `json:"unknown,omitzero"`
+	LastRevision int64     `json:"look,omitempty"` // last claim that did not know it; a claim in between means that some replica does
 }
 
-// unknown says that plan has failed because this version does not know the operation.
-func unknown(err error) bool { return fleet.CauseOf(err).Code == fleet.CodeOldManager }
+// isUnknownOperation reports whether resolveSteps failed because this version does not know the operation or its step.
+func isUnknownOperation(err error) bool { return fleet.CauseOf(err).Code == fleet.CodeOldManager }
 
-// leaveToOthers lets an operation go as it is, and counts no attempt. It says no once nobody has known it for long.
-func (r *Run) leaveToOthers(ctx context.Context) (verdict, bool) {
-	var m unknownMemo
-	_, _ = r.Get(memoKey, &m) // we wrote it
-	now := r.e.now()
-	if m.Unknown.IsZero() || m.Look != r.revision-1 {
-		m.Unknown = now
+// deferToNewerReplica releases the operation unchanged, without counting an attempt. It returns false once unknownTimeout has passed.
+func (r *Run) deferToNewerReplica(ctx context.Context) (nextCheck, bool) {
+	var m unknownStepState
+	_, _ = r.Get(stepStateKey, &m) // our own JSON
+	now := r.engine.now()
+	if m.UnknownSince.IsZero() || m.LastRevision != r.revision-1 {
+		m.UnknownSince = now
 	}
-	if now.Sub(m.Unknown) >= othersWithin {
-		return verdict{}, false
+	if now.Sub(m.UnknownSince) >= unknownTimeout {
+		return nextCheck{}, false
 	}
-	m.Look = r.revision
-	data, _ := json.Marshal(m) // a struct of numbers, times and strings
-	c := Change{State: fleet.Waiting, WaitUntil: &now, Release: true, Values: map[string][]byte{memoKey: data}}
-	if r.memo.Ending == "" {
+	m.LastRevision = r.revision
+	data, _ := json.Marshal(m) // cannot fail for this struct
+	c := Change{State: fleet.Waiting, WaitUntil: &now, Release: true, Values: map[string][]byte{stepStateKey: data}}
+	if r.stepState.FinalState == "" {
 		what := "a replica of the manager that knows this operation"
 		c.WaitingFor = &what
 	}
 	if r.persist(ctx, c) != nil {
-		return verdict{}, true
+		return nextCheck{}, true
 	}
-	return verdict{next: now.Add(othersEvery)}, true
+	return nextCheck{at: now.Add(unknownRetryInterval)}, true
 }

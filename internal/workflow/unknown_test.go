@@ -13,24 +13,24 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
 )
 
-// leftToOthers is an operation that this replica lets go.
-func leftToOthers(op fleet.Operation) bool {
+// isDeferred reports whether op waits for a replica that knows it.
+func isDeferred(op fleet.Operation) bool {
 	return op.State == fleet.Waiting && strings.Contains(op.WaitingFor, "knows this operation")
 }
 
-// An earlier release beside a newer one neither fails nor cancels what it does not know: nobody would let go of what that holds.
+// An older release neither fails nor cancels an operation that it does not know, because it could not release its resources.
 func TestAnOlderReplicaLeavesWhatItDoesNotKnow(t *testing.T) {
-	each(t, func(t *testing.T, l lab) {
+	forEachJournal(t, func(t *testing.T, l lab) {
 		for name, older := range map[string][]workflow.Kind{
 			"kind": nil,
-			"step": {{Name: "grow", Steps: steps(step("look", nil)), Free: func(op fleet.Operation) bool { return op.Step == "look" }, OnCancel: func(context.Context, *workflow.Run) error {
+			"step": {{Name: "grow", Steps: fixedSteps(newStep("look", nil)), NeedsNoCleanup: func(op fleet.Operation) bool { return op.Step == "look" }, OnCancel: func(context.Context, *workflow.Run) error {
 				t.Error("an older release cleans up after a step that it does not know")
 				return nil
 			}}},
 		} {
 			for _, cancel := range []bool{false, true} {
 				var tr trace
-				newer := workflow.Kind{Name: "grow", Steps: steps(step("grow", func(context.Context, *workflow.Run) error {
+				newer := workflow.Kind{Name: "grow", Steps: fixedSteps(newStep("grow", func(context.Context, *workflow.Run) error {
 					if tr.add("grow"); tr.count("grow") == 1 {
 						return workflow.Wait("more", time.Second)
 					}
@@ -38,24 +38,24 @@ func TestAnOlderReplicaLeavesWhatItDoesNotKnow(t *testing.T) {
 				})), OnCancel: func(context.Context, *workflow.Run) error { tr.add("let go"); return nil }}
 				what := fmt.Sprintf("%s, cancelled %v", name, cancel)
 
-				first := l.start(t, quick("first "+what), newer)
-				id := enqueue(t, first, workflow.New{Kind: "grow", ServerID: what})
-				workflowtest.Await(t, l.journal, id, slower*5*time.Second, workflowtest.In(fleet.Waiting))
-				stop(t, first)
+				first := l.start(t, fastOptions("first "+what), newer)
+				id := enqueue(t, first, workflow.Request{Kind: "grow", ServerID: what})
+				workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.In(fleet.Waiting))
+				stopEngine(t, first)
 
-				o := quick("old " + what)
+				o := fastOptions("old " + what)
 				o.MaxAttempts = 1
 				old := l.start(t, o, older...)
-				workflowtest.Await(t, l.journal, id, slower*5*time.Second, leftToOthers)
+				workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, isDeferred)
 				if cancel {
 					if err := old.Cancel(t.Context(), id, "ada"); err != nil {
 						t.Fatal(err)
 					}
 				}
-				time.Sleep(12 * time.Second) // it looks again and again
+				time.Sleep(12 * time.Second) // several checks
 
-				second := l.start(t, quick("second "+what), newer)
-				op := workflowtest.Await(t, l.journal, id, slower*time.Minute, workflowtest.Final)
+				second := l.start(t, fastOptions("second "+what), newer)
+				op := workflowtest.Await(t, l.journal, id, raceSlowdown*time.Minute, workflowtest.Final)
 				did, state := "grow grow", fleet.Succeeded
 				if cancel {
 					did, state = "grow let go", fleet.Cancelled
@@ -63,33 +63,33 @@ func TestAnOlderReplicaLeavesWhatItDoesNotKnow(t *testing.T) {
 				if got := strings.Join(tr.all(), " "); op.State != state || got != did || op.Steps[0].Attempts != 1 || op.Error != "" {
 					t.Errorf("%s: it is %s (%s) after %q and %d attempts", what, op.State, op.Error, got, op.Steps[0].Attempts)
 				}
-				stop(t, old)
-				stop(t, second)
+				stopEngine(t, old)
+				stopEngine(t, second)
 			}
 		}
 	})
 }
 
-func stop(t *testing.T, e *workflow.Engine) {
+func stopEngine(t *testing.T, e *workflow.Engine) {
 	t.Helper()
 	if err := e.Stop(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// What nobody knows any more ends, and says why.
+// An operation that no replica knows eventually fails, with the reason.
 func TestAnOperationThatNobodyKnowsEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := memory(t)
+		l := newMemoryLab(t)
 		for _, cancel := range []bool{false, true} {
-			e, err := l.engine([]workflow.Kind{{Name: "gone", Steps: steps(step("x", nil))}}, quick("before"))
+			e, err := l.engine([]workflow.Kind{{Name: "gone", Steps: fixedSteps(newStep("x", nil))}}, fastOptions("before"))
 			if err != nil {
 				t.Fatal(err)
 			}
-			id := enqueue(t, e, workflow.New{Kind: "gone", ServerID: "s1"})
-			o := workflow.Options{Poll: 5 * time.Second, Revive: 10 * time.Second}
+			id := enqueue(t, e, workflow.Request{Kind: "gone", ServerID: "s1"})
+			o := workflow.Options{PollInterval: 5 * time.Second, ScanInterval: 10 * time.Second}
 			now := []*workflow.Engine{l.start(t, o), l.start(t, o)}
-			workflowtest.Await(t, l.journal, id, time.Minute, leftToOthers)
+			workflowtest.Await(t, l.journal, id, time.Minute, isDeferred)
 			want := fleet.Failed
 			if cancel {
 				want = fleet.Cancelled
@@ -104,11 +104,11 @@ func TestAnOperationThatNobodyKnowsEnds(t *testing.T) {
 			if op := workflowtest.Await(t, l.journal, id, 2*time.Minute, workflowtest.Final); op.State != want {
 				t.Errorf("it is %s, want %s", op.State, want)
 			}
-			if log := strings.Join(l.log(t, id), "\n"); !strings.Contains(log, "this version knows no operation gone") {
+			if log := strings.Join(l.logLines(t, id), "\n"); !strings.Contains(log, "this version knows no operation gone") {
 				t.Errorf("its log is %s", log)
 			}
 			for _, e := range now {
-				stop(t, e)
+				stopEngine(t, e)
 			}
 		}
 	})

@@ -11,37 +11,36 @@ import (
 )
 
 const (
-	// flushEvery is how long log lines and progress wait to be written, and how soon a slice that writes nothing
-	// notices that it was fenced.
-	flushEvery = 400 * time.Millisecond
-	// writeAgain is how soon a write is tried again that the database did not take.
-	writeAgain = 250 * time.Millisecond
+	// flushInterval is how long log lines and progress are buffered, and how soon an idle slice notices that it was fenced.
+	flushInterval = 400 * time.Millisecond
+	// writeRetryDelay is the delay before a failed write is retried.
+	writeRetryDelay = 250 * time.Millisecond
 )
 
-// write writes a change and what was staged before it, fenced by the claim's revision. After ErrFenced nothing is
-// written any more and the slice's context is cancelled.
+// write stores the staged changes and c, fenced by the claim's revision. After ErrFenced it cancels the slice's context, and
+// nothing more is written.
 func (r *Run) write(ctx context.Context, c Change) error {
-	r.writing.Lock()
-	defer r.writing.Unlock()
+	r.writeMu.Lock()
+	defer r.writeMu.Unlock()
 	r.mu.Lock()
-	if r.dead {
+	if r.killed {
 		r.mu.Unlock()
 		return errKilled
 	}
 
 	staged := r.staged
 	r.staged = Change{}
-	whole := staged.then(c)
+	whole := staged.merge(c)
 	op := r.op
 	r.mu.Unlock()
 	whole.ApplyTo(&op)
 
-	if r.kill(r.e.o.BeforeWrite, op) {
+	if r.killedByHook(r.engine.opts.BeforeWrite, op) {
 		return errKilled
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.e.patience())
+	ctx, cancel := context.WithTimeout(ctx, r.engine.journalTimeout())
 	defer cancel()
-	err := r.e.journal.WriteOperation(ctx, r.op.ID, r.revision, whole)
+	err := r.engine.journal.WriteOperation(ctx, r.op.ID, r.revision, whole)
 	if errors.Is(err, ErrFenced) {
 		r.stop(ErrFenced)
 		return err
@@ -50,78 +49,77 @@ func (r *Run) write(ctx context.Context, c Change) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if err != nil {
-		r.staged = staged.then(r.staged)
+		r.staged = staged.merge(r.staged)
 		return err
 	}
 
 	c.ApplyTo(&r.op)
-	r.keepValues(c.Values)
+	r.cacheValues(c.Values)
 	return nil
 }
 
-// keepValues remembers what was written. The caller has the lock.
-func (r *Run) keepValues(values map[string][]byte) {
+// cacheValues updates the local copy of stored values. The caller must hold r.mu.
+func (r *Run) cacheValues(values map[string][]byte) {
 	for k, v := range values {
 		if v == nil {
 			delete(r.values, k)
 		} else {
 			r.values[k] = v
 		}
-		if k == memoKey {
-			r.memo = memo{}
+		if k == stepStateKey {
+			r.stepState = stepState{}
 			if v != nil {
-				_ = json.Unmarshal(v, &r.memo) // we wrote it
+				_ = json.Unmarshal(v, &r.stepState) // our own JSON
 			}
 		}
 	}
 }
 
-// persist writes a change even if the slice's context has ended, and tries again while the claim holds: losing it
-// would mean to do the step again.
+// persist writes a change even if the slice's context has ended, and retries while the claim holds. Losing the write would
+// repeat the step.
 func (r *Run) persist(ctx context.Context, c Change) error {
 	if err := context.Cause(ctx); errors.Is(err, ErrFenced) || errors.Is(err, errKilled) {
 		return err
 	}
-	ctx, cancel := context.WithDeadline(context.WithoutCancel(ctx), r.deadline.Add(r.e.margin()))
+	ctx, cancel := context.WithDeadline(context.WithoutCancel(ctx), r.deadline.Add(r.engine.leaseMargin()))
 	defer cancel()
 	for {
 		err := r.write(ctx, c)
 		if err == nil || errors.Is(err, ErrFenced) || errors.Is(err, errKilled) {
 			return err
 		}
-		r.e.o.Log.Warn("cannot write to the journal", "operation", r.op.ID, "error", err)
+		r.engine.opts.Log.Warn("cannot write to the journal", "operation", r.op.ID, "error", err)
 		select {
-		case <-time.After(writeAgain):
+		case <-time.After(writeRetryDelay):
 		case <-ctx.Done():
 			return err
 		}
 	}
 }
 
-// check asks whether the claim still holds, without writing.
-func (r *Run) check(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, r.e.patience())
+// checkClaim returns ErrFenced and stops the slice if the claim is lost.
+func (r *Run) checkClaim(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, r.engine.journalTimeout())
 	defer cancel()
-	err := r.e.journal.CheckOperation(ctx, r.op.ID, r.revision)
+	err := r.engine.journal.CheckOperation(ctx, r.op.ID, r.revision)
 	if errors.Is(err, ErrFenced) {
 		r.stop(ErrFenced)
 	}
 	return err
 }
 
-// keep writes log lines and progress as they come, and notices when the claim is lost, until the slice calls the
-// function it returns.
-func (r *Run) keep(ctx context.Context) (done func()) {
-	over := make(chan struct{})
+// startFlusher periodically writes buffered log lines and progress, and detects a lost claim. Call the returned function to stop it.
+func (r *Run) startFlusher(ctx context.Context) (done func()) {
+	finished := make(chan struct{})
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		tick := time.NewTicker(flushEvery)
+		tick := time.NewTicker(flushInterval)
 		defer tick.Stop()
 		for {
 			select {
 			case <-tick.C:
-				r.keepOnce(ctx)
-			case <-over:
+				r.flushOrCheck(ctx)
+			case <-finished:
 				return
 			case <-ctx.Done():
 				return
@@ -129,33 +127,33 @@ func (r *Run) keep(ctx context.Context) (done func()) {
 		}
 	})
 	return func() {
-		close(over)
+		close(finished)
 		wg.Wait()
 	}
 }
 
-func (r *Run) keepOnce(ctx context.Context) {
+func (r *Run) flushOrCheck(ctx context.Context) {
 	r.mu.Lock()
-	idle := r.staged.empty()
+	idle := r.staged.isEmpty()
 	r.mu.Unlock()
 	var err error
 	if idle {
-		err = r.check(ctx)
+		err = r.checkClaim(ctx)
 	} else {
 		err = r.write(ctx, Change{})
 	}
 	if err != nil && ctx.Err() == nil {
-		r.e.o.Log.Warn("cannot reach the journal", "operation", r.op.ID, "error", err)
+		r.engine.opts.Log.Warn("cannot reach the journal", "operation", r.op.ID, "error", err)
 	}
 }
 
-// kill asks a test hook whether the program dies here.
-func (r *Run) kill(hook func(fleet.Operation, string) error, op fleet.Operation) bool {
+// killedByHook calls a test hook and kills the slice if it returns an error.
+func (r *Run) killedByHook(hook func(fleet.Operation, string) error, op fleet.Operation) bool {
 	if hook == nil || hook(op, r.op.Step) == nil {
 		return false
 	}
 	r.mu.Lock()
-	r.dead = true
+	r.killed = true
 	r.mu.Unlock()
 	r.stop(errKilled)
 	return true

@@ -29,7 +29,7 @@ import (
 
 func (o *Operations) backupDefinition() operation.Definition {
 	return operation.Definition{Verb: verb.Backup, Precheck: o.checkBackup, RetryPoint: backupRetryPoint, Steps: operation.FixedSteps(
-		workflow.Step{Name: "store a backup", Do: o.storeBackup, Long: 2 * snapshotTransferTimeout},
+		workflow.Step{Name: "store a backup", Do: o.storeBackup, Timeout: 2 * snapshotTransferTimeout},
 		workflow.Step{Name: "delete old backups", Do: o.deleteOldBackups},
 	)}
 }

@@ -25,7 +25,7 @@ func (o *Operations) Bootstrap(ctx context.Context, actor, clusterRef string) (f
 		return fleet.Operation{}, fleet.Errorf(fleet.Refused, "cluster %s was bootstrapped on %s; a second bootstrap would split its etcd", cluster.Name, cluster.BootstrappedAt.Format(time.DateTime)).
 			WithHint("a control plane that was wiped joins by itself. If etcd has lost its quorum for good: %s", fleet.Command("cluster recover", cluster.Name))
 	}
-	op, err := o.Engine.Enqueue(ctx, workflow.New{Kind: verb.Bootstrap.Kind, ClusterID: cluster.ID, Actor: actor})
+	op, err := o.Engine.Enqueue(ctx, workflow.Request{Kind: verb.Bootstrap.Kind, ClusterID: cluster.ID, Actor: actor})
 	if err != nil {
 		return op, err
 	}
@@ -98,8 +98,8 @@ func (o *Operations) chooseControlPlane(ctx context.Context, run *workflow.Run) 
 	if len(planes) == 0 {
 		interval = o.Paced(operation.WakeFallbackInterval) // the first control plane wakes the operation
 	}
-	return workflow.Wait("the first control plane of "+cluster.Name+" to come up", interval).Within(firstControlPlaneTimeout).
-		Because(fleet.Cause{Code: fleet.CodeNoControlPlane}).WithHint("install a control plane: %s. Then: %s", fleet.Command("server install", fleet.NamePlaceholder), operation.RetryCommand(run))
+	return workflow.Wait("the first control plane of "+cluster.Name+" to come up", interval).WithTimeout(firstControlPlaneTimeout).
+		WithCause(fleet.Cause{Code: fleet.CodeNoControlPlane}).WithHint("install a control plane: %s. Then: %s", fleet.Command("server install", fleet.NamePlaceholder), operation.RetryCommand(run))
 }
 
 func (o *Operations) claimBootstrap(ctx context.Context, cluster fleet.Cluster, previous, serverID string) (string, error) {
@@ -206,8 +206,8 @@ func (o *Operations) startEtcd(ctx context.Context, run *workflow.Run, cluster f
 			what = "etcd on " + s.Name + " to start"
 		}
 	}
-	return workflow.Wait(what, o.Paced(bootstrapPollInterval)).Within(o.Paced(etcdStartTimeout)).
-		Because(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{s.Name}}).WithHint("read its log: %s. Then: %s", operation.ServiceLogsCommand(s, "etcd"), operation.RetryCommand(run))
+	return workflow.Wait(what, o.Paced(bootstrapPollInterval)).WithTimeout(o.Paced(etcdStartTimeout)).
+		WithCause(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{s.Name}}).WithHint("read its log: %s. Then: %s", operation.ServiceLogsCommand(s, "etcd"), operation.RetryCommand(run))
 }
 
 // findRunningEtcd describes where the cluster already runs, or returns "". An unreachable control plane may have the data, so it
@@ -299,8 +299,8 @@ func (o *Operations) waitIfUnreachable(run *workflow.Run, err error, what string
 	if fleet.KindOf(err) != fleet.Unavailable {
 		return err
 	}
-	return workflow.Wait(what, o.Paced(bootstrapPollInterval)).Within(o.Paced(controlPlaneTimeout)).
-		Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Servers: []string{s.Name}, Address: s.Address()}).
+	return workflow.Wait(what, o.Paced(bootstrapPollInterval)).WithTimeout(o.Paced(controlPlaneTimeout)).
+		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Servers: []string{s.Name}, Address: s.Address()}).
 		WithHint("%v. If %s is lost for good: %s, then %s", err, s.Name, operation.UnassignCommand(s), operation.RetryCommand(run))
 }
 
@@ -324,8 +324,8 @@ func (o *Operations) waitForEtcdHealthy(ctx context.Context, run *workflow.Run) 
 	case state.State == "Running" && state.Healthy:
 		return nil
 	}
-	return workflow.Wait(what, o.Paced(bootstrapPollInterval)).Within(o.Paced(controlPlaneTimeout)).
-		Because(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{s.Name}}).WithHint("read its log: %s. Then: %s", operation.ServiceLogsCommand(s, "etcd"), operation.RetryCommand(run))
+	return workflow.Wait(what, o.Paced(bootstrapPollInterval)).WithTimeout(o.Paced(controlPlaneTimeout)).
+		WithCause(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{s.Name}}).WithHint("read its log: %s. Then: %s", operation.ServiceLogsCommand(s, "etcd"), operation.RetryCommand(run))
 }
 
 func (o *Operations) waitForAPI(ctx context.Context, run *workflow.Run) error {
@@ -344,8 +344,8 @@ func (o *Operations) waitForAPI(ctx context.Context, run *workflow.Run) error {
 		return err
 	})
 	if fleet.KindOf(err) == fleet.Unavailable || errors.Is(err, context.DeadlineExceeded) {
-		return workflow.Wait("the Kubernetes API of "+cluster.Name+" to answer", o.Paced(bootstrapPollInterval)).Within(o.Paced(controlPlaneTimeout)).
-			Because(fleet.Cause{Code: fleet.CodeAPIUnreachable, Address: cluster.Endpoint}).
+		return workflow.Wait("the Kubernetes API of "+cluster.Name+" to answer", o.Paced(bootstrapPollInterval)).WithTimeout(o.Paced(controlPlaneTimeout)).
+			WithCause(fleet.Cause{Code: fleet.CodeAPIUnreachable, Address: cluster.Endpoint}).
 			WithHint("%v. Neither the endpoint %s nor a control plane answers: %s says how the nodes are. Then: %s", err, cluster.Endpoint, fleet.Command("cluster health", cluster.Name), operation.RetryCommand(run))
 	}
 
@@ -368,8 +368,8 @@ func (o *Operations) waitForAPI(ctx context.Context, run *workflow.Run) error {
 }
 
 // bootstrapSkips allows skipping only the last step, when etcd is known to run.
-func bootstrapSkips() map[string]workflow.Skipping {
-	return map[string]workflow.Skipping{"wait for the Kubernetes API": {
-		NotDone: "Nobody waits for the Kubernetes API to answer at the cluster's endpoint. Which Kubernetes the cluster runs is noted once one of its nodes is Ready.",
+func bootstrapSkips() map[string]workflow.SkipRule {
+	return map[string]workflow.SkipRule{"wait for the Kubernetes API": {
+		Consequence: "Nobody waits for the Kubernetes API to answer at the cluster's endpoint. Which Kubernetes the cluster runs is noted once one of its nodes is Ready.",
 	}}
 }

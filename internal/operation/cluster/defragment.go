@@ -112,8 +112,8 @@ func (o *Operations) defragmentEach(ctx context.Context, run *workflow.Run) erro
 			return err
 		}
 		if why := e.UnhealthyReason(); why != "" {
-			return workflow.Wait("etcd of "+req.Cluster.Name+" to be well: "+why, o.Paced(defragmentPollInterval)).Within(o.Paced(2*defragmentTimeout)).
-				Because(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at etcd: %s. Then: %s", fleet.Command("etcd status", req.Cluster.Name), operation.RetryCommand(run))
+			return workflow.Wait("etcd of "+req.Cluster.Name+" to be well: "+why, o.Paced(defragmentPollInterval)).WithTimeout(o.Paced(2*defragmentTimeout)).
+				WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at etcd: %s. Then: %s", fleet.Command("etcd status", req.Cluster.Name), operation.RetryCommand(run))
 		}
 		if len(d.Remaining) == 0 {
 			if e.Alarmed {

@@ -35,7 +35,7 @@ func (o *Operations) SetEndpoint(ctx context.Context, actor, clusterRef string, 
 	if _, err := o.fetchSettledConfigs(ctx, cluster); err != nil {
 		return fleet.Operation{}, err
 	}
-	op, err := o.Engine.Enqueue(ctx, workflow.New{Kind: verb.Endpoint.Kind, ClusterID: cluster.ID, Actor: actor, Input: options})
+	op, err := o.Engine.Enqueue(ctx, workflow.Request{Kind: verb.Endpoint.Kind, ClusterID: cluster.ID, Actor: actor, Input: options})
 	if err != nil {
 		return op, err
 	}
@@ -89,8 +89,8 @@ func (o *Operations) checkEndpointChange(ctx context.Context, run *workflow.Run)
 		}
 	}
 
-	return workflow.Wait("a control plane of "+cluster.Name+" to answer ("+why+")", o.Paced(endpointPollInterval)).Within(o.Paced(controlPlaneTimeout)).
-		Because(fleet.Cause{Code: fleet.CodeNoControlPlane}).WithHint("one of them has to run (%s). Then: %s", fleet.Command("cluster health", cluster.Name), operation.RetryCommand(run))
+	return workflow.Wait("a control plane of "+cluster.Name+" to answer ("+why+")", o.Paced(endpointPollInterval)).WithTimeout(o.Paced(controlPlaneTimeout)).
+		WithCause(fleet.Cause{Code: fleet.CodeNoControlPlane}).WithHint("one of them has to run (%s). Then: %s", fleet.Command("cluster health", cluster.Name), operation.RetryCommand(run))
 }
 
 func (o *Operations) loadEndpointInput(ctx context.Context, run *workflow.Run) (cluster fleet.Cluster, options EndpointOptions, err error) {
@@ -188,8 +188,8 @@ func (o *Operations) setEndpointOnControlPlanes(ctx context.Context, run *workfl
 		if why, err := o.apiServerPendingReason(ctx, run, cluster, s); err != nil {
 			return err
 		} else if why != "" {
-			return workflow.Wait("the API server of "+s.Name+" to be back: "+why, o.Paced(endpointPollInterval)).Within(o.Paced(controlPlaneTimeout)).
-				Because(fleet.Cause{Code: fleet.CodeAPIUnreachable, Servers: []string{s.Name}}).
+			return workflow.Wait("the API server of "+s.Name+" to be back: "+why, o.Paced(endpointPollInterval)).WithTimeout(o.Paced(controlPlaneTimeout)).
+				WithCause(fleet.Cause{Code: fleet.CodeAPIUnreachable, Servers: []string{s.Name}}).
 				WithHint("look at the node: %s. Then: %s", fleet.Command("cluster health", cluster.Name), operation.RetryCommand(run))
 		}
 	}
@@ -305,8 +305,8 @@ func (o *Operations) waitForEndpoint(ctx context.Context, run *workflow.Run) err
 		}
 	}
 	if err != nil {
-		return workflow.Wait("the Kubernetes API to answer at "+cluster.Endpoint, o.Paced(endpointPollInterval)).Within(o.Paced(controlPlaneTimeout)).
-			Because(fleet.Cause{Code: fleet.CodeEndpointUnreachable, Address: cluster.Endpoint}).
+		return workflow.Wait("the Kubernetes API to answer at "+cluster.Endpoint, o.Paced(endpointPollInterval)).WithTimeout(o.Paced(controlPlaneTimeout)).
+			WithCause(fleet.Cause{Code: fleet.CodeEndpointUnreachable, Address: cluster.Endpoint}).
 			WithHint("%v. It must lead to port %s of the control planes. Then: %s; or another one: %s", err, operation.APIPort, operation.RetryCommand(run), fleet.Command("cluster endpoint", cluster.Name, "https://HOST:6443"))
 	}
 	run.Log(ctx, "Kubernetes %s answers at %s", version, cluster.Endpoint)

@@ -25,9 +25,9 @@ import (
 func (o *Operations) recoverDefinition() operation.Definition {
 	return operation.Definition{Verb: verb.Recover, Precheck: o.checkRecover, Confirmation: o.recoverQuestion, RetryPoint: o.recoverRetryPoint, Steps: operation.FixedSteps(
 		workflow.Step{Name: surveyStep, Do: o.lockAndSurvey},
-		workflow.Step{Name: "keep a snapshot", Do: unlessRunning(o.saveNewestData), Long: snapshotTransferTimeout},
+		workflow.Step{Name: "keep a snapshot", Do: unlessRunning(o.saveNewestData), Timeout: snapshotTransferTimeout},
 		workflow.Step{Name: "delete the data of etcd", Do: unlessRunning(o.wipeEtcdOnAll)},
-		workflow.Step{Name: "start etcd from the snapshot", Do: unlessRunning(o.startFromSnapshot), Long: snapshotTransferTimeout},
+		workflow.Step{Name: "start etcd from the snapshot", Do: unlessRunning(o.startFromSnapshot), Timeout: snapshotTransferTimeout},
 		workflow.Step{Name: "wait for etcd", Do: o.waitForMembers},
 		workflow.Step{Name: "wait for the Kubernetes API", Do: o.waitForAPI},
 		workflow.Step{Name: "restart the kubelets", Do: o.restartKubelets},
@@ -227,7 +227,7 @@ func (o *Operations) startFromSnapshot(ctx context.Context, run *workflow.Run) e
 }
 
 func (o *Operations) recoveryPause(run *workflow.Run, r recoveryState, what string) error {
-	return workflow.Wait(what, o.Paced(recoverPollInterval)).Within(o.Paced(controlPlaneTimeout)).Because(fleet.Cause{Code: fleet.CodeEtcd}).
+	return workflow.Wait(what, o.Paced(recoverPollInterval)).WithTimeout(o.Paced(controlPlaneTimeout)).WithCause(fleet.Cause{Code: fleet.CodeEtcd}).
 		WithHint("the snapshot %s is kept. When the control planes are back: %s", r.SnapshotID, operation.RetryCommand(run))
 }
 
@@ -258,8 +258,8 @@ func (o *Operations) waitForMembers(ctx context.Context, run *workflow.Run) erro
 		}
 		return o.Etcd.RecordMembers(ctx, cluster.ID, view) // a sole survivor's vote is known only from this record
 	}
-	return workflow.Wait("etcd of "+cluster.Name+" to run on all control planes that are left: "+why, o.Paced(recoverPollInterval)).Within(o.Paced(joinTimeout)).
-		Because(fleet.Cause{Code: fleet.CodeEtcd}).
+	return workflow.Wait("etcd of "+cluster.Name+" to run on all control planes that are left: "+why, o.Paced(recoverPollInterval)).WithTimeout(o.Paced(joinTimeout)).
+		WithCause(fleet.Cause{Code: fleet.CodeEtcd}).
 		WithHint("look at it: %s. If one is stuck: %s. Then: %s", fleet.Command("etcd status", cluster.Name), fleet.Command("server renew-etcd", fleet.NamePlaceholder), operation.RetryCommand(run))
 }
 

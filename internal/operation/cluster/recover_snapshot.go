@@ -120,8 +120,8 @@ func (o *Operations) fetchNewestData(ctx context.Context, run *workflow.Run, clu
 	}
 	reports := o.queryEtcdServices(ctx, &cluster, planes)
 	wait := func(report etcdReport) error { // its data may be the newest, and will be deleted too
-		return workflow.Wait(report.server.Name+" to answer, so that its data of etcd can be kept", o.Paced(recoverPollInterval)).Within(o.Paced(controlPlaneTimeout)).
-			Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Servers: []string{report.server.Name}}).WithHint("nothing is deleted yet. When it is back: %s", operation.RetryCommand(run))
+		return workflow.Wait(report.server.Name+" to answer, so that its data of etcd can be kept", o.Paced(recoverPollInterval)).WithTimeout(o.Paced(controlPlaneTimeout)).
+			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Servers: []string{report.server.Name}}).WithHint("nothing is deleted yet. When it is back: %s", operation.RetryCommand(run))
 	}
 	for _, report := range reports {
 		if report.err != nil {

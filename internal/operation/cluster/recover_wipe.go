@@ -103,8 +103,8 @@ func (o *Operations) wipeEtcdOnAll(ctx context.Context, run *workflow.Run) error
 	if err := o.requestEtcdWipe(ctx, run, cluster, toWipe); err != nil || len(pending) == 0 {
 		return err
 	}
-	return workflow.Wait(strings.Join(pending, ", ")+" to come back without data of etcd", o.Paced(recoverPollInterval)).Within(o.Paced(wipeTimeout)).
-		Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Servers: pending}).
+	return workflow.Wait(strings.Join(pending, ", ")+" to come back without data of etcd", o.Paced(recoverPollInterval)).WithTimeout(o.Paced(wipeTimeout)).
+		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Servers: pending}).
 		WithHint("the snapshot %s is kept. Look at the screen of %s. When it is back: %s", r.SnapshotID, pending[0], operation.RetryCommand(run))
 }
 

@@ -26,7 +26,7 @@ import (
 func (o *Operations) rotateCADefinition() operation.Definition {
 	return operation.Definition{
 		Verb: verb.RotateCA, Precheck: o.checkRotate, Confirmation: o.rotateQuestion, RetryPoint: o.rotateRetryPoint,
-		SkippableSteps: map[string]workflow.Skipping{restartPodsStep: {NotDone: "Pods that were not restarted may remember the old authority: then they cannot use the Kubernetes API until they restart."}},
+		SkippableSteps: map[string]workflow.SkipRule{restartPodsStep: {Consequence: "Pods that were not restarted may remember the old authority: then they cannot use the Kubernetes API until they restart."}},
 		Steps: operation.FixedSteps(
 			workflow.Step{Name: "look at the nodes", Do: o.lockAndCheckRotate},
 			workflow.Step{Name: generateCAsStep, Do: o.generateCAs},
@@ -251,7 +251,7 @@ func (o *Operations) restartPodsForNewCA(ctx context.Context, run *workflow.Run)
 	if knows, err := machineconfig.ContainsKubernetesCA(published, &req.Cluster); err != nil {
 		return err
 	} else if !knows {
-		return o.rotationPause(run, "Kubernetes to tell pods of the new authority", caPublishTimeout).Because(fleet.Cause{Code: fleet.CodePods}).
+		return o.rotationPause(run, "Kubernetes to tell pods of the new authority", caPublishTimeout).WithCause(fleet.Cause{Code: fleet.CodePods}).
 			WithHint("look at the controller managers: %s. Then: %s", fleet.Command("cluster health", req.Cluster.Name), operation.RetryCommand(run))
 	}
 	var since time.Time
@@ -273,7 +273,7 @@ func (o *Operations) restartPodsForNewCA(ctx context.Context, run *workflow.Run)
 		return err
 	}
 	if len(left) > 0 {
-		return o.rotationPause(run, "pods to restart: "+fleet.JoinTruncated(left, 5), podRestartTimeout).Because(fleet.Cause{Code: fleet.CodePods}).
+		return o.rotationPause(run, "pods to restart: "+fleet.JoinTruncated(left, 5), podRestartTimeout).WithCause(fleet.Cause{Code: fleet.CodePods}).
 			WithHint("see why they do not: %s. Then: %s. Or leave them, and skip this step", fleet.ExternalCommand("kubectl get pods -A"), operation.RetryCommand(run))
 	}
 	if len(manual) > 0 {

@@ -80,7 +80,7 @@ func (o *Operations) lockAndWaitForInstalls(ctx context.Context, run *workflow.R
 	for _, s := range servers {
 		if s.State == fleet.Installing { // it may have the previous config
 			return o.rotationPause(run, "the install of "+s.Name+" to end", rotateNodeTimeout).
-				Because(fleet.Cause{Code: fleet.CodeBusy, Servers: []string{s.Name}}).WithHint("end it or cancel it. Then: %s", operation.RetryCommand(run))
+				WithCause(fleet.Cause{Code: fleet.CodeBusy, Servers: []string{s.Name}}).WithHint("end it or cancel it. Then: %s", operation.RetryCommand(run))
 		}
 	}
 
@@ -90,7 +90,7 @@ func (o *Operations) lockAndWaitForInstalls(ctx context.Context, run *workflow.R
 	}
 	if s.ID != "" { // its install was stopped after the rotation began
 		return o.rotationPause(run, "the install of "+s.Name+", which runs as a node already, to be finished", rotateNodeTimeout).
-			Because(fleet.Cause{Code: fleet.CodeIsNode, Servers: []string{s.Name}}).WithHint("%s. Then: %s", finish, operation.RetryCommand(run))
+			WithCause(fleet.Cause{Code: fleet.CodeIsNode, Servers: []string{s.Name}}).WithHint("%s. Then: %s", finish, operation.RetryCommand(run))
 	}
 	return nil
 }
@@ -138,15 +138,15 @@ func (o *Operations) applyCAsToWorkers(ctx context.Context, run *workflow.Run, c
 // waitForNodeCAs waits long enough for a person to bring the node back. The rotation cannot continue without it.
 func (o *Operations) waitForNodeCAs(run *workflow.Run, c fleet.Cluster, s fleet.Server, why string) error {
 	return o.rotationPause(run, s.Name+" to work with the authorities: "+why, rotateNodeTimeout).
-		Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address(), Servers: []string{s.Name}}).
+		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address(), Servers: []string{s.Name}}).
 		WithHint("look at the node: %s. Bring it back, or take it out of the cluster: %s. Then: %s", fleet.Command("cluster health", c.Name), operation.UnassignCommand(s), operation.RetryCommand(run))
 }
 
 // rotationPause returns a pause with a note on how to reboot a control plane in the meantime. The rotation restarts API servers
 // and so holds the control plane lock. A reboot would wait for the rotation, which may be waiting for that very node.
 func (o *Operations) rotationPause(run *workflow.Run, what string, timeout time.Duration) *workflow.Pause {
-	return workflow.Wait(what, o.Paced(rotatePollInterval)).Within(o.Paced(timeout)).
-		Meanwhile(fmt.Sprintf("To reboot a control plane, cancel this first. When it is back: %s", operation.RetryCommand(run)))
+	return workflow.Wait(what, o.Paced(rotatePollInterval)).WithTimeout(o.Paced(timeout)).
+		WithNote(fmt.Sprintf("To reboot a control plane, cancel this first. When it is back: %s", operation.RetryCommand(run)))
 }
 
 // applyCAs sets the cluster's CAs in the node's config if they differ. It returns why the node does not work with them yet, or "".
@@ -289,5 +289,5 @@ func (o *Operations) waitForKubeletHeartbeats(ctx context.Context, run *workflow
 	}
 	what := "the kubelets of " + fleet.JoinTruncated(unreachable, 5) + " to log in again" + o.KubeletFailure(ctx, nodes[0]) // query only one; there may be hundreds
 	return o.rotationPause(run, what, rotateNodeTimeout).
-		Because(fleet.Cause{Code: fleet.CodeNotReady, Servers: unreachable}).WithHint("look at them: %s. Then: %s", fleet.Command("cluster health", c.Name), operation.RetryCommand(run))
+		WithCause(fleet.Cause{Code: fleet.CodeNotReady, Servers: unreachable}).WithHint("look at them: %s. Then: %s", fleet.Command("cluster health", c.Name), operation.RetryCommand(run))
 }

@@ -28,7 +28,7 @@ func (o *Operations) BootFromDisk(ctx context.Context, actor, ref string) (fleet
 	if err := session.Close(); err != nil {
 		return fleet.Operation{}, err
 	}
-	op, err := o.Engine.Enqueue(ctx, workflow.New{Kind: verb.Boot.Kind, ServerID: s.ID, ClusterID: s.Assignment.ClusterID, Actor: actor})
+	op, err := o.Engine.Enqueue(ctx, workflow.Request{Kind: verb.Boot.Kind, ServerID: s.ID, ClusterID: s.Assignment.ClusterID, Actor: actor})
 	if err != nil {
 		return op, err
 	}
@@ -93,7 +93,7 @@ func (o *Operations) waitForDiskBoot(ctx context.Context, run *workflow.Run) err
 		run.Log(ctx, "Talos answers at %s", s.Address())
 		return nil
 	}
-	return workflow.Wait("a system on the disks of "+s.Name+" to answer", o.Paced(diskBootPollInterval)).Within(o.Paced(diskBootTimeout)).
-		Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
+	return workflow.Wait("a system on the disks of "+s.Name+" to answer", o.Paced(diskBootPollInterval)).WithTimeout(o.Paced(diskBootTimeout)).
+		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
 		WithHint("perhaps none of its disks holds a system, or it answers nobody: look at its screen. Back into the rescue system: %s", fleet.Command("server rescue", s.Name))
 }

@@ -102,5 +102,5 @@ func (o *Operations) deliverConfig(ctx context.Context, run *workflow.Run) error
 		what += nextAction
 		within = o.timeoutFrom(run, last, configFetchTimeout)
 	}
-	return workflow.Wait(what, o.Paced(configPollInterval)).Within(within).Because(fleet.Cause{Code: fleet.CodeConfigNotFetched, Address: o.URL}).WithHint("%s", hint)
+	return workflow.Wait(what, o.Paced(configPollInterval)).WithTimeout(within).WithCause(fleet.Cause{Code: fleet.CodeConfigNotFetched, Address: o.URL}).WithHint("%s", hint)
 }

@@ -212,7 +212,7 @@ func (o *Operations) postponeReset(ctx context.Context, run *workflow.Run, s fle
 	}
 	err = o.WaitIfBusy(err, "server "+s.Name+" to be free")
 	if pause, ok := errors.AsType[*workflow.Pause](err); ok && esc.hasDeadline { // the time waited so far does not count as busy time
-		err = pause.Within(o.timeoutFrom(run, o.nextResetTime(s, esc), operation.BusyTimeout))
+		err = pause.WithTimeout(o.timeoutFrom(run, o.nextResetTime(s, esc), operation.BusyTimeout))
 	}
 	return "", err
 }

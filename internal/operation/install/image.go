@@ -116,8 +116,8 @@ func (o *Operations) checkImageExists(ctx context.Context, image string) error {
 // waitIfImageSlow turns a timed-out request into a pause. The factory takes a minute or two to build a new image.
 func (o *Operations) waitIfImageSlow(ctx context.Context, image string, err error) error {
 	if err != nil && ctx.Err() != nil {
-		return workflow.Wait("the image factory to have "+fleet.RedactURL(image), 2*time.Second).Within(10 * time.Minute).
-			Because(fleet.Cause{Code: fleet.CodeImageUnreachable})
+		return workflow.Wait("the image factory to have "+fleet.RedactURL(image), 2*time.Second).WithTimeout(10 * time.Minute).
+			WithCause(fleet.Cause{Code: fleet.CodeImageUnreachable})
 	}
 	return err
 }

@@ -74,7 +74,7 @@ func (o *Operations) Install(ctx context.Context, actor, ref string, options Opt
 		}
 	}
 
-	op, err := o.Engine.Enqueue(ctx, workflow.New{Kind: verb.Install.Kind, ServerID: s.ID, ClusterID: s.Assignment.ClusterID, Actor: actor, Input: options})
+	op, err := o.Engine.Enqueue(ctx, workflow.Request{Kind: verb.Install.Kind, ServerID: s.ID, ClusterID: s.Assignment.ClusterID, Actor: actor, Input: options})
 	if err != nil {
 		return op, err
 	}
@@ -161,7 +161,7 @@ func (o *Operations) installSteps(boot fleet.BootMethod) []workflow.Step {
 		steps = append(steps, o.imageSteps()...)
 	}
 	return append(steps,
-		workflow.Step{Name: "hand over the config", Do: o.deliverConfig, Long: operation.RestartStepTimeout},
+		workflow.Step{Name: "hand over the config", Do: o.deliverConfig, Timeout: operation.RestartStepTimeout},
 		workflow.Step{Name: "wait for the control plane", Do: o.waitForBootstrap},
 		workflow.Step{Name: "check the node", Do: o.verifyInstalledNode},
 		workflow.Step{Name: stepWaitKubernetes, Do: o.waitForNodeReady},
@@ -172,11 +172,11 @@ func (o *Operations) installSteps(boot fleet.BootMethod) []workflow.Step {
 // imageSteps returns the steps that write Talos' image to the disk and boot it.
 func (o *Operations) imageSteps() []workflow.Step {
 	return []workflow.Step{
-		{Name: "release the disk", Do: o.skipInMaintenanceMode(o.releaseDisk), Long: rescueStepTimeout},
-		{Name: stepWriteImage, Do: o.skipInMaintenanceMode(o.writeImage), Long: rescueStepTimeout},
-		{Name: "write the boot data", Do: o.skipInMaintenanceMode(o.writeBootData), Long: rescueStepTimeout},
-		{Name: "clear the way for the boot", Do: o.skipInMaintenanceMode(o.resolveBootConflicts), Long: rescueStepTimeout},
-		{Name: "boot Talos", Do: o.skipInMaintenanceMode(o.bootTalos), Long: rescueStepTimeout},
+		{Name: "release the disk", Do: o.skipInMaintenanceMode(o.releaseDisk), Timeout: rescueStepTimeout},
+		{Name: stepWriteImage, Do: o.skipInMaintenanceMode(o.writeImage), Timeout: rescueStepTimeout},
+		{Name: "write the boot data", Do: o.skipInMaintenanceMode(o.writeBootData), Timeout: rescueStepTimeout},
+		{Name: "clear the way for the boot", Do: o.skipInMaintenanceMode(o.resolveBootConflicts), Timeout: rescueStepTimeout},
+		{Name: "boot Talos", Do: o.skipInMaintenanceMode(o.bootTalos), Timeout: rescueStepTimeout},
 	}
 }
 

@@ -39,10 +39,10 @@ const (
 // kexecSteps returns the steps that replace imageSteps. The kernel is loaded before the disk is wiped.
 func (o *Operations) kexecSteps() []workflow.Step {
 	return []workflow.Step{
-		{Name: "release the disk", Do: o.skipInMaintenanceMode(o.releaseDisk), Long: rescueStepTimeout},
-		{Name: stepLoadKernel, Do: o.skipInMaintenanceMode(o.loadKernel), Long: rescueStepTimeout},
-		{Name: "clear the way for the boot", Do: o.skipInMaintenanceMode(o.resolveBootConflicts), Long: rescueStepTimeout},
-		{Name: stepStartKernel, Do: o.skipInMaintenanceMode(o.startKernel), Long: rescueStepTimeout},
+		{Name: "release the disk", Do: o.skipInMaintenanceMode(o.releaseDisk), Timeout: rescueStepTimeout},
+		{Name: stepLoadKernel, Do: o.skipInMaintenanceMode(o.loadKernel), Timeout: rescueStepTimeout},
+		{Name: "clear the way for the boot", Do: o.skipInMaintenanceMode(o.resolveBootConflicts), Timeout: rescueStepTimeout},
+		{Name: stepStartKernel, Do: o.skipInMaintenanceMode(o.startKernel), Timeout: rescueStepTimeout},
 	}
 }
 
@@ -190,8 +190,8 @@ func (o *Operations) loadKernel(ctx context.Context, run *workflow.Run) error {
 		return o.handleLoadFailure(ctx, run, options, state, k, status, err)
 	}
 	if status.Phase != "loaded" || status.Exit != 0 {
-		return workflow.Wait("Talos' kernel to be loaded ("+status.Phase+")", o.Paced(writePollInterval)).Within(o.Paced(writeTimeout)).
-			Because(fleet.Cause{Code: fleet.CodeKernel}).
+		return workflow.Wait("Talos' kernel to be loaded ("+status.Phase+")", o.Paced(writePollInterval)).WithTimeout(o.Paced(writeTimeout)).
+			WithCause(fleet.Cause{Code: fleet.CodeKernel}).
 			WithHint("log in to the rescue system (%s) and look at /run/talos-manager/log", fleet.Command("server ssh", s.Name))
 	}
 	run.Log(ctx, "Talos' kernel is loaded; disk %s is wiped, Talos will install itself there", state.Disk.ID())

@@ -44,8 +44,8 @@ func (o *Operations) waitForBootstrap(ctx context.Context, run *workflow.Run) er
 	case len(all) > 0:
 		what = "the bootstrap of " + cluster.Name + ", operation " + all[0].ID
 	}
-	return workflow.Wait(what, o.Paced(operation.NodePollInterval)).Within(bootstrapWaitTimeout).
-		Because(fleet.Cause{Code: fleet.CodeNoControlPlane}).WithHint("install a control plane: %s. Then: %s", fleet.Command("server install", fleet.NamePlaceholder), operation.RetryCommand(run))
+	return workflow.Wait(what, o.Paced(operation.NodePollInterval)).WithTimeout(bootstrapWaitTimeout).
+		WithCause(fleet.Cause{Code: fleet.CodeNoControlPlane}).WithHint("install a control plane: %s. Then: %s", fleet.Command("server install", fleet.NamePlaceholder), operation.RetryCommand(run))
 }
 
 const (
@@ -92,8 +92,8 @@ func (o *Operations) verifyInstalledNode(ctx context.Context, run *workflow.Run)
 		hint = fleet.Advicef("it fetched its config and asked for it again: it cannot use it. Either another Talos than %s boots, from another disk perhaps, or it refuses the config; its screen says which. Correct that; then %s gives it a new one-time code", state.TalosVersion, operation.RetryCommand(run))
 		code = fleet.CodeConfigRefused
 	}
-	return workflow.Wait("Talos on "+s.Name+" to answer with the cluster's certificates", o.Paced(nodePollInterval)).Within(o.Paced(nodeStartTimeout)).
-		Because(fleet.Cause{Code: code, Address: s.Address()}).WithHint("%s", hint)
+	return workflow.Wait("Talos on "+s.Name+" to answer with the cluster's certificates", o.Paced(nodePollInterval)).WithTimeout(o.Paced(nodeStartTimeout)).
+		WithCause(fleet.Cause{Code: code, Address: s.Address()}).WithHint("%s", hint)
 }
 
 // syncEndpoint updates the node if its cluster's endpoint changed after the node got its config.
@@ -212,8 +212,8 @@ func (o *Operations) labelNode(ctx context.Context, run *workflow.Run) error {
 	case err == nil:
 		return o.SetServerState(ctx, s, state)
 	case state != fleet.Ready && (kind == fleet.NotFound || kind == fleet.Unavailable): // the wait for the node was skipped
-		return workflow.Wait("node "+s.Hostname()+" to be there for its labels: "+err.Error(), o.Paced(operation.NodePollInterval)).Within(o.Paced(operation.NodeReadyTimeout)).
-			Because(fleet.Cause{Code: fleet.CodeNotReady}).WithHint("to go on without: %s", fleet.Command("operation skip", run.ID(), "--step", strconv.Quote(stepLabel)))
+		return workflow.Wait("node "+s.Hostname()+" to be there for its labels: "+err.Error(), o.Paced(operation.NodePollInterval)).WithTimeout(o.Paced(operation.NodeReadyTimeout)).
+			WithCause(fleet.Cause{Code: fleet.CodeNotReady}).WithHint("to go on without: %s", fleet.Command("operation skip", run.ID(), "--step", strconv.Quote(stepLabel)))
 	}
 	return err
 }

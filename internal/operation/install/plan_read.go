@@ -13,7 +13,7 @@ import (
 func (o *Operations) loadForecastInput(ctx context.Context, refs []string, options Options) (*forecastInput, error) {
 	in := &forecastInput{at: o.Now(), clusters: map[string]clusterInfo{}, budgets: map[budgetKey]budgetInfo{}, accounts: map[string]accountCosts{}}
 	if o.Engine != nil {
-		in.concurrency = o.Engine.AtOnce()
+		in.concurrency = o.Engine.Concurrency()
 	}
 	var err error
 	if in.phases, err = o.phaseTimes(ctx); err != nil {

@@ -161,13 +161,13 @@ func (o *Operations) waitForMaintenanceMode(ctx context.Context, run *workflow.R
 	cause := fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}
 	what := "Talos on " + s.Name + " to run in maintenance mode"
 	if p.Fingerprint != "" { // it has answered before
-		return workflow.Wait(what, o.Paced(pushPollInterval)).Within(o.timeoutFrom(run, p.FirstSeenAt, configFetchTimeout)).Because(cause).WithHint("%s", hint)
+		return workflow.Wait(what, o.Paced(pushPollInterval)).WithTimeout(o.timeoutFrom(run, p.FirstSeenAt, configFetchTimeout)).WithCause(cause).WithHint("%s", hint)
 	}
 	nextAction, last, err := o.escalateTalosBoot(ctx, run, s, driver, hint)
 	if err != nil {
 		return err
 	}
-	return workflow.Wait(what+nextAction, o.Paced(pushPollInterval)).Within(o.timeoutFrom(run, last, configFetchTimeout)).Because(cause).WithHint("%s", hint)
+	return workflow.Wait(what+nextAction, o.Paced(pushPollInterval)).WithTimeout(o.timeoutFrom(run, last, configFetchTimeout)).WithCause(cause).WithHint("%s", hint)
 }
 
 // verifyMaintenanceMachine checks that the machine in maintenance mode is the installed server and runs the Talos that was written.
@@ -230,7 +230,7 @@ func (o *Operations) queryMaintenance(ctx context.Context, s fleet.Server, finge
 func (o *Operations) waitIfFactsPending(run *workflow.Run, err error, firstSeen time.Time) error {
 	switch fleet.KindOf(err) {
 	case fleet.Unavailable, fleet.NotFound:
-		return workflow.Wait("the machine to say what it is ("+err.Error()+")", o.Paced(pushPollInterval)).Within(o.timeoutFrom(run, firstSeen, diskDiscoveryTimeout))
+		return workflow.Wait("the machine to say what it is ("+err.Error()+")", o.Paced(pushPollInterval)).WithTimeout(o.timeoutFrom(run, firstSeen, diskDiscoveryTimeout))
 	}
 	return err
 }
@@ -274,7 +274,7 @@ func (o *Operations) sendConfig(ctx context.Context, run *workflow.Run, s fleet.
 	case err == nil:
 		return o.recordConfigSent(ctx, run, s, p, reply)
 	case kind == fleet.Unavailable: // it may have received the config
-		return workflow.Wait("Talos to say that it has the config ("+err.Error()+")", o.Paced(pushPollInterval)).Within(o.timeoutFrom(run, p.FirstSeenAt, configFetchTimeout))
+		return workflow.Wait("Talos to say that it has the config ("+err.Error()+")", o.Paced(pushPollInterval)).WithTimeout(o.timeoutFrom(run, p.FirstSeenAt, configFetchTimeout))
 	}
 
 	p.SendingAt = time.Time{}

@@ -27,7 +27,7 @@ func (o *Operations) Rescue(ctx context.Context, actor, ref string) (fleet.Opera
 	if err := o.checkQuorumForRescue(ctx, s); err != nil {
 		return fleet.Operation{}, err
 	}
-	op, err := o.Engine.Enqueue(ctx, workflow.New{Kind: verb.Rescue.Kind, ServerID: s.ID, ClusterID: s.Assignment.ClusterID, Actor: actor})
+	op, err := o.Engine.Enqueue(ctx, workflow.Request{Kind: verb.Rescue.Kind, ServerID: s.ID, ClusterID: s.Assignment.ClusterID, Actor: actor})
 	if err != nil {
 		return op, err
 	}
@@ -85,10 +85,10 @@ func needsNoDisarm(steps []workflow.Step) func(fleet.Operation) bool {
 // stop the running system by force.
 func (o *Operations) rescueSteps() []workflow.Step {
 	return []workflow.Step{
-		{Name: stepArmRescue, Do: o.prepareRescue, Long: operation.RestartStepTimeout},
-		{Name: stepBootRescue, Do: o.bootRescue, Long: operation.RestartStepTimeout},
-		{Name: stepReach, Do: o.waitForRescueSSH, Long: operation.RestartStepTimeout},
-		{Name: "read the facts", Do: o.readFacts, Long: rescueStepTimeout},
+		{Name: stepArmRescue, Do: o.prepareRescue, Timeout: operation.RestartStepTimeout},
+		{Name: stepBootRescue, Do: o.bootRescue, Timeout: operation.RestartStepTimeout},
+		{Name: stepReach, Do: o.waitForRescueSSH, Timeout: operation.RestartStepTimeout},
+		{Name: "read the facts", Do: o.readFacts, Timeout: rescueStepTimeout},
 	}
 }
 
@@ -414,8 +414,8 @@ func (o *Operations) escalateRescueBoot(ctx context.Context, run *workflow.Run, 
 
 	pause := workflow.Wait(what+next, max(o.Paced(probeInterval[s.Provider]), o.Now().Sub(boot.ResetAt)/20))
 	if boot.Resets.ManualOnly {
-		pause = workflow.Wait(what+next, o.Paced(manualRestartPollInterval)).Within(o.Paced(manualRestartTimeout)).
-			Because(fleet.Cause{Code: fleet.CodeNoRestart, Address: s.RescueAddress()}).
+		pause = workflow.Wait(what+next, o.Paced(manualRestartPollInterval)).WithTimeout(o.Paced(manualRestartTimeout)).
+			WithCause(fleet.Cause{Code: fleet.CodeNoRestart, Address: s.RescueAddress()}).
 			WithHint("start its rescue system by hand with our public key (%s) as an authorized key of root; it is reached at %s. Then: %s", fleet.Command("ssh-key show", ""), s.RescueAddress(), operation.RetryCommand(run))
 	}
 	return pause

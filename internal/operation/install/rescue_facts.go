@@ -86,8 +86,8 @@ func (o *Operations) waitForEarlierWrite(ctx context.Context, session *rescue.Se
 	if err != nil || !status.Running {
 		return err
 	}
-	return workflow.Wait("the write of an earlier attempt to end ("+status.String()+")", o.Paced(writePollInterval)).Within(o.Paced(writeTimeout)).
-		Because(fleet.Cause{Code: fleet.CodeDiskHeld}).
+	return workflow.Wait("the write of an earlier attempt to end ("+status.String()+")", o.Paced(writePollInterval)).WithTimeout(o.Paced(writeTimeout)).
+		WithCause(fleet.Cause{Code: fleet.CodeDiskHeld}).
 		WithHint("log in to the rescue system (%s) and look at /run/talos-manager/log", fleet.Command("server ssh", s.Name))
 }
 

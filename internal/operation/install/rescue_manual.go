@@ -46,8 +46,8 @@ func (o *Operations) manualBootPause(run *workflow.Run, s fleet.Server, p ProbeR
 	if p.Found == FoundNoAccess || p.Found == FoundInstalled {
 		interval = manualSlowPollInterval
 	}
-	return workflow.Wait("somebody to boot the rescue system of "+s.Name+": "+p.Text, o.Paced(interval)).Within(o.Paced(manualBootTimeout)).
-		Because(fleet.Cause{Code: fleet.CodeRescueUnreachable, Address: s.Address()}).WithHint("%s. Then: %s", p.Hint, operation.RetryCommand(run))
+	return workflow.Wait("somebody to boot the rescue system of "+s.Name+": "+p.Text, o.Paced(interval)).WithTimeout(o.Paced(manualBootTimeout)).
+		WithCause(fleet.Cause{Code: fleet.CodeRescueUnreachable, Address: s.Address()}).WithHint("%s. Then: %s", p.Hint, operation.RetryCommand(run))
 }
 
 // pinManualHostKey pins the rescue system's host key: the key that the operator gave, or else the first one presented.

@@ -14,15 +14,15 @@ const (
 )
 
 // joinSkipRules allows skipping the last steps of the operations that make a server a node.
-func (o *Operations) joinSkipRules() map[string]workflow.Skipping {
-	return map[string]workflow.Skipping{
+func (o *Operations) joinSkipRules() map[string]workflow.SkipRule {
+	return map[string]workflow.SkipRule{
 		stepWaitKubernetes: {
-			NotDone: "Nobody waits for the node to be Ready. The server counts as not Ready, until its node is seen to be.",
-			Instead: o.onSkipWaitReady,
+			Consequence: "Nobody waits for the node to be Ready. The server counts as not Ready, until its node is seen to be.",
+			Fallback:    o.onSkipWaitReady,
 		},
 		stepLabel: {
-			NotDone: "The node gets none of its labels and taints now. They are put on once it is seen to be Ready; until then its taints keep no pods away.",
-			Instead: o.onSkipLabel,
+			Consequence: "The node gets none of its labels and taints now. They are put on once it is seen to be Ready; until then its taints keep no pods away.",
+			Fallback:    o.onSkipLabel,
 		},
 	}
 }

@@ -52,10 +52,10 @@ func TestOnlyTheLastStepsOfANodeCanBeSkipped(t *testing.T) {
 	t.Parallel()
 	got := map[string][]string{}
 	for _, k := range install.New(cluster.New(operation.New(operation.Env{}))).Kinds() {
-		got[k.Name] = slices.Sorted(maps.Keys(k.Skips))
-		for step, skip := range k.Skips {
-			if !strings.HasSuffix(skip.NotDone, ".") {
-				t.Errorf("%s, %q does not say what is not done: %q", k.Name, step, skip.NotDone)
+		got[k.Name] = slices.Sorted(maps.Keys(k.SkippableSteps))
+		for step, skip := range k.SkippableSteps {
+			if !strings.HasSuffix(skip.Consequence, ".") {
+				t.Errorf("%s, %q does not say what is not done: %q", k.Name, step, skip.Consequence)
 			}
 		}
 	}

@@ -34,7 +34,7 @@ const (
 
 // withUpgradeStep inserts the upgrade before an install's last step.
 func (o *Operations) withUpgradeStep(steps []workflow.Step) []workflow.Step {
-	return slices.Insert(steps, len(steps)-1, workflow.Step{Name: stepUpgrade, Do: o.upgradeInstalled, Long: upgradeCallTimeout})
+	return slices.Insert(steps, len(steps)-1, workflow.Step{Name: stepUpgrade, Do: o.upgradeInstalled, Timeout: upgradeCallTimeout})
 }
 
 // chooseInstaller returns the installer that upgrades an installed Talos to the planned one. It refuses a Talos for which that
@@ -180,8 +180,8 @@ func (o *Operations) loadInstallRequest(ctx context.Context, run *workflow.Run) 
 }
 
 func (o *Operations) upgradePause(run *workflow.Run, s fleet.Server) error {
-	return workflow.Wait("Talos on "+s.Name+" to upgrade itself and answer again", o.Paced(nodePollInterval)).Within(o.Paced(operation.NodeReadyTimeout)).
-		Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("look at the server's screen. Then: %s", operation.RetryCommand(run))
+	return workflow.Wait("Talos on "+s.Name+" to upgrade itself and answer again", o.Paced(nodePollInterval)).WithTimeout(o.Paced(operation.NodeReadyTimeout)).
+		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("look at the server's screen. Then: %s", operation.RetryCommand(run))
 }
 
 // waitUntilSafeToReboot has a control plane wait until etcd can do without it. A sole member does not wait. One of two members

@@ -35,7 +35,7 @@ func (o *Operations) RecoverUUID(ctx context.Context, actor, ref, uuid string) (
 	if err := o.CheckBootFromDisk(ctx, s); err != nil {
 		return fleet.Operation{}, err
 	}
-	op, err := o.Engine.Enqueue(ctx, workflow.New{Kind: verb.RecoverUUID.Kind, ServerID: s.ID, ClusterID: s.Assignment.ClusterID, Actor: actor, Input: recoverUUIDInput{uuid}})
+	op, err := o.Engine.Enqueue(ctx, workflow.Request{Kind: verb.RecoverUUID.Kind, ServerID: s.ID, ClusterID: s.Assignment.ClusterID, Actor: actor, Input: recoverUUIDInput{uuid}})
 	if err != nil {
 		return op, err
 	}
@@ -102,9 +102,9 @@ func (o *Operations) OverrideUUID(ctx context.Context, actor, ref, uuid string) 
 func (o *Operations) recoverUUIDDefinition() operation.Definition {
 	steps := append(o.rescueSteps(),
 		workflow.Step{Name: "find the disk of Talos", Do: o.findTalosDisk},
-		workflow.Step{Name: "write the UUID", Do: o.writeUUID, Long: rescueStepTimeout},
-		workflow.Step{Name: "boot Talos", Do: o.bootTalos, Long: rescueStepTimeout},
-		workflow.Step{Name: "wait for the node", Do: o.waitForRecoveredNode, Long: operation.RestartStepTimeout},
+		workflow.Step{Name: "write the UUID", Do: o.writeUUID, Timeout: rescueStepTimeout},
+		workflow.Step{Name: "boot Talos", Do: o.bootTalos, Timeout: rescueStepTimeout},
+		workflow.Step{Name: "wait for the node", Do: o.waitForRecoveredNode, Timeout: operation.RestartStepTimeout},
 		workflow.Step{Name: stepWaitKubernetes, Do: o.waitForNodeReady},
 		workflow.Step{Name: stepLabel, Do: o.labelNode},
 	)
@@ -224,5 +224,5 @@ func (o *Operations) waitForRecoveredNode(ctx context.Context, run *workflow.Run
 		return err
 	}
 	return workflow.Wait("node "+s.Hostname()+" to answer with the cluster's certificates"+nextAction, o.Paced(nodePollInterval)).
-		Within(o.timeoutFrom(run, last, nodeStartTimeout)).Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("%s", hint)
+		WithTimeout(o.timeoutFrom(run, last, nodeStartTimeout)).WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("%s", hint)
 }

@@ -30,7 +30,7 @@ func (o *Operations) SetVSwitch(ctx context.Context, actor, ref, vswitchID strin
 	if err := o.checkVSwitchMove(ctx, s, vswitchID); err != nil {
 		return fleet.Operation{}, err
 	}
-	op, err := o.Engine.Enqueue(ctx, workflow.New{Kind: verb.VSwitch.Kind, ServerID: s.ID, ClusterID: s.Assignment.ClusterID, Actor: actor, Input: vswitchInput{vswitchID}})
+	op, err := o.Engine.Enqueue(ctx, workflow.Request{Kind: verb.VSwitch.Kind, ServerID: s.ID, ClusterID: s.Assignment.ClusterID, Actor: actor, Input: vswitchInput{vswitchID}})
 	if err != nil {
 		return op, err
 	}
@@ -67,7 +67,7 @@ func (o *Operations) checkVSwitchMove(ctx context.Context, s fleet.Server, vswit
 }
 
 func (o *Operations) vswitchDefinition() operation.Definition {
-	return operation.Definition{Verb: verb.VSwitch, Steps: operation.FixedSteps(workflow.Step{Name: "change the vSwitch", Do: o.changeVSwitch, Long: vswitchStepTimeout})}
+	return operation.Definition{Verb: verb.VSwitch, Steps: operation.FixedSteps(workflow.Step{Name: "change the vSwitch", Do: o.changeVSwitch, Timeout: vswitchStepTimeout})}
 }
 
 // Robot allows 100 vSwitch changes an hour, and one at a time per vSwitch. So the operations that move an account's servers to
@@ -197,7 +197,7 @@ func (o *Operations) moveBatch(ctx context.Context, run *workflow.Run, s fleet.S
 	}
 	if fleet.KindOf(err) == fleet.Conflict {
 		err = workflow.Wait(fmt.Sprintf("Robot to move %s (%v)", describeMoves(all), err), o.Paced(vswitchPollInterval)).
-			Within(o.Paced(operation.BusyTimeout)).Because(fleet.Cause{Code: fleet.CodeBusy}).WithHint("%s", fleet.AdviceOf(err))
+			WithTimeout(o.Paced(operation.BusyTimeout)).WithCause(fleet.Cause{Code: fleet.CodeBusy}).WithHint("%s", fleet.AdviceOf(err))
 	}
 	return false, err
 }

@@ -241,8 +241,8 @@ func (o *Operations) waitIfUnavailable(req operation.Request, err error) error {
 	if fleet.KindOf(err) != fleet.Unavailable {
 		return err
 	}
-	return workflow.Wait("Talos on "+req.Server.Name+" to take a machine config ("+talos.ErrorText(err)+")", o.Paced(servicePollInterval)).Within(o.Paced(nodeBusyTimeout)).
-		Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: req.Server.Address()}).WithHint("look at the nodes: %s", fleet.Command("cluster health", req.Cluster.Name))
+	return workflow.Wait("Talos on "+req.Server.Name+" to take a machine config ("+talos.ErrorText(err)+")", o.Paced(servicePollInterval)).WithTimeout(o.Paced(nodeBusyTimeout)).
+		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: req.Server.Address()}).WithHint("look at the nodes: %s", fleet.Command("cluster health", req.Cluster.Name))
 }
 
 func (o *Operations) rebootWithNewConfig(ctx context.Context, run *workflow.Run) error {

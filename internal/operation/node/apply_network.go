@@ -123,8 +123,8 @@ func (o *Operations) verifyNetworkTrial(ctx context.Context, run *workflow.Run, 
 		if err := run.Set(ctx, networkTrialKey, trial); err != nil {
 			return err
 		}
-		return workflow.Wait("Talos on "+req.Server.Name+" to answer a new connection, or to take the config back", o.Paced(servicePollInterval)).Within(o.Paced(serviceTimeout)).
-			Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: req.Server.Address(), Servers: []string{req.Server.Name}}).
+		return workflow.Wait("Talos on "+req.Server.Name+" to answer a new connection, or to take the config back", o.Paced(servicePollInterval)).WithTimeout(o.Paced(serviceTimeout)).
+			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: req.Server.Address(), Servers: []string{req.Server.Name}}).
 			WithHint("the config was only tried, so a reboot ends it: %s", hardRebootHint(req.Server))
 	case err != nil:
 		return err
@@ -151,7 +151,7 @@ func (o *Operations) verifyNetworkTrial(ctx context.Context, run *workflow.Run, 
 // the node never got the new config, so the trial is repeated.
 func (o *Operations) handleRevertedTrial(ctx context.Context, run *workflow.Run, req operation.Request, trial networkTrial, node *talos.Node, runs, boots []byte) error {
 	if tried := !trial.AppliedAt.IsZero() || o.Now().Sub(trial.RequestedAt) >= o.Paced(talos.TryTimeout); !tried || !trial.WasUnreachable {
-		return o.clearNetworkTrial(ctx, run, req, workflow.Wait(req.Server.Name+" to try the config again", o.Paced(servicePollInterval)).Within(o.Paced(serviceTimeout)))
+		return o.clearNetworkTrial(ctx, run, req, workflow.Wait(req.Server.Name+" to try the config again", o.Paced(servicePollInterval)).WithTimeout(o.Paced(serviceTimeout)))
 	}
 
 	same, err := patches.Equivalent(runs, boots)
@@ -185,7 +185,7 @@ func (o *Operations) clearNetworkTrial(ctx context.Context, run *workflow.Run, r
 }
 
 func (o *Operations) waitForConfigEffect(req operation.Request, after time.Duration) error {
-	return workflow.Wait("the new config to be in effect on "+req.Server.Name, o.Paced(after)).Within(o.Paced(serviceTimeout))
+	return workflow.Wait("the new config to be in effect on "+req.Server.Name, o.Paced(after)).WithTimeout(o.Paced(serviceTimeout))
 }
 
 // waitForUserNetworkTrial waits until a network change that a user is trying is in effect and the node answers a new connection.

@@ -67,8 +67,8 @@ func (o *Operations) waitForHealthyAfterApply(ctx context.Context, run *workflow
 		return workflow.Wait(what, o.Paced(servicePollInterval))
 	}
 	if _, bootErr := o.BootID(ctx, req.Server); bootErr != nil {
-		return workflow.Wait("Talos on "+req.Server.Name+" to answer with its new config: "+talos.ErrorText(bootErr), o.Paced(servicePollInterval)).Within(o.Paced(serviceTimeout)).
-			Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: req.Server.Address(), Servers: []string{req.Server.Name}}).
+		return workflow.Wait("Talos on "+req.Server.Name+" to answer with its new config: "+talos.ErrorText(bootErr), o.Paced(servicePollInterval)).WithTimeout(o.Paced(serviceTimeout)).
+			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: req.Server.Address(), Servers: []string{req.Server.Name}}).
 			WithHint("the config may have cut it off: look at the server's screen, and change the setting. A node that nobody reaches gets it only with a new install: %s, then %s",
 				operation.UnassignCommand(req.Server), fleet.Command("server install", req.Server.Name))
 	}
@@ -79,8 +79,8 @@ func (o *Operations) waitForHealthyAfterApply(ctx context.Context, run *workflow
 
 	if req.Server.Assignment.Role == fleet.ControlPlane && slices.Contains(state.Services, "kube-apiserver") {
 		if _, err := o.KubernetesVersionAt(ctx, req.Cluster, "https://"+net.JoinHostPort(req.Server.Address(), operation.APIPort)); err != nil {
-			return workflow.Wait("the API server of "+req.Server.Name+" to be back: "+talos.ErrorText(err), o.Paced(servicePollInterval)).Within(o.Paced(serviceTimeout)).
-				Because(fleet.Cause{Code: fleet.CodeAPIUnreachable, Servers: []string{req.Server.Name}}).
+			return workflow.Wait("the API server of "+req.Server.Name+" to be back: "+talos.ErrorText(err), o.Paced(servicePollInterval)).WithTimeout(o.Paced(serviceTimeout)).
+				WithCause(fleet.Cause{Code: fleet.CodeAPIUnreachable, Servers: []string{req.Server.Name}}).
 				WithHint("look at the node: %s. If a setting is wrong, change it, then: %s", fleet.Command("cluster health", req.Cluster.Name), operation.RetryCommand(run))
 		}
 	}
@@ -113,7 +113,7 @@ func (o *Operations) waitForHeartbeat(ctx context.Context, run *workflow.Run, re
 		return nil
 	}
 	what := "the kubelet of " + req.Server.Name + " to tell Kubernetes of itself" + o.KubeletFailure(ctx, req.Server)
-	return workflow.Wait(what, o.Paced(servicePollInterval)).Within(o.Paced(serviceTimeout)).
-		Because(fleet.Cause{Code: fleet.CodeNotReady, Servers: []string{req.Server.Name}}).
+	return workflow.Wait(what, o.Paced(servicePollInterval)).WithTimeout(o.Paced(serviceTimeout)).
+		WithCause(fleet.Cause{Code: fleet.CodeNotReady, Servers: []string{req.Server.Name}}).
 		WithHint("it may not start with its new config: %s. If a setting is wrong, change it, then: %s", fleet.Command("node logs", req.Server.Name, "kubelet"), operation.RetryCommand(run))
 }

@@ -218,8 +218,8 @@ func (o *Operations) waitForNewBoot(ctx context.Context, run *workflow.Run) erro
 	if err == nil {
 		what = "Talos on " + s.Name + " to stop what runs on it"
 	}
-	return workflow.Wait(what, o.Paced(bootPollInterval)).Within(o.Paced(bootTimeout)).
-		Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
+	return workflow.Wait(what, o.Paced(bootPollInterval)).WithTimeout(o.Paced(bootTimeout)).
+		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
 		WithHint("look at the server's screen. %s", hardRebootHint(s))
 }
 

@@ -105,7 +105,7 @@ func (o *Operations) waitForKeyReboot(ctx context.Context, run *workflow.Run, re
 		err = o.WaitForEtcdRejoin(ctx, req)
 	}
 	if pause, ok := errors.AsType[*workflow.Pause](err); ok { // each boot adds to the timeout
-		return pause.Within(o.Paced(bootTimeout) * time.Duration(progress.KeyChangesSent+2))
+		return pause.WithTimeout(o.Paced(bootTimeout) * time.Duration(progress.KeyChangesSent+2))
 	}
 	if err != nil {
 		return err

@@ -180,8 +180,8 @@ func (o *Operations) redeliverConfig(ctx context.Context, run *workflow.Run) err
 	if arm, err := o.Store.ConfigCodeOfServer(ctx, s.ID); err == nil && arm.OperationID == run.ID() && arm.Refusal != "" {
 		what += " (it got none: " + arm.Refusal + ")"
 	}
-	return workflow.Wait("Talos on "+s.Name+" "+what, o.Paced(bootPollInterval)).Within(o.Paced(wipeTimeout)).
-		Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
+	return workflow.Wait("Talos on "+s.Name+" "+what, o.Paced(bootPollInterval)).WithTimeout(o.Paced(wipeTimeout)).
+		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
 		WithHint("look at the server's screen. To wait on: %s. To install it again: %s, then %s",
 			operation.RetryCommand(run), fleet.Command("server reset", s.Name), fleet.Command("server install", s.Name))
 }
@@ -209,7 +209,7 @@ func (o *Operations) pushConfigInMaintenance(ctx context.Context, run *workflow.
 		if o.Now().Sub(run.StepStarted()) > o.Paced(wipeTimeout) {
 			return err
 		}
-		return workflow.Wait("the machine to find what it has ("+err.Error()+")", o.Paced(bootPollInterval)).Within(o.Paced(wipeTimeout + hardwareDiscoveryTimeout))
+		return workflow.Wait("the machine to find what it has ("+err.Error()+")", o.Paced(bootPollInterval)).WithTimeout(o.Paced(wipeTimeout + hardwareDiscoveryTimeout))
 	}
 	made, err := o.Renderer.MachineConfig(ctx, req.Server)
 	if err != nil {

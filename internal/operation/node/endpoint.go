@@ -73,7 +73,7 @@ func (o *Operations) moveEndpoint(ctx context.Context, run *workflow.Run) error 
 			return err
 		}
 	}
-	op, err := o.ensureChild(ctx, run, workflow.New{Kind: verb.Endpoint.Kind, Key: "endpoint", ClusterID: cluster.ID, Input: map[string]string{"endpoint": state.NewEndpoint}}, cluster.Name)
+	op, err := o.ensureChild(ctx, run, workflow.Request{Kind: verb.Endpoint.Kind, Key: "endpoint", ClusterID: cluster.ID, Input: map[string]string{"endpoint": state.NewEndpoint}}, cluster.Name)
 	if err != nil || op.State == fleet.Succeeded {
 		return err
 	}
@@ -105,7 +105,7 @@ func (o *Operations) chooseEndpointServer(ctx context.Context, run *workflow.Run
 		}
 	}
 	return next, workflow.Wait("another control plane of "+cluster.Name+" whose Kubernetes API answers: the endpoint is an address of the old server", o.Paced(operation.ChildPollInterval)).
-		Within(o.Paced(blockedTimeout)).Because(fleet.Cause{Code: fleet.CodeNoControlPlane}).
+		WithTimeout(o.Paced(blockedTimeout)).WithCause(fleet.Cause{Code: fleet.CodeNoControlPlane}).
 		WithHint("choose another endpoint: %s. Then: %s", fleet.Command("cluster endpoint", cluster.Name, "https://HOST:6443"), operation.RetryCommand(run))
 }
 

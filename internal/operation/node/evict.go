@@ -118,8 +118,8 @@ func (o *Operations) withKubernetes(ctx context.Context, clusterID string, do fu
 	if fleet.KindOf(err) != fleet.Unavailable {
 		return err
 	}
-	return workflow.Wait("the Kubernetes API to answer ("+talos.ErrorText(err)+")", o.Paced(drainPollInterval)).Within(o.Paced(apiUnreachableTimeout)).
-		Because(fleet.Cause{Code: fleet.CodeAPIUnreachable}).WithHint("look at the control planes: %s", fleet.Command("cluster health", clusterID))
+	return workflow.Wait("the Kubernetes API to answer ("+talos.ErrorText(err)+")", o.Paced(drainPollInterval)).WithTimeout(o.Paced(apiUnreachableTimeout)).
+		WithCause(fleet.Cause{Code: fleet.CodeAPIUnreachable}).WithHint("look at the control planes: %s", fleet.Command("cluster health", clusterID))
 }
 
 // evictPods evicts the node's pods and waits until all that can leave have left.
@@ -219,7 +219,7 @@ func (o *Operations) handleStuckPods(ctx context.Context, run *workflow.Run, req
 	due := len(stuck) > 0 && !o.Now().Before(d.AskAt)
 	if due && !req.Options.(disruptionOptions).LeavesPods() {
 		d.Asked = true
-		if err := run.Note(stuckPodsKey, d); err != nil { // saved with the question, so that an earlier answer does not count
+		if err := run.SetBuffered(stuckPodsKey, d); err != nil { // saved with the question, so that an earlier answer does not count
 			return err
 		}
 		return workflow.Ask(stuckPodsQuestion(req, stuck))

@@ -188,8 +188,8 @@ func (o *Operations) waitForControlPlaneComponents(ctx context.Context, run *wor
 	})
 	for i, why := range behind {
 		if why != "" {
-			return workflow.Wait(fmt.Sprintf("%s to run the new version of what was upgraded: %s", planes[i].Name, why), o.Paced(servicePollInterval)).Within(o.Paced(componentStartTimeout)).
-				Because(fleet.Cause{Code: fleet.CodeNotReady, Servers: []string{planes[i].Name}}).
+			return workflow.Wait(fmt.Sprintf("%s to run the new version of what was upgraded: %s", planes[i].Name, why), o.Paced(servicePollInterval)).WithTimeout(o.Paced(componentStartTimeout)).
+				WithCause(fleet.Cause{Code: fleet.CodeNotReady, Servers: []string{planes[i].Name}}).
 				WithHint("nothing else may be newer than that. Look at what runs there: %s. When it is well: %s", fleet.ExternalCommand("talosctl -n %s containers -k", planes[i].Address()), operation.RetryCommand(run))
 		}
 	}

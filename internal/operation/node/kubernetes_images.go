@@ -67,8 +67,8 @@ func (o *Operations) pullKubernetesImages(ctx context.Context, run *workflow.Run
 		run.Log(ctx, "all nodes have the images of Kubernetes %s", u.To)
 		return nil
 	}
-	return workflow.Wait(fleet.JoinTruncated(missing, maxNamesInSentence)+" to fetch the images", o.Paced(pullPollInterval)).Within(o.Paced(pullTimeout)).
-		Because(fleet.Cause{Code: fleet.CodeImage}).WithHint("nothing has changed yet. When the nodes reach the registry: %s", operation.RetryCommand(run))
+	return workflow.Wait(fleet.JoinTruncated(missing, maxNamesInSentence)+" to fetch the images", o.Paced(pullPollInterval)).WithTimeout(o.Paced(pullTimeout)).
+		WithCause(fleet.Cause{Code: fleet.CodeImage}).WithHint("nothing has changed yet. When the nodes reach the registry: %s", operation.RetryCommand(run))
 }
 
 // pullImagesOn has one node pull the images that its machine config will name.

@@ -49,7 +49,7 @@ func (o *Operations) upgradeKubeProxy(ctx context.Context, run *workflow.Run) er
 	if err != nil || left == 0 {
 		return err
 	}
-	return workflow.Wait(fmt.Sprintf("kube-proxy %s to run on all nodes: %s left", u.To, rollout.FormatNodeCount(left)), o.Paced(proxyPollInterval)).Within(o.Paced(proxyRolloutTimeout)).
-		Because(fleet.Cause{Code: fleet.CodeNotReady}).
+	return workflow.Wait(fmt.Sprintf("kube-proxy %s to run on all nodes: %s left", u.To, rollout.FormatNodeCount(left)), o.Paced(proxyPollInterval)).WithTimeout(o.Paced(proxyRolloutTimeout)).
+		WithCause(fleet.Cause{Code: fleet.CodeNotReady}).
 		WithHint("look why: %s. When it is well: %s", fleet.ExternalCommand("kubectl -n kube-system describe daemonset kube-proxy"), operation.RetryCommand(run))
 }

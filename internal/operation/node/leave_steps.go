@@ -63,8 +63,8 @@ func (o *Operations) ensureRemovedFromEtcd(ctx context.Context, run *workflow.Ru
 		return nil
 	}
 	if unhealthy {
-		return workflow.Wait("etcd of "+req.Cluster.Name+" to say who its members are: "+view.Problem, o.Paced(drainPollInterval)).Within(o.Paced(apiUnreachableTimeout)).
-			Because(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at it: %s. Then: %s", fleet.Command("etcd status", req.Cluster.Name), operation.RetryCommand(run))
+		return workflow.Wait("etcd of "+req.Cluster.Name+" to say who its members are: "+view.Problem, o.Paced(drainPollInterval)).WithTimeout(o.Paced(apiUnreachableTimeout)).
+			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at it: %s. Then: %s", fleet.Command("etcd status", req.Cluster.Name), operation.RetryCommand(run))
 	}
 
 	i := memberIndexOf(view, req.Server)

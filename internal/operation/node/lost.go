@@ -18,8 +18,8 @@ func (o *Operations) waitUntilKnownDead(ctx context.Context, req operation.Reque
 	if err != nil || why == "" {
 		return err
 	}
-	return workflow.Wait("Kubernetes and etcd to know that "+req.Server.Name+" is gone: "+why, o.Paced(drainPollInterval)).Within(o.Paced(blockedTimeout)).
-		Because(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("this program may be the one that is cut off. Look at the node: %s", fleet.Command("cluster health", req.Cluster.Name))
+	return workflow.Wait("Kubernetes and etcd to know that "+req.Server.Name+" is gone: "+why, o.Paced(drainPollInterval)).WithTimeout(o.Paced(blockedTimeout)).
+		WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("this program may be the one that is cut off. Look at the node: %s", fleet.Command("cluster health", req.Cluster.Name))
 }
 
 // checkLostFlag refuses a server that is declared lost but answers, or that should leave gracefully but does not answer. The

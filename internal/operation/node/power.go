@@ -18,7 +18,7 @@ func (o *Operations) powerDefinition() operation.Definition {
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			var options verb.PowerOptions
 			err := run.Input(&options)
-			act := workflow.Step{Name: "switch the server", Do: o.switchPower, Long: operation.RestartStepTimeout}
+			act := workflow.Step{Name: "switch the server", Do: o.switchPower, Timeout: operation.RestartStepTimeout}
 			switch options.State {
 			case "on": // it is already down, so no lock is needed
 				return slices.Concat([]workflow.Step{{Name: inspectNodeStep, Do: o.checkBlockedPods}, act}, o.comeBackSteps()), err
@@ -149,8 +149,8 @@ func (o *Operations) waitUntilKnownOff(ctx context.Context, s fleet.Server) erro
 	if node, err := k.Node(ctx, s.Hostname()); err != nil || !node.Ready {
 		return nil
 	}
-	return workflow.Wait("Kubernetes to notice that "+s.Name+" is off", o.Paced(bootPollInterval)).Within(o.Paced(bootTimeout)).
-		Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
+	return workflow.Wait("Kubernetes to notice that "+s.Name+" is off", o.Paced(bootPollInterval)).WithTimeout(o.Paced(bootTimeout)).
+		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
 		WithHint("Kubernetes says that the node is Ready: only the manager does not reach Talos there. To restart it all the same: %s", fleet.Command("server power", s.Name, "cycle"))
 }
 

@@ -17,7 +17,7 @@ func (o *Operations) rebootDefinition() operation.Definition {
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			var options verb.RebootOptions
 			err := run.Input(&options)
-			return o.withDowntimeSteps(options.MovesPods(), workflow.Step{Name: "reboot the server", Do: o.reboot, Long: operation.RestartStepTimeout}), err
+			return o.withDowntimeSteps(options.MovesPods(), workflow.Step{Name: "reboot the server", Do: o.reboot, Timeout: operation.RestartStepTimeout}), err
 		},
 	}
 }

@@ -129,7 +129,7 @@ func (o *Operations) installSuccessor(ctx context.Context, run *workflow.Run) er
 
 // ensureInstallChild starts the new server's install, or finds the existing one.
 func (o *Operations) ensureInstallChild(ctx context.Context, run *workflow.Run, state replaceState, s fleet.Server) (fleet.Operation, error) {
-	install := workflow.New{Kind: verb.Install.Kind, Key: "install", ServerID: s.ID, ClusterID: run.Operation().ClusterID, Input: operation.HeldInstall{Held: state.Held}}
+	install := workflow.Request{Kind: verb.Install.Kind, Key: "install", ServerID: s.ID, ClusterID: run.Operation().ClusterID, Input: operation.HeldInstall{Held: state.Held}}
 	return o.ensureChild(ctx, run, install, s.Name)
 }
 
@@ -183,7 +183,7 @@ func (o *Operations) waitForSuccessor(ctx context.Context, run *workflow.Run, re
 }
 
 // ensureChild starts or finds a child operation and returns it. A stopped child is retried once for each retry of this operation.
-func (o *Operations) ensureChild(ctx context.Context, run *workflow.Run, n workflow.New, name string) (fleet.Operation, error) {
+func (o *Operations) ensureChild(ctx context.Context, run *workflow.Run, n workflow.Request, name string) (fleet.Operation, error) {
 	id, err := run.Start(ctx, n)
 	if fleet.KindOf(err) == fleet.Conflict {
 		return fleet.Operation{}, workflow.Wait("another operation on "+name+" to end", o.Paced(operation.ChildPollInterval))

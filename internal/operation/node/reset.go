@@ -17,7 +17,7 @@ import (
 func (o *Operations) resetDefinition() operation.Definition {
 	return operation.Definition{
 		Verb: verb.Reset, Precheck: o.checkReset, Confirmation: o.resetQuestion, RetryPoint: o.resetRetryPoint, OnFail: o.releaseCordonUnlessWiping, OnCancel: o.releaseCordonUnlessWiping,
-		SkippableSteps: map[string]workflow.Skipping{verifyOffStep: {NotDone: "Nobody waits to see whether the server boots again, as it would after a failed reset. Skip this only if you see that it is off."}},
+		SkippableSteps: map[string]workflow.SkipRule{verifyOffStep: {Consequence: "Nobody waits to see whether the server boots again, as it would after a failed reset. Skip this only if you see that it is off."}},
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			var options verb.ResetOptions
 			err := run.Input(&options)

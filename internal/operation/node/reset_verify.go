@@ -277,8 +277,8 @@ const (
 )
 
 func (o *Operations) wipePause(run *workflow.Run, s fleet.Server, what string, interval time.Duration) error {
-	return workflow.Wait("Talos on "+s.Name+" "+what, o.Paced(interval)).Within(o.Paced(wipeTimeout)).
-		Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
+	return workflow.Wait("Talos on "+s.Name+" "+what, o.Paced(interval)).WithTimeout(o.Paced(wipeTimeout)).
+		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
 		WithHint("nobody knows if it is wiped: look at the server's screen. Then: %s", operation.RetryCommand(run))
 }
 

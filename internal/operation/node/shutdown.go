@@ -98,8 +98,8 @@ func (o *Operations) waitUntilOff(ctx context.Context, run *workflow.Run) error 
 		return err
 	}
 	wait := func(what string) error {
-		return workflow.Wait(what, o.Paced(bootPollInterval)).Within(o.Paced(bootTimeout)).
-			Because(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("look at the server's screen")
+		return workflow.Wait(what, o.Paced(bootPollInterval)).WithTimeout(o.Paced(bootTimeout)).
+			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("look at the server's screen")
 	}
 	if _, bootErr := o.BootID(ctx, s); bootErr == nil {
 		return wait("Talos on " + s.Name + " to stop what runs on it")
@@ -162,7 +162,7 @@ func (o *Operations) releaseCordonWhenNotReady(ctx context.Context, run *workflo
 	case err != nil:
 		return err
 	case n.Ready:
-		return workflow.Wait("Kubernetes to notice that node "+node+" is off", o.Paced(bootPollInterval)).Within(o.Paced(bootTimeout))
+		return workflow.Wait("Kubernetes to notice that node "+node+" is off", o.Paced(bootPollInterval)).WithTimeout(o.Paced(bootTimeout))
 	}
 	return k.UncordonFor(ctx, node, run.ID())
 }

@@ -102,6 +102,6 @@ func (o *Operations) waitForFallbackRemoval(ctx context.Context, run *workflow.R
 		return nil
 	}
 	what := "Talos on " + req.Server.Name + " to find itself ready, and to keep its new version" + o.KubeletFailure(ctx, req.Server)
-	return workflow.Wait(what, o.Paced(bootPollInterval)).Within(o.Paced(fallbackRemovalTimeout)).
-		Because(fleet.Cause{Code: fleet.CodeNotReady}).WithHint("look what it waits for: %s", fleet.Command("cluster health", req.Cluster.Name))
+	return workflow.Wait(what, o.Paced(bootPollInterval)).WithTimeout(o.Paced(fallbackRemovalTimeout)).
+		WithCause(fleet.Cause{Code: fleet.CodeNotReady}).WithHint("look what it waits for: %s", fleet.Command("cluster health", req.Cluster.Name))
 }

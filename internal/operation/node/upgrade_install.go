@@ -39,7 +39,7 @@ func (o *Operations) fetchInstaller(ctx context.Context, run *workflow.Run) erro
 		return fleet.Errorf(fleet.KindOf(err), "%w", err).WithCause(fleet.Cause{Code: fleet.CodeImageUnreachable}).
 			WithHint("the node must reach the registry of %s. If it does: %s", u.Image, operation.RetryCommand(run))
 	case !done:
-		return workflow.Wait(req.Server.Name+" to fetch the installer", o.Paced(installPollInterval)).Within(o.Paced(installTimeout)).Because(fleet.Cause{Code: fleet.CodeImageUnreachable})
+		return workflow.Wait(req.Server.Name+" to fetch the installer", o.Paced(installPollInterval)).WithTimeout(o.Paced(installTimeout)).WithCause(fleet.Cause{Code: fleet.CodeImageUnreachable})
 	}
 	run.Log(ctx, "the node has the installer")
 	if u.Fetched = true; !u.InOneCall { // Talos' own upgrade pulls it again, by its familiar name
@@ -113,7 +113,7 @@ func (o *Operations) startInstaller(ctx context.Context, run *workflow.Run, req 
 	case err != nil:
 		run.Warn(ctx, "the node does not reach the registry of the installer any more, and uses what it has: %s", talos.ErrorText(talos.CallCause(err)))
 	case !done:
-		return workflow.Wait(req.Server.Name+" to see whether it still has the installer", o.Paced(installPollInterval)).Within(o.Paced(installTimeout))
+		return workflow.Wait(req.Server.Name+" to see whether it still has the installer", o.Paced(installPollInterval)).WithTimeout(o.Paced(installTimeout))
 	}
 	i := installerRun{OperationID: run.ID(), BootID: boot, Version: u.To, Image: u.Image, StartedAt: o.Now()}
 	if err := o.saveInstallerRun(ctx, req.Server, i); err != nil {
@@ -125,7 +125,7 @@ func (o *Operations) startInstaller(ctx context.Context, run *workflow.Run, req 
 		}
 	})
 	run.Log(ctx, "installing Talos %s", u.To)
-	return workflow.Wait("the installer of Talos "+u.To, o.Paced(installPollInterval)).Within(o.Paced(installTimeout))
+	return workflow.Wait("the installer of Talos "+u.To, o.Paced(installPollInterval)).WithTimeout(o.Paced(installTimeout))
 }
 
 // waitForInstaller waits for an installer whose end is not recorded. If none is running any more, the next boot shows its
@@ -146,7 +146,7 @@ func (o *Operations) waitForInstaller(ctx context.Context, run *workflow.Run, re
 		run.Warn(ctx, "nobody has heard how the installer ended: the reboot shows it")
 		return o.recordStagedTalos(ctx, req.Server, i.Version, i.BootID)
 	}
-	return workflow.Wait("the installer of Talos "+i.Version+why, o.Paced(installPollInterval)).Within(o.Paced(installTimeout)).
+	return workflow.Wait("the installer of Talos "+i.Version+why, o.Paced(installPollInterval)).WithTimeout(o.Paced(installTimeout)).
 		WithHint("reboot the node before you try again: %s", fleet.Command("server reboot", req.Server.Name))
 }
 
@@ -171,7 +171,7 @@ func (o *Operations) waitUntilInstallerIdle(ctx context.Context, s fleet.Server,
 	if err == nil && !busy && o.Now().After(i.StartedAt.Add(o.Paced(installerStartGrace))) {
 		return nil
 	}
-	return workflow.Wait("the installer of Talos "+i.Version+" on "+s.Name+" to end", o.Paced(installPollInterval)).Within(o.Paced(installTimeout)).
+	return workflow.Wait("the installer of Talos "+i.Version+" on "+s.Name+" to end", o.Paced(installPollInterval)).WithTimeout(o.Paced(installTimeout)).
 		WithHint("it has worked for too long. %s", hardRebootHint(s))
 }
 
@@ -277,7 +277,7 @@ func (o *Operations) upgradeInOneCall(ctx context.Context, run *workflow.Run, re
 		}
 		return fleet.Errorf(fleet.KindOf(err), "%w", err).WithCause(fleet.Cause{Code: fleet.CodeImage}).WithHint("nothing has changed on the node. When the reason is gone: %s", operation.RetryCommand(run))
 	case !done:
-		return workflow.Wait("Talos to begin with its upgrade", o.Paced(installPollInterval)).Within(o.Paced(installTimeout))
+		return workflow.Wait("Talos to begin with its upgrade", o.Paced(installPollInterval)).WithTimeout(o.Paced(installTimeout))
 	}
 	run.Log(ctx, "Talos was told to upgrade itself, and to restart")
 	return o.RecordRestart(run, req.Server.Provider, operation.TalosReboot, "")

@@ -130,5 +130,5 @@ func (a *SmallLab) StartManager(t testing.TB) {
 		_ = a.engine.Stop(ctx)
 	}
 	a.Crash = &crashCounter{}
-	a.engine = a.StartEngine(t, workflow.Options{Replica: "it", Poll: time.Second, Backoff: 50 * time.Millisecond, MaxBackoff: time.Second, AfterStep: a.Crash.countWrite, BeforeWrite: a.Crash.countWrite})
+	a.engine = a.StartEngine(t, workflow.Options{Replica: "it", PollInterval: time.Second, Backoff: 50 * time.Millisecond, MaxBackoff: time.Second, AfterStep: a.Crash.countWrite, BeforeWrite: a.Crash.countWrite})
 }

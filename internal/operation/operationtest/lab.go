@@ -245,7 +245,7 @@ func (l *Lab) StartEngine(t testing.TB, o workflow.Options) *workflow.Engine {
 // NewEngine returns an engine for all operations, which is not started yet.
 func (l *Lab) NewEngine(o workflow.Options) (*workflow.Engine, error) {
 	o.SingleReplica = true
-	o.Poll = cmp.Or(o.Poll, time.Second) // jobs wake the engine, and a test spans many simulated seconds
+	o.PollInterval = cmp.Or(o.PollInterval, time.Second) // jobs wake the engine, and a test spans many simulated seconds
 	if !l.exactPolling {
 		o.WaitInterval = growQuickly
 	}

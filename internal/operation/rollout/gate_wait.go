@@ -112,7 +112,7 @@ func (sc *scheduler) handleGateTimeout(ctx context.Context, s GateResult) error 
 	answer, ok := sc.run.Answer()
 	if !ok || sc.state.AskingAbout != gateKey(s.Gate) {
 		sc.state.AskingAbout = gateKey(s.Gate)
-		if err := sc.run.Note(StateKey, sc.state); err != nil {
+		if err := sc.run.SetBuffered(StateKey, sc.state); err != nil {
 			return err
 		}
 		return workflow.Ask(sc.gateQuestion(s))

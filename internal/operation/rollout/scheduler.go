@@ -175,7 +175,7 @@ func (sc *scheduler) startNext(ctx context.Context, active, pending []int) (prog
 		}
 	}
 
-	id, err := sc.run.Start(ctx, workflow.New{
+	id, err := sc.run.Start(ctx, workflow.Request{
 		Kind: sc.Verb.Kind, Key: sc.state.Round + s.ID, ServerID: s.ID, ClusterID: sc.req.Cluster.ID, Input: sc.Options(sc.req.Options),
 	})
 	if fleet.KindOf(err) == fleet.Conflict {
@@ -246,7 +246,7 @@ func (sc *scheduler) handleFailedNode(ctx context.Context, n *Node) error {
 	answer, ok := sc.run.Answer()
 	if !ok || sc.state.AskingAbout != n.OperationID {
 		sc.state.AskingAbout = n.OperationID
-		if err := sc.run.Note(StateKey, sc.state); err != nil {
+		if err := sc.run.SetBuffered(StateKey, sc.state); err != nil {
 			return err
 		}
 		return workflow.Ask(sc.failedNodeQuestion(ctx, n))

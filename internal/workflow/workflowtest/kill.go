@@ -244,7 +244,7 @@ func newKiller(at []point) *killer { return &killer{at: at, seen: map[string]int
 func (k *killer) options() (o workflow.Options, died <-chan struct{}) {
 	end := make(chan struct{})
 	return workflow.Options{
-		Replica: "killed", SingleReplica: true, Revive: 50 * time.Millisecond, Poll: 50 * time.Millisecond,
+		Replica: "killed", SingleReplica: true, ScanInterval: 50 * time.Millisecond, PollInterval: 50 * time.Millisecond,
 		Backoff: 50 * time.Millisecond, MaxBackoff: time.Second,
 		AfterStep: func(op fleet.Operation, step string) error {
 			return k.reach(end, fmt.Sprintf("%s: after %s, %s", op.Kind, step, outcome(op, step)))

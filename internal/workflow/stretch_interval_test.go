@@ -11,13 +11,13 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
 )
 
-func TestAWaitForSomethingElseIsLookedAtSoonAgain(t *testing.T) {
+func TestANewWaitReasonResetsTheInterval(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l, began := memory(t), time.Now()
+		l, began := newMemoryLab(t), time.Now()
 		looks := map[string][]time.Time{}
-		e := l.start(t, workflow.Options{}, workflow.Kind{Name: "boot", Steps: steps(
-			step("wait", func(context.Context, *workflow.Run) error {
+		e := l.start(t, workflow.Options{}, workflow.Kind{Name: "boot", Steps: fixedSteps(
+			newStep("wait", func(context.Context, *workflow.Run) error {
 				what := "its place"
 				if time.Since(began) > 30*time.Minute {
 					what = "Talos"
@@ -28,7 +28,7 @@ func TestAWaitForSomethingElseIsLookedAtSoonAgain(t *testing.T) {
 				return workflow.Wait(what, 5*time.Second)
 			}),
 		)})
-		id := enqueue(t, e, workflow.New{Kind: "boot"})
+		id := enqueue(t, e, workflow.Request{Kind: "boot"})
 		workflowtest.Await(t, l.journal, id, time.Hour, workflowtest.In(fleet.Succeeded))
 		gap := func(what string, i int) time.Duration {
 			return looks[what][i].Sub(looks[what][i-1]).Round(time.Second)

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestAQueueRestsWhenNobodyNeedsIt(t *testing.T) {
+func TestAQueueStopsWhenIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var did []string
 		stuck := false
@@ -21,7 +21,7 @@ func TestAQueueRestsWhenNobodyNeedsIt(t *testing.T) {
 				return ctx.Err()
 			}
 		}
-		r := newResting(queue{start: note("start"), stop: note("stop"), insert: func(ctx context.Context, _ []string, _ int64) error {
+		r := newIdleQueue(queue{start: note("start"), stop: note("stop"), insert: func(ctx context.Context, _ []string, _ int64) error {
 			return note("insert")(ctx)
 		}}, time.Minute)
 		needed := func(what string, do error, want ...string) {
@@ -33,30 +33,30 @@ func TestAQueueRestsWhenNobodyNeedsIt(t *testing.T) {
 		}
 		ctx := t.Context()
 		needed("a job before it begins", r.insert(ctx, nil, 0), "insert")
-		needed("its begin", r.begin(ctx), "start")
+		needed("its begin", r.open(ctx), "start")
 		needed("a first job", r.insert(ctx, nil, 0), "insert")
 		time.Sleep(59 * time.Second)
-		needed("soon after it", r.rest(ctx, false))
+		needed("soon after it", r.stopIfIdle(ctx, false))
 		needed("another job", r.insert(ctx, nil, 0), "insert")
 		time.Sleep(59 * time.Second)
-		needed("while a job runs", r.rest(ctx, true))
+		needed("while a job runs", r.stopIfIdle(ctx, true))
 		time.Sleep(59 * time.Second)
-		needed("soon after that", r.rest(ctx, false))
+		needed("soon after that", r.stopIfIdle(ctx, false))
 		time.Sleep(time.Second)
-		needed("a minute after it", r.rest(ctx, false), "stop")
-		needed("asleep", r.rest(ctx, false))
+		needed("a minute after it", r.stopIfIdle(ctx, false), "stop")
+		needed("asleep", r.stopIfIdle(ctx, false))
 		needed("a job wakes it", r.insert(ctx, nil, 0), "start", "insert")
 
 		stuck = true
 		time.Sleep(time.Hour)
 		short, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		if err := r.rest(short, false); err == nil {
+		if err := r.stopIfIdle(short, false); err == nil {
 			t.Error("a stop that did not end is called done")
 		}
 		stuck, did = false, nil
 		needed("a job after a stop that hung", r.insert(ctx, nil, 0), "stop", "start", "insert")
-		needed("the end", r.end(ctx), "stop")
+		needed("the end", r.shutdown(ctx), "stop")
 		needed("a job after the end", r.insert(ctx, nil, 0), "insert")
 	})
 }
