@@ -169,7 +169,7 @@ func TestALostControlPlaneThatReturnsIsNamedFirst(t *testing.T) {
 			t.Helper()
 			op, err := l.app.Operations.Start(t.Context(), "test", kind, name, []byte(options))
 			must(t, err)
-			if op = workflowtest.Await(t, l.Store, op.ID, time.Hour, workflowtest.Final); op.State != fleet.Succeeded {
+			if op = workflowtest.Await(t, l.Store, op.ID, time.Hour, workflowtest.IsFinal); op.State != fleet.Succeeded {
 				t.Fatalf("%s is %s at %q: %s", kind, op.State, op.Step, op.Error)
 			}
 		}

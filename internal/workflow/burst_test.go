@@ -111,7 +111,7 @@ func enqueueBurst(t testing.TB, e *workflow.Engine, n int) []string {
 func awaitBurst(t testing.TB, l lab, ids []string) {
 	t.Helper()
 	for _, id := range ids {
-		if op := workflowtest.Await(t, l.journal, id, time.Minute, workflowtest.Final); op.State != fleet.Succeeded {
+		if op := workflowtest.Await(t, l.journal, id, time.Minute, workflowtest.IsFinal); op.State != fleet.Succeeded {
 			t.Fatalf("operation %s is %s: %s", id, op.State, op.Error)
 		}
 	}

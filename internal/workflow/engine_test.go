@@ -91,7 +91,7 @@ func TestStepsRunInOrderAndAreWrittenDown(t *testing.T) {
 		)})
 		begun := time.Now()
 		id := enqueue(t, e, workflow.Request{Kind: "install", ServerID: "s1", Actor: "anna", Input: input{"sda"}})
-		op := workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.Final)
+		op := workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.IsFinal)
 		t.Logf("%s after Enqueue", time.Since(begun).Round(time.Millisecond))
 		if got, want := tr.all(), []string{"one sda", "two true sda attempt 1"}; !slices.Equal(got, want) {
 			t.Errorf("steps did %q, want %q", got, want)
@@ -126,14 +126,14 @@ func TestAStepThatWaitsRunsAgain(t *testing.T) {
 			}),
 		)})
 		id := enqueue(t, e, workflow.Request{Kind: "boot"})
-		waiting := workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.In(fleet.Waiting))
+		waiting := workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.InState(fleet.Waiting))
 		mu.Lock()
 		seen = true
 		mu.Unlock()
 		if waiting.WaitingFor != "the server to boot" || waiting.WaitUntil.IsZero() {
 			t.Errorf("waits for %q until %s", waiting.WaitingFor, waiting.WaitUntil)
 		}
-		op := workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.Final)
+		op := workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.IsFinal)
 		if op.State != fleet.Succeeded || op.WaitingFor != "" || op.Steps[0].Attempts != 1 {
 			t.Errorf("operation is %+v", op)
 		}
@@ -152,7 +152,7 @@ func TestAWaitThatTakesTooLongFailsWithItsReason(t *testing.T) {
 				return workflow.Wait("rescue system to answer SSH", 20*time.Millisecond).WithTimeout(100 * time.Millisecond).WithHint("look at the console")
 			}),
 		)})
-		op := workflowtest.Await(t, l.journal, enqueue(t, e, workflow.Request{Kind: "boot"}), raceSlowdown*5*time.Second, workflowtest.Final)
+		op := workflowtest.Await(t, l.journal, enqueue(t, e, workflow.Request{Kind: "boot"}), raceSlowdown*5*time.Second, workflowtest.IsFinal)
 		if op.State != fleet.Failed || op.Error != "waited 100 ms for rescue system to answer SSH" || op.Hint != "look at the console" {
 			t.Errorf("operation is %s: %q (%s)", op.State, op.Error, op.Hint)
 		}
@@ -171,11 +171,11 @@ func TestWakeShortensAWait(t *testing.T) {
 			}),
 		)})
 		id := enqueue(t, e, workflow.Request{Kind: "boot"})
-		workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.In(fleet.Waiting))
+		workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.InState(fleet.Waiting))
 		if err := e.Wake(t.Context(), id); err != nil {
 			t.Fatal(err)
 		}
-		workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.In(fleet.Succeeded))
+		workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.InState(fleet.Succeeded))
 		if err := e.Wake(t.Context(), id); err != nil {
 			t.Errorf("waking a finished operation: %v", err)
 		}
@@ -205,7 +205,7 @@ func TestAQuestionStopsUntilItIsAnswered(t *testing.T) {
 			}),
 		)})
 		id := enqueue(t, e, workflow.Request{Kind: "wipe"})
-		op := workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.In(fleet.Asking))
+		op := workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.InState(fleet.Asking))
 		if op.Question.Text != "wipe sda of db-1?" {
 			t.Errorf("it asks %q", op.Question.Text)
 		}
@@ -217,7 +217,7 @@ func TestAQuestionStopsUntilItIsAnswered(t *testing.T) {
 		if err := e.Answer(t.Context(), id, "yes", "anna"); err != nil {
 			t.Fatal(err)
 		}
-		op = workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.Final)
+		op = workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.IsFinal)
 		if got := tr.all(); op.State != fleet.Succeeded || !slices.Equal(got, []string{"answer yes", "answer yes"}) || op.Question.Text != "" {
 			t.Errorf("operation is %s, steps did %q, question %q", op.State, got, op.Question.Text)
 		}
@@ -254,7 +254,7 @@ func TestErrorsAreRetriedOrFailByTheirKind(t *testing.T) {
 		}
 		e := l.start(t, workflow.Options{MaxAttempts: 3, Backoff: 10 * time.Millisecond}, kinds...)
 		for i, c := range cases {
-			op := workflowtest.Await(t, l.journal, enqueue(t, e, workflow.Request{Kind: fmt.Sprint("case", i)}), raceSlowdown*5*time.Second, workflowtest.Final)
+			op := workflowtest.Await(t, l.journal, enqueue(t, e, workflow.Request{Kind: fmt.Sprint("case", i)}), raceSlowdown*5*time.Second, workflowtest.IsFinal)
 			if op.State != c.state || op.Steps[0].Attempts != c.attempts || op.Hint != c.hint || op.Error == "" || strings.Contains(op.Error, "boom") {
 				t.Errorf("%s: %s after %d attempts: %q (%s)", c.reason, op.State, op.Steps[0].Attempts, op.Error, op.Hint)
 			}
@@ -285,14 +285,14 @@ func TestAUsedUpBudgetWaitsTillItComesBack(t *testing.T) {
 			}),
 		)})
 		id := enqueue(t, e, workflow.Request{Kind: "reset"})
-		op := workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.In(fleet.Waiting))
+		op := workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.InState(fleet.Waiting))
 		mu.Lock()
 		back = true
 		if !slices.ContainsFunc(told, func(until time.Time) bool { return op.WaitUntil.Sub(until).Abs() <= 2*time.Millisecond }) || op.Error == "" {
 			t.Errorf("it waits until %s, want one of %s; error %q", op.WaitUntil, told, op.Error)
 		}
 		mu.Unlock()
-		op = workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.Final)
+		op = workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.IsFinal)
 		if op.State != fleet.Succeeded || op.Error != "" {
 			t.Errorf("operation is %s: %s", op.State, op.Error)
 		}
@@ -312,11 +312,11 @@ func TestRetryGoesOnAtTheStepItStoodAt(t *testing.T) {
 			}),
 		)})
 		id := enqueue(t, e, workflow.Request{Kind: "install", ServerID: "s1"})
-		workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.In(fleet.Failed))
+		workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.InState(fleet.Failed))
 		if err := e.Retry(t.Context(), id, "anna"); err != nil {
 			t.Fatal(err)
 		}
-		op := workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.In(fleet.Succeeded))
+		op := workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.InState(fleet.Succeeded))
 		if got := tr.all(); !slices.Equal(got, []string{"one", "two", "two"}) || op.Error != "" {
 			t.Errorf("steps did %q, error %q", got, op.Error)
 		}
@@ -350,11 +350,11 @@ func TestRetryFromAnEarlierStepReplacesValues(t *testing.T) {
 			}),
 		)})
 		id := enqueue(t, e, workflow.Request{Kind: "install", ServerID: "s1"})
-		workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.In(fleet.Failed))
+		workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.InState(fleet.Failed))
 		if err := e.RetryFrom(t.Context(), id, "anna", "one", map[string]any{"boot": nil}); err != nil {
 			t.Fatal(err)
 		}
-		op := workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.In(fleet.Succeeded))
+		op := workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.InState(fleet.Succeeded))
 		if got := tr.all(); !slices.Equal(got, []string{"one", "two", "one", "two"}) {
 			t.Errorf("steps did %q", got)
 		}
@@ -392,7 +392,7 @@ func TestAServerHasOneActiveOperation(t *testing.T) {
 			t.Errorf("retrying the first beside the second gives %v", err)
 		}
 		close(release)
-		workflowtest.Await(t, l.journal, second, raceSlowdown*5*time.Second, workflowtest.In(fleet.Succeeded))
+		workflowtest.Await(t, l.journal, second, raceSlowdown*5*time.Second, workflowtest.InState(fleet.Succeeded))
 	})
 }
 
@@ -422,7 +422,7 @@ func TestCancelStopsARunningStepAndCleansUp(t *testing.T) {
 			if err := asked.Cancel(t.Context(), id, "anna"); err != nil {
 				t.Fatal(err)
 			}
-			op := workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.Final)
+			op := workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.IsFinal)
 			if d := time.Since(begun); op.State != fleet.Cancelled || op.Steps[0].State != fleet.Cancelled || d > 2*time.Second {
 				t.Errorf("operation is %s after %s: %+v", op.State, d, op.Steps)
 			}
@@ -449,7 +449,7 @@ func TestCleanUpAfterAFailureIsTriedAgain(t *testing.T) {
 				return nil
 			},
 		})
-		op := workflowtest.Await(t, l.journal, enqueue(t, e, workflow.Request{Kind: "install"}), raceSlowdown*5*time.Second, workflowtest.Final)
+		op := workflowtest.Await(t, l.journal, enqueue(t, e, workflow.Request{Kind: "install"}), raceSlowdown*5*time.Second, workflowtest.IsFinal)
 		if op.State != fleet.Failed || op.Error != "bad" || op.Hint != "fix it" || tr.count("clean") != 3 {
 			t.Errorf("operation is %s: %q (%s) after %d clean-ups", op.State, op.Error, op.Hint, tr.count("clean"))
 		}
@@ -477,7 +477,7 @@ func TestStopLetsGoOfWhatRuns(t *testing.T) {
 			t.Fatal(err)
 		}
 		l.start(t, workflow.Options{Replica: "b"}, kind)
-		op := workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.Final) // far less than the lease
+		op := workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.IsFinal) // far less than the lease
 		if op.State != fleet.Succeeded || op.Error != "" {
 			t.Errorf("operation is %s: %s", op.State, op.Error)
 		}

@@ -56,7 +56,7 @@ func TestAPausedReplicaIsFencedAndItsStepNotCompletedTwice(t *testing.T) {
 		id := enqueue(t, a, workflow.Request{Kind: "install", ServerID: "s1"})
 		workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, func(fleet.Operation) bool { return tr.count("a enters") == 1 })
 		l.start(t, fastOptions("b"), kind("b"))
-		op := workflowtest.Await(t, l.journal, id, raceSlowdown*10*time.Second, workflowtest.Final)
+		op := workflowtest.Await(t, l.journal, id, raceSlowdown*10*time.Second, workflowtest.IsFinal)
 		close(pause)
 		workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, func(fleet.Operation) bool { return tr.count("a's late write fails: true") == 1 })
 		want := []string{"a enters", "b enters", "written by b", "a's late write fails: true"}
@@ -108,7 +108,7 @@ func TestNothingBeginsBeforeACancelledStepHasStopped(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			op := workflowtest.Await(t, l.journal, id, raceSlowdown*10*time.Second, workflowtest.Final)
+			op := workflowtest.Await(t, l.journal, id, raceSlowdown*10*time.Second, workflowtest.IsFinal)
 			if op.State != fleet.Succeeded || tr.count("enter") != 2*i+2 {
 				t.Errorf("it is %s (%s) after %q", op.State, op.Error, tr.all())
 			}
@@ -132,7 +132,7 @@ func TestAStepThatIgnoresNothingEndsBeforeTheLease(t *testing.T) {
 		e := l.start(t, o, kind)
 		o.Replica = "b"
 		l.start(t, o, kind)
-		op := workflowtest.Await(t, l.journal, enqueue(t, e, workflow.Request{Kind: "slow"}), raceSlowdown*10*time.Second, workflowtest.Final)
+		op := workflowtest.Await(t, l.journal, enqueue(t, e, workflow.Request{Kind: "slow"}), raceSlowdown*10*time.Second, workflowtest.IsFinal)
 		if got := tr.all(); !slices.Equal(got, []string{"enter", "leave", "enter", "leave"}) {
 			t.Errorf("two replicas were in one step: %q", got)
 		}
@@ -156,7 +156,7 @@ func TestAKilledProcessIsReplaced(t *testing.T) {
 		before := startAndKill(t, d.Options, s, o.Lease)
 		killed := time.Now()
 		parent.start(t, o, victimKind(func(string) { tr.add("again") }, nil))
-		op := workflowtest.Await(t, s, before.ID, raceSlowdown*30*time.Second, workflowtest.Final)
+		op := workflowtest.Await(t, s, before.ID, raceSlowdown*30*time.Second, workflowtest.IsFinal)
 		t.Logf("done %s after kill -9, with a lease of %s", time.Since(killed).Round(time.Millisecond), o.Lease)
 		if op.State != fleet.Succeeded || tr.count("again") == 0 || op.Steps[1].Attempts <= tr.count("again") || op.Steps[0] != before.Steps[0] {
 			t.Errorf("operation is %s (%s), steps %+v, survivor did %q", op.State, op.Error, op.Steps, tr.all())

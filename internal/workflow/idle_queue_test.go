@@ -18,7 +18,7 @@ func TestAnIdleQueueMissesNothing(t *testing.T) {
 		})
 		for i := range 12 {
 			time.Sleep(time.Duration(i) * 15 * time.Millisecond)
-			workflowtest.Await(t, l.journal, enqueue(t, e, workflow.Request{Kind: "short"}), 10*time.Second, workflowtest.Final)
+			workflowtest.Await(t, l.journal, enqueue(t, e, workflow.Request{Kind: "short"}), 10*time.Second, workflowtest.IsFinal)
 		}
 		if n := tr.count("ran"); n != 12 {
 			t.Errorf("12 operations ran %d times", n)

@@ -75,7 +75,7 @@ func TestAnOperationSurvivesADeathAnywhere(t *testing.T) {
 		l := newMemoryLab(t)
 		return workflowtest.Scenario{
 			Journal: l.journal,
-			Engine: func(o workflow.Options) (*workflow.Engine, error) {
+			NewEngine: func(o workflow.Options) (*workflow.Engine, error) {
 				o.Log = testLogger(t)
 				return l.engine(allFeaturesKinds(&tr), o)
 			},
@@ -83,9 +83,9 @@ func TestAnOperationSurvivesADeathAnywhere(t *testing.T) {
 				op, err := e.Enqueue(ctx, workflow.Request{Kind: "mission", ServerID: "s1"})
 				return op.ID, err
 			},
-			Answer: func(string) string { return "yes" },
-			Within: 15 * time.Second,
-			Check:  func(t *testing.T, op fleet.Operation) { checkAllFeaturesRun(t, op, tr.all()) },
+			Answer:  func(string) string { return "yes" },
+			Timeout: 15 * time.Second,
+			Check:   func(t *testing.T, op fleet.Operation) { checkAllFeaturesRun(t, op, tr.all()) },
 		}
 	})
 }
@@ -144,11 +144,11 @@ func TestAnOperationSurvivesADeathInADatabase(t *testing.T) {
 					t.Fatal(err)
 				}
 				second := l.start(t, o, allFeaturesKinds(&tr)...)
-				workflowtest.Await(t, l.journal, id, raceSlowdown*10*time.Second, workflowtest.In(fleet.Asking))
+				workflowtest.Await(t, l.journal, id, raceSlowdown*10*time.Second, workflowtest.InState(fleet.Asking))
 				if err := second.Answer(t.Context(), id, "yes", "anna"); err != nil {
 					t.Fatal(err)
 				}
-				checkAllFeaturesRun(t, workflowtest.Await(t, l.journal, id, raceSlowdown*10*time.Second, workflowtest.Final), tr.all())
+				checkAllFeaturesRun(t, workflowtest.Await(t, l.journal, id, raceSlowdown*10*time.Second, workflowtest.IsFinal), tr.all())
 			})
 		})
 	}

@@ -80,7 +80,7 @@ func forEachJournal(t *testing.T, test func(t *testing.T, l lab)) {
 }
 
 func newMemoryLab(t testing.TB) lab {
-	j, driver := workflowtest.NewJournal(), workflowtest.Driver(t)
+	j, driver := workflowtest.NewJournal(), workflowtest.NewRiverDriver(t)
 	return lab{journal: j, engine: func(kinds []workflow.Kind, o workflow.Options) (*workflow.Engine, error) {
 		return workflow.NewEngine(driver, j, kinds, o)
 	}}

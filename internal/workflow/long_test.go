@@ -42,7 +42,7 @@ func TestALongStepKeepsItsLease(t *testing.T) {
 		l.start(t, o, kinds...)
 		for name, want := range map[string]fleet.OperationState{"long": fleet.Succeeded, "endless": fleet.Failed} {
 			before := len(tr.all())
-			op := workflowtest.Await(t, l.journal, enqueue(t, e, workflow.Request{Kind: name}), raceSlowdown*20*time.Second, workflowtest.Final)
+			op := workflowtest.Await(t, l.journal, enqueue(t, e, workflow.Request{Kind: name}), raceSlowdown*20*time.Second, workflowtest.IsFinal)
 			if got := tr.all()[before:]; !slices.Equal(got, []string{"enter", "leave"}) || op.State != want {
 				t.Errorf("%s is %s (%s), and went %q", name, op.State, op.Error, got)
 			}
@@ -97,7 +97,7 @@ func runWithHungConnections(t *testing.T, again time.Duration) (who string) {
 	synctest.Wait() // otherwise an open transaction would keep its locks
 	silence(again)
 	time.Sleep(90 * time.Second) // the step has ended by then, or will soon
-	op := workflowtest.Await(t, b.journal, id, 10*time.Minute, workflowtest.Final)
+	op := workflowtest.Await(t, b.journal, id, 10*time.Minute, workflowtest.IsFinal)
 	if op.State != fleet.Succeeded {
 		t.Errorf("it is %s: %s", op.State, op.Error)
 	}

@@ -40,7 +40,7 @@ func TestChildrenAreStartedOnceAndWakeTheirParent(t *testing.T) {
 			}),
 		)})
 		id := enqueue(t, e, workflow.Request{Kind: "parent", ClusterID: "c1", Actor: "anna"})
-		op := workflowtest.Await(t, l.journal, id, raceSlowdown*10*time.Second, workflowtest.Final)
+		op := workflowtest.Await(t, l.journal, id, raceSlowdown*10*time.Second, workflowtest.IsFinal)
 		if got := tr.all(); op.State != fleet.Succeeded || !slices.Equal(got, []string{"child of anna", "child of anna", "2 children"}) {
 			t.Errorf("operation is %s, it did %q", op.State, got)
 		}

@@ -76,9 +76,9 @@ func TestAStepThatWaitsOrFailedIsSkipped(t *testing.T) {
 			hang func(context.Context) error
 			when func(fleet.Operation) bool
 		}{
-			{"it waits", waitForever, workflowtest.In(fleet.Waiting)},
-			{"it is tried again", func(context.Context) error { return workflow.Retry(errors.New("no wind"), time.Hour) }, workflowtest.In(fleet.Waiting)},
-			{"it failed", func(context.Context) error { return workflow.Permanent(errors.New("no wind")) }, workflowtest.In(fleet.Failed)},
+			{"it waits", waitForever, workflowtest.InState(fleet.Waiting)},
+			{"it is tried again", func(context.Context) error { return workflow.Retry(errors.New("no wind"), time.Hour) }, workflowtest.InState(fleet.Waiting)},
+			{"it failed", func(context.Context) error { return workflow.Permanent(errors.New("no wind")) }, workflowtest.InState(fleet.Failed)},
 		} {
 			tr.reset()
 			hang = c.hang
@@ -110,11 +110,11 @@ func TestWhatIsDoneInsteadOfAStepIsDoneToItsEnd(t *testing.T) {
 			return nil
 		}))
 		id := enqueue(t, e, workflow.Request{Kind: "voyage"})
-		workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.In(fleet.Waiting))
+		workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.InState(fleet.Waiting))
 		if err := e.SkipStep(t.Context(), id, "hang", "anna"); err != nil {
 			t.Fatal(err)
 		}
-		checkSkipped(t, l, workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.Final), tr.all())
+		checkSkipped(t, l, workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.IsFinal), tr.all())
 		if n := tr.count("instead"); n != 3 {
 			t.Errorf("it was done %d times", n)
 		}
@@ -132,7 +132,7 @@ func TestARetryDoesWhatWasSkippedBefore(t *testing.T) {
 			return workflow.Wait("the wind", time.Hour)
 		}, func(context.Context, *workflow.Run) error { return workflow.Wait("the harbour", time.Hour) }))
 		id := enqueue(t, e, workflow.Request{Kind: "voyage"})
-		workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.In(fleet.Waiting))
+		workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.InState(fleet.Waiting))
 		if err := e.SkipStep(t.Context(), id, "hang", "anna"); err != nil {
 			t.Fatal(err)
 		}
@@ -146,7 +146,7 @@ func TestARetryDoesWhatWasSkippedBefore(t *testing.T) {
 		if err := e.Retry(t.Context(), id, "anna"); err != nil {
 			t.Fatal(err)
 		}
-		op = workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.Final)
+		op = workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.IsFinal)
 		if got, want := tr.all(), []string{"depart", "hang", "hang", "arrive"}; op.State != fleet.Succeeded || op.Steps[1].State != fleet.Succeeded || !slices.Equal(got, want) {
 			t.Errorf("operation is %s, its step %s, it did %q", op.State, op.Steps[1].State, got)
 		}
@@ -158,7 +158,7 @@ func TestTwoWhoSkipAtOnceSkipOneStep(t *testing.T) {
 		var tr trace
 		e := l.start(t, workflow.Options{}, skippableKind(&tr, waitForever, tracingFallback(&tr)))
 		id := enqueue(t, e, workflow.Request{Kind: "voyage"})
-		workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.In(fleet.Waiting))
+		workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.InState(fleet.Waiting))
 		refusals := make([]error, 8)
 		var wg sync.WaitGroup
 		for i := range refusals {
@@ -176,7 +176,7 @@ func TestTwoWhoSkipAtOnceSkipOneStep(t *testing.T) {
 		if heard != 1 {
 			t.Errorf("%d of them skipped it", heard)
 		}
-		checkSkipped(t, l, workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.Final), tr.all())
+		checkSkipped(t, l, workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.IsFinal), tr.all())
 		if n := tr.count("instead") + tr.count("arrive"); n != 2 {
 			t.Errorf("it did %q", tr.all())
 		}
@@ -206,7 +206,7 @@ func TestAStepThatRunsIsStoppedBeforeItIsSkipped(t *testing.T) {
 			if err := asked.SkipStep(t.Context(), id, "hang", "anna"); err != nil {
 				t.Fatal(err)
 			}
-			op := workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.Final)
+			op := workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.IsFinal)
 			if got, want := tr.all(), []string{"depart", "hang", "hang", "left", "instead", "arrive"}; op.State != fleet.Succeeded || !slices.Equal(got, want) {
 				t.Errorf("operation is %s, it did %q, want %q", op.State, got, want)
 			}
@@ -240,11 +240,11 @@ func TestWhatMayNotBeSkippedIsRefused(t *testing.T) {
 			want            fleet.Kind
 			text            string
 		}{
-			{"a step that keeps something safe", "bound", "wipe", workflowtest.In(fleet.Waiting), fleet.Refused, `step "wipe" cannot be skipped`},
-			{"another step than the one it stands at", "waits", "arrive", workflowtest.In(fleet.Waiting), fleet.Conflict, `does not stand at step "arrive", but at "waits"`},
-			{"no step", "waits", "", workflowtest.In(fleet.Waiting), fleet.Conflict, "does not stand at"},
-			{"a question", "asks", "asks", workflowtest.In(fleet.Asking), fleet.Conflict, "asks a question"},
-			{"an operation that ended well", "ends", "ends", workflowtest.In(fleet.Succeeded), fleet.Conflict, "over already: succeeded"},
+			{"a step that keeps something safe", "bound", "wipe", workflowtest.InState(fleet.Waiting), fleet.Refused, `step "wipe" cannot be skipped`},
+			{"another step than the one it stands at", "waits", "arrive", workflowtest.InState(fleet.Waiting), fleet.Conflict, `does not stand at step "arrive", but at "waits"`},
+			{"no step", "waits", "", workflowtest.InState(fleet.Waiting), fleet.Conflict, "does not stand at"},
+			{"a question", "asks", "asks", workflowtest.InState(fleet.Asking), fleet.Conflict, "asks a question"},
+			{"an operation that ended well", "ends", "ends", workflowtest.InState(fleet.Succeeded), fleet.Conflict, "over already: succeeded"},
 			{"a clean-up", "tidies", "tidies", func(op fleet.Operation) bool {
 				return op.WaitingFor == "its clean-up" && time.Until(op.WaitUntil) > time.Minute
 			}, fleet.Conflict, "is being stopped"},
@@ -283,7 +283,7 @@ func TestASkipSurvivesADeathAnywhere(t *testing.T) {
 		l := newMemoryLab(t)
 		return workflowtest.Scenario{
 			Journal: l.journal,
-			Engine: func(o workflow.Options) (*workflow.Engine, error) {
+			NewEngine: func(o workflow.Options) (*workflow.Engine, error) {
 				o.Log = testLogger(t)
 				return l.engine([]workflow.Kind{skippableKind(&tr, waitForever, tracingFallback(&tr))}, o)
 			},
@@ -291,13 +291,13 @@ func TestASkipSurvivesADeathAnywhere(t *testing.T) {
 				op, err := e.Enqueue(ctx, workflow.Request{Kind: "voyage", ServerID: "s1"})
 				return op.ID, err
 			},
-			Person: func(ctx context.Context, e *workflow.Engine, op fleet.Operation) {
+			Intervene: func(ctx context.Context, e *workflow.Engine, op fleet.Operation) {
 				if _, err := e.CheckSkip(op); err == nil {
 					_ = e.SkipStep(ctx, op.ID, "hang", "anna") // rejected if it is already skipped
 				}
 			},
-			Within: 15 * time.Second,
-			Check:  func(t *testing.T, op fleet.Operation) { checkSkipped(t, l, op, tr.all()) },
+			Timeout: 15 * time.Second,
+			Check:   func(t *testing.T, op fleet.Operation) { checkSkipped(t, l, op, tr.all()) },
 		}
 	})
 }

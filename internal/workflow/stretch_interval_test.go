@@ -29,7 +29,7 @@ func TestANewWaitReasonResetsTheInterval(t *testing.T) {
 			}),
 		)})
 		id := enqueue(t, e, workflow.Request{Kind: "boot"})
-		workflowtest.Await(t, l.journal, id, time.Hour, workflowtest.In(fleet.Succeeded))
+		workflowtest.Await(t, l.journal, id, time.Hour, workflowtest.InState(fleet.Succeeded))
 		gap := func(what string, i int) time.Duration {
 			return looks[what][i].Sub(looks[what][i-1]).Round(time.Second)
 		}

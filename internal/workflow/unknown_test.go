@@ -40,7 +40,7 @@ func TestAnOlderReplicaLeavesWhatItDoesNotKnow(t *testing.T) {
 
 				first := l.start(t, fastOptions("first "+what), newer)
 				id := enqueue(t, first, workflow.Request{Kind: "grow", ServerID: what})
-				workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.In(fleet.Waiting))
+				workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.InState(fleet.Waiting))
 				stopEngine(t, first)
 
 				o := fastOptions("old " + what)
@@ -55,7 +55,7 @@ func TestAnOlderReplicaLeavesWhatItDoesNotKnow(t *testing.T) {
 				time.Sleep(12 * time.Second) // several checks
 
 				second := l.start(t, fastOptions("second "+what), newer)
-				op := workflowtest.Await(t, l.journal, id, raceSlowdown*time.Minute, workflowtest.Final)
+				op := workflowtest.Await(t, l.journal, id, raceSlowdown*time.Minute, workflowtest.IsFinal)
 				did, state := "grow grow", fleet.Succeeded
 				if cancel {
 					did, state = "grow let go", fleet.Cancelled
@@ -101,7 +101,7 @@ func TestAnOperationThatNobodyKnowsEnds(t *testing.T) {
 			if op, err := l.journal.Operation(t.Context(), id); err != nil || op.State.IsFinal() {
 				t.Errorf("it is %s too soon, %v", op.State, err)
 			}
-			if op := workflowtest.Await(t, l.journal, id, 2*time.Minute, workflowtest.Final); op.State != want {
+			if op := workflowtest.Await(t, l.journal, id, 2*time.Minute, workflowtest.IsFinal); op.State != want {
 				t.Errorf("it is %s, want %s", op.State, want)
 			}
 			if log := strings.Join(l.logLines(t, id), "\n"); !strings.Contains(log, "this version knows no operation gone") {

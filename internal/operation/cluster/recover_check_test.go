@@ -70,7 +70,7 @@ func TestARecoveryThatIsTriedAgainStartsFromTheNewestData(t *testing.T) {
 			}
 		})
 		op := a.Start(t, verb.Recover, "prod", `{"yes": true, "lost": "control-plane-2,control-plane-3"}`)
-		a.WaitUntil(t, op.ID, time.Hour, workflowtest.Final)
+		a.WaitUntil(t, op.ID, time.Hour, workflowtest.IsFinal)
 
 		time.Sleep(24 * time.Hour)
 		since := time.Now()

@@ -104,14 +104,14 @@ func TestAnInstallSurvivesDeathAtEveryPoint(t *testing.T) {
 		c := l.CreateCluster(t, nil, []string{"control-plane-1"})
 		boots := l.Machine(t, "control-plane-1").BootCount
 		return workflowtest.Scenario{
-			Deaths:  8,
-			Journal: l.Store,
-			Engine:  l.NewEngine,
+			KillsPerRun: 8,
+			Journal:     l.Store,
+			NewEngine:   l.NewEngine,
 			Begin: func(ctx context.Context, _ *workflow.Engine) (string, error) {
 				op, err := l.Ops.Install(ctx, "test", "control-plane-1", install.Options{})
 				return op.ID, err
 			},
-			Within: 60 * time.Second,
+			Timeout: 60 * time.Second,
 			Check: func(t *testing.T, op fleet.Operation) {
 				if op.State != fleet.Succeeded {
 					l.LogOperation(t, op)

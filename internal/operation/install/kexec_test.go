@@ -93,19 +93,19 @@ func TestTalosInstallsItselfFromTheRescueSystem(t *testing.T) {
 func TestAKexecInstallSurvivesDeathAtEveryPoint(t *testing.T) {
 	t.Parallel()
 	steps := []string{"load Talos' kernel", "clear the way for the boot", "start Talos' kernel", "hand over the config"}
-	workflowtest.KillIn(t, func(t *testing.T) workflowtest.Scenario {
+	workflowtest.KillInSteps(t, func(t *testing.T) workflowtest.Scenario {
 		l := operationtest.New(t)
 		l.CreateCluster(t, nil, []string{"control-plane-1"})
 		m := l.Machine(t, "control-plane-1")
 		return workflowtest.Scenario{
-			Deaths:  8,
-			Journal: l.Store,
-			Engine:  l.NewEngine,
+			KillsPerRun: 8,
+			Journal:     l.Store,
+			NewEngine:   l.NewEngine,
 			Begin: func(ctx context.Context, _ *workflow.Engine) (string, error) {
 				op, err := l.Ops.Install(ctx, "test", "control-plane-1", install.Options{Wipe: true, Boot: fleet.BootKexec})
 				return op.ID, err
 			},
-			Within: 60 * time.Second,
+			Timeout: 60 * time.Second,
 			Check: func(t *testing.T, op fleet.Operation) {
 				if op.State != fleet.Succeeded {
 					l.LogOperation(t, op)
@@ -133,20 +133,20 @@ func spendRestarts(t *testing.T, l *operationtest.Lab, times int) {
 // Only an attempt shows that a machine cannot kexec. Wherever the manager crashes, it announces the fallback and then follows it.
 func TestAMachineThatCannotStartAKernelGetsTheImageNext(t *testing.T) {
 	t.Parallel()
-	workflowtest.KillIn(t, func(t *testing.T) workflowtest.Scenario {
+	workflowtest.KillInSteps(t, func(t *testing.T) workflowtest.Scenario {
 		l := operationtest.New(t)
 		l.CreateCluster(t, []string{"control-plane-1"}, nil)
 		l.Machine(t, "control-plane-1").MemoryBytes = 1800 << 20
 		spendRestarts(t, l, 46)
 		return workflowtest.Scenario{
-			Deaths:  8,
-			Journal: l.Store,
-			Engine:  l.NewEngine,
+			KillsPerRun: 8,
+			Journal:     l.Store,
+			NewEngine:   l.NewEngine,
 			Begin: func(ctx context.Context, _ *workflow.Engine) (string, error) {
 				op, err := l.Ops.Install(ctx, "test", "control-plane-1", install.Options{Boot: fleet.BootAuto})
 				return op.ID, err
 			},
-			Within: 60 * time.Second,
+			Timeout: 60 * time.Second,
 			Check: func(t *testing.T, op fleet.Operation) {
 				if op.State != fleet.Failed || op.Step != "load Talos' kernel" || !strings.Contains(op.Error, "nothing was changed") || !strings.Contains(op.Hint, "the next attempt writes the image") {
 					l.LogOperation(t, op)

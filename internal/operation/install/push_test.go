@@ -162,13 +162,13 @@ func newServerInMaintenance(t *testing.T, l *operationtest.Lab) *manualServer {
 // and the machine gets exactly one config.
 func TestAPushSurvivesDeath(t *testing.T) {
 	t.Parallel()
-	workflowtest.KillIn(t, func(t *testing.T) workflowtest.Scenario {
+	workflowtest.KillInSteps(t, func(t *testing.T) workflowtest.Scenario {
 		l := operationtest.New(t)
 		b := newServerInMaintenance(t, l)
 		return workflowtest.Scenario{
-			Deaths:  8,
-			Journal: l.Store,
-			Engine:  l.NewEngine,
+			KillsPerRun: 8,
+			Journal:     l.Store,
+			NewEngine:   l.NewEngine,
 			Begin: func(ctx context.Context, _ *workflow.Engine) (string, error) {
 				op, err := l.Ops.Install(ctx, "test", "basement", install.Options{Wipe: true})
 				return op.ID, err
@@ -181,7 +181,7 @@ func TestAPushSurvivesDeath(t *testing.T) {
 				}
 				return b.m.UUID
 			},
-			Within: 60 * time.Second,
+			Timeout: 60 * time.Second,
 			Check: func(t *testing.T, op fleet.Operation) {
 				if op.State != fleet.Succeeded {
 					l.LogOperation(t, op)

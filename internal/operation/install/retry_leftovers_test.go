@@ -239,7 +239,7 @@ func TestAnUpgradeThatIsTriedAgainInstallsWhatIsWantedNow(t *testing.T) {
 		if err := a.Ops.Cancel(t.Context(), "test", op.ID); err != nil {
 			t.Fatal(err)
 		}
-		a.WaitUntil(t, op.ID, time.Minute, workflowtest.Final)
+		a.WaitUntil(t, op.ID, time.Minute, workflowtest.IsFinal)
 		a.Sleep(2 * time.Minute)
 
 		more := &fleet.Customization{Extensions: []string{"siderolabs/gvisor"}}

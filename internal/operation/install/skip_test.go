@@ -198,26 +198,26 @@ func TestASupersededInstallCannotSkipItsStep(t *testing.T) {
 
 // The manager crashes around a skip. The step stays skipped, and is skipped only once.
 func TestASkippedInstallSurvivesDeath(t *testing.T) {
-	workflowtest.KillIn(t, func(t *testing.T) workflowtest.Scenario {
+	workflowtest.KillInSteps(t, func(t *testing.T) workflowtest.Scenario {
 		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
 		var off atomic.Bool
 		off.Store(true)
 		blockKubernetes(t, l, &off)
 		l.CreateCluster(t, nil, []string{"control-plane-1"})
 		return workflowtest.Scenario{
-			Deaths:  8,
-			Journal: l.Store,
-			Engine:  l.NewEngine,
+			KillsPerRun: 8,
+			Journal:     l.Store,
+			NewEngine:   l.NewEngine,
 			Begin: func(ctx context.Context, _ *workflow.Engine) (string, error) {
 				op, err := l.Ops.Install(ctx, "test", "control-plane-1", install.Options{})
 				return op.ID, err
 			},
-			Person: func(ctx context.Context, _ *workflow.Engine, op fleet.Operation) {
+			Intervene: func(ctx context.Context, _ *workflow.Engine, op fleet.Operation) {
 				if l.Ops.SkipConsequence(op) != "" {
 					_ = l.Ops.SkipStep(ctx, "anna", op.ID, op.Step) // rejected if the operation has moved on
 				}
 			},
-			Within: 60 * time.Second,
+			Timeout: 60 * time.Second,
 			Check: func(t *testing.T, op fleet.Operation) {
 				if op.State != fleet.Succeeded {
 					l.LogOperation(t, op)

@@ -70,11 +70,11 @@ func TestServersThatKeptTheirTalosGetTheVersionAndSchematicOfTheirInstall(t *tes
 
 func TestTheUpgradeOfAnInstallSurvivesDeath(t *testing.T) {
 	t.Parallel()
-	workflowtest.KillIn(t, func(t *testing.T) workflowtest.Scenario {
+	workflowtest.KillInSteps(t, func(t *testing.T) workflowtest.Scenario {
 		l := operationtest.New(t)
 		l.AddFormerNode(t, 0, "cp-1", "v1.14.0")
 		return workflowtest.Scenario{
-			Deaths: 3, Journal: l.Store, Engine: l.NewEngine, Within: time.Minute,
+			KillsPerRun: 3, Journal: l.Store, NewEngine: l.NewEngine, Timeout: time.Minute,
 			Begin: func(ctx context.Context, _ *workflow.Engine) (string, error) {
 				op, err := l.Ops.Install(ctx, "test", "cp-1", install.Options{})
 				return op.ID, err

@@ -50,11 +50,11 @@ func checkApplyCluster(t *testing.T, l *operationtest.Lab) {
 	if err := l.Ops.Cancel(t.Context(), "test", op.ID); err != nil {
 		t.Fatal(err)
 	}
-	l.WaitUntil(t, op.ID, 60*time.Second, workflowtest.In(fleet.Cancelled))
+	l.WaitUntil(t, op.ID, 60*time.Second, workflowtest.InState(fleet.Cancelled))
 	if all := each(op); len(all) != 1 {
 		t.Errorf("it began with %d nodes", len(all))
 	}
-	l.WaitUntil(t, each(op)[0].ID, 60*time.Second, workflowtest.In(fleet.Cancelled))
+	l.WaitUntil(t, each(op)[0].ID, 60*time.Second, workflowtest.InState(fleet.Cancelled))
 
 	// An unreachable node does not block the others.
 	l.Unreachable.Store(l.Machine(t, "control-plane-2").IPv4.String())

@@ -114,12 +114,12 @@ func TestATrialOfTheNetworkSurvivesDeathAtEveryPoint(t *testing.T) {
 	for subnet, kept := range map[string]bool{managersNetwork: true, otherNetwork: false} {
 		t.Run(strings.ReplaceAll(subnet, "/", "-"), func(t *testing.T) {
 			t.Parallel()
-			workflowtest.KillIn(t, func(t *testing.T) workflowtest.Scenario {
+			workflowtest.KillInSteps(t, func(t *testing.T) workflowtest.Scenario {
 				l := operationtest.NewWithRunningCluster(t, workflow.Options{}, "control-plane-1")
 				l.Ops.Engine.Stop(t.Context())
 				l.SetPatch(t, "firewall", firewallPatch(subnet))
 				return workflowtest.Scenario{
-					Deaths: 8, Journal: l.Store, Engine: l.NewEngine, Within: 10 * time.Minute,
+					KillsPerRun: 8, Journal: l.Store, NewEngine: l.NewEngine, Timeout: 10 * time.Minute,
 					Begin: func(context.Context, *workflow.Engine) (string, error) {
 						return l.Start(t, verb.Apply, "control-plane-1", `{"yes": true}`).ID, nil
 					},

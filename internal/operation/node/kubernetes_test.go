@@ -291,7 +291,7 @@ func TestAnUpgradeOfKubernetesRefusesWhatDoesNotFit(t *testing.T) {
 		l.SetPatch(t, "own-image", "machine: {}")
 
 		op := l.Start(t, verb.Kubernetes, "prod", `{"to": "v1.37.0"}`)
-		l.WaitUntil(t, op.ID, time.Minute, workflowtest.In(fleet.Asking))
+		l.WaitUntil(t, op.ID, time.Minute, workflowtest.InState(fleet.Asking))
 		operationtest.WantError(t, "a second one", start(`{"to": "v1.37.0"}`), "busy", "")
 	})
 }

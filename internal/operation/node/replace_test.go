@@ -78,7 +78,7 @@ func checkSuccessorDiskQuestion(t *testing.T, l *operationtest.Lab, op fleet.Ope
 	if err := l.Ops.Cancel(t.Context(), "test", all[0].ID); err != nil {
 		t.Fatal(err)
 	}
-	op = l.WaitUntil(t, op.ID, 15*time.Minute, workflowtest.Final)
+	op = l.WaitUntil(t, op.ID, 15*time.Minute, workflowtest.IsFinal)
 	if op.State != fleet.Failed || !strings.Contains(op.Hint, "talos-manager operation retry "+op.ID) || l.Server(t, "worker-1").State != fleet.Ready {
 		t.Errorf("it is %s: %s; %s", op.State, op.Error, op.Hint)
 	}
@@ -207,7 +207,7 @@ func TestANodeStaysUntilItsSuccessorIsReady(t *testing.T) {
 		var lostHint fleet.Operation
 		a.StartEngineWithHook(t, verb.Replace, "label the new node", func(fleet.Operation) {
 			lostHint = a.Start(t, verb.Leave, "spare-1", `{"yes": true}`)
-			a.WaitUntil(t, lostHint.ID, time.Hour, workflowtest.Final)
+			a.WaitUntil(t, lostHint.ID, time.Hour, workflowtest.IsFinal)
 		})
 		op := a.Start(t, verb.Replace, "worker-1", `{"yes": true, "with": "spare-1"}`)
 		a.WantFailure(t, op.ID, "server spare-1, which was to take the place, is not in cluster prod any more", "server assign spare-1 --cluster prod")

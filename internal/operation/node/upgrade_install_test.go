@@ -161,7 +161,7 @@ func TestNobodyRebootsWhileAnInstallerWrites(t *testing.T) {
 		if err := a.Ops.Cancel(t.Context(), "test", op.ID); err != nil {
 			t.Fatal(err)
 		}
-		a.WantLog(t, a.WaitUntil(t, op.ID, time.Hour, workflowtest.Final), "the installer of Talos v1.14.1 works on: nobody can stop it")
+		a.WantLog(t, a.WaitUntil(t, op.ID, time.Hour, workflowtest.IsFinal), "the installer of Talos v1.14.1 works on: nobody can stop it")
 
 		reboot := a.Start(t, verb.Reboot, "worker-1", `{"yes": true, "pods": "stop"}`)
 		waits := a.WaitUntil(t, reboot.ID, time.Hour, func(op fleet.Operation) bool {

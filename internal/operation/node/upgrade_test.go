@@ -124,9 +124,9 @@ func TestAnUpgradeSurvivesDeathAtEveryPoint(t *testing.T) {
 		a.InstallersSucceed = true
 		n := a.Node("control-plane-2")
 		return workflowtest.Scenario{
-			Deaths:  8,
-			Journal: a.Store,
-			Engine: func(o workflow.Options) (*workflow.Engine, error) {
+			KillsPerRun: 8,
+			Journal:     a.Store,
+			NewEngine: func(o workflow.Options) (*workflow.Engine, error) {
 				// Let requests sent before the crash arrive. An installer that never started is a different case: the upgrade
 				// then fails and says how to retry.
 				synctest.Wait()
@@ -138,7 +138,7 @@ func TestAnUpgradeSurvivesDeathAtEveryPoint(t *testing.T) {
 				op, err := a.Ops.Start(ctx, "test", verb.Upgrade.Kind, n.Name, []byte(`{"yes": true, "pods": "leave", "image": "ghcr.io/siderolabs/installer:v1.14.1"}`))
 				return op.ID, err
 			},
-			Within: 5 * time.Minute,
+			Timeout: 5 * time.Minute,
 			Check: func(t *testing.T, op fleet.Operation) {
 				a.Mu.Lock()
 				defer a.Mu.Unlock()

@@ -53,14 +53,14 @@ func CrashEverywhere() workflow.Options {
 // operation must succeed, the records must match the nodes, and no node may stay cordoned. before and check may be nil.
 func KillEverywhere(t *testing.T, v verb.Verb, name, options string, before func(*SmallLab), steps []string, check func(*testing.T, *SmallLab)) {
 	t.Helper()
-	workflowtest.KillIn(t, func(t *testing.T) workflowtest.Scenario {
+	workflowtest.KillInSteps(t, func(t *testing.T) workflowtest.Scenario {
 		a := NewSmallWithoutFaults(t)
 		if before != nil {
 			before(a)
 		}
 		return workflowtest.Scenario{
-			Deaths:  8,
-			Journal: a.Store, Engine: a.NewEngine, Within: 10 * time.Minute,
+			KillsPerRun: 8,
+			Journal:     a.Store, NewEngine: a.NewEngine, Timeout: 10 * time.Minute,
 			Begin: func(ctx context.Context, _ *workflow.Engine) (string, error) {
 				op, err := a.Ops.Start(ctx, "test", v.Kind, name, []byte(options))
 				if err != nil {

@@ -174,7 +174,7 @@ func (l *Lab) WantRestarts(t *testing.T, op fleet.Operation, want ...string) {
 // WantFailure waits for an operation to fail, and checks that its error contains text and its hint contains hint.
 func (l *Lab) WantFailure(t *testing.T, id, text, hint string) {
 	t.Helper()
-	op := l.WaitUntil(t, id, time.Hour, workflowtest.Final)
+	op := l.WaitUntil(t, id, time.Hour, workflowtest.IsFinal)
 	if op.State != fleet.Failed || !strings.Contains(op.Error, text) || !strings.Contains(op.Hint, hint) {
 		l.LogOperation(t, op)
 		t.Errorf("it %s: %s; %s", op.State, op.Error, op.Hint)

@@ -77,7 +77,7 @@ func TestUsersControlARollOut(t *testing.T) {
 			if err := rollout.New(a.Ops.Runner).Stop(t.Context(), "anna", op.ID); err != nil {
 				t.Fatal(err)
 			}
-			a.WaitUntil(t, op.ID, time.Minute, workflowtest.In(fleet.Cancelled))
+			a.WaitUntil(t, op.ID, time.Minute, workflowtest.InState(fleet.Cancelled))
 			if got := a.RolloutSummary(t, op.ID); got != "worker-1 done, worker-2" {
 				t.Errorf("it was stopped at %s", got)
 			}

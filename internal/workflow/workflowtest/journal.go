@@ -12,8 +12,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// Journal is a workflow.Journal in memory: for tests of the engine and of operations that need no database. It holds
-// to the same rules as package store.
+// Journal is an in-memory workflow.Journal for tests that need no database. It follows the same rules as package store.
 type Journal struct {
 	mu      sync.Mutex
 	records map[string]*record
@@ -32,14 +31,14 @@ type record struct {
 
 var _ workflow.Journal = (*Journal)(nil)
 
-// NewJournal makes an empty one.
+// NewJournal returns an empty journal.
 func NewJournal() *Journal { return &Journal{records: map[string]*record{}} }
 
-// OperationLog is an operation's log after line seq; limit 0 is all.
+// OperationLog returns the log lines after line after. A limit of 0 means all.
 func (j *Journal) OperationLog(_ context.Context, id string, after int64, limit int) ([]fleet.LogLine, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	r, err := j.record(id)
+	r, err := j.findRecord(id)
 	if err != nil {
 		return nil, err
 	}
@@ -50,14 +49,14 @@ func (j *Journal) OperationLog(_ context.Context, id string, after int64, limit 
 	return lines, nil
 }
 
-// CreateOperation refuses a second active operation of a server, or of a cluster and kind without a server.
+// CreateOperation rejects a second active operation on a server or, without a server, of the same cluster and kind.
 func (j *Journal) CreateOperation(_ context.Context, op fleet.Operation, input []byte) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.records[op.ID] != nil {
 		return fleet.Errorf(fleet.Conflict, "operation %s exists already", op.ID)
 	}
-	if err := j.busy(op); err != nil {
+	if err := j.checkNotBusy(op); err != nil {
 		return err
 	}
 	op.State = fleet.Pending
@@ -66,7 +65,7 @@ func (j *Journal) CreateOperation(_ context.Context, op fleet.Operation, input [
 	return nil
 }
 
-func (j *Journal) busy(op fleet.Operation) error {
+func (j *Journal) checkNotBusy(op fleet.Operation) error {
 	for id, r := range j.records {
 		if id == op.ID || r.op.State.IsFinal() {
 			continue
@@ -82,39 +81,36 @@ func (j *Journal) busy(op fleet.Operation) error {
 	return nil
 }
 
-// Operation reads one.
 func (j *Journal) Operation(_ context.Context, id string) (fleet.Operation, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	r, err := j.record(id)
+	r, err := j.findRecord(id)
 	if err != nil {
 		return fleet.Operation{}, err
 	}
-	return r.copy(), nil
+	return r.snapshot(), nil
 }
 
-// Children lists the operations of a parent.
 func (j *Journal) Children(_ context.Context, id string) ([]fleet.Operation, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	var out []fleet.Operation
 	for _, c := range j.order {
 		if r := j.records[c]; id != "" && r.op.ParentID == id {
-			out = append(out, r.copy())
+			out = append(out, r.snapshot())
 		}
 	}
 	return out, nil
 }
 
-// ClaimOperation takes an operation that is due.
 func (j *Journal) ClaimOperation(_ context.Context, id, holder string, now time.Time, lease time.Duration) (workflow.Claim, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	r, err := j.record(id)
+	r, err := j.findRecord(id)
 	if err != nil {
 		return workflow.Claim{}, err
 	}
-	if !r.due(now) || j.stopping(r.op, now) {
+	if !r.isDue(now) || j.hasStoppingPredecessor(r.op, now) {
 		return workflow.Claim{}, workflow.ErrNotDue
 	}
 	takenOver := r.op.State == fleet.Running && r.holder != ""
@@ -122,11 +118,11 @@ func (j *Journal) ClaimOperation(_ context.Context, id, holder string, now time.
 	r.revision++
 	r.holder, r.lease = holder, now.Add(lease)
 	return workflow.Claim{
-		Operation: r.copy(), Input: slices.Clone(r.input), Values: maps.Clone(r.values), Revision: r.revision, TakenOver: takenOver,
+		Operation: r.snapshot(), Input: slices.Clone(r.input), Values: maps.Clone(r.values), Revision: r.revision, TakenOver: takenOver,
 	}, nil
 }
 
-func (r *record) due(now time.Time) bool {
+func (r *record) isDue(now time.Time) bool {
 	if r.lease.After(now) {
 		return false
 	}
@@ -139,8 +135,8 @@ func (r *record) due(now time.Time) bool {
 	return false
 }
 
-// stopping says whether a cancelled operation may still be at work on the same server, or alike on the same cluster.
-func (j *Journal) stopping(op fleet.Operation, now time.Time) bool {
+// hasStoppingPredecessor reports whether a cancelled operation may still be running on op's server, or with op's kind on its cluster.
+func (j *Journal) hasStoppingPredecessor(op fleet.Operation, now time.Time) bool {
 	for id, r := range j.records {
 		same := r.op.ServerID == op.ServerID && (op.ServerID != "" || op.ClusterID != "" && r.op.ClusterID == op.ClusterID && r.op.Kind == op.Kind)
 		if same && id != op.ID && r.op.State == fleet.Cancelled && r.lease.After(now) {
@@ -150,11 +146,10 @@ func (j *Journal) stopping(op fleet.Operation, now time.Time) bool {
 	return false
 }
 
-// WriteOperation writes if the revision is still the claim's.
 func (j *Journal) WriteOperation(_ context.Context, id string, revision int64, c workflow.Change) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	r, err := j.record(id)
+	r, err := j.findRecord(id)
 	if err != nil {
 		return err
 	}
@@ -165,33 +160,32 @@ func (j *Journal) WriteOperation(_ context.Context, id string, revision int64, c
 	return nil
 }
 
-// CheckOperation says whether the revision is still the claim's.
 func (j *Journal) CheckOperation(_ context.Context, id string, revision int64) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	r, err := j.record(id)
+	r, err := j.findRecord(id)
 	if err == nil && r.revision != revision {
 		err = workflow.ErrFenced
 	}
 	return err
 }
 
-// RequestOperation changes an operation for a person, and fences its slice.
+// RequestOperation applies a person's change and fences the running slice.
 func (j *Journal) RequestOperation(_ context.Context, id string, change func(fleet.Operation) (workflow.Change, error)) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	r, err := j.record(id)
+	r, err := j.findRecord(id)
 	if err != nil {
 		return err
 	}
-	c, err := change(r.copy())
+	c, err := change(r.snapshot())
 	if err != nil {
 		return err
 	}
-	after := r.copy()
+	after := r.snapshot()
 	c.ApplyTo(&after)
 	if !after.State.IsFinal() {
-		if err := j.busy(after); err != nil {
+		if err := j.checkNotBusy(after); err != nil {
 			return err
 		}
 	}
@@ -200,20 +194,18 @@ func (j *Journal) RequestOperation(_ context.Context, id string, change func(fle
 	return nil
 }
 
-// DueOperations lists what can be claimed.
 func (j *Journal) DueOperations(_ context.Context, now time.Time, limit int) ([]string, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	var ids []string
 	for _, id := range j.order {
-		if j.records[id].due(now) && len(ids) < limit {
+		if j.records[id].isDue(now) && len(ids) < limit {
 			ids = append(ids, id)
 		}
 	}
 	return ids, nil
 }
 
-// ReleaseLeases ends the leases of a dead holder.
 func (j *Journal) ReleaseLeases(_ context.Context, holder string) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -225,14 +217,14 @@ func (j *Journal) ReleaseLeases(_ context.Context, holder string) error {
 	return nil
 }
 
-func (j *Journal) record(id string) (*record, error) {
+func (j *Journal) findRecord(id string) (*record, error) {
 	if r := j.records[id]; r != nil {
 		return r, nil
 	}
 	return nil, fleet.Errorf(fleet.NotFound, "there is no operation %s", id)
 }
 
-func (r *record) copy() fleet.Operation {
+func (r *record) snapshot() fleet.Operation {
 	op := r.op
 	op.Steps = slices.Clone(op.Steps)
 	return op

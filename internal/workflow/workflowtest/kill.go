@@ -15,48 +15,49 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// Scenario is one operation (and what it starts) in a world of its own.
+// Scenario is one operation, with its children, in an isolated world.
 type Scenario struct {
-	// Journal outlives the program.
+	// Journal survives the simulated crashes.
 	Journal workflow.Journal
-	// Engine builds an engine on the journal, as the program does when it starts, and when it starts again. It passes
-	// o on to workflow.NewEngine; it may shorten times.
-	Engine func(o workflow.Options) (*workflow.Engine, error)
-	// Begin starts the operation and gives its id. It is called once.
+	// NewEngine builds an engine on the journal, at the first start and after each crash. It must pass o to workflow.NewEngine,
+	// and may shorten its durations.
+	NewEngine func(o workflow.Options) (*workflow.Engine, error)
+	// Begin starts the operation and returns its id. It is called once.
 	Begin func(ctx context.Context, e *workflow.Engine) (id string, err error)
-	// Answer answers the operation's questions; nil: it must not ask.
+	// Answer answers the operation's questions. If nil, the operation must not ask.
 	Answer func(question string) string
-	// Person is what somebody does who looks at the operation every now and then, in both lives of the program; may be nil.
-	Person func(ctx context.Context, e *workflow.Engine, op fleet.Operation)
-	// Check looks at what became of the operation and of the world. Steps may have run twice.
+	// Intervene, if not nil, is called periodically to act as a user, both before and after a crash.
+	Intervene func(ctx context.Context, e *workflow.Engine, op fleet.Operation)
+	// Check verifies the finished operation and the world. Steps may have run twice.
 	Check func(t *testing.T, op fleet.Operation)
-	// Within is how long a run may take, killing included; 30 s by default.
-	Within time.Duration
-	// Deaths is how often the program dies in one run, in places that are far from each other; once by default. Where a world costs a lot, several
-	// deaths share one.
-	Deaths int
+	// Timeout limits a run, including its crashes. The default is 30 s.
+	Timeout time.Duration
+	// KillsPerRun is the number of crashes in one run, spread far apart. The default is 1. Raise it when the world is expensive to set up.
+	KillsPerRun int
 }
 
-// KillEverywhere runs a scenario once undisturbed, and then once for every point at which the program can die: after
-// every step's call and before every write, each counted by step and outcome. Every run gets a scenario of its own, and they run side by side. The
-// program dies there (nothing is written any more by any of its operations), a new one starts on the same journal,
-// and the operation must come to the same end and pass the same Check. With Deaths, it dies at several points of one run.
+// KillEverywhere runs a scenario once undisturbed, then once for each point at which the program can crash: after every step
+// call and before every write, distinguished by step and outcome. Each run gets its own scenario, and the runs are parallel.
+//
+// At the kill point the engine stops writing for all its operations, and a new engine starts on the same journal. The operation
+// must reach the same final state and pass Check. With KillsPerRun, one run covers several points.
 func KillEverywhere(t *testing.T, setup func(t *testing.T) Scenario) {
 	t.Helper()
-	KillIn(t, setup, nil)
+	KillInSteps(t, setup, nil)
 }
 
-// KillIn is KillEverywhere for the points of some steps: the others are another scenario's too. No steps are all.
-func KillIn(t *testing.T, setup func(t *testing.T) Scenario, steps []string) {
+// KillInSteps is like KillEverywhere but kills only in the given steps, for when another scenario covers the rest. An empty list
+// means all steps.
+func KillInSteps(t *testing.T, setup func(t *testing.T) Scenario, steps []string) {
 	t.Helper()
-	var points []point
+	var points []killPoint
 	var want fleet.OperationState
 	deaths := 1
 	ok := t.Run("undisturbed", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			k, s := newKiller(nil), setup(t)
-			want = run(t, s, k).State
-			points, deaths = k.points(), max(1, s.Deaths)
+			want = runScenario(t, s, k).State
+			points, deaths = k.reachedPoints(), max(1, s.KillsPerRun)
 		})
 	})
 	if !ok {
@@ -67,17 +68,17 @@ func KillIn(t *testing.T, setup func(t *testing.T) Scenario, steps []string) {
 		t.Fatal("the operation has no point at which it can be killed")
 	}
 	for _, step := range steps {
-		if !slices.ContainsFunc(points, func(p point) bool { return p.in(step) }) {
+		if !slices.ContainsFunc(points, func(p killPoint) bool { return p.isInStep(step) }) {
 			t.Errorf("the operation has no point in step %q", step)
 		}
 	}
 	if len(steps) > 0 {
-		points = slices.DeleteFunc(points, func(p point) bool { return !slices.ContainsFunc(steps, p.in) })
+		points = slices.DeleteFunc(points, func(p killPoint) bool { return !slices.ContainsFunc(steps, p.isInStep) })
 	}
 
 	runs := (len(points) + deaths - 1) / deaths
 	for i := range runs {
-		var at []point
+		var at []killPoint
 		for n := i; n < len(points); n += runs {
 			at = append(at, points[n])
 		}
@@ -89,15 +90,15 @@ func KillIn(t *testing.T, setup func(t *testing.T) Scenario, steps []string) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				k := newKiller(at)
-				op := run(t, setup(t), k)
+				op := runScenario(t, setup(t), k)
 				if op.State != want {
 					t.Errorf("the operation is %s (%s), undisturbed it was %s", op.State, op.Error, want)
 				}
 				if t.Failed() {
-					t.Logf("it was killed %s", k.struck)
+					t.Logf("it was killed %s", k.hits)
 				}
 				for _, p := range at {
-					if p.certain() && !slices.Contains(k.struck, p) {
+					if p.isAlwaysReached() && !slices.Contains(k.hits, p) {
 						t.Errorf("it was never killed %s: the run did not come to this point", p)
 					}
 				}
@@ -106,18 +107,18 @@ func KillIn(t *testing.T, setup func(t *testing.T) Scenario, steps []string) {
 	}
 }
 
-// run runs a scenario to its end; when the killer strikes, a second program goes on.
-func run(t *testing.T, s Scenario, k *killer) fleet.Operation {
+// runScenario runs a scenario to its end, starting a new engine after each kill.
+func runScenario(t *testing.T, s Scenario, k *killer) fleet.Operation {
 	t.Helper()
-	if s.Within == 0 {
-		s.Within = 30 * time.Second
+	if s.Timeout == 0 {
+		s.Timeout = 30 * time.Second
 	}
 	var background sync.WaitGroup
 	defer background.Wait()
-	ctx, cancel := context.WithTimeout(t.Context(), s.Within)
+	ctx, cancel := context.WithTimeout(t.Context(), s.Timeout)
 	defer cancel()
-	options, died := k.options()
-	e := start(ctx, t, s, options)
+	options, died := k.engineOptions()
+	e := startEngine(ctx, t, s, options)
 	id, err := s.Begin(ctx, e)
 	if err != nil {
 		t.Fatal(err)
@@ -126,30 +127,30 @@ func run(t *testing.T, s Scenario, k *killer) fleet.Operation {
 	over := make(chan struct{})
 	background.Go(func() {
 		defer close(over)
-		await(ctx, s.Journal, id, s.Within, 100*time.Millisecond, Final)
+		pollOperation(ctx, s.Journal, id, s.Timeout, 100*time.Millisecond, IsFinal)
 	})
 	for alive := true; alive; {
 		life, until := e, died
-		background.Go(func() { attend(ctx, s, life, id, until) })
+		background.Go(func() { actAsUser(ctx, s, life, id, until) })
 		select {
 		case <-died:
-			kill(e)
-			options, died = k.options()
-			e = start(ctx, t, s, options)
+			abortEngine(e)
+			options, died = k.engineOptions()
+			e = startEngine(ctx, t, s, options)
 		case <-over:
 			alive = false
 		}
 	}
-	defer stop(t, e)
+	defer stopEngine(t, e)
 
-	op := Await(t, s.Journal, id, s.Within, Final)
+	op := Await(t, s.Journal, id, s.Timeout, IsFinal)
 	s.Check(t, op)
 	return op
 }
 
-func start(ctx context.Context, t *testing.T, s Scenario, o workflow.Options) *workflow.Engine {
+func startEngine(ctx context.Context, t *testing.T, s Scenario, o workflow.Options) *workflow.Engine {
 	t.Helper()
-	e, err := s.Engine(o)
+	e, err := s.NewEngine(o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -159,7 +160,7 @@ func start(ctx context.Context, t *testing.T, s Scenario, o workflow.Options) *w
 	return e
 }
 
-func stop(t *testing.T, e *workflow.Engine) {
+func stopEngine(t *testing.T, e *workflow.Engine) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 	if err := e.Stop(ctx); err != nil {
@@ -167,16 +168,16 @@ func stop(t *testing.T, e *workflow.Engine) {
 	}
 }
 
-// kill ends a dead engine's goroutines; it can write nothing more.
-func kill(e *workflow.Engine) {
+// abortEngine ends the goroutines of a killed engine, which can no longer write.
+func abortEngine(e *workflow.Engine) {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	_ = e.Stop(ctx)
 }
 
-// attend does what people do, until the operation is over or the program died.
-func attend(ctx context.Context, s Scenario, e *workflow.Engine, id string, died <-chan struct{}) {
-	if s.Answer == nil && s.Person == nil {
+// actAsUser calls the scenario's Intervene and Answer until the operation ends or the engine is killed.
+func actAsUser(ctx context.Context, s Scenario, e *workflow.Engine, id string, died <-chan struct{}) {
+	if s.Answer == nil && s.Intervene == nil {
 		return
 	}
 	tick := time.NewTicker(10 * time.Millisecond)
@@ -187,11 +188,11 @@ func attend(ctx context.Context, s Scenario, e *workflow.Engine, id string, died
 		if err == nil && op.State.IsFinal() {
 			return
 		}
-		if err == nil && s.Person != nil {
-			s.Person(ctx, e, op)
+		if err == nil && s.Intervene != nil {
+			s.Intervene(ctx, e, op)
 		}
 		if err == nil && op.State == fleet.Asking && s.Answer != nil {
-			_ = e.Answer(ctx, id, s.Answer(op.Question.Text), "test") // asked again at the next tick
+			_ = e.Answer(ctx, id, s.Answer(op.Question.Text), "test") // retried at the next tick
 		}
 		select {
 		case <-tick.C:
@@ -203,59 +204,58 @@ func attend(ctx context.Context, s Scenario, e *workflow.Engine, id string, died
 	}
 }
 
-// point is a place in an operation's run at which the program can die.
-type point struct {
+// killPoint is a point in an operation's run at which the program can crash.
+type killPoint struct {
 	where string
 	nth   int
 }
 
-// String is the name of the point's test.
-func (p point) String() string {
+// String returns the name of the point's subtest.
+func (p killPoint) String() string {
 	if p.nth > 1 {
 		return fmt.Sprintf("%s, time %d", p.where, p.nth)
 	}
 	return p.where
 }
 
-// in says whether the point is in a step.
-func (p point) in(step string) bool {
+func (p killPoint) isInStep(step string) bool {
 	return strings.Contains(p.where, "after "+step+",") || strings.Contains(p.where, "in "+step+",")
 }
 
-// certain: every run comes there. How often a step looks, or a log is written, is a matter of time.
-func (p point) certain() bool {
+// isAlwaysReached reports whether every run reaches the point. The number of checks and log writes depends on timing.
+func (p killPoint) isAlwaysReached() bool {
 	return p.nth == 1 && strings.Contains(p.where, "after") && strings.HasSuffix(p.where, string(fleet.Succeeded))
 }
 
-// killer ends an engine at some points.
+// killer kills an engine at the given points.
 type killer struct {
-	at []point
+	targets []killPoint
 
-	mu     sync.Mutex
-	struck []point
-	order  []string
-	seen   map[string]int // in all lives
+	mu    sync.Mutex
+	hits  []killPoint
+	order []string
+	seen  map[string]int // across restarts
 }
 
-func newKiller(at []point) *killer { return &killer{at: at, seen: map[string]int{}} }
+func newKiller(at []killPoint) *killer { return &killer{targets: at, seen: map[string]int{}} }
 
-// options are those of a program that goes on where its earlier life stopped, without waiting for leases. died is closed when it is killed: it writes
-// nothing more then, whatever of it still runs.
-func (k *killer) options() (o workflow.Options, died <-chan struct{}) {
+// engineOptions returns the options for an engine that resumes at once, without waiting for leases. died is closed when that
+// engine is killed; it writes nothing after that.
+func (k *killer) engineOptions() (o workflow.Options, died <-chan struct{}) {
 	end := make(chan struct{})
 	return workflow.Options{
 		Replica: "killed", SingleReplica: true, ScanInterval: 50 * time.Millisecond, PollInterval: 50 * time.Millisecond,
 		Backoff: 50 * time.Millisecond, MaxBackoff: time.Second,
 		AfterStep: func(op fleet.Operation, step string) error {
-			return k.reach(end, fmt.Sprintf("%s: after %s, %s", op.Kind, step, outcome(op, step)))
+			return k.visit(end, fmt.Sprintf("%s: after %s, %s", op.Kind, step, stepState(op, step)))
 		},
 		BeforeWrite: func(op fleet.Operation, step string) error {
-			return k.reach(end, fmt.Sprintf("%s: before a write in %s, %s", op.Kind, step, op.State))
+			return k.visit(end, fmt.Sprintf("%s: before a write in %s, %s", op.Kind, step, op.State))
 		},
 	}, end
 }
 
-func outcome(op fleet.Operation, step string) fleet.OperationState {
+func stepState(op fleet.Operation, step string) fleet.OperationState {
 	i := slices.IndexFunc(op.Steps, func(s fleet.OperationStep) bool { return s.Name == step })
 	if i < 0 {
 		return op.State
@@ -263,18 +263,19 @@ func outcome(op fleet.Operation, step string) fleet.OperationState {
 	return op.Steps[i].State
 }
 
-// points lists what the run came by, in order: every point once, and writes within one step up to three times.
-func (k *killer) points() []point {
+// reachedPoints returns the points that the run passed, in order. Each appears once, except writes within a step, which appear
+// up to three times.
+func (k *killer) reachedPoints() []killPoint {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	var out []point
+	var out []killPoint
 	for _, where := range k.order {
 		most := 1
 		if strings.Contains(where, "before a write") {
 			most = 3
 		}
 		for nth := 1; nth <= min(k.seen[where], most); nth++ {
-			out = append(out, point{where: where, nth: nth})
+			out = append(out, killPoint{where: where, nth: nth})
 		}
 	}
 	return out
@@ -282,7 +283,7 @@ func (k *killer) points() []point {
 
 var errKilled = errors.New("killed")
 
-func (k *killer) reach(end chan struct{}, where string) error {
+func (k *killer) visit(end chan struct{}, where string) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	select {
@@ -294,11 +295,11 @@ func (k *killer) reach(end chan struct{}, where string) error {
 	if k.seen[where] == 1 {
 		k.order = append(k.order, where)
 	}
-	here := point{where: where, nth: k.seen[where]}
-	if !slices.Contains(k.at, here) {
+	here := killPoint{where: where, nth: k.seen[where]}
+	if !slices.Contains(k.targets, here) {
 		return nil
 	}
-	k.struck = append(k.struck, here)
+	k.hits = append(k.hits, here)
 	close(end)
 	return errKilled
 }

@@ -1,6 +1,6 @@
-// Package workflowtest tries operations as the world will: KillEverywhere runs one to its end again and again, and
-// kills the program once after every step and once before every write. For tests without a database it has a Journal
-// in memory, and for River a database of its own.
+// Package workflowtest tests operations against crashes. KillEverywhere runs an operation repeatedly and kills the program after
+// every step and before every write. For tests without a database, the package provides an in-memory Journal and a separate
+// database for River.
 package workflowtest
 
 import (
@@ -20,8 +20,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// Driver gives River a database of its own, for a journal that is in none.
-func Driver(t testing.TB) riverdriver.Driver[*sql.Tx] {
+// NewRiverDriver returns a driver with its own SQLite database, for use with an in-memory journal.
+func NewRiverDriver(t testing.TB) riverdriver.Driver[*sql.Tx] {
 	t.Helper()
 	db, err := sql.Open("sqlite", "file:"+filepath.Join(t.TempDir(), "river.db")+"?_txlock=immediate"+
 		"&_pragma=busy_timeout(5000)&_pragma=journal_mode(WAL)&_pragma=synchronous(OFF)")
@@ -41,26 +41,26 @@ func Driver(t testing.TB) riverdriver.Driver[*sql.Tx] {
 	return driver
 }
 
-// Await polls until an operation is as wanted, and gives it; the test fails when it is not within the time.
-func Await(t testing.TB, j workflow.Journal, id string, within time.Duration, want func(fleet.Operation) bool) fleet.Operation {
+// Await polls until want accepts the operation, and returns it. It fails the test on timeout.
+func Await(t testing.TB, j workflow.Journal, id string, timeout time.Duration, want func(fleet.Operation) bool) fleet.Operation {
 	t.Helper()
-	op, ok := await(t.Context(), j, id, within, 5*time.Millisecond, want)
+	op, ok := pollOperation(t.Context(), j, id, timeout, 5*time.Millisecond, want)
 	if !ok {
-		t.Fatalf("operation %s (%s) is %s at step %q, waiting for %q, error %q, after %s", id, op.Kind, op.State, op.Step, op.WaitingFor, op.Error, within)
+		t.Fatalf("operation %s (%s) is %s at step %q, waiting for %q, error %q, after %s", id, op.Kind, op.State, op.Step, op.WaitingFor, op.Error, timeout)
 	}
 	return op
 }
 
-// Final is for Await: the operation is over.
-func Final(op fleet.Operation) bool { return op.State.IsFinal() }
+// IsFinal is an Await condition for a finished operation.
+func IsFinal(op fleet.Operation) bool { return op.State.IsFinal() }
 
-// In is for Await: the operation is in this state.
-func In(s fleet.OperationState) func(fleet.Operation) bool {
+// InState returns an Await condition for state s.
+func InState(s fleet.OperationState) func(fleet.Operation) bool {
 	return func(op fleet.Operation) bool { return op.State == s }
 }
 
-func await(ctx context.Context, j workflow.Journal, id string, within, interval time.Duration, want func(fleet.Operation) bool) (op fleet.Operation, ok bool) {
-	ctx, cancel := context.WithTimeout(ctx, within)
+func pollOperation(ctx context.Context, j workflow.Journal, id string, timeout, interval time.Duration, want func(fleet.Operation) bool) (op fleet.Operation, ok bool) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
