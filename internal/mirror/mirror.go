@@ -4,8 +4,8 @@
 // One port serves several registries. containerd names the registry in the parameter ns. Other clients put it before the image
 // name: MIRROR:5000/ghcr.io/owner/image.
 //
-//	node ── distribution's handlers ─┬─ tags: from the registry, or its last answer
-//	                                 └─ Files: content by checksum, fetched once
+//	node ── Mirror ─┬─ tags: from the registry, or its last answer
+//	                └─ Files: content by checksum, fetched once
 //
 // The mirror serves only the configured registries, only to allowed addresses, and accepts no pushes.
 package mirror
@@ -19,8 +19,6 @@ import (
 	"strings"
 	"sync"
 	"time"
-
-	"github.com/sirupsen/logrus"
 
 	"github.com/talos-manager/talos-manager/internal/redirect"
 )
@@ -58,8 +56,6 @@ type Mirror struct {
 
 // New returns a mirror. Its catalog is only saved while Run is running.
 func New(o Options) (*Mirror, error) {
-	// distribution logs every request to the standard logrus logger and has no option against it. We log the relevant events ourselves.
-	logrus.SetLevel(logrus.PanicLevel)
 	m := &Mirror{Options: o, catalog: openCatalog(o.Dir, o.Log)}
 	m.Transport = redirect.Transport{Base: &circuitBreaker{RoundTripper: o.Transport, now: o.Now}}
 	for _, r := range o.Registries {
@@ -95,9 +91,9 @@ func (m *Mirror) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		writeRegistryError(w, http.StatusForbidden, "DENIED", "this mirror gives images to the nodes of its clusters, and to addresses in the setting mirror-from")
 		return
 	}
+	w.Header().Set("Docker-Distribution-API-Version", "registry/2.0")
 	path, ok := strings.CutPrefix(r.URL.Path, "/v2/")
 	if !ok || path == "" { // clients first check whether this is a registry
-		w.Header().Set("Docker-Distribution-API-Version", "registry/2.0")
 		if !ok && r.URL.Path != "/v2" {
 			writeRegistryError(w, http.StatusNotFound, "NOT_FOUND", "this is a mirror of registries: it answers below /v2/")
 			return
@@ -112,17 +108,8 @@ func (m *Mirror) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		writeRegistryError(w, http.StatusNotFound, "NAME_UNKNOWN", err.Error())
 		return
 	}
-	if parts := referrersPath.FindStringSubmatch(rest); parts != nil && (r.Method == http.MethodGet || r.Method == http.MethodHead) {
-		upstreamRepo{u, parts[1]}.serveReferrers(w, r, parts[2])
-		return
-	}
-	r = r.Clone(context.WithValue(r.Context(), responseWriterKey{}, w))
-	r.URL.Path, r.URL.RawPath = "/v2/"+rest, ""
-	u.app.ServeHTTP(w, r)
+	u.serve(w, r, rest)
 }
-
-// responseWriterKey is the context key of the original ResponseWriter. The wrapper that distribution passes on does not support deadlines.
-type responseWriterKey struct{}
 
 func remoteIP(r *http.Request) netip.Addr {
 	host, _, err := net.SplitHostPort(r.RemoteAddr)

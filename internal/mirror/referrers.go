@@ -13,34 +13,22 @@ import (
 	"github.com/opencontainers/go-digest"
 	"github.com/opencontainers/image-spec/specs-go"
 	v1 "github.com/opencontainers/image-spec/specs-go/v1"
-
-	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-var (
-	referrersPath = regexp.MustCompile(`^([a-z0-9][a-z0-9._-]*(?:/[a-z0-9][a-z0-9._-]*)*)/referrers/(sha256:[0-9a-f]{64})$`)
-	nextPageLink  = regexp.MustCompile(`<([^>]+)>;\s*rel="?next`)
-)
+var nextPageLink = regexp.MustCompile(`<([^>]+)>;\s*rel="?next`)
 
 const maxReferrerPages = 20
 
-// serveReferrers lists the signatures and other manifests that refer to an image. distribution has no handler for this route,
-// and Talos tries it first when it verifies an image (internal/pkg/containers/image/verify/internal/cosign/cosign.go).
+// serveReferrers lists the signatures and other manifests that refer to an image. Talos asks for them first when it verifies
+// an image (internal/pkg/containers/image/verify/internal/cosign/cosign.go).
 func (i upstreamRepo) serveReferrers(w http.ResponseWriter, r *http.Request, subject string) {
 	kept, err := i.cachedLookup(r.Context(), subject, i.fetchReferrers)
 	all := []v1.Descriptor{}
 	if err == nil {
 		err = json.Unmarshal(kept.Data, &all)
 	}
-	switch kind := fleet.KindOf(err); {
-	case kind == fleet.NotFound: // the registry lacks this route; clients then try the tag sha256-HEX
-		writeRegistryError(w, http.StatusNotFound, "NOT_FOUND", err.Error())
-		return
-	case kind == fleet.Forbidden:
-		writeRegistryError(w, http.StatusForbidden, "DENIED", err.Error())
-		return
-	case err != nil:
-		writeRegistryError(w, http.StatusServiceUnavailable, "UNAVAILABLE", err.Error())
+	if err != nil { // after a 404, clients try the tag sha256-HEX
+		writeUpstreamError(w, err, "NOT_FOUND")
 		return
 	}
 

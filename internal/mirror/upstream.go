@@ -9,12 +9,6 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/distribution/distribution/v3"
-	"github.com/distribution/distribution/v3/configuration"
-	"github.com/distribution/distribution/v3/registry/handlers"
-	registry "github.com/distribution/distribution/v3/registry/middleware/registry"
-	"github.com/distribution/distribution/v3/registry/storage/driver"
-	_ "github.com/distribution/distribution/v3/registry/storage/driver/inmemory" // holds what the handlers want to have, and stays empty
 	"github.com/google/go-containerregistry/pkg/authn"
 	"github.com/google/go-containerregistry/pkg/name"
 	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
@@ -22,12 +16,11 @@ import (
 	"github.com/talos-manager/talos-manager/internal/redirect"
 )
 
-// upstream is a mirrored registry and the handler that serves it to nodes.
+// upstream is a mirrored registry.
 type upstream struct {
 	Registry
 	mirror *Mirror
 	host   name.Registry
-	app    http.Handler
 
 	mu         sync.Mutex
 	transports map[transportKey]http.RoundTripper
@@ -54,28 +47,8 @@ func newUpstream(m *Mirror, r Registry) (*upstream, error) {
 	if u.host, err = name.NewRegistry(at.Host, options...); err != nil {
 		return nil, err
 	}
-	if err := registerMiddleware(); err != nil {
-		return nil, err
-	}
-	u.app = handlers.NewApp(context.Background(), &configuration.Configuration{
-		Storage: configuration.Storage{
-			"inmemory":    {},
-			"maintenance": {"uploadpurging": map[any]any{"enabled": false}, "readonly": map[any]any{"enabled": true}},
-		},
-		HTTP:       configuration.HTTP{Secret: "signs uploads, which there are none of", RelativeURLs: true},
-		Middleware: map[string][]configuration.Middleware{"registry": {{Name: middlewareName, Options: configuration.Parameters{"upstream": u}}}},
-	})
 	return u, nil
 }
-
-const middlewareName = "pull-through"
-
-// registerMiddleware plugs namespace into distribution, which looks up middleware by name in a global table.
-var registerMiddleware = sync.OnceValue(func() error {
-	return registry.Register(middlewareName, func(_ context.Context, local distribution.Namespace, _ driver.StorageDriver, options map[string]any) (distribution.Namespace, error) {
-		return namespace{local, options["upstream"].(*upstream)}, nil
-	})
-})
 
 // Client returns an HTTP client that authenticates to the upstream registries. It has no timeout, because a download can take long.
 func (m *Mirror) Client() *http.Client { return &http.Client{Transport: m} }
