@@ -70,20 +70,20 @@ func New(ctx context.Context, s *store.Store, password, file string) (*Access, e
 // first replica's password.
 func (a *Access) loadOrCreatePassword(ctx context.Context, file string) (string, error) {
 	text, err := os.ReadFile(file)
-	in := strings.TrimSpace(string(text))
+	stored := strings.TrimSpace(string(text))
 	if err != nil {
-		in = ""
+		stored = ""
 	}
-	password := cmp.Or(in, rand.Text())
+	password := cmp.Or(stored, rand.Text())
 	if a.store.Adapter() == store.Postgres {
 		if password, err = a.store.EnsureSecret(ctx, "password", password); err != nil {
 			return "", err
 		}
 	}
-	if password == in {
+	if password == stored {
 		return password, nil
 	}
-	a.PasswordReplaced = in != ""
+	a.PasswordReplaced = stored != ""
 	if err := os.WriteFile(file, []byte(password+"\n"), 0o600); err != nil {
 		return "", fleet.Errorf(fleet.Invalid, "password: %w", err).WithHint("set BASIC_AUTH_PASSWORD, or let DATA_DIR be writable")
 	}
@@ -132,10 +132,10 @@ func (a *Access) Authenticate(r *http.Request) (string, error) {
 // checkPassword authenticates the admin. After too many wrong guesses it does not compare the password at all, so that the
 // response cannot reveal a correct guess.
 func (a *Access) checkPassword(r *http.Request, password string) (string, error) {
-	from := a.rateLimitKey(r)
-	result := a.limiter.try(from, a.now(), func() bool { return a.IsPassword(password) })
+	source := a.rateLimitKey(r)
+	result := a.limiter.checkGuess(source, a.now(), func() bool { return a.IsPassword(password) })
 	if result != guessCorrect {
-		a.auditWrongPassword(r.Context(), from)
+		a.auditWrongPassword(r.Context(), source)
 	}
 	switch result {
 	case guessCorrect:
@@ -172,12 +172,12 @@ func (a *Access) IsPassword(password string) bool {
 	return subtle.ConstantTimeCompare(sum[:], a.password[:]) == 1
 }
 
-// Require passes authenticated requests to next and all others to refuse.
-func (a *Access) Require(next http.Handler, refuse func(http.ResponseWriter, *http.Request, error)) http.Handler {
+// RequireAuth passes authenticated requests to next and all others to onError.
+func (a *Access) RequireAuth(next http.Handler, onError func(http.ResponseWriter, *http.Request, error)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		actor, err := a.Authenticate(r)
 		if err != nil {
-			refuse(w, r, err)
+			onError(w, r, err)
 			return
 		}
 		reauth := func() error {
@@ -199,8 +199,8 @@ func (a *Access) NewToken(ctx context.Context, actor, name string) (store.Token,
 	return a.NewTokenUntil(ctx, actor, name, time.Time{})
 }
 
-// NewTokenUntil creates an API token that expires at end, or never if end is zero.
-func (a *Access) NewTokenUntil(ctx context.Context, actor, name string, end time.Time) (store.Token, string, error) {
+// NewTokenUntil creates an API token that expires at expiresAt, or never if that is zero.
+func (a *Access) NewTokenUntil(ctx context.Context, actor, name string, expiresAt time.Time) (store.Token, string, error) {
 	if err := fleet.CheckName("token", name); err != nil {
 		return store.Token{}, "", err
 	}
@@ -208,12 +208,12 @@ func (a *Access) NewTokenUntil(ctx context.Context, actor, name string, end time
 		return store.Token{}, "", fleet.Errorf(fleet.Invalid, "token %s would look like somebody else in the events", name).WithHint("choose another name")
 	}
 	now := a.now()
-	if !end.IsZero() && !end.After(now) {
-		return store.Token{}, "", fleet.Errorf(fleet.Invalid, "token %s would have ended already, at %s", name, end.UTC().Format(time.DateTime)).
+	if !expiresAt.IsZero() && !expiresAt.After(now) {
+		return store.Token{}, "", fleet.Errorf(fleet.Invalid, "token %s would have ended already, at %s", name, expiresAt.UTC().Format(time.DateTime)).
 			WithHint("choose a later end, or none")
 	}
 	text := tokenPrefix + rand.Text()
-	t, err := a.store.CreateToken(ctx, store.Token{ID: fleet.NewID(), Name: name, Hash: sha256Hex(text), Actor: actor, CreatedAt: now, ExpiresAt: end})
+	t, err := a.store.CreateToken(ctx, store.Token{ID: fleet.NewID(), Name: name, Hash: sha256Hex(text), Actor: actor, CreatedAt: now, ExpiresAt: expiresAt})
 	return t, text, err
 }
 

@@ -113,7 +113,7 @@ func TestAuthenticate(t *testing.T) {
 	}
 }
 
-func TestATokenPassesForNobodyElse(t *testing.T) {
+func TestATokenCannotTakeAReservedName(t *testing.T) {
 	l := newLab(t)
 	for _, name := range []string{"admin", "machine", "talos-manager", "No label", ""} {
 		if _, _, err := l.NewToken(t.Context(), "admin", name); fleet.KindOf(err) != fleet.Invalid || fleet.HintOf(err) == "" {
@@ -126,7 +126,7 @@ func TestATokenPassesForNobodyElse(t *testing.T) {
 	}
 }
 
-func TestASessionEndsAndCannotBeMadeUp(t *testing.T) {
+func TestASessionExpiresAndCannotBeForged(t *testing.T) {
 	l := newLab(t)
 	c := l.login(t, l.Access)
 	if !c.HttpOnly || c.SameSite != http.SameSiteLaxMode || c.Secure {
@@ -238,7 +238,7 @@ func TestLoggingOutEndsTheSessionEverywhere(t *testing.T) {
 	mine, other := l.login(t, l.Access), l.login(t, l.Access)
 	replica := l.newAccess(t, password)
 	with := func(c *http.Cookie) *http.Request { return requestFrom("", func(r *http.Request) { r.AddCookie(c) }) }
-	streams := replica.Require(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+	streams := replica.RequireAuth(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		if err := Reauthenticate(r.Context()); err != nil {
 			t.Error(err)
 		}
@@ -268,7 +268,7 @@ func TestLoggingOutEndsTheSessionEverywhere(t *testing.T) {
 }
 
 // A token expires by the clock, so it is also rejected when the clock has been set back.
-func TestATokenEndsWhenItShould(t *testing.T) {
+func TestATokenExpires(t *testing.T) {
 	l := newLab(t)
 	if _, _, err := l.NewTokenUntil(t.Context(), "admin", "late", noon); fleet.KindOf(err) != fleet.Invalid {
 		t.Errorf("a token that has expired already: %v", err)
@@ -412,7 +412,7 @@ func TestGuessesAreCountedBehindAProxy(t *testing.T) {
 func TestAFloodOfAddressesIsForgotten(t *testing.T) {
 	g := &guessLimiter{}
 	for i := range maxTrackedAddresses + 10 {
-		g.try(string(rune(i)), noon, func() bool { return false })
+		g.checkGuess(string(rune(i)), noon, func() bool { return false })
 	}
 	if len(g.buckets) > maxTrackedAddresses+1 {
 		t.Errorf("%d are remembered", len(g.buckets))
@@ -476,7 +476,7 @@ func TestReplicasShareOnePassword(t *testing.T) {
 
 func TestRequireAdmitsOnlyAuthenticatedRequests(t *testing.T) {
 	l := newLab(t)
-	inside := l.Require(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { w.Write([]byte(Actor(r.Context()))) }),
+	inside := l.RequireAuth(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { w.Write([]byte(Actor(r.Context()))) }),
 		func(w http.ResponseWriter, _ *http.Request, err error) {
 			http.Error(w, err.Error(), http.StatusUnauthorized)
 		})

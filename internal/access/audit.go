@@ -26,39 +26,39 @@ type auditThrottle struct {
 	suppressed int
 }
 
-// eventText counts a wrong password and returns the text of its event, or "" if it is suppressed.
-func (a *auditThrottle) eventText(from string, now time.Time) string {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.lastEvent == nil {
-		a.lastEvent, a.tokens, a.refilledAt = map[string]time.Time{}, auditBurst, now
+// recordFailure counts a wrong password and returns the text of its audit event, or "" if the event is suppressed.
+func (t *auditThrottle) recordFailure(source string, now time.Time) string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.lastEvent == nil {
+		t.lastEvent, t.tokens, t.refilledAt = map[string]time.Time{}, auditBurst, now
 	}
-	a.tokens = min(auditBurst, a.tokens+max(0, now.Sub(a.refilledAt)).Seconds()/auditRefillInterval.Seconds())
-	a.refilledAt = now
-	if last, known := a.lastEvent[from]; a.tokens < 1 || known && now.Sub(last).Abs() < auditAddressInterval {
-		a.suppressed++
+	t.tokens = min(auditBurst, t.tokens+max(0, now.Sub(t.refilledAt)).Seconds()/auditRefillInterval.Seconds())
+	t.refilledAt = now
+	if last, known := t.lastEvent[source]; t.tokens < 1 || known && now.Sub(last).Abs() < auditAddressInterval {
+		t.suppressed++
 		return ""
 	}
-	if len(a.lastEvent) > maxTrackedAddresses {
-		clear(a.lastEvent)
+	if len(t.lastEvent) > maxTrackedAddresses {
+		clear(t.lastEvent)
 	}
-	a.lastEvent[from], a.tokens = now, a.tokens-1
-	text := "a wrong password came from " + from
-	if a.suppressed > 0 {
-		text += fmt.Sprintf("; %d more since the last event like this", a.suppressed)
+	t.lastEvent[source], t.tokens = now, t.tokens-1
+	text := "a wrong password came from " + source
+	if t.suppressed > 0 {
+		text += fmt.Sprintf("; %d more since the last event like this", t.suppressed)
 	}
-	a.suppressed = 0
+	t.suppressed = 0
 	return text
 }
 
 // auditWrongPassword records a failed login. A failure to record it does not affect the response.
-func (a *Access) auditWrongPassword(ctx context.Context, from string) {
-	text := a.auditThrottle.eventText(from, a.now())
+func (a *Access) auditWrongPassword(ctx context.Context, source string) {
+	text := a.auditThrottle.recordFailure(source, a.now())
 	if text == "" {
 		return
 	}
 	_, err := a.store.AddEvent(context.WithoutCancel(ctx), fleet.Event{At: a.now(), Actor: "talos-manager", Verb: "login.refused", Subject: "login", Text: text})
 	if a.Log != nil {
-		a.Log.Warn("wrong password", "source", from, "recorded", err == nil)
+		a.Log.Warn("wrong password", "source", source, "recorded", err == nil)
 	}
 }

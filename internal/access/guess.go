@@ -34,18 +34,18 @@ type tokenBucket struct {
 	refilledAt time.Time
 }
 
-// try checks a guess unless its source is throttled. Guesses are serialized, so parallel requests cannot bypass the limit.
-func (g *guessLimiter) try(source string, now time.Time, isRight func() bool) guessResult {
+// checkGuess checks a guess unless its source is throttled. Guesses are serialized, so parallel requests cannot bypass the limit.
+func (g *guessLimiter) checkGuess(source string, now time.Time, isRight func() bool) guessResult {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	p := g.refilledBucket(source, now)
+	bucket := g.refilledBucket(source, now)
 	switch {
-	case p.tokens < 1:
+	case bucket.tokens < 1:
 		return guessThrottled
 	case isRight():
 		return guessCorrect
 	}
-	p.tokens--
+	bucket.tokens--
 	return guessWrong
 }
 
@@ -53,12 +53,12 @@ func (g *guessLimiter) refilledBucket(source string, now time.Time) *tokenBucket
 	if g.buckets == nil || len(g.buckets) > maxTrackedAddresses {
 		g.buckets = map[string]*tokenBucket{}
 	}
-	p := g.buckets[source]
-	if p == nil {
-		p = &tokenBucket{tokens: guessBurst, refilledAt: now}
-		g.buckets[source] = p
+	bucket := g.buckets[source]
+	if bucket == nil {
+		bucket = &tokenBucket{tokens: guessBurst, refilledAt: now}
+		g.buckets[source] = bucket
 	}
-	p.tokens = min(guessBurst, p.tokens+max(0, now.Sub(p.refilledAt)).Seconds()/guessRefillInterval.Seconds())
-	p.refilledAt = now
-	return p
+	bucket.tokens = min(guessBurst, bucket.tokens+max(0, now.Sub(bucket.refilledAt)).Seconds()/guessRefillInterval.Seconds())
+	bucket.refilledAt = now
+	return bucket
 }

@@ -40,17 +40,17 @@ func (a *Access) Login(w http.ResponseWriter, r *http.Request, password string) 
 
 // Logout ends the session on all replicas, for every copy of its cookie. On error, only this browser's cookie is deleted.
 func (a *Access) Logout(w http.ResponseWriter, r *http.Request) error {
-	var failed error
+	var errs error
 	for _, name := range []string{a.cookieName, SessionCookie} {
 		value, _, until := a.parseSessionCookie(r, name)
 		if value != "" {
-			failed = errors.Join(failed, a.store.EndSession(r.Context(), sha256Hex(value), until))
+			errs = errors.Join(errs, a.store.EndSession(r.Context(), sha256Hex(value), until))
 		}
 		if value != "" || name == a.cookieName { // the other cookie may belong to another manager
 			http.SetCookie(w, &http.Cookie{Name: name, Path: "/", MaxAge: -1, HttpOnly: true, SameSite: http.SameSiteLaxMode, Secure: isHTTPS(r)})
 		}
 	}
-	return failed
+	return errs
 }
 
 func isHTTPS(r *http.Request) bool {

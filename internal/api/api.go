@@ -57,7 +57,7 @@ func Routes(mux *http.ServeMux, p Deps) {
 	}
 	completeSchemas(h.OpenAPI().Components.Schemas)
 	routes.HandleFunc(basePath+"/", noRouteHandler(routes))
-	mux.Handle(basePath+"/", a.recoverPanics(p.Access.Require(limitBodyReadTime(bodyReadTimeout, routes), writeError)))
+	mux.Handle(basePath+"/", a.recoverPanics(p.Access.RequireAuth(limitBodyReadTime(bodyReadTimeout, routes), writeError)))
 	mux.HandleFunc("GET /openapi.json", openAPIHandler(h))
 }
 

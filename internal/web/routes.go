@@ -62,7 +62,7 @@ func Routes(mux *http.ServeMux, p Deps) {
 		known.HandleFunc(route, s.Wrap(h))
 	}
 	known.HandleFunc("POST /clusters/{ref}/snapshots", s.WrapUpload(s.clusters.TakeSnapshot))
-	mux.Handle("/", p.Access.Require(known, s.handleAuthError))
+	mux.Handle("/", p.Access.RequireAuth(known, s.handleAuthError))
 	for route, h := range s.publicRoutes() {
 		mux.HandleFunc(route, s.Wrap(h))
 	}
