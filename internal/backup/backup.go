@@ -26,15 +26,15 @@ type Destination interface {
 }
 
 func OpenDestination(p fleet.BackupPlan) (Destination, error) {
-	if host, bucket, prefix, secure, is := p.ParseS3(); is {
+	if host, bucket, prefix, secure, isS3 := p.ParseS3(); isS3 {
 		return openS3Storage(p, host, bucket, prefix, secure)
 	}
 	return folder(p.Destination), nil
 }
 
-// Prepare creates a plan's folder. S3 storage needs no preparation.
-func Prepare(p fleet.BackupPlan) error {
-	if _, _, _, _, is := p.ParseS3(); is {
+// PrepareDestination creates a plan's folder. S3 storage needs no preparation.
+func PrepareDestination(p fleet.BackupPlan) error {
+	if _, _, _, _, isS3 := p.ParseS3(); isS3 {
 		return nil
 	}
 	return folder(p.Destination).prepare()
@@ -43,12 +43,12 @@ func Prepare(p fleet.BackupPlan) error {
 // OpenDestinationOf opens the destination that holds b. It returns fleet.Refused for S3 storage that the plan no longer uses,
 // because its credentials are gone.
 func OpenDestinationOf(p fleet.BackupPlan, b fleet.Backup) (Destination, error) {
-	was := fleet.BackupPlan{Destination: b.Destination}
-	if _, _, _, _, storage := was.ParseS3(); storage && b.Destination != p.Destination {
+	original := fleet.BackupPlan{Destination: b.Destination}
+	if _, _, _, _, isS3 := original.ParseS3(); isS3 && b.Destination != p.Destination {
 		return nil, fleet.Errorf(fleet.Refused, "%s is in %s, which is not the place of the plan any more", b.Name, b.Destination).WithHint("fetch or delete it there yourself")
 	}
 	if b.Destination == p.Destination {
 		return OpenDestination(p)
 	}
-	return OpenDestination(was)
+	return OpenDestination(original)
 }

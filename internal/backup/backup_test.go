@@ -35,7 +35,7 @@ func tempFileWith(t *testing.T, text string) (*os.File, int64) {
 }
 
 // A folder and S3 storage behave the same.
-func TestPlacesKeepWhatTheyAreGiven(t *testing.T) {
+func TestDestinationsStoreOpenAndRemoveFiles(t *testing.T) {
 	t.Parallel()
 	mem := s3mem.New()
 	server := httptest.NewServer(gofakes3.New(mem).Server())
@@ -48,7 +48,7 @@ func TestPlacesKeepWhatTheyAreGiven(t *testing.T) {
 		plan := fleet.BackupPlan{Destination: to, KeyID: "id", Secret: "secret", Region: "eu"}
 		place, err := OpenDestination(plan)
 		if err == nil {
-			err = Prepare(plan)
+			err = PrepareDestination(plan)
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -79,7 +79,7 @@ func TestPlacesKeepWhatTheyAreGiven(t *testing.T) {
 	}
 }
 
-func TestAPlaceSaysWhatIsWrongWithIt(t *testing.T) {
+func TestDestinationErrorsExplainTheCause(t *testing.T) {
 	t.Parallel()
 	server := httptest.NewServer(gofakes3.New(s3mem.New()).Server())
 	t.Cleanup(server.Close)
@@ -118,14 +118,14 @@ func TestABackupOpensForItsRecipientAlone(t *testing.T) {
 	}
 	var sealed bytes.Buffer
 	files := []File{{"secrets.yaml", 6, strings.NewReader("secret")}, {"etcd.db", 4, strings.NewReader("data")}}
-	if err := Write(&sealed, who.Recipient().String(), time.Now(), files); err != nil {
+	if err := WriteArchive(&sealed, who.Recipient().String(), time.Now(), files); err != nil {
 		t.Fatal(err)
 	}
 	if bytes.Contains(sealed.Bytes(), []byte("secret")) {
 		t.Error("it can be read without a key")
 	}
 	read := func(text []byte, key string) (all string, err error) {
-		err = Read(bytes.NewReader(text), []byte(key), func(f File) error {
+		err = ReadArchive(bytes.NewReader(text), []byte(key), func(f File) error {
 			data, err := io.ReadAll(f.Data)
 			all += fmt.Sprintf("%s=%s ", f.Name, data)
 			return err

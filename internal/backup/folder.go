@@ -28,8 +28,8 @@ func (f folder) prepare() error {
 	if err := f.checkPersistent(); err != nil {
 		return err
 	}
-	const words = "Talos Manager keeps backups in this folder. Where this file is missing, it writes none: then the disk may not be mounted.\n"
-	if err := os.WriteFile(filepath.Join(string(f), markerFile), []byte(words), 0o600); err != nil {
+	const markerText = "Talos Manager keeps backups in this folder. Where this file is missing, it writes none: then the disk may not be mounted.\n"
+	if err := os.WriteFile(filepath.Join(string(f), markerFile), []byte(markerText), 0o600); err != nil {
 		return f.wrapError(err)
 	}
 	return nil
@@ -52,20 +52,20 @@ func (f folder) Put(ctx context.Context, name string, file *os.File, size int64)
 	if err := f.checkMounted(); err != nil {
 		return err
 	}
-	at := filepath.Join(string(f), name)
-	to, err := os.OpenFile(at+partialSuffix, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+	target := filepath.Join(string(f), name)
+	partial, err := os.OpenFile(target+partialSuffix, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 	if err != nil {
 		return f.wrapError(err)
 	}
-	_, err = io.Copy(to, contextReader{ctx, io.NewSectionReader(file, 0, size)})
+	_, err = io.Copy(partial, contextReader{ctx, io.NewSectionReader(file, 0, size)})
 	if err == nil {
-		err = to.Sync()
+		err = partial.Sync()
 	}
-	if err = errors.Join(err, to.Close()); err == nil {
-		err = os.Rename(at+partialSuffix, at)
+	if err = errors.Join(err, partial.Close()); err == nil {
+		err = os.Rename(target+partialSuffix, target)
 	}
 	if err != nil {
-		_ = os.Remove(at + partialSuffix)
+		_ = os.Remove(target + partialSuffix)
 		return f.wrapError(err)
 	}
 	if dir, err := os.Open(string(f)); err == nil { // make the rename durable
@@ -86,12 +86,12 @@ func (f folder) Open(_ context.Context, name string) (io.ReadCloser, int64, erro
 	if err != nil {
 		return nil, 0, f.wrapError(err)
 	}
-	is, err := file.Stat()
+	info, err := file.Stat()
 	if err != nil {
 		file.Close()
 		return nil, 0, f.wrapError(err)
 	}
-	return file, is.Size(), nil
+	return file, info.Size(), nil
 }
 
 func (f folder) Remove(_ context.Context, name string) error {

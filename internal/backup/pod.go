@@ -15,8 +15,8 @@ func (f folder) checkPersistent() error {
 	if err != nil {
 		return nil // not Linux, so not in a pod
 	}
-	at, err := filepath.EvalSymlinks(string(f))
-	if err != nil || !isOnEmptyDir(at, string(mounts)) {
+	resolved, err := filepath.EvalSymlinks(string(f))
+	if err != nil || !isOnEmptyDir(resolved, string(mounts)) {
 		return nil
 	}
 	return fleet.Errorf(fleet.Refused, "folder for backups: Kubernetes deletes %s with the pod of the manager, at its next update", string(f)).
@@ -25,17 +25,17 @@ func (f folder) checkPersistent() error {
 
 // isOnEmptyDir reports whether folder is on an emptyDir volume. mounts is in the format of proc_pid_mountinfo(5): the fourth
 // field is the path on the node's disk, the fifth the mount point. Of several mounts at one point, the last wins.
-func isOnEmptyDir(folder, mounts string) (is bool) {
+func isOnEmptyDir(folder, mounts string) (onEmptyDir bool) {
 	longest := 0
 	for line := range strings.Lines(mounts) {
 		fields := strings.Fields(line)
 		if len(fields) < 5 {
 			continue
 		}
-		at := strings.TrimSuffix(strings.ReplaceAll(fields[4], `\040`, " "), "/")
-		if len(at) >= longest && strings.HasPrefix(folder+"/", at+"/") {
-			longest, is = len(at), strings.Contains(fields[3], "/kubernetes.io~empty-dir/")
+		mountPoint := strings.TrimSuffix(strings.ReplaceAll(fields[4], `\040`, " "), "/")
+		if len(mountPoint) >= longest && strings.HasPrefix(folder+"/", mountPoint+"/") {
+			longest, onEmptyDir = len(mountPoint), strings.Contains(fields[3], "/kubernetes.io~empty-dir/")
 		}
 	}
-	return is
+	return onEmptyDir
 }

@@ -2,7 +2,7 @@ package backup
 
 import "testing"
 
-func TestAFolderThatGoesWithThePodIsKnown(t *testing.T) {
+func TestAFolderOnAnEmptyDirIsDetected(t *testing.T) {
 	t.Parallel()
 	const mounts = `1500 1400 0:300 / / ro,relatime master:1 - overlay overlay ro,lowerdir=/a,upperdir=/b
 1501 1500 0:301 / /proc rw,nosuid - proc proc rw

@@ -279,7 +279,7 @@ func readIdentityFile(name string) ([]byte, error) {
 
 // extractBackup decrypts a whole backup and inspects its etcd snapshot. It writes the files to into, unless that is empty.
 func extractBackup(from io.Reader, identity []byte, into string) (facts snapshot.Facts, others []string, err error) {
-	err = backup.Read(from, identity, func(f backup.File) error {
+	err = backup.ReadArchive(from, identity, func(f backup.File) error {
 		if !filepath.IsLocal(f.Name) {
 			return fleet.Errorf(fleet.Invalid, "it has a file called %q", f.Name)
 		}

@@ -134,7 +134,7 @@ const snapshotFile = "etcd.db"
 func unpackForDrill(from io.Reader, key []byte, sandbox *drill.Workspace) (plane drill.ControlPlane, facts snapshot.Facts, err error) {
 	var config []byte
 	var ran drill.Versions
-	err = backup.Read(from, key, func(f backup.File) error {
+	err = backup.ReadArchive(from, key, func(f backup.File) error {
 		switch {
 		case f.Name == snapshotFile:
 			file, err := sandbox.Create(f.Name)

@@ -75,7 +75,7 @@ func (d *drillFixture) addBackup(t *testing.T, name string, data, config []byte)
 	}
 	var sealed bytes.Buffer
 	about := []byte(`{"talos": "v1.13.9", "kubernetes": "v1.36.3", "etcd": "3.6.8"}`)
-	err = backup.Write(&sealed, d.identity.Recipient().String(), time.Now(), []backup.File{
+	err = backup.WriteArchive(&sealed, d.identity.Recipient().String(), time.Now(), []backup.File{
 		{Name: "about.json", Size: int64(len(about)), Data: bytes.NewReader(about)},
 		{Name: "machine-configs/control-plane-1.yaml", Size: int64(len(config)), Data: bytes.NewReader(config)},
 		{Name: "etcd.db", Size: int64(len(data)), Data: bytes.NewReader(data)},

@@ -69,7 +69,7 @@ func (m *Manager) saveBackupPlan(ctx context.Context, actor string, c fleet.Clus
 func checkDestinationWritable(ctx context.Context, p fleet.BackupPlan) error {
 	place, err := backup.OpenDestination(p)
 	if err == nil {
-		err = backup.Prepare(p)
+		err = backup.PrepareDestination(p)
 	}
 	if err != nil {
 		return err

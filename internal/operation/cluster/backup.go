@@ -102,7 +102,7 @@ func (o *Operations) storeBackup(ctx context.Context, run *workflow.Run) error {
 	}
 	defer sealed.Close()
 	sum := sha256.New()
-	if err := backup.Write(io.MultiWriter(sealed, sum), p.Recipient, b.At, files); err != nil {
+	if err := backup.WriteArchive(io.MultiWriter(sealed, sum), p.Recipient, b.At, files); err != nil {
 		return fmt.Errorf("write the backup: %w", err)
 	}
 	if b.Size, err = sealed.file.Seek(0, io.SeekCurrent); err != nil {

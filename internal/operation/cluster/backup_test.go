@@ -86,7 +86,7 @@ func TestAClusterIsBackedUp(t *testing.T) {
 		}
 		var names []string
 		var taken []byte
-		err = backup.Read(bytes.NewReader(text), []byte(who.String()), func(f backup.File) error {
+		err = backup.ReadArchive(bytes.NewReader(text), []byte(who.String()), func(f backup.File) error {
 			names = append(names, f.Name)
 			var data bytes.Buffer
 			if _, err := data.ReadFrom(f.Data); err != nil {

@@ -43,25 +43,25 @@ func ParseRecipient(text string) (age.Recipient, error) {
 }
 
 // Encrypt returns a writer that encrypts for recipient. The caller must close it.
-func Encrypt(to io.Writer, recipient string) (io.WriteCloser, error) {
-	who, err := ParseRecipient(recipient)
+func Encrypt(dst io.Writer, recipient string) (io.WriteCloser, error) {
+	parsed, err := ParseRecipient(recipient)
 	if err != nil {
 		return nil, err
 	}
-	return age.Encrypt(to, who)
+	return age.Encrypt(dst, parsed)
 }
 
 // IsEncrypted reports whether head is the start of an age file.
 func IsEncrypted(head []byte) bool { return bytes.HasPrefix(head, []byte("age-encryption")) }
 
 // Decrypt returns a reader that decrypts with the recipient's secret key.
-func Decrypt(from io.Reader, key []byte) (io.Reader, error) {
+func Decrypt(src io.Reader, key []byte) (io.Reader, error) {
 	identities, err := parseIdentities(key)
 	if err != nil {
 		return nil, err
 	}
-	plain, err := age.Decrypt(from, identities...)
-	if _, other := errors.AsType[*age.NoIdentityMatchError](err); other {
+	plain, err := age.Decrypt(src, identities...)
+	if _, wrongKey := errors.AsType[*age.NoIdentityMatchError](err); wrongKey {
 		return nil, fleet.Errorf(fleet.Refused, "this key does not open the backup").WithHint("use the key of the recipient that the backup was made for")
 	}
 	if err != nil {
@@ -70,22 +70,22 @@ func Decrypt(from io.Reader, key []byte) (io.Reader, error) {
 	return plain, nil
 }
 
-// Write writes files as a tar archive encrypted for recipient.
-func Write(to io.Writer, recipient string, at time.Time, files []File) error {
-	sealed, err := Encrypt(to, recipient)
+// WriteArchive writes files as a tar archive encrypted for recipient.
+func WriteArchive(dst io.Writer, recipient string, modTime time.Time, files []File) error {
+	encrypted, err := Encrypt(dst, recipient)
 	if err != nil {
 		return err
 	}
-	pack := tar.NewWriter(sealed)
+	tw := tar.NewWriter(encrypted)
 	for _, f := range files {
-		if err := pack.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: f.Name, Size: f.Size, Mode: 0o600, ModTime: at, Format: tar.FormatPAX}); err != nil {
+		if err := tw.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: f.Name, Size: f.Size, Mode: 0o600, ModTime: modTime, Format: tar.FormatPAX}); err != nil {
 			return err
 		}
-		if _, err := io.Copy(pack, f.Data); err != nil {
+		if _, err := io.Copy(tw, f.Data); err != nil {
 			return fmt.Errorf("%s: %w", f.Name, err)
 		}
 	}
-	return errors.Join(pack.Close(), sealed.Close())
+	return errors.Join(tw.Close(), encrypted.Close())
 }
 
 // CheckKey returns an error unless key is an age or SSH secret key.
@@ -94,21 +94,21 @@ func CheckKey(key []byte) error {
 	return err
 }
 
-// Read decrypts a backup and calls each for every file in it.
-func Read(from io.Reader, key []byte, each func(File) error) error {
-	plain, err := Decrypt(from, key)
+// ReadArchive decrypts a backup and calls visit for every file in it.
+func ReadArchive(src io.Reader, key []byte, visit func(File) error) error {
+	plain, err := Decrypt(src, key)
 	if err != nil {
 		return err
 	}
-	for pack := tar.NewReader(plain); ; {
-		h, err := pack.Next()
+	for tr := tar.NewReader(plain); ; {
+		h, err := tr.Next()
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
 		if err != nil {
 			return fleet.Errorf(fleet.Invalid, "the backup is not whole: %w", err)
 		}
-		if err := each(File{h.Name, h.Size, pack}); err != nil {
+		if err := visit(File{h.Name, h.Size, tr}); err != nil {
 			return err
 		}
 	}

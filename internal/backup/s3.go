@@ -43,12 +43,12 @@ func (s *s3Storage) Open(ctx context.Context, name string) (io.ReadCloser, int64
 	if err != nil {
 		return nil, 0, s.wrapError(err)
 	}
-	is, err := o.Stat() // GetObject is lazy; this sends the request
+	info, err := o.Stat() // GetObject is lazy; this sends the request
 	if err != nil {
 		o.Close()
 		return nil, 0, s.wrapError(err)
 	}
-	return o, is.Size, nil
+	return o, info.Size, nil
 }
 
 func (s *s3Storage) Remove(ctx context.Context, name string) error {
