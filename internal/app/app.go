@@ -334,7 +334,7 @@ func (a *App) Run(ctx context.Context, l net.Listener) error {
 	var running sync.WaitGroup
 	running.Go(func() { a.Reconciler.Run(ctx) })
 	running.Go(func() { a.resealIfNeeded(ctx) })
-	running.Go(func() { a.Boot.Run(ctx) })
+	running.Go(func() { a.Boot.RunPrerenderer(ctx) })
 	running.Go(func() { a.Images.Run(ctx) })
 	running.Go(func() { a.runBackups(ctx) })
 	running.Go(func() { a.Store.RunCheckpoints(ctx) })

@@ -89,10 +89,10 @@ func (r *rejection) Error() string { return r.reason }
 // final decision and rejects a config that was already served, has expired or is stale. So it is safe to try the cached config
 // first.
 func (h *Handler) claimConfig(ctx context.Context, req request) ([]byte, store.ConfigCode, error) {
-	if made := h.cache.lookup(req); made != nil {
-		err := h.recordServed(ctx, req, made)
+	if rendered := h.cache.lookup(req); rendered != nil {
+		err := h.recordServed(ctx, req, rendered)
 		if fleet.KindOf(err) != fleet.Conflict {
-			return made.config, made.code, err
+			return rendered.config, rendered.code, err
 		}
 	}
 
@@ -104,17 +104,17 @@ func (h *Handler) claimConfig(ctx context.Context, req request) ([]byte, store.C
 		if err := h.checkRequest(ctx, req, configCode); err != nil {
 			return nil, configCode, err
 		}
-		made, err := h.render(ctx, configCode)
+		rendered, err := h.render(ctx, configCode)
 		if err != nil {
 			return nil, configCode, err
 		}
-		give := h.recordServed
+		record := h.recordServed
 		if !configCode.ServedAt.IsZero() {
-			give = h.recordServedAgain
+			record = h.recordServedAgain
 		}
-		err = give(ctx, req, made)
+		err = record(ctx, req, rendered)
 		if fleet.KindOf(err) != fleet.Conflict {
-			return made.config, configCode, err
+			return rendered.config, configCode, err
 		}
 	}
 
@@ -150,20 +150,20 @@ func (h *Handler) render(ctx context.Context, configCode store.ConfigCode) (*ren
 }
 
 // recordServed consumes the code and records the event. After it succeeds, the config must be sent.
-func (h *Handler) recordServed(ctx context.Context, req request, m *renderedConfig) error {
+func (h *Handler) recordServed(ctx context.Context, req request, rendered *renderedConfig) error {
 	err := h.Store.MarkConfigServed(ctx, store.ServedConfig{
-		CodeID: m.code.ID, ServerID: m.code.ServerID, Stamp: m.stamp, At: h.Now(), Source: req.source, Text: "config handed over to UUID " + req.uuid + " at " + req.source,
+		CodeID: rendered.code.ID, ServerID: rendered.code.ServerID, Stamp: rendered.stamp, At: h.Now(), Source: req.source, Text: "config handed over to UUID " + req.uuid + " at " + req.source,
 	})
 	if err == nil {
-		m.served.Store(true)
+		rendered.served.Store(true)
 	}
 	return err
 }
 
 // recordServedAgain records a repeated fetch.
-func (h *Handler) recordServedAgain(ctx context.Context, req request, m *renderedConfig) error {
+func (h *Handler) recordServedAgain(ctx context.Context, req request, rendered *renderedConfig) error {
 	return h.Store.MarkConfigServedAgain(ctx, store.ServedConfig{
-		CodeID: m.code.ID, ServerID: m.code.ServerID, At: h.Now(), Source: req.source, Text: "config handed over once more to UUID " + req.uuid + " at " + req.source,
+		CodeID: rendered.code.ID, ServerID: rendered.code.ServerID, At: h.Now(), Source: req.source, Text: "config handed over once more to UUID " + req.uuid + " at " + req.source,
 	})
 }
 
@@ -182,21 +182,21 @@ func (h *Handler) findCode(ctx context.Context, req request) (store.ConfigCode, 
 	if fleet.KindOf(err) != fleet.NotFound {
 		return configCode, err
 	}
-	if open, err := h.findCodeByUUID(ctx, req.uuid); err == nil { // so that the waiting install learns of the rejection
-		return open, noMatchError(req)
+	if active, err := h.findCodeByUUID(ctx, req.uuid); err == nil { // so that the waiting install learns of the rejection
+		return active, noMatchError(req)
 	}
 	return configCode, noMatchError(req)
 }
 
 // findCodeByUUID returns the open record for a UUID. If two servers share the UUID, both are rejected.
 func (h *Handler) findCodeByUUID(ctx context.Context, uuid string) (store.ConfigCode, error) {
-	open, err := h.Store.ActiveConfigCodes(ctx, uuid, h.Now())
+	active, err := h.Store.ActiveConfigCodes(ctx, uuid, h.Now())
 	switch {
 	case err != nil:
 		return store.ConfigCode{}, err
-	case len(open) == 1:
-		return open[0], nil
-	case len(open) > 1:
+	case len(active) == 1:
+		return active[0], nil
+	case len(active) > 1:
 		return store.ConfigCode{}, &rejection{http.StatusForbidden, "two machines with this UUID are being installed"}
 	}
 	return store.ConfigCode{}, fleet.Errorf(fleet.NotFound, "no install waits for UUID %s", uuid)

@@ -117,7 +117,7 @@ func TestTheRightMachineGetsItsConfigOnce(t *testing.T) {
 }
 
 // The response may be lost, so the server gets the config again, until it is clear that it cannot use it.
-func TestAMachineMayAskAgainSomeTimes(t *testing.T) {
+func TestAMachineMayRefetchAFewTimes(t *testing.T) {
 	h, configCode := openInstallWindow(t, false)
 	first, begun := "", time.Now()
 	const most = 5
@@ -189,7 +189,7 @@ func TestEveryoneElseIsRefusedWithARecordedReason(t *testing.T) {
 	}
 }
 
-func TestOfTwoRequestsAtOnceOneWins(t *testing.T) {
+func TestOneOfTwoConcurrentRequestsWins(t *testing.T) {
 	h, _ := openInstallWindow(t, false)
 	var wg sync.WaitGroup
 	codes := make(chan int, 8)

@@ -22,9 +22,9 @@ type configCache struct {
 type codeHash [sha256.Size]byte
 
 // parseCodeHash returns false if the server has no code.
-func parseCodeHash(a store.ConfigCode) (h codeHash, ok bool) {
-	b, err := hex.DecodeString(a.CodeHash)
-	if a.NoCode || err != nil || len(b) != len(h) {
+func parseCodeHash(code store.ConfigCode) (h codeHash, ok bool) {
+	b, err := hex.DecodeString(code.CodeHash)
+	if code.NoCode || err != nil || len(b) != len(h) {
 		return h, false
 	}
 	return codeHash(b), true
@@ -39,33 +39,33 @@ func (c *configCache) lookup(req request) *renderedConfig {
 		return nil
 	}
 	c.mu.RLock()
-	m := c.configs[sha256.Sum256([]byte(req.code))]
+	rendered := c.configs[sha256.Sum256([]byte(req.code))]
 	c.mu.RUnlock()
-	if m == nil || m.served.Load() || m.code.UUID != req.uuid {
+	if rendered == nil || rendered.served.Load() || rendered.code.UUID != req.uuid {
 		return nil
 	}
-	return m
+	return rendered
 }
 
 // put stores a config unless the cache is full.
-func (c *configCache) put(m *renderedConfig) {
-	code, ok := parseCodeHash(m.code)
+func (c *configCache) put(rendered *renderedConfig) {
+	code, ok := parseCodeHash(rendered.code)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.drop(code)
-	if !ok || c.bytes+len(m.config) > maxCacheBytes {
+	if !ok || c.bytes+len(rendered.config) > maxCacheBytes {
 		return
 	}
 	if c.configs == nil {
 		c.configs = map[codeHash]*renderedConfig{}
 	}
-	c.configs[code] = m
-	c.bytes += len(m.config)
+	c.configs[code] = rendered
+	c.bytes += len(rendered.config)
 }
 
 func (c *configCache) drop(code codeHash) {
-	if m, ok := c.configs[code]; ok {
-		c.bytes -= len(m.config)
+	if rendered, ok := c.configs[code]; ok {
+		c.bytes -= len(rendered.config)
 		delete(c.configs, code)
 	}
 }
@@ -75,27 +75,27 @@ func (c *configCache) drop(code codeHash) {
 func (c *configCache) prune(waiting []store.PendingFetch) (missing []store.ConfigCode) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	waits := make(map[codeHash]bool, len(waiting))
+	pending := make(map[codeHash]bool, len(waiting))
 	for _, w := range waiting {
 		code, ok := parseCodeHash(w.ConfigCode)
 		if !ok {
 			continue
 		}
-		waits[code] = true
-		if m := c.configs[code]; m == nil || m.code.ID != w.ID || m.stamp != w.Stamp {
+		pending[code] = true
+		if rendered := c.configs[code]; rendered == nil || rendered.code.ID != w.ID || rendered.stamp != w.Stamp {
 			missing = append(missing, w.ConfigCode)
 		}
 	}
 	for code := range c.configs {
-		if !waits[code] {
+		if !pending[code] {
 			c.drop(code)
 		}
 	}
 	return missing
 }
 
-// Run renders configs in advance until ctx ends, so that no server waits for rendering during a boot storm.
-func (h *Handler) Run(ctx context.Context) {
+// RunPrerenderer renders configs in advance until ctx ends, so that no server waits for rendering during a boot storm.
+func (h *Handler) RunPrerenderer(ctx context.Context) {
 	changes := h.Store.Changes(ctx)
 	for {
 		begun := time.Now()
@@ -115,17 +115,17 @@ func (h *Handler) fillCache(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	arms := make(chan store.ConfigCode)
-	var all sync.WaitGroup
+	codes := make(chan store.ConfigCode)
+	var wg sync.WaitGroup
 	for range max(1, runtime.GOMAXPROCS(0)/2) {
-		all.Go(func() {
-			for configCode := range arms {
-				m, err := h.render(ctx, configCode)
+		wg.Go(func() {
+			for configCode := range codes {
+				rendered, err := h.render(ctx, configCode)
 				if err != nil {
 					h.Log.Debug("config not made in advance", "server", configCode.ServerID, "error", err) // the server's request will report it
 					continue
 				}
-				h.cache.put(m)
+				h.cache.put(rendered)
 			}
 		})
 	}
@@ -134,11 +134,11 @@ func (h *Handler) fillCache(ctx context.Context) error {
 		if ctx.Err() != nil {
 			break
 		}
-		arms <- configCode
+		codes <- configCode
 	}
 
-	close(arms)
-	all.Wait()
+	close(codes)
+	wg.Wait()
 	return nil
 }
 

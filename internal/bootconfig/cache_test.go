@@ -35,8 +35,8 @@ func newReplicaHandler(t *testing.T, s *store.Store) *Handler {
 // machine is a server and the path of its config request.
 type machine struct{ server, path string }
 
-// booting stores a cluster of n servers with open config codes.
-func booting(t *testing.T, s *store.Store, n int) (fleet.Cluster, []machine) {
+// seedBootingCluster stores a cluster of n servers with open config codes.
+func seedBootingCluster(t *testing.T, s *store.Store, n int) (fleet.Cluster, []machine) {
 	t.Helper()
 	ctx := t.Context()
 	must := func(err error) {
@@ -75,11 +75,11 @@ func booting(t *testing.T, s *store.Store, n int) (fleet.Cluster, []machine) {
 	return c, all
 }
 
-func eventually(t *testing.T, what string, look func() bool) {
+func eventually(t *testing.T, what string, check func() bool) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	if err := wait.Until(ctx, what, 5*time.Millisecond, func(context.Context) (bool, error) { return look(), nil }); err != nil {
+	if err := wait.Until(ctx, what, 5*time.Millisecond, func(context.Context) (bool, error) { return check(), nil }); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -88,7 +88,7 @@ func eventually(t *testing.T, what string, look func() bool) {
 func TestAConfigIsNeverOlderThanTheRecords(t *testing.T) {
 	storetest.EachDatabase(t, func(t *testing.T, d storetest.Database) {
 		here, there := newReplicaHandler(t, d.Open(t)), newReplicaHandler(t, d.Open(t))
-		c, all := booting(t, here.Store, 5)
+		c, all := seedBootingCluster(t, here.Store, 5)
 		for _, h := range []*Handler{here, there} {
 			if err := h.fillCache(t.Context()); err != nil || h.CachedCount() != len(all) {
 				t.Fatalf("%d are ready, %v", h.CachedCount(), err)
@@ -137,10 +137,10 @@ func TestAConfigIsNeverOlderThanTheRecords(t *testing.T) {
 	})
 }
 
-func TestOfAStormEveryMachineGetsItsOwnConfigOnce(t *testing.T) {
+func TestInABootStormEveryMachineGetsItsOwnConfigOnce(t *testing.T) {
 	storetest.EachDatabase(t, func(t *testing.T, d storetest.Database) {
 		h := newReplicaHandler(t, d.Open(t))
-		_, all := booting(t, h.Store, 100)
+		_, all := seedBootingCluster(t, h.Store, 100)
 		if err := h.fillCache(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -179,14 +179,14 @@ func TestOfAStormEveryMachineGetsItsOwnConfigOnce(t *testing.T) {
 	})
 }
 
-func TestConfigsAreMadeAheadAndForgotten(t *testing.T) {
+func TestConfigsArePrerenderedAndEvicted(t *testing.T) {
 	h := newReplicaHandler(t, storetest.SQLite(t).Open(t))
-	_, all := booting(t, h.Store, 3)
+	_, all := seedBootingCluster(t, h.Store, 3)
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		h.Run(ctx)
+		h.RunPrerenderer(ctx)
 	}()
 	eventually(t, "all configs to be made", func() bool { return h.CachedCount() == 3 })
 
@@ -217,7 +217,7 @@ func TestConfigsAreMadeAheadAndForgotten(t *testing.T) {
 	}
 }
 
-func TestOnlySoMuchIsMadeAhead(t *testing.T) {
+func TestTheCacheSizeIsLimited(t *testing.T) {
 	var r configCache
 	big := make([]byte, 1<<20)
 	for i := range 2 * maxCacheBytes >> 20 {
@@ -238,7 +238,7 @@ func TestOnlySoMuchIsMadeAhead(t *testing.T) {
 func TestWithoutTheDatabaseNothingIsServed(t *testing.T) {
 	storetest.EachDatabase(t, func(t *testing.T, d storetest.Database) {
 		h := newReplicaHandler(t, d.Open(t))
-		_, all := booting(t, h.Store, 1)
+		_, all := seedBootingCluster(t, h.Store, 1)
 		if err := h.fillCache(t.Context()); err != nil || h.CachedCount() != 1 {
 			t.Fatal(h.CachedCount(), err)
 		}
@@ -258,9 +258,9 @@ type brokenWriter struct{ http.ResponseWriter }
 
 func (brokenWriter) Write([]byte) (int, error) { return 0, errors.New("connection reset by peer") }
 
-func TestAConfigThatGotLostOnItsWayIsHandedOver(t *testing.T) {
+func TestAConfigLostInTransitIsServedAgain(t *testing.T) {
 	h := newReplicaHandler(t, storetest.SQLite(t).Open(t))
-	_, all := booting(t, h.Store, 1)
+	_, all := seedBootingCluster(t, h.Store, 1)
 	h.ServeHTTP(brokenWriter{httptest.NewRecorder()}, httptest.NewRequest("GET", all[0].path, nil))
 	if status, _ := get(h, all[0].path, "198.51.100.1", ""); status != http.StatusForbidden {
 		t.Errorf("the code opens a second time: %d", status)

@@ -28,8 +28,8 @@ import (
 
 var discardLog = slog.New(slog.DiscardHandler)
 
-// booting is a fleet whose servers all boot at once.
-type booting struct {
+// bootingFleet is a fleet whose servers all boot at once.
+type bootingFleet struct {
 	settings app.Settings
 	machines []machine
 	plain    map[string][]byte // configs by query, for the baseline server
@@ -47,9 +47,9 @@ func (m *machine) query() string { return "uuid=" + m.uuid + "&code=" + m.code }
 const clusterSize = 500
 
 // newFleet stores clusters with n workers in total.
-func newFleet(b *testing.B, settings map[string]string, n int) *booting {
+func newFleet(b *testing.B, settings map[string]string, n int) *bootingFleet {
 	b.Helper()
-	f := &booting{settings: must(app.Read(settings, func(string) string { return "" }, ""))(b)}
+	f := &bootingFleet{settings: must(app.Read(settings, func(string) string { return "" }, ""))(b)}
 	f.settings.SyncInterval, f.settings.CheckInterval = time.Hour, time.Hour
 	f.store = f.start(b).Store
 	ctx := b.Context()
@@ -90,7 +90,7 @@ func newFleet(b *testing.B, settings map[string]string, n int) *booting {
 }
 
 // start starts the program without its listener and without network access.
-func (f *booting) start(b *testing.B) *app.App {
+func (f *bootingFleet) start(b *testing.B) *app.App {
 	b.Helper()
 	nowhere := func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("there is no network") }
 	if f.store != nil {
@@ -102,7 +102,7 @@ func (f *booting) start(b *testing.B) *app.App {
 }
 
 // issueCodes gives every server a new one-time code, as installs do.
-func (f *booting) issueCodes(b *testing.B) {
+func (f *bootingFleet) issueCodes(b *testing.B) {
 	b.Helper()
 	f.round++
 	var all sync.WaitGroup
@@ -126,7 +126,7 @@ func (f *booting) issueCodes(b *testing.B) {
 	all.Wait()
 }
 
-func (f *booting) waitUntilReady(b *testing.B, a *app.App) {
+func (f *bootingFleet) waitUntilReady(b *testing.B, a *app.App) {
 	b.Helper()
 	ctx, cancel := context.WithTimeout(b.Context(), 10*time.Minute)
 	defer cancel()
@@ -136,7 +136,7 @@ func (f *booting) waitUntilReady(b *testing.B, a *app.App) {
 }
 
 // render returns every server's expected config and loads them into the baseline server.
-func (f *booting) render(b *testing.B, a *app.App) (configs [][]byte) {
+func (f *bootingFleet) render(b *testing.B, a *app.App) (configs [][]byte) {
 	b.Helper()
 	servers := map[string]fleet.Server{}
 	for _, s := range must(f.store.Servers(b.Context(), store.ServerFilter{}))(b) {
@@ -154,7 +154,7 @@ func (f *booting) render(b *testing.B, a *app.App) (configs [][]byte) {
 
 // fetchAll makes every server fetch its config once, over the given number of keep-alive connections. configs holds the expected
 // responses; nil accepts any config.
-func (f *booting) fetchAll(b *testing.B, address string, connections int, configs [][]byte) stormStats {
+func (f *bootingFleet) fetchAll(b *testing.B, address string, connections int, configs [][]byte) stormStats {
 	b.Helper()
 	conns := make([]net.Conn, connections)
 	for i := range conns {
@@ -221,24 +221,24 @@ func fetch(conn net.Conn, in *bufio.Reader, query string, body []byte) (status i
 }
 
 // checkServed verifies that every server is recorded as served, with an event.
-func (f *booting) checkServed(b *testing.B) {
+func (f *bootingFleet) checkServed(b *testing.B) {
 	b.Helper()
 	if left := must(f.store.PendingFetches(b.Context(), time.Now()))(b); len(left) > 0 {
 		b.Fatalf("%d machines are not recorded as served", len(left))
 	}
-	told := map[string]int{}
+	events := map[string]int{}
 	for _, e := range must(f.store.Events(b.Context(), store.EventFilter{Verb: "config.served"}))(b) {
-		told[e.TargetID]++
+		events[e.TargetID]++
 	}
 	for _, m := range f.machines {
-		if told[m.server] != f.round {
-			b.Fatalf("server %s: %d events of %d", m.server, told[m.server], f.round)
+		if events[m.server] != f.round {
+			b.Fatalf("server %s: %d events of %d", m.server, events[m.server], f.round)
 		}
 	}
 }
 
 // checkRefused verifies that no code works twice.
-func (f *booting) checkRefused(b *testing.B, address string) {
+func (f *bootingFleet) checkRefused(b *testing.B, address string) {
 	b.Helper()
 	conn := must(net.Dial("tcp", address))(b)
 	defer conn.Close()

@@ -52,11 +52,11 @@ func benchmarkStorm(b *testing.B, settings map[string]string) {
 }
 
 // runColdStorm measures a program that has just started and has an empty cache.
-func runColdStorm(b *testing.B, f *booting) {
+func runColdStorm(b *testing.B, f *bootingFleet) {
 	a := f.start(b)
 	f.issueCodes(b)
 	address := serve(b, func(ctx context.Context, l net.Listener) error {
-		return httpd.Serve(ctx, l, httpd.Options{Handler: a.Handler, Log: discardLog}) // not Run, which would fill the cache
+		return httpd.Serve(ctx, l, httpd.Options{Handler: a.Handler, Log: discardLog}) // not App.Run, which would fill the cache
 	})
 	got := f.fetchAll(b, address, 256, nil)
 	f.checkServed(b)
@@ -65,7 +65,7 @@ func runColdStorm(b *testing.B, f *booting) {
 }
 
 // runWarmStorm measures a program with a full cache, alternating with the baseline server.
-func runWarmStorm(b *testing.B, f *booting, conns int) {
+func runWarmStorm(b *testing.B, f *bootingFleet, conns int) {
 	a := f.start(b)
 	address := serve(b, a.Run)
 	plain := serve(b, func(ctx context.Context, l net.Listener) error {
@@ -95,7 +95,7 @@ func runWarmStorm(b *testing.B, f *booting, conns int) {
 }
 
 // serveBaseline is the upper bound: a handler that does nothing but send the bytes.
-func (f *booting) serveBaseline(w http.ResponseWriter, r *http.Request) {
+func (f *bootingFleet) serveBaseline(w http.ResponseWriter, r *http.Request) {
 	config := f.plain[r.URL.RawQuery]
 	w.Header().Set("Content-Type", "application/yaml")
 	w.Header().Set("Content-Length", strconv.Itoa(len(config)))

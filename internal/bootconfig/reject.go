@@ -16,31 +16,31 @@ func (h *Handler) reject(ctx context.Context, w http.ResponseWriter, req request
 	if !expected {
 		rej = &rejection{http.StatusServiceUnavailable, "the config cannot be made: " + err.Error()}
 	}
-	var unrecorded error
+	var recordErr error
 	if configCode.ID != "" {
-		unrecorded = h.Store.RecordRefusedFetch(ctx, configCode.ID, rej.reason)
+		recordErr = h.Store.RecordRefusedFetch(ctx, configCode.ID, rej.reason)
 	}
 	if configCode.ID == "" || configCode.Refusal != rej.reason {
-		h.reportRejection(ctx, req, configCode, rej, unrecorded)
+		h.reportRejection(ctx, req, configCode, rej, recordErr)
 	}
 	http.Error(w, "not now", rej.status)
 }
 
 // reportRejection logs a rejection, and records an event if it concerns an install or a code. It is throttled to a few a minute,
 // because anyone can send requests. A server that retries for hours is reported once per reason.
-func (h *Handler) reportRejection(ctx context.Context, req request, configCode store.ConfigCode, rej *rejection, unrecorded error) {
+func (h *Handler) reportRejection(ctx context.Context, req request, configCode store.ConfigCode, rej *rejection, recordErr error) {
 	subject := configCode.ID
 	if subject == "" && req.code != "" {
 		subject = "codes"
 	}
-	yes, suppressed := h.throttle.allow(subject, h.Now())
-	if !yes {
+	allowed, suppressed := h.throttle.allow(subject, h.Now())
+	if !allowed {
 		return
 	}
 
 	if subject != "" {
 		if e := h.Store.Audit(ctx, "machine", "config.refused", "server", configCode.ServerID, "a request from "+req.source+" was refused: "+rej.reason); e != nil {
-			unrecorded = e
+			recordErr = e
 		}
 	}
 
@@ -49,14 +49,14 @@ func (h *Handler) reportRejection(ctx context.Context, req request, configCode s
 		level = slog.LevelError
 	}
 
-	more := []any{"server", configCode.ServerID, "uuid", req.uuid, "source", req.source, "why", rej.reason}
+	attrs := []any{"server", configCode.ServerID, "uuid", req.uuid, "source", req.source, "why", rej.reason}
 	if suppressed > 0 {
-		more = append(more, "untold", suppressed)
+		attrs = append(attrs, "untold", suppressed)
 	}
-	if unrecorded != nil {
-		more = append(more, "unrecorded", unrecorded)
+	if recordErr != nil {
+		attrs = append(attrs, "unrecorded", recordErr)
 	}
-	h.Log.Log(ctx, level, "config refused", more...)
+	h.Log.Log(ctx, level, "config refused", attrs...)
 }
 
 // reportThrottle counts rejections by subject.
