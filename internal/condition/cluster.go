@@ -36,24 +36,24 @@ type Cluster struct {
 	Workers, ReadyWorkers             int
 }
 
-// OfCluster returns the condition of a cluster. latest are the newest operations on the cluster itself.
-func OfCluster(c fleet.Cluster, nodes []Node, latest ...fleet.Operation) Cluster {
+// OfCluster returns the condition of a cluster. latestOps are the newest operations on the cluster itself.
+func OfCluster(c fleet.Cluster, nodes []Node, latestOps ...fleet.Operation) Cluster {
 	out := Cluster{}
 	for _, n := range nodes {
-		all, ready := &out.Workers, &out.ReadyWorkers
+		total, ready := &out.Workers, &out.ReadyWorkers
 		if n.Role == fleet.ControlPlane {
-			all, ready = &out.ControlPlanes, &out.ReadyControlPlanes
+			total, ready = &out.ControlPlanes, &out.ReadyControlPlanes
 		}
-		*all++
+		*total++
 		if n.State == fleet.Ready {
 			*ready++
 		}
 	}
-	sums := groupNodes(nodes, latest)
+	groups := groupNodes(nodes, latestOps)
 	if c.BootstrappedAt.IsZero() {
-		out.Condition = ofNewCluster(c, out, sums)
+		out.Condition = ofNewCluster(c, out, groups)
 	} else {
-		out.Condition = ofBootstrappedCluster(c, out, sums)
+		out.Condition = ofBootstrappedCluster(c, out, groups)
 	}
 	return out
 }
@@ -68,35 +68,35 @@ func (c Cluster) WithFaults(faults []fleet.Fault) Cluster {
 	if c.Code != Healthy || len(faults) == 0 || !faults[0].Urgent {
 		return c
 	}
-	why := fleet.Capitalize(faults[0].String())
+	reason := fleet.Capitalize(faults[0].String())
 	if more := len(faults) - 1; more > 0 {
-		why += fmt.Sprintf(", and %d more", more)
+		reason += fmt.Sprintf(", and %d more", more)
 	}
-	c.Condition = Condition{Attention, Degraded, "Degraded", why, faults[0].Since}
+	c.Condition = Condition{Attention, Degraded, "Degraded", reason, faults[0].Since}
 	return c
 }
 
 // ofNewCluster returns the condition of a cluster whose etcd was never started.
-func ofNewCluster(c fleet.Cluster, counts Cluster, s nodeGroups) Condition {
+func ofNewCluster(c fleet.Cluster, counts Cluster, groups nodeGroups) Condition {
 	switch {
 	case counts.ControlPlanes+counts.Workers == 0:
 		return Condition{Attention, Empty, "Empty", "Assign servers to it", c.CreatedAt}
-	case s.asks.count > 0:
-		return s.asks.condition(Attention, Asks, "")
-	case s.stopped.count > 0:
-		return s.stopped.condition(Broken, Stopped, "")
+	case groups.asking.count > 0:
+		return groups.asking.condition(Attention, Asks, "")
+	case groups.stopped.count > 0:
+		return groups.stopped.condition(Broken, Stopped, "")
 	case counts.ControlPlanes == 0:
 		return Condition{Attention, NotBootstrapped, "No control plane", "Assign a server as control plane", c.CreatedAt}
-	case s.busy.count > 0:
-		return s.busy.condition(Working, Busy, "Coming up")
-	case s.unadopted.count > 0:
-		return s.unadopted.condition(Attention, Unadopted, "")
+	case groups.busy.count > 0:
+		return groups.busy.condition(Working, Busy, "Coming up")
+	case groups.unadopted.count > 0:
+		return groups.unadopted.condition(Attention, Unadopted, "")
 	}
 	return Condition{Attention, NotBootstrapped, "Not installed", "Install its control planes", c.CreatedAt}
 }
 
 // ofBootstrappedCluster returns the condition of a bootstrapped cluster. Where a health check has not run yet, it goes by the nodes.
-func ofBootstrappedCluster(c fleet.Cluster, counts Cluster, s nodeGroups) Condition {
+func ofBootstrappedCluster(c fleet.Cluster, counts Cluster, groups nodeGroups) Condition {
 	h := c.Health
 	switch {
 	case counts.ControlPlanes+counts.Workers == 0: // its recorded health is outdated
@@ -107,34 +107,34 @@ func ofBootstrappedCluster(c fleet.Cluster, counts Cluster, s nodeGroups) Condit
 		return Condition{Broken, NoQuorum, "No quorum", describeQuorum(h), h.Etcd.Since}
 	case h.API.Known() && !h.API.OK:
 		return Condition{Broken, NoAPI, "No answer", fleet.Capitalize(h.API.Reason), h.API.Since}
-	case !h.API.Known() && counts.ReadyControlPlanes == 0 && s.busy.count == 0 && s.down.count > 0:
-		return s.down.condition(Broken, NoAPI, "Down")
-	case s.down.count > 0:
-		return s.down.condition(downLevel(counts), Degraded, "Degraded")
-	case s.asks.count > 0:
-		return s.asks.condition(Attention, Asks, "")
-	case s.stopped.count > 0:
-		return s.stopped.condition(Attention, Stopped, "")
+	case !h.API.Known() && counts.ReadyControlPlanes == 0 && groups.busy.count == 0 && groups.down.count > 0:
+		return groups.down.condition(Broken, NoAPI, "Down")
+	case groups.down.count > 0:
+		return groups.down.condition(levelWithNodesDown(counts), Degraded, "Degraded")
+	case groups.asking.count > 0:
+		return groups.asking.condition(Attention, Asks, "")
+	case groups.stopped.count > 0:
+		return groups.stopped.condition(Attention, Stopped, "")
 	case h.Endpoint.Known() && !h.Endpoint.OK:
 		return Condition{Attention, Degraded, "Degraded", fleet.Capitalize(h.Endpoint.Reason), h.Endpoint.Since}
 	case h.Talos.Known() && !h.Talos.OK:
 		return Condition{Attention, Degraded, "Degraded", h.Talos.Reason, h.Talos.Since}
-	case s.busy.count > 0 && counts.ReadyControlPlanes == 0:
-		return s.busy.condition(Working, Busy, "Coming up")
-	case s.busy.count > 0:
-		return s.busy.condition(Working, Busy, "Growing")
+	case groups.busy.count > 0 && counts.ReadyControlPlanes == 0:
+		return groups.busy.condition(Working, Busy, "Coming up")
+	case groups.busy.count > 0:
+		return groups.busy.condition(Working, Busy, "Growing")
 	case counts.ReadyControlPlanes == 0:
 		return Condition{Level: Attention, Code: Degraded, Word: "No control plane", Reason: "None of its control planes is a node that is known to run"}
 	}
 
-	why := ""
-	if rest := counts.ControlPlanes + counts.Workers - counts.ReadyControlPlanes - counts.ReadyWorkers - s.unadopted.count; rest > 0 {
-		why = fmt.Sprintf("Not installed yet: %d of its servers", rest)
+	reason := ""
+	if rest := counts.ControlPlanes + counts.Workers - counts.ReadyControlPlanes - counts.ReadyWorkers - groups.unadopted.count; rest > 0 {
+		reason = fmt.Sprintf("Not installed yet: %d of its servers", rest)
 	}
-	if s.unadopted.count > 0 {
-		why = strings.TrimPrefix(fmt.Sprintf("%s. Not taken over yet: %d of its nodes", why, s.unadopted.count), ". ")
+	if groups.unadopted.count > 0 {
+		reason = strings.TrimPrefix(fmt.Sprintf("%s. Not taken over yet: %d of its nodes", reason, groups.unadopted.count), ". ")
 	}
-	return Condition{OK, Healthy, "Healthy", why, laterTime(laterTime(h.API.Since, h.Etcd.Since), s.lastReady)}
+	return Condition{OK, Healthy, "Healthy", reason, laterTime(laterTime(h.API.Since, h.Etcd.Since), groups.lastReady)}
 }
 
 // describeQuorum says how many etcd members run and how many are needed. If enough run, it returns etcd's recorded problem.
@@ -146,8 +146,8 @@ func describeQuorum(h fleet.ClusterHealth) string {
 	return fleet.Capitalize(h.Etcd.Reason)
 }
 
-// downLevel returns Broken if a control plane, or more than half of the workers, is not Ready, and else Attention.
-func downLevel(counts Cluster) Level {
+// levelWithNodesDown returns Broken if a control plane, or more than half of the workers, is not Ready, and else Attention.
+func levelWithNodesDown(counts Cluster) Level {
 	if counts.ReadyControlPlanes < counts.ControlPlanes || counts.ReadyWorkers*2 < counts.Workers {
 		return Broken
 	}
@@ -156,9 +156,9 @@ func downLevel(counts Cluster) Level {
 
 // nodeGroups sorts the nodes of a cluster by their condition.
 type nodeGroups struct {
-	down, stopped, asks, busy nodeGroup
-	unadopted                 nodeGroup // already running, but not taken over
-	lastReady                 time.Time // when the last node became Ready
+	down, stopped, asking, busy nodeGroup
+	unadopted                   nodeGroup // already running, but not taken over
+	lastReady                   time.Time // when the last node became Ready
 }
 
 // nodeGroup collects nodes with the same condition. It keeps the first node's word and reason, and the earliest time.
@@ -186,47 +186,47 @@ const maxNamesShown = 3
 
 // condition returns one condition for the whole group. An empty word means the first node's.
 func (g *nodeGroup) condition(level Level, code Code, word string) Condition {
-	who := fmt.Sprintf("%d servers", g.count)
+	subject := fmt.Sprintf("%d servers", g.count)
 	if g.count <= maxNamesShown {
 		slices.SortFunc(g.names, fleet.CompareNames)
-		who = strings.Join(g.names, ", ")
+		subject = strings.Join(g.names, ", ")
 	}
 	if word != "" {
-		who += ": " + g.word
+		subject += ": " + g.word
 	}
 	if g.count == 1 && g.reason != "" {
-		who += ". " + g.reason
+		subject += ". " + g.reason
 	}
-	return Condition{level, code, cmp.Or(word, g.word), who, g.since}
+	return Condition{level, code, cmp.Or(word, g.word), subject, g.since}
 }
 
-func groupNodes(nodes []Node, latest []fleet.Operation) (s nodeGroups) {
+func groupNodes(nodes []Node, latestOps []fleet.Operation) (groups nodeGroups) {
 	for _, n := range nodes {
 		switch n.Condition.Code {
 		case NotReady, Missing:
-			s.down.add(n.Name, n.Condition)
+			groups.down.add(n.Name, n.Condition)
 		case Stopped:
-			s.stopped.add(n.Name, n.Condition)
+			groups.stopped.add(n.Name, n.Condition)
 		case Asks:
-			s.asks.add(n.Name, n.Condition)
+			groups.asking.add(n.Name, n.Condition)
 		case Busy, Joining:
-			s.busy.add(n.Name, n.Condition)
+			groups.busy.add(n.Name, n.Condition)
 		case Unadopted:
-			s.unadopted.add(n.Name, n.Condition)
+			groups.unadopted.add(n.Name, n.Condition)
 		case Ready:
-			s.lastReady = laterTime(s.lastReady, n.Condition.Since)
+			groups.lastReady = laterTime(groups.lastReady, n.Condition.Since)
 		}
 	}
 
-	for _, op := range latest {
+	for _, op := range latestOps {
 		cond := Condition{Word: stoppedWord(op.Kind), Reason: fleet.Capitalize(describeFailure(op)), Since: op.FinishedAt}
 		switch op.State {
 		case fleet.Asking:
-			s.asks.add("etcd", Condition{Word: "Asks", Reason: op.Question.Title, Since: op.UpdatedAt})
+			groups.asking.add("etcd", Condition{Word: "Asks", Reason: op.Question.Title, Since: op.UpdatedAt})
 		case fleet.Failed:
-			s.stopped.add(cmp.Or(verb.ByKind(op.Kind).Part, "etcd"), cond)
+			groups.stopped.add(cmp.Or(verb.ByKind(op.Kind).Part, "etcd"), cond)
 		}
 	}
 
-	return s
+	return groups
 }

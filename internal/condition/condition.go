@@ -66,9 +66,9 @@ func OfServer(s fleet.Server, latest *fleet.Operation) Condition {
 	case active && (!unhealthy || verb.ByKind(op.Kind).StopsNode):
 		return Condition{Working, Busy, verb.ByKind(op.Kind).ProgressTitle, DescribeProgress(op), op.CreatedAt}
 	case !s.MissingAt.IsZero():
-		return Condition{absenceLevel(unhealthy), Missing, "Missing", "Its account does not list it any more", s.MissingAt}
+		return Condition{levelOfAbsentServer(unhealthy), Missing, "Missing", "Its account does not list it any more", s.MissingAt}
 	case isLeftInRescue(s, op):
-		return Condition{absenceLevel(unhealthy), InRescue, "In rescue", "It runs the rescue system, not a system of its own", op.FinishedAt}
+		return Condition{levelOfAbsentServer(unhealthy), InRescue, "In rescue", "It runs the rescue system, not a system of its own", op.FinishedAt}
 	case unhealthy:
 		return Condition{Broken, NotReady, "Not Ready", cmp.Or(fleet.Capitalize(s.StateReason), "Its node was Ready and is not any more"), s.StateSince}
 	case op.State == fleet.Failed && s.State == fleet.Ready:
@@ -102,8 +102,8 @@ func ofServerState(s fleet.Server, op fleet.Operation) Condition {
 	case fleet.Configured:
 		return Condition{Working, Joining, "Joining", "It runs Talos; its node is not Ready yet", s.StateSince}
 	case fleet.Broken:
-		why := cmp.Or(cancelled, "Its disk was written, but it is no node yet")
-		return Condition{Broken, Stopped, stoppedWord(verb.Install.Kind), why, laterTime(op.FinishedAt, s.StateSince)}
+		reason := cmp.Or(cancelled, "Its disk was written, but it is no node yet")
+		return Condition{Broken, Stopped, stoppedWord(verb.Install.Kind), reason, laterTime(op.FinishedAt, s.StateSince)}
 	}
 
 	switch {
@@ -120,8 +120,8 @@ func ofServerState(s fleet.Server, op fleet.Operation) Condition {
 	return Condition{Level: Attention, Code: NotInstalled, Word: "Not installed", Reason: cmp.Or(cancelled, "Install Talos to make it a node")}
 }
 
-// absenceLevel returns the level for a server that is missing or in rescue. It is worse if a node went down with it.
-func absenceLevel(unhealthy bool) Level {
+// levelOfAbsentServer returns the level for a server that is missing or in rescue. It is worse if a node went down with it.
+func levelOfAbsentServer(unhealthy bool) Level {
 	if unhealthy {
 		return Broken
 	}

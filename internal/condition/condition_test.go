@@ -72,7 +72,7 @@ func operationsInEachState(kind string) []*fleet.Operation {
 }
 
 // Covers every combination of a server's record and its newest operation.
-func TestHowServersDo(t *testing.T) {
+func TestServerConditions(t *testing.T) {
 	var b strings.Builder
 	for _, state := range []fleet.State{fleet.Known, fleet.Installing, fleet.Configured, fleet.Ready, fleet.Unhealthy, fleet.Broken} {
 		for _, kind := range []string{"server.install", "server.rescue", "server.vswitch"} {
@@ -147,10 +147,10 @@ func parseNodes(words string) (all []condition.Node) {
 	return all
 }
 
-func TestHowClustersDo(t *testing.T) {
+func TestClusterConditions(t *testing.T) {
 	well := fleet.HealthStatus{OK: true, Since: noon}
-	bad := func(why string) fleet.HealthStatus {
-		return fleet.HealthStatus{Since: noon.Add(time.Hour), Reason: why}
+	bad := func(reason string) fleet.HealthStatus {
+		return fleet.HealthStatus{Since: noon.Add(time.Hour), Reason: reason}
 	}
 	fine := fleet.ClusterHealth{API: well, Endpoint: well, Etcd: well}
 	var b strings.Builder
@@ -198,7 +198,7 @@ func TestHowClustersDo(t *testing.T) {
 	checkGolden(t, "clusters.txt", b.String())
 }
 
-func TestHowOperationsDo(t *testing.T) {
+func TestOperationConditions(t *testing.T) {
 	var b strings.Builder
 	for _, op := range operationsInEachState("server.install")[1:] {
 		writeCondition(&b, string(op.State), condition.OfOperation(*op))
