@@ -95,11 +95,11 @@ func PushRealImages(t *testing.T, host string) (etcd, api string) {
 // PushImage pushes an image with the given programs for this architecture.
 func PushImage(t *testing.T, ref string, programs map[string][]byte) v1.Image {
 	t.Helper()
-	var text bytes.Buffer
+	var layer bytes.Buffer
 	for _, data := range programs {
-		text.Grow(len(data) + 4096)
+		layer.Grow(len(data) + 4096)
 	}
-	out := tar.NewWriter(&text)
+	out := tar.NewWriter(&layer)
 	for name, data := range programs {
 		if err := out.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: "usr/local/bin/" + name, Size: int64(len(data)), Mode: 0o755}); err != nil {
 			t.Fatal(err)
@@ -111,21 +111,21 @@ func PushImage(t *testing.T, ref string, programs map[string][]byte) v1.Image {
 	if err := out.Close(); err != nil {
 		t.Fatal(err)
 	}
-	i, err := mutate.ConfigFile(mutate.MediaType(empty.Image, types.OCIManifestSchema1), &v1.ConfigFile{OS: "linux", Architecture: runtime.GOARCH})
+	img, err := mutate.ConfigFile(mutate.MediaType(empty.Image, types.OCIManifestSchema1), &v1.ConfigFile{OS: "linux", Architecture: runtime.GOARCH})
 	if err == nil {
-		i, err = mutate.AppendLayers(i, static.NewLayer(text.Bytes(), types.OCIUncompressedLayer))
+		img, err = mutate.AppendLayers(img, static.NewLayer(layer.Bytes(), types.OCIUncompressedLayer))
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	to, err := name.ParseReference(ref)
+	parsed, err := name.ParseReference(ref)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := remote.Write(to, i); err != nil {
+	if err := remote.Write(parsed, img); err != nil {
 		t.Fatal(err)
 	}
-	return i
+	return img
 }
 
 // clusterSecrets is generated once, because its RSA key takes a second.
