@@ -124,7 +124,7 @@ func (p *program) startFromBackup(ctx context.Context, c *client.Client, cluster
 	if !facts.Encrypted {
 		p.notef("none of its Secrets is encrypted: the drill cannot tell whether its keys fit")
 	}
-	return sandbox.Start(ctx, plane, snapshotFile)
+	return sandbox.RestoreAndCount(ctx, plane, snapshotFile)
 }
 
 const snapshotFile = "etcd.db"
@@ -137,7 +137,7 @@ func unpackForDrill(from io.Reader, key []byte, sandbox *drill.Workspace) (plane
 	err = backup.ReadArchive(from, key, func(f backup.File) error {
 		switch {
 		case f.Name == snapshotFile:
-			file, err := sandbox.Create(f.Name)
+			file, err := sandbox.CreateFile(f.Name)
 			if err != nil {
 				return err
 			}

@@ -5,7 +5,7 @@
 // services are removed from the copy before it starts. All files are in one private folder that is deleted afterwards, or by the
 // next drill if the process is killed.
 //
-//	Open ─ Create (the snapshot) ─ Start ─ Close
+//	Open ─ CreateFile (the snapshot) ─ RestoreAndCount ─ Close
 package drill
 
 import (
@@ -45,12 +45,12 @@ func Open(dir string) (*Workspace, error) {
 		lock.Close()
 		return nil, fleet.Errorf(fleet.Conflict, "another drill runs in %s", dir).WithHint("wait until it has ended, or name another folder with --cache-dir")
 	}
-	r := &Workspace{Logf: func(string, ...any) {}, dir: dir, runDir: filepath.Join(dir, "run"), lock: lock, ports: freePorts}
-	if err := errors.Join(os.RemoveAll(r.runDir), os.Mkdir(r.runDir, 0o700)); err != nil {
+	w := &Workspace{Logf: func(string, ...any) {}, dir: dir, runDir: filepath.Join(dir, "run"), lock: lock, ports: freePorts}
+	if err := errors.Join(os.RemoveAll(w.runDir), os.Mkdir(w.runDir, 0o700)); err != nil {
 		lock.Close()
 		return nil, wrapDiskError(dir, err)
 	}
-	return r, nil
+	return w, nil
 }
 
 // Close deletes the drill's files, except the image cache, and releases the lock.
@@ -58,8 +58,8 @@ func (w *Workspace) Close() error {
 	return errors.Join(os.RemoveAll(w.runDir), w.lock.Close())
 }
 
-// Create creates a file that Close deletes.
-func (w *Workspace) Create(name string) (*os.File, error) {
+// CreateFile creates a file that Close deletes.
+func (w *Workspace) CreateFile(name string) (*os.File, error) {
 	file, err := os.OpenFile(w.path(name), os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600)
 	return file, wrapDiskError(w.dir, err)
 }
@@ -84,28 +84,28 @@ type Result struct {
 	Kubernetes, Etcd           string // the images that ran
 }
 
-// Start runs etcd from a snapshot in the workspace and kube-apiserver on top of it, and counts the objects. A fleet.Invalid
+// RestoreAndCount runs etcd from a snapshot in the workspace and kube-apiserver on top of it, and counts the objects. A fleet.Invalid
 // error is a fault of the backup. A fleet.Unavailable error means that nothing could be started, and says nothing about the
 // backup. All other errors are faults of this machine.
-func (w *Workspace) Start(ctx context.Context, p ControlPlane, snapshot string) (f Result, err error) {
+func (w *Workspace) RestoreAndCount(ctx context.Context, p ControlPlane, snapshot string) (result Result, err error) {
 	if runtime.GOOS != "linux" {
-		return f, fleet.Errorf(fleet.Unavailable, "the programs of a control plane run on Linux, and this is %s", runtime.GOOS).WithHint("try it on a machine with Linux")
+		return result, fleet.Errorf(fleet.Unavailable, "the programs of a control plane run on Linux, and this is %s", runtime.GOOS).WithHint("try it on a machine with Linux")
 	}
 	etcd, err := w.ensureBinaries(ctx, p.Etcd, "etcd", "etcdutl")
 	if err != nil {
-		return f, err
+		return result, err
 	}
 	api, err := w.ensureBinaries(ctx, p.APIServer, "kube-apiserver")
 	if err != nil {
-		return f, err
+		return result, err
 	}
-	f.Etcd, f.Kubernetes = p.Etcd, p.APIServer
+	result.Etcd, result.Kubernetes = p.Etcd, p.APIServer
 	w.Logf("start etcd and the Kubernetes API from it, on this machine alone")
 
-	for try := 1; ; try++ { // a free port may be taken before it is used
-		err = w.runOnce(ctx, p, snapshot, etcd, api, &f)
-		if !errors.Is(err, errPortTaken) || try == 5 {
-			return f, err
+	for attempt := 1; ; attempt++ { // a free port may be taken before it is used
+		err = w.restoreAndCountOnce(ctx, p, snapshot, etcd, api, &result)
+		if !errors.Is(err, errPortTaken) || attempt == 5 {
+			return result, err
 		}
 		w.Logf("%v: once more with others", err)
 	}

@@ -26,15 +26,15 @@ import (
 // openWorkspace returns a workspace with a real cluster's snapshot in it.
 func openWorkspace(t *testing.T, dir string) *Workspace {
 	t.Helper()
-	r, err := Open(dir)
+	w, err := Open(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.Logf = t.Logf
-	if err := r.writeFile("etcd.db", drilltest.Snapshot(t)); err != nil {
+	w.Logf = t.Logf
+	if err := w.writeFile("etcd.db", drilltest.Snapshot(t)); err != nil {
 		t.Fatal(err)
 	}
-	return r
+	return w
 }
 
 func newControlPlane(t *testing.T, etcd, api, key string) ControlPlane {
@@ -47,7 +47,7 @@ func newControlPlane(t *testing.T, etcd, api, key string) ControlPlane {
 }
 
 // With the wrong encryption key a cluster starts but is useless. A taken port is retried. The command's test covers a successful restore.
-func TestSecretsThatDoNotOpenFailADrill(t *testing.T) {
+func TestUndecryptableSecretsFailADrill(t *testing.T) {
 	server, at := drilltest.StartRegistry(t)
 	etcd, api := drilltest.PushRealImages(t, at)
 	dir := t.TempDir()
@@ -66,7 +66,7 @@ func TestSecretsThatDoNotOpenFailADrill(t *testing.T) {
 		return all, err
 	}
 	p := newControlPlane(t, etcd, api, strings.Repeat("A", 43)+"=")
-	_, err = r.Start(t.Context(), p, "etcd.db")
+	_, err = r.RestoreAndCount(t.Context(), p, "etcd.db")
 	if fleet.KindOf(err) != fleet.Invalid || !strings.Contains(err.Error(), "secrets in the snapshot do not open with the keys") || tries != 2 {
 		t.Fatalf("after %d tries it says %v", tries, err)
 	}
@@ -80,7 +80,7 @@ func TestSecretsThatDoNotOpenFailADrill(t *testing.T) {
 		}
 	}
 	r.ports = func(n int) ([]string, error) { stop(); return freePorts(n) }
-	if _, err = r.Start(stopped, p, "etcd.db"); !errors.Is(err, context.Canceled) {
+	if _, err = r.RestoreAndCount(stopped, p, "etcd.db"); !errors.Is(err, context.Canceled) {
 		t.Errorf("after Ctrl-C it says %v", err)
 	}
 	if err := r.Close(); err != nil {
@@ -177,7 +177,7 @@ func TestNothingOutlivesAKilledDrill(t *testing.T) {
 }
 
 // No program runs from an image that does not match its digest or the architecture, or from a modified cache.
-func TestOnlyWhatItsDigestSaysIsRun(t *testing.T) {
+func TestOnlyVerifiedImagesAreRun(t *testing.T) {
 	t.Parallel()
 	server, at := drilltest.StartRegistry(t)
 	r, err := Open(t.TempDir())

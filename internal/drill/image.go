@@ -46,30 +46,30 @@ func (b binaries) path(name string) string { return filepath.Join(b.dir, name) }
 // image otherwise.
 func (w *Workspace) ensureBinaries(ctx context.Context, imageRef string, names ...string) (binaries, error) {
 	id := sha256.Sum256([]byte(imageRef + " " + runtime.GOARCH))
-	p := binaries{dir: filepath.Join(w.dir, "images", hex.EncodeToString(id[:16]))}
-	if p.verifyCache(names) {
-		return p, nil
+	cached := binaries{dir: filepath.Join(w.dir, "images", hex.EncodeToString(id[:16]))}
+	if cached.verifyCache(names) {
+		return cached, nil
 	}
-	if err := os.RemoveAll(p.dir); err != nil {
-		return p, wrapDiskError(w.dir, err)
+	if err := os.RemoveAll(cached.dir); err != nil {
+		return cached, wrapDiskError(w.dir, err)
 	}
 
 	w.Logf("fetch %s", imageRef)
 	ctx, cancel := context.WithTimeout(ctx, pullTimeout)
 	defer cancel()
-	found, err := pullImage(ctx, imageRef)
+	img, err := pullImage(ctx, imageRef)
 	if err != nil {
-		return p, err
+		return cached, err
 	}
-	taken := binaries{Image: imageRef, Sums: map[string]string{}, dir: w.path("image")}
-	defer os.RemoveAll(taken.dir)
-	if err := taken.extract(found, names); err != nil {
-		return p, err
+	extracted := binaries{Image: imageRef, Sums: map[string]string{}, dir: w.path("image")}
+	defer os.RemoveAll(extracted.dir)
+	if err := extracted.extract(img, names); err != nil {
+		return cached, err
 	}
-	if err := os.MkdirAll(filepath.Dir(p.dir), 0o700); err != nil {
-		return p, wrapDiskError(w.dir, err)
+	if err := os.MkdirAll(filepath.Dir(cached.dir), 0o700); err != nil {
+		return cached, wrapDiskError(w.dir, err)
 	}
-	return p, wrapDiskError(w.dir, os.Rename(taken.dir, p.dir))
+	return cached, wrapDiskError(w.dir, os.Rename(extracted.dir, cached.dir))
 }
 
 // verifyCache loads the stored checksums and reports whether all named programs match them.
@@ -99,27 +99,27 @@ func pullImage(ctx context.Context, imageRef string) (v1.Image, error) {
 	if err != nil {
 		return nil, fleet.Errorf(fleet.Invalid, "the machine config in the backup names no image: %w", err).WithHint("correct it with a patch, and take another backup")
 	}
-	calls := remote.DefaultTransport.(*http.Transport).Clone()
-	calls.ResponseHeaderTimeout = time.Minute
-	i, err := remote.Image(ref, remote.WithContext(ctx), remote.WithTransport(redirect.Transport{Base: calls}), remote.WithAuthFromKeychain(authn.DefaultKeychain),
+	base := remote.DefaultTransport.(*http.Transport).Clone()
+	base.ResponseHeaderTimeout = time.Minute
+	img, err := remote.Image(ref, remote.WithContext(ctx), remote.WithTransport(redirect.Transport{Base: base}), remote.WithAuthFromKeychain(authn.DefaultKeychain),
 		remote.WithPlatform(v1.Platform{OS: "linux", Architecture: runtime.GOARCH}))
 	if err != nil {
 		return nil, pullError(imageRef, err)
 	}
-	is, err := i.ConfigFile()
+	configFile, err := img.ConfigFile()
 	if err != nil {
 		return nil, pullError(imageRef, err)
 	}
-	if is.Architecture != "" && is.Architecture != runtime.GOARCH {
-		return nil, fleet.Errorf(fleet.Unavailable, "%s is for %s, and this machine is %s", imageRef, is.Architecture, runtime.GOARCH).WithHint("try it on such a machine")
+	if configFile.Architecture != "" && configFile.Architecture != runtime.GOARCH {
+		return nil, fleet.Errorf(fleet.Unavailable, "%s is for %s, and this machine is %s", imageRef, configFile.Architecture, runtime.GOARCH).WithHint("try it on such a machine")
 	}
-	return i, nil
+	return img, nil
 }
 
 // pullError explains why an image could not be fetched.
 func pullError(imageRef string, err error) error {
 	hint := "does this machine reach the registry?"
-	refused, answered := errors.AsType[*transport.Error](err)
+	registryErr, ok := errors.AsType[*transport.Error](err)
 	switch text := err.Error(); {
 	case errors.Is(err, context.Canceled):
 		return err
@@ -128,20 +128,20 @@ func pullError(imageRef string, err error) error {
 			WithHint("try again. If it stays so, somebody changes images on the way to this machine, or in the registry")
 	case strings.Contains(text, "no child with platform"):
 		return fleet.Errorf(fleet.Unavailable, "there is no %s for linux/%s", imageRef, runtime.GOARCH).WithHint("try it on a machine of another kind")
-	case answered && (refused.StatusCode == http.StatusUnauthorized || refused.StatusCode == http.StatusForbidden):
+	case ok && (registryErr.StatusCode == http.StatusUnauthorized || registryErr.StatusCode == http.StatusForbidden):
 		hint = "log in to the registry first, as for docker pull: docker login"
-	case answered && refused.StatusCode == http.StatusNotFound:
+	case ok && registryErr.StatusCode == http.StatusNotFound:
 		hint = "the registry does not have it (any more): look at the images in the machine config"
 	}
 	return fleet.Errorf(fleet.Unavailable, "%s cannot be fetched: %w", imageRef, err).WithHint("%s", hint)
 }
 
 // extract writes the named programs of an image to the folder. Later layers win, so it reads them in reverse.
-func (b *binaries) extract(from v1.Image, names []string) error {
+func (b *binaries) extract(img v1.Image, names []string) error {
 	if err := os.Mkdir(b.dir, 0o700); err != nil {
 		return wrapDiskError(b.dir, err)
 	}
-	layers, err := from.Layers()
+	layers, err := img.Layers()
 	if err != nil {
 		return pullError(b.Image, err)
 	}
@@ -200,13 +200,13 @@ func (b *binaries) writeBinary(name string, data io.Reader) (sum string, err err
 	if err != nil {
 		return "", wrapDiskError(b.dir, err)
 	}
-	of, read := sha256.New(), &errorTrackingReader{Reader: data}
-	_, err = io.Copy(io.MultiWriter(file, of), read)
-	if read.err != nil {
+	hash, src := sha256.New(), &errorTrackingReader{Reader: data}
+	_, err = io.Copy(io.MultiWriter(file, hash), src)
+	if src.err != nil {
 		file.Close()
-		return "", pullError(b.Image, fmt.Errorf("%s: %w", name, read.err))
+		return "", pullError(b.Image, fmt.Errorf("%s: %w", name, src.err))
 	}
-	return hex.EncodeToString(of.Sum(nil)), wrapDiskError(b.dir, errors.Join(err, file.Close()))
+	return hex.EncodeToString(hash.Sum(nil)), wrapDiskError(b.dir, errors.Join(err, file.Close()))
 }
 
 // errorTrackingReader records a read error, to distinguish it from a write error.

@@ -62,8 +62,8 @@ func ParseControlPlane(text []byte, versions Versions) (p ControlPlane, err erro
 	return p, nil
 }
 
-func invalidConfigError(why string) error {
-	return fleet.Errorf(fleet.Invalid, "the machine config in the backup is of no use: %s", why).WithHint("take another backup")
+func invalidConfigError(reason string) error {
+	return fleet.Errorf(fleet.Invalid, "the machine config in the backup is of no use: %s", reason).WithHint("take another backup")
 }
 
 // imageRefs returns the images that the config names, or Talos's defaults.
@@ -90,18 +90,18 @@ func imageRefs(c config.Provider, versions Versions) (etcd, api string) {
 // defaultEtcdImage returns the etcd image of a Talos version (EtcdImage and DefaultEtcdVersion in its machinery constants). It
 // uses the recorded etcd version, if known.
 func defaultEtcdImage(versions Versions) string {
-	of, version := "registry.k8s.io/etcd:", "3.7.1"
-	for _, was := range []struct{ before, of, version string }{
+	repo, version := "registry.k8s.io/etcd:", "3.7.1"
+	for _, release := range []struct{ before, repo, version string }{
 		{"v1.11", "gcr.io/etcd-development/etcd:v", "3.5.21"},
 		{"v1.12", "gcr.io/etcd-development/etcd:v", "3.6.4"},
 		{"v1.14", "registry.k8s.io/etcd:v", "3.6.12"},
 	} {
-		if isOlderMinor(versions.Talos, was.before) {
-			of, version = was.of, was.version
+		if isOlderMinor(versions.Talos, release.before) {
+			repo, version = release.repo, release.version
 			break
 		}
 	}
-	return of + cmp.Or(strings.TrimPrefix(versions.Etcd, "v"), version)
+	return repo + cmp.Or(strings.TrimPrefix(versions.Etcd, "v"), version)
 }
 
 // isOlderMinor reports whether a's minor version is older than b's: v1.9.3 is older than v1.11.
@@ -125,11 +125,11 @@ func buildEncryptionConfig(c config.Provider) ([]byte, error) {
 		}
 	} else {
 		var providers []any
-		for _, by := range []struct{ kind, name, key string }{
+		for _, provider := range []struct{ kind, name, key string }{
 			{"secretbox", "key2", c.Cluster().SecretboxEncryptionSecret()}, {"aescbc", "key1", c.Cluster().AESCBCEncryptionSecret()},
 		} {
-			if by.key != "" {
-				providers = append(providers, map[string]any{by.kind: map[string]any{"keys": []any{map[string]any{"name": by.name, "secret": by.key}}}})
+			if provider.key != "" {
+				providers = append(providers, map[string]any{provider.kind: map[string]any{"keys": []any{map[string]any{"name": provider.name, "secret": provider.key}}}})
 			}
 		}
 		providers = append(providers, map[string]any{"identity": map[string]any{}})

@@ -27,23 +27,23 @@ var outboundKeyPrefixes = []string{
 	"/registry/mutatingadmissionpolic", "/registry/validatingadmissionpolic", "/registry/leases/", "/registry/masterleases/", "/registry/peerserverleases/",
 }
 
-// runOnce restores the snapshot, starts both programs, counts the objects and stops the programs.
-func (w *Workspace) runOnce(ctx context.Context, p ControlPlane, snapshot string, etcd, api binaries, f *Result) error {
+// restoreAndCountOnce restores the snapshot, starts both programs, counts the objects and stops the programs.
+func (w *Workspace) restoreAndCountOnce(ctx context.Context, p ControlPlane, snapshot string, etcd, api binaries, result *Result) error {
 	ports, err := w.ports(3)
 	if err != nil {
 		return err
 	}
-	toEtcd, toAPI, err := w.writeCredentials(p, ports)
+	etcdClient, kubeClient, err := w.writeCredentials(p, ports)
 	if err != nil {
 		return err
 	}
-	store, err := w.startEtcd(ctx, etcd, snapshot, toEtcd, "https://"+net.JoinHostPort(loopback, ports[2]))
+	etcdProcess, err := w.startEtcd(ctx, etcd, snapshot, etcdClient, "https://"+net.JoinHostPort(loopback, ports[2]))
 	if err != nil {
 		return err
 	}
-	defer store.stop()
+	defer etcdProcess.stop()
 
-	server, err := w.startProcess("kube-apiserver", api.path("kube-apiserver"), "--etcd-servers="+toEtcd.baseURL,
+	server, err := w.startProcess("kube-apiserver", api.path("kube-apiserver"), "--etcd-servers="+etcdClient.baseURL,
 		"--etcd-cafile="+w.path("etcd-ca.crt"), "--etcd-certfile="+w.path("etcd.crt"), "--etcd-keyfile="+w.path("etcd.key"),
 		"--bind-address="+loopback, "--advertise-address="+loopback, "--secure-port="+ports[1], "--endpoint-reconciler-type=none",
 		"--tls-cert-file="+w.path("api.crt"), "--tls-private-key-file="+w.path("api.key"), "--client-ca-file="+w.path("ca.crt"), "--anonymous-auth=false",
@@ -55,8 +55,8 @@ func (w *Workspace) runOnce(ctx context.Context, p ControlPlane, snapshot string
 	}
 	defer server.stop()
 	return w.waitUntilReady(ctx, server, func(ctx context.Context) (err error) {
-		for kind, n := range map[string]*int{"namespaces": &f.Namespaces, "nodes": &f.Nodes, "secrets": &f.Secrets} {
-			if *n, err = toAPI.countObjects(ctx, kind); err != nil {
+		for kind, n := range map[string]*int{"namespaces": &result.Namespaces, "nodes": &result.Nodes, "secrets": &result.Secrets} {
+			if *n, err = kubeClient.countObjects(ctx, kind); err != nil {
 				return err
 			}
 		}
@@ -65,29 +65,29 @@ func (w *Workspace) runOnce(ctx context.Context, p ControlPlane, snapshot string
 }
 
 // startEtcd starts a member with the snapshot's data and deletes outboundKeyPrefixes.
-func (w *Workspace) startEtcd(ctx context.Context, etcd binaries, snapshot string, to apiClient, peers string) (*process, error) {
-	if err := w.restoreSnapshot(ctx, etcd, snapshot, peers); err != nil {
+func (w *Workspace) startEtcd(ctx context.Context, etcd binaries, snapshot string, client apiClient, peerURL string) (*process, error) {
+	if err := w.restoreSnapshot(ctx, etcd, snapshot, peerURL); err != nil {
 		return nil, err
 	}
-	store, err := w.startProcess("etcd", etcd.path("etcd"), "--name=drill", "--data-dir="+w.path("data"), "--unsafe-no-fsync",
-		"--listen-client-urls="+to.baseURL, "--advertise-client-urls="+to.baseURL, "--listen-peer-urls="+peers, "--initial-advertise-peer-urls="+peers,
-		"--initial-cluster=drill="+peers, "--client-cert-auth", "--peer-client-cert-auth",
+	etcdProcess, err := w.startProcess("etcd", etcd.path("etcd"), "--name=drill", "--data-dir="+w.path("data"), "--unsafe-no-fsync",
+		"--listen-client-urls="+client.baseURL, "--advertise-client-urls="+client.baseURL, "--listen-peer-urls="+peerURL, "--initial-advertise-peer-urls="+peerURL,
+		"--initial-cluster=drill="+peerURL, "--client-cert-auth", "--peer-client-cert-auth",
 		"--cert-file="+w.path("etcd.crt"), "--key-file="+w.path("etcd.key"), "--trusted-ca-file="+w.path("etcd-ca.crt"),
 		"--peer-cert-file="+w.path("etcd.crt"), "--peer-key-file="+w.path("etcd.key"), "--peer-trusted-ca-file="+w.path("etcd-ca.crt"))
 	if err != nil {
 		return nil, err
 	}
-	err = w.waitUntilReady(ctx, store, func(ctx context.Context) error { return to.call(ctx, "/health", nil, nil) })
+	err = w.waitUntilReady(ctx, etcdProcess, func(ctx context.Context) error { return client.call(ctx, "/health", nil, nil) })
 	for _, prefix := range outboundKeyPrefixes {
 		if err == nil {
-			err = to.call(ctx, "/v3/kv/deleterange", prefixRange(prefix), nil) // etcd's JSON gateway
+			err = client.call(ctx, "/v3/kv/deleterange", prefixRange(prefix), nil) // etcd's JSON gateway
 		}
 	}
 	if err != nil {
-		store.stop()
+		etcdProcess.stop()
 		return nil, err
 	}
-	return store, nil
+	return etcdProcess, nil
 }
 
 // prefixRange returns the etcd key range for a prefix.
@@ -98,12 +98,12 @@ func prefixRange(prefix string) map[string]any {
 }
 
 // restoreSnapshot runs etcdutl to create a member's data folder from the snapshot.
-func (w *Workspace) restoreSnapshot(ctx context.Context, etcd binaries, snapshot, peers string) error {
+func (w *Workspace) restoreSnapshot(ctx context.Context, etcd binaries, snapshot, peerURL string) error {
 	if err := w.remove("data"); err != nil {
 		return err
 	}
 	tool, err := w.startProcess("etcdutl", etcd.path("etcdutl"), "snapshot", "restore", w.path(snapshot), "--data-dir="+w.path("data"),
-		"--name=drill", "--initial-cluster=drill="+peers, "--initial-advertise-peer-urls="+peers)
+		"--name=drill", "--initial-cluster=drill="+peerURL, "--initial-advertise-peer-urls="+peerURL)
 	if err != nil {
 		return err
 	}
@@ -143,32 +143,32 @@ func (w *Workspace) waitUntilReady(ctx context.Context, p *process, probe func(c
 
 // writeCredentials writes the certificates, keys and config of both programs, and returns a client for each. The backup's CAs
 // sign all certificates.
-func (w *Workspace) writeCredentials(p ControlPlane, ports []string) (toEtcd, toAPI apiClient, err error) {
+func (w *Workspace) writeCredentials(p ControlPlane, ports []string) (etcdClient, kubeClient apiClient, err error) {
 	member, err := issueCertificate(p.etcdCA, "drill")
 	if err != nil {
-		return toEtcd, toAPI, err
+		return etcdClient, kubeClient, err
 	}
 	server, err := issueCertificate(p.kubernetesCA, "kube-apiserver")
 	if err != nil {
-		return toEtcd, toAPI, err
+		return etcdClient, kubeClient, err
 	}
 	admin, err := issueCertificate(p.kubernetesCA, "drill", "system:masters")
 	if err != nil {
-		return toEtcd, toAPI, err
+		return etcdClient, kubeClient, err
 	}
 	for name, data := range map[string][]byte{
 		"etcd-ca.crt": p.etcdCA.Crt, "etcd.crt": member.Crt, "etcd.key": member.Key, "ca.crt": p.kubernetesCA.Crt, "api.crt": server.Crt, "api.key": server.Key,
 		"accounts.key": p.serviceAccountKey, "encryption.yaml": p.encryptionConfig,
 	} {
 		if err := w.writeFile(name, data); err != nil {
-			return toEtcd, toAPI, err
+			return etcdClient, kubeClient, err
 		}
 	}
-	if toEtcd, err = newAPIClient(ports[0], p.etcdCA.Crt, member); err != nil {
-		return toEtcd, toAPI, err
+	if etcdClient, err = newAPIClient(ports[0], p.etcdCA.Crt, member); err != nil {
+		return etcdClient, kubeClient, err
 	}
-	toAPI, err = newAPIClient(ports[1], p.kubernetesCA.Crt, admin)
-	return toEtcd, toAPI, err
+	kubeClient, err = newAPIClient(ports[1], p.kubernetesCA.Crt, admin)
+	return etcdClient, kubeClient, err
 }
 
 // issueCertificate returns a server and client certificate for the loopback address.
