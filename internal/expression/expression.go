@@ -48,8 +48,8 @@ func Compile(text string) (*Expression, error) {
 		return nil, err
 	}
 	tree, issues := env.Compile(text)
-	if wrong := issues.Errors(); len(wrong) > 0 {
-		first := wrong[0]
+	if errs := issues.Errors(); len(errs) > 0 {
+		first := errs[0]
 		message, _, _ := strings.Cut(first.Message, " (in container")
 		return nil, fleet.Errorf(fleet.Invalid, "the expression is wrong at line %d, column %d: %s", first.Location.Line(), first.Location.Column()+1, message).
 			WithHint("write it as Kubernetes has them: object.status.readyReplicas == object.spec.replicas")

@@ -35,7 +35,7 @@ func TestAnExpressionIsTrueOfAnObject(t *testing.T) {
 	}
 }
 
-func TestAWrongExpressionIsRefusedWithThePlace(t *testing.T) {
+func TestAnInvalidExpressionIsRejectedWithItsPosition(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
 		"true &&\n objct.x":      "line 2, column 2: undeclared reference to 'objct'",
