@@ -121,8 +121,8 @@ func (e *Extension) writeLayer(to io.Writer, tree map[string]rootedFile) error {
 	if _, err := w.Write(manifest); err != nil {
 		return err
 	}
-	for _, at := range slices.Sorted(maps.Keys(tree)) {
-		if err := e.writeLayerFile(w, tree[at]); err != nil {
+	for _, filePath := range slices.Sorted(maps.Keys(tree)) {
+		if err := e.writeLayerFile(w, tree[filePath]); err != nil {
 			return err
 		}
 	}

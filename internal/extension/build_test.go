@@ -112,7 +112,7 @@ func unpack(t *testing.T, image v1.Image, to string) map[string]*tar.Header {
 	}
 }
 
-func TestTheReferencesExtensionIsBuiltAndTalosTakesIt(t *testing.T) {
+func TestTheReferenceExtensionIsBuiltAndTalosAcceptsIt(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "image")
 	files := withFile(withFile(helloWorldFiles(t), containerRootDir+"link -> hello", "-"), containerRootDir+"share/deep/file", "x")
 	images := mustBuild(t, writeExtension(t, files))

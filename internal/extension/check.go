@@ -25,10 +25,10 @@ func (e *Extension) checkPaths(talos targetVersions) Problems {
 			p := Problem{File: r.name + f.path, Text: "an extension may not have a file here", Hint: "put it below /usr/local"}
 			for _, m := range pathChanges() {
 				switch {
-				case m.before != "" && isWithin(f.path, m.before):
-					p.Hint = "since Talos v" + m.since + " it is " + m.path + strings.TrimPrefix(f.path, m.before)
-				case isWithin(f.path, m.path) && m.before != "":
-					p.Hint = "before Talos v" + m.since + " it is " + m.before + strings.TrimPrefix(f.path, m.path)
+				case m.oldPath != "" && isWithin(f.path, m.oldPath):
+					p.Hint = "since Talos v" + m.since + " it is " + m.path + strings.TrimPrefix(f.path, m.oldPath)
+				case isWithin(f.path, m.path) && m.oldPath != "":
+					p.Hint = "before Talos v" + m.since + " it is " + m.oldPath + strings.TrimPrefix(f.path, m.path)
 				}
 			}
 			problems = append(problems, p)
@@ -57,21 +57,21 @@ func (e *Extension) checkServicesForArch(arch string, talos targetVersions) Prob
 	tree := e.filesForArch(arch)
 	var problems Problems
 	names := map[string]string{}
-	for _, at := range slices.Sorted(maps.Keys(tree)) {
-		f := tree[at]
-		if path.Dir(at) != ServiceFileDir || f.mode.IsDir() {
+	for _, filePath := range slices.Sorted(maps.Keys(tree)) {
+		f := tree[filePath]
+		if path.Dir(filePath) != ServiceFileDir || f.mode.IsDir() {
 			continue
 		}
-		if path.Ext(at) != ".yaml" {
-			problems = append(problems, Problem{Warning: true, File: f.relativePath(), Text: "Talos looks only at files that end in .yaml", Hint: "call it " + strings.TrimSuffix(path.Base(at), path.Ext(at)) + ".yaml"})
+		if path.Ext(filePath) != ".yaml" {
+			problems = append(problems, Problem{Warning: true, File: f.relativePath(), Text: "Talos looks only at files that end in .yaml", Hint: "call it " + strings.TrimSuffix(path.Base(filePath), path.Ext(filePath)) + ".yaml"})
 			continue
 		}
-		real, where := resolvePath(tree, "/", at) // resolve links as on Talos, not on this machine
-		if real == nil || !real.mode.IsRegular() {
-			problems = append(problems, Problem{File: f.relativePath(), Text: "the symbolic link leads to " + where + ", where the extension has no file", Hint: "put the file itself here"})
+		resolved, resolvedPath := resolvePath(tree, "/", filePath) // resolve links as on Talos, not on this machine
+		if resolved == nil || !resolved.mode.IsRegular() {
+			problems = append(problems, Problem{File: f.relativePath(), Text: "the symbolic link leads to " + resolvedPath + ", where the extension has no file", Hint: "put the file itself here"})
 			continue
 		}
-		text, err := os.ReadFile(filepath.Join(e.dir, real.relativePath()))
+		text, err := os.ReadFile(filepath.Join(e.dir, resolved.relativePath()))
 		if err != nil {
 			problems = append(problems, Problem{File: f.relativePath(), Text: err.Error()})
 			continue
@@ -82,7 +82,7 @@ func (e *Extension) checkServicesForArch(arch string, talos targetVersions) Prob
 			problems = append(problems, Problem{File: f.relativePath(), Field: "name", Text: fmt.Sprintf("%s is called %q too, and Talos takes only the first", other, s.Name), Hint: "give one of them another name"})
 		}
 		names[s.Name] = f.relativePath()
-		if !slices.ContainsFunc(e.Services, func(have Service) bool { return have.File == s.File }) {
+		if !slices.ContainsFunc(e.Services, func(existing Service) bool { return existing.File == s.File }) {
 			e.Services = append(e.Services, s)
 		}
 		if s.Name != "" && s.Container.Entrypoint != "" {
@@ -107,13 +107,13 @@ func (e *Extension) checkProgram(s Service, tree map[string]rootedFile, arch str
 	if !strings.Contains(program, "/") {
 		return Problems{{Warning: true, File: s.File, Field: "container.entrypoint", Text: fmt.Sprintf("%q is looked for in PATH, which the container has not unless its environment sets it", program), Hint: "write ./" + program}}
 	}
-	at := path.Join("/", program)
-	f, where := resolvePath(tree, containerRoot, at)
+	entrypoint := path.Join("/", program)
+	f, resolvedPath := resolvePath(tree, containerRoot, entrypoint)
 	switch {
-	case isMounted(s, where):
+	case isMounted(s, resolvedPath):
 		return nil // the host provides it
-	case f == nil && (containerRoot != "/" || isWithin(where, "/usr/local")):
-		return Problems{{File: s.File, Field: "container.entrypoint", Text: fmt.Sprintf("there is no %s in the %s", where, describeSearchRoot(s, arch, e)), Hint: "put the program at rootfs" + path.Join(containerRoot, where)}}
+	case f == nil && (containerRoot != "/" || isWithin(resolvedPath, "/usr/local")):
+		return Problems{{File: s.File, Field: "container.entrypoint", Text: fmt.Sprintf("there is no %s in the %s", resolvedPath, describeSearchRoot(s, arch, e)), Hint: "put the program at rootfs" + path.Join(containerRoot, resolvedPath)}}
 	case f == nil:
 		return nil
 	case f.mode.IsDir():
@@ -139,43 +139,43 @@ func describeSearchRoot(s Service, arch string, e *Extension) string {
 
 // checkRunnable checks that a program is built for arch and that its loader or interpreter exists.
 func (e *Extension) checkRunnable(s Service, tree map[string]rootedFile, containerRoot string, f rootedFile, arch string) Problems {
-	needs := ""
+	interpreter := ""
 	switch {
 	case f.elf != nil && f.elf.arch != arch:
 		return Problems{{File: f.relativePath(), Text: fmt.Sprintf("it is a program for %s, not for %s", f.elf.arch, arch), Hint: "put the program of each architecture into rootfs-amd64 and rootfs-arm64"}}
 	case f.elf != nil:
-		needs = f.elf.loader
+		interpreter = f.elf.loader
 	default:
 		script, err := readShebang(filepath.Join(e.dir, f.relativePath()))
 		if err != nil {
 			return Problems{{File: f.relativePath(), Text: err.Error()}}
 		}
-		if needs = script; needs == "" {
+		if interpreter = script; interpreter == "" {
 			return Problems{{File: f.relativePath(), Text: "it is neither a program for Linux nor a script that begins with #!, so it cannot be run"}}
 		}
 	}
-	if needs == "" || s.RunnerMode == services.RunnerModeHost {
+	if interpreter == "" || s.RunnerMode == services.RunnerModeHost {
 		return nil
 	}
-	if found, where := resolvePath(tree, containerRoot, needs); found != nil || isMounted(s, where) {
+	if found, resolvedPath := resolvePath(tree, containerRoot, interpreter); found != nil || isMounted(s, resolvedPath) {
 		return nil
 	}
-	return Problems{{File: f.relativePath(), Text: fmt.Sprintf("it needs %s, which is not in the container's root file system", needs), Hint: "link it statically, put what it needs there, or mount it from the host"}}
+	return Problems{{File: f.relativePath(), Text: fmt.Sprintf("it needs %s, which is not in the container's root file system", interpreter), Hint: "link it statically, put what it needs there, or mount it from the host"}}
 }
 
 // resolvePath looks up a path inside a container, following symbolic links relative to the container's root as the kernel does.
 // It returns the resolved path even if no file exists there.
 func resolvePath(tree map[string]rootedFile, containerRoot, name string) (*rootedFile, string) {
-	done, rest := "/", strings.Split(strings.Trim(path.Clean(name), "/"), "/")
+	resolved, rest := "/", strings.Split(strings.Trim(path.Clean(name), "/"), "/")
 	for links := 0; len(rest) > 0; {
-		next := path.Join(done, rest[0])
+		next := path.Join(resolved, rest[0])
 		f, ok := tree[path.Join(containerRoot, next)]
 		if !ok {
 			return nil, path.Join(next, path.Join(rest[1:]...))
 		}
 		rest = rest[1:]
 		if f.link == "" {
-			done = next
+			resolved = next
 			continue
 		}
 		if links++; links > 40 {
@@ -183,16 +183,16 @@ func resolvePath(tree map[string]rootedFile, containerRoot, name string) (*roote
 		}
 		target := f.link
 		if !path.IsAbs(target) {
-			target = path.Join(done, target)
+			target = path.Join(resolved, target)
 		}
-		done, rest = "/", append(strings.Split(strings.Trim(path.Clean(target), "/"), "/"), rest...)
+		resolved, rest = "/", append(strings.Split(strings.Trim(path.Clean(target), "/"), "/"), rest...)
 	}
-	f := tree[path.Join(containerRoot, done)]
+	f := tree[path.Join(containerRoot, resolved)]
 
-	return &f, done
+	return &f, resolved
 }
 
 // isMounted reports whether a path in the container comes from a mount.
-func isMounted(s Service, at string) bool {
-	return slices.ContainsFunc(s.Container.Mounts, func(m specs.Mount) bool { return m.Destination != "" && isWithin(at, m.Destination) })
+func isMounted(s Service, containerPath string) bool {
+	return slices.ContainsFunc(s.Container.Mounts, func(m specs.Mount) bool { return m.Destination != "" && isWithin(containerPath, m.Destination) })
 }

@@ -63,44 +63,44 @@ func (d *document) addProblem(p Problem) {
 	d.problems = append(d.problems, p)
 }
 
-func (d *document) addError(n *yaml.Node, at, hint, format string, args ...any) {
-	d.addProblem(Problem{Line: n.Line, Field: at, Text: fmt.Sprintf(format, args...), Hint: hint})
+func (d *document) addError(n *yaml.Node, fieldPath, hint, format string, args ...any) {
+	d.addProblem(Problem{Line: n.Line, Field: fieldPath, Text: fmt.Sprintf(format, args...), Hint: hint})
 }
 
-func (d *document) addWarning(n *yaml.Node, at, hint, format string, args ...any) {
-	d.addProblem(Problem{Warning: true, Line: n.Line, Field: at, Text: fmt.Sprintf(format, args...), Hint: hint})
+func (d *document) addWarning(n *yaml.Node, fieldPath, hint, format string, args ...any) {
+	d.addProblem(Problem{Warning: true, Line: n.Line, Field: fieldPath, Text: fmt.Sprintf(format, args...), Hint: hint})
 }
 
 // checkMapping runs the check of each known field and reports unknown fields, which Talos ignores. It returns the fields that
 // are present, or nil if n is not a mapping.
-func (d *document) checkMapping(n *yaml.Node, at string, known ...field) map[string]*yaml.Node {
+func (d *document) checkMapping(n *yaml.Node, fieldPath string, known ...field) map[string]*yaml.Node {
 	if n = resolveAlias(n); n.Kind != yaml.MappingNode {
-		d.addError(n, at, "write fields below it, one a line: "+known[0].name+": …", "%s is not a mapping of fields", describeValue(n))
+		d.addError(n, fieldPath, "write fields below it, one a line: "+known[0].name+": …", "%s is not a mapping of fields", describeValue(n))
 		return nil
 	}
-	given := map[string]*yaml.Node{}
+	fields := map[string]*yaml.Node{}
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key, value := n.Content[i], n.Content[i+1]
 		if key.Tag == "!!merge" {
-			d.mergeFields(given, value, at, known)
+			d.mergeFields(fields, value, fieldPath, known)
 			continue
 		}
-		if given[key.Value] != nil {
-			d.addError(key, joinFieldPath(at, key.Value), "keep one of the two", "it is there twice; Talos refuses the whole file for that")
+		if fields[key.Value] != nil {
+			d.addError(key, joinFieldPath(fieldPath, key.Value), "keep one of the two", "it is there twice; Talos refuses the whole file for that")
 			continue
 		}
-		given[key.Value] = value
-		d.checkField(key, value, at, known)
+		fields[key.Value] = value
+		d.checkField(key, value, fieldPath, known)
 	}
-	return given
+	return fields
 }
 
 // mergeFields adds the fields of the mappings that a << key refers to.
-func (d *document) mergeFields(given map[string]*yaml.Node, from *yaml.Node, at string, known []field) {
+func (d *document) mergeFields(fields map[string]*yaml.Node, from *yaml.Node, fieldPath string, known []field) {
 	from = resolveAlias(from)
 	if d.mergeCount++; d.mergeCount > 20 { // a mapping may contain itself
 		if d.mergeCount == 21 {
-			d.addError(from, at, "write the fields themselves", "there are too many << in the file")
+			d.addError(from, fieldPath, "write the fields themselves", "there are too many << in the file")
 		}
 		return
 	}
@@ -109,104 +109,104 @@ func (d *document) mergeFields(given map[string]*yaml.Node, from *yaml.Node, at 
 		parts = from.Content
 	}
 	for _, part := range parts {
-		for name, v := range d.checkMapping(part, at, known...) {
-			if given[name] == nil {
-				given[name] = v
+		for name, v := range d.checkMapping(part, fieldPath, known...) {
+			if fields[name] == nil {
+				fields[name] = v
 			}
 		}
 	}
 }
 
-func (d *document) checkField(key, value *yaml.Node, at string, known []field) {
+func (d *document) checkField(key, value *yaml.Node, fieldPath string, known []field) {
 	names := make([]string, 0, len(known))
 	for _, f := range known {
 		if f.name == key.Value {
 			if !isNull(value) {
-				f.check(value, joinFieldPath(at, f.name))
+				f.check(value, joinFieldPath(fieldPath, f.name))
 			}
 			return
 		}
 		names = append(names, f.name)
 	}
 	hint := "the fields here are " + strings.Join(names, ", ")
-	if near := fleet.SimilarWords(key.Value, names); len(near) > 0 {
-		hint = "write " + near[0]
+	if similar := fleet.SimilarWords(key.Value, names); len(similar) > 0 {
+		hint = "write " + similar[0]
 	}
-	d.addError(key, joinFieldPath(at, key.Value), hint, "there is no such field, so Talos ignores it")
+	d.addError(key, joinFieldPath(fieldPath, key.Value), hint, "there is no such field, so Talos ignores it")
 }
 
 // listCheck returns a check that applies check to each item of a list.
-func (d *document) listCheck(check func(n *yaml.Node, at string)) func(n *yaml.Node, at string) {
-	return func(n *yaml.Node, at string) {
+func (d *document) listCheck(check func(n *yaml.Node, fieldPath string)) func(n *yaml.Node, fieldPath string) {
+	return func(n *yaml.Node, fieldPath string) {
 		if n = resolveAlias(n); n.Kind != yaml.SequenceNode {
-			d.addError(n, at, "begin each item in a line of its own with a dash: - …", "%s is not a list", describeValue(n))
+			d.addError(n, fieldPath, "begin each item in a line of its own with a dash: - …", "%s is not a list", describeValue(n))
 			return
 		}
 		for i, item := range n.Content {
-			at := fmt.Sprintf("%s[%d]", at, i)
+			fieldPath := fmt.Sprintf("%s[%d]", fieldPath, i)
 			if isNull(item) {
-				d.addError(item, at, "write something after the dash, or remove it", "the item is empty, so Talos leaves it out")
+				d.addError(item, fieldPath, "write something after the dash, or remove it", "the item is empty, so Talos leaves it out")
 				continue
 			}
-			check(item, at)
+			check(item, fieldPath)
 		}
 	}
 }
 
 // stringCheck returns a check that passes a scalar's value to check. Talos accepts any scalar as a string.
-func (d *document) stringCheck(check func(n *yaml.Node, at, text string)) func(n *yaml.Node, at string) {
-	return func(n *yaml.Node, at string) {
+func (d *document) stringCheck(check func(n *yaml.Node, fieldPath, text string)) func(n *yaml.Node, fieldPath string) {
+	return func(n *yaml.Node, fieldPath string) {
 		if n = resolveAlias(n); n.Kind != yaml.ScalarNode {
-			d.addError(n, at, "write one value on the line, in quotes if it has special characters", "%s is not a text", describeValue(n))
+			d.addError(n, fieldPath, "write one value on the line, in quotes if it has special characters", "%s is not a text", describeValue(n))
 			return
 		}
-		check(n, at, n.Value)
+		check(n, fieldPath, n.Value)
 	}
 }
 
 func acceptAnyString(*yaml.Node, string, string) {}
 
-func (d *document) checkBool(n *yaml.Node, at string) {
+func (d *document) checkBool(n *yaml.Node, fieldPath string) {
 	var on bool
 	if n = resolveAlias(n); n.Decode(&on) != nil {
-		d.addError(n, at, "write true or false", "%s is neither true nor false", describeValue(n))
+		d.addError(n, fieldPath, "write true or false", "%s is neither true nor false", describeValue(n))
 	}
 }
 
-func (d *document) checkAbsolutePath(n *yaml.Node, at string) {
-	d.stringCheck(func(n *yaml.Node, at, text string) {
+func (d *document) checkAbsolutePath(n *yaml.Node, fieldPath string) {
+	d.stringCheck(func(n *yaml.Node, fieldPath, text string) {
 		if !strings.HasPrefix(text, "/") {
-			d.addError(n, at, "begin it with a slash: "+strconv.Quote("/"+strings.TrimPrefix(text, "./")), "%q is not an absolute path", text)
+			d.addError(n, fieldPath, "begin it with a slash: "+strconv.Quote("/"+strings.TrimPrefix(text, "./")), "%q is not an absolute path", text)
 		}
-	})(n, at)
+	})(n, fieldPath)
 }
 
 // enumCheck returns a check that accepts only the given words. Like Talos, it ignores case.
-func (d *document) enumCheck(words ...string) func(n *yaml.Node, at string) {
-	return d.stringCheck(func(n *yaml.Node, at, text string) {
+func (d *document) enumCheck(words ...string) func(n *yaml.Node, fieldPath string) {
+	return d.stringCheck(func(n *yaml.Node, fieldPath, text string) {
 		for _, w := range words {
 			if strings.EqualFold(w, text) {
 				return
 			}
 		}
 		hint := "write one of these"
-		if near := fleet.SimilarWords(text, words); len(near) > 0 {
-			hint = "write " + near[0]
+		if similar := fleet.SimilarWords(text, words); len(similar) > 0 {
+			hint = "write " + similar[0]
 		} else if len(words) == 1 {
 			hint = "write " + words[0]
 		}
-		d.addError(n, at, hint, "%q is none of %s", text, strings.Join(words, ", "))
+		d.addError(n, fieldPath, hint, "%q is none of %s", text, strings.Join(words, ", "))
 	})
 }
 
 // requireField reports an error if the named field is missing or empty.
-func (d *document) requireField(in *yaml.Node, given map[string]*yaml.Node, at, name, hint string) {
-	switch n := given[name]; {
-	case given == nil: // not a mapping; already reported
+func (d *document) requireField(mapping *yaml.Node, fields map[string]*yaml.Node, fieldPath, name, hint string) {
+	switch n := fields[name]; {
+	case fields == nil: // not a mapping; already reported
 	case n == nil:
-		d.addError(in, joinFieldPath(at, name), hint, "it is missing")
+		d.addError(mapping, joinFieldPath(fieldPath, name), hint, "it is missing")
 	case isNull(n), n.Kind == yaml.ScalarNode && n.Value == "":
-		d.addError(n, joinFieldPath(at, name), hint, "there is nothing in it")
+		d.addError(n, joinFieldPath(fieldPath, name), hint, "there is nothing in it")
 	}
 }
 
@@ -234,9 +234,9 @@ func describeValue(n *yaml.Node) string {
 	return strconv.Quote(n.Value)
 }
 
-func joinFieldPath(at, name string) string {
-	if at == "" {
+func joinFieldPath(parent, name string) string {
+	if parent == "" {
 		return name
 	}
-	return at + "." + name
+	return parent + "." + name
 }

@@ -60,17 +60,17 @@ func Init(dir string, t Template) ([]string, error) {
 	if !serviceNamePattern.MatchString(t.Name) || !extensionNamePattern.MatchString(t.Name) {
 		return nil, fleet.Errorf(fleet.Invalid, "%q cannot be the name of an extension", t.Name).WithHint("use a-z and 0-9, with - between them: hello-world")
 	}
-	have, err := os.ReadDir(dir)
+	existing, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
 
-	if len(have) > 0 {
-		return nil, fleet.Errorf(fleet.Conflict, "folder %s has %s in it", dir, have[0].Name()).WithHint("choose another with --dir, or remove what is there")
+	if len(existing) > 0 {
+		return nil, fleet.Errorf(fleet.Conflict, "folder %s has %s in it", dir, existing[0].Name()).WithHint("choose another with --dir, or remove what is there")
 	}
 	t.Version, t.Author, t.Talos = firstNonEmpty(t.Version, "v1.0.0"), firstNonEmpty(t.Author, "unknown"), firstNonEmpty(t.Talos, ">= v1.6.0")
 	t.Description = firstNonEmpty(t.Description, "This system extension runs "+t.Name+" as a service of Talos.")
-	places, err := programDestinations(t)
+	destinations, err := programDestinations(t)
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +85,7 @@ func Init(dir string, t Template) ([]string, error) {
 	if _, problems := ParseManifest(files[ManifestFile]); problems.Err() != nil {
 		return nil, problems.Err()
 	}
-	return writeSkeleton(dir, t, files, places)
+	return writeSkeleton(dir, t, files, destinations)
 }
 
 // writeSkeleton writes the files and copies the programs into dir.
@@ -117,26 +117,26 @@ func writeSkeleton(dir string, t Template, files map[string][]byte, programs map
 // programDestinations maps paths in the extension to the programs to copy there. A single program goes into rootfs, several go
 // into the directories of their architectures.
 func programDestinations(t Template) (map[string]string, error) {
-	places := map[string]string{}
+	destinations := map[string]string{}
 	for _, from := range t.Programs {
-		facts, err := readELF(from)
+		binary, err := readELF(from)
 		if err != nil {
 			return nil, fleet.Errorf(fleet.NotFound, "program: %w", err)
 		}
 		name := "rootfs"
 		if len(t.Programs) > 1 {
-			if facts == nil || !slices.Contains(Architectures(), facts.arch) {
+			if binary == nil || !slices.Contains(Architectures(), binary.arch) {
 				return nil, fleet.Errorf(fleet.Invalid, "%s is not a Linux program for amd64 or arm64", from).WithHint("give one program for each architecture, or a script alone")
 			}
-			name += "-" + facts.arch
+			name += "-" + binary.arch
 		}
 		name += ContainerDir + "/" + t.Name + "/" + t.Name
-		if places[name] != "" {
-			return nil, fleet.Errorf(fleet.Invalid, "%s and %s are both for %s", places[name], from, facts.arch).WithHint("give one program for each architecture")
+		if destinations[name] != "" {
+			return nil, fleet.Errorf(fleet.Invalid, "%s and %s are both for %s", destinations[name], from, binary.arch).WithHint("give one program for each architecture")
 		}
-		places[name] = from
+		destinations[name] = from
 	}
-	return places, nil
+	return destinations, nil
 }
 
 func copyProgram(from, to string) error {

@@ -20,7 +20,7 @@ func writeProgramFile(t *testing.T, text string) string {
 	return at
 }
 
-func TestWhatInitLaysOutLacksOnlyTheProgram(t *testing.T) {
+func TestInitCreatesEverythingButTheProgram(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "hello-world")
 	files, err := Init(dir, Template{Name: "hello-world", Author: `A "quoted" name`, Description: "Says:\nhello # and more"})
 	if err != nil || !slices.Equal(files, []string{"manifest.yaml", serviceFile}) {

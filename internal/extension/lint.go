@@ -22,7 +22,8 @@ func Architectures() []string { return []string{"amd64", "arm64"} }
 type Extension struct {
 	Manifest extensions.Manifest
 	Services []Service
-	// Architectures it can be built for: the ones with a rootfs-ARCH directory, or else the ones of the programs in rootfs, or else all.
+	// Architectures lists the architectures that it can be built for: each with a rootfs-ARCH directory, or else each that a
+	// program in rootfs is built for, or else all.
 	Architectures []string
 
 	dir   string
@@ -104,23 +105,23 @@ func (e *Extension) readManifest(talos *targetVersions) (Problems, error) {
 
 	m, d := parseManifest(text)
 	e.Manifest = m
-	within, err := parseVersionRange(m.Metadata.Compatibility.Talos.Version)
+	inRange, err := parseVersionRange(m.Metadata.Compatibility.Talos.Version)
 	if m.Metadata.Compatibility.Talos.Version == "" || err != nil {
 		return d.problems, nil
 	}
 
-	at := Problem{File: ManifestFile, Field: "metadata.compatibility.talos.version"}
+	problem := Problem{File: ManifestFile, Field: "metadata.compatibility.talos.version"}
 	switch v := talos.oldest; {
-	case talos.explicit && !within(semver.Version{Major: v.Major, Minor: v.Minor, Patch: v.Patch}):
-		at.Text = fmt.Sprintf("%q leaves out Talos v%s", m.Metadata.Compatibility.Talos.Version, v)
-		at.Hint = fmt.Sprintf("write \">= v%d.%d.0\" if it works there", v.Major, v.Minor)
-		d.problems = append(d.problems, at)
+	case talos.explicit && !inRange(semver.Version{Major: v.Major, Minor: v.Minor, Patch: v.Patch}):
+		problem.Text = fmt.Sprintf("%q leaves out Talos v%s", m.Metadata.Compatibility.Talos.Version, v)
+		problem.Hint = fmt.Sprintf("write \">= v%d.%d.0\" if it works there", v.Major, v.Minor)
+		d.problems = append(d.problems, problem)
 	case !talos.explicit:
-		talos.oldest = oldestMinorInRange(within)
+		talos.oldest = oldestMinorInRange(inRange)
 		if talos.oldest.EQ(semver.Version{}) {
-			at.Warning, at.Text = true, fmt.Sprintf("%q leaves out every Talos from v1.6.0 to v1.14.0", m.Metadata.Compatibility.Talos.Version)
-			at.Hint = `write it like ">= v1.9.0"`
-			d.problems = append(d.problems, at)
+			problem.Warning, problem.Text = true, fmt.Sprintf("%q leaves out every Talos from v1.6.0 to v1.14.0", m.Metadata.Compatibility.Talos.Version)
+			problem.Hint = `write it like ">= v1.9.0"`
+			d.problems = append(d.problems, problem)
 		}
 	}
 
@@ -128,10 +129,10 @@ func (e *Extension) readManifest(talos *targetVersions) (Problems, error) {
 }
 
 func (e *Extension) supportedArchitectures() []string {
-	var own, common []string
+	var explicit, common []string
 	for _, r := range e.roots {
 		if r.arch != "" {
-			own = append(own, r.arch)
+			explicit = append(explicit, r.arch)
 			continue
 		}
 		for _, f := range r.files {
@@ -141,8 +142,8 @@ func (e *Extension) supportedArchitectures() []string {
 		}
 	}
 	switch {
-	case len(own) > 0:
-		return own
+	case len(explicit) > 0:
+		return explicit
 	case len(common) > 0:
 		slices.Sort(common)
 		return common

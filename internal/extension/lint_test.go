@@ -22,7 +22,7 @@ func TestTheExtensionOfTheReferenceIsFine(t *testing.T) {
 	}
 }
 
-func TestEachFaultOfAnExtensionIsSaid(t *testing.T) {
+func TestEachFaultOfAnExtensionIsReported(t *testing.T) {
 	fine := helloWorldFiles(t)
 	change := func(name, old, text string) map[string]string {
 		if !strings.Contains(fine[name], old) {
@@ -147,7 +147,7 @@ func TestAnExtensionNeedsNoService(t *testing.T) {
 	}
 }
 
-func TestWhatIsNoExtensionIsNotLinted(t *testing.T) {
+func TestLintFailsWithoutAnExtensionDirectory(t *testing.T) {
 	if _, _, err := Lint(filepath.Join(t.TempDir(), "none"), LintOptions{}); fleet.KindOf(err) != fleet.NotFound || fleet.HintOf(err) == "" {
 		t.Error(err)
 	}

@@ -24,18 +24,18 @@ func parseManifest(text []byte) (extensions.Manifest, *document) {
 	if root == nil {
 		return m, d
 	}
-	given := d.checkMapping(root, "", field{"version", d.enumCheck("v1alpha1")}, field{"metadata", d.checkMetadata})
-	d.requireField(root, given, "", "version", "write version: v1alpha1")
-	d.requireField(root, given, "", "metadata", "write metadata: and below it name, version, author, description and compatibility")
+	fields := d.checkMapping(root, "", field{"version", d.enumCheck("v1alpha1")}, field{"metadata", d.checkMetadata})
+	d.requireField(root, fields, "", "version", "write version: v1alpha1")
+	d.requireField(root, fields, "", "metadata", "write metadata: and below it name, version, author, description and compatibility")
 	if err := root.Decode(&m); err != nil && d.problems.Err() == nil {
 		d.addProblem(Problem{Line: errorLine(err), Text: strings.TrimSpace(err.Error())})
 	}
 	return m, d
 }
 
-func (d *document) checkMetadata(n *yaml.Node, at string) {
-	given := d.checkMapping(
-		n, at,
+func (d *document) checkMetadata(n *yaml.Node, fieldPath string) {
+	fields := d.checkMapping(
+		n, fieldPath,
 		field{"name", d.stringCheck(d.checkExtensionName)},
 		field{"version", d.stringCheck(d.checkExtensionVersion)},
 		field{"author", d.stringCheck(acceptAnyString)},
@@ -43,11 +43,11 @@ func (d *document) checkMetadata(n *yaml.Node, at string) {
 		field{"compatibility", d.checkCompatibility},
 		field{"extraInfo", d.stringCheck(acceptAnyString)},
 	)
-	d.requireField(n, given, at, "name", "write name: NAME, which talosctl get extensions will show")
-	d.requireField(n, given, at, "version", "write version: v1.0.0")
+	d.requireField(n, fields, fieldPath, "name", "write name: NAME, which talosctl get extensions will show")
+	d.requireField(n, fields, fieldPath, "version", "write version: v1.0.0")
 	for _, name := range []string{"author", "description"} {
-		if given != nil && (given[name] == nil || isNull(given[name])) {
-			d.addWarning(n, joinFieldPath(at, name), "write "+name+": …", "it is missing; people see it in talosctl get extensions -o yaml")
+		if fields != nil && (fields[name] == nil || isNull(fields[name])) {
+			d.addWarning(n, joinFieldPath(fieldPath, name), "write "+name+": …", "it is missing; people see it in talosctl get extensions -o yaml")
 		}
 	}
 }
@@ -58,24 +58,24 @@ var (
 )
 
 // checkExtensionName checks that the name is a valid image name, because the image is named after it.
-func (d *document) checkExtensionName(n *yaml.Node, at, text string) {
+func (d *document) checkExtensionName(n *yaml.Node, fieldPath, text string) {
 	if text != "" && !extensionNamePattern.MatchString(text) {
-		d.addError(n, at, "use a-z and 0-9, and - between them", "%q cannot be the name of an image", text)
+		d.addError(n, fieldPath, "use a-z and 0-9, and - between them", "%q cannot be the name of an image", text)
 	}
 }
 
 // checkExtensionVersion checks that the version is a valid image tag, because the image is tagged with it.
-func (d *document) checkExtensionVersion(n *yaml.Node, at, text string) {
+func (d *document) checkExtensionVersion(n *yaml.Node, fieldPath, text string) {
 	if text != "" && !tagPattern.MatchString(text) {
-		d.addError(n, at, "write it like v1.0.0", "%q cannot be the tag of an image", text)
+		d.addError(n, fieldPath, "write it like v1.0.0", "%q cannot be the tag of an image", text)
 	}
 }
 
-func (d *document) checkCompatibility(n *yaml.Node, at string) {
-	d.checkMapping(n, at, field{"talos", func(n *yaml.Node, at string) {
-		d.checkMapping(n, at, field{"version", d.stringCheck(func(n *yaml.Node, at, text string) {
+func (d *document) checkCompatibility(n *yaml.Node, fieldPath string) {
+	d.checkMapping(n, fieldPath, field{"talos", func(n *yaml.Node, fieldPath string) {
+		d.checkMapping(n, fieldPath, field{"version", d.stringCheck(func(n *yaml.Node, fieldPath, text string) {
 			if _, err := parseVersionRange(text); err != nil && text != "" {
-				d.addError(n, at, `write it like ">= v1.9.0" or ">= v1.9.0 < v1.14.0"`, "%q is not a range of versions", text)
+				d.addError(n, fieldPath, `write it like ">= v1.9.0" or ">= v1.9.0 < v1.14.0"`, "%q is not a range of versions", text)
 			}
 		})})
 	}})
@@ -87,7 +87,7 @@ func (v targetVersions) allowedPaths() []string {
 	for _, path := range extensions.AllowedPaths {
 		for _, m := range pathChanges() {
 			if v.explicit && strings.HasPrefix(path, m.path) && v.describeIfOlder(m.since) != "" {
-				path = m.before
+				path = m.oldPath
 			}
 		}
 		if path != "" {

@@ -13,10 +13,10 @@ import (
 
 // checkMount checks an OCI runtime mount as Talos reads it. Talos' YAML decoder ignores JSON tags, so uidmappings and
 // gidmappings are all lowercase.
-func (d *document) checkMount(n *yaml.Node, at string) {
+func (d *document) checkMount(n *yaml.Node, fieldPath string) {
 	mapping := d.listCheck(d.checkIDMapping)
-	given := d.checkMapping(
-		n, at,
+	fields := d.checkMapping(
+		n, fieldPath,
 		field{"source", d.stringCheck(acceptAnyString)},
 		field{"destination", d.checkAbsolutePath},
 		field{"type", d.stringCheck(d.checkMountType)},
@@ -24,38 +24,38 @@ func (d *document) checkMount(n *yaml.Node, at string) {
 		field{"uidmappings", mapping},
 		field{"gidmappings", mapping},
 	)
-	if given == nil {
+	if fields == nil {
 		return
 	}
-	d.requireField(n, given, at, "destination", "write its path in the container: destination: /PATH")
-	d.requireField(n, given, at, "source", "write a path on the host: source: /var/lib/NAME; for a tmpfs, /run")
-	d.checkMountSource(given["source"], at)
-	d.checkBindOption(n, given, at)
-	if to := given["destination"]; to != nil && strings.Trim(resolveAlias(to).Value, "/") == "" && resolveAlias(to).Value != "" {
-		d.addError(to, joinFieldPath(at, "destination"), "mount it below a folder", "it would hide the container's whole root file system")
+	d.requireField(n, fields, fieldPath, "destination", "write its path in the container: destination: /PATH")
+	d.requireField(n, fields, fieldPath, "source", "write a path on the host: source: /var/lib/NAME; for a tmpfs, /run")
+	d.checkMountSource(fields["source"], fieldPath)
+	d.checkBindOption(n, fields, fieldPath)
+	if destination := fields["destination"]; destination != nil && strings.Trim(resolveAlias(destination).Value, "/") == "" && resolveAlias(destination).Value != "" {
+		d.addError(destination, joinFieldPath(fieldPath, "destination"), "mount it below a folder", "it would hide the container's whole root file system")
 	}
 }
 
-func (d *document) checkIDMapping(n *yaml.Node, at string) {
-	number := func(n *yaml.Node, at string) {
+func (d *document) checkIDMapping(n *yaml.Node, fieldPath string) {
+	number := func(n *yaml.Node, fieldPath string) {
 		var v uint32
 		if n = resolveAlias(n); n.Decode(&v) != nil {
-			d.addError(n, at, "write a number from 0", "%s is not a number of a user or group", describeValue(n))
+			d.addError(n, fieldPath, "write a number from 0", "%s is not a number of a user or group", describeValue(n))
 		}
 	}
-	d.checkMapping(n, at, field{"containerid", number}, field{"hostid", number}, field{"size", number})
+	d.checkMapping(n, fieldPath, field{"containerid", number}, field{"hostid", number}, field{"size", number})
 }
 
-func (d *document) checkMountType(n *yaml.Node, at, text string) {
+func (d *document) checkMountType(n *yaml.Node, fieldPath, text string) {
 	known := []string{"bind", "tmpfs", "proc", "sysfs", "devpts", "mqueue", "cgroup", "cgroup2", "overlay", "none"}
 	if text == "" || slices.Contains(known, text) {
 		return
 	}
 	hint := "types are " + strings.Join(known, ", ")
-	if near := fleet.SimilarWords(text, known); len(near) > 0 {
-		hint = "write " + near[0]
+	if similar := fleet.SimilarWords(text, known); len(similar) > 0 {
+		hint = "write " + similar[0]
 	}
-	d.addWarning(n, at, hint, "%q is a type of mount that containers rarely have", text)
+	d.addWarning(n, fieldPath, hint, "%q is a type of mount that containers rarely have", text)
 }
 
 // mountOptions returns the options that runc knows (libcontainer/specconv). runc passes others to the file system, which usually
@@ -76,64 +76,64 @@ func mountOptions() []string {
 	return all
 }
 
-func (d *document) checkMountOption(n *yaml.Node, at, text string) {
+func (d *document) checkMountOption(n *yaml.Node, fieldPath, text string) {
 	if strings.Contains(text, ",") {
-		d.addError(n, at, "write each option as an item of its own: ["+strings.Join(strings.Split(text, ","), ", ")+"]", "%q are several options in one", text)
+		d.addError(n, fieldPath, "write each option as an item of its own: ["+strings.Join(strings.Split(text, ","), ", ")+"]", "%q are several options in one", text)
 		return
 	}
 	if slices.Contains(mountOptions(), text) || strings.Contains(text, "=") {
 		return
 	}
 	hint := "usual ones are bind, rbind, ro, rw, rshared, rslave"
-	if near := fleet.SimilarWords(text, mountOptions()); len(near) > 0 {
-		hint = "write " + strings.Join(near, " or ")
+	if similar := fleet.SimilarWords(text, mountOptions()); len(similar) > 0 {
+		hint = "write " + strings.Join(similar, " or ")
 	}
-	d.addWarning(n, at, hint, "no mount option is called %q", text)
+	d.addWarning(n, fieldPath, hint, "no mount option is called %q", text)
 }
 
 // checkMountSource checks the source of a mount. Talos creates a missing source as a directory, whatever the mount type, and
 // does not start the service if that fails.
-func (d *document) checkMountSource(n *yaml.Node, at string) {
+func (d *document) checkMountSource(n *yaml.Node, fieldPath string) {
 	if n == nil || resolveAlias(n).Kind != yaml.ScalarNode || resolveAlias(n).Value == "" {
 		return
 	}
-	n, at = resolveAlias(n), joinFieldPath(at, "source")
+	n, fieldPath = resolveAlias(n), joinFieldPath(fieldPath, "source")
 	if !strings.HasPrefix(n.Value, "/") {
-		d.addError(n, at, "write a path on the host that begins with a slash; for a tmpfs, /run",
+		d.addError(n, fieldPath, "write a path on the host that begins with a slash; for a tmpfs, /run",
 			"%q is not an absolute path, and Talos makes a folder of it on the host, whatever the type of the mount", n.Value)
 		return
 	}
 	top, _, _ := strings.Cut(strings.TrimPrefix(n.Value, "/"), "/")
 	if !slices.Contains([]string{"bin", "boot", "dev", "etc", "lib", "lib64", "opt", "proc", "root", "run", "sbin", "sys", "system", "tmp", "usr", "var", ""}, top) {
-		d.addWarning(n, at, "use a path below /var, which is kept, or /run, which is not: "+strconv.Quote("/var"+n.Value),
+		d.addWarning(n, fieldPath, "use a path below /var, which is kept, or /run, which is not: "+strconv.Quote("/var"+n.Value),
 			"Talos has no /%s and cannot make one, because its root file system is read-only", top)
 	}
 }
 
 // checkBindOption checks that a bind mount has the option bind or rbind. The type alone is not enough, because runc only looks
 // at the options.
-func (d *document) checkBindOption(n *yaml.Node, given map[string]*yaml.Node, at string) {
+func (d *document) checkBindOption(n *yaml.Node, fields map[string]*yaml.Node, fieldPath string) {
 	var kind string
-	if t := given["type"]; t != nil {
+	if t := fields["type"]; t != nil {
 		kind = resolveAlias(t).Value
 	}
 	bound := false
-	if o := given["options"]; o != nil {
+	if o := fields["options"]; o != nil {
 		for _, option := range resolveAlias(o).Content {
 			bound = bound || slices.Contains([]string{"bind", "rbind"}, resolveAlias(option).Value)
 		}
 	}
 	if kind == "bind" && !bound {
-		d.addError(n, joinFieldPath(at, "options"), "add bind, or rbind to have what is mounted below it too", "neither bind nor rbind is in it, without which the mount is refused")
+		d.addError(n, joinFieldPath(fieldPath, "options"), "add bind, or rbind to have what is mounted below it too", "neither bind nor rbind is in it, without which the mount is refused")
 	}
 	if kind == "" && !bound {
-		d.addError(n, joinFieldPath(at, "type"), "write type: bind and options: [bind], or [rbind] to have what is mounted below it too", "it is missing")
+		d.addError(n, joinFieldPath(fieldPath, "type"), "write type: bind and options: [bind], or [rbind] to have what is mounted below it too", "it is missing")
 	}
 }
 
 // checkDuration checks for a positive duration. Talos rejects a number without a unit.
-func (d *document) checkDuration(n *yaml.Node, at string) {
-	d.stringCheck(func(n *yaml.Node, at, text string) {
+func (d *document) checkDuration(n *yaml.Node, fieldPath string) {
+	d.stringCheck(func(n *yaml.Node, fieldPath, text string) {
 		t, err := time.ParseDuration(text)
 		switch {
 		case err != nil:
@@ -141,9 +141,9 @@ func (d *document) checkDuration(n *yaml.Node, at string) {
 			if _, err := strconv.Atoi(text); err == nil {
 				hint = "write " + text + "s"
 			}
-			d.addError(n, at, hint, "%q is not a length of time with its unit", text)
+			d.addError(n, fieldPath, hint, "%q is not a length of time with its unit", text)
 		case t <= 0:
-			d.addError(n, at, "write it like 30s or 2m", "%s is no time at all", text)
+			d.addError(n, fieldPath, "write it like 30s or 2m", "%s is no time at all", text)
 		}
-	})(n, at)
+	})(n, fieldPath)
 }

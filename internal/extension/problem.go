@@ -36,9 +36,9 @@ func (p Problem) Error() string {
 type Problems []Problem
 
 // Err joins all problems that are not warnings, each with its hint. It returns nil if there are none.
-func (all Problems) Err() error {
+func (ps Problems) Err() error {
 	var errs []error
-	for _, p := range all {
+	for _, p := range ps {
 		if !p.Warning {
 			errs = append(errs, &fleet.Error{Kind: fleet.Invalid, Text: p.Error(), Hint: p.Hint})
 		}
@@ -46,12 +46,12 @@ func (all Problems) Err() error {
 	return errors.Join(errs...)
 }
 
-func (all Problems) Warnings() Problems {
-	var some Problems
-	for _, p := range all {
+func (ps Problems) Warnings() Problems {
+	var warnings Problems
+	for _, p := range ps {
 		if p.Warning {
-			some = append(some, p)
+			warnings = append(warnings, p)
 		}
 	}
-	return some
+	return warnings
 }

@@ -66,7 +66,7 @@ func TestAnExtensionIsPushedAndPulled(t *testing.T) {
 	}
 }
 
-func TestTheLoginIsThatOfDocker(t *testing.T) {
+func TestPushUsesDockersCredentials(t *testing.T) {
 	host := startRegistry(t, "me", "hunter2")
 	images := mustBuild(t, writeExtension(t, helloWorldFiles(t)))
 	config := t.TempDir()

@@ -55,7 +55,7 @@ func parseService(file string, text []byte, talos targetVersions) (Service, Prob
 var serviceNamePattern = regexp.MustCompile(`^[-_a-z0-9]+$`)
 
 func (d *document) checkService(root *yaml.Node) {
-	given := d.checkMapping(
+	fields := d.checkMapping(
 		root, "",
 		field{"name", d.stringCheck(d.checkServiceName)},
 		field{"container", d.checkContainer},
@@ -65,41 +65,41 @@ func (d *document) checkService(root *yaml.Node) {
 		field{"runnerMode", d.enumCheck(services.RunnerModeStrings()...)},
 		field{"preShutdown", d.checkPreShutdown},
 	)
-	if given == nil {
+	if fields == nil {
 		return
 	}
 
-	d.requireField(root, given, "", "name", "write name: NAME; Talos will call the service ext-NAME")
-	d.requireField(root, given, "", "container", "write container: and below it entrypoint: ./PROGRAM")
-	d.requireField(root, given, "", "restart", "write restart: always, or never or untilSuccess for what ends by itself")
-	host := given["runnerMode"] != nil && strings.EqualFold(resolveAlias(given["runnerMode"]).Value, services.RunnerModeHost.String())
-	if mode := given["runnerMode"]; mode != nil && host {
-		if old := d.talos.describeIfOlder("1.14.0"); old != "" {
-			d.addVersionProblem(mode, "runnerMode", "use a container, or say in the manifest that it is for >= v1.14.1", "%s does not know it and runs a container instead", old)
+	d.requireField(root, fields, "", "name", "write name: NAME; Talos will call the service ext-NAME")
+	d.requireField(root, fields, "", "container", "write container: and below it entrypoint: ./PROGRAM")
+	d.requireField(root, fields, "", "restart", "write restart: always, or never or untilSuccess for what ends by itself")
+	hostMode := fields["runnerMode"] != nil && strings.EqualFold(resolveAlias(fields["runnerMode"]).Value, services.RunnerModeHost.String())
+	if mode := fields["runnerMode"]; mode != nil && hostMode {
+		if oldVersion := d.talos.describeIfOlder("1.14.0"); oldVersion != "" {
+			d.addVersionProblem(mode, "runnerMode", "use a container, or say in the manifest that it is for >= v1.14.1", "%s does not know it and runs a container instead", oldVersion)
 		}
-		if container := given["container"]; container != nil {
+		if container := fields["container"]; container != nil {
 			d.checkHostMode(resolveAlias(container))
 		}
 	}
 
-	if hook := given["preShutdown"]; hook != nil && !host {
+	if hook := fields["preShutdown"]; hook != nil && !hostMode {
 		d.addError(hook, "preShutdown", "remove it, or write runnerMode: host", "Talos runs it only for services in runnerMode: host")
 	}
-	if name := given["name"]; name != nil {
-		d.checkSelfDependency(resolveAlias(name).Value, given["depends"])
+	if name := fields["name"]; name != nil {
+		d.checkSelfDependency(resolveAlias(name).Value, fields["depends"])
 	}
 }
 
 // addVersionProblem records an error if the Talos version was given explicitly, and a warning if it only comes from the manifest.
-func (d *document) addVersionProblem(n *yaml.Node, at, hint, format string, args ...any) {
+func (d *document) addVersionProblem(n *yaml.Node, fieldPath, hint, format string, args ...any) {
 	if d.talos.explicit {
-		d.addError(n, at, hint, format, args...)
+		d.addError(n, fieldPath, hint, format, args...)
 		return
 	}
-	d.addWarning(n, at, hint, format, args...)
+	d.addWarning(n, fieldPath, hint, format, args...)
 }
 
-func (d *document) checkServiceName(n *yaml.Node, at, text string) {
+func (d *document) checkServiceName(n *yaml.Node, fieldPath, text string) {
 	if text == "" || serviceNamePattern.MatchString(text) {
 		return
 	}
@@ -108,15 +108,15 @@ func (d *document) checkServiceName(n *yaml.Node, at, text string) {
 	if clean != "" {
 		hint = "write " + clean
 	}
-	d.addError(n, at, hint, "%q has other characters than a-z, 0-9, - and _", text)
+	d.addError(n, fieldPath, hint, "%q has other characters than a-z, 0-9, - and _", text)
 	if strings.HasPrefix(text, "ext-") {
-		d.addWarning(n, at, "write "+strings.TrimPrefix(text, "ext-"), "Talos puts ext- before it by itself")
+		d.addWarning(n, fieldPath, "write "+strings.TrimPrefix(text, "ext-"), "Talos puts ext- before it by itself")
 	}
 }
 
-func (d *document) checkContainer(n *yaml.Node, at string) {
-	given := d.checkMapping(
-		n, at,
+func (d *document) checkContainer(n *yaml.Node, fieldPath string) {
+	fields := d.checkMapping(
+		n, fieldPath,
 		field{"entrypoint", d.stringCheck(acceptAnyString)},
 		field{"environment", d.listCheck(d.stringCheck(d.checkEnvVar))},
 		field{"environmentFile", d.checkEnvironmentFile},
@@ -124,12 +124,12 @@ func (d *document) checkContainer(n *yaml.Node, at string) {
 		field{"mounts", d.listCheck(d.checkMount)},
 		field{"security", d.checkSecurity},
 	)
-	d.requireField(n, given, at, "entrypoint", "write entrypoint: ./PROGRAM, as seen from "+ContainerDir+"/NAME")
+	d.requireField(n, fields, fieldPath, "entrypoint", "write entrypoint: ./PROGRAM, as seen from "+ContainerDir+"/NAME")
 }
 
 var envVarPattern = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_.-]*=`)
 
-func (d *document) checkEnvVar(n *yaml.Node, at, text string) {
+func (d *document) checkEnvVar(n *yaml.Node, fieldPath, text string) {
 	if envVarPattern.MatchString(text) {
 		return
 	}
@@ -137,29 +137,29 @@ func (d *document) checkEnvVar(n *yaml.Node, at, text string) {
 	if name, value, ok := strings.Cut(text, ":"); ok {
 		hint = "write " + strings.TrimSpace(name) + "=" + strings.TrimSpace(value)
 	}
-	d.addError(n, at, hint, "%q is not of the form NAME=value", text)
+	d.addError(n, fieldPath, hint, "%q is not of the form NAME=value", text)
 }
 
-func (d *document) checkEnvironmentFile(n *yaml.Node, at string) {
+func (d *document) checkEnvironmentFile(n *yaml.Node, fieldPath string) {
 	before := len(d.problems)
-	d.checkAbsolutePath(n, at)
+	d.checkAbsolutePath(n, fieldPath)
 	if len(d.problems) == before && resolveAlias(n).Value != "" {
-		d.addWarning(n, at, "write depends: [{configuration: true}] and give the variables in an ExtensionServiceConfig document of the machine config",
+		d.addWarning(n, fieldPath, "write depends: [{configuration: true}] and give the variables in an ExtensionServiceConfig document of the machine config",
 			"it is deprecated, and the service waits for ever for a file that nobody makes")
 	}
 }
 
 // checkLogToConsole checks a field that Talos 1.9 added. Older versions ignore it.
-func (d *document) checkLogToConsole(n *yaml.Node, at string) {
-	d.checkBool(n, at)
-	if old := d.talos.describeIfOlder("1.9.0"); old != "" {
-		d.addWarning(n, at, "", "%s does not know it and logs as ever", old)
+func (d *document) checkLogToConsole(n *yaml.Node, fieldPath string) {
+	d.checkBool(n, fieldPath)
+	if oldVersion := d.talos.describeIfOlder("1.9.0"); oldVersion != "" {
+		d.addWarning(n, fieldPath, "", "%s does not know it and logs as ever", oldVersion)
 	}
 }
 
-func (d *document) checkSecurity(n *yaml.Node, at string) {
+func (d *document) checkSecurity(n *yaml.Node, fieldPath string) {
 	d.checkMapping(
-		n, at,
+		n, fieldPath,
 		field{"writeableSysfs", d.checkBool},
 		field{"maskedPaths", d.listCheck(d.checkAbsolutePath)},
 		field{"readonlyPaths", d.listCheck(d.checkAbsolutePath)},
@@ -173,15 +173,15 @@ func propagationModes() []string {
 	return []string{"shared", "slave", "private", "unbindable", "rshared", "rslave", "rprivate", "runbindable"}
 }
 
-func (d *document) checkPreShutdown(n *yaml.Node, at string) {
-	given := d.checkMapping(
-		n, at,
+func (d *document) checkPreShutdown(n *yaml.Node, fieldPath string) {
+	fields := d.checkMapping(
+		n, fieldPath,
 		field{"entrypoint", d.checkAbsolutePath},
 		field{"args", d.listCheck(d.stringCheck(acceptAnyString))},
 		field{"timeout", d.checkDuration},
 	)
-	d.requireField(n, given, at, "entrypoint", "write the absolute path of a program on the host: entrypoint: /usr/local/bin/PROGRAM")
-	d.requireField(n, given, at, "timeout", "write how long the shutdown may wait for it: timeout: 30s")
+	d.requireField(n, fields, fieldPath, "entrypoint", "write the absolute path of a program on the host: entrypoint: /usr/local/bin/PROGRAM")
+	d.requireField(n, fields, fieldPath, "timeout", "write how long the shutdown may wait for it: timeout: 30s")
 }
 
 // checkHostMode reports container settings that a service in runnerMode: host cannot have.
@@ -191,22 +191,22 @@ func (d *document) checkHostMode(container *yaml.Node) {
 	}
 	for i := 0; i+1 < len(container.Content); i += 2 {
 		key, value := container.Content[i], resolveAlias(container.Content[i+1])
-		at := "container." + key.Value
+		fieldPath := "container." + key.Value
 		switch key.Value {
 		case "mounts", "security":
 			if len(value.Content) > 0 {
-				d.addError(key, at, "remove it, or remove runnerMode: host", "a service in runnerMode: host has no container for it")
+				d.addError(key, fieldPath, "remove it, or remove runnerMode: host", "a service in runnerMode: host has no container for it")
 			}
 		case "entrypoint":
 			if value.Kind == yaml.ScalarNode && value.Value != "" {
-				d.checkAbsolutePath(value, at)
+				d.checkAbsolutePath(value, fieldPath)
 			}
 		}
 	}
 }
 
 // checkDependency checks one item of depends.
-func (d *document) checkDependency(n *yaml.Node, at string) {
+func (d *document) checkDependency(n *yaml.Node, fieldPath string) {
 	if n = resolveAlias(n); n.Kind != yaml.MappingNode {
 		hint := "write one of service: NAME, path: /PATH, network: [addresses], time: true, configuration: true"
 		if n.Kind == yaml.ScalarNode {
@@ -217,12 +217,12 @@ func (d *document) checkDependency(n *yaml.Node, at string) {
 				hint = "write - path: " + n.Value
 			}
 		}
-		d.addError(n, at, hint, "%s does not say what to wait for", describeValue(n))
+		d.addError(n, fieldPath, hint, "%s does not say what to wait for", describeValue(n))
 		return
 	}
 
-	given := d.checkMapping(
-		n, at,
+	fields := d.checkMapping(
+		n, fieldPath,
 		field{"service", d.stringCheck(d.checkServiceDependency)},
 		field{"path", d.checkAbsolutePath},
 		field{"network", d.listCheck(d.enumCheck(nethelpers.StatusStrings()...))},
@@ -231,7 +231,7 @@ func (d *document) checkDependency(n *yaml.Node, at string) {
 	)
 	var set []string
 	for _, name := range []string{"service", "path", "network", "time", "configuration"} {
-		if v := given[name]; v != nil && isSet(resolveAlias(v)) {
+		if v := fields[name]; v != nil && isSet(resolveAlias(v)) {
 			set = append(set, name)
 		}
 	}
@@ -239,9 +239,9 @@ func (d *document) checkDependency(n *yaml.Node, at string) {
 	switch len(set) {
 	case 1:
 	case 0:
-		d.addError(n, at, "write one of service: NAME, path: /PATH, network: [addresses], time: true, configuration: true, or remove the item", "it waits for nothing")
+		d.addError(n, fieldPath, "write one of service: NAME, path: /PATH, network: [addresses], time: true, configuration: true, or remove the item", "it waits for nothing")
 	default:
-		d.addError(n, at, "begin a new item for each: put a dash before "+strings.Join(set[1:], " and "), "Talos takes only one dependency an item, and here are %s", strings.Join(set, " and "))
+		d.addError(n, fieldPath, "begin a new item for each: put a dash before "+strings.Join(set[1:], " and "), "Talos takes only one dependency an item, and here are %s", strings.Join(set, " and "))
 	}
 }
 
@@ -258,10 +258,10 @@ func isSet(n *yaml.Node) bool {
 }
 
 // checkConfigDependency checks a dependency that Talos 1.7 added. Older versions see an empty item and reject the whole file.
-func (d *document) checkConfigDependency(n *yaml.Node, at string) {
-	d.checkBool(n, at)
-	if old := d.talos.describeIfOlder("1.7.0"); old != "" {
-		d.addVersionProblem(n, at, "say in the manifest that it is for >= v1.7.0", "%s does not know it and refuses the whole file", old)
+func (d *document) checkConfigDependency(n *yaml.Node, fieldPath string) {
+	d.checkBool(n, fieldPath)
+	if oldVersion := d.talos.describeIfOlder("1.7.0"); oldVersion != "" {
+		d.addVersionProblem(n, fieldPath, "say in the manifest that it is for >= v1.7.0", "%s does not know it and refuses the whole file", oldVersion)
 	}
 }
 
@@ -270,17 +270,17 @@ func talosServices() []string {
 	return []string{"apid", "auditd", "containerd", "cri", "dashboard", "etcd", "kubelet", "machined", "syslogd", "trustd", "udevd"}
 }
 
-func (d *document) checkServiceDependency(n *yaml.Node, at, text string) {
+func (d *document) checkServiceDependency(n *yaml.Node, fieldPath, text string) {
 	if text == "" || strings.HasPrefix(text, "ext-") || slices.Contains(talosServices(), text) {
 		return
 	}
 	hint := "services of Talos are " + strings.Join(talosServices(), ", ") + "; those of extensions are called ext-NAME"
 	if other := map[string]string{"time": "time: true", "configuration": "configuration: true", "network": "network: [addresses]"}[text]; other != "" {
 		hint = "write - " + other
-	} else if near := fleet.SimilarWords(text, talosServices()); len(near) > 0 {
-		hint = "write " + strings.Join(near, " or ") + ", or ext-" + text + " if it is of an extension"
+	} else if similar := fleet.SimilarWords(text, talosServices()); len(similar) > 0 {
+		hint = "write " + strings.Join(similar, " or ") + ", or ext-" + text + " if it is of an extension"
 	}
-	d.addWarning(n, at, hint, "Talos has no service %q, and this one would wait for it for ever", text)
+	d.addWarning(n, fieldPath, hint, "Talos has no service %q, and this one would wait for it for ever", text)
 }
 
 // checkSelfDependency reports a service that depends on itself.

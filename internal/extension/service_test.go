@@ -67,7 +67,7 @@ func serviceYAML(piece string) string {
 	return text + piece + "\n"
 }
 
-func TestEachMalformedFieldHasItsSentence(t *testing.T) {
+func TestEachMalformedFieldHasItsOwnMessage(t *testing.T) {
 	for _, c := range []struct{ why, yaml, want, hint string }{
 		{"nothing", "", "line 1: there is nothing in it", ""},
 		{"comments", "# later\n", "line 1: there is nothing in it", ""},

@@ -66,9 +66,9 @@ func oldestMinorInRange(r semver.Range) semver.Version {
 	return semver.Version{}
 }
 
-// pathChange is an allowed path that Talos added in version since. before is its name before Talos merged / into /usr, if it had
-// one (machinery extensions/extensions.go of v1.9.6, v1.10.0, v1.12.0, v1.13.0).
-type pathChange struct{ path, since, before string }
+// pathChange is an allowed path that Talos added in version since. oldPath is its name before Talos merged / into /usr, if it
+// had one (machinery extensions/extensions.go of v1.9.6, v1.10.0, v1.12.0, v1.13.0).
+type pathChange struct{ path, since, oldPath string }
 
 func pathChanges() []pathChange {
 	return []pathChange{

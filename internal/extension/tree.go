@@ -30,7 +30,7 @@ func (e *Extension) readRoot(arch string) (Problems, error) {
 	}
 
 	r, problems := rootFS{arch: arch, name: name}, Problems(nil)
-	err = filepath.WalkDir(dir, func(at string, d fs.DirEntry, err error) error {
+	err = filepath.WalkDir(dir, func(diskPath string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
@@ -38,12 +38,12 @@ func (e *Extension) readRoot(arch string) (Problems, error) {
 		if err != nil {
 			return err
 		}
-		rel, err := filepath.Rel(dir, at)
+		rel, err := filepath.Rel(dir, diskPath)
 		if err != nil {
 			return err
 		}
 		f := file{path: path.Join("/", filepath.ToSlash(rel)), mode: info.Mode(), size: info.Size()}
-		if p := f.inspect(at); p != nil {
+		if p := f.inspect(diskPath); p != nil {
 			p.File = name + strings.TrimSuffix(f.path, "/")
 			problems = append(problems, *p)
 		}
@@ -77,11 +77,11 @@ func (f *file) inspect(diskPath string) *Problem {
 		if f.mode.Perm()&0o002 != 0 {
 			return &Problem{Text: fmt.Sprintf("everybody may write it (mode %04o)", f.mode.Perm()), Hint: "chmod o-w"}
 		}
-		facts, err := readELF(diskPath)
+		info, err := readELF(diskPath)
 		if err != nil {
 			return &Problem{Text: err.Error(), Hint: "make it readable"}
 		}
-		f.elf = facts
+		f.elf = info
 	}
 
 	return nil
@@ -142,12 +142,12 @@ func readELF(name string) (*elfInfo, error) {
 	if err != nil {
 		return nil, nil // not an ELF file
 	}
-	facts := &elfInfo{arch: strings.ToLower(strings.TrimPrefix(parsed.Machine.String(), "EM_"))}
+	info := &elfInfo{arch: strings.ToLower(strings.TrimPrefix(parsed.Machine.String(), "EM_"))}
 	switch parsed.Machine {
 	case elf.EM_X86_64:
-		facts.arch = "amd64"
+		info.arch = "amd64"
 	case elf.EM_AARCH64:
-		facts.arch = "arm64"
+		info.arch = "arm64"
 	}
 
 	for _, p := range parsed.Progs {
@@ -158,10 +158,10 @@ func readELF(name string) (*elfInfo, error) {
 		if err != nil {
 			return nil, err
 		}
-		facts.loader = strings.TrimRight(string(loader), "\x00")
+		info.loader = strings.TrimRight(string(loader), "\x00")
 	}
 
-	return facts, nil
+	return info, nil
 }
 
 // readShebang returns the interpreter in a script's #! line, or "" if the file is not a script.

@@ -31,12 +31,12 @@ import (
 //
 // The layout's index lists each architecture's image with its platform, because Talos' imager looks for them there
 // (pkg/imager/profile ContainerAsset). It also lists the multi-platform index, named by version, for tools that copy by name.
-func (i *Images) Write(to string) error {
-	archive := strings.HasSuffix(to, ".tar")
-	if err := checkReplaceable(to, archive); err != nil {
+func (i *Images) Write(dest string) error {
+	archive := strings.HasSuffix(dest, ".tar")
+	if err := checkReplaceable(dest, archive); err != nil {
 		return err
 	}
-	parent := filepath.Dir(filepath.Clean(to))
+	parent := filepath.Dir(filepath.Clean(dest))
 	if err := os.MkdirAll(parent, 0o755); err != nil {
 		return err
 	}
@@ -48,41 +48,41 @@ func (i *Images) Write(to string) error {
 	defer os.RemoveAll(temporary)
 
 	if err := i.writeLayout(temporary); err != nil {
-		return fmt.Errorf("write %s: %w", to, err)
+		return fmt.Errorf("write %s: %w", dest, err)
 	}
 	if archive {
-		return tarDirectory(temporary, to)
+		return tarDirectory(temporary, dest)
 	}
 
 	if err := os.Chmod(temporary, 0o755); err != nil {
 		return err
 	}
-	if err := os.RemoveAll(to); err != nil {
+	if err := os.RemoveAll(dest); err != nil {
 		return err
 	}
-	return os.Rename(temporary, to)
+	return os.Rename(temporary, dest)
 }
 
 // checkReplaceable returns an error if the destination exists and is not an image layout.
-func checkReplaceable(to string, archive bool) error {
-	info, err := os.Lstat(to)
+func checkReplaceable(dest string, archive bool) error {
+	info, err := os.Lstat(dest)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	case err != nil:
 		return err
-	case archive && info.Mode().IsRegular() && isLayoutArchive(to):
+	case archive && info.Mode().IsRegular() && isLayoutArchive(dest):
 		return nil
 	case archive || !info.IsDir():
-		return fleet.Errorf(fleet.Conflict, "%s is something else than an image", to).WithHint("choose another name")
+		return fleet.Errorf(fleet.Conflict, "%s is something else than an image", dest).WithHint("choose another name")
 	}
-	have, err := os.ReadDir(to)
+	existing, err := os.ReadDir(dest)
 	if err != nil {
 		return err
 	}
-	for _, f := range have {
+	for _, f := range existing {
 		if !isLayoutEntry(f.Name()) {
-			return fleet.Errorf(fleet.Conflict, "folder %s has %s in it, which is not of an image", to, f.Name()).WithHint("choose a folder that is not there yet, or a name that ends in .tar")
+			return fleet.Errorf(fleet.Conflict, "folder %s has %s in it, which is not of an image", dest, f.Name()).WithHint("choose a folder that is not there yet, or a name that ends in .tar")
 		}
 	}
 	return nil
@@ -133,11 +133,11 @@ func tarDirectory(dir, to string) (err error) {
 	defer func() { err = errors.Join(err, out.Close()) }()
 
 	w := tar.NewWriter(out)
-	err = filepath.WalkDir(dir, func(at string, d fs.DirEntry, err error) error {
-		if err != nil || at == dir {
+	err = filepath.WalkDir(dir, func(diskPath string, d fs.DirEntry, err error) error {
+		if err != nil || diskPath == dir {
 			return err
 		}
-		rel, err := filepath.Rel(dir, at)
+		rel, err := filepath.Rel(dir, diskPath)
 		if err != nil {
 			return err
 		}
@@ -153,7 +153,7 @@ func tarDirectory(dir, to string) (err error) {
 		if err := w.WriteHeader(h); err != nil {
 			return err
 		}
-		in, err := os.Open(at)
+		in, err := os.Open(diskPath)
 		if err != nil {
 			return err
 		}
@@ -174,8 +174,8 @@ type PushOptions struct {
 
 // Push uploads the images to a registry and returns their reference by digest. The tag defaults to the extension's version.
 // Credentials come from Docker's config file and credential helpers.
-func (i *Images) Push(ctx context.Context, to string, o PushOptions) (string, error) {
-	ref, err := i.parseReference(to, o)
+func (i *Images) Push(ctx context.Context, dest string, o PushOptions) (string, error) {
+	ref, err := i.parseReference(dest, o)
 	if err != nil {
 		return "", err
 	}
@@ -192,27 +192,27 @@ func (i *Images) Push(ctx context.Context, to string, o PushOptions) (string, er
 }
 
 // parseReference parses the destination of a push. It requires a registry, because a user who omits it does not mean Docker Hub.
-func (i *Images) parseReference(to string, o PushOptions) (name.Reference, error) {
+func (i *Images) parseReference(dest string, o PushOptions) (name.Reference, error) {
 	options := []name.Option{name.StrictValidation}
 	if o.PlainHTTP {
 		options = append(options, name.Insecure)
 	}
 	const hint = "write it like ghcr.io/me/%s:%s"
-	if strings.Contains(to, "@") {
-		return nil, fleet.Errorf(fleet.Invalid, "push to %s: a digest says what is there already", to).WithHint(hint, i.Name, i.Version)
+	if strings.Contains(dest, "@") {
+		return nil, fleet.Errorf(fleet.Invalid, "push to %s: a digest says what is there already", dest).WithHint(hint, i.Name, i.Version)
 	}
-	if !strings.Contains(path.Base(to), ":") {
-		to += ":" + i.Version
+	if !strings.Contains(path.Base(dest), ":") {
+		dest += ":" + i.Version
 	}
-	ref, err := name.ParseReference(to, options...)
+	ref, err := name.ParseReference(dest, options...)
 	if err != nil {
-		return nil, fleet.Errorf(fleet.Invalid, "push to %s: %w", to, err).WithHint(hint, i.Name, i.Version)
+		return nil, fleet.Errorf(fleet.Invalid, "push to %s: %w", dest, err).WithHint(hint, i.Name, i.Version)
 	}
 	return ref, nil
 }
 
 func pushError(ref name.Reference, err error) error {
-	doing := "push to " + ref.String()
+	action := "push to " + ref.String()
 	kind, hint := fleet.Unavailable, "does the registry answer? For one without TLS give --plain-http"
 	if e, ok := errors.AsType[*transport.Error](err); ok {
 		switch e.StatusCode {
@@ -224,5 +224,5 @@ func pushError(ref name.Reference, err error) error {
 			hint = "try again later"
 		}
 	}
-	return &fleet.Error{Kind: kind, Text: doing, Hint: hint, Err: err}
+	return &fleet.Error{Kind: kind, Text: action, Hint: hint, Err: err}
 }
