@@ -147,7 +147,7 @@ func (a *api) toClusters(ctx context.Context, all ...fleet.Cluster) ([]client.Cl
 			Config: n.optionalRef(c.ConfigID), Schematic: n.optionalRef(c.SchematicID), VSwitch: n.optionalRef(c.VSwitchID), Condition: toCondition(is.Condition), Vitals: toVitals(c.Health),
 			Servers:   client.ServerCounts{ControlPlanes: is.ControlPlanes, ReadyControlPlanes: is.ReadyControlPlanes, Workers: is.Workers, ReadyWorkers: is.ReadyWorkers},
 			CreatedAt: c.CreatedAt, BootstrapServer: n.optionalRef(c.BootstrapServerID), BootstrappedAt: c.BootstrappedAt,
-			FormerAuthorities: fleet.Fingerprints([]byte(c.FormerCAs)),
+			FormerAuthorities: fleet.CertificateFingerprints([]byte(c.FormerCAs)),
 		}
 		field.Copy(&v, c)
 		out = append(out, v)

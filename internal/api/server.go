@@ -276,7 +276,7 @@ func toServer(s fleet.Server, n names, active *client.Active, status manage.Flee
 	if s.IsNode() {
 		out.TalosVersion, out.KubernetesVersion = s.TalosVersion, s.KubernetesVersion
 	}
-	if w := s.PendingReboot; w.Any() {
+	if w := s.PendingReboot; w.IsPending() {
 		out.AtReboot = &client.AtReboot{Settings: append([]string{}, w.Settings...), Since: w.Since}
 	}
 	if out.Power == "" {

@@ -82,11 +82,11 @@ func caFingerprints(text []byte) map[string][]string {
 	if file, err := clientconfig.FromBytes(text); err == nil && len(file.Contexts) > 0 {
 		for name, c := range file.Contexts {
 			ca, _ := base64.StdEncoding.DecodeString(c.CA) // an undecodable CA matches nothing
-			all[name] = fleet.Fingerprints(ca)
+			all[name] = fleet.CertificateFingerprints(ca)
 		}
 	} else if file, err := clientcmd.Load(text); err == nil {
 		for name, c := range file.Clusters {
-			all[name] = fleet.Fingerprints(c.CertificateAuthorityData)
+			all[name] = fleet.CertificateFingerprints(c.CertificateAuthorityData)
 		}
 	}
 	return all

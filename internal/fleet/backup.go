@@ -36,15 +36,15 @@ func (p BackupPlan) ParseS3() (host, bucket, prefix string, secure, ok bool) {
 const minBackupInterval = 5 * time.Minute
 
 func (p BackupPlan) Validate() error {
-	_, bucket, _, _, storage := p.ParseS3()
+	_, bucket, _, _, isS3 := p.ParseS3()
 	switch {
 	case p.Destination == "" && p.Interval == 0:
 		return nil
-	case storage && !strings.HasPrefix(p.Destination, "https://") && !strings.HasPrefix(p.Destination, "http://"), !storage && !filepath.IsAbs(p.Destination):
+	case isS3 && !strings.HasPrefix(p.Destination, "https://") && !strings.HasPrefix(p.Destination, "http://"), !isS3 && !filepath.IsAbs(p.Destination):
 		return Errorf(Invalid, "%q is no place for backups", p.Destination).WithHint("name a folder, as /var/lib/talos-manager/backups, or a bucket, as https://fsn1.your-objectstorage.com/BUCKET")
-	case storage && bucket == "":
+	case isS3 && bucket == "":
 		return Errorf(Invalid, "%s names no bucket", p.Destination).WithHint("write it as https://HOST/BUCKET or https://HOST/BUCKET/FOLDER")
-	case storage && (p.KeyID == "" || p.Secret == ""):
+	case isS3 && (p.KeyID == "" || p.Secret == ""):
 		return Errorf(Invalid, "a storage needs an access key").WithHint("give its ID and its secret")
 	case p.Recipient == "":
 		return Errorf(Invalid, "nobody could read the backups").WithHint("make a key on a machine outside of the cluster, keep it there, and give its public part: age-keygen -o backups.key")
@@ -79,7 +79,6 @@ const (
 	DrillFailed     DrillResult = "failed"
 )
 
-// DrillResults returns every DrillResult.
 func DrillResults() []DrillResult { return []DrillResult{DrillPassed, DrillNotStarted, DrillFailed} }
 
 // Drill records a test restore of a backup. The test itself runs on the machine that has the backups' private key.
@@ -107,31 +106,31 @@ func (d Drill) Summary() string {
 	return string(d.Result) + ": " + d.Reason
 }
 
-// FutureDatedLast moves backups dated in the future to the end of a list that is sorted newest first. They were made while a
+// MoveFutureDatedLast moves backups dated in the future to the end of a list that is sorted newest first. They were made while a
 // clock was wrong, so their age is unknown.
-func FutureDatedLast(all []Backup, now time.Time) []Backup {
-	ahead := func(b Backup) bool { return b.At.After(now.Add(maxClockSkew)) }
+func MoveFutureDatedLast(all []Backup, now time.Time) []Backup {
+	isFuture := func(b Backup) bool { return b.At.After(now.Add(maxClockSkew)) }
 	return slices.Concat(
-		slices.DeleteFunc(slices.Clone(all), ahead),
-		slices.DeleteFunc(slices.Clone(all), func(b Backup) bool { return !ahead(b) }),
+		slices.DeleteFunc(slices.Clone(all), isFuture),
+		slices.DeleteFunc(slices.Clone(all), func(b Backup) bool { return !isFuture(b) }),
 	)
 }
 
-// Outdated returns the backups that the plan no longer keeps. Both arguments must be sorted newest first. The newest backup is
-// always kept, and so is the last backup that passed a drill if a later drill failed.
-func (p BackupPlan) Outdated(all []Backup, drills []Drill, now time.Time) (old []Backup) {
-	all = FutureDatedLast(all, now)
-	good := ""
+// BackupsToDelete returns the backups that the plan no longer keeps. Both lists must be sorted newest first. The newest backup
+// is always kept, and so is the last backup that passed a drill if a later drill failed.
+func (p BackupPlan) BackupsToDelete(all []Backup, drills []Drill, now time.Time) (old []Backup) {
+	all = MoveFutureDatedLast(all, now)
+	lastPassedID := ""
 	for i, d := range drills {
 		if d.Result == DrillPassed {
 			if slices.ContainsFunc(drills[:i], func(later Drill) bool { return later.Result == DrillFailed }) {
-				good = d.BackupID
+				lastPassedID = d.BackupID
 			}
 			break
 		}
 	}
 	for i, b := range all {
-		if i > 0 && b.ID != good && (p.KeepFor > 0 && now.Sub(b.At) > p.KeepFor || p.Keep > 0 && i >= p.Keep) {
+		if i > 0 && b.ID != lastPassedID && (p.KeepFor > 0 && now.Sub(b.At) > p.KeepFor || p.Keep > 0 && i >= p.Keep) {
 			old = append(old, b)
 		}
 	}

@@ -27,7 +27,7 @@ func TestAPlanKeepsTheGoodBackups(t *testing.T) {
 		{"a newer one has passed again", BackupPlan{Keep: 1}, []Drill{{BackupID: "e", Result: DrillPassed}, {BackupID: "d", Result: DrillFailed}, {BackupID: "b", Result: DrillPassed}}, "d c b a"},
 	} {
 		var old []string
-		for _, b := range tc.plan.Outdated(all, tc.drills, now) {
+		for _, b := range tc.plan.BackupsToDelete(all, tc.drills, now) {
 			old = append(old, b.ID)
 		}
 		if got := strings.Join(old, " "); got != tc.old {
@@ -37,15 +37,15 @@ func TestAPlanKeepsTheGoodBackups(t *testing.T) {
 }
 
 // Two backups were made while the clock was a year ahead. The later backups count as newer.
-func TestBackupsWithATimeToComeGoFirst(t *testing.T) {
+func TestFutureDatedBackupsAreDeletedFirst(t *testing.T) {
 	t.Parallel()
 	now := time.Date(2026, 5, 4, 12, 0, 0, 0, time.UTC)
 	next := now.AddDate(1, 0, 0)
 	all := []Backup{{ID: "wrong-2", At: next}, {ID: "wrong-1", At: next.Add(-time.Hour)}, {ID: "new", At: now.Add(-time.Hour)}}
-	if all := FutureDatedLast(all, now); all[0].ID != "new" || all[1].ID != "wrong-2" {
+	if all := MoveFutureDatedLast(all, now); all[0].ID != "new" || all[1].ID != "wrong-2" {
 		t.Errorf("the newest is %+v", all)
 	}
-	if old := (BackupPlan{Keep: 2}).Outdated(all, nil, now); len(old) != 1 || old[0].ID != "wrong-1" {
+	if old := (BackupPlan{Keep: 2}).BackupsToDelete(all, nil, now); len(old) != 1 || old[0].ID != "wrong-1" {
 		t.Errorf("it deletes %+v", old)
 	}
 	if Elapsed(now, next) < time.Hour || Elapsed(now, now.Add(-time.Hour)) != time.Hour {

@@ -6,7 +6,7 @@ type Cause struct {
 	Code     Code     `json:"Code,omitempty"`    // "" if unclassified
 	Disks    []Disk   `json:"Disks,omitempty"`   // the disks concerned, or the unsuitable candidates
 	Servers  []string `json:"Servers,omitempty"` // names of other servers involved
-	Address  string   `json:"Address,omitempty"` // does not answer, or the wrong machine answers there
+	Address  string   `json:"Address,omitempty"` // the address that is unreachable, or where the wrong machine answers
 	Remedies []Remedy `json:"Ways,omitempty"`    // the remedies that the hint mentions
 }
 

@@ -22,7 +22,7 @@ func TestEveryCauseIsInTheDocs(t *testing.T) {
 }
 
 // Wrapping an error keeps its cause. A new hint replaces its remedies.
-func TestACauseOutlivesWhatIsPutAroundIt(t *testing.T) {
+func TestACauseSurvivesWrapping(t *testing.T) {
 	inner := Errorf(Refused, "no disk").WithCause(Cause{Code: CodeNoDisk, Disks: []Disk{{Name: "sda"}}}).WithHint("assign one: %s", Command("server assign", "db-1", "--disk", "WWID"))
 	c := CauseOf(fmt.Errorf("choose: %w", inner))
 	if c.Code != CodeNoDisk || len(c.Disks) != 1 || len(c.Remedies) != 1 || c.Remedies[0].Command != "talos-manager server assign db-1 --disk WWID" || c.Remedies[0].Target != "db-1" {

@@ -30,7 +30,7 @@ func (f *Facts) ResolveDiskID(name string) string {
 		return found[0]
 	}
 	if isLink && (strings.HasPrefix(wwid, "eui.") || strings.HasPrefix(wwid, "naa.")) {
-		return wwid // its disks have not been read yet
+		return wwid // the server's disks may not have been read yet
 	}
 	return name
 }

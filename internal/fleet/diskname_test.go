@@ -2,7 +2,7 @@ package fleet
 
 import "testing"
 
-func TestDisksAreKnownAsPeopleCopyTheirNames(t *testing.T) {
+func TestTypedDiskNamesResolveToIDs(t *testing.T) {
 	f := Facts{Disks: []Disk{
 		{WWID: "eui.002538b300000008", Serial: "S675NX0T123456", Model: "SAMSUNG MZVL2512"},
 		{WWID: "naa.5002538e40000001", Serial: "Z1D 77"},

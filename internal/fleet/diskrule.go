@@ -21,7 +21,7 @@ const DiskRulePrefix = "rule:"
 //
 //	rule:smallest,transport=nvme,size>=400GB,size<=2TB,model=SAMSUNG*
 type DiskRule struct {
-	pick       string // "smallest", "largest" or ""
+	preference string // "smallest", "largest" or ""
 	conditions []diskCondition
 	text       string // as it was written
 }
@@ -57,10 +57,10 @@ func (r *DiskRule) addTerm(term string) error {
 	case term == "":
 		return fmt.Errorf("a condition is empty")
 	case term == "smallest" || term == "largest":
-		if r.pick != "" {
-			return fmt.Errorf("%s and %s: one of smallest and largest is enough", r.pick, term)
+		if r.preference != "" {
+			return fmt.Errorf("%s and %s: one of smallest and largest is enough", r.preference, term)
 		}
-		r.pick = term
+		r.preference = term
 		return nil
 	}
 
@@ -167,7 +167,7 @@ func (r DiskRule) Choose(server string, disks []Disk) (Disk, error) {
 		return Disk{}, Errorf(Refused, "no disk of server %s matches %q", server, r.text).WithHint("its disks are %s", DescribeDisks(disks))
 	}
 	best := fit
-	if r.pick != "" {
+	if r.preference != "" {
 		size := slices.MinFunc(fit, r.compareByPreference).SizeBytes
 		best = slices.DeleteFunc(slices.Clone(fit), func(d Disk) bool { return d.SizeBytes != size })
 	}
@@ -184,7 +184,7 @@ func (r DiskRule) Choose(server string, disks []Disk) (Disk, error) {
 }
 
 func (r DiskRule) compareByPreference(a, b Disk) int {
-	if r.pick == "largest" {
+	if r.preference == "largest" {
 		a, b = b, a
 	}
 	return cmp.Compare(a.SizeBytes, b.SizeBytes)

@@ -44,7 +44,7 @@ func TestARuleChoosesOneDiskOrNone(t *testing.T) {
 	}
 }
 
-func TestARuleThatIsNoneSaysWhatIsWrong(t *testing.T) {
+func TestAnInvalidDiskRuleIsRejectedWithTheReason(t *testing.T) {
 	for _, tc := range []struct{ rule, text string }{
 		{"smallest", "is no rule"},
 		{"rule:", "a condition is empty"},
@@ -68,7 +68,7 @@ func TestARuleThatIsNoneSaysWhatIsWrong(t *testing.T) {
 	}
 }
 
-func TestADiskThatNothingCanNameIsNotChosenAmongSeveral(t *testing.T) {
+func TestADiskWithoutIDIsNotChosenAmongSeveral(t *testing.T) {
 	r, err := fleet.ParseDiskRule("rule:largest")
 	if err != nil {
 		t.Fatal(err)

@@ -72,8 +72,8 @@ func quotedValues(text string, args []any) (all []string) {
 	return all
 }
 
-// ValuesOf returns the Values of every Error in err's chain.
-func ValuesOf(err error) (all []string) {
+// RejectedValuesOf returns the Values of every Error in err's chain.
+func RejectedValuesOf(err error) (all []string) {
 	for err != nil {
 		e, ok := errors.AsType[*Error](err)
 		if !ok {
@@ -131,12 +131,12 @@ func findError(err error, match func(*Error) bool) Error {
 func RedactError(err error, redact func(string) string) Error {
 	out, advice := Error{Kind: KindOf(err), Text: redact(err.Error()), SuggestedField: SuggestedFieldOf(err)}, AdviceOf(err)
 	out.Hint, out.Cause.Code = redact(advice.Text), CauseOf(err).Code
-	for _, w := range advice.Remedies {
-		if redact(w.Command) == w.Command { // a redacted command would not work
-			out.Cause.Remedies = append(out.Cause.Remedies, w)
+	for _, remedy := range advice.Remedies {
+		if redact(remedy.Command) == remedy.Command { // a redacted command would not work
+			out.Cause.Remedies = append(out.Cause.Remedies, remedy)
 		}
 	}
-	for _, v := range ValuesOf(err) {
+	for _, v := range RejectedValuesOf(err) {
 		if redact(v) == v {
 			out.Values = append(out.Values, v)
 		}

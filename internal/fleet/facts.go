@@ -191,24 +191,24 @@ func (d Disk) hasDevice(device string) bool {
 
 // ArraysOn returns the arrays that have a member on d.
 func (f *Facts) ArraysOn(d Disk) []Array {
-	var on []Array
+	var arrays []Array
 	for _, a := range f.Arrays {
 		if slices.ContainsFunc(a.Members, d.hasDevice) {
-			on = append(on, a)
+			arrays = append(arrays, a)
 		}
 	}
-	return on
+	return arrays
 }
 
 // DisksOf returns the disks that hold a member of a.
 func (f *Facts) DisksOf(a Array) []Disk {
-	var under []Disk
+	var disks []Disk
 	for _, d := range f.Disks {
 		if slices.ContainsFunc(a.Members, d.hasDevice) {
-			under = append(under, d)
+			disks = append(disks, d)
 		}
 	}
-	return under
+	return disks
 }
 
 // Disk finds a disk by its WWID or "serial:…".

@@ -73,7 +73,7 @@ func (f Fault) CausedOnlyBy(match func(serverID string) bool) bool {
 func (f Fault) String() string {
 	switch {
 	case f.Node != "":
-		return NodePrefix(f.Node) + f.Reason
+		return NodeMessagePrefix(f.Node) + f.Reason
 	case f.Check == FaultEtcd:
 		return "etcd: " + f.Reason
 	case f.Check == FaultAPI:
@@ -82,8 +82,8 @@ func (f Fault) String() string {
 	return f.Reason
 }
 
-// NodePrefix returns the prefix of a message about the named node.
-func NodePrefix(name string) string { return "node " + name + ": " }
+// NodeMessagePrefix returns the prefix of a message about the named node.
+func NodeMessagePrefix(name string) string { return "node " + name + ": " }
 
 // severeReason matches the reasons that raise a fault's severity: etcd has lost more than a member, or a backup has failed its drill.
 var severeReason = regexp.MustCompile(`^(no quorum|no control plane|control planes list|the drill of)`)

@@ -6,8 +6,8 @@ import (
 	"encoding/pem"
 )
 
-// Fingerprints returns the SHA-256 of each certificate in a PEM text, in hex.
-func Fingerprints(text []byte) (all []string) {
+// CertificateFingerprints returns the SHA-256 of each certificate in a PEM text, in hex.
+func CertificateFingerprints(text []byte) (all []string) {
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		sum := sha256.Sum256(block.Bytes)
 		all = append(all, hex.EncodeToString(sum[:]))

@@ -148,7 +148,6 @@ type Config struct {
 	UpdatedAt time.Time
 }
 
-// Layer returns the config as a Layer.
 func (c *Config) Layer() Layer {
 	return Layer{Scope: ScopeConfig, OwnerID: c.ID, Contents: c.Contents, Revision: c.Revision, Draft: c.Draft, DraftBase: c.DraftBase, SavedAt: c.UpdatedAt}
 }

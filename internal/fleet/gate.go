@@ -133,9 +133,9 @@ func (g *Gate) Description() string {
 	case GateHTTP:
 		return g.URL + " answers " + strconv.Itoa(g.Status)
 	}
-	which := strings.TrimPrefix(g.Namespace+"/"+g.Object, "/")
+	target := strings.TrimPrefix(g.Namespace+"/"+g.Object, "/")
 	if g.Selector != "" {
-		which = strings.TrimSpace(g.Namespace + " " + g.Selector)
+		target = strings.TrimSpace(g.Namespace + " " + g.Selector)
 	}
-	return strings.TrimSpace(g.Kind[strings.LastIndex(g.Kind, "/")+1:]+" "+strings.TrimSuffix(which, "/")) + ": " + g.Expression
+	return strings.TrimSpace(g.Kind[strings.LastIndex(g.Kind, "/")+1:]+" "+strings.TrimSuffix(target, "/")) + ": " + g.Expression
 }

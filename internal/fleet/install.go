@@ -97,8 +97,8 @@ func (s *Server) CurrentFacts() Facts {
 			f.Disks[i].Stale = true
 			continue
 		}
-		was := f.Disks[i]
-		f.Arrays = slices.DeleteFunc(slices.Clone(f.Arrays), func(a Array) bool { return slices.ContainsFunc(a.Members, was.hasDevice) })
+		previous := f.Disks[i]
+		f.Arrays = slices.DeleteFunc(slices.Clone(f.Arrays), func(a Array) bool { return slices.ContainsFunc(a.Members, previous.hasDevice) })
 		d.Partitions, d.Signatures, d.BootCode = nil, []string{"gpt"}, false
 		d.Talos = &ExistingTalos{Cluster: s.Installed.Cluster}
 		d.Contents = []string{"what our last install wrote"}
@@ -112,8 +112,8 @@ func (f *Facts) IsInstalledDisk(install InstallRecord, d Disk) bool {
 	if install.Disk != "" || install.At.IsZero() || d.ID() != "" {
 		return d.MatchesID(install.Disk)
 	}
-	nameless := slices.DeleteFunc(slices.Clone(f.Disks), func(d Disk) bool { return d.ID() != "" || d.SizeBytes < MinDiskBytes })
-	return len(nameless) == 1 && nameless[0].Name == d.Name
+	withoutID := slices.DeleteFunc(slices.Clone(f.Disks), func(d Disk) bool { return d.ID() != "" || d.SizeBytes < MinDiskBytes })
+	return len(withoutID) == 1 && withoutID[0].Name == d.Name
 }
 
 // NodeUUID returns the UUID that Talos reports: the override that we wrote to META, if any, or else the board's.

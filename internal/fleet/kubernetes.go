@@ -31,13 +31,13 @@ type KubernetesUpgrade struct {
 	Abandoned []string `json:"dropped,omitempty"`
 }
 
-// Has reports whether the component should already run Version.
-func (u KubernetesUpgrade) Has(component string) bool {
+// HasComponent reports whether the component should already run Version.
+func (u KubernetesUpgrade) HasComponent(component string) bool {
 	return slices.Contains(u.Components, component)
 }
 
-// Involves reports whether an API server may run a version because of this upgrade.
-func (u KubernetesUpgrade) Involves(version string) bool {
+// InvolvesVersion reports whether an API server may run a version because of this upgrade.
+func (u KubernetesUpgrade) InvolvesVersion(version string) bool {
 	return u.Version == version || slices.Contains(u.Abandoned, version)
 }
 
@@ -59,37 +59,37 @@ func (u KubernetesUpgrade) Retarget(version string) KubernetesUpgrade {
 
 // WantedKubernetesUpgrade returns c.KubernetesUpgrade, or its rollback if the cluster should stay at its current version.
 func (c Cluster) WantedKubernetesUpgrade() KubernetesUpgrade {
-	a := c.KubernetesUpgrade
-	if a.Version == "" || c.NextKubernetes() != c.KubernetesVersion {
-		return a
+	u := c.KubernetesUpgrade
+	if u.Version == "" || c.NextKubernetes() != c.KubernetesVersion {
+		return u
 	}
-	a = a.Retarget(c.KubernetesVersion)
-	a.Components = nil
-	return a
+	u = u.Retarget(c.KubernetesVersion)
+	u.Components = nil
+	return u
 }
 
 // KubernetesProgress describes an unfinished Kubernetes upgrade for display. It returns "" if there is none.
 func (c Cluster) KubernetesProgress(servers []Server) string {
-	switch a := c.KubernetesUpgrade; {
-	case a.Version == c.KubernetesVersion && len(a.Abandoned) > 0:
-		return "half-way back from " + a.Abandoned[len(a.Abandoned)-1]
-	case a.Version != "":
-		return "half-way to " + a.Version
+	switch u := c.KubernetesUpgrade; {
+	case u.Version == c.KubernetesVersion && len(u.Abandoned) > 0:
+		return "half-way back from " + u.Abandoned[len(u.Abandoned)-1]
+	case u.Version != "":
+		return "half-way to " + u.Version
 	}
 
-	others := 0
+	differing := 0
 	for _, s := range servers {
 		if s.IsNode() && s.KubernetesVersion != "" && s.KubernetesVersion != c.KubernetesVersion {
-			others++
+			differing++
 		}
 	}
-	switch others {
+	switch differing {
 	case 0:
 		return ""
 	case 1:
 		return "1 kubelet differs"
 	}
-	return fmt.Sprintf("%d kubelets differ", others)
+	return fmt.Sprintf("%d kubelets differ", differing)
 }
 
 // sameMinor reports whether two versions, such as v1.37.0, belong to the same minor release.

@@ -25,7 +25,7 @@ func Scopes() []Scope { return []Scope{ScopeCluster, ScopeRole, ScopeConfig, Sco
 // Layer holds the patches and variables of one scope. Every save makes a revision.
 type Layer struct {
 	Scope   Scope
-	OwnerID string // ID of the cluster, config or server; for a role, see RoleOwner
+	OwnerID string // ID of the cluster, config or server; for a role, see RoleOwnerID
 	Contents
 	Revision string // sha256 of the contents in effect, hex; "" if nothing was ever saved
 	// Draft is a saved revision that is not in effect, either by choice or because it would break a server. It is "" if there is
@@ -101,26 +101,26 @@ func (c *Contents) SetPatchText(name, text string) {
 	case i >= 0:
 		c.Patches[i].Text = text
 	default:
-		p, at := Patch{Name: name, Text: text}, len(c.Patches)
+		p, index := Patch{Name: name, Text: text}, len(c.Patches)
 		switch name {
 		case PatchAll:
-			at = 0
+			index = 0
 		case PatchControlPlane:
 			p.Role = ControlPlane
 		case PatchWorker:
 			p.Role = Worker
 		}
-		c.Patches = slices.Insert(c.Patches, at, p)
+		c.Patches = slices.Insert(c.Patches, index, p)
 	}
 }
 
 // UniquePatchName returns name, with a numeric suffix if a patch already uses it.
 func (c Contents) UniquePatchName(name string) string {
-	const longest = 63
-	name = name[:min(len(name), longest)]
+	const maxLen = 63
+	name = name[:min(len(name), maxLen)]
 	for n := 2; c.PatchIndex(name) >= 0; n++ {
-		end := fmt.Sprintf("-%d", n)
-		name = strings.TrimRight(name[:min(len(name), longest-len(end))], "-") + end
+		suffix := fmt.Sprintf("-%d", n)
+		name = strings.TrimRight(name[:min(len(name), maxLen-len(suffix))], "-") + suffix
 	}
 	return name
 }

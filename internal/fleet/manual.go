@@ -16,25 +16,25 @@ const ManualAccount = "manual"
 // disk.
 func ParseSSHAddress(text string) (netip.AddrPort, error) {
 	text = strings.TrimSpace(text)
-	at, err := netip.ParseAddrPort(text)
+	addrPort, err := netip.ParseAddrPort(text)
 	if err != nil {
-		var alone netip.Addr
-		alone, err = netip.ParseAddr(strings.TrimSuffix(strings.TrimPrefix(text, "["), "]"))
-		at = netip.AddrPortFrom(alone, 22)
+		var addr netip.Addr
+		addr, err = netip.ParseAddr(strings.TrimSuffix(strings.TrimPrefix(text, "["), "]"))
+		addrPort = netip.AddrPortFrom(addr, 22)
 	}
-	a := at.Addr().Unmap()
+	a := addrPort.Addr().Unmap()
 	switch {
 	case err != nil:
 		return netip.AddrPort{}, Errorf(Invalid, "%q is no address", text).
 			WithHint("use an IPv4 or IPv6 address, with a port if it is not 22: 203.0.113.10, [2001:db8::1]:2222. A name is none: look its address up first")
-	case at.Port() == 0:
+	case addrPort.Port() == 0:
 		return netip.AddrPort{}, Errorf(Invalid, "%q has no port that SSH could listen on", text).WithHint("leave the port out, it is 22 then")
 	case a.Zone() != "" || a.IsLinkLocalUnicast():
 		return netip.AddrPort{}, Errorf(Invalid, "%s is an address of one link only", a).WithHint("use an address that can be reached from here")
 	case a.IsUnspecified() || a.IsMulticast() || a == netip.AddrFrom4([4]byte{255, 255, 255, 255}):
 		return netip.AddrPort{}, Errorf(Invalid, "%s is not the address of a machine", a).WithHint("use the address of its rescue system")
 	}
-	return netip.AddrPortFrom(a, at.Port()), nil
+	return netip.AddrPortFrom(a, addrPort.Port()), nil
 }
 
 // SSHPort returns the port of the server's rescue system, or 0 for the default. Only servers added by address can have another
@@ -43,20 +43,20 @@ func (s *Server) SSHPort() int {
 	if s.Provider != Manual {
 		return 0
 	}
-	at, err := netip.ParseAddrPort(s.ProviderID)
-	if err != nil || at.Port() == 22 {
+	addrPort, err := netip.ParseAddrPort(s.ProviderID)
+	if err != nil || addrPort.Port() == 22 {
 		return 0
 	}
-	return int(at.Port())
+	return int(addrPort.Port())
 }
 
 // SetAddress sets the SSH address of a manually added server. The address and port become its ProviderID.
-func (s *Server) SetAddress(at netip.AddrPort) {
-	s.ProviderID, s.IPv4, s.IPv6 = at.String(), "", ""
-	if at.Addr().Is4() {
-		s.IPv4 = at.Addr().String()
+func (s *Server) SetAddress(addr netip.AddrPort) {
+	s.ProviderID, s.IPv4, s.IPv6 = addr.String(), "", ""
+	if addr.Addr().Is4() {
+		s.IPv4 = addr.Addr().String()
 	} else {
-		s.IPv6 = at.Addr().String()
+		s.IPv6 = addr.Addr().String()
 	}
 }
 

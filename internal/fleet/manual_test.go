@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestParseAddress(t *testing.T) {
+func TestParseSSHAddress(t *testing.T) {
 	for _, tc := range []struct {
 		text, want string
 		port       int // 0 is the default port

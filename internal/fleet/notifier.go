@@ -96,8 +96,8 @@ func (n *Notifier) IsQuietAt(t time.Time) bool {
 	return slices.ContainsFunc(n.QuietHours, func(text string) bool {
 		w, err := ParseWindow(text)
 		return err == nil && slices.ContainsFunc([]time.Time{t, t.AddDate(0, 0, -1)}, func(begin time.Time) bool {
-			s, is := w.spanOn(begin)
-			return is && !t.Before(s.From) && t.Before(s.To)
+			s, ok := w.spanOn(begin)
+			return ok && !t.Before(s.From) && t.Before(s.To)
 		})
 	})
 }
@@ -106,10 +106,10 @@ func (n *Notifier) IsQuietAt(t time.Time) bool {
 type Notice struct {
 	Key         string    `json:"about"`           // identifies the notice, even when its text changes
 	Subject     string    `json:"subject"`         // the server or cluster
-	Node        string    `json:"node,omitempty"`  // of the cluster; Text begins with it
+	Node        string    `json:"node,omitempty"`  // name of the cluster's node; Text begins with it
 	Text        string    `json:"text"`            // what is wrong, without the subject
 	Page        string    `json:"page,omitempty"`  // path of the page with details
-	Urgent      bool      `json:"urgent,omitzero"` // also sent in quiet hours
+	Urgent      bool      `json:"urgent,omitzero"` // sent even in quiet hours
 	Severity    int64     `json:"grade,omitzero"`  // rises when it gets worse or asks a new question; it is then sent again
 	Unconfirmed bool      `json:"first,omitzero"`  // found only once; not sent until it is found again
 	Since       time.Time `json:"-"`

@@ -93,14 +93,14 @@ func (p *Policy) NextWindow(now time.Time) (s Span, found bool) {
 	now = now.In(zone)
 	noon := time.Date(now.Year(), now.Month(), now.Day(), 12, 0, 0, 0, zone) // noon exists on every day; midnight may not
 	for i := -1; i < windowSearchDays && !found; i++ {
-		on := noon.AddDate(0, 0, i)
+		date := noon.AddDate(0, 0, i)
 		for _, text := range p.Windows {
 			w, err := ParseWindow(text)
-			next, is := w.spanOn(on)
-			if err == nil && is {
-				next, is = p.trimFrozenDays(next)
+			next, ok := w.spanOn(date)
+			if err == nil && ok {
+				next, ok = p.trimFrozenDays(next)
 			}
-			if err == nil && is && next.To.After(now) && (!found || next.From.Before(s.From)) {
+			if err == nil && ok && next.To.After(now) && (!found || next.From.Before(s.From)) {
 				s, found = next, true
 			}
 		}

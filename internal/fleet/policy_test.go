@@ -48,7 +48,7 @@ func TestAPolicyKnowsItsNextWindow(t *testing.T) {
 	}
 }
 
-func TestAPolicyIsRefusedThatNobodyUnderstands(t *testing.T) {
+func TestAMalformedPolicyIsRejected(t *testing.T) {
 	t.Parallel()
 	for text, change := range map[string]func(*fleet.Policy){
 		"no channel":            func(p *fleet.Policy) { p.Channel = "nightly" },

@@ -63,9 +63,9 @@ func (d QuestionDisk) isSafeToUse() bool { return !d.LosesData && len(d.Effects)
 // if a bulk answer would lose data.
 func (q *Question) ResolveAnswer(answer string) (string, error) {
 	word := strings.ToLower(strings.TrimSpace(answer))
-	shared := word == AnswerSmallest && q.IsDiskChoice() || word == AnswerHide && q.RequireAll && len(q.Disks) > 0
+	isBulk := word == AnswerSmallest && q.IsDiskChoice() || word == AnswerHide && q.RequireAll && len(q.Disks) > 0
 	switch {
-	case !shared || slices.ContainsFunc(q.Answers, func(a string) bool { return strings.EqualFold(a, word) }):
+	case !isBulk || slices.ContainsFunc(q.Answers, func(a string) bool { return strings.EqualFold(a, word) }):
 		return answer, q.CheckAnswer(answer)
 	case word != q.BulkAnswer():
 		return "", Errorf(Refused, "%q is for what loses nothing, and here data is lost", word).
@@ -115,12 +115,12 @@ func (q *Question) CheckAnswer(answer string) error {
 
 // ListsExactly reports whether answer consists of exactly these names, in any order. Names, such as serial numbers, may contain spaces.
 func ListsExactly(answer string, names []string) bool {
-	words := func(text string) string {
+	normalize := func(text string) string {
 		return " " + strings.Join(strings.Fields(strings.ReplaceAll(text, ",", " ")), "  ") + " "
 	}
-	rest := words(answer)
-	for _, one := range slices.SortedFunc(slices.Values(names), func(a, b string) int { return cmp.Compare(len(b), len(a)) }) {
-		name := words(one)
+	rest := normalize(answer)
+	for _, expected := range slices.SortedFunc(slices.Values(names), func(a, b string) int { return cmp.Compare(len(b), len(a)) }) {
+		name := normalize(expected)
 		if !strings.Contains(rest, name) {
 			return false
 		}

@@ -7,7 +7,7 @@ import (
 )
 
 // A bulk answer is accepted only where no server loses data by it.
-func TestASharedAnswerLosesNothing(t *testing.T) {
+func TestABulkAnswerLosesNoData(t *testing.T) {
 	disk := func(name string, gb int64, becomes ...string) fleet.QuestionDisk {
 		return fleet.QuestionDisk{Name: name, Disk: fleet.Disk{Name: name, SizeBytes: gb * 1e9}, Effects: becomes}
 	}

@@ -19,11 +19,11 @@ const NamePlaceholder = "NAME"
 
 // Command returns a Remedy that runs one of our commands: Command("server assign", "db-1", "--cluster", NamePlaceholder).
 func Command(action, target string, args ...string) Remedy {
-	w := Remedy{Action: action, Target: target, Args: args, Command: strings.Join(append(strings.Fields("talos-manager "+action+" "+target), args...), " ")}
+	r := Remedy{Action: action, Target: target, Args: args, Command: strings.Join(append(strings.Fields("talos-manager "+action+" "+target), args...), " ")}
 	if target == NamePlaceholder {
-		w.Target = ""
+		r.Target = ""
 	}
-	return w
+	return r
 }
 
 // UnassignCommand returns the Remedy that takes a server out of its cluster.

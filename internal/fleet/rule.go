@@ -48,12 +48,12 @@ func (t Taint) Validate() error {
 func ParseTaint(s string) (Taint, error) {
 	s = strings.TrimSpace(s)
 	t := Taint{Key: s, Effect: NoSchedule}
-	effect, value := false, false
+	hasEffect, hasValue := false, false
 	if i := strings.LastIndex(s, ":"); i >= 0 {
-		t.Key, t.Effect, effect = s[:i], s[i+1:], true
+		t.Key, t.Effect, hasEffect = s[:i], s[i+1:], true
 	}
-	t.Key, t.Value, value = strings.Cut(t.Key, "=")
-	if !effect && !value {
+	t.Key, t.Value, hasValue = strings.Cut(t.Key, "=")
+	if !hasEffect && !hasValue {
 		return Taint{}, Errorf(Invalid, "taint %q has neither a value nor an effect", s).WithHint("write key=value:NoSchedule or key:NoExecute")
 	}
 	if err := t.Validate(); err != nil {
@@ -148,13 +148,13 @@ func (r *Rule) AppliesTo(s *Server, labels map[string]string) bool {
 	if !strings.Contains(r.Match, "=") {
 		return strings.Contains(s.Name, r.Match)
 	}
-	names, choice, err := r.parseMatch()
-	return err == nil && choice.Matches(s, labels) && !slices.ContainsFunc(names, func(part string) bool { return !strings.Contains(s.Name, part) })
+	names, sel, err := r.parseMatch()
+	return err == nil && sel.Matches(s, labels) && !slices.ContainsFunc(names, func(part string) bool { return !strings.Contains(s.Name, part) })
 }
 
 // parseMatch splits a Match such as "role=worker,location=fsn1,db" into name substrings and a selector, which must all match.
 // The selector is stored in Match so that an older release matches no server and does nothing.
-func (r *Rule) parseMatch() (names []string, c NodeSelector, err error) {
+func (r *Rule) parseMatch() (names []string, sel NodeSelector, err error) {
 	var terms []string
 	for _, part := range splitList(r.Match) {
 		if strings.Contains(part, "=") {
@@ -163,14 +163,14 @@ func (r *Rule) parseMatch() (names []string, c NodeSelector, err error) {
 			names = append(names, part)
 		}
 	}
-	c, err = ParseNodeSelector(strings.Join(terms, ","))
-	return names, c, err
+	sel, err = ParseNodeSelector(strings.Join(terms, ","))
+	return names, sel, err
 }
 
 // UsesLabels reports whether the rule matches on Kubernetes labels.
 func (r *Rule) UsesLabels() bool {
-	_, c, err := r.parseMatch()
-	return err == nil && c.UsesLabels()
+	_, sel, err := r.parseMatch()
+	return err == nil && sel.UsesLabels()
 }
 
 // LabelsAndTaintsFor returns what the rules put on the node of s; later rules win. nodeLabels are the node's labels that no rule has set.
@@ -190,9 +190,9 @@ func (r *Rule) Validate() error {
 	if r.Match == "" {
 		return Errorf(Invalid, "a rule needs a part of server names to match").WithHint("--match worker")
 	}
-	if _, c, err := r.parseMatch(); err != nil {
+	if _, sel, err := r.parseMatch(); err != nil {
 		return err
-	} else if i := slices.IndexFunc(slices.Sorted(maps.Keys(r.Labels)), func(key string) bool { return c.terms[key] != nil }); i >= 0 {
+	} else if i := slices.IndexFunc(slices.Sorted(maps.Keys(r.Labels)), func(key string) bool { return sel.terms[key] != nil }); i >= 0 {
 		return Errorf(Invalid, "the rule sets label %s, and goes by it", slices.Sorted(maps.Keys(r.Labels))[i]).WithHint("use another label for one of the two")
 	}
 	if len(r.Labels)+len(r.Taints) == 0 {

@@ -87,7 +87,7 @@ func TestLabelsAreReadAsPeopleWriteThem(t *testing.T) {
 	}
 }
 
-func TestARuleSaysWhatAndOnWhom(t *testing.T) {
+func TestARuleNeedsAMatchAndLabelsOrTaints(t *testing.T) {
 	good := fleet.Rule{Match: "db", Labels: map[string]string{"a": "b"}, Taints: []fleet.Taint{{Key: "a", Effect: "NoSchedule"}}}
 	for _, c := range []struct {
 		reason string

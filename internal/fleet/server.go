@@ -48,8 +48,8 @@ const (
 	ProblemReboot ServerProblem = "reboot"
 )
 
-// IncludesMissing reports whether the problem also applies to servers that their account no longer lists.
-func (p ServerProblem) IncludesMissing() bool { return p == ProblemGone || p == ProblemDraft }
+// AppliesToMissingServers reports whether the problem also applies to servers that their account no longer lists.
+func (p ServerProblem) AppliesToMissingServers() bool { return p == ProblemGone || p == ProblemDraft }
 
 // Server is a rented machine.
 type Server struct {
@@ -211,11 +211,11 @@ var placeholderUUIDs = map[string]bool{
 // CheckUUID rejects an SMBIOS UUID that cannot identify a machine or seed Talos' nodeID disk keys. Beyond Talos' own check, it
 // rejects placeholders, such as UUIDs whose last group is all zeros.
 func CheckUUID(server, uuid string) error {
-	why := uuidProblem(uuid)
-	if why == "" {
+	reason := uuidProblem(uuid)
+	if reason == "" {
 		return nil
 	}
-	return Errorf(Refused, "server %s: its SMBIOS UUID %q %s", server, strings.ToLower(strings.TrimSpace(uuid)), why).
+	return Errorf(Refused, "server %s: its SMBIOS UUID %q %s", server, strings.ToLower(strings.TrimSpace(uuid)), reason).
 		WithCause(Cause{Code: CodeUUID}).
 		WithHint("some rented servers come without a proper UUID, and disk encryption needs one. Ask the provider's support to set it: `%s` has the mail to send. Or `%s`: META then gives Talos a random one, for good",
 			Command("server show", server), Command("server install", server, "--override-uuid"))
@@ -255,8 +255,8 @@ func hasLowEntropy(uuid string) bool {
 // UUIDSupportMail returns the mail to send to Hetzner's support about a UUID that CheckUUID rejects.
 func UUIDSupportMail(f Facts) string {
 	problem := ""
-	if why := uuidProblem(f.UUID); why != "" {
-		problem = "\nNote the UUID: it " + why + ".\n"
+	if reason := uuidProblem(f.UUID); reason != "" {
+		problem = "\nNote the UUID: it " + reason + ".\n"
 	}
 	return fmt.Sprintf(`Hi,
 

@@ -23,7 +23,7 @@ func talosUUIDCheck(nodeUUID string) error {
 	return nil
 }
 
-func TestAUUIDThatWillNotDoIsRefusedWithTheReason(t *testing.T) {
+func TestAnUnusableUUIDIsRefusedWithTheReason(t *testing.T) {
 	for _, c := range []struct{ uuid, why string }{
 		{"", "is missing"},
 		{"  ", "is missing"},

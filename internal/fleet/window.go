@@ -24,28 +24,28 @@ const day = 24 * time.Hour
 
 // ParseWindow parses "Sat 02:00-06:00", "Mon-Fri 22:00-04:00" or "daily 01:00-05:00".
 func ParseWindow(text string) (w Window, err error) {
-	wrong := func(why string) (Window, error) {
-		return Window{}, Errorf(Invalid, "maintenance window %q: %s", text, why).WithHint("write days and times: Sat 02:00-06:00, Mon-Fri 22:00-04:00, daily 01:00-05:00")
+	invalid := func(reason string) (Window, error) {
+		return Window{}, Errorf(Invalid, "maintenance window %q: %s", text, reason).WithHint("write days and times: Sat 02:00-06:00, Mon-Fri 22:00-04:00, daily 01:00-05:00")
 	}
 	m := windowPattern.FindStringSubmatch(strings.TrimSpace(text))
 	if m == nil {
-		return wrong("it is none")
+		return invalid("it is none")
 	}
 	if w.Days = parseWeekdays(strings.ToLower(m[1])); w.Days == nil {
-		return wrong("there is no day " + m[1])
+		return invalid("there is no day " + m[1])
 	}
 	var clock [4]int
 	for i := range clock {
 		clock[i], _ = strconv.Atoi(m[i+2]) // the pattern matches only digits
 	}
 	if clock[0] > 23 || clock[1] > 59 || clock[2] > 24 || clock[3] > 59 || clock[2] == 24 && clock[3] > 0 {
-		return wrong("there is no such time")
+		return invalid("there is no such time")
 	}
-	at := func(hour, minute int) time.Duration {
+	sinceMidnight := func(hour, minute int) time.Duration {
 		return time.Duration(hour)*time.Hour + time.Duration(minute)*time.Minute
 	}
-	if w.From, w.To = at(clock[0], clock[1]), at(clock[2], clock[3]); w.From == w.To {
-		return wrong("it ends when it begins")
+	if w.From, w.To = sinceMidnight(clock[0], clock[1]), sinceMidnight(clock[2], clock[3]); w.From == w.To {
+		return invalid("it ends when it begins")
 	}
 	return w, nil
 }
@@ -54,8 +54,8 @@ func parseWeekdays(text string) (all []time.Weekday) {
 	if text == "daily" {
 		return []time.Weekday{0, 1, 2, 3, 4, 5, 6}
 	}
-	first, last, span := strings.Cut(text, "-")
-	if !span {
+	first, last, isRange := strings.Cut(text, "-")
+	if !isRange {
 		last = first
 	}
 	from, to := weekdayIndex(first), weekdayIndex(last)
@@ -110,8 +110,8 @@ type Freeze struct{ From, To string }
 
 // ParseFreeze parses a single day or an inclusive range of days.
 func ParseFreeze(text string) (f Freeze, err error) {
-	first, last, several := strings.Cut(strings.TrimSpace(text), "..")
-	if !several {
+	first, last, isRange := strings.Cut(strings.TrimSpace(text), "..")
+	if !isRange {
 		last = first
 	}
 	for _, d := range []string{first, last} {
@@ -127,8 +127,8 @@ func ParseFreeze(text string) (f Freeze, err error) {
 
 // Contains reports whether t's day, in t's time zone, is frozen.
 func (f Freeze) Contains(t time.Time) bool {
-	on := t.Format(time.DateOnly)
-	return f.From <= on && on <= f.To
+	date := t.Format(time.DateOnly)
+	return f.From <= date && date <= f.To
 }
 
 // FormatDayAndTime formats t as "Saturday, 26 December, 02:00".

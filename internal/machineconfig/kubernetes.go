@@ -105,7 +105,7 @@ func CheckKubernetesRollback(c fleet.Cluster, version string) error {
 // the user's patches, so images keep their registry and name.
 func (in *Input) applyAheadVersion(d *documents) {
 	bump := func(part string, image *string) {
-		if in.Ahead.Has(part) && ImageVersion(*image) == in.KubernetesVersion {
+		if in.Ahead.HasComponent(part) && ImageVersion(*image) == in.KubernetesVersion {
 			*image = strings.Replace(*image, ":"+in.KubernetesVersion, ":"+in.Ahead.Version, 1)
 		}
 	}

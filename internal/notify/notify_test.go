@@ -65,7 +65,7 @@ func outageNotices(until time.Time) (all []fleet.Notice) {
 		node := fmt.Sprint("w-", i+1)
 		for _, why := range []string{"Kubernetes says it is not Ready: cni plugin not initialized", fmt.Sprintf("dial tcp 10.0.0.%d:50000: no answer in time", i+1)} {
 			all = append(all, fleet.Notice{
-				Subject: "prod", Node: node, Text: fleet.NodePrefix(node) + why, Page: "/clusters/1/health", Urgent: true,
+				Subject: "prod", Node: node, Text: fleet.NodeMessagePrefix(node) + why, Page: "/clusters/1/health", Urgent: true,
 				Since: noon.Add(time.Duration(i) * time.Second), Until: until,
 			})
 		}

@@ -29,7 +29,7 @@ func groupNotices(all []fleet.Notice) (out []noticeGroup) {
 	for _, n := range all {
 		one := noticeGroup{Notice: n, key: n.Text, names: []string{n.Subject}}
 		if n.Node != "" {
-			one.Text, one.names = strings.TrimPrefix(n.Text, fleet.NodePrefix(n.Node)), []string{n.Node}
+			one.Text, one.names = strings.TrimPrefix(n.Text, fleet.NodeMessagePrefix(n.Node)), []string{n.Node}
 			one.key = fmt.Sprint(n.Subject, n.Urgent, numericWordPattern.ReplaceAllString(one.Text, "0"))
 		}
 		i := slices.IndexFunc(out, func(g noticeGroup) bool { return g.key == one.key })

@@ -31,7 +31,7 @@ func (o *Runner) StartBackupIfDue(ctx context.Context, c fleet.Cluster) error {
 
 func (o *Runner) lastBackupTime(ctx context.Context, c fleet.Cluster) (at time.Time, err error) {
 	all, err := o.Store.Backups(ctx, c.ID)
-	if all = fleet.FutureDatedLast(all, o.Now()); len(all) > 0 {
+	if all = fleet.MoveFutureDatedLast(all, o.Now()); len(all) > 0 {
 		at = all[0].At
 	}
 	return at, err

@@ -152,7 +152,7 @@ func (o *Runner) EndpointProblem(ctx context.Context, cluster fleet.Cluster) str
 // configured. It ignores the versions of an upgrade in progress, during which API servers of both versions answer.
 func (o *Runner) RecordKubernetesVersion(ctx context.Context, clusterID, version string) error {
 	cluster, err := o.Store.Cluster(ctx, clusterID)
-	if err != nil || cluster.KubernetesVersion == version || cluster.KubernetesUpgrade.Involves(version) { // an upgrade records its own progress
+	if err != nil || cluster.KubernetesVersion == version || cluster.KubernetesUpgrade.InvolvesVersion(version) { // an upgrade records its own progress
 		return err
 	}
 	was := cluster.KubernetesVersion

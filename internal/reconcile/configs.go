@@ -66,7 +66,7 @@ func (r *Reconciler) claimCompare(s fleet.Server, made patches.ServerConfig) boo
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	last, known := r.comparisons[s.ID]
-	soon := s.PendingReboot.Any() && now.Sub(last.at) >= compareRetryInterval // it may have rebooted
+	soon := s.PendingReboot.IsPending() && now.Sub(last.at) >= compareRetryInterval // it may have rebooted
 	if known && last.configHash == hash && !soon && now.Before(last.due) && last.due.Sub(now) <= 2*compareInterval {
 		return false
 	}

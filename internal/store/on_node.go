@@ -23,7 +23,7 @@ func (s *Store) SetConfigDrift(ctx context.Context, id string, fields int, confi
 // SetPendingReboot records the settings that wait for a node's next boot. It does nothing if they have changed since old was read.
 func (s *Store) SetPendingReboot(ctx context.Context, id string, old, updated fleet.PendingReboot) error {
 	text := func(w fleet.PendingReboot) string {
-		if !w.Any() {
+		if !w.IsPending() {
 			return ""
 		}
 		return mustJSON(w)

@@ -164,7 +164,7 @@ func (o ServerFilter) filter() filter {
 	if o.Unassigned {
 		f.and("cluster_id IS NULL")
 	}
-	if !o.IncludeMissing && !o.Problem.IncludesMissing() {
+	if !o.IncludeMissing && !o.Problem.AppliesToMissingServers() {
 		f.and("missing_at = 0")
 	}
 

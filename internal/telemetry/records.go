@@ -150,7 +150,7 @@ func (r *recordsCollector) collectBackups(ctx context.Context, c fleet.Cluster, 
 	if err != nil {
 		return err
 	}
-	if made = fleet.FutureDatedLast(made, time.Now()); len(made) > 0 {
+	if made = fleet.MoveFutureDatedLast(made, time.Now()); len(made) > 0 {
 		set(lastBackupDesc, float64(made[0].At.Unix()), c.Name)
 	}
 	plan, err := r.Store.BackupPlan(ctx, c.ID)

@@ -245,7 +245,7 @@ func (o *Operations) deleteOldBackups(ctx context.Context, run *workflow.Run) er
 	if err != nil {
 		return err
 	}
-	for _, b := range p.Outdated(all, drills, o.Now()) {
+	for _, b := range p.BackupsToDelete(all, drills, o.Now()) {
 		storage, err := backup.OpenDestinationOf(p, b)
 		if fleet.KindOf(err) == fleet.Refused {
 			run.Warn(ctx, "%s is forgotten, but its file stays: %s", b.Name, talos.ErrorText(err))

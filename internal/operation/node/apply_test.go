@@ -227,7 +227,7 @@ func wantPendingReboot(t *testing.T, l *operationtest.Lab, name, setting string)
 	t.Helper()
 	s, err := l.Store.Server(t.Context(), name)
 	found, listed := l.Store.Servers(t.Context(), store.ServerFilter{Problem: fleet.ProblemReboot})
-	if err != nil || listed != nil || s.PendingReboot.Any() != (setting != "") || !strings.Contains(strings.Join(s.PendingReboot.Settings, " "), setting) || (len(found) > 0) != (setting != "") {
+	if err != nil || listed != nil || s.PendingReboot.IsPending() != (setting != "") || !strings.Contains(strings.Join(s.PendingReboot.Settings, " "), setting) || (len(found) > 0) != (setting != "") {
 		t.Errorf("of %s, %+v waits for a reboot, not %q; %d have such: %v, %v", name, s.PendingReboot, setting, len(found), err, listed)
 	}
 }

@@ -157,7 +157,7 @@ func (o *Operations) recordComponentVersion(ctx context.Context, c fleet.Cluster
 	switch {
 	case component == fleet.Kubelet && (upgrade.Version != "" || c.KubernetesVersion != u.To):
 		return o.Store.SetKubernetesVersions(ctx, c, u.To, "", fleet.KubernetesUpgrade{})
-	case c.KubernetesVersion == u.To, upgrade.Version == u.To && upgrade.Has(component):
+	case c.KubernetesVersion == u.To, upgrade.Version == u.To && upgrade.HasComponent(component):
 		return nil
 	}
 	upgrade = upgrade.Retarget(u.To)

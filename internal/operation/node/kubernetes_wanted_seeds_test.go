@@ -22,7 +22,7 @@ func TestAnAbandonedKubernetesUpgradeDoesNotResume(t *testing.T) {
 	operationtest.EachSeed(t, 3, func(t *testing.T, seed uint64) {
 		a := operationtest.NewSmallInSync(t, seed)
 		a.Start(t, verb.Kubernetes, "prod", `{"yes": true, "to": "`+nextPatch+`"}`)
-		for !a.ClusterRecord(t).KubernetesUpgrade.Has(fleet.APIServer) {
+		for !a.ClusterRecord(t).KubernetesUpgrade.HasComponent(fleet.APIServer) {
 			time.Sleep(a.Ops.Paced(time.Second))
 		}
 		time.Sleep(a.Ops.Paced(time.Duration(a.Rand.IntN(90)) * time.Second))

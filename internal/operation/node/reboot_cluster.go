@@ -33,7 +33,7 @@ func (o *Operations) previewReboot(ctx context.Context, clusterOptions any, req 
 		return change, err
 	}
 	var waits []string
-	if req.Server.PendingReboot.Any() {
+	if req.Server.PendingReboot.IsPending() {
 		waits = append(waits, req.Server.PendingReboot.Summary())
 	}
 	if version != "" {

@@ -242,7 +242,7 @@ func differingNeeds(briefs []store.ServerBrief) (out []need) {
 // waitingNeeds are nodes with settings that they do not follow before their next boot.
 func waitingNeeds(briefs []store.ServerBrief) (out []need) {
 	for _, v := range briefs {
-		if v.PendingReboot.Any() {
+		if v.PendingReboot.IsPending() {
 			out = append(out, need{page.Status{Tone: page.Attention, Label: "Reboot", Detail: "It has settings that take effect with its next reboot: " + v.PendingReboot.Summary()}, v.Name, "/servers/" + v.ID + "#at-reboot", "Reboot it when that suits you", v.PendingReboot.Since})
 		}
 	}

@@ -78,7 +78,7 @@ func findInvalidField(form url.Values, reason error) string {
 		if slices.Contains([]string{"form", "base", "do", "of", "next", "back", "confirm"}, name) {
 			continue
 		}
-		if score := matchScore(fleet.ValuesOf(reason), form.Get(name)); score > best {
+		if score := matchScore(fleet.RejectedValuesOf(reason), form.Get(name)); score > best {
 			best, found = score, id+"-"+name
 		}
 	}

@@ -955,7 +955,7 @@ func assignmentFacts(d serverData) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		}
-		if d.Server.PendingReboot.Any() {
+		if d.Server.PendingReboot.IsPending() {
 			templ_7745c5c3_Var41 := templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
 				templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context
 				templ_7745c5c3_Buffer, templ_7745c5c3_IsBuffer := templruntime.GetBuffer(templ_7745c5c3_W)

@@ -8,7 +8,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-func TestWhatChangedInAMachineIsSaid(t *testing.T) {
+func TestHardwareChangesAreReported(t *testing.T) {
 	disk := func(serial string, size int64) fleet.Disk {
 		return fleet.Disk{Name: "nvme0n1", WWID: "eui." + serial, Serial: serial, Model: "SAMSUNG", SizeBytes: size}
 	}

@@ -28,8 +28,8 @@ func CompareFacts(old, new Facts) []HardwareChange {
 		return nil
 	}
 	var all []HardwareChange
-	report := func(what, format string, args ...any) {
-		all = append(all, HardwareChange{what, fmt.Sprintf(format, args...)})
+	report := func(component, format string, args ...any) {
+		all = append(all, HardwareChange{component, fmt.Sprintf(format, args...)})
 	}
 	compareBoard(old, new, report)
 	if old.Firmware != "" && old.Firmware != new.Firmware {
@@ -51,7 +51,7 @@ func RoundToGiB(n int64) int64 { return (n + 1<<29) >> 30 }
 
 // compareBoard reports the values that change when the mainboard is replaced.
 func compareBoard(old, new Facts, report func(string, string, ...any)) {
-	board := false
+	boardChanged := false
 	for _, v := range []struct{ name, was, is string }{
 		{"UUID", old.UUID, new.UUID},
 		{"serial number", old.Serial, new.Serial},
@@ -60,7 +60,7 @@ func compareBoard(old, new Facts, report func(string, string, ...any)) {
 	} {
 		if v.was != "" && v.was != v.is {
 			report(ChangedBoard, "its %s was %s and is %s now: the mainboard was exchanged", v.name, v.was, cmp.Or(v.is, "missing"))
-			board = true
+			boardChanged = true
 		}
 	}
 
@@ -69,7 +69,7 @@ func compareBoard(old, new Facts, report func(string, string, ...any)) {
 	added := slices.DeleteFunc(slices.Clone(is), func(mac string) bool { return slices.Contains(was, mac) })
 	switch {
 	case len(gone) == 0 && len(added) == 0 || len(was) == 0:
-	case board || len(gone) > 0 && len(added) > 0:
+	case boardChanged || len(gone) > 0 && len(added) > 0:
 		report(ChangedNIC, "its network cards were %s and are %s now", strings.Join(was, ", "), cmp.Or(strings.Join(is, ", "), "none"))
 	case len(gone) > 0:
 		report(ChangedNIC, "its network card %s is gone", strings.Join(gone, ", "))
@@ -91,17 +91,17 @@ func sortedMACs(nics []NIC) []string {
 
 // compareDisks reports removed and added disks. A removed and an added disk of the same size count as a replacement.
 func compareDisks(old, new []Disk, report func(string, string, ...any)) {
-	gone, came := subtractDisks(old, new), subtractDisks(new, old)
+	gone, added := subtractDisks(old, new), subtractDisks(new, old)
 	for _, g := range gone {
-		i := slices.IndexFunc(came, func(c Disk) bool { return c.SizeBytes == g.SizeBytes && c.Rotational == g.Rotational })
+		i := slices.IndexFunc(added, func(c Disk) bool { return c.SizeBytes == g.SizeBytes && c.Rotational == g.Rotational })
 		if i < 0 {
 			report(ChangedDisk, "disk %s is gone", g.describe())
 			continue
 		}
-		report(ChangedDisk, "disk %s was exchanged for %s", g.describe(), came[i].describe())
-		came = slices.Delete(came, i, i+1)
+		report(ChangedDisk, "disk %s was exchanged for %s", g.describe(), added[i].describe())
+		added = slices.Delete(added, i, i+1)
 	}
-	for _, c := range came {
+	for _, c := range added {
 		report(ChangedDisk, "disk %s is new", c.describe())
 	}
 }

@@ -10,8 +10,8 @@ type PendingReboot struct {
 	Since    time.Time `json:"since,omitzero"`
 }
 
-// Any reports whether any settings are waiting for a reboot.
-func (r PendingReboot) Any() bool { return r.BootID != "" }
+// IsPending reports whether any settings are waiting for a reboot.
+func (r PendingReboot) IsPending() bool { return r.BootID != "" }
 
 // Summary names the first few settings, for display.
 func (r PendingReboot) Summary() string {

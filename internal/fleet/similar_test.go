@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestNearestWordsAreWhatSomebodyMeant(t *testing.T) {
+func TestSimilarWords(t *testing.T) {
 	known := []string{"siderolabs/gvisor", "siderolabs/gvisor-debug", "siderolabs/iscsi-tools", "siderolabs/zfs", "restart", "environment", "environmentFile"}
 	for _, c := range []struct {
 		why, word string
