@@ -38,7 +38,7 @@ var patternRedactor = &diff.Redactor{}
 
 func newErrorResponse(err error) *errorResponse {
 	kind, shown := fleet.KindOf(err), patternRedactor.Error(err)
-	f := &errorResponse{Body: client.Error{Status: httpd.Status(kind), Kind: client.Kind(kind), Message: shown.Error(), Hint: fleet.HintOf(shown), Way: fleet.SuggestedFieldOf(shown), Places: toPlaces(fleet.LocationsOf(shown))}, headers: http.Header{}}
+	f := &errorResponse{Body: client.Error{Status: httpd.StatusForKind(kind), Kind: client.Kind(kind), Message: shown.Error(), Hint: fleet.HintOf(shown), Way: fleet.SuggestedFieldOf(shown), Places: toPlaces(fleet.LocationsOf(shown))}, headers: http.Header{}}
 	if kind == fleet.Unauthorized {
 		f.headers.Set("WWW-Authenticate", `Bearer realm="talos-manager"`)
 	}

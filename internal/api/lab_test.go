@@ -79,7 +79,7 @@ func newLab(t *testing.T) *lab {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { l.app.Close() })
-	l.server = l.serve(httpd.Secure(l.app.Handler))
+	l.server = l.serve(httpd.WithBrowserSecurity(l.app.Handler))
 	t.Cleanup(l.server.CloseClientConnections) // ends open streams
 	l.login()
 	return l

@@ -253,7 +253,7 @@ func (a *App) writeHealth(w http.ResponseWriter, r *http.Request, err error) {
 	if _, authErr := a.Access.Authenticate(r); authErr == nil {
 		text = err.Error() + "\n" + fleet.HintOf(err)
 	}
-	http.Error(w, text, httpd.Status(fleet.KindOf(err)))
+	http.Error(w, text, httpd.StatusForKind(fleet.KindOf(err)))
 }
 
 // handleReadyz fails while the database is unreachable or the app is draining. It succeeds if the database is only unwritable,
@@ -270,7 +270,7 @@ func (a *App) handleReadyz(w http.ResponseWriter, r *http.Request) {
 func (a *App) handleMetrics(w http.ResponseWriter, r *http.Request) {
 	if _, err := a.Access.Authenticate(r); err != nil {
 		w.Header().Set("WWW-Authenticate", "Bearer")
-		http.Error(w, err.Error()+"\n"+fleet.HintOf(err), httpd.Status(fleet.KindOf(err)))
+		http.Error(w, err.Error()+"\n"+fleet.HintOf(err), httpd.StatusForKind(fleet.KindOf(err)))
 		return
 	}
 	a.telemetry.ServeHTTP(w, r)

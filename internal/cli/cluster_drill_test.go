@@ -47,7 +47,7 @@ func newDrillFixture(t *testing.T) *drillFixture {
 	t.Cleanup(sim.Close)
 	a, err := newTestApp(t.Cleanup, sim)
 	ok(err)
-	server := httptest.NewServer(httpd.Secure(a.Handler))
+	server := httptest.NewServer(httpd.WithBrowserSecurity(a.Handler))
 	t.Cleanup(server.Close)
 	_, token, err := a.Access.NewToken(t.Context(), "admin", "maria")
 	ok(err)

@@ -131,7 +131,7 @@ func newHintFollower(t *testing.T) *hintFollower {
 	}
 
 	t.Cleanup(func() { a.Engine.Stop(context.Background()) })
-	server := httptest.NewServer(httpd.Secure(a.Handler))
+	server := httptest.NewServer(httpd.WithBrowserSecurity(a.Handler))
 	t.Cleanup(server.Close)
 	_, token, err := a.Access.NewToken(t.Context(), "admin", "hints")
 	if err != nil {

@@ -39,9 +39,9 @@ func (a ACME) TLSConfig() *tls.Config {
 	}
 	config := m.TLSConfig()
 	config.MinVersion = tls.VersionTLS12
-	w := certWarner{a: a}
+	w := certWarner{acme: a}
 	config.GetCertificate = func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
-		if backoff.noteProbe(hello) {
+		if backoff.detectProbe(hello) {
 			return nil, errors.New("a probe gets no certificate")
 		}
 		c, err := m.GetCertificate(hello)
@@ -51,7 +51,7 @@ func (a ACME) TLSConfig() *tls.Config {
 		if err != nil {
 			err = errors.Join(err, backoff.recordFailure())
 		}
-		w.check(c, err)
+		w.warnIfNeeded(c, err)
 		return c, err
 	}
 	return config
@@ -61,12 +61,12 @@ const warnInterval = 10 * time.Minute
 
 // certWarner logs when the CA issues no certificate. Browsers show only "internal error", or nothing until the old certificate expires.
 type certWarner struct {
-	a          ACME
+	acme       ACME
 	mu         sync.Mutex
 	lastWarned time.Time
 }
 
-func (w *certWarner) check(c *tls.Certificate, err error) {
+func (w *certWarner) warnIfNeeded(c *tls.Certificate, err error) {
 	if err == nil {
 		renewal := min(30*24*time.Hour, c.Leaf.NotAfter.Sub(c.Leaf.NotBefore)/3) // autocert starts renewing this long before expiry
 		if time.Until(c.Leaf.NotAfter) > renewal*2/3 {
@@ -84,8 +84,8 @@ func (w *certWarner) check(c *tls.Certificate, err error) {
 		hint = "set acme-eab-key-id and acme-eab-hmac-key, as your account at the authority shows them"
 	}
 	if err != nil {
-		w.a.Log.Error("there is no certificate for the web page", "host", w.a.Host, "authority", w.a.Directory, "error", err, "hint", hint)
+		w.acme.Log.Error("there is no certificate for the web page", "host", w.acme.Host, "authority", w.acme.Directory, "error", err, "hint", hint)
 		return
 	}
-	w.a.Log.Error("the certificate of the web page is not renewed", "host", w.a.Host, "authority", w.a.Directory, "ends", c.Leaf.NotAfter, "hint", hint)
+	w.acme.Log.Error("the certificate of the web page is not renewed", "host", w.acme.Host, "authority", w.acme.Directory, "ends", c.Leaf.NotAfter, "hint", hint)
 }

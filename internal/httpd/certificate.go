@@ -43,15 +43,15 @@ func (f *CertFiles) getCertificate(*tls.ClientHelloInfo) (*tls.Certificate, erro
 
 func (f *CertFiles) reloadIfChanged() error {
 	f.lastChecked = time.Now()
-	var changed [2]time.Time
+	var modTimes [2]time.Time
 	for i, name := range []string{f.Cert, f.Key} {
 		info, err := os.Stat(name)
 		if err != nil {
 			return err
 		}
-		changed[i] = info.ModTime()
+		modTimes[i] = info.ModTime()
 	}
-	if changed == f.modTimes {
+	if modTimes == f.modTimes {
 		return nil
 	}
 	c, err := tls.LoadX509KeyPair(f.Cert, f.Key)
@@ -61,6 +61,6 @@ func (f *CertFiles) reloadIfChanged() error {
 	if f.current != nil {
 		f.Log.Info("the certificate has changed", "file", f.Cert)
 	}
-	f.current, f.modTimes = &c, changed
+	f.current, f.modTimes = &c, modTimes
 	return nil
 }

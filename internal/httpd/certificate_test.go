@@ -114,7 +114,7 @@ func TestACertificateThatWasRenewedIsUsed(t *testing.T) {
 }
 
 // A CA's rejection is logged, and so is a certificate that will expire because of it. Requests for other names are not.
-func TestALogSaysThatAnAuthorityRefuses(t *testing.T) {
+func TestARejectionByTheCAIsLogged(t *testing.T) {
 	authority := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "blocked", http.StatusForbidden) }))
 	defer authority.Close()
 	var log bytes.Buffer
@@ -137,8 +137,8 @@ func TestALogSaysThatAnAuthorityRefuses(t *testing.T) {
 
 	for left, want := range map[time.Duration]string{45 * 24 * time.Hour: "", 25 * 24 * time.Hour: "", 10 * 24 * time.Hour: "is not renewed"} {
 		log.Reset()
-		w := certWarner{a: a}
-		w.check(&tls.Certificate{Leaf: &x509.Certificate{NotBefore: time.Now().Add(left - 90*24*time.Hour), NotAfter: time.Now().Add(left)}}, nil)
+		w := certWarner{acme: a}
+		w.warnIfNeeded(&tls.Certificate{Leaf: &x509.Certificate{NotBefore: time.Now().Add(left - 90*24*time.Hour), NotAfter: time.Now().Add(left)}}, nil)
 		if text := log.String(); (text == "") != (want == "") || !strings.Contains(text, want) {
 			t.Errorf("%s before its end, it says %q", left, text)
 		}

@@ -16,8 +16,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Status returns the HTTP status for a kind of error.
-func Status(kind fleet.Kind) int {
+// StatusForKind returns the HTTP status for a kind of error.
+func StatusForKind(kind fleet.Kind) int {
 	switch kind {
 	case fleet.Invalid:
 		return http.StatusUnprocessableEntity
@@ -50,7 +50,7 @@ type Options struct {
 // Serve serves l until ctx ends, then lets running requests finish.
 func Serve(ctx context.Context, l net.Listener, o Options) error {
 	server := &http.Server{
-		Handler:           Recover(o.Log, Secure(o.Handler)),
+		Handler:           WithRecovery(o.Log, WithBrowserSecurity(o.Handler)),
 		ReadHeaderTimeout: 10 * time.Second,
 		IdleTimeout:       2 * time.Minute,
 		MaxHeaderBytes:    64 << 10,
@@ -79,10 +79,10 @@ func Serve(ctx context.Context, l net.Listener, o Options) error {
 	if timeout == 0 {
 		timeout = 5 * time.Second
 	}
-	stop, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
+	stopCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()
 
-	if err := server.Shutdown(stop); err != nil {
+	if err := server.Shutdown(stopCtx); err != nil {
 		server.Close()
 	}
 	if err := <-done; !errors.Is(err, http.ErrServerClosed) {
@@ -91,8 +91,8 @@ func Serve(ctx context.Context, l net.Listener, o Options) error {
 	return nil
 }
 
-// Recover turns a handler's panic into a 500 response and logs the stack.
-func Recover(log *slog.Logger, next http.Handler) http.Handler {
+// WithRecovery turns a handler's panic into a 500 response and logs the stack.
+func WithRecovery(log *slog.Logger, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		defer func() {
 			p := recover()
@@ -108,14 +108,14 @@ func Recover(log *slog.Logger, next http.Handler) http.Handler {
 	})
 }
 
-// Secure sets the browser security headers and rejects cross-site request forgery.
-func Secure(next http.Handler) http.Handler {
-	forged := http.NewCrossOriginProtection()
-	forged.SetDenyHandler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+// WithBrowserSecurity sets the browser security headers and rejects cross-site request forgery.
+func WithBrowserSecurity(next http.Handler) http.Handler {
+	csrf := http.NewCrossOriginProtection()
+	csrf.SetDenyHandler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		http.Error(w, "A page of another site sent this request, so nothing was done.\n"+
 			"If it was a page of Talos Manager, the proxy before it changes the Host header: it must hand on the one that the browser sent.", http.StatusForbidden)
 	}))
-	own := forged.Handler(next)
+	protected := csrf.Handler(next)
 	headers := map[string][]string{ // shared by all responses
 		"Content-Security-Policy": {"default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; font-src 'self'; connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"},
 		"X-Content-Type-Options":  {"nosniff"},
@@ -123,6 +123,6 @@ func Secure(next http.Handler) http.Handler {
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		maps.Copy(w.Header(), headers)
-		own.ServeHTTP(w, r)
+		protected.ServeHTTP(w, r)
 	})
 }

@@ -19,7 +19,7 @@ var discardLog = slog.New(slog.DiscardHandler)
 func TestEveryKindOfErrorHasItsStatus(t *testing.T) {
 	seen := map[int]fleet.Kind{}
 	for _, k := range []fleet.Kind{fleet.Invalid, fleet.NotFound, fleet.Conflict, fleet.Forbidden, fleet.Unauthorized, fleet.Exhausted, fleet.Unavailable, fleet.Refused, fleet.Internal} {
-		status := Status(k)
+		status := StatusForKind(k)
 		if other, taken := seen[status]; taken {
 			t.Errorf("%s and %s have the same status %d: a client could not tell them apart", k, other, status)
 		}
@@ -28,7 +28,7 @@ func TestEveryKindOfErrorHasItsStatus(t *testing.T) {
 }
 
 func TestAPanicIsOneFailedRequest(t *testing.T) {
-	h := Recover(discardLog, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("bug") }))
+	h := WithRecovery(discardLog, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("bug") }))
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, httptest.NewRequest("GET", "/", nil))
 	if w.Code != http.StatusInternalServerError || strings.Contains(w.Body.String(), "bug") {
@@ -37,7 +37,7 @@ func TestAPanicIsOneFailedRequest(t *testing.T) {
 }
 
 func TestOtherSitesCannotForgeRequests(t *testing.T) {
-	h := Secure(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) }))
+	h := WithBrowserSecurity(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) }))
 	for _, tc := range []struct {
 		why, method, site string
 		status            int

@@ -73,7 +73,7 @@ func newLab(t testing.TB) *lab {
 
 	t.Cleanup(func() { a.Close() })
 	l := &lab{sim: sim, app: a, store: a.Store}
-	l.server = httptest.NewServer(httpd.Recover(log, httpd.Secure(a.Handler)))
+	l.server = httptest.NewServer(httpd.WithRecovery(log, httpd.WithBrowserSecurity(a.Handler)))
 	t.Cleanup(l.server.Close)
 	l.browser = l.newBrowser(t)
 	l.login(t, password)

@@ -39,7 +39,7 @@ func (s *site) login(w http.ResponseWriter, r *http.Request) error {
 	next := page.SafeRedirectURL(r.PostFormValue("next"))
 	if err := s.Access.Login(w, r, r.PostFormValue("password")); err != nil {
 		n := page.ErrorNotice(err)
-		page.SetFlash(w, r, strings.Join([]string{strconv.Itoa(httpd.Status(fleet.KindOf(err))), n.Text, n.Hint}, "\n"))
+		page.SetFlash(w, r, strings.Join([]string{strconv.Itoa(httpd.StatusForKind(fleet.KindOf(err))), n.Text, n.Hint}, "\n"))
 		http.Redirect(w, r, "/login?"+url.Values{"next": {next}}.Encode(), http.StatusSeeOther) // so that a reload does not count as another attempt
 		return nil
 	}
@@ -80,7 +80,7 @@ func (s *site) handleAuthError(w http.ResponseWriter, r *http.Request, err error
 		return
 	}
 	if strings.HasPrefix(r.URL.Path, page.LivePrefix+"/") {
-		http.Error(w, err.Error(), httpd.Status(kind))
+		http.Error(w, err.Error(), httpd.StatusForKind(kind))
 		return
 	}
 	s.redirectToLogin(w, r)

@@ -81,7 +81,7 @@ func (l *lab) restart(t testing.TB, whileDown func()) {
 	whileDown()
 	listener, err := net.Listen("tcp", at)
 	must(t, err)
-	l.server = httptest.NewUnstartedServer(httpd.Recover(log, httpd.Secure(a.Handler)))
+	l.server = httptest.NewUnstartedServer(httpd.WithRecovery(log, httpd.WithBrowserSecurity(a.Handler)))
 	must(t, l.server.Listener.Close())
 	l.server.Listener = listener
 	l.server.Start()

@@ -255,7 +255,7 @@ func (s *Site) RejectForm(w http.ResponseWriter, r *http.Request, load Loader, r
 	}
 	n := ErrorNotice(reason)
 	n.Field = findInvalidField(r.PostForm, reason)
-	f := SentForm{Form: r.PostForm, InputOnly: r.Method == http.MethodGet, Notice: &n, Status: httpd.Status(fleet.KindOf(reason))}
+	f := SentForm{Form: r.PostForm, InputOnly: r.Method == http.MethodGet, Notice: &n, Status: httpd.StatusForKind(fleet.KindOf(reason))}
 	f.RowErrors, _ = r.Context().Value(RowErrorsKey{}).(map[string]Notice)
 	req := f.ApplyTo(r)
 	v, err := load(req)

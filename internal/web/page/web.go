@@ -198,18 +198,18 @@ func (s *Site) ServeError(w http.ResponseWriter, r *http.Request, err error) {
 		s.Log.Error("page", "path", r.URL.Path, "error", err)
 	}
 	if r.Header.Get("HX-Request") != "" { // a filter request; the notice appears above the list
-		_ = WriteHTML(r.Context(), w, httpd.Status(kind), NoticeBox(ErrorNotice(err)))
+		_ = WriteHTML(r.Context(), w, httpd.StatusForKind(kind), NoticeBox(ErrorNotice(err)))
 		return
 	}
-	if s.redirectToFailure(w, r, NewFailure(r, err), httpd.Status(kind)) {
+	if s.redirectToFailure(w, r, NewFailure(r, err), httpd.StatusForKind(kind)) {
 		return
 	}
 	f, e := s.loadFrameData(r.Context(), r, View{Title: failureTitle(kind), Address: "/"})
 	if e != nil {
 		f.Actor = "" // the database is down: render the page without the frame
 	}
-	if e = WriteHTML(r.Context(), w, httpd.Status(kind), Frame(f, failurePage(NewFailure(r, err)))); e != nil {
-		http.Error(w, err.Error(), httpd.Status(kind))
+	if e = WriteHTML(r.Context(), w, httpd.StatusForKind(kind), Frame(f, failurePage(NewFailure(r, err)))); e != nil {
+		http.Error(w, err.Error(), httpd.StatusForKind(kind))
 	}
 }
 

@@ -23,8 +23,8 @@ func ClientAddress(r *http.Request, proxies []netip.Prefix) string {
 		}
 		host = addr.Unmap().String()
 		hop = strings.TrimSpace(hop)
-		ours := slices.ContainsFunc(proxies, func(p netip.Prefix) bool { return p.Contains(addr.Unmap()) })
-		if !ours || hop == "" {
+		trusted := slices.ContainsFunc(proxies, func(p netip.Prefix) bool { return p.Contains(addr.Unmap()) })
+		if !trusted || hop == "" {
 			return host
 		}
 		host = hop

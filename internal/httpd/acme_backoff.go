@@ -28,17 +28,17 @@ type validationBackoff struct {
 	host string
 	dial func(ctx context.Context, network, addr string) (net.Conn, error)
 
-	challenged atomic.Bool  // a validation has started since the last failure
-	marker     string       // ALPN protocol that identifies this process's own probe
-	reached    atomic.Int64 // when a probe last arrived, in Unix seconds
+	challenged     atomic.Bool  // a validation has started since the last failure
+	marker         string       // ALPN protocol that identifies this process's own probe
+	probeArrivedAt atomic.Int64 // in Unix seconds
 }
 
 func newValidationBackoff(a ACME) *validationBackoff {
-	p := &validationBackoff{Cache: a.Cache, next: a.Client.Transport, host: a.Host, dial: a.Dial, marker: "probe-" + rand.Text()}
-	if p.next == nil {
-		p.next = http.DefaultTransport
+	b := &validationBackoff{Cache: a.Cache, next: a.Client.Transport, host: a.Host, dial: a.Dial, marker: "probe-" + rand.Text()}
+	if b.next == nil {
+		b.next = http.DefaultTransport
 	}
-	return p
+	return b
 }
 
 // Put detects a validation by the challenge certificate that autocert stores for other replicas.
@@ -112,7 +112,7 @@ func (b *validationBackoff) checkAllowed(ctx context.Context) error {
 		return nil
 	}
 
-	if !b.probe(ctx) {
+	if !b.reachesSelf(ctx) {
 		return fmt.Errorf("port 443 of %s does not lead to this manager: the authority is asked again when it does, or at %s", b.host, last.Add(maxBackoff).Format(time.TimeOnly))
 	}
 	if next := last.Add(backoffAfter(len(failures))); time.Now().Before(next) {
@@ -121,9 +121,9 @@ func (b *validationBackoff) checkAllowed(ctx context.Context) error {
 	return nil
 }
 
-// probe reports whether a handshake with port 443 of the host arrives at this process, or did so within the last minutes.
-func (b *validationBackoff) probe(ctx context.Context) bool {
-	arrived := func() bool { return time.Since(time.Unix(b.reached.Load(), 0)) < 5*time.Minute }
+// reachesSelf reports whether a handshake with port 443 of the host arrives at this process, or did so within the last minutes.
+func (b *validationBackoff) reachesSelf(ctx context.Context) bool {
+	arrived := func() bool { return time.Since(time.Unix(b.probeArrivedAt.Load(), 0)) < 5*time.Minute }
 	if arrived() {
 		return true
 	}
@@ -139,10 +139,10 @@ func (b *validationBackoff) probe(ctx context.Context) bool {
 	return arrived()
 }
 
-// noteProbe reports whether a handshake is the probe of any replica, and notes the arrival of our own.
-func (b *validationBackoff) noteProbe(hello *tls.ClientHelloInfo) bool {
+// detectProbe reports whether a handshake is the probe of any replica, and notes the arrival of our own.
+func (b *validationBackoff) detectProbe(hello *tls.ClientHelloInfo) bool {
 	if slices.Contains(hello.SupportedProtos, b.marker) {
-		b.reached.Store(time.Now().Unix())
+		b.probeArrivedAt.Store(time.Now().Unix())
 	}
 	return len(hello.SupportedProtos) == 2 && hello.SupportedProtos[0] == acme.ALPNProto
 }

@@ -32,7 +32,7 @@ func TestFailedValidationsStayWithinTheLimitOfLetsEncrypt(t *testing.T) {
 				}
 				near, far := net.Pipe()
 				go tls.Server(far, &tls.Config{GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-					p.noteProbe(hello)
+					p.detectProbe(hello)
 					return nil, errors.New("no certificate")
 				}}).Handshake()
 				return near, nil
