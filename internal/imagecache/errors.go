@@ -27,14 +27,14 @@ func (d *download) sourceError(ctx context.Context, err error) error {
 	return unreachableError(d.ref, err)
 }
 
-func unreachableError(w imageRef, err error) error {
+func unreachableError(ref imageRef, err error) error {
 	if e, ok := errors.AsType[*url.Error](err); ok { // its text contains the full URL
 		err = e.Err
 	}
-	return fleet.Errorf(fleet.Unavailable, "fetch image %s: %w", w, err).WithHint("check that this machine reaches it, or try again later")
+	return fleet.Errorf(fleet.Unavailable, "fetch image %s: %w", ref, err).WithHint("check that this machine reaches it, or try again later")
 }
 
-func statusError(w imageRef, resp *http.Response) error {
+func statusError(ref imageRef, resp *http.Response) error {
 	kind, hint := fleet.Unavailable, "try again later"
 	switch code := resp.StatusCode; {
 	case code == http.StatusNotFound || code == http.StatusGone:
@@ -45,7 +45,7 @@ func statusError(w imageRef, resp *http.Response) error {
 	case code < http.StatusInternalServerError:
 		kind, hint = fleet.Invalid, "check its address"
 	}
-	return fleet.Errorf(kind, "fetch image %s: its server answers %s", w, resp.Status).WithHint("%s", hint)
+	return fleet.Errorf(kind, "fetch image %s: its server answers %s", ref, resp.Status).WithHint("%s", hint)
 }
 
 // diskError wraps a failure of the local disk, which an immediate retry does not fix. It returns nil for nil.
@@ -59,19 +59,19 @@ func (d *download) diskError(err error) error {
 	return fleet.Errorf(fleet.Internal, "keep image %s: %w", d.ref, err).WithHint("check %s on the machine of talos-manager", d.cache.Dir)
 }
 
-func (c *Cache) diskFullError(w imageRef, n, size int64) error {
-	return fleet.Errorf(fleet.Exhausted, "no space left in %s for image %s: %s of %s are there", c.Dir, w, formatBytes(n), formatBytes(size)).
+func (c *Cache) diskFullError(ref imageRef, n, size int64) error {
+	return fleet.Errorf(fleet.Exhausted, "no space left in %s for image %s: %s of %s are there", c.Dir, ref, formatBytes(n), formatBytes(size)).
 		WithHint("make room on that disk, or %s", c.BypassHint)
 }
 
 // reservedSpaceError reports that the disk is not full, but its remaining space is reserved.
-func (c *Cache) reservedSpaceError(w imageRef, size int64) error {
+func (c *Cache) reservedSpaceError(ref imageRef, size int64) error {
 	return fleet.Errorf(fleet.Exhausted, "no space left in %s for image %s: it has %s, and %s stay free for the database, backups and logs",
-		c.Dir, w, formatBytes(size), formatBytes(minFreeBytes)).
+		c.Dir, ref, formatBytes(size), formatBytes(minFreeBytes)).
 		WithHint("make room on that disk, or %s", c.BypassHint)
 }
 
-func (c *Cache) tooLargeError(w imageRef, size int64) error {
-	return fleet.Errorf(fleet.Exhausted, "image %s does not fit: it has %s, all images together may have %s", w, formatBytes(size), formatBytes(c.MaxBytes)).
+func (c *Cache) tooLargeError(ref imageRef, size int64) error {
+	return fleet.Errorf(fleet.Exhausted, "image %s does not fit: it has %s, all images together may have %s", ref, formatBytes(size), formatBytes(c.MaxBytes)).
 		WithHint("raise the setting %s, or %s", c.SizeSetting, c.BypassHint)
 }

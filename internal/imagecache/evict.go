@@ -42,12 +42,12 @@ func (d *download) ensureSpace() error {
 
 // evictToFit evicts images until a download of the given size fits within MaxBytes. c.mu must be held.
 func (c *Cache) evictToFit(d *download, size int64) error {
-	over := c.sizeExcept(d.image) + size - c.MaxBytes
-	if over > c.evictableBytes() {
+	excess := c.sizeExcept(d.image) + size - c.MaxBytes
+	if excess > c.evictableBytes() {
 		return fleet.Errorf(fleet.Exhausted, "image %s does not fit: the others are all in use", d.ref).
 			WithHint("raise the setting %s, or wait until they are not any more", c.SizeSetting)
 	}
-	c.evictBytes(over, time.Now())
+	c.evictBytes(excess, time.Now())
 	return nil
 }
 
@@ -126,18 +126,18 @@ func (c *Cache) evictBytes(bytes int64, before time.Time) (freed int64) {
 func (c *Cache) evictOldest(before time.Time) int64 {
 	var oldest *image
 	var bytes int64
-	var when time.Time
+	var lastUsed time.Time
 	for _, img := range c.images {
-		if n, idle, used := img.usage(); idle && n > 0 && (oldest == nil || used.Before(when)) {
-			oldest, bytes, when = img, n, used
+		if n, idle, used := img.usage(); idle && n > 0 && (oldest == nil || used.Before(lastUsed)) {
+			oldest, bytes, lastUsed = img, n, used
 		}
 	}
-	if oldest == nil || when.After(before) {
+	if oldest == nil || lastUsed.After(before) {
 		return 0
 	}
-	c.Log.Log(context.Background(), c.logLevel(), "image leaves the cache", "file", oldest.basePath, "used", when)
+	c.Log.Log(context.Background(), c.logLevel(), "image leaves the cache", "file", oldest.basePath, "used", lastUsed)
 	delete(c.images, oldest.key)
-	c.remove(oldest)
+	c.removeFiles(oldest)
 	return bytes
 }
 

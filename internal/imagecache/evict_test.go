@@ -62,7 +62,7 @@ func TestAnImageInUseIsNotEvicted(t *testing.T) {
 	waitUntil(t, "the image to be free", func() bool { return c.Prepare(t.Context(), o.URL+"/large.raw.zst", "") == nil })
 }
 
-func TestNoSpaceIsSaidBeforeAnythingIsFetched(t *testing.T) {
+func TestLackOfSpaceIsReportedBeforeAnythingIsFetched(t *testing.T) {
 	o := newOrigin(t, 1_000_000)
 	dir := t.TempDir()
 	left := int64(targetFreeBytes + 1_500_000)
@@ -223,7 +223,7 @@ func TestAFullDisk(t *testing.T) {
 	c.assertServes(t, o.URL+"/fourth.raw", "", o.body)
 }
 
-func TestAFolderThatCannotBeUsedIsSaid(t *testing.T) {
+func TestAnUnusableDirectoryIsReported(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "file")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
 		t.Fatal(err)

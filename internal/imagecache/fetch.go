@@ -32,15 +32,15 @@ var errChanged = errors.New("the file was replaced while it was being fetched")
 // download is the state of fetching one image.
 type download struct {
 	*image
-	cache           *Cache
-	ref             imageRef
-	file            *os.File
-	hash            hash.Hash
-	offset          int64 // bytes written so far
-	meta            metadata
-	confirmed       bool // the source confirmed the partial file during this download
-	contactedSource bool
-	syncedAt        time.Time
+	cache            *Cache
+	ref              imageRef
+	file             *os.File
+	hash             hash.Hash
+	offset           int64 // bytes written so far
+	meta             metadata
+	partialConfirmed bool // the source confirmed the partial file during this download
+	contactedSource  bool
+	syncedAt         time.Time
 }
 
 // fetch downloads an image and marks it complete, or records the error.
@@ -149,7 +149,7 @@ func (d *download) reset() error {
 	d.unverified = false
 	d.hash.Reset()
 	d.offset, d.meta, d.image.meta = 0, metadata{Size: -1}, metadata{Size: -1}
-	if err := d.remove(); err != nil {
+	if err := d.removeFiles(); err != nil {
 		return err
 	}
 	if d.file == nil {
@@ -171,7 +171,7 @@ func (d *download) resumePartial() error {
 		return err
 	}
 	d.offset = min(info.Size(), d.meta.Synced)
-	if d.exposed { // written by this process, so no power failure since
+	if d.readersAdmitted { // written by this process, so no power failure since
 		d.offset = info.Size()
 	}
 	d.hash.Reset()
@@ -196,7 +196,7 @@ func (d *download) attempt(ctx context.Context) error {
 	}
 	defer resp.Body.Close()
 	body := &progressReader{resp.Body, func() { stall.Reset(d.cache.timings.stallTimeout) }}
-	if err := d.checkResponse(resp, body); err != nil {
+	if err := d.reconcileResponse(resp, body); err != nil {
 		return d.sourceError(ctx, err)
 	}
 	if err := d.copyBody(body); err != nil {
@@ -230,17 +230,18 @@ func (d *download) sendRequest(ctx context.Context) (*http.Response, error) {
 		return nil, err
 	}
 	req.Header.Set("Accept-Encoding", "identity") // otherwise lengths and ranges refer to compressed data
-	if since := d.meta.ifRange(); d.offset > 0 && (since != "" || d.ref.sum != "") {
+	if validator := d.meta.ifRange(); d.offset > 0 && (validator != "" || d.ref.sum != "") {
 		req.Header.Set("Range", fmt.Sprintf("bytes=%d-", d.offset))
-		if since != "" {
-			req.Header.Set("If-Range", since)
+		if validator != "" {
+			req.Header.Set("If-Range", validator)
 		}
 	}
 	return d.cache.Client.Do(req)
 }
 
-// checkResponse compares the response with the partial file. On success, the rest of the body belongs at d.offset.
-func (d *download) checkResponse(resp *http.Response, body io.Reader) error {
+// reconcileResponse compares the response with the partial file, and then admits readers or discards the file. On success, the
+// rest of the body belongs at d.offset.
+func (d *download) reconcileResponse(resp *http.Response, body io.Reader) error {
 	remoteMeta := metadata{Size: resp.ContentLength, ETag: resp.Header.Get("ETag"), Modified: resp.Header.Get("Last-Modified")}
 	from, size, ok := parseContentRange(resp.Header.Get("Content-Range"))
 	switch resp.StatusCode {
@@ -256,20 +257,20 @@ func (d *download) checkResponse(resp *http.Response, body io.Reader) error {
 		}
 		return d.restartOnMismatch()
 	case http.StatusOK:
-		return d.checkFullResponse(resp, body, remoteMeta)
+		return d.reconcileFullResponse(resp, body, remoteMeta)
 	}
 	return statusError(d.ref, resp)
 }
 
-// checkFullResponse handles a response with the whole file. The source may not support ranges, or may have sent no validator for If-Range.
-func (d *download) checkFullResponse(resp *http.Response, body io.Reader, remoteMeta metadata) error {
-	if (d.offset > 0 || d.exposed) && d.meta.matches(remoteMeta) {
-		if same, err := d.matchesPrefix(body); same || err != nil {
+// reconcileFullResponse handles a response with the whole file. The source may not support ranges, or may have sent no validator for If-Range.
+func (d *download) reconcileFullResponse(resp *http.Response, body io.Reader, remoteMeta metadata) error {
+	if (d.offset > 0 || d.readersAdmitted) && d.meta.matches(remoteMeta) {
+		if same, err := d.consumeAndComparePrefix(body); same || err != nil {
 			return err
 		}
 		return d.restartOnMismatch()
 	}
-	if d.offset > 0 || d.exposed {
+	if d.offset > 0 || d.readersAdmitted {
 		if err := d.resetIfUnread(); err != nil {
 			return err
 		}
@@ -281,8 +282,8 @@ func (d *download) checkFullResponse(resp *http.Response, body io.Reader, remote
 	return d.startFromBeginning(remoteMeta)
 }
 
-// matchesPrefix consumes the first d.offset bytes of body and reports whether they equal the partial file.
-func (d *download) matchesPrefix(body io.Reader) (bool, error) {
+// consumeAndComparePrefix consumes the first d.offset bytes of body and reports whether they equal the partial file.
+func (d *download) consumeAndComparePrefix(body io.Reader) (bool, error) {
 	sum := sha256.New()
 	if _, err := io.CopyN(sum, body, d.offset); err != nil {
 		return false, err
@@ -304,7 +305,7 @@ func (d *download) restartOnMismatch() error {
 
 // resetIfUnread discards the partial file. It returns errChanged if readers have already started.
 func (d *download) resetIfUnread() error {
-	if d.exposed {
+	if d.readersAdmitted {
 		return fmt.Errorf("image %s: %w", d.ref, errChanged)
 	}
 	return d.diskError(d.reset())
@@ -330,8 +331,8 @@ func (d *download) admitReaders() error {
 	if _, err := d.file.Seek(d.offset, io.SeekStart); err != nil {
 		return d.diskError(err)
 	}
-	if !d.confirmed {
-		d.confirmed = true
+	if !d.partialConfirmed {
+		d.partialConfirmed = true
 		if err := d.sync(); err != nil {
 			return d.diskError(err)
 		}

@@ -20,24 +20,24 @@ type image struct {
 	key      string // hash of source and checksum
 	basePath string // path of its files without the extension
 
-	mu             sync.Mutex
-	changed        chan struct{} // closed when a field below changes
-	notifyTimer    *time.Timer   // pending close of changed
-	ref            imageRef
-	meta           metadata
-	sizeKnown      bool  // readers may start
-	exposed        bool  // readers may have started, so the content must not change
-	available      int64 // bytes that readers may read
-	complete       bool
-	unverified     bool // completed by an earlier run, not yet checked
-	fetching       bool // Run is fetching it, or is about to
-	err            error
-	failedAt       time.Time
-	file           *os.File // open while refCount > 0
-	refCount       int
-	lastUsed       time.Time
-	revalidatedAt  time.Time // last check for a changed source
-	revalidateLock chan struct{}
+	mu              sync.Mutex
+	changed         chan struct{} // closed when a field below changes
+	notifyTimer     *time.Timer   // pending close of changed
+	ref             imageRef
+	meta            metadata
+	sizeKnown       bool  // readers may start
+	readersAdmitted bool  // readers may have started, so the content must not change
+	available       int64 // bytes that readers may read
+	complete        bool
+	unverified      bool // completed by an earlier run, not yet checked
+	fetching        bool // Run is fetching it, or is about to
+	err             error
+	failedAt        time.Time
+	file            *os.File // open while refCount > 0
+	refCount        int
+	lastUsed        time.Time
+	revalidatedAt   time.Time // last check for a changed source
+	revalidateLock  chan struct{}
 }
 
 // metadata describes a cached file. It is stored next to the file.
@@ -50,12 +50,12 @@ type metadata struct {
 	SHA256    string `json:"sha256,omitempty"`   // of the whole file
 }
 
-// matches reports whether f and o may describe the same file. Unknown values match anything.
-func (m metadata) matches(o metadata) bool {
-	if m.Size >= 0 && o.Size >= 0 && m.Size != o.Size {
+// matches reports whether m and other may describe the same file. Unknown values match anything.
+func (m metadata) matches(other metadata) bool {
+	if m.Size >= 0 && other.Size >= 0 && m.Size != other.Size {
 		return false
 	}
-	a, b := m.ifRange(), o.ifRange()
+	a, b := m.ifRange(), other.ifRange()
 	return a == b || a == "" || b == ""
 }
 
@@ -97,10 +97,10 @@ func (i *image) broadcastLocked() {
 }
 
 // retain protects the image from eviction until release is called.
-func (i *image) retain(w imageRef, now time.Time) {
+func (i *image) retain(ref imageRef, now time.Time) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	i.ref, i.lastUsed = w, now
+	i.ref, i.lastUsed = ref, now
 	i.refCount++
 }
 
@@ -154,15 +154,15 @@ func (i *image) markComplete() {
 }
 
 // publishProgress tells readers that n bytes are on disk. It withholds the last byte until the file is verified.
-func (i *image) publishProgress(n int64, f metadata) {
+func (i *image) publishProgress(n int64, meta metadata) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	i.meta = f
-	if f.Size < 0 {
+	i.meta = meta
+	if meta.Size < 0 {
 		return
 	}
 	known := i.sizeKnown
-	i.sizeKnown, i.exposed, i.available = true, true, max(0, min(n, f.Size-1))
+	i.sizeKnown, i.readersAdmitted, i.available = true, true, max(0, min(n, meta.Size-1))
 	switch {
 	case !known:
 		i.broadcastLocked()
@@ -248,7 +248,7 @@ func (i *image) etag() string {
 }
 
 // usage returns the image's size on disk, or its expected size during a fetch. idle reports whether it may be evicted.
-func (i *image) usage() (bytes int64, idle bool, used time.Time) {
+func (i *image) usage() (bytes int64, idle bool, lastUsed time.Time) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	bytes = i.bytesOnDisk()
@@ -258,7 +258,7 @@ func (i *image) usage() (bytes int64, idle bool, used time.Time) {
 	return bytes, i.refCount == 0, i.lastUsed
 }
 
-// bytesOnDisk must be called with i.mu held.
+// bytesOnDisk returns the bytes that are stored so far. i.mu must be held.
 func (i *image) bytesOnDisk() int64 {
 	if i.complete || i.unverified {
 		return i.meta.Size
@@ -283,7 +283,7 @@ func (i *image) reserve(size int64) {
 	i.meta.Size = size
 }
 
-func (i *image) remove() error {
+func (i *image) removeFiles() error {
 	var errs []error
 	for _, name := range i.paths() {
 		if err := os.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -293,8 +293,8 @@ func (i *image) remove() error {
 	return errors.Join(errs...)
 }
 
-func (i *image) saveMetadata(f metadata) error {
-	text, err := json.Marshal(f)
+func (i *image) saveMetadata(meta metadata) error {
+	text, err := json.Marshal(meta)
 	if err != nil {
 		return err
 	}

@@ -139,12 +139,12 @@ type imageRef struct {
 
 // acquire returns the image and starts fetching it if it is incomplete. The caller must release it. With revalidate, it first
 // checks whether the source has changed.
-func (c *Cache) acquire(ctx context.Context, w imageRef, revalidate bool) (*image, error) {
+func (c *Cache) acquire(ctx context.Context, ref imageRef, revalidate bool) (*image, error) {
 	if c.dirErr != nil {
 		return nil, c.dirErr
 	}
-	img, begin := c.getOrCreate(w)
-	if begin {
+	img, needsFetch := c.getOrCreate(ref)
+	if needsFetch {
 		select {
 		case c.fetchQueue <- img:
 		case <-ctx.Done():
@@ -153,30 +153,30 @@ func (c *Cache) acquire(ctx context.Context, w imageRef, revalidate bool) (*imag
 			return nil, context.Cause(ctx)
 		}
 	}
-	if !revalidate || w.sum != "" || c.isCurrent(ctx, img, w) {
+	if !revalidate || ref.sum != "" || c.isCurrent(ctx, img, ref) {
 		return img, nil
 	}
 	c.release(img)
 	c.drop(img)
-	return c.acquire(ctx, w, false)
+	return c.acquire(ctx, ref, false)
 }
 
 // getOrCreate returns the image, retained for the caller, and whether the caller must queue it for fetching.
-func (c *Cache) getOrCreate(w imageRef) (img *image, needsFetch bool) {
+func (c *Cache) getOrCreate(ref imageRef) (img *image, needsFetch bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	key := c.key(w)
+	key := c.key(ref)
 	img = c.images[key]
 	if img != nil && img.isDamaged() {
-		c.Log.Warn("an image on disk was deleted or cut short: it is fetched again", "image", w.String(), "file", img.basePath)
-		c.remove(img)
+		c.Log.Warn("an image on disk was deleted or cut short: it is fetched again", "image", ref.String(), "file", img.basePath)
+		c.removeFiles(img)
 		img = nil
 	}
 	if img == nil {
 		img = newImage(c.Dir, key)
 		c.images[key] = img
 	}
-	img.retain(w, time.Now())
+	img.retain(ref, time.Now())
 	return img, img.tryStartFetch(c.timings.errorTTL)
 }
 
@@ -193,11 +193,11 @@ func (c *Cache) drop(img *image) {
 	if c.images[img.key] == img {
 		delete(c.images, img.key)
 	}
-	c.remove(img)
+	c.removeFiles(img)
 }
 
-func (c *Cache) remove(img *image) {
-	if err := img.remove(); err != nil {
+func (c *Cache) removeFiles(img *image) {
+	if err := img.removeFiles(); err != nil {
 		c.Log.Warn("remove an image", "error", err)
 	}
 }

@@ -191,7 +191,7 @@ func TestABadSourceNeverYieldsACompleteImage(t *testing.T) {
 }
 
 // Prepare may return before the checksum is known to be wrong. An install then learns it from the server's error or from its next request.
-func TestAWrongChecksumIsSaid(t *testing.T) {
+func TestAWrongChecksumIsReported(t *testing.T) {
 	o := newOrigin(t, 1000)
 	c := startCache(t, t.TempDir())
 	waitUntil(t, "the checksum to be seen", func() bool {
@@ -319,7 +319,7 @@ func TestAPowerFailureLeavesNoWrongBytes(t *testing.T) {
 
 const noChecksum = ""
 
-func TestASourceThatIsDownStopsNobodyWhoseImageIsThere(t *testing.T) {
+func TestACachedImageIsServedWhileItsSourceIsDown(t *testing.T) {
 	o := newOrigin(t, 100_000)
 	c := startCache(t, t.TempDir())
 	c.assertServes(t, o.imageURL(), "", o.body)
@@ -337,7 +337,7 @@ func TestASourceThatIsDownStopsNobodyWhoseImageIsThere(t *testing.T) {
 	c.assertServes(t, o.URL+"/other.raw", "", o.body)
 }
 
-func TestAnImageThatSomebodyDeletedOrCutIsFetchedAgain(t *testing.T) {
+func TestADeletedOrTruncatedImageIsFetchedAgain(t *testing.T) {
 	for why, damage := range map[string]func(dir, file string) error{
 		"deleted":               func(_, file string) error { return os.Remove(file) },
 		"cut":                   func(_, file string) error { return os.Truncate(file, 70_000) },
@@ -408,7 +408,7 @@ func TestAddressesHoldTheirSource(t *testing.T) {
 	}
 }
 
-func TestOnlyAddressesOfOursAreServed(t *testing.T) {
+func TestOnlySignedURLsAreServed(t *testing.T) {
 	o := newOrigin(t, 1000)
 	c := startCache(t, t.TempDir())
 	good := c.Cache.URL(o.imageURL(), "")
@@ -447,7 +447,7 @@ func TestOnlyAddressesOfOursAreServed(t *testing.T) {
 	}
 }
 
-func TestNobodyIsToldAPasswordOfASource(t *testing.T) {
+func TestThePasswordOfASourceIsNeverShown(t *testing.T) {
 	w := imageRef{source: "https://me:pass@example.org/a.raw.zst?sig=key"}
 	if w.String() != "https://example.org/a.raw.zst" {
 		t.Error(w.String())
@@ -465,7 +465,7 @@ func TestNobodyIsToldAPasswordOfASource(t *testing.T) {
 
 func TestConnectionsAreBounded(t *testing.T) {
 	g := connLimiter{maxTotal: maxReaders, perClient: map[string]int{}}
-	for range maxPerHost {
+	for range maxReadersPerClient {
 		if !g.tryAcquire("a") {
 			t.Fatal("refused too early")
 		}
@@ -474,7 +474,7 @@ func TestConnectionsAreBounded(t *testing.T) {
 	if g.tryAcquire("a") {
 		t.Error("one address takes all")
 	}
-	n := maxPerHost
+	n := maxReadersPerClient
 	for ; g.tryAcquire(fmt.Sprint(n)); n++ {
 	}
 

@@ -8,7 +8,7 @@ import (
 
 // isCurrent reports whether the source still has the cached file, unless that was checked recently. An unreachable source or one
 // without validators counts as unchanged, so that an outage blocks no install.
-func (c *Cache) isCurrent(ctx context.Context, img *image, w imageRef) bool {
+func (c *Cache) isCurrent(ctx context.Context, img *image, ref imageRef) bool {
 	select {
 	case img.revalidateLock <- struct{}{}:
 		defer func() { <-img.revalidateLock }()
@@ -17,17 +17,17 @@ func (c *Cache) isCurrent(ctx context.Context, img *image, w imageRef) bool {
 	}
 
 	img.mu.Lock()
-	had, due := img.meta, img.complete && time.Since(img.revalidatedAt) > c.timings.revalidateInterval
+	cachedMeta, due := img.meta, img.complete && time.Since(img.revalidatedAt) > c.timings.revalidateInterval
 	img.mu.Unlock()
 	if !due {
 		return true
 	}
 
-	remoteMeta, err := c.fetchMetadata(ctx, w)
+	remoteMeta, err := c.fetchMetadata(ctx, ref)
 	if err != nil {
-		c.Log.Warn("the source of an image does not answer; what we have is used", "image", w.String(), "error", err)
+		c.Log.Warn("the source of an image does not answer; what we have is used", "image", ref.String(), "error", err)
 	}
-	if err == nil && !had.matches(remoteMeta) {
+	if err == nil && !cachedMeta.matches(remoteMeta) {
 		return false
 	}
 
@@ -37,21 +37,21 @@ func (c *Cache) isCurrent(ctx context.Context, img *image, w imageRef) bool {
 	return true
 }
 
-func (c *Cache) fetchMetadata(ctx context.Context, w imageRef) (metadata, error) {
+func (c *Cache) fetchMetadata(ctx context.Context, ref imageRef) (metadata, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timings.revalidateTimeout)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodHead, w.source, nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodHead, ref.source, nil)
 	if err != nil {
 		return metadata{}, err
 	}
 	req.Header.Set("Accept-Encoding", "identity")
 	resp, err := c.Client.Do(req)
 	if err != nil {
-		return metadata{}, unreachableError(w, err)
+		return metadata{}, unreachableError(ref, err)
 	}
 	resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return metadata{}, statusError(w, resp)
+		return metadata{}, statusError(ref, resp)
 	}
 	return metadata{Size: resp.ContentLength, ETag: resp.Header.Get("ETag"), Modified: resp.Header.Get("Last-Modified")}, nil
 }

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	maxReaders = 512 // default limit; each holds a connection and 32 kB
-	maxPerHost = 128 // a whole rack may share one address
+	maxReaders          = 512 // default limit; each holds a connection and 32 kB
+	maxReadersPerClient = 128 // a whole rack may share one address
 )
 
 // ServeHTTP serves an image, or a range of it, at a signed URL. An image that is still being fetched is streamed as it arrives.
@@ -58,14 +58,14 @@ func (c *Cache) serve(w http.ResponseWriter, r *http.Request, ref imageRef) {
 		return
 	}
 
-	f := &tailReader{ctx: r.Context(), img: img, file: file, size: size, setDeadline: c.writeDeadlineSetter(w)}
+	reader := &tailReader{ctx: r.Context(), img: img, file: file, size: size, setDeadline: c.writeDeadlineSetter(w)}
 	if w.Header().Get("ETag") == "" {
 		w.Header().Set("ETag", img.etag())
 	}
 	w.Header().Set("Content-Type", "application/octet-stream")
-	http.ServeContent(w, r, "", time.Time{}, f)
-	if f.err != nil {
-		c.Log.Warn("image not served to its end", "image", ref.String(), "to", clientAddr, "at", f.offset, "error", f.err)
+	http.ServeContent(w, r, "", time.Time{}, reader)
+	if reader.err != nil {
+		c.Log.Warn("image not served to its end", "image", ref.String(), "to", clientAddr, "at", reader.offset, "error", reader.err)
 		panic(http.ErrAbortHandler)
 	}
 }
@@ -122,12 +122,12 @@ func (r *tailReader) Read(p []byte) (int, error) {
 		return 0, io.EOF
 	}
 	r.setDeadline(true)
-	have, err := r.img.waitForMoreThan(r.ctx, r.offset)
+	available, err := r.img.waitForMoreThan(r.ctx, r.offset)
 	if err != nil {
 		r.err = err
 		return 0, err
 	}
-	n, err := r.file.ReadAt(p[:min(int64(len(p)), have-r.offset)], r.offset)
+	n, err := r.file.ReadAt(p[:min(int64(len(p)), available-r.offset)], r.offset)
 	r.offset += int64(n)
 	r.setDeadline(false)
 	if n > 0 {
@@ -166,7 +166,7 @@ type connLimiter struct {
 func (l *connLimiter) tryAcquire(clientAddr string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.total >= l.maxTotal || l.perClient[clientAddr] >= maxPerHost {
+	if l.total >= l.maxTotal || l.perClient[clientAddr] >= maxReadersPerClient {
 		return false
 	}
 	l.total++

@@ -18,11 +18,11 @@ const (
 )
 
 // key returns the cache key of an image. It includes the checksum, because the content at one URL may change.
-func (c *Cache) key(w imageRef) string {
-	if c.KeyByChecksum && w.sum != "" {
-		w.source = ""
+func (c *Cache) key(ref imageRef) string {
+	if c.KeyByChecksum && ref.sum != "" {
+		ref.source = ""
 	}
-	sum := sha256.Sum256([]byte(w.source + "\n" + strings.ToLower(w.sum)))
+	sum := sha256.Sum256([]byte(ref.source + "\n" + strings.ToLower(ref.sum)))
 	return hex.EncodeToString(sum[:])[:keyDigits]
 }
 
@@ -48,20 +48,20 @@ func (r imageRef) encodePath() string {
 }
 
 // decodePath is the inverse of encodePath.
-func decodePath(text string) (w imageRef, ok bool) {
+func decodePath(text string) (ref imageRef, ok bool) {
 	first, rest, _ := strings.Cut(text, "/")
 	if first == base64Prefix {
 		middle, _, _ := strings.Cut(rest, "/")
 		plain, err := base64.RawURLEncoding.DecodeString(middle)
-		w.source, w.sum, ok = strings.Cut(string(plain), "\n")
-		return w, ok && err == nil
+		ref.source, ref.sum, ok = strings.Cut(string(plain), "\n")
+		return ref, ok && err == nil
 	}
 	if first != "http" && first != "https" {
-		w.sum = first
+		ref.sum = first
 		first, rest, _ = strings.Cut(rest, "/")
 	}
-	w.source = first + "://" + rest
-	return w, true
+	ref.source = first + "://" + rest
+	return ref, true
 }
 
 // fileName returns the last element of a URL's path. Its extension identifies the image format.
