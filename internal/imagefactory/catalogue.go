@@ -36,15 +36,15 @@ type listCacheEntry struct {
 // cachedList returns the cached list for key, or calls fetch. If the factory is unavailable, it falls back to an expired list.
 func cachedList[T any](c *Client, key string, fetch func() ([]T, error)) ([]T, error) {
 	c.listCache.mu.Lock()
-	had, ok := c.listCache.entries[key]
+	cached, ok := c.listCache.entries[key]
 	c.listCache.mu.Unlock()
-	if ok && time.Since(had.fetchedAt) < listTTL {
-		return slices.Clone(had.items.([]T)), nil
+	if ok && time.Since(cached.fetchedAt) < listTTL {
+		return slices.Clone(cached.items.([]T)), nil
 	}
 	items, err := fetch()
 	if err != nil {
 		if ok && fleet.KindOf(err) == fleet.Unavailable {
-			return slices.Clone(had.items.([]T)), nil
+			return slices.Clone(cached.items.([]T)), nil
 		}
 		return nil, err
 	}

@@ -76,34 +76,34 @@ func (c *Client) CreateSchematic(ctx context.Context, yaml string) (string, erro
 		return "", err
 	}
 
-	answer, err := c.doRequest(ctx, http.MethodPost, c.base.JoinPath("schematics"), text)
-	var made struct {
+	respBody, err := c.doRequest(ctx, http.MethodPost, c.base.JoinPath("schematics"), text)
+	var created struct {
 		ID string `json:"id"`
 	}
 	if err == nil {
-		err = json.Unmarshal(answer, &made)
+		err = json.Unmarshal(respBody, &created)
 	}
 
 	if err != nil {
 		return "", c.wrapError(ctx, err, "create a schematic")
 	}
-	if made.ID != want { // installer names are built from the ID that we compute
-		return "", fleet.Errorf(fleet.Internal, "image factory: it calls schematic %s %q", want, made.ID).
+	if created.ID != want { // installer names are built from the ID that we compute
+		return "", fleet.Errorf(fleet.Internal, "image factory: it calls schematic %s %q", want, created.ID).
 			WithHint("the factory is newer than this talos-manager, or %s is none", c.base)
 	}
-	return made.ID, nil
+	return created.ID, nil
 }
 
 // Schematic fetches a schematic as YAML.
 func (c *Client) Schematic(ctx context.Context, id string) (string, error) {
-	if err := checkID(id); err != nil {
+	if err := checkSchematicID(id); err != nil {
 		return "", err
 	}
-	answer, err := c.doRequest(ctx, http.MethodGet, c.base.JoinPath("schematics", id), nil)
+	respBody, err := c.doRequest(ctx, http.MethodGet, c.base.JoinPath("schematics", id), nil)
 	if err == nil {
-		_, err = parseDocument(string(answer))
+		_, err = parseDocument(string(respBody))
 	}
-	return string(answer), c.wrapError(ctx, err, "read schematic %s", id)
+	return string(respBody), c.wrapError(ctx, err, "read schematic %s", id)
 }
 
 // doRequest calls the factory directly, because its own client only knows an older form of the schematics API.
@@ -118,31 +118,31 @@ func (c *Client) doRequest(ctx context.Context, method string, target *url.URL, 
 		return nil, err
 	}
 	defer resp.Body.Close()
-	answer, err := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
+	respBody, err := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
 	if err == nil && resp.StatusCode >= http.StatusBadRequest {
-		err = &client.HTTPError{Code: resp.StatusCode, Message: strings.TrimSpace(string(answer))}
+		err = &client.HTTPError{Code: resp.StatusCode, Message: strings.TrimSpace(string(respBody))}
 	}
-	return answer, err
+	return respBody, err
 }
 
 // ImageURL returns the URL of the raw disk image. platform is metal or hcloud, arch is amd64 or arm64. Talos 1.8 and later use
 // zstd, earlier versions xz (talos pkg/machinery/imager/quirks).
-func (c *Client) ImageURL(id, version, platform, arch string) string {
+func (c *Client) ImageURL(schematicID, version, platform, arch string) string {
 	format := "raw.xz"
 	if quirks.New(version).UseZSTDCompression() {
 		format = "raw.zst"
 	}
-	return c.base.JoinPath("image", id, versionTag(version), fmt.Sprintf("%s-%s.%s", platform, arch, format)).String()
+	return c.base.JoinPath("image", schematicID, versionTag(version), fmt.Sprintf("%s-%s.%s", platform, arch, format)).String()
 }
 
 // InstallerImage returns the OCI image to install or upgrade from. Since Talos 1.10 there is one per platform. A cloud server
 // upgraded with the metal image would boot as the wrong platform.
-func (c *Client) InstallerImage(id, version, platform string) string {
+func (c *Client) InstallerImage(schematicID, version, platform string) string {
 	name := "installer"
 	if quirks.New(version).SupportsUnifiedInstaller() {
 		name = platform + "-installer"
 	}
-	return fmt.Sprintf("%s/%s/%s:%s", c.base.Host, name, id, versionTag(version))
+	return fmt.Sprintf("%s/%s/%s:%s", c.base.Host, name, schematicID, versionTag(version))
 }
 
 // CheckImage checks that an image exists, before a disk is wiped for it. It returns the compressed size in bytes, or -1 if
@@ -172,9 +172,9 @@ func (c *Client) wrapError(ctx context.Context, err error, format string, args .
 	if err == nil {
 		return nil
 	}
-	doing := "image factory: " + fmt.Sprintf(format, args...)
+	action := "image factory: " + fmt.Sprintf(format, args...)
 	if ctx.Err() != nil {
-		return fmt.Errorf("%s: %w", doing, context.Cause(ctx))
+		return fmt.Errorf("%s: %w", action, context.Cause(ctx))
 	}
 
 	kind, hint := fleet.Unavailable, fmt.Sprintf("check that this machine reaches %s, or try again later", c.base)
@@ -198,7 +198,7 @@ func (c *Client) wrapError(ctx context.Context, err error, format string, args .
 	if kind == fleet.Unavailable {
 		code = fleet.CodeImageUnreachable
 	}
-	return &fleet.Error{Kind: kind, Text: doing, Hint: hint, Err: err, Cause: fleet.Cause{Code: code}}
+	return &fleet.Error{Kind: kind, Text: action, Hint: hint, Err: err, Cause: fleet.Cause{Code: code}}
 }
 
 // checkVersion rejects a malformed version, for which the factory would respond with status 500.
@@ -209,8 +209,8 @@ func checkVersion(version string) error {
 	return fleet.Errorf(fleet.Invalid, "%q is not a Talos version", version).WithHint("write it like v1.14.1")
 }
 
-// checkID checks that id is a SHA-256 in hex.
-func checkID(id string) error {
+// checkSchematicID checks that id is a SHA-256 in hex.
+func checkSchematicID(id string) error {
 	if len(id) == 64 && strings.Trim(id, "0123456789abcdef") == "" {
 		return nil
 	}

@@ -193,7 +193,7 @@ func TestNamesOfImagesAndInstallers(t *testing.T) {
 	}
 }
 
-func TestAnImageIsLookedForBeforeItIsNeeded(t *testing.T) {
+func TestAnImageIsCheckedBeforeItIsNeeded(t *testing.T) {
 	c, f := startFactory(t, factory.Options{Redirect: true})
 	size, err := c.CheckImage(t.Context(), c.ImageURL(Vanilla, "v1.14.1", "metal", "amd64"))
 	if err != nil || size < 1<<20 {

@@ -21,7 +21,7 @@ func TestAKernelAndItsCommandLineAreOfTheSchematic(t *testing.T) {
 		}
 	}
 
-	line, err := c.CommandLine(t.Context(), id, "v1.14.1", "metal", "amd64")
+	line, err := c.KernelCommandLine(t.Context(), id, "v1.14.1", "metal", "amd64")
 	if err != nil || !strings.HasPrefix(line, "talos.platform=metal ") || !strings.HasSuffix(line, " quiet") {
 		t.Errorf("the command line is %q, %v", line, err)
 	}
@@ -32,7 +32,7 @@ func TestAKernelAndItsCommandLineAreOfTheSchematic(t *testing.T) {
 		"no version":           {id, "latest", fleet.Invalid},
 		"an unknown schematic": {strings.Repeat("0", 64), "v1.14.1", fleet.NotFound},
 	} {
-		if _, err := c.CommandLine(t.Context(), try.id, try.version, "metal", "amd64"); fleet.KindOf(err) != try.kind {
+		if _, err := c.KernelCommandLine(t.Context(), try.id, try.version, "metal", "amd64"); fleet.KindOf(err) != try.kind {
 			t.Errorf("%s: %v", why, err)
 		}
 	}

@@ -7,7 +7,8 @@ import (
 	"github.com/blang/semver/v4"
 )
 
-// Releases lists the stable versions that the factory builds, newest first. It covers the minor versions of from through upTo.
+// Releases lists the stable versions that the factory builds, newest first. It includes every patch release of the minor
+// versions between from and upTo, inclusive.
 func (c *Client) Releases(ctx context.Context, from, upTo string) ([]string, error) {
 	first, err := semver.ParseTolerant(from)
 	if err != nil {

@@ -67,9 +67,9 @@ func checkExtension(r *fleet.SchematicReport, name string, offered []Extension) 
 		return
 	}
 	m := fleet.MissingItem{Kind: "extension", Name: name}
-	for before, after := range extensionAliases() {
-		if after == name && has(before) {
-			m.Text, m.Nearest = "this version has it by its old name", []string{before}
+	for oldName, alias := range extensionAliases() {
+		if alias == name && has(oldName) {
+			m.Text, m.Nearest = "this version has it by its old name", []string{oldName}
 		}
 	}
 	if m.Nearest == nil {
@@ -103,7 +103,7 @@ func similarExtensions(name string, offered []Extension) []string {
 func extensionAliases() map[string]string {
 	const prefix = "siderolabs/"
 	all := map[string]string{}
-	for before, after := range map[string]string{
+	for oldName, newName := range map[string]string{
 		"v4l-uvc":                        "v4l-uvc-drivers",
 		"usb-modem":                      "usb-modem-drivers",
 		"gasket":                         "gasket-driver",
@@ -116,7 +116,7 @@ func extensionAliases() map[string]string {
 		"i915-ucode":                     "i915",
 		"amdgpu-firmware":                "amdgpu",
 	} {
-		all[prefix+before] = prefix + after
+		all[prefix+oldName] = prefix + newName
 	}
 	return all
 }

@@ -56,7 +56,7 @@ func TestAReportSaysWhatAVersionLacks(t *testing.T) {
 	}
 }
 
-func TestListsAreRememberedWhileTheFactoryIsDown(t *testing.T) {
+func TestCachedListsAreUsedWhileTheFactoryIsDown(t *testing.T) {
 	c, f := startFactory(t, factory.Options{})
 	first, err := c.Extensions(t.Context(), "v1.14.1")
 	if err != nil {

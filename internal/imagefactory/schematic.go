@@ -175,7 +175,7 @@ func parseDocument(text string) (*document, error) {
 	dec.KnownFields(true)
 
 	if err := dec.Decode(d); err != nil {
-		return nil, parseError(err)
+		return nil, wrapParseError(err)
 	}
 
 	// The factory's parser silently drops everything after the first document.
@@ -185,7 +185,7 @@ func parseDocument(text string) (*document, error) {
 		switch {
 		case errors.Is(err, io.EOF):
 		case err != nil:
-			return nil, parseError(err)
+			return nil, wrapParseError(err)
 		case n == 1:
 			return nil, fleet.Errorf(fleet.Invalid, "schematic: more than one YAML document").WithHint(schematicDocsHint)
 		default:
@@ -202,8 +202,8 @@ func parseDocument(text string) (*document, error) {
 
 var unknownFieldPattern = regexp.MustCompile(`(line [0-9]+): field (\S+) not found in type`)
 
-// parseError wraps a YAML error and suggests a similar name for an unknown field.
-func parseError(err error) error {
+// wrapParseError wraps a YAML error and suggests a similar name for an unknown field.
+func wrapParseError(err error) error {
 	found := unknownFieldPattern.FindStringSubmatch(err.Error())
 	if found == nil {
 		return fleet.Errorf(fleet.Invalid, "schematic: %w", err).WithHint(schematicDocsHint)
@@ -213,8 +213,8 @@ func parseError(err error) error {
 		"systemExtensions", "officialExtensions", "bootloader", "secureboot", "includeWellKnownCertificates", "enrollKeys", "diskImage", "sectorSize",
 	}
 	e := fleet.Errorf(fleet.Invalid, "schematic: %s: there is no field %s here", found[1], found[2])
-	if near := fleet.SimilarWords(found[2], known); len(near) > 0 {
-		return e.WithHint("write %s", strings.Join(near, " or "))
+	if similar := fleet.SimilarWords(found[2], known); len(similar) > 0 {
+		return e.WithHint("write %s", strings.Join(similar, " or "))
 	}
 	return e.WithHint(schematicDocsHint)
 }

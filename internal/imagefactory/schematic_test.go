@@ -86,7 +86,7 @@ func TestTheIDIsTheFactorys(t *testing.T) {
 }
 
 // The IDs come from the tests of pkg/schematic in image-factory v1.5.0. The last two were computed with that package.
-func TestIDsAreThoseOfTheFactorysSource(t *testing.T) {
+func TestIDsMatchTheFactorysTestVectors(t *testing.T) {
 	c, _ := startFactory(t, factory.Options{})
 	for text, want := range map[string]string{
 		"customization: {extraKernelArgs: [noapic, nolapic]}":                                  "9cba8e32753f91a16c1837ab8abf356af021706ef284aef07380780177d9a06c",
@@ -113,7 +113,7 @@ overlay: {options: {b: 1, a: x}, name: rpi_generic, image: siderolabs/sbc-raspbe
 	}
 }
 
-func TestWhatNoMachineCouldUseIsRefused(t *testing.T) {
+func TestUnusableValuesAreRejected(t *testing.T) {
 	for _, c := range []struct{ why, yaml, want, hint string }{
 		{"a misspelt field", "customization:\n  kernelArgs: [a]\n", "line 2: there is no field kernelArgs here", "extraKernelArgs"},
 		{"another misspelt field", "customization:\n  systemExtentions: {}\n", "line 2: there is no field systemExtentions here", "systemExtensions"},

@@ -21,7 +21,7 @@ type secretPattern struct {
 	pattern     *regexp.Regexp
 }
 
-// Values that start with $ do not match. They are variables that each server fills in.
+// secretPatterns do not match values that start with $, because these are variables that each server fills in.
 var secretPatterns = []secretPattern{
 	{"a private key", regexp.MustCompile(`-----BEGIN [A-Z ]*PRIVATE KEY|\bAGE-SECRET-KEY-1`)},
 	{"an access token", regexp.MustCompile(`\b(tskey-|gh[opsu]_|github_pat_|glpat-|xox[abprs]-|hvs\.[A-Za-z0-9_-]{24}|npm_[A-Za-z0-9]{30}|dckr_pat_|AKIA[0-9A-Z]{16}|AIza[0-9A-Za-z_-]{35}|sk-[A-Za-z0-9_-]{20})`)},
@@ -61,44 +61,44 @@ func detectSecret(text string) string {
 func (d *document) checkNoSecrets() error {
 	for i, arg := range d.Customization.ExtraKernelArgs {
 		name, value, _ := strings.Cut(arg, "=")
-		what := detectSecret(arg)
-		if name == constants.KernelParamConfig && what == "" {
-			what = detectSecretInURL(value)
+		kind := detectSecret(arg)
+		if name == constants.KernelParamConfig && kind == "" {
+			kind = detectSecretInURL(value)
 		}
-		if what == "" {
+		if kind == "" {
 			continue
 		}
 		hint := "put secrets into the machine config instead"
 		switch {
-		case strings.HasPrefix(what, "a join token of SideroLink"):
+		case strings.HasPrefix(kind, "a join token of SideroLink"):
 			hint = "give the address in a SideroLinkConfig document of the machine config instead"
 		case strings.HasPrefix(name, constants.KernelParamConfig):
 			hint = "leave " + name + " out: talos-manager sets it when it installs, with a code for each machine"
 		}
-		where := fmt.Sprintf("extraKernelArgs[%d]", i)
+		location := fmt.Sprintf("extraKernelArgs[%d]", i)
 		if end := strings.IndexAny(arg, "=:"); end >= 0 { // otherwise the whole argument may be the secret
-			where += ", " + arg[:end] + ","
+			location += ", " + arg[:end] + ","
 		}
-		return exposedSecretError(where, what, hint)
+		return exposedSecretError(location, kind, hint)
 	}
 
 	for i, m := range d.Customization.Meta {
-		if what := detectSecretInMeta(m); what != "" {
-			return exposedSecretError(fmt.Sprintf("meta[%d], key %#x,", i, m.Key), what, "each machine gets it in its own META, or in its machine config")
+		if kind := detectSecretInMeta(m); kind != "" {
+			return exposedSecretError(fmt.Sprintf("meta[%d], key %#x,", i, m.Key), kind, "each machine gets it in its own META, or in its machine config")
 		}
 	}
 
-	if at, what := detectSecretInOption("options", d.Overlay.Options); what != "" {
-		return exposedSecretError("overlay."+at, what, "boards need no secrets to boot: put them into the machine config")
+	if optionPath, kind := detectSecretInOption("options", d.Overlay.Options); kind != "" {
+		return exposedSecretError("overlay."+optionPath, kind, "boards need no secrets to boot: put them into the machine config")
 	}
-	if what := detectSecret(d.Customization.EmbeddedMachineConfiguration); what != "" {
-		return exposedSecretError("embeddedMachineConfiguration", what, "embed only documents without secrets, such as HostnameConfig or KmsgLogConfig; talos-manager hands the rest to the machine itself")
+	if kind := detectSecret(d.Customization.EmbeddedMachineConfiguration); kind != "" {
+		return exposedSecretError("embeddedMachineConfiguration", kind, "embed only documents without secrets, such as HostnameConfig or KmsgLogConfig; talos-manager hands the rest to the machine itself")
 	}
 	return nil
 }
 
-func exposedSecretError(where, what, hint string) error {
-	return fleet.Errorf(fleet.Refused, "schematic: %s has what looks like %s, and anybody who knows the id of the schematic can read it at the factory", where, what).WithHint("%s", hint)
+func exposedSecretError(location, kind, hint string) error {
+	return fleet.Errorf(fleet.Refused, "schematic: %s has what looks like %s, and anybody who knows the id of the schematic can read it at the factory", location, kind).WithHint("%s", hint)
 }
 
 // detectSecretInURL describes a credential in the query of a config URL, or returns "".
@@ -132,27 +132,27 @@ func detectSecretInMeta(m metaValue) string {
 }
 
 // detectSecretInOption recursively scans an overlay's free-form options. It returns the path and the kind of the first secret.
-func detectSecretInOption(at string, value any) (where, what string) {
+func detectSecretInOption(fieldPath string, value any) (location, kind string) {
 	switch v := value.(type) {
 	case map[string]any:
 		for _, name := range slices.Sorted(maps.Keys(v)) {
 			if text, ok := v[name].(string); ok {
-				if what := detectSecret(name + "=" + text); what != "" {
-					return at + "." + name, what
+				if kind := detectSecret(name + "=" + text); kind != "" {
+					return fieldPath + "." + name, kind
 				}
 			}
-			if where, what := detectSecretInOption(at+"."+name, v[name]); what != "" {
-				return where, what
+			if location, kind := detectSecretInOption(fieldPath+"."+name, v[name]); kind != "" {
+				return location, kind
 			}
 		}
 	case []any:
 		for i, item := range v {
-			if where, what := detectSecretInOption(fmt.Sprintf("%s[%d]", at, i), item); what != "" {
-				return where, what
+			if location, kind := detectSecretInOption(fmt.Sprintf("%s[%d]", fieldPath, i), item); kind != "" {
+				return location, kind
 			}
 		}
 	case string:
-		return at, detectSecret(v)
+		return fieldPath, detectSecret(v)
 	}
 	return "", ""
 }

@@ -7,16 +7,16 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// SplitKernelArgs rewrites a schematic so that each item of extraKernelArgs holds one argument. The kernel command line stays
-// the same. If nothing needs splitting, the text is returned unchanged.
-func SplitKernelArgs(text string) string {
+// SplitKernelArgs rewrites a schematic's YAML so that each item of extraKernelArgs holds one argument. The kernel command line
+// stays the same. If nothing needs splitting, the schematic is returned unchanged.
+func SplitKernelArgs(schematic string) string {
 	var doc yaml.Node
-	if !strings.Contains(text, "extraKernelArgs") || yaml.Unmarshal([]byte(text), &doc) != nil || len(doc.Content) != 1 {
-		return text
+	if !strings.Contains(schematic, "extraKernelArgs") || yaml.Unmarshal([]byte(schematic), &doc) != nil || len(doc.Content) != 1 {
+		return schematic
 	}
 	list := mappingValue(mappingValue(doc.Content[0], "customization"), "extraKernelArgs")
 	if list == nil || list.Kind != yaml.SequenceNode {
-		return text
+		return schematic
 	}
 
 	var items []*yaml.Node
@@ -27,16 +27,16 @@ func SplitKernelArgs(text string) string {
 			continue
 		}
 		for i, arg := range args {
-			one := &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: arg}
+			node := &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: arg}
 			if i == 0 {
-				one.HeadComment, one.LineComment = item.HeadComment, item.LineComment
+				node.HeadComment, node.LineComment = item.HeadComment, item.LineComment
 			}
-			items = append(items, one)
+			items = append(items, node)
 		}
 	}
 
 	if len(items) == len(list.Content) {
-		return text
+		return schematic
 	}
 	list.Content = items
 	var out bytes.Buffer
@@ -44,7 +44,7 @@ func SplitKernelArgs(text string) string {
 	enc.SetIndent(2)
 
 	if enc.Encode(&doc) != nil || enc.Close() != nil {
-		return text
+		return schematic
 	}
 	return out.String()
 }

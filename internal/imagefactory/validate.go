@@ -19,23 +19,23 @@ func (d *document) validateValues() error {
 
 	names := c.SystemExtensions.OfficialExtensions
 	for i, name := range names {
-		at := fmt.Sprintf("schematic: officialExtensions[%d]", i)
+		location := fmt.Sprintf("schematic: officialExtensions[%d]", i)
 		switch {
 		case !strings.Contains(name, "/") || strings.ContainsAny(name, ":@ "):
-			return fleet.Errorf(fleet.Invalid, "%s: %q is not the name of an extension", at, name).
+			return fleet.Errorf(fleet.Invalid, "%s: %q is not the name of an extension", location, name).
 				WithHint("write it like siderolabs/gvisor, without a version: the factory takes the one of the Talos version")
 		case slices.Contains(names[:i], name):
-			return fleet.Errorf(fleet.Invalid, "%s: %s is there twice", at, name).WithHint("remove one")
+			return fleet.Errorf(fleet.Invalid, "%s: %s is there twice", location, name).WithHint("remove one")
 		}
 	}
 
 	for i, m := range c.Meta {
-		at := fmt.Sprintf("schematic: meta[%d]", i)
+		location := fmt.Sprintf("schematic: meta[%d]", i)
 		switch {
 		case m.Key == 0:
-			return fleet.Errorf(fleet.Invalid, "%s: META has no key 0", at).WithHint("keys are 0x6 to 0xff; those for everybody's use are 0xc to 0xe")
+			return fleet.Errorf(fleet.Invalid, "%s: META has no key 0", location).WithHint("keys are 0x6 to 0xff; those for everybody's use are 0xc to 0xe")
 		case slices.ContainsFunc(c.Meta[:i], func(other metaValue) bool { return other.Key == m.Key }):
-			return fleet.Errorf(fleet.Invalid, "%s: key %#x is there twice", at, m.Key).WithHint("remove one")
+			return fleet.Errorf(fleet.Invalid, "%s: key %#x is there twice", location, m.Key).WithHint("remove one")
 		}
 	}
 
@@ -53,19 +53,19 @@ func (d *document) validateValues() error {
 }
 
 // checkKernelArg checks that arg is exactly one kernel argument.
-func checkKernelArg(at, arg string) error {
-	quoted, broken := false, strings.ContainsAny(arg, "\n\r")
+func checkKernelArg(location, arg string) error {
+	quoted, several := false, strings.ContainsAny(arg, "\n\r")
 	for _, r := range arg {
 		quoted = quoted != (r == '"')
-		broken = broken || r == ' ' && !quoted || r == '\t' && !quoted
+		several = several || r == ' ' && !quoted || r == '\t' && !quoted
 	}
 	switch {
 	case strings.TrimLeft(arg, "-") == "":
-		return fleet.Errorf(fleet.Invalid, "%s: there is nothing in it", at).WithHint("remove it")
+		return fleet.Errorf(fleet.Invalid, "%s: there is nothing in it", location).WithHint("remove it")
 	case quoted:
-		return fleet.Errorf(fleet.Invalid, "%s: %q opens a quote and does not close it", at, arg).WithHint("close it")
-	case broken:
-		return fleet.Errorf(fleet.Invalid, "%s: %q is several arguments", at, arg).WithHint("write each as an item of its own; a space within a value needs double quotes around it")
+		return fleet.Errorf(fleet.Invalid, "%s: %q opens a quote and does not close it", location, arg).WithHint("close it")
+	case several:
+		return fleet.Errorf(fleet.Invalid, "%s: %q is several arguments", location, arg).WithHint("write each as an item of its own; a space within a value needs double quotes around it")
 	}
 	return nil
 }

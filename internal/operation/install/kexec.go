@@ -150,7 +150,7 @@ func (o *Operations) chooseKernel(ctx context.Context, run *workflow.Run, s flee
 			return err
 		}
 	}
-	state.CommandLine, err = o.Factory.CommandLine(ctx, id, version, "metal", arch)
+	state.CommandLine, err = o.Factory.KernelCommandLine(ctx, id, version, "metal", arch)
 
 	return err
 }
