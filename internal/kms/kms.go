@@ -36,8 +36,8 @@ type Machine struct {
 // Records provides the known servers and the audit log.
 type Records interface {
 	Machines(ctx context.Context) ([]Machine, error)
-	// Audit records a server's request and its result.
-	RecordAudit(ctx context.Context, m Machine, did, text string) error
+	// RecordAudit records a server's request and its result.
+	RecordAudit(ctx context.Context, m Machine, action, text string) error
 }
 
 // Server implements the KMS service.
@@ -58,7 +58,7 @@ type Server struct {
 }
 
 type auditEntry struct {
-	m            Machine
+	machine      Machine
 	action, text string
 }
 
@@ -106,11 +106,11 @@ func (s *Server) refresh(ctx context.Context) {
 	}
 	s.mu.Lock()
 	s.cache, s.cachedAt = all, s.Now()
-	late := s.pendingAudits
+	pending := s.pendingAudits
 	s.pendingAudits = nil
 	s.mu.Unlock()
-	for _, n := range late {
-		s.audit(ctx, n)
+	for _, entry := range pending {
+		s.audit(ctx, entry)
 	}
 }
 
@@ -126,20 +126,20 @@ func (s *Server) refreshAfterMiss(ctx context.Context, seenAt time.Time) {
 	}
 	s.refreshMu.Lock()
 	defer s.refreshMu.Unlock()
-	if _, at := s.lookupUUID(""); at.Equal(seenAt) { // no other request has refreshed it
+	if _, cachedAt := s.lookupUUID(""); cachedAt.Equal(seenAt) { // no other request has refreshed it
 		s.refresh(ctx)
 	}
 }
 
 // audit records a request's result. If the database does not respond in time, the entry is queued, so that Talos still gets its response.
-func (s *Server) audit(ctx context.Context, n auditEntry) {
+func (s *Server) audit(ctx context.Context, entry auditEntry) {
 	ctx, cancel := context.WithTimeout(ctx, databaseTimeout)
 	defer cancel()
-	if err := s.Records.RecordAudit(ctx, n.m, n.action, n.text); err != nil {
+	if err := s.Records.RecordAudit(ctx, entry.machine, entry.action, entry.text); err != nil {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if len(s.pendingAudits) < maxPendingAudits {
-			s.pendingAudits = append(s.pendingAudits, n)
+			s.pendingAudits = append(s.pendingAudits, entry)
 		}
 	}
 }
@@ -172,54 +172,54 @@ func (s *Server) Unseal(ctx context.Context, in *kms.Request) (*kms.Response, er
 	return &kms.Response{Data: plain}, nil
 }
 
-// authorize identifies the calling server and rejects it unless its address is allowed.
+// authorize identifies the calling server and rejects it unless its address is allowed. It also returns the normalized UUID.
 func (s *Server) authorize(ctx context.Context, uuid, action string) (m Machine, _ string, err error) {
 	uuid = strings.ToLower(strings.TrimSpace(uuid))
 	from := peerAddress(ctx)
-	all, known := s.lookupUUID(uuid)
-	old := s.Now().Sub(known) > s.MaxCacheAge
-	if old || !slices.ContainsFunc(all, func(m Machine) bool { return s.isAddressAllowed(m, from) }) { // it may have just been added or allowed
-		s.refreshAfterMiss(ctx, known)
-		at := known
-		if all, at = s.lookupUUID(uuid); old && at.Equal(known) {
+	matches, cachedAt := s.lookupUUID(uuid)
+	stale := s.Now().Sub(cachedAt) > s.MaxCacheAge
+	if stale || !slices.ContainsFunc(matches, func(m Machine) bool { return s.isAddressAllowed(m, from) }) { // it may have just been added or allowed
+		s.refreshAfterMiss(ctx, cachedAt)
+		refreshedAt := cachedAt
+		if matches, refreshedAt = s.lookupUUID(uuid); stale && refreshedAt.Equal(cachedAt) {
 			return m, uuid, status.Error(codes.Unavailable, "the manager's database has not answered for too long")
 		}
 	}
-	for _, m := range all {
+	for _, m := range matches {
 		if s.isAddressAllowed(m, from) {
 			return m, uuid, nil
 		}
 	}
-	if len(all) == 0 {
+	if len(matches) == 0 {
 		s.Log.Warn("a machine that nobody knows wants a disk opened", "uuid", uuid, "from", from)
 		return m, uuid, status.Error(codes.PermissionDenied, "no server of a cluster has this UUID")
 	}
-	s.Log.Warn("a server wants a disk opened from an address that is not its own", "server", all[0].Name, "from", from)
+	s.Log.Warn("a server wants a disk opened from an address that is not its own", "server", matches[0].Name, "from", from)
 	s.mu.Lock()
-	throttled := s.Now().Sub(s.lastRejection[all[0].ID]) < rejectionAuditInterval
+	throttled := s.Now().Sub(s.lastRejection[matches[0].ID]) < rejectionAuditInterval
 	if !throttled {
 		if s.lastRejection == nil {
 			s.lastRejection = map[string]time.Time{}
 		}
-		s.lastRejection[all[0].ID] = s.Now()
+		s.lastRejection[matches[0].ID] = s.Now()
 	}
 	s.mu.Unlock()
 	if throttled { // repeated requests must not flood the events
 		return m, uuid, status.Errorf(codes.PermissionDenied, "%s is no address of this server", from)
 	}
-	s.audit(ctx, auditEntry{all[0], "disk.refuse", action + " of " + all[0].Name + " refused: it came from " + from.String() + ", which is no address of it"})
+	s.audit(ctx, auditEntry{matches[0], "disk.refuse", action + " of " + matches[0].Name + " refused: it came from " + from.String() + ", which is no address of it"})
 	return m, uuid, status.Errorf(codes.PermissionDenied, "%s is no address of this server", from)
 }
 
-func (s *Server) lookupUUID(uuid string) (all []Machine, at time.Time) {
+func (s *Server) lookupUUID(uuid string) (matches []Machine, cachedAt time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, m := range s.cache {
 		if uuid != "" && slices.Contains(m.UUIDs, uuid) {
-			all = append(all, m)
+			matches = append(matches, m)
 		}
 	}
-	return all, s.cachedAt
+	return matches, s.cachedAt
 }
 
 func (s *Server) isAddressAllowed(m Machine, from netip.Addr) bool {
@@ -228,8 +228,8 @@ func (s *Server) isAddressAllowed(m Machine, from netip.Addr) bool {
 
 func peerAddress(ctx context.Context) netip.Addr {
 	if p, ok := peer.FromContext(ctx); ok {
-		if at, err := netip.ParseAddrPort(p.Addr.String()); err == nil {
-			return at.Addr().Unmap()
+		if addrPort, err := netip.ParseAddrPort(p.Addr.String()); err == nil {
+			return addrPort.Addr().Unmap()
 		}
 	}
 	return netip.Addr{}

@@ -41,7 +41,7 @@ func (r *hangingRecords) RecordAudit(ctx context.Context, _ Machine, action, _ s
 }
 
 // Talos waits ten seconds for a response. Without one, its disk stays locked.
-func TestASilentDatabaseHoldsUpNoAnswer(t *testing.T) {
+func TestAHungDatabaseDoesNotBlockResponses(t *testing.T) {
 	const passphrase = "0123456789abcdef0123456789abcdef"
 	records := func() *hangingRecords {
 		return &hangingRecords{machines: []Machine{{ID: "1", Name: "db-1", UUIDs: []string{"a"}, Addresses: []netip.Prefix{netip.MustParsePrefix("203.0.113.7/32")}}}}
