@@ -47,7 +47,7 @@ func (s *runner) startProbedService(ctx context.Context, kubeconfig []byte) erro
 	}
 	s.probes = answers.StartCounter(ctx, pods.EndpointSlices(metav1.NamespaceDefault), s.sim.World.Net.DialContext, serviceName, probeInterval)
 	err = wait.Until(ctx, "both pods of the service to answer", probeInterval, func(context.Context) (bool, error) {
-		return s.probes.PodsAnswered() == servicePods, nil
+		return s.probes.CountAnsweringPods() == servicePods, nil
 	})
 	if err != nil {
 		return err

@@ -108,7 +108,7 @@ func (l *lab) checkServicesDuringRestarts(net *world.Network, interval time.Dura
 	}
 	restarts := []func(){boot("answers-0", counts)}
 	l.addService("pair", false)
-	l.waitFor("both pods are on the only node", func() bool { <-time.After(interval); return clients[0].PodsAnswered() == 2 })
+	l.waitFor("both pods are on the only node", func() bool { <-time.After(interval); return clients[0].CountAnsweringPods() == 2 })
 	restarts = append(restarts, boot("answers-1", counts))
 	l.waitFor("the other node has its label", func() bool {
 		<-time.After(interval)
@@ -116,7 +116,7 @@ func (l *lab) checkServicesDuringRestarts(net *world.Network, interval time.Dura
 		return err == nil && n.Ready && n.Labels["answers"] == "yes"
 	})
 	l.addService("guarded", true)
-	l.waitFor("the other service answers", func() bool { <-time.After(interval); return clients[1].PodsAnswered() == 2 })
+	l.waitFor("the other service answers", func() bool { <-time.After(interval); return clients[1].CountAnsweringPods() == 2 })
 
 	for i, restart := range restarts {
 		name := fmt.Sprint("answers-", i)

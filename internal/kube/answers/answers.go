@@ -84,33 +84,33 @@ func (c *Counter) poll(ctx context.Context) {
 }
 
 func (c *Counter) requestPodName(ctx context.Context, address string) (podName string, err error) {
-	q, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address, nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address, nil)
 	if err != nil {
 		return "", err
 	}
-	r, err := c.http.Do(q)
+	resp, err := c.http.Do(req)
 	if err != nil {
 		return "", err
 	}
-	defer r.Body.Close()
-	data, err := io.ReadAll(r.Body)
+	defer resp.Body.Close()
+	data, err := io.ReadAll(resp.Body)
 	return string(data), err
 }
 
 // endpointAddresses returns the addresses of ready pods, and of terminating pods that still serve. kube-proxy uses the latter if
 // no pod is ready (pkg/proxy/topology.go).
 func endpointAddresses(all []discoveryv1.EndpointSlice) (ready, terminating []string) {
-	is := func(b *bool) bool { return b != nil && *b }
+	isTrue := func(b *bool) bool { return b != nil && *b }
 	for _, s := range all {
 		for _, e := range s.Endpoints {
 			if len(s.Ports) == 0 {
 				continue
 			}
-			at := net.JoinHostPort(e.Addresses[0], fmt.Sprint(*s.Ports[0].Port))
-			if is(e.Conditions.Ready) {
-				ready = append(ready, at)
-			} else if is(e.Conditions.Serving) && is(e.Conditions.Terminating) {
-				terminating = append(terminating, at)
+			address := net.JoinHostPort(e.Addresses[0], fmt.Sprint(*s.Ports[0].Port))
+			if isTrue(e.Conditions.Ready) {
+				ready = append(ready, address)
+			} else if isTrue(e.Conditions.Serving) && isTrue(e.Conditions.Terminating) {
+				terminating = append(terminating, address)
 			}
 		}
 	}
@@ -124,8 +124,8 @@ func (c *Counter) IsReadyEndpoint(address string) bool {
 	return slices.Contains(c.ready, address)
 }
 
-// PodsAnswered returns the number of distinct pods that have answered.
-func (c *Counter) PodsAnswered() int {
+// CountAnsweringPods returns the number of distinct pods that have answered.
+func (c *Counter) CountAnsweringPods() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return len(c.answered)

@@ -21,11 +21,11 @@ import (
 // fakeSlices serves a settable list of EndpointSlices.
 type fakeSlices struct {
 	discovery.EndpointSliceInterface
-	now atomic.Pointer[discoveryv1.EndpointSliceList]
+	current atomic.Pointer[discoveryv1.EndpointSliceList]
 }
 
 func (s *fakeSlices) List(context.Context, metav1.ListOptions) (*discoveryv1.EndpointSliceList, error) {
-	return s.now.Load(), nil
+	return s.current.Load(), nil
 }
 
 // setReadyPod makes address the only ready endpoint.
@@ -36,7 +36,7 @@ func (s *fakeSlices) setReadyPod(t *testing.T, address string) {
 		t.Fatal(err)
 	}
 	port, yes := int32(number), true
-	s.now.Store(&discoveryv1.EndpointSliceList{Items: []discoveryv1.EndpointSlice{{
+	s.current.Store(&discoveryv1.EndpointSliceList{Items: []discoveryv1.EndpointSlice{{
 		Ports:     []discoveryv1.EndpointPort{{Port: &port}},
 		Endpoints: []discoveryv1.Endpoint{{Addresses: []string{host}, Conditions: discoveryv1.EndpointConditions{Ready: &yes}}},
 	}}})
@@ -55,7 +55,7 @@ func TestAPodThatDoesNotAnswerIsCounted(t *testing.T) {
 
 	pod.Close()
 	waitFor(t, "a lost answer", func() bool { _, failures := c.Totals(); return failures > 0 })
-	s.now.Store(&discoveryv1.EndpointSliceList{})
+	s.current.Store(&discoveryv1.EndpointSliceList{})
 	_, before := c.Totals()
 	waitFor(t, "nobody to count as lost", func() bool { _, failures := c.Totals(); return failures > before+1 })
 	if podName, failures := c.Stop(); len(podName) != 1 || podName["web-1"] == 0 || failures[len(failures)-1] != "nobody is there to ask" {

@@ -284,7 +284,7 @@ func checkControlPlanesRebootInTurn(t *testing.T, l *operationtest.Lab) {
 func checkWorkersRebootInTurn(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
 	client := startService(t, l)
-	for client.PodsAnswered() < 2 {
+	for client.CountAnsweringPods() < 2 {
 		time.Sleep(time.Second)
 	}
 	var both []fleet.Operation

@@ -128,7 +128,7 @@ func TestAServiceAnswersDuringAWholeUpgrade(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for begun := time.Now(); client.PodsAnswered() < 2; time.Sleep(20 * time.Millisecond) {
+	for begun := time.Now(); client.CountAnsweringPods() < 2; time.Sleep(20 * time.Millisecond) {
 		if time.Since(begun) > time.Minute {
 			t.Fatal("the service does not answer")
 		}
