@@ -58,7 +58,7 @@ func renderChart(t *testing.T, set ...string) ([]*unstructured.Unstructured, err
 func TestTheChartIsTakenByKubernetes(t *testing.T) {
 	t.Parallel()
 	cluster := &kubetest.Server{}
-	cluster.Require(t)
+	cluster.RequireStarted(t)
 	defer cluster.Stop()
 	cluster.StartControllers(t)
 	admin := cluster.Admin(t)

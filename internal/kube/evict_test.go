@@ -79,7 +79,7 @@ func TestServicesAnswerWhileTheirNodesRestart(t *testing.T) {
 		w := world.New(world.Options{})
 		t.Cleanup(w.Close)
 		l.checkServicesDuringRestarts(w.Net, 20*time.Millisecond, func(name string, counts func(string) bool) (restart func()) {
-			n := &kubetest.Node{T: l.T, Admin: l.admin, Name: name, Prefix: "10.250." + name[len(name)-1:], Net: w.Net, InUse: counts}
+			n := &kubetest.Node{T: l.T, Admin: l.admin, Name: name, PodIPPrefix: "10.250." + name[len(name)-1:], Net: w.Net, InUse: counts}
 			n.Run("boot-0")
 			return func() { n.PowerOff(); n.Boot("boot-1") }
 		})

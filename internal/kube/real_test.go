@@ -44,7 +44,7 @@ func serverForRound(t *testing.T) *kubetest.Server {
 func newRealLab(t *testing.T) *lab {
 	t.Helper()
 	server := serverForRound(t)
-	server.Require(t)
+	server.RequireStarted(t)
 	l := &lab{T: t, url: server.URL, ca: server.CA.ForTest(t), real: server}
 	l.open()
 	return l

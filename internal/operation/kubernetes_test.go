@@ -23,7 +23,7 @@ import (
 func TestAPersonsKubeconfigOpensARealAPI(t *testing.T) {
 	t.Parallel()
 	api := &kubetest.Server{}
-	api.Require(t)
+	api.RequireStarted(t)
 	t.Cleanup(api.Stop)
 	text, err := machineconfig.QuickSecrets(operationtest.SmallTalos, time.Now().Add(-time.Hour))
 	if err != nil {

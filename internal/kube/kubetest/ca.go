@@ -26,63 +26,63 @@ type CA struct {
 
 func NewCA(t *testing.T) *CA {
 	t.Helper()
-	a := &CA{t: t}
-	c, key := a.issue(&x509.Certificate{Subject: pkix.Name{CommonName: "kubernetes"}, IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign})
-	a.cert, a.key, a.pem = c, key, EncodePEM("CERTIFICATE", c.Raw)
-	return a
+	ca := &CA{t: t}
+	c, key := ca.issue(&x509.Certificate{Subject: pkix.Name{CommonName: "kubernetes"}, IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign})
+	ca.cert, ca.key, ca.pem = c, key, EncodePEM("CERTIFICATE", c.Raw)
+	return ca
 }
 
 // ForTest returns a copy of the CA that reports failures to t.
-func (a *CA) ForTest(t *testing.T) *CA {
-	return &CA{t: t, cert: a.cert, key: a.key, pem: a.pem}
+func (ca *CA) ForTest(t *testing.T) *CA {
+	return &CA{t: t, cert: ca.cert, key: ca.key, pem: ca.pem}
 }
 
-func (a *CA) issue(c *x509.Certificate) (*x509.Certificate, *ecdsa.PrivateKey) {
-	a.t.Helper()
-	key := NewKey(a.t)
+func (ca *CA) issue(c *x509.Certificate) (*x509.Certificate, *ecdsa.PrivateKey) {
+	ca.t.Helper()
+	key := NewKey(ca.t)
 	c.SerialNumber = big.NewInt(time.Now().UnixNano())
 	c.NotBefore, c.NotAfter = time.Now().Add(-time.Hour), time.Now().Add(time.Hour)
-	parent, signer := a.cert, a.key
+	parent, signer := ca.cert, ca.key
 	if parent == nil {
 		parent, signer = c, key
 	}
 	der, err := x509.CreateCertificate(rand.Reader, c, parent, &key.PublicKey, signer)
 	if err != nil {
-		a.t.Fatal(err)
+		ca.t.Fatal(err)
 	}
 	if c, err = x509.ParseCertificate(der); err != nil {
-		a.t.Fatal(err)
+		ca.t.Fatal(err)
 	}
 	return c, key
 }
 
-func (a *CA) issueServerCert() (*x509.Certificate, *ecdsa.PrivateKey) {
-	return a.issue(&x509.Certificate{
+func (ca *CA) issueServerCert() (*x509.Certificate, *ecdsa.PrivateKey) {
+	return ca.issue(&x509.Certificate{
 		Subject: pkix.Name{CommonName: "kube-apiserver"}, KeyUsage: x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}, IPAddresses: []net.IP{net.ParseIP("10.0.0.1"), net.ParseIP("127.0.0.1")},
 	})
 }
 
 // ServerTLS returns the TLS config for an API server of the cluster.
-func (a *CA) ServerTLS() *tls.Config {
-	cert, key := a.issueServerCert()
+func (ca *CA) ServerTLS() *tls.Config {
+	cert, key := ca.issueServerCert()
 	pool := x509.NewCertPool()
-	pool.AddCert(a.cert)
+	pool.AddCert(ca.cert)
 	return &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{cert.Raw}, PrivateKey: key}}, ClientCAs: pool, MinVersion: tls.VersionTLS12}
 }
 
-func (a *CA) CertPEM() []byte { return a.pem }
+func (ca *CA) CertPEM() []byte { return ca.pem }
 
-func (a *CA) KeyPEM() []byte { return keyPEM(a.t, a.key) }
+func (ca *CA) KeyPEM() []byte { return keyPEM(ca.t, ca.key) }
 
 // ClientTLS issues a client certificate for a user in the given groups.
-func (a *CA) ClientTLS(user string, groups ...string) tls.Certificate {
-	cert, key := a.issueClientCert(user, groups...)
+func (ca *CA) ClientTLS(user string, groups ...string) tls.Certificate {
+	cert, key := ca.issueClientCert(user, groups...)
 	return tls.Certificate{Certificate: [][]byte{cert.Raw}, PrivateKey: key}
 }
 
-func (a *CA) issueClientCert(user string, groups ...string) (*x509.Certificate, *ecdsa.PrivateKey) {
-	return a.issue(&x509.Certificate{
+func (ca *CA) issueClientCert(user string, groups ...string) (*x509.Certificate, *ecdsa.PrivateKey) {
+	return ca.issue(&x509.Certificate{
 		Subject: pkix.Name{CommonName: user, Organization: groups}, KeyUsage: x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	})

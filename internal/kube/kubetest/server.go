@@ -23,7 +23,7 @@ import (
 const binaryEnv = "TALOS_MANAGER_KUBE_APISERVER"
 
 // Server is the real cluster that a test run shares, because starting one takes seconds. The zero value is ready to use and
-// starts on the first call of Require.
+// starts on the first call of RequireStarted.
 type Server struct {
 	URL string
 	CA  *CA
@@ -31,13 +31,13 @@ type Server struct {
 	once       sync.Once
 	dir        string // holds its certificates and log
 	skipReason string // why it could not be started
-	log        string
+	logPath    string
 	ended      chan struct{} // closed when the process has ended
 	stop       func()
 }
 
-// Require starts the server if necessary and waits until it is ready. If the binary is missing, it skips the test, or fails it in CI.
-func (s *Server) Require(t *testing.T) {
+// RequireStarted starts the server if necessary and waits until it is ready. If the binary is missing, it skips the test, or fails it in CI.
+func (s *Server) RequireStarted(t *testing.T) {
 	t.Helper()
 	s.once.Do(func() { s.start(t) })
 	if s.skipReason != "" {
@@ -46,8 +46,8 @@ func (s *Server) Require(t *testing.T) {
 	api := s.Admin(t).Discovery().RESTClient()
 	if err := wait.Until(t.Context(), "the real Kubernetes API to be ready", 50*time.Millisecond, func(ctx context.Context) (bool, error) {
 		s.RequireAlive(t)
-		said, err := api.Get().AbsPath("/readyz").DoRaw(ctx)
-		return err == nil && string(said) == "ok", nil //nolint:nilerr // it starts
+		body, err := api.Get().AbsPath("/readyz").DoRaw(ctx)
+		return err == nil && string(body) == "ok", nil //nolint:nilerr // it starts
 	}); err != nil {
 		t.Fatal(err)
 	}
@@ -71,7 +71,7 @@ func (s *Server) RequireAlive(t *testing.T) {
 }
 
 func (s *Server) logTail() string {
-	data, _ := os.ReadFile(s.log)
+	data, _ := os.ReadFile(s.logPath)
 	return string(data[max(0, len(data)-2000):])
 }
 
@@ -167,7 +167,7 @@ func (s *Server) start(t *testing.T) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	s.log, s.ended = log.Name(), make(chan struct{})
+	s.logPath, s.ended = log.Name(), make(chan struct{})
 	line, _ := bufio.NewReader(out).ReadString('\n')
 
 	go func() { defer close(s.ended); cmd.Wait() }()

@@ -74,7 +74,7 @@ func TestAClusterIsUpgradedMinorByMinor(t *testing.T) {
 func TestAServiceAnswersDuringAWholeUpgrade(t *testing.T) {
 	t.Parallel()
 	api := &kubetest.Server{}
-	api.Require(t)
+	api.RequireStarted(t)
 	t.Cleanup(api.Stop)
 	api.StartControllers(t)
 	admin := api.Admin(t)
@@ -89,7 +89,7 @@ func TestAServiceAnswersDuringAWholeUpgrade(t *testing.T) {
 			continue
 		}
 		nodes[n.Name] = &kubetest.Node{
-			T: t, Admin: admin, Name: n.Name, Prefix: "10.250." + string(rune('1'+i)), Net: a.World.Net,
+			T: t, Admin: admin, Name: n.Name, PodIPPrefix: "10.250." + string(rune('1'+i)), Net: a.World.Net,
 			InUse: func(address string) bool { return client != nil && client.IsReadyEndpoint(address) },
 		}
 		nodes[n.Name].Run(n.BootID)
