@@ -45,15 +45,15 @@ func TestAPodInANamespaceThatIsBeingDeletedIsWaitedFor(t *testing.T) {
 			l.Fatal(err)
 		}
 
-		const why = "its namespace is being deleted"
-		l.waitFor("the API server knows that the namespace goes", func() bool { return l.webPod("preview-1").BlockReason == why })
-		if blockReason, err := l.Evict(l.Context(), l.webPod("preview-1")); blockReason != why || err != nil {
+		const reason = "its namespace is being deleted"
+		l.waitFor("the API server knows that the namespace goes", func() bool { return l.webPod("preview-1").BlockReason == reason })
+		if blockReason, err := l.Evict(l.Context(), l.webPod("preview-1")); blockReason != reason || err != nil {
 			l.Errorf("evicting it: %q, %v", blockReason, err)
 		}
 	})
 }
 
-func TestAnAPIServerThatHasJustStartedIsAskedAgain(t *testing.T) {
+func TestAnAPIServerThatHasJustStartedIsRetried(t *testing.T) {
 	l := newSimulatedLab(t)
 	l.addNode("warm-1", nil)
 	l.addNode("warm-2", nil)

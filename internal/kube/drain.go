@@ -27,9 +27,9 @@ type DrainPod struct {
 	Budget          string    // the disruption budget that blocks it
 	Permanent       bool      // it stays blocked until a person intervenes
 
-	uid       types.UID
-	owner     metav1.OwnerReference // would recreate it elsewhere
-	unguarded bool                  // it will be evicted, and no disruption budget covers it
+	uid         types.UID
+	owner       metav1.OwnerReference // the controller that would recreate it elsewhere
+	hasNoBudget bool                  // it will be evicted, and no disruption budget covers it
 }
 
 // String returns "namespace/name".
@@ -69,22 +69,22 @@ func (c *Cluster) PodsToEvict(ctx context.Context, node string, dryRun bool) ([]
 const maxParallelDryRuns = 16
 
 // dryRunEvictions tries to evict, as a dry run, each pod that is not known to be blocked, and records any refusal.
-func (c *Cluster) dryRunEvictions(ctx context.Context, all []DrainPod) error {
-	problems, slots := make([]error, len(all)), make(chan struct{}, maxParallelDryRuns)
+func (c *Cluster) dryRunEvictions(ctx context.Context, pods []DrainPod) error {
+	errs, slots := make([]error, len(pods)), make(chan struct{}, maxParallelDryRuns)
 	var wg sync.WaitGroup
-	for i := range all {
-		g := &all[i]
-		if g.Terminating || g.SkipReason != "" || g.BlockReason != "" {
+	for i := range pods {
+		pod := &pods[i]
+		if pod.Terminating || pod.SkipReason != "" || pod.BlockReason != "" {
 			continue
 		}
 		slots <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-slots }()
-			g.BlockReason, problems[i] = c.evict(ctx, *g, true)
+			pod.BlockReason, errs[i] = c.evict(ctx, *pod, true)
 		})
 	}
 	wg.Wait()
-	return errors.Join(problems...)
+	return errors.Join(errs...)
 }
 
 func (c *Cluster) listDrainablePods(ctx context.Context, node string) ([]corev1.Pod, error) {
@@ -104,22 +104,22 @@ func needsEviction(p *corev1.Pod) bool {
 
 // Evict requests the eviction of a pod. blockReason explains a refusal, usually by a disruption budget. A pod that is already
 // gone is not an error.
-func (c *Cluster) Evict(ctx context.Context, g DrainPod) (blockReason string, err error) {
+func (c *Cluster) Evict(ctx context.Context, pod DrainPod) (blockReason string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	return c.evict(ctx, g, false)
+	return c.evict(ctx, pod, false)
 }
 
-func (c *Cluster) evict(ctx context.Context, g DrainPod, dryRun bool) (blockReason string, err error) {
+func (c *Cluster) evict(ctx context.Context, pod DrainPod, dryRun bool) (blockReason string, err error) {
 	eviction := policyv1.Eviction{
-		ObjectMeta:    metav1.ObjectMeta{Namespace: g.Namespace, Name: g.Name},
-		DeleteOptions: &metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &g.uid}},
+		ObjectMeta:    metav1.ObjectMeta{Namespace: pod.Namespace, Name: pod.Name},
+		DeleteOptions: &metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &pod.uid}},
 	}
 	if dryRun {
 		eviction.DeleteOptions.DryRun = []string{metav1.DryRunAll}
 	}
 	// Without MaxRetries(0), the client would wait for as long as a 429 response asks.
-	err = c.core.RESTClient().Post().Namespace(g.Namespace).Resource("pods").Name(g.Name).SubResource("eviction").
+	err = c.core.RESTClient().Post().Namespace(pod.Namespace).Resource("pods").Name(pod.Name).SubResource("eviction").
 		MaxRetries(0).Body(&eviction).Do(ctx).Error()
 
 	status := apierrors.APIStatus(nil)
@@ -135,7 +135,7 @@ func (c *Cluster) evict(ctx context.Context, g DrainPod, dryRun bool) (blockReas
 	case dryRun && isWarmingUp(err): // keep the prediction
 		return "", nil
 	}
-	return "", c.wrapError(ctx, err, "evict pod %s", g)
+	return "", c.wrapError(ctx, err, "evict pod %s", pod)
 }
 
 // budgetRefusalMessage returns the API's own explanation of a rejected eviction.

@@ -7,7 +7,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// DrainSnapshot holds the cluster state needed to predict the drain of any node. It costs no more for many nodes than for a few.
+// DrainSnapshot holds the cluster state needed to predict the drain of any node. One snapshot serves all nodes, so they need no
+// API calls of their own.
 type DrainSnapshot struct {
 	pods        map[string][]corev1.Pod // by node
 	schedulable []*corev1.Node
@@ -19,8 +20,8 @@ type DrainSnapshot struct {
 func (c *Cluster) DrainSnapshot(ctx context.Context) (*DrainSnapshot, error) {
 	s := &DrainSnapshot{pods: map[string][]corev1.Pod{}, volumes: map[string]*corev1.PersistentVolume{}}
 	for page := (metav1.ListOptions{Limit: maxObjects}); ; {
-		call, cancel := context.WithTimeout(ctx, callTimeout)
-		l, err := c.core.Pods(metav1.NamespaceAll).List(call, page)
+		callCtx, cancel := context.WithTimeout(ctx, callTimeout)
+		l, err := c.core.Pods(metav1.NamespaceAll).List(callCtx, page)
 		cancel()
 		if err != nil {
 			return nil, c.wrapError(ctx, err, "list the pods")

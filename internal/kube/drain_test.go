@@ -42,16 +42,16 @@ func (l *lab) runPod(node, name, owner string, labels map[string]string, change 
 // addBudget creates a disruption budget that requires one healthy pod with the label. The controllers fill in its status.
 func (l *lab) addBudget(name, label string) {
 	l.Helper()
-	least := intstr.FromInt32(1)
+	minAvailable := intstr.FromInt32(1)
 	if _, err := l.admin.PolicyV1().PodDisruptionBudgets("default").Create(l.Context(), &policyv1.PodDisruptionBudget{
 		ObjectMeta: metav1.ObjectMeta{Name: name},
-		Spec:       policyv1.PodDisruptionBudgetSpec{MinAvailable: &least, Selector: &metav1.LabelSelector{MatchLabels: map[string]string{label: "yes"}}},
+		Spec:       policyv1.PodDisruptionBudgetSpec{MinAvailable: &minAvailable, Selector: &metav1.LabelSelector{MatchLabels: map[string]string{label: "yes"}}},
 	}, metav1.CreateOptions{}); err != nil {
 		l.Fatal(err)
 	}
 }
 
-func TestWhatADrainWouldBeStuckAtIsKnownBeforeIt(t *testing.T) {
+func TestBlockedEvictionsArePredicted(t *testing.T) {
 	onSimulatorAndReal(t, func(l *lab) {
 		l.startControllers()
 		l.addNode("drain-1", nil)
@@ -80,7 +80,7 @@ func TestWhatADrainWouldBeStuckAtIsKnownBeforeIt(t *testing.T) {
 			return strings.HasSuffix(all["kept"].BlockReason, "has 1")
 		}
 		l.waitFor("budgets have counted", look)
-		if _, there := all["daemon"]; there || all["free"].BlockReason+all["free"].SkipReason != "" || all["bare"].SkipReason == "" || all["homeless"].SkipReason != "no other node takes it" {
+		if _, exists := all["daemon"]; exists || all["free"].BlockReason+all["free"].SkipReason != "" || all["bare"].SkipReason == "" || all["homeless"].SkipReason != "no other node takes it" {
 			l.Errorf("the guests are %#v", all)
 		}
 		if g := all["kept"]; g.BlockReason != "disruption budget kept needs 1 healthy pods and has 1" || !g.Permanent || g.Budget != "kept" {
@@ -101,7 +101,7 @@ func TestWhatADrainWouldBeStuckAtIsKnownBeforeIt(t *testing.T) {
 	})
 }
 
-func TestAnAttachedVolumeIsNamedUntilItsPodOrItselfHasGone(t *testing.T) {
+func TestUnusedAttachedVolumesAreListed(t *testing.T) {
 	onSimulatorAndReal(t, func(l *lab) {
 		l.addNode("volume-1", nil)
 		volume := "volume-1"
@@ -127,8 +127,8 @@ func TestOnlyItsHolderLiftsACordon(t *testing.T) {
 		l.addNode("hold-1", nil)
 		is := func(when string, unschedulable bool, holder string) {
 			l.Helper()
-			if n, err := l.Node(l.Context(), "hold-1"); err != nil || n.Unschedulable != unschedulable || n.HeldBy != holder {
-				l.Errorf("%s: unschedulable %v, held by %q, %v", when, n.Unschedulable, n.HeldBy, err)
+			if n, err := l.Node(l.Context(), "hold-1"); err != nil || n.Unschedulable != unschedulable || n.CordonedByOperation != holder {
+				l.Errorf("%s: unschedulable %v, held by %q, %v", when, n.Unschedulable, n.CordonedByOperation, err)
 			}
 		}
 		hold := func(operation string) (held bool) {

@@ -34,7 +34,7 @@ func (e *apiEndpoints) dialFirst(ctx context.Context, network, addr string) (net
 	results := make(chan opened)
 	next := time.NewTimer(0)
 	defer next.Stop()
-	var first error
+	var firstErr error
 	for started, ended := 0, 0; ended < len(all); {
 		select {
 		case <-next.C:
@@ -58,19 +58,19 @@ func (e *apiEndpoints) dialFirst(ctx context.Context, network, addr string) (net
 			if r.err == nil {
 				return r.conn, nil
 			}
-			if ended++; first == nil {
-				first = r.err
+			if ended++; firstErr == nil {
+				firstErr = r.err
 			}
 			next.Reset(0)
 		case <-ctx.Done():
-			if first == nil {
-				first = context.Cause(ctx)
+			if firstErr == nil {
+				firstErr = context.Cause(ctx)
 			}
-			return nil, first
+			return nil, firstErr
 		}
 	}
 
-	return nil, first
+	return nil, firstErr
 }
 
 // dialTLS connects to target and verifies that the API server of addr answers. The certificate may name either host: after an
@@ -82,8 +82,8 @@ func (e *apiEndpoints) dialTLS(ctx context.Context, network, addr, target string
 	}
 	config := e.tlsConfig.Clone()
 	endpoint, _, _ := net.SplitHostPort(addr)
-	own, _, _ := net.SplitHostPort(target)
-	names := []string{cmp.Or(config.ServerName, endpoint), own}
+	targetHost, _, _ := net.SplitHostPort(target)
+	names := []string{cmp.Or(config.ServerName, endpoint), targetHost}
 	config.ServerName, config.NextProtos = names[0], []string{"h2", "http/1.1"}
 	config.InsecureSkipVerify = true // crypto/tls checks only one name; VerifyConnection does the whole check
 	config.VerifyConnection = func(s tls.ConnectionState) error { return verifyPeer(s, e.tlsConfig.RootCAs, names) }

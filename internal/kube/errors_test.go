@@ -152,7 +152,7 @@ contexts: [{name: x, context: {cluster: c, user: u}}]
 current-context: x
 `
 
-func TestAKubeconfigThatIsNoneIsInvalid(t *testing.T) {
+func TestAnUnusableKubeconfigIsInvalid(t *testing.T) {
 	ca := kubetest.NewCA(t)
 	good := string(kubetest.Kubeconfig("https://10.0.0.1:6443", ca, ca, "admin"))
 	for _, c := range []struct{ reason, config, want string }{

@@ -27,35 +27,35 @@ func (c *Cluster) EvictPods(ctx context.Context, node string, now time.Time, evi
 	if err != nil {
 		return p, err
 	}
-	all := readyReplicas{}
-	for _, g := range pods {
-		last := false
-		if !evictLastReplica && g.unguarded {
-			if last, err = c.isLastReadyReplica(ctx, g, all); err != nil {
+	replicas := readyReplicas{}
+	for _, pod := range pods {
+		isLast := false
+		if !evictLastReplica && pod.hasNoBudget {
+			if isLast, err = c.isLastReadyReplica(ctx, pod, replicas); err != nil {
 				return p, err
 			}
 		}
 
 		switch {
-		case g.SkipReason != "":
-			p.Skipped = append(p.Skipped, g)
+		case pod.SkipReason != "":
+			p.Skipped = append(p.Skipped, pod)
 			continue
-		case last:
-			p.LastReplicas = append(p.LastReplicas, g)
+		case isLast:
+			p.LastReplicas = append(p.LastReplicas, pod)
 			continue
-		case !g.Terminating:
-			if g.BlockReason, err = c.Evict(ctx, g); err != nil {
+		case !pod.Terminating:
+			if pod.BlockReason, err = c.Evict(ctx, pod); err != nil {
 				return p, err
 			}
-		case now.After(g.Deadline.Add(terminationSlack)):
-			g.BlockReason = "it does not stop, though it was told to"
+		case now.After(pod.Deadline.Add(terminationSlack)):
+			pod.BlockReason = "it does not stop, though it was told to"
 		}
-		if g.BlockReason != "" {
-			p.Stuck = append(p.Stuck, g)
+		if pod.BlockReason != "" {
+			p.Stuck = append(p.Stuck, pod)
 			continue
 		}
-		p.Terminating = append(p.Terminating, g)
-		delete(all[g.owner.UID], g.uid)
+		p.Terminating = append(p.Terminating, pod)
+		delete(replicas[pod.owner.UID], pod.uid)
 	}
 	return p, nil
 }
@@ -65,16 +65,16 @@ func (c *Cluster) EvictPods(ctx context.Context, node string, now time.Time, evi
 type readyReplicas map[types.UID]map[types.UID]bool
 
 // isLastReadyReplica reports whether the pod is the only ready one of several replicas.
-func (c *Cluster) isLastReadyReplica(ctx context.Context, g DrainPod, cache readyReplicas) (bool, error) {
-	ready, known := cache[g.owner.UID]
+func (c *Cluster) isLastReadyReplica(ctx context.Context, pod DrainPod, cache readyReplicas) (bool, error) {
+	ready, known := cache[pod.owner.UID]
 	if !known {
 		var err error
-		if ready, err = c.listReadyReplicas(ctx, g.Namespace, g.owner); err != nil {
+		if ready, err = c.listReadyReplicas(ctx, pod.Namespace, pod.owner); err != nil {
 			return false, err
 		}
-		cache[g.owner.UID] = ready
+		cache[pod.owner.UID] = ready
 	}
-	return len(ready) == 1 && ready[g.uid], nil
+	return len(ready) == 1 && ready[pod.uid], nil
 }
 
 // listReadyReplicas returns the ready pods of a ReplicaSet or StatefulSet with at least two replicas, and nil for other owners.
@@ -90,17 +90,17 @@ func (c *Cluster) listReadyReplicas(ctx context.Context, namespace string, owner
 	if err != nil {
 		return nil, c.wrapUnlessNotFound(ctx, err, "read "+owner.Kind+" "+namespace+"/"+owner.Name)
 	}
-	var of struct {
+	var controller struct {
 		Spec struct {
 			Replicas int                   `json:"Replicas"`
 			Selector *metav1.LabelSelector `json:"Selector"`
 		} `json:"Spec"`
 	}
-	if err := json.Unmarshal(data, &of); err != nil || of.Spec.Replicas < 2 {
+	if err := json.Unmarshal(data, &controller); err != nil || controller.Spec.Replicas < 2 {
 		return nil, err
 	}
 
-	pods, err := c.core.Pods(namespace).List(ctx, metav1.ListOptions{LabelSelector: metav1.FormatLabelSelector(of.Spec.Selector)})
+	pods, err := c.core.Pods(namespace).List(ctx, metav1.ListOptions{LabelSelector: metav1.FormatLabelSelector(controller.Spec.Selector)})
 	if err != nil {
 		return nil, c.wrapError(ctx, err, "list the pods of %s %s/%s", owner.Kind, namespace, owner.Name)
 	}

@@ -95,21 +95,21 @@ func (l *lab) bootKubelet(name string, k world.Kubelet) (stop func()) {
 	return func() { cancel(); <-done }
 }
 
-// checkServicesDuringRestarts restarts the nodes while clients poll the services every interval. boot adds a node; its counts
+// checkServicesDuringRestarts restarts the nodes while clients poll the services every interval. boot adds a node; its second
 // argument reports whether a client relies on an address.
-func (l *lab) checkServicesDuringRestarts(net *world.Network, interval time.Duration, boot func(name string, counts func(address string) bool) (restart func())) {
+func (l *lab) checkServicesDuringRestarts(net *world.Network, interval time.Duration, boot func(name string, inUse func(address string) bool) (restart func())) {
 	l.Helper()
 	var clients []*answers.Counter
-	counts := func(address string) bool {
+	inUse := func(address string) bool {
 		return slices.ContainsFunc(clients, func(c *answers.Counter) bool { return c.IsReadyEndpoint(address) })
 	}
 	for _, name := range []string{"pair", "guarded"} {
 		clients = append(clients, answers.StartCounter(l.Context(), l.admin.DiscoveryV1().EndpointSlices("default"), net.DialContext, name, interval))
 	}
-	restarts := []func(){boot("answers-0", counts)}
+	restarts := []func(){boot("answers-0", inUse)}
 	l.addService("pair", false)
 	l.waitFor("both pods are on the only node", func() bool { <-time.After(interval); return clients[0].CountAnsweringPods() == 2 })
-	restarts = append(restarts, boot("answers-1", counts))
+	restarts = append(restarts, boot("answers-1", inUse))
 	l.waitFor("the other node has its label", func() bool {
 		<-time.After(interval)
 		n, err := l.Node(l.Context(), "answers-1")

@@ -25,10 +25,10 @@ const (
 
 // findHelmUses returns the objects in deployed Helm releases that use one of the removed API versions.
 func (c *Cluster) findHelmUses(ctx context.Context, removed []Removal) (all []RemovedAPIUse, err error) {
-	for _, list := range []func(context.Context, metav1.ListOptions) (releases [][]byte, more string, err error){c.listHelmSecrets, c.listHelmConfigMaps} {
+	for _, list := range []func(context.Context, metav1.ListOptions) (releases [][]byte, continueToken string, err error){c.listHelmSecrets, c.listHelmConfigMaps} {
 		for page := (metav1.ListOptions{LabelSelector: helmReleaseSelector, Limit: helmPageSize}); ; {
-			call, cancel := context.WithTimeout(ctx, callTimeout)
-			releases, more, err := list(call, page)
+			callCtx, cancel := context.WithTimeout(ctx, callTimeout)
+			releases, continueToken, err := list(callCtx, page)
 			cancel()
 			if err != nil {
 				return nil, c.wrapError(ctx, err, "list the releases of Helm")
@@ -36,7 +36,7 @@ func (c *Cluster) findHelmUses(ctx context.Context, removed []Removal) (all []Re
 			for _, r := range releases {
 				all = append(all, findUsesInRelease(r, removed)...)
 			}
-			if page.Continue = more; more == "" {
+			if page.Continue = continueToken; continueToken == "" {
 				break
 			}
 		}
@@ -44,7 +44,7 @@ func (c *Cluster) findHelmUses(ctx context.Context, removed []Removal) (all []Re
 	return all, nil
 }
 
-func (c *Cluster) listHelmSecrets(ctx context.Context, page metav1.ListOptions) (all [][]byte, more string, err error) {
+func (c *Cluster) listHelmSecrets(ctx context.Context, page metav1.ListOptions) (all [][]byte, continueToken string, err error) {
 	l, err := c.core.Secrets(metav1.NamespaceAll).List(ctx, page)
 	if err != nil {
 		return nil, "", err
@@ -55,7 +55,7 @@ func (c *Cluster) listHelmSecrets(ctx context.Context, page metav1.ListOptions) 
 	return all, l.Continue, nil
 }
 
-func (c *Cluster) listHelmConfigMaps(ctx context.Context, page metav1.ListOptions) (all [][]byte, more string, err error) {
+func (c *Cluster) listHelmConfigMaps(ctx context.Context, page metav1.ListOptions) (all [][]byte, continueToken string, err error) {
 	l, err := c.core.ConfigMaps(metav1.NamespaceAll).List(ctx, page)
 	if err != nil {
 		return nil, "", err

@@ -86,12 +86,12 @@ func validateConfig(config *rest.Config) error {
 
 // newCluster builds its own transport, because client-go never frees a shared transport that has a dialer.
 func newCluster(config *rest.Config, dial Dial, fallbacks []string) (*Cluster, error) {
-	secure, err := rest.TLSConfigFor(config)
+	tlsConfig, err := rest.TLSConfigFor(config)
 	if err != nil {
 		return nil, fleet.Errorf(fleet.Invalid, "kubeconfig of %s: %w", config.Host, err)
 	}
 	t := &http.Transport{
-		TLSClientConfig: secure, DialContext: dial, ForceAttemptHTTP2: true,
+		TLSClientConfig: tlsConfig, DialContext: dial, ForceAttemptHTTP2: true,
 		TLSHandshakeTimeout: callTimeout, IdleConnTimeout: 90 * time.Second, MaxIdleConnsPerHost: 4,
 		HTTP2: &http.HTTP2Config{SendPingTimeout: 5 * time.Second, PingTimeout: 5 * time.Second},
 	}
@@ -101,7 +101,7 @@ func newCluster(config *rest.Config, dial Dial, fallbacks []string) (*Cluster, e
 		t.DialContext = (&net.Dialer{Timeout: callTimeout, KeepAlive: 30 * time.Second}).DialContext
 	}
 	if len(fallbacks) > 0 {
-		t.DialTLSContext = (&apiEndpoints{t.DialContext, secure, fallbacks}).dialFirst
+		t.DialTLSContext = (&apiEndpoints{t.DialContext, tlsConfig, fallbacks}).dialFirst
 	}
 
 	wrapped, err := rest.HTTPWrappersForConfig(config, t)
@@ -113,12 +113,12 @@ func newCluster(config *rest.Config, dial Dial, fallbacks []string) (*Cluster, e
 	client := &http.Client{Transport: wrapped}
 	config.RateLimiter = flowcontrol.NewTokenBucketRateLimiter(config.QPS, config.Burst) // shared by all groups
 	c := &Cluster{host: config.Host, transport: t}
-	var problems [4]error
-	c.core, problems[0] = core.NewForConfigAndClient(config, client)
-	c.certificates, problems[1] = certificates.NewForConfigAndClient(config, client)
-	c.policy, problems[2] = policy.NewForConfigAndClient(config, client)
-	c.storage, problems[3] = storage.NewForConfigAndClient(config, client)
-	if err := errors.Join(problems[:]...); err != nil {
+	var errs [4]error
+	c.core, errs[0] = core.NewForConfigAndClient(config, client)
+	c.certificates, errs[1] = certificates.NewForConfigAndClient(config, client)
+	c.policy, errs[2] = policy.NewForConfigAndClient(config, client)
+	c.storage, errs[3] = storage.NewForConfigAndClient(config, client)
+	if err := errors.Join(errs[:]...); err != nil {
 		return nil, fleet.Errorf(fleet.Invalid, "kubeconfig of %s: %w", config.Host, err)
 	}
 	return c, nil

@@ -40,7 +40,7 @@ func labelsToSet(n *corev1.Node, labels map[string]string) (map[string]string, e
 	differ := map[string]string{}
 	for _, k := range slices.Sorted(maps.Keys(labels)) {
 		v := labels[k]
-		if have, there := n.Labels[k]; there && have == v {
+		if have, exists := n.Labels[k]; exists && have == v {
 			continue
 		}
 		if slices.Contains(talos, k) {
@@ -117,8 +117,8 @@ func (c *Cluster) Uncordon(ctx context.Context, node string) error {
 // means, it changes nothing and held is false.
 func (c *Cluster) CordonFor(ctx context.Context, node, operationID string) (held bool, err error) {
 	err = c.updateNode(ctx, node, "cordon", func(n *corev1.Node) (map[string]any, error) {
-		held = !n.Spec.Unschedulable || n.Annotations[heldAnnotation] != ""
-		if !held || n.Annotations[heldAnnotation] == operationID && n.Spec.Unschedulable {
+		held = !n.Spec.Unschedulable || n.Annotations[cordonedByAnnotation] != ""
+		if !held || n.Annotations[cordonedByAnnotation] == operationID && n.Spec.Unschedulable {
 			return nil, nil
 		}
 		return cordonPatch(n, true, operationID), nil
@@ -129,7 +129,7 @@ func (c *Cluster) CordonFor(ctx context.Context, node, operationID string) (held
 // UncordonFor uncordons a node if the operation holds its cordon.
 func (c *Cluster) UncordonFor(ctx context.Context, node, operationID string) error {
 	return c.updateNode(ctx, node, "uncordon", func(n *corev1.Node) (map[string]any, error) {
-		if n.Annotations[heldAnnotation] != operationID {
+		if n.Annotations[cordonedByAnnotation] != operationID {
 			return nil, nil
 		}
 		return cordonPatch(n, false, ""), nil
@@ -138,7 +138,7 @@ func (c *Cluster) UncordonFor(ctx context.Context, node, operationID string) err
 
 func (c *Cluster) setUnschedulable(ctx context.Context, node, action string, unschedulable bool) error {
 	return c.updateNode(ctx, node, action, func(n *corev1.Node) (map[string]any, error) {
-		if n.Spec.Unschedulable == unschedulable && n.Annotations[heldAnnotation] == "" {
+		if n.Spec.Unschedulable == unschedulable && n.Annotations[cordonedByAnnotation] == "" {
 			return nil, nil
 		}
 		return cordonPatch(n, unschedulable, ""), nil
@@ -147,27 +147,27 @@ func (c *Cluster) setUnschedulable(ctx context.Context, node, action string, uns
 
 // cordonPatch returns a patch that sets the cordon and its holder together. The patch fails if the node has changed since n was read.
 func cordonPatch(n *corev1.Node, unschedulable bool, holder string) map[string]any {
-	var mark any
+	var annotation any
 	if holder != "" {
-		mark = holder
+		annotation = holder
 	}
 	return map[string]any{
-		"metadata": map[string]any{"resourceVersion": n.ResourceVersion, "annotations": map[string]any{heldAnnotation: mark}},
+		"metadata": map[string]any{"resourceVersion": n.ResourceVersion, "annotations": map[string]any{cordonedByAnnotation: annotation}},
 		"spec":     map[string]any{"unschedulable": unschedulable},
 	}
 }
 
-// updateNode reads a node and sends the merge patch that plan returns, retrying on conflict. A nil patch means nothing to do.
-func (c *Cluster) updateNode(ctx context.Context, name, action string, plan func(*corev1.Node) (map[string]any, error)) error {
+// updateNode reads a node and sends the merge patch that buildPatch returns, retrying on conflict. A nil patch means nothing to do.
+func (c *Cluster) updateNode(ctx context.Context, name, action string, buildPatch func(*corev1.Node) (map[string]any, error)) error {
 	var err error
 	for range maxPatchAttempts {
 		var n *corev1.Node
 		if n, err = c.getNode(ctx, name); err != nil {
 			return err
 		}
-		patch, planErr := plan(n)
-		if patch == nil || planErr != nil {
-			return planErr
+		patch, buildErr := buildPatch(n)
+		if patch == nil || buildErr != nil {
+			return buildErr
 		}
 		if err = c.patchNode(ctx, name, action, patch); fleet.KindOf(err) != fleet.Conflict {
 			return err

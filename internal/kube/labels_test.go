@@ -22,7 +22,7 @@ func TestLabelsAreSetOnceAndOthersStay(t *testing.T) {
 		if n.Labels["ours"] != "new" || n.Labels["theirs"] != "1" || n.Labels["kubernetes.io/hostname"] != "label-1" {
 			l.Errorf("labels %v", n.Labels)
 		}
-		if _, there := n.Labels["node-role.kubernetes.io/db"]; !there {
+		if _, exists := n.Labels["node-role.kubernetes.io/db"]; !exists {
 			l.Errorf("labels %v", n.Labels)
 		}
 		if err := l.SetLabels(l.Context(), "label-1", want); err != nil {
@@ -160,7 +160,7 @@ func TestCordonAndUncordon(t *testing.T) {
 	})
 }
 
-func TestMarksOfAMissingNodeAreNotFound(t *testing.T) {
+func TestChangingAMissingNodeIsNotFound(t *testing.T) {
 	onSimulatorAndReal(t, func(l *lab) {
 		for name, err := range map[string]error{
 			"labels": l.SetLabels(l.Context(), "nobody", map[string]string{"a": "b"}),
@@ -192,7 +192,7 @@ func TestInvalidLabelsAndTaintsAreNotSent(t *testing.T) {
 }
 
 // The simulator must reject what a real API server rejects, or our mistakes would show only in production.
-func TestTheAPIRefusesBadMarksItself(t *testing.T) {
+func TestTheAPIRejectsInvalidLabelsAndTaints(t *testing.T) {
 	onSimulatorAndReal(t, func(l *lab) {
 		l.addNode("strict-1", nil)
 		for what, patch := range map[string]string{

@@ -26,7 +26,7 @@ const (
 // Leftover is an object that Talos created and that is no longer in its manifests.
 type Leftover struct {
 	Object     string   // "DaemonSet kube-system/kube-proxy"
-	Lines      []string // its fields, one per line
+	FieldLines []string // its fields, one per line
 	KeepReason string   // why it should not be deleted; "" if it may be
 	JSON       []byte   // the full object, so that callers can find secrets to redact
 
@@ -38,8 +38,8 @@ type Leftover struct {
 func (c *Cluster) Leftovers(ctx context.Context, manifests []map[string]any) (all []Leftover, err error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	var made corev1.ConfigMap
-	if err := c.getJSON(ctx, inventoryPath, "", &made); err != nil {
+	var inventory corev1.ConfigMap
+	if err := c.getJSON(ctx, inventoryPath, "", &inventory); err != nil {
 		if fleet.KindOf(err) == fleet.NotFound { // an older Talos
 			return nil, nil
 		}
@@ -51,10 +51,10 @@ func (c *Cluster) Leftovers(ctx context.Context, manifests []map[string]any) (al
 	for _, manifest := range manifests {
 		o := unstructured.Unstructured{Object: manifest}
 		for _, namespace := range []string{o.GetNamespace(), "", metav1.NamespaceDefault} { // a manifest may omit the namespace, or set one on a cluster-scoped object
-			delete(made.Data, inventoryKey(namespace, o.GetName(), o.GroupVersionKind().Group, o.GetKind()))
+			delete(inventory.Data, inventoryKey(namespace, o.GetName(), o.GroupVersionKind().Group, o.GetKind()))
 		}
 	}
-	for _, key := range slices.Sorted(maps.Keys(made.Data)) {
+	for _, key := range slices.Sorted(maps.Keys(inventory.Data)) {
 		l, err := c.readLeftover(ctx, key)
 		if fleet.KindOf(err) == fleet.NotFound {
 			continue
@@ -87,19 +87,19 @@ func (c *Cluster) readLeftover(ctx context.Context, key string) (l Leftover, err
 
 	root := "/api/v1"
 	if group != "" {
-		var known metav1.APIGroup
-		if err := c.getJSON(ctx, "/apis/"+group, "", &known); err != nil {
+		var apiGroup metav1.APIGroup
+		if err := c.getJSON(ctx, "/apis/"+group, "", &apiGroup); err != nil {
 			return l, err
 		}
-		root = "/apis/" + known.PreferredVersion.GroupVersion
+		root = "/apis/" + apiGroup.PreferredVersion.GroupVersion
 	}
-	of, err := c.discoverResource(ctx, root, kind)
+	resource, err := c.discoverResource(ctx, root, kind)
 	if err != nil {
 		return l, err
 	}
-	l.Object, l.key, l.path = kind+" "+name, key, root+"/"+of.Name+"/"+name
-	if of.Namespaced {
-		l.Object, l.path = kind+" "+namespace+"/"+name, root+"/namespaces/"+namespace+"/"+of.Name+"/"+name
+	l.Object, l.key, l.path = kind+" "+name, key, root+"/"+resource.Name+"/"+name
+	if resource.Namespaced {
+		l.Object, l.path = kind+" "+namespace+"/"+name, root+"/namespaces/"+namespace+"/"+resource.Name+"/"+name
 	}
 
 	var o unstructured.Unstructured
@@ -115,8 +115,8 @@ func (c *Cluster) readLeftover(ctx context.Context, key string) (l Leftover, err
 	}
 	if kind != "Secret" {
 		lines := editableFields(o.Object)
-		for _, at := range slices.Sorted(maps.Keys(lines)) {
-			l.Lines = append(l.Lines, at+": "+lines[at])
+		for _, fieldPath := range slices.Sorted(maps.Keys(lines)) {
+			l.FieldLines = append(l.FieldLines, fieldPath+": "+lines[fieldPath])
 		}
 	}
 	return l, nil
@@ -138,8 +138,8 @@ func keepReason(o *unstructured.Unstructured) string {
 	case "CustomResourceDefinition":
 		return "all objects of its kind would be deleted, too"
 	}
-	if by := cmp.Or(o.GetLabels()["app.kubernetes.io/managed-by"], o.GetLabels()["kustomize.toolkit.fluxcd.io/name"], o.GetAnnotations()["argocd.argoproj.io/tracking-id"]); by != "" {
-		return by + " looks after it now"
+	if manager := cmp.Or(o.GetLabels()["app.kubernetes.io/managed-by"], o.GetLabels()["kustomize.toolkit.fluxcd.io/name"], o.GetAnnotations()["argocd.argoproj.io/tracking-id"]); manager != "" {
+		return manager + " looks after it now"
 	}
 	for _, f := range o.GetManagedFields() {
 		if f.Operation == metav1.ManagedFieldsOperationApply && f.Manager != talosFieldManager {
@@ -163,11 +163,11 @@ func (c *Cluster) DeleteLeftover(ctx context.Context, l Leftover) error {
 			return err
 		}
 	}
-	forget, err := json.Marshal(map[string]any{"data": map[string]any{l.key: nil}})
+	patch, err := json.Marshal(map[string]any{"data": map[string]any{l.key: nil}})
 	if err != nil {
 		return err
 	}
-	if _, err := c.core.RESTClient().Patch(types.MergePatchType).AbsPath(inventoryPath).Body(forget).DoRaw(ctx); err != nil {
+	if _, err := c.core.RESTClient().Patch(types.MergePatchType).AbsPath(inventoryPath).Body(patch).DoRaw(ctx); err != nil {
 		return c.wrapError(ctx, err, "have Talos forget %s", l.Object)
 	}
 	return nil

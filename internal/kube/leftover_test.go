@@ -68,7 +68,7 @@ func TestLeftoversOfTalosAreDeleted(t *testing.T) {
 		t.Errorf("afterwards, left are %q", got)
 	}
 	is, err := maps.Get(l.Context(), inventory, metav1.GetOptions{})
-	if _, there := is.Data["kube-system_left-now__ConfigMap"]; err != nil || there || len(is.Data) != len(known)-2 {
+	if _, exists := is.Data["kube-system_left-now__ConfigMap"]; err != nil || exists || len(is.Data) != len(known)-2 {
 		t.Errorf("Talos still knows %v, %v", is.Data, err)
 	}
 }

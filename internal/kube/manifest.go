@@ -40,44 +40,44 @@ func (c *Cluster) ApplyManifest(ctx context.Context, manifest map[string]any, dr
 	defer cancel()
 	o := unstructured.Unstructured{Object: manifest}
 	root := apiPath(o.GetAPIVersion())
-	of, err := c.discoverResource(ctx, root, o.GetKind())
+	resource, err := c.discoverResource(ctx, root, o.GetKind())
 	if err != nil {
 		return d, err
 	}
-	at, name := root, o.GetName()
-	if of.Namespaced {
+	urlPath, name := root, o.GetName()
+	if resource.Namespaced {
 		namespace := cmp.Or(o.GetNamespace(), corev1.NamespaceDefault)
-		at, name = at+"/namespaces/"+namespace, namespace+"/"+name
+		urlPath, name = urlPath+"/namespaces/"+namespace, namespace+"/"+name
 	}
-	at += "/" + of.Name + "/" + o.GetName()
+	urlPath += "/" + resource.Name + "/" + o.GetName()
 
 	d.Object = o.GetKind() + " " + name
-	was := map[string]any{}
-	if err := c.getJSON(ctx, at, "", &was); fleet.KindOf(err) == fleet.NotFound {
+	oldObject := map[string]any{}
+	if err := c.getJSON(ctx, urlPath, "", &oldObject); fleet.KindOf(err) == fleet.NotFound {
 		d.New = true
 	} else if err != nil {
 		return d, err
 	}
-	before, err := json.Marshal(was)
+	before, err := json.Marshal(oldObject)
 	if err != nil {
 		return d, err
 	}
-	there := unstructured.Unstructured{Object: was}
-	if owner := there.GetAnnotations()[owningInventoryAnnotation]; owner != "" { // Talos tracks its objects by this annotation, which manifests lack
+	existing := unstructured.Unstructured{Object: oldObject}
+	if owner := existing.GetAnnotations()[owningInventoryAnnotation]; owner != "" { // Talos tracks its objects by this annotation, which manifests lack
 		o = *o.DeepCopy()
-		notes := o.GetAnnotations()
-		if notes == nil {
-			notes = map[string]string{}
+		annotations := o.GetAnnotations()
+		if annotations == nil {
+			annotations = map[string]string{}
 		}
-		notes[owningInventoryAnnotation] = owner
-		o.SetAnnotations(notes)
+		annotations[owningInventoryAnnotation] = owner
+		o.SetAnnotations(annotations)
 	}
 	body, err := json.Marshal(o.Object)
 	if err != nil {
 		return d, err
 	}
 	d.JSON = [][]byte{before, body}
-	call := c.core.RESTClient().Patch(types.ApplyPatchType).AbsPath(at).Param("fieldManager", talosFieldManager).Param("force", "true").Body(body)
+	call := c.core.RESTClient().Patch(types.ApplyPatchType).AbsPath(urlPath).Param("fieldManager", talosFieldManager).Param("force", "true").Body(body)
 	if dryRun {
 		call = call.Param("dryRun", metav1.DryRunAll)
 	}
@@ -85,17 +85,17 @@ func (c *Cluster) ApplyManifest(ctx context.Context, manifest map[string]any, dr
 	if err != nil {
 		return d, c.wrapError(ctx, err, "apply %s", d.Object)
 	}
-	is := map[string]any{}
-	if err := numbers.Unmarshal(data, &is); err != nil {
+	newObject := map[string]any{}
+	if err := numbers.Unmarshal(data, &newObject); err != nil {
 		return d, err
 	}
 	if o.GetKind() == "Secret" {
-		for _, secret := range []map[string]any{was, is} {
+		for _, secret := range []map[string]any{oldObject, newObject} {
 			delete(secret, "data")
 			delete(secret, "stringData")
 		}
 	}
-	d.Before, d.After = diffFields(editableFields(was), editableFields(is))
+	d.Before, d.After = diffFields(editableFields(oldObject), editableFields(newObject))
 	return d, nil
 }
 
@@ -104,10 +104,10 @@ func editableFields(o map[string]any) map[string]string {
 	o = maps.Clone(o)
 	delete(o, "status")
 	if meta, ok := o["metadata"].(map[string]any); ok {
-		notes, _ := meta["annotations"].(map[string]any)
-		notes = maps.Clone(notes)
-		delete(notes, "deprecated.daemonset.template.generation") // a counter that Kubernetes maintains
-		o["metadata"] = map[string]any{"labels": meta["labels"], "annotations": notes}
+		annotations, _ := meta["annotations"].(map[string]any)
+		annotations = maps.Clone(annotations)
+		delete(annotations, "deprecated.daemonset.template.generation") // a counter that Kubernetes maintains
+		o["metadata"] = map[string]any{"labels": meta["labels"], "annotations": annotations}
 	}
 	all := map[string]string{}
 	flatten("", o, all)
@@ -131,15 +131,15 @@ func flatten(prefix string, v any, into map[string]string) {
 }
 
 // diffFields returns the fields that differ between two objects, as "path: value" lines.
-func diffFields(was, is map[string]string) (before, after []string) {
-	for _, at := range slices.Sorted(maps.Keys(was)) {
-		if value, same := is[at]; !same || value != was[at] {
-			before = append(before, at+": "+was[at])
+func diffFields(oldFields, newFields map[string]string) (before, after []string) {
+	for _, key := range slices.Sorted(maps.Keys(oldFields)) {
+		if value, ok := newFields[key]; !ok || value != oldFields[key] {
+			before = append(before, key+": "+oldFields[key])
 		}
 	}
-	for _, at := range slices.Sorted(maps.Keys(is)) {
-		if value, same := was[at]; !same || value != is[at] {
-			after = append(after, at+": "+is[at])
+	for _, key := range slices.Sorted(maps.Keys(newFields)) {
+		if value, ok := oldFields[key]; !ok || value != newFields[key] {
+			after = append(after, key+": "+newFields[key])
 		}
 	}
 	return before, after

@@ -16,31 +16,31 @@ import (
 const (
 	controlPlaneLabel     = "node-role.kubernetes.io/control-plane"
 	cordonedAnnotation    = "talos.dev/cordoned"
-	heldAnnotation        = "talos-manager/cordoned-by" // id of the operation
+	cordonedByAnnotation  = "talos-manager/cordoned-by" // id of the operation
 	ownedLabelsAnnotation = "talos.dev/owned-labels"
 	ownedTaintsAnnotation = "talos.dev/owned-taints"
 )
 
 // Node is the state of a node as Kubernetes reports it.
 type Node struct {
-	Name            string
-	UID             string
-	Ready           bool
-	Reason          string // why it is not Ready: "KubeletNotReady: it is being registered"; "" when it is
-	Since           time.Time
-	ControlPlane    bool   // has the role label, which Talos adds up to 40 s after the node registers
-	Unschedulable   bool   // cordoned, by a person or a program
-	CordonedByTalos bool   // Talos cordoned it on its way down, and uncordons it after the boot
-	HeldBy          string // ID of our operation that cordoned it and will uncordon it, or ""
-	Version         string // of the kubelet: v1.36.3
-	OSImage         string // "Talos (v1.14.1)"
-	TalosVersion    string // v1.14.1; "" if the OS is not Talos
-	ProviderID      string
-	BootID          string // as last reported by the kubelet; changes with every boot
-	InternalIPs     []string
-	Labels          map[string]string
-	Taints          []fleet.Taint
-	CreatedAt       time.Time
+	Name                string
+	UID                 string
+	Ready               bool
+	Reason              string // why it is not Ready: "KubeletNotReady: it is being registered"; "" when it is
+	Since               time.Time
+	ControlPlane        bool   // has the role label, which Talos adds up to 40 s after the node registers
+	Unschedulable       bool   // cordoned, by a person or a program
+	CordonedByTalos     bool   // Talos cordoned it on its way down, and uncordons it after the boot
+	CordonedByOperation string // ID of our operation that cordoned it and will uncordon it, or ""
+	Version             string // of the kubelet: v1.36.3
+	OSImage             string // "Talos (v1.14.1)"
+	TalosVersion        string // v1.14.1; "" if the OS is not Talos
+	ProviderID          string
+	BootID              string // as last reported by the kubelet; changes with every boot
+	InternalIPs         []string
+	Labels              map[string]string
+	Taints              []fleet.Taint
+	CreatedAt           time.Time
 
 	fromRules                ruleRecord
 	labelsSetByUs            map[string]bool // labels that this program wrote last
@@ -113,7 +113,7 @@ func shortenNotReadyMessage(message string) string {
 func convertNode(n *corev1.Node) Node {
 	out := Node{
 		Name: n.Name, UID: string(n.UID), Unschedulable: n.Spec.Unschedulable, Version: n.Status.NodeInfo.KubeletVersion,
-		CordonedByTalos: n.Annotations[cordonedAnnotation] == "true", HeldBy: n.Annotations[heldAnnotation], OSImage: n.Status.NodeInfo.OSImage, TalosVersion: parseTalosVersion(n.Status.NodeInfo.OSImage),
+		CordonedByTalos: n.Annotations[cordonedAnnotation] == "true", CordonedByOperation: n.Annotations[cordonedByAnnotation], OSImage: n.Status.NodeInfo.OSImage, TalosVersion: parseTalosVersion(n.Status.NodeInfo.OSImage),
 		ProviderID: n.Spec.ProviderID, BootID: n.Status.NodeInfo.BootID, Labels: n.Labels, CreatedAt: n.CreationTimestamp.Time, Reason: "NodeStatusNeverUpdated: the kubelet has not said anything yet",
 	}
 	out.labelsSetByUs = labelsSetByUs(n)
@@ -165,9 +165,9 @@ func DescribeUnready(nodes []Node, expected ...string) string {
 	}
 	var missing, unready []string
 	for _, name := range expected {
-		n, there := byName[name]
+		n, exists := byName[name]
 		switch {
-		case !there:
+		case !exists:
 			missing = append(missing, name)
 		case !n.Ready:
 			unready = append(unready, fmt.Sprintf("%s (%s)", name, n.Reason))

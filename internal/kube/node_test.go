@@ -56,8 +56,8 @@ func TestANodeIsReadAsItIs(t *testing.T) {
 		if err != nil {
 			l.Fatal(err)
 		}
-		if why := kube.DescribeUnready(all, "read-1"); why != "node read-1 (NodeStatusUnknown: Kubelet stopped posting node status.) to become Ready" {
-			l.Errorf("waits for %q", why)
+		if reason := kube.DescribeUnready(all, "read-1"); reason != "node read-1 (NodeStatusUnknown: Kubelet stopped posting node status.) to become Ready" {
+			l.Errorf("waits for %q", reason)
 		}
 	})
 }
@@ -97,9 +97,9 @@ func TestDeletingANodeTwiceIsFine(t *testing.T) {
 	})
 }
 
-func TestWaitingForNodesSaysForWhomAndWhy(t *testing.T) {
+func TestUnreadyNodesAreNamedWithTheReason(t *testing.T) {
 	ready := func(name string) kube.Node { return kube.Node{Name: name, Ready: true} }
-	broken := func(name, why string) kube.Node { return kube.Node{Name: name, Reason: why} }
+	broken := func(name, reason string) kube.Node { return kube.Node{Name: name, Reason: reason} }
 	for _, c := range []struct {
 		reason   string
 		nodes    []kube.Node

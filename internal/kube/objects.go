@@ -33,25 +33,25 @@ func (c *Cluster) Objects(ctx context.Context, q ObjectQuery) ([]map[string]any,
 	defer cancel()
 	version, kind := path.Dir(q.Kind), path.Base(q.Kind)
 	root := apiPath(version)
-	of, err := c.discoverResource(ctx, root, kind)
+	resource, err := c.discoverResource(ctx, root, kind)
 	if err != nil {
 		return nil, err
 	}
 
-	at := root
-	if of.Namespaced && (q.Namespace != "" || q.Name != "") {
-		at += "/namespaces/" + cmp.Or(q.Namespace, corev1.NamespaceDefault)
+	urlPath := root
+	if resource.Namespaced && (q.Namespace != "" || q.Name != "") {
+		urlPath += "/namespaces/" + cmp.Or(q.Namespace, corev1.NamespaceDefault)
 	}
-	at += "/" + of.Name
+	urlPath += "/" + resource.Name
 	if q.Name != "" {
-		one := map[string]any{}
-		return []map[string]any{one}, c.getJSON(ctx, at+"/"+q.Name, "", &one)
+		object := map[string]any{}
+		return []map[string]any{object}, c.getJSON(ctx, urlPath+"/"+q.Name, "", &object)
 	}
 	var l struct {
 		Metadata metav1.ListMeta  `json:"metadata"`
 		Items    []map[string]any `json:"items"`
 	}
-	if err := c.getJSON(ctx, at, q.Selector, &l); err != nil {
+	if err := c.getJSON(ctx, urlPath, q.Selector, &l); err != nil {
 		return nil, err
 	}
 	if l.Metadata.Continue != "" {

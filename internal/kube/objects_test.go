@@ -21,7 +21,7 @@ func TestObjectsOfAnyKindAreRead(t *testing.T) {
 		for _, c := range []struct {
 			which kube.ObjectQuery
 			want  int
-			is    string // true of all
+			is    string // expression that is true of every object
 		}{
 			{kube.ObjectQuery{Kind: "v1/Node", Selector: "objects=yes"}, 2, "object.kind != 'Pod' && object.status.conditions.exists(c, c.type == 'Ready' && c.status == 'True')"},
 			{kube.ObjectQuery{Kind: "v1/Node", Selector: "objects=yes,tier=web"}, 1, "object.metadata.name == 'objects-1'"},
@@ -39,8 +39,8 @@ func TestObjectsOfAnyKindAreRead(t *testing.T) {
 				l.Fatal(err)
 			}
 			for _, o := range all {
-				if is, why := e.Eval(l.Context(), o); !is {
-					l.Errorf("%s is not true of %v: %s", c.is, o["metadata"], why)
+				if is, reason := e.Eval(l.Context(), o); !is {
+					l.Errorf("%s is not true of %v: %s", c.is, o["metadata"], reason)
 				}
 			}
 		}

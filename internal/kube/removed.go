@@ -71,7 +71,7 @@ func (c *Cluster) findUsesOfVersion(ctx context.Context, version string, removed
 		return nil, err
 	}
 	for _, r := range served.APIResources {
-		i := slices.IndexFunc(removed, func(g Removal) bool { return g.Kind == r.Kind })
+		i := slices.IndexFunc(removed, func(removal Removal) bool { return removal.Kind == r.Kind })
 		if i < 0 || strings.Contains(r.Name, "/") || !slices.Contains(r.Verbs, "list") {
 			continue
 		}
@@ -80,8 +80,8 @@ func (c *Cluster) findUsesOfVersion(ctx context.Context, version string, removed
 			return nil, err
 		}
 		for _, o := range l.Items {
-			if by := findWriter(&o.ObjectMeta, version); by != "" {
-				all = append(all, RemovedAPIUse{Removal: removed[i], Namespace: o.Namespace, Name: o.Name, Writer: by})
+			if writer := findWriter(&o.ObjectMeta, version); writer != "" {
+				all = append(all, RemovedAPIUse{Removal: removed[i], Namespace: o.Namespace, Name: o.Name, Writer: writer})
 			}
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/kube"
 )
 
-func TestTheTableOfRemovedVersionsIsThatOfKubernetes(t *testing.T) {
+func TestTheTableOfRemovedVersionsMatchesKubernetes(t *testing.T) {
 	var want []kube.Removal
 	for gvk, kind := range scheme.Scheme.AllKnownTypes() {
 		o, ends := reflect.New(kind).Interface().(interface{ APILifecycleRemoved() (major, minor int) })

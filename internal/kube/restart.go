@@ -84,11 +84,11 @@ func (c *Cluster) RestartWorkloads(ctx context.Context, namespace string, since 
 // Kubernetes replaces them one by one and stalls at a node that is down, whose pod stays unavailable. except lists DaemonSets to
 // skip, as namespace/name.
 func (c *Cluster) DeleteDaemonPods(ctx context.Context, namespace string, since time.Time, except []string) error {
-	call, cancel := context.WithTimeout(ctx, callTimeout)
+	callCtx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	pods, err := c.core.Pods(namespace).List(call, metav1.ListOptions{})
+	pods, err := c.core.Pods(namespace).List(callCtx, metav1.ListOptions{})
 	if err != nil {
-		return c.wrapError(call, err, "list the pods of namespace %s", namespace)
+		return c.wrapError(callCtx, err, "list the pods of namespace %s", namespace)
 	}
 
 	for _, p := range pods.Items {
@@ -116,17 +116,17 @@ func (c *Cluster) deleteDaemonPod(ctx context.Context, namespace, name string) e
 }
 
 func (c *Cluster) listWorkloads(ctx context.Context, namespace, kind string) (all []workload, err error) {
-	at := "/apis/apps/v1/"
+	urlPath := "/apis/apps/v1/"
 	if namespace != "" {
-		at += "namespaces/" + namespace + "/"
+		urlPath += "namespaces/" + namespace + "/"
 	}
 	for next := ""; ; {
 		var l struct {
 			Metadata metav1.ListMeta `json:"metadata"`
 			Items    []workload      `json:"items"`
 		}
-		call, cancel := context.WithTimeout(ctx, callTimeout)
-		err := c.getJSONPage(call, at+kind, "", next, &l)
+		callCtx, cancel := context.WithTimeout(ctx, callTimeout)
+		err := c.getJSONPage(callCtx, urlPath+kind, "", next, &l)
 		cancel()
 		if err != nil {
 			return nil, err

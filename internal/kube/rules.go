@@ -61,19 +61,19 @@ func (c *Cluster) ApplyRules(ctx context.Context, node string, labels map[string
 func (n Node) rulesPatch(labels map[string]string, taints []fleet.Taint) map[string]any {
 	record, change := ruleRecord{Labels: map[string]string{}}, map[string]any{}
 	for key, value := range labels {
-		has, there := n.Labels[key]
+		current, exists := n.Labels[key]
 		if slices.Contains(n.talosLabels, key) {
 			continue
 		}
-		if !there || has != value {
+		if !exists || current != value {
 			change[key] = value
 		}
-		if !there || has != value || n.fromRules.hasLabel(key) || n.labelsSetByUs[key] {
+		if !exists || current != value || n.fromRules.hasLabel(key) || n.labelsSetByUs[key] {
 			record.Labels[key] = value
 		}
 	}
 	for key, value := range n.fromRules.Labels {
-		if _, still := labels[key]; !still && n.Labels[key] == value && !slices.Contains(n.talosLabels, key) {
+		if _, wanted := labels[key]; !wanted && n.Labels[key] == value && !slices.Contains(n.talosLabels, key) {
 			change[key] = nil
 		}
 	}
@@ -139,17 +139,17 @@ func (r ruleRecord) annotationValue() any {
 // no other record of the labels that rules had set.
 func labelsSetByUs(n *corev1.Node) map[string]bool {
 	all := map[string]bool{}
-	for _, by := range n.ManagedFields {
+	for _, entry := range n.ManagedFields {
 		var fields struct {
 			Metadata struct {
 				Labels map[string]any `json:"f:labels"`
 			} `json:"f:metadata"`
 		}
-		if by.Manager != fieldManager || by.FieldsV1 == nil || json.Unmarshal(by.FieldsV1.GetRawBytes(), &fields) != nil {
+		if entry.Manager != fieldManager || entry.FieldsV1 == nil || json.Unmarshal(entry.FieldsV1.GetRawBytes(), &fields) != nil {
 			continue
 		}
 		for field := range fields.Metadata.Labels {
-			if key, is := strings.CutPrefix(field, "f:"); is {
+			if key, ok := strings.CutPrefix(field, "f:"); ok {
 				all[key] = true
 			}
 		}

@@ -35,7 +35,7 @@ func TestANodeFollowsRulesAndLosesOnlyWhatTheyPutThere(t *testing.T) {
 				l.Errorf("what it has is written again: %v", err)
 			}
 		}
-		is := func(why string, labels map[string]string, taints ...string) {
+		is := func(reason string, labels map[string]string, taints ...string) {
 			l.Helper()
 			n := l.rawNode(node)
 			has := maps.Clone(n.Labels)
@@ -50,7 +50,7 @@ func TestANodeFollowsRulesAndLosesOnlyWhatTheyPutThere(t *testing.T) {
 			}
 			slices.Sort(tainted)
 			if !maps.Equal(has, labels) || !slices.Equal(tainted, taints) {
-				l.Errorf("%s: it has %v and %v, want %v and %v", why, has, tainted, labels, taints)
+				l.Errorf("%s: it has %v and %v, want %v and %v", reason, has, tainted, labels, taints)
 			}
 		}
 		taint := func(key, value string) fleet.Taint {
@@ -69,7 +69,7 @@ func TestANodeFollowsRulesAndLosesOnlyWhatTheyPutThere(t *testing.T) {
 		}
 		follow(nil)
 		is("no rule, and somebody has changed the label since", map[string]string{"theirs": "1", "both": "1", "talos": "1", "tier": "mine"}, "talos=", "theirs=")
-		if text, there := l.rawNode(node).Annotations["talos-manager/rules"]; there {
+		if text, exists := l.rawNode(node).Annotations["talos-manager/rules"]; exists {
 			l.Errorf("it still says %s", text)
 		}
 

@@ -43,29 +43,29 @@ func (c *Cluster) ServingRequests(ctx context.Context) ([]ServingRequest, error)
 	if err != nil {
 		return nil, c.wrapError(ctx, err, "list certificate requests")
 	}
-	var open []ServingRequest
+	var pending []ServingRequest
 	for _, r := range l.Items {
 		if len(r.Status.Conditions) > 0 {
 			continue
 		}
-		open = append(open, ServingRequest{Name: r.Name, Node: strings.TrimPrefix(r.Spec.Username, "system:node:"), CreatedAt: r.CreationTimestamp.Time, request: r})
+		pending = append(pending, ServingRequest{Name: r.Name, Node: strings.TrimPrefix(r.Spec.Username, "system:node:"), CreatedAt: r.CreationTimestamp.Time, request: r})
 	}
-	slices.SortStableFunc(open, func(a, b ServingRequest) int { return a.CreatedAt.Compare(b.CreatedAt) })
-	return open, nil
+	slices.SortStableFunc(pending, func(a, b ServingRequest) int { return a.CreatedAt.Compare(b.CreatedAt) })
+	return pending, nil
 }
 
 // ApproveServingRequests approves every pending request that comes from a known node and names only that node and its known
 // addresses. Other requests stay pending for a person to review, and their decision has the reason.
 func (c *Cluster) ApproveServingRequests(ctx context.Context, known map[string][]netip.Addr) ([]ServingDecision, error) {
-	open, err := c.ServingRequests(ctx)
+	pending, err := c.ServingRequests(ctx)
 	if err != nil {
 		return nil, err
 	}
 	var all []ServingDecision
-	for _, r := range open {
+	for _, r := range pending {
 		d := ServingDecision{Request: r.Name, Node: r.Node}
-		addresses, there := known[r.Node]
-		if !there {
+		addresses, exists := known[r.Node]
+		if !exists {
 			d.Err = fleet.Errorf(fleet.Refused, "certificate request %s is of %q, which is no node of ours", r.Name, r.Node)
 		} else if d.Err = r.Check(addresses); d.Err == nil {
 			d.Err = c.approve(ctx, r)
@@ -93,8 +93,8 @@ func (c *Cluster) approve(ctx context.Context, r ServingRequest) error {
 // Check validates the request against the node's addresses and the rules of Kubernetes' signer
 // (reference/access-authn-authz/certificate-signing-requests: kubernetes.io/kubelet-serving). Its errors are Refused.
 func (r ServingRequest) Check(addresses []netip.Addr) error {
-	if why := r.RejectReason(addresses); why != "" {
-		return fleet.Errorf(fleet.Refused, "certificate request %s of node %s %s", r.Name, r.Node, why)
+	if reason := r.RejectReason(addresses); reason != "" {
+		return fleet.Errorf(fleet.Refused, "certificate request %s of node %s %s", r.Name, r.Node, reason)
 	}
 	return nil
 }

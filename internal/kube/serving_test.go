@@ -36,16 +36,16 @@ func validCSRSpec(node string) csrSpec {
 }
 
 // requestCertificate submits the request as the node itself.
-func (l *lab) requestCertificate(name, node string, w csrSpec) {
+func (l *lab) requestCertificate(name, node string, spec csrSpec) {
 	l.Helper()
-	der, err := x509.CreateCertificateRequest(rand.Reader, &w.template, kubetest.NewKey(l.T))
+	der, err := x509.CreateCertificateRequest(rand.Reader, &spec.template, kubetest.NewKey(l.T))
 	if err != nil {
 		l.Fatal(err)
 	}
 	_, err = l.clientset("system:node:"+node, "system:nodes").CertificatesV1().CertificateSigningRequests().Create(l.Context(), &certificatesv1.CertificateSigningRequest{
 		ObjectMeta: metav1.ObjectMeta{Name: name},
 		Spec: certificatesv1.CertificateSigningRequestSpec{
-			SignerName: certificatesv1.KubeletServingSignerName, Usages: w.usages,
+			SignerName: certificatesv1.KubeletServingSignerName, Usages: spec.usages,
 			Request: kubetest.EncodePEM("CERTIFICATE REQUEST", der),
 		},
 	}, metav1.CreateOptions{})
@@ -181,7 +181,7 @@ func TestARequestThatAPersonMadeIsNotAKubelets(t *testing.T) {
 	}
 }
 
-func TestANodeThatAsksIsApproved(t *testing.T) {
+func TestANodesServingRequestIsApproved(t *testing.T) {
 	l := newSimulatedLabAtSpeed(t, 100)
 	l.startKubelet("w-1", func(k *world.Kubelet) { k.ServingCSR = true })
 	l.waitFor("w-1 asked and was approved", func() bool {

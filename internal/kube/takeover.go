@@ -11,12 +11,12 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Talos removes a label or taint that it owns once the machine config no longer has it. Kubernetes refuses that to a worker for taints and for
-// labels such as node-role.kubernetes.io/db, and Talos then sets nothing at all on the node. Talos also keeps owning a taint that somebody else
-// has removed. Source: talos controllers/k8s/node_apply.go.
+// Talos removes a label or taint that it owns once the machine config no longer has it. Kubernetes does not let a worker remove
+// taints, or labels such as node-role.kubernetes.io/db, and Talos then sets nothing at all on the node. Talos also keeps owning
+// a taint that another writer has removed. Source: talos controllers/k8s/node_apply.go.
 
-// TalosOwned returns the given labels and taints that Talos owns on the node, except where it has set a different value.
-func (n Node) TalosOwned(labels map[string]string, taints []fleet.Taint) (map[string]string, []fleet.Taint) {
+// FilterTalosOwned returns the given labels and taints that Talos owns on the node, except where it has set a different value.
+func (n Node) FilterTalosOwned(labels map[string]string, taints []fleet.Taint) (map[string]string, []fleet.Taint) {
 	labels = maps.Clone(labels)
 	maps.DeleteFunc(labels, func(key, value string) bool { return !slices.Contains(n.talosLabels, key) || n.Labels[key] != value })
 	return labels, slices.DeleteFunc(slices.Clone(taints), func(t fleet.Taint) bool {
@@ -25,12 +25,12 @@ func (n Node) TalosOwned(labels map[string]string, taints []fleet.Taint) (map[st
 	})
 }
 
-// TakeOverFromTalos transfers the labels and taints that Node.TalosOwned returns to the rules. Talos immediately reclaims any
-// that its machine config still has.
+// TakeOverFromTalos transfers the labels and taints that Node.FilterTalosOwned returns to the rules. Talos immediately reclaims
+// any that its machine config still has.
 func (c *Cluster) TakeOverFromTalos(ctx context.Context, node string, labels map[string]string, taints []fleet.Taint) error {
 	return c.updateNode(ctx, node, "label", func(o *corev1.Node) (map[string]any, error) {
 		n := convertNode(o)
-		labels, taints := n.TalosOwned(labels, taints)
+		labels, taints := n.FilterTalosOwned(labels, taints)
 		if len(labels)+len(taints) == 0 {
 			return nil, nil
 		}

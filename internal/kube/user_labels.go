@@ -36,11 +36,11 @@ func isSystemKey(key string) bool {
 	if key == controlPlaneLabel {
 		return true
 	}
-	domain, _, named := strings.Cut(key, "/")
-	if !named || strings.HasPrefix(key, nodeRolePrefix) || domain == "node-restriction.kubernetes.io" {
+	domain, _, hasDomain := strings.Cut(key, "/")
+	if !hasDomain || strings.HasPrefix(key, nodeRolePrefix) || domain == "node-restriction.kubernetes.io" {
 		return false
 	}
-	return slices.ContainsFunc([]string{"kubernetes.io", "k8s.io", "talos.dev", "hetzner.cloud"}, func(of string) bool {
-		return domain == of || strings.HasSuffix(domain, "."+of)
+	return slices.ContainsFunc([]string{"kubernetes.io", "k8s.io", "talos.dev", "hetzner.cloud"}, func(system string) bool {
+		return domain == system || strings.HasSuffix(domain, "."+system)
 	})
 }

@@ -16,16 +16,16 @@ const staleReadyWindow = time.Minute
 func (r *Reconciler) releaseStaleCordons(ctx context.Context, c fleet.Cluster, k *kube.Cluster, nodes []kube.Node) error {
 	var errs []error
 	for _, n := range nodes {
-		if n.HeldBy == "" {
+		if n.CordonedByOperation == "" {
 			continue
 		}
-		op, err := r.Store.Operation(ctx, n.HeldBy)
+		op, err := r.Store.Operation(ctx, n.CordonedByOperation)
 		if err == nil && (!op.State.IsFinal() || n.Ready && r.Now().Sub(op.FinishedAt) < r.Operations.Paced(staleReadyWindow)) {
 			continue
 		}
 		if err == nil || fleet.KindOf(err) == fleet.NotFound {
-			if err = k.UncordonFor(ctx, n.Name, n.HeldBy); err == nil {
-				err = r.Store.Audit(ctx, "talos-manager", "node.uncordon", "cluster", c.ID, "node "+n.Name+" of "+c.Name+" takes pods again: operation "+n.HeldBy+" had cordoned it, and is over")
+			if err = k.UncordonFor(ctx, n.Name, n.CordonedByOperation); err == nil {
+				err = r.Store.Audit(ctx, "talos-manager", "node.uncordon", "cluster", c.ID, "node "+n.Name+" of "+c.Name+" takes pods again: operation "+n.CordonedByOperation+" had cordoned it, and is over")
 			}
 		}
 		errs = append(errs, err)

@@ -25,7 +25,7 @@ func (r *Reconciler) applyRules(ctx context.Context, k *kube.Cluster, s fleet.Se
 // takeOverFromTalos transfers labels and taints that have moved from the machine config to rules, and reports whether it tried.
 // Talos reclaims any that the config still has, so it retries only after the config or the node has changed.
 func (r *Reconciler) takeOverFromTalos(ctx context.Context, k *kube.Cluster, s fleet.Server, n kube.Node, labels map[string]string, taints []fleet.Taint) (bool, error) {
-	labels, taints = n.TalosOwned(labels, taints)
+	labels, taints = n.FilterTalosOwned(labels, taints)
 	if len(labels)+len(taints) == 0 {
 		return false, nil
 	}

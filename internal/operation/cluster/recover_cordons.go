@@ -38,7 +38,7 @@ func (o *Operations) restoreCordons(ctx context.Context, run *workflow.Run, clus
 
 	for _, n := range nodes {
 		was, known := cordons[n.Name]
-		is := n.Unschedulable && n.HeldBy == "" && !n.CordonedByTalos
+		is := n.Unschedulable && n.CordonedByOperation == "" && !n.CordonedByTalos
 		if !known || was == is {
 			continue
 		}

@@ -139,7 +139,7 @@ func (o *Operations) previewManifestChanges(ctx context.Context, req operation.R
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, operation.TextChange{Name: l.Object + " is deleted", Was: strings.Join(hidden.Lines(l.Lines), "\n")})
+		all = append(all, operation.TextChange{Name: l.Object + " is deleted", Was: strings.Join(hidden.Lines(l.FieldLines), "\n")})
 	}
 	return all, err
 }

@@ -118,8 +118,8 @@ func checkDrain(t *testing.T, l *operationtest.Lab) {
 	if err := l.Reconciler.ReconcileNodes(t.Context()); err != nil {
 		t.Error(err)
 	}
-	if n := l.KubeNode(t, "worker-1"); !n.Unschedulable || n.HeldBy != "" {
-		t.Errorf("after drain and reboot: unschedulable %v, held by %q", n.Unschedulable, n.HeldBy)
+	if n := l.KubeNode(t, "worker-1"); !n.Unschedulable || n.CordonedByOperation != "" {
+		t.Errorf("after drain and reboot: unschedulable %v, held by %q", n.Unschedulable, n.CordonedByOperation)
 	}
 	runOnWorker(t, l, verb.Uncordon.Kind, "")
 	if l.KubeNode(t, "worker-1").Unschedulable {
@@ -188,8 +188,8 @@ func rebootWithPods(t *testing.T, l *operationtest.Lab) (id string) {
 	l.RunPod(t, "worker-1", "kept", map[string]string{"kept": "yes"})
 	open := func(when string) {
 		t.Helper()
-		if n := l.KubeNode(t, "worker-1"); n.Unschedulable || n.HeldBy != "" {
-			t.Errorf("%s, it is cordoned by %q", when, n.HeldBy)
+		if n := l.KubeNode(t, "worker-1"); n.Unschedulable || n.CordonedByOperation != "" {
+			t.Errorf("%s, it is cordoned by %q", when, n.CordonedByOperation)
 		}
 	}
 	asks := func(text ...string) fleet.Operation {

@@ -50,8 +50,8 @@ func (c *Cluster) UpdateDaemonSetImage(ctx context.Context, namespace, name, con
 		return 0, fleet.Errorf(fleet.Unavailable, "read DaemonSet %s: %w", name, err)
 	}
 
-	for _, has := range d.Spec.Template.Spec.Containers {
-		if has.Name != container || has.Image == image {
+	for _, current := range d.Spec.Template.Spec.Containers {
+		if current.Name != container || current.Image == image {
 			continue
 		}
 		patch, err := json.Marshal(map[string]any{"spec": map[string]any{"template": map[string]any{"spec": map[string]any{

@@ -21,34 +21,34 @@ func predictEvictions(node string, pods []corev1.Pod, budgets budgetIndex, sched
 	var all []DrainPod
 	for i := range pods {
 		p := &pods[i]
-		g := DrainPod{Namespace: p.Namespace, Name: p.Name, Terminating: p.DeletionTimestamp != nil, uid: p.UID}
+		pod := DrainPod{Namespace: p.Namespace, Name: p.Name, Terminating: p.DeletionTimestamp != nil, uid: p.UID}
 		owner := metav1.GetControllerOf(p)
 		switch {
-		case g.Terminating:
-			g.Deadline = p.DeletionTimestamp.Time
+		case pod.Terminating:
+			pod.Deadline = p.DeletionTimestamp.Time
 		case owner == nil:
-			g.SkipReason = "nothing would start it again elsewhere"
+			pod.SkipReason = "nothing would start it again elsewhere"
 		case !slices.ContainsFunc(schedulable, func(n *corev1.Node) bool { return n.Name != node && canSchedule(p, n, volumes) }):
-			g.SkipReason = "no other node takes it"
+			pod.SkipReason = "no other node takes it"
 		default:
 			matched := budgets.matching(p)
-			g.owner, g.unguarded = *owner, len(matched) == 0
-			g.BlockReason, g.Budget, g.Permanent = budgetBlockReason(p, matched)
+			pod.owner, pod.hasNoBudget = *owner, len(matched) == 0
+			pod.BlockReason, pod.Budget, pod.Permanent = budgetBlockReason(p, matched)
 		}
-		all = append(all, g)
+		all = append(all, pod)
 	}
 	slices.SortFunc(all, func(a, b DrainPod) int { return strings.Compare(a.String(), b.String()) })
 	return all
 }
 
 // schedulableNodes returns the nodes that are Ready and not cordoned.
-func schedulableNodes(all []corev1.Node) (open []*corev1.Node) {
+func schedulableNodes(all []corev1.Node) (schedulable []*corev1.Node) {
 	for i := range all {
 		if n := &all[i]; !n.Spec.Unschedulable && convertNode(n).Ready {
-			open = append(open, n)
+			schedulable = append(schedulable, n)
 		}
 	}
-	return open
+	return schedulable
 }
 
 // budgetIndex holds a cluster's disruption budgets by namespace.
@@ -63,8 +63,8 @@ func indexBudgets(budgets []policyv1.PodDisruptionBudget) budgetIndex {
 	all := budgetIndex{}
 	for i := range budgets {
 		b := &budgets[i]
-		if counts, err := metav1.LabelSelectorAsSelector(b.Spec.Selector); err == nil {
-			all[b.Namespace] = append(all[b.Namespace], budgetEntry{b, counts})
+		if selector, err := metav1.LabelSelectorAsSelector(b.Spec.Selector); err == nil {
+			all[b.Namespace] = append(all[b.Namespace], budgetEntry{b, selector})
 		}
 	}
 	return all
@@ -72,9 +72,9 @@ func indexBudgets(budgets []policyv1.PodDisruptionBudget) budgetIndex {
 
 // matching returns the budgets that cover p.
 func (idx budgetIndex) matching(p *corev1.Pod) (matched []*policyv1.PodDisruptionBudget) {
-	for _, g := range idx[p.Namespace] {
-		if g.selector.Matches(labels.Set(p.Labels)) {
-			matched = append(matched, g.budget)
+	for _, entry := range idx[p.Namespace] {
+		if entry.selector.Matches(labels.Set(p.Labels)) {
+			matched = append(matched, entry.budget)
 		}
 	}
 	return matched
@@ -90,9 +90,9 @@ func budgetBlockReason(p *corev1.Pod, matched []*policyv1.PodDisruptionBudget) (
 	}
 
 	b, s := matched[0], matched[0].Status
-	anyway := b.Spec.UnhealthyPodEvictionPolicy != nil && *b.Spec.UnhealthyPodEvictionPolicy == policyv1.AlwaysAllow
+	alwaysAllow := b.Spec.UnhealthyPodEvictionPolicy != nil && *b.Spec.UnhealthyPodEvictionPolicy == policyv1.AlwaysAllow
 	switch {
-	case !isPodReady(p) && (anyway || s.CurrentHealthy >= s.DesiredHealthy && s.DesiredHealthy > 0):
+	case !isPodReady(p) && (alwaysAllow || s.CurrentHealthy >= s.DesiredHealthy && s.DesiredHealthy > 0):
 		return "", "", false
 	case s.ObservedGeneration < b.Generation:
 		return fmt.Sprintf("disruption budget %s has just been changed", b.Name), b.Name, false
