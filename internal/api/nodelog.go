@@ -45,7 +45,7 @@ func (a *api) newLogQuery(ctx context.Context, in *client.NodeLogFilter) (q logs
 	}
 	q = logs.Query{
 		Filter: logs.Filter{Services: in.Services, Since: in.Since, Until: in.Until, Text: in.Text, Regexp: in.Regexp, Level: in.Level},
-		Limit:  cmp.Or(in.Limit, 200), After: in.After, Before: in.Before, Oldest: in.Oldest,
+		Limit:  cmp.Or(in.Limit, 200), After: in.After, Before: in.Before, PreferOldest: in.Oldest,
 	}
 	for _, ref := range in.Nodes {
 		id, err := a.serverID(ctx, ref)
@@ -100,7 +100,7 @@ func (a *api) showLogStatus(ctx context.Context, _ *empty) (*body[client.NodeLog
 	}
 	s := a.Logs.Status()
 	out := client.NodeLogStatus{
-		Connections: s.Connections, Received: s.Received, Kept: s.Kept, Lost: s.Lost, LostWhy: s.LostReason, Refused: s.Refused, Bytes: s.Bytes, MaxBytes: s.MaxBytes, Oldest: s.Oldest,
+		Connections: s.Connections, Received: s.Received, Kept: s.Stored, Lost: s.Lost, LostWhy: s.LostReason, Refused: s.Rejected, Bytes: s.Bytes, MaxBytes: s.MaxBytes, Oldest: s.Oldest,
 		Nodes: toList(s.Nodes, func(n logs.NodeUsage) client.NodeLogs {
 			return client.NodeLogs{Node: nodeRef(n.Node, names), Bytes: n.Bytes, Last: n.Last}
 		}).Items,

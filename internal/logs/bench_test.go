@@ -131,8 +131,8 @@ func benchSearch(b *testing.B, s *Store, name string, q Query) {
 	b.Helper()
 	begun := time.Now()
 	f, err := s.Search(b.Context(), q)
-	if err != nil || len(f.Lines) == 0 && f.Searched < benchNodes*benchRate*int64(benchTime/time.Second) {
-		b.Fatalf("%s: of %d lines, %v", name, f.Searched, err)
+	if err != nil || len(f.Lines) == 0 && f.SearchedLines < benchNodes*benchRate*int64(benchTime/time.Second) {
+		b.Fatalf("%s: of %d lines, %v", name, f.SearchedLines, err)
 	}
 	b.ReportMetric(float64(time.Since(begun).Microseconds())/1000, name)
 }

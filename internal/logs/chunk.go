@@ -85,18 +85,19 @@ func newEncoder(level zstd.EncoderLevel) *zstd.Encoder {
 }
 
 // appendChunk compresses lines and appends them to out as one chunk.
-func appendChunk(out []byte, h header, plain []byte, e *zstd.Encoder) []byte {
+func appendChunk(out []byte, h header, text []byte, e *zstd.Encoder) []byte {
 	start := len(out)
-	h.rawSize = uint32(len(plain))
+	h.rawSize = uint32(len(text))
 	out = h.appendTo(out)
-	out = e.EncodeAll(plain, out)
+	out = e.EncodeAll(text, out)
 	h.compressedSize = uint32(len(out) - start - headerSize)
 	h.appendTo(out[start:start])
 	le := binary.LittleEndian
 	return le.AppendUint32(le.AppendUint32(le.AppendUint32(out, skippableFrameMagic), trailerSize-8), uint32(len(out)-start+trailerSize))
 }
 
-// appendChunks appends a batch to out, split into chunks small enough to be read in one go.
+// appendChunks appends a batch to out, split into chunks small enough to be read in one go. It returns the extended buffer and
+// the number of chunks.
 func appendChunks(out []byte, b batch, e *zstd.Encoder) (_ []byte, chunks int) {
 	if len(b.text) <= 2*targetChunkSize {
 		return appendChunk(out, b.header, b.text, e), 1

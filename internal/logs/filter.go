@@ -32,7 +32,7 @@ var errorLevels = []string{"error", "dpanic", "panic", "fatal"}
 type matcher struct {
 	nodes, services []string
 	since, until    []byte // in timeLayout
-	from, to        int64  // the same in Unix ns; to is MaxInt64 without an end
+	from, to        int64  // since and until in Unix ns; to is MaxInt64 without an end
 	text            []byte
 	ignoreCase      bool
 	regexp          *regexp.Regexp

@@ -68,10 +68,10 @@ func (f *Follower) Next(ctx context.Context) (lines []Line, missed int64, err er
 		select {
 		case <-ctx.Done():
 			return nil, 0, ctx.Err()
-		case n := <-f.updates:
-			f.queuedBytes.Add(-int64(len(n.text)))
-			f.m.forEachMatch(n.text, func(r record) bool {
-				lines = append(lines, r.toLine(n.key))
+		case u := <-f.updates:
+			f.queuedBytes.Add(-int64(len(u.text)))
+			f.m.forEachMatch(u.text, func(r record) bool {
+				lines = append(lines, r.toLine(u.key))
 				return true
 			})
 		}

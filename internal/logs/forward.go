@@ -67,7 +67,7 @@ func NewForwarder(address string, client *http.Client, dial DialFunc, log *slog.
 	default:
 		return nil, fleet.Errorf(fleet.Invalid, "%q is none of http, https, tcp, udp, syslog+tcp and syslog+udp", u.Scheme)
 	}
-	if _, web := f.target.(*loki); !web && u.Port() == "" {
+	if _, isLoki := f.target.(*loki); !isLoki && u.Port() == "" {
 		return nil, fleet.Errorf(fleet.Invalid, "%s has no port", u.Redacted())
 	}
 	return f, nil
@@ -135,11 +135,11 @@ func (f *Forwarder) sendWithRetry(ctx context.Context, lines []Line) {
 			f.Lost.Add(int64(len(lines)))
 			return
 		}
-		why := err.Error()
-		if was := f.lastError.Swap(&why); was == nil || *was != why {
+		reason := err.Error()
+		if previous := f.lastError.Swap(&reason); previous == nil || *previous != reason {
 			f.log.Warn("logs of nodes are not passed on", "to", f.Name, "error", err)
 		}
-		if _, refused := errors.AsType[*rejectedError](err); refused {
+		if _, rejected := errors.AsType[*rejectedError](err); rejected {
 			f.Lost.Add(int64(len(lines)))
 			return
 		}

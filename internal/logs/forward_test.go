@@ -103,7 +103,7 @@ func TestLokiGetsLinesWithTheLabelsOfTheGuide(t *testing.T) {
 	}
 }
 
-func TestWhatTheOtherSideRefusesIsCounted(t *testing.T) {
+func TestLinesThatTheTargetRejectsAreCounted(t *testing.T) {
 	t.Parallel()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		http.Error(w, "entry too far behind", http.StatusBadRequest)
@@ -187,7 +187,7 @@ func TestLinesAreForwardedInTalosFormat(t *testing.T) {
 }
 
 // The target restarts between two lines, as for an update. The second line must not be lost in the old connection.
-func TestLinesComeAfterTheOtherSideHasRestarted(t *testing.T) {
+func TestLinesArriveAfterTheTargetRestarts(t *testing.T) {
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -229,11 +229,11 @@ func TestLinesAreFoundInTheirOrder(t *testing.T) {
 	if older, _ := numbers(Query{Limit: 3, Before: ids[0]}); !slices.Equal(older, []int{994, 995, 996}) {
 		t.Errorf("before them are %v", older)
 	}
-	oldest, ids := numbers(Query{Limit: 3, Oldest: true})
+	oldest, ids := numbers(Query{Limit: 3, PreferOldest: true})
 	if !slices.Equal(oldest, []int{0, 1, 2}) {
 		t.Errorf("the oldest are %v", oldest)
 	}
-	if next, _ := numbers(Query{Limit: 3, Oldest: true, After: ids[2]}); !slices.Equal(next, []int{3, 4, 5}) {
+	if next, _ := numbers(Query{Limit: 3, PreferOldest: true, After: ids[2]}); !slices.Equal(next, []int{3, 4, 5}) {
 		t.Errorf("after them are %v", next)
 	}
 
@@ -293,7 +293,7 @@ func TestLogsSurviveACrash(t *testing.T) {
 	}
 }
 
-func TestOldAndTooManyLinesGo(t *testing.T) {
+func TestLinesBeyondTheAgeAndSizeLimitsAreRemoved(t *testing.T) {
 	t.Parallel()
 	s := newTestStore(t, t.TempDir())
 	now := time.Now()

@@ -23,13 +23,13 @@ type loki struct {
 const lokiPath = "/loki/api/v1/push"
 
 func newLoki(u *url.URL, client *http.Client) *loki {
-	at := *u
-	l := &loki{tenant: at.Query().Get("tenant"), user: at.User, client: client}
-	at.User, at.RawQuery = nil, ""
-	if at.Path = strings.TrimSuffix(at.Path, "/"); !strings.HasSuffix(at.Path, lokiPath) {
-		at.Path += lokiPath
+	pushURL := *u
+	l := &loki{tenant: pushURL.Query().Get("tenant"), user: pushURL.User, client: client}
+	pushURL.User, pushURL.RawQuery = nil, ""
+	if pushURL.Path = strings.TrimSuffix(pushURL.Path, "/"); !strings.HasSuffix(pushURL.Path, lokiPath) {
+		pushURL.Path += lokiPath
 	}
-	l.url = at.String()
+	l.url = pushURL.String()
 	return l
 }
 
@@ -73,28 +73,28 @@ func (l *loki) send(ctx context.Context, lines []Line) error {
 	if err := zipped.Close(); err != nil {
 		return err
 	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, l.url, &body)
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, l.url, &body)
 	if err != nil {
 		return err
 	}
-	r.Header.Set("Content-Type", "application/json")
-	r.Header.Set("Content-Encoding", "gzip")
+	req.Header.Set("Content-Type", "application/json")
+	req.Header.Set("Content-Encoding", "gzip")
 	if l.tenant != "" {
-		r.Header.Set("X-Scope-OrgID", l.tenant)
+		req.Header.Set("X-Scope-OrgID", l.tenant)
 	}
 	if l.user != nil {
 		password, _ := l.user.Password()
-		r.SetBasicAuth(l.user.Username(), password)
+		req.SetBasicAuth(l.user.Username(), password)
 	}
 
-	answer, err := l.client.Do(r)
+	resp, err := l.client.Do(req)
 	if err != nil {
 		return err
 	}
-	defer answer.Body.Close()
-	text, _ := io.ReadAll(io.LimitReader(answer.Body, 1<<10))
-	if answer.StatusCode < 300 {
+	defer resp.Body.Close()
+	text, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<10))
+	if resp.StatusCode < 300 {
 		return nil
 	}
-	return statusError(answer.StatusCode, bytes.TrimSpace(text))
+	return statusError(resp.StatusCode, bytes.TrimSpace(text))
 }

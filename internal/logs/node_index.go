@@ -24,22 +24,22 @@ type nodeIndex struct {
 }
 
 func newNodeIndex(nodes []Node) *nodeIndex {
-	k := &nodeIndex{addresses: map[netip.Prefix][]*Node{}, names: map[string][]*Node{}}
+	index := &nodeIndex{addresses: map[netip.Prefix][]*Node{}, names: map[string][]*Node{}}
 	for i := range nodes {
 		n := &nodes[i]
 		for _, p := range n.Addresses {
-			k.addresses[p] = append(k.addresses[p], n)
-			if !slices.Contains(k.prefixLengths, p.Bits()) {
-				k.prefixLengths = append(k.prefixLengths, p.Bits())
+			index.addresses[p] = append(index.addresses[p], n)
+			if !slices.Contains(index.prefixLengths, p.Bits()) {
+				index.prefixLengths = append(index.prefixLengths, p.Bits())
 			}
 		}
 		for _, name := range n.Names {
-			if !slices.Contains(k.names[name], n) {
-				k.names[name] = append(k.names[name], n)
+			if !slices.Contains(index.names[name], n) {
+				index.names[name] = append(index.names[name], n)
 			}
 		}
 	}
-	return k
+	return index
 }
 
 // findByAddr returns the nodes with an address. Separate clusters may use the same private address.

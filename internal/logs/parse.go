@@ -18,28 +18,28 @@ type parser struct {
 
 	// The remaining fields describe the line that was parsed last.
 	at                               time.Time
-	name                             []byte // value of the tag "node"
+	nodeTag                          []byte // value of the tag "node"
 	level, service                   []byte
 	text, scratch, fields, fieldName []byte
-	kernel                           bool
+	isKernel                         bool
 }
 
 const maxClockSkew = time.Minute // how far a node's clock may be ahead
 
 // parse parses a line. The results are valid until the next call.
 func (p *parser) parse(line []byte, now time.Time) {
-	p.at, p.kernel = time.Time{}, false
-	p.name, p.level, p.service, p.text, p.fields = p.name[:0], p.level[:0], p.service[:0], p.text[:0], p.fields[:0]
+	p.at, p.isKernel = time.Time{}, false
+	p.nodeTag, p.level, p.service, p.text, p.fields = p.nodeTag[:0], p.level[:0], p.service[:0], p.text[:0], p.fields[:0]
 	if !p.parseObject(line) {
-		p.name, p.level, p.service, p.fields = p.name[:0], p.level[:0], p.service[:0], p.fields[:0]
-		p.at, p.kernel = time.Time{}, false
+		p.nodeTag, p.level, p.service, p.fields = p.nodeTag[:0], p.level[:0], p.service[:0], p.fields[:0]
+		p.at, p.isKernel = time.Time{}, false
 		p.text = append(p.text[:0], line...)
 	}
 	if p.at.After(now.Add(maxClockSkew)) || now.Sub(p.at) > p.maxAge {
 		p.at = now
 	}
 	// Give lines with the same timestamp distinct times, in arrival order.
-	if back := p.previous.Sub(p.at); back >= 0 && back < time.Millisecond {
+	if behind := p.previous.Sub(p.at); behind >= 0 && behind < time.Millisecond {
 		p.at = p.previous.Add(1)
 	}
 	p.previous = p.at
@@ -92,10 +92,10 @@ func (p *parser) parseField(value jsontext.Value) (isMessage bool) {
 			p.service, _ = jsontext.AppendUnquote(p.service[:0], value)
 			return false
 		case `"node"`:
-			p.name, _ = jsontext.AppendUnquote(p.name[:0], value)
+			p.nodeTag, _ = jsontext.AppendUnquote(p.nodeTag[:0], value)
 			return false
 		case `"facility"`:
-			p.kernel = true
+			p.isKernel = true
 		}
 	}
 	switch string(p.fieldName) {
@@ -118,7 +118,7 @@ func (p *parser) parseField(value jsontext.Value) (isMessage bool) {
 func (p *parser) appendRecord(out []byte) []byte {
 	out = p.at.UTC().AppendFormat(out, timeLayout)
 	service := p.service
-	if p.kernel && len(service) == 0 {
+	if p.isKernel && len(service) == 0 {
 		service = []byte("kernel")
 	}
 	for _, w := range [][]byte{p.level, service} {

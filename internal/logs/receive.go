@@ -106,8 +106,8 @@ func (r *Receiver) identifyNode(ctx context.Context, from netip.Addr, name strin
 }
 
 func (r *Receiver) serveTCP(ctx context.Context, l net.Listener) error {
-	var open sync.WaitGroup
-	defer open.Wait()
+	var conns sync.WaitGroup
+	defer conns.Wait()
 	for {
 		c, err := l.Accept()
 		if ctx.Err() != nil {
@@ -121,7 +121,7 @@ func (r *Receiver) serveTCP(ctx context.Context, l net.Listener) error {
 			sleep(ctx, time.Second)
 			continue
 		}
-		open.Go(func() {
+		conns.Go(func() {
 			r.Connections.Add(1)
 			defer r.Connections.Add(-1)
 			defer context.AfterFunc(ctx, func() { c.Close() })()
@@ -143,40 +143,40 @@ func sleep(ctx context.Context, d time.Duration) {
 // serveConn reads lines until the peer disconnects. Talos writes each line separately, and a read per line would dominate the
 // cost, so it pauses between small reads.
 func (r *Receiver) serveConn(ctx context.Context, c net.Conn) {
-	in := r.newSender(remoteIP(c.RemoteAddr()))
-	buffer, have := make([]byte, initialBufferSize), 0
+	s := r.newSender(remoteIP(c.RemoteAddr()))
+	buffer, buffered := make([]byte, initialBufferSize), 0
 	for {
-		n, err := c.Read(buffer[have:])
-		have += n
-		rest := buffer[:have]
+		n, err := c.Read(buffer[buffered:])
+		buffered += n
+		rest := buffer[:buffered]
 		for {
-			line, after, whole := bytes.Cut(rest, lineEnd)
-			if !whole {
+			line, after, complete := bytes.Cut(rest, lineEnd)
+			if !complete {
 				break
 			}
-			in.handleLine(ctx, line)
+			s.handleLine(ctx, line)
 			rest = after
 		}
 		if err != nil || len(rest) >= maxLineSize {
-			in.handleLine(ctx, rest) // keep the partial line
+			s.handleLine(ctx, rest) // keep the partial line
 			rest = nil
 		}
-		in.flush()
+		s.flush()
 		if err != nil {
 			if !errors.Is(err, io.EOF) && ctx.Err() == nil {
-				r.Log.Debug("a node stopped to send its logs", "from", in.from, "error", err)
+				r.Log.Debug("a node stopped to send its logs", "from", s.from, "error", err)
 			}
 			return
 		}
-		quiet := have < len(buffer)/2
+		quiet := buffered < len(buffer)/2
 		if len(rest) > len(buffer)/2 {
 			buffer = append(make([]byte, 0, 2*len(buffer)), rest...)
 			buffer = buffer[:cap(buffer)]
 		} else {
 			copy(buffer, rest)
 		}
-		have = len(rest)
-		if quiet || !in.accepted { // spend no more time on unknown senders than it takes to count them
+		buffered = len(rest)
+		if quiet || !s.accepted { // spend no more time on unknown senders than it takes to count them
 			sleep(ctx, readBatchDelay)
 		}
 	}
@@ -185,15 +185,15 @@ func (r *Receiver) serveConn(ctx context.Context, c net.Conn) {
 var lineEnd = []byte{'\n'}
 
 func remoteIP(a net.Addr) netip.Addr {
-	at, _ := netip.ParseAddrPort(a.String())
-	return at.Addr().Unmap().WithZone("")
+	addrPort, _ := netip.ParseAddrPort(a.String())
+	return addrPort.Addr().Unmap().WithZone("")
 }
 
 func (r *Receiver) serveUDP(ctx context.Context, c *net.UDPConn) error {
 	buffer := make([]byte, 1<<16)
 	senders := map[netip.Addr]*sender{}
 	for {
-		n, at, err := c.ReadFromUDPAddrPort(buffer)
+		n, addrPort, err := c.ReadFromUDPAddrPort(buffer)
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -203,17 +203,17 @@ func (r *Receiver) serveUDP(ctx context.Context, c *net.UDPConn) error {
 		if err != nil {
 			continue
 		}
-		from := at.Addr().Unmap().WithZone("")
-		in := senders[from]
-		if in == nil {
+		from := addrPort.Addr().Unmap().WithZone("")
+		s := senders[from]
+		if s == nil {
 			if len(senders) >= maxUDPSenders { // source addresses can be forged
 				clear(senders)
 			}
-			in = r.newSender(from)
-			senders[from] = in
+			s = r.newSender(from)
+			senders[from] = s
 		}
-		in.handleLine(ctx, bytes.TrimRight(buffer[:n], "\r\n"))
-		in.flush()
+		s.handleLine(ctx, bytes.TrimRight(buffer[:n], "\r\n"))
+		s.flush()
 	}
 }
 
@@ -243,9 +243,9 @@ func (s *sender) handleLine(ctx context.Context, line []byte) {
 	}
 	s.Received.Add(1)
 	s.parser.parse(line, s.Store.Now())
-	if now := s.nodes.Load(); now != s.index || string(s.parser.name) != s.name || !s.accepted {
+	if index := s.nodes.Load(); index != s.index || string(s.parser.nodeTag) != s.name || !s.accepted {
 		s.flush()
-		s.index, s.name = now, string(s.parser.name)
+		s.index, s.name = index, string(s.parser.nodeTag)
 		s.key, s.accepted = s.identifyNode(ctx, s.from, s.name)
 	}
 	if !s.accepted {

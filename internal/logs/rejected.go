@@ -31,16 +31,16 @@ func (s *rejectedSenders) add(from netip.Addr, name string, now time.Time, log *
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.lines++
-	one := s.byAddr[from]
-	if one == nil {
+	entry := s.byAddr[from]
+	if entry == nil {
 		if s.byAddr == nil || len(s.byAddr) >= maxRejectedSenders {
 			s.byAddr = map[netip.Addr]*RejectedSender{}
 		}
-		one = &RejectedSender{From: from}
-		s.byAddr[from] = one
+		entry = &RejectedSender{From: from}
+		s.byAddr[from] = entry
 	}
-	one.Name, one.Last = name, now
-	if one.Lines++; now.Sub(s.warnedAt) > time.Minute {
+	entry.Name, entry.Last = name, now
+	if entry.Lines++; now.Sub(s.warnedAt) > time.Minute {
 		s.warnedAt = now
 		log.Warn("logs are refused: they come from an address that is no server's; to take them, add it to the setting node-logs-from", "from", from, "names", name, "refused", s.lines)
 	}

@@ -16,9 +16,9 @@ const minFreeBytes = 640 << 20
 
 // trim removes files until the store is within MaxAge and MaxBytes.
 func (s *Store) trim() {
-	old := s.Now().Add(-s.MaxAge).UnixNano()
+	cutoff := s.Now().Add(-s.MaxAge).UnixNano()
 	for _, n := range s.allNodes() {
-		for f := n.oldestFinishedFile(); f != nil && f.last < old; f = n.oldestFinishedFile() {
+		for f := n.oldestFinishedFile(); f != nil && f.last < cutoff; f = n.oldestFinishedFile() {
 			s.removeFile(n, f)
 		}
 	}
@@ -95,19 +95,19 @@ func (s *Store) removeFile(n *nodeLog, f *file) bool {
 
 // compactFile merges the chunks of a file. A quiet node's chunks have few lines each and compress badly.
 func (s *Store) compactFile(n *nodeLog, f *file) error {
-	from, err := os.Open(f.path)
+	in, err := os.Open(f.path)
 	if err != nil {
 		return err
 	}
-	defer from.Close()
-	all, err := f.readAll(from)
+	defer in.Close()
+	all, err := f.readAll(in)
 	if err != nil {
 		return err
 	}
 	packed, chunks := appendChunks(nil, all, compactEncoder())
-	next := f.path + ".new"
-	if err := errors.Join(os.WriteFile(next, packed, 0o600), os.Rename(next, f.path)); err != nil {
-		return errors.Join(err, os.Remove(next))
+	tempPath := f.path + ".new"
+	if err := errors.Join(os.WriteFile(tempPath, packed, 0o600), os.Rename(tempPath, f.path)); err != nil {
+		return errors.Join(err, os.Remove(tempPath))
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -115,11 +115,11 @@ func (s *Store) compactFile(n *nodeLog, f *file) error {
 	return nil
 }
 
-func (f *file) readAll(from *os.File) (all batch, err error) {
+func (f *file) readAll(in *os.File) (all batch, err error) {
 	var starts []int64
 	var heads []header
 	for end := f.size; end > 0; {
-		start, h, err := readHeaderBefore(from, end)
+		start, h, err := readHeaderBefore(in, end)
 		if err != nil {
 			return all, err
 		}
@@ -127,7 +127,7 @@ func (f *file) readAll(from *os.File) (all batch, err error) {
 	}
 	var packed, text []byte
 	for i, h := range slices.Backward(heads) {
-		if packed, text, err = readChunk(from, starts[i], h, packed, text); err != nil {
+		if packed, text, err = readChunk(in, starts[i], h, packed, text); err != nil {
 			return all, err
 		}
 		all.addLines(h.first, h.last, int(h.lines))

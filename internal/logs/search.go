@@ -20,7 +20,7 @@ type Query struct {
 	Limit int // maximum number of lines, at least 1
 	// After and Before are exclusive bounds: line IDs, or times in the same format.
 	After, Before string
-	Oldest        bool // return the oldest matches instead of the newest
+	PreferOldest  bool // return the oldest matches instead of the newest
 }
 
 // maxResultBytes limits the text in a result, because lines can be long.
@@ -28,9 +28,9 @@ const maxResultBytes = 16 << 20
 
 // SearchResult holds the matching lines, oldest first.
 type SearchResult struct {
-	Lines    []Line
-	More     bool  // the result was cut off at Limit or maxResultBytes
-	Searched int64 // lines that were scanned or skipped by their header
+	Lines         []Line
+	More          bool  // the result was cut off at Limit or maxResultBytes
+	SearchedLines int64 // lines that were scanned or skipped by their header
 }
 
 // Search returns the lines that match q. It only reads files that can contain a match.
@@ -75,14 +75,14 @@ func (s *Store) search(ctx context.Context, q Query, sources []source) (SearchRe
 	if err != nil {
 		return SearchResult{}, err
 	}
-	b := &topLines{limit: max(q.Limit, 1) + 1, oldest: q.Oldest}
+	b := &topLines{limit: max(q.Limit, 1) + 1, preferOldest: q.PreferOldest}
 	b.after, b.before = normalizeBound(q.After, true), normalizeBound(q.Before, false)
 	m.from, m.to = max(m.from, timeOfID(b.after, m.from)), min(m.to, timeOfID(b.before, m.to))
-	sources = slices.DeleteFunc(sources, func(c source) bool {
-		return !m.matchesNode(c.node.key) || c.last < m.from || c.first > m.to
+	sources = slices.DeleteFunc(sources, func(src source) bool {
+		return !m.matchesNode(src.node.key) || src.last < m.from || src.first > m.to
 	})
 	slices.SortFunc(sources, func(a, b source) int {
-		if q.Oldest {
+		if q.PreferOldest {
 			return cmp.Compare(a.first, b.first)
 		}
 		return cmp.Compare(b.last, a.last)
@@ -94,21 +94,21 @@ func (s *Store) search(ctx context.Context, q Query, sources []source) (SearchRe
 		workers.Go(func() {
 			own := *m
 			w := &searcher{top: b, m: &own}
-			for c := range work {
+			for src := range work {
 				if ctx.Err() != nil {
 					continue
 				}
-				if err := w.searchSource(ctx, c); err != nil { // the other files are still usable
-					s.Log.Warn("a file of logs is damaged: a search passes over a part of it", "file", c.file.path, "error", err)
+				if err := w.searchSource(ctx, src); err != nil { // the other files are still usable
+					s.Log.Warn("a file of logs is damaged: a search passes over a part of it", "file", src.file.path, "error", err)
 				}
 			}
 		})
 	}
-	for _, c := range sources {
-		if b.canSkip(c.header) {
+	for _, src := range sources {
+		if b.canSkip(src.header) {
 			break
 		}
-		work <- c
+		work <- src
 	}
 	close(work)
 	workers.Wait()
@@ -128,8 +128,8 @@ func timeOfID(id string, fallback int64) int64 {
 }
 
 // normalizeBound makes a query bound comparable with line IDs. As a lower bound, a bare time excludes all lines of that instant.
-func normalizeBound(id string, after bool) string {
-	if id != "" && after && !strings.Contains(id, idSeparator) {
+func normalizeBound(id string, isLower bool) string {
+	if id != "" && isLower && !strings.Contains(id, idSeparator) {
 		return id + idSeparator + "\xff"
 	}
 	return id
@@ -138,7 +138,7 @@ func normalizeBound(id string, after bool) string {
 // topLines collects the newest or oldest limit matches.
 type topLines struct {
 	limit         int
-	oldest        bool
+	preferOldest  bool
 	after, before string
 
 	mu         sync.Mutex
@@ -155,73 +155,73 @@ type hit struct {
 }
 
 // ranksBefore reports whether ID x comes before y in the requested order.
-func (b *topLines) ranksBefore(x, y string) bool { return x > y != b.oldest }
+func (t *topLines) ranksBefore(x, y string) bool { return x > y != t.preferOldest }
 
 // canSkip reports whether all lines that h describes rank after the cutoff.
-func (b *topLines) canSkip(h header) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.cutoffID == "" {
+func (t *topLines) canSkip(h header) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.cutoffID == "" {
 		return false
 	}
-	if b.oldest {
-		return h.first > b.cutoffTime
+	if t.preferOldest {
+		return h.first > t.cutoffTime
 	}
-	return h.last < b.cutoffTime
+	return h.last < t.cutoffTime
 }
 
-func (b *topLines) cutoff() string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.cutoffID
+func (t *topLines) cutoff() string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.cutoffID
 }
 
-func (b *topLines) add(lines []hit) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+func (t *topLines) add(lines []hit) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	for _, l := range lines {
-		b.size += len(l.Text) + len(l.Fields)
+		t.size += len(l.Text) + len(l.Fields)
 	}
-	if b.lines = append(b.lines, lines...); len(b.lines) >= 2*b.limit || b.size > 2*maxResultBytes {
-		b.sortAndTruncate()
+	if t.lines = append(t.lines, lines...); len(t.lines) >= 2*t.limit || t.size > 2*maxResultBytes {
+		t.sortAndTruncate()
 	}
 }
 
-func (b *topLines) sortAndTruncate() {
-	slices.SortFunc(b.lines, func(x, y hit) int {
-		if b.oldest {
+func (t *topLines) sortAndTruncate() {
+	slices.SortFunc(t.lines, func(x, y hit) int {
+		if t.preferOldest {
 			return cmp.Compare(x.id, y.id)
 		}
 		return cmp.Compare(y.id, x.id)
 	})
-	b.size = 0
-	for i, l := range b.lines {
-		if b.size += len(l.Text) + len(l.Fields); b.size > maxResultBytes && i > 0 {
-			b.limit = min(b.limit, i+1) // the extra line only signals that there are more
+	t.size = 0
+	for i, l := range t.lines {
+		if t.size += len(l.Text) + len(l.Fields); t.size > maxResultBytes && i > 0 {
+			t.limit = min(t.limit, i+1) // the extra line only signals that there are more
 		}
 	}
-	if len(b.lines) >= b.limit {
-		clear(b.lines[b.limit:])
-		b.lines = b.lines[:b.limit]
-		b.cutoffID = b.lines[b.limit-1].id
-		b.cutoffTime = timeOfID(b.cutoffID, 0)
+	if len(t.lines) >= t.limit {
+		clear(t.lines[t.limit:])
+		t.lines = t.lines[:t.limit]
+		t.cutoffID = t.lines[t.limit-1].id
+		t.cutoffTime = timeOfID(t.cutoffID, 0)
 	}
 }
 
-func (b *topLines) result() (f SearchResult) {
-	b.sortAndTruncate()
-	f.Searched, f.More = b.searched, len(b.lines) == b.limit
-	if f.More {
-		b.lines = b.lines[:b.limit-1]
+func (t *topLines) result() (res SearchResult) {
+	t.sortAndTruncate()
+	res.SearchedLines, res.More = t.searched, len(t.lines) == t.limit
+	if res.More {
+		t.lines = t.lines[:t.limit-1]
 	}
-	f.Lines = make([]Line, len(b.lines))
-	for i, l := range b.lines {
-		f.Lines[i] = l.Line
+	res.Lines = make([]Line, len(t.lines))
+	for i, l := range t.lines {
+		res.Lines[i] = l.Line
 	}
-	if !b.oldest {
-		slices.Reverse(f.Lines)
+	if !t.preferOldest {
+		slices.Reverse(res.Lines)
 	}
-	return f
+	return res
 }
 
 // searcher is one worker of a search.
@@ -232,38 +232,38 @@ type searcher struct {
 	hits         []hit
 }
 
-func (s *searcher) searchSource(ctx context.Context, c source) error {
-	if c.file == nil {
-		s.searchText(c.node.key, c.text)
+func (s *searcher) searchSource(ctx context.Context, src source) error {
+	if src.file == nil {
+		s.searchText(src.node.key, src.text)
 		return nil
 	}
-	c.node.mu.Lock()
-	path, end, newerLines := c.file.path, c.file.size, int(c.file.header.lines-c.lines)
-	from, err := os.Open(path)
-	c.node.mu.Unlock()
+	src.node.mu.Lock()
+	path, end, newerLines := src.file.path, src.file.size, int(src.file.header.lines-src.lines)
+	in, err := os.Open(path)
+	src.node.mu.Unlock()
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil // expired in the meantime
 	}
 	if err != nil {
 		return err
 	}
-	defer from.Close()
-	if s.top.oldest {
-		return s.searchOldestFirst(ctx, c.node.key, from, end, newerLines)
+	defer in.Close()
+	if s.top.preferOldest {
+		return s.searchOldestFirst(ctx, src.node.key, in, end, newerLines)
 	}
-	var damaged error
+	var firstErr error
 	for end > 0 && ctx.Err() == nil {
-		start, h, err := readHeaderBefore(from, end)
+		start, h, err := readHeaderBefore(in, end)
 		if err != nil {
 			return err
 		}
-		damaged = cmp.Or(damaged, s.searchChunk(c.node.key, from, start, h, &newerLines))
+		firstErr = cmp.Or(firstErr, s.searchChunk(src.node.key, in, start, h, &newerLines))
 		end = start
 	}
-	return damaged
+	return firstErr
 }
 
-func (s *searcher) searchOldestFirst(ctx context.Context, key string, from *os.File, end int64, newerLines int) error {
+func (s *searcher) searchOldestFirst(ctx context.Context, key string, in *os.File, end int64, newerLines int) error {
 	type piece struct {
 		start int64
 		head  header
@@ -271,25 +271,25 @@ func (s *searcher) searchOldestFirst(ctx context.Context, key string, from *os.F
 	}
 	var chunks []piece
 	for end > 0 {
-		start, h, err := readHeaderBefore(from, end)
+		start, h, err := readHeaderBefore(in, end)
 		if err != nil {
 			return err
 		}
 		chunks = append(chunks, piece{start, h, newerLines})
 		newerLines, end = max(0, newerLines-int(h.lines)), start
 	}
-	var damaged error
+	var firstErr error
 	for _, p := range slices.Backward(chunks) {
 		if ctx.Err() != nil {
 			break
 		}
-		damaged = cmp.Or(damaged, s.searchChunk(key, from, p.start, p.head, &p.late))
+		firstErr = cmp.Or(firstErr, s.searchChunk(key, in, p.start, p.head, &p.late))
 	}
-	return damaged
+	return firstErr
 }
 
 // searchChunk searches a chunk. It skips the last *newerLines lines, which arrived after the search began.
-func (s *searcher) searchChunk(key string, from *os.File, start int64, h header, newerLines *int) (err error) {
+func (s *searcher) searchChunk(key string, in *os.File, start int64, h header, newerLines *int) (err error) {
 	if *newerLines >= int(h.lines) {
 		*newerLines -= int(h.lines)
 		return nil
@@ -298,7 +298,7 @@ func (s *searcher) searchChunk(key string, from *os.File, start int64, h header,
 		s.addSearched(int(h.lines))
 		return nil
 	}
-	if s.packed, s.text, err = readChunk(from, start, h, s.packed, s.text); err != nil {
+	if s.packed, s.text, err = readChunk(in, start, h, s.packed, s.text); err != nil {
 		return err
 	}
 	text := s.text
@@ -326,7 +326,7 @@ func (s *searcher) searchText(key string, text []byte) {
 		switch {
 		case len(text) <= scanBlockSize:
 			text = nil
-		case s.top.oldest:
+		case s.top.preferOldest:
 			end := scanBlockSize + bytes.IndexByte(text[scanBlockSize:], '\n') + 1
 			part, text = text[:end], text[end:]
 		default:
@@ -338,16 +338,16 @@ func (s *searcher) searchText(key string, text []byte) {
 }
 
 func (s *searcher) searchBlock(key string, text []byte) {
-	worst := s.top.cutoff()
+	cutoffID := s.top.cutoff()
 	s.hits = s.hits[:0]
 	s.m.forEachMatch(text, func(r record) bool {
-		if worst != "" {
-			if c := strings.Compare(string(r.at), worst[:len(timeLayout)]); c != 0 && c > 0 == s.top.oldest {
+		if cutoffID != "" {
+			if c := strings.Compare(string(r.at), cutoffID[:len(timeLayout)]); c != 0 && c > 0 == s.top.preferOldest {
 				return true
 			}
 		}
 		id := string(r.at) + idSeparator + key
-		if s.top.after != "" && id <= s.top.after || s.top.before != "" && id >= s.top.before || worst != "" && !s.top.ranksBefore(id, worst) {
+		if s.top.after != "" && id <= s.top.after || s.top.before != "" && id >= s.top.before || cutoffID != "" && !s.top.ranksBefore(id, cutoffID) {
 			return true
 		}
 		s.hits = append(s.hits, hit{id, r.toLine(key)})

@@ -15,7 +15,7 @@ type socketTarget struct {
 	dial          DialFunc
 	format        func(Line) string
 	conn          net.Conn
-	closed        chan struct{} // when the peer disconnects; a later write would be lost without an error
+	closed        chan struct{} // closed when the peer disconnects; a later write would be lost without an error
 }
 
 const (

@@ -8,15 +8,15 @@ import (
 
 // Status describes the receiver and its store. Counters start at zero with the process.
 type Status struct {
-	Connections, Received, Kept, Lost, Refused int64
-	LostReason                                 string
-	Dropped                                    int64 // UDP packets dropped by the kernel
-	DroppedKnown                               bool
-	Bytes, MaxBytes                            int64
-	Oldest                                     time.Time
-	Nodes                                      []NodeUsage
-	RejectedSenders                            []RejectedSender
-	Forward                                    *ForwardStatus // nil without forwarding
+	Connections, Received, Stored, Lost, Rejected int64
+	LostReason                                    string
+	Dropped                                       int64 // UDP packets dropped by the kernel
+	DroppedKnown                                  bool
+	Bytes, MaxBytes                               int64
+	Oldest                                        time.Time
+	Nodes                                         []NodeUsage
+	RejectedSenders                               []RejectedSender
+	Forward                                       *ForwardStatus // nil without forwarding
 }
 
 // ForwardStatus describes the state of a Forwarder.
@@ -35,13 +35,13 @@ type NodeUsage struct {
 
 func (r *Receiver) Status() Status {
 	s := Status{
-		Connections: r.Connections.Load(), Received: r.Received.Load(), Kept: r.Store.Stored.Load(), Lost: r.Store.Lost.Load(),
+		Connections: r.Connections.Load(), Received: r.Received.Load(), Stored: r.Store.Stored.Load(), Lost: r.Store.Lost.Load(),
 		Bytes: r.Store.DiskUsage(), MaxBytes: r.Store.MaxBytes, Nodes: r.Store.UsageByNode(), Oldest: r.Store.OldestTime(),
 	}
-	s.RejectedSenders, s.Refused = r.RejectedSenders()
+	s.RejectedSenders, s.Rejected = r.RejectedSenders()
 	s.Dropped, s.DroppedKnown = r.DroppedPackets()
-	if why := r.Store.lostReason.Load(); why != nil {
-		s.LostReason = *why
+	if reason := r.Store.lostReason.Load(); reason != nil {
+		s.LostReason = *reason
 	}
 	if f := r.Forwarder; f != nil {
 		s.Forward = &ForwardStatus{To: f.Name, Sent: f.Sent.Load(), Lost: f.Lost.Load(), Problem: f.LastError()}
@@ -52,7 +52,7 @@ func (r *Receiver) Status() Status {
 // UsageByNode lists the nodes that have logs, sorted by name.
 func (s *Store) UsageByNode() (all []NodeUsage) {
 	for _, n := range s.allNodes() {
-		k := NodeUsage{Node: n.key, Bytes: n.diskUsage()}
+		usage := NodeUsage{Node: n.key, Bytes: n.diskUsage()}
 		n.mu.Lock()
 		last := max(n.pending.last, n.writing.last)
 		for _, f := range n.files {
@@ -60,8 +60,8 @@ func (s *Store) UsageByNode() (all []NodeUsage) {
 		}
 		n.mu.Unlock()
 		if last > 0 {
-			k.Last = time.Unix(0, last)
-			all = append(all, k)
+			usage.Last = time.Unix(0, last)
+			all = append(all, usage)
 		}
 	}
 	slices.SortFunc(all, func(a, b NodeUsage) int { return cmp.Compare(a.Node, b.Node) })
@@ -71,5 +71,5 @@ func (s *Store) UsageByNode() (all []NodeUsage) {
 // HasNode reports whether there are logs of a node with this ID or name.
 func (s *Store) HasNode(node string) bool {
 	m := matcher{nodes: []string{node}}
-	return slices.ContainsFunc(s.UsageByNode(), func(k NodeUsage) bool { return m.matchesNode(k.Node) })
+	return slices.ContainsFunc(s.UsageByNode(), func(usage NodeUsage) bool { return m.matchesNode(usage.Node) })
 }

@@ -84,15 +84,15 @@ func (s *Store) Open() error {
 		return os.MkdirAll(s.Dir, 0o700)
 	}
 	for _, d := range dirs {
-		key, bad := url.PathUnescape(d.Name())
-		if !d.IsDir() || bad != nil {
+		key, unescapeErr := url.PathUnescape(d.Name())
+		if !d.IsDir() || unescapeErr != nil {
 			continue
 		}
 		n := &nodeLog{key: key}
 		files, e := os.ReadDir(filepath.Join(s.Dir, d.Name()))
 		err = errors.Join(err, e)
 		for _, entry := range files {
-			f, e := loadFile(filepath.Join(s.Dir, d.Name(), entry.Name()))
+			f, e := loadOrRepairFile(filepath.Join(s.Dir, d.Name(), entry.Name()))
 			if err = errors.Join(err, e); f != nil {
 				n.files = append(n.files, f)
 			}
@@ -103,7 +103,7 @@ func (s *Store) Open() error {
 	return err
 }
 
-func loadFile(path string) (*file, error) {
+func loadOrRepairFile(path string) (*file, error) {
 	info, err := os.Stat(path)
 	if err != nil {
 		return nil, err
@@ -120,14 +120,14 @@ func loadFile(path string) (*file, error) {
 		return nil, err
 	}
 	defer opened.Close()
-	good, all, chunks := scanIntactChunks(opened, info.Size())
-	if good == 0 {
+	intactSize, total, chunks := scanIntactChunks(opened, info.Size())
+	if intactSize == 0 {
 		return nil, os.Remove(path)
 	}
-	if err := opened.Truncate(good); err != nil {
+	if err := opened.Truncate(intactSize); err != nil {
 		return nil, err
 	}
-	f := &file{header: all, path: path, size: good, chunks: chunks}
+	f := &file{header: total, path: path, size: intactSize, chunks: chunks}
 	return f, f.finish()
 }
 

@@ -107,7 +107,7 @@ const formTimeLayout = "2006-01-02T15:04"
 
 func (f logsFilter) toSearchQuery() (q logs.Query, err error) {
 	q = logs.Query{
-		Filter: logs.Filter{Level: f.Level}, Limit: logPageSize, Before: f.Before, After: f.After, Oldest: f.After != "" && !f.Newest,
+		Filter: logs.Filter{Level: f.Level}, Limit: logPageSize, Before: f.Before, After: f.After, PreferOldest: f.After != "" && !f.Newest,
 	}
 	if f.Node != "" {
 		q.Nodes = []string{f.Node}
@@ -255,12 +255,12 @@ func logsWarnings(s logs.Status) (all []page.Notice) {
 	if f := s.Forward; f != nil && f.Problem != "" {
 		all = append(all, page.Notice{Tone: page.Attention, Text: "Lines are not passed on to " + f.To + " at the moment: " + f.Problem, Hint: page.FormatCount(int(f.Lost), "line") + " lost so far. Others wait in memory."})
 	}
-	if s.Refused > 0 {
+	if s.Rejected > 0 {
 		from := s.RejectedSenders[0].From.String()
 		if more := len(s.RejectedSenders) - 1; more > 0 {
 			from += fmt.Sprintf(" and %d more", more)
 		}
-		all = append(all, page.Notice{Tone: page.Attention, Text: page.FormatCount(int(s.Refused), "line") + " were refused: no known server has the address " + from, Hint: "If these are your nodes, add their network to the setting `node-logs-from`."})
+		all = append(all, page.Notice{Tone: page.Attention, Text: page.FormatCount(int(s.Rejected), "line") + " were refused: no known server has the address " + from, Hint: "If these are your nodes, add their network to the setting `node-logs-from`."})
 	}
 	return all
 }
