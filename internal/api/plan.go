@@ -77,14 +77,14 @@ func toConfigDiff(d *diff.Diff, v *diff.Prediction) client.ConfigDiff {
 	})}
 	if v != nil {
 		out.Verdict = &client.Verdict{
-			TalosVersion: v.TalosVersion, Effect: string(v.Effect), Reboots: v.Reboots, Pending: v.Pending, Refused: cmp.Or(v.Refused, v.Fatal), Services: v.Services, Summary: v.Summary(),
+			TalosVersion: v.TalosVersion, Effect: string(v.Effect), Reboots: v.Reboots, Pending: v.PendingReboot, Refused: cmp.Or(v.RefusalReason, v.FatalReason), Services: v.Services, Summary: v.Summary(),
 		}
 	}
 	return out
 }
 
 func toConfigChange(c diff.Change) client.ConfigChange {
-	return client.ConfigChange{Op: string(c.Op), Path: c.Path, Old: c.Old, New: c.New, Secret: c.Secret, By: c.By}
+	return client.ConfigChange{Op: string(c.Op), Path: c.Path, Old: c.Old, New: c.New, Secret: c.Secret, By: c.SetBy}
 }
 
 func (a *api) diffMachineConfigs(ctx context.Context, in *struct {

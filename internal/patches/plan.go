@@ -308,15 +308,15 @@ func (t *Trial) compareServer(ctx context.Context, s trialServer, node runningCo
 		annotateOrigins(c.diff, made)
 	}
 	if from == FromRecords {
-		if c.diff.Fatal, c.broken = t.volumeLossReason(ctx, s, before, after.YAML); c.broken != nil {
+		if c.diff.FatalReason, c.broken = t.volumeLossReason(ctx, s, before, after.YAML); c.broken != nil {
 			return c
 		}
 	} else if !staysNode(s) {
-		c.diff.Fatal = "" // it has no data yet, or will be wiped anyway
+		c.diff.FatalReason = "" // it has no data yet, or will be wiped anyway
 	}
 
-	if c.diff.Fatal != "" && from == FromRecords && !t.nextInstall {
-		return serverComparison{broken: fatalChangeError(*s.before, c.diff.Fatal)} // a save would fail the same way
+	if c.diff.FatalReason != "" && from == FromRecords && !t.nextInstall {
+		return serverComparison{broken: fatalChangeError(*s.before, c.diff.FatalReason)} // a save would fail the same way
 	}
 	c.prediction, c.broken = diff.Predict(c.diff, after.Input.TalosVersion)
 	return c

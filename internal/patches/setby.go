@@ -23,11 +23,11 @@ func annotateOrigins(d *diff.Diff, e machineconfig.Explanation) {
 			set, taken := originsAt(e.Values, doc, c.Path), originsAt(e.Removed, doc, c.Path)
 			switch {
 			case c.Op == diff.Removed && len(taken) > 0:
-				c.By = "taken away by " + fleet.JoinTruncated(taken, maxNamesShown)
+				c.SetBy = "taken away by " + fleet.JoinTruncated(taken, maxNamesShown)
 			case c.Op == diff.Removed || len(set) == 0:
-				c.By = OnlyOnNode
+				c.SetBy = OnlyOnNode
 			default:
-				c.By = "set by " + fleet.JoinTruncated(set, maxNamesShown)
+				c.SetBy = "set by " + fleet.JoinTruncated(set, maxNamesShown)
 			}
 		}
 	}

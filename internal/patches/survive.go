@@ -39,7 +39,7 @@ func (t *Trial) SetNextInstall(yes bool) { t.nextInstall = yes }
 // records, may be meant for the next install, so the node's observed volumes count instead. A node that was never observed is
 // assumed to match current.
 func (t *Trial) volumeLossReason(ctx context.Context, s trialServer, current, after []byte) (string, error) {
-	if !staysNode(s) || diff.SameVolumes(current, after) {
+	if !staysNode(s) || diff.SameVolumeDocuments(current, after) {
 		return "", nil
 	}
 	known, err := t.observedVolumes(ctx)

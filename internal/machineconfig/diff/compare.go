@@ -24,9 +24,9 @@ func Compare(old, new, key []byte) (*Diff, error) {
 		return nil, err
 	}
 	d := &Diff{Documents: compareDocuments(a, b), MachineType: machineType(b), Incomplete: len(b) > 0 && !hasV1Alpha1(b)}
-	d.V1Alpha1 = differingUnits(a, b, d)
+	d.V1Alpha1Units = differingUnits(a, b, d)
 	if len(a) > 0 && !d.Incomplete {
-		d.Fatal = describeVolumeLosses(a, b)
+		d.FatalReason = describeVolumeLosses(a, b)
 	}
 	if len(d.Documents) > 0 {
 		newMasker(key, a, b).maskDiff(d)
@@ -40,8 +40,8 @@ func hasV1Alpha1(docs []document) bool {
 
 func machineType(docs []document) string {
 	for _, d := range docs {
-		if of := d.root.get("machine").get("type").text(); d.kind == v1alpha1Kind && (of == "controlplane" || of == "worker") {
-			return of
+		if role := d.root.get("machine").get("type").text(); d.kind == v1alpha1Kind && (role == "controlplane" || role == "worker") {
+			return role
 		}
 	}
 	return ""
@@ -57,18 +57,18 @@ func compareDocuments(a, b []document) []Document {
 
 	for _, d := range b {
 		id := d.id()
-		if twins := before[id]; len(twins) > 0 {
-			before[id] = twins[1:]
-			out = appendDocument(out, Changed, &twins[0], &d)
+		if matches := before[id]; len(matches) > 0 {
+			before[id] = matches[1:]
+			out = appendDocument(out, Changed, &matches[0], &d)
 			continue
 		}
 		out = appendDocument(out, Added, nil, &d)
 	}
 
 	for _, d := range a {
-		if lost := before[d.id()]; len(lost) > 0 {
-			before[d.id()] = lost[1:]
-			out = appendDocument(out, Removed, &lost[0], nil)
+		if unmatched := before[d.id()]; len(unmatched) > 0 {
+			before[d.id()] = unmatched[1:]
+			out = appendDocument(out, Removed, &unmatched[0], nil)
 		}
 	}
 
@@ -82,12 +82,12 @@ func compareDocuments(a, b []document) []Document {
 // appendMoved appends a Moved entry if the documents of a kind changed their order.
 func appendMoved(out []Document, kind string, a, b []document) []Document {
 	before, after := documentNames(kind, a), documentNames(kind, b)
-	stayed := slices.DeleteFunc(slices.Clone(before), func(n string) bool { return !slices.Contains(after, n) })
-	stay := slices.DeleteFunc(slices.Clone(after), func(n string) bool { return !slices.Contains(before, n) })
-	if slices.Equal(stayed, stay) {
+	oldOrder := slices.DeleteFunc(slices.Clone(before), func(n string) bool { return !slices.Contains(after, n) })
+	newOrder := slices.DeleteFunc(slices.Clone(after), func(n string) bool { return !slices.Contains(before, n) })
+	if slices.Equal(oldOrder, newOrder) {
 		return out
 	}
-	change := Change{Op: Moved, Old: toAnySlice(stayed), New: toAnySlice(stay)}
+	change := Change{Op: Moved, Old: toAnySlice(oldOrder), New: toAnySlice(newOrder)}
 	return append(out, Document{Kind: kind, APIVersion: "v1alpha1", Op: Moved, Changes: []Change{change}})
 }
 
@@ -177,8 +177,8 @@ type comparer struct {
 
 func (c *comparer) done() bool { return c.stopAtFirst && len(c.changes) > 0 }
 
-func (c *comparer) record(s *shape, p location, a, b *value) {
-	change := Change{Op: Changed, Path: p.path, Field: p.field}
+func (c *comparer) record(s *shape, loc location, a, b *value) {
+	change := Change{Op: Changed, Path: loc.path, Field: loc.field}
 	switch {
 	case b.isNull():
 		change.Op = Removed
@@ -194,56 +194,56 @@ func (c *comparer) record(s *shape, p location, a, b *value) {
 }
 
 // compareValue compares two values of shape s. A nil value is absent.
-func (c *comparer) compareValue(s *shape, p location, a, b *value) {
+func (c *comparer) compareValue(s *shape, loc location, a, b *value) {
 	if c.done() || a == b || a.isNull() && b.isNull() || s.isUnset(a) && s.isUnset(b) {
 		return
 	}
-	if !c.compareChildren(s, p, a, b) && !sameLeaf(s, a, b) {
-		c.record(s, p, a, b)
+	if !c.compareChildren(s, loc, a, b) && !sameLeaf(s, a, b) {
+		c.record(s, loc, a, b)
 	}
 }
 
 // compareChildren descends into maps and lists, even if one side is absent, so that each field and element becomes its own
 // change. It reports whether it could descend.
-func (c *comparer) compareChildren(s *shape, p location, a, b *value) bool {
-	form := s.modeOrFree()
-	alone := form == modeObject || form == modeMap || form == modeList && s.list != listRule{}
+func (c *comparer) compareChildren(s *shape, loc location, a, b *value) bool {
+	mode := s.modeOrFree()
+	allowAbsent := mode == modeObject || mode == modeMap || mode == modeList && s.list != listRule{}
 	x, y := a, b
-	if alone && a.isNull() {
+	if allowAbsent && a.isNull() {
 		x = &value{kind: b.kind}
 	}
-	if alone && b.isNull() {
+	if allowAbsent && b.isNull() {
 		y = &value{kind: a.kind}
 	}
 	count := len(c.changes)
 	switch {
-	case form != modeLeaf && form != modeList && areKind(kindDict, x, y):
-		c.compareObject(s, p, x, y)
-	case form != modeLeaf && form != modeMap && form != modeObject && areKind(kindList, x, y):
-		c.compareList(s, p, x, y)
+	case mode != modeLeaf && mode != modeList && bothOfKind(kindDict, x, y):
+		c.compareObject(s, loc, x, y)
+	case mode != modeLeaf && mode != modeMap && mode != modeObject && bothOfKind(kindList, x, y):
+		c.compareList(s, loc, x, y)
 	default:
 		return false
 	}
 	if (x != a || y != b) && len(c.changes) == count {
-		c.record(s, p, a, b) // only its presence matters, as with nodeID: {}
+		c.record(s, loc, a, b) // only its presence matters, as with nodeID: {}
 	}
 	return true
 }
 
 func isKind(kind valueKind, v *value) bool { return v != nil && v.kind == kind }
 
-func areKind(kind valueKind, a, b *value) bool { return isKind(kind, a) && isKind(kind, b) }
+func bothOfKind(kind valueKind, a, b *value) bool { return isKind(kind, a) && isKind(kind, b) }
 
 // compareObject compares key by key: first the known fields in the library's order, then the others by name.
-func (c *comparer) compareObject(s *shape, p location, a, b *value) {
+func (c *comparer) compareObject(s *shape, loc location, a, b *value) {
 	for _, key := range unionKeys(s, a, b) {
-		if p.path == "" && (key == "kind" || key == "apiVersion" || key == "name") && (s == nil || s.fields["kind"] != nil) {
+		if loc.path == "" && (key == "kind" || key == "apiVersion" || key == "name") && (s == nil || s.fields["kind"] != nil) {
 			continue // these identify the document
 		}
 		if x, y := a.get(key), b.get(key); s != nil && s.mode == modeMap && (x == nil) != (y == nil) {
-			c.recordEntry(s.elem, p.child(key, s), x, y)
+			c.recordEntry(s.elem, loc.child(key, s), x, y)
 		} else {
-			c.compareValue(s.field(key), p.child(key, s), x, y)
+			c.compareValue(s.field(key), loc.child(key, s), x, y)
 		}
 		if c.done() {
 			return
@@ -252,14 +252,14 @@ func (c *comparer) compareObject(s *shape, p location, a, b *value) {
 }
 
 // recordEntry records a key that only one map has. That counts as a change even if its value is empty.
-func (c *comparer) recordEntry(s *shape, p location, a, b *value) {
+func (c *comparer) recordEntry(s *shape, loc location, a, b *value) {
 	empty := &value{kind: kindDict}
 	if a == nil && b.isNull() {
 		b = empty
 	} else if b == nil && a.isNull() {
 		a = empty
 	}
-	c.record(s, p, a, b)
+	c.record(s, loc, a, b)
 }
 
 func unionKeys(s *shape, a, b *value) []string {

@@ -30,8 +30,8 @@ func TestTheSameConfigWrittenInAnotherWayIsNoDifference(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				if !d.Empty() || len(d.V1Alpha1) > 0 {
-					t.Errorf("%s %s %s:\n%s%v", v.talos, of, how, diff.Format(d, nil), d.V1Alpha1)
+				if !d.Empty() || len(d.V1Alpha1Units) > 0 {
+					t.Errorf("%s %s %s:\n%s%v", v.talos, of, how, diff.Format(d, nil), d.V1Alpha1Units)
 				}
 				if u, err := diff.Unified(text, other); u != "" || err != nil {
 					t.Errorf("%s %s %s: %v\n%s", v.talos, of, how, err, u)
@@ -57,7 +57,7 @@ func reverseExceptAuthorizers(t *testing.T, text []byte) []byte {
 
 const versionLine = "version: v1alpha1\n"
 
-func TestWhatMeansTheSameIsNoDifference(t *testing.T) {
+func TestEquivalentValuesAreNoDifference(t *testing.T) {
 	for _, tc := range []struct{ why, a, b string }{
 		{"a duration", "machine: {time: {bootTimeout: 60s}}", "machine: {time: {bootTimeout: 1m0s}}"},
 		{"quotes of a text", `machine: {sysctls: {a: "1"}}`, "machine: {sysctls: {a: '1'}}"},
@@ -98,7 +98,7 @@ func TestWhatMeansTheSameIsNoDifference(t *testing.T) {
 	}
 }
 
-func TestEachDifferenceIsItsField(t *testing.T) {
+func TestEachDifferenceNamesItsField(t *testing.T) {
 	for _, tc := range []struct{ why, a, b, want string }{
 		{"a field of an interface", "machine: {network: {interfaces: [{interface: a}, {interface: eth0, mtu: 1500}]}}", "machine: {network: {interfaces: [{interface: eth0, mtu: 1400}, {interface: a}]}}", "~ machine.network.interfaces[eth0].mtu machine.network.interfaces[].mtu 1500 1400"},
 		{"a key with dots", "machine: {sysctls: {net.core.somaxconn: '1'}}", "machine: {sysctls: {net.core.somaxconn: '2'}}", `~ machine.sysctls["net.core.somaxconn"] machine.sysctls.* "1" "2"`},
@@ -146,7 +146,7 @@ func formatOneLine(d *diff.Diff) string {
 	return strings.Join(docs, " | ")
 }
 
-func TestNothingComparesAsNoDocuments(t *testing.T) {
+func TestEmptyTextComparesAsNoDocuments(t *testing.T) {
 	all := controlPlaneConfig(t, "v1.14.1")
 	d, err := diff.Compare(nil, all, nil)
 	if err != nil {
@@ -165,8 +165,8 @@ func TestNothingComparesAsNoDocuments(t *testing.T) {
 	}
 }
 
-func TestWhatIsNoConfigIsInvalid(t *testing.T) {
-	for why, text := range map[string]string{
+func TestMalformedConfigIsInvalid(t *testing.T) {
+	for reason, text := range map[string]string{
 		"no YAML":            "a: [",
 		"a text":             "hello",
 		"a list":             "- a",
@@ -177,7 +177,7 @@ func TestWhatIsNoConfigIsInvalid(t *testing.T) {
 	} {
 		_, err := diff.Compare([]byte("a: b"), []byte(text), nil)
 		if fleet.KindOf(err) != fleet.Invalid || err == nil {
-			t.Errorf("%s: %v", why, err)
+			t.Errorf("%s: %v", reason, err)
 		}
 	}
 }
@@ -201,7 +201,7 @@ func TestNoConfigTakesForever(t *testing.T) {
 		return b.String()
 	}
 	nest := func(n int, in string) string { return strings.Repeat("[x, ", n) + in + strings.Repeat("]", n) }
-	for why, sides := range map[string][2]string{
+	for reason, sides := range map[string][2]string{
 		"lists in lists":    {"a: " + nest(190, "1"), "a: " + nest(190, "2")},
 		"other lists":       {"a: " + nest(190, "{b: 1}"), "a: " + nest(190, "{b: 2}")},
 		"many SANs":         {versionLine + "machine: {certSANs: [" + many(20_000, "a%d, ") + "]}", versionLine + "machine: {certSANs: [" + many(20_000, "b%d, ") + "]}"},
@@ -213,7 +213,7 @@ func TestNoConfigTakesForever(t *testing.T) {
 		start := time.Now()
 		d := compare(t, sides[0], sides[1])
 		if diff.Format(d, nil) == "" || time.Since(start) > 20*time.Second {
-			t.Errorf("%s: %v", why, time.Since(start))
+			t.Errorf("%s: %v", reason, time.Since(start))
 		}
 	}
 }

@@ -14,10 +14,10 @@ const (
 type Diff struct {
 	Documents []Document `json:"documents"`
 
-	// V1Alpha1 lists the fields of the v1alpha1 document that differ for Talos' own reboot check: machine, machine.X,
+	// V1Alpha1Units lists the fields of the v1alpha1 document that differ for Talos' own reboot check: machine, machine.X,
 	// machine.features.X, cluster, debug, persist and version. That check compares Go values, so it also sees the order of
 	// machine.files, or files: [] in place of nothing. Such differences in form appear here but not in Documents.
-	V1Alpha1 []string `json:"v1alpha1,omitempty"`
+	V1Alpha1Units []string `json:"v1alpha1,omitempty"`
 
 	// MachineType is the node's role in the new config: controlplane, worker, or "" if unspecified.
 	MachineType string `json:"machineType,omitempty"`
@@ -25,8 +25,8 @@ type Diff struct {
 	// Incomplete is set if the new config has no v1alpha1 document. A running node rejects such a config.
 	Incomplete bool `json:"incomplete,omitempty"`
 
-	// Fatal is the reason why a node running the old config would not survive its next boot with the new config, or "".
-	Fatal string `json:"fatal,omitempty"`
+	// FatalReason is the reason why a node running the old config would not survive its next boot with the new config, or "".
+	FatalReason string `json:"fatal,omitempty"`
 }
 
 // Document is a config document that differs.
@@ -46,7 +46,7 @@ type Change struct {
 	Old    any    `json:"old,omitempty"`
 	New    any    `json:"new,omitempty"`
 	Secret bool   `json:"secret,omitempty"` // Old and New hold only fingerprints
-	By     string `json:"by,omitempty"`     // origin of the value, for display; empty unless the caller fills it in
+	SetBy  string `json:"by,omitempty"`     // origin of the value, for display; empty unless the caller fills it in
 }
 
 // Empty reports whether both configs mean the same.

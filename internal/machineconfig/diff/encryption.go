@@ -22,10 +22,10 @@ type volumeLoss struct{ volume, message string }
 // internal/app/machined/pkg/controllers/block/internal/volumes. STATE holds the config itself, so Talos immediately stores its
 // encryption settings outside the volume.
 func findVolumeLosses(before, after []document) (all []volumeLoss) {
-	was, is := systemEncryption(before), systemEncryption(after)
+	oldEnc, newEnc := systemEncryption(before), systemEncryption(after)
 	for _, v := range systemVolumes {
-		if why := was[v.name].cannotOpenReason(is[v.name]); why != "" {
-			all = append(all, volumeLoss{v.name, v.name + " " + why + ": " + v.then})
+		if reason := oldEnc[v.name].cannotOpenReason(newEnc[v.name]); reason != "" {
+			all = append(all, volumeLoss{v.name, v.name + " " + reason + ": " + v.then})
 		}
 	}
 	for _, v := range lostDataVolumes(before, after) {
@@ -55,8 +55,8 @@ type encryption struct {
 
 // cannotOpenReason returns why a volume encrypted with e cannot be opened with target, or "" if it can.
 func (e encryption) cannotOpenReason(target encryption) string {
-	if why := e.mismatchReason(target); why != "" || target.provider == "" {
-		return why
+	if reason := e.mismatchReason(target); reason != "" || target.provider == "" {
+		return reason
 	}
 	if !e.sharesKeyWith(target) {
 		return "is encrypted with other keys, and none of them would be left to open it"
@@ -96,8 +96,8 @@ func (e encryption) sharesKeyWith(target encryption) bool {
 // systemEncryption returns the encryption of each system volume, from its document or from the equivalent v1alpha1 field.
 func systemEncryption(docs []document) map[string]encryption {
 	out := map[string]encryption{}
-	set := func(name string, by *value) {
-		if e := parseEncryption(by); e.provider != "" {
+	set := func(name string, section *value) {
+		if e := parseEncryption(section); e.provider != "" {
 			out[name] = e
 		}
 	}

@@ -26,8 +26,8 @@ func FatalReason(running, current, next []byte) (string, error) {
 	})), nil
 }
 
-// SameVolumes is a fast check of whether the volume documents of two configs are byte-identical.
-func SameVolumes(a, b []byte) bool {
+// SameVolumeDocuments is a fast check of whether the volume documents of two configs are byte-identical.
+func SameVolumeDocuments(a, b []byte) bool {
 	return bytes.Equal(filterVolumeDocuments(a), filterVolumeDocuments(b))
 }
 

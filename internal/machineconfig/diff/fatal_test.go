@@ -9,7 +9,7 @@ import (
 )
 
 // The settings may have differed from the node for a long time. A change is fatal only if the node itself loses a volume through it.
-func TestAChangeIsJudgedByWhatTheNodeHas(t *testing.T) {
+func TestFatalReasonDependsOnTheRunningConfig(t *testing.T) {
 	const (
 		a, b  = "{slot: 0, nodeID: {}}", "{slot: 1, tpm: {}}"
 		state = "machine: {type: worker, token: hush, systemDiskEncryption: {state: {provider: luks2, keys: [" + a + "]}}}"
@@ -32,9 +32,9 @@ func TestAChangeIsJudgedByWhatTheNodeHas(t *testing.T) {
 			t.Errorf("%s: of the volumes is known %q, %v", tc.why, part, err)
 		}
 		for _, runs := range []string{tc.runs, string(part)} {
-			why, err := diff.FatalReason([]byte(runs), []byte(tc.now), []byte(tc.next))
-			if err != nil || (why == "") != (tc.want == "") || !strings.HasPrefix(why, tc.want) || strings.Contains(why, ";") {
-				t.Errorf("%s: %q, %v, want %q", tc.why, why, err, tc.want)
+			reason, err := diff.FatalReason([]byte(runs), []byte(tc.now), []byte(tc.next))
+			if err != nil || (reason == "") != (tc.want == "") || !strings.HasPrefix(reason, tc.want) || strings.Contains(reason, ";") {
+				t.Errorf("%s: %q, %v, want %q", tc.why, reason, err, tc.want)
 			}
 		}
 	}

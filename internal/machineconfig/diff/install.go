@@ -30,15 +30,15 @@ func PreserveInstall(old, new []byte, hostName string) ([]byte, error) {
 	for _, d := range docs {
 		changed = preserveMachineInstall(from, d) || changed
 	}
-	was, is := slices.IndexFunc(from, isInstallDocument), slices.IndexFunc(docs, isInstallDocument)
+	oldIndex, newIndex := slices.IndexFunc(from, isInstallDocument), slices.IndexFunc(docs, isInstallDocument)
 	switch {
-	case was < 0 && is < 0:
-	case is < 0:
-		docs, changed = append(docs, from[was]), true
-	case was < 0:
-		docs, changed = slices.Delete(docs, is, is+1), true
+	case oldIndex < 0 && newIndex < 0:
+	case newIndex < 0:
+		docs, changed = append(docs, from[oldIndex]), true
+	case oldIndex < 0:
+		docs, changed = slices.Delete(docs, newIndex, newIndex+1), true
 	default:
-		docs[is], changed = from[was], true
+		docs[newIndex], changed = from[oldIndex], true
 	}
 	if !changed {
 		return new, nil
@@ -63,17 +63,17 @@ const hostnameKind = "HostnameConfig"
 // changed docs.
 func preserveHostname(from, docs []*yaml.Node, name string) ([]*yaml.Node, bool) {
 	field, doc := findHostname(from)
-	ourField, ourDoc := findHostname(docs)
-	was, is := cmp.Or(nodeValue(field), nodeValue(schema.Lookup(doc, "hostname"))), cmp.Or(nodeValue(ourField), nodeValue(schema.Lookup(ourDoc, "hostname")))
-	inOneWay := nodeValue(field) == nodeValue(ourField) && (doc == nil) == (ourDoc == nil)
-	if is != name || was != "" && was != name || was != "" && inOneWay {
+	newField, newDoc := findHostname(docs)
+	oldName, newName := cmp.Or(nodeValue(field), nodeValue(schema.Lookup(doc, "hostname"))), cmp.Or(nodeValue(newField), nodeValue(schema.Lookup(newDoc, "hostname")))
+	sameForm := nodeValue(field) == nodeValue(newField) && (doc == nil) == (newDoc == nil)
+	if newName != name || oldName != "" && oldName != name || oldName != "" && sameForm {
 		return docs, false
 	}
 	if registersFQDN(docs) && !registersFQDN(from) { // a name from DHCP may have a domain, which would rename the node
 		return docs, false
 	}
 
-	docs = slices.DeleteFunc(docs, func(d *yaml.Node) bool { return d == ourDoc })
+	docs = slices.DeleteFunc(docs, func(d *yaml.Node) bool { return d == newDoc })
 	if doc != nil {
 		docs = append(docs, doc)
 	}
@@ -82,7 +82,7 @@ func preserveHostname(from, docs []*yaml.Node, name string) ([]*yaml.Node, bool)
 		case documentKind(d) != "" || schema.Lookup(d, "machine") == nil:
 		case field != nil:
 			setKey(ensureMapping(ensureMapping(d, "machine"), "network"), "hostname", field)
-		case ourField != nil:
+		case newField != nil:
 			deleteKey(schema.Lookup(d, "machine", "network"), "hostname")
 		}
 	}
@@ -115,25 +115,25 @@ func preserveMachineInstall(from []*yaml.Node, d *yaml.Node) (changed bool) {
 	if i < 0 || documentKind(d) != "" || schema.Lookup(d, "machine") == nil {
 		return false
 	}
-	was, is := schema.Lookup(from[i], "machine", "install"), schema.Lookup(d, "machine", "install")
-	if was == nil && is == nil {
+	oldInstall, newInstall := schema.Lookup(from[i], "machine", "install"), schema.Lookup(d, "machine", "install")
+	if oldInstall == nil && newInstall == nil {
 		return false
 	}
 
-	is = ensureMapping(ensureMapping(d, "machine"), "install")
+	newInstall = ensureMapping(ensureMapping(d, "machine"), "install")
 	for _, key := range []string{"disk", "diskSelector", "wipe", "image"} {
-		a, b := schema.Lookup(was, key), schema.Lookup(is, key)
+		a, b := schema.Lookup(oldInstall, key), schema.Lookup(newInstall, key)
 		switch {
 		case a == nil && b == nil:
 			continue
 		case a == nil:
-			deleteKey(is, key)
+			deleteKey(newInstall, key)
 		default:
-			setKey(is, key, a)
+			setKey(newInstall, key, a)
 		}
 		changed = true
 	}
-	if len(is.Content) == 0 {
+	if len(newInstall.Content) == 0 {
 		deleteKey(schema.Lookup(d, "machine"), "install")
 	}
 	return changed

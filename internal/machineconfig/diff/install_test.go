@@ -9,7 +9,7 @@ import (
 )
 
 // An installed node never reads its install section again, so it does not count as a difference.
-func TestANodeKeepsWhatItSaysOfItsInstall(t *testing.T) {
+func TestInstallSettingsOfANodeArePreserved(t *testing.T) {
 	const (
 		factory    = "factory.talos.dev/metal-installer/" + fleet.VanillaSchematic
 		extensions = "factory.talos.dev/installer/ce4c980550dd2ab1b17bbf2b08801c7eb59418eafe8f279833297925d67c7515"

@@ -72,7 +72,7 @@ func sameLeaf(s *shape, a, b *value) bool {
 	if a.isNull() != b.isNull() {
 		return false
 	}
-	if areKind(kindScalar, a, b) && a.node.Value == b.node.Value && a.node.ShortTag() == b.node.ShortTag() {
+	if bothOfKind(kindScalar, a, b) && a.node.Value == b.node.Value && a.node.ShortTag() == b.node.ShortTag() {
 		return true
 	}
 	typ := reflect.TypeFor[any]()
@@ -80,7 +80,7 @@ func sameLeaf(s *shape, a, b *value) bool {
 		typ = s.typ
 	}
 	x, y := reflect.New(typ), reflect.New(typ)
-	if decode(a, x) != nil || decode(b, y) != nil {
+	if safeDecode(a, x) != nil || safeDecode(b, y) != nil {
 		return false
 	}
 	if s != nil && s.trimLeading {
@@ -91,7 +91,7 @@ func sameLeaf(s *shape, a, b *value) bool {
 
 var errUnreadable = errors.New("unreadable")
 
-func decode(v *value, into reflect.Value) (err error) {
+func safeDecode(v *value, into reflect.Value) (err error) {
 	defer func() { // some of the library's decoders panic on invalid text
 		if p := recover(); p != nil {
 			err = errUnreadable

@@ -74,7 +74,7 @@ func truncateStrings(v any) any {
 		return out
 	case string:
 		if len(v) > maxInlineWidth && !strings.Contains(v, "\n") {
-			return quote(v)
+			return quoteAndTruncate(v)
 		}
 	}
 	return v

@@ -15,7 +15,7 @@ type listRule struct {
 }
 
 // compareList compares two non-nil lists.
-func (c *comparer) compareList(s *shape, p location, a, b *value) {
+func (c *comparer) compareList(s *shape, loc location, a, b *value) {
 	var rule listRule
 	var elem *shape
 	if s != nil && s.mode == modeList {
@@ -24,32 +24,32 @@ func (c *comparer) compareList(s *shape, p location, a, b *value) {
 		rule = listRule{key: "name", ordered: true} // the Kubernetes convention, for plain YAML
 	}
 	switch {
-	case rule.key != "" && c.compareByKey(rule, s, elem, p, a, b):
+	case rule.key != "" && c.compareByKey(rule, s, elem, loc, a, b):
 	case rule.set:
-		c.compareSet(s, elem, p, a, b)
+		c.compareSet(s, elem, loc, a, b)
 	default:
-		c.compareSequence(elem, s, p, a, b)
+		c.compareSequence(elem, s, loc, a, b)
 	}
 }
 
 // compareSet records the elements added to and removed from an unordered list.
-func (c *comparer) compareSet(s, elem *shape, p location, a, b *value) {
-	p = p.item("", s)
-	left, came := dropCommonScalars(a.items, b.items)
-	pairs := len(left) * len(came)
-	for _, y := range came {
+func (c *comparer) compareSet(s, elem *shape, loc location, a, b *value) {
+	loc = loc.item("", s)
+	removed, added := dropCommonScalars(a.items, b.items)
+	pairs := len(removed) * len(added)
+	for _, y := range added {
 		i := -1
 		if pairs <= maxElementPairs {
-			i = slices.IndexFunc(left, func(x *value) bool { return equal(elem, x, y) })
+			i = slices.IndexFunc(removed, func(x *value) bool { return equal(elem, x, y) })
 		}
 		if i < 0 {
-			c.record(elem, p, nil, y)
+			c.record(elem, loc, nil, y)
 			continue
 		}
-		left = slices.Delete(left, i, i+1)
+		removed = slices.Delete(removed, i, i+1)
 	}
-	for _, x := range left {
-		c.record(elem, p, x, nil)
+	for _, x := range removed {
+		c.record(elem, loc, x, nil)
 	}
 }
 
@@ -87,7 +87,7 @@ func dropCommonScalars(a, b []*value) (onlyA, onlyB []*value) {
 }
 
 // compareByKey matches elements by their key. It returns false, without recording anything, unless every element has a unique key.
-func (c *comparer) compareByKey(rule listRule, s, elem *shape, p location, a, b *value) bool {
+func (c *comparer) compareByKey(rule listRule, s, elem *shape, loc location, a, b *value) bool {
 	before, ok := indexByKey(rule.key, a)
 	if !ok {
 		return false
@@ -97,27 +97,27 @@ func (c *comparer) compareByKey(rule listRule, s, elem *shape, p location, a, b 
 		return false
 	}
 
-	var stayed, stay []string
+	var oldOrder, newOrder []string
 	for _, key := range after.keys {
 		x, y := before.dict[key], after.dict[key]
 		if x == nil {
-			c.record(elem, p.item(key, s), nil, y)
+			c.record(elem, loc.item(key, s), nil, y)
 			continue
 		}
-		stay = append(stay, key)
-		c.compareValue(elem, p.item(key, s), x, y)
+		newOrder = append(newOrder, key)
+		c.compareValue(elem, loc.item(key, s), x, y)
 	}
 
 	for _, key := range before.keys {
 		if after.dict[key] == nil {
-			c.record(elem, p.item(key, s), before.dict[key], nil)
+			c.record(elem, loc.item(key, s), before.dict[key], nil)
 			continue
 		}
-		stayed = append(stayed, key)
+		oldOrder = append(oldOrder, key)
 	}
 
-	if rule.ordered && !slices.Equal(stayed, stay) {
-		c.changes = append(c.changes, Change{Op: Moved, Path: p.path, Field: p.field, Old: toAnySlice(stayed), New: toAnySlice(stay)})
+	if rule.ordered && !slices.Equal(oldOrder, newOrder) {
+		c.changes = append(c.changes, Change{Op: Moved, Path: loc.path, Field: loc.field, Old: toAnySlice(oldOrder), New: toAnySlice(newOrder)})
 	}
 	return true
 }
@@ -135,7 +135,7 @@ func indexByKey(key string, v *value) (*value, bool) {
 	out := &value{kind: kindDict, dict: make(map[string]*value, len(v.items))}
 	for _, item := range v.items {
 		name := item.elementKey(key)
-		if _, twice := out.dict[name]; name == "" || twice {
+		if _, duplicate := out.dict[name]; name == "" || duplicate {
 			return nil, false
 		}
 		out.keys = append(out.keys, name)
@@ -155,17 +155,17 @@ func (v *value) elementKey(key string) string {
 	}
 
 	for _, alternative := range strings.Split(key, "|") {
-		at := v
+		node := v
 		for _, step := range strings.Split(alternative, ".") {
-			at = at.get(step)
+			node = node.get(step)
 		}
-		if at == nil {
+		if node == nil {
 			continue
 		}
-		if at.kind == kindScalar {
-			return at.text()
+		if node.kind == kindScalar {
+			return node.text()
 		}
-		if name := at.joinScalarFields(); name != "" {
+		if name := node.joinScalarFields(); name != "" {
 			return name
 		}
 	}
@@ -191,24 +191,24 @@ func (v *value) joinScalarFields() string {
 const maxElementPairs = 40_000
 
 // compareSequence compares ordered lists. A list of scalars yields one change; other lists yield one change per element.
-func (c *comparer) compareSequence(elem, s *shape, p location, a, b *value) {
+func (c *comparer) compareSequence(elem, s *shape, loc location, a, b *value) {
 	if slices.EqualFunc(a.items, b.items, func(x, y *value) bool { return equal(elem, x, y) }) {
 		return
 	}
 	if c.stopAtFirst || allScalars(a) && allScalars(b) {
-		c.record(s, p, a, b)
+		c.record(s, loc, a, b)
 		return
 	}
 	i, j := 0, 0
 	for _, pair := range append(commonElements(elem, a.items, b.items), [2]int{len(a.items), len(b.items)}) {
 		for ; i < pair[0] && j < pair[1]; i, j = i+1, j+1 {
-			c.compareValue(elem, p.item(strconv.Itoa(j), s), a.items[i], b.items[j])
+			c.compareValue(elem, loc.item(strconv.Itoa(j), s), a.items[i], b.items[j])
 		}
 		for ; i < pair[0]; i++ {
-			c.record(elem, p.item(strconv.Itoa(i), s), a.items[i], nil)
+			c.record(elem, loc.item(strconv.Itoa(i), s), a.items[i], nil)
 		}
 		for ; j < pair[1]; j++ {
-			c.record(elem, p.item(strconv.Itoa(j), s), nil, b.items[j])
+			c.record(elem, loc.item(strconv.Itoa(j), s), nil, b.items[j])
 		}
 		i, j = pair[0]+1, pair[1]+1
 	}
@@ -232,12 +232,12 @@ func longestCommonSubsequence(n, m int, same func(i, j int) bool) [][2]int {
 	length := make([]int32, (n+1)*(m+1))
 	for i := n - 1; i >= 0; i-- {
 		for j := m - 1; j >= 0; j-- {
-			at := i*(m+1) + j
+			cell := i*(m+1) + j
 			if same(i, j) {
-				eq[i*m+j], length[at] = true, length[at+m+2]+1
+				eq[i*m+j], length[cell] = true, length[cell+m+2]+1
 				continue
 			}
-			length[at] = max(length[at+1], length[at+m+1])
+			length[cell] = max(length[cell+1], length[cell+m+1])
 		}
 	}
 

@@ -25,20 +25,20 @@ func (l luksFile) run(stdin string, args ...string) error {
 }
 
 func (l luksFile) canOpen(key string) bool {
-	slot, is, _ := strings.Cut(key, ":")
-	return l.run(is, "open", "--test-passphrase", "--key-slot", slot, l.file) == nil
+	slot, passphrase, _ := strings.Cut(key, ":")
+	return l.run(passphrase, "open", "--test-passphrase", "--key-slot", slot, l.file) == nil
 }
 
 // addKey adds key to its slot, using opener to unlock the file.
 func (l luksFile) addKey(opener, key string) {
 	l.t.Helper()
-	_, by, _ := strings.Cut(opener, ":")
-	slot, is, _ := strings.Cut(key, ":")
+	_, openerPassphrase, _ := strings.Cut(opener, ":")
+	slot, passphrase, _ := strings.Cut(key, ":")
 	file := filepath.Join(l.t.TempDir(), "key")
-	if err := os.WriteFile(file, []byte(is), 0o600); err != nil {
+	if err := os.WriteFile(file, []byte(passphrase), 0o600); err != nil {
 		l.t.Fatal(err)
 	}
-	if err := l.run(by, "luksAddKey", "--key-slot", slot, "--pbkdf", "pbkdf2", "--pbkdf-force-iterations", "1000", l.file, file); err != nil {
+	if err := l.run(openerPassphrase, "luksAddKey", "--key-slot", slot, "--pbkdf", "pbkdf2", "--pbkdf-force-iterations", "1000", l.file, file); err != nil {
 		l.t.Fatalf("add %s by %s: %v", key, opener, err)
 	}
 }
@@ -51,14 +51,14 @@ func (l luksFile) boot(keys []string) {
 	if i < 0 {
 		l.t.Fatalf("none of %v opens the disk: the node would not come back", keys)
 	}
-	_, by, _ := strings.Cut(keys[i], ":")
+	_, passphrase, _ := strings.Cut(keys[i], ":")
 	for slot := range 8 {
 		name := string(rune('0' + slot))
 		j := slices.IndexFunc(keys, func(k string) bool { return strings.HasPrefix(k, name+":") })
 		if j == i || j >= 0 && l.canOpen(keys[j]) {
 			continue
 		}
-		_ = l.run(by, "luksKillSlot", l.file, name) // the slot may be empty
+		_ = l.run(passphrase, "luksKillSlot", l.file, name) // the slot may be empty
 		if j >= 0 {
 			l.addKey(keys[i], keys[j])
 		}

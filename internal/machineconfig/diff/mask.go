@@ -74,8 +74,8 @@ func (m *masker) maskDiff(d *Diff) {
 			m.maskChange(&doc.Changes[j])
 		}
 	}
-	for i, unit := range d.V1Alpha1 {
-		d.V1Alpha1[i] = m.maskText(unit)
+	for i, unit := range d.V1Alpha1Units {
+		d.V1Alpha1Units[i] = m.maskText(unit)
 	}
 }
 

@@ -115,16 +115,16 @@ func TestADiffListsExactlyWhatAPatchChanged(t *testing.T) {
 
 // pathsMatch reports whether each path in got lies under a path in want, and each path in want is hit.
 func pathsMatch(got, want []string) bool {
-	of := func(path, field string) bool {
+	isUnder := func(path, field string) bool {
 		return path == field || strings.HasPrefix(path, field+".") || strings.HasPrefix(path, field+"[")
 	}
 	for _, g := range got {
-		if !slices.ContainsFunc(want, func(w string) bool { return of(g, w) }) {
+		if !slices.ContainsFunc(want, func(w string) bool { return isUnder(g, w) }) {
 			return false
 		}
 	}
 	for _, w := range want {
-		if !slices.ContainsFunc(got, func(g string) bool { return of(g, w) }) {
+		if !slices.ContainsFunc(got, func(g string) bool { return isUnder(g, w) }) {
 			return false
 		}
 	}

@@ -81,9 +81,9 @@ func newRedactor(secrets []string, label func(secret string) string) *Redactor {
 			// matches across YAML folding, block scalars and comments
 			r.patterns = append(r.patterns, secretPattern{regexp.MustCompile(strings.Join(words, `(?:\s|\\n|\\r|#)+`)), label(secret)})
 		}
-		for _, form := range secretVariants(secret) {
-			if _, twice := known[form]; len(form) > maxShortSecretLen && !twice {
-				known[form] = label(secret)
+		for _, variant := range secretVariants(secret) {
+			if _, duplicate := known[variant]; len(variant) > maxShortSecretLen && !duplicate {
+				known[variant] = label(secret)
 			}
 		}
 	}
@@ -92,14 +92,14 @@ func newRedactor(secrets []string, label func(secret string) string) *Redactor {
 		return r
 	}
 	list := make([]string, 0, len(known))
-	for form := range known {
-		list = append(list, form)
+	for variant := range known {
+		list = append(list, variant)
 	}
 
 	slices.SortFunc(list, func(a, b string) int { return cmp.Or(cmp.Compare(len(b), len(a)), cmp.Compare(a, b)) })
 	pairs := make([]string, 0, 2*len(list))
-	for _, form := range list {
-		pairs = append(pairs, form, known[form])
+	for _, variant := range list {
+		pairs = append(pairs, variant, known[variant])
 	}
 	r.replacer = strings.NewReplacer(pairs...)
 	return r
@@ -107,11 +107,11 @@ func newRedactor(secrets []string, label func(secret string) string) *Redactor {
 
 // wordBoundary returns `\b` if the secret starts (or ends) with a word character, and "" otherwise.
 func wordBoundary(secret string, start bool) string {
-	at := secret[len(secret)-1]
+	c := secret[len(secret)-1]
 	if start {
-		at = secret[0]
+		c = secret[0]
 	}
-	if at == '_' || at >= '0' && at <= '9' || at >= 'a' && at <= 'z' || at >= 'A' && at <= 'Z' {
+	if c == '_' || c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' {
 		return `\b`
 	}
 	return ""
@@ -168,12 +168,12 @@ func multilineVariants(text string) []string {
 func escapedVariants(secret string) []string {
 	out := []string{secret}
 	if quoted, err := json.Marshal(secret); err == nil {
-		out = append(out, unquote(string(quoted)))
-		if again, err := json.Marshal(string(quoted)); err == nil {
-			out = append(out, strings.TrimSuffix(strings.TrimPrefix(unquote(string(again)), `\"`), `\"`))
+		out = append(out, stripQuotes(string(quoted)))
+		if twiceQuoted, err := json.Marshal(string(quoted)); err == nil {
+			out = append(out, strings.TrimSuffix(strings.TrimPrefix(stripQuotes(string(twiceQuoted)), `\"`), `\"`))
 		}
 	}
-	return append(out, unquote(strconv.Quote(secret)), strings.ReplaceAll(secret, "'", "''"),
+	return append(out, stripQuotes(strconv.Quote(secret)), strings.ReplaceAll(secret, "'", "''"),
 		strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`, "\t", `\t`).Replace(secret), // JSON without HTML escaping
 		url.QueryEscape(secret), url.PathEscape(secret), url.UserPassword("", secret).String()[1:], html.EscapeString(secret), templateEscape(secret))
 }
@@ -181,7 +181,7 @@ func escapedVariants(secret string) []string {
 // templateEscape escapes s like html/template.
 func templateEscape(s string) string { return strings.ReplaceAll(html.EscapeString(s), "+", "&#43;") }
 
-func unquote(s string) string { return s[1 : len(s)-1] }
+func stripQuotes(s string) string { return s[1 : len(s)-1] }
 
 // base64Variants returns the forms of a secret inside a longer base64 text, one for each of the three alignments. It drops the
 // characters at both ends, which depend on the neighbouring bytes.
@@ -216,8 +216,8 @@ func (r *Redactor) String(text string) string {
 			text = f.secret.ReplaceAllLiteralString(text, f.label)
 		}
 	}
-	for _, form := range candidatePatterns(text) {
-		text = redactFirstGroup(form, text)
+	for _, pattern := range candidatePatterns(text) {
+		text = redactFirstGroup(pattern, text)
 	}
 	return text
 }
@@ -243,7 +243,6 @@ func redactFirstGroup(pattern *regexp.Regexp, text string) string {
 	return out.String() + text[end:]
 }
 
-// Bytes is like String for a byte slice.
 func (r *Redactor) Bytes(text []byte) []byte { return []byte(r.String(string(text))) }
 
 // Error redacts the message and hint of an error. errors.Is, fleet.KindOf and fleet.HintOf still work on the result.

@@ -235,7 +235,7 @@ var secretsInConfig = []string{
 	"psk-24", "registry-25", "registry-26", "registry-27", "future-28", "99887766554433", "header-30", "etcd-31",
 }
 
-func TestNoSecretOfAnyDocumentLeaves(t *testing.T) {
+func TestNoSecretOfAnyDocumentLeaks(t *testing.T) {
 	changed := configWithSecrets
 	for _, s := range secretsInConfig {
 		changed = strings.ReplaceAll(changed, s, s[:len(s)/2]+"X"+s[len(s)/2:])
@@ -306,7 +306,7 @@ func TestEverySecretThatChangesIsSeenToChange(t *testing.T) {
 	}
 }
 
-func TestAFingerprintTellsWhichSecretItIsToWhoHasTheKey(t *testing.T) {
+func TestFingerprintIdentifiesASecretGivenTheKey(t *testing.T) {
 	config := func(token string) []byte {
 		return []byte(versionLine + "machine: {type: worker, token: " + token + "}")
 	}
@@ -336,7 +336,7 @@ func TestARedactorLeavesWordsThatOnlyHoldAShortSecret(t *testing.T) {
 	}
 }
 
-func TestARedactorOfNothingKnowsWhatLooksLikeASecret(t *testing.T) {
+func TestEmptyRedactorStillMatchesSecretPatterns(t *testing.T) {
 	var none *diff.Redactor
 	for _, r := range []*diff.Redactor{none, {}} {
 		for text, want := range map[string]string{
@@ -372,14 +372,14 @@ func TestARedactedErrorKeepsItsKind(t *testing.T) {
 	}
 }
 
-func TestARedactorIsNotMadeOfWhatCannotBeRead(t *testing.T) {
+func TestNewRedactorRejectsUnparsableText(t *testing.T) {
 	if _, err := diff.NewRedactor([]byte("a: [")); fleet.KindOf(err) != fleet.Invalid || err == nil {
 		t.Error(err)
 	}
 }
 
 // The base64 of a certificate may contain a secret keyword by chance. The "=" after it is padding, not an assignment.
-func TestACertificateIsNoVariable(t *testing.T) {
+func TestBase64PaddingIsNotAnAssignment(t *testing.T) {
 	r, err := diff.NewRedactor([]byte("machine:\n  ca: {crt: TUlJQpskRDCCAS==}\n"))
 	if err != nil {
 		t.Fatal(err)

@@ -87,20 +87,20 @@ var (
 
 // candidatePatterns returns the secret patterns that may match text; the first group of each is the secret. Most texts match
 // none, and these checks are much faster than the regular expressions.
-func candidatePatterns(text string) (forms []*regexp.Regexp) {
+func candidatePatterns(text string) (patterns []*regexp.Regexp) {
 	if strings.Contains(text, "-----BEGIN") {
-		forms = append(forms, privateKeyBlock)
+		patterns = append(patterns, privateKeyBlock)
 	}
 	if strings.Contains(text, "://") && strings.Contains(text, "@") {
-		forms = append(forms, urlPassword)
+		patterns = append(patterns, urlPassword)
 	}
 	if strings.ContainsAny(text, "?&") && strings.Contains(text, "=") {
-		forms = append(forms, queryPassword)
+		patterns = append(patterns, queryPassword)
 	}
 	if containsFold(text, "bearer") || containsFold(text, "basic") {
-		forms = append(forms, authHeader)
+		patterns = append(patterns, authHeader)
 	}
-	return forms
+	return patterns
 }
 
 // containsFold reports whether text contains word, ignoring case. word must be in lower case.
@@ -113,19 +113,19 @@ func containsFold(text, word string) bool {
 	return false
 }
 
-func findSecretsByPattern(text string, found func(secret string)) {
-	for _, form := range candidatePatterns(text) {
-		for _, m := range form.FindAllStringSubmatch(text, -1) {
-			found(m[1])
+func findSecretsByPattern(text string, report func(secret string)) {
+	for _, pattern := range candidatePatterns(text) {
+		for _, m := range pattern.FindAllStringSubmatch(text, -1) {
+			report(m[1])
 		}
 	}
 }
 
 // findSecretAssignments reports the values that a file assigns to secret-looking names.
-func findSecretAssignments(text string, found func(secret string)) {
+func findSecretAssignments(text string, report func(secret string)) {
 	for _, m := range assignment.FindAllStringSubmatch(text, -1) {
 		if isSecretName(m[1]) {
-			found(m[2])
+			report(m[2])
 		}
 	}
 }

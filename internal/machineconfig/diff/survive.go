@@ -37,9 +37,9 @@ func WithoutFatalChanges(old, new []byte) (config []byte, reason string, err err
 	if err != nil {
 		return nil, "", err
 	}
-	was, is := systemEncryption(before), systemEncryption(after)
+	oldEnc, newEnc := systemEncryption(before), systemEncryption(after)
 	for _, v := range systemVolumes {
-		if was[v.name].cannotOpenReason(is[v.name]) != "" {
+		if oldEnc[v.name].cannotOpenReason(newEnc[v.name]) != "" {
 			docs = copyEncryption(v.name, from, docs)
 		}
 	}
@@ -50,7 +50,7 @@ func WithoutFatalChanges(old, new []byte) (config []byte, reason string, err err
 	if config, err = encodeNodes(docs); err != nil {
 		return nil, "", err
 	}
-	if made, err := parseDocuments(config); err != nil || describeVolumeLosses(before, made) != "" {
+	if parsed, err := parseDocuments(config); err != nil || describeVolumeLosses(before, parsed) != "" {
 		return nil, "", fleet.Errorf(fleet.Refused, "the node would not survive the new config, and its volumes cannot be left as they are: %s", reason)
 	}
 	return config, reason, nil
@@ -103,8 +103,8 @@ func volumeHeader(volume string) [][2]string {
 }
 
 func isVolumeDocument(d *yaml.Node, name string) bool {
-	kind, called := schema.Lookup(d, "kind"), schema.Lookup(d, "name")
-	return kind != nil && called != nil && kind.Value == volumeKind && called.Value == name
+	kind, docName := schema.Lookup(d, "kind"), schema.Lookup(d, "name")
+	return kind != nil && docName != nil && kind.Value == volumeKind && docName.Value == name
 }
 
 // parseNodes returns the root node of each document, as written.
@@ -124,13 +124,13 @@ func parseNodes(config []byte) (docs []*yaml.Node, err error) {
 
 func encodeNodes(docs []*yaml.Node) ([]byte, error) {
 	var out bytes.Buffer
-	to := yaml.NewEncoder(&out)
+	enc := yaml.NewEncoder(&out)
 	for _, d := range docs {
-		if err := to.Encode(d); err != nil {
+		if err := enc.Encode(d); err != nil {
 			return nil, err
 		}
 	}
-	err := to.Close()
+	err := enc.Close()
 	return out.Bytes(), err
 }
 

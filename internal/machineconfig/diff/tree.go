@@ -167,7 +167,7 @@ func (b *treeBuilder) buildMapping(n *yaml.Node, depth int) (*value, error) {
 			merges = append(merges, child)
 			continue
 		}
-		if _, twice := v.dict[key.Value]; !twice {
+		if _, duplicate := v.dict[key.Value]; !duplicate {
 			v.keys = append(v.keys, key.Value)
 		}
 		v.dict[key.Value] = child

@@ -27,13 +27,13 @@ func Unified(old, new []byte) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	w := normalizer{newMasker(nil, a, b)}
-	before, err := w.formatConfig(a, b)
+	n := normalizer{newMasker(nil, a, b)}
+	before, err := n.formatConfig(a, b)
 	if err != nil {
 		return "", err
 	}
 
-	after, err := w.formatConfig(b, a)
+	after, err := n.formatConfig(b, a)
 	if err != nil {
 		return "", err
 	}
@@ -49,8 +49,8 @@ func Redact(text []byte) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	w := normalizer{newMasker(nil, docs)}
-	return w.formatConfig(docs, nil)
+	n := normalizer{newMasker(nil, docs)}
+	return n.formatConfig(docs, nil)
 }
 
 // normalizer writes configs in a canonical form, so that equivalent configs have the same text.
@@ -151,17 +151,17 @@ func (n *normalizer) listToNode(s *shape, name string, v, other *value) *yaml.No
 			slices.SortStableFunc(items, func(a, b *value) int { return cmp.Compare(fmt.Sprint(a.toPlain()), fmt.Sprint(b.toPlain())) })
 		}
 	}
-	var partners *value
+	var counterparts *value
 	if s != nil && s.mode == modeList && s.list.key != "" && other != nil {
-		partners, _ = indexByKey(s.list.key, other)
+		counterparts, _ = indexByKey(s.list.key, other)
 	}
 	out := &yaml.Node{Kind: yaml.SequenceNode, Tag: "!!seq"}
 	for _, item := range items {
-		var partner *value
-		if partners != nil {
-			partner = partners.dict[item.elementKey(s.list.key)]
+		var counterpart *value
+		if counterparts != nil {
+			counterpart = counterparts.dict[item.elementKey(s.list.key)]
 		}
-		out.Content = append(out.Content, n.toNode(s.field(""), name, item, partner))
+		out.Content = append(out.Content, n.toNode(s.field(""), name, item, counterpart))
 	}
 	return out
 }

@@ -8,7 +8,8 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config/types/v1alpha1"
 )
 
-// differingUnits computes Diff.V1Alpha1. If the library cannot decode one of the documents, it returns the units that have a change in d.
+// differingUnits computes Diff.V1Alpha1Units. If the library cannot decode one of the documents, it returns the units that have
+// a change in d.
 func differingUnits(a, b []document, d *Diff) []string {
 	x, okX := decodeV1Alpha1(a)
 	y, okY := decodeV1Alpha1(b)
@@ -47,7 +48,7 @@ func decodeV1Alpha1(docs []document) (out *v1alpha1.Config, ok bool) {
 	for _, d := range docs {
 		if d.kind == v1alpha1Kind {
 			out = &v1alpha1.Config{}
-			return out, decode(d.root, reflect.ValueOf(out)) == nil
+			return out, safeDecode(d.root, reflect.ValueOf(out)) == nil
 		}
 	}
 	return nil, true
@@ -72,12 +73,12 @@ func differingFields(a, b reflect.Value, path string) []string {
 	var out []string
 	for i := range a.Elem().NumField() {
 		name, _, _ := strings.Cut(a.Elem().Type().Field(i).Tag.Get("yaml"), ",")
-		x, y, at := a.Elem().Field(i), b.Elem().Field(i), joinPath(path, name)
+		x, y, fieldPath := a.Elem().Field(i), b.Elem().Field(i), joinPath(path, name)
 		switch {
-		case at == "machine" || at == "machine.features":
-			out = append(out, differingFields(x, y, at)...)
+		case fieldPath == "machine" || fieldPath == "machine.features":
+			out = append(out, differingFields(x, y, fieldPath)...)
 		case !reflect.DeepEqual(x.Interface(), y.Interface()):
-			out = append(out, at)
+			out = append(out, fieldPath)
 		}
 	}
 	return out

@@ -7,7 +7,7 @@ const neverUnset = "\x00"
 // and the lists and maps for which empty differs from absent. A pointer field that is not listed differs from absent, even if
 // Talos has a default for it.
 //
-// The table is measured: TestWhatTalosTakesForNothing queries the library's accessors, through which Talos reads a config, and
+// The table is measured: TestUnsetValuesMatchTheLibrary queries the library's accessors, through which Talos reads a config, and
 // fails on any mismatch.
 var unsetValues = map[string]string{
 	"ContainerConfig mounts[].hostPath.options":   neverUnset,

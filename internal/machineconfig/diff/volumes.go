@@ -31,12 +31,12 @@ func lostDataVolumes(before, after []document) (lost []dataVolume) {
 		if i < 0 {
 			continue
 		}
-		is := next[i]
-		if v.lossReason = v.cannotOpenReason(is.encryption); v.format != is.format {
-			v.lossReason = "was made as " + v.format + ", not as " + is.format
+		target := next[i]
+		if v.lossReason = v.cannotOpenReason(target.encryption); v.format != target.format {
+			v.lossReason = "was made as " + v.format + ", not as " + target.format
 		}
 		if v.lossReason != "" {
-			v.fix = v.migrationHint(is)
+			v.fix = v.migrationHint(target)
 			lost = append(lost, v)
 		}
 	}

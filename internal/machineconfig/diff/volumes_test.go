@@ -41,13 +41,13 @@ func TestANodeKeepsItsVolumesAsTheyWereMade(t *testing.T) {
 		t.Run(tc.why, func(t *testing.T) {
 			runs, wanted := []byte(configWithVolume(tc.volume, tc.was)), []byte(strings.Replace(configWithVolume(tc.volume, tc.is), `"1"`, `"2"`, 1))
 			fatal, err := diff.FatalReason(runs, runs, wanted)
-			if v := predict(t, runs, wanted, "v1.14.1"); err != nil || v.Fatal != fatal || (fatal == "") != (tc.want == "") || !strings.Contains(fatal, tc.want) {
-				t.Fatalf("%q, %q, %v", fatal, v.Fatal, err)
+			if v := predict(t, runs, wanted, "v1.14.1"); err != nil || v.FatalReason != fatal || (fatal == "") != (tc.want == "") || !strings.Contains(fatal, tc.want) {
+				t.Fatalf("%q, %q, %v", fatal, v.FatalReason, err)
 			}
 
-			gets, why, err := diff.WithoutFatalChanges(runs, wanted)
-			if err != nil || why != fatal {
-				t.Fatalf("%q, %v", why, err)
+			gets, reason, err := diff.WithoutFatalChanges(runs, wanted)
+			if err != nil || reason != fatal {
+				t.Fatalf("%q, %v", reason, err)
 			}
 			rest := string(wanted)
 			if fatal != "" {
@@ -60,17 +60,17 @@ func TestANodeKeepsItsVolumesAsTheyWereMade(t *testing.T) {
 	}
 }
 
-func TestVolumesComeAndGoAsTheyLike(t *testing.T) {
+func TestAddingOrRemovingVolumesIsNotFatal(t *testing.T) {
 	with, other := []byte(configWithVolume("UserVolumeConfig data", provisioningSection+encryptionSection)), []byte(configWithVolume("RawVolumeConfig data", provisioningSection))
 	for _, c := range [][2][]byte{{[]byte(workerConfig), with}, {with, []byte(workerConfig)}, {with, other}} {
-		if why, err := diff.FatalReason(c[0], c[0], c[1]); err != nil || why != "" {
-			t.Errorf("%q, %v", why, err)
+		if reason, err := diff.FatalReason(c[0], c[0], c[1]); err != nil || reason != "" {
+			t.Errorf("%q, %v", reason, err)
 		}
 	}
 }
 
 // The format of an existing volume does not change. New volumes are created at once, and machine.disks entries are mounted at once.
-func TestVolumesThatAreThereWaitForTheBoot(t *testing.T) {
+func TestChangesToExistingVolumesAreDeferred(t *testing.T) {
 	disks := func(all string) string { return "version: v1alpha1\nmachine: {type: worker, disks: [" + all + "]}" }
 	const data, b, c = "UserVolumeConfig data", "{device: /dev/sdb, partitions: [{mountpoint: /var/mnt/a}]}", "{device: /dev/sdc}"
 	for _, tc := range []struct {

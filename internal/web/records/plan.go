@@ -114,7 +114,7 @@ func planStatus(g patches.PlanGroup) page.Status {
 	switch {
 	case g.Prediction == nil:
 		return page.Status{Tone: page.Ok, Label: "First config", Detail: "there is none that works so far"}
-	case g.Prediction.Refused != "", g.Prediction.Fatal != "":
+	case g.Prediction.RefusalReason != "", g.Prediction.FatalReason != "":
 		return page.Status{Tone: page.Broken, Label: "Refused", Detail: g.Prediction.Summary()}
 	case g.Prediction.NeedsReboot():
 		return page.Status{Tone: page.Attention, Label: "Reboots", Detail: g.Prediction.Summary()}

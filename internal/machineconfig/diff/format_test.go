@@ -192,7 +192,7 @@ func TestNoChangesAreSaidInOneLine(t *testing.T) {
 	}
 }
 
-func TestWhatIsWrittenCannotForgeALine(t *testing.T) {
+func TestValuesCannotForgeAnOutputLine(t *testing.T) {
 	d := compare(t, versionLine+"machine: {type: worker}", versionLine+"machine: {nodeAnnotations: {\"a\\n- machine.forged\": \"b\\r\\n+ c\\e[31m\"}, files: [{path: \"/a\\u2028b\", content: \"x\\u001b[2J\\n\\ty\"}]}")
 	for line := range strings.Lines(diff.Format(d, nil)) {
 		if strings.HasPrefix(strings.TrimSpace(line), "- machine.forged") || strings.ContainsAny(line, "\r\x1b\u2028") {

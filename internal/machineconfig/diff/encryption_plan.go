@@ -37,15 +37,15 @@ func PlanEncryption(have, want []byte, status map[string]VolumeStatus) (all []En
 		return nil, err
 	}
 	for _, v := range systemVolumes {
-		was, is, seen := before[v.name], after[v.name], status[v.name]
-		d := EncryptionChange{Volume: v.name, RecreateReason: was.recreateReason(is, seen), NewKeys: is.describeKeys()}
-		if d.RecreateReason == "" && is.provider != "" {
-			if d.KeyChanges, err = countKeyChanges(v.name, was.listKeys(), is.listKeys(), seen); err != nil {
+		oldEnc, newEnc, volumeStatus := before[v.name], after[v.name], status[v.name]
+		change := EncryptionChange{Volume: v.name, RecreateReason: oldEnc.recreateReason(newEnc, volumeStatus), NewKeys: newEnc.describeKeys()}
+		if change.RecreateReason == "" && newEnc.provider != "" {
+			if change.KeyChanges, err = countKeyChanges(v.name, oldEnc.listKeys(), newEnc.listKeys(), volumeStatus); err != nil {
 				return nil, err
 			}
 		}
-		if d.RecreateReason != "" || d.KeyChanges > 0 {
-			all = append(all, d)
+		if change.RecreateReason != "" || change.KeyChanges > 0 {
+			all = append(all, change)
 		}
 	}
 	return all, nil
@@ -58,24 +58,24 @@ func NextKeyStep(have, want []byte, status map[string]VolumeStatus) (config []by
 	if err != nil {
 		return nil, false, err
 	}
-	all := map[string][]volumeKey{}
+	keySets := map[string][]volumeKey{}
 	for _, v := range systemVolumes {
-		was, is, seen := before[v.name], after[v.name], status[v.name]
-		if was.recreateReason(is, seen) != "" || is.provider == "" {
+		oldEnc, newEnc, volumeStatus := before[v.name], after[v.name], status[v.name]
+		if oldEnc.recreateReason(newEnc, volumeStatus) != "" || newEnc.provider == "" {
 			continue
 		}
-		old := was.listKeys()
-		if all[v.name], err = nextKeySet(v.name, old, is.listKeys(), seen); err != nil {
+		old := oldEnc.listKeys()
+		if keySets[v.name], err = nextKeySet(v.name, old, newEnc.listKeys(), volumeStatus); err != nil {
 			return nil, false, err
 		}
-		dropsKey = dropsKey || slices.ContainsFunc(old, func(k volumeKey) bool { return !k.isIn(all[v.name]) })
+		dropsKey = dropsKey || slices.ContainsFunc(old, func(k volumeKey) bool { return !k.isIn(keySets[v.name]) })
 	}
 
-	docs, err := copyEncryptionWhere(have, want, func(volume string) bool { return all[volume] != nil })
+	docs, err := copyEncryptionWhere(have, want, func(volume string) bool { return keySets[volume] != nil })
 	if err != nil {
 		return nil, false, err
 	}
-	for volume, keys := range all {
+	for volume, keys := range keySets {
 		setKeys(volume, docs, keys)
 	}
 	config, err = encodeNodes(docs)
@@ -117,9 +117,9 @@ func parseEncryptionPair(have, want []byte) (before, after map[string]encryption
 
 // recreateReason returns why a volume must be recreated to match target, or "" if changing its keys is enough. The node's status
 // overrides its config, which may be newer than the volume.
-func (e encryption) recreateReason(target encryption, seen VolumeStatus) string {
-	if seen.Reported && seen.Encrypted != (e.provider != "") {
-		if e.provider = ""; seen.Encrypted {
+func (e encryption) recreateReason(target encryption, status VolumeStatus) string {
+	if status.Reported && status.Encrypted != (e.provider != "") {
+		if e.provider = ""; status.Encrypted {
 			e.provider = target.provider
 		}
 	}
@@ -140,12 +140,12 @@ func (e encryption) listKeys() (all []volumeKey) {
 	for _, v := range e.keys.items {
 		k := volumeKey{node: v.node}
 		k.slot, _ = strconv.Atoi(v.get("slot").text())
-		var is map[string]any
-		if err := v.node.Decode(&is); err != nil {
+		var settings map[string]any
+		if err := v.node.Decode(&settings); err != nil {
 			continue
 		}
-		delete(is, "slot")
-		k.settings = is
+		delete(settings, "slot")
+		k.settings = settings
 		all = append(all, k)
 	}
 	return all
@@ -159,9 +159,9 @@ func (k volumeKey) isIn(all []volumeKey) bool {
 
 // kind returns the type of the key, such as "nodeID".
 func (k volumeKey) kind() string {
-	is, _ := k.settings.(map[string]any)
+	settings, _ := k.settings.(map[string]any)
 	for _, kind := range []string{"nodeID", "static", "kms", "tpm", "recovery"} {
-		if _, ok := is[kind]; ok {
+		if _, ok := settings[kind]; ok {
 			return kind
 		}
 	}
@@ -178,33 +178,33 @@ func (e encryption) describeKeys() string {
 }
 
 // workingKeys returns the keys that are certain to open the volume at the next boot.
-func workingKeys(keys []volumeKey, seen VolumeStatus) []volumeKey {
-	if seen.KeysInSync {
+func workingKeys(keys []volumeKey, status VolumeStatus) []volumeKey {
+	if status.KeysInSync {
 		return keys
 	}
-	return slices.DeleteFunc(slices.Clone(keys), func(k volumeKey) bool { return seen.Slot == nil || *seen.Slot != k.slot })
+	return slices.DeleteFunc(slices.Clone(keys), func(k volumeKey) bool { return status.Slot == nil || *status.Slot != k.slot })
 }
 
 // nextKeySet returns the keys for the volume's next boot, on the way from have to want. Talos opens the volume with one of them
 // and then updates the others to match the list.
-func nextKeySet(volume string, have, want []volumeKey, seen VolumeStatus) ([]volumeKey, error) {
-	sure := workingKeys(have, seen)
-	if len(sure) == 0 {
+func nextKeySet(volume string, have, want []volumeKey, status VolumeStatus) ([]volumeKey, error) {
+	working := workingKeys(have, status)
+	if len(working) == 0 {
 		return nil, fleet.Errorf(fleet.Refused, "nobody knows which key opens volume %s", volume)
 	}
-	fits := slices.DeleteFunc(slices.Clone(want), func(k volumeKey) bool { return slices.ContainsFunc(have, k.isBlockedBy) })
-	if slices.ContainsFunc(sure, func(k volumeKey) bool { return k.isIn(want) }) {
-		return fits, nil
+	unblocked := slices.DeleteFunc(slices.Clone(want), func(k volumeKey) bool { return slices.ContainsFunc(have, k.isBlockedBy) })
+	if slices.ContainsFunc(working, func(k volumeKey) bool { return k.isIn(want) }) {
+		return unblocked, nil
 	}
 
 	// One working key must stay. Prefer a wanted key that is merely in another slot.
-	stays, moved := sure[0], false
-	if i := slices.IndexFunc(sure, func(k volumeKey) bool { return slices.ContainsFunc(want, k.sameSettings) }); i >= 0 {
-		stays, moved = sure[i], true
+	anchor, moved := working[0], false
+	if i := slices.IndexFunc(working, func(k volumeKey) bool { return slices.ContainsFunc(want, k.sameSettings) }); i >= 0 {
+		anchor, moved = working[i], true
 	}
-	keys := []volumeKey{stays}
-	for _, k := range fits {
-		if k.slot != stays.slot {
+	keys := []volumeKey{anchor}
+	for _, k := range unblocked {
+		if k.slot != anchor.slot {
 			keys = append(keys, k)
 		}
 	}
@@ -232,12 +232,12 @@ func freeSlot(keys []volumeKey) int {
 }
 
 // countKeyChanges returns the number of steps from the keys in have to the keys in want.
-func countKeyChanges(volume string, have, want []volumeKey, seen VolumeStatus) (n int, err error) {
+func countKeyChanges(volume string, have, want []volumeKey, status VolumeStatus) (n int, err error) {
 	for !sameKeys(have, want) {
-		if have, err = nextKeySet(volume, have, want, seen); err != nil {
+		if have, err = nextKeySet(volume, have, want, status); err != nil {
 			return n, err
 		}
-		n, seen = n+1, VolumeStatus{KeysInSync: true}
+		n, status = n+1, VolumeStatus{KeysInSync: true}
 	}
 	return n, nil
 }

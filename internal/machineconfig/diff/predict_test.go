@@ -40,7 +40,7 @@ var recordedChanges = map[string]string{
 	"worker config on a control plane":                       "machine: {type: worker}",
 }
 
-func TestTheVerdictIsWhatARealNodeAnswered(t *testing.T) {
+func TestPredictionMatchesARecordedNode(t *testing.T) {
 	running := controlPlaneConfig(t, "v1.13.9")
 	file, err := os.Open(filepath.Join("testdata", "apply-dry-run.jsonl"))
 	if err != nil {
@@ -77,8 +77,8 @@ func TestTheVerdictIsWhatARealNodeAnswered(t *testing.T) {
 			reboots = call.Response.Messages[0].Mode != "NO_REBOOT"
 			checkSameLines(t, call.Case, call.Response.Messages[0].Details, running, desired)
 		}
-		if v.Reboots != reboots && !refused || (v.Refused != "") != refused {
-			t.Errorf("%s in mode %s: the node reboots %v, refuses %v; the verdict is %v, %q", call.Case, call.Mode, reboots, refused, v.Reboots, v.Refused)
+		if v.Reboots != reboots && !refused || (v.RefusalReason != "") != refused {
+			t.Errorf("%s in mode %s: the node reboots %v, refuses %v; the verdict is %v, %q", call.Case, call.Mode, reboots, refused, v.Reboots, v.RefusalReason)
 		}
 	}
 
@@ -110,7 +110,7 @@ func checkSameLines(t *testing.T, what, details string, a, b []byte) {
 	}
 }
 
-func TestTheVerdictIsWhatTalosctlPatchWasAnswered(t *testing.T) {
+func TestPredictionMatchesRecordedTalosctlPatch(t *testing.T) {
 	text, err := os.ReadFile(filepath.Join("testdata", "patch-cli.txt"))
 	if err != nil {
 		t.Fatal(err)
@@ -138,9 +138,9 @@ func TestTheVerdictIsWhatTalosctlPatchWasAnswered(t *testing.T) {
 	}
 }
 
-// TestTheTableIsTheSourceOfEachRelease changes each field of the v1alpha1 document, and compares the prediction with the fields
+// TestImmediateTableMatchesEachRelease changes each field of the v1alpha1 document, and compares the prediction with the fields
 // that CanApplyImmediate names in each release.
-func TestTheTableIsTheSourceOfEachRelease(t *testing.T) {
+func TestImmediateTableMatchesEachRelease(t *testing.T) {
 	text, err := os.ReadFile(filepath.Join("testdata", "immediate.txt"))
 	if err != nil {
 		t.Fatal(err)
@@ -159,8 +159,8 @@ func TestTheTableIsTheSourceOfEachRelease(t *testing.T) {
 	for _, field := range allRebootCheckUnits() {
 		for version, fields := range allowed {
 			d := &diff.Diff{
-				Documents: []diff.Document{{Kind: "v1alpha1", Op: diff.Changed, Changes: []diff.Change{{Op: diff.Changed, Path: field, Field: field}}}},
-				V1Alpha1:  []string{field},
+				Documents:     []diff.Document{{Kind: "v1alpha1", Op: diff.Changed, Changes: []diff.Change{{Op: diff.Changed, Path: field, Field: field}}}},
+				V1Alpha1Units: []string{field},
 			}
 			v, err := diff.Predict(d, version)
 			if err != nil {
@@ -209,7 +209,7 @@ func allRebootCheckUnits() []string {
 	return out
 }
 
-func TestWhatANodeDoesWithAChange(t *testing.T) {
+func TestPredictedEffectOfEachChange(t *testing.T) {
 	for _, tc := range []struct {
 		why, talos, a, b string
 		effect           diff.Effect
@@ -256,7 +256,7 @@ func TestWhatANodeDoesWithAChange(t *testing.T) {
 			a = versionLine + a
 		}
 		v := predict(t, []byte(a), []byte(versionLine+tc.b), tc.talos)
-		if v.Effect != tc.effect || v.Reboots != tc.reboots || v.Pending != tc.pending || strings.Join(v.Services, ",") != tc.services || v.Refused != "" {
+		if v.Effect != tc.effect || v.Reboots != tc.reboots || v.PendingReboot != tc.pending || strings.Join(v.Services, ",") != tc.services || v.RefusalReason != "" {
 			t.Errorf("%s: %+v", tc.why, v)
 		}
 	}
@@ -264,7 +264,7 @@ func TestWhatANodeDoesWithAChange(t *testing.T) {
 
 func TestANodeRefusesAConfigWithoutItsMainDocument(t *testing.T) {
 	v := predict(t, []byte(versionLine+"machine: {type: worker}"), []byte("apiVersion: v1alpha1\nkind: HostnameConfig\nhostname: a"), "v1.13.9")
-	if v.Refused == "" || !strings.HasPrefix(v.Summary(), "A node refuses it") {
+	if v.RefusalReason == "" || !strings.HasPrefix(v.Summary(), "A node refuses it") {
 		t.Errorf("%+v", v)
 	}
 }
@@ -300,14 +300,14 @@ func TestANodeThatRunsDoesNotSurviveOtherEncryption(t *testing.T) {
 			a = versionLine + a
 		}
 		v := predict(t, []byte(a), []byte(versionLine+tc.b), "v1.14.1")
-		if (v.Fatal == "") != (tc.want == "") || !strings.Contains(v.Fatal, tc.want) || tc.want != "" && !strings.HasPrefix(v.Summary(), "Refused for nodes that run: ") {
-			t.Errorf("%s: %q, %s", tc.why, v.Fatal, v.Summary())
+		if (v.FatalReason == "") != (tc.want == "") || !strings.Contains(v.FatalReason, tc.want) || tc.want != "" && !strings.HasPrefix(v.Summary(), "Refused for nodes that run: ") {
+			t.Errorf("%s: %q, %s", tc.why, v.FatalReason, v.Summary())
 		}
 	}
 }
 
 // A running node gets the whole new config, except for encryption changes that it would not survive.
-func TestOfANewConfigANodeGetsWhatItSurvives(t *testing.T) {
+func TestOnlyFatalChangesAreWithheld(t *testing.T) {
 	const (
 		keys   = "{provider: luks2, keys: [{slot: 0, nodeID: {}}]}"
 		plain  = "machine: {type: worker, sysctls: {a: \"1\"}}"
@@ -327,17 +327,17 @@ func TestOfANewConfigANodeGetsWhatItSurvives(t *testing.T) {
 		{"one key more", state, strings.Replace(state, "nodeID: {}}", "nodeID: {}}, {slot: 1, tpm: {}}", 1), "all"},
 	} {
 		next := func(text string) []byte { return []byte(versionLine + strings.Replace(text, `a: "1"`, `a: "2"`, 1)) }
-		got, why, err := diff.WithoutFatalChanges([]byte(versionLine+tc.runs), next(tc.wanted))
+		got, reason, err := diff.WithoutFatalChanges([]byte(versionLine+tc.runs), next(tc.wanted))
 		if err != nil {
 			t.Fatal(tc.why, err)
 		}
 		if tc.gets == "all" {
-			if why != "" || string(got) != string(next(tc.wanted)) {
-				t.Errorf("%s: left out: %s\n%s", tc.why, why, got)
+			if reason != "" || string(got) != string(next(tc.wanted)) {
+				t.Errorf("%s: left out: %s\n%s", tc.why, reason, got)
 			}
 			continue
 		}
-		if d, err := diff.Compare(next(tc.gets), got, nil); err != nil || !d.Empty() || why == "" {
+		if d, err := diff.Compare(next(tc.gets), got, nil); err != nil || !d.Empty() || reason == "" {
 			t.Errorf("%s: %v, %s\n%s", tc.why, err, diff.Format(d, nil), got)
 		}
 	}

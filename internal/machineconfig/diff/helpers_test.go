@@ -50,7 +50,7 @@ func testSecrets(t testing.TB) *secrets.Bundle {
 }
 
 // generateConfig returns the config that `talosctl gen config` writes for a version.
-func generateConfig(t testing.TB, talos, kubernetes string, of machine.Type) config.Provider {
+func generateConfig(t testing.TB, talos, kubernetes string, role machine.Type) config.Provider {
 	t.Helper()
 	contract, err := config.ParseContractFromVersion(talos)
 	if err != nil {
@@ -61,7 +61,7 @@ func generateConfig(t testing.TB, talos, kubernetes string, of machine.Type) con
 	if err != nil {
 		t.Fatal(err)
 	}
-	p, err := in.Config(of)
+	p, err := in.Config(role)
 	if err != nil {
 		t.Fatal(err)
 	}

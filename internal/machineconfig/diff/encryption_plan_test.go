@@ -9,8 +9,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 )
 
-// systemEncryption returns a config with the given keys for EPHEMERAL: "0:old" is static, "1:nodeID" is derived from the UUID,
-// and "2:kms-a" is sealed by a KMS.
+// configWithKeys returns a config with the given keys for EPHEMERAL: "0:old" is static, "1:nodeID" is derived from the UUID, and
+// "2:kms-a" is sealed by a KMS.
 func configWithKeys(keys ...string) []byte {
 	text := "version: v1alpha1\nmachine:\n  type: worker\n"
 	if len(keys) == 0 {
@@ -18,14 +18,14 @@ func configWithKeys(keys ...string) []byte {
 	}
 	text += "---\napiVersion: v1alpha1\nkind: VolumeConfig\nname: EPHEMERAL\nencryption:\n  provider: luks2\n  keys:\n"
 	for _, k := range keys {
-		slot, is, _ := strings.Cut(k, ":")
+		slot, keyType, _ := strings.Cut(k, ":")
 		switch {
-		case is == "nodeID":
+		case keyType == "nodeID":
 			text += fmt.Sprintf("    - nodeID: {}\n      slot: %s\n", slot)
-		case strings.HasPrefix(is, "kms"):
-			text += fmt.Sprintf("    - kms: {endpoint: %s}\n      slot: %s\n", is, slot)
+		case strings.HasPrefix(keyType, "kms"):
+			text += fmt.Sprintf("    - kms: {endpoint: %s}\n      slot: %s\n", keyType, slot)
 		default:
-			text += fmt.Sprintf("    - static: {passphrase: %s}\n      slot: %s\n", is, slot)
+			text += fmt.Sprintf("    - static: {passphrase: %s}\n      slot: %s\n", keyType, slot)
 		}
 	}
 	return []byte(text)
@@ -53,8 +53,8 @@ func TestAKeyAlwaysOpensAVolume(t *testing.T) {
 	} {
 		t.Run(strings.Join(c.have, " ")+" to "+strings.Join(c.want, " "), func(t *testing.T) {
 			now, want, disk := configWithKeys(c.have...), configWithKeys(c.want...), c.have
-			seen := map[string]diff.VolumeStatus{"EPHEMERAL": {Reported: true, Encrypted: true, KeysInSync: true}}
-			planned, err := diff.PlanEncryption(now, want, seen)
+			status := map[string]diff.VolumeStatus{"EPHEMERAL": {Reported: true, Encrypted: true, KeysInSync: true}}
+			planned, err := diff.PlanEncryption(now, want, status)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -62,12 +62,12 @@ func TestAKeyAlwaysOpensAVolume(t *testing.T) {
 				t.Fatalf("planned: %+v, want %d boots", planned, c.boots)
 			}
 			for range c.boots {
-				next, _, err := diff.NextKeyStep(now, want, seen)
+				next, _, err := diff.NextKeyStep(now, want, status)
 				if err != nil {
 					t.Fatal(err)
 				}
-				if why, err := diff.FatalReason(now, now, next); err != nil || why != "" {
-					t.Fatalf("deadly: %s, %v\n%s", why, err, next)
+				if reason, err := diff.FatalReason(now, now, next); err != nil || reason != "" {
+					t.Fatalf("deadly: %s, %v\n%s", reason, err, next)
 				}
 				keys := keysInConfig(t, next)
 				if !slices.ContainsFunc(keys, func(k string) bool { return slices.Contains(disk, k) }) {
@@ -93,8 +93,8 @@ func TestAKeyAlwaysOpensAVolume(t *testing.T) {
 // Talos may have failed to write a key to the disk, so only the key that opened the volume counts.
 func TestOnlyAKeyThatOpensIsTrusted(t *testing.T) {
 	slot := 0
-	seen := map[string]diff.VolumeStatus{"EPHEMERAL": {Reported: true, Encrypted: true, Slot: &slot}}
-	next, _, err := diff.NextKeyStep(configWithKeys("0:a", "1:b"), configWithKeys("1:b"), seen)
+	status := map[string]diff.VolumeStatus{"EPHEMERAL": {Reported: true, Encrypted: true, Slot: &slot}}
+	next, _, err := diff.NextKeyStep(configWithKeys("0:a", "1:b"), configWithKeys("1:b"), status)
 	if err != nil {
 		t.Fatal(err)
 	}

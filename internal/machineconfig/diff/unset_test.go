@@ -298,7 +298,7 @@ func findUnsetEquivalents(typ reflect.Type, s optionalField) []string {
 	return out
 }
 
-func TestWhatTalosTakesForNothing(t *testing.T) {
+func TestUnsetValuesMatchTheLibrary(t *testing.T) {
 	left := maps.Clone(unsetValues)
 	count := 0
 	for kind, typ := range documentTypes() {

@@ -7,8 +7,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// ChangesWith returns the names of the changes that have one of the effects, such as "machine.sysctls" or "KubeletConfig image".
-func (p *Prediction) ChangesWith(effects ...Effect) []string {
+// ChangesWithEffect returns the names of the changes that have one of the effects, such as "machine.sysctls" or "KubeletConfig image".
+func (p *Prediction) ChangesWithEffect(effects ...Effect) []string {
 	var all []string
 	for _, o := range p.Outcomes {
 		if !slices.Contains(effects, o.Effect) {
@@ -22,16 +22,16 @@ func (p *Prediction) ChangesWith(effects ...Effect) []string {
 }
 
 // ChangesAfterReboot returns the names of the changes that take effect only after a reboot.
-func (p *Prediction) ChangesAfterReboot() []string { return p.ChangesWith(AfterReboot, Reboot) }
+func (p *Prediction) ChangesAfterReboot() []string { return p.ChangesWithEffect(AfterReboot, Reboot) }
 
 // MayDisruptNow reports whether a change takes effect at once and could break the node. Labels, annotations and taints do not count.
 func (p *Prediction) MayDisruptNow() bool {
-	return slices.ContainsFunc(p.ChangesWith(Immediate, Restart), func(name string) bool {
-		return !slices.ContainsFunc([]string{"machine.nodeLabels", "machine.nodeAnnotations", "machine.nodeTaints"}, func(words string) bool { return strings.HasPrefix(name, words) })
+	return slices.ContainsFunc(p.ChangesWithEffect(Immediate, Restart), func(name string) bool {
+		return !slices.ContainsFunc([]string{"machine.nodeLabels", "machine.nodeAnnotations", "machine.nodeTaints"}, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
 	})
 }
 
-// ChangeNames returns the names of all changes, in the format of Prediction.ChangesWith.
+// ChangeNames returns the names of all changes, in the format of Prediction.ChangesWithEffect.
 func (d *Diff) ChangeNames() []string {
 	var all []string
 	for _, doc := range d.Documents {
@@ -55,7 +55,7 @@ func changeName(title, path string) string {
 // DescribeTiming explains in sentences when each change takes effect once the node has the config. rebooted means that the node
 // reboots with it.
 func (p *Prediction) DescribeTiming(rebooted bool) string {
-	now, later := p.ChangesWith(Immediate, Restart), p.ChangesWith(AfterReboot, Reboot)
+	now, later := p.ChangesWithEffect(Immediate, Restart), p.ChangesWithEffect(AfterReboot, Reboot)
 	if rebooted {
 		now, later = append(now, later...), nil
 	}
@@ -66,8 +66,8 @@ func (p *Prediction) DescribeTiming(rebooted bool) string {
 	}{
 		{"In effect", now},
 		{"Not in effect before the next reboot", later},
-		{"In effect when Talos is installed or upgraded, or a volume is created", p.ChangesWith(AtInstall)},
-		{"Only for Kubernetes objects that do not exist yet", p.ChangesWith(NewObjects)},
+		{"In effect when Talos is installed or upgraded, or a volume is created", p.ChangesWithEffect(AtInstall)},
+		{"Only for Kubernetes objects that do not exist yet", p.ChangesWithEffect(NewObjects)},
 	} {
 		if len(group.names) > 0 {
 			all = append(all, group.what+": "+fleet.JoinTruncated(group.names, maxNamedChanges)+".")

@@ -10,13 +10,13 @@ var (
 // Lines redacts a text line by line, preserving comments and line numbers.
 func (r *Redactor) Lines(lines []string) []string {
 	out := make([]string, len(lines))
-	within := false
+	inKey := false
 	for i, line := range lines {
 		begins := privateKeyBegin.MatchString(line)
-		if out[i] = r.String(line); within || begins && !privateKeyEnd.MatchString(line) {
+		if out[i] = r.String(line); inKey || begins && !privateKeyEnd.MatchString(line) {
 			out[i] = Secret
 		}
-		within = (within || begins) && !privateKeyEnd.MatchString(line)
+		inKey = (inKey || begins) && !privateKeyEnd.MatchString(line)
 	}
 	return out
 }

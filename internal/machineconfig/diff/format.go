@@ -87,13 +87,13 @@ func (o *Outcome) formatNote(printed map[string]bool) string {
 func (p *Prediction) Summary() string {
 	var parts []string
 	switch {
-	case p.Refused != "":
-		return "A node refuses it: " + p.Refused + "."
-	case p.Fatal != "":
-		return "Refused for nodes that run: " + p.Fatal + "."
+	case p.RefusalReason != "":
+		return "A node refuses it: " + p.RefusalReason + "."
+	case p.FatalReason != "":
+		return "Refused for nodes that run: " + p.FatalReason + "."
 	case p.Reboots:
 		parts = append(parts, "Needs a reboot: Talos "+p.TalosVersion+" reboots the node when this is applied.")
-	case p.Pending:
+	case p.PendingReboot:
 		parts = append(parts, "What is marked takes effect only after a reboot: an apply reboots the node, unless you choose another mode.")
 	default:
 		parts = append(parts, "Applied without a reboot.")
@@ -130,8 +130,8 @@ func (c *Change) write(b *strings.Builder, note string) {
 		}
 	}
 
-	if c.By != "" {
-		b.WriteString(detailIndent + "# " + sanitizeLine(c.By) + "\n")
+	if c.SetBy != "" {
+		b.WriteString(detailIndent + "# " + sanitizeLine(c.SetBy) + "\n")
 	}
 }
 
@@ -147,13 +147,13 @@ func formatInline(v any) string {
 	case nil:
 		return "none"
 	case string:
-		if about := describeCertificate(v); about != "" {
-			return about
+		if description := describeCertificate(v); description != "" {
+			return description
 		}
 		if strings.Contains(strings.TrimSuffix(v, "\n"), "\n") {
 			return ""
 		}
-		return quote(v)
+		return quoteAndTruncate(v)
 	}
 	if text := formatFlow(v); len(text) <= maxInlineWidth && !strings.Contains(text, `\n`) {
 		return text
@@ -179,8 +179,8 @@ func formatInlinePair(before, after any) (string, string) {
 }
 
 // excerpt returns the start of a long string and the text around an offset.
-func excerpt(s string, at int) string {
-	from, to := at-truncatedWidth/2, at+2*truncatedWidth
+func excerpt(s string, offset int) string {
+	from, to := offset-truncatedWidth/2, offset+2*truncatedWidth
 	for !utf8.RuneStart(s[from]) {
 		from--
 	}
@@ -224,19 +224,19 @@ func formatFlow(v any) string {
 	case map[string]any:
 		parts := make([]string, 0, len(v))
 		for _, key := range sortedKeys(v) {
-			parts = append(parts, quote(key)+": "+formatFlow(v[key]))
+			parts = append(parts, quoteAndTruncate(key)+": "+formatFlow(v[key]))
 		}
 		return "{" + strings.Join(parts, ", ") + "}"
 	case string:
-		return quote(v)
+		return quoteAndTruncate(v)
 	case nil:
 		return "null"
 	}
 	return fmt.Sprint(v)
 }
 
-// quote quotes a string if YAML would read it as something else. It truncates a long string and adds its length and hash.
-func quote(s string) string {
+// quoteAndTruncate quotes a string if YAML would read it as something else. It truncates a long string and adds its length and hash.
+func quoteAndTruncate(s string) string {
 	if len(s) > maxInlineWidth {
 		sum := sha256.Sum256([]byte(s))
 		return sanitizeLine(strings.ToValidUTF8(s[:truncatedWidth], "")) + fmt.Sprintf("… (%d bytes, sha256 %x)", len(s), sum[:4])
@@ -255,8 +255,8 @@ func parsesAsString(s string) bool {
 	if yaml.Unmarshal([]byte(s), &v) != nil {
 		return false
 	}
-	_, text := v.(string)
-	return text
+	_, isString := v.(string)
+	return isString
 }
 
 // sanitizeLine replaces the characters that could break or forge a line of output.

@@ -43,15 +43,15 @@ type Prediction struct {
 	// Reboots is set if the node reboots in mode auto and rejects the change in mode no-reboot.
 	Reboots bool `json:"reboots"`
 
-	// Pending is set if the node accepts the change without a reboot, but part of it takes effect only after the next boot.
-	Pending bool `json:"pending"`
+	// PendingReboot is set if the node accepts the change without a reboot, but part of it takes effect only after the next boot.
+	PendingReboot bool `json:"pending"`
 
-	// Refused is the reason why the node would reject the new config in any mode.
-	Refused string `json:"refused,omitempty"`
+	// RefusalReason is the reason why the node would reject the new config in any mode.
+	RefusalReason string `json:"refused,omitempty"`
 
-	// Fatal is the reason why a running node would not survive its next boot. The node would accept the config, so callers must
+	// FatalReason is the reason why a running node would not survive its next boot. The node would accept the config, so callers must
 	// not send it.
-	Fatal string `json:"fatal,omitempty"`
+	FatalReason string `json:"fatal,omitempty"`
 
 	Services []string  `json:"services,omitempty"` // services that restart
 	Outcomes []Outcome `json:"outcomes"`           // one per change in diff order, then the differences in form only
@@ -65,37 +65,37 @@ func Predict(d *Diff, talosVersion string) (*Prediction, error) {
 		return nil, err
 	}
 
-	v := &Prediction{TalosVersion: talosVersion, Effect: Immediate, Fatal: d.Fatal, Outcomes: []Outcome{}}
+	p := &Prediction{TalosVersion: talosVersion, Effect: Immediate, FatalReason: d.FatalReason, Outcomes: []Outcome{}}
 	if d.Incomplete {
-		v.Refused = "the new config has no v1alpha1 document (the one with machine: and cluster:)"
+		p.RefusalReason = "the new config has no v1alpha1 document (the one with machine: and cluster:)"
 	}
-	units := slices.Clone(d.V1Alpha1)
+	units := slices.Clone(d.V1Alpha1Units)
 	for _, doc := range d.Documents {
 		for _, c := range doc.Changes {
 			o := predictChange(d, &doc, c, minor)
-			v.add(o)
+			p.add(o)
 			if doc.Kind == v1alpha1Kind {
 				units = slices.DeleteFunc(units, func(u string) bool { return u == rebootCheckUnit(c.Field) })
 			}
 		}
 		if len(doc.Changes) == 0 {
-			v.add(predictChange(d, &doc, Change{}, minor))
+			p.add(predictChange(d, &doc, Change{}, minor))
 		}
 	}
 
 	for _, unit := range units {
 		if !appliesWithoutReboot(unit, minor) {
-			v.add(Outcome{
+			p.add(Outcome{
 				Document: (&Document{Kind: v1alpha1Kind}).Title(), Path: unit, Effect: Reboot,
 				Reason: "it differs in form only (an order, or an empty value for none), which Talos before v1.14 takes for a change",
 			})
 		}
 	}
-	return v, nil
+	return p, nil
 }
 
 // NeedsReboot reports whether the change needs a reboot to take full effect.
-func (p *Prediction) NeedsReboot() bool { return p.Reboots || p.Pending }
+func (p *Prediction) NeedsReboot() bool { return p.Reboots || p.PendingReboot }
 
 func (p *Prediction) add(o Outcome) {
 	p.Outcomes = append(p.Outcomes, o)
@@ -103,9 +103,9 @@ func (p *Prediction) add(o Outcome) {
 		p.Effect = o.Effect
 	}
 	p.Reboots = p.Reboots || o.Effect == Reboot
-	p.Pending = p.Pending || o.Effect == AfterReboot
+	p.PendingReboot = p.PendingReboot || o.Effect == AfterReboot
 	if p.Reboots {
-		p.Pending = false // the reboot applies it
+		p.PendingReboot = false // the reboot applies it
 	}
 	for _, s := range o.Services {
 		if !slices.Contains(p.Services, s) {
@@ -146,7 +146,7 @@ func predictChange(d *Diff, doc *Document, c Change, minor int) Outcome {
 
 // parentUnitDiffers reports whether a parent of the unit was added or removed as a whole. Exceptions for its children then do not apply.
 func (d *Diff) parentUnitDiffers(unit string, minor int) bool {
-	return slices.ContainsFunc(d.V1Alpha1, func(u string) bool {
+	return slices.ContainsFunc(d.V1Alpha1Units, func(u string) bool {
 		return u != unit && strings.HasPrefix(unit, u+".") && !appliesWithoutReboot(u, minor)
 	})
 }
