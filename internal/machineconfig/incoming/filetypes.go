@@ -110,9 +110,9 @@ func CheckSecretsFileType(raw []byte) error {
 
 // checkSecretsReadable returns an error if text is encrypted, compressed or redacted, even if its structure is right.
 func checkSecretsReadable(text string) error {
-	for _, k := range opaqueTypes {
-		if k.matchText(text) {
-			return k.toError(true)
+	for _, ft := range opaqueTypes {
+		if ft.matchText(text) {
+			return ft.toError(true)
 		}
 	}
 	if strings.Contains(text, "[secret]") || strings.Contains(text, "W3NlY3JldF0=") {
@@ -124,9 +124,9 @@ func checkSecretsReadable(text string) error {
 
 func checkFileType(raw []byte, wantSecrets bool) error {
 	text := string(raw)
-	for _, k := range opaqueTypes {
-		if k.matchText(text) {
-			return k.toError(wantSecrets)
+	for _, ft := range opaqueTypes {
+		if ft.matchText(text) {
+			return ft.toError(wantSecrets)
 		}
 	}
 
@@ -138,9 +138,9 @@ func checkFileType(raw []byte, wantSecrets bool) error {
 	}
 
 	docs, err := parseDocuments(variableRef.ReplaceAllStringFunc(text, func(r string) string { return strings.Repeat("x", len(r)) }))
-	for _, k := range nonTalosTextTypes {
-		if (err != nil || !looksLikeTalos(docs) || k.checkAlways) && k.matchText(text) {
-			return k.toError(wantSecrets)
+	for _, ft := range nonTalosTextTypes {
+		if (err != nil || !looksLikeTalos(docs) || ft.checkAlways) && ft.matchText(text) {
+			return ft.toError(wantSecrets)
 		}
 	}
 
@@ -153,14 +153,14 @@ func checkFileType(raw []byte, wantSecrets bool) error {
 	if err != nil || len(docs) == 0 || docs[0].Kind != yaml.MappingNode || looksLikeTalos(docs) {
 		return checkCurlyQuotes(docs)
 	}
-	if made, _ := toSecretsBundle(docs[0]); !wantSecrets && (made != nil || hasKeys(docs[0], "certs", "secrets")) {
+	if bundle, _ := toSecretsBundle(docs[0]); !wantSecrets && (bundle != nil || hasKeys(docs[0], "certs", "secrets")) {
 		return fleet.Errorf(fleet.Invalid, "it is a secrets bundle, and no machine config or patch").
 			WithHint("%s makes machine configs of it", fleet.Command("config generate", fleet.NamePlaceholder, "ENDPOINT", "--with-secrets", "FILE"))
 	}
 
-	for _, k := range nonTalosYAMLTypes {
-		if k.matchDocs(docs) {
-			return k.toError(wantSecrets)
+	for _, ft := range nonTalosYAMLTypes {
+		if ft.matchDocs(docs) {
+			return ft.toError(wantSecrets)
 		}
 	}
 	return checkCurlyQuotes(docs)
@@ -252,7 +252,7 @@ func isUnrenderedTemplate(text string) bool {
 func matchPrefix(prefixes ...string) func(string) bool {
 	return func(text string) bool {
 		text = strings.TrimLeft(text, " \t\n")
-		return slices.ContainsFunc(prefixes, func(w string) bool { return strings.HasPrefix(text, w) })
+		return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(text, prefix) })
 	}
 }
 
@@ -262,18 +262,18 @@ func matchSubstring(part string) func(string) bool {
 
 // checkCurlyQuotes rejects the typographic quotes that word processors insert. YAML treats them as part of the value.
 func checkCurlyQuotes(docs []*yaml.Node) error {
-	var at *yaml.Node
+	var found *yaml.Node
 	for _, d := range docs {
 		anyNode(d, func(n *yaml.Node) bool {
-			if n.Kind == yaml.ScalarNode && n.Style&quotedStyles == 0 && strings.ContainsAny(n.Value, "“”„‟‘’‚") && strings.Trim(n.Value, "“”„‟‘’‚") != n.Value && at == nil {
-				at = n
+			if n.Kind == yaml.ScalarNode && n.Style&quotedStyles == 0 && strings.ContainsAny(n.Value, "“”„‟‘’‚") && strings.Trim(n.Value, "“”„‟‘’‚") != n.Value && found == nil {
+				found = n
 			}
-			return at != nil
+			return found != nil
 		})
 	}
-	if at == nil {
+	if found == nil {
 		return nil
 	}
-	return fleet.ErrorAt(fleet.PatchLocation{Line: at.Line, Column: at.Column, Reason: "a word processor made the quotation marks round: YAML takes them for a part of the value"}).
+	return fleet.ErrorAt(fleet.PatchLocation{Line: found.Line, Column: found.Column, Reason: "a word processor made the quotation marks round: YAML takes them for a part of the value"}).
 		WithHint(`write " instead`)
 }

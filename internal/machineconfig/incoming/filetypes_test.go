@@ -10,7 +10,7 @@ import (
 )
 
 // Each file has the format of the tool that writes it. It is either read, or identified with a hint, and its values are never quoted.
-func TestFilesOfOtherToolsAreKnownBySight(t *testing.T) {
+func TestFilesOfOtherToolsAreRecognized(t *testing.T) {
 	worker := "version: v1alpha1\nmachine:\n"
 	files := map[string]struct {
 		read       string // prefix of the result of ExtractConfig, ignoring empty lines
@@ -103,7 +103,7 @@ func checkIdentified(t *testing.T, name string, err error, what, hint string) {
 }
 
 // For a config embedded verbatim in a resource, findings refer to the lines of the file.
-func TestLinesOfAConfigInsideKeepTheirNumbers(t *testing.T) {
+func TestEmbeddedConfigKeepsItsLineNumbers(t *testing.T) {
 	raw, err := os.ReadFile("testdata/get-mc.yaml")
 	if err != nil {
 		t.Fatal(err)

@@ -19,18 +19,18 @@ func ExtractTalosconfig(raw []byte) []byte {
 		return text
 	}
 
-	var texts, made []string
+	var texts, built []string
 	for _, d := range docs {
 		anyNode(d, func(n *yaml.Node) bool {
-			if inside := embeddedTalosconfig(n, lookupScalar(d, "kind") == "Secret"); inside != "" {
-				texts = append(texts, inside)
-			} else if inside := talosconfigFromTerraform(n); inside != "" {
-				made = append(made, inside)
+			if talosconfig := embeddedTalosconfig(n, lookupScalar(d, "kind") == "Secret"); talosconfig != "" {
+				texts = append(texts, talosconfig)
+			} else if talosconfig := talosconfigFromTerraform(n); talosconfig != "" {
+				built = append(built, talosconfig)
 			}
 			return false
 		})
 	}
-	for _, all := range [][]string{texts, made} { // prefer an embedded text, which also has endpoints
+	for _, all := range [][]string{texts, built} { // prefer an embedded text, which also has endpoints
 		slices.Sort(all)
 		if all = slices.Compact(all); len(all) == 1 {
 			return []byte(all[0])
@@ -41,8 +41,8 @@ func ExtractTalosconfig(raw []byte) []byte {
 
 // isTalosconfig reports whether contexts is a map. In a kubeconfig it is a list.
 func isTalosconfig(d *yaml.Node) bool {
-	of := lookup(d, "contexts")
-	return of != nil && of.Kind == yaml.MappingNode
+	contexts := lookup(d, "contexts")
+	return contexts != nil && contexts.Kind == yaml.MappingNode
 }
 
 // embeddedTalosconfig returns the talosconfig in a string value, or "".
@@ -92,15 +92,15 @@ func NotTalosconfigError(raw []byte) error {
 		if bundles, configs := FindSecrets(raw); len(bundles)+len(configs) > 0 {
 			return fleet.Errorf(fleet.Invalid, "it holds the secrets of a cluster, and no talosconfig").WithHint("they do without one: --secrets @FILE in place of --talosconfig FILE")
 		}
-		for _, k := range nonTalosYAMLTypes {
-			if k.description != talosconfigDescription && k.matchDocs(docs) {
-				return fleet.Errorf(fleet.Invalid, "it is %s, and no talosconfig", k.description).WithHint(instead)
+		for _, ft := range nonTalosYAMLTypes {
+			if ft.description != talosconfigDescription && ft.matchDocs(docs) {
+				return fleet.Errorf(fleet.Invalid, "it is %s, and no talosconfig", ft.description).WithHint(instead)
 			}
 		}
 	}
-	for _, k := range nonTalosTextTypes {
-		if k.matchText(text) {
-			return fleet.Errorf(fleet.Invalid, "it is %s, and no talosconfig", k.description).WithHint(instead)
+	for _, ft := range nonTalosTextTypes {
+		if ft.matchText(text) {
+			return fleet.Errorf(fleet.Invalid, "it is %s, and no talosconfig", ft.description).WithHint(instead)
 		}
 	}
 	return fleet.Errorf(fleet.Invalid, "it is no talosconfig, or holds no cluster").WithHint(instead)

@@ -35,7 +35,7 @@ func TestTalosconfigsAreFoundInWhatToolsWrite(t *testing.T) {
 	}
 }
 
-func TestWhatIsNoTalosconfigIsNamed(t *testing.T) {
+func TestNotTalosconfigErrorNamesTheFileType(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct{ text, what, hint string }{
 		{"apiVersion: v1\nkind: Config\nclusters: []\ncontexts: []\nusers: []\n", "a kubeconfig", "~/.talos/config"},

@@ -26,9 +26,9 @@ func Normalize(raw []byte) []byte {
 	if !strings.ContainsAny(text, unicodeSpaces+"\t") || isCleanYAML(text) {
 		return []byte(text)
 	}
-	for _, mend := range []func(string) string{replaceUnicodeSpaces, replaceTabIndents} {
-		if mended := mend(text); mended != text && isCleanYAML(mended) {
-			return []byte(mended)
+	for _, repair := range []func(string) string{replaceUnicodeSpaces, replaceTabIndents} {
+		if repaired := repair(text); repaired != text && isCleanYAML(repaired) {
+			return []byte(repaired)
 		}
 	}
 	return []byte(text)
@@ -47,22 +47,22 @@ func toUTF8(raw []byte) []byte {
 		{"\xfe\xff", 2, binary.BigEndian},
 	} {
 		if rest, found := bytes.CutPrefix(raw, []byte(f.mark)); found && len(rest)%f.width == 0 {
-			return decodeWide(rest, f.width, f.order)
+			return decodeUTF16Or32(rest, f.width, f.order)
 		}
 	}
 
 	if len(raw) >= 4 && len(raw)%2 == 0 { // no byte order mark: configs are ASCII, so every other byte is zero
 		switch {
 		case raw[0] != 0 && raw[1] == 0 && raw[2] != 0 && raw[3] == 0:
-			return decodeWide(raw, 2, binary.LittleEndian)
+			return decodeUTF16Or32(raw, 2, binary.LittleEndian)
 		case raw[0] == 0 && raw[1] != 0 && raw[2] == 0 && raw[3] != 0:
-			return decodeWide(raw, 2, binary.BigEndian)
+			return decodeUTF16Or32(raw, 2, binary.BigEndian)
 		}
 	}
 	return bytes.TrimPrefix(raw, []byte("\xef\xbb\xbf"))
 }
 
-func decodeWide(raw []byte, width int, order binary.ByteOrder) []byte {
+func decodeUTF16Or32(raw []byte, width int, order binary.ByteOrder) []byte {
 	out := make([]byte, 0, len(raw)/width)
 	if width == 4 {
 		for ; len(raw) > 0; raw = raw[4:] {

@@ -47,8 +47,8 @@ func findEmbeddedConfigs(text string) (found []embeddedConfig) {
 		return dedupeConfigs(found)
 	}
 
-	json := strings.HasPrefix(strings.TrimSpace(text), "{") || strings.HasPrefix(strings.TrimSpace(text), `"`)
-	if !json && !strings.Contains(text, talosConfigType) && !strings.Contains(text, omniPatchType) {
+	isJSON := strings.HasPrefix(strings.TrimSpace(text), "{") || strings.HasPrefix(strings.TrimSpace(text), `"`)
+	if !isJSON && !strings.Contains(text, talosConfigType) && !strings.Contains(text, omniPatchType) {
 		return nil
 	}
 	docs, err := parseDocuments(text)
@@ -63,7 +63,7 @@ func findEmbeddedConfigs(text string) (found []embeddedConfig) {
 		case omniPatchType:
 			found = append(found, embeddedConfig{nodeText(lookup(d, "spec", "data")), "", lookupScalar(d, "metadata", "id")})
 		default:
-			if json && !hasKeys(d, "machine") && !hasKeys(d, "cluster") && !hasKeys(d, "kind") {
+			if isJSON && !hasKeys(d, "machine") && !hasKeys(d, "cluster") && !hasKeys(d, "kind") {
 				found = append(found, findConfigStrings(d)...)
 			}
 		}
@@ -99,15 +99,15 @@ func findConfigStrings(n *yaml.Node) (found []embeddedConfig) {
 
 // dedupeConfigs drops identical texts, and a node's persisted config if its running config is also present.
 func dedupeConfigs(all []embeddedConfig) (found []embeddedConfig) {
-	runs := map[string]bool{}
+	hasRunning := map[string]bool{}
 	for _, p := range all {
 		if p.id == "v1alpha1" {
-			runs[p.node] = true
+			hasRunning[p.node] = true
 		}
 	}
 	for _, p := range all {
 		same := func(q embeddedConfig) bool { return strings.TrimLeft(q.text, "\n") == strings.TrimLeft(p.text, "\n") }
-		if p.id != "v1alpha1" && p.id != "" && runs[p.node] || slices.ContainsFunc(found, same) {
+		if p.id != "v1alpha1" && p.id != "" && hasRunning[p.node] || slices.ContainsFunc(found, same) {
 			continue
 		}
 		found = append(found, p)
@@ -136,13 +136,13 @@ func FindSecrets(raw []byte) (bundles, configs [][]byte) {
 		return nil, [][]byte{text}
 	}
 
-	if _, plain := toSecretsBundle(docs[0]); plain {
+	if _, canonical := toSecretsBundle(docs[0]); canonical {
 		return [][]byte{append(bytes.TrimSpace(text), '\n')}, nil
 	}
 	for _, d := range docs {
 		anyNode(d, func(n *yaml.Node) bool {
-			if made, _ := toSecretsBundle(n); made != nil {
-				bundles = append(bundles, made)
+			if bundle, _ := toSecretsBundle(n); bundle != nil {
+				bundles = append(bundles, bundle)
 				return false
 			}
 			b, c := findSecretsInString(n, lookupScalar(d, "kind") == "Secret")
@@ -182,18 +182,18 @@ func toSecretsBundle(n *yaml.Node) (text []byte, canonical bool) {
 	if lookup(n, "certs") == nil {
 		return nil, false
 	}
-	same := normalizeKeys(n)
-	if !hasKeys(same, "certs", "cluster", "secrets") || lookup(same, "certs", "os") == nil || lookup(same, "machine") != nil {
+	normalized := normalizeKeys(n)
+	if !hasKeys(normalized, "certs", "cluster", "secrets") || lookup(normalized, "certs", "os") == nil || lookup(normalized, "machine") != nil {
 		return nil, false
 	}
 	canonical = lookup(n, "certs", "os", "crt") != nil && lookupScalar(n, "secrets", "bootstraptoken") != ""
-	kept := &yaml.Node{Kind: yaml.MappingNode}
+	bundle := &yaml.Node{Kind: yaml.MappingNode}
 	for _, key := range []string{"cluster", "secrets", "trustdinfo", "certs"} {
-		if value := lookup(same, key); value != nil {
-			kept.Content = append(kept.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: key}, value)
+		if value := lookup(normalized, key); value != nil {
+			bundle.Content = append(bundle.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: key}, value)
 		}
 	}
-	text, err := yaml.Marshal(kept)
+	text, err := yaml.Marshal(bundle)
 	if err != nil {
 		return nil, false
 	}
