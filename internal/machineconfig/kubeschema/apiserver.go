@@ -13,65 +13,65 @@ const apiServerFailure = "kube-apiserver would never start"
 
 // checkAPIServer checks the files that Talos writes for kube-apiserver. If an argument replaces one of these files, only Talos'
 // decoding of it is checked.
-func (k *checker) checkAPIServer() {
-	c := k.config.K8sAPIServerConfig()
+func (ck *checker) checkAPIServer() {
+	c := ck.config.K8sAPIServerConfig()
 	if c == nil {
 		return
 	}
 	args := c.ExtraArgs()
-	program := k.programDecoder("kube-apiserver", c.Image(), apiServerFailure).strict()
+	program := ck.programDecoder("kube-apiserver", c.Image(), apiServerFailure).strict()
 
-	if audit := k.config.K8sAuditPolicyConfig(); audit != nil {
-		top := k.newFile("audit policy", audit.Configuration(), apiServerFailure)
-		k.talosDecoder(controlPlaneFailure).strict().decode(top, "audit.Policy")
+	if audit := ck.config.K8sAuditPolicyConfig(); audit != nil {
+		root := ck.newFile("audit policy", audit.Configuration(), apiServerFailure)
+		ck.talosDecoder(controlPlaneFailure).strict().decode(root, "audit.Policy")
 		if args["audit-policy-file"] == nil {
-			checkAuditPolicy(top)
+			checkAuditPolicy(root)
 		}
 	}
 
 	podSecurity := args["admission-control-config-file"] == nil && !strings.Contains(strings.Join(args["disable-admission-plugins"], ","), "PodSecurity")
-	for _, plugin := range k.config.K8sAdmissionControlPluginConfigs() {
-		top := k.newFile("settings of the admission plugin PodSecurity", plugin.Configuration(), apiServerFailure)
-		typed := !top.get("apiVersion").isEmpty() && !top.get("kind").isEmpty() // machineconfig rejects untyped settings as a whole
+	for _, plugin := range ck.config.K8sAdmissionControlPluginConfigs() {
+		root := ck.newFile("settings of the admission plugin PodSecurity", plugin.Configuration(), apiServerFailure)
+		typed := !root.get("apiVersion").isEmpty() && !root.get("kind").isEmpty() // machineconfig rejects untyped settings as a whole
 		if podSecurity && plugin.Name() == "PodSecurity" && typed {
-			program.decode(top, "pod-security-admission.PodSecurityConfiguration")
-			checkPodSecurity(top)
+			program.decode(root, "pod-security-admission.PodSecurityConfiguration")
+			checkPodSecurity(root)
 		}
 	}
 
-	for _, authorizer := range k.config.K8sAuthorizerConfigs() {
-		top := k.newFile("webhook of the authorizer "+authorizer.Name(), authorizer.Webhook(), apiServerFailure)
-		k.talosDecoder(controlPlaneFailure).decode(top, "apiserver.WebhookConfiguration")
-		if authorizer.Type() == "Webhook" && !top.isEmpty() && args["authorization-mode"] == nil {
-			checkWebhook(top)
+	for _, authorizer := range ck.config.K8sAuthorizerConfigs() {
+		root := ck.newFile("webhook of the authorizer "+authorizer.Name(), authorizer.Webhook(), apiServerFailure)
+		ck.talosDecoder(controlPlaneFailure).decode(root, "apiserver.WebhookConfiguration")
+		if authorizer.Type() == "Webhook" && !root.isEmpty() && args["authorization-mode"] == nil {
+			checkAuthorizerWebhook(root)
 		}
 	}
 
-	if auth := k.config.K8sAuthenticationConfig(); auth != nil && c.UseAuthenticationConfig() && args["authentication-config"] == nil {
-		top := k.newFile("authentication configuration", auth.Configuration(), apiServerFailure)
-		program.decode(top, "apiserver.AuthenticationConfiguration")
-		checkAuthentication(top)
+	if auth := ck.config.K8sAuthenticationConfig(); auth != nil && c.UseAuthenticationConfig() && args["authentication-config"] == nil {
+		root := ck.newFile("authentication configuration", auth.Configuration(), apiServerFailure)
+		program.decode(root, "apiserver.AuthenticationConfiguration")
+		checkAuthentication(root)
 	}
 
-	if encryption := k.config.K8sEtcdEncryptionConfig(); encryption != nil {
-		top := k.newFile("encryption configuration", encryption.EtcdEncryptionConfig(), apiServerFailure)
-		k.talosDecoder(apiServerFailure).strict().decode(top, "apiserver.EncryptionConfiguration")
+	if encryption := ck.config.K8sEtcdEncryptionConfig(); encryption != nil {
+		root := ck.newFile("encryption configuration", encryption.EtcdEncryptionConfig(), apiServerFailure)
+		ck.talosDecoder(apiServerFailure).strict().decode(root, "apiserver.EncryptionConfiguration")
 	}
 }
 
 // checkAuditPolicy follows LoadPolicyFromBytes and ValidatePolicy in k8s.io/apiserver.
-func checkAuditPolicy(top value) {
+func checkAuditPolicy(policy value) {
 	stages := func(v value) {
 		for _, stage := range v.get("omitStages").items() {
 			stage.checkOneOf("RequestReceived", "ResponseStarted", "ResponseComplete", "Panic")
 		}
 	}
 
-	top.get("apiVersion").requireOneOf("audit.k8s.io/v1")
-	top.get("kind").checkOneOf("Policy")
-	top.get("rules").require("write rules: [{level: None}] to log nothing")
-	stages(top)
-	for _, rule := range top.get("rules").items() {
+	policy.get("apiVersion").requireOneOf("audit.k8s.io/v1")
+	policy.get("kind").checkOneOf("Policy")
+	policy.get("rules").require("write rules: [{level: None}] to log nothing")
+	stages(policy)
+	for _, rule := range policy.get("rules").items() {
 		rule.get("level").requireOneOf("None", "Metadata", "Request", "RequestResponse")
 		stages(rule)
 
@@ -99,20 +99,20 @@ func checkAuditPolicy(top value) {
 var policyVersion = regexp.MustCompile(`^(latest|v1\.(0|[1-9]\d*))$`)
 
 // checkPodSecurity follows admission/api/validation in k8s.io/pod-security-admission.
-func checkPodSecurity(top value) {
+func checkPodSecurity(settings value) {
 	const group = "pod-security.admission.config.k8s.io/"
-	top.get("apiVersion").checkOneOf(group+"v1", group+"v1beta1", group+"v1alpha1")
-	top.get("kind").checkOneOf("PodSecurityConfiguration")
+	settings.get("apiVersion").checkOneOf(group+"v1", group+"v1beta1", group+"v1alpha1")
+	settings.get("kind").checkOneOf("PodSecurityConfiguration")
 
 	for _, mode := range []string{"enforce", "audit", "warn"} {
-		top.get("defaults", mode).checkOneOf("privileged", "baseline", "restricted")
-		version := top.get("defaults", mode+"-version")
+		settings.get("defaults", mode).checkOneOf("privileged", "baseline", "restricted")
+		version := settings.get("defaults", mode+"-version")
 		if text, ok := version.text(); ok && text != "" && !policyVersion.MatchString(text) {
 			version.reject(fmt.Sprintf("cannot be %q", text), "write latest, or a minor version such as v1.34")
 		}
 	}
 
-	exemptions := top.get("exemptions")
+	exemptions := settings.get("exemptions")
 	for _, list := range []string{"namespaces", "runtimeClasses", "usernames"} {
 		exemptions.get(list).checkUnique()
 	}
@@ -121,17 +121,17 @@ func checkPodSecurity(top value) {
 	}
 }
 
-// checkWebhook follows ValidateWebhookConfiguration in k8s.io/apiserver.
-func checkWebhook(top value) {
-	top.get("timeout").require("write timeout: 3s")
-	top.get("timeout").checkDurationRange(time.Nanosecond, 30*time.Second)
-	top.get("subjectAccessReviewVersion").requireOneOf("v1", "v1beta1")
-	top.get("failurePolicy").requireOneOf("NoOpinion", "Deny")
-	if !top.get("matchConditions").isEmpty() {
-		top.get("matchConditionSubjectAccessReviewVersion").requireOneOf("v1")
+// checkAuthorizerWebhook follows ValidateWebhookConfiguration in k8s.io/apiserver.
+func checkAuthorizerWebhook(webhook value) {
+	webhook.get("timeout").require("write timeout: 3s")
+	webhook.get("timeout").checkDurationRange(time.Nanosecond, 30*time.Second)
+	webhook.get("subjectAccessReviewVersion").requireOneOf("v1", "v1beta1")
+	webhook.get("failurePolicy").requireOneOf("NoOpinion", "Deny")
+	if !webhook.get("matchConditions").isEmpty() {
+		webhook.get("matchConditionSubjectAccessReviewVersion").requireOneOf("v1")
 	}
 
-	connection := top.get("connectionInfo")
+	connection := webhook.get("connectionInfo")
 	connection.get("type").requireOneOf("InClusterConfig", "KubeConfigFile")
 	if connection.get("type").equals("KubeConfigFile") {
 		connection.get("kubeConfigFile").require("write the absolute path of the file in the pod of kube-apiserver")
@@ -139,9 +139,9 @@ func checkWebhook(top value) {
 }
 
 // checkAuthentication follows ValidateAuthenticationConfiguration in k8s.io/apiserver. It does not compile expressions.
-func checkAuthentication(top value) {
-	top.get("jwt").checkUnique("issuer", "url")
-	for _, jwt := range top.get("jwt").items() {
+func checkAuthentication(settings value) {
+	settings.get("jwt").checkUnique("issuer", "url")
+	for _, jwt := range settings.get("jwt").items() {
 		url, audiences := jwt.get("issuer", "url"), jwt.get("issuer", "audiences")
 		url.require("write the https address of the issuer")
 		if text, ok := url.text(); ok && text != "" && !strings.HasPrefix(strings.ToLower(text), "https:") {

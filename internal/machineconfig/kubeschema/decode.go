@@ -74,11 +74,11 @@ func (d decoder) reportWrongType(v value, want, hint string) {
 }
 
 func (d decoder) mapHint(typ string) string {
-	advice := "write lines of the form key: value below it"
+	hint := "write lines of the form key: value below it"
 	if names := loadFieldTable().fieldNames(typ, d.minor); 0 < len(names) && len(names) <= 6 {
-		advice += ", with the keys " + joinWithOr(names)
+		hint += ", with the keys " + joinWithOr(names)
 	}
-	return advice
+	return hint
 }
 
 func (d decoder) reportUnknownField(v value, owner, name string) {

@@ -24,7 +24,7 @@ var realTypes = map[string]reflect.Type{
 }
 
 // The field paths come from the real types, so a field missing from the table also fails the test.
-func TestEveryFieldTakesWhatTheConverterOfTalosTakes(t *testing.T) {
+func TestEveryFieldAcceptsTheSameValuesAsTheRealConverter(t *testing.T) {
 	samples := []any{
 		nil, "", "text", "250", "30s", "1d", "1Gi", " 1Gi", "1GB", "YQ==", "2026-01-31T12:00:00Z", 0, 250, -1, 250.0, 0.5, true,
 		[]any{},
@@ -56,11 +56,11 @@ func TestEveryFieldTakesWhatTheConverterOfTalosTakes(t *testing.T) {
 	}
 }
 
-func fieldPaths(typ reflect.Type) (places [][]string) {
+func fieldPaths(typ reflect.Type) (paths [][]string) {
 	below := func(step string, inner reflect.Type) {
-		places = append(places, []string{step})
+		paths = append(paths, []string{step})
 		for _, p := range fieldPaths(inner) {
-			places = append(places, slices.Concat([]string{step}, p))
+			paths = append(paths, slices.Concat([]string{step}, p))
 		}
 	}
 	if _, decodesItself := reflect.PointerTo(typ).MethodByName("UnmarshalJSON"); decodesItself {
@@ -79,11 +79,11 @@ func fieldPaths(typ reflect.Type) (places [][]string) {
 			if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); name != "" {
 				below(name, f.Type)
 			} else {
-				places = append(places, fieldPaths(f.Type)...)
+				paths = append(paths, fieldPaths(f.Type)...)
 			}
 		}
 	}
-	return places
+	return paths
 }
 
 func nestAtPath(path []string, sample any) any {

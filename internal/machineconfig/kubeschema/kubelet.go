@@ -21,8 +21,8 @@ const (
 	kubeletSubject = "configuration of the kubelet"
 )
 
-func (k *checker) checkKubelet() {
-	c := k.config.K8sKubeletConfig()
+func (ck *checker) checkKubelet() {
+	c := ck.config.K8sKubeletConfig()
 	if c == nil {
 		return
 	}
@@ -31,38 +31,38 @@ func (k *checker) checkKubelet() {
 		return
 	}
 
-	top := k.newFile(kubeletSubject, content, neverStartsMessage("the kubelet"))
-	before := len(k.faults)
-	k.talosDecoder("Talos cannot read it, and starts no kubelet on a new node or after a reboot").strict().decode(top, kubeletType)
-	program := k.programDecoder("the kubelet", c.Image(), "")
-	if len(k.faults) == before { // Talos passes on fields that an older kubelet lacks
-		program.decode(top, kubeletType)
+	root := ck.newFile(kubeletSubject, content, neverStartsMessage("the kubelet"))
+	before := len(ck.faults)
+	ck.talosDecoder("Talos cannot read it, and starts no kubelet on a new node or after a reboot").strict().decode(root, kubeletType)
+	program := ck.programDecoder("the kubelet", c.Image(), "")
+	if len(ck.faults) == before { // Talos passes on fields that an older kubelet lacks
+		program.decode(root, kubeletType)
 	}
 
 	if args["config-dir"] != nil { // files in that directory may override any setting
 		return
 	}
-	s := newKubeletSettings(top, args, program.minor)
+	s := newKubeletSettings(root, args, program.minor)
 	s.checkRanges()
-	s.checkChoices()
+	s.checkEnums()
 	s.checkGates()
-	s.checkImages()
+	s.checkImageGCAndPulls()
 	s.checkShutdown()
 	s.checkLogs()
 	s.checkSysctls()
 	s.checkTaints()
 	s.checkEviction()
 	s.checkReserved()
-	s.checkEnforcement()
+	s.checkEnforceNodeAllocatable()
 	s.checkCPUManager()
 	s.checkMemoryManager()
-	s.checkAgainstTalos()
+	s.warnOfTalosConflicts()
 }
 
-// checkAgainstTalos warns of settings that the kubelet accepts but that conflict with how Talos runs it.
-func (s kubeletSettings) checkAgainstTalos() {
+// warnOfTalosConflicts warns of settings that the kubelet accepts but that conflict with how Talos runs it.
+func (s kubeletSettings) warnOfTalosConflicts() {
 	for _, name := range []string{"staticPodURL", "containerRuntimeEndpoint"} {
-		if v := s.top.get(name); !v.isEmpty() && !v.equals("unix://"+constants.CRIContainerdAddress) {
+		if v := s.root.get(name); !v.isEmpty() && !v.equals("unix://"+constants.CRIContainerdAddress) {
 			v.warn("is overwritten by Talos", "leave it out")
 		}
 	}
@@ -71,7 +71,7 @@ func (s kubeletSettings) checkAgainstTalos() {
 	if n, ok := port.integer(); ok && n != 10248 { // HealthFunc in system/services/kubelet.go
 		port.report("is not 10248, where Talos checks the kubelet's health", "the node would never count as healthy", "leave it out", true)
 	}
-	if fail := s.get("failSwapOn"); fail.equals(true) && len(s.top.file.config.SwapVolumeConfigs()) > 0 {
+	if fail := s.get("failSwapOn"); fail.equals(true) && len(s.root.file.config.SwapVolumeConfigs()) > 0 {
 		fail.report("is true beside a SwapVolumeConfig", "the kubelet does not start once swap is on", "leave it out: Talos sets it to false", true)
 	}
 }
@@ -112,7 +112,7 @@ func (s kubeletSettings) checkRanges() {
 	}
 }
 
-func (s kubeletSettings) checkChoices() {
+func (s kubeletSettings) checkEnums() {
 	s.get("hairpinMode").checkOneOf("promiscuous-bridge", "hairpin-veth", "none")
 	s.get("topologyManagerPolicy").checkOneOf("none", "best-effort", "restricted", "single-numa-node")
 	s.get("topologyManagerScope").checkOneOf("container", "pod")
@@ -150,8 +150,8 @@ func cipherSuites() []string {
 // checkGates rejects settings whose feature gate is off.
 func (s kubeletSettings) checkGates() {
 	const never = 1000
-	lasts := func(v value, usual time.Duration) bool { d, ok := v.duration(); return ok && d != usual }
-	needs := func(v value, used bool, gate string, onSince int) {
+	differsFrom := func(v value, defaultValue time.Duration) bool { d, ok := v.duration(); return ok && d != defaultValue }
+	requireGate := func(v value, used bool, gate string, onSince int) {
 		if used && !v.isEmpty() && !s.gateMayBeEnabled(gate, onSince) {
 			v.reject("needs the feature gate "+gate+", which is off", fmt.Sprintf("write featureGates: {%s: true} beside it, or leave it out", gate))
 		}
@@ -159,22 +159,22 @@ func (s kubeletSettings) checkGates() {
 
 	quota, age, policy := s.get("cpuCFSQuotaPeriod"), s.get("imageMaximumGCAge"), s.get("memoryReservationPolicy")
 	query, serving := s.get("enableSystemLogQuery"), s.get("serverTLSBootstrap")
-	needs(quota, lasts(quota, 100*time.Millisecond), "CustomCPUCFSQuotaPeriod", 36)
-	needs(age, lasts(age, 0), "ImageMaximumGCAge", 30)
-	needs(policy, policy.equals("TieredReservation"), "MemoryQoS", 37)
-	needs(query, query.equals(true), "NodeLogQuery", 36)
-	needs(serving, serving.equals(true), "RotateKubeletServerCertificate", 0)
-	needs(s.get("memorySwap").get("swapBehavior"), true, "NodeSwap", 30)
-	needs(s.get("crashLoopBackOff").get("maxContainerRestartPeriod"), true, "KubeletCrashLoopBackOffMax", 35)
-	needs(s.get("imagePullCredentialsVerificationPolicy"), true, "KubeletEnsureSecretPulledImages", 35)
-	needs(s.get("defaultPodSysctls"), true, "DefaultPodSysctls", never)
+	requireGate(quota, differsFrom(quota, 100*time.Millisecond), "CustomCPUCFSQuotaPeriod", 36)
+	requireGate(age, differsFrom(age, 0), "ImageMaximumGCAge", 30)
+	requireGate(policy, policy.equals("TieredReservation"), "MemoryQoS", 37)
+	requireGate(query, query.equals(true), "NodeLogQuery", 36)
+	requireGate(serving, serving.equals(true), "RotateKubeletServerCertificate", 0)
+	requireGate(s.get("memorySwap").get("swapBehavior"), true, "NodeSwap", 30)
+	requireGate(s.get("crashLoopBackOff").get("maxContainerRestartPeriod"), true, "KubeletCrashLoopBackOffMax", 35)
+	requireGate(s.get("imagePullCredentialsVerificationPolicy"), true, "KubeletEnsureSecretPulledImages", 35)
+	requireGate(s.get("defaultPodSysctls"), true, "DefaultPodSysctls", never)
 
 	if query.equals(true) && s.get("enableSystemLogHandler").equals(false) {
 		query.reject("needs enableSystemLogHandler, which is false", "leave one of the two out")
 	}
 }
 
-func (s kubeletSettings) checkImages() {
+func (s kubeletSettings) checkImageGCAndPulls() {
 	high, low := s.get("imageGCHighThresholdPercent").orDefault(85), s.get("imageGCLowThresholdPercent").orDefault(80)
 	high.checkRange(0, 100)
 	low.checkRange(0, 100)
@@ -184,11 +184,11 @@ func (s kubeletSettings) checkImages() {
 		low.reject(fmt.Sprintf("(%d) is not below %s (%d)", l, high.path, h), "set both: without a value the low threshold is 80, and the high one 85")
 	}
 
-	oldest, youngest := s.get("imageMaximumGCAge"), s.get("imageMinimumGCAge").orDefault("2m")
-	oldest.checkDurationRange(0, noLimit)
-	most, _ := oldest.duration()
-	if least, ok := youngest.duration(); ok && most > 0 && most <= cmp.Or(least, 2*time.Minute) {
-		oldest.reject("is not above "+youngest.path, "write a longer time: without a value the minimum age is 2m")
+	maxAge, minAge := s.get("imageMaximumGCAge"), s.get("imageMinimumGCAge").orDefault("2m")
+	maxAge.checkDurationRange(0, noLimit)
+	maxDuration, _ := maxAge.duration()
+	if minDuration, ok := minAge.duration(); ok && maxDuration > 0 && maxDuration <= cmp.Or(minDuration, 2*time.Minute) {
+		maxAge.reject("is not above "+minAge.path, "write a longer time: without a value the minimum age is 2m")
 	}
 
 	parallel := s.get("maxParallelImagePulls")
@@ -207,10 +207,10 @@ func (s kubeletSettings) checkImages() {
 
 func (s kubeletSettings) checkShutdown() {
 	const withoutPeriods = "write shutdownGracePeriod: 0s and shutdownGracePeriodCriticalPods: 0s: without a value Talos sets 30s and 10s"
-	period := func(name string, usual time.Duration) (time.Duration, bool) {
+	period := func(name string, defaultValue time.Duration) (time.Duration, bool) {
 		v := s.get(name)
-		if _, written := s.top.raw.(map[string]any)[name]; !written {
-			return usual, true
+		if _, written := s.root.raw.(map[string]any)[name]; !written {
+			return defaultValue, true
 		}
 		d, ok := v.orDefault("0s").duration()
 		if d != 0 && d < time.Second {
@@ -219,17 +219,17 @@ func (s kubeletSettings) checkShutdown() {
 		}
 		return d, ok
 	}
-	all, knownAll := period("shutdownGracePeriod", constants.KubeletShutdownGracePeriod)
+	total, knownTotal := period("shutdownGracePeriod", constants.KubeletShutdownGracePeriod)
 	critical, knownCritical := period("shutdownGracePeriodCriticalPods", constants.KubeletShutdownGracePeriodCriticalPods)
 
 	switch byPriority := s.get("shutdownGracePeriodByPodPriority"); {
-	case !knownAll || !knownCritical || all == 0 && critical == 0:
+	case !knownTotal || !knownCritical || total == 0 && critical == 0:
 	case !s.gateMayBeEnabled("GracefulNodeShutdown", 0):
-		s.top.reject("the feature gate GracefulNodeShutdown is off, but there is a shutdown grace period", withoutPeriods)
+		s.root.reject("the feature gate GracefulNodeShutdown is off, but there is a shutdown grace period", withoutPeriods)
 	case !byPriority.isEmpty():
 		byPriority.reject("cannot be used with the other shutdown grace periods", withoutPeriods)
-	case critical > all:
-		s.get("shutdownGracePeriod").reject(fmt.Sprintf("(%s) is shorter than shutdownGracePeriodCriticalPods (%s), which is a part of it", all, critical),
+	case critical > total:
+		s.get("shutdownGracePeriod").reject(fmt.Sprintf("(%s) is shorter than shutdownGracePeriodCriticalPods (%s), which is a part of it", total, critical),
 			"set both: without a value Talos sets 30s, and 10s for critical pods")
 	}
 }

@@ -21,14 +21,14 @@ var flagFields = map[string]string{
 
 // kubeletSettings holds a kubelet's effective settings: its config file, overridden by its flags.
 type kubeletSettings struct {
-	top   value
+	root  value
 	args  map[string][]string
 	flags map[string]string // flag names by the normalized name of their field
 	minor int
 }
 
-func newKubeletSettings(top value, args map[string][]string, minor int) kubeletSettings {
-	s := kubeletSettings{top: top, args: args, flags: map[string]string{}, minor: minor}
+func newKubeletSettings(root value, args map[string][]string, minor int) kubeletSettings {
+	s := kubeletSettings{root: root, args: args, flags: map[string]string{}, minor: minor}
 	for flag := range args {
 		s.flags[normalizeName(cmp.Or(flagFields[flag], flag))] = flag
 	}
@@ -37,7 +37,7 @@ func newKubeletSettings(top value, args map[string][]string, minor int) kubeletS
 
 // get returns a setting. It is empty if this kubelet version lacks the setting.
 func (s kubeletSettings) get(name string) value {
-	v, typ := s.top.get(name), loadFieldTable().typeOf(kubeletType, name, s.minor)
+	v, typ := s.root.get(name), loadFieldTable().typeOf(kubeletType, name, s.minor)
 	if typ == "" {
 		v.raw = nil
 		return v
@@ -54,7 +54,7 @@ func (s kubeletSettings) get(name string) value {
 // gateMayBeEnabled reports whether a feature gate may be on. It is on by default from minor version onSince.
 func (s kubeletSettings) gateMayBeEnabled(gate string, onSince int) bool {
 	state := func(name string) value {
-		return s.get("featureGates").get(name).orDefault(s.top.get("featureGates", name).raw)
+		return s.get("featureGates").get(name).orDefault(s.root.get("featureGates", name).raw)
 	}
 	if v := state(gate); !v.isEmpty() {
 		return !v.equals(false)

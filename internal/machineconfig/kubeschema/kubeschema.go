@@ -66,17 +66,17 @@ func firstTalosWith(minor int) semver.Version {
 }
 
 // talosDecoder returns a decoder with the Kubernetes types built into Talos.
-func (k *checker) talosDecoder(failure string) decoder {
-	minor := int(k.talos.Minor) + talosToKubeMinorOffset
-	if k.talos.LT(firstTalosWith(minor)) {
+func (ck *checker) talosDecoder(failure string) decoder {
+	minor := int(ck.talos.Minor) + talosToKubeMinorOffset
+	if ck.talos.LT(firstTalosWith(minor)) {
 		minor--
 	}
 	return decoder{program: talosProgram, minor: minor, onWrongType: failure}
 }
 
 // programDecoder returns a decoder for a Kubernetes component at the version of its image.
-func (k *checker) programDecoder(program, image string, failure string) decoder {
-	return decoder{program: program, minor: cmp.Or(imageMinor(image), int(k.talos.Minor)+talosToKubeMinorOffset), onWrongType: failure}
+func (ck *checker) programDecoder(program, image string, failure string) decoder {
+	return decoder{program: program, minor: cmp.Or(imageMinor(image), int(ck.talos.Minor)+talosToKubeMinorOffset), onWrongType: failure}
 }
 
 // imageMinor returns the minor version in an image tag, or 0.
@@ -90,8 +90,8 @@ func imageMinor(image string) int {
 }
 
 // newFile returns the root value of a file. failure is the consequence of a value that the program rejects.
-func (k *checker) newFile(subject string, content map[string]any, failure string) value {
-	return value{file: &file{checker: k, subject: subject, failure: failure}, raw: content}
+func (ck *checker) newFile(subject string, content map[string]any, failure string) value {
+	return value{file: &file{checker: ck, subject: subject, failure: failure}, raw: content}
 }
 
 // controlPlaneFailure is the consequence of a control plane file that Talos cannot decode. Talos starts the pods only after it

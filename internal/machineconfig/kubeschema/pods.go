@@ -4,22 +4,22 @@ import "k8s.io/apimachinery/pkg/util/validation"
 
 // checkStaticPods checks the fields and names of static pods. Talos passes all of them to the kubelet in one list, including the
 // control plane's, and the kubelet rejects the list as a whole (tryDecodePodList in pkg/kubelet/config).
-func (k *checker) checkStaticPods() {
+func (ck *checker) checkStaticPods() {
 	const failure = "the kubelet would refuse all static pods of the node"
-	kubelet := k.config.K8sKubeletConfig()
+	kubelet := ck.config.K8sKubeletConfig()
 	if kubelet == nil {
 		return
 	}
 
-	for _, pod := range k.config.K8sStaticPodConfigs() {
-		top := k.newFile("static pod", pod.Pod(), failure)
-		if top.isEmpty() {
+	for _, pod := range ck.config.K8sStaticPodConfigs() {
+		root := ck.newFile("static pod", pod.Pod(), failure)
+		if root.isEmpty() {
 			continue
 		}
-		k.programDecoder("the kubelet", kubelet.Image(), failure).decode(top, "core.Pod")
+		ck.programDecoder("the kubelet", kubelet.Image(), failure).decode(root, "core.Pod")
 
-		top.get("metadata", "name").require("give the pod a name in metadata")
-		containers := top.get("spec", "containers")
+		root.get("metadata", "name").require("give the pod a name in metadata")
+		containers := root.get("spec", "containers")
 		containers.require("list at least one container")
 		containers.checkUnique("name")
 		for _, container := range containers.items() {

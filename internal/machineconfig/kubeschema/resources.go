@@ -24,19 +24,19 @@ func (s kubeletSettings) checkEviction() {
 	periods, reclaim := s.get("evictionSoftGracePeriod"), s.get("evictionMinimumReclaim")
 
 	for _, signal := range hard.checkKeys(evictionSignals...) {
-		checkThreshold(hard.get(signal))
+		checkEvictionThreshold(hard.get(signal))
 	}
-	timed := periods.checkKeys(evictionSignals...)
-	mistyped := len(timed) < len(periods.keys())
+	withPeriod := periods.checkKeys(evictionSignals...)
+	mistyped := len(withPeriod) < len(periods.keys())
 	for _, signal := range soft.checkKeys(evictionSignals...) {
 		v := soft.get(signal)
-		checkThreshold(v)
+		checkEvictionThreshold(v)
 		if off := v.equals("0%") || v.equals("100%"); !off && !mistyped && periods.get(signal).raw == nil {
 			v.reject("has no grace period", fmt.Sprintf("write evictionSoftGracePeriod: {%s: 1m30s} beside evictionSoft", signal))
 		}
 	}
 
-	for _, signal := range timed {
+	for _, signal := range withPeriod {
 		v := periods.get(signal).orDefault("")
 		if text, ok := v.text(); ok && !isDuration(v) {
 			v.reject(fmt.Sprintf("cannot be %q", text), durationHint(v))
@@ -55,7 +55,7 @@ func (s kubeletSettings) checkEviction() {
 
 const amountHint = "write a quantity above zero such as 500Mi or 1Gi, or a percentage such as 10%"
 
-func checkThreshold(v value) {
+func checkEvictionThreshold(v value) {
 	text, ok := v.orDefault("").text()
 	if !ok {
 		return
@@ -102,7 +102,7 @@ func (s kubeletSettings) checkReserved() {
 	}
 }
 
-func (s kubeletSettings) checkEnforcement() {
+func (s kubeletSettings) checkEnforceNodeAllocatable() {
 	list := s.get("enforceNodeAllocatable").orDefault([]any{"pods"})
 	allowed := []string{"pods", "system-reserved", "kube-reserved", "none"}
 	if s.minor >= 32 {
@@ -181,7 +181,7 @@ func (s kubeletSettings) checkMemoryManager() {
 
 // talosReservedMemory returns the memory that Talos reserves for the system if systemReserved is empty.
 func (s kubeletSettings) talosReservedMemory() string {
-	switch k := s.top.file; {
+	switch k := s.root.file; {
 	case k.talos.Minor < 8:
 		return "192Mi"
 	case k.config.Machine().Type().IsControlPlane():

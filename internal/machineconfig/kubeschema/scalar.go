@@ -59,7 +59,7 @@ func isBytes(v value) bool {
 	return ok && err == nil
 }
 
-func fixedHint(advice string) func(value) string { return func(value) string { return advice } }
+func fixedHint(hint string) func(value) string { return func(value) string { return hint } }
 
 // maxQuotedValueLen is the longest value that a hint repeats. A longer value may be a password.
 const maxQuotedValueLen = 5

@@ -28,19 +28,19 @@ var schedulerPlugins = []string{
 // removedPlugins were removed in Kubernetes 1.31.
 var removedPlugins = []string{"AzureDiskLimits", "CinderLimits", "EBSLimits", "GCEPDLimits"}
 
-func (k *checker) checkScheduler() {
-	c := k.config.K8sSchedulerConfig()
+func (ck *checker) checkScheduler() {
+	c := ck.config.K8sSchedulerConfig()
 	if c == nil || !c.Enabled() || len(c.Config()) == 0 {
 		return
 	}
 
 	const root = "kube-scheduler.KubeSchedulerConfiguration"
 	failure := neverStartsMessage("kube-scheduler")
-	top := k.newFile("configuration of kube-scheduler", c.Config(), failure)
-	program := k.programDecoder("kube-scheduler", c.Image(), failure).strict()
+	top := ck.newFile("configuration of kube-scheduler", c.Config(), failure)
+	program := ck.programDecoder("kube-scheduler", c.Image(), failure).strict()
 	reader := program
-	if k.talos.LT(schedulerPassthroughSince) {
-		reader = k.talosDecoder("")
+	if ck.talos.LT(schedulerPassthroughSince) {
+		reader = ck.talosDecoder("")
 	}
 	reader.onWrongType = controlPlaneFailure // every Talos version checks the types
 	reader.decode(top, root)
@@ -91,7 +91,7 @@ func checkPluginNames(profile value, minor int) {
 	if minor < 31 {
 		known = slices.Concat(known, removedPlugins)
 	}
-	unknown := func(plugin value, report func(v value, text, hint string)) {
+	checkName := func(plugin value, report func(v value, text, hint string)) {
 		v := plugin.get("name")
 		if name, ok := v.text(); ok && !slices.Contains(known, name) {
 			hint := "leave it out"
@@ -108,16 +108,16 @@ func checkPluginNames(profile value, minor int) {
 			continue
 		}
 		for _, plugin := range points.get(point, "enabled").items() {
-			unknown(plugin, value.reject)
+			checkName(plugin, value.reject)
 		}
 		for _, plugin := range points.get(point, "disabled").items() {
 			if !plugin.get("name").equals("*") {
-				unknown(plugin, value.warn)
+				checkName(plugin, value.warn)
 			}
 		}
 	}
 	for _, plugin := range profile.get("pluginConfig").items() {
-		unknown(plugin, value.warn)
+		checkName(plugin, value.warn)
 	}
 }
 
@@ -140,7 +140,7 @@ func checkPluginArgs(configs value, program decoder) {
 		case "NodeResourcesFit":
 			checkScoring(args.get("scoringStrategy"))
 		case "PodTopologySpread":
-			checkSpreading(args)
+			checkTopologySpread(args)
 		}
 	}
 }
@@ -165,7 +165,7 @@ func checkScoring(strategy value) {
 	}
 }
 
-func checkSpreading(args value) {
+func checkTopologySpread(args value) {
 	defaulting, constraints := args.get("defaultingType").orDefault("System"), args.get("defaultConstraints")
 	defaulting.checkOneOf("List", "System")
 	if defaulting.equals("System") && !constraints.isEmpty() {

@@ -165,15 +165,15 @@ func (v value) checkWith(validate func(string) []string, hint string) {
 }
 
 // checkKeys rejects map keys that are not in allowed, and returns the valid keys.
-func (v value) checkKeys(allowed ...string) (found []string) {
+func (v value) checkKeys(allowed ...string) (valid []string) {
 	for _, key := range v.keys() {
 		if slices.Contains(allowed, key) {
-			found = append(found, key)
+			valid = append(valid, key)
 			continue
 		}
 		v.reject(fmt.Sprintf("cannot have the key %q", key), suggestValue(key, allowed))
 	}
-	return found
+	return valid
 }
 
 const noLimit = math.MaxInt64
@@ -200,11 +200,11 @@ func (v value) checkDurationRange(low, high time.Duration) {
 	}
 }
 
-// checkUnique rejects duplicate strings in a list. names selects a field of the items to compare.
-func (v value) checkUnique(names ...string) {
+// checkUnique rejects duplicate strings in a list. fieldPath selects the field of each item to compare.
+func (v value) checkUnique(fieldPath ...string) {
 	seen := map[string]bool{}
 	for _, item := range v.items() {
-		s, ok := item.get(names...).text()
+		s, ok := item.get(fieldPath...).text()
 		if ok && seen[s] {
 			v.reject(fmt.Sprintf("has %q twice", s), "leave it out here: a patch adds its items to the list that Talos and earlier patches have made")
 		}
