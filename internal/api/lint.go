@@ -67,7 +67,7 @@ func toLayerRef(l patches.LayerRef) client.LayerRef {
 }
 
 func (a *api) modernise(_ context.Context, in *body[client.ModerniseRequest]) (*body[client.Rewriting], error) {
-	r, err := patches.ModerniseText(in.Body.Text, in.Body.TalosVersion, modernise.Options{Role: fleet.Role(in.Body.Role), All: in.Body.All})
+	r, err := patches.ModerniseText(in.Body.Text, in.Body.TalosVersion, modernise.Options{Role: fleet.Role(in.Body.Role), IncludeDeprecated: in.Body.All})
 	if err != nil {
 		return nil, err
 	}

@@ -37,7 +37,7 @@ nodes do the same with the old patch and the new one. A part that only control p
 			if r != "" && r != fleet.ControlPlane && r != fleet.Worker {
 				return &usageError{text: fmt.Sprintf("--role: there is no role %q", role), hint: "controlplane or worker; none for both"}
 			}
-			made, err := modernise.Rewrite(string(text), version, modernise.Options{Role: r, All: all})
+			made, err := modernise.Rewrite(string(text), version, modernise.Options{Role: r, IncludeDeprecated: all})
 			if err != nil {
 				return withFileName(args[0], err)
 			}

@@ -75,7 +75,7 @@ func (ls *Layers) PrepareRewrite(ctx context.Context, ref LayerRef, patch, versi
 
 // modernisePatch rewrites a patch. The proof uses the variables of one of its servers.
 func modernisePatch(snap *snapshot, layer *resolvedLayer, p fleet.Patch, servers []fleet.Server, version string, includeDeprecated bool) (*modernise.Result, error) {
-	o := modernise.Options{Role: patchRole(layer, p), All: includeDeprecated}
+	o := modernise.Options{Role: patchRole(layer, p), IncludeDeprecated: includeDeprecated}
 	for i := range servers {
 		s := &servers[i]
 		if made, err := snap.collectInput(*s); err == nil && p.AppliesTo(s) {

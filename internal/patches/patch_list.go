@@ -89,7 +89,7 @@ func (p *LegacyPatch) checkNewerForm(text string, role fleet.Role) (bool, error)
 	if needs || err != nil {
 		return needs, err
 	}
-	p.Deprecated, err = modernise.NeedsRewrite(text, p.TalosVersion, modernise.Options{Role: role, All: true})
+	p.Deprecated, err = modernise.NeedsRewrite(text, p.TalosVersion, modernise.Options{Role: role, IncludeDeprecated: true})
 	return p.Deprecated, err
 }
 

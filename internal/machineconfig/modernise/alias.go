@@ -20,18 +20,18 @@ func (w *rewriter) ensureLinkAlias(f legacyField, selector *yaml.Node) (string, 
 			return d.name, true
 		}
 	}
-	named := w.nextAliasName()
-	w.ensureDocument("LinkAliasConfig", named, allNodes).set(nil, scalarNode(match), "selector", "match")
-	w.addNote(Hint, f, "the card is called %s now; a selector must find one card, and the name must not be used by another patch", named)
-	return named, true
+	name := w.nextAliasName()
+	w.ensureDocument("LinkAliasConfig", name, allNodes).set(nil, scalarNode(match), "selector", "match")
+	w.addNote(Hint, f, "the card is called %s now; a selector must find one card, and the name must not be used by another patch", name)
+	return name, true
 }
 
 // nextAliasName returns the first unused name of the form netN.
 func (w *rewriter) nextAliasName() string {
 	for n := 0; ; n++ {
-		named := fmt.Sprintf("net%d", n)
-		if !slices.ContainsFunc(slices.Concat(w.newDocs, w.docs), func(d *document) bool { return d.kind == "LinkAliasConfig" && d.name == named }) {
-			return named
+		name := fmt.Sprintf("net%d", n)
+		if !slices.ContainsFunc(slices.Concat(w.newDocs, w.docs), func(d *document) bool { return d.kind == "LinkAliasConfig" && d.name == name }) {
+			return name
 		}
 	}
 }

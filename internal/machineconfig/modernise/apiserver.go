@@ -50,12 +50,12 @@ func (w *rewriter) moveAdmission(f legacyField) {
 		return
 	}
 	for _, p := range sequenceItems(plugins) {
-		named := childString(p, "name")
+		name := childString(p, "name")
 		if isDelete(p) {
-			w.deleteGenerated("KubeAdmissionControlConfig", named, controlPlanes, key)
+			w.deleteGenerated("KubeAdmissionControlConfig", name, controlPlanes, key)
 			continue
 		}
-		d := w.ensureDocument("KubeAdmissionControlConfig", named, controlPlanes)
+		d := w.ensureDocument("KubeAdmissionControlConfig", name, controlPlanes)
 		d.adoptComments(p, legacyField{key: key, val: plugins})
 		if k, c := removeKey(p, "configuration"); c != nil {
 			d.set(k, c, "configuration")
@@ -117,8 +117,8 @@ func firstScalar(n *yaml.Node) string {
 // anonymousAuthNode returns the generated default unless the patch sets the flag.
 func anonymousAuthNode(flag string) *yaml.Node {
 	if flag != "" {
-		yes, _ := parseBool(scalarNode(flag))
-		return mappingNode(scalarNode("enabled"), boolNode(yes))
+		enabled, _ := parseBool(scalarNode(flag))
+		return mappingNode(scalarNode("enabled"), boolNode(enabled))
 	}
 	paths := sequenceNode()
 	for _, path := range []string{"/livez", "/readyz", "/healthz"} {
@@ -232,8 +232,8 @@ func proxyListFlagNode(name, text string) *yaml.Node {
 	list, gates := sequenceNode(), mappingNode()
 	for part := range strings.SplitSeq(text, ",") {
 		list.Content = append(list.Content, scalarNode(part))
-		gate, on, _ := strings.Cut(part, "=")
-		mergeKey(gates, scalarNode(gate), inferScalarType(scalarNode(on)))
+		gate, value, _ := strings.Cut(part, "=")
+		mergeKey(gates, scalarNode(gate), inferScalarType(scalarNode(value)))
 	}
 	if name == "feature-gates" {
 		return gates

@@ -40,7 +40,7 @@ func viewAuthentication(p config.Provider) map[string]any {
 		flatten("", asMap(issuer), rest)
 		moveIssuerSettingsToFlags(flags, rest, issuer)
 		if i > 0 || len(rest) > 0 { // no flag can express this
-			out[fmt.Sprintf("issuer %d", i)] = resolveAny(reflect.ValueOf(issuer))
+			out[fmt.Sprintf("issuer %d", i)] = anyToView(reflect.ValueOf(issuer))
 			continue
 		}
 		maps.Copy(out, flags)

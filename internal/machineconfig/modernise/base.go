@@ -49,8 +49,8 @@ var defaultBases = func() map[baseKey]func() (*baseConfig, error) {
 const defaultKubernetes = "v" + constants.DefaultKubernetesVersion
 
 func getBase(minor int, role fleet.Role, kubernetes string) (*baseConfig, error) {
-	if kept := defaultBases[baseKey{minor, role}]; kept != nil && kubernetes == defaultKubernetes {
-		return kept()
+	if cached := defaultBases[baseKey{minor, role}]; cached != nil && kubernetes == defaultKubernetes {
+		return cached()
 	}
 	return newBase(minor, role, kubernetes)
 }
@@ -110,7 +110,7 @@ func (b *baseConfig) applyAndValidate(strict bool, texts ...string) (config.Prov
 		}
 		patch, err := configpatcher.LoadPatch([]byte(text))
 		if err != nil {
-			return nil, b.safeLoadError(text, err)
+			return nil, b.redactedLoadError(text, err)
 		}
 		out, err := machineconfig.Apply(configpatcher.WithConfig(p), []configpatcher.Patch{patch})
 		if err != nil {
@@ -136,8 +136,8 @@ func (b *baseConfig) applyAndValidate(strict bool, texts ...string) (config.Prov
 	return p, machineconfig.CheckFiles(p, formatMinor(b.minor))
 }
 
-// safeLoadError explains why a patch does not load. It omits the values that the library quotes, which may be secrets.
-func (b *baseConfig) safeLoadError(text string, cause error) error {
+// redactedLoadError explains why a patch does not load. It omits the values that the library quotes, which may be secrets.
+func (b *baseConfig) redactedLoadError(text string, cause error) error {
 	for _, f := range schema.Lint([]byte(text), formatMinor(b.minor)) {
 		if f.Severity == schema.Error {
 			return fmt.Errorf("line %d: %s", f.Line, f.Message)

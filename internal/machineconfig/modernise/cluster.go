@@ -13,7 +13,7 @@ func clusterRules() []rule {
 	const discovery = "discovery is a document that is generated"
 	const cluster = "the cluster's name and endpoint are in the generated KubeClusterConfig"
 	const secret = "the cluster's secrets are documents that are generated from its secrets bundle"
-	old := []rule{
+	rules := []rule{
 		{"cluster.network", 0, 0, "KubeNetworkConfig", "the cluster's network is in documents that are generated", moveClusterNetwork},
 		{"cluster.proxy", 0, 0, "KubeProxyConfig", components, moveProxy},
 		{"cluster.apiServer", 0, 0, "KubeAPIServerConfig", components, moveAPIServer},
@@ -36,11 +36,11 @@ func clusterRules() []rule {
 		{"cluster.aescbcEncryptionSecret", 0, 0, "KubeEtcdEncryptionConfig", secret, dropBundleSecret},
 		{"cluster.secretboxEncryptionSecret", 0, 0, "KubeEtcdEncryptionConfig", secret, dropBundleSecret},
 	}
-	for i := range old {
-		old[i].since, old[i].requiredSince = minorKubernetesDocs, minorKubernetesDocs
+	for i := range rules {
+		rules[i].since, rules[i].requiredSince = minorKubernetesDocs, minorKubernetesDocs
 	}
 
-	return append(old,
+	return append(rules,
 		rule{"cluster.allowSchedulingOnMasters", oldestMinor, minorKubernetesDocs, "KubeNodeConfig", "it has another name since Talos 1.2, and the taint is in the generated KubeNodeConfig since 1.14", moveSchedulingOnMasters},
 		rule{"machine.features.kubernetesTalosAPIAccess", minorKubernetesDocs, 0, "", "access to the Talos API is a document of its own", moveTalosAccess},
 		rule{"cluster.inlineManifests", minorKubernetesDocs, 0, "", "manifests are documents of their own", moveInlineManifests},
@@ -74,14 +74,14 @@ func (w *rewriter) moveCNI(f legacyField, cni *yaml.Node) {
 	if len(cni.Content) > 0 {
 		f.line = cni.Content[0].Line
 	}
-	_, which := removeKey(cni, "name")
+	_, cniName := removeKey(cni, "name")
 	key, settings := removeKey(cni, "flannel")
 	urlsKey, urls := removeKey(cni, "urls")
-	if which != nil && which.Value != "flannel" {
-		if w.vars.hasVariable(which.Value) {
+	if cniName != nil && cniName.Value != "flannel" {
+		if w.vars.hasVariable(cniName.Value) {
 			w.addNote(ByHand, f, "which network plugin is a variable: keep the KubeFlannelCNIConfig for flannel, delete it for others")
 		}
-		w.deleteGenerated("KubeFlannelCNIConfig", "", controlPlanes, which)
+		w.deleteGenerated("KubeFlannelCNIConfig", "", controlPlanes, cniName)
 	} else {
 		for _, p := range keyValuePairs(settings) {
 			key.HeadComment, p[0].HeadComment = "", joinComments(key.HeadComment, p[0].HeadComment)
@@ -157,13 +157,13 @@ func moveAPIPort(w *rewriter, f legacyField) {
 }
 
 func moveScheduling(w *rewriter, f legacyField) {
-	yes, known := parseBool(f.val)
+	allowed, known := parseBool(f.val)
 	if !known {
 		w.addNote(ByHand, f, "the taint of control planes is a KubeNodeConfig; a variable cannot delete it")
 		return
 	}
 	const taint = "node-role.kubernetes.io/control-plane"
-	if yes {
+	if allowed {
 		w.ensureDocument("KubeNodeConfig", "", controlPlanes).set(f.key, deleteDirective(), "taints", taint)
 		return
 	}
@@ -198,8 +198,8 @@ func moveDiscovery(w *rewriter, f legacyField) {
 }
 
 func moveTalosAccess(w *rewriter, f legacyField) {
-	yes, known := parseBool(childNode(f.val, "enabled"))
-	if isDelete(f.val) || known && !yes {
+	enabled, known := parseBool(childNode(f.val, "enabled"))
+	if isDelete(f.val) || known && !enabled {
 		return // the generated config has no such document
 	}
 	if !known {
@@ -231,11 +231,11 @@ func moveExtraManifests(w *rewriter, f legacyField) {
 // addExternalManifests creates one document for each manifest URL.
 func (w *rewriter) addExternalManifests(f legacyField, base string, headers *yaml.Node) {
 	for i, n := range sequenceItems(f.val) {
-		called := numberedName(base, i+1)
+		name := numberedName(base, i+1)
 		if base == "" {
-			called = w.manifestName(n.Value)
+			name = w.manifestName(n.Value)
 		}
-		d := w.ensureDocument("KubeExternalManifestConfig", called, controlPlanes)
+		d := w.ensureDocument("KubeExternalManifestConfig", name, controlPlanes)
 		d.adoptComments(n, f)
 		d.set(nil, n, "url")
 		if headers != nil {
@@ -255,12 +255,12 @@ func (w *rewriter) manifestName(url string) string {
 		base = "manifest"
 	}
 	for n := 1; ; n++ {
-		called, taken := numberedName(base, n), false
+		name, taken := numberedName(base, n), false
 		for _, d := range w.newDocs {
-			taken = taken || d.kind == "KubeExternalManifestConfig" && d.name == called
+			taken = taken || d.kind == "KubeExternalManifestConfig" && d.name == name
 		}
 		if !taken {
-			return called
+			return name
 		}
 	}
 }

@@ -5,7 +5,7 @@
 //	     -> new documents, orphaned comments at the top (output.go)
 //	     -> both patches applied and compared (proof.go, base.go, view.go, effect.go)
 //
-// It leaves fields that the version accepts unchanged, unless Options.All asks to rewrite deprecated fields too. It preserves
-// comments and ${variables}, and never drops a value without a note. It rejects text that is not a patch, but leaves the
-// validation of patches to the linter. It does no I/O.
+// It leaves fields that the version accepts unchanged, unless Options.IncludeDeprecated is set. It preserves comments and
+// ${variables}, and never drops a value without a note. It rejects text that is not a patch, but leaves the validation of
+// patches to the linter. It does no I/O.
 package modernise

@@ -60,14 +60,14 @@ func joinPath(path, key string) string {
 
 // subtract returns the elements of a that are not in b, in order.
 func subtract(a, b []any) []any {
-	left := map[string]int{}
+	counts := map[string]int{}
 	for _, e := range b {
-		left[stringify(e)]++
+		counts[stringify(e)]++
 	}
 	var out []any
 	for _, e := range a {
-		if left[stringify(e)] > 0 {
-			left[stringify(e)]--
+		if counts[stringify(e)] > 0 {
+			counts[stringify(e)]--
 			continue
 		}
 		out = append(out, e)
@@ -91,7 +91,7 @@ func stringify(v any) string {
 
 // compareEffects returns the differences between two effects. A value that only one patch sets is no difference if the other's
 // base config already has it.
-func compareEffects(old, new map[string]any, oldTo, newTo map[string]any) []Difference {
+func compareEffects(old, new map[string]any, oldView, newView map[string]any) []Difference {
 	var out []Difference
 	keys := slices.Sorted(maps.Keys(old))
 	for k := range new {
@@ -107,30 +107,30 @@ func compareEffects(old, new map[string]any, oldTo, newTo map[string]any) []Diff
 		if inOld && inNew && stringify(a) == stringify(b) {
 			continue
 		}
-		if inOld != inNew && endsEqual(k, a, b, inOld, oldTo, newTo) {
+		if inOld != inNew && hasSameFinalValue(k, a, b, inOld, oldView, newView) {
 			continue
 		}
 		if inOld != inNew { // report the final values, not the changes
-			a, b = finalValue(oldTo, k, a), finalValue(newTo, k, b)
+			a, b = finalValue(oldView, k, a), finalValue(newView, k, b)
 		}
-		out = append(out, Difference{Path: k, Old: displayValue(k, a), New: displayValue(k, b), Reason: knownReason(k)})
+		out = append(out, Difference{Path: k, Old: displayValue(k, a), New: displayValue(k, b), Reason: knownDifferenceReason(k)})
 	}
 
 	return out
 }
 
-// endsEqual reports whether a path that only one patch changed has the same final value in both results.
-func endsEqual(path string, a, b any, inOld bool, oldTo, newTo map[string]any) bool {
-	elements, other := b, oldTo
+// hasSameFinalValue reports whether a path that only one patch changed has the same final value in both results.
+func hasSameFinalValue(path string, a, b any, inOld bool, oldView, newView map[string]any) bool {
+	elements, other := b, oldView
 	if inOld {
-		elements, other = a, newTo
+		elements, other = a, newView
 	}
-	if at, ok := strings.CutSuffix(path, "[]"); ok {
-		have, _ := lookupPath(other, at).([]any)
+	if listPath, ok := strings.CutSuffix(path, "[]"); ok {
+		have, _ := lookupPath(other, listPath).([]any)
 		return len(subtract(elements.([]any), have)) == 0
 	}
-	if at, ok := strings.CutSuffix(path, "[-]"); ok {
-		have, _ := lookupPath(other, at).([]any)
+	if listPath, ok := strings.CutSuffix(path, "[-]"); ok {
+		have, _ := lookupPath(other, listPath).([]any)
 		return len(subtract(elements.([]any), have)) == len(elements.([]any))
 	}
 	return stringify(lookupPath(other, path)) == stringify(elements)
@@ -175,8 +175,8 @@ func displayValue(path string, v any) string {
 	return s
 }
 
-// knownReason returns the explanation of a known difference, or "".
-func knownReason(path string) string {
+// knownDifferenceReason returns the explanation of a known difference, or "".
+func knownDifferenceReason(path string) string {
 	for prefix, reason := range map[string]string{
 		"network.defaultDHCP":                         "with link documents, cards that no document names no longer ask for DHCP",
 		"Cluster.SecretboxEncryptionSecret":           "it comes from the cluster's secrets bundle",

@@ -31,12 +31,12 @@ func moveFiles(w *rewriter, f legacyField) {
 			rest.Content = append(rest.Content, n)
 			continue
 		}
-		at, since := f, minorKubernetesDocs
-		at.line = n.Line
+		item, since := f, minorKubernetesDocs
+		item.line = n.Line
 		if strings.HasPrefix(childString(n, "path"), trustedRootsPrefix) {
 			since = minorTrustedRoots
 		}
-		w.recordChange(at, "files below /etc are documents of their own", since)
+		w.recordChange(item, "files below /etc are documents of their own", since)
 	}
 	if len(rest.Content) == 0 && !isDelete(f.val) {
 		return
@@ -50,7 +50,7 @@ func moveFiles(w *rewriter, f legacyField) {
 func (w *rewriter) moveFile(f legacyField, n *yaml.Node) bool {
 	file := childString(n, "path")
 	key, content := removeKey(n, "content")
-	done := false
+	moved := false
 	f.line = n.Line
 	switch {
 	case content == nil:
@@ -58,7 +58,7 @@ func (w *rewriter) moveFile(f legacyField, n *yaml.Node) bool {
 		d := w.ensureDocument("TrustedRootsConfig", w.uniqueName("TrustedRootsConfig", "custom-ca"), allNodes)
 		d.adoptComments(n, f)
 		d.set(key, content, "certificates")
-		done = true
+		moved = true
 	case w.minor < minorKubernetesDocs:
 	case file == criCustomizationPath:
 		if toml, changed := machineconfig.ConvertToContainerd2(w.vars.unmask(content.Value)); changed && !w.vars.hasVariable(content.Value) {
@@ -71,7 +71,7 @@ func (w *rewriter) moveFile(f legacyField, n *yaml.Node) bool {
 			content.Value = trimLineEnds(content.Value) // a block scalar cannot hold trailing spaces
 		}
 		d.set(key, content, "content")
-		done = true
+		moved = true
 	case isUserEtcFile(file):
 		d := w.ensureDocument("EtcFileConfig", strings.TrimPrefix(path.Clean(file), "/etc/"), allNodes)
 		d.adoptComments(n, f)
@@ -82,24 +82,24 @@ func (w *rewriter) moveFile(f legacyField, n *yaml.Node) bool {
 		if op := childString(n, "op"); op == "append" {
 			w.addNote(ByHand, f, "%s was appended to; the document is the whole file", file)
 		}
-		done = true
+		moved = true
 	}
 
-	if !done && content != nil {
+	if !moved && content != nil {
 		n.Content = append([]*yaml.Node{key, content}, n.Content...)
 	}
-	if !done && w.minor >= minorKubernetesDocs {
+	if !moved && w.minor >= minorKubernetesDocs {
 		w.addNote(Hint, f, "%s has no document: it stays in machine.files, which is deprecated", file)
 	}
-	return done
+	return moved
 }
 
 // uniqueName returns base, with a number if a document of this kind already has that name.
 func (w *rewriter) uniqueName(kind, base string) string {
 	for n := 1; ; n++ {
-		called := numberedName(base, n)
-		if !slices.ContainsFunc(slices.Concat(w.newDocs, w.docs), func(d *document) bool { return d.kind == kind && d.name == called }) {
-			return called
+		name := numberedName(base, n)
+		if !slices.ContainsFunc(slices.Concat(w.newDocs, w.docs), func(d *document) bool { return d.kind == kind && d.name == name }) {
+			return name
 		}
 	}
 }

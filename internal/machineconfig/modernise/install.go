@@ -39,9 +39,9 @@ func moveKernelArguments(w *rewriter, f legacyField) {
 		}
 		arg := w.vars.unmask(n.Value)
 		w.schematic.KernelArguments = append(w.schematic.KernelArguments, arg)
-		at := f
-		at.line = n.Line
-		w.addNote(ToSchematic, at, "kernel arguments belong into the schematic: %s", arg)
+		item := f
+		item.line = n.Line
+		w.addNote(ToSchematic, item, "kernel arguments belong into the schematic: %s", arg)
 	}
 	if uki := nodeAt(w.current.root, "machine", "install", "grubUseUKICmdline"); uki != nil {
 		w.removeField([]string{"machine", "install", "grubUseUKICmdline"}) // it was only needed for the arguments
@@ -73,9 +73,9 @@ func moveExtensions(w *rewriter, f legacyField) {
 			image = m[1]
 		}
 		w.schematic.Extensions = append(w.schematic.Extensions, image)
-		at := f
-		at.line = n.Line
-		w.addNote(ToSchematic, at, "system extensions belong into the schematic: %s", image)
+		item := f
+		item.line = n.Line
+		w.addNote(ToSchematic, item, "system extensions belong into the schematic: %s", image)
 	}
 }
 
@@ -103,8 +103,8 @@ func moveInstall(w *rewriter, f legacyField) {
 		case "image":
 			write(p[0], p[1], "installer", "image")
 		case "wipe":
-			yes, known := parseBool(p[1])
-			if known && !yes && selector == nil && childString(f.val, "disk") == "" {
+			wipe, known := parseBool(p[1])
+			if known && !wipe && selector == nil && childString(f.val, "disk") == "" {
 				continue // the generated default, if there is a document at all
 			}
 			write(p[0], p[1], "provisioning", "wipe")
@@ -127,21 +127,21 @@ func moveInstall(w *rewriter, f legacyField) {
 }
 
 // noteDroppedInstallField leaves a note for an install setting that has no equivalent.
-func (w *rewriter) noteDroppedInstallField(f legacyField, p [2]*yaml.Node) {
-	yes, _ := parseBool(p[1])
-	f.path, f.line = f.path+"."+p[0].Value, p[0].Line
-	switch p[0].Value {
+func (w *rewriter) noteDroppedInstallField(f legacyField, pair [2]*yaml.Node) {
+	enabled, _ := parseBool(pair[1])
+	f.path, f.line = f.path+"."+pair[0].Value, pair[0].Line
+	switch pair[0].Value {
 	case "bootloader": // never had an effect
 	case "legacyBIOSSupport":
-		if yes {
+		if enabled {
 			w.addNote(ByHand, f, "the installer no longer marks the disk bootable for an old BIOS: check that the machine boots")
 		}
 	case "grubUseUKICmdline":
-		if !yes {
+		if !enabled {
 			w.addNote(Hint, f, "kernel arguments come from the boot image now")
 		}
 	default:
-		w.addNote(ByHand, f, "%s has no counterpart", p[0].Value)
+		w.addNote(ByHand, f, "%s has no counterpart", pair[0].Value)
 	}
 }
 

@@ -19,8 +19,8 @@ import (
 func moveInterfaces(w *rewriter, f legacyField) {
 	rest := sequenceNode()
 	for _, n := range sequenceItems(f.val) {
-		if left := w.moveInterface(f, n); left != nil {
-			rest.Content = append(rest.Content, left)
+		if remainder := w.moveInterface(f, n); remainder != nil {
+			rest.Content = append(rest.Content, remainder)
 		}
 	}
 	if isDelete(f.val) {
@@ -29,7 +29,7 @@ func moveInterfaces(w *rewriter, f legacyField) {
 	if len(rest.Content) > 0 {
 		w.putBack(f.path, f.key, rest)
 	}
-	if len(w.written) > 0 {
+	if len(w.writtenDocs) > 0 {
 		w.addNote(Hint, f, "with link documents a node asks for DHCP only where a DHCPv4Config says so; before, cards that no patch named asked too")
 	}
 }
@@ -44,7 +44,7 @@ func (w *rewriter) convertCIDRFields() {
 			}
 			line := link.Content[i].Line
 			link.Content[i], link.Content[i+1] = renamedKey(link.Content[i], "addresses"), sequenceNode(link.Content[i+1])
-			w.written = nil
+			w.writtenDocs = nil
 			w.recordChange(legacyField{path: "machine.network.interfaces.cidr", line: line}, "deprecated; addresses is a list", oldestMinor)
 		}
 	}
@@ -65,37 +65,37 @@ func (w *rewriter) moveInterface(f legacyField, n *yaml.Node) *yaml.Node {
 		return n
 	}
 	f.line = n.Line
-	d := &interfaceConverter{w: w, f: f, n: n, name: childString(n, "interface")}
+	conv := &interfaceConverter{w: w, f: f, n: n, name: childString(n, "interface")}
 	before := len(w.newDocs)
 
-	if selector := childNode(n, "deviceSelector"); selector != nil && d.name == "" {
+	if selector := childNode(n, "deviceSelector"); selector != nil && conv.name == "" {
 		alias, ok := w.ensureLinkAlias(f, selector)
 		if !ok {
 			return n
 		}
-		d.name = alias
+		conv.name = alias
 	}
 
-	d.writeLink()
-	d.writeDHCP(d.name, n)
-	d.writeVIP(d.name, n)
+	conv.writeLink()
+	conv.writeDHCP(conv.name, n)
+	conv.writeVIP(conv.name, n)
 	for _, v := range sequenceItems(childNode(n, "vlans")) {
-		d.writeVLAN(v)
+		conv.writeVLAN(v)
 	}
 
 	if port := childString(childNode(n, "bridgePort"), "master"); port != "" {
-		w.ensureDocument("BridgeConfig", port, allNodes).set(nil, sequenceNode(scalarNode(d.name)), "links")
+		w.ensureDocument("BridgeConfig", port, allNodes).set(nil, sequenceNode(scalarNode(conv.name)), "links")
 	}
 	if len(w.newDocs) > before {
 		w.newDocs[before].adoptComments(n, f)
 	}
-	return d.remainder
+	return conv.remainder
 }
 
 // needsLegacyForm reports whether an interface has a setting that no document can express, and leaves a note if so.
 func (w *rewriter) needsLegacyForm(f legacyField, n *yaml.Node) bool {
 	f.line = n.Line
-	if yes, _ := parseBool(childNode(n, "ignore")); yes {
+	if ignored, _ := parseBool(childNode(n, "ignore")); ignored {
 		w.addNote(Hint, f, "an interface to be ignored has no document; it stays as it is")
 		return true
 	}
@@ -104,15 +104,15 @@ func (w *rewriter) needsLegacyForm(f legacyField, n *yaml.Node) bool {
 		w.addNote(ByHand, f, "a bond's primary has no counterpart; the interface stays as it is")
 		return true
 	}
-	for _, at := range append([]*yaml.Node{n}, sequenceItems(childNode(n, "vlans"))...) {
-		if childNode(childNode(at, "vip"), "equinixMetal") != nil {
+	for _, link := range append([]*yaml.Node{n}, sequenceItems(childNode(n, "vlans"))...) {
+		if childNode(childNode(link, "vip"), "equinixMetal") != nil {
 			w.addNote(ByHand, f, "an Equinix Metal address has no counterpart; the interface stays as it is")
 			return true
 		}
 	}
 
-	for _, at := range append([]*yaml.Node{n}, sequenceItems(childNode(n, "vlans"))...) {
-		if slices.ContainsFunc(sequenceItems(childNode(at, "routes")), isInexpressibleRoute) {
+	for _, link := range append([]*yaml.Node{n}, sequenceItems(childNode(n, "vlans"))...) {
+		if slices.ContainsFunc(sequenceItems(childNode(link, "routes")), isInexpressibleRoute) {
 			w.addNote(ByHand, f, "a route has a destination that a document cannot name; the interface stays as it is")
 			return true
 		}
@@ -137,7 +137,7 @@ func isInexpressibleRoute(r *yaml.Node) bool {
 
 func (c *interfaceConverter) writeLink() {
 	kind := "LinkConfig"
-	yes, _ := parseBool(childNode(c.n, "dummy"))
+	isDummy, _ := parseBool(childNode(c.n, "dummy"))
 	switch {
 	case childNode(c.n, "bond") != nil:
 		kind = "BondConfig"
@@ -145,7 +145,7 @@ func (c *interfaceConverter) writeLink() {
 		kind = "BridgeConfig"
 	case childNode(c.n, "wireguard") != nil:
 		kind = "WireguardConfig"
-	case yes:
+	case isDummy:
 		kind = "DummyLinkConfig"
 	}
 
@@ -213,9 +213,9 @@ func (c *interfaceConverter) withPrefixLength(n *yaml.Node) *yaml.Node {
 	return withLineComment(withText(n, n.Value+bits), n)
 }
 
-func (c *interfaceConverter) writeRoutes(doc *document, p [2]*yaml.Node) {
+func (c *interfaceConverter) writeRoutes(doc *document, pair [2]*yaml.Node) {
 	list := sequenceNode()
-	for _, r := range sequenceItems(p[1]) {
+	for _, r := range sequenceItems(pair[1]) {
 		route := mappingNode()
 		route.HeadComment = r.HeadComment
 		for _, f := range keyValuePairs(r) {
@@ -233,27 +233,27 @@ func (c *interfaceConverter) writeRoutes(doc *document, p [2]*yaml.Node) {
 		list.Content = append(list.Content, route)
 	}
 	if len(list.Content) > 0 {
-		doc.set(p[0], list, "routes")
+		doc.set(pair[0], list, "routes")
 	}
 }
 
 // wantsDHCPv4 reports whether dhcpOptions leave DHCP for IPv4 enabled.
 func (c *interfaceConverter) wantsDHCPv4(n *yaml.Node) bool {
-	yes, known := parseBool(childNode(childNode(n, "dhcpOptions"), "ipv4"))
-	return yes || !known
+	enabled, known := parseBool(childNode(childNode(n, "dhcpOptions"), "ipv4"))
+	return enabled || !known
 }
 
 func (c *interfaceConverter) writeDHCP(link string, n *yaml.Node) {
-	key, on := scalarNode("dhcp"), childNode(n, "dhcp")
+	key, dhcp := scalarNode("dhcp"), childNode(n, "dhcp")
 	if i := keyIndex(n, "dhcp"); i >= 0 {
 		key = n.Content[i]
 	}
-	yes, known := parseBool(on)
-	if on != nil && !known {
+	enabled, known := parseBool(dhcp)
+	if dhcp != nil && !known {
 		c.w.addNote(ByHand, c.f, "whether %s asks for DHCP is a variable: a node asks where there is a DHCPv4Config", link)
 	}
 
-	if !yes {
+	if !enabled {
 		return
 	}
 	options := childNode(n, "dhcpOptions")
@@ -264,14 +264,14 @@ func (c *interfaceConverter) writeDHCP(link string, n *yaml.Node) {
 
 	if c.wantsDHCPv4(n) {
 		doc := c.w.ensureDocument("DHCPv4Config", link, allNodes)
-		doc.root.Content[0].HeadComment = joinComments(doc.root.Content[0].HeadComment, joinComments(key.HeadComment, on.LineComment))
+		doc.root.Content[0].HeadComment = joinComments(doc.root.Content[0].HeadComment, joinComments(key.HeadComment, dhcp.LineComment))
 		doc.set(nil, scalarNode("none"), "clientIdentifier") // as in the legacy form; the document defaults to the MAC address
 		if metric != nil {
 			doc.set(nil, metric, "routeMetric")
 		}
 	}
 
-	if six, _ := parseBool(childNode(options, "ipv6")); six {
+	if ipv6, _ := parseBool(childNode(options, "ipv6")); ipv6 {
 		c.writeDHCPv6(link, options, metric)
 	}
 }
@@ -338,8 +338,8 @@ func (c *interfaceConverter) vlanName(id string) string {
 	if len(c.name) <= 10 || c.w.vars.hasVariable(c.name) {
 		return c.name + "." + id
 	}
-	named := nethelpers.VLANLinkName(c.name, 0)
-	return strings.TrimSuffix(named, "0") + id
+	name := nethelpers.VLANLinkName(c.name, 0)
+	return strings.TrimSuffix(name, "0") + id
 }
 
 func (c *interfaceConverter) writeBridge(doc *document, n *yaml.Node) {
@@ -379,16 +379,16 @@ func (c *interfaceConverter) writeBond(doc *document, n *yaml.Node) {
 }
 
 // writeBondSelectors creates a link alias for each device selector of a bond.
-func (c *interfaceConverter) writeBondSelectors(doc *document, p [2]*yaml.Node) {
-	for _, s := range sequenceItems(p[1]) {
+func (c *interfaceConverter) writeBondSelectors(doc *document, pair [2]*yaml.Node) {
+	for _, s := range sequenceItems(pair[1]) {
 		match, ok := c.w.linkSelectorCEL(c.f, s)
 		if !ok {
 			continue
 		}
-		named := c.w.nextAliasName()
-		alias := c.w.ensureDocument("LinkAliasConfig", named, allNodes)
+		name := c.w.nextAliasName()
+		alias := c.w.ensureDocument("LinkAliasConfig", name, allNodes)
 		alias.set(nil, scalarNode(match), "selector", "match")
-		doc.set(p[0], sequenceNode(scalarNode(named)), "links")
+		doc.set(pair[0], sequenceNode(scalarNode(name)), "links")
 		c.w.addNote(ByHand, c.f, "a LinkAliasConfig matches one card: where the selector of bond %s found several, name each and list them in links", c.name)
 	}
 }

@@ -110,7 +110,7 @@ func (n *networkView) addDevice(d conf.Device) {
 	}
 	m := n.ensureLink(name)
 	setIfNotNil(m, "mtu", numberOrNil(d.MTU()))
-	n.addDeviceKind(name, m, d)
+	n.addLegacyLinkKind(name, m, d)
 	n.addAddressesAndRoutes(m, d.Addresses(), d.Routes())
 	n.addLegacyDHCP(name, d.DHCP(), d.DHCPOptions())
 	n.addLegacyVIP(name, d.VIPConfig())
@@ -142,7 +142,7 @@ func selectorNode(s conf.NetworkDeviceSelector) *yaml.Node {
 	return m
 }
 
-func (n *networkView) addDeviceKind(name string, m map[string]any, d conf.Device) {
+func (n *networkView) addLegacyLinkKind(name string, m map[string]any, d conf.Device) {
 	if d.Dummy() {
 		m["kind"] = "dummy"
 	}
@@ -160,8 +160,8 @@ func (n *networkView) addDeviceKind(name string, m map[string]any, d conf.Device
 
 	if b := d.Bridge(); b != nil {
 		m["kind"] = "bridge"
-		setIfNotNil(m, "stp", resolve(reflect.ValueOf(b.STP().Enabled())))
-		setIfNotNil(m, "vlanFiltering", resolve(reflect.ValueOf(b.VLAN().FilteringEnabled())))
+		setIfNotNil(m, "stp", toViewValue(reflect.ValueOf(b.STP().Enabled())))
+		setIfNotNil(m, "vlanFiltering", toViewValue(reflect.ValueOf(b.VLAN().FilteringEnabled())))
 		for _, l := range b.Interfaces() {
 			n.ensureLink(l)["master"] = name
 		}
@@ -188,10 +188,10 @@ func viewLegacyBond(b conf.Bond) any {
 
 // normalizeBond gives the fields of legacy and new bonds the same names, and drops defaults.
 func normalizeBond(m map[string]any) map[string]any {
-	for old, now := range map[string]string{"XmitHashPolicy": "HashPolicy", "FailOverMAC": "FailOverMac"} {
+	for old, renamed := range map[string]string{"XmitHashPolicy": "HashPolicy", "FailOverMAC": "FailOverMac"} {
 		if v, ok := m[old]; ok {
 			delete(m, old)
-			m[now] = v
+			m[renamed] = v
 		}
 	}
 	for k, v := range m { // the zero values of the controllers' enums
@@ -226,11 +226,11 @@ func formatRoute(network, gateway, source string, metric, mtu uint32) string {
 	return fmt.Sprintf("to %s via %s from %s metric %d mtu %d", network, gateway, source, metric, mtu)
 }
 
-func (n *networkView) addLegacyDHCP(link string, on bool, o conf.DHCPOptions) {
-	if on && o.IPv4() {
+func (n *networkView) addLegacyDHCP(link string, enabled bool, o conf.DHCPOptions) {
+	if enabled && o.IPv4() {
 		n.addDHCP(link, "dhcp4", o.RouteMetric(), "")
 	}
-	if on && o.IPv6() {
+	if enabled && o.IPv6() {
 		n.addDHCP(link, "dhcp6", o.RouteMetric(), o.DUIDv6())
 	}
 }
@@ -271,10 +271,10 @@ func (n *networkView) addLinkDocument(c conf.NetworkCommonLinkConfig) {
 		}
 		appendToKey(m, "routes", formatRoute(destination, text(r.Gateway().ValueOrZero()), text(r.Source().ValueOrZero()), r.Metric().ValueOr(0), r.MTU().ValueOr(0)))
 	}
-	n.addDocumentKind(m, c)
+	n.addDocumentLinkKind(m, c)
 }
 
-func (n *networkView) addDocumentKind(m map[string]any, c conf.NetworkCommonLinkConfig) {
+func (n *networkView) addDocumentLinkKind(m map[string]any, c conf.NetworkCommonLinkConfig) {
 	switch d := c.(type) {
 	case conf.NetworkDummyLinkConfig:
 		m["kind"] = "dummy"
@@ -290,8 +290,8 @@ func (n *networkView) addDocumentKind(m map[string]any, c conf.NetworkCommonLink
 		}
 	case conf.NetworkBridgeConfig:
 		m["kind"] = "bridge"
-		setIfNotNil(m, "stp", resolve(reflect.ValueOf(d.STP().Enabled().ValueOr(false))))
-		setIfNotNil(m, "vlanFiltering", resolve(reflect.ValueOf(d.VLAN().FilteringEnabled().ValueOr(false))))
+		setIfNotNil(m, "stp", toViewValue(reflect.ValueOf(d.STP().Enabled().ValueOr(false))))
+		setIfNotNil(m, "vlanFiltering", toViewValue(reflect.ValueOf(d.VLAN().FilteringEnabled().ValueOr(false))))
 		for _, l := range d.Links() {
 			n.ensureLink(l)["master"] = c.Name()
 		}

@@ -11,8 +11,8 @@ type Options struct {
 	// Role is the role of the nodes that get the patch. If it is empty (all roles), the part that only control planes accept is
 	// returned separately in Result.ControlPlane.
 	Role fleet.Role
-	// All also rewrites deprecated fields that the version still accepts.
-	All bool
+	// IncludeDeprecated also rewrites deprecated fields that the version still accepts.
+	IncludeDeprecated bool
 	// Installed means that the image is on the disk before the node boots, as with this manager. Settings for Talos' own
 	// installer (disk, wipe, image) are then dropped instead of becoming an UnattendedInstallConfig.
 	Installed bool

@@ -17,7 +17,7 @@ var update = flag.Bool("update", false, "write golden files")
 var versions = []string{"v1.6.7", "v1.11.6", "v1.12.1", "v1.13.0", "v1.14.1"}
 
 // The inputs are the reference patches, the version matrix, and one patch for each field.
-func TestEachPatchBecomesWhatEachVersionWants(t *testing.T) {
+func TestEachPatchIsRewrittenForEachVersion(t *testing.T) {
 	files, err := filepath.Glob("testdata/patches/*")
 	if err != nil || len(files) == 0 {
 		t.Fatal(err, files)
@@ -44,7 +44,7 @@ func formatVersionMatrix(t *testing.T, text string) string {
 			if all && v == "v1.6.7" {
 				continue
 			}
-			res, err := Rewrite(text, v, Options{All: all})
+			res, err := Rewrite(text, v, Options{IncludeDeprecated: all})
 			if err != nil {
 				t.Fatalf("%s: %v", v, err)
 			}
@@ -108,7 +108,7 @@ func checkInvariants(t *testing.T, text, version string, all bool, res *Result) 
 	}
 
 	for _, part := range []string{res.Text, res.ControlPlane} {
-		again, err := NeedsRewrite(part, version, Options{All: all})
+		again, err := NeedsRewrite(part, version, Options{IncludeDeprecated: all})
 		if err != nil || again {
 			t.Errorf("%s (all: %t): the result would be rewritten again (%v):\n%s", version, all, err, part)
 		}

@@ -62,7 +62,7 @@ func moveHostname(w *rewriter, f legacyField) {
 
 // moveStableHostname drops the field, because generated hostnames are stable. The older address-based hostname has no document.
 func moveStableHostname(w *rewriter, f legacyField) {
-	if yes, known := parseBool(f.val); !known || !yes {
+	if enabled, known := parseBool(f.val); !known || !enabled {
 		w.addNote(ByHand, f, "a hostname made of the address is no longer offered: name the node in a HostnameConfig")
 	}
 }
@@ -126,11 +126,11 @@ func moveTime(w *rewriter, f legacyField) {
 		case "disabled":
 			w.writeInverted(d, f, p, "enabled")
 		case "servers":
-			where := []string{"ntp", "servers"}
+			path := []string{"ntp", "servers"}
 			if l := sequenceItems(p[1]); len(l) > 0 && strings.HasPrefix(l[0].Value, "/dev/") {
-				where = []string{"ptp", "devices"}
+				path = []string{"ptp", "devices"}
 			}
-			d.set(p[0], p[1], where...)
+			d.set(p[0], p[1], path...)
 		default:
 			d.set(p[0], p[1], p[0].Value)
 		}
@@ -138,13 +138,13 @@ func moveTime(w *rewriter, f legacyField) {
 }
 
 // writeInverted writes the negation of a boolean under another name, such as `disabled` as `enabled`.
-func (w *rewriter) writeInverted(d *document, f legacyField, p [2]*yaml.Node, name string) {
-	yes, known := parseBool(p[1])
+func (w *rewriter) writeInverted(d *document, f legacyField, pair [2]*yaml.Node, name string) {
+	value, known := parseBool(pair[1])
 	if !known {
-		w.addNote(ByHand, f, "%s is now %s, the other way round; a variable cannot be turned: set %s of %s", p[0].Value, name, name, d.id())
+		w.addNote(ByHand, f, "%s is now %s, the other way round; a variable cannot be turned: set %s of %s", pair[0].Value, name, name, d.id())
 		return
 	}
-	d.set(p[0], withLineComment(boolNode(!yes), p[1]), name)
+	d.set(pair[0], withLineComment(boolNode(!value), pair[1]), name)
 }
 
 // withLineComment copies the trailing comment of old to n.

@@ -77,15 +77,15 @@ func (w *rewriter) replacesGeneratedList(opName string, steps []pathStep, val, b
 	if opName == "remove" || val.Kind != yaml.SequenceNode {
 		return false
 	}
-	var at []string
+	var path []string
 	for _, s := range steps {
 		if s.isListItem {
 			return false
 		}
-		at = append(at, s.key)
+		path = append(path, s.key)
 	}
-	last := at[len(at)-1]
-	return last != "podSubnets" && last != "serviceSubnets" && len(sequenceItems(nodeAtPath(base, at))) > 0
+	last := path[len(path)-1]
+	return last != "podSubnets" && last != "serviceSubnets" && len(sequenceItems(nodeAtPath(base, path))) > 0
 }
 
 func nodeAtPath(m *yaml.Node, path []string) *yaml.Node { return nodeAt(m, path...) }

@@ -14,20 +14,20 @@ func (w *rewriter) buildResult() *Result {
 	}
 	slices.SortStableFunc(res.Changes, func(a, b Change) int { return a.Line - b.Line })
 	slices.SortStableFunc(res.Notes, func(a, b Note) int { return a.Line - b.Line })
-	var all, control []string
+	var all, planeDocs []string
 	for _, d := range w.docs {
 		all = append(all, w.formatDocument(d, len(all) == 0)...)
 	}
 
 	for _, d := range w.newDocs {
 		if d.controlPlane {
-			control = append(control, w.formatDocument(d, len(control) == 0)...)
+			planeDocs = append(planeDocs, w.formatDocument(d, len(planeDocs) == 0)...)
 			continue
 		}
 		all = append(all, w.formatDocument(d, len(all) == 0)...)
 	}
 
-	text, cp := strings.Join(all, ""), strings.Join(control, "")
+	text, cp := strings.Join(all, ""), strings.Join(planeDocs, "")
 	if lost := w.missingComments(text + cp); lost != "" {
 		if text == "" && cp != "" {
 			cp = lost + cp

@@ -91,7 +91,7 @@ func formatValidationErrors(err error) string {
 type prover struct {
 	minor      int
 	opts       Options
-	old        string
+	oldPatch   string
 	res        *Result
 	kubernetes string
 }
@@ -101,8 +101,8 @@ func prove(old string, res *Result, minor int, o Options) Proof {
 	if kubernetes == "" {
 		kubernetes = defaultKubernetes
 	}
-	vars, open := machineconfig.SampleValues(old, o.Variables, kubernetes)
-	p := &prover{minor: minor, opts: o, old: machineconfig.SubstituteText(old, vars), kubernetes: kubernetes}
+	vars, guessed := machineconfig.SampleValues(old, o.Variables, kubernetes)
+	p := &prover{minor: minor, opts: o, oldPatch: machineconfig.SubstituteText(old, vars), kubernetes: kubernetes}
 	filled := *res
 	filled.Text, filled.ControlPlane = machineconfig.SubstituteText(res.Text, vars), machineconfig.SubstituteText(res.ControlPlane, vars)
 	p.res = &filled
@@ -118,11 +118,11 @@ func prove(old string, res *Result, minor int, o Options) Proof {
 		}
 	}
 
-	if out.Problem != "" && len(open) > 0 {
-		for i, name := range open {
-			open[i] = name + "=" + vars[name]
+	if out.Problem != "" && len(guessed) > 0 {
+		for i, name := range guessed {
+			guessed[i] = name + "=" + vars[name]
 		}
-		out.Problem += " (tried with " + strings.Join(open, ", ") + ")"
+		out.Problem += " (tried with " + strings.Join(guessed, ", ") + ")"
 	}
 	return out
 }
@@ -141,7 +141,7 @@ func mergeProofs(a, b Proof) Proof {
 		out = b
 	}
 	out.Against = a.Against
-	if one, other := minorOrZero(a.Against), minorOrZero(b.Against); one == 0 || other != 0 && other < one {
+	if minorA, minorB := minorOrZero(a.Against), minorOrZero(b.Against); minorA == 0 || minorB != 0 && minorB < minorA {
 		out.Against = b.Against
 	}
 	out.Roles = append(slices.Clone(a.Roles), b.Roles...)
@@ -168,7 +168,7 @@ func (p *prover) proveForRole(role fleet.Role) Proof {
 	if role == fleet.ControlPlane {
 		texts = append(texts, p.res.ControlPlane)
 	}
-	on, before, strict, oldErr := p.applyOldOnNearestVersion(role)
+	oldBase, before, strict, oldErr := p.applyOldOnNearestVersion(role)
 	if oldErr != nil {
 		return Proof{Verdict: Unproven, Problem: oldErr.Error()}
 	}
@@ -181,15 +181,15 @@ func (p *prover) proveForRole(role fleet.Role) Proof {
 		return Proof{Verdict: Refused, Problem: err.Error(), Roles: []fleet.Role{role}}
 	}
 
-	if !p.res.Changed && on.minor == p.minor { // the text is unchanged
+	if !p.res.Changed && oldBase.minor == p.minor { // the text is unchanged
 		return Proof{Verdict: Equal, Roles: []fleet.Role{role}}
 	}
-	return p.compare(on, before, base, after)
+	return p.compare(oldBase, before, base, after)
 }
 
 // applyOldOnNearestVersion applies the old patch on the nearest version that accepts it, older versions first. It prefers a
 // version where strict validation passes.
-func (p *prover) applyOldOnNearestVersion(role fleet.Role) (on *baseConfig, before config.Provider, strict bool, first error) {
+func (p *prover) applyOldOnNearestVersion(role fleet.Role) (oldBase *baseConfig, before config.Provider, strict bool, firstErr error) {
 	var minors []int
 	for m := p.minor; m >= oldestMinor; m-- {
 		minors = append(minors, m)
@@ -199,27 +199,27 @@ func (p *prover) applyOldOnNearestVersion(role fleet.Role) (on *baseConfig, befo
 	}
 	for _, strict := range []bool{true, false} {
 		for _, minor := range minors {
-			on, before, err := p.applyOld(role, minor, strict)
+			oldBase, before, err := p.applyOld(role, minor, strict)
 			if err == nil {
-				return on, before, strict, nil
+				return oldBase, before, strict, nil
 			}
-			if first == nil {
-				first = err
+			if firstErr == nil {
+				firstErr = err
 			}
 		}
 	}
-	return nil, nil, false, first
+	return nil, nil, false, firstErr
 }
 
-func (p *prover) applyOld(role fleet.Role, minor int, strict bool) (on *baseConfig, before config.Provider, err error) {
-	if err := checkNotTooNew(p.old, minor); err != nil {
+func (p *prover) applyOld(role fleet.Role, minor int, strict bool) (oldBase *baseConfig, before config.Provider, err error) {
+	if err := checkNotTooNew(p.oldPatch, minor); err != nil {
 		return nil, nil, err
 	}
-	if on, err = getBase(minor, role, p.kubernetes); err != nil {
+	if oldBase, err = getBase(minor, role, p.kubernetes); err != nil {
 		return nil, nil, err
 	}
-	before, err = on.applyAndValidate(strict, p.old)
-	return on, before, err
+	before, err = oldBase.applyAndValidate(strict, p.oldPatch)
+	return oldBase, before, err
 }
 
 // checkNotTooNew rejects documents and fields that are newer than the minor version. The library accepts them, but a node does not.
@@ -232,15 +232,15 @@ func checkNotTooNew(text string, minor int) error {
 	return nil
 }
 
-func (p *prover) compare(on *baseConfig, before config.Provider, now *baseConfig, after config.Provider) Proof {
-	role := now.role
-	oldTo, newTo := viewer{role, on.minor}.view(before), viewer{role, now.minor}.view(after)
-	addSchematicToView(newTo, p.res.Schematic)
+func (p *prover) compare(oldBase *baseConfig, before config.Provider, targetBase *baseConfig, after config.Provider) Proof {
+	role := targetBase.role
+	oldView, newView := viewer{role, oldBase.minor}.view(before), viewer{role, targetBase.minor}.view(after)
+	addSchematicToView(newView, p.res.Schematic)
 	out := Proof{Verdict: Equal, Roles: []fleet.Role{role}}
-	if on.minor != now.minor {
-		out.Verdict, out.Against = EqualOlder, formatMinor(on.minor)
+	if oldBase.minor != targetBase.minor {
+		out.Verdict, out.Against = EqualOlder, formatMinor(oldBase.minor)
 	}
-	out.Differences = compareEffects(patchEffect(on.view, oldTo), patchEffect(now.view, newTo), oldTo, newTo)
+	out.Differences = compareEffects(patchEffect(oldBase.view, oldView), patchEffect(targetBase.view, newView), oldView, newView)
 	out.Differences = slices.DeleteFunc(out.Differences, func(d Difference) bool {
 		return p.opts.Installed && strings.HasPrefix(d.Path, "Install.")
 	})

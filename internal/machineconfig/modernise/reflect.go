@@ -6,8 +6,8 @@ import (
 	"strconv"
 )
 
-// callGetters calls the parameterless methods of an interface value that want selects, and returns their resolved results by
-// name. It calls only the methods of the interface type, not of the dynamic type.
+// callGetters calls the parameterless methods of an interface value that want selects, and returns their results as view values
+// by name. It calls only the methods of the interface type, not of the dynamic type.
 func callGetters(v reflect.Value, want func(name string) bool) map[string]any {
 	out := map[string]any{}
 	if v.Kind() != reflect.Interface || v.IsNil() {
@@ -20,7 +20,7 @@ func callGetters(v reflect.Value, want func(name string) bool) map[string]any {
 			continue
 		}
 		if r, ok := safeCall(v.Method(i)); ok {
-			setIfNotNil(out, m.Name, resolve(r))
+			setIfNotNil(out, m.Name, toViewValue(r))
 		}
 	}
 	return out
@@ -36,30 +36,30 @@ func safeCall(m reflect.Value) (r reflect.Value, ok bool) {
 	return m.Call(nil)[0], true
 }
 
-// resolve converts a value to a tree of maps, lists and strings. Empty, zero and false become nil, because a missing document
+// toViewValue converts a value to a tree of maps, lists and strings. Empty, zero and false become nil, because a missing document
 // and a document with zero values are equivalent.
-func resolve(v reflect.Value) any {
+func toViewValue(v reflect.Value) any {
 	if !v.IsValid() {
 		return nil
 	}
-	if s, ok := resolveSpecial(v); ok {
+	if s, ok := specialToView(v); ok {
 		return s
 	}
 
 	switch v.Kind() {
 	case reflect.Interface:
-		return resolveInterface(v)
+		return interfaceToView(v)
 	case reflect.Pointer:
 		if v.IsNil() {
 			return nil
 		}
-		return resolve(v.Elem())
+		return toViewValue(v.Elem())
 	case reflect.Map:
-		return resolveMap(v)
+		return mapToView(v)
 	case reflect.Slice, reflect.Array:
-		return resolveSlice(v)
+		return sliceToView(v)
 	case reflect.Struct:
-		return resolveStruct(v)
+		return structToView(v)
 	case reflect.Bool:
 		if v.Bool() {
 			return "true"
@@ -80,8 +80,8 @@ func resolve(v reflect.Value) any {
 	return fmt.Sprint(v.Interface())
 }
 
-// resolveSpecial handles optional values, byte slices and Stringers.
-func resolveSpecial(v reflect.Value) (any, bool) {
+// specialToView handles optional values, byte slices and Stringers.
+func specialToView(v reflect.Value) (any, bool) {
 	if v.Kind() == reflect.Interface || !v.CanInterface() {
 		return nil, false
 	}
@@ -94,7 +94,7 @@ func resolveSpecial(v reflect.Value) (any, bool) {
 		if !r[1].Bool() {
 			return nil, true
 		}
-		return resolve(r[0]), true
+		return toViewValue(r[0]), true
 	}
 
 	if v.Kind() == reflect.Slice && v.Type().Elem().Kind() == reflect.Uint8 {
@@ -113,12 +113,12 @@ func resolveSpecial(v reflect.Value) (any, bool) {
 	return nil, false
 }
 
-func resolveInterface(v reflect.Value) any {
+func interfaceToView(v reflect.Value) any {
 	if v.IsNil() {
 		return nil
 	}
 	if v.Type().NumMethod() == 0 { // type any: a decoded YAML value
-		return resolveAny(v.Elem())
+		return anyToView(v.Elem())
 	}
 	if inner := v.Elem(); inner.Kind() == reflect.Pointer && inner.IsNil() {
 		return nil
@@ -129,24 +129,24 @@ func resolveInterface(v reflect.Value) any {
 	return nil
 }
 
-// resolveAny preserves zero values, because false differs from absent in a free-form map.
-func resolveAny(v reflect.Value) any {
+// anyToView preserves zero values, because false differs from absent in a free-form map.
+func anyToView(v reflect.Value) any {
 	switch v.Kind() {
 	case reflect.Map, reflect.Slice:
-		return resolve(v)
+		return toViewValue(v)
 	case reflect.Invalid:
 		return nil
 	}
 	return fmt.Sprint(v.Interface())
 }
 
-func resolveMap(v reflect.Value) any {
+func mapToView(v reflect.Value) any {
 	out := map[string]any{}
 	for _, k := range v.MapKeys() {
 		if e := v.MapIndex(k); e.Kind() == reflect.String {
 			out[k.String()] = "=" + e.String() // an empty string is a value here, as in labels
 		} else {
-			setIfNotNil(out, fmt.Sprint(k.Interface()), resolve(e))
+			setIfNotNil(out, fmt.Sprint(k.Interface()), toViewValue(e))
 		}
 	}
 	if len(out) == 0 {
@@ -155,12 +155,12 @@ func resolveMap(v reflect.Value) any {
 	return out
 }
 
-// resolveSlice turns a list of named elements into a map, because their order does not matter.
-func resolveSlice(v reflect.Value) any {
+// sliceToView turns a list of named elements into a map, because their order does not matter.
+func sliceToView(v reflect.Value) any {
 	var list []any
 	named := map[string]any{}
 	for i := range v.Len() {
-		e := resolve(v.Index(i))
+		e := toViewValue(v.Index(i))
 		if e == nil {
 			e = ""
 		}
@@ -180,12 +180,12 @@ func resolveSlice(v reflect.Value) any {
 	return list
 }
 
-func resolveStruct(v reflect.Value) any {
+func structToView(v reflect.Value) any {
 	out := map[string]any{}
 	for i := range v.NumField() {
 		f := v.Type().Field(i)
 		if f.IsExported() {
-			setIfNotNil(out, f.Name, resolve(v.Field(i)))
+			setIfNotNil(out, f.Name, toViewValue(v.Field(i)))
 		}
 	}
 	if len(out) == 0 {

@@ -32,17 +32,17 @@ type legacyField struct {
 
 // rewriter converts a parsed patch to new documents.
 type rewriter struct {
-	minor     int
-	opts      Options
-	vars      *variableMask
-	docs      []*document // the documents of the source
-	newDocs   []*document
-	current   *document // the v1alpha1 document being rewritten
-	written   []string  // documents that the current rule wrote
-	src       *parsedPatch
-	changes   []Change
-	notes     []Note
-	schematic Schematic
+	minor       int
+	opts        Options
+	vars        *variableMask
+	docs        []*document // the documents of the source
+	newDocs     []*document
+	current     *document // the v1alpha1 document being rewritten
+	writtenDocs []string  // documents that the current rule wrote
+	src         *parsedPatch
+	changes     []Change
+	notes       []Note
+	schematic   Schematic
 }
 
 func newRewriter(src *parsedPatch, minor int, o Options) (*rewriter, error) {
@@ -70,7 +70,7 @@ func (w *rewriter) run() {
 		case d.root == nil:
 		case d.kind == "":
 			w.current = d
-			w.dropTooNewField()
+			w.dropUnsupportedUKICmdline()
 			w.convertCIDRFields()
 			for _, r := range allRules() {
 				w.applyRule(r)
@@ -107,30 +107,30 @@ func (w *rewriter) mergeComponentSections() {
 	}
 }
 
-// dropTooNewField drops grubUseUKICmdline for versions before 1.12, which do not know it and always use the config's kernel arguments.
-func (w *rewriter) dropTooNewField() {
+// dropUnsupportedUKICmdline drops grubUseUKICmdline for versions before 1.12, which do not know it and always use the config's kernel arguments.
+func (w *rewriter) dropUnsupportedUKICmdline() {
 	if w.minor >= minorMultiDocument {
 		return
 	}
 	path := "machine.install.grubUseUKICmdline"
 	if key, val := w.removeField(strings.Split(path, ".")); key != nil {
-		w.written = nil
+		w.writtenDocs = nil
 		w.recordChange(legacyField{path: path, key: key, val: val, line: key.Line}, "known since Talos v1.12; before, kernel arguments are always those of the config", oldestMinor)
 	}
 }
 
-// applyRule moves the rule's field if the version requires it, or if Options.All is set and the version supports it.
+// applyRule moves the rule's field if the version requires it, or if Options.IncludeDeprecated is set and the version supports it.
 func (w *rewriter) applyRule(r rule) {
-	must := r.requiredSince
+	requiredSince := r.requiredSince
 	switch {
 	case r.path == kernelArgsPath:
-		must = kernelArgsRejectedSince(w.current.root)
+		requiredSince = kernelArgsRejectedSince(w.current.root)
 	case strings.HasPrefix(r.path, "machine.systemDiskEncryption.") && w.hasEncryptionDocument(r.path):
-		must = minorVolumeEncryption
+		requiredSince = minorVolumeEncryption
 	}
 
-	refused := must != 0 && w.minor >= must
-	if w.minor < r.since || !refused && !w.opts.All || w.deletesKind(r.generatedKind) {
+	refused := requiredSince != 0 && w.minor >= requiredSince
+	if w.minor < r.since || !refused && !w.opts.IncludeDeprecated || w.deletesKind(r.generatedKind) {
 		return
 	}
 	key, val := w.removeField(strings.Split(r.path, "."))
@@ -139,12 +139,12 @@ func (w *rewriter) applyRule(r rule) {
 	}
 
 	f := legacyField{path: r.path, key: key, val: val, line: key.Line}
-	w.written = nil
+	w.writtenDocs = nil
 	before := len(w.changes)
 	notes := len(w.notes)
 	r.move(w, f)
 
-	if isDelete(val) && len(w.written) == 0 && len(w.notes) == notes && nodeAt(w.current.root, strings.Split(r.path, ".")...) == nil {
+	if isDelete(val) && len(w.writtenDocs) == 0 && len(w.notes) == notes && nodeAt(w.current.root, strings.Split(r.path, ".")...) == nil {
 		w.addNote(ByHand, f, "deleting %s has no counterpart: delete the documents by their names, or what set it", r.path)
 	}
 	for _, d := range w.docs {
@@ -157,7 +157,7 @@ func (w *rewriter) applyRule(r rule) {
 	if len(w.changes) > before { // the rule recorded more detailed changes
 		return
 	}
-	if nodeAt(w.current.root, strings.Split(r.path, ".")...) != nil && len(w.written) == 0 { // the rule put everything back
+	if nodeAt(w.current.root, strings.Split(r.path, ".")...) != nil && len(w.writtenDocs) == 0 { // the rule put everything back
 		return
 	}
 	w.recordChange(f, r.reason, r.since)
@@ -171,9 +171,9 @@ func (w *rewriter) deletesKind(kind string) bool {
 func (w *rewriter) recordChange(f legacyField, reason string, since int) {
 	w.current.touched = true
 	w.changes = append(w.changes, Change{
-		Line: f.line, Path: w.vars.unmask(f.path), To: w.written, Why: w.vars.unmask(reason), Since: formatMinor(since),
+		Line: f.line, Path: w.vars.unmask(f.path), To: w.writtenDocs, Why: w.vars.unmask(reason), Since: formatMinor(since),
 	})
-	w.written = nil
+	w.writtenDocs = nil
 }
 
 func formatMinor(minor int) string { return fmt.Sprintf("v1.%d", minor) }
@@ -225,23 +225,23 @@ const (
 )
 
 // ensureDocument returns the document with this kind and name, and creates it if necessary.
-func (w *rewriter) ensureDocument(kind, name string, where audience) *document {
-	apart := where == controlPlanes && w.opts.Role == ""
+func (w *rewriter) ensureDocument(kind, name string, target audience) *document {
+	separate := target == controlPlanes && w.opts.Role == ""
 	for _, d := range slices.Concat(w.newDocs, w.docs) {
-		if d.root != nil && d.kind == kind && d.name == name && d.controlPlane == apart && !isDelete(d.root) {
+		if d.root != nil && d.kind == kind && d.name == name && d.controlPlane == separate && !isDelete(d.root) {
 			d.touched = true
 			w.markWritten(d)
 			return d
 		}
 	}
-	d := &document{kind: kind, name: name, touched: true, controlPlane: apart}
+	d := &document{kind: kind, name: name, touched: true, controlPlane: separate}
 	if d.root = mappingNode(); kind != "" {
 		d.root.Content = append(d.root.Content, scalarNode("apiVersion"), scalarNode("v1alpha1"), scalarNode("kind"), scalarNode(kind))
 	}
 	if name != "" {
 		d.root.Content = append(d.root.Content, scalarNode("name"), scalarNode(name))
 	}
-	if where == controlPlanes && w.opts.Role == fleet.Worker {
+	if target == controlPlanes && w.opts.Role == fleet.Worker {
 		return d // discarded: it has no effect on a worker, which may reject it
 	}
 	w.newDocs = append(w.newDocs, d)
@@ -250,14 +250,14 @@ func (w *rewriter) ensureDocument(kind, name string, where audience) *document {
 }
 
 func (w *rewriter) markWritten(d *document) {
-	if id := w.vars.unmask(d.id()); !slices.Contains(w.written, id) {
-		w.written = append(w.written, id)
+	if id := w.vars.unmask(d.id()); !slices.Contains(w.writtenDocs, id) {
+		w.writtenDocs = append(w.writtenDocs, id)
 	}
 }
 
 // deleteGenerated adds a document that deletes the generated document of this kind and name.
-func (w *rewriter) deleteGenerated(kind, name string, where audience, key *yaml.Node) {
-	d := w.ensureDocument(kind, name, where)
+func (w *rewriter) deleteGenerated(kind, name string, target audience, key *yaml.Node) {
+	d := w.ensureDocument(kind, name, target)
 	mergeKey(d.root, renamedKey(key, "$patch"), scalarNode("delete"))
 }
 

@@ -107,7 +107,7 @@ func TestKubeProxyIsSwitchedOffNotDeleted(t *testing.T) {
 	}
 }
 
-func TestTheSchematicTakesWhatTheBootImageBrings(t *testing.T) {
+func TestKernelArgsAndExtensionsMoveToTheSchematic(t *testing.T) {
 	res := mustRewrite(t, `machine:
   install:
     extraKernelArgs:
@@ -162,7 +162,7 @@ func TestVariablesMayStandAnywhere(t *testing.T) {
 		{"alone, as an address that has its length", "machine: {network: {interfaces: [{interface: eth0, addresses: [\"${lan_cidr}\"]}]}}", "address: \"${lan_cidr}\""},
 	} {
 		t.Run(c.why, func(t *testing.T) {
-			res := mustRewrite(t, c.in, "v1.14.1", Options{All: true})
+			res := mustRewrite(t, c.in, "v1.14.1", Options{IncludeDeprecated: true})
 			if !strings.Contains(res.Text, c.want) {
 				t.Errorf("no %q in\n%s", c.want, res.Text)
 			}
@@ -187,7 +187,7 @@ func TestRealValuesAreUsedInTheProof(t *testing.T) {
 	}
 }
 
-func TestTheKubernetesVersionIsWrittenWhereASectionStaysWhole(t *testing.T) {
+func TestKeptLegacySectionNamesTheKubernetesVersion(t *testing.T) {
 	const text = "machine:\n  kubelet:\n    extraMounts:\n      - destination: /x\n        source: /x\n        type: bind\n        options: [bind]\n"
 	res := mustRewrite(t, text, "v1.14.1", Options{KubernetesVersion: "v1.35.2"})
 	if !strings.Contains(res.Text, "ghcr.io/siderolabs/kubelet:v1.35.2") || res.Proof.Verdict != EqualOlder {
@@ -195,7 +195,7 @@ func TestTheKubernetesVersionIsWrittenWhereASectionStaysWhole(t *testing.T) {
 	}
 }
 
-func TestWhatIsNoPatchIsSaid(t *testing.T) {
+func TestNonPatchTextIsRejected(t *testing.T) {
 	for _, c := range []struct{ why, in, version, want string }{
 		{"no YAML", "machine: [", "v1.14.1", "patch:"},
 		{"a word", "hello", "v1.14.1", `want a map or a list of operations, have "hello"`},
@@ -234,7 +234,7 @@ func TestAnyPatchMeansTheSameAfterwards(t *testing.T) {
 			t.Fatal(err)
 		}
 		minor := 11 + random.IntN(4)
-		o := Options{All: random.IntN(2) == 0, Role: []fleet.Role{"", fleet.ControlPlane, fleet.Worker}[random.IntN(3)]}
+		o := Options{IncludeDeprecated: random.IntN(2) == 0, Role: []fleet.Role{"", fleet.ControlPlane, fleet.Worker}[random.IntN(3)]}
 		t.Run(fmt.Sprintf("%d on 1.%d", i, minor), func(t *testing.T) {
 			t.Parallel()
 			res := mustRewrite(t, text, formatMinor(minor)+".0", o)
@@ -323,7 +323,7 @@ func FuzzPatch(f *testing.F) {
 		if err != nil || src.isBlank() {
 			return
 		}
-		w, err := newRewriter(src, minor, Options{All: all})
+		w, err := newRewriter(src, minor, Options{IncludeDeprecated: all})
 		if err != nil {
 			return
 		}

@@ -84,7 +84,8 @@ func moveMirrors(w *rewriter, f legacyField) {
 	}
 }
 
-// adoptKeyComments copies the comments of the keys that a document came from to its top.
+// adoptKeyComments copies the comments of the key inner to the top of the document. For the first key (i is 0), it includes the
+// comments of the parent key outer.
 func (d *document) adoptKeyComments(i int, outer, inner *yaml.Node) {
 	text := inner.HeadComment
 	if i == 0 {

@@ -89,9 +89,9 @@ func parsePatch(text string) (src *parsedPatch, err error) {
 		}
 	}()
 	src = &parsedPatch{}
-	hidden := src.vars.mask(strings.ReplaceAll(text, "\r\n", "\n"))
+	masked := src.vars.mask(strings.ReplaceAll(text, "\r\n", "\n"))
 	line := 0
-	for _, chunk := range splitDocuments(hidden) {
+	for _, chunk := range splitDocuments(masked) {
 		root, err := parseDocument(chunk.text, line)
 		if err != nil {
 			return nil, fleet.Errorf(fleet.Invalid, "patch: %s", src.vars.unmask(err.Error())).
@@ -197,7 +197,7 @@ func parseDocument(text string, lineOffset int) (*yaml.Node, error) {
 		if node, ok := parseJSON(text); ok {
 			return node, nil
 		}
-		return nil, fmt.Errorf("%s%w", errorPrefix(lineOffset), err)
+		return nil, fmt.Errorf("%s%w", documentErrorPrefix(lineOffset), err)
 	}
 	if doc.Kind != yaml.DocumentNode || len(doc.Content) == 0 || doc.Content[0].Tag == "!!null" {
 		return nil, nil
@@ -212,7 +212,7 @@ func parseDocument(text string, lineOffset int) (*yaml.Node, error) {
 	return root, nil
 }
 
-func errorPrefix(lineOffset int) string {
+func documentErrorPrefix(lineOffset int) string {
 	if lineOffset == 0 {
 		return ""
 	}

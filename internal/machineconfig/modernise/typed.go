@@ -14,7 +14,7 @@ func (w *rewriter) rewriteTypedDocument(d *document) {
 	if isDelete(d.root) {
 		return
 	}
-	back := map[string]struct {
+	downgrades := map[string]struct {
 		since int
 		turn  func(*rewriter, *document) bool
 	}{
@@ -26,7 +26,7 @@ func (w *rewriter) rewriteTypedDocument(d *document) {
 		"SysfsConfig":             {minorKubernetesDocs, downgradeField("params", "sysfs")},
 		"EnvironmentConfig":       {minorKubeSpanDoc, downgradeField("variables", "env")},
 	}
-	if b, ok := back[d.kind]; ok && w.minor < b.since {
+	if b, ok := downgrades[d.kind]; ok && w.minor < b.since {
 		line := d.root.Line
 		w.current = w.ensureV1Alpha1()
 		if !b.turn(w, d) {
@@ -96,8 +96,8 @@ func downgradeKubeNode(w *rewriter, d *document) bool {
 		if path == "" {
 			continue
 		}
-		if own := childNode(p[1], role); own != nil { // older versions add these themselves
-			if p[0].Value == "taints" && isDelete(own) && w.opts.Role != fleet.Worker {
+		if roleValue := childNode(p[1], role); roleValue != nil { // older versions add these themselves
+			if p[0].Value == "taints" && isDelete(roleValue) && w.opts.Role != fleet.Worker {
 				w.putBack("cluster.allowSchedulingOnControlPlanes", nil, boolNode(true))
 			}
 			removeKey(p[1], role)

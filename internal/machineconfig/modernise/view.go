@@ -86,7 +86,7 @@ func (v viewer) addMachine(out map[string]any, p config.Provider) {
 		env = map[string]string{}
 	}
 	maps.Copy(env, p.Environment().Variables())
-	setIfNotNil(out, "Environment", resolve(reflect.ValueOf(env)))
+	setIfNotNil(out, "Environment", toViewValue(reflect.ValueOf(env)))
 	setIfNotNil(out, "Install", viewInstall(p))
 	v.addFiles(out, p)
 	setIfNotNil(out, "Runtime", v.viewRuntime(p))
@@ -97,7 +97,7 @@ func (v viewer) addMachine(out map[string]any, p config.Provider) {
 func (viewer) addNetwork(out map[string]any, p config.Provider) {
 	host := map[string]any{}
 	if h := p.NetworkHostnameConfig(); h != nil {
-		setIfNotNil(host, "Hostname", resolve(reflect.ValueOf(h.Hostname())))
+		setIfNotNil(host, "Hostname", toViewValue(reflect.ValueOf(h.Hostname())))
 		if h.Hostname() == "" { // an explicit name overrides a generated name
 			setIfNotNil(host, "AutoHostname", h.AutoHostname().String())
 		}
@@ -116,7 +116,7 @@ func (viewer) addNetwork(out map[string]any, p config.Provider) {
 		if domains, ok := r.SearchDomains().Get(); ok {
 			resolver["SearchDomains"] = append([]any{"(set)"}, toAnySlice(domains)...)
 		}
-		setIfNotNil(resolver, "DisableSearchDomain", resolve(reflect.ValueOf(r.DisableSearchDomain())))
+		setIfNotNil(resolver, "DisableSearchDomain", toViewValue(reflect.ValueOf(r.DisableSearchDomain())))
 		out["NetworkResolverConfig"] = resolver
 	}
 
@@ -163,15 +163,15 @@ func (viewer) addFiles(out map[string]any, p config.Provider) {
 	var roots, customizations []any
 	files := map[string]any{}
 	old, _ := p.Machine().Files()
-	times := map[string]int{}
+	counts := map[string]int{}
 	for _, f := range old {
 		switch {
 		case strings.HasPrefix(f.Path(), trustedRootsPrefix):
 			roots = append(roots, certificateBodies(f.Content())...)
 		case f.Path() == criCustomizationPath:
 		default:
-			files[fileKey(f, times[f.Path()])] = formatFile(f)
-			times[f.Path()]++
+			files[fileKey(f, counts[f.Path()])] = formatFile(f)
+			counts[f.Path()]++
 		}
 	}
 
@@ -205,14 +205,14 @@ func fileKey(f conf.File, i int) string {
 }
 
 func formatFile(f conf.File) string {
-	mode, how := f.Permissions(), ""
+	mode, prefix := f.Permissions(), ""
 	if mode == 0 {
 		mode = 0o644
 	}
 	if f.Op() == "append" {
-		how = "appended "
+		prefix = "appended "
 	}
-	return fmt.Sprintf("%o %s%s", mode, how, f.Content())
+	return fmt.Sprintf("%o %s%s", mode, prefix, f.Content())
 }
 
 // certificateBodies returns the base64 body of each certificate in a bundle. It skips other text, because documents prepend their name.
@@ -239,16 +239,16 @@ func trimLineEnds(text string) string {
 func viewInstall(p config.Provider) any {
 	out := map[string]any{}
 	if u := p.UnattendedInstallConfig(); u != nil {
-		setIfNotNil(out, "Image", resolve(reflect.ValueOf(u.InstallerImage())))
+		setIfNotNil(out, "Image", toViewValue(reflect.ValueOf(u.InstallerImage())))
 		setIfNotNil(out, "Disk", normalizeCEL(u.VolumeSelector().String()))
-		setIfNotNil(out, "Wipe", resolve(reflect.ValueOf(u.VolumeWipe())))
+		setIfNotNil(out, "Wipe", toViewValue(reflect.ValueOf(u.VolumeWipe())))
 	}
 
 	i := p.Machine().Install()
 	if i.Image() == "" && i.Disk() == "" && len(out) > 0 {
 		return out
 	}
-	setIfNotNil(out, "Image", resolve(reflect.ValueOf(i.Image())))
+	setIfNotNil(out, "Image", toViewValue(reflect.ValueOf(i.Image())))
 
 	if i.Disk() != "" {
 		out["Disk"] = normalizeCEL(fmt.Sprintf("disk.dev_path == %q", i.Disk()))
@@ -257,8 +257,8 @@ func viewInstall(p config.Provider) any {
 		out["Disk"] = normalizeCEL(match.String())
 	}
 
-	setIfNotNil(out, "Wipe", resolve(reflect.ValueOf(i.Zero())))
-	setIfNotNil(out, "LegacyBIOSSupport", resolve(reflect.ValueOf(i.LegacyBIOSSupport())))
+	setIfNotNil(out, "Wipe", toViewValue(reflect.ValueOf(i.Zero())))
+	setIfNotNil(out, "LegacyBIOSSupport", toViewValue(reflect.ValueOf(i.LegacyBIOSSupport())))
 	var args, extensions []any
 	for _, a := range i.ExtraKernelArgs() {
 		if !strings.HasPrefix(a, kernelLogArg) {
@@ -292,8 +292,8 @@ func addSchematicToView(view map[string]any, s Schematic) {
 	}
 	for key, list := range map[string][]string{"KernelArguments": s.KernelArguments, "Extensions": s.Extensions} {
 		if len(list) > 0 {
-			had, _ := i[key].([]any)
-			i[key] = append(had, toAnySlice(list)...)
+			existing, _ := i[key].([]any)
+			i[key] = append(existing, toAnySlice(list)...)
 		}
 	}
 }
@@ -360,8 +360,8 @@ func viewProxy(p config.Provider) any {
 			continue
 		case "feature-gates":
 			for part := range strings.SplitSeq(strings.Join(values, ","), ",") {
-				gate, on, _ := strings.Cut(part, "=")
-				settings["featureGates."+gate] = on
+				gate, value, _ := strings.Cut(part, "=")
+				settings["featureGates."+gate] = value
 			}
 			continue
 		}

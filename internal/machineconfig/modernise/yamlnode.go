@@ -102,8 +102,8 @@ func sequenceItems(n *yaml.Node) []*yaml.Node {
 	return n.Content
 }
 
-// parseBool parses a YAML boolean. known is false for a variable or any other value.
-func parseBool(n *yaml.Node) (yes, known bool) {
+// parseBool parses a YAML boolean. ok is false for a variable or any other value.
+func parseBool(n *yaml.Node) (value, ok bool) {
 	if n == nil || n.Kind != yaml.ScalarNode {
 		return false, false
 	}

@@ -236,7 +236,7 @@ func (s *Site) ModernisePasted(w http.ResponseWriter, r *http.Request) error {
 func (s *Site) loadPastedRewrite(r *http.Request, d moderniseData) (page.View, error) {
 	text := strings.ReplaceAll(r.PostFormValue("text"), "\r\n", "\n")
 	version := cmp.Or(r.PostFormValue("version"), machineconfig.NewestTalos())
-	result, err := patches.ModerniseText(text, version, modernise.Options{Role: fleet.Role(r.PostFormValue("role")), All: r.PostFormValue("all") == "true"})
+	result, err := patches.ModerniseText(text, version, modernise.Options{Role: fleet.Role(r.PostFormValue("role")), IncludeDeprecated: r.PostFormValue("all") == "true"})
 	if err == nil && strings.TrimSpace(text) == "" {
 		err = fleet.Errorf(fleet.Invalid, "there is no text to rewrite").WithHint("paste a patch, or choose one of the list")
 	}

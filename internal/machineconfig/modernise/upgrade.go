@@ -46,8 +46,8 @@ func RewriteForUpgrade(text, version string) (string, []Change, error) {
 	if !w.hasChanges() {
 		return text, nil, nil
 	}
-	made := w.buildResult()
-	return made.Text, made.Changes, nil
+	result := w.buildResult()
+	return result.Text, result.Changes, nil
 }
 
 // dropReservedArgs removes the arguments that Talos sets itself.

@@ -43,15 +43,15 @@ func moveLabelsTo(path string) func(*rewriter, legacyField) {
 			return
 		}
 		for _, p := range keyValuePairs(f.val) {
-			where := allNodes
+			target := allNodes
 			if isDelete(p[1]) && p[0].Value == constants.LabelExcludeFromExternalLB {
-				where = controlPlanes // workers lack this label, and deleting a missing key fails
+				target = controlPlanes // workers lack this label, and deleting a missing key fails
 			}
 			if p[0].Value == "$patch" {
 				w.ensureDocument("KubeNodeConfig", "", controlPlanes).set(f.key, deleteDirective(), path)
 				continue
 			}
-			w.ensureDocument("KubeNodeConfig", "", where).set(p[0], p[1], path, p[0].Value)
+			w.ensureDocument("KubeNodeConfig", "", target).set(p[0], p[1], path, p[0].Value)
 		}
 	}
 }
@@ -80,7 +80,7 @@ func moveKubelet(w *rewriter, f legacyField) {
 		case "credentialProviderConfig":
 			w.ensureDocument("KubeCredentialProviderConfig", "", allNodes).set(p[0], p[1], "configuration")
 		case "disableManifestsDirectory":
-			if yes, known := parseBool(p[1]); known && !yes {
+			if disabled, known := parseBool(p[1]); known && !disabled {
 				w.addNote(ByHand, f, "the kubelet no longer reads /etc/kubernetes/manifests: use KubeStaticPodConfig")
 			}
 		default:
@@ -153,8 +153,8 @@ func movePods(w *rewriter, f legacyField) {
 }
 
 func moveKubePrism(w *rewriter, f legacyField) {
-	yes, known := parseBool(childNode(f.val, "enabled"))
-	if isDelete(f.val) || known && !yes {
+	enabled, known := parseBool(childNode(f.val, "enabled"))
+	if isDelete(f.val) || known && !enabled {
 		w.deleteGenerated("KubePrismConfig", "", allNodes, f.key)
 		return
 	}
