@@ -51,8 +51,8 @@ func toRecipe(r recipe.Recipe) client.Recipe {
 
 func toRecipeParameter(p recipe.Parameter) client.RecipeParameter {
 	return client.RecipeParameter{
-		Name: p.Name, Type: string(p.Type), Of: string(p.Of), Help: p.Help, Default: p.Default, Required: p.Required, Secret: p.Secret,
-		Min: p.Min, Max: p.Max, Pattern: p.Pattern, Write: p.Write, Key: p.Key, Schemes: p.Schemes, VersionSpan: toVersionSpan(p.VersionRange),
+		Name: p.Name, Type: string(p.Type), Of: string(p.ElementType), Help: p.Help, Default: p.Default, Required: p.Required, Secret: p.Secret,
+		Min: p.Min, Max: p.Max, Pattern: p.Pattern, Write: p.PatternHint, Key: p.KeyPattern, Schemes: p.Schemes, VersionSpan: toVersionSpan(p.VersionRange),
 		Values: convert(p.Values, func(v recipe.EnumValue) client.RecipeValue {
 			return client.RecipeValue{Value: v.Value, Help: v.Help, VersionSpan: toVersionSpan(v.VersionRange)}
 		}),

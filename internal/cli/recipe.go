@@ -109,8 +109,8 @@ func formatRecipeScope(r recipe.Recipe) string {
 
 func formatParameter(x recipe.Parameter) string {
 	line := x.Name + "  " + string(x.Type)
-	if x.Of != "" {
-		line += " of " + string(x.Of)
+	if x.ElementType != "" {
+		line += " of " + string(x.ElementType)
 	}
 	switch {
 	case x.Required:

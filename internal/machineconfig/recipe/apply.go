@@ -83,14 +83,14 @@ type Problem struct {
 }
 
 func (r Recipe) problemsError(problems []Problem) error {
-	var texts, writes []string
+	var texts, hints []string
 	for _, p := range problems {
 		texts = append(texts, fmt.Sprintf("parameter %s: %s", p.Parameter, p.Text))
 		if p.Hint != "" {
-			writes = append(writes, p.Parameter+": "+p.Hint)
+			hints = append(hints, p.Parameter+": "+p.Hint)
 		}
 	}
-	return fleet.Errorf(fleet.Invalid, "recipe %s: %s", r.Name, strings.Join(texts, "; ")).WithHint("%s", strings.Join(writes, "; "))
+	return fleet.Errorf(fleet.Invalid, "recipe %s: %s", r.Name, strings.Join(texts, "; ")).WithHint("%s", strings.Join(hints, "; "))
 }
 
 // resolveParams parses the parameters, fills in defaults and runs the recipe's checks.
@@ -116,8 +116,8 @@ func (r Recipe) resolveParams(minor int, params Params) (map[string]any, []Probl
 			text = err.Error()
 		}
 		if text = strings.Join(strings.Fields(text), " "); text != "" {
-			what, write, _ := strings.Cut(text, " | ")
-			problems = append(problems, Problem{Parameter: c.Parameter, Text: what, Hint: write})
+			message, hint, _ := strings.Cut(text, " | ")
+			problems = append(problems, Problem{Parameter: c.Parameter, Text: message, Hint: hint})
 		}
 	}
 
@@ -134,13 +134,13 @@ func (r Recipe) checkUnknownParams(params Params) []Problem {
 		if slices.Contains(names, name) {
 			continue
 		}
-		write := "it has no parameters"
+		hint := "it has no parameters"
 		if near := fleet.SimilarWords(name, names); len(near) > 0 {
-			write = "did you mean " + strings.Join(near, " or ") + "?"
+			hint = "did you mean " + strings.Join(near, " or ") + "?"
 		} else if len(names) > 0 {
-			write = "the parameters are " + strings.Join(names, ", ")
+			hint = "the parameters are " + strings.Join(names, ", ")
 		}
-		problems = append(problems, Problem{Parameter: name, Text: "this recipe has no such parameter", Hint: write})
+		problems = append(problems, Problem{Parameter: name, Text: "this recipe has no such parameter", Hint: hint})
 	}
 	return problems
 }
@@ -149,20 +149,20 @@ func (r Recipe) checkUnknownParams(params Params) []Problem {
 func (r Recipe) render(minor int, values map[string]any) (Result, error) {
 	out := Result{Recipe: r.Name, Version: fmt.Sprintf("1.%d", minor)}
 	masked := r.maskSecrets(values)
-	for _, y := range r.patches {
-		text, err := y.render(minor, values)
+	for _, tmpl := range r.patches {
+		text, err := tmpl.render(minor, values)
 		if err != nil {
 			return out, err
 		}
-		shown, err := y.render(minor, masked)
+		redacted, err := tmpl.render(minor, masked)
 		if err != nil {
 			return out, err
 		}
 		if text == "" {
 			continue
 		}
-		head := fmt.Sprintf("# Recipe %s for Talos %s.\n", r.Name, out.Version)
-		out.Patches = append(out.Patches, Patch{Name: r.patchName(y), Role: r.effectiveRole(y.Role), Text: head + text + "\n", Redacted: head + shown + "\n"})
+		header := fmt.Sprintf("# Recipe %s for Talos %s.\n", r.Name, out.Version)
+		out.Patches = append(out.Patches, Patch{Name: r.patchName(tmpl), Role: r.effectiveRole(tmpl.Role), Text: header + text + "\n", Redacted: header + redacted + "\n"})
 	}
 
 	var err error
@@ -173,8 +173,8 @@ func (r Recipe) render(minor int, values map[string]any) (Result, error) {
 		return out, err
 	}
 
-	for _, y := range r.notes {
-		text, err := y.render(minor, masked)
+	for _, tmpl := range r.notes {
+		text, err := tmpl.render(minor, masked)
 		if err != nil {
 			return out, err
 		}
@@ -197,8 +197,8 @@ func (r Recipe) effectiveRole(role fleet.Role) fleet.Role {
 // renderLines returns the distinct non-empty lines that the templates produce.
 func renderLines(list []outputTemplate, minor int, values map[string]any) ([]string, error) {
 	var out []string
-	for _, y := range list {
-		text, err := y.render(minor, values)
+	for _, tmpl := range list {
+		text, err := tmpl.render(minor, values)
 		if err != nil {
 			return nil, err
 		}

@@ -20,8 +20,8 @@ const (
 	TypeInt          Type = "int"          // digits, or one ${variable}
 	TypeBool         Type = "bool"         // a template gets a bool
 	TypeEnum         Type = "enum"         // one of Values
-	TypeList         Type = "list"         // elements of type Of; a template gets []string
-	TypeMap          Type = "map"          // keys match Key, values have type Of; a template gets sorted []Pair
+	TypeList         Type = "list"         // elements of ElementType; a template gets []string
+	TypeMap          Type = "map"          // keys match KeyPattern, values have ElementType; a template gets sorted []Pair
 	TypeAddress      Type = "address"      // IP address
 	TypePrefix       Type = "prefix"       // IP address with prefix length
 	TypeURL          Type = "url"          // with one of Schemes
@@ -35,7 +35,7 @@ const (
 type Parameter struct {
 	Name         string      `json:"name" yaml:"name"`
 	Type         Type        `json:"type" yaml:"type"`
-	Of           Type        `json:"of,omitempty" yaml:"of"` // type of list elements and map values; defaults to string
+	ElementType  Type        `json:"of,omitempty" yaml:"of"` // type of list elements and map values; defaults to string
 	Help         string      `json:"help" yaml:"help"`
 	Default      any         `json:"default,omitempty" yaml:"default"`
 	Required     bool        `json:"required,omitempty" yaml:"required"`
@@ -44,13 +44,13 @@ type Parameter struct {
 	Min          *int        `json:"min,omitempty" yaml:"min"`         // int only
 	Max          *int        `json:"max,omitempty" yaml:"max"`         // int only
 	Pattern      string      `json:"pattern,omitempty" yaml:"pattern"` // must fully match a string, list element or map value
-	Write        string      `json:"write,omitempty" yaml:"write"`     // hint for Pattern: "write a host name, with :port where it is not 443"
-	Key          string      `json:"key,omitempty" yaml:"key"`         // must fully match each map key
+	PatternHint  string      `json:"write,omitempty" yaml:"write"`     // hint for Pattern: "write a host name, with :port where it is not 443"
+	KeyPattern   string      `json:"key,omitempty" yaml:"key"`         // must fully match each map key
 	Schemes      []string    `json:"schemes,omitempty" yaml:"schemes"`
-	Port         bool        `json:"port,omitempty" yaml:"port"` // the URL needs a port and has no path
+	RequiresPort bool        `json:"port,omitempty" yaml:"port"` // the URL needs a port and has no path
 	VersionRange `yaml:",inline"`
 
-	pattern, key *regexp.Regexp
+	patternRegexp, keyRegexp *regexp.Regexp
 }
 
 type EnumValue struct {
@@ -70,8 +70,8 @@ func (p *Parameter) compile() (err error) {
 		return fmt.Errorf("its name is not of a-z, 0-9 and _")
 	}
 	p.Secret = p.Secret || p.Type == TypeSecret
-	if (p.Type == TypeList || p.Type == TypeMap) && p.Of == "" {
-		p.Of = TypeString
+	if (p.Type == TypeList || p.Type == TypeMap) && p.ElementType == "" {
+		p.ElementType = TypeString
 	}
 
 	switch {
@@ -81,16 +81,16 @@ func (p *Parameter) compile() (err error) {
 		return fmt.Errorf("it has no help")
 	case (p.Type == TypeEnum) != (len(p.Values) > 0):
 		return fmt.Errorf("values are for an enum, and an enum needs them")
-	case p.Type == TypeURL && len(p.Schemes) == 0 || p.Of == TypeURL && len(p.Schemes) == 0:
+	case p.Type == TypeURL && len(p.Schemes) == 0 || p.ElementType == TypeURL && len(p.Schemes) == 0:
 		return fmt.Errorf("a URL needs schemes")
-	case p.Pattern != "" && p.Write == "":
+	case p.Pattern != "" && p.PatternHint == "":
 		return fmt.Errorf("a pattern needs the words for it")
 	}
 
-	if p.pattern, err = regexp.Compile(`^(?:` + p.Pattern + `)$`); err != nil {
+	if p.patternRegexp, err = regexp.Compile(`^(?:` + p.Pattern + `)$`); err != nil {
 		return err
 	}
-	if p.key, err = regexp.Compile(`^(?:` + p.Key + `)$`); err != nil {
+	if p.keyRegexp, err = regexp.Compile(`^(?:` + p.KeyPattern + `)$`); err != nil {
 		return err
 	}
 	return p.checkVersionsAndDefault()
@@ -105,7 +105,7 @@ func (p *Parameter) resolve(minor int, params Params) (any, *Problem) {
 	if !ok || isEmpty(given) {
 		given = p.Default
 		if p.Required && given == nil && p.containsMinor(minor) {
-			return p.zeroValue(), p.newProblem("it is missing", p.formatHint())
+			return p.zeroValue(), p.newProblem("it is missing", p.validValuesHint())
 		}
 	}
 	if given == nil || !p.containsMinor(minor) {
@@ -140,7 +140,7 @@ func (p *Parameter) parse(minor int, given any) (any, *Problem) {
 		case "false", "no", "off":
 			return false, nil
 		default:
-			return nil, p.newProblem(fmt.Sprintf("%s is neither true nor false", p.displayValue(s)), p.formatHint())
+			return nil, p.newProblem(fmt.Sprintf("%s is neither true nor false", p.displayValue(s)), p.validValuesHint())
 		}
 	case TypeList:
 		return p.parseList(given)
@@ -150,7 +150,7 @@ func (p *Parameter) parse(minor int, given any) (any, *Problem) {
 
 	s, ok := scalarToString(given)
 	if !ok {
-		return nil, p.newProblem("it is one value, not a list or a map", p.formatHint())
+		return nil, p.newProblem("it is one value, not a list or a map", p.validValuesHint())
 	}
 	if p.Type == TypeEnum {
 		return p.parseEnum(minor, s)
@@ -161,11 +161,11 @@ func (p *Parameter) parse(minor int, given any) (any, *Problem) {
 // parseScalar checks a scalar against a type and the parameter's pattern.
 func (p *Parameter) parseScalar(typ Type, s string) (any, *Problem) {
 	s, reason := p.normalize(typ, s)
-	if reason == "" && p.Pattern != "" && !p.pattern.MatchString(variableRef.ReplaceAllString(s, "x1")) {
+	if reason == "" && p.Pattern != "" && !p.patternRegexp.MatchString(variableRef.ReplaceAllString(s, "x1")) {
 		reason = "it has a form that is not understood"
 	}
 	if reason != "" {
-		return nil, p.newProblem(p.displayValue(s)+": "+reason, p.formatHint())
+		return nil, p.newProblem(p.displayValue(s)+": "+reason, p.validValuesHint())
 	}
 	if p.Type == TypeSecret {
 		s = strings.ReplaceAll(s, "${", "$${")
@@ -204,18 +204,18 @@ func (p *Parameter) formatEnumValues(minor int) string {
 func (p *Parameter) parseList(given any) (any, *Problem) {
 	parts, ok := splitElements(given)
 	if !ok {
-		return nil, p.newProblem("it is a list", p.formatHint())
+		return nil, p.newProblem("it is a list", p.validValuesHint())
 	}
 	var out []string
 	for _, part := range parts {
-		v, problem := p.parseScalar(p.Of, part)
+		v, problem := p.parseScalar(p.ElementType, part)
 		if problem != nil {
 			return nil, problem
 		}
 		out = append(out, v.(string))
 	}
 	if p.Required && len(out) == 0 {
-		return nil, p.newProblem("it is empty", p.formatHint())
+		return nil, p.newProblem("it is empty", p.validValuesHint())
 	}
 	return out, nil
 }
@@ -228,10 +228,10 @@ func (p *Parameter) parseMap(given any) (any, *Problem) {
 	}
 	var out []Pair
 	for _, key := range slices.Sorted(maps.Keys(entries)) {
-		if checkSingleLine(key) != "" || key == "" || p.Key != "" && !p.key.MatchString(key) {
-			return nil, p.newProblem(fmt.Sprintf("the key %q has a form that is not understood", key), p.formatHint())
+		if singleLineProblem(key) != "" || key == "" || p.KeyPattern != "" && !p.keyRegexp.MatchString(key) {
+			return nil, p.newProblem(fmt.Sprintf("the key %q has a form that is not understood", key), p.validValuesHint())
 		}
-		v, problem := p.parseScalar(p.Of, entries[key])
+		v, problem := p.parseScalar(p.ElementType, entries[key])
 		if problem != nil {
 			problem.Text = key + ": " + problem.Text
 			return nil, problem
@@ -239,7 +239,7 @@ func (p *Parameter) parseMap(given any) (any, *Problem) {
 		out = append(out, Pair{Key: key, Value: v.(string)})
 	}
 	if p.Required && len(out) == 0 {
-		return nil, p.newProblem("it is empty", p.formatHint())
+		return nil, p.newProblem("it is empty", p.validValuesHint())
 	}
 	return out, nil
 }
@@ -254,7 +254,7 @@ func (p *Parameter) toStringMap(given any) (map[string]string, *Problem) {
 		for key, v := range m {
 			s, ok := scalarToString(v)
 			if !ok && v != nil {
-				return nil, p.newProblem(fmt.Sprintf("the value of %q is no single value", key), p.formatHint())
+				return nil, p.newProblem(fmt.Sprintf("the value of %q is no single value", key), p.validValuesHint())
 			}
 			out[key] = s
 		}
@@ -263,15 +263,15 @@ func (p *Parameter) toStringMap(given any) (map[string]string, *Problem) {
 
 	parts, ok := splitElements(given)
 	if !ok {
-		return nil, p.newProblem("it is a map", p.formatHint())
+		return nil, p.newProblem("it is a map", p.validValuesHint())
 	}
 	for _, part := range parts {
 		key, value, found := strings.Cut(part, "=")
 		if key = strings.TrimSpace(key); !found {
-			return nil, p.newProblem(p.displayValue(part)+" is no key=value", p.formatHint())
+			return nil, p.newProblem(p.displayValue(part)+" is no key=value", p.validValuesHint())
 		}
-		if _, twice := out[key]; twice {
-			return nil, p.newProblem(fmt.Sprintf("the key %q is there twice", key), p.formatHint())
+		if _, duplicate := out[key]; duplicate {
+			return nil, p.newProblem(fmt.Sprintf("the key %q is there twice", key), p.validValuesHint())
 		}
 		out[key] = strings.TrimSpace(value)
 	}

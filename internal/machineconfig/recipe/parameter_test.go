@@ -7,7 +7,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-func TestWrongParametersAreRefusedWithWhatToWrite(t *testing.T) {
+func TestInvalidParametersAreRejectedWithAHint(t *testing.T) {
 	for _, tc := range []struct {
 		recipe, talos string
 		params        Params
@@ -139,7 +139,7 @@ func joinPatchTexts(r Result) string {
 	return b.String()
 }
 
-func TestGetSaysWhatMayBeMeant(t *testing.T) {
+func TestGetSuggestsSimilarNames(t *testing.T) {
 	_, err := Get("kubspan")
 	if fleet.KindOf(err) != fleet.NotFound || fleet.HintOf(err) != "did you mean kubespan?" {
 		t.Errorf("%v, %q", err, fleet.HintOf(err))

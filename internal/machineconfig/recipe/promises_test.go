@@ -39,7 +39,7 @@ type recipeCase struct {
 	verify func(k checker)
 }
 
-func TestPromisesAreKeptOnEveryVersionForEveryRole(t *testing.T) {
+func TestRecipeCasesHoldOnEveryVersionForEveryRole(t *testing.T) {
 	promised := map[string]bool{}
 	for _, p := range allCases() {
 		promised[p.recipe] = true
@@ -52,8 +52,8 @@ func TestPromisesAreKeptOnEveryVersionForEveryRole(t *testing.T) {
 	}
 }
 
-func (p recipeCase) runOnAllVersions(t *testing.T) {
-	r, err := Get(p.recipe)
+func (tc recipeCase) runOnAllVersions(t *testing.T) {
+	r, err := Get(tc.recipe)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -62,14 +62,14 @@ func (p recipeCase) runOnAllVersions(t *testing.T) {
 		if !r.containsMinor(m) {
 			continue
 		}
-		params := p.paramsFor(r, m)
+		params := tc.paramsFor(r, m)
 		if params == nil {
 			continue
 		}
-		result := mustApply(t, p.recipe, release.talos, params)
+		result := mustApply(t, tc.recipe, release.talos, params)
 		names := map[string]bool{}
 		for _, patch := range result.Patches {
-			if names[patch.Name] || !strings.HasPrefix(patch.Name, p.recipe) {
+			if names[patch.Name] || !strings.HasPrefix(patch.Name, tc.recipe) {
 				t.Errorf("the name %s", patch.Name)
 			}
 			names[patch.Name] = true
@@ -80,7 +80,7 @@ func (p recipeCase) runOnAllVersions(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				p.verify(checker{T: t, renderedConfig: c, Result: result, minor: m, role: role, alone: true})
+				tc.verify(checker{T: t, renderedConfig: c, Result: result, minor: m, role: role, alone: true})
 				if t.Failed() {
 					t.Log(indent(c.text))
 				}
@@ -90,25 +90,25 @@ func (p recipeCase) runOnAllVersions(t *testing.T) {
 }
 
 // paramsFor returns the parameters, or nil if the version lacks one of them.
-func (p recipeCase) paramsFor(r Recipe, m int) Params {
-	for _, q := range r.Parameters {
-		v, given := p.params[q.Name]
+func (tc recipeCase) paramsFor(r Recipe, minor int) Params {
+	for _, param := range r.Parameters {
+		v, given := tc.params[param.Name]
 		if !given {
 			continue
 		}
-		if !q.containsMinor(m) {
+		if !param.containsMinor(minor) {
 			return nil
 		}
-		for _, value := range q.Values {
-			if value.Value == v && !value.containsMinor(m) {
+		for _, value := range param.Values {
+			if value.Value == v && !value.containsMinor(minor) {
 				return nil
 			}
 		}
 	}
-	if p.params == nil {
+	if tc.params == nil {
 		return Params{}
 	}
-	return p.params
+	return tc.params
 }
 
 func allCases() []recipeCase {

@@ -73,8 +73,8 @@ func quoteList(list []string) string {
 	return "[" + strings.Join(quoted, ", ") + "]"
 }
 
-// literalBlock formats s as a YAML literal block indented by n spaces. It quotes s instead if a block would not round-trip.
-func literalBlock(n int, s string) string {
+// literalBlock formats s as a YAML literal block indented by indentWidth spaces. It quotes s instead if a block would not round-trip.
+func literalBlock(indentWidth int, s string) string {
 	body := strings.TrimSuffix(s, "\n")
 	plain := body != "" && !strings.HasPrefix(body, " ") && !strings.HasPrefix(body, "\n") && !strings.HasSuffix(body, "\n") &&
 		!strings.ContainsFunc(body, func(r rune) bool { return r != '\n' && r != '\t' && !unicode.IsPrint(r) || r == '\ufeff' })
@@ -89,7 +89,7 @@ func literalBlock(n int, s string) string {
 	for line := range strings.SplitSeq(body, "\n") {
 		b.WriteByte('\n')
 		if line != "" {
-			b.WriteString(strings.Repeat(" ", n))
+			b.WriteString(strings.Repeat(" ", indentWidth))
 			b.WriteString(line)
 		}
 	}
@@ -107,11 +107,11 @@ func urlHost(text string) (string, error) {
 
 // intRange returns the numbers from 0 to n-1.
 func intRange(n string) ([]int, error) {
-	top, err := strconv.Atoi(n)
+	count, err := strconv.Atoi(n)
 	if err != nil {
 		return nil, err
 	}
-	list := make([]int, top)
+	list := make([]int, count)
 	for i := range list {
 		list[i] = i
 	}

@@ -91,7 +91,7 @@ func TestNoValueChangesTheStructure(t *testing.T) {
 	}
 }
 
-func tryHostileValues(t *testing.T, r Recipe, talos string, params Params, q Parameter) {
+func tryHostileValues(t *testing.T, r Recipe, talos string, params Params, param Parameter) {
 	t.Helper()
 	want := structureOf(t, mustApply(t, r.Name, talos, params))
 	for _, s := range hostileStrings {
@@ -99,24 +99,24 @@ func tryHostileValues(t *testing.T, r Recipe, talos string, params Params, q Par
 			continue // treated as unset
 		}
 		var bad any = s
-		switch given := params[q.Name].(type) {
+		switch given := params[param.Name].(type) {
 		case map[string]any:
 			bad = map[string]any{slices.Sorted(maps.Keys(given))[0]: s}
 		case []string:
 			bad = slices.Repeat([]string{s}, len(given))
 		default:
-			if q.Type == TypeList || q.Type == TypeMap || q.Type == TypeBool || q.Type == TypeEnum {
+			if param.Type == TypeList || param.Type == TypeMap || param.Type == TypeBool || param.Type == TypeEnum {
 				continue
 			}
 		}
 		tried := maps.Clone(params)
-		tried[q.Name] = bad
+		tried[param.Name] = bad
 		result, err := r.Apply(talos, tried)
 		if err != nil {
 			continue // a rejection is fine too
 		}
 		if got := structureOf(t, result); got != want {
-			t.Errorf("%s on %s: %s %q changes the structure to\n%s\nfrom\n%s", r.Name, talos, q.Name, s, got, want)
+			t.Errorf("%s on %s: %s %q changes the structure to\n%s\nfrom\n%s", r.Name, talos, param.Name, s, got, want)
 		}
 	}
 }
@@ -148,11 +148,11 @@ func writeStructure(b *strings.Builder, n *yaml.Node, depth int) {
 	b.WriteString(strings.Repeat(" ", depth))
 	switch n.Kind {
 	case yaml.ScalarNode:
-		sort := n.ShortTag()
+		tag := n.ShortTag()
 		if n.Style == 0 && isSingleVariable(n.Value) {
-			sort = "!!int" // only numbers are unquoted
+			tag = "!!int" // only numbers are unquoted
 		}
-		b.WriteString(sort + "\n")
+		b.WriteString(tag + "\n")
 	case yaml.AliasNode:
 		b.WriteString("alias\n")
 	default:

@@ -108,8 +108,8 @@ func Get(name string) (Recipe, error) {
 // PatchNames returns all names that the recipe's patches can have, on any version and with any parameters.
 func (r Recipe) PatchNames() []string {
 	var names []string
-	for _, y := range r.patches {
-		if name := r.patchName(y); !slices.Contains(names, name) {
+	for _, tmpl := range r.patches {
+		if name := r.patchName(tmpl); !slices.Contains(names, name) {
 			names = append(names, name)
 		}
 	}
@@ -118,10 +118,14 @@ func (r Recipe) PatchNames() []string {
 
 // RestrictsToRole reports whether the recipe itself, with some parameters, limits the named patch to role.
 func (r Recipe) RestrictsToRole(patch string, role fleet.Role) bool {
-	return slices.ContainsFunc(r.patches, func(y outputTemplate) bool { return r.patchName(y) == patch && r.effectiveRole(y.Role) == role })
+	return slices.ContainsFunc(r.patches, func(tmpl outputTemplate) bool {
+		return r.patchName(tmpl) == patch && r.effectiveRole(tmpl.Role) == role
+	})
 }
 
-func (r Recipe) patchName(y outputTemplate) string { return strings.TrimSuffix(r.Name+"-"+y.Name, "-") }
+func (r Recipe) patchName(tmpl outputTemplate) string {
+	return strings.TrimSuffix(r.Name+"-"+tmpl.Name, "-")
+}
 
 func loadCatalogue() ([]Recipe, error) {
 	names, err := fs.Glob(recipeFS, "recipes/*.yaml")
@@ -167,7 +171,7 @@ func parseRecipe(text []byte) (Recipe, error) {
 		return r, fmt.Errorf("name (a DNS label), title, group and description are needed")
 	}
 
-	if err := r.checkParameters(); err != nil {
+	if err := r.compileParameters(); err != nil {
 		return r, err
 	}
 	for i := range r.checks {
@@ -187,7 +191,7 @@ func parseRecipe(text []byte) (Recipe, error) {
 	return r, r.VersionRange.validate()
 }
 
-func (r *Recipe) checkParameters() error {
+func (r *Recipe) compileParameters() error {
 	seen := map[string]bool{}
 	for i := range r.Parameters {
 		p := &r.Parameters[i]
@@ -212,8 +216,8 @@ func (r *Recipe) checkParameters() error {
 	return nil
 }
 
-func (r *Recipe) compileTemplate(span VersionRange, text string, to **template.Template) error {
-	if err := span.validate(); err != nil {
+func (r *Recipe) compileTemplate(versions VersionRange, text string, to **template.Template) error {
+	if err := versions.validate(); err != nil {
 		return err
 	}
 	t, err := template.New(r.Name).Option("missingkey=error").Funcs(templateFuncs(oldestMinor)).Parse(text)

@@ -62,8 +62,8 @@ func TestCatalogue(t *testing.T) {
 
 func formatParameter(p Parameter) string {
 	words := []string{p.Name + ":", string(p.Type)}
-	if p.Of != "" {
-		words = append(words, "of "+string(p.Of))
+	if p.ElementType != "" {
+		words = append(words, "of "+string(p.ElementType))
 	}
 	if p.Required {
 		words = append(words, "required")

@@ -34,10 +34,10 @@ func TestSecretsAreInThePatchesOnly(t *testing.T) {
 				continue
 			}
 			result := mustApply(t, tc.recipe, release.talos, tc.params)
-			said, shown := "", fmt.Sprint(result.Notes, result.Schematic, result.Recipe)
+			said, redacted := "", fmt.Sprint(result.Notes, result.Schematic, result.Recipe)
 			for _, p := range result.Patches {
 				said += p.Text
-				shown += p.Redacted + p.Name
+				redacted += p.Redacted + p.Name
 				if !strings.Contains(p.Redacted, SecretPlaceholder) {
 					t.Errorf("%s on %s: nothing is redacted in\n%s", tc.recipe, release.talos, p.Redacted)
 				}
@@ -46,8 +46,8 @@ func TestSecretsAreInThePatchesOnly(t *testing.T) {
 			if !strings.Contains(said, quoted) {
 				t.Errorf("%s on %s: the secret is not in the patch\n%s", tc.recipe, release.talos, said)
 			}
-			if strings.Contains(shown, tc.secret) || strings.Contains(shown, quoted) {
-				t.Errorf("%s on %s: the secret is shown in\n%s", tc.recipe, release.talos, shown)
+			if strings.Contains(redacted, tc.secret) || strings.Contains(redacted, quoted) {
+				t.Errorf("%s on %s: the secret is shown in\n%s", tc.recipe, release.talos, redacted)
 			}
 		}
 	}

@@ -25,16 +25,16 @@ func isSingleVariable(s string) bool { return variableRef.FindString(s) == s && 
 func (p *Parameter) normalize(typ Type, s string) (normalized, reason string) {
 	if typ == TypeText || typ == TypeCertificates {
 		s = strings.ReplaceAll(s, "\r\n", "\n")
-		if reason := checkText(s); reason != "" || typ == TypeText {
+		if reason := textProblem(s); reason != "" || typ == TypeText {
 			return s, reason
 		}
-		return s, checkCertificates(s)
+		return s, certificatesProblem(s)
 	}
 
 	if typ != TypeSecret {
 		s = strings.TrimSpace(s)
 	}
-	if reason := checkSingleLine(s); reason != "" {
+	if reason := singleLineProblem(s); reason != "" {
 		return s, reason
 	}
 
@@ -42,11 +42,11 @@ func (p *Parameter) normalize(typ Type, s string) (normalized, reason string) {
 	case TypeInt:
 		return p.normalizeInt(s)
 	case TypeAddress:
-		return s, checkAddress(s)
+		return s, addressProblem(s)
 	case TypePrefix:
-		return s, checkPrefix(s)
+		return s, prefixProblem(s)
 	case TypeURL:
-		return s, p.checkURL(s)
+		return s, p.urlProblem(s)
 	case TypeDisk:
 		_, err := cel.ParseBooleanExpression(s, celenv.DiskLocator())
 		return s, describeCELError(err)
@@ -67,16 +67,16 @@ func (p *Parameter) normalize(typ Type, s string) (normalized, reason string) {
 	return s, ""
 }
 
-// checkSingleLine returns why s is not a single line of text, or "".
-func checkSingleLine(s string) string {
+// singleLineProblem returns why s is not a single line of text, or "".
+func singleLineProblem(s string) string {
 	if strings.ContainsFunc(s, func(r rune) bool { return unicode.IsControl(r) || r == '\u2028' || r == '\u2029' }) {
 		return "it has line ends or control characters"
 	}
-	return checkText(s)
+	return textProblem(s)
 }
 
-// checkText returns why s is not plain text, or "".
-func checkText(s string) string {
+// textProblem returns why s is not plain text, or "".
+func textProblem(s string) string {
 	if strings.ContainsFunc(s, func(r rune) bool {
 		return unicode.IsControl(r) && r != '\n' && r != '\t' || r == unicode.ReplacementChar
 	}) {
@@ -101,10 +101,10 @@ func (p *Parameter) normalizeInt(s string) (string, string) {
 	return strconv.Itoa(n), ""
 }
 
-// checkAddress returns why s is not an IP address, or "". If s contains variables, it checks only the other characters.
-func checkAddress(s string) string {
+// addressProblem returns why s is not an IP address, or "". If s contains variables, it checks only the other characters.
+func addressProblem(s string) string {
 	if variableRef.MatchString(s) {
-		return checkAddressCharacters(s)
+		return addressCharactersProblem(s)
 	}
 	if a, err := netip.ParseAddr(s); err != nil || a.Zone() != "" {
 		return "it is no IP address"
@@ -112,12 +112,12 @@ func checkAddress(s string) string {
 	return ""
 }
 
-func checkPrefix(s string) string {
+func prefixProblem(s string) string {
 	if variableRef.MatchString(s) {
 		if !strings.Contains(s, "/") && !isSingleVariable(s) {
 			return "it has no prefix length"
 		}
-		return checkAddressCharacters(s)
+		return addressCharactersProblem(s)
 	}
 	if _, err := netip.ParsePrefix(s); err != nil {
 		return "it is no IP address with a prefix length"
@@ -127,7 +127,7 @@ func checkPrefix(s string) string {
 
 var addressCharacters = regexp.MustCompile(`^[0-9a-fA-F.:/]*$`)
 
-func checkAddressCharacters(s string) string {
+func addressCharactersProblem(s string) string {
 	if !addressCharacters.MatchString(variableRef.ReplaceAllString(s, "")) {
 		return "around its variables it has characters that no address has"
 	}
@@ -143,7 +143,7 @@ func describeCELError(err error) string {
 	return ""
 }
 
-func (p *Parameter) checkURL(s string) string {
+func (p *Parameter) urlProblem(s string) string {
 	u, err := url.Parse(variableRef.ReplaceAllString(s, "1"))
 	switch {
 	case err != nil || u.Hostname() == "":
@@ -152,16 +152,16 @@ func (p *Parameter) checkURL(s string) string {
 		return fmt.Sprintf("it begins with %s://", u.Scheme)
 	case u.User != nil:
 		return "it holds a user name, which would be shown"
-	case p.Port && u.Port() == "":
+	case p.RequiresPort && u.Port() == "":
 		return "it has no port"
-	case p.Port && (u.Path != "" && u.Path != "/" || u.RawQuery != ""):
+	case p.RequiresPort && (u.Path != "" && u.Path != "/" || u.RawQuery != ""):
 		return "it has a path"
 	}
 	return ""
 }
 
-// checkCertificates returns why s is not a list of PEM certificates, or "". It rejects private keys, which would become public.
-func checkCertificates(s string) string {
+// certificatesProblem returns why s is not a list of PEM certificates, or "". It rejects private keys, which would become public.
+func certificatesProblem(s string) string {
 	n := 0
 	for rest := []byte(s); ; n++ {
 		var b *pem.Block
@@ -214,14 +214,14 @@ func (p *Parameter) displayValue(s string) string {
 	return strconv.Quote(s)
 }
 
-// formatHint describes the values that the parameter accepts.
-func (p *Parameter) formatHint() string {
-	if p.Write != "" {
-		return p.Write
+// validValuesHint describes the values that the parameter accepts.
+func (p *Parameter) validValuesHint() string {
+	if p.PatternHint != "" {
+		return p.PatternHint
 	}
-	as := p.Type
-	if as == TypeList || as == TypeMap {
-		as = p.Of
+	typ := p.Type
+	if typ == TypeList || typ == TypeMap {
+		typ = p.ElementType
 	}
 
 	form := map[Type]string{
@@ -229,8 +229,8 @@ func (p *Parameter) formatHint() string {
 		TypePrefix: "an address with prefix length like 10.0.0.7/24", TypeMAC: "a MAC address like 0c:9d:92:11:22:33",
 		TypeCertificates: "certificates as PEM, -----BEGIN CERTIFICATE----- and what follows",
 		TypeDisk:         `an expression like !system_disk && disk.transport == "nvme"`, TypeMember: `an expression like disk.transport == "nvme" && disk.size > 100u * GiB`,
-	}[as]
-	switch as {
+	}[typ]
+	switch typ {
 	case TypeInt:
 		form = p.formatBounds()
 	case TypeEnum:
