@@ -22,12 +22,12 @@ func parseReplacements(text string) []replacement {
 		if strings.HasPrefix(line, "#") {
 			continue
 		}
-		c := strings.Split(strings.TrimSuffix(line, "\n"), "\t")
-		a := replacement{path: c[0], conflictWhen: c[2], hint: c[3]}
-		if c[1] != "-" {
-			a.kinds = strings.Split(c[1], ",")
+		columns := strings.Split(strings.TrimSuffix(line, "\n"), "\t")
+		repl := replacement{path: columns[0], conflictWhen: columns[2], hint: columns[3]}
+		if columns[1] != "-" {
+			repl.kinds = strings.Split(columns[1], ",")
 		}
-		out = append(out, a)
+		out = append(out, repl)
 	}
 	return out
 }

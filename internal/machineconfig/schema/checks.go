@@ -25,12 +25,12 @@ func (l *linter) reportUnavailable(n *yaml.Node, p *path, e *entry, subject, hin
 }
 
 // reportUnknownField reports a field that no release has, with a suggestion.
-func (l *linter) reportUnknownField(e *entry, k *yaml.Node, at *path) {
-	l.addFinding(k, at, Error, UnknownField, fmt.Sprintf("no Talos version has %s%s", at, l.inKindSuffix()), l.suggestField(e, k.Value, at))
+func (l *linter) reportUnknownField(e *entry, k *yaml.Node, fieldPath *path) {
+	l.addFinding(k, fieldPath, Error, UnknownField, fmt.Sprintf("no Talos version has %s%s", fieldPath, l.inKindSuffix()), l.suggestField(e, k.Value, fieldPath))
 }
 
 // suggestField returns a hint for an unknown field, or "".
-func (l *linter) suggestField(e *entry, name string, at *path) string {
+func (l *linter) suggestField(e *entry, name string, fieldPath *path) string {
 	var names []string
 	for _, c := range e.children {
 		if c.existsIn(l.release) {
@@ -46,14 +46,14 @@ func (l *linter) suggestField(e *entry, name string, at *path) string {
 	}
 
 	if l.kind != V1Alpha1 {
-		if l.kind == "UserVolumeConfig" && strings.HasPrefix(at.pattern(), "mount") {
+		if l.kind == "UserVolumeConfig" && strings.HasPrefix(fieldPath.pattern(), "mount") {
 			return "leave it out: the volume is mounted at /var/mnt/" + cmp.Or(l.name, "NAME")
 		}
 		return ""
 	}
 
-	for up := at.parent; up != nil; up = up.parent { // a parent that has moved elsewhere as a whole
-		if a := l.table.find(V1Alpha1, up.pattern()).replacement; a != nil && len(a.kinds) == 0 {
+	for parent := fieldPath.parent; parent != nil; parent = parent.parent { // a parent that has moved elsewhere as a whole
+		if a := l.table.find(V1Alpha1, parent.pattern()).replacement; a != nil && len(a.kinds) == 0 {
 			return a.hint
 		}
 	}
@@ -66,7 +66,7 @@ func (l *linter) suggestField(e *entry, name string, at *path) string {
 
 // kindsWithField returns up to two document kinds that have this field. It prefers the oldest, which are the simplest.
 func (l *linter) kindsWithField(name string) (kinds []string) {
-	const most = 2
+	const maxKinds = 2
 	var found []*entry
 	for _, kind := range l.table.kinds {
 		if c := kind.child(name); kind.name != V1Alpha1 && kind.existsIn(l.release) && c != nil && c.existsIn(l.release) {
@@ -74,7 +74,7 @@ func (l *linter) kindsWithField(name string) (kinds []string) {
 		}
 	}
 	slices.SortStableFunc(found, func(a, b *entry) int { return int(a.releases[0].from - b.releases[0].from) })
-	for _, kind := range found[:min(most, len(found))] {
+	for _, kind := range found[:min(maxKinds, len(found))] {
 		kinds = append(kinds, kind.name)
 	}
 	return kinds
@@ -103,14 +103,14 @@ func (l *linter) findMisplacedField(name string) string {
 			if !c.existsIn(l.release) {
 				continue
 			}
-			at := p.field(c.name)
+			fieldPath := p.field(c.name)
 			if c.name == "[]" || c.name == "*" {
-				at = p.key("")
+				fieldPath = p.key("")
 			}
 			if c.name == name {
-				found = append(found, at.pattern())
+				found = append(found, fieldPath.pattern())
 			}
-			search(c, at)
+			search(c, fieldPath)
 		}
 	}
 
@@ -128,30 +128,30 @@ func (l *linter) findMisplacedField(name string) string {
 
 // checkSuperseded reports a V1Alpha1 field that is deprecated, or that conflicts with the document that replaces it.
 // childFindings holds the findings within the field's value.
-func (l *linter) checkSuperseded(c *entry, k, v *yaml.Node, at *path, childFindings []Finding) {
-	if c.replacement != nil && !allChildrenConflict(v, at, childFindings) && l.checkConflict(c.replacement, k, v, at) {
+func (l *linter) checkSuperseded(c *entry, k, v *yaml.Node, fieldPath *path, childFindings []Finding) {
+	if c.replacement != nil && !allChildrenConflict(v, fieldPath, childFindings) && l.reportIfConflict(c.replacement, k, v, fieldPath) {
 		return
 	}
 	reported := slices.ContainsFunc(childFindings, func(f Finding) bool { return f.Problem == Deprecated || f.Problem == Conflict })
-	if reported || c.deprecated < 0 || c.deprecated > l.release || isEmptyValue(v) || at.name == "persist" && v.Value == "true" {
+	if reported || c.deprecated < 0 || c.deprecated > l.release || isEmptyValue(v) || fieldPath.name == "persist" && v.Value == "true" {
 		return
 	}
-	for up := at.parent; up != nil && c.replacement == nil; up = up.parent {
-		if l.table.find(V1Alpha1, up.pattern()).replacement != nil {
+	for parent := fieldPath.parent; parent != nil && c.replacement == nil; parent = parent.parent {
+		if l.table.find(V1Alpha1, parent.pattern()).replacement != nil {
 			return // the finding for the parent is more useful
 		}
 	}
-	l.addFinding(k, at, Warning, Deprecated, fmt.Sprintf("%s is deprecated since Talos %s", at, l.table.formatRelease(c.deprecated)), l.table.deprecationHint(c, l.release))
+	l.addFinding(k, fieldPath, Warning, Deprecated, fmt.Sprintf("%s is deprecated since Talos %s", fieldPath, l.table.formatRelease(c.deprecated)), l.table.deprecationHint(c, l.release))
 }
 
 // allChildrenConflict reports whether every field of a map already has its own conflict finding.
-func allChildrenConflict(v *yaml.Node, at *path, inside []Finding) bool {
+func allChildrenConflict(v *yaml.Node, fieldPath *path, childFindings []Finding) bool {
 	if v.Kind != yaml.MappingNode || len(v.Content) == 0 {
 		return false
 	}
 	for i := 0; i < len(v.Content); i += 2 {
-		p := at.field(v.Content[i].Value).String()
-		if !slices.ContainsFunc(inside, func(f Finding) bool { return f.Problem == Conflict && f.Path == p }) {
+		p := fieldPath.field(v.Content[i].Value).String()
+		if !slices.ContainsFunc(childFindings, func(f Finding) bool { return f.Problem == Conflict && f.Path == p }) {
 			return false
 		}
 	}
@@ -160,58 +160,58 @@ func allChildrenConflict(v *yaml.Node, at *path, inside []Finding) bool {
 
 // deprecationHint returns the replacement for a deprecated entry. It prefers our own text to Talos'.
 func (t *table) deprecationHint(e *entry, r release) string {
-	a := e.replacement
+	repl := e.replacement
 	switch {
-	case a == nil:
+	case repl == nil:
 		return strings.Replace(strings.TrimSuffix(e.talosHint, "."), "Use ", "use ", 1)
-	case len(a.kinds) == 0:
-		return a.hint
-	case !t.findKind(a.kinds[0]).existsIn(r):
+	case len(repl.kinds) == 0:
+		return repl.hint
+	case !t.findKind(repl.kinds[0]).existsIn(r):
 		return ""
 	}
-	return "write " + a.hint
+	return "write " + repl.hint
 }
 
-// checkConflict reports a field that conflicts with a document in this text, or with a document that Talos generates. It returns
-// true if it added a finding.
-func (l *linter) checkConflict(a *replacement, k, v *yaml.Node, at *path) bool {
-	if len(a.kinds) == 0 || a.conflictWhen == "never" || !triggersConflict(a, v) {
+// reportIfConflict reports a field that conflicts with a document in this text, or with a document that Talos generates. It
+// returns true if it added a finding.
+func (l *linter) reportIfConflict(repl *replacement, k, v *yaml.Node, fieldPath *path) bool {
+	if len(repl.kinds) == 0 || repl.conflictWhen == "never" || !triggersConflict(repl, v) {
 		return false
 	}
-	rival := a.kinds[0]
-	if !l.table.findKind(rival).existsIn(l.release) {
+	kind := repl.kinds[0]
+	if !l.table.findKind(kind).existsIn(l.release) {
 		return false
 	}
 
-	for _, doc := range l.present[rival] {
-		if !l.conflictsWith(doc, at.pattern()) {
+	for _, doc := range l.docsByKind[kind] {
+		if !l.conflictsWith(doc, fieldPath.pattern()) {
 			continue
 		}
-		l.addFinding(k, at, Error, Conflict, fmt.Sprintf("%s and the %s in line %d cannot both be", at, rival, doc.Line), "leave it out, and write "+a.hint)
+		l.addFinding(k, fieldPath, Error, Conflict, fmt.Sprintf("%s and the %s in line %d cannot both be", fieldPath, kind, doc.Line), "leave it out, and write "+repl.hint)
 		return true
 	}
 
-	minor, controlPlane := generatedSince(rival)
-	if l.isCompleteConfig || minor == 0 || minor > l.table.minor(l.release) || l.deleted[rival] {
+	minor, controlPlane := generatedSince(kind)
+	if l.isCompleteConfig || minor == 0 || minor > l.table.minor(l.release) || l.deletedKinds[kind] {
 		return false
 	}
 
-	which := "configs"
+	subject := "configs"
 	if controlPlane {
-		which = "control-plane configs"
+		subject = "control-plane configs"
 	}
-	l.addFinding(k, at, Warning, Conflict, fmt.Sprintf("the %s that Talos generates since v1.%d have %s, which refuses %s beside it", which, minor, withArticle(rival), at), "write "+a.hint)
+	l.addFinding(k, fieldPath, Warning, Conflict, fmt.Sprintf("the %s that Talos generates since v1.%d have %s, which refuses %s beside it", subject, minor, withArticle(kind), fieldPath), "write "+repl.hint)
 	return true
 }
 
 // triggersConflict reports whether the replacing document rejects this value of the field.
-func triggersConflict(a *replacement, v *yaml.Node) bool {
+func triggersConflict(repl *replacement, v *yaml.Node) bool {
 	switch {
 	case isNull(v):
 		return false
 	case v.Kind == yaml.ScalarNode && hasVariable(v):
-		return a.conflictWhen == "set"
-	case a.conflictWhen == "true":
+		return repl.conflictWhen == "set"
+	case repl.conflictWhen == "true":
 		return v.Value == "true" || v.Value == "yes" || v.Value == "on"
 	case v.Kind == yaml.ScalarNode:
 		return v.Value != ""
@@ -257,7 +257,7 @@ func (l *linter) checkHostname(doc *yaml.Node) {
 	switch {
 	case auto != nil && !isNull(auto):
 		l.addFinding(auto, (*path)(nil).field("auto"), Error, Conflict, "hostname and auto: "+auto.Value+" cannot be set at the same time", "write `auto: off`")
-	case !l.isCompleteConfig && !l.deleted[l.kind]:
+	case !l.isCompleteConfig && !l.deletedKinds[l.kind]:
 		l.addFinding(name, p, Warning, Conflict, "the generated HostnameConfig has `auto: stable`, which refuses hostname beside it", "write `auto: off` too")
 	}
 }

@@ -16,33 +16,33 @@ type Completion struct {
 func Complete(text []byte, line, column int, version string) []Completion {
 	t := loadTable()
 	r := t.findRelease(version)
-	p := locateCursor(text, line, column)
-	if p.inValue && len(p.path) == 1 {
-		switch p.path[0] {
+	cur := locateCursor(text, line, column)
+	if cur.inValue && len(cur.path) == 1 {
+		switch cur.path[0] {
 		case "kind":
-			return t.completeKind(p.word, r)
+			return t.completeKind(cur.word, r)
 		case "apiVersion":
-			return filterCompletions([]Completion{{Label: "v1alpha1", Insert: "v1alpha1"}}, p.word)
+			return filterCompletions([]Completion{{Label: "v1alpha1", Insert: "v1alpha1"}}, cur.word)
 		}
 	}
-	e, at, ok := t.lookupCursor(p, r)
+	e, fieldPath, ok := t.lookupCursor(cur, r)
 	if !ok {
 		return nil
 	}
-	if p.inValue {
-		return t.completeValue(e, p, at, r)
+	if cur.inValue {
+		return t.completeValue(e, cur, fieldPath, r)
 	}
-	return t.completeField(e, p, at, r)
+	return t.completeField(e, cur, fieldPath, r)
 }
 
 // lookupCursor returns the table entry for the cursor's path.
-func (t *table) lookupCursor(p cursor, r release) (*entry, *pathPattern, bool) {
-	e := t.findKind(p.kind)
+func (t *table) lookupCursor(cur cursor, r release) (*entry, *pathPattern, bool) {
+	e := t.findKind(cur.kind)
 	if e == nil || !e.existsIn(r) {
 		return nil, nil, false
 	}
-	var at *pathPattern
-	for _, s := range p.path {
+	var fieldPath *pathPattern
+	for _, s := range cur.path {
 		next := e.descend(s)
 		if next == nil || !next.existsIn(r) {
 			return nil, nil, false
@@ -50,9 +50,9 @@ func (t *table) lookupCursor(p cursor, r release) (*entry, *pathPattern, bool) {
 		if next.name == "[]" || next.name == "*" {
 			s = "[]"
 		}
-		e, at = next, at.extend(s)
+		e, fieldPath = next, fieldPath.extend(s)
 	}
-	return e, at, true
+	return e, fieldPath, true
 }
 
 func (t *table) completeKind(word string, r release) []Completion {
@@ -65,8 +65,8 @@ func (t *table) completeKind(word string, r release) []Completion {
 	return filterCompletions(out, word)
 }
 
-func (t *table) completeValue(e *entry, p cursor, at *pathPattern, r release) []Completion {
-	i := t.describe(p.kind, at.String(), e, r)
+func (t *table) completeValue(e *entry, cur cursor, fieldPath *pathPattern, r release) []Completion {
+	i := t.describe(cur.kind, fieldPath.String(), e, r)
 	values := i.Values
 	if e.typeIn(r).typ == "bool" {
 		values = []string{"true", "false"}
@@ -78,7 +78,7 @@ func (t *table) completeValue(e *entry, p cursor, at *pathPattern, r release) []
 	for _, v := range values {
 		out = append(out, Completion{Label: v, Insert: quoteIfNeeded(v, e.typeIn(r).typ), Info: i})
 	}
-	return filterCompletions(out, p.word)
+	return filterCompletions(out, cur.word)
 }
 
 // quoteIfNeeded quotes a string that YAML would otherwise parse as a number or as syntax.
@@ -92,21 +92,21 @@ func quoteIfNeeded(v, typ string) string {
 	return v
 }
 
-func (t *table) completeField(e *entry, p cursor, at *pathPattern, r release) []Completion {
-	if len(p.path) == 0 && p.kind == V1Alpha1 && !slices.Contains(p.siblingKeys, "machine") && !slices.Contains(p.siblingKeys, "cluster") {
+func (t *table) completeField(e *entry, cur cursor, fieldPath *pathPattern, r release) []Completion {
+	if len(cur.path) == 0 && cur.kind == V1Alpha1 && !slices.Contains(cur.siblingKeys, "machine") && !slices.Contains(cur.siblingKeys, "cluster") {
 		head := Completion{Label: "apiVersion", Insert: "apiVersion: v1alpha1\nkind: ", Info: Info{Description: "Begins a document of its own kind.", Since: t.formatMinor(0)}}
-		return append(t.completeChildren(e, p, at, r), filterCompletions([]Completion{head}, p.word)...)
+		return append(t.completeChildren(e, cur, fieldPath, r), filterCompletions([]Completion{head}, cur.word)...)
 	}
-	return t.completeChildren(e, p, at, r)
+	return t.completeChildren(e, cur, fieldPath, r)
 }
 
-func (t *table) completeChildren(e *entry, p cursor, at *pathPattern, r release) []Completion {
+func (t *table) completeChildren(e *entry, cur cursor, fieldPath *pathPattern, r release) []Completion {
 	var out []Completion
 	for _, c := range e.children {
-		if !c.existsIn(r) || c.name == "[]" || c.name == "*" || slices.Contains(p.siblingKeys, c.name) {
+		if !c.existsIn(r) || c.name == "[]" || c.name == "*" || slices.Contains(cur.siblingKeys, c.name) {
 			continue
 		}
-		out = append(out, Completion{Label: c.name, Insert: c.name + ":" + suffixAfterColon(c, r), Info: t.describe(p.kind, at.extend(c.name).String(), c, r)})
+		out = append(out, Completion{Label: c.name, Insert: c.name + ":" + suffixAfterColon(c, r), Info: t.describe(cur.kind, fieldPath.extend(c.name).String(), c, r)})
 	}
 	slices.SortStableFunc(out, func(a, b Completion) int {
 		if x, y := completionRank(a), completionRank(b); x != y {
@@ -114,7 +114,7 @@ func (t *table) completeChildren(e *entry, p cursor, at *pathPattern, r release)
 		}
 		return strings.Compare(a.Label, b.Label)
 	})
-	return filterCompletions(out, p.word)
+	return filterCompletions(out, cur.word)
 }
 
 // suffixAfterColon returns a space for a scalar field, and "" for a map or list, which continues on the next line.
@@ -126,11 +126,11 @@ func suffixAfterColon(e *entry, r release) string {
 	return " "
 }
 
-func completionRank(i Completion) int {
+func completionRank(c Completion) int {
 	switch {
-	case i.Info.Deprecated != "":
+	case c.Info.Deprecated != "":
 		return 2
-	case i.Info.Required:
+	case c.Info.Required:
 		return 0
 	}
 	return 1
@@ -142,14 +142,14 @@ func filterCompletions(items []Completion, word string) []Completion {
 	if word == "" {
 		return items
 	}
-	var first, then []Completion
+	var byPrefix, bySubstring []Completion
 	for _, i := range items {
 		switch label := strings.ToLower(i.Label); {
 		case strings.HasPrefix(label, word):
-			first = append(first, i)
+			byPrefix = append(byPrefix, i)
 		case strings.Contains(label, word):
-			then = append(then, i)
+			bySubstring = append(bySubstring, i)
 		}
 	}
-	return append(first, then...)
+	return append(byPrefix, bySubstring...)
 }

@@ -79,17 +79,17 @@ func TestCompletion(t *testing.T) {
 
 func TestCompletionOrdersAndExplains(t *testing.T) {
 	items := schema.Complete([]byte("machine:\n  "), 2, 3, "v1.14")
-	at := func(label string) int {
+	fieldPath := func(label string) int {
 		return slices.IndexFunc(items, func(i schema.Completion) bool { return i.Label == label })
 	}
-	if at("certSANs") > at("sysctls") {
+	if fieldPath("certSANs") > fieldPath("sysctls") {
 		t.Error("a deprecated field is offered before others")
 	}
-	sysctls := items[at("sysctls")]
+	sysctls := items[fieldPath("sysctls")]
 	if sysctls.Insert != "sysctls:" || sysctls.Info.Deprecated != "v1.14" || !strings.Contains(sysctls.Info.Instead, "SysctlConfig") {
 		t.Errorf("%+v", sysctls)
 	}
-	if token := items[at("token")]; token.Insert != "token: " || token.Info.Type != "text" || token.Info.Description == "" {
+	if token := items[fieldPath("token")]; token.Insert != "token: " || token.Info.Type != "text" || token.Info.Description == "" {
 		t.Errorf("%+v", token)
 	}
 	for _, i := range schema.Complete([]byte("apiVersion: v1alpha1\nkind: HostnameConfig\nauto: "), 3, 7, "v1.14") {
@@ -128,7 +128,7 @@ func TestHover(t *testing.T) {
 	}
 }
 
-func TestWhatIsKnownOfFields(t *testing.T) {
+func TestFieldInfo(t *testing.T) {
 	info, ok := schema.LookupField(schema.V1Alpha1, "machine.network.hostname", "v1.13.2")
 	if !ok || info.Since != "v1.6" || info.Deprecated != "v1.12" || !strings.Contains(info.Instead, "HostnameConfig") || info.Until != "" {
 		t.Errorf("%+v", info)

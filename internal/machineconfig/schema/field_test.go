@@ -12,7 +12,7 @@ import (
 
 // Every field of every document is filled with valid and invalid values. The library must parse the result exactly when the
 // linter reports no error.
-func TestEveryFieldTakesWhatTheLibraryTakes(t *testing.T) {
+func TestEveryFieldAcceptsTheSameValuesAsTheLibrary(t *testing.T) {
 	tb := loadTable()
 	r := release(len(tb.releases) - 1)
 	texts := 0
@@ -136,16 +136,16 @@ func TestAdviceNamesFieldsAndDocumentsThatExist(t *testing.T) {
 
 // hasField reports whether a document has the field at any depth.
 func hasField(tb *table, kind, name string) bool {
-	var in func(e *entry) bool
-	in = func(e *entry) bool {
+	var contains func(e *entry) bool
+	contains = func(e *entry) bool {
 		for _, c := range e.children {
-			if c.name == name || in(c) {
+			if c.name == name || contains(c) {
 				return true
 			}
 		}
 		return false
 	}
-	return in(tb.findKind(kind))
+	return contains(tb.findKind(kind))
 }
 
 func TestEveryDeprecatedFieldSaysWhatToWrite(t *testing.T) {

@@ -11,21 +11,21 @@ import (
 func Hover(text []byte, line, column int, version string) (Info, bool) {
 	t := loadTable()
 	r := t.findRelease(version)
-	p, ok := cursorFromNodes(text, line, column)
+	cur, ok := cursorFromNodes(text, line, column)
 	if !ok {
-		p, ok = cursorFromLine(text, line, column)
+		cur, ok = cursorFromLine(text, line, column)
 	}
-	if !ok {
-		return Info{}, false
-	}
-	if len(p.path) == 1 && p.path[0] == "kind" {
-		p.path = nil // describe the document, not its kind field
-	}
-	e, at, ok := t.lookupCursor(p, releaseWithKind(t, p.kind, r))
 	if !ok {
 		return Info{}, false
 	}
-	return t.describe(p.kind, at.String(), e, r), true
+	if len(cur.path) == 1 && cur.path[0] == "kind" {
+		cur.path = nil // describe the document, not its kind field
+	}
+	e, fieldPath, ok := t.lookupCursor(cur, releaseWithKind(t, cur.kind, r))
+	if !ok {
+		return Info{}, false
+	}
+	return t.describe(cur.kind, fieldPath.String(), e, r), true
 }
 
 // releaseWithKind returns r if it has the kind, and otherwise the last release that does. This lets Hover describe documents
@@ -59,11 +59,11 @@ func findPathAt(n *yaml.Node, path []string, line, column, depth int) ([]string,
 	switch n.Kind {
 	case yaml.MappingNode:
 		for i := 0; i+1 < len(n.Content); i += 2 {
-			at := append(path[:len(path):len(path)], n.Content[i].Value)
+			fieldPath := append(path[:len(path):len(path)], n.Content[i].Value)
 			if coversPosition(n.Content[i], line, column) {
-				return at, true
+				return fieldPath, true
 			}
-			if found, ok := findPathAt(n.Content[i+1], at, line, column, depth+1); ok {
+			if found, ok := findPathAt(n.Content[i+1], fieldPath, line, column, depth+1); ok {
 				return found, true
 			}
 		}

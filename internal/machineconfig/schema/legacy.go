@@ -27,38 +27,38 @@ const noLegacyFieldHint = "leave it out for this version, or upgrade Talos first
 
 // legacyHintForDocument suggests legacy fields for a document whose kind the release lacks.
 func (l *linter) legacyHintForDocument(doc *yaml.Node) string {
-	older, missing := l.findLegacyFieldsInMap("", doc)
-	if sections := legacyFields()[l.kind]; len(older)+len(missing) == 0 && len(sections) > 0 && l.hasLegacyField(sections[0]) {
-		older = sections[:1]
+	legacy, missing := l.findLegacyFieldsInMap("", doc)
+	if sections := legacyFields()[l.kind]; len(legacy)+len(missing) == 0 && len(sections) > 0 && l.hasLegacyField(sections[0]) {
+		legacy = sections[:1]
 	}
-	return formatLegacyHint(older, missing)
+	return formatLegacyHint(legacy, missing)
 }
 
 // legacyHintForField suggests legacy fields for a field that the release's document lacks.
-func (l *linter) legacyHintForField(at *path, v *yaml.Node) string {
-	return formatLegacyHint(l.findLegacyFields(at.pattern(), v))
+func (l *linter) legacyHintForField(fieldPath *path, v *yaml.Node) string {
+	return formatLegacyHint(l.findLegacyFields(fieldPath.pattern(), v))
 }
 
-func formatLegacyHint(older, missing []string) string {
-	if len(older) == 0 {
+func formatLegacyHint(legacy, missing []string) string {
+	if len(legacy) == 0 {
 		return noLegacyFieldHint
 	}
-	advice := "write " + strings.TrimSuffix(strings.Join(older, ", "), "[]") + " instead"
+	hint := "write " + strings.TrimSuffix(strings.Join(legacy, ", "), "[]") + " instead"
 	if len(missing) > 0 {
-		advice += "; this Talos has no field for " + unmask(strings.Join(missing, ", "))
+		hint += "; this Talos has no field for " + unmask(strings.Join(missing, ", "))
 	}
-	return advice
+	return hint
 }
 
 // findLegacyFields returns the legacy equivalents of a field and its value, and the parts that have no equivalent.
-func (l *linter) findLegacyFields(field string, v *yaml.Node) (older, missing []string) {
+func (l *linter) findLegacyFields(field string, v *yaml.Node) (legacy, missing []string) {
 	rows, key := legacyFields(), l.kind+"."+field
 	if hasLegacyDescendant(key, v) {
-		older, missing = l.findLegacyFieldsInMap(field+".", v)
+		legacy, missing = l.findLegacyFieldsInMap(field+".", v)
 		if len(missing) > 0 && rows[key] != nil { // the map's own row covers the rest
-			return slices.Concat(older, rows[key]), nil
+			return slices.Concat(legacy, rows[key]), nil
 		}
-		return older, missing
+		return legacy, missing
 	}
 
 	candidates := slices.Concat(rows[key+"="+v.Value], rows[key])
@@ -74,21 +74,21 @@ func (l *linter) findLegacyFields(field string, v *yaml.Node) (older, missing []
 }
 
 // findLegacyFieldsInMap combines the results of findLegacyFields for the fields of a map.
-func (l *linter) findLegacyFieldsInMap(prefix string, n *yaml.Node) (older, missing []string) {
+func (l *linter) findLegacyFieldsInMap(prefix string, n *yaml.Node) (legacy, missing []string) {
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		field := prefix + n.Content[i].Value
 		if field == "apiVersion" || field == "kind" || field == "name" {
 			continue
 		}
-		found, without := l.findLegacyFields(field, n.Content[i+1])
-		missing = append(missing, without...)
+		found, unmatched := l.findLegacyFields(field, n.Content[i+1])
+		missing = append(missing, unmatched...)
 		for _, f := range found {
-			if !slices.Contains(older, f) {
-				older = append(older, f)
+			if !slices.Contains(legacy, f) {
+				legacy = append(legacy, f)
 			}
 		}
 	}
-	return older, missing
+	return legacy, missing
 }
 
 // hasLegacyDescendant reports whether legacyFields has a row for any field in map v, at any depth.

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestAdviceNamesTheOlderFieldForWhatADocumentHas(t *testing.T) {
+func TestHintNamesTheLegacyFieldOfADocument(t *testing.T) {
 	for _, c := range []struct{ version, document, want string }{
 		{"v1.13", "kind: KubeAPIServerConfig, extraArgs: {v: '3'}", "write cluster.apiServer.extraArgs instead"},
 		{"v1.13", "kind: KubeAPIServerConfig, apiPort: 7443, certExtraSANs: [a]", "write cluster.controlPlane.localAPIServerPort, cluster.apiServer.certSANs instead"},
@@ -36,14 +36,14 @@ func TestAdviceNamesTheOlderFieldForWhatADocumentHas(t *testing.T) {
 func TestOlderFieldsExist(t *testing.T) {
 	tb := loadTable()
 	kinds := map[string]bool{}
-	for newer, older := range legacyFields() {
+	for newer, legacy := range legacyFields() {
 		kind, field, _ := strings.Cut(newer, ".")
 		kinds[kind] = true
 		field, _, _ = strings.Cut(field, "=")
 		if tb.find(kind, field) == nil && !strings.HasSuffix(field, "$patch") {
 			t.Errorf("there is no %s", newer)
 		}
-		for _, f := range older {
+		for _, f := range legacy {
 			if tb.find(V1Alpha1, strings.Replace(f, "NAME", "state", 1)) == nil {
 				t.Errorf("%s: there is no %s", newer, f)
 			}

@@ -24,7 +24,7 @@ func LintNodes(docs []*yaml.Node, version string) []Finding { return lint(docs, 
 
 func lint(docs []*yaml.Node, failure *Finding, version string) []Finding {
 	t := loadTable()
-	l := linter{table: t, release: t.findRelease(version), entered: map[*yaml.Node]bool{}}
+	l := linter{table: t, release: t.findRelease(version), activeAnchors: map[*yaml.Node]bool{}}
 	l.indexDocuments(docs)
 	if len(docs) > 0 && docs[0].Kind == yaml.SequenceNode {
 		l.checkJSONPatch(docs)
@@ -42,9 +42,9 @@ func lint(docs []*yaml.Node, failure *Finding, version string) []Finding {
 
 // LintUpgrade returns the findings for Talos version to that do not occur for version from.
 func LintUpgrade(text []byte, from, to string) []Finding {
-	now := Lint(text, from)
+	existing := Lint(text, from)
 	return slices.DeleteFunc(Lint(text, to), func(f Finding) bool {
-		return slices.ContainsFunc(now, func(n Finding) bool {
+		return slices.ContainsFunc(existing, func(n Finding) bool {
 			return n.Line == f.Line && n.Column == f.Column && n.Problem == f.Problem && n.Path == f.Path && n.Severity == f.Severity
 		})
 	})
@@ -55,29 +55,29 @@ type linter struct {
 	table            *table
 	release          release
 	isCompleteConfig bool                    // false for a patch that is merged into the generated config
-	present          map[string][]*yaml.Node // documents by kind, except deletions
-	deleted          map[string]bool         // kinds that have a `$patch: delete` document
+	docsByKind       map[string][]*yaml.Node // documents by kind, except deletions
+	deletedKinds     map[string]bool         // kinds that have a `$patch: delete` document
 	kind             string                  // kind of the current document
 	name             string
 	findings         []Finding
-	visited          int
+	visitedNodes     int
 	droppedDocs      int                 // number of documents that the library ignores
-	entered          map[*yaml.Node]bool // anchors on the path to the current node
+	activeAnchors    map[*yaml.Node]bool // anchors on the path to the current node
 }
 
 // indexDocuments records all documents before any is checked, because some conflict with others.
 func (l *linter) indexDocuments(docs []*yaml.Node) {
-	l.present, l.deleted = map[string][]*yaml.Node{}, map[string]bool{}
+	l.docsByKind, l.deletedKinds = map[string][]*yaml.Node{}, map[string]bool{}
 	for _, doc := range docs {
 		if doc.Kind != yaml.MappingNode {
 			continue
 		}
 		kind := documentKind(doc)
 		if isDelete(doc) {
-			l.deleted[kind] = true
+			l.deletedKinds[kind] = true
 			continue
 		}
-		l.present[kind] = append(l.present[kind], doc)
+		l.docsByKind[kind] = append(l.docsByKind[kind], doc)
 		if kind == V1Alpha1 && lookup(doc, "machine", "type") != nil && (lookup(doc, "machine", "token") != nil || lookup(doc, "machine", "ca") != nil) {
 			l.isCompleteConfig = true
 		}
@@ -114,7 +114,7 @@ func (l *linter) checkDocument(doc *yaml.Node) {
 		return
 	}
 
-	if l.checkDropped(doc) {
+	if l.reportIfDropped(doc) {
 		return
 	}
 	e := l.checkHeader(doc)
@@ -127,7 +127,7 @@ func (l *linter) checkDocument(doc *yaml.Node) {
 		return
 	}
 	if !e.existsIn(l.release) {
-		l.reportUnavailable(valueOrSelf(doc, "kind"), nil, e, "kind "+e.name, l.legacyHintForDocument(doc))
+		l.reportUnavailable(valueOrParent(doc, "kind"), nil, e, "kind "+e.name, l.legacyHintForDocument(doc))
 		return
 	}
 
@@ -136,9 +136,9 @@ func (l *linter) checkDocument(doc *yaml.Node) {
 	l.checkFieldCombinations(doc)
 }
 
-// checkDropped reports, and returns true for, a document that the library silently ignores. The library takes a document with
+// reportIfDropped reports, and returns true for, a document that the library silently ignores. The library takes a document with
 // only a kind and name for the remainder of a deletion (isEmptyDoc in configloader/internal/decoder/delete.go).
-func (l *linter) checkDropped(doc *yaml.Node) bool {
+func (l *linter) reportIfDropped(doc *yaml.Node) bool {
 	for i := 0; i+1 < len(doc.Content); i += 2 {
 		k, v := doc.Content[i], doc.Content[i+1]
 		if k.Kind != yaml.ScalarNode || v.Kind != yaml.ScalarNode || k.Value != "version" && k.Value != "kind" && k.Value != "name" {
@@ -180,8 +180,8 @@ func (l *linter) checkHeader(doc *yaml.Node) *entry {
 
 	l.kind = unmask(kind.Value)
 	e := l.table.findKind(kind.Value)
-	if trap := findValueMistakenForKey(doc); trap != nil {
-		l.addFinding(trap, nil, Error, WrongValue, fmt.Sprintf("Talos takes the value %q for the key of that name", trap.Value), "choose another value, or write it above kind and apiVersion")
+	if mistaken := findValueMistakenForKey(doc); mistaken != nil {
+		l.addFinding(mistaken, nil, Error, WrongValue, fmt.Sprintf("Talos takes the value %q for the key of that name", mistaken.Value), "choose another value, or write it above kind and apiVersion")
 		return nil
 	}
 
@@ -284,19 +284,19 @@ func (l *linter) checkDuplicateDocument(doc *yaml.Node) {
 	if !l.isCompleteConfig {
 		return
 	}
-	for _, other := range l.present[l.kind] {
+	for _, other := range l.docsByKind[l.kind] {
 		if other == doc {
 			return
 		}
 		if n := mapValue(other, "name"); l.kind == V1Alpha1 || (n == nil && l.name == "") || (n != nil && n.Value == l.name) {
-			l.addFinding(valueOrSelf(doc, "kind"), nil, Error, DuplicateKey, "the document "+l.kind+" "+l.name+" is there already", "")
+			l.addFinding(valueOrParent(doc, "kind"), nil, Error, DuplicateKey, "the document "+l.kind+" "+l.name+" is there already", "")
 			return
 		}
 	}
 }
 
-// valueOrSelf returns the node that a finding should point to: the key's value, or else the map.
-func valueOrSelf(doc *yaml.Node, key string) *yaml.Node {
+// valueOrParent returns the node that a finding should point to: the key's value, or else the map.
+func valueOrParent(doc *yaml.Node, key string) *yaml.Node {
 	return orDefault(mapValue(doc, key), doc)
 }
 

@@ -126,7 +126,7 @@ func TestFindingsOfOperations(t *testing.T) {
 	}
 }
 
-func TestAWholeConfigIsJudgedByItself(t *testing.T) {
+func TestCompleteConfigIsLintedWithoutGeneratedDocuments(t *testing.T) {
 	whole := "machine:\n  type: worker\n  token: a\n  network:\n    hostname: b\n"
 	checkFindings(t, schema.Lint([]byte(whole), "v1.13"), []string{"5:5: warning: machine.network.hostname is deprecated since Talos v1.12"})
 	checkFindings(t, schema.Lint([]byte(whole+"---\napiVersion: v1alpha1\nkind: HostnameConfig\nauto: stable\n"), "v1.13"),
@@ -136,7 +136,7 @@ func TestAWholeConfigIsJudgedByItself(t *testing.T) {
 	checkFindings(t, schema.Lint([]byte(whole+document+document), "v1.11"), []string{"13:7: error: the document KmsgLogConfig a is there already"})
 }
 
-func TestAnUpgradeIsToldWhatItBreaks(t *testing.T) {
+func TestLintUpgradeReportsOnlyNewFindings(t *testing.T) {
 	text := []byte("machine:\n  network:\n    hostname: a\n  sysctls: {a: b}\n  foo: bar\n")
 	checkFindings(t, schema.LintUpgrade(text, "v1.11.6", "v1.12.0"), []string{"3:5: warning: the configs that Talos generates since v1.12 have a HostnameConfig"})
 	checkFindings(t, schema.LintUpgrade(text, "v1.12.0", "v1.14.1"), []string{"4:3: warning: machine.sysctls is deprecated since Talos v1.14"})

@@ -19,39 +19,39 @@ func isDelete(n *yaml.Node) bool {
 }
 
 // reportBadDirective reports a $patch that is not `delete`, or that appears in a complete config.
-func (l *linter) reportBadDirective(k, v *yaml.Node, at *path) {
+func (l *linter) reportBadDirective(k, v *yaml.Node, fieldPath *path) {
 	if l.isCompleteConfig && v.Value == "delete" {
-		l.addFinding(k, at, Error, UnknownField, "$patch belongs into a patch, this is a whole config", "")
+		l.addFinding(k, fieldPath, Error, UnknownField, "$patch belongs into a patch, this is a whole config", "")
 		return
 	}
-	l.addFinding(v, at, Error, BadPatch, fmt.Sprintf("Talos knows no `$patch: %s`", unmask(v.Value)), "only `$patch: delete` is known; maps are merged and lists are appended without it")
+	l.addFinding(v, fieldPath, Error, BadPatch, fmt.Sprintf("Talos knows no `$patch: %s`", unmask(v.Value)), "only `$patch: delete` is known; maps are merged and lists are appended without it")
 }
 
 // checkDocumentDeletion checks `$patch: delete` on a document. Deleting a kind that this Talos lacks has no effect, and nothing
 // of it reaches a node.
 func (l *linter) checkDocumentDeletion(e *entry, doc *yaml.Node) {
-	at := (*path)(nil).field("$patch")
+	fieldPath := (*path)(nil).field("$patch")
 	if l.kind == V1Alpha1 {
-		l.addFinding(valueOrSelf(doc, "$patch"), at, Error, BadPatch, "the document with machine: and cluster: cannot be deleted", "")
+		l.addFinding(valueOrParent(doc, "$patch"), fieldPath, Error, BadPatch, "the document with machine: and cluster: cannot be deleted", "")
 	}
 	// Only a deletion that disables a feature has a legacy equivalent. Others find nothing to delete, which the merge reports.
 	if !e.existsIn(l.release) && legacyFields()[l.kind+".$patch"] != nil {
-		l.reportUnavailable(valueOrSelf(doc, "kind"), nil, e, "kind "+e.name, l.legacyHintForDocument(doc))
+		l.reportUnavailable(valueOrParent(doc, "kind"), nil, e, "kind "+e.name, l.legacyHintForDocument(doc))
 	}
 }
 
 // checkFieldDeletion checks `$patch: delete` on a map field. The rules follow the library's configloader/internal/decoder/delete.go.
-func (l *linter) checkFieldDeletion(at *path, n *yaml.Node) {
-	if at.inList() {
-		l.addFinding(valueOrSelf(n, "$patch"), at.field("$patch"), Error, BadPatch, fmt.Sprintf("%s cannot be deleted, because it is inside a list", at),
+func (l *linter) checkFieldDeletion(fieldPath *path, n *yaml.Node) {
+	if fieldPath.inList() {
+		l.addFinding(valueOrParent(n, "$patch"), fieldPath.field("$patch"), Error, BadPatch, fmt.Sprintf("%s cannot be deleted, because it is inside a list", fieldPath),
 			"delete the whole element of the list, and add it again as it should be")
 	}
 }
 
 // checkElementDeletion checks `$patch: delete` on a list element. The first other field selects the element.
-func (l *linter) checkElementDeletion(e *entry, n *yaml.Node, at *path) {
-	if at.parent.inList() {
-		l.addFinding(valueOrSelf(n, "$patch"), at.field("$patch"), Error, BadPatch, fmt.Sprintf("%s cannot be deleted, because its list is inside a list", at),
+func (l *linter) checkElementDeletion(e *entry, n *yaml.Node, fieldPath *path) {
+	if fieldPath.parent.inList() {
+		l.addFinding(valueOrParent(n, "$patch"), fieldPath.field("$patch"), Error, BadPatch, fmt.Sprintf("%s cannot be deleted, because its list is inside a list", fieldPath),
 			"delete the whole element of the outer list, and add it again as it should be")
 		return
 	}
@@ -62,11 +62,11 @@ func (l *linter) checkElementDeletion(e *entry, n *yaml.Node, at *path) {
 	inner := e.children[0]
 	switch {
 	case i >= len(n.Content):
-		l.addFinding(valueOrSelf(n, "$patch"), at.field("$patch"), Error, BadPatch, "nothing says which element is meant", "write one of its fields beside `$patch: delete`")
+		l.addFinding(valueOrParent(n, "$patch"), fieldPath.field("$patch"), Error, BadPatch, "nothing says which element is meant", "write one of its fields beside `$patch: delete`")
 	case inner.typeIn(l.release).typ != typeObject:
-		l.addFinding(n, at, Error, BadPatch, "only elements that are maps can be deleted", "")
+		l.addFinding(n, fieldPath, Error, BadPatch, "only elements that are maps can be deleted", "")
 	case inner.child(n.Content[i].Value) == nil:
-		l.reportUnknownField(inner, n.Content[i], at.field(n.Content[i].Value))
+		l.reportUnknownField(inner, n.Content[i], fieldPath.field(n.Content[i].Value))
 	}
 }
 
@@ -93,9 +93,9 @@ func (l *linter) checkOperation(op *yaml.Node) {
 		return
 	}
 
-	l.checkKeys(op, nil)
+	l.checkDuplicateKeys(op, nil)
 	l.checkDateKeys(op, nil)
-	name, where, value := mapValue(op, "op"), mapValue(op, "path"), mapValue(op, "value")
+	name, pointer, value := mapValue(op, "op"), mapValue(op, "path"), mapValue(op, "value")
 	known := []string{"add", "remove", "replace", "move", "copy", "test"}
 	switch {
 	case name == nil:
@@ -108,14 +108,14 @@ func (l *linter) checkOperation(op *yaml.Node) {
 		l.addFinding(op, nil, Error, BadPatch, "the operation has no from", "")
 	}
 
-	if where == nil {
+	if pointer == nil {
 		l.addFinding(op, nil, Error, BadPatch, "the operation has no path", "")
 		return
 	}
 	removes := name != nil && (name.Value == "remove" || name.Value == "test")
-	trail := l.resolvePointer(where)
-	if len(trail) > 0 && value != nil && !removes {
-		l.checkOperationValue(trail, where, value)
+	steps := l.resolvePointer(pointer)
+	if len(steps) > 0 && value != nil && !removes {
+		l.checkOperationValue(steps, pointer, value)
 	}
 
 	if from := mapValue(op, "from"); from != nil {
@@ -130,15 +130,15 @@ type pointerStep struct {
 }
 
 // checkOperationValue checks the value of an operation, and whether a field on its path is superseded.
-func (l *linter) checkOperationValue(trail []pointerStep, where, value *yaml.Node) {
+func (l *linter) checkOperationValue(steps []pointerStep, pointer, value *yaml.Node) {
 	before := len(l.findings)
-	last := trail[len(trail)-1]
-	l.checkKnownField(last.entry, where, value, last.path)
-	for _, s := range slices.Backward(trail[:len(trail)-1]) {
+	last := steps[len(steps)-1]
+	l.checkKnownField(last.entry, pointer, value, last.path)
+	for _, s := range slices.Backward(steps[:len(steps)-1]) {
 		if len(l.findings) > before {
 			return
 		}
-		l.checkSuperseded(s.entry, where, value, s.path, nil)
+		l.checkSuperseded(s.entry, pointer, value, s.path, nil)
 	}
 }
 
@@ -153,15 +153,15 @@ func (l *linter) resolvePointer(n *yaml.Node) []pointerStep {
 		return nil
 	}
 	here := pointerStep{l.table.findKind(V1Alpha1), nil}
-	var trail []pointerStep
+	var steps []pointerStep
 	for s := range strings.SplitSeq(n.Value[1:], "/") {
 		next, ok := l.resolveSegment(here, strings.NewReplacer("~1", "/", "~0", "~").Replace(s), n)
 		if !ok {
 			return nil
 		}
-		here, trail = next, append(trail, next)
+		here, steps = next, append(steps, next)
 	}
-	return trail
+	return steps
 }
 
 func (l *linter) resolveSegment(from pointerStep, s string, n *yaml.Node) (pointerStep, bool) {
@@ -176,16 +176,16 @@ func (l *linter) resolveSegment(from pointerStep, s string, n *yaml.Node) (point
 		}
 		return pointerStep{from.entry.children[0], from.path.index(i)}, true
 	case typeObject:
-		c, at := from.entry.child(s), from.path.field(s)
+		c, fieldPath := from.entry.child(s), from.path.field(s)
 		if c == nil {
-			l.reportUnknownField(from.entry, &yaml.Node{Value: s, Line: n.Line, Column: n.Column}, at)
+			l.reportUnknownField(from.entry, &yaml.Node{Value: s, Line: n.Line, Column: n.Column}, fieldPath)
 			return pointerStep{}, false
 		}
 		if !c.existsIn(l.release) {
-			l.reportUnavailable(n, at, c, at.String(), l.legacyHintForField(at, n))
+			l.reportUnavailable(n, fieldPath, c, fieldPath.String(), l.legacyHintForField(fieldPath, n))
 			return pointerStep{}, false
 		}
-		return pointerStep{c, at}, true
+		return pointerStep{c, fieldPath}, true
 	}
 
 	return pointerStep{}, false

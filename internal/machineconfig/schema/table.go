@@ -76,17 +76,17 @@ func unpackTable() *table {
 func parseTable(text string) *table {
 	first, rest, _ := strings.Cut(text, "\n")
 	t := &table{releases: strings.Fields(first), replacements: parseReplacements(replacementsText)}
-	var open []*entry // the ancestors of the current line, by depth
+	var stack []*entry // the ancestors of the current line, by depth
 	for line := range strings.Lines(rest) {
-		c := strings.Split(strings.TrimSuffix(line, "\n"), "\t")
-		c = append(c, make([]string, 10-len(c))...)
-		depth, e := mustAtoi(c[0]), parseEntry(c)
-		open = append(open[:depth], e)
+		columns := strings.Split(strings.TrimSuffix(line, "\n"), "\t")
+		columns = append(columns, make([]string, 10-len(columns))...)
+		depth, e := mustAtoi(columns[0]), parseEntry(columns)
+		stack = append(stack[:depth], e)
 		if depth == 0 {
 			t.kinds = append(t.kinds, e)
 			continue
 		}
-		open[depth-1].children = append(open[depth-1].children, e)
+		stack[depth-1].children = append(stack[depth-1].children, e)
 	}
 
 	slices.SortFunc(t.kinds, func(a, b *entry) int {
@@ -104,22 +104,22 @@ func parseTable(text string) *table {
 	return t
 }
 
-func parseEntry(c []string) *entry {
-	e := &entry{name: c[1], releases: parseSpans(c[2]), deprecated: -1, talosHint: c[5], required: c[6] != "", values: splitValues(c[7]), examples: splitValues(c[9])}
-	for text := range strings.SplitSeq(c[3], "|") {
-		seen, rest, _ := strings.Cut(text, " ")
+func parseEntry(columns []string) *entry {
+	e := &entry{name: columns[1], releases: parseReleaseRanges(columns[2]), deprecated: -1, talosHint: columns[5], required: columns[6] != "", values: splitValues(columns[7]), examples: splitValues(columns[9])}
+	for text := range strings.SplitSeq(columns[3], "|") {
+		ranges, rest, _ := strings.Cut(text, " ")
 		typ, values, _ := strings.Cut(rest, "=")
-		f := fieldType{releases: parseSpans(seen)}
+		f := fieldType{releases: parseReleaseRanges(ranges)}
 		f.typ, f.rejectsNull = strings.CutSuffix(typ, "!")
 		if values != "" {
 			f.values = strings.Split(values, ",")
 		}
 		e.types = append(e.types, f)
 	}
-	if c[4] != "" {
-		e.deprecated = release(mustAtoi(c[4]))
+	if columns[4] != "" {
+		e.deprecated = release(mustAtoi(columns[4]))
 	}
-	e.description = strings.ReplaceAll(c[8], `\n`, "\n")
+	e.description = strings.ReplaceAll(columns[8], `\n`, "\n")
 	return e
 }
 
@@ -130,7 +130,7 @@ func splitValues(s string) []string {
 	return strings.Split(s, "\x1f")
 }
 
-func parseSpans(s string) []releaseRange {
+func parseReleaseRanges(s string) []releaseRange {
 	var out []releaseRange
 	for part := range strings.SplitSeq(s, ",") {
 		from, to, _ := strings.Cut(part, "-")
@@ -167,8 +167,8 @@ func (e *entry) child(name string) *entry {
 
 func (e *entry) existsIn(r release) bool { return inRanges(e.releases, r) }
 
-func inRanges(spans []releaseRange, r release) bool {
-	return slices.ContainsFunc(spans, func(s releaseRange) bool { return s.from <= r && r <= s.to })
+func inRanges(ranges []releaseRange, r release) bool {
+	return slices.ContainsFunc(ranges, func(s releaseRange) bool { return s.from <= r && r <= s.to })
 }
 
 // typeIn returns the entry's type in a release. If the release lacks the entry, it returns the oldest or newest type.

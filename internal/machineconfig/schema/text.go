@@ -119,9 +119,9 @@ const renderTemplateHint = "save what that tool makes of its template; ${hostnam
 
 func syntaxFinding(text string, err error) *Finding {
 	f := &Finding{Line: 1, Column: 1, Severity: Error, Problem: Syntax, Message: err.Error()}
-	var at *yaml.LoadError
-	if errors.As(err, &at) {
-		f.Line, f.Column, f.Message = max(at.Mark.Line, 1), max(at.Mark.Column, 1), unmask(at.Message)
+	var loadErr *yaml.LoadError
+	if errors.As(err, &loadErr) {
+		f.Line, f.Column, f.Message = max(loadErr.Mark.Line, 1), max(loadErr.Mark.Column, 1), unmask(loadErr.Message)
 		if strings.Contains(f.Message, "cannot start any token") {
 			f.Hint = "indent with spaces, and put quotes around text that begins with a sign"
 		}

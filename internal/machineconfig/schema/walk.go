@@ -11,15 +11,15 @@ import (
 
 // checkValue checks a value against its entry's type in this release.
 func (l *linter) checkValue(e *entry, n *yaml.Node, p *path) {
-	if l.visited++; l.visited > maxVisitedNodes {
+	if l.visitedNodes++; l.visitedNodes > maxVisitedNodes {
 		return
 	}
 	if n.Anchor != "" || n.Kind == yaml.AliasNode {
-		if n = resolveAlias(n); n == nil || l.entered[n] {
+		if n = resolveAlias(n); n == nil || l.activeAnchors[n] {
 			return
 		}
-		l.entered[n] = true
-		defer delete(l.entered, n)
+		l.activeAnchors[n] = true
+		defer delete(l.activeAnchors, n)
 	}
 
 	if isNull(n) || n.Kind == yaml.ScalarNode && hasVariable(n) {
@@ -32,7 +32,7 @@ func (l *linter) checkValue(e *entry, n *yaml.Node, p *path) {
 	case f.typ == typeObject && n.Kind == yaml.MappingNode:
 		l.checkFields(e, n, p)
 	case f.typ == typeMap && n.Kind == yaml.MappingNode:
-		l.checkKeys(n, p)
+		l.checkDuplicateKeys(n, p)
 		for i := 0; i+1 < len(n.Content); i += 2 {
 			k := n.Content[i]
 			if k.ShortTag() == "!!merge" && e.children[0].typeIn(l.release).typ != typeAny {
@@ -83,44 +83,44 @@ func orDefault(n, fallback *yaml.Node) *yaml.Node {
 }
 
 func (l *linter) checkFields(e *entry, n *yaml.Node, p *path) {
-	l.checkKeys(n, p)
+	l.checkDuplicateKeys(n, p)
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		k, v := n.Content[i], n.Content[i+1]
-		at := p.field(k.Value)
+		fieldPath := p.field(k.Value)
 		c := e.child(k.Value)
 		switch {
 		case k.Kind != yaml.ScalarNode || hasVariable(k):
 		case k.Value == "<<" && c == nil:
-			l.reportMergeKey(k, at)
+			l.reportMergeKey(k, fieldPath)
 		case k.Value == "$patch" && c == nil:
-			l.reportBadDirective(k, v, at)
+			l.reportBadDirective(k, v, fieldPath)
 		case c == nil:
-			l.reportUnknownField(e, k, at)
+			l.reportUnknownField(e, k, fieldPath)
 		case isDelete(v) && !l.isCompleteConfig:
-			l.checkFieldDeletion(at, v)
+			l.checkFieldDeletion(fieldPath, v)
 		case !c.existsIn(l.release):
-			l.reportUnavailable(k, at, c, at.String(), l.legacyHintForField(at, v))
+			l.reportUnavailable(k, fieldPath, c, fieldPath.String(), l.legacyHintForField(fieldPath, v))
 		default:
-			l.checkKnownField(c, k, v, at)
+			l.checkKnownField(c, k, v, fieldPath)
 		}
 	}
 }
 
 // checkKnownField checks the value of a field that the release has, and whether the field is superseded.
-func (l *linter) checkKnownField(c *entry, k, v *yaml.Node, at *path) {
+func (l *linter) checkKnownField(c *entry, k, v *yaml.Node, fieldPath *path) {
 	before := len(l.findings)
-	l.checkValue(c, v, at)
+	l.checkValue(c, v, fieldPath)
 	if l.kind == V1Alpha1 {
-		l.checkSuperseded(c, k, v, at, l.findings[before:])
+		l.checkSuperseded(c, k, v, fieldPath, l.findings[before:])
 	}
 }
 
-func (l *linter) reportMergeKey(k *yaml.Node, at *path) {
-	l.addFinding(k, at, Error, UnknownField, "Talos does not know merge keys (<<)", "write the fields out, or repeat the whole value with an alias")
+func (l *linter) reportMergeKey(k *yaml.Node, fieldPath *path) {
+	l.addFinding(k, fieldPath, Error, UnknownField, "Talos does not know merge keys (<<)", "write the fields out, or repeat the whole value with an alias")
 }
 
-// checkKeys reports duplicate and non-scalar keys.
-func (l *linter) checkKeys(n *yaml.Node, p *path) {
+// checkDuplicateKeys reports duplicate and non-scalar keys.
+func (l *linter) checkDuplicateKeys(n *yaml.Node, p *path) {
 	seen := make(map[string]*yaml.Node, len(n.Content)/2)
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		k := n.Content[i]
@@ -147,12 +147,12 @@ func (l *linter) checkDateKeys(n *yaml.Node, p *path) {
 
 // checkFreeForm checks only the keys of a free-form value.
 func (l *linter) checkFreeForm(n *yaml.Node, p *path) {
-	if l.visited++; l.visited > maxVisitedNodes {
+	if l.visitedNodes++; l.visitedNodes > maxVisitedNodes {
 		return
 	}
 	switch n.Kind {
 	case yaml.MappingNode:
-		l.checkKeys(n, p)
+		l.checkDuplicateKeys(n, p)
 		for i := 0; i+1 < len(n.Content); i += 2 {
 			l.checkFreeForm(n.Content[i+1], p.key(n.Content[i].Value))
 		}

@@ -21,13 +21,13 @@ func locateCursor(text []byte, line, column int) cursor {
 	line = min(max(line, 1), len(lines))
 	first, last := documentBounds(lines, line-1)
 	before := firstRunes(lines[line-1], column-1)
-	p := cursor{kind: scanKind(lines[first:last])}
+	cur := cursor{kind: scanKind(lines[first:last])}
 	if head := strings.TrimSpace(strings.Join(lines[first:last], "\n")); strings.HasPrefix(head, "{") || strings.HasPrefix(head, "[") {
-		p.locateInFlow(strings.Join(append(lines[first:line-1:line-1], before), "\n"))
-		return p
+		cur.locateInFlow(strings.Join(append(lines[first:line-1:line-1], before), "\n"))
+		return cur
 	}
-	p.locateInBlock(lines[first:last], line-1-first, before)
-	return p
+	cur.locateInBlock(lines[first:last], line-1-first, before)
+	return cur
 }
 
 func firstRunes(line string, characters int) string {
@@ -40,21 +40,21 @@ func firstRunes(line string, characters int) string {
 	return line
 }
 
-// documentBounds returns the half-open line range of the document that contains line at.
-func documentBounds(lines []string, at int) (first, last int) {
+// documentBounds returns the half-open line range of the document that contains lines[index].
+func documentBounds(lines []string, index int) (first, last int) {
 	first, last = 0, len(lines)
 	for i, l := range lines {
 		if !strings.HasPrefix(l, "---") {
 			continue
 		}
-		if i <= at {
+		if i <= index {
 			first = i + 1
 			continue
 		}
 		last = i
 		break
 	}
-	return min(first, at), max(last, at+1)
+	return min(first, index), max(last, index+1)
 }
 
 func scanKind(lines []string) string {
@@ -122,7 +122,7 @@ func (l *blockLine) parseKey(s string) {
 func (l *blockLine) isEmpty() bool { return !l.hasKey && l.rest == "" && len(l.dashes) == 0 }
 
 // locateInBlock derives the path from indentation.
-func (c *cursor) locateInBlock(lines []string, at int, before string) {
+func (c *cursor) locateInBlock(lines []string, index int, before string) {
 	here := parseBlockLine(before)
 	var inner cursor
 	if here.hasKey {
@@ -139,17 +139,17 @@ func (c *cursor) locateInBlock(lines []string, at int, before string) {
 	}
 
 	limit := here.indent
-	up := dashesToPath(&limit, here.dashes)
-	for i := at - 1; i >= 0 && (limit > 0 || endsInList(up)); i-- {
+	ancestors := dashesToPath(&limit, here.dashes)
+	for i := index - 1; i >= 0 && (limit > 0 || endsInList(ancestors)); i-- {
 		r := parseBlockLine(strings.TrimRight(lines[i], "\r"))
 		if r.isEmpty() || strings.HasPrefix(strings.TrimSpace(lines[i]), "#") {
 			continue
 		}
-		c.addAncestor(r, &limit, &up)
+		c.addAncestor(r, &limit, &ancestors)
 	}
 
-	for i := len(up) - 1; i >= 0; i-- {
-		c.path = append(c.path, up[i])
+	for i := len(ancestors) - 1; i >= 0; i-- {
+		c.path = append(c.path, ancestors[i])
 	}
 	if here.hasKey {
 		c.path = append(c.path, here.key)
@@ -157,40 +157,42 @@ func (c *cursor) locateInBlock(lines []string, at int, before string) {
 
 	c.path = append(c.path, inner.path...)
 	if !c.inValue && len(inner.path) == 0 && !here.hasKey {
-		c.siblingKeys = append(c.siblingKeys, findSiblingKeys(lines, at, here)...)
+		c.siblingKeys = append(c.siblingKeys, findSiblingKeys(lines, index, here)...)
 	}
 }
 
 // dashesToPath returns one "[]" for each dash, innermost first, and moves limit to the outermost dash.
 func dashesToPath(limit *int, dashes []int) []string {
-	var up []string
+	var ancestors []string
 	for i := len(dashes) - 1; i >= 0; i-- {
-		up = append(up, "[]")
+		ancestors = append(ancestors, "[]")
 		*limit = dashes[i]
 	}
-	return up
+	return ancestors
 }
 
-func endsInList(up []string) bool { return len(up) > 0 && up[len(up)-1] == "[]" }
+func endsInList(ancestors []string) bool {
+	return len(ancestors) > 0 && ancestors[len(ancestors)-1] == "[]"
+}
 
 // addAncestor extends the path with a preceding line if it is a parent, which means it is indented less. A list may have the
 // same indentation as its key.
-func (c *cursor) addAncestor(r blockLine, limit *int, up *[]string) {
-	parent := r.indent < *limit || endsInList(*up) && r.indent == *limit && len(r.dashes) == 0
-	if r.hasKey && parent {
-		*up = append(*up, r.key)
-		*limit = r.indent
+func (c *cursor) addAncestor(line blockLine, limit *int, ancestors *[]string) {
+	parent := line.indent < *limit || endsInList(*ancestors) && line.indent == *limit && len(line.dashes) == 0
+	if line.hasKey && parent {
+		*ancestors = append(*ancestors, line.key)
+		*limit = line.indent
 	}
-	for i := len(r.dashes) - 1; i >= 0; i-- {
-		if r.dashes[i] < *limit {
-			*up = append(*up, "[]")
-			*limit = r.dashes[i]
+	for i := len(line.dashes) - 1; i >= 0; i-- {
+		if line.dashes[i] < *limit {
+			*ancestors = append(*ancestors, "[]")
+			*limit = line.dashes[i]
 		}
 	}
 }
 
-// findSiblingKeys returns the keys of the map that contains line at.
-func findSiblingKeys(lines []string, at int, here blockLine) []string {
+// findSiblingKeys returns the keys of the map that contains lines[index].
+func findSiblingKeys(lines []string, index int, here blockLine) []string {
 	var keys []string
 	scan := func(line string) bool {
 		r := parseBlockLine(strings.TrimRight(line, "\r"))
@@ -206,10 +208,10 @@ func findSiblingKeys(lines []string, at int, here blockLine) []string {
 	}
 
 	if len(here.dashes) == 0 {
-		for i := at - 1; i >= 0 && scan(lines[i]); i-- {
+		for i := index - 1; i >= 0 && scan(lines[i]); i-- {
 		}
 	}
-	for i := at + 1; i < len(lines); i++ {
+	for i := index + 1; i < len(lines); i++ {
 		if r := parseBlockLine(lines[i]); len(r.dashes) > 0 && r.indent <= here.indent || !scan(lines[i]) {
 			break
 		}

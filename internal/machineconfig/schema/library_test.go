@@ -24,7 +24,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
 )
 
-// generatedSince returns the output of Talos' own generator for a version, with all comments and examples.
+// generateConfig returns the output of Talos' own generator for a version, with all comments and examples.
 func generateConfig(t testing.TB, bundle *secrets.Bundle, version string, role machine.Type) []byte {
 	t.Helper()
 	contract, err := config.ParseContractFromVersion(version)
@@ -191,21 +191,21 @@ func mayFailOnlyOnApply(text []byte) bool {
 // mutate replaces, renames, removes or repeats one node of a text.
 func mutate(random *rand.Rand, text []byte) ([]byte, bool) {
 	var docs []*yaml.Node
-	var places []*yaml.Node
+	var nodes []*yaml.Node
 	for d := yaml.NewDecoder(bytes.NewReader(text)); ; {
 		n := new(yaml.Node)
 		if d.Decode(n) != nil {
 			break
 		}
 		docs = append(docs, n)
-		places = append(places, descendants(n)...)
+		nodes = append(nodes, descendants(n)...)
 	}
 
-	if len(places) == 0 {
+	if len(nodes) == 0 {
 		return nil, false
 	}
-	n := places[random.Intn(len(places))]
-	other := places[random.Intn(len(places))]
+	n := nodes[random.Intn(len(nodes))]
+	other := nodes[random.Intn(len(nodes))]
 	switch random.Intn(9) {
 	case 0:
 		*n = yaml.Node{Kind: yaml.ScalarNode, Value: []string{"x", "12", "-1", "true", "70000", "1.5", "10s", "10.0.0.0/8", "2020-01-01", "no", "''"}[random.Intn(11)]}

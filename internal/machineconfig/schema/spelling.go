@@ -22,7 +22,7 @@ func editDistance(a, b string, limit int) int {
 	if len(a)-len(b) > limit || len(b)-len(a) > limit || len(a) > 100 {
 		return limit + 1
 	}
-	var older []int
+	var prevRow []int
 	row := make([]int, len(b)+1)
 	for j := range row {
 		row[j] = j
@@ -38,10 +38,10 @@ func editDistance(a, b string, limit int) int {
 			}
 			next[j+1] = min(next[j]+1, row[j+1]+1, row[j]+cost)
 			if i > 0 && j > 0 && a[i] == b[j-1] && a[i-1] == b[j] {
-				next[j+1] = min(next[j+1], older[j-1]+1)
+				next[j+1] = min(next[j+1], prevRow[j-1]+1)
 			}
 		}
-		older, row = row, next
+		prevRow, row = row, next
 	}
 
 	return row[len(b)]
