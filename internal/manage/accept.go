@@ -152,7 +152,7 @@ func (k *acceptor) driftAfter(ctx context.Context, c patches.Change, nodes []que
 	group.SetLimit(runtime.GOMAXPROCS(0))
 	for i := range nodes {
 		group.Go(func() (err error) {
-			all[i], err = takeover.Changes(wanted[i], running[i])
+			all[i], err = takeover.DiffSettings(wanted[i], running[i])
 			return err
 		})
 	}

@@ -41,7 +41,7 @@ func (m *Manager) EditMachineConfig(ctx context.Context, actor, ref string, e cl
 		return nil, err
 	}
 	for i := range made {
-		if made[i].Text, err = takeover.WithComments(made[i].Text, e.To, layer.PatchText(made[i].Name)); err != nil {
+		if made[i].Text, err = takeover.WithCommentsFrom(made[i].Text, e.To, layer.PatchText(made[i].Name)); err != nil {
 			return nil, err
 		}
 	}
@@ -86,7 +86,7 @@ func (m *Manager) patchesForEdit(ctx context.Context, s fleet.Server, own patche
 	if err != nil {
 		return nil, err
 	}
-	changes, err := takeover.Changes(base.YAML, wanted)
+	changes, err := takeover.DiffSettings(base.YAML, wanted)
 	if err != nil {
 		return nil, err
 	}
@@ -106,7 +106,7 @@ func (m *Manager) patchesForEdit(ctx context.Context, s fleet.Server, own patche
 	if err != nil {
 		return nil, err
 	}
-	left, err := takeover.Changes(is.YAML, wanted)
+	left, err := takeover.DiffSettings(is.YAML, wanted)
 	if err != nil || len(left) == 0 {
 		return made, err
 	}

@@ -37,7 +37,7 @@ func (m *Manager) TakeOverCluster(ctx context.Context, actor string, n client.Ne
 		}
 		n.Secrets = string(bundle)
 	}
-	if !takeover.IsConfig(running) {
+	if !takeover.IsCompleteConfig(running) {
 		c, err := m.CreateCluster(ctx, actor, n)
 		return c, TakeoverReport{}, err
 	}
@@ -103,7 +103,7 @@ func (m *Manager) TakeOverCluster(ctx context.Context, actor string, n client.Ne
 // layersFromConfig turns the settings in which a control plane's config differs from the default into layers of patches.
 func layersFromConfig(c fleet.Cluster, config []byte, taken *TakeoverReport) ([]store.LayerEdit, error) {
 	in := baseInput(&c)
-	all, err := takeover.Settings(config, in)
+	all, err := takeover.ExtractSettings(config, in)
 	if err != nil {
 		return nil, err
 	}

@@ -32,7 +32,7 @@ func (m *Manager) AdoptionTalosconfig(name, talosconfig, context, secrets string
 		return nil, nil, err
 	}
 	addresses = a.Addresses
-	if text := incoming.ExtractConfig([]byte(secrets)); takeover.IsConfig(text) {
+	if text := incoming.ExtractConfig([]byte(secrets)); takeover.IsCompleteConfig(text) {
 		is, err := takeover.ReadCluster(text)
 		if err != nil {
 			return nil, nil, err

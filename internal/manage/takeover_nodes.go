@@ -161,7 +161,7 @@ func (m *Manager) findDrift(ctx context.Context, nodes []RunningNode) ([][]takeo
 	}
 	all := make([][]takeover.Setting, len(nodes))
 	for i := range nodes {
-		if all[i], err = takeover.ChangesWithSecrets(wanted[i], running[i]); err != nil {
+		if all[i], err = takeover.DiffSettingsWithSecrets(wanted[i], running[i]); err != nil {
 			return nil, fleet.Errorf(fleet.KindOf(err), "compare node %s with its records: %w", nodes[i].Server.Name, err).WithHint("%s", fleet.AdviceOf(err))
 		}
 		for j := range all[i] {

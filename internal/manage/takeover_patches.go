@@ -87,7 +87,7 @@ func (w *adoption) findDrift(ctx context.Context, t *patches.Trial) ([][]takeove
 	}
 	found := make([][]takeover.Setting, len(w.nodes))
 	for i := range wanted {
-		if found[i], err = takeover.ChangesWithSecrets(wanted[i], running[i]); err != nil {
+		if found[i], err = takeover.DiffSettingsWithSecrets(wanted[i], running[i]); err != nil {
 			return nil, err
 		}
 	}

@@ -13,20 +13,20 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/schema"
 )
 
-// Changes returns the settings in which theirs differs from ours. Both are machine configs of one node in the same form; theirs
+// DiffSettings returns the settings in which theirs differs from ours. Both are machine configs of one node in the same form; theirs
 // is the running config, or an edited copy of ours. Applying the settings as patches makes ours equal to theirs. Settings that
 // no patch may contain (secrets, and values that records decide) have a SkipReason. Errors are of kind fleet.Invalid.
-func Changes(ours, theirs []byte) (all []Setting, err error) {
-	return diffSettings(ours, theirs, false)
+func DiffSettings(ours, theirs []byte) (all []Setting, err error) {
+	return collectSettings(ours, theirs, false)
 }
 
-// ChangesWithSecrets is like Changes, but allows secrets in patches, for taking over a whole cluster. Values that records decide
-// still have a SkipReason.
-func ChangesWithSecrets(ours, theirs []byte) (all []Setting, err error) {
-	return diffSettings(ours, theirs, true)
+// DiffSettingsWithSecrets is like DiffSettings, but allows secrets in patches, for taking over a whole cluster. Values that
+// records decide still have a SkipReason.
+func DiffSettingsWithSecrets(ours, theirs []byte) (all []Setting, err error) {
+	return collectSettings(ours, theirs, true)
 }
 
-func diffSettings(ours, theirs []byte, allowSecrets bool) (all []Setting, err error) {
+func collectSettings(ours, theirs []byte, allowSecrets bool) (all []Setting, err error) {
 	d, err := diff.Compare(ours, theirs, nil)
 	if err != nil {
 		return nil, err
@@ -128,32 +128,32 @@ func (s *Setting) adjustForMerge(ours *yaml.Node) {
 		s.deleteFirst = s.value.Value == "" || s.value.Value == "0"
 	case s.value.Kind == yaml.SequenceNode && len(ours.Content) > 0:
 		if s.deleteFirst = !s.extendsList(ours); !s.deleteFirst {
-			more := *s.value
-			more.Content = more.Content[len(ours.Content):]
-			s.value = &more
+			added := *s.value
+			added.Content = added.Content[len(ours.Content):]
+			s.value = &added
 		}
 	}
 }
 
 // extendsList reports whether the value is our list plus further elements, and a merge appends to this list.
 func (s *Setting) extendsList(ours *yaml.Node) bool {
-	const set = "podSubnets serviceSubnets domains advertise importRoutes neighbors ports ingress" // replaced as a whole, like replacedSections
+	const replacedLists = "podSubnets serviceSubnets domains advertise importRoutes neighbors ports ingress" // replaced as a whole, like replacedSections
 	n := len(ours.Content)
-	return n < len(s.value.Content) && !slices.Contains(strings.Fields(set), s.path[len(s.path)-1]) &&
+	return n < len(s.value.Content) && !slices.Contains(strings.Fields(replacedLists), s.path[len(s.path)-1]) &&
 		slices.EqualFunc(ours.Content, s.value.Content[:n], func(a, b *yaml.Node) bool { return reflect.DeepEqual(decodeNode(a), decodeNode(b)) })
 }
 
 // classify sets the setting's flags, and returns why no patch may contain it, or "".
 func (s *Setting) classify(c diff.Change, allowSecrets bool) string {
 	path := strings.TrimPrefix(s.kind+"."+c.Path, ".")
-	recorded := isUnderAny(path, recordPaths) && !addsDomain(path, c)
-	s.DecidedByRecord = recorded || isImageVersionChange(c)
+	inRecord := isUnderAny(path, recordPaths) && !addsDomain(path, c)
+	s.DecidedByRecord = inRecord || isImageVersionChange(c)
 	s.IsAcceptedCA = strings.Contains(path, "acceptedCAs")
 	s.AffectsTrust = s.IsAcceptedCA || isUnderAny(path, secretPaths)
 	switch {
 	case s.AffectsTrust && !allowSecrets:
 		return "secrets and certificates stay out of patches"
-	case recorded:
+	case inRecord:
 		return "no patch, but the record of the cluster or server decides this"
 	case isImageVersionChange(c):
 		return "the versions in the record of the cluster decide this"

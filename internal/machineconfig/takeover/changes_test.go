@@ -47,7 +47,7 @@ url: tcp://10.5.0.1:5140/
 )
 
 // A node's differences become patches that make our config identical, for both additions and removals.
-func TestWithThePatchesOfAChangeBothSayTheSame(t *testing.T) {
+func TestDerivedPatchesReproduceTheConfig(t *testing.T) {
 	t.Parallel()
 	secrets, err := machineconfig.QuickSecrets("v1.9.0", time.Now())
 	if err != nil {
@@ -80,7 +80,7 @@ func TestWithThePatchesOfAChangeBothSayTheSame(t *testing.T) {
 
 func checkPatchesReproduce(t *testing.T, in machineconfig.Input, a, b fleet.Patch) {
 	t.Helper()
-	made := func(patches ...fleet.Patch) []byte {
+	render := func(patches ...fleet.Patch) []byte {
 		t.Helper()
 		in := in
 		for _, p := range patches {
@@ -92,8 +92,8 @@ func checkPatchesReproduce(t *testing.T, in machineconfig.Input, a, b fleet.Patc
 		}
 		return text
 	}
-	theirs := made(b)
-	found, err := takeover.Changes(made(a), theirs)
+	theirs := render(b)
+	found, err := takeover.DiffSettings(render(a), theirs)
 	if err != nil || len(found) == 0 || slices.ContainsFunc(found, func(s takeover.Setting) bool { return s.SkipReason != "" }) {
 		t.Fatalf("%q, %v", formatSettings(found), err)
 	}
@@ -101,7 +101,7 @@ func checkPatchesReproduce(t *testing.T, in machineconfig.Input, a, b fleet.Patc
 	if err != nil {
 		t.Fatal(err)
 	}
-	if d, err := diff.Compare(made(append([]fleet.Patch{a}, patches...)...), theirs, nil); err != nil || !d.Empty() {
+	if d, err := diff.Compare(render(append([]fleet.Patch{a}, patches...)...), theirs, nil); err != nil || !d.Empty() {
 		t.Errorf("with the patches there is still\n%s%v\n%+v", diff.Format(d, nil), err, patches)
 	}
 }
@@ -113,7 +113,7 @@ func TestSecretsAndRecordsStayOutOfPatches(t *testing.T) {
 	theirs := "version: v1alpha1\nmachine: {type: worker, token: cccc.dddddddd, acceptedCAs: [{crt: YQ==}], sysctls: {a: b}, install: {image: factory.talos.dev/metal-installer/x:v1.14.1}}\n" +
 		"cluster: {controlPlane: {endpoint: https://10.0.0.2:6443}}\n---\napiVersion: v1alpha1\nkind: HostnameConfig\nauto: 'off'\nhostname: other\n" +
 		"---\napiVersion: v1alpha1\nkind: RegistryAuthConfig\nname: registry.example.com\nusername: me\npassword: letmein-please\n"
-	found, err := takeover.Changes([]byte(ours), []byte(theirs))
+	found, err := takeover.DiffSettings([]byte(ours), []byte(theirs))
 	if err != nil || len(found) != 7 {
 		t.Fatalf("%q, %v", formatSettings(found), err)
 	}
@@ -136,7 +136,7 @@ func TestADocumentThatIsThereTwiceIsNamed(t *testing.T) {
 		"apiVersion: v1alpha1\nkind: VolumeConfig\nname: EPHEMERAL\nencryption: {provider: luks2}\n": "VolumeConfig EPHEMERAL is there twice",
 		"machine: {sysctls: {a: b}}\n": "the document with machine: and cluster: is there twice",
 	} {
-		if _, err := takeover.Changes([]byte(ours), []byte(ours+"---\n"+more)); err == nil || err.Error() != want || fleet.HintOf(err) == "" {
+		if _, err := takeover.DiffSettings([]byte(ours), []byte(ours+"---\n"+more)); err == nil || err.Error() != want || fleet.HintOf(err) == "" {
 			t.Errorf("%v, want %s", err, want)
 		}
 	}

@@ -8,13 +8,13 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// WithComments copies comments into a generated patch from the same paths in other texts. The first text with a comment wins.
-func WithComments(patch string, from ...string) (string, error) {
+// WithCommentsFrom copies comments into a generated patch from the same paths in other texts. The first text with a comment wins.
+func WithCommentsFrom(patch string, sources ...string) (string, error) {
 	docs, err := parseDocuments([]byte(strings.ReplaceAll(patch, "$${", "${")))
 	if err != nil {
 		return "", err
 	}
-	for _, text := range from {
+	for _, text := range sources {
 		others, err := parseDocuments([]byte(text))
 		if err != nil {
 			continue // no comments to copy

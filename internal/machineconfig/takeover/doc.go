@@ -3,7 +3,7 @@
 //
 //	config -> ReadCluster: name, endpoint, versions, role
 //	config -> DetectForm: the Talos version whose fields and documents it uses; ours then uses them too
-//	config -> Changes against ours -> patches that make ours equivalent
+//	config -> DiffSettings against ours -> patches that make ours equivalent
 //
 // Secrets, endpoint, versions and the disk are stored in records. The package does no I/O.
 package takeover

@@ -51,9 +51,9 @@ func StructureKey(config []byte) (string, error) {
 	for _, d := range docs {
 		all = append(all, d.kind)
 		for _, path := range [][]string{{}, {"machine"}, {"machine", "features"}, {"cluster"}} {
-			if of := schema.Lookup(d.root, path...); d.kind == "" && of != nil && of.Kind == yaml.MappingNode {
-				for i := 0; i < len(of.Content); i += 2 {
-					all = append(all, strings.Join(append(path, of.Content[i].Value), "."))
+			if section := schema.Lookup(d.root, path...); d.kind == "" && section != nil && section.Kind == yaml.MappingNode {
+				for i := 0; i < len(section.Content); i += 2 {
+					all = append(all, strings.Join(append(path, section.Content[i].Value), "."))
 				}
 			}
 		}
@@ -62,14 +62,14 @@ func StructureKey(config []byte) (string, error) {
 	return strings.Join(slices.Compact(all), " "), nil
 }
 
-// Settings returns the settings that config has and our config for the same node lacks; see ChangesWithSecrets. Errors are of
+// ExtractSettings returns the settings that config has and our config for the same node lacks; see DiffSettingsWithSecrets. Errors are of
 // kind fleet.Invalid.
-func Settings(config []byte, in machineconfig.Input) ([]Setting, error) {
+func ExtractSettings(config []byte, in machineconfig.Input) ([]Setting, error) {
 	ours, err := renderComparable(config, in)
 	if err != nil {
 		return nil, err
 	}
-	return ChangesWithSecrets(ours, config)
+	return DiffSettingsWithSecrets(ours, config)
 }
 
 // countDifferences returns the number of fields in which config differs from ours.

@@ -31,8 +31,8 @@ func Networks(config []byte) (all []Network, err error) {
 		walkMaps(d.root, func(n *yaml.Node) {
 			vlan, _ := strconv.Atoi(nodeValue(schema.Lookup(n, "vlanId")) + nodeValue(schema.Lookup(n, "vlanID")))
 			for _, a := range listItems(n, "addresses") {
-				if at := schema.Lookup(a, "address"); at != nil {
-					a = at
+				if address := schema.Lookup(a, "address"); address != nil {
+					a = address
 				}
 				if p, err := netip.ParsePrefix(a.Value); err == nil && schema.Lookup(n, "wireguard") == nil {
 					all = append(all, Network{p.Masked(), p.Addr(), vlan})
@@ -61,8 +61,8 @@ func VIPs(config []byte) (all []netip.Addr, err error) {
 		return nil, err
 	}
 	add := func(text string) {
-		if at, err := netip.ParseAddr(text); err == nil {
-			all = append(all, at)
+		if addr, err := netip.ParseAddr(text); err == nil {
+			all = append(all, addr)
 		}
 	}
 	for _, d := range docs {
@@ -74,18 +74,18 @@ func VIPs(config []byte) (all []netip.Addr, err error) {
 	return all, nil
 }
 
-func walkMaps(n *yaml.Node, do func(*yaml.Node)) {
+func walkMaps(n *yaml.Node, visit func(*yaml.Node)) {
 	if n.Kind == yaml.MappingNode {
-		do(n)
+		visit(n)
 	}
 	for _, child := range n.Content {
-		walkMaps(child, do)
+		walkMaps(child, visit)
 	}
 }
 
 func listItems(n *yaml.Node, key string) []*yaml.Node {
-	if of := schema.Lookup(n, key); of != nil && of.Kind == yaml.SequenceNode {
-		return of.Content
+	if list := schema.Lookup(n, key); list != nil && list.Kind == yaml.SequenceNode {
+		return list.Content
 	}
 	return nil
 }

@@ -20,8 +20,8 @@ type Cluster struct {
 	Role              fleet.Role
 }
 
-// IsConfig reports whether text is a complete machine config rather than a secrets bundle or a patch.
-func IsConfig(text []byte) bool {
+// IsCompleteConfig reports whether text is a complete machine config rather than a secrets bundle or a patch.
+func IsCompleteConfig(text []byte) bool {
 	docs, err := parseDocuments(text)
 	return err == nil && findValue(docs, "", "machine", "type") != nil
 }
@@ -45,7 +45,7 @@ func ReadCluster(config []byte) (c Cluster, err error) {
 	c.Talos = imageVersion(first(findValue(docs, "", "machine", "install", "image"), findValue(docs, "UnattendedInstallConfig", "installer", "image")))
 	c.Kubernetes = imageVersion(first(findValue(docs, "", "machine", "kubelet", "image"), findValue(docs, "KubeletConfig", "image")))
 	c.Role = fleet.Worker
-	if of := first(findValue(docs, "", "machine", "type")); of == "controlplane" || of == "init" {
+	if machineType := first(findValue(docs, "", "machine", "type")); machineType == "controlplane" || machineType == "init" {
 		c.Role = fleet.ControlPlane
 	}
 	return c, nil

@@ -79,7 +79,7 @@ func TestSettingsByHandBecomePatches(t *testing.T) {
 			}
 			adoptForm(t, files.ControlPlane, &in)
 			what := tc.made + " on " + tc.runs + ", " + string(role)
-			found, err := takeover.Settings(config, in)
+			found, err := takeover.ExtractSettings(config, in)
 			if err != nil || (tc.hand == "") != (len(found) == 1) { // the cluster has a different name in the records
 				t.Errorf("%s: %v, %v", what, formatSettings(found), err)
 			}
@@ -95,7 +95,7 @@ func TestSettingsByHandBecomePatches(t *testing.T) {
 			if tc.hand != "" && (!strings.Contains(all, "somaxconn") || !strings.Contains(all, "dnsDomain: home.arpa") || !strings.Contains(all, "10.42.0.0/16")) {
 				t.Errorf("%s: the patches are\n%s", what, all)
 			}
-			if left, err := takeover.Settings(config, in); err != nil || len(left) > 0 {
+			if left, err := takeover.ExtractSettings(config, in); err != nil || len(left) > 0 {
 				t.Errorf("%s: with the patches, there is still %v, %v\n%s", what, formatSettings(left), err, all)
 			}
 		}
@@ -105,17 +105,17 @@ func TestSettingsByHandBecomePatches(t *testing.T) {
 // adoptForm sets the form and Kubernetes version of in from a control plane's config.
 func adoptForm(t *testing.T, config []byte, in *machineconfig.Input) {
 	t.Helper()
-	is, err := takeover.ReadCluster(config)
+	cluster, err := takeover.ReadCluster(config)
 	if err != nil {
 		t.Fatal(err)
 	}
 	plane := *in
-	plane.Role, plane.KubernetesVersion = fleet.ControlPlane, is.Kubernetes
+	plane.Role, plane.KubernetesVersion = fleet.ControlPlane, cluster.Kubernetes
 	form, err := takeover.DetectForm(config, plane)
 	if err != nil {
 		t.Fatal(err)
 	}
-	in.Form, in.KubernetesVersion = form, is.Kubernetes
+	in.Form, in.KubernetesVersion = form, cluster.Kubernetes
 }
 
 func formatSettings(all []takeover.Setting) (out []string) {
@@ -149,7 +149,7 @@ func TestAnOldEncryptionKeyIsTakenOverWhole(t *testing.T) {
 			Role: fleet.ControlPlane, InstallImage: machineconfig.InstallImage(runs),
 		}
 		adoptForm(t, files.ControlPlane, &in)
-		if found, err := takeover.Settings(files.ControlPlane, in); err != nil || len(found) > 0 {
+		if found, err := takeover.ExtractSettings(files.ControlPlane, in); err != nil || len(found) > 0 {
 			t.Errorf("%s: %v, %v", runs, formatSettings(found), err)
 		}
 		if ours, err := machineconfig.Render(in); err != nil || !strings.Contains(strings.ToLower(string(ours)), "aescbc") {
@@ -158,7 +158,7 @@ func TestAnOldEncryptionKeyIsTakenOverWhole(t *testing.T) {
 	}
 }
 
-func TestAConfigSaysOfWhichClusterItIs(t *testing.T) {
+func TestReadClusterReturnsClusterDetails(t *testing.T) {
 	t.Parallel()
 	secrets, err := machineconfig.QuickSecrets("v1.11.0", time.Now())
 	if err != nil {
@@ -171,12 +171,12 @@ func TestAConfigSaysOfWhichClusterItIs(t *testing.T) {
 		}
 		got, err := takeover.ReadCluster(files.ControlPlane)
 		want := takeover.Cluster{Name: "home", Endpoint: "https://203.0.113.10:6443", Talos: version, Kubernetes: machineconfig.DefaultKubernetesFor(version), Role: fleet.ControlPlane}
-		if err != nil || got != want || !takeover.IsConfig(files.Worker) {
+		if err != nil || got != want || !takeover.IsCompleteConfig(files.Worker) {
 			t.Errorf("%s: %+v, %v", version, got, err)
 		}
 	}
 	for _, text := range []string{"", "cluster: {id: a}", "machine: {sysctls: {a: b}}", "{", "- op: add"} {
-		if takeover.IsConfig([]byte(text)) {
+		if takeover.IsCompleteConfig([]byte(text)) {
 			t.Errorf("%q counts as a config", text)
 		}
 	}
