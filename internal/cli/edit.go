@@ -115,7 +115,7 @@ func (p *program) editMachineConfig(ctx context.Context, c *client.Client, ref s
 		}
 
 		e.To = text
-		if refused = machineconfig.CheckText([]byte(text)); refused != nil {
+		if refused = machineconfig.CheckConfigOrPatch([]byte(text)); refused != nil {
 			continue
 		}
 		made, err := c.EditMachineConfig(ctx, ref, e)

@@ -63,7 +63,7 @@ func (p *program) readCheckedConfig(name string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return text, withFileName(name, machineconfig.CheckText(text))
+	return text, withFileName(name, machineconfig.CheckConfigOrPatch(text))
 }
 
 // withFileName prefixes err with a file name and fills that name into its hint. It returns nil for nil.

@@ -110,8 +110,8 @@ type kubeSettings interface {
 // kubeSettingsSources returns the config and its v1alpha1 document. A v1alpha1 section next to the document that replaces it is
 // rejected anyway, but checking it too lets one error list all problems.
 func kubeSettingsSources(c config.Provider) []kubeSettings {
-	if old := c.RawV1Alpha1(); old != nil {
-		return []kubeSettings{c, old}
+	if legacy := c.RawV1Alpha1(); legacy != nil {
+		return []kubeSettings{c, legacy}
 	}
 	return []kubeSettings{c}
 }

@@ -44,7 +44,7 @@ func BenchmarkRender(b *testing.B) {
 
 func benchmarkVersion(b *testing.B, w *tabwriter.Writer, talos, kubernetes string, role fleet.Role) {
 	in := readmeInput(b, talos, kubernetes, role)
-	cold, kept := NewCache(0), NewCache(1<<30)
+	cold, warm := NewCache(0), NewCache(1<<30)
 	if _, err := Render(in); err != nil {
 		b.Fatal(err)
 	}
@@ -54,12 +54,12 @@ func benchmarkVersion(b *testing.B, w *tabwriter.Writer, talos, kubernetes strin
 	renders := []func(){
 		bare,
 		func() { mustRender(b, cold, withServerNumber(in, server.Add(1))) },
-		func() { mustRender(b, kept, withServerNumber(in, server.Add(1)%1000)) },
+		func() { mustRender(b, warm, withServerNumber(in, server.Add(1)%1000)) },
 	}
 	before := liveHeapBytes()
 
 	for i := range int64(1000) {
-		mustRender(b, kept, withServerNumber(in, i))
+		mustRender(b, warm, withServerNumber(in, i))
 	}
 	resident := liveHeapBytes() - before
 	var rates [3][]float64
@@ -67,15 +67,15 @@ func benchmarkVersion(b *testing.B, w *tabwriter.Writer, talos, kubernetes strin
 	var shares []float64
 	for range rounds { // interleaved, so that background load affects all cases equally
 		for i, render := range renders {
-			rate, took := measure(render, 60*time.Millisecond)
-			rates[i], times[i] = append(rates[i], rate), append(times[i], took...)
+			rate, latencies := measure(render, 60*time.Millisecond)
+			rates[i], times[i] = append(rates[i], rate), append(times[i], latencies...)
 		}
 		shares = append(shares, rates[1][len(shares)]/rates[0][len(shares)])
 	}
 
 	rate := func(i int) float64 { return median(rates[i]) }
 	share := median(shares)
-	stats := kept.Stats()
+	stats := warm.Stats()
 	fmt.Fprintf(w, "%s %s\t%.0f\t%.0f\t%.2f\t%.0f\t", talos, role, rate(0), rate(1), share, rate(2))
 	for i := range times {
 		fmt.Fprintf(w, "%v\t%v\t", percentile(times[i], 50), percentile(times[i], 99))
@@ -111,9 +111,9 @@ func plainLibraryRender(b *testing.B, in *Input) func() {
 	}
 }
 
-// measure runs do on every core for duration d. It returns the latencies and the calls per CPU second, which is insensitive to
-// background load.
-func measure(do func(), d time.Duration) (rate float64, took []time.Duration) {
+// measure runs do on every core for duration d. It returns the calls per CPU second, a rate that is insensitive to background
+// load, and the latencies.
+func measure(do func(), d time.Duration) (rate float64, latencies []time.Duration) {
 	all := make([][]time.Duration, runtime.GOMAXPROCS(0))
 	runtime.GC()
 	used, begun := cpuTime(), time.Now()
@@ -128,8 +128,8 @@ func measure(do func(), d time.Duration) (rate float64, took []time.Duration) {
 		})
 	}
 	wait.Wait()
-	took = slices.Concat(all...)
-	return float64(len(took)) / (cpuTime() - used).Seconds(), took
+	latencies = slices.Concat(all...)
+	return float64(len(latencies)) / (cpuTime() - used).Seconds(), latencies
 }
 
 func cpuTime() time.Duration {
@@ -149,7 +149,7 @@ func liveHeapBytes() int64 {
 
 func median(all []float64) float64 { return slices.Sorted(slices.Values(all))[len(all)/2] }
 
-func percentile(took []time.Duration, p int) time.Duration {
-	slices.Sort(took)
-	return took[len(took)*p/100].Round(time.Microsecond)
+func percentile(latencies []time.Duration, p int) time.Duration {
+	slices.Sort(latencies)
+	return latencies[len(latencies)*p/100].Round(time.Microsecond)
 }

@@ -37,7 +37,7 @@ func (r *rendering) diagnoseStepError(ctx context.Context, quick bool, i int, ca
 		return r.stepError(s, cause)
 	}
 
-	f, err := s.user.expand()
+	expanded, err := s.user.expand()
 	if err != nil {
 		return r.stepError(s, err)
 	}
@@ -49,7 +49,7 @@ func (r *rendering) diagnoseStepError(ctx context.Context, quick bool, i int, ca
 	if err != nil {
 		return r.stepError(s, cause)
 	}
-	node, path := r.findCulprit(ctx, s.user, f, cause.Error(), func(part *expandedPatch, _ bool) bool {
+	node, path := r.findCulprit(ctx, s.user, expanded, cause.Error(), func(part *expandedPatch, _ bool) bool {
 		d := &documents{list: slices.Clone(before.list), memo: before.memo}
 		for j := range d.list {
 			d.list[j].shared = &sharedDocument{document: d.list[j].Document} // forces a copy before the first write
@@ -78,19 +78,19 @@ func (r *rendering) diagnoseProblems(ctx context.Context, quick bool, problems [
 		limit = len(problems)
 	}
 	var text []string
-	var places []fleet.PatchLocation
+	var locations []fleet.PatchLocation
 	hint := ""
 	for _, p := range problems[:min(limit, len(problems))] {
-		err, _ := r.blame(ctx, p)
+		err, _ := r.blameProblem(ctx, p)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		text, places, hint = append(text, err.Error()), append(places, err.Locations...), cmp.Or(hint, err.Hint)
+		text, locations, hint = append(text, err.Error()), append(locations, err.Locations...), cmp.Or(hint, err.Hint)
 	}
 	if n := len(problems) - limit; n > 0 {
 		text = append(text, fmt.Sprintf("and %d more", n))
 	}
-	return r.stepError(step{}, fleet.Errorf(fleet.Invalid, "%s", strings.Join(text, "; ")).WithHint("%s", r.withSearchLimitNote(hint)).WithLocations(places...))
+	return r.stepError(step{}, fleet.Errorf(fleet.Invalid, "%s", strings.Join(text, "; ")).WithHint("%s", r.withSearchLimitNote(hint)).WithLocations(locations...))
 }
 
 // withSearchLimitNote extends the hint if the search stopped at maxSearchBytes.
@@ -101,32 +101,32 @@ func (r *rendering) withSearchLimitNote(hint string) string {
 	return hint + "; the patch is so long that the search for the line was given up: save it in parts to find it"
 }
 
-// blame returns an error with the patch, line and field that cause a problem, and a hint on how to fix it. The Patch is zero if
-// no patch causes the problem.
-func (r *rendering) blame(ctx context.Context, p problem) (*fleet.Error, Patch) {
-	for n := r.builtinSteps; n <= r.userStepsEnd() && ctx.Err() == nil; n++ {
+// blameProblem returns an error with the patch, line and field that cause a problem, and a hint on how to fix it. The Patch is
+// zero if no patch causes the problem.
+func (r *rendering) blameProblem(ctx context.Context, p problem) (*fleet.Error, Patch) {
+	for n := r.numPrePatchSteps; n <= r.userStepsEnd() && ctx.Err() == nil; n++ {
 		problems, err := r.problemsUpTo(n, nil)
 		if err != nil || !slices.Contains(problems, p) {
 			continue
 		}
-		if n == r.builtinSteps {
+		if n == r.numPrePatchSteps {
 			break
 		}
 		s := r.steps[n-1]
-		f, err := s.user.expand()
+		expanded, err := s.user.expand()
 		if err != nil {
 			break
 		}
-		node, path := r.findCulprit(ctx, s.user, f, p.text, func(part *expandedPatch, strict bool) bool {
-			left, err := r.problemsUpTo(n, part)
-			return err == nil && isSolved(p, problems, left, strict)
+		node, path := r.findCulprit(ctx, s.user, expanded, p.text, func(part *expandedPatch, strict bool) bool {
+			remaining, err := r.problemsUpTo(n, part)
+			return err == nil && isSolved(p, problems, remaining, strict)
 		})
-		advice := cmp.Or(p.hint, r.hintForLine(p.text, s.user.Text, node.Line), r.schemaHint(s.user.Text, node.Line), fallbackHint(p.text))
+		hint := cmp.Or(p.hint, r.hintForLine(p.text, s.user.Text, node.Line), r.schemaHint(s.user.Text, node.Line), fallbackHint(p.text))
 		if strings.HasPrefix(p.text, path) || strings.HasPrefix(p.text, "."+path) {
 			path = "" // the message already has the path
 		}
 		found := errorAtNode(node, path, "%s", p.text)
-		return fleet.Errorf(fleet.Invalid, "%s: %s", s.name, found).WithHint("%s", advice).WithLocations(r.errorPlaces(s, found)...), s.user.Patch
+		return fleet.Errorf(fleet.Invalid, "%s: %s", s.name, found).WithHint("%s", hint).WithLocations(r.errorLocations(s, found)...), s.user.Patch
 	}
 
 	return fleet.Errorf(fleet.Invalid, "machine config for Talos %s: %s", r.in.TalosVersion, p.text).
@@ -139,23 +139,23 @@ func isSolved(p problem, before, remaining []problem, strict bool) bool {
 	return !slices.Contains(remaining, p) && (!strict || !slices.ContainsFunc(remaining, isNew))
 }
 
-// userStepsEnd returns the index after the user's last patch in k.steps.
+// userStepsEnd returns the index after the user's last patch in r.steps.
 func (r *rendering) userStepsEnd() int {
 	n := len(r.steps)
-	for n > r.builtinSteps && r.steps[n-1].user == nil {
+	for n > r.numPrePatchSteps && r.steps[n-1].user == nil {
 		n--
 	}
 	return n
 }
 
-// applyUpTo applies the first n steps, then the built-in steps that follow the user's patches. A non-nil part replaces the last
-// of the n steps.
-func (r *rendering) applyUpTo(n int, part *expandedPatch) (*documents, error) {
+// applyUpTo applies the first n steps, then the built-in steps that follow the user's patches. A non-nil replacement is applied
+// in place of the last of the n steps.
+func (r *rendering) applyUpTo(n int, replacement *expandedPatch) (*documents, error) {
 	d := r.baseDocuments()
 	for i, s := range r.steps[:n] {
 		apply := s.apply
-		if part != nil && i == n-1 {
-			apply = func(d *documents) error { return r.applyPatch(part, d) }
+		if replacement != nil && i == n-1 {
+			apply = func(d *documents) error { return r.applyPatch(replacement, d) }
 		}
 		if err := apply(d); err != nil {
 			return nil, err
@@ -170,8 +170,8 @@ func (r *rendering) applyUpTo(n int, part *expandedPatch) (*documents, error) {
 }
 
 // problemsUpTo returns the problems of the config that applyUpTo builds.
-func (r *rendering) problemsUpTo(n int, part *expandedPatch) ([]problem, error) {
-	d, err := r.applyUpTo(n, part)
+func (r *rendering) problemsUpTo(n int, replacement *expandedPatch) ([]problem, error) {
+	d, err := r.applyUpTo(n, replacement)
 	if err != nil {
 		return nil, err
 	}
@@ -188,23 +188,23 @@ func (r *rendering) stepError(s step, cause error) error {
 	if s.name != "" {
 		text += s.name + ": "
 	}
-	return r.redactError(fleet.Errorf(fleet.Invalid, "%s%s", text, cause.Error()).WithHint("%s", fleet.AdviceOf(cause)).WithLocations(r.errorPlaces(s, cause)...))
+	return r.redactError(fleet.Errorf(fleet.Invalid, "%s%s", text, cause.Error()).WithHint("%s", fleet.AdviceOf(cause)).WithLocations(r.errorLocations(s, cause)...))
 }
 
-// errorPlaces locates cause in the step's patch. An error without a line refers to the whole patch.
-func (r *rendering) errorPlaces(s step, cause error) []fleet.PatchLocation {
-	places := slices.Clone(fleet.LocationsOf(cause))
+// errorLocations locates cause in the step's patch. An error without a line refers to the whole patch.
+func (r *rendering) errorLocations(s step, cause error) []fleet.PatchLocation {
+	locations := slices.Clone(fleet.LocationsOf(cause))
 	from, known := r.in.PatchSources[s.name]
 	if !known {
-		return places
+		return locations
 	}
-	if len(places) == 0 {
-		places = []fleet.PatchLocation{{Reason: cause.Error()}}
+	if len(locations) == 0 {
+		locations = []fleet.PatchLocation{{Reason: cause.Error()}}
 	}
-	for i, p := range places {
-		places[i] = p.InPatch(from.Layer, from.Patch)
+	for i, p := range locations {
+		locations[i] = p.InPatch(from.Layer, from.Patch)
 	}
-	return places
+	return locations
 }
 
 // blameKey identifies a cached search result. One patch usually causes the same problem on many servers.
@@ -217,8 +217,8 @@ type patchLocation struct {
 
 // findCulprit returns the smallest part of a patch whose removal makes it pass, and the path of that part. Each attempt parses
 // the whole patch, so long lists are bisected. If ctx ends or the search reaches its limit, the result is a larger part.
-func (r *rendering) findCulprit(ctx context.Context, u *userPatch, f *expandedPatch, problem string, passes func(part *expandedPatch, strict bool) bool) (*yaml.Node, string) {
-	docs, err := (&template{docs: f.nodes}).substitute(nil)
+func (r *rendering) findCulprit(ctx context.Context, u *userPatch, expanded *expandedPatch, problem string, passes func(part *expandedPatch, strict bool) bool) (*yaml.Node, string) {
+	docs, err := (&template{docs: expanded.nodes}).substitute(nil)
 	if err != nil || len(docs) == 0 {
 		return &yaml.Node{Line: 1, Column: 1}, ""
 	}
@@ -256,7 +256,7 @@ func (r *rendering) findCulprit(ctx context.Context, u *userPatch, f *expandedPa
 		// the problem names it.
 		value := findValueOf(d, node)
 		inner, p := findCulpritUnder(value, path, func(n *yaml.Node, rest []*yaml.Node) bool { return passesWithChildren(docs, n, rest, passesLoose) })
-		if inner != value && hasWord(problem, inner.Value) {
+		if inner != value && containsWord(problem, inner.Value) {
 			node, path = inner, p
 		}
 		if r.searchedBytes <= r.searchLimit && ctx.Err() == nil {
@@ -268,7 +268,7 @@ func (r *rendering) findCulprit(ctx context.Context, u *userPatch, f *expandedPa
 	return findMentionedField(suspects, problem) // removing any part causes another problem
 }
 
-func hasWord(text, word string) bool {
+func containsWord(text, word string) bool {
 	found, _ := regexp.MatchString(`\b`+regexp.QuoteMeta(word)+`\b`, text)
 	return found && word != ""
 }

@@ -71,7 +71,7 @@ func (in *Input) postPatchSteps(contract *config.VersionContract) []step {
 		out = append(out, step{name: BuiltinPatchPrefix + "certificate authorities", apply: in.setAcceptedCAs})
 	}
 	if in.Ahead.Version != "" && in.Role == fleet.ControlPlane {
-		out = append(out, newBuiltinStep("upgrade of Kubernetes", in.applyAheadVersion))
+		out = append(out, newBuiltinStep("upgrade of Kubernetes", in.applyPartialUpgrade))
 	}
 	return out
 }
@@ -105,12 +105,12 @@ func resolveHostnameConflict(d *documents, name string) {
 		return
 	}
 	doc := d.list[i].Document.(*network.HostnameConfigV1Alpha1)
-	ours := doc.ConfigHostname == name
-	off := doc.ConfigAuto != nil && *doc.ConfigAuto == nethelpers.AutoHostnameKindOff
+	hasManagerName := doc.ConfigHostname == name
+	autoOff := doc.ConfigAuto != nil && *doc.ConfigAuto == nethelpers.AutoHostnameKindOff
 	switch legacy := readLegacySettings(d); {
-	case legacy.hostname != "" && ours && off:
+	case legacy.hostname != "" && hasManagerName && autoOff:
 		d.remove(i)
-	case ours && !off: // a patch asks Talos to generate the name
+	case hasManagerName && !autoOff: // a patch asks Talos to generate the name
 		d.mutableAt(i).(*network.HostnameConfigV1Alpha1).ConfigHostname = ""
 	}
 }
@@ -185,17 +185,17 @@ func replaceInitType(d *documents) {
 // resolveKernelArgsConflict turns off grubUseUKICmdline if the config has extra kernel arguments. Talos 1.12 generates that
 // setting and rejects the combination.
 func resolveKernelArgsConflict(d *documents) {
-	if legacy := readLegacySettings(d); len(legacy.kernelArgs) > 0 && legacy.ukiCmdline {
+	if legacy := readLegacySettings(d); len(legacy.kernelArgs) > 0 && legacy.useUKICmdline {
 		mutableDocument[*v1alpha1.Config](d).MachineConfig.MachineInstall.InstallGrubUseUKICmdline = new(false)
 	}
 }
 
 // legacySettings holds the values of v1alpha1 fields that later Talos versions replace.
 type legacySettings struct {
-	hostname   string
-	kernelArgs []string
-	ukiCmdline bool
-	kubeSpan   *v1alpha1.NetworkKubeSpan
+	hostname      string
+	kernelArgs    []string
+	useUKICmdline bool
+	kubeSpan      *v1alpha1.NetworkKubeSpan
 }
 
 func readLegacySettings(d *documents) (found legacySettings) {
@@ -208,7 +208,7 @@ func readLegacySettings(d *documents) (found legacySettings) {
 	}
 	if i := old.MachineConfig.MachineInstall; i != nil {
 		found.kernelArgs = i.InstallExtraKernelArgs
-		found.ukiCmdline = i.InstallGrubUseUKICmdline != nil && *i.InstallGrubUseUKICmdline
+		found.useUKICmdline = i.InstallGrubUseUKICmdline != nil && *i.InstallGrubUseUKICmdline
 	}
 	return found
 }

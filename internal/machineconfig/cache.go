@@ -91,7 +91,7 @@ func (c *Cache) renderOnce(ctx context.Context, in Input, quick bool) (renderRes
 	if err, ok := c.rejections.get(key); ok {
 		return renderResult{}, err
 	}
-	made, err, _ := c.flight.Do(strconv.FormatBool(quick)+string(key[:]), func() (any, error) {
+	result, err, _ := c.flight.Do(strconv.FormatBool(quick)+string(key[:]), func() (any, error) {
 		r, err := c.renderer.renderContext(ctx, &in, secrets, quick)
 		switch {
 		case err == nil:
@@ -105,7 +105,7 @@ func (c *Cache) renderOnce(ctx context.Context, in Input, quick bool) (renderRes
 	if err != nil {
 		return renderResult{}, err
 	}
-	return made.(renderResult), nil
+	return result.(renderResult), nil
 }
 
 // Explain is like the package's Explain, but reuses cached secrets and patches.
@@ -158,7 +158,7 @@ func (in *Input) key(secrets Key) Key {
 		hashField(h, "next Kubernetes")
 		hashField(h, in.NextKubernetes)
 	}
-	if in.FixedName {
+	if in.EnforceNodeName {
 		hashField(h, "fixed name")
 	}
 	if in.SkipValidation {

@@ -57,7 +57,7 @@ func TestCacheKeyHoldsEveryField(t *testing.T) {
 	}
 }
 
-func TestCacheGivesWhatRenderGivesAndIsNeverStale(t *testing.T) {
+func TestCacheMatchesRenderAndIsNeverStale(t *testing.T) {
 	c := NewCache(1 << 20)
 	in := newInput(t, "v1.13.9", "v1.36.3", fleet.Worker, Patch{"p", "machine:\n  sysctls:\n    a: \"1\"\n"})
 	for range 2 {
@@ -78,7 +78,7 @@ func TestCacheGivesWhatRenderGivesAndIsNeverStale(t *testing.T) {
 	}
 }
 
-func TestCacheForgetsWhatWasUsedLeastRecently(t *testing.T) {
+func TestCacheEvictsLeastRecentlyUsed(t *testing.T) {
 	c := NewCache(20_000)
 	in := newInput(t, "v1.13.9", "v1.36.3", fleet.Worker)
 	for i := range int64(50) {
@@ -98,7 +98,7 @@ func TestCacheForgetsWhatWasUsedLeastRecently(t *testing.T) {
 	}
 }
 
-func TestCacheKeepsNoTextOfWhatIsRefused(t *testing.T) {
+func TestCacheStoresNoTextForRejectedConfigs(t *testing.T) {
 	c := NewCache(1 << 20)
 	in := newInput(t, "v1.13.9", "v1.36.3", fleet.Worker, Patch{"p", "machine: [\n"})
 	for range 2 {
@@ -111,7 +111,7 @@ func TestCacheKeepsNoTextOfWhatIsRefused(t *testing.T) {
 	}
 }
 
-func TestCacheServesManyAtOnce(t *testing.T) {
+func TestCacheIsSafeForConcurrentUse(t *testing.T) {
 	c := NewCache(40_000)
 	in := readmeInput(t, "v1.14.1", "v1.36.3", fleet.Worker)
 	want := map[int64]string{}

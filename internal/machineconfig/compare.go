@@ -8,8 +8,8 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// comparison carries the origins of values from one state of a config to the state after the next patch.
-type comparison struct {
+// originComparer carries the origins of values from one state of a config to the state after the next patch.
+type originComparer struct {
 	*originTracer
 	patch    string
 	document *parsedDocument
@@ -17,7 +17,7 @@ type comparison struct {
 }
 
 // markAll attributes n and all its descendants to the current patch.
-func (c *comparison) markAll(n *yaml.Node) {
+func (c *originComparer) markAll(n *yaml.Node) {
 	c.changed = true
 	c.setBy[n] = c.patch
 	for _, child := range n.Content {
@@ -26,12 +26,12 @@ func (c *comparison) markAll(n *yaml.Node) {
 }
 
 // markRemoved records that the current patch removed a value.
-func (c *comparison) markRemoved(path string, n *yaml.Node) {
+func (c *originComparer) markRemoved(path string, n *yaml.Node) {
 	c.changed = true
 	*c.removed = append(*c.removed, Origin{c.document.kind, c.document.name, path, 0, c.patch})
 }
 
-func (c *comparison) compareNode(path string, old, n *yaml.Node) {
+func (c *originComparer) compareNode(path string, old, n *yaml.Node) {
 	if old.Kind != n.Kind || n.Kind == yaml.ScalarNode && (old.Value != n.Value || old.ShortTag() != n.ShortTag()) {
 		c.markAll(n)
 		return
@@ -45,7 +45,7 @@ func (c *comparison) compareNode(path string, old, n *yaml.Node) {
 	}
 }
 
-func (c *comparison) compareMapping(path string, old, n *yaml.Node) {
+func (c *originComparer) compareMapping(path string, old, n *yaml.Node) {
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key, value := n.Content[i], n.Content[i+1]
 		if before := valueAt(old, key.Value); before != nil {
@@ -63,7 +63,7 @@ func (c *comparison) compareMapping(path string, old, n *yaml.Node) {
 
 // compareSequence pairs the elements of two lists: first by equality, then by identity (such as an interface name), and the
 // remaining scalars by position.
-func (c *comparison) compareSequence(path string, old, n *yaml.Node) {
+func (c *originComparer) compareSequence(path string, old, n *yaml.Node) {
 	pair := make([]*yaml.Node, len(n.Content))
 	taken := make([]bool, len(old.Content))
 	for _, same := range []func(a, b *yaml.Node) bool{equalNodes, sameIdentity} {

@@ -43,7 +43,7 @@ func ConvertToContainerd2(toml string) (_ string, changed bool) {
 	}
 	var order []string
 	tables := map[string][]string{}
-	table, to, old := "", "", false
+	table, target, inLegacyTable := "", "", false
 	add := func(name, line string) {
 		if _, known := tables[name]; !known {
 			order, tables[name] = append(order, name), nil
@@ -54,21 +54,21 @@ func ConvertToContainerd2(toml string) (_ string, changed bool) {
 	}
 	for line := range strings.Lines(toml) {
 		if m := tomlTable.FindStringSubmatch(strings.TrimRight(line, "\r\n")); m != nil {
-			below := legacyCRITable.FindStringSubmatch(m[1])
-			if old, table = below != nil, m[1]; old {
-				table = below[1]
+			legacyMatch := legacyCRITable.FindStringSubmatch(m[1])
+			if inLegacyTable, table = legacyMatch != nil, m[1]; inLegacyTable {
+				table = legacyMatch[1]
 				continue
 			}
-			to = table
-			add(to, "")
+			target = table
+			add(target, "")
 			continue
 		}
-		if m := tomlKey.FindStringSubmatch(line); m != nil && old {
-			if to = containerd2Table(table, m[1]); m[1] == "sandbox_image" {
+		if m := tomlKey.FindStringSubmatch(line); m != nil && inLegacyTable {
+			if target = containerd2Table(table, m[1]); m[1] == "sandbox_image" {
 				line = strings.Replace(line, m[1], "sandbox", 1)
 			}
 		}
-		add(to, line)
+		add(target, line)
 	}
 
 	var out strings.Builder

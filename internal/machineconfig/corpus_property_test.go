@@ -22,7 +22,7 @@ func loadCorpus(tb testing.TB) (all []corpusPatch) {
 		tb.Fatal(err, files)
 	}
 	for _, file := range files {
-		all = append(all, pieces(tb, file)...)
+		all = append(all, loadCorpusFile(tb, file)...)
 	}
 	return all
 }
@@ -42,14 +42,14 @@ func TestLintSaveAndDiffAgreeOnEveryPatch(t *testing.T) {
 				continue
 			}
 			taken = true
-			if i := slices.IndexFunc(schema.Lint(config, talos), refuses); i >= 0 {
+			if i := slices.IndexFunc(schema.Lint(config, talos), isErrorFinding); i >= 0 {
 				t.Errorf("%s: Talos %s cannot read what we make of it: %v", p.name, talos, schema.Lint(config, talos)[i])
 			}
 			w.checkDiff(t, p, talos, role, config)
 		}
 
 		found := machineconfig.Lint([]byte(p.text), talos)
-		if taken == slices.ContainsFunc(found, refuses) && !strings.Contains(p.text, "${") { // lint uses its own values for variables
+		if taken == slices.ContainsFunc(found, isErrorFinding) && !strings.Contains(p.text, "${") { // lint uses its own values for variables
 			t.Errorf("%s for Talos %s: taken: %t, but lint says %v", p.name, talos, taken, found)
 		}
 		made, err := modernise.Rewrite(p.text, talos, modernise.Options{})
@@ -62,7 +62,7 @@ func TestLintSaveAndDiffAgreeOnEveryPatch(t *testing.T) {
 	}
 }
 
-func refuses(f schema.Finding) bool { return f.Severity == schema.Error }
+func isErrorFinding(f schema.Finding) bool { return f.Severity == schema.Error }
 
 // checkDiff checks that the diff is empty exactly when nothing changed.
 func (f *fixture) checkDiff(t *testing.T, p corpusPatch, talos string, role fleet.Role, config []byte) {
@@ -147,7 +147,7 @@ func BenchmarkCorpus(b *testing.B) {
 		fmt.Printf("\n%d patches as people have them\n", len(all))
 		for _, talos := range []string{"v1.6.8", "v1.10.9", "v1.11.6", "v1.12.11", "v1.13.9", "v1.14.1"} {
 			c := count[talos]
-			fmt.Printf("%9s: %3d taken, %3d after one step, %3d refused with a reason\n", talos, c[accepted], c[step], c[rejected])
+			fmt.Printf("%9s: %3d taken, %3d after one step, %3d refused with a reason\n", talos, c[accepted], c[acceptedAfterFix], c[rejected])
 		}
 	}
 }

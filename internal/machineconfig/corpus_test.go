@@ -46,7 +46,7 @@ type corpusPatch struct {
 	releases   []string
 }
 
-func pieces(tb testing.TB, file string) (all []corpusPatch) {
+func loadCorpusFile(tb testing.TB, file string) (all []corpusPatch) {
 	tb.Helper()
 	a, err := txtar.ParseFile(file)
 	if err != nil {
@@ -66,9 +66,9 @@ func pieces(tb testing.TB, file string) (all []corpusPatch) {
 type verdict string
 
 const (
-	accepted verdict = "taken"
-	step     verdict = "after one step"
-	rejected verdict = "refused"
+	accepted         verdict = "taken"
+	acceptedAfterFix verdict = "after one step"
+	rejected         verdict = "refused"
 )
 
 type outcome struct {
@@ -122,7 +122,7 @@ func (f *fixture) applyAsUser(tb testing.TB, p corpusPatch, talos string, role f
 	for text := p.text; len(did) == 0 || strings.Count(did, "\n") < most; {
 		in.Patches[0].Text = text
 		if out, made := f.renderModernised(in); out != nil {
-			return outcome{step, did + describeChanges(tb, base, out) + formatSchematic(made.Schematic), out}
+			return outcome{acceptedAfterFix, did + describeChanges(tb, base, out) + formatSchematic(made.Schematic), out}
 		}
 		_, err := f.cache.Render(in)
 		if text = followHint(text, err); text == "" {
@@ -131,7 +131,7 @@ func (f *fixture) applyAsUser(tb testing.TB, p corpusPatch, talos string, role f
 		did += "    did: " + fleet.HintOf(err) + "\n"
 		in.Patches[0].Text = text
 		if out, err := f.cache.Render(in); err == nil {
-			return outcome{step, did + describeChanges(tb, base, out), out}
+			return outcome{acceptedAfterFix, did + describeChanges(tb, base, out), out}
 		}
 	}
 	return outcome{rejected, fmt.Sprintf("    %v\n    hint: %s\n", refusal, fleet.HintOf(refusal)), nil}
@@ -162,16 +162,16 @@ func formatSchematic(s modernise.Schematic) (text string) {
 // describeChanges returns one line for each value that differs between two configs.
 func describeChanges(tb testing.TB, from, to []byte) string {
 	tb.Helper()
-	was, is := flattenConfig(tb, from), flattenConfig(tb, to)
+	before, after := flattenConfig(tb, from), flattenConfig(tb, to)
 	var b strings.Builder
-	for _, path := range slices.Sorted(maps.Keys(was)) {
-		if _, still := is[path]; !still {
+	for _, path := range slices.Sorted(maps.Keys(before)) {
+		if _, still := after[path]; !still {
 			fmt.Fprintf(&b, "    - %s\n", path)
 		}
 	}
-	for _, path := range slices.Sorted(maps.Keys(is)) {
-		if value, had := was[path]; !had || value != is[path] {
-			fmt.Fprintf(&b, "    + %s: %s\n", path, is[path])
+	for _, path := range slices.Sorted(maps.Keys(after)) {
+		if value, had := before[path]; !had || value != after[path] {
+			fmt.Fprintf(&b, "    + %s: %s\n", path, after[path])
 		}
 	}
 	if b.Len() == 0 {
@@ -233,7 +233,7 @@ func TestCorpusOutcomesMatchGoldenFiles(t *testing.T) {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txtar"), func(t *testing.T) {
 			t.Parallel()
 			var b strings.Builder
-			for _, p := range pieces(t, file) {
+			for _, p := range loadCorpusFile(t, file) {
 				fmt.Fprintf(&b, "== %s\n%s", p.name, w.formatOutcomes(t, p))
 			}
 			checkGolden(t, strings.TrimSuffix(file, ".txtar")+".golden", b.String())

@@ -124,11 +124,11 @@ type ContextIdentity struct {
 func ParseIdentities(text []byte) (all []ContextIdentity, err error) {
 	if c, err := clientconfig.FromBytes(text); err == nil && len(c.Contexts) > 0 {
 		for _, name := range slices.Sorted(maps.Keys(c.Contexts)) {
-			of := c.Contexts[name]
-			h := ContextIdentity{API: fleet.TalosAPI, Context: name, Current: name == c.Context, Endpoints: of.Endpoints, Nodes: of.Nodes}
-			cert, _ := base64.StdEncoding.DecodeString(of.Crt)
-			h.setFromCertificate(cert)
-			all = append(all, h)
+			entry := c.Contexts[name]
+			identity := ContextIdentity{API: fleet.TalosAPI, Context: name, Current: name == c.Context, Endpoints: entry.Endpoints, Nodes: entry.Nodes}
+			cert, _ := base64.StdEncoding.DecodeString(entry.Crt)
+			identity.setFromCertificate(cert)
+			all = append(all, identity)
 		}
 		return all, nil
 	}
@@ -137,17 +137,17 @@ func ParseIdentities(text []byte) (all []ContextIdentity, err error) {
 		return nil, fleet.Errorf(fleet.Invalid, "it is neither a talosconfig nor a kubeconfig").WithHint("name the file that talosctl or kubectl uses")
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.Contexts)) {
-		of := c.Contexts[name]
-		h := ContextIdentity{API: fleet.KubernetesAPI, Context: name, Current: name == c.CurrentContext}
-		if cluster := c.Clusters[of.Cluster]; cluster != nil {
-			h.Endpoints = []string{cluster.Server}
+		entry := c.Contexts[name]
+		identity := ContextIdentity{API: fleet.KubernetesAPI, Context: name, Current: name == c.CurrentContext}
+		if cluster := c.Clusters[entry.Cluster]; cluster != nil {
+			identity.Endpoints = []string{cluster.Server}
 		}
-		if user := c.AuthInfos[of.AuthInfo]; user != nil {
-			h.setFromCertificate(user.ClientCertificateData)
+		if user := c.AuthInfos[entry.AuthInfo]; user != nil {
+			identity.setFromCertificate(user.ClientCertificateData)
 		} else {
-			h.UnknownReason = "it has no user"
+			identity.UnknownReason = "it has no user"
 		}
-		all = append(all, h)
+		all = append(all, identity)
 	}
 	return all, nil
 }

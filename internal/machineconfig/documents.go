@@ -32,13 +32,13 @@ type sharedDocument struct {
 }
 
 // indexOf returns the index of the document with the same kind, API version and name, or -1.
-func (d *documents) indexOf(like config.Document) int {
-	name, named := documentName(like)
-	return slices.IndexFunc(d.list, func(have document) bool {
-		if have.Kind() != like.Kind() || have.APIVersion() != like.APIVersion() {
+func (d *documents) indexOf(doc config.Document) int {
+	name, named := documentName(doc)
+	return slices.IndexFunc(d.list, func(candidate document) bool {
+		if candidate.Kind() != doc.Kind() || candidate.APIVersion() != doc.APIVersion() {
 			return false
 		}
-		n, ok := documentName(have.Document)
+		n, ok := documentName(candidate.Document)
 		return ok == named && n == name
 	})
 }
@@ -65,9 +65,9 @@ func cloneDocument(d config.Document) config.Document {
 	if !ok {
 		return d.Clone()
 	}
-	own := *old
-	deepCopyInPlace(reflect.ValueOf(&own).Elem())
-	return &own
+	clone := *old
+	deepCopyInPlace(reflect.ValueOf(&clone).Elem())
+	return &clone
 }
 
 // deepCopyInPlace replaces everything that v refers to with a copy.
@@ -77,13 +77,13 @@ func deepCopyInPlace(v reflect.Value) {
 		if v.IsNil() {
 			return
 		}
-		own := reflect.New(v.Elem().Type())
-		own.Elem().Set(v.Elem())
-		deepCopyInPlace(own.Elem())
+		clone := reflect.New(v.Elem().Type())
+		clone.Elem().Set(v.Elem())
+		deepCopyInPlace(clone.Elem())
 		if v.Kind() == reflect.Interface {
-			own = own.Elem()
+			clone = clone.Elem()
 		}
-		v.Set(own)
+		v.Set(clone)
 	case reflect.Struct:
 		for i := range v.NumField() {
 			if f := v.Field(i); f.CanSet() {
@@ -94,24 +94,24 @@ func deepCopyInPlace(v reflect.Value) {
 		if v.IsNil() {
 			return
 		}
-		own := reflect.MakeSlice(v.Type(), v.Len(), v.Len())
-		reflect.Copy(own, v)
-		for i := 0; i < own.Len() && v.Type().Elem().Kind() != reflect.Uint8; i++ {
-			deepCopyInPlace(own.Index(i))
+		clone := reflect.MakeSlice(v.Type(), v.Len(), v.Len())
+		reflect.Copy(clone, v)
+		for i := 0; i < clone.Len() && v.Type().Elem().Kind() != reflect.Uint8; i++ {
+			deepCopyInPlace(clone.Index(i))
 		}
-		v.Set(own)
+		v.Set(clone)
 	case reflect.Map:
 		if v.IsNil() {
 			return
 		}
-		own := reflect.MakeMapWithSize(v.Type(), v.Len())
+		clone := reflect.MakeMapWithSize(v.Type(), v.Len())
 		for key, value := range v.Seq2() {
 			item := reflect.New(v.Type().Elem()).Elem()
 			item.Set(value)
 			deepCopyInPlace(item)
-			own.SetMapIndex(key, item)
+			clone.SetMapIndex(key, item)
 		}
-		v.Set(own)
+		v.Set(clone)
 	}
 }
 
@@ -139,17 +139,17 @@ func (d *documents) remove(i int) { d.list = slices.Delete(d.list, i, i+1) }
 // merge applies a strategic merge patch like configpatcher.StrategicMerge. Matching documents are merged and others are added.
 // `$patch: delete` of a missing document is not an error.
 func (d *documents) merge(patch []config.Document) error {
-	several := false
-	for _, right := range patch {
-		if _, old := right.(*v1alpha1.Config); !old {
-			several = true
+	multiDoc := false
+	for _, doc := range patch {
+		if _, isV1Alpha1 := doc.(*v1alpha1.Config); !isV1Alpha1 {
+			multiDoc = true
 		}
-		i := d.indexOf(right)
-		deletion, deletes := right.(configloader.Selector)
+		i := d.indexOf(doc)
+		deletion, deletes := doc.(configloader.Selector)
 		switch {
 		case i < 0 && deletes:
 		case i < 0:
-			d.list = append(d.list, document{Document: cloneDocument(right)})
+			d.list = append(d.list, document{Document: cloneDocument(doc)})
 		case deletes:
 			err := deletion.ApplyTo(d.mutableAt(i))
 			if errors.Is(err, configloader.ErrZeroedDocument) {
@@ -159,13 +159,13 @@ func (d *documents) merge(patch []config.Document) error {
 			}
 		default:
 			// Copy the patch: merging adopts its pointers, and later patches write through them.
-			if err := mergeInto(d.mutableAt(i), cloneDocument(right)); err != nil {
+			if err := mergeInto(d.mutableAt(i), cloneDocument(doc)); err != nil {
 				return err
 			}
 		}
 	}
 
-	if !several {
+	if !multiDoc {
 		return nil
 	}
 	_, err := d.toProvider()
@@ -189,17 +189,17 @@ func (d *documents) v1alpha1Index() int {
 // encode returns the YAML text, with the v1alpha1 document first as in the library. If d.memo is set, the documents must not be
 // modified afterwards.
 func (d *documents) encode() ([]byte, error) {
-	var out pieces
+	var out textBuffer
 	first := d.v1alpha1Index()
 	for i := -1; i < len(d.list); i++ {
-		at := i
+		index := i
 		if i < 0 {
-			at = first
+			index = first
 		}
-		if at < 0 || i == first {
+		if index < 0 || i == first {
 			continue
 		}
-		text, err := d.encodeAt(at)
+		text, err := d.encodeAt(index)
 		if err != nil {
 			return nil, err
 		}

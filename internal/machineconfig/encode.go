@@ -39,8 +39,8 @@ type slotKey struct {
 	field      int // -1 for the whole document
 }
 
-// slot holds the last few values encoded for one slotKey.
-type slot struct{ recent atomic.Pointer[[]memoEntry] }
+// memoSlot holds the last few values encoded for one slotKey.
+type memoSlot struct{ recent atomic.Pointer[[]memoEntry] }
 
 type memoEntry struct {
 	value any
@@ -52,21 +52,21 @@ const (
 	maxSlots       = 256 // bounded because documents may have any name
 )
 
-func (m *encodeMemo) getOrEncode(key slotKey, value any, write func() ([]byte, error)) ([]byte, error) {
+func (m *encodeMemo) getOrEncode(key slotKey, value any, encode func() ([]byte, error)) ([]byte, error) {
 	s := m.slotFor(key)
 	if s == nil {
-		return write()
+		return encode()
 	}
 	var known []memoEntry
 	if p := s.recent.Load(); p != nil {
 		known = *p
 	}
-	for _, w := range known {
-		if reflect.DeepEqual(w.value, value) {
-			return w.text, nil
+	for _, entry := range known {
+		if reflect.DeepEqual(entry.value, value) {
+			return entry.text, nil
 		}
 	}
-	text, err := write()
+	text, err := encode()
 	if err == nil {
 		all := append([]memoEntry{{value, text}}, known[:min(len(known), maxSlotEntries-1)]...)
 		s.recent.Store(&all)
@@ -74,18 +74,18 @@ func (m *encodeMemo) getOrEncode(key slotKey, value any, write func() ([]byte, e
 	return text, err
 }
 
-func (m *encodeMemo) slotFor(key slotKey) *slot {
+func (m *encodeMemo) slotFor(key slotKey) *memoSlot {
 	if s, ok := m.slots.Load(key); ok {
-		return s.(*slot)
+		return s.(*memoSlot)
 	}
 	if m.count.Load() >= maxSlots {
 		return nil
 	}
-	s, loaded := m.slots.LoadOrStore(key, &slot{})
+	s, loaded := m.slots.LoadOrStore(key, &memoSlot{})
 	if !loaded {
 		m.count.Add(1)
 	}
-	return s.(*slot)
+	return s.(*memoSlot)
 }
 
 func (m *encodeMemo) encodeDoc(d config.Document) ([]byte, error) {
@@ -98,7 +98,7 @@ func (m *encodeMemo) encodeDoc(d config.Document) ([]byte, error) {
 
 // encodeV1Alpha1 encodes the v1alpha1 document field by field.
 func (m *encodeMemo) encodeV1Alpha1(c *v1alpha1.Config) ([]byte, error) {
-	var out pieces
+	var out textBuffer
 	rest := *c
 	rest.MachineConfig, rest.ClusterConfig = nil, nil
 	head, err := m.getOrEncode(slotKey{"v1alpha1", "", -1}, rest, func() ([]byte, error) { return encodeDocument(&rest) })
@@ -128,14 +128,14 @@ func (m *encodeMemo) encodeV1Alpha1(c *v1alpha1.Config) ([]byte, error) {
 	return out.join(), nil
 }
 
-// pieces collects fragments of text, to join them with one allocation.
-type pieces [][]byte
+// textBuffer collects fragments of text, to join them with one allocation.
+type textBuffer [][]byte
 
-func (p *pieces) add(text []byte) { *p = append(*p, text) }
+func (b *textBuffer) add(text []byte) { *b = append(*b, text) }
 
-func (p *pieces) join() []byte { return bytes.Join(*p, nil) }
+func (b *textBuffer) join() []byte { return bytes.Join(*b, nil) }
 
-func (m *encodeMemo) encodeSection(out *pieces, name string, v reflect.Value, fields []sectionField) error {
+func (m *encodeMemo) encodeSection(out *textBuffer, name string, v reflect.Value, fields []sectionField) error {
 	title := []byte(name + ":\n")
 	empty := true
 	for i, f := range fields {
@@ -194,7 +194,7 @@ func (f *sectionField) isOmitted(v reflect.Value) bool {
 }
 
 func (f *sectionField) encode(v reflect.Value) ([]byte, error) {
-	alone := reflect.New(f.wrapper).Elem()
-	alone.Field(0).Field(0).Set(v)
-	return yaml.Marshal(alone.Interface())
+	wrapped := reflect.New(f.wrapper).Elem()
+	wrapped.Field(0).Field(0).Set(v)
+	return yaml.Marshal(wrapped.Interface())
 }

@@ -48,13 +48,13 @@ func restoreAESCBCKey(generated config.Provider, b *secrets.Bundle) {
 	provider := func(kind, name, secret string) any {
 		return map[string]any{kind: map[string]any{"keys": []any{map[string]any{"name": name, "secret": secret}}}}
 	}
-	several := false
+	hasKeyDocument := false
 	for _, d := range generated.Documents() {
 		doc, ok := d.(*k8s.KubeEtcdEncryptionConfigV1Alpha1)
 		if !ok {
 			continue
 		}
-		several = true
+		hasKeyDocument = true
 		var providers []any
 		if key := b.Secrets.SecretboxEncryptionSecret; key != "" {
 			providers = append(providers, provider("secretbox", secretboxKeyName, key))
@@ -63,7 +63,7 @@ func restoreAESCBCKey(generated config.Provider, b *secrets.Bundle) {
 		doc.Config.Object = map[string]any{"resources": []any{map[string]any{"providers": providers, "resources": []any{"secrets"}}}}
 	}
 
-	if several {
+	if hasKeyDocument {
 		return
 	}
 	for _, d := range generated.Documents() {
@@ -85,19 +85,19 @@ func copyEncryptionKeys(c config.Config, b *secrets.Bundle) error {
 		return err
 	}
 
-	var read encryptionConfig
-	if err := yaml.Unmarshal(text, &read); err != nil {
+	var parsed encryptionConfig
+	if err := yaml.Unmarshal(text, &parsed); err != nil {
 		return unsupportedEncryptionError("its form is another than Talos makes")
 	}
 	b.Secrets.AESCBCEncryptionSecret, b.Secrets.SecretboxEncryptionSecret = "", ""
 
-	for _, r := range read.Resources {
+	for _, r := range parsed.Resources {
 		if !slices.Equal(r.Resources, []string{"secrets"}) {
 			return unsupportedEncryptionError("it encrypts more than Secrets")
 		}
 		for _, p := range r.Providers {
-			for kind, by := range p {
-				if err := copyProviderKeys(b.Secrets, kind, by); err != nil {
+			for kind, provider := range p {
+				if err := copyProviderKeys(b.Secrets, kind, provider); err != nil {
 					return err
 				}
 			}

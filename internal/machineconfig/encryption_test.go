@@ -33,7 +33,7 @@ func secretsWithKeys(t *testing.T, secretbox, aescbc string) []byte {
 
 // Kubernetes decrypts Secrets by provider and key name. So each key must keep both, on every Talos version and when converted
 // back to a bundle.
-func TestTheKeysOfKubernetesSecretsStayWhatTheyAre(t *testing.T) {
+func TestEncryptionKeysKeepProviderAndName(t *testing.T) {
 	const box, cbc = "Ym94Ym94Ym94Ym94Ym94Ym94Ym94Ym94Ym94Ym94Ym8=", "Y2JjY2JjY2JjY2JjY2JjY2JjY2JjY2JjY2JjY2JjY2I="
 	const boxProvider, cbcProvider = "- secretbox: keys: - name: key2 secret: " + box, "- aescbc: keys: - name: key1 secret: " + cbc
 	for _, tc := range []struct {

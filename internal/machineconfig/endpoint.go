@@ -14,8 +14,8 @@ import (
 )
 
 // WithEndpoint returns a node's machine config with only the cluster endpoint changed. Talos issues the necessary certificates
-// itself. If the config already has the endpoint, same is true and text is returned unchanged.
-func WithEndpoint(text []byte, endpoint string) (out []byte, same bool, err error) {
+// itself. If the config already has the endpoint, it returns text and sets unchanged.
+func WithEndpoint(text []byte, endpoint string) (out []byte, unchanged bool, err error) {
 	endpoint = strings.TrimSuffix(endpoint, "/")
 	c, err := loadConfig(text)
 	if err != nil {
@@ -39,7 +39,7 @@ func WithEndpoint(text []byte, endpoint string) (out []byte, same bool, err erro
 		return nil, false, fmt.Errorf("endpoint %s: %w", endpoint, err)
 	}
 
-	changed, err := Apply(configpatcher.WithConfig(c), []configpatcher.Patch{change})
+	changed, err := ApplySafely(configpatcher.WithConfig(c), []configpatcher.Patch{change})
 	if err != nil {
 		return nil, false, fmt.Errorf("put endpoint %s into the node's machine config: %w", endpoint, err)
 	}

@@ -30,26 +30,26 @@ type Origin struct {
 // Explain renders a config and attributes each value to the last patch that changed it. It takes several times as long as Render.
 func Explain(in Input) (Explanation, error) { return newRenderer().explain(&in) }
 
-func (m *renderer) explain(in *Input) (Explanation, error) {
+func (rd *renderer) explain(in *Input) (Explanation, error) {
 	secrets := sha256.Sum256(in.Secrets)
-	text, err := m.render(in, secrets)
+	text, err := rd.render(in, secrets)
 	if err != nil {
 		return Explanation{}, err
 	}
 
-	k, err := m.newRendering(in, secrets)
+	r, err := rd.newRendering(in, secrets)
 	if err != nil {
 		return Explanation{}, err
 	}
 	out := Explanation{YAML: text}
 	t := originTracer{setBy: map[*yaml.Node]string{}, removed: &out.Removed}
-	d := k.baseDocuments()
+	d := r.baseDocuments()
 	d.memo = nil
 
 	if _, err := t.recordPatch("", d); err != nil {
 		return Explanation{}, err
 	}
-	for _, s := range k.steps {
+	for _, s := range r.steps {
 		if err := s.apply(d); err != nil {
 			return Explanation{}, err
 		}
@@ -90,7 +90,7 @@ func (t *originTracer) recordPatch(name string, d *documents) (changed bool, err
 	if err != nil {
 		return false, err
 	}
-	c := comparison{originTracer: t, patch: name}
+	c := originComparer{originTracer: t, patch: name}
 	for _, d := range docs {
 		c.document = d
 		old := findParsed(t.docs, d)
@@ -110,9 +110,9 @@ func (t *originTracer) recordPatch(name string, d *documents) (changed bool, err
 	return c.changed, nil
 }
 
-func findParsed(docs []*parsedDocument, like *parsedDocument) *parsedDocument {
+func findParsed(docs []*parsedDocument, want *parsedDocument) *parsedDocument {
 	for _, d := range docs {
-		if d.kind == like.kind && d.name == like.name {
+		if d.kind == want.kind && d.name == want.name {
 			return d
 		}
 	}
@@ -167,21 +167,21 @@ func (t *originTracer) fillOrigins(out *Explanation) {
 	lines := strings.Count(string(out.YAML), "\n")
 	set := make([]bool, lines+1)
 	out.LineOrigins = make([]string, lines)
-	mark := func(line int, by string) {
+	mark := func(line int, origin string) {
 		if line >= 1 && line <= lines && !set[line-1] {
-			out.LineOrigins[line-1], set[line-1] = by, true
+			out.LineOrigins[line-1], set[line-1] = origin, true
 		}
 	}
 	for _, d := range t.docs {
 		mark(d.line-1, t.setBy[d.root]) // the --- separator
 		t.walkValues(d, "", d.root, func(path string, key, value *yaml.Node) {
-			by := t.setBy[value]
+			origin := t.setBy[value]
 			if key != nil {
-				mark(key.Line, by)
+				mark(key.Line, origin)
 			}
 			if len(value.Content) == 0 {
-				mark(value.Line, by)
-				out.Values = append(out.Values, Origin{d.kind, d.name, path, value.Line, by})
+				mark(value.Line, origin)
+				out.Values = append(out.Values, Origin{d.kind, d.name, path, value.Line, origin})
 			}
 		})
 	}
@@ -198,13 +198,13 @@ func (t *originTracer) walkValues(d *parsedDocument, path string, n *yaml.Node, 
 	for i, child := range n.Content {
 		switch {
 		case n.Kind == yaml.SequenceNode:
-			at := elementPath(path, i)
-			visit(at, nil, child)
-			t.walkValues(d, at, child, visit)
+			subPath := elementPath(path, i)
+			visit(subPath, nil, child)
+			t.walkValues(d, subPath, child, visit)
 		case i%2 == 1:
-			at := keyPath(path, n.Content[i-1].Value)
-			visit(at, n.Content[i-1], child)
-			t.walkValues(d, at, child, visit)
+			subPath := keyPath(path, n.Content[i-1].Value)
+			visit(subPath, n.Content[i-1], child)
+			t.walkValues(d, subPath, child, visit)
 		}
 	}
 }

@@ -106,16 +106,16 @@ func (o *GenerateOptions) generateUnpatched(version string, contract *config.Ver
 	if o.KubeSpan {
 		opts = append(opts, generate.WithKubeSpanEnabled(true))
 	}
-	own := &secrets.Bundle{Secrets: &secrets.Secrets{}}
+	secretsBundle := &secrets.Bundle{Secrets: &secrets.Secrets{}}
 	if o.Secrets != nil {
 		if err := CheckSecrets(o.Secrets, version); err != nil {
 			return nil, err
 		}
 		var err error
-		if own, err = loadBundle(o.Secrets); err != nil {
+		if secretsBundle, err = loadBundle(o.Secrets); err != nil {
 			return nil, err
 		}
-		opts = append(opts, generate.WithSecretsBundle(own))
+		opts = append(opts, generate.WithSecretsBundle(secretsBundle))
 	}
 
 	b, err := bundle.NewBundle(bundle.WithVerbose(false), bundle.WithInputOptions(&bundle.InputOptions{
@@ -126,8 +126,8 @@ func (o *GenerateOptions) generateUnpatched(version string, contract *config.Ver
 		return nil, o.diagnose(err)
 	}
 
-	restoreAESCBCKey(b.InitCfg, own)
-	restoreAESCBCKey(b.ControlPlaneCfg, own)
+	restoreAESCBCKey(b.InitCfg, secretsBundle)
+	restoreAESCBCKey(b.ControlPlaneCfg, secretsBundle)
 	return b, nil
 }
 
@@ -149,15 +149,15 @@ func (o *GenerateOptions) applyPatches(b *bundle.Bundle) (*bundle.Bundle, error)
 
 // diagnose replaces the library's error with an error that names the failing patch, if it can find one.
 func (o GenerateOptions) diagnose(cause error) error {
-	all, planes, workers := o.Patches, o.ControlPlanePatches, o.WorkerPatches
+	all, controlPlanes, workers := o.Patches, o.ControlPlanePatches, o.WorkerPatches
 	o.Patches, o.ControlPlanePatches, o.WorkerPatches = nil, nil, nil
 	o.Docs, o.Examples = false, false
-	if len(all)+len(planes)+len(workers) > 0 {
+	if len(all)+len(controlPlanes)+len(workers) > 0 {
 		if plain, err := Generate(o); err == nil {
 			for _, n := range []struct {
 				base    []byte
 				patches []Patch
-			}{{plain.ControlPlane, slices.Concat(all, planes)}, {plain.Worker, slices.Concat(all, workers)}} {
+			}{{plain.ControlPlane, slices.Concat(all, controlPlanes)}, {plain.Worker, slices.Concat(all, workers)}} {
 				if _, err := PatchFile(n.base, n.patches); err != nil {
 					return err
 				}
@@ -175,7 +175,7 @@ func PatchFile(text []byte, patches []Patch) ([]byte, error) {
 		return nil, err
 	}
 	apply := func(p []configpatcher.Patch) (configpatcher.Output, error) {
-		return Apply(configpatcher.WithBytes(text), p)
+		return ApplySafely(configpatcher.WithBytes(text), p)
 	}
 	out, err := apply(loaded)
 	if err != nil {

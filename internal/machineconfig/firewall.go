@@ -26,22 +26,22 @@ var privateRanges = sync.OnceValue(func() (all []netip.Prefix) {
 func isPrivate(a netip.Addr) bool { return inAnySubnet(a, privateRanges()) }
 
 // checkFirewall reports ports that the ingress rules close to the manager or to other nodes.
-func (n *Node) checkFirewall(c config.Provider) (j checkOutcome) {
+func (n *Node) checkFirewall(c config.Provider) (outcome checkOutcome) {
 	rules := c.NetworkRules()
 	if rules.DefaultAction() == nethelpers.DefaultActionAccept && len(rules.Rules()) == 0 {
-		return j
+		return outcome
 	}
-	tunnel := c.NetworkKubeSpanConfig() != nil && c.NetworkKubeSpanConfig().Enabled() // KubeSpan peers bypass all rules
+	hasKubeSpan := c.NetworkKubeSpanConfig() != nil && c.NetworkKubeSpanConfig().Enabled() // KubeSpan peers bypass all rules
 
 	sources := sampleAllowedSources(rules, constants.ApidPort)
 	switch p, closed := n.checkManagerAccess(sources, constants.ApidPort, "Talos' API"); {
-	case len(sources) == 0 && !tunnel:
-		j.refusals = append(j.refusals, p)
+	case len(sources) == 0 && !hasKubeSpan:
+		outcome.refusals = append(outcome.refusals, p)
 	case closed:
-		j.warnings = append(j.warnings, p)
+		outcome.warnings = append(outcome.warnings, p)
 	}
 	if n.Address == "" || !c.Machine().Type().IsControlPlane() { // a linted patch may be meant for workers
-		return j
+		return outcome
 	}
 
 	apiPort := uint16(constants.DefaultControlPlanePort)
@@ -49,36 +49,36 @@ func (n *Node) checkFirewall(c config.Provider) (j checkOutcome) {
 		apiPort = uint16(api.APIPort())
 	}
 	if p, closed := n.checkManagerAccess(sampleAllowedSources(rules, apiPort), apiPort, "the Kubernetes API"); closed {
-		j.warnings = append(j.warnings, p)
+		outcome.warnings = append(outcome.warnings, p)
 	}
-	j.warnings = append(j.warnings, n.checkPeerAccess(c, constants.TrustdPort, "trustd", "workers would get no certificate for Talos' API")...)
-	if !tunnel { // trustd is needed before the tunnel is up
-		j.warnings = append(j.warnings, n.checkPeerAccess(c, constants.EtcdClientPort, "etcd's clients", "no other control plane could join")...)
-		j.warnings = append(j.warnings, n.checkPeerAccess(c, constants.EtcdPeerPort, "etcd's peers", "etcd would lose this member after a reboot")...)
+	outcome.warnings = append(outcome.warnings, n.checkPeerAccess(c, constants.TrustdPort, "trustd", "workers would get no certificate for Talos' API")...)
+	if !hasKubeSpan { // trustd is needed before the tunnel is up
+		outcome.warnings = append(outcome.warnings, n.checkPeerAccess(c, constants.EtcdClientPort, "etcd's clients", "no other control plane could join")...)
+		outcome.warnings = append(outcome.warnings, n.checkPeerAccess(c, constants.EtcdPeerPort, "etcd's peers", "etcd would lose this member after a reboot")...)
 	}
-	return j
+	return outcome
 }
 
 // checkManagerAccess returns a problem and true if none of the port's allowed sources can be the manager.
 func (n *Node) checkManagerAccess(sources []netip.Addr, port uint16, service string) (p problem, closed bool) {
 	p.hint = fmt.Sprintf("add the manager's address to ingress of the NetworkRuleConfig for tcp port %d, as {subnet: 203.0.113.9/32}", port)
-	closes := fmt.Sprintf("the ingress rules close port %d (%s) to ", port, service)
+	prefix := fmt.Sprintf("the ingress rules close port %d (%s) to ", port, service)
 	if len(sources) == 0 {
-		p.text = closes + "everybody, the manager included"
+		p.text = prefix + "everybody, the manager included"
 		return p, true
 	}
 
-	at, err := netip.ParseAddr(n.Address)
+	addr, err := netip.ParseAddr(n.Address)
 	if err == nil {
-		sources = slices.DeleteFunc(sources, func(a netip.Addr) bool { return a.Is4() != at.Is4() })
+		sources = slices.DeleteFunc(sources, func(a netip.Addr) bool { return a.Is4() != addr.Is4() })
 	}
 	switch {
 	case len(sources) == 0:
-		p.text = closes + "the address family in which the manager reaches the node"
+		p.text = prefix + "the address family in which the manager reaches the node"
 	case n.isReachedPrivately() || slices.ContainsFunc(sources, isPublic):
 		return p, false
 	default:
-		p.text = closes + "public addresses, and the manager reaches the node at its public address"
+		p.text = prefix + "public addresses, and the manager reaches the node at its public address"
 	}
 	return p, true
 }
@@ -87,22 +87,22 @@ func isPublic(a netip.Addr) bool { return !isPrivate(a) }
 
 // isReachedPrivately reports whether the manager shares a private network with the node.
 func (n *Node) isReachedPrivately() bool {
-	at, err := netip.ParseAddr(n.Address)
-	return err == nil && (n.Address == n.PrivateIP || isPrivate(at))
+	addr, err := netip.ParseAddr(n.Address)
+	return err == nil && (n.Address == n.PrivateIP || isPrivate(addr))
 }
 
 // checkPeerAccess reports a control plane port that no other node can reach. Such a port allows no source, or only private
 // networks while the node has no private address.
 func (n *Node) checkPeerAccess(c config.Provider, port uint16, service, consequence string) []problem {
-	sources, whom := sampleAllowedSources(c.NetworkRules(), port), "everybody"
+	sources, blocked := sampleAllowedSources(c.NetworkRules(), port), "everybody"
 	if len(sources) > 0 {
 		if slices.ContainsFunc(sources, isPublic) || !n.allAddressesKnown(c) || slices.ContainsFunc(n.knownAddresses(c), isPrivate) {
 			return nil
 		}
-		whom = "public addresses, and the node has no private one"
+		blocked = "public addresses, and the node has no private one"
 	}
 	return []problem{{
-		fmt.Sprintf("the ingress rules close port %d (%s) to %s: %s", port, service, whom, consequence),
+		fmt.Sprintf("the ingress rules close port %d (%s) to %s: %s", port, service, blocked, consequence),
 		fmt.Sprintf("add the addresses of the other nodes to ingress of the NetworkRuleConfig for tcp port %d", port),
 	}}
 }

@@ -12,7 +12,7 @@ func ingressRule(name, ports, ingress string) string {
 	return fmt.Sprintf("---\napiVersion: v1alpha1\nkind: NetworkRuleConfig\nname: %s\nportSelector: {protocol: tcp, ports: [%s]}\ningress: [%s]\n", name, ports, ingress)
 }
 
-func TestIngressRulesThatShutSomebodyOutAreFound(t *testing.T) {
+func TestIngressRulesThatBlockManagerOrPeersAreFound(t *testing.T) {
 	const (
 		block    = "apiVersion: v1alpha1\nkind: NetworkDefaultActionConfig\ningress: block\n"
 		kubeSpan = "---\napiVersion: v1alpha1\nkind: KubeSpanConfig\nenabled: true\n"

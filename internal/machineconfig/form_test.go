@@ -46,7 +46,7 @@ func TestAnUpgradeKeepsTheFormOfConfigs(t *testing.T) {
 
 // Guides use documents that the form of an upgraded cluster does not accept. The hint must point to the newer form, not to the
 // document that the user just wrote.
-func TestDocumentsOfTheNextFormSayHowToGetIt(t *testing.T) {
+func TestHintForNewerDocumentNamesTheNewerForm(t *testing.T) {
 	t.Parallel()
 	for document, older := range map[string]string{
 		"kind: KubeProxyConfig\nenabled: false\n": "write cluster.proxy.disabled",

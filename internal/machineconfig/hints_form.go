@@ -10,9 +10,9 @@ import (
 // hint names the older fields.
 func (r *rendering) hintForLine(problem, patch string, line int) string {
 	const sections = "this belongs into machine: or cluster:"
-	advice, older := hintForError(problem, r.contract), ""
-	if !strings.Contains(advice, sections) {
-		return advice
+	hint, older := hintForError(problem, r.contract), ""
+	if !strings.Contains(hint, sections) {
+		return hint
 	}
 	for _, f := range schema.Lint([]byte(patch), r.contract.String()) {
 		if f.Problem == schema.TooNew && f.Line <= line+1 { // a document starts at apiVersion, but the finding points to kind
@@ -20,7 +20,7 @@ func (r *rendering) hintForLine(problem, patch string, line int) string {
 		}
 	}
 	if !strings.HasPrefix(older, "write ") {
-		return advice
+		return hint
 	}
-	return strings.Replace(advice, sections, sections+" ("+older+")", 1)
+	return strings.Replace(hint, sections, sections+" ("+older+")", 1)
 }

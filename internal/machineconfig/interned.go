@@ -18,29 +18,29 @@ func internText(whole []byte) internedText {
 	text := string(whole) // the only full copy; unique copies the substrings it retains
 	out := make(internedText, 0, 32)
 	begin, field := 0, 0 // start of the uncut text, and of its last field
-	cut := func(at int) {
-		if at > begin {
-			out = append(out, unique.Make(text[begin:at]))
-			begin = at
+	cut := func(pos int) {
+		if pos > begin {
+			out = append(out, unique.Make(text[begin:pos]))
+			begin = pos
 		}
 	}
-	for at := 0; at < len(text); {
-		if end := strings.IndexByte(text[at:], '\n'); end >= 0 {
-			at += end + 1
+	for pos := 0; pos < len(text); {
+		if end := strings.IndexByte(text[pos:], '\n'); end >= 0 {
+			pos += end + 1
 		} else {
-			at = len(text)
+			pos = len(text)
 		}
-		next := text[at:]
+		next := text[pos:]
 		if len(next) > 0 && strings.HasPrefix(next, "     ") {
 			continue // the field continues
 		}
-		if at-field > minChunkBytes {
+		if pos-field > minChunkBytes {
 			cut(field)
-			cut(at)
+			cut(pos)
 		} else if strings.HasPrefix(next, "---") {
-			cut(at)
+			cut(pos)
 		}
-		field = at
+		field = pos
 	}
 	cut(len(text))
 	return out

@@ -7,7 +7,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func TestASharedTextIsTheText(t *testing.T) {
+func TestInternedTextRoundTrips(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		text := []byte(rapid.StringOf(rapid.SampledFrom([]rune("ab:-    \n\n"))).Draw(t, "text"))
 		if got := internText(text).text(); !bytes.Equal(got, text) {

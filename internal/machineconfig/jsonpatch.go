@@ -62,13 +62,13 @@ func parseJSONPatchOp(n *yaml.Node) (jsonPatchOp, error) {
 
 // validate rejects operations that violate RFC 6902 or point outside the v1alpha1 document.
 func (o *jsonPatchOp) validate() error {
-	value := valueAt(o.node, "value") != nil
+	hasValue := valueAt(o.node, "value") != nil
 	switch {
 	case !slices.Contains([]string{"add", "remove", "replace", "move", "copy", "test"}, o.op):
 		return errorAtNode(o.node, "", "a JSON patch has no operation %q", o.op).WithHint("op is add, replace, remove, move, copy or test")
 	case valueAt(o.node, "path") == nil:
 		return errorAtNode(o.node, "", "operation %s without a path", o.op).WithHint("write path: /machine/…")
-	case !value && slices.Contains([]string{"add", "replace", "test"}, o.op):
+	case !hasValue && slices.Contains([]string{"add", "replace", "test"}, o.op):
 		return errorAtNode(o.node, o.path, "operation %s without a value", o.op).WithHint("write value: beside it, or op: remove")
 	}
 	for _, p := range o.paths() {
@@ -102,7 +102,7 @@ func (d *documents) applyJSONPatch(ops []jsonPatchOp) error {
 	}
 
 	for _, o := range ops {
-		out, err := Apply(configpatcher.WithBytes(text), []configpatcher.Patch{o.patch})
+		out, err := ApplySafely(configpatcher.WithBytes(text), []configpatcher.Patch{o.patch})
 		if err != nil {
 			return o.diagnose(text, err)
 		}
@@ -137,11 +137,11 @@ func (o *jsonPatchOp) diagnose(text []byte, cause error) error {
 		if (o.op == "add" || o.op == "move" || o.op == "copy") && p == o.path {
 			needed = p[:strings.LastIndexByte(p, '/')] // the parent must exist
 		}
-		have := longestExistingPrefix(config, needed)
-		if have == needed {
+		existing := longestExistingPrefix(config, needed)
+		if existing == needed {
 			continue
 		}
-		missing := needed[:len(have)+1+strings.IndexByte(needed[len(have)+1:]+"/", '/')]
+		missing := needed[:len(existing)+1+strings.IndexByte(needed[len(existing)+1:]+"/", '/')]
 		e := errorAtNode(o.node, p, "%s does not exist in this config, which operation %s needs", missing, o.op)
 		if o.op == "add" && hasListIndex(p) { // the missing parent would contain lists too
 			return e.WithHint("write a strategic merge patch instead, which makes what is missing: %s", FormatAsMergePatch(p, valueAt(o.node, "value")))
@@ -162,7 +162,7 @@ func (o *jsonPatchOp) diagnose(text []byte, cause error) error {
 
 // longestExistingPrefix returns the longest prefix of a JSON pointer that exists in config.
 func longestExistingPrefix(config any, path string) string {
-	have := ""
+	prefix := ""
 	for part := range strings.SplitSeq(strings.TrimPrefix(path, "/"), "/") {
 		if path == "" {
 			return ""
@@ -172,22 +172,22 @@ func longestExistingPrefix(config any, path string) string {
 		case map[string]any:
 			next, ok := c[key]
 			if !ok {
-				return have
+				return prefix
 			}
 			config = next
 		case []any:
 			var index int
 			if _, err := fmt.Sscanf(key, "%d", &index); err != nil || index < 0 || index >= len(c) {
-				return have
+				return prefix
 			}
 			config = c[index]
 		default:
-			return have
+			return prefix
 		}
-		have += "/" + part
+		prefix += "/" + part
 	}
 
-	return have
+	return prefix
 }
 
 func hasListIndex(path string) bool {

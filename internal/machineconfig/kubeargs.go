@@ -67,13 +67,13 @@ func listKubeComponents(c config.Provider, talos string) (all []kubeComponent) {
 
 // componentMinor returns the Kubernetes minor version in a component's image tag, or 0 if the tag has none. Without an image, it
 // returns the default of the Talos version.
-func componentMinor(c config.Provider, part, talos string) int {
+func componentMinor(c config.Provider, component, talos string) int {
 	ref := ""
-	if old := c.RawV1Alpha1(); part == fleet.Proxy && old != nil && old.ClusterConfig != nil && old.ClusterConfig.ProxyConfig != nil {
+	if old := c.RawV1Alpha1(); component == fleet.Proxy && old != nil && old.ClusterConfig != nil && old.ClusterConfig.ProxyConfig != nil {
 		ref = old.ClusterConfig.ProxyConfig.ContainerImage
 	}
 	for _, i := range listComponentImages(c) {
-		if i.component == part {
+		if i.component == component {
 			ref = cmp.Or(i.ref, ref)
 		}
 	}
@@ -151,9 +151,9 @@ func (c *kubeComponent) newProblem(subject, reason, hint string) problem {
 func (c *kubeComponent) hasFlag(name string) bool { return kubeNames()[c.name].has(name, c.minor) }
 
 func (c *kubeComponent) explainUnknownFlag(name string) (reason, hint string) {
-	own := kubeNames()[c.name]
-	reason, hint = own.explainMissing(name, kubernetesV1, c.minor)
-	if own[name] != nil {
+	flags := kubeNames()[c.name]
+	reason, hint = flags.explainMissing(name, kubernetesV1, c.minor)
+	if flags[name] != nil {
 		return reason, hint
 	}
 	for _, other := range fleet.KubernetesComponents() {
@@ -181,14 +181,14 @@ func (c *kubeComponent) pluginProblems(flags map[string][]string) (out []problem
 
 	plugins := kubeNames()[pluginKind]
 	for _, name := range slices.Concat(enabled, disabled) {
-		switch what := "admission plugin " + name; {
+		switch subject := "admission plugin " + name; {
 		case name == "" || name != strings.TrimSpace(name):
 			out = append(out, c.newProblem("argument disable-admission-plugins", "its list has a space or an empty item", "write the names with only a comma between them"))
 		case !plugins.has(name, c.minor):
 			reason, hint := plugins.explainMissing(name, kubernetesV1, c.minor)
-			out = append(out, c.newProblem(what, reason, hint))
+			out = append(out, c.newProblem(subject, reason, hint))
 		case slices.Contains(enabled, name) && slices.Contains(disabled, name):
-			out = append(out, c.newProblem(what, "it is both enabled and disabled", "take it out of one list; Talos itself always enables NodeRestriction"))
+			out = append(out, c.newProblem(subject, "it is both enabled and disabled", "take it out of one list; Talos itself always enables NodeRestriction"))
 		}
 	}
 	return out

@@ -20,9 +20,9 @@ func kubeFileWarnings(c config.Provider, talos string) []problem {
 	return checkKubeFiles(c, talos, true)
 }
 
-func checkKubeFiles(c config.Provider, talos string, warnings bool) (out []problem) {
+func checkKubeFiles(c config.Provider, talos string, wantWarnings bool) (out []problem) {
 	for _, f := range kubeschema.Check(c, talos) {
-		if f.Warning == warnings {
+		if f.Warning == wantWarnings {
 			out = append(out, problem{f.Text, f.Hint})
 		}
 	}
@@ -43,9 +43,9 @@ func lintWithGuessedVariables(in *Input, guessed []string) []schema.Finding {
 			continue
 		}
 		in.Variables[name] = kubeschema.Unknown
-		left := newRenderer().lint(in)
-		if len(findingsNotIn(left, found)) > 0 && !slices.ContainsFunc(findingsNotIn(found, left), isError) {
-			found = left
+		remaining := newRenderer().lint(in)
+		if len(findingsNotIn(remaining, found)) > 0 && !slices.ContainsFunc(findingsNotIn(found, remaining), isError) {
+			found = remaining
 			continue
 		}
 		in.Variables[name] = guess
@@ -53,9 +53,9 @@ func lintWithGuessedVariables(in *Input, guessed []string) []schema.Finding {
 	return found
 }
 
-// findingsNotIn returns the findings whose message does not occur in list.
-func findingsNotIn(list, findings []schema.Finding) []schema.Finding {
+// findingsNotIn returns the findings whose message does not occur in exclude.
+func findingsNotIn(exclude, findings []schema.Finding) []schema.Finding {
 	return slices.DeleteFunc(slices.Clone(findings), func(f schema.Finding) bool {
-		return slices.ContainsFunc(list, func(l schema.Finding) bool { return l.Message == f.Message })
+		return slices.ContainsFunc(exclude, func(l schema.Finding) bool { return l.Message == f.Message })
 	})
 }

@@ -31,8 +31,8 @@ func (c *kubeComponent) gateProblems(flags map[string][]string) []problem {
 		maps.Copy(gates, given)
 	}
 
-	emulated, wrong := c.emulatedMinor(flags["emulated-version"])
-	out = append(out, wrong...)
+	emulated, versionProblems := c.emulatedMinor(flags["emulated-version"])
+	out = append(out, versionProblems...)
 	for name, on := range gates {
 		if reason, hint := c.checkGate(name, on, emulated); reason != "" {
 			out = append(out, c.newProblem("feature gate "+name, reason, hint))

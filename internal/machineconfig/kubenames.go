@@ -68,9 +68,9 @@ var kubeNames = sync.OnceValue(func() map[string]nameTable {
 func isKnownMinor(minor int) bool { return kubeNames()[fleet.Kubelet].has("help", minor) }
 
 func (t nameTable) lookup(name string, minor int) (nameSpec, bool) {
-	for _, l := range t[name] {
-		if l.first <= minor && minor <= l.last {
-			return l, true
+	for _, spec := range t[name] {
+		if spec.first <= minor && minor <= spec.last {
+			return spec, true
 		}
 	}
 	return nameSpec{}, false
@@ -90,7 +90,7 @@ func (t nameTable) names(minor int) []string {
 func (t nameTable) checkValue(name, value string, minor int) (reason, hint string) {
 	var err error
 	var want string
-	switch l, _ := t.lookup(name, minor); l.valueType {
+	switch spec, _ := t.lookup(name, minor); spec.valueType {
 	case "bool":
 		_, err = strconv.ParseBool(value)
 		want, hint = "a boolean", `write "true" or "false"`
@@ -124,13 +124,13 @@ var kubernetesV1, etcdV3 = product{"Kubernetes", 1}, product{"etcd", 3}
 func (p product) version(minor int) string { return fmt.Sprintf("%s v%d.%d", p.name, p.major, minor) }
 
 // explainMissing returns why a minor version lacks a name and what to use instead.
-func (t nameTable) explainMissing(name string, of product, minor int) (reason, hint string) {
-	for _, l := range slices.Backward(t[name]) {
-		if l.last >= minor {
+func (t nameTable) explainMissing(name string, prod product, minor int) (reason, hint string) {
+	for _, spec := range slices.Backward(t[name]) {
+		if spec.last >= minor {
 			continue
 		}
-		reason = of.version(l.last+1) + " has removed it"
-		if l.enabled && l.stage == "ga" {
+		reason = prod.version(spec.last+1) + " has removed it"
+		if spec.enabled && spec.stage == "ga" {
 			return reason, "leave it out: the feature is on without it"
 		}
 		if stable := strings.TrimPrefix(name, "experimental-"); t.has(stable, minor) {
@@ -139,14 +139,14 @@ func (t nameTable) explainMissing(name string, of product, minor int) (reason, h
 		return reason, "leave it out"
 	}
 	if spans := t[name]; len(spans) > 0 {
-		version := of.version(spans[0].first)
+		version := prod.version(spans[0].first)
 		return "it only comes with " + version, "leave it out now, and add it after the upgrade to " + version
 	}
 	if bare := strings.TrimLeft(name, "-"); bare != name && t.has(bare, minor) {
 		return "Talos adds the dashes itself", "write " + bare
 	}
 	if near := fleet.SimilarWords(name, t.names(minor)); len(near) > 0 {
-		return of.name + " does not know it", "write " + strings.Join(near, " or ")
+		return prod.name + " does not know it", "write " + strings.Join(near, " or ")
 	}
-	return of.name + " does not know it", "leave it out"
+	return prod.name + " does not know it", "leave it out"
 }

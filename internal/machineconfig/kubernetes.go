@@ -82,11 +82,11 @@ func NextKubernetes(from, to string) string {
 // supports. It returns "" if current is too new.
 func MinKubernetesForTalos(talosVersion, current string) string {
 	newest := DefaultKubernetesFor(talosVersion)
-	for at := current; ; at = NextKubernetes(at, newest) {
-		if CheckVersions(talosVersion, at) == nil {
-			return at
+	for version := current; ; version = NextKubernetes(version, newest) {
+		if CheckVersions(talosVersion, version) == nil {
+			return version
 		}
-		if !IsOlder(at, newest) {
+		if !IsOlder(version, newest) {
 			return ""
 		}
 	}
@@ -94,18 +94,18 @@ func MinKubernetesForTalos(talosVersion, current string) string {
 
 // CheckKubernetesRollback rejects an older minor version once an upgrade has started to move the API servers to a newer one.
 func CheckKubernetesRollback(c fleet.Cluster, version string) error {
-	if begun := c.KubernetesUpgrade.Version; IsNewerMinor(begun, version) {
-		return fleet.Errorf(fleet.Refused, "%s is on its way to Kubernetes %s already, and cannot go back to an older minor", c.Name, begun).
+	if started := c.KubernetesUpgrade.Version; IsNewerMinor(started, version) {
+		return fleet.Errorf(fleet.Refused, "%s is on its way to Kubernetes %s already, and cannot go back to an older minor", c.Name, started).
 			WithHint("go on: %s", fleet.Command("cluster kubernetes", c.Name))
 	}
 	return nil
 }
 
-// applyAheadVersion sets the image tags of the components that an upgrade has already moved to in.Ahead.Version. It runs after
+// applyPartialUpgrade sets the image tags of the components that an upgrade has already moved to in.Ahead.Version. It runs after
 // the user's patches, so images keep their registry and name.
-func (in *Input) applyAheadVersion(d *documents) {
-	bump := func(part string, image *string) {
-		if in.Ahead.HasComponent(part) && ImageVersion(*image) == in.KubernetesVersion {
+func (in *Input) applyPartialUpgrade(d *documents) {
+	bump := func(component string, image *string) {
+		if in.Ahead.HasComponent(component) && ImageVersion(*image) == in.KubernetesVersion {
 			*image = strings.Replace(*image, ":"+in.KubernetesVersion, ":"+in.Ahead.Version, 1)
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-func TestImagesOfKubernetesSayTheirVersion(t *testing.T) {
+func TestImageVersionIsReadFromTheTag(t *testing.T) {
 	for image, want := range map[string]string{
 		"registry.k8s.io/kube-apiserver:v1.36.3":        "v1.36.3",
 		"ghcr.io/siderolabs/kubelet:v1.36.3-slim":       "v1.36.3",
@@ -21,7 +21,7 @@ func TestImagesOfKubernetesSayTheirVersion(t *testing.T) {
 	}
 }
 
-func TestTheWayToALaterKubernetesIsMinorByMinor(t *testing.T) {
+func TestKubernetesIsUpgradedMinorByMinor(t *testing.T) {
 	for _, way := range [][3]string{
 		{"v1.36.3", "v1.37.0", "v1.37.0"},
 		{"v1.36.3", "v1.36.4", "v1.36.4"},

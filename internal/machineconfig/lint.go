@@ -28,8 +28,8 @@ func Lint(text []byte, talosVersion string, allPatches ...Patch) []schema.Findin
 // An empty kubernetesVersion means the default of talosVersion. allPatches is the set of patches that apply together, including
 // text; findings that disappear in that combination are dropped.
 func LintWithKubernetes(text []byte, talosVersion, kubernetesVersion string, allPatches ...Patch) []schema.Finding {
-	if is := LintFileType(text); is != nil {
-		return is
+	if wrongType := LintFileType(text); wrongType != nil {
+		return wrongType
 	}
 	found := schema.Lint(text, talosVersion)
 	if _, err := parseContract(talosVersion); err != nil || slices.ContainsFunc(found, isError) {
@@ -64,15 +64,15 @@ func LintFileType(text []byte) []schema.Finding {
 // LintUpgrade returns the findings for toTalos that do not occur for fromTalos. A Talos upgrade keeps the Kubernetes version, so
 // an empty kubernetes means the default of fromTalos, provided that toTalos supports it.
 func LintUpgrade(text []byte, fromTalos, toTalos, kubernetes string) []schema.Finding {
-	if is := LintFileType(text); is != nil {
-		return is
+	if wrongType := LintFileType(text); wrongType != nil {
+		return wrongType
 	}
-	if kept := DefaultKubernetesFor(fromTalos); kubernetes == "" && CheckVersions(toTalos, kept) == nil {
-		kubernetes = kept
+	if fromDefault := DefaultKubernetesFor(fromTalos); kubernetes == "" && CheckVersions(toTalos, fromDefault) == nil {
+		kubernetes = fromDefault
 	}
-	now := LintWithKubernetes(text, fromTalos, kubernetes)
+	existing := LintWithKubernetes(text, fromTalos, kubernetes)
 	return slices.DeleteFunc(LintWithKubernetes(text, toTalos, kubernetes), func(f schema.Finding) bool {
-		return slices.ContainsFunc(now, func(n schema.Finding) bool {
+		return slices.ContainsFunc(existing, func(n schema.Finding) bool {
 			return n.Line == f.Line && n.Column == f.Column && n.Problem == f.Problem && n.Path == f.Path && n.Severity == f.Severity
 		})
 	})
@@ -124,8 +124,8 @@ func lintPatches(talos, kubernetes string, patches ...Patch) (found []schema.Fin
 		var guessed []string
 		for _, p := range patches {
 			in.Patches = append(in.Patches, p)
-			values, open := SampleValues(p.Text, nil, in.KubernetesVersion)
-			guessed = append(guessed, open...)
+			values, names := SampleValues(p.Text, nil, in.KubernetesVersion)
+			guessed = append(guessed, names...)
 			for name, value := range values {
 				if variableName.MatchString(name) { // other names cannot have a value
 					in.Variables[name] = value
@@ -154,22 +154,22 @@ func lintPatches(talos, kubernetes string, patches ...Patch) (found []schema.Fin
 func isWrongRoleError(text string) bool {
 	return slices.ContainsFunc([]string{
 		"control plane machines", "non-controlplane nodes", "does not exist in this config", "nothing of this name to delete",
-	}, func(said string) bool { return strings.Contains(text, said) })
+	}, func(phrase string) bool { return strings.Contains(text, phrase) })
 }
 
 // anyNode stands in for the server during linting. It counts as running, because more checks apply to a node that has joined.
 var anyNode = Node{Joined: true}
 
 // lint returns the errors that prevent rendering, or else the warnings that apply on any node.
-func (m *renderer) lint(in *Input) (found []schema.Finding) {
-	k, err := m.newRendering(in, sha256.Sum256(in.Secrets))
+func (rd *renderer) lint(in *Input) (found []schema.Finding) {
+	r, err := rd.newRendering(in, sha256.Sum256(in.Secrets))
 	if err != nil {
 		return []schema.Finding{errorToFinding(err)}
 	}
-	ctx, d := context.Background(), k.baseDocuments()
-	for i, s := range k.steps {
+	ctx, d := context.Background(), r.baseDocuments()
+	for i, s := range r.steps {
 		if err := s.apply(d); err != nil {
-			err = k.diagnoseStepError(ctx, false, i, err)
+			err = r.diagnoseStepError(ctx, false, i, err)
 			return []schema.Finding{errorToFinding(err)}
 		}
 	}
@@ -177,17 +177,17 @@ func (m *renderer) lint(in *Input) (found []schema.Finding) {
 	if err != nil {
 		return []schema.Finding{errorToFinding(err)}
 	}
-	problems, severity := k.lintProblems(c)
+	problems, severity := r.lintProblems(c)
 	for _, p := range problems {
-		err, _ := k.blame(ctx, p)
-		f := errorToFinding(err.WithHint("%s", k.withSearchLimitNote(err.Hint)))
+		err, _ := r.blameProblem(ctx, p)
+		f := errorToFinding(err.WithHint("%s", r.withSearchLimitNote(err.Hint)))
 		f.Severity = severity
 		found = append(found, f)
 	}
 	return found
 }
 
-// lintProblems returns the errors of a config, or its warnings if there are no errors. In the second case it sets k.node, so
+// lintProblems returns the errors of a config, or its warnings if there are no errors. In the second case it sets r.node, so
 // that later searches look for warnings.
 func (r *rendering) lintProblems(c config.Provider) ([]problem, schema.Severity) {
 	if problems := r.problems(c); len(problems) > 0 {
@@ -205,30 +205,30 @@ func lintCompleteConfig(text []byte, talos string) (found []schema.Finding) {
 		return []schema.Finding{errorToFinding(err)}
 	}
 
-	k := &rendering{renderer: newRenderer(), in: &Input{TalosVersion: talos}}
-	if k.contract, err = parseContract(talos); err != nil {
+	r := &rendering{renderer: newRenderer(), in: &Input{TalosVersion: talos}}
+	if r.contract, err = parseContract(talos); err != nil {
 		return nil
 	}
-	read := k.loadPatch(string(text))
-	problems, severity := k.lintProblems(c)
+	parsed := r.loadPatch(string(text))
+	problems, severity := r.lintProblems(c)
 	for _, p := range problems {
-		at, hint := &schema.Finding{Line: 1, Column: 1}, p.hint
-		if read.err == nil && read.static != nil {
-			node, path := k.findCulprit(context.Background(), &userPatch{Patch: Patch{Text: string(text)}}, read.static, p.text, func(part *expandedPatch, strict bool) bool {
+		pos, hint := &schema.Finding{Line: 1, Column: 1}, p.hint
+		if parsed.err == nil && parsed.static != nil {
+			node, path := r.findCulprit(context.Background(), &userPatch{Patch: Patch{Text: string(text)}}, parsed.static, p.text, func(part *expandedPatch, strict bool) bool {
 				d := documents{}
 				for _, doc := range part.merge {
 					d.list = append(d.list, document{Document: doc})
 				}
-				left, err := d.toProvider()
+				partial, err := d.toProvider()
 				if err != nil {
 					return false
 				}
-				return isSolved(p, problems, k.problems(left), strict)
+				return isSolved(p, problems, r.problems(partial), strict)
 			})
-			at = &schema.Finding{Line: node.Line, Column: node.Column, Path: path}
+			pos = &schema.Finding{Line: node.Line, Column: node.Column, Path: path}
 		}
 		found = append(found, schema.Finding{
-			Line: at.Line, Column: at.Column, Path: at.Path, Severity: severity, Problem: schema.WrongValue, Message: p.text, Hint: hint,
+			Line: pos.Line, Column: pos.Column, Path: pos.Path, Severity: severity, Problem: schema.WrongValue, Message: p.text, Hint: hint,
 		})
 	}
 
@@ -237,8 +237,8 @@ func lintCompleteConfig(text []byte, talos string) (found []schema.Finding) {
 
 func errorToFinding(err error) schema.Finding {
 	f := schema.Finding{Line: 1, Column: 1, Severity: schema.Error, Problem: schema.WrongValue, Message: err.Error(), Hint: fleet.HintOf(err)}
-	if places := fleet.LocationsOf(err); len(places) > 0 && places[0].Line > 0 {
-		f.Line, f.Column, f.Path, f.Message = places[0].Line, max(places[0].Column, 1), places[0].Path, places[0].Reason
+	if locations := fleet.LocationsOf(err); len(locations) > 0 && locations[0].Line > 0 {
+		f.Line, f.Column, f.Path, f.Message = locations[0].Line, max(locations[0].Column, 1), locations[0].Path, locations[0].Reason
 	}
 	if path, rest, found := strings.Cut(f.Message, ": "); f.Path == "" && found && !strings.ContainsAny(path, " /") { // the library's messages start with the field
 		f.Path, f.Message = path, rest

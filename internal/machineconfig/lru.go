@@ -52,9 +52,9 @@ func (l *lru[K, V]) put(key K, value V, weight int64) {
 }
 
 func (l *lru[K, V]) evict(e *list.Element) {
-	w := l.recent.Remove(e).(*lruEntry[K, V])
-	delete(l.byKey, w.key)
-	l.weight -= w.weight
+	entry := l.recent.Remove(e).(*lruEntry[K, V])
+	delete(l.byKey, entry.key)
+	l.weight -= entry.weight
 }
 
 func (l *lru[K, V]) size() (entries int, weight int64) {

@@ -32,13 +32,13 @@ type Input struct {
 	InstallDisk       string // see fleet.Assignment; empty if the disk has no stable identity
 	EphemeralDisk     string // see fleet.Assignment
 	// SelfInstall means that the manager writes no image. Talos boots in memory and installs itself to the disk named in the config.
-	SelfInstall    bool
-	FixedName      bool // the node name must equal the variable hostname
-	SkipValidation bool // render even if a node would reject the config or fail with it
-	KubeSpan       bool
-	Patches        []Patch                        // applied in order; later patches win
-	PatchSources   map[string]fleet.PatchLocation // layer and patch for each patch name; may be incomplete
-	Variables      Variables
+	SelfInstall     bool
+	EnforceNodeName bool // the node name must equal the variable hostname
+	SkipValidation  bool // render even if a node would reject the config or fail with it
+	KubeSpan        bool
+	Patches         []Patch                        // applied in order; later patches win
+	PatchSources    map[string]fleet.PatchLocation // layer and patch for each patch name; may be incomplete
+	Variables       Variables
 }
 
 // Patch is a named strategic merge or RFC 6902 patch, in YAML or JSON.
@@ -62,8 +62,8 @@ func loadConfig(text []byte) (config.Provider, error) {
 func loadBundle(text []byte) (*secrets.Bundle, error) {
 	bundle, err := parseBundle(text)
 	if err != nil {
-		if is := incoming.CheckSecretsFileType(text); is != nil {
-			return nil, is
+		if typeErr := incoming.CheckSecretsFileType(text); typeErr != nil {
+			return nil, typeErr
 		}
 		return nil, fleet.Errorf(fleet.Invalid, "secrets bundle: %s", stripYAMLValues(err.Error())).
 			WithHint("it must be what `talosctl gen secrets` writes")

@@ -22,7 +22,7 @@ var conflictWords = regexp.MustCompile(`(?i)already (set|configured) in.*|\bv1al
 func findMentionedField(docs []*yaml.Node, problem string) (*yaml.Node, string) {
 	squash := func(s string) string { return strings.ToLower(strings.ReplaceAll(s, " ", "")) }
 	words := squash(conflictWords.ReplaceAllString(problem, "|"))
-	found, at, bestFit, bestLength := docs[0], "", 0, 0
+	found, foundPath, bestFit, bestLength := docs[0], "", 0, 0
 
 	var walk func(n *yaml.Node, path string)
 	walk = func(n *yaml.Node, path string) {
@@ -39,7 +39,7 @@ func findMentionedField(docs []*yaml.Node, problem string) (*yaml.Node, string) 
 				fit = matchByName
 			}
 			if fit > bestFit || fit == bestFit && (fit == matchByName || length > bestLength) { // among names, the innermost comes last
-				found, at, bestFit, bestLength = key, p, fit, length
+				found, foundPath, bestFit, bestLength = key, p, fit, length
 			}
 			walk(value, p)
 		}
@@ -47,7 +47,7 @@ func findMentionedField(docs []*yaml.Node, problem string) (*yaml.Node, string) 
 	for _, doc := range docs {
 		walk(doc, "")
 	}
-	return found, at
+	return found, foundPath
 }
 
 // mentionsPath reports whether text contains path, other than as the prefix of a longer name.

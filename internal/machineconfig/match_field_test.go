@@ -7,7 +7,7 @@ import (
 )
 
 // If several fields conflict with one document, no single field is the cause, so Talos' message decides.
-func TestTheLineIsThatOfTheFieldWhichTalosNames(t *testing.T) {
+func TestErrorPointsToTheFieldTalosNames(t *testing.T) {
 	const (
 		scheduling = "cluster:\n  allowSchedulingOnControlPlanes: true\n"
 		nodeIP     = "machine:\n  kubelet:\n    nodeIP: {}\n"

@@ -66,8 +66,8 @@ func mergeInto(left, right any) error {
 	return runMergeSafely(func() error { return merge.Merge(left, right) })
 }
 
-// Apply calls configpatcher.Apply and turns its panics into errors.
-func Apply(to configpatcher.Input, patches []configpatcher.Patch) (out configpatcher.Output, err error) {
+// ApplySafely calls configpatcher.Apply and turns its panics into errors.
+func ApplySafely(to configpatcher.Input, patches []configpatcher.Patch) (out configpatcher.Output, err error) {
 	err = runMergeSafely(func() (err error) {
 		out, err = configpatcher.Apply(to, patches)
 		return err

@@ -41,15 +41,15 @@ type checkOutcome struct {
 }
 
 // check runs all node-specific checks on a valid config.
-func (n *Node) check(c config.Provider, in *Input) (j checkOutcome) {
-	j.add(n.checkSubnets(c))
-	j.add(n.checkFirewall(c))
-	j.warnings = append(j.warnings, n.uplinkWarnings(c, in)...)
-	j.add(n.checkVolumes(c, in))
-	j.warnings = append(j.warnings, n.workerWarnings(c, in.TalosVersion)...)
-	j.warnings = append(j.warnings, kubeFileWarnings(c, in.TalosVersion)...)
-	j.warnings = append(j.warnings, kubeArgumentWarnings(c, in.TalosVersion)...)
-	return j
+func (n *Node) check(c config.Provider, in *Input) (outcome checkOutcome) {
+	outcome.add(n.checkSubnets(c))
+	outcome.add(n.checkFirewall(c))
+	outcome.warnings = append(outcome.warnings, n.uplinkWarnings(c, in)...)
+	outcome.add(n.checkVolumes(c, in))
+	outcome.warnings = append(outcome.warnings, n.workerWarnings(c, in.TalosVersion)...)
+	outcome.warnings = append(outcome.warnings, kubeFileWarnings(c, in.TalosVersion)...)
+	outcome.warnings = append(outcome.warnings, kubeArgumentWarnings(c, in.TalosVersion)...)
+	return outcome
 }
 
 func (o *checkOutcome) add(other checkOutcome) {
@@ -75,30 +75,30 @@ type Finding struct {
 func (f Finding) Unwrap() error { return f.error }
 
 // CheckForNode renders a config and checks it against a node. It returns the same errors as RenderContext.
-func (c *Cache) CheckForNode(ctx context.Context, in Input, node Node) (v CheckResult, err error) {
-	var j checkOutcome
-	if v.YAML, j, err = c.renderAndCheck(ctx, in, node, false); err != nil {
-		return v, err
+func (c *Cache) CheckForNode(ctx context.Context, in Input, node Node) (result CheckResult, err error) {
+	var outcome checkOutcome
+	if result.YAML, outcome, err = c.renderAndCheck(ctx, in, node, false); err != nil {
+		return result, err
 	}
-	for _, p := range j.refusals {
-		v.Refusals = append(v.Refusals, Finding{c.locate(ctx, &in, &node, p), p.text})
+	for _, p := range outcome.refusals {
+		result.Refusals = append(result.Refusals, Finding{c.locateProblem(ctx, &in, &node, p), p.text})
 	}
-	for _, p := range j.warnings {
-		v.Warnings = append(v.Warnings, Finding{c.locate(ctx, &in, &node, p), p.text})
+	for _, p := range outcome.warnings {
+		result.Warnings = append(result.Warnings, Finding{c.locateProblem(ctx, &in, &node, p), p.text})
 	}
-	v.Warnings = append(v.Warnings, c.renderer.patchWarnings(&in)...)
-	return v, ctx.Err()
+	result.Warnings = append(result.Warnings, c.renderer.patchWarnings(&in)...)
+	return result, ctx.Err()
 }
 
 // CheckForNodeQuick is like CheckForNode for callers that hold a lock. It omits warnings and the locations of refusals, and
 // returns the same errors as RenderQuick.
-func (c *Cache) CheckForNodeQuick(in Input, node Node) (v CheckResult, err error) {
-	var j checkOutcome
-	v.YAML, j, err = c.renderAndCheck(context.Background(), in, node, true)
-	for _, p := range j.refusals {
-		v.Refusals = append(v.Refusals, Finding{errors.New(p.text), p.text})
+func (c *Cache) CheckForNodeQuick(in Input, node Node) (result CheckResult, err error) {
+	var outcome checkOutcome
+	result.YAML, outcome, err = c.renderAndCheck(context.Background(), in, node, true)
+	for _, p := range outcome.refusals {
+		result.Refusals = append(result.Refusals, Finding{errors.New(p.text), p.text})
 	}
-	return v, err
+	return result, err
 }
 
 // checkKey holds all inputs of Node.check.
@@ -114,27 +114,27 @@ func (c *Cache) renderAndCheck(ctx context.Context, in Input, node Node, quick b
 		return nil, checkOutcome{}, err
 	}
 	key := checkKey{r.key, sha256.Sum256(facts)}
-	if j, ok := c.checkResults.get(key); ok {
-		return r.text, j, nil
+	if outcome, ok := c.checkResults.get(key); ok {
+		return r.text, outcome, nil
 	}
 
 	if r.config == nil { // the text came from the cache
-		if r.config, err = c.renderer.assemble(&in); err != nil {
+		if r.config, err = c.renderer.buildProvider(&in); err != nil {
 			return nil, checkOutcome{}, err
 		}
 	}
-	j := node.check(r.config, &in)
-	c.checkResults.put(key, j, entryOverhead*int64(1+len(j.all())))
-	return r.text, j, nil
+	outcome := node.check(r.config, &in)
+	c.checkResults.put(key, outcome, entryOverhead*int64(1+len(outcome.all())))
+	return r.text, outcome, nil
 }
 
-// assemble rebuilds the config object of an input that is known to render.
-func (m *renderer) assemble(in *Input) (config.Provider, error) {
-	k, err := m.newRendering(in, sha256.Sum256(in.Secrets))
+// buildProvider rebuilds the config object of an input that is known to render.
+func (rd *renderer) buildProvider(in *Input) (config.Provider, error) {
+	r, err := rd.newRendering(in, sha256.Sum256(in.Secrets))
 	if err != nil {
 		return nil, err
 	}
-	d, err := k.applyUpTo(k.userStepsEnd(), nil)
+	d, err := r.applyUpTo(r.userStepsEnd(), nil)
 	if err != nil {
 		return nil, err
 	}
@@ -147,22 +147,22 @@ type causeKey struct {
 	patch   Patch
 }
 
-// locate returns an error with the patch, line and field that cause a problem. The search renders the config many times, so its
+// locateProblem returns an error with the patch, line and field that cause a problem. The search renders the config many times, so its
 // result is cached for all servers with the same problem and patch.
-func (c *Cache) locate(ctx context.Context, in *Input, node *Node, p problem) error {
+func (c *Cache) locateProblem(ctx context.Context, in *Input, node *Node, p problem) error {
 	for _, patch := range append(slices.Clone(in.Patches), Patch{}) {
 		if err, ok := c.causes.get(causeKey{p, patch}); ok {
 			return err
 		}
 	}
 
-	k, err := c.renderer.newRendering(in, sha256.Sum256(in.Secrets))
+	r, err := c.renderer.newRendering(in, sha256.Sum256(in.Secrets))
 	if err != nil {
 		return err
 	}
-	k.node = node
-	found, patch := k.blame(ctx, p)
-	found = k.redactError(found)
+	r.node = node
+	found, patch := r.blameProblem(ctx, p)
+	found = r.redactError(found)
 	if ctx.Err() == nil {
 		c.causes.put(causeKey{p, patch}, found, int64(len(patch.Text))+entryOverhead)
 	}
@@ -170,12 +170,12 @@ func (c *Cache) locate(ctx context.Context, in *Input, node *Node, p problem) er
 }
 
 // patchWarnings reports patch values that Talos interprets differently than they appear.
-func (m *renderer) patchWarnings(in *Input) (all []Finding) {
-	k := rendering{renderer: m, in: in}
+func (rd *renderer) patchWarnings(in *Input) (all []Finding) {
+	r := rendering{renderer: rd, in: in}
 	for _, p := range in.Patches {
-		for _, f := range k.loadPatch(p.Text).warnings {
+		for _, f := range r.loadPatch(p.Text).warnings {
 			found := findingToError(f, nil)
-			err := fleet.Errorf(fleet.Invalid, "%s: %s", p.Name, found).WithHint("%s", found.Hint).WithLocations(k.errorPlaces(step{name: p.Name}, found)...)
+			err := fleet.Errorf(fleet.Invalid, "%s: %s", p.Name, found).WithHint("%s", found.Hint).WithLocations(r.errorLocations(step{name: p.Name}, found)...)
 			all = append(all, Finding{err, f.Message})
 		}
 	}

@@ -57,7 +57,7 @@ func (c nodeCheckCase) run(t *testing.T, cache *Cache) string {
 		if c.dhcpAddress != "" {
 			addresses = append(addresses, netip.MustParseAddr(c.dhcpAddress))
 		}
-		node.Observed = new(Observe(running, c.talos, addresses, c.ownedTaints))
+		node.Observed = new(ObservedFromConfig(running, c.talos, addresses, c.ownedTaints))
 	}
 
 	v, err := cache.CheckForNode(t.Context(), with(c.patches), node)
@@ -77,14 +77,14 @@ func (c nodeCheckCase) run(t *testing.T, cache *Cache) string {
 func runNodeCheckCases(t *testing.T, all []nodeCheckCase) {
 	t.Helper()
 	cache := NewCache(1 << 20)
-	for _, j := range all {
-		got := j.run(t, cache)
-		if lines := strings.Count(got, "\n"); lines != min(len(j.want), 1) {
-			t.Errorf("%s: %d findings:\n%s", j.name, lines, got)
+	for _, tc := range all {
+		got := tc.run(t, cache)
+		if lines := strings.Count(got, "\n"); lines != min(len(tc.want), 1) {
+			t.Errorf("%s: %d findings:\n%s", tc.name, lines, got)
 		}
-		for _, want := range j.want {
+		for _, want := range tc.want {
 			if !strings.Contains(got, want) {
-				t.Errorf("%s: no %q in:\n%s", j.name, want, got)
+				t.Errorf("%s: no %q in:\n%s", tc.name, want, got)
 			}
 		}
 	}
@@ -138,7 +138,7 @@ func TestSubnetsWithoutAnAddressOfTheNodeAreFound(t *testing.T) {
 }
 
 func TestANodeWithAnUnknownDocumentKeepsItsAddresses(t *testing.T) {
-	seen := Observe([]byte("apiVersion: v1alpha1\nkind: FutureConfig\n"), "v1.15.0", []netip.Addr{netip.MustParseAddr("10.0.0.5")}, nil)
+	seen := ObservedFromConfig([]byte("apiVersion: v1alpha1\nkind: FutureConfig\n"), "v1.15.0", []netip.Addr{netip.MustParseAddr("10.0.0.5")}, nil)
 	if fmt.Sprint(seen.Addresses) != "[10.0.0.5]" {
 		t.Errorf("got %+v", seen)
 	}

@@ -10,10 +10,10 @@ import (
 )
 
 // problems returns the errors in a finished config: settings that a node would reject or fail with, and a wrong node name. If
-// there are none and k.node is set, it returns the problems specific to that node.
+// there are none and r.node is set, it returns the problems specific to that node.
 func (r *rendering) problems(c config.Provider) []problem {
 	all := validationProblems(c, r.in.TalosVersion)
-	if r.in.FixedName && c.CompleteForBoot() {
+	if r.in.EnforceNodeName && c.CompleteForBoot() {
 		all = append(all, r.in.nameProblems(c)...)
 	}
 	all = append(all, r.in.upgradeProblems(c)...)

@@ -7,7 +7,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-func TestPatchesLeaveANodeItsName(t *testing.T) {
+func TestPatchesCannotRenameANode(t *testing.T) {
 	const (
 		document = "apiVersion: v1alpha1\nkind: HostnameConfig\n"
 		old, now = "v1.11.6", "v1.14.1"
@@ -34,7 +34,7 @@ func TestPatchesLeaveANodeItsName(t *testing.T) {
 		{"an FQDN", old, fleet.Worker, "machine: {network: {hostname: worker-1.example.com}, kubelet: {registerWithFQDN: true}}", "registerWithFQDN"},
 	} {
 		in := newInput(t, tc.talos, DefaultKubernetesFor(tc.talos), tc.role)
-		in.FixedName, in.Patches = true, []Patch{{"name", tc.patch}}
+		in.EnforceNodeName, in.Patches = true, []Patch{{"name", tc.patch}}
 		_, err := Render(in)
 		if (err == nil) != (tc.refusal == "") || err != nil && (!strings.Contains(err.Error(), tc.refusal) || !strings.Contains(err.Error(), "name: line")) {
 			t.Errorf("%s: %v, want %q", tc.why, err, tc.refusal)

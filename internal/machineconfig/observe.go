@@ -14,16 +14,16 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Observe combines a node's addresses and taints with its running config and Talos version. ownedTaints holds the keys of the
+// ObservedFromConfig combines a node's addresses and taints with its running config and Talos version. ownedTaints holds the keys of the
 // taints that Talos has set in Kubernetes; if it is nil, all taints in the config count as set.
-func Observe(running []byte, version string, addresses []netip.Addr, ownedTaints []string) (o fleet.Observed) {
-	var written []netip.Addr
+func ObservedFromConfig(running []byte, version string, addresses []netip.Addr, ownedTaints []string) (o fleet.Observed) {
+	var static []netip.Addr
 	if c, err := loadConfig(running); err == nil && c.Machine() != nil { // a newer Talos may run documents unknown to the library
 		o = fleet.Observed{AddressSources: addressSources(c), Taints: configuredTaints(c), JoinTaints: slices.Sorted(maps.Keys(registeredTaints(c, version)))}
-		written = staticAddresses(c)
+		static = staticAddresses(c)
 	}
 	for _, a := range addresses {
-		if !slices.Contains(written, a) {
+		if !slices.Contains(static, a) {
 			o.Addresses = append(o.Addresses, a.String())
 		}
 	}

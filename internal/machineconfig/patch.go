@@ -56,19 +56,19 @@ func (p *parsedPatch) expand(v Variables) (*expandedPatch, error) {
 		return nil, err
 	}
 	if types := p.types.Load(); types != nil {
-		if f, ok := decodeKnownTypes(nodes, *types); ok {
-			return f, nil
+		if expanded, ok := decodeKnownTypes(nodes, *types); ok {
+			return expanded, nil
 		}
 	}
-	f, err := loadPatchNodes(nodes)
-	if err == nil && p.fixedKeys && len(f.merge) == len(nodes) {
-		types := make([]reflect.Type, len(f.merge))
-		for i, d := range f.merge {
+	expanded, err := loadPatchNodes(nodes)
+	if err == nil && p.fixedKeys && len(expanded.merge) == len(nodes) {
+		types := make([]reflect.Type, len(expanded.merge))
+		for i, d := range expanded.merge {
 			types[i] = reflect.TypeOf(d).Elem()
 		}
 		p.types.Store(&types)
 	}
-	return f, err
+	return expanded, err
 }
 
 // hasDynamicKeys reports whether the keys of a document may differ between servers, or whether it deletes something.
@@ -87,22 +87,22 @@ func hasDynamicKeys(n *yaml.Node) bool {
 
 // decodeKnownTypes decodes the documents of a strategic merge directly from their nodes. It skips the library's check for
 // unknown keys, which the same keys have already passed. On failure it returns false, and the library reports the error.
-func decodeKnownTypes(nodes []*yaml.Node, types []reflect.Type) (f *expandedPatch, ok bool) {
+func decodeKnownTypes(nodes []*yaml.Node, types []reflect.Type) (expanded *expandedPatch, ok bool) {
 	defer func() {
 		if recover() != nil {
-			f, ok = nil, false
+			expanded, ok = nil, false
 		}
 	}()
-	f = &expandedPatch{nodes: nodes}
+	expanded = &expandedPatch{nodes: nodes}
 	for i, n := range nodes {
 		target := reflect.New(types[i]).Interface()
 		doc, isDocument := target.(config.Document)
 		if !isDocument || n.Decode(target) != nil {
 			return nil, false
 		}
-		f.merge = append(f.merge, doc)
+		expanded.merge = append(expanded.merge, doc)
 	}
-	return f, true
+	return expanded, true
 }
 
 func loadPatchNodes(nodes []*yaml.Node) (*expandedPatch, error) {
@@ -130,25 +130,25 @@ func checkPatchFormat(docs []*yaml.Node) error {
 
 // loadExpandedPatch loads a patch with the library. text must return the YAML form of nodes.
 func loadExpandedPatch(nodes []*yaml.Node, text func() (string, error)) (*expandedPatch, error) {
-	f := &expandedPatch{nodes: nodes}
+	expanded := &expandedPatch{nodes: nodes}
 	if err := checkPatchFormat(nodes); err != nil || len(nodes) == 0 {
-		return f, err
+		return expanded, err
 	}
 	if nodes[0].Kind == yaml.SequenceNode {
 		ops, err := parseJSONPatch(nodes[0])
-		f.ops = ops
-		return f, err
+		expanded.ops = ops
+		return expanded, err
 	}
 	s, err := text()
 	if err != nil {
-		return f, err
+		return expanded, err
 	}
 	p, err := configloader.NewFromBytes([]byte(s), configloader.WithAllowPatchDelete(), configloader.WithNoValidation())
 	if err != nil {
-		return f, diagnoseLoadError(err, s, nodes)
+		return expanded, diagnoseLoadError(err, s, nodes)
 	}
-	f.merge = p.Documents()
-	return f, nil
+	expanded.merge = p.Documents()
+	return expanded, nil
 }
 
 func (p *expandedPatch) apply(d *documents) (err error) {

@@ -106,10 +106,10 @@ func TestNoErrorHoldsASecret(t *testing.T) {
 			return
 		}
 		errors++
-		said := err.Error() + fleet.HintOf(err)
+		phrase := err.Error() + fleet.HintOf(err)
 		for _, s := range secrets {
-			if strings.Contains(said, s[:8]) && strings.Contains(secret, s[:8]) {
-				rt.Fatalf("%q says %q of %q", text, s[:8], said)
+			if strings.Contains(phrase, s[:8]) && strings.Contains(secret, s[:8]) {
+				rt.Fatalf("%q says %q of %q", text, s[:8], phrase)
 			}
 		}
 	})

@@ -30,21 +30,21 @@ func diagnoseRejectedText(cause error, text string) error {
 	}
 	if docs[0].Kind == yaml.SequenceNode {
 		_, err := parseJSONPatch(docs[0])
-		return errorOrCause(err, cause)
+		return errorOrStrippedCause(err, cause)
 	}
 	return firstFatalFinding(schema.Lint([]byte(text), NewestTalos()), diagnoseLoadError(cause, text, docs))
 }
 
-func errorOrCause(err, cause error) error {
+func errorOrStrippedCause(err, cause error) error {
 	if err == nil {
 		return fleet.Errorf(fleet.Invalid, "%s", stripYAMLValues(cause.Error()))
 	}
 	return err
 }
 
-// CheckText rejects text that is neither a machine config nor a patch: invalid YAML, a document unknown to Talos, or a file of
+// CheckConfigOrPatch rejects text that is neither a machine config nor a patch: invalid YAML, a document unknown to Talos, or a file of
 // another tool.
-func CheckText(text []byte) error {
+func CheckConfigOrPatch(text []byte) error {
 	if err := incoming.CheckConfigFileType(text); err != nil {
 		return err
 	}

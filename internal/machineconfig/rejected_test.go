@@ -8,7 +8,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-func TestWhatIsWrongWithAFileIsSaidAtItsPlaceWithoutItsValues(t *testing.T) {
+func TestFileErrorsHaveAPositionAndNoValues(t *testing.T) {
 	const passes = "machine:\n  sysctls: {a: b}\n"
 	many := "version: v1alpha1\nmachine: {type: worker}\n---\napiVersion: v1alpha1\nkind: HostnameConfig\nhostname: x\n"
 	for _, tc := range []struct{ why, config, patch, text, hint string }{
@@ -52,8 +52,8 @@ func TestJSONPatchesThatFollowOneAnotherAreOne(t *testing.T) {
 	}
 }
 
-// Text before and after a patch in its file is not part of the patch.
-func TestPatchFilesKeepTheirEnds(t *testing.T) {
+// A byte order mark, CRLF line endings or JSON syntax must not change a value's trailing newline.
+func TestPatchFileKeepsTrailingNewlinesOfValues(t *testing.T) {
 	const ends = "version: \"\"\nmachine:\n    type: worker\n    token: \"\"\n    certSANs: []\n    files:\n        - content: |\n            a\n          permissions: 0o0\n          path: /a\n          op: \"\"\ncluster: null\n"
 	for _, text := range []string{"\ufeffmachine: {files: [{path: /a, content: \"a\\n\"}]}\n", "machine:\r\n  files:\r\n  - path: /a\r\n    content: |+\r\n      a\r\n", `{"machine":{"files":[{"path":"/a","content":"a\n"}]}}`} {
 		out, err := PatchFile([]byte("machine: {type: worker}\n"), []Patch{{Name: "p", Text: text}, {Name: "short", Text: "machine:"}})
@@ -64,7 +64,7 @@ func TestPatchFilesKeepTheirEnds(t *testing.T) {
 }
 
 // An empty file must not cause new secrets to be generated for a cluster.
-func TestGenerateTakesNothingForSecretsOrVersions(t *testing.T) {
+func TestGenerateRejectsEmptySecretsAndBadVersions(t *testing.T) {
 	for _, tc := range []struct {
 		why, text, hint string
 		o               GenerateOptions
@@ -89,10 +89,10 @@ func TestGenerateTakesNothingForSecretsOrVersions(t *testing.T) {
 
 func TestCheckTextAcceptsOnlyConfigsAndPatches(t *testing.T) {
 	texts := []string{"", "# nothing\n", "machine: {}\n", "cluster: {id: a, secret: b}\n", "- {op: add, path: /machine, value: {}}\n", "apiVersion: v1alpha1\nkind: HostnameConfig\n", "version: v1alpha1\n", "debug: true\n"}
-	if i := slices.IndexFunc(texts, func(s string) bool { return CheckText([]byte(s)) != nil }); i >= 0 {
-		t.Errorf("%q: %v", texts[i], CheckText([]byte(texts[i])))
+	if i := slices.IndexFunc(texts, func(s string) bool { return CheckConfigOrPatch([]byte(s)) != nil }); i >= 0 {
+		t.Errorf("%q: %v", texts[i], CheckConfigOrPatch([]byte(texts[i])))
 	}
-	if err := CheckText([]byte("machine: {}\n---\na: b\n")); err == nil || !strings.HasPrefix(err.Error(), "line 3, column 1: a document with neither") {
+	if err := CheckConfigOrPatch([]byte("machine: {}\n---\na: b\n")); err == nil || !strings.HasPrefix(err.Error(), "line 3, column 1: a document with neither") {
 		t.Error(err)
 	}
 }

@@ -72,22 +72,22 @@ type checkedPatch struct {
 // rendering holds the state of one Render call.
 type rendering struct {
 	*renderer
-	in              *Input
-	node            *Node // the node to check against; nil checks only the config
-	contract        *config.VersionContract
-	base            *baseConfig
-	steps           []step            // built-in patches, user patches, then steps that resolve conflicts with them
-	builtinSteps    int               // number of built-in steps before the user's patches
-	legacyOverrides map[string]string // kinds of documents that a patch replaces with v1alpha1 sections, and that patch
-	searchedBytes   int               // patch text parsed so far in the search for a culprit
+	in               *Input
+	node             *Node // the node to check against; nil checks only the config
+	contract         *config.VersionContract
+	base             *baseConfig
+	steps            []step            // built-in patches, user patches, then steps that resolve conflicts with them
+	numPrePatchSteps int               // number of built-in steps before the user's patches
+	legacyOverrides  map[string]string // kinds of documents that a patch replaces with v1alpha1 sections, and that patch
+	searchedBytes    int               // patch text parsed so far in the search for a culprit
 }
 
-func (m *renderer) newRendering(in *Input, secretsHash Key) (*rendering, error) {
-	k := &rendering{renderer: m, in: in}
-	if err := k.prepare(secretsHash); err != nil {
+func (rd *renderer) newRendering(in *Input, secretsHash Key) (*rendering, error) {
+	r := &rendering{renderer: rd, in: in}
+	if err := r.prepare(secretsHash); err != nil {
 		return nil, fleet.Errorf(fleet.Invalid, "server %s: %s", in.Server, err.Error()).WithHint("%s", fleet.AdviceOf(err))
 	}
-	return k, nil
+	return r, nil
 }
 
 func (r *rendering) prepare(secrets Key) (err error) {
@@ -114,7 +114,7 @@ func (r *rendering) prepare(secrets Key) (err error) {
 		r.steps = append(r.steps, r.newUserStep(Patch{Name: BuiltinPatchPrefix + "EPHEMERAL disk", Text: text}, nil))
 	}
 
-	r.builtinSteps = len(r.steps)
+	r.numPrePatchSteps = len(r.steps)
 	variables := in.Variables.withInput(in)
 	for _, p := range in.Patches {
 		r.steps = append(r.steps, r.newUserStep(p, variables))
@@ -133,8 +133,8 @@ func (in *Input) formVersion() string {
 	return in.Form
 }
 
-func (m *renderer) render(in *Input, secretsHash Key) ([]byte, error) {
-	r, err := m.renderContext(context.Background(), in, secretsHash, false)
+func (rd *renderer) render(in *Input, secretsHash Key) ([]byte, error) {
+	r, err := rd.renderContext(context.Background(), in, secretsHash, false)
 	return r.text, err
 }
 
@@ -146,28 +146,28 @@ type renderResult struct {
 
 // renderContext renders a config. If the config is rejected, it searches for the cause until ctx ends; with quick set, it
 // returns ErrNotDiagnosed instead.
-func (m *renderer) renderContext(ctx context.Context, in *Input, secretsHash Key, quick bool) (r renderResult, err error) {
-	k, err := m.newRendering(in, secretsHash)
+func (rd *renderer) renderContext(ctx context.Context, in *Input, secretsHash Key, quick bool) (result renderResult, err error) {
+	run, err := rd.newRendering(in, secretsHash)
 	if err != nil {
-		return r, err
+		return result, err
 	}
-	d := k.baseDocuments()
-	for i, s := range k.steps {
+	d := run.baseDocuments()
+	for i, s := range run.steps {
 		if err := s.apply(d); err != nil {
-			return r, k.diagnoseStepError(ctx, quick, i, err)
+			return result, run.diagnoseStepError(ctx, quick, i, err)
 		}
 	}
 
-	if r.config, err = d.toProvider(); err != nil {
-		return r, k.diagnoseStepError(ctx, quick, len(k.steps)-1, err)
+	if result.config, err = d.toProvider(); err != nil {
+		return result, run.diagnoseStepError(ctx, quick, len(run.steps)-1, err)
 	}
-	if !in.SkipValidation && !k.passesFastValidation(d) {
-		if problems := k.problems(r.config); len(problems) > 0 {
-			return r, k.diagnoseProblems(ctx, quick, problems)
+	if !in.SkipValidation && !run.passesFastValidation(d) {
+		if problems := run.problems(result.config); len(problems) > 0 {
+			return result, run.diagnoseProblems(ctx, quick, problems)
 		}
 	}
-	r.text, err = d.encode()
-	return r, err
+	result.text, err = d.encode()
+	return result, err
 }
 
 // baseDocuments returns a copy-on-write view of the generated config.
@@ -190,11 +190,11 @@ type userPatch struct {
 func (r *rendering) newUserStep(p Patch, v Variables) step {
 	u := &userPatch{Patch: p, variables: v, parsed: r.loadPatch(p.Text), talosVersion: r.in.TalosVersion}
 	return step{name: p.Name, user: u, apply: func(d *documents) error {
-		f, err := u.expand()
+		expanded, err := u.expand()
 		if err != nil {
 			return err
 		}
-		return r.applyPatch(f, d)
+		return r.applyPatch(expanded, d)
 	}}
 }
 
@@ -202,11 +202,11 @@ func (u *userPatch) expand() (*expandedPatch, error) {
 	if u.parsed.err != nil {
 		return nil, u.parsed.err
 	}
-	f, err := u.parsed.expand(u.variables)
-	if err != nil || u.parsed.static != nil || f.ops != nil || !IsNewerMinor(NewestTalos(), u.talosVersion) {
-		return f, err
+	expanded, err := u.parsed.expand(u.variables)
+	if err != nil || u.parsed.static != nil || expanded.ops != nil || !IsNewerMinor(NewestTalos(), u.talosVersion) {
+		return expanded, err
 	}
-	return f, firstFatalFinding(schema.LintNodes(f.nodes, u.talosVersion), nil) // the variables' values have not been linted yet
+	return expanded, firstFatalFinding(schema.LintNodes(expanded.nodes, u.talosVersion), nil) // the variables' values have not been linted yet
 }
 
 // loadPatch parses and lints a patch, and caches the result.
@@ -232,16 +232,16 @@ func (r *rendering) loadPatch(text string) checkedPatch {
 }
 
 // loadBase generates the unpatched config for in, and caches it.
-func (m *renderer) loadBase(in *Input, secrets Key, contract *config.VersionContract) (*baseConfig, error) {
+func (rd *renderer) loadBase(in *Input, secrets Key, contract *config.VersionContract) (*baseConfig, error) {
 	key := baseKey{
 		secrets: secrets, cluster: in.ClusterName, endpoint: in.Endpoint, issuer: in.Issuer, talos: contract.String(),
 		kubernetes: in.KubernetesVersion, role: in.Role, image: in.InstallImage, disk: in.fallbackDisk(),
 	}
-	if b, ok := m.bases.get(key); ok {
+	if b, ok := rd.bases.get(key); ok {
 		return b, nil
 	}
 
-	bundle, err := m.cachedBundle(key.secrets, in.Secrets)
+	bundle, err := rd.cachedBundle(key.secrets, in.Secrets)
 	if err != nil {
 		return nil, err
 	}
@@ -258,7 +258,7 @@ func (m *renderer) loadBase(in *Input, secrets Key, contract *config.VersionCont
 			valid:    sync.OnceValue(func() bool { return isValidDocument(d) }),
 		})
 	}
-	m.bases.put(key, b, 1)
+	rd.bases.put(key, b, 1)
 
 	return b, nil
 }
@@ -275,26 +275,26 @@ func (in *Input) generate(bundle *secrets.Bundle, contract *config.VersionContra
 		return nil, err
 	}
 
-	made, err := input.Config(machineType(in.Role))
+	generated, err := input.Config(machineType(in.Role))
 	if err != nil {
 		return nil, err
 	}
-	restoreAESCBCKey(made, bundle)
+	restoreAESCBCKey(generated, bundle)
 
 	if in.Issuer == "" {
-		return made, nil
+		return generated, nil
 	}
 	issuer, err := url.Parse(in.Issuer)
 	if err != nil {
 		return nil, err
 	}
 
-	for _, d := range made.Documents() {
+	for _, d := range generated.Documents() {
 		if accounts, ok := d.(*k8s.KubeServiceAccountConfigV1Alpha1); ok {
 			accounts.ServiceIssuer.IssuerURL = meta.URL{URL: issuer}
 		}
 	}
-	return made, nil
+	return generated, nil
 }
 
 // fallbackDisk returns the most common device name if the install disk has no identity to select it by, and "" otherwise.
@@ -305,13 +305,13 @@ func (in *Input) fallbackDisk() string {
 	return ""
 }
 
-func (m *renderer) cachedBundle(key Key, text []byte) (*secrets.Bundle, error) {
-	if b, ok := m.bundles.get(key); ok {
+func (rd *renderer) cachedBundle(key Key, text []byte) (*secrets.Bundle, error) {
+	if b, ok := rd.bundles.get(key); ok {
 		return b, nil
 	}
 	b, err := loadBundle(text)
 	if err == nil {
-		m.bundles.put(key, b, 1)
+		rd.bundles.put(key, b, 1)
 	}
 	return b, err
 }

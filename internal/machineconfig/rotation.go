@@ -34,29 +34,29 @@ func SecretsWithNewCAs(cluster *fleet.Cluster, apis []fleet.API, now time.Time) 
 	next, certs := *bundle, *bundle.Certs // parsed bundles may be shared
 	next.Certs = &certs
 	for _, api := range apis {
-		newCA, at := secrets.NewTalosCA, &certs.OS
+		newCA, target := secrets.NewTalosCA, &certs.OS
 		if api == fleet.KubernetesAPI {
-			newCA, at = func(now time.Time) (*x509.CertificateAuthority, error) { return secrets.NewKubernetesCA(now, contract) }, &certs.K8s
+			newCA, target = func(now time.Time) (*x509.CertificateAuthority, error) { return secrets.NewKubernetesCA(now, contract) }, &certs.K8s
 		}
 		ca, err := newCA(now)
 		if err != nil {
 			return nil, fmt.Errorf("make an authority for %s: %w", api, err)
 		}
-		*at = x509.NewCertificateAndKeyFromCertificateAuthority(ca)
+		*target = x509.NewCertificateAndKeyFromCertificateAuthority(ca)
 	}
 	return yaml.Marshal(&next)
 }
 
 // CARotationState returns the APIs whose CAs are being rotated, and whether the new CAs already issue certificates.
-func CARotationState(cluster *fleet.Cluster) (rotating []fleet.API, newIssues bool, err error) {
+func CARotationState(cluster *fleet.Cluster) (rotating []fleet.API, promoted bool, err error) {
 	t, err := loadTrustedCAs(cluster)
 	for api, extra := range map[fleet.API][]byte{fleet.TalosAPI: t.talosExtra, fleet.KubernetesAPI: t.kubernetesExtra} {
 		if extra != nil {
-			rotating, newIssues = append(rotating, api), t.isFormerCA(extra)
+			rotating, promoted = append(rotating, api), t.isFormerCA(extra)
 		}
 	}
 	slices.Sort(rotating)
-	return rotating, newIssues, err
+	return rotating, promoted, err
 }
 
 // PromoteNewCAs updates the cluster record so that the new CAs issue certificates. Until then, the nodes only trust them.
@@ -157,8 +157,8 @@ func (in *Input) setAcceptedCAs(d *documents) error {
 }
 
 // WithCAs returns a running node's machine config with only its CAs changed to match the cluster record. If they already match,
-// same is true and text is returned unchanged.
-func WithCAs(text []byte, cluster *fleet.Cluster) (out []byte, same bool, err error) {
+// it returns text and sets unchanged.
+func WithCAs(text []byte, cluster *fleet.Cluster) (out []byte, unchanged bool, err error) {
 	c, err := loadConfig(text)
 	if err != nil {
 		return nil, false, err
@@ -167,22 +167,22 @@ func WithCAs(text []byte, cluster *fleet.Cluster) (out []byte, same bool, err er
 	if err != nil {
 		return nil, false, err
 	}
-	several, same := hasDocument(c, k8s.KubeAPIServerCAConfig), true
+	hasKubernetesCADoc, unchanged := hasDocument(c, k8s.KubeAPIServerCAConfig), true
 	var documents []coreconfig.Document
-	for _, was := range c.Documents() {
-		is := was.Clone()
-		switch d := is.(type) {
+	for _, original := range c.Documents() {
+		updated := original.Clone()
+		switch d := updated.(type) {
 		case *v1alpha1.Config:
-			t.setV1Alpha1CAs(d, several)
+			t.setV1Alpha1CAs(d, hasKubernetesCADoc)
 		case *k8s.KubeAPIServerCAConfigV1Alpha1:
 			t.setKubernetesCAs(d, c.Machine().Type().IsControlPlane())
 		default:
-			documents = append(documents, was)
+			documents = append(documents, original)
 			continue
 		}
-		documents, same = append(documents, is), same && reflect.DeepEqual(was, is)
+		documents, unchanged = append(documents, updated), unchanged && reflect.DeepEqual(original, updated)
 	}
-	if same {
+	if unchanged {
 		return text, true, nil
 	}
 	changed, err := container.New(documents...)

@@ -71,15 +71,15 @@ func SampleValues(text string, given map[string]string, kubernetesVersion string
 	}
 	for range 2 {
 		for _, name := range guessed {
-			was := vars[name]
-			for _, g := range fallbackSamples() {
+			previous := vars[name]
+			for _, sample := range fallbackSamples() {
 				if readable() {
 					return vars, guessed
 				}
-				vars[name] = g
+				vars[name] = sample
 			}
 			if !readable() {
-				vars[name] = was
+				vars[name] = previous
 			}
 		}
 	}
@@ -96,9 +96,9 @@ func knownSample(name string, given map[string]string) (string, bool) {
 }
 
 func guessSample(name string) string {
-	for _, l := range samplesByName {
-		if l.name.MatchString(strings.ToLower(name)) {
-			return l.value
+	for _, sample := range samplesByName {
+		if sample.name.MatchString(strings.ToLower(name)) {
+			return sample.value
 		}
 	}
 	return "example"

@@ -62,13 +62,13 @@ func CheckSecrets(text []byte, talosVersion string) error {
 // machine config of a control plane. For other input, the error names the type of file.
 func ExtractSecrets(raw []byte, now time.Time) ([]byte, error) {
 	bundles, configs := incoming.FindSecrets(raw)
-	var worker error
+	var configErr error
 	for _, c := range configs {
-		made, err := SecretsFromConfig(c, now)
+		bundle, err := SecretsFromConfig(c, now)
 		if err != nil {
-			worker = err
-		} else if !slices.ContainsFunc(bundles, func(b []byte) bool { return bytes.Equal(b, made) }) {
-			bundles = append(bundles, made)
+			configErr = err
+		} else if !slices.ContainsFunc(bundles, func(b []byte) bool { return bytes.Equal(b, bundle) }) {
+			bundles = append(bundles, bundle)
 		}
 	}
 
@@ -78,8 +78,8 @@ func ExtractSecrets(raw []byte, now time.Time) ([]byte, error) {
 	case len(bundles) > 1:
 		return nil, fleet.Errorf(fleet.Invalid, "it holds %d secrets bundles that differ", len(bundles)).
 			WithHint("give one of them: the file of one cluster, or the machine config of one control plane")
-	case worker != nil:
-		return nil, worker
+	case configErr != nil:
+		return nil, configErr
 	}
 
 	text := append(bytes.TrimSpace(incoming.Normalize(raw)), '\n')
@@ -110,12 +110,12 @@ func parseBundle(text []byte) (*secrets.Bundle, error) {
 
 // SameCluster reports whether two secrets bundles have the same cluster ID.
 func SameCluster(a, b []byte) (bool, error) {
-	one, err := loadBundle(a)
+	bundleA, err := loadBundle(a)
 	if err != nil {
 		return false, err
 	}
-	other, err := loadBundle(b)
-	return err == nil && one.Cluster.ID == other.Cluster.ID, err
+	bundleB, err := loadBundle(b)
+	return err == nil && bundleA.Cluster.ID == bundleB.Cluster.ID, err
 }
 
 // Talosconfig issues an admin talosconfig that is valid for a year. nodes are the default targets of talosctl.

@@ -40,7 +40,7 @@ func TestSecretsAreReadInEveryFormThatHoldsThem(t *testing.T) {
 	}
 
 	quote := func(text string) string { b, _ := json.Marshal(text); return string(b) }
-	planes, worker := string(made.ControlPlane), string(made.Worker)
+	controlPlanes, worker := string(made.ControlPlane), string(made.Worker)
 	terraform := renameBundleKeys(t, bundle, "crt", "cert", "k8saggregator", "k8s_aggregator", "k8sserviceaccount", "k8s_serviceaccount",
 		"bootstraptoken", "bootstrap_token", "aescbcencryptionsecret", "aescbc_encryption_secret", "secretboxencryptionsecret", "secretbox_encryption_secret")
 	pulumi := renameBundleKeys(t, bundle, "crt", "cert", "k8saggregator", "k8sAggregator", "k8sserviceaccount", "k8sServiceaccount",
@@ -55,14 +55,14 @@ func TestSecretsAreReadInEveryFormThatHoldsThem(t *testing.T) {
 		"terraform output -json":                    `{"machine_secrets": {"sensitive": true, "type": ["object", {}], "value": ` + terraform + `}, "kubeconfig": {"value": "apiVersion: v1\nkind: Config\n"}}`,
 		"terraform.tfstate":                         `{"version": 4, "outputs": {"secrets": {"value": ` + terraform + `}}, "resources": [{"type": "talos_machine_secrets", "instances": [{"attributes": {"id": "machine_secrets", "machine_secrets": ` + terraform + `}}]}]}`,
 		"Terraform's provider before 0.2":           `{"machine_secrets": {"value": ` + quote(string(bundle)) + `}}`,
-		"talos_machine_configuration":               `{"planes": {"value": ` + quote(planes) + `}, "workers": {"value": ` + quote(worker) + `}}`,
+		"talos_machine_configuration":               `{"planes": {"value": ` + quote(controlPlanes) + `}, "workers": {"value": ` + quote(worker) + `}}`,
 		"pulumi stack output --json --show-secrets": pulumi,
 		"kubectl get secret CLUSTER-talos":          "apiVersion: v1\nkind: Secret\nmetadata:\n  name: old-talos\ndata:\n  bundle: " + base64.StdEncoding.EncodeToString(bundle) + "\n",
-		"a control plane's config":                  planes,
-		"talosctl get machineconfig -o yaml":        resource("203.0.113.1", planes),
-		"the same of a worker and a control plane":  resource("203.0.113.2", worker) + "---\n" + resource("203.0.113.1", planes),
-		"the same without its frame":                planes + planes + worker,
-		"a control plane's config, from a chat":     "```yaml\n" + planes + "```\n",
+		"a control plane's config":                  controlPlanes,
+		"talosctl get machineconfig -o yaml":        resource("203.0.113.1", controlPlanes),
+		"the same of a worker and a control plane":  resource("203.0.113.2", worker) + "---\n" + resource("203.0.113.1", controlPlanes),
+		"the same without its frame":                controlPlanes + controlPlanes + worker,
+		"a control plane's config, from a chat":     "```yaml\n" + controlPlanes + "```\n",
 	} {
 		got, err := ExtractSecrets([]byte(text), now)
 		if err != nil {
@@ -88,7 +88,7 @@ func TestSecretsAreReadInEveryFormThatHoldsThem(t *testing.T) {
 		{"what talm writes for a node", "machine: {type: controlplane}\ncluster: {clusterName: home, controlPlane: {endpoint: 'https://203.0.113.10:6443'}}\n", "without its secrets"},
 		{"two clusters", `{"a": ` + terraform + `, "b": ` + renameBundleKeys(t, other) + `}`, "2 secrets bundles that differ"},
 		{"encrypted", strings.ReplaceAll(string(bundle), "token: ", "token: ENC[AES256_GCM,data:"), "encrypted with SOPS"},
-		{"a config as it is shown", strings.ReplaceAll(planes, "key: ", "key: W3NlY3JldF0= # "), "the secrets were taken out of it"},
+		{"a config as it is shown", strings.ReplaceAll(controlPlanes, "key: ", "key: W3NlY3JldF0= # "), "the secrets were taken out of it"},
 		{"a talosconfig", string(made.Talosconfig), "it is a talosconfig"},
 		{"broken", "cluster:\n\tid: x\n certs: {}\n", "line 2, column 1: no YAML"},
 		{"something else", "a: b\n", "secrets bundle: it lacks certificates"},

@@ -51,8 +51,8 @@ func kindsReplacedBySections(docs []*yaml.Node) (kinds []string) {
 			return scalarAt(d, "kind") == s.kind && scalarAt(d, "$patch") == "delete"
 		})
 		writes := slices.ContainsFunc(docs, func(d *yaml.Node) bool {
-			in := valueAt(d, s.parent)
-			return in != nil && valueAt(in, s.name) != nil
+			parent := valueAt(d, s.parent)
+			return parent != nil && valueAt(parent, s.name) != nil
 		})
 		if deletes && writes {
 			kinds = append(kinds, s.kind)
@@ -61,13 +61,13 @@ func kindsReplacedBySections(docs []*yaml.Node) (kinds []string) {
 	return kinds
 }
 
-// applyPatch applies f. It first converts documents to v1alpha1 sections where some patch has switched to the section.
-func (r *rendering) applyPatch(f *expandedPatch, d *documents) error {
-	if len(r.legacyOverrides) == 0 || f.ops != nil {
-		return f.apply(d)
+// applyPatch applies a patch to d. It first converts documents to v1alpha1 sections where some patch has switched to the section.
+func (r *rendering) applyPatch(patch *expandedPatch, d *documents) error {
+	if len(r.legacyOverrides) == 0 || patch.ops != nil {
+		return patch.apply(d)
 	}
-	moved := &expandedPatch{nodes: f.nodes}
-	for _, doc := range f.merge {
+	moved := &expandedPatch{nodes: patch.nodes}
+	for _, doc := range patch.merge {
 		i := slices.IndexFunc(legacySections, func(s legacySection) bool { return s.kind == doc.Kind() && r.legacyOverrides[s.kind] != "" })
 		if _, deletes := doc.(configloader.Selector); i >= 0 && !deletes {
 			old, err := legacySections[i].fromDocument(doc)
@@ -105,9 +105,9 @@ func (s legacySection) fromDocument(doc config.Document) (config.Document, error
 		fields.Content = append(fields.Content, key, value)
 	}
 
-	word := func(text string) *yaml.Node { return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: text} }
-	section := &yaml.Node{Kind: yaml.MappingNode, Tag: "!!map", Content: []*yaml.Node{word(s.name), fields}}
-	old, err := encodeNodes([]*yaml.Node{{Kind: yaml.MappingNode, Tag: "!!map", Content: []*yaml.Node{word(s.parent), section}}})
+	scalar := func(text string) *yaml.Node { return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: text} }
+	section := &yaml.Node{Kind: yaml.MappingNode, Tag: "!!map", Content: []*yaml.Node{scalar(s.name), fields}}
+	old, err := encodeNodes([]*yaml.Node{{Kind: yaml.MappingNode, Tag: "!!map", Content: []*yaml.Node{scalar(s.parent), section}}})
 	if err != nil {
 		return nil, err
 	}

@@ -31,40 +31,40 @@ const (
 
 // checkSubnets reports subnet filters that match none of the node's addresses. The result is only a warning if the node may
 // still get such an address.
-func (n *Node) checkSubnets(c config.Provider) (j checkOutcome) {
+func (n *Node) checkSubnets(c config.Provider) (outcome checkOutcome) {
 	if n.Address == "" {
-		return j
+		return outcome
 	}
 
 	addresses, reserved := n.knownAddresses(c), kubernetesSubnets(c)
-	for _, choice := range n.subnetFilters(c) {
-		matching, err := net.FilterIPs(addresses, choice.subnets)
+	for _, filter := range n.subnetFilters(c) {
+		matching, err := net.FilterIPs(addresses, filter.subnets)
 		if err != nil || slices.ContainsFunc(matching, func(a netip.Addr) bool { return !inAnySubnet(a, reserved) }) {
 			continue
 		}
-		subnets := strings.Join(choice.subnets, ", ")
+		subnets := strings.Join(filter.subnets, ", ")
 		switch {
 		case len(matching) > 0:
-			j.refusals = append(j.refusals, problem{
-				fmt.Sprintf("the node's addresses in %s (%s) lie in the subnets of pods or services, where Talos ignores them: %s", subnets, choice.setting, choice.consequence),
+			outcome.refusals = append(outcome.refusals, problem{
+				fmt.Sprintf("the node's addresses in %s (%s) lie in the subnets of pods or services, where Talos ignores them: %s", subnets, filter.setting, filter.consequence),
 				"give pods and services subnets that do not overlap the network of the nodes",
 			})
-		case choice.setting == defaultKubeletFilter:
+		case filter.setting == defaultKubeletFilter:
 			if n.Observed != nil || n.Provider != fleet.HetznerCloud { // Cloud DHCP may assign a private IPv4 address
-				j.warnings = append(j.warnings, problem{
+				outcome.warnings = append(outcome.warnings, problem{
 					"Talos picks the address of the kubelet from the family of the service subnets, in which the node is not known to have one: " + noKubeletConsequence,
 					"give pods and services subnets of the family that the node has, or the node an address of theirs",
 				})
 			}
 		case n.allAddressesKnown(c):
-			j.refusals = append(j.refusals, problem{fmt.Sprintf("the node has no address in %s (%s): %s", subnets, choice.setting, choice.consequence), addAddressHint})
+			outcome.refusals = append(outcome.refusals, problem{fmt.Sprintf("the node has no address in %s (%s): %s", subnets, filter.setting, filter.consequence), addAddressHint})
 		default:
-			j.warnings = append(j.warnings, problem{
-				fmt.Sprintf("the node is not known to get an address in %s (%s): without one, %s", subnets, choice.setting, choice.consequence), addAddressHint,
+			outcome.warnings = append(outcome.warnings, problem{
+				fmt.Sprintf("the node is not known to get an address in %s (%s): without one, %s", subnets, filter.setting, filter.consequence), addAddressHint,
 			})
 		}
 	}
-	return j
+	return outcome
 }
 
 const addAddressHint = "give the node an address there first (in a vSwitch: the recipe vswitch-vlan), or write a subnet in which it has one"

@@ -61,42 +61,42 @@ func (t *template) mask() (string, error) {
 	}
 
 	var out strings.Builder
-	for at := 0; ; {
-		i := strings.Index(t.text[at:], "${")
+	for pos := 0; ; {
+		i := strings.Index(t.text[pos:], "${")
 		if i < 0 {
-			out.WriteString(t.text[at:])
+			out.WriteString(t.text[pos:])
 			return out.String(), nil
 		}
-		p, end := parseVarRef(t.text, at, at+i)
+		ref, end := parseVarRef(t.text, pos, pos+i)
 		if firstMark+rune(len(t.refs)) > lastMark {
-			return "", errorAtOffset(t.text, p.offset, "too many variables in one patch")
+			return "", errorAtOffset(t.text, ref.offset, "too many variables in one patch")
 		}
-		out.WriteString(t.text[at:p.offset])
+		out.WriteString(t.text[pos:ref.offset])
 		out.WriteRune(firstMark + rune(len(t.refs)))
-		out.WriteString(strings.Repeat(string(filler), p.runes-1))
-		t.refs = append(t.refs, p)
-		at = end
+		out.WriteString(strings.Repeat(string(filler), ref.runes-1))
+		t.refs = append(t.refs, ref)
+		pos = end
 	}
 }
 
 // parseVarRef parses the reference whose ${ is at offset i and returns its end. The text before from belongs to the previous reference.
-func parseVarRef(text string, from, i int) (p varRef, end int) {
+func parseVarRef(text string, from, i int) (ref varRef, end int) {
 	inside := text[i+2:]
 	if n := strings.IndexAny(inside, "}\n"); n >= 0 && inside[n] == '}' {
-		p.name, end = inside[:n], i+2+n+1
+		ref.name, end = inside[:n], i+2+n+1
 	} else {
-		p.unclosed, end = true, i+2
+		ref.unclosed, end = true, i+2
 	}
-	p.offset = i
+	ref.offset = i
 	if i > from && text[i-1] == '$' {
-		p.offset, p.escaped = i-1, true
-		if p.unclosed || !isPlainName(p.name) {
+		ref.offset, ref.escaped = i-1, true
+		if ref.unclosed || !isPlainName(ref.name) {
 			end = i + 2 // mask only the $${; any text may follow
-			p.name, p.unclosed = "", true
+			ref.name, ref.unclosed = "", true
 		}
 	}
-	p.runes = utf8.RuneCountInString(text[p.offset:end])
-	return p, end
+	ref.runes = utf8.RuneCountInString(text[ref.offset:end])
+	return ref, end
 }
 
 // isPlainName reports whether an escaped name is free of characters that YAML treats specially.
@@ -150,23 +150,23 @@ func syntaxError(text string, err error) error {
 		}
 		return fleet.Errorf(fleet.Invalid, "no YAML: %s", reason).WithHint("it must be plain text in UTF-8")
 	}
-	where := fleet.PatchLocation{Line: e.Mark.Line, Column: max(e.Mark.Column, 1), Reason: "no YAML: " + e.Message}
+	loc := fleet.PatchLocation{Line: e.Mark.Line, Column: max(e.Mark.Column, 1), Reason: "no YAML: " + e.Message}
 	if message, hint := schema.DetectTemplate(text, e.Mark.Line); message != "" {
-		where.Reason = "no YAML: " + message
-		return fleet.ErrorAt(where).WithHint("%s", hint)
+		loc.Reason = "no YAML: " + message
+		return fleet.ErrorAt(loc).WithHint("%s", hint)
 	}
-	return fleet.ErrorAt(where).
+	return fleet.ErrorAt(loc).
 		WithHint("look at the indentation and the quotes there and on the line before; YAML wants spaces, no tabs")
 }
 
 // substitute returns a copy of the documents with all variables replaced. Nodes keep their positions in the original text.
 func (t *template) substitute(v Variables) ([]*yaml.Node, error) {
-	f := substitution{template: t, variables: v, copies: map[*yaml.Node]*yaml.Node{}}
+	sub := substitution{template: t, variables: v, copies: map[*yaml.Node]*yaml.Node{}}
 	out := make([]*yaml.Node, len(t.docs))
 	for i, doc := range t.docs {
-		out[i] = f.copyNode(doc, false)
+		out[i] = sub.copyNode(doc, false)
 	}
-	return out, f.combinedError()
+	return out, sub.combinedError()
 }
 
 type substitution struct {
@@ -203,9 +203,9 @@ const quotedStyles = yaml.SingleQuotedStyle | yaml.DoubleQuotedStyle | yaml.Lite
 // expandScalar substitutes the variables of scalar n into its copy c. An unquoted result that parses as a number or boolean gets
 // that type; any other scalar with a variable is a string.
 func (s *substitution) expandScalar(c, n *yaml.Node, isKey bool) {
-	value, filled := s.expandString(n.Value)
+	value, substituted := s.expandString(n.Value)
 	c.Value = value
-	if filled && n.Style&yaml.TaggedStyle == 0 {
+	if substituted && n.Style&yaml.TaggedStyle == 0 {
 		c.Tag = "!!str"
 		if n.Style&quotedStyles == 0 && !isKey {
 			c.Tag = resolvePlainTag(value)
@@ -240,7 +240,7 @@ func resolvePlainTag(value string) string {
 }
 
 // expandString replaces the masked references in one value.
-func (s *substitution) expandString(value string) (_ string, filled bool) {
+func (s *substitution) expandString(value string) (_ string, substituted bool) {
 	if len(s.refs) == 0 || !strings.ContainsFunc(value, func(r rune) bool { return r >= firstMark }) {
 		return value, false
 	}
@@ -251,9 +251,9 @@ func (s *substitution) expandString(value string) (_ string, filled bool) {
 		case skip > 0:
 			skip--
 		case r >= firstMark && int(r-firstMark) < len(s.refs):
-			p := s.refs[r-firstMark]
-			skip = p.runes - 1
-			out.WriteString(s.resolve(p))
+			ref := s.refs[r-firstMark]
+			skip = ref.runes - 1
+			out.WriteString(s.resolve(ref))
 		default:
 			out.WriteRune(r)
 		}
@@ -261,23 +261,23 @@ func (s *substitution) expandString(value string) (_ string, filled bool) {
 	return out.String(), true
 }
 
-func (s *substitution) resolve(p varRef) string {
-	if p.escaped {
-		return p.literal()
+func (s *substitution) resolve(ref varRef) string {
+	if ref.escaped {
+		return ref.literal()
 	}
-	value, known := s.variables[p.name]
+	value, known := s.variables[ref.name]
 	switch {
-	case p.unclosed:
-		s.fail(p, "${ without }")
+	case ref.unclosed:
+		s.fail(ref, "${ without }")
 	case !known:
-		if !slices.Contains(s.unknown, p.name) {
-			s.unknown = append(s.unknown, p.name)
+		if !slices.Contains(s.unknown, ref.name) {
+			s.unknown = append(s.unknown, ref.name)
 		}
-		s.fail(p, fmt.Sprintf("unknown variable ${%s}", p.name))
+		s.fail(ref, fmt.Sprintf("unknown variable ${%s}", ref.name))
 	case value == "":
-		s.fail(p, fmt.Sprintf("variable ${%s} has no value for this server", p.name))
+		s.fail(ref, fmt.Sprintf("variable ${%s} has no value for this server", ref.name))
 	case !utf8.ValidString(value):
-		s.fail(p, fmt.Sprintf("variable ${%s} is no text", p.name))
+		s.fail(ref, fmt.Sprintf("variable ${%s} is no text", ref.name))
 	}
 	return value
 }
@@ -289,16 +289,16 @@ func (s *substitution) combinedError() error {
 		return first
 	}
 	further := ", and further on ${" + strings.Join(more, "}, ${") + "}"
-	places := slices.Clone(fleet.LocationsOf(first))
-	for i := range places {
-		places[i].Reason += further
+	locations := slices.Clone(fleet.LocationsOf(first))
+	for i := range locations {
+		locations[i].Reason += further
 	}
-	return fleet.Errorf(fleet.Invalid, "%w%s", first, further).WithHint("%s", fleet.AdviceOf(first)).WithLocations(places...)
+	return fleet.Errorf(fleet.Invalid, "%w%s", first, further).WithHint("%s", fleet.AdviceOf(first)).WithLocations(locations...)
 }
 
-func (s *substitution) fail(p varRef, reason string) {
+func (s *substitution) fail(ref varRef, reason string) {
 	if s.err != nil {
 		return
 	}
-	s.errVariable, s.err = p.name, errorAtOffset(s.text, p.offset, reason).WithHint("%s", s.variables.missingVariableHint(p.name))
+	s.errVariable, s.err = ref.name, errorAtOffset(s.text, ref.offset, reason).WithHint("%s", s.variables.missingVariableHint(ref.name))
 }

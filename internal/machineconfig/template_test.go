@@ -83,7 +83,7 @@ func resolveAliases(n *yaml.Node) *yaml.Node {
 	return n
 }
 
-func TestVariablesThatAreWrongAreErrorsWithTheirPlace(t *testing.T) {
+func TestVariableErrorsHaveAPosition(t *testing.T) {
 	v := Variables{"hostname": "a", "vlan": ""}
 	for _, tc := range []struct{ why, text, want, hint string }{
 		{"unknown", "a: b\nc:\n  - ${nope}\n", "line 3, column 5: unknown variable ${nope}", "the variables are ${hostname}, ${vlan}; write $${"},
@@ -174,7 +174,7 @@ func TestVariablesOfAServer(t *testing.T) {
 	}
 }
 
-func TestTheVersionsOfARenderingWinOverThoseOfTheRecords(t *testing.T) {
+func TestRenderedVersionsOverrideRecordedVersions(t *testing.T) {
 	in := newInput(t, "v1.13.9", "v1.36.3", fleet.Worker, Patch{"p", "machine: {sysctls: {a: '${talos_version} ${kubernetes_version} ${cluster_name} ${role}'}}"})
 	in.Variables["talos_version"], in.Variables["cluster_name"] = "v1.6.0", "old"
 	out, err := Render(in)

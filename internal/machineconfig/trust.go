@@ -85,8 +85,8 @@ func KubeconfigStaleReason(kubeconfig []byte, cluster *fleet.Cluster) (string, e
 			return "it has no certificates of the new authority yet", nil
 		}
 	}
-	for _, of := range c.Clusters {
-		trusted := splitPEM(of.CertificateAuthorityData)
+	for _, entry := range c.Clusters {
+		trusted := splitPEM(entry.CertificateAuthorityData)
 		if t.kubernetesExtra != nil && !slices.ContainsFunc(trusted, func(crt []byte) bool { return bytes.Equal(crt, normalizePEM(t.kubernetesExtra)) }) {
 			return "it does not believe both authorities yet", nil
 		}

@@ -10,7 +10,7 @@ import (
 )
 
 // A Talos that booted in memory installs itself to the disk in its config, in the form for its version.
-func TestATalosThatInstallsItselfIsToldWhere(t *testing.T) {
+func TestSelfInstallConfigNamesTheDisk(t *testing.T) {
 	for _, try := range []struct{ version, disk, field, value string }{
 		{"v1.14.1", "eui.002538b321c5527c", "disk.wwid", "eui.002538b321c5527c"},
 		{"v1.14.1", `serial:A"B\`, "disk.serial", `A\"B\\`},
@@ -50,7 +50,7 @@ func TestATalosThatInstallsItselfIsToldWhere(t *testing.T) {
 }
 
 // Before 1.14, machine.install names the disk on every node.
-func TestOlderVersionsSayItInTheirInstallSection(t *testing.T) {
+func TestOlderVersionsNameTheDiskInMachineInstall(t *testing.T) {
 	in := newInput(t, "v1.14.1", "v1.36.3", fleet.Worker)
 	in.TalosVersion, in.KubernetesVersion, in.InstallDisk, in.SelfInstall = "v1.12.3", "v1.34.1", "eui.002538b321c5527c", true
 	text, err := Render(in)

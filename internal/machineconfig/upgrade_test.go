@@ -34,7 +34,7 @@ func TestTalosIsUpgradedMinorByMinor(t *testing.T) {
 	}
 }
 
-func TestAnotherTalosMayNotTakeTheConfigOfANode(t *testing.T) {
+func TestConfigIncompatibleWithAnotherTalosIsDetected(t *testing.T) {
 	t.Parallel()
 	const node = "version: v1alpha1\nmachine:\n  type: worker\n"
 	const sysctls = "---\napiVersion: v1alpha1\nkind: SysctlConfig\nparams:\n  vm.swappiness: \"1\"\n"

@@ -29,11 +29,11 @@ type staticRoute struct {
 
 // uplinkWarnings reports addresses and routes that would make the node unreachable for the manager over IPv4.
 func (n *Node) uplinkWarnings(c config.Provider, in *Input) []problem {
-	at, err := netip.ParseAddr(n.Address)
-	if err != nil || !at.Is4() || !n.disablesUplinkDHCP(c, in.Variables["mac"]) {
+	addr, err := netip.ParseAddr(n.Address)
+	if err != nil || !addr.Is4() || !n.disablesUplinkDHCP(c, in.Variables["mac"]) {
 		return nil
 	}
-	if !slices.Contains(staticAddresses(c), at) {
+	if !slices.Contains(staticAddresses(c), addr) {
 		return []problem{{
 			"the config ends Talos' default DHCP, and does not have the address at which the manager reaches the node: unless META has it, the node would be cut off",
 			"keep DHCP on the network card, with a DHCPv4Config (in machine.network.interfaces: dhcp: true), or write its address with the recipe static-address",
@@ -90,8 +90,8 @@ func (n *Node) disablesUplinkDHCP(c config.Provider, mac string) bool {
 		case slices.ContainsFunc(deviceRoutes(d.Addresses(), d.Routes()), staticRoute.isDefault):
 			return true
 		case s != nil:
-			by := s.HardwareAddress() + s.PermanentAddress() + s.Bus() + s.PCIID() + s.KernelDriver()
-			return strings.EqualFold(by, mac) && by != "" || by == "" && s.Physical() != nil && *s.Physical()
+			match := s.HardwareAddress() + s.PermanentAddress() + s.Bus() + s.PCIID() + s.KernelDriver()
+			return strings.EqualFold(match, mac) && match != "" || match == "" && s.Physical() != nil && *s.Physical()
 		}
 		return n.Provider != fleet.Manual && n.mayBeUplink(d.Interface()) // Hetzner's servers have one interface
 	})

@@ -79,19 +79,19 @@ type VariableSource struct {
 }
 
 // VariablesFor returns the built-in and user-defined variables of a server.
-func VariablesFor(a VariableSource) (Variables, error) {
-	s := a.Server
+func VariablesFor(src VariableSource) (Variables, error) {
+	s := src.Server
 	v := Variables{
 		"hostname":            s.Hostname(),
 		"private_ip":          s.Assignment.PrivateIP,
 		"public_ip":           s.Address(),
-		"vlan":                formatNonZero(a.VLAN),
+		"vlan":                formatNonZero(src.VLAN),
 		"bootstrap_disk_wwid": "",
 		"public_ipv6":         s.IPv6,
 		"gateway":             serverGateway(s),
 		"mac":                 primaryMAC(s),
-		"private_prefix":      formatNonZero(a.PrivatePrefix),
-		"private_mtu":         formatNonZero(privateMTU(a)),
+		"private_prefix":      formatNonZero(src.PrivatePrefix),
+		"private_mtu":         formatNonZero(privateMTU(src)),
 		"server_name":         s.Name,
 		"server_id":           s.ProviderID,
 		"product":             s.Product,
@@ -105,16 +105,16 @@ func VariablesFor(a VariableSource) (Variables, error) {
 	if disk := s.InstallDisk(); !strings.HasPrefix(disk, "serial:") {
 		v["bootstrap_disk_wwid"] = disk
 	}
-	if c := a.Cluster; c != nil {
+	if c := src.Cluster; c != nil {
 		v["cluster_name"], v["endpoint"] = c.Name, c.Endpoint
 		v["talos_version"], v["kubernetes_version"] = c.TalosVersion, c.KubernetesVersion
 	}
 
-	for _, own := range a.Custom {
-		if err := CheckVariables(own); err != nil {
+	for _, custom := range src.Custom {
+		if err := CheckVariables(custom); err != nil {
 			return nil, err
 		}
-		maps.Copy(v, own)
+		maps.Copy(v, custom)
 	}
 	return v, nil
 }
@@ -154,13 +154,13 @@ func primaryMAC(s *fleet.Server) string {
 	return ""
 }
 
-func privateMTU(a VariableSource) int {
+func privateMTU(src VariableSource) int {
 	switch {
-	case a.PrivateMTU != 0:
-		return a.PrivateMTU
-	case a.Server.Provider == fleet.HetznerCloud:
+	case src.PrivateMTU != 0:
+		return src.PrivateMTU
+	case src.Server.Provider == fleet.HetznerCloud:
 		return 1450
-	case a.VLAN != 0:
+	case src.VLAN != 0:
 		return 1400
 	}
 	return 0

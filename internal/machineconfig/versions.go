@@ -80,9 +80,9 @@ func CheckUpgradeTarget(talos, nextTalos, kubernetes, nextKubernetes string) err
 		return fleet.Errorf(fleet.Invalid, "%w", err).WithHint("upgrade to a version between them first")
 	}
 
-	was, _ := parseContract(kubernetes) // Kubernetes versions parse like Talos versions
-	if next, _ := parseContract(nextKubernetes); next.Minor > was.Minor+1 {
-		return fleet.Errorf(fleet.Invalid, "Kubernetes %s cannot be upgraded to %s at once", kubernetes, nextKubernetes).WithHint("upgrade minor by minor: to v1.%d first", was.Minor+1)
+	current, _ := parseContract(kubernetes) // Kubernetes versions parse like Talos versions
+	if next, _ := parseContract(nextKubernetes); next.Minor > current.Minor+1 {
+		return fleet.Errorf(fleet.Invalid, "Kubernetes %s cannot be upgraded to %s at once", kubernetes, nextKubernetes).WithHint("upgrade minor by minor: to v1.%d first", current.Minor+1)
 	}
 	return nil
 }

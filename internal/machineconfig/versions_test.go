@@ -66,7 +66,7 @@ func TestEveryTalosVersionRendersAndValidates(t *testing.T) {
 	}
 }
 
-func TestNoVersionGetsWhatItDoesNotKnow(t *testing.T) {
+func TestNoVersionGetsUnknownFields(t *testing.T) {
 	for _, tc := range []struct{ why, talos, kubernetes, patch, text, hint string }{
 		{"document of 1.12", "v1.11.6", "v1.34.1", "# why\n\napiVersion: v1alpha1\nkind: HostnameConfig\nauto: stable\n", "line 4, column 7: kind HostnameConfig is known since Talos v1.12", "machine.features.stableHostname"},
 		{"document of 1.13", "v1.12.4", "v1.35.0", "apiVersion: v1alpha1\nkind: KubeSpanConfig\nenabled: true\n", "KubeSpanConfig is known since Talos v1.13", "machine.network.kubespan"},
@@ -141,7 +141,7 @@ func renderWithLibrary(t *testing.T, m *renderer, in *Input) string {
 	}
 
 	d := k.baseDocuments()
-	for _, s := range k.steps[:k.builtinSteps] {
+	for _, s := range k.steps[:k.numPrePatchSteps] {
 		if err := s.apply(d); err != nil {
 			t.Fatal(err)
 		}

@@ -40,27 +40,27 @@ func (n *Node) knownDisks(installDisk string) serverDisks {
 }
 
 // checkVolumes reports volumes that cannot be created. It rejects the config if the node needs the volume to boot, and warns otherwise.
-func (n *Node) checkVolumes(c config.Config, in *Input) (j checkOutcome) {
+func (n *Node) checkVolumes(c config.Config, in *Input) (outcome checkOutcome) {
 	s, volumes := n.knownDisks(in.InstallDisk), requestedVolumes(c)
-	j.warnings = s.arrayWarnings(c)
+	outcome.warnings = s.arrayWarnings(c)
 	if v := volumes[0]; len(volumes) == 1 && v.selector == systemDiskSelector && v.MinSize <= 2*gib && !v.NegativeMaxSize {
-		return j // only EPHEMERAL, which fits on any system disk
+		return outcome // only EPHEMERAL, which fits on any system disk
 	}
 	s.usesArray = len(c.RAIDArrayConfigs())+len(c.LVMLogicalVolumeConfigs()) > 0 ||
 		slices.ContainsFunc(volumes, func(v volume) bool { return arrayDevicePath.MatchString(v.selector) })
 
 	for _, f := range s.findFaults(volumes, in.TalosVersion) {
 		// A running node already has its system volumes. Only its observed disks show whether it has the partitions of machine.disks.
-		stops := f.blocksBoot && f.certain && (!n.Joined || s.observed && f.partitionNumber > 0)
+		fatal := f.blocksBoot && f.certain && (!n.Joined || s.observed && f.partitionNumber > 0)
 		switch p := f.toProblem(); {
-		case slices.Contains(j.all(), p):
-		case stops:
-			j.refusals = append(j.refusals, p)
+		case slices.Contains(outcome.all(), p):
+		case fatal:
+			outcome.refusals = append(outcome.refusals, p)
 		default:
-			j.warnings = append(j.warnings, p)
+			outcome.warnings = append(outcome.warnings, p)
 		}
 	}
-	return j
+	return outcome
 }
 
 var arrayDevicePath = regexp.MustCompile(`/dev/(md|dm-|mapper)|/by-id/(md|dm|lvm)-`)
@@ -117,11 +117,11 @@ func (s serverDisks) newLayout(talos, system string, running bool) *diskLayout {
 	}
 
 	sizes := quirks.New(talos).PartitionSizes()
-	ofTalos := sizes.UKIEFISize() + sizes.METASize() + sizes.StateSize()
+	talosBytes := sizes.UKIEFISize() + sizes.METASize() + sizes.StateSize()
 	for _, d := range slices.SortedFunc(slices.Values(s.disks), func(a, b fleet.Disk) int { return strings.Compare(a.Name, b.Name) }) {
 		disk := &layoutDisk{diskView: newDiskView(&d, d.Name == system), capacity: uint64(d.SizeBytes)}
 		if disk.system {
-			disk.capacity -= min(ofTalos, disk.capacity)
+			disk.capacity -= min(talosBytes, disk.capacity)
 		}
 		disk.free = disk.capacity
 		if running {

@@ -52,12 +52,12 @@ func (d *layoutDisk) findPartition(v volume) (fleet.Partition, bool) {
 	if d.existing == nil {
 		return fleet.Partition{}, false
 	}
-	isIt := func(p fleet.Partition) bool { return p.Label == v.Label }
+	matches := func(p fleet.Partition) bool { return p.Label == v.Label }
 	if v.partitionNumber > 0 {
 		m, _ := d.matches(v.selector)
-		isIt = func(p fleet.Partition) bool { return m != matchNo && !d.system && p.Number == v.partitionNumber }
+		matches = func(p fleet.Partition) bool { return m != matchNo && !d.system && p.Number == v.partitionNumber }
 	}
-	i := slices.IndexFunc(d.existing.Partitions, isIt)
+	i := slices.IndexFunc(d.existing.Partitions, matches)
 	if i < 0 {
 		return fleet.Partition{}, false
 	}
@@ -68,10 +68,10 @@ func (d *layoutDisk) findPartition(v volume) (fleet.Partition, bool) {
 func (l *diskLayout) placeAll(volumes []volume) (faults []volumeFault) {
 	for _, v := range volumes {
 		// A running node already has its essential system volumes, or keeps their data in EPHEMERAL.
-		if l.locateExisting(v) || l.running && v.wave == block.WaveSystemDisk && v.Label != constants.ImageCachePartitionLabel {
+		if l.trackExisting(v) || l.running && v.wave == block.WaveSystemDisk && v.Label != constants.ImageCachePartitionLabel {
 			continue
 		}
-		found := l.create(v)
+		found := l.place(v)
 		if len(found) == 0 && len(faults) > 0 && !faults[0].blocksBoot && !l.isFormatted(v) {
 			first := faults[0]
 			found = []volumeFault{{v, "Talos makes it after " + first.name + ", which fails", first.hint, first.certain}}
@@ -81,8 +81,8 @@ func (l *diskLayout) placeAll(volumes []volume) (faults []volumeFault) {
 	return faults
 }
 
-// locateExisting reports whether a volume's partition exists, and records whether it fills its disk.
-func (l *diskLayout) locateExisting(v volume) bool {
+// trackExisting reports whether a volume's partition exists, and records whether it fills its disk.
+func (l *diskLayout) trackExisting(v volume) bool {
 	if v.wholeDisk {
 		return false
 	}
@@ -110,12 +110,12 @@ func (d *layoutDisk) hasUnpartitionedData() bool {
 	return d.existing != nil && len(d.existing.Signatures) > 0 && !slices.Contains(d.existing.Signatures, "gpt")
 }
 
-func (l *diskLayout) create(v volume) []volumeFault {
+func (l *diskLayout) place(v volume) []volumeFault {
 	if v.wholeDisk && strings.Contains(v.selector, systemDiskSelector) {
 		return []volumeFault{{v, "Talos cannot evaluate system_disk for a volume with volumeType: disk", singleDiskHint, true}}
 	}
 
-	var candidates, sure []*layoutDisk
+	var candidates, certain []*layoutDisk
 	for _, d := range l.disks {
 		m, err := d.matches(v.selector)
 		if err != nil {
@@ -125,7 +125,7 @@ func (l *diskLayout) create(v volume) []volumeFault {
 			candidates = append(candidates, d)
 		}
 		if m == matchYes {
-			sure = append(sure, d)
+			certain = append(certain, d)
 		}
 	}
 	switch {
@@ -138,16 +138,16 @@ func (l *diskLayout) create(v volume) []volumeFault {
 	}
 
 	if v.wholeDisk {
-		return l.allocateWholeDisk(v, candidates, sure)
+		return l.allocateWholeDisk(v, candidates, certain)
 	}
 	if v.partitionNumber > 0 && len(candidates) == 1 && candidates[0].system {
-		return []volumeFault{{v, "it is the system disk, or no disk of the server", otherDiskHint, !l.guessed && len(sure) == 1}}
+		return []volumeFault{{v, "it is the system disk, or no disk of the server", otherDiskHint, !l.guessed && len(certain) == 1}}
 	}
 	fitting := slices.DeleteFunc(slices.Clone(candidates), func(d *layoutDisk) bool { return d.free < v.MinSize })
 	switch {
 	case len(fitting) == 0:
 		return l.noSpaceFaults(v, candidates)
-	case len(fitting) > 1 && !slices.Contains(sure, fitting[0]):
+	case len(fitting) > 1 && !slices.Contains(certain, fitting[0]):
 		return nil
 	case len(fitting) > 1:
 		l.guessed = true
@@ -155,14 +155,14 @@ func (l *diskLayout) create(v volume) []volumeFault {
 	return l.allocate(v, fitting[0])
 }
 
-func (l *diskLayout) newFault(v volume, reason, hint string) []volumeFault {
+func (l *diskLayout) singleFault(v volume, reason, hint string) []volumeFault {
 	return []volumeFault{{v, reason, hint, !l.guessed}}
 }
 
 func (l *diskLayout) allocate(v volume, d *layoutDisk) []volumeFault {
 	size, err := v.ResolveMaxSize(d.free)
 	if err != nil {
-		return l.newFault(v, fmt.Sprintf("its maxSize keeps %s free, and %s has less", formatSize(v.MaxSize), d), "write a maxSize that keeps less free")
+		return l.singleFault(v, fmt.Sprintf("its maxSize keeps %s free, and %s has less", formatSize(v.MaxSize), d), "write a maxSize that keeps less free")
 	}
 	if size == 0 || size >= d.free {
 		size, d.filledBy = d.free, &v
@@ -174,23 +174,23 @@ func (l *diskLayout) allocate(v volume, d *layoutDisk) []volumeFault {
 	return nil
 }
 
-func (l *diskLayout) allocateWholeDisk(v volume, candidates, sure []*layoutDisk) []volumeFault {
-	if len(sure) > 1 {
-		return l.newFault(v, "it needs a whole disk, and several disks match "+v.selector, singleDiskHint)
+func (l *diskLayout) allocateWholeDisk(v volume, candidates, certain []*layoutDisk) []volumeFault {
+	if len(certain) > 1 {
+		return l.singleFault(v, "it needs a whole disk, and several disks match "+v.selector, singleDiskHint)
 	}
-	if len(candidates) > 1 && len(sure) == 0 {
+	if len(candidates) > 1 && len(certain) == 0 {
 		return nil
 	}
-	d := append(sure, candidates...)[0]
+	d := append(certain, candidates...)[0]
 	switch {
 	case d.system:
-		return l.newFault(v, "it needs a whole disk, and its selector matches the system disk", singleDiskHint)
+		return l.singleFault(v, "it needs a whole disk, and its selector matches the system disk", singleDiskHint)
 	case d.usedBy != "":
-		return l.newFault(v, "it needs a whole disk, and "+d.usedBy+" wants the same one", singleDiskHint)
+		return l.singleFault(v, "it needs a whole disk, and "+d.usedBy+" wants the same one", singleDiskHint)
 	case d.existing != nil && slices.Contains(d.existing.Signatures, "gpt"):
-		return l.newFault(v, "it needs a blank disk, and its disk has a partition table", "select another disk, or wipe this one if its data can go")
+		return l.singleFault(v, "it needs a blank disk, and its disk has a partition table", "select another disk, or wipe this one if its data can go")
 	}
-	if len(sure) == 1 {
+	if len(certain) == 1 {
 		d.usedBy, d.free = v.name, 0
 	}
 	return nil
@@ -201,30 +201,30 @@ func (l *diskLayout) noSpaceFaults(v volume, candidates []*layoutDisk) (faults [
 	d := slices.MaxFunc(candidates, func(a, b *layoutDisk) int { return int(int64(a.capacity) - int64(b.capacity)) })
 	if d.capacity < v.MinSize {
 		reason := fmt.Sprintf("it needs %s (minSize), and no disk that it may be on has more than %s", formatSize(v.MinSize), formatSize(d.capacity))
-		faults = l.newFault(v, reason, "ask for less, or "+otherDiskHint)
+		faults = l.singleFault(v, reason, "ask for less, or "+otherDiskHint)
 	}
 
-	filled := func(needsSize bool, format string) []volumeFault {
+	fullDiskFaults := func(needsSize bool, format string) []volumeFault {
 		reason := fmt.Sprintf(format, d.filledBy.name, d)
 		if v.partitionNumber == 0 { // the selector lets the error find its line
 			reason += ", and this volume selects " + v.selector
 		}
-		return append(faults, l.newFault(v, reason, l.shrinkHint(*d.filledBy, needsSize))...)
+		return append(faults, l.singleFault(v, reason, l.shrinkHint(*d.filledBy, needsSize))...)
 	}
 	switch first := d.filledBy; {
 	case first != nil && first.MaxSize == 0 && first.RelativeMaxSize == 0:
-		return filled(true, "%s is made first and takes all room of %s because it has no maxSize")
+		return fullDiskFaults(true, "%s is made first and takes all room of %s because it has no maxSize")
 	case first != nil && !first.NegativeMaxSize && first.MaxSize >= d.capacity:
-		return filled(true, "%s is made first and takes all room of %s, which is smaller than its maxSize")
+		return fullDiskFaults(true, "%s is made first and takes all room of %s, which is smaller than its maxSize")
 	case first != nil && d.hasPartition(*first):
-		return filled(false, "%s was made without its maxSize and still has the room of %s")
+		return fullDiskFaults(false, "%s was made without its maxSize and still has the room of %s")
 	case len(faults) > 0:
 		return faults
 	case d.hasUnpartitionedData():
-		return l.newFault(v, "its disk has a file system instead of partitions", "select another disk, or wipe this one if its data can go")
+		return l.singleFault(v, "its disk has a file system instead of partitions", "select another disk, or wipe this one if its data can go")
 	}
 	reason := fmt.Sprintf("it needs %s (minSize), and the other volumes on %s leave less", formatSize(v.MinSize), d)
-	return l.newFault(v, reason, "ask for less, give the other volumes a smaller maxSize, or select another disk")
+	return l.singleFault(v, reason, "ask for less, give the other volumes a smaller maxSize, or select another disk")
 }
 
 func (d *layoutDisk) hasPartition(v volume) bool {

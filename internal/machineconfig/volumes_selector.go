@@ -65,13 +65,13 @@ var (
 // NVMe disks. For other disks, sysfs may lack the serial number, truncates the model to 16 characters, and names the transport
 // after the driver.
 func newDiskView(d *fleet.Disk, system bool) diskView {
-	reading := func(transport, model, serial string) *blockpb.DiskSpec {
+	newSpec := func(transport, model, serial string) *blockpb.DiskSpec {
 		return &blockpb.DiskSpec{
 			DevPath: "/dev/" + d.Name, Size: uint64(d.SizeBytes), SectorSize: uint64(max(d.SectorBytes, 512)), Wwid: d.WWID, Rotational: d.Rotational,
 			Transport: transport, Model: model, Serial: serial,
 		}
 	}
-	view := diskView{variants: []*blockpb.DiskSpec{reading(d.Transport, d.Model, d.Serial)}, unknown: unknownDiskFields, system: system}
+	view := diskView{variants: []*blockpb.DiskSpec{newSpec(d.Transport, d.Model, d.Serial)}, unknown: unknownDiskFields, system: system}
 	if d.Transport == "nvme" {
 		return view
 	}
@@ -79,7 +79,7 @@ func newDiskView(d *fleet.Disk, system bool) diskView {
 	if transport == "" || transport == "scsi" {
 		transport = "virtio"
 	}
-	view.variants = append(view.variants, reading(transport, strings.TrimSpace(d.Model[:min(16, len(d.Model))]), ""))
+	view.variants = append(view.variants, newSpec(transport, strings.TrimSpace(d.Model[:min(16, len(d.Model))]), ""))
 	return view
 }
 
@@ -104,22 +104,22 @@ func (d diskView) matches(selector string) (selectorMatch, error) {
 		return matchMaybe, nil
 	}
 
-	yes := 0
-	for i, reading := range d.variants {
-		values, err := cel.PartialVars(map[string]any{"disk": reading, systemDiskSelector: d.system}, d.unknown...)
+	matched := 0
+	for i, spec := range d.variants {
+		values, err := cel.PartialVars(map[string]any{"disk": spec, systemDiskSelector: d.system}, d.unknown...)
 		if err != nil {
 			return matchMaybe, nil
 		}
 		switch result, _, err := program.Eval(values); {
-		case err != nil && i == 0 && reading.GetDevPath() != "":
+		case err != nil && i == 0 && spec.GetDevPath() != "":
 			return matchNo, err
 		case err != nil || types.IsUnknown(result):
 			return matchMaybe, nil
 		case result == types.True:
-			yes++
+			matched++
 		}
 	}
-	switch yes {
+	switch matched {
 	case 0:
 		return matchNo, nil
 	case len(d.variants):

@@ -104,7 +104,7 @@ func TestVolumesAreJudgedByTheDisksOfTheirServer(t *testing.T) {
 		{"machine.disks behind a failed volume", runningNode(metal, "0:EPHEMERAL:478"), data + machineDiskPatch("/dev/nvme1n1"), "refused: /dev/nvme1n1 of machine.disks|" + full},
 	} {
 		in := newInput(t, "v1.14.1", "v1.36.3", fleet.Worker, Patch{"volumes", c.patch})
-		config, err := newRenderer().assemble(&in)
+		config, err := newRenderer().buildProvider(&in)
 		if err != nil {
 			t.Fatalf("%s: %v", c.why, err)
 		}

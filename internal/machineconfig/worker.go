@@ -39,18 +39,18 @@ func (n *Node) workerWarnings(c config.Provider, talos string) (out []problem) {
 
 func (n *Node) taintWarnings(c config.Provider, talos string) (out []problem) {
 	wanted, registered := configuredTaints(c), registeredTaints(c, talos)
-	has, who := registered, "before Talos "+registersTaintsSince+", a worker"
+	current, subject := registered, "before Talos "+registersTaintsSince+", a worker"
 	if n.Joined {
-		has, who = nil, "a worker that has joined"
+		current, subject = nil, "a worker that has joined"
 	}
 	if n.Observed != nil {
-		has = n.Observed.Taints
+		current = n.Observed.Taints
 	}
 
 	for _, key := range slices.Sorted(maps.Keys(wanted)) {
-		if has[key] != wanted[key] {
+		if current[key] != wanted[key] {
 			out = append(out, problem{
-				fmt.Sprintf("%s may not give itself the taint %s: it is never set, and %s", who, key, blockedUpdateNote),
+				fmt.Sprintf("%s may not give itself the taint %s: it is never set, and %s", subject, key, blockedUpdateNote),
 				"leave it out, and have a rule set it: talos-manager rule create --match NAME --taint " + formatTaint(key, wanted[key]),
 			})
 		}
@@ -58,10 +58,10 @@ func (n *Node) taintWarnings(c config.Provider, talos string) (out []problem) {
 	if !n.Joined {
 		return out
 	}
-	for _, key := range slices.Sorted(maps.Keys(has)) {
-		if _, stays := wanted[key]; !stays {
+	for _, key := range slices.Sorted(maps.Keys(current)) {
+		if _, isWanted := wanted[key]; !isWanted {
 			out = append(out, problem{
-				fmt.Sprintf("%s may not take its taint %s away: it stays, and %s", who, key, blockedUpdateNote),
+				fmt.Sprintf("%s may not take its taint %s away: it stays, and %s", subject, key, blockedUpdateNote),
 				fmt.Sprintf("remove it after the apply: kubectl taint node NAME %s-", key),
 			})
 		}

@@ -60,7 +60,7 @@ func (m *Manager) editedConfig(ctx context.Context, s fleet.Server, e client.Con
 	if strings.TrimSpace(e.To) == "" {
 		return nil, fleet.Errorf(fleet.Invalid, "there is no machine config").WithHint("change the one that `%s` prints", fleet.Command("machine-config show", s.Name))
 	}
-	if err := machineconfig.CheckText([]byte(e.To)); err != nil {
+	if err := machineconfig.CheckConfigOrPatch([]byte(e.To)); err != nil {
 		return nil, err
 	}
 	made, err := m.Renderer.MachineConfig(ctx, s)

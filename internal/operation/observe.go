@@ -42,7 +42,7 @@ func ObserveNode(ctx context.Context, node *talos.Node, running []byte, version 
 	if err != nil {
 		return fleet.Observed{}, err
 	}
-	seen := machineconfig.Observe(running, version, addresses, taints)
+	seen := machineconfig.ObservedFromConfig(running, version, addresses, taints)
 	seen.Disks, err = node.VolumeDisks(ctx)
 	return seen, err
 }

@@ -247,7 +247,7 @@ func (n *snapshot) collectInput(s fleet.Server) (made ServerConfig, err error) {
 		return made, err
 	}
 
-	made.Input.FixedName = true // not in fillInput: an example server has no name to preserve
+	made.Input.EnforceNodeName = true // not in fillInput: an example server has no name to preserve
 
 	// Upgrades use the schematic without our kernel argument, because META and the argument only serve the first boot.
 	if made.Input.InstallImage == "" {

@@ -112,7 +112,7 @@ func (b *baseConfig) applyAndValidate(strict bool, texts ...string) (config.Prov
 		if err != nil {
 			return nil, b.redactedLoadError(text, err)
 		}
-		out, err := machineconfig.Apply(configpatcher.WithConfig(p), []configpatcher.Patch{patch})
+		out, err := machineconfig.ApplySafely(configpatcher.WithConfig(p), []configpatcher.Patch{patch})
 		if err != nil {
 			return nil, err
 		}

@@ -39,14 +39,14 @@ type volume struct {
 // volumeconfig in talos internal/app/machined/pkg/controllers/block/internal/volumes.
 func requestedVolumes(c config.Config) []volume {
 	all := slices.Concat(systemVolumes(c), userVolumes(c), machineDiskVolumes(c))
-	late := func(v volume) int {
+	growRank := func(v volume) int {
 		if v.Grow {
 			return 1
 		}
 		return 0
 	}
 	slices.SortStableFunc(all, func(a, b volume) int {
-		return cmp.Or(cmp.Compare(a.wave, b.wave), cmp.Compare(late(a), late(b)),
+		return cmp.Or(cmp.Compare(a.wave, b.wave), cmp.Compare(growRank(a), growRank(b)),
 			cmp.Compare(cmp.Or(a.MaxSize, math.MaxUint64), cmp.Or(b.MaxSize, math.MaxUint64)), cmp.Compare(a.Label, b.Label))
 	})
 	return all

@@ -150,8 +150,8 @@ func findValueOnLine(n *yaml.Node, path string, line int) (*yaml.Node, string) {
 			}
 			continue
 		}
-		if found, at := findValueOnLine(child, p, line); found != nil {
-			return found, at
+		if found, foundPath := findValueOnLine(child, p, line); found != nil {
+			return found, foundPath
 		}
 		if child.Line == line {
 			return child, p
@@ -239,18 +239,18 @@ func findFirstUnknownKey(unknown, n *yaml.Node, path string) (*yaml.Node, string
 			if below == nil {
 				continue
 			}
-			if equalShape(below, n.Content[i+1]) && (path != "" || !slices.Contains(v1alpha1Keys(), key.Value)) {
+			if coversNode(below, n.Content[i+1]) && (path != "" || !slices.Contains(v1alpha1Keys(), key.Value)) {
 				return key, keyPath(path, key.Value)
 			}
-			if found, at := findFirstUnknownKey(below, n.Content[i+1], keyPath(path, key.Value)); found != nil {
-				return found, at
+			if found, foundPath := findFirstUnknownKey(below, n.Content[i+1], keyPath(path, key.Value)); found != nil {
+				return found, foundPath
 			}
 		}
 	case unknown.Kind == yaml.SequenceNode && n.Kind == yaml.SequenceNode:
 		for i, e := range n.Content {
 			for _, u := range unknown.Content {
-				if found, at := findFirstUnknownKey(u, e, elementPath(path, i)); found != nil {
-					return found, at
+				if found, foundPath := findFirstUnknownKey(u, e, elementPath(path, i)); found != nil {
+					return found, foundPath
 				}
 			}
 		}
@@ -259,8 +259,8 @@ func findFirstUnknownKey(unknown, n *yaml.Node, path string) (*yaml.Node, string
 	return nil, ""
 }
 
-// equalShape reports whether the tree of unknown keys contains all of n. If so, the key of n itself is unknown.
-func equalShape(unknown, n *yaml.Node) bool {
+// coversNode reports whether the tree of unknown keys contains all of n. If so, the key of n itself is unknown.
+func coversNode(unknown, n *yaml.Node) bool {
 	if unknown.Kind != n.Kind || len(unknown.Content) != len(n.Content) {
 		return unknown.Kind != yaml.MappingNode && unknown.Kind != yaml.SequenceNode || n.Kind == yaml.AliasNode
 	}
@@ -274,7 +274,7 @@ func equalShape(unknown, n *yaml.Node) bool {
 			}
 			j += i & 1
 		}
-		if !equalShape(unknown.Content[j], n.Content[i]) {
+		if !coversNode(unknown.Content[j], n.Content[i]) {
 			return false
 		}
 	}

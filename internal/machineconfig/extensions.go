@@ -11,16 +11,16 @@ type ExtensionSupport struct {
 }
 
 // ReadExtensionSupport returns the zero value if the config cannot be parsed.
-func ReadExtensionSupport(config []byte) (p ExtensionSupport) {
+func ReadExtensionSupport(config []byte) (support ExtensionSupport) {
 	c, err := configloader.NewFromBytes(config)
 	if err != nil {
-		return p
+		return support
 	}
 	for _, s := range c.ExtensionServiceConfigs() {
-		p.Services = append(p.Services, s.Name())
+		support.Services = append(support.Services, s.Name())
 	}
 	for _, m := range c.KernelModuleConfigs() {
-		p.Modules = append(p.Modules, m.Name())
+		support.Modules = append(support.Modules, m.Name())
 	}
-	return p
+	return support
 }

@@ -40,7 +40,7 @@ func TestFilesThatStopEachBootAreRefused(t *testing.T) {
 }
 
 // Each patch is valid alone; the error names the second.
-func TestTwoPatchesForOneFileOfContainerdAreSaid(t *testing.T) {
+func TestTwoPatchesForTheContainerdFileAreRejected(t *testing.T) {
 	file := func(text string) string {
 		return "machine:\n  files:\n    - {content: '" + text + "', path: /etc/cri/conf.d/20-customization.part, op: create}\n"
 	}

@@ -29,33 +29,33 @@ const controlPlaneConfigHint = "give the machine config of a control plane, too:
 
 // ParseAdminContext parses one context of a talosconfig and checks that it may read the cluster's secrets, which takes an
 // os:admin certificate. An empty context selects the default of talosctl.
-func ParseAdminContext(raw []byte, context string, now time.Time) (a TalosContext, err error) {
+func ParseAdminContext(raw []byte, context string, now time.Time) (tc TalosContext, err error) {
 	c, err := config.FromBytes(incoming.ExtractTalosconfig(raw))
 	if err != nil || len(c.Contexts) == 0 {
-		return a, incoming.NotTalosconfigError(raw)
+		return tc, incoming.NotTalosconfigError(raw)
 	}
-	a.IsTalosconfig = true
+	tc.IsTalosconfig = true
 	names := slices.Sorted(maps.Keys(c.Contexts))
-	if a.Context = context; context == "" {
-		if a.Context = c.Context; len(names) == 1 {
-			a.Context = names[0]
+	if tc.Context = context; context == "" {
+		if tc.Context = c.Context; len(names) == 1 {
+			tc.Context = names[0]
 		}
 	}
-	selected := c.Contexts[a.Context]
+	selected := c.Contexts[tc.Context]
 	if selected == nil {
-		return a, fleet.Errorf(fleet.Invalid, "the talosconfig has no context %q", a.Context).WithHint("choose one with --talos-context: it has %s", strings.Join(names, ", "))
+		return tc, fleet.Errorf(fleet.Invalid, "the talosconfig has no context %q", tc.Context).WithHint("choose one with --talos-context: it has %s", strings.Join(names, ", "))
 	}
 
 	for _, address := range slices.Concat(selected.Endpoints, selected.Nodes) {
-		if !slices.Contains(a.Addresses, address) {
-			a.Addresses = append(a.Addresses, address)
+		if !slices.Contains(tc.Addresses, address) {
+			tc.Addresses = append(tc.Addresses, address)
 		}
 	}
-	if err := checkCanReadSecrets(a.Context, selected, now); err != nil {
-		return a, err
+	if err := checkCanReadSecrets(tc.Context, selected, now); err != nil {
+		return tc, err
 	}
-	a.Config, err = (&config.Config{Context: a.Context, Contexts: map[string]*config.Context{a.Context: selected}}).Bytes()
-	return a, err
+	tc.Config, err = (&config.Config{Context: tc.Context, Contexts: map[string]*config.Context{tc.Context: selected}}).Bytes()
+	return tc, err
 }
 
 // checkCanReadSecrets rejects a context whose certificate has expired or may not read machine configs.

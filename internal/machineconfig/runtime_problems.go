@@ -144,15 +144,15 @@ const (
 // fileProblems reports the files that block every boot. Talos writes files one by one; if one fails, it waits 35 minutes for a
 // new config and reboots (WriteUserFiles in v1alpha1_sequencer_tasks.go, unchanged from v1.6 to v1.14).
 func fileProblems(files []*v1alpha1.MachineFile, talos string) (out []problem) {
-	made := map[string]bool{}
+	earlier := map[string]bool{}
 	for _, f := range files {
 		if f == nil {
 			continue
 		}
-		if reason, hint := checkFile(f, made, talos); reason != "" {
+		if reason, hint := checkFile(f, earlier, talos); reason != "" {
 			out = append(out, problem{fmt.Sprintf("file %q: %s: each boot would stop there", f.FilePath, reason), hint})
 		}
-		made[f.FilePath] = true
+		earlier[f.FilePath] = true
 	}
 	return out
 }
