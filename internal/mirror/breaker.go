@@ -67,16 +67,16 @@ func (b *circuitBreaker) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 // admit returns the host's state if a request may be sent, or nil. After the cooldown it admits a single request.
-func (b *circuitBreaker) admit(name string, now time.Time) *hostState {
+func (b *circuitBreaker) admit(origin string, now time.Time) *hostState {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	h := b.hosts[name]
+	h := b.hosts[origin]
 	if h == nil {
 		if b.hosts == nil || len(b.hosts) >= maxHosts {
 			b.hosts = map[string]*hostState{}
 		}
 		h = &hostState{}
-		b.hosts[name] = h
+		b.hosts[origin] = h
 	}
 	if now.Before(h.retryAt) {
 		return nil

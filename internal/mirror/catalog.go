@@ -57,19 +57,19 @@ type tagInfo struct {
 
 // openCatalog loads the catalog from dir. If the file is unreadable it starts empty, because serving nodes matters more.
 func openCatalog(dir string, log *slog.Logger) *catalog {
-	b := &catalog{path: filepath.Join(dir, "known.json"), log: log, images: map[string]*catalogEntry{}}
-	text, err := os.ReadFile(b.path)
+	c := &catalog{path: filepath.Join(dir, "known.json"), log: log, images: map[string]*catalogEntry{}}
+	text, err := os.ReadFile(c.path)
 	if err == nil {
-		err = json.Unmarshal(text, &b.images)
+		err = json.Unmarshal(text, &c.images)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		log.Warn("what was known of images is lost", "error", err)
 	}
-	if b.images == nil {
-		b.images = map[string]*catalogEntry{}
+	if c.images == nil {
+		c.images = map[string]*catalogEntry{}
 	}
-	maps.DeleteFunc(b.images, func(_ string, e *catalogEntry) bool { return e == nil })
-	return b
+	maps.DeleteFunc(c.images, func(_ string, e *catalogEntry) bool { return e == nil })
+	return c
 }
 
 // save writes the catalog to disk if it has changed.
@@ -97,16 +97,16 @@ func (c *catalog) save() {
 	}
 }
 
-// trim drops the least recently used images and tags beyond the limits. b.mu must be held.
+// trim drops the least recently used images and tags beyond the limits. c.mu must be held.
 func (c *catalog) trim() {
-	if over := len(c.images) - maxImages; over > 0 {
+	if excess := len(c.images) - maxImages; excess > 0 {
 		oldest := slices.SortedFunc(maps.Keys(c.images), func(x, y string) int { return c.images[x].LastRequest.Compare(c.images[y].LastRequest) })
-		for _, name := range oldest[:over] {
+		for _, name := range oldest[:excess] {
 			delete(c.images, name)
 		}
 	}
 	for _, e := range c.images {
-		if over := len(e.Tags) - maxTags; over > 0 {
+		if excess := len(e.Tags) - maxTags; excess > 0 {
 			for _, tag := range e.tagsByLastUse()[maxTags:] {
 				delete(e.Tags, tag)
 			}
@@ -179,11 +179,11 @@ func (c *catalog) recordFailure(image, reason string, now time.Time) {
 
 // RecordFetch counts n bytes downloaded from a registry.
 func (m *Mirror) RecordFetch(source string, n int64) {
-	at, err := url.Parse(source)
+	sourceURL, err := url.Parse(source)
 	if err != nil {
 		return
 	}
-	if u, repository, _ := m.splitUpstreamURL(at); u != nil {
+	if u, repository, _ := m.splitUpstreamURL(sourceURL); u != nil {
 		m.catalog.update(upstreamRepo{u, repository}.String(), func(e *catalogEntry) { e.FetchedBytes += n })
 	}
 }

@@ -39,11 +39,11 @@ func (l *Logins) reloadIfChanged() error {
 		return err
 	}
 	defer file.Close()
-	read, err := config.LoadFromReader(file)
+	loaded, err := config.LoadFromReader(file)
 	if err != nil {
 		return fmt.Errorf("%s is not as `docker login` writes it: %w", l.path, err)
 	}
-	l.file, l.modTime = read, info.ModTime()
+	l.file, l.modTime = loaded, info.ModTime()
 	return nil
 }
 

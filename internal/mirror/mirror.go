@@ -26,7 +26,7 @@ import (
 // FileCache downloads each file once, by its checksum, and caches it.
 type FileCache interface {
 	FileSize(ctx context.Context, source, sha256 string) (int64, error)
-	ReadFile(ctx context.Context, source, sha256 string, most int64) ([]byte, error)
+	ReadFile(ctx context.Context, source, sha256 string, maxBytes int64) ([]byte, error)
 	ServeFile(w http.ResponseWriter, r *http.Request, source, sha256 string)
 	DiskUsage() int64
 }
@@ -47,7 +47,7 @@ type Options struct {
 // Mirror is a registry that serves the images of other registries.
 type Mirror struct {
 	Options
-	Files FileCache // must download with Client; set it before serving
+	Files FileCache // must download through Mirror.Client; set it before serving
 
 	upstreams []*upstream
 	catalog   *catalog
@@ -139,15 +139,15 @@ const maxRejectedClients = 1000
 func (c *rejectedClients) add(from netip.Addr, now time.Time, log *slog.Logger) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	one := c.byAddr[from]
-	if one == nil {
+	client := c.byAddr[from]
+	if client == nil {
 		if c.byAddr == nil || len(c.byAddr) >= maxRejectedClients {
 			c.byAddr = map[netip.Addr]*RejectedClient{}
 		}
-		one = &RejectedClient{Address: from}
-		c.byAddr[from] = one
+		client = &RejectedClient{Address: from}
+		c.byAddr[from] = client
 	}
-	one.Requests, one.Last = one.Requests+1, now
+	client.Requests, client.Last = client.Requests+1, now
 	if now.Sub(c.warnedAt) > time.Minute {
 		c.warnedAt = now
 		log.Warn("images are refused: no node has this address; to give them, add it to the setting mirror-from", "from", from)

@@ -64,7 +64,7 @@ func newUpstream(t *testing.T) *upstream {
 // push uploads a random image and returns its digest.
 func (u *upstream) push(t *testing.T, image string, layers int64) string {
 	t.Helper()
-	made, err := random.Image(200_000, layers)
+	img, err := random.Image(200_000, layers)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -72,13 +72,13 @@ func (u *upstream) push(t *testing.T, image string, layers int64) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	was := u.login
+	login := u.login
 	u.login = ""
-	defer func() { u.login = was }()
-	if err := remote.Write(ref, made); err != nil {
+	defer func() { u.login = login }()
+	if err := remote.Write(ref, img); err != nil {
 		t.Fatal(err)
 	}
-	digest, err := made.Digest()
+	digest, err := img.Digest()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -198,7 +198,7 @@ func TestAHundredNodesAreOneDownloadOfAnImage(t *testing.T) {
 	}
 }
 
-func TestImagesAreGivenWhileTheirRegistryIsDown(t *testing.T) {
+func TestImagesAreServedWhileTheirRegistryIsDown(t *testing.T) {
 	t.Parallel()
 	u, dir := newUpstream(t), t.TempDir()
 	want := u.push(t, "owner/app:v1", 1)
@@ -322,7 +322,7 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-func TestRegistriesAreReadAsSettingsHaveThem(t *testing.T) {
+func TestParseRegistry(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
 		"docker.io": "https://registry-1.docker.io", " ghcr.io": "https://ghcr.io", "registry.example.com:5000": "https://registry.example.com:5000",

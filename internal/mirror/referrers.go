@@ -21,11 +21,11 @@ const maxReferrerPages = 20
 
 // serveReferrers lists the signatures and other manifests that refer to an image. Talos asks for them first when it verifies
 // an image (internal/pkg/containers/image/verify/internal/cosign/cosign.go).
-func (i upstreamRepo) serveReferrers(w http.ResponseWriter, r *http.Request, subject string) {
-	kept, err := i.cachedLookup(r.Context(), subject, i.fetchReferrers)
+func (repo upstreamRepo) serveReferrers(w http.ResponseWriter, r *http.Request, subject string) {
+	cached, err := repo.cachedLookup(r.Context(), subject, repo.fetchReferrers)
 	all := []v1.Descriptor{}
 	if err == nil {
-		err = json.Unmarshal(kept.Data, &all)
+		err = json.Unmarshal(cached.Data, &all)
 	}
 	if err != nil { // after a 404, clients try the tag sha256-HEX
 		writeUpstreamError(w, err, "NOT_FOUND")
@@ -42,17 +42,17 @@ func (i upstreamRepo) serveReferrers(w http.ResponseWriter, r *http.Request, sub
 }
 
 // fetchReferrers fetches all pages of the list, because containerd reads only one. The list is in the result's Data.
-func (i upstreamRepo) fetchReferrers(ctx context.Context, subject string) (v1.Descriptor, error) {
-	t, err := i.upstream.authTransport(ctx, i.name)
+func (repo upstreamRepo) fetchReferrers(ctx context.Context, subject string) (v1.Descriptor, error) {
+	t, err := repo.upstream.authTransport(ctx, repo.name)
 	if err != nil {
-		return v1.Descriptor{}, i.classifyError(err)
+		return v1.Descriptor{}, repo.classifyError(err)
 	}
 
 	all := []v1.Descriptor{}
-	for at, pages := i.contentURL("referrers", digest.Digest(subject)), 0; at != "" && pages < maxReferrerPages; pages++ {
+	for pageURL, pages := repo.contentURL("referrers", digest.Digest(subject)), 0; pageURL != "" && pages < maxReferrerPages; pages++ {
 		var page []v1.Descriptor
-		if page, at, err = fetchReferrersPage(ctx, &http.Client{Transport: t}, at); err != nil {
-			return v1.Descriptor{}, i.classifyError(err)
+		if page, pageURL, err = fetchReferrersPage(ctx, &http.Client{Transport: t}, pageURL); err != nil {
+			return v1.Descriptor{}, repo.classifyError(err)
 		}
 		all = append(all, page...)
 	}
@@ -87,11 +87,11 @@ func fetchReferrersPage(ctx context.Context, client *http.Client, pageURL string
 	if link == nil {
 		return index.Manifests, "", nil
 	}
-	to, err := resp.Request.URL.Parse(link[1])
+	nextURL, err := resp.Request.URL.Parse(link[1])
 	if err != nil {
 		return nil, "", err
 	}
 	// The link points at the host that answered. Only a redirect gets a token for that host, so request the next page from the registry.
-	r.URL.RawQuery = to.RawQuery
+	r.URL.RawQuery = nextURL.RawQuery
 	return index.Manifests, r.URL.String(), nil
 }

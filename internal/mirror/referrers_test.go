@@ -11,7 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/registry"
 )
 
-func TestReferrersAreKeptLikeTags(t *testing.T) {
+func TestReferrersAreCachedLikeTags(t *testing.T) {
 	t.Parallel()
 	const signature, sbom = "application/vnd.dev.sigstore.bundle.v0.3+json", "application/spdx+json"
 	r, old := registry.New(registry.Options{}), newUpstream(t)

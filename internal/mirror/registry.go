@@ -19,14 +19,14 @@ const dockerHub = "docker.io"
 
 // ParseRegistry parses a registry from the settings: NAME, or NAME=URL if it is served at another address.
 func ParseRegistry(text string) (Registry, error) {
-	host, address, elsewhere := strings.Cut(strings.TrimSpace(text), "=")
+	host, address, hasURL := strings.Cut(strings.TrimSpace(text), "=")
 	if _, err := name.NewRegistry(host, name.StrictValidation); err != nil || !strings.ContainsAny(host, ".:") && host != "localhost" {
 		return Registry{}, fmt.Errorf("%q is no registry: write its name as images have it, like ghcr.io", host)
 	}
 	switch {
-	case host == dockerHub && !elsewhere:
+	case host == dockerHub && !hasURL:
 		address = "https://registry-1.docker.io"
-	case !elsewhere:
+	case !hasURL:
 		address = "https://" + host
 	}
 	u, err := url.Parse(strings.TrimSuffix(address, "/"))
@@ -68,11 +68,11 @@ func (r Registry) qualifyPath(path string) string {
 }
 
 // errorBody returns the JSON body of a registry error.
-func errorBody(code, why string) []byte {
+func errorBody(code, message string) []byte {
 	type reason struct {
 		Code    string `json:"code"`
 		Message string `json:"message"`
 	}
-	text, _ := json.Marshal(map[string][]reason{"errors": {{code, why}}})
+	text, _ := json.Marshal(map[string][]reason{"errors": {{code, message}}})
 	return text
 }

@@ -75,17 +75,17 @@ type upstreamRepo struct {
 }
 
 // String returns the image name as it appears in a pod spec.
-func (i upstreamRepo) String() string { return i.upstream.Name + "/" + i.name }
+func (repo upstreamRepo) String() string { return repo.upstream.Name + "/" + repo.name }
 
 // contentURL returns the upstream URL of a manifest, blob or list of referrers.
-func (i upstreamRepo) contentURL(kind string, d digest.Digest) string {
-	return i.upstream.URL + "/v2/" + i.name + "/" + kind + "/" + d.String()
+func (repo upstreamRepo) contentURL(kind string, d digest.Digest) string {
+	return repo.upstream.URL + "/v2/" + repo.name + "/" + kind + "/" + d.String()
 }
 
 // reportFailure records a failed request in the catalog, and responds with the reason.
-func (i upstreamRepo) reportFailure(w http.ResponseWriter, err error, notFoundCode string) {
+func (repo upstreamRepo) reportFailure(w http.ResponseWriter, err error, notFoundCode string) {
 	if !errors.Is(err, context.Canceled) { // else the client is gone
-		i.upstream.mirror.catalog.recordFailure(i.String(), err.Error(), i.upstream.mirror.Now())
+		repo.upstream.mirror.catalog.recordFailure(repo.String(), err.Error(), repo.upstream.mirror.Now())
 	}
 	writeUpstreamError(w, err, notFoundCode)
 }
@@ -106,20 +106,20 @@ func setDigestHeaders(w http.ResponseWriter, d digest.Digest) {
 	w.Header().Set("ETag", `"`+d.String()+`"`)
 }
 
-func (i upstreamRepo) serveManifest(w http.ResponseWriter, r *http.Request, d digest.Digest) {
-	m := i.upstream.mirror
-	text, err := m.Files.ReadFile(r.Context(), i.contentURL("manifests", d), d.Encoded(), maxManifestSize)
+func (repo upstreamRepo) serveManifest(w http.ResponseWriter, r *http.Request, d digest.Digest) {
+	m := repo.upstream.mirror
+	text, err := m.Files.ReadFile(r.Context(), repo.contentURL("manifests", d), d.Encoded(), maxManifestSize)
 	if err != nil {
-		i.reportFailure(w, err, "MANIFEST_UNKNOWN")
+		repo.reportFailure(w, err, "MANIFEST_UNKNOWN")
 		return
 	}
 	mediaType := manifestMediaType(text)
 	if !slices.Contains(manifestTypes, mediaType) {
-		i.reportFailure(w, fleet.Errorf(fleet.NotFound, "%s sent a manifest of the unknown type %q", i.upstream.Name, mediaType), "MANIFEST_UNKNOWN")
+		repo.reportFailure(w, fleet.Errorf(fleet.NotFound, "%s sent a manifest of the unknown type %q", repo.upstream.Name, mediaType), "MANIFEST_UNKNOWN")
 		return
 	}
 
-	m.catalog.recordServed(i.String(), int64(len(text)), m.Now())
+	m.catalog.recordServed(repo.String(), int64(len(text)), m.Now())
 	setDigestHeaders(w, d)
 	w.Header().Set("Content-Type", mediaType)
 	http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(text))
@@ -141,16 +141,16 @@ func manifestMediaType(manifest []byte) string {
 }
 
 // serveBlob serves a blob, even while it is still being downloaded.
-func (i upstreamRepo) serveBlob(w http.ResponseWriter, r *http.Request, d digest.Digest) {
-	m, source := i.upstream.mirror, i.contentURL("blobs", d)
+func (repo upstreamRepo) serveBlob(w http.ResponseWriter, r *http.Request, d digest.Digest) {
+	m, source := repo.upstream.mirror, repo.contentURL("blobs", d)
 	if _, err := m.Files.FileSize(r.Context(), source, d.Encoded()); err != nil {
-		i.reportFailure(w, err, "BLOB_UNKNOWN")
+		repo.reportFailure(w, err, "BLOB_UNKNOWN")
 		return
 	}
 
 	setDigestHeaders(w, d)
 	counted := &countingWriter{ResponseWriter: w}
-	defer func() { m.catalog.recordServed(i.String(), counted.n, m.Now()) }() // ServeFile panics to abort a response
+	defer func() { m.catalog.recordServed(repo.String(), counted.n, m.Now()) }() // ServeFile panics to abort a response
 	m.Files.ServeFile(counted, r, source, d.Encoded())
 }
 
@@ -170,7 +170,7 @@ func (c *countingWriter) Write(p []byte) (int, error) {
 func (c *countingWriter) Unwrap() http.ResponseWriter { return c.ResponseWriter }
 
 // serveTags lists the tags that sort after the parameter last, at most n of them.
-func (i upstreamRepo) serveTags(w http.ResponseWriter, r *http.Request) {
+func (repo upstreamRepo) serveTags(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
 	limit, err := strconv.Atoi(query.Get("n"))
 	paged := query.Get("n") != ""
@@ -178,9 +178,9 @@ func (i upstreamRepo) serveTags(w http.ResponseWriter, r *http.Request) {
 		writeRegistryError(w, http.StatusBadRequest, "PAGINATION_NUMBER_INVALID", "n is not a number of tags")
 		return
 	}
-	tags, err := i.listTags(r.Context())
+	tags, err := repo.listTags(r.Context())
 	if err != nil {
-		i.reportFailure(w, err, "NAME_UNKNOWN")
+		repo.reportFailure(w, err, "NAME_UNKNOWN")
 		return
 	}
 
@@ -193,5 +193,5 @@ func (i upstreamRepo) serveTags(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	w.Header().Set("Content-Type", "application/json")
-	json.NewEncoder(w).Encode(map[string]any{"name": i.name, "tags": append([]string{}, tags...)})
+	json.NewEncoder(w).Encode(map[string]any{"name": repo.name, "tags": append([]string{}, tags...)})
 }

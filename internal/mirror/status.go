@@ -58,10 +58,10 @@ func (c *rejectedClients) list() []RejectedClient {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	out := make([]RejectedClient, 0, len(c.byAddr))
-	for _, one := range slices.SortedFunc(maps.Values(c.byAddr), func(a, b *RejectedClient) int {
+	for _, client := range slices.SortedFunc(maps.Values(c.byAddr), func(a, b *RejectedClient) int {
 		return cmp.Or(cmp.Compare(b.Requests, a.Requests), a.Address.Compare(b.Address))
 	}) {
-		out = append(out, *one)
+		out = append(out, *client)
 	}
 	return out
 }

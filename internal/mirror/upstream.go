@@ -36,15 +36,15 @@ const maxTransports = 1000
 
 func newUpstream(m *Mirror, r Registry) (*upstream, error) {
 	u := &upstream{Registry: r, mirror: m, transports: map[transportKey]http.RoundTripper{}}
-	at, err := url.Parse(r.URL)
+	registryURL, err := url.Parse(r.URL)
 	if err != nil {
 		return nil, err
 	}
 	var options []name.Option
-	if at.Scheme == "http" {
+	if registryURL.Scheme == "http" {
 		options = append(options, name.Insecure)
 	}
-	if u.host, err = name.NewRegistry(at.Host, options...); err != nil {
+	if u.host, err = name.NewRegistry(registryURL.Host, options...); err != nil {
 		return nil, err
 	}
 	return u, nil
@@ -59,7 +59,7 @@ func (m *Mirror) RoundTrip(r *http.Request) (*http.Response, error) {
 	if _, _, kind := m.splitUpstreamURL(redirect.FirstRequest(r).URL); kind == "manifests" {
 		r.Header["Accept"] = manifestTypes
 	}
-	resp, err := m.send(r)
+	resp, err := m.sendAuthenticated(r)
 	if refused, ok := errors.AsType[*transport.Error](err); ok { // pass it on as a response, so that it does not look like a network failure
 		return &http.Response{
 			StatusCode: refused.StatusCode, Status: http.StatusText(refused.StatusCode), Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1,
@@ -69,8 +69,8 @@ func (m *Mirror) RoundTrip(r *http.Request) (*http.Response, error) {
 	return resp, err
 }
 
-// send adds the registry's credentials if the request goes to an upstream.
-func (m *Mirror) send(r *http.Request) (*http.Response, error) {
+// sendAuthenticated adds the registry's credentials if the request goes to an upstream.
+func (m *Mirror) sendAuthenticated(r *http.Request) (*http.Response, error) {
 	u, repository, _ := m.splitUpstreamURL(r.URL)
 	if u == nil {
 		return m.Transport.RoundTrip(r)
@@ -84,10 +84,10 @@ func (m *Mirror) send(r *http.Request) (*http.Response, error) {
 
 // splitUpstreamURL returns the upstream, the repository and the kind ("manifests" or "blobs") that a URL refers to. u is nil for
 // any other URL.
-func (m *Mirror) splitUpstreamURL(at *url.URL) (u *upstream, repository, kind string) {
-	path, ok := strings.CutPrefix(at.Path, "/v2/")
+func (m *Mirror) splitUpstreamURL(target *url.URL) (u *upstream, repository, kind string) {
+	path, ok := strings.CutPrefix(target.Path, "/v2/")
 	for _, u := range m.upstreams {
-		if ok && u.URL == at.Scheme+"://"+at.Host {
+		if ok && u.URL == target.Scheme+"://"+target.Host {
 			for _, kind := range []string{"manifests", "blobs"} {
 				if i := strings.LastIndex(path, "/"+kind+"/"); i > 0 {
 					return u, path[:i], kind
