@@ -57,12 +57,12 @@ func (s *Sender) Send(ctx context.Context, n fleet.Notifier, m Message) error {
 	return nil
 }
 
-func (s *Sender) postJSON(ctx context.Context, to string, payload any) error {
+func (s *Sender) postJSON(ctx context.Context, address string, payload any) error {
 	text, err := json.Marshal(payload)
 	if err != nil {
 		return err
 	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, to, bytes.NewReader(text))
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, address, bytes.NewReader(text))
 	if err != nil {
 		return err
 	}

@@ -42,7 +42,7 @@ const wantText = `prod: etcd: it has lost its quorum
 db-1, db-2, db-3 and 1 more: install failed: write the image: no space left <on device> & more
 Over, after 1 h: test: node w-1: it is not Ready`
 
-func TestAMessageSaysWhatIsAlikeOnce(t *testing.T) {
+func TestSimilarNoticesAreMerged(t *testing.T) {
 	m := sampleMessage()
 	if got := m.plainText("https://tm.example.com", math.MaxInt); got != wantText+"\n\nhttps://tm.example.com/" {
 		t.Errorf("got\n%s", got)
@@ -248,7 +248,7 @@ func TestEmailArrives(t *testing.T) {
 	}
 }
 
-func TestAMailServerIsReadAsSettingsHaveIt(t *testing.T) {
+func TestParseMailValidatesTheSettings(t *testing.T) {
 	for server, good := range map[string]bool{"": true, "smtp://me:pass@mail.example.com:587": true, "smtps://mail.example.com": true, "mail.example.com": false, "http://x": false} {
 		if _, err := ParseMail(server, "a@example.com"); (err == nil) != good {
 			t.Errorf("%q: %v", server, err)

@@ -27,21 +27,21 @@ var numericWordPattern = regexp.MustCompile(`\S*[0-9]\S*`)
 // groupNotices merges similar notices and sorts the urgent groups first.
 func groupNotices(all []fleet.Notice) (out []noticeGroup) {
 	for _, n := range all {
-		one := noticeGroup{Notice: n, key: n.Text, names: []string{n.Subject}}
+		group := noticeGroup{Notice: n, key: n.Text, names: []string{n.Subject}}
 		if n.Node != "" {
-			one.Text, one.names = strings.TrimPrefix(n.Text, fleet.NodeMessagePrefix(n.Node)), []string{n.Node}
-			one.key = fmt.Sprint(n.Subject, n.Urgent, numericWordPattern.ReplaceAllString(one.Text, "0"))
+			group.Text, group.names = strings.TrimPrefix(n.Text, fleet.NodeMessagePrefix(n.Node)), []string{n.Node}
+			group.key = fmt.Sprint(n.Subject, n.Urgent, numericWordPattern.ReplaceAllString(group.Text, "0"))
 		}
-		i := slices.IndexFunc(out, func(g noticeGroup) bool { return g.key == one.key })
+		i := slices.IndexFunc(out, func(g noticeGroup) bool { return g.key == group.key })
 		if i < 0 {
-			out = append(out, one)
+			out = append(out, group)
 			continue
 		}
 		g := &out[i]
-		if !slices.Contains(g.names, one.names[0]) {
-			g.names = append(g.names, one.names[0])
+		if !slices.Contains(g.names, group.names[0]) {
+			g.names = append(g.names, group.names[0])
 		}
-		g.textsDiffer = g.textsDiffer || g.Text != one.Text
+		g.textsDiffer = g.textsDiffer || g.Text != group.Text
 		g.Urgent = g.Urgent || n.Urgent
 		if n.Since.Before(g.Since) {
 			g.Since = n.Since
@@ -88,7 +88,7 @@ const maxTitleBytes = 250
 func (m Message) Title() string { return truncate(m.fullTitle(), maxTitleBytes) }
 
 func (m Message) fullTitle() string {
-	begun, over := groupNotices(m.Begun), groupNotices(m.Resolved)
+	begun, resolved := groupNotices(m.Begun), groupNotices(m.Resolved)
 	switch {
 	case m.Test:
 		return "Talos Manager can reach you"
@@ -96,10 +96,10 @@ func (m Message) fullTitle() string {
 		return begun[0].String()
 	case len(begun) > 1:
 		return fmt.Sprintf("%d things need you: %s, …", len(begun), begun[0])
-	case len(over) == 1:
-		return "Over: " + over[0].String()
+	case len(resolved) == 1:
+		return "Over: " + resolved[0].String()
 	}
-	return fmt.Sprintf("Over: %d things that needed you", len(over))
+	return fmt.Sprintf("Over: %d things that needed you", len(resolved))
 }
 
 func (m Message) isUrgent() bool {
@@ -169,30 +169,30 @@ func truncate(text string, maxBytes int) string {
 	return strings.ToValidUTF8(text, "") + "…"
 }
 
-// plainText formats the message in at most maxBytes. base is this program's URL, or "" for no link.
-func (m Message) plainText(base string, maxBytes int) string {
-	end := ""
-	if base != "" {
-		end = "\n\n" + base + m.linkPath()
+// plainText formats the message in at most maxBytes. baseURL is this program's URL, or "" for no link.
+func (m Message) plainText(baseURL string, maxBytes int) string {
+	footer := ""
+	if baseURL != "" {
+		footer = "\n\n" + baseURL + m.linkPath()
 	}
-	return joinWithinLimit(m.lines(), end, maxBytes)
+	return joinWithinLimit(m.lines(), footer, maxBytes)
 }
 
 // slackText formats the message in Slack's markup (api.slack.com/reference/surfaces/formatting).
-func slackText(m Message, base string) string {
+func slackText(m Message, baseURL string) string {
 	escape := strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
 	lines := m.lines()
 	for i, l := range lines {
 		lines[i] = escape.Replace(l)
 	}
-	end := ""
-	if base != "" {
-		end = "\n<" + base + m.linkPath() + "|Open Talos Manager>"
+	footer := ""
+	if baseURL != "" {
+		footer = "\n<" + baseURL + m.linkPath() + "|Open Talos Manager>"
 	}
-	return joinWithinLimit(lines, end, maxChatBytes)
+	return joinWithinLimit(lines, footer, maxChatBytes)
 }
 
-func (m Message) webhookPayload(base string) any {
+func (m Message) webhookPayload(baseURL string) any {
 	type item struct {
 		ID      string     `json:"id"` // stable across resolution and duplicate deliveries
 		State   string     `json:"state"`
@@ -207,8 +207,8 @@ func (m Message) webhookPayload(base string) any {
 	add := func(state string, all []fleet.Notice) {
 		for _, n := range all {
 			i := item{ID: n.Key, State: state, Subject: n.Subject, Text: n.Text, Urgent: n.Urgent, Since: n.Since}
-			if base != "" {
-				i.URL = base + n.Page
+			if baseURL != "" {
+				i.URL = baseURL + n.Page
 			}
 			if !n.Until.IsZero() {
 				i.Until = &n.Until
@@ -218,5 +218,5 @@ func (m Message) webhookPayload(base string) any {
 	}
 	add("begun", m.Begun)
 	add("over", m.Resolved)
-	return map[string]any{"title": m.Title(), "text": m.plainText(base, math.MaxInt), "urgent": m.isUrgent(), "test": m.Test, "items": items}
+	return map[string]any{"title": m.Title(), "text": m.plainText(baseURL, math.MaxInt), "urgent": m.isUrgent(), "test": m.Test, "items": items}
 }
