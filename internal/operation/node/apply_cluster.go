@@ -32,15 +32,15 @@ func (o *Operations) previewApply(ctx context.Context, _ any, req operation.Requ
 	if err != nil {
 		return change, err
 	}
-	change.Nothing, change.Away, change.What = plan.isNoop() || plan.runsWanted && plan.bootsWanted, plan.reboots, plan.summary()
+	change.UpToDate, change.GoesDown, change.Summary = plan.isNoop() || plan.runsWanted && plan.bootsWanted, plan.reboots, plan.summary()
 	if plan.FatalReason != "" {
-		change.What += " Left as it is: " + plan.FatalReason + "."
+		change.Summary += " Left as it is: " + plan.FatalReason + "."
 	}
-	change.What += warningsText(plan.warnings)
+	change.Summary += warningsText(plan.warnings)
 	if plan.reboots {
-		change.What += " Reboots for that."
+		change.Summary += " Reboots for that."
 	}
-	if change.Network = plan.changesNetwork(); change.Network {
+	if change.ChangesNetwork = plan.changesNetwork(); change.ChangesNetwork {
 		change.Notes = append(change.Notes, plan.networkNote())
 	}
 	return change, nil

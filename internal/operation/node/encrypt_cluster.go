@@ -28,9 +28,9 @@ func (o *Operations) encryptClusterDefinition() operation.Definition {
 func (o *Operations) previewEncrypt(ctx context.Context, _ any, req operation.Request) (change rollout.Change, err error) {
 	plan, err := o.planEncryption(ctx, req)
 	if err != nil || len(plan.changes) == 0 {
-		change.Nothing = err == nil
+		change.UpToDate = err == nil
 		return change, err
 	}
-	change.Away, change.What = true, plan.describe()
+	change.GoesDown, change.Summary = true, plan.describe()
 	return change, o.checkEncryptPlan(ctx, req, plan)
 }

@@ -336,9 +336,9 @@ func (o *Operations) addPodPreviews(ctx context.Context, req operation.Request, 
 	for i := range due {
 		p := &due[i]
 		switch {
-		case !p.Away:
+		case !p.GoesDown:
 		case !o.needsDrain(p.Request):
-			p.What = strings.TrimSpace(p.What + " " + podsStopText)
+			p.Summary = strings.TrimSpace(p.Summary + " " + podsStopText)
 		default:
 			if all == nil {
 				k, err := o.Kubernetes(ctx, req.Cluster.ID)
@@ -350,7 +350,7 @@ func (o *Operations) addPodPreviews(ctx context.Context, req operation.Request, 
 					return wrapPodListError(p.Request, err)
 				}
 			}
-			p.What = strings.TrimSpace(p.What + " " + describeDrain(all.PodsToEvict(p.Request.Server.Hostname()), stopWithNodeText))
+			p.Summary = strings.TrimSpace(p.Summary + " " + describeDrain(all.PodsToEvict(p.Request.Server.Hostname()), stopWithNodeText))
 		}
 	}
 	return nil

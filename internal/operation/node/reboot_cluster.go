@@ -45,18 +45,18 @@ func (o *Operations) previewReboot(ctx context.Context, clusterOptions any, req 
 		if known && until.Sub(o.Now()) < certExpiryWindow {
 			ends = "The certificate of its kubelet ends on " + until.UTC().Format(time.DateOnly) + "."
 		}
-		change.Nothing = ends == "" && !(options.Waiting && len(waits) > 0)
+		change.UpToDate = ends == "" && !(options.Waiting && len(waits) > 0)
 	} else {
-		change.Nothing = options.Waiting && len(waits) == 0
+		change.UpToDate = options.Waiting && len(waits) == 0
 	}
-	if change.Nothing {
+	if change.UpToDate {
 		return change, nil
 	}
-	change.Away, change.What = true, ends
+	change.GoesDown, change.Summary = true, ends
 	if len(waits) > 0 {
-		change.What = strings.TrimSpace("Then in effect: " + strings.Join(waits, ", ") + ". " + ends)
+		change.Summary = strings.TrimSpace("Then in effect: " + strings.Join(waits, ", ") + ". " + ends)
 	}
-	change.What = strings.TrimSpace(change.What + o.bootWarning(ctx, req.Server))
+	change.Summary = strings.TrimSpace(change.Summary + o.bootWarning(ctx, req.Server))
 	_, err = o.BootID(ctx, req.Server)
 	return change, err
 }

@@ -146,20 +146,20 @@ func (o *Operations) clearReachedTarget(ctx context.Context, run *workflow.Run) 
 
 // previewUpgrade describes the upgrade of one node. A node that already runs a later Talos is left alone.
 func (o *Operations) previewUpgrade(ctx context.Context, _ any, req operation.Request) (change rollout.Change, err error) {
-	if change.Nothing = machineconfig.IsOlder(req.Cluster.WantedTalos, req.Server.TalosVersion); change.Nothing {
+	if change.UpToDate = machineconfig.IsOlder(req.Cluster.WantedTalos, req.Server.TalosVersion); change.UpToDate {
 		return change, nil
 	}
 	u, err := o.planUpgrade(ctx, req)
 	if err != nil {
 		return change, err
 	}
-	change.Nothing, change.Away, change.More = u.UpToDate, true, u.FinalVersion != ""
+	change.UpToDate, change.GoesDown, change.NeedsAnotherRound = u.UpToDate, true, u.FinalVersion != ""
 	if to := cmp.Or(u.FinalVersion, u.To); to == u.From { // only the schematic changes
-		change.What = fmt.Sprintf("Talos %s is installed anew.", to)
+		change.Summary = fmt.Sprintf("Talos %s is installed anew.", to)
 	} else {
-		change.What = fmt.Sprintf("Talos %s becomes %s.", u.From, to)
+		change.Summary = fmt.Sprintf("Talos %s becomes %s.", u.From, to)
 	}
-	if change.More {
+	if change.NeedsAnotherRound {
 		change.Notes = append(change.Notes, fmt.Sprintf("All nodes go to Talos %s first.", u.To))
 	}
 	if u.ColdBoot {

@@ -26,12 +26,12 @@ const (
 
 // Change describes what an operation would do to one node of a roll-out.
 type Change struct {
-	Nothing bool
-	What    string // without what happens to its pods
-	Away    bool   // the node is down for a while
-	Network bool   // so it can cut the node off
-	More    bool
-	Notes   []string // shown once for the whole roll-out
+	UpToDate          bool
+	Summary           string // without what happens to its pods
+	GoesDown          bool   // the node is down for a while
+	ChangesNetwork    bool   // so it can cut the node off
+	NeedsAnotherRound bool
+	Notes             []string // shown once for the whole roll-out
 }
 
 // PlannedNode is a node of a roll-out that has not started yet.
@@ -127,8 +127,8 @@ func (c *Controller) Scan(ctx context.Context, req operation.Request, sr Series)
 		if p.Change, p.err = sr.Preview(bounded, req.Options, p.Request); p.err != nil && bounded.Err() != nil {
 			p.err = fleet.Errorf(fleet.Unavailable, "it did not answer in time")
 		}
-		if p.err == nil && p.Away && !p.Network && c.hasStagedNetworkChange(bounded, servers[i]) {
-			p.Network, p.Notes = true, append(p.Notes, stagedNetworkNote)
+		if p.err == nil && p.GoesDown && !p.ChangesNetwork && c.hasStagedNetworkChange(bounded, servers[i]) {
+			p.ChangesNetwork, p.Notes = true, append(p.Notes, stagedNetworkNote)
 		}
 		all[i] = p
 	})
@@ -139,7 +139,7 @@ func (c *Controller) Scan(ctx context.Context, req operation.Request, sr Series)
 			unreachable = append(unreachable, p.Request.Server.Name)
 		case p.err != nil:
 			return nil, nil, fleet.Errorf(fleet.KindOf(p.err), "%s: %w", p.Request.Server.Name, p.err).WithCause(fleet.CauseOf(p.err)).WithHint("%s", fleet.AdviceOf(p.err))
-		case !p.Nothing:
+		case !p.UpToDate:
 			due = append(due, p)
 		}
 	}
@@ -160,7 +160,7 @@ func (c *Controller) Check(ctx context.Context, req operation.Request, sr Series
 		return err
 	}
 	for _, p := range due {
-		if !p.Away {
+		if !p.GoesDown {
 			continue
 		}
 		v := verb.ByKind(req.Kind)
@@ -237,9 +237,9 @@ type nodeGroup struct {
 
 func groupBySummary(all []PlannedNode) (groups []nodeGroup) {
 	for _, p := range all {
-		i := slices.IndexFunc(groups, func(g nodeGroup) bool { return g.summary == p.What })
+		i := slices.IndexFunc(groups, func(g nodeGroup) bool { return g.summary == p.Summary })
 		if i < 0 {
-			i, groups = len(groups), append(groups, nodeGroup{summary: p.What})
+			i, groups = len(groups), append(groups, nodeGroup{summary: p.Summary})
 		}
 		groups[i].names = append(groups[i].names, p.Request.Server.Name)
 	}
@@ -291,8 +291,8 @@ func (c *Controller) chooseNodes(ctx context.Context, run *workflow.Run, sr Seri
 	}
 	r := State{Round: fleet.NewID(), Nodes: []Node{}}
 	for _, p := range due {
-		r.Nodes = append(r.Nodes, Node{ServerID: p.Request.Server.ID, Name: p.Request.Server.Name, ChangesNetwork: p.Network})
-		r.NeedsAnotherRound = r.NeedsAnotherRound || p.More
+		r.Nodes = append(r.Nodes, Node{ServerID: p.Request.Server.ID, Name: p.Request.Server.Name, ChangesNetwork: p.ChangesNetwork})
+		r.NeedsAnotherRound = r.NeedsAnotherRound || p.NeedsAnotherRound
 	}
 	if len(due) == 0 {
 		run.Log(ctx, "the others %s", sr.UpToDate)

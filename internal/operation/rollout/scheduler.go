@@ -312,7 +312,7 @@ func (sc *scheduler) finishRound(ctx context.Context) (anotherRound bool, err er
 	for _, p := range due {
 		i := slices.IndexFunc(sc.state.Nodes, func(n Node) bool { return n.ServerID == p.Request.Server.ID && n.Status == NodeDone })
 		if i >= 0 {
-			sc.state.Nodes[i].Status, sc.state.NeedsAnotherRound = NodePending, sc.state.NeedsAnotherRound || p.More
+			sc.state.Nodes[i].Status, sc.state.NeedsAnotherRound = NodePending, sc.state.NeedsAnotherRound || p.NeedsAnotherRound
 		}
 	}
 	if anotherRound = len(sc.state.WithStatus(NodePending)) > 0; anotherRound {
