@@ -19,7 +19,7 @@ func (a *api) listConfigs(ctx context.Context, _ *empty) (*body[client.List[clie
 	for i := range all {
 		contents[i] = &all[i].Contents
 	}
-	hidden, err := a.Manager.Redact(ctx, contents...)
+	hidden, err := a.Manager.RedactContents(ctx, contents...)
 	if err != nil {
 		return nil, err
 	}

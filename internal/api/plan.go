@@ -66,7 +66,7 @@ func toPlanServer(s patches.PlanServer) client.PlanServer {
 }
 
 func toBrokenServers(b patches.BrokenGroup) client.BrokenServers {
-	return client.BrokenServers{Servers: b.Servers, Reason: b.Reason, Hint: b.Hint, Places: toPlaces(b.Places)}
+	return client.BrokenServers{Servers: b.Servers, Reason: b.Reason, Hint: b.Hint, Places: toPlaces(b.Locations)}
 }
 
 func convert[T, U any](all []T, f func(T) U) []U { return toList(all, f).Items }

@@ -115,7 +115,7 @@ func (a *api) toServerDetails(ctx context.Context, s fleet.Server) (client.Serve
 		if err != nil {
 			return out, err
 		}
-		if _, err := a.Manager.Redact(ctx, &own.Contents); err != nil {
+		if _, err := a.Manager.RedactContents(ctx, &own.Contents); err != nil {
 			return out, err
 		}
 		out.Assignment.Patch = own.PatchText(fleet.PatchOwn)

@@ -220,7 +220,7 @@ func (k *acceptor) tryLayer(ctx context.Context, l *AcceptedLayer) error {
 		contents.Patches = append(contents.Patches, l.patches[i])
 	}
 	shown := fleet.Contents{Patches: slices.Clone(l.patches)}
-	hidden, err := k.m.Redact(ctx, &shown)
+	hidden, err := k.m.RedactContents(ctx, &shown)
 	if err != nil {
 		return err
 	}

@@ -25,7 +25,7 @@ func (m *Manager) Assign(ctx context.Context, actor, ref string, change client.A
 		return assigned, err
 	}
 	var to patches.ServerChange
-	err = m.Write(ctx, func(t *patches.Trial) (*patches.PendingWrite, error) {
+	err = m.CheckAndWrite(ctx, func(t *patches.Trial) (*patches.PendingWrite, error) {
 		to = patches.ServerChange{}
 		s, err := m.Store.Server(ctx, ref)
 		if err != nil {

@@ -21,7 +21,7 @@ func (m *Manager) UpdateCluster(ctx context.Context, actor, ref string, change c
 	if err := m.checkClusterBuildable(ctx, ref, change); err != nil { // calls the image factory, so do it before taking locks
 		return c, err
 	}
-	err = m.Write(ctx, func(t *patches.Trial) (*patches.PendingWrite, error) {
+	err = m.CheckAndWrite(ctx, func(t *patches.Trial) (*patches.PendingWrite, error) {
 		if c, err = m.checkClusterChange(ctx, t, ref, change); err != nil {
 			return nil, err
 		}
@@ -74,7 +74,7 @@ func (m *Manager) checkClusterChange(ctx context.Context, t *patches.Trial, ref 
 	}
 
 	t.SetNextInstall(change.NextInstall)
-	servers, err := t.SetCluster(ctx, c, "this change of cluster "+c.Name)
+	servers, err := t.StageCluster(ctx, c, "this change of cluster "+c.Name)
 	if err != nil {
 		return c, err
 	}

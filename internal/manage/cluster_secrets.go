@@ -17,7 +17,7 @@ func (m *Manager) ExtractSecrets(text []byte) ([]byte, error) {
 // ReplaceSecrets replaces a cluster's secrets bundle. It fails once any machine may have the old secrets, because that machine
 // would become inaccessible.
 func (m *Manager) ReplaceSecrets(ctx context.Context, actor, ref string, bundle []byte) error {
-	return m.Write(ctx, func(t *patches.Trial) (*patches.PendingWrite, error) {
+	return m.CheckAndWrite(ctx, func(t *patches.Trial) (*patches.PendingWrite, error) {
 		c, err := t.Records().FindCluster(ref)
 		if err != nil {
 			return nil, err
@@ -34,7 +34,7 @@ func (m *Manager) ReplaceSecrets(ctx context.Context, actor, ref string, bundle 
 			return nil, err
 		}
 		c.Secrets = bundle
-		if _, err := t.SetCluster(ctx, c, "these secrets for cluster "+c.Name); err != nil {
+		if _, err := t.StageCluster(ctx, c, "these secrets for cluster "+c.Name); err != nil {
 			return nil, err
 		}
 		if err := t.Check(ctx); err != nil {

@@ -17,7 +17,7 @@ func ReleaseServer(ctx context.Context, layers *patches.Layers, actor, id string
 	if err != nil || !s.Assignment.Assigned() {
 		return err
 	}
-	return layers.Write(ctx, func(t *patches.Trial) (*patches.PendingWrite, error) {
+	return layers.CheckAndWrite(ctx, func(t *patches.Trial) (*patches.PendingWrite, error) {
 		s, err := layers.Store.Server(ctx, id)
 		if err != nil {
 			return nil, err

@@ -56,7 +56,7 @@ func PlanReplacement(ctx context.Context, layers *patches.Layers, want ReplaceRe
 	if err := checkAssignment(to, h.Assignment, c); err != nil {
 		return h, err
 	}
-	return h, layers.Try(ctx, func(t *patches.Trial) error {
+	return h, layers.WithTrial(ctx, func(t *patches.Trial) error {
 		h.inheritLayer(t.Records(), oldServer, replacement, want)
 		_, err := t.CheckAssignment(ctx, patches.ServerChange{Before: replacement, After: to, Contents: &h.Contents})
 		return err
@@ -65,7 +65,7 @@ func PlanReplacement(ctx context.Context, layers *patches.Layers, want ReplaceRe
 
 // AssignReplacement assigns a server as PlanReplacement decided. A node that already has this assignment is left unchanged.
 func AssignReplacement(ctx context.Context, layers *patches.Layers, actor, id string, h Replacement) error {
-	return layers.Write(ctx, func(t *patches.Trial) (*patches.PendingWrite, error) {
+	return layers.CheckAndWrite(ctx, func(t *patches.Trial) (*patches.PendingWrite, error) {
 		s, err := layers.Store.Server(ctx, id)
 		if err != nil {
 			return nil, err

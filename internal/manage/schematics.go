@@ -66,7 +66,7 @@ func (m *Manager) UpdateSchematic(ctx context.Context, actor, ref string, edit S
 		}
 	}
 
-	err = m.Write(ctx, func(t *patches.Trial) (*patches.PendingWrite, error) {
+	err = m.CheckAndWrite(ctx, func(t *patches.Trial) (*patches.PendingWrite, error) {
 		was, err := t.Records().FindSchematic(s.ID)
 		if err != nil {
 			return nil, err

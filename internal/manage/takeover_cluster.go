@@ -55,7 +55,7 @@ func (m *Manager) AdoptCluster(ctx context.Context, actor string, n AdoptRequest
 	if err != nil {
 		return AdoptResult{}, err
 	}
-	err = m.Write(ctx, func(t *patches.Trial) (*patches.PendingWrite, error) {
+	err = m.CheckAndWrite(ctx, func(t *patches.Trial) (*patches.PendingWrite, error) {
 		if err := w.derivePatches(ctx, t); err != nil {
 			return nil, err
 		}

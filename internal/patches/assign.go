@@ -16,45 +16,45 @@ type ServerChange struct {
 }
 
 // CheckAssignment checks a server with its new assignment, and returns the new contents of its layer. A draft assignment may be broken.
-func (t *Trial) CheckAssignment(ctx context.Context, c ServerChange) (own fleet.Contents, err error) {
+func (t *Trial) CheckAssignment(ctx context.Context, c ServerChange) (contents fleet.Contents, err error) {
 	t.subject, t.singleServer = "assigning server "+c.Before.Name, true
-	layer, own, err := t.stageAssignment(ctx, c)
+	layer, contents, err := t.stageAssignment(ctx, c)
 	if err != nil {
-		return own, err
+		return contents, err
 	}
-	if err := validateContents(&layer, &own); err != nil {
-		return own, t.redactErrorAll(err)
+	if err := validateContents(&layer, &contents); err != nil {
+		return contents, t.redactErrorAll(err)
 	}
 	if c.After.Assignment.Draft {
-		return own, nil
+		return contents, nil
 	}
-	return own, t.Check(ctx)
+	return contents, t.Check(ctx)
 }
 
 // stageAssignment adds the changed server and its patch to the trial.
-func (t *Trial) stageAssignment(ctx context.Context, c ServerChange) (layer resolvedLayer, own fleet.Contents, err error) {
-	layer, own = t.before.serverLayer(c.Before), t.after.contents(fleet.ScopeServer, c.Before.ID).Clone()
+func (t *Trial) stageAssignment(ctx context.Context, c ServerChange) (layer resolvedLayer, contents fleet.Contents, err error) {
+	layer, contents = t.before.serverLayer(c.Before), t.after.contents(fleet.ScopeServer, c.Before.ID).Clone()
 	t.stageServer(c.Before, c.After)
 	if c.Contents != nil {
-		layer.cluster, layer.role, own = t.before.Clusters[c.After.Assignment.ClusterID], c.After.Assignment.Role, c.Contents.Clone()
-		t.stageLayer(layer, own)
-		return layer, own, nil
+		layer.cluster, layer.role, contents = t.before.Clusters[c.After.Assignment.ClusterID], c.After.Assignment.Role, c.Contents.Clone()
+		t.stageLayer(layer, contents)
+		return layer, contents, nil
 	}
 	if c.Patch == nil {
-		return layer, own, nil
+		return layer, contents, nil
 	}
 
-	was := own.Clone()
-	own.SetPatchText(fleet.PatchOwn, *c.Patch)
-	t.before.restoreSecrets(&own, was)
+	previous := contents.Clone()
+	contents.SetPatchText(fleet.PatchOwn, *c.Patch)
+	t.before.restoreSecrets(&contents, previous)
 	layer.cluster, layer.role = t.before.Clusters[c.After.Assignment.ClusterID], c.After.Assignment.Role
 	if c.Modernise {
-		if err := t.owner.moderniseNewPatches(ctx, t.before, &layer, was, &own); err != nil {
-			return layer, own, err
+		if err := t.owner.moderniseNewPatches(ctx, t.before, &layer, previous, &contents); err != nil {
+			return layer, contents, err
 		}
 	}
-	t.stageLayer(layer, own)
-	return layer, own, nil
+	t.stageLayer(layer, contents)
+	return layer, contents, nil
 }
 
 // CheckServerChange rejects a change, such as a new name or address, that would break an assigned server's machine config.
@@ -90,8 +90,8 @@ func (ls *Layers) assignDryRun(ctx context.Context, c ServerChange) func(opts Sa
 			return err
 		}
 		c.Modernise = opts.Modernise
-		own, err := ls.newTrial(snap, "").CheckAssignment(ctx, c)
-		if i := own.PatchIndex(fleet.PatchOwn); err == nil && i >= 0 && own.Patches[i].Text == *c.Patch {
+		contents, err := ls.newTrial(snap, "").CheckAssignment(ctx, c)
+		if i := contents.PatchIndex(fleet.PatchOwn); err == nil && i >= 0 && contents.Patches[i].Text == *c.Patch {
 			return errNothingToModernise
 		}
 		return err

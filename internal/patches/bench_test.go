@@ -64,16 +64,16 @@ addresses:
 func newLargeCluster(b *testing.B) (*store.Store, *imagefactory.Client) {
 	b.Helper()
 	ctx := b.Context()
-	good := func(err error) {
+	check := func(err error) {
 		if err != nil {
 			b.Fatal(err)
 		}
 	}
 	st := storetest.SQLite(b).Open(b)
 	factory, err := imagefactory.New("https://factory.talos.dev", nil)
-	good(err)
+	check(err)
 	account, err := st.CreateAccount(ctx, fleet.Account{Name: "robot", Provider: fleet.HetznerRobot, User: login, Password: password})
-	good(err)
+	check(err)
 	var servers []fleet.Server
 	for i := range 1000 {
 		servers = append(servers, fleet.Server{
@@ -84,15 +84,15 @@ func newLargeCluster(b *testing.B) (*store.Store, *imagefactory.Client) {
 
 	servers[0].Name, servers[1].Name, servers[2].Name = "control-plane-0", "control-plane-1", "control-plane-2"
 	synced, err := st.SyncServers(ctx, account.ID, servers, []fleet.VSwitch{{ProviderID: "4321", Name: "lan", VLAN: 4001}}, time.Now())
-	good(err)
+	check(err)
 	lan, err := st.VSwitches(ctx, account.ID)
-	good(err)
+	check(err)
 	bundle, err := secrets()
-	good(err)
+	check(err)
 	m := newColdManager(st, factory)
 	c, err := m.CreateCluster(ctx, "bench", client.NewCluster{Name: "prod", Endpoint: "https://203.0.113.9:6443", Secrets: string(bundle), VSwitch: lan[0].ID, PrivateNetwork: "10.0.0.0/16"})
-	good(err)
-	good(st.Edit(ctx, "fill the cluster", nil, func(e *store.Edit) error {
+	check(err)
+	check(st.Edit(ctx, "fill the cluster", nil, func(e *store.Edit) error {
 		for i, s := range synced.Added {
 			a := fleet.Assignment{ClusterID: c.ID, Role: fleet.GuessRole(s.Name), PrivateIP: fmt.Sprintf("10.0.%d.%d", i/250, i%250+1), InstallDisk: fmt.Sprintf("eui.%016x", i)}
 			if _, err := e.Assign(ctx, s.ID, a); err != nil {
@@ -109,7 +109,7 @@ func newLargeCluster(b *testing.B) (*store.Store, *imagefactory.Client) {
 	}))
 
 	for i, s := range synced.Added {
-		good(st.SetFacts(ctx, s.ID, fleet.Facts{
+		check(st.SetFacts(ctx, s.ID, fleet.Facts{
 			At: time.Now(), UUID: fmt.Sprintf("4c4c4544-0042-3510-8050-%012x", i), Gateway: "203.0.113.254", Cores: 12, MemoryBytes: 64 << 30,
 			NICs:  []fleet.NIC{{Name: "eth0", MAC: fmt.Sprintf("02:00:00:00:%02x:%02x", i/256, i%256), Up: true, Addresses: []string{s.IPv4 + "/26"}}},
 			Disks: []fleet.Disk{{Name: "nvme0n1", WWID: fmt.Sprintf("eui.%016x", i), SizeBytes: 512 << 30}, {Name: "nvme1n1", WWID: fmt.Sprintf("eui.%016x", i+5000), SizeBytes: 512 << 30}},
@@ -119,9 +119,9 @@ func newLargeCluster(b *testing.B) (*store.Store, *imagefactory.Client) {
 	_, err = m.SetLayer(ctx, "bench", onCluster("prod"), fleet.Contents{
 		Patches: []fleet.Patch{{Name: "mirror", Text: registryPatch}, {Name: "common", Text: commonPatch}}, Variables: map[string]string{"mirror": "harbor.example.com"},
 	}, patches.SaveOptions{})
-	good(err)
+	check(err)
 	_, err = m.SetLayer(ctx, "bench", onRole("prod", fleet.Worker), fleet.Contents{Patches: []fleet.Patch{{Name: "network", Text: vlanPatch, Provider: fleet.HetznerRobot}}}, patches.SaveOptions{})
-	good(err)
+	check(err)
 	return st, factory
 }
 

@@ -36,12 +36,12 @@ func (ls *Layers) Blame(ctx context.Context, ref LayerRef) ([]PatchBlame, error)
 	}
 
 	var last fleet.Contents
-	by := map[string][]store.LayerRevision{} // the save of each line, by patch name
-	for _, save := range history {
-		if save.Verb == store.VerbDraft || save.Verb == store.VerbDiscard {
+	origins := map[string][]store.LayerRevision{} // the save of each line, by patch name
+	for _, entry := range history {
+		if entry.Verb == store.VerbDraft || entry.Verb == store.VerbDiscard {
 			continue
 		}
-		by, last = advanceBlame(last, by, save), save.Contents
+		origins, last = advanceBlame(last, origins, entry), entry.Contents
 	}
 
 	out := []PatchBlame{}
@@ -49,7 +49,7 @@ func (ls *Layers) Blame(ctx context.Context, ref LayerRef) ([]PatchBlame, error)
 	for _, p := range last.Patches {
 		b := PatchBlame{Patch: p.Name, Lines: []BlameLine{}}
 		for i, text := range redactLines(redactor, p.Text) {
-			r := by[p.Name][i]
+			r := origins[p.Name][i]
 			b.Lines = append(b.Lines, BlameLine{Text: text, Revision: r.Revision, Actor: r.Actor, At: r.At, Why: r.Reason})
 		}
 		out = append(out, b)
@@ -59,18 +59,18 @@ func (ls *Layers) Blame(ctx context.Context, ref LayerRef) ([]PatchBlame, error)
 }
 
 // advanceBlame returns the origin of each line after the next save.
-func advanceBlame(old fleet.Contents, by map[string][]store.LayerRevision, save store.LayerHistoryEntry) map[string][]store.LayerRevision {
+func advanceBlame(old fleet.Contents, previous map[string][]store.LayerRevision, entry store.LayerHistoryEntry) map[string][]store.LayerRevision {
 	next := map[string][]store.LayerRevision{}
-	for _, p := range save.Contents.Patches {
+	for _, p := range entry.Contents.Patches {
 		lines := splitLines(p.Text)
 		origins := make([]store.LayerRevision, len(lines))
 		for i := range origins {
-			origins[i] = save.LayerRevision
+			origins[i] = entry.LayerRevision
 		}
-		if before := previousName(old, save.Contents, p); before != "" {
+		if before := previousName(old, entry.Contents, p); before != "" {
 			for _, s := range alignLines(splitLines(old.PatchText(before)), lines) {
 				if s.a >= 0 && s.b >= 0 {
-					origins[s.b] = by[before][s.a]
+					origins[s.b] = previous[before][s.a]
 				}
 			}
 		}
@@ -86,7 +86,7 @@ func previousName(old, current fleet.Contents, p fleet.Patch) (name string) {
 		return p.Name
 	}
 	lines := splitLines(p.Text)
-	most := 0
+	best := 0
 	for _, o := range old.Patches {
 		if current.PatchIndex(o.Name) >= 0 {
 			continue
@@ -97,8 +97,8 @@ func previousName(old, current fleet.Contents, p fleet.Patch) (name string) {
 				common++
 			}
 		}
-		if common > most && 2*common >= max(len(before), len(lines)) {
-			name, most = o.Name, common
+		if common > best && 2*common >= max(len(before), len(lines)) {
+			name, best = o.Name, common
 		}
 	}
 	return name

@@ -24,9 +24,9 @@ func (r *Renderer) CheckConfig(ctx context.Context, s fleet.Server) (CheckResult
 	if err != nil {
 		return CheckResult{}, err
 	}
-	v, err := snap.checkRedacted(ctx, r, s)
-	if v.Refusal == nil || !s.IsNode() || !r.refreshObserved(ctx, &s) {
-		return v, err
+	result, err := snap.checkRedacted(ctx, r, s)
+	if result.Refusal == nil || !s.IsNode() || !r.refreshObserved(ctx, &s) {
+		return result, err
 	}
 	return snap.checkRedacted(ctx, r, s)
 }
@@ -37,33 +37,33 @@ func (r *Renderer) refreshObserved(ctx context.Context, s *fleet.Server) bool {
 	if r.Observe == nil {
 		return false
 	}
-	seen, err := r.Observe(ctx, *s)
+	observed, err := r.Observe(ctx, *s)
 	if err == nil {
-		s.Observed = &seen
+		s.Observed = &observed
 	}
 	return err == nil
 }
 
-func (n *snapshot) checkRedacted(ctx context.Context, r *Renderer, s fleet.Server) (v CheckResult, err error) {
-	o := n.renderAndCheck(ctx, r, &s)
+func (snap *snapshot) checkRedacted(ctx context.Context, r *Renderer, s fleet.Server) (result CheckResult, err error) {
+	o := snap.renderAndCheck(ctx, r, &s)
 	if o.err != nil || len(o.refusals)+len(o.warnings) == 0 {
-		return v, o.err
+		return result, o.err
 	}
-	redactor := n.redactorFor(&o.ServerConfig, s)
+	redactor := snap.redactorFor(&o.ServerConfig, s)
 	if len(o.refusals) > 0 {
-		v.Refusal = redactor.Error(refusalError(&s, o.refusals[0]))
+		result.Refusal = redactor.Error(refusalError(&s, o.refusals[0]))
 	}
 	for _, w := range o.warnings {
-		v.Warnings = append(v.Warnings, redactor.Error(w))
+		result.Warnings = append(result.Warnings, redactor.Error(w))
 	}
-	return v, nil
+	return result, nil
 }
 
 // redactorFor returns a redactor for the secrets in all inputs of a server's config.
-func (n *snapshot) redactorFor(made *ServerConfig, s fleet.Server) *diff.Redactor {
-	secrets := n.newSecretSet()
-	n.addClusterSecrets(secrets, made.Cluster)
-	for _, l := range n.layersOf(made, s) {
+func (snap *snapshot) redactorFor(cfg *ServerConfig, s fleet.Server) *diff.Redactor {
+	secrets := snap.newSecretSet()
+	snap.addClusterSecrets(secrets, cfg.Cluster)
+	for _, l := range snap.layersOf(cfg, s) {
 		secrets.AddContents(l.contents)
 	}
 	return secrets.Redactor()
@@ -77,24 +77,24 @@ type renderOutcome struct {
 	err      error
 }
 
-func (n *snapshot) renderAndCheck(ctx context.Context, r *Renderer, s *fleet.Server) renderOutcome {
-	made, err := n.collectInput(*s)
+func (snap *snapshot) renderAndCheck(ctx context.Context, r *Renderer, s *fleet.Server) renderOutcome {
+	cfg, err := snap.collectInput(*s)
 	if err != nil {
-		return renderOutcome{ServerConfig: made, err: err}
+		return renderOutcome{ServerConfig: cfg, err: err}
 	}
-	return n.renderAndCheckFor(ctx, r, made, machineconfig.NodeFromServer(s))
+	return snap.renderAndCheckFor(ctx, r, cfg, machineconfig.NodeFromServer(s))
 }
 
-func (n *snapshot) renderAndCheckFor(ctx context.Context, r *Renderer, made ServerConfig, node machineconfig.Node) renderOutcome {
-	var v machineconfig.CheckResult
+func (snap *snapshot) renderAndCheckFor(ctx context.Context, r *Renderer, cfg ServerConfig, node machineconfig.Node) renderOutcome {
+	var result machineconfig.CheckResult
 	var err error
-	if n.quick {
-		v, err = r.Cache.CheckForNodeQuick(made.Input, node)
+	if snap.quick {
+		result, err = r.Cache.CheckForNodeQuick(cfg.Input, node)
 	} else {
-		v, err = r.Cache.CheckForNode(ctx, made.Input, node)
+		result, err = r.Cache.CheckForNode(ctx, cfg.Input, node)
 	}
-	made.YAML = v.YAML
-	return renderOutcome{made, v.Refusals, v.Warnings, err}
+	cfg.YAML = result.YAML
+	return renderOutcome{cfg, result.Refusals, result.Warnings, err}
 }
 
 func refusalError(s *fleet.Server, f machineconfig.Finding) error {
@@ -103,7 +103,7 @@ func refusalError(s *fleet.Server, f machineconfig.Finding) error {
 
 // introducedRefusal returns why the change would break a running node. It ignores problems that exist without the change.
 func (t *Trial) introducedRefusal(ctx context.Context, s trialServer, refusals []machineconfig.Finding) error {
-	if len(refusals) == 0 || t.nextInstall || !staysNode(s) {
+	if len(refusals) == 0 || t.nextInstall || !remainsRunningNode(s) {
 		return nil
 	}
 	known := t.before.renderAndCheck(ctx, t.owner.Renderer, s.before).refusals
@@ -122,17 +122,17 @@ const observeTimeout = 10 * time.Second
 func (t *Trial) refreshObserved(ctx context.Context, servers []trialServer) {
 	ctx, cancel := context.WithTimeout(ctx, observeTimeout)
 	defer cancel()
-	var asking errgroup.Group
-	asking.SetLimit(maxConcurrentQueries)
+	var group errgroup.Group
+	group.SetLimit(maxConcurrentQueries)
 	for _, s := range servers {
-		asking.Go(func() error {
+		group.Go(func() error {
 			if t.owner.Renderer.refreshObserved(ctx, s.before) {
 				s.after.Observed = s.before.Observed
 			}
 			return nil
 		})
 	}
-	_ = asking.Wait()
+	_ = group.Wait()
 }
 
 // Warnings returns the grouped warnings for the machine configs that use a layer. A non-nil contents replaces the saved contents.
@@ -189,8 +189,8 @@ func (t *Trial) exampleWarnings(ctx context.Context) []BrokenGroup {
 		for _, cluster := range t.clustersToCheck(&layer) {
 			layer.cluster = cluster
 			for _, s := range t.exampleServers(layer, contents) {
-				if made, err := t.owner.exampleInput(*t.after, layer, s); err == nil {
-					o := t.after.renderAndCheckFor(ctx, t.owner.Renderer, made, machineconfig.Node{})
+				if cfg, err := t.owner.exampleInput(*t.after, layer, s); err == nil {
+					o := t.after.renderAndCheckFor(ctx, t.owner.Renderer, cfg, machineconfig.Node{})
 					warned.add(trialServer{&s, &s}, o.allWarnings()...)
 				}
 			}

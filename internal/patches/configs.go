@@ -21,7 +21,7 @@ func (ls *Layers) SaveConfigWithOptions(ctx context.Context, actor string, c fle
 	if c.ID == "" {
 		verb, c.ID = "config.create", fleet.NewID()
 	}
-	save := func(snap *snapshot, opts SaveOptions) (*PendingWrite, error) {
+	prepare := func(snap *snapshot, opts SaveOptions) (*PendingWrite, error) {
 		old, known := snap.Configs[c.ID]
 		if !known && verb == "config.update" {
 			return nil, fleet.Errorf(fleet.NotFound, "no config %q", c.ID).WithHint("`%s` shows all", fleet.Command("config list", ""))
@@ -56,12 +56,12 @@ func (ls *Layers) SaveConfigWithOptions(ctx context.Context, actor string, c fle
 			return e.Audit(ctx, actor, verb, "config", c.ID, describeConfigSave(saved, old, c, edit))
 		}}, nil
 	}
-	err = ls.save(ctx, func(snap *snapshot) (*PendingWrite, error) { return save(snap, opts) })
+	err = ls.save(ctx, func(snap *snapshot) (*PendingWrite, error) { return prepare(snap, opts) })
 
 	return saved, ls.suggestOption(ctx, err, opts, func(opts SaveOptions) error {
 		snap, _, err := ls.Renderer.currentSnapshot(ctx)
 		if err == nil {
-			_, err = save(snap, opts)
+			_, err = prepare(snap, opts)
 		}
 		return err
 	})
@@ -91,14 +91,14 @@ func (ls *Layers) checkConfig(ctx context.Context, snap *snapshot, c, old fleet.
 }
 
 func describeConfigSave(saved, old, c fleet.Config, edit store.LayerEdit) string {
-	what := summarizeChanges(old.Contents, c.Contents)
+	summary := summarizeChanges(old.Contents, c.Contents)
 	if old.ID == "" {
-		what = ""
+		summary = ""
 	}
 	if old.ID != "" && old.Name != saved.Name {
-		what = fmt.Sprintf("renamed from %s %s", old.Name, what)
+		summary = fmt.Sprintf("renamed from %s %s", old.Name, summary)
 	}
-	return describeSave(saved.Name, edit, saved.Layer(), what)
+	return describeSave(saved.Name, edit, saved.Layer(), summary)
 }
 
 // DeleteConfig deletes an unused config. Its revisions are kept.

@@ -37,7 +37,7 @@ func patchForAll(text string) (c fleet.Contents) {
 	return c
 }
 
-func TestTheKubernetesOfARunningClusterWins(t *testing.T) {
+func TestKubernetesVersionOfARunningClusterOverridesTheConfig(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.RentServers(t, "worker-1")
@@ -45,11 +45,11 @@ func TestTheKubernetesOfARunningClusterWins(t *testing.T) {
 	ok(l.SaveConfig(t.Context(), "test", fleet.Config{Name: "older", Contents: fleet.Contents{KubernetesVersion: "v1.35.0"}}))(t)
 	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Config: ptr("older")}))(t)
 	version := func() string {
-		made := ok(l.Renderer.MachineConfig(t.Context(), ok(l.Store.Server(t.Context(), "worker-1"))(t)))(t)
-		if !strings.Contains(string(made.YAML), "kubelet:"+made.Input.KubernetesVersion) {
-			t.Errorf("no kubelet of %s in the config", made.Input.KubernetesVersion)
+		cfg := ok(l.Renderer.MachineConfig(t.Context(), ok(l.Store.Server(t.Context(), "worker-1"))(t)))(t)
+		if !strings.Contains(string(cfg.YAML), "kubelet:"+cfg.Input.KubernetesVersion) {
+			t.Errorf("no kubelet of %s in the config", cfg.Input.KubernetesVersion)
 		}
-		return made.Input.KubernetesVersion
+		return cfg.Input.KubernetesVersion
 	}
 	if got := version(); got != "v1.35.0" {
 		t.Errorf("a new cluster: %s", got)

@@ -17,8 +17,8 @@ func summarizeChanges(old, c fleet.Contents) string {
 			all = append(all, "patch "+p.Name+" added")
 			continue
 		}
-		if what := summarizePatchChange(old.Patches[i], p); what != "" {
-			all = append(all, "patch "+p.Name+" "+what)
+		if summary := summarizePatchChange(old.Patches[i], p); summary != "" {
+			all = append(all, "patch "+p.Name+" "+summary)
 		}
 	}
 
@@ -38,24 +38,24 @@ func summarizeChanges(old, c fleet.Contents) string {
 
 	maps.Copy(names, c.Variables)
 	for _, name := range slices.Sorted(maps.Keys(names)) {
-		was, before := old.Variables[name]
-		is, after := c.Variables[name]
+		oldValue, inOld := old.Variables[name]
+		newValue, inNew := c.Variables[name]
 		switch {
-		case !after:
+		case !inNew:
 			all = append(all, "variable "+name+" unset")
-		case !before:
+		case !inOld:
 			all = append(all, "variable "+name+" set")
-		case was != is:
+		case oldValue != newValue:
 			all = append(all, "variable "+name+" changed")
 		}
 	}
 
-	for _, f := range []struct{ name, was, is string }{
+	for _, f := range []struct{ name, oldValue, newValue string }{
 		{"installer image", old.InstallImage, c.InstallImage},
 		{"Kubernetes version", old.KubernetesVersion, c.KubernetesVersion},
 		{"KubeSpan", onOff(old.KubeSpan), onOff(c.KubeSpan)},
 	} {
-		if f.was != f.is {
+		if f.oldValue != f.newValue {
 			all = append(all, f.name+" changed")
 		}
 	}

@@ -16,11 +16,11 @@ func AddPatchEdit(p fleet.Patch, index int) Edit {
 		if c.PatchIndex(p.Name) >= 0 {
 			return fleet.Errorf(fleet.Conflict, "there is a patch %q already", p.Name).WithHint("choose another name, or change that one")
 		}
-		at := index
-		if at < 0 || at > len(c.Patches) {
-			at = len(c.Patches)
+		pos := index
+		if pos < 0 || pos > len(c.Patches) {
+			pos = len(c.Patches)
 		}
-		c.Patches = slices.Insert(c.Patches, at, p)
+		c.Patches = slices.Insert(c.Patches, pos, p)
 		return nil
 	}
 }
@@ -93,7 +93,7 @@ func (ls *Layers) PreviewEdit(ctx context.Context, ref LayerRef, draft bool, edi
 	if err != nil {
 		return c, err
 	}
-	base, err := ls.editBase(ctx, snap, layer, SaveOptions{Draft: draft})
+	base, err := ls.contentsToEdit(ctx, snap, layer, SaveOptions{Draft: draft})
 	if err != nil {
 		return c, err
 	}

@@ -36,7 +36,7 @@ func TestALayerChangeIsPreviewedWithoutBeingWritten(t *testing.T) {
 }
 
 // Values that are used in secret fields stay hidden.
-func TestVariablesOfAServerAreToldWithTheirLayer(t *testing.T) {
+func TestVariablesOfAServerNameTheirLayer(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.RentServers(t, "worker-1")
@@ -87,7 +87,7 @@ func TestLayersAreListedWithWhoUsesThem(t *testing.T) {
 	}
 
 	users, versions, err := l.ServersUsing(t.Context(), onConfig("base"))
-	if err != nil || len(users) != 1 || users[0].Name != "worker-1" || !slices.Equal(versions, ok(l.TalosVersions(t.Context(), onConfig("base")))(t)) {
+	if err != nil || len(users) != 1 || users[0].Name != "worker-1" || !slices.Equal(versions, ok(l.FormVersions(t.Context(), onConfig("base")))(t)) {
 		t.Errorf("used by %v, for %v, %v", users, versions, err)
 	}
 }

@@ -18,9 +18,9 @@ import (
 
 // stageClusterChange stages a new cluster record. If it has a newer form, the cluster's patches are migrated too.
 func (t *Trial) stageClusterChange(ctx context.Context, c fleet.Cluster) error {
-	t.stageCluster(c)
-	was := t.before.Clusters[c.ID]
-	if was.TalosVersion != c.TalosVersion || !machineconfig.IsNewerMinor(c.ConfigFormVersion(), was.ConfigFormVersion()) {
+	t.stageClusterRecord(c)
+	previous := t.before.Clusters[c.ID]
+	if previous.TalosVersion != c.TalosVersion || !machineconfig.IsNewerMinor(c.ConfigFormVersion(), previous.ConfigFormVersion()) {
 		return nil
 	}
 	layers, err := t.clusterLayers(ctx, c)
@@ -63,33 +63,33 @@ func (t *Trial) clusterLayers(ctx context.Context, c fleet.Cluster) (all []resol
 // migrateLayer rewrites the patches of a layer that the cluster's new form rejects. A patch stays unchanged if no rewrite is
 // proven equivalent. Users can save its new form only as a draft, so a draft that changes such a patch is published together
 // with the form.
-func (t *Trial) migrateLayer(ctx context.Context, of resolvedLayer, c fleet.Cluster) error {
-	servers, err := t.owner.serversUsing(ctx, t.before, of)
+func (t *Trial) migrateLayer(ctx context.Context, target resolvedLayer, c fleet.Cluster) error {
+	servers, err := t.owner.serversUsing(ctx, t.before, target)
 	if err != nil {
 		return err
 	}
-	layer := t.before.Layer(of.scope, of.owner)
-	r := t.rewriteLayer(of, layer.Contents, servers, c.ConfigFormVersion())
+	layer := t.before.Layer(target.scope, target.owner)
+	migrated := t.rewriteLayer(target, layer.Contents, servers, c.ConfigFormVersion())
 
-	if len(r.unmigrated) > 0 && layer.Draft != "" && layer.DraftBase == layer.Revision {
+	if len(migrated.unmigrated) > 0 && layer.Draft != "" && layer.DraftBase == layer.Revision {
 		draft, err := t.owner.Store.RevisionContents(ctx, layer.Draft)
 		if err != nil {
 			return err
 		}
-		if i := slices.IndexFunc(r.unmigrated, func(k unmigratedPatch) bool { return draft.PatchText(k.patch.Name) != k.patch.Text }); i >= 0 {
-			drafted := r.unmigrated[i].patch
-			r = t.rewriteLayer(of, draft, servers, c.ConfigFormVersion())
-			r.changed, r.verb = append(r.changed, drafted), store.VerbPublish
+		if i := slices.IndexFunc(migrated.unmigrated, func(k unmigratedPatch) bool { return draft.PatchText(k.patch.Name) != k.patch.Text }); i >= 0 {
+			drafted := migrated.unmigrated[i].patch
+			migrated = t.rewriteLayer(target, draft, servers, c.ConfigFormVersion())
+			migrated.changed, migrated.verb = append(migrated.changed, drafted), store.VerbPublish
 		}
 	}
 
-	if len(r.changed) > 0 {
-		if err := t.checkOldFormNotNeeded(of, r.changed[0], servers, c); err != nil {
+	if len(migrated.changed) > 0 {
+		if err := t.checkOldFormNotNeeded(target, migrated.changed[0], servers, c); err != nil {
 			return err
 		}
-		t.stageLayer(of, r.contents)
+		t.stageLayer(target, migrated.contents)
 	}
-	t.migrated = append(t.migrated, r)
+	t.migrated = append(t.migrated, migrated)
 	return nil
 }
 
@@ -110,21 +110,21 @@ type unmigratedPatch struct {
 }
 
 func (t *Trial) rewriteLayer(layer resolvedLayer, contents fleet.Contents, servers []fleet.Server, form string) migratedLayer {
-	r := migratedLayer{layer: layer, form: form, contents: contents.Clone(), verb: store.VerbSave}
-	for i := 0; i < len(r.contents.Patches); i++ {
-		p := r.contents.Patches[i]
-		made, err := modernisePatch(t.before, &layer, p, servers, form, false)
+	migrated := migratedLayer{layer: layer, form: form, contents: contents.Clone(), verb: store.VerbSave}
+	for i := 0; i < len(migrated.contents.Patches); i++ {
+		p := migrated.contents.Patches[i]
+		result, err := modernisePatch(t.before, &layer, p, servers, form, false)
 		switch {
 		case p.Off || err != nil:
-		case !isSafeRewrite(made):
-			redactResult(t.before.layerRedactor(layer, contents), made)
-			r.unmigrated = append(r.unmigrated, unmigratedPatch{p, made})
-		case made.Changed:
-			r.changed = append(r.changed, p)
-			i += len(replaceWithRewritten(&r.contents, i, layer.scope, made)) - 1
+		case !isSafeRewrite(result):
+			redactResult(t.before.layerRedactor(layer, contents), result)
+			migrated.unmigrated = append(migrated.unmigrated, unmigratedPatch{p, result})
+		case result.Changed:
+			migrated.changed = append(migrated.changed, p)
+			i += len(replaceWithRewritten(&migrated.contents, i, layer.scope, result)) - 1
 		}
 	}
-	return r
+	return migrated
 }
 
 // explainUnmigrated replaces an error about a patch that kept its old form with the reason why it was not migrated. The original
@@ -142,26 +142,26 @@ func (t *Trial) explainUnmigrated(err error) error {
 
 // toError explains why the patch was not rewritten and how to proceed. It returns nil if the rewrite gives no reason.
 func (p unmigratedPatch) toError(layer LayerRef, form string) error {
-	var places []fleet.PatchLocation
+	var locations []fleet.PatchLocation
 	var reasons []string
-	add := func(line int, path, why string) {
-		p := fleet.PatchLocation{Layer: layer, Patch: p.patch.Name, Line: line, Path: path, Reason: why}
-		places, reasons = append(places, p), append(reasons, p.String()+": "+p.Message())
+	add := func(line int, path, reason string) {
+		p := fleet.PatchLocation{Layer: layer, Patch: p.patch.Name, Line: line, Path: path, Reason: reason}
+		locations, reasons = append(locations, p), append(reasons, p.String()+": "+p.Message())
 	}
 	for _, n := range p.result.Notes {
 		if n.Kind != modernise.Hint {
 			add(n.Line, n.Path, n.Text)
 		}
 	}
-	if differences := p.result.Proof.Differences; len(places) == 0 && len(differences) > 0 {
+	if differences := p.result.Proof.Differences; len(locations) == 0 && len(differences) > 0 {
 		d := differences[0]
 		add(0, d.Path, strings.TrimSpace(fmt.Sprintf("its new form has another effect: %s -> %s %s", cmp.Or(d.Old, "none"), cmp.Or(d.New, "none"), d.Reason)))
 	}
-	if len(places) == 0 {
+	if len(locations) == 0 {
 		return nil
 	}
 
-	err := fleet.Errorf(fleet.Invalid, "%s", strings.Join(reasons, "; ")).WithLocations(places...)
+	err := fleet.Errorf(fleet.Invalid, "%s", strings.Join(reasons, "; ")).WithLocations(locations...)
 	if !p.result.Changed || p.result.Proof.Verdict == modernise.Refused {
 		return err.WithHint("write the patch in the new form and save it as a draft: talos-manager patch update %s %s @FILE --draft; "+
 			"then change the form again, which publishes the draft", layer.Name(), p.patch.Name)
@@ -171,8 +171,8 @@ func (p unmigratedPatch) toError(layer LayerRef, form string) error {
 }
 
 // isSafeRewrite reports whether a rewritten patch can replace the old one without review.
-func isSafeRewrite(made *modernise.Result) bool {
-	return (made.Proof.Verdict == modernise.Equal || made.Proof.Verdict == modernise.EqualOlder) && len(made.Schematic.Extensions)+len(made.Schematic.KernelArguments) == 0
+func isSafeRewrite(result *modernise.Result) bool {
+	return (result.Proof.Verdict == modernise.Equal || result.Proof.Verdict == modernise.EqualOlder) && len(result.Schematic.Extensions)+len(result.Schematic.KernelArguments) == 0
 }
 
 // checkOldFormNotNeeded rejects migrating a patch that another cluster still needs in the old form.
@@ -193,13 +193,13 @@ func (t *Trial) WriteMigratedLayers(ctx context.Context, e *store.Edit, actor, r
 			continue
 		}
 		layer := r.layer
-		was, c := t.before.contents(layer.scope, layer.owner), t.after.contents(layer.scope, layer.owner)
+		previous, c := t.before.contents(layer.scope, layer.owner), t.after.contents(layer.scope, layer.owner)
 		edit := store.LayerEdit{Scope: layer.scope, OwnerID: layer.owner, Contents: c, Verb: r.verb, Actor: actor, Reason: reason}
 		saved, err := e.SaveLayer(ctx, edit)
 		if err != nil {
 			return err
 		}
-		if err := e.Audit(ctx, actor, layer.eventSubject+".patches."+edit.Verb, layer.eventSubject, layer.id, describeSave(layer.title, edit, saved, summarizeChanges(was, c))); err != nil {
+		if err := e.Audit(ctx, actor, layer.eventSubject+".patches."+edit.Verb, layer.eventSubject, layer.id, describeSave(layer.title, edit, saved, summarizeChanges(previous, c))); err != nil {
 			return err
 		}
 	}

@@ -29,10 +29,10 @@ func (l *lab) createRunningClusters(t *testing.T, talos string, names ...string)
 // recordUpgrade records that all nodes of a cluster run another Talos version. The configs keep their form.
 func (l *lab) recordUpgrade(t *testing.T, cluster, talos string) {
 	t.Helper()
-	was := ok(l.Store.Cluster(t.Context(), cluster))(t)
-	is := was
-	is.TalosVersion, is.ConfigForm = talos, was.ConfigFormVersion()
-	must(t, l.Store.PatchCluster(t.Context(), was, is))
+	previous := ok(l.Store.Cluster(t.Context(), cluster))(t)
+	upgraded := previous
+	upgraded.TalosVersion, upgraded.ConfigForm = talos, previous.ConfigFormVersion()
+	must(t, l.Store.PatchCluster(t.Context(), previous, upgraded))
 	must(t, l.Store.SetNodeVersions(t.Context(), ok(l.Store.Server(t.Context(), cluster))(t).ID, talos, "v1.36.1"))
 }
 
@@ -74,8 +74,8 @@ func TestPatchesGetTheNewFormWithTheirCluster(t *testing.T) {
 	if all, _, err := l.Layer(ctx, workers); err != nil || !strings.Contains(all.PatchText("kubelet"), "kind: KubeletConfig") {
 		t.Errorf("the patches of workers, which the cluster does not have, are %+v, %v", all.Patches, err)
 	}
-	if made := l.MachineConfigYAML(t, "prod"); !strings.Contains(made, "kind: KubeletConfig") || !strings.Contains(made, `v: "3"`) {
-		t.Errorf("the machine config is\n%s", made)
+	if cfg := l.MachineConfigYAML(t, "prod"); !strings.Contains(cfg, "kind: KubeletConfig") || !strings.Contains(cfg, `v: "3"`) {
+		t.Errorf("the machine config is\n%s", cfg)
 	}
 }
 

@@ -16,37 +16,37 @@ type ClusterImport struct {
 	Nodes      []fleet.Server
 }
 
-// RenderImport renders the machine configs that the nodes would get if a were in the records, in the order of a.Nodes. Each
+// RenderImport renders the machine configs that the nodes would get if imp were in the records, in the order of imp.Nodes. Each
 // keeps the install settings of the node's running config. The results contain secrets.
-func (t *Trial) RenderImport(ctx context.Context, a ClusterImport, running [][]byte) ([][]byte, error) {
+func (t *Trial) RenderImport(ctx context.Context, imp ClusterImport, running [][]byte) ([][]byte, error) {
 	records, after := *t.before.Records, *t.before
-	records.Schematics, after.images = maps.Clone(records.Schematics), maps.Clone(after.images)
-	for _, s := range a.Schematics {
-		records.Schematics[s.ID], after.images[s.ID] = s, after.resolveSchematic(s.YAML)
+	records.Schematics, after.schematicIDs = maps.Clone(records.Schematics), maps.Clone(after.schematicIDs)
+	for _, s := range imp.Schematics {
+		records.Schematics[s.ID], after.schematicIDs[s.ID] = s, after.resolveSchematic(s.YAML)
 	}
 	after.Records = &records
-	after.clusters, after.changes = map[string]fleet.Cluster{a.Cluster.ID: a.Cluster}, map[layerKey]fleet.Contents{}
-	for _, l := range a.Layers {
-		after.changes[layerKey{l.Scope, l.OwnerID}] = l.Contents
+	after.stagedClusters, after.stagedLayers = map[string]fleet.Cluster{imp.Cluster.ID: imp.Cluster}, map[layerKey]fleet.Contents{}
+	for _, l := range imp.Layers {
+		after.stagedLayers[layerKey{l.Scope, l.OwnerID}] = l.Contents
 	}
 
-	wanted := make([][]byte, len(a.Nodes))
-	for i, made := range t.owner.Renderer.renderAll(ctx, &after, serverPointers(a.Nodes)) {
-		err := made.err
+	wanted := make([][]byte, len(imp.Nodes))
+	for i, outcome := range t.owner.Renderer.renderAll(ctx, &after, serverPointers(imp.Nodes)) {
+		err := outcome.err
 		if err == nil {
-			wanted[i], err = diff.PreserveInstall(running[i], made.YAML, made.Input.Variables["hostname"])
+			wanted[i], err = diff.PreserveInstall(running[i], outcome.YAML, outcome.Input.Variables["hostname"])
 		}
 		if err != nil {
-			return nil, a.redactError(&after, err)
+			return nil, imp.redactError(&after, err)
 		}
 	}
 	return wanted, nil
 }
 
-func (i *ClusterImport) redactError(n *snapshot, err error) error {
-	secrets := n.newSecretSet()
-	secrets.AddBundles(i.Cluster.Secrets, i.Cluster.AcceptedSecrets)
-	for _, l := range i.Layers {
+func (imp *ClusterImport) redactError(snap *snapshot, err error) error {
+	secrets := snap.newSecretSet()
+	secrets.AddBundles(imp.Cluster.Secrets, imp.Cluster.AcceptedSecrets)
+	for _, l := range imp.Layers {
 		secrets.AddContents(l.Contents)
 	}
 	return secrets.Redactor().Error(err)

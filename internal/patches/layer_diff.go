@@ -142,17 +142,17 @@ func diffLines(redactor *diff.Redactor, a, b string) []DiffLine {
 }
 
 // layerRedactor returns a redactor for the given contents and for the clusters that may use the layer.
-func (n *snapshot) layerRedactor(layer resolvedLayer, all ...fleet.Contents) *diff.Redactor {
-	k := n.newSecretSet()
-	for id, c := range n.Clusters {
+func (snap *snapshot) layerRedactor(layer resolvedLayer, all ...fleet.Contents) *diff.Redactor {
+	secrets := snap.newSecretSet()
+	for id, c := range snap.Clusters {
 		if layer.cluster.ID == "" || layer.cluster.ID == id {
-			k.AddBundles(c.Secrets, c.AcceptedSecrets)
+			secrets.AddBundles(c.Secrets, c.AcceptedSecrets)
 		}
 	}
 	for _, c := range all {
-		k.AddContents(c)
+		secrets.AddContents(c)
 	}
-	return k.Redactor()
+	return secrets.Redactor()
 }
 
 // redactLines splits text into lines and redacts them, preserving line numbers.

@@ -71,10 +71,10 @@ func (ls *Layers) ListLayers(ctx context.Context) ([]LayerSummary, error) {
 	return all, nil
 }
 
-func (n *snapshot) countServersByLayer(servers []fleet.Server) map[layerKey]int {
+func (snap *snapshot) countServersByLayer(servers []fleet.Server) map[layerKey]int {
 	use := map[layerKey]int{}
 	for _, s := range servers {
-		c, assigned := n.Clusters[s.Assignment.ClusterID]
+		c, assigned := snap.Clusters[s.Assignment.ClusterID]
 		if !assigned {
 			continue
 		}
@@ -89,12 +89,12 @@ func (n *snapshot) countServersByLayer(servers []fleet.Server) map[layerKey]int 
 }
 
 // allLayers returns every possible layer, including empty ones.
-func (n *snapshot) allLayers(servers []fleet.Server) []resolvedLayer {
+func (snap *snapshot) allLayers(servers []fleet.Server) []resolvedLayer {
 	var all []resolvedLayer
-	for _, c := range n.Configs {
+	for _, c := range snap.Configs {
 		all = append(all, configLayer(c))
 	}
-	for _, c := range n.Clusters {
+	for _, c := range snap.Clusters {
 		layer := resolvedLayer{scope: fleet.ScopeCluster, owner: c.ID, id: c.ID, name: c.Name, title: "cluster " + c.Name, cluster: c}
 		all = append(all, layer)
 		for _, role := range []fleet.Role{fleet.ControlPlane, fleet.Worker} {

@@ -56,21 +56,21 @@ func (layer *resolvedLayer) appliesTo(s *fleet.Server, c *fleet.Cluster) bool {
 	return s.ID == layer.id
 }
 
-func (ls *Layers) resolveLayer(ctx context.Context, n *snapshot, ref LayerRef) (resolvedLayer, error) {
+func (ls *Layers) resolveLayer(ctx context.Context, snap *snapshot, ref LayerRef) (resolvedLayer, error) {
 	if ref.Scope == fleet.ScopeServer {
 		s, err := ls.Store.Server(ctx, ref.Owner)
-		return n.serverLayer(s), err
+		return snap.serverLayer(s), err
 	}
 
 	if ref.Scope == fleet.ScopeConfig {
-		c, err := n.FindConfig(ref.Owner)
+		c, err := snap.FindConfig(ref.Owner)
 		if err == nil && c.ID == "" {
 			err = fleet.Errorf(fleet.Invalid, "no config is named").WithHint("`%s` shows all", fleet.Command("config list", ""))
 		}
 		return configLayer(c), err
 	}
 
-	c, err := n.FindCluster(ref.Owner)
+	c, err := snap.FindCluster(ref.Owner)
 	layer := resolvedLayer{scope: ref.Scope, owner: c.ID, id: c.ID, name: c.Name, title: "cluster " + c.Name, eventSubject: "cluster", cluster: c}
 	switch {
 	case err != nil || ref.Scope == fleet.ScopeCluster:
@@ -86,10 +86,10 @@ func (ls *Layers) resolveLayer(ctx context.Context, n *snapshot, ref LayerRef) (
 	return layer, nil
 }
 
-func (n *snapshot) serverLayer(s fleet.Server) resolvedLayer {
+func (snap *snapshot) serverLayer(s fleet.Server) resolvedLayer {
 	return resolvedLayer{
 		scope: fleet.ScopeServer, owner: s.ID, id: s.ID, name: s.Name, title: "server " + s.Name, eventSubject: "server",
-		server: s, role: s.Assignment.Role, cluster: n.Clusters[s.Assignment.ClusterID],
+		server: s, role: s.Assignment.Role, cluster: snap.Clusters[s.Assignment.ClusterID],
 	}
 }
 

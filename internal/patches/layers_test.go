@@ -15,7 +15,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-func TestLaterLayersWinAndLimitsHold(t *testing.T) {
+func TestLaterLayersWinAndFiltersApply(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.RentServers(t, "control-plane-1", "worker-1")
@@ -304,9 +304,9 @@ func TestTwoSavesAtOnceLoseNothing(t *testing.T) {
 
 	// A second process on the same database, which the first one's lock does not cover.
 	other := patches.New(patches.NewRenderer(l.Store, l.Factory, 1<<20))
-	var wait sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, all := range []*patches.Layers{l.Layers, other, l.Layers, other, l.Layers, other} {
-		wait.Go(func() {
+		wg.Go(func() {
 			name := string(rune('a' + i))
 			ref := []patches.LayerRef{onCluster("prod"), onServer("worker-1")}[i%2]
 			if _, err := all.AddPatch(t.Context(), "test", ref, fleet.Patch{Name: name, Text: sysctl("vm."+name, "1")}, -1, patches.SaveOptions{}); err != nil {
@@ -315,7 +315,7 @@ func TestTwoSavesAtOnceLoseNothing(t *testing.T) {
 		})
 	}
 
-	wait.Wait()
+	wg.Wait()
 	text := l.MachineConfigYAML(t, "worker-1")
 	for _, name := range []string{"a", "b", "c", "d", "e", "f"} {
 		if !strings.Contains(text, "vm."+name) {
@@ -360,7 +360,7 @@ func TestNothingIsWrittenWhenTheDatabaseFailsInTheMiddle(t *testing.T) {
 	if _, err := l.Store.SQLite().ExecContext(ctx, `CREATE TRIGGER broken BEFORE INSERT ON events BEGIN SELECT RAISE(ABORT, 'disk on fire'); END`); err != nil {
 		t.Fatal(err)
 	}
-	for name, save := range map[string]func() error{
+	for name, opts := range map[string]func() error{
 		"a layer": func() error {
 			_, err := l.AddPatch(ctx, "test", onCluster("prod"), fleet.Patch{Name: "a", Text: sysctl("vm.a", "1")}, -1, patches.SaveOptions{})
 			return err
@@ -378,7 +378,7 @@ func TestNothingIsWrittenWhenTheDatabaseFailsInTheMiddle(t *testing.T) {
 			return err
 		},
 	} {
-		if err := save(); err == nil || !strings.Contains(err.Error(), "disk on fire") {
+		if err := opts(); err == nil || !strings.Contains(err.Error(), "disk on fire") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

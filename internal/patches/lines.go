@@ -26,10 +26,10 @@ func alignLines(a, b []string) []linePair {
 
 // alignMiddle aligns the lines between the common prefix and suffix. It adds offset to all indexes.
 func alignMiddle(a, b []string, offset int) []linePair {
-	const most = 4 << 20 // maximum size of the table
+	const maxTableSize = 4 << 20 // maximum size of the table
 	var out []linePair
 	i, j := 0, 0
-	if (len(a)+1)*(len(b)+1) <= most {
+	if (len(a)+1)*(len(b)+1) <= maxTableSize {
 		common := lcsTable(a, b)
 		for i < len(a) && j < len(b) {
 			switch {

@@ -71,15 +71,15 @@ func (ls *Layers) LintUpgrade(ctx context.Context, cluster, talosVersion string)
 	if machineconfig.IsNewerMinor(l.To, upgraded.ConfigFormVersion()) {
 		l.Form = upgraded.ConfigFormVersion()
 	}
-	t.stageCluster(upgraded)
+	t.stageClusterRecord(upgraded)
 
 	if err := t.addAffectedServers(ctx); err != nil {
 		return l, err
 	}
 	for i := range t.servers {
-		is := *t.servers[i].after
-		is.TalosVersion = "" // use the cluster's version
-		t.servers[i].after = &is
+		server := *t.servers[i].after
+		server.TalosVersion = "" // use the cluster's version
+		t.servers[i].after = &server
 	}
 	redactor := t.redactor(upgraded)
 	for _, e := range t.effectivePatches() {
@@ -95,23 +95,23 @@ func (ls *Layers) LintUpgrade(ctx context.Context, cluster, talosVersion string)
 // effectivePatches returns the patches that the trial's servers get, in order of application.
 func (t *Trial) effectivePatches() []*effectivePatch {
 	var all []*effectivePatch
-	at := map[string]*effectivePatch{}
+	byKey := map[string]*effectivePatch{}
 	for _, s := range t.servers {
-		made, err := t.before.collectInput(*s.after)
+		cfg, err := t.before.collectInput(*s.after)
 		if err != nil {
 			continue // reported with the broken servers
 		}
-		for _, layer := range t.before.resolvedLayersOf(&made, *s.after) {
+		for _, layer := range t.before.resolvedLayersOf(&cfg, *s.after) {
 			for _, p := range t.after.contents(layer.scope, layer.owner).Patches {
 				if !p.AppliesTo(s.after) {
 					continue
 				}
 				key := string(layer.scope) + " " + layer.owner + " " + p.Name
-				if at[key] == nil {
-					at[key] = &effectivePatch{layer: layer, patch: p, sampleVariables: made.Input.Variables}
-					all = append(all, at[key])
+				if byKey[key] == nil {
+					byKey[key] = &effectivePatch{layer: layer, patch: p, sampleVariables: cfg.Input.Variables}
+					all = append(all, byKey[key])
 				}
-				at[key].servers = append(at[key].servers, s.after.Name)
+				byKey[key].servers = append(byKey[key].servers, s.after.Name)
 			}
 		}
 	}
@@ -124,14 +124,14 @@ func (t *Trial) effectivePatches() []*effectivePatch {
 }
 
 // resolvedLayersOf returns a server's layers in order of application.
-func (n *snapshot) resolvedLayersOf(made *ServerConfig, s fleet.Server) []resolvedLayer {
-	c, role := made.Cluster, s.Assignment.Role
+func (snap *snapshot) resolvedLayersOf(cfg *ServerConfig, s fleet.Server) []resolvedLayer {
+	c, role := cfg.Cluster, s.Assignment.Role
 	all := []resolvedLayer{
 		{scope: fleet.ScopeCluster, owner: c.ID, name: c.Name},
 		{scope: fleet.ScopeRole, owner: fleet.RoleOwnerID(c.ID, role), name: c.Name, role: role},
 	}
-	if made.Config.ID != "" {
-		all = append(all, resolvedLayer{scope: fleet.ScopeConfig, owner: made.Config.ID, name: made.Config.Name})
+	if cfg.Config.ID != "" {
+		all = append(all, resolvedLayer{scope: fleet.ScopeConfig, owner: cfg.Config.ID, name: cfg.Config.Name})
 	}
 	return append(all, resolvedLayer{scope: fleet.ScopeServer, owner: s.ID, name: s.Name, role: role})
 }
@@ -163,9 +163,9 @@ func (e *effectivePatch) lint(l *UpgradeLint, redactor *diff.Redactor) PatchLint
 	o := modernise.Options{Role: patchRole(&e.layer, e.patch), Variables: nonEmptyVariables(e.sampleVariables)}
 	needs, err := modernise.NeedsRewrite(e.patch.Text, l.To, o)
 	if err == nil && needs {
-		var made *modernise.Result
-		if made, err = modernise.Rewrite(e.patch.Text, l.To, o); err == nil {
-			p.Modernise, p.Problem = made.Proof.Verdict, redactor.String(made.Proof.Problem)
+		var result *modernise.Result
+		if result, err = modernise.Rewrite(e.patch.Text, l.To, o); err == nil {
+			p.Modernise, p.Problem = result.Proof.Verdict, redactor.String(result.Proof.Problem)
 		}
 	}
 	if err != nil {
@@ -180,12 +180,12 @@ func lintInForm(text []byte, version, form string) []schema.Finding {
 	if form == "" {
 		return schema.Lint(text, version)
 	}
-	ofForm := func(f schema.Finding) bool {
+	dependsOnForm := func(f schema.Finding) bool {
 		return f.Severity != schema.Error && (f.Problem == schema.Conflict || f.Problem == schema.Deprecated)
 	}
-	found := slices.DeleteFunc(schema.Lint(text, version), ofForm)
+	found := slices.DeleteFunc(schema.Lint(text, version), dependsOnForm)
 	for _, f := range schema.Lint(text, form) {
-		if ofForm(f) {
+		if dependsOnForm(f) {
 			found = append(found, f)
 		}
 	}

@@ -27,7 +27,7 @@ func TestAStoredPatchThatRenamesANodeCanBeRemoved(t *testing.T) {
 	if broken := ok(l.BrokenConfigs(ctx))(t); len(broken) != 1 {
 		t.Errorf("broken are %+v", broken)
 	}
-	if made := ok(l.Renderer.MachineConfigUnchecked(ctx, s))(t); !strings.Contains(string(made.YAML), "hostname: db-3") {
+	if cfg := ok(l.Renderer.MachineConfigUnchecked(ctx, s))(t); !strings.Contains(string(cfg.YAML), "hostname: db-3") {
 		t.Error("a backup lacks the patch")
 	}
 	if layer, _, err := l.Layer(ctx, onServer("worker-1")); err != nil || layer.PatchText("name") != stored.PatchText("name") {

@@ -27,17 +27,17 @@ func (ls *Layers) OutdatedNodes(ctx context.Context, ref LayerRef) ([]fleet.Serv
 		return nil, err
 	}
 
-	var nodes, late []fleet.Server
+	var nodes, outdated []fleet.Server
 	for _, s := range all {
 		if c, ok := snap.cluster(s.Assignment.ClusterID); ok && !s.Assignment.Draft && layer.appliesTo(&s, &c) {
 			nodes = append(nodes, s)
 		}
 	}
-	for i, made := range ls.Renderer.renderAll(ctx, snap, serverPointers(nodes)) {
+	for i, outcome := range ls.Renderer.renderAll(ctx, snap, serverPointers(nodes)) {
 		s := nodes[i]
-		if s.DriftedFields > 0 || s.ConfigHash != "" && made.err == nil && made.Hash() != s.ConfigHash {
-			late = append(late, s)
+		if s.DriftedFields > 0 || s.ConfigHash != "" && outcome.err == nil && outcome.Hash() != s.ConfigHash {
+			outdated = append(outdated, s)
 		}
 	}
-	return late, ctx.Err()
+	return outdated, ctx.Err()
 }

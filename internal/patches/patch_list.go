@@ -70,7 +70,7 @@ func (ls *Layers) ListLegacyPatches(ctx context.Context, version string, include
 	snap.forEachLayer(servers, func(layer resolvedLayer, c fleet.Contents) {
 		for _, p := range c.Patches {
 			old := LegacyPatch{ListedPatch: newListedPatch(&layer, p), TalosVersion: cmp.Or(version, versions[layer.key()], machineconfig.NewestTalos())}
-			needs, err := old.checkNewerForm(p.Text, patchRole(&layer, p))
+			needs, err := old.detectNewerForm(p.Text, patchRole(&layer, p))
 			if err != nil {
 				old.Problem = snap.layerRedactor(layer, c).String(err.Error())
 			}
@@ -83,8 +83,8 @@ func (ls *Layers) ListLegacyPatches(ctx context.Context, version string, include
 	return all, nil
 }
 
-// checkNewerForm reports whether text has a newer form, and sets p.Deprecated.
-func (p *LegacyPatch) checkNewerForm(text string, role fleet.Role) (bool, error) {
+// detectNewerForm reports whether text has a newer form, and sets p.Deprecated.
+func (p *LegacyPatch) detectNewerForm(text string, role fleet.Role) (bool, error) {
 	needs, err := modernise.NeedsRewrite(text, p.TalosVersion, modernise.Options{Role: role})
 	if needs || err != nil {
 		return needs, err
@@ -98,46 +98,46 @@ func newListedPatch(layer *resolvedLayer, p fleet.Patch) ListedPatch {
 }
 
 // forEachLayer visits the layers of clusters, roles, configs and the given servers, by scope in order of application and then by name.
-func (n *snapshot) forEachLayer(servers []fleet.Server, f func(resolvedLayer, fleet.Contents)) {
+func (snap *snapshot) forEachLayer(servers []fleet.Server, f func(resolvedLayer, fleet.Contents)) {
 	var all []resolvedLayer
-	for _, c := range n.Clusters {
+	for _, c := range snap.Clusters {
 		all = append(all, resolvedLayer{scope: fleet.ScopeCluster, owner: c.ID, name: c.Name, cluster: c})
 		for _, role := range []fleet.Role{fleet.ControlPlane, fleet.Worker} {
 			all = append(all, resolvedLayer{scope: fleet.ScopeRole, owner: fleet.RoleOwnerID(c.ID, role), name: c.Name, role: role, cluster: c})
 		}
 	}
-	for _, c := range n.Configs {
+	for _, c := range snap.Configs {
 		all = append(all, configLayer(c))
 	}
 	for _, s := range servers {
-		all = append(all, resolvedLayer{scope: fleet.ScopeServer, owner: s.ID, name: s.Name, role: s.Assignment.Role, cluster: n.Clusters[s.Assignment.ClusterID]})
+		all = append(all, resolvedLayer{scope: fleet.ScopeServer, owner: s.ID, name: s.Name, role: s.Assignment.Role, cluster: snap.Clusters[s.Assignment.ClusterID]})
 	}
 	order := fleet.Scopes()
 	slices.SortFunc(all, func(a, b resolvedLayer) int {
 		return cmp.Or(slices.Index(order, a.scope)-slices.Index(order, b.scope), cmp.Compare(a.name, b.name), cmp.Compare(a.role, b.role))
 	})
 	for _, layer := range all {
-		f(layer, n.contents(layer.scope, layer.owner))
+		f(layer, snap.contents(layer.scope, layer.owner))
 	}
 }
 
 // oldestVersions returns the oldest Talos version with which each layer is used.
-func (n *snapshot) oldestVersions(servers []fleet.Server) map[layerKey]string {
+func (snap *snapshot) oldestVersions(servers []fleet.Server) map[layerKey]string {
 	oldest := map[layerKey]string{}
 	add := func(scope fleet.Scope, owner, version string) {
 		k := layerKey{scope, owner}
-		if had := oldest[k]; owner != "" && (had == "" || machineconfig.IsNewerMinor(had, version)) {
+		if current := oldest[k]; owner != "" && (current == "" || machineconfig.IsNewerMinor(current, version)) {
 			oldest[k] = version
 		}
 	}
-	for _, c := range n.Clusters {
+	for _, c := range snap.Clusters {
 		add(fleet.ScopeCluster, c.ID, c.ConfigFormVersion())
 		add(fleet.ScopeRole, fleet.RoleOwnerID(c.ID, fleet.ControlPlane), c.ConfigFormVersion())
 		add(fleet.ScopeRole, fleet.RoleOwnerID(c.ID, fleet.Worker), c.ConfigFormVersion())
 		add(fleet.ScopeConfig, c.ConfigID, c.ConfigFormVersion())
 	}
 	for _, s := range servers {
-		if c, there := n.Clusters[s.Assignment.ClusterID]; there {
+		if c, ok := snap.Clusters[s.Assignment.ClusterID]; ok {
 			add(fleet.ScopeConfig, s.Assignment.ConfigID, c.ConfigFormVersion())
 			add(fleet.ScopeServer, s.ID, c.ConfigFormVersion())
 		}

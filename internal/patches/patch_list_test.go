@@ -11,7 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/patches"
 )
 
-func TestPatchesAreListedWithTheirRecipesAndWhatIsOldAmongThem(t *testing.T) {
+func TestPatchListsShowRecipesAndLegacyForms(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.RentServers(t, "control-plane-1", "worker-1")

@@ -224,13 +224,13 @@ type serverComparison struct {
 // compareAll renders and compares the old and new config of every server, on all cores.
 func (t *Trial) compareAll(ctx context.Context, running RunningConfigFunc) []serverComparison {
 	out := make([]serverComparison, len(t.servers))
-	asked := t.fetchRunning(ctx, running)
+	fetched := t.fetchRunning(ctx, running)
 	parallelFor(len(t.servers), func(i int) {
 		if ctx.Err() != nil {
 			return
 		}
 		s := t.servers[i]
-		out[i] = t.compareServer(ctx, s, asked[s.before.ID])
+		out[i] = t.compareServer(ctx, s, fetched[s.before.ID])
 		out[i].server = PlanServer{ID: s.before.ID, Name: s.before.Name, IsNode: s.before.IsNode()}
 		if s.after.Assignment != s.before.Assignment {
 			out[i].server.Note = s.after.NodeNameWarning()
@@ -255,23 +255,23 @@ func (t *Trial) fetchRunning(ctx context.Context, running RunningConfigFunc) map
 	}
 
 	var mu sync.Mutex
-	var wait sync.WaitGroup
-	free := make(chan struct{}, maxConcurrentQueries)
+	var wg sync.WaitGroup
+	slots := make(chan struct{}, maxConcurrentQueries)
 	for _, s := range t.servers {
 		if !s.before.IsNode() {
 			continue
 		}
-		free <- struct{}{}
-		wait.Go(func() {
-			defer func() { <-free }()
-			var a runningConfig
-			a.config, a.err = running(ctx, *s.before)
+		slots <- struct{}{}
+		wg.Go(func() {
+			defer func() { <-slots }()
+			var result runningConfig
+			result.config, result.err = running(ctx, *s.before)
 			mu.Lock()
 			defer mu.Unlock()
-			all[s.before.ID] = a
+			all[s.before.ID] = result
 		})
 	}
-	wait.Wait()
+	wg.Wait()
 
 	return all
 }
@@ -301,17 +301,17 @@ func (t *Trial) compareServer(ctx context.Context, s trialServer, node runningCo
 		return c
 	}
 	if from == FromRunning && !c.diff.Empty() {
-		made, err := t.owner.Renderer.Cache.Explain(after.Input)
+		explanation, err := t.owner.Renderer.Cache.Explain(after.Input)
 		if err != nil {
 			return serverComparison{broken: err}
 		}
-		annotateOrigins(c.diff, made)
+		annotateOrigins(c.diff, explanation)
 	}
 	if from == FromRecords {
 		if c.diff.FatalReason, c.broken = t.volumeLossReason(ctx, s, before, after.YAML); c.broken != nil {
 			return c
 		}
-	} else if !staysNode(s) {
+	} else if !remainsRunningNode(s) {
 		c.diff.FatalReason = "" // it has no data yet, or will be wiped anyway
 	}
 
@@ -330,23 +330,23 @@ func (t *Trial) baselineFor(ctx context.Context, s trialServer, node runningConf
 	if !s.before.Assignment.Assigned() || s.before.Assignment.Draft {
 		return nil, FromNothing
 	}
-	made, err := t.before.collectInput(*s.before)
+	cfg, err := t.before.collectInput(*s.before)
 	if err == nil {
-		made.YAML, err = t.owner.Renderer.render(ctx, made.Input)
+		cfg.YAML, err = t.owner.Renderer.render(ctx, cfg.Input)
 	}
 	if err != nil {
 		return nil, FromNothing
 	}
-	return made.YAML, FromRecords
+	return cfg.YAML, FromRecords
 }
 
 // buildPlan groups servers with identical changes.
 func buildPlan(t *Trial, all []serverComparison) (p Plan, err error) {
 	groups := map[string]int{}
-	var broken, silent, warned serverErrors
+	var broken, unreachable, warned serverErrors
 	for i, c := range all {
 		if c.unreachable != nil {
-			silent.add(t.servers[i], c.unreachable)
+			unreachable.add(t.servers[i], c.unreachable)
 		}
 		warned.add(t.servers[i], c.warnings...)
 		switch {
@@ -370,7 +370,7 @@ func buildPlan(t *Trial, all []serverComparison) (p Plan, err error) {
 		p.Groups[k].Servers = append(p.Groups[k].Servers, c.server)
 	}
 
-	p.Broken, p.Unreachable, p.Warnings = broken.grouped(t), silent.grouped(t), warned.grouped(t)
+	p.Broken, p.Unreachable, p.Warnings = broken.grouped(t), unreachable.grouped(t), warned.grouped(t)
 	byName := func(a, b PlanServer) int {
 		return cmp.Or(fleet.CompareNames(a.Name, b.Name), strings.Compare(a.ID, b.ID))
 	}
@@ -400,14 +400,14 @@ func (ls *Layers) DiffServers(ctx context.Context, a, b string) (*diff.Diff, err
 			return nil, err
 		}
 		t.stageServer(s, s)
-		made, err := snap.collectInput(s)
+		cfg, err := snap.collectInput(s)
 		if err == nil {
-			made.YAML, err = ls.Renderer.render(ctx, made.Input)
+			cfg.YAML, err = ls.Renderer.render(ctx, cfg.Input)
 		}
 		if err != nil {
 			return nil, t.redactErrorAll(err)
 		}
-		texts[i], clusters[i] = made.YAML, made.Cluster
+		texts[i], clusters[i] = cfg.YAML, cfg.Cluster
 	}
 
 	d, err := diff.Compare(texts[0], texts[1], ls.Renderer.fingerprintKey)

@@ -18,23 +18,23 @@ type PreparedEdit struct {
 }
 
 // CheckPrepared returns the error that SavePrepared would return, without saving.
-func (ls *Layers) CheckPrepared(ctx context.Context, p *PreparedEdit, save SaveOptions) error {
+func (ls *Layers) CheckPrepared(ctx context.Context, p *PreparedEdit, opts SaveOptions) error {
 	if p.refusal != nil {
 		return p.refusal
 	}
-	return ls.dryRunSave(ctx, p.ref, p.contents, save)
+	return ls.dryRunSave(ctx, p.ref, p.contents, opts)
 }
 
 // SavePrepared saves the contents, unless the layer has changed since they were prepared.
-func (ls *Layers) SavePrepared(ctx context.Context, actor string, p *PreparedEdit, save SaveOptions) (fleet.Layer, error) {
+func (ls *Layers) SavePrepared(ctx context.Context, actor string, p *PreparedEdit, opts SaveOptions) (fleet.Layer, error) {
 	if p.refusal != nil {
 		return fleet.Layer{}, p.refusal
 	}
-	return ls.EditLayer(ctx, actor, p.ref, save, func(is *fleet.Contents) error {
-		if summarizeChanges(p.base, *is) != "" {
+	return ls.EditLayer(ctx, actor, p.ref, opts, func(current *fleet.Contents) error {
+		if summarizeChanges(p.base, *current) != "" {
 			return fleet.Errorf(fleet.Conflict, "%s %s was changed by somebody else meanwhile", p.ref.Scope, p.ref.Owner).WithHint("try again")
 		}
-		*is = p.contents
+		*current = p.contents
 		return nil
 	})
 }

@@ -38,12 +38,12 @@ func (ls *Layers) Preview(ctx context.Context, c Change, server string) (p Previ
 		return p, err
 	}
 	t.stageServer(p.Server, p.Server)
-	made, err := t.after.collectInput(p.Server)
+	cfg, err := t.after.collectInput(p.Server)
 	if err != nil {
 		return p, t.redactErrorAll(err)
 	}
 
-	e, err := machineconfig.Explain(made.Input)
+	e, err := machineconfig.Explain(cfg.Input)
 	if err != nil {
 		return p, t.redactErrorAll(err)
 	}
@@ -52,8 +52,8 @@ func (ls *Layers) Preview(ctx context.Context, c Change, server string) (p Previ
 		return p, err
 	}
 
-	redactor := t.redactor(made.Cluster)
-	p.Cluster, p.TalosVersion, p.LineOrigins, p.NoOpPatches, p.Removed = made.Cluster, made.Input.TalosVersion, lines, e.NoOpPatches, e.Removed
+	redactor := t.redactor(cfg.Cluster)
+	p.Cluster, p.TalosVersion, p.LineOrigins, p.NoOpPatches, p.Removed = cfg.Cluster, cfg.Input.TalosVersion, lines, e.NoOpPatches, e.Removed
 	p.YAML = redact.Text(redactor, string(redact.Config(e.YAML, text)))
 	p.Warnings = t.after.allWarnings(ctx, ls.Renderer, &p.Server, e, redactor)
 	return p, nil
@@ -77,32 +77,32 @@ func (ls *Layers) Variables(ctx context.Context, server string) ([]VariableValue
 		return nil, err
 	}
 
-	made, err := snap.collectInput(s)
+	cfg, err := snap.collectInput(s)
 	if err != nil {
 		return nil, ls.newTrial(snap, "").redactErrorAll(err)
 	}
-	shown := fleet.Contents{Variables: maps.Clone(map[string]string(made.Input.Variables))}
-	snap.redactContents(&shown)
+	redacted := fleet.Contents{Variables: maps.Clone(map[string]string(cfg.Input.Variables))}
+	snap.redactContents(&redacted)
 	var all []VariableValue
 	for _, v := range machineconfig.BuiltInVariables() {
-		all = append(all, VariableValue{Name: v.Name, Value: shown.Variables[v.Name], Description: v.Description})
+		all = append(all, VariableValue{Name: v.Name, Value: redacted.Variables[v.Name], Description: v.Description})
 	}
 
-	by := map[string]string{}
-	for _, l := range snap.layersOf(&made, s) {
+	setBy := map[string]string{}
+	for _, l := range snap.layersOf(&cfg, s) {
 		for name := range l.contents.Variables {
-			by[name] = l.ref.String()
+			setBy[name] = l.ref.String()
 		}
 	}
 
-	for _, name := range slices.Sorted(maps.Keys(by)) {
-		all = append(all, VariableValue{Name: name, Value: shown.Variables[name], SetBy: by[name]})
+	for _, name := range slices.Sorted(maps.Keys(setBy)) {
+		all = append(all, VariableValue{Name: name, Value: redacted.Variables[name], SetBy: setBy[name]})
 	}
 	return all, nil
 }
 
 // ServersUsing returns the servers that use a layer, including draft assignments, sorted by name. It also returns the result of
-// TalosVersions.
+// FormVersions.
 func (ls *Layers) ServersUsing(ctx context.Context, ref LayerRef) (users []fleet.Server, versions []string, err error) {
 	snap, layer, err := ls.loadLayer(ctx, ref)
 	if err != nil {
@@ -112,9 +112,9 @@ func (ls *Layers) ServersUsing(ctx context.Context, ref LayerRef) (users []fleet
 	return users, snap.formVersions(layer, users), err
 }
 
-// TalosVersions returns the config forms of the clusters that use a layer, oldest first. For an unused layer, it returns the
+// FormVersions returns the config forms of the clusters that use a layer, oldest first. For an unused layer, it returns the
 // newest version that this program knows.
-func (ls *Layers) TalosVersions(ctx context.Context, ref LayerRef) ([]string, error) {
+func (ls *Layers) FormVersions(ctx context.Context, ref LayerRef) ([]string, error) {
 	snap, layer, err := ls.loadLayer(ctx, ref)
 	if err != nil {
 		return nil, err
@@ -123,17 +123,17 @@ func (ls *Layers) TalosVersions(ctx context.Context, ref LayerRef) ([]string, er
 	return snap.formVersions(layer, users), err
 }
 
-// formVersions implements TalosVersions.
-func (n *snapshot) formVersions(layer resolvedLayer, users []fleet.Server) []string {
+// formVersions implements FormVersions.
+func (snap *snapshot) formVersions(layer resolvedLayer, users []fleet.Server) []string {
 	used := map[string]bool{}
 	if layer.cluster.ID != "" {
 		used[layer.cluster.ConfigFormVersion()] = true
 	}
 	for _, s := range users {
-		used[n.Clusters[s.Assignment.ClusterID].ConfigFormVersion()] = true
+		used[snap.Clusters[s.Assignment.ClusterID].ConfigFormVersion()] = true
 	}
 
-	for _, c := range n.Clusters {
+	for _, c := range snap.Clusters {
 		if layer.scope == fleet.ScopeConfig && c.ConfigID == layer.id {
 			used[c.ConfigFormVersion()] = true
 		}

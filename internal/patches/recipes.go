@@ -36,7 +36,7 @@ type RecipeResult struct {
 
 // PrepareRecipe adds a recipe's patches to a layer's contents, without saving them. Patches from an earlier use are replaced in
 // place, and new patches are appended.
-func (ls *Layers) PrepareRecipe(ctx context.Context, ref LayerRef, use RecipeUse, save SaveOptions) (out RecipeResult, err error) {
+func (ls *Layers) PrepareRecipe(ctx context.Context, ref LayerRef, use RecipeUse, opts SaveOptions) (out RecipeResult, err error) {
 	r, err := recipe.Get(use.Recipe)
 	if err != nil {
 		return out, err
@@ -49,18 +49,18 @@ func (ls *Layers) PrepareRecipe(ctx context.Context, ref LayerRef, use RecipeUse
 	if out.TalosVersion, err = ls.targetVersion(ctx, snap, layer, use.TalosVersion); err != nil {
 		return out, err
 	}
-	made, err := r.Apply(out.TalosVersion, use.Parameters)
+	result, err := r.Apply(out.TalosVersion, use.Parameters)
 	if err != nil {
 		return out, err
 	}
 
-	base, err := ls.editBase(ctx, snap, layer, save)
+	base, err := ls.contentsToEdit(ctx, snap, layer, opts)
 	if err != nil {
 		return out, err
 	}
-	out.Recipe, out.SchematicParts, out.Notes = r.Name, made.Schematic, made.Notes
+	out.Recipe, out.SchematicParts, out.Notes = r.Name, result.Schematic, result.Notes
 	c := base.Clone()
-	if err := out.mergePatches(&c, &layer, r, made.Patches, use.As); err != nil {
+	if err := out.mergePatches(&c, &layer, r, result.Patches, use.As); err != nil {
 		return out, err
 	}
 
@@ -69,35 +69,35 @@ func (ls *Layers) PrepareRecipe(ctx context.Context, ref LayerRef, use RecipeUse
 		return out, err
 	}
 	out.Notes = append(out.Notes, snap.recipeConflictNotes(layer, servers, c, r.Name, out.TalosVersion)...)
-	parts := fleet.Customization{Extensions: made.Schematic.Extensions, KernelArgs: made.Schematic.KernelArgs}
+	parts := fleet.Customization{Extensions: result.Schematic.Extensions, KernelArgs: result.Schematic.KernelArgs}
 	if len(parts.Extensions) > 0 || len(parts.KernelArgs) > 0 {
 		out.Schematics = snap.schematicNames(servers, fleet.Patch{})
 	}
 
 	out.Prepared = &PreparedEdit{SchematicParts: parts, ref: ref, base: base, contents: c}
-	out.Plan, err = ls.Plan(ctx, Change{Layers: []LayerChange{{ref, c}}, NextInstall: save.NextInstall}, PlanOptions{})
+	out.Plan, err = ls.Plan(ctx, Change{Layers: []LayerChange{{ref, c}}, NextInstall: opts.NextInstall}, PlanOptions{})
 	return out, err
 }
 
 // mergePatches writes the recipe's patches into c, and removes its obsolete patches.
-func (out *RecipeResult) mergePatches(c *fleet.Contents, layer *resolvedLayer, r recipe.Recipe, patches []recipe.Patch, as string) error {
-	named := func(name string) string {
-		if as == "" {
+func (out *RecipeResult) mergePatches(c *fleet.Contents, layer *resolvedLayer, r recipe.Recipe, patches []recipe.Patch, prefix string) error {
+	patchName := func(name string) string {
+		if prefix == "" {
 			return name
 		}
-		return as + strings.TrimPrefix(name, r.Name)
+		return prefix + strings.TrimPrefix(name, r.Name)
 	}
 	var names []string
-	for _, made := range patches {
+	for _, generated := range patches {
 		if layer.scope == fleet.ScopeRole {
-			if made.Role != "" && made.Role != layer.role {
-				out.Notes = append(out.Notes, fmt.Sprintf("Its patch %s is for the role %s, but this layer is not. Use the recipe for that layer, too.", made.Name, made.Role))
+			if generated.Role != "" && generated.Role != layer.role {
+				out.Notes = append(out.Notes, fmt.Sprintf("Its patch %s is for the role %s, but this layer is not. Use the recipe for that layer, too.", generated.Name, generated.Role))
 				continue
 			}
-			made.Role = ""
+			generated.Role = ""
 		}
-		name := named(made.Name)
-		p := fleet.Patch{Name: name, Text: made.Text, Role: made.Role}
+		name := patchName(generated.Name)
+		p := fleet.Patch{Name: name, Text: generated.Text, Role: generated.Role}
 		if i := c.PatchIndex(name); i < 0 {
 			c.Patches = append(c.Patches, p)
 		} else if recipeName(c.Patches[i].Text) != r.Name {
@@ -105,10 +105,10 @@ func (out *RecipeResult) mergePatches(c *fleet.Contents, layer *resolvedLayer, r
 				WithHint("give the recipe's patches another name, or rename that one")
 		} else {
 			// Preserve the filters and state that the user set.
-			was := c.Patches[i]
-			p.Architecture, p.Provider, p.Off = was.Architecture, was.Provider, was.Off
-			if p.Role == "" && !r.RestrictsToRole(made.Name, was.Role) {
-				p.Role = was.Role
+			previous := c.Patches[i]
+			p.Architecture, p.Provider, p.Off = previous.Architecture, previous.Provider, previous.Off
+			if p.Role == "" && !r.RestrictsToRole(generated.Name, previous.Role) {
+				p.Role = previous.Role
 			}
 			if p.Off {
 				out.Notes = append(out.Notes, fmt.Sprintf("Its patch %s is switched off, and stays so: switch it on to use it.", name))
@@ -116,7 +116,7 @@ func (out *RecipeResult) mergePatches(c *fleet.Contents, layer *resolvedLayer, r
 			c.Patches[i] = p
 		}
 		names = append(names, name)
-		p.Text = made.Redacted
+		p.Text = generated.Redacted
 		out.Patches = append(out.Patches, p)
 	}
 
@@ -124,8 +124,8 @@ func (out *RecipeResult) mergePatches(c *fleet.Contents, layer *resolvedLayer, r
 		return fleet.Errorf(fleet.Invalid, "recipe %s has no patch for the role %s", r.Name, layer.role).WithHint("use it for the layer of another role, a config or the cluster")
 	}
 	c.Patches = slices.DeleteFunc(c.Patches, func(p fleet.Patch) bool {
-		mine := slices.ContainsFunc(r.PatchNames(), func(name string) bool { return named(name) == p.Name })
-		stale := mine && recipeName(p.Text) == r.Name && !slices.Contains(names, p.Name)
+		fromRecipe := slices.ContainsFunc(r.PatchNames(), func(name string) bool { return patchName(name) == p.Name })
+		stale := fromRecipe && recipeName(p.Text) == r.Name && !slices.Contains(names, p.Name)
 		if stale {
 			out.Removed = append(out.Removed, p.Name)
 		}
@@ -147,7 +147,7 @@ func recipeName(text string) string {
 }
 
 // recipeConflictNotes returns a note for each conflicting recipe that the same servers use.
-func (n *snapshot) recipeConflictNotes(of resolvedLayer, servers []fleet.Server, c fleet.Contents, name, version string) (notes []string) {
+func (snap *snapshot) recipeConflictNotes(target resolvedLayer, servers []fleet.Server, c fleet.Contents, name, version string) (notes []string) {
 	used := []string{name}
 	add := func(patches []fleet.Patch) {
 		for _, p := range patches {
@@ -159,13 +159,13 @@ func (n *snapshot) recipeConflictNotes(of resolvedLayer, servers []fleet.Server,
 	add(c.Patches)
 
 	for _, s := range servers {
-		made, err := n.collectInput(s)
+		cfg, err := snap.collectInput(s)
 		if err != nil {
 			continue
 		}
-		for _, layer := range n.resolvedLayersOf(&made, s) {
-			if layer.key() != of.key() {
-				add(n.contents(layer.scope, layer.owner).Patches)
+		for _, layer := range snap.resolvedLayersOf(&cfg, s) {
+			if layer.key() != target.key() {
+				add(snap.contents(layer.scope, layer.owner).Patches)
 			}
 		}
 	}
@@ -175,8 +175,8 @@ func (n *snapshot) recipeConflictNotes(of resolvedLayer, servers []fleet.Server,
 		if err != nil {
 			continue // a recipe from another version of this program
 		}
-		for _, clash := range found {
-			notes = append(notes, fmt.Sprintf("Not together with the recipe %s, which is in use here: %s", other, strings.TrimSpace(clash.Reason)))
+		for _, conflict := range found {
+			notes = append(notes, fmt.Sprintf("Not together with the recipe %s, which is in use here: %s", other, strings.TrimSpace(conflict.Reason)))
 		}
 	}
 

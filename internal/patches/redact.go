@@ -34,10 +34,10 @@ func (t *Trial) RedactLine(text string) string {
 }
 
 func (t *Trial) affectedClusters() []fleet.Cluster {
-	all, seen := []fleet.Cluster{{}}, map[string]bool{"": true}
+	all, added := []fleet.Cluster{{}}, map[string]bool{"": true}
 	add := func(id string) {
-		if c, ok := t.after.cluster(id); ok && !seen[id] {
-			all, seen[id] = append(all, c), true
+		if c, ok := t.after.cluster(id); ok && !added[id] {
+			all, added[id] = append(all, c), true
 		}
 	}
 	for _, s := range t.servers {
@@ -51,20 +51,22 @@ func (t *Trial) affectedClusters() []fleet.Cluster {
 }
 
 // newSecretSet returns an empty set that knows which variables hold secrets.
-func (n *snapshot) newSecretSet() *redact.SecretSet { return redact.NewSecretSet(n.secretVariables) }
+func (snap *snapshot) newSecretSet() *redact.SecretSet {
+	return redact.NewSecretSet(snap.secretVariables)
+}
 
 // addClusterSecrets adds the secrets of a cluster's bundle and of the layers that its servers share.
-func (n *snapshot) addClusterSecrets(k *redact.SecretSet, c fleet.Cluster) {
-	k.AddBundles(c.Secrets, c.AcceptedSecrets)
+func (snap *snapshot) addClusterSecrets(secrets *redact.SecretSet, c fleet.Cluster) {
+	secrets.AddBundles(c.Secrets, c.AcceptedSecrets)
 	if c.ID == "" {
 		return
 	}
-	k.AddContents(n.contents(fleet.ScopeCluster, c.ID))
+	secrets.AddContents(snap.contents(fleet.ScopeCluster, c.ID))
 	for _, role := range []fleet.Role{fleet.ControlPlane, fleet.Worker} {
-		k.AddContents(n.contents(fleet.ScopeRole, fleet.RoleOwnerID(c.ID, role)))
+		secrets.AddContents(snap.contents(fleet.ScopeRole, fleet.RoleOwnerID(c.ID, role)))
 	}
 	if c.ConfigID != "" {
-		k.AddContents(n.contents(fleet.ScopeConfig, c.ConfigID))
+		secrets.AddContents(snap.contents(fleet.ScopeConfig, c.ConfigID))
 	}
 }
 
@@ -75,13 +77,13 @@ func (t *Trial) redactor(c fleet.Cluster) *diff.Redactor {
 	if r, ok := t.redactors[c.ID]; ok {
 		return r
 	}
-	k := t.after.newSecretSet()
-	t.after.addClusterSecrets(k, c)
+	secrets := t.after.newSecretSet()
+	t.after.addClusterSecrets(secrets, c)
 	for _, layer := range t.layers {
-		k.AddContents(t.before.contents(layer.scope, layer.owner))
-		k.AddContents(t.after.contents(layer.scope, layer.owner))
+		secrets.AddContents(t.before.contents(layer.scope, layer.owner))
+		secrets.AddContents(t.after.contents(layer.scope, layer.owner))
 	}
-	r := k.Redactor()
+	r := secrets.Redactor()
 	if t.redactors == nil {
 		t.redactors = map[string]*diff.Redactor{}
 	}

@@ -12,13 +12,13 @@ func (r *Renderer) RedactFunc(ctx context.Context) (func(text []byte) []byte, er
 	if err != nil {
 		return nil, err
 	}
-	k := snap.newSecretSet()
+	secrets := snap.newSecretSet()
 	for _, c := range snap.Clusters {
-		k.AddBundles(c.Secrets, c.AcceptedSecrets)
+		secrets.AddBundles(c.Secrets, c.AcceptedSecrets)
 	}
 	for _, c := range snap.allContents() {
-		k.AddContents(c)
+		secrets.AddContents(c)
 	}
-	redactor := k.Redactor()
+	redactor := secrets.Redactor()
 	return func(text []byte) []byte { return []byte(redact.Text(redactor, string(text))) }, nil
 }

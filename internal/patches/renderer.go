@@ -64,24 +64,24 @@ func (r *Renderer) CollectInput(ctx context.Context, s fleet.Server) (ServerConf
 
 // MachineConfig renders an assigned server's machine config from the current records.
 func (r *Renderer) MachineConfig(ctx context.Context, s fleet.Server) (ServerConfig, error) {
-	made, err := r.CollectInput(ctx, s)
+	cfg, err := r.CollectInput(ctx, s)
 	if err != nil {
-		return made, err
+		return cfg, err
 	}
-	made.YAML, err = r.render(ctx, made.Input)
-	return made, err
+	cfg.YAML, err = r.render(ctx, cfg.Input)
+	return cfg, err
 }
 
 // MachineConfigUnchecked is like MachineConfig, but accepts configs that would not work on a node. Earlier releases saved such
 // patches, and a backup must not fail on them.
 func (r *Renderer) MachineConfigUnchecked(ctx context.Context, s fleet.Server) (ServerConfig, error) {
-	made, err := r.CollectInput(ctx, s)
+	cfg, err := r.CollectInput(ctx, s)
 	if err != nil {
-		return made, err
+		return cfg, err
 	}
-	made.Input.SkipValidation = true
-	made.YAML, err = r.render(ctx, made.Input)
-	return made, err
+	cfg.Input.SkipValidation = true
+	cfg.YAML, err = r.render(ctx, cfg.Input)
+	return cfg, err
 }
 
 // Records returns the current records, except servers.
@@ -107,9 +107,9 @@ func (r *Renderer) render(ctx context.Context, in machineconfig.Input) ([]byte, 
 	return r.Cache.RenderContext(ctx, in)
 }
 
-// render is like Renderer.render, but respects n.quick.
-func (n *snapshot) render(ctx context.Context, r *Renderer, in machineconfig.Input) ([]byte, error) {
-	if n.quick {
+// render is like Renderer.render, but respects snap.quick.
+func (snap *snapshot) render(ctx context.Context, r *Renderer, in machineconfig.Input) ([]byte, error) {
+	if snap.quick {
 		return r.Cache.RenderQuick(in)
 	}
 	return r.render(ctx, in)
@@ -143,17 +143,17 @@ func (r *Renderer) currentSnapshot(ctx context.Context) (*snapshot, store.Versio
 type snapshot struct {
 	*store.Records
 	factory         *imagefactory.Client
-	images          map[string]factorySchematic // factory IDs by our schematic ID; "" is the default schematic
+	schematicIDs    map[string]factorySchematic // factory IDs by our schematic ID; "" is the default schematic
 	secretVariables *redact.SecretVariables
 	clusterRedactor func() *diff.Redactor
 
 	quick bool // a lock is held: return machineconfig.ErrNotDiagnosed instead of searching
 
 	// The remaining fields are set only in a trial.
-	changes  map[layerKey]fleet.Contents
-	clusters map[string]fleet.Cluster
-	vlan     int               // overrides the vSwitch's VLAN
-	defaults map[string]string // fallback variables, which any layer overrides
+	stagedLayers     map[layerKey]fleet.Contents
+	stagedClusters   map[string]fleet.Cluster
+	vlan             int               // overrides the vSwitch's VLAN
+	defaultVariables map[string]string // fallback variables, which any layer overrides
 }
 
 type layerKey struct {
@@ -167,137 +167,137 @@ type factorySchematic struct {
 }
 
 func (r *Renderer) newSnapshot(all *store.Records) *snapshot {
-	n := &snapshot{Records: all, factory: r.Factory, images: map[string]factorySchematic{}}
-	n.images[""] = n.resolveSchematic("")
+	snap := &snapshot{Records: all, factory: r.Factory, schematicIDs: map[string]factorySchematic{}}
+	snap.schematicIDs[""] = snap.resolveSchematic("")
 	for id, s := range all.Schematics {
-		n.images[id] = n.resolveSchematic(s.YAML)
+		snap.schematicIDs[id] = snap.resolveSchematic(s.YAML)
 	}
-	n.secretVariables, n.clusterRedactor = redact.FindSecretVariables(n.allContents), sync.OnceValue(n.newClusterRedactor)
-	return n
+	snap.secretVariables, snap.clusterRedactor = redact.FindSecretVariables(snap.allContents), sync.OnceValue(snap.newClusterRedactor)
+	return snap
 }
 
-func (n *snapshot) resolveSchematic(yaml string) (i factorySchematic) {
-	i.id, i.err = n.factory.SchematicID(yaml)
-	return i
+func (snap *snapshot) resolveSchematic(yaml string) (schematic factorySchematic) {
+	schematic.id, schematic.err = snap.factory.SchematicID(yaml)
+	return schematic
 }
 
 // cluster returns a cluster, including staged changes.
-func (n *snapshot) cluster(id string) (fleet.Cluster, bool) {
-	if c, ok := n.clusters[id]; ok {
+func (snap *snapshot) cluster(id string) (fleet.Cluster, bool) {
+	if c, ok := snap.stagedClusters[id]; ok {
 		return c, true
 	}
-	c, ok := n.Clusters[id]
+	c, ok := snap.Clusters[id]
 	return c, ok
 }
 
 // contents returns a layer's contents, including staged changes.
-func (n *snapshot) contents(scope fleet.Scope, owner string) fleet.Contents {
-	if c, ok := n.changes[layerKey{scope, owner}]; ok {
+func (snap *snapshot) contents(scope fleet.Scope, owner string) fleet.Contents {
+	if c, ok := snap.stagedLayers[layerKey{scope, owner}]; ok {
 		return c
 	}
-	return n.Layer(scope, owner).Contents
+	return snap.Layer(scope, owner).Contents
 }
 
 // allContents returns the contents of all layers and drafts, including staged changes.
-func (n *snapshot) allContents() (all []fleet.Contents) {
-	for _, l := range n.Layers("") {
-		if draft, ok := n.ContentsOf(l.Draft); ok {
+func (snap *snapshot) allContents() (all []fleet.Contents) {
+	for _, l := range snap.Layers("") {
+		if draft, ok := snap.ContentsOf(l.Draft); ok {
 			all = append(all, draft)
 		}
-		if _, changes := n.changes[layerKey{l.Scope, l.OwnerID}]; !changes {
+		if _, changes := snap.stagedLayers[layerKey{l.Scope, l.OwnerID}]; !changes {
 			all = append(all, l.Contents)
 		}
 	}
-	for _, c := range n.changes {
+	for _, c := range snap.stagedLayers {
 		all = append(all, c)
 	}
 	return all
 }
 
 // collectInput gathers all inputs of a server's config.
-func (n *snapshot) collectInput(s fleet.Server) (made ServerConfig, err error) {
+func (snap *snapshot) collectInput(s fleet.Server) (cfg ServerConfig, err error) {
 	if !s.Assignment.Assigned() {
-		return made, fleet.Errorf(fleet.Invalid, "server %s belongs to no cluster", s.Name).
+		return cfg, fleet.Errorf(fleet.Invalid, "server %s belongs to no cluster", s.Name).
 			WithHint("%s", fleet.Command("server assign", s.Name, "--cluster", fleet.NamePlaceholder, "--role", string(fleet.GuessRole(s.Name))))
 	}
 	var ok bool
-	if made.Cluster, ok = n.cluster(s.Assignment.ClusterID); !ok {
-		return made, removedRecordError(s, "cluster", s.Assignment.ClusterID)
+	if cfg.Cluster, ok = snap.cluster(s.Assignment.ClusterID); !ok {
+		return cfg, removedRecordError(s, "cluster", s.Assignment.ClusterID)
 	}
 
-	if id := cmp.Or(s.Assignment.ConfigID, made.Cluster.ConfigID); id != "" {
-		if made.Config, ok = n.Configs[id]; !ok {
-			return made, removedRecordError(s, "config", id)
+	if id := cmp.Or(s.Assignment.ConfigID, cfg.Cluster.ConfigID); id != "" {
+		if cfg.Config, ok = snap.Configs[id]; !ok {
+			return cfg, removedRecordError(s, "config", id)
 		}
-		made.Config.Contents = n.contents(fleet.ScopeConfig, id)
+		cfg.Config.Contents = snap.contents(fleet.ScopeConfig, id)
 	}
 
-	id := cmp.Or(s.Assignment.SchematicID, made.Cluster.SchematicID)
+	id := cmp.Or(s.Assignment.SchematicID, cfg.Cluster.SchematicID)
 	if id != "" {
-		if made.Schematic, ok = n.Schematics[id]; !ok {
-			return made, removedRecordError(s, "schematic", id)
+		if cfg.Schematic, ok = snap.Schematics[id]; !ok {
+			return cfg, removedRecordError(s, "schematic", id)
 		}
 	}
 
-	image := n.images[id]
+	image := snap.schematicIDs[id]
 	if image.err != nil {
-		return made, image.err
+		return cfg, image.err
 	}
-	if err := n.fillInput(&made, s); err != nil {
-		return made, err
+	if err := snap.fillInput(&cfg, s); err != nil {
+		return cfg, err
 	}
 
-	made.Input.EnforceNodeName = true // not in fillInput: an example server has no name to preserve
+	cfg.Input.EnforceNodeName = true // not in fillInput: an example server has no name to preserve
 
 	// Upgrades use the schematic without our kernel argument, because META and the argument only serve the first boot.
-	if made.Input.InstallImage == "" {
-		made.Input.InstallImage = n.factory.InstallerImage(image.id, made.Input.TalosVersion, "metal")
+	if cfg.Input.InstallImage == "" {
+		cfg.Input.InstallImage = snap.factory.InstallerImage(image.id, cfg.Input.TalosVersion, "metal")
 	}
-	return made, nil
+	return cfg, nil
 }
 
-func removedRecordError(s fleet.Server, what, id string) error {
-	return fleet.Errorf(fleet.Conflict, "server %s: somebody just removed its %s %s", s.Name, what, id).WithHint("try again")
+func removedRecordError(s fleet.Server, kind, id string) error {
+	return fleet.Errorf(fleet.Conflict, "server %s: somebody just removed its %s %s", s.Name, kind, id).WithHint("try again")
 }
 
-// fillInput sets made.Input from the records, with the layers' patches in scope order.
-func (n *snapshot) fillInput(made *ServerConfig, s fleet.Server) error {
-	c := made.Cluster
+// fillInput sets cfg.Input from the records, with the layers' patches in scope order.
+func (snap *snapshot) fillInput(cfg *ServerConfig, s fleet.Server) error {
+	c := cfg.Cluster
 	in := machineconfig.Input{
 		Server: s.Name, ClusterName: c.Name, Endpoint: strings.TrimSuffix(c.Endpoint, "/"), Issuer: c.Issuer, Secrets: c.Secrets, AcceptedCAs: c.AcceptedSecrets,
 		TalosVersion: talosVersionFor(c, &s), Form: configFormFor(c, &s), KubernetesVersion: c.KubernetesVersion, Ahead: c.KubernetesUpgrade, Role: s.Assignment.Role,
 		InstallDisk: s.InstallDisk(), EphemeralDisk: s.Assignment.EphemeralDisk,
 		SelfInstall:  s.Installed.Boot == fleet.BootKexec,
-		InstallImage: made.Config.InstallImage, KubeSpan: made.Config.KubeSpan,
+		InstallImage: cfg.Config.InstallImage, KubeSpan: cfg.Config.KubeSpan,
 		PatchSources: map[string]fleet.PatchLocation{},
 	}
 
 	// A running cluster's version wins. A node with another version could not join it, or would break it.
-	if v := made.Config.KubernetesVersion; v != "" && c.BootstrappedAt.IsZero() {
+	if v := cfg.Config.KubernetesVersion; v != "" && c.BootstrappedAt.IsZero() {
 		in.KubernetesVersion = machineconfig.ReleaseTag(v)
 	}
-	own := []map[string]string{n.defaults}
-	for _, l := range n.layersOf(made, s) {
+	custom := []map[string]string{snap.defaultVariables}
+	for _, l := range snap.layersOf(cfg, s) {
 		for _, p := range l.contents.Patches {
 			if p.AppliesTo(&s) {
 				name := patchTitle(l.ref, p.Name)
 				in.Patches, in.PatchSources[name] = append(in.Patches, machineconfig.Patch{Name: name, Text: p.Text}), fleet.PatchLocation{Layer: l.ref, Patch: p.Name}
 			}
 		}
-		own = append(own, l.contents.Variables)
+		custom = append(custom, l.contents.Variables)
 	}
 
-	about := machineconfig.VariableSource{Server: &s, Cluster: &c, PrivateMTU: c.PrivateMTU, Custom: own}
+	source := machineconfig.VariableSource{Server: &s, Cluster: &c, PrivateMTU: c.PrivateMTU, Custom: custom}
 	if s.Provider == fleet.HetznerRobot {
-		about.VLAN = cmp.Or(n.vlan, n.VSwitches[c.VSwitchID].VLAN)
+		source.VLAN = cmp.Or(snap.vlan, snap.VSwitches[c.VSwitchID].VLAN)
 	}
 	if p, err := netip.ParsePrefix(c.PrivateNetwork); err == nil {
-		about.PrivatePrefix = p.Bits()
+		source.PrivatePrefix = p.Bits()
 	}
 
 	var err error
-	in.Variables, err = machineconfig.VariablesFor(about)
-	made.Input = in
+	in.Variables, err = machineconfig.VariablesFor(source)
+	cfg.Input = in
 	return err
 }
 
@@ -330,14 +330,14 @@ type layerContents struct {
 }
 
 // layersOf returns a server's layers with their contents, in order of application.
-func (n *snapshot) layersOf(made *ServerConfig, s fleet.Server) []layerContents {
-	c, role := made.Cluster, s.Assignment.Role
+func (snap *snapshot) layersOf(cfg *ServerConfig, s fleet.Server) []layerContents {
+	c, role := cfg.Cluster, s.Assignment.Role
 	all := []layerContents{
-		{LayerRef{Scope: fleet.ScopeCluster, Owner: c.Name}, n.contents(fleet.ScopeCluster, c.ID)},
-		{LayerRef{Scope: fleet.ScopeRole, Owner: c.Name, Role: role}, n.contents(fleet.ScopeRole, fleet.RoleOwnerID(c.ID, role))},
+		{LayerRef{Scope: fleet.ScopeCluster, Owner: c.Name}, snap.contents(fleet.ScopeCluster, c.ID)},
+		{LayerRef{Scope: fleet.ScopeRole, Owner: c.Name, Role: role}, snap.contents(fleet.ScopeRole, fleet.RoleOwnerID(c.ID, role))},
 	}
-	if made.Config.ID != "" {
-		all = append(all, layerContents{LayerRef{Scope: fleet.ScopeConfig, Owner: made.Config.Name}, made.Config.Contents})
+	if cfg.Config.ID != "" {
+		all = append(all, layerContents{LayerRef{Scope: fleet.ScopeConfig, Owner: cfg.Config.Name}, cfg.Config.Contents})
 	}
-	return append(all, layerContents{LayerRef{Scope: fleet.ScopeServer, Owner: s.Name}, n.contents(fleet.ScopeServer, s.ID)})
+	return append(all, layerContents{LayerRef{Scope: fleet.ScopeServer, Owner: s.Name}, snap.contents(fleet.ScopeServer, s.ID)})
 }

@@ -44,25 +44,25 @@ func TestSecretsOfPatchesAreHiddenInEveryForm(t *testing.T) {
 		ok(l.SetLayer(ctx, "test", layer, fleet.Contents{Patches: []fleet.Patch{{Name: "p", Text: c.text}}, Variables: c.variables}, patches.SaveOptions{Draft: strings.Contains(c.why, "draft") || strings.Contains(c.why, "operation"), Reason: "not open-sesame"}))(t)
 		contents, draft, err := l.Layer(ctx, layer)
 		must(t, err)
-		shown := contents.Contents
+		redacted := contents.Contents
 		if contents.Draft != "" {
-			shown = draft
+			redacted = draft
 		}
-		whole := shown.Clone()
-		hid := ok(l.Redact(ctx, &shown))(t)
-		text := fmt.Sprint(shown)
-		if !hid[0] || strings.Contains(text, "sesame") || !strings.Contains(text, c.kept) || strings.Count(shown.Patches[0].Text, "\n") != strings.Count(whole.Patches[0].Text, "\n") {
+		whole := redacted.Clone()
+		hid := ok(l.RedactContents(ctx, &redacted))(t)
+		text := fmt.Sprint(redacted)
+		if !hid[0] || strings.Contains(text, "sesame") || !strings.Contains(text, c.kept) || strings.Count(redacted.Patches[0].Text, "\n") != strings.Count(whole.Patches[0].Text, "\n") {
 			t.Errorf("%s: shown as %s", c.why, text)
 		}
 		// A patch that comes back as displayed keeps its secrets; an edited one is rejected.
-		back := shown.Clone()
+		back := redacted.Clone()
 		back.Patches = append(back.Patches, fleet.Patch{Name: "another", Text: sysctl("vm.z", "1")})
 		saved := ok(l.SetLayer(ctx, "test", layer, back, patches.SaveOptions{Draft: true, Base: contents.Draft}))(t)
 		_, draft, _ = l.Layer(ctx, layer)
 		if draft.PatchText("p") != c.text || draft.PatchIndex("another") != 1 || fmt.Sprint(draft.Variables) != fmt.Sprint(whole.Variables) {
 			t.Errorf("%s: handed back it is %+v", c.why, draft)
 		}
-		if strings.Contains(shown.Patches[0].Text, "[secret]") {
+		if strings.Contains(redacted.Patches[0].Text, "[secret]") {
 			back.Patches[0].Text += "\n# mine\n"
 			_, err = l.SetLayer(ctx, "test", layer, back, patches.SaveOptions{Draft: true, Base: saved.Draft})
 			refused(t, c.why+", changed as shown", err, fleet.Invalid, "taken out", "secret itself")
@@ -83,9 +83,9 @@ func TestSecretsOfPatchesAreHiddenInEveryForm(t *testing.T) {
 
 	// Contents without secrets are shown unchanged.
 	plain := fleet.Contents{Patches: []fleet.Patch{{Name: "p", Text: "machine: {sysctls: {a: '${zone}'}}\n\n# end"}}, Variables: map[string]string{"zone": "fsn1"}}
-	shown := plain.Clone()
-	if hid := ok(l.Redact(ctx, &shown))(t); hid[0] || fmt.Sprint(shown) != fmt.Sprint(plain) {
-		t.Errorf("shown as %+v", shown)
+	redacted := plain.Clone()
+	if hid := ok(l.RedactContents(ctx, &redacted))(t); hid[0] || fmt.Sprint(redacted) != fmt.Sprint(plain) {
+		t.Errorf("shown as %+v", redacted)
 	}
 }
 
@@ -106,9 +106,9 @@ func TestAnAssignmentKeepsTheSecretsOfAPatchAsShown(t *testing.T) {
 	ok(l.Assign(ctx, "test", "worker-1", client.AssignmentChange{Patch: ptr(own)}))(t)
 	layer, _, err := l.Layer(ctx, onServer("worker-1"))
 	must(t, err)
-	shown := layer.Clone()
-	ok(l.Redact(ctx, &shown))(t)
-	text := shown.PatchText(fleet.PatchOwn)
+	redacted := layer.Clone()
+	ok(l.RedactContents(ctx, &redacted))(t)
+	text := redacted.PatchText(fleet.PatchOwn)
 	ok(l.Assign(ctx, "test", "worker-1", client.AssignmentChange{Patch: &text, Hostname: ptr("db-1")}))(t)
 	if layer, _, _ = l.Layer(ctx, onServer("worker-1")); layer.PatchText(fleet.PatchOwn) != own || !strings.Contains(text, "[secret] # mine") {
 		t.Errorf("shown as %q, kept as %q", text, layer.PatchText(fleet.PatchOwn))

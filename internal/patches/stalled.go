@@ -31,32 +31,32 @@ type StalledService struct{ Text, Hint string }
 
 // FindStalledServices returns the extension services that would wait forever on an assigned server.
 func (r *Renderer) FindStalledServices(ctx context.Context, s fleet.Server) (all []StalledService) {
-	made, err := r.MachineConfig(ctx, s)
-	if err != nil || made.Schematic.YAML == "" {
+	cfg, err := r.MachineConfig(ctx, s)
+	if err != nil || cfg.Schematic.YAML == "" {
 		return nil // the install reports this error itself
 	}
-	c, err := imagefactory.ParseSchematic(made.Schematic.YAML)
+	c, err := imagefactory.ParseSchematic(cfg.Schematic.YAML)
 	if err != nil || len(c.Extensions) == 0 {
 		return nil
 	}
 
-	has := machineconfig.ReadExtensionSupport(made.YAML)
+	support := machineconfig.ReadExtensionSupport(cfg.YAML)
 	for _, extension := range c.Extensions {
 		name := path.Base(extension)
-		never := func(what, hint string, args ...any) {
+		addStalled := func(what, hint string, args ...any) {
 			all = append(all, StalledService{
 				Text: fmt.Sprintf("the service of extension %s waits for %s: Talos never ends its boot, and reboots after 70 minutes", extension, what),
 				Hint: fmt.Sprintf(hint, args...),
 			})
 		}
 		if device := missingVirtualDevice(name, s); device != "" {
-			never(device, "leave it out of the schematic of this server: talos-manager server assign %s --schematic NAME", s.Name)
+			addStalled(device, "leave it out of the schematic of this server: talos-manager server assign %s --schematic NAME", s.Name)
 		}
-		if slices.Contains(extensionsNeedingConfig, name) && !slices.Contains(has.Services, name) {
-			never("its configuration", "add a patch with apiVersion: v1alpha1, kind: ExtensionServiceConfig, name: %s, and its environment or configFiles", name)
+		if slices.Contains(extensionsNeedingConfig, name) && !slices.Contains(support.Services, name) {
+			addStalled("its configuration", "add a patch with apiVersion: v1alpha1, kind: ExtensionServiceConfig, name: %s, and its environment or configFiles", name)
 		}
-		if module := extensionModules[name]; module != "" && !slices.Contains(has.Modules, module) {
-			never("module "+module+" of the kernel, which nothing loads",
+		if module := extensionModules[name]; module != "" && !slices.Contains(support.Modules, module) {
+			addStalled("module "+module+" of the kernel, which nothing loads",
 				"have it loaded: talos-manager patch add server/%s %s 'machine: {kernel: {modules: [{name: %s}]}}'", s.Name, module, module)
 		}
 	}

@@ -16,8 +16,8 @@ import (
 
 // Request options that an error can suggest, because the request would succeed with them.
 const (
-	WayModernise   = "modernise"
-	WayNextInstall = "nextInstall"
+	OptionModernise   = "modernise"
+	OptionNextInstall = "nextInstall"
 )
 
 // WithModernise wraps edit so that new and changed patches are rewritten for the Talos version they are used with.
@@ -37,11 +37,11 @@ func (ls *Layers) WithModernise(ctx context.Context, ref LayerRef, edit Edit) Ed
 
 // moderniseNewPatches rewrites the patches that differ from base. Parts that belong in the schematic remain as comments.
 func (ls *Layers) moderniseNewPatches(ctx context.Context, snap *snapshot, layer *resolvedLayer, base fleet.Contents, c *fleet.Contents) error {
-	_, err := ls.tryModerniseNewPatches(ctx, snap, layer, base, c)
+	_, err := ls.moderniseIfNeeded(ctx, snap, layer, base, c)
 	return err
 }
 
-func (ls *Layers) tryModerniseNewPatches(ctx context.Context, snap *snapshot, layer *resolvedLayer, base fleet.Contents, c *fleet.Contents) (changed bool, err error) {
+func (ls *Layers) moderniseIfNeeded(ctx context.Context, snap *snapshot, layer *resolvedLayer, base fleet.Contents, c *fleet.Contents) (changed bool, err error) {
 	version, err := ls.targetVersion(ctx, snap, *layer, "")
 	if err != nil {
 		return false, err
@@ -54,40 +54,40 @@ func (ls *Layers) tryModerniseNewPatches(ctx context.Context, snap *snapshot, la
 	unwrapNewPatches(c, base)
 	for i := 0; i < len(c.Patches); i++ {
 		p := c.Patches[i]
-		if at := base.PatchIndex(p.Name); at >= 0 && base.Patches[at].Text == p.Text {
+		if j := base.PatchIndex(p.Name); j >= 0 && base.Patches[j].Text == p.Text {
 			continue
 		}
-		made, err := modernisePatch(snap, layer, p, servers, version, false)
-		if err != nil || !made.Changed {
+		result, err := modernisePatch(snap, layer, p, servers, version, false)
+		if err != nil || !result.Changed {
 			continue // a later check rejects invalid patches
 		}
-		if err := checkProof(layer.title, p.Name, version, made, false); err != nil {
+		if err := checkProof(layer.title, p.Name, version, result, false); err != nil {
 			return false, err
 		}
 		changed = true
-		if prependSchematicComments(made); isBlank(made.Text) && made.ControlPlane == "" && strings.Contains(made.Text, modernise.SchematicCommentPrefix) {
-			c.Patches[i].Text = made.Text // the whole patch belongs in the schematic
+		if prependSchematicComments(result); isBlank(result.Text) && result.ControlPlane == "" && strings.Contains(result.Text, modernise.SchematicCommentPrefix) {
+			c.Patches[i].Text = result.Text // the whole patch belongs in the schematic
 			continue
 		}
-		i += len(replaceWithRewritten(c, i, layer.scope, made)) - 1
+		i += len(replaceWithRewritten(c, i, layer.scope, result)) - 1
 	}
 
 	return changed, nil
 }
 
-func prependSchematicComments(made *modernise.Result) {
+func prependSchematicComments(result *modernise.Result) {
 	var lines strings.Builder
-	for _, a := range made.Schematic.KernelArguments {
+	for _, a := range result.Schematic.KernelArguments {
 		lines.WriteString(modernise.SchematicCommentPrefix + "kernel argument " + a + "\n")
 	}
-	for _, e := range made.Schematic.Extensions {
+	for _, e := range result.Schematic.Extensions {
 		lines.WriteString(modernise.SchematicCommentPrefix + "extension " + e + "\n")
 	}
-	if isBlank(made.Text) && made.ControlPlane != "" {
-		made.ControlPlane = lines.String() + made.ControlPlane
+	if isBlank(result.Text) && result.ControlPlane != "" {
+		result.ControlPlane = lines.String() + result.ControlPlane
 		return
 	}
-	made.Text = lines.String() + made.Text
+	result.Text = lines.String() + result.Text
 }
 
 // suggestOption adds to refusal the request option with which the save would succeed. If there is none, it returns refusal unchanged.
@@ -107,7 +107,7 @@ func (ls *Layers) suggestOption(ctx context.Context, refusal error, opts SaveOpt
 		return refusal
 	}
 	return fleet.Errorf(fleet.Invalid, "%w", refusal).
-		WithHint("the Talos that it is used with wants another form of it, which means the same").WithSuggestedField(WayModernise)
+		WithHint("the Talos that it is used with wants another form of it, which means the same").WithSuggestedField(OptionModernise)
 }
 
 // SuggestNextInstall adds the NextInstall option to a refusal that is caused by running nodes.
@@ -115,7 +115,7 @@ func SuggestNextInstall(refusal error) error {
 	if refusal == nil || !isRunningNodeError(refusal) {
 		return refusal
 	}
-	return fleet.Errorf(fleet.KindOf(refusal), "%w", refusal).WithHint("%s", fleet.AdviceOf(refusal)).WithSuggestedField(WayNextInstall)
+	return fleet.Errorf(fleet.KindOf(refusal), "%w", refusal).WithHint("%s", fleet.AdviceOf(refusal)).WithSuggestedField(OptionNextInstall)
 }
 
 func isRunningNodeError(refusal error) bool {
@@ -134,8 +134,8 @@ func (ls *Layers) layerDryRun(ctx context.Context, ref LayerRef, c fleet.Content
 		}
 		c := c.Clone()
 		if opts.Modernise {
-			some, err := ls.tryModerniseNewPatches(ctx, snap, &layer, snap.Layer(layer.scope, layer.owner).Contents, &c)
-			if err != nil || !some {
+			changed, err := ls.moderniseIfNeeded(ctx, snap, &layer, snap.Layer(layer.scope, layer.owner).Contents, &c)
+			if err != nil || !changed {
 				return cmp.Or(err, errNothingToModernise)
 			}
 		}

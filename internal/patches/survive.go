@@ -15,42 +15,42 @@ import (
 
 // checkSurvivable returns an error if a running node would not survive its next boot with the config after.
 func (t *Trial) checkSurvivable(ctx context.Context, s trialServer, after []byte) error {
-	if t.nextInstall || !staysNode(s) {
+	if t.nextInstall || !remainsRunningNode(s) {
 		return nil
 	}
-	made, err := t.before.collectInput(*s.before)
+	cfg, err := t.before.collectInput(*s.before)
 	if err == nil {
-		made.YAML, err = t.before.render(ctx, t.owner.Renderer, made.Input)
+		cfg.YAML, err = t.before.render(ctx, t.owner.Renderer, cfg.Input)
 	}
 	if err != nil {
 		return nil // no valid old config to compare with
 	}
-	why, err := t.volumeLossReason(ctx, s, made.YAML, after)
-	if err != nil || why == "" {
+	reason, err := t.volumeLossReason(ctx, s, cfg.YAML, after)
+	if err != nil || reason == "" {
 		return err
 	}
-	return fatalChangeError(*s.before, why)
+	return fatalChangeError(*s.before, reason)
 }
 
 // SetNextInstall sets the option SaveOptions.NextInstall for the trial.
-func (t *Trial) SetNextInstall(yes bool) { t.nextInstall = yes }
+func (t *Trial) SetNextInstall(nextInstall bool) { t.nextInstall = nextInstall }
 
 // volumeLossReason returns why a change would stop a running node from opening its volumes, or "". current, the config from the
 // records, may be meant for the next install, so the node's observed volumes count instead. A node that was never observed is
 // assumed to match current.
 func (t *Trial) volumeLossReason(ctx context.Context, s trialServer, current, after []byte) (string, error) {
-	if !staysNode(s) || diff.SameVolumeDocuments(current, after) {
+	if !remainsRunningNode(s) || diff.SameVolumeDocuments(current, after) {
 		return "", nil
 	}
 	known, err := t.observedVolumes(ctx)
 	if err != nil {
 		return "", err
 	}
-	runs := known[s.before.ID]
-	if runs == nil {
-		runs = current
+	running := known[s.before.ID]
+	if running == nil {
+		running = current
 	}
-	return diff.FatalReason(runs, current, after)
+	return diff.FatalReason(running, current, after)
 }
 
 // observedVolumes returns the volume settings of all nodes. It reads them once.
@@ -66,27 +66,27 @@ func (t *Trial) observedVolumes(ctx context.Context) (_ map[string][]byte, err e
 // StableVolumeSettings returns the volume settings in a node's running config, for Store.SetVolumeConfig. It returns nil if the
 // config for the next boot has different settings.
 func StableVolumeSettings(running, nextBoot []byte) ([]byte, error) {
-	has, err := diff.ExtractVolumes(running)
+	current, err := diff.ExtractVolumes(running)
 	if err != nil {
 		return nil, err
 	}
 	next, err := diff.ExtractVolumes(nextBoot)
-	if err != nil || !bytes.Equal(has, next) {
+	if err != nil || !bytes.Equal(current, next) {
 		return nil, err
 	}
-	return has, nil
+	return current, nil
 }
 
-// staysNode reports whether a server is a running node and stays in its cluster.
-func staysNode(s trialServer) bool {
+// remainsRunningNode reports whether a server is a running node and stays in its cluster.
+func remainsRunningNode(s trialServer) bool {
 	return s.before.IsNode() && s.before.Assignment.ClusterID == s.after.Assignment.ClusterID
 }
 
 // errNodeRunning marks a change that is harmful only because the node is running.
 var errNodeRunning = errors.New("the node runs")
 
-func fatalChangeError(s fleet.Server, why string) error {
-	return fleet.Errorf(fleet.Invalid, "server %s: %w: %s", s.Name, errNodeRunning, why).
+func fatalChangeError(s fleet.Server, reason string) error {
+	return fleet.Errorf(fleet.Invalid, "server %s: %w: %s", s.Name, errNodeRunning, reason).
 		WithHint("save it without giving it to the nodes (--next-install). "+
 			"Then have their disks follow it, one node after the other, if it is of STATE or EPHEMERAL: %s", fleet.Command("cluster encrypt", fleet.NamePlaceholder))
 }

@@ -19,7 +19,7 @@ import (
 )
 
 // Trial is an unsaved change of the records, with the servers whose machine configs it may affect. It finds what the change
-// would break before it is written; see Layers.Write.
+// would break before it is written; see Layers.CheckAndWrite.
 type Trial struct {
 	owner        *Layers
 	subject      string // the thing being changed, for errors: "config base"
@@ -45,17 +45,17 @@ type trialServer struct{ before, after *fleet.Server }
 
 func (ls *Layers) newTrial(snap *snapshot, subject string) *Trial {
 	after := *snap
-	after.changes, after.clusters = map[layerKey]fleet.Contents{}, map[string]fleet.Cluster{}
+	after.stagedLayers, after.stagedClusters = map[layerKey]fleet.Contents{}, map[string]fleet.Cluster{}
 	after.secretVariables = redact.FindSecretVariables(after.allContents)
 	return &Trial{owner: ls, subject: subject, before: snap, after: &after, indexByID: map[string]int{}}
 }
 
 func (t *Trial) stageLayer(layer resolvedLayer, c fleet.Contents) {
-	t.after.changes[layer.key()] = c
+	t.after.stagedLayers[layer.key()] = c
 	t.layers = append(t.layers, layer)
 }
 
-func (t *Trial) stageCluster(c fleet.Cluster) { t.after.clusters[c.ID] = c }
+func (t *Trial) stageClusterRecord(c fleet.Cluster) { t.after.stagedClusters[c.ID] = c }
 
 func (t *Trial) stageServer(before, after fleet.Server) { t.putServer(trialServer{&before, &after}) }
 
@@ -97,16 +97,16 @@ func (t *Trial) addAffectedServers(ctx context.Context) error {
 // loadCandidates reads the servers that the trial may affect, and few others.
 func (t *Trial) loadCandidates(ctx context.Context) ([]fleet.Server, error) {
 	filter, clusters := store.ServerFilter{IncludeMissing: true}, map[string]bool{}
-	for id := range t.after.clusters {
+	for id := range t.after.stagedClusters {
 		clusters[id] = true
 	}
-	var alone []fleet.Server
+	var candidates []fleet.Server
 	for _, layer := range t.layers {
 		switch layer.scope {
 		case fleet.ScopeConfig:
 			return t.owner.Store.Servers(ctx, filter)
 		case fleet.ScopeServer:
-			alone = append(alone, layer.server)
+			candidates = append(candidates, layer.server)
 		default:
 			clusters[layer.cluster.ID] = true
 		}
@@ -118,14 +118,14 @@ func (t *Trial) loadCandidates(ctx context.Context) ([]fleet.Server, error) {
 		if err != nil {
 			return nil, err
 		}
-		alone = append(alone, all...)
+		candidates = append(candidates, all...)
 	}
-	return alone, nil
+	return candidates, nil
 }
 
 func (t *Trial) affects(s *fleet.Server) bool {
 	c, _ := t.after.cluster(s.Assignment.ClusterID)
-	if _, changed := t.after.clusters[c.ID]; changed {
+	if _, changed := t.after.stagedClusters[c.ID]; changed {
 		return true
 	}
 	return slices.ContainsFunc(t.layers, func(layer resolvedLayer) bool { return layer.appliesTo(s, &c) })
@@ -143,14 +143,14 @@ func serverPointers(servers []fleet.Server) []*fleet.Server {
 }
 
 // renderAll renders and checks the configs of many servers on all cores, and yields them in order.
-func (r *Renderer) renderAll(ctx context.Context, n *snapshot, servers []*fleet.Server) iter.Seq2[int, renderOutcome] {
+func (r *Renderer) renderAll(ctx context.Context, snap *snapshot, servers []*fleet.Server) iter.Seq2[int, renderOutcome] {
 	return func(yield func(int, renderOutcome) bool) {
 		first := 0
-		for some := range slices.Chunk(servers, renderBatchSize) {
-			out := make([]renderOutcome, len(some))
-			parallelFor(len(some), func(i int) {
+		for batch := range slices.Chunk(servers, renderBatchSize) {
+			out := make([]renderOutcome, len(batch))
+			parallelFor(len(batch), func(i int) {
 				if out[i].err = ctx.Err(); out[i].err == nil {
-					out[i] = n.renderAndCheck(ctx, r, some[i])
+					out[i] = snap.renderAndCheck(ctx, r, batch[i])
 				}
 			})
 			for i, o := range out {
@@ -158,7 +158,7 @@ func (r *Renderer) renderAll(ctx context.Context, n *snapshot, servers []*fleet.
 					return
 				}
 			}
-			first += len(some)
+			first += len(batch)
 		}
 	}
 }
@@ -166,15 +166,15 @@ func (r *Renderer) renderAll(ctx context.Context, n *snapshot, servers []*fleet.
 // parallelFor calls f for 0 to n-1 on all cores.
 func parallelFor(n int, f func(i int)) {
 	var next atomic.Int64
-	var wait sync.WaitGroup
+	var wg sync.WaitGroup
 	for range min(n, runtime.GOMAXPROCS(0)) {
-		wait.Go(func() {
+		wg.Go(func() {
 			for i := next.Add(1) - 1; i < int64(n); i = next.Add(1) - 1 {
 				f(int(i))
 			}
 		})
 	}
-	wait.Wait()
+	wg.Wait()
 }
 
 // Check renders every affected server, and returns an error if the change would break any. It ignores servers that are already
@@ -195,11 +195,11 @@ func (t *Trial) Check(ctx context.Context) error {
 		if fleet.KindOf(o.err) != fleet.Invalid {
 			return o.err
 		}
-		before, err := t.wasAlreadyBroken(ctx, s, o.err)
+		alreadyBroken, err := t.wasAlreadyBroken(ctx, s, o.err)
 		if err != nil {
 			return err
 		}
-		if !before {
+		if !alreadyBroken {
 			broken.add(s, o.err)
 		}
 	}
@@ -216,7 +216,7 @@ func (t *Trial) Check(ctx context.Context) error {
 	if len(broken.servers) > 0 {
 		return newBrokenServersError(t, broken.servers, broken.errs)
 	}
-	if err := t.checkWantedKubernetes(ctx); err != nil {
+	if err := t.checkTargetKubernetes(ctx); err != nil {
 		return err
 	}
 	return t.checkUnusedPatches(ctx)
@@ -227,9 +227,9 @@ func (t *Trial) wasAlreadyBroken(ctx context.Context, s trialServer, newErr erro
 	if !s.before.Assignment.Assigned() || s.before.Assignment.Draft {
 		return false, nil
 	}
-	made, err := t.before.collectInput(*s.before)
+	cfg, err := t.before.collectInput(*s.before)
 	if err == nil {
-		_, err = t.before.render(ctx, t.owner.Renderer, made.Input)
+		_, err = t.before.render(ctx, t.owner.Renderer, cfg.Input)
 	}
 	switch {
 	case err == nil:
@@ -265,11 +265,11 @@ func (t *Trial) checkExamples(ctx context.Context, layer resolvedLayer) error {
 			if err == nil {
 				continue
 			}
-			_, was := t.owner.renderExample(ctx, *t.before, layer, s)
-			if unexplained := errors.Join(err, was); errors.Is(unexplained, machineconfig.ErrNotDiagnosed) || ctx.Err() != nil {
+			_, oldErr := t.owner.renderExample(ctx, *t.before, layer, s)
+			if unexplained := errors.Join(err, oldErr); errors.Is(unexplained, machineconfig.ErrNotDiagnosed) || ctx.Err() != nil {
 				return unexplained
 			}
-			if was != nil && was.Error() == err.Error() {
+			if oldErr != nil && oldErr.Error() == err.Error() {
 				continue // not caused by this change
 			}
 			return withDraftHint(t.redactError(c, fleet.Errorf(fleet.KindOf(err), "%s: %w", layer.title, t.explainUnmigrated(err))))
@@ -311,12 +311,12 @@ func (t *Trial) clustersToCheck(layer *resolvedLayer) []fleet.Cluster {
 	return all
 }
 
-func (ls *Layers) renderExample(ctx context.Context, n snapshot, layer resolvedLayer, s fleet.Server) (fleet.Cluster, error) {
-	made, err := ls.exampleInput(n, layer, s)
+func (ls *Layers) renderExample(ctx context.Context, snap snapshot, layer resolvedLayer, s fleet.Server) (fleet.Cluster, error) {
+	cfg, err := ls.exampleInput(snap, layer, s)
 	if err == nil {
-		_, err = n.render(ctx, ls.Renderer, made.Input)
+		_, err = snap.render(ctx, ls.Renderer, cfg.Input)
 	}
-	return made.Cluster, err
+	return cfg.Cluster, err
 }
 
 // exampleServers returns example servers for whatever no real server covers: one per role if the layer is unused, and one for
@@ -373,46 +373,46 @@ func (layer *resolvedLayer) exampleServer(p fleet.Patch) fleet.Server {
 }
 
 // exampleInput collects the inputs for an example server, in the layer's cluster or in an example cluster.
-func (ls *Layers) exampleInput(n snapshot, layer resolvedLayer, s fleet.Server) (made ServerConfig, err error) {
-	if made.Cluster = layer.cluster; made.Cluster.ID == "" {
+func (ls *Layers) exampleInput(snap snapshot, layer resolvedLayer, s fleet.Server) (cfg ServerConfig, err error) {
+	if cfg.Cluster = layer.cluster; cfg.Cluster.ID == "" {
 		version := machineconfig.NewestTalos()
-		made.Cluster = fleet.Cluster{
+		cfg.Cluster = fleet.Cluster{
 			ID: "example", Name: "example", Endpoint: "https://203.0.113.1:6443", TalosVersion: version, KubernetesVersion: machineconfig.DefaultKubernetes(),
 			PrivateNetwork: "10.0.0.0/16",
 		}
-		if made.Cluster.Secrets, err = ls.exampleSecrets(&n, version); err != nil {
-			return made, err
+		if cfg.Cluster.Secrets, err = ls.exampleSecrets(&snap, version); err != nil {
+			return cfg, err
 		}
 	}
 
-	n.vlan = 4000
-	n.defaults = n.allLayerVariables()
+	snap.vlan = 4000
+	snap.defaultVariables = snap.allLayerVariables()
 	if layer.scope == fleet.ScopeConfig {
-		made.Config = fleet.Config{ID: layer.owner, Name: layer.name, Contents: n.contents(layer.scope, layer.owner)}
+		cfg.Config = fleet.Config{ID: layer.owner, Name: layer.name, Contents: snap.contents(layer.scope, layer.owner)}
 	}
 
-	if made.Config.ID == "" && made.Cluster.ConfigID != "" {
-		made.Config = n.Configs[made.Cluster.ConfigID]
+	if cfg.Config.ID == "" && cfg.Cluster.ConfigID != "" {
+		cfg.Config = snap.Configs[cfg.Cluster.ConfigID]
 	}
-	err = n.fillInput(&made, s)
-	if made.Input.InstallImage == "" {
-		made.Input.InstallImage = n.factory.InstallerImage(n.images[""].id, made.Input.TalosVersion, "metal")
+	err = snap.fillInput(&cfg, s)
+	if cfg.Input.InstallImage == "" {
+		cfg.Input.InstallImage = snap.factory.InstallerImage(snap.schematicIDs[""].id, cfg.Input.TalosVersion, "metal")
 	}
-	return made, err
+	return cfg, err
 }
 
 // exampleSecrets reuses the secrets of an existing cluster, because generating secrets is slow. Configs rendered with them are discarded.
-func (ls *Layers) exampleSecrets(n *snapshot, version string) ([]byte, error) {
-	for _, id := range slices.Sorted(maps.Keys(n.Clusters)) {
-		return n.Clusters[id].Secrets, nil
+func (ls *Layers) exampleSecrets(snap *snapshot, version string) ([]byte, error) {
+	for _, id := range slices.Sorted(maps.Keys(snap.Clusters)) {
+		return snap.Clusters[id].Secrets, nil
 	}
 	return ls.throwaway.get(version)
 }
 
 // allLayerVariables merges the user-defined variables of all layers, because a future user of a config may have any of them.
-func (n *snapshot) allLayerVariables() map[string]string {
+func (snap *snapshot) allLayerVariables() map[string]string {
 	all := map[string]string{}
-	for _, l := range n.Layers("") {
+	for _, l := range snap.Layers("") {
 		for name, value := range l.Variables {
 			all[name] = cmp.Or(all[name], value)
 		}

@@ -47,7 +47,7 @@ func TestAConfigIsJudgedForTheClustersThatUseIt(t *testing.T) {
 	ref := patches.LayerRef{Scope: fleet.ScopeConfig, Owner: "base"}
 	_, err := l.AddPatch(ctx, "test", ref, old, -1, patches.SaveOptions{})
 	refused(t, "used by nobody", err, fleet.Invalid, "kubelet config is already set", "another form")
-	if way := fleet.SuggestedFieldOf(err); way != patches.WayModernise {
+	if way := fleet.SuggestedFieldOf(err); way != patches.OptionModernise {
 		t.Errorf("the way on is %q", way)
 	}
 	ok(l.CreateCluster(ctx, "test", client.NewCluster{Name: "old", Endpoint: "https://203.0.113.9:6443", Secrets: string(ok(secrets())(t)), TalosVersion: "v1.13.9", Config: c.Name}))(t)

@@ -36,11 +36,11 @@ func (ls *Layers) PrepareUpgradeFixes(ctx context.Context, s fleet.Server, talos
 		if refusal == nil {
 			break
 		}
-		r, err := t.fixPatch(ctx, talosVersion, refusal)
+		fix, err := t.fixPatch(ctx, talosVersion, refusal)
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, r)
+		all = append(all, fix)
 	}
 	if len(all) == 0 {
 		return nil, nil
@@ -53,38 +53,38 @@ func (ls *Layers) PrepareUpgradeFixes(ctx context.Context, s fleet.Server, talos
 
 // renderError returns the error from rendering a server's config, or nil.
 func (t *Trial) renderError(ctx context.Context, s fleet.Server) error {
-	made, err := t.after.collectInput(s)
+	cfg, err := t.after.collectInput(s)
 	if err == nil {
-		_, err = t.after.render(ctx, t.owner.Renderer, made.Input)
+		_, err = t.after.render(ctx, t.owner.Renderer, cfg.Input)
 	}
 	return err
 }
 
 // fixPatch rewrites the patch that causes refusal. It returns refusal if no patch causes it or the patch has no other form.
-func (t *Trial) fixPatch(ctx context.Context, to string, refusal error) (r UpgradeFix, err error) {
-	places := fleet.LocationsOf(refusal)
-	i := slices.IndexFunc(places, func(p fleet.PatchLocation) bool { return p.Patch != "" && p.Layer.Owner != "" })
+func (t *Trial) fixPatch(ctx context.Context, talosVersion string, refusal error) (fix UpgradeFix, err error) {
+	locations := fleet.LocationsOf(refusal)
+	i := slices.IndexFunc(locations, func(p fleet.PatchLocation) bool { return p.Patch != "" && p.Layer.Owner != "" })
 	if i < 0 {
-		return r, t.redactErrorAll(refusal)
+		return fix, t.redactErrorAll(refusal)
 	}
-	r.Layer, r.Patch = places[i].Layer, places[i].Patch
-	layer, err := t.owner.resolveLayer(ctx, t.before, r.Layer)
+	fix.Layer, fix.Patch = locations[i].Layer, locations[i].Patch
+	layer, err := t.owner.resolveLayer(ctx, t.before, fix.Layer)
 	if err != nil {
-		return r, err
+		return fix, err
 	}
 	c := t.after.contents(layer.scope, layer.owner).Clone()
-	r.oldText = c.PatchText(r.Patch)
-	text, changes, err := modernise.RewriteForUpgrade(r.oldText, to)
+	fix.oldText = c.PatchText(fix.Patch)
+	text, changes, err := modernise.RewriteForUpgrade(fix.oldText, talosVersion)
 	if err != nil || len(changes) == 0 {
-		return r, t.redactErrorAll(refusal)
+		return fix, t.redactErrorAll(refusal)
 	}
 
-	r.newText = text
+	fix.newText = text
 	redactor := t.before.layerRedactor(layer, c)
-	r.Old, r.New = redact.Text(redactor, r.oldText), redact.Text(redactor, r.newText)
-	r.applyTo(&c)
+	fix.Old, fix.New = redact.Text(redactor, fix.oldText), redact.Text(redactor, fix.newText)
+	fix.applyTo(&c)
 	t.stageLayer(layer, c)
-	return r, nil
+	return fix, nil
 }
 
 // applyTo applies the fix, unless it is already applied or the patch has changed.
@@ -101,10 +101,10 @@ func (f *UpgradeFix) applyTo(c *fleet.Contents) {
 }
 
 // SaveUpgradeFixes saves the result of PrepareUpgradeFixes.
-func (ls *Layers) SaveUpgradeFixes(ctx context.Context, actor string, all []UpgradeFix, reason string) error {
-	for _, r := range all {
-		_, err := ls.EditLayer(ctx, actor, r.Layer, SaveOptions{Reason: reason}, func(c *fleet.Contents) error {
-			r.applyTo(c)
+func (ls *Layers) SaveUpgradeFixes(ctx context.Context, actor string, fixes []UpgradeFix, reason string) error {
+	for _, fix := range fixes {
+		_, err := ls.EditLayer(ctx, actor, fix.Layer, SaveOptions{Reason: reason}, func(c *fleet.Contents) error {
+			fix.applyTo(c)
 			return nil
 		})
 		if err != nil {

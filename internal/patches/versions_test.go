@@ -33,9 +33,9 @@ func TestEachConfigIsForTheTalosOfItsNode(t *testing.T) {
 	ok(l.UpdateCluster(ctx, "test", "prod", client.ClusterChange{TalosVersion: ptr("v1.14.1")}))(t)
 
 	for name, want := range map[string]string{"control-plane-1": "v1.14.1", "worker-1": "v1.13.9", "worker-2": "v1.13.9", "worker-3": "v1.14.1"} {
-		made := ok(l.Renderer.MachineConfig(ctx, ok(l.Store.Server(ctx, name))(t)))(t)
-		if made.Input.TalosVersion != want || !strings.HasSuffix(made.Input.InstallImage, ":"+want) || strings.Contains(string(made.YAML), "kind: KubeletConfig") {
-			t.Errorf("%s has a config for Talos %s with image %s, want %s", name, made.Input.TalosVersion, made.Input.InstallImage, want)
+		cfg := ok(l.Renderer.MachineConfig(ctx, ok(l.Store.Server(ctx, name))(t)))(t)
+		if cfg.Input.TalosVersion != want || !strings.HasSuffix(cfg.Input.InstallImage, ":"+want) || strings.Contains(string(cfg.YAML), "kind: KubeletConfig") {
+			t.Errorf("%s has a config for Talos %s with image %s, want %s", name, cfg.Input.TalosVersion, cfg.Input.InstallImage, want)
 		}
 	}
 

@@ -15,14 +15,14 @@ type PendingWrite struct {
 	Write  func(*store.Edit) error
 }
 
-// Write checks a change of the records that machine configs depend on, and writes it in one transaction. check may run more than
+// CheckAndWrite checks a change of the records that machine configs depend on, and writes it in one transaction. check may run more than
 // once, each time on the current records.
-func (ls *Layers) Write(ctx context.Context, check func(t *Trial) (*PendingWrite, error)) error {
+func (ls *Layers) CheckAndWrite(ctx context.Context, check func(t *Trial) (*PendingWrite, error)) error {
 	return ls.save(ctx, func(snap *snapshot) (*PendingWrite, error) { return check(ls.newTrial(snap, "this change")) })
 }
 
-// Try runs check on a trial of the current records, and writes nothing.
-func (ls *Layers) Try(ctx context.Context, check func(t *Trial) error) error {
+// WithTrial runs check on a trial of the current records, and writes nothing.
+func (ls *Layers) WithTrial(ctx context.Context, check func(t *Trial) error) error {
 	snap, _, err := ls.Renderer.currentSnapshot(ctx)
 	if err != nil {
 		return err
@@ -80,9 +80,9 @@ func (ls *Layers) saveUnderLock(ctx context.Context, check func(snap *snapshot) 
 // Records returns the records before the change.
 func (t *Trial) Records() *store.Records { return t.before.Records }
 
-// SetCluster stages a new cluster record, and returns the affected servers. subject describes the change in errors, such as
+// StageCluster stages a new cluster record, and returns the affected servers. subject describes the change in errors, such as
 // "this change of cluster prod".
-func (t *Trial) SetCluster(ctx context.Context, c fleet.Cluster, subject string) ([]*fleet.Server, error) {
+func (t *Trial) StageCluster(ctx context.Context, c fleet.Cluster, subject string) ([]*fleet.Server, error) {
 	t.subject, t.noDraft = subject, true
 	err := t.stageClusterChange(ctx, c)
 	if err == nil {

@@ -33,7 +33,7 @@ func (s *Site) parseChange(r *http.Request) (configChange, error) {
 	if c.shown, err = s.Manager.PreviewEdit(r.Context(), c.ref, c.draft, func(*fleet.Contents) error { return nil }); err != nil {
 		return c, err
 	}
-	_, err = s.Manager.Redact(r.Context(), &c.shown)
+	_, err = s.Manager.RedactContents(r.Context(), &c.shown)
 	return c, err
 }
 
@@ -142,7 +142,7 @@ func (s *Site) contentsAfter(ctx context.Context, c configChange) (fleet.Content
 }
 
 func (c configChange) saveOptions() patches.SaveOptions {
-	return patches.SaveOptions{Reason: c.formValue("why"), Base: c.formValue("base"), Modernise: c.formValue(patches.WayModernise) == "true", NextInstall: c.formValue(patches.WayNextInstall) == "true"}
+	return patches.SaveOptions{Reason: c.formValue("why"), Base: c.formValue("base"), Modernise: c.formValue(patches.OptionModernise) == "true", NextInstall: c.formValue(patches.OptionNextInstall) == "true"}
 }
 
 // saveChange saves the change, either live or as a draft.

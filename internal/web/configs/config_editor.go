@@ -100,7 +100,7 @@ func (s *Site) parseCursor(r *http.Request) (cursorPosition, error) {
 	}
 	line := []rune(lines[p.line-1])
 	p.before = string(line[:max(0, min(p.column-1, len(line)))])
-	versions, err := s.Manager.TalosVersions(r.Context(), requestedLayer(r))
+	versions, err := s.Manager.FormVersions(r.Context(), requestedLayer(r))
 	if err == nil {
 		p.version = versions[0]
 		err = patches.CheckLintable(p.version)
@@ -238,7 +238,7 @@ func (s *Site) CheckConfig(w http.ResponseWriter, r *http.Request) error {
 
 // lintPatch lints the text by itself, for each Talos version that the patch targets.
 func (s *Site) lintPatch(ctx context.Context, c configChange) ([]diagnostic, error) {
-	versions, err := s.Manager.TalosVersions(ctx, c.ref)
+	versions, err := s.Manager.FormVersions(ctx, c.ref)
 	if err != nil {
 		return nil, err
 	}
@@ -286,7 +286,7 @@ func (s *Site) validateChange(ctx context.Context, c configChange) ([]diagnostic
 
 func groupDiagnostics(groups []patches.BrokenGroup, severity schema.Severity, edited page.EditedPatch) (all []diagnostic) {
 	for _, g := range groups {
-		p := newDiagnostic(g.Reason, g.Hint, page.JoinTruncated(g.Servers, records.MaxPlanNames), g.Places, edited)
+		p := newDiagnostic(g.Reason, g.Hint, page.JoinTruncated(g.Servers, records.MaxPlanNames), g.Locations, edited)
 		p.Severity = string(severity)
 		all = append(all, p)
 	}

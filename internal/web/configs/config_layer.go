@@ -42,7 +42,7 @@ func (s *Site) loadLayer(ctx context.Context, ref patches.LayerRef, tab string) 
 	if h.Layer, h.Draft, err = s.Manager.Layer(ctx, ref); err != nil {
 		return h, err
 	}
-	hidden, err := s.Manager.Redact(ctx, &h.Layer.Contents, &h.Draft)
+	hidden, err := s.Manager.RedactContents(ctx, &h.Layer.Contents, &h.Draft)
 	if err != nil {
 		return h, err
 	}

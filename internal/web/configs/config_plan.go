@@ -138,7 +138,7 @@ func (s *Site) comparePatches(ctx context.Context, c configChange, contents flee
 		}
 		before = l.Contents
 	}
-	if _, err := s.Manager.Redact(ctx, &before, &after); err != nil {
+	if _, err := s.Manager.RedactContents(ctx, &before, &after); err != nil {
 		return nil, err
 	}
 	return changedPatches(before, after, c.patch, c.formValue("name")), nil

@@ -207,7 +207,7 @@ func (s *Site) previewRewrite(ctx context.Context, d moderniseData) (*rewriteRes
 		return nil, err
 	}
 	shown := l.Clone()
-	if _, err := s.Manager.Redact(ctx, &shown); err != nil {
+	if _, err := s.Manager.RedactContents(ctx, &shown); err != nil {
 		return nil, err
 	}
 	out := newRewriteResult(shown.PatchText(d.Patch), result.TalosVersion, &result.Result)

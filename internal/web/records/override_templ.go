@@ -35,7 +35,7 @@ func OverrideButton() templ.Component {
 			templ_7745c5c3_Var1 = templ.NopComponent
 		}
 		ctx = templ.ClearChildren(ctx)
-		if n, _ := page.NoticeFrom(ctx); n.OverrideField == patches.WayModernise {
+		if n, _ := page.NoticeFrom(ctx); n.OverrideField == patches.OptionModernise {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 1, "<button name=\"")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
@@ -53,7 +53,7 @@ func OverrideButton() templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-		} else if n.OverrideField == patches.WayNextInstall {
+		} else if n.OverrideField == patches.OptionNextInstall {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 3, "<button name=\"")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err

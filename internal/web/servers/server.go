@@ -165,7 +165,7 @@ func (s *Site) loadServerData(ctx context.Context, ref string) (d serverData, er
 		return d, err
 	}
 
-	if _, err := s.Manager.Redact(ctx, &own.Contents); err != nil {
+	if _, err := s.Manager.RedactContents(ctx, &own.Contents); err != nil {
 		return d, err
 	}
 	d.Patch = own.PatchText(fleet.PatchOwn)

@@ -159,7 +159,7 @@ func (s *Site) loadOwnLayer(ctx context.Context, d *serverConfigData) (err error
 	if d.OwnLayer, d.Draft, err = s.Manager.Layer(ctx, ref); err != nil {
 		return err
 	}
-	if _, err = s.Manager.Redact(ctx, &d.OwnLayer.Contents, &d.Draft); err != nil {
+	if _, err = s.Manager.RedactContents(ctx, &d.OwnLayer.Contents, &d.Draft); err != nil {
 		return err
 	}
 	d.Blame, err = s.Manager.Blame(ctx, ref)

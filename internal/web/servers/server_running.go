@@ -40,7 +40,7 @@ func (s *Site) compareRunning(ctx context.Context, v fleet.Server, accept bool) 
 
 	out := &runningComparison{Plan: p}
 	for _, queryErr := range p.Unreachable {
-		out.QueryError = page.Notice{Tone: page.Attention, Text: "The node did not say what it runs: " + queryErr.Reason, Hint: queryErr.Hint, Remedies: queryErr.Ways}
+		out.QueryError = page.Notice{Tone: page.Attention, Text: "The node did not say what it runs: " + queryErr.Reason, Hint: queryErr.Hint, Remedies: queryErr.Remedies}
 	}
 	if queryErr != nil || !v.IsNode() {
 		return out, nil

@@ -46,43 +46,43 @@ func (ls *Layers) Explain(ctx context.Context, s fleet.Server) (out Explanation,
 	if err != nil {
 		return out, err
 	}
-	made, err := snap.collectInput(s)
+	cfg, err := snap.collectInput(s)
 	if err != nil {
 		return out, err
 	}
 
-	e, err := ls.Renderer.Cache.Explain(made.Input)
+	e, err := ls.Renderer.Cache.Explain(cfg.Input)
 	if err != nil {
 		return out, err
 	}
-	text, by, err := e.Redacted()
+	text, origins, err := e.Redacted()
 	if err != nil {
 		return out, err
 	}
 
 	for i, line := range splitLines(string(redact.Config(e.YAML, text))) {
-		out.Lines = append(out.Lines, ExplainedLine{line, by[i]})
+		out.Lines = append(out.Lines, ExplainedLine{line, origins[i]})
 	}
-	out.Config, out.Schematic = made.Config, made.Schematic
+	out.Config, out.Schematic = cfg.Config, cfg.Schematic
 	out.Config.Contents = fleet.Contents{}
-	out.TalosVersion, out.KubernetesVersion, out.InstallImage = made.Input.TalosVersion, made.Input.KubernetesVersion, made.Input.InstallImage
-	layers := snap.layersOf(&made, s)
+	out.TalosVersion, out.KubernetesVersion, out.InstallImage = cfg.Input.TalosVersion, cfg.Input.KubernetesVersion, cfg.Input.InstallImage
+	layers := snap.layersOf(&cfg, s)
 	for _, l := range layers {
 		out.Patches = append(out.Patches, explainedPatches(l, s, e.NoOpPatches)...)
 	}
 
-	r := snap.redactorFor(&made, s)
+	r := snap.redactorFor(&cfg, s)
 	for _, o := range e.Removed {
 		out.Removed = append(out.Removed, r.String(o.SetBy+": "+o.Kind+" "+o.Path))
 	}
 	out.Warnings = snap.allWarnings(ctx, ls.Renderer, &s, e, r)
-	out.Variables = snap.explainVariables(made.Input.Variables, layers, r)
+	out.Variables = snap.explainVariables(cfg.Input.Variables, layers, r)
 	return out, nil
 }
 
 // allWarnings returns the problems of a server's config, plus Talos' deprecation warnings.
-func (n *snapshot) allWarnings(ctx context.Context, r *Renderer, s *fleet.Server, e machineconfig.Explanation, redactor *diff.Redactor) (all []error) {
-	o := n.renderAndCheck(ctx, r, s)
+func (snap *snapshot) allWarnings(ctx context.Context, r *Renderer, s *fleet.Server, e machineconfig.Explanation, redactor *diff.Redactor) (all []error) {
+	o := snap.renderAndCheck(ctx, r, s)
 	for _, err := range o.allWarnings() {
 		all = append(all, redactor.Error(err))
 	}
@@ -103,19 +103,19 @@ func explainedPatches(l layerContents, s fleet.Server, noOps []string) (all []Ex
 }
 
 // explainVariables lists the variables available to a server's patches.
-func (n *snapshot) explainVariables(values machineconfig.Variables, layers []layerContents, redactor *diff.Redactor) (all []ExplainedVariable) {
-	means := map[string]string{}
+func (snap *snapshot) explainVariables(values machineconfig.Variables, layers []layerContents, redactor *diff.Redactor) (all []ExplainedVariable) {
+	descriptions := map[string]string{}
 	for _, v := range machineconfig.BuiltInVariables() {
-		means[v.Name] = v.Description
+		descriptions[v.Name] = v.Description
 	}
 	for _, name := range slices.Sorted(maps.Keys(values)) {
-		v := ExplainedVariable{Name: name, Value: redactor.String(values[name]), Description: means[name]}
+		v := ExplainedVariable{Name: name, Value: redactor.String(values[name]), Description: descriptions[name]}
 		for _, l := range layers { // the last one wins
 			if _, sets := l.contents.Variables[name]; sets {
 				v.From = l.ref.String()
 			}
 		}
-		if n.secretVariables.Has(name) {
+		if snap.secretVariables.Has(name) {
 			v.Value = diff.Secret
 		}
 		all = append(all, v)

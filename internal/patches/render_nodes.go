@@ -20,9 +20,9 @@ func (ls *Layers) RenderForNodes(ctx context.Context, c Change, nodes []fleet.Se
 	}
 
 	wanted := make([][]byte, len(nodes))
-	for i, made := range ls.Renderer.renderAll(ctx, t.after, serverPointers(nodes)) {
-		if err = made.err; err == nil {
-			wanted[i], err = diff.PreserveInstall(running[i], made.YAML, made.Input.Variables["hostname"])
+	for i, outcome := range ls.Renderer.renderAll(ctx, t.after, serverPointers(nodes)) {
+		if err = outcome.err; err == nil {
+			wanted[i], err = diff.PreserveInstall(running[i], outcome.YAML, outcome.Input.Variables["hostname"])
 		}
 		if err != nil {
 			return nil, t.redactErrorAll(err)

@@ -20,10 +20,10 @@ func annotateOrigins(d *diff.Diff, e machineconfig.Explanation) {
 		doc := &d.Documents[i]
 		for j := range doc.Changes {
 			c := &doc.Changes[j]
-			set, taken := originsAt(e.Values, doc, c.Path), originsAt(e.Removed, doc, c.Path)
+			set, removed := originsAt(e.Values, doc, c.Path), originsAt(e.Removed, doc, c.Path)
 			switch {
-			case c.Op == diff.Removed && len(taken) > 0:
-				c.SetBy = "taken away by " + fleet.JoinTruncated(taken, maxNamesShown)
+			case c.Op == diff.Removed && len(removed) > 0:
+				c.SetBy = "taken away by " + fleet.JoinTruncated(removed, maxNamesShown)
 			case c.Op == diff.Removed || len(set) == 0:
 				c.SetBy = OnlyOnNode
 			default:
@@ -35,11 +35,11 @@ func annotateOrigins(d *diff.Diff, e machineconfig.Explanation) {
 
 // PatchesBehindDiff returns the patches that set or remove the values in which a node's running config differs from its records.
 func (ls *Layers) PatchesBehindDiff(ctx context.Context, s fleet.Server, d *diff.Diff) (names []string, err error) {
-	made, err := ls.Renderer.CollectInput(ctx, s)
+	cfg, err := ls.Renderer.CollectInput(ctx, s)
 	if err != nil {
 		return nil, err
 	}
-	e, err := ls.Renderer.Cache.Explain(made.Input)
+	e, err := ls.Renderer.Cache.Explain(cfg.Input)
 	if err != nil {
 		return nil, err
 	}
@@ -67,12 +67,12 @@ func originsAt(all []machineconfig.Origin, doc *diff.Document, path string) (nam
 		if !within || rest != "" && rest[0] != '.' && rest[0] != '[' {
 			continue
 		}
-		by := o.SetBy
-		if by == "" {
-			by = "Talos"
+		name := o.SetBy
+		if name == "" {
+			name = "Talos"
 		}
-		if !slices.Contains(names, by) {
-			names = append(names, by)
+		if !slices.Contains(names, name) {
+			names = append(names, name)
 		}
 	}
 	return names

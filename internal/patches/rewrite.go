@@ -30,12 +30,12 @@ type RewriteResult struct {
 //
 // A result that is not proven equivalent can only be saved as a draft. The same goes for a result that would break a server, so
 // a patch for a newer version than a cluster's stays a draft until the upgrade.
-func (ls *Layers) PrepareRewrite(ctx context.Context, ref LayerRef, patch, version string, includeDeprecated bool, save SaveOptions) (out RewriteResult, err error) {
+func (ls *Layers) PrepareRewrite(ctx context.Context, ref LayerRef, patch, version string, includeDeprecated bool, opts SaveOptions) (out RewriteResult, err error) {
 	snap, layer, err := ls.loadLayer(ctx, ref)
 	if err != nil {
 		return out, err
 	}
-	base, err := ls.editBase(ctx, snap, layer, save)
+	base, err := ls.contentsToEdit(ctx, snap, layer, opts)
 	if err != nil {
 		return out, err
 	}
@@ -52,24 +52,24 @@ func (ls *Layers) PrepareRewrite(ctx context.Context, ref LayerRef, patch, versi
 	if err != nil {
 		return out, err
 	}
-	made, err := modernisePatch(snap, &layer, base.Patches[i], servers, out.TalosVersion, includeDeprecated)
+	result, err := modernisePatch(snap, &layer, base.Patches[i], servers, out.TalosVersion, includeDeprecated)
 	if err != nil {
 		return out, snap.layerRedactor(layer, base).Error(fmt.Errorf("%s, patch %q: %w", layer.title, patch, err))
 	}
 
 	c := base.Clone()
-	out.Patches = replaceWithRewritten(&c, i, layer.scope, made)
-	out.Result = *made
+	out.Patches = replaceWithRewritten(&c, i, layer.scope, result)
+	out.Result = *result
 	redactResultAndTexts(snap.layerRedactor(layer, base, c), &out.Result)
-	parts := fleet.Customization{Extensions: made.Schematic.Extensions, KernelArgs: made.Schematic.KernelArguments}
+	parts := fleet.Customization{Extensions: result.Schematic.Extensions, KernelArgs: result.Schematic.KernelArguments}
 	if parts.Extensions != nil || parts.KernelArgs != nil {
 		out.Schematics = snap.schematicNames(servers, base.Patches[i])
 	}
 
-	if made.Changed {
-		out.Prepared = &PreparedEdit{SchematicParts: parts, ref: ref, base: base, contents: c, refusal: checkProof(layer.title, patch, out.TalosVersion, &out.Result, save.Draft)}
+	if result.Changed {
+		out.Prepared = &PreparedEdit{SchematicParts: parts, ref: ref, base: base, contents: c, refusal: checkProof(layer.title, patch, out.TalosVersion, &out.Result, opts.Draft)}
 	}
-	out.Plan, err = ls.Plan(ctx, Change{Layers: []LayerChange{{ref, c}}, NextInstall: save.NextInstall}, PlanOptions{})
+	out.Plan, err = ls.Plan(ctx, Change{Layers: []LayerChange{{ref, c}}, NextInstall: opts.NextInstall}, PlanOptions{})
 	return out, err
 }
 
@@ -78,16 +78,16 @@ func modernisePatch(snap *snapshot, layer *resolvedLayer, p fleet.Patch, servers
 	o := modernise.Options{Role: patchRole(layer, p), IncludeDeprecated: includeDeprecated}
 	for i := range servers {
 		s := &servers[i]
-		if made, err := snap.collectInput(*s); err == nil && p.AppliesTo(s) {
-			o.Variables = nonEmptyVariables(made.Input.Variables)
+		if cfg, err := snap.collectInput(*s); err == nil && p.AppliesTo(s) {
+			o.Variables = nonEmptyVariables(cfg.Input.Variables)
 			break
 		}
 	}
 	return modernise.Rewrite(p.Text, version, o)
 }
 
-// editBase returns the contents that an edit starts from: the draft if the edit is saved as a draft, and otherwise the published contents.
-func (ls *Layers) editBase(ctx context.Context, snap *snapshot, layer resolvedLayer, opts SaveOptions) (fleet.Contents, error) {
+// contentsToEdit returns the contents that an edit starts from: the draft if the edit is saved as a draft, and otherwise the published contents.
+func (ls *Layers) contentsToEdit(ctx context.Context, snap *snapshot, layer resolvedLayer, opts SaveOptions) (fleet.Contents, error) {
 	l := snap.Layer(layer.scope, layer.owner)
 	if opts.Draft && l.Draft != "" {
 		return ls.Store.RevisionContents(ctx, l.Draft)
@@ -121,7 +121,7 @@ func (ls *Layers) targetVersion(ctx context.Context, snap *snapshot, layer resol
 }
 
 // commonVersion returns the version that all clusters share, or newest if there are no clusters.
-func commonVersion(what string, clusters map[string]string, newest string) (string, error) {
+func commonVersion(layerTitle string, clusters map[string]string, newest string) (string, error) {
 	var versions, list []string
 	for name, version := range clusters {
 		list = append(list, name+" has "+version)
@@ -136,14 +136,14 @@ func commonVersion(what string, clusters map[string]string, newest string) (stri
 	case 1:
 		return versions[0], nil
 	}
-	return "", fleet.Errorf(fleet.Invalid, "%s is used by clusters of several Talos versions: %s", what, strings.Join(list, ", ")).
+	return "", fleet.Errorf(fleet.Invalid, "%s is used by clusters of several Talos versions: %s", layerTitle, strings.Join(list, ", ")).
 		WithHint("say for which Talos version to write; the oldest of them is taken by all as far as it goes")
 }
 
 // replaceWithRewritten replaces patch i with its rewritten form, and returns the new patches' names. The part for control planes
 // becomes a separate patch.
-func replaceWithRewritten(c *fleet.Contents, i int, scope fleet.Scope, made *modernise.Result) (names []string) {
-	if !made.Changed {
+func replaceWithRewritten(c *fleet.Contents, i int, scope fleet.Scope, result *modernise.Result) (names []string) {
+	if !result.Changed {
 		return []string{c.Patches[i].Name}
 	}
 	old := c.Patches[i]
@@ -160,13 +160,13 @@ func replaceWithRewritten(c *fleet.Contents, i int, scope fleet.Scope, made *mod
 		c.Patches = slices.Insert(c.Patches, i+len(names), p)
 		names = append(names, name)
 	}
-	add(old.Name, made.Text, "")
+	add(old.Name, result.Text, "")
 
 	name := old.Name
 	if len(names) > 0 {
 		name = c.UniquePatchName(old.Name + "-control-plane")
 	}
-	add(name, made.ControlPlane, fleet.ControlPlane)
+	add(name, result.ControlPlane, fleet.ControlPlane)
 	return names
 }
 
@@ -181,8 +181,8 @@ func isBlank(text string) bool {
 }
 
 // checkProof rejects a rewrite that is not proven equivalent. A draft only needs to be accepted by Talos.
-func checkProof(what, patch, version string, r *modernise.Result, draft bool) error {
-	name := fmt.Sprintf("%s, patch %q", what, patch)
+func checkProof(layerTitle, patch, version string, r *modernise.Result, draft bool) error {
+	name := fmt.Sprintf("%s, patch %q", layerTitle, patch)
 	switch {
 	case r.Proof.Verdict == modernise.Refused:
 		return fleet.Errorf(fleet.Refused, "%s: Talos %s would refuse the result: %s", name, version, r.Proof.Problem).WithHint("correct the patch first")
@@ -199,27 +199,27 @@ func checkProof(what, patch, version string, r *modernise.Result, draft bool) er
 }
 
 // schematicNames returns the schematics of the servers that get a patch; "" is the default schematic.
-func (n *snapshot) schematicNames(servers []fleet.Server, p fleet.Patch) (names []string) {
+func (snap *snapshot) schematicNames(servers []fleet.Server, p fleet.Patch) (names []string) {
 	for i := range servers {
 		s := &servers[i]
-		made, err := n.collectInput(*s)
-		if err != nil || !p.AppliesTo(s) || slices.Contains(names, made.Schematic.Name) {
+		cfg, err := snap.collectInput(*s)
+		if err != nil || !p.AppliesTo(s) || slices.Contains(names, cfg.Schematic.Name) {
 			continue
 		}
-		names = append(names, made.Schematic.Name)
+		names = append(names, cfg.Schematic.Name)
 	}
 	slices.SortFunc(names, fleet.CompareNames)
 	return names
 }
 
 // dryRunSave runs the checks of a save without writing.
-func (ls *Layers) dryRunSave(ctx context.Context, ref LayerRef, c fleet.Contents, save SaveOptions) error {
+func (ls *Layers) dryRunSave(ctx context.Context, ref LayerRef, c fleet.Contents, opts SaveOptions) error {
 	snap, layer, err := ls.loadLayer(ctx, ref)
-	if err != nil || save.Draft {
+	if err != nil || opts.Draft {
 		return err
 	}
 	t := ls.newTrial(snap, layer.title)
-	t.nextInstall = save.NextInstall
+	t.nextInstall = opts.NextInstall
 	t.stageLayer(layer, c)
 	if err := t.addAffectedServers(ctx); err != nil {
 		return err

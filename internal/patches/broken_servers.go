@@ -19,11 +19,11 @@ type BrokenServersError struct {
 
 // BrokenGroup is a group of servers that fail for the same reason.
 type BrokenGroup struct {
-	Servers []string              // names
-	Reason  string                // names the patch, line and field
-	Hint    string                // suggested fix; may be empty
-	Ways    []fleet.Remedy        // the next steps that Hint mentions
-	Places  []fleet.PatchLocation // the locations that Reason mentions
+	Servers   []string              // names
+	Reason    string                // names the patch, line and field
+	Hint      string                // suggested fix; may be empty
+	Remedies  []fleet.Remedy        // the next steps that Hint mentions
+	Locations []fleet.PatchLocation // the locations that Reason mentions
 
 	harmsRunningNodes bool // the nodes are running and would not survive the change
 }
@@ -35,10 +35,10 @@ func (b *BrokenServersError) ServerCount() (n int) {
 	return n
 }
 
-// shownPlaces returns the locations that Error mentions.
-func (b *BrokenServersError) shownPlaces() (all []fleet.PatchLocation) {
+// shownLocations returns the locations that Error mentions.
+func (b *BrokenServersError) shownLocations() (all []fleet.PatchLocation) {
 	for _, g := range b.Groups[:min(maxReasonsShown, len(b.Groups))] {
-		all = append(all, g.Places...)
+		all = append(all, g.Locations...)
 	}
 	return all
 }
@@ -75,18 +75,18 @@ func (b *BrokenServersError) Error() string {
 // groupByReason groups servers that fail for the same reason, largest group first.
 func groupByReason(t *Trial, broken []trialServer, errs []error) []BrokenGroup {
 	var groups []BrokenGroup
-	at := map[string]int{}
+	indexByReason := map[string]int{}
 	for i, s := range broken {
 		cause := t.explainUnmigrated(errs[i])
 		raw := serverNeutralReason(s, cause)
-		k, ok := at[raw]
+		k, ok := indexByReason[raw]
 		if !ok {
 			k = len(groups)
-			at[raw] = k
+			indexByReason[raw] = k
 			c, _ := t.after.cluster(s.after.Assignment.ClusterID)
 			err := t.redactError(c, cause)
 			advice := fleet.AdviceOf(err)
-			groups = append(groups, BrokenGroup{Reason: serverNeutralReason(s, err), Hint: advice.Text, Ways: advice.Remedies, Places: fleet.LocationsOf(err), harmsRunningNodes: errors.Is(err, errNodeRunning)})
+			groups = append(groups, BrokenGroup{Reason: serverNeutralReason(s, err), Hint: advice.Text, Remedies: advice.Remedies, Locations: fleet.LocationsOf(err), harmsRunningNodes: errors.Is(err, errNodeRunning)})
 		}
 		groups[k].Servers = append(groups[k].Servers, s.after.Name)
 	}
@@ -94,15 +94,15 @@ func groupByReason(t *Trial, broken []trialServer, errs []error) []BrokenGroup {
 	for i, g := range groups {
 		slices.SortFunc(g.Servers, fleet.CompareNames)
 		if len(g.Servers) > 1 {
-			groups[i].Places = withoutServerOwner(g.Places)
+			groups[i].Locations = withoutServerOwner(g.Locations)
 		}
 	}
 	return groups
 }
 
-// withoutServerOwner clears the owner of server-scoped places, because each server in a group has its own patch.
-func withoutServerOwner(places []fleet.PatchLocation) []fleet.PatchLocation {
-	all := slices.Clone(places)
+// withoutServerOwner clears the owner of server-scoped locations, because each server in a group has its own patch.
+func withoutServerOwner(locations []fleet.PatchLocation) []fleet.PatchLocation {
+	all := slices.Clone(locations)
 	for i := range all {
 		if all[i].Layer.Scope == fleet.ScopeServer {
 			all[i].Layer.Owner = ""
@@ -124,7 +124,7 @@ func newBrokenServersError(t *Trial, broken []trialServer, errs []error) error {
 		return withDraftHint(t.redactError(c, errs[0]))
 	}
 	b := &BrokenServersError{Subject: t.subject, Total: len(t.servers), Groups: groupByReason(t, broken, errs)}
-	err := fleet.Errorf(fleet.Invalid, "%w", b).WithHint("%s", fleet.Advice{Text: b.Groups[0].Hint, Remedies: b.Groups[0].Ways}).WithLocations(b.shownPlaces()...)
+	err := fleet.Errorf(fleet.Invalid, "%w", b).WithHint("%s", fleet.Advice{Text: b.Groups[0].Hint, Remedies: b.Groups[0].Remedies}).WithLocations(b.shownLocations()...)
 	if t.noDraft {
 		return err
 	}

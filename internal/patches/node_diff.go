@@ -37,20 +37,20 @@ func (ls *Layers) DiffNode(ctx context.Context, s fleet.Server, running []byte, 
 		}
 		snap = t.after
 	}
-	made, err := snap.collectInput(s)
+	cfg, err := snap.collectInput(s)
 	if err == nil {
-		made.YAML, err = ls.Renderer.render(ctx, made.Input)
+		cfg.YAML, err = ls.Renderer.render(ctx, cfg.Input)
 	}
 	if err != nil {
 		return NodeDiff{}, err
 	}
 
-	d := NodeDiff{redactor: snap.redactorFor(&made, s)}
-	d.check = func(ctx context.Context, seen *fleet.Observed) (CheckResult, error) {
-		s.Observed = seen
+	d := NodeDiff{redactor: snap.redactorFor(&cfg, s)}
+	d.check = func(ctx context.Context, observed *fleet.Observed) (CheckResult, error) {
+		s.Observed = observed
 		return snap.checkRedacted(ctx, ls.Renderer, s)
 	}
-	if d.WantedWithEncryption, err = diff.PreserveInstall(running, made.YAML, made.Input.Variables["hostname"]); err != nil {
+	if d.WantedWithEncryption, err = diff.PreserveInstall(running, cfg.YAML, cfg.Input.Variables["hostname"]); err != nil {
 		return d, d.RedactError(err)
 	}
 	if d.Wanted, d.FatalReason, err = diff.WithoutFatalChanges(running, d.WantedWithEncryption); err != nil {
@@ -65,8 +65,8 @@ func (ls *Layers) DiffNode(ctx context.Context, s fleet.Server, running []byte, 
 }
 
 // CheckObserved checks the config from the records against a fresh observation of the node.
-func (d *NodeDiff) CheckObserved(ctx context.Context, seen fleet.Observed) (CheckResult, error) {
-	return d.check(ctx, &seen)
+func (d *NodeDiff) CheckObserved(ctx context.Context, observed fleet.Observed) (CheckResult, error) {
+	return d.check(ctx, &observed)
 }
 
 // RedactError removes the records' secrets from an error, such as a node's response to a config.
@@ -79,8 +79,8 @@ func (d *NodeDiff) MatchesWanted(config []byte) (bool, error) {
 }
 
 // CountDifferences returns the number of fields in which a node's running config differs from the config it would get.
-func (r *Renderer) CountDifferences(made ServerConfig, running []byte) (fields int, err error) {
-	wanted, err := diff.PreserveInstall(running, made.YAML, made.Input.Variables["hostname"])
+func (r *Renderer) CountDifferences(cfg ServerConfig, running []byte) (fields int, err error) {
+	wanted, err := diff.PreserveInstall(running, cfg.YAML, cfg.Input.Variables["hostname"])
 	if err == nil {
 		wanted, _, err = diff.WithoutFatalChanges(running, wanted)
 	}

@@ -55,8 +55,8 @@ func LintSchemaOnly(text, talosVersion string) ([]schema.Finding, error) {
 		return nil, err
 	}
 	text = string(incoming.ExtractConfig([]byte(text)))
-	if is := machineconfig.LintFileType([]byte(text)); is != nil {
-		return is, nil
+	if wrongType := machineconfig.LintFileType([]byte(text)); wrongType != nil {
+		return wrongType, nil
 	}
 	return redactFindings(text, schema.Lint([]byte(text), talosVersion)), nil
 }
@@ -76,18 +76,18 @@ func ModerniseText(text, talosVersion string, o modernise.Options) (*modernise.R
 		return nil, err
 	}
 	redactor := textRedactor(text)
-	made, err := modernise.Rewrite(text, talosVersion, o)
+	result, err := modernise.Rewrite(text, talosVersion, o)
 	if err != nil {
 		return nil, redactor.Error(err)
 	}
-	redactResult(redactor, made)
-	return made, nil
+	redactResult(redactor, result)
+	return result, nil
 }
 
 func textRedactor(text string) *diff.Redactor {
-	var k redact.SecretSet
-	k.AddPatch(strings.TrimSpace(text))
-	return k.Redactor()
+	var secrets redact.SecretSet
+	secrets.AddPatch(strings.TrimSpace(text))
+	return secrets.Redactor()
 }
 
 // redactResult redacts the changes, notes and proof of a rewrite, but not its texts.

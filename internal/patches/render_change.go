@@ -9,25 +9,25 @@ import (
 )
 
 // RenderWithChange renders a server's machine config after a change, without saving it.
-func (ls *Layers) RenderWithChange(ctx context.Context, s fleet.Server, c Change) (made ServerConfig, err error) {
+func (ls *Layers) RenderWithChange(ctx context.Context, s fleet.Server, c Change) (cfg ServerConfig, err error) {
 	snap, _, err := ls.Renderer.currentSnapshot(ctx)
 	if err != nil {
-		return made, err
+		return cfg, err
 	}
 	t, err := ls.trialForChange(ctx, snap, c)
 	if err != nil {
-		return made, err
+		return cfg, err
 	}
-	if made, err = t.after.collectInput(s); err == nil {
-		made.YAML, err = t.after.render(ctx, ls.Renderer, made.Input)
+	if cfg, err = t.after.collectInput(s); err == nil {
+		cfg.YAML, err = t.after.render(ctx, ls.Renderer, cfg.Input)
 	}
-	return made, t.redactErrorAll(err)
+	return cfg, t.redactErrorAll(err)
 }
 
 // RedactedYAML returns a machine config without its secrets, for display.
-func RedactedYAML(made ServerConfig) ([]byte, error) {
-	shown, err := machineconfig.Redact(made.YAML)
-	return redact.Config(made.YAML, shown), err
+func RedactedYAML(cfg ServerConfig) ([]byte, error) {
+	redacted, err := machineconfig.Redact(cfg.YAML)
+	return redact.Config(cfg.YAML, redacted), err
 }
 
 // PutPatchEdit sets the text of a patch and enables it. It appends the patch if it does not exist.
@@ -42,6 +42,6 @@ func PutPatchEdit(name, text string) Edit {
 }
 
 // RestoreSecrets puts the secrets of config back into an edited copy of shown, its RedactedYAML.
-func RestoreSecrets(edited, shown, config []byte) ([]byte, error) {
-	return redact.Restore(edited, shown, config)
+func RestoreSecrets(edited, redacted, config []byte) ([]byte, error) {
+	return redact.Restore(edited, redacted, config)
 }

@@ -10,39 +10,39 @@ import (
 	"github.com/talos-manager/talos-manager/internal/redact"
 )
 
-// Redact removes secrets from layer contents in place, preserving lines and comments. It reports for each whether anything was
+// RedactContents removes secrets from layer contents in place, preserving lines and comments. It reports for each whether anything was
 // removed. Saving a redacted patch or variable unchanged keeps its secrets; see restoreSecrets.
-func (ls *Layers) Redact(ctx context.Context, all ...*fleet.Contents) ([]bool, error) {
+func (ls *Layers) RedactContents(ctx context.Context, contents ...*fleet.Contents) ([]bool, error) {
 	snap, _, err := ls.Renderer.currentSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return snap.redactContents(all...), nil
+	return snap.redactContents(contents...), nil
 }
 
-func (n *snapshot) redactContents(all ...*fleet.Contents) []bool {
-	return n.newSecretSet().RedactContents(n.clusterRedactor, all...)
+func (snap *snapshot) redactContents(all ...*fleet.Contents) []bool {
+	return snap.newSecretSet().RedactContents(snap.clusterRedactor, all...)
 }
 
 // restoreSecrets restores the secrets of patches and variables that come back exactly as they were displayed. It leaves edited
 // texts for redact.CheckNoPlaceholders to reject, because the secrets cannot be placed in them. It also unwraps new patch texts.
-func (n *snapshot) restoreSecrets(c *fleet.Contents, previous ...fleet.Contents) {
+func (snap *snapshot) restoreSecrets(c *fleet.Contents, previous ...fleet.Contents) {
 	unwrapNewPatches(c, previous...)
 	if redact.CheckNoPlaceholders(fleet.LayerRef{}, c) == nil {
 		return
 	}
 	*c = c.Clone()
 	for _, old := range previous {
-		shown := old.Clone()
-		n.redactContents(&shown)
+		redacted := old.Clone()
+		snap.redactContents(&redacted)
 		for i := range c.Patches {
 			p := &c.Patches[i]
-			if j := shown.PatchIndex(p.Name); j >= 0 && shown.Patches[j].Text == p.Text {
+			if j := redacted.PatchIndex(p.Name); j >= 0 && redacted.Patches[j].Text == p.Text {
 				p.Text = old.Patches[j].Text
 			}
 		}
 		for name, value := range c.Variables {
-			if before, ok := shown.Variables[name]; ok && before == value {
+			if before, ok := redacted.Variables[name]; ok && before == value {
 				c.Variables[name] = old.Variables[name]
 			}
 		}
@@ -67,20 +67,20 @@ func unwrapNewPatches(c *fleet.Contents, previous ...fleet.Contents) {
 	}
 }
 
-// RedactOrAudit redacts contents like Redact, unless showSecrets is set. In that case it records an event first, if the contents
-// have any secrets.
+// RedactOrAudit works like RedactContents, unless showSecrets is set. In that case it leaves the contents unchanged, and records
+// an event if they have any secrets.
 func (ls *Layers) RedactOrAudit(ctx context.Context, actor string, ref LayerRef, showSecrets bool, all ...*fleet.Contents) ([]bool, error) {
 	if !showSecrets {
-		return ls.Redact(ctx, all...)
+		return ls.RedactContents(ctx, all...)
 	}
-	shown := make([]*fleet.Contents, len(all))
+	redacted := make([]*fleet.Contents, len(all))
 	for i, c := range all {
 		copied := c.Clone()
-		shown[i] = &copied
+		redacted[i] = &copied
 	}
-	held, err := ls.Redact(ctx, shown...)
-	if err != nil || !slices.Contains(held, true) {
-		return held, err
+	hadSecrets, err := ls.RedactContents(ctx, redacted...)
+	if err != nil || !slices.Contains(hadSecrets, true) {
+		return hadSecrets, err
 	}
 	_, layer, err := ls.loadLayer(ctx, ref)
 	if err != nil {
@@ -90,10 +90,10 @@ func (ls *Layers) RedactOrAudit(ctx context.Context, actor string, ref LayerRef,
 }
 
 // newClusterRedactor returns a redactor for the secrets bundles of all clusters.
-func (n *snapshot) newClusterRedactor() *diff.Redactor {
-	k := n.newSecretSet()
-	for _, c := range n.Clusters {
-		k.AddBundles(c.Secrets, c.AcceptedSecrets)
+func (snap *snapshot) newClusterRedactor() *diff.Redactor {
+	secrets := snap.newSecretSet()
+	for _, c := range snap.Clusters {
+		secrets.AddBundles(c.Secrets, c.AcceptedSecrets)
 	}
-	return k.Redactor()
+	return secrets.Redactor()
 }
