@@ -8,7 +8,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/provider"
 )
 
-// A project has 3,600 calls an hour, and one is restored each second.
+// budgetGroup is the only group of calls. A project has 3,600 calls an hour, and one is restored each second.
 const budgetGroup = "hcloud API"
 
 func budgetLimit() provider.Limit {

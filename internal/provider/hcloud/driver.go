@@ -154,15 +154,15 @@ func (d *Driver) EnsureKey(ctx context.Context, name string, key ssh.PublicKey) 
 
 func (d *Driver) ensureKey(ctx context.Context, name string, key ssh.PublicKey) (*hcloud.SSHKey, error) {
 	for _, name := range []string{name, provider.FallbackKeyName(name, key)} {
-		have, err := d.findKey(ctx, key)
-		if have != nil || err != nil {
-			return have, err
+		existing, err := d.findKey(ctx, key)
+		if existing != nil || err != nil {
+			return existing, err
 		}
-		made, _, err := d.api.SSHKey.Create(ctx, hcloud.SSHKeyCreateOpts{
+		created, _, err := d.api.SSHKey.Create(ctx, hcloud.SSHKeyCreateOpts{
 			Name: name, PublicKey: strings.TrimSpace(string(ssh.MarshalAuthorizedKey(key))),
 		})
 		if err == nil {
-			return made, nil
+			return created, nil
 		}
 		// Either the same key was uploaded concurrently, or another key has the name. Check again.
 		if !hcloud.IsError(err, hcloud.ErrorCodeUniquenessError) {

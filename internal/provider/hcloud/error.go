@@ -20,17 +20,17 @@ const maxLockAttempts = 4
 
 // retryWhileLocked repeats call for some seconds while the server is locked.
 func (d *Driver) retryWhileLocked(ctx context.Context, call func() error) error {
-	var last error
+	var lastErr error
 	tries := 0
 	err := wait.Until(ctx, "the server to be unlocked", d.pollInterval, func(context.Context) (bool, error) {
-		last = call()
+		lastErr = call()
 		tries++
-		return !isBusy(last) || tries == maxLockAttempts, nil
+		return !isBusy(lastErr) || tries == maxLockAttempts, nil
 	})
 	if err != nil {
 		return err
 	}
-	return last
+	return lastErr
 }
 
 func isBusy(err error) bool {

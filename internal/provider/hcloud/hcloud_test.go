@@ -101,7 +101,7 @@ func TestAPartialPageIsAnError(t *testing.T) {
 	}
 }
 
-func TestAServerOfBareNecessities(t *testing.T) {
+func TestAServerWithoutOptionalFieldsIsRead(t *testing.T) {
 	d := driverWithFixedResponse(200, "application/json", `{"server":{"id":4711,"name":"a","status":"off","created":null,
 		"public_net":{"ipv4":null,"ipv6":null},"server_type":{"name":"cax11","architecture":"arm"},"location":{"name":"hel1"}}}`)
 	got, err := d.Server(t.Context(), "4711")
@@ -114,7 +114,7 @@ func TestAServerOfBareNecessities(t *testing.T) {
 	}
 }
 
-func TestAReadOnlyTokenIsSaid(t *testing.T) {
+func TestAReadOnlyTokenIsReported(t *testing.T) {
 	s := newSim(t, 1, hetzner.CloudOptions{})
 	o := s.options()
 	o.Token = hetzner.Token("read-only") + "\n" // as pasted
@@ -154,7 +154,7 @@ func TestEveryPollIsTakenFromTheBudget(t *testing.T) {
 	}
 }
 
-func TestAFailedActionIsSaid(t *testing.T) {
+func TestAFailedActionIsReported(t *testing.T) {
 	s := newSim(t, 1, hetzner.CloudOptions{})
 	d, key := New(s.options()), providertest.NewKey(t)
 	for _, c := range []struct {

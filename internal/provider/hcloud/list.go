@@ -21,24 +21,24 @@ const pageSize = 50
 // twice instead of skipped.
 func (d *Driver) List(ctx context.Context) (provider.Listing, error) {
 	found := map[int64]provider.Server{}
-	last := 1
+	lastPage := 1
 	for {
-		p, err := d.readPage(ctx, last, found)
+		p, err := d.readPage(ctx, lastPage, found)
 		if err != nil {
 			return provider.Listing{}, err
 		}
 		if p.NextPage == 0 {
 			break
 		}
-		last = max(p.NextPage, p.LastPage) // last_page may be null
+		lastPage = max(p.NextPage, p.LastPage) // last_page may be null
 	}
-	for page := last - 1; page > 0; page-- {
+	for page := lastPage - 1; page > 0; page-- {
 		if _, err := d.readPage(ctx, page, found); err != nil {
 			return provider.Listing{}, err
 		}
 	}
 
-	l := provider.Listing{Paged: last > 1}
+	l := provider.Listing{Paged: lastPage > 1}
 	for _, id := range slices.Sorted(maps.Keys(found)) {
 		l.Servers = append(l.Servers, found[id])
 	}
@@ -59,7 +59,7 @@ func (d *Driver) readPage(ctx context.Context, page int, found map[int64]provide
 			ListOpts: hcloud.ListOpts{Page: page, PerPage: pageSize}, Sort: []string{"id:asc"},
 		})
 		tries++
-		if back := provider.ExhaustedUntil(err); !back.IsZero() && time.Until(back) < maxPageAttempts*d.pollInterval && tries < maxPageAttempts {
+		if retryAt := provider.ExhaustedUntil(err); !retryAt.IsZero() && time.Until(retryAt) < maxPageAttempts*d.pollInterval && tries < maxPageAttempts {
 			return false, nil
 		}
 		return true, d.wrapError(ctx, err, "list servers, page %d", page)

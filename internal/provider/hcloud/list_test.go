@@ -9,7 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
 )
 
-func TestPagesThatMoveLoseNoServer(t *testing.T) {
+func TestShiftingPagesLoseNoServer(t *testing.T) {
 	const n = 151
 	for _, c := range []struct {
 		why            string
@@ -51,7 +51,7 @@ func TestPagesThatMoveLoseNoServer(t *testing.T) {
 	}
 }
 
-func TestAListingWaitsForCallsThatComeBackSoon(t *testing.T) {
+func TestAListingWaitsForABudgetThatRefillsSoon(t *testing.T) {
 	s, budget := newSim(t, 1, hetzner.CloudOptions{}), &provider.MemoryBudget{}
 	if err := budget.MarkExhausted(t.Context(), budgetGroup, time.Now().Add(100*time.Millisecond)); err != nil {
 		t.Fatal(err)

@@ -77,11 +77,11 @@ func (d *Driver) Reset(ctx context.Context, id string, kind provider.Reset) erro
 	if !slices.Contains(offered, kind) {
 		return fleet.Errorf(fleet.Conflict, "hcloud: %s: it is %s", description, s.Status).WithHint("look again")
 	}
-	button := map[provider.Reset]func(context.Context, *hcloud.Server) (*hcloud.Action, *hcloud.Response, error){
+	order := map[provider.Reset]func(context.Context, *hcloud.Server) (*hcloud.Action, *hcloud.Response, error){
 		provider.PowerOn: d.api.Server.Poweron, provider.SoftReset: d.api.Server.Reboot, provider.HardReset: d.api.Server.Reset, provider.PowerOff: d.api.Server.Poweroff,
 	}[kind]
 	accepted, err := d.runAction(ctx, description, func() (*hcloud.Action, error) {
-		a, _, err := button(ctx, s)
+		a, _, err := order(ctx, s)
 		return a, err
 	})
 	if _, failed := errors.AsType[hcloud.ActionError](err); accepted && !failed {
