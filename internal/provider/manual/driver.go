@@ -29,15 +29,15 @@ func (Driver) List(ctx context.Context) (provider.Listing, error) {
 
 // Server implements provider.Driver. It returns only what follows from the address.
 func (d Driver) Server(ctx context.Context, id string) (provider.Server, error) {
-	at, err := parseID(ctx, id)
+	addrPort, err := parseID(ctx, id)
 	if err != nil {
 		return provider.Server{}, err
 	}
 	s := provider.Server{ProviderID: id, Name: id, Power: fleet.PowerUnknown}
-	if at.Addr().Is4() {
-		s.IPv4 = at.Addr().String()
+	if addrPort.Addr().Is4() {
+		s.IPv4 = addrPort.Addr().String()
 	} else {
-		s.IPv6Net = netip.PrefixFrom(at.Addr(), 128).String()
+		s.IPv6Net = netip.PrefixFrom(addrPort.Addr(), 128).String()
 	}
 	return s, nil
 }
@@ -114,9 +114,9 @@ func parseID(ctx context.Context, id string) (netip.AddrPort, error) {
 	if err := ctx.Err(); err != nil {
 		return netip.AddrPort{}, err
 	}
-	at, err := netip.ParseAddrPort(id)
+	addrPort, err := netip.ParseAddrPort(id)
 	if err != nil {
-		return at, fleet.Errorf(fleet.Invalid, "%q is not the address and port of a server that was added by hand", id)
+		return addrPort, fleet.Errorf(fleet.Invalid, "%q is not the address and port of a server that was added by hand", id)
 	}
-	return at, nil
+	return addrPort, nil
 }
