@@ -121,13 +121,13 @@ func (s *sim) account() providertest.Account {
 			o.Budget = b
 			return New(o)
 		},
-		WrongLogin: func() provider.Driver {
+		DriverWithWrongLogin: func() provider.Driver {
 			o := s.options()
 			o.Token = hetzner.Token("wrong")
 			return New(o)
 		},
-		Fail:     s.fail,
-		Requests: func() int { return int(s.requests.Load()) },
+		Fail:         s.fail,
+		RequestCount: func() int { return int(s.requests.Load()) },
 		KeyCount: func() int {
 			keys, err := New(s.options()).api.SSHKey.All(s.t.Context())
 			if err != nil {
@@ -146,7 +146,7 @@ func (s *sim) account() providertest.Account {
 		Rescue:   func(id string) providertest.Rescue { return rescueStatus(s.machine(id)) },
 	}
 	for _, m := range s.machines {
-		a.Servers = append(a.Servers, strconv.FormatInt(m.Number, 10))
+		a.ServerIDs = append(a.ServerIDs, strconv.FormatInt(m.Number, 10))
 	}
 
 	return a
@@ -158,11 +158,11 @@ func (s *sim) fail(f providertest.Fault, times int) {
 		return
 	}
 	s.cloud.Inject(map[providertest.Fault]hetzner.Fault{
-		providertest.Outage:    {Times: times, Status: 503, Code: "unavailable", Message: "service unavailable"},
-		providertest.Broken:    {Times: times, Status: 500},
-		providertest.Malformed: {Times: times, Body: hetzner.Malformed},
-		providertest.Truncated: {Times: times, Body: hetzner.Truncated},
-		providertest.Dropped:   {Times: times, Body: hetzner.Dropped},
+		providertest.Outage:        {Times: times, Status: 503, Code: "unavailable", Message: "service unavailable"},
+		providertest.InternalError: {Times: times, Status: 500},
+		providertest.Malformed:     {Times: times, Body: hetzner.Malformed},
+		providertest.Truncated:     {Times: times, Body: hetzner.Truncated},
+		providertest.Dropped:       {Times: times, Body: hetzner.Dropped},
 		providertest.Busy: {
 			Times: times, Method: "POST", Path: "/servers/*/actions/enable_rescue", Status: 423,
 			Code: "locked", Message: "cannot perform operation because server is locked",

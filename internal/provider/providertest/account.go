@@ -19,7 +19,7 @@ type Fault int
 
 const (
 	Outage         Fault = iota // every call: 503
-	Broken                      // every call: 500
+	InternalError               // every call: 500
 	Malformed                   // responses are not JSON
 	Truncated                   // responses are cut off
 	Dropped                     // every connection breaks
@@ -32,15 +32,15 @@ const (
 // Account is one account at a simulated provider, whose machines are on and running a system. The second server, if any, has no
 // IPv4 address; the third is arm64.
 type Account struct {
-	Servers []string // provider ids
+	ServerIDs []string // provider ids
 	// Driver returns a driver with valid credentials and short delays. A nil budget means a private one.
 	Driver func(provider.Budget) provider.Driver
-	// WrongLogin returns a driver with invalid credentials.
-	WrongLogin func() provider.Driver
+	// DriverWithWrongLogin returns a driver with invalid credentials.
+	DriverWithWrongLogin func() provider.Driver
 	// Fail makes the next times calls fail; -1 means all.
 	Fail func(f Fault, times int)
-	// Requests counts the calls that reached the provider.
-	Requests func() int
+	// RequestCount counts the calls that reached the provider.
+	RequestCount func() int
 	// KeyCount counts the account's SSH keys. AddKey stores another user's key under name.
 	KeyCount func() int
 	AddKey   func(name string, key ssh.PublicKey)
@@ -59,8 +59,8 @@ type Rescue struct {
 
 // Provider is the simulated provider that a driver is tested against.
 type Provider struct {
-	Open     func(t *testing.T, servers int) Account
-	HostKeys bool // the rescue system's host keys are published
+	Open              func(t *testing.T, servers int) Account
+	PublishesHostKeys bool // the rescue system's host keys are published
 }
 
 // NewKey generates a key pair and returns the public key.

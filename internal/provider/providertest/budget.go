@@ -47,10 +47,10 @@ func testCounting(t *testing.T, open func(t *testing.T) provider.Budget) {
 	})
 	t.Run("callers at the same moment get no more than the limit", func(t *testing.T) {
 		b, limit := open(t), provider.Limit{Calls: 5, Window: time.Hour}
-		var got sync.WaitGroup
+		var wg sync.WaitGroup
 		taken := make(chan bool, 20)
 		for range 20 {
-			got.Go(func() {
+			wg.Go(func() {
 				next, err := b.Take(t.Context(), "a", limit)
 				if err != nil {
 					t.Error(err)
@@ -58,7 +58,7 @@ func testCounting(t *testing.T, open func(t *testing.T) provider.Budget) {
 				taken <- next.IsZero()
 			})
 		}
-		got.Wait()
+		wg.Wait()
 		close(taken)
 		n := 0
 		for ok := range taken {

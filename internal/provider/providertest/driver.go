@@ -53,7 +53,7 @@ func testValidCredentials(t *testing.T, p Provider) {
 }
 
 func testInvalidCredentials(t *testing.T, p Provider) {
-	d := p.Open(t, 1).WrongLogin()
+	d := p.Open(t, 1).DriverWithWrongLogin()
 	wantKind(t, d.Check(t.Context()), fleet.Unauthorized)
 	l, err := d.List(t.Context())
 	wantKind(t, err, fleet.Unauthorized)
@@ -83,13 +83,13 @@ func testListMany(t *testing.T, p Provider) {
 		if s.Name == "" || s.Product == "" || s.Location == "" || s.IPv6Net == "" || s.Status == "" || s.Locked {
 			t.Errorf("server %s lacks something: %+v", s.ProviderID, s)
 		}
-		second, third := s.ProviderID == a.Servers[1], s.ProviderID == a.Servers[2]
+		second, third := s.ProviderID == a.ServerIDs[1], s.ProviderID == a.ServerIDs[2]
 		if (s.IPv4 == "") != second || (s.Architecture == fleet.ARM64) != third {
 			t.Errorf("server %s: IPv4 %q, architecture %s", s.ProviderID, s.IPv4, s.Architecture)
 		}
 	}
 	slices.Sort(ids)
-	if want := slices.Sorted(slices.Values(a.Servers)); !slices.Equal(ids, want) {
+	if want := slices.Sorted(slices.Values(a.ServerIDs)); !slices.Equal(ids, want) {
 		t.Fatalf("listed %d servers %v, want %v", len(ids), ids, want)
 	}
 }
@@ -109,7 +109,7 @@ func testOutages(t *testing.T, p Provider) {
 		fault Fault
 	}{
 		{"maintenance", Outage},
-		{"internal error", Broken},
+		{"internal error", InternalError},
 		{"not JSON", Malformed},
 		{"half an answer", Truncated},
 		{"no answer", Dropped},
@@ -123,10 +123,10 @@ func testOutages(t *testing.T, p Provider) {
 			if len(l.Servers) != 0 || fleet.HintOf(err) == "" {
 				t.Errorf("listed %d servers, hint %q", len(l.Servers), fleet.HintOf(err))
 			}
-			_, err = d.Server(t.Context(), a.Servers[0])
+			_, err = d.Server(t.Context(), a.ServerIDs[0])
 			wantKind(t, err, fleet.Unavailable)
 			wantKind(t, d.Check(t.Context()), fleet.Unavailable)
-			wantKind(t, d.Reset(t.Context(), a.Servers[0], provider.HardReset), fleet.Unavailable)
+			wantKind(t, d.Reset(t.Context(), a.ServerIDs[0], provider.HardReset), fleet.Unavailable)
 		})
 	}
 }
@@ -139,10 +139,10 @@ func testRateLimited(t *testing.T, p Provider) {
 	if until := provider.ExhaustedUntil(err); until.Before(time.Now()) || time.Until(until) > time.Hour {
 		t.Errorf("goes on at %s", until)
 	}
-	before := a.Requests()
+	before := a.RequestCount()
 	_, err = a.Driver(budget).List(t.Context())
 	wantKind(t, err, fleet.Exhausted)
-	if n := a.Requests() - before; n != 0 {
+	if n := a.RequestCount() - before; n != 0 {
 		t.Errorf("%d calls after the refusal", n)
 	}
 }
@@ -159,27 +159,27 @@ func (emptyBudget) MarkExhausted(context.Context, string, time.Time) error { ret
 func testBudgetUsedUp(t *testing.T, p Provider) {
 	a := p.Open(t, 1)
 	d, until := a.Driver(emptyBudget{time.Now().Add(time.Minute)}), time.Now().Add(time.Minute)
-	_, err := d.ArmRescue(t.Context(), a.Servers[0], NewKey(t))
+	_, err := d.ArmRescue(t.Context(), a.ServerIDs[0], NewKey(t))
 	wantKind(t, err, fleet.Exhausted)
 	if got := provider.ExhaustedUntil(err); got.Sub(until).Abs() > time.Second {
 		t.Errorf("goes on at %s, want %s", got, until)
 	}
-	wantKind(t, d.Reset(t.Context(), a.Servers[0], provider.HardReset), fleet.Exhausted)
-	if a.Requests() != 0 {
-		t.Errorf("%d calls", a.Requests())
+	wantKind(t, d.Reset(t.Context(), a.ServerIDs[0], provider.HardReset), fleet.Exhausted)
+	if a.RequestCount() != 0 {
+		t.Errorf("%d calls", a.RequestCount())
 	}
 }
 
 func testReadServer(t *testing.T, p Provider) {
 	a := p.Open(t, 2)
 	d := a.Driver(nil)
-	s, err := d.Server(t.Context(), a.Servers[0])
+	s, err := d.Server(t.Context(), a.ServerIDs[0])
 	must(t, err)
-	if s.ProviderID != a.Servers[0] || s.Power != fleet.PowerOn || s.RescueArmed || s.IPv4 == "" {
+	if s.ProviderID != a.ServerIDs[0] || s.Power != fleet.PowerOn || s.RescueArmed || s.IPv4 == "" {
 		t.Errorf("got %+v", s)
 	}
-	a.PowerOff(a.Servers[0])
-	power, err := d.Power(t.Context(), a.Servers[0])
+	a.PowerOff(a.ServerIDs[0])
+	power, err := d.Power(t.Context(), a.ServerIDs[0])
 	must(t, err)
 	if power != fleet.PowerOff {
 		t.Errorf("power is %s after a power cut", power)
@@ -211,8 +211,8 @@ func testUnknownServer(t *testing.T, p Provider) {
 func testRename(t *testing.T, p Provider) {
 	a := p.Open(t, 1)
 	d := a.Driver(nil)
-	must(t, d.Rename(t.Context(), a.Servers[0], "control-plane-1"))
-	s, err := d.Server(t.Context(), a.Servers[0])
+	must(t, d.Rename(t.Context(), a.ServerIDs[0], "control-plane-1"))
+	s, err := d.Server(t.Context(), a.ServerIDs[0])
 	must(t, err)
 	if s.Name != "control-plane-1" {
 		t.Errorf("the name is %q", s.Name)
@@ -227,16 +227,16 @@ func testKeyUploadedOnce(t *testing.T, p Provider) {
 	if a.KeyCount() != 1 {
 		t.Errorf("the account has %d keys", a.KeyCount())
 	}
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	other := NewKey(t)
 	for range 4 {
-		all.Go(func() {
+		wg.Go(func() {
 			if err := a.Driver(nil).EnsureKey(t.Context(), "other", other); err != nil {
 				t.Error(err)
 			}
 		})
 	}
-	all.Wait()
+	wg.Wait()
 	if a.KeyCount() != 2 {
 		t.Errorf("the account has %d keys", a.KeyCount())
 	}
@@ -251,12 +251,12 @@ func testKeyNameTaken(t *testing.T, p Provider) {
 	if a.KeyCount() != 2 {
 		t.Errorf("the account has %d keys", a.KeyCount())
 	}
-	mustArm(t, d, a.Servers[0], key)
+	mustArm(t, d, a.ServerIDs[0], key)
 }
 
 func testArmAndReset(t *testing.T, p Provider) {
 	a, key := p.Open(t, 2), NewKey(t)
-	d, id := a.Driver(nil), a.Servers[0]
+	d, id := a.Driver(nil), a.ServerIDs[0]
 	mustArm(t, d, id, key) // the account has no key yet
 	s, err := d.Server(t.Context(), id)
 	must(t, err)
@@ -270,7 +270,7 @@ func testArmAndReset(t *testing.T, p Provider) {
 	if s.RescueArmed || isArmed(t, d, id) {
 		t.Error("still armed after the boot")
 	}
-	if a.Rescue(a.Servers[1]).Running {
+	if a.Rescue(a.ServerIDs[1]).Running {
 		t.Error("another server is in rescue")
 	}
 	mustArm(t, d, id, key) // again, from within rescue
@@ -278,7 +278,7 @@ func testArmAndReset(t *testing.T, p Provider) {
 
 func testArmReplacesActivation(t *testing.T, p Provider) {
 	a, ours := p.Open(t, 1), NewKey(t)
-	d, id := a.Driver(nil), a.Servers[0]
+	d, id := a.Driver(nil), a.ServerIDs[0]
 	if replaced := mustArm(t, d, id, NewKey(t)); replaced != "" {
 		t.Errorf("nothing was armed, and it says that it replaced %s", replaced)
 	}
@@ -292,7 +292,7 @@ func testArmReplacesActivation(t *testing.T, p Provider) {
 
 func testDisarm(t *testing.T, p Provider) {
 	a, key := p.Open(t, 1), NewKey(t)
-	d, id := a.Driver(nil), a.Servers[0]
+	d, id := a.Driver(nil), a.ServerIDs[0]
 	mustArm(t, d, id, key)
 	for range 2 { // nothing is armed the second time
 		must(t, d.DisarmRescue(t.Context(), id, key))
@@ -308,7 +308,7 @@ func testArmRetriesWhileBusy(t *testing.T, p Provider) {
 	d := a.Driver(nil)
 	must(t, d.EnsureKey(t.Context(), provider.KeyName, key))
 	a.Fail(Busy, 2)
-	mustArm(t, d, a.Servers[0], key)
+	mustArm(t, d, a.ServerIDs[0], key)
 }
 
 func testArmGivesUp(t *testing.T, p Provider) {
@@ -316,13 +316,13 @@ func testArmGivesUp(t *testing.T, p Provider) {
 	d := a.Driver(nil)
 	must(t, d.EnsureKey(t.Context(), provider.KeyName, key))
 	a.Fail(Busy, -1)
-	_, err := d.ArmRescue(t.Context(), a.Servers[0], key)
+	_, err := d.ArmRescue(t.Context(), a.ServerIDs[0], key)
 	wantKind(t, err, fleet.Conflict, fleet.Unavailable)
 }
 
 func testEachReset(t *testing.T, p Provider) {
 	a, key := p.Open(t, 1), NewKey(t)
-	d, id := a.Driver(nil), a.Servers[0]
+	d, id := a.Driver(nil), a.ServerIDs[0]
 	offered, err := d.AvailableResets(t.Context(), id)
 	must(t, err)
 	order := []provider.Reset{provider.SoftReset, provider.HardReset, provider.PowerCycle}
@@ -346,7 +346,7 @@ func testEachReset(t *testing.T, p Provider) {
 
 func testResetWhileOff(t *testing.T, p Provider) {
 	a := p.Open(t, 1)
-	d, id := a.Driver(nil), a.Servers[0]
+	d, id := a.Driver(nil), a.ServerIDs[0]
 	a.PowerOff(id)
 	offered, err := d.AvailableResets(t.Context(), id)
 	must(t, err)
@@ -363,7 +363,7 @@ func testResetWhileOff(t *testing.T, p Provider) {
 
 func testPowerOff(t *testing.T, p Provider) {
 	a := p.Open(t, 1)
-	d, id := a.Driver(nil), a.Servers[0]
+	d, id := a.Driver(nil), a.ServerIDs[0]
 	for range 2 { // a server that is off stays off
 		must(t, d.Reset(t.Context(), id, provider.PowerOff))
 		eventually(t, "no power", func() bool {
@@ -376,24 +376,24 @@ func testPowerOff(t *testing.T, p Provider) {
 
 func testHostKeys(t *testing.T, p Provider) {
 	a, key := p.Open(t, 1), NewKey(t)
-	d, id := a.Driver(nil), a.Servers[0]
-	if !p.HostKeys {
+	d, id := a.Driver(nil), a.ServerIDs[0]
+	if !p.PublishesHostKeys {
 		if _, err := d.RescueHostKeys(t.Context(), id, time.Now()); !errors.Is(err, provider.ErrNoHostKeys) {
 			t.Fatalf("got %v", err)
 		}
 		return
 	}
 
-	none := func(why string, since time.Time) {
+	wantNoKeys := func(why string, since time.Time) {
 		t.Helper()
 		if keys, err := d.RescueHostKeys(t.Context(), id, since); err != nil || len(keys) != 0 {
 			t.Errorf("%s: got %v, %v", why, keys, err)
 		}
 	}
 	start := time.Now()
-	none("never rescued", start)
+	wantNoKeys("never rescued", start)
 	mustArm(t, d, id, key)
-	none("armed only", start)
+	wantNoKeys("armed only", start)
 	must(t, d.Reset(t.Context(), id, provider.HardReset))
 	waitForRescue(t, a, id, key)
 	keys, err := d.RescueHostKeys(t.Context(), id, start)
@@ -402,9 +402,9 @@ func testHostKeys(t *testing.T, p Provider) {
 		t.Errorf("published %v, presented %v", keys, want)
 	}
 
-	none("keys of an earlier boot", time.Now().Add(time.Minute))
+	wantNoKeys("keys of an earlier boot", time.Now().Add(time.Minute))
 	mustArm(t, d, id, key)
-	none("armed again", start)
+	wantNoKeys("armed again", start)
 }
 
 func testCancelledContext(t *testing.T, p Provider) {
@@ -419,7 +419,7 @@ func testCancelledContext(t *testing.T, p Provider) {
 	ctx, cancel = context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	start := time.Now()
-	err := d.Reset(ctx, a.Servers[0], provider.HardReset)
+	err := d.Reset(ctx, a.ServerIDs[0], provider.HardReset)
 	if !errors.Is(err, context.DeadlineExceeded) || time.Since(start) > 5*time.Second {
 		t.Errorf("during the call: %v after %s", err, time.Since(start))
 	}
@@ -445,9 +445,9 @@ func mustArm(t *testing.T, d provider.Driver, id string, key ssh.PublicKey) stri
 
 func isArmed(t *testing.T, d provider.Driver, id string) bool {
 	t.Helper()
-	yes, err := d.RescueArmed(t.Context(), id)
+	armed, err := d.RescueArmed(t.Context(), id)
 	must(t, err)
-	return yes
+	return armed
 }
 
 func must(t *testing.T, err error) {

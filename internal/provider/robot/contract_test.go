@@ -23,7 +23,7 @@ import (
 )
 
 func TestContract(t *testing.T) {
-	providertest.TestDriver(t, providertest.Provider{HostKeys: true, Open: func(t *testing.T, n int) providertest.Account {
+	providertest.TestDriver(t, providertest.Provider{PublishesHostKeys: true, Open: func(t *testing.T, n int) providertest.Account {
 		return newSim(t, n, hetzner.RobotOptions{}).account()
 	}})
 }
@@ -129,13 +129,13 @@ func (s *sim) account() providertest.Account {
 			o.Budget = b
 			return New(o)
 		},
-		WrongLogin: func() provider.Driver {
+		DriverWithWrongLogin: func() provider.Driver {
 			o := s.options()
 			o.Password = "wrong"
 			return New(o)
 		},
-		Fail:     s.fail,
-		Requests: func() int { return int(s.requests.Load()) },
+		Fail:         s.fail,
+		RequestCount: func() int { return int(s.requests.Load()) },
 		KeyCount: func() int {
 			keys, err := getList[keyResponse](s.t.Context(), NewClient(s.options()), "/key", "NOT_FOUND")
 			if err != nil {
@@ -156,7 +156,7 @@ func (s *sim) account() providertest.Account {
 		Rescue: func(id string) providertest.Rescue { return rescueStatus(s.machine(id)) },
 	}
 	for _, m := range s.machines {
-		a.Servers = append(a.Servers, strconv.FormatInt(m.Number, 10))
+		a.ServerIDs = append(a.ServerIDs, strconv.FormatInt(m.Number, 10))
 	}
 
 	return a
@@ -165,7 +165,7 @@ func (s *sim) account() providertest.Account {
 func (s *sim) fail(f providertest.Fault, times int) {
 	s.robot.Inject(map[providertest.Fault]hetzner.Fault{
 		providertest.Outage:         {Times: times, Status: 503},
-		providertest.Broken:         {Times: times, Status: 500, Code: "INTERNAL_ERROR", Message: "Internal error"},
+		providertest.InternalError:  {Times: times, Status: 500, Code: "INTERNAL_ERROR", Message: "Internal error"},
 		providertest.Malformed:      {Times: times, Body: hetzner.Malformed},
 		providertest.Truncated:      {Times: times, Body: hetzner.Truncated},
 		providertest.Dropped:        {Times: times, Body: hetzner.Dropped},

@@ -56,8 +56,8 @@ func TestDriverWithoutPowerControl(t *testing.T, d provider.Driver, id string, i
 		{"an ended context ends a call", func(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			cancel()
-			_, list := d.List(ctx)
-			for _, err := range []error{list, d.Check(ctx), d.Reset(ctx, id, provider.HardReset)} {
+			_, listErr := d.List(ctx)
+			for _, err := range []error{listErr, d.Check(ctx), d.Reset(ctx, id, provider.HardReset)} {
 				if !errors.Is(err, context.Canceled) {
 					t.Errorf("got %v", err)
 				}
@@ -79,9 +79,9 @@ func testNothingCanBeOrdered(t *testing.T, d provider.Driver, id string) {
 	}
 	must(t, d.DisarmRescue(t.Context(), id, NewKey(t)))
 	_, armed := d.ArmRescue(t.Context(), id, NewKey(t))
-	for doing, err := range map[string]error{"arm": armed, "reset": d.Reset(t.Context(), id, provider.HardReset)} {
+	for action, err := range map[string]error{"arm": armed, "reset": d.Reset(t.Context(), id, provider.HardReset)} {
 		if !errors.Is(err, provider.ErrNoPowerControl) || fleet.HintOf(err) == "" {
-			t.Errorf("%s: got %v", doing, err)
+			t.Errorf("%s: got %v", action, err)
 		}
 	}
 }
