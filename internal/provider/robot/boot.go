@@ -55,9 +55,9 @@ func (c *Client) LastRescue(ctx context.Context, number int64) (Rescue, error) {
 }
 
 func (c *Client) getRescue(ctx context.Context, path string) (Rescue, error) {
-	var a rescueResponse
-	err := c.get(ctx, path, &a)
-	return a.Rescue, err
+	var resp rescueResponse
+	err := c.get(ctx, path, &resp)
+	return resp.Rescue, err
 }
 
 // ActivateRescue arms the next boot, for 60 minutes. keys are the MD5 fingerprints of keys that the account has.
@@ -73,13 +73,13 @@ func (c *Client) Deactivate(ctx context.Context, number int64, configuration str
 
 // ActiveBoot returns the name of the armed boot configuration, or "". At most one can be armed.
 func (c *Client) ActiveBoot(ctx context.Context, number int64) (string, error) {
-	var a struct {
+	var resp struct {
 		Boot map[string]json.RawMessage `json:"boot"`
 	}
-	if err := c.get(ctx, resourcePath("/boot", number), &a); err != nil {
+	if err := c.get(ctx, resourcePath("/boot", number), &resp); err != nil {
 		return "", err
 	}
-	for name, raw := range a.Boot {
+	for name, raw := range resp.Boot {
 		var state struct {
 			Active bool `json:"active"`
 		}
@@ -100,8 +100,8 @@ func parseBerlinTime(text string, now time.Time) (time.Time, error) {
 	if err != nil {
 		return time.Time{}, err
 	}
-	for _, later := range []time.Duration{time.Hour, -time.Hour} {
-		other := t.Add(later)
+	for _, shift := range []time.Duration{time.Hour, -time.Hour} {
+		other := t.Add(shift)
 		same := other.Format(time.DateTime) == text
 		if same && (t.After(now) || (other.After(t) && !other.After(now))) {
 			return other, nil

@@ -30,12 +30,12 @@ func rateLimitFor(method, path string) (string, provider.Limit) {
 	return "robot " + group, provider.Limit{Calls: calls, Window: time.Hour}
 }
 
-// takeMemberCall limits listings to about half of the 500 calls of /vswitch. Moves need the rest.
-func (d *Driver) takeMemberCall(ctx context.Context) error {
+// takeMemberListBudget limits listings to about half of the 500 calls of /vswitch. Moves need the rest.
+func (d *Driver) takeMemberListBudget(ctx context.Context) error {
 	return provider.TakeOne(ctx, d.api.budget, "robot /vswitch in listings", provider.Limit{Calls: 240, Window: time.Hour, Refill: true})
 }
 
-// takeServerCall limits calls about single servers to 180 of the 200 calls of /server. Listings need the rest.
-func (d *Driver) takeServerCall(ctx context.Context) error {
+// takeSingleServerBudget limits calls about single servers to 180 of the 200 calls of /server. Listings need the rest.
+func (d *Driver) takeSingleServerBudget(ctx context.Context) error {
 	return provider.TakeOne(ctx, d.api.budget, "robot /server/NUMBER", provider.Limit{Calls: 180, Window: time.Hour})
 }

@@ -82,11 +82,11 @@ func NewClient(o Options) *Client {
 }
 
 type request struct {
-	method string
-	path   string
-	form   url.Values
-	into   any  // receives the decoded response; if nil, the body is ignored
-	probe  bool // a person is checking whether the login works now
+	method      string
+	path        string
+	form        url.Values
+	into        any  // receives the decoded response; if nil, the body is ignored
+	manualCheck bool // a person is checking whether the login works now
 }
 
 // expectedLatency returns how long Robot normally takes to answer: 3 to 4 s for a reset, 1 to 2 s for other changes. A call with
@@ -121,15 +121,15 @@ func (c *Client) do(ctx context.Context, r request) error {
 	if err := provider.TakeOne(ctx, c.budget, group, limit); err != nil {
 		return err
 	}
-	a, err := c.send(ctx, r)
+	resp, err := c.send(ctx, r)
 	if err != nil {
 		return login.annotatePossibleBlock(err)
 	}
-	if err := responseError(r, a); err != nil {
+	if err := responseError(r, resp); err != nil {
 		return login.annotatePossibleBlock(c.handleRateLimit(ctx, group, login.recordError(err)))
 	}
 	login.recordSuccess()
-	return decodeResponse(r, a)
+	return decodeResponse(r, resp)
 }
 
 func (c *Client) get(ctx context.Context, path string, into any) error {
@@ -181,11 +181,11 @@ func (c *Client) send(ctx context.Context, r request) (response, error) {
 // recordClockOffset stores how far our clock is ahead of Robot's, from a Date header. The header has whole seconds, so an offset
 // under two seconds counts as none.
 func (c *Client) recordClockOffset(date string) {
-	theirs, err := http.ParseTime(date)
+	serverTime, err := http.ParseTime(date)
 	if err != nil {
 		return
 	}
-	ahead := time.Since(theirs)
+	ahead := time.Since(serverTime)
 	if ahead.Abs() < 2*time.Second {
 		ahead = 0
 	}
@@ -194,12 +194,12 @@ func (c *Client) recordClockOffset(date string) {
 
 // decodeResponse decodes the body into r.into. A missing or malformed body counts as an outage, never as an empty result, so
 // that a sync cannot mistake it for an account without servers. Only a write may return no body.
-func decodeResponse(r request, a response) error {
-	if r.into == nil || (len(a.body) == 0 && r.method != http.MethodGet) {
+func decodeResponse(r request, resp response) error {
+	if r.into == nil || (len(resp.body) == 0 && r.method != http.MethodGet) {
 		return nil
 	}
-	if err := json.Unmarshal(a.body, r.into); err != nil {
-		start := strings.TrimSpace(string(a.body[:min(len(a.body), 60)]))
+	if err := json.Unmarshal(resp.body, r.into); err != nil {
+		start := strings.TrimSpace(string(resp.body[:min(len(resp.body), 60)]))
 		return malformedResponseError(r.path, fmt.Errorf("%q…: %w", start, err))
 	}
 	return nil

@@ -80,7 +80,7 @@ func (d *Driver) Server(ctx context.Context, id string) (provider.Server, error)
 	if err != nil {
 		return provider.Server{}, err
 	}
-	if err := d.takeServerCall(ctx); err != nil {
+	if err := d.takeSingleServerBudget(ctx); err != nil {
 		return provider.Server{}, fmt.Errorf("read server %s: %w", id, err)
 	}
 	s, err := d.api.Server(ctx, n)
@@ -109,7 +109,7 @@ func (d *Driver) Rename(ctx context.Context, id, name string) error {
 	if err != nil {
 		return err
 	}
-	if err = d.takeServerCall(ctx); err == nil {
+	if err = d.takeSingleServerBudget(ctx); err == nil {
 		err = d.api.Rename(ctx, n, name)
 	}
 	return wrapf(err, "rename server %s to %q", id, name)

@@ -68,7 +68,7 @@ func (s *lenientStrings) UnmarshalJSON(data []byte) error {
 }
 
 // responseError returns the error in a response, or nil. An error object counts regardless of the status.
-func responseError(r request, a response) error {
+func responseError(r request, resp response) error {
 	var body struct {
 		Error struct {
 			Code     string         `json:"code"`
@@ -78,13 +78,13 @@ func responseError(r request, a response) error {
 			Interval int            `json:"interval"`
 		} `json:"error"`
 	}
-	hasErrorObject := json.Unmarshal(a.body, &body) == nil && body.Error.Code != ""
-	if a.ok() && !hasErrorObject {
+	hasErrorObject := json.Unmarshal(resp.body, &body) == nil && body.Error.Code != ""
+	if resp.ok() && !hasErrorObject {
 		return nil
 	}
 
 	e := &APIError{
-		Status: a.status, Code: body.Error.Code, Message: body.Error.Message, Path: r.path,
+		Status: resp.status, Code: body.Error.Code, Message: body.Error.Message, Path: r.path,
 		Missing: body.Error.Missing, Invalid: body.Error.Invalid, Interval: body.Error.Interval,
 	}
 	if !hasErrorObject {

@@ -15,9 +15,9 @@ type IP struct {
 
 // IP fetches one address; listings lack the gateway and mask. Locked means that Hetzner has cut the address off.
 func (c *Client) IP(ctx context.Context, address string) (IP, error) {
-	var a struct {
+	var resp struct {
 		IP IP `json:"ip"`
 	}
-	err := c.get(ctx, "/ip/"+url.PathEscape(address), &a)
-	return a.IP, err
+	err := c.get(ctx, "/ip/"+url.PathEscape(address), &resp)
+	return resp.IP, err
 }

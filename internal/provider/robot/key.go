@@ -18,7 +18,7 @@ type keyResponse struct {
 
 // Check verifies the login. An account without keys answers 404, which also proves that it works.
 func (c *Client) Check(ctx context.Context) error {
-	err := c.do(ctx, request{method: http.MethodGet, path: "/key", into: &[]keyResponse{}, probe: true})
+	err := c.do(ctx, request{method: http.MethodGet, path: "/key", into: &[]keyResponse{}, manualCheck: true})
 	if hasCode(err, "NOT_FOUND") {
 		return nil
 	}

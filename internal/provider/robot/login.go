@@ -32,11 +32,11 @@ type login struct {
 	user  string
 	queue callQueue
 
-	// Guarded by Logins.mu.
-	proven     bool
-	rejectedAt time.Time       // zero: not rejected
-	blocked    bool            // it worked before and other logins failed, so the address seems blocked
-	denied     map[string]bool // resources without permission; each rejection may count as a failed login
+	// Guarded by LoginTracker.mu.
+	hasSucceeded bool
+	rejectedAt   time.Time       // zero: not rejected
+	blocked      bool            // it worked before and other logins failed, so the address seems blocked
+	denied       map[string]bool // resources without permission; each rejection may count as a failed login
 }
 
 // loginCall is one admitted call under a login.
@@ -49,27 +49,27 @@ type loginCall struct {
 
 // admit waits until the call may run, or rejects it without contacting Robot.
 func (l *LoginTracker) admit(ctx context.Context, c *Client, r request) (*loginCall, error) {
-	g := l.loginFor(c)
+	lg := l.loginFor(c)
 	resource := resourceOf(r.path)
 	ctx, deadline, cancel := withQueueDeadline(ctx, c.expectedLatency(r))
 	defer cancel()
 	for {
-		weight := l.callWeight(g)
-		err := g.queue.acquire(ctx, weight, deadline)
+		weight := l.callWeight(lg)
+		err := lg.queue.acquire(ctx, weight, deadline)
 		if errors.Is(err, errTooLate) {
-			if g.queue.isIdle() { // no other call is to blame
+			if lg.queue.isIdle() { // no other call is to blame
 				return nil, fleet.Errorf(fleet.Unavailable, "%s was not sent: what came before left no time for its answer", r).WithHint("try again")
 			}
-			return nil, &queueFullError{r, g.queue.estimateDrainTime(c.retryInterval)}
+			return nil, &queueFullError{r, lg.queue.estimateDrainTime(c.retryInterval)}
 		}
 		if err != nil {
 			return nil, fmt.Errorf("%s: wait for earlier calls: %w", r, err)
 		}
-		err = l.checkNotRejected(g, resource, r.probe)
-		if err == nil && l.callWeight(g) <= weight {
-			return &loginCall{l, g, weight, resource}, nil
+		err = l.checkNotRejected(lg, resource, r.manualCheck)
+		if err == nil && l.callWeight(lg) <= weight {
+			return &loginCall{l, lg, weight, resource}, nil
 		}
-		g.queue.release(weight)
+		lg.queue.release(weight)
 		if err != nil {
 			return nil, err
 		}
@@ -84,37 +84,37 @@ func (l *LoginTracker) loginFor(c *Client) *login {
 		l.known = map[[sha256.Size]byte]*login{}
 	}
 	if l.known[key] == nil {
-		l.known[key] = &login{user: c.user, queue: callQueue{free: maxFailedLogins - 1}, denied: map[string]bool{}}
+		l.known[key] = &login{user: c.user, queue: callQueue{freeSlots: maxFailedLogins - 1}, denied: map[string]bool{}}
 	}
 	return l.known[key]
 }
 
-func (l *LoginTracker) callWeight(g *login) int {
+func (l *LoginTracker) callWeight(lg *login) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if g.proven {
+	if lg.hasSucceeded {
 		return 1
 	}
 	return maxFailedLogins - 1
 }
 
-// checkNotRejected fails for a login, resource or address that Robot has rejected before. A probe may retry once a block would
-// have ended, so that a login that was rejected only because of the block can recover.
-func (l *LoginTracker) checkNotRejected(g *login, resource string, probe bool) error {
+// checkNotRejected fails for a login, resource or address that Robot has rejected before. A manual check may retry once a block
+// would have ended, so that a login that was rejected only because of the block can recover.
+func (l *LoginTracker) checkNotRejected(lg *login, resource string, manualCheck bool) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if probe {
-		clear(g.denied)
+	if manualCheck {
+		clear(lg.denied)
 	} else if l.block != nil && time.Now().Before(l.block.until) {
 		return l.block
 	}
-	if g.denied[resource] {
-		return permissionError(g.user, resource)
+	if lg.denied[resource] {
+		return permissionError(lg.user, resource)
 	}
-	if g.rejectedAt.IsZero() || ((probe || g.blocked) && time.Since(g.rejectedAt) >= blockDuration) {
+	if lg.rejectedAt.IsZero() || ((manualCheck || lg.blocked) && time.Since(lg.rejectedAt) >= blockDuration) {
 		return nil
 	}
-	return g.rejectionError("was refused at " + g.rejectedAt.Format("15:04:05") + " and is not tried again")
+	return lg.rejectionError("was refused at " + lg.rejectedAt.Format("15:04:05") + " and is not tried again")
 }
 
 func (c *loginCall) release() { c.login.queue.release(c.weight) }
@@ -122,17 +122,17 @@ func (c *loginCall) release() { c.login.queue.release(c.weight) }
 func (c *loginCall) recordSuccess() {
 	c.tracker.mu.Lock()
 	defer c.tracker.mu.Unlock()
-	c.login.proven, c.login.blocked, c.login.rejectedAt = true, false, time.Time{}
+	c.login.hasSucceeded, c.login.blocked, c.login.rejectedAt = true, false, time.Time{}
 	c.tracker.block = nil
 }
 
 // recordError inspects Robot's error and remembers a rejected login. A valid login also gets UNAUTHORIZED from resources that it
 // has no permission for (/order, /vswitch); that is not a login failure.
 func (c *loginCall) recordError(err error) error {
-	if shut, ok := errors.AsType[*blockedError](err); ok {
+	if blockErr, ok := errors.AsType[*blockedError](err); ok {
 		c.tracker.mu.Lock()
 		defer c.tracker.mu.Unlock()
-		c.tracker.block = shut
+		c.tracker.block = blockErr
 		return err
 	}
 
@@ -149,7 +149,7 @@ func (c *loginCall) recordError(err error) error {
 
 	c.tracker.mu.Lock()
 	defer c.tracker.mu.Unlock()
-	if c.login.proven && c.resource == "vswitch" {
+	if c.login.hasSucceeded && c.resource == "vswitch" {
 		c.login.denied[c.resource] = true
 		return permissionError(c.login.user, c.resource)
 	}
@@ -157,8 +157,8 @@ func (c *loginCall) recordError(err error) error {
 	now := time.Now()
 	earlier := c.tracker.recentFailures(now)
 	c.tracker.failures = append(earlier, now)
-	c.login.blocked = c.login.proven && len(earlier) >= maxFailedLogins
-	c.login.rejectedAt, c.login.proven = now, false
+	c.login.blocked = c.login.hasSucceeded && len(earlier) >= maxFailedLogins
+	c.login.rejectedAt, c.login.hasSucceeded = now, false
 	return c.login.rejectionError("was refused")
 }
 
@@ -175,43 +175,43 @@ func (c *loginCall) annotatePossibleBlock(err error) error {
 	if len(recent) == 0 {
 		return err
 	}
-	over := recent[len(recent)-1].Add(blockDuration)
+	blockEnd := recent[len(recent)-1].Add(blockDuration)
 	suspected := fleet.Errorf(kind, "robot may have blocked this address after %d failed logins: %w", len(recent), err).
-		WithHint("wait until %s, then `%s`", over.Format("15:04:05"), fleet.Command("account check", ""))
+		WithHint("wait until %s, then `%s`", blockEnd.Format("15:04:05"), fleet.Command("account check", ""))
 	if _, known := errors.AsType[*blockedError](err); known || len(recent) < maxFailedLogins {
 		return suspected
 	}
 	retryAt := time.Now().Add(time.Minute) // the cause may be something else that ends sooner
-	if over.Before(retryAt) {
-		retryAt = over
+	if blockEnd.Before(retryAt) {
+		retryAt = blockEnd
 	}
 	return temporaryError{suspected, retryAt}
 }
 
 // recentFailures returns the failed logins that still count toward a block. The caller holds the lock.
 func (l *LoginTracker) recentFailures(now time.Time) []time.Time {
-	var last []time.Time
+	var recent []time.Time
 	for _, at := range l.failures {
 		if now.Sub(at) < blockDuration {
-			last = append(last, at)
+			recent = append(recent, at)
 		}
 	}
-	return last
+	return recent
 }
 
 // rejectionError returns the error for a rejected login. The caller holds the lock.
-func (g *login) rejectionError(what string) error {
-	until := g.rejectedAt.Add(blockDuration)
-	over := until.Format("15:04:05")
-	if g.blocked {
-		return temporaryError{fleet.Errorf(fleet.Unavailable, "robot: the login of webservice user %s %s, though it worked before", g.user, what).
-			WithHint("Robot seems to have blocked this address for ten minutes, after failed logins of other accounts. It continues after %s", over), until}
+func (l *login) rejectionError(outcome string) error {
+	until := l.rejectedAt.Add(blockDuration)
+	untilText := until.Format("15:04:05")
+	if l.blocked {
+		return temporaryError{fleet.Errorf(fleet.Unavailable, "robot: the login of webservice user %s %s, though it worked before", l.user, outcome).
+			WithHint("Robot seems to have blocked this address for ten minutes, after failed logins of other accounts. It continues after %s", untilText), until}
 	}
-	return fleet.Errorf(fleet.Unauthorized, "robot: the login of webservice user %s %s", g.user, what).
+	return fleet.Errorf(fleet.Unauthorized, "robot: the login of webservice user %s %s", l.user, outcome).
 		WithCause(fleet.Cause{Code: fleet.CodeCredentials}).
 		WithHint("give the account the right webservice user and password (https://robot.hetzner.com/preferences/index); "+
 			"three failed logins block this address for ten minutes, so the manager does not try these again. If they are "+
-			"right, `%s` tries them after %s", fleet.Command("account check", ""), over)
+			"right, `%s` tries them after %s", fleet.Command("account check", ""), untilText)
 }
 
 func permissionError(user, resource string) error {

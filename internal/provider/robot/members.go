@@ -73,10 +73,10 @@ func (d *Driver) readMembers(ctx context.Context, all []VSwitch) (map[int64][]VS
 		return members, nil
 	}
 	for _, v := range d.memberReads.oldestFirst(all) {
-		var whole VSwitch
-		err := d.takeMemberCall(ctx)
+		var detailed VSwitch
+		err := d.takeMemberListBudget(ctx)
 		if err == nil {
-			whole, err = d.api.VSwitch(ctx, v.ID)
+			detailed, err = d.api.VSwitch(ctx, v.ID)
 		}
 		kind := fleet.KindOf(err)
 		if kind == fleet.Exhausted || kind == fleet.Forbidden {
@@ -85,7 +85,7 @@ func (d *Driver) readMembers(ctx context.Context, all []VSwitch) (map[int64][]VS
 		if err != nil && kind != fleet.NotFound { // a vSwitch that was deleted meanwhile has no members
 			return nil, err
 		}
-		members[v.ID] = whole.Members
+		members[v.ID] = detailed.Members
 		d.memberReads.markRead(v.ID)
 	}
 	return members, nil

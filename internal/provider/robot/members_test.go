@@ -11,7 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-func TestMembersOfManyVSwitchesAreReadInTurns(t *testing.T) {
+func TestListingsRotateThroughTheMembersOfManyVSwitches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const n = 600
 		s := &scriptedRobot{responses: map[string]string{"GET /server": "200 []"}}

@@ -89,7 +89,7 @@ func (d *Driver) orderReset(ctx context.Context, n int64, kind provider.Reset) e
 	case provider.SoftReset:
 		return d.api.Reset(ctx, n, ResetSoftware)
 	case provider.HardReset:
-		return d.resetOrWake(ctx, n)
+		return d.resetAndWake(ctx, n)
 	case provider.PowerCycle:
 		return d.powerCycle(ctx, n)
 	case provider.PowerOff:
@@ -103,7 +103,7 @@ func (d *Driver) orderReset(ctx context.Context, n int64, kind provider.Reset) e
 	return fleet.Errorf(fleet.Invalid, "robot has no %q", kind)
 }
 
-func (d *Driver) resetOrWake(ctx context.Context, n int64) error {
+func (d *Driver) resetAndWake(ctx context.Context, n int64) error {
 	r, err := d.api.ResetOptions(ctx, n)
 	if err != nil {
 		return err
@@ -126,8 +126,8 @@ const powerLagPolls = 30
 // second press would undo the first. Replicas share this record through the account's budget.
 func (d *Driver) pressPowerButton(ctx context.Context, n int64, kind string) (pressed bool, err error) {
 	group := fmt.Sprintf("robot %s of %d", kind, n)
-	lags, err := d.api.budget.Take(ctx, group, provider.Limit{Calls: 1000, Window: time.Hour})
-	if err != nil || !lags.IsZero() {
+	lagUntil, err := d.api.budget.Take(ctx, group, provider.Limit{Calls: 1000, Window: time.Hour})
+	if err != nil || !lagUntil.IsZero() {
 		return false, err
 	}
 	if err := d.api.Reset(ctx, n, kind); err != nil {
@@ -149,13 +149,13 @@ func (d *Driver) powerCycle(ctx context.Context, n int64) error {
 	if _, err := d.pressPowerButton(ctx, n, ResetPowerLong); err != nil {
 		return err
 	}
-	last := time.Now().Add(10 * d.api.retryInterval)
-	if deadline, limited := ctx.Deadline(); limited && deadline.Before(last.Add(d.api.retryInterval*7/2)) { // one poll, plus the response to the next press
-		last = deadline.Add(-d.api.retryInterval * 7 / 2)
+	giveUpAt := time.Now().Add(10 * d.api.retryInterval)
+	if deadline, limited := ctx.Deadline(); limited && deadline.Before(giveUpAt.Add(d.api.retryInterval*7/2)) { // one poll, plus the response to the next press
+		giveUpAt = deadline.Add(-d.api.retryInterval * 7 / 2)
 	}
 	err = wait.Until(ctx, "the server to be off", d.api.retryInterval, func(ctx context.Context) (bool, error) {
 		r, err := d.api.ResetOptions(ctx, n)
-		if err == nil && r.power() != fleet.PowerOff && time.Now().After(last) {
+		if err == nil && r.power() != fleet.PowerOff && time.Now().After(giveUpAt) {
 			err = fleet.Errorf(fleet.Conflict, "it is being switched off").WithHint("try again in some seconds")
 		}
 		return r.power() == fleet.PowerOff, err

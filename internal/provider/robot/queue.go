@@ -14,7 +14,7 @@ import (
 // each then completes all its calls in turn. In arrival order, all of them would time out before their last call.
 type callQueue struct {
 	mu            sync.Mutex
-	free          int
+	freeSlots     int
 	waiting       []*waiter
 	lastContended time.Time // when a call was last waiting
 }
@@ -46,11 +46,11 @@ func (q *callQueue) enqueue(weight int, deadline time.Time) *waiter {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	w := &waiter{weight: weight, deadline: deadline, admitted: make(chan struct{})}
-	at := slices.IndexFunc(q.waiting, func(o *waiter) bool { return o.deadline.After(deadline) })
-	if at < 0 {
-		at = len(q.waiting)
+	i := slices.IndexFunc(q.waiting, func(o *waiter) bool { return o.deadline.After(deadline) })
+	if i < 0 {
+		i = len(q.waiting)
 	}
-	q.waiting = slices.Insert(q.waiting, at, w)
+	q.waiting = slices.Insert(q.waiting, i, w)
 	if q.admitWaiting(); len(q.waiting) > 0 {
 		q.lastContended = time.Now()
 	}
@@ -62,10 +62,10 @@ func (q *callQueue) abandon(w *waiter) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.lastContended = time.Now()
-	if at := slices.Index(q.waiting, w); at >= 0 {
-		q.waiting = slices.Delete(q.waiting, at, at+1)
+	if i := slices.Index(q.waiting, w); i >= 0 {
+		q.waiting = slices.Delete(q.waiting, i, i+1)
 	} else {
-		q.free += w.weight
+		q.freeSlots += w.weight
 	}
 	q.admitWaiting()
 }
@@ -76,11 +76,11 @@ func (q *callQueue) release(weight int) {
 	if len(q.waiting) > 0 {
 		q.lastContended = time.Now()
 	}
-	q.free += weight
+	q.freeSlots += weight
 	q.admitWaiting()
 }
 
-// isIdle reports whether no call has had to wait for longer than a step lasts, so that no call can have used up another's time.
+// isIdle reports whether no call has waited in the queue within the duration of a step, so that no call can have used up another's time.
 func (q *callQueue) isIdle() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -89,8 +89,8 @@ func (q *callQueue) isIdle() bool {
 
 // admitWaiting admits calls from the front of the queue while slots are free. The caller holds the lock.
 func (q *callQueue) admitWaiting() {
-	for len(q.waiting) > 0 && q.waiting[0].weight <= q.free {
-		q.free -= q.waiting[0].weight
+	for len(q.waiting) > 0 && q.waiting[0].weight <= q.freeSlots {
+		q.freeSlots -= q.waiting[0].weight
 		close(q.waiting[0].admitted)
 		q.waiting = q.waiting[1:]
 	}
@@ -107,14 +107,15 @@ func (q *callQueue) estimateDrainTime(perCall time.Duration) time.Time {
 
 var errTooLate = errors.New("no time is left for an answer")
 
-// withQueueDeadline returns a context that ends with errTooLate at latency before ctx's deadline. It also returns that deadline.
-func withQueueDeadline(ctx context.Context, latency time.Duration) (waiting context.Context, deadline time.Time, cancel context.CancelFunc) {
-	deadline, limited := ctx.Deadline()
+// withQueueDeadline returns a context that ends with errTooLate once less than latency remains until ctx's deadline. It also
+// returns ctx's own deadline, which orders the queue.
+func withQueueDeadline(ctx context.Context, latency time.Duration) (queueCtx context.Context, callerDeadline time.Time, cancel context.CancelFunc) {
+	callerDeadline, limited := ctx.Deadline()
 	if !limited {
 		return ctx, time.Now().Add(callTimeout), func() {}
 	}
-	waiting, cancel = context.WithDeadlineCause(ctx, deadline.Add(-latency), errTooLate)
-	return waiting, deadline, cancel
+	queueCtx, cancel = context.WithDeadlineCause(ctx, callerDeadline.Add(-latency), errTooLate)
+	return queueCtx, callerDeadline, cancel
 }
 
 // queueFullError is returned instead of making a call whose response would arrive after the caller's deadline. The outcome of

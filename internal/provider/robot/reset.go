@@ -28,9 +28,9 @@ type resetResponse struct {
 }
 
 func (c *Client) ResetOptions(ctx context.Context, number int64) (ResetOptions, error) {
-	var a resetResponse
-	err := c.get(ctx, resourcePath("/reset", number), &a)
-	return a.Reset, err
+	var resp resetResponse
+	err := c.get(ctx, resourcePath("/reset", number), &resp)
+	return resp.Reset, err
 }
 
 // Reset orders a reset. The response takes about 3 s and confirms only that the order was accepted.

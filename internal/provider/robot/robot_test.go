@@ -87,7 +87,7 @@ func TestErrorsAreOfTheirKind(t *testing.T) {
 	}
 }
 
-func TestListRefusesWhatIsNoList(t *testing.T) {
+func TestListRejectsAMalformedResponse(t *testing.T) {
 	for _, c := range []struct{ why, answer string }{
 		{"an object", `200 {}`},
 		{"null", `200 null`},
@@ -104,7 +104,7 @@ func TestListRefusesWhatIsNoList(t *testing.T) {
 	}
 }
 
-func TestListReadsBothFormsOfNone(t *testing.T) {
+func TestListReadsBothFormsOfAnEmptyAccount(t *testing.T) {
 	for _, documented := range []bool{false, true} {
 		l, err := newSim(t, 0, hetzner.RobotOptions{DocumentedEmptyLists: documented}).account().Driver(nil).List(t.Context())
 		if err != nil || len(l.Servers)+len(l.VSwitches) != 0 {
@@ -182,7 +182,7 @@ func TestCallsAtTheSameMomentFailOneLogin(t *testing.T) {
 	}
 }
 
-func TestABlockedAddressIsSaid(t *testing.T) {
+func TestABlockedAddressIsReported(t *testing.T) {
 	for _, c := range []struct {
 		why     string
 		blocked hetzner.BlockedResponse
@@ -245,7 +245,7 @@ func TestABlockEndsByItself(t *testing.T) {
 
 // A 403 without Robot's error object means a blocked address, not missing permissions. Operations wait for the block to end, and
 // only a person's check makes a call meanwhile.
-func TestAnAddressThatIsShutOutWaits(t *testing.T) {
+func TestCallsWaitWhileTheAddressIsBlocked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &scriptedRobot{responses: map[string]string{"GET /server": "403 ", "GET /vswitch": "200 []", "GET /key": "403 "}}
 		d := s.driver()
@@ -267,7 +267,7 @@ func TestAnAddressThatIsShutOutWaits(t *testing.T) {
 	})
 }
 
-func TestArmFollowsTheClientRule(t *testing.T) {
+func TestArmDeactivatesAnExistingActivationFirst(t *testing.T) {
 	key := providertest.NewKey(t)
 	inactive := `200 {"rescue":{"os":["linux","vkvm"],"arch":[64],"active":false,"password":null,"authorized_key":[],"host_key":[]}}`
 	active := `200 {"rescue":{"os":"linux","arch":64,"active":true,"password":"x","authorized_key":[],"host_key":[],"boot_time":null}}`
@@ -364,7 +364,7 @@ func TestAResetPressesItsButton(t *testing.T) {
 	}
 }
 
-func TestAHardResetStartsAServerThatDoesNotTellItsPower(t *testing.T) {
+func TestAHardResetStartsAServerWithUnknownPowerState(t *testing.T) {
 	s := newSim(t, 1, hetzner.RobotOptions{SoftwareReset: func(*world.Machine) bool { return true }})
 	s.machines[0].CutPower()
 	if err := New(s.options()).Reset(t.Context(), "321", provider.HardReset); err != nil {
@@ -521,7 +521,7 @@ func TestIPGivesGatewayAndMask(t *testing.T) {
 	}
 }
 
-func TestBothFamiliesOfBoardsSayTheirResets(t *testing.T) {
+func TestResetsOfBothBoardFamiliesAreListed(t *testing.T) {
 	s := newSim(t, 2, hetzner.RobotOptions{SoftwareReset: func(m *world.Machine) bool { return m.Number == 322 }})
 	for id, want := range map[string][]provider.Reset{
 		"321": {provider.HardReset, provider.PowerCycle},

@@ -57,15 +57,15 @@ func (c *Client) Servers(ctx context.Context) ([]Server, error) {
 }
 
 func (c *Client) Server(ctx context.Context, number int64) (Server, error) {
-	var a serverResponse
+	var resp serverResponse
 	path := resourcePath("/server", number)
-	if err := c.get(ctx, path, &a); err != nil {
+	if err := c.get(ctx, path, &resp); err != nil {
 		return Server{}, err
 	}
-	if a.Server.Number != number {
+	if resp.Server.Number != number {
 		return Server{}, malformedResponseError(path, errors.New("it is not about this server"))
 	}
-	return a.Server, nil
+	return resp.Server, nil
 }
 
 func (c *Client) Rename(ctx context.Context, number int64, name string) error {
