@@ -73,24 +73,24 @@ type MemoryBudget struct {
 
 // groupUsage counts the calls taken from one group. In a refilling group, used shrinks over time.
 type groupUsage struct {
-	since time.Time // start of the window, or of the last refill
-	used  float64
-	until time.Time // the provider rejects calls until then
+	since        time.Time // start of the window, or of the last refill
+	used         float64
+	blockedUntil time.Time // the provider rejects calls until then
 }
 
 // Take implements Budget.
 func (b *MemoryBudget) Take(_ context.Context, group string, limit Limit) (time.Time, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	now, c := time.Now(), b.group(group)
-	if now.Before(c.until) {
-		return c.until, nil
+	now, usage := time.Now(), b.group(group)
+	if now.Before(usage.blockedUntil) {
+		return usage.blockedUntil, nil
 	}
-	c.refill(now, limit)
-	if c.used+1 > float64(limit.Calls) {
-		return c.nextAvailable(limit), nil
+	usage.refill(now, limit)
+	if usage.used+1 > float64(limit.Calls) {
+		return usage.nextAvailable(limit), nil
 	}
-	c.used++
+	usage.used++
 	return time.Time{}, nil
 }
 
@@ -98,8 +98,8 @@ func (b *MemoryBudget) Take(_ context.Context, group string, limit Limit) (time.
 func (b *MemoryBudget) MarkExhausted(_ context.Context, group string, until time.Time) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if c := b.group(group); until.After(c.until) {
-		c.until = until
+	if usage := b.group(group); until.After(usage.blockedUntil) {
+		usage.blockedUntil = until
 	}
 	return nil
 }
@@ -123,11 +123,11 @@ func (b *MemoryBudget) group(name string) *groupUsage {
 
 // refill restores the calls that have left the window by now.
 func (u *groupUsage) refill(now time.Time, limit Limit) {
-	switch past := now.Sub(u.since); {
-	case past >= limit.Window:
+	switch elapsed := now.Sub(u.since); {
+	case elapsed >= limit.Window:
 		u.since, u.used = now, 0
 	case limit.Refill:
-		u.used = max(0, u.used-past.Seconds()*float64(limit.Calls)/limit.Window.Seconds())
+		u.used = max(0, u.used-elapsed.Seconds()*float64(limit.Calls)/limit.Window.Seconds())
 		u.since = now
 	}
 }

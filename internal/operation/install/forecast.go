@@ -256,7 +256,7 @@ func (sim *simulation) endPhase(inst *simInstall, now time.Time) {
 func (inst *simInstall) budgetCalls(phase int) []budgetKey {
 	var all []budgetKey
 	for _, c := range inst.costs {
-		n := map[int]int{0: c.Arm, rescueIndex: c.Restart, writeIndex: c.Reach}[phase]
+		n := map[int]int{0: c.ArmCalls, rescueIndex: c.RestartCalls, writeIndex: c.ConnectCalls}[phase]
 		all = append(all, slices.Repeat([]budgetKey{{inst.accountID, c.Group}}, n)...)
 	}
 	return all

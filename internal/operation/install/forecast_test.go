@@ -20,7 +20,7 @@ var start = time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)
 
 // robotResetCosts returns the cost of a Robot reset, as the driver reports it.
 func robotResetCosts() []provider.RescueCost {
-	return []provider.RescueCost{{Group: "robot POST /reset", Limit: provider.Limit{Calls: 50, Window: time.Hour}, Restart: 1, Scarce: true}}
+	return []provider.RescueCost{{Group: "robot POST /reset", Limit: provider.Limit{Calls: 50, Window: time.Hour}, RestartCalls: 1, Bottleneck: true}}
 }
 
 // newForecastInput returns the input for installs on the named servers. Names that start with "cp" are control planes.
@@ -209,7 +209,7 @@ func TestForecastsKeepWithinBudgets(t *testing.T) {
 				PlannedInstall: PlannedInstall{Server: fmt.Sprintf("s-%d", i), Role: rapid.SampledFrom([]fleet.Role{fleet.ControlPlane, fleet.Worker}).Draw(r, "role")},
 				accountID:      rapid.SampledFrom([]string{"a", "b"}).Draw(r, "account"), clusterID: "c",
 				provider: rapid.SampledFrom([]fleet.Provider{fleet.HetznerRobot, fleet.HetznerCloud}).Draw(r, "provider"),
-				costs:    []provider.RescueCost{{Group: "resets", Limit: limit, Restart: 1}},
+				costs:    []provider.RescueCost{{Group: "resets", Limit: limit, RestartCalls: 1}},
 			}
 			if j.Role == fleet.ControlPlane {
 				planes++

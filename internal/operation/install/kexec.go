@@ -110,7 +110,7 @@ func (o *Operations) preferredBootMethod(ctx context.Context, s fleet.Server) (b
 		return fleet.BootImage, "its restarts are not counted", nil
 	}
 	for _, c := range costly.RescueCosts() {
-		if !c.Scarce || c.Restart == 0 {
+		if !c.Bottleneck || c.RestartCalls == 0 {
 			continue
 		}
 		state, err := o.Store.Budget(ctx, s.AccountID, c.Group)
@@ -118,7 +118,7 @@ func (o *Operations) preferredBootMethod(ctx context.Context, s fleet.Server) (b
 			return "", "", err
 		}
 		used, back := state.Used(c.Limit.Calls, c.Limit.Window, c.Limit.Refill, o.Now())
-		if left := (c.Limit.Calls - used) / c.Restart; left <= restartReserve {
+		if left := (c.Limit.Calls - used) / c.RestartCalls; left <= restartReserve {
 			return fleet.BootKexec, fmt.Sprintf("%d restarts are left of the account's budget until %s", max(0, left), back.Format("15:04:05")), nil
 		}
 	}

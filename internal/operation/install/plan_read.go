@@ -107,7 +107,7 @@ func (o *Operations) addActiveInstalls(ctx context.Context, in *forecastInput) e
 		j.alreadyRunning, j.startPhase = true, verb.InstallPhaseIndex(op.Step)
 		if op.Step == stepReach || op.Step == "read the facts" { // the restart was already requested
 			for i := range j.costs {
-				j.costs[i].Restart = 0
+				j.costs[i].RestartCalls = 0
 			}
 		}
 		in.jobs = append(in.jobs, j)
@@ -163,12 +163,12 @@ func (o *Operations) loadJob(ctx context.Context, in *forecastInput, s fleet.Ser
 	}
 
 	for _, c := range account.costs {
-		if c.Scarce && inRescue {
-			c.Restart = 0
+		if c.Bottleneck && inRescue {
+			c.RestartCalls = 0
 		}
 		j.costs = append(j.costs, c)
-		if c.Scarce {
-			j.Restarts += c.Restart
+		if c.Bottleneck {
+			j.Restarts += c.RestartCalls
 		}
 	}
 

@@ -50,7 +50,7 @@ type lowBudgetDriver struct {
 func (d lowBudgetDriver) RescueCosts() []provider.RescueCost {
 	all := d.Driver.RescueCosts()
 	for i := range all {
-		if all[i].Scarce {
+		if all[i].Bottleneck {
 			all[i].Limit = d.limit
 		}
 	}
@@ -201,8 +201,8 @@ func TestARescueBootCostsWhatItsDriverSays(t *testing.T) {
 			l.WaitSuccess(t, op.ID)
 			reply := map[string]int{}
 			for _, cost := range d.(provider.CostEstimator).RescueCosts() {
-				reply[cost.Group] = cost.Arm + cost.Restart + cost.Reach
-				if off := b.calls[cost.Group] - reply[cost.Group]; off > c.most || off < -c.most || cost.Scarce && !c.cloud && off != 0 {
+				reply[cost.Group] = cost.ArmCalls + cost.RestartCalls + cost.ConnectCalls
+				if off := b.calls[cost.Group] - reply[cost.Group]; off > c.most || off < -c.most || cost.Bottleneck && !c.cloud && off != 0 {
 					t.Errorf("%s: %d calls, said were %d", cost.Group, b.calls[cost.Group], reply[cost.Group])
 				}
 			}

@@ -15,12 +15,12 @@ func (d *Driver) RescueCosts() []provider.RescueCost {
 		return provider.RescueCost{Group: group, Limit: limit}
 	}
 	reset := cost(http.MethodPost, "/reset/1")
-	reset.Restart, reset.Scarce = 1, true
+	reset.RestartCalls, reset.Bottleneck = 1, true
 	resetOptions := cost(http.MethodGet, "/reset/1")
-	resetOptions.Restart = 2
+	resetOptions.RestartCalls = 2
 	boot := cost(http.MethodGet, "/boot/1/rescue")
-	boot.Arm, boot.Reach = 2, 1
+	boot.ArmCalls, boot.ConnectCalls = 2, 1
 	key := cost(http.MethodGet, "/key")
-	key.Arm = 1
+	key.ArmCalls = 1
 	return []provider.RescueCost{reset, resetOptions, boot, key}
 }
