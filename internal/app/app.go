@@ -162,7 +162,7 @@ func (a *App) buildComponents(ctx context.Context, o Options) (err error) {
 		SyncInterval: a.Settings.SyncInterval, CheckInterval: a.Settings.CheckInterval,
 		HistoryMaxAge: a.Settings.HistoryMaxAge, HistoryMaxCount: a.Settings.HistoryMaxCount,
 	}
-	a.Manager.OnAssigned = a.Reconciler.ProbeAssigned
+	a.Manager.OnAssigned = a.Reconciler.ProbeNewlyAssigned
 	a.wireNotifiers(o)
 	a.Manager.ChangeSealKey = a.rotateSealKey
 	a.Manager.Sync = func(ctx context.Context, accountID string) error {

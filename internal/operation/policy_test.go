@@ -59,7 +59,7 @@ func runPolicy(t *testing.T, l *operationtest.Lab) (all []fleet.Operation) {
 	t.Helper()
 	done := make(chan error, 2)
 	for range 2 { // replicas
-		go func() { done <- l.Reconciler.RunPolicies(context.WithoutCancel(t.Context())) }()
+		go func() { done <- l.Reconciler.StartDueUpgrades(context.WithoutCancel(t.Context())) }()
 	}
 	for range 2 {
 		if err := <-done; err != nil {

@@ -25,7 +25,7 @@ const (
 // checkupState is what is remembered between health checks of a cluster.
 type checkupState struct {
 	next     time.Time // when the next one is due
-	earliest time.Time // the earliest next check if something changes
+	earliest time.Time // lower bound for next when requestCheckup brings it forward
 	// turnedUrgent holds the faults that were urgent for the first time in the last check.
 	turnedUrgent []fleet.Fault
 }
@@ -38,13 +38,13 @@ func (r *Reconciler) CheckClusters(ctx context.Context) error {
 		return err
 	}
 	errs := make([]error, len(clusters))
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, c := range clusters {
 		if !c.BootstrappedAt.IsZero() && !r.Now().Before(r.lastCheckup(c.ID).next) {
-			all.Go(func() { errs[i] = r.checkCluster(ctx, c) })
+			wg.Go(func() { errs[i] = r.checkCluster(ctx, c) })
 		}
 	}
-	all.Wait()
+	wg.Wait()
 	return errors.Join(errs...)
 }
 
@@ -54,7 +54,7 @@ func (r *Reconciler) lastCheckup(clusterID string) checkupState {
 	return r.checkups[clusterID]
 }
 
-// requestCheckup has a cluster checked before the next round, because one of its nodes has come or gone.
+// requestCheckup brings a cluster's next check forward, because one of its nodes has come or gone.
 func (r *Reconciler) requestCheckup(clusterID string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -70,7 +70,7 @@ func (r *Reconciler) requestCheckup(clusterID string) {
 
 // checkCluster records the faults of one cluster. A fault stays open if its check could not run.
 func (r *Reconciler) checkCluster(ctx context.Context, c fleet.Cluster) error {
-	begun := r.Now()
+	startedAt := r.Now()
 	found, report, err := r.Operations.CheckCluster(ctx, c)
 	if err != nil {
 		return err
@@ -84,51 +84,51 @@ func (r *Reconciler) checkCluster(ctx context.Context, c fleet.Cluster) error {
 		return err
 	}
 
-	wasWorse := r.lastCheckup(c.ID).turnedUrgent
-	var fresh, changed, turnedUrgent []fleet.Fault
-	soon := false
-	for _, t := range found {
-		expected := isExplainedByOperation(t, standing, report)
-		i := slices.IndexFunc(open, t.SameAs)
+	turnedUrgentBefore := r.lastCheckup(c.ID).turnedUrgent
+	var added, changed, turnedUrgent []fleet.Fault
+	recheckSoon := false
+	for _, fault := range found {
+		expected := isExplainedByOperation(fault, standing, report)
+		i := slices.IndexFunc(open, fault.SameAs)
 		if i < 0 {
-			t.Since, t.Stage = begun, firstStage(t, expected)
-			fresh, soon = append(fresh, t), true
+			fault.Since, fault.Stage = startedAt, firstStage(fault, expected)
+			added, recheckSoon = append(added, fault), true
 			continue
 		}
 
-		was := open[i]
-		if expected && was.Stage == fleet.StageConfirmed { // keep it as it was notified: the node may just be rebooting
+		previous := open[i]
+		if expected && previous.Stage == fleet.StageConfirmed { // keep it as it was notified: the node may just be rebooting
 			continue
 		}
-		if t.Urgent && !was.Urgent && was.Stage == fleet.StageConfirmed && !slices.ContainsFunc(wasWorse, t.SameAs) { // a server that was off may just be starting
-			turnedUrgent = append(turnedUrgent, t)
-			t.Urgent = false
+		if fault.Urgent && !previous.Urgent && previous.Stage == fleet.StageConfirmed && !slices.ContainsFunc(turnedUrgentBefore, fault.SameAs) { // a server that was off may just be starting
+			turnedUrgent = append(turnedUrgent, fault)
+			fault.Urgent = false
 		}
-		t.ID, t.Stage = was.ID, nextStage(was, expected, begun)
-		if t.Reason != was.Reason || t.Urgent != was.Urgent || t.Hint.Text != was.Hint.Text || t.Stage != was.Stage {
-			changed = append(changed, t)
+		fault.ID, fault.Stage = previous.ID, nextStage(previous, expected, startedAt)
+		if fault.Reason != previous.Reason || fault.Urgent != previous.Urgent || fault.Hint.Text != previous.Hint.Text || fault.Stage != previous.Stage {
+			changed = append(changed, fault)
 		}
-		soon = soon || t.Urgent || t.Stage != fleet.StageConfirmed
+		recheckSoon = recheckSoon || fault.Urgent || fault.Stage != fleet.StageConfirmed
 	}
 
 	var ended []string
-	for _, t := range open {
-		if t.Check == fleet.FaultCordon && t.Since.After(begun) { // a drain recorded it after this check began
+	for _, fault := range open {
+		if fault.Check == fleet.FaultCordon && fault.Since.After(startedAt) { // a drain recorded it after this check began
 			continue
 		}
-		if !slices.ContainsFunc(found, t.SameAs) && (report.CouldDetect(t) || t.Stage == fleet.StageExpected) {
-			ended = append(ended, t.ID)
+		if !slices.ContainsFunc(found, fault.SameAs) && (report.CouldDetect(fault) || fault.Stage == fleet.StageExpected) {
+			ended = append(ended, fault.ID)
 		}
 	}
-	r.scheduleNextCheckup(c.ID, begun, len(report.Nodes), soon, turnedUrgent)
-	return r.Store.UpdateFaults(ctx, c.ID, fresh, changed, ended)
+	r.scheduleNextCheckup(c.ID, startedAt, len(report.Nodes), recheckSoon, turnedUrgent)
+	return r.Store.UpdateFaults(ctx, c.ID, added, changed, ended)
 }
 
-func (r *Reconciler) scheduleNextCheckup(clusterID string, at time.Time, nodes int, soon bool, turnedUrgent []fleet.Fault) {
+func (r *Reconciler) scheduleNextCheckup(clusterID string, at time.Time, nodes int, recheckSoon bool, turnedUrgent []fleet.Fault) {
 	cost := time.Duration(nodes) * checkupPerNode
-	last := checkupState{next: at.Add(max(checkupInterval, cost)), earliest: at.Add(cost), turnedUrgent: turnedUrgent}
-	if soon {
-		last.next = at.Add(max(fastCheckupInterval, cost))
+	state := checkupState{next: at.Add(max(checkupInterval, cost)), earliest: at.Add(cost), turnedUrgent: turnedUrgent}
+	if recheckSoon {
+		state.next = at.Add(max(fastCheckupInterval, cost))
 	}
 
 	r.mu.Lock()
@@ -136,24 +136,24 @@ func (r *Reconciler) scheduleNextCheckup(clusterID string, at time.Time, nodes i
 	if r.checkups == nil {
 		r.checkups = map[string]checkupState{}
 	}
-	r.checkups[clusterID] = last
+	r.checkups[clusterID] = state
 }
 
 // isExplainedByOperation reports whether a fault comes only from servers that operations work on, possibly along with servers
 // that are off on purpose. An operation may wait for an answer all night, and explains no urgent fault meanwhile.
-func isExplainedByOperation(t fleet.Fault, standing manage.FleetStatus, report operation.ClusterReport) bool {
+func isExplainedByOperation(fault fleet.Fault, standing manage.FleetStatus, report operation.ClusterReport) bool {
 	busy := func(serverID string) bool {
-		return standing.IsBusy(serverID) && (!t.Urgent || standing.LatestOperation(serverID).State != fleet.Asking)
+		return standing.IsBusy(serverID) && (!fault.Urgent || standing.LatestOperation(serverID).State != fleet.Asking)
 	}
-	return slices.ContainsFunc(t.SourceServerIDs(), busy) && t.CausedOnlyBy(func(serverID string) bool { return busy(serverID) || report.IsSwitchedOff(serverID) })
+	return slices.ContainsFunc(fault.SourceServerIDs(), busy) && fault.CausedOnlyBy(func(serverID string) bool { return busy(serverID) || report.IsSwitchedOff(serverID) })
 }
 
 // firstStage returns the stage at which a fault begins.
-func firstStage(t fleet.Fault, expected bool) fleet.FaultStage {
+func firstStage(fault fleet.Fault, expected bool) fleet.FaultStage {
 	switch {
 	case expected:
 		return fleet.StageExpected
-	case t.Check == fleet.FaultReturned: // not a restart, and does not pass by itself
+	case fault.Check == fleet.FaultReturned: // not a restart, and does not pass by itself
 		return fleet.StageConfirmed
 	}
 	return fleet.StageSeen
@@ -161,13 +161,13 @@ func firstStage(t fleet.Fault, expected bool) fleet.FaultStage {
 
 // nextStage returns the stage of a fault that is found again. It is not confirmed while an operation explains it, because the
 // operation reports its own failure.
-func nextStage(t fleet.Fault, expected bool, now time.Time) fleet.FaultStage {
-	lasted := now.Sub(t.Since)
+func nextStage(fault fleet.Fault, expected bool, now time.Time) fleet.FaultStage {
+	lasted := now.Sub(fault.Since)
 	switch {
-	case t.Stage == fleet.StageExpected && (!expected || lasted >= maxExpectedDowntime):
+	case fault.Stage == fleet.StageExpected && (!expected || lasted >= maxExpectedDowntime):
 		return fleet.StageSeen
-	case t.Stage == fleet.StageSeen && !expected && lasted >= checkupInterval:
+	case fault.Stage == fleet.StageSeen && !expected && lasted >= checkupInterval:
 		return fleet.StageConfirmed
 	}
-	return t.Stage
+	return fault.Stage
 }

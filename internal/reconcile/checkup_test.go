@@ -83,7 +83,7 @@ func (l *lab) confirmedFaults(t *testing.T) []fleet.Fault {
 }
 
 // The history includes short outages, and outages that an operation prolongs. Neither notifies anyone, and each ends on time.
-func TestTheHistoryHasWhatWasShortAndWhatAnOperationProlonged(t *testing.T) {
+func TestTheHistoryIncludesShortAndProlongedOutages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
 		c := l.installCluster(t)
@@ -387,7 +387,7 @@ func TestAClusterBehindAFirewallIsHealthy(t *testing.T) {
 }
 
 // Dead nodes use up the time of a check. A node that was not queried has no fault, and control planes are queried first.
-func TestManyDeadNodesSayNothingOfTheOthers(t *testing.T) {
+func TestManyDeadNodesCauseNoFaultsOnOtherNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
 		c := l.installCluster(t)

@@ -32,21 +32,21 @@ func (r *Reconciler) CompareConfigs(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	slots, left := make(chan struct{}, maxParallelCompares), maxComparesPerRound
 	for _, s := range servers {
 		if !s.Assignment.Assigned() || s.Assignment.Draft || left == 0 || ctx.Err() != nil {
 			continue
 		}
-		made, err := r.Operations.Renderer.MachineConfig(ctx, s)
-		if err != nil || !r.claimCompare(s, made) {
+		rendered, err := r.Operations.Renderer.MachineConfig(ctx, s)
+		if err != nil || !r.claimComparisonIfDue(s, rendered) {
 			continue // render errors are reported elsewhere
 		}
 		left--
 		slots <- struct{}{}
-		all.Go(func() {
+		wg.Go(func() {
 			defer func() { <-slots }()
-			err := r.Operations.RecordConfigDrift(ctx, s, made)
+			err := r.Operations.RecordConfigDrift(ctx, s, rendered)
 			if err == nil {
 				return
 			}
@@ -56,13 +56,13 @@ func (r *Reconciler) CompareConfigs(ctx context.Context) error {
 			}
 		})
 	}
-	all.Wait()
+	wg.Wait()
 	return ctx.Err()
 }
 
-// claimCompare reports whether a node is due for a comparison and, if so, schedules the next one with jitter.
-func (r *Reconciler) claimCompare(s fleet.Server, made patches.ServerConfig) bool {
-	hash, now := made.Hash(), r.Now()
+// claimComparisonIfDue reports whether a node is due for a comparison and, if so, schedules the next one with jitter.
+func (r *Reconciler) claimComparisonIfDue(s fleet.Server, rendered patches.ServerConfig) bool {
+	hash, now := rendered.Hash(), r.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	last, known := r.comparisons[s.ID]

@@ -20,8 +20,8 @@ const (
 	componentTalos    = "Talos"
 )
 
-// recordCheck counts the consecutive rounds in which a component of a cluster failed, and reports whether it now counts as down.
-func (r *Reconciler) recordCheck(clusterID, component string, ok bool) (down bool) {
+// recordComponentCheck counts the consecutive rounds in which a component of a cluster failed, and reports whether it now counts as down.
+func (r *Reconciler) recordComponentCheck(clusterID, component string, ok bool) (down bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.failedRounds == nil {
@@ -36,20 +36,20 @@ func (r *Reconciler) recordCheck(clusterID, component string, ok bool) (down boo
 	return r.failedRounds[key] >= maxFailedRounds
 }
 
-func (r *Reconciler) isDown(clusterID, component string) bool {
+func (r *Reconciler) isComponentDown(clusterID, component string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.failedRounds[clusterID+" "+component] >= maxFailedRounds
 }
 
 func (r *Reconciler) inspectEtcd(ctx context.Context, c fleet.Cluster, servers []fleet.Server) etcd.View {
-	var planes []fleet.Server
+	var controlPlanes []fleet.Server
 	for _, s := range servers {
 		if s.Assignment.Role == fleet.ControlPlane {
-			planes = append(planes, s)
+			controlPlanes = append(controlPlanes, s)
 		}
 	}
-	return r.Operations.Etcd.Inspect(ctx, c, planes)
+	return r.Operations.Etcd.Inspect(ctx, c, controlPlanes)
 }
 
 // recordClusterHealth stores the health of a cluster if it has changed. If apiErr is nil, Kubernetes has just read its nodes
@@ -57,19 +57,19 @@ func (r *Reconciler) inspectEtcd(ctx context.Context, c fleet.Cluster, servers [
 // may be cut off, so the status of etcd is left unchanged.
 func (r *Reconciler) recordClusterHealth(ctx context.Context, c fleet.Cluster, members etcd.View, apiErr error) error {
 	ctx, now, h := context.WithoutCancel(ctx), r.Now(), c.Health
-	endpoint := ""
+	endpointProblem := ""
 	if apiErr == nil {
-		endpoint = r.Operations.EndpointProblem(ctx, c)
+		endpointProblem = r.Operations.EndpointProblem(ctx, c)
 	}
-	update := func(what string, was fleet.HealthStatus, reason string) fleet.HealthStatus {
-		if silent := r.recordCheck(c.ID, what, reason == ""); reason != "" && !silent {
-			return was // it may just be restarting
+	update := func(component string, previous fleet.HealthStatus, reason string) fleet.HealthStatus {
+		if down := r.recordComponentCheck(c.ID, component, reason == ""); reason != "" && !down {
+			return previous // it may just be restarting
 		}
-		return was.WithResult(reason, now)
+		return previous.WithResult(reason, now)
 	}
 	h.API = update(componentAPI, h.API, apiProblem(apiErr))
 	if apiErr == nil {
-		h.Endpoint = update(componentEndpoint, h.Endpoint, endpoint)
+		h.Endpoint = update(componentEndpoint, h.Endpoint, endpointProblem)
 	}
 	if apiErr == nil && !members.Alarmed {
 		members.Problem = ""

@@ -102,9 +102,9 @@ func newLab(t *testing.T) *lab {
 
 func (l *lab) addAccount(t *testing.T, a client.NewAccount) fleet.Account {
 	t.Helper()
-	kept, err := l.app.Manager.AddAccount(t.Context(), "test", a)
+	account, err := l.app.Manager.AddAccount(t.Context(), "test", a)
 	must(t, err)
-	return kept
+	return account
 }
 
 func (l *lab) addRobotAccount(t *testing.T) fleet.Account {

@@ -15,8 +15,8 @@ func (r *Reconciler) applyRules(ctx context.Context, k *kube.Cluster, s fleet.Se
 		return err
 	}
 	labels, taints := fleet.LabelsAndTaintsFor(&s, n.NonRuleLabels(), rules)
-	taken, err := r.takeOverFromTalos(ctx, k, s, n, labels, taints)
-	if err != nil || !taken && n.RulesApplied(labels, taints) {
+	tookOver, err := r.takeOverFromTalos(ctx, k, s, n, labels, taints)
+	if err != nil || !tookOver && n.RulesApplied(labels, taints) {
 		return err
 	}
 	return k.ApplyRules(ctx, n.Name, labels, taints)
@@ -30,12 +30,12 @@ func (r *Reconciler) takeOverFromTalos(ctx context.Context, k *kube.Cluster, s f
 		return false, nil
 	}
 	state := fmt.Sprint(s.ConfigHash, s.DriftedFields, n.BootID, n.Taints, labels, taints)
-	if last, _ := r.takenOver.Load(s.ID); last == state {
+	if last, _ := r.lastTakeoverState.Load(s.ID); last == state {
 		return false, nil
 	}
 	if err := k.TakeOverFromTalos(ctx, n.Name, labels, taints); err != nil {
 		return false, err
 	}
-	r.takenOver.Store(s.ID, state)
+	r.lastTakeoverState.Store(s.ID, state)
 	return true, nil
 }

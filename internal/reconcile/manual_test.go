@@ -9,7 +9,7 @@ import (
 )
 
 // Manually added servers have no listing, so a sync marks none as missing and reports no error.
-func TestASyncLeavesServersAloneThatNobodyLists(t *testing.T) {
+func TestASyncLeavesManualServersAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
 		s, err := l.app.Manager.AddServer(t.Context(), "test", client.NewServer{Name: "basement", Address: "192.0.2.10"})

@@ -51,13 +51,13 @@ func (r *Reconciler) reconcileClusterNodes(ctx context.Context, c fleet.Cluster)
 	if len(servers) == 0 {
 		return r.markFirstNodesReady(ctx, c)
 	}
-	looked := make(chan etcd.View, 1)
-	go func() { looked <- r.inspectEtcd(ctx, c, servers) }()
+	etcdResult := make(chan etcd.View, 1)
+	go func() { etcdResult <- r.inspectEtcd(ctx, c, servers) }()
 	k, nodes, err := r.connectAndListNodes(ctx, c)
-	members := <-looked
-	noted := errors.Join(r.recordClusterHealth(ctx, c, members, err), r.clearLostRecords(context.WithoutCancel(ctx), c, servers, members))
+	members := <-etcdResult
+	recordErr := errors.Join(r.recordClusterHealth(ctx, c, members, err), r.clearLostRecords(context.WithoutCancel(ctx), c, servers, members))
 	if err != nil {
-		return errors.Join(err, noted, r.handleAPIDown(context.WithoutCancel(ctx), c, servers))
+		return errors.Join(err, recordErr, r.handleAPIDown(context.WithoutCancel(ctx), c, servers))
 	}
 	defer k.Close()
 	byName := map[string]kube.Node{}
@@ -67,7 +67,7 @@ func (r *Reconciler) reconcileClusterNodes(ctx context.Context, c fleet.Cluster)
 
 	silent := r.silentServers(ctx, k, servers, byName)
 	errs := []error{
-		noted, r.markLateJoinersReady(ctx, c, byName), r.releaseStaleCordons(ctx, c, k, nodes), r.deleteRestoredNodes(ctx, c, k, nodes, servers),
+		recordErr, r.markLateJoinersReady(ctx, c, byName), r.releaseStaleCordons(ctx, c, k, nodes), r.deleteRestoredNodes(ctx, c, k, nodes, servers),
 		r.recordVersions(ctx, c, servers, byName), r.Operations.ApproveServingRequests(ctx, k, c),
 	}
 	var down []notReadyServer
@@ -118,11 +118,11 @@ func (r *Reconciler) connectAndListNodes(ctx context.Context, c fleet.Cluster) (
 // recordVersions stores the versions that each node runs, and the cluster's Talos version once all nodes agree.
 func (r *Reconciler) recordVersions(ctx context.Context, c fleet.Cluster, servers []fleet.Server, byName map[string]kube.Node) error {
 	var errs []error
-	all := map[string]bool{}
+	talosVersions := map[string]bool{}
 	for _, s := range servers {
 		n := byName[s.Hostname()]
 		if r.hasStaleTalosVersion(ctx, s, n) {
-			all[s.TalosVersion] = true
+			talosVersions[s.TalosVersion] = true
 			continue
 		}
 		if n.TalosVersion != "" && (n.TalosVersion != s.TalosVersion || n.Version != s.KubernetesVersion) {
@@ -132,11 +132,11 @@ func (r *Reconciler) recordVersions(ctx context.Context, c fleet.Cluster, server
 
 	for _, n := range byName {
 		if n.TalosVersion != "" { // nodes may run another system
-			all[n.TalosVersion] = true
+			talosVersions[n.TalosVersion] = true
 		}
 	}
-	if len(all) == 1 {
-		for version := range all {
+	if len(talosVersions) == 1 {
+		for version := range talosVersions {
 			errs = append(errs, r.Operations.RecordTalosVersion(ctx, c.ID, version))
 		}
 	}
@@ -146,9 +146,9 @@ func (r *Reconciler) recordVersions(ctx context.Context, c fleet.Cluster, server
 // hasStaleTalosVersion reports whether a Node names an older Talos than our record, and Talos does not confirm it. Restoring an
 // etcd snapshot brings back old kubelet reports.
 func (r *Reconciler) hasStaleTalosVersion(ctx context.Context, s fleet.Server, n kube.Node) bool {
-	named, err := semver.ParseTolerant(n.TalosVersion)
-	recorded, unknown := semver.ParseTolerant(s.TalosVersion)
-	if err != nil || unknown != nil || named.GTE(recorded) {
+	reported, err := semver.ParseTolerant(n.TalosVersion)
+	recorded, recordedErr := semver.ParseTolerant(s.TalosVersion)
+	if err != nil || recordedErr != nil || reported.GTE(recorded) {
 		return false
 	}
 	if !n.Ready {
@@ -171,7 +171,7 @@ func (r *Reconciler) handleAPIDown(ctx context.Context, c fleet.Cluster, servers
 		switch {
 		case silent[s.ID] != nil:
 			down = append(down, notReadyServer{Server: s, reason: notReadyReason(s, kube.Node{}, silent[s.ID])})
-		case r.isDown(c.ID, componentAPI):
+		case r.isComponentDown(c.ID, componentAPI):
 			down = append(down, notReadyServer{Server: s, reason: "the Kubernetes API of " + c.Name + " does not answer"})
 		}
 	}

@@ -41,19 +41,19 @@ func (r *Reconciler) markNotReady(ctx context.Context, down []notReadyServer) er
 	ctx = context.WithoutCancel(ctx)
 	var errs []error
 	for i := range down {
-		l := &down[i]
-		if l.State != fleet.Unhealthy {
-			l.Power = fleet.PowerUnknown // the recorded state predates the failure
+		s := &down[i]
+		if s.State != fleet.Unhealthy {
+			s.Power = fleet.PowerUnknown // the recorded state predates the failure
 		}
 		var err error
-		l.justFailed, err = r.setState(ctx, l.Server, fleet.Unhealthy, l.stateReason())
-		l.State, l.StateReason = fleet.Unhealthy, l.stateReason()
+		s.justFailed, err = r.setState(ctx, s.Server, fleet.Unhealthy, s.stateReason())
+		s.State, s.StateReason = fleet.Unhealthy, s.stateReason()
 		errs = append(errs, err)
 	}
 	errs = append(errs, r.refreshPowerStates(ctx, down))
-	for _, l := range down {
-		if l.justFailed {
-			errs = append(errs, r.auditState(ctx, l.Server, fleet.Unhealthy, l.stateReason()))
+	for _, s := range down {
+		if s.justFailed {
+			errs = append(errs, r.auditState(ctx, s.Server, fleet.Unhealthy, s.stateReason()))
 		}
 	}
 	return errors.Join(errs...)
@@ -62,37 +62,37 @@ func (r *Reconciler) markNotReady(ctx context.Context, down []notReadyServer) er
 // refreshPowerStates queries the providers for the power state of each server that is due. After one failure, it skips that
 // account's other servers.
 func (r *Reconciler) refreshPowerStates(ctx context.Context, down []notReadyServer) error {
-	bounded, cancel := context.WithTimeout(ctx, powerQueriesTimeout)
+	queryCtx, cancel := context.WithTimeout(ctx, powerQueriesTimeout)
 	defer cancel()
 	var errs []error
 	failedAccounts, queries := map[string]bool{}, 0
 	for i := range down {
-		l := &down[i]
-		if l.Provider == fleet.Manual || !l.MissingAt.IsZero() || !r.isPowerQueryDue(*l) || failedAccounts[l.AccountID] {
+		s := &down[i]
+		if s.Provider == fleet.Manual || !s.MissingAt.IsZero() || !r.isPowerQueryDue(*s) || failedAccounts[s.AccountID] {
 			continue
 		}
 		if queries == maxPowerQueries { // spread the rest over time
-			r.schedulePowerQuery(l.ID, time.Duration(i)*powerQuerySpacing)
+			r.schedulePowerQuery(s.ID, time.Duration(i)*powerQuerySpacing)
 			continue
 		}
 		queries++
-		power, err := r.queryPower(bounded, l.Server)
+		power, err := r.queryPower(queryCtx, s.Server)
 		if err != nil && fleet.KindOf(err) != fleet.NotFound {
-			r.Log.Warn("power of an unhealthy server unknown", "server", l.ID, "error", err)
-			failedAccounts[l.AccountID] = true
+			r.Log.Warn("power of an unhealthy server unknown", "server", s.ID, "error", err)
+			failedAccounts[s.AccountID] = true
 			continue
 		}
 		delay := max(powerRequeryInterval, time.Duration(len(down))*powerQuerySpacing)
-		if l.justFailed {
+		if s.justFailed {
 			delay = firstPowerRequeryDelay
 		}
-		r.schedulePowerQuery(l.ID, delay)
-		if power == fleet.PowerUnknown || power == l.Power {
+		r.schedulePowerQuery(s.ID, delay)
+		if power == fleet.PowerUnknown || power == s.Power {
 			continue
 		}
-		l.Power = power
-		_, err = r.setState(ctx, l.Server, fleet.Unhealthy, l.stateReason())
-		errs = append(errs, err, r.recordPower(ctx, l.Server, power))
+		s.Power = power
+		_, err = r.setState(ctx, s.Server, fleet.Unhealthy, s.stateReason())
+		errs = append(errs, err, r.recordPower(ctx, s.Server, power))
 	}
 	return errors.Join(errs...)
 }
@@ -112,11 +112,11 @@ func (r *Reconciler) queryPower(ctx context.Context, s fleet.Server) (fleet.Powe
 
 // checkPowerBudget fails once half of an account's calls for power states are used. Users who switch a server need the rest.
 func (r *Reconciler) checkPowerBudget(ctx context.Context, driver provider.Driver, accountID string) error {
-	meter, counts := driver.(provider.CallGroupLister)
-	if !counts {
+	lister, ok := driver.(provider.CallGroupLister)
+	if !ok {
 		return nil
 	}
-	for _, g := range meter.CallGroups() {
+	for _, g := range lister.CallGroups() {
 		if !g.ReadsPower {
 			continue
 		}
@@ -139,13 +139,13 @@ func (r *Reconciler) recordPower(ctx context.Context, s fleet.Server, power flee
 }
 
 // isPowerQueryDue reports whether to query a server's power now. The first query is due as soon as its node fails.
-func (r *Reconciler) isPowerQueryDue(l notReadyServer) bool {
+func (r *Reconciler) isPowerQueryDue(s notReadyServer) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if l.justFailed {
-		delete(r.nextPowerQuery, l.ID)
+	if s.justFailed {
+		delete(r.nextPowerQuery, s.ID)
 	}
-	return !r.Now().Before(r.nextPowerQuery[l.ID])
+	return !r.Now().Before(r.nextPowerQuery[s.ID])
 }
 
 func (r *Reconciler) schedulePowerQuery(serverID string, after time.Duration) {

@@ -40,7 +40,7 @@ func (r *Reconciler) Notify(ctx context.Context) error {
 
 // syncNotices updates the stored notices and returns them, including recently resolved ones.
 func (r *Reconciler) syncNotices(ctx context.Context) ([]fleet.Notice, error) {
-	now, err := r.currentNotices(ctx)
+	current, err := r.currentNotices(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -48,17 +48,17 @@ func (r *Reconciler) syncNotices(ctx context.Context) ([]fleet.Notice, error) {
 	if err != nil {
 		return nil, err
 	}
-	is := func(all []fleet.Notice, about string) int {
-		return slices.IndexFunc(all, func(n fleet.Notice) bool { return n.Key == about })
+	indexByKey := func(all []fleet.Notice, key string) int {
+		return slices.IndexFunc(all, func(n fleet.Notice) bool { return n.Key == key })
 	}
-	var fresh []fleet.Notice
-	var over []string
-	for _, n := range now {
-		if i := is(known, n.Key); i >= 0 {
+	var updated []fleet.Notice
+	var resolved []string
+	for _, n := range current {
+		if i := indexByKey(known, n.Key); i >= 0 {
 			k := known[i]
 			n.Unconfirmed = n.Unconfirmed && (!k.Until.IsZero() || k.Unconfirmed && n.Since.Equal(k.Since))
 			if n.Unconfirmed && !k.Until.IsZero() {
-				fresh = append(fresh, n)
+				updated = append(updated, n)
 				continue
 			}
 			if n.Severity == k.Severity && (k.Until.IsZero() || r.Now().Sub(k.Until) < flapWindow) {
@@ -68,17 +68,17 @@ func (r *Reconciler) syncNotices(ctx context.Context) ([]fleet.Notice, error) {
 				continue
 			}
 		}
-		fresh = append(fresh, n)
+		updated = append(updated, n)
 	}
 	for _, k := range known {
-		if k.Until.IsZero() && is(now, k.Key) < 0 {
-			over = append(over, k.Key)
+		if k.Until.IsZero() && indexByKey(current, k.Key) < 0 {
+			resolved = append(resolved, k.Key)
 		}
 	}
-	if len(fresh)+len(over) == 0 {
+	if len(updated)+len(resolved) == 0 {
 		return known, nil
 	}
-	if err := r.Store.UpdateNotices(ctx, fresh, over); err != nil {
+	if err := r.Store.UpdateNotices(ctx, updated, resolved); err != nil {
 		return nil, err
 	}
 	return r.Store.Notices(ctx)
@@ -86,41 +86,41 @@ func (r *Reconciler) syncNotices(ctx context.Context) ([]fleet.Notice, error) {
 
 // sendNotices sends a notifier the changes that it has not received yet.
 func (r *Reconciler) sendNotices(ctx context.Context, n fleet.Notifier, notices []fleet.Notice) error {
-	told, err := r.Store.SentNotices(ctx, n.ID)
+	sent, err := r.Store.SentNotices(ctx, n.ID)
 	if err != nil {
 		return err
 	}
 	before := map[string]store.SentNotice{}
-	for _, t := range told {
+	for _, t := range sent {
 		before[t.Key] = t
 	}
 	now := r.Now()
 	quiet := n.IsQuietAt(now)
-	var begun, over []fleet.Notice
+	var raised, resolved []fleet.Notice
 	for _, notice := range notices {
-		was := before[notice.Key]
-		again := !was.ResolvedSentAt.IsZero() && now.Sub(was.SentAt) > renotifyInterval || notice.Severity > was.Severity
+		previous := before[notice.Key]
+		resend := !previous.ResolvedSentAt.IsZero() && now.Sub(previous.SentAt) > renotifyInterval || notice.Severity > previous.Severity
 		switch {
 		case notice.Unconfirmed && notice.Until.IsZero(), quiet && !notice.Urgent:
-		case notice.Until.IsZero() && (was.SentAt.IsZero() || again) && (notice.Urgent || !n.UrgentOnly):
-			begun = append(begun, notice)
-		case !notice.Until.IsZero() && now.Sub(notice.Until) >= flapWindow && !was.SentAt.IsZero() && was.ResolvedSentAt.IsZero():
-			over = append(over, notice)
+		case notice.Until.IsZero() && (previous.SentAt.IsZero() || resend) && (notice.Urgent || !n.UrgentOnly):
+			raised = append(raised, notice)
+		case !notice.Until.IsZero() && now.Sub(notice.Until) >= flapWindow && !previous.SentAt.IsZero() && previous.ResolvedSentAt.IsZero():
+			resolved = append(resolved, notice)
 		}
 	}
-	if len(begun)+len(over) == 0 {
+	if len(raised)+len(resolved) == 0 {
 		return nil
 	}
-	if begun, err = r.Store.ClaimNotices(ctx, n.ID, begun, false); err != nil {
+	if raised, err = r.Store.ClaimNotices(ctx, n.ID, raised, false); err != nil {
 		return err
 	}
-	if over, err = r.Store.ClaimNotices(ctx, n.ID, over, true); err != nil || len(begun)+len(over) == 0 {
+	if resolved, err = r.Store.ClaimNotices(ctx, n.ID, resolved, true); err != nil || len(raised)+len(resolved) == 0 {
 		return err
 	}
-	if err := r.Send(ctx, n, begun, over); err != nil {
+	if err := r.Send(ctx, n, raised, resolved); err != nil {
 		return errors.Join(err, r.Store.SetNotifierProblem(ctx, n.ID, err.Error()))
 	}
-	return errors.Join(r.Store.MarkNoticesSent(ctx, n.ID, begun, false), r.Store.MarkNoticesSent(ctx, n.ID, over, true), r.Store.SetNotifierProblem(ctx, n.ID, ""))
+	return errors.Join(r.Store.MarkNoticesSent(ctx, n.ID, raised, false), r.Store.MarkNoticesSent(ctx, n.ID, resolved, true), r.Store.SetNotifierProblem(ctx, n.ID, ""))
 }
 
 // currentNotices returns what needs a person now: operations that ask or have stopped, cluster faults, and accounts that cannot be read.
@@ -132,14 +132,14 @@ func (r *Reconciler) currentNotices(ctx context.Context) (all []fleet.Notice, er
 	if all, err = r.operationNotices(ctx, clusters); err != nil {
 		return nil, err
 	}
-	troubles, err := r.Store.Faults(ctx, "", time.Time{})
+	faults, err := r.Store.Faults(ctx, "", time.Time{})
 	if err != nil {
 		return nil, err
 	}
-	for _, t := range troubles {
+	for _, fault := range faults {
 		all = append(all, fleet.Notice{
-			Key: strings.Join([]string{"trouble", t.ClusterID, t.ServerID, t.Node, t.Check}, "/"), Subject: clusters[t.ClusterID], Node: t.Node, Text: t.String(),
-			Page: "/clusters/" + t.ClusterID + "/health", Urgent: t.Urgent, Severity: t.Severity(), Since: t.Since,
+			Key: strings.Join([]string{"trouble", fault.ClusterID, fault.ServerID, fault.Node, fault.Check}, "/"), Subject: clusters[fault.ClusterID], Node: fault.Node, Text: fault.String(),
+			Page: "/clusters/" + fault.ClusterID + "/health", Urgent: fault.Urgent, Severity: fault.Severity(), Since: fault.Since,
 		})
 	}
 	accounts, err := r.Store.Accounts(ctx)
@@ -153,7 +153,7 @@ func (r *Reconciler) currentNotices(ctx context.Context) (all []fleet.Notice, er
 }
 
 // operationNotices returns a notice for each operation that waits for a person.
-func (r *Reconciler) operationNotices(ctx context.Context, clusters map[string]string) (all []fleet.Notice, err error) {
+func (r *Reconciler) operationNotices(ctx context.Context, clusterNames map[string]string) (all []fleet.Notice, err error) {
 	stops, err := r.Operations.StopGroups(ctx, "")
 	if err != nil || len(stops) == 0 {
 		return nil, err
@@ -164,12 +164,12 @@ func (r *Reconciler) operationNotices(ctx context.Context, clusters map[string]s
 	}
 	for _, s := range stops {
 		// Operations that stopped for the same cause share the text of the first.
-		is := condition.OfOperation(s.Operations[0])
-		text := verb.ByKind(s.Operations[0].Kind).Noun + " " + strings.ToLower(is.Word) + ": " + is.Reason
+		cond := condition.OfOperation(s.Operations[0])
+		text := verb.ByKind(s.Operations[0].Kind).Noun + " " + strings.ToLower(cond.Word) + ": " + cond.Reason
 		for _, op := range s.Operations {
 			subject := servers[op.ServerID]
 			if subject == "" {
-				subject = clusters[op.ClusterID]
+				subject = clusterNames[op.ClusterID]
 			}
 			n := fleet.Notice{Key: "operation/" + op.ID + "/" + op.Step, Subject: subject, Text: text, Page: "/operations/" + op.ID, Since: op.UpdatedAt}
 			if op.FinishedAt.IsZero() {

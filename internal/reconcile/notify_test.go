@@ -29,19 +29,19 @@ type notifyLab struct {
 
 func newNotifyLab(t *testing.T, notifiers ...fleet.Notifier) *notifyLab {
 	t.Helper()
-	p := &notifyLab{lab: newLab(t), t: t}
+	l := &notifyLab{lab: newLab(t), t: t}
 	for _, n := range notifiers {
 		n.Kind, n.Address = fleet.Slack, "https://chat.example.com/x"
-		_, err := p.Store.CreateNotifier(t.Context(), n)
+		_, err := l.Store.CreateNotifier(t.Context(), n)
 		must(t, err)
 	}
 	var err error
-	p.cluster, err = p.Store.CreateCluster(t.Context(), fleet.Cluster{Name: "prod"})
+	l.cluster, err = l.Store.CreateCluster(t.Context(), fleet.Cluster{Name: "prod"})
 	must(t, err)
-	p.Send = func(_ context.Context, n fleet.Notifier, begun, over []fleet.Notice) error {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		if p.failDelivery {
+	l.Send = func(_ context.Context, n fleet.Notifier, begun, over []fleet.Notice) error {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if l.failDelivery {
 			return errors.New("nobody hears")
 		}
 		line := n.Name + ":"
@@ -54,10 +54,10 @@ func newNotifyLab(t *testing.T, notifiers ...fleet.Notifier) *notifyLab {
 		for _, n := range over {
 			line += " -" + n.Text
 		}
-		p.sent = append(p.sent, line)
+		l.sent = append(l.sent, line)
 		return nil
 	}
-	return p
+	return l
 }
 
 func (l *notifyLab) beginFault(check string, urgent bool) {
@@ -72,16 +72,16 @@ func (l *notifyLab) endFault(check string) {
 
 func (l *notifyLab) changeFault(check, reason string, urgent bool) {
 	l.t.Helper()
-	t := l.findFault(check)
-	t.Reason, t.Urgent = reason, urgent
-	must(l.t, l.Store.UpdateFaults(l.t.Context(), l.cluster.ID, nil, []fleet.Fault{t}, nil))
+	fault := l.findFault(check)
+	fault.Reason, fault.Urgent = reason, urgent
+	must(l.t, l.Store.UpdateFaults(l.t.Context(), l.cluster.ID, nil, []fleet.Fault{fault}, nil))
 }
 
 func (l *notifyLab) findFault(check string) fleet.Fault {
 	l.t.Helper()
 	all, err := l.Store.Faults(l.t.Context(), l.cluster.ID, time.Time{})
 	must(l.t, err)
-	i := slices.IndexFunc(all, func(t fleet.Fault) bool { return t.Check == check })
+	i := slices.IndexFunc(all, func(fault fleet.Fault) bool { return fault.Check == check })
 	if i < 0 {
 		l.t.Fatalf("there is no trouble %q", check)
 	}
@@ -113,7 +113,7 @@ func (l *notifyLab) wantMessages(reason string, d time.Duration, want ...string)
 	l.sent = nil
 }
 
-func TestPeopleAreToldOnceAndWhenItIsOver(t *testing.T) {
+func TestANoticeIsSentOnceAndAgainWhenResolved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newNotifyLab(t, fleet.Notifier{Name: "all"}, fleet.Notifier{Name: "asleep", QuietHours: []string{"daily 00:00-24:00"}})
 		p.wantMessages("nothing is wrong", time.Minute)
@@ -135,7 +135,7 @@ func TestPeopleAreToldOnceAndWhenItIsOver(t *testing.T) {
 	})
 }
 
-func TestWhatGetsWorseIsToldAgainOnce(t *testing.T) {
+func TestANoticeThatGetsWorseIsResentOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newNotifyLab(t, fleet.Notifier{Name: "all"})
 		p.beginFault("disk", false)
@@ -184,7 +184,7 @@ func TestALostQuorumIsWorseThanALostMember(t *testing.T) {
 	}
 }
 
-func TestEveryQuestionIsTold(t *testing.T) {
+func TestEveryQuestionIsNotified(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newNotifyLab(t, fleet.Notifier{Name: "all"})
 		op := fleet.Operation{ID: fleet.NewID(), Kind: "cluster.backup", Actor: "test", ClusterID: p.cluster.ID}
@@ -221,7 +221,7 @@ func TestANotifierThatGotANoticeGetsItsEnd(t *testing.T) {
 	})
 }
 
-// This lets the same fault of several nodes be summarized in one line.
+// A notice names its node, so that the same fault of several nodes can be summarized in one line.
 func TestAFaultOfANodeNamesIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newNotifyLab(t, fleet.Notifier{Name: "all"})
@@ -257,7 +257,7 @@ func TestAReturningNoticeGetsANewStartTime(t *testing.T) {
 	})
 }
 
-func TestWhatComesAgainIsNotToldMoreThanOnceAnHour(t *testing.T) {
+func TestARecurringNoticeIsSentAtMostOnceAnHour(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newNotifyLab(t, fleet.Notifier{Name: "all"})
 		p.beginFault("node", false)
@@ -270,7 +270,7 @@ func TestWhatComesAgainIsNotToldMoreThanOnceAnHour(t *testing.T) {
 	})
 }
 
-func TestAMessageThatIsNotTakenComesLater(t *testing.T) {
+func TestAnUndeliveredMessageIsRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newNotifyLab(t, fleet.Notifier{Name: "all"})
 		p.failDelivery = true
@@ -290,7 +290,7 @@ func TestAMessageThatIsNotTakenComesLater(t *testing.T) {
 	})
 }
 
-func TestSeveralManagersTellOnce(t *testing.T) {
+func TestSeveralManagersNotifyOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newNotifyLab(t, fleet.Notifier{Name: "all"})
 		for i := range 20 {
@@ -308,7 +308,7 @@ func TestSeveralManagersTellOnce(t *testing.T) {
 }
 
 // Providers fail briefly now and then. One failed listing notifies no one; two do.
-func TestAnAccountIsToldOfOnceItFailsAgain(t *testing.T) {
+func TestAnAccountIsReportedAfterItsSecondFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newNotifyLab(t, fleet.Notifier{Name: "all"})
 		a, err := p.Store.CreateAccount(t.Context(), fleet.Account{Name: "robot", Provider: fleet.HetznerRobot, User: login, Password: password})
@@ -335,7 +335,7 @@ func TestAnAccountIsToldOfOnceItFailsAgain(t *testing.T) {
 }
 
 // One failed listing in quiet hours hides neither the end of an earlier notice nor a later one.
-func TestAFailedListingHidesNoEnd(t *testing.T) {
+func TestAFailedListingHidesNoResolution(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newNotifyLab(t, fleet.Notifier{Name: "day", QuietHours: []string{"daily 22:00-07:00"}})
 		a, err := p.Store.CreateAccount(t.Context(), fleet.Account{Name: "robot", Provider: fleet.HetznerRobot, User: login, Password: password})

@@ -7,8 +7,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// RunPolicies starts the upgrades that are due under the clusters' policies.
-func (r *Reconciler) RunPolicies(ctx context.Context) error {
+// StartDueUpgrades starts the upgrades that are due under the clusters' policies.
+func (r *Reconciler) StartDueUpgrades(ctx context.Context) error {
 	clusters, err := r.Store.Clusters(ctx)
 	if err != nil {
 		return err

@@ -32,9 +32,9 @@ func (r *Reconciler) silentServers(ctx context.Context, k *kube.Cluster, servers
 		return nil
 	}
 
-	now := readHeartbeats(ctx, k)
+	current := readHeartbeats(ctx, k)
 	for _, s := range servers {
-		if was, known := before().byNode[s.Hostname()]; silent[s.ID] != nil && known && now.byNode[s.Hostname()].After(was) {
+		if previous, known := before().byNode[s.Hostname()]; silent[s.ID] != nil && known && current.byNode[s.Hostname()].After(previous) {
 			delete(silent, s.ID)
 			r.setAnswered(s.ID, false)
 		}
@@ -55,17 +55,17 @@ func (r *Reconciler) silentServersWithoutAPI(ctx context.Context, servers []flee
 }
 
 // probeAll probes servers concurrently. It returns the errors of the servers that used to answer, and the number that answer now.
-func (r *Reconciler) probeAll(ctx context.Context, servers []fleet.Server, since func() time.Time) (silent map[string]error, answered int) {
+func (r *Reconciler) probeAll(ctx context.Context, servers []fleet.Server, silentSince func() time.Time) (silent map[string]error, answered int) {
 	var mu sync.Mutex
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	silent = map[string]error{}
 	slots := make(chan struct{}, maxParallelProbes)
 	for _, s := range servers {
 		if s.Address() == "" {
 			continue
 		}
-		all.Go(func() {
-			answers, err := r.probe(ctx, s, slots, since)
+		wg.Go(func() {
+			answers, err := r.probe(ctx, s, slots, silentSince)
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
@@ -76,7 +76,7 @@ func (r *Reconciler) probeAll(ctx context.Context, servers []fleet.Server, since
 			}
 		})
 	}
-	all.Wait()
+	wg.Wait()
 	return silent, answered
 }
 
@@ -94,9 +94,9 @@ func readHeartbeats(ctx context.Context, k *kube.Cluster) heartbeats {
 	return heartbeats{time.Now(), all}
 }
 
-// probe tries a server's Talos API until it answers or has been silent for silenceTimeout. since returns when the silence began.
-// No answer and no error means unknown.
-func (r *Reconciler) probe(ctx context.Context, s fleet.Server, slots chan struct{}, since func() time.Time) (answers bool, _ error) {
+// probe tries a server's Talos API until it answers or has been silent for silenceTimeout. silentSince returns when the silence
+// began. It returns false and no error if the server has never answered or ctx has ended.
+func (r *Reconciler) probe(ctx context.Context, s fleet.Server, slots chan struct{}, silentSince func() time.Time) (answers bool, _ error) {
 	for {
 		slots <- struct{}{}
 		err := r.pingTalos(ctx, s)
@@ -108,7 +108,7 @@ func (r *Reconciler) probe(ctx context.Context, s fleet.Server, slots chan struc
 		if !r.hasAnsweredBefore(s) || ctx.Err() != nil {
 			return false, nil
 		}
-		if time.Since(since()) > silenceTimeout {
+		if time.Since(silentSince()) > silenceTimeout {
 			return false, err
 		}
 
@@ -124,16 +124,16 @@ func (r *Reconciler) probe(ctx context.Context, s fleet.Server, slots chan struc
 func (r *Reconciler) hasAnsweredBefore(s fleet.Server) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.answered[s.ID] || s.State == fleet.Unhealthy
+	return r.talosAnswered[s.ID] || s.State == fleet.Unhealthy
 }
 
 func (r *Reconciler) setAnswered(serverID string, answers bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.answered == nil {
-		r.answered = map[string]bool{}
+	if r.talosAnswered == nil {
+		r.talosAnswered = map[string]bool{}
 	}
-	r.answered[serverID] = answers
+	r.talosAnswered[serverID] = answers
 }
 
 // pingTalos returns an error unless a configured Talos answers at the server's address.

@@ -29,17 +29,17 @@ type Reconciler struct {
 	// Send delivers new and resolved notices to a notifier.
 	Send func(ctx context.Context, n fleet.Notifier, begun, over []fleet.Notice) error
 
-	mu                 sync.Mutex
-	comparisons        map[string]comparison   // by server
-	checkups           map[string]checkupState // by cluster
-	failedRounds       map[string]int          // consecutive failures, by cluster and component
-	answered           map[string]bool         // by server: its Talos API has answered
-	nextPowerQuery     map[string]time.Time    // by server, while its node is not Ready
-	lastUnadoptedProbe map[string]time.Time    // by server, while it is not installed
-	silentAssigned     int                     // newly assigned servers in a row that did not answer
-	silentAssignedAt   time.Time
+	mu                  sync.Mutex
+	comparisons         map[string]comparison   // by server
+	checkups            map[string]checkupState // by cluster
+	failedRounds        map[string]int          // consecutive failures, by cluster and component
+	talosAnswered       map[string]bool         // by server: its Talos API has answered
+	nextPowerQuery      map[string]time.Time    // by server, while its node is not Ready
+	lastUnadoptedProbe  map[string]time.Time    // by server, while it is not installed
+	silentAssignedCount int                     // newly assigned servers in a row that did not answer
+	silentAssignedAt    time.Time
 
-	takenOver sync.Map // by server: the state of its node when rules last took over from Talos
+	lastTakeoverState sync.Map // by server: the state of its node when rules last took over from Talos
 
 	wakeCheckup chan struct{} // nil while the loops do not run
 }
@@ -51,17 +51,17 @@ func (r *Reconciler) Run(ctx context.Context) {
 	r.wakeCheckup = wake
 	r.mu.Unlock()
 
-	var all sync.WaitGroup
-	all.Go(func() { r.runLoop(ctx, r.SyncInterval, nil, "sync", r.SyncDue) })
-	all.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "look for nodes that run already", r.FindUnadoptedNodes) })
-	all.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "compare machine configs", r.CompareConfigs) })
-	all.Go(func() { r.runLoop(ctx, r.CheckInterval, wake, "check clusters up", r.CheckClusters) })
-	all.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "keep clusters current", r.RunPolicies) })
-	all.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "back up clusters", r.StartDueBackups) })
-	all.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "tell people", r.Notify) })
-	all.Go(func() { r.runLoop(ctx, time.Hour, nil, "delete what is long over", r.Prune) })
+	var wg sync.WaitGroup
+	wg.Go(func() { r.runLoop(ctx, r.SyncInterval, nil, "sync", r.SyncDue) })
+	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "look for nodes that run already", r.FindUnadoptedNodes) })
+	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "compare machine configs", r.CompareConfigs) })
+	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, wake, "check clusters up", r.CheckClusters) })
+	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "keep clusters current", r.StartDueUpgrades) })
+	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "back up clusters", r.StartDueBackups) })
+	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "tell people", r.Notify) })
+	wg.Go(func() { r.runLoop(ctx, time.Hour, nil, "delete what is long over", r.Prune) })
 	r.runLoop(ctx, r.CheckInterval, nil, "look at nodes", r.ReconcileNodes)
-	all.Wait()
+	wg.Wait()
 }
 
 // runLoop calls f once per interval, or earlier when woken. It logs failures and continues.

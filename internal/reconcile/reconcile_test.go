@@ -31,7 +31,7 @@ func TestANewAccountsServersAreThereAtOnceAndStay(t *testing.T) {
 	})
 }
 
-func TestWhatIsWrongWithAnAccountIsShownUntilItIsNotAnyMore(t *testing.T) {
+func TestAnAccountsProblemIsShownUntilItIsResolved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
 		l.sim.AddDedicated(login, "db-1")
@@ -132,7 +132,7 @@ func TestAServerOfTwoAccountsIsRefused(t *testing.T) {
 }
 
 // One cluster goes through typical events: lost labels, an unhealthy node, an API that does not answer.
-func TestNodesAreLookedAfter(t *testing.T) {
+func TestNodesAreReconciled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
 		c := l.installCluster(t)
@@ -220,8 +220,8 @@ func (l *lab) checkDeletedNode(t *testing.T, remove func()) {
 	if s := l.server(t, "worker-1"); s.State != fleet.Unhealthy {
 		t.Errorf("without its node it is %s", s.State)
 	}
-	if said := l.eventTexts(t, "server.unhealthy"); said[0] != "worker-1 is unhealthy: its node worker-1 is gone" {
-		t.Errorf("the events say %q", said)
+	if texts := l.eventTexts(t, "server.unhealthy"); texts[0] != "worker-1 is unhealthy: its node worker-1 is gone" {
+		t.Errorf("the events say %q", texts)
 	}
 }
 

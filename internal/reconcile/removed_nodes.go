@@ -17,11 +17,11 @@ func (r *Reconciler) deleteRestoredNodes(ctx context.Context, c fleet.Cluster, k
 		if n.Ready || slices.ContainsFunc(servers, owns) {
 			continue
 		}
-		left, err := r.Operations.HasNodeLeft(ctx, c.ID, n)
+		removed, err := r.Operations.HasNodeLeft(ctx, c.ID, n)
 		if err != nil {
 			return err
 		}
-		if !left {
+		if !removed {
 			continue
 		}
 

@@ -25,8 +25,8 @@ func (r *Reconciler) SyncAll(ctx context.Context) error {
 
 func (r *Reconciler) syncAndJoinErrors(ctx context.Context, accounts []fleet.Account) error {
 	var errs []error
-	for _, one := range r.SyncAccounts(ctx, accounts) {
-		errs = append(errs, one.Err)
+	for _, outcome := range r.SyncAccounts(ctx, accounts) {
+		errs = append(errs, outcome.Err)
 	}
 	return errors.Join(errs...)
 }
@@ -72,15 +72,15 @@ func (r *Reconciler) SyncDue(ctx context.Context) error {
 	}))
 }
 
-// Sync lists one account and updates our records. Servers that it no longer lists are marked as missing, never removed. An
-// account that suddenly lists nothing changes nothing.
+// Sync lists one account and updates our records. Servers that it no longer lists are marked as missing, never removed. If an
+// account with known servers lists none, Sync changes nothing and returns an error.
 func (r *Reconciler) Sync(ctx context.Context, accountRef string) (store.SyncResult, error) {
 	a, err := r.Store.Account(ctx, accountRef)
 	if err != nil {
 		return store.SyncResult{}, err
 	}
-	one := r.SyncAccounts(ctx, []fleet.Account{a})[0]
-	return one.Result, one.Err
+	outcome := r.SyncAccounts(ctx, []fleet.Account{a})[0]
+	return outcome.Result, outcome.Err
 }
 
 // syncRound is the state shared by the syncs of several accounts.
@@ -90,18 +90,18 @@ type syncRound struct {
 	owners serverOwners // nil: not read yet
 }
 
-func (x *syncRound) sync(ctx context.Context, a fleet.Account) (done store.SyncResult, err error) {
+func (sr *syncRound) sync(ctx context.Context, a fleet.Account) (result store.SyncResult, err error) {
 	if a.Provider != fleet.Manual { // manual servers have no listing, so none is new or missing
 		var listing provider.Listing
-		if listing, err = x.r.listAccount(ctx, a); err == nil {
-			done, err = x.storeListing(ctx, a, listing)
+		if listing, err = sr.r.listAccount(ctx, a); err == nil {
+			result, err = sr.storeListing(ctx, a, listing)
 		}
 	}
 	problem := ""
 	if err != nil {
 		problem = err.Error()
 	}
-	return done, errors.Join(err, x.r.Store.RecordAccountCheck(ctx, a.ID, x.r.Now(), problem))
+	return result, errors.Join(err, sr.r.Store.RecordAccountCheck(ctx, a.ID, sr.r.Now(), problem))
 }
 
 func (r *Reconciler) listAccount(ctx context.Context, a fleet.Account) (provider.Listing, error) {
@@ -120,32 +120,32 @@ func (r *Reconciler) listAccount(ctx context.Context, a fleet.Account) (provider
 }
 
 // storeListing writes an account's listing. It handles one account at a time, so that no server ends up in two.
-func (x *syncRound) storeListing(ctx context.Context, a fleet.Account, listing provider.Listing) (done store.SyncResult, err error) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	r := x.r
-	if x.owners == nil {
-		if x.owners, err = r.loadServerOwners(ctx); err != nil {
-			return done, err
+func (sr *syncRound) storeListing(ctx context.Context, a fleet.Account, listing provider.Listing) (result store.SyncResult, err error) {
+	sr.mu.Lock()
+	defer sr.mu.Unlock()
+	r := sr.r
+	if sr.owners == nil {
+		if sr.owners, err = r.loadServerOwners(ctx); err != nil {
+			return result, err
 		}
 	}
-	if err := r.checkNoSharedServers(ctx, a, listing, x.owners); err != nil {
+	if err := r.checkNoSharedServers(ctx, a, listing, sr.owners); err != nil {
 		return store.SyncResult{}, err
 	}
 	if err := r.fillUnreadVSwitches(ctx, a.ID, &listing); err != nil {
 		return store.SyncResult{}, err
 	}
 
-	done, err = r.Store.SyncServers(ctx, a.ID, serversFromListing(a, listing), listing.VSwitches, r.Now())
+	result, err = r.Store.SyncServers(ctx, a.ID, serversFromListing(a, listing), listing.VSwitches, r.Now())
 	if err != nil {
-		return done, err
+		return result, err
 	}
-	x.owners.update(a, listing, done)
-	if done.Empty {
+	sr.owners.update(a, listing, result)
+	if result.Empty {
 		err = fleet.Errorf(fleet.Refused, "account %s lists no servers, though some are known: nothing was changed", a.Name).
 			WithHint("if they were really all given back, remove them one by one; else look at the account's rights, and sync again")
 	}
-	return done, err
+	return result, err
 }
 
 // serverKey identifies a server at its provider.
@@ -159,28 +159,28 @@ type serverOwners map[serverKey]string
 
 func (r *Reconciler) loadServerOwners(ctx context.Context) (serverOwners, error) {
 	all, err := r.Store.Servers(ctx, store.ServerFilter{WithoutFacts: true})
-	known := make(serverOwners, len(all))
+	owners := make(serverOwners, len(all))
 	for _, s := range all {
-		known[serverKey{s.Provider, s.ProviderID}] = s.AccountID
+		owners[serverKey{s.Provider, s.ProviderID}] = s.AccountID
 	}
-	return known, err
+	return owners, err
 }
 
 // update applies a sync's result, for the accounts that are synced next.
-func (known serverOwners) update(a fleet.Account, l provider.Listing, done store.SyncResult) {
-	for _, s := range done.Missing {
-		delete(known, serverKey{s.Provider, s.ProviderID})
+func (o serverOwners) update(a fleet.Account, l provider.Listing, result store.SyncResult) {
+	for _, s := range result.Missing {
+		delete(o, serverKey{s.Provider, s.ProviderID})
 	}
 	for _, s := range l.Servers {
-		known[serverKey{a.Provider, s.ProviderID}] = a.ID
+		o[serverKey{a.Provider, s.ProviderID}] = a.ID
 	}
 }
 
 // checkNoSharedServers rejects a listing with another account's servers, as with two tokens for one project. Each machine would
 // get two records, and two operations could work on it at once.
-func (r *Reconciler) checkNoSharedServers(ctx context.Context, a fleet.Account, l provider.Listing, known serverOwners) error {
+func (r *Reconciler) checkNoSharedServers(ctx context.Context, a fleet.Account, l provider.Listing, owners serverOwners) error {
 	for _, s := range l.Servers {
-		if accountID, ok := known[serverKey{a.Provider, s.ProviderID}]; ok && accountID != a.ID {
+		if accountID, ok := owners[serverKey{a.Provider, s.ProviderID}]; ok && accountID != a.ID {
 			owner, err := r.Store.Account(ctx, accountID)
 			if err != nil {
 				return err

@@ -34,7 +34,7 @@ func (r *Reconciler) FindUnadoptedNodes(ctx context.Context) error {
 			return err
 		}
 		for _, s := range servers {
-			if r.claimUnadoptedProbe(s.ID) {
+			if r.claimUnadoptedProbeIfDue(s.ID) {
 				due = append(due, s)
 			}
 		}
@@ -42,24 +42,24 @@ func (r *Reconciler) FindUnadoptedNodes(ctx context.Context) error {
 
 	errs := make([]error, len(due))
 	slots := make(chan struct{}, maxParallelProbes)
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, s := range due {
-		all.Go(func() {
+		wg.Go(func() {
 			slots <- struct{}{}
 			defer func() { <-slots }()
 			_, errs[i] = r.Operations.DetectUnadoptedNode(ctx, s)
 		})
 	}
-	all.Wait()
+	wg.Wait()
 	return errors.Join(errs...)
 }
 
-// claimUnadoptedProbe reports whether a server is due for a probe and, if so, records that it is probed now.
-func (r *Reconciler) claimUnadoptedProbe(serverID string) bool {
+// claimUnadoptedProbeIfDue reports whether a server is due for a probe and, if so, records that it is probed now.
+func (r *Reconciler) claimUnadoptedProbeIfDue(serverID string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := r.Now()
-	if at, asked := r.lastUnadoptedProbe[serverID]; asked && now.Sub(at) < unadoptedProbeInterval && !at.After(now) {
+	if at, probed := r.lastUnadoptedProbe[serverID]; probed && now.Sub(at) < unadoptedProbeInterval && !at.After(now) {
 		return false
 	}
 	if r.lastUnadoptedProbe == nil {
@@ -69,28 +69,28 @@ func (r *Reconciler) claimUnadoptedProbe(serverID string) bool {
 	return true
 }
 
-// ProbeAssigned probes a server that was just assigned and returns its updated record. After several silent servers in a row, it
+// ProbeNewlyAssigned probes a server that was just assigned and returns its updated record. After several silent servers in a row, it
 // leaves the probe to the next round.
-func (r *Reconciler) ProbeAssigned(ctx context.Context, s fleet.Server) fleet.Server {
+func (r *Reconciler) ProbeNewlyAssigned(ctx context.Context, s fleet.Server) fleet.Server {
 	r.mu.Lock()
-	skip := r.silentAssigned >= maxSilentAssigned && r.Now().Sub(r.silentAssignedAt) < time.Minute
+	skip := r.silentAssignedCount >= maxSilentAssigned && r.Now().Sub(r.silentAssignedAt) < time.Minute
 	delete(r.lastUnadoptedProbe, s.ID)
 	r.mu.Unlock()
-	if skip || !r.claimUnadoptedProbe(s.ID) {
+	if skip || !r.claimUnadoptedProbeIfDue(s.ID) {
 		return s
 	}
-	heard, err := r.Operations.DetectUnadoptedNode(ctx, s)
+	answered, err := r.Operations.DetectUnadoptedNode(ctx, s)
 	if err != nil {
 		r.Log.Warn("not known whether a server runs as a node already", "server", s.ID, "error", err)
 		return s
 	}
 	r.mu.Lock()
-	if r.silentAssigned, r.silentAssignedAt = r.silentAssigned+1, r.Now(); heard {
-		r.silentAssigned = 0
+	if r.silentAssignedCount, r.silentAssignedAt = r.silentAssignedCount+1, r.Now(); answered {
+		r.silentAssignedCount = 0
 	}
 	r.mu.Unlock()
-	if now, err := r.Store.Server(ctx, s.ID); err == nil {
-		return now
+	if updated, err := r.Store.Server(ctx, s.ID); err == nil {
+		return updated
 	}
 	return s
 }
