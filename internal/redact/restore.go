@@ -21,39 +21,39 @@ func Restore(edited, shown, config []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	before, err := parseDocuments(shown)
+	shownDocs, err := parseDocuments(shown)
 	if err != nil {
 		return nil, err
 	}
-	whole, err := parseDocuments(config)
-	if err != nil || len(whole) != len(before) {
+	originals, err := parseDocuments(config)
+	if err != nil || len(originals) != len(shownDocs) {
 		return nil, fleet.Errorf(fleet.Internal, "a config and what is shown of it have other documents")
 	}
 
 	var out bytes.Buffer
-	to := yaml.NewEncoder(&out)
+	enc := yaml.NewEncoder(&out)
 	for _, d := range docs {
-		for i, b := range before {
+		for i, b := range shownDocs {
 			if sameDocumentID(d, b) {
-				d = restoreNode(d, b, whole[i])
+				d = restoreNode(d, b, originals[i])
 				break
 			}
 		}
 		if path := findPlaceholder(d, ""); path != "" {
 			return nil, withPlaceholderHint(fleet.Errorf(fleet.Invalid, "%s: a secret was taken out here, and the text around it has changed", path))
 		}
-		if err := to.Encode(d); err != nil {
+		if err := enc.Encode(d); err != nil {
 			return nil, err
 		}
 	}
-	err = to.Close()
+	err = enc.Close()
 	return out.Bytes(), err
 }
 
 func parseDocuments(text []byte) (all []*yaml.Node, err error) {
-	for from := yaml.NewDecoder(bytes.NewReader(text)); ; {
+	for dec := yaml.NewDecoder(bytes.NewReader(text)); ; {
 		var d yaml.Node
-		if err := from.Decode(&d); errors.Is(err, io.EOF) {
+		if err := dec.Decode(&d); errors.Is(err, io.EOF) {
 			return all, nil
 		} else if err != nil {
 			return nil, fleet.Errorf(fleet.Invalid, "%w", err).WithHint("correct the YAML")
@@ -103,16 +103,16 @@ func restoreNode(edited, shown, original *yaml.Node) *yaml.Node {
 
 // findOriginalIndex returns the index in list of the element that e came from, or -1. It matches by content, then by name, then
 // by position.
-func findOriginalIndex(e *yaml.Node, at int, list *yaml.Node) int {
-	for _, like := range []func(*yaml.Node) any{decodeNode, func(n *yaml.Node) any { return decodeNode(mapValue(n, "name")) }} {
+func findOriginalIndex(e *yaml.Node, index int, list *yaml.Node) int {
+	for _, keyOf := range []func(*yaml.Node) any{decodeNode, func(n *yaml.Node) any { return decodeNode(mapValue(n, "name")) }} {
 		for j, o := range list.Content {
-			if what := like(e); what != nil && reflect.DeepEqual(what, like(o)) {
+			if key := keyOf(e); key != nil && reflect.DeepEqual(key, keyOf(o)) {
 				return j
 			}
 		}
 	}
-	if at < len(list.Content) {
-		return at
+	if index < len(list.Content) {
+		return index
 	}
 	return -1
 }
@@ -142,11 +142,11 @@ func findPlaceholder(n *yaml.Node, path string) string {
 		return cmp.Or(path, "the config")
 	}
 	for i, c := range n.Content {
-		below := path
+		childPath := path
 		if n.Kind == yaml.MappingNode {
-			below = strings.TrimPrefix(path+"."+n.Content[i-i%2].Value, ".")
+			childPath = strings.TrimPrefix(path+"."+n.Content[i-i%2].Value, ".")
 		}
-		if found := findPlaceholder(c, below); found != "" {
+		if found := findPlaceholder(c, childPath); found != "" {
 			return found
 		}
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // Editing a redacted config preserves its secrets, even if the surrounding text moves.
-func TestAChangedConfigHasItsSecretsAgain(t *testing.T) {
+func TestRestorePutsSecretsBackIntoAnEditedConfig(t *testing.T) {
 	t.Parallel()
 	const shown = "machine:\n  token: '[secret]'\n  files: [{path: /a, content: '[secret]'}, {path: /b, content: b}]\n---\nkind: RegistryAuthConfig\nname: r\npassword: [secret]\n"
 	whole := strings.NewReplacer("token: '[secret]'", "token: abc.def", "content: '[secret]'", "content: top", "[secret]", "letmein").Replace(shown)

@@ -25,7 +25,9 @@ type SecretSet struct {
 }
 
 // NewSecretSet returns an empty set that treats the values of the given variables as secrets.
-func NewSecretSet(names *SecretVariables) *SecretSet { return &SecretSet{knownVariables: names} }
+func NewSecretSet(secretVars *SecretVariables) *SecretSet {
+	return &SecretSet{knownVariables: secretVars}
+}
 
 // addYAML adds the secrets in text, and reports whether it could be parsed.
 func (s *SecretSet) addYAML(text []byte) bool {
@@ -121,15 +123,15 @@ func (s *SecretSet) addMaskedPatch(text string) {
 
 // addJSONPatch adds the secrets in the values of an RFC 6902 patch, each at its path. It reports whether text is such a patch.
 func (s *SecretSet) addJSONPatch(text string) bool {
-	var all []struct {
+	var ops []struct {
 		Path  string `yaml:"path"`
 		Value any    `yaml:"value"`
 	}
-	if yaml.Unmarshal([]byte(text), &all) != nil {
+	if yaml.Unmarshal([]byte(text), &ops) != nil {
 		return false
 	}
 
-	for _, o := range all {
+	for _, o := range ops {
 		if o.Value == nil {
 			continue
 		}
@@ -143,8 +145,8 @@ func (s *SecretSet) addJSONPatch(text string) bool {
 				value = map[string]any{field: value}
 			}
 		}
-		if placed, err := yaml.Marshal(value); err == nil {
-			s.addYAML(placed)
+		if nested, err := yaml.Marshal(value); err == nil {
+			s.addYAML(nested)
 		}
 	}
 
@@ -161,23 +163,23 @@ func (s *SecretSet) Redactor() *diff.Redactor {
 // SecretVariables is the set of variables that some patch uses in a secret field. Their values are secrets, whatever their
 // names. The set is computed on first use.
 type SecretVariables struct {
-	find func() map[string]bool
+	names func() map[string]bool
 }
 
 // Has reports whether a variable's value is a secret. s may be nil.
-func (s *SecretVariables) Has(name string) bool { return s != nil && s.find()[name] }
+func (s *SecretVariables) Has(name string) bool { return s != nil && s.names()[name] }
 
 // FindSecretVariables returns a set that lazily scans the patches of layers.
 func FindSecretVariables(layers func() []fleet.Contents) *SecretVariables {
-	return &SecretVariables{find: sync.OnceValue(func() map[string]bool {
-		var k SecretSet
+	return &SecretVariables{names: sync.OnceValue(func() map[string]bool {
+		var secrets SecretSet
 		for _, l := range layers() {
 			for _, p := range l.Patches {
 				if strings.Contains(p.Text, "${") {
-					k.AddPatch(p.Text)
+					secrets.AddPatch(p.Text)
 				}
 			}
 		}
-		return k.secretVariables
+		return secrets.secretVariables
 	})}
 }

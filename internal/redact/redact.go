@@ -9,47 +9,47 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/diff"
 )
 
-// RedactContents redacts layer contents in place, preserving lines and comments. It removes the secrets in the set, in the
-// contents themselves, and known to others. It reports for each whether anything was removed.
-func (s *SecretSet) RedactContents(others func() *diff.Redactor, all ...*fleet.Contents) []bool {
-	for _, c := range all {
+// RedactContents redacts layer contents in place, preserving lines and comments. It removes the secrets in the set and in the
+// contents themselves, then applies extraRedactor. It reports for each of the contents whether anything was removed.
+func (s *SecretSet) RedactContents(extraRedactor func() *diff.Redactor, contents ...*fleet.Contents) []bool {
+	for _, c := range contents {
 		s.AddContents(*c)
 	}
-	own, hid := s.Redactor(), make([]bool, len(all))
-	for i, c := range all {
-		shown := c.Clone()
-		for j := range shown.Patches {
-			p := &shown.Patches[j]
-			p.Text = Text(others(), Text(own, p.Text))
-			hid[i] = hid[i] || p.Text != c.Patches[j].Text
+	own, changed := s.Redactor(), make([]bool, len(contents))
+	for i, c := range contents {
+		redacted := c.Clone()
+		for j := range redacted.Patches {
+			p := &redacted.Patches[j]
+			p.Text = Text(extraRedactor(), Text(own, p.Text))
+			changed[i] = changed[i] || p.Text != c.Patches[j].Text
 		}
-		for name, value := range shown.Variables {
-			if shown.Variables[name] = others().String(own.String(value)); s.isSecretVariable(name) {
-				shown.Variables[name] = diff.Secret
+		for name, value := range redacted.Variables {
+			if redacted.Variables[name] = extraRedactor().String(own.String(value)); s.isSecretVariable(name) {
+				redacted.Variables[name] = diff.Secret
 			}
-			hid[i] = hid[i] || shown.Variables[name] != value
+			changed[i] = changed[i] || redacted.Variables[name] != value
 		}
-		*c = shown
+		*c = redacted
 	}
-	return hid
+	return changed
 }
 
 // Text redacts text and preserves its line numbers.
 func Text(r *diff.Redactor, text string) string {
-	lines, ended := strings.CutSuffix(text, "\n")
-	shown := strings.Join(r.Lines(strings.Split(lines, "\n")), "\n")
-	if ended {
-		shown += "\n"
+	lines, hasNewline := strings.CutSuffix(text, "\n")
+	redacted := strings.Join(r.Lines(strings.Split(lines, "\n")), "\n")
+	if hasNewline {
+		redacted += "\n"
 	}
-	return shown
+	return redacted
 }
 
 // Config redacts shown, a partly redacted form of config, and preserves its line numbers. Besides the secrets that Talos knows,
 // it removes secrets in environments, files, manifests and headers.
 func Config(config, shown []byte) []byte {
-	var k SecretSet
-	k.addYAML(config)
-	return []byte(Text(k.Redactor(), string(shown)))
+	var secrets SecretSet
+	secrets.addYAML(config)
+	return []byte(Text(secrets.Redactor(), string(shown)))
 }
 
 // Diff redacts d in place. It catches secrets that neither config marks as such, for example a cluster secret that a user pasted
