@@ -78,7 +78,7 @@ func sectionName(s string) (name [8]byte) {
 	return name
 }
 
-func alignUp(n, to int) uint32 { return uint32((n + to - 1) / to * to) }
+func alignUp(n, alignment int) uint32 { return uint32((n + alignment - 1) / alignment * alignment) }
 
 // padTo appends zeros until b has the given length.
 func padTo(b *bytes.Buffer, length int) { b.Write(make([]byte, length-b.Len())) }

@@ -36,8 +36,8 @@ func BenchmarkFacts(b *testing.B) {
 	defer cancel()
 	for b.Loop() {
 		before, stop := heapInUse(), make(chan struct{})
-		var most atomic.Int64
-		go watchHeap(&most, stop)
+		var peak atomic.Int64
+		go watchHeap(&peak, stop)
 		group, ctx := errgroup.WithContext(ctx)
 		start := time.Now()
 		for _, port := range addresses {
@@ -52,7 +52,7 @@ func BenchmarkFacts(b *testing.B) {
 		close(stop)
 		b.ReportMetric(took.Seconds(), "s/100_rescue_systems")
 		b.ReportMetric(10, "s_goal")
-		b.ReportMetric(float64(max(0, most.Load()-before))/1e6, "MB_peak")
+		b.ReportMetric(float64(max(0, peak.Load()-before))/1e6, "MB_peak")
 	}
 }
 
@@ -77,7 +77,7 @@ func heapInUse() int64 {
 }
 
 // watchHeap records the peak heap usage.
-func watchHeap(most *atomic.Int64, stop chan struct{}) {
+func watchHeap(peak *atomic.Int64, stop chan struct{}) {
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
 	for {
@@ -87,7 +87,7 @@ func watchHeap(most *atomic.Int64, stop chan struct{}) {
 		case <-tick.C:
 			var m runtime.MemStats
 			runtime.ReadMemStats(&m)
-			most.Store(max(most.Load(), int64(m.HeapAlloc)))
+			peak.Store(max(peak.Load(), int64(m.HeapAlloc)))
 		}
 	}
 }

@@ -21,12 +21,12 @@ func PlanBootOrder(u fleet.UEFI, chosen fleet.Disk, networkFirst bool) []string 
 	var network, ours, rest []string
 	for _, number := range u.Order {
 		e, ok := u.Entry(number)
-		on := slices.ContainsFunc(chosen.Partitions, func(p fleet.Partition) bool { return p.UUID == e.PartUUID && e.PartUUID != "" })
+		onChosenDisk := slices.ContainsFunc(chosen.Partitions, func(p fleet.Partition) bool { return p.UUID == e.PartUUID && e.PartUUID != "" })
 		switch {
 		case !ok:
 		case e.Network && networkFirst:
 			network = append(network, number)
-		case on:
+		case onChosenDisk:
 			ours = append(ours, number)
 		case e.PartUUID == "":
 			rest = append(rest, number)
@@ -75,24 +75,24 @@ func nonEmptyLines(text string) func(func(string) bool) {
 }
 
 // HideBootConflict hides another system's boot loaders or Talos partition in place, which can be undone by hand. It locates the
-// partition in f. It returns what it did, or "" if nothing was left to do.
-func (s *Session) HideBootConflict(ctx context.Context, f fleet.Facts, r verdict.BootConflict) (string, error) {
-	for _, d := range f.Disks {
+// partition in facts. It returns what it did, or "" if nothing was left to do.
+func (s *Session) HideBootConflict(ctx context.Context, facts fleet.Facts, conflict verdict.BootConflict) (string, error) {
+	for _, d := range facts.Disks {
 		for _, p := range d.Partitions {
 			switch {
-			case p.UUID != r.PartitionUUID || p.UUID == "" || d.ID() != r.Disk:
+			case p.UUID != conflict.PartitionUUID || p.UUID == "" || d.ID() != conflict.Disk:
 				continue
-			case r.Label == "":
+			case conflict.Label == "":
 				out, err := s.runScript(ctx, "disarm-loaders.sh", "/dev/"+p.Name)
 				if err != nil {
-					return "", fmt.Errorf("%s: %w", r.Text, err)
+					return "", fmt.Errorf("%s: %w", conflict.Text, err)
 				}
 				return strings.TrimSpace(out), nil
-			case p.Label != r.Label:
+			case p.Label != conflict.Label:
 				return "", nil // already hidden
 			}
 			if _, err := s.runScript(ctx, "disarm-talos.sh", "/dev/"+d.Name, fmt.Sprint(p.Number), hiddenLabel(p.Label)); err != nil {
-				return "", fmt.Errorf("%s: %w", r.Text, err)
+				return "", fmt.Errorf("%s: %w", conflict.Text, err)
 			}
 			return "renamed to " + hiddenLabel(p.Label), nil
 		}

@@ -113,7 +113,7 @@ func TestAPlainImageGetsItsArgumentWhateverBootsIt(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				if is.Where != "grub.cfg and an addon beside Talos-v1.14.1.efi" || is.Codeless {
+				if is.Location != "grub.cfg and an addon beside Talos-v1.14.1.efi" || is.HasCodelessArg {
 					t.Errorf("it is in %+v", is)
 				}
 				boot, err := world.ReadBoot(r.m.Disks[0])
@@ -142,14 +142,14 @@ func TestAnArgumentThatIsSealedIntoTheImageIsNotOverridden(t *testing.T) {
 		{why: "just ours", sealed: configArgument, may: bare},
 	} {
 		img := img
-		img.Firmware, img.CodelessPrefix = cmp.Or(try.firmware, img.Firmware), try.may
+		img.Firmware, img.CodelessArgPrefix = cmp.Or(try.firmware, img.Firmware), try.may
 		spec := world.ImageSpec{Version: "v1.14.1", Arch: "amd64", Platform: "metal", Schematic: "s", KernelArgs: []string{try.sealed}}
 		if err := world.InstallImage(r.m.Disks[0], spec); err != nil {
 			t.Fatal(err)
 		}
 		is, err := s.AddKernelArgument(t.Context(), img, configArgument)
-		if is.Codeless != try.codeless {
-			t.Errorf("%s: codeless is %v", try.why, is.Codeless)
+		if is.HasCodelessArg != try.codeless {
+			t.Errorf("%s: codeless is %v", try.why, is.HasCodelessArg)
 		}
 		if try.want == "" && err != nil || try.want != "" && (fleet.KindOf(err) != fleet.Refused || !strings.Contains(err.Error(), try.want)) {
 			t.Errorf("%s: %+v, %v", try.why, is, err)

@@ -9,11 +9,11 @@ import (
 )
 
 // A job that is cancelled before the wipe wipes nothing, even if it starts later. A new attempt does wipe.
-func TestWhatIsCalledOffWipesNothing(t *testing.T) {
+func TestACancelledWriteWipesNothing(t *testing.T) {
 	r := newRig(t, rescuehost.Options{}, nil)
 	s := r.open(t)
 	w := rescue.WriteRequest{Token: "op1", Disk: r.disk(t, s, "A"), URL: image}
-	k := rescue.Kernel{Token: "op2", Disk: w.Disk, URL: assets + "kernel-amd64", Initramfs: assets + "initramfs-amd64.xz", CommandLine: "quiet"}
+	k := rescue.Kernel{Token: "op2", Disk: w.Disk, URL: assets + "kernel-amd64", InitramfsURL: assets + "initramfs-amd64.xz", CommandLine: "quiet"}
 	for _, token := range []string{w.Token, k.Token} {
 		if untouched, err := s.CancelWrite(t.Context(), token); err != nil || !untouched {
 			t.Fatalf("untouched is %v, %v", untouched, err)

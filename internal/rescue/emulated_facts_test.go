@@ -24,7 +24,7 @@ func bootEmulatedRescue(t *testing.T, o emulated.Options) (*emulated.Machine, *r
 	if err := m.BootRescue(ctx, key.PublicKey()); err != nil {
 		t.Fatal(err)
 	}
-	s, err := rescue.Open(ctx, rescue.Options{Server: "node-1", Address: address, Key: key, Pins: m.Fingerprints(), Dial: m.Dial})
+	s, err := rescue.Open(ctx, rescue.Options{Server: "node-1", Address: address, Key: key, HostKeyPins: m.Fingerprints(), Dial: m.Dial})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -218,10 +218,10 @@ func disarm(t *testing.T, s *rescue.Session, f fleet.Facts) []verdict.BootConfli
 }
 
 // checkConflictsHidden checks that nothing on another disk boots before Talos on the chosen disk, and that every change is reversible.
-func checkConflictsHidden(t *testing.T, m *emulated.Machine, s *rescue.Session, after fleet.Facts, rivals []verdict.BootConflict) {
+func checkConflictsHidden(t *testing.T, m *emulated.Machine, s *rescue.Session, after fleet.Facts, conflicts []verdict.BootConflict) {
 	t.Helper()
 	chosen := diskBySerial(t, after, "MIRROR-A")
-	for _, r := range rivals {
+	for _, r := range conflicts {
 		if done, err := s.HideBootConflict(t.Context(), after, r); done != "" || err != nil {
 			t.Errorf("%s is disarmed once more: %s, %v", r.Text, done, err)
 		}

@@ -82,11 +82,11 @@ func TestAnImageIsWrittenOverALiveMirrorOfARealMachine(t *testing.T) {
 // openAndCheckAuth opens a session. It first checks that a wrong pin fails, and so does a key that the rescue system was not armed with.
 func openAndCheckAuth(t *testing.T, ctx context.Context, m *emulated.Machine, key ssh.Signer) *rescue.Session {
 	t.Helper()
-	o := rescue.Options{Server: "node-1", Address: address, Key: key, Dial: m.Dial, Pins: []string{ssh.FingerprintSHA256(newSigner(t).PublicKey())}}
+	o := rescue.Options{Server: "node-1", Address: address, Key: key, Dial: m.Dial, HostKeyPins: []string{ssh.FingerprintSHA256(newSigner(t).PublicKey())}}
 	if _, err := rescue.Open(ctx, o); !errors.Is(err, rescue.ErrHostKey) || fleet.KindOf(err) != fleet.Refused {
 		t.Errorf("a machine with another host key than the pinned one: %v", err)
 	}
-	o.Pins, o.Key = m.Fingerprints(), newSigner(t)
+	o.HostKeyPins, o.Key = m.Fingerprints(), newSigner(t)
 	if _, err := rescue.Open(ctx, o); fleet.KindOf(err) != fleet.Unauthorized {
 		t.Errorf("a rescue system armed with somebody else's key: %v", err)
 	}

@@ -20,8 +20,8 @@ func (st *storageInfo) arrays() []fleet.Array {
 	var all []fleet.Array
 	var visit func(b blockDevice)
 	visit = func(b blockDevice) {
-		for sign := range strings.SplitSeq(st.fsType(b), "+") {
-			if kind := arrayKinds[sign]; kind != "" {
+		for signature := range strings.SplitSeq(st.fsType(b), "+") {
+			if kind := arrayKinds[signature]; kind != "" {
 				all = st.addArrayMember(all, b, kind)
 			}
 		}
@@ -87,16 +87,16 @@ func (st *storageInfo) addArrayMember(all []fleet.Array, b blockDevice, kind str
 // underlyingDevices returns the partitions and disks that a device is, or is built on.
 func (st *storageInfo) underlyingDevices(name string) []string {
 	var out []string
-	var visit func(b blockDevice, at string)
-	visit = func(b blockDevice, at string) {
-		if b.Type == "disk" || b.Type == "part" || at == "" {
-			at = b.Name
+	var visit func(b blockDevice, base string)
+	visit = func(b blockDevice, base string) {
+		if b.Type == "disk" || b.Type == "part" || base == "" {
+			base = b.Name
 		}
-		if b.Name == name && !slices.Contains(out, at) {
-			out = append(out, at)
+		if b.Name == name && !slices.Contains(out, base) {
+			out = append(out, base)
 		}
 		for _, c := range b.Children {
-			visit(c, at)
+			visit(c, base)
 		}
 	}
 	for _, b := range st.tree {

@@ -60,7 +60,7 @@ func parseStorage(f *fleet.Facts, sections map[string]string) error {
 		tree: list.Blockdevices, blkid: parseBlkid(sections["blkid"]), wipefs: parseWipefs(sections["wipefs"]), sysfs: firstValues(parseDeviceBlocks(sections["sysfs"], "disk")),
 		talos: firstValues(parseDeviceBlocks(sections["talos"], "device")), system: firstValues(parseDeviceBlocks(sections["systems"], "device")), esp: parseDeviceBlocks(sections["esp"], "device"), pvs: parsePVs(sections["pvs"]), mdadm: parseMdadm(sections["mdadm"]),
 	}
-	silent := strings.Fields(sections["silent"])
+	unresponsive := strings.Fields(sections["silent"])
 	for _, b := range st.tree {
 		size, err := cmp.Or(b.Size, "0").Int64()
 		if err != nil {
@@ -70,7 +70,7 @@ func parseStorage(f *fleet.Facts, sections map[string]string) error {
 			continue // loop0 holds the rescue system; partitions are listed under their disk
 		}
 		d := st.buildDisk(b, size)
-		if d.Unresponsive = slices.Contains(silent, b.Name); d.Unresponsive {
+		if d.Unresponsive = slices.Contains(unresponsive, b.Name); d.Unresponsive {
 			d.Contents = append(d.Contents, "it does not answer")
 		}
 		f.Disks = append(f.Disks, d)
@@ -85,14 +85,14 @@ func parseStorage(f *fleet.Facts, sections map[string]string) error {
 func isTrue(v any) bool { return v == true || v == "1" }
 
 func (st *storageInfo) buildDisk(b blockDevice, size int64) fleet.Disk {
-	own := st.sysfs[b.Name]
+	attrs := st.sysfs[b.Name]
 	d := fleet.Disk{
 		Name: b.Name, Model: strings.TrimSpace(b.Model), SizeBytes: size, Rotational: isTrue(b.Rota), Transport: cmp.Or(b.Tran, guessTransport(b.Name)),
 		// Prefer the source that Talos reads (siderolabs/go-blockdevice block/device_linux.go) to lsblk's value from udev.
-		WWID:   cmp.Or(own["wwid"], own["device/wwid"], fleet.TalosWWID(b.WWN)),
-		Serial: cmp.Or(strings.TrimSpace(b.Serial), own["serial"], own["device/serial"], own["vpd80"]),
+		WWID:   cmp.Or(attrs["wwid"], attrs["device/wwid"], fleet.TalosWWID(b.WWN)),
+		Serial: cmp.Or(strings.TrimSpace(b.Serial), attrs["serial"], attrs["device/serial"], attrs["vpd80"]),
 	}
-	code, marked := strings.CutSuffix(own["boot"], "55aa") // a BIOS boots only a sector with this signature
+	code, marked := strings.CutSuffix(attrs["boot"], "55aa") // a BIOS boots only a sector with this signature
 	d.BootCode = marked && strings.Trim(code, "0") != ""
 	sector, _ := cmp.Or(b.Sector, "0").Int64() // for display only
 	d.SectorBytes = int(sector)
@@ -129,8 +129,8 @@ func (st *storageInfo) buildPartition(b blockDevice) fleet.Partition {
 	}
 	p.Number, _ = strconv.Atoi(partitionNumberPattern.FindString(b.Name))
 	p.SizeBytes, _ = cmp.Or(b.Size, "0").Int64()
-	if looked, ok := st.esp[b.Name]; ok {
-		p.Loaders, p.Unreadable = looked["loader"], len(looked["unreadable"]) > 0
+	if esp, ok := st.esp[b.Name]; ok {
+		p.Loaders, p.Unreadable = esp["loader"], len(esp["unreadable"]) > 0
 	}
 	if found := st.system[b.Name]; found["system"] != "" {
 		p.System = &fleet.InstalledOS{Name: unquoteYAML(found["system"]), SignOfUse: found["used"]}
@@ -143,11 +143,11 @@ func (st *storageInfo) buildPartition(b blockDevice) fleet.Partition {
 
 // mountedAt returns where the rescue system has mounted the device, or a device built on it.
 func (b blockDevice) mountedAt() string {
-	at := b.Mounted
+	mountPoint := b.Mounted
 	for _, c := range b.Children {
-		at = cmp.Or(at, c.mountedAt())
+		mountPoint = cmp.Or(mountPoint, c.mountedAt())
 	}
-	return at
+	return mountPoint
 }
 
 // fsType returns what a device holds, according to lsblk, blkid or wipefs. udev and blkid report nothing for a device with
@@ -196,20 +196,20 @@ func (st *storageInfo) describeContents(b blockDevice) []string {
 // findExistingTalos looks for the partitions that only Talos creates: META, STATE and EPHEMERAL. It returns nil if there are none.
 func (st *storageInfo) findExistingTalos(d fleet.Disk) *fleet.ExistingTalos {
 	var t fleet.ExistingTalos
-	is := false
+	isTalos := false
 	for _, p := range d.Partitions {
 		if !p.HasTalosLabel() {
 			continue
 		}
 		t.Partitions = append(t.Partitions, p.Label)
-		is = is || p.Label == "META" || p.Label == "STATE" || p.Label == "EPHEMERAL"
+		isTalos = isTalos || p.Label == "META" || p.Label == "STATE" || p.Label == "EPHEMERAL"
 		if found := st.talos[p.Name]; found != nil && p.Label == "STATE" {
 			t.Encrypted, t.Unreadable = found["encrypted"] == "yes", found["unreadable"] == "yes"
 			t.Cluster, t.ClusterID, t.Endpoint, t.Hostname = unquoteYAML(found["cluster"]), unquoteYAML(found["id"]), unquoteYAML(found["endpoint"]), unquoteYAML(found["hostname"])
 			t.NoClusterName = found["config"] == "yes" && t.Cluster == "" && t.ClusterID == ""
 		}
 	}
-	if !is {
+	if !isTalos {
 		return nil
 	}
 	return &t
@@ -224,16 +224,16 @@ func unquoteYAML(text string) string {
 // parseDeviceBlocks groups lines of NAME=VALUE by device. A line whose name is headerKey starts a new device.
 func parseDeviceBlocks(text, headerKey string) map[string]map[string][]string {
 	all := map[string]map[string][]string{}
-	var at map[string][]string
+	var current map[string][]string
 	for line := range strings.Lines(text) {
 		name, value, _ := strings.Cut(strings.TrimRight(line, "\r\n"), "=")
 		value = strings.TrimSpace(value)
 		switch {
 		case name == headerKey:
-			at = map[string][]string{}
-			all[value] = at
-		case at != nil && value != "":
-			at[name] = append(at[name], value)
+			current = map[string][]string{}
+			all[value] = current
+		case current != nil && value != "":
+			current[name] = append(current[name], value)
 		}
 	}
 	return all

@@ -47,7 +47,7 @@ func TestFactsOfThisVeryMachineAreRead(t *testing.T) {
 	}
 }
 
-func TestTheClockIsOffOnlyIfItCannotBeRight(t *testing.T) {
+func TestAClockWithinTheRoundTripHasNoOffset(t *testing.T) {
 	before := time.Unix(1000, 0)
 	after := before.Add(5 * time.Second)
 	for _, tc := range []struct {
@@ -67,7 +67,7 @@ func TestTheClockIsOffOnlyIfItCannotBeRight(t *testing.T) {
 }
 
 // Without udev, lsblk knows only names and sizes, so libblkid is queried too. The samples are from util-linux 2.38.
-func TestDisksAreToldWithoutUdev(t *testing.T) {
+func TestDisksAreReadWithoutUdev(t *testing.T) {
 	sections := map[string]string{
 		"lsblk": `{"blockdevices":[{"name":"sda","type":"disk","size":512110190592,"fstype":null,"children":[
 			{"name":"sda1","type":"part","size":104857600},{"name":"sda2","type":"part","size":104857600},{"name":"sda3","type":"part","size":1}]},
@@ -113,7 +113,7 @@ func TestDisksAreToldWithoutUdev(t *testing.T) {
 	}
 }
 
-func TestWhatABrokenMachineSendsWithoutEndIsNotKept(t *testing.T) {
+func TestLimitedBufferDropsExcessOutput(t *testing.T) {
 	full := 0
 	c := &limitedBuffer{limit: 10, onOverflow: func() { full++ }}
 	for range 5 {

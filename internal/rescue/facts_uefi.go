@@ -41,10 +41,10 @@ func parseUEFI(text string) fleet.UEFI {
 	return u
 }
 
-func parseBootEntry(m []string) fleet.BootEntry {
-	label, path, has := strings.Cut(m[3], "\t")
-	e := fleet.BootEntry{Number: m[1], Label: strings.TrimSpace(label), Active: m[2] == "*"}
-	e.Network = networkPathPattern.MatchString(path) || !has && networkLabelPattern.MatchString(label)
+func parseBootEntry(match []string) fleet.BootEntry {
+	label, path, hasPath := strings.Cut(match[3], "\t")
+	e := fleet.BootEntry{Number: match[1], Label: strings.TrimSpace(label), Active: match[2] == "*"}
+	e.Network = networkPathPattern.MatchString(path) || !hasPath && networkLabelPattern.MatchString(label)
 	if hd := diskPathPattern.FindStringSubmatch(path); hd != nil {
 		e.PartUUID = strings.ToLower(hd[1])
 	}

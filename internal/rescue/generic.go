@@ -21,18 +21,18 @@ import (
 // and sshd presents only the type that the client asks for.
 func openGeneric(ctx context.Context, o Options) (*Session, error) {
 	s, err := openSession(ctx, o)
-	if len(o.Pins) == 0 {
+	if len(o.HostKeyPins) == 0 {
 		return s, err
 	}
-	for _, kind := range [][]string{{ssh.KeyAlgoED25519}, {ssh.KeyAlgoRSASHA512, ssh.KeyAlgoRSASHA256}, {ssh.KeyAlgoECDSA256, ssh.KeyAlgoECDSA384, ssh.KeyAlgoECDSA521}} {
+	for _, algorithms := range [][]string{{ssh.KeyAlgoED25519}, {ssh.KeyAlgoRSASHA512, ssh.KeyAlgoRSASHA256}, {ssh.KeyAlgoECDSA256, ssh.KeyAlgoECDSA384, ssh.KeyAlgoECDSA521}} {
 		if !errors.Is(err, ErrHostKey) {
 			break
 		}
-		o.hostKeyAlgorithms = kind
-		if again, second := openSession(ctx, o); second == nil {
-			return again, nil
-		} else if errors.Is(second, ErrHostKey) || fleet.KindOf(second) == fleet.Unauthorized {
-			err = second
+		o.hostKeyAlgorithms = algorithms
+		if retried, retryErr := openSession(ctx, o); retryErr == nil {
+			return retried, nil
+		} else if errors.Is(retryErr, ErrHostKey) || fleet.KindOf(retryErr) == fleet.Unauthorized {
+			err = retryErr
 		}
 	}
 	return s, err
@@ -67,11 +67,11 @@ func (m mount) isOnDisk() bool {
 
 // checkRunsInMemory rejects a system that does not certainly run from memory.
 func (s *Session) checkRunsInMemory(sections map[string]string) error {
-	why := installedSystemReason(parseMounts(sections["mounts"]), strings.Fields(sections["filesystems"]))
-	if why == "" {
+	reason := installedSystemReason(parseMounts(sections["mounts"]), strings.Fields(sections["filesystems"]))
+	if reason == "" {
 		return nil
 	}
-	return fleet.Errorf(fleet.Refused, "server %s: what answers calls itself %q and is no rescue system: %s", s.server, sections["hostname"], why).
+	return fleet.Errorf(fleet.Refused, "server %s: what answers calls itself %q and is no rescue system: %s", s.server, sections["hostname"], reason).
 		WithCause(fleet.Cause{Code: fleet.CodeNoRescue}).
 		WithHint("boot its rescue system, or a live system that runs in memory, and give root the key that `%s` prints", fleet.Command("ssh-key show", ""))
 }
@@ -79,7 +79,7 @@ func (s *Session) checkRunsInMemory(sections map[string]string) error {
 // installedSystemReason returns why a system looks installed, or "" if it runs in memory. openDevices have a file system that
 // the kernel has open, even if no mount shows it.
 func installedSystemReason(mounts []mount, openDevices []string) string {
-	at := func(target string) mount {
+	mountAt := func(target string) mount {
 		for _, m := range slices.Backward(mounts) { // the last mount hides earlier ones
 			if m.target == target {
 				return m
@@ -87,15 +87,15 @@ func installedSystemReason(mounts []mount, openDevices []string) string {
 		}
 		return mount{}
 	}
-	root := at("/")
+	root := mountAt("/")
 	switch kind := root.fsType; {
 	case kind == "":
 		return "it does not say what its root is"
 	case root.isOnDisk():
 		return fmt.Sprintf("its root is on %s", root.source)
 	case kind == "overlay" || kind == "aufs" || strings.HasPrefix(root.source, "/dev/"):
-		if why := diskBackedRootReason(root, mounts, openDevices); why != "" {
-			return why
+		if reason := diskBackedRootReason(root, mounts, openDevices); reason != "" {
+			return reason
 		}
 	case !slices.Contains([]string{"rootfs", "tmpfs", "ramfs", "squashfs", "erofs", "iso9660", "nfs", "nfs4"}, kind):
 		return fmt.Sprintf("its root is a %s of which we do not know that it is in memory", kind)

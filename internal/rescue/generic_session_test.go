@@ -107,15 +107,15 @@ func TestAnyOfAMachinesHostKeysMayBeTheOneThatWasGiven(t *testing.T) {
 	r.bootGeneric(rescuehost.DebianLive(), keys...)
 	for _, key := range keys {
 		o := r.options()
-		o.Generic, o.Pins = true, []string{ssh.FingerprintSHA256(key.PublicKey())}
+		o.Generic, o.HostKeyPins = true, []string{ssh.FingerprintSHA256(key.PublicKey())}
 		s, err := r.openWhenListening(t, o)
-		if err != nil || s.HostKey != o.Pins[0] {
+		if err != nil || s.HostKeyFingerprint != o.HostKeyPins[0] {
 			t.Errorf("%s: %v", key.PublicKey().Type(), err)
 		}
 	}
 
 	o := r.options()
-	o.Generic, o.Pins = true, []string{"SHA256:47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU"}
+	o.Generic, o.HostKeyPins = true, []string{"SHA256:47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU"}
 	if _, err := r.openWhenListening(t, o); !errors.Is(err, rescue.ErrHostKey) || fleet.KindOf(err) != fleet.Refused {
 		t.Errorf("another key: %v", err)
 	}

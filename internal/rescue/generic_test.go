@@ -40,14 +40,14 @@ func TestOnlyASystemThatRunsInMemoryIsARescueSystem(t *testing.T) {
 		{"something unknown", "x / fancyfs rw 0 0\n", "", "fancyfs"},
 		{"nothing is told", "", "", "does not say"},
 	} {
-		why := installedSystemReason(parseMounts(tc.mounts+commonMounts), strings.Fields(tc.used))
-		if (why == "") != (tc.text == "") || !strings.Contains(why, tc.text) {
-			t.Errorf("%s: got %q, want %q", tc.why, why, tc.text)
+		reason := installedSystemReason(parseMounts(tc.mounts+commonMounts), strings.Fields(tc.used))
+		if (reason == "") != (tc.text == "") || !strings.Contains(reason, tc.text) {
+			t.Errorf("%s: got %q, want %q", tc.why, reason, tc.text)
 		}
 	}
 }
 
-func TestAStickThatTheSystemCameFromIsNoDiskToInstallOn(t *testing.T) {
+func TestTheBootMediumIsNotAnInstallDisk(t *testing.T) {
 	disks := []fleet.Disk{{Name: "sda"}, {Name: "sdb"}, {Name: "sdaa"}, {Name: "nvme0n1"}, {Name: "nvme0n10"}}
 	for _, tc := range []struct{ why, mounts, gone string }{
 		{"a partition", "/dev/sdb1 /run/live/medium vfat ro 0 0\n", "sdb"},

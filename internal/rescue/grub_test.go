@@ -36,8 +36,8 @@ func TestGrubConfigsOfAllVersionsAreEditedByARealShell(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	for why, before := range grubConfigs() {
-		t.Run(why, func(t *testing.T) {
+	for reason, before := range grubConfigs() {
+		t.Run(reason, func(t *testing.T) {
 			dir := t.TempDir()
 			config := filepath.Join(dir, "mnt", "grub", "grub.cfg")
 			writeTestFile(t, config, before)
@@ -65,22 +65,22 @@ func TestGrubConfigsOfAllVersionsAreEditedByARealShell(t *testing.T) {
 // checkGrub checks that every kernel line except the reset entry's ends with the argument exactly once, and that nothing else has changed.
 func checkGrub(t *testing.T, before, after, escaped string) {
 	t.Helper()
-	was, is := strings.Split(before, "\n"), strings.Split(after, "\n")
-	if len(was) != len(is) {
-		t.Fatalf("%d lines became %d:\n%s", len(was), len(is), after)
+	oldLines, newLines := strings.Split(before, "\n"), strings.Split(after, "\n")
+	if len(oldLines) != len(newLines) {
+		t.Fatalf("%d lines became %d:\n%s", len(oldLines), len(newLines), after)
 	}
 
 	reset := false
-	for i, line := range is {
+	for i, line := range newLines {
 		reset = strings.HasPrefix(line, `menuentry "Reset`) || reset && line != "}"
 		if !strings.HasPrefix(line, "  linux ") || reset {
-			if line != was[i] {
-				t.Errorf("line %q became %q", was[i], line)
+			if line != oldLines[i] {
+				t.Errorf("line %q became %q", oldLines[i], line)
 			}
 			continue
 		}
 		var kept []string
-		for _, arg := range strings.Split(was[i], " ") {
+		for _, arg := range strings.Split(oldLines[i], " ") {
 			if !strings.HasPrefix(arg, "talos.config=") {
 				kept = append(kept, arg)
 			}

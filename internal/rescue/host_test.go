@@ -80,7 +80,7 @@ func newSigner(t testing.TB) ssh.Signer {
 }
 
 func (r *rig) options() rescue.Options {
-	return rescue.Options{Server: "node-1", Address: address, Key: r.key, Pins: []string{ssh.FingerprintSHA256(r.host.PublicKey())}, Dial: r.w.Net.DialContext}
+	return rescue.Options{Server: "node-1", Address: address, Key: r.key, HostKeyPins: []string{ssh.FingerprintSHA256(r.host.PublicKey())}, Dial: r.w.Net.DialContext}
 }
 
 // open logs in as soon as sshd is up.
@@ -291,7 +291,7 @@ func TestOneWriterAtATimeAndOneWritePerToken(t *testing.T) {
 	}
 }
 
-func TestDisksAreKnownByWhatTheyAreNotByTheirNames(t *testing.T) {
+func TestDisksAreIdentifiedByIDNotByDeviceName(t *testing.T) {
 	r := newRig(t, rescuehost.Options{SwapNames: true}, func(s *world.Spec) { s.Disks = s.Disks[:2] })
 	s := r.open(t)
 	d := r.disk(t, s, "A")
@@ -318,7 +318,7 @@ func TestOnlyTheExpectedMachineIsSpokenTo(t *testing.T) {
 		kind   fleet.Kind
 		text   string
 	}{
-		{"another host key than the pinned ones", func(o *rescue.Options) { o.Pins = []string{"SHA256:other"} }, fleet.Refused, "host key"},
+		{"another host key than the pinned ones", func(o *rescue.Options) { o.HostKeyPins = []string{"SHA256:other"} }, fleet.Refused, "host key"},
 		{"it does not know our key", func(o *rescue.Options) { o.Key = newSigner(t) }, fleet.Unauthorized, "does not accept our key"},
 		{"nobody is there", func(o *rescue.Options) { o.Port = 23 }, fleet.Unavailable, "node-1"},
 	} {
@@ -331,7 +331,7 @@ func TestOnlyTheExpectedMachineIsSpokenTo(t *testing.T) {
 	}
 }
 
-func TestARebootIsOrderedOnlyOverAConnectionThatStands(t *testing.T) {
+func TestARebootOverABrokenConnectionFails(t *testing.T) {
 	r := newRig(t, rescuehost.Options{}, nil)
 	booted := make(chan bool, 1)
 	r.w.BootDisk = func(*world.Machine) world.System { booted <- true; return nil }
@@ -351,7 +351,7 @@ func TestARebootIsOrderedOnlyOverAConnectionThatStands(t *testing.T) {
 	}
 }
 
-func TestADownloadThatBreaksGoesOnWhereItBroke(t *testing.T) {
+func TestAnInterruptedDownloadResumes(t *testing.T) {
 	r := newRig(t, rescuehost.Options{}, nil)
 	s := r.open(t)
 	r.factory.SetFaults(func(f *factory.Faults) { f.Truncated = 9 }) // every response ends after half of the file
@@ -366,7 +366,7 @@ func TestADownloadThatBreaksGoesOnWhereItBroke(t *testing.T) {
 }
 
 // If a disk keeps its data after a discard, every zero must be written.
-func TestZeroesAreWrittenWhereTheDiskDoesNotForget(t *testing.T) {
+func TestZeroesAreWrittenIfDiscardKeepsData(t *testing.T) {
 	old := []byte("old data")
 	for _, tc := range []struct {
 		why    string

@@ -12,16 +12,16 @@ type Image struct {
 	Disk         fleet.Disk
 	Architecture fleet.Architecture
 	Firmware     string // "bios" or "uefi": how the rescue system was booted
-	// CodelessPrefix is the start of a talos.config argument without a one-time code that an image may have sealed in, as images
+	// CodelessArgPrefix is the start of a talos.config argument without a one-time code that an image may have sealed in, as images
 	// made for the Rails application do. "" allows none.
-	CodelessPrefix string
+	CodelessArgPrefix string
 }
 
 // KernelArgumentResult is the outcome of AddKernelArgument.
 type KernelArgumentResult struct {
-	Where string // where the argument is stored, for display
-	// Codeless is set if the kernel that this machine boots has its own sealed argument, which begins with Image.CodelessPrefix.
-	Codeless bool
+	Location string // where the argument is stored, for display
+	// HasCodelessArg is set if the kernel that this machine boots has its own sealed argument, which begins with Image.CodelessArgPrefix.
+	HasCodelessArg bool
 }
 
 // AddKernelArgument adds talos.config=… to every boot path of an image, replacing an earlier one: to grub.cfg, and in an addon
@@ -63,42 +63,42 @@ func checkConfigArgument(argument string) error {
 
 // parseKernelArgumentResult checks from the output of kernel-argument.sh that this machine will boot with the argument. BIOS
 // runs GRUB. UEFI runs a unified kernel image, or GRUB if there is none (Talos before 1.10).
-func parseKernelArgumentResult(image Image, argument, out string) (a KernelArgumentResult, err error) {
-	var places []string
+func parseKernelArgumentResult(image Image, argument, out string) (result KernelArgumentResult, err error) {
+	var locations []string
 	grub, unified := false, false
 	uefi := image.Firmware == "uefi" || image.Architecture == fleet.ARM64
 	for line := range strings.Lines(out) {
-		what, rest, _ := strings.Cut(strings.TrimSpace(line), " ")
+		kind, rest, _ := strings.Cut(strings.TrimSpace(line), " ")
 		name, sealed, _ := strings.Cut(rest, " ")
-		switch what {
+		switch kind {
 		case "grub":
-			grub, places = true, append(places, "grub.cfg")
+			grub, locations = true, append(locations, "grub.cfg")
 		case "uki":
-			unified, places = true, append(places, "an addon beside "+name)
+			unified, locations = true, append(locations, "an addon beside "+name)
 		case "sealed":
 			// The sealed text may run on into the file's next section.
 			switch ours := strings.HasPrefix(sealed, argument); {
-			case !ours && strings.HasPrefix(sealed, image.CodelessPrefix) && image.CodelessPrefix != "" && !strings.Contains(sealed, "code="):
-				a.Codeless = uefi
+			case !ours && strings.HasPrefix(sealed, image.CodelessArgPrefix) && image.CodelessArgPrefix != "" && !strings.Contains(sealed, "code="):
+				result.HasCodelessArg = uefi
 			case !ours:
-				return a, fleet.Errorf(fleet.Refused, "the image's %s has a kernel argument of its own, %s, which cannot be changed", name, sealed).
+				return result, fleet.Errorf(fleet.Refused, "the image's %s has a kernel argument of its own, %s, which cannot be changed", name, sealed).
 					WithCause(fleet.Cause{Code: fleet.CodeImage}).WithHint("make the image without talos.config, or with exactly %s", argument)
 			}
-			unified, places = true, append(places, name+" itself")
+			unified, locations = true, append(locations, name+" itself")
 		}
 	}
 
 	if boots := grub || uefi && unified; !boots {
-		return a, fleet.Errorf(fleet.Refused, "the image on disk %s cannot boot by %s: it has %s", image.Disk.ID(), image.Firmware, describeLoaders(places)).
+		return result, fleet.Errorf(fleet.Refused, "the image on disk %s cannot boot by %s: it has %s", image.Disk.ID(), image.Firmware, describeLoaders(locations)).
 			WithCause(fleet.Cause{Code: fleet.CodeImage}).WithHint("use an image for this firmware, such as the factory's metal image")
 	}
-	a.Where = strings.Join(places, " and ")
-	return a, nil
+	result.Location = strings.Join(locations, " and ")
+	return result, nil
 }
 
-func describeLoaders(places []string) string {
-	if len(places) == 0 {
+func describeLoaders(locations []string) string {
+	if len(locations) == 0 {
 		return "neither grub.cfg nor a unified kernel image"
 	}
-	return "only " + strings.Join(places, " and ")
+	return "only " + strings.Join(locations, " and ")
 }

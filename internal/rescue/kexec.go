@@ -14,11 +14,11 @@ import (
 
 // Kernel is a Talos kernel that is started from the rescue system by kexec, and then installs itself on a disk.
 type Kernel struct {
-	Token       string     // the operation's ID; makes loading idempotent and excludes other writers
-	Disk        fleet.Disk // is wiped, because an older Talos on it would take precedence
-	URL         string     // of the kernel
-	Initramfs   string     // URL
-	CommandLine string     // see BuildCommandLine; contains a one-time code
+	Token        string     // the operation's ID; makes loading idempotent and excludes other writers
+	Disk         fleet.Disk // the disk to wipe, because an older Talos on it would take precedence
+	URL          string     // of the kernel
+	InitramfsURL string
+	CommandLine  string // see BuildCommandLine; contains a one-time code
 }
 
 // exitKexec is an exit code of load-kernel.sh and kexec.sh. Their other codes are shared with write-image.sh.
@@ -106,17 +106,17 @@ func (s *Session) LoadKernel(ctx context.Context, k Kernel) error {
 	if err := s.writeFile(ctx, "cmdline."+k.Token, []byte(k.CommandLine)); err != nil {
 		return s.wrapNoSpaceError(err)
 	}
-	return s.startDetached(ctx, "load-kernel.sh", k.Token, "/dev/"+k.Disk.Name, k.URL, k.Initramfs)
+	return s.startDetached(ctx, "load-kernel.sh", k.Token, "/dev/"+k.Disk.Name, k.URL, k.InitramfsURL)
 }
 
-// CannotStart reports whether the machine is unable to start this kernel, so that a retry is pointless.
-func (k Kernel) CannotStart(st WriteStatus) bool {
+// IsUnstartable reports whether st shows that the machine is unable to start this kernel, so that a retry is pointless.
+func (k Kernel) IsUnstartable(st WriteStatus) bool {
 	return st.Exit == exitKexec || st.Exit == exitMemory
 }
 
-// Err returns why loading failed, or nil if it succeeded or is still running.
-func (k Kernel) Err(st WriteStatus) error {
-	last := strings.NewReplacer(k.URL, fleet.RedactURL(k.URL), k.Initramfs, fleet.RedactURL(k.Initramfs)).Replace(st.Log[strings.LastIndex(st.Log, "\n")+1:])
+// LoadError returns why loading failed, or nil if it succeeded or is still running.
+func (k Kernel) LoadError(st WriteStatus) error {
+	lastLine := strings.NewReplacer(k.URL, fleet.RedactURL(k.URL), k.InitramfsURL, fleet.RedactURL(k.InitramfsURL)).Replace(st.Log[strings.LastIndex(st.Log, "\n")+1:])
 	switch {
 	case st.Exit == 0 || st.Running:
 		return nil
@@ -124,19 +124,19 @@ func (k Kernel) Err(st WriteStatus) error {
 		return fleet.Errorf(fleet.Unavailable, "loading %s was killed while %s", fleet.RedactURL(k.URL), st.Phase).
 			WithCause(fleet.Cause{Code: fleet.CodeRescueLost}).
 			WithHint("somebody stopped it in the rescue system, or its memory ran out: dmesg there says which; retry the operation")
-	case last == "":
-		last = fmt.Sprintf("loading %s stopped while %s: exit status %d", fleet.RedactURL(k.URL), st.Phase, st.Exit)
+	case lastLine == "":
+		lastLine = fmt.Sprintf("loading %s stopped while %s: exit status %d", fleet.RedactURL(k.URL), st.Phase, st.Exit)
 	}
 	switch st.Exit {
 	case exitKexec, exitMemory:
-		return fleet.Errorf(fleet.Refused, "%s", last).WithCause(fleet.Cause{Code: fleet.CodeKernel}).WithHint("install by the image: --boot image")
+		return fleet.Errorf(fleet.Refused, "%s", lastLine).WithCause(fleet.Cause{Code: fleet.CodeKernel}).WithHint("install by the image: --boot image")
 	case exitNoImage:
-		return fleet.Errorf(fleet.Unavailable, "%s", last).WithCause(fleet.Cause{Code: fleet.CodeImageUnreachable}).WithHint("check that the server can reach it; then retry the operation")
+		return fleet.Errorf(fleet.Unavailable, "%s", lastLine).WithCause(fleet.Cause{Code: fleet.CodeImageUnreachable}).WithHint("check that the server can reach it; then retry the operation")
 	}
 	if known, ok := exitFailures[st.Exit]; ok {
-		return fleet.Errorf(known.kind, "%s", last).WithCause(fleet.Cause{Code: known.code, Disks: []fleet.Disk{k.Disk}}).WithHint("%s", known.hint)
+		return fleet.Errorf(known.kind, "%s", lastLine).WithCause(fleet.Cause{Code: known.code, Disks: []fleet.Disk{k.Disk}}).WithHint("%s", known.hint)
 	}
-	return fleet.Errorf(fleet.Refused, "%s", last).WithCause(fleet.Cause{Code: fleet.CodeKernel}).WithHint("the log is in %s/log in the rescue system; retry the operation", workDir)
+	return fleet.Errorf(fleet.Refused, "%s", lastLine).WithCause(fleet.Cause{Code: fleet.CodeKernel}).WithHint("the log is in %s/log in the rescue system; retry the operation", workDir)
 }
 
 // StartKernel runs the kernel that was loaded for token. It starts after a short delay, so that the connection can close first.

@@ -36,7 +36,7 @@ func TestACommandLineHasOneSourceOfTheConfigAndAllOfMeta(t *testing.T) {
 	if line, err = rescue.BuildCommandLine("a b", "http://h/", nil); err != nil || line != "a b talos.config=http://h/" {
 		t.Errorf("without META: %q, %v", line, err)
 	}
-	for why, try := range map[string]struct {
+	for reason, try := range map[string]struct {
 		schematics, config string
 		values             rescue.Meta
 	}{
@@ -46,7 +46,7 @@ func TestACommandLineHasOneSourceOfTheConfigAndAllOfMeta(t *testing.T) {
 		"no META":             {"talos.environment=INSTALLER_META_BASE64=%%", "http://h/", nil},
 	} {
 		if line, err := rescue.BuildCommandLine(try.schematics, try.config, try.values); err == nil {
-			t.Errorf("%s: %q", why, line)
+			t.Errorf("%s: %q", reason, line)
 		}
 	}
 }
@@ -62,7 +62,7 @@ func (r *rig) load(t *testing.T, s *rescue.Session, k rescue.Kernel) error {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := k.Err(st); err != nil || st.Phase == "loaded" && st.Exit == 0 {
+		if err := k.LoadError(st); err != nil || st.Phase == "loaded" && st.Exit == 0 {
 			if untouched := r.m.Disks[0].BytesWritten() == 0; st.DiskUntouched() && !untouched {
 				t.Errorf("the disk was written to in phase %s", st.Phase)
 			}
@@ -83,7 +83,7 @@ func TestTalosIsStartedFromTheRescueSystem(t *testing.T) {
 	}
 
 	s := r.open(t)
-	k := rescue.Kernel{Token: "op1", Disk: r.disk(t, s, "A"), URL: assets + "kernel-amd64", Initramfs: assets + "initramfs-amd64.xz", CommandLine: "talos.platform=metal talos.config=http://h/?code=ONE"}
+	k := rescue.Kernel{Token: "op1", Disk: r.disk(t, s, "A"), URL: assets + "kernel-amd64", InitramfsURL: assets + "initramfs-amd64.xz", CommandLine: "talos.platform=metal talos.config=http://h/?code=ONE"}
 	if err := s.StartKernel(t.Context(), "op1"); fleet.KindOf(err) != fleet.Refused {
 		t.Errorf("without a kernel: %v", err)
 	}
@@ -117,20 +117,20 @@ func TestTalosIsStartedFromTheRescueSystem(t *testing.T) {
 }
 
 func TestAKernelThatCannotBeStartedChangesNothing(t *testing.T) {
-	for why, try := range map[string]struct {
+	for reason, try := range map[string]struct {
 		kernel rescue.Kernel
 		spec   func(*world.Spec)
 		kind   fleet.Kind
 		text   string
 	}{
-		"not there":            {rescue.Kernel{URL: assets + "kernel-none", Initramfs: assets + "initramfs-amd64.xz"}, nil, fleet.Unavailable, "cannot be had"},
-		"of another machine":   {rescue.Kernel{URL: assets + "kernel-arm64", Initramfs: assets + "initramfs-arm64.xz"}, nil, fleet.Refused, "does not take"},
-		"another's modules":    {rescue.Kernel{URL: assets + "kernel-amd64", Initramfs: assets + "initramfs-arm64.xz"}, nil, fleet.Refused, "does not take"},
-		"an error page":        {rescue.Kernel{URL: assets + "cmdline-metal-amd64", Initramfs: assets + "initramfs-amd64.xz"}, nil, fleet.Refused, "does not take"},
-		"too little memory":    {rescue.Kernel{URL: assets + "kernel-amd64", Initramfs: assets + "initramfs-amd64.xz"}, func(s *world.Spec) { s.MemoryBytes = 1 << 30 }, fleet.Refused, "2 GB"},
-		"far too little of it": {rescue.Kernel{URL: assets + "kernel-amd64", Initramfs: assets + "initramfs-amd64.xz"}, func(s *world.Spec) { s.MemoryBytes = 100 << 20 }, fleet.Refused, "are free"},
+		"not there":            {rescue.Kernel{URL: assets + "kernel-none", InitramfsURL: assets + "initramfs-amd64.xz"}, nil, fleet.Unavailable, "cannot be had"},
+		"of another machine":   {rescue.Kernel{URL: assets + "kernel-arm64", InitramfsURL: assets + "initramfs-arm64.xz"}, nil, fleet.Refused, "does not take"},
+		"another's modules":    {rescue.Kernel{URL: assets + "kernel-amd64", InitramfsURL: assets + "initramfs-arm64.xz"}, nil, fleet.Refused, "does not take"},
+		"an error page":        {rescue.Kernel{URL: assets + "cmdline-metal-amd64", InitramfsURL: assets + "initramfs-amd64.xz"}, nil, fleet.Refused, "does not take"},
+		"too little memory":    {rescue.Kernel{URL: assets + "kernel-amd64", InitramfsURL: assets + "initramfs-amd64.xz"}, func(s *world.Spec) { s.MemoryBytes = 1 << 30 }, fleet.Refused, "2 GB"},
+		"far too little of it": {rescue.Kernel{URL: assets + "kernel-amd64", InitramfsURL: assets + "initramfs-amd64.xz"}, func(s *world.Spec) { s.MemoryBytes = 100 << 20 }, fleet.Refused, "are free"},
 	} {
-		t.Run(why, func(t *testing.T) {
+		t.Run(reason, func(t *testing.T) {
 			r := newRig(t, rescuehost.Options{}, try.spec)
 			s := r.open(t)
 			k := try.kernel
@@ -147,7 +147,7 @@ func TestAKernelThatCannotBeStartedChangesNothing(t *testing.T) {
 func TestADiskThatCannotBeWipedStopsTheKernel(t *testing.T) {
 	r := newRig(t, rescuehost.Options{}, func(s *world.Spec) { s.Faults.DiskFails = true })
 	s := r.open(t)
-	k := rescue.Kernel{Token: "op1", Disk: r.disk(t, s, "A"), URL: assets + "kernel-amd64", Initramfs: assets + "initramfs-amd64.xz", CommandLine: "quiet"}
+	k := rescue.Kernel{Token: "op1", Disk: r.disk(t, s, "A"), URL: assets + "kernel-amd64", InitramfsURL: assets + "initramfs-amd64.xz", CommandLine: "quiet"}
 	if err := r.load(t, s, k); fleet.KindOf(err) != fleet.Refused || !strings.Contains(err.Error(), "cannot be written") {
 		t.Errorf("got %v", err)
 	}
@@ -162,7 +162,7 @@ func TestARebootStartsNoKernelThatWasLeft(t *testing.T) {
 	started := make(chan world.BootInfo, 1)
 	r.w.BootKernel = func(_ *world.Machine, boot world.BootInfo) world.System { started <- boot; return nil }
 	s := r.open(t)
-	k := rescue.Kernel{Token: "op1", Disk: r.disk(t, s, "A"), URL: assets + "kernel-amd64", Initramfs: assets + "initramfs-amd64.xz", CommandLine: "quiet"}
+	k := rescue.Kernel{Token: "op1", Disk: r.disk(t, s, "A"), URL: assets + "kernel-amd64", InitramfsURL: assets + "initramfs-amd64.xz", CommandLine: "quiet"}
 	if err := r.load(t, s, k); err != nil {
 		t.Fatal(err)
 	}

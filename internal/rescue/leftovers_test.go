@@ -62,12 +62,12 @@ func TestTheClusterOfATalosThatKeepsItInDocumentsIsKnown(t *testing.T) {
 	if d.Talos == nil || d.Talos.ClusterID != "b2xkIGNsdXN0ZXI=" || d.Talos.String() != "Talos of cluster old (https://198.51.100.7:6443)" {
 		t.Fatalf("the earlier Talos is %+v", d.Talos)
 	}
-	if only, why := verdict.HoldsOnlyTalos(f, d, "prod", ""); only || !strings.Contains(why, "of cluster old") {
-		t.Errorf("it may be overwritten without a question: %s", why)
+	if only, reason := verdict.HoldsOnlyTalos(f, d, "prod", ""); only || !strings.Contains(reason, "of cluster old") {
+		t.Errorf("it may be overwritten without a question: %s", reason)
 	}
 }
 
-func TestWhatWouldWinTheBootIsHiddenAndNothingElse(t *testing.T) {
+func TestOnlyBootConflictsAreHidden(t *testing.T) {
 	o := rescuehost.Options{BootEntries: []rescuehost.BootEntry{
 		{Label: "debian", PartUUID: "11111111-2222-4333-8444-555555555555", Loader: `\EFI\debian\shimx64.efi`},
 	}}
@@ -169,7 +169,7 @@ func (r *rig) shell(t *testing.T, command string) {
 	}
 }
 
-func TestArraysOfEveryKindAreToldByTheirMembers(t *testing.T) {
+func TestArraysOfEveryKindAreDetectedFromTheirMembers(t *testing.T) {
 	r := newRig(t, rescuehost.Options{}, func(s *world.Spec) {
 		members := []struct{ kind, name string }{{rescuehost.LVM, "vg0"}, {rescuehost.ZFS, "tank"}, {rescuehost.Btrfs, "pool"}, {rescuehost.LUKS, "vault"}, {rescuehost.Ceph, "osd"}}
 		s.Disks = nil
@@ -201,7 +201,7 @@ func TestArraysOfEveryKindAreToldByTheirMembers(t *testing.T) {
 	}
 }
 
-func TestADiskLetsGoOfWhatStandsOnIt(t *testing.T) {
+func TestReleaseDiskStopsEverythingThatUsesIt(t *testing.T) {
 	r := newRig(t, rescuehost.Options{}, func(s *world.Spec) {
 		for _, d := range s.Disks[:2] {
 			if err := rescuehost.WriteRAIDMember(d, 0, 100<<30, "rescue:0", 1, 2); err != nil {

@@ -26,7 +26,7 @@ func loaderNames() (own, other, name string) {
 	return loaderX64, loaderARM64, "arm64"
 }
 
-func TestAWriteThatCannotBeSaysWhyAndLeavesTheDiskAloneOrBlank(t *testing.T) {
+func TestAFailedWriteSaysWhyAndLeavesTheDiskUnchangedOrBlank(t *testing.T) {
 	t.Parallel()
 	h := newLocalHost(t, nil)
 	src, dir := newImageServer(t), t.TempDir()
@@ -88,9 +88,9 @@ func isBlank(t *testing.T, path string, size int64) bool {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	for _, at := range []int64{0, size - 1<<20} {
+	for _, offset := range []int64{0, size - 1<<20} {
 		buf := make([]byte, 1<<20)
-		if _, err := f.ReadAt(buf, at); err != nil {
+		if _, err := f.ReadAt(buf, offset); err != nil {
 			t.Fatal(err)
 		}
 		if len(bytes.Trim(buf, "\x00")) > 0 {
@@ -112,7 +112,7 @@ func serverInThePast(t *testing.T) string {
 	return s.URL
 }
 
-func TestALinkThatStaysAwayEndsTheWrite(t *testing.T) {
+func TestALinkThatStaysDownEndsTheWrite(t *testing.T) {
 	t.Parallel()
 	h := newLocalHost(t, nil)
 	src, dir := newImageServer(t), t.TempDir()
@@ -196,7 +196,7 @@ func TestADiskThatFailsSaysSo(t *testing.T) {
 	}
 }
 
-func TestADiskThatVanishesIsSaid(t *testing.T) {
+func TestAVanishedDiskIsReported(t *testing.T) {
 	t.Parallel()
 	h := newLocalHost(t, nil)
 	src, dir := newImageServer(t), t.TempDir()
@@ -236,7 +236,7 @@ func TestADiskThatVanishesIsSaid(t *testing.T) {
 	}
 }
 
-func TestNoMemoryForFilesIsSaid(t *testing.T) {
+func TestLackOfMemoryForFilesIsReported(t *testing.T) {
 	t.Parallel()
 	h := newLocalHost(t, nil)
 	src, dir := newImageServer(t), t.TempDir()
@@ -253,11 +253,11 @@ func TestNoMemoryForFilesIsSaid(t *testing.T) {
 	}
 }
 
-func TestARealServerIsHeldToItsKeyAndToBeingARescueSystem(t *testing.T) {
+func TestARealServerMustMatchItsPinAndBeARescueSystem(t *testing.T) {
 	t.Parallel()
 	h := newLocalHost(t, nil)
 	o := h.options()
-	o.Pins = []string{"SHA256:other"}
+	o.HostKeyPins = []string{"SHA256:other"}
 	if _, err := rescue.Open(t.Context(), o); fleet.KindOf(err) != fleet.Refused || !strings.Contains(err.Error(), "host key") {
 		t.Errorf("another key: %v", err)
 	}

@@ -155,11 +155,11 @@ type flakyLink struct {
 	URL    string
 	target string
 
-	mu    sync.Mutex
-	rate  int64 // bytes a second; 0: as fast as it goes
-	spent time.Time
-	cut   func(passed int64) linkAction // called before each chunk of a connection
-	cuts  int
+	mu        sync.Mutex
+	rate      int64 // bytes a second; 0: as fast as it goes
+	busyUntil time.Time
+	cut       func(passed int64) linkAction // called before each chunk of a connection
+	cuts      int
 }
 
 type linkAction int
@@ -176,7 +176,7 @@ func newFlakyLink(t testing.TB, to *imageServer, rate int64, cut func(passed int
 	if err != nil {
 		t.Fatal(err)
 	}
-	k := &flakyLink{URL: "http://" + l.Addr().String(), target: strings.TrimPrefix(to.URL, "http://"), rate: rate, cut: cut}
+	link := &flakyLink{URL: "http://" + l.Addr().String(), target: strings.TrimPrefix(to.URL, "http://"), rate: rate, cut: cut}
 	stop := make(chan struct{})
 	var running sync.WaitGroup
 	t.Cleanup(func() { close(stop); l.Close(); running.Wait() })
@@ -186,10 +186,10 @@ func newFlakyLink(t testing.TB, to *imageServer, rate int64, cut func(passed int
 			if err != nil {
 				return
 			}
-			running.Go(func() { k.proxy(c, stop) })
+			running.Go(func() { link.proxy(c, stop) })
 		}
 	})
-	return k
+	return link
 }
 
 func (l *flakyLink) proxy(down net.Conn, stop chan struct{}) {
@@ -236,11 +236,11 @@ func (l *flakyLink) throttle(passed, n int64) linkAction {
 	}
 	var wait time.Duration
 	if l.rate > 0 {
-		if late := time.Now().Add(-300 * time.Millisecond); l.spent.Before(late) {
-			l.spent = late // let a busy test machine catch up a little
+		if late := time.Now().Add(-300 * time.Millisecond); l.busyUntil.Before(late) {
+			l.busyUntil = late // let a busy test machine catch up a little
 		}
-		l.spent = l.spent.Add(time.Duration(n * int64(time.Second) / l.rate))
-		wait = time.Until(l.spent)
+		l.busyUntil = l.busyUntil.Add(time.Duration(n * int64(time.Second) / l.rate))
+		wait = time.Until(l.busyUntil)
 	}
 	l.mu.Unlock()
 	<-time.After(wait)

@@ -80,22 +80,22 @@ func newLocalHost(t testing.TB, commands map[string]string) *localHost {
 // requireLoopDevices skips the test, with a message, if this machine cannot run it. CI runs everything.
 func requireLoopDevices(t testing.TB) {
 	t.Helper()
-	lack := ""
+	missing := ""
 	for program, from := range map[string]string{
 		"/usr/sbin/sshd": "openssh-server", "losetup": "mount", "unshare": "util-linux", "fallocate": "util-linux", "zstd": "zstd", "xz": "xz-utils",
 		"curl": "curl", "sgdisk": "gdisk", "sfdisk": "fdisk", "wipefs": "util-linux",
 	} {
 		if _, err := exec.LookPath(program); err != nil {
-			lack += fmt.Sprintf(" %s (apt-get install %s)", program, from)
+			missing += fmt.Sprintf(" %s (apt-get install %s)", program, from)
 		}
 	}
 	if os.Geteuid() != 0 {
-		lack += " root"
+		missing += " root"
 	} else if out, err := exec.Command("losetup", "-f").CombinedOutput(); err != nil {
-		lack += fmt.Sprintf(" loop devices (%s)", bytes.TrimSpace(out))
+		missing += fmt.Sprintf(" loop devices (%s)", bytes.TrimSpace(out))
 	}
-	if lack != "" {
-		skip.UnlessCI(t, "writing real disks needs:%s", lack)
+	if missing != "" {
+		skip.UnlessCI(t, "writing real disks needs:%s", missing)
 	}
 }
 
@@ -147,7 +147,7 @@ func waitFor(t testing.TB, what string, check func(context.Context) (bool, error
 }
 
 func (h *localHost) options() rescue.Options {
-	return rescue.Options{Server: "db-1", Address: "127.0.0.1", Port: h.port, Key: h.key, Pins: []string{h.pin}}
+	return rescue.Options{Server: "db-1", Address: "127.0.0.1", Port: h.port, Key: h.key, HostKeyPins: []string{h.pin}}
 }
 
 func (h *localHost) open(t testing.TB) *rescue.Session {
@@ -192,9 +192,9 @@ func newLoopDisk(t testing.TB, dir string, size int64) (fleet.Disk, string) {
 	if err := f.Truncate(size); err != nil {
 		t.Fatal(err)
 	}
-	dirt := bytes.Repeat([]byte{0xff}, 1<<20)
+	filler := bytes.Repeat([]byte{0xff}, 1<<20)
 	for off := int64(0); off < size; off += 1 << 20 {
-		if _, err := f.WriteAt(dirt, off); err != nil {
+		if _, err := f.WriteAt(filler, off); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -44,11 +44,11 @@ func checkStartsWithImage(t testing.TB, path string, img []byte) {
 			t.Fatal(err)
 		}
 		if !bytes.Equal(buf[:len(want)], want) {
-			at := 0
-			for buf[at] == want[at] {
-				at++
+			i := 0
+			for buf[i] == want[i] {
+				i++
 			}
-			t.Fatalf("%s differs from the image at byte %d", path, off+at)
+			t.Fatalf("%s differs from the image at byte %d", path, off+i)
 		}
 	}
 }
@@ -185,7 +185,7 @@ func TestNeitherACutLinkNorADeadManagerSpoilsAWrite(t *testing.T) {
 	}
 }
 
-func TestALinkThatIsSilentIsGivenUp(t *testing.T) {
+func TestAStalledLinkIsGivenUp(t *testing.T) {
 	t.Parallel()
 	h := newLocalHost(t, nil)
 	src, dir := newImageServer(t), t.TempDir()
@@ -212,7 +212,7 @@ func TestALinkThatIsSilentIsGivenUp(t *testing.T) {
 	}
 }
 
-func TestAFileThatCannotBeGoneOnWithIsReadAnew(t *testing.T) {
+func TestADownloadThatCannotResumeRestarts(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	img := diskImage(t, dir, imageSize, 4<<20, loaderX64)
@@ -251,7 +251,7 @@ func TestAFileThatCannotBeGoneOnWithIsReadAnew(t *testing.T) {
 	}
 }
 
-func TestAWriterThatIsKilledIsSaidToBeAndTheNextOneBeginsAnew(t *testing.T) {
+func TestAKilledWriterIsReportedAndTheNextOneStartsOver(t *testing.T) {
 	t.Parallel()
 	h := newLocalHost(t, nil)
 	src, dir := newImageServer(t), t.TempDir()

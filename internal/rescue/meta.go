@@ -77,18 +77,18 @@ func (s *Session) WriteMeta(ctx context.Context, d fleet.Disk, values Meta) (Met
 	if err != nil {
 		return nil, err
 	}
-	all, err := s.readMeta(ctx, d, p)
+	content, err := s.readMeta(ctx, d, p)
 	if err != nil {
 		return nil, err
 	}
 
 	for key, value := range values {
-		if !all.SetTag(key, value) {
+		if !content.SetTag(key, value) {
 			return nil, fleet.Errorf(fleet.Refused, "META of disk %s: no room for value %#x", d.ID(), key)
 		}
 	}
 
-	raw, err := all.Bytes()
+	raw, err := content.Bytes()
 	if err != nil {
 		return nil, fmt.Errorf("META: %w", err)
 	}
@@ -103,11 +103,11 @@ func (s *Session) WriteMeta(ctx context.Context, d fleet.Disk, values Meta) (Met
 }
 
 func (s *Session) verifyMeta(ctx context.Context, d fleet.Disk, p partition, values Meta) (Meta, error) {
-	all, err := s.readMeta(ctx, d, p)
+	content, err := s.readMeta(ctx, d, p)
 	if err != nil {
 		return nil, err
 	}
-	got := metaFromADV(all)
+	got := metaFromADV(content)
 	for key, want := range values {
 		if got[key] != want {
 			return got, fleet.Errorf(fleet.Unavailable, "META of disk %s: value %#x reads back wrong", d.ID(), key).
@@ -120,9 +120,9 @@ func (s *Session) verifyMeta(ctx context.Context, d fleet.Disk, p partition, val
 
 func sortedKeys(m Meta) []uint8 { return slices.Sorted(maps.Keys(m)) }
 
-func metaFromADV(all *adv.ADV) Meta {
+func metaFromADV(content *adv.ADV) Meta {
 	out := Meta{}
-	for key, value := range all.Tags {
+	for key, value := range content.Tags {
 		out[uint8(key)] = string(value)
 	}
 	return out

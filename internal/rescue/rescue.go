@@ -57,8 +57,8 @@ func (s *Session) Serial(ctx context.Context) (string, error) {
 // over NFS or the greeting.
 func (s *Session) checkHetznerRescue(sections map[string]string) error {
 	overlay := strings.Contains(sections["root"], "type overlay") && strings.Contains(sections["root"], "/ramfs")
-	greets := strings.Contains(sections["motd"], "Hetzner Rescue")
-	if sections["hostname"] == "rescue" && (overlay || greets) {
+	hasGreeting := strings.Contains(sections["motd"], "Hetzner Rescue")
+	if sections["hostname"] == "rescue" && (overlay || hasGreeting) {
 		return nil
 	}
 	return fleet.Errorf(fleet.Refused, "server %s: what answers calls itself %q and is not Hetzner's rescue system", s.server, sections["hostname"]).

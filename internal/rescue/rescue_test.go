@@ -134,7 +134,7 @@ func TestWriteStatus(t *testing.T) {
 
 var nvmeDisk = fleet.Disk{Name: "nvme0n1", WWID: "eui.1", Serial: "S1"}
 
-func TestFormatIsToldByTheName(t *testing.T) {
+func TestImageFormatFollowsFromTheFileName(t *testing.T) {
 	for _, tc := range []struct{ url, want string }{
 		{"https://factory.talos.dev/image/x/v1.14.1/metal-amd64.raw.zst", "zst"},
 		{"https://e.org/a.raw.xz?sig=1.raw.gz", "xz"},

@@ -23,9 +23,9 @@ type Options struct {
 	Address string
 	Port    int // 0 is 22
 	Key     ssh.Signer
-	// Pins are the SHA-256 fingerprints ("SHA256:…") of the accepted host keys. If empty, any key is accepted, and the caller
-	// should pin Session.HostKey for later sessions.
-	Pins []string
+	// HostKeyPins are the SHA-256 fingerprints ("SHA256:…") of the accepted host keys. If empty, any key is accepted, and the
+	// caller should pin Session.HostKeyFingerprint for later sessions.
+	HostKeyPins []string
 	// Generic accepts any system that runs in memory, not just Hetzner's rescue system.
 	Generic bool
 	Dial    func(ctx context.Context, network, addr string) (net.Conn, error) // nil: the system's network
@@ -38,11 +38,11 @@ var ErrHostKey = errors.New("its SSH host key is not the expected one")
 
 // Session is an SSH connection to a rescue system. The caller must close it.
 type Session struct {
-	HostKey string // fingerprint of the key that was presented
-	hostKey ssh.PublicKey
-	server  string
-	ssh     *ssh.Client
-	generic bool
+	HostKeyFingerprint string // of the key that was presented
+	hostKey            ssh.PublicKey
+	server             string
+	ssh                *ssh.Client
+	generic            bool
 }
 
 // Open connects and logs in as root. The error is fleet.Unavailable while nothing answers, fleet.Refused (wrapping ErrHostKey)
@@ -61,7 +61,7 @@ func openSession(ctx context.Context, o Options) (*Session, error) {
 		User: "root", Auth: []ssh.AuthMethod{ssh.PublicKeys(o.Key)}, HostKeyAlgorithms: o.hostKeyAlgorithms,
 		HostKeyCallback: func(_ string, _ net.Addr, key ssh.PublicKey) error {
 			presented, s.hostKey = ssh.FingerprintSHA256(key), key
-			if len(o.Pins) > 0 && !slices.Contains(o.Pins, presented) {
+			if len(o.HostKeyPins) > 0 && !slices.Contains(o.HostKeyPins, presented) {
 				return ErrHostKey
 			}
 			return nil
@@ -82,7 +82,7 @@ func openSession(ctx context.Context, o Options) (*Session, error) {
 		conn.Close()
 		return nil, o.wrapConnectError(err, presented)
 	}
-	s.HostKey, s.ssh = presented, ssh.NewClient(c, channels, requests)
+	s.HostKeyFingerprint, s.ssh = presented, ssh.NewClient(c, channels, requests)
 
 	return s, nil
 }
@@ -114,7 +114,7 @@ func (o Options) connect(ctx context.Context) (net.Conn, error) {
 func (o Options) wrapConnectError(err error, presented string) error {
 	switch {
 	case errors.Is(err, ErrHostKey):
-		return fleet.Errorf(fleet.Refused, "SSH to %s (%s): %w: it presented %s, expected one of %s", o.Server, o.Address, err, presented, strings.Join(o.Pins, ", ")).
+		return fleet.Errorf(fleet.Refused, "SSH to %s (%s): %w: it presented %s, expected one of %s", o.Server, o.Address, err, presented, strings.Join(o.HostKeyPins, ", ")).
 			WithCause(fleet.Cause{Code: fleet.CodeHostKey, Address: o.Address}).
 			WithHint("another machine answers at this address, or the server booted once more: order the operation again: it boots the rescue system again")
 	case strings.Contains(err.Error(), "unable to authenticate"):
@@ -138,8 +138,8 @@ func (s *Session) run(ctx context.Context, command string, stdin io.Reader) (str
 	stop := context.AfterFunc(ctx, func() { session.Close() })
 	defer stop()
 	// A broken machine may send endless output, so end the session at the limit.
-	out, errs := &limitedBuffer{limit: maxStdoutBytes, onOverflow: func() { session.Close() }}, &limitedBuffer{limit: maxStderrBytes}
-	session.Stdin, session.Stdout, session.Stderr = stdin, out, errs
+	out, stderr := &limitedBuffer{limit: maxStdoutBytes, onOverflow: func() { session.Close() }}, &limitedBuffer{limit: maxStderrBytes}
+	session.Stdin, session.Stdout, session.Stderr = stdin, out, stderr
 	err = session.Run(command)
 	exit := &ssh.ExitError{}
 	switch {
@@ -149,7 +149,7 @@ func (s *Session) run(ctx context.Context, command string, stdin io.Reader) (str
 	case ctx.Err() != nil:
 		return "", fleet.Errorf(fleet.Unavailable, "SSH to %s: %w", s.server, context.Cause(ctx))
 	case errors.As(err, &exit):
-		return out.String(), &ExitError{s.server, exit.ExitStatus(), strings.TrimSpace(errs.String())}
+		return out.String(), &ExitError{s.server, exit.ExitStatus(), strings.TrimSpace(stderr.String())}
 	case err != nil:
 		return "", fleet.Errorf(fleet.Unavailable, "SSH to %s: %w", s.server, err)
 	}
@@ -174,9 +174,9 @@ type limitedBuffer struct {
 
 // Write never fails. It drops the data beyond the limit.
 func (b *limitedBuffer) Write(p []byte) (int, error) {
-	room := b.limit - b.Len()
-	b.Buffer.Write(p[:min(len(p), room)])
-	if len(p) > room && !b.overflowed && b.onOverflow != nil {
+	free := b.limit - b.Len()
+	b.Buffer.Write(p[:min(len(p), free)])
+	if len(p) > free && !b.overflowed && b.onOverflow != nil {
 		b.overflowed = true
 		b.onOverflow()
 	}

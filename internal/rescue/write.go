@@ -75,8 +75,8 @@ func (s *Session) uploadScript(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	to := workDir + "/" + name
-	_, err = s.run(ctx, "mkdir -p "+workDir+" && cat > "+to+".new && mv "+to+".new "+to, strings.NewReader(string(text)))
+	dest := workDir + "/" + name
+	_, err = s.run(ctx, "mkdir -p "+workDir+" && cat > "+dest+".new && mv "+dest+".new "+dest, strings.NewReader(string(text)))
 	return s.wrapNoSpaceError(err)
 }
 
@@ -133,9 +133,9 @@ func (s *Session) WriteStatus(ctx context.Context) (WriteStatus, error) {
 const sectorSize = 512 // the unit of /sys/block/*/stat, regardless of the disk
 
 func parseWriteStatus(out string) WriteStatus {
-	head, log, _ := strings.Cut(out, "\nlog=\n")
+	fields, log, _ := strings.Cut(out, "\nlog=\n")
 	values := map[string]string{}
-	for line := range strings.Lines(head) {
+	for line := range strings.Lines(fields) {
 		name, value, _ := strings.Cut(strings.TrimSpace(line), "=")
 		values[name] = value
 	}
@@ -243,18 +243,18 @@ func (s *Session) CancelWrite(ctx context.Context, token string) (untouched bool
 
 // Err returns why the write failed, or nil if it succeeded or is still running. A write that neither runs nor has an exit code was killed.
 func (st WriteStatus) Err(w WriteRequest) error {
-	last := strings.ReplaceAll(st.Log[strings.LastIndex(st.Log, "\n")+1:], w.URL, fleet.RedactURL(w.URL))
+	lastLine := strings.ReplaceAll(st.Log[strings.LastIndex(st.Log, "\n")+1:], w.URL, fleet.RedactURL(w.URL))
 	switch {
 	case st.Exit == 0 || st.Running:
 		return nil
-	case last == "" && st.Exit > 0:
-		last = fmt.Sprintf("exit status %d", st.Exit)
+	case lastLine == "" && st.Exit > 0:
+		lastLine = fmt.Sprintf("exit status %d", st.Exit)
 	}
 	if known, ok := exitFailures[st.Exit]; ok {
-		return fleet.Errorf(known.kind, "%s", last).WithCause(fleet.Cause{Code: known.code, Disks: []fleet.Disk{w.Disk}}).WithHint("%s", known.hint)
+		return fleet.Errorf(known.kind, "%s", lastLine).WithCause(fleet.Cause{Code: known.code, Disks: []fleet.Disk{w.Disk}}).WithHint("%s", known.hint)
 	}
 	if st.Exit > 0 {
-		return fleet.Errorf(fleet.Refused, "write to disk %s stopped while %s: %s", w.Disk.ID(), st.Phase, last).
+		return fleet.Errorf(fleet.Refused, "write to disk %s stopped while %s: %s", w.Disk.ID(), st.Phase, lastLine).
 			WithCause(fleet.Cause{Code: fleet.CodeDiskFailing, Disks: []fleet.Disk{w.Disk}}).
 			WithHint("if the disk failed, ask Hetzner to exchange it (serial number %s); else retry the operation", w.Disk.Serial)
 	}

@@ -56,7 +56,7 @@ func TestAServerBootsOutOfTheRescueSystem(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		session, err := rescue.Open(t.Context(), rescue.Options{Server: "control-plane-1", Address: probe.Address, Key: own, Pins: []string{ssh.FingerprintSHA256(host)}, Dial: l.Dial})
+		session, err := rescue.Open(t.Context(), rescue.Options{Server: "control-plane-1", Address: probe.Address, Key: own, HostKeyPins: []string{ssh.FingerprintSHA256(host)}, Dial: l.Dial})
 		if err != nil {
 			t.Fatalf("the key is not let in: %v", err)
 		}

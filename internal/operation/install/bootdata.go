@@ -75,17 +75,17 @@ func (o *Operations) writePullBootData(ctx context.Context, run *workflow.Run, s
 		return false, nil
 	}
 
-	image := rescue.Image{Disk: state.Disk, Architecture: s.Architecture, Firmware: state.Firmware, CodelessPrefix: "talos.config=" + o.URL + "/config?uuid="}
+	image := rescue.Image{Disk: state.Disk, Architecture: s.Architecture, Firmware: state.Firmware, CodelessArgPrefix: "talos.config=" + o.URL + "/config?uuid="}
 	argument, err := session.AddKernelArgument(ctx, image, "talos.config="+o.configURL())
 	if err != nil {
 		return false, err
 	}
 
-	run.Log(ctx, "kernel argument talos.config is in %s", argument.Where)
-	if argument.Codeless {
+	run.Log(ctx, "kernel argument talos.config is in %s", argument.Location)
+	if argument.HasCodelessArg {
 		run.Warn(ctx, "the image has talos.config of its own, without a one-time code: the machine's UUID and its own address must do")
 	}
-	return argument.Codeless, nil
+	return argument.HasCodelessArg, nil
 }
 
 // metaValues returns the machine's META values other than the one-time code, for any boot method.

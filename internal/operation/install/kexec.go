@@ -186,7 +186,7 @@ func (o *Operations) loadKernel(ctx context.Context, run *workflow.Run) error {
 		return workflow.Wait("Talos' kernel to be loaded", o.Paced(writePollInterval))
 	}
 
-	if err := k.Err(status); err != nil {
+	if err := k.LoadError(status); err != nil {
 		return o.handleLoadFailure(ctx, run, options, state, k, status, err)
 	}
 	if status.Phase != "loaded" || status.Exit != 0 {
@@ -200,7 +200,7 @@ func (o *Operations) loadKernel(ctx context.Context, run *workflow.Run) error {
 }
 
 func kernelRequest(run *workflow.Run, state installState) rescue.Kernel {
-	return rescue.Kernel{Token: state.writeToken(run), Disk: state.Disk, URL: state.Kernel, Initramfs: state.Initramfs}
+	return rescue.Kernel{Token: state.writeToken(run), Disk: state.Disk, URL: state.Kernel, InitramfsURL: state.Initramfs}
 }
 
 // startKernelLoad verifies the chosen disk once more and starts the load. The one-time code goes on the kernel command line,
@@ -248,7 +248,7 @@ func (o *Operations) startKernelLoad(ctx context.Context, run *workflow.Run, ses
 // handleLoadFailure is like handleWriteFailure for a kernel. With BootAuto, a machine that cannot kexec gets the image on the
 // next retry; until then its steps stay the same.
 func (o *Operations) handleLoadFailure(ctx context.Context, run *workflow.Run, options Options, state installState, k rescue.Kernel, status rescue.WriteStatus, err error) error {
-	unsupported := k.CannotStart(status)
+	unsupported := k.IsUnstartable(status)
 	if unsupported && options.Boot == fleet.BootAuto {
 		state.NoKexec = true
 		err = fleet.Errorf(fleet.KindOf(err), "%w", err).

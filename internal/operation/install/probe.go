@@ -105,7 +105,7 @@ func (o *Operations) probeSSH(ctx context.Context, s fleet.Server) ProbeResult {
 	}
 	defer session.Close()
 
-	p := ProbeResult{Found: FoundRescue, HostKey: session.HostKey, Text: "a rescue system answers"}
+	p := ProbeResult{Found: FoundRescue, HostKey: session.HostKeyFingerprint, Text: "a rescue system answers"}
 	p.Facts, err = session.Facts(ctx)
 	switch {
 	case fleet.KindOf(err) == fleet.Refused:

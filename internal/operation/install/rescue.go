@@ -363,7 +363,7 @@ func (o *Operations) pinFirstHostKey(ctx context.Context, run *workflow.Run, s f
 	}
 	switch kind := fleet.KindOf(err); {
 	case err == nil:
-		return o.saveHostKeys(ctx, run, s, boot, session, []string{session.HostKey})
+		return o.saveHostKeys(ctx, run, s, boot, session, []string{session.HostKeyFingerprint})
 	case fleet.CauseOf(err).Code == fleet.CodeOtherMachine:
 		moved, failed := o.refreshAddresses(ctx, run, s, driver)
 		if failed != nil || moved.Address() == s.Address() {
@@ -385,7 +385,7 @@ func (o *Operations) pinFirstHostKey(ctx context.Context, run *workflow.Run, s f
 
 func (o *Operations) saveHostKeys(ctx context.Context, run *workflow.Run, s fleet.Server, boot rescueState, session *rescue.Session, hostKeys []string) error {
 	boot.HostKeys = hostKeys
-	run.Log(ctx, "rescue system answers at %s with host key %s", s.RescueAddress(), session.HostKey)
+	run.Log(ctx, "rescue system answers at %s with host key %s", s.RescueAddress(), session.HostKeyFingerprint)
 	return run.Set(ctx, rescueStateKey, boot)
 }
 
@@ -424,7 +424,7 @@ func (o *Operations) escalateRescueBoot(ctx context.Context, run *workflow.Run, 
 const manualRestartPollInterval = 5 * time.Second
 
 func (o *Operations) rescueOptions(s fleet.Server, hostKeys []string) rescue.Options {
-	return rescue.Options{Server: s.Name, Address: s.RescueAddress(), Port: cmp.Or(s.SSHPort(), o.SSHPort), Key: o.Key, Pins: hostKeys, Generic: s.Provider == fleet.Manual, Dial: o.Dial}
+	return rescue.Options{Server: s.Name, Address: s.RescueAddress(), Port: cmp.Or(s.SSHPort(), o.SSHPort), Key: o.Key, HostKeyPins: hostKeys, Generic: s.Provider == fleet.Manual, Dial: o.Dial}
 }
 
 // openPinnedRescue connects to the rescue system that this operation booted, and to no other.

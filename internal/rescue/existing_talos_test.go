@@ -46,7 +46,7 @@ func runTalosProbe(t *testing.T, config string) string {
 }
 
 // A config whose cluster cannot be read may belong to anyone. Only a Talos without a config belongs to no cluster.
-func TestAConfigThatNamesNoClusterIsNotNone(t *testing.T) {
+func TestAConfigWithoutClusterNameDiffersFromNoConfig(t *testing.T) {
 	for _, tc := range []struct {
 		why, config string
 		nameless    bool
@@ -59,17 +59,17 @@ func TestAConfigThatNamesNoClusterIsNotNone(t *testing.T) {
 		st := storageInfo{talos: firstValues(parseDeviceBlocks("device=sda5\n"+runTalosProbe(t, tc.config), "device"))}
 		d := fleet.Disk{Name: "sda", Partitions: []fleet.Partition{{Number: 5, Name: "sda5", Label: "STATE"}}}
 		d.Talos = st.findExistingTalos(d)
-		if only, why := verdict.HoldsOnlyTalos(fleet.Facts{}, d, "old", "b2xkIGNsdXN0ZXI="); d.Talos.NoClusterName != tc.nameless || only == tc.nameless {
-			t.Errorf("%s: %+v; only Talos: %v, %s", tc.why, d.Talos, only, why)
+		if only, reason := verdict.HoldsOnlyTalos(fleet.Facts{}, d, "old", "b2xkIGNsdXN0ZXI="); d.Talos.NoClusterName != tc.nameless || only == tc.nameless {
+			t.Errorf("%s: %+v; only Talos: %v, %s", tc.why, d.Talos, only, reason)
 		}
 	}
 }
 
 // The cluster of a disk's Talos decides whether it may be overwritten without asking. This test uses the local bash and sed.
-func TestWhoseTalosItWasIsReadFromEveryFormOfConfig(t *testing.T) {
+func TestTheClusterIsReadFromEveryConfigFormat(t *testing.T) {
 	want := map[string]string{"config": "yes", "cluster": "old", "id": "b2xkIGNsdXN0ZXI=", "endpoint": "https://198.51.100.7:6443", "hostname": "old-1"}
-	for why, config := range stateConfigs() {
-		t.Run(why, func(t *testing.T) {
+	for reason, config := range stateConfigs() {
+		t.Run(reason, func(t *testing.T) {
 			out := runTalosProbe(t, config)
 			found := firstValues(parseDeviceBlocks("device=x\n"+out, "device"))["x"]
 			if !maps.Equal(found, want) {
