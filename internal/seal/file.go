@@ -82,11 +82,11 @@ func RotateKeyFile(path string) error {
 	if err != nil {
 		return fmt.Errorf("read the key file: %w", err)
 	}
-	was, err := os.ReadFile(path)
+	oldText, err := os.ReadFile(path)
 	if err != nil {
 		return fmt.Errorf("read the key file: %w", err)
 	}
-	text := fileHeader + NewKey().Base64() + "\n" + strings.TrimPrefix(string(was), fileHeader)
+	text := fileHeader + NewKey().Base64() + "\n" + strings.TrimPrefix(string(oldText), fileHeader)
 	f, err := os.CreateTemp(filepath.Dir(path), ".key-*")
 	if err != nil {
 		return fmt.Errorf("write the key file: %w", err)

@@ -80,7 +80,7 @@ func ParseBox(text string) (*Box, error) {
 func splitKeys(line string) (all []string) {
 	for part := range strings.SplitSeq(line, ",") {
 		last := len(all) - 1
-		if last >= 0 && isFreeText(all[last]) && !isFreeText(part) && !isKey(part) {
+		if last >= 0 && isCommentOrPassphrase(all[last]) && !isCommentOrPassphrase(part) && !isKey(part) {
 			all[last] += "," + part
 			continue
 		}
@@ -92,8 +92,7 @@ func splitKeys(line string) (all []string) {
 	return all
 }
 
-// isFreeText reports whether text is a comment or a passphrase.
-func isFreeText(text string) bool {
+func isCommentOrPassphrase(text string) bool {
 	text = strings.TrimSpace(text)
 	return strings.HasPrefix(text, "#") || strings.HasPrefix(text, passphrasePrefix)
 }

@@ -70,8 +70,8 @@ func (b *Box) SetReloader(reload func() (*Box, error)) {
 
 const minReloadInterval = 5 * time.Second
 
-// findKey returns the key with this ID, reloading the keys if it is unknown.
-func (b *Box) findKey(id string) (Key, bool) {
+// findOrReloadKey returns the key with this ID, reloading the keys if it is unknown.
+func (b *Box) findOrReloadKey(id string) (Key, bool) {
 	if k, ok := b.ring.Load().keys[id]; ok {
 		return k, true
 	}
@@ -79,8 +79,8 @@ func (b *Box) findKey(id string) (Key, bool) {
 	defer b.mu.Unlock()
 	if b.reload != nil && time.Since(b.lastReload) > minReloadInterval {
 		b.lastReload = time.Now()
-		if now, err := b.reload(); err == nil {
-			b.ReplaceKeys(now)
+		if reloaded, err := b.reload(); err == nil {
+			b.ReplaceKeys(reloaded)
 		}
 	}
 	k, ok := b.ring.Load().keys[id]
@@ -90,34 +90,35 @@ func (b *Box) findKey(id string) (Key, bool) {
 // KeyID returns the ID of the sealing key.
 func (b *Box) KeyID() string { return b.ring.Load().sealing.ID() }
 
-// Seal encrypts plain for the location that ad names. It cannot fail. Equal inputs give different outputs.
-func (b *Box) Seal(plain []byte, ad string) []byte {
+// Seal encrypts plain and binds it to storedAt, the location of the value. It cannot fail. Equal inputs give different outputs.
+func (b *Box) Seal(plain []byte, storedAt string) []byte {
 	sealing := b.ring.Load().sealing
 	header := append([]byte{version}, sealing.rawID()...)
 	nonce := make([]byte, chacha20poly1305.NonceSizeX)
 	rand.Read(nonce) // never fails since Go 1.24
 	out := make([]byte, 0, minSize+len(plain))
 	out = append(append(out, header...), nonce...)
-	return sealing.aead().Seal(out, nonce, plain, associatedData(header, ad))
+	return sealing.aead().Seal(out, nonce, plain, associatedData(header, storedAt))
 }
 
-// Open decrypts a value that was sealed with the same ad. Its errors name the missing key, or say that the value was changed or moved.
-func (b *Box) Open(sealed []byte, ad string) ([]byte, error) {
+// Open decrypts a value that was sealed with the same storedAt. Its errors name the missing key, or say that the value was
+// changed or moved.
+func (b *Box) Open(sealed []byte, storedAt string) ([]byte, error) {
 	id, err := KeyIDOf(sealed)
 	if err != nil {
-		return nil, fmt.Errorf("open %s: %w", ad, err)
+		return nil, fmt.Errorf("open %s: %w", storedAt, err)
 	}
-	key, ok := b.findKey(id)
+	key, ok := b.findOrReloadKey(id)
 	if !ok {
 		return nil, fleet.Errorf(fleet.Invalid, "open %s: it was sealed with key %s, which is not among the given keys (%s)",
-			ad, id, strings.Join(b.keyIDs(), ", ")).
+			storedAt, id, strings.Join(b.keyIDs(), ", ")).
 			WithHint("give key %s as well: as a further line of the key file, or after a comma in the setting", id)
 	}
 	header, rest := sealed[:headerSize], sealed[headerSize:]
-	nonce, text := rest[:chacha20poly1305.NonceSizeX], rest[chacha20poly1305.NonceSizeX:]
-	plain, err := key.aead().Open(nil, nonce, text, associatedData(header, ad))
+	nonce, ciphertext := rest[:chacha20poly1305.NonceSizeX], rest[chacha20poly1305.NonceSizeX:]
+	plain, err := key.aead().Open(nil, nonce, ciphertext, associatedData(header, storedAt))
 	if err != nil {
-		return nil, fleet.Errorf(fleet.Internal, "open %s: the value was changed, or belongs to another place (key %s)", ad, id).
+		return nil, fleet.Errorf(fleet.Internal, "open %s: the value was changed, or belongs to another place (key %s)", storedAt, id).
 			WithHint("restore this record from a backup, or enter the secret again")
 	}
 	return plain, nil
@@ -161,6 +162,6 @@ func (b *Box) keyIDs() []string {
 }
 
 // associatedData authenticates the header together with the location.
-func associatedData(header []byte, ad string) []byte {
-	return append(append([]byte{}, header...), ad...)
+func associatedData(header []byte, storedAt string) []byte {
+	return append(append([]byte{}, header...), storedAt...)
 }

@@ -237,7 +237,7 @@ func TestKeyFileWithOlderKeys(t *testing.T) {
 }
 
 // Kubernetes or Docker set the mode of a mounted secret, so rejecting it would not help.
-func TestAKeyFileIsRefusedIfWeCanMendIt(t *testing.T) {
+func TestAWorldReadableKeyFileIsRejectedOnlyIfWeCanChmodIt(t *testing.T) {
 	for _, test := range []struct {
 		why     string
 		mode    fs.FileMode
