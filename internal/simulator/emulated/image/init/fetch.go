@@ -21,7 +21,7 @@ const previewSize = 160
 // fetchConfig downloads the config as Talos does (pkg/download, platform/metal). It retries with backoff on any status but 200
 // and 204, and expands the URL again for each attempt.
 func (m *machine) fetchConfig(source string) error {
-	for pause := time.Second; ; pause = min(2*pause, 30*time.Second) {
+	for delay := time.Second; ; delay = min(2*delay, 30*time.Second) {
 		address, err := m.expandURL(source)
 		if err != nil {
 			return err
@@ -29,7 +29,7 @@ func (m *machine) fetchConfig(source string) error {
 		if m.tryFetch(address) {
 			return nil
 		}
-		time.Sleep(pause)
+		time.Sleep(delay)
 	}
 }
 

@@ -28,8 +28,8 @@ func encodeWithADV(t *testing.T, values map[uint8]string) []byte {
 	return b
 }
 
-func TestMetaOfTalosOwnLibraryIsRead(t *testing.T) {
-	both := encodeWithADV(t, map[uint8]string{0xb: "code", 0xf: "uuid"})
+func TestDecodesMetaWrittenByTalosLibrary(t *testing.T) {
+	copies := encodeWithADV(t, map[uint8]string{0xb: "code", 0xf: "uuid"})
 	want := map[uint32]string{0xb: "code", 0xf: "uuid"}
 	for _, tc := range []struct {
 		why    string
@@ -42,7 +42,7 @@ func TestMetaOfTalosOwnLibraryIsRead(t *testing.T) {
 		{"the first one has another mark", []int{0}, true},
 		{"both are damaged", []int{10, blockSize + 10}, false},
 	} {
-		b := append([]byte(nil), both...)
+		b := append([]byte(nil), copies...)
 		for _, i := range tc.damage {
 			b[i] ^= 1
 		}
@@ -90,7 +90,7 @@ func TestVariablesAreFilledInAsTalosDoes(t *testing.T) {
 	}
 }
 
-func TestTheFirstKernelArgumentOfANameCounts(t *testing.T) {
+func TestFirstValueOfKernelArgWins(t *testing.T) {
 	line := "BOOT_IMAGE=/A/vmlinuz talos.platform=metal talos.config=http://a/?x=1 talos.config=http://b xtalos.config=no"
 	if got := kernelArgValues(line, "talos.config"); len(got) != 2 || got[0] != "http://a/?x=1" {
 		t.Error(got)

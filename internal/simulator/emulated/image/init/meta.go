@@ -40,7 +40,7 @@ const diskTimeout = 5 * time.Second
 // (talos ReloadMeta in v1alpha1_sequencer_tasks.go).
 func (m *machine) readMeta() error {
 	disks, err := findMetaPartitions()
-	for begun := time.Now(); err == nil && len(disks) == 0 && time.Since(begun) < diskTimeout; {
+	for start := time.Now(); err == nil && len(disks) == 0 && time.Since(start) < diskTimeout; {
 		time.Sleep(50 * time.Millisecond)
 		disks, err = findMetaPartitions()
 	}
@@ -82,11 +82,11 @@ func (m *machine) readMetaFromCmdline() error {
 
 // useMeta reports a set of META values and adopts it if it is the first.
 func (m *machine) useMeta(disk string, values map[uint32]string) {
-	shown := map[string]string{}
+	reported := map[string]string{}
 	for tag, value := range values {
-		shown[fmt.Sprintf("%#x", tag)] = value
+		reported[fmt.Sprintf("%#x", tag)] = value
 	}
-	m.report(console.Event{Name: console.Meta, Disk: disk, Values: shown})
+	m.report(console.Event{Name: console.Meta, Disk: disk, Values: reported})
 	if m.meta != nil {
 		return
 	}
@@ -118,20 +118,20 @@ func readMetaFile(path string) (map[uint32]string, error) {
 		return nil, err
 	}
 	defer f.Close()
-	both := make([]byte, 2*blockSize)
-	if _, err := io.ReadFull(f, both); err != nil {
+	copies := make([]byte, 2*blockSize)
+	if _, err := io.ReadFull(f, copies); err != nil {
 		return nil, err
 	}
-	return decodeMeta(both)
+	return decodeMeta(copies)
 }
 
 // decodeMeta decodes the first intact copy.
-func decodeMeta(both []byte) (map[uint32]string, error) {
-	first, err := decodeBlock(both[:blockSize])
+func decodeMeta(copies []byte) (map[uint32]string, error) {
+	first, err := decodeBlock(copies[:blockSize])
 	if err == nil {
 		return first, nil
 	}
-	second, err2 := decodeBlock(both[blockSize:])
+	second, err2 := decodeBlock(copies[blockSize:])
 	if err2 == nil {
 		return second, nil
 	}

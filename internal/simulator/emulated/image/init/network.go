@@ -70,31 +70,31 @@ func (m *machine) configureNetwork() error {
 	if err := m.applyNetwork(c); err != nil {
 		return fmt.Errorf("network config of %s: %w", from, err)
 	}
-	shown := map[string]string{"from": from}
+	reported := map[string]string{"from": from}
 	for i, a := range c.Addresses {
-		shown[fmt.Sprintf("address%d", i)] = strings.TrimSpace(a.LinkName + " " + a.Address.String())
+		reported[fmt.Sprintf("address%d", i)] = strings.TrimSpace(a.LinkName + " " + a.Address.String())
 	}
 
 	for i, r := range c.Routes {
-		shown[fmt.Sprintf("route%d", i)] = strings.TrimSpace(r.OutLinkName + " " + r.Destination + " via " + r.Gateway.String())
+		reported[fmt.Sprintf("route%d", i)] = strings.TrimSpace(r.OutLinkName + " " + r.Destination + " via " + r.Gateway.String())
 	}
-	m.report(console.Event{Name: console.Network, Values: shown})
+	m.report(console.Event{Name: console.Network, Values: reported})
 	return nil
 }
 
 // applyNetwork sets up links, addresses and routes. Without udev, links keep their kernel names, so any Talos link name means
 // the only card, unless it contains a different MAC address.
 func (m *machine) applyNetwork(c platformConfig) error {
-	s, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.NETLINK_ROUTE)
+	sock, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.NETLINK_ROUTE)
 	if err != nil {
 		return err
 	}
-	defer unix.Close(s)
+	defer unix.Close(sock)
 
-	if err := setLinkUp(s, 1); err != nil {
+	if err := setLinkUp(sock, 1); err != nil {
 		return err
 	}
-	if err := setLinkUp(s, m.nic.Index); err != nil {
+	if err := setLinkUp(sock, m.nic.Index); err != nil {
 		return err
 	}
 
@@ -105,7 +105,7 @@ func (m *machine) applyNetwork(c platformConfig) error {
 		if err := m.checkLinkName(a.LinkName); err != nil {
 			return err
 		}
-		if err := addAddress(s, m.nic.Index, a.Address); err != nil {
+		if err := addAddress(sock, m.nic.Index, a.Address); err != nil {
 			return fmt.Errorf("address %s: %w", a.Address, err)
 		}
 	}
@@ -114,7 +114,7 @@ func (m *machine) applyNetwork(c platformConfig) error {
 		if err := m.checkLinkName(r.OutLinkName); err != nil {
 			return err
 		}
-		if err := addRoute(s, m.nic.Index, r.Destination, r.Gateway, strings.Contains(r.Flags, "onlink")); err != nil {
+		if err := addRoute(sock, m.nic.Index, r.Destination, r.Gateway, strings.Contains(r.Flags, "onlink")); err != nil {
 			return fmt.Errorf("route to %q via %s: %w", r.Destination, r.Gateway, err)
 		}
 	}
@@ -162,24 +162,24 @@ func (m *machine) waitForCarrier() error {
 	}
 }
 
-func setLinkUp(s, index int) error {
+func setLinkUp(sock, linkIndex int) error {
 	var b bytes.Buffer
-	writeBinary(&b, unix.IfInfomsg{Index: int32(index), Flags: unix.IFF_UP, Change: unix.IFF_UP})
-	return netlinkRequest(s, unix.RTM_NEWLINK, 0, b.Bytes())
+	writeBinary(&b, unix.IfInfomsg{Index: int32(linkIndex), Flags: unix.IFF_UP, Change: unix.IFF_UP})
+	return sendNetlinkRequest(sock, unix.RTM_NEWLINK, 0, b.Bytes())
 }
 
-func addAddress(s, index int, p netip.Prefix) error {
+func addAddress(sock, linkIndex int, p netip.Prefix) error {
 	ip := p.Addr().AsSlice()
 	var b bytes.Buffer
-	writeBinary(&b, unix.IfAddrmsg{Family: addressFamily(p.Addr()), Prefixlen: uint8(p.Bits()), Flags: unix.IFA_F_NODAD, Index: uint32(index)})
+	writeBinary(&b, unix.IfAddrmsg{Family: addressFamily(p.Addr()), Prefixlen: uint8(p.Bits()), Flags: unix.IFA_F_NODAD, Index: uint32(linkIndex)})
 	writeAttribute(&b, unix.IFA_LOCAL, ip)
 	writeAttribute(&b, unix.IFA_ADDRESS, ip)
-	return netlinkRequest(s, unix.RTM_NEWADDR, unix.NLM_F_CREATE|unix.NLM_F_REPLACE, b.Bytes())
+	return sendNetlinkRequest(sock, unix.RTM_NEWADDR, unix.NLM_F_CREATE|unix.NLM_F_REPLACE, b.Bytes())
 }
 
 // addRoute adds a route; an empty destination means the default route. Unless onLink is set, the kernel rejects a gateway that
 // no earlier address or route reaches.
-func addRoute(s, index int, destination string, gateway netip.Addr, onLink bool) error {
+func addRoute(sock, linkIndex int, destination string, gateway netip.Addr, onLink bool) error {
 	m := unix.RtMsg{Table: unix.RT_TABLE_MAIN, Protocol: unix.RTPROT_STATIC, Type: unix.RTN_UNICAST, Family: unix.AF_INET, Scope: unix.RT_SCOPE_LINK}
 	var tail bytes.Buffer
 	if destination != "" {
@@ -197,11 +197,11 @@ func addRoute(s, index int, destination string, gateway netip.Addr, onLink bool)
 		}
 		writeAttribute(&tail, unix.RTA_GATEWAY, gateway.AsSlice())
 	}
-	writeAttribute(&tail, unix.RTA_OIF, binary.LittleEndian.AppendUint32(nil, uint32(index)))
+	writeAttribute(&tail, unix.RTA_OIF, binary.LittleEndian.AppendUint32(nil, uint32(linkIndex)))
 	var b bytes.Buffer
 	writeBinary(&b, m)
 	b.Write(tail.Bytes())
-	return netlinkRequest(s, unix.RTM_NEWROUTE, unix.NLM_F_CREATE|unix.NLM_F_REPLACE, b.Bytes())
+	return sendNetlinkRequest(sock, unix.RTM_NEWROUTE, unix.NLM_F_CREATE|unix.NLM_F_REPLACE, b.Bytes())
 }
 
 func addressFamily(a netip.Addr) uint8 {
@@ -219,23 +219,23 @@ func writeAttribute(b *bytes.Buffer, kind uint16, value []byte) {
 	b.Write(make([]byte, -len(value)&3))
 }
 
-// netlinkRequest sends a request and waits for its acknowledgement.
-func netlinkRequest(s int, kind, flags uint16, body []byte) error {
+// sendNetlinkRequest sends a request and waits for its acknowledgement.
+func sendNetlinkRequest(sock int, kind, flags uint16, body []byte) error {
 	var b bytes.Buffer
 	writeBinary(&b, unix.NlMsghdr{Len: uint32(unix.SizeofNlMsghdr + len(body)), Type: kind, Flags: unix.NLM_F_REQUEST | unix.NLM_F_ACK | flags, Seq: 1})
 	b.Write(body)
-	if err := unix.Sendto(s, b.Bytes(), 0, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}); err != nil {
+	if err := unix.Sendto(sock, b.Bytes(), 0, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}); err != nil {
 		return err
 	}
-	answer := make([]byte, 8192)
-	n, _, err := unix.Recvfrom(s, answer, 0)
+	reply := make([]byte, 8192)
+	n, _, err := unix.Recvfrom(sock, reply, 0)
 	if err != nil {
 		return err
 	}
 	if n < unix.SizeofNlMsghdr+4 {
 		return fmt.Errorf("netlink answered with %d bytes", n)
 	}
-	if code := int32(binary.LittleEndian.Uint32(answer[unix.SizeofNlMsghdr:])); code != 0 {
+	if code := int32(binary.LittleEndian.Uint32(reply[unix.SizeofNlMsghdr:])); code != 0 {
 		return unix.Errno(-code)
 	}
 	return nil
