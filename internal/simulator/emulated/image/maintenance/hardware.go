@@ -56,9 +56,9 @@ func cpuModel() string {
 
 // memorySize sums the memory modules in an SMBIOS table, as Talos does; the kernel reports less. Source: DMTF DSP0134, "Memory
 // Device (Type 17)". Each structure is followed by its strings and two zero bytes.
-func memorySize(table []byte) (bytes int64) {
-	for len(table) >= 4 && int(table[1]) >= 4 && int(table[1]) <= len(table) {
-		kind, fields := table[0], table[:table[1]]
+func memorySize(smbios []byte) (bytes int64) {
+	for len(smbios) >= 4 && int(smbios[1]) >= 4 && int(smbios[1]) <= len(smbios) {
+		kind, fields := smbios[0], smbios[:smbios[1]]
 		if kind == 17 && len(fields) >= 14 {
 			switch size := int64(binary.LittleEndian.Uint16(fields[12:])); {
 			case size == 0x7fff && len(fields) >= 32:
@@ -70,11 +70,11 @@ func memorySize(table []byte) (bytes int64) {
 				bytes += size << 20
 			}
 		}
-		end := strings.Index(string(table[len(fields):]), "\x00\x00")
+		end := strings.Index(string(smbios[len(fields):]), "\x00\x00")
 		if end < 0 {
 			break
 		}
-		table = table[len(fields)+end+2:]
+		smbios = smbios[len(fields)+end+2:]
 	}
 	return bytes
 }

@@ -6,7 +6,7 @@ import (
 )
 
 // The two zero bytes that end a structure without strings count too.
-func TestMemoryIsWhatSMBIOSSaysOfItsModules(t *testing.T) {
+func TestMemorySizeSumsSMBIOSModules(t *testing.T) {
 	device := func(size uint16, extended byte) []byte {
 		b := make([]byte, 34)
 		b[0], b[1], b[12], b[13], b[31] = 17, 34, byte(size), byte(size>>8), extended

@@ -60,7 +60,7 @@ func serve(report func(console.Event)) error {
 	if err := store.Apply(context.Background(), v); err != nil {
 		return err
 	}
-	own, err := newSelfSignedCert()
+	cert, err := newSelfSignedCert()
 	if err != nil {
 		return err
 	}
@@ -70,23 +70,23 @@ func serve(report func(console.Event)) error {
 		store.Register(r)
 		machine.RegisterMachineServiceServer(r, &service{report: report, version: v.Version, configs: configs})
 	}
-	open := apid.New(apid.Options{Maintenance: true, Certificate: func() (*tls.Certificate, error) { return own, nil }, Register: register})
+	server := apid.New(apid.Options{Maintenance: true, Certificate: func() (*tls.Certificate, error) { return cert, nil }, Register: register})
 	l, err := net.Listen("tcp", ":"+apid.Port)
 	if err != nil {
 		return err
 	}
 
-	shown, err := talosx509.SPKIFingerprintFromDER(own.Certificate[0])
+	fingerprint, err := talosx509.SPKIFingerprintFromDER(cert.Certificate[0])
 	if err != nil {
 		return err
 	}
-	report(console.Event{Name: console.Maintenance, Text: shown.String()})
-	ended := make(chan error, 1)
+	report(console.Event{Name: console.Maintenance, Text: fingerprint.String()})
+	serveErr := make(chan error, 1)
 
-	go func() { ended <- open.Serve(l) }()
+	go func() { serveErr <- server.Serve(l) }()
 	c := <-configs
-	open.Stop(10 * time.Second) // let the response go out
-	if err := <-ended; err != nil {
+	server.Stop(10 * time.Second) // let the response go out
+	if err := <-serveErr; err != nil {
 		return err
 	}
 	return serveCluster(c, register)
@@ -178,14 +178,13 @@ type service struct {
 	configs chan<- config.Provider // has capacity for one
 }
 
-// Version implements machine.MachineServiceServer.
 func (s *service) Version(context.Context, *emptypb.Empty) (*machine.VersionResponse, error) {
 	return &machine.VersionResponse{Messages: []*machine.Version{{
 		Version: &machine.VersionInfo{Tag: s.version, Os: "linux", Arch: "amd64"}, Platform: &machine.PlatformInfo{Name: "metal", Mode: "metal"},
 	}}}, nil
 }
 
-// ApplyConfiguration implements machine.MachineServiceServer.
+// ApplyConfiguration accepts a complete config and passes it to serve.
 func (s *service) ApplyConfiguration(_ context.Context, in *machine.ApplyConfigurationRequest) (*machine.ApplyConfigurationResponse, error) {
 	c, err := configloader.NewFromBytes(in.GetData())
 	if err != nil {
@@ -194,10 +193,10 @@ func (s *service) ApplyConfiguration(_ context.Context, in *machine.ApplyConfigu
 	if !c.CompleteForBoot() {
 		return nil, status.Error(codes.InvalidArgument, "this machine waits for a whole config")
 	}
-	answer := &machine.ApplyConfiguration{Mode: machine.ApplyConfigurationRequest_NO_REBOOT, ModeDetails: "Applied configuration without a reboot"}
+	result := &machine.ApplyConfiguration{Mode: machine.ApplyConfigurationRequest_NO_REBOOT, ModeDetails: "Applied configuration without a reboot"}
 	if in.GetDryRun() {
-		answer.ModeDetails = "Dry run summary:\nnothing was changed"
-		return &machine.ApplyConfigurationResponse{Messages: []*machine.ApplyConfiguration{answer}}, nil
+		result.ModeDetails = "Dry run summary:\nnothing was changed"
+		return &machine.ApplyConfigurationResponse{Messages: []*machine.ApplyConfiguration{result}}, nil
 	}
 	select {
 	case s.configs <- c:
@@ -206,5 +205,5 @@ func (s *service) ApplyConfiguration(_ context.Context, in *machine.ApplyConfigu
 	}
 	sum := sha256.Sum256(in.GetData())
 	s.report(console.Event{Name: console.Applied, Bytes: len(in.GetData()), SHA256: hex.EncodeToString(sum[:]), Text: string(in.GetData()[:min(len(in.GetData()), 160)])})
-	return &machine.ApplyConfigurationResponse{Messages: []*machine.ApplyConfiguration{answer}}, nil
+	return &machine.ApplyConfigurationResponse{Messages: []*machine.ApplyConfiguration{result}}, nil
 }
