@@ -89,7 +89,7 @@ func Require(t testing.TB) {
 	}
 }
 
-// Build builds an image in dir.
+// Build writes a disk image and its UKI to dir, and an initramfs unless p has one.
 func Build(ctx context.Context, dir string, p Parts, o Options) (Image, error) {
 	if o.Version == "" {
 		o.Version = "v1.14.1"

@@ -33,7 +33,7 @@ const (
 	overrideUUID = "0f6d2c1e-7a54-4d1b-9d1b-2f6a7c3e5b90"
 )
 
-func TestByBIOSItFetchesItsConfigWithTheCodeInMeta(t *testing.T) {
+func TestBIOSBootFetchesConfigWithMetaCode(t *testing.T) {
 	var mu sync.Mutex
 	var asked []string
 	served := []byte("version: v1alpha1\nmachine: {}\n")
@@ -83,7 +83,7 @@ func TestByBIOSItFetchesItsConfigWithTheCodeInMeta(t *testing.T) {
 	}
 }
 
-func TestByUEFIWithoutAConfigItIsInMaintenanceMode(t *testing.T) {
+func TestUEFIBootWithoutConfigEntersMaintenance(t *testing.T) {
 	i := buildTestImage(t, Options{})
 	m := bootImage(t, i, emulated.UEFI)
 	if e := waitForEvent(t, m, console.Started); e.Text != i.Cmdline {

@@ -26,13 +26,13 @@ func driverModules() []string {
 
 // WriteInitramfs writes an archive of our programs and the modules they need. It uses zstd, whatever the file name suggests.
 // Maintenance mode makes it four times as large, and a machine that fetches its config does not need it.
-func WriteInitramfs(ctx context.Context, path, modules string, maintenance bool) error {
+func WriteInitramfs(ctx context.Context, path, modulesDir string, withMaintenance bool) error {
 	var a cpioArchive
 	for _, name := range []string{"dev", "proc", "sys", "modules"} {
 		a.add(name, 0o040755, nil)
 	}
 	programs := []string{"init"}
-	if maintenance {
+	if withMaintenance {
 		programs = append(programs, "maintenance")
 	}
 	for _, name := range programs {
@@ -43,7 +43,7 @@ func WriteInitramfs(ctx context.Context, path, modules string, maintenance bool)
 		a.add(name, 0o100755, code)
 	}
 
-	list, err := resolveModules(ctx, modules, driverModules())
+	list, err := resolveModules(ctx, modulesDir, driverModules())
 	if err != nil {
 		return err
 	}
@@ -76,23 +76,23 @@ func compile(ctx context.Context, name string) ([]byte, error) {
 
 // cpioArchive is a cpio archive in the "newc" format.
 type cpioArchive struct {
-	b bytes.Buffer
-	n int
+	buf       bytes.Buffer
+	lastInode int
 }
 
 func (a *cpioArchive) add(name string, mode int, data []byte) {
-	a.n++
-	fmt.Fprintf(&a.b, "070701%08X%08X%08X%08X%08X%08X%08X%08X%08X%08X%08X%08X%08X%s\x00", a.n, mode, 0, 0, 1, 0, len(data), 0, 0, 0, 0, len(name)+1, 0, name)
+	a.lastInode++
+	fmt.Fprintf(&a.buf, "070701%08X%08X%08X%08X%08X%08X%08X%08X%08X%08X%08X%08X%08X%s\x00", a.lastInode, mode, 0, 0, 1, 0, len(data), 0, 0, 0, 0, len(name)+1, 0, name)
 	a.pad()
-	a.b.Write(data)
+	a.buf.Write(data)
 	a.pad()
 }
 
-func (a *cpioArchive) pad() { a.b.Write(make([]byte, -a.b.Len()&3)) }
+func (a *cpioArchive) pad() { a.buf.Write(make([]byte, -a.buf.Len()&3)) }
 
 func (a *cpioArchive) finish() []byte {
 	a.add("TRAILER!!!", 0, nil)
-	return a.b.Bytes()
+	return a.buf.Bytes()
 }
 
 // module is an uncompressed kernel module.

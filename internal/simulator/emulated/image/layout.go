@@ -29,7 +29,7 @@ func layoutFor(o Options) layout {
 	return layout{efi: 48 * mib, bios: mib, boot: 64 * mib, meta: mib, disk: 120 * mib}
 }
 
-func partFile(dir, label string) string { return filepath.Join(dir, label+".img") }
+func partitionFile(dir, label string) string { return filepath.Join(dir, label+".img") }
 
 // assemble combines the partitions into one disk image and installs GRUB.
 func (l layout) assemble(ctx context.Context, dir string, p Parts, meta map[uint8]string, path string) (err error) {
@@ -51,7 +51,7 @@ func (l layout) assemble(ctx context.Context, dir string, p Parts, meta map[uint
 		return err
 	}
 	for _, label := range []string{"EFI", "BOOT"} {
-		if err := copySparse(out, table.Find(label).Start, partFile(dir, label)); err != nil {
+		if err := copySparse(out, table.Find(label).Start, partitionFile(dir, label)); err != nil {
 			return err
 		}
 	}
@@ -100,7 +100,7 @@ func guidForLabel(label string) string {
 }
 
 // copySparse copies the file at path into out at the given offset, skipping blocks of zeroes.
-func copySparse(out *os.File, at int64, path string) error {
+func copySparse(out *os.File, offset int64, path string) error {
 	in, err := os.Open(path)
 	if err != nil {
 		return err
@@ -113,12 +113,12 @@ func copySparse(out *os.File, at int64, path string) error {
 			if b == 0 {
 				continue
 			}
-			if _, err := out.WriteAt(buf[:n], at); err != nil {
+			if _, err := out.WriteAt(buf[:n], offset); err != nil {
 				return err
 			}
 			break
 		}
-		at += int64(n)
+		offset += int64(n)
 		if err == io.EOF || err == io.ErrUnexpectedEOF {
 			return nil
 		} else if err != nil {

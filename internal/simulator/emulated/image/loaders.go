@@ -30,7 +30,7 @@ func (l layout) writeEFI(ctx context.Context, dir string, p Parts, i Image, vers
 	); err != nil {
 		return err
 	}
-	file := partFile(dir, "EFI")
+	file := partitionFile(dir, "EFI")
 	if err := createSparseFile(file, l.efi); err != nil {
 		return err
 	}
@@ -77,7 +77,7 @@ $
 		return err
 	}
 
-	file := partFile(dir, "BOOT")
+	file := partitionFile(dir, "BOOT")
 	if err := createSparseFile(file, l.boot); err != nil {
 		return err
 	}
@@ -91,7 +91,7 @@ $
 
 // installGRUB writes boot.img to the master boot record, and core.img, which boot.img loads, to the BIOS boot partition. It
 // patches each with the location of the next stage (bootloader/grub/blocklist.go).
-func installGRUB(ctx context.Context, dir, grub string, out *os.File, at int64) error {
+func installGRUB(ctx context.Context, dir, moduleDir string, out *os.File, coreOffset int64) error {
 	const (
 		kernelSector = 0x5c  // in boot.img: the sector of core.img
 		jump         = 0x66  // in boot.img: a jump over the code for hard disks
@@ -99,7 +99,7 @@ func installGRUB(ctx context.Context, dir, grub string, out *os.File, at int64) 
 		mbrCode      = 446   // the partition table follows
 	)
 	path := filepath.Join(dir, "core.img")
-	args := append([]string{"--directory", grub, "--format", "i386-pc", "--output", path, "--prefix", "(hd0,gpt3)/grub"}, grubModules()...)
+	args := append([]string{"--directory", moduleDir, "--format", "i386-pc", "--output", path, "--prefix", "(hd0,gpt3)/grub"}, grubModules()...)
 	if err := runCommand(ctx, "grub-mkimage", args...); err != nil {
 		return err
 	}
@@ -108,7 +108,7 @@ func installGRUB(ctx context.Context, dir, grub string, out *os.File, at int64) 
 	if err != nil {
 		return err
 	}
-	boot, err := os.ReadFile(filepath.Join(grub, "boot.img"))
+	boot, err := os.ReadFile(filepath.Join(moduleDir, "boot.img"))
 	if err != nil {
 		return err
 	}
@@ -116,7 +116,7 @@ func installGRUB(ctx context.Context, dir, grub string, out *os.File, at int64) 
 	if len(core) > mib || len(core) < blocklist+8 || len(boot) < mbrCode {
 		return fmt.Errorf("boot.img has %d bytes, core.img %d", len(boot), len(core))
 	}
-	sector := uint64(at / 512)
+	sector := uint64(coreOffset / 512)
 	binary.LittleEndian.PutUint64(boot[kernelSector:], sector)
 	boot[jump], boot[jump+1] = 0x90, 0x90
 	binary.LittleEndian.PutUint64(core[blocklist:], sector+1)
@@ -124,7 +124,7 @@ func installGRUB(ctx context.Context, dir, grub string, out *os.File, at int64) 
 	if _, err := out.WriteAt(boot[:mbrCode], 0); err != nil {
 		return err
 	}
-	_, err = out.WriteAt(core, at)
+	_, err = out.WriteAt(core, coreOffset)
 	return err
 }
 

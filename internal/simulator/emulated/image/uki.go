@@ -70,52 +70,52 @@ func appendSections(base []byte, added []section) ([]byte, error) {
 
 	for _, s := range added {
 		last := all[len(all)-1]
-		at := alignUp(last.VirtualAddress+last.VirtualSize, head.SectionAlignment)
+		addr := alignUp(last.VirtualAddress+last.VirtualSize, head.SectionAlignment)
 		size := uint32(len(s.data))
-		all = append(all, sectionHeader(s.name, at, size, alignUp(size, head.FileAlignment), pe.IMAGE_SCN_CNT_INITIALIZED_DATA|pe.IMAGE_SCN_MEM_READ))
+		all = append(all, sectionHeader(s.name, addr, size, alignUp(size, head.FileAlignment), pe.IMAGE_SCN_CNT_INITIALIZED_DATA|pe.IMAGE_SCN_MEM_READ))
 		data = append(data, s.data)
 	}
 	return encodePE(base, file.FileHeader, *head, all, data), nil
 }
 
-func sectionHeader(name string, at, virtual, raw, characteristics uint32) pe.SectionHeader32 {
-	h := pe.SectionHeader32{VirtualAddress: at, VirtualSize: virtual, SizeOfRawData: raw, Characteristics: characteristics}
+func sectionHeader(name string, virtualAddr, virtualSize, rawSize, characteristics uint32) pe.SectionHeader32 {
+	h := pe.SectionHeader32{VirtualAddress: virtualAddr, VirtualSize: virtualSize, SizeOfRawData: rawSize, Characteristics: characteristics}
 	copy(h.Name[:], name)
 	return h
 }
 
-func encodePE(base []byte, file pe.FileHeader, head pe.OptionalHeader64, all []pe.SectionHeader32, data [][]byte) []byte {
+func encodePE(base []byte, file pe.FileHeader, head pe.OptionalHeader64, sections []pe.SectionHeader32, data [][]byte) []byte {
 	const dos = 0x40 // length of the DOS header, whose last field points to the PE header
 	var out bytes.Buffer
 	out.Write(base[:dos-4])
 	put := func(v any) { _ = binary.Write(&out, binary.LittleEndian, v) } // cannot fail for fixed-size values in memory
 	put(uint32(dos))
 	out.WriteString("PE\x00\x00")
-	file.NumberOfSections = uint16(len(all))
+	file.NumberOfSections = uint16(len(sections))
 	file.PointerToSymbolTable, file.NumberOfSymbols = 0, 0
-	last := all[len(all)-1]
+	last := sections[len(sections)-1]
 	head.CheckSum = 0
-	head.SizeOfHeaders = alignUp(uint32(dos+4+binary.Size(file)+binary.Size(head)+len(all)*binary.Size(last)), head.FileAlignment)
+	head.SizeOfHeaders = alignUp(uint32(dos+4+binary.Size(file)+binary.Size(head)+len(sections)*binary.Size(last)), head.FileAlignment)
 	head.SizeOfImage = alignUp(last.VirtualAddress+last.VirtualSize, head.SectionAlignment)
-	at := head.SizeOfHeaders
+	offset := head.SizeOfHeaders
 	head.SizeOfInitializedData = 0
 
-	for i := range all {
-		all[i].PointerToRawData = at
-		at += all[i].SizeOfRawData
-		if all[i].Characteristics&pe.IMAGE_SCN_CNT_INITIALIZED_DATA != 0 {
-			head.SizeOfInitializedData += all[i].SizeOfRawData
+	for i := range sections {
+		sections[i].PointerToRawData = offset
+		offset += sections[i].SizeOfRawData
+		if sections[i].Characteristics&pe.IMAGE_SCN_CNT_INITIALIZED_DATA != 0 {
+			head.SizeOfInitializedData += sections[i].SizeOfRawData
 		}
 	}
 
 	put(file)
 	put(head)
-	put(all)
-	for i, s := range all {
+	put(sections)
+	for i, s := range sections {
 		out.Write(make([]byte, int(s.PointerToRawData)-out.Len()))
 		out.Write(data[i])
 	}
-	return slices.Concat(out.Bytes(), make([]byte, int(at)-out.Len()))
+	return slices.Concat(out.Bytes(), make([]byte, int(offset)-out.Len()))
 }
 
-func alignUp(n, to uint32) uint32 { return (n + to - 1) / to * to }
+func alignUp(n, alignment uint32) uint32 { return (n + alignment - 1) / alignment * alignment }
