@@ -60,7 +60,7 @@ func diskBySerial(t *testing.T, f fleet.Facts, serial string) fleet.Disk {
 // On a UEFI machine, the leftovers of earlier owners are detected, classified, released and kept from booting.
 func TestLeftoversOnRealDisksAreSeenAndClearedAway(t *testing.T) {
 	m, s := bootEmulatedRescue(t, emulated.Options{
-		Firmware: emulated.UEFI, MemoryMB: 1536, Clock: "2020-01-31T00:00:00",
+		Firmware: emulated.UEFI, MemoryMB: 1536, RTCBase: "2020-01-31T00:00:00",
 		Disks: []emulated.Disk{
 			{Bus: emulated.NVMe, Serial: "MIRROR-A", WWN: "002538b321c5527c"},
 			{Bus: emulated.NVMe, Serial: "MIRROR-B"},

@@ -31,7 +31,7 @@ func (c *Console) Write(p []byte) (int, error) {
 // menuSkipper forwards serial output to the console and presses Enter to skip the boot menu's countdown.
 type menuSkipper struct {
 	console *Console
-	keys    io.WriteCloser
+	stdin   io.WriteCloser
 	recent  string
 	pressed bool
 }
@@ -40,7 +40,7 @@ func (s *menuSkipper) Write(p []byte) (int, error) {
 	if !s.pressed {
 		s.recent = s.recent[max(0, len(s.recent)-len(countdownText)):] + string(p)
 		if s.pressed = strings.Contains(s.recent, countdownText); s.pressed {
-			_, _ = s.keys.Write([]byte("\r")) // fails only if the machine is already off
+			_, _ = s.stdin.Write([]byte("\r")) // fails only if the machine is already off
 		}
 	}
 	return s.console.Write(p)
@@ -92,7 +92,7 @@ func (c *Console) nextLineWith(text string) (string, <-chan struct{}) {
 }
 
 // tail returns the last lines of output, for a test's log.
-func (c *Console) tail(lines int) string {
+func (c *Console) tail(n int) string {
 	all := strings.Split(c.String(), "\n")
-	return strings.Join(all[max(0, len(all)-lines):], "\n")
+	return strings.Join(all[max(0, len(all)-n):], "\n")
 }

@@ -82,7 +82,7 @@ type Options struct {
 	MemoryMB                 int // 0 means 1024
 	Disks                    []Disk
 	Ports                    []int  // guest ports that Dial can reach; nil means 22 and 50000
-	Clock                    string // RTC at power-on, "2020-01-31T00:00:00"; "": the current time
+	RTCBase                  string // RTC at power-on, "2020-01-31T00:00:00"; "": the current time
 }
 
 func (o Options) withDefaults() Options {
@@ -119,9 +119,9 @@ func PartsDir() string {
 	if err != nil {
 		return filepath.Join("bin", "emulated")
 	}
-	for at := dir; at != filepath.Dir(at); at = filepath.Dir(at) {
-		if _, err := os.Stat(filepath.Join(at, "go.mod")); err == nil {
-			return filepath.Join(at, "bin", "emulated")
+	for parent := dir; parent != filepath.Dir(parent); parent = filepath.Dir(parent) {
+		if _, err := os.Stat(filepath.Join(parent, "go.mod")); err == nil {
+			return filepath.Join(parent, "bin", "emulated")
 		}
 	}
 	return filepath.Join(dir, "bin", "emulated")

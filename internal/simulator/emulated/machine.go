@@ -34,7 +34,7 @@ type Machine struct {
 	rescueKeys []ssh.PublicKey // nil: the next boot goes to the disk
 	hostKeys   []ssh.PublicKey // of the last rescue system
 	boots      []Boot
-	stopAction exitAction    // why we killed QEMU
+	onExit     exitAction    // set when we kill QEMU
 	process    *exec.Cmd     // nil while off
 	monitor    *monitor      // of process
 	client     *ssh.Client   // cached connection to the rescue system; may be nil or broken
@@ -84,7 +84,6 @@ func (m *Machine) ArmRescue(keys ...ssh.PublicKey) {
 	m.rescueKeys = append([]ssh.PublicKey{}, keys...) // never nil
 }
 
-// Console returns the machine's serial output.
 func (m *Machine) Console() *Console { return m.console }
 
 // Boots returns all boots so far, oldest first. A kexec does not count.
@@ -137,13 +136,13 @@ func (m *Machine) offChan() <-chan struct{} {
 }
 
 // kill kills QEMU and records the action to take next. It returns false if QEMU is not running.
-func (m *Machine) kill(then exitAction) bool {
+func (m *Machine) kill(next exitAction) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.process == nil {
 		return false
 	}
-	m.stopAction = then
+	m.onExit = next
 	_ = m.process.Process.Kill() // it may have exited already, with the same result
 	return true
 }
@@ -166,12 +165,12 @@ func (m *Machine) boot() error {
 	cmd := exec.Command("qemu-system-x86_64", m.qemuArgs(rescue)...)
 	cmd.SysProcAttr = killWithParent()
 	cmd.ExtraFiles = []*os.File{qemuEnd}
-	keys, err := cmd.StdinPipe()
+	stdin, err := cmd.StdinPipe()
 	if err != nil {
 		return err
 	}
 
-	cmd.Stdout = &menuSkipper{console: m.console, keys: keys}
+	cmd.Stdout = &menuSkipper{console: m.console, stdin: stdin}
 	stderr := &bytes.Buffer{}
 	cmd.Stderr = stderr
 	started := make(chan error)
@@ -186,7 +185,7 @@ func (m *Machine) boot() error {
 		return fmt.Errorf("start QEMU: %w", err)
 	}
 
-	m.off, m.rescueKeys, m.stopAction, m.process, m.monitor = off, nil, followGuest, cmd, monitor
+	m.off, m.rescueKeys, m.onExit, m.process, m.monitor = off, nil, followGuest, cmd, monitor
 	m.boots = append(m.boots, Boot{rescue, time.Now()})
 	close(m.nextBoot)
 	m.nextBoot = make(chan struct{})
@@ -219,8 +218,8 @@ func (m *Machine) supervise(cmd *exec.Cmd, stderr *bytes.Buffer, monitor *monito
 
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	reboot := m.stopAction == reset || m.stopAction == followGuest && monitor.shutdownReason == "guest-reset"
-	if m.stopAction == followGuest && monitor.shutdownReason == "" {
+	reboot := m.onExit == reset || m.onExit == followGuest && monitor.shutdownReason == "guest-reset"
+	if m.onExit == followGuest && monitor.shutdownReason == "" {
 		m.t.Errorf("%s: QEMU ended by itself: %v: %s", m.options.Name, err, strings.TrimSpace(stderr.String()))
 	}
 	m.process, m.monitor = nil, nil

@@ -32,8 +32,8 @@ func (m *Machine) qemuArgs(rescue bool) []string {
 		"-netdev", m.netdevArg(), "-device", "e1000e,netdev=net,romfile=,mac=" + o.MAC,
 	}
 
-	if o.Clock != "" {
-		args = append(args, "-rtc", "base="+o.Clock)
+	if o.RTCBase != "" {
+		args = append(args, "-rtc", "base="+o.RTCBase)
 	}
 	if o.Firmware == UEFI {
 		args = append(args, "-drive", "if=pflash,unit=0,format=raw,readonly=on,file="+firmwareCode,
@@ -71,26 +71,26 @@ func (m *Machine) netdevArg() string {
 // index, which would override the UEFI variables that a real board follows.
 func (m *Machine) diskArgs(i int) []string {
 	d := m.options.Disks[i]
-	id, order := fmt.Sprintf("disk%d", i), ""
+	id, bootIndex := fmt.Sprintf("disk%d", i), ""
 	if m.options.Firmware == BIOS {
-		order = fmt.Sprintf(",bootindex=%d", i+1)
+		bootIndex = fmt.Sprintf(",bootindex=%d", i+1)
 	}
 	args := []string{"-drive", fmt.Sprintf("if=none,id=%s,format=raw,cache=unsafe,discard=unmap,file=%s", id, escapeCommas(m.DiskFile(i)))}
 	serial := escapeCommas(d.Serial)
 	switch d.Bus {
 	case NVMe:
-		space := fmt.Sprintf("nvme-ns,bus=ctrl%d,drive=%s,nsid=1%s", i, id, order)
+		namespace := fmt.Sprintf("nvme-ns,bus=ctrl%d,drive=%s,nsid=1%s", i, id, bootIndex)
 		if d.WWN != "" {
-			space += ",eui64=0x" + d.WWN
+			namespace += ",eui64=0x" + d.WWN
 		}
-		return append(args, "-device", fmt.Sprintf("nvme,id=ctrl%d,serial=%s", i, serial), "-device", space)
+		return append(args, "-device", fmt.Sprintf("nvme,id=ctrl%d,serial=%s", i, serial), "-device", namespace)
 	case SATA:
-		return append(args, "-device", appendOptions(fmt.Sprintf("ide-hd,bus=ide.%d,drive=%s,serial=%s%s", m.sataPort(i), id, serial, order), "model", d.Model, "wwn", formatWWN(d.WWN)))
+		return append(args, "-device", appendOptions(fmt.Sprintf("ide-hd,bus=ide.%d,drive=%s,serial=%s%s", m.sataPort(i), id, serial, bootIndex), "model", d.Model, "wwn", formatWWN(d.WWN)))
 	case SCSI:
 		return append(args, "-device", fmt.Sprintf("virtio-scsi-pci,id=scsi%d", i),
-			"-device", appendOptions(fmt.Sprintf("scsi-hd,bus=scsi%d.0,drive=%s,serial=%s%s", i, id, serial, order), "product", d.Model, "wwn", formatWWN(d.WWN)))
+			"-device", appendOptions(fmt.Sprintf("scsi-hd,bus=scsi%d.0,drive=%s,serial=%s%s", i, id, serial, bootIndex), "product", d.Model, "wwn", formatWWN(d.WWN)))
 	default:
-		return append(args, "-device", fmt.Sprintf("virtio-blk-pci,drive=%s,serial=%s%s", id, serial, order))
+		return append(args, "-device", fmt.Sprintf("virtio-blk-pci,drive=%s,serial=%s%s", id, serial, bootIndex))
 	}
 }
 
@@ -113,13 +113,13 @@ func formatWWN(wwn string) string {
 }
 
 // appendOptions appends ",name=value" for each pair with a non-empty value.
-func appendOptions(head string, pairs ...string) string {
+func appendOptions(base string, pairs ...string) string {
 	for i := 0; i < len(pairs); i += 2 {
 		if pairs[i+1] != "" {
-			head += "," + pairs[i] + "=" + escapeCommas(pairs[i+1])
+			base += "," + pairs[i] + "=" + escapeCommas(pairs[i+1])
 		}
 	}
-	return head
+	return base
 }
 
 // escapeCommas doubles commas, which separate QEMU's options.

@@ -58,15 +58,15 @@ func (m *monitor) readLoop() {
 	defer close(m.done)
 	defer m.conn.Close()
 	for dec := json.NewDecoder(m.conn); ; {
-		var a qmpMessage
-		if dec.Decode(&a) != nil {
+		var msg qmpMessage
+		if dec.Decode(&msg) != nil {
 			return
 		}
 		switch {
-		case a.Event == "SHUTDOWN":
-			m.shutdownReason = a.Data.Reason
-		case a.Return != nil || a.Error != nil:
-			m.responses <- a
+		case msg.Event == "SHUTDOWN":
+			m.shutdownReason = msg.Data.Reason
+		case msg.Return != nil || msg.Error != nil:
+			m.responses <- msg
 		}
 	}
 }
@@ -83,11 +83,11 @@ func (m *monitor) execute(command string, arguments any) (json.RawMessage, error
 		return nil, fmt.Errorf("QMP %s: %w", command, err)
 	}
 	select {
-	case a := <-m.responses:
-		if a.Error != nil {
-			return nil, fmt.Errorf("QMP %s: %s", command, a.Error.Desc)
+	case resp := <-m.responses:
+		if resp.Error != nil {
+			return nil, fmt.Errorf("QMP %s: %s", command, resp.Error.Desc)
 		}
-		return a.Return, nil
+		return resp.Return, nil
 	case <-m.done:
 		return nil, fmt.Errorf("QMP %s: QEMU is gone", command)
 	}

@@ -29,17 +29,17 @@ func newKey() (ssh.Signer, ed25519.PrivateKey, error) {
 
 // generateHostKeys creates host keys for one rescue boot and adds their private key files, in sshd's format, to files.
 func generateHostKeys(files map[string][]byte) ([]ssh.PublicKey, error) {
-	_, first, err := newKey()
+	_, ed25519Key, err := newKey()
 	if err != nil {
 		return nil, err
 	}
-	second, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	ecdsaKey, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, err
 	}
 
 	var out []ssh.PublicKey
-	for name, key := range map[string]crypto.Signer{"host_ed25519": first, "host_ecdsa": second} {
+	for name, key := range map[string]crypto.Signer{"host_ed25519": ed25519Key, "host_ecdsa": ecdsaKey} {
 		block, err := ssh.MarshalPrivateKey(key, "rescue")
 		if err != nil {
 			return nil, err
