@@ -43,7 +43,7 @@ func compressImage(img sizedReaderAt, format string) ([]byte, error) {
 	case ".xz":
 		return compressChunks(img, func(p []byte, blank bool) ([]byte, error) {
 			if !blank {
-				return storeXZ(p), nil
+				return encodeUncompressedXZ(p), nil
 			}
 			var b bytes.Buffer
 			z, err := xz.NewWriter(&b)
@@ -91,17 +91,17 @@ func compressChunks(img sizedReaderAt, compress func(p []byte, blank bool) ([]by
 			b.Write(blank)
 			continue
 		}
-		packed, err := compress(buf, false)
+		compressed, err := compress(buf, false)
 		if err != nil {
 			return nil, err
 		}
-		b.Write(packed)
+		b.Write(compressed)
 	}
 	return b.Bytes(), nil
 }
 
-// storeXZ returns an xz stream that stores up to 64 KiB uncompressed (The .xz File Format 1.2.1; LZMA2 chunk type 1).
-func storeXZ(p []byte) []byte {
+// encodeUncompressedXZ returns an xz stream that stores up to 64 KiB uncompressed (The .xz File Format 1.2.1; LZMA2 chunk type 1).
+func encodeUncompressedXZ(p []byte) []byte {
 	le := binary.LittleEndian
 	sum := func(b []byte) []byte { return le.AppendUint32(nil, crc32.ChecksumIEEE(b)) }
 	flags := []byte{0, 1} // check: CRC32

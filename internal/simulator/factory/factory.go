@@ -92,10 +92,10 @@ func (f *Factory) SetFaults(change func(*Faults)) {
 }
 
 // takeFault reports whether a fault fires now, and decrements its counter.
-func (f *Factory) takeFault(count func(*Faults) *int) bool {
+func (f *Factory) takeFault(counter func(*Faults) *int) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	n := count(&f.faults)
+	n := counter(&f.faults)
 	if *n > 0 {
 		*n--
 		return true
@@ -114,11 +114,11 @@ func (e httpError) Error() string { return e.text }
 func (f *Factory) addRoute(pattern string, h func(http.ResponseWriter, *http.Request) error) {
 	f.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 		err := h(w, r)
-		var p httpError
+		var httpErr httpError
 		switch {
 		case err == nil:
-		case errors.As(err, &p):
-			http.Error(w, p.text, p.status)
+		case errors.As(err, &httpErr):
+			http.Error(w, httpErr.text, httpErr.status)
 		default:
 			http.Error(w, "internal server error", http.StatusInternalServerError)
 		}

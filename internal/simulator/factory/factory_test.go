@@ -133,7 +133,7 @@ func TestEveryFormatIsTheSameBootableImage(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			got, err := io.ReadAll(io.LimitReader(r, 4<<20)) // reading everything is slow; see TestPackedIsWhole
+			got, err := io.ReadAll(io.LimitReader(r, 4<<20)) // reading everything is slow; see TestCompressImageRoundTrips
 			if err != nil || !bytes.Equal(got, raw[:4<<20]) {
 				t.Errorf("%d bytes differ, %v", len(got), err)
 			}
@@ -162,7 +162,7 @@ func decompressors() map[string]func(io.Reader) (io.Reader, error) {
 	}
 }
 
-func TestPackedIsWhole(t *testing.T) {
+func TestCompressImageRoundTrips(t *testing.T) {
 	want := make([]byte, 1<<20) // data, zeroes, and chunks with both
 	for i := range want {
 		if i < 200_000 || i > 900_000 {
@@ -201,7 +201,7 @@ func TestDownloadsResume(t *testing.T) {
 	}
 }
 
-func TestFaultsHappenAsOftenAsAskedFor(t *testing.T) {
+func TestFaultsCountDown(t *testing.T) {
 	f, base := startFactory(t, Options{})
 	url := base + "/image/" + VanillaID + "/v1.14.1/metal-amd64.raw.zst"
 	_, good, _ := get(t, url)

@@ -30,8 +30,8 @@ type asset struct {
 }
 
 // ImageSpec returns the spec of a schematic's image. Platform and arch are the two parts of a name such as metal-amd64.
-func (f *Factory) ImageSpec(id, version, platform, arch string) (world.ImageSpec, error) {
-	s, err := f.findSchematic(id)
+func (f *Factory) ImageSpec(schematicID, version, platform, arch string) (world.ImageSpec, error) {
+	s, err := f.findSchematic(schematicID)
 	if err != nil {
 		return world.ImageSpec{}, err
 	}
@@ -43,7 +43,7 @@ func (f *Factory) ImageSpec(id, version, platform, arch string) (world.ImageSpec
 		return world.ImageSpec{}, httpError{http.StatusBadRequest, fmt.Sprintf("invalid architecture: %q", arch)}
 	}
 	spec := world.ImageSpec{
-		Version: version, Arch: arch, Platform: platform, Schematic: id,
+		Version: version, Arch: arch, Platform: platform, Schematic: schematicID,
 		KernelArgs: s.Customization.ExtraKernelArgs, Meta: map[uint8]string{},
 	}
 	for _, m := range s.Customization.Meta {
@@ -79,13 +79,13 @@ func resolveExtensions(s Schematic, version string) ([]string, error) {
 
 // checkSupported rejects schematic features that the Talos version lacks. It looks up the overlay by name only.
 func checkSupported(s Schematic, version string) error {
-	can := quirks.New(version)
+	features := quirks.New(version)
 	switch {
-	case s.Customization.EmbeddedMachineConfiguration != "" && !can.SupportsEmbeddedConfig():
+	case s.Customization.EmbeddedMachineConfiguration != "" && !features.SupportsEmbeddedConfig():
 		return httpError{http.StatusBadRequest, fmt.Sprintf("embedding configuration is not supported for Talos version %s", version)}
 	case s.Overlay.Name == "":
 		return nil
-	case !can.SupportsOverlay():
+	case !features.SupportsOverlay():
 		return httpError{http.StatusBadRequest, fmt.Sprintf("overlay is not supported for Talos version %s", version)}
 	case !slices.ContainsFunc(Overlays(version), func(o OfficialOverlay) bool { return o.Name == s.Overlay.Name }):
 		return httpError{http.StatusBadRequest, fmt.Sprintf("official overlay %q is not available for Talos version %s", s.Overlay.Name, version)}
@@ -137,8 +137,8 @@ func (f *Factory) serveImage(w http.ResponseWriter, r *http.Request) error {
 }
 
 // getAsset returns a file from the cache, or builds it.
-func (f *Factory) getAsset(id, version, path string) (*asset, error) {
-	key := id + "/" + version + "/" + path
+func (f *Factory) getAsset(schematicID, version, path string) (*asset, error) {
+	key := schematicID + "/" + version + "/" + path
 	f.mu.Lock()
 	a := f.assets[key]
 	if a == nil {
@@ -151,7 +151,7 @@ func (f *Factory) getAsset(id, version, path string) (*asset, error) {
 		f.assets[key] = a
 	}
 	f.mu.Unlock()
-	a.once.Do(func() { a.open, a.err = f.buildAsset(id, version, path) })
+	a.once.Do(func() { a.open, a.err = f.buildAsset(schematicID, version, path) })
 	if a.err != nil {
 		f.mu.Lock()
 		delete(f.assets, key) // the schematic or version may exist later
@@ -168,8 +168,10 @@ func etagFor(key string) string {
 }
 
 // buildAsset builds the file for a path. It accepts the path forms of image-factory's internal/profile.ParseFromPath.
-func (f *Factory) buildAsset(id, version, path string) (func() io.ReadSeeker, error) {
-	spec := func(platform, arch string) (world.ImageSpec, error) { return f.ImageSpec(id, version, platform, arch) }
+func (f *Factory) buildAsset(schematicID, version, path string) (func() io.ReadSeeker, error) {
+	spec := func(platform, arch string) (world.ImageSpec, error) {
+		return f.ImageSpec(schematicID, version, platform, arch)
+	}
 	if arch, ok := strings.CutPrefix(path, "kernel-"); ok {
 		s, err := spec("metal", arch)
 		return bytesOpener(s.Kernel(), err)
@@ -203,10 +205,10 @@ func (f *Factory) buildAsset(id, version, path string) (func() io.ReadSeeker, er
 		return bytesOpener(s.UKI(), nil)
 	}
 
-	return f.buildDisk(spec, path)
+	return f.buildDiskImage(spec, path)
 }
 
-func (f *Factory) buildDisk(spec func(platform, arch string) (world.ImageSpec, error), path string) (func() io.ReadSeeker, error) {
+func (f *Factory) buildDiskImage(spec func(platform, arch string) (world.ImageSpec, error), path string) (func() io.ReadSeeker, error) {
 	name, format, ok := strings.Cut(path, ".raw")
 	if !ok || !slices.Contains([]string{"", ".zst", ".xz", ".gz"}, format) {
 		return nil, httpError{http.StatusBadRequest, fmt.Sprintf("invalid profile path: %q", path)}

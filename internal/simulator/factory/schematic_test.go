@@ -12,7 +12,7 @@ import (
 	"github.com/siderolabs/image-factory/pkg/schematic"
 )
 
-func TestIdsAreThoseOfTheRealComputation(t *testing.T) {
+func TestSchematicIDsMatchRealFactory(t *testing.T) {
 	for _, c := range []struct{ why, yaml string }{
 		{"nothing", "customization: {}\n"},
 		{"extensions", "customization: {systemExtensions: {officialExtensions: [siderolabs/gvisor, siderolabs/zfs]}}\n"},
@@ -39,7 +39,7 @@ func TestIdsAreThoseOfTheRealComputation(t *testing.T) {
 	}
 }
 
-func TestNewFieldsAreTakenAndGivenBack(t *testing.T) {
+func TestNewSchematicFieldsRoundTrip(t *testing.T) {
 	_, url := startFactory(t, Options{})
 	const text = "customization:\n    embeddedMachineConfiguration: |\n        kind: HostnameConfig\n    secureboot:\n        enrollKeys: force\n    diskImage:\n        sectorSize: 4096\n"
 	res, err := http.Post(url+"/schematics", "application/yaml", strings.NewReader(text))
@@ -64,7 +64,7 @@ func TestNewFieldsAreTakenAndGivenBack(t *testing.T) {
 	}
 }
 
-func TestVersionsDifferInWhatTheyHave(t *testing.T) {
+func TestFeaturesDependOnTalosVersion(t *testing.T) {
 	f, url := startFactory(t, Options{})
 	c, err := client.New(url)
 	if err != nil {
