@@ -68,7 +68,7 @@ func (s *apiServer) trusts(cert *x509.Certificate, intermediates []*x509.Certifi
 
 // authorize allows masters everything, nodes the requests of a kubelet, and everyone the self-reviews.
 func (s *apiServer) authorize(q *request) error {
-	if q.review != nil || q.user.isAllowed(q.verb, q.res, q.sub, q.namespace, q.name) {
+	if q.review != nil || q.user.isAllowed(q.verb, q.res, q.subresource, q.namespace, q.name) {
 		return nil
 	}
 	scope := "at the cluster scope"
@@ -76,24 +76,24 @@ func (s *apiServer) authorize(q *request) error {
 		scope = fmt.Sprintf("in the namespace %q", q.namespace)
 	}
 	what := q.res.plural
-	if q.sub != "" {
-		what += "/" + q.sub
+	if q.subresource != "" {
+		what += "/" + q.subresource
 	}
 	return apierrors.NewForbidden(q.res.groupResource(), q.name, fmt.Errorf("User %q cannot %s resource %q in API group %q %s",
 		q.user.name, q.verb, what, q.res.version.Group, scope))
 }
 
 // nodeName returns the node's name if the identity is a kubelet.
-func (w identity) nodeName() (string, bool) {
-	name, isNode := strings.CutPrefix(w.name, nodePrefix)
-	return name, isNode && slices.Contains(w.groups, nodesGroup)
+func (id identity) nodeName() (string, bool) {
+	name, isNode := strings.CutPrefix(id.name, nodePrefix)
+	return name, isNode && slices.Contains(id.groups, nodesGroup)
 }
 
-func (w identity) isAllowed(verb string, res *resource, sub, namespace, name string) bool {
-	if slices.Contains(w.groups, mastersGroup) {
+func (id identity) isAllowed(verb string, res *resource, sub, namespace, name string) bool {
+	if slices.Contains(id.groups, mastersGroup) {
 		return true
 	}
-	node, isNode := w.nodeName()
+	node, isNode := id.nodeName()
 	if !isNode {
 		return false
 	}

@@ -11,8 +11,8 @@ import (
 )
 
 // SetWarmingUp makes a cluster's API servers respond as they do just after starting, before their caches are filled.
-func (k *Kubernetes) SetWarmingUp(name string, warmingUp bool) {
-	k.getOrCreateCluster(name).warmingUp.Store(warmingUp)
+func (k *Kubernetes) SetWarmingUp(clusterName string, warmingUp bool) {
+	k.getOrCreateCluster(clusterName).warmingUp.Store(warmingUp)
 }
 
 // admit implements the NamespaceLifecycle admission plugin (apiserver, plugin/namespace/lifecycle). It checks namespaced writes;

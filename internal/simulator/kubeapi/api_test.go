@@ -18,7 +18,7 @@ import (
 	"k8s.io/client-go/rest"
 )
 
-func TestDiscoveryNamesEverythingBothWays(t *testing.T) {
+func TestAggregatedAndLegacyDiscoveryListAllResources(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, 1)
 		d := l.adminClient().Discovery()
@@ -116,7 +116,7 @@ func TestANodeMayDoWhatKubeletsDo(t *testing.T) {
 	})
 }
 
-func TestObjectsAreKeptAsTheAPIPromises(t *testing.T) {
+func TestObjectStorageFollowsAPIConventions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, 1)
 		maps := l.adminClient().CoreV1().ConfigMaps("default")
@@ -152,8 +152,8 @@ func TestObjectsAreKeptAsTheAPIPromises(t *testing.T) {
 		if _, err := maps.Update(t.Context(), changed, metav1.UpdateOptions{DryRun: []string{metav1.DryRunAll}}); err != nil {
 			t.Errorf("dry run: %v", err)
 		}
-		wrong := types.UID("wrong")
-		if err := maps.Delete(t.Context(), "x", metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &wrong}}); !apierrors.IsConflict(err) {
+		errs := types.UID("wrong")
+		if err := maps.Delete(t.Context(), "x", metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &errs}}); !apierrors.IsConflict(err) {
 			t.Errorf("delete another with this name: %v", err)
 		}
 		if err := maps.Delete(t.Context(), "x", metav1.DeleteOptions{}); err != nil {
@@ -273,7 +273,7 @@ func TestEveryKindOfPatchWorks(t *testing.T) {
 	})
 }
 
-func TestListsAreCutAndSelected(t *testing.T) {
+func TestListsArePagedAndFiltered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, 1)
 		c := l.adminClient().CoreV1()

@@ -23,8 +23,8 @@ var bootstrapGroups = []string{"system:bootstrappers", "system:bootstrappers:nod
 
 // requestClientCertificate creates the CSR through which the kubelet got its certificate. Such CSRs are approved automatically
 // (recorded in 09-csrs-over-time.jsonl: AutoApproved, issued 30 ms later).
-func (l *kubelet) requestClientCertificate() {
-	c := l.newCSR(certificatesv1.KubeAPIServerClientKubeletSignerName, nil)
+func (kl *kubelet) requestClientCertificate() {
+	c := kl.newCSR(certificatesv1.KubeAPIServerClientKubeletSignerName, nil)
 	if c == nil {
 		return
 	}
@@ -33,32 +33,32 @@ func (l *kubelet) requestClientCertificate() {
 		Type: certificatesv1.CertificateApproved, Status: corev1.ConditionTrue,
 		Reason: "AutoApproved", Message: "Auto approving kubelet client certificate after SubjectAccessReview.",
 	}})
-	l.create(csrs, c)
+	kl.create(csrs, c)
 }
 
 // requestServingCertificate creates a CSR for a serving certificate, which Kubernetes never approves by itself.
-func (l *kubelet) requestServingCertificate() {
-	for _, c := range listTyped[*certificatesv1.CertificateSigningRequest](l.cluster, csrs, "") {
-		if c.Spec.SignerName == certificatesv1.KubeletServingSignerName && c.Spec.Username == nodePrefix+l.conf.Node && len(c.Status.Conditions) == 0 {
+func (kl *kubelet) requestServingCertificate() {
+	for _, c := range listTyped[*certificatesv1.CertificateSigningRequest](kl.cluster, csrs, "") {
+		if c.Spec.SignerName == certificatesv1.KubeletServingSignerName && c.Spec.Username == nodePrefix+kl.conf.Node && len(c.Status.Conditions) == 0 {
 			return // still pending
 		}
 	}
 	var ips []net.IP
-	for _, a := range l.conf.Addresses {
+	for _, a := range kl.conf.Addresses {
 		ips = append(ips, a.AsSlice())
 	}
-	if c := l.newCSR(certificatesv1.KubeletServingSignerName, ips); c != nil {
-		c.Spec.Username, c.Spec.Groups = nodePrefix+l.conf.Node, []string{nodesGroup, authenticatedGroup}
-		l.create(csrs, c)
+	if c := kl.newCSR(certificatesv1.KubeletServingSignerName, ips); c != nil {
+		c.Spec.Username, c.Spec.Groups = nodePrefix+kl.conf.Node, []string{nodesGroup, authenticatedGroup}
+		kl.create(csrs, c)
 	}
 }
 
-func (l *kubelet) newCSR(signer string, ips []net.IP) *certificatesv1.CertificateSigningRequest {
+func (kl *kubelet) newCSR(signer string, ips []net.IP) *certificatesv1.CertificateSigningRequest {
 	usages := []certificatesv1.KeyUsage{certificatesv1.UsageDigitalSignature, certificatesv1.UsageClientAuth}
-	template := &x509.CertificateRequest{Subject: pkix.Name{CommonName: nodePrefix + l.conf.Node, Organization: []string{nodesGroup}}}
+	template := &x509.CertificateRequest{Subject: pkix.Name{CommonName: nodePrefix + kl.conf.Node, Organization: []string{nodesGroup}}}
 	if ips != nil {
 		usages[1] = certificatesv1.UsageServerAuth
-		template.IPAddresses, template.DNSNames = ips, []string{l.conf.Node}
+		template.IPAddresses, template.DNSNames = ips, []string{kl.conf.Node}
 	}
 	k, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {

@@ -17,11 +17,11 @@ type cluster struct {
 	warmingUp atomic.Bool // see SetWarmingUp
 
 	*store
-	name       string
-	world      *world.World
-	wakeup     chan struct{}                                         // signals work for the controllers
-	leaderLock chan struct{}                                         // held by the API server that runs the controllers
-	seen       struct{ daemonSets, deployments, replicaSets uint64 } // last versions that these controllers processed; guarded by leaderLock
+	name           string
+	world          *world.World
+	wakeup         chan struct{}                                         // signals work for the controllers
+	leaderLock     chan struct{}                                         // held by the API server that runs the controllers
+	syncedVersions struct{ daemonSets, deployments, replicaSets uint64 } // last versions that these controllers processed; guarded by leaderLock
 
 	membersMu        sync.Mutex // separate from store.mu, which is held during onStoreChange
 	servers          []*apiServer
@@ -161,20 +161,20 @@ func updateTyped[T object](c *cluster, res *resource, target T, f func(T)) {
 }
 
 // recordEvent creates an Event about an object, as shown by kubectl describe.
-func (c *cluster) recordEvent(about object, component, kind, reason, format string, args ...any) {
-	namespace := about.GetNamespace()
+func (c *cluster) recordEvent(subject object, component, eventType, reason, format string, args ...any) {
+	namespace := subject.GetNamespace()
 	if namespace == "" {
 		namespace = metav1.NamespaceDefault
 	}
-	gvk := about.GetObjectKind().GroupVersionKind()
-	at := apiNow()
+	gvk := subject.GetObjectKind().GroupVersionKind()
+	now := apiNow()
 	c.create(events, &corev1.Event{
-		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: fmt.Sprintf("%s.%016x", about.GetName(), time.Now().UnixNano())},
+		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: fmt.Sprintf("%s.%016x", subject.GetName(), time.Now().UnixNano())},
 		InvolvedObject: corev1.ObjectReference{
-			Kind: gvk.Kind, APIVersion: gvk.GroupVersion().String(), Namespace: about.GetNamespace(),
-			Name: about.GetName(), UID: about.GetUID(),
+			Kind: gvk.Kind, APIVersion: gvk.GroupVersion().String(), Namespace: subject.GetNamespace(),
+			Name: subject.GetName(), UID: subject.GetUID(),
 		},
-		Reason: reason, Message: fmt.Sprintf(format, args...), Type: kind, Count: 1, FirstTimestamp: at, LastTimestamp: at,
+		Reason: reason, Message: fmt.Sprintf(format, args...), Type: eventType, Count: 1, FirstTimestamp: now, LastTimestamp: now,
 		Source: corev1.EventSource{Component: component}, ReportingController: component,
 	})
 }

@@ -41,29 +41,29 @@ func (c *cluster) runControllers(ctx context.Context) {
 	}
 }
 
-// reconcileOnce runs each controller once.
+// reconcileOnce runs each controller once. ticked is set on the periodic pass, and unset on a pass that a change triggered.
 func (c *cluster) reconcileOnce(ticked bool) {
 	if ticked {
 		c.monitorNodes()
 		c.pruneEvents()
 	}
-	c.taintNodes(ticked)
+	c.reconcileNodes(ticked)
 	c.evictTainted()
 	c.collectGarbage(ticked)
-	c.runIfChanged(&c.seen.daemonSets, c.syncDaemonSets, daemonsets, pods, nodes)
-	c.runIfChanged(&c.seen.deployments, c.syncDeployments, deployments, replicasets)
-	c.runIfChanged(&c.seen.replicaSets, c.syncReplicaSets, replicasets, pods)
+	c.runIfChanged(&c.syncedVersions.daemonSets, c.syncDaemonSets, daemonsets, pods, nodes)
+	c.runIfChanged(&c.syncedVersions.deployments, c.syncDeployments, deployments, replicasets)
+	c.runIfChanged(&c.syncedVersions.replicaSets, c.syncReplicaSets, replicasets, pods)
 	c.schedulePods()
 	c.syncEndpointSlices()
 	c.syncBudgets()
-	c.attachVolumes(ticked)
+	c.syncVolumeAttachments(ticked)
 	c.issueCertificates()
 }
 
 // runIfChanged runs a controller if any resource that it reads has changed since its last run. Its own changes trigger another run.
-func (c *cluster) runIfChanged(seen *uint64, controller func(), reads ...*resource) {
-	if latest := c.latestVersion(reads...); latest != *seen {
-		*seen = latest
+func (c *cluster) runIfChanged(syncedVersion *uint64, controller func(), inputs ...*resource) {
+	if latest := c.latestVersion(inputs...); latest != *syncedVersion {
+		*syncedVersion = latest
 		controller()
 	}
 }
@@ -72,21 +72,21 @@ func (c *cluster) runIfChanged(seen *uint64, controller func(), reads ...*resour
 // kill nodes.
 func (c *cluster) monitorNodes() {
 	for _, n := range listTyped[*corev1.Node](c, nodes, "") {
-		if !c.tickHeartbeatTimeout(n.Name) || findNodeCondition(n, corev1.NodeReady).Status == corev1.ConditionUnknown {
+		if !c.tickAndCheckHeartbeatExpired(n.Name) || findNodeCondition(n, corev1.NodeReady).Status == corev1.ConditionUnknown {
 			continue
 		}
 		updateTyped(c, nodes, n, func(n *corev1.Node) {
-			at := apiNow()
+			now := apiNow()
 			for i := range n.Status.Conditions {
 				s := &n.Status.Conditions[i]
-				s.Status, s.Reason, s.Message, s.LastTransitionTime = corev1.ConditionUnknown, "NodeStatusUnknown", "Kubelet stopped posting node status.", at
+				s.Status, s.Reason, s.Message, s.LastTransitionTime = corev1.ConditionUnknown, "NodeStatusUnknown", "Kubelet stopped posting node status.", now
 			}
 		})
 		c.recordEvent(n, "node-controller", corev1.EventTypeNormal, "NodeNotReady", "Node %s status is now: NodeNotReady", n.Name)
 	}
 }
 
-func (c *cluster) tickHeartbeatTimeout(node string) bool {
+func (c *cluster) tickAndCheckHeartbeatExpired(node string) bool {
 	k := c.findKubelet(node)
 	alive := k != nil && k.isConnected()
 	c.membersMu.Lock()
@@ -99,8 +99,8 @@ func (c *cluster) tickHeartbeatTimeout(node string) bool {
 	return c.missedHeartbeats[node] >= int(nodeMonitorGrace/nodeMonitorPeriod)
 }
 
-// taintNodes reflects each node's state in its taints, assigns pod CIDRs to new nodes, and marks the pods of unready nodes.
-func (c *cluster) taintNodes(ticked bool) {
+// reconcileNodes reflects each node's state in its taints, assigns pod CIDRs to new nodes, and marks the pods of unready nodes.
+func (c *cluster) reconcileNodes(ticked bool) {
 	for _, n := range listTyped[*corev1.Node](c, nodes, "") {
 		if n.Spec.PodCIDR == "" {
 			c.assignPodCIDR(n)
@@ -166,12 +166,12 @@ func nextTaints(n *corev1.Node, ticked bool) ([]corev1.Taint, bool) {
 	})
 	differs := len(next) != len(n.Spec.Taints)
 	for _, t := range want {
-		late := t.Key == corev1.TaintNodeNotReady && t.Effect == corev1.TaintEffectNoExecute && !ticked
-		if late || hasTaint(next, t) {
+		delayed := t.Key == corev1.TaintNodeNotReady && t.Effect == corev1.TaintEffectNoExecute && !ticked
+		if delayed || hasTaint(next, t) {
 			continue
 		}
-		at := apiNow()
-		t.TimeAdded = &at
+		now := apiNow()
+		t.TimeAdded = &now
 		next, differs = append(next, t), true
 	}
 	return next, differs
@@ -248,7 +248,7 @@ func (c *cluster) collectGarbage(ticked bool) {
 		}
 	}
 
-	orphan := func(o object) bool {
+	isOrphan := func(o object) bool {
 		owner := metav1.GetControllerOf(o)
 		if owner == nil && len(o.GetOwnerReferences()) > 0 {
 			owner = &o.GetOwnerReferences()[0]
@@ -266,11 +266,11 @@ func (c *cluster) collectGarbage(ticked bool) {
 		all, _ := c.listStored(res, "")
 		for _, e := range all {
 			p, isPod := e.object.(*corev1.Pod)
-			lost := isPod && ticked && p.Spec.NodeName != "" && c.getStored(nodes, "", p.Spec.NodeName) == nil
+			nodeGone := isPod && ticked && p.Spec.NodeName != "" && c.getStored(nodes, "", p.Spec.NodeName) == nil
 			switch {
-			case lost || (isPod && isMirrorPod(p) && orphan(p)):
+			case nodeGone || (isPod && isMirrorPod(p) && isOrphan(p)):
 				c.remove(res, e.object.GetNamespace(), e.object.GetName())
-			case e.object.GetDeletionTimestamp() == nil && orphan(e.object):
+			case e.object.GetDeletionTimestamp() == nil && isOrphan(e.object):
 				c.deleteGracefully(res, e.object, nil)
 			}
 		}

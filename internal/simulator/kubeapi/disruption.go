@@ -87,15 +87,15 @@ func (s *apiServer) serveEviction(w http.ResponseWriter, q *request, data []byte
 		return apierrors.NewNotFound(pods.groupResource(), q.name)
 	}
 
-	dry := q.isDryRun() || (eviction.DeleteOptions != nil && len(eviction.DeleteOptions.DryRun) > 0)
+	dryRun := q.isDryRun() || (eviction.DeleteOptions != nil && len(eviction.DeleteOptions.DryRun) > 0)
 	// Evicting a finished or pending pod is not a disruption.
 	if !isPodFinished(p) && p.Status.Phase != corev1.PodPending && p.DeletionTimestamp == nil {
-		if err := s.consumeDisruption(p, dry); err != nil {
+		if err := s.consumeDisruption(p, dryRun); err != nil {
 			return err
 		}
 	}
 
-	if !dry {
+	if !dryRun {
 		var grace *int64
 		if eviction.DeleteOptions != nil {
 			grace = eviction.DeleteOptions.GracePeriodSeconds
@@ -109,27 +109,27 @@ func (s *apiServer) serveEviction(w http.ResponseWriter, q *request, data []byte
 }
 
 // consumeDisruption takes one disruption from the pod's budget.
-func (s *apiServer) consumeDisruption(p *corev1.Pod, dry bool) error {
-	var guards []*policyv1.PodDisruptionBudget
+func (s *apiServer) consumeDisruption(p *corev1.Pod, dryRun bool) error {
+	var matching []*policyv1.PodDisruptionBudget
 	for _, b := range listTyped[*policyv1.PodDisruptionBudget](s.cluster, budgets, p.Namespace) {
 		if selector, err := metav1.LabelSelectorAsSelector(b.Spec.Selector); err == nil && selector.Matches(labels.Set(p.Labels)) {
-			guards = append(guards, b)
+			matching = append(matching, b)
 		}
 	}
 
 	switch {
-	case len(guards) == 0:
+	case len(matching) == 0:
 		return nil
-	case len(guards) > 1: // a status without a reason, as the registry returns it
+	case len(matching) > 1: // a status without a reason, as the registry returns it
 		return &apierrors.StatusError{ErrStatus: metav1.Status{
 			Status: metav1.StatusFailure, Code: http.StatusInternalServerError,
 			Message: "This pod has more than one PodDisruptionBudget, which the eviction subresource does not support.",
 		}}
-	case !isPodReady(p) && canEvictUnhealthy(guards[0]):
+	case !isPodReady(p) && canEvictUnhealthy(matching[0]):
 		return nil
 	}
 
-	_, err := s.update(budgets, p.Namespace, guards[0].Name, func(o object) error {
+	_, err := s.update(budgets, p.Namespace, matching[0].Name, func(o object) error {
 		b := o.(*policyv1.PodDisruptionBudget)
 		if b.Status.ObservedGeneration < b.Generation {
 			return budgetViolationError(fmt.Sprintf("The disruption budget %s is still being processed by the server.", b.Name))
@@ -137,7 +137,7 @@ func (s *apiServer) consumeDisruption(p *corev1.Pod, dry bool) error {
 		if b.Status.DisruptionsAllowed <= 0 {
 			return budgetViolationError(fmt.Sprintf("The disruption budget %s needs %d healthy pods and has %d currently", b.Name, b.Status.DesiredHealthy, b.Status.CurrentHealthy))
 		}
-		if !dry {
+		if !dryRun {
 			b.Status.DisruptionsAllowed--
 		}
 		return nil

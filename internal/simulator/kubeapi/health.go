@@ -9,9 +9,9 @@ import (
 )
 
 // versionInfo returns the body of /version: v1.36.3 has major 1 and minor 36.
-func versionInfo(git string) version.Info {
-	parts := strings.SplitN(strings.TrimPrefix(git, "v"), ".", 3)
-	info := version.Info{GitVersion: git, GitTreeState: "clean", GoVersion: "go1.26.8", Compiler: "gc", Platform: "linux/amd64"}
+func versionInfo(gitVersion string) version.Info {
+	parts := strings.SplitN(strings.TrimPrefix(gitVersion, "v"), ".", 3)
+	info := version.Info{GitVersion: gitVersion, GitTreeState: "clean", GoVersion: "go1.26.8", Compiler: "gc", Platform: "linux/amd64"}
 	if len(parts) == 3 {
 		info.Major, info.Minor = parts[0], parts[1]
 	}
@@ -20,7 +20,7 @@ func versionInfo(git string) version.Info {
 
 // serveHealth serves /livez, /readyz and /healthz. All of them check etcd, and none waits for it.
 func (s *apiServer) serveHealth(w http.ResponseWriter, r *http.Request) {
-	which := strings.Trim(r.URL.Path, "/")
+	endpoint := strings.Trim(r.URL.Path, "/")
 	code, etcd := http.StatusOK, "[+]etcd ok"
 	if !s.hasQuorum() {
 		code, etcd = http.StatusInternalServerError, "[-]etcd failed: reason withheld"
@@ -33,8 +33,8 @@ func (s *apiServer) serveHealth(w http.ResponseWriter, r *http.Request) {
 	case code == http.StatusOK && !verbose:
 		fmt.Fprint(w, "ok")
 	case code == http.StatusOK:
-		fmt.Fprintf(w, "[+]ping ok\n[+]log ok\n%s\n%s check passed\n", etcd, which)
+		fmt.Fprintf(w, "[+]ping ok\n[+]log ok\n%s\n%s check passed\n", etcd, endpoint)
 	default:
-		fmt.Fprintf(w, "[+]ping ok\n[+]log ok\n%s\n%s check failed\n", etcd, which)
+		fmt.Fprintf(w, "[+]ping ok\n[+]log ok\n%s\n%s check failed\n", etcd, endpoint)
 	}
 }

@@ -52,28 +52,28 @@ func (k *Kubernetes) getOrCreateCluster(name string) *cluster {
 
 // ServeAPI serves a cluster's API on l until ctx ends, and runs the cluster's controllers unless another API server already
 // does. It closes l and returns when no request is in flight.
-func (k *Kubernetes) ServeAPI(ctx context.Context, name string, l net.Listener, conf world.APIServer) {
-	c := k.getOrCreateCluster(name)
+func (k *Kubernetes) ServeAPI(ctx context.Context, clusterName string, l net.Listener, conf world.APIServer) {
+	c := k.getOrCreateCluster(clusterName)
 	s := &apiServer{cluster: c, conf: conf}
 	c.addServer(s)
 	defer c.removeServer(s)
 
-	web := &http.Server{
+	server := &http.Server{
 		Handler:     s,
 		TLSConfig:   serverTLSConfig(conf.TLS),
 		ErrorLog:    log.New(io.Discard, "", 0), // the client reports failed handshakes
 		BaseContext: func(net.Listener) context.Context { return ctx },
 	}
-	var helpers sync.WaitGroup
-	helpers.Go(func() { <-ctx.Done(); web.Close() })
-	helpers.Go(func() { c.runControllers(ctx) })
-	err := web.ServeTLS(l, "", "")
+	var wg sync.WaitGroup
+	wg.Go(func() { <-ctx.Done(); server.Close() })
+	wg.Go(func() { c.runControllers(ctx) })
+	err := server.ServeTLS(l, "", "")
 	if ctx.Err() == nil {
-		k.world.Log.Error("kubernetes API server stopped", "cluster", name, "node", conf.Node, "error", err)
+		k.world.Log.Error("kubernetes API server stopped", "cluster", clusterName, "node", conf.Node, "error", err)
 	}
-	helpers.Wait()
+	wg.Wait()
 	s.inflight.Wait()
 }
 
 // DeleteCluster discards the state of a cluster. Watches end with 410 Gone, as after wiping etcd.
-func (k *Kubernetes) DeleteCluster(name string) { k.getOrCreateCluster(name).wipe() }
+func (k *Kubernetes) DeleteCluster(clusterName string) { k.getOrCreateCluster(clusterName).wipe() }

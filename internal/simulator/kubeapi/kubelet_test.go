@@ -119,7 +119,7 @@ func TestShutdownCordonsAndIsNotReadyAtOnce(t *testing.T) {
 	})
 }
 
-func TestACordonOfSomebodyElseOutlastsAReboot(t *testing.T) {
+func TestExternalCordonSurvivesReboot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, 100)
 		c := l.adminClient()
@@ -195,7 +195,7 @@ func TestADeletedNodeDoesNotComeBackByItself(t *testing.T) {
 	})
 }
 
-func TestAKubeletThatCannotReachTheAPIIsSilent(t *testing.T) {
+func TestDisconnectedKubeletSendsNoHeartbeats(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, 100)
 		c := l.adminClient()

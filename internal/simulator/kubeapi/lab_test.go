@@ -48,14 +48,14 @@ func newLab(t *testing.T, speed float64) *lab {
 	return l
 }
 
-func (l *lab) startServer(node, at string) {
+func (l *lab) startServer(node, addr string) {
 	l.Helper()
-	l.startServerWith(world.APIServer{Node: node}, at)
+	l.startServerWith(world.APIServer{Node: node}, addr)
 }
 
-func (l *lab) startServerWith(conf world.APIServer, at string) {
+func (l *lab) startServerWith(conf world.APIServer, addr string) {
 	l.Helper()
-	listener, err := l.world.Net.Listen(at)
+	listener, err := l.world.Net.Listen(addr)
 	if err != nil {
 		l.Fatal(err)
 	}
@@ -107,7 +107,7 @@ func (l *lab) adminClient() *kubernetes.Clientset {
 	return l.client("admin", "system:masters")
 }
 
-// eventually polls ok, and fails the test with what on timeout.
+// eventually polls ok and fails the test on timeout.
 func (l *lab) eventually(what string, ok func() bool) {
 	l.Helper()
 	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); <-time.After(5 * time.Millisecond) {
@@ -149,44 +149,44 @@ func newTestCA(t *testing.T) *testCA {
 	return a
 }
 
-func (a *testCA) issue(c *x509.Certificate) (*x509.Certificate, *ecdsa.PrivateKey, []byte) {
-	a.t.Helper()
+func (ca *testCA) issue(c *x509.Certificate) (*x509.Certificate, *ecdsa.PrivateKey, []byte) {
+	ca.t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		a.t.Fatal(err)
+		ca.t.Fatal(err)
 	}
 	c.SerialNumber = big.NewInt(time.Now().UnixNano())
 	c.NotBefore, c.NotAfter = time.Now().Add(-time.Hour), time.Now().Add(time.Hour)
-	parent, signer := a.cert, a.key
+	parent, signer := ca.cert, ca.key
 	if parent == nil {
 		parent, signer = c, key
 	}
 	der, err := x509.CreateCertificate(rand.Reader, c, parent, &key.PublicKey, signer)
 	if err != nil {
-		a.t.Fatal(err)
+		ca.t.Fatal(err)
 	}
 	c, err = x509.ParseCertificate(der)
 	if err != nil {
-		a.t.Fatal(err)
+		ca.t.Fatal(err)
 	}
 	return c, key, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
 }
 
-func (a *testCA) serverTLS() *tls.Config {
-	cert, key, _ := a.issue(&x509.Certificate{
+func (ca *testCA) serverTLS() *tls.Config {
+	cert, key, _ := ca.issue(&x509.Certificate{
 		Subject: pkix.Name{CommonName: "kube-apiserver"}, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 		IPAddresses: []net.IP{net.ParseIP("10.0.0.1"), net.ParseIP("127.0.0.1")},
 	})
 	pool := x509.NewCertPool()
-	pool.AddCert(a.cert)
+	pool.AddCert(ca.cert)
 	return &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{cert.Raw}, PrivateKey: key}}, ClientCAs: pool, MinVersion: tls.VersionTLS12}
 }
 
-func (a *testCA) clientCert(user string, groups ...string) (cert, key []byte) {
-	_, k, cert := a.issue(&x509.Certificate{Subject: pkix.Name{CommonName: user, Organization: groups}, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
+func (ca *testCA) clientCert(user string, groups ...string) (cert, key []byte) {
+	_, k, cert := ca.issue(&x509.Certificate{Subject: pkix.Name{CommonName: user, Organization: groups}, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
 	der, err := x509.MarshalECPrivateKey(k)
 	if err != nil {
-		a.t.Fatal(err)
+		ca.t.Fatal(err)
 	}
 	return cert, pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: der})
 }

@@ -28,72 +28,72 @@ func newUUID() string { return uuid.NewString() }
 
 // register creates the Node as a kubelet does, without role labels, or takes over an existing one, since a Node outlives a reset
 // of its machine. It reports whether the Node is new.
-func (l *kubelet) register() bool {
-	fresh := l.newNode()
-	if admitNodeWrite(l.conf.Node, fresh, nil) != nil {
+func (kl *kubelet) register() bool {
+	desired := kl.newNode()
+	if admitNodeWrite(kl.conf.Node, desired, nil) != nil {
 		return false
 	}
-	e, err := l.create(nodes, fresh)
+	e, err := kl.create(nodes, desired)
 	if err == nil {
-		l.requestClientCertificate()
-		l.recordStartEvent(e.object)
+		kl.requestClientCertificate()
+		kl.recordStartEvent(e.object)
 		return true
 	}
 
-	e, err = l.update(nodes, "", l.conf.Node, func(o object) error {
+	e, err = kl.update(nodes, "", kl.conf.Node, func(o object) error {
 		n := o.(*corev1.Node)
-		for k, v := range fresh.Labels {
+		for k, v := range desired.Labels {
 			if isWellKnownLabel(k) {
 				setLabel(n, k, v)
 			}
 		}
 		ready := findNodeCondition(n, corev1.NodeReady)
-		conditions := fresh.Status.Conditions
+		conditions := desired.Status.Conditions
 		if ready != nil && ready.Status == corev1.ConditionTrue { // the kubelet restarted: still Ready
 			conditions = n.Status.Conditions
 		}
-		n.Status = fresh.Status
+		n.Status = desired.Status
 		n.Status.Conditions = keepTransitionTimes(conditions, o.(*corev1.Node).Status.Conditions)
 		return nil
 	})
 	if err == nil {
-		l.recordStartEvent(e.object)
+		kl.recordStartEvent(e.object)
 	}
 
 	return false
 }
 
-func (l *kubelet) recordStartEvent(n object) {
-	l.recordEvent(n, "kubelet", corev1.EventTypeNormal, "Starting", "Starting kubelet.")
+func (kl *kubelet) recordStartEvent(n object) {
+	kl.recordEvent(n, "kubelet", corev1.EventTypeNormal, "Starting", "Starting kubelet.")
 }
 
 // newNode returns the Node that the kubelet of a Talos node registers (recorded in 09-node-*-first-registered.yaml).
-func (l *kubelet) newNode() *corev1.Node {
+func (kl *kubelet) newNode() *corev1.Node {
 	n := &corev1.Node{ObjectMeta: metav1.ObjectMeta{
-		Name:        l.conf.Node,
+		Name:        kl.conf.Node,
 		Annotations: map[string]string{"volumes.kubernetes.io/controller-managed-attach-detach": "true"},
 		Labels: map[string]string{
-			"beta.kubernetes.io/arch": l.conf.Arch, "beta.kubernetes.io/os": "linux",
-			corev1.LabelArchStable: l.conf.Arch, corev1.LabelOSStable: "linux", corev1.LabelHostname: l.conf.Node,
+			"beta.kubernetes.io/arch": kl.conf.Arch, "beta.kubernetes.io/os": "linux",
+			corev1.LabelArchStable: kl.conf.Arch, corev1.LabelOSStable: "linux", corev1.LabelHostname: kl.conf.Node,
 		},
 	}}
-	maps.Copy(n.Labels, l.conf.JoinLabels)
-	for _, t := range l.conf.JoinTaints {
+	maps.Copy(n.Labels, kl.conf.JoinLabels)
+	for _, t := range kl.conf.JoinTaints {
 		n.Spec.Taints = append(n.Spec.Taints, corev1.Taint{Key: t.Key, Value: t.Value, Effect: corev1.TaintEffect(t.Effect)})
 	}
-	if l.conf.ControlPlane && !l.conf.Schedulable && !slices.ContainsFunc(n.Spec.Taints, hasTaintKey(labelControlPlane)) {
+	if kl.conf.ControlPlane && !kl.conf.Schedulable && !slices.ContainsFunc(n.Spec.Taints, hasTaintKey(labelControlPlane)) {
 		n.Spec.Taints = append(n.Spec.Taints, corev1.Taint{Key: labelControlPlane, Effect: corev1.TaintEffectNoSchedule})
 	}
 	n.Spec.Taints = append(n.Spec.Taints, corev1.Taint{Key: corev1.TaintNodeNotReady, Effect: corev1.TaintEffectNoSchedule})
-	n.Status = l.nodeStatus()
+	n.Status = kl.nodeStatus()
 	return n
 }
 
-func (l *kubelet) nodeStatus() corev1.NodeStatus {
-	at := apiNow()
+func (kl *kubelet) nodeStatus() corev1.NodeStatus {
+	now := apiNow()
 	s := corev1.NodeStatus{
-		Capacity:    l.capacity(0, 0),
-		Allocatable: l.capacity(50, 512<<20), // minus Talos' system reservation
+		Capacity:    kl.capacity(0, 0),
+		Allocatable: kl.capacity(50, 512<<20), // minus Talos' system reservation
 		Conditions: []corev1.NodeCondition{
 			{Type: corev1.NodeMemoryPressure, Status: corev1.ConditionFalse, Reason: "KubeletHasSufficientMemory", Message: "kubelet has sufficient memory available"},
 			{Type: corev1.NodeDiskPressure, Status: corev1.ConditionFalse, Reason: "KubeletHasNoDiskPressure", Message: "kubelet has no disk pressure"},
@@ -102,41 +102,41 @@ func (l *kubelet) nodeStatus() corev1.NodeStatus {
 		},
 		DaemonEndpoints: corev1.NodeDaemonEndpoints{KubeletEndpoint: corev1.DaemonEndpoint{Port: 10250}},
 		NodeInfo: corev1.NodeSystemInfo{
-			MachineID: machineID(l.conf.Node), SystemUUID: l.systemUUID(), BootID: l.bootID, KernelVersion: kernelVersion(l.conf.TalosVersion),
-			OSImage: fmt.Sprintf("Talos (%s)", l.conf.TalosVersion), ContainerRuntimeVersion: "containerd://2.2.4",
-			KubeletVersion: l.conf.Version, OperatingSystem: "linux", Architecture: l.conf.Arch,
+			MachineID: md5Hex(kl.conf.Node), SystemUUID: kl.systemUUID(), BootID: kl.bootID, KernelVersion: kernelVersion(kl.conf.TalosVersion),
+			OSImage: fmt.Sprintf("Talos (%s)", kl.conf.TalosVersion), ContainerRuntimeVersion: "containerd://2.2.4",
+			KubeletVersion: kl.conf.Version, OperatingSystem: "linux", Architecture: kl.conf.Arch,
 		},
 	}
 	for i := range s.Conditions {
-		s.Conditions[i].LastHeartbeatTime, s.Conditions[i].LastTransitionTime = at, at
+		s.Conditions[i].LastHeartbeatTime, s.Conditions[i].LastTransitionTime = now, now
 	}
 
-	for _, a := range l.conf.Addresses {
+	for _, a := range kl.conf.Addresses {
 		s.Addresses = append(s.Addresses, corev1.NodeAddress{Type: corev1.NodeInternalIP, Address: a.String()})
 	}
-	s.Addresses = append(s.Addresses, corev1.NodeAddress{Type: corev1.NodeHostName, Address: l.conf.Node})
+	s.Addresses = append(s.Addresses, corev1.NodeAddress{Type: corev1.NodeHostName, Address: kl.conf.Node})
 	return s
 }
 
-func (l *kubelet) capacity(reservedMilliCPU, reservedBytes int64) corev1.ResourceList {
+func (kl *kubelet) capacity(reservedMilliCPU, reservedBytes int64) corev1.ResourceList {
 	return corev1.ResourceList{
-		corev1.ResourceCPU:    *quantity.NewMilliQuantity(max(int64(l.conf.Cores)*1000-reservedMilliCPU, 0), quantity.DecimalSI),
-		corev1.ResourceMemory: *quantity.NewQuantity(max(l.conf.MemoryBytes-reservedBytes, 0), quantity.BinarySI),
+		corev1.ResourceCPU:    *quantity.NewMilliQuantity(max(int64(kl.conf.Cores)*1000-reservedMilliCPU, 0), quantity.DecimalSI),
+		corev1.ResourceMemory: *quantity.NewQuantity(max(kl.conf.MemoryBytes-reservedBytes, 0), quantity.BinarySI),
 		corev1.ResourcePods:   *quantity.NewQuantity(110, quantity.DecimalSI),
 		"hugepages-1Gi":       *quantity.NewQuantity(0, quantity.DecimalSI),
 		"hugepages-2Mi":       *quantity.NewQuantity(0, quantity.DecimalSI),
 	}
 }
 
-func (l *kubelet) systemUUID() string {
-	if l.conf.UUID != "" {
-		return l.conf.UUID
+func (kl *kubelet) systemUUID() string {
+	if kl.conf.UUID != "" {
+		return kl.conf.UUID
 	}
-	return machineID(l.conf.Node)
+	return md5Hex(kl.conf.Node)
 }
 
-// machineID derives a stable ID from a name.
-func machineID(name string) string {
+// md5Hex derives a stable ID from a name.
+func md5Hex(name string) string {
 	sum := md5.Sum([]byte(name))
 	return hex.EncodeToString(sum[:])
 }
@@ -165,27 +165,27 @@ func isNodeReady(n *corev1.Node) bool {
 
 // setNodeReady updates the node's Ready condition and its timestamps.
 func setNodeReady(n *corev1.Node, status corev1.ConditionStatus, reason, message string) {
-	at := apiNow()
+	now := apiNow()
 	for i := range n.Status.Conditions {
 		c := &n.Status.Conditions[i]
 		if c.Type != corev1.NodeReady {
 			continue
 		}
 		if c.Status != status {
-			c.LastTransitionTime = at
+			c.LastTransitionTime = now
 		}
 		if status != corev1.ConditionUnknown {
-			c.LastHeartbeatTime = at
+			c.LastHeartbeatTime = now
 		}
 		c.Status, c.Reason, c.Message = status, reason, message
 	}
 }
 
 // keepTransitionTimes returns next with the old transition time for each condition whose status is unchanged.
-func keepTransitionTimes(next, last []corev1.NodeCondition) []corev1.NodeCondition {
+func keepTransitionTimes(next, previous []corev1.NodeCondition) []corev1.NodeCondition {
 	next = slices.Clone(next)
 	for i := range next {
-		for _, old := range last {
+		for _, old := range previous {
 			if old.Type == next[i].Type && old.Status == next[i].Status {
 				next[i].LastTransitionTime = old.LastTransitionTime
 			}

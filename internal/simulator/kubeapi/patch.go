@@ -42,7 +42,7 @@ func (s *apiServer) serveApply(w http.ResponseWriter, q *request, data []byte) e
 		return apierrors.NewBadRequest("error decoding YAML: " + err.Error())
 	}
 
-	if s.getStored(q.res, q.namespace, q.name) == nil && q.sub == "" {
+	if s.getStored(q.res, q.namespace, q.name) == nil && q.subresource == "" {
 		obj, err := q.decodeObject(data)
 		if err != nil {
 			return err
@@ -110,7 +110,7 @@ func applyPatch(before []byte, kind types.PatchType, patch []byte, schema object
 	return after, nil
 }
 
-// copyObject overwrites to with from. Both must have the same type.
-func copyObject(to, from object) {
-	reflect.ValueOf(to).Elem().Set(reflect.ValueOf(from).Elem())
+// copyObject copies one object over another of the same type.
+func copyObject(dst, src object) {
+	reflect.ValueOf(dst).Elem().Set(reflect.ValueOf(src).Elem())
 }

@@ -16,13 +16,13 @@ import (
 )
 
 func (c *cluster) podsOnNode(node string) []*corev1.Pod {
-	var on []*corev1.Pod
+	var onNode []*corev1.Pod
 	for _, p := range listTyped[*corev1.Pod](c, pods, "") {
 		if p.Spec.NodeName == node {
-			on = append(on, p)
+			onNode = append(onNode, p)
 		}
 	}
-	return on
+	return onNode
 }
 
 // isMirrorPod reports whether a pod mirrors a static pod. Such a pod ends with its node, not by deletion.
@@ -64,108 +64,108 @@ func (c *cluster) createPod(owner object, t corev1.PodTemplateSpec, node string)
 
 // activePodsOf returns the owner's pods that are neither finished nor being deleted.
 func (c *cluster) activePodsOf(owner object) []*corev1.Pod {
-	var mine []*corev1.Pod
+	var owned []*corev1.Pod
 	for _, p := range listTyped[*corev1.Pod](c, pods, owner.GetNamespace()) {
 		if metav1.IsControlledBy(p, owner) && p.DeletionTimestamp == nil && !isPodFinished(p) {
-			mine = append(mine, p)
+			owned = append(owned, p)
 		}
 	}
-	return mine
+	return owned
 }
 
 // syncPods starts and stops the node's pods, and maintains mirror pods for its static pods.
-func (l *kubelet) syncPods() {
-	node, ok := getTyped[*corev1.Node](l.cluster, nodes, "", l.conf.Node)
-	if !ok || l.isShuttingDown() {
+func (kl *kubelet) syncPods() {
+	node, ok := getTyped[*corev1.Node](kl.cluster, nodes, "", kl.conf.Node)
+	if !ok || kl.isShuttingDown() {
 		return
 	}
-	if l.conf.ControlPlane {
-		l.syncMirrorPods(node)
+	if kl.conf.ControlPlane {
+		kl.syncMirrorPods(node)
 	}
-	all := l.podsOnNode(l.conf.Node)
+	all := kl.podsOnNode(kl.conf.Node)
 	taken := map[string]bool{}
 	for _, p := range all {
 		taken[p.Status.PodIP] = true
 	}
 	for _, p := range all {
 		switch {
-		case p.DeletionTimestamp != nil && l.isStillStopping(p):
-			l.wakeAfter(time.Second)
+		case p.DeletionTimestamp != nil && kl.isStillStopping(p):
+			kl.wakeAfter(time.Second)
 		case p.DeletionTimestamp != nil:
-			delete(l.stopping, p.UID)
-			l.podServers.stop(p.UID)
-			l.remove(pods, p.Namespace, p.Name)
+			delete(kl.stoppingSince, p.UID)
+			kl.podServers.stop(p.UID)
+			kl.remove(pods, p.Namespace, p.Name)
 		case isPodFinished(p):
 		case isPodReady(p):
-			l.podServers.start(p, p.Status.PodIP)
-		case l.isStillStarting(p):
-			l.wakeAfter(time.Second)
+			kl.podServers.start(p, p.Status.PodIP)
+		case kl.isStillStarting(p):
+			kl.wakeAfter(time.Second)
 		default:
-			delete(l.starting, p.UID)
-			l.podServers.stop(p.UID)
+			delete(kl.startingSince, p.UID)
+			kl.podServers.stop(p.UID)
 			address := nodeAddress(node, corev1.NodeInternalIP)
 			if !p.Spec.HostNetwork {
 				address = allocatePodIP(node.Spec.PodCIDR, p.Name, taken)
 			}
-			l.podServers.start(p, address)
-			updateTyped(l.cluster, pods, p, func(p *corev1.Pod) { l.markPodRunning(p, node, address) })
+			kl.podServers.start(p, address)
+			updateTyped(kl.cluster, pods, p, func(p *corev1.Pod) { kl.markPodRunning(p, node, address) })
 		}
 	}
 }
 
 // isStillStopping reports whether a deleted pod is still in its preStop sleep, which the grace period limits.
-func (l *kubelet) isStillStopping(p *corev1.Pod) bool {
-	least := int64(0)
+func (kl *kubelet) isStillStopping(p *corev1.Pod) bool {
+	seconds := int64(0)
 	for _, c := range p.Spec.Containers {
 		if c.Lifecycle != nil && c.Lifecycle.PreStop != nil && c.Lifecycle.PreStop.Sleep != nil {
-			least = max(least, c.Lifecycle.PreStop.Sleep.Seconds)
+			seconds = max(seconds, c.Lifecycle.PreStop.Sleep.Seconds)
 		}
 	}
 	if p.DeletionGracePeriodSeconds != nil {
-		least = min(least, *p.DeletionGracePeriodSeconds)
+		seconds = min(seconds, *p.DeletionGracePeriodSeconds)
 	}
 
-	return l.isWithinDelay(l.stopping, p, least)
+	return kl.isWithinDelay(kl.stoppingSince, p, seconds)
 }
 
 // isStillStarting reports whether a pod is still within its readiness probe's initial delay.
-func (l *kubelet) isStillStarting(p *corev1.Pod) bool {
-	least := int32(0)
+func (kl *kubelet) isStillStarting(p *corev1.Pod) bool {
+	seconds := int32(0)
 	for _, c := range p.Spec.Containers {
 		if c.ReadinessProbe != nil {
-			least = max(least, c.ReadinessProbe.InitialDelaySeconds)
+			seconds = max(seconds, c.ReadinessProbe.InitialDelaySeconds)
 		}
 	}
-	return l.isWithinDelay(l.starting, p, int64(least))
+	return kl.isWithinDelay(kl.startingSince, p, int64(seconds))
 }
 
-// isWithinDelay reports whether fewer than the given simulated seconds have passed since the first call for this pod, which it
-// records in began.
-func (l *kubelet) isWithinDelay(began map[types.UID]time.Time, p *corev1.Pod, seconds int64) bool {
-	since, known := began[p.UID]
+// isWithinDelay reports whether fewer than the given simulated seconds have passed since the first call for this pod. The first
+// call records its time in startTimes.
+func (kl *kubelet) isWithinDelay(startTimes map[types.UID]time.Time, p *corev1.Pod, seconds int64) bool {
+	since, known := startTimes[p.UID]
 	if !known {
 		since = time.Now()
-		began[p.UID] = since
+		startTimes[p.UID] = since
 	}
-	return time.Since(since) < l.world.RealDuration(time.Duration(seconds)*time.Second)
+	return time.Since(since) < kl.world.RealDuration(time.Duration(seconds)*time.Second)
 }
 
 // wakeAfter makes the kubelet sync its pods again after a simulated delay.
-func (l *kubelet) wakeAfter(d time.Duration) {
-	l.world.Go(func(ctx context.Context) {
-		if l.world.Sleep(ctx, d) {
-			l.wake()
+func (kl *kubelet) wakeAfter(d time.Duration) {
+	kl.world.Go(func(ctx context.Context) {
+		if kl.world.Sleep(ctx, d) {
+			kl.wake()
 		}
 	})
 }
 
 // stopPods ends the pods of a node that shuts down (recorded: Failed, reason Terminated, TerminationByKubelet).
-func (l *kubelet) stopPods() {
-	for _, p := range l.podsOnNode(l.conf.Node) {
+func (kl *kubelet) stopPods() {
+	for _, p := range kl.podsOnNode(kl.conf.Node) {
 		if isPodFinished(p) {
 			continue
 		}
-		updateTyped(l.cluster, pods, p, func(p *corev1.Pod) {
+		updateTyped(kl.cluster, pods, p, func(p *corev1.Pod) {
 			p.Status.Phase, p.Status.Reason, p.Status.Message = corev1.PodFailed, "Terminated", "Pod was terminated in response to imminent node shutdown."
 			setPodReady(p, corev1.ConditionFalse)
 			for i := range p.Status.ContainerStatuses {
@@ -182,8 +182,8 @@ func (l *kubelet) stopPods() {
 	}
 }
 
-func (l *kubelet) markPodRunning(p *corev1.Pod, node *corev1.Node, address string) {
-	at := apiNow()
+func (kl *kubelet) markPodRunning(p *corev1.Pod, node *corev1.Node, address string) {
+	now := apiNow()
 	host := nodeAddress(node, corev1.NodeInternalIP)
 	s := &p.Status
 	s.Phase, s.Reason, s.Message = corev1.PodRunning, "", ""
@@ -192,11 +192,11 @@ func (l *kubelet) markPodRunning(p *corev1.Pod, node *corev1.Node, address strin
 	s.QOSClass = corev1.PodQOSBurstable
 
 	if s.StartTime == nil {
-		s.StartTime = &at
+		s.StartTime = &now
 	}
 	s.Conditions = nil
 	for _, kind := range []corev1.PodConditionType{corev1.PodReadyToStartContainers, corev1.PodInitialized, corev1.PodReady, corev1.ContainersReady, corev1.PodScheduled} {
-		s.Conditions = append(s.Conditions, corev1.PodCondition{Type: kind, Status: corev1.ConditionTrue, LastTransitionTime: at})
+		s.Conditions = append(s.Conditions, corev1.PodCondition{Type: kind, Status: corev1.ConditionTrue, LastTransitionTime: now})
 	}
 
 	s.ContainerStatuses = nil
@@ -204,7 +204,7 @@ func (l *kubelet) markPodRunning(p *corev1.Pod, node *corev1.Node, address strin
 		started := true
 		s.ContainerStatuses = append(s.ContainerStatuses, corev1.ContainerStatus{
 			Name: c.Name, Image: c.Image, Ready: true, Started: &started,
-			State: corev1.ContainerState{Running: &corev1.ContainerStateRunning{StartedAt: at}},
+			State: corev1.ContainerState{Running: &corev1.ContainerStateRunning{StartedAt: now}},
 		})
 	}
 }
@@ -234,50 +234,50 @@ var staticPodNames = []string{"kube-apiserver", "kube-controller-manager", "kube
 
 // syncMirrorPods maintains the mirror pods of the static pods. It recreates them after a shutdown, and when their image or
 // credentials change.
-func (l *kubelet) syncMirrorPods(node *corev1.Node) {
-	version := l.apiServerVersion(l.conf.Node)
+func (kl *kubelet) syncMirrorPods(node *corev1.Node) {
+	version := kl.apiServerVersion(kl.conf.Node)
 	if version == "" {
-		version = l.conf.Version
+		version = kl.conf.Version
 	}
 	images := map[string]string{}
-	if l.conf.StaticPods != nil {
-		images = l.conf.StaticPods()
+	if kl.conf.StaticPods != nil {
+		images = kl.conf.StaticPods()
 	}
 	for _, component := range staticPodNames {
 		podVersion := version
 		if image := images[component]; image != "" {
 			podVersion = image[strings.LastIndex(image, ":")+1:]
 		}
-		credentials := 1
-		if l.conf.SecretsVersion != nil {
-			credentials = max(l.conf.SecretsVersion(component), 1)
+		secretsVersion := 1
+		if kl.conf.SecretsVersion != nil {
+			secretsVersion = max(kl.conf.SecretsVersion(component), 1)
 		}
-		want := l.newMirrorPod(node, component, podVersion, strconv.Itoa(credentials))
-		if old, ok := getTyped[*corev1.Pod](l.cluster, pods, want.Namespace, want.Name); ok {
+		want := kl.newMirrorPod(node, component, podVersion, strconv.Itoa(secretsVersion))
+		if old, ok := getTyped[*corev1.Pod](kl.cluster, pods, want.Namespace, want.Name); ok {
 			same := old.Spec.Containers[0].Image == want.Spec.Containers[0].Image && old.Annotations[annotationSecretsVersion] == want.Annotations[annotationSecretsVersion] &&
 				metav1.IsControlledBy(old, node)
 			if same && !isPodFinished(old) && old.DeletionTimestamp == nil {
 				continue
 			}
-			l.remove(pods, old.Namespace, old.Name)
+			kl.remove(pods, old.Namespace, old.Name)
 		}
-		l.create(pods, want)
+		kl.create(pods, want)
 	}
 }
 
 // annotationSecretsVersion makes Talos restart a static pod when its credentials change.
 const annotationSecretsVersion = "talos.dev/secrets-version"
 
-// newMirrorPod follows 09-mirror-pod-kube-apiserver.yaml.
-func (l *kubelet) newMirrorPod(node *corev1.Node, component, version, credentials string) *corev1.Pod {
-	hash := machineID(component + version + credentials + l.bootID)
+// newMirrorPod returns a mirror pod as recorded in 09-mirror-pod-kube-apiserver.yaml.
+func (kl *kubelet) newMirrorPod(node *corev1.Node, component, version, secretsVersion string) *corev1.Pod {
+	hash := md5Hex(component + version + secretsVersion + kl.bootID)
 	priority := int32(2_000_000_000)
 	p := &corev1.Pod{
 		ObjectMeta: metav1.ObjectMeta{
-			Namespace: metav1.NamespaceSystem, Name: component + "-" + l.conf.Node,
+			Namespace: metav1.NamespaceSystem, Name: component + "-" + kl.conf.Node,
 			Annotations: map[string]string{
 				"kubernetes.io/config.hash": hash, corev1.MirrorPodAnnotationKey: hash,
-				"kubernetes.io/config.source": "http", "talos.dev/config-version": "1", annotationSecretsVersion: credentials,
+				"kubernetes.io/config.source": "http", "talos.dev/config-version": "1", annotationSecretsVersion: secretsVersion,
 			},
 			Labels: map[string]string{
 				"app.kubernetes.io/component": "control-plane", "app.kubernetes.io/managed-by": "Talos",
@@ -287,7 +287,7 @@ func (l *kubelet) newMirrorPod(node *corev1.Node, component, version, credential
 			OwnerReferences: []metav1.OwnerReference{*metav1.NewControllerRef(node, nodes.groupVersionKind())},
 		},
 		Spec: corev1.PodSpec{
-			NodeName: l.conf.Node, HostNetwork: true, DNSPolicy: corev1.DNSClusterFirst,
+			NodeName: kl.conf.Node, HostNetwork: true, DNSPolicy: corev1.DNSClusterFirst,
 			Priority: &priority, PriorityClassName: "system-cluster-critical",
 			Containers: []corev1.Container{{
 				Name: component, Image: fmt.Sprintf("registry.k8s.io/%s:%s", component, version),

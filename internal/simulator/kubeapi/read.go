@@ -23,7 +23,7 @@ func (s *apiServer) serveGet(w http.ResponseWriter, q *request) error {
 // serveList serves a whole list or one page. Unlike etcd, later pages show the current state instead of the first page's
 // snapshot. They carry the first page's version, so that a watch from there misses nothing.
 func (s *apiServer) serveList(w http.ResponseWriter, q *request) error {
-	wanted, err := q.parseSelectors()
+	matches, err := q.parseSelectors()
 	if err != nil {
 		return err
 	}
@@ -41,7 +41,7 @@ func (s *apiServer) serveList(w http.ResponseWriter, q *request) error {
 	var page []*storedObject
 	for i, e := range all {
 		k := objectKey(e.object.GetNamespace(), e.object.GetName())
-		if k <= from.After || !wanted(e.object) {
+		if k <= from.After || !matches(e.object) {
 			continue
 		}
 		if limit > 0 && len(page) == limit {

@@ -22,16 +22,16 @@ const maxBodyBytes = 3 << 20
 
 // request is a parsed API request.
 type request struct {
-	http      *http.Request
-	user      identity
-	query     url.Values
-	verb      string
-	res       *resource
-	review    func(*apiServer, *request, []byte) (any, error) // set instead of res; reviews are never stored
-	sub       string
-	namespace string
-	name      string
-	format    responseFormat
+	http        *http.Request
+	user        identity
+	query       url.Values
+	verb        string
+	res         *resource
+	review      func(*apiServer, *request, []byte) (any, error) // set instead of res; reviews are never stored
+	subresource string
+	namespace   string
+	name        string
+	format      responseFormat
 }
 
 // parseRequest parses /api/v1/… and /apis/GROUP/VERSION/…, followed by [namespaces/NAMESPACE/]PLURAL[/NAME[/SUB]].
@@ -62,8 +62,8 @@ func (s *apiServer) parseRequest(r *http.Request, user identity) (*request, erro
 		q.name = parts[1]
 	}
 	if len(parts) > 2 {
-		q.sub = parts[2]
-		if !q.res.hasSubresource(q.sub) {
+		q.subresource = parts[2]
+		if !q.res.hasSubresource(q.subresource) {
 			return nil, pathNotFoundError()
 		}
 	}
@@ -112,13 +112,13 @@ func (q *request) checkVerb() error {
 	bad := false
 	switch q.verb {
 	case "create":
-		bad = (q.name != "") != (q.sub == "eviction") || (q.res.namespaced && q.namespace == "")
+		bad = (q.name != "") != (q.subresource == "eviction") || (q.res.namespaced && q.namespace == "")
 	case "update", "patch", "delete":
-		bad = q.name == "" || q.sub == "eviction" || (q.verb == "delete" && q.sub != "") || (q.res.namespaced && q.namespace == "")
+		bad = q.name == "" || q.subresource == "eviction" || (q.verb == "delete" && q.subresource != "") || (q.res.namespaced && q.namespace == "")
 	case "deletecollection":
 		bad = q.res.namespaced && q.namespace == ""
 	case "get":
-		bad = q.sub == "eviction" || (q.res.namespaced && q.namespace == "")
+		bad = q.subresource == "eviction" || (q.res.namespaced && q.namespace == "")
 	}
 	if bad {
 		return methodNotAllowedError(q.http.Method, q.res.groupResource())
@@ -131,23 +131,23 @@ const (
 	protobufMediaType = "application/vnd.kubernetes.protobuf" // sent by client-go's typed clients
 )
 
-// readBody returns the body and its media type, which must be one of kinds. Where JSON is allowed, it also accepts protobuf and
-// converts it to JSON.
-func (q *request) readBody(kinds ...string) ([]byte, string, error) {
-	kind, _, _ := mime.ParseMediaType(q.http.Header.Get("Content-Type"))
-	if kind == "" {
-		kind = jsonMediaType
+// readBody returns the body and its media type, which must be one of mediaTypes. Where JSON is allowed, it also accepts protobuf
+// and converts it to JSON.
+func (q *request) readBody(mediaTypes ...string) ([]byte, string, error) {
+	mediaType, _, _ := mime.ParseMediaType(q.http.Header.Get("Content-Type"))
+	if mediaType == "" {
+		mediaType = jsonMediaType
 	}
-	proto := kind == protobufMediaType && slices.Contains(kinds, jsonMediaType)
-	if !proto && !slices.Contains(kinds, kind) {
-		return nil, "", unsupportedMediaTypeError(kind, kinds)
+	proto := mediaType == protobufMediaType && slices.Contains(mediaTypes, jsonMediaType)
+	if !proto && !slices.Contains(mediaTypes, mediaType) {
+		return nil, "", unsupportedMediaTypeError(mediaType, mediaTypes)
 	}
 	data, err := io.ReadAll(http.MaxBytesReader(nil, q.http.Body, maxBodyBytes))
 	if err != nil {
 		return nil, "", apierrors.NewRequestEntityTooLargeError(err.Error())
 	}
 	if !proto || len(data) == 0 {
-		return data, kind, nil
+		return data, mediaType, nil
 	}
 	obj, gvk, err := scheme.Codecs.UniversalDeserializer().Decode(data, nil, nil)
 	if err != nil {
@@ -157,10 +157,10 @@ func (q *request) readBody(kinds ...string) ([]byte, string, error) {
 	return mustMarshal(obj), jsonMediaType, nil
 }
 
-func unsupportedMediaTypeError(kind string, kinds []string) error {
+func unsupportedMediaTypeError(mediaType string, accepted []string) error {
 	return &apierrors.StatusError{ErrStatus: metav1.Status{
 		Status: metav1.StatusFailure, Code: http.StatusUnsupportedMediaType, Reason: metav1.StatusReasonUnsupportedMediaType,
-		Message: "the body of the request was in an unknown format - accepted media types include: " + strings.Join(kinds, ", ") + " (got " + kind + ")",
+		Message: "the body of the request was in an unknown format - accepted media types include: " + strings.Join(accepted, ", ") + " (got " + mediaType + ")",
 	}}
 }
 
@@ -177,9 +177,9 @@ func (q *request) parseSelectors() (func(object) bool, error) {
 		return nil, apierrors.NewBadRequest(err.Error())
 	}
 	known := q.res.selectableFields(q.res.newObject())
-	for _, need := range byField.Requirements() {
-		if !known.Has(need.Field) {
-			return nil, apierrors.NewBadRequest("field label not supported: " + need.Field)
+	for _, requirement := range byField.Requirements() {
+		if !known.Has(requirement.Field) {
+			return nil, apierrors.NewBadRequest("field label not supported: " + requirement.Field)
 		}
 	}
 	if byLabel.Empty() && byField.Empty() {

@@ -67,7 +67,7 @@ var resources = []*resource{
 	{version: rbacv1.SchemeGroupVersion, plural: "roles", kind: "Role", namespaced: true, newObject: func() object { return &rbacv1.Role{} }},
 }
 
-// findResource returns nil if the API has no such resource.
+// findResource returns a resource, or nil if the API does not have it.
 func findResource(version schema.GroupVersion, plural string) *resource {
 	for _, r := range resources {
 		if r.plural == plural && r.version == version {
@@ -104,10 +104,10 @@ func structField(o object, name string) any {
 }
 
 // copyStructField deep-copies the named field, if the type has it.
-func copyStructField(to, from object, name string) {
-	f := reflect.ValueOf(to).Elem().FieldByName(name)
+func copyStructField(dst, src object, name string) {
+	f := reflect.ValueOf(dst).Elem().FieldByName(name)
 	if f.IsValid() {
-		f.Set(reflect.ValueOf(from.DeepCopyObject()).Elem().FieldByName(name))
+		f.Set(reflect.ValueOf(src.DeepCopyObject()).Elem().FieldByName(name))
 	}
 }
 

@@ -24,43 +24,43 @@ func (q *request) checkNodeRestriction(obj, old object) error {
 
 // admitNodeWrite implements the NodeRestriction admission plugin (kubernetes, plugin/pkg/admission/noderestriction, admitNode).
 // It returns an error if the kubelet may not write next. When the kubelet registers, old is nil; only then may it set taints.
-func admitNodeWrite(kubelet string, next, old *corev1.Node) error {
+func admitNodeWrite(kubeletName string, next, old *corev1.Node) error {
 	forbid := func(format string, args ...any) error {
 		return apierrors.NewForbidden(nodes.groupResource(), next.Name, fmt.Errorf(format, args...))
 	}
-	if next.Name != kubelet {
-		return forbid("node %q is not allowed to modify node %q", kubelet, next.Name)
+	if next.Name != kubeletName {
+		return forbid("node %q is not allowed to modify node %q", kubeletName, next.Name)
 	}
 	if old == nil {
-		if keys := forbiddenLabels(next.Labels, nil); keys != "" {
-			return forbid("node %q is not allowed to set the following labels: %s", kubelet, keys)
+		if keys := formatForbiddenLabels(next.Labels, nil); keys != "" {
+			return forbid("node %q is not allowed to set the following labels: %s", kubeletName, keys)
 		}
 		return nil
 	}
 
 	if !equality.Semantic.DeepEqual(next.Spec.Taints, old.Spec.Taints) {
-		return forbid("node %q is not allowed to modify taints", kubelet)
+		return forbid("node %q is not allowed to modify taints", kubeletName)
 	}
 	if !equality.Semantic.DeepEqual(next.OwnerReferences, old.OwnerReferences) {
-		return forbid("node %q is not allowed to modify ownerReferences", kubelet)
+		return forbid("node %q is not allowed to modify ownerReferences", kubeletName)
 	}
-	if keys := forbiddenLabels(next.Labels, old.Labels); keys != "" {
+	if keys := formatForbiddenLabels(next.Labels, old.Labels); keys != "" {
 		return forbid("is not allowed to modify labels: %s", keys)
 	}
 	return nil
 }
 
-// forbiddenLabels lists the reserved labels that were added, changed or removed.
-func forbiddenLabels(next, old map[string]string) string {
-	both := map[string]string{}
-	maps.Copy(both, old)
-	maps.Copy(both, next)
-	maps.DeleteFunc(both, func(key, _ string) bool {
-		was, had := old[key]
-		is, has := next[key]
-		return had == has && was == is || !isReservedLabel(key)
+// formatForbiddenLabels returns the reserved labels that were added, changed or removed, separated by commas.
+func formatForbiddenLabels(next, old map[string]string) string {
+	changed := map[string]string{}
+	maps.Copy(changed, old)
+	maps.Copy(changed, next)
+	maps.DeleteFunc(changed, func(key, _ string) bool {
+		oldValue, had := old[key]
+		newValue, has := next[key]
+		return had == has && oldValue == newValue || !isReservedLabel(key)
 	})
-	return strings.Join(slices.Sorted(maps.Keys(both)), ", ")
+	return strings.Join(slices.Sorted(maps.Keys(changed)), ", ")
 }
 
 // isReservedLabel reports whether kubelets are forbidden to change a label (k8s.io/kubelet, pkg/apis/well_known_labels.go).

@@ -37,7 +37,7 @@ func (s *apiServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		writeError(w, apierrors.NewUnauthorized("Unauthorized"))
 		return
 	}
-	switch head, _, _ := strings.Cut(strings.Trim(r.URL.Path, "/"), "/"); head {
+	switch segment, _, _ := strings.Cut(strings.Trim(r.URL.Path, "/"), "/"); segment {
 	case "version":
 		writeJSON(w, http.StatusOK, versionInfo(s.conf.Version))
 	case "healthz", "livez", "readyz":
@@ -129,11 +129,11 @@ func writeBody(w http.ResponseWriter, code int, contentType string, data []byte)
 
 // writeError writes an error as a metav1.Status.
 func writeError(w http.ResponseWriter, err error) {
-	var known apierrors.APIStatus
-	if !errors.As(err, &known) {
-		known = apierrors.NewInternalError(err)
+	var statusErr apierrors.APIStatus
+	if !errors.As(err, &statusErr) {
+		statusErr = apierrors.NewInternalError(err)
 	}
-	status := known.Status()
+	status := statusErr.Status()
 	status.TypeMeta = metav1.TypeMeta{Kind: "Status", APIVersion: "v1"}
 	if status.Details != nil && status.Details.RetryAfterSeconds > 0 {
 		w.Header().Set("Retry-After", itoa(int(status.Details.RetryAfterSeconds)))

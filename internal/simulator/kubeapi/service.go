@@ -47,11 +47,11 @@ func (c *cluster) buildEndpointSlice(s *corev1.Service) *discoveryv1.EndpointSli
 		if !labels.SelectorFromSet(s.Spec.Selector).Matches(labels.Set(p.Labels)) || isPodFinished(p) || p.Status.PodIP == "" {
 			continue
 		}
-		serving, leaving := isPodReady(p), p.DeletionTimestamp != nil
-		ready := serving && !leaving
+		serving, terminating := isPodReady(p), p.DeletionTimestamp != nil
+		ready := serving && !terminating
 		e.Endpoints = append(e.Endpoints, discoveryv1.Endpoint{
 			Addresses: []string{p.Status.PodIP}, NodeName: &p.Spec.NodeName,
-			Conditions: discoveryv1.EndpointConditions{Ready: &ready, Serving: &serving, Terminating: &leaving},
+			Conditions: discoveryv1.EndpointConditions{Ready: &ready, Serving: &serving, Terminating: &terminating},
 			TargetRef:  &corev1.ObjectReference{Kind: "Pod", Namespace: p.Namespace, Name: p.Name, UID: p.UID},
 		})
 		if e.Ports == nil {
@@ -68,9 +68,9 @@ func endpointPorts(s *corev1.Service, p *corev1.Pod) (all []discoveryv1.Endpoint
 		if number == 0 && port.TargetPort.Type == intstr.Int {
 			number = port.Port
 		}
-		for _, own := range containerPorts(p) {
-			if port.TargetPort.Type == intstr.String && own.Name == port.TargetPort.StrVal {
-				number = own.ContainerPort
+		for _, containerPort := range containerPorts(p) {
+			if port.TargetPort.Type == intstr.String && containerPort.Name == port.TargetPort.StrVal {
+				number = containerPort.ContainerPort
 			}
 		}
 		all = append(all, discoveryv1.EndpointPort{Name: &port.Name, Port: &number, Protocol: &port.Protocol})
@@ -93,44 +93,44 @@ type podServers struct {
 }
 
 // start serves a pod's ports at address, unless they are already served.
-func (d *podServers) start(p *corev1.Pod, address string) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.byPod[p.UID] != nil {
+func (ps *podServers) start(p *corev1.Pod, address string) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	if ps.byPod[p.UID] != nil {
 		return
 	}
-	if d.byPod == nil {
-		d.byPod = map[types.UID][]*http.Server{}
+	if ps.byPod == nil {
+		ps.byPod = map[types.UID][]*http.Server{}
 	}
 	for _, port := range containerPorts(p) {
-		l, err := d.world.Net.Listen(net.JoinHostPort(address, fmt.Sprint(port.ContainerPort)))
+		l, err := ps.world.Net.Listen(net.JoinHostPort(address, fmt.Sprint(port.ContainerPort)))
 		if err != nil {
-			d.world.Log.Warn("a pod cannot listen", "pod", p.Name, "error", err)
+			ps.world.Log.Warn("a pod cannot listen", "pod", p.Name, "error", err)
 			continue
 		}
 		name := p.Name
 		s := &http.Server{ErrorLog: log.New(io.Discard, "", 0), Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, name) })}
-		d.byPod[p.UID] = append(d.byPod[p.UID], s)
+		ps.byPod[p.UID] = append(ps.byPod[p.UID], s)
 		go s.Serve(l) //nolint:errcheck // ends with the pod
 	}
 }
 
-func (d *podServers) stop(pod types.UID) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for _, s := range d.byPod[pod] {
+func (ps *podServers) stop(pod types.UID) {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	for _, s := range ps.byPod[pod] {
 		s.Close()
 	}
-	delete(d.byPod, pod)
+	delete(ps.byPod, pod)
 }
 
-func (d *podServers) stopAll() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for _, all := range d.byPod {
+func (ps *podServers) stopAll() {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	for _, all := range ps.byPod {
 		for _, s := range all {
 			s.Close()
 		}
 	}
-	d.byPod = nil
+	ps.byPod = nil
 }

@@ -9,8 +9,8 @@ type snapshot struct {
 }
 
 // Snapshot saves the state of a cluster and returns an ID for Restore.
-func (k *Kubernetes) Snapshot(name string) int {
-	s := k.getOrCreateCluster(name).store
+func (k *Kubernetes) Snapshot(clusterName string) int {
+	s := k.getOrCreateCluster(clusterName).store
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.snapshotIsCurrent {
@@ -22,22 +22,22 @@ func (k *Kubernetes) Snapshot(name string) int {
 // Restore resets a cluster to a snapshot. Resource versions go back too, because Talos restores without etcd's --bump-revision.
 // Watches end, and a watch that resumes from a later version misses all changes until the cluster reaches that version. Running
 // kubelets do not register again.
-func (k *Kubernetes) Restore(name string, number int) {
-	c := k.getOrCreateCluster(name)
-	c.restore(number)
+func (k *Kubernetes) Restore(clusterName string, snapshotID int) {
+	c := k.getOrCreateCluster(clusterName)
+	c.restore(snapshotID)
 	c.membersMu.Lock()
 	clear(c.missedHeartbeats) // a new node controller gives each node the full grace period
 	c.membersMu.Unlock()
 	c.wake()
 }
 
-func (s *store) restore(number int) {
+func (s *store) restore(snapshotID int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if number >= len(s.snapshots) { // the snapshot is from another world
+	if snapshotID >= len(s.snapshots) { // the snapshot is from another world
 		return
 	}
-	from := s.snapshots[number]
+	from := s.snapshots[snapshotID]
 	s.objects, s.history, s.snapshotIsCurrent = cloneObjects(from.objects), nil, false
 	s.version, s.compactedTo = from.version, from.version
 	for res := range s.lastChange {

@@ -75,7 +75,7 @@ func newStore(notifyChange func(change)) *store {
 
 func objectKey(namespace, name string) string { return namespace + "/" + name }
 
-// getStored returns nil if the object does not exist.
+// getStored returns an object, or nil if it does not exist.
 func (s *store) getStored(res *resource, namespace, name string) *storedObject {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -223,10 +223,10 @@ func (s *store) dropAll() {
 }
 
 // latestVersion returns the version of the last change to any of the resources.
-func (s *store) latestVersion(all ...*resource) (version uint64) {
+func (s *store) latestVersion(watched ...*resource) (version uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, res := range all {
+	for _, res := range watched {
 		version = max(version, s.lastChange[res])
 	}
 	return version

@@ -176,33 +176,33 @@ func daemonsetRow(o object) []any {
 
 func budgetRow(o object) []any {
 	b := o.(*policyv1.PodDisruptionBudget)
-	least, most := "N/A", "N/A"
+	minAvailable, maxUnavailable := "N/A", "N/A"
 	if b.Spec.MinAvailable != nil {
-		least = b.Spec.MinAvailable.String()
+		minAvailable = b.Spec.MinAvailable.String()
 	}
 	if b.Spec.MaxUnavailable != nil {
-		most = b.Spec.MaxUnavailable.String()
+		maxUnavailable = b.Spec.MaxUnavailable.String()
 	}
-	return []any{b.Name, least, most, itoa(int(b.Status.DisruptionsAllowed)), formatAge(b.CreationTimestamp)}
+	return []any{b.Name, minAvailable, maxUnavailable, itoa(int(b.Status.DisruptionsAllowed)), formatAge(b.CreationTimestamp)}
 }
 
 func csrRow(o object) []any {
 	c := o.(*certificatesv1.CertificateSigningRequest)
-	var words []string
+	var conditions []string
 	for _, cond := range c.Status.Conditions {
-		words = append(words, string(cond.Type))
+		conditions = append(conditions, string(cond.Type))
 	}
-	if len(words) == 0 {
-		words = []string{"Pending"}
+	if len(conditions) == 0 {
+		conditions = []string{"Pending"}
 	}
 	if len(c.Status.Certificate) > 0 {
-		words = append(words, "Issued")
+		conditions = append(conditions, "Issued")
 	}
-	lasts := "<none>"
+	requestedDuration := "<none>"
 	if c.Spec.ExpirationSeconds != nil {
-		lasts = duration.HumanDuration(time.Duration(*c.Spec.ExpirationSeconds) * time.Second)
+		requestedDuration = duration.HumanDuration(time.Duration(*c.Spec.ExpirationSeconds) * time.Second)
 	}
-	return []any{c.Name, formatAge(c.CreationTimestamp), c.Spec.SignerName, c.Spec.Username, lasts, strings.Join(words, ",")}
+	return []any{c.Name, formatAge(c.CreationTimestamp), c.Spec.SignerName, c.Spec.Username, requestedDuration, strings.Join(conditions, ",")}
 }
 
 func eventRow(o object) []any {

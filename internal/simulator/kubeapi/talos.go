@@ -13,22 +13,22 @@ import (
 
 // runNodeApplyController simulates Talos' NodeApplyController (controllers/k8s/node_apply.go). It first acts up to 40 s after
 // the kubelet has registered. Then it acts whenever the watched parts of the Node change, and retries while it is refused.
-func (l *kubelet) runNodeApplyController(ctx context.Context, fresh bool) {
-	wait := l.randomDuration(time.Second, 5*time.Second)
-	if fresh {
-		wait = l.randomDuration(time.Second, 40*time.Second)
+func (kl *kubelet) runNodeApplyController(ctx context.Context, isNewNode bool) {
+	wait := kl.randomDuration(time.Second, 5*time.Second)
+	if isNewNode {
+		wait = kl.randomDuration(time.Second, 40*time.Second)
 	}
 	var applied *corev1.Node
-	for l.world.Sleep(ctx, wait) && !l.isShuttingDown() {
-		n, exists := getTyped[*corev1.Node](l.cluster, nodes, "", l.conf.Node)
+	for kl.world.Sleep(ctx, wait) && !kl.isShuttingDown() {
+		n, exists := getTyped[*corev1.Node](kl.cluster, nodes, "", kl.conf.Node)
 		switch {
 		case !exists || applied != nil && isSameNodeStatus(n, applied):
-			wait = l.leaseInterval()
-		case !l.canReachAPI():
+			wait = kl.leaseInterval()
+		case !kl.canReachAPI():
 			wait = time.Second
 		default:
-			applied, _ = l.applyNodeConfig(false)
-			wait = l.leaseInterval()
+			applied, _ = kl.applyNodeConfig(false)
+			wait = kl.leaseInterval()
 		}
 	}
 }
@@ -41,19 +41,19 @@ func isSameNodeStatus(a, b *corev1.Node) bool {
 
 // applyNodeConfig sends labels, annotations, taints and cordon in one request. A control plane has admin rights. A worker has
 // only its kubelet's rights, so one change that NodeRestriction refuses blocks all the others.
-func (l *kubelet) applyNodeConfig(cordon bool) (*corev1.Node, error) {
-	e, err := l.update(nodes, "", l.conf.Node, func(o object) error {
-		if l.isShuttingDown() && !cordon { // NodeShutdown came first
+func (kl *kubelet) applyNodeConfig(cordon bool) (*corev1.Node, error) {
+	e, err := kl.update(nodes, "", kl.conf.Node, func(o object) error {
+		if kl.isShuttingDown() && !cordon { // NodeShutdown came first
 			return nil
 		}
 		n := o.(*corev1.Node)
 		old := n.DeepCopy()
-		l.applyOwnedMetadata(n)
+		kl.applyOwnedMetadata(n)
 		applyCordon(n, cordon)
-		if l.conf.ControlPlane {
+		if kl.conf.ControlPlane {
 			return nil
 		}
-		return admitNodeWrite(l.conf.Node, n, old)
+		return admitNodeWrite(kl.conf.Node, n, old)
 	})
 	if err != nil {
 		return nil, err
@@ -62,51 +62,51 @@ func (l *kubelet) applyNodeConfig(cordon bool) (*corev1.Node, error) {
 }
 
 // applyOwnedMetadata sets the machine config's labels, annotations and taints, and removes those left by an earlier config.
-func (l *kubelet) applyOwnedMetadata(n *corev1.Node) {
+func (kl *kubelet) applyOwnedMetadata(n *corev1.Node) {
 	if n.Labels == nil {
 		n.Labels = map[string]string{}
 	}
 	if n.Annotations == nil {
 		n.Annotations = map[string]string{}
 	}
-	labels, taints := l.desiredLabelsAndTaints()
-	setOwnedKeys(n, annotationOwnedLabels, applyValues(n.Labels, labels, ownedKeys(n, annotationOwnedLabels)))
-	setOwnedKeys(n, annotationOwnedAnnotations, applyValues(n.Annotations, l.conf.Annotations, ownedKeys(n, annotationOwnedAnnotations)))
-	setOwnedKeys(n, annotationOwnedTaints, applyTaints(n, taints, ownedKeys(n, annotationOwnedTaints)))
+	labels, taints := kl.desiredLabelsAndTaints()
+	setOwnedKeys(n, annotationOwnedLabels, applyOwnedValues(n.Labels, labels, ownedKeys(n, annotationOwnedLabels)))
+	setOwnedKeys(n, annotationOwnedAnnotations, applyOwnedValues(n.Annotations, kl.conf.Annotations, ownedKeys(n, annotationOwnedAnnotations)))
+	setOwnedKeys(n, annotationOwnedTaints, applyOwnedTaints(n, taints, ownedKeys(n, annotationOwnedTaints)))
 }
 
-// applyValues updates labels or annotations and returns the keys that Talos now owns. Talos leaves a key alone if another writer
+// applyOwnedValues updates labels or annotations and returns the keys that Talos now owns. Talos leaves a key alone if another writer
 // has set it to a different value.
-func applyValues(have, want map[string]string, own []string) (next []string) {
-	for _, key := range own {
+func applyOwnedValues(have, want map[string]string, owned []string) (nowOwned []string) {
+	for _, key := range owned {
 		delete(have, key)
 	}
 	for key, value := range want {
 		if old, exists := have[key]; !exists || old == value {
 			have[key] = value
-			next = append(next, key)
+			nowOwned = append(nowOwned, key)
 		}
 	}
-	return next
+	return nowOwned
 }
 
-// applyTaints is applyValues for taints. A key stays owned even if another writer has removed its taint.
-func applyTaints(n *corev1.Node, want []corev1.Taint, own []string) []string {
+// applyOwnedTaints is applyOwnedValues for taints. A key stays owned even if another writer has removed its taint.
+func applyOwnedTaints(n *corev1.Node, want []corev1.Taint, owned []string) []string {
 	for _, t := range want {
 		i := slices.IndexFunc(n.Spec.Taints, hasTaintKey(t.Key))
 		switch {
 		case i < 0:
 			n.Spec.Taints = append(n.Spec.Taints, t)
-		case slices.Contains(own, t.Key):
+		case slices.Contains(owned, t.Key):
 			n.Spec.Taints[i].Value, n.Spec.Taints[i].Effect = t.Value, t.Effect
 		case n.Spec.Taints[i].Value != t.Value || n.Spec.Taints[i].Effect != t.Effect:
 			continue
 		}
-		own = append(own, t.Key)
+		owned = append(owned, t.Key)
 	}
 
 	var next []string
-	for _, key := range own {
+	for _, key := range owned {
 		if i := slices.IndexFunc(n.Spec.Taints, hasTaintKey(key)); i >= 0 && !slices.ContainsFunc(want, hasTaintKey(key)) {
 			n.Spec.Taints = slices.Delete(n.Spec.Taints, i, i+1)
 			continue
@@ -133,26 +133,26 @@ func applyCordon(n *corev1.Node, cordon bool) {
 	}
 }
 
-func (l *kubelet) desiredLabelsAndTaints() (map[string]string, []corev1.Taint) {
-	labels := maps.Clone(l.conf.Labels)
+func (kl *kubelet) desiredLabelsAndTaints() (map[string]string, []corev1.Taint) {
+	labels := maps.Clone(kl.conf.Labels)
 	if labels == nil {
 		labels = map[string]string{}
 	}
 
 	var taints []corev1.Taint
-	if l.conf.ControlPlane {
+	if kl.conf.ControlPlane {
 		labels[labelControlPlane] = ""
 		labels[labelNoLoadBalancer] = ""
-		if !l.conf.Schedulable {
+		if !kl.conf.Schedulable {
 			taints = append(taints, corev1.Taint{Key: labelControlPlane, Effect: corev1.TaintEffectNoSchedule})
 		}
 	}
 
-	for _, k := range slices.Sorted(maps.Keys(l.conf.Taints)) {
-		if k == labelControlPlane && l.conf.ControlPlane {
+	for _, k := range slices.Sorted(maps.Keys(kl.conf.Taints)) {
+		if k == labelControlPlane && kl.conf.ControlPlane {
 			continue
 		}
-		value, effect, found := strings.Cut(l.conf.Taints[k], ":")
+		value, effect, found := strings.Cut(kl.conf.Taints[k], ":")
 		if !found { // Talos also accepts "Effect" alone
 			value, effect = "", value
 		}

@@ -18,12 +18,12 @@ import (
 // validate checks the metadata of any object, and the taints of a node.
 func (q *request) validate(obj object) error {
 	meta := reflect.ValueOf(obj).Elem().FieldByName("ObjectMeta").Addr().Interface().(*metav1.ObjectMeta)
-	wrong := validation.ValidateObjectMeta(meta, q.res.namespaced, nameValidator(q.res), field.NewPath("metadata"))
+	errs := validation.ValidateObjectMeta(meta, q.res.namespaced, nameValidator(q.res), field.NewPath("metadata"))
 	if n, ok := obj.(*corev1.Node); ok {
-		wrong = append(wrong, validateTaints(n.Spec.Taints, field.NewPath("spec", "taints"))...)
+		errs = append(errs, validateTaints(n.Spec.Taints, field.NewPath("spec", "taints"))...)
 	}
-	if len(wrong) > 0 {
-		return apierrors.NewInvalid(schema.GroupKind{Group: q.res.version.Group, Kind: q.res.kind}, obj.GetName(), wrong)
+	if len(errs) > 0 {
+		return apierrors.NewInvalid(schema.GroupKind{Group: q.res.version.Group, Kind: q.res.kind}, obj.GetName(), errs)
 	}
 	return nil
 }
@@ -39,31 +39,31 @@ func nameValidator(res *resource) validation.ValidateNameFunc {
 }
 
 // validateTaints follows ValidateNodeTaints of kubernetes/pkg/apis/core/validation.
-func validateTaints(taints []corev1.Taint, at *field.Path) field.ErrorList {
-	var wrong field.ErrorList
-	type one struct {
+func validateTaints(taints []corev1.Taint, fldPath *field.Path) field.ErrorList {
+	var errs field.ErrorList
+	type taintKey struct {
 		key    string
 		effect corev1.TaintEffect
 	}
-	seen := map[one]bool{}
+	seen := map[taintKey]bool{}
 	for i, t := range taints {
-		at := at.Index(i)
-		wrong = append(wrong, metavalidation.ValidateLabelName(t.Key, at.Child("key"))...)
+		fldPath := fldPath.Index(i)
+		errs = append(errs, metavalidation.ValidateLabelName(t.Key, fldPath.Child("key"))...)
 		for _, msg := range utilvalidation.IsValidLabelValue(t.Value) {
-			wrong = append(wrong, field.Invalid(at.Child("value"), t.Value, msg))
+			errs = append(errs, field.Invalid(fldPath.Child("value"), t.Value, msg))
 		}
 		switch t.Effect {
 		case corev1.TaintEffectNoSchedule, corev1.TaintEffectPreferNoSchedule, corev1.TaintEffectNoExecute:
 		default:
-			wrong = append(wrong, field.NotSupported(at.Child("effect"), t.Effect, []string{"NoSchedule", "PreferNoSchedule", "NoExecute"}))
+			errs = append(errs, field.NotSupported(fldPath.Child("effect"), t.Effect, []string{"NoSchedule", "PreferNoSchedule", "NoExecute"}))
 		}
-		if seen[one{t.Key, t.Effect}] {
-			wrong = append(wrong, field.Duplicate(at, t))
+		if seen[taintKey{t.Key, t.Effect}] {
+			errs = append(errs, field.Duplicate(fldPath, t))
 		}
-		seen[one{t.Key, t.Effect}] = true
+		seen[taintKey{t.Key, t.Effect}] = true
 	}
 
-	return wrong
+	return errs
 }
 
 // setDefaults fills in the defaults of the API and its admission plugins that the simulator depends on.
@@ -80,8 +80,8 @@ func (q *request) setDefaults(obj object) {
 		o.Labels[corev1.LabelMetadataName] = o.Name
 	case *appsv1.Deployment:
 		if o.Spec.Replicas == nil {
-			one := int32(1)
-			o.Spec.Replicas = &one
+			replicas := int32(1)
+			o.Spec.Replicas = &replicas
 		}
 		o.Status = appsv1.DeploymentStatus{}
 	case *certificatesv1.CertificateSigningRequest:

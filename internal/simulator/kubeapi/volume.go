@@ -6,15 +6,15 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// attachVolumes attaches pods' volumes to their nodes. It detaches a volume at the first tick after its last pod has gone.
-func (c *cluster) attachVolumes(ticked bool) {
+// syncVolumeAttachments attaches pods' volumes to their nodes. It detaches a volume at the first tick after its last pod has gone.
+func (c *cluster) syncVolumeAttachments(ticked bool) {
 	used := map[string]*storagev1.VolumeAttachment{}
 	for _, p := range listTyped[*corev1.Pod](c, pods, "") {
 		if p.Spec.NodeName == "" || isPodFinished(p) {
 			continue
 		}
 		for _, volume := range csiVolumeNames(c, p) {
-			name := "csi-" + machineID(volume+p.Spec.NodeName)
+			name := "csi-" + md5Hex(volume+p.Spec.NodeName)
 			used[name] = &storagev1.VolumeAttachment{
 				ObjectMeta: metav1.ObjectMeta{Name: name},
 				Spec:       storagev1.VolumeAttachmentSpec{Attacher: "csi.hetzner.cloud", NodeName: p.Spec.NodeName, Source: storagev1.VolumeAttachmentSource{PersistentVolumeName: &volume}},

@@ -36,27 +36,27 @@ type watcher struct {
 // serveWatch streams the changes after a version. Without a version, or with "0", it starts with the current state as ADDED
 // events. sendInitialEvents does the same and marks the end with a bookmark (KEP-3157, used by client-go's informers).
 func (s *apiServer) serveWatch(w http.ResponseWriter, q *request) error {
-	wanted, err := q.parseSelectors()
+	matches, err := q.parseSelectors()
 	if err != nil {
 		return err
 	}
 	bookmarks, _ := strconv.ParseBool(q.query.Get("allowWatchBookmarks"))
 	initial, _ := strconv.ParseBool(q.query.Get("sendInitialEvents"))
 	from := q.query.Get("resourceVersion")
-	at, err := strconv.ParseUint(from, 10, 64)
+	version, err := strconv.ParseUint(from, 10, 64)
 	if err != nil && from != "" {
 		return apierrors.NewBadRequest("invalid resource version " + strconv.Quote(from))
 	}
 
 	wa := &watcher{
-		request: q, store: s.store, restored: s.nextRestore(), matches: wanted, bookmarks: bookmarks, sentVersion: at,
+		request: q, store: s.store, restored: s.nextRestore(), matches: matches, bookmarks: bookmarks, sentVersion: version,
 		out: json.NewEncoder(w), flush: http.NewResponseController(w).Flush,
 	}
 	w.Header().Set("Content-Type", q.format.contentType())
 	w.Header().Set("Cache-Control", "no-cache, private")
 	w.WriteHeader(http.StatusOK)
 
-	if at == 0 || initial {
+	if version == 0 || initial {
 		wa.sendInitialEvents(initial)
 	}
 	wa.run(wa.timeoutContext())
@@ -122,17 +122,17 @@ func (w *watcher) sendChange(c change) {
 	if c.res != w.res || (w.namespace != "" && c.after.object.GetNamespace() != w.namespace) {
 		return
 	}
-	is, was := w.matches(c.after.object), c.before != nil && w.matches(c.before.object)
+	matchesNow, matchedBefore := w.matches(c.after.object), c.before != nil && w.matches(c.before.object)
 	switch {
 	case c.kind == watch.Deleted:
-		if was {
+		if matchedBefore {
 			w.send(watch.Deleted, c.after)
 		}
-	case is && was:
+	case matchesNow && matchedBefore:
 		w.send(watch.Modified, c.after)
-	case is:
+	case matchesNow:
 		w.send(watch.Added, c.after)
-	case was:
+	case matchedBefore:
 		w.send(watch.Deleted, c.after)
 	}
 }

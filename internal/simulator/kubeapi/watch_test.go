@@ -65,7 +65,7 @@ func TestAWatchResumesWhereItStopped(t *testing.T) {
 	})
 }
 
-func TestAWatchWithoutAVersionBeginsWithWhatIsThere(t *testing.T) {
+func TestWatchWithoutVersionStartsWithCurrentObjects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, 1)
 		w, err := l.adminClient().CoreV1().Namespaces().Watch(t.Context(), metav1.ListOptions{})
@@ -113,7 +113,7 @@ func TestASelectedWatchSeesObjectsComeAndGo(t *testing.T) {
 	})
 }
 
-func TestAWatchThatAsksForItEndsWithABookmark(t *testing.T) {
+func TestWatchEndsWithBookmarkIfRequested(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, 1)
 		second := int64(1)
@@ -153,7 +153,7 @@ func TestAnExpiredVersionIsGone(t *testing.T) {
 
 // Informers of client-go 0.36 list by watching (sendInitialEvents), and silently fall back if that fails. The test checks only
 // that their cache follows, not which requests they make.
-func TestAnInformerFollows(t *testing.T) {
+func TestInformerCacheStaysCurrent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, 100)
 		factory := informers.NewSharedInformerFactory(l.adminClient(), 0)

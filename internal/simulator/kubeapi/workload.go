@@ -145,17 +145,17 @@ func (c *cluster) syncReplicaSets() {
 		if rs.Spec.Replicas != nil {
 			want = int(*rs.Spec.Replicas)
 		}
-		mine := c.activePodsOf(rs)
-		for i := len(mine); i < want; i++ {
+		owned := c.activePodsOf(rs)
+		for i := len(owned); i < want; i++ {
 			c.createPod(rs, rs.Spec.Template, "")
 		}
 
-		for len(mine) > want {
-			c.deleteGracefully(pods, mine[len(mine)-1], nil)
-			mine = mine[:len(mine)-1]
+		for len(owned) > want {
+			c.deleteGracefully(pods, owned[len(owned)-1], nil)
+			owned = owned[:len(owned)-1]
 		}
 		ready := int32(0)
-		for _, p := range mine {
+		for _, p := range owned {
 			if isPodReady(p) {
 				ready++
 			}
@@ -163,7 +163,7 @@ func (c *cluster) syncReplicaSets() {
 
 		updateTyped(c, replicasets, rs, func(rs *appsv1.ReplicaSet) {
 			rs.Status = appsv1.ReplicaSetStatus{
-				ObservedGeneration: rs.Generation, Replicas: int32(len(mine)), FullyLabeledReplicas: int32(len(mine)),
+				ObservedGeneration: rs.Generation, Replicas: int32(len(owned)), FullyLabeledReplicas: int32(len(owned)),
 				ReadyReplicas: ready, AvailableReplicas: ready,
 			}
 		})

@@ -46,7 +46,7 @@ func (s *apiServer) serveCreate(w http.ResponseWriter, q *request) error {
 	if err != nil {
 		return err
 	}
-	if q.sub == "eviction" {
+	if q.subresource == "eviction" {
 		return s.serveEviction(w, q, data)
 	}
 	obj, err := q.decodeObject(data)
@@ -104,11 +104,11 @@ func (s *apiServer) serveUpdate(w http.ResponseWriter, q *request) error {
 
 // updateObject applies an update or patch. A stale resourceVersion is a conflict. "/status" changes only the status, and the
 // main path everything else.
-func (s *apiServer) updateObject(q *request, next func(old object) (object, error)) (*storedObject, error) {
-	var dry object
+func (s *apiServer) updateObject(q *request, mutate func(old object) (object, error)) (*storedObject, error) {
+	var dryRunResult object
 	errDry := fmt.Errorf("dry run")
 	e, err := s.update(q.res, q.namespace, q.name, func(old object) error {
-		obj, err := next(old)
+		obj, err := mutate(old)
 		if err != nil {
 			return err
 		}
@@ -128,13 +128,13 @@ func (s *apiServer) updateObject(q *request, next func(old object) (object, erro
 		}
 		copyObject(old, obj)
 		if q.isDryRun() {
-			dry = obj
+			dryRunResult = obj
 			return errDry
 		}
 		return nil
 	})
 	if err == errDry {
-		return &storedObject{object: dry}, nil
+		return &storedObject{object: dryRunResult}, nil
 	}
 
 	return e, err
@@ -150,13 +150,13 @@ func (q *request) resetProtectedFields(obj, old object) {
 	obj.SetDeletionTimestamp(old.GetDeletionTimestamp())
 	obj.SetDeletionGracePeriodSeconds(old.GetDeletionGracePeriodSeconds())
 	switch {
-	case q.sub == "status":
+	case q.subresource == "status":
 		copyStructField(obj, old, "Spec")
 		copyStructField(obj, old, "ObjectMeta")
-	case q.sub == "approval":
-		asked := obj.(*certificatesv1.CertificateSigningRequest).Status.Conditions
+	case q.subresource == "approval":
+		requested := obj.(*certificatesv1.CertificateSigningRequest).Status.Conditions
 		old.DeepCopyObject().(*certificatesv1.CertificateSigningRequest).DeepCopyInto(obj.(*certificatesv1.CertificateSigningRequest))
-		obj.(*certificatesv1.CertificateSigningRequest).Status.Conditions = withTimestamps(asked)
+		obj.(*certificatesv1.CertificateSigningRequest).Status.Conditions = withTimestamps(requested)
 	case q.res.hasSubresource("status"):
 		copyStructField(obj, old, "Status")
 	}
@@ -164,7 +164,7 @@ func (q *request) resetProtectedFields(obj, old object) {
 
 // serveDelete deletes an object at once, or a pod after the kubelet has stopped its containers.
 func (s *apiServer) serveDelete(w http.ResponseWriter, q *request) error {
-	options, err := q.deleteOptions()
+	options, err := q.readDeleteOptions()
 	if err != nil {
 		return err
 	}
@@ -196,7 +196,7 @@ func (s *apiServer) serveDelete(w http.ResponseWriter, q *request) error {
 	return nil
 }
 
-func (q *request) deleteOptions() (metav1.DeleteOptions, error) {
+func (q *request) readDeleteOptions() (metav1.DeleteOptions, error) {
 	var options metav1.DeleteOptions
 	data, _, err := q.readBody(jsonMediaType)
 	if err == nil && len(data) > 0 {
@@ -206,18 +206,18 @@ func (q *request) deleteOptions() (metav1.DeleteOptions, error) {
 }
 
 func (s *apiServer) serveDeleteCollection(w http.ResponseWriter, q *request) error {
-	options, err := q.deleteOptions()
+	options, err := q.readDeleteOptions()
 	if err != nil {
 		return err
 	}
-	wanted, err := q.parseSelectors()
+	matches, err := q.parseSelectors()
 	if err != nil {
 		return err
 	}
 	all, version := s.listStored(q.res, q.namespace)
 	var gone []*storedObject
 	for _, e := range all {
-		if wanted(e.object) {
+		if matches(e.object) {
 			gone = append(gone, e)
 			if !q.isDryRun() {
 				s.deleteGracefully(q.res, e.object, options.GracePeriodSeconds)
@@ -246,7 +246,7 @@ func (c *cluster) deleteGracefully(res *resource, obj object, grace *int64) (*st
 	}
 
 	e, err := c.update(res, obj.GetNamespace(), obj.GetName(), func(o object) error {
-		if at := o.GetDeletionTimestamp(); at == nil || *o.GetDeletionGracePeriodSeconds() > seconds {
+		if deadline := o.GetDeletionTimestamp(); deadline == nil || *o.GetDeletionGracePeriodSeconds() > seconds {
 			end := metav1.NewTime(apiNow().Add(time.Duration(seconds) * time.Second))
 			o.SetDeletionTimestamp(&end)
 			o.SetDeletionGracePeriodSeconds(&seconds)

@@ -65,16 +65,16 @@ func (c *cluster) publishRootCAs(roots []byte) {
 const inventoryName = "talos-bootstrap-manifests-inventory"
 
 func systemWorkloadMeta(name string) (metav1.ObjectMeta, *metav1.LabelSelector, map[string]string) {
-	own := map[string]string{"k8s-app": strings.TrimPrefix(name, "kube-")}
-	made := map[string]string{"config.k8s.io/owning-inventory": inventoryName}
-	return metav1.ObjectMeta{Namespace: metav1.NamespaceSystem, Name: name, Labels: own, Annotations: made}, &metav1.LabelSelector{MatchLabels: own}, own
+	podLabels := map[string]string{"k8s-app": strings.TrimPrefix(name, "kube-")}
+	annotations := map[string]string{"config.k8s.io/owning-inventory": inventoryName}
+	return metav1.ObjectMeta{Namespace: metav1.NamespaceSystem, Name: name, Labels: podLabels, Annotations: annotations}, &metav1.LabelSelector{MatchLabels: podLabels}, podLabels
 }
 
 // newSystemDaemonSet returns a DaemonSet that runs on every node, regardless of taints.
 func newSystemDaemonSet(name, image string) *appsv1.DaemonSet {
-	meta, selector, own := systemWorkloadMeta(name)
+	meta, selector, podLabels := systemWorkloadMeta(name)
 	return &appsv1.DaemonSet{ObjectMeta: meta, Spec: appsv1.DaemonSetSpec{Selector: selector, Template: corev1.PodTemplateSpec{
-		ObjectMeta: metav1.ObjectMeta{Labels: own},
+		ObjectMeta: metav1.ObjectMeta{Labels: podLabels},
 		Spec: corev1.PodSpec{
 			HostNetwork: true, PriorityClassName: "system-node-critical", Containers: []corev1.Container{{Name: name, Image: image}},
 			Tolerations: []corev1.Toleration{{Operator: corev1.TolerationOpExists}},
@@ -83,10 +83,10 @@ func newSystemDaemonSet(name, image string) *appsv1.DaemonSet {
 }
 
 func newCoreDNSDeployment() *appsv1.Deployment {
-	meta, selector, own := systemWorkloadMeta("coredns")
-	two := int32(2)
-	return &appsv1.Deployment{ObjectMeta: meta, Spec: appsv1.DeploymentSpec{Replicas: &two, Selector: selector, Template: corev1.PodTemplateSpec{
-		ObjectMeta: metav1.ObjectMeta{Labels: own},
+	meta, selector, podLabels := systemWorkloadMeta("coredns")
+	replicas := int32(2)
+	return &appsv1.Deployment{ObjectMeta: meta, Spec: appsv1.DeploymentSpec{Replicas: &replicas, Selector: selector, Template: corev1.PodTemplateSpec{
+		ObjectMeta: metav1.ObjectMeta{Labels: podLabels},
 		Spec: corev1.PodSpec{
 			PriorityClassName: "system-cluster-critical",
 			Containers:        []corev1.Container{{Name: "coredns", Image: "registry.k8s.io/coredns/coredns:v1.14.2"}},
