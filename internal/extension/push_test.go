@@ -93,8 +93,8 @@ func TestTheLoginDoesNotFollowARedirect(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err := mustBuild(t, writeExtension(t, helloWorldFiles(t))).Push(t.Context(), r.Host()+"/me/hello-world", PushOptions{})
-	if fleet.KindOf(err) != fleet.Forbidden || r.Leaks.Load() > 0 {
-		t.Errorf("%v, and %d requests brought the login to another host", err, r.Leaks.Load())
+	if fleet.KindOf(err) != fleet.Forbidden || r.CredentialLeaks.Load() > 0 {
+		t.Errorf("%v, and %d requests brought the login to another host", err, r.CredentialLeaks.Load())
 	}
 }
 

@@ -35,7 +35,7 @@ func TestRedirectsAreFollowedWithoutTheLogin(t *testing.T) {
 			if tags, err := crane.ListTags(s.host() + "/registry.k8s.io/pause"); !o.Private && !slices.Equal(tags, []string{"3.10"}) {
 				t.Errorf("tags are %v, %v", tags, err)
 			}
-			if n := r.Leaks.Load(); n > 0 {
+			if n := r.CredentialLeaks.Load(); n > 0 {
 				t.Errorf("%d requests brought credentials to another host", n)
 			}
 		})

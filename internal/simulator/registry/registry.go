@@ -36,11 +36,11 @@ type Options struct {
 	Private      bool   // the backend denies tokens to anonymous clients
 }
 
-// Registry is three HTTP servers on the loopback address. The caller must close it.
+// Registry is a front, a backend and a storage server on the loopback address. The caller must close it.
 type Registry struct {
-	Front *httptest.Server
-	Down  atomic.Bool  // the front answers 503
-	Leaks atomic.Int64 // requests that sent one host's credentials to another
+	Front           *httptest.Server
+	Down            atomic.Bool  // the front answers 503
+	CredentialLeaks atomic.Int64 // requests that sent one host's credentials to another
 
 	options                  Options
 	images                   http.Handler
@@ -61,7 +61,7 @@ func New(o Options) *Registry {
 	return r
 }
 
-// Close stops all hosts.
+// Close stops all servers.
 func (r *Registry) Close() {
 	for _, s := range []*httptest.Server{r.Front, r.backend, r.storage, r.direct} {
 		s.Close()
@@ -81,18 +81,18 @@ func (r *Registry) Push(image string, subject *v1.Descriptor, artifactType strin
 	if err != nil {
 		return nil, err
 	}
-	made, err := mutate.AppendLayers(mutate.MediaType(empty.Image, types.OCIManifestSchema1), layer)
+	img, err := mutate.AppendLayers(mutate.MediaType(empty.Image, types.OCIManifestSchema1), layer)
 	if err != nil {
 		return nil, err
 	}
 	if subject != nil {
-		made = mutate.Subject(mutate.ConfigMediaType(made, types.MediaType(artifactType)), *subject).(v1.Image)
+		img = mutate.Subject(mutate.ConfigMediaType(img, types.MediaType(artifactType)), *subject).(v1.Image)
 	}
 
-	if err := remote.Write(ref, made); err != nil {
+	if err := remote.Write(ref, img); err != nil {
 		return nil, err
 	}
-	return partial.Descriptor(made)
+	return partial.Descriptor(img)
 }
 
 func (r *Registry) serveFront(w http.ResponseWriter, req *http.Request) {
@@ -113,7 +113,7 @@ func (r *Registry) serveFront(w http.ResponseWriter, req *http.Request) {
 // serveBackend issues and checks per-repository tokens. A token is simply the text of its scope.
 func (r *Registry) serveBackend(w http.ResponseWriter, req *http.Request) {
 	if _, _, basic := req.BasicAuth(); basic {
-		r.Leaks.Add(1)
+		r.CredentialLeaks.Add(1)
 	}
 	if req.URL.Path == "/token" {
 		if r.options.Private || req.FormValue("service") != "backend" {
@@ -157,10 +157,10 @@ func parsePath(path string) (repository, kind string) {
 }
 
 func (r *Registry) serveReferrers(w http.ResponseWriter, req *http.Request) {
-	whole := httptest.NewRecorder()
-	r.images.ServeHTTP(whole, req)
+	recorder := httptest.NewRecorder()
+	r.images.ServeHTTP(recorder, req)
 	var index v1.IndexManifest
-	if whole.Code != http.StatusOK || json.Unmarshal(whole.Body.Bytes(), &index) != nil {
+	if recorder.Code != http.StatusOK || json.Unmarshal(recorder.Body.Bytes(), &index) != nil {
 		w.WriteHeader(http.StatusNotFound)
 		return
 	}
@@ -179,7 +179,7 @@ func (r *Registry) serveReferrers(w http.ResponseWriter, req *http.Request) {
 // serveStorage rejects credentials sent in addition to the URL's signature, as S3 does.
 func (r *Registry) serveStorage(w http.ResponseWriter, req *http.Request) {
 	if req.Header.Get("Authorization") != "" {
-		r.Leaks.Add(1)
+		r.CredentialLeaks.Add(1)
 		w.WriteHeader(http.StatusBadRequest)
 		return
 	}
