@@ -32,7 +32,7 @@ type backend struct {
 
 func (b *backend) String() string { return b.target }
 
-// GetConnection connects on first use; gRPC reconnects by itself afterwards.
+// GetConnection returns the backend's connection, dialing on first use. gRPC reconnects by itself afterwards.
 func (b *backend) GetConnection(ctx context.Context, _ string) (context.Context, *grpc.ClientConn, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -49,23 +49,23 @@ func (b *backend) GetConnection(ctx context.Context, _ string) (context.Context,
 // AppendInfo adds the target to a response's metadata without decoding the response. A stream message has the metadata as field
 // 1. A unary response is a list of messages (field 1), one per node, each with the metadata as field 1. Appending a field to a
 // protobuf message only needs appending bytes.
-func (b *backend) AppendInfo(streaming bool, answer []byte) ([]byte, error) {
+func (b *backend) AppendInfo(streaming bool, resp []byte) ([]byte, error) {
 	info, err := proto.Marshal(&common.Empty{Metadata: &common.Metadata{Hostname: b.target}})
 	if err != nil {
 		return nil, err
 	}
 	if streaming {
-		return append(answer, info...), nil
+		return append(resp, info...), nil
 	}
-	field, kind, n := protowire.ConsumeTag(answer)
+	field, kind, n := protowire.ConsumeTag(resp)
 	if n < 0 || field != 1 || kind != protowire.BytesType {
 		return nil, fmt.Errorf("answer of %s is no list of messages", b.target)
 	}
-	message, m := protowire.ConsumeBytes(answer[n:])
+	message, m := protowire.ConsumeBytes(resp[n:])
 	if m < 0 {
 		return nil, protowire.ParseError(m)
 	}
-	rest := answer[n+m:]
+	rest := resp[n+m:]
 	out := protowire.AppendTag(nil, 1, protowire.BytesType)
 	out = protowire.AppendBytes(out, append(append([]byte(nil), message...), info...))
 	return append(out, rest...), nil
@@ -107,14 +107,14 @@ func (s *Server) newRemoteBackend(target string) *backend {
 		if err != nil {
 			return nil, err
 		}
-		wait := backoff.DefaultConfig
-		wait.BaseDelay, wait.MaxDelay = s.options.toRealDuration(wait.BaseDelay), s.options.toRealDuration(15*time.Second)
+		retry := backoff.DefaultConfig
+		retry.BaseDelay, retry.MaxDelay = s.options.toRealDuration(retry.BaseDelay), s.options.toRealDuration(15*time.Second)
 		return grpc.NewClient("passthrough:///"+net.JoinHostPort(target, Port),
 			grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
 				return s.options.Dial(ctx, "tcp", addr)
 			}),
 			grpc.WithTransportCredentials(credentials.NewTLS(config)),
-			grpc.WithConnectParams(grpc.ConnectParams{Backoff: wait, MinConnectTimeout: s.options.toRealDuration(20 * time.Second)}),
+			grpc.WithConnectParams(grpc.ConnectParams{Backoff: retry, MinConnectTimeout: s.options.toRealDuration(20 * time.Second)}),
 			callOptions())
 	}}
 }

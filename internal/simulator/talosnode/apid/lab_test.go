@@ -92,11 +92,11 @@ func (a *testCA) issue(address string, lifetime time.Duration, roles ...string) 
 func startAPI(t *testing.T, w *world.World, ca *testCA, address string, o apid.Options) {
 	t.Helper()
 	server := ca.issue(address, time.Hour)
-	mine := ca.issue(address, time.Hour, "os:impersonator")
+	clientCert := ca.issue(address, time.Hour, "os:impersonator")
 	o.Certificate = func() (*tls.Certificate, error) { return server, nil }
 	o.ClientCAs = ca.pool
 	o.RemoteTLS = func() (*tls.Config, error) {
-		return &tls.Config{Certificates: []tls.Certificate{*mine}, RootCAs: ca.pool()}, nil
+		return &tls.Config{Certificates: []tls.Certificate{*clientCert}, RootCAs: ca.pool()}, nil
 	}
 	o.IsLocal = func(target string) bool { return target == address }
 	o.Dial = dialer(w)
@@ -118,8 +118,8 @@ func startAPI(t *testing.T, w *world.World, ca *testCA, address string, o apid.O
 func dialer(w *world.World) func(context.Context, string, string) (net.Conn, error) {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		if strings.HasPrefix(addr, "10.5.0.99:") {
-			where := net.TCPAddr{IP: net.ParseIP("10.5.0.99"), Port: 50000}
-			return nil, &net.OpError{Op: "dial", Net: network, Addr: &where, Err: os.NewSyscallError("connect", syscall.EHOSTUNREACH)}
+			remote := net.TCPAddr{IP: net.ParseIP("10.5.0.99"), Port: 50000}
+			return nil, &net.OpError{Op: "dial", Net: network, Addr: &remote, Err: os.NewSyscallError("connect", syscall.EHOSTUNREACH)}
 		}
 		return w.Net.DialContext(ctx, network, addr)
 	}

@@ -165,21 +165,21 @@ func toJSON(t *testing.T, all []proto.Message) []json.RawMessage {
 }
 
 // comparableParts returns the sorted metadata and host names of the messages. It returns false if the recorder truncated a response.
-func comparableParts(t *testing.T, messages []json.RawMessage) (out []string, whole bool) {
+func comparableParts(t *testing.T, messages []json.RawMessage) (out []string, complete bool) {
 	t.Helper()
 	for _, m := range messages {
-		var one struct {
+		var decoded struct {
 			Metadata json.RawMessage
 			Messages []struct {
 				Metadata json.RawMessage
 				Hostname string
 			}
 		}
-		if json.Unmarshal(m, &one) != nil {
+		if json.Unmarshal(m, &decoded) != nil {
 			return nil, false
 		}
-		out = append(out, string(compactJSON(t, one.Metadata)))
-		for _, inner := range one.Messages {
+		out = append(out, string(compactJSON(t, decoded.Metadata)))
+		for _, inner := range decoded.Messages {
 			out = append(out, inner.Hostname+" "+string(compactJSON(t, inner.Metadata)))
 		}
 	}

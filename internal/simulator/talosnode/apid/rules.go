@@ -20,26 +20,26 @@ type accessRule struct {
 }
 
 func accessRules() []accessRule {
-	reads := role.MakeSet(role.Operator, role.Reader)
-	backs := role.MakeSet(role.Operator, role.Reader, role.EtcdBackup)
-	operates := role.MakeSet(role.Operator)
+	readRoles := role.MakeSet(role.Operator, role.Reader)
+	backupRoles := role.MakeSet(role.Operator, role.Reader, role.EtcdBackup)
+	operatorRoles := role.MakeSet(role.Operator)
 	return []accessRule{
 		{"machine.MachineService", "CPUInfo CPUFreqStats Containers DiskStats DiskUsage Dmesg Events Hostname " +
 			"ImageList List LoadAvg Logs LogsContainers Memory Mounts NetworkDeviceStats Netstat Processes " +
-			"ServiceList Stats SystemStat Version", reads},
-		{"machine.MachineService", "EtcdAlarmList EtcdMemberList EtcdStatus", backs},
+			"ServiceList Stats SystemStat Version", readRoles},
+		{"machine.MachineService", "EtcdAlarmList EtcdMemberList EtcdStatus", backupRoles},
 		{"machine.MachineService", "EtcdSnapshot", role.MakeSet(role.Operator, role.EtcdBackup)},
 		{"machine.MachineService", "EtcdAlarmDisarm EtcdDefragment ImagePull PacketCapture Reboot Restart " +
-			"ServiceRestart ServiceStart ServiceStop Shutdown", operates},
+			"ServiceRestart ServiceStart ServiceStop Shutdown", operatorRoles},
 		{"machine.MachineService", "MetaWrite MetaDelete", role.MakeSet(role.MetaWriter)},
-		{"machine.ImageService", "List", reads},
-		{"machine.ImageService", "Pull", operates},
+		{"machine.ImageService", "List", readRoles},
+		{"machine.ImageService", "Pull", operatorRoles},
 		{"machine.ImageService", "Verify", role.MakeSet(role.Operator, role.Reader, role.ImageVerifier)},
-		{"inspect.InspectService", "ControllerRuntimeDependencies", reads},
-		{"cluster.ClusterService", "HealthCheck", reads},
-		{"storage.StorageService", "Disks", reads},
-		{"time.TimeService", "Time TimeCheck", reads},
-		{"cosi.resource.State", "Get List Watch", reads},
+		{"inspect.InspectService", "ControllerRuntimeDependencies", readRoles},
+		{"cluster.ClusterService", "HealthCheck", readRoles},
+		{"storage.StorageService", "Disks", readRoles},
+		{"time.TimeService", "Time TimeCheck", readRoles},
+		{"cosi.resource.State", "Get List Watch", readRoles},
 	}
 }
 
@@ -63,10 +63,10 @@ func deniedMethods() []string {
 }
 
 type authorizer struct {
-	allowed     map[string]role.Set
-	maintenance []string
-	denied      []string
-	implemented []string // nil: all registered methods
+	allowed            map[string]role.Set
+	maintenanceAllowed []string
+	denied             []string
+	implemented        []string // nil: all registered methods
 }
 
 func newAuthorizer(maintenance, legacy bool) *authorizer {
@@ -77,7 +77,7 @@ func newAuthorizer(maintenance, legacy bool) *authorizer {
 		}
 	}
 	if maintenance {
-		a.maintenance = maintenanceMethods()
+		a.maintenanceAllowed = maintenanceMethods()
 		if legacy {
 			a.implemented = legacyMaintenanceMethods()
 		}
@@ -92,7 +92,7 @@ func (a *authorizer) check(ctx context.Context, method string) error {
 	case a.implemented != nil && !slices.Contains(a.implemented, method):
 		return status.Error(codes.Unimplemented, "API is not implemented in maintenance mode")
 	case slices.Contains(a.denied, method):
-	case roles.Includes(role.Admin), roles.IncludesAny(a.allowed[method]), slices.Contains(a.maintenance, method):
+	case roles.Includes(role.Admin), roles.IncludesAny(a.allowed[method]), slices.Contains(a.maintenanceAllowed, method):
 		return nil
 	}
 	return status.Error(codes.PermissionDenied, "not authorized")

@@ -64,9 +64,9 @@ func (s *Server) Serve(l net.Listener) error {
 // 10 s; 0 is a power cut. It returns when everything has stopped.
 func (s *Server) Stop(grace time.Duration) {
 	if grace > 0 {
-		cut := time.AfterFunc(grace, s.outer.Stop)
+		timer := time.AfterFunc(grace, s.outer.Stop)
 		s.outer.GracefulStop()
-		cut.Stop()
+		timer.Stop()
 	} else {
 		s.outer.Stop() // avoid a timer that is due at once, which crashes the race detector in a synctest bubble
 	}
@@ -79,7 +79,7 @@ func (s *Server) Stop(grace time.Duration) {
 	}
 }
 
-// tlsConfig fetches the certificate and the CAs for every handshake.
+// tlsConfig returns a config that fetches the certificate and the CAs for every handshake.
 func (s *Server) tlsConfig() *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13,
@@ -106,7 +106,7 @@ func (s *Server) injectRoles(srv any, ss grpc.ServerStream, _ *grpc.StreamServer
 // server can reach it.
 func newInnerServer(o Options) *grpc.Server {
 	a := newAuthorizer(o.Maintenance, o.LegacyMaintenance)
-	enter := func(ctx context.Context, method string) (context.Context, error) {
+	authorize := func(ctx context.Context, method string) (context.Context, error) {
 		roles, _ := metadataRoles(ctx)
 		ctx = withRoles(ctx, roles)
 		return ctx, a.check(ctx, method)
@@ -115,7 +115,7 @@ func newInnerServer(o Options) *grpc.Server {
 		grpc.MaxRecvMsgSize(constants.GRPCMaxMessageSize),
 		grpc.UnaryInterceptor(func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (_ any, err error) {
 			defer recoverPanic(&err)
-			ctx, err = enter(ctx, info.FullMethod)
+			ctx, err = authorize(ctx, info.FullMethod)
 			if err != nil {
 				return nil, err
 			}
@@ -123,7 +123,7 @@ func newInnerServer(o Options) *grpc.Server {
 		}),
 		grpc.StreamInterceptor(func(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) (err error) {
 			defer recoverPanic(&err)
-			ctx, err := enter(ss.Context(), info.FullMethod)
+			ctx, err := authorize(ss.Context(), info.FullMethod)
 			if err != nil {
 				return err
 			}

@@ -110,9 +110,9 @@ func TestTheOfficialClientReadsANodeThroughAnother(t *testing.T) {
 	}
 }
 
-// TestAStopLetsCallsEndButRefusesNewOnes checks that a node leaving maintenance keeps an open stream for the grace period and
+// TestStopDrainsOpenCallsAndRefusesNewOnes checks that a node leaving maintenance keeps an open stream for the grace period and
 // accepts nothing else meanwhile.
-func TestAStopLetsCallsEndButRefusesNewOnes(t *testing.T) {
+func TestStopDrainsOpenCallsAndRefusesNewOnes(t *testing.T) {
 	w := world.New(world.Options{})
 	t.Cleanup(w.Close)
 	ca := newTestCA(t)
@@ -219,7 +219,7 @@ func TestMaintenanceIgnoresNodes(t *testing.T) {
 	}
 }
 
-func TestAnImpersonatorSpeaksWithTheRolesItNames(t *testing.T) {
+func TestImpersonatorGetsTheRolesItNames(t *testing.T) {
 	w := world.New(world.Options{})
 	t.Cleanup(w.Close)
 	ca := newTestCA(t)
