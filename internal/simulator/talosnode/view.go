@@ -203,7 +203,7 @@ func (n *node) logKernel(format string, args ...any) {
 func (n *node) newHost() *host.Host {
 	return host.New(host.Options{
 		Machine: n.machine, Version: n.info.Version, Platform: n.info.Platform, Kernel: "6.18.44-talos", Cmdline: n.info.Cmdline,
-		Booted: n.bootedAt, BootID: n.bootID, Hostname: n.hostname, Links: func() []string { return []string{n.linkName()} }, ControlPlane: n.isControlPlane,
+		BootedAt: n.bootedAt, BootID: n.bootID, Hostname: n.hostname, Links: func() []string { return []string{n.linkName()} }, ControlPlane: n.isControlPlane,
 		Addresses: func() []netip.Prefix { return n.net.Load().addresses },
 		SystemDisk: func() string {
 			if d := n.installDisk(); d != nil {

@@ -62,7 +62,7 @@ func TestTheOfficialClientReadsANodeThroughAnother(t *testing.T) {
 		logs := host.NewLogs()
 		logs.ServiceWriter("kubelet").Write([]byte("a line of " + name + "\n"))
 		h := host.New(host.Options{
-			Machine: w.AddMachine(world.Spec{}), Version: "v1.14.1", Platform: "metal", Booted: time.Now(),
+			Machine: w.AddMachine(world.Spec{}), Version: "v1.14.1", Platform: "metal", BootedAt: time.Now(),
 			Hostname: func() string { return name }, Logs: logs,
 		})
 		if err := store.Apply(t.Context(), resources.View{Version: "v1.14.1", Hostname: name, Stage: runtime.MachineStageBooting}); err != nil {

@@ -41,7 +41,7 @@ func (h *Host) List(r *machine.ListRequest, s grpc.ServerStreamingServer[machine
 		}
 		err := s.Send(&machine.FileInfo{
 			Name: f.Path, RelativeName: relativeName(root, f.Path, f.Dir), Size: f.size(), Mode: uint32(f.mode()),
-			Modified: h.options.Booted.Unix(), IsDir: f.Dir, Link: f.Link,
+			Modified: h.options.BootedAt.Unix(), IsDir: f.Dir, Link: f.Link,
 		})
 		if err != nil {
 			return err
@@ -70,11 +70,11 @@ func (h *Host) Read(r *machine.ReadRequest, s grpc.ServerStreamingServer[common.
 	if f.Dir {
 		return status.Error(codes.Unknown, "path must be a regular file")
 	}
-	piece, from := make([]byte, chunkSize), f.open()
+	chunk, reader := make([]byte, chunkSize), f.open()
 	for {
-		n, err := io.ReadFull(from, piece)
+		n, err := io.ReadFull(reader, chunk)
 		if n > 0 {
-			if err := s.Send(&common.Data{Bytes: slices.Clone(piece[:n])}); err != nil {
+			if err := s.Send(&common.Data{Bytes: slices.Clone(chunk[:n])}); err != nil {
 				return err
 			}
 		}
@@ -124,7 +124,7 @@ func (h *Host) Copy(r *machine.CopyRequest, s grpc.ServerStreamingServer[common.
 func (h *Host) writeTarEntry(archive *tar.Writer, root string, f File) error {
 	head := &tar.Header{
 		Name: relativeName(root, f.Path, f.Dir), Typeflag: tar.TypeReg, Mode: int64(f.mode() & fs.ModePerm),
-		Size: f.size(), ModTime: h.options.Booted, Linkname: f.Link,
+		Size: f.size(), ModTime: h.options.BootedAt, Linkname: f.Link,
 	}
 	switch {
 	case f.Dir:
@@ -176,7 +176,7 @@ func (h *Host) DiskUsage(r *machine.DiskUsageRequest, s grpc.ServerStreamingServ
 	return nil
 }
 
-// sumDiskUsage iterates backwards, so that every directory comes after its entries.
+// sumDiskUsage returns the sizes that r selects from files in walk order. Every directory comes after its entries.
 func sumDiskUsage(all []File, root string, r *machine.DiskUsageRequest) []*machine.DiskUsageInfo {
 	sums := map[string]int64{}
 	var out []*machine.DiskUsageInfo
@@ -217,8 +217,8 @@ func (h *Host) Mounts(context.Context, *emptypb.Empty) (*machine.MountsResponse,
 		if p := uint64(h.options.Machine.CurrentFaults().DiskUsedPercent); p > 0 {
 			used = size / 100 * p
 		}
-		for _, on := range []string{"/var", "/etc/cni", "/etc/kubernetes", "/usr/libexec/kubernetes", "/opt"} {
-			all = append(all, &machine.MountStat{Filesystem: "/dev/" + partitionName(d.Name, 6), Size: size, Available: size - used, MountedOn: on})
+		for _, mountPoint := range []string{"/var", "/etc/cni", "/etc/kubernetes", "/usr/libexec/kubernetes", "/opt"} {
+			all = append(all, &machine.MountStat{Filesystem: "/dev/" + partitionName(d.Name, 6), Size: size, Available: size - used, MountedOn: mountPoint})
 		}
 		all = append(all, &machine.MountStat{Filesystem: "/dev/" + partitionName(d.Name, 5), Size: 96 << 20, Available: 90 << 20, MountedOn: "/system/state"})
 	}

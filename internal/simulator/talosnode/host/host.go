@@ -28,7 +28,7 @@ type Options struct {
 	Platform       string // metal, hcloud
 	Kernel         string // default: 6.18.44-talos
 	Cmdline        string
-	Booted         time.Time
+	BootedAt       time.Time
 	BootID         string // changes with each boot; talosctl detects reboots by it
 	Hostname       func() string
 	Addresses      func() []netip.Prefix
@@ -76,9 +76,9 @@ type Pod struct {
 	Containers []Container `json:"Containers"`
 }
 
-// Container is a container of a pod.
+// Container is a container of a pod. ID has 64 hex digits; an empty ID is derived from the names.
 type Container struct {
-	Name   string `json:"Name"` // ID: 64 hex digits; derived from the names if empty
+	Name   string `json:"Name"`
 	Image  string `json:"Image"`
 	ID     string `json:"ID"`
 	PID    int32  `json:"PID"`
@@ -133,7 +133,6 @@ func (h *Host) Version(context.Context, *emptypb.Empty) (*machine.VersionRespons
 	return &machine.VersionResponse{Messages: []*machine.Version{v}}, nil
 }
 
-// Hostname returns the node's host name.
 func (h *Host) Hostname(context.Context, *emptypb.Empty) (*machine.HostnameResponse, error) {
 	return &machine.HostnameResponse{Messages: []*machine.Hostname{{Hostname: callOrZero(h.options.Hostname)}}}, nil
 }

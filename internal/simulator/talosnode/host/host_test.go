@@ -121,7 +121,7 @@ func collectKeys(v any, into map[string]bool) {
 	}
 }
 
-func TestFollowingALogGetsWhatComesAndEndsWithTheClient(t *testing.T) {
+func TestFollowStreamsNewLinesUntilClientLeaves(t *testing.T) {
 	w := newWorld(t)
 	o := controlPlaneOptions(w)
 	c := machine.NewMachineServiceClient(startHost(t, w, o))
@@ -140,7 +140,7 @@ func TestFollowingALogGetsWhatComesAndEndsWithTheClient(t *testing.T) {
 	}
 }
 
-func TestALongLogForgetsItsBeginningByWholeLines(t *testing.T) {
+func TestFullLogDropsOldestWholeLines(t *testing.T) {
 	w := newWorld(t)
 	o := controlPlaneOptions(w)
 	line := strings.Repeat("x", 99) + "\n"
@@ -234,7 +234,7 @@ func TestMaintenanceHasNoFeaturesAndNoImageStore(t *testing.T) {
 	}
 }
 
-func TestWipeEmptiesADiskButNotTheSystems(t *testing.T) {
+func TestWipeEmptiesDataDiskAndRejectsSystemDisk(t *testing.T) {
 	w := newWorld(t)
 	o := controlPlaneOptions(w)
 	conn := startHost(t, w, o)

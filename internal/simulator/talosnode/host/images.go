@@ -35,7 +35,7 @@ type namespaceKey struct {
 	namespace common.ContainerdNamespace
 }
 
-func namespaceOf(c *common.ContainerdInstance) namespaceKey {
+func namespaceKeyOf(c *common.ContainerdInstance) namespaceKey {
 	return namespaceKey{c.GetDriver(), c.GetNamespace()}
 }
 
@@ -54,8 +54,8 @@ func newImageStore(h *Host) *imageStore {
 
 // pullImage implements the pulls of both ImageService and MachineService.
 func (h *Host) pullImage(ns namespaceKey, ref string) error {
-	i := h.images
-	if !i.refPattern.MatchString(ref) {
+	store := h.images
+	if !store.refPattern.MatchString(ref) {
 		return status.Errorf(codes.Unknown, "failed to parse image reference %q: invalid reference format", ref)
 	}
 	exists := h.options.ImageExists
@@ -66,39 +66,39 @@ func (h *Host) pullImage(ns namespaceKey, ref string) error {
 		return status.Errorf(codes.NotFound, "error pulling image: 1 error(s) occurred:\n\tfailed to pull image %q: "+
 			"failed to resolve reference %q: %s: not found", ref, ref, ref)
 	}
-	i.pruneUnused(ns)
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	if tagged := i.tags[ref]; tagged != "" {
+	store.pruneUnused(ns)
+	store.mu.Lock()
+	defer store.mu.Unlock()
+	if tagged := store.tags[ref]; tagged != "" {
 		ref = tagged
 	}
-	i.tags[storedImage{name: ref}.digestRef()] = ref
-	if !slices.ContainsFunc(i.byNamespace[ns], func(m storedImage) bool { return m.name == ref }) {
-		i.byNamespace[ns] = append(i.byNamespace[ns], storedImage{ref, time.Now()})
+	store.tags[storedImage{name: ref}.digestRef()] = ref
+	if !slices.ContainsFunc(store.byNamespace[ns], func(m storedImage) bool { return m.name == ref }) {
+		store.byNamespace[ns] = append(store.byNamespace[ns], storedImage{ref, time.Now()})
 	}
 	return nil
 }
 
 // pruneUnused deletes Talos' own unused images, as Talos does every 15 minutes.
-func (i *imageStore) pruneUnused(ns namespaceKey) {
-	if i.host.options.UnusedImageTTL == 0 || ns.namespace != common.ContainerdNamespace_NS_SYSTEM {
+func (s *imageStore) pruneUnused(ns namespaceKey) {
+	if s.host.options.UnusedImageTTL == 0 || ns.namespace != common.ContainerdNamespace_NS_SYSTEM {
 		return
 	}
-	used := i.host.imagesInUse(ns)
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	i.byNamespace[ns] = slices.DeleteFunc(i.byNamespace[ns], func(m storedImage) bool {
-		return time.Since(m.createdAt) > i.host.options.UnusedImageTTL && !slices.Contains(used, m.name)
+	used := s.host.imagesInUse(ns)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.byNamespace[ns] = slices.DeleteFunc(s.byNamespace[ns], func(m storedImage) bool {
+		return time.Since(m.createdAt) > s.host.options.UnusedImageTTL && !slices.Contains(used, m.name)
 	})
 }
 
 // FindPulledImage returns the reference by which an image was pulled into a namespace, or "". It accepts that reference or the
 // image's digest reference.
 func (h *Host) FindPulledImage(c *common.ContainerdInstance, ref string) string {
-	h.images.pruneUnused(namespaceOf(c))
+	h.images.pruneUnused(namespaceKeyOf(c))
 	h.images.mu.Lock()
 	defer h.images.mu.Unlock()
-	for _, m := range h.images.byNamespace[namespaceOf(c)] {
+	for _, m := range h.images.byNamespace[namespaceKeyOf(c)] {
 		if m.name == ref || m.digestRef() == ref {
 			return m.name
 		}
@@ -114,7 +114,7 @@ func (h *Host) listImages(ns namespaceKey) []storedImage {
 	h.images.mu.Unlock()
 	for _, ref := range h.imagesInUse(ns) {
 		if !slices.ContainsFunc(all, func(m storedImage) bool { return m.name == ref }) {
-			all = append(all, storedImage{ref, h.options.Booted})
+			all = append(all, storedImage{ref, h.options.BootedAt})
 		}
 	}
 	for _, m := range slices.Clone(all) {
@@ -212,7 +212,7 @@ func (i imageService) List(r *machine.ImageServiceListRequest, s grpc.ServerStre
 	if err := checkNamespace(r.Containerd); err != nil {
 		return err
 	}
-	for _, m := range i.host.listImages(namespaceOf(r.Containerd)) {
+	for _, m := range i.host.listImages(namespaceKeyOf(r.Containerd)) {
 		err := s.Send(&machine.ImageServiceListResponse{
 			Name: m.name, Digest: m.contentDigest(), Size: 30 << 20, CreatedAt: timestamppb.New(m.createdAt),
 			Labels: map[string]string{"io.cri-containerd.image": "managed"},
@@ -229,7 +229,7 @@ func (i imageService) Pull(r *machine.ImageServicePullRequest, s grpc.ServerStre
 	if err := checkNamespace(r.Containerd); err != nil {
 		return err
 	}
-	if err := i.host.pullImage(namespaceOf(r.Containerd), r.ImageRef); err != nil {
+	if err := i.host.pullImage(namespaceKeyOf(r.Containerd), r.ImageRef); err != nil {
 		return err
 	}
 
@@ -250,7 +250,6 @@ func (i imageService) Pull(r *machine.ImageServicePullRequest, s grpc.ServerStre
 	return s.Send(&machine.ImageServicePullResponse{Response: &machine.ImageServicePullResponse_Name{Name: storedImage{name: r.ImageRef}.digestRef()}})
 }
 
-// Remove deletes an image.
 func (i imageService) Remove(_ context.Context, r *machine.ImageServiceRemoveRequest) (*emptypb.Empty, error) {
 	if err := checkNamespace(r.Containerd); err != nil {
 		return nil, err
@@ -259,10 +258,10 @@ func (i imageService) Remove(_ context.Context, r *machine.ImageServiceRemoveReq
 	if name == "" {
 		return nil, status.Errorf(codes.NotFound, "image %s not found", r.ImageRef)
 	}
-	all := i.host.images
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	all.byNamespace[namespaceOf(r.Containerd)] = slices.DeleteFunc(all.byNamespace[namespaceOf(r.Containerd)], func(m storedImage) bool { return m.name == name })
+	store := i.host.images
+	store.mu.Lock()
+	defer store.mu.Unlock()
+	store.byNamespace[namespaceKeyOf(r.Containerd)] = slices.DeleteFunc(store.byNamespace[namespaceKeyOf(r.Containerd)], func(m storedImage) bool { return m.name == name })
 	return &emptypb.Empty{}, nil
 }
 

@@ -42,7 +42,7 @@ func controlPlaneOptions(w *world.World) host.Options {
 			{Name: "nvme0n1", Model: "SAMSUNG MZVL2512HCJQ-00B00", Serial: "S675NX1T364492", WWN: "eui.002538b321c5527c", SizeBytes: 512 << 30, Transport: "nvme"},
 			{Name: "nvme1n1", Model: "SAMSUNG MZVL2512HCJQ-00B00", Serial: "S675NX1T364493", WWN: "eui.002538b321c5527d", SizeBytes: 512 << 30, Transport: "nvme"},
 		}}),
-		Version: "v1.13.9", Platform: "metal", Booted: time.Now().Add(-time.Hour), Hostname: constant("n1"),
+		Version: "v1.13.9", Platform: "metal", BootedAt: time.Now().Add(-time.Hour), Hostname: constant("n1"),
 		Addresses: constant([]netip.Prefix{netip.MustParsePrefix("10.5.0.2/24")}), Links: constant([]string{"eth0"}),
 		SystemDisk: constant("nvme0n1"), ControlPlane: constant(true), Logs: logs, Dmesg: dmesg,
 		Services: constant([]host.Process{

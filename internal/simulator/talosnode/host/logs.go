@@ -111,8 +111,8 @@ func (h *Host) sendContainerLog(r *machine.LogsRequest, s grpc.ServerStreamingSe
 // chunkSender returns a function that sends data in messages of chunkSize.
 func chunkSender(s grpc.ServerStreamingServer[common.Data]) func([]byte) error {
 	return func(text []byte) error {
-		for piece := range slices.Chunk(text, chunkSize) {
-			if err := s.Send(&common.Data{Bytes: piece}); err != nil {
+		for chunk := range slices.Chunk(text, chunkSize) {
+			if err := s.Send(&common.Data{Bytes: chunk}); err != nil {
 				return err
 			}
 		}

@@ -18,15 +18,15 @@ const kubeNamespace = "k8s.io" // containerd's namespace for pods
 
 // Processes lists init, the services and the pods' containers.
 func (h *Host) Processes(context.Context, *emptypb.Empty) (*machine.ProcessesResponse, error) {
-	one := func(pid int32, command, args string) *machine.ProcessInfo {
+	newProcess := func(pid int32, command, args string) *machine.ProcessInfo {
 		return &machine.ProcessInfo{
 			Pid: pid, Ppid: 1, State: "S", Threads: 8, CpuTime: h.uptimeSeconds() / 100, VirtualMemory: 1300 << 20, ResidentMemory: 40 << 20,
 			Command: command, Executable: "/usr/bin/" + command, Args: args,
 		}
 	}
-	init := one(1, "init", "/sbin/init")
-	init.Ppid = 0
-	all := []*machine.ProcessInfo{init}
+	initProcess := newProcess(1, "init", "/sbin/init")
+	initProcess.Ppid = 0
+	all := []*machine.ProcessInfo{initProcess}
 	for _, p := range callOrZero(h.options.Services) {
 		if p.PID <= 1 {
 			continue // machined is init
@@ -35,13 +35,13 @@ func (h *Host) Processes(context.Context, *emptypb.Empty) (*machine.ProcessesRes
 		if command == "" {
 			command = p.Service
 		}
-		all = append(all, one(p.PID, command, p.Args))
+		all = append(all, newProcess(p.PID, command, p.Args))
 	}
 
 	for _, p := range callOrZero(h.options.Pods) {
 		for _, c := range p.Containers {
 			if !c.Exited {
-				all = append(all, one(c.PID, c.Name, c.Name))
+				all = append(all, newProcess(c.PID, c.Name, c.Name))
 			}
 		}
 	}
@@ -152,11 +152,11 @@ func (h *Host) Stats(_ context.Context, r *machine.StatsRequest) (*machine.Stats
 	}
 	s := &machine.Stats{}
 	for _, c := range all {
-		one := &machine.Stat{Namespace: c.Namespace, Id: c.Id, PodId: c.PodId, Name: c.Name}
+		stat := &machine.Stat{Namespace: c.Namespace, Id: c.Id, PodId: c.PodId, Name: c.Name}
 		if c.Status != "SANDBOX_READY" {
-			one.CpuUsage = uint64(h.uptimeSeconds() * 5e6)
+			stat.CpuUsage = uint64(h.uptimeSeconds() * 5e6)
 		}
-		s.Stats = append(s.Stats, one)
+		s.Stats = append(s.Stats, stat)
 	}
 	return &machine.StatsResponse{Messages: []*machine.Stats{s}}, nil
 }
@@ -188,7 +188,7 @@ type listeningPort struct {
 }
 
 func (h *Host) listeningPorts() []listeningPort {
-	listens := map[string][]listeningPort{
+	portsByService := map[string][]listeningPort{
 		"apid":    {{ip: "0.0.0.0", port: 50000}},
 		"trustd":  {{ip: "0.0.0.0", port: 50001}},
 		"etcd":    {{ip: "0.0.0.0", port: 2379}, {ip: "0.0.0.0", port: 2380}},
@@ -196,9 +196,9 @@ func (h *Host) listeningPorts() []listeningPort {
 	}
 	all := []listeningPort{{"127.0.0.53", 53, 1, "init"}, {"127.0.0.1", 7445, 1, "init"}}
 	for _, p := range callOrZero(h.options.Services) {
-		for _, at := range listens[p.Service] {
-			at.pid, at.process = p.PID, p.Service
-			all = append(all, at)
+		for _, port := range portsByService[p.Service] {
+			port.pid, port.process = p.PID, p.Service
+			all = append(all, port)
 		}
 	}
 	if callOrZero(h.options.ControlPlane) {

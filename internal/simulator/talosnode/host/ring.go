@@ -27,11 +27,11 @@ func (r *ringBuffer) Write(p []byte) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.buf = append(r.buf, p...)
-	if over := len(r.buf) - ringCapacity; over > ringCapacity/4 {
-		if i := bytes.IndexByte(r.buf[over:], '\n'); i >= 0 {
-			over += i + 1
+	if excess := len(r.buf) - ringCapacity; excess > ringCapacity/4 {
+		if i := bytes.IndexByte(r.buf[excess:], '\n'); i >= 0 {
+			excess += i + 1
 		}
-		r.buf, r.dropped = append([]byte(nil), r.buf[over:]...), r.dropped+int64(over)
+		r.buf, r.dropped = append([]byte(nil), r.buf[excess:]...), r.dropped+int64(excess)
 	}
 	close(r.changed)
 	r.changed = make(chan struct{})
@@ -52,29 +52,29 @@ func (r *ringBuffer) tailPosition(n int) int64 {
 	if n < 0 {
 		return r.dropped
 	}
-	at := len(r.buf)
-	for ; n > 0 && at > 0; n-- {
-		at = bytes.LastIndexByte(r.buf[:at-1], '\n') + 1
+	pos := len(r.buf)
+	for ; n > 0 && pos > 0; n-- {
+		pos = bytes.LastIndexByte(r.buf[:pos-1], '\n') + 1
 	}
-	return r.dropped + int64(at)
+	return r.dropped + int64(pos)
 }
 
 // readFrom returns the data written since a position, the next position, and a channel that is closed at the next write.
-func (r *ringBuffer) readFrom(at int64) ([]byte, int64, <-chan struct{}) {
+func (r *ringBuffer) readFrom(pos int64) ([]byte, int64, <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	at = max(at, r.dropped)
-	return append([]byte(nil), r.buf[at-r.dropped:]...), r.dropped + int64(len(r.buf)), r.changed
+	pos = max(pos, r.dropped)
+	return append([]byte(nil), r.buf[pos-r.dropped:]...), r.dropped + int64(len(r.buf)), r.changed
 }
 
 // stream sends the data from a position on. With follow, it keeps sending new data until ctx ends.
-func (r *ringBuffer) stream(ctx context.Context, at int64, follow bool, send func([]byte) error) error {
+func (r *ringBuffer) stream(ctx context.Context, pos int64, follow bool, send func([]byte) error) error {
 	for {
-		text, next, changed := r.readFrom(at)
+		text, next, changed := r.readFrom(pos)
 		if err := send(text); err != nil {
 			return err
 		}
-		at = next
+		pos = next
 		if !follow {
 			return nil
 		}

@@ -16,36 +16,36 @@ import (
 // Memory returns figures in KiB. Usage is a fixed share of the machine's memory.
 func (h *Host) Memory(context.Context, *emptypb.Empty) (*machine.MemoryResponse, error) {
 	total := uint64(h.options.Machine.MemoryBytes) >> 10
-	part := func(n uint64) uint64 { return max(1, total/n) }
+	fraction := func(n uint64) uint64 { return max(1, total/n) }
 	m := &machine.MemInfo{
-		Memtotal: total, Memfree: total - part(3), Memavailable: total - part(8), Buffers: part(256), Cached: part(5),
-		Active: part(9), Inactive: part(6), Activeanon: part(4096), Inactiveanon: part(14), Activefile: part(9), Inactivefile: part(10),
-		Unevictable: part(1700), Mlocked: part(1800), Dirty: part(20000), Anonpages: part(14), Mapped: part(19), Shmem: part(1900),
-		Slab: part(14), Sreclaimable: part(15), Sunreclaim: part(177), Kernelstack: part(1700), Pagetables: part(1100),
-		Commitlimit: total / 2, Committedas: part(3), Vmalloctotal: 34359738367, Vmallocused: 27664, Hugepagesize: 2048,
+		Memtotal: total, Memfree: total - fraction(3), Memavailable: total - fraction(8), Buffers: fraction(256), Cached: fraction(5),
+		Active: fraction(9), Inactive: fraction(6), Activeanon: fraction(4096), Inactiveanon: fraction(14), Activefile: fraction(9), Inactivefile: fraction(10),
+		Unevictable: fraction(1700), Mlocked: fraction(1800), Dirty: fraction(20000), Anonpages: fraction(14), Mapped: fraction(19), Shmem: fraction(1900),
+		Slab: fraction(14), Sreclaimable: fraction(15), Sunreclaim: fraction(177), Kernelstack: fraction(1700), Pagetables: fraction(1100),
+		Commitlimit: total / 2, Committedas: fraction(3), Vmalloctotal: 34359738367, Vmallocused: 27664, Hugepagesize: 2048,
 		Directmap4K: 30720, Directmap2M: 2066432, Directmap1G: total,
 	}
 	return &machine.MemoryResponse{Messages: []*machine.Memory{{Meminfo: m}}}, nil
 }
 
-func (h *Host) uptimeSeconds() float64 { return max(1, time.Since(h.options.Booted).Seconds()) }
+func (h *Host) uptimeSeconds() float64 { return max(1, time.Since(h.options.BootedAt).Seconds()) }
 
 // SystemStat returns /proc/stat for a machine that is 90% idle.
 func (h *Host) SystemStat(context.Context, *emptypb.Empty) (*machine.SystemStatResponse, error) {
-	up, cores := h.uptimeSeconds(), float64(h.options.Machine.Cores)
-	one := func(n float64) *machine.CPUStat {
+	uptime, cores := h.uptimeSeconds(), float64(h.options.Machine.Cores)
+	cpuStat := func(n float64) *machine.CPUStat {
 		return &machine.CPUStat{
-			User: up * n * .05, Nice: up * n * .001, System: up * n * .03, Idle: up * n * .9, Iowait: up * n * .01,
-			SoftIrq: up * n * .005, Steal: up * n * .001, Guest: up * n * .0001,
+			User: uptime * n * .05, Nice: uptime * n * .001, System: uptime * n * .03, Idle: uptime * n * .9, Iowait: uptime * n * .01,
+			SoftIrq: uptime * n * .005, Steal: uptime * n * .001, Guest: uptime * n * .0001,
 		}
 	}
 	s := &machine.SystemStat{
-		BootTime: uint64(h.options.Booted.Unix()), CpuTotal: one(cores), IrqTotal: uint64(up * 1500), Irq: make([]uint64, 64),
-		ContextSwitches: uint64(up * 3000), ProcessCreated: uint64(up*10) + 200, ProcessRunning: 1, SoftIrqTotal: uint64(up * 900),
-		SoftIrq: &machine.SoftIRQStat{Timer: uint64(up * 300), NetRx: uint64(up * 200), Block: uint64(up * 50), Sched: uint64(up * 250), Rcu: uint64(up * 100)},
+		BootTime: uint64(h.options.BootedAt.Unix()), CpuTotal: cpuStat(cores), IrqTotal: uint64(uptime * 1500), Irq: make([]uint64, 64),
+		ContextSwitches: uint64(uptime * 3000), ProcessCreated: uint64(uptime*10) + 200, ProcessRunning: 1, SoftIrqTotal: uint64(uptime * 900),
+		SoftIrq: &machine.SoftIRQStat{Timer: uint64(uptime * 300), NetRx: uint64(uptime * 200), Block: uint64(uptime * 50), Sched: uint64(uptime * 250), Rcu: uint64(uptime * 100)},
 	}
 	for range h.options.Machine.Cores {
-		s.Cpu = append(s.Cpu, one(1))
+		s.Cpu = append(s.Cpu, cpuStat(1))
 	}
 	return &machine.SystemStatResponse{Messages: []*machine.SystemStat{s}}, nil
 }
@@ -128,10 +128,10 @@ func (h *Host) DiskStats(context.Context, *emptypb.Empty) (*machine.DiskStatsRes
 }
 
 func (h *Host) diskStat(disk *world.Disk) *machine.DiskStat {
-	sectors, up := uint64(disk.BytesWritten())/512, uint64(h.uptimeSeconds())
+	sectors, uptime := uint64(disk.BytesWritten())/512, uint64(h.uptimeSeconds())
 	return &machine.DiskStat{
-		Name: disk.Name, ReadCompleted: 2000 + up, ReadMerged: 80, ReadSectors: 90000 + up*8, ReadTimeMs: 400 + up,
-		WriteCompleted: sectors/64 + up, WriteMerged: sectors/512 + up/2, WriteSectors: sectors + up*8, WriteTimeMs: sectors/2000 + up,
-		IoTimeMs: 500 + up, IoTimeWeightedMs: 900 + 2*up, DiscardCompleted: 8, DiscardMerged: 1, DiscardSectors: 65536, DiscardTimeMs: 12,
+		Name: disk.Name, ReadCompleted: 2000 + uptime, ReadMerged: 80, ReadSectors: 90000 + uptime*8, ReadTimeMs: 400 + uptime,
+		WriteCompleted: sectors/64 + uptime, WriteMerged: sectors/512 + uptime/2, WriteSectors: sectors + uptime*8, WriteTimeMs: sectors/2000 + uptime,
+		IoTimeMs: 500 + uptime, IoTimeWeightedMs: 900 + 2*uptime, DiscardCompleted: 8, DiscardMerged: 1, DiscardSectors: 65536, DiscardTimeMs: 12,
 	}
 }

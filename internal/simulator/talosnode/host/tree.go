@@ -33,7 +33,7 @@ func (t fileTree) lstat(name string) (File, error) {
 	}
 	for dir := path.Dir(clean); dir != "/" && dir != "."; dir = path.Dir(dir) {
 		if f, ok := t[dir]; ok && f.Link != "" {
-			return t.lstat(path.Join(linkTarget(f), strings.TrimPrefix(clean, dir)))
+			return t.lstat(path.Join(resolveLink(f), strings.TrimPrefix(clean, dir)))
 		}
 	}
 	return File{}, fmt.Errorf("lstat %s: no such file or directory", name)
@@ -43,7 +43,7 @@ func (t fileTree) lstat(name string) (File, error) {
 func (t fileTree) stat(name string) (File, error) {
 	f, err := t.lstat(name)
 	for i := 0; err == nil && f.Link != "" && i < 8; i++ {
-		f, err = t.lstat(linkTarget(f))
+		f, err = t.lstat(resolveLink(f))
 	}
 	if err != nil || name == "" || !path.IsAbs(name) {
 		return File{}, fmt.Errorf("stat %s: no such file or directory", name)
@@ -51,7 +51,7 @@ func (t fileTree) stat(name string) (File, error) {
 	return f, nil
 }
 
-func linkTarget(f File) string {
+func resolveLink(f File) string {
 	if path.IsAbs(f.Link) {
 		return f.Link
 	}
@@ -94,9 +94,9 @@ func pathDepth(name string) int {
 }
 
 // relativeName returns name relative to root. The root itself is ".", or its base name if it is a file.
-func relativeName(root, name string, dir bool) string {
+func relativeName(root, name string, isDir bool) string {
 	if root == name {
-		if dir {
+		if isDir {
 			return "."
 		}
 		return path.Base(name)

@@ -61,7 +61,7 @@ func (h *Host) procFiles() []File {
 		textFile("/proc/version", "Linux version %s #1 SMP PREEMPT_DYNAMIC\n", h.options.Kernel),
 		textFile("/proc/meminfo", "MemTotal:       %8d kB\nMemFree:        %8d kB\nMemAvailable:   %8d kB\n", kib, kib*3/4, kib*7/8),
 		textFile("/proc/loadavg", "0.57 0.59 1.36 1/521 2048\n"),
-		textFile("/proc/uptime", "%.2f 0.00\n", time.Since(h.options.Booted).Seconds()),
+		textFile("/proc/uptime", "%.2f 0.00\n", time.Since(h.options.BootedAt).Seconds()),
 		textFile("/proc/mounts", "/dev/loop0 / squashfs ro,relatime 0 0\n"),
 		textFile("/proc/modules", ""),
 		textFile("/proc/sys/kernel/random/boot_id", "%s\n", h.options.BootID),
