@@ -69,7 +69,7 @@ func (n *node) findPartitionByIndex(v volumeSpec) (resources.Placement, error) {
 	if d == nil {
 		return resources.Placement{}, fmt.Errorf("error resolving device path: lstat %s: no such file or directory", v.device)
 	}
-	for _, p := range resources.Discover(n.machine) {
+	for _, p := range resources.DiscoverVolumes(n.machine) {
 		if p.Disk != d.Name || int(p.PartitionIndex) != v.index {
 			continue
 		}
@@ -166,7 +166,7 @@ func formatPartition(v volumeSpec, d *world.Disk) (resources.Placement, error) {
 
 // findExistingVolume locates the volume of an ExistingVolumeConfig, which Talos never creates.
 func (n *node) findExistingVolume(selector cel.Expression) (resources.Placement, error) {
-	for _, v := range resources.Discover(n.machine) {
+	for _, v := range resources.DiscoverVolumes(n.machine) {
 		i := slices.IndexFunc(n.machine.Disks, func(d *world.Disk) bool { return d.Name == v.Disk || d.Name == v.Name })
 		d := n.machine.Disks[i]
 		matches, err := selector.EvalBool(celenv.VolumeLocator(), map[string]any{"volume": v.Value(), "disk": resources.DiskCELValue(i, d)})

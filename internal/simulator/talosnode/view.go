@@ -72,7 +72,7 @@ func (n *node) view() resources.View {
 	st := n.status.current()
 	n.mu.Lock()
 	v := resources.View{
-		Version: n.info.Version, Platform: n.platformMetadata(), Booted: n.bootedAt, BootID: n.bootID,
+		Version: n.info.Version, Platform: n.platformMetadata(), BootedAt: n.bootedAt, BootID: n.bootID,
 		Cmdline: n.info.Cmdline, Machine: n.machine, Running: n.runningConfig, Persistent: n.persistentConfig,
 		SecureBoot: n.machine.CurrentFaults().SecureBoot, Maintenance: n.inMaintenance, TimeSynced: n.timeSynced, Meta: cloneMeta(n.meta), Encryption: maps.Clone(n.volumeLocks),
 	}
@@ -90,7 +90,7 @@ func (n *node) view() resources.View {
 	}
 	v.Network = n.networkView(online)
 	for _, s := range n.services.listRunning() {
-		v.Services = append(v.Services, resources.Service{ID: s.id, Healthy: s.healthy, Unknown: s.healthUnknown, PID: s.pid})
+		v.Services = append(v.Services, resources.Service{ID: s.id, Healthy: s.healthy, HealthUnknown: s.healthUnknown, PID: s.pid})
 	}
 
 	for _, e := range n.info.Extensions {

@@ -26,8 +26,8 @@ func (o ownedResource) key() resourceKey {
 // desiredResources collects the resources that should exist, in creation order.
 type desiredResources struct{ all []ownedResource }
 
-func (w *desiredResources) add(owner string, r resource.Resource) {
-	w.all = append(w.all, ownedResource{Resource: r, owner: owner})
+func (d *desiredResources) add(owner string, r resource.Resource) {
+	d.all = append(d.all, ownedResource{Resource: r, owner: owner})
 }
 
 func withSpec[T typed.DeepCopyable[T], E typed.Extension](r *typed.Resource[T, E], spec T) *typed.Resource[T, E] {
@@ -39,10 +39,10 @@ func withSpec[T typed.DeepCopyable[T], E typed.Extension](r *typed.Resource[T, E
 func (s *Store) Apply(ctx context.Context, v View) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.atBoot == nil && v.Machine != nil {
-		s.atBoot = filesystemUUIDs(v.Machine)
+	if s.bootFilesystemUUIDs == nil && v.Machine != nil {
+		s.bootFilesystemUUIDs = filesystemUUIDs(v.Machine)
 	}
-	v.atBoot = s.atBoot
+	v.bootFilesystemUUIDs = s.bootFilesystemUUIDs
 
 	want := v.buildResources()
 	keep := make(map[resourceKey]bool, len(want.all))
@@ -52,19 +52,19 @@ func (s *Store) Apply(ctx context.Context, v View) error {
 			return fmt.Errorf("%s(%s): %w", o.Metadata().Type(), o.Metadata().ID(), err)
 		}
 	}
-	for p, o := range s.applied {
-		if keep[p] {
+	for key, o := range s.applied {
+		if keep[key] {
 			continue
 		}
 		if err := s.state.Destroy(ctx, o.Metadata(), state.WithDestroyOwner(o.owner)); err != nil {
-			return fmt.Errorf("%s(%s): %w", p.kind, p.id, err)
+			return fmt.Errorf("%s(%s): %w", key.kind, key.id, err)
 		}
-		delete(s.applied, p)
+		delete(s.applied, key)
 	}
 	return nil
 }
 
-// createOrUpdate skips a resource that equals the one last applied.
+// createOrUpdate writes a resource, unless it is unchanged since the last Apply.
 func (s *Store) createOrUpdate(ctx context.Context, o ownedResource) error {
 	old, exists := s.applied[o.key()]
 	if exists && equalResources(old, o) {

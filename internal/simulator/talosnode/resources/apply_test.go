@@ -73,7 +73,7 @@ func TestAConfigThatIsAppliedAgainIsANewVersion(t *testing.T) {
 	}
 }
 
-func TestWatchesSeeWhatComesAndGoes(t *testing.T) {
+func TestWatchesSeeCreatedAndDestroyedResources(t *testing.T) {
 	w := world.New(world.Options{})
 	t.Cleanup(w.Close)
 	s, v := newStore(t), runningView(t, w, false)

@@ -24,42 +24,42 @@ func WWID(wwn string) string {
 	return wwn
 }
 
-func (v View) addBlock(w *desiredResources) {
+func (v View) addBlock(desired *desiredResources) {
 	if v.Machine != nil {
 		for i, d := range v.Machine.Disks {
-			v.addDisk(w, i, d)
+			v.addDisk(desired, i, d)
 		}
 	}
 
 	for _, d := range v.Discovered {
-		w.add("block.DiscoveryController", withSpec(block.NewDiscoveredVolume(block.NamespaceName, d.Name), d.spec()))
+		desired.add("block.DiscoveryController", withSpec(block.NewDiscoveredVolume(block.NamespaceName, d.Name), d.spec()))
 	}
 	if v.SystemDisk != "" {
-		w.add("block.SystemDiskController", withSpec(block.NewSystemDisk(block.NamespaceName, block.SystemDiskID),
+		desired.add("block.SystemDiskController", withSpec(block.NewSystemDisk(block.NamespaceName, block.SystemDiskID),
 			block.SystemDiskSpec{DiskID: v.SystemDisk, DevPath: "/dev/" + v.SystemDisk}))
 	}
 
-	w.add("block.VolumeManagerController", withSpec(block.NewDiscoveryRefreshRequest(block.NamespaceName, block.RefreshID),
+	desired.add("block.VolumeManagerController", withSpec(block.NewDiscoveryRefreshRequest(block.NamespaceName, block.RefreshID),
 		block.DiscoveryRefreshRequestSpec{Request: 1}))
-	w.add("block.DiscoveryController", withSpec(block.NewDiscoveryRefreshStatus(block.NamespaceName, block.RefreshID),
+	desired.add("block.DiscoveryController", withSpec(block.NewDiscoveryRefreshStatus(block.NamespaceName, block.RefreshID),
 		block.DiscoveryRefreshStatusSpec{Request: 1}))
-	w.add("", block.NewVolumeLifecycle(block.NamespaceName, block.VolumeLifecycleID))
+	desired.add("", block.NewVolumeLifecycle(block.NamespaceName, block.VolumeLifecycleID))
 
 	if v.isConfigured() {
-		w.add("block.UserDiskConfigController", withSpec(block.NewUserDiskConfigStatus(block.NamespaceName, block.UserDiskConfigStatusID),
+		desired.add("block.UserDiskConfigController", withSpec(block.NewUserDiskConfigStatus(block.NamespaceName, block.UserDiskConfigStatusID),
 			block.UserDiskConfigStatusSpec{Ready: true, TornDown: true}))
 	}
 	if v.Maintenance { // requested, but waiting for a disk
-		w.add("block.VolumeConfigController", withSpec(block.NewVolumeMountRequest(block.NamespaceName, "/var/mnt"),
+		desired.add("block.VolumeConfigController", withSpec(block.NewVolumeMountRequest(block.NamespaceName, "/var/mnt"),
 			block.VolumeMountRequestSpec{VolumeID: "/var/mnt", Requester: "block.VolumeConfigController"}))
 	}
 
 	for _, d := range v.Volumes {
-		v.addVolume(w, d)
+		v.addVolume(desired, d)
 	}
 	if slices.ContainsFunc(v.Volumes, func(d Volume) bool { return d.ID == "EPHEMERAL" && d.Mount != "" }) {
 		for _, d := range directoryVolumes() {
-			v.addVolume(w, d)
+			v.addVolume(desired, d)
 		}
 	}
 }
@@ -74,14 +74,14 @@ func diskSpec(i int, d *world.Disk) block.DiskSpec {
 	return s
 }
 
-func (v View) addDisk(w *desiredResources, i int, d *world.Disk) {
+func (v View) addDisk(desired *desiredResources, i int, d *world.Disk) {
 	s := diskSpec(i, d)
-	w.add("block.DisksController", withSpec(block.NewDisk(block.NamespaceName, d.Name), s))
-	w.add("block.DevicesController", withSpec(block.NewDevice(block.NamespaceName, d.Name), block.DeviceSpec{
+	desired.add("block.DisksController", withSpec(block.NewDisk(block.NamespaceName, d.Name), s))
+	desired.add("block.DevicesController", withSpec(block.NewDevice(block.NamespaceName, d.Name), block.DeviceSpec{
 		Type: "disk", Major: 8, Minor: 16 * i, DevicePath: strings.TrimPrefix(s.BusPath, "/"), Generation: 1,
 	}))
 	if len(s.Symlinks) > 0 {
-		w.add("block.SymlinksController", withSpec(block.NewSymlink(block.NamespaceName, d.Name), block.SymlinkSpec{Paths: s.Symlinks}))
+		desired.add("block.SymlinksController", withSpec(block.NewSymlink(block.NamespaceName, d.Name), block.SymlinkSpec{Paths: s.Symlinks}))
 	}
 }
 
@@ -126,54 +126,54 @@ func (d DiscoveredVolume) spec() block.DiscoveredVolumeSpec {
 }
 
 // addVolume adds a volume's status and, if it is mounted, its mount resources.
-func (v View) addVolume(w *desiredResources, d Volume) {
+func (v View) addVolume(desired *desiredResources, vol Volume) {
 	s := block.VolumeStatusSpec{
-		Phase: d.Phase, Type: d.Type, ParentID: d.Parent, Location: d.Location, MountLocation: d.Location,
-		ParentLocation: d.Disk, Filesystem: d.Filesystem, ErrorMessage: d.Error,
+		Phase: vol.Phase, Type: vol.Type, ParentID: vol.Parent, Location: vol.Location, MountLocation: vol.Location,
+		ParentLocation: vol.Disk, Filesystem: vol.Filesystem, ErrorMessage: vol.Error,
 	}
-	if d.Bytes > 0 {
-		s.SetSize(d.Bytes)
+	if vol.Bytes > 0 {
+		s.SetSize(vol.Bytes)
 	}
 
-	if d.Encryption != nil {
+	if vol.Encryption != nil {
 		s.EncryptionProvider, s.MountLocation = block.EncryptionProviderLUKS2, "/dev/dm-0"
-		s.ConfiguredEncryptionKeys, s.EncryptionFailedSyncs = slices.Compact(slices.Sorted(slices.Values(d.Encryption.KeyKinds))), d.Encryption.FailedSyncs
-		s.EncryptionLockedToState, s.EncryptionSlot = d.Encryption.LockedToState, d.Encryption.Slot
+		s.ConfiguredEncryptionKeys, s.EncryptionFailedSyncs = slices.Compact(slices.Sorted(slices.Values(vol.Encryption.KeyKinds))), vol.Encryption.FailedSyncs
+		s.EncryptionLockedToState, s.EncryptionSlot = vol.Encryption.LockedToState, vol.Encryption.Slot
 	}
-	if i := slices.IndexFunc(v.Discovered, func(p DiscoveredVolume) bool { return "/dev/"+p.Name == d.Location }); i >= 0 {
+	if i := slices.IndexFunc(v.Discovered, func(p DiscoveredVolume) bool { return "/dev/"+p.Name == vol.Location }); i >= 0 {
 		s.PartitionIndex, s.PartitionUUID = int(v.Discovered[i].PartitionIndex), v.Discovered[i].UUID
-		s.UUID = v.atBoot[s.PartitionUUID]
+		s.UUID = v.bootFilesystemUUIDs[s.PartitionUUID]
 	}
 
-	if d.Type == block.VolumeTypeDirectory {
+	if vol.Type == block.VolumeTypeDirectory {
 		s.ParentID = "" // only its mount names the parent
 	}
-	if d.Mount != "" {
-		s.MountSpec = mountSpec(d)
+	if vol.Mount != "" {
+		s.MountSpec = mountSpec(vol)
 	}
 
-	r := withSpec(block.NewVolumeStatus(block.NamespaceName, d.ID), s)
+	r := withSpec(block.NewVolumeStatus(block.NamespaceName, vol.ID), s)
 	labelSystemVolume(r)
-	w.add("block.VolumeManagerController", r)
-	if d.Mount == "" || d.Phase != block.VolumePhaseReady {
+	desired.add("block.VolumeManagerController", r)
+	if vol.Mount == "" || vol.Phase != block.VolumePhaseReady {
 		return
 	}
 
-	request := block.MountRequestSpec{VolumeID: d.ID, ParentMountID: d.Parent, Requesters: []string{"sequencer"}, RequesterIDs: []string{d.ID}}
-	w.add("block.MountRequestController", withSpec(block.NewMountRequest(block.NamespaceName, d.ID), request))
-	w.add("block.MountController", withSpec(block.NewMountStatus(block.NamespaceName, d.ID), block.MountStatusSpec{
-		Spec: request, Source: s.MountLocation, Target: d.Mount, Filesystem: d.Filesystem, EncryptionProvider: s.EncryptionProvider,
-		ProjectQuotaSupport: d.ID == "EPHEMERAL",
+	request := block.MountRequestSpec{VolumeID: vol.ID, ParentMountID: vol.Parent, Requesters: []string{"sequencer"}, RequesterIDs: []string{vol.ID}}
+	desired.add("block.MountRequestController", withSpec(block.NewMountRequest(block.NamespaceName, vol.ID), request))
+	desired.add("block.MountController", withSpec(block.NewMountStatus(block.NamespaceName, vol.ID), block.MountStatusSpec{
+		Spec: request, Source: s.MountLocation, Target: vol.Mount, Filesystem: vol.Filesystem, EncryptionProvider: s.EncryptionProvider,
+		ProjectQuotaSupport: vol.ID == "EPHEMERAL",
 	}))
-	v.addMountRequests(w, d)
+	v.addMountRequests(desired, vol)
 }
 
-func mountSpec(d Volume) block.MountSpec {
-	m := block.MountSpec{TargetPath: d.Mount, ParentID: d.Parent, SelinuxLabel: selinuxLabel(d.ID), FileMode: os.FileMode(0o700)}
-	if d.Parent != "" {
-		m.TargetPath = path.Base(d.Mount)
+func mountSpec(vol Volume) block.MountSpec {
+	m := block.MountSpec{TargetPath: vol.Mount, ParentID: vol.Parent, SelinuxLabel: selinuxLabel(vol.ID), FileMode: os.FileMode(0o700)}
+	if vol.Parent != "" {
+		m.TargetPath = path.Base(vol.Mount)
 	}
-	switch d.ID {
+	switch vol.ID {
 	case "EPHEMERAL":
 		m.ProjectQuotaSupport, m.FileMode = true, 0o755
 	case "/var/log", "/var/log/containers", "/var/log/pods", "/var/mnt":

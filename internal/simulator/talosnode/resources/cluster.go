@@ -12,39 +12,39 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/resources/secrets"
 )
 
-func (v View) addCluster(w *desiredResources) {
+func (v View) addCluster(desired *desiredResources) {
 	if v.NodeID != "" {
-		w.add("cluster.NodeIdentityController", withSpec(cluster.NewIdentity(cluster.NamespaceName, cluster.LocalIdentity),
+		desired.add("cluster.NodeIdentityController", withSpec(cluster.NewIdentity(cluster.NamespaceName, cluster.LocalIdentity),
 			cluster.IdentitySpec{NodeID: v.NodeID}))
 	}
 	if v.ClusterID != "" || v.ClusterName != "" {
-		w.add("cluster.InfoController", withSpec(cluster.NewInfo(), cluster.InfoSpec{ClusterID: v.ClusterID, ClusterName: v.ClusterName}))
+		desired.add("cluster.InfoController", withSpec(cluster.NewInfo(), cluster.InfoSpec{ClusterID: v.ClusterID, ClusterName: v.ClusterName}))
 	}
 
 	for _, m := range v.Members {
-		w.add(m.affiliateOwner(v.NodeID), withSpec(cluster.NewAffiliate(cluster.NamespaceName, m.NodeID), cluster.AffiliateSpec{
+		desired.add(m.affiliateOwner(v.NodeID), withSpec(cluster.NewAffiliate(cluster.NamespaceName, m.NodeID), cluster.AffiliateSpec{
 			NodeID: m.NodeID, Addresses: m.Addresses, Hostname: m.Hostname, Nodename: m.Nodename,
 			OperatingSystem: m.OperatingSystem, MachineType: m.Type, ControlPlane: m.controlPlane(),
 		}))
-		w.add("cluster.MemberController", withSpec(cluster.NewMember(cluster.NamespaceName, m.id()), cluster.MemberSpec{
+		desired.add("cluster.MemberController", withSpec(cluster.NewMember(cluster.NamespaceName, m.id()), cluster.MemberSpec{
 			NodeID: m.NodeID, Addresses: m.Addresses, Hostname: m.Hostname,
 			OperatingSystem: m.OperatingSystem, MachineType: m.Type, ControlPlane: m.controlPlane(),
 		}))
 	}
 
-	v.addDiscoveredEndpoints(w)
-	v.addCertSANs(w)
+	v.addDiscoveredEndpoints(desired)
+	v.addCertSANs(desired)
 	for _, p := range v.Peers {
 		state := kubespan.PeerStateDown
 		if p.Up {
 			state = kubespan.PeerStateUp
 		}
-		w.add("kubespan.ManagerController", withSpec(kubespan.NewPeerStatus(kubespan.NamespaceName, p.PublicKey), kubespan.PeerStatusSpec{
-			Endpoint: p.Endpoint, Label: p.Label, State: state, LastHandshakeTime: p.Handshake, LastUsedEndpoint: p.Endpoint,
-			LastEndpointChange: p.Handshake,
+		desired.add("kubespan.ManagerController", withSpec(kubespan.NewPeerStatus(kubespan.NamespaceName, p.PublicKey), kubespan.PeerStatusSpec{
+			Endpoint: p.Endpoint, Label: p.Label, State: state, LastHandshakeTime: p.LastHandshake, LastUsedEndpoint: p.Endpoint,
+			LastEndpointChange: p.LastHandshake,
 		}))
 	}
-	v.addEtcd(w)
+	v.addEtcd(desired)
 }
 
 // id returns the member's Kubernetes node name, or its hostname until it has one.
@@ -55,8 +55,8 @@ func (m Member) id() string {
 	return m.Hostname
 }
 
-func (m Member) affiliateOwner(local string) string {
-	if m.NodeID == local {
+func (m Member) affiliateOwner(localNodeID string) string {
+	if m.NodeID == localNodeID {
 		return "cluster.LocalAffiliateController"
 	}
 	return "cluster.AffiliateMergeController"
@@ -74,8 +74,8 @@ func (m Member) controlPlane() *cluster.ControlPlane {
 }
 
 // addDiscoveredEndpoints adds the control planes known through discovery.
-func (v View) addDiscoveredEndpoints(w *desiredResources) {
-	w.add("cluster.EndpointController", withSpec(k8s.NewEndpoint(k8s.ControlPlaneNamespaceName, k8s.ControlPlaneDiscoveredEndpointsID),
+func (v View) addDiscoveredEndpoints(desired *desiredResources) {
+	desired.add("cluster.EndpointController", withSpec(k8s.NewEndpoint(k8s.ControlPlaneNamespaceName, k8s.ControlPlaneDiscoveredEndpointsID),
 		k8s.EndpointSpec{Addresses: v.controlPlaneAddrs(), Hosts: []string{}}))
 }
 
@@ -89,12 +89,12 @@ func (v View) controlPlaneAddrs() []netip.Addr {
 	return all
 }
 
-func (v View) addCertSANs(w *desiredResources) {
+func (v View) addCertSANs(desired *desiredResources) {
 	if v.Hostname == "" {
 		return
 	}
 	add := func(owner, id, fqdn string, more ...netip.Addr) {
-		w.add(owner, withSpec(secrets.NewCertSAN(secrets.NamespaceName, id), secrets.CertSANSpec{
+		desired.add(owner, withSpec(secrets.NewCertSAN(secrets.NamespaceName, id), secrets.CertSANSpec{
 			IPs: append(v.globalAddrs(), more...), DNSNames: []string{v.Hostname}, FQDN: fqdn,
 		}))
 	}
@@ -105,30 +105,30 @@ func (v View) addCertSANs(w *desiredResources) {
 	}
 	if v.isConfigured() && v.Type.IsControlPlane() {
 		names := []string{"kubernetes", "kubernetes.default", "kubernetes.default.svc", "kubernetes.default.svc." + v.clusterDomain(), "localhost", v.Hostname}
-		w.add("secrets.KubernetesCertSANsController", withSpec(secrets.NewCertSAN(secrets.NamespaceName, secrets.CertSANKubernetesID),
+		desired.add("secrets.KubernetesCertSANsController", withSpec(secrets.NewCertSAN(secrets.NamespaceName, secrets.CertSANKubernetesID),
 			secrets.CertSANSpec{IPs: append(v.globalAddrs(), local), DNSNames: names}))
 	}
 }
 
-func (v View) addEtcd(w *desiredResources) {
+func (v View) addEtcd(desired *desiredResources) {
 	if v.Type != machine.TypeControlPlane && v.Type != machine.TypeInit || !v.isConfigured() {
 		return
 	}
-	w.add("etcd.PKIController", withSpec(etcd.NewPKIStatus(etcd.NamespaceName, etcd.PKIID), etcd.PKIStatusSpec{Ready: true, Version: "1"}))
+	desired.add("etcd.PKIController", withSpec(etcd.NewPKIStatus(etcd.NamespaceName, etcd.PKIID), etcd.PKIStatusSpec{Ready: true, Version: "1"}))
 	image := ""
 	if c := v.Running.Cluster(); c != nil {
 		image = c.Etcd().Image()
 	}
-	w.add("etcd.ConfigController", withSpec(etcd.NewConfig(etcd.NamespaceName, etcd.ConfigID), etcd.ConfigSpec{
+	desired.add("etcd.ConfigController", withSpec(etcd.NewConfig(etcd.NamespaceName, etcd.ConfigID), etcd.ConfigSpec{
 		AdvertiseExcludeSubnets: []string{}, ListenExcludeSubnets: []string{}, Image: image, ExtraArgs: map[string]etcd.ArgValues{},
 	}))
 	anywhere := []netip.Addr{netip.IPv4Unspecified()}
-	w.add("etcd.SpecController", withSpec(etcd.NewSpec(etcd.NamespaceName, etcd.SpecID), etcd.SpecSpec{
+	desired.add("etcd.SpecController", withSpec(etcd.NewSpec(etcd.NamespaceName, etcd.SpecID), etcd.SpecSpec{
 		Name: v.Hostname, AdvertisedAddresses: v.globalAddrs(), ListenPeerAddresses: anywhere, ListenClientAddresses: anywhere,
 		Image: image, ExtraArgs: map[string]etcd.ArgValues{},
 	}))
 	if v.EtcdMember != 0 {
-		w.add("etcd.MemberController", withSpec(etcd.NewMember(etcd.NamespaceName, etcd.LocalMemberID),
+		desired.add("etcd.MemberController", withSpec(etcd.NewMember(etcd.NamespaceName, etcd.LocalMemberID),
 			etcd.MemberSpec{MemberID: fmt.Sprintf("%016x", v.EtcdMember)}))
 	}
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// Discover probes a machine's disks like Talos' block discovery: each disk, then its partitions.
-func Discover(m *world.Machine) []DiscoveredVolume {
+// DiscoverVolumes probes a machine's disks like Talos' block discovery: each disk, then its partitions.
+func DiscoverVolumes(m *world.Machine) []DiscoveredVolume {
 	var all []DiscoveredVolume
 	for _, d := range m.Disks {
 		whole := DiscoveredVolume{Name: d.Name, Bytes: uint64(d.SizeBytes)}
@@ -45,19 +45,19 @@ func Discover(m *world.Machine) []DiscoveredVolume {
 // filesystemUUIDs maps partition UUIDs to the UUIDs of their file systems.
 func filesystemUUIDs(m *world.Machine) map[string]string {
 	all := map[string]string{}
-	for _, d := range Discover(m) {
+	for _, d := range DiscoverVolumes(m) {
 		all[d.UUID] = d.FilesystemUUID
 	}
 	return all
 }
 
-// discoverVolumes is Discover, except that a configured node's STATE and EPHEMERAL show as formatted even before anything is
-// written to them.
+// discoverVolumes is DiscoverVolumes, except that a configured node's STATE and EPHEMERAL show as formatted even before anything
+// is written to them.
 func (v View) discoverVolumes() []DiscoveredVolume {
-	all := Discover(v.Machine)
+	all := DiscoverVolumes(v.Machine)
 	for i, d := range all {
-		formats := d.PartitionLabel == constants.StatePartitionLabel || d.PartitionLabel == constants.EphemeralPartitionLabel
-		if v.isConfigured() && formats && d.ContentType == "" {
+		formattedByTalos := d.PartitionLabel == constants.StatePartitionLabel || d.PartitionLabel == constants.EphemeralPartitionLabel
+		if v.isConfigured() && formattedByTalos && d.ContentType == "" {
 			all[i].ContentType, all[i].Label = "xfs", d.PartitionLabel
 		}
 	}
@@ -72,9 +72,9 @@ func partitionName(disk string, n int) string {
 	return disk + strconv.Itoa(n)
 }
 
-// systemVolumes returns META, STATE and EPHEMERAL as found on the disks, followed by the config's volumes. META and STATE must
+// allVolumes returns META, STATE and EPHEMERAL as found on the disks, followed by the config's volumes. META and STATE must
 // be on the system disk. EPHEMERAL exists only on a configured node and may be on any disk.
-func (v View) systemVolumes() []Volume {
+func (v View) allVolumes() []Volume {
 	all := []Volume{
 		v.systemVolume(constants.MetaPartitionLabel, "", v.SystemDisk),
 		v.systemVolume(constants.StatePartitionLabel, constants.StateMountPoint, v.SystemDisk),
@@ -94,42 +94,42 @@ func (v View) systemVolumes() []Volume {
 }
 
 func (v View) placedVolume(id string, p Placement) Volume {
-	one := Volume{ID: id, Type: block.VolumeTypePartition, Phase: p.Phase, Error: p.Error}
+	vol := Volume{ID: id, Type: block.VolumeTypePartition, Phase: p.Phase, Error: p.Error}
 	i := slices.IndexFunc(v.Discovered, func(d DiscoveredVolume) bool { return cmp.Or(d.Disk, d.Name) == p.Disk && d.PartitionLabel == p.Label })
 	if i < 0 {
-		return one
+		return vol
 	}
 	d := v.Discovered[i]
-	one.Location, one.Bytes = "/dev/"+d.Name, d.Bytes
+	vol.Location, vol.Bytes = "/dev/"+d.Name, d.Bytes
 	if d.Disk == "" {
-		one.Type = block.VolumeTypeDisk
+		vol.Type = block.VolumeTypeDisk
 	} else {
-		one.Disk = "/dev/" + d.Disk
+		vol.Disk = "/dev/" + d.Disk
 	}
 	if d.ContentType == "xfs" {
-		one.Filesystem = block.FilesystemTypeXFS
+		vol.Filesystem = block.FilesystemTypeXFS
 	}
-	return one
+	return vol
 }
 
 func (v View) systemVolume(label, mount, disk string) Volume {
-	one := Volume{ID: label, Type: block.VolumeTypePartition, Phase: block.VolumePhaseMissing, Encryption: v.Encryption[label]}
+	vol := Volume{ID: label, Type: block.VolumeTypePartition, Phase: block.VolumePhaseMissing, Encryption: v.Encryption[label]}
 	if v.SystemDisk == "" {
-		one.Phase = block.VolumePhaseWaiting // for a disk
+		vol.Phase = block.VolumePhaseWaiting // for a disk
 	}
 	i := slices.IndexFunc(v.Discovered, func(d DiscoveredVolume) bool {
 		return d.PartitionLabel == label && d.ContentType != "" && (disk == "" || d.Disk == disk)
 	})
 	if i < 0 {
-		return one
+		return vol
 	}
 	d := v.Discovered[i]
-	one.Phase, one.Location, one.Disk, one.Bytes = block.VolumePhaseReady, "/dev/"+d.Name, "/dev/"+d.Disk, d.Bytes
+	vol.Phase, vol.Location, vol.Disk, vol.Bytes = block.VolumePhaseReady, "/dev/"+d.Name, "/dev/"+d.Disk, d.Bytes
 	if strings.EqualFold(d.ContentType, "xfs") {
-		one.Filesystem = block.FilesystemTypeXFS
+		vol.Filesystem = block.FilesystemTypeXFS
 	}
 	if v.isConfigured() {
-		one.Mount = mount
+		vol.Mount = mount
 	}
-	return one
+	return vol
 }

@@ -13,32 +13,32 @@ import (
 const staticPodsURL = "http://127.0.0.1:41245" // the kubelet's source of static pods; the port is arbitrary
 
 // addKubernetes adds the resources of a configured node: the kubelet's settings and status and, on a control plane, the static pods.
-func (v View) addKubernetes(w *desiredResources) {
-	w.add("k8s.StaticPodServerController",
+func (v View) addKubernetes(desired *desiredResources) {
+	desired.add("k8s.StaticPodServerController",
 		withSpec(k8s.NewStaticPodServerStatus(k8s.NamespaceName, k8s.StaticPodServerStatusResourceID), k8s.StaticPodServerStatusSpec{URL: staticPodsURL}))
 	if !v.isConfigured() {
 		return
 	}
-	v.addKubelet(w)
-	v.addEndpoints(w)
-	v.addNode(w)
+	v.addKubelet(desired)
+	v.addEndpoints(desired)
+	v.addNode(desired)
 	if v.Type.IsControlPlane() {
-		v.addControlPlane(w)
+		v.addControlPlane(desired)
 	}
 }
 
-func (v View) addKubelet(w *desiredResources) {
+func (v View) addKubelet(desired *desiredResources) {
 	c := v.Running.K8sKubeletConfig()
 	if v.Nodename == "" || c == nil {
 		return
 	}
-	w.add("k8s.NodenameController", withSpec(k8s.NewNodename(k8s.NamespaceName, k8s.NodenameID),
+	desired.add("k8s.NodenameController", withSpec(k8s.NewNodename(k8s.NamespaceName, k8s.NodenameID),
 		k8s.NodenameSpec{Nodename: v.Nodename, HostnameVersion: "1"}))
 	pods, services := v.kubeSubnets()
-	w.add("k8s.NodeIPConfigController", withSpec(k8s.NewNodeIPConfig(k8s.NamespaceName, k8s.KubeletID),
+	desired.add("k8s.NodeIPConfigController", withSpec(k8s.NewNodeIPConfig(k8s.NamespaceName, k8s.KubeletID),
 		k8s.NodeIPConfigSpec{ValidSubnets: []string{"0.0.0.0/0"}, ExcludeSubnets: append(pods, services...)}))
-	w.add("k8s.NodeIPController", withSpec(k8s.NewNodeIP(k8s.NamespaceName, k8s.KubeletID), k8s.NodeIPSpec{Addresses: firstAddrOnly(v.globalAddrs())}))
-	w.add("k8s.KubeletConfigController", withSpec(k8s.NewKubeletConfig(k8s.NamespaceName, k8s.KubeletID), k8s.KubeletConfigSpec{
+	desired.add("k8s.NodeIPController", withSpec(k8s.NewNodeIP(k8s.NamespaceName, k8s.KubeletID), k8s.NodeIPSpec{Addresses: firstAddrOnly(v.globalAddrs())}))
+	desired.add("k8s.KubeletConfigController", withSpec(k8s.NewKubeletConfig(k8s.NamespaceName, k8s.KubeletID), k8s.KubeletConfigSpec{
 		Image: c.Image(), ClusterDNS: nonNil(c.ClusterDNS()), ClusterDomain: v.clusterDomain(), ExtraConfig: c.ExtraConfig(),
 		DefaultRuntimeSeccompEnabled: c.DefaultRuntimeSeccompProfileEnabled(),
 		DisableManifestsDirectory:    c.DisableManifestsDirectory(), StaticPodListURL: staticPodsURL,
@@ -46,7 +46,7 @@ func (v View) addKubelet(w *desiredResources) {
 	if v.NoKubeletSpec {
 		return
 	}
-	w.add("k8s.KubeletSpecController", withSpec(k8s.NewKubeletSpec(k8s.NamespaceName, k8s.KubeletID), k8s.KubeletSpecSpec{
+	desired.add("k8s.KubeletSpecController", withSpec(k8s.NewKubeletSpec(k8s.NamespaceName, k8s.KubeletID), k8s.KubeletSpecSpec{
 		Image: c.Image(), ExpectedNodename: v.Nodename,
 		Args: []string{
 			"--bootstrap-kubeconfig=/etc/kubernetes/bootstrap-kubeconfig", "--cert-dir=/var/lib/kubelet/pki",
@@ -55,7 +55,7 @@ func (v View) addKubelet(w *desiredResources) {
 		},
 		Config: map[string]any{"apiVersion": "kubelet.config.k8s.io/v1beta1", "kind": "KubeletConfiguration"},
 	}))
-	w.add("", k8s.NewKubeletLifecycle(k8s.NamespaceName, k8s.KubeletLifecycleID))
+	desired.add("", k8s.NewKubeletLifecycle(k8s.NamespaceName, k8s.KubeletLifecycleID))
 }
 
 func (v View) kubeSubnets() (pods, services []string) {
@@ -84,7 +84,7 @@ func firstAddrOnly(all []netip.Addr) []netip.Addr { return all[:min(1, len(all))
 
 // addEndpoints adds the API server endpoints: from the config, from Kubernetes once the node is registered, and KubePrism's
 // combination of both.
-func (v View) addEndpoints(w *desiredResources) {
+func (v View) addEndpoints(desired *desiredResources) {
 	c := v.Running.K8sClusterConfig()
 	if c == nil || c.ClusterEndpoint() == nil {
 		return
@@ -97,10 +97,10 @@ func (v View) addEndpoints(w *desiredResources) {
 		static.Hosts = append(static.Hosts, host)
 	}
 
-	w.add("k8s.StaticEndpointController",
+	desired.add("k8s.StaticEndpointController",
 		withSpec(k8s.NewEndpoint(k8s.ControlPlaneNamespaceName, k8s.ControlPlaneKubernetesEndpointsID), static))
 	if v.Node != nil {
-		w.add("k8s.EndpointController", withSpec(k8s.NewEndpoint(k8s.ControlPlaneNamespaceName, k8s.ControlPlaneAPIServerEndpointsID),
+		desired.add("k8s.EndpointController", withSpec(k8s.NewEndpoint(k8s.ControlPlaneNamespaceName, k8s.ControlPlaneAPIServerEndpointsID),
 			k8s.EndpointSpec{Addresses: v.controlPlaneAddrs(), Hosts: []string{}}))
 	}
 
@@ -117,18 +117,18 @@ func (v View) addEndpoints(w *desiredResources) {
 		all = append(all, k8s.KubePrismEndpoint{Host: a.String(), Port: 6443})
 	}
 
-	w.add("k8s.KubePrismEndpointsController", withSpec(k8s.NewKubePrismEndpoints(k8s.NamespaceName, k8s.KubePrismEndpointsID),
+	desired.add("k8s.KubePrismEndpointsController", withSpec(k8s.NewKubePrismEndpoints(k8s.NamespaceName, k8s.KubePrismEndpointsID),
 		k8s.KubePrismEndpointsSpec{Endpoints: all}))
-	w.add("k8s.KubePrismConfigController", withSpec(k8s.NewKubePrismConfig(k8s.NamespaceName, k8s.KubePrismConfigID),
+	desired.add("k8s.KubePrismConfigController", withSpec(k8s.NewKubePrismConfig(k8s.NamespaceName, k8s.KubePrismConfigID),
 		k8s.KubePrismConfigSpec{Host: "127.0.0.1", Port: prism.Port(), Endpoints: all}))
-	w.add("k8s.KubePrismController", withSpec(k8s.NewKubePrismStatuses(k8s.NamespaceName, k8s.KubePrismStatusesID),
+	desired.add("k8s.KubePrismController", withSpec(k8s.NewKubePrismStatuses(k8s.NamespaceName, k8s.KubePrismStatusesID),
 		k8s.KubePrismStatusesSpec{Host: "127.0.0.1:7445", Healthy: v.Node != nil}))
 }
 
 // addNode adds the Node's status and the labels, taints and annotations that the config requests.
-func (v View) addNode(w *desiredResources) {
+func (v View) addNode(desired *desiredResources) {
 	if n := v.Node; n != nil && v.Nodename != "" {
-		w.add("k8s.NodeStatusController", withSpec(k8s.NewNodeStatus(k8s.NamespaceName, v.Nodename), k8s.NodeStatusSpec{
+		desired.add("k8s.NodeStatusController", withSpec(k8s.NewNodeStatus(k8s.NamespaceName, v.Nodename), k8s.NodeStatusSpec{
 			Nodename: v.Nodename, NodeReady: n.Ready, Unschedulable: n.Unschedulable, Labels: n.Labels,
 			Annotations: n.Annotations, PodCIDRs: nonNil(n.PodCIDRs),
 		}))
@@ -147,7 +147,7 @@ func (v View) addNode(w *desiredResources) {
 		labels["node-role.kubernetes.io/control-plane"] = ""
 	}
 	for key, value := range labels {
-		w.add("k8s.NodeLabelSpecController", withSpec(k8s.NewNodeLabelSpec(key), k8s.NodeLabelSpecSpec{Key: key, Value: value}))
+		desired.add("k8s.NodeLabelSpecController", withSpec(k8s.NewNodeLabelSpec(key), k8s.NodeLabelSpecSpec{Key: key, Value: value}))
 	}
 
 	for key, taint := range c.Taints() {
@@ -155,34 +155,34 @@ func (v View) addNode(w *desiredResources) {
 		if !found {
 			value, effect = "", taint
 		}
-		w.add("k8s.NodeTaintSpecController", withSpec(k8s.NewNodeTaintSpec(key), k8s.NodeTaintSpecSpec{Key: key, Value: value, Effect: effect}))
+		desired.add("k8s.NodeTaintSpecController", withSpec(k8s.NewNodeTaintSpec(key), k8s.NodeTaintSpecSpec{Key: key, Value: value, Effect: effect}))
 	}
 
 	for key, value := range c.Annotations() {
-		w.add("k8s.NodeAnnotationSpecController",
+		desired.add("k8s.NodeAnnotationSpecController",
 			withSpec(k8s.NewNodeAnnotationSpec(key), k8s.NodeAnnotationSpecSpec{Key: key, Value: value}))
 	}
 }
 
-func (v View) addControlPlane(w *desiredResources) {
-	w.add("k8s.RenderConfigsStaticPodController",
+func (v View) addControlPlane(desired *desiredResources) {
+	desired.add("k8s.RenderConfigsStaticPodController",
 		withSpec(k8s.NewConfigStatus(k8s.ControlPlaneNamespaceName, k8s.ConfigStatusStaticPodID), k8s.ConfigStatusSpec{Ready: true, Version: "1111"}))
-	w.add("k8s.RenderSecretsStaticPodController",
+	desired.add("k8s.RenderSecretsStaticPodController",
 		withSpec(k8s.NewSecretsStatus(k8s.ControlPlaneNamespaceName, k8s.StaticPodSecretsStaticPodID), k8s.SecretsStatusSpec{Ready: true, Version: strconv.Itoa(max(v.Credentials.Version, 1))}))
-	if made := v.Credentials; made.ControllerManagerKubeconfig != "" {
-		w.add("secrets.KubernetesController", withSpec(secrets.NewKubernetes(), secrets.KubernetesCertsSpec{ControllerManagerKubeconfig: made.ControllerManagerKubeconfig}))
+	if credentials := v.Credentials; credentials.ControllerManagerKubeconfig != "" {
+		desired.add("secrets.KubernetesController", withSpec(secrets.NewKubernetes(), secrets.KubernetesCertsSpec{ControllerManagerKubeconfig: credentials.ControllerManagerKubeconfig}))
 	}
-	v.addComponentConfigs(w)
-	v.addManifests(w)
+	v.addComponentConfigs(desired)
+	v.addManifests(desired)
 	for _, p := range v.StaticPods {
-		w.add("k8s.ControlPlaneStaticPodController", withSpec(k8s.NewStaticPod(k8s.NamespaceName, p.Name), k8s.StaticPodSpec{Pod: p.manifest()}))
+		desired.add("k8s.ControlPlaneStaticPodController", withSpec(k8s.NewStaticPod(k8s.NamespaceName, p.Name), k8s.StaticPodSpec{Pod: p.manifest()}))
 		if p.Running {
-			w.add("k8s.KubeletStaticPodController", withSpec(k8s.NewStaticPodStatus(k8s.NamespaceName, "kube-system/"+p.Name+"-"+v.Nodename),
+			desired.add("k8s.KubeletStaticPodController", withSpec(k8s.NewStaticPodStatus(k8s.NamespaceName, "kube-system/"+p.Name+"-"+v.Nodename),
 				k8s.StaticPodStatusSpec{PodStatus: p.status(firstAddrOnly(v.globalAddrs()))}))
 		}
 	}
 	if v.Node != nil {
-		w.add("k8s.ManifestApplyController", withSpec(k8s.NewManifestStatus(k8s.ControlPlaneNamespaceName), k8s.ManifestStatusSpec{ManifestsApplied: []string{
+		desired.add("k8s.ManifestApplyController", withSpec(k8s.NewManifestStatus(k8s.ControlPlaneNamespaceName), k8s.ManifestStatusSpec{ManifestsApplied: []string{
 			"00-kubelet-bootstrapping-token", "01-csr-approver-role-binding", "01-csr-node-bootstrap", "01-csr-renewal-role-binding",
 			"11-kube-config-in-cluster", "11-talos-node-rbac-template",
 		}}))
@@ -190,29 +190,29 @@ func (v View) addControlPlane(w *desiredResources) {
 }
 
 // addComponentConfigs adds the settings of the three static pods. A Kubernetes upgrade waits for their images to change.
-func (v View) addComponentConfigs(w *desiredResources) {
-	none := map[string]k8s.ArgValues{}
+func (v View) addComponentConfigs(desired *desiredResources) {
+	noArgs := map[string]k8s.ArgValues{}
 	volumes, env := []k8s.ExtraVolume{}, map[string]string{}
 	resources := k8s.Resources{Requests: map[string]string{"cpu": "", "memory": ""}, Limits: map[string]string{}}
 	pods, services := v.kubeSubnets()
 	if c := v.Running.K8sAPIServerConfig(); c != nil {
-		w.add("k8s.ControlPlaneAPIServerController", withSpec(k8s.NewAPIServerConfig(k8s.APIServerConfigID), k8s.APIServerConfigSpec{
+		desired.add("k8s.ControlPlaneAPIServerController", withSpec(k8s.NewAPIServerConfig(k8s.APIServerConfigID), k8s.APIServerConfigSpec{
 			Image: c.Image(), LocalPort: c.APIPort(), EtcdServers: []string{"https://127.0.0.1:2379"}, AdvertisedAddress: "$(POD_IP)",
-			ControlPlaneEndpoint: v.clusterEndpoint(), ServiceCIDRs: services, ExtraArgs: none, ExtraVolumes: volumes,
+			ControlPlaneEndpoint: v.clusterEndpoint(), ServiceCIDRs: services, ExtraArgs: noArgs, ExtraVolumes: volumes,
 			EnvironmentVariables: env, Resources: resources,
 		}))
 	}
 
 	if c := v.Running.K8sControllerManagerConfig(); c != nil {
-		w.add("k8s.ControlPlaneControllerManagerController", withSpec(k8s.NewControllerManagerConfig(k8s.ControllerManagerConfigID), k8s.ControllerManagerConfigSpec{
+		desired.add("k8s.ControlPlaneControllerManagerController", withSpec(k8s.NewControllerManagerConfig(k8s.ControllerManagerConfigID), k8s.ControllerManagerConfigSpec{
 			Enabled: c.Enabled(), Image: c.Image(), PodCIDRs: pods, ServiceCIDRs: services,
-			ExtraArgs: none, ExtraVolumes: volumes, EnvironmentVariables: env, Resources: resources,
+			ExtraArgs: noArgs, ExtraVolumes: volumes, EnvironmentVariables: env, Resources: resources,
 		}))
 	}
 
 	if c := v.Running.K8sSchedulerConfig(); c != nil {
-		w.add("k8s.ControlPlaneSchedulerController", withSpec(k8s.NewSchedulerConfig(k8s.SchedulerConfigID), k8s.SchedulerConfigSpec{
-			Enabled: c.Enabled(), Image: c.Image(), ExtraArgs: none, ExtraVolumes: volumes, EnvironmentVariables: env,
+		desired.add("k8s.ControlPlaneSchedulerController", withSpec(k8s.NewSchedulerConfig(k8s.SchedulerConfigID), k8s.SchedulerConfigSpec{
+			Enabled: c.Enabled(), Image: c.Image(), ExtraArgs: noArgs, ExtraVolumes: volumes, EnvironmentVariables: env,
 			Resources: resources, Config: map[string]any{},
 		}))
 	}

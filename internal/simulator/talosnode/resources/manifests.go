@@ -4,15 +4,15 @@ import "github.com/siderolabs/talos/pkg/machinery/resources/k8s"
 
 // addManifests adds Talos' bootstrap manifests, limited to those changed by later upgrades. Talos creates missing objects and
 // leaves existing ones alone.
-func (v View) addManifests(w *desiredResources) {
+func (v View) addManifests(desired *desiredResources) {
 	if c := v.Running.K8sFlannelCNIConfig(); c != nil {
-		w.add("k8s.ManifestController", withSpec(k8s.NewManifest(k8s.ControlPlaneNamespaceName, "05-flannel"), workloadManifest("DaemonSet", "kube-flannel", "ghcr.io/siderolabs/flannel:v0.28.4")))
+		desired.add("k8s.ManifestController", withSpec(k8s.NewManifest(k8s.ControlPlaneNamespaceName, "05-flannel"), workloadManifest("DaemonSet", "kube-flannel", "ghcr.io/siderolabs/flannel:v0.28.4")))
 	}
 	if c := v.Running.K8sProxyConfig(); c != nil && c.Enabled() {
-		w.add("k8s.ManifestController", withSpec(k8s.NewManifest(k8s.ControlPlaneNamespaceName, "10-kube-proxy"), workloadManifest("DaemonSet", "kube-proxy", c.Image())))
+		desired.add("k8s.ManifestController", withSpec(k8s.NewManifest(k8s.ControlPlaneNamespaceName, "10-kube-proxy"), workloadManifest("DaemonSet", "kube-proxy", c.Image())))
 	}
 	if c := v.Running.K8sCoreDNSConfig(); c != nil && c.Enabled() {
-		w.add("k8s.ManifestController", withSpec(k8s.NewManifest(k8s.ControlPlaneNamespaceName, "11-core-dns"), workloadManifest("Deployment", "coredns", c.Image())))
+		desired.add("k8s.ManifestController", withSpec(k8s.NewManifest(k8s.ControlPlaneNamespaceName, "11-core-dns"), workloadManifest("Deployment", "coredns", c.Image())))
 	}
 }
 

@@ -13,43 +13,43 @@ import (
 // loopbackIndex is the link index of lo. Real links follow it.
 const loopbackIndex = 1
 
-func (v View) addNetwork(w *desiredResources) {
-	v.addLinks(w)
-	v.addAddresses(w)
-	v.addRoutes(w)
-	v.addHostSettings(w)
-	w.add("network.StatusController", withSpec(network.NewStatus(network.NamespaceName, network.StatusID), network.StatusSpec{
+func (v View) addNetwork(desired *desiredResources) {
+	v.addLinks(desired)
+	v.addAddresses(desired)
+	v.addRoutes(desired)
+	v.addHostSettings(desired)
+	desired.add("network.StatusController", withSpec(network.NewStatus(network.NamespaceName, network.StatusID), network.StatusSpec{
 		AddressReady: v.Network.AddressReady, ConnectivityReady: v.Network.ConnectivityReady,
 		HostnameReady: v.Network.HostnameReady, EtcFilesReady: v.Network.EtcFilesReady,
 	}))
 }
 
-func (v View) addLinks(w *desiredResources) {
-	none := make(nethelpers.HardwareAddr, 6)
-	w.add("network.LinkStatusController", withSpec(network.NewLinkStatus(network.NamespaceName, "lo"), network.LinkStatusSpec{
+func (v View) addLinks(desired *desiredResources) {
+	zeroMAC := make(nethelpers.HardwareAddr, 6)
+	desired.add("network.LinkStatusController", withSpec(network.NewLinkStatus(network.NamespaceName, "lo"), network.LinkStatusSpec{
 		Index: loopbackIndex, Type: nethelpers.LinkLoopbck, MTU: 65536, QueueDisc: "noqueue",
 		Flags:        nethelpers.LinkFlags(nethelpers.LinkUp | nethelpers.LinkLoopback | nethelpers.LinkRunning | nethelpers.LinkLowerUp),
-		HardwareAddr: none, BroadcastAddr: none, LinkState: true,
+		HardwareAddr: zeroMAC, BroadcastAddr: zeroMAC, LinkState: true,
 		OperationalState: nethelpers.OperStateUnknown, Port: nethelpers.Other, Duplex: nethelpers.Unknown,
 	}))
 	for i, l := range v.Network.Links {
-		w.add("network.LinkStatusController", withSpec(network.NewLinkStatus(network.NamespaceName, l.Name), v.linkStatus(i, l)))
+		desired.add("network.LinkStatusController", withSpec(network.NewLinkStatus(network.NamespaceName, l.Name), v.linkStatus(i, l)))
 		if l.Kind != "" {
 			continue
 		}
 		up := !l.Down
-		w.add("network.EthernetStatusController", withSpec(network.NewEthernetStatus(network.NamespaceName, l.Name),
-			network.EthernetStatusSpec{LinkState: &up, SpeedMegabits: l.speed(), Port: nethelpers.TwistedPair, Duplex: nethelpers.Full}))
+		desired.add("network.EthernetStatusController", withSpec(network.NewEthernetStatus(network.NamespaceName, l.Name),
+			network.EthernetStatusSpec{LinkState: &up, SpeedMegabits: l.speedMbit(), Port: nethelpers.TwistedPair, Duplex: nethelpers.Full}))
 	}
-	if i := v.firstPhysicalLink(); i >= 0 {
+	if i := v.firstPhysicalLinkIndex(); i >= 0 {
 		l := v.Network.Links[i]
-		w.add("network.HardwareAddrController", withSpec(network.NewHardwareAddr(network.NamespaceName, network.FirstHardwareAddr),
+		desired.add("network.HardwareAddrController", withSpec(network.NewHardwareAddr(network.NamespaceName, network.FirstHardwareAddr),
 			network.HardwareAddrSpec{Name: l.Name, HardwareAddr: parseMAC(l.MAC)}))
 	}
 }
 
-// firstPhysicalLink returns an index into v.Network.Links, or -1.
-func (v View) firstPhysicalLink() int {
+// firstPhysicalLinkIndex returns an index into v.Network.Links, or -1.
+func (v View) firstPhysicalLinkIndex() int {
 	for i, l := range v.Network.Links {
 		if l.Kind == "" {
 			return i
@@ -63,7 +63,7 @@ func (v View) linkStatus(i int, l Link) network.LinkStatusSpec {
 		Alias: l.Alias, Index: v.linkIndex(l.Name), Type: nethelpers.LinkEther, Kind: l.Kind, MTU: l.MTU,
 		HardwareAddr: parseMAC(l.MAC), BroadcastAddr: parseMAC("ff:ff:ff:ff:ff:ff"), QueueDisc: "mq", LinkState: !l.Down,
 		Flags:            nethelpers.LinkFlags(nethelpers.LinkUp | nethelpers.LinkBroadcast | nethelpers.LinkRunning | nethelpers.LinkMulticast | nethelpers.LinkLowerUp),
-		OperationalState: nethelpers.OperStateUp, Port: nethelpers.TwistedPair, Duplex: nethelpers.Full, SpeedMegabits: l.speed(),
+		OperationalState: nethelpers.OperStateUp, Port: nethelpers.TwistedPair, Duplex: nethelpers.Full, SpeedMegabits: l.speedMbit(),
 	}
 
 	if l.Down {
@@ -88,11 +88,11 @@ func (v View) linkStatus(i int, l Link) network.LinkStatusSpec {
 	return s
 }
 
-func (l Link) speed() int {
-	if l.Speed == 0 {
+func (l Link) speedMbit() int {
+	if l.SpeedMbit == 0 {
 		return 1000
 	}
-	return l.Speed
+	return l.SpeedMbit
 }
 
 // linkIndex returns the kernel's index for a link; lo is 1.
@@ -130,7 +130,7 @@ func addressScope(a netip.Addr) nethelpers.Scope {
 	return nethelpers.ScopeGlobal
 }
 
-func (v View) addAddresses(w *desiredResources) {
+func (v View) addAddresses(desired *desiredResources) {
 	all := append([]Address{
 		{"lo", netip.MustParsePrefix("127.0.0.1/8")}, {"lo", netip.MustParsePrefix("::1/128")},
 	}, v.Network.Addresses...)
@@ -138,27 +138,27 @@ func (v View) addAddresses(w *desiredResources) {
 		all = append(all, Address{"lo", netip.PrefixFrom(hostDNSAddr(), 32)})
 	}
 	for _, a := range all {
-		w.add("network.AddressStatusController",
+		desired.add("network.AddressStatusController",
 			withSpec(network.NewAddressStatus(network.NamespaceName, network.AddressID(a.Link, a.Prefix)), network.AddressStatusSpec{
 				Address: a.Prefix, LinkIndex: v.linkIndex(a.Link), LinkName: a.Link, Family: addressFamily(a.Prefix.Addr()),
 				Scope: addressScope(a.Prefix.Addr()), Flags: nethelpers.AddressFlags(nethelpers.AddressPermanent),
 			}))
 	}
-	w.add("network.NodeAddressSortAlgorithmController",
+	desired.add("network.NodeAddressSortAlgorithmController",
 		withSpec(network.NewNodeAddressSortAlgorithm(network.NamespaceName, network.NodeAddressSortAlgorithmID),
 			network.NodeAddressSortAlgorithmSpec{Algorithm: nethelpers.AddressSortAlgorithmV1}))
-	v.addNodeAddresses(w)
+	v.addNodeAddresses(desired)
 }
 
 // addNodeAddresses adds the address sets that other parts of Talos choose from. "default" has the first address and the others
 // have all. In a cluster each also has a variant without, and a variant with only, Kubernetes' subnets.
-func (v View) addNodeAddresses(w *desiredResources) {
+func (v View) addNodeAddresses(desired *desiredResources) {
 	all := v.globalPrefixes()
 	if len(all) == 0 {
 		return
 	}
 	add := func(id string, p []netip.Prefix) {
-		w.add("network.NodeAddressController", withSpec(network.NewNodeAddress(network.NamespaceName, id),
+		desired.add("network.NodeAddressController", withSpec(network.NewNodeAddress(network.NamespaceName, id),
 			network.NodeAddressSpec{Addresses: p, SortAlgorithm: nethelpers.AddressSortAlgorithmV1}))
 	}
 	add(network.NodeAddressDefaultID, all[:1])
@@ -190,11 +190,11 @@ func (v View) globalAddrs() []netip.Addr {
 	return out
 }
 
-func (v View) addRoutes(w *desiredResources) {
+func (v View) addRoutes(desired *desiredResources) {
 	add := func(r network.RouteStatusSpec) {
 		r.OutLinkIndex, r.Type = v.linkIndex(r.OutLinkName), nethelpers.TypeUnicast
 		r.Table = nethelpers.TableMain
-		w.add("network.RouteStatusController", withSpec(network.NewRouteStatus(network.NamespaceName,
+		desired.add("network.RouteStatusController", withSpec(network.NewRouteStatus(network.NamespaceName,
 			network.RouteID(r.Table, r.Family, r.Destination, r.Gateway, r.Priority, r.OutLinkName)), r))
 	}
 	seen := map[netip.Prefix]bool{}
@@ -217,43 +217,43 @@ func (v View) addRoutes(w *desiredResources) {
 		if metric == 0 {
 			metric = network.DefaultRouteMetric
 		}
-		via := nethelpers.FamilyInet4
+		family := nethelpers.FamilyInet4
 		if g.Via.Is6() {
-			via = nethelpers.FamilyInet6
+			family = nethelpers.FamilyInet6
 		}
 		add(network.RouteStatusSpec{
-			Family: via, Gateway: g.Via, OutLinkName: g.Link, Priority: metric,
+			Family: family, Gateway: g.Via, OutLinkName: g.Link, Priority: metric,
 			Protocol: nethelpers.ProtocolStatic, Scope: nethelpers.ScopeGlobal,
 		})
 	}
 }
 
 // addHostSettings adds the hostname, resolvers, time servers, platform config and host DNS.
-func (v View) addHostSettings(w *desiredResources) {
+func (v View) addHostSettings(desired *desiredResources) {
 	if v.Hostname != "" {
-		w.add("network.HostnameSpecController", withSpec(network.NewHostnameStatus(network.NamespaceName, network.HostnameID),
+		desired.add("network.HostnameSpecController", withSpec(network.NewHostnameStatus(network.NamespaceName, network.HostnameID),
 			network.HostnameStatusSpec{Hostname: v.Hostname, Domainname: v.Domainname}))
 	}
-	w.add("network.ResolverSpecController", withSpec(network.NewResolverStatus(network.NamespaceName, network.ResolverID),
+	desired.add("network.ResolverSpecController", withSpec(network.NewResolverStatus(network.NamespaceName, network.ResolverID),
 		network.ResolverStatusSpec{DNSServers: nonNil(v.Network.Resolvers), SearchDomains: []string{}}))
-	w.add("network.TimeServerSpecController", withSpec(network.NewTimeServerStatus(network.NamespaceName, network.TimeServerID),
+	desired.add("network.TimeServerSpecController", withSpec(network.NewTimeServerStatus(network.NamespaceName, network.TimeServerID),
 		network.TimeServerStatusSpec{NTPServers: v.timeServers()}))
 	metadata := v.Platform.spec()
-	w.add("network.PlatformConfigController", withSpec(network.NewPlatformConfig(network.NamespaceName, network.PlatformConfigActiveID),
+	desired.add("network.PlatformConfigController", withSpec(network.NewPlatformConfig(network.NamespaceName, network.PlatformConfigActiveID),
 		network.PlatformConfigSpec{
 			Addresses: []network.AddressSpecSpec{}, Links: []network.LinkSpecSpec{}, Routes: []network.RouteSpecSpec{},
 			Hostnames: []network.HostnameSpecSpec{}, Resolvers: []network.ResolverSpecSpec{},
 			TimeServers: []network.TimeServerSpecSpec{}, Operators: []network.OperatorSpecSpec{},
 			ExternalIPs: []netip.Addr{}, Metadata: &metadata,
 		}))
-	w.add("network.PlatformConfigApplyController",
+	desired.add("network.PlatformConfigApplyController",
 		withSpec(runtime.NewPlatformMetadataSpec(runtime.NamespaceName, runtime.PlatformMetadataID), metadata))
 
 	dns := network.HostDNSConfigSpec{Enabled: v.isConfigured(), ListenAddresses: []netip.AddrPort{netip.MustParseAddrPort("127.0.0.53:53")}}
 	if v.isConfigured() {
 		dns.ListenAddresses = append(dns.ListenAddresses, netip.AddrPortFrom(hostDNSAddr(), 53))
 	}
-	w.add("network.HostDNSConfigController", withSpec(network.NewHostDNSConfig(network.HostDNSConfigID), dns))
+	desired.add("network.HostDNSConfigController", withSpec(network.NewHostDNSConfig(network.HostDNSConfigID), dns))
 }
 
 func (p Platform) spec() runtime.PlatformMetadataSpec {

@@ -35,9 +35,9 @@ type Store struct {
 
 	mu      sync.Mutex
 	applied map[resourceKey]ownedResource // resources that Apply currently maintains
-	// atBoot holds the file system UUIDs that the first Apply found, by partition. Talos reads them when it locates a volume, so
+	// bootFilesystemUUIDs holds the file system UUIDs that the first Apply found, by partition. Talos reads them when it locates a volume, so
 	// it reports none for a volume that it formats in this boot. Source: talos controllers/block/internal/volumes/locate.go.
-	atBoot map[string]string
+	bootFilesystemUUIDs map[string]string
 }
 
 type resourceKey struct {

@@ -24,53 +24,53 @@ import (
 func (v View) isConfigured() bool { return v.Running != nil && !v.Maintenance }
 
 func (v View) buildResources() *desiredResources {
-	w := &desiredResources{}
+	desired := &desiredResources{}
 	if v.Discovered == nil && v.Machine != nil {
 		v.Discovered = v.discoverVolumes()
 	}
 	if v.Volumes == nil {
-		v.Volumes = v.systemVolumes()
+		v.Volumes = v.allVolumes()
 	}
-	v.addRuntime(w)
-	v.addMachineConfigs(w)
-	v.addHardware(w)
-	v.addNetwork(w)
-	v.addNetworkSpecs(w)
-	v.addBlock(w)
-	v.addServices(w)
-	v.addCluster(w)
-	v.addKubernetes(w)
-	return w
+	v.addRuntime(desired)
+	v.addMachineConfigs(desired)
+	v.addHardware(desired)
+	v.addNetwork(desired)
+	v.addNetworkSpecs(desired)
+	v.addBlock(desired)
+	v.addServices(desired)
+	v.addCluster(desired)
+	v.addKubernetes(desired)
+	return desired
 }
 
-func (v View) addRuntime(w *desiredResources) {
+func (v View) addRuntime(desired *desiredResources) {
 	unmet := []runtime.UnmetCondition{}
 	for _, u := range v.Unmet {
 		unmet = append(unmet, runtime.UnmetCondition{Name: u.Name, Reason: u.Reason})
 	}
-	w.add("runtime.MachineStatusController", withSpec(runtime.NewMachineStatus(), runtime.MachineStatusSpec{
+	desired.add("runtime.MachineStatusController", withSpec(runtime.NewMachineStatus(), runtime.MachineStatusSpec{
 		Stage: v.Stage, Status: runtime.MachineStatusStatus{Ready: v.Ready, UnmetConditions: unmet},
 	}))
-	w.add("runtime.VersionController", withSpec(runtime.NewVersion(), runtime.VersionSpec{Name: "Talos", Version: v.Version}))
-	w.add("runtime.DevicesStatusController",
+	desired.add("runtime.VersionController", withSpec(runtime.NewVersion(), runtime.VersionSpec{Name: "Talos", Version: v.Version}))
+	desired.add("runtime.DevicesStatusController",
 		withSpec(runtime.NewDevicesStatus(runtime.NamespaceName, runtime.DevicesID), runtime.DevicesStatusSpec{Ready: true}))
-	w.add("runtime.SecurityStateController",
+	desired.add("runtime.SecurityStateController",
 		withSpec(runtime.NewSecurityStateSpec(runtime.NamespaceName), runtime.SecurityStateSpec{SecureBoot: v.SecureBoot, BootedWithUKI: v.BootedEntry != ""}))
 	if v.BootedEntry != "" {
-		w.add("runtime.BootedEntryController", withSpec(runtime.NewBootedEntrySpec(), runtime.BootedEntrySpec{BootedEntry: v.BootedEntry}))
+		desired.add("runtime.BootedEntryController", withSpec(runtime.NewBootedEntrySpec(), runtime.BootedEntrySpec{BootedEntry: v.BootedEntry}))
 	}
 
 	if v.Cmdline != "" {
-		w.add("runtime.KernelCmdlineController", withSpec(runtime.NewKernelCmdline(), runtime.KernelCmdlineSpec{Cmdline: v.Cmdline}))
+		desired.add("runtime.KernelCmdlineController", withSpec(runtime.NewKernelCmdline(), runtime.KernelCmdlineSpec{Cmdline: v.Cmdline}))
 	}
-	w.add("runtime.EnvironmentController", withSpec(runtime.NewEnvironment("machined"), runtime.EnvironmentSpec{Variables: []string{
+	desired.add("runtime.EnvironmentController", withSpec(runtime.NewEnvironment("machined"), runtime.EnvironmentSpec{Variables: []string{
 		"HOME=/", "PATH=/usr/bin:/usr/local/sbin:/usr/local/bin:/opt/cni/bin", "PLATFORM=" + v.Platform.Name, "TERM=linux",
 	}}))
 
 	if v.TimeSynced {
-		w.add("time.SyncController", withSpec(timesync.NewStatus(), timesync.StatusSpec{Synced: true}))
+		desired.add("time.SyncController", withSpec(timesync.NewStatus(), timesync.StatusSpec{Synced: true}))
 	}
-	w.add("cri.ImageCacheConfigController", withSpec(cri.NewImageCacheConfig(), cri.ImageCacheConfigSpec{
+	desired.add("cri.ImageCacheConfigController", withSpec(cri.NewImageCacheConfig(), cri.ImageCacheConfigSpec{
 		Status: cri.ImageCacheStatusDisabled, CopyStatus: cri.ImageCacheCopyStatusSkipped, Roots: []string{},
 	}))
 
@@ -79,23 +79,23 @@ func (v View) addRuntime(w *desiredResources) {
 		etc = append(etc, "cri/conf.d/base-spec.json")
 	}
 	for _, id := range etc {
-		w.add("files.EtcFileController", withSpec(files.NewEtcFileStatus(files.NamespaceName, id), files.EtcFileStatusSpec{SpecVersion: "2"}))
+		desired.add("files.EtcFileController", withSpec(files.NewEtcFileStatus(files.NamespaceName, id), files.EtcFileStatusSpec{SpecVersion: "2"}))
 	}
 
-	v.addMeta(w)
-	v.addKernelParams(w)
-	w.add("runtime.BootIDController", withSpec(runtime.NewBootID(), runtime.BootIDSpec{BootID: v.BootID}))
+	v.addMeta(desired)
+	v.addKernelParams(desired)
+	desired.add("runtime.BootIDController", withSpec(runtime.NewBootID(), runtime.BootIDSpec{BootID: v.BootID}))
 	for i, e := range v.Extensions {
-		w.add("runtime.ExtensionStatusController",
+		desired.add("runtime.ExtensionStatusController",
 			withSpec(runtime.NewExtensionStatus(runtime.NamespaceName, strconv.Itoa(i)), e.layer(i)))
 		if flavor, url, _ := strings.Cut(e.Author, " ("); e.Name == constants.ImageFactorySchematicExtensionName {
-			w.add("runtime.ImageFactorySchematicController", withSpec(runtime.NewImageFactorySchematic(runtime.NamespaceName, runtime.ImageFactorySchematicID),
+			desired.add("runtime.ImageFactorySchematicController", withSpec(runtime.NewImageFactorySchematic(runtime.NamespaceName, runtime.ImageFactorySchematicID),
 				runtime.ImageFactorySchematicSpec{SchematicID: e.Version, Flavor: flavor, APIURL: strings.TrimSuffix(url, ")")}))
 		}
 	}
 
 	for _, m := range v.Modules {
-		w.add("runtime.LoadedKernelModuleController", withSpec(runtime.NewLoadedKernelModule(runtime.NamespaceName, m),
+		desired.add("runtime.LoadedKernelModuleController", withSpec(runtime.NewLoadedKernelModule(runtime.NamespaceName, m),
 			runtime.LoadedKernelModuleSpec{Size: 65536, State: "Live", Address: "0x0000000000000000"}))
 	}
 }
@@ -106,30 +106,30 @@ func (e Extension) layer(i int) extensions.Layer {
 	return l
 }
 
-// addMeta uses IDs such as 0x0a for key 10, as talosctl meta writes them.
-func (v View) addMeta(w *desiredResources) {
-	w.add("runtime.MetaController", withSpec(runtime.NewMetaLoaded(), runtime.MetaLoadedSpec{Done: true}))
+// addMeta adds the META keys. Their IDs are as talosctl meta writes them, such as 0x0a for key 10.
+func (v View) addMeta(desired *desiredResources) {
+	desired.add("runtime.MetaController", withSpec(runtime.NewMetaLoaded(), runtime.MetaLoadedSpec{Done: true}))
 	for _, k := range slices.Sorted(maps.Keys(v.Meta)) {
-		w.add("", withSpec(runtime.NewMetaKey(runtime.NamespaceName, runtime.MetaKeyTagToID(k)), runtime.MetaKeySpec{Value: v.Meta[k]}))
+		desired.add("", withSpec(runtime.NewMetaKey(runtime.NamespaceName, runtime.MetaKeyTagToID(k)), runtime.MetaKeySpec{Value: v.Meta[k]}))
 	}
 }
 
 // addKernelParams adds Talos' own kernel parameters and the config's.
-func (v View) addKernelParams(w *desiredResources) {
+func (v View) addKernelParams(desired *desiredResources) {
 	defaults := kernelDefaults()
 	for _, k := range slices.Sorted(maps.Keys(defaults)) {
 		d := defaults[k]
-		w.add("runtime.KernelParamDefaultsController", withSpec(runtime.NewKernelParamDefaultSpec(runtime.NamespaceName, k),
+		desired.add("runtime.KernelParamDefaultsController", withSpec(runtime.NewKernelParamDefaultSpec(runtime.NamespaceName, k),
 			runtime.KernelParamDefaultSpecSpec{Value: d.talos}))
 		if _, set := v.KernelParams[k]; !set {
-			w.add("runtime.KernelParamSpecController", withSpec(runtime.NewKernelParamStatus(runtime.NamespaceName, k),
+			desired.add("runtime.KernelParamSpecController", withSpec(runtime.NewKernelParamStatus(runtime.NamespaceName, k),
 				runtime.KernelParamStatusSpec{Current: d.talos, Default: d.kernel}))
 		}
 	}
 	for _, k := range slices.Sorted(maps.Keys(v.KernelParams)) {
-		w.add("runtime.KernelParamConfigController", withSpec(runtime.NewKernelParamSpec(runtime.NamespaceName, k),
+		desired.add("runtime.KernelParamConfigController", withSpec(runtime.NewKernelParamSpec(runtime.NamespaceName, k),
 			runtime.KernelParamSpecSpec{Value: v.KernelParams[k]}))
-		w.add("runtime.KernelParamSpecController", withSpec(runtime.NewKernelParamStatus(runtime.NamespaceName, k),
+		desired.add("runtime.KernelParamSpecController", withSpec(runtime.NewKernelParamStatus(runtime.NamespaceName, k),
 			runtime.KernelParamStatusSpec{Current: v.KernelParams[k], Default: defaults[k].kernel}))
 	}
 }
@@ -158,66 +158,66 @@ func kernelDefaults() map[string]kernelDefault {
 }
 
 // addMachineConfigs adds the machine configs and the resources for acquiring them.
-func (v View) addMachineConfigs(w *desiredResources) {
+func (v View) addMachineConfigs(desired *desiredResources) {
 	kind := config.NewMachineType()
 	kind.SetMachineType(v.Type)
-	w.add("config.MachineTypeController", kind)
+	desired.add("config.MachineTypeController", kind)
 	if v.Persistent != nil {
-		w.all = append(w.all, ownedResource{Resource: config.NewMachineConfigWithID(v.Persistent, config.PersistentID), provider: v.Persistent})
+		desired.all = append(desired.all, ownedResource{Resource: config.NewMachineConfigWithID(v.Persistent, config.PersistentID), provider: v.Persistent})
 	}
 
 	if v.Running != nil {
-		w.all = append(w.all, ownedResource{Resource: config.NewMachineConfigWithID(v.Running, config.ActiveID), provider: v.Running})
+		desired.all = append(desired.all, ownedResource{Resource: config.NewMachineConfigWithID(v.Running, config.ActiveID), provider: v.Running})
 	}
 	if v.Maintenance {
-		w.add("", v1alpha1.NewAcquireConfigSpec())
-		w.add("config.AcquireController", runtime.NewMaintenanceServiceRequest())
+		desired.add("", v1alpha1.NewAcquireConfigSpec())
+		desired.add("config.AcquireController", runtime.NewMaintenanceServiceRequest())
 	} else if v.Running != nil {
-		w.add("config.AcquireController", v1alpha1.NewAcquireConfigStatus())
+		desired.add("config.AcquireController", v1alpha1.NewAcquireConfigStatus())
 	}
 
-	w.add("runtime.MaintenanceConfigController", withSpec(runtime.NewMaintenanceServiceConfig(), runtime.MaintenanceServiceConfigSpec{
+	desired.add("runtime.MaintenanceConfigController", withSpec(runtime.NewMaintenanceServiceConfig(), runtime.MaintenanceServiceConfigSpec{
 		ListenAddress: ":50000", ReachableAddresses: v.globalAddrs(),
 	}))
 	if v.Maintenance || v.Running != nil {
-		w.add("runtime.APIServiceConfigController", withSpec(runtime.NewAPIServiceConfig(), runtime.APIServiceConfigSpec{
+		desired.add("runtime.APIServiceConfigController", withSpec(runtime.NewAPIServiceConfig(), runtime.APIServiceConfigSpec{
 			ListenAddress: ":50000", NodeRoutingDisabled: v.Maintenance, ReadonlyRoleMode: v.Maintenance,
 			SkipVerifyingClientCert: v.Maintenance,
 		}))
 	}
 }
 
-func (v View) addHardware(w *desiredResources) {
-	w.add("hardware.PCRStatusController", hardware.NewPCCRStatus(constants.UKIPCR))
+func (v View) addHardware(desired *desiredResources) {
+	desired.add("hardware.PCRStatusController", hardware.NewPCCRStatus(constants.UKIPCR))
 	m := v.Machine
 	if m == nil {
 		return
 	}
-	w.add("hardware.SystemInfoController", withSpec(hardware.NewSystemInformation(hardware.SystemInformationID), hardware.SystemInformationSpec{
+	desired.add("hardware.SystemInfoController", withSpec(hardware.NewSystemInformation(hardware.SystemInformationID), hardware.SystemInformationSpec{
 		Manufacturer: m.Manufacturer, ProductName: m.Product, Version: "1.0", SerialNumber: m.Serial, UUID: cmp.Or(v.UUID, m.UUID),
 		WakeUpType: "Power Switch",
 	}))
-	w.add("hardware.SystemInfoController", withSpec(hardware.NewProcessorInfo("CPU-0"), hardware.ProcessorSpec{
+	desired.add("hardware.SystemInfoController", withSpec(hardware.NewProcessorInfo("CPU-0"), hardware.ProcessorSpec{
 		Socket: "CPU 0", Manufacturer: m.CPU, ProductName: m.CPU, MaxSpeed: 3600, BootSpeed: 3600, Status: 65,
 		CoreCount: uint32(m.Cores), CoreEnabled: uint32(m.Cores), ThreadCount: uint32(m.Cores),
 	}))
-	w.add("hardware.SystemInfoController", withSpec(hardware.NewMemoryModuleInfo("DIMM-0"), hardware.MemoryModuleSpec{
+	desired.add("hardware.SystemInfoController", withSpec(hardware.NewMemoryModuleInfo("DIMM-0"), hardware.MemoryModuleSpec{
 		Size: uint32(m.MemoryBytes >> 20), DeviceLocator: "DIMM 0", BankLocator: "BANK 0", Speed: 3200, Manufacturer: m.Manufacturer,
 	}))
 	kib := uint64(m.MemoryBytes >> 10)
-	w.add("perf.StatsController", withSpec(perf.NewMemory(), perf.MemorySpec{
+	desired.add("perf.StatsController", withSpec(perf.NewMemory(), perf.MemorySpec{
 		MemTotal: kib, MemUsed: kib / 8, MemAvailable: kib - kib/8, Cached: kib / 16, Hugepagesize: 2048, VmallocTotal: 34359738367,
 	}))
 	stats := perf.CPUSpec{CPU: make([]perf.CPUStat, m.Cores), ProcessRunning: 1}
-	w.add("perf.StatsController", withSpec(perf.NewCPU(), stats))
+	desired.add("perf.StatsController", withSpec(perf.NewCPU(), stats))
 }
 
-func (v View) addServices(w *desiredResources) {
+func (v View) addServices(desired *desiredResources) {
 	for _, s := range v.Services {
-		w.add("v1alpha1.ServiceController", withSpec(v1alpha1.NewService(s.ID),
-			v1alpha1.ServiceSpec{Running: true, Healthy: s.Healthy, Unknown: s.Unknown}))
+		desired.add("v1alpha1.ServiceController", withSpec(v1alpha1.NewService(s.ID),
+			v1alpha1.ServiceSpec{Running: true, Healthy: s.Healthy, Unknown: s.HealthUnknown}))
 		if s.PID != 0 {
-			w.add("", withSpec(runtime.NewServicePID(s.ID), runtime.ServicePIDSpec{PID: s.PID, MountNamespace: "mnt:[4026532473]"}))
+			desired.add("", withSpec(runtime.NewServicePID(s.ID), runtime.ServicePIDSpec{PID: s.PID, MountNamespace: "mnt:[4026532473]"}))
 		}
 	}
 }

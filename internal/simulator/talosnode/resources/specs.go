@@ -18,16 +18,16 @@ import (
 func hostDNSAddr() netip.Addr { return netip.MustParseAddr("169.254.116.108") }
 
 // addNetworkSpecs adds the desired state of Talos' network controllers. Here it always matches the status.
-func (v View) addNetworkSpecs(w *desiredResources) {
+func (v View) addNetworkSpecs(desired *desiredResources) {
 	if v.Hostname != "" {
-		w.add("HostnameMergeControllers.net.talos.dev", withSpec(network.NewHostnameSpec(network.NamespaceName, network.HostnameID),
+		desired.add("HostnameMergeControllers.net.talos.dev", withSpec(network.NewHostnameSpec(network.NamespaceName, network.HostnameID),
 			network.HostnameSpecSpec{Hostname: v.Hostname, Domainname: v.Domainname, ConfigLayer: network.ConfigPlatform}))
 	}
-	w.add("ResolverMergeControllers.net.talos.dev", withSpec(network.NewResolverSpec(network.NamespaceName, network.ResolverID),
+	desired.add("ResolverMergeControllers.net.talos.dev", withSpec(network.NewResolverSpec(network.NamespaceName, network.ResolverID),
 		network.ResolverSpecSpec{DNSServers: nonNil(v.Network.Resolvers), ConfigLayer: network.ConfigPlatform}))
-	w.add("TimeServerMergeControllers.net.talos.dev", withSpec(network.NewTimeServerSpec(network.NamespaceName, network.TimeServerID),
+	desired.add("TimeServerMergeControllers.net.talos.dev", withSpec(network.NewTimeServerSpec(network.NamespaceName, network.TimeServerID),
 		network.TimeServerSpecSpec{NTPServers: v.timeServers(), ConfigLayer: network.ConfigDefault}))
-	w.add("LinkMergeControllers.net.talos.dev", withSpec(network.NewLinkSpec(network.NamespaceName, "lo"),
+	desired.add("LinkMergeControllers.net.talos.dev", withSpec(network.NewLinkSpec(network.NamespaceName, "lo"),
 		network.LinkSpecSpec{Name: "lo", Up: true, ConfigLayer: network.ConfigDefault}))
 
 	for _, r := range []struct {
@@ -41,13 +41,13 @@ func (v View) addNetworkSpecs(w *desiredResources) {
 		{nethelpers.FamilyInet6, 0, nethelpers.TableLocal},
 		{nethelpers.FamilyInet6, 32766, nethelpers.TableMain},
 	} {
-		w.add("network.RoutingRuleStatusController",
+		desired.add("network.RoutingRuleStatusController",
 			withSpec(network.NewRoutingRuleStatus(network.NamespaceName, network.RoutingRuleID(r.family, r.priority)),
 				network.RoutingRuleStatusSpec{Family: r.family, Priority: r.priority, Table: r.table, Action: nethelpers.RoutingRuleActionUnicast}))
 	}
 
 	if v.isConfigured() {
-		v.addConfiguredSpecs(w)
+		v.addConfiguredNodeResources(desired)
 	}
 }
 
@@ -58,18 +58,18 @@ func (v View) timeServers() []string {
 	return v.Network.TimeServers
 }
 
-func (v View) addConfiguredSpecs(w *desiredResources) {
+func (v View) addConfiguredNodeResources(desired *desiredResources) {
 	dns := netip.PrefixFrom(hostDNSAddr(), 32)
-	w.add("AddressMergeControllers.net.talos.dev", withSpec(network.NewAddressSpec(network.NamespaceName, network.AddressID("lo", dns)),
+	desired.add("AddressMergeControllers.net.talos.dev", withSpec(network.NewAddressSpec(network.NamespaceName, network.AddressID("lo", dns)),
 		network.AddressSpecSpec{
 			Address: dns, LinkName: "lo", Family: nethelpers.FamilyInet4, Scope: nethelpers.ScopeHost,
 			Flags: nethelpers.AddressFlags(nethelpers.AddressPermanent), ConfigLayer: network.ConfigOperator,
 		}))
 
-	for _, at := range []string{"127.0.0.53:53", hostDNSAddr().String() + ":53"} {
+	for _, addr := range []string{"127.0.0.53:53", hostDNSAddr().String() + ":53"} {
 		for _, protocol := range []string{"tcp-", "udp-"} {
-			w.add("network.DNSResolveCacheController",
-				withSpec(network.NewDNSResolveCache(protocol+at), network.DNSResolveCacheSpec{Status: "running"}))
+			desired.add("network.DNSResolveCacheController",
+				withSpec(network.NewDNSResolveCache(protocol+addr), network.DNSResolveCacheSpec{Status: "running"}))
 		}
 	}
 
@@ -82,47 +82,47 @@ func (v View) addConfiguredSpecs(w *desiredResources) {
 			{k8s.NodeAddressFilterNoK8s, network.NodeAddressFilterSpec{IncludeSubnets: []netip.Prefix{}, ExcludeSubnets: all}},
 			{k8s.NodeAddressFilterOnlyK8s, network.NodeAddressFilterSpec{IncludeSubnets: all, ExcludeSubnets: []netip.Prefix{}}},
 		} {
-			w.add("k8s.AddressFilterController", withSpec(network.NewNodeAddressFilter(network.NamespaceName, f.id), f.spec))
+			desired.add("k8s.AddressFilterController", withSpec(network.NewNodeAddressFilter(network.NamespaceName, f.id), f.spec))
 		}
 	}
 
 	if v.Node != nil {
 		sum := sha256.Sum256([]byte(v.NodeID))
-		w.add("k8s.KubeletKubeconfigController", withSpec(k8s.NewKubeletKubeconfig(k8s.NamespaceName, k8s.KubeletKubeconfigID),
+		desired.add("k8s.KubeletKubeconfigController", withSpec(k8s.NewKubeletKubeconfig(k8s.NamespaceName, k8s.KubeletKubeconfigID),
 			k8s.KubeletKubeconfigSpec{Hash: hex.EncodeToString(sum[:])}))
 	}
 
-	w.add("kubespan.ConfigController", withSpec(kubespan.NewConfig("config", kubespan.ConfigID),
+	desired.add("kubespan.ConfigController", withSpec(kubespan.NewConfig("config", kubespan.ConfigID),
 		kubespan.ConfigSpec{Enabled: len(v.Peers) > 0, ClusterID: v.ClusterID}))
-	w.add("cluster.ConfigController", withSpec(cluster.NewConfig("config", cluster.ConfigID), cluster.ConfigSpec{
+	desired.add("cluster.ConfigController", withSpec(cluster.NewConfig("config", cluster.ConfigID), cluster.ConfigSpec{
 		DiscoveryEnabled: true, RegistryServiceEnabled: true, ServiceEndpoint: "discovery.talos.dev:443", ServiceClusterID: v.ClusterID,
 		ServiceEndpoints: []cluster.ServiceEndpoint{{Name: "default", Endpoint: "discovery.talos.dev:443"}},
 	}))
 
 	if v.Type.IsControlPlane() {
-		w.add("kubeaccess.ConfigController", withSpec(kubeaccess.NewConfig("config", kubeaccess.ConfigID), kubeaccess.ConfigSpec{
+		desired.add("kubeaccess.ConfigController", withSpec(kubeaccess.NewConfig("config", kubeaccess.ConfigID), kubeaccess.ConfigSpec{
 			AllowedAPIRoles: []string{}, AllowedKubernetesNamespaces: []string{},
 		}))
 	}
 }
 
 // addMountRequests adds a volume's mount request, mount status and config.
-func (v View) addMountRequests(w *desiredResources, d Volume) {
+func (v View) addMountRequests(desired *desiredResources, vol Volume) {
 	requester := "block.VolumeConfigController"
-	if d.ID == "EPHEMERAL" || d.ID == "STATE" {
+	if vol.ID == "EPHEMERAL" || vol.ID == "STATE" {
 		requester = "sequencer"
 	}
 	owner := ""
 	if requester != "sequencer" {
 		owner = requester
 	}
-	w.add(owner, withSpec(block.NewVolumeMountRequest(block.NamespaceName, d.ID),
-		block.VolumeMountRequestSpec{VolumeID: d.ID, Requester: requester, Secure: requester == "sequencer"}))
-	status := withSpec(block.NewVolumeMountStatus(block.NamespaceName, d.ID),
-		block.VolumeMountStatusSpec{VolumeID: d.ID, Requester: requester, Target: d.Mount, Secure: requester == "sequencer"})
-	status.Metadata().Labels().Set("mount-status-id", d.ID)
-	w.add("block.MountStatusController", status)
-	settings := withSpec(block.NewVolumeConfig(block.NamespaceName, d.ID), block.VolumeConfigSpec{Type: d.Type, Mount: mountSpec(d)})
+	desired.add(owner, withSpec(block.NewVolumeMountRequest(block.NamespaceName, vol.ID),
+		block.VolumeMountRequestSpec{VolumeID: vol.ID, Requester: requester, Secure: requester == "sequencer"}))
+	status := withSpec(block.NewVolumeMountStatus(block.NamespaceName, vol.ID),
+		block.VolumeMountStatusSpec{VolumeID: vol.ID, Requester: requester, Target: vol.Mount, Secure: requester == "sequencer"})
+	status.Metadata().Labels().Set("mount-status-id", vol.ID)
+	desired.add("block.MountStatusController", status)
+	settings := withSpec(block.NewVolumeConfig(block.NamespaceName, vol.ID), block.VolumeConfigSpec{Type: vol.Type, Mount: mountSpec(vol)})
 	labelSystemVolume(settings)
-	w.add("block.VolumeConfigController", settings)
+	desired.add("block.VolumeConfigController", settings)
 }

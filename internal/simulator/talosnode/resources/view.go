@@ -17,7 +17,7 @@ import (
 type View struct {
 	Version  string   // v1.14.1
 	Platform Platform // metal, hcloud
-	Booted   time.Time
+	BootedAt time.Time
 	BootID   string
 	Cmdline  string // kernel command line
 	Machine  *world.Machine
@@ -46,7 +46,7 @@ type View struct {
 	Volumes      []Volume                     // nil: META, STATE and EPHEMERAL as found on the disks
 	Placements   map[string]Placement         // of the config's volumes, by ID
 	Encryption   map[string]*EncryptionStatus // of the encrypted volumes, by ID
-	Discovered   []DiscoveredVolume           // nil: read from the machine's disks by Discover
+	Discovered   []DiscoveredVolume           // nil: read from the machine's disks by DiscoverVolumes
 	SystemDisk   string                       // name of the disk Talos is installed on (nvme0n1), "" if none
 	Meta         map[uint8]string
 	KernelParams map[string]string // set by the config: proc.sys.… -> value
@@ -63,7 +63,7 @@ type View struct {
 	Credentials            Credentials // of the static pods
 	Peers                  []Peer      // KubeSpan; empty when it is off
 
-	atBoot map[string]string // see Store.atBoot
+	bootFilesystemUUIDs map[string]string // see Store.atBoot
 }
 
 // Platform is the metadata of the platform that the node runs on.
@@ -84,16 +84,16 @@ type Network struct {
 
 // Link is a network interface other than lo.
 type Link struct {
-	Name   string // enp1s0, eth0
-	Alias  string
-	MAC    string
-	MTU    uint32 // 0: 1500
-	Kind   string // "" physical, vlan, bond, wireguard
-	VLAN   uint16 // of kind vlan
-	Parent string // of kind vlan
-	Down   bool
-	Driver string
-	Speed  int // Mbit/s, 0: 1000
+	Name      string // enp1s0, eth0
+	Alias     string
+	MAC       string
+	MTU       uint32 // 0: 1500
+	Kind      string // "" physical, vlan, bond, wireguard
+	VLAN      uint16 // of kind vlan
+	Parent    string // of kind vlan
+	Down      bool
+	Driver    string
+	SpeedMbit int // 0: 1000
 }
 
 // Address is an address on a link.
@@ -114,9 +114,9 @@ type UnmetCondition struct{ Name, Reason string }
 
 // Service is a running service.
 type Service struct {
-	ID               string
-	Healthy, Unknown bool
-	PID              int32 // 0: unknown
+	ID                     string
+	Healthy, HealthUnknown bool
+	PID                    int32 // 0: unknown
 }
 
 // Extension is an installed system extension.
@@ -204,9 +204,9 @@ type Credentials struct {
 
 // Peer is a KubeSpan peer.
 type Peer struct {
-	PublicKey string
-	Label     string
-	Endpoint  netip.AddrPort
-	Up        bool
-	Handshake time.Time
+	PublicKey     string
+	Label         string
+	Endpoint      netip.AddrPort
+	Up            bool
+	LastHandshake time.Time
 }
