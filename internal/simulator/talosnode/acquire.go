@@ -37,12 +37,12 @@ type configSource struct {
 	get  func(context.Context) ([]byte, error)
 }
 
-// loadConfig returns when the node has a bootable config, either from a source or applied in maintenance mode.
-func (n *node) loadConfig(ctx context.Context) error {
+// waitForConfig returns when the node has a bootable config, either from a source or applied in maintenance mode.
+func (n *node) waitForConfig(ctx context.Context) error {
 	if !n.waitOnline(ctx) {
 		return ctx.Err()
 	}
-	for !n.acquireConfig(ctx) { // a failing source is retried, so the node never reaches maintenance mode
+	for !n.tryAcquireConfig(ctx) { // a failing source is retried, so the node never reaches maintenance mode
 		if !n.sleep(ctx, retryInterval) {
 			return ctx.Err()
 		}
@@ -91,8 +91,8 @@ func (n *node) waitOnline(ctx context.Context) bool {
 	}
 }
 
-// acquireConfig reads the sources until it has enough documents to boot. It returns false if a source fails.
-func (n *node) acquireConfig(ctx context.Context) bool {
+// tryAcquireConfig reads the sources until it has enough documents to boot. It returns false if a source fails.
+func (n *node) tryAcquireConfig(ctx context.Context) bool {
 	var found config.Provider
 	fromDisk := false // a config from disk is not written back, so the node publishes no persistent config
 	for _, s := range n.configSources() {
@@ -100,7 +100,7 @@ func (n *node) acquireConfig(ctx context.Context) bool {
 		if errors.Is(err, errNoSource) {
 			continue
 		}
-		next, err := n.parseAndValidate(data, err)
+		next, err := n.parseAcquiredConfig(data, err)
 		if err != nil {
 			n.log("machined", "failed to acquire config via %s: %v", s.name, err)
 			return false
@@ -125,34 +125,34 @@ func (n *node) acquireConfig(ctx context.Context) bool {
 	return true
 }
 
-func (n *node) parseAndValidate(data []byte, err error) (config.Provider, error) {
-	if err != nil {
-		return nil, err
+func (n *node) parseAcquiredConfig(data []byte, acquireErr error) (config.Provider, error) {
+	if acquireErr != nil {
+		return nil, acquireErr
 	}
 	if http.DetectContentType(data) == "application/x-gzip" {
-		if data, err = gunzip(data); err != nil {
-			return nil, err
+		if data, acquireErr = gunzip(data); acquireErr != nil {
+			return nil, acquireErr
 		}
 	}
-	cfg, err := n.parseConfig(data)
-	if err != nil {
-		return nil, err
+	cfg, acquireErr := n.parseConfig(data)
+	if acquireErr != nil {
+		return nil, acquireErr
 	}
-	_, err = n.validateConfig(cfg)
-	return cfg, err
+	_, acquireErr = n.validateConfig(cfg)
+	return cfg, acquireErr
 }
 
 func (n *node) configSources() []configSource {
 	return []configSource{
 		{"state", n.readStateConfig},
 		{"cmdline-early", n.cmdlineConfigReader("talos.config.early")},
-		{n.info.Platform, n.readPlatformConfig},
+		{n.bootInfo.Platform, n.readPlatformConfig},
 		{"cmdline-late", n.cmdlineConfigReader("talos.config.inline")},
 	}
 }
 
 func (n *node) readStateConfig(ctx context.Context) ([]byte, error) {
-	if err := n.openState(ctx); err != nil {
+	if err := n.openStatePartition(ctx); err != nil {
 		return nil, err
 	}
 	if data := n.readFile(stateLabel, configFile); len(data) > 0 {
@@ -164,11 +164,11 @@ func (n *node) readStateConfig(ctx context.Context) ([]byte, error) {
 // cmdlineConfigReader returns a reader for a config embedded in a kernel argument (zstd, then base64).
 func (n *node) cmdlineConfigReader(key string) func(context.Context) ([]byte, error) {
 	return func(context.Context) ([]byte, error) {
-		packed, _ := n.info.KernelArg(key)
-		if packed == "" {
+		encoded, _ := n.bootInfo.KernelArg(key)
+		if encoded == "" {
 			return nil, errNoSource
 		}
-		raw, err := base64.StdEncoding.DecodeString(packed)
+		raw, err := base64.StdEncoding.DecodeString(encoded)
 		if err != nil {
 			return nil, err
 		}
@@ -182,14 +182,14 @@ func (n *node) cmdlineConfigReader(key string) func(context.Context) ([]byte, er
 }
 
 func (n *node) readPlatformConfig(ctx context.Context) ([]byte, error) {
-	if n.info.Platform == "hcloud" {
+	if n.bootInfo.Platform == "hcloud" {
 		return n.readUserData()
 	}
-	where, _ := n.info.KernelArg("talos.config")
-	if where == "" || where == "none" || where == "metal-iso" {
+	configURL, _ := n.bootInfo.KernelArg("talos.config")
+	if configURL == "" || configURL == "none" || configURL == "metal-iso" {
 		return nil, errNoSource
 	}
-	return n.downloadConfig(ctx, where)
+	return n.downloadConfig(ctx, configURL)
 }
 
 // readUserData returns the Cloud server's user data, decoding base64 if necessary.
@@ -210,21 +210,21 @@ func (n *node) readUserData() ([]byte, error) {
 // downloadConfig fetches a config. It retries any status but 200 and 204 with exponential backoff, for three hours (Talos
 // pkg/download). A 204 is an empty config, which the loader then rejects.
 func (n *node) downloadConfig(ctx context.Context, rawURL string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, n.w.RealDuration(downloadTimeout))
+	ctx, cancel := context.WithTimeout(ctx, n.world.RealDuration(downloadTimeout))
 	defer cancel()
 	client := &http.Client{Transport: &http.Transport{DialContext: n.dial, DisableKeepAlives: true}}
-	for try := 1; ; try++ {
-		full, err := expandConfigURL(rawURL, n.urlVariables())
+	for attempt := 1; ; attempt++ {
+		expanded, err := expandConfigURL(rawURL, n.urlVariables())
 		if err != nil {
 			return nil, err
 		}
-		n.log("machined", "fetching machine config from: %q", full)
-		data, err := n.fetchConfigOnce(ctx, client, full)
+		n.log("machined", "fetching machine config from: %q", expanded)
+		data, err := n.fetchConfigOnce(ctx, client, expanded)
 		if err == nil {
 			return data, nil
 		}
 		n.log("machined", "retrying error: failed to download config from %q: %v", rawURL, err)
-		pause := time.Duration((math.Pow(2, float64(try))-1)/2) * time.Second
+		pause := time.Duration((math.Pow(2, float64(attempt))-1)/2) * time.Second
 		if !n.sleep(ctx, pause+rand.N(time.Second)) {
 			return nil, err
 		}
@@ -232,25 +232,25 @@ func (n *node) downloadConfig(ctx context.Context, rawURL string) ([]byte, error
 }
 
 func (n *node) fetchConfigOnce(ctx context.Context, client *http.Client, rawURL string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, n.w.RealDuration(downloadAttemptTimeout))
+	ctx, cancel := context.WithTimeout(ctx, n.world.RealDuration(downloadAttemptTimeout))
 	defer cancel()
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, rawURL, nil)
 	if err != nil {
 		return nil, err
 	}
-	answer, err := client.Do(r)
+	resp, err := client.Do(r)
 	if err != nil {
 		return nil, err
 	}
-	defer answer.Body.Close()
-	if answer.StatusCode == http.StatusNoContent {
+	defer resp.Body.Close()
+	if resp.StatusCode == http.StatusNoContent {
 		return nil, nil
 	}
-	if answer.StatusCode != http.StatusOK {
-		some, _ := io.ReadAll(io.LimitReader(answer.Body, 32))
-		return nil, fmt.Errorf("failed to download config, status code %d, body %q", answer.StatusCode, some)
+	if resp.StatusCode != http.StatusOK {
+		preview, _ := io.ReadAll(io.LimitReader(resp.Body, 32))
+		return nil, fmt.Errorf("failed to download config, status code %d, body %q", resp.StatusCode, preview)
 	}
-	return io.ReadAll(answer.Body)
+	return io.ReadAll(resp.Body)
 }
 
 func (n *node) urlVariables() map[string]string {
@@ -264,10 +264,10 @@ func (n *node) urlVariables() map[string]string {
 // resolves private network addresses among the cluster's nodes.
 func (n *node) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	addr = n.env.Clusters.publicAddr(n, addr)
-	if n.env.Outside != nil && !n.w.Net.Contains(addr) {
+	if n.env.Outside != nil && !n.world.Net.Contains(addr) {
 		return n.env.Outside(ctx, network, addr)
 	}
-	return n.w.Net.Dialer(n.primaryAddress())(ctx, network, addr)
+	return n.world.Net.Dialer(n.primaryAddress())(ctx, network, addr)
 }
 
 func gunzip(data []byte) ([]byte, error) {
@@ -290,9 +290,9 @@ func mergeConfigs(earlier, later config.Provider) config.Provider {
 			docs = append(docs, d)
 		}
 	}
-	both, err := container.New(docs...)
+	merged, err := container.New(docs...)
 	if err != nil {
 		return later
 	}
-	return both
+	return merged
 }

@@ -32,7 +32,7 @@ func (l *lab) checkAPIStaysClosed(m *world.Machine) {
 	}
 }
 
-func TestAnEmptyAnswerIsALoopAndNotMaintenance(t *testing.T) {
+func TestEmptyConfigResponseIsRetriedWithoutMaintenance(t *testing.T) {
 	for _, code := range []int{http.StatusOK, http.StatusNoContent} {
 		t.Run(http.StatusText(code), func(t *testing.T) {
 			t.Parallel()
@@ -59,7 +59,7 @@ func TestAConfigThatDoesNotValidateIsFetchedTwiceASecondAndPort50000StaysClosed(
 	})
 }
 
-func TestTriesAreMadeAfterPausesThatDouble(t *testing.T) {
+func TestConfigDownloadBacksOffExponentially(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")

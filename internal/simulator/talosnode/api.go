@@ -61,9 +61,9 @@ const (
 func (a *apiEndpoint) currentMode() serveMode {
 	n := a.node
 	n.mu.Lock()
-	maintained := n.inMaintenance
+	inMaintenance := n.inMaintenance
 	n.mu.Unlock()
-	if maintained {
+	if inMaintenance {
 		return modeMaintenance
 	}
 	select {
@@ -101,7 +101,7 @@ func (a *apiEndpoint) run(ctx context.Context) {
 
 // serve serves in one mode until the mode changes.
 func (a *apiEndpoint) serve(ctx context.Context, mode serveMode) error {
-	front, err := a.newServer(mode)
+	server, err := a.newServer(mode)
 	if err != nil {
 		return err
 	}
@@ -110,25 +110,25 @@ func (a *apiEndpoint) serve(ctx context.Context, mode serveMode) error {
 		return err
 	}
 
-	if a.setServer(front); a.isShutDown() {
+	if a.setServer(server); a.isShutDown() {
 		return l.Close()
 	}
 	ended := make(chan struct{})
-	a.node.spawn(func() { defer close(ended); _ = front.Serve(l) })
+	a.node.spawn(func() { defer close(ended); _ = server.Serve(l) })
 	a.waitForModeChange(ctx, mode, ended)
 	a.setServer(nil)
 	l.Close() // accept no new connections
 	grace := time.Duration(0)
 
 	if ctx.Err() == nil { // open streams delay the next mode
-		grace = max(a.node.w.RealDuration(apiGraceTime), minShutdownGrace)
+		grace = max(a.node.world.RealDuration(apiGraceTime), minShutdownGrace)
 	}
-	front.Stop(grace)
+	server.Stop(grace)
 	<-ended
 	return nil
 }
 
-// waitForModeChange also returns when the server or ctx ends.
+// waitForModeChange blocks until the mode changes, the server stops, or ctx ends.
 func (a *apiEndpoint) waitForModeChange(ctx context.Context, mode serveMode, ended <-chan struct{}) {
 	for {
 		a.mu.Lock()
@@ -147,15 +147,15 @@ func (a *apiEndpoint) waitForModeChange(ctx context.Context, mode serveMode, end
 	}
 }
 
-func (a *apiEndpoint) setServer(front *apid.Server) {
+func (a *apiEndpoint) setServer(server *apid.Server) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.apidServer, a.serving = front, front != nil
+	a.apidServer, a.serving = server, server != nil
 }
 
 func (a *apiEndpoint) newServer(mode serveMode) (*apid.Server, error) {
 	n := a.node
-	o := apid.Options{Register: a.registerServices, IsLocal: n.isOwnAddress, Dial: n.dial, RealDuration: n.w.RealDuration}
+	o := apid.Options{Register: a.registerServices, IsLocal: n.isOwnAddress, Dial: n.dial, RealDuration: n.world.RealDuration}
 	if mode == modeCluster {
 		o.Certificate, o.ClientCAs, o.RemoteTLS, o.CanForward = a.serverCertFunc(), n.machineCAs, n.proxyClientTLS, n.isControlPlane()
 		return apid.New(o), nil
@@ -164,7 +164,7 @@ func (a *apiEndpoint) newServer(mode serveMode) (*apid.Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	o.Maintenance, o.LegacyMaintenance = true, minorVersion(n.info.Version) < 13
+	o.Maintenance, o.LegacyMaintenance = true, minorVersion(n.bootInfo.Version) < 13
 	o.Certificate = func() (*tls.Certificate, error) { return certificate, nil }
 	return apid.New(o), nil
 }
@@ -172,8 +172,8 @@ func (a *apiEndpoint) newServer(mode serveMode) (*apid.Server, error) {
 // serverCertFunc returns a function that caches the server certificate, and reissues it when its SANs or its CA change.
 func (a *apiEndpoint) serverCertFunc() func() (*tls.Certificate, error) {
 	var mu sync.Mutex
-	var last []string
-	var made *tls.Certificate
+	var cachedNames []string
+	var cached *tls.Certificate
 	return func() (*tls.Certificate, error) {
 		mu.Lock()
 		defer mu.Unlock()
@@ -184,15 +184,15 @@ func (a *apiEndpoint) serverCertFunc() func() (*tls.Certificate, error) {
 		if ca := a.node.apiIssuerCA(); ca != nil {
 			names = append(names, fingerprint(ca.Crt))
 		}
-		if made != nil && slices.Equal(names, last) {
-			return made, nil
+		if cached != nil && slices.Equal(names, cachedNames) {
+			return cached, nil
 		}
 		pair, err := a.node.issueAPICert()
 		if err != nil {
 			return nil, err
 		}
-		made, last = pair.Certificate, names
-		return made, nil
+		cached, cachedNames = pair.Certificate, names
+		return cached, nil
 	}
 }
 
@@ -215,15 +215,15 @@ func (a *apiEndpoint) shutDown() {
 		a.closed = true
 		close(a.down)
 	}
-	front := a.apidServer
+	server := a.apidServer
 	a.apidServer, a.serving = nil, false
 	a.mu.Unlock()
-	if front != nil {
+	if server != nil {
 		if a.node.ctx.Err() == nil {
-			front.Stop(minShutdownGrace)
+			server.Stop(minShutdownGrace)
 			return
 		}
-		front.Stop(0)
+		server.Stop(0)
 	}
 }
 
@@ -238,14 +238,14 @@ func (a *apiEndpoint) listen() (net.Listener, error) { return a.node.listenAll(a
 func (n *node) listenAll(port string) (net.Listener, error) {
 	all := &multiListener{conns: make(chan net.Conn), done: make(chan struct{})}
 	for _, addr := range n.machine.Addresses() {
-		l, err := n.w.Net.Listen(net.JoinHostPort(addr.String(), port))
+		l, err := n.world.Net.Listen(net.JoinHostPort(addr.String(), port))
 		if err != nil {
 			all.Close()
 			return nil, err
 		}
-		all.list = append(all.list, l)
+		all.listeners = append(all.listeners, l)
 	}
-	for _, l := range all.list {
+	for _, l := range all.listeners {
 		n.spawn(func() { all.acceptLoop(l) })
 	}
 	return all, nil
@@ -253,15 +253,15 @@ func (n *node) listenAll(port string) (net.Listener, error) {
 
 // multiListener merges several listeners into one.
 type multiListener struct {
-	list  []net.Listener
-	conns chan net.Conn
-	done  chan struct{}
-	once  sync.Once
+	listeners []net.Listener
+	conns     chan net.Conn
+	done      chan struct{}
+	once      sync.Once
 }
 
-func (l *multiListener) acceptLoop(one net.Listener) {
+func (l *multiListener) acceptLoop(inner net.Listener) {
 	for {
-		c, err := one.Accept()
+		c, err := inner.Accept()
 		if err != nil {
 			return
 		}
@@ -286,16 +286,16 @@ func (l *multiListener) Accept() (net.Conn, error) {
 func (l *multiListener) Close() error {
 	l.once.Do(func() {
 		close(l.done)
-		for _, one := range l.list {
-			one.Close()
+		for _, inner := range l.listeners {
+			inner.Close()
 		}
 	})
 	return nil
 }
 
 func (l *multiListener) Addr() net.Addr {
-	if len(l.list) == 0 {
+	if len(l.listeners) == 0 {
 		return &net.TCPAddr{}
 	}
-	return l.list[0].Addr()
+	return l.listeners[0].Addr()
 }

@@ -28,13 +28,13 @@ type applyMode = machine.ApplyConfigurationRequest_Mode
 
 // ApplyConfiguration implements machine.MachineServiceServer. Up to 1.13 a change may need a reboot. From 1.14 none does, and
 // the REBOOT mode is gone.
-func (v *machineServer) ApplyConfiguration(_ context.Context, in *machine.ApplyConfigurationRequest) (*machine.ApplyConfigurationResponse, error) {
-	n := v.node
+func (ms *machineServer) ApplyConfiguration(_ context.Context, in *machine.ApplyConfigurationRequest) (*machine.ApplyConfigurationResponse, error) {
+	n := ms.node
 	if n.machine.TakeFault(func(f *world.Faults) *int { return &f.BusyRejections }) {
 		return nil, status.Error(codes.FailedPrecondition, msgApplyInProgress)
 	}
-	v.applyMu.Lock()
-	defer v.applyMu.Unlock()
+	ms.applyMu.Lock()
+	defer ms.applyMu.Unlock()
 	if in.GetMode() != machine.ApplyConfigurationRequest_TRY {
 		n.cancelTryRevert()
 	}
@@ -54,7 +54,7 @@ func (v *machineServer) ApplyConfiguration(_ context.Context, in *machine.ApplyC
 		return nil, status.Error(codes.InvalidArgument, msgNoV1Alpha1)
 	}
 
-	if n.isConfigured() && in.GetMode() == machine.ApplyConfigurationRequest_REBOOT && minorVersion(n.info.Version) >= 14 {
+	if n.isConfigured() && in.GetMode() == machine.ApplyConfigurationRequest_REBOOT && minorVersion(n.bootInfo.Version) >= 14 {
 		return nil, status.Error(codes.Unimplemented, msgRebootUnsupported)
 	}
 	warnings, err := n.validateConfig(cfg)
@@ -73,13 +73,13 @@ func (v *machineServer) ApplyConfiguration(_ context.Context, in *machine.ApplyC
 	if details, err = n.applyConfig(effectiveMode, details, in, cfg); err != nil {
 		return nil, err
 	}
-	return applyResponse(effectiveMode, details, warnings), nil
+	return newApplyResponse(effectiveMode, details, warnings), nil
 }
 
 // resolveApplyMode returns the effective mode and the start of the response's details text.
 func (n *node) resolveApplyMode(m applyMode, cfg config.Provider) (applyMode, string, error) {
 	var rebootReason error
-	if n.isConfigured() && minorVersion(n.info.Version) < 14 {
+	if n.isConfigured() && minorVersion(n.bootInfo.Version) < 14 {
 		rebootReason = n.checkCanApplyImmediate(cfg)
 	}
 	if !n.isConfigured() && m == machine.ApplyConfigurationRequest_REBOOT {
@@ -109,18 +109,18 @@ func (n *node) dryRunApply(effectiveMode applyMode, details string, cfg config.P
 	if effectiveMode == machine.ApplyConfigurationRequest_REBOOT {
 		details = msgAppliedReboot // a dry run omits the reason; the diff shows it
 	}
-	return applyResponse(effectiveMode, fmt.Sprintf("Dry run summary:\n%s (skipped in dry-run).\n%s", details, diff), nil), nil
+	return newApplyResponse(effectiveMode, fmt.Sprintf("Dry run summary:\n%s (skipped in dry-run).\n%s", details, diff), nil), nil
 }
 
 func (n *node) applyConfig(effectiveMode applyMode, details string, in *machine.ApplyConfigurationRequest, cfg config.Provider) (string, error) {
 	switch effectiveMode {
 	case machine.ApplyConfigurationRequest_TRY:
-		after := defaultTryTimeout
+		timeout := defaultTryTimeout
 		if in.GetTryModeTimeout() != nil {
-			after = in.GetTryModeTimeout().AsDuration()
+			timeout = in.GetTryModeTimeout().AsDuration()
 		}
-		n.tryConfig(cfg, after)
-		return details + fmt.Sprintf("\nThe config is applied in 'try' mode and will be automatically reverted back in %s", after), nil
+		n.applyTryConfig(cfg, timeout)
+		return details + fmt.Sprintf("\nThe config is applied in 'try' mode and will be automatically reverted back in %s", timeout), nil
 	case machine.ApplyConfigurationRequest_STAGED:
 		return details, n.persistConfig(cfg)
 	case machine.ApplyConfigurationRequest_REBOOT:
@@ -141,12 +141,12 @@ func (n *node) applyConfig(effectiveMode applyMode, details string, in *machine.
 	return details, nil
 }
 
-// tryConfig runs a config until the timeout or until another is applied.
-func (n *node) tryConfig(cfg config.Provider, timeout time.Duration) {
+// applyTryConfig runs a config until the timeout or until another is applied.
+func (n *node) applyTryConfig(cfg config.Provider, timeout time.Duration) {
 	before := n.config()
 	n.cancelTryRevert()
 	n.mu.Lock()
-	n.tryRevert = time.AfterFunc(n.w.RealDuration(timeout), func() {
+	n.tryRevert = time.AfterFunc(n.world.RealDuration(timeout), func() {
 		if n.ctx.Err() == nil {
 			n.setConfig(before)
 		}
@@ -155,7 +155,7 @@ func (n *node) tryConfig(cfg config.Provider, timeout time.Duration) {
 	n.setConfig(cfg)
 }
 
-func applyResponse(m applyMode, details string, warnings []string) *machine.ApplyConfigurationResponse {
+func newApplyResponse(m applyMode, details string, warnings []string) *machine.ApplyConfigurationResponse {
 	return &machine.ApplyConfigurationResponse{Messages: []*machine.ApplyConfiguration{
 		{Mode: m, ModeDetails: details, Warnings: warnings},
 	}}

@@ -37,9 +37,9 @@ func (a recordedApply) details() (mode, text string) {
 	return mode, strings.SplitN(text, "Config diff:", 2)[0]
 }
 
-func (l *lab) applyWithMode(c *client.Client, data []byte, mode string, dry bool) (*machine.ApplyConfiguration, error) {
+func (l *lab) applyWithMode(c *client.Client, data []byte, mode string, dryRun bool) (*machine.ApplyConfiguration, error) {
 	r, err := c.ApplyConfiguration(context.Background(), &machine.ApplyConfigurationRequest{
-		Data: data, DryRun: dry,
+		Data: data, DryRun: dryRun,
 		Mode: machine.ApplyConfigurationRequest_Mode(machine.ApplyConfigurationRequest_Mode_value[mode]),
 	})
 	if err != nil {
@@ -240,7 +240,7 @@ func TestTryModeRevertsByItself(t *testing.T) {
 	})
 }
 
-func TestTalos114NeedsNoRebootAndHasNoSuchMode(t *testing.T) {
+func TestTalos114AppliesWithoutRebootAndRejectsRebootMode(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.14.1")

@@ -21,8 +21,8 @@ import (
 
 // Clusters holds the state that real nodes share through discovery, trustd and etcd's peer network.
 type Clusters struct {
-	mu  sync.Mutex
-	all map[string]*clusterState
+	mu    sync.Mutex
+	byKey map[string]*clusterState
 }
 
 // NewClusters returns an empty registry. The zero value works too.
@@ -30,12 +30,12 @@ func NewClusters() *Clusters { return &Clusters{} }
 
 // clusterState is the shared state of all nodes with the same cluster key. Clusters.mu guards it.
 type clusterState struct {
-	nodes      []*node              // running and configured
-	byAddr     map[netip.Addr]*node // including private addresses
-	apiServers []*node              // nodes whose Kubernetes API is serving
-	etcds      []*etcdCluster       // usually one; a mistaken bootstrap creates a second
-	affiliates map[*world.Machine]*affiliate
-	changes    int // counts changes to affiliates
+	nodes            []*node              // running and configured
+	byAddr           map[netip.Addr]*node // including private addresses
+	apiServers       []*node              // nodes whose Kubernetes API is serving
+	etcds            []*etcdCluster       // usually one; a mistaken bootstrap creates a second
+	affiliates       map[*world.Machine]*affiliate
+	discoveryVersion int // counts changes to affiliates
 }
 
 // affiliate is a node's discovery record. It outlives the node.
@@ -47,8 +47,8 @@ type affiliate struct {
 
 type etcdCluster struct {
 	id             uint64
-	ca             string
-	kubeKey        string // key of its Kubernetes state
+	caFingerprint  string
+	kubeStateKey   string // key of its Kubernetes state
 	members        []*etcdMember
 	term           uint64
 	index          uint64
@@ -64,7 +64,7 @@ type etcdCluster struct {
 type etcdMember struct {
 	id             uint64
 	name           string // "" until a learner has started
-	urls           []string
+	peerAddrs      []string
 	learner        bool
 	machine        *world.Machine // whose disk holds the data
 	node           *node          // nil while the member is down
@@ -112,13 +112,13 @@ func etcdCAFingerprint(cfg config.Provider) string {
 
 func (c *Clusters) stateFor(n *node) *clusterState {
 	key := n.clusterKey()
-	if c.all == nil {
-		c.all = map[string]*clusterState{}
+	if c.byKey == nil {
+		c.byKey = map[string]*clusterState{}
 	}
-	if c.all[key] == nil {
-		c.all[key] = &clusterState{byAddr: map[netip.Addr]*node{}, affiliates: map[*world.Machine]*affiliate{}}
+	if c.byKey[key] == nil {
+		c.byKey[key] = &clusterState{byAddr: map[netip.Addr]*node{}, affiliates: map[*world.Machine]*affiliate{}}
 	}
-	return c.all[key]
+	return c.byKey[key]
 }
 
 // clusterKey returns the cluster key of the node's config, cached per config.
@@ -126,25 +126,25 @@ func (n *node) clusterKey() string {
 	cfg := n.config()
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.keyConfig != cfg {
-		n.keyConfig, n.cachedKey = cfg, clusterKey(cfg)
+	if n.clusterKeyConfig != cfg {
+		n.clusterKeyConfig, n.cachedClusterKey = cfg, clusterKey(cfg)
 	}
-	return n.cachedKey
+	return n.cachedClusterKey
 }
 
 // register adds a node to its cluster's discovery data.
 func (c *Clusters) register(n *node) {
-	about := &affiliate{Member: n.discoveryMember(), address: n.primaryAddress()}
+	record := &affiliate{Member: n.discoveryMember(), address: n.primaryAddress()}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	own := c.stateFor(n)
-	own.affiliates[n.machine] = about
-	own.changes++
-	for _, a := range about.Addresses {
-		own.byAddr[a] = n
+	state := c.stateFor(n)
+	state.affiliates[n.machine] = record
+	state.discoveryVersion++
+	for _, a := range record.Addresses {
+		state.byAddr[a] = n
 	}
-	if !slices.Contains(own.nodes, n) {
-		own.nodes = append(own.nodes, n)
+	if !slices.Contains(state.nodes, n) {
+		state.nodes = append(state.nodes, n)
 	}
 }
 
@@ -159,26 +159,26 @@ func (c *Clusters) refreshNode(n *node) {
 func (c *Clusters) unregister(n *node) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	is := func(o *node) bool { return o == n }
-	for _, own := range c.all {
-		own.nodes = slices.DeleteFunc(own.nodes, is)
-		own.apiServers = slices.DeleteFunc(own.apiServers, is)
-		maps.DeleteFunc(own.byAddr, func(_ netip.Addr, o *node) bool { return o == n })
-		if x := own.affiliates[n.machine]; x != nil && x.goneSince.IsZero() {
+	isSelf := func(o *node) bool { return o == n }
+	for _, state := range c.byKey {
+		state.nodes = slices.DeleteFunc(state.nodes, isSelf)
+		state.apiServers = slices.DeleteFunc(state.apiServers, isSelf)
+		maps.DeleteFunc(state.byAddr, func(_ netip.Addr, o *node) bool { return o == n })
+		if x := state.affiliates[n.machine]; x != nil && x.goneSince.IsZero() {
 			x.goneSince = time.Now()
-			own.changes++
+			state.discoveryVersion++
 		}
 	}
 }
 
-// setAPIServing records whether a node's Kubernetes API is serving.
-func (c *Clusters) setAPIServing(n *node, serving bool) {
+// setKubeAPIServing records whether a node's Kubernetes API is serving.
+func (c *Clusters) setKubeAPIServing(n *node, serving bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	own := c.stateFor(n)
-	own.apiServers = slices.DeleteFunc(own.apiServers, func(o *node) bool { return o == n })
+	state := c.stateFor(n)
+	state.apiServers = slices.DeleteFunc(state.apiServers, func(o *node) bool { return o == n })
 	if serving {
-		own.apiServers = append(own.apiServers, n)
+		state.apiServers = append(state.apiServers, n)
 	}
 }
 
@@ -192,7 +192,7 @@ func (c *Clusters) runningNodes(n *node) []*node {
 func (c *Clusters) discoveryVersion(n *node) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.stateFor(n).changes
+	return c.stateFor(n).discoveryVersion
 }
 
 // discoveredMembers returns the running and the recently stopped nodes.
@@ -200,10 +200,10 @@ func (c *Clusters) discoveredMembers(n *node) []affiliate {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var list []affiliate
-	own := c.stateFor(n)
-	for m, a := range own.affiliates {
-		if !a.goneSince.IsZero() && time.Since(a.goneSince) > n.w.RealDuration(discoveryTTL) {
-			delete(own.affiliates, m)
+	state := c.stateFor(n)
+	for m, a := range state.affiliates {
+		if !a.goneSince.IsZero() && time.Since(a.goneSince) > n.world.RealDuration(discoveryTTL) {
+			delete(state.affiliates, m)
 			continue
 		}
 		list = append(list, *a)
@@ -259,48 +259,48 @@ func (c *Clusters) publicAddr(n *node, addr string) string {
 func (c *Clusters) markDataLost(m *world.Machine) []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	var dead []string
-	for _, own := range c.all {
-		kept := own.etcds[:0]
-		for _, e := range own.etcds {
+	var lostKeys []string
+	for _, state := range c.byKey {
+		remaining := state.etcds[:0]
+		for _, e := range state.etcds {
 			if e.markDataLost(m) {
 				if !e.hasSnapshot {
-					dead = append(dead, e.kubeKey)
+					lostKeys = append(lostKeys, e.kubeStateKey)
 				}
 				continue
 			}
-			kept = append(kept, e)
+			remaining = append(remaining, e)
 		}
-		own.etcds = kept
+		state.etcds = remaining
 	}
-	return dead
+	return lostKeys
 }
 
 // markDataLost marks the stopped members on m, and reports whether no member has data left.
 func (e *etcdCluster) markDataLost(m *world.Machine) bool {
-	left := false
+	hasData := false
 	for _, x := range e.members {
 		if x.machine == m && x.node == nil {
 			x.dataLost = true
 		}
-		left = left || !x.dataLost
+		hasData = hasData || !x.dataLost
 	}
-	return !left
+	return !hasData
 }
 
-// bootstrapEtcd creates an etcd cluster with n as its only member. kubeKey and index give its initial Kubernetes state and raft index.
+// bootstrapEtcd creates an etcd cluster with n as its only member. kubeStateKey and index give its initial Kubernetes state and raft index.
 func (c *Clusters) bootstrapEtcd(n *node, kubeKey string, index uint64) (*etcdCluster, *etcdMember) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	own := c.stateFor(n)
-	e := &etcdCluster{id: rand.Uint64(), ca: etcdCAFingerprint(n.config()), term: 2, index: max(index, 8), kubeKey: kubeKey, storageMinor: n.etcdMinor()}
-	if e.kubeKey == "" {
-		e.kubeKey = n.config().K8sClusterConfig().ClusterName() + "/" + hex.EncodeToString(bigEndianBytes(e.id))
+	state := c.stateFor(n)
+	e := &etcdCluster{id: rand.Uint64(), caFingerprint: etcdCAFingerprint(n.config()), term: 2, index: max(index, 8), kubeStateKey: kubeKey, storageMinor: n.etcdMinor()}
+	if e.kubeStateKey == "" {
+		e.kubeStateKey = n.config().K8sClusterConfig().ClusterName() + "/" + hex.EncodeToString(bigEndianBytes(e.id))
 	}
-	m := &etcdMember{id: rand.Uint64(), name: n.hostname(), urls: n.peerAddresses(), machine: n.machine, dbSize: databasePeak}
+	m := &etcdMember{id: rand.Uint64(), name: n.hostname(), peerAddrs: n.peerAddresses(), machine: n.machine, dbSize: databasePeak}
 	e.members = []*etcdMember{m}
 	e.leader = m.id
-	own.etcds = append(own.etcds, e)
+	state.etcds = append(state.etcds, e)
 	return e, m
 }
 
@@ -311,7 +311,7 @@ func (c *Clusters) addLearner(n *node) (*etcdCluster, *etcdMember, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, e := range c.stateFor(n).etcds {
-		if e.ca != etcdCAFingerprint(n.config()) || !e.checkQuorum() {
+		if e.caFingerprint != etcdCAFingerprint(n.config()) || !e.ensureLeader() {
 			continue
 		}
 		for _, m := range e.members {
@@ -321,20 +321,20 @@ func (c *Clusters) addLearner(n *node) (*etcdCluster, *etcdMember, error) {
 			}
 		}
 
-		urls := n.peerAddresses()
+		peerAddrs := n.peerAddresses()
 		if i := slices.IndexFunc(e.members, func(m *etcdMember) bool {
-			return slices.ContainsFunc(urls, func(u string) bool { return slices.Contains(m.urls, u) })
+			return slices.ContainsFunc(peerAddrs, func(u string) bool { return slices.Contains(m.peerAddrs, u) })
 		}); i >= 0 {
 			if old := e.members[i]; old.learner && old.name == "" { // n itself, from an interrupted attempt
 				old.machine, old.dataLost = n.machine, false
 				return e, old, nil
 			}
-			return nil, nil, fmt.Errorf("member already exists with the same peer URLs %q, but is not a learner: etcdserver: Peer URLs already exists", urls)
+			return nil, nil, fmt.Errorf("member already exists with the same peer URLs %q, but is not a learner: etcdserver: Peer URLs already exists", peerAddrs)
 		}
 		if up, all := e.countVoters(); up < all || e.hasLearner() {
 			continue
 		}
-		m := &etcdMember{id: rand.Uint64(), urls: urls, machine: n.machine, learner: true, dbSize: databasePeak}
+		m := &etcdMember{id: rand.Uint64(), peerAddrs: peerAddrs, machine: n.machine, learner: true, dbSize: databasePeak}
 		e.members = append(e.members, m)
 		e.index++
 		return e, m, nil
@@ -363,18 +363,18 @@ func (c *Clusters) findEtcdMember(n *node, etcdID, memberID uint64) (*etcdCluste
 func (c *Clusters) anyRunningEtcd(n *node) *etcdCluster {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	var answering []*etcdCluster
+	var running []*etcdCluster
 	for _, e := range c.stateFor(n).etcds {
 		for _, m := range e.members {
 			if m.isUp() && !m.learner {
-				answering = append(answering, e)
+				running = append(running, e)
 			}
 		}
 	}
-	if len(answering) == 0 {
+	if len(running) == 0 {
 		return nil
 	}
-	return answering[rand.N(len(answering))]
+	return running[rand.N(len(running))]
 }
 
 func (c *Clusters) withLock(f func()) {
@@ -386,14 +386,14 @@ func (c *Clusters) withLock(f func()) {
 func (c *Clusters) hasQuorum(e *etcdCluster) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return e != nil && e.checkQuorum()
+	return e != nil && e.ensureLeader()
 }
 
 // canWriteThrough reports whether e accepts writes through member m. A removed member cannot write.
 func (c *Clusters) canWriteThrough(e *etcdCluster, m *etcdMember) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return e != nil && e.checkQuorum() && e.findMember(m.id) != nil
+	return e != nil && e.ensureLeader() && e.findMember(m.id) != nil
 }
 
 func (e *etcdCluster) hasLearner() bool {
@@ -418,8 +418,8 @@ func (e *etcdCluster) countVoters() (up, all int) {
 	return up, all
 }
 
-// checkQuorum reports whether a majority of voters is up, and elects a new leader if needed.
-func (e *etcdCluster) checkQuorum() bool {
+// ensureLeader reports whether a majority of voters is up. It elects a new leader if needed, and clears the leader without a quorum.
+func (e *etcdCluster) ensureLeader() bool {
 	up, all := e.countVoters()
 	if up*2 <= all {
 		e.leader = 0

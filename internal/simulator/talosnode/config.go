@@ -29,7 +29,7 @@ func (n *node) parseConfig(data []byte) (config.Provider, error) {
 		return nil, err
 	}
 	for _, d := range cfg.Documents() {
-		if since, ok := documentSince[d.Kind()]; ok && minorVersion(n.info.Version) < since {
+		if since, ok := documentSince[d.Kind()]; ok && minorVersion(n.bootInfo.Version) < since {
 			return nil, fmt.Errorf("error decoding document v1alpha1/%s/ (line %d): %q %q: not registered",
 				d.Kind(), documentLine(data, d.Kind()), d.Kind(), d.APIVersion())
 		}
@@ -38,8 +38,8 @@ func (n *node) parseConfig(data []byte) (config.Provider, error) {
 }
 
 func (n *node) validateConfig(cfg config.Provider) ([]string, error) {
-	warnings, err := cfg.ValidateAtRuntime(n.ctx, n.cosiState(), validationMode{n.info.Platform})
-	if err != nil && isOnlyKubeTooOld(err) && n.supportsRejectedKubernetes(err) {
+	warnings, err := cfg.ValidateAtRuntime(n.ctx, n.cosiState(), validationMode{n.bootInfo.Platform})
+	if err != nil && isOnlyKubeTooOld(err) && n.acceptsOldKubernetes(err) {
 		return warnings, nil
 	}
 	return warnings, err
@@ -47,14 +47,14 @@ func (n *node) validateConfig(cfg config.Provider) ([]string, error) {
 
 var kubeTooOldPattern = regexp.MustCompile(`Kubernetes (\S+) is too old to be used with Talos`)
 
-// supportsRejectedKubernetes reports whether the simulated Talos supports the Kubernetes version that the newer library
-// rejected. Talos does not check this before 1.11.
-func (n *node) supportsRejectedKubernetes(refused error) bool {
-	version := kubeTooOldPattern.FindStringSubmatch(refused.Error())
-	if minorVersion(n.info.Version) < 11 || version == nil {
-		return minorVersion(n.info.Version) < 11
+// acceptsOldKubernetes reports whether the simulated Talos supports the Kubernetes version that the newer library rejected as
+// too old. Talos does not check this before 1.11.
+func (n *node) acceptsOldKubernetes(tooOldErr error) bool {
+	version := kubeTooOldPattern.FindStringSubmatch(tooOldErr.Error())
+	if minorVersion(n.bootInfo.Version) < 11 || version == nil {
+		return minorVersion(n.bootInfo.Version) < 11
 	}
-	talos, err := compatibility.ParseTalosVersion(&machine.VersionInfo{Tag: n.info.Version})
+	talos, err := compatibility.ParseTalosVersion(&machine.VersionInfo{Tag: n.bootInfo.Version})
 	if err != nil {
 		return false
 	}
@@ -144,7 +144,7 @@ func (n *node) persistConfig(cfg config.Provider) error {
 	if err != nil {
 		return err
 	}
-	if minorVersion(n.info.Version) < 10 { // the resource exists since Talos 1.10; older versions have only the file
+	if minorVersion(n.bootInfo.Version) < 10 { // the resource exists since Talos 1.10; older versions have only the file
 		return nil
 	}
 	n.mu.Lock()
@@ -181,10 +181,10 @@ func (n *node) checkCanApplyImmediate(next config.Provider) error {
 	if current == nil || current.RawV1Alpha1() == nil || next.RawV1Alpha1() == nil {
 		return errors.New("no current config")
 	}
-	was, will := current.RawV1Alpha1(), next.RawV1Alpha1().DeepCopy()
-	will.ConfigDebug, will.ClusterConfig = was.ConfigDebug, was.ClusterConfig
+	before, after := current.RawV1Alpha1(), next.RawV1Alpha1().DeepCopy()
+	after.ConfigDebug, after.ClusterConfig = before.ConfigDebug, before.ClusterConfig
 
-	if a, b := was.MachineConfig, will.MachineConfig; a != nil && b != nil {
+	if a, b := before.MachineConfig, after.MachineConfig; a != nil && b != nil {
 		b.MachineCA, b.MachineAcceptedCAs, b.MachineTime = a.MachineCA, a.MachineAcceptedCAs, a.MachineTime
 		b.MachineCertSANs, b.MachineInstall, b.MachineNetwork = a.MachineCertSANs, a.MachineInstall, a.MachineNetwork
 		b.MachineSysfs, b.MachineSysctls, b.MachineLogging = a.MachineSysfs, a.MachineSysctls, a.MachineLogging
@@ -199,10 +199,10 @@ func (n *node) checkCanApplyImmediate(next config.Provider) error {
 		}
 	}
 
-	if reflect.DeepEqual(was, will) {
+	if reflect.DeepEqual(before, after) {
 		return nil
 	}
-	diff, err := configdiff.DiffConfigs(container.NewV1Alpha1(was), container.NewV1Alpha1(will))
+	diff, err := configdiff.DiffConfigs(container.NewV1Alpha1(before), container.NewV1Alpha1(after))
 	if err != nil {
 		return err
 	}

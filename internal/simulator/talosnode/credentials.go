@@ -57,14 +57,14 @@ func (k *kubeRuntime) kubeletIssuerCA() []byte {
 	if n.config().K8sAPIServerCAConfig() == nil {
 		return nil
 	}
-	if kept := n.readFile(ephemeralLabel, file); len(kept) > 0 && bytes.Contains(n.kubeCAsPEM(), kept) {
-		return kept
+	if stored := n.readFile(ephemeralLabel, file); len(stored) > 0 && bytes.Contains(n.kubeCAsPEM(), stored) {
+		return stored
 	}
-	plane, _ := n.env.Clusters.findAPIServer(n)
-	if plane == nil {
+	controlPlane, _ := n.env.Clusters.findAPIServer(n)
+	if controlPlane == nil {
 		return nil
 	}
-	issuer := plane.config().K8sAPIServerCAConfig().IssuingCA().Crt
+	issuer := controlPlane.config().K8sAPIServerCAConfig().IssuingCA().Crt
 	_ = n.writeFile(ephemeralLabel, file, issuer) // without a disk it requests a new one at the next start
 	return issuer
 }

@@ -28,7 +28,7 @@ func (n *node) buildEtcdDatabase(e *etcdCluster, m *etcdMember) []byte {
 	n.env.Clusters.withLock(func() {
 		e.hasSnapshot = true
 		e.advanceIndex(n)
-		kube, index, term = e.kubeKey, m.appliedIndex(e), e.term
+		kube, index, term = e.kubeStateKey, m.appliedIndex(e), e.term
 		for _, x := range e.members {
 			members = append(members, boltItem{fmt.Appendf(nil, "%016x", x.id), x.encodeRecord()})
 		}
@@ -59,7 +59,7 @@ func (n *node) kubeRootCA() []byte {
 // encodeRecord returns the JSON that etcd stores for a member.
 func (m *etcdMember) encodeRecord() []byte {
 	peers, clients := []string{}, []string{}
-	for _, a := range m.urls {
+	for _, a := range m.peerAddrs {
 		peers = append(peers, "https://"+net.JoinHostPort(a, "2380"))
 		clients = append(clients, "https://"+net.JoinHostPort(a, "2379"))
 	}
@@ -99,9 +99,9 @@ func encodeBoltFile(buckets map[string][]boltItem) []byte {
 	var root []boltItem
 	var rest []byte
 	for _, name := range []string{"alarm", "auth", "authRoles", "authUsers", "cluster", "key", "lease", "members", "members_removed", "meta"} {
-		at := uint64(4 + len(rest)/boltPageSize)
-		root = append(root, boltItem{[]byte(name), le.AppendUint64(le.AppendUint64(nil, at), 0)})
-		rest = append(rest, encodeBoltLeaf(at, 0, buckets[name])...)
+		pageID := uint64(4 + len(rest)/boltPageSize)
+		root = append(root, boltItem{[]byte(name), le.AppendUint64(le.AppendUint64(nil, pageID), 0)})
+		rest = append(rest, encodeBoltLeaf(pageID, 0, buckets[name])...)
 	}
 
 	data := make([]byte, 3*boltPageSize)
@@ -128,27 +128,27 @@ func encodeBoltFile(buckets map[string][]boltItem) []byte {
 	return data
 }
 
-// encodeBoltLeaf returns a bucket's leaf page, with overflow pages if needed. kind is 1 if the items are buckets.
-func encodeBoltLeaf(id uint64, kind uint32, items []boltItem) []byte {
+// encodeBoltLeaf returns a bucket's leaf page, with overflow pages if needed. itemFlags is 1 if the items are buckets.
+func encodeBoltLeaf(id uint64, itemFlags uint32, items []boltItem) []byte {
 	const header, element, leaf = 16, 16, 0x02
 	slices.SortFunc(items, func(a, b boltItem) int { return bytes.Compare(a.key, b.key) })
 	le := binary.LittleEndian
 	page := make([]byte, header+element*len(items))
 	for i, item := range items {
-		at := header + element*i
-		le.PutUint32(page[at:], kind)
-		le.PutUint32(page[at+4:], uint32(len(page)-at))
-		le.PutUint32(page[at+8:], uint32(len(item.key)))
-		le.PutUint32(page[at+12:], uint32(len(item.value)))
+		offset := header + element*i
+		le.PutUint32(page[offset:], itemFlags)
+		le.PutUint32(page[offset+4:], uint32(len(page)-offset))
+		le.PutUint32(page[offset+8:], uint32(len(item.key)))
+		le.PutUint32(page[offset+12:], uint32(len(item.value)))
 		page = append(append(page, item.key...), item.value...)
 	}
 
-	more := (len(page) - 1) / boltPageSize
-	page = append(page, make([]byte, (more+1)*boltPageSize-len(page))...)
+	overflow := (len(page) - 1) / boltPageSize
+	page = append(page, make([]byte, (overflow+1)*boltPageSize-len(page))...)
 	le.PutUint64(page, id)
 	le.PutUint16(page[8:], leaf)
 	le.PutUint16(page[10:], uint16(len(items)))
-	le.PutUint32(page[12:], uint32(more))
+	le.PutUint32(page[12:], uint32(overflow))
 	return page
 }
 

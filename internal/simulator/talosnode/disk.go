@@ -53,7 +53,7 @@ func (n *node) readFile(label, name string) []byte {
 	}
 	data, err := world.ReadFile(d, label, name)
 	if err != nil {
-		n.logKernel("%s: %v", label, err)
+		n.logToDmesg("%s: %v", label, err)
 	}
 	return data
 }

@@ -60,7 +60,7 @@ type keySpec struct {
 	Lock  bool   `json:"Lock,omitempty"`
 }
 
-// encryptionSpecFor returns nil if the config does not encrypt the partition.
+// encryptionSpecFor returns the partition's encryption settings, or nil if the config does not encrypt it.
 func encryptionSpecFor(cfg config.Config, label string) *encryptionSpec {
 	if cfg == nil {
 		return nil
@@ -74,21 +74,21 @@ func encryptionSpecFor(cfg config.Config, label string) *encryptionSpec {
 	if e == nil {
 		return nil
 	}
-	w := &encryptionSpec{Cipher: cmp.Or(e.Cipher(), "aes-xts-plain64")}
+	spec := &encryptionSpec{Cipher: cmp.Or(e.Cipher(), "aes-xts-plain64")}
 	for _, k := range e.Keys() {
-		made := keySpec{Slot: k.Slot(), Kind: "tpm", Lock: k.LockToSTATE()}
+		key := keySpec{Slot: k.Slot(), Kind: "tpm", Lock: k.LockToSTATE()}
 		switch {
 		case k.Static() != nil:
-			made.Kind, made.Value = "static", string(k.Static().Key())
+			key.Kind, key.Value = "static", string(k.Static().Key())
 		case k.NodeID() != nil:
-			made.Kind = "nodeID"
+			key.Kind = "nodeID"
 		case k.KMS() != nil:
-			made.Kind, made.Value = "kms", k.KMS().Endpoint()
+			key.Kind, key.Value = "kms", k.KMS().Endpoint()
 		}
-		w.Keys = append(w.Keys, made)
+		spec.Keys = append(spec.Keys, key)
 	}
-	slices.SortFunc(w.Keys, func(a, b keySpec) int { return a.Slot - b.Slot })
-	return w
+	slices.SortFunc(spec.Keys, func(a, b keySpec) int { return a.Slot - b.Slot })
+	return spec
 }
 
 // saveStateEncryption records in META how to open STATE at the next boot, even if the disk does not match.
@@ -107,19 +107,19 @@ func (n *node) saveStateEncryption(cfg config.Config) error {
 	return err
 }
 
-// openState opens a STATE that holds a config, using the settings in META. If they do not match the disk, the node waits
+// openStatePartition opens a STATE that holds a config, using the settings in META. If they do not match the disk, the node waits
 // forever, with neither a config nor maintenance mode.
-func (n *node) openState(ctx context.Context) error {
+func (n *node) openStatePartition(ctx context.Context) error {
 	if n.readFile(stateLabel, configFile) == nil {
 		return nil
 	}
-	var w *encryptionSpec
+	var spec *encryptionSpec
 	if text := n.metaValue(metaStateEncryption); text != "" {
-		if err := json.Unmarshal([]byte(text), &w); err != nil {
+		if err := json.Unmarshal([]byte(text), &spec); err != nil {
 			return err
 		}
 	}
-	return n.openVolume(ctx, stateLabel, w)
+	return n.openVolume(ctx, stateLabel, spec)
 }
 
 // ensureFormatted formats a partition, encrypted if configured, unless it is already formatted. STATE counts as formatted once
@@ -128,17 +128,17 @@ func (n *node) ensureFormatted(ctx context.Context, cfg config.Config, label str
 	if n.readFile(label, luksFile) != nil || n.readFile(label, plainFile) != nil || n.readFile(label, configFile) != nil {
 		return nil
 	}
-	w := encryptionSpecFor(cfg, label)
-	if w == nil {
+	spec := encryptionSpecFor(cfg, label)
+	if spec == nil {
 		return n.writeFile(label, plainFile, []byte("xfs"))
 	}
-	h := luksHeader{Cipher: w.Cipher, Slots: map[int]keySlot{}}
-	for _, k := range w.Keys { // every key must succeed
-		made, err := n.newKeySlot(ctx, label, k)
+	h := luksHeader{Cipher: spec.Cipher, Slots: map[int]keySlot{}}
+	for _, k := range spec.Keys { // every key must succeed
+		slot, err := n.newKeySlot(ctx, label, k)
 		if err != nil {
 			return fmt.Errorf("error formatting and encrypting volume: %w", err)
 		}
-		h.Slots[k.Slot] = made
+		h.Slots[k.Slot] = slot
 	}
 	return n.writeLUKSHeader(label, h)
 }
@@ -151,14 +151,14 @@ func (n *node) writeLUKSHeader(label string, h luksHeader) error {
 	return n.writeFile(label, luksFile, data)
 }
 
-// openVolume opens a partition and then syncs its key slots with w. Slots that fail to sync are reported and left unchanged.
-func (n *node) openVolume(ctx context.Context, label string, w *encryptionSpec) error {
+// openVolume opens a partition and then syncs its key slots with spec. Slots that fail to sync are reported and left unchanged.
+func (n *node) openVolume(ctx context.Context, label string, spec *encryptionSpec) error {
 	data := n.readFile(label, luksFile)
 	switch {
-	case data == nil && w == nil:
-		n.recordOpened(label, nil)
+	case data == nil && spec == nil:
+		n.recordEncryptionStatus(label, nil)
 		return nil
-	case w == nil:
+	case spec == nil:
 		return errors.New("volume is encrypted, but no encryption config provided")
 	case data == nil:
 		return errors.New("block dev type mismatch: xfs != luks")
@@ -167,12 +167,12 @@ func (n *node) openVolume(ctx context.Context, label string, w *encryptionSpec) 
 	if err := json.Unmarshal(data, &h); err != nil {
 		return err
 	}
-	if h.Cipher != w.Cipher {
+	if h.Cipher != spec.Cipher {
 		return fmt.Errorf("error opening encrypted volume: segment encryption %q is not allowed", h.Cipher)
 	}
 
 	used, errs := -1, []error{}
-	for _, k := range w.Keys {
+	for _, k := range spec.Keys {
 		valid, err := n.keyMatchesSlot(ctx, label, k, h.Slots[k.Slot])
 		if err == nil && valid {
 			used = k.Slot
@@ -183,25 +183,25 @@ func (n *node) openVolume(ctx context.Context, label string, w *encryptionSpec) 
 	if used < 0 {
 		return fmt.Errorf("error opening encrypted volume: no handlers available to get encryption keys from: %w", errors.Join(errs...))
 	}
-	lock := resources.EncryptionStatus{}
-	if minorVersion(n.info.Version) >= 12 {
-		lock.Slot = &used
+	encryption := resources.EncryptionStatus{}
+	if minorVersion(n.bootInfo.Version) >= 12 {
+		encryption.Slot = &used
 	}
-	for _, k := range w.Keys {
-		lock.KeyKinds, lock.LockedToState = append(lock.KeyKinds, k.Kind), lock.LockedToState || k.Lock && minorVersion(n.info.Version) >= 11
+	for _, k := range spec.Keys {
+		encryption.KeyKinds, encryption.LockedToState = append(encryption.KeyKinds, k.Kind), encryption.LockedToState || k.Lock && minorVersion(n.bootInfo.Version) >= 11
 		if k.Slot == used {
 			continue
 		}
 		if err := n.syncKeySlot(ctx, label, k, h); err != nil {
-			lock.FailedSyncs = append(lock.FailedSyncs, fmt.Sprintf("error update key slot %d *keys.%sKeyHandler: %s", k.Slot, k.Kind, err))
+			encryption.FailedSyncs = append(encryption.FailedSyncs, fmt.Sprintf("error update key slot %d *keys.%sKeyHandler: %s", k.Slot, k.Kind, err))
 		}
 	}
 	for i := range h.Slots {
-		if !slices.ContainsFunc(w.Keys, func(k keySpec) bool { return k.Slot == i }) {
+		if !slices.ContainsFunc(spec.Keys, func(k keySpec) bool { return k.Slot == i }) {
 			delete(h.Slots, i)
 		}
 	}
-	n.recordOpened(label, &lock)
+	n.recordEncryptionStatus(label, &encryption)
 	return n.writeLUKSHeader(label, h)
 }
 
@@ -212,21 +212,21 @@ func (n *node) syncKeySlot(ctx context.Context, label string, k keySpec, h luksH
 			return err
 		}
 	}
-	made, err := n.newKeySlot(ctx, label, k)
+	slot, err := n.newKeySlot(ctx, label, k)
 	if err == nil {
-		h.Slots[k.Slot] = made
+		h.Slots[k.Slot] = slot
 	}
 	return err
 }
 
-// recordOpened records how a partition was opened in this boot.
-func (n *node) recordOpened(label string, lock *resources.EncryptionStatus) {
+// recordEncryptionStatus records how a partition was opened in this boot.
+func (n *node) recordEncryptionStatus(label string, encryption *resources.EncryptionStatus) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.volumeLocks == nil {
-		n.volumeLocks = map[string]*resources.EncryptionStatus{}
+	if n.encryptionStatus == nil {
+		n.encryptionStatus = map[string]*resources.EncryptionStatus{}
 	}
-	n.volumeLocks[label] = lock
+	n.encryptionStatus[label] = encryption
 }
 
 func (n *node) keyMatchesSlot(ctx context.Context, label string, k keySpec, stored keySlot) (bool, error) {
@@ -237,8 +237,8 @@ func (n *node) keyMatchesSlot(ctx context.Context, label string, k keySpec, stor
 		data, err := n.callKMS(ctx, k.Value, stored.Sealed, kms.KMSServiceClient.Unseal)
 		return err == nil && base64.StdEncoding.EncodeToString(data)+n.stateSalt(k) == stored.Passphrase, err
 	}
-	made, err := n.newKeySlot(ctx, label, k)
-	return err == nil && made.Passphrase == stored.Passphrase, err
+	slot, err := n.newKeySlot(ctx, label, k)
+	return err == nil && slot.Passphrase == stored.Passphrase, err
 }
 
 func (n *node) newKeySlot(ctx context.Context, label string, k keySpec) (s keySlot, err error) {
@@ -297,7 +297,7 @@ func (n *node) callKMS(ctx context.Context, endpoint string, data []byte, call k
 		return nil, fmt.Errorf("error dialing KMS endpoint %q: %w", endpoint, err)
 	}
 	defer conn.Close()
-	ctx, cancel := context.WithTimeout(ctx, n.w.RealDuration(kmsTimeout))
+	ctx, cancel := context.WithTimeout(ctx, n.world.RealDuration(kmsTimeout))
 	defer cancel()
 	resp, err := call(kms.NewKMSServiceClient(conn), ctx, &kms.Request{NodeUuid: n.uuid(), Data: data})
 	if err != nil {

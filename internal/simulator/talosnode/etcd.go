@@ -96,7 +96,7 @@ func (s *etcdService) prepare(ctx context.Context, bootstrap *machine.BootstrapR
 		return fmt.Errorf("failed to pull image \"registry.k8s.io/etcd:v%s\": not found", s.node.etcdVersion())
 	}
 	for bootstrap == nil && s.node.env.Clusters.isCutOffFromEtcd(s.node) {
-		if !s.node.waitPollInterval(ctx, joinRetryInterval) {
+		if !s.node.sleepPollInterval(ctx, joinRetryInterval) {
 			return ctx.Err()
 		}
 	}
@@ -108,11 +108,11 @@ func (s *etcdService) prepare(ctx context.Context, bootstrap *machine.BootstrapR
 		s.setMembership(e, m, false)
 		return nil
 	}
-	s.reportDataLost()
+	s.handleDataLoss()
 	if bootstrap != nil {
 		return s.bootstrap(bootstrap)
 	}
-	for late := time.Now().Add(s.node.w.RealDuration(joinTimeout)); time.Now().Before(late); {
+	for deadline := time.Now().Add(s.node.world.RealDuration(joinTimeout)); time.Now().Before(deadline); {
 		e, m, err := s.node.env.Clusters.addLearner(s.node)
 		if m != nil && s.node.machine.TakeFault(func(f *world.Faults) *int { return &f.EtcdJoinCrashes }) { // Talos found the directory, but etcd no data in it
 			return s.bootstrap(&machine.BootstrapRequest{})
@@ -131,8 +131,8 @@ func (s *etcdService) prepare(ctx context.Context, bootstrap *machine.BootstrapR
 	return errors.New("failed to build initial etcd cluster: failed to build cluster arguments: 1 error(s) occurred:\n\ttimeout")
 }
 
-// reportDataLost records that this disk no longer holds etcd data, and deletes any Kubernetes state that is lost with it.
-func (s *etcdService) reportDataLost() {
+// handleDataLoss records that this disk no longer holds etcd data, and deletes any Kubernetes state that is lost with it.
+func (s *etcdService) handleDataLoss() {
 	for _, kube := range s.node.env.Clusters.markDataLost(s.node.machine) {
 		if k := s.node.env.Kubernetes; k != nil {
 			k.DeleteCluster(kube)
@@ -161,10 +161,10 @@ func (s *etcdService) bootstrap(in *machine.BootstrapRequest) error {
 	return s.writeData(e, m)
 }
 
-func (s *etcdService) setMembership(e *etcdCluster, m *etcdMember, joined bool) {
+func (s *etcdService) setMembership(e *etcdCluster, m *etcdMember, joinedAsLearner bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.etcd, s.member, s.joinedAsLearner, s.quorumLostAt = e, m, joined, time.Time{}
+	s.etcd, s.member, s.joinedAsLearner, s.quorumLostAt = e, m, joinedAsLearner, time.Time{}
 }
 
 // stopMember takes the member down abruptly, like a power cut.
@@ -208,13 +208,13 @@ func (s *etcdService) run(ctx context.Context) {
 // promote makes the learner a voter once it has caught up, 7 to 34 s after it was added, if there is a leader. Talos tries for 10 minutes.
 func (s *etcdService) promote(ctx context.Context, e *etcdCluster, m *etcdMember) {
 	n := s.node
-	ctx, cancel := context.WithTimeout(ctx, n.w.RealDuration(promoteTimeout))
+	ctx, cancel := context.WithTimeout(ctx, n.world.RealDuration(promoteTimeout))
 	defer cancel()
 	wait := learnerTime + time.Duration(rand.N(int64(12*time.Second)))
 	for n.sleep(ctx, wait) {
 		done := false
 		n.env.Clusters.withLock(func() {
-			if e.checkQuorum() {
+			if e.ensureLeader() {
 				m.learner, done = false, true
 				e.index++
 			}
@@ -246,15 +246,15 @@ func (s *etcdService) runningMembership() (*etcdCluster, *etcdMember) {
 // checkHealth is Talos' health check: a read through the leader.
 func (s *etcdService) checkHealth() error {
 	e, m := s.membership()
-	var learner, quorum, old bool
+	var learner, quorum, binaryTooOld bool
 	s.node.env.Clusters.withLock(func() {
-		learner, quorum = m.learner, e.checkQuorum() && e.findMember(m.id) != nil
-		old = e.storageMinor > s.node.etcdMinor()
+		learner, quorum = m.learner, e.ensureLeader() && e.findMember(m.id) != nil
+		binaryTooOld = e.storageMinor > s.node.etcdMinor()
 	})
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
-	case old:
+	case binaryTooOld:
 		return errors.New("dial tcp 127.0.0.1:2379: connect: connection refused")
 	case learner:
 		return errors.New("etcdserver: rpc not supported for learner")
@@ -264,7 +264,7 @@ func (s *etcdService) checkHealth() error {
 	case s.quorumLostAt.IsZero():
 		s.quorumLostAt = time.Now()
 	}
-	if v, _ := s.node.services.snapshot("etcd"); v.healthy && time.Since(s.quorumLostAt) < s.node.w.RealDuration(quorumHealthDelay) {
+	if v, _ := s.node.services.snapshot("etcd"); v.healthy && time.Since(s.quorumLostAt) < s.node.world.RealDuration(quorumHealthDelay) {
 		return nil
 	}
 	return errors.New("context deadline exceeded")
@@ -272,11 +272,11 @@ func (s *etcdService) checkHealth() error {
 
 // Bootstrap implements machine.MachineServiceServer. It checks only this node, so on a control plane that has not joined yet it
 // creates a second etcd and a second Kubernetes in the same cluster.
-func (v *machineServer) Bootstrap(ctx context.Context, in *machine.BootstrapRequest) (*machine.BootstrapResponse, error) {
-	n := v.node
+func (ms *machineServer) Bootstrap(ctx context.Context, in *machine.BootstrapRequest) (*machine.BootstrapResponse, error) {
+	n := ms.node
 	// A real node waits 1 s for its container runtime, which is enough with a fast disk. Recordings show that Bootstrap is
 	// accepted as soon as the API answers, so also allow for the simulated disk time.
-	wait, cancel := context.WithTimeout(ctx, max(n.w.RealDuration(10*time.Second), 100*time.Millisecond))
+	wait, cancel := context.WithTimeout(ctx, max(n.world.RealDuration(10*time.Second), 100*time.Millisecond))
 	defer cancel()
 
 	busy := n.machine.TakeFault(func(f *world.Faults) *int { return &f.BusyRejections })
@@ -290,8 +290,8 @@ func (v *machineServer) Bootstrap(ctx context.Context, in *machine.BootstrapRequ
 	if etcdCAFingerprint(n.config()) == "" {
 		return nil, status.Error(codes.InvalidArgument, "etcd is not configured, bootstrap is not possible")
 	}
-	v.bootstrapMu.Lock()
-	defer v.bootstrapMu.Unlock()
+	ms.bootstrapMu.Lock()
+	defer ms.bootstrapMu.Unlock()
 
 	if n.etcd.readData() != nil {
 		return nil, status.Error(codes.AlreadyExists, "etcd data directory is not empty")

@@ -87,7 +87,7 @@ func TestABootstrapOfAControlPlaneThatHasNotJoinedSplitsTheCluster(t *testing.T)
 	})
 }
 
-func TestWithoutQuorumTheRestSaysWhatRealNodesSaid(t *testing.T) {
+func TestSurvivorsWithoutQuorumAnswerAsRecorded(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
@@ -135,7 +135,7 @@ func TestAControlPlaneThatCannotJoinWaitsWhileAnotherVoterIsOff(t *testing.T) {
 	})
 }
 
-func TestARecoveryWithoutASnapshotFailsTheServiceAndAPlainBootstrapMendsIt(t *testing.T) {
+func TestPlainBootstrapRepairsRecoveryWithoutSnapshot(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")

@@ -26,60 +26,60 @@ var (
 	errNotServing       = errors.New("etcd does not serve")
 )
 
-func controlPlaneOnlyError(what string) error {
-	return status.Errorf(codes.Unimplemented, "%s is only available on control plane nodes", what)
+func controlPlaneOnlyError(method string) error {
+	return status.Errorf(codes.Unimplemented, "%s is only available on control plane nodes", method)
 }
 
 // waitForAnyEtcd returns an etcd of the cluster, reached through any control plane. As on a real node, it blocks until one
 // answers or the client gives up.
-func (v *machineServer) waitForAnyEtcd(ctx context.Context, what string) (*etcdCluster, error) {
-	if !v.node.isControlPlane() {
-		return nil, controlPlaneOnlyError(what)
+func (ms *machineServer) waitForAnyEtcd(ctx context.Context, method string) (*etcdCluster, error) {
+	if !ms.node.isControlPlane() {
+		return nil, controlPlaneOnlyError(method)
 	}
 	for {
-		if e := v.node.env.Clusters.anyRunningEtcd(v.node); e != nil {
+		if e := ms.node.env.Clusters.anyRunningEtcd(ms.node); e != nil {
 			return e, nil
 		}
-		if !v.node.sleep(ctx, retryInterval) {
+		if !ms.node.sleep(ctx, retryInterval) {
 			return nil, status.FromContextError(ctx.Err()).Err()
 		}
 	}
 }
 
 // waitForOwnEtcd blocks until this node's etcd member is running.
-func (v *machineServer) waitForOwnEtcd(ctx context.Context, what string) (*etcdCluster, *etcdMember, error) {
-	if !v.node.isControlPlane() {
-		return nil, nil, controlPlaneOnlyError(what)
+func (ms *machineServer) waitForOwnEtcd(ctx context.Context, method string) (*etcdCluster, *etcdMember, error) {
+	if !ms.node.isControlPlane() {
+		return nil, nil, controlPlaneOnlyError(method)
 	}
 	for {
-		if e, m := v.node.etcd.runningMembership(); e != nil {
+		if e, m := ms.node.etcd.runningMembership(); e != nil {
 			return e, m, nil
 		}
-		if !v.node.sleep(ctx, retryInterval) {
+		if !ms.node.sleep(ctx, retryInterval) {
 			return nil, nil, status.FromContextError(ctx.Err()).Err()
 		}
 	}
 }
 
 // EtcdMemberList implements machine.MachineServiceServer. After a mistaken second bootstrap it reports either etcd at random.
-func (v *machineServer) EtcdMemberList(ctx context.Context, in *machine.EtcdMemberListRequest) (*machine.EtcdMemberListResponse, error) {
-	e, err := v.waitForAnyEtcd(ctx, "member list")
+func (ms *machineServer) EtcdMemberList(ctx context.Context, in *machine.EtcdMemberListRequest) (*machine.EtcdMemberListResponse, error) {
+	e, err := ms.waitForAnyEtcd(ctx, "member list")
 	if err == nil && in.GetQueryLocal() {
-		e, _, err = v.waitForOwnEtcd(ctx, "member list")
+		e, _, err = ms.waitForOwnEtcd(ctx, "member list")
 	}
 	if err != nil {
 		return nil, err
 	}
 
 	list := &machine.EtcdMembers{}
-	v.node.env.Clusters.withLock(func() {
-		if !e.checkQuorum() {
+	ms.node.env.Clusters.withLock(func() {
+		if !e.ensureLeader() {
 			err = status.Error(codes.Unknown, errNoLeader.Error())
 			return
 		}
 		for _, m := range e.members {
 			x := &machine.EtcdMember{Id: m.id, Hostname: m.name, IsLearner: m.learner}
-			for _, a := range m.urls {
+			for _, a := range m.peerAddrs {
 				x.PeerUrls = append(x.PeerUrls, "https://"+net.JoinHostPort(a, "2380"))
 				if m.name != "" {
 					x.ClientUrls = append(x.ClientUrls, "https://"+net.JoinHostPort(a, "2379"))
@@ -97,19 +97,19 @@ func (v *machineServer) EtcdMemberList(ctx context.Context, in *machine.EtcdMemb
 }
 
 // EtcdStatus implements machine.MachineServiceServer. It returns this member's own view, with or without quorum.
-func (v *machineServer) EtcdStatus(ctx context.Context, _ *emptypb.Empty) (*machine.EtcdStatusResponse, error) {
-	e, m, err := v.waitForOwnEtcd(ctx, "etcd status")
+func (ms *machineServer) EtcdStatus(ctx context.Context, _ *emptypb.Empty) (*machine.EtcdStatusResponse, error) {
+	e, m, err := ms.waitForOwnEtcd(ctx, "etcd status")
 	if err != nil {
 		return nil, err
 	}
-	s := &machine.EtcdMemberStatus{ProtocolVersion: v.node.etcdVersion(), MemberId: m.id, DbSizeInUse: databaseInUse}
-	full := v.node.machine.TakeFault(func(f *world.Faults) *int { return &f.EtcdFull })
-	v.node.env.Clusters.withLock(func() {
+	s := &machine.EtcdMemberStatus{ProtocolVersion: ms.node.etcdVersion(), MemberId: m.id, DbSizeInUse: databaseInUse}
+	full := ms.node.machine.TakeFault(func(f *world.Faults) *int { return &f.EtcdFull })
+	ms.node.env.Clusters.withLock(func() {
 		if full {
 			m.dbSize = databaseQuota
 		}
-		e.advanceIndex(v.node)
-		if !e.checkQuorum() {
+		e.advanceIndex(ms.node)
+		if !e.ensureLeader() {
 			s.Errors = []string{errNoLeader.Error()}
 		}
 		for _, id := range e.alarmedMembers() {
@@ -125,7 +125,7 @@ func (v *machineServer) EtcdStatus(ctx context.Context, _ *emptypb.Empty) (*mach
 func (e *etcdCluster) checkRemoval(id uint64) error {
 	m := e.findMember(id)
 	switch {
-	case !e.checkQuorum():
+	case !e.ensureLeader():
 		return errNoLeader
 	case m == nil:
 		return errNoMember
@@ -153,8 +153,8 @@ func (e *etcdCluster) checkRemoval(id uint64) error {
 	return nil
 }
 
-func (v *machineServer) removeEtcdMember(e *etcdCluster, id uint64) (err error) {
-	v.node.env.Clusters.withLock(func() {
+func (ms *machineServer) removeEtcdMember(e *etcdCluster, id uint64) (err error) {
+	ms.node.env.Clusters.withLock(func() {
 		if err = e.checkRemoval(id); err == nil {
 			e.removeMember(id)
 		}
@@ -165,13 +165,12 @@ func (v *machineServer) removeEtcdMember(e *etcdCluster, id uint64) (err error) 
 	return err
 }
 
-// EtcdRemoveMemberByID implements machine.MachineServiceServer.
-func (v *machineServer) EtcdRemoveMemberByID(ctx context.Context, in *machine.EtcdRemoveMemberByIDRequest) (*machine.EtcdRemoveMemberByIDResponse, error) {
-	e, err := v.waitForAnyEtcd(ctx, "etcd remove member")
+func (ms *machineServer) EtcdRemoveMemberByID(ctx context.Context, in *machine.EtcdRemoveMemberByIDRequest) (*machine.EtcdRemoveMemberByIDResponse, error) {
+	e, err := ms.waitForAnyEtcd(ctx, "etcd remove member")
 	if err != nil {
 		return nil, err
 	}
-	if err := v.removeEtcdMember(e, in.GetMemberId()); errors.Is(err, errNoMember) {
+	if err := ms.removeEtcdMember(e, in.GetMemberId()); errors.Is(err, errNoMember) {
 		return nil, status.Error(codes.NotFound, err.Error())
 	} else if err != nil {
 		return nil, fmt.Errorf("failed to remove member: %w", err)
@@ -188,7 +187,7 @@ func (s *etcdService) leave(ctx context.Context) error {
 	if m.learner { // Talos learns a member's ID only once it is healthy
 		return errors.New("failed to leave cluster: failed to get local etcd member ID: resource Members.etcd.talos.dev(etcd/local@undefined) doesn't exist")
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.node.w.RealDuration(5*time.Minute))
+	ctx, cancel := context.WithTimeout(ctx, s.node.world.RealDuration(5*time.Minute))
 	defer cancel()
 	for {
 		err := s.node.api.server.removeEtcdMember(e, m.id)
@@ -202,31 +201,31 @@ func (s *etcdService) leave(ctx context.Context) error {
 }
 
 // EtcdLeaveCluster implements machine.MachineServiceServer. It also stops the etcd service and deletes its data.
-func (v *machineServer) EtcdLeaveCluster(ctx context.Context, _ *machine.EtcdLeaveClusterRequest) (*machine.EtcdLeaveClusterResponse, error) {
-	if _, _, err := v.waitForOwnEtcd(ctx, "etcd leave"); err != nil {
+func (ms *machineServer) EtcdLeaveCluster(ctx context.Context, _ *machine.EtcdLeaveClusterRequest) (*machine.EtcdLeaveClusterResponse, error) {
+	if _, _, err := ms.waitForOwnEtcd(ctx, "etcd leave"); err != nil {
 		return nil, err
 	}
-	if err := v.node.etcd.leave(ctx); err != nil {
+	if err := ms.node.etcd.leave(ctx); err != nil {
 		return nil, err
 	}
-	v.node.services.stop(ctx, "etcd")
-	if err := v.node.writeFile(v.node.etcdVolumeLabel(), etcdFile, nil); err != nil {
+	ms.node.services.stop(ctx, "etcd")
+	if err := ms.node.writeFile(ms.node.etcdVolumeLabel(), etcdFile, nil); err != nil {
 		return nil, err
 	}
 	return &machine.EtcdLeaveClusterResponse{Messages: []*machine.EtcdLeaveCluster{{}}}, nil
 }
 
 // EtcdForfeitLeadership implements machine.MachineServiceServer. It hangs while a member is down (recorded).
-func (v *machineServer) EtcdForfeitLeadership(ctx context.Context, _ *machine.EtcdForfeitLeadershipRequest) (*machine.EtcdForfeitLeadershipResponse, error) {
-	e, m, err := v.waitForOwnEtcd(ctx, "etcd forfeit leadership")
+func (ms *machineServer) EtcdForfeitLeadership(ctx context.Context, _ *machine.EtcdForfeitLeadershipRequest) (*machine.EtcdForfeitLeadershipResponse, error) {
+	e, m, err := ms.waitForOwnEtcd(ctx, "etcd forfeit leadership")
 	if err != nil {
 		return nil, err
 	}
 	name, hangs := "", false
-	v.node.env.Clusters.withLock(func() {
+	ms.node.env.Clusters.withLock(func() {
 		up, all := e.countVoters()
 		switch {
-		case !e.checkQuorum():
+		case !e.ensureLeader():
 			err = errors.New("failed to forfeit leadership: failed to list etcd members: " + errNoLeader.Error())
 		case all == 1:
 			err = errors.New("failed to forfeit leadership: cannot forfeit leadership, only one member")
@@ -264,25 +263,24 @@ func (e *etcdCluster) transferLeadership(from uint64) (string, error) {
 	return "", nil
 }
 
-// EtcdAlarmList implements machine.MachineServiceServer.
-func (v *machineServer) EtcdAlarmList(ctx context.Context, _ *emptypb.Empty) (*machine.EtcdAlarmListResponse, error) {
-	e, err := v.waitForEtcdLeader(ctx, "etcd alarm list")
+func (ms *machineServer) EtcdAlarmList(ctx context.Context, _ *emptypb.Empty) (*machine.EtcdAlarmListResponse, error) {
+	e, err := ms.waitForEtcdLeader(ctx, "etcd alarm list")
 	if err != nil {
 		return nil, err
 	}
 	list := &machine.EtcdAlarm{}
-	v.node.env.Clusters.withLock(func() { list.MemberAlarms = alarmsToProto(e.alarmedMembers()) })
+	ms.node.env.Clusters.withLock(func() { list.MemberAlarms = alarmsToProto(e.alarmedMembers()) })
 	return &machine.EtcdAlarmListResponse{Messages: []*machine.EtcdAlarm{list}}, nil
 }
 
 // EtcdAlarmDisarm implements machine.MachineServiceServer. An alarm comes back if its cause remains.
-func (v *machineServer) EtcdAlarmDisarm(ctx context.Context, _ *emptypb.Empty) (*machine.EtcdAlarmDisarmResponse, error) {
-	e, err := v.waitForEtcdLeader(ctx, "etcd alarm disarm")
+func (ms *machineServer) EtcdAlarmDisarm(ctx context.Context, _ *emptypb.Empty) (*machine.EtcdAlarmDisarmResponse, error) {
+	e, err := ms.waitForEtcdLeader(ctx, "etcd alarm disarm")
 	if err != nil {
 		return nil, err
 	}
 	list := &machine.EtcdAlarmDisarm{}
-	v.node.env.Clusters.withLock(func() {
+	ms.node.env.Clusters.withLock(func() {
 		list.MemberAlarms = alarmsToProto(e.alarmedMembers())
 		e.alarms = nil
 	})
@@ -297,35 +295,34 @@ func alarmsToProto(alarmed []uint64) (all []*machine.EtcdMemberAlarm) {
 }
 
 // waitForEtcdLeader blocks until this node's etcd has a leader or the call ends.
-func (v *machineServer) waitForEtcdLeader(ctx context.Context, what string) (*etcdCluster, error) {
-	e, _, err := v.waitForOwnEtcd(ctx, what)
-	for err == nil && !v.node.env.Clusters.hasQuorum(e) {
-		if !v.node.sleep(ctx, retryInterval) {
+func (ms *machineServer) waitForEtcdLeader(ctx context.Context, method string) (*etcdCluster, error) {
+	e, _, err := ms.waitForOwnEtcd(ctx, method)
+	for err == nil && !ms.node.env.Clusters.hasQuorum(e) {
+		if !ms.node.sleep(ctx, retryInterval) {
 			return nil, status.FromContextError(ctx.Err()).Err()
 		}
 	}
 	return e, err
 }
 
-// EtcdDefragment implements machine.MachineServiceServer.
-func (v *machineServer) EtcdDefragment(ctx context.Context, _ *emptypb.Empty) (*machine.EtcdDefragmentResponse, error) {
-	_, m, err := v.waitForOwnEtcd(ctx, "etcd defragment")
+func (ms *machineServer) EtcdDefragment(ctx context.Context, _ *emptypb.Empty) (*machine.EtcdDefragmentResponse, error) {
+	_, m, err := ms.waitForOwnEtcd(ctx, "etcd defragment")
 	if err != nil {
 		return nil, err
 	}
-	if err := v.node.sleepOrErr(ctx, defragmentTime); err != nil {
+	if err := ms.node.sleepOrErr(ctx, defragmentTime); err != nil {
 		return nil, status.FromContextError(err).Err()
 	}
-	v.node.env.Clusters.withLock(func() { m.dbSize = databaseInUse })
+	ms.node.env.Clusters.withLock(func() { m.dbSize = databaseInUse })
 	return &machine.EtcdDefragmentResponse{Messages: []*machine.EtcdDefragment{{}}}, nil
 }
 
 // EtcdRecover implements machine.MachineServiceServer. It stores an uploaded snapshot for Bootstrap.
-func (v *machineServer) EtcdRecover(in grpc.ClientStreamingServer[common.Data, machine.EtcdRecoverResponse]) error {
-	if v.node.diskWithPartition(ephemeralLabel) == nil {
+func (ms *machineServer) EtcdRecover(in grpc.ClientStreamingServer[common.Data, machine.EtcdRecoverResponse]) error {
+	if ms.node.diskWithPartition(ephemeralLabel) == nil {
 		return status.Error(codes.FailedPrecondition, "etcd service is not ready for recovery yet")
 	}
-	if !v.node.isControlPlane() {
+	if !ms.node.isControlPlane() {
 		return controlPlaneOnlyError("etcd recover")
 	}
 	var data []byte
@@ -339,7 +336,7 @@ func (v *machineServer) EtcdRecover(in grpc.ClientStreamingServer[common.Data, m
 		}
 		data = append(data, part.GetBytes()...)
 	}
-	if err := v.node.writeFile(ephemeralLabel, snapshotFile, data); err != nil {
+	if err := ms.node.writeFile(ephemeralLabel, snapshotFile, data); err != nil {
 		return fmt.Errorf("error writing snapshot: %w", err)
 	}
 	return in.SendAndClose(&machine.EtcdRecoverResponse{Messages: []*machine.EtcdRecover{{}}})

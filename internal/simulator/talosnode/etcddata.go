@@ -20,13 +20,13 @@ const (
 
 // advanceIndex adds the writes since the last call. Writes happen only while there is a quorum.
 func (e *etcdCluster) advanceIndex(n *node) {
-	second, now := n.w.RealDuration(time.Second), time.Now()
-	if !e.checkQuorum() || e.indexUpdatedAt.IsZero() {
+	second, now := n.world.RealDuration(time.Second), time.Now()
+	if !e.ensureLeader() || e.indexUpdatedAt.IsZero() {
 		e.indexUpdatedAt = now
 		return
 	}
-	if more := now.Sub(e.indexUpdatedAt) * writesPerSecond / second; more > 0 {
-		e.index += uint64(more)
+	if writes := now.Sub(e.indexUpdatedAt) * writesPerSecond / second; writes > 0 {
+		e.index += uint64(writes)
 		e.indexUpdatedAt = now
 	}
 }
@@ -64,5 +64,5 @@ func (m *etcdMember) appliedIndex(e *etcdCluster) uint64 {
 	if m.node == nil {
 		return m.appliedAtStart
 	}
-	return min(e.index, m.appliedAtStart+uint64(time.Since(m.startedAt)*catchUpPerSecond/m.node.w.RealDuration(time.Second)))
+	return min(e.index, m.appliedAtStart+uint64(time.Since(m.startedAt)*catchUpPerSecond/m.node.world.RealDuration(time.Second)))
 }

@@ -17,7 +17,7 @@ import (
 
 // etcdMinor returns the etcd 3.x minor that this Talos version uses by default.
 func (n *node) etcdMinor() int {
-	switch m := minorVersion(n.info.Version); {
+	switch m := minorVersion(n.bootInfo.Version); {
 	case m >= 14:
 		return 7
 	case m >= 11:
@@ -30,7 +30,7 @@ func (n *node) etcdVersion() string {
 	return map[int]string{5: "3.5.21", 6: "3.6.12", 7: "3.7.0"}[n.etcdMinor()]
 }
 
-// storageVersion returns "" for etcd 3.5, which does not report it.
+// storageVersion returns the version of the data format, or "" for etcd 3.5, which does not report it.
 func (e *etcdCluster) storageVersion() string {
 	if e.storageMinor < 6 {
 		return ""
@@ -56,10 +56,10 @@ func (e *etcdCluster) updateStorageVersion() {
 func (s *etcdService) waitUntilRunnable(ctx context.Context, e *etcdCluster) bool {
 	n := s.node
 	for logged := false; ; logged = true {
-		var old bool
-		n.env.Clusters.withLock(func() { old = e.storageMinor > n.etcdMinor() })
+		var binaryTooOld bool
+		n.env.Clusters.withLock(func() { binaryTooOld = e.storageMinor > n.etcdMinor() })
 		switch flag := s.unknownFlag(); {
-		case !old && flag == "":
+		case !binaryTooOld && flag == "":
 			return true
 		case !logged && flag != "":
 			n.log("etcd", "flag provided but not defined: -%s", flag)
@@ -74,56 +74,54 @@ func (s *etcdService) waitUntilRunnable(ctx context.Context, e *etcdCluster) boo
 
 var majorMinorPattern = regexp.MustCompile(`^\d+\.\d+$`)
 
-// EtcdDowngradeValidate implements machine.MachineServiceServer.
-func (v *machineServer) EtcdDowngradeValidate(ctx context.Context, in *machine.EtcdDowngradeValidateRequest) (*machine.EtcdDowngradeValidateResponse, error) {
-	now, err := v.withValidDowngrade(ctx, "etcd downgrade validate", in.GetVersion(), func(*etcdCluster, int) {})
+func (ms *machineServer) EtcdDowngradeValidate(ctx context.Context, in *machine.EtcdDowngradeValidateRequest) (*machine.EtcdDowngradeValidateResponse, error) {
+	downgrade, err := ms.withValidDowngrade(ctx, "etcd downgrade validate", in.GetVersion(), func(*etcdCluster, int) {})
 	if err != nil {
 		return nil, err
 	}
-	return &machine.EtcdDowngradeValidateResponse{Messages: []*machine.EtcdDowngradeValidate{{ClusterDowngrade: now}}}, nil
+	return &machine.EtcdDowngradeValidateResponse{Messages: []*machine.EtcdDowngradeValidate{{ClusterDowngrade: downgrade}}}, nil
 }
 
 // EtcdDowngradeEnable implements machine.MachineServiceServer. The data is downgraded at once, and each member when it starts an
 // older etcd.
-func (v *machineServer) EtcdDowngradeEnable(ctx context.Context, in *machine.EtcdDowngradeEnableRequest) (*machine.EtcdDowngradeEnableResponse, error) {
-	now, err := v.withValidDowngrade(ctx, "etcd downgrade enable", in.GetVersion(), func(e *etcdCluster, to int) { e.storageMinor, e.downgradeTarget = to, to })
+func (ms *machineServer) EtcdDowngradeEnable(ctx context.Context, in *machine.EtcdDowngradeEnableRequest) (*machine.EtcdDowngradeEnableResponse, error) {
+	downgrade, err := ms.withValidDowngrade(ctx, "etcd downgrade enable", in.GetVersion(), func(e *etcdCluster, to int) { e.storageMinor, e.downgradeTarget = to, to })
 	if err != nil {
 		return nil, err
 	}
-	return &machine.EtcdDowngradeEnableResponse{Messages: []*machine.EtcdDowngradeEnable{{ClusterDowngrade: now}}}, nil
+	return &machine.EtcdDowngradeEnableResponse{Messages: []*machine.EtcdDowngradeEnable{{ClusterDowngrade: downgrade}}}, nil
 }
 
-// EtcdDowngradeCancel implements machine.MachineServiceServer.
-func (v *machineServer) EtcdDowngradeCancel(ctx context.Context, _ *emptypb.Empty) (*machine.EtcdDowngradeCancelResponse, error) {
-	e, _, err := v.waitForOwnEtcd(ctx, "etcd downgrade cancel")
+func (ms *machineServer) EtcdDowngradeCancel(ctx context.Context, _ *emptypb.Empty) (*machine.EtcdDowngradeCancelResponse, error) {
+	e, _, err := ms.waitForOwnEtcd(ctx, "etcd downgrade cancel")
 	if err != nil {
 		return nil, err
 	}
-	now := &machine.EtcdClusterDowngrade{}
-	v.node.env.Clusters.withLock(func() {
+	downgrade := &machine.EtcdClusterDowngrade{}
+	ms.node.env.Clusters.withLock(func() {
 		e.downgradeTarget = 0
 		e.updateStorageVersion()
-		now.ClusterVersion = fmt.Sprintf("3.%d", e.storageMinor)
+		downgrade.ClusterVersion = fmt.Sprintf("3.%d", e.storageMinor)
 	})
-	return &machine.EtcdDowngradeCancelResponse{Messages: []*machine.EtcdDowngradeCancel{{ClusterDowngrade: now}}}, nil
+	return &machine.EtcdDowngradeCancelResponse{Messages: []*machine.EtcdDowngradeCancel{{ClusterDowngrade: downgrade}}}, nil
 }
 
 // withValidDowngrade calls do if etcd can be downgraded to version, which must be one minor lower.
-func (v *machineServer) withValidDowngrade(ctx context.Context, what, version string, do func(*etcdCluster, int)) (*machine.EtcdClusterDowngrade, error) {
-	if !v.node.isControlPlane() {
-		return nil, controlPlaneOnlyError(what)
+func (ms *machineServer) withValidDowngrade(ctx context.Context, method, version string, do func(*etcdCluster, int)) (*machine.EtcdClusterDowngrade, error) {
+	if !ms.node.isControlPlane() {
+		return nil, controlPlaneOnlyError(method)
 	}
 	if !majorMinorPattern.MatchString(version) {
 		return nil, status.Error(codes.InvalidArgument, "version should be in MAJOR.MINOR format")
 	}
-	e, _, err := v.waitForOwnEtcd(ctx, what)
+	e, _, err := ms.waitForOwnEtcd(ctx, method)
 	if err != nil {
 		return nil, err
 	}
 
-	now := &machine.EtcdClusterDowngrade{}
-	v.node.env.Clusters.withLock(func() {
-		now.ClusterVersion = fmt.Sprintf("3.%d", e.storageMinor)
+	downgrade := &machine.EtcdClusterDowngrade{}
+	ms.node.env.Clusters.withLock(func() {
+		downgrade.ClusterVersion = fmt.Sprintf("3.%d", e.storageMinor)
 		switch {
 		case e.downgradeTarget != 0:
 			err = errors.New("etcdserver: cluster has a downgrade job in progress")
@@ -133,5 +131,5 @@ func (v *machineServer) withValidDowngrade(ctx context.Context, what, version st
 			do(e, e.storageMinor-1)
 		}
 	})
-	return now, err
+	return downgrade, err
 }

@@ -29,9 +29,9 @@ func (l *eventLog) publish(payload proto.Message, actor string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.events = append(l.events, e)
-	if over := len(l.events) - maxEvents; over > 0 {
-		l.events = append([]*machine.Event(nil), l.events[over:]...)
-		l.first += over
+	if excess := len(l.events) - maxEvents; excess > 0 {
+		l.events = append([]*machine.Event(nil), l.events[excess:]...)
+		l.first += excess
 	}
 	close(l.changed)
 	l.changed = make(chan struct{})
@@ -46,30 +46,31 @@ func newEvent(payload proto.Message, actor string) *machine.Event {
 	return e
 }
 
-// readFrom returns the events from position at, the next position, and a channel that is closed when more arrive.
-func (l *eventLog) readFrom(at int) ([]*machine.Event, int, <-chan struct{}) {
+// readFrom returns the events from pos on, the next position, and a channel that is closed when more arrive.
+func (l *eventLog) readFrom(pos int) ([]*machine.Event, int, <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	at = max(at, l.first)
-	return append([]*machine.Event(nil), l.events[at-l.first:]...), l.first + len(l.events), l.changed
+	pos = max(pos, l.first)
+	return append([]*machine.Event(nil), l.events[pos-l.first:]...), l.first + len(l.events), l.changed
 }
 
-// startPosition returns where a reader starts: at the end, or back by tail events (negative: all), by a duration, or to just after an ID.
-func (l *eventLog) startPosition(tail int, back time.Duration, id xid.ID) int {
+// startPosition returns the position of a new reader. It uses the first argument that is set: tailEvents (negative means all
+// events), afterID, or tailDuration. Without any, the reader starts at the end.
+func (l *eventLog) startPosition(tailEvents int, tailDuration time.Duration, afterID xid.ID) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	start := len(l.events)
 	switch {
-	case tail < 0:
+	case tailEvents < 0:
 		start = 0
-	case tail > 0:
-		start = max(0, start-tail)
-	case !id.IsZero():
-		for start > 0 && isEventAfter(l.events[start-1], id) {
+	case tailEvents > 0:
+		start = max(0, start-tailEvents)
+	case !afterID.IsZero():
+		for start > 0 && isEventAfter(l.events[start-1], afterID) {
 			start--
 		}
-	case back > 0:
-		for start > 0 && isEventSince(l.events[start-1], time.Now().Add(-back)) {
+	case tailDuration > 0:
+		for start > 0 && isEventSince(l.events[start-1], time.Now().Add(-tailDuration)) {
 			start--
 		}
 	}
@@ -77,11 +78,11 @@ func (l *eventLog) startPosition(tail int, back time.Duration, id xid.ID) int {
 }
 
 func isEventAfter(e *machine.Event, id xid.ID) bool {
-	own, err := xid.FromString(e.GetId())
-	return err == nil && own.Compare(id) > 0
+	eventID, err := xid.FromString(e.GetId())
+	return err == nil && eventID.Compare(id) > 0
 }
 
 func isEventSince(e *machine.Event, since time.Time) bool {
-	own, err := xid.FromString(e.GetId())
-	return err == nil && !own.Time().Before(since.Truncate(time.Second))
+	eventID, err := xid.FromString(e.GetId())
+	return err == nil && !eventID.Time().Before(since.Truncate(time.Second))
 }

@@ -14,14 +14,14 @@ import (
 
 // enforceRequirements is the boot task that fails if this Talos version does not work on the machine.
 func (n *node) enforceRequirements(ctx context.Context) error {
-	if n.machine.CurrentFaults().TalosFailsVersion == n.info.Version {
+	if n.machine.CurrentFaults().TalosFailsVersion == n.bootInfo.Version {
 		return errors.New("kernel parameter not set")
 	}
-	return n.shortTask(ctx)
+	return n.briefDelayTask(ctx)
 }
 
-// rereadMeta reloads META after an installer has written it.
-func (n *node) rereadMeta(context.Context) error {
+// reloadMetaFromDisk reloads META after an installer has written it.
+func (n *node) reloadMetaFromDisk(context.Context) error {
 	d := n.installDisk()
 	if d == nil {
 		return world.ErrNoTalos
@@ -60,13 +60,13 @@ func (n *node) revertUpgrade() {
 		return
 	}
 	values, err := world.ReadMeta(d)
-	before, pending := values[world.MetaUpgrade]
+	previous, pending := values[world.MetaUpgrade]
 	if err != nil || !pending {
 		return
 	}
 
-	n.log("machined", "reverting failed upgrade, switching to %q", before)
-	if before != "" {
+	n.log("machined", "reverting failed upgrade, switching to %q", previous)
+	if previous != "" {
 		if err := world.RevertImage(d); err != nil {
 			n.log("machined", "failed to revert bootloader: %v", err)
 			return
@@ -79,8 +79,8 @@ func (n *node) revertUpgrade() {
 }
 
 // Rollback implements machine.MachineServiceServer. It boots the other system without a drain.
-func (v *machineServer) Rollback(context.Context, *machine.RollbackRequest) (*machine.RollbackResponse, error) {
-	n := v.node
+func (ms *machineServer) Rollback(context.Context, *machine.RollbackRequest) (*machine.RollbackResponse, error) {
+	n := ms.node
 	d := n.installDisk()
 	if d == nil {
 		return nil, world.ErrNoTalos

@@ -20,8 +20,8 @@ type healthCheck struct {
 }
 
 // HealthCheck implements cluster.ClusterServiceServer. It runs the checks in the order of talosctl health, retrying each until it passes.
-func (v *machineServer) HealthCheck(in *cluster.HealthCheckRequest, out grpc.ServerStreamingServer[cluster.HealthCheckProgress]) error {
-	n := v.node
+func (ms *machineServer) HealthCheck(in *cluster.HealthCheckRequest, out grpc.ServerStreamingServer[cluster.HealthCheckProgress]) error {
+	n := ms.node
 	if !n.isControlPlane() {
 		return controlPlaneOnlyError("cluster health check")
 	}
@@ -51,8 +51,8 @@ func (v *machineServer) HealthCheck(in *cluster.HealthCheckRequest, out grpc.Ser
 // waitForHealthCheck retries a check until it passes, and sends progress whenever the message changes.
 func (n *node) waitForHealthCheck(ctx context.Context, c healthCheck, nodes []netip.Addr, out grpc.ServerStreamingServer[cluster.HealthCheckProgress]) error {
 	lastLine := ""
-	report := func(what string) error {
-		if line := "waiting for " + c.name + ": " + what; line != lastLine {
+	report := func(progress string) error {
+		if line := "waiting for " + c.name + ": " + progress; line != lastLine {
 			lastLine = line
 			return out.Send(&cluster.HealthCheckProgress{Message: line})
 		}
@@ -63,14 +63,14 @@ func (n *node) waitForHealthCheck(ctx context.Context, c healthCheck, nodes []ne
 	}
 
 	for {
-		var failed error
+		var checkErr error
 		if c.check != nil {
-			failed = c.check(nodes)
+			checkErr = c.check(nodes)
 		}
-		if failed == nil {
+		if checkErr == nil {
 			return report("OK")
 		}
-		if err := report(failed.Error()); err != nil {
+		if err := report(checkErr.Error()); err != nil {
 			return err
 		}
 		if !n.sleep(ctx, 5*time.Second) {
@@ -137,8 +137,8 @@ func (n *node) checkEachNode(check func(*node) error) func([]netip.Addr) error {
 	}
 }
 
-func (n *node) checkServiceHealthy(id string, wanted bool) error {
-	if !wanted || n.services.isUp(id) {
+func (n *node) checkServiceHealthy(id string, required bool) error {
+	if !required || n.services.isUp(id) {
 		return nil
 	}
 	return fmt.Errorf("1 error occurred:\n\t* %s: service is not healthy: %s", n.primaryAddress(), id)
@@ -180,7 +180,7 @@ func (n *node) checkNodeReady() error {
 }
 
 func (n *node) checkStaticPodsRunning() error {
-	if n.env.Kubernetes == nil || !n.isControlPlane() || n.kube.servingCluster() != "" {
+	if n.env.Kubernetes == nil || !n.isControlPlane() || n.kube.servingClusterKey() != "" {
 		return nil
 	}
 	return fmt.Errorf("missing static pods on node %s: [kube-system/kube-apiserver kube-system/kube-controller-manager kube-system/kube-scheduler]", n.primaryAddress())

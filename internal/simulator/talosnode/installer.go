@@ -20,11 +20,11 @@ import (
 
 // installer is the process of an installer image. Only its exit code reports the result.
 type installer struct {
-	node   *node
-	ref    string // image reference
-	image  world.ImageSpec
-	args   []string     // kernel arguments for GRUB, when the image's own are not used
-	output func(string) // receives each printed line
+	node       *node
+	ref        string // image reference
+	image      world.ImageSpec
+	kernelArgs []string     // kernel arguments for GRUB, when the image's own are not used
+	output     func(string) // receives each printed line
 }
 
 func (i *installer) printf(format string, args ...any) {
@@ -63,17 +63,17 @@ func (i *installer) run(ctx context.Context) int {
 func (i *installer) runPreflightChecks() (int, error) {
 	n := i.node
 	if cfg := n.config(); cfg != nil && minorVersion(i.image.Version) == 14 { // the only version whose rules are linked
-		if _, err := cfg.ValidateAsClient(validationMode{n.info.Platform}); err != nil {
+		if _, err := cfg.ValidateAsClient(validationMode{n.bootInfo.Platform}); err != nil {
 			return constants.ExitInvalidInput, fmt.Errorf("machine configuration is invalid: %w", err)
 		}
 	}
-	if field := i.unknownField(); field != "" {
+	if field := i.unknownConfigField(); field != "" {
 		return constants.ExitInvalidInput, fmt.Errorf("error loading machine configuration: unknown keys found during decoding: %s", field)
 	}
 
 	i.printf("running pre-flight checks")
-	i.printf("host Talos version: %s", n.info.Version)
-	host, err := compatibility.ParseTalosVersion(&machine.VersionInfo{Tag: n.info.Version})
+	i.printf("host Talos version: %s", n.bootInfo.Version)
+	host, err := compatibility.ParseTalosVersion(&machine.VersionInfo{Tag: n.bootInfo.Version})
 	if err != nil {
 		return constants.ExitEnvironment, err
 	}
@@ -94,7 +94,7 @@ func (i *installer) install() error {
 		return world.ErrNoTalos
 	}
 	i.printf("installing Talos to /dev/%s", d.Name)
-	before, err := world.UpgradeImage(d, i.image, i.grubCmdline())
+	previous, err := world.UpgradeImage(d, i.image, i.grubCmdline())
 	if err != nil {
 		return err
 	}
@@ -105,13 +105,13 @@ func (i *installer) install() error {
 	if i.node.machine.CurrentFaults().SecureBoot && !strings.Contains(i.ref, "installer-secureboot/") {
 		i.node.machine.SetFaults(func(f *world.Faults) { f.KernelHangsVersion = i.image.Version }) // the image is not signed
 	}
-	values[world.MetaUpgrade] = before
+	values[world.MetaUpgrade] = previous
 	return world.WriteMeta(d, values)
 }
 
-// unknownField returns a field of the running config that the installer does not know, or "". It simulates one such field, added
+// unknownConfigField returns a field of the running config that the installer does not know, or "". It simulates one such field, added
 // in v1.12.9 and v1.13.4 (OOMConfig in the machinery of these releases).
-func (i *installer) unknownField() string {
+func (i *installer) unknownConfigField() string {
 	const field = "strictCgroupClassOrdering"
 	cfg := i.node.config()
 	if cfg == nil || !slices.Contains([]string{"v1.13.0", "v1.13.1", "v1.13.2", "v1.13.3"}, i.image.Version) {
@@ -132,12 +132,12 @@ func (i *installer) grubCmdline() string {
 	if minorVersion(i.image.Version) >= 12 && cfg.Machine().Install().GrubUseUKICmdline() {
 		return ""
 	}
-	source, ok := i.node.info.KernelArg(constants.KernelParamConfig)
+	source, ok := i.node.bootInfo.KernelArg(constants.KernelParamConfig)
 	if !ok {
 		source = constants.ConfigNone
 	}
 	plain := i.image
-	plain.KernelArgs = append([]string{constants.KernelParamConfig + "=" + source}, i.args...)
+	plain.KernelArgs = append([]string{constants.KernelParamConfig + "=" + source}, i.kernelArgs...)
 	return plain.Cmdline()
 }
 
@@ -148,7 +148,7 @@ func (n *node) preservedKernelArgs() (args []string) {
 		constants.KernelParamAuditdDisabled, constants.KernelParamDashboardDisabled, constants.KernelParamNetIfnames,
 		constants.KernelParamEnforceModuleSigVerify,
 	} {
-		if v, ok := n.info.KernelArg(name); ok {
+		if v, ok := n.bootInfo.KernelArg(name); ok {
 			args = append(args, name+"="+v)
 		}
 	}
@@ -165,7 +165,7 @@ func (n *node) runLegacyInstaller(ctx context.Context, ref string) error {
 	if cfg := n.config(); cfg != nil && cfg.Machine() != nil {
 		args = cfg.Machine().Install().ExtraKernelArgs()
 	}
-	i := installer{node: n, ref: ref, image: image, args: args, output: func(line string) { n.log("machined", "%s", strings.TrimSpace(line)) }}
+	i := installer{node: n, ref: ref, image: image, kernelArgs: args, output: func(line string) { n.log("machined", "%s", strings.TrimSpace(line)) }}
 	if code := i.run(ctx); code != 0 {
 		return fmt.Errorf("task %q failed: exit code %d", "upgrade", code)
 	}
@@ -204,7 +204,7 @@ func (l *lifecycleServer) Upgrade(in *machine.LifecycleServiceUpgradeRequest, ou
 	}
 
 	lines, code := make(chan string, 32), 0 // room for all output, in case nobody reads it
-	i := installer{node: n, ref: in.GetSource().GetImageName(), image: image, args: n.preservedKernelArgs(), output: func(line string) { lines <- line }}
+	i := installer{node: n, ref: in.GetSource().GetImageName(), image: image, kernelArgs: n.preservedKernelArgs(), output: func(line string) { lines <- line }}
 	n.spawn(func() {
 		defer close(lines)
 		defer l.server.installMu.Unlock()
@@ -248,7 +248,7 @@ func (l *lifecycleServer) findPulledInstaller(in *machine.LifecycleServiceUpgrad
 
 // checkSupported returns Unimplemented on versions without the service.
 func (l *lifecycleServer) checkSupported() error {
-	if minorVersion(l.server.node.info.Version) < 13 {
+	if minorVersion(l.server.node.bootInfo.Version) < 13 {
 		return status.Error(codes.Unimplemented, "unknown service machine.LifecycleService")
 	}
 	return nil

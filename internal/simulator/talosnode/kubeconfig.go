@@ -47,11 +47,11 @@ current-context: %[4]s@%[1]s
 
 // Kubeconfig implements machine.MachineServiceServer. It sends one message, a gzipped tar with one file, and works as soon as
 // the API answers.
-func (v *machineServer) Kubeconfig(_ *emptypb.Empty, out grpc.ServerStreamingServer[common.Data]) error {
-	if !v.node.isControlPlane() {
+func (ms *machineServer) Kubeconfig(_ *emptypb.Empty, out grpc.ServerStreamingServer[common.Data]) error {
+	if !ms.node.isControlPlane() {
 		return controlPlaneOnlyError("kubeconfig")
 	}
-	text, err := v.node.adminKubeconfig()
+	text, err := ms.node.adminKubeconfig()
 	if err != nil {
 		return err
 	}
@@ -108,9 +108,8 @@ func (n *node) kubeCAsPEM() []byte {
 	return bytes.Join(roots, nil)
 }
 
-// GenerateClientConfiguration implements machine.MachineServiceServer.
-func (v *machineServer) GenerateClientConfiguration(_ context.Context, in *machine.GenerateClientConfigurationRequest) (*machine.GenerateClientConfigurationResponse, error) {
-	if !v.node.isControlPlane() {
+func (ms *machineServer) GenerateClientConfiguration(_ context.Context, in *machine.GenerateClientConfigurationRequest) (*machine.GenerateClientConfigurationResponse, error) {
+	if !ms.node.isControlPlane() {
 		return nil, controlPlaneOnlyError("generate client configuration")
 	}
 	ttl := in.GetCrtTtl().AsDuration()
@@ -119,7 +118,7 @@ func (v *machineServer) GenerateClientConfiguration(_ context.Context, in *machi
 	}
 
 	roles, _ := role.Parse(in.GetRoles())
-	bundle, err := secrets.NewBundleFromConfig(secrets.NewFixedClock(time.Now()), v.node.config())
+	bundle, err := secrets.NewBundleFromConfig(secrets.NewFixedClock(time.Now()), ms.node.config())
 	if err != nil {
 		return nil, fmt.Errorf("error creating secrets bundle from config: %w", err)
 	}
@@ -129,7 +128,7 @@ func (v *machineServer) GenerateClientConfiguration(_ context.Context, in *machi
 		return nil, err
 	}
 
-	name := v.node.config().K8sClusterConfig().ClusterName()
+	name := ms.node.config().K8sClusterConfig().ClusterName()
 	if all := roles.Strings(); len(all) == 1 {
 		name = strings.TrimPrefix(all[0], role.Prefix) + "@" + name
 	}

@@ -28,7 +28,7 @@ func (k *kubeRuntime) kubeletConfigError() error {
 	if spec == nil {
 		return nil
 	}
-	decoded, err := decodeKubeletConfig(spec.ExtraConfig(), minorVersion(k.node.info.Version))
+	decoded, err := decodeKubeletConfig(spec.ExtraConfig(), minorVersion(k.node.bootInfo.Version))
 	if err != nil {
 		return err
 	}
@@ -46,14 +46,14 @@ func (k *kubeRuntime) kubeletConfigError() error {
 }
 
 // setDefaults fills in the defaults of Talos (kubelet_spec.go) and of the kubelet (pkg/kubelet/apis/config/v1beta1/defaults.go).
-func (s kubeletSettings) setDefaults(written map[string]any) {
+func (s kubeletSettings) setDefaults(extraConfig map[string]any) {
 	if len(s.SystemReserved) == 0 {
 		s.SystemReserved = map[string]string{"cpu": "50m"}
 	}
-	if _, ok := written["shutdownGracePeriod"]; !ok {
+	if _, ok := extraConfig["shutdownGracePeriod"]; !ok {
 		s.ShutdownGracePeriod.Duration = 30 * time.Second
 	}
-	if _, ok := written["shutdownGracePeriodCriticalPods"]; !ok {
+	if _, ok := extraConfig["shutdownGracePeriodCriticalPods"]; !ok {
 		s.ShutdownGracePeriodCriticalPods.Duration = 10 * time.Second
 	}
 
@@ -95,9 +95,9 @@ func (s kubeletSettings) applyFlags(args map[string][]string) {
 }
 
 // validate follows ValidateKubeletConfiguration.
-func (s kubeletSettings) validate(version int) error {
+func (s kubeletSettings) validate(kubeMinor int) error {
 	high, low := *s.ImageGCHighThresholdPercent, *s.ImageGCLowThresholdPercent
-	all, critical := s.ShutdownGracePeriod, s.ShutdownGracePeriodCriticalPods
+	total, critical := s.ShutdownGracePeriod, s.ShutdownGracePeriodCriticalPods
 	policies := []string{"none", "best-effort", "restricted", "single-numa-node"}
 
 	switch {
@@ -109,11 +109,11 @@ func (s kubeletSettings) validate(version int) error {
 		return fmt.Errorf("maxPods (--max-pods) %d must not be a negative number", s.MaxPods)
 	case !slices.Contains(policies, cmp.Or(s.TopologyManagerPolicy, "none")):
 		return fmt.Errorf("topologyManagerPolicy (--topology-manager-policy) %q must be one of: %q", s.TopologyManagerPolicy, policies)
-	case critical.Duration > all.Duration:
-		return fmt.Errorf("shutdownGracePeriodCriticalPods %v must be <= shutdownGracePeriod %v", critical, all)
-	case len(s.ShutdownGracePeriodByPodPriority) > 0 && all.Duration > 0:
+	case critical.Duration > total.Duration:
+		return fmt.Errorf("shutdownGracePeriodCriticalPods %v must be <= shutdownGracePeriod %v", critical, total)
+	case len(s.ShutdownGracePeriodByPodPriority) > 0 && total.Duration > 0:
 		return errors.New("cannot specify both shutdownGracePeriodByPodPriority and shutdownGracePeriod at the same time")
-	case version >= 30 && !slices.Contains([]string{"", "LimitedSwap", "NoSwap"}, s.MemorySwap.SwapBehavior):
+	case kubeMinor >= 30 && !slices.Contains([]string{"", "LimitedSwap", "NoSwap"}, s.MemorySwap.SwapBehavior):
 		return fmt.Errorf(`memorySwap.swapBehavior %q must be one of: "", "LimitedSwap" or "NoSwap"`, s.MemorySwap.SwapBehavior)
 	case *s.ContainerLogMaxFiles <= 1:
 		return errors.New("containerLogMaxFiles must be greater than 1")

@@ -29,13 +29,13 @@ type kubeRuntime struct {
 	status         *nodeStatus // as last read from Kubernetes
 	servingSince   time.Time
 	quorumLostAt   time.Time
-	restarts       chan struct{}
+	kubeletRestart chan struct{}
 	staticPods     staticPodSet
 	podCredentials *staticPodCredentials
 }
 
 func newKubeRuntime(n *node) *kubeRuntime {
-	return &kubeRuntime{node: n, restarts: make(chan struct{}, 1), staticPods: newStaticPodSet(), podCredentials: &staticPodCredentials{}}
+	return &kubeRuntime{node: n, kubeletRestart: make(chan struct{}, 1), staticPods: newStaticPodSet(), podCredentials: &staticPodCredentials{}}
 }
 
 // version returns the node's Kubernetes version: the tag of the kubelet's image.
@@ -67,7 +67,7 @@ func (k *kubeRuntime) nodeName() string {
 // notifyConfigChange signals a new config to the kubelet and the static pods.
 func (k *kubeRuntime) notifyConfigChange() {
 	select {
-	case k.restarts <- struct{}{}:
+	case k.kubeletRestart <- struct{}{}:
 	default:
 	}
 	select {
@@ -101,9 +101,9 @@ func (k *kubeRuntime) runKubelet(ctx context.Context) {
 		return
 	}
 	k.startPods()
-	var serves sync.WaitGroup
-	defer serves.Wait()
-	serves.Go(func() { k.serveKubeletAPI(ctx) })
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() { k.serveKubeletAPI(ctx) })
 	for {
 		key := k.waitForAPIServer(ctx)
 		if key == "" {
@@ -139,18 +139,18 @@ func (k *kubeRuntime) runRegistration(ctx context.Context, key string) {
 	k.mu.Lock()
 	k.registeredKey = key
 	k.mu.Unlock()
-	conf := k.worldKubeletConfig(key)
+	conf := k.prepareKubeletStart(key)
 	n.spawn(func() {
 		for {
 			select {
 			case <-ctx.Done():
 				return
-			case <-k.restarts:
+			case <-k.kubeletRestart:
 				cancel()
 				return
 			case <-time.After(n.pollInterval(5 * time.Second)):
 			}
-			if _, now := n.env.Clusters.findAPIServer(n); now != "" && now != key {
+			if _, currentKey := n.env.Clusters.findAPIServer(n); currentKey != "" && currentKey != key {
 				cancel()
 				return
 			}
@@ -159,15 +159,15 @@ func (k *kubeRuntime) runRegistration(ctx context.Context, key string) {
 	n.env.Kubernetes.RunKubelet(ctx, key, conf)
 }
 
-func (k *kubeRuntime) worldKubeletConfig(key string) world.Kubelet {
+func (k *kubeRuntime) prepareKubeletStart(key string) world.Kubelet {
 	n := k.node
 	conf := world.Kubelet{
-		Node: k.nodeName(), BootID: n.bootID, Version: k.recordKubeletStart(), StaticPods: k.currentImages, SecretsVersion: k.staticPods.secretsVersion, TalosVersion: n.info.Version, Arch: n.machine.Arch,
+		Node: k.nodeName(), BootID: n.bootID, Version: k.recordKubeletStart(), StaticPods: k.currentImages, SecretsVersion: k.staticPods.secretsVersion, TalosVersion: n.bootInfo.Version, Arch: n.machine.Arch,
 		ControlPlane: n.isControlPlane(), Addresses: n.kubeletAddresses(), Cores: n.machine.Cores, MemoryBytes: n.machine.MemoryBytes,
 		IssuerCA: k.kubeletIssuerCA(), JoinLabels: n.joinLabels(), JoinTaints: n.joinTaints(),
 		CanReachAPI: func() bool {
-			other, now := n.env.Clusters.findAPIServer(n)
-			return other != nil && now == key
+			other, currentKey := n.env.Clusters.findAPIServer(n)
+			return other != nil && currentKey == key
 		},
 		APIServerNode: k.apiServerNodeName,
 	}
@@ -179,8 +179,8 @@ func (k *kubeRuntime) worldKubeletConfig(key string) world.Kubelet {
 	}
 	if c := n.config().K8sNodeConfig(); c != nil {
 		conf.Labels, conf.Annotations, conf.Taints = c.Labels(), c.Annotations(), c.Taints()
-		_, kept := conf.Taints["node-role.kubernetes.io/control-plane"]
-		conf.Schedulable = conf.ControlPlane && !kept
+		_, tainted := conf.Taints["node-role.kubernetes.io/control-plane"]
+		conf.Schedulable = conf.ControlPlane && !tainted
 	}
 	return conf
 }
@@ -236,7 +236,7 @@ func (k *kubeRuntime) runPods(ctx context.Context) {
 		if !n.sleep(ctx, wait) {
 			return
 		}
-		if _, rendered := k.schedulerFile(); !rendered || !k.tryStartPod(ctx, apiServerPod) {
+		if _, rendered := k.renderedSchedulerConfig(); !rendered || !k.tryStartPod(ctx, apiServerPod) {
 			continue
 		}
 		_ = n.writeFile(ephemeralLabel, "pod-images", []byte(k.version()))
@@ -263,28 +263,28 @@ func (k *kubeRuntime) runAPIServer(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	k.staticPods.markAPIServerStarted(cancel)
-	k.setServingCluster(e.kubeKey)
-	defer k.setServingCluster("")
+	k.setServingClusterKey(e.kubeStateKey)
+	defer k.setServingClusterKey("")
 	n.spawn(func() {
 		n.services.waitUntil(ctx, func() bool { s, ok := n.services.snapshot("etcd"); return !ok || !s.isRunning() })
 		cancel()
 	})
-	n.env.Kubernetes.ServeAPI(ctx, e.kubeKey, l, world.APIServer{
+	n.env.Kubernetes.ServeAPI(ctx, e.kubeStateKey, l, world.APIServer{
 		Node: k.nodeName(), Version: k.apiServerVersion(), TLS: conf, RootCAs: n.kubeRootCA(), AcceptedCAs: n.kubeCAsPEM(), IssuerCA: n.config().K8sAPIServerCAConfig().IssuingCA().Crt,
 		HasQuorum: func() bool { return n.env.Clusters.canWriteThrough(e, m) },
 	})
 	l.Close()
 }
 
-func (k *kubeRuntime) setServingCluster(key string) {
+func (k *kubeRuntime) setServingClusterKey(key string) {
 	k.mu.Lock()
 	k.servingKey, k.servingSince = key, time.Now()
 	k.mu.Unlock()
-	k.node.env.Clusters.setAPIServing(k.node, key != "")
+	k.node.env.Clusters.setKubeAPIServing(k.node, key != "")
 	k.node.status.refresh()
 }
 
-func (k *kubeRuntime) servingCluster() string {
+func (k *kubeRuntime) servingClusterKey() string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.servingKey
@@ -312,7 +312,7 @@ func (k *kubeRuntime) podProblems() []string {
 			problems = append(problems, notReady(pod))
 		}
 	}
-	if len(problems) > 0 || k.servingCluster() == "" {
+	if len(problems) > 0 || k.servingClusterKey() == "" {
 		return problems
 	}
 
@@ -327,7 +327,7 @@ func (k *kubeRuntime) podProblems() []string {
 		k.quorumLostAt = time.Now()
 	}
 	for i, pod := range []string{"kube-controller-manager", "kube-scheduler"} {
-		if time.Since(k.quorumLostAt) >= n.w.RealDuration(quorumPodsDelay+time.Duration(i)*15*time.Second) {
+		if time.Since(k.quorumLostAt) >= n.world.RealDuration(quorumPodsDelay+time.Duration(i)*15*time.Second) {
 			problems = append(problems, notReady(pod))
 		}
 	}
@@ -366,16 +366,16 @@ func (c *Clusters) findAPIServer(n *node) (*node, string) {
 	}
 	c.mu.Unlock()
 	servers = slices.DeleteFunc(servers, func(o *node) bool {
-		return o.kube.servingCluster() == "" || !c.canWriteThrough(o.etcd.membership()) || !n.canReach(o, 6443)
+		return o.kube.servingClusterKey() == "" || !c.canWriteThrough(o.etcd.membership()) || !n.canReach(o, 6443)
 	})
 	for _, wanted := range []*node{n, endpointNode} {
 		if slices.Contains(servers, wanted) {
-			return wanted, wanted.kube.servingCluster()
+			return wanted, wanted.kube.servingClusterKey()
 		}
 	}
 	// Any other endpoint is a DNS name or a load balancer, which leads to any server.
 	if len(servers) == 0 || endpointNode != nil && cfg.K8sKubePrismConfig() == nil {
 		return nil, ""
 	}
-	return servers[0], servers[0].kube.servingCluster()
+	return servers[0], servers[0].kube.servingClusterKey()
 }

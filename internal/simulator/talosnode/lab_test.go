@@ -57,25 +57,25 @@ type lab struct {
 
 // configServer serves GET /config with a replaceable handler.
 type configServer struct {
-	mu      sync.Mutex
-	handler func(w http.ResponseWriter, r *http.Request)
-	queries []string
-	from    []string
+	mu          sync.Mutex
+	handler     func(w http.ResponseWriter, r *http.Request)
+	queries     []string
+	remoteAddrs []string
 }
 
 func (s *configServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	s.queries = append(s.queries, r.URL.RawQuery)
-	s.from = append(s.from, r.RemoteAddr)
-	answer := s.handler
+	s.remoteAddrs = append(s.remoteAddrs, r.RemoteAddr)
+	handler := s.handler
 	s.mu.Unlock()
-	answer(w, r)
+	handler(w, r)
 }
 
-func (s *configServer) setHandler(answer func(w http.ResponseWriter, r *http.Request)) {
+func (s *configServer) setHandler(handler func(w http.ResponseWriter, r *http.Request)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.handler = answer
+	s.handler = handler
 }
 
 func (s *configServer) receivedQueries() []string {
@@ -86,9 +86,9 @@ func (s *configServer) receivedQueries() []string {
 
 var contracts = map[string]*config.VersionContract{"v1.13.9": config.TalosVersion1_13, "v1.14.1": config.TalosVersion1_14}
 
-func newLab(t *testing.T, version string) *lab { return newLabAt(t, version, speed) }
+func newLab(t *testing.T, version string) *lab { return newLabAtSpeed(t, version, speed) }
 
-func newLabAt(t *testing.T, version string, speed float64) *lab {
+func newLabAtSpeed(t *testing.T, version string, speed float64) *lab {
 	t.Helper()
 	w := world.New(world.Options{Speed: speed, Seed: 1, Logger: slog.New(slog.NewTextHandler(testWriter{t}, &slog.HandlerOptions{Level: slog.LevelWarn}))})
 	t.Cleanup(w.Close)
@@ -208,12 +208,12 @@ func fastReconnect() grpc.DialOption {
 	})
 }
 
-func (l *lab) eventually(what string, met func(ctx context.Context) bool) {
+func (l *lab) eventually(what string, cond func(ctx context.Context) bool) {
 	l.t.Helper()
 	deadline := time.Now().Add(raceSlowdown * 20 * time.Second)
 	for time.Now().Before(deadline) {
 		ctx, cancel := context.WithTimeout(context.Background(), raceSlowdown*500*time.Millisecond)
-		ok := met(ctx)
+		ok := cond(ctx)
 		cancel()
 		if ok {
 			return
@@ -253,16 +253,16 @@ func (l *lab) apply(c *client.Client, data []byte) *machine.ApplyConfiguration {
 // bootstrap bootstraps etcd. It retries if the API restarts at that moment, as it does when it gets its certificate.
 func (l *lab) bootstrap(c *client.Client, r *machine.BootstrapRequest) {
 	l.t.Helper()
-	again := false
+	retried := false
 	l.eventually("an answer to the bootstrap", func(context.Context) bool {
 		err := c.Bootstrap(context.Background(), r)
 		switch code := status.Code(err); {
-		case err == nil, again && code == codes.AlreadyExists:
+		case err == nil, retried && code == codes.AlreadyExists:
 			return true
 		case code != codes.Unavailable:
 			l.t.Fatal(err)
 		}
-		again = true
+		retried = true
 		return false
 	})
 }

@@ -58,72 +58,72 @@ type linkSet struct {
 
 // computeNetwork returns the addresses and routes that the node has under a config.
 func (n *node) computeNetwork(cfg config.Provider) (addresses []netip.Prefix, routes []route) {
-	w := &linkSet{machine: n.machine, nicNames: []string{n.linkName(), "enx" + strings.ReplaceAll(n.machine.MAC, ":", "")}}
+	links := &linkSet{machine: n.machine, nicNames: []string{n.linkName(), "enx" + strings.ReplaceAll(n.machine.MAC, ":", "")}}
 	if cfg != nil {
-		w.readAliases(cfg)
-		w.readDevices(cfg)
-		w.readDocuments(cfg)
+		links.readAliases(cfg)
+		links.readDevices(cfg)
+		links.readDocuments(cfg)
 		routes = blackholeRoutes(cfg)
 	}
-	if n.info.Platform == "hcloud" {
-		w.getOrAdd(nicName).dhcp = true
+	if n.bootInfo.Platform == "hcloud" {
+		links.getOrAdd(nicName).dhcp = true
 	} else {
-		w.readMeta(n.metaValue(world.MetaNetworkConfig))
+		links.readMeta(n.metaValue(world.MetaNetworkConfig))
 	}
-	if w.find(nicName) == nil && (cfg == nil || cfg.RunDefaultDHCPOperators()) {
-		w.getOrAdd(nicName).dhcp = true
+	if links.find(nicName) == nil && (cfg == nil || cfg.RunDefaultDHCPOperators()) {
+		links.getOrAdd(nicName).dhcp = true
 	}
 
-	if up := w.uplink(); up != nil {
-		w.addProviderAddresses(up, n.info.Platform == "hcloud")
-		addresses, routes = up.addresses, append(routes, w.kernelRoutes(up, true)...)
+	if up := links.uplink(); up != nil {
+		links.addProviderAddresses(up, n.bootInfo.Platform == "hcloud")
+		addresses, routes = up.addresses, append(routes, links.kernelRoutes(up, true)...)
 	}
-	for _, l := range w.links {
-		if l != w.uplink() && l.logical && !l.down && (l.parent == "" || w.exists(l.parent)) {
-			addresses, routes = append(addresses, l.addresses...), append(routes, w.kernelRoutes(l, false)...)
+	for _, l := range links.links {
+		if l != links.uplink() && l.logical && !l.down && (l.parent == "" || links.exists(l.parent)) {
+			addresses, routes = append(addresses, l.addresses...), append(routes, links.kernelRoutes(l, false)...)
 		}
 	}
 	return addresses, routes
 }
 
-func (w *linkSet) canonicalName(name string) string {
-	if slices.Contains(w.nicNames, name) {
+func (ls *linkSet) canonicalName(name string) string {
+	if slices.Contains(ls.nicNames, name) {
 		return nicName
 	}
 	return name
 }
 
-func (w *linkSet) find(name string) *linkSpec {
-	if i := slices.IndexFunc(w.links, func(l *linkSpec) bool { return l.name == w.canonicalName(name) }); i >= 0 {
-		return w.links[i]
+func (ls *linkSet) find(name string) *linkSpec {
+	if i := slices.IndexFunc(ls.links, func(l *linkSpec) bool { return l.name == ls.canonicalName(name) }); i >= 0 {
+		return ls.links[i]
 	}
 	return nil
 }
 
-func (w *linkSet) getOrAdd(name string) *linkSpec {
-	if w.find(name) == nil {
-		w.links = append(w.links, &linkSpec{name: w.canonicalName(name)})
+func (ls *linkSet) getOrAdd(name string) *linkSpec {
+	if ls.find(name) == nil {
+		ls.links = append(ls.links, &linkSpec{name: ls.canonicalName(name)})
 	}
-	return w.find(name)
+	return ls.find(name)
 }
 
-func (w *linkSet) exists(name string) bool {
-	l := w.find(name)
-	return w.canonicalName(name) == nicName || l != nil && l.logical
+func (ls *linkSet) exists(name string) bool {
+	l := ls.find(name)
+	return ls.canonicalName(name) == nicName || l != nil && l.logical
 }
 
 // uplink returns the link that carries the provider's network: the NIC, or the bond or bridge above it. It returns nil if any of
 // them is down.
-func (w *linkSet) uplink() *linkSpec {
-	up := w.getOrAdd(nicName)
-	for range w.links {
-		above := slices.IndexFunc(w.links, func(l *linkSpec) bool {
-			return slices.ContainsFunc(l.ports, func(port string) bool { return w.canonicalName(port) == up.name })
+func (ls *linkSet) uplink() *linkSpec {
+	up := ls.getOrAdd(nicName)
+	for range ls.links {
+		above := slices.IndexFunc(ls.links, func(l *linkSpec) bool {
+			return slices.ContainsFunc(l.ports, func(port string) bool { return ls.canonicalName(port) == up.name })
 		})
 		if up.down || above < 0 {
 			break
 		}
-		up = w.links[above]
+		up = ls.links[above]
 	}
 	if up.down {
 		return nil
@@ -133,38 +133,38 @@ func (w *linkSet) uplink() *linkSpec {
 
 // addProviderAddresses adds the provider's addresses and routes to the uplink. The ::1 address comes from the Cloud's metadata,
 // which only the hcloud platform reads.
-func (w *linkSet) addProviderAddresses(up *linkSpec, metadata bool) {
-	m := w.machine
+func (ls *linkSet) addProviderAddresses(uplink *linkSpec, useMetadata bool) {
+	m := ls.machine
 	for _, a := range m.Addresses() {
-		if a.Is6() && (m.AutoIPv6 || metadata && a == m.IPv6Net.Addr().Next()) {
-			up.addAddress(netip.PrefixFrom(a, m.IPv6Net.Bits()))
-			up.routes = append(up.routes, linkRoute{gateway: ipv6Gateway})
+		if a.Is6() && (m.AutoIPv6 || useMetadata && a == m.IPv6Net.Addr().Next()) {
+			uplink.addAddress(netip.PrefixFrom(a, m.IPv6Net.Bits()))
+			uplink.routes = append(uplink.routes, linkRoute{gateway: ipv6Gateway})
 		}
 	}
-	if !up.dhcp || !m.IPv4.IsValid() {
+	if !uplink.dhcp || !m.IPv4.IsValid() {
 		return
 	}
-	up.addAddress(netip.PrefixFrom(m.IPv4, 32))
-	slices.SortStableFunc(up.addresses, func(a, b netip.Prefix) int { return cmp.Compare(a.Addr().BitLen(), b.Addr().BitLen()) })
-	if gateway := cmp.Or(m.Gateway, m.IPv4); !up.ignoreDHCPRoutes {
-		up.routes = append([]linkRoute{{to: netip.PrefixFrom(gateway, 32)}, {gateway: gateway}}, up.routes...)
+	uplink.addAddress(netip.PrefixFrom(m.IPv4, 32))
+	slices.SortStableFunc(uplink.addresses, func(a, b netip.Prefix) int { return cmp.Compare(a.Addr().BitLen(), b.Addr().BitLen()) })
+	if gateway := cmp.Or(m.Gateway, m.IPv4); !uplink.ignoreDHCPRoutes {
+		uplink.routes = append([]linkRoute{{to: netip.PrefixFrom(gateway, 32)}, {gateway: gateway}}, uplink.routes...)
 	}
 }
 
 func (l *linkSpec) addAddress(p netip.Prefix) {
-	if p.IsValid() && !slices.ContainsFunc(l.addresses, func(has netip.Prefix) bool { return has.Addr() == p.Addr() }) {
+	if p.IsValid() && !slices.ContainsFunc(l.addresses, func(existing netip.Prefix) bool { return existing.Addr() == p.Addr() }) {
 		l.addresses = append(l.addresses, p)
 	}
 }
 
 // kernelRoutes returns the routes that the kernel accepts for a link. The kernel rejects a gateway that is not on the link.
-func (w *linkSet) kernelRoutes(l *linkSpec, uplink bool) (all []route) {
+func (ls *linkSet) kernelRoutes(l *linkSpec, isUplink bool) (all []route) {
 	for _, p := range l.addresses {
-		all = append(all, route{to: p.Masked(), delivers: true})
+		all = append(all, route{to: p.Masked(), reachable: true})
 	}
 	for _, r := range l.routes {
 		if !r.gateway.IsValid() && r.to.IsValid() {
-			all = append(all, route{to: r.to, metric: r.metric, delivers: r.to.Bits() > 0})
+			all = append(all, route{to: r.to, metric: r.metric, reachable: r.to.Bits() > 0})
 		}
 	}
 
@@ -174,11 +174,11 @@ func (w *linkSet) kernelRoutes(l *linkSpec, uplink bool) (all []route) {
 			continue
 		}
 		to := cmp.Or(r.to, defaultRoutePrefix(r.gateway))
-		delivers := to.Addr().IsPrivate()
-		if uplink {
-			delivers = r.gateway == ipv6Gateway || r.gateway == w.machine.Gateway || !w.machine.Gateway.IsValid()
+		reachable := to.Addr().IsPrivate()
+		if isUplink {
+			reachable = r.gateway == ipv6Gateway || r.gateway == ls.machine.Gateway || !ls.machine.Gateway.IsValid()
 		}
-		all = append(all, route{to, cmp.Or(r.metric, network.DefaultRouteMetric), delivers})
+		all = append(all, route{to, cmp.Or(r.metric, network.DefaultRouteMetric), reachable})
 	}
 	return all
 }
@@ -190,20 +190,20 @@ func blackholeRoutes(cfg config.Provider) (all []route) {
 	return all
 }
 
-func (w *linkSet) readAliases(cfg config.Provider) {
-	mac, _ := net.ParseMAC(w.machine.MAC)
+func (ls *linkSet) readAliases(cfg config.Provider) {
+	mac, _ := net.ParseMAC(ls.machine.MAC)
 	status := &networkpb.LinkStatusSpec{Type: 1, HardwareAddr: mac, PermanentAddr: mac, BusPath: nicBusPath, Mtu: 1500, LinkState: true}
 	for _, a := range cfg.NetworkLinkAliasConfigs() {
 		if ok, err := a.LinkSelector().EvalBool(celenv.LinkLocator(), map[string]any{"link": status}); err == nil && ok {
-			w.nicNames = append(w.nicNames, strings.Replace(a.Name(), "%d", "0", 1))
+			ls.nicNames = append(ls.nicNames, strings.Replace(a.Name(), "%d", "0", 1))
 		}
 	}
 }
 
 // readDocuments reads LinkConfig, VLANConfig and similar documents.
-func (w *linkSet) readDocuments(cfg config.Provider) {
+func (ls *linkSet) readDocuments(cfg config.Provider) {
 	for _, doc := range cfg.NetworkCommonLinkConfigs() {
-		l := w.getOrAdd(doc.Name())
+		l := ls.getOrAdd(doc.Name())
 		_, physical := doc.(configs.NetworkPhysicalLinkConfig)
 		l.logical, l.down = !physical, !doc.Up().ValueOr(true)
 		switch doc := doc.(type) {
@@ -224,45 +224,45 @@ func (w *linkSet) readDocuments(cfg config.Provider) {
 		}
 	}
 	for _, doc := range cfg.NetworkDHCPv4Configs() {
-		l := w.getOrAdd(doc.Name())
+		l := ls.getOrAdd(doc.Name())
 		l.dhcp, l.ignoreDHCPRoutes = true, doc.IgnoreRoutes().ValueOrZero()
 	}
 }
 
 // readDevices reads machine.network.interfaces.
-func (w *linkSet) readDevices(cfg config.Provider) {
+func (ls *linkSet) readDevices(cfg config.Provider) {
 	if cfg.Machine() == nil {
 		return
 	}
 	for _, d := range cfg.Machine().Network().Devices() {
 		name := d.Interface()
-		if w.matchesNIC(d.Selector()) {
+		if ls.matchesNIC(d.Selector()) {
 			name = nicName
 		}
-		l := w.getOrAdd(name)
+		l := ls.getOrAdd(name)
 		if d.Ignore() {
 			continue
 		}
 		l.logical = d.Bond() != nil || d.Bridge() != nil || d.WireguardConfig() != nil || d.Dummy()
 		l.dhcp = l.dhcp || d.DHCP() && d.DHCPOptions().IPv4()
-		l.addFromStrings(d.Addresses(), d.Routes())
+		l.addLegacyAddressesAndRoutes(d.Addresses(), d.Routes())
 		if d.Bridge() != nil {
 			l.ports = d.Bridge().Interfaces()
 		}
 		if d.Bond() != nil {
-			if l.ports = d.Bond().Interfaces(); slices.ContainsFunc(d.Bond().Selectors(), w.matchesNIC) {
+			if l.ports = d.Bond().Interfaces(); slices.ContainsFunc(d.Bond().Selectors(), ls.matchesNIC) {
 				l.ports = []string{nicName}
 			}
 		}
 		for _, v := range d.Vlans() {
-			vlan := w.getOrAdd(nethelpers.VLANLinkName(name, v.ID()))
+			vlan := ls.getOrAdd(nethelpers.VLANLinkName(name, v.ID()))
 			vlan.logical, vlan.parent = true, name
-			vlan.addFromStrings(v.Addresses(), v.Routes())
+			vlan.addLegacyAddressesAndRoutes(v.Addresses(), v.Routes())
 		}
 	}
 }
 
-func (l *linkSpec) addFromStrings(addresses []string, routes []configs.Route) {
+func (l *linkSpec) addLegacyAddressesAndRoutes(addresses []string, routes []configs.Route) {
 	for _, a := range addresses {
 		l.addAddress(parsePrefixOrAddr(a))
 	}
@@ -273,7 +273,7 @@ func (l *linkSpec) addFromStrings(addresses []string, routes []configs.Route) {
 }
 
 // matchesNIC reports whether a selector matches the NIC, which has no driver and no PCI ID. Source: device_config.go.
-func (w *linkSet) matchesNIC(s configs.NetworkDeviceSelector) bool {
+func (ls *linkSet) matchesNIC(s configs.NetworkDeviceSelector) bool {
 	if s == nil || s.KernelDriver() != "" || s.PCIID() != "" || s.Physical() != nil && !*s.Physical() {
 		return false
 	}
@@ -281,30 +281,30 @@ func (w *linkSet) matchesNIC(s configs.NetworkDeviceSelector) bool {
 		ok, _ := path.Match(pattern, value)
 		return ok || pattern == ""
 	}
-	return matches(s.HardwareAddress(), w.machine.MAC) && matches(s.PermanentAddress(), w.machine.MAC) && matches(s.Bus(), nicBusPath)
+	return matches(s.HardwareAddress(), ls.machine.MAC) && matches(s.PermanentAddress(), ls.machine.MAC) && matches(s.Bus(), nicBusPath)
 }
 
 // readMeta reads the metal platform's static network config. Talos ignores it if it cannot be parsed.
-func (w *linkSet) readMeta(text string) {
+func (ls *linkSet) readMeta(text string) {
 	var spec network.PlatformConfigSpec
 	if text == "" || yaml.Unmarshal([]byte(text), &spec) != nil {
 		return
 	}
 	for _, s := range spec.Links {
-		if l := w.getOrAdd(s.Name); s.Logical {
+		if l := ls.getOrAdd(s.Name); s.Logical {
 			l.logical, l.parent = true, s.ParentName
 		}
 	}
 	for _, a := range spec.Addresses {
-		w.getOrAdd(a.LinkName).addAddress(a.Address)
+		ls.getOrAdd(a.LinkName).addAddress(a.Address)
 	}
 	for _, r := range spec.Routes {
-		l := w.getOrAdd(r.OutLinkName)
+		l := ls.getOrAdd(r.OutLinkName)
 		l.routes = append(l.routes, linkRoute{r.Destination, r.Gateway, r.Priority})
 	}
 	for _, o := range spec.Operators {
 		if o.Operator == network.OperatorDHCP4 {
-			w.getOrAdd(o.LinkName).dhcp = true
+			ls.getOrAdd(o.LinkName).dhcp = true
 		}
 	}
 }

@@ -80,12 +80,12 @@ func (s *logSender) configure(cfg config.Provider) {
 func (s *logSender) follow(id string) {
 	s.mu.Lock()
 	wanted := len(s.services) > 0 && id != "" || len(s.kernel) > 0 && id == ""
-	begins := wanted && !s.following[id]
-	if begins {
+	isNew := wanted && !s.following[id]
+	if isNew {
 		s.following[id] = true
 	}
 	s.mu.Unlock()
-	if !begins {
+	if !isNew {
 		return
 	}
 	ctx := s.node.ctx
@@ -94,7 +94,7 @@ func (s *logSender) follow(id string) {
 			seq := 0
 			s.node.dmesg.Follow(ctx, func(line string) bool {
 				seq++
-				return s.send(ctx, true, kernelMessage(line, seq, time.Since(s.node.bootedAt)))
+				return s.send(ctx, true, parseKernelLogLine(line, seq, time.Since(s.node.bootedAt)))
 			})
 			return
 		}
@@ -108,24 +108,24 @@ func (s *logSender) follow(id string) {
 }
 
 // send retries until at least one destination accepts the message; the others may miss it. It returns false if the boot ends first.
-func (s *logSender) send(ctx context.Context, kernel bool, message map[string]any) bool {
+func (s *logSender) send(ctx context.Context, isKernelLog bool, message map[string]any) bool {
 	for {
 		s.mu.Lock()
-		all, set := s.services, s.reconfigured
-		if kernel {
-			all = s.kernel
+		destinations, reconfigured := s.services, s.reconfigured
+		if isKernelLog {
+			destinations = s.kernel
 		}
 		s.mu.Unlock()
 
 		sent := false
-		for _, d := range all {
-			sent = d.send(ctx, s.node, message) || sent
+		for _, d := range destinations {
+			sent = d.trySend(ctx, s.node, message) || sent
 		}
 		if sent {
 			return true
 		}
-		if len(all) > 0 {
-			if !s.node.waitPollInterval(ctx, logRetryDelay) {
+		if len(destinations) > 0 {
+			if !s.node.sleepPollInterval(ctx, logRetryDelay) {
 				return false
 			}
 			continue
@@ -133,18 +133,19 @@ func (s *logSender) send(ctx context.Context, kernel bool, message map[string]an
 		select {
 		case <-ctx.Done():
 			return false
-		case <-set:
+		case <-reconfigured:
 		}
 	}
 }
 
-// send writes one message. A write error closes the connection, and the next message reconnects.
-func (d *logDestination) send(ctx context.Context, n *node, message map[string]any) bool {
-	all := maps.Clone(message)
+// trySend writes one message and returns false if it must be retried. A write error closes the connection, and the next message
+// reconnects.
+func (d *logDestination) trySend(ctx context.Context, n *node, message map[string]any) bool {
+	fields := maps.Clone(message)
 	for name, value := range d.tags {
-		all[name] = value
+		fields[name] = value
 	}
-	text, err := json.Marshal(all)
+	text, err := json.Marshal(fields)
 	if err != nil {
 		return true
 	}
@@ -156,10 +157,10 @@ func (d *logDestination) send(ctx context.Context, n *node, message map[string]a
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.conn == nil {
-		if !n.w.Net.Contains(d.endpoint.Host) {
+		if !n.world.Net.Contains(d.endpoint.Host) {
 			return false
 		}
-		if d.conn, err = n.w.Net.Dialer(n.primaryAddress())(ctx, "tcp", d.endpoint.Host); err != nil {
+		if d.conn, err = n.world.Net.Dialer(n.primaryAddress())(ctx, "tcp", d.endpoint.Host); err != nil {
 			d.conn = nil
 			return false
 		}
@@ -192,17 +193,17 @@ func (s *logSender) stop() {
 	}
 }
 
-// kernelMessage converts a kernel log line to Talos' JSON fields. No field identifies the node, and the config cannot add one.
-func kernelMessage(line string, seq int, clock time.Duration) map[string]any {
-	head, rest, _ := strings.Cut(line, ": [")
-	at, text, _ := strings.Cut(rest, "]: ")
-	facility, priority, _ := strings.Cut(head, ":")
+// parseKernelLogLine converts a kernel log line to Talos' JSON fields. No field identifies the node, and the config cannot add one.
+func parseKernelLogLine(line string, seq int, clock time.Duration) map[string]any {
+	prefix, rest, _ := strings.Cut(line, ": [")
+	timestamp, text, _ := strings.Cut(rest, "]: ")
+	facility, priority, _ := strings.Cut(prefix, ":")
 	priority = strings.TrimSpace(priority)
 	level := map[string]string{"warning": "warn"}[priority]
 	if level == "" {
 		level = priority
 	}
 	return map[string]any{
-		"msg": text + "\n", "facility": facility, "priority": priority, "seq": seq, "clock": clock.Microseconds(), "talos-level": level, "talos-time": at,
+		"msg": text + "\n", "facility": facility, "priority": priority, "seq": seq, "clock": clock.Microseconds(), "talos-level": level, "talos-time": timestamp,
 	}
 }

@@ -159,16 +159,16 @@ func TestHealthChecksAClusterStepByStep(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		var said []string
+		var output []string
 		for {
 			m, err := s.Recv()
 			if err != nil {
 				break
 			}
-			said = append(said, m.GetMessage())
+			output = append(output, m.GetMessage())
 		}
-		if len(said) == 0 || said[0] != `discovered nodes: ["10.5.0.2" "10.5.0.6"]` || said[len(said)-1] != "waiting for all k8s nodes to report schedulable: OK" {
-			t.Errorf("%q", said)
+		if len(output) == 0 || output[0] != `discovered nodes: ["10.5.0.2" "10.5.0.6"]` || output[len(output)-1] != "waiting for all k8s nodes to report schedulable: OK" {
+			t.Errorf("%q", output)
 		}
 	})
 }

@@ -21,7 +21,8 @@ type netState struct {
 	firewall  firewall
 	kubeSpan  bool
 
-	// Like Talos' resources, both keep their last value while the config selects no address. They are empty if it never selected one.
+	// Like Talos' resources, etcdIPs and nodeIPs keep their last value while the config selects no address. They are empty if it
+	// never selected one.
 	etcdIPs, nodeIPs []netip.Addr
 
 	previous    *netState // applies until effectiveAt
@@ -30,33 +31,33 @@ type netState struct {
 
 // route is an entry of the main routing table.
 type route struct {
-	to       netip.Prefix
-	metric   uint32
-	delivers bool // false: a wrong gateway, a link that leads elsewhere, or a black hole
+	to        netip.Prefix
+	metric    uint32
+	reachable bool // false: a wrong gateway, a link that leads elsewhere, or a black hole
 }
 
 // reconfigureNetwork applies a config's network settings; nil means no config.
 func (n *node) reconfigureNetwork(cfg config.Provider) {
-	was, now := n.net.Load(), &netState{}
-	now.addresses, now.routes = n.computeNetwork(cfg)
+	prev, next := n.net.Load(), &netState{}
+	next.addresses, next.routes = n.computeNetwork(cfg)
 	if cfg != nil {
-		now.firewall = newFirewall(cfg)
-		now.kubeSpan = cfg.NetworkKubeSpanConfig() != nil && cfg.NetworkKubeSpanConfig().Enabled()
+		next.firewall = newFirewall(cfg)
+		next.kubeSpan = cfg.NetworkKubeSpanConfig() != nil && cfg.NetworkKubeSpanConfig().Enabled()
 	}
 	if cfg != nil && cfg.CompleteForBoot() {
-		now.etcdIPs, now.nodeIPs = etcdIPs(cfg, now.ips()), nodeIPs(cfg, now.ips())
+		next.etcdIPs, next.nodeIPs = selectEtcdIPs(cfg, next.ips()), selectNodeIPs(cfg, next.ips())
 	}
 
-	if was != nil {
-		if len(now.etcdIPs) == 0 {
-			now.etcdIPs = was.etcdIPs
+	if prev != nil {
+		if len(next.etcdIPs) == 0 {
+			next.etcdIPs = prev.etcdIPs
 		}
-		if len(now.nodeIPs) == 0 {
-			now.nodeIPs = was.nodeIPs
+		if len(next.nodeIPs) == 0 {
+			next.nodeIPs = prev.nodeIPs
 		}
-		now.previous, now.effectiveAt = was.effective(), time.Now().Add(n.w.RealDuration(networkApplyDelay))
+		next.previous, next.effectiveAt = prev.effective(), time.Now().Add(n.world.RealDuration(networkApplyDelay))
 	}
-	n.net.Store(now)
+	n.net.Store(next)
 }
 
 // effective returns the state that the kernel has now.
@@ -82,7 +83,7 @@ func (s *netState) canRouteTo(to netip.Addr) bool {
 			best = r
 		}
 	}
-	return best.delivers
+	return best.reachable
 }
 
 // acceptsConnection reports whether the node accepts a new connection. It is the world.Filter for the machine's addresses.
@@ -102,13 +103,13 @@ func (n *node) acceptsConnection(from netip.Addr, to netip.AddrPort) bool {
 
 // canReach reports whether n can connect to a port of another node, trying all addresses of both.
 func (n *node) canReach(other *node, port uint16) bool {
-	here, there := n.net.Load().effective(), other.net.Load().effective()
-	if n == other || here.canConnect(there, nethelpers.ProtocolTCP, port) {
+	local, remote := n.net.Load().effective(), other.net.Load().effective()
+	if n == other || local.canConnect(remote, nethelpers.ProtocolTCP, port) {
 		return true
 	}
 	// The firewall trusts the KubeSpan interface, and either side can open the tunnel.
 	const udp, tunnel = nethelpers.ProtocolUDP, constants.KubeSpanDefaultPort
-	return here.kubeSpan && there.kubeSpan && (here.canConnect(there, udp, tunnel) || there.canConnect(here, udp, tunnel))
+	return local.kubeSpan && remote.kubeSpan && (local.canConnect(remote, udp, tunnel) || remote.canConnect(local, udp, tunnel))
 }
 
 // canConnect reports whether any address of s can connect to any address of other. Private addresses reach only each other. The

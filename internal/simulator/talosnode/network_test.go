@@ -66,7 +66,7 @@ func (l *lab) canConnect(to netip.Addr) bool {
 	return err == nil
 }
 
-func TestTheConfigDecidesOverNewConnections(t *testing.T) {
+func TestConfigFiltersNewConnections(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.14.1")

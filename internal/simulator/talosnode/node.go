@@ -32,7 +32,7 @@ const (
 // node is one boot of Talos. All its goroutines end before run returns.
 type node struct {
 	*system
-	w        *world.World
+	world    *world.World
 	ctx      context.Context // ends with the power or the boot
 	cancel   context.CancelFunc
 	wg       sync.WaitGroup
@@ -54,14 +54,14 @@ type node struct {
 	logSender *logSender
 	volumes   volumeManager
 
-	net       atomic.Pointer[netState]
-	publishMu sync.Mutex
-	dirty     chan struct{} // requests a refresh of the resources
+	net             atomic.Pointer[netState]
+	publishMu       sync.Mutex
+	publishRequests chan struct{} // requests a refresh of the resources
 
 	mu               sync.Mutex
 	runningConfig    config.Provider
 	persistentConfig config.Provider                        // for the next boot
-	volumeLocks      map[string]*resources.EncryptionStatus // how partitions were opened in this boot; nil value: unencrypted
+	encryptionStatus map[string]*resources.EncryptionStatus // how partitions were opened in this boot; nil value: unencrypted
 	startupConfig    config.Provider                        // of the services that Talos never restarts on a config change
 	configReady      chan struct{}                          // closed once the running config is enough to boot
 	inMaintenance    bool
@@ -71,17 +71,17 @@ type node struct {
 	online           bool // the network is up
 	meta             map[uint8]string
 	fallbackDropped  bool            // the node has been running and ready in this boot
-	keyConfig        config.Provider // the config that cachedKey belongs to
-	cachedKey        string
+	clusterKeyConfig config.Provider // the config that cachedClusterKey belongs to
+	cachedClusterKey string
 }
 
 func newNode(s *system) *node {
 	n := &node{
-		system: s, w: s.machine.World, halted: make(chan haltKind, 1), bootedAt: time.Now(), bootID: uuid.NewString(),
-		configReady: make(chan struct{}), dirty: make(chan struct{}, 1), meta: map[uint8]string{},
+		system: s, world: s.machine.World, halted: make(chan haltKind, 1), bootedAt: time.Now(), bootID: uuid.NewString(),
+		configReady: make(chan struct{}), publishRequests: make(chan struct{}, 1), meta: map[uint8]string{},
 	}
 	n.bootDisk = s.findSystemDisk()
-	for k, v := range s.info.Meta {
+	for k, v := range s.bootInfo.Meta {
 		n.meta[k] = v
 	}
 	n.reconfigureNetwork(nil)
@@ -112,8 +112,8 @@ func (n *node) run(ctx context.Context) haltKind {
 		select {
 		case <-ctx.Done():
 			return haltPowerOff // the value is ignored
-		case end := <-n.halted:
-			return end
+		case kind := <-n.halted:
+			return kind
 		case <-n.machine.PowerButton():
 			n.spawn(func() { n.sequencer.shutdown(n.ctx, true) })
 		case <-n.ctrlAltDel:
@@ -146,8 +146,8 @@ func (n *node) stop() {
 	n.mu.Unlock()
 	n.wg.Wait()
 	if wasOnline {
-		n.w.Net.SetDown(n.machine.Addresses()...)
-		n.w.Net.SetFilter(nil, n.machine.Addresses()...)
+		n.world.Net.SetDown(n.machine.Addresses()...)
+		n.world.Net.SetFilter(nil, n.machine.Addresses()...)
 	}
 }
 
@@ -160,21 +160,21 @@ func (n *node) spawn(f func()) {
 	}()
 }
 
-func (n *node) sleep(ctx context.Context, d time.Duration) bool { return n.w.Sleep(ctx, d) }
+func (n *node) sleep(ctx context.Context, d time.Duration) bool { return n.world.Sleep(ctx, d) }
 
 // pollInterval converts a simulated interval to real time, with a floor so that hundreds of nodes in a fast world do not
 // saturate the host.
 func (n *node) pollInterval(d time.Duration) time.Duration {
-	return max(n.w.RealDuration(d), 25*time.Millisecond)
+	return max(n.world.RealDuration(d), 25*time.Millisecond)
 }
 
 // slowPollInterval is pollInterval with a higher floor, for more expensive work.
 func (n *node) slowPollInterval(d time.Duration) time.Duration {
-	return max(n.w.RealDuration(d), 250*time.Millisecond)
+	return max(n.world.RealDuration(d), 250*time.Millisecond)
 }
 
-// waitPollInterval sleeps for pollInterval(d). It returns false if ctx ends first.
-func (n *node) waitPollInterval(ctx context.Context, d time.Duration) bool {
+// sleepPollInterval sleeps for pollInterval(d). It returns false if ctx ends first.
+func (n *node) sleepPollInterval(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(n.pollInterval(d))
 	defer t.Stop()
 	select {
@@ -186,9 +186,9 @@ func (n *node) waitPollInterval(ctx context.Context, d time.Duration) bool {
 }
 
 // halt ends the boot. The caller then waits for its context to end.
-func (n *node) halt(end haltKind) {
+func (n *node) halt(kind haltKind) {
 	select {
-	case n.halted <- end:
+	case n.halted <- kind:
 	default:
 	}
 }
@@ -201,8 +201,8 @@ func (n *node) setOnline() {
 		return
 	}
 	n.online = true
-	n.w.Net.SetFilter(n.acceptsConnection, n.machine.Addresses()...)
-	n.w.Net.SetUp(n.machine.Addresses()...)
+	n.world.Net.SetFilter(n.acceptsConnection, n.machine.Addresses()...)
+	n.world.Net.SetUp(n.machine.Addresses()...)
 }
 
 func (n *node) config() config.Provider {
@@ -233,7 +233,8 @@ func (n *node) hostname() string {
 	return name
 }
 
-// fqdn follows Talos' order: the config's name, the platform's, or a name derived from the machine's identity.
+// fqdn returns the node's name. As in Talos, the config's name wins over the platform's, and the fallback is derived from the
+// machine's identity.
 func (n *node) fqdn() string {
 	cfg := n.config()
 	if cfg != nil {
@@ -241,7 +242,7 @@ func (n *node) fqdn() string {
 			return h.Hostname()
 		}
 	}
-	if n.info.Platform == "hcloud" && n.machine.Name != "" {
+	if n.bootInfo.Platform == "hcloud" && n.machine.Name != "" {
 		return n.machine.Name
 	}
 	return "talos-" + stableHostnameSuffix(n.uuid())

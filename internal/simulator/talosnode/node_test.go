@@ -27,8 +27,8 @@ func TestAMachinePullsItsConfigFromTheURLOfItsKernelArgument(t *testing.T) {
 		if err != nil || q.Get("uuid") != m.UUID || q.Get("code") != "one-time" || q.Get("mac") != m.MAC || q.Get("serial") != m.Serial {
 			t.Errorf("query %q", l.server.receivedQueries()[0])
 		}
-		if !strings.HasPrefix(l.server.from[0], "10.5.0.2:") {
-			t.Errorf("asked from %s", l.server.from[0])
+		if !strings.HasPrefix(l.server.remoteAddrs[0], "10.5.0.2:") {
+			t.Errorf("asked from %s", l.server.remoteAddrs[0])
 		}
 		l.server.setHandler(func(w http.ResponseWriter, _ *http.Request) { w.Write(l.controlPlaneConfig(m)) })
 		c := l.waitForAPI(m)

@@ -34,10 +34,10 @@ func (k *kubeRuntime) watchNodeStatus(ctx context.Context) {
 			client.CloseIdleConnections()
 		}
 	}()
-	lastFetch, lastPublish, changes := time.Time{}, time.Time{}, 0
-	for n.waitPollInterval(ctx, k.statusInterval()) {
-		if now := n.env.Clusters.discoveryVersion(n); now != changes && time.Since(lastPublish) >= n.slowPollInterval(discoveryInterval) {
-			changes, lastPublish = now, time.Now()
+	lastFetch, lastPublish, seenVersion := time.Time{}, time.Time{}, 0
+	for n.sleepPollInterval(ctx, k.statusInterval()) {
+		if version := n.env.Clusters.discoveryVersion(n); version != seenVersion && time.Since(lastPublish) >= n.slowPollInterval(discoveryInterval) {
+			seenVersion, lastPublish = version, time.Now()
 			n.schedulePublish()
 		}
 		if client == nil && n.env.Kubernetes != nil {
@@ -47,7 +47,7 @@ func (k *kubeRuntime) watchNodeStatus(ctx context.Context) {
 			k.refreshNodeStatus(ctx, client)
 			lastFetch = time.Now()
 		}
-		n.status.poll()
+		n.status.refreshIfChanged()
 	}
 }
 
@@ -125,27 +125,27 @@ func (k *kubeRuntime) fetchNodeStatus(ctx context.Context, client *http.Client) 
 		return nil, errAPIUnavailable
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, max(n.w.RealDuration(10*time.Second), time.Second))
+	ctx, cancel := context.WithTimeout(ctx, max(n.world.RealDuration(10*time.Second), time.Second))
 	defer cancel()
-	where := "https://" + net.JoinHostPort(server.primaryAddress().String(), "6443") + "/api/v1/nodes/" + k.nodeName()
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, where, nil)
+	nodeURL := "https://" + net.JoinHostPort(server.primaryAddress().String(), "6443") + "/api/v1/nodes/" + k.nodeName()
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, nodeURL, nil)
 	if err != nil {
 		return nil, err
 	}
 
-	answer, err := client.Do(r)
+	resp, err := client.Do(r)
 	if err != nil {
 		return nil, err
 	}
-	defer answer.Body.Close()
+	defer resp.Body.Close()
 
-	if answer.StatusCode == http.StatusNotFound {
+	if resp.StatusCode == http.StatusNotFound {
 		return nil, nil
 	}
-	if answer.StatusCode != http.StatusOK {
+	if resp.StatusCode != http.StatusOK {
 		return nil, errAPIUnavailable
 	}
-	return decodeNode(json.NewDecoder(answer.Body))
+	return decodeNode(json.NewDecoder(resp.Body))
 }
 
 // decodeNode decodes the few Node fields that Talos shows.
@@ -200,7 +200,7 @@ func (k *kubeRuntime) view() (*resources.NodeStatus, []resources.StaticPod) {
 var staticPodNames = []string{"kube-apiserver", "kube-controller-manager", "kube-scheduler"}
 
 func (k *kubeRuntime) runningPods() []host.Pod {
-	if k.servingCluster() == "" {
+	if k.servingClusterKey() == "" {
 		return nil
 	}
 	var pods []host.Pod

@@ -15,13 +15,14 @@ import (
 
 // This file locates or creates one volume. Source: locate.go, disk.go and partition.go in talos controllers/block/internal/volumes.
 
-// findVolume returns a volume's location, or a zero placement if it must be created.
-func (n *node) findVolume(v volumeSpec) (resources.Placement, error) {
+// locateAndPrepareVolume returns the location of an existing volume, after growing and formatting it if needed. It returns a
+// zero placement if the volume must be created.
+func (n *node) locateAndPrepareVolume(v volumeSpec) (resources.Placement, error) {
 	if v.wholeDisk {
-		return n.findDiskVolume(v)
+		return n.prepareDiskVolume(v)
 	}
 	if v.device != "" {
-		return n.findPartitionByIndex(v)
+		return n.prepareLegacyPartition(v)
 	}
 
 	d := n.diskWithPartition(v.Label)
@@ -33,12 +34,12 @@ func (n *node) findVolume(v volumeSpec) (resources.Placement, error) {
 			return resources.Placement{}, err
 		}
 	}
-	return formatPartition(v, d)
+	return formatPartitionIfBlank(v, d)
 }
 
-// findDiskVolume locates a whole-disk volume by its selector, and formats the disk if it is blank. Talos evaluates the selector
+// prepareDiskVolume locates a whole-disk volume by its selector, and formats the disk if it is blank. Talos evaluates the selector
 // without system_disk here.
-func (n *node) findDiskVolume(v volumeSpec) (resources.Placement, error) {
+func (n *node) prepareDiskVolume(v volumeSpec) (resources.Placement, error) {
 	disks, err := n.selectDisks(v.selector, false)
 	if err != nil || len(disks) == 0 {
 		return resources.Placement{}, err
@@ -52,7 +53,7 @@ func (n *node) findDiskVolume(v volumeSpec) (resources.Placement, error) {
 	}
 
 	d := disks[0]
-	switch found := probeDisk(d); found {
+	switch found := probeDiskType(d); found {
 	case "":
 		fs := world.Volume{Kind: "xfs", UUID: n.bootID}
 		err = fs.Write(d, 0, d.SizeBytes)
@@ -63,8 +64,8 @@ func (n *node) findDiskVolume(v volumeSpec) (resources.Placement, error) {
 	return resources.Placement{Phase: block.VolumePhaseReady, Disk: d.Name}, err
 }
 
-// findPartitionByIndex locates a machine.disks partition by number, regardless of what it was created for.
-func (n *node) findPartitionByIndex(v volumeSpec) (resources.Placement, error) {
+// prepareLegacyPartition locates a machine.disks partition by number, regardless of what it was created for, and formats it if needed.
+func (n *node) prepareLegacyPartition(v volumeSpec) (resources.Placement, error) {
 	d := resources.FindDiskByPath(n.machine, v.device)
 	if d == nil {
 		return resources.Placement{}, fmt.Errorf("error resolving device path: lstat %s: no such file or directory", v.device)
@@ -77,7 +78,7 @@ func (n *node) findPartitionByIndex(v volumeSpec) (resources.Placement, error) {
 			return resources.Placement{}, fmt.Errorf("filesystem type mismatch: %s != xfs", p.ContentType)
 		}
 		v.Label = p.PartitionLabel
-		return formatPartition(v, d)
+		return formatPartitionIfBlank(v, d)
 	}
 	return resources.Placement{}, nil
 }
@@ -88,26 +89,26 @@ func (n *node) createVolume(v volumeSpec) (resources.Placement, error) {
 	if err != nil {
 		return resources.Placement{}, err
 	}
-	small, wrongFormat := 0, 0
+	tooSmall, wrongFormat := 0, 0
 	for _, d := range disks {
-		switch found := probeDisk(d); {
+		switch found := probeDiskType(d); {
 		case found != "" && found != "gpt":
 			wrongFormat++
 		case uint64(world.FreeSpace(d)) < v.MinSize:
-			small++
+			tooSmall++
 		default:
 			return createPartition(v, d)
 		}
 	}
 
 	switch {
-	case minorVersion(n.info.Version) < 11:
+	case minorVersion(n.bootInfo.Version) < 11:
 		err = errors.New("no disks matched for volume")
 	case len(disks) == 0:
 		err = errors.New("no disks matched selector for volume")
 	default:
 		err = fmt.Errorf("no disks matched for volume (%d matched selector): %d have not enough space, %d have wrong format, 0 have other issues",
-			len(disks), small, wrongFormat)
+			len(disks), tooSmall, wrongFormat)
 	}
 	return resources.Placement{}, err
 }
@@ -148,11 +149,11 @@ func createPartition(v volumeSpec, d *world.Disk) (resources.Placement, error) {
 	if _, err := world.EnsurePartition(d, v.Label, int64(min(size, free))/world.SectorSize*world.SectorSize); err != nil {
 		return resources.Placement{}, fmt.Errorf("error creating partition: error allocating partition: %w", err)
 	}
-	return formatPartition(v, d)
+	return formatPartitionIfBlank(v, d)
 }
 
-// formatPartition gives a partition a file system if it has none. EPHEMERAL is formatted, and perhaps encrypted, when it is mounted.
-func formatPartition(v volumeSpec, d *world.Disk) (resources.Placement, error) {
+// formatPartitionIfBlank gives a partition a file system if it has none. EPHEMERAL is formatted, and perhaps encrypted, when it is mounted.
+func formatPartitionIfBlank(v volumeSpec, d *world.Disk) (resources.Placement, error) {
 	placed := resources.Placement{Phase: block.VolumePhaseReady, Disk: d.Name, Label: v.Label}
 	if v.raw || v.id == ephemeralLabel {
 		return placed, nil
@@ -182,8 +183,8 @@ func (n *node) findExistingVolume(selector cel.Expression) (resources.Placement,
 	return resources.Placement{Phase: block.VolumePhaseMissing}, nil
 }
 
-// probeDisk returns the type that blkid finds on a disk: gpt, a file system, or "".
-func probeDisk(d *world.Disk) string {
+// probeDiskType returns the type that blkid finds on a disk: gpt, a file system, or "".
+func probeDiskType(d *world.Disk) string {
 	if _, err := world.ReadGPT(d, d.SizeBytes); err == nil {
 		return "gpt"
 	}

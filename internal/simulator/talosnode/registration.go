@@ -41,7 +41,7 @@ func (n *node) joinTaints() (all []world.Taint) {
 		text := func(name string) string { s, _ := fields[name].(string); return s }
 		all = append(all, world.Taint{Key: text("key"), Value: text("value"), Effect: text("effect")})
 	}
-	if minorVersion(n.info.Version) < 14 || node == nil {
+	if minorVersion(n.bootInfo.Version) < 14 || node == nil {
 		return all
 	}
 

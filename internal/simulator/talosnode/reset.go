@@ -14,9 +14,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// Reset implements machine.MachineServiceServer.
-func (v *machineServer) Reset(ctx context.Context, in *machine.ResetRequest) (*machine.ResetResponse, error) {
-	n := v.node
+func (ms *machineServer) Reset(ctx context.Context, in *machine.ResetRequest) (*machine.ResetResponse, error) {
+	n := ms.node
 	if err := n.checkReset(in); err != nil {
 		return nil, err
 	}
@@ -24,8 +23,8 @@ func (v *machineServer) Reset(ctx context.Context, in *machine.ResetRequest) (*m
 	if err != nil {
 		return nil, err
 	}
-	id := v.startAsActor(func(ctx context.Context) {
-		_ = n.sequencer.run(ctx, "reset", false, func() []phase { return n.resetPhases(in, labels) })
+	id := ms.startAsActor(func(ctx context.Context) {
+		_ = n.sequencer.run(ctx, "reset", false, func() []phase { return n.beginReset(in, labels) })
 	})
 	return &machine.ResetResponse{Messages: []*machine.Reset{{ActorId: id}}}, nil
 }
@@ -39,7 +38,7 @@ func (n *node) checkReset(in *machine.ResetRequest) error {
 	}
 	system := n.installDisk()
 	for _, path := range in.GetUserDisksToWipe() {
-		d := n.machine.Disk(trimDev(path))
+		d := n.machine.Disk(trimDevPrefix(path))
 		switch {
 		case d == nil:
 			return fmt.Errorf("reset user disk failed: device %s wasn't found", path)
@@ -58,7 +57,7 @@ func (n *node) volumesToWipe(ctx context.Context, named []*machine.ResetPartitio
 		if err != nil {
 			return nil, fmt.Errorf("failed to get volume status with label %q: %w", p.GetLabel(), err)
 		}
-		if v.TypedSpec().Location == "" && minorVersion(n.info.Version) >= 14 { // a directory on EPHEMERAL
+		if v.TypedSpec().Location == "" && minorVersion(n.bootInfo.Version) >= 14 { // a directory on EPHEMERAL
 			if !slices.ContainsFunc(named, func(o *machine.ResetPartitionSpec) bool { return o.GetLabel() == ephemeralLabel && o.GetWipe() }) {
 				return nil, fmt.Errorf("failed to reset: volume %[1]q resides on volume %[2]q, and therefore %[1]q cannot be wiped without wiping %[2]q",
 					p.GetLabel(), ephemeralLabel)
@@ -72,14 +71,14 @@ func (n *node) volumesToWipe(ctx context.Context, named []*machine.ResetPartitio
 	return labels, nil
 }
 
-// resetPhases returns the sequence that wipes the system disk or some of its partitions.
-func (n *node) resetPhases(r *machine.ResetRequest, labels []string) []phase {
+// beginReset notifies Kubernetes of the shutdown and returns the phases that wipe the system disk or some of its partitions.
+func (n *node) beginReset(r *machine.ResetRequest, labels []string) []phase {
 	n.notifyShutdown(true)
 	var list []phase
 	if r.GetGraceful() {
-		list = append(list, singleTaskPhase("drain", "cordonAndDrainNode", ignoreError(n.drain)), singleTaskPhase("cleanup", "removeAllPods", ignoreError(n.stopAllPods)))
+		list = append(list, singleTaskPhase("drain", "cordonAndDrainNode", ignoreTaskError(n.drain)), singleTaskPhase("cleanup", "removeAllPods", ignoreTaskError(n.stopAllPods)))
 	} else {
-		list = append(list, singleTaskPhase("cleanup", "stopAllPods", ignoreError(n.stopAllPods)))
+		list = append(list, singleTaskPhase("cleanup", "stopAllPods", ignoreTaskError(n.stopAllPods)))
 	}
 
 	list = append(list, singleTaskPhase("dbus", "stopDBus", noopTask))
@@ -89,7 +88,7 @@ func (n *node) resetPhases(r *machine.ResetRequest, labels []string) []phase {
 	list = append(list, singleTaskPhase("preReset", "sendResetSignal", noopTask))
 	kexec := len(labels) > 0
 	list = append(list, n.stopPhases(kexec)...)
-	list = append(list, singleTaskPhase("forceCleanup", "forceCleanup", n.shortTask))
+	list = append(list, singleTaskPhase("forceCleanup", "forceCleanup", n.briefDelayTask))
 
 	if r.GetMode() != machine.ResetRequest_USER_DISKS {
 		wipe := singleTaskPhase("reset", "resetSystemDisk", n.wipeSystemDiskTask(len(r.GetSystemPartitionsToWipe()) == 0))
@@ -119,16 +118,16 @@ func (n *node) beginWipe(ctx context.Context) error {
 	return nil
 }
 
-// wipeSystemDiskTask returns a task that wipes the system disks if whole is set.
-func (n *node) wipeSystemDiskTask(whole bool) func(context.Context) error {
+// wipeSystemDiskTask returns a task that wipes the system disks if wipeAll is set.
+func (n *node) wipeSystemDiskTask(wipeAll bool) func(context.Context) error {
 	return func(ctx context.Context) error {
-		if err := n.beginWipe(ctx); err != nil || n.installDisk() == nil || !whole {
+		if err := n.beginWipe(ctx); err != nil || n.installDisk() == nil || !wipeAll {
 			return err
 		}
 		for _, d := range n.systemDisks() {
 			d.Discard(0, d.SizeBytes)
 		}
-		n.etcd.reportDataLost()
+		n.etcd.handleDataLoss()
 		return nil
 	}
 }
@@ -146,7 +145,7 @@ func (n *node) wipePartitionsTask(labels []string) func(context.Context) error {
 			}
 		}
 		if slices.Contains(labels, etcd) {
-			n.etcd.reportDataLost()
+			n.etcd.handleDataLoss()
 		}
 		if slices.Contains(labels, stateLabel) && !slices.Contains(labels, "META") && n.metaValue(metaStateEncryption) != "" {
 			return n.setMeta(metaStateEncryption, nil)

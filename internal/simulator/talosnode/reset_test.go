@@ -39,7 +39,7 @@ func wipeSpec(label string) *machine.ResetPartitionSpec {
 	return &machine.ResetPartitionSpec{Label: label, Wipe: true}
 }
 
-func TestAResetWipesWhatIsNamedToBeWiped(t *testing.T) {
+func TestResetWipesOnlyVolumesMarkedForWipe(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")

@@ -14,13 +14,13 @@ import (
 // schedulerConfigError returns the error with which kube-scheduler exits because of its configuration, or nil. It decodes
 // strictly and applies a few of the rules in pkg/scheduler/apis/config/validation.
 func (k *kubeRuntime) schedulerConfigError() error {
-	content, _ := k.schedulerFile()
+	content, _ := k.renderedSchedulerConfig()
 	if len(content) == 0 {
 		return nil
 	}
 
 	// Talos before 1.13.3 writes the file from its own types, so unknown fields do not reach the scheduler.
-	talos, _ := semver.ParseTolerant(k.node.info.Version)
+	talos, _ := semver.ParseTolerant(k.node.bootInfo.Version)
 	strict := talos.GTE(semver.Version{Major: 1, Minor: 13, Patch: 3})
 	var c schedulerconfig.KubeSchedulerConfiguration
 	err := runtime.DefaultUnstructuredConverter.FromUnstructuredWithValidation(content, &c, strict)

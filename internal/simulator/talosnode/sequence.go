@@ -84,7 +84,7 @@ func (q *sequencer) run(ctx context.Context, name string, force bool, phases fun
 	}, actorID(ctx))
 
 	if code == common.Code_FATAL {
-		q.node.w.Log.Warn("talos sequence failed", "machine", q.node.machine.Name, "sequence", name, "error", err)
+		q.node.world.Log.Warn("talos sequence failed", "machine", q.node.machine.Name, "sequence", name, "error", err)
 		q.handleFatalError()
 	}
 	return err

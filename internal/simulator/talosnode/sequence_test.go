@@ -118,7 +118,7 @@ func TestABootGoesThroughTheRecordedSequencesAndPhasesInOrder(t *testing.T) {
 	})
 }
 
-func TestAShutdownGoesThroughTheRecordedPhasesAndAReportOfLockedForAReboot(t *testing.T) {
+func TestShutdownFollowsRecordedPhasesAndLocksOutReboot(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
@@ -150,7 +150,7 @@ func TestAShutdownGoesThroughTheRecordedPhasesAndAReportOfLockedForAReboot(t *te
 func TestARebootDuringARebootStartsItAgainWithAnotherActor(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := newLabAt(t, "v1.13.9", 30) // the calls must come while the pods stop, 2 s
+		l := newLabAtSpeed(t, "v1.13.9", 30) // the calls must come while the pods stop, 2 s
 		m, c := l.startConfiguredMachine(2, l.controlPlaneConfig)
 		h := l.followEvents(c)
 		l.eventually("a kubelet", func(ctx context.Context) bool { return l.serviceState(ctx, c, "kubelet") == "Running" })

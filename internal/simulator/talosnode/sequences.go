@@ -10,7 +10,7 @@ import (
 // boot runs the three sequences that every boot begins with.
 func (q *sequencer) boot() {
 	n := q.node
-	if q.run(n.ctx, "initialize", false, n.initializePhases) != nil {
+	if q.run(n.ctx, "initialize", false, n.beginInitialize) != nil {
 		return
 	}
 	if q.run(n.ctx, "install", false, n.installPhases) != nil {
@@ -20,31 +20,31 @@ func (q *sequencer) boot() {
 }
 
 func (q *sequencer) reboot(ctx context.Context, mode machine.RebootRequest_Mode, force bool) {
-	_ = q.run(ctx, "reboot", force, func() []phase { return q.node.rebootPhases(mode) })
+	_ = q.run(ctx, "reboot", force, func() []phase { return q.node.beginReboot(mode) })
 }
 
-func (q *sequencer) shutdown(ctx context.Context, force bool) {
-	_ = q.run(ctx, "shutdown", true, func() []phase { return q.node.shutdownPhases(force) })
+func (q *sequencer) shutdown(ctx context.Context, skipDrain bool) {
+	_ = q.run(ctx, "shutdown", true, func() []phase { return q.node.beginShutdown(skipDrain) })
 }
 
 func singleTaskPhase(name, taskName string, run func(context.Context) error) phase {
 	return phase{name, []task{{taskName, run}}}
 }
 
-// initializePhases returns the sequence that ends when the node has a config.
-func (n *node) initializePhases() []phase {
+// beginInitialize starts bringing up the network and returns the phases that end when the node has a config.
+func (n *node) beginInitialize() []phase {
 	early := phase{name: "earlyServices"}
 	for _, d := range n.earlyServices() {
-		early.tasks = append(early.tasks, task{startTaskName(d.id), func(ctx context.Context) error { return n.startService(ctx, d) }})
+		early.tasks = append(early.tasks, task{startTaskName(d.id), func(ctx context.Context) error { return n.startEarlyService(ctx, d) }})
 	}
 	n.spawn(n.bringUpNetwork)
 	return []phase{
 		singleTaskPhase("systemRequirements", "enforceKSPPRequirements", n.enforceRequirements),
 		early,
-		singleTaskPhase("usb", "waitForUSB", n.shortTask),
-		singleTaskPhase("meta", "reloadMeta", n.reloadMeta),
+		singleTaskPhase("usb", "waitForUSB", n.briefDelayTask),
+		singleTaskPhase("meta", "reloadMeta", n.reloadLiveMeta),
 		singleTaskPhase("dashboard", "startDashboard", func(ctx context.Context) error { n.services.start(dashboardService()); return nil }),
-		singleTaskPhase("config", "loadConfig", n.loadConfig),
+		singleTaskPhase("config", "loadConfig", n.waitForConfig),
 	}
 }
 
@@ -63,8 +63,8 @@ func (n *node) bootPhases() []phase {
 	}
 }
 
-// rebootPhases returns the reboot sequence. FORCE skips the graceful steps.
-func (n *node) rebootPhases(mode machine.RebootRequest_Mode) []phase {
+// beginReboot notifies Kubernetes of the shutdown and returns the phases of a reboot. FORCE skips the notification and the graceful steps.
+func (n *node) beginReboot(mode machine.RebootRequest_Mode) []phase {
 	if mode == machine.RebootRequest_FORCE {
 		return []phase{singleTaskPhase("reboot", "reboot", n.haltTask(haltReboot))}
 	}
@@ -76,11 +76,11 @@ func (n *node) rebootPhases(mode machine.RebootRequest_Mode) []phase {
 	}, n.stopPhases(kexec)...), singleTaskPhase("reboot", "reboot", n.haltTask(rebootKind(kexec))))
 }
 
-// shutdownPhases returns the shutdown sequence. The power button uses force.
-func (n *node) shutdownPhases(force bool) []phase {
+// beginShutdown notifies Kubernetes and returns the phases of a shutdown. The power button sets skipDrain.
+func (n *node) beginShutdown(skipDrain bool) []phase {
 	n.notifyShutdown(true)
 	list := []phase{singleTaskPhase("storeShutdown", "storeShutdownEmergency", noopTask)}
-	if !force {
+	if !skipDrain {
 		list = append(list, singleTaskPhase("drain", "cordonAndDrainNode", n.drain))
 	}
 	list = append(list, singleTaskPhase("cleanup", "stopAllPods", n.stopAllPods), singleTaskPhase("dbus", "stopDBus", noopTask))
@@ -94,29 +94,29 @@ func (n *node) shutdownPhases(force bool) []phase {
 // lastUnmountTime is the time from the API's end to power-off, in which machined unmounts and syncs the rest.
 const lastUnmountTime = 9 * time.Second
 
-// legacyUpgradePhases returns the sequence of MachineService.Upgrade: drain, install, reboot. Before Talos 1.8 it wipes
-// EPHEMERAL unless preserve is set.
-func (n *node) legacyUpgradePhases(in *machine.UpgradeRequest) []phase {
+// beginLegacyUpgrade notifies Kubernetes of the shutdown and returns the phases of MachineService.Upgrade: drain, install,
+// reboot. Before Talos 1.8 they wipe EPHEMERAL unless preserve is set.
+func (n *node) beginLegacyUpgrade(in *machine.UpgradeRequest) []phase {
 	n.notifyShutdown(true)
 	kexec := in.GetRebootMode() == machine.UpgradeRequest_DEFAULT
-	image, wipes := in.GetImage(), minorVersion(n.info.Version) < 8 && !in.GetPreserve()
+	image, wipes := in.GetImage(), minorVersion(n.bootInfo.Version) < 8 && !in.GetPreserve()
 	list := []phase{
 		singleTaskPhase("drain", "cordonAndDrainNode", n.drain),
 		singleTaskPhase("cleanup", "stopAllPods", n.stopAllPods),
 		singleTaskPhase("dbus", "stopDBus", noopTask),
-		singleTaskPhase("stopServices", "stopServicesForUpgrade", n.stopServices),
+		singleTaskPhase("stopServices", "stopServicesForUpgrade", n.stopEphemeralServices),
 		singleTaskPhase("unmount", "unmountPodMounts", noopTask),
 		singleTaskPhase("unmountBind", "unmountSystemDiskBindMounts", noopTask),
 		singleTaskPhase("unmountSystem", "unmountEphemeralPartition", noopTask),
 		singleTaskPhase("volumeFinalize", "teardownLifecycle", noopTask),
 		singleTaskPhase("upgrade", "upgrade", func(ctx context.Context) error { return n.runLegacyInstaller(ctx, image) }),
-		singleTaskPhase("meta", "reloadMeta", n.rereadMeta),
+		singleTaskPhase("meta", "reloadMeta", n.reloadMetaFromDisk),
 	}
 	if wipes {
 		list = append(list, singleTaskPhase("reset", "resetSystemDiskPartitions", n.wipePartitionsTask([]string{ephemeralLabel})))
 	}
 	if kexec {
-		list = append(list, singleTaskPhase("kexec", "kexecPrepare", n.shortTask))
+		list = append(list, singleTaskPhase("kexec", "kexecPrepare", n.briefDelayTask))
 	}
 	return append(list, singleTaskPhase("stopEverything", "stopAllServices", n.stopAllServices), singleTaskPhase("reboot", "reboot", n.haltTask(rebootKind(kexec))))
 }
@@ -124,14 +124,14 @@ func (n *node) legacyUpgradePhases(in *machine.UpgradeRequest) []phase {
 // stopPhases returns the common phases of the sequences that take the node down.
 func (n *node) stopPhases(kexec bool) []phase {
 	list := []phase{
-		singleTaskPhase("stopServices", "stopServicesForUpgrade", n.stopServices),
+		singleTaskPhase("stopServices", "stopServicesForUpgrade", n.stopEphemeralServices),
 		singleTaskPhase("umount", "unmountPodMounts", noopTask),
 		singleTaskPhase("unmountBind", "unmountSystemDiskBindMounts", noopTask),
 		singleTaskPhase("unmountSystem", "unmountEphemeralPartition", noopTask),
 		singleTaskPhase("volumeFinalize", "teardownLifecycle", noopTask),
 	}
 	if kexec {
-		list = append(list, singleTaskPhase("kexec", "kexecPrepare", n.shortTask))
+		list = append(list, singleTaskPhase("kexec", "kexecPrepare", n.briefDelayTask))
 	}
 	return append(list, singleTaskPhase("stopEverything", "stopAllServices", n.stopAllServices))
 }
@@ -145,7 +145,7 @@ func rebootKind(kexec bool) haltKind {
 
 func noopTask(context.Context) error { return nil }
 
-func (n *node) shortTask(ctx context.Context) error { return n.sleepOrErr(ctx, stepTime) }
+func (n *node) briefDelayTask(ctx context.Context) error { return n.sleepOrErr(ctx, stepTime) }
 
 // sleepOrErr sleeps for a simulated duration and returns ctx's error if it is cancelled.
 func (n *node) sleepOrErr(ctx context.Context, d time.Duration) error {
@@ -153,8 +153,8 @@ func (n *node) sleepOrErr(ctx context.Context, d time.Duration) error {
 	return ctx.Err()
 }
 
-// ignoreError wraps a task so that only cancellation fails it.
-func ignoreError(run func(context.Context) error) func(context.Context) error {
+// ignoreTaskError wraps a task so that only cancellation fails it.
+func ignoreTaskError(run func(context.Context) error) func(context.Context) error {
 	return func(ctx context.Context) error {
 		_ = run(ctx)
 		return ctx.Err()

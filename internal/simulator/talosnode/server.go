@@ -29,17 +29,17 @@ type machineServer struct {
 	installMu   sync.Mutex
 }
 
-func (v *machineServer) registerServices(r grpc.ServiceRegistrar) {
-	machine.RegisterMachineServiceServer(r, v)
-	machine.RegisterLifecycleServiceServer(r, &lifecycleServer{server: v})
-	cluster.RegisterClusterServiceServer(r, v)
-	v.Host.Register(r)
-	v.node.store.Register(r)
+func (ms *machineServer) registerServices(r grpc.ServiceRegistrar) {
+	machine.RegisterMachineServiceServer(r, ms)
+	machine.RegisterLifecycleServiceServer(r, &lifecycleServer{server: ms})
+	cluster.RegisterClusterServiceServer(r, ms)
+	ms.Host.Register(r)
+	ms.node.store.Register(r)
 }
 
 // Events implements machine.MachineServiceServer. The first message is always an empty greeting.
-func (v *machineServer) Events(in *machine.EventsRequest, out grpc.ServerStreamingServer[machine.Event]) error {
-	n := v.node
+func (ms *machineServer) Events(in *machine.EventsRequest, out grpc.ServerStreamingServer[machine.Event]) error {
+	n := ms.node
 	if err := out.Send(newEvent(nil, in.GetWithActorId())); err != nil {
 		return err
 	}
@@ -52,9 +52,9 @@ func (v *machineServer) Events(in *machine.EventsRequest, out grpc.ServerStreami
 		}
 	}
 
-	at := n.events.startPosition(int(in.GetTailEvents()), n.w.RealDuration(time.Duration(in.GetTailSeconds())*time.Second), id)
+	pos := n.events.startPosition(int(in.GetTailEvents()), n.world.RealDuration(time.Duration(in.GetTailSeconds())*time.Second), id)
 	for {
-		list, next, more := n.events.readFrom(at)
+		list, next, more := n.events.readFrom(pos)
 		for _, e := range list {
 			if in.GetWithActorId() != "" && e.GetActorId() != in.GetWithActorId() {
 				continue
@@ -63,7 +63,7 @@ func (v *machineServer) Events(in *machine.EventsRequest, out grpc.ServerStreami
 				return err
 			}
 		}
-		at = next
+		pos = next
 		select {
 		case <-more:
 		case <-out.Context().Done():
@@ -75,97 +75,89 @@ func (v *machineServer) Events(in *machine.EventsRequest, out grpc.ServerStreami
 }
 
 // startAsActor runs a sequence in the background under a new actor ID, which it returns.
-func (v *machineServer) startAsActor(run func(context.Context)) string {
+func (ms *machineServer) startAsActor(run func(context.Context)) string {
 	id := uuid.NewString()
-	v.node.spawn(func() { run(context.WithValue(v.node.ctx, actorKey{}, id)) })
+	ms.node.spawn(func() { run(context.WithValue(ms.node.ctx, actorKey{}, id)) })
 	return id
 }
 
-// Reboot implements machine.MachineServiceServer.
-func (v *machineServer) Reboot(_ context.Context, in *machine.RebootRequest) (*machine.RebootResponse, error) {
-	id := v.startAsActor(func(ctx context.Context) { v.node.sequencer.reboot(ctx, in.GetMode(), false) })
+func (ms *machineServer) Reboot(_ context.Context, in *machine.RebootRequest) (*machine.RebootResponse, error) {
+	id := ms.startAsActor(func(ctx context.Context) { ms.node.sequencer.reboot(ctx, in.GetMode(), false) })
 	return &machine.RebootResponse{Messages: []*machine.Reboot{{ActorId: id}}}, nil
 }
 
-// Shutdown implements machine.MachineServiceServer.
-func (v *machineServer) Shutdown(_ context.Context, in *machine.ShutdownRequest) (*machine.ShutdownResponse, error) {
-	id := v.startAsActor(func(ctx context.Context) { v.node.sequencer.shutdown(ctx, in.GetForce()) })
+func (ms *machineServer) Shutdown(_ context.Context, in *machine.ShutdownRequest) (*machine.ShutdownResponse, error) {
+	id := ms.startAsActor(func(ctx context.Context) { ms.node.sequencer.shutdown(ctx, in.GetForce()) })
 	return &machine.ShutdownResponse{Messages: []*machine.Shutdown{{ActorId: id}}}, nil
 }
 
-// ServiceList implements machine.MachineServiceServer.
-func (v *machineServer) ServiceList(context.Context, *emptypb.Empty) (*machine.ServiceListResponse, error) {
-	return &machine.ServiceListResponse{Messages: []*machine.ServiceList{{Services: v.node.services.listProtos()}}}, nil
+func (ms *machineServer) ServiceList(context.Context, *emptypb.Empty) (*machine.ServiceListResponse, error) {
+	return &machine.ServiceListResponse{Messages: []*machine.ServiceList{{Services: ms.node.services.listProtos()}}}, nil
 }
 
-// ServiceStart implements machine.MachineServiceServer.
-func (v *machineServer) ServiceStart(_ context.Context, in *machine.ServiceStartRequest) (*machine.ServiceStartResponse, error) {
-	s, err := v.findControllableService(in.GetId(), "start")
+func (ms *machineServer) ServiceStart(_ context.Context, in *machine.ServiceStartRequest) (*machine.ServiceStartResponse, error) {
+	s, err := ms.findControllableService(in.GetId(), "start")
 	if err != nil {
 		return nil, err
 	}
-	v.node.services.start(s.serviceDef)
+	ms.node.services.start(s.serviceDef)
 	return &machine.ServiceStartResponse{Messages: []*machine.ServiceStart{{Resp: fmt.Sprintf("Service %q started", in.GetId())}}}, nil
 }
 
-// ServiceStop implements machine.MachineServiceServer.
-func (v *machineServer) ServiceStop(ctx context.Context, in *machine.ServiceStopRequest) (*machine.ServiceStopResponse, error) {
-	if _, err := v.findControllableService(in.GetId(), "stop"); err != nil {
+func (ms *machineServer) ServiceStop(ctx context.Context, in *machine.ServiceStopRequest) (*machine.ServiceStopResponse, error) {
+	if _, err := ms.findControllableService(in.GetId(), "stop"); err != nil {
 		return nil, err
 	}
-	v.node.services.stop(ctx, in.GetId())
+	ms.node.services.stop(ctx, in.GetId())
 	return &machine.ServiceStopResponse{Messages: []*machine.ServiceStop{{Resp: fmt.Sprintf("Service %q stopped", in.GetId())}}}, nil
 }
 
-// ServiceRestart implements machine.MachineServiceServer.
-func (v *machineServer) ServiceRestart(ctx context.Context, in *machine.ServiceRestartRequest) (*machine.ServiceRestartResponse, error) {
-	s, err := v.findControllableService(in.GetId(), "restart")
+func (ms *machineServer) ServiceRestart(ctx context.Context, in *machine.ServiceRestartRequest) (*machine.ServiceRestartResponse, error) {
+	s, err := ms.findControllableService(in.GetId(), "restart")
 	if err != nil {
 		return nil, err
 	}
-	v.node.services.stop(ctx, in.GetId())
-	v.node.services.start(s.serviceDef)
+	ms.node.services.stop(ctx, in.GetId())
+	ms.node.services.start(s.serviceDef)
 	return &machine.ServiceRestartResponse{Messages: []*machine.ServiceRestart{{Resp: fmt.Sprintf("Service %q restarted", in.GetId())}}}, nil
 }
 
-func (v *machineServer) findControllableService(id, verb string) (service, error) {
-	s, ok := v.node.services.snapshot(id)
+func (ms *machineServer) findControllableService(id, verb string) (service, error) {
+	s, ok := ms.node.services.snapshot(id)
 	switch {
 	case !ok:
 		return s, fmt.Errorf("service %q not defined", id)
-	case !s.stoppable:
+	case !s.controllable:
 		return s, fmt.Errorf("service %q doesn't support %s operation via API", id, verb)
 	}
 	return s, nil
 }
 
-// MetaWrite implements machine.MachineServiceServer.
-func (v *machineServer) MetaWrite(_ context.Context, in *machine.MetaWriteRequest) (*machine.MetaWriteResponse, error) {
+func (ms *machineServer) MetaWrite(_ context.Context, in *machine.MetaWriteRequest) (*machine.MetaWriteResponse, error) {
 	if in.GetKey() > 255 {
 		return nil, status.Error(codes.InvalidArgument, "key must be a uint8")
 	}
 	value := string(in.GetValue())
-	if err := v.node.setMeta(uint8(in.GetKey()), &value); err != nil {
+	if err := ms.node.setMeta(uint8(in.GetKey()), &value); err != nil {
 		return nil, status.Error(codes.ResourceExhausted, "meta write failed")
 	}
-	v.node.schedulePublish()
+	ms.node.schedulePublish()
 	return &machine.MetaWriteResponse{Messages: []*machine.MetaWrite{{}}}, nil
 }
 
-// MetaDelete implements machine.MachineServiceServer.
-func (v *machineServer) MetaDelete(_ context.Context, in *machine.MetaDeleteRequest) (*machine.MetaDeleteResponse, error) {
+func (ms *machineServer) MetaDelete(_ context.Context, in *machine.MetaDeleteRequest) (*machine.MetaDeleteResponse, error) {
 	if in.GetKey() > 255 {
 		return nil, status.Error(codes.InvalidArgument, "key must be a uint8")
 	}
-	v.node.mu.Lock()
-	_, known := v.node.meta[uint8(in.GetKey())]
-	v.node.mu.Unlock()
+	ms.node.mu.Lock()
+	_, known := ms.node.meta[uint8(in.GetKey())]
+	ms.node.mu.Unlock()
 	if !known {
 		return nil, status.Error(codes.NotFound, "meta key not found")
 	}
-	if err := v.node.setMeta(uint8(in.GetKey()), nil); err != nil {
+	if err := ms.node.setMeta(uint8(in.GetKey()), nil); err != nil {
 		return nil, err
 	}
-	v.node.schedulePublish()
+	ms.node.schedulePublish()
 	return &machine.MetaDeleteResponse{Messages: []*machine.MetaDelete{{}}}, nil
 }

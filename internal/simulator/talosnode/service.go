@@ -23,7 +23,7 @@ type serviceDef struct {
 	health          func() error                                     // nil: healthy once it is up
 	firstCheckDelay time.Duration
 	work            func(context.Context) // runs while the service does; may be nil
-	stoppable       bool                  // over the API
+	controllable    bool                  // may be started and stopped over the API
 	isProcess       bool                  // has its own process
 }
 
@@ -59,36 +59,36 @@ func (s *service) healthToProto() *machine.ServiceHealth {
 
 // serviceManager holds the services of one boot, in load order.
 type serviceManager struct {
-	node    *node
-	mu      sync.Mutex
-	all     []*service
-	lastPID int32
-	changed chan struct{}
-	closed  bool // no more services may start
+	node     *node
+	mu       sync.Mutex
+	services []*service
+	lastPID  int32
+	changed  chan struct{}
+	closed   bool // no more services may start
 }
 
 func newServiceManager(n *node) *serviceManager {
 	return &serviceManager{node: n, lastPID: 60, changed: make(chan struct{})}
 }
 
-func (v *serviceManager) find(id string) *service {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	return v.findLocked(id)
+func (sm *serviceManager) find(id string) *service {
+	sm.mu.Lock()
+	defer sm.mu.Unlock()
+	return sm.findLocked(id)
 }
 
 // snapshot returns a copy of a service's current state.
-func (v *serviceManager) snapshot(id string) (service, bool) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if s := v.findLocked(id); s != nil {
+func (sm *serviceManager) snapshot(id string) (service, bool) {
+	sm.mu.Lock()
+	defer sm.mu.Unlock()
+	if s := sm.findLocked(id); s != nil {
 		return *s, true
 	}
 	return service{}, false
 }
 
-func (v *serviceManager) findLocked(id string) *service {
-	for _, s := range v.all {
+func (sm *serviceManager) findLocked(id string) *service {
+	for _, s := range sm.services {
 		if s.id == id {
 			return s
 		}
@@ -97,28 +97,28 @@ func (v *serviceManager) findLocked(id string) *service {
 }
 
 // isUp reports whether a service is running and healthy.
-func (v *serviceManager) isUp(id string) bool {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	s := v.findLocked(id)
+func (sm *serviceManager) isUp(id string) bool {
+	sm.mu.Lock()
+	defer sm.mu.Unlock()
+	s := sm.findLocked(id)
 	return s != nil && s.isUp()
 }
 
 // isSettled reports whether the boot can stop waiting for a service: it is up, finished, skipped or not loaded.
-func (v *serviceManager) isSettled(id string) bool {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	s := v.findLocked(id)
+func (sm *serviceManager) isSettled(id string) bool {
+	sm.mu.Lock()
+	defer sm.mu.Unlock()
+	s := sm.findLocked(id)
 	return s == nil || s.isUp() || s.state == "Finished" || s.state == "Skipped"
 }
 
-// waitUntil rechecks met after every service change. It returns false if ctx ends first.
-func (v *serviceManager) waitUntil(ctx context.Context, met func() bool) bool {
+// waitUntil rechecks cond after every service change. It returns false if ctx ends first.
+func (sm *serviceManager) waitUntil(ctx context.Context, cond func() bool) bool {
 	for {
-		v.mu.Lock()
-		changed := v.changed
-		v.mu.Unlock()
-		if met() {
+		sm.mu.Lock()
+		changed := sm.changed
+		sm.mu.Unlock()
+		if cond() {
 			return true
 		}
 		select {
@@ -129,81 +129,81 @@ func (v *serviceManager) waitUntil(ctx context.Context, met func() bool) bool {
 	}
 }
 
-func (v *serviceManager) broadcast() {
-	close(v.changed)
-	v.changed = make(chan struct{})
+func (sm *serviceManager) broadcast() {
+	close(sm.changed)
+	sm.changed = make(chan struct{})
 }
 
 // start loads a service and runs it, unless it is already running.
-func (v *serviceManager) start(d serviceDef) {
-	v.mu.Lock()
-	s := v.findLocked(d.id)
-	if v.closed || s != nil && s.cancel != nil {
-		v.mu.Unlock()
+func (sm *serviceManager) start(d serviceDef) {
+	sm.mu.Lock()
+	s := sm.findLocked(d.id)
+	if sm.closed || s != nil && s.cancel != nil {
+		sm.mu.Unlock()
 		return
 	}
 	if s == nil {
 		s = &service{healthUnknown: true, state: "Initialized"}
-		v.all = append(v.all, s)
+		sm.services = append(sm.services, s)
 	}
 	s.serviceDef = d
-	ctx, cancel := context.WithCancel(v.node.ctx)
+	ctx, cancel := context.WithCancel(sm.node.ctx)
 	done := make(chan struct{})
 	s.cancel, s.done = cancel, done
-	v.mu.Unlock()
-	v.setState(s, "Starting", "Starting service")
-	v.node.spawn(func() {
+	sm.mu.Unlock()
+	sm.setState(s, "Starting", "Starting service")
+	sm.node.spawn(func() {
 		defer close(done)
-		v.runLifecycle(ctx, s)
+		sm.runLifecycle(ctx, s)
 	})
 }
 
 // runLifecycle takes a service through waiting, preparing, running and finishing.
-func (v *serviceManager) runLifecycle(ctx context.Context, s *service) {
+func (sm *serviceManager) runLifecycle(ctx context.Context, s *service) {
 	if s.waitMessage != "" {
-		v.setState(s, "Waiting", s.waitMessage)
+		sm.setState(s, "Waiting", s.waitMessage)
 	}
-	if s.wait != nil && !s.wait(ctx, func(m string) { v.setState(s, "Waiting", m) }) {
-		v.markFinished(ctx, s)
+	if s.wait != nil && !s.wait(ctx, func(m string) { sm.setState(s, "Waiting", m) }) {
+		sm.markFinished(ctx, s)
 		return
 	}
 
-	v.setState(s, "Preparing", "Running pre state")
+	sm.setState(s, "Preparing", "Running pre state")
 	if s.prepare != nil {
 		if err := s.prepare(ctx); err != nil {
 			if ctx.Err() == nil {
-				v.markEnded(s, "Failed", "Failed to run pre stage: "+err.Error())
+				sm.markEnded(s, "Failed", "Failed to run pre stage: "+err.Error())
 				return
 			}
-			v.markFinished(ctx, s)
+			sm.markFinished(ctx, s)
 			return
 		}
 	}
 
-	v.setState(s, "Preparing", "Creating service runner")
-	if !v.node.sleep(ctx, stepTime/2) {
-		v.markFinished(ctx, s)
+	sm.setState(s, "Preparing", "Creating service runner")
+	if !sm.node.sleep(ctx, stepTime/2) {
+		sm.markFinished(ctx, s)
 		return
 	}
-	v.runAndMonitor(ctx, s)
-	v.markFinished(ctx, s)
+	sm.runAndMonitor(ctx, s)
+	sm.markFinished(ctx, s)
 }
 
-func (v *serviceManager) runAndMonitor(ctx context.Context, s *service) {
+func (sm *serviceManager) runAndMonitor(ctx context.Context, s *service) {
 	message := s.startMessage
 	if s.isProcess {
-		v.mu.Lock()
-		v.lastPID += int32(1 + len(s.id)%5)
-		s.pid = v.lastPID
-		v.mu.Unlock()
+		sm.mu.Lock()
+		sm.lastPID += int32(1 + len(s.id)%5)
+		s.pid = sm.lastPID
+		sm.mu.Unlock()
 		message = fmt.Sprintf(s.startMessage, s.pid)
 	}
 
-	v.setState(s, "Running", message)
+	sm.setState(s, "Running", message)
 	if s.work != nil {
-		v.node.spawn(func() { s.work(ctx) })
+		sm.node.spawn(func() { s.work(ctx) })
 	}
-	if !v.node.sleep(ctx, s.firstCheckDelay) {
+	if !sm.node.sleep(ctx, s.firstCheckDelay) {
 		return
 	}
 
@@ -212,7 +212,7 @@ func (v *serviceManager) runAndMonitor(ctx context.Context, s *service) {
 		if s.health != nil {
 			err = s.health()
 		}
-		v.recordHealth(s, err)
+		sm.recordHealth(s, err)
 		if s.health == nil {
 			<-ctx.Done()
 			return
@@ -221,60 +221,60 @@ func (v *serviceManager) runAndMonitor(ctx context.Context, s *service) {
 		if err == nil {
 			period = healthCheckInterval
 		}
-		if !v.node.waitPollInterval(ctx, period) {
+		if !sm.node.sleepPollInterval(ctx, period) {
 			return
 		}
 	}
 }
 
 // recordHealth stores the result of a health check. Only a change produces an event.
-func (v *serviceManager) recordHealth(s *service, err error) {
-	v.mu.Lock()
+func (sm *serviceManager) recordHealth(s *service, err error) {
+	sm.mu.Lock()
 	message := ""
 	if err != nil {
 		message = err.Error()
 	}
 	if !s.healthUnknown && s.healthy == (err == nil) && s.message == message {
-		v.mu.Unlock()
+		sm.mu.Unlock()
 		return
 	}
 	s.healthUnknown, s.healthy, s.message, s.healthChangedAt = false, err == nil, message, time.Now()
-	v.mu.Unlock()
+	sm.mu.Unlock()
 	if err != nil {
-		v.setState(s, "Running", "Health check failed: "+message)
+		sm.setState(s, "Running", "Health check failed: "+message)
 		return
 	}
-	v.setState(s, "Running", "Health check successful")
+	sm.setState(s, "Running", "Health check successful")
 }
 
 // markFinished marks a cancelled service as finished, except after a power cut.
-func (v *serviceManager) markFinished(_ context.Context, s *service) {
-	if v.node.ctx.Err() != nil {
+func (sm *serviceManager) markFinished(_ context.Context, s *service) {
+	if sm.node.ctx.Err() != nil {
 		return
 	}
-	v.markEnded(s, "Finished", "Service finished successfully")
+	sm.markEnded(s, "Finished", "Service finished successfully")
 }
 
-func (v *serviceManager) markEnded(s *service, state, message string) {
-	v.mu.Lock()
+func (sm *serviceManager) markEnded(s *service, state, message string) {
+	sm.mu.Lock()
 	s.cancel()
 	s.cancel, s.pid, s.healthUnknown, s.healthy, s.message = nil, 0, true, false, ""
-	v.mu.Unlock()
-	v.setState(s, state, message)
+	sm.mu.Unlock()
+	sm.setState(s, state, message)
 }
 
 // stop stops a service and waits for it.
-func (v *serviceManager) stop(ctx context.Context, id string) {
-	v.mu.Lock()
-	s := v.findLocked(id)
+func (sm *serviceManager) stop(ctx context.Context, id string) {
+	sm.mu.Lock()
+	s := sm.findLocked(id)
 	if s == nil || s.cancel == nil {
-		v.mu.Unlock()
+		sm.mu.Unlock()
 		return
 	}
-	cancel, done, runs, pid := s.cancel, s.done, s.isRunning(), s.pid
-	v.mu.Unlock()
-	if runs {
-		v.setState(s, "Stopping", fmt.Sprintf("Sending SIGTERM to task %s (PID %d, container %s)", id, pid, id))
+	cancel, done, running, pid := s.cancel, s.done, s.isRunning(), s.pid
+	sm.mu.Unlock()
+	if running {
+		sm.setState(s, "Stopping", fmt.Sprintf("Sending SIGTERM to task %s (PID %d, container %s)", id, pid, id))
 	}
 	cancel()
 	select {
@@ -284,41 +284,41 @@ func (v *serviceManager) stop(ctx context.Context, id string) {
 }
 
 // stopAll stops all services in reverse order and prevents new starts.
-func (v *serviceManager) stopAll(ctx context.Context) {
-	v.mu.Lock()
-	v.closed = true
-	ids := make([]string, 0, len(v.all))
-	for _, s := range v.all {
+func (sm *serviceManager) stopAll(ctx context.Context) {
+	sm.mu.Lock()
+	sm.closed = true
+	ids := make([]string, 0, len(sm.services))
+	for _, s := range sm.services {
 		ids = append(ids, s.id)
 	}
-	v.mu.Unlock()
+	sm.mu.Unlock()
 	for i := len(ids) - 1; i >= 0; i-- {
-		v.stop(ctx, ids[i])
+		sm.stop(ctx, ids[i])
 	}
 }
 
 // setState sets a service's state and publishes an event.
-func (v *serviceManager) setState(s *service, state, message string) {
-	v.mu.Lock()
+func (sm *serviceManager) setState(s *service, state, message string) {
+	sm.mu.Lock()
 	s.state = state
 	s.events = append(s.events, &machine.ServiceEvent{Msg: message, State: state, Ts: timestamppb.Now()})
-	if over := len(s.events) - maxServiceEvents; over > 0 {
-		s.events = s.events[over:]
+	if excess := len(s.events) - maxServiceEvents; excess > 0 {
+		s.events = s.events[excess:]
 	}
 	e := &machine.ServiceStateEvent{Service: s.id, Message: message, Action: serviceStateAction(state), Health: s.healthToProto()}
-	v.broadcast()
-	v.mu.Unlock()
-	v.node.events.publish(e, "")
-	v.node.log(s.id, "service[%s](%s): %s", s.id, state, message)
-	v.node.status.refresh()
+	sm.broadcast()
+	sm.mu.Unlock()
+	sm.node.events.publish(e, "")
+	sm.node.log(s.id, "service[%s](%s): %s", s.id, state, message)
+	sm.node.status.refresh()
 }
 
 // listProtos returns the services sorted by name, like ServiceList.
-func (v *serviceManager) listProtos() []*machine.ServiceInfo {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	list := make([]*machine.ServiceInfo, 0, len(v.all))
-	for _, s := range v.all {
+func (sm *serviceManager) listProtos() []*machine.ServiceInfo {
+	sm.mu.Lock()
+	defer sm.mu.Unlock()
+	list := make([]*machine.ServiceInfo, 0, len(sm.services))
+	for _, s := range sm.services {
 		list = append(list, s.toProto())
 	}
 	sortServices(list)
@@ -326,11 +326,11 @@ func (v *serviceManager) listProtos() []*machine.ServiceInfo {
 }
 
 // listRunning returns copies of the running services.
-func (v *serviceManager) listRunning() []service {
-	v.mu.Lock()
-	defer v.mu.Unlock()
+func (sm *serviceManager) listRunning() []service {
+	sm.mu.Lock()
+	defer sm.mu.Unlock()
 	var list []service
-	for _, s := range v.all {
+	for _, s := range sm.services {
 		if s.isRunning() {
 			list = append(list, *s)
 		}

@@ -86,7 +86,7 @@ func (n *node) trustdService() serviceDef {
 
 func (n *node) kubeletService() serviceDef {
 	return serviceDef{
-		id: "kubelet", isProcess: true, stoppable: true, startMessage: containerStartMessage("kubelet"), firstCheckDelay: 2 * serviceTime,
+		id: "kubelet", isProcess: true, controllable: true, startMessage: containerStartMessage("kubelet"), firstCheckDelay: 2 * serviceTime,
 		waitMessage: "Waiting for " + kubeletVolumes + `, service "cri" to be "up", time sync, network`,
 		wait:        n.waitForCRI,
 		prepare:     n.kube.pullKubeletImage,
@@ -97,7 +97,7 @@ func (n *node) kubeletService() serviceDef {
 // extensionService returns the service of a system extension: siderolabs/qemu-guest-agent becomes ext-qemu-guest-agent.
 func extensionService(name string) serviceDef {
 	id := "ext-" + name[strings.LastIndex(name, "/")+1:]
-	return serviceDef{id: id, isProcess: true, stoppable: true, startMessage: containerStartMessage(id), firstCheckDelay: stepTime}
+	return serviceDef{id: id, isProcess: true, controllable: true, startMessage: containerStartMessage(id), firstCheckDelay: stepTime}
 }
 
 // waitForCRI waits for the cri service, as etcd and the kubelet do.
@@ -134,7 +134,7 @@ func (n *node) lateServices() []serviceDef {
 // extensionsWithService returns the installed extensions that have a service. Firmware and kernel modules have none.
 func (n *node) extensionsWithService() []string {
 	services := []string{"qemu-guest-agent", "tailscale", "iscsi-tools", "spin", "nut-client", "newt", "cloudflared", "zerotier", "netbird", "vmtoolsd-guest-agent"}
-	return slices.DeleteFunc(slices.Clone(n.info.Extensions), func(name string) bool {
+	return slices.DeleteFunc(slices.Clone(n.bootInfo.Extensions), func(name string) bool {
 		return !slices.Contains(services, name[strings.LastIndex(name, "/")+1:])
 	})
 }

@@ -27,15 +27,15 @@ const (
 
 // EtcdSnapshot implements machine.MachineServiceServer. It needs no quorum. A read error inside the node ends the stream as if
 // it were complete.
-func (v *machineServer) EtcdSnapshot(_ *machine.EtcdSnapshotRequest, out grpc.ServerStreamingServer[common.Data]) error {
-	e, m, err := v.waitForOwnEtcd(out.Context(), "etcd snapshot")
+func (ms *machineServer) EtcdSnapshot(_ *machine.EtcdSnapshotRequest, out grpc.ServerStreamingServer[common.Data]) error {
+	e, m, err := ms.waitForOwnEtcd(out.Context(), "etcd snapshot")
 	if err != nil {
 		return err
 	}
-	data := v.node.buildEtcdDatabase(e, m)
+	data := ms.node.buildEtcdDatabase(e, m)
 	sum := sha256.Sum256(data)
 	data = append(data, sum[:]...)
-	if v.node.machine.TakeFault(func(f *world.Faults) *int { return &f.SnapshotTruncated }) {
+	if ms.node.machine.TakeFault(func(f *world.Faults) *int { return &f.SnapshotTruncated }) {
 		data = data[:len(data)/2]
 	}
 	for part := range slices.Chunk(data, snapshotChunkSize) {
@@ -49,17 +49,17 @@ func (v *machineServer) EtcdSnapshot(_ *machine.EtcdSnapshotRequest, out grpc.Se
 var snapshotMarkerPattern = regexp.MustCompile(snapshotMarkerPrefix + `([0-9a-f]+):([0-9]+):([0-9]+);`)
 
 // saveKubeSnapshot saves the Kubernetes state and returns the marker by which restoreKubeSnapshot finds it.
-func (n *node) saveKubeSnapshot(kube string, index uint64) string {
+func (n *node) saveKubeSnapshot(stateKey string, index uint64) string {
 	number := 0
 	if n.env.Kubernetes != nil {
-		number = n.env.Kubernetes.Snapshot(kube)
+		number = n.env.Kubernetes.Snapshot(stateKey)
 	}
-	return fmt.Sprintf("%s%s:%d:%d;", snapshotMarkerPrefix, hex.EncodeToString([]byte(kube)), index, number)
+	return fmt.Sprintf("%s%s:%d:%d;", snapshotMarkerPrefix, hex.EncodeToString([]byte(stateKey)), index, number)
 }
 
 // restoreKubeSnapshot resets Kubernetes to the state in a snapshot. It returns the state's key and last index, or "" if the
 // snapshot has no marker.
-func (n *node) restoreKubeSnapshot(data []byte) (kube string, index uint64) {
+func (n *node) restoreKubeSnapshot(data []byte) (stateKey string, index uint64) {
 	m := snapshotMarkerPattern.FindSubmatch(data)
 	if m == nil {
 		return "", 0

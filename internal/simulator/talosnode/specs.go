@@ -28,7 +28,7 @@ func (k *kubeRuntime) updateSpecs(cfg config.Provider) {
 	defer k.specs.mu.Unlock()
 
 	if c := cfg.K8sKubeletConfig(); c != nil {
-		if _, err := decodeKubeletConfig(c.ExtraConfig(), minorVersion(k.node.info.Version)); err != nil {
+		if _, err := decodeKubeletConfig(c.ExtraConfig(), minorVersion(k.node.bootInfo.Version)); err != nil {
 			k.logControllerFailure("k8s.KubeletSpecController", "error creating kubelet configuration: error unmarshalling extra kubelet configuration", err)
 		} else {
 			k.specs.kubelet = c
@@ -46,8 +46,8 @@ func (k *kubeRuntime) updateSpecs(cfg config.Provider) {
 	k.specs.scheduler, k.specs.rendered = scheduler, true
 }
 
-func (k *kubeRuntime) logControllerFailure(controller, doing string, err error) {
-	fmt.Fprintf(k.node.logs.ServiceWriter("controller-runtime"), "controller failed {\"controller\": %q, \"error\": %q}\n", controller, doing+": "+err.Error())
+func (k *kubeRuntime) logControllerFailure(controller, message string, err error) {
+	fmt.Fprintf(k.node.logs.ServiceWriter("controller-runtime"), "controller failed {\"controller\": %q, \"error\": %q}\n", controller, message+": "+err.Error())
 }
 
 // kubeletSpec returns the config that the kubelet runs with, or nil.
@@ -57,8 +57,8 @@ func (k *kubeRuntime) kubeletSpec() configs.K8sKubeletConfig {
 	return k.specs.kubelet
 }
 
-// schedulerFile returns kube-scheduler's configuration and reports whether Talos has written the control plane's files.
-func (k *kubeRuntime) schedulerFile() (map[string]any, bool) {
+// renderedSchedulerConfig returns kube-scheduler's configuration and reports whether Talos has written the control plane's files.
+func (k *kubeRuntime) renderedSchedulerConfig() (map[string]any, bool) {
 	k.specs.mu.Lock()
 	defer k.specs.mu.Unlock()
 	return k.specs.scheduler, k.specs.rendered

@@ -57,7 +57,7 @@ func TestAConfigThatTalosCannotDecodeShowsOnlyAfterTheNextBoot(t *testing.T) {
 	})
 }
 
-func TestKubeletAndSchedulerEndOverSettingsThatTheyRefuse(t *testing.T) {
+func TestKubeletAndSchedulerExitOnInvalidSettings(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.14.1")

@@ -54,13 +54,13 @@ func (p *staticPodState) restartAPIServer() {
 }
 
 // view returns the pods' status as the kubelet reports it.
-func (p *staticPodState) view(serves, quorum bool, since time.Time) (pods []resources.StaticPod) {
+func (p *staticPodState) view(serving, quorum bool, since time.Time) (pods []resources.StaticPod) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	renewed := p.replacing[apiServerPod] || p.waitReason[apiServerPod] != ""
+	apiServerRestarting := p.replacing[apiServerPod] || p.waitReason[apiServerPod] != ""
 	for _, name := range staticPodNames {
 		pods = append(pods, resources.StaticPod{
-			Name: name, Image: p.image[name], Running: serves || renewed, Healthy: (serves || renewed && name != apiServerPod) && quorum && !p.replacing[name] && p.waitReason[name] == "",
+			Name: name, Image: p.image[name], Running: serving || apiServerRestarting, Healthy: (serving || apiServerRestarting && name != apiServerPod) && quorum && !p.replacing[name] && p.waitReason[name] == "",
 			Since: since, WaitReason: p.waitReason[name], SecretsVersion: p.secretsVersions[name],
 		})
 	}
@@ -129,11 +129,11 @@ func (k *kubeRuntime) tryStartPod(ctx context.Context, name string) bool {
 	}
 	p.mu.Unlock()
 	k.node.schedulePublish()
-	waits := pullFails || name == apiServerPod && crashes[name] != ""
-	if waits {
+	mustRetry := pullFails || name == apiServerPod && crashes[name] != ""
+	if mustRetry {
 		k.node.sleep(ctx, 10*time.Second)
 	}
-	return !waits
+	return !mustRetry
 }
 
 // apiServerVersion returns the version that the API server reports.
@@ -150,13 +150,13 @@ func (k *kubeRuntime) apiServerVersion() string {
 func (k *kubeRuntime) recordKubeletStart() string {
 	p, version := k.staticPods, k.version()
 	p.mu.Lock()
-	was := p.kubeletVersion
-	if was != "" && (k.node.machine.CurrentFaults().KubeletIgnoresUpgrade || k.node.machine.CurrentFaults().StaleKubeBinaries) {
-		version = was
+	previous := p.kubeletVersion
+	if previous != "" && (k.node.machine.CurrentFaults().KubeletIgnoresUpgrade || k.node.machine.CurrentFaults().StaleKubeBinaries) {
+		version = previous
 	}
 	p.kubeletVersion = version
 	p.mu.Unlock()
-	if was != "" && was != version && k.node.isControlPlane() {
+	if previous != "" && previous != version && k.node.isControlPlane() {
 		p.restartAPIServer()
 	}
 	return version
@@ -170,10 +170,10 @@ func (k *kubeRuntime) replaceChangedPods(ctx context.Context) {
 			return
 		case <-k.staticPods.changes:
 		}
-		has, made := k.currentImages(), k.currentCredentials().Version
+		images, secretsVersion := k.currentImages(), k.currentCredentials().Version
 		changed := slices.DeleteFunc(slices.Clone(staticPodNames), func(name string) bool {
-			same := has[name] == k.desiredImage(name) && k.staticPods.secretsVersion(name) == made && k.staticPods.isCrashLooping(name) == (k.podStartError(name) != nil)
-			return has[name] == "" || same
+			same := images[name] == k.desiredImage(name) && k.staticPods.secretsVersion(name) == secretsVersion && k.staticPods.isCrashLooping(name) == (k.podStartError(name) != nil)
+			return images[name] == "" || same
 		})
 		if len(changed) == 0 {
 			continue

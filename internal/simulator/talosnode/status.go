@@ -32,7 +32,7 @@ func newStatusTracker(n *node) *statusTracker { return &statusTracker{node: n} }
 
 func (s *statusTracker) onSequenceEvent(name string, a machine.SequenceEvent_Action, fatal bool) {
 	if name == "initialize" && a == machine.SequenceEvent_START {
-		s.evaluate() // publish the initial UNKNOWN
+		s.recompute() // publish the initial UNKNOWN
 	}
 	s.mu.Lock()
 	switch a {
@@ -96,19 +96,20 @@ func (s *statusTracker) current() machineStatus {
 
 // refresh re-evaluates the status after a change and republishes the resources.
 func (s *statusTracker) refresh() {
-	s.evaluate()
+	s.recompute()
 	s.node.schedulePublish()
 }
 
-// poll re-evaluates the status and republishes the resources only if it changed.
-func (s *statusTracker) poll() {
-	if s.evaluate() {
+// refreshIfChanged re-evaluates the status and republishes the resources only if it changed.
+func (s *statusTracker) refreshIfChanged() {
+	if s.recompute() {
 		s.node.schedulePublish()
 	}
 }
 
-// evaluate recomputes the status. If it changed, evaluate publishes an event and returns true.
-func (s *statusTracker) evaluate() bool {
+// recompute updates the status and reports whether it changed. A change publishes an event. Once the node is running and ready,
+// it also drops the upgrade fallback.
+func (s *statusTracker) recompute() bool {
 	n := s.node
 	if n.ctx == nil || n.ctx.Err() != nil {
 		return false
@@ -136,7 +137,7 @@ func (s *statusTracker) evaluate() bool {
 	return true
 }
 
-// unmetConditions uses the wording of Talos' MachineStatusController.
+// unmetConditions returns why the node is not ready, in the wording of Talos' MachineStatusController.
 func (n *node) unmetConditions() []unmetCondition {
 	var list []unmetCondition
 	n.mu.Lock()
@@ -166,18 +167,18 @@ func (n *node) serviceProblems() []string {
 		required = append(required, "etcd", "trustd")
 	}
 	var problems []string
-	runs := map[string]bool{}
+	running := map[string]bool{}
 	for _, s := range n.services.listProtos() {
 		if s.GetState() != "Running" {
 			continue
 		}
-		runs[s.GetId()] = true
+		running[s.GetId()] = true
 		if !s.GetHealth().GetUnknown() && !s.GetHealth().GetHealthy() {
 			problems = append(problems, s.GetId()+" not healthy")
 		}
 	}
 	for _, id := range required {
-		if !runs[id] {
+		if !running[id] {
 			problems = append(problems, id+" not running")
 		}
 	}

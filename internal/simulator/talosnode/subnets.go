@@ -9,8 +9,8 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config"
 )
 
-// etcdIPs returns the addresses that etcd advertises, or none if Talos creates no etcd spec. Source: controllers/etcd/spec.go.
-func etcdIPs(cfg config.Provider, all []netip.Addr) []netip.Addr {
+// selectEtcdIPs returns the addresses that etcd advertises, or none if Talos creates no etcd spec. Source: controllers/etcd/spec.go.
+func selectEtcdIPs(cfg config.Provider, all []netip.Addr) []netip.Addr {
 	etcd := cfg.Cluster().Etcd()
 	if etcd == nil {
 		return nil
@@ -25,8 +25,8 @@ func etcdIPs(cfg config.Provider, all []netip.Addr) []netip.Addr {
 	return all[:min(1, len(all))]
 }
 
-// nodeIPs returns the node's addresses in Kubernetes, at most one of each family. Source: controllers/k8s/nodeip.go.
-func nodeIPs(cfg config.Provider, all []netip.Addr) []netip.Addr {
+// selectNodeIPs returns the node's addresses in Kubernetes, at most one of each family. Source: controllers/k8s/nodeip.go.
+func selectNodeIPs(cfg config.Provider, all []netip.Addr) []netip.Addr {
 	all = excludeKubeCIDRs(cfg, all)
 	c := cfg.K8sNodeConfig()
 	if c == nil || c.NodeIP() == nil || len(c.NodeIP().ValidSubnets()) == 0 {
@@ -106,10 +106,10 @@ func (n *node) hasNodeIP() bool {
 	return len(n.kubeletAddresses()) > 0 || k != nil && len(k.ExtraArgs()["node-ip"]) > 0
 }
 
-// pollUntil returns false if ctx ends before the condition is met.
-func (n *node) pollUntil(ctx context.Context, met func() bool) bool {
-	for !met() {
-		if !n.waitPollInterval(ctx, retryInterval) {
+// pollUntil polls until cond is true. It returns false if ctx ends first.
+func (n *node) pollUntil(ctx context.Context, cond func() bool) bool {
+	for !cond() {
+		if !n.sleepPollInterval(ctx, retryInterval) {
 			return false
 		}
 	}

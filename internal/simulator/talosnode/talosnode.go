@@ -41,24 +41,24 @@ type Schematic struct {
 type system struct {
 	machine    *world.Machine
 	env        Env
-	info       world.BootInfo
+	bootInfo   world.BootInfo
 	ctrlAltDel chan struct{}
 }
 
 // New returns the system for a boot entry that the firmware found (world.FindBootDisk).
 func New(m *world.Machine, boot world.BootInfo, env Env) world.System {
-	return &system{machine: m, env: env, info: boot, ctrlAltDel: make(chan struct{}, 1)}
+	return &system{machine: m, env: env, bootInfo: boot, ctrlAltDel: make(chan struct{}, 1)}
 }
 
 // Run implements world.System. A kexec reboot starts the kernel from disk without the firmware, so, as on a real machine, an
 // armed rescue boot is not taken.
 func (s *system) Run(ctx context.Context) world.Halt {
-	for cold := s.info.Loader != ""; ; cold = false {
+	for cold := s.bootInfo.Loader != ""; ; cold = false {
 		faults := s.machine.CurrentFaults()
 		if faults.WrongTalosVersion != "" {
-			s.info.Version = faults.WrongTalosVersion
+			s.bootInfo.Version = faults.WrongTalosVersion
 		}
-		if v := s.info.Version; v == faults.KernelHangsVersion || cold && v == faults.ColdBootHangsVersion {
+		if v := s.bootInfo.Version; v == faults.KernelHangsVersion || cold && v == faults.ColdBootHangsVersion {
 			<-ctx.Done() // hang until the power is cut
 			return world.PowerOff
 		}
@@ -68,7 +68,7 @@ func (s *system) Run(ctx context.Context) world.Halt {
 			if err != nil {
 				return world.Reboot
 			}
-			s.info = next
+			s.bootInfo = next
 		case haltPowerOff:
 			return world.PowerOff
 		default:

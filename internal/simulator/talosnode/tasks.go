@@ -10,8 +10,8 @@ import (
 
 func startTaskName(id string) string { return "start" + strings.ToUpper(id[:1]) + id[1:] }
 
-// startService starts an early service and waits for it. It does not wait for apid, which needs the config first.
-func (n *node) startService(ctx context.Context, d serviceDef) error {
+// startEarlyService starts an early service and waits for it. It does not wait for apid, which needs the config first.
+func (n *node) startEarlyService(ctx context.Context, d serviceDef) error {
 	n.services.start(d)
 	if d.id == "apid" {
 		return nil
@@ -22,7 +22,7 @@ func (n *node) startService(ctx context.Context, d serviceDef) error {
 	return nil
 }
 
-// bringUpNetwork runs in parallel with the initialize sequence.
+// bringUpNetwork sets the node online and syncs its time, in parallel with the initialize sequence.
 func (n *node) bringUpNetwork() {
 	n.events.publish(&machine.AddressEvent{}, "")
 	if !n.sleep(n.ctx, networkTime) {
@@ -65,7 +65,7 @@ func (n *node) mountEphemeral(ctx context.Context) error {
 
 // startAllServices returns when every service is up, or fails on timeout. As in Talos, etcd counts as up once Bootstrap was called.
 func (n *node) startAllServices(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, max(n.w.RealDuration(bootTimeout), time.Minute)) // a fast world does not make the test that repairs it any faster
+	ctx, cancel := context.WithTimeout(ctx, max(n.world.RealDuration(bootTimeout), time.Minute)) // a test needs real time to repair the node, however fast the world runs
 	defer cancel()
 	cfg := n.config()
 	n.mu.Lock()
@@ -122,8 +122,8 @@ func (n *node) stopAllPods(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// stopServices stops the services that use EPHEMERAL.
-func (n *node) stopServices(ctx context.Context) error {
+// stopEphemeralServices stops the services that use EPHEMERAL.
+func (n *node) stopEphemeralServices(ctx context.Context) error {
 	for _, id := range []string{"kubelet", "etcd", "cri"} {
 		n.services.stop(ctx, id)
 	}
@@ -131,7 +131,7 @@ func (n *node) stopServices(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// stopAllServices also stops the API: streams end with EOF and the port closes.
+// stopAllServices stops the services and the API: streams end with EOF and the port closes.
 func (n *node) stopAllServices(ctx context.Context) error {
 	n.api.shutDown()
 	n.services.stopAll(ctx)
@@ -139,9 +139,9 @@ func (n *node) stopAllServices(ctx context.Context) error {
 }
 
 // haltTask returns a task that ends the boot and blocks until it has ended.
-func (n *node) haltTask(o haltKind) func(context.Context) error {
+func (n *node) haltTask(kind haltKind) func(context.Context) error {
 	return func(ctx context.Context) error {
-		n.halt(o)
+		n.halt(kind)
 		<-n.ctx.Done()
 		return n.ctx.Err()
 	}

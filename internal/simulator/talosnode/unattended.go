@@ -28,12 +28,12 @@ func (n *node) loadLiveMeta() (map[uint8]string, error) {
 		return world.ReadMeta(n.bootDisk)
 	}
 	values := map[uint8]string{}
-	for arg := range strings.FieldsSeq(n.info.Cmdline) {
-		packed, ok := strings.CutPrefix(arg, constants.KernelParamEnvironment+"="+constants.MetaValuesEnvVar+"=")
+	for arg := range strings.FieldsSeq(n.bootInfo.Cmdline) {
+		encoded, ok := strings.CutPrefix(arg, constants.KernelParamEnvironment+"="+constants.MetaValuesEnvVar+"=")
 		if !ok {
 			continue
 		}
-		all, err := meta.DecodeValues(packed)
+		all, err := meta.DecodeValues(encoded)
 		if err != nil {
 			return nil, fmt.Errorf("error decoding meta values: %w", err)
 		}
@@ -44,9 +44,9 @@ func (n *node) loadLiveMeta() (map[uint8]string, error) {
 	return values, nil
 }
 
-// reloadMeta loads META for a system that was not started from a disk.
-func (n *node) reloadMeta(ctx context.Context) error {
-	if n.info.Meta == nil {
+// reloadLiveMeta loads META for a system that was not started from a disk.
+func (n *node) reloadLiveMeta(ctx context.Context) error {
+	if n.bootInfo.Meta == nil {
 		values, err := n.loadLiveMeta()
 		if err != nil {
 			return err
@@ -55,7 +55,7 @@ func (n *node) reloadMeta(ctx context.Context) error {
 		n.meta = values
 		n.mu.Unlock()
 	}
-	return n.shortTask(ctx)
+	return n.briefDelayTask(ctx)
 }
 
 // installPhases returns the install sequence. It is empty for an installed system without a staged upgrade.
@@ -68,12 +68,13 @@ func (n *node) installPhases() []phase {
 		singleTaskPhase("meta", "reloadMeta", noopTask),
 		singleTaskPhase("saveMeta", "flushMeta", noopTask),
 		singleTaskPhase("stopEverything", "stopAllServices", n.stopAllServices),
-		singleTaskPhase("kexec", "kexecPrepare", n.shortTask),
+		singleTaskPhase("kexec", "kexecPrepare", n.briefDelayTask),
 		singleTaskPhase("reboot", "reboot", n.haltTask(haltKexec)),
 	}
 }
 
-// installToDisk waits forever if the config names no disk, like Talos, which starts nothing before it is installed.
+// installToDisk installs Talos on the config's disk. If the config names no disk it waits forever, like Talos, which starts
+// nothing before it is installed.
 func (n *node) installToDisk(ctx context.Context) error {
 	image, disk, err := n.installTarget()
 	if errors.Is(err, errNoInstallDisk) {
@@ -137,7 +138,7 @@ func (n *node) installTarget() (image string, disk *world.Disk, err error) {
 	case match != nil:
 		disk, err = n.firstMatchingDisk(match)
 	default:
-		if disk = n.machine.Disk(trimDev(install.InstallDisk)); disk == nil {
+		if disk = n.machine.Disk(trimDevPrefix(install.InstallDisk)); disk == nil {
 			err = errNoInstallDisk
 		}
 	}
@@ -147,8 +148,8 @@ func (n *node) installTarget() (image string, disk *world.Disk, err error) {
 
 func (n *node) firstMatchingDisk(match *cel.Expression) (*world.Disk, error) {
 	for i, d := range n.machine.Disks {
-		yes, err := match.EvalBool(celenv.DiskLocator(), map[string]any{"disk": resources.DiskCELValue(i, d), "system_disk": false})
-		if err == nil && yes {
+		matches, err := match.EvalBool(celenv.DiskLocator(), map[string]any{"disk": resources.DiskCELValue(i, d), "system_disk": false})
+		if err == nil && matches {
 			return d, nil
 		}
 	}

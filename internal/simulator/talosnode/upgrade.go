@@ -23,18 +23,18 @@ func (n *node) resolveInstallerImage(ref string) (world.ImageSpec, error) {
 	if strings.ContainsAny(ref, " \t") || ref == "" {
 		return world.ImageSpec{}, fmt.Errorf("failed to parse image reference %q: invalid reference format", ref)
 	}
-	absent := fmt.Errorf("failed to pull image %q: failed to resolve reference %q: %s: not found", ref, ref, ref)
+	errNotFound := fmt.Errorf("failed to pull image %q: failed to resolve reference %q: %s: not found", ref, ref, ref)
 	if !n.imageExists(ref) {
-		return world.ImageSpec{}, absent
+		return world.ImageSpec{}, errNotFound
 	}
 
 	m := installerRefPattern.FindStringSubmatch(ref)
 	if m == nil {
-		return world.ImageSpec{}, absent
+		return world.ImageSpec{}, errNotFound
 	}
-	spec := world.ImageSpec{Version: m[4], Arch: n.info.Arch, Platform: m[2], Schematic: m[3]}
+	spec := world.ImageSpec{Version: m[4], Arch: n.bootInfo.Arch, Platform: m[2], Schematic: m[3]}
 	if spec.Platform == "" {
-		spec.Platform = n.info.Platform
+		spec.Platform = n.bootInfo.Platform
 	}
 
 	if spec.Schematic == "" {
@@ -43,7 +43,7 @@ func (n *node) resolveInstallerImage(ref string) (world.ImageSpec, error) {
 	if n.env.Schematic != nil {
 		s, ok := n.env.Schematic(spec.Schematic)
 		if !ok && spec.Schematic != vanillaSchematicID {
-			return world.ImageSpec{}, absent
+			return world.ImageSpec{}, errNotFound
 		}
 		spec.Extensions, spec.KernelArgs = s.Extensions, s.KernelArgs
 	}
@@ -59,14 +59,14 @@ func (n *node) imageExists(ref string) bool {
 }
 
 // Upgrade implements machine.MachineServiceServer. It runs the checks, then starts the sequence that installs and reboots.
-func (v *machineServer) Upgrade(ctx context.Context, in *machine.UpgradeRequest) (*machine.UpgradeResponse, error) {
-	n := v.node
+func (ms *machineServer) Upgrade(ctx context.Context, in *machine.UpgradeRequest) (*machine.UpgradeResponse, error) {
+	n := ms.node
 	if _, err := n.resolveInstallerImage(in.GetImage()); err != nil {
 		return nil, fmt.Errorf("error validating installer image %q: %w", in.GetImage(), err)
 	}
-	waived := in.GetForce() || in.GetPreserve() && minorVersion(n.info.Version) >= 12
-	if n.isControlPlane() && !waived {
-		if err := v.validateEtcdForUpgrade(ctx); err != nil {
+	skipEtcdCheck := in.GetForce() || in.GetPreserve() && minorVersion(n.bootInfo.Version) >= 12
+	if n.isControlPlane() && !skipEtcdCheck {
+		if err := ms.validateEtcdForUpgrade(ctx); err != nil {
 			return nil, fmt.Errorf("error validating etcd for upgrade: %w", err)
 		}
 	}
@@ -78,25 +78,25 @@ func (v *machineServer) Upgrade(ctx context.Context, in *machine.UpgradeRequest)
 		}
 	}
 
-	id := v.startAsActor(func(ctx context.Context) {
+	id := ms.startAsActor(func(ctx context.Context) {
 		if in.GetStage() {
-			_ = n.sequencer.run(ctx, "stageUpgrade", false, func() []phase { return n.rebootPhases(machine.RebootRequest_POWERCYCLE) })
+			_ = n.sequencer.run(ctx, "stageUpgrade", false, func() []phase { return n.beginReboot(machine.RebootRequest_POWERCYCLE) })
 			return
 		}
-		_ = n.sequencer.run(ctx, "upgrade", false, func() []phase { return n.legacyUpgradePhases(in) })
+		_ = n.sequencer.run(ctx, "upgrade", false, func() []phase { return n.beginLegacyUpgrade(in) })
 	})
 	return &machine.UpgradeResponse{Messages: []*machine.Upgrade{{Ack: "Upgrade request received", ActorId: id}}}, nil
 }
 
 // validateEtcdForUpgrade is Talos' check that etcd survives the reboot of one member.
-func (v *machineServer) validateEtcdForUpgrade(ctx context.Context) error {
-	e, err := v.waitForAnyEtcd(ctx, "upgrade")
+func (ms *machineServer) validateEtcdForUpgrade(ctx context.Context) error {
+	e, err := ms.waitForAnyEtcd(ctx, "upgrade")
 	if err != nil {
 		return err
 	}
-	v.node.env.Clusters.withLock(func() {
+	ms.node.env.Clusters.withLock(func() {
 		switch {
-		case !e.checkQuorum():
+		case !e.ensureLeader():
 			err = errNoLeader
 		case len(e.members) == 2:
 			err = fmt.Errorf("etcd member count(%d) is insufficient to maintain quorum if upgrade commences", len(e.members))
@@ -127,10 +127,10 @@ func (n *node) stagedUpgradePhases() []phase {
 			}
 			return n.runLegacyInstaller(ctx, ref)
 		}),
-		singleTaskPhase("meta", "reloadMeta", n.rereadMeta),
+		singleTaskPhase("meta", "reloadMeta", n.reloadMetaFromDisk),
 		singleTaskPhase("saveMeta", "flushMeta", noopTask),
 		singleTaskPhase("stopEverything", "stopAllServices", n.stopAllServices),
-		singleTaskPhase("kexec", "kexecPrepare", n.shortTask),
+		singleTaskPhase("kexec", "kexecPrepare", n.briefDelayTask),
 		singleTaskPhase("reboot", "reboot", n.haltTask(haltKexec)),
 	}
 }

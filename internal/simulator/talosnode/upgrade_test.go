@@ -103,8 +103,8 @@ func (l *lab) runInstaller(ctx context.Context, c *client.Client, name string) (
 
 func (l *lab) upgradeAndReboot(c *client.Client, version string) {
 	l.t.Helper()
-	if code, said, err := l.runInstaller(context.Background(), c, l.pullImage(c, installerRef(version))); err != nil || code != 0 {
-		l.t.Fatalf("exit code %d, %v\n%s", code, err, said)
+	if code, output, err := l.runInstaller(context.Background(), c, l.pullImage(c, installerRef(version))); err != nil || code != 0 {
+		l.t.Fatalf("exit code %d, %v\n%s", code, err, output)
 	}
 	if err := c.Reboot(context.Background()); err != nil {
 		l.t.Fatal(err)
@@ -123,8 +123,8 @@ func TestALifecycleUpgradeInstallsAndTheClientReboots(t *testing.T) {
 		}
 
 		name := l.pullImage(c, installerRef("v1.13.10"))
-		if code, said, err := l.runInstaller(context.Background(), c, name); err != nil || code != 0 {
-			t.Fatalf("exit code %d, %v\n%s", code, err, said)
+		if code, output, err := l.runInstaller(context.Background(), c, name); err != nil || code != 0 {
+			t.Fatalf("exit code %d, %v\n%s", code, err, output)
 		}
 		if tag := l.talosVersion(context.Background(), c); tag != "v1.13.9" {
 			t.Errorf("%s before the reboot", tag)
@@ -172,7 +172,7 @@ func TestAnInstallerGoesOnWhenItsClientIsGone(t *testing.T) {
 	})
 }
 
-func TestAnInstallerFailsByItsExitCodeAlone(t *testing.T) {
+func TestInstallerReportsFailureOnlyByExitCode(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")
@@ -190,9 +190,9 @@ func TestAnInstallerFailsByItsExitCodeAlone(t *testing.T) {
 			{"the version that runs is too new", "v1.11.0", 0, 1, "is too new to downgrade"},
 		} {
 			m.SetFaults(func(f *world.Faults) { f.InstallerExitCode = fault.exits })
-			code, said, err := l.runInstaller(context.Background(), c, l.pullImage(c, installerRef(fault.version)))
-			if err != nil || code != fault.want || !strings.Contains(said, fault.says) {
-				t.Errorf("%s: exit code %d, %v\n%s", fault.why, code, err, said)
+			code, output, err := l.runInstaller(context.Background(), c, l.pullImage(c, installerRef(fault.version)))
+			if err != nil || code != fault.want || !strings.Contains(output, fault.says) {
+				t.Errorf("%s: exit code %d, %v\n%s", fault.why, code, err, output)
 			}
 		}
 		if info, err := world.ReadBoot(m.Disks[0]); err != nil || info.Version != "v1.13.9" {
@@ -209,8 +209,8 @@ func TestASecondUpgradeBeforeTheRebootLosesTheSystemThatRuns(t *testing.T) {
 		_, _ = l.startConfiguredMachine(2, l.controlPlaneConfig)
 		m, c := l.startConfiguredMachine(6, l.workerConfig)
 		for _, version := range []string{"v1.13.10", "v1.13.11"} {
-			if code, said, err := l.runInstaller(context.Background(), c, l.pullImage(c, installerRef(version))); err != nil || code != 0 {
-				t.Fatalf("exit code %d, %v\n%s", code, err, said)
+			if code, output, err := l.runInstaller(context.Background(), c, l.pullImage(c, installerRef(version))); err != nil || code != 0 {
+				t.Fatalf("exit code %d, %v\n%s", code, err, output)
 			}
 		}
 		if _, err := c.MachineClient.Rollback(context.Background(), &machine.RollbackRequest{}); err != nil {
@@ -221,7 +221,7 @@ func TestASecondUpgradeBeforeTheRebootLosesTheSystemThatRuns(t *testing.T) {
 	})
 }
 
-func TestANewTalosMayNotWorkHere(t *testing.T) {
+func TestUpgradeToVersionThatFailsToBoot(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		why   string

@@ -35,7 +35,7 @@ func (n *node) cosiState() state.State { return n.store.State() }
 // schedulePublish requests an asynchronous update of the COSI resources.
 func (n *node) schedulePublish() {
 	select {
-	case n.dirty <- struct{}{}:
+	case n.publishRequests <- struct{}{}:
 	default:
 	}
 }
@@ -46,7 +46,7 @@ func (n *node) publishLoop() {
 		select {
 		case <-n.ctx.Done():
 			return
-		case <-n.dirty:
+		case <-n.publishRequests:
 		}
 		n.publishNow()
 		if !n.sleep(n.ctx, publishInterval) {
@@ -63,7 +63,7 @@ func (n *node) publishNow() {
 		return
 	}
 	if err := n.store.Apply(n.ctx, n.view()); err != nil && n.ctx.Err() == nil {
-		n.w.Log.Error("talos resources", "machine", n.machine.Name, "error", err)
+		n.world.Log.Error("talos resources", "machine", n.machine.Name, "error", err)
 	}
 }
 
@@ -72,14 +72,14 @@ func (n *node) view() resources.View {
 	st := n.status.current()
 	n.mu.Lock()
 	v := resources.View{
-		Version: n.info.Version, Platform: n.platformMetadata(), BootedAt: n.bootedAt, BootID: n.bootID,
-		Cmdline: n.info.Cmdline, Machine: n.machine, Running: n.runningConfig, Persistent: n.persistentConfig,
-		SecureBoot: n.machine.CurrentFaults().SecureBoot, Maintenance: n.inMaintenance, TimeSynced: n.timeSynced, Meta: cloneMeta(n.meta), Encryption: maps.Clone(n.volumeLocks),
+		Version: n.bootInfo.Version, Platform: n.platformMetadata(), BootedAt: n.bootedAt, BootID: n.bootID,
+		Cmdline: n.bootInfo.Cmdline, Machine: n.machine, Running: n.runningConfig, Persistent: n.persistentConfig,
+		SecureBoot: n.machine.CurrentFaults().SecureBoot, Maintenance: n.inMaintenance, TimeSynced: n.timeSynced, Meta: cloneMeta(n.meta), Encryption: maps.Clone(n.encryptionStatus),
 	}
 	online := n.online
 	n.mu.Unlock()
-	if n.info.Loader == world.LoaderSDBoot {
-		v.BootedEntry = n.info.Entry
+	if n.bootInfo.Loader == world.LoaderSDBoot {
+		v.BootedEntry = n.bootInfo.Entry
 	}
 	v.Hostname, v.Type, v.NodeID, v.UUID = n.hostname(), n.machineType(), n.nodeID(), n.uuid()
 	_, v.Domainname, _ = strings.Cut(n.fqdn(), ".")
@@ -93,12 +93,12 @@ func (n *node) view() resources.View {
 		v.Services = append(v.Services, resources.Service{ID: s.id, Healthy: s.healthy, HealthUnknown: s.healthUnknown, PID: s.pid})
 	}
 
-	for _, e := range n.info.Extensions {
-		v.Extensions = append(v.Extensions, resources.Extension{Name: e[strings.LastIndex(e, "/")+1:], Version: n.info.Version, Author: "Sidero Labs"})
+	for _, e := range n.bootInfo.Extensions {
+		v.Extensions = append(v.Extensions, resources.Extension{Name: e[strings.LastIndex(e, "/")+1:], Version: n.bootInfo.Version, Author: "Sidero Labs"})
 	}
-	if n.info.Schematic != "" { // the factory adds this to every image, even for the vanilla schematic (image-factory internal/profile)
+	if n.bootInfo.Schematic != "" { // the factory adds this to every image, even for the vanilla schematic (image-factory internal/profile)
 		v.Extensions = append(v.Extensions, resources.Extension{
-			Name: constants.ImageFactorySchematicExtensionName, Version: n.info.Schematic,
+			Name: constants.ImageFactorySchematicExtensionName, Version: n.bootInfo.Schematic,
 			Author: "Image Factory (https://factory.talos.dev)", Description: "Virtual extension which specifies the schematic of the image built with Image Factory.",
 		})
 	}
@@ -116,12 +116,12 @@ func (n *node) view() resources.View {
 
 // platformMetadata returns the Cloud's metadata for a server, or only the platform name and instance ID elsewhere.
 func (n *node) platformMetadata() resources.Platform {
-	if n.info.Platform != "hcloud" {
-		return resources.Platform{Name: n.info.Platform, InstanceID: n.machine.UUID}
+	if n.bootInfo.Platform != "hcloud" {
+		return resources.Platform{Name: n.bootInfo.Platform, InstanceID: n.machine.UUID}
 	}
 	id := fmt.Sprint(n.machine.Number)
 	return resources.Platform{
-		Name: n.info.Platform, Hostname: n.machine.Name, Region: "eu-central", Zone: n.machine.Location + "-dc14", InstanceID: id, ProviderID: "hcloud://" + id,
+		Name: n.bootInfo.Platform, Hostname: n.machine.Name, Region: "eu-central", Zone: n.machine.Location + "-dc14", InstanceID: id, ProviderID: "hcloud://" + id,
 	}
 }
 
@@ -150,7 +150,7 @@ func (n *node) addClusterView(v *resources.View) {
 func (n *node) discoveryMember() resources.Member {
 	m := resources.Member{
 		NodeID: n.nodeID(), Hostname: n.fqdn(), Nodename: n.kube.nodeName(), Type: n.machineType(),
-		OperatingSystem: "Talos (" + n.info.Version + ")", Addresses: n.addresses(),
+		OperatingSystem: "Talos (" + n.bootInfo.Version + ")", Addresses: n.addresses(),
 	}
 	if m.Type.IsControlPlane() {
 		m.Port = 6443
@@ -179,7 +179,7 @@ func (n *node) networkView(online bool) resources.Network {
 
 // linkName returns the name of the network interface. The Cloud image requests the legacy names.
 func (n *node) linkName() string {
-	if v, _ := n.info.KernelArg("net.ifnames"); v == "0" {
+	if v, _ := n.bootInfo.KernelArg("net.ifnames"); v == "0" {
 		return "eth0"
 	}
 	return "enp1s0"
@@ -191,18 +191,18 @@ func (n *node) log(service, format string, args ...any) {
 	fmt.Fprintln(n.logs.ServiceWriter(service), line)
 	n.logSender.follow(service)
 	if service == "machined" {
-		n.logKernel("%s", line)
+		n.logToDmesg("%s", line)
 	}
 }
 
-func (n *node) logKernel(format string, args ...any) {
+func (n *node) logToDmesg(format string, args ...any) {
 	n.dmesg.LogTalos(fmt.Sprintf(format, args...))
 }
 
 // newHost returns the read-only part of the API.
 func (n *node) newHost() *host.Host {
 	return host.New(host.Options{
-		Machine: n.machine, Version: n.info.Version, Platform: n.info.Platform, Kernel: "6.18.44-talos", Cmdline: n.info.Cmdline,
+		Machine: n.machine, Version: n.bootInfo.Version, Platform: n.bootInfo.Platform, Kernel: "6.18.44-talos", Cmdline: n.bootInfo.Cmdline,
 		BootedAt: n.bootedAt, BootID: n.bootID, Hostname: n.hostname, Links: func() []string { return []string{n.linkName()} }, ControlPlane: n.isControlPlane,
 		Addresses: func() []netip.Prefix { return n.net.Load().addresses },
 		SystemDisk: func() string {
@@ -212,7 +212,7 @@ func (n *node) newHost() *host.Host {
 			return ""
 		},
 		Maintenance: func() bool { return !n.isConfigured() },
-		Files:       n.nodeFiles, Services: n.processes, Pods: n.kube.runningPods, ImageExists: n.imageExists, UnusedImageTTL: n.w.RealDuration(unusedImageTTL),
+		Files:       n.nodeFiles, Services: n.processes, Pods: n.kube.runningPods, ImageExists: n.imageExists, UnusedImageTTL: n.world.RealDuration(unusedImageTTL),
 		TimeServers: func() []string { return []string{"time.cloudflare.com"} },
 		Logs:        n.logs, Dmesg: n.dmesg,
 	})
@@ -270,4 +270,4 @@ func cloneMeta(m map[uint8]string) map[uint8]string {
 	return c
 }
 
-func trimDev(path string) string { return strings.TrimPrefix(path, "/dev/") }
+func trimDevPrefix(path string) string { return strings.TrimPrefix(path, "/dev/") }

@@ -36,10 +36,10 @@ func (n *node) provisionVolumes() {
 	vs.mu.Lock()
 	defer vs.mu.Unlock()
 	cfg, placed := n.config(), map[string]resources.Placement{}
-	note := func(id string, p resources.Placement, err error) {
+	record := func(id string, p resources.Placement, err error) {
 		if err != nil {
 			p = resources.Placement{Phase: block.VolumePhaseFailed, Error: err.Error()}
-			n.logKernel("volume %s: %v", id, err)
+			n.logToDmesg("volume %s: %v", id, err)
 		}
 		placed[id] = p
 	}
@@ -49,18 +49,18 @@ func (n *node) provisionVolumes() {
 	for _, v := range vs.specs {
 		p, err := vs.placed[v.id], error(nil)
 		if p.Phase != block.VolumePhaseReady {
-			p, err = n.findVolume(v)
+			p, err = n.locateAndPrepareVolume(v)
 		}
 		if err == nil && p.Phase != block.VolumePhaseReady && v.wave <= lastWave {
 			p, err = n.createVolume(v)
 		}
-		if note(v.id, p, err); placed[v.id].Phase != block.VolumePhaseReady {
+		if record(v.id, p, err); placed[v.id].Phase != block.VolumePhaseReady {
 			lastWave = v.wave - 1
 		}
 	}
 	for _, v := range cfg.ExistingVolumeConfigs() {
 		p, err := n.findExistingVolume(v.VolumeDiscovery().VolumeSelector())
-		note(constants.ExistingVolumePrefix+v.Name(), p, err)
+		record(constants.ExistingVolumePrefix+v.Name(), p, err)
 	}
 
 	if vs.changed != nil {
@@ -118,14 +118,14 @@ func (n *node) wipeVolume(id string) error {
 	if p := n.volumes.placements()[id]; p.Disk != "" {
 		d, label = n.machine.Disk(p.Disk), p.Label
 	}
-	drops := minorVersion(n.info.Version) >= 12
+	dropPartition := minorVersion(n.bootInfo.Version) >= 12
 	switch {
 	case d == nil:
 		return fmt.Errorf("failed wiping partition %s: no such device", id)
 	case label == "": // a whole disk
 		d.Discard(0, d.SizeBytes)
 		return errors.New("missing parent block device or partition index")
-	case drops && label != stateLabel && label != constants.MetaPartitionLabel: // these two keep their partitions
+	case dropPartition && label != stateLabel && label != constants.MetaPartitionLabel: // these two keep their partitions
 		return world.DropPartition(d, label)
 	}
 	return world.WipePartition(d, label)

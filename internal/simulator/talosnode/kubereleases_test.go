@@ -18,7 +18,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-func TestKubernetesComponentsStayDownWithANameThatTheirVersionLacks(t *testing.T) {
+func TestKubernetesComponentsCrashOnUnknownFlagsAndGates(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t, "v1.13.9")

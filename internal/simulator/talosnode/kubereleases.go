@@ -20,16 +20,16 @@ var programsTable string
 
 // kubeRelease lists the flags, gates and plugins that one Kubernetes minor supports.
 type kubeRelease struct {
-	minor     int
-	names     map[string][]string // flags by program, and the admission plugins as "plugin"
-	flagTypes map[string]string   // by "program flag"; simple types only
-	gates     map[string]gateSpec
+	minor          int
+	namesByProgram map[string][]string // flags by program, and the admission plugins as "plugin"
+	flagTypes      map[string]string   // by "program flag"; simple types only
+	gates          map[string]gateSpec
 }
 
 type gateSpec struct {
-	stage      string
-	on, locked bool
-	needs      []string
+	stage                    string
+	enabledByDefault, locked bool
+	dependencies             []string
 }
 
 // kubeReleases returns the releases by minor. It also contains the etcd 3.x minors, with flags only.
@@ -49,7 +49,7 @@ var kubeReleases = sync.OnceValue(func() map[int]*kubeRelease {
 			if f[0] == "gate" {
 				all[m].gates[f[1]] = gateSpec{f[4], f[5] == "true", f[6] == "locked", f[7:]}
 			} else {
-				all[m].names[f[0]] = append(all[m].names[f[0]], f[1])
+				all[m].namesByProgram[f[0]] = append(all[m].namesByProgram[f[0]], f[1])
 				all[m].flagTypes[f[0]+" "+f[1]] = strings.Join(f[4:], "")
 			}
 		}
@@ -68,7 +68,7 @@ func (r *kubeRelease) checkStartup(program string, args []string, fileGates map[
 	if err != nil {
 		return err
 	}
-	given, err := parseGates(flags["feature-gates"], slices.Contains(r.names[program], "emulated-version"))
+	given, err := parseGates(flags["feature-gates"], slices.Contains(r.namesByProgram[program], "emulated-version"))
 	if err != nil {
 		return err
 	}
@@ -86,13 +86,13 @@ func (r *kubeRelease) checkStartup(program string, args []string, fileGates map[
 func (r *kubeRelease) parseFlags(program string, args []string) (map[string][]string, error) {
 	flags := map[string][]string{}
 	for _, arg := range args {
-		written, value, _ := strings.Cut(strings.TrimPrefix(arg, "--"), "=")
-		name := strings.ReplaceAll(written, "_", "-")
-		if written == "" || written[0] == '-' {
+		rawName, value, _ := strings.Cut(strings.TrimPrefix(arg, "--"), "=")
+		name := strings.ReplaceAll(rawName, "_", "-")
+		if rawName == "" || rawName[0] == '-' {
 			return nil, fmt.Errorf("bad flag syntax: %s", arg)
 		}
-		if !slices.Contains(r.names[program], name) {
-			return nil, fmt.Errorf("unknown flag: --%s", written)
+		if !slices.Contains(r.namesByProgram[program], name) {
+			return nil, fmt.Errorf("unknown flag: --%s", rawName)
 		}
 		if err := checkFlagValue(name, r.flagTypes[program+" "+name], value); err != nil {
 			return nil, err
@@ -136,11 +136,11 @@ func (r *kubeRelease) emulatedRelease(values []string) (*kubeRelease, error) {
 
 // parseGates parses the values of --feature-gates. Programs that can emulate a version accept a component prefix on each gate
 // (component-base/compatibility/registry.go).
-func parseGates(values []string, components bool) (map[string]bool, error) {
+func parseGates(values []string, allowComponentPrefix bool) (map[string]bool, error) {
 	gates, used := map[string]bool{}, map[string]bool{}
 	for _, pair := range splitList(values) {
 		component := ""
-		if before, after, ok := strings.Cut(pair, ":"); ok && components {
+		if before, after, ok := strings.Cut(pair, ":"); ok && allowComponentPrefix {
 			component, pair = strings.TrimSpace(before), after
 		}
 		if used[component] = true; used[""] && used["kube"] {
@@ -152,7 +152,7 @@ func parseGates(values []string, components bool) (map[string]bool, error) {
 
 		name, value, ok := strings.Cut(pair, "=")
 		name, value = strings.TrimSpace(name), strings.TrimSpace(value)
-		if !ok && components && name == "" {
+		if !ok && allowComponentPrefix && name == "" {
 			continue
 		}
 		if !ok {
@@ -170,15 +170,15 @@ func parseGates(values []string, components bool) (map[string]bool, error) {
 // validateGates follows unsafeSetFromMap in component-base/featuregate/feature_gate.go.
 func (r *kubeRelease) validateGates(gates map[string]bool, emulated *kubeRelease) error {
 	for _, name := range slices.Sorted(maps.Keys(gates)) {
-		own, known := r.gates[name]
+		current, known := r.gates[name]
 		spec, existed := emulated.gates[name]
 		switch {
 		case !known:
 			return fmt.Errorf("unrecognized feature gate: %s", name)
-		case !existed && own.stage == "alpha":
+		case !existed && current.stage == "alpha":
 			return fmt.Errorf("cannot set feature gate %s to %t, feature is PreAlpha at emulated version 1.%d", name, gates[name], emulated.minor)
-		case spec.locked && spec.on != gates[name]:
-			return fmt.Errorf("cannot set feature gate %s to %t, feature is locked to %t", name, gates[name], spec.on)
+		case spec.locked && spec.enabledByDefault != gates[name]:
+			return fmt.Errorf("cannot set feature gate %s to %t, feature is locked to %t", name, gates[name], spec.enabledByDefault)
 		}
 	}
 	if len(gates) == 0 || emulated != r { // the table lacks the dependencies of emulated versions
@@ -191,10 +191,10 @@ func (r *kubeRelease) validateGates(gates map[string]bool, emulated *kubeRelease
 				return on
 			}
 		}
-		return r.gates[name].on
+		return r.gates[name].enabledByDefault
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.gates)) {
-		if off := slices.DeleteFunc(slices.Clone(r.gates[name].needs), enabled); len(off) > 0 && enabled(name) {
+		if off := slices.DeleteFunc(slices.Clone(r.gates[name].dependencies), enabled); len(off) > 0 && enabled(name) {
 			return fmt.Errorf("%s is enabled, but depends on features that are disabled: %v", name, off)
 		}
 	}
@@ -209,7 +209,7 @@ func (r *kubeRelease) validatePlugins(flags map[string][]string) error {
 	}
 	for _, flag := range []string{enable, disable} {
 		for _, name := range splitList(flags[flag]) {
-			if !slices.Contains(r.names["plugin"], name) {
+			if !slices.Contains(r.namesByProgram["plugin"], name) {
 				return fmt.Errorf("%s plugin %q is unknown", flag, name)
 			}
 			if flag == disable && slices.Contains(splitList(flags[enable]), name) {

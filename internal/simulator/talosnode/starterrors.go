@@ -72,17 +72,17 @@ func (k *kubeRuntime) kubeletError() error {
 
 // crashLoopKubelet crashes the kubelet after each start, until its config is valid or ctx ends.
 func (k *kubeRuntime) crashLoopKubelet(ctx context.Context) {
-	v := k.node.services
+	services := k.node.services
 	for err := k.kubeletError(); err != nil && ctx.Err() == nil; {
-		v.recordHealth(v.find("kubelet"), errNoKubelet)
-		v.crashOnce(ctx, "kubelet", fmt.Sprintf(`"command failed" err=%q`, err))
+		services.recordHealth(services.find("kubelet"), errKubeletUnreachable)
+		services.crashOnce(ctx, "kubelet", fmt.Sprintf(`"command failed" err=%q`, err))
 		if err = k.kubeletError(); err == nil && ctx.Err() == nil {
-			v.recordHealth(v.find("kubelet"), nil)
+			services.recordHealth(services.find("kubelet"), nil)
 		}
 	}
 }
 
-var errNoKubelet = errors.New(`Get "http://127.0.0.1:10248/healthz": dial tcp 127.0.0.1:10248: connect: connection refused`)
+var errKubeletUnreachable = errors.New(`Get "http://127.0.0.1:10248/healthz": dial tcp 127.0.0.1:10248: connect: connection refused`)
 
 // podStartError returns the error with which a static pod's program exits, or nil if it starts.
 func (k *kubeRuntime) podStartError(name string) error {
@@ -121,7 +121,7 @@ func (s *etcdService) unknownFlag() string {
 		return ""
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.Etcd().ExtraArgs())) {
-		if !slices.Contains(kubeReleases()[s.node.etcdMinor()].names["etcd"], name) {
+		if !slices.Contains(kubeReleases()[s.node.etcdMinor()].namesByProgram["etcd"], name) {
 			return name
 		}
 	}

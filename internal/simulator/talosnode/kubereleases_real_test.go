@@ -37,7 +37,7 @@ func TestTheAPIServerRefusesTheSameArgumentsAsTheRealOne(t *testing.T) {
 	run, r := realAPIServer(t), kubeReleases()[realMinor]
 	var defaults []string
 	for name, spec := range r.gates {
-		defaults = append(defaults, fmt.Sprintf("%s=%t", name, spec.on))
+		defaults = append(defaults, fmt.Sprintf("%s=%t", name, spec.enabledByDefault))
 	}
 
 	out := run("--v=1")
@@ -45,13 +45,13 @@ func TestTheAPIServerRefusesTheSameArgumentsAsTheRealOne(t *testing.T) {
 	for _, match := range regexp.MustCompile(`FLAG: --([\w-]+)=`).FindAllStringSubmatch(out, -1) {
 		flags = append(flags, match[1])
 	}
-	if slices.Sort(flags); !slices.Equal(flags, r.names[apiServerPod]) {
-		t.Errorf("the real one has the flags\n%v, the simulated one\n%v", flags, r.names[apiServerPod])
+	if slices.Sort(flags); !slices.Equal(flags, r.namesByProgram[apiServerPod]) {
+		t.Errorf("the real one has the flags\n%v, the simulated one\n%v", flags, r.namesByProgram[apiServerPod])
 	}
 	_, noEtcd, _ := strings.Cut(out, `"command failed"`)
 
 	for _, line := range []string{
-		"--feature-gates=" + strings.Join(defaults, ",") + " --enable-admission-plugins=" + strings.Join(r.names["plugin"], ",") + " --event_ttl=1h --profiling=F --max-requests-inflight=0x10",
+		"--feature-gates=" + strings.Join(defaults, ",") + " --enable-admission-plugins=" + strings.Join(r.namesByProgram["plugin"], ",") + " --event_ttl=1h --profiling=F --max-requests-inflight=0x10",
 		"--feature-gates=kube:WatchList=0, --feature-gates=kube:AnyVolumeDataSource=false --emulated-version=kube=1.36 --feature-gates=kube:AnyVolumeDataSource=T",
 		"--feature-gates=ProcMountType=false --emulated-version=1.35",
 		"--feature-gates=AllBeta=true,AllAlpha=true",

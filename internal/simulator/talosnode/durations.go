@@ -18,7 +18,7 @@ const (
 	joinRetryInterval = 3 * time.Second
 	joinTimeout       = 30 * time.Minute       // how long etcd tries to join
 	imagePullTimeout  = 2 * time.Minute        // how long Talos tries to pull a missing image
-	unusedImageTTL    = 75 * time.Minute       // Talos keeps its unused images for an hour, plus until its next cleanup
+	unusedImageTTL    = 75 * time.Minute       // Talos removes an unused image at the first cleanup after an hour
 	bootTimeout       = 70 * time.Minute       // for all services to come up; then the node reboots
 	learnerNameTime   = 300 * time.Millisecond // a learner has no name until it has started
 	learnerTime       = 7 * time.Second        // until a learner has caught up
