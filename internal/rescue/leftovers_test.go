@@ -41,7 +41,7 @@ func installOldTalos(t testing.TB, d *world.Disk, config string) {
 	if err := world.InstallImage(d, spec); err != nil {
 		t.Fatal(err)
 	}
-	if err := world.EnsureState(d, true); err != nil {
+	if err := world.EnsureStatePartitions(d, true); err != nil {
 		t.Fatal(err)
 	}
 	if err := world.WriteFile(d, "STATE", "config.yaml", []byte(config)); err != nil {

@@ -30,7 +30,7 @@ func writeOldNode(t *testing.T, l *operationtest.Lab, d *world.Disk, cluster, id
 	if err := world.InstallImage(d, spec); err != nil {
 		t.Fatal(err)
 	}
-	if err := world.EnsureState(d, true); err != nil {
+	if err := world.EnsureStatePartitions(d, true); err != nil {
 		t.Fatal(err)
 	}
 	config := fmt.Sprintf("machine:\n  network:\n    hostname: old-1\ncluster:\n  id: %s\n  controlPlane:\n    endpoint: https://198.51.100.7:6443\n  clusterName: %s\n", id, cluster)

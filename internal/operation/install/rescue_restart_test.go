@@ -78,7 +78,7 @@ func TestRestartsEscalateForAMachineThatDoesNotComeBack(t *testing.T) {
 			l.CreateCluster(t, []string{"old-board"}, nil)
 			l.StartEngine(t, workflow.Options{})
 			l.WaitSuccess(t, l.StartRescue(t, "old-board").ID)
-			l.Machine(t, "old-board").SetFaults(func(f *world.Faults) { f.RebootHangs, f.KeysIgnored = 1, true })
+			l.Machine(t, "old-board").SetFaults(func(f *world.Faults) { f.RebootHangs, f.ButtonsIgnored = 1, true })
 			op := l.WaitSuccess(t, l.StartRescue(t, "old-board").ID)
 			wantLogInOrder(t, l, op,
 				"the rescue system that runs was told to reboot", "waiting for the rescue system to answer SSH; soft reset at ", " if it does not come",

@@ -64,8 +64,8 @@ func (p *partition) ReadAt(b []byte, off int64) (int, error) {
 
 func (p *partition) WriteAt(b []byte, off int64) (int, error) { return p.disk.WriteAt(b, p.Start+off) }
 
-// Zero reports whether a range is known to be empty. world.ReadVolume skips such ranges.
-func (p *partition) Zero(off, n int64) bool { return p.disk.Zero(p.Start+off, n) }
+// IsZeroRange reports whether a range is known to be empty. world.ReadVolume skips such ranges.
+func (p *partition) IsZeroRange(off, n int64) bool { return p.disk.IsZeroRange(p.Start+off, n) }
 
 // locate returns the disk of a device, and the device's offset on it. It returns nil for an array.
 func locate(b blockDevice) (d *disk, offset int64) {

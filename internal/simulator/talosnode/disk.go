@@ -73,7 +73,7 @@ func (n *node) provisionState() error {
 	if d == nil {
 		return nil
 	}
-	return world.EnsureState(d, false)
+	return world.EnsureStatePartitions(d, false)
 }
 
 // setMeta writes a META value, or deletes it if value is nil.

@@ -48,8 +48,8 @@ func FindBootDisk(m *Machine) (*Disk, BootInfo, error) {
 	return nil, BootInfo{}, lastErr
 }
 
-// ReadBoot returns what the machine's firmware would boot from d. BIOS runs GRUB, which takes the command line from grub.cfg.
-// UEFI runs systemd-boot, which takes it from the UKI and its addons.
+// ReadBoot returns the system that the machine's firmware would boot from d. BIOS runs GRUB, which takes the command line from
+// grub.cfg. UEFI runs systemd-boot, which takes it from the UKI and its addons.
 //
 // The error is ErrNoTalos if the disk has no Talos. It is ErrCorrupt if the image is incomplete, damaged, mixed with another
 // image, or written over unwiped data.
@@ -79,11 +79,11 @@ func readBootPartitions(d *Disk, g *GPT, uefi bool) (BootInfo, error) {
 	}
 	var boot *Volume
 	if g.Find("BOOT") != nil {
-		var other imageRecord
-		if boot, other, err = readSystemVolume(d, g, "BOOT"); err != nil {
+		var bootRec imageRecord
+		if boot, bootRec, err = readSystemVolume(d, g, "BOOT"); err != nil {
 			return BootInfo{}, err
 		}
-		if other.Build != rec.Build {
+		if bootRec.Build != rec.Build {
 			return BootInfo{}, fmt.Errorf("EFI and BOOT are of different images: %w", ErrCorrupt)
 		}
 		if err := checkGRUBCore(d, g); err != nil {

@@ -21,23 +21,23 @@ func newChunkPool() *chunkPool {
 }
 
 // intern returns the shared chunk with content p. The caller must not modify it.
-func (s *chunkPool) intern(p []byte) []byte {
-	key := maphash.Bytes(s.seed, p)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if c := s.chunks[key].Value(); c != nil && bytes.Equal(c[:], p) {
+func (cp *chunkPool) intern(p []byte) []byte {
+	key := maphash.Bytes(cp.seed, p)
+	cp.mu.Lock()
+	defer cp.mu.Unlock()
+	if c := cp.chunks[key].Value(); c != nil && bytes.Equal(c[:], p) {
 		return c[:]
 	}
 	c := new([chunkSize]byte)
 	copy(c[:], p)
-	s.chunks[key] = weak.Make(c)
-	if len(s.chunks) >= s.sweepAt {
-		for k, w := range s.chunks {
+	cp.chunks[key] = weak.Make(c)
+	if len(cp.chunks) >= cp.sweepAt {
+		for k, w := range cp.chunks {
 			if w.Value() == nil {
-				delete(s.chunks, k)
+				delete(cp.chunks, k)
 			}
 		}
-		s.sweepAt = max(1024, 2*len(s.chunks))
+		cp.sweepAt = max(1024, 2*len(cp.chunks))
 	}
 	return c[:]
 }

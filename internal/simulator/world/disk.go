@@ -47,24 +47,24 @@ func (d *Disk) ReadAt(p []byte, off int64) (int, error) {
 	if off >= d.SizeBytes {
 		return 0, io.EOF
 	}
-	n, short := len(p), error(nil)
+	n, eof := len(p), error(nil)
 	if int64(n) > d.SizeBytes-off {
-		n, short = int(d.SizeBytes-off), io.EOF
+		n, eof = int(d.SizeBytes-off), io.EOF
 	}
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	for done := 0; done < n; {
-		at := off + int64(done)
-		inside := int(at % chunkSize)
-		part := min(n-done, chunkSize-inside)
-		if c := d.chunks[at/chunkSize].data; c != nil {
-			copy(p[done:done+part], c[inside:])
+		pos := off + int64(done)
+		chunkOffset := int(pos % chunkSize)
+		part := min(n-done, chunkSize-chunkOffset)
+		if c := d.chunks[pos/chunkSize].data; c != nil {
+			copy(p[done:done+part], c[chunkOffset:])
 		} else {
 			clear(p[done : done+part])
 		}
 		done += part
 	}
-	return n, short
+	return n, eof
 }
 
 // WriteAt implements io.WriterAt. With the DiskFails fault, writes past the middle of an image return ErrIO.
@@ -81,10 +81,10 @@ func (d *Disk) WriteAt(p []byte, off int64) (int, error) {
 		d.chunks = map[int64]diskChunk{}
 	}
 	for done := 0; done < len(p); {
-		at := off + int64(done)
-		inside := int(at % chunkSize)
-		part := min(len(p)-done, chunkSize-inside)
-		d.writeChunk(at/chunkSize, inside, p[done:done+part])
+		pos := off + int64(done)
+		chunkOffset := int(pos % chunkSize)
+		part := min(len(p)-done, chunkSize-chunkOffset)
+		d.writeChunk(pos/chunkSize, chunkOffset, p[done:done+part])
 		done += part
 	}
 	d.written += int64(len(p))
@@ -147,8 +147,8 @@ func (d *Disk) Discard(off, n int64) {
 	}
 }
 
-// Zero reports whether a range contains only zeroes. It is much faster than reading the range.
-func (d *Disk) Zero(off, n int64) bool {
+// IsZeroRange reports whether a range contains only zeroes. It is much faster than reading the range.
+func (d *Disk) IsZeroRange(off, n int64) bool {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	for i, c := range d.chunks {

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestDiskIsBytesThatTakeNoRoomWhereTheyAreZero(t *testing.T) {
+func TestDiskReadsBackWritesAndStoresNoZeroes(t *testing.T) {
 	const size = 5*chunkSize + 1000
 	d, want := &Disk{SizeBytes: size}, make([]byte, size)
 	r := rand.New(rand.NewPCG(1, 2))
@@ -39,7 +39,7 @@ func TestDiskIsBytesThatTakeNoRoomWhereTheyAreZero(t *testing.T) {
 	}
 	d.Discard(0, size)
 
-	if d.MemoryUsed() != 0 || !d.Zero(0, size) {
+	if d.MemoryUsed() != 0 || !d.IsZeroRange(0, size) {
 		t.Errorf("%d bytes in use after all was discarded", d.MemoryUsed())
 	}
 }
@@ -65,7 +65,7 @@ func TestDiskStaysSparse(t *testing.T) {
 	}
 }
 
-func TestDiskEnds(t *testing.T) {
+func TestDiskAccessPastTheEnd(t *testing.T) {
 	d := &Disk{SizeBytes: 1000}
 	if _, err := d.WriteAt(make([]byte, 2), 999); err == nil {
 		t.Error("wrote past the end")
@@ -78,7 +78,7 @@ func TestDiskEnds(t *testing.T) {
 	}
 }
 
-func TestDiskFailsWithItsMachine(t *testing.T) {
+func TestDiskFailsFaultBreaksWrites(t *testing.T) {
 	w := New(Options{})
 	defer w.Close()
 	d := &Disk{SizeBytes: 1 << 30}

@@ -66,8 +66,8 @@ func (g *GPT) Find(label string) *Partition {
 
 // ReadGPT reads the partition table of a device of size bytes. It returns ErrNoGPT if neither copy is valid.
 func ReadGPT(r io.ReaderAt, size int64) (*GPT, error) {
-	primary, err := readTable(r, SectorSize)
-	backup, backupErr := readTable(r, size-SectorSize)
+	primary, err := readGPTCopy(r, SectorSize)
+	backup, backupErr := readGPTCopy(r, size-SectorSize)
 	switch {
 	case err == nil:
 		primary.BackupAtEnd = backupErr == nil
@@ -79,12 +79,12 @@ func ReadGPT(r io.ReaderAt, size int64) (*GPT, error) {
 	return nil, err
 }
 
-func readTable(r io.ReaderAt, at int64) (*GPT, error) {
+func readGPTCopy(r io.ReaderAt, headerOffset int64) (*GPT, error) {
 	head := make([]byte, SectorSize)
-	if at < SectorSize {
+	if headerOffset < SectorSize {
 		return nil, ErrNoGPT
 	}
-	if _, err := r.ReadAt(head, at); err != nil && err != io.EOF {
+	if _, err := r.ReadAt(head, headerOffset); err != nil && err != io.EOF {
 		return nil, err
 	}
 
@@ -98,15 +98,15 @@ func readTable(r io.ReaderAt, at int64) (*GPT, error) {
 	}
 
 	clear(head[16:20])
-	if crc32.ChecksumIEEE(head[:length]) != sum || le.Uint64(head[24:]) != uint64(at/SectorSize) {
+	if crc32.ChecksumIEEE(head[:length]) != sum || le.Uint64(head[24:]) != uint64(headerOffset/SectorSize) {
 		return nil, fmt.Errorf("%w: header checksum", ErrNoGPT)
 	}
-	count, each := le.Uint32(head[80:]), le.Uint32(head[84:])
-	if count > 1024 || each < gptEntrySize || each > 4096 {
+	count, entrySize := le.Uint32(head[80:]), le.Uint32(head[84:])
+	if count > 1024 || entrySize < gptEntrySize || entrySize > 4096 {
 		return nil, ErrNoGPT
 	}
 
-	array := make([]byte, count*each)
+	array := make([]byte, count*entrySize)
 	if _, err := r.ReadAt(array, int64(le.Uint64(head[72:]))*SectorSize); err != nil && err != io.EOF {
 		return nil, err
 	}
@@ -116,15 +116,15 @@ func readTable(r io.ReaderAt, at int64) (*GPT, error) {
 
 	g := &GPT{DiskGUID: guidString(head[56:72])}
 	for i := range int(count) {
-		e := array[i*int(each):][:gptEntrySize]
+		e := array[i*int(entrySize):][:gptEntrySize]
 		if !isZero(e[:16]) {
-			g.Partitions = append(g.Partitions, readEntry(i+1, e))
+			g.Partitions = append(g.Partitions, decodeGPTEntry(i+1, e))
 		}
 	}
 	return g, nil
 }
 
-func readEntry(index int, e []byte) Partition {
+func decodeGPTEntry(index int, e []byte) Partition {
 	le := binary.LittleEndian
 	first, last := int64(le.Uint64(e[32:])), int64(le.Uint64(e[40:]))
 	name := make([]uint16, 36)
@@ -161,7 +161,7 @@ func (g *GPT) encode(size int64) (head, tail []byte, err error) {
 		if p.Start < gptFirstUsable || p.Start+p.Size > size-gptBackupSize {
 			return nil, nil, fmt.Errorf("partition %s does not fit", p.Label)
 		}
-		writeEntry(array[(p.Index-1)*gptEntrySize:], p)
+		putGPTEntry(array[(p.Index-1)*gptEntrySize:], p)
 	}
 	last := size/SectorSize - 1
 	head = make([]byte, gptFirstUsable)
@@ -174,23 +174,23 @@ func (g *GPT) encode(size int64) (head, tail []byte, err error) {
 	return head, tail, nil
 }
 
-func (g *GPT) writeHeader(h, array []byte, self, other, entries, last int64) {
+func (g *GPT) writeHeader(h, array []byte, selfLBA, alternateLBA, entriesLBA, lastLBA int64) {
 	le := binary.LittleEndian
 	copy(h, gptSignature)
 	le.PutUint32(h[12:], 92)
-	le.PutUint64(h[24:], uint64(self))
-	le.PutUint64(h[32:], uint64(other))
+	le.PutUint64(h[24:], uint64(selfLBA))
+	le.PutUint64(h[32:], uint64(alternateLBA))
 	le.PutUint64(h[40:], gptFirstUsable/SectorSize)
-	le.PutUint64(h[48:], uint64(last-gptBackupSize/SectorSize))
+	le.PutUint64(h[48:], uint64(lastLBA-gptBackupSize/SectorSize))
 	copy(h[56:], guidBytes(g.DiskGUID))
-	le.PutUint64(h[72:], uint64(entries))
+	le.PutUint64(h[72:], uint64(entriesLBA))
 	le.PutUint32(h[80:], gptEntries)
 	le.PutUint32(h[84:], gptEntrySize)
 	le.PutUint32(h[88:], crc32.ChecksumIEEE(array))
 	le.PutUint32(h[16:], crc32.ChecksumIEEE(h[:92]))
 }
 
-func writeEntry(e []byte, p Partition) {
+func putGPTEntry(e []byte, p Partition) {
 	le := binary.LittleEndian
 	copy(e, guidBytes(p.Type))
 	copy(e[16:], guidBytes(p.GUID))

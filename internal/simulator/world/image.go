@@ -134,9 +134,9 @@ func (i *Image) Size() int64 { return ImageSize }
 func (i *Image) Reader() *io.SectionReader { return io.NewSectionReader(i, 0, ImageSize) }
 
 func (i *Image) ReadAt(p []byte, off int64) (int, error) {
-	n, short := len(p), error(nil)
+	n, eof := len(p), error(nil)
 	if int64(n) > ImageSize-off {
-		n, short = max(0, int(ImageSize-off)), io.EOF
+		n, eof = max(0, int(ImageSize-off)), io.EOF
 	}
 	p = p[:n]
 	clear(p)
@@ -147,7 +147,7 @@ func (i *Image) ReadAt(p []byte, off int64) (int, error) {
 		}
 		copy(p[max(0, part.off-off):], part.data[max(0, off-part.off):])
 	}
-	return n, short
+	return n, eof
 }
 
 func BuildImage(s ImageSpec) (*Image, error) {
@@ -268,13 +268,13 @@ func (s ImageSpec) UKI() []byte {
 	return b.Bytes()
 }
 
-func ukiSection(b []byte, want string) ([]byte, bool) {
+func ukiSection(b []byte, name string) ([]byte, bool) {
 	for b = bytes.TrimPrefix(b, []byte("MZ")); len(b) >= 20; {
 		var size int
 		if _, err := fmt.Sscan(string(b[8:20]), &size); err != nil || size > len(b)-20 {
 			return nil, false
 		}
-		if strings.TrimSpace(string(b[:8])) == want {
+		if strings.TrimSpace(string(b[:8])) == name {
 			return b[20 : 20+size], true
 		}
 		b = b[20+size:]

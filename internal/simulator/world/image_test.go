@@ -185,7 +185,7 @@ func TestFirstBootMakesStateAndAnUpgradeKeepsIt(t *testing.T) {
 		t.Error("the backup table of an image is at the end of a larger disk")
 	}
 
-	if err := EnsureState(d, true); err != nil {
+	if err := EnsureStatePartitions(d, true); err != nil {
 		t.Fatal(err)
 	}
 	g, _ := ReadGPT(d, d.SizeBytes)
@@ -219,7 +219,7 @@ func TestFirstBootMakesStateAndAnUpgradeKeepsIt(t *testing.T) {
 	}
 }
 
-func TestTheTableSurvivesTheLossOfItsStart(t *testing.T) {
+func TestReadGPTFallsBackToBackup(t *testing.T) {
 	d := newTestMachine(t, nil).Disks[0]
 	if err := InstallImage(d, testImageSpec()); err != nil {
 		t.Fatal(err)
@@ -231,7 +231,7 @@ func TestTheTableSurvivesTheLossOfItsStart(t *testing.T) {
 	}
 }
 
-func TestGRUBReadsWhatIsQuoted(t *testing.T) {
+func TestGRUBQuotingRoundTrips(t *testing.T) {
 	for _, c := range []struct{ why, in, want string }{
 		{"plain", "/A/vmlinuz a=b c", "a=b c"},
 		{"a variable that is not quoted is empty", "/A/vmlinuz u=${uuid}x $y z", "u=x  z"},

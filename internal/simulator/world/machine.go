@@ -59,7 +59,7 @@ type Faults struct {
 	WrongTalosVersion     string        // the image comes up as this version, whatever was written
 	ResetIgnored          int           // number of hardware resets that do nothing
 	RebootHangs           int           // number of self-initiated reboots that hang during shutdown
-	KeysIgnored           bool          // systems ignore Ctrl-Alt-Del and the power button
+	ButtonsIgnored        bool          // systems ignore Ctrl-Alt-Del and the power button
 	SSHDrops              int           // number of SSH sessions that break midway
 	KubeletPullFails      bool          // the kubelet's image cannot be pulled
 	KubeletDies           bool          // the kubelet does not start after a config change
@@ -92,7 +92,7 @@ type Rescue struct {
 	OS       string // linux
 }
 
-// Halt is the way in which a system stopped.
+// Halt describes how a system stopped.
 type Halt int
 
 const (
@@ -125,7 +125,7 @@ type Machine struct {
 	bootedAt     time.Time
 	boots        int
 	faults       Faults
-	buttons      chan struct{}
+	powerButton  chan struct{}
 	instantBoot  chan struct{} // if not nil, the next boot takes no time and closes it
 	defaultEntry string        // firmware variable LoaderEntryDefault: the system to boot from a disk
 
@@ -153,13 +153,13 @@ func (m *Machine) WasOnAt(at time.Time) bool {
 	if len(m.powerHistory) == 0 {
 		return m.on
 	}
-	was := m.powerHistory[0].on
-	for _, t := range m.powerHistory {
-		if !t.at.After(at) {
-			was = t.on
+	on := m.powerHistory[0].on
+	for _, change := range m.powerHistory {
+		if !change.at.After(at) {
+			on = change.on
 		}
 	}
-	return was
+	return on
 }
 
 // CtrlAltDelHandler is implemented by systems that react to Ctrl-Alt-Del.
@@ -167,7 +167,7 @@ type CtrlAltDelHandler interface{ CtrlAltDel() }
 
 // AddMachine adds a powered-off machine. Dials to its addresses time out until its system is up.
 func (w *World) AddMachine(s Spec) *Machine {
-	m := &Machine{Spec: w.withDefaults(s), World: w, buttons: make(chan struct{}, 1)}
+	m := &Machine{Spec: w.withDefaults(s), World: w, powerButton: make(chan struct{}, 1)}
 	m.faults = s.Faults
 	for _, d := range m.Disks {
 		d.attach(m)
@@ -195,8 +195,8 @@ func (m *Machine) Addresses() []netip.Addr {
 		all = append(all, m.IPv4)
 	}
 	if m.IPv6Net.IsValid() {
-		one := m.IPv6Net.Addr().Next()
-		all = append(all, one, one.Next())
+		first := m.IPv6Net.Addr().Next()
+		all = append(all, first, first.Next())
 	}
 	return all
 }
@@ -250,10 +250,10 @@ func (m *Machine) SetFaults(change func(*Faults)) {
 }
 
 // TakeFault reports whether a counted fault fires now, and decrements the counter if so.
-func (m *Machine) TakeFault(count func(*Faults) *int) bool {
+func (m *Machine) TakeFault(counter func(*Faults) *int) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	n := count(&m.faults)
+	n := counter(&m.faults)
 	if *n <= 0 {
 		return false
 	}
@@ -277,13 +277,13 @@ func (m *Machine) PowerOn() {
 
 // StartBooted powers on a machine that is off, skips the firmware delay, and returns when the boot has finished.
 func (m *Machine) StartBooted() {
-	over := make(chan struct{})
+	booted := make(chan struct{})
 	m.mu.Lock()
-	m.instantBoot = over
+	m.instantBoot = booted
 	m.mu.Unlock()
 	m.PowerOn()
 	select {
-	case <-over:
+	case <-booted:
 	case <-m.World.ctx.Done():
 	}
 }
@@ -343,18 +343,18 @@ func (m *Machine) PressPowerButton() {
 		m.PowerOn()
 		return
 	}
-	if m.System() == nil || m.CurrentFaults().KeysIgnored {
+	if m.System() == nil || m.CurrentFaults().ButtonsIgnored {
 		return
 	}
 	select {
-	case m.buttons <- struct{}{}:
+	case m.powerButton <- struct{}{}:
 	default:
 	}
 }
 
 // CtrlAltDel sends Ctrl-Alt-Del. Systems that do not implement CtrlAltDelHandler ignore it.
 func (m *Machine) CtrlAltDel() {
-	if m.CurrentFaults().KeysIgnored {
+	if m.CurrentFaults().ButtonsIgnored {
 		return
 	}
 	if k, ok := m.System().(CtrlAltDelHandler); ok {
@@ -363,7 +363,7 @@ func (m *Machine) CtrlAltDel() {
 }
 
 // PowerButton delivers power button presses to the running system.
-func (m *Machine) PowerButton() <-chan struct{} { return m.buttons }
+func (m *Machine) PowerButton() <-chan struct{} { return m.powerButton }
 
 // run boots and reboots the machine until the system powers off or the power is cut.
 func (m *Machine) run(ctx context.Context) {
@@ -423,7 +423,7 @@ func (m *Machine) boot(ctx context.Context) System {
 	m.bootedAt = time.Now()
 
 	select {
-	case <-m.buttons: // drop a press meant for the previous system
+	case <-m.powerButton: // drop a press meant for the previous system
 	default:
 	}
 	m.mu.Unlock()
@@ -435,18 +435,18 @@ func (m *Machine) boot(ctx context.Context) System {
 	return sys
 }
 
-func (m *Machine) selectSystem(armed *Rescue) System {
-	if armed != nil && m.TakeFault(func(f *Faults) *int { return &f.RescueBootSkipped }) {
-		armed = nil
+func (m *Machine) selectSystem(rescue *Rescue) System {
+	if rescue != nil && m.TakeFault(func(f *Faults) *int { return &f.RescueBootSkipped }) {
+		rescue = nil
 	}
 	switch {
-	case armed != nil && m.CurrentFaults().RescueBootHangs:
+	case rescue != nil && m.CurrentFaults().RescueBootHangs:
 		return nil
-	case armed != nil && m.World.BootRescue != nil:
+	case rescue != nil && m.World.BootRescue != nil:
 		m.mu.Lock()
-		m.lastRescue, m.lastRescueAt = armed, m.bootedAt
+		m.lastRescue, m.lastRescueAt = rescue, m.bootedAt
 		m.mu.Unlock()
-		return m.World.BootRescue(m, *armed)
+		return m.World.BootRescue(m, *rescue)
 	case m.LiveImage != nil && m.World.BootKernel != nil && !m.hasTalos():
 		return m.World.BootKernel(m, *m.LiveImage)
 	case m.World.BootDisk != nil && !m.CurrentFaults().TalosBootHangs:

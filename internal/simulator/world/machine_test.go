@@ -58,7 +58,7 @@ func waitForBoot(t *testing.T, m *Machine, n int) *fakeSystem {
 	return m.System().(*fakeSystem)
 }
 
-func TestMachineRescueIsTakenByOneBoot(t *testing.T) {
+func TestArmedRescueLastsOneBoot(t *testing.T) {
 	m := newFakeMachine(t, 10_000)
 	armed := &Rescue{Password: "x", ArmedAt: time.Now()}
 	m.ArmRescue(armed)
@@ -76,7 +76,7 @@ func TestMachineRescueIsTakenByOneBoot(t *testing.T) {
 	}
 }
 
-func TestMachineRescueGoesWrong(t *testing.T) {
+func TestRescueBootFailures(t *testing.T) {
 	for _, tc := range []struct {
 		reason string
 		at     time.Duration // simulated time since it was armed
@@ -153,8 +153,8 @@ func TestMachineFaultsCountDown(t *testing.T) {
 	}
 }
 
-// TestMachineHasOneSystemWhateverIsPressed checks that power state and running system agree after concurrent button presses.
-func TestMachineHasOneSystemWhateverIsPressed(t *testing.T) {
+// TestConcurrentButtonsLeaveOneSystem checks that power state and running system agree after concurrent button presses.
+func TestConcurrentButtonsLeaveOneSystem(t *testing.T) {
 	m := newFakeMachine(t, 100_000)
 	var running, most int
 	var mu sync.Mutex

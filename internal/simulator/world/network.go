@@ -61,9 +61,9 @@ func (n *Network) isFiltered(from netip.Addr, addr string) bool {
 		return false
 	}
 	n.mu.Lock()
-	passes := n.filters[to.Addr()]
+	filter := n.filters[to.Addr()]
 	n.mu.Unlock()
-	return passes != nil && !passes(from, to)
+	return filter != nil && !filter(from, to)
 }
 
 func (n *Network) removeAddrs(addrs []netip.Addr) {
@@ -142,10 +142,10 @@ func (n *Network) dial(ctx context.Context, from netip.Addr, addr string) (net.C
 	if l == nil {
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Addr: simAddr(addr), Err: syscall.ECONNREFUSED}
 	}
-	here, there := newPipe(net.TCPAddrFromAddrPort(netip.AddrPortFrom(from, 40000)), tcpAddr(addr))
+	clientEnd, serverEnd := newPipe(net.TCPAddrFromAddrPort(netip.AddrPortFrom(from, 40000)), tcpAddr(addr))
 	select {
-	case l.conns <- there:
-		return here, nil
+	case l.conns <- serverEnd:
+		return clientEnd, nil
 	case <-l.done:
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Addr: simAddr(addr), Err: syscall.ECONNREFUSED}
 	case <-ctx.Done():
@@ -212,7 +212,7 @@ func (l *listener) Addr() net.Addr { return tcpAddr(l.addr) }
 
 // openRealSocket opens a host socket and forwards its connections to Accept.
 func (l *listener) openRealSocket() error {
-	at := "127.0.0.1:0"
+	bindAddr := "127.0.0.1:0"
 	if ap, err := netip.ParseAddrPort(l.addr); err == nil {
 		if !ap.Addr().IsLoopback() || ap.Addr().Is6() {
 			return nil // only IPv4 loopback addresses can be bound without configuring the host
@@ -220,10 +220,10 @@ func (l *listener) openRealSocket() error {
 		if ap.Port() == 22 && l.net.unprivileged {
 			ap = netip.AddrPortFrom(ap.Addr(), 2222)
 		}
-		at = ap.String()
+		bindAddr = ap.String()
 	}
 
-	sock, err := net.Listen("tcp", at)
+	sock, err := net.Listen("tcp", bindAddr)
 	if err != nil {
 		return err
 	}

@@ -54,7 +54,7 @@ func serveRemoteAddr(t *testing.T, n *Network, addr string) net.Listener {
 	return l
 }
 
-func TestNetworkAnswersRefusesOrKeepsSilent(t *testing.T) {
+func TestDialConnectsIsRefusedOrTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := New(Options{})
 		defer w.Close()
@@ -80,7 +80,7 @@ func TestNetworkAnswersRefusesOrKeepsSilent(t *testing.T) {
 	})
 }
 
-func TestNetworkAddressIsOfOneListener(t *testing.T) {
+func TestListenRejectsAddressInUse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := New(Options{})
 		defer w.Close()
@@ -95,7 +95,7 @@ func TestNetworkAddressIsOfOneListener(t *testing.T) {
 	})
 }
 
-func TestNetworkShowsWhereACallComesFrom(t *testing.T) {
+func TestListenerSeesSourceAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := New(Options{})
 		defer w.Close()

@@ -95,9 +95,9 @@ func (s *stream) write(p []byte) (int, error) {
 			continue
 		}
 		n := min(len(p), pipeBufferSize-len(s.buf))
-		had := cap(s.buf)
+		oldCap := cap(s.buf)
 		s.buf = append(s.buf, p[:n]...)
-		if cap(s.buf) > had && cap(s.buf) <= maxReusedBuffer {
+		if cap(s.buf) > oldCap && cap(s.buf) <= maxReusedBuffer {
 			s.spare = s.buf[:0]
 		}
 		p, written = p[n:], written+n

@@ -82,7 +82,7 @@ func TestPipeHalfCloseKeepsTheOtherDirection(t *testing.T) {
 	})
 }
 
-func TestPipeEndsWhatWaitsWhenItCloses(t *testing.T) {
+func TestPipeCloseUnblocksWaiters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for reason, waiter := range map[string]func(c net.Conn) error{
 			"a reader": func(c net.Conn) error { _, err := c.Read(make([]byte, 1)); return err },
@@ -106,7 +106,7 @@ func TestPipeEndsWhatWaitsWhenItCloses(t *testing.T) {
 	})
 }
 
-func TestPipeCarriesMuchInOrder(t *testing.T) {
+func TestPipeKeepsLargeTransfersInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		here, there := newTestPipe(t)
 		want := bytes.Repeat([]byte("0123456789abcdef!"), 300_000) // 5 MB, not a multiple of the buffer size

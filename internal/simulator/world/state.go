@@ -30,13 +30,13 @@ func EnsurePartition(d *Disk, label string, size int64) (bool, error) {
 	return true, g.Write(d, d.SizeBytes)
 }
 
-// EnsureState creates STATE on the system disk, as the first boot does, and EPHEMERAL if ephemeral is set. A VolumeConfig can
-// put EPHEMERAL on another disk; use EnsurePartition for that.
-func EnsureState(d *Disk, ephemeral bool) error {
+// EnsureStatePartitions creates STATE on the system disk, as the first boot does, and EPHEMERAL if withEphemeral is set. A
+// VolumeConfig can put EPHEMERAL on another disk; use EnsurePartition for that.
+func EnsureStatePartitions(d *Disk, withEphemeral bool) error {
 	if _, err := EnsurePartition(d, "STATE", sizeState); err != nil {
 		return err
 	}
-	if !ephemeral {
+	if !withEphemeral {
 		return nil
 	}
 	_, err := EnsurePartition(d, "EPHEMERAL", 0)

@@ -185,8 +185,8 @@ func ReadVolume(r io.ReaderAt, off, size int64) (*Volume, error) {
 
 // isZeroRange reports whether a range contains only zeroes. It has a fast path for a Disk.
 func isZeroRange(r io.ReaderAt, off, n int64) bool {
-	if z, ok := r.(interface{ Zero(off, n int64) bool }); ok {
-		return z.Zero(off, n)
+	if z, ok := r.(interface{ IsZeroRange(off, n int64) bool }); ok {
+		return z.IsZeroRange(off, n)
 	}
 	buf := make([]byte, chunkSize)
 	for n > 0 {

@@ -124,7 +124,7 @@ func (w *World) Chance(p float64) bool {
 	return w.rand.Float64() < p
 }
 
-// IntN returns a random number in [0, n).
+// IntN returns a number in [0, n) from the world's seeded random source.
 func (w *World) IntN(n int) int {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -33,7 +33,7 @@ func TestVolumesAreReadFromTheDisks(t *testing.T) {
 		"META": block.VolumePhaseReady, "STATE": block.VolumePhaseMissing,
 	})
 
-	if err := world.EnsureState(disk, true); err != nil {
+	if err := world.EnsureStatePartitions(disk, true); err != nil {
 		t.Fatal(err)
 	}
 	up := runningView(t, w, false)

@@ -57,8 +57,8 @@ func RevertImage(d *Disk) error {
 		return nil
 	}, func(efi *Volume) error {
 		names := listUKIs(efi)
-		now := selectUKI(names, d.loaderDefault())
-		i := slices.IndexFunc(names, func(name string) bool { return name != now })
+		current := selectUKI(names, d.loaderDefault())
+		i := slices.IndexFunc(names, func(name string) bool { return name != current })
 		if i < 0 {
 			return errors.New("previous UKI not found")
 		}
@@ -67,8 +67,9 @@ func RevertImage(d *Disk) error {
 	})
 }
 
-// updateBootVolume modifies the partition that holds the disk's systems: it calls grub on BOOT, or uki on EFI for systemd-boot.
-func (d *Disk) updateBootVolume(grub, uki func(*Volume) error) error {
+// updateBootVolume modifies the partition that holds the disk's systems. It calls updateGRUB on BOOT, or updateUKIs on EFI for
+// systemd-boot.
+func (d *Disk) updateBootVolume(updateGRUB, updateUKIs func(*Volume) error) error {
 	g, err := ReadGPT(d, d.SizeBytes)
 	if err != nil {
 		return err
@@ -81,9 +82,9 @@ func (d *Disk) updateBootVolume(grub, uki func(*Volume) error) error {
 		return err
 	}
 
-	label, change := "EFI", uki
+	label, change := "EFI", updateUKIs
 	if rec.usesGRUB(d.isUEFI()) {
-		if label, change = "BOOT", grub; g.Find(label) == nil {
+		if label, change = "BOOT", updateGRUB; g.Find(label) == nil {
 			return fmt.Errorf("no partition %s: %w", label, ErrCorrupt)
 		}
 		if v, _, err = readSystemVolume(d, g, label); err != nil {

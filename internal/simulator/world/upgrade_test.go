@@ -60,7 +60,7 @@ func TestADiskHasRoomForTwoSystems(t *testing.T) {
 	}
 }
 
-func TestAnUpgradeWithGRUBMayHaveACommandLineOfItsOwn(t *testing.T) {
+func TestGRUBUpgradeCanOverrideCmdline(t *testing.T) {
 	d := newTestMachine(t, nil).Disks[0]
 	if err := InstallImage(d, testImageSpec()); err != nil {
 		t.Fatal(err)
