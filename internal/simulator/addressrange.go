@@ -23,16 +23,16 @@ func reserveAddressRange(o *world.Options) (*addressRange, error) {
 	}
 	var err error
 	for second := byte(18); second < 250; second += 2 {
-		p := &addressRange{first: 127, second: second}
-		if p.lock, err = net.Listen("tcp", p.spareAddr(50001)); err != nil {
+		r := &addressRange{first: 127, second: second}
+		if r.lock, err = net.Listen("tcp", r.spareAddr(50001)); err != nil {
 			continue
 		}
-		if ssh, err := net.Listen("tcp", p.spareAddr(22)); err != nil {
+		if ssh, err := net.Listen("tcp", r.spareAddr(22)); err != nil {
 			o.Unprivileged = true
 		} else {
 			ssh.Close()
 		}
-		return p, nil
+		return r, nil
 	}
 	return nil, fmt.Errorf("no loopback addresses for the machines: %w", err)
 }

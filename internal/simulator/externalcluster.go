@@ -74,11 +74,11 @@ func (s *Simulator) CreateExternalCluster(ctx context.Context, e ExternalCluster
 		return err
 	}
 	for _, m := range e.Workers { // a worker's API responds once a control plane has issued its certificate
-		answer := func(ctx context.Context, c *client.Client) error {
+		getVersion := func(ctx context.Context, c *client.Client) error {
 			_, err := c.Version(ctx)
 			return err
 		}
-		if err := s.retryTalosCall(ctx, "wait for "+m.Name, answer, client.WithConfig(admin), client.WithEndpoints(m.Addresses()[0].String())); err != nil {
+		if err := s.retryTalosCall(ctx, "wait for "+m.Name, getVersion, client.WithConfig(admin), client.WithEndpoints(m.Addresses()[0].String())); err != nil {
 			return err
 		}
 	}
@@ -86,7 +86,7 @@ func (s *Simulator) CreateExternalCluster(ctx context.Context, e ExternalCluster
 }
 
 // retryTalosCall retries a call until it succeeds, for up to an hour of simulated time.
-func (s *Simulator) retryTalosCall(ctx context.Context, what string, call func(context.Context, *client.Client) error, options ...client.OptionFunc) error {
+func (s *Simulator) retryTalosCall(ctx context.Context, action string, call func(context.Context, *client.Client) error, options ...client.OptionFunc) error {
 	// A booting machine drops connections. gRPC would wait 20 real seconds each time, which is many simulated minutes.
 	dial := grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(ctx, s.World.RealDuration(time.Minute))
@@ -110,7 +110,7 @@ func (s *Simulator) retryTalosCall(ctx context.Context, what string, call func(c
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("%s: %w", what, err)
+		return fmt.Errorf("%s: %w", action, err)
 	}
 	return ctx.Err()
 }

@@ -21,11 +21,11 @@ var reservedDomains = []string{".example.com", ".example.net", ".example.org", "
 
 type dialer = func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// dropReserved wraps the dialer for addresses outside the world. Dials to reserved addresses time out without reaching it.
-func dropReserved(out dialer) dialer {
+// blackholeReserved wraps the dialer for addresses outside the world. Dials to reserved addresses time out without reaching it.
+func blackholeReserved(dial dialer) dialer {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		if !isReservedAddr(addr) {
-			return out(ctx, network, addr)
+			return dial(ctx, network, addr)
 		}
 		<-ctx.Done()
 		return nil, fmt.Errorf("dial %s: i/o timeout: %w", addr, context.Cause(ctx))
@@ -40,5 +40,5 @@ func isReservedAddr(addr string) bool {
 	if ip, err := netip.ParseAddr(host); err == nil {
 		return slices.ContainsFunc(reservedPrefixes, func(p netip.Prefix) bool { return p.Contains(ip.Unmap()) })
 	}
-	return slices.ContainsFunc(reservedDomains, func(end string) bool { return strings.HasSuffix("."+host, end) })
+	return slices.ContainsFunc(reservedDomains, func(suffix string) bool { return strings.HasSuffix("."+host, suffix) })
 }

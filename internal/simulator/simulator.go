@@ -65,11 +65,11 @@ func New(o Options) (*Simulator, error) {
 		return nil, err
 	}
 
-	o.Outside = dropReserved(o.Outside)
+	o.Outside = blackholeReserved(o.Outside)
 	s := &Simulator{World: world.New(o.World), options: o, addrRange: addrRange}
 	s.Factory = factory.New(s.World, factory.Options{})
 	s.Kubernetes = kubeapi.New(s.World)
-	o.Cloud.Install = s.installImage
+	o.Cloud.Install = s.installCloudImage
 	o.Cloud.Addresses = s.cloudAddresses
 	s.Robot = hetzner.NewRobot(s.World, o.Robot)
 	s.Cloud = hetzner.NewCloud(s.World, o.Cloud)
@@ -175,9 +175,9 @@ func latestTalosVersion() string {
 	return newest
 }
 
-// installImage installs the image of a new Cloud server: Talos if the image names a Talos version, otherwise a stock system that
+// installCloudImage installs the image of a new Cloud server: Talos if the image names a Talos version, otherwise a stock system that
 // answers SSH.
-func (s *Simulator) installImage(m *world.Machine, image string) {
+func (s *Simulator) installCloudImage(m *world.Machine, image string) {
 	spec, err := s.Factory.ImageSpec(factory.VanillaID, image, "hcloud", m.Arch)
 	if err == nil {
 		err = world.InstallImage(m.Disks[0], spec)
@@ -194,10 +194,10 @@ func (s *Simulator) installStockSystem(m *world.Machine, system world.StockSyste
 	}
 }
 
-func (s *Simulator) addressesFor(k world.Kind, n int64) (netip.Addr, netip.Prefix) {
-	net4 := s.addrRange.ipv4Prefix(k)
-	v4 := netip.AddrFrom4([4]byte{net4[0], net4[1], byte(n / 250), byte(n%250 + 1)})
-	v6 := netip.AddrFrom16([16]byte{0x20, 0x01, 0x0d, 0xb8, byte(k), byte(n >> 16), byte(n >> 8), byte(n)})
+func (s *Simulator) addressesFor(kind world.Kind, number int64) (netip.Addr, netip.Prefix) {
+	net4 := s.addrRange.ipv4Prefix(kind)
+	v4 := netip.AddrFrom4([4]byte{net4[0], net4[1], byte(number / 250), byte(number%250 + 1)})
+	v6 := netip.AddrFrom16([16]byte{0x20, 0x01, 0x0d, 0xb8, byte(kind), byte(number >> 16), byte(number >> 8), byte(number)})
 	return v4, netip.PrefixFrom(v6, 64)
 }
 
