@@ -10,9 +10,9 @@ import (
 // UnlessCI skips the test with a message about what is missing. If the environment variable CI is set, it fails the test.
 func UnlessCI(t testing.TB, format string, args ...any) {
 	t.Helper()
-	end, why := t.Skipf, "NOT TESTED HERE: "
+	stop, prefix := t.Skipf, "NOT TESTED HERE: "
 	if os.Getenv("CI") != "" {
-		end, why = t.Fatalf, "CI runs every test, and cannot run this one: "
+		stop, prefix = t.Fatalf, "CI runs every test, and cannot run this one: "
 	}
-	end(why+format, args...)
+	stop(prefix+format, args...)
 }

@@ -8,17 +8,17 @@ import (
 // endRecorder records whether a test was skipped or failed.
 type endRecorder struct {
 	testing.TB
-	how string
+	result string
 }
 
 func (e *endRecorder) Helper() {}
 
 func (e *endRecorder) Fatalf(format string, args ...any) {
-	e.how += "failed: " + fmt.Sprintf(format, args...)
+	e.result += "failed: " + fmt.Sprintf(format, args...)
 }
 
 func (e *endRecorder) Skipf(format string, args ...any) {
-	e.how += "skipped: " + fmt.Sprintf(format, args...)
+	e.result += "skipped: " + fmt.Sprintf(format, args...)
 }
 
 func TestWhatIsMissingFailsCI(t *testing.T) {
@@ -29,8 +29,8 @@ func TestWhatIsMissingFailsCI(t *testing.T) {
 	} {
 		t.Setenv("CI", tc.ci)
 		e := &endRecorder{TB: t}
-		if UnlessCI(e, "no %s", "zstd"); e.how != tc.want {
-			t.Errorf("CI=%q: it %s", tc.ci, e.how)
+		if UnlessCI(e, "no %s", "zstd"); e.result != tc.want {
+			t.Errorf("CI=%q: it %s", tc.ci, e.result)
 		}
 	}
 }
