@@ -125,17 +125,17 @@ func (d *database) readPage(id uint64) ([]byte, error) {
 		return nil, err
 	}
 
-	more := uint64(byteOrder.Uint32(header[12:]))
-	if byteOrder.Uint64(header) != id || id+more >= d.end {
+	overflow := uint64(byteOrder.Uint32(header[12:]))
+	if byteOrder.Uint64(header) != id || id+overflow >= d.end {
 		return nil, fmt.Errorf("page %d is damaged", id)
 	}
-	for i := id; i <= id+more; i++ {
+	for i := id; i <= id+overflow; i++ {
 		if d.seen[i] {
 			return nil, fmt.Errorf("page %d is there twice", i)
 		}
 		d.seen[i] = true
 	}
-	data := make([]byte, int64(more+1)*d.pageSize)      //nolint:gosec // likewise
+	data := make([]byte, int64(overflow+1)*d.pageSize)  //nolint:gosec // likewise
 	_, err := d.file.ReadAt(data, int64(id)*d.pageSize) //nolint:gosec // likewise
 	return data, err
 }
@@ -147,11 +147,11 @@ func (d *database) visitElements(page []byte, depth int, f func(element) error) 
 	}
 	kind, count := byteOrder.Uint16(page[8:]), int(byteOrder.Uint16(page[10:]))
 	for i := range count {
-		at := headerSize + i*elementSize
-		if at+elementSize > len(page) {
+		offset := headerSize + i*elementSize
+		if offset+elementSize > len(page) {
 			return errors.New("a page has too many elements")
 		}
-		e := page[at:]
+		e := page[offset:]
 
 		switch kind {
 		case branchPage:
@@ -159,11 +159,11 @@ func (d *database) visitElements(page []byte, depth int, f func(element) error) 
 				return err
 			}
 		case leafPage:
-			begin, key, value := uint64(byteOrder.Uint32(e[4:])), uint64(byteOrder.Uint32(e[8:])), uint64(byteOrder.Uint32(e[12:]))
-			if begin+key+value > uint64(len(e)) {
+			begin, keyLen, valueLen := uint64(byteOrder.Uint32(e[4:])), uint64(byteOrder.Uint32(e[8:])), uint64(byteOrder.Uint32(e[12:]))
+			if begin+keyLen+valueLen > uint64(len(e)) {
 				return errors.New("an element is longer than its page")
 			}
-			if err := f(element{e[begin : begin+key], e[begin+key : begin+key+value], byteOrder.Uint32(e)&bucketElement != 0}); err != nil {
+			if err := f(element{e[begin : begin+keyLen], e[begin+keyLen : begin+keyLen+valueLen], byteOrder.Uint32(e)&bucketElement != 0}); err != nil {
 				return err
 			}
 		default:

@@ -71,13 +71,13 @@ func invalidSnapshotError(err error) error {
 // verifyChecksum reports whether a snapshot ends with a checksum, which is the case if its size is not a multiple of 512. A
 // wrong checksum is an error. Source: etcd server/etcdserver/api/v3rpc/maintenance.go.
 func verifyChecksum(file io.ReaderAt, size int64) (bool, error) {
-	const sector = 512
+	const sectorSize = 512
 	switch {
 	case size == 0:
 		return false, fmt.Errorf("it is empty")
-	case size%sector == 0:
+	case size%sectorSize == 0:
 		return false, nil
-	case size%sector != sha256.Size:
+	case size%sectorSize != sha256.Size:
 		return false, fmt.Errorf("it was cut short, or is something else")
 	}
 
@@ -105,12 +105,12 @@ const rootCAKey = "/registry/configmaps/kube-system/kube-root-ca.crt"
 // addRevision updates f from one entry of the key bucket. The entry's key is the revision (8 bytes), '_', a sub-revision, and a
 // 't' for a deletion. Source: etcd server/storage/mvcc/revision.go.
 func (f *Facts) addRevision(key, value []byte) error {
-	const plain, deletes = 17, 18
-	if len(key) != plain && len(key) != deletes {
+	const putKeyLen, deleteKeyLen = 17, 18
+	if len(key) != putKeyLen && len(key) != deleteKeyLen {
 		return fmt.Errorf("a revision has %d bytes", len(key))
 	}
 	f.Revision = max(f.Revision, int64(binary.BigEndian.Uint64(key))) //nolint:gosec // etcd counts with an int64
-	if len(key) == deletes {
+	if len(key) == deleteKeyLen {
 		return nil
 	}
 

@@ -61,7 +61,7 @@ func TestWhatEtcdWroteIsRead(t *testing.T) {
 }
 
 // Any bad file is rejected with an error and never crashes the program.
-func TestWhatIsNoWholeSnapshotIsRefused(t *testing.T) {
+func TestCorruptSnapshotsAreRejected(t *testing.T) {
 	t.Parallel()
 	whole := realSnapshot(t)
 	plain := whole[:len(whole)-sha256.Size]
