@@ -57,7 +57,7 @@ func (o *Runner) RunsAsNode(ctx context.Context, s fleet.Server) bool {
 		return false
 	}
 	defer node.Close()
-	return talos.Probe(ctx, func(ctx context.Context) error {
+	return talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
 		id, err := node.Identity(ctx)
 		if err == nil && id.UUID != s.NodeUUID() {
 			return fleet.Errorf(fleet.Refused, "another machine answers")
@@ -82,7 +82,7 @@ func (o *Runner) IdentifyNode(ctx context.Context, cluster *fleet.Cluster, s fle
 	}
 	defer node.Close()
 
-	err = talos.Probe(ctx, func(ctx context.Context) error {
+	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
 		version, err := node.Version(ctx)
 		if err != nil {
 			return err
@@ -90,7 +90,7 @@ func (o *Runner) IdentifyNode(ctx context.Context, cluster *fleet.Cluster, s fle
 		if n.Identity, err = node.Identity(ctx); err != nil {
 			return err
 		}
-		if n.KubernetesName, err = node.KubernetesName(ctx); err != nil {
+		if n.KubernetesName, err = node.KubernetesNodeName(ctx); err != nil {
 			return err
 		}
 		services, err := node.Services(ctx)

@@ -19,7 +19,7 @@ func (o *Runner) FindNodes(ctx context.Context, talosconfig []byte, address stri
 		return nil, err
 	}
 	defer node.Close()
-	err = talos.Probe(ctx, func(ctx context.Context) (err error) {
+	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
 		all, err = node.ClusterNodes(ctx)
 		return err
 	})
@@ -28,7 +28,7 @@ func (o *Runner) FindNodes(ctx context.Context, talosconfig []byte, address stri
 	}
 
 	var config []byte
-	err = talos.Probe(ctx, func(ctx context.Context) (err error) {
+	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
 		config, err = node.Kubeconfig(ctx)
 		return err
 	})

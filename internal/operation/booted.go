@@ -14,7 +14,7 @@ func (o *Runner) BootInfo(ctx context.Context, s fleet.Server) (b talos.BootInfo
 		return b, err
 	}
 	defer node.Close()
-	err = talos.Probe(ctx, func(ctx context.Context) error {
+	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
 		b, err = node.BootInfo(ctx)
 		return err
 	})

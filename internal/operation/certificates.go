@@ -49,7 +49,7 @@ func (o *Runner) certificateExpiry(ctx context.Context, s fleet.Server, port str
 	if since, closed := o.closedPorts.since.Load(at); closed && o.Now().Sub(since.(time.Time)) < closedPortTTL {
 		return until, false
 	}
-	err := talos.Probe(ctx, func(ctx context.Context) (err error) {
+	err := talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
 		until, err = talos.CertificateExpiry(ctx, s.Address(), port, o.Dial)
 		return err
 	})

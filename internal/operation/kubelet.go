@@ -16,7 +16,7 @@ func (o *Runner) KubeletFailure(ctx context.Context, s fleet.Server) string {
 	}
 	defer node.Close()
 	why := ""
-	err = talos.Probe(ctx, func(ctx context.Context) (err error) {
+	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
 		why, err = node.LastServiceError(ctx, "kubelet")
 		return err
 	})

@@ -65,7 +65,7 @@ func (o *Runner) fetchKubeconfigFrom(ctx context.Context, cluster *fleet.Cluster
 	}
 	defer node.Close()
 	var config []byte
-	err = talos.Probe(ctx, func(ctx context.Context) error {
+	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
 		config, err = node.Kubeconfig(ctx)
 		return err
 	})
@@ -124,7 +124,7 @@ func (o *Runner) KubernetesVersionAt(ctx context.Context, cluster fleet.Cluster,
 		return "", err
 	}
 	defer k.Close()
-	err = talos.Probe(ctx, func(ctx context.Context) error {
+	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
 		version, err = k.Version(ctx)
 		return err
 	})

@@ -23,7 +23,7 @@ func (o *Runner) ComponentsPendingReason(ctx context.Context, cluster fleet.Clus
 	defer node.Close()
 	var config []byte
 	var pods []talos.StaticPod
-	err = talos.Probe(ctx, func(ctx context.Context) (err error) {
+	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
 		if config, err = node.MachineConfig(ctx); err == nil && s.Assignment.Role == fleet.ControlPlane {
 			pods, err = node.StaticPods(ctx)
 		}

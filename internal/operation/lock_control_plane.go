@@ -71,7 +71,7 @@ func (o *Runner) BootID(ctx context.Context, s fleet.Server) (id string, err err
 		return "", err
 	}
 	defer node.Close()
-	err = talos.Probe(ctx, func(ctx context.Context) error {
+	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
 		id, err = node.BootID(ctx)
 		return err
 	})

@@ -117,7 +117,7 @@ func (o *Runner) answersAsClusterNode(ctx context.Context, cluster fleet.Cluster
 	defer node.Close()
 
 	var identity talos.Identity
-	err = talos.Probe(ctx, func(ctx context.Context) error {
+	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
 		if _, err := node.Version(ctx); err != nil {
 			return err
 		}

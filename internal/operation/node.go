@@ -75,7 +75,7 @@ func (o *Runner) WaitForReady(ctx context.Context, run *workflow.Run, s fleet.Se
 // WaitForReadyQuietly is like WaitForReady but logs nothing. It is for nodes that were Ready before.
 func (o *Runner) WaitForReadyQuietly(ctx context.Context, run *workflow.Run, s fleet.Server, notReadyReason func(context.Context, fleet.Server) (string, error)) error {
 	why := ""
-	err := talos.Probe(ctx, func(ctx context.Context) (err error) {
+	err := talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
 		why, err = notReadyReason(ctx, s)
 		return err
 	})

@@ -20,7 +20,7 @@ func (o *Runner) observeWithConfigs(ctx context.Context, s fleet.Server) (n node
 		return n, seen, err
 	}
 	defer node.Close()
-	err = talos.Probe(ctx, func(ctx context.Context) (err error) {
+	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
 		if err = n.read(ctx, node); err == nil {
 			seen, err = ObserveNode(ctx, node, n.running, s.TalosVersion)
 		}
@@ -38,7 +38,7 @@ func ObserveNode(ctx context.Context, node *talos.Node, running []byte, version 
 	if err != nil {
 		return fleet.Observed{}, err
 	}
-	taints, err := node.OwnedTaints(ctx)
+	taints, err := node.OwnedTaintKeys(ctx)
 	if err != nil {
 		return fleet.Observed{}, err
 	}

@@ -142,7 +142,7 @@ func (o *Runner) InspectNode(ctx context.Context, cluster *fleet.Cluster, s flee
 	}
 	defer node.Close()
 
-	err = talos.Probe(ctx, func(ctx context.Context) error {
+	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
 		version, err := node.Version(ctx)
 		if err != nil {
 			return err
@@ -170,7 +170,7 @@ func (o *Runner) InspectNode(ctx context.Context, cluster *fleet.Cluster, s flee
 	case err != nil && ctx.Err() != nil: // it had less time than the others
 		l.Skipped, l.Problem = true, skippedMessage
 	case err != nil:
-		l.Problem = talos.ErrorText(talos.CallCause(err))
+		l.Problem = talos.ErrorText(talos.UnwrapCallError(err))
 	}
 
 	if l.OtherCluster = talos.IsUnknownCA(err); l.OtherCluster {

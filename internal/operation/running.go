@@ -56,7 +56,7 @@ func (o *Runner) fetchNodeConfigs(ctx context.Context, s fleet.Server) (n nodeCo
 		return n, err
 	}
 	defer node.Close()
-	err = talos.Probe(ctx, func(ctx context.Context) error { return n.read(ctx, node) })
+	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return n.read(ctx, node) })
 	return n, err
 }
 
@@ -96,7 +96,7 @@ func (o *Runner) RunningConfig(ctx context.Context, s fleet.Server) ([]byte, err
 	}
 	defer node.Close()
 	var config []byte
-	err = talos.Probe(ctx, func(ctx context.Context) error {
+	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
 		config, err = node.MachineConfig(ctx)
 		return err
 	})

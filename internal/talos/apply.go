@@ -26,12 +26,12 @@ var requestModes = map[ApplyMode]machine.ApplyConfigurationRequest_Mode{
 }
 
 // ApplyConfig sends a new machine config to a running node.
-func (n *Node) ApplyConfig(ctx context.Context, text []byte, mode ApplyMode) error {
-	in := &machine.ApplyConfigurationRequest{Data: text, Mode: requestModes[mode]}
+func (n *Node) ApplyConfig(ctx context.Context, data []byte, mode ApplyMode) error {
+	req := &machine.ApplyConfigurationRequest{Data: data, Mode: requestModes[mode]}
 	if mode == ApplyTry {
-		in.TryModeTimeout = durationpb.New(TryTimeout)
+		req.TryModeTimeout = durationpb.New(TryTimeout)
 	}
-	_, err := n.applyConfiguration(ctx, in)
+	_, err := n.applyConfiguration(ctx, req)
 	return err
 }
 
@@ -64,7 +64,7 @@ func (n *Node) ApplyAuto(ctx context.Context, text []byte) (string, error) {
 	return "", nil
 }
 
-func (n *Node) applyConfiguration(ctx context.Context, in *machine.ApplyConfigurationRequest) (*machine.ApplyConfigurationResponse, error) {
-	resp, err := n.c.ApplyConfiguration(ctx, in)
+func (n *Node) applyConfiguration(ctx context.Context, req *machine.ApplyConfigurationRequest) (*machine.ApplyConfigurationResponse, error) {
+	resp, err := n.c.ApplyConfiguration(ctx, req)
 	return resp, n.wrapError("apply the config", err)
 }

@@ -19,7 +19,7 @@ func (n *Node) readConfigOnDisk(ctx context.Context, running []byte) ([]byte, er
 	if err != nil {
 		return nil, err
 	}
-	if contract, unknown := config.ParseContractFromVersion(version.Tag); unknown != nil || contract.Greater(config.TalosVersion1_9) {
+	if contract, parseErr := config.ParseContractFromVersion(version.Tag); parseErr != nil || contract.Greater(config.TalosVersion1_9) {
 		return running, nil //nolint:nilerr // a build without a version is a new one
 	}
 

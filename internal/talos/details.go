@@ -50,12 +50,12 @@ func AllParts() []Part {
 const sampleInterval = 300 * time.Millisecond
 
 // Details queries the given parts of a node's state.
-func (n *Node) Details(ctx context.Context, parts ...Part) (in Details, err error) {
+func (n *Node) Details(ctx context.Context, parts ...Part) (details Details, err error) {
 	wants := func(p Part) bool { return slices.Contains(parts, p) }
 	var before cpuSample
 	if wants(PartLoad) || wants(PartProcesses) {
 		if before, err = n.takeCPUSample(ctx, wants(PartProcesses)); err != nil {
-			return in, err
+			return details, err
 		}
 	}
 	for _, query := range []struct {
@@ -71,30 +71,30 @@ func (n *Node) Details(ctx context.Context, parts ...Part) (in Details, err erro
 		{PartEvents, n.readRecentEvents},
 	} {
 		if wants(query.part) {
-			if err := query.do(ctx, &in); err != nil {
-				return in, err
+			if err := query.do(ctx, &details); err != nil {
+				return details, err
 			}
 		}
 	}
 	if before.at.IsZero() {
-		return in, nil
+		return details, nil
 	}
 
 	select { // a shorter interval would be meaningless
 	case <-time.After(sampleInterval - time.Since(before.at)):
 	case <-ctx.Done():
-		return in, n.wrapError("load", ctx.Err())
+		return details, n.wrapError("load", ctx.Err())
 	}
 	after, err := n.takeCPUSample(ctx, wants(PartProcesses))
 	if err != nil {
-		return in, err
+		return details, err
 	}
 	if wants(PartLoad) {
-		in.Load = &after.load
-		in.Load.Busy = percentOf(after.busy-before.busy, after.total-before.total)
+		details.Load = &after.load
+		details.Load.Busy = percentOf(after.busy-before.busy, after.total-before.total)
 	}
-	in.Processes = after.processesSince(before)
-	return in, nil
+	details.Processes = after.processesSince(before)
+	return details, nil
 }
 
 // ServiceDetails describes a Talos service and the actions that it allows.
@@ -108,19 +108,19 @@ type ServiceDetails struct {
 	Can       []string // start, stop, restart; Talos rejects any that is not listed
 }
 
-func (n *Node) readServiceDetails(ctx context.Context, in *Details) error {
+func (n *Node) readServiceDetails(ctx context.Context, details *Details) error {
 	resp, err := n.c.ServiceList(ctx)
 	for _, m := range resp.GetMessages() {
 		for _, s := range m.GetServices() {
-			known := convertService(s)
-			one := ServiceDetails{ID: known.ID, State: known.State, Message: known.Message, Extension: strings.HasPrefix(known.ID, "ext-"), Can: allowedActions(known.ID)}
-			if known.HealthKnown {
-				one.Health = map[bool]string{true: "ok", false: "fails"}[known.Healthy]
+			basic := convertService(s)
+			service := ServiceDetails{ID: basic.ID, State: basic.State, Message: basic.Message, Extension: strings.HasPrefix(basic.ID, "ext-"), Can: allowedActions(basic.ID)}
+			if basic.HealthKnown {
+				service.Health = map[bool]string{true: "ok", false: "fails"}[basic.Healthy]
 			}
 			if events := s.GetEvents().GetEvents(); len(events) > 0 {
-				one.Since = events[len(events)-1].GetTs().AsTime()
+				service.Since = events[len(events)-1].GetTs().AsTime()
 			}
-			in.Services = append(in.Services, one)
+			details.Services = append(details.Services, service)
 		}
 	}
 	return n.wrapError("services", err)
@@ -162,18 +162,18 @@ func (n *Node) ControlService(ctx context.Context, id, action string) (err error
 type Load struct {
 	Booted  time.Time
 	Cores   int
-	Busy    float64    // current, over all cores
+	Busy    float64    // current usage in percent, over all cores
 	Average [3]float64 // load average over 1, 5 and 15 minutes
 }
 
 // Memory is a node's memory usage in bytes.
 type Memory struct{ Total, Available, Free, Cached, Buffers uint64 }
 
-func (n *Node) readMemoryDetails(ctx context.Context, in *Details) error {
+func (n *Node) readMemoryDetails(ctx context.Context, details *Details) error {
 	resp, err := n.c.Memory(ctx)
 	for _, m := range resp.GetMessages() {
 		i := m.GetMeminfo()
-		in.Memory = &Memory{i.GetMemtotal() << 10, i.GetMemavailable() << 10, i.GetMemfree() << 10, i.GetCached() << 10, i.GetBuffers() << 10}
+		details.Memory = &Memory{i.GetMemtotal() << 10, i.GetMemavailable() << 10, i.GetMemfree() << 10, i.GetCached() << 10, i.GetBuffers() << 10}
 	}
 	return n.wrapError("memory", err)
 }
@@ -184,8 +184,8 @@ type Process struct {
 	Parent    int32
 	State     string
 	Threads   int32
-	Busy      float64 // current, of one core
-	Seconds   float64 // since it started
+	Busy      float64 // current usage in percent of one core
+	Seconds   float64 // CPU time since it started
 	Memory    uint64  // resident, in bytes
 	Command   string
 	Arguments string
@@ -231,9 +231,9 @@ func (n *Node) takeCPUSample(ctx context.Context, withProcesses bool) (s cpuSamp
 
 // processesSince returns the processes with their CPU usage since an earlier sample, busiest first.
 func (s *cpuSample) processesSince(before cpuSample) []Process {
-	was := map[int32]float64{}
+	cpuTimeBefore := map[int32]float64{}
 	for _, p := range before.processes {
-		was[p.GetPid()] = p.GetCpuTime()
+		cpuTimeBefore[p.GetPid()] = p.GetCpuTime()
 	}
 	all := make([]Process, len(s.processes))
 	for i, p := range s.processes {
@@ -241,7 +241,7 @@ func (s *cpuSample) processesSince(before cpuSample) []Process {
 			PID: p.GetPid(), Parent: p.GetPpid(), State: p.GetState(), Threads: p.GetThreads(), Memory: p.GetResidentMemory(),
 			Seconds: p.GetCpuTime(), Command: cmp.Or(p.GetCommand(), p.GetExecutable()), Arguments: p.GetArgs(),
 		}
-		if old, known := was[p.GetPid()]; known {
+		if old, known := cpuTimeBefore[p.GetPid()]; known {
 			all[i].Busy = percentOf(p.GetCpuTime()-old, s.at.Sub(before.at).Seconds())
 		}
 	}

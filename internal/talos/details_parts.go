@@ -56,7 +56,7 @@ type VolumeDetails struct {
 	Problem    string
 }
 
-func (n *Node) readDiskDetails(ctx context.Context, in *Details) error {
+func (n *Node) readDiskDetails(ctx context.Context, details *Details) error {
 	system, err := listResources[*block.SystemDisk](ctx, n)
 	if err != nil {
 		return n.wrapError("disks", err)
@@ -70,7 +70,7 @@ func (n *Node) readDiskDetails(ctx context.Context, in *Details) error {
 		if s.CDROM || isVirtualDevice(name) {
 			continue
 		}
-		in.Disks = append(in.Disks, DiskDetails{
+		details.Disks = append(details.Disks, DiskDetails{
 			Name: name, Model: strings.TrimSpace(s.Model), Serial: strings.TrimSpace(s.Serial), Transport: s.Transport, Size: s.Size, Rotational: s.Rotational,
 			System: slices.ContainsFunc(system, func(x *block.SystemDisk) bool { return x.TypedSpec().DiskID == name }),
 		})
@@ -89,21 +89,21 @@ func (n *Node) readDiskDetails(ctx context.Context, in *Details) error {
 		if s.Location == "" {
 			continue // a directory in another volume
 		}
-		one := VolumeDetails{
+		volume := VolumeDetails{
 			Name: v.Metadata().ID(), At: s.Location, Filesystem: s.Filesystem.String(), Size: s.Size,
 			Encrypted: s.EncryptionProvider != block.EncryptionProviderNone, Phase: s.Phase.String(), Problem: s.ErrorMessage,
 		}
 		if s.Filesystem == block.FilesystemTypeNone {
-			one.Filesystem = ""
+			volume.Filesystem = ""
 		}
 		for _, m := range mounts.GetMessages() {
-			for _, at := range m.GetStats() {
-				if d := at.GetFilesystem(); one.Mounted == "" && (d == s.Location || d == s.MountLocation) && d != "" {
-					one.Mounted, one.Used = at.GetMountedOn(), at.GetSize()-min(at.GetSize(), at.GetAvailable())
+			for _, mount := range m.GetStats() {
+				if d := mount.GetFilesystem(); volume.Mounted == "" && (d == s.Location || d == s.MountLocation) && d != "" {
+					volume.Mounted, volume.Used = mount.GetMountedOn(), mount.GetSize()-min(mount.GetSize(), mount.GetAvailable())
 				}
 			}
 		}
-		in.Volumes = append(in.Volumes, one)
+		details.Volumes = append(details.Volumes, volume)
 	}
 	return nil
 }
@@ -124,7 +124,7 @@ type KubeSpanPeer struct {
 	Handshake             time.Time
 }
 
-func (n *Node) readNetworkDetails(ctx context.Context, in *Details) error {
+func (n *Node) readNetworkDetails(ctx context.Context, details *Details) error {
 	links, err := listResources[*network.LinkStatus](ctx, n)
 	if err != nil {
 		return n.wrapError("network", err)
@@ -135,19 +135,19 @@ func (n *Node) readNetworkDetails(ctx context.Context, in *Details) error {
 	}
 	for _, l := range links {
 		s := l.TypedSpec()
-		one := Link{Name: l.Metadata().ID(), Kind: cmp.Or(s.Kind, s.Type.String()), MAC: s.HardwareAddr.String(), Up: s.LinkState || s.OperationalState.String() == "up", Megabits: max(0, s.SpeedMegabits), MTU: s.MTU}
+		link := Link{Name: l.Metadata().ID(), Kind: cmp.Or(s.Kind, s.Type.String()), MAC: s.HardwareAddr.String(), Up: s.LinkState || s.OperationalState.String() == "up", Megabits: max(0, s.SpeedMegabits), MTU: s.MTU}
 		for _, a := range addresses {
-			if a.TypedSpec().LinkName == one.Name {
-				one.Addresses = append(one.Addresses, a.TypedSpec().Address.String())
+			if a.TypedSpec().LinkName == link.Name {
+				link.Addresses = append(link.Addresses, a.TypedSpec().Address.String())
 			}
 		}
-		in.Links = append(in.Links, one)
+		details.Links = append(details.Links, link)
 	}
 
 	peers, err := listResources[*kubespan.PeerStatus](ctx, n)
 	for _, p := range peers {
 		s := p.TypedSpec()
-		in.Peers = append(in.Peers, KubeSpanPeer{s.Label, s.Endpoint.String(), s.State.String(), s.ReceiveBytes, s.TransmitBytes, s.LastHandshakeTime})
+		details.Peers = append(details.Peers, KubeSpanPeer{s.Label, s.Endpoint.String(), s.State.String(), s.ReceiveBytes, s.TransmitBytes, s.LastHandshakeTime})
 	}
 	return n.wrapError("KubeSpan", err)
 }
@@ -162,22 +162,22 @@ type Container struct {
 	System    bool
 }
 
-func (n *Node) readContainerDetails(ctx context.Context, in *Details) error {
-	for _, of := range []struct {
+func (n *Node) readContainerDetails(ctx context.Context, details *Details) error {
+	for _, source := range []struct {
 		namespace string
 		driver    common.ContainerDriver
 	}{{constants.K8sContainerdNamespace, common.ContainerDriver_CRI}, {constants.SystemContainerdNamespace, common.ContainerDriver_CONTAINERD}} {
-		resp, err := n.c.Containers(ctx, of.namespace, of.driver)
+		resp, err := n.c.Containers(ctx, source.namespace, source.driver)
 		if err != nil {
 			return n.wrapError("containers", err)
 		}
 		for _, m := range resp.GetMessages() {
 			for _, c := range m.GetContainers() {
-				if c.GetId() == c.GetPodId() && of.driver == common.ContainerDriver_CRI { // the pause container of a pod
+				if c.GetId() == c.GetPodId() && source.driver == common.ContainerDriver_CRI { // the pause container of a pod
 					continue
 				}
-				in.Containers = append(in.Containers, Container{
-					c.GetId(), c.GetName(), c.GetPodId(), c.GetImage(), strings.ToLower(strings.TrimPrefix(c.GetStatus(), "CONTAINER_")), c.GetPid(), of.driver == common.ContainerDriver_CONTAINERD,
+				details.Containers = append(details.Containers, Container{
+					c.GetId(), c.GetName(), c.GetPodId(), c.GetImage(), strings.ToLower(strings.TrimPrefix(c.GetStatus(), "CONTAINER_")), c.GetPid(), source.driver == common.ContainerDriver_CONTAINERD,
 				})
 			}
 		}
@@ -188,16 +188,16 @@ func (n *Node) readContainerDetails(ctx context.Context, in *Details) error {
 // Extension is an installed system extension.
 type Extension struct{ Name, Version, Author, Description string }
 
-func (n *Node) readSystemDetails(ctx context.Context, in *Details) error {
+func (n *Node) readSystemDetails(ctx context.Context, details *Details) error {
 	all, err := listResources[*runtime.ExtensionStatus](ctx, n)
 	if err != nil {
 		return n.wrapError("extensions", err)
 	}
 	for _, e := range all {
 		m := e.TypedSpec().Metadata
-		in.Extensions = append(in.Extensions, Extension{m.Name, m.Version, m.Author, m.Description})
+		details.Extensions = append(details.Extensions, Extension{m.Name, m.Version, m.Author, m.Description})
 	}
-	for path, into := range map[string]*[]string{"/proc/cmdline": &in.KernelArgs, "/proc/modules": &in.Modules} {
+	for path, into := range map[string]*[]string{"/proc/cmdline": &details.KernelArgs, "/proc/modules": &details.Modules} {
 		text, err := n.ReadFile(ctx, path)
 		if fleet.KindOf(err) == fleet.NotFound { // a kernel without modules has no list of them
 			continue
@@ -240,17 +240,17 @@ type Event struct {
 
 const recentEventCount = 100
 
-func (n *Node) readRecentEvents(ctx context.Context, in *Details) error {
+func (n *Node) readRecentEvents(ctx context.Context, details *Details) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	quiet := time.AfterFunc(sampleInterval, cancel) // the stream never ends, so stop when it goes quiet
 	defer quiet.Stop()
 	err := n.StreamEvents(ctx, recentEventCount, func(e Event) error {
 		quiet.Reset(sampleInterval)
-		in.Events = append(in.Events, e)
+		details.Events = append(details.Events, e)
 		return nil
 	})
-	if len(in.Events) > 0 || errors.Is(ctx.Err(), context.Canceled) {
+	if len(details.Events) > 0 || errors.Is(ctx.Err(), context.Canceled) {
 		return nil
 	}
 	return err
@@ -282,21 +282,21 @@ func convertEvent(m *machine.Event) (e Event, ok bool) {
 		return e, false
 	}
 	e = Event{ID: m.GetId(), Kind: strings.TrimSuffix(string(payload.ProtoReflect().Descriptor().Name()), "Event")}
-	word := func(s fmt.Stringer) string { return strings.ToLower(strings.ReplaceAll(s.String(), "_", " ")) }
+	humanize := func(s fmt.Stringer) string { return strings.ToLower(strings.ReplaceAll(s.String(), "_", " ")) }
 	switch p := payload.(type) {
 	case *machine.SequenceEvent:
-		e.Text = p.GetSequence() + ": " + word(p.GetAction())
+		e.Text = p.GetSequence() + ": " + humanize(p.GetAction())
 		if p.GetError() != nil {
 			e.Text += ": " + p.GetError().GetMessage()
 		}
 	case *machine.PhaseEvent:
-		e.Text = p.GetPhase() + ": " + word(p.GetAction())
+		e.Text = p.GetPhase() + ": " + humanize(p.GetAction())
 	case *machine.TaskEvent:
-		e.Text = p.GetTask() + ": " + word(p.GetAction())
+		e.Text = p.GetTask() + ": " + humanize(p.GetAction())
 	case *machine.ServiceStateEvent:
-		e.Text = p.GetService() + " is " + word(p.GetAction()) + ": " + p.GetMessage()
+		e.Text = p.GetService() + " is " + humanize(p.GetAction()) + ": " + p.GetMessage()
 	case *machine.MachineStatusEvent:
-		e.Text = "stage " + word(p.GetStage())
+		e.Text = "stage " + humanize(p.GetStage())
 		for _, c := range p.GetStatus().GetUnmetConditions() {
 			e.Text += ", " + c.GetName() + ": " + c.GetReason()
 		}
@@ -346,14 +346,14 @@ func (n *Node) StreamLogs(ctx context.Context, source string, tail int32, follow
 		}
 		rest += string(data.GetBytes())
 		for {
-			line, more, whole := strings.Cut(rest, "\n")
-			if !whole {
+			line, remainder, complete := strings.Cut(rest, "\n")
+			if !complete {
 				break
 			}
 			if err := fn(strings.TrimSuffix(line, "\r")); err != nil {
 				return err
 			}
-			rest = more
+			rest = remainder
 		}
 	}
 }

@@ -24,7 +24,7 @@ type EtcdMember struct {
 	ID       uint64
 	Hostname string // empty for a learner that has just joined
 	Learner  bool
-	Address  string // host of its etcd, and so of its Talos; empty like Hostname
+	Address  string // host of its etcd, and so of its Talos API; empty when Hostname is
 }
 
 // EtcdMembers lists the members of etcd as this control plane sees them. Before bootstrap the call hangs until ctx ends, so give
@@ -38,8 +38,8 @@ func (n *Node) EtcdMembers(ctx context.Context) ([]EtcdMember, error) {
 	for _, m := range resp.GetMessages() {
 		for _, e := range m.GetMembers() {
 			m := EtcdMember{ID: e.GetId(), Hostname: e.GetHostname(), Learner: e.GetIsLearner()}
-			for _, at := range append(e.GetClientUrls(), e.GetPeerUrls()...) {
-				if u, err := url.Parse(at); err == nil && m.Address == "" {
+			for _, rawURL := range append(e.GetClientUrls(), e.GetPeerUrls()...) {
+				if u, err := url.Parse(rawURL); err == nil && m.Address == "" {
 					m.Address = u.Hostname()
 				}
 			}
@@ -129,22 +129,22 @@ func (n *Node) DefragmentEtcd(ctx context.Context) error {
 func (n *Node) WipeEtcd(ctx context.Context) error {
 	const action = "delete the data of etcd"
 	label := constants.EphemeralPartitionLabel
-	own, err := n.hasEtcdPartition(ctx)
+	hasPartition, err := n.hasEtcdPartition(ctx)
 	if err != nil {
 		return n.wrapError(action, err)
 	}
-	if own {
+	if hasPartition {
 		label = constants.EtcdDataVolumeID
 	}
 	return n.sendReset(ctx, action, &machine.ResetRequest{Reboot: true, SystemPartitionsToWipe: []*machine.ResetPartitionSpec{{Label: label, Wipe: true}}})
 }
 
 func (n *Node) hasEtcdPartition(ctx context.Context) (bool, error) {
-	own, err := safe.StateGetByID[*block.VolumeStatus](ctx, n.c.COSI, constants.EtcdDataVolumeID)
+	volume, err := safe.StateGetByID[*block.VolumeStatus](ctx, n.c.COSI, constants.EtcdDataVolumeID)
 	if state.IsNotFoundError(err) || status.Code(findStatusError(err)) == codes.PermissionDenied { // older versions do not know the type
 		return false, nil
 	}
-	return err == nil && own.TypedSpec().Location != "", err
+	return err == nil && volume.TypedSpec().Location != "", err
 }
 
 // DisarmEtcdAlarms clears the alarms of all members. An alarm returns if its cause remains.
@@ -191,8 +191,8 @@ func (n *Node) hasEtcdData(ctx context.Context, s Service) (bool, error) {
 		return false, nil
 	}
 
-	own, err := n.hasEtcdPartition(ctx) // the partition is mounted only while the service starts or runs
-	if own {
+	hasPartition, err := n.hasEtcdPartition(ctx) // the partition is mounted only while the service starts or runs
+	if hasPartition {
 		err = fmt.Errorf("etcd is %s, and its partition is not mounted: only after a reboot it tells", s.State)
 	}
 	return false, n.wrapError(action, err)

@@ -31,9 +31,9 @@ func (n *Node) verifyIfDestructive(ctx context.Context, method string) error {
 	if n.Verify == nil || !slices.Contains(destructiveMethods, method) {
 		return nil
 	}
-	is, err := n.Identity(ctx)
+	identity, err := n.Identity(ctx)
 	if err == nil {
-		err = n.Verify(ctx, is)
+		err = n.Verify(ctx, identity)
 	}
 	if err != nil {
 		return verifyError{err}

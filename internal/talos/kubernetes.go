@@ -49,8 +49,8 @@ func isPodReady(status map[string]any) bool {
 }
 
 func asObjects(list any) (all []map[string]any) {
-	each, _ := list.([]any)
-	for _, v := range each {
+	items, _ := list.([]any)
+	for _, v := range items {
 		if item, ok := v.(map[string]any); ok {
 			all = append(all, item)
 		}
@@ -65,9 +65,9 @@ func asString(v any) string {
 
 // PullKubernetesImage pulls a component's image into the containerd namespace that it starts from; the kubelet's is Talos'
 // system namespace. It blocks until the download is complete.
-func (n *Node) PullKubernetesImage(ctx context.Context, image string, kubelet bool) error {
+func (n *Node) PullKubernetesImage(ctx context.Context, image string, isKubelet bool) error {
 	into := &common.ContainerdInstance{Driver: common.ContainerDriver_CRI, Namespace: common.ContainerdNamespace_NS_CRI}
-	if kubelet {
+	if isKubelet {
 		into.Namespace = common.ContainerdNamespace_NS_SYSTEM
 	}
 	_, err := n.pullImage(ctx, "fetch image "+image, into, image)
@@ -91,7 +91,7 @@ func (n *Node) Manifests(ctx context.Context) (all []map[string]any, err error) 
 
 // RemoteManifestURL returns the first URL that a control plane downloads manifests from, or "" if there is none. While such a
 // URL is down, its manifests are missing from Manifests.
-func (n *Node) RemoteManifestURL(ctx context.Context) (from string, err error) {
+func (n *Node) RemoteManifestURL(ctx context.Context) (manifestURL string, err error) {
 	c, err := safe.StateGetByID[*k8s.ExtraManifestsConfig](ctx, n.c.COSI, k8s.ExtraManifestsConfigID)
 	if state.IsNotFoundError(err) {
 		return "", nil

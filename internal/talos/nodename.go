@@ -9,8 +9,8 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/resources/k8s"
 )
 
-// KubernetesName reads the name under which the node's kubelet registers. It is "" while Talos has not chosen one.
-func (n *Node) KubernetesName(ctx context.Context) (string, error) {
+// KubernetesNodeName reads the name under which the node's kubelet registers. It is "" while Talos has not chosen one.
+func (n *Node) KubernetesNodeName(ctx context.Context) (string, error) {
 	nodename, err := safe.StateGetByID[*k8s.Nodename](ctx, n.c.COSI, k8s.NodenameID)
 	if state.IsNotFoundError(err) {
 		return "", nil

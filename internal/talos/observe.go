@@ -25,8 +25,8 @@ func (n *Node) Addresses(ctx context.Context) ([]netip.Addr, error) {
 	return current.TypedSpec().IPs(), nil
 }
 
-// OwnedTaints reads the keys of the taints that Talos has set in Kubernetes. It returns nil if they are not known.
-func (n *Node) OwnedTaints(ctx context.Context) ([]string, error) {
+// OwnedTaintKeys reads the keys of the taints that Talos has set in Kubernetes. It returns nil if they are not known.
+func (n *Node) OwnedTaintKeys(ctx context.Context) ([]string, error) {
 	all, err := listResources[*k8s.NodeStatus](ctx, n)
 	if err != nil {
 		return nil, n.wrapError("node in Kubernetes", err)

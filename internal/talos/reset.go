@@ -58,25 +58,25 @@ func (o ResetOptions) DeletedVolumes(all []Volume) (names []string) {
 }
 
 // Reset deletes the selected data and reboots the node. It returns before anything has been deleted.
-func (n *Node) Reset(ctx context.Context, w ResetOptions) error {
-	in := &machine.ResetRequest{Graceful: w.LeaveEtcd, Reboot: !w.SystemDisk, UserDisksToWipe: w.Disks, Mode: machine.ResetRequest_ALL}
-	if !w.SystemDisk && len(w.Volumes) == 0 {
-		in.Mode = machine.ResetRequest_USER_DISKS // an empty volume list would mean all volumes
+func (n *Node) Reset(ctx context.Context, opts ResetOptions) error {
+	req := &machine.ResetRequest{Graceful: opts.LeaveEtcd, Reboot: !opts.SystemDisk, UserDisksToWipe: opts.Disks, Mode: machine.ResetRequest_ALL}
+	if !opts.SystemDisk && len(opts.Volumes) == 0 {
+		req.Mode = machine.ResetRequest_USER_DISKS // an empty volume list would mean all volumes
 	}
 
 	// Talos wipes volumes in this order. With STATE last, a missing machine config proves that the other volumes were wiped too.
-	names := slices.Clone(w.Volumes)
+	names := slices.Clone(opts.Volumes)
 	if i := slices.Index(names, constants.StatePartitionLabel); i >= 0 {
 		names = append(slices.Delete(names, i, i+1), constants.StatePartitionLabel)
 	}
 	for _, name := range names {
-		in.SystemPartitionsToWipe = append(in.SystemPartitionsToWipe, &machine.ResetPartitionSpec{Label: name, Wipe: true})
+		req.SystemPartitionsToWipe = append(req.SystemPartitionsToWipe, &machine.ResetPartitionSpec{Label: name, Wipe: true})
 	}
-	return n.sendReset(ctx, "reset", in)
+	return n.sendReset(ctx, "reset", req)
 }
 
-func (n *Node) sendReset(ctx context.Context, action string, in *machine.ResetRequest) error {
-	err := n.c.ResetGeneric(ctx, in)
+func (n *Node) sendReset(ctx context.Context, action string, req *machine.ResetRequest) error {
+	err := n.c.ResetGeneric(ctx, req)
 	if IsRejectedByNode(err) { // it has checked its volumes, so a retry would fail too
 		return fleet.Errorf(fleet.Refused, "%w", &callError{action, n.Address, err})
 	}

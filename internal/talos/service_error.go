@@ -18,15 +18,16 @@ func (n *Node) LastServiceError(ctx context.Context, id string) (string, error) 
 	for _, m := range resp.GetMessages() {
 		for _, s := range m.GetServices() {
 			if s.GetId() == id {
-				return lastError(s.GetEvents().GetEvents()), nil
+				return lastErrorInEvents(s.GetEvents().GetEvents()), nil
 			}
 		}
 	}
 	return "", nil
 }
 
-// lastError finds that error in the events that Talos writes (system/service_runner.go, system/runner/restart).
-func lastError(events []*machine.ServiceEvent) string {
+// lastErrorInEvents returns a service's last error since it was last healthy, or "". Source of the event texts: talos
+// system/service_runner.go, system/runner/restart.
+func lastErrorInEvents(events []*machine.ServiceEvent) string {
 	for _, e := range slices.Backward(events) {
 		text := e.GetMsg()
 		if _, cause, crashed := strings.Cut(text, "going to restart forever: "); crashed {

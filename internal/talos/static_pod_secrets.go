@@ -15,9 +15,9 @@ type StaticPodSecrets struct {
 
 // StaticPodSecrets reads the current credentials. Talos regenerates them some seconds after the CAs in the machine config change.
 func (n *Node) StaticPodSecrets(ctx context.Context) (c StaticPodSecrets, err error) {
-	made, err := safe.StateGetByID[*secrets.Kubernetes](ctx, n.c.COSI, secrets.KubernetesID)
+	current, err := safe.StateGetByID[*secrets.Kubernetes](ctx, n.c.COSI, secrets.KubernetesID)
 	if err != nil {
 		return c, n.wrapError("certificates of Kubernetes", err)
 	}
-	return StaticPodSecrets{int(made.Metadata().Version().Value()), []byte(made.TypedSpec().ControllerManagerKubeconfig)}, nil
+	return StaticPodSecrets{int(current.Metadata().Version().Value()), []byte(current.TypedSpec().ControllerManagerKubeconfig)}, nil
 }

@@ -25,7 +25,7 @@ import (
 type Version struct {
 	Tag      string // v1.14.1
 	Arch     string // amd64; "" in maintenance mode before Talos 1.13
-	Platform string // metal; "" like Arch
+	Platform string // metal; empty when Arch is
 }
 
 // Version queries the node's Talos version. In maintenance mode, Talos before 1.13 lacks the call, but has a resource since
@@ -61,7 +61,7 @@ type Service struct {
 	State       string // Running, Preparing, …
 	HealthKnown bool
 	Healthy     bool
-	Message     string // the last event's
+	Message     string // of the last event
 	HasData     bool   // its data directory is not empty; set only by EtcdService
 }
 
@@ -212,7 +212,7 @@ func (n *Node) MachineConfigs(ctx context.Context) (running, persistent []byte, 
 	if running, err = n.MachineConfig(ctx); err != nil {
 		return nil, nil, err
 	}
-	kept, err := safe.StateGetByID[*config.MachineConfig](ctx, n.c.COSI, config.PersistentID)
+	stored, err := safe.StateGetByID[*config.MachineConfig](ctx, n.c.COSI, config.PersistentID)
 	if state.IsNotFoundError(err) {
 		persistent, err = n.readConfigOnDisk(ctx, running)
 		return running, persistent, err
@@ -220,7 +220,7 @@ func (n *Node) MachineConfigs(ctx context.Context) (running, persistent []byte, 
 	if err != nil {
 		return nil, nil, n.wrapError("machine config", err)
 	}
-	if persistent, err = kept.Container().Bytes(); err != nil {
+	if persistent, err = stored.Container().Bytes(); err != nil {
 		return nil, nil, n.wrapError("machine config", err)
 	}
 	return running, persistent, nil
@@ -257,8 +257,8 @@ func (n *Node) Bootstrap(ctx context.Context) error {
 
 const probeTimeout = 3 * time.Second
 
-// Probe runs f with the short timeout that suits a quick query of a node.
-func Probe(ctx context.Context, f func(context.Context) error) error {
+// WithProbeTimeout runs f with the short timeout that suits a quick query of a node.
+func WithProbeTimeout(ctx context.Context, f func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	return f(ctx)

@@ -120,10 +120,10 @@ type callError struct {
 func (e *callError) Error() string { return e.action + " of node " + e.node + ": " + e.err.Error() }
 func (e *callError) Unwrap() error { return e.err }
 
-// CallCause returns the underlying error of a failed call, without the action and the node's address.
-func CallCause(err error) error {
-	if f, ok := errors.AsType[*callError](err); ok {
-		return f.err
+// UnwrapCallError returns the underlying error of a failed call, without the action and the node's address.
+func UnwrapCallError(err error) error {
+	if callErr, ok := errors.AsType[*callError](err); ok {
+		return callErr.err
 	}
 	return err
 }
@@ -134,8 +134,8 @@ func IsRejectedByNode(err error) bool {
 	if err == nil {
 		return false
 	}
-	s, said := status.FromError(findStatusError(err))
-	return said && s.Code() == codes.Unknown
+	s, ok := status.FromError(findStatusError(err))
+	return ok && s.Code() == codes.Unknown
 }
 
 // IsTransportError reports whether a call failed before the node had answered.
@@ -153,8 +153,8 @@ func (n *Node) wrapError(action string, err error) error {
 	if err == nil {
 		return nil
 	}
-	if u, ok := errors.AsType[verifyError](err); ok {
-		return u.error
+	if verifyErr, ok := errors.AsType[verifyError](err); ok {
+		return verifyErr.error
 	}
 	if n.pinMismatch.Load() {
 		return fleet.Errorf(fleet.Refused, "%w", &callError{action, n.Address, err}).

@@ -129,7 +129,7 @@ func (l *lab) renderConfig(t *testing.T, number int, role fleet.Role) []byte {
 }
 
 // The user confirms these facts before the machine is sent a config.
-func TestAMachineInMaintenanceModeTellsWhatItIs(t *testing.T) {
+func TestAMachineInMaintenanceModeReportsItsFacts(t *testing.T) {
 	l := newLab(t)
 	l.addMachine(t, 1)
 	n := l.openMaintenance(t, 1, l.waitForFingerprint(t, 1))
@@ -178,7 +178,7 @@ func TestTheFingerprintIsTheOneThatTalosShows(t *testing.T) {
 }
 
 // A config is pushed only to a machine that runs the installed version. Each Talos release reports it differently.
-func TestAMachineInMaintenanceModeTellsItsVersionAsFarAsItsTalosDoes(t *testing.T) {
+func TestTheVersionIsReadInMaintenanceModeWhereTalosReportsIt(t *testing.T) {
 	for version, want := range map[string]string{"v1.14.1": "v1.14.1", "v1.12.3": "v1.12.3", "v1.10.0": "v1.10.0", "v1.9.6": "", "v1.7.7": ""} {
 		t.Run(version, func(t *testing.T) {
 			l := newLab(t)
@@ -289,7 +289,7 @@ func TestAControlPlaneFromItsConfigToKubernetes(t *testing.T) {
 		return err
 	})
 	began := time.Now()
-	if err := talos.Probe(t.Context(), func(ctx context.Context) error { _, err := n.EtcdMembers(ctx); return err }); fleet.KindOf(err) != fleet.Unavailable || time.Since(began) > 10*time.Second {
+	if err := talos.WithProbeTimeout(t.Context(), func(ctx context.Context) error { _, err := n.EtcdMembers(ctx); return err }); fleet.KindOf(err) != fleet.Unavailable || time.Since(began) > 10*time.Second {
 		t.Errorf("members before the bootstrap, after %s: %v", time.Since(began), err)
 	}
 
@@ -343,7 +343,7 @@ func TestAnEtcdThatGaveUpHasNoData(t *testing.T) {
 	is("Running", true)
 }
 
-func TestCallsThatWorkersAndOtherClustersAreRefused(t *testing.T) {
+func TestWorkersAndOtherClustersRejectCalls(t *testing.T) {
 	l := newLab(t)
 	l.addNode(t, 1, fleet.ControlPlane) // a worker gets its certificate from a control plane
 	n := l.addNode(t, 2, fleet.Worker)

@@ -29,18 +29,18 @@ func (n *Node) PullInstaller(ctx context.Context, image string) (name string, er
 }
 
 // pullImage pulls an image into one of the node's two containerd instances.
-func (n *Node) pullImage(ctx context.Context, action string, into *common.ContainerdInstance, image string) (name string, err error) {
-	stream, err := n.c.ImageClient.Pull(ctx, &machine.ImageServicePullRequest{Containerd: into, ImageRef: image})
+func (n *Node) pullImage(ctx context.Context, action string, containerd *common.ContainerdInstance, image string) (name string, err error) {
+	stream, err := n.c.ImageClient.Pull(ctx, &machine.ImageServicePullRequest{Containerd: containerd, ImageRef: image})
 	for err == nil {
-		var in *machine.ImageServicePullResponse
-		if in, err = stream.Recv(); err == nil && in.GetName() != "" {
-			name = in.GetName()
+		var resp *machine.ImageServicePullResponse
+		if resp, err = stream.Recv(); err == nil && resp.GetName() != "" {
+			name = resp.GetName()
 		}
 	}
 	switch {
 	case status.Code(findStatusError(err)) == codes.Unimplemented: // before 1.13
 		//lint:ignore SA1019 they have no other
-		return image, n.wrapError(action, n.c.ImagePull(ctx, into.GetNamespace(), image))
+		return image, n.wrapError(action, n.c.ImagePull(ctx, containerd.GetNamespace(), image))
 	case !errors.Is(err, io.EOF):
 		return "", n.wrapError(action, err)
 	case name == "":
@@ -62,8 +62,8 @@ func (e *InstallError) Error() string {
 	if e.ExitCode == 0 {
 		text = "the installer could not be run"
 	}
-	if why := exitCodeMeanings[e.ExitCode]; why != "" {
-		text += " (" + why + ")"
+	if reason := exitCodeMeanings[e.ExitCode]; reason != "" {
+		text += " (" + reason + ")"
 	}
 	if e.LastLine != "" {
 		text += ": " + e.LastLine
@@ -90,36 +90,36 @@ var exitCodeMeanings = map[int32]string{
 // Never call it twice in one boot: the second installer would overwrite the running Talos.
 func (n *Node) Install(ctx context.Context, image string, onOutput func(line string)) error {
 	const action = "install Talos"
-	last, over := "", false
+	lastLine, finished := "", false
 	stream, err := n.c.LifecycleClient.Upgrade(ctx, &machine.LifecycleServiceUpgradeRequest{Containerd: systemContainerd, Source: &machine.InstallArtifactsSource{ImageName: image}})
 	for err == nil {
-		var in *machine.LifecycleServiceUpgradeResponse
-		if in, err = stream.Recv(); err != nil {
+		var resp *machine.LifecycleServiceUpgradeResponse
+		if resp, err = stream.Recv(); err != nil {
 			break
 		}
-		switch p := in.GetProgress().GetResponse().(type) {
+		switch p := resp.GetProgress().GetResponse().(type) {
 		case *machine.LifecycleServiceInstallProgress_Message:
 			if line := strings.TrimSpace(p.Message); line != "" {
-				last = line
+				lastLine = line
 				onOutput(line)
 			}
 		case *machine.LifecycleServiceInstallProgress_ExitCode:
-			if over = true; p.ExitCode != 0 { // the stream itself ends without an error
-				return &InstallError{p.ExitCode, last}
+			if finished = true; p.ExitCode != 0 { // the stream itself ends without an error
+				return &InstallError{p.ExitCode, lastLine}
 			}
 		}
 	}
 
 	switch {
-	case over:
+	case finished:
 		return nil
 	case isInstallInProgressError(err):
 		return fleet.Errorf(fleet.Unavailable, "%w", &callError{action, n.Address, errInstalling})
 	case errors.Is(err, io.EOF):
 		return n.wrapError(action, errors.New("the installer did not say how it ended"))
 	case status.Code(findStatusError(err)) == codes.Internal && strings.Contains(err.Error(), "upgrade failed: "):
-		_, why, _ := strings.Cut(err.Error(), "upgrade failed: ")
-		return &InstallError{LastLine: why}
+		_, reason, _ := strings.Cut(err.Error(), "upgrade failed: ")
+		return &InstallError{LastLine: reason}
 	}
 	return n.wrapError(action, err)
 }

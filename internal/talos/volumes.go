@@ -22,7 +22,7 @@ type Volume struct {
 
 	HasStatus     bool // the node reports how it opened the volume
 	Encrypted     bool
-	KeySlot       *int     // opened it in this boot; nil if unknown or not encrypted
+	KeySlot       *int     // the slot that opened it in this boot; nil if unknown or not encrypted
 	KeySyncErrors []string // why its keys do not match the machine config
 
 	partitionUUID, filesystemUUID string
@@ -71,9 +71,9 @@ func IsSystemVolume(name string) bool {
 	}, name)
 }
 
-// EtcdVolume returns the name of the volume that holds a control plane's etcd data.
-func EtcdVolume(all []Volume) string {
-	if _, own := FindVolume(all, constants.EtcdDataVolumeID); own {
+// EtcdVolumeName returns the name of the volume that holds a control plane's etcd data.
+func EtcdVolumeName(all []Volume) string {
+	if _, found := FindVolume(all, constants.EtcdDataVolumeID); found {
 		return constants.EtcdDataVolumeID
 	}
 	return constants.EphemeralPartitionLabel

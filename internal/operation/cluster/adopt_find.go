@@ -172,7 +172,7 @@ func (f *nodeFinder) queryAddress(ctx context.Context, address string) (r nodeIn
 		return r
 	}
 	defer node.Close()
-	r.err = talos.Probe(ctx, func(ctx context.Context) error { return r.fetch(ctx, node) })
+	r.err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return r.fetch(ctx, node) })
 	r.Server.Name, r.facts.At = address, f.o.Now()
 	return r
 }
@@ -188,7 +188,7 @@ func (i *nodeInfo) fetch(ctx context.Context, node *talos.Node) error {
 	}
 	i.Talos, i.UUID, i.Hostname, i.Server.Architecture = version.Tag, identity.UUID, identity.Hostname, fleet.Architecture(version.Arch)
 	i.serial = identity.Serial
-	if i.kubernetesName, err = node.KubernetesName(ctx); err != nil {
+	if i.kubernetesName, err = node.KubernetesNodeName(ctx); err != nil {
 		return err
 	}
 	running, boots, err := node.MachineConfigs(ctx)

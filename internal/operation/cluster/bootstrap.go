@@ -252,7 +252,7 @@ func (o *Operations) findRunningEtcd(ctx context.Context, run *workflow.Run, clu
 // probeKubernetesVersion returns the version of the cluster's API, or "" if none answers with its certificates. A working API
 // implies a running etcd.
 func (o *Operations) probeKubernetesVersion(ctx context.Context, cluster fleet.Cluster) (version string) {
-	err := talos.Probe(ctx, func(ctx context.Context) error {
+	err := talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
 		k, err := o.Kubernetes(ctx, cluster.ID)
 		if err != nil {
 			return err
@@ -283,7 +283,7 @@ func (o *Operations) callBootstrap(ctx context.Context, cluster fleet.Cluster, s
 	if err := o.Store.SetSetting(ctx, bootstrapCalledKey(cluster), s.ID); err != nil {
 		return err
 	}
-	err := o.withNode(ctx, cluster, s, func(ctx context.Context, node *talos.Node) error { return talos.Probe(ctx, node.Bootstrap) })
+	err := o.withNode(ctx, cluster, s, func(ctx context.Context, node *talos.Node) error { return talos.WithProbeTimeout(ctx, node.Bootstrap) })
 	if fleet.KindOf(err) == fleet.Conflict { // etcd has just got data
 		return nil
 	}
@@ -334,7 +334,7 @@ func (o *Operations) waitForAPI(ctx context.Context, run *workflow.Run) error {
 		return err
 	}
 	version := ""
-	err = talos.Probe(ctx, func(ctx context.Context) error {
+	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
 		k, err := o.Kubernetes(ctx, cluster.ID)
 		if err != nil {
 			return err

@@ -109,7 +109,7 @@ func (o *Operations) fetchSettledConfig(ctx context.Context, cluster *fleet.Clus
 		return nil, err
 	}
 	defer node.Close()
-	err = talos.Probe(ctx, func(ctx context.Context) error {
+	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
 		running, err = readSettledConfig(ctx, node, s)
 		return err
 	})
@@ -272,7 +272,7 @@ func (o *Operations) ApplyEndpoint(ctx context.Context, cluster *fleet.Cluster, 
 		return false, err
 	}
 	defer node.Close()
-	err = talos.Probe(ctx, func(ctx context.Context) error {
+	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
 		running, err := readSettledConfig(ctx, node, s)
 		if err != nil {
 			return err

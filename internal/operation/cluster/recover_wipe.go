@@ -129,9 +129,9 @@ func (o *Operations) observeWipes(ctx context.Context, cluster *fleet.Cluster, p
 // etcdVolume returns the volume that holds the node's etcd data.
 func (o *Operations) etcdVolume(ctx context.Context, cluster fleet.Cluster, s fleet.Server) (v talos.Volume, err error) {
 	err = o.withNode(ctx, cluster, s, func(ctx context.Context, node *talos.Node) error {
-		return talos.Probe(ctx, func(ctx context.Context) error {
+		return talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
 			all, err := node.Volumes(ctx)
-			v, _ = talos.FindVolume(all, talos.EtcdVolume(all))
+			v, _ = talos.FindVolume(all, talos.EtcdVolumeName(all))
 			return err
 		})
 	})
@@ -141,13 +141,13 @@ func (o *Operations) etcdVolume(ctx context.Context, cluster fleet.Cluster, s fl
 func (o *Operations) requestEtcdWipe(ctx context.Context, run *workflow.Run, cluster fleet.Cluster, planes []fleet.Server) error {
 	failed := make([]error, len(planes))
 	operation.ForEachParallel(len(planes), func(i int) {
-		failed[i] = o.withNode(ctx, cluster, planes[i], func(ctx context.Context, node *talos.Node) error { return talos.Probe(ctx, node.WipeEtcd) })
+		failed[i] = o.withNode(ctx, cluster, planes[i], func(ctx context.Context, node *talos.Node) error { return talos.WithProbeTimeout(ctx, node.WipeEtcd) })
 	})
 	for i, s := range planes {
 		if failed[i] == nil {
 			run.Log(ctx, "%s was told to delete the data of etcd and to reboot", s.Name)
 		} else {
-			run.Warn(ctx, "%s did not accept the order to delete the data of etcd: %s", s.Name, talos.ErrorText(talos.CallCause(failed[i])))
+			run.Warn(ctx, "%s did not accept the order to delete the data of etcd: %s", s.Name, talos.ErrorText(talos.UnwrapCallError(failed[i])))
 		}
 	}
 	return cmp.Or(failed...)

@@ -156,7 +156,7 @@ func (o *Operations) applyCAs(ctx context.Context, c *fleet.Cluster, s fleet.Ser
 		return "", err
 	}
 	defer node.Close()
-	err = talos.Probe(ctx, func(ctx context.Context) error {
+	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
 		running, err := readSettledConfig(ctx, node, s)
 		if err != nil {
 			return err
@@ -174,7 +174,7 @@ func (o *Operations) applyCAs(ctx context.Context, c *fleet.Cluster, s fleet.Ser
 	case talos.IsUnknownCA(err):
 		return "its Talos does not know the new one yet", nil
 	case fleet.KindOf(err) == fleet.Unavailable:
-		return talos.ErrorText(talos.CallCause(err)), nil
+		return talos.ErrorText(talos.UnwrapCallError(err)), nil
 	}
 	return "", err
 }
@@ -195,7 +195,7 @@ func (o *Operations) verifyNextRoundLogin(ctx context.Context, c fleet.Cluster, 
 		return err
 	}
 	defer node.Close()
-	return talos.Probe(ctx, func(ctx context.Context) error {
+	return talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
 		_, err := node.Version(ctx)
 		return err
 	})
@@ -210,7 +210,7 @@ func (o *Operations) staleCertificatesReason(ctx context.Context, c fleet.Cluste
 	}
 	defer node.Close()
 	var made talos.StaticPodSecrets
-	err = talos.Probe(ctx, func(ctx context.Context) error {
+	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
 		made, err = node.StaticPodSecrets(ctx)
 		return err
 	})

@@ -38,7 +38,7 @@ func (c *Client) Service(ctx context.Context, cluster *fleet.Cluster, s fleet.Se
 	}
 	defer node.Close()
 	var service talos.Service
-	err = talos.Probe(ctx, func(ctx context.Context) error {
+	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
 		service, err = node.EtcdService(ctx)
 		return err
 	})

@@ -63,7 +63,7 @@ func (c *Client) fetchMembers(ctx context.Context, cluster *fleet.Cluster, s fle
 		return nil, err
 	}
 	defer node.Close()
-	err = talos.Probe(ctx, func(ctx context.Context) error {
+	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
 		members, err = node.EtcdMembers(ctx)
 		return err
 	})

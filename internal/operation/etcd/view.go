@@ -98,7 +98,7 @@ func (m *Member) updateFrom(answer Answer, newest uint64) {
 	case answer.err == nil:
 		m.Replaced = true
 	case !errors.Is(answer.err, errNotQueried):
-		m.Problem = talos.ErrorText(talos.CallCause(answer.err))
+		m.Problem = talos.ErrorText(talos.UnwrapCallError(answer.err))
 	}
 }
 
@@ -154,7 +154,7 @@ func (c *Client) queryServer(ctx context.Context, cluster *fleet.Cluster, s flee
 		return Answer{hostname: s.Hostname(), serverID: s.ID, err: err}
 	}
 	defer node.Close()
-	_ = talos.Probe(ctx, func(ctx context.Context) error {
+	_ = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
 		if _, err := node.Version(ctx); err != nil { // distinguishes an unreachable node from a stopped etcd
 			answer = Answer{hostname: s.Hostname(), serverID: s.ID, err: err}
 			return err

@@ -69,7 +69,7 @@ func (o *Operations) verifyInstalledNode(ctx context.Context, run *workflow.Run)
 	if _, err := run.Get(installStateKey, &state); err != nil {
 		return err
 	}
-	err = talos.Probe(ctx, func(ctx context.Context) error { return o.checkVersionAndUUID(ctx, run, node, s, state) })
+	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return o.checkVersionAndUUID(ctx, run, node, s, state) })
 	if err == nil {
 		if err := o.Store.RevokeConfigCode(ctx, s.ID); err != nil { // its one-time code has served its purpose
 			return err

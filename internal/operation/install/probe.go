@@ -170,7 +170,7 @@ func (o *Operations) identifyCluster(ctx context.Context, s fleet.Server) ProbeR
 			continue
 		}
 		var version talos.Version
-		err = talos.Probe(ctx, func(ctx context.Context) (err error) {
+		err = talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
 			version, err = node.Version(ctx)
 			return err
 		})

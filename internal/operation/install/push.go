@@ -215,7 +215,7 @@ func (o *Operations) queryMaintenance(ctx context.Context, s fleet.Server, finge
 		return version, facts, err
 	}
 	defer node.Close()
-	err = talos.Probe(ctx, func(ctx context.Context) error {
+	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
 		if version, err = node.Version(ctx); err != nil {
 			return err
 		}
@@ -266,7 +266,7 @@ func (o *Operations) sendConfig(ctx context.Context, run *workflow.Run, s fleet.
 	defer node.Close()
 
 	reply := ""
-	err = talos.Probe(ctx, func(ctx context.Context) error {
+	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
 		reply, err = node.ApplyAuto(ctx, made.YAML)
 		return err
 	})

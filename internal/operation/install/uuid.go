@@ -202,7 +202,7 @@ func (o *Operations) waitForRecoveredNode(ctx context.Context, run *workflow.Run
 	defer node.Close()
 
 	var id talos.Identity
-	err = talos.Probe(ctx, func(ctx context.Context) error {
+	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
 		id, err = node.Identity(ctx)
 		return err
 	})

@@ -112,7 +112,7 @@ func (o *Operations) verifyNetworkTrial(ctx context.Context, run *workflow.Run, 
 	}
 	defer node.Close()
 	var runs, boots []byte
-	err = talos.Probe(ctx, func(ctx context.Context) (err error) {
+	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
 		runs, boots, err = node.MachineConfigs(ctx)
 		return err
 	})
@@ -140,7 +140,7 @@ func (o *Operations) verifyNetworkTrial(ctx context.Context, run *workflow.Run, 
 		return o.waitForConfigEffect(req, servicePollInterval)
 	}
 
-	if err := talos.Probe(ctx, func(ctx context.Context) error { return node.ApplyConfig(ctx, runs, talos.ApplyNow) }); err != nil {
+	if err := talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return node.ApplyConfig(ctx, runs, talos.ApplyNow) }); err != nil {
 		return o.waitIfUnavailable(req, err)
 	}
 	run.Log(ctx, "%s answers a new connection, and keeps the config", req.Server.Name)
@@ -156,7 +156,7 @@ func (o *Operations) handleRevertedTrial(ctx context.Context, run *workflow.Run,
 
 	same, err := patches.Equivalent(runs, boots)
 	if err == nil && !same { // the config was staged before the trial; the next boot would cut the node off for good
-		err = talos.Probe(ctx, func(ctx context.Context) error { return node.ApplyConfig(ctx, runs, talos.ApplyNow) })
+		err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return node.ApplyConfig(ctx, runs, talos.ApplyNow) })
 	}
 	if err == nil {
 		err = o.ClearTrial(ctx, req.Server.ID)

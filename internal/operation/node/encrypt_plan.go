@@ -180,7 +180,7 @@ func (o *Operations) checkEncryptPlan(ctx context.Context, req operation.Request
 			return err
 		}
 		if len(others) == 0 {
-			return fleet.Errorf(fleet.Refused, "volume %s of %s has the only copy of etcd: without it, cluster %s and all its data are lost", talos.EtcdVolume(plan.volumes), s.Name, req.Cluster.Name).
+			return fleet.Errorf(fleet.Refused, "volume %s of %s has the only copy of etcd: without it, cluster %s and all its data are lost", talos.EtcdVolumeName(plan.volumes), s.Name, req.Cluster.Name).
 				WithCause(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{s.Name}}).
 				WithHint("add two control planes first: %s", fleet.Command("server assign", fleet.NamePlaceholder, "--cluster", req.Cluster.Name, "--role", string(fleet.ControlPlane)))
 		}

@@ -67,7 +67,7 @@ func (o *Operations) issueConfigCode(ctx context.Context, run *workflow.Run, s f
 		return err
 	}
 	defer node.Close()
-	return talos.Probe(ctx, func(ctx context.Context) error { return node.WriteConfigCode(ctx, code) })
+	return talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return node.WriteConfigCode(ctx, code) })
 }
 
 // deleteVolumes has Talos delete the volumes and reboot. A node that keeps its machine config first gets the new encryption
@@ -93,9 +93,9 @@ func (o *Operations) deleteVolumes(ctx context.Context, run *workflow.Run, req o
 		return err
 	}
 	run.Log(ctx, "Talos deletes %s", strings.Join(volumes, " and "))
-	err = talos.Probe(ctx, func(ctx context.Context) error { return node.Reset(ctx, w) })
+	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return node.Reset(ctx, w) })
 	if running != nil && talos.IsRejectedByNode(err) { // refused: unstage, or the next boot would not find the disks as configured
-		return cmp.Or(talos.Probe(ctx, func(ctx context.Context) error { return node.ApplyConfig(ctx, running, talos.ApplyNow) }), err)
+		return cmp.Or(talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return node.ApplyConfig(ctx, running, talos.ApplyNow) }), err)
 	}
 	return err
 }
@@ -124,7 +124,7 @@ func (o *Operations) stageEncryption(ctx context.Context, req operation.Request,
 
 // includesEtcdVolume reports whether one of the named volumes holds the etcd data.
 func includesEtcdVolume(names []string, all []talos.Volume) bool {
-	return slices.Contains(names, talos.EtcdVolume(all))
+	return slices.Contains(names, talos.EtcdVolumeName(all))
 }
 
 // shouldLeaveEtcdFirst reports whether a control plane loses its etcd data with these volumes and can leave etcd beforehand.
@@ -199,7 +199,7 @@ func (o *Operations) pushConfigInMaintenance(ctx context.Context, run *workflow.
 	}
 	defer node.Close()
 	var facts fleet.Facts
-	if err := talos.Probe(ctx, func(ctx context.Context) (err error) {
+	if err := talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
 		facts, err = node.Facts(ctx)
 		return err
 	}); err != nil {
@@ -215,7 +215,7 @@ func (o *Operations) pushConfigInMaintenance(ctx context.Context, run *workflow.
 	if err != nil {
 		return err
 	}
-	return talos.Probe(ctx, func(ctx context.Context) error {
+	return talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
 		reply, err := node.ApplyAuto(ctx, made.YAML)
 		if err == nil {
 			run.Log(ctx, "%s is in maintenance mode, and gets its machine config: %s", req.Server.Name, reply)

@@ -42,7 +42,7 @@ func (o *Operations) forfeitEtcdLeadership(ctx context.Context, run *workflow.Ru
 	node, err := o.Connect(ctx, req.Server)
 	if err == nil {
 		defer node.Close()
-		err = talos.Probe(ctx, func(ctx context.Context) error {
+		err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
 			to, err = node.ForfeitEtcdLeadership(ctx)
 			return err
 		})

@@ -65,7 +65,7 @@ func (o *Operations) waitForComponents(ctx context.Context, run *workflow.Run, r
 		return workflow.Wait(strings.Join(state.Components, ", ")+" on "+req.Server.Name+" to restart", o.Paced(servicePollInterval))
 	}
 	why := ""
-	err = talos.Probe(ctx, func(ctx context.Context) (err error) {
+	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
 		why, err = o.ComponentsPendingReason(ctx, req.Cluster, req.Server, state.Components)
 		return err
 	})

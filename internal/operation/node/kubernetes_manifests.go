@@ -43,7 +43,7 @@ func (o *Operations) fetchManifestsFrom(ctx context.Context, cluster fleet.Clust
 		return nil, "", err
 	}
 	defer node.Close()
-	err = talos.Probe(ctx, func(ctx context.Context) (err error) {
+	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
 		if all, err = node.Manifests(ctx); err == nil {
 			remoteURL, err = node.RemoteManifestURL(ctx)
 		}

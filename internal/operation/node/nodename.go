@@ -22,8 +22,8 @@ func (o *Operations) checkNodeName(ctx context.Context, req operation.Request) e
 	}
 	defer node.Close()
 	name := ""
-	err = talos.Probe(ctx, func(ctx context.Context) (err error) {
-		name, err = node.KubernetesName(ctx)
+	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
+		name, err = node.KubernetesNodeName(ctx)
 		return err
 	})
 	if err != nil || name == "" || name == req.Server.Hostname() {

@@ -112,7 +112,7 @@ func (o *Operations) sendReboot(ctx context.Context, run *workflow.Run, s fleet.
 		if err := o.RecordRestart(run, s.Provider, operation.TalosReboot, ""); err != nil {
 			return err
 		}
-		return talos.Probe(ctx, node.Reboot)
+		return talos.WithProbeTimeout(ctx, node.Reboot)
 	}
 
 	_, driver, err := o.ServerAndDriver(ctx, run)

@@ -111,7 +111,7 @@ func (o *Operations) wipeEtcd(ctx context.Context, run *workflow.Run) error {
 			return err
 		}
 		defer node.Close()
-		if err := talos.Probe(ctx, node.WipeEtcd); err != nil {
+		if err := talos.WithProbeTimeout(ctx, node.WipeEtcd); err != nil {
 			return err
 		}
 		run.Log(ctx, "Talos was told to delete the data of etcd and to reboot")

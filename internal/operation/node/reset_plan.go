@@ -29,7 +29,7 @@ func (o *Operations) planWipe(ctx context.Context, req operation.Request) (p wip
 	defer node.Close()
 
 	p.SystemDisk = options.WholeDisk
-	err = talos.Probe(ctx, func(ctx context.Context) (err error) {
+	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
 		if p.volumes, err = node.Volumes(ctx); err == nil && (options.Disks != "" || len(p.WipedDisks(p.volumes)) > 1) {
 			p.otherDisks, err = node.NonSystemDisks(ctx)
 		}

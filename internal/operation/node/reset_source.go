@@ -42,7 +42,7 @@ func (o *Operations) externalConfigHost(ctx context.Context, s fleet.Server, p w
 	}
 	defer node.Close()
 	var booted talos.BootInfo
-	_ = talos.Probe(ctx, func(ctx context.Context) (err error) { // without an answer, only the other checks count
+	_ = talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) { // without an answer, only the other checks count
 		booted, err = node.BootInfo(ctx)
 		return err
 	})

@@ -44,7 +44,7 @@ func (o *Operations) resetNode(ctx context.Context, run *workflow.Run) error {
 			return err
 		}
 
-		if err := talos.Probe(ctx, func(ctx context.Context) error { return node.Reset(ctx, p.ResetOptions) }); err != nil {
+		if err := talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return node.Reset(ctx, p.ResetOptions) }); err != nil {
 			return err
 		}
 		run.Log(ctx, "%s", p)

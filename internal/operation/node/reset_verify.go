@@ -43,7 +43,7 @@ func loadPreResetState(run *workflow.Run) (b preResetState, err error) {
 // recordPreResetState records what is needed to verify the reset afterwards.
 func (o *Operations) recordPreResetState(ctx context.Context, run *workflow.Run, req operation.Request, node *talos.Node, p wipePlan) error {
 	var id talos.Identity
-	_ = talos.Probe(ctx, func(ctx context.Context) (err error) { // without an answer, the records identify the server
+	_ = talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) { // without an answer, the records identify the server
 		id, err = node.Identity(ctx)
 		return err
 	})
@@ -116,7 +116,7 @@ func (o *Operations) fetchVolumes(ctx context.Context, s fleet.Server) (all []ta
 		return nil, err
 	}
 	defer node.Close()
-	err = talos.Probe(ctx, func(ctx context.Context) error {
+	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
 		all, err = node.Volumes(ctx)
 		return err
 	})
@@ -135,7 +135,7 @@ func (o *Operations) survivingPartitions(ctx context.Context, run *workflow.Run,
 	}
 	defer node.Close()
 	var disks []fleet.Disk
-	err = talos.Probe(ctx, func(ctx context.Context) (err error) {
+	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
 		disks, err = node.NonSystemDisks(ctx)
 		return err
 	})

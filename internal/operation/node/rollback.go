@@ -198,7 +198,7 @@ func (o *Operations) checkRollbackEtcd(ctx context.Context, req operation.Reques
 	}
 	var status talos.EtcdStatus
 	_, err := o.nodeCall(s, func(ctx context.Context, node *talos.Node) (string, error) {
-		return "", talos.Probe(ctx, func(ctx context.Context) (err error) {
+		return "", talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
 			status, err = node.EtcdStatus(ctx)
 			return err
 		})

@@ -86,7 +86,7 @@ func (o *Operations) shutDown(ctx context.Context, run *workflow.Run) error {
 		}
 		defer node.Close()
 		run.Log(ctx, "Talos was told to shut down")
-		return talos.Probe(ctx, node.Shutdown)
+		return talos.WithProbeTimeout(ctx, node.Shutdown)
 	})
 }
 

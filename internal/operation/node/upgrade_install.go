@@ -111,7 +111,7 @@ func (o *Operations) startInstaller(ctx context.Context, run *workflow.Run, req 
 	_, done, err := o.pullInstaller(ctx, run, req, u)
 	switch {
 	case err != nil:
-		run.Warn(ctx, "the node does not reach the registry of the installer any more, and uses what it has: %s", talos.ErrorText(talos.CallCause(err)))
+		run.Warn(ctx, "the node does not reach the registry of the installer any more, and uses what it has: %s", talos.ErrorText(talos.UnwrapCallError(err)))
 	case !done:
 		return workflow.Wait(req.Server.Name+" to see whether it still has the installer", o.Paced(installPollInterval)).WithTimeout(o.Paced(installTimeout))
 	}
@@ -152,7 +152,7 @@ func (o *Operations) waitForInstaller(ctx context.Context, run *workflow.Run, re
 
 func (o *Operations) isInstallerRunning(ctx context.Context, s fleet.Server) (busy bool, err error) {
 	_, err = o.nodeCall(s, func(ctx context.Context, node *talos.Node) (string, error) {
-		return "", talos.Probe(ctx, func(ctx context.Context) (err error) {
+		return "", talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
 			busy, err = node.IsInstalling(ctx)
 			return err
 		})
@@ -213,7 +213,7 @@ func (o *Operations) rebootIntoUpgrade(ctx context.Context, run *workflow.Run) e
 			return err
 		}
 		_, err := o.nodeCall(req.Server, func(ctx context.Context, node *talos.Node) (string, error) {
-			return "", talos.Probe(ctx, node.RebootCold)
+			return "", talos.WithProbeTimeout(ctx, node.RebootCold)
 		})(ctx)
 		return err
 	})

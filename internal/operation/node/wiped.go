@@ -55,7 +55,7 @@ func (o *Operations) withMaintenanceNode(ctx context.Context, s fleet.Server, pr
 		return err
 	}
 	defer node.Close()
-	return talos.Probe(ctx, func(ctx context.Context) error { return do(ctx, node) })
+	return talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return do(ctx, node) })
 }
 
 // expectedIdentity returns the identity that the node reported before its reset, or else the recorded one.

@@ -41,7 +41,7 @@ func (l *Lab) BootNodes(t *testing.T, names ...string) {
 func (l *Lab) retry(t *testing.T, what string, f func(context.Context) error) {
 	t.Helper()
 	for attempt := 1; ; attempt++ {
-		err := talos.Probe(t.Context(), f)
+		err := talos.WithProbeTimeout(t.Context(), f)
 		if err == nil {
 			return
 		}
