@@ -34,24 +34,24 @@ var (
 )
 
 // Describe implements prometheus.Collector.
-func (r *recordsCollector) Describe(to chan<- *prometheus.Desc) {
+func (r *recordsCollector) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{activeOperationsDesc, serversDesc, nodeReadyDesc, clusterConditionDesc, clusterTroublesDesc, caExpiryDesc, lastBackupDesc, backupDueDesc, accountUpDesc, callsLeftDesc, callsLimitDesc} {
-		to <- d
+		ch <- d
 	}
 }
 
 // Collect implements prometheus.Collector. A failed read is reported as a scrape error, so that it is not mistaken for an empty result.
-func (r *recordsCollector) Collect(to chan<- prometheus.Metric) {
+func (r *recordsCollector) Collect(ch chan<- prometheus.Metric) {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
 	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
-		to <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
+		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
 	}
 	for d, read := range map[*prometheus.Desc]func(context.Context, func(*prometheus.Desc, float64, ...string)) error{
 		activeOperationsDesc: r.collectOperations, clusterConditionDesc: r.collectClusters, accountUpDesc: r.collectAccounts,
 	} {
 		if err := read(ctx, gauge); err != nil {
-			to <- prometheus.NewInvalidMetric(d, err)
+			ch <- prometheus.NewInvalidMetric(d, err)
 		}
 	}
 }
@@ -64,8 +64,8 @@ func (r *recordsCollector) collectOperations(ctx context.Context, set setGaugeFu
 	for _, op := range all {
 		counts[[2]string{op.Kind, string(op.State)}]++
 	}
-	for of, n := range counts {
-		set(activeOperationsDesc, n, of[0], of[1])
+	for labels, n := range counts {
+		set(activeOperationsDesc, n, labels[0], labels[1])
 	}
 	return err
 }
@@ -97,11 +97,11 @@ func (r *recordsCollector) collectClusters(ctx context.Context, set setGaugeFunc
 		if b.State == fleet.Known || b.State == fleet.Installing {
 			continue
 		}
-		is := 0.0
+		ready := 0.0
 		if b.State == fleet.Ready {
-			is = 1
+			ready = 1
 		}
-		set(nodeReadyDesc, is, names[b.ClusterID], b.Name, string(b.Role))
+		set(nodeReadyDesc, ready, names[b.ClusterID], b.Name, string(b.Role))
 	}
 	for code, n := range counts {
 		set(serversDesc, n, code)
@@ -117,13 +117,13 @@ func (r *recordsCollector) collectClusters(ctx context.Context, set setGaugeFunc
 
 // collectCluster sets a cluster's problem, backup and CA metrics.
 func (r *recordsCollector) collectCluster(ctx context.Context, c fleet.Cluster, set setGaugeFunc) error {
-	open, err := r.Store.Faults(ctx, c.ID, time.Time{})
+	faults, err := r.Store.Faults(ctx, c.ID, time.Time{})
 	if err != nil {
 		return err
 	}
 	var urgent, other float64
-	for _, t := range open {
-		if t.Urgent {
+	for _, fault := range faults {
+		if fault.Urgent {
 			urgent++
 		} else {
 			other++
@@ -138,28 +138,28 @@ func (r *recordsCollector) collectCluster(ctx context.Context, c fleet.Cluster, 
 	if len(c.Secrets) == 0 {
 		return nil
 	}
-	ends, err := machineconfig.ListCAs(&c)
-	for _, a := range ends {
+	cas, err := machineconfig.ListCAs(&c)
+	for _, a := range cas {
 		set(caExpiryDesc, float64(a.NotAfter.Unix()), c.Name, a.Component)
 	}
 	return err
 }
 
 func (r *recordsCollector) collectBackups(ctx context.Context, c fleet.Cluster, set setGaugeFunc) error {
-	made, err := r.Store.Backups(ctx, c.ID)
+	backups, err := r.Store.Backups(ctx, c.ID)
 	if err != nil {
 		return err
 	}
-	if made = fleet.MoveFutureDatedLast(made, time.Now()); len(made) > 0 {
-		set(lastBackupDesc, float64(made[0].At.Unix()), c.Name)
+	if backups = fleet.MoveFutureDatedLast(backups, time.Now()); len(backups) > 0 {
+		set(lastBackupDesc, float64(backups[0].At.Unix()), c.Name)
 	}
 	plan, err := r.Store.BackupPlan(ctx, c.ID)
 	if err != nil || plan.Interval == 0 || c.BootstrappedAt.IsZero() {
 		return err
 	}
 	due := c.BootstrappedAt
-	if len(made) > 0 {
-		due = made[0].At.Add(plan.Interval)
+	if len(backups) > 0 {
+		due = backups[0].At.Add(plan.Interval)
 	}
 	set(backupDueDesc, float64(due.Unix()), c.Name)
 	return nil

@@ -49,9 +49,9 @@ func New(ctx context.Context, version string, m *manage.Manager) (t *Telemetry, 
 		Namespace: namespace, Name: "build_info", Help: "The version of the program; always 1.", ConstLabels: prometheus.Labels{"version": version},
 	})
 	build.Set(1)
-	all := prometheus.NewRegistry()
-	all.MustRegister(t.ended, t.steps, build, &recordsCollector{m}, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	t.Handler = promhttp.HandlerFor(all, promhttp.HandlerOpts{ErrorLog: slog.NewLogLogger(m.Log.Handler(), slog.LevelWarn), ErrorHandling: promhttp.ContinueOnError, Timeout: 30 * time.Second})
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(t.ended, t.steps, build, &recordsCollector{m}, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	t.Handler = promhttp.HandlerFor(registry, promhttp.HandlerOpts{ErrorLog: slog.NewLogLogger(m.Log.Handler(), slog.LevelWarn), ErrorHandling: promhttp.ContinueOnError, Timeout: 30 * time.Second})
 	t.trace, closeTraces, err = startTracing(ctx, version)
 	return t, closeTraces, err
 }

@@ -16,7 +16,7 @@ import (
 
 // startTracing returns a function that sends a finished operation as a trace, with a span for each step. The OpenTelemetry
 // environment variables set the endpoint and headers. Without them, send is nil.
-func startTracing(ctx context.Context, version string) (send func(fleet.Operation), end func(context.Context) error, err error) {
+func startTracing(ctx context.Context, version string) (send func(fleet.Operation), shutdown func(context.Context) error, err error) {
 	if os.Getenv("OTEL_EXPORTER_OTLP_ENDPOINT") == "" && os.Getenv("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT") == "" || os.Getenv("OTEL_SDK_DISABLED") == "true" {
 		return nil, func(context.Context) error { return nil }, nil
 	}
@@ -25,22 +25,22 @@ func startTracing(ctx context.Context, version string) (send func(fleet.Operatio
 	if err != nil {
 		return nil, nil, err
 	}
-	about, err := resource.New(ctx, resource.WithAttributes(attribute.String("service.name", "talos-manager"), attribute.String("service.version", version)), resource.WithFromEnv())
+	res, err := resource.New(ctx, resource.WithAttributes(attribute.String("service.name", "talos-manager"), attribute.String("service.version", version)), resource.WithFromEnv())
 	if err != nil {
 		return nil, nil, err
 	}
-	provider := sdk.NewTracerProvider(sdk.WithBatcher(exporter), sdk.WithResource(about))
+	provider := sdk.NewTracerProvider(sdk.WithBatcher(exporter), sdk.WithResource(res))
 	tracer := provider.Tracer("github.com/talos-manager/talos-manager")
 	return func(op fleet.Operation) { emitSpans(tracer, op) }, provider.Shutdown, nil
 }
 
 func emitSpans(tracer trace.Tracer, op fleet.Operation) {
-	ctx, whole := tracer.Start(context.Background(), op.Kind, trace.WithTimestamp(op.CreatedAt), trace.WithAttributes(
+	ctx, root := tracer.Start(context.Background(), op.Kind, trace.WithTimestamp(op.CreatedAt), trace.WithAttributes(
 		attribute.String("talos_manager.operation", op.ID), attribute.String("talos_manager.server", op.ServerID), attribute.String("talos_manager.cluster", op.ClusterID),
 		attribute.String("talos_manager.actor", op.Actor), attribute.String("talos_manager.state", string(op.State)),
 	))
 	if op.State == fleet.Failed {
-		whole.SetStatus(codes.Error, op.Error)
+		root.SetStatus(codes.Error, op.Error)
 	}
 	for _, s := range op.Steps {
 		if s.StartedAt.IsZero() {
@@ -56,5 +56,5 @@ func emitSpans(tracer trace.Tracer, op fleet.Operation) {
 		}
 		step.End(trace.WithTimestamp(end))
 	}
-	whole.End(trace.WithTimestamp(op.FinishedAt))
+	root.End(trace.WithTimestamp(op.FinishedAt))
 }
