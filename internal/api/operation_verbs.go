@@ -17,7 +17,7 @@ import (
 
 // verbRoutes registers two routes for each operation that package verb describes: one starts it, the other previews it.
 func (a *api) verbRoutes(h huma.API) {
-	for _, v := range append(verb.Generated(verb.Server), verb.Generated(verb.Cluster)...) {
+	for _, v := range append(verb.GeneratedFor(verb.Server), verb.GeneratedFor(verb.Cluster)...) {
 		name, path := v.Name()+"-"+string(v.Target()), "POST /"+string(v.Target())+"s/{ref}/"+v.Path()
 		if noun, verb, _ := strings.Cut(v.Command(), " "); noun != string(v.Target()) {
 			name = verb + "-" + noun
@@ -28,7 +28,7 @@ func (a *api) verbRoutes(h huma.API) {
 				Schema: h.OpenAPI().Components.Schemas.Schema(reflect.TypeOf(v.Options), true, ""),
 			}}}
 		}
-		addRoute(a, h, name, path, v.Phrase(v.Title, "a "+string(v.Target())), func(ctx context.Context, in *verbInput) (*body[client.Operation], error) {
+		addRoute(a, h, name, path, v.TitleWithTarget(v.Title, "a "+string(v.Target())), func(ctx context.Context, in *verbInput) (*body[client.Operation], error) {
 			o, err := a.Operations.Start(ctx, access.Actor(ctx), v.Kind, in.Ref, in.optionsJSON())
 			return a.operationResponse(ctx, o, err)
 		}, statusAccepted, about)

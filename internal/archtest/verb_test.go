@@ -15,7 +15,7 @@ import (
 // A new operation needs a description, its steps, and one line in the list of each. All other code must learn of it from there:
 // see docs/how-to-add/operation.md.
 func TestADescribedOperationIsNamedNowhereElse(t *testing.T) {
-	described := append(verb.Generated(verb.Server), verb.Generated(verb.Cluster)...)
+	described := append(verb.GeneratedFor(verb.Server), verb.GeneratedFor(verb.Cluster)...)
 	named := func(path, name string) {
 		for _, v := range described {
 			own := strings.ReplaceAll(v.Name(), "-", "_") // its files are reboot.go and reboot_more.go

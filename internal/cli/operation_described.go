@@ -34,7 +34,7 @@ func (p *program) newVerbCommand(v verb.Verb) *cobra.Command {
 		what, names, example = "CLUSTER...", clusterNames, "prod"
 	}
 
-	arguments, last := []string{what}, v.LastArgument()
+	arguments, last := []string{what}, v.PositionalOption()
 	optional := len(last.Values) == 0
 	switch {
 	case last.Name == "":

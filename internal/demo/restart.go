@@ -73,7 +73,7 @@ func (s *runner) restartAllNodes(ctx context.Context, kubeconfig []byte) error {
 	}
 
 	desc.Phases = slices.Clone(restartPhases)
-	desc.Phases[0].From = []string{operations[0].Steps[0].Name}
+	desc.Phases[0].Steps = []string{operations[0].Steps[0].Name}
 	fmt.Fprint(s.opts.Out, "\n", formatTimeline(operations, desc, begun), "\n")
 	return s.checkNoRequestsLost()
 }
@@ -92,10 +92,10 @@ func (s *runner) waitForHealthy(ctx context.Context) (lastErr error) {
 
 // restartPhases are the phases of any operation that takes a node down.
 var restartPhases = []verb.Phase{
-	{Name: "waits for its turn", From: nil}, // starts with the first step
-	{Name: "pods move", From: []string{"hand over etcd's leadership"}},
-	{Name: "away", From: []string{"wait for its volumes"}},
-	{Name: "back", From: []string{"wait for the node"}},
+	{Name: "waits for its turn", Steps: nil}, // starts with the first step
+	{Name: "pods move", Steps: []string{"hand over etcd's leadership"}},
+	{Name: "away", Steps: []string{"wait for its volumes"}},
+	{Name: "back", Steps: []string{"wait for the node"}},
 }
 
 func (s *runner) isUpgradeStory() bool { return s.opts.Story == Stories[2] }

@@ -45,7 +45,7 @@ func (o *Runner) CheckQuorumWithout(ctx context.Context, req Request, override f
 		return err
 	}
 	v := view.VotesWithout(req.Server)
-	if !v.LosesQuorum() {
+	if !v.AllowsQuorumLoss() {
 		return nil
 	}
 	if gone, err := o.hasNoLiveVote(ctx, req, view); gone || err != nil {
@@ -112,7 +112,7 @@ func (o *Runner) WaitUntilSafeToStop(ctx context.Context, run *workflow.Run, req
 		switch {
 		case acceptsLoss(v):
 			return nil
-		case v.LosesQuorum():
+		case v.AllowsQuorumLoss():
 			blocker = QuorumLostError(req, v, override)
 		default:
 			blocker = o.waitForHealthyMembers(req, view, "to be well without "+req.Server.Name, func(m etcd.Member) bool { return m.Hostname != req.Server.Hostname() })

@@ -67,7 +67,7 @@ func (o *Runner) retryPoint(ctx context.Context, op fleet.Operation) (step strin
 	}
 	def := o.definitionOf(op.Kind)
 	if def.RetryPoint == nil {
-		return def.ResumesAt, nil, nil
+		return def.RetryStep, nil, nil
 	}
 	return def.RetryPoint(ctx, op, s)
 }

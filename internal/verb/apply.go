@@ -17,7 +17,7 @@ var Apply = Verb{
 		{nil, "nothing: it has the config that it had."},
 		{[]string{"give it the config"}, "the node may have the new config. What needs a reboot takes effect with the next one."},
 	},
-	Resumes: "It compares the configs again, and does what is left.",
+	RetryHelp: "It compares the configs again, and does what is left.",
 }
 
 // ConfigApplyVerb returns the operation that applies the settings to a node, for callers that have just changed them.
@@ -36,9 +36,9 @@ type ApplyOptions struct {
 	Confirmation
 	Mode string `json:"mode,omitempty" short:"m" enum:"auto,no-reboot,reboot,staged,try" default:"auto" doc:"when it takes effect: auto reboots the node only if a change needs it, no-reboot never does, reboot does in any case, staged leaves it to the next reboot, try takes it back after a minute"`
 	DowntimeOptions
-	Patch string `json:"patch,omitempty" arg:"file" doc:"with mode try: also a patch that is not saved yet, YAML or @FILE. If the node keeps the config, it is saved"`
-	As    string `json:"as,omitempty" for:"commands" default:"tried" doc:"name of that patch: an existing patch with this name gets the new text"`
-	Layer string `json:"layer,omitempty" for:"commands" doc:"layer of that patch: config/NAME, cluster/NAME, role/CLUSTER/worker; by default the server's own"`
+	Patch     string `json:"patch,omitempty" arg:"file" doc:"with mode try: also a patch that is not saved yet, YAML or @FILE. If the node keeps the config, it is saved"`
+	PatchName string `json:"as,omitempty" for:"commands" default:"tried" doc:"name of that patch: an existing patch with this name gets the new text"`
+	Layer     string `json:"layer,omitempty" for:"commands" doc:"layer of that patch: config/NAME, cluster/NAME, role/CLUSTER/worker; by default the server's own"`
 }
 
 func (o ApplyOptions) MayReboot() bool {

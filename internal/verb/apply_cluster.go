@@ -12,7 +12,7 @@ var ApplyCluster = Verb{
 	Loses:         "nothing on their disks. If a node reboots, pods that move lose what they keep outside of volumes.",
 	Guards:        append([]string{Apply.Guards[0]}, rolloutGuards...),
 	CancelEffects: []CancelEffect{{nil, "nothing: nodes that have the new config keep it, and the others keep the old one."}},
-	Resumes:       "The nodes are compared again, and the remaining nodes get their config.",
+	RetryHelp:     "The nodes are compared again, and the remaining nodes get their config.",
 }
 
 // ApplyClusterOptions has no try mode, because a trial would end before the last node began.

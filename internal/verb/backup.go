@@ -13,7 +13,7 @@ var Backup = Verb{
 	Loses:         "nothing.",
 	Guards:        []string{"The snapshot is read with a certificate that can do nothing else.", "The newest backup is never deleted."},
 	CancelEffects: []CancelEffect{{nil, "nothing. Backups that were made stay."}},
-	Resumes:       "The backup is taken again, unless it was stored already.",
+	RetryHelp:     "The backup is taken again, unless it was stored already.",
 }
 
 // BackupOptions is empty: the backup plan decides everything.

@@ -3,5 +3,5 @@ package verb
 // Boot reboots a server from the rescue system into the system on its disks.
 var Boot = Verb{
 	Kind: "server.boot", Title: "Leave the rescue system", ProgressTitle: "Leaving the rescue system", Noun: "boot", HandWritten: true, StopsNode: true,
-	ResumesAt: "leave the rescue system", // if it is still in rescue, it never got the command
+	RetryStep: "leave the rescue system", // if it is still in rescue, it never got the command
 }

@@ -3,6 +3,6 @@ package verb
 // Bootstrap starts etcd in a new cluster. It runs once per cluster.
 var Bootstrap = Verb{
 	Kind: "cluster.bootstrap", Title: "Bootstrap etcd", ProgressTitle: "Bootstrapping", Noun: "bootstrap", HandWritten: true, Part: "etcd",
-	ResumesAt: "choose the control plane", // the chosen one may be gone
-	Resumes:   "The control plane is chosen again; what etcd has already stays.",
+	RetryStep: "choose the control plane", // the chosen one may be gone
+	RetryHelp: "The control plane is chosen again; what etcd has already stays.",
 }

@@ -16,7 +16,7 @@ var Defragment = Verb{
 		"No control plane is taken down meanwhile.",
 	},
 	CancelEffects: []CancelEffect{{nil, "nothing. Members that were done stay so."}},
-	Resumes:       "Members that were done are left out.",
+	RetryHelp:     "Members that were done are left out.",
 }
 
 // DefragmentOptions selects the members to defragment.

@@ -16,8 +16,8 @@ type DowntimeOptions struct {
 // MovesPods reports whether pods are evicted first.
 func (o DowntimeOptions) MovesPods() bool { return o.Pods != "stop" }
 
-// LeavesPods reports whether pods that cannot be evicted stay without a question.
-func (o DowntimeOptions) LeavesPods() bool { return o.Pods == "leave" }
+// LeavesStuckPods reports whether pods that cannot be evicted stay without a question.
+func (o DowntimeOptions) LeavesStuckPods() bool { return o.Pods == "leave" }
 
-// LosesQuorum reports whether the user accepts that etcd loses its quorum.
-func (o DowntimeOptions) LosesQuorum() bool { return o.LoseQuorum }
+// AllowsQuorumLoss reports whether the user accepts that etcd loses its quorum.
+func (o DowntimeOptions) AllowsQuorumLoss() bool { return o.LoseQuorum }

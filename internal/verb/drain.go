@@ -12,7 +12,7 @@ var Drain = Verb{
 	Loses:         "nothing on its disks. Pods that move lose what they keep outside of volumes.",
 	Guards:        downtimeGuards[:1],
 	CancelEffects: []CancelEffect{{nil, "nothing: the node takes pods again. Pods that have moved stay where they are."}},
-	Resumes:       "It starts over.",
+	RetryHelp:     "It starts over.",
 }
 
 type DrainOptions struct {
@@ -23,8 +23,8 @@ type DrainOptions struct {
 // MovesPods always returns true.
 func (o DrainOptions) MovesPods() bool { return true }
 
-// LeavesPods reports whether pods that cannot be evicted stay without a question.
-func (o DrainOptions) LeavesPods() bool { return o.Pods == "leave" }
+// LeavesStuckPods reports whether pods that cannot be evicted stay without a question.
+func (o DrainOptions) LeavesStuckPods() bool { return o.Pods == "leave" }
 
-// LosesQuorum returns true to skip the quorum check, because the etcd member keeps running.
-func (o DrainOptions) LosesQuorum() bool { return true }
+// AllowsQuorumLoss returns true to skip the quorum check, because the etcd member keeps running.
+func (o DrainOptions) AllowsQuorumLoss() bool { return true }

@@ -21,7 +21,7 @@ var Encrypt = Verb{
 		{[]string{"change the keys"}, "a node that opens its disks with an old key, a new one, or both."},
 		{[]string{"make the volumes anew"}, "a node whose volumes are deleted all the same, once it was told to. It may wait for its machine config: try it again."},
 	},
-	Resumes: "The disks are compared again, and what is left is done.",
+	RetryHelp: "The disks are compared again, and what is left is done.",
 }
 
 type EncryptOptions struct {

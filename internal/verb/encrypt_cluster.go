@@ -12,7 +12,7 @@ var EncryptCluster = Verb{
 	Loses:         Encrypt.Loses,
 	Guards:        append([]string{Encrypt.Guards[3], Encrypt.Guards[4]}, rolloutGuards...),
 	CancelEffects: []CancelEffect{{nil, "nothing: nodes that are done keep their new disks, and the others were not touched."}},
-	Resumes:       "The nodes are compared again, and the remaining nodes are done.",
+	RetryHelp:     "The nodes are compared again, and the remaining nodes are done.",
 }
 
 type EncryptClusterOptions struct {

@@ -15,7 +15,7 @@ var Install = Verb{
 		{nil, "nothing on the disks. The server stays where it is: in the rescue system, once that was booted."},
 		{[]string{"write the image", "load Talos' kernel"}, "the disk is being overwritten or was: the old system on it is gone, and the server does not run before the install is done."},
 	},
-	Resumes:     "A node that runs by now is only checked. Otherwise the records are checked again and the rescue system is booted once more; the confirmed disk stays the same.",
+	RetryHelp:   "A node that runs by now is only checked. Otherwise the records are checked again and the rescue system is booted once more; the confirmed disk stays the same.",
 	RescueSteps: []string{"read the facts", "choose the disk", "release the disk", "write the image", "write the boot data"},
 }
 
@@ -32,12 +32,12 @@ const (
 // InstallPhases returns the phases of an install plan, each with all of its steps.
 func InstallPhases() []Phase {
 	return []Phase{
-		{Name: PhasePrepare, From: []string{"check the records", "ask for the rescue system"}},
-		{Name: PhaseRescue, From: []string{"boot the rescue system", "reach the rescue system", "read the facts"}},
-		{Name: PhaseWrite, From: []string{"choose the disk", "release the disk", "write the image", "write the boot data", "load Talos' kernel", "clear the way for the boot"}},
-		{Name: PhaseBoot, From: []string{"boot Talos", "start Talos' kernel", "hand over the config"}},
-		{Name: PhaseNode, From: []string{"wait for the control plane", "check the node"}},
-		{Name: PhaseJoin, From: []string{"wait for Kubernetes", "upgrade the installed Talos", "label the node"}},
+		{Name: PhasePrepare, Steps: []string{"check the records", "ask for the rescue system"}},
+		{Name: PhaseRescue, Steps: []string{"boot the rescue system", "reach the rescue system", "read the facts"}},
+		{Name: PhaseWrite, Steps: []string{"choose the disk", "release the disk", "write the image", "write the boot data", "load Talos' kernel", "clear the way for the boot"}},
+		{Name: PhaseBoot, Steps: []string{"boot Talos", "start Talos' kernel", "hand over the config"}},
+		{Name: PhaseNode, Steps: []string{"wait for the control plane", "check the node"}},
+		{Name: PhaseJoin, Steps: []string{"wait for Kubernetes", "upgrade the installed Talos", "label the node"}},
 	}
 }
 
@@ -45,7 +45,7 @@ func InstallPhases() []Phase {
 func installSteps(phases ...string) (all []string) {
 	for _, p := range InstallPhases() {
 		if slices.Contains(phases, p.Name) {
-			all = append(all, p.From...)
+			all = append(all, p.Steps...)
 		}
 	}
 	return all

@@ -17,7 +17,7 @@ var Kubernetes = Verb{
 		"You can pause it, stop it after the node that is under way, and leave out workers.",
 	},
 	CancelEffects: []CancelEffect{{nil, "what was upgraded keeps the new version. The others run the one before: both work together. The settings keep what it has begun: the next apply gives that to the other nodes. To give it up within a minor, upgrade to the version before."}},
-	Resumes:       "What runs the new version by now is left alone. It is refused if the cluster's target version has changed since.",
+	RetryHelp:     "What runs the new version by now is left alone. It is refused if the cluster's target version has changed since.",
 }
 
 type KubernetesOptions struct {

@@ -24,7 +24,7 @@ var Leave = Verb{
 		{[]string{"reset the server"}, "a server that is deleted all the same, once it was told to. Try it again to take it out of the records."},
 		{[]string{"delete its node"}, "a server that is no node any more. Try it again to take it out of the records."},
 	},
-	Resumes: "If the server is wiped by now, it goes on from there. Otherwise it starts over.",
+	RetryHelp: "If the server is wiped by now, it goes on from there. Otherwise it starts over.",
 }
 
 type LeaveOptions struct {
@@ -36,11 +36,11 @@ type LeaveOptions struct {
 // MovesPods reports whether pods are evicted first.
 func (o LeaveOptions) MovesPods() bool { return !o.Lost && o.Pods != "stop" }
 
-// LeavesPods reports whether pods that cannot be evicted stay without a question.
-func (o LeaveOptions) LeavesPods() bool { return o.Pods == "leave" }
+// LeavesStuckPods reports whether pods that cannot be evicted stay without a question.
+func (o LeaveOptions) LeavesStuckPods() bool { return o.Pods == "leave" }
 
-// LosesQuorum returns false: this operation must never break the quorum.
-func (o LeaveOptions) LosesQuorum() bool { return false }
+// AllowsQuorumLoss returns false: this operation must never break the quorum.
+func (o LeaveOptions) AllowsQuorumLoss() bool { return false }
 
 // IsLost reports whether the user declared the server permanently lost.
 func (o LeaveOptions) IsLost() bool { return o.Lost }

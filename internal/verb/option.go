@@ -40,14 +40,14 @@ func (c Confirmation) isConfirmed() bool { return c.Yes }
 
 // IsConfirmed reports whether options waives the confirmation.
 func IsConfirmed(options any) bool {
-	s, asks := options.(interface{ isConfirmed() bool })
-	return asks && s.isConfirmed()
+	s, ok := options.(interface{ isConfirmed() bool })
+	return ok && s.isConfirmed()
 }
 
 // NeedsConfirmation reports whether the operation asks before it starts, unless "yes" is set.
 func (v Verb) NeedsConfirmation() bool {
-	_, asks := v.Options.(interface{ isConfirmed() bool })
-	return asks
+	_, ok := v.Options.(interface{ isConfirmed() bool })
+	return ok
 }
 
 // OptionList describes the fields of v.Options.
@@ -85,8 +85,8 @@ func (v Verb) FormatArgs(options any) (all []string) {
 	return all
 }
 
-// LastArgument returns the positional option, or the zero Option if there is none.
-func (v Verb) LastArgument() Option {
+// PositionalOption returns the positional option, or the zero Option if there is none.
+func (v Verb) PositionalOption() Option {
 	for _, o := range v.OptionList() {
 		if o.Positional {
 			return o
@@ -105,9 +105,9 @@ func (v Verb) ParseOptions(data []byte) (any, error) {
 		return nil, err
 	}
 
-	given := json.NewDecoder(bytes.NewReader(data))
-	given.DisallowUnknownFields()
-	if err := given.Decode(options.Interface()); err != nil && !errors.Is(err, io.EOF) {
+	dec := json.NewDecoder(bytes.NewReader(data))
+	dec.DisallowUnknownFields()
+	if err := dec.Decode(options.Interface()); err != nil && !errors.Is(err, io.EOF) {
 		return nil, v.optionsError(strings.TrimPrefix(err.Error(), "json: "))
 	}
 
@@ -134,10 +134,10 @@ func (v Verb) defaultsJSON() []byte {
 	return []byte("{" + strings.Join(all, ",") + "}")
 }
 
-func (v Verb) optionsError(what string) error {
+func (v Verb) optionsError(reason string) error {
 	var names []string
 	for _, o := range v.OptionList() {
 		names = append(names, o.Name)
 	}
-	return fleet.Errorf(fleet.Invalid, "options of %s: %s", v.Command(), what).WithHint("it can be told %s", cmp.Or(strings.Join(names, ", "), "nothing"))
+	return fleet.Errorf(fleet.Invalid, "options of %s: %s", v.Command(), reason).WithHint("it can be told %s", cmp.Or(strings.Join(names, ", "), "nothing"))
 }

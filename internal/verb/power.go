@@ -12,7 +12,7 @@ var Power = Verb{
 	Loses:         "what its system has not written to disk, if it ran. Its pods stop without warning, and none is moved.",
 	Guards:        append([]string{"A control plane that was given up as lost is not switched on: it has the old etcd."}, downtimeGuards[1:]...),
 	CancelEffects: []CancelEffect{{nil, "nothing."}, {[]string{"switch the server"}, "nothing. The provider does it all the same, once it was told to."}},
-	Resumes:       "It starts over, unless the node came back.",
+	RetryHelp:     "It starts over, unless the node came back.",
 }
 
 type PowerOptions struct {
@@ -24,11 +24,11 @@ type PowerOptions struct {
 // MovesPods always returns false.
 func (o PowerOptions) MovesPods() bool { return false }
 
-// LeavesPods always returns true, so there is no question about pods.
-func (o PowerOptions) LeavesPods() bool { return true }
+// LeavesStuckPods always returns true, so there is no question about pods.
+func (o PowerOptions) LeavesStuckPods() bool { return true }
 
-// LosesQuorum reports whether the user accepts that etcd loses its quorum.
-func (o PowerOptions) LosesQuorum() bool { return o.LoseQuorum }
+// AllowsQuorumLoss reports whether the user accepts that etcd loses its quorum.
+func (o PowerOptions) AllowsQuorumLoss() bool { return o.LoseQuorum }
 
 // StaysOff reports whether the server is off afterwards.
 func (o PowerOptions) StaysOff() bool { return o.State == "off" }

@@ -12,7 +12,7 @@ var Reboot = Verb{
 	Loses:         "nothing on its disks. Pods that move lose what they keep outside of volumes. Pods that stay are stopped, and start again when the node is back.",
 	Guards:        downtimeGuards,
 	CancelEffects: []CancelEffect{{nil, "nothing: it has not rebooted, and takes pods again."}, {[]string{"reboot the server"}, "nothing. The server reboots all the same, once it was told to."}},
-	Resumes:       "If it has rebooted by now, it is only waited for. Otherwise it starts over.",
+	RetryHelp:     "If it has rebooted by now, it is only waited for. Otherwise it starts over.",
 }
 
 type RebootOptions struct {

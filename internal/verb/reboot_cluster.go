@@ -9,13 +9,13 @@ var RebootCluster = Verb{
 	Loses:         Reboot.Loses,
 	Guards:        rolloutGuards,
 	CancelEffects: []CancelEffect{{nil, "nothing: nodes that have rebooted are back, and the others were not touched."}},
-	Resumes:       "Nodes that have rebooted are left alone.",
+	RetryHelp:     "Nodes that have rebooted are left alone.",
 }
 
 type RebootClusterOptions struct {
 	Confirmation
-	Waiting bool `json:"waiting,omitempty" doc:"only nodes on which something waits for a reboot"`
-	Ending  bool `json:"ending,omitempty" doc:"only nodes whose kubelet has a certificate that ends within 90 days: a reboot renews it for a year"`
+	OnlyPendingReboot bool `json:"waiting,omitempty" doc:"only nodes on which something waits for a reboot"`
+	OnlyExpiringCerts bool `json:"ending,omitempty" doc:"only nodes whose kubelet has a certificate that ends within 90 days: a reboot renews it for a year"`
 	RolloutOptions
 	DowntimeOptions
 }

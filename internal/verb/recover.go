@@ -24,7 +24,7 @@ var Recover = Verb{
 		{[]string{"delete the data of etcd"}, "control planes without etcd data. The snapshot is kept: try the operation again."},
 		{[]string{"wait for etcd"}, "an etcd that starts from the snapshot."},
 	},
-	Resumes: "Its snapshot is kept. If etcd does not run by then, its data is deleted and recovered again.",
+	RetryHelp: "Its snapshot is kept. If etcd does not run by then, its data is deleted and recovered again.",
 }
 
 // RecoverOptions names the lost control planes and the data to recover from.

@@ -12,7 +12,7 @@ var RenewEtcd = Verb{
 	Loses:         "what its pods keep on its disk outside of volumes of their own, its images and its logs: Talos deletes all of EPHEMERAL, unless etcd has a partition of its own. etcd gets its data from the other members.",
 	Guards:        append([]string{"A member that runs and votes is not removed."}, downtimeGuards...),
 	CancelEffects: []CancelEffect{{nil, "nothing: its etcd is as it was."}, {[]string{"remove it from etcd"}, "a control plane without a member in etcd. Renew it again."}},
-	Resumes:       "It starts over, unless the node came back.",
+	RetryHelp:     "It starts over, unless the node came back.",
 }
 
 type RenewEtcdOptions struct {

@@ -22,7 +22,7 @@ var Replace = Verb{
 		{[]string{"assign the new server"}, "the new server in the cluster, as far as its install has come. The old one is a node as before."},
 		{[]string{"reset the server", "delete its node"}, "the old server is deleted all the same, once it was told to. Try it again: it goes on where it was."},
 	},
-	Resumes: "It goes on where it was, and so does the install of the new server.",
+	RetryHelp: "It goes on where it was, and so does the install of the new server.",
 }
 
 // ReplaceOptions names the new server and what it inherits.
@@ -42,11 +42,11 @@ func (o ReplaceOptions) RemovesOldFirst() bool { return o.Lost || o.KeepName || 
 // MovesPods reports whether pods are evicted first.
 func (o ReplaceOptions) MovesPods() bool { return !o.Lost && o.Pods != "stop" }
 
-// LeavesPods reports whether pods that cannot be evicted stay without a question.
-func (o ReplaceOptions) LeavesPods() bool { return o.Pods == "leave" }
+// LeavesStuckPods reports whether pods that cannot be evicted stay without a question.
+func (o ReplaceOptions) LeavesStuckPods() bool { return o.Pods == "leave" }
 
-// LosesQuorum returns false: this operation must never break the quorum.
-func (o ReplaceOptions) LosesQuorum() bool { return false }
+// AllowsQuorumLoss returns false: this operation must never break the quorum.
+func (o ReplaceOptions) AllowsQuorumLoss() bool { return false }
 
 // LeavesEtcd returns true: the old server's etcd member does not come back.
 func (o ReplaceOptions) LeavesEtcd() bool { return true }

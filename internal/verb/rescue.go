@@ -5,5 +5,5 @@ var Rescue = Verb{
 	Kind: "server.rescue", Title: "Boot the rescue system", ProgressTitle: "Booting rescue", Noun: "rescue", HandWritten: true,
 	StopsNode: true, EndsInRescue: true,
 	Loses:     "whatever runs on it now stops without warning. Its disks are only read.",
-	ResumesAt: "ask for the rescue system", Resumes: "The rescue system is activated and booted again.",
+	RetryStep: "ask for the rescue system", RetryHelp: "The rescue system is activated and booted again.",
 }

@@ -22,7 +22,7 @@ var Reset = Verb{
 		"If the server comes back with its data, the operation fails and says so.",
 	},
 	CancelEffects: []CancelEffect{{nil, "nothing: it is a node as before, and takes pods again."}, {[]string{"reset the server"}, "a server whose data is deleted all the same, once it was told to."}},
-	Resumes:       "If the server is wiped by now, it goes on from there. Otherwise it starts over.",
+	RetryHelp:     "If the server is wiped by now, it goes on from there. Otherwise it starts over.",
 }
 
 // ResetOptions selects what a reset deletes.
@@ -38,11 +38,11 @@ type ResetOptions struct {
 // MovesPods reports whether pods are evicted first.
 func (o ResetOptions) MovesPods() bool { return o.Pods != "stop" }
 
-// LeavesPods reports whether pods that cannot be evicted stay without a question.
-func (o ResetOptions) LeavesPods() bool { return o.Pods == "leave" }
+// LeavesStuckPods reports whether pods that cannot be evicted stay without a question.
+func (o ResetOptions) LeavesStuckPods() bool { return o.Pods == "leave" }
 
-// LosesQuorum reports whether the user accepts that etcd loses its quorum.
-func (o ResetOptions) LosesQuorum() bool { return o.LoseQuorum }
+// AllowsQuorumLoss reports whether the user accepts that etcd loses its quorum.
+func (o ResetOptions) AllowsQuorumLoss() bool { return o.LoseQuorum }
 
 // LeavesEtcd reports whether the etcd member is certain to be removed. Other resets remove it only if they delete its data
 // volume, which only the node knows.

@@ -17,7 +17,7 @@ var Rollback = Verb{
 		{nil, "nothing: it runs the Talos that it ran."},
 		{[]string{"boot the Talos before"}, "nothing. The node reboots all the same, once it was told to."},
 	},
-	Resumes: "If the node runs the Talos before by now, it is only waited for. Otherwise it starts over.",
+	RetryHelp: "If the node runs the Talos before by now, it is only waited for. Otherwise it starts over.",
 }
 
 type RollbackOptions struct {

@@ -20,6 +20,6 @@ var rolloutGuards = append([]string{
 
 // IsRollout reports whether the operation starts a child operation for each node of a cluster. Such operations can be paused.
 func (v Verb) IsRollout() bool {
-	_, among := v.Options.(interface{ MaxParallel() string })
-	return among
+	_, ok := v.Options.(interface{ MaxParallel() string })
+	return ok
 }

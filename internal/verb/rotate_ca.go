@@ -24,7 +24,7 @@ var RotateCA = Verb{
 		{[]string{"issue certificates by them"}, "nodes with certificates of the new authorities. Files that people have do not work any more: fetch new ones. Nodes still accept the old keys. To finish it, exchange them again: it goes on with the same new ones."},
 		{[]string{"forget the old ones"}, "nodes that may still accept the keys of old files. To finish it, try it again."},
 	},
-	Resumes: "It goes on with the same new authorities. Nodes that have them already are left alone.",
+	RetryHelp: "It goes on with the same new authorities. Nodes that have them already are left alone.",
 }
 
 // RotateCAOptions selects the CAs to replace and the pods to restart.

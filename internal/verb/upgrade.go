@@ -21,7 +21,7 @@ var Upgrade = Verb{
 		{[]string{"install Talos"}, "the new Talos may be installed. Then the node runs it from its next reboot on."},
 		{[]string{"reboot into it"}, "nothing. The node reboots all the same, once it was told to."},
 	},
-	Resumes: "If the node runs the new Talos by now, it is only waited for. Otherwise it starts over.",
+	RetryHelp: "If the node runs the new Talos by now, it is only waited for. Otherwise it starts over.",
 }
 
 type UpgradeOptions struct {

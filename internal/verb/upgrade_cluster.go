@@ -12,7 +12,7 @@ var UpgradeCluster = Verb{
 	Loses:         Upgrade.Loses,
 	Guards:        append([]string{Upgrade.Guards[0], Upgrade.Guards[2]}, rolloutGuards...),
 	CancelEffects: []CancelEffect{{nil, "nodes that were upgraded run the new Talos, and the others the one before. Both work together."}},
-	Resumes:       "Nodes that run the version by now are left alone.",
+	RetryHelp:     "Nodes that run the version by now are left alone.",
 }
 
 // Newest is the version value that selects the newest compatible version.

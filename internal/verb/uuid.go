@@ -4,5 +4,5 @@ package verb
 var RecoverUUID = Verb{
 	Kind: "server.recover-uuid", Title: "Give Talos its UUID back", ProgressTitle: "Recovering its UUID", Noun: "UUID recovery", HandWritten: true, StopsNode: true,
 	Loses:     "whatever runs on it now stops without warning.",
-	ResumesAt: "ask for the rescue system", Resumes: "The rescue system is activated and booted again.",
+	RetryStep: "ask for the rescue system", RetryHelp: "The rescue system is activated and booted again.",
 }

@@ -42,8 +42,8 @@ type Verb struct {
 	Phases []Phase
 	// CancelEffects describes what a cancel leaves behind. The last entry whose step has begun applies.
 	CancelEffects []CancelEffect
-	// ResumesAt is the step at which a retry starts; "" means the current step. Resumes explains it in sentences.
-	ResumesAt, Resumes string
+	// RetryStep is the step at which a retry starts; "" means the current step. RetryHelp explains the retry in sentences.
+	RetryStep, RetryHelp string
 
 	NodesOnly         bool
 	ControlPlanesOnly bool
@@ -65,13 +65,13 @@ type Verb struct {
 // Phase is a group of consecutive steps.
 type Phase struct {
 	Name, Hint string
-	From       []string // its possible first steps, or all of its steps
+	Steps      []string // its possible first steps, or all of its steps
 }
 
-// CancelEffect describes what a cancel leaves behind once one of the steps in From has begun. An empty From applies from the start.
+// CancelEffect describes what a cancel leaves behind once one of Steps has begun. Without steps, it applies from the start.
 type CancelEffect struct {
-	From []string
-	Text string
+	Steps []string
+	Text  string
 }
 
 // registry holds all operations in display order.
@@ -96,21 +96,21 @@ func ByKind(kind string) Verb {
 	return Verb{Kind: kind, Title: kind, ProgressTitle: kind, Noun: kind}
 }
 
-// Generated returns the operations on a target whose routes, commands and forms are generated from their descriptions.
-func Generated(on Target) []Verb {
-	return slices.DeleteFunc(All(), func(v Verb) bool { return v.HandWritten || v.Target() != on })
+// GeneratedFor returns the operations on a target whose routes, commands and forms are generated from their descriptions.
+func GeneratedFor(target Target) []Verb {
+	return slices.DeleteFunc(All(), func(v Verb) bool { return v.HandWritten || v.Target() != target })
 }
 
 // AvailableFor returns the generated operations that apply to s in its current state.
 func AvailableFor(s fleet.Server) []Verb {
-	return slices.DeleteFunc(Generated(Server), func(v Verb) bool {
+	return slices.DeleteFunc(GeneratedFor(Server), func(v Verb) bool {
 		return v.TrialOnly || v.NodesOnly && !s.IsNode() || v.ControlPlanesOnly && s.Assignment.Role != fleet.ControlPlane || v.ProviderOnly && s.Provider == fleet.Manual
 	})
 }
 
 func (v Verb) Target() Target {
-	on, _, _ := strings.Cut(v.Kind, ".")
-	return Target(on)
+	target, _, _ := strings.Cut(v.Kind, ".")
+	return Target(target)
 }
 
 // Name returns the last part of the kind, e.g. "reboot".
@@ -132,8 +132,8 @@ func (v Verb) Command() string {
 	return command
 }
 
-// Phrase joins a title and a target's name: "Reboot db-1", "Defragment etcd of prod".
-func (v Verb) Phrase(title, name string) string {
+// TitleWithTarget joins a title and a target's name: "Reboot db-1", "Defragment etcd of prod".
+func (v Verb) TitleWithTarget(title, name string) string {
 	if v.Part != "" {
 		return title + " of " + name
 	}
@@ -147,16 +147,18 @@ func (v Verb) PhaseIndex(step string) int { return findPhase(v.Phases, step) }
 func InstallPhaseIndex(step string) int { return max(0, findPhase(InstallPhases(), step)) }
 
 func findPhase(phases []Phase, step string) int {
-	return slices.IndexFunc(phases, func(p Phase) bool { return slices.Contains(p.From, step) })
+	return slices.IndexFunc(phases, func(p Phase) bool { return slices.Contains(p.Steps, step) })
 }
 
 // DescribeCancel describes what op leaves behind if it is cancelled now.
 func (v Verb) DescribeCancel(op fleet.Operation) string {
 	text := ""
-	for _, l := range v.CancelEffects {
-		begun := func(s fleet.OperationStep) bool { return s.State != fleet.Pending && slices.Contains(l.From, s.Name) }
-		if len(l.From) == 0 || slices.ContainsFunc(op.Steps, begun) {
-			text = l.Text
+	for _, effect := range v.CancelEffects {
+		begun := func(s fleet.OperationStep) bool {
+			return s.State != fleet.Pending && slices.Contains(effect.Steps, s.Name)
+		}
+		if len(effect.Steps) == 0 || slices.ContainsFunc(op.Steps, begun) {
+			text = effect.Text
 		}
 	}
 	return cmp.Or(text, "nothing.")

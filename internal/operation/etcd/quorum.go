@@ -71,8 +71,8 @@ func (view View) VotesWithout(s fleet.Server) Votes {
 	return v
 }
 
-// LosesQuorum reports whether etcd would have no quorum, or that cannot be determined.
-func (v Votes) LosesQuorum() bool { return v.Left < v.quorum() }
+// AllowsQuorumLoss reports whether etcd would have no quorum, or that cannot be determined.
+func (v Votes) AllowsQuorumLoss() bool { return v.Left < v.quorum() }
 
 func (v Votes) quorum() int { return v.Voters/2 + 1 }
 

@@ -43,14 +43,14 @@ func TestVerbsAndDefinitionsAgree(t *testing.T) {
 			}
 		}
 		named := slices.Clone(w.RescueSteps)
-		if w.ResumesAt != "" {
-			named = append(named, w.ResumesAt)
+		if w.RetryStep != "" {
+			named = append(named, w.RetryStep)
 		}
 		for _, p := range w.Phases {
-			named = append(named, p.From...)
+			named = append(named, p.Steps...)
 		}
 		for _, l := range w.CancelEffects {
-			named = append(named, l.From...)
+			named = append(named, l.Steps...)
 		}
 		for _, step := range named {
 			if !slices.Contains(steps, step) {

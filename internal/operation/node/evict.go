@@ -217,7 +217,7 @@ func (o *Operations) handleStuckPods(ctx context.Context, run *workflow.Run, req
 		}
 	}
 	due := len(stuck) > 0 && !o.Now().Before(d.AskAt)
-	if due && !req.Options.(disruptionOptions).LeavesPods() {
+	if due && !req.Options.(disruptionOptions).LeavesStuckPods() {
 		d.Asked = true
 		if err := run.SetBuffered(stuckPodsKey, d); err != nil { // saved with the question, so that an earlier answer does not count
 			return err

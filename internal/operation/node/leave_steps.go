@@ -58,7 +58,7 @@ func (o *Operations) ensureRemovedFromEtcd(ctx context.Context, run *workflow.Ru
 	}
 	view := o.Etcd.Inspect(ctx, req.Cluster, planes)
 	unhealthy := view.Problem != "" && !view.Alarmed || len(view.Members) == 0
-	if unhealthy && req.Options.(disruptionOptions).LosesQuorum() {
+	if unhealthy && req.Options.(disruptionOptions).AllowsQuorumLoss() {
 		run.Warn(ctx, "etcd of %s does not go on without %s: %s", req.Cluster.Name, req.Server.Name, view.Problem)
 		return nil
 	}
@@ -94,7 +94,7 @@ func (o *Operations) deleteNode(ctx context.Context, run *workflow.Run) error {
 	err = o.withKubernetes(ctx, req.Cluster.ID, func(k *kube.Cluster) error { return k.DeleteNode(ctx, req.Server.Hostname()) })
 	_, waits := errors.AsType[*workflow.Pause](err)
 	switch {
-	case waits && req.Options.(disruptionOptions).LosesQuorum():
+	case waits && req.Options.(disruptionOptions).AllowsQuorumLoss():
 		run.Warn(ctx, "the Kubernetes API does not answer: node %s is not deleted there", req.Server.Hostname())
 		return nil
 	case err == nil:

@@ -40,14 +40,14 @@ func (o *Operations) previewReboot(ctx context.Context, clusterOptions any, req 
 		waits = append(waits, "Talos "+version)
 	}
 	ends := ""
-	if options := clusterOptions.(verb.RebootClusterOptions); options.Ending {
+	if options := clusterOptions.(verb.RebootClusterOptions); options.OnlyExpiringCerts {
 		until, known := o.KubeletCertificateExpiry(ctx, req.Server)
 		if known && until.Sub(o.Now()) < certExpiryWindow {
 			ends = "The certificate of its kubelet ends on " + until.UTC().Format(time.DateOnly) + "."
 		}
-		change.UpToDate = ends == "" && !(options.Waiting && len(waits) > 0)
+		change.UpToDate = ends == "" && !(options.OnlyPendingReboot && len(waits) > 0)
 	} else {
-		change.UpToDate = options.Waiting && len(waits) == 0
+		change.UpToDate = options.OnlyPendingReboot && len(waits) == 0
 	}
 	if change.UpToDate {
 		return change, nil

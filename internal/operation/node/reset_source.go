@@ -103,7 +103,7 @@ func (o *Operations) wipeDoubtReason(ctx context.Context, req operation.Request)
 	switch {
 	case lives != "":
 		return "Kubernetes says that its node is Ready"
-	case err != nil && !req.Options.(disruptionOptions).LosesQuorum():
+	case err != nil && !req.Options.(disruptionOptions).AllowsQuorumLoss():
 		return "Kubernetes does not say whether its node still runs"
 	}
 	return ""

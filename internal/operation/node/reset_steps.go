@@ -57,7 +57,7 @@ func (o *Operations) shouldLeaveEtcdOnReset(ctx context.Context, req operation.R
 	if leaves, err := o.willLeaveEtcd(ctx, req); !leaves || !operation.HasVote(req) {
 		return false, err
 	}
-	return o.canLeaveEtcdGracefully(ctx, req, req.Options.(disruptionOptions).LosesQuorum())
+	return o.canLeaveEtcdGracefully(ctx, req, req.Options.(disruptionOptions).AllowsQuorumLoss())
 }
 
 // canLeaveEtcdGracefully reports whether a control plane can leave etcd before its data is deleted. Without a quorum it cannot:

@@ -33,7 +33,7 @@ func trialPatchOf(req operation.Request) (t trialPatch, err error) {
 		return t, fleet.Errorf(fleet.Invalid, "a patch that is not saved can only be tried").
 			WithHint("try it: --mode=try; or save it first: %s", fleet.Command("patch add", "server/"+req.Server.Name, "NAME", "@FILE"))
 	}
-	t = trialPatch{Layer: fleet.LayerRef{Scope: fleet.ScopeServer, Owner: req.Server.ID}, Name: options.As, Text: options.Patch}
+	t = trialPatch{Layer: fleet.LayerRef{Scope: fleet.ScopeServer, Owner: req.Server.ID}, Name: options.PatchName, Text: options.Patch}
 	if options.Layer != "" {
 		t.Layer, err = fleet.ParseLayerRef(options.Layer)
 	}

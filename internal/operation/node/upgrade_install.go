@@ -265,7 +265,7 @@ func (o *Operations) upgradeInOneCall(ctx context.Context, run *workflow.Run, re
 			return err
 		}
 	}
-	force := req.Options.(disruptionOptions).LosesQuorum() // or Talos would refuse what was confirmed
+	force := req.Options.(disruptionOptions).AllowsQuorumLoss() // or Talos would refuse what was confirmed
 	_, done, err := o.calls.startOrPoll(ctx, run.ID()+" upgrade "+b.BootID+" "+u.Image, o.nodeCall(req.Server, func(ctx context.Context, node *talos.Node) (string, error) {
 		return "", node.Upgrade(ctx, u.Image, force, u.ColdBoot)
 	}))

@@ -156,7 +156,7 @@ func (c *Controller) Check(ctx context.Context, req operation.Request, sr Series
 		return err
 	}
 	due, _, err := c.Scan(ctx, req, sr)
-	if err != nil || req.Options.(interface{ LosesQuorum() bool }).LosesQuorum() {
+	if err != nil || req.Options.(interface{ AllowsQuorumLoss() bool }).AllowsQuorumLoss() {
 		return err
 	}
 	for _, p := range due {

@@ -80,7 +80,7 @@ func clusterSettingsTab(d clusterSettingsData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = records.VerbPanels(verb.Generated(verb.Cluster), d.Row.ID, d.Row.Name, true, snapshotOptions(d.Snapshots), d.Tried).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = records.VerbPanels(verb.GeneratedFor(verb.Cluster), d.Row.ID, d.Row.Name, true, snapshotOptions(d.Snapshots), d.Tried).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}

@@ -23,7 +23,7 @@ func allTasks() []task {
 		{Verbs: []string{"install", "talos"}, Title: "Install Talos on ", Path: "/install"},
 		{Verbs: []string{"rescue", "boot"}, Title: "Boot the rescue system of ", Path: "/rescue"},
 	}
-	for _, v := range verb.Generated(verb.Server) {
+	for _, v := range verb.GeneratedFor(verb.Server) {
 		all = append(all, task{Verbs: []string{v.Name()}, Title: v.Title + " ", Form: v.Name()})
 	}
 	return all

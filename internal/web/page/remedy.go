@@ -125,7 +125,7 @@ func verbRemedyButton(w fleet.Remedy) Option {
 		if v.Target() == verb.Cluster {
 			page = "/clusters/" + w.Target + "/settings"
 		}
-		return Option{page + "#at-" + v.Name(), v.Phrase(v.Title, w.Target) + "…"}
+		return Option{page + "#at-" + v.Name(), v.TitleWithTarget(v.Title, w.Target) + "…"}
 	}
 	return Option{}
 }

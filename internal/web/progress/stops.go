@@ -20,10 +20,10 @@ import (
 func DescribeRetry(op fleet.Operation) string {
 	v := verb.ByKind(op.Kind)
 	switch {
-	case v.Resumes != "":
-		return v.Resumes
-	case v.ResumesAt != "":
-		return "It begins once more at " + page.Quote(v.ResumesAt) + "."
+	case v.RetryHelp != "":
+		return v.RetryHelp
+	case v.RetryStep != "":
+		return "It begins once more at " + page.Quote(v.RetryStep) + "."
 	}
 	return "It goes on at " + page.Quote(op.Step) + "; what was done before is not done again."
 }

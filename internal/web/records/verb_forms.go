@@ -22,10 +22,10 @@ import (
 // VerbHandlers returns the handlers of the generated forms, by route pattern.
 func (s *Site) VerbHandlers() map[string]page.Handler {
 	actions := map[string]page.Handler{}
-	for _, v := range verb.Generated(verb.Server) {
+	for _, v := range verb.GeneratedFor(verb.Server) {
 		actions["POST /servers/{ref}/"+v.Path()] = s.serverVerbHandler(v)
 	}
-	for _, v := range verb.Generated(verb.Cluster) {
+	for _, v := range verb.GeneratedFor(verb.Cluster) {
 		actions["POST /clusters/{ref}/"+v.Path()] = s.clusterVerbHandler(v)
 	}
 	return actions
@@ -67,7 +67,7 @@ func (s *Site) DryRunVerb(r *http.Request, on verb.Target) (*DryRunResult, error
 		return nil, nil
 	}
 	form := r.PostFormValue("form")
-	for _, v := range verb.Generated(on) {
+	for _, v := range verb.GeneratedFor(on) {
 		if v.Name() == form {
 			f, err := s.Operations.DryRun(r.Context(), v.Kind, r.PathValue("ref"), FormOptionsJSON(r, v))
 			f.Problem = RewriteHintForForm(v, f.Problem)
@@ -81,7 +81,7 @@ func (s *Site) DryRunVerb(r *http.Request, on verb.Target) (*DryRunResult, error
 func (s *Site) startVerb(w http.ResponseWriter, r *http.Request, v verb.Verb, name, back string) error {
 	load, _ := s.FindPage(r, back)
 	if v.NeedsConfirmation() {
-		if err := page.CheckConfirmation(r, strings.ToLower(v.Phrase(v.Title, name)), name); err != nil {
+		if err := page.CheckConfirmation(r, strings.ToLower(v.TitleWithTarget(v.Title, name)), name); err != nil {
 			return s.RejectForm(w, r, load, err)
 		}
 		r.PostForm.Set("yes", "true")
@@ -89,12 +89,12 @@ func (s *Site) startVerb(w http.ResponseWriter, r *http.Request, v verb.Verb, na
 	if _, err := s.Operations.Start(r.Context(), access.Actor(r.Context()), v.Kind, r.PathValue("ref"), FormOptionsJSON(r, v)); err != nil {
 		return s.RejectForm(w, r, load, RewriteHintForForm(v, err))
 	}
-	return s.RedirectStarted(w, r, back, v.Phrase(v.ProgressTitle, name))
+	return s.RedirectStarted(w, r, back, v.TitleWithTarget(v.ProgressTitle, name))
 }
 
 // TryPatch temporarily applies an unsaved patch to a node.
 func (s *Site) TryPatch(r *http.Request, server, layer, name, text string) error {
-	options, err := json.Marshal(verb.ApplyOptions{Confirmation: verb.Confirmation{Yes: true}, Mode: verb.ApplyTry, Patch: text, As: name, Layer: layer})
+	options, err := json.Marshal(verb.ApplyOptions{Confirmation: verb.Confirmation{Yes: true}, Mode: verb.ApplyTry, Patch: text, PatchName: name, Layer: layer})
 	if err != nil {
 		return err
 	}
@@ -184,7 +184,7 @@ func optionChoices(o verb.Option) []page.Option {
 func VerbCommands(verbs []verb.Verb, id, name string) (all []page.Command) {
 	for _, v := range verbs {
 		command, options := v.Command()+" "+page.ShellQuote(name), "{}"
-		if last := v.LastArgument(); len(last.Values) > 0 {
+		if last := v.PositionalOption(); len(last.Values) > 0 {
 			command, options = command+" "+last.Values[0], fmt.Sprintf("{%q: %q}", last.Name, last.Values[0])
 		}
 		for _, o := range v.OptionList() {
