@@ -195,7 +195,7 @@ func TestArraysOfEveryKindAreDetectedFromTheirMembers(t *testing.T) {
 			t.Errorf("%s %s: got %+v", want.kind, want.name, a)
 		}
 		losses := verdict.Decide(verdict.Input{Server: fleet.Server{Facts: f, Assignment: fleet.Assignment{InstallDisk: f.Disks[2*i].ID()}}}).Losses
-		if len(losses) != 2 || losses[1].Name != f.Disks[2*i+1].Serial || !strings.Contains(losses[1].Lines[0], "loses a member") {
+		if len(losses) != 2 || losses[1].Name != f.Disks[2*i+1].Serial || !strings.Contains(losses[1].Effects[0], "loses a member") {
 			t.Errorf("%s: lost are %+v", want.kind, losses)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 // BootConflict is a partition on another disk that would be booted, or used by Talos, instead of the install disk.
 type BootConflict struct {
 	Disk          string `json:"disk,omitempty"`   // fleet.Disk.ID
-	Serial        string `json:"serial,omitempty"` // the disk's name for people
+	Serial        string `json:"serial,omitempty"` // the disk's name for display: its serial number, if it has one
 	PartitionUUID string `json:"part"`
 	// Label is the label of an earlier Talos' partition, which the new Talos would take for its own. It is "" for an EFI system
 	// partition with boot loaders.
@@ -45,18 +45,18 @@ func FindBootConflicts(f fleet.Facts, chosen fleet.Disk, keepWWID string) []Boot
 			all = append(all, BootConflict{Disk: d.ID(), Serial: cmp.Or(d.Serial, d.ID(), d.Name), Label: "META", Text: fmt.Sprintf("META and STATE on disk %s, of %s", cmp.Or(d.ID(), d.Name), d.Talos)})
 		}
 		for _, p := range d.Partitions {
-			r := BootConflict{Disk: d.ID(), Serial: cmp.Or(d.Serial, d.ID(), d.Name), PartitionUUID: p.UUID}
+			conflict := BootConflict{Disk: d.ID(), Serial: cmp.Or(d.Serial, d.ID(), d.Name), PartitionUUID: p.UUID}
 			where := fmt.Sprintf("partition %d of disk %s", p.Number, cmp.Or(d.ID(), d.Name))
 			switch {
 			case f.Firmware == "uefi" && p.IsEFI() && (len(p.Loaders) > 0 || p.Unreadable && p.FSType != ""):
-				r.Unreadable = p.Unreadable
-				r.Text = fmt.Sprintf("boot loaders on %s (%s)", where, cmp.Or(strings.Join(p.Loaders, ", "), "which cannot be read"))
+				conflict.Unreadable = p.Unreadable
+				conflict.Text = fmt.Sprintf("boot loaders on %s (%s)", where, cmp.Or(strings.Join(p.Loaders, ", "), "which cannot be read"))
 			case d.Talos != nil && slices.Contains(conflictingLabels, p.Label) && (keepWWID == "" || d.WWID != keepWWID || p.Label == "META" || p.Label == "STATE"):
-				r.Label, r.Text = p.Label, fmt.Sprintf("%s on %s, of %s", p.Label, where, d.Talos)
+				conflict.Label, conflict.Text = p.Label, fmt.Sprintf("%s on %s, of %s", p.Label, where, d.Talos)
 			default:
 				continue
 			}
-			all = append(all, r)
+			all = append(all, conflict)
 		}
 	}
 

@@ -25,13 +25,13 @@ func SystemDisk(f fleet.Facts) (fleet.Disk, bool) {
 }
 
 // decideInstalled returns the verdict for a Talos in maintenance mode that is already installed on a disk.
-func (i *Input) decideInstalled(system fleet.Disk) (v Verdict) {
-	s, name := i.Server, AnswerName(system)
+func (in *Input) decideInstalled(system fleet.Disk) (v Verdict) {
+	s, name := in.Server, DiskAnswerName(system)
 	s.Assignment.InstallDisk = cmp.Or(s.Assignment.InstallDisk, system.ID())
-	if named, err := fleet.ChooseDisk(s.Name, s.Assignment.InstallDisk, s.Facts.Disks); err != nil || named.Name != system.Name {
+	if assigned, err := fleet.ChooseDisk(s.Name, s.Assignment.InstallDisk, s.Facts.Disks); err != nil || assigned.Name != system.Name {
 		v.Refusals = []error{fleet.Errorf(fleet.Refused, "Talos in maintenance mode on server %s is installed on disk %s, and would stay there: it does not install itself on another one", s.Name, name).
 			WithCause(fleet.Cause{Code: fleet.CodeNoDisk, Disks: []fleet.Disk{system}}).
-			WithHint("use that disk: %s. Or boot the server's rescue system, from which any disk can be installed on; then %s", fleet.Command("server assign", s.Name, "--disk", system.ID()), i.retryAdvice())}
+			WithHint("use that disk: %s. Or boot the server's rescue system, from which any disk can be installed on; then %s", fleet.Command("server assign", s.Name, "--disk", system.ID()), in.retryAdvice())}
 		return v
 	}
 	if _, err := InstallDisk(s); err != nil {
@@ -39,21 +39,21 @@ func (i *Input) decideInstalled(system fleet.Disk) (v Verdict) {
 		return v
 	}
 
-	v.Disk, v.Installed = system, true
+	v.Disk, v.AlreadyInstalled = system, true
 	v.Summary = "Talos is installed on it already: nothing is deleted, and the node is upgraded if its version or schematic differs"
-	var stays []string
+	var keptData []string
 	for _, p := range system.Partitions {
 		if (p.Label == "EPHEMERAL" || p.Label == "ETCD") && p.FSType != "" {
-			stays = append(stays, "partition "+describePartition(p)+" is not emptied, and the node starts with its data")
+			keptData = append(keptData, "partition "+describePartition(p)+" is not emptied, and the node starts with its data")
 		}
 	}
-	if len(stays) == 0 {
+	if len(keptData) == 0 {
 		return v
 	}
 
-	v.Losses = []DiskLoss{{Name: name, Lines: stays}}
-	v.Summary += " (" + strings.Join(stays, "; ") + ")"
-	if i.Policy != fleet.WipeAll {
+	v.Losses = []DiskLoss{{Name: name, Effects: keptData}}
+	v.Summary += " (" + strings.Join(keptData, "; ") + ")"
+	if in.Policy != fleet.WipeAll {
 		title := fmt.Sprintf("Installing server %s on disk %s keeps the data of an earlier node", s.Name, fleet.DescribeDisks([]fleet.Disk{system}))
 		v.ToConfirm, v.Question = v.Losses, diskListQuestion(title, s.Facts, "", v.Losses)
 	}

@@ -21,7 +21,7 @@ func TestAnInstalledTalosInMaintenanceModeStaysOnItsDisk(t *testing.T) {
 	} {
 		f := twoDiskFacts()
 		f.Arrays, f.Disks[1].Partitions = nil, append(boot[:2:2], c.more)
-		v := Decide(Input{Server: fleet.Server{Name: "db-1", Facts: f, Assignment: fleet.Assignment{InstallDisk: c.named}}, Policy: fleet.CleanOnly, Maintenance: true})
+		v := Decide(Input{Server: fleet.Server{Name: "db-1", Facts: f, Assignment: fleet.Assignment{InstallDisk: c.named}}, Policy: fleet.CleanOnly, InMaintenanceMode: true})
 		if c.refusal != "" {
 			if len(v.Refusals) != 1 || !strings.Contains(v.Refusals[0].Error(), c.refusal) {
 				t.Errorf("%s: refusals %v", c.why, v.Refusals)
@@ -29,7 +29,7 @@ func TestAnInstalledTalosInMaintenanceModeStaysOnItsDisk(t *testing.T) {
 			continue
 		}
 		q := v.Question.Text
-		if !v.Installed || v.Disk.WWID != "eui.02" || (q == "") != (c.asks == "") || !strings.Contains(q, c.asks) || strings.Contains(q, "lost") {
+		if !v.AlreadyInstalled || v.Disk.WWID != "eui.02" || (q == "") != (c.asks == "") || !strings.Contains(q, c.asks) || strings.Contains(q, "lost") {
 			t.Errorf("%s: disk %q, question %q, refusals %v", c.why, v.Disk.WWID, q, v.Refusals)
 		}
 	}

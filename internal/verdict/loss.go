@@ -11,8 +11,8 @@ import (
 
 // DiskLoss describes what an install does to one disk of the machine.
 type DiskLoss struct {
-	Name  string   // see AnswerName
-	Lines []string // for display: what is on it, and what happens to that
+	Name    string   // see DiskAnswerName
+	Effects []string // for display: what is on it, and what happens to that
 }
 
 // listLosses returns the disks that an install on chosen affects: chosen itself, then disks that share an array with it, then
@@ -20,13 +20,13 @@ type DiskLoss struct {
 func listLosses(f fleet.Facts, chosen fleet.Disk, conflicts []BootConflict, allowed func(fleet.Disk) bool) []DiskLoss {
 	var all []DiskLoss
 	add := func(d fleet.Disk, line string) {
-		name := AnswerName(d)
+		name := DiskAnswerName(d)
 		i := slices.IndexFunc(all, func(l DiskLoss) bool { return l.Name == name })
 		if i < 0 {
 			all = append(all, DiskLoss{Name: name})
 			i = len(all) - 1
 		}
-		all[i].Lines = append(all[i].Lines, line)
+		all[i].Effects = append(all[i].Effects, line)
 	}
 
 	if !chosen.IsBlank() && !allowed(chosen) {
@@ -42,18 +42,18 @@ func listLosses(f fleet.Facts, chosen fleet.Disk, conflicts []BootConflict, allo
 		}
 	}
 
-	for _, r := range conflicts {
+	for _, conflict := range conflicts {
 		for _, d := range f.Disks {
-			if d.Name != chosen.Name && r.isOn(d) && !allowed(d) {
-				add(d, r.Text+", are hidden; nothing of it is lost")
+			if d.Name != chosen.Name && conflict.isOn(d) && !allowed(d) {
+				add(d, conflict.Text+", are hidden; nothing of it is lost")
 			}
 		}
 	}
 	return all
 }
 
-// AnswerName returns the name for a disk in questions and answers: its serial number, else its WWID, else its device name.
-func AnswerName(d fleet.Disk) string { return cmp.Or(d.Serial, d.WWID, d.Name) }
+// DiskAnswerName returns the name for a disk in questions and answers: its serial number, else its WWID, else its device name.
+func DiskAnswerName(d fleet.Disk) string { return cmp.Or(d.Serial, d.WWID, d.Name) }
 
 // describeContents lists what is lost with a disk. A Talos installation comes first, because it matters most.
 func describeContents(f fleet.Facts, d fleet.Disk) []string {

@@ -31,11 +31,11 @@ func TestEveryDiskThatLosesSomethingIsNamed(t *testing.T) {
 		t.Fatalf("lost are %+v", lost)
 	}
 
-	if own := strings.Join(lost[0].Lines, "; "); own != "RAID array md0 raid1; partition 1 root 100 GB linux_raid_member" {
+	if own := strings.Join(lost[0].Effects, "; "); own != "RAID array md0 raid1; partition 1 root 100 GB linux_raid_member" {
 		t.Errorf("of the chosen disk: %s", own)
 	}
-	if lost[1].Lines[0] != "RAID array md0 raid1 loses a member: it is degraded" {
-		t.Errorf("of the other: %s", lost[1].Lines[0])
+	if lost[1].Effects[0] != "RAID array md0 raid1 loses a member: it is degraded" {
+		t.Errorf("of the other: %s", lost[1].Effects[0])
 	}
 
 	if got := listLosses(f, f.Disks[2], nil, allowNone); len(got) > 0 {
@@ -57,8 +57,8 @@ func TestEveryDiskThatLosesSomethingIsNamed(t *testing.T) {
 	} {
 		f := mirroredFacts()
 		tc.change(&f.Arrays[0])
-		if got := listLosses(f, f.Disks[0], nil, allowNone); !strings.Contains(got[1].Lines[0], tc.text) {
-			t.Errorf("%s: %s", tc.why, got[1].Lines[0])
+		if got := listLosses(f, f.Disks[0], nil, allowNone); !strings.Contains(got[1].Effects[0], tc.text) {
+			t.Errorf("%s: %s", tc.why, got[1].Effects[0])
 		}
 	}
 }
@@ -71,12 +71,12 @@ func TestABootConflictOnADiskWithoutAnIDNeedsConfirmation(t *testing.T) {
 		{Name: "vdb", SizeBytes: 40e9, Partitions: esp, Contents: []string{"vdb1 vfat"}},
 	}}
 	lost := listLosses(f, f.Disks[0], FindBootConflicts(f, f.Disks[0], ""), allowNone)
-	if len(lost) != 1 || lost[0].Name != "vdb" || !strings.Contains(lost[0].Lines[0], "EFI/debian") {
+	if len(lost) != 1 || lost[0].Name != "vdb" || !strings.Contains(lost[0].Effects[0], "EFI/debian") {
 		t.Errorf("asked for are %+v", lost)
 	}
 }
 
-func TestOursIsOnlyWhatWeWroteAndNothingBesides(t *testing.T) {
+func TestADiskIsOursOnlyIfItHoldsJustOurInstall(t *testing.T) {
 	was := fleet.InstallRecord{Disk: "eui.1", Serial: "A", ClusterID: "c-1", Cluster: "prod"}
 	for _, tc := range []struct {
 		why    string
@@ -137,7 +137,7 @@ func TestOursIsOnlyWhatWeWroteAndNothingBesides(t *testing.T) {
 	}
 }
 
-func TestAMissingProgramIsSaidBeforeAnythingIsDone(t *testing.T) {
+func TestAMissingProgramIsReportedBeforeAnythingIsDone(t *testing.T) {
 	f := mirroredFacts()
 	f.Arrays[0].Active = true
 	f.Disks = append(f.Disks, fleet.Disk{Name: "sdz", SizeBytes: 100e9})
@@ -165,7 +165,7 @@ func TestAMissingProgramIsSaidBeforeAnythingIsDone(t *testing.T) {
 	}
 }
 
-func TestADiskThatChangedSinceItWasChosenIsToldFromOneThatWasReleased(t *testing.T) {
+func TestAChangedDiskIsDistinguishedFromAReleasedDisk(t *testing.T) {
 	was := mirroredFacts().Disks[0]
 	was.Signatures, was.Partitions[0].MountedAt = []string{"gpt"}, "/mnt"
 	for _, tc := range []struct {

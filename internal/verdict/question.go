@@ -10,12 +10,12 @@ import (
 
 // overwriteQuestion asks to confirm the losses. The answer must name every affected disk.
 func overwriteQuestion(s fleet.Server, disk fleet.Disk, losses []DiskLoss) fleet.Question {
-	does := "hides what would boot from other disks"
-	if slices.Contains(DiskNames(losses), AnswerName(disk)) {
-		does = "overwrites what is on it"
+	effect := "hides what would boot from other disks"
+	if slices.Contains(DiskNames(losses), DiskAnswerName(disk)) {
+		effect = "overwrites what is on it"
 	}
-	title := fmt.Sprintf("Installing server %s on disk %s %s", s.Name, fleet.DescribeDisks([]fleet.Disk{disk}), does)
-	return diskListQuestion(title, s.Facts, AnswerName(disk), losses)
+	title := fmt.Sprintf("Installing server %s on disk %s %s", s.Name, fleet.DescribeDisks([]fleet.Disk{disk}), effect)
+	return diskListQuestion(title, s.Facts, DiskAnswerName(disk), losses)
 }
 
 // diskListQuestion lists what happens to some disks, and requires all their names as the answer. overwritten names the disk that
@@ -25,13 +25,13 @@ func diskListQuestion(title string, f fleet.Facts, overwritten string, losses []
 	var b strings.Builder
 	b.WriteString(q.Title + ":\n")
 	for _, l := range losses {
-		asked := fleet.QuestionDisk{Name: l.Name, Disk: diskByAnswerName(f, l.Name), LosesData: l.Name == overwritten, Effects: l.Lines}
-		q.Disks, q.Answers = append(q.Disks, asked), append(q.Answers, l.Name)
+		entry := fleet.QuestionDisk{Name: l.Name, Disk: diskByAnswerName(f, l.Name), LosesData: l.Name == overwritten, Effects: l.Effects}
+		q.Disks, q.Answers = append(q.Disks, entry), append(q.Answers, l.Name)
 		lost := ""
-		if asked.LosesData {
+		if entry.LosesData {
 			lost = " is not blank, everything on it will be lost"
 		}
-		fmt.Fprintf(&b, "disk %s%s: %s.\n", l.Name, lost, strings.Join(l.Lines, "; "))
+		fmt.Fprintf(&b, "disk %s%s: %s.\n", l.Name, lost, strings.Join(l.Effects, "; "))
 	}
 	q.Text = b.String() + "To go on, answer with " + q.ExampleAnswer()
 	return q
@@ -39,7 +39,7 @@ func diskListQuestion(title string, f fleet.Facts, overwritten string, losses []
 
 func diskByAnswerName(f fleet.Facts, name string) fleet.Disk {
 	for _, d := range f.Disks {
-		if AnswerName(d) == name {
+		if DiskAnswerName(d) == name {
 			return d
 		}
 	}
@@ -53,22 +53,22 @@ func diskChoiceQuestion(s fleet.Server, cause error) (q fleet.Question, ok bool)
 	var b strings.Builder
 	b.WriteString(q.Title + "\n")
 	for _, d := range candidateDisks(s) {
-		name := AnswerName(d)
-		asked := fleet.QuestionDisk{Name: name, Disk: d, LosesData: !d.IsBlank()}
+		name := DiskAnswerName(d)
+		entry := fleet.QuestionDisk{Name: name, Disk: d, LosesData: !d.IsBlank()}
 		for _, l := range listLosses(s.Facts, d, nil, allowNone) {
-			for _, line := range l.Lines {
+			for _, line := range l.Effects {
 				if l.Name != name {
 					line = "on disk " + l.Name + ": " + line
 				}
-				asked.Effects = append(asked.Effects, line)
+				entry.Effects = append(entry.Effects, line)
 			}
 		}
-		q.Disks, q.Answers = append(q.Disks, asked), append(q.Answers, name)
-		holds := "it is blank"
-		if asked.LosesData {
-			holds = "all of this is lost: " + strings.Join(asked.Effects, "; ")
+		q.Disks, q.Answers = append(q.Disks, entry), append(q.Answers, name)
+		contents := "it is blank"
+		if entry.LosesData {
+			contents = "all of this is lost: " + strings.Join(entry.Effects, "; ")
 		}
-		fmt.Fprintf(&b, "%s: %s.\n", fleet.DescribeDisks([]fleet.Disk{d}), holds)
+		fmt.Fprintf(&b, "%s: %s.\n", fleet.DescribeDisks([]fleet.Disk{d}), contents)
 	}
 	q.Text = b.String() + "Answer with " + strings.Join(q.Answers, " or ")
 
@@ -78,10 +78,10 @@ func diskChoiceQuestion(s fleet.Server, cause error) (q fleet.Question, ok bool)
 // candidateDisks lists the disks that are large enough for Talos and that a config can name.
 func candidateDisks(s fleet.Server) (all []fleet.Disk) {
 	for _, d := range s.Facts.Disks {
-		twins := slices.ContainsFunc(s.Facts.Disks, func(other fleet.Disk) bool {
-			return other.Name != d.Name && (other.MatchesID(d.ID()) || AnswerName(other) == AnswerName(d))
+		ambiguous := slices.ContainsFunc(s.Facts.Disks, func(other fleet.Disk) bool {
+			return other.Name != d.Name && (other.MatchesID(d.ID()) || DiskAnswerName(other) == DiskAnswerName(d))
 		})
-		if d.SizeBytes >= fleet.MinDiskBytes && d.ID() != "" && !twins && (d.WWID == "" || d.WWID != s.Assignment.EphemeralWWID()) {
+		if d.SizeBytes >= fleet.MinDiskBytes && d.ID() != "" && !ambiguous && (d.WWID == "" || d.WWID != s.Assignment.EphemeralWWID()) {
 			all = append(all, d)
 		}
 	}

@@ -22,7 +22,7 @@ func twoDiskFacts() fleet.Facts {
 	}
 }
 
-func TestAQuestionAboutDisksTellsWhatBecomesOfEach(t *testing.T) {
+func TestAQuestionAboutDisksListsTheEffectsOnEach(t *testing.T) {
 	f := twoDiskFacts()
 	s := fleet.Server{Name: "db-1", Facts: f}
 	q := overwriteQuestion(s, f.Disks[0], listLosses(f, f.Disks[0], nil, allowNone))

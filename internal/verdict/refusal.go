@@ -10,12 +10,12 @@ import (
 )
 
 // refusals returns the reasons why an install on d would stop halfway or fail to boot.
-func (i *Input) refusals(d fleet.Disk) []error {
-	if i.Maintenance { // Talos handles all of this itself
+func (in *Input) refusals(d fleet.Disk) []error {
+	if in.InMaintenanceMode { // Talos handles all of this itself
 		return nil
 	}
 	var all []error
-	for _, err := range []error{i.checkDiskResponds(d), i.checkTools(d), i.checkSectorSize(d)} {
+	for _, err := range []error{in.checkDiskResponds(d), in.checkTools(d), in.checkSectorSize(d)} {
 		if err != nil {
 			all = append(all, err)
 		}
@@ -23,25 +23,25 @@ func (i *Input) refusals(d fleet.Disk) []error {
 	return all
 }
 
-func (i *Input) checkDiskResponds(d fleet.Disk) error {
+func (in *Input) checkDiskResponds(d fleet.Disk) error {
 	if !d.Unresponsive {
 		return nil
 	}
-	return fleet.Errorf(fleet.Refused, "disk %s of server %s does not answer", AnswerName(d), i.Server.Name).
+	return fleet.Errorf(fleet.Refused, "disk %s of server %s does not answer", DiskAnswerName(d), in.Server.Name).
 		WithCause(fleet.Cause{Code: fleet.CodeDiskFailing, Disks: []fleet.Disk{d}}).
-		WithHint("ask Hetzner to exchange it, or install on another one: %s", fleet.Command("server assign", i.Server.Name, "--disk", "WWID"))
+		WithHint("ask Hetzner to exchange it, or install on another one: %s", fleet.Command("server assign", in.Server.Name, "--disk", "WWID"))
 }
 
 // checkTools rejects up front an install that would stop halfway for lack of a program. Facts from before tools were recorded pass.
-func (i *Input) checkTools(d fleet.Disk) error {
-	f := i.Server.Facts
+func (in *Input) checkTools(d fleet.Disk) error {
+	f := in.Server.Facts
 	needs := []string{"curl", "flock", "setsid", "lsblk", "wipefs", "blockdev", "sfdisk", "mount", "umount", "cmp"}
-	file, _, _ := strings.Cut(i.Image.File, "?")
-	if packer, ok := map[string]string{".zst": "zstd", ".xz": "xz", ".gz": "gzip"}[path.Ext(file)]; ok {
-		needs = append(needs, packer)
+	file, _, _ := strings.Cut(in.Image.File, "?")
+	if decompressor, ok := map[string]string{".zst": "zstd", ".xz": "xz", ".gz": "gzip"}[path.Ext(file)]; ok {
+		needs = append(needs, decompressor)
 	}
 
-	if i.Image.Kexec {
+	if in.Image.Kexec {
 		needs = append(needs, "kexec")
 	}
 	for _, a := range f.ArraysOn(d) {
@@ -50,7 +50,7 @@ func (i *Input) checkTools(d fleet.Disk) error {
 		}
 	}
 
-	if slices.ContainsFunc(FindBootConflicts(f, d, ""), func(r BootConflict) bool { return r.Label != "" }) {
+	if slices.ContainsFunc(FindBootConflicts(f, d, ""), func(conflict BootConflict) bool { return conflict.Label != "" }) {
 		needs = append(needs, "sgdisk")
 	}
 	var missing []string
@@ -63,39 +63,39 @@ func (i *Input) checkTools(d fleet.Disk) error {
 	if len(missing) == 0 {
 		return nil
 	}
-	return fleet.Errorf(fleet.Refused, "the rescue system of server %s lacks %s%s", i.Server.Name, strings.Join(missing, ", "), i.ifInstalling(": nothing was done")).
+	return fleet.Errorf(fleet.Refused, "the rescue system of server %s lacks %s%s", in.Server.Name, strings.Join(missing, ", "), in.omitInPreview(": nothing was done")).
 		WithCause(fleet.Cause{Code: fleet.CodeTools}).
-		WithHint("log in to it (%s) and install the missing programs: apt-get install %s; then %s", fleet.Command("server ssh", i.Server.Name), strings.Join(debianPackages(missing), " "), i.retryAdvice())
+		WithHint("log in to it (%s) and install the missing programs: apt-get install %s; then %s", fleet.Command("server ssh", in.Server.Name), strings.Join(debianPackages(missing), " "), in.retryAdvice())
 }
 
-// ifInstalling returns text for a real install, and "" for a preview, where "nothing was done" goes without saying.
-func (i *Input) ifInstalling(text string) string {
-	if i.RetryHint == "" {
+// omitInPreview returns text for a real install, and "" for a preview, where "nothing was done" goes without saying.
+func (in *Input) omitInPreview(text string) string {
+	if in.RetryHint == "" {
 		return ""
 	}
 	return text
 }
 
 // retryAdvice tells the user how to have the machine inspected again.
-func (i *Input) retryAdvice() fleet.Advice {
+func (in *Input) retryAdvice() fleet.Advice {
 	switch {
-	case i.RetryHint != "":
-		return fleet.Advicef("%s", i.RetryHint)
-	case i.Server.Provider == fleet.Manual:
-		return fleet.Advicef("check it first: %s", fleet.Command("server probe", i.Server.Name))
+	case in.RetryHint != "":
+		return fleet.Advicef("%s", in.RetryHint)
+	case in.Server.Provider == fleet.Manual:
+		return fleet.Advicef("check it first: %s", fleet.Command("server probe", in.Server.Name))
 	}
-	return fleet.Advicef("check it first: %s", fleet.Command("server rescue", i.Server.Name))
+	return fleet.Advicef("check it first: %s", fleet.Command("server rescue", in.Server.Name))
 }
 
 // checkSectorSize rejects a disk whose sector size differs from the image's, because the partition table would be at the wrong offset.
-func (i *Input) checkSectorSize(d fleet.Disk) error {
-	if i.Image.SectorBytes == 0 || d.SectorBytes == 0 || d.SectorBytes == i.Image.SectorBytes {
+func (in *Input) checkSectorSize(d fleet.Disk) error {
+	if in.Image.SectorBytes == 0 || d.SectorBytes == 0 || d.SectorBytes == in.Image.SectorBytes {
 		return nil
 	}
-	return fleet.Errorf(fleet.Refused, "disk %s of server %s has sectors of %d bytes, and its image is for %d: it would not boot%s", d.ID(), i.Server.Name, d.SectorBytes, i.Image.SectorBytes, i.ifInstalling(". Nothing was done")).
+	return fleet.Errorf(fleet.Refused, "disk %s of server %s has sectors of %d bytes, and its image is for %d: it would not boot%s", d.ID(), in.Server.Name, d.SectorBytes, in.Image.SectorBytes, in.omitInPreview(". Nothing was done")).
 		WithCause(fleet.Cause{Code: fleet.CodeImage, Disks: []fleet.Disk{d}}).
 		WithHint("use a schematic for such disks (%s), or let Talos install itself: %s",
-			fleet.Command("schematic create", fleet.NamePlaceholder, "--sector-size", strconv.Itoa(d.SectorBytes)), fleet.Command("server install", i.Server.Name, "--boot", "kexec"))
+			fleet.Command("schematic create", fleet.NamePlaceholder, "--sector-size", strconv.Itoa(d.SectorBytes)), fleet.Command("server install", in.Server.Name, "--boot", "kexec"))
 }
 
 // debianPackages returns the Debian packages that provide the programs.

@@ -11,27 +11,27 @@ import (
 // all of this is true: the provider reports that the last image was a stock image and not a snapshot; the disk has only what
 // such images have; and the system's logs and files reach back to its first boot and show no workload and no login (facts.sh).
 
-// unusedStockSystem returns the name of the provider's stock system on d, if that is certainly unused and the disk's only
+// unusedStockSystemName returns the name of the provider's stock system on d, if that is certainly unused and the disk's only
 // content. Otherwise it returns "".
-func unusedStockSystem(f fleet.Facts, d fleet.Disk) string {
-	s := soleSystem(f, d)
+func unusedStockSystemName(f fleet.Facts, d fleet.Disk) string {
+	s := findSoleOS(f, d)
 	if s == nil || s.SignOfUse != "" || f.Image == "" {
 		return ""
 	}
 	return s.Name
 }
 
-// stockSystemDoubt explains why a system that looks like a stock image still needs confirmation. It returns "" if d has no such system.
-func stockSystemDoubt(f fleet.Facts, d fleet.Disk) string {
-	s := soleSystem(f, d)
+// stockSystemConfirmReason explains why a system that looks like a stock image still needs confirmation. It returns "" if d has no such system.
+func stockSystemConfirmReason(f fleet.Facts, d fleet.Disk) string {
+	s := findSoleOS(f, d)
 	if s == nil {
 		return ""
 	}
-	return fmt.Sprintf("disk %s has %s, but %s", AnswerName(d), s.Name, cmp.Or(s.SignOfUse, "its provider does not say that this is an image of its own"))
+	return fmt.Sprintf("disk %s has %s, but %s", DiskAnswerName(d), s.Name, cmp.Or(s.SignOfUse, "its provider does not say that this is an image of its own"))
 }
 
-// soleSystem returns the operating system on a disk that is laid out like a stock image, or nil.
-func soleSystem(f fleet.Facts, d fleet.Disk) (found *fleet.InstalledOS) {
+// findSoleOS returns the operating system on a disk that is laid out like a stock image, or nil.
+func findSoleOS(f fleet.Facts, d fleet.Disk) (found *fleet.InstalledOS) {
 	if d.Talos != nil || len(f.ArraysOn(d)) > 0 {
 		return nil
 	}

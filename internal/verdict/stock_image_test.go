@@ -15,7 +15,7 @@ func newCloudServerFacts() fleet.Facts {
 	}}}}
 }
 
-func TestOnlyAnUntouchedImageOfTheProviderGoesUnasked(t *testing.T) {
+func TestOnlyAnUnusedStockImageIsOverwrittenWithoutAsking(t *testing.T) {
 	for _, tc := range []struct {
 		why    string
 		change func(*fleet.Facts, *fleet.Disk)

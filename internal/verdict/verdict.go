@@ -19,14 +19,14 @@ type Input struct {
 	Cluster string           // name of its cluster
 	Policy  fleet.DiskPolicy // in effect for this install
 	Image   Image
-	// Maintenance is set if a Talos in maintenance mode answers. It installs itself, unless it is already installed.
-	Maintenance bool
+	// InMaintenanceMode is set if a Talos in maintenance mode answers. It installs itself, unless it is already installed.
+	InMaintenanceMode bool
 	// LastClusterID is Talos' own ID of the cluster of the server's last install, and ClusterID the same for this install.
 	// Either is "" if unknown or irrelevant.
 	LastClusterID, ClusterID string
-	// Written is the disk that an earlier attempt of this install wrote to, or nil.
-	Written   *fleet.Disk
-	RetryHint string // what to do after a fix; "": inspect the server again
+	// WrittenDisk is the disk that an earlier attempt of this install wrote to, or nil.
+	WrittenDisk *fleet.Disk
+	RetryHint   string // what to do after a fix; "" in a preview, where the advice is to inspect the server again
 }
 
 // Image is what is known about the image that Talos is installed from.
@@ -49,20 +49,20 @@ type Verdict struct {
 	Summary       string         // one sentence about the disk; "" if it is refused
 	// StockSystem names the provider's unused stock system on the chosen disk, or is "".
 	StockSystem string
-	// Installed is set if the Talos in maintenance mode is already installed on Disk, and stays there.
-	Installed bool
+	// AlreadyInstalled is set if the Talos in maintenance mode is already installed on Disk, and stays there.
+	AlreadyInstalled bool
 }
 
 // Decide returns the verdict for an install, from the server's facts as given.
-func Decide(c Input) (v Verdict) {
-	f := c.Server.Facts
-	if system, ok := SystemDisk(f); ok && c.Maintenance {
-		return c.decideInstalled(system)
+func Decide(in Input) (v Verdict) {
+	f := in.Server.Facts
+	if system, ok := SystemDisk(f); ok && in.InMaintenanceMode {
+		return in.decideInstalled(system)
 	}
-	disk, err := InstallDisk(c.Server)
+	disk, err := InstallDisk(in.Server)
 	if err != nil {
 		var ok bool
-		if v.Question, ok = diskChoiceQuestion(c.Server, err); ok {
+		if v.Question, ok = diskChoiceQuestion(in.Server, err); ok {
 			v.Summary = "no disk is chosen: it asks"
 			return v
 		}
@@ -70,42 +70,42 @@ func Decide(c Input) (v Verdict) {
 		return v
 	}
 
-	v.Disk, v.Refusals = disk, c.refusals(disk)
-	v.BootConflicts = FindBootConflicts(f, disk, c.Server.Assignment.EphemeralWWID())
-	v.StockSystem = unusedStockSystem(f, disk)
+	v.Disk, v.Refusals = disk, in.refusals(disk)
+	v.BootConflicts = FindBootConflicts(f, disk, in.Server.Assignment.EphemeralWWID())
+	v.StockSystem = unusedStockSystemName(f, disk)
 	v.Losses = listLosses(f, disk, v.BootConflicts, allowNone)
 	v.ToConfirm = listLosses(f, disk, v.BootConflicts, func(d fleet.Disk) bool {
-		may, reason := c.mayOverwrite(d)
+		allowed, reason := in.mayOverwrite(d)
 		if reason != "" && !slices.Contains(v.Notes, reason) {
 			v.Notes = append(v.Notes, reason)
 		}
-		return may
+		return allowed
 	})
 
 	if len(v.ToConfirm) > 0 {
-		v.Question = overwriteQuestion(c.Server, disk, v.ToConfirm)
+		v.Question = overwriteQuestion(in.Server, disk, v.ToConfirm)
 	}
-	v.Summary = v.summarize(c.Policy)
+	v.Summary = v.summarize(in.Policy)
 	return v
 }
 
 // Predict returns the verdict for an install that has not started, from what is known now. The install will read the facts again.
-func Predict(c Input) Verdict {
-	c.Server.Facts = c.Server.CurrentFacts()
-	for _, d := range c.Server.Facts.Disks {
+func Predict(in Input) Verdict {
+	in.Server.Facts = in.Server.CurrentFacts()
+	for _, d := range in.Server.Facts.Disks {
 		if d.Talos != nil && len(d.Partitions) == 0 { // written by the last install; see fleet.Server.CurrentFacts
-			d.Talos.ClusterID = c.LastClusterID
+			d.Talos.ClusterID = in.LastClusterID
 		}
 	}
-	return Decide(c)
+	return Decide(in)
 }
 
 // InstallDisk returns the disk that an install of s would use. It rejects the disk meant for EPHEMERAL, which the assignment may
 // name differently.
 func InstallDisk(s fleet.Server) (fleet.Disk, error) {
 	d, err := fleet.ChooseDisk(s.Name, s.Assignment.InstallDisk, s.Facts.Disks)
-	if keep := s.Assignment.EphemeralWWID(); err == nil && keep != "" && d.WWID == keep {
-		return fleet.Disk{}, fleet.Errorf(fleet.Refused, "disk %s of server %s is the one to install on, and is meant for EPHEMERAL, too (wwid:%s)", AnswerName(d), s.Name, keep).
+	if ephemeralWWID := s.Assignment.EphemeralWWID(); err == nil && ephemeralWWID != "" && d.WWID == ephemeralWWID {
+		return fleet.Disk{}, fleet.Errorf(fleet.Refused, "disk %s of server %s is the one to install on, and is meant for EPHEMERAL, too (wwid:%s)", DiskAnswerName(d), s.Name, ephemeralWWID).
 			WithCause(fleet.Cause{Code: fleet.CodeNoDisk, Disks: []fleet.Disk{d}}).
 			WithHint("install on another disk, or leave EPHEMERAL on the install disk: %s", fleet.Command("server assign", s.Name, "--ephemeral-disk", "''"))
 	}
@@ -113,23 +113,23 @@ func InstallDisk(s fleet.Server) (fleet.Disk, error) {
 }
 
 // mayOverwrite reports whether the contents of d may be overwritten or hidden without asking. If not, reason may explain why.
-func (i *Input) mayOverwrite(d fleet.Disk) (ok bool, reason string) {
-	f := i.Server.Facts
+func (in *Input) mayOverwrite(d fleet.Disk) (ok bool, reason string) {
+	f := in.Server.Facts
 	switch {
-	case i.Policy == fleet.WipeAll, unusedStockSystem(f, d) != "":
+	case in.Policy == fleet.WipeAll, unusedStockSystemName(f, d) != "":
 		return true, ""
-	case i.Written != nil && d.ID() == i.Written.ID() && d.SizeBytes == i.Written.SizeBytes:
-		only, reason := HoldsOnlyTalos(f, d, i.Cluster, i.ClusterID) // it may have been used since
+	case in.WrittenDisk != nil && d.ID() == in.WrittenDisk.ID() && d.SizeBytes == in.WrittenDisk.SizeBytes:
+		only, reason := HoldsOnlyTalos(f, d, in.Cluster, in.ClusterID) // it may have been used since
 		if !only && !d.IsBlank() {
-			return false, fmt.Sprintf("disk %s was written by an earlier attempt, but %s", AnswerName(d), reason)
+			return false, fmt.Sprintf("disk %s was written by an earlier attempt, but %s", DiskAnswerName(d), reason)
 		}
 		return only, ""
-	case i.Policy != fleet.WipeOurs:
-		return false, stockSystemDoubt(f, d)
+	case in.Policy != fleet.WipeOurs:
+		return false, stockSystemConfirmReason(f, d)
 	}
-	ours, reason := IsOurInstall(f, d, i.Server.Installed, i.LastClusterID)
+	ours, reason := IsOurInstall(f, d, in.Server.Installed, in.LastClusterID)
 	if !ours && !d.IsBlank() {
-		return false, fmt.Sprintf("disk %s is not taken for ours: %s", AnswerName(d), reason)
+		return false, fmt.Sprintf("disk %s is not taken for ours: %s", DiskAnswerName(d), reason)
 	}
 	return ours, ""
 }
@@ -156,9 +156,9 @@ func (v *Verdict) summarize(policy fleet.DiskPolicy) string {
 }
 
 // DiskNames returns the names by which an answer refers to these disks.
-func DiskNames(all []DiskLoss) []string {
+func DiskNames(losses []DiskLoss) []string {
 	var names []string
-	for _, l := range all {
+	for _, l := range losses {
 		names = append(names, l.Name)
 	}
 	return names

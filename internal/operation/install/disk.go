@@ -50,7 +50,7 @@ func (o *Operations) chooseDisk(ctx context.Context, run *workflow.Run) error {
 	}
 
 	hadUpgrade := state.Installer != ""
-	if state.Installer = ""; v.Installed {
+	if state.Installer = ""; v.AlreadyInstalled {
 		if state.Installer, err = o.chooseInstaller(ctx, run, s); err != nil {
 			return err
 		}
@@ -67,11 +67,11 @@ func (o *Operations) chooseDisk(ctx context.Context, run *workflow.Run) error {
 	if err := run.Set(ctx, installStateKey, state); err != nil {
 		return err
 	}
-	if hadUpgrade != v.Installed { // the list of steps has changed
+	if hadUpgrade != v.AlreadyInstalled { // the list of steps has changed
 		return workflow.Wait("the steps that follow", time.Millisecond)
 	}
 	run.Log(ctx, "disk %s", fleet.DescribeDisks([]fleet.Disk{disk}))
-	if v.Installed {
+	if v.AlreadyInstalled {
 		run.Log(ctx, "%s", v.Summary)
 	}
 	warnAboutBootCode(ctx, run, s.Facts, disk)
@@ -93,9 +93,9 @@ func (o *Operations) currentVerdict(ctx context.Context, run *workflow.Run, s fl
 		return verdict.Verdict{}, "", err
 	}
 	c.Image = verdict.Image{File: state.Image, SectorBytes: state.SectorBytes, Kexec: options.Boot == fleet.BootKexec}
-	c.Maintenance, c.RetryHint = boot.MaintenanceFingerprint != "", "retry the operation"
+	c.InMaintenanceMode, c.RetryHint = boot.MaintenanceFingerprint != "", "retry the operation"
 	if state.Writing {
-		c.Written, c.ClusterID = &state.Disk, o.talosClusterID(ctx, s.Assignment.ClusterID)
+		c.WrittenDisk, c.ClusterID = &state.Disk, o.talosClusterID(ctx, s.Assignment.ClusterID)
 	}
 	return verdict.Decide(c), c.Policy, nil
 }
@@ -135,7 +135,7 @@ func (o *Operations) askForDisk(ctx context.Context, run *workflow.Run, s fleet.
 func warnAboutBootCode(ctx context.Context, run *workflow.Run, f fleet.Facts, chosen fleet.Disk) {
 	for _, d := range f.Disks {
 		if f.Firmware == "bios" && d.Name != chosen.Name && d.BootCode {
-			run.Warn(ctx, "disk %s has a boot sector, too: which disk is booted first is set in the machine's BIOS", verdict.AnswerName(d))
+			run.Warn(ctx, "disk %s has a boot sector, too: which disk is booted first is set in the machine's BIOS", verdict.DiskAnswerName(d))
 		}
 	}
 }
@@ -170,7 +170,7 @@ func confirmOverwrite(ctx context.Context, run *workflow.Run, v verdict.Verdict,
 			why = "only " + v.StockSystem + " is there, as its provider installed it"
 		}
 		for _, l := range v.Losses {
-			run.Warn(ctx, "not asked for (%s): disk %s: %s", why, l.Name, strings.Join(l.Lines, "; "))
+			run.Warn(ctx, "not asked for (%s): disk %s: %s", why, l.Name, strings.Join(l.Effects, "; "))
 		}
 		return nil
 	}

@@ -63,7 +63,7 @@ func (o *Operations) DiskChoices(ctx context.Context, s fleet.Server, options Op
 		if err != nil {
 			return nil, err
 		}
-		c.Maintenance = maintenance
+		c.InMaintenanceMode = maintenance
 		cases = append(cases, c)
 	}
 
@@ -100,9 +100,9 @@ func diskProblem(s fleet.Server, v verdict.Verdict) string {
 }
 
 func newDiskOutcome(policy fleet.DiskPolicy, v verdict.Verdict) DiskOutcome {
-	c := DiskOutcome{Policy: policy, ToConfirm: verdict.DiskNames(v.ToConfirm), Notes: v.Notes, StockSystem: v.StockSystem, Installed: v.Installed}
+	c := DiskOutcome{Policy: policy, ToConfirm: verdict.DiskNames(v.ToConfirm), Notes: v.Notes, StockSystem: v.StockSystem, Installed: v.AlreadyInstalled}
 	for _, l := range v.Losses {
-		c.Losses = append(c.Losses, DiskLoss{Disk: l.Name, Lines: l.Lines})
+		c.Losses = append(c.Losses, DiskLoss{Disk: l.Name, Lines: l.Effects})
 	}
 	return c
 }

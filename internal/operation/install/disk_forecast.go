@@ -49,8 +49,8 @@ func (o *Operations) ForecastDisks(ctx context.Context, s fleet.Server) (f DiskF
 	}
 	f.Disk = v.Disk
 	for _, l := range v.Losses {
-		i := slices.IndexFunc(s.Facts.Disks, func(d fleet.Disk) bool { return verdict.AnswerName(d) == l.Name })
-		f.Effects = append(f.Effects, DiskEffect{Disk: s.Facts.Disks[i].Name, Lines: l.Lines})
+		i := slices.IndexFunc(s.Facts.Disks, func(d fleet.Disk) bool { return verdict.DiskAnswerName(d) == l.Name })
+		f.Effects = append(f.Effects, DiskEffect{Disk: s.Facts.Disks[i].Name, Lines: l.Effects})
 	}
 	return f, nil
 }

@@ -22,7 +22,7 @@ func (o *Operations) predictVerdict(ctx context.Context, s fleet.Server, options
 	if err != nil {
 		return verdict.Verdict{}, "", err
 	}
-	c.Maintenance = maintenance
+	c.InMaintenanceMode = maintenance
 	if !maintenance {
 		if c.Image, err = o.predictImage(ctx, s, options); err != nil {
 			return verdict.Verdict{}, "", err
@@ -104,7 +104,7 @@ func (o *Operations) predictProblems(ctx context.Context, s fleet.Server, option
 	for _, err := range v.Refusals {
 		refused(err)
 	}
-	if v.Installed {
+	if v.AlreadyInstalled {
 		if err := o.precheckUpgradable(ctx, s); err != nil {
 			refused(err)
 		}

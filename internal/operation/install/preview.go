@@ -188,7 +188,7 @@ func (o *Operations) previewDisk(ctx context.Context, s fleet.Server, options Op
 	}
 	v, policy, err := o.predictVerdict(ctx, s, options, p.Maintenance)
 	p.Disk, p.Contents, p.Policy, p.Verdict, p.Question = v.Disk, v.Disk.Contents, policy, v.Summary, v.Question.Text
-	if v.Installed {
+	if v.AlreadyInstalled {
 		p.Contents, p.Steps = nil, slices.Insert(p.Steps, len(p.Steps)-1, stepUpgrade)
 	}
 	return err
