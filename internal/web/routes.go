@@ -300,7 +300,7 @@ func (s *site) configActions() map[string]page.Handler {
 	}
 	for _, layer := range layerPathPrefixes() {
 		for verb, h := range map[string]page.Handler{
-			"/plan": s.configs.SubmitChange, "/save": s.configs.SaveConfig, "/draft": s.configs.SaveDraft, "/try": s.configs.TryConfig, "/edit": s.configs.ReturnToEditor, "/secrets": s.configs.ShowSecrets,
+			"/plan": s.configs.SubmitChange, "/save": s.configs.SaveConfig, "/draft": s.configs.SaveDraft, "/try": s.configs.TryPatchOnNode, "/edit": s.configs.ReturnToEditor, "/secrets": s.configs.ShowSecrets,
 			"/discard": s.configs.DiscardDraft, "/rebase": s.configs.RebaseDraft, "/complete": s.configs.CompleteConfig, "/hover": s.configs.HoverConfig, "/check": s.configs.CheckConfig,
 		} {
 			all["POST "+layer+verb] = h

@@ -19,21 +19,21 @@ import (
 // configChange is a change to a layer, as posted by a form. Every change goes to /plan first, which shows its effect on servers
 // and posts the same form to /save.
 type configChange struct {
-	ref    patches.LayerRef
-	action string // patch, add, move, switch, remove, variable, unset, settings, publish or revert
-	patch  string // name of the affected patch
-	draft  bool   // the change applies to the draft
-	form   url.Values
-	shown  fleet.Contents // the redacted contents that the page showed
+	ref      patches.LayerRef
+	action   string // patch, add, move, switch, remove, variable, unset, settings, publish or revert
+	patch    string // name of the affected patch
+	draft    bool   // the change applies to the draft
+	form     url.Values
+	redacted fleet.Contents // the redacted contents that the page showed
 }
 
 func (s *Site) parseChange(r *http.Request) (configChange, error) {
 	c := configChange{ref: requestedLayer(r), action: r.PostFormValue("do"), patch: r.PostFormValue("patch"), draft: r.PostFormValue("of") == "draft", form: r.PostForm}
 	var err error
-	if c.shown, err = s.Manager.PreviewEdit(r.Context(), c.ref, c.draft, func(*fleet.Contents) error { return nil }); err != nil {
+	if c.redacted, err = s.Manager.PreviewEdit(r.Context(), c.ref, c.draft, func(*fleet.Contents) error { return nil }); err != nil {
 		return c, err
 	}
-	_, err = s.Manager.RedactContents(r.Context(), &c.shown)
+	_, err = s.Manager.RedactContents(r.Context(), &c.redacted)
 	return c, err
 }
 
@@ -77,11 +77,11 @@ func (c configChange) toEdit() (patches.Edit, error) {
 	case "patch":
 		return patches.UpdatePatchEdit(c.ref, c.patch, c.fillPatch), nil
 	case "move":
-		place, err := strconv.Atoi(c.formValue("value"))
+		position, err := strconv.Atoi(c.formValue("value"))
 		if err != nil {
 			return nil, fleet.Errorf(fleet.Invalid, "patch %s: %q is no place", c.patch, c.formValue("value"))
 		}
-		return patches.MovePatchEdit(c.ref, c.patch, place), nil
+		return patches.MovePatchEdit(c.ref, c.patch, position), nil
 	case "switch":
 		return patches.UpdatePatchEdit(c.ref, c.patch, func(p *fleet.Patch) { p.Off = c.formValue("value") == "off" }), nil
 	case "remove":
@@ -106,7 +106,7 @@ func (c configChange) fillPatch(p *fleet.Patch) {
 	p.Name, p.Role, p.Architecture = c.formValue("name"), fleet.Role(c.formValue("role")), fleet.Architecture(c.formValue("architecture"))
 	p.Provider, p.Off = fleet.Provider(c.formValue("provider")), c.formValue("off") == "true"
 	text := c.formText("text")
-	if i := c.shown.PatchIndex(c.patch); c.action == "patch" && i >= 0 && c.shown.Patches[i].Text == text {
+	if i := c.redacted.PatchIndex(c.patch); c.action == "patch" && i >= 0 && c.redacted.Patches[i].Text == text {
 		return
 	}
 	p.Text = text
@@ -115,7 +115,7 @@ func (c configChange) fillPatch(p *fleet.Patch) {
 // variableEdit returns the edit that sets a variable. An unchanged value is not written, so that the variable keeps its secret.
 func (c configChange) variableEdit() patches.Edit {
 	name, value := c.formValue("name"), c.formText("value")
-	if was, there := c.shown.Variables[name]; there && was == value {
+	if old, ok := c.redacted.Variables[name]; ok && old == value {
 		return func(*fleet.Contents) error { return nil }
 	}
 	return patches.SetVariableEdit(name, value)

@@ -58,16 +58,16 @@ func (s *Site) loadEditedPatch(ctx context.Context, d *configEditData, name stri
 		return fleet.Errorf(fleet.NotFound, "%s has no patch %s", d.label(), name).WithHint("it may have been renamed or removed; its page lists those that there are")
 	}
 	d.Patch = c.Patches[i]
-	whole, err := s.Manager.PreviewEdit(ctx, d.Ref, d.IsDraft, func(*fleet.Contents) error { return nil })
+	unredacted, err := s.Manager.PreviewEdit(ctx, d.Ref, d.IsDraft, func(*fleet.Contents) error { return nil })
 	if err != nil {
 		return err
 	}
-	secret := whole.PatchText(name) != d.Patch.Text
+	hasSecrets := unredacted.PatchText(name) != d.Patch.Text
 	if page.SentFormFrom(ctx).ShowSecrets {
-		d.Patch.Text, d.SecretsShown = whole.PatchText(name), secret
+		d.Patch.Text, d.SecretsShown = unredacted.PatchText(name), hasSecrets
 		return nil
 	}
-	d.Redacted = secret
+	d.Redacted = hasSecrets
 	return nil
 }
 
@@ -146,16 +146,16 @@ func (d configEditData) editedPatch(ctx context.Context) page.EditedPatch {
 	return d.patchRef(page.FieldValue(ctx, "patch", "name", d.Patch.Name))
 }
 
-// linesAround returns line at of text with its context, or nil if at is 0.
-func linesAround(text string, at int) []excerptLine {
-	const around = 2
-	if at == 0 {
+// linesAround returns the given line of text with its context, or nil if line is 0.
+func linesAround(text string, line int) []excerptLine {
+	const contextLines = 2
+	if line == 0 {
 		return nil
 	}
 	lines := strings.Split(normalizeNewlines(text), "\n")
 	var out []excerptLine
-	for i := max(1, at-around); i <= min(len(lines), at+around); i++ {
-		out = append(out, excerptLine{Number: i, Text: lines[i-1], IsError: i == at})
+	for i := max(1, line-contextLines); i <= min(len(lines), line+contextLines); i++ {
+		out = append(out, excerptLine{Number: i, Text: lines[i-1], IsError: i == line})
 	}
 	return out
 }

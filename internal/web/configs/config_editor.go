@@ -179,7 +179,7 @@ func (s *Site) HoverConfig(w http.ResponseWriter, r *http.Request) error {
 	out := struct {
 		About *fieldInfo `json:"about"`
 	}{}
-	if info, there := schema.Hover([]byte(p.text), p.line, p.column, p.version); there {
+	if info, ok := schema.Hover([]byte(p.text), p.line, p.column, p.version); ok {
 		out.About = newFieldInfo(info)
 	}
 	return writeJSON(w, out)
@@ -187,15 +187,15 @@ func (s *Site) HoverConfig(w http.ResponseWriter, r *http.Request) error {
 
 // diagnostic is an error or warning that the editor displays.
 type diagnostic struct {
-	Line     int    `json:"line"` // 1-based; 0 if it concerns no line
-	Column   int    `json:"column"`
-	Severity string `json:"severity"` // error or warning
-	Message  string `json:"message"`
-	Instead  string `json:"instead"` // suggested replacement; "" if none
-	Servers  string `json:"servers"` // the servers it would break; "" for a lint finding
-	Patch    string `json:"patch"`   // set if the problem is in another patch
-	Where    string `json:"where"`   // readable location in that patch
-	Href     string `json:"href"`    // link to that location; "" if the patch's owner is unknown
+	Line       int    `json:"line"` // 1-based; 0 if it concerns no line
+	Column     int    `json:"column"`
+	Severity   string `json:"severity"` // error or warning
+	Message    string `json:"message"`
+	Suggestion string `json:"instead"` // suggested replacement; "" if none
+	Servers    string `json:"servers"` // the servers it would break; "" for a lint finding
+	Patch      string `json:"patch"`   // set if the problem is in another patch
+	Location   string `json:"where"`   // readable location in that patch
+	Href       string `json:"href"`    // link to that location; "" if the patch's owner is unknown
 }
 
 // CheckConfig responds with the diagnostics for the text, both by itself and on every server that would get it.
@@ -249,7 +249,7 @@ func (s *Site) lintPatch(ctx context.Context, c configChange) ([]diagnostic, err
 			continue // no schema for this version; the validator still runs
 		}
 		for _, f := range found {
-			p := diagnostic{Line: f.Line, Column: f.Column, Severity: string(f.Severity), Message: f.Message, Instead: f.Hint}
+			p := diagnostic{Line: f.Line, Column: f.Column, Severity: string(f.Severity), Message: f.Message, Suggestion: f.Hint}
 			if !slices.Contains(out, p) {
 				out = append(out, p)
 			}
@@ -278,7 +278,7 @@ func (s *Site) validateChange(ctx context.Context, c configChange) ([]diagnostic
 		warnings, err := s.Manager.Warnings(ctx, c.ref, &contents)
 		return groupDiagnostics(warnings, schema.Warning, edited), err
 	}
-	if broken, several := errors.AsType[*patches.BrokenServersError](err); several {
+	if broken, ok := errors.AsType[*patches.BrokenServersError](err); ok {
 		return groupDiagnostics(broken.Groups, schema.Error, edited), nil
 	}
 	return []diagnostic{newDiagnostic(err.Error(), fleet.HintOf(err), "", fleet.LocationsOf(err), edited)}, nil
@@ -293,18 +293,18 @@ func groupDiagnostics(groups []patches.BrokenGroup, severity schema.Severity, ed
 	return all
 }
 
-// newDiagnostic returns an error diagnostic located at the first of places.
-func newDiagnostic(text, hint, servers string, places []fleet.PatchLocation, edited page.EditedPatch) diagnostic {
-	p := diagnostic{Severity: string(schema.Error), Message: page.Capitalize(text), Instead: hint, Servers: servers}
-	if len(places) == 0 || places[0].Line == 0 {
+// newDiagnostic returns an error diagnostic at the first of the given locations.
+func newDiagnostic(text, hint, servers string, locations []fleet.PatchLocation, edited page.EditedPatch) diagnostic {
+	p := diagnostic{Severity: string(schema.Error), Message: page.Capitalize(text), Suggestion: hint, Servers: servers}
+	if len(locations) == 0 || locations[0].Line == 0 {
 		return p
 	}
-	at := places[0]
-	p.Message = at.Message()
-	if !edited.Contains(at) {
-		p.Patch, p.Where, p.Href = at.Patch, page.Capitalize(at.String()), page.PatchLineURL(at)
+	loc := locations[0]
+	p.Message = loc.Message()
+	if !edited.Contains(loc) {
+		p.Patch, p.Location, p.Href = loc.Patch, page.Capitalize(loc.String()), page.PatchLineURL(loc)
 		return p
 	}
-	p.Line, p.Column = at.Line, at.Column
+	p.Line, p.Column = loc.Line, loc.Column
 	return p
 }

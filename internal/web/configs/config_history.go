@@ -39,7 +39,7 @@ func (s *Site) LoadHistoryPage(r *http.Request) (page.View, error) {
 	if err != nil {
 		return page.View{}, err
 	}
-	d := configHistoryData{layerInfo: h, Saves: linkRevisions(h.Layer, all)}
+	d := configHistoryData{layerInfo: h, Saves: pairWithPredecessors(h.Layer, all)}
 	layer := h.cliRef()
 	v := h.newView(
 		"", configHistoryPage(d),
@@ -58,8 +58,8 @@ func (s *Site) LoadHistoryPage(r *http.Request) (page.View, error) {
 	return v.WithLiveParts(page.NewPart("config-head", h, layerHeader), page.NewPart("config-saves", d, historyTable)), nil
 }
 
-// linkRevisions pairs each save with the revision that was live before it. all is sorted newest first.
-func linkRevisions(l fleet.Layer, all []store.LayerRevision) []savedRevision {
+// pairWithPredecessors pairs each save with the revision that was live before it. all is sorted newest first.
+func pairWithPredecessors(l fleet.Layer, all []store.LayerRevision) []savedRevision {
 	out := make([]savedRevision, len(all))
 	effective, seen := "", false
 	for i := len(all) - 1; i >= 0; i-- {
@@ -151,29 +151,29 @@ func patchDiffTitle(p patches.PatchDiff) string {
 
 // patchDiffLines returns a patch's diff, with long unchanged runs collapsed.
 func patchDiffLines(p patches.PatchDiff) []records.DiffLine {
-	const around = 3
+	const contextLines = 3
 	var out []records.DiffLine
-	near := func(i int) bool {
-		for j := max(0, i-around); j <= min(len(p.Lines)-1, i+around); j++ {
+	isNearChange := func(i int) bool {
+		for j := max(0, i-contextLines); j <= min(len(p.Lines)-1, i+contextLines); j++ {
 			if p.Lines[j].Op != "" {
 				return true
 			}
 		}
 		return false
 	}
-	left := 0
-	skipped := func() {
-		if left > 0 {
-			out = append(out, records.DiffLine{Class: "note", Text: "… " + page.FormatCount(left, "line") + " the same"})
+	omitted := 0
+	flushOmitted := func() {
+		if omitted > 0 {
+			out = append(out, records.DiffLine{Class: "note", Text: "… " + page.FormatCount(omitted, "line") + " the same"})
 		}
-		left = 0
+		omitted = 0
 	}
 	for i, l := range p.Lines {
-		if !near(i) {
-			left++
+		if !isNearChange(i) {
+			omitted++
 			continue
 		}
-		skipped()
+		flushOmitted()
 		switch l.Op {
 		case diff.Added:
 			out = append(out, records.DiffLine{Class: "added", Text: "+ " + l.Text})
@@ -183,7 +183,7 @@ func patchDiffLines(p patches.PatchDiff) []records.DiffLine {
 			out = append(out, records.DiffLine{Class: "", Text: "  " + l.Text})
 		}
 	}
-	skipped()
+	flushOmitted()
 
 	return out
 }

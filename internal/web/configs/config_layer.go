@@ -65,16 +65,16 @@ func (s *Site) loadLayer(ctx context.Context, ref patches.LayerRef, tab string) 
 		}
 	}
 
-	in := map[string]bool{}
+	clusterIDs := map[string]bool{}
 	for _, v := range users {
-		in[v.Assignment.ClusterID] = true
+		clusterIDs[v.Assignment.ClusterID] = true
 	}
 	h.Versions = versions
 	h.ServerCount, h.ServerOptions = len(users), page.BuildOptions(nil, users[:min(len(users), maxServerOptions)], func(v fleet.Server) page.Option { return page.Option{Value: v.ID, Name: v.Name} })
 	all, err := s.Store.Clusters(ctx)
 	for _, c := range all {
-		gives := ref.Scope == fleet.ScopeConfig && c.ConfigID == h.Ref.Owner
-		if gives || in[c.ID] {
+		assignsConfig := ref.Scope == fleet.ScopeConfig && c.ConfigID == h.Ref.Owner
+		if assignsConfig || clusterIDs[c.ID] {
 			h.Clusters = append(h.Clusters, page.Option{Value: c.ID, Name: c.Name})
 		}
 	}

@@ -71,8 +71,8 @@ func (s *Site) LoadPlanPage(r *http.Request) (page.View, error) {
 
 	if c.action == "add" || c.action == "patch" {
 		name := c.formValue("name")
-		alone, err := s.Manager.PreviewEdit(ctx, c.ref, false, patches.PutPatchEdit(name, contents.PatchText(name)))
-		d.CanTry = err == nil && !c.draft && reflect.DeepEqual(alone, contents)
+		withPatchOnly, err := s.Manager.PreviewEdit(ctx, c.ref, false, patches.PutPatchEdit(name, contents.PatchText(name)))
+		d.CanTry = err == nil && !c.draft && reflect.DeepEqual(withPatchOnly, contents)
 	}
 
 	change := patches.Change{Layers: []patches.LayerChange{{LayerRef: c.ref, Contents: contents}}, NextInstall: c.saveOptions().NextInstall}
@@ -101,8 +101,8 @@ func (s *Site) LoadPlanPage(r *http.Request) (page.View, error) {
 	), nil
 }
 
-// TryConfig temporarily applies an unsaved patch to a node.
-func (s *Site) TryConfig(w http.ResponseWriter, r *http.Request) error {
+// TryPatchOnNode temporarily applies an unsaved patch to a node.
+func (s *Site) TryPatchOnNode(w http.ResponseWriter, r *http.Request) error {
 	ctx := r.Context()
 	c, err := s.parseChange(r)
 	if err != nil {
@@ -130,7 +130,7 @@ func (s *Site) TryConfig(w http.ResponseWriter, r *http.Request) error {
 
 // comparePatches returns the changed patches before and after the change, redacted.
 func (s *Site) comparePatches(ctx context.Context, c configChange, contents fleet.Contents) ([]patchComparison, error) {
-	before, after := c.shown, contents.Clone()
+	before, after := c.redacted, contents.Clone()
 	if c.action == "publish" || c.action == "revert" {
 		l, _, err := s.Manager.Layer(ctx, c.ref)
 		if err != nil {
@@ -141,7 +141,7 @@ func (s *Site) comparePatches(ctx context.Context, c configChange, contents flee
 	if _, err := s.Manager.RedactContents(ctx, &before, &after); err != nil {
 		return nil, err
 	}
-	return changedPatches(before, after, c.patch, c.formValue("name")), nil
+	return diffPatches(before, after, c.patch, c.formValue("name")), nil
 }
 
 // runningConfigTimeout limits the total time for fetching running configs. If many nodes are unreachable, the rest are skipped.
@@ -173,16 +173,16 @@ func (d configPlanData) nodeCount() (n int) {
 	return n
 }
 
-// responseSummary describes how many nodes returned their running config.
-func (d configPlanData) responseSummary() string {
-	silent := 0
+// describeNodeResponses describes how many nodes returned their running config.
+func (d configPlanData) describeNodeResponses() string {
+	unreachable := 0
 	for _, g := range d.RunningPlan.Unreachable {
-		silent += len(g.Servers)
+		unreachable += len(g.Servers)
 	}
-	if silent == 0 {
+	if unreachable == 0 {
 		return page.FormatCount(d.nodeCount(), "node") + " answered."
 	}
-	return strconv.Itoa(d.nodeCount()-silent) + " of " + page.FormatCount(d.nodeCount(), "node") + " answered. The others are compared with their last saved config."
+	return strconv.Itoa(d.nodeCount()-unreachable) + " of " + page.FormatCount(d.nodeCount(), "node") + " answered. The others are compared with their last saved config."
 }
 
 // changedCount counts the servers whose configs change.
@@ -238,8 +238,8 @@ func (d configPlanData) previewServerName() string {
 
 // ownPatchName returns the name of the patch that source refers to, or "" if it is not in this layer.
 func (h layerInfo) ownPatchName(source string) string {
-	name, of := strings.CutPrefix(source, h.label()+`, patch "`)
-	if !of {
+	name, ok := strings.CutPrefix(source, h.label()+`, patch "`)
+	if !ok {
 		return ""
 	}
 	name = strings.TrimSuffix(name, `"`)
@@ -253,12 +253,12 @@ func (h layerInfo) ownPatchName(source string) string {
 func (h layerInfo) previewLines(p *patches.Preview) []records.ConfigLine {
 	var out []records.ConfigLine
 	for i, text := range strings.Split(strings.TrimSuffix(p.YAML, "\n"), "\n") {
-		by := ""
+		origin := ""
 		if i < len(p.LineOrigins) {
-			by = p.LineOrigins[i]
+			origin = p.LineOrigins[i]
 		}
-		l := records.ConfigLine{Number: i + 1, Text: text, Source: cmp.Or(by, "Talos"), Highlighted: strings.HasPrefix(by, h.label()+", patch ")}
-		if patch := h.ownPatchName(by); patch != "" {
+		l := records.ConfigLine{Number: i + 1, Text: text, Source: cmp.Or(origin, "Talos"), Highlighted: strings.HasPrefix(origin, h.label()+", patch ")}
+		if patch := h.ownPatchName(origin); patch != "" {
 			l.Href = editorURL(h, patch, false)
 		}
 		out = append(out, l)
@@ -269,8 +269,8 @@ func (h layerInfo) previewLines(p *patches.Preview) []records.ConfigLine {
 // ineffectivePatches returns the layer's patches that change nothing on the previewed server.
 func (h layerInfo) ineffectivePatches(p *patches.Preview) []string {
 	var out []string
-	for _, by := range p.NoOpPatches {
-		if name, of := strings.CutPrefix(by, h.label()+`, patch "`); of {
+	for _, origin := range p.NoOpPatches {
+		if name, ok := strings.CutPrefix(origin, h.label()+`, patch "`); ok {
 			out = append(out, strings.TrimSuffix(name, `"`))
 		}
 	}

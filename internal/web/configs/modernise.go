@@ -23,15 +23,15 @@ import (
 
 // moderniseData is the view model of the page that rewrites old patches. It holds either the list of candidates or one rewrite.
 type moderniseData struct {
-	Old            []oldPatch
-	IncludeServers bool // also list the patches of single servers
-	Layer          string
-	Patch          string
-	Version        string
-	All            bool
-	Versions       []page.Option
-	Schematics     []page.Option
-	Rewrite        *rewriteResult
+	OldPatches        []oldPatch
+	IncludeServers    bool // also list the patches of single servers
+	Layer             string
+	Patch             string
+	Version           string
+	IncludeDeprecated bool
+	Versions          []page.Option
+	Schematics        []page.Option
+	Rewrite           *rewriteResult
 }
 
 // oldPatch is a row in the list of outdated patches.
@@ -39,22 +39,22 @@ type oldPatch struct {
 	Layer, LayerLabel string // as in URLs; for display
 	Patch             string
 	Version           string
-	Off               bool
+	Disabled          bool
 	Deprecated        bool
 	Problem           string
 }
 
 // rewriteResult holds an old text and its rewrite. A layer's patch is redacted; pasted text is not.
 type rewriteResult struct {
-	Result     modernise.Result
-	Old, New   string
-	Version    string
-	Lines      []diffRow
-	Title      string // names the layer and patch; "" for pasted text
-	Plan       *patches.Plan
-	Patches    []string // the patches that replace the old one
-	Schematics []string
-	Base       string
+	Result       modernise.Result
+	Old, New     string
+	Version      string
+	Lines        []diffRow
+	Title        string // names the layer and patch; "" for pasted text
+	Plan         *patches.Plan
+	Patches      []string // the patches that replace the old one
+	Schematics   []string
+	BaseRevision string
 }
 
 // Names of the forms for a layer's patch and for pasted text.
@@ -76,7 +76,7 @@ func (s *Site) LoadModernisePage(r *http.Request) (page.View, error) {
 		if d.Rewrite, err = s.previewRewrite(r.Context(), d); err != nil {
 			return page.View{}, err
 		}
-	} else if d.Old, err = s.listOldPatches(r.Context(), d); err != nil {
+	} else if d.OldPatches, err = s.listOldPatches(r.Context(), d); err != nil {
 		return page.View{}, err
 	}
 	return s.moderniseView(d), nil
@@ -84,7 +84,7 @@ func (s *Site) LoadModernisePage(r *http.Request) (page.View, error) {
 
 func (s *Site) moderniseView(d moderniseData) page.View {
 	v := page.View{
-		Title: "Update old patches", Section: "/configs", Crumbs: []page.Crumb{{Name: "Configs", Href: "/configs"}}, Address: d.address(), ReloadOn: page.MatchTables(),
+		Title: "Update old patches", Section: "/configs", Crumbs: []page.Crumb{{Name: "Configs", Href: "/configs"}}, Address: d.pageURL(), ReloadOn: page.MatchTables(),
 		Body: func([]fleet.LogLine) templ.Component { return modernisePage(d) },
 		Commands: []page.Command{{
 			Label: "Rewrite a file, without a manager", CLI: "config modernise FILE --talos-version " + cmp.Or(d.Version, machineconfig.NewestTalos()),
@@ -103,7 +103,7 @@ func (s *Site) moderniseView(d moderniseData) page.View {
 	return v
 }
 
-func (d *moderniseData) address() string {
+func (d *moderniseData) pageURL() string {
 	q := url.Values{}
 	if d.IncludeServers {
 		q.Set("servers", "true")
@@ -114,7 +114,7 @@ func (d *moderniseData) address() string {
 	if d.Layer != "" {
 		q.Set("layer", d.Layer)
 		q.Set("patch", d.Patch)
-		if d.All {
+		if d.IncludeDeprecated {
 			q.Set("all", "true")
 		}
 	}
@@ -135,7 +135,7 @@ func (d *moderniseData) commands() []page.Command {
 		cli += " --talos-version " + page.ShellQuote(d.Version)
 		body["talosVersion"] = d.Version
 	}
-	if d.All {
+	if d.IncludeDeprecated {
 		cli += " --all"
 		body["all"] = true
 	}
@@ -151,8 +151,8 @@ func (d *moderniseData) commands() []page.Command {
 
 func (d *moderniseData) sheet() page.Sheet {
 	out := page.Sheet{Name: "old-patches", Columns: []string{"layer", "patch", "talos", "what can be done", "off", "problem"}}
-	for _, p := range d.Old {
-		out.Rows = append(out.Rows, []string{p.Layer, p.Patch, p.Version, p.status().Label, formatBool(p.Off), p.Problem})
+	for _, p := range d.OldPatches {
+		out.Rows = append(out.Rows, []string{p.Layer, p.Patch, p.Version, p.status().Label, formatBool(p.Disabled), p.Problem})
 	}
 	return out
 }
@@ -160,7 +160,7 @@ func (d *moderniseData) sheet() page.Sheet {
 func (s *Site) loadModerniseData(r *http.Request) (d moderniseData, err error) {
 	ctx := r.Context()
 	value := func(name string) string { return r.FormValue(name) }
-	d = moderniseData{Layer: value("layer"), Patch: value("patch"), Version: value("version"), All: value("all") == "true", IncludeServers: value("servers") == "true"}
+	d = moderniseData{Layer: value("layer"), Patch: value("patch"), Version: value("version"), IncludeDeprecated: value("all") == "true", IncludeServers: value("servers") == "true"}
 	if d.Versions, err = s.talosVersionOptions(ctx, page.Option{Value: "", Name: "The version of its clusters"}); err != nil {
 		return d, err
 	}
@@ -172,7 +172,7 @@ func (s *Site) listOldPatches(ctx context.Context, d moderniseData) ([]oldPatch,
 	all, err := s.Manager.ListLegacyPatches(ctx, d.Version, d.IncludeServers)
 	var out []oldPatch
 	for _, p := range all {
-		out = append(out, oldPatch{Layer: p.Layer.Name(), LayerLabel: records.DescribeLayer(p.Layer), Patch: p.Patch, Version: p.TalosVersion, Off: p.Off, Deprecated: p.Deprecated, Problem: p.Problem})
+		out = append(out, oldPatch{Layer: p.Layer.Name(), LayerLabel: records.DescribeLayer(p.Layer), Patch: p.Patch, Version: p.TalosVersion, Disabled: p.Off, Deprecated: p.Deprecated, Problem: p.Problem})
 	}
 	return out, err
 }
@@ -188,8 +188,8 @@ func (p oldPatch) status() page.Status {
 }
 
 func (p oldPatch) rewriteURL() string {
-	d := moderniseData{Layer: p.Layer, Patch: p.Patch, Version: p.Version, All: p.Deprecated}
-	return d.address()
+	d := moderniseData{Layer: p.Layer, Patch: p.Patch, Version: p.Version, IncludeDeprecated: p.Deprecated}
+	return d.pageURL()
 }
 
 // previewRewrite rewrites a layer's patch in a dry run.
@@ -202,16 +202,16 @@ func (s *Site) previewRewrite(ctx context.Context, d moderniseData) (*rewriteRes
 	if err != nil {
 		return nil, err
 	}
-	result, err := s.Manager.Modernise(ctx, access.Actor(ctx), ref, d.Patch, manage.ModerniseOptions{TalosVersion: d.Version, All: d.All, DryRun: true}, patches.SaveOptions{})
+	result, err := s.Manager.Modernise(ctx, access.Actor(ctx), ref, d.Patch, manage.ModerniseOptions{TalosVersion: d.Version, All: d.IncludeDeprecated, DryRun: true}, patches.SaveOptions{})
 	if err != nil {
 		return nil, err
 	}
-	shown := l.Clone()
-	if _, err := s.Manager.RedactContents(ctx, &shown); err != nil {
+	redacted := l.Clone()
+	if _, err := s.Manager.RedactContents(ctx, &redacted); err != nil {
 		return nil, err
 	}
-	out := newRewriteResult(shown.PatchText(d.Patch), result.TalosVersion, &result.Result)
-	out.Title, out.Plan, out.Patches, out.Schematics, out.Base = "Patch "+d.Patch+" of "+records.DescribeLayer(ref), &result.Plan, result.Patches, result.Schematics, store.BaseRevision(l)
+	out := newRewriteResult(redacted.PatchText(d.Patch), result.TalosVersion, &result.Result)
+	out.Title, out.Plan, out.Patches, out.Schematics, out.BaseRevision = "Patch "+d.Patch+" of "+records.DescribeLayer(ref), &result.Plan, result.Patches, result.Schematics, store.BaseRevision(l)
 	return out, nil
 }
 
@@ -282,23 +282,23 @@ func modernisedMessage(patch string, ref patches.LayerRef, result manage.Moderni
 }
 
 // proofStatus returns the result of the equivalence proof as a status.
-func proofStatus(w *rewriteResult) page.Status {
-	p := w.Result.Proof
+func proofStatus(rewrite *rewriteResult) page.Status {
+	p := rewrite.Result.Proof
 	switch p.Verdict {
 	case modernise.Equal:
 		return page.Status{Tone: page.Ok, Label: "Proven equal", Detail: "Nodes do the same with both."}
 	case modernise.EqualOlder:
-		return page.Status{Tone: page.Ok, Label: "Proven equal", Detail: "The new one does on " + w.Version + " what the old one did on Talos " + p.Against + "."}
+		return page.Status{Tone: page.Ok, Label: "Proven equal", Detail: "The new one does on " + rewrite.Version + " what the old one did on Talos " + p.Against + "."}
 	case modernise.Differs:
 		return page.Status{Tone: page.Attention, Label: "Differs", Detail: "The new one does something else in " + page.FormatCount(len(p.Differences), "place") + ": see below."}
 	case modernise.Unproven:
 		return page.Status{Tone: page.Attention, Label: "Not proven", Detail: "No Talos version accepts the old one, so they cannot be compared: " + p.Problem}
 	}
-	return page.Status{Tone: page.Broken, Label: "Refused", Detail: "Talos " + w.Version + " refuses the new one: " + p.Problem}
+	return page.Status{Tone: page.Broken, Label: "Refused", Detail: "Talos " + rewrite.Version + " refuses the new one: " + p.Problem}
 }
 
 // canSave reports whether the rewrite may be saved directly, and whether it may be saved as a draft.
-func (r *rewriteResult) canSave() (now, draft bool) {
+func (r *rewriteResult) canSave() (direct, draft bool) {
 	if !r.Result.Changed || r.Result.Proof.Verdict == modernise.Refused {
 		return false, false
 	}

@@ -45,7 +45,7 @@ func parseRecipeFilter(q url.Values) recipeFilter {
 	return recipeFilter{Search: strings.TrimSpace(q.Get("search")), Group: q.Get("group"), Version: q.Get("version"), Layer: q.Get("layer")}
 }
 
-func (f recipeFilter) address() string {
+func (f recipeFilter) pageURL() string {
 	q := url.Values{}
 	for name, value := range map[string]string{"search": f.Search, "group": f.Group, "version": f.Version, "layer": f.Layer} {
 		if value != "" {
@@ -90,7 +90,7 @@ func (s *Site) LoadRecipesPage(r *http.Request) (page.View, error) {
 		d.add(v, used[v.Name])
 	}
 	return page.View{
-		Title: "Recipes", Section: "/configs", Crumbs: []page.Crumb{{Name: "Configs", Href: "/configs"}}, Address: d.Filter.address(),
+		Title: "Recipes", Section: "/configs", Crumbs: []page.Crumb{{Name: "Configs", Href: "/configs"}}, Address: d.Filter.pageURL(),
 		Body:  func([]fleet.LogLine) templ.Component { return recipesPage(d) },
 		Parts: []page.Part{page.NewPart("recipes-list", d, recipesList)}, ReloadOn: page.MatchTables("clusters", "configs"),
 		Sheet:    func() (page.Sheet, error) { return d.sheet(), nil },

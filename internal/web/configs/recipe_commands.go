@@ -9,12 +9,12 @@ import (
 )
 
 // recipeCLICommand returns the equivalent CLI command, with placeholders for secrets.
-func recipeCLICommand(name string, a recipeRequest) string {
+func recipeCLICommand(name string, req recipeRequest) string {
 	words := []string{"recipe", "apply", name}
-	if a.layer == nil {
+	if req.layer == nil {
 		words = append(words, "--layer", "config/NAME")
 	} else {
-		words = append(words, "--layer", a.layer.Name())
+		words = append(words, "--layer", req.layer.Name())
 	}
 
 	v, err := recipe.Get(name)
@@ -22,7 +22,7 @@ func recipeCLICommand(name string, a recipeRequest) string {
 		return strings.Join(words, " ")
 	}
 	for _, p := range v.Parameters {
-		value, given := a.use.Parameters[p.Name]
+		value, given := req.use.Parameters[p.Name]
 		switch {
 		case given && p.Secret:
 			words = append(words, "--set", page.ShellQuote(p.Name+"=@FILE"))
@@ -31,23 +31,23 @@ func recipeCLICommand(name string, a recipeRequest) string {
 		}
 	}
 
-	for _, f := range [][2]string{{"--talos-version", a.use.TalosVersion}, {"--as", a.use.As}, {"--schematic", a.use.Schematic}, {"--why", a.save.Reason}} {
+	for _, f := range [][2]string{{"--talos-version", req.use.TalosVersion}, {"--as", req.use.As}, {"--schematic", req.use.Schematic}, {"--why", req.save.Reason}} {
 		if f[1] != "" {
 			words = append(words, f[0], page.ShellQuote(f[1]))
 		}
 	}
 
-	if a.save.Draft {
+	if req.save.Draft {
 		words = append(words, "--draft")
 	}
 	return strings.Join(words, " ")
 }
 
 // recipeAPICall returns the equivalent REST call, with secrets masked.
-func recipeAPICall(v recipe.Recipe, a recipeRequest) string {
+func recipeAPICall(v recipe.Recipe, req recipeRequest) string {
 	params := recipe.Params{}
 	for _, p := range v.Parameters {
-		if value, given := a.use.Parameters[p.Name]; given {
+		if value, given := req.use.Parameters[p.Name]; given {
 			if params[p.Name] = value; p.Secret {
 				params[p.Name] = recipe.SecretPlaceholder
 			}
@@ -55,21 +55,21 @@ func recipeAPICall(v recipe.Recipe, a recipeRequest) string {
 	}
 
 	body := map[string]any{"parameters": params}
-	if a.layer != nil {
-		layer := map[string]any{"scope": a.layer.Scope, "owner": a.layer.Owner}
-		if a.layer.Role != "" {
-			layer["role"] = a.layer.Role
+	if req.layer != nil {
+		layer := map[string]any{"scope": req.layer.Scope, "owner": req.layer.Owner}
+		if req.layer.Role != "" {
+			layer["role"] = req.layer.Role
 		}
 		body["layer"] = layer
 	}
 
-	for name, value := range map[string]string{"talosVersion": a.use.TalosVersion, "as": a.use.As, "schematic": a.use.Schematic, "why": a.save.Reason} {
+	for name, value := range map[string]string{"talosVersion": req.use.TalosVersion, "as": req.use.As, "schematic": req.use.Schematic, "why": req.save.Reason} {
 		if value != "" {
 			body[name] = value
 		}
 	}
 
-	if a.save.Draft {
+	if req.save.Draft {
 		body["draft"] = true
 	}
 	return "POST /api/v1/recipes/" + v.Name + "/apply " + formatJSON(body)

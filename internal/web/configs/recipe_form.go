@@ -39,7 +39,7 @@ func recipeFields(r recipe.Recipe, fillExample bool) []recipeField {
 		if p.VersionRange != (recipe.VersionRange{}) {
 			f.Versions = p.VersionRange.String()
 		}
-		if v, there := r.Example[p.Name]; there && fillExample && !p.Secret {
+		if v, ok := r.Example[p.Name]; ok && fillExample && !p.Secret {
 			f.Value = formatFieldValue(v)
 		}
 		f.Hint = parameterHint(p)

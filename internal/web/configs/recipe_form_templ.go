@@ -55,7 +55,7 @@ func recipePage(d recipeData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		if d.Changed {
+		if d.ChangedSincePreview {
 			templ_7745c5c3_Err = page.NoticeBox(page.Notice{Tone: page.Attention, Text: "Nothing is saved yet: the form changed after you looked. This is what it does now."}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
@@ -169,9 +169,9 @@ func recipeFormCard(d recipeData) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			var templ_7745c5c3_Var7 string
-			templ_7745c5c3_Var7, templ_7745c5c3_Err = templ.JoinStringErrs(d.Preview.Base)
+			templ_7745c5c3_Var7, templ_7745c5c3_Err = templ.JoinStringErrs(d.Preview.BaseRevision)
 			if templ_7745c5c3_Err != nil {
-				return templ.Error{Err: templ_7745c5c3_Err, FileName: `configs/recipe_form.templ`, Line: 42, Col: 60}
+				return templ.Error{Err: templ_7745c5c3_Err, FileName: `configs/recipe_form.templ`, Line: 42, Col: 68}
 			}
 			_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var7))
 			if templ_7745c5c3_Err != nil {
@@ -182,9 +182,9 @@ func recipeFormCard(d recipeData) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			var templ_7745c5c3_Var8 string
-			templ_7745c5c3_Var8, templ_7745c5c3_Err = templ.JoinStringErrs(d.Preview.Key)
+			templ_7745c5c3_Var8, templ_7745c5c3_Err = templ.JoinStringErrs(d.Preview.RequestHash)
 			if templ_7745c5c3_Err != nil {
-				return templ.Error{Err: templ_7745c5c3_Err, FileName: `configs/recipe_form.templ`, Line: 43, Col: 64}
+				return templ.Error{Err: templ_7745c5c3_Err, FileName: `configs/recipe_form.templ`, Line: 43, Col: 72}
 			}
 			_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var8))
 			if templ_7745c5c3_Err != nil {
@@ -1069,7 +1069,7 @@ func recipePreviewCard(d recipeData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			if len(d.Preview.Parts.Extensions)+len(d.Preview.Parts.KernelArgs) > 0 {
+			if len(d.Preview.SchematicParts.Extensions)+len(d.Preview.SchematicParts.KernelArgs) > 0 {
 				templ_7745c5c3_Err = recipeSchematicParts(*d.Preview).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
@@ -1225,7 +1225,7 @@ func recipeSchematicParts(p recipePreview) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		for _, e := range p.Parts.Extensions {
+		for _, e := range p.SchematicParts.Extensions {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 111, "<li>Extension <code>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
@@ -1244,7 +1244,7 @@ func recipeSchematicParts(p recipePreview) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		}
-		for _, a := range p.Parts.KernelArgs {
+		for _, a := range p.SchematicParts.KernelArgs {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 113, "<li>Kernel argument <code>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err

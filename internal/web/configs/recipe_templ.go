@@ -164,7 +164,7 @@ func recipesList(d recipesData) templ.Component {
 					return templ_7745c5c3_Err
 				}
 				var templ_7745c5c3_Var8 templ.SafeURL
-				templ_7745c5c3_Var8, templ_7745c5c3_Err = templ.JoinURLErrs(templ.SafeURL(recipeFilter{Layer: d.Filter.Layer}.address()))
+				templ_7745c5c3_Var8, templ_7745c5c3_Err = templ.JoinURLErrs(templ.SafeURL(recipeFilter{Layer: d.Filter.Layer}.pageURL()))
 				if templ_7745c5c3_Err != nil {
 					return templ.Error{Err: templ_7745c5c3_Err, FileName: `configs/recipe.templ`, Line: 47, Col: 92}
 				}

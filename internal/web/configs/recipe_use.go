@@ -23,14 +23,14 @@ import (
 
 // recipeData is the view model of a recipe's page.
 type recipeData struct {
-	Recipe     recipe.Recipe
-	Fields     []recipeField
-	Versions   []page.Option
-	Layer      string // the selected layer, e.g. "config/base"
-	Layers     []page.Option
-	Schematics []page.Option
-	Preview    *recipePreview
-	Changed    bool // the user pressed apply, but had changed the form since the preview
+	Recipe              recipe.Recipe
+	Fields              []recipeField
+	Versions            []page.Option
+	Layer               string // the selected layer, e.g. "config/base"
+	Layers              []page.Option
+	Schematics          []page.Option
+	Preview             *recipePreview
+	ChangedSincePreview bool // apply was pressed on a changed form
 }
 
 // recipePreview is the effect that a recipe would have. It holds no secrets.
@@ -40,12 +40,12 @@ type recipePreview struct {
 	Patches         []fleet.Patch
 	Removed         []string
 	Notes           []string
-	Parts           recipe.Schematic
+	SchematicParts  recipe.Schematic
 	Schematics      []string // the schematics that the servers use
-	TargetSchematic string   // receives Parts; "" if none
+	TargetSchematic string   // receives SchematicParts; "" if none
 	Plan            *patches.Plan
-	Base            string // the layer's revision
-	Key             string // hash of the previewed request
+	BaseRevision    string
+	RequestHash     string
 	Draft           bool
 }
 
@@ -95,8 +95,8 @@ func (s *Site) loadRecipeData(r *http.Request) (d recipeData, err error) {
 		return d, err
 	}
 	if page.WasRejected(ctx, recipeForm) {
-		a, _ := s.parseRecipeForm(r, d.Recipe)
-		problems, err := d.Recipe.Check(s.recipeVersion(ctx, a), parseRecipeParams(d.Recipe, r.Form))
+		req, _ := s.parseRecipeForm(r, d.Recipe)
+		problems, err := d.Recipe.Check(s.recipeVersion(ctx, req), parseRecipeParams(d.Recipe, r.Form))
 		if err == nil {
 			setFieldProblems(d.Fields, problems)
 		}
@@ -106,40 +106,40 @@ func (s *Site) loadRecipeData(r *http.Request) (d recipeData, err error) {
 }
 
 // recipeVersion returns the Talos version to validate a form's parameters for.
-func (s *Site) recipeVersion(ctx context.Context, a recipeRequest) string {
-	if a.use.TalosVersion != "" {
-		return a.use.TalosVersion
+func (s *Site) recipeVersion(ctx context.Context, req recipeRequest) string {
+	if req.use.TalosVersion != "" {
+		return req.use.TalosVersion
 	}
-	if a.layer != nil {
-		if version, err := s.Manager.LayerVersion(ctx, *a.layer); err == nil {
+	if req.layer != nil {
+		if version, err := s.Manager.LayerVersion(ctx, *req.layer); err == nil {
 			return version
 		}
 	}
 	return machineconfig.NewestTalos()
 }
 
-func (s *Site) parseRecipeForm(r *http.Request, v recipe.Recipe) (a recipeRequest, err error) {
+func (s *Site) parseRecipeForm(r *http.Request, v recipe.Recipe) (req recipeRequest, err error) {
 	value := func(name string) string { return strings.TrimSpace(r.PostFormValue(name)) }
-	a.use = manage.RecipeOptions{
+	req.use = manage.RecipeOptions{
 		Recipe: v.Name, Parameters: parseRecipeParams(v, r.PostForm), TalosVersion: value("version"), As: value("as"), Schematic: value("schematic"),
 	}
-	a.save = patches.SaveOptions{Reason: value("why"), Base: value("base"), Draft: value("draft") == "true"}
+	req.save = patches.SaveOptions{Reason: value("why"), Base: value("base"), Draft: value("draft") == "true"}
 	layer := value("layer")
 	if layer == serverLayerOption {
 		layer += value("server")
 	}
 	if layer == "" {
-		return a, nil
+		return req, nil
 	}
 	ref, err := fleet.ParseLayerRef(layer)
 	if err == nil {
-		a.layer = &ref
+		req.layer = &ref
 	}
-	return a, err
+	return req, err
 }
 
-// key returns a hash that detects changes to the form. It ignores secrets, which are never displayed.
-func (r recipeRequest) key(v recipe.Recipe) string {
+// previewHash returns a hash that detects changes to the form. It ignores secrets, which are never displayed.
+func (r recipeRequest) previewHash(v recipe.Recipe) string {
 	params := recipe.Params{}
 	for _, p := range v.Parameters {
 		if !p.Secret {
@@ -156,32 +156,32 @@ func (s *Site) UseRecipe(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	a, err := s.parseRecipeForm(r, v)
-	if err == nil && (r.PostFormValue("do") != "apply" || a.layer == nil || r.PostFormValue("previewed") != a.key(v)) {
+	req, err := s.parseRecipeForm(r, v)
+	if err == nil && (r.PostFormValue("do") != "apply" || req.layer == nil || r.PostFormValue("previewed") != req.previewHash(v)) {
 		return s.Preview(w, r, "/recipes/"+url.PathEscape(v.Name), s.LoadRecipePage)
 	}
 	var used manage.RecipeResult
 	if err == nil {
-		used, err = s.Manager.ApplyRecipe(ctx, access.Actor(ctx), *a.layer, a.use, a.save)
+		used, err = s.Manager.ApplyRecipe(ctx, access.Actor(ctx), *req.layer, req.use, req.save)
 	}
 	if err != nil {
 		removeSecrets(v, r.PostForm)
 		return s.RejectForm(w, r, s.LoadRecipePage, err)
 	}
-	return s.RedirectDone(w, r, page.LayerURL(*a.layer, "", nil), recipeAppliedMessage(v, a, used))
+	return s.RedirectDone(w, r, page.LayerURL(*req.layer, "", nil), recipeAppliedMessage(v, req, used))
 }
 
-func recipeAppliedMessage(v recipe.Recipe, a recipeRequest, used manage.RecipeResult) string {
+func recipeAppliedMessage(v recipe.Recipe, req recipeRequest, used manage.RecipeResult) string {
 	var names []string
 	for _, p := range used.Patches {
 		names = append(names, p.Name)
 	}
-	text := "Recipe " + v.Name + ": " + records.DescribeLayer(*a.layer) + " has " + strings.Join(names, " and ") + " now"
+	text := "Recipe " + v.Name + ": " + records.DescribeLayer(*req.layer) + " has " + strings.Join(names, " and ") + " now"
 	if len(names) == 0 {
-		text = "Recipe " + v.Name + " has no patch for " + records.DescribeLayer(*a.layer)
+		text = "Recipe " + v.Name + " has no patch for " + records.DescribeLayer(*req.layer)
 	}
-	if a.save.Draft {
-		text = "Recipe " + v.Name + " is saved as a draft of " + records.DescribeLayer(*a.layer) + ". Publish it to use it"
+	if req.save.Draft {
+		text = "Recipe " + v.Name + " is saved as a draft of " + records.DescribeLayer(*req.layer) + ". Publish it to use it"
 	}
 	if used.Schematic != nil {
 		text += "; added to schematic " + used.Schematic.Name
@@ -195,51 +195,51 @@ func (s *Site) loadRecipePreviewPage(r *http.Request) (page.View, error) {
 	if err != nil {
 		return page.View{}, err
 	}
-	a, err := s.parseRecipeForm(r, v)
+	req, err := s.parseRecipeForm(r, v)
 	removeSecrets(v, r.PostForm)
 	var p recipePreview
 	if err == nil {
-		p, err = s.previewRecipe(r.Context(), v, a)
+		p, err = s.previewRecipe(r.Context(), v, req)
 	}
 	if err != nil {
 		return page.View{}, page.RejectedFormError{Load: s.LoadRecipePage, Err: err}
 	}
 	d, err := s.loadRecipeData(r)
 	d.Preview = &p
-	d.Changed = r.PostFormValue("do") == "apply"
-	return s.recipeView(d, page.Command{Label: "Apply it like this", CLI: recipeCLICommand(v.Name, a), API: recipeAPICall(v, a)}), err
+	d.ChangedSincePreview = r.PostFormValue("do") == "apply"
+	return s.recipeView(d, page.Command{Label: "Apply it like this", CLI: recipeCLICommand(v.Name, req), API: recipeAPICall(v, req)}), err
 }
 
-func (s *Site) previewRecipe(ctx context.Context, v recipe.Recipe, a recipeRequest) (p recipePreview, err error) {
-	p.Key, p.Draft = a.key(v), a.save.Draft
-	if a.layer == nil {
-		p.Version = cmp.Or(a.use.TalosVersion, machineconfig.NewestTalos())
-		result, err := v.Apply(p.Version, a.use.Parameters)
+func (s *Site) previewRecipe(ctx context.Context, v recipe.Recipe, req recipeRequest) (p recipePreview, err error) {
+	p.RequestHash, p.Draft = req.previewHash(v), req.save.Draft
+	if req.layer == nil {
+		p.Version = cmp.Or(req.use.TalosVersion, machineconfig.NewestTalos())
+		result, err := v.Apply(p.Version, req.use.Parameters)
 		for _, patch := range result.Patches {
 			p.Patches = append(p.Patches, fleet.Patch{Name: patch.Name, Role: patch.Role, Text: patch.Redacted})
 		}
-		p.Notes, p.Parts = result.Notes, result.Schematic
+		p.Notes, p.SchematicParts = result.Notes, result.Schematic
 		return p, err
 	}
 
-	l, _, err := s.Manager.Layer(ctx, *a.layer)
+	l, _, err := s.Manager.Layer(ctx, *req.layer)
 	if err != nil {
 		return p, err
 	}
-	use := a.use
+	use := req.use
 	use.DryRun = true
-	used, err := s.Manager.ApplyRecipe(ctx, access.Actor(ctx), *a.layer, use, patches.SaveOptions{Draft: a.save.Draft})
+	used, err := s.Manager.ApplyRecipe(ctx, access.Actor(ctx), *req.layer, use, patches.SaveOptions{Draft: req.save.Draft})
 
-	if a.use.Schematic != "" {
-		to, err := s.Store.Schematic(ctx, a.use.Schematic)
+	if req.use.Schematic != "" {
+		schematic, err := s.Store.Schematic(ctx, req.use.Schematic)
 		if err != nil {
 			return p, err
 		}
-		p.TargetSchematic = to.Name
+		p.TargetSchematic = schematic.Name
 	}
 
-	p.Layer, p.Base, p.Version, p.Plan = records.DescribeLayer(*a.layer), store.BaseRevision(l), used.TalosVersion, &used.Plan
-	p.Patches, p.Removed, p.Notes, p.Parts, p.Schematics = used.Patches, used.Removed, used.Notes, used.SchematicParts, used.Schematics
+	p.Layer, p.BaseRevision, p.Version, p.Plan = records.DescribeLayer(*req.layer), store.BaseRevision(l), used.TalosVersion, &used.Plan
+	p.Patches, p.Removed, p.Notes, p.SchematicParts, p.Schematics = used.Patches, used.Removed, used.Notes, used.SchematicParts, used.Schematics
 	return p, err
 }
 

@@ -40,8 +40,8 @@ func (s *Site) talosVersionOptions(ctx context.Context, first ...page.Option) ([
 	out := slices.Clone(first)
 	for _, v := range versions {
 		name := v
-		if by := used[v]; by != nil {
-			name += ", of " + page.JoinTruncated(by, 2)
+		if names := used[v]; names != nil {
+			name += ", of " + page.JoinTruncated(names, 2)
 		}
 		out = append(out, page.Option{Value: v, Name: name})
 	}

@@ -68,7 +68,7 @@ func (s *Site) LoadRulesPage(r *http.Request) (page.View, error) {
 		return page.View{}, err
 	}
 	return page.View{
-		Title: "Rules", Section: "/configs", Crumbs: []page.Crumb{{Name: "Configs", Href: "/configs"}}, Address: d.Draft.address(),
+		Title: "Rules", Section: "/configs", Crumbs: []page.Crumb{{Name: "Configs", Href: "/configs"}}, Address: d.Draft.pageURL(),
 		Body:  func([]fleet.LogLine) templ.Component { return rulesPage(d) },
 		Parts: []page.Part{page.NewPart("rules-table", d.Rows, rulesTable), page.NewPart("rule-preview", d.Draft, rulePreview)}, ReloadOn: page.MatchTables("rules", "servers", "clusters"),
 		Sheet: func() (page.Sheet, error) { return rulesSheet(d.Rows), nil },
@@ -129,7 +129,7 @@ func (s *Site) LoadRulePage(r *http.Request) (page.View, error) {
 		return page.View{}, err
 	}
 	return page.View{
-		Title: "Rule for " + v.Match, Section: "/configs", Crumbs: []page.Crumb{{Name: "Configs", Href: "/configs"}, {Name: "Rules", Href: "/rules"}}, Address: d.Draft.address(),
+		Title: "Rule for " + v.Match, Section: "/configs", Crumbs: []page.Crumb{{Name: "Configs", Href: "/configs"}, {Name: "Rules", Href: "/rules"}}, Address: d.Draft.pageURL(),
 		Body:  func([]fleet.LogLine) templ.Component { return rulePage(d) },
 		Parts: []page.Part{page.NewPart("rule-preview", d.Draft, rulePreview)}, ReloadOn: page.MatchTables("rules", "servers", "clusters"),
 		Commands: []page.Command{
@@ -224,7 +224,7 @@ func (d *ruleDraft) formPath() string {
 	return "/rules"
 }
 
-func (d *ruleDraft) address() string {
+func (d *ruleDraft) pageURL() string {
 	if !d.HasMatch || d.ID != "" {
 		return d.formPath()
 	}

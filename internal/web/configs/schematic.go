@@ -65,8 +65,8 @@ func (s *Site) LoadSchematicPage(r *http.Request) (page.View, error) {
 		Title: d.Schematic.Name, Section: "/configs", Crumbs: []page.Crumb{{Name: "Configs", Href: "/configs"}, {Name: "Schematics", Href: "/schematics"}}, Address: address,
 		Body: func([]fleet.LogLine) templ.Component { return schematicPage(d) },
 		Parts: []page.Part{
-			page.NewPart("schematic-facts", d, schematicFacts), page.NewPart("schematic-check", d, schematicCheck),
-			page.NewPart("schematic-users", d, schematicUsers),
+			page.NewPart("schematic-facts", d, schematicFacts), page.NewPart("schematic-check", d, schematicVersionsCard),
+			page.NewPart("schematic-users", d, schematicUsageCard),
 		},
 		ReloadOn: page.MatchTables("schematics", "clusters", "servers"),
 		Sheet:    func() (page.Sheet, error) { return d.sheet(), nil },

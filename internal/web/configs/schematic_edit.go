@@ -36,8 +36,8 @@ type schematicEditData struct {
 
 // extensionOption is an extension that the factory offers, or a selected extension that it lacks.
 type extensionOption struct {
-	Name, Tag, Description string
-	Chosen, Shown, Absent  bool
+	Name, Tag, Description    string
+	Chosen, Shown, NotOffered bool
 }
 
 func (s *Site) LoadNewSchematicPage(r *http.Request) (page.View, error) {
@@ -137,7 +137,7 @@ func (s *Site) loadExtensionOptions(ctx context.Context, d *schematicEditData, c
 	for _, name := range chosen {
 		if !known[name] {
 			known[name] = true
-			d.addExtension(extensionOption{Name: name, Chosen: true, Absent: err == nil})
+			d.addExtension(extensionOption{Name: name, Chosen: true, NotOffered: err == nil})
 		}
 	}
 	slices.SortStableFunc(d.Extensions, func(a, b extensionOption) int { return strings.Compare(formatBool(b.Chosen), formatBool(a.Chosen)) })

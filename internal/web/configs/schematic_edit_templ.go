@@ -390,7 +390,7 @@ func extensionPicker(d schematicEditData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			if e.Absent {
+			if e.NotOffered {
 				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 40, "<small class=\"schematic-absent\">not in this Talos version</small> ")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err

@@ -45,13 +45,13 @@ func sideBySide(old, new string) []diffRow {
 
 // foldUnchanged collapses long runs of equal lines, keeping a few for context.
 func foldUnchanged(lines []diffRow) (out []diffRow) {
-	const around = 3
+	const contextLines = 3
 	for i := 0; i < len(lines); {
 		end := i
 		for end < len(lines) && lines[end].Same {
 			end++
 		}
-		from, to := i+around, end-around
+		from, to := i+contextLines, end-contextLines
 		if i == 0 {
 			from = 0
 		}
@@ -75,19 +75,19 @@ type patchComparison struct {
 	Lines []diffRow
 }
 
-// changedPatches returns a diff for each patch that differs. oldName is the previous name of the patch that is now called name.
-func changedPatches(before, after fleet.Contents, oldName, name string) (all []patchComparison) {
+// diffPatches returns a diff for each patch that differs. oldName is the previous name of the patch that is now called name.
+func diffPatches(before, after fleet.Contents, oldName, name string) (all []patchComparison) {
 	add := func(name, old, new string) {
 		if old != new {
 			all = append(all, patchComparison{name, foldUnchanged(sideBySide(old, new))})
 		}
 	}
 	for _, p := range after.Patches {
-		was := p.Name
-		if was == name {
-			was = oldName
+		previousName := p.Name
+		if previousName == name {
+			previousName = oldName
 		}
-		add(p.Name, before.PatchText(was), p.Text)
+		add(p.Name, before.PatchText(previousName), p.Text)
 	}
 	for _, p := range before.Patches {
 		if after.PatchIndex(p.Name) < 0 && p.Name != oldName {
