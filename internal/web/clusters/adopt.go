@@ -49,7 +49,7 @@ func (s *Site) AdoptNodes(w http.ResponseWriter, r *http.Request) error {
 func (s *Site) tookOver(w http.ResponseWriter, r *http.Request, c fleet.Cluster, taken manage.TakeoverReport) error {
 	s.DeleteSentForm(r)
 	return s.RedirectWithForm(w, r, "/clusters/"+c.ID+"/adopt", page.SentForm{
-		InputOnly: true, Adopted: &page.AdoptResult{Over: taken.Imported, Left: taken.Skipped}, Notice: &page.Notice{Tone: page.Ok, Text: "Created " + c.Name + ". Now take over its nodes"},
+		InputOnly: true, Adopted: &page.AdoptResult{Imported: taken.Imported, Differences: taken.Skipped}, Notice: &page.Notice{Tone: page.Ok, Text: "Created " + c.Name + ". Now take over its nodes"},
 	})
 }
 

@@ -361,17 +361,17 @@ func adoptedCard(a page.AdoptResult) templ.Component {
 			}
 		}
 		if a.DryRun {
-			templ_7745c5c3_Err = adoptedList("This would be taken over", a.Over).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = adoptedList("This would be taken over", a.Imported).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 		} else {
-			templ_7745c5c3_Err = adoptedList("In the records now", a.Over).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = adoptedList("In the records now", a.Imported).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
 		}
-		templ_7745c5c3_Err = adoptedList("Nodes run this differently from the records", a.Left).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = adoptedList("Nodes run this differently from the records", a.Differences).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}

@@ -58,7 +58,7 @@ func (s *Site) ClusterNodesPage(r *http.Request) (page.View, error) {
 	}
 
 	v := clusterView(b, "/nodes")
-	if page.WantsQuery(r) {
+	if page.WantsFreshQuery(r) {
 		look, err := s.Operations.InspectCluster(r.Context(), b.Cluster.ID)
 		if err != nil {
 			return page.View{}, err

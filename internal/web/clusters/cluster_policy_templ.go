@@ -140,7 +140,7 @@ func policyCard(d rolloutsData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.RequestFields(page.Request{Form: "policy", Values: manage.PolicySettings(d.Policy), Options: map[string][]page.Option{"canaryCluster": d.Clusters}}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.RequestFields(page.RequestForm{Form: "policy", Values: manage.PolicySettings(d.Policy), Options: map[string][]page.Option{"canaryCluster": d.Clusters}}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

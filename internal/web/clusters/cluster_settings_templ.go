@@ -169,7 +169,7 @@ func networkCard(d clusterSettingsData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = page.RequestFields(page.Request{Form: "network", Values: field.Convert[client.ClusterChange](d.Recorded), Proposed: d.Proposed, Only: networkFields}).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.RequestFields(page.RequestForm{Form: "network", Values: field.Convert[client.ClusterChange](d.Recorded), Proposed: d.Proposed, Only: networkFields}).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -327,7 +327,7 @@ func defaultsCard(d clusterSettingsData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = page.RequestFields(page.Request{Form: "defaults", Values: field.Convert[client.ClusterChange](d.Recorded), Proposed: d.Proposed, Except: append([]string{"diskPolicy"}, networkFields...)}).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.RequestFields(page.RequestForm{Form: "defaults", Values: field.Convert[client.ClusterChange](d.Recorded), Proposed: d.Proposed, Except: append([]string{"diskPolicy"}, networkFields...)}).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}

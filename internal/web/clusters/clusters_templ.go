@@ -357,7 +357,7 @@ func newCluster(d clustersData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.RequestFields(page.Request{Form: "cluster", Values: client.NewCluster{}, Except: []string{"diskPolicy"}}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.RequestFields(page.RequestForm{Form: "cluster", Values: client.NewCluster{}, Except: []string{"diskPolicy"}}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

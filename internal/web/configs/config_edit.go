@@ -133,7 +133,7 @@ func (d configEditData) errorLine(ctx context.Context) int {
 	}
 	n, _ := page.NoticeFrom(ctx)
 	edited := d.editedPatch(ctx)
-	for _, p := range n.Places {
+	for _, p := range n.Locations {
 		if edited.Contains(p) {
 			return p.Line
 		}

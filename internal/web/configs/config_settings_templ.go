@@ -60,7 +60,7 @@ func configSettingsPage(h layerInfo) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = page.RequestFields(page.Request{Form: "settings", Values: field.Convert[client.ConfigContents](h.Layer.Contents)}).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.RequestFields(page.RequestForm{Form: "settings", Values: field.Convert[client.ConfigContents](h.Layer.Contents)}).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}

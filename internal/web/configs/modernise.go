@@ -230,7 +230,7 @@ func newRewriteResult(old, version string, result *modernise.Result) *rewriteRes
 
 // ModernisePasted redirects to the preview of a pasted text's rewrite.
 func (s *Site) ModernisePasted(w http.ResponseWriter, r *http.Request) error {
-	return s.Preview(w, r, "/modernise", s.LoadModernisePage)
+	return s.RedirectToPreview(w, r, "/modernise", s.LoadModernisePage)
 }
 
 func (s *Site) loadPastedRewrite(r *http.Request, d moderniseData) (page.View, error) {

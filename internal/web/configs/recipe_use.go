@@ -158,7 +158,7 @@ func (s *Site) UseRecipe(w http.ResponseWriter, r *http.Request) error {
 	}
 	req, err := s.parseRecipeForm(r, v)
 	if err == nil && (r.PostFormValue("do") != "apply" || req.layer == nil || r.PostFormValue("previewed") != req.previewHash(v)) {
-		return s.Preview(w, r, "/recipes/"+url.PathEscape(v.Name), s.LoadRecipePage)
+		return s.RedirectToPreview(w, r, "/recipes/"+url.PathEscape(v.Name), s.LoadRecipePage)
 	}
 	var used manage.RecipeResult
 	if err == nil {

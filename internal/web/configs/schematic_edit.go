@@ -194,7 +194,7 @@ func splitWords(text string) []string {
 
 func (s *Site) CreateSchematic(w http.ResponseWriter, r *http.Request) error {
 	if r.PostFormValue("do") == "filter" {
-		return s.Preview(w, r, "/schematics/new", s.LoadNewSchematicPage)
+		return s.RedirectToPreview(w, r, "/schematics/new", s.LoadNewSchematicPage)
 	}
 	edit, err := parseSchematicForm(r.PostForm, fleet.Customization{})
 	if err != nil {
@@ -209,7 +209,7 @@ func (s *Site) CreateSchematic(w http.ResponseWriter, r *http.Request) error {
 
 func (s *Site) UpdateSchematic(w http.ResponseWriter, r *http.Request) error {
 	if r.PostFormValue("do") == "filter" {
-		return s.Preview(w, r, "/schematics/"+r.PathValue("ref")+"/edit", s.LoadEditSchematicPage)
+		return s.RedirectToPreview(w, r, "/schematics/"+r.PathValue("ref")+"/edit", s.LoadEditSchematicPage)
 	}
 	v, err := s.Store.Schematic(r.Context(), r.PathValue("ref"))
 	if err != nil {

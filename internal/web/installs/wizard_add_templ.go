@@ -99,7 +99,7 @@ func newServer() templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = page.RequestFields(page.Request{Form: "add", Values: client.NewServer{}}).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = page.RequestFields(page.RequestForm{Form: "add", Values: client.NewServer{}}).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}

@@ -129,7 +129,7 @@ func (s *Site) eventsData(ctx context.Context, f eventFilter, find store.EventFi
 }
 
 func eventsCommands(f eventFilter) []page.Command {
-	return page.ListCommands("List these events", "event list", "GET /api/v1/events", page.Option{Value: "subject", Name: f.Subject}, page.Option{Value: "target", Name: f.Target})
+	return page.FilteredListCommands("List these events", "event list", "GET /api/v1/events", page.Option{Value: "subject", Name: f.Subject}, page.Option{Value: "target", Name: f.Target})
 }
 
 func eventsSheet(rows []records.EventRow) page.Sheet {

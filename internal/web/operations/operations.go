@@ -210,7 +210,7 @@ func (s *Site) operationsData(ctx context.Context, q operationQuery) (d operatio
 }
 
 func operationsCommands(q operationQuery) []page.Command {
-	return page.ListCommands("List these operations", "operation list", "GET /api/v1/operations", page.Option{Value: "state", Name: q.State}, page.Option{Value: "kind", Name: q.Kind}, page.Option{Value: "server", Name: q.Server}, page.Option{Value: "cluster", Name: q.Cluster})
+	return page.FilteredListCommands("List these operations", "operation list", "GET /api/v1/operations", page.Option{Value: "state", Name: q.State}, page.Option{Value: "kind", Name: q.Kind}, page.Option{Value: "server", Name: q.Server}, page.Option{Value: "cluster", Name: q.Cluster})
 }
 
 func operationsSheet(rows []progress.OperationRow) page.Sheet {

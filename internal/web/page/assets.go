@@ -71,17 +71,17 @@ func newAssets() Assets {
 var fontURLPattern = regexp.MustCompile(`url\("([^"/]+\.woff2)"\)`)
 
 func (a Assets) add(name string, content []byte) {
-	kind := mime.TypeByExtension(path.Ext(name))
+	contentType := mime.TypeByExtension(path.Ext(name))
 	switch path.Ext(name) {
 	case ".woff2":
-		kind = "font/woff2" // missing from some systems' MIME tables
+		contentType = "font/woff2" // missing from some systems' MIME tables
 	case ".css":
 		content = fontURLPattern.ReplaceAllFunc(content, func(m []byte) []byte {
 			return []byte(`url("` + a.hashedURL(string(fontURLPattern.FindSubmatch(m)[1])) + `")`)
 		})
 	}
 	sum := sha256.Sum256(content)
-	a.files[name] = asset{contentType: kind, hash: hex.EncodeToString(sum[:6]), plain: content, gzipped: sync.OnceValue(func() []byte { return gzipBytes(content) })}
+	a.files[name] = asset{contentType: contentType, hash: hex.EncodeToString(sum[:6]), plain: content, gzipped: sync.OnceValue(func() []byte { return gzipBytes(content) })}
 }
 
 func gzipBytes(content []byte) []byte {
@@ -100,16 +100,16 @@ func gzipBytes(content []byte) []byte {
 }
 
 func (a Assets) hashedURL(name string) string {
-	f, there := a.files[name]
-	if !there {
+	f, ok := a.files[name]
+	if !ok {
 		panic(fmt.Sprintf("no asset %s", name))
 	}
 	return "/assets/" + name + "?v=" + f.hash
 }
 
 func (s *Site) ServeAsset(w http.ResponseWriter, r *http.Request) error {
-	f, there := s.Assets.files[r.PathValue("file")]
-	if !there {
+	f, ok := s.Assets.files[r.PathValue("file")]
+	if !ok {
 		return fleet.Errorf(fleet.NotFound, "there is no file %s", r.URL.Path)
 	}
 	h := w.Header()

@@ -23,9 +23,9 @@ func ShellQuote(word string) string {
 	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }
 
-// ListCommands returns the commands that list the same rows as a filtered page. In each filter option, Value is the parameter's
+// FilteredListCommands returns the commands that list the same rows as a filtered page. In each filter option, Value is the parameter's
 // name and Name is its value.
-func ListCommands(label, cli, api string, filter ...Option) []Command {
+func FilteredListCommands(label, cli, api string, filter ...Option) []Command {
 	q := url.Values{}
 	for _, f := range filter {
 		if f.Name != "" {

@@ -686,7 +686,7 @@ func TextWithCode(text string) templ.Component {
 }
 
 // textWithPatchLinks renders text and links the patch lines that it mentions.
-func textWithPatchLinks(text string, places []fleet.PatchLocation) templ.Component {
+func textWithPatchLinks(text string, locations []fleet.PatchLocation) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
 		templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context
 		if templ_7745c5c3_CtxErr := ctx.Err(); templ_7745c5c3_CtxErr != nil {
@@ -707,7 +707,7 @@ func textWithPatchLinks(text string, places []fleet.PatchLocation) templ.Compone
 			templ_7745c5c3_Var31 = templ.NopComponent
 		}
 		ctx = templ.ClearChildren(ctx)
-		for _, s := range splitAtPatchLinks(ctx, text, places) {
+		for _, s := range splitAtPatchLinks(ctx, text, locations) {
 			if s.Href != "" {
 				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 54, "<a href=\"")
 				if templ_7745c5c3_Err != nil {
@@ -1244,7 +1244,7 @@ func TextField(f Field) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		}
-		if _, wrong := f.errorNotice(ctx); wrong {
+		if _, invalid := f.errorNotice(ctx); invalid {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 93, " aria-invalid=\"true\"")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
@@ -1375,7 +1375,7 @@ func TextAreaField(f Field) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		}
-		if _, wrong := f.errorNotice(ctx); wrong {
+		if _, invalid := f.errorNotice(ctx); invalid {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 104, " aria-invalid=\"true\"")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
@@ -1506,7 +1506,7 @@ func SelectField(f Field) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		}
-		if _, wrong := f.errorNotice(ctx); wrong {
+		if _, invalid := f.errorNotice(ctx); invalid {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 115, " aria-invalid=\"true\"")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
@@ -1657,7 +1657,7 @@ func FieldError(id string) templ.Component {
 			templ_7745c5c3_Var79 = templ.NopComponent
 		}
 		ctx = templ.ClearChildren(ctx)
-		if n, wrong := noticeForField(ctx, id); wrong {
+		if n, invalid := noticeForField(ctx, id); invalid {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 127, "<p class=\"problem\" id=\"")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err

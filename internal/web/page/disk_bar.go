@@ -63,9 +63,9 @@ func DiskSegments(f fleet.Facts, d fleet.Disk) []Segment {
 
 func wholeDiskSegment(f fleet.Facts, d fleet.Disk) Segment {
 	s := Segment{Kind: segmentData, Label: DescribeContents(d), SizeLabel: FormatDiskSize(d.SizeBytes), Bytes: d.SizeBytes}
-	switch on := f.ArraysOn(d); {
-	case len(on) > 0:
-		s.Kind, s.Label = segmentMember, FormatArrays(on)
+	switch arrays := f.ArraysOn(d); {
+	case len(arrays) > 0:
+		s.Kind, s.Label = segmentMember, FormatArrays(arrays)
 	case d.Talos != nil:
 		s.Kind, s.Label = segmentTalos, d.Talos.String()
 	case d.IsBlank():
@@ -76,12 +76,12 @@ func wholeDiskSegment(f fleet.Facts, d fleet.Disk) Segment {
 
 func partitionSegment(f fleet.Facts, d fleet.Disk, p fleet.Partition) Segment {
 	s := Segment{Kind: segmentOther, Label: cmp.Or(p.Label, p.FSLabel, p.MountedAt, p.FSType, strconv.Itoa(p.Number)), SizeLabel: FormatDiskSize(p.SizeBytes), Bytes: p.SizeBytes}
-	on := ArraysOnDevice(f, p.Name)
+	arrays := ArraysOnDevice(f, p.Name)
 	switch {
 	case d.Talos != nil && slices.Contains(d.Talos.Partitions, p.Label):
 		s.Kind = segmentTalos
-	case len(on) > 0:
-		s.Kind, s.Label = segmentMember, FormatArrays(on)
+	case len(arrays) > 0:
+		s.Kind, s.Label = segmentMember, FormatArrays(arrays)
 	case p.IsEFI() || len(p.Loaders) > 0:
 		s.Kind = segmentBoot
 	case strings.HasSuffix(p.FSType, "_member") || strings.HasPrefix(p.FSType, "crypto_"):
@@ -113,26 +113,26 @@ func FormatArrays(arrays []fleet.Array) string {
 
 // layOutSegments sets the position and width of each segment, keeping small ones visible.
 func layOutSegments(all []Segment) {
-	total, wide := int64(0), 100.0
+	total, available := int64(0), 100.0
 	for _, s := range all {
 		total += max(s.Bytes, 1)
 	}
 	share := func(s Segment) float64 { return 100 * float64(max(s.Bytes, 1)) / float64(total) }
-	seen := min(minSegmentPercent, 100/float64(max(len(all), 1)))
-	left := 0.0 // total share of the segments that need no widening
+	minWidth := min(minSegmentPercent, 100/float64(max(len(all), 1)))
+	normalShare := 0.0 // total share of the segments that need no widening
 	for _, s := range all {
-		if share(s) < seen {
-			wide -= seen
+		if share(s) < minWidth {
+			available -= minWidth
 		} else {
-			left += share(s)
+			normalShare += share(s)
 		}
 	}
 
 	x := 0.0
 	for i := range all {
-		all[i].X, all[i].Width = x, seen
-		if share(all[i]) >= seen {
-			all[i].Width = share(all[i]) * wide / left
+		all[i].X, all[i].Width = x, minWidth
+		if share(all[i]) >= minWidth {
+			all[i].Width = share(all[i]) * available / normalShare
 		}
 		x += all[i].Width
 		all[i].SVGX, all[i].SVGWidth = FormatPercent(all[i].X), FormatPercent(all[i].Width)

@@ -56,7 +56,7 @@ func (s *Site) serveExport(w http.ResponseWriter, v View, format string) error {
 	}
 
 	var out bytes.Buffer
-	kind := "text/csv; charset=utf-8; header=present"
+	contentType := "text/csv; charset=utf-8; header=present"
 	switch format {
 	case "csv":
 		c := csv.NewWriter(&out)
@@ -64,7 +64,7 @@ func (s *Site) serveExport(w http.ResponseWriter, v View, format string) error {
 			return err
 		}
 	case "json":
-		kind = "application/json"
+		contentType = "application/json"
 		if err := sheet.writeJSON(&out); err != nil {
 			return err
 		}
@@ -72,7 +72,7 @@ func (s *Site) serveExport(w http.ResponseWriter, v View, format string) error {
 		return fleet.Errorf(fleet.Invalid, "tables are exported as csv or json, not as %s", format)
 	}
 
-	w.Header().Set("Content-Type", kind)
+	w.Header().Set("Content-Type", contentType)
 	w.Header().Set("Content-Disposition", `attachment; filename="`+sheet.Name+"."+format+`"`)
 	w.Header().Set("Cache-Control", "no-store")
 	_, _ = w.Write(out.Bytes()) // fails only if the client is gone

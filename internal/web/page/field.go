@@ -47,8 +47,8 @@ func (f Field) autocomplete() string {
 func (f Field) errorNotice(ctx context.Context) (Notice, bool) { return noticeForField(ctx, f.ID()) }
 
 func noticeForField(ctx context.Context, id string) (Notice, bool) {
-	n, there := NoticeFrom(ctx)
-	return n, there && n.Field == id
+	n, ok := NoticeFrom(ctx)
+	return n, ok && n.Field == id
 }
 
 // describedBy returns the field's aria-describedby value: the ids of its hint and its error.
@@ -57,7 +57,7 @@ func (f Field) describedBy(ctx context.Context) string {
 	if f.Hint != "" {
 		ids = append(ids, f.ID()+"-hint")
 	}
-	if _, wrong := f.errorNotice(ctx); wrong {
+	if _, invalid := f.errorNotice(ctx); invalid {
 		ids = append(ids, f.ID()+"-problem")
 	}
 	return strings.Join(ids, " ")
@@ -65,12 +65,12 @@ func (f Field) describedBy(ctx context.Context) string {
 
 // findInvalidField returns the element id of the field that an error concerns, or "". It picks the field that contains the
 // longest of the rejected values.
-func findInvalidField(form url.Values, reason error) string {
+func findInvalidField(form url.Values, err error) string {
 	id := form.Get("form")
-	if id == "" || len(fleet.LocationsOf(reason)) > 0 { // the editor shows errors in patches
+	if id == "" || len(fleet.LocationsOf(err)) > 0 { // the editor shows errors in patches
 		return ""
 	}
-	if errors.Is(reason, errNotConfirmed) {
+	if errors.Is(err, errNotConfirmed) {
 		return id + "-confirm"
 	}
 	best, found := 0, ""
@@ -78,7 +78,7 @@ func findInvalidField(form url.Values, reason error) string {
 		if slices.Contains([]string{"form", "base", "do", "of", "next", "back", "confirm"}, name) {
 			continue
 		}
-		if score := matchScore(fleet.RejectedValuesOf(reason), form.Get(name)); score > best {
+		if score := matchScore(fleet.RejectedValuesOf(err), form.Get(name)); score > best {
 			best, found = score, id+"-"+name
 		}
 	}

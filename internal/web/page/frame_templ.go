@@ -826,7 +826,7 @@ func requestNotice() templ.Component {
 			templ_7745c5c3_Var34 = templ.NopComponent
 		}
 		ctx = templ.ClearChildren(ctx)
-		if n, there := NoticeFrom(ctx); there {
+		if n, ok := NoticeFrom(ctx); ok {
 			templ_7745c5c3_Err = NoticeBox(n).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
@@ -933,7 +933,7 @@ func NoticeBox(n Notice) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		} else {
-			templ_7745c5c3_Err = textWithPatchLinks(n.Text, n.Places).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = textWithPatchLinks(n.Text, n.Locations).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

@@ -14,11 +14,11 @@ var commandPattern = regexp.MustCompile("talos-manager (server|operation|cluster
 // remedies only as text; everything else stores them as data.
 func parseLegacyRemedies(hint string) (all []fleet.Remedy) {
 	for _, m := range commandPattern.FindAllStringSubmatch(hint, -1) {
-		w := fleet.Remedy{Action: m[1] + " " + m[2], Target: strings.TrimRight(m[3], "."), Command: m[0]}
-		if w.Target == strings.ToUpper(w.Target) && !strings.ContainsAny(w.Target, "0123456789") { // a placeholder such as NAME
-			w.Target = ""
+		remedy := fleet.Remedy{Action: m[1] + " " + m[2], Target: strings.TrimRight(m[3], "."), Command: m[0]}
+		if remedy.Target == strings.ToUpper(remedy.Target) && !strings.ContainsAny(remedy.Target, "0123456789") { // a placeholder such as NAME
+			remedy.Target = ""
 		}
-		all = append(all, w)
+		all = append(all, remedy)
 	}
 	return all
 }

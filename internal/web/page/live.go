@@ -73,12 +73,12 @@ func joinFingerprints(parts []Part) string {
 	return out.String()
 }
 
-// streamURL returns the URL that streams changes to a page that shows parts and the log up to line last.
-func streamURL(address string, parts []Part, last int64) string {
+// streamURL returns the URL that streams changes to a page that shows parts and the log up to line lastSeq.
+func streamURL(address string, parts []Part, lastSeq int64) string {
 	path, query, _ := strings.Cut(address, "?")
 	q := url.Values{"seen": {joinFingerprints(parts)}}
-	if last > 0 {
-		q.Set("after", strconv.FormatInt(last, 10))
+	if lastSeq > 0 {
+		q.Set("after", strconv.FormatInt(lastSeq, 10))
 	}
 	if query != "" {
 		query += "&"
@@ -98,7 +98,7 @@ func (s *Site) StreamHandler(load Loader) Handler {
 		ctx := r.Context()
 		page := s.watches.join(s, r, load)
 		defer s.watches.leave(page)
-		st := &stream{page: page, address: streamedPageURL(r), w: w, control: http.NewResponseController(w), sent: map[string]string{}}
+		st := &stream{watch: page, address: streamedPageURL(r), w: w, control: http.NewResponseController(w), sent: map[string]string{}}
 		err := st.resume(ctx, r)
 		gone := err != nil && fleet.KindOf(err) == fleet.NotFound && r.Header.Get("Accept") == eventStream // scripts cannot see the status
 		if err != nil && !gone {
@@ -128,7 +128,7 @@ func streamedPageURL(r *http.Request) string {
 
 // stream is one browser's connection to the live updates of one page.
 type stream struct {
-	page     *watch
+	watch    *watch
 	address  string
 	snapshot *pageSnapshot
 	w        http.ResponseWriter
@@ -143,8 +143,8 @@ type stream struct {
 func (st *stream) resume(ctx context.Context, r *http.Request) (err error) {
 	q := r.URL.Query()
 	seen := q.Get("seen")
-	if st.snapshot = st.page.latest(); st.snapshot == nil || st.snapshot.err != nil || joinFingerprints(st.snapshot.view.Parts) != seen {
-		if st.snapshot, err = st.page.waitForFresh(ctx); err != nil {
+	if st.snapshot = st.watch.latest(); st.snapshot == nil || st.snapshot.err != nil || joinFingerprints(st.snapshot.view.Parts) != seen {
+		if st.snapshot, err = st.watch.waitForFresh(ctx); err != nil {
 			return err
 		}
 	}
@@ -158,8 +158,8 @@ func (st *stream) resume(ctx context.Context, r *http.Request) (err error) {
 		st.lastSeq = max(st.lastSeq, seq)
 	}
 	has := map[string]bool{}
-	for mark := range slices.Chunk([]byte(seen), fingerprintLength) {
-		has[string(mark)] = true
+	for fingerprint := range slices.Chunk([]byte(seen), fingerprintLength) {
+		has[string(fingerprint)] = true
 	}
 	for _, p := range v.Parts {
 		if has[p.fingerprint()] {
@@ -178,8 +178,8 @@ func (st *stream) markPartsSent() {
 
 // run sends updates until ctx ends or the browser disconnects.
 func (st *stream) run(ctx context.Context) error {
-	alive := time.NewTicker(heartbeatInterval)
-	defer alive.Stop()
+	heartbeat := time.NewTicker(heartbeatInterval)
+	defer heartbeat.Stop()
 	if err := st.write([]byte(": hello\n\n")); err != nil {
 		return err
 	}
@@ -192,13 +192,13 @@ func (st *stream) run(ctx context.Context) error {
 			return err
 		}
 		for shown := st.snapshot; st.snapshot == shown; {
-			var renewed <-chan struct{}
-			if st.snapshot, renewed = st.page.current(); st.snapshot != shown {
+			var updated <-chan struct{}
+			if st.snapshot, updated = st.watch.current(); st.snapshot != shown {
 				break
 			}
 			select {
-			case <-renewed:
-			case <-alive.C:
+			case <-updated:
+			case <-heartbeat.C:
 				if err := access.Reauthenticate(ctx); err != nil {
 					return err
 				}
@@ -221,12 +221,12 @@ func (st *stream) run(ctx context.Context) error {
 // sendChanges sends the changed parts and the new log lines.
 func (st *stream) sendChanges() error {
 	var out bytes.Buffer
-	renewed := map[string]bool{}
+	changed := map[string]bool{}
 	for _, p := range st.snapshot.view.Parts {
 		if st.sent[p.ID] == p.Key {
 			continue
 		}
-		if renewed[p.ID] = true; renewed[p.ParentID] {
+		if changed[p.ID] = true; changed[p.ParentID] {
 			continue // already sent with its parent
 		}
 		html, err := st.snapshot.renderPart(p)
@@ -303,8 +303,8 @@ func (v View) WithLiveParts(parts ...Part) View {
 	return v
 }
 
-// WantsQuery reports whether the request wants the page to query its source now (?ask=now). It is always false for streams,
+// WantsFreshQuery reports whether the request wants the page to query its source now (?ask=now). It is always false for streams,
 // which reload the page on every change of a record.
-func WantsQuery(r *http.Request) bool {
+func WantsFreshQuery(r *http.Request) bool {
 	return r.URL.Query().Get("ask") == "now" && !strings.HasPrefix(r.URL.Path, LivePrefix+"/")
 }

@@ -22,8 +22,8 @@ type Notice struct {
 	Field         string `json:"Field,omitempty"` // id of the form field it concerns; "" if none or unknown
 	OverrideField string `json:"Way,omitempty"`   // form field that would make the rejected form succeed
 
-	Remedies []fleet.Remedy        `json:"Ways,omitempty"`   // the remedies that Hint mentions
-	Places   []fleet.PatchLocation `json:"Places,omitempty"` // the patch locations that Text mentions
+	Remedies  []fleet.Remedy        `json:"Ways,omitempty"`   // the remedies that Hint mentions
+	Locations []fleet.PatchLocation `json:"Places,omitempty"` // the patch locations that Text mentions
 }
 
 // PatternRedactor removes anything that looks like a secret from errors, such as passwords in URLs and private keys. It also
@@ -33,7 +33,7 @@ var PatternRedactor = &diff.Redactor{}
 func ErrorNotice(err error) Notice {
 	err = PatternRedactor.Error(err)
 	advice := fleet.AdviceOf(err)
-	return Notice{Tone: Broken, Text: Capitalize(err.Error()), Hint: advice.Text, OverrideField: fleet.SuggestedFieldOf(err), Remedies: advice.Remedies, Places: fleet.LocationsOf(err)}
+	return Notice{Tone: Broken, Text: Capitalize(err.Error()), Hint: advice.Text, OverrideField: fleet.SuggestedFieldOf(err), Remedies: advice.Remedies, Locations: fleet.LocationsOf(err)}
 }
 
 type (
@@ -46,8 +46,8 @@ func withNotice(ctx context.Context, n Notice) context.Context {
 }
 
 func NoticeFrom(ctx context.Context) (Notice, bool) {
-	n, there := ctx.Value(noticeKey{}).(Notice)
-	return n, there
+	n, ok := ctx.Value(noticeKey{}).(Notice)
+	return n, ok
 }
 
 // withFormInput stores the input of a rejected form, so that its fields can show it again.
@@ -57,7 +57,7 @@ func withFormInput(ctx context.Context, form url.Values) context.Context {
 
 // FieldValue returns the field's input if its form was just rejected, and current otherwise.
 func FieldValue(ctx context.Context, form, field, current string) string {
-	if values, there := ctx.Value(FormInputKey{}).(url.Values); there && values.Get("form") == form {
+	if values, ok := ctx.Value(FormInputKey{}).(url.Values); ok && values.Get("form") == form {
 		return values.Get(field)
 	}
 	return current
@@ -65,8 +65,8 @@ func FieldValue(ctx context.Context, form, field, current string) string {
 
 // WasRejected reports whether the named form was just rejected.
 func WasRejected(ctx context.Context, form string) bool {
-	values, there := ctx.Value(FormInputKey{}).(url.Values)
-	return there && values.Get("form") == form
+	values, ok := ctx.Value(FormInputKey{}).(url.Values)
+	return ok && values.Get("form") == form
 }
 
 // flashCookie carries a message across a redirect.

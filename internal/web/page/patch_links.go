@@ -42,14 +42,14 @@ func editedPatchFrom(ctx context.Context) EditedPatch {
 type textSpan struct{ Text, Href string }
 
 // splitAtPatchLinks splits text at the patch locations it mentions. Locations in the patch being edited link to the current page.
-func splitAtPatchLinks(ctx context.Context, text string, places []fleet.PatchLocation) (all []textSpan) {
+func splitAtPatchLinks(ctx context.Context, text string, locations []fleet.PatchLocation) (all []textSpan) {
 	edited := editedPatchFrom(ctx)
-	for _, p := range places {
+	for _, p := range locations {
 		href := PatchLineURL(p)
 		if edited.Contains(p) && p.Line > 0 {
 			href = "#patch-line"
 		}
-		if from, to, named := p.FindIn(text); named && href != "" {
+		if from, to, found := p.FindIn(text); found && href != "" {
 			all = append(all, textSpan{text[:from], ""}, textSpan{text[from:to], href})
 			text = text[to:]
 		}

@@ -11,24 +11,24 @@ import (
 )
 
 // remedyButton returns the link to the page that performs a remedy. The option is empty if only the CLI can perform it.
-func remedyButton(w fleet.Remedy) Option {
-	server, cluster := "/servers/"+w.Target, "/clusters/"+w.Target
-	if w.Target == "" {
+func remedyButton(remedy fleet.Remedy) Option {
+	server, cluster := "/servers/"+remedy.Target, "/clusters/"+remedy.Target
+	if remedy.Target == "" {
 		server, cluster = "/servers", "/clusters"
 	}
-	name := cmp.Or(w.Target, "a server")
-	switch w.Action {
+	name := cmp.Or(remedy.Target, "a server")
+	switch remedy.Action {
 	case "server install":
-		if w.Target == "" {
+		if remedy.Target == "" {
 			return Option{"/install", "Install Talos…"}
 		}
-		return Option{"/install?" + url.Values{"server": {w.Target}}.Encode(), "Install Talos on " + name + "…"}
+		return Option{"/install?" + url.Values{"server": {remedy.Target}}.Encode(), "Install Talos on " + name + "…"}
 	case "server adopt":
 		return Option{server + "#at-adopt", "Take over " + name + "…"}
 	case "cluster adopt":
 		return Option{cluster + "/adopt", "Take over its nodes…"}
 	case "server assign":
-		if w.IsUnassign() {
+		if remedy.IsUnassign() {
 			return Option{server + "#at-release", "Take " + name + " out of its cluster…"}
 		}
 		return Option{server + "#at-assign", "Change the assignment of " + name + "…"}
@@ -61,20 +61,20 @@ func remedyButton(w fleet.Remedy) Option {
 	case "ssh-key show":
 		return Option{"/accounts#ssh-key", "Show the public key"}
 	case "operation skip":
-		return Option{"/operations/" + w.Target + "#at-skip", "Skip this step…"}
+		return Option{"/operations/" + remedy.Target + "#at-skip", "Skip this step…"}
 	case "operation show", "operation retry", "operation cancel":
-		return Option{"/operations/" + w.Target, "To that operation"}
+		return Option{"/operations/" + remedy.Target, "To that operation"}
 	case "operation list":
 		return Option{"/operations", "To the operations"}
 	}
 
-	return verbRemedyButton(w)
+	return verbRemedyButton(remedy)
 }
 
 // RemedyLinks returns the links for the given remedies, without duplicates.
 func RemedyLinks(remedies []fleet.Remedy) (all []Option) {
-	for _, w := range remedies {
-		if o := remedyButton(w); o.Value != "" && !slices.Contains(all, o) {
+	for _, remedy := range remedies {
+		if o := remedyButton(remedy); o.Value != "" && !slices.Contains(all, o) {
 			all = append(all, o)
 		}
 	}
@@ -87,19 +87,19 @@ type HintPiece struct{ Text, Command string }
 // SplitHint splits the hint of a stopped operation for display. It replaces each command that has a button with the button's label.
 func SplitHint(op fleet.Operation) (all []HintPiece) {
 	rest := Capitalize(op.Hint)
-	for _, w := range op.Cause.Remedies {
-		before, after, found := strings.Cut(rest, w.Command)
+	for _, remedy := range op.Cause.Remedies {
+		before, after, found := strings.Cut(rest, remedy.Command)
 		if !found {
 			continue
 		}
 		if strings.HasSuffix(before, "`") && strings.HasPrefix(after, "`") {
 			before, after = before[:len(before)-1], after[1:]
 		}
-		piece := HintPiece{Text: Quote(strings.TrimSuffix(remedyButton(w).Name, "…"))}
-		if w.Action == "operation retry" && w.Target == op.ID {
+		piece := HintPiece{Text: Quote(strings.TrimSuffix(remedyButton(remedy).Name, "…"))}
+		if remedy.Action == "operation retry" && remedy.Target == op.ID {
 			piece.Text = Quote("Retry")
-		} else if remedyButton(w).Value == "" {
-			piece = HintPiece{Command: w.Command}
+		} else if remedyButton(remedy).Value == "" {
+			piece = HintPiece{Command: remedy.Command}
 		}
 		all, rest = append(all, HintPiece{Text: before}, piece), after
 	}
@@ -112,20 +112,20 @@ func OperationRemedies(op fleet.Operation) []fleet.Remedy {
 	if op.Cause.Empty() {
 		remedies = parseLegacyRemedies(op.Hint)
 	}
-	return slices.DeleteFunc(slices.Clone(remedies), func(w fleet.Remedy) bool { return w.Action == "operation retry" && w.Target == op.ID })
+	return slices.DeleteFunc(slices.Clone(remedies), func(remedy fleet.Remedy) bool { return remedy.Action == "operation retry" && remedy.Target == op.ID })
 }
 
-// verbRemedyButton returns the link to the generated form of the verb that w runs, or an empty option.
-func verbRemedyButton(w fleet.Remedy) Option {
+// verbRemedyButton returns the link to the generated form of the verb that the remedy runs, or an empty option.
+func verbRemedyButton(remedy fleet.Remedy) Option {
 	for _, v := range verb.All() {
-		if v.Command() != w.Action || v.HandWritten || w.Target == "" {
+		if v.Command() != remedy.Action || v.HandWritten || remedy.Target == "" {
 			continue
 		}
-		page := "/servers/" + w.Target
+		page := "/servers/" + remedy.Target
 		if v.Target() == verb.Cluster {
-			page = "/clusters/" + w.Target + "/settings"
+			page = "/clusters/" + remedy.Target + "/settings"
 		}
-		return Option{page + "#at-" + v.Name(), v.TitleWithTarget(v.Title, w.Target) + "…"}
+		return Option{page + "#at-" + v.Name(), v.TitleWithTarget(v.Title, remedy.Target) + "…"}
 	}
 	return Option{}
 }

@@ -9,24 +9,24 @@ import (
 	"github.com/talos-manager/talos-manager/internal/field"
 )
 
-// Request describes the inputs that RequestFields draws for the labelled fields of a request struct. field.ReadForm reads them back.
-// Only, Except and Options name fields as JSON does.
-type Request struct {
+// RequestForm describes the inputs that RequestFields renders for the labelled fields of a request struct. field.ReadForm reads
+// them back. Only, Except and Options use the fields' JSON names.
+type RequestForm struct {
 	Form     string
 	Values   any        // the struct, with the values to show
-	Only     []string   // none: all
-	Except   []string   // fields that the page draws elsewhere
+	Only     []string   // empty means all fields
+	Except   []string   // fields that the page renders elsewhere
 	Proposed url.Values // shown instead of Values, by input name
 	Options  map[string][]Option
 }
 
-func (r Request) fields() []field.Field {
+func (r RequestForm) fields() []field.Field {
 	return slices.DeleteFunc(field.Labelled(r.Values), func(f field.Field) bool {
 		return f.Input() == "" || slices.Contains(r.Except, f.Name) || len(r.Only) > 0 && !slices.Contains(r.Only, f.Name)
 	})
 }
 
-func (r Request) input(f field.Field) Field {
+func (r RequestForm) input(f field.Field) Field {
 	input := Field{
 		Form: r.Form, Name: f.Input(), Label: Capitalize(f.Label), Value: f.Text(), Hint: Capitalize(f.Doc) + ".",
 		Placeholder: f.Tag.Get("placeholder"), Options: r.Options[f.Name],

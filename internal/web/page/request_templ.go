@@ -14,8 +14,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/field"
 )
 
-// RequestFields draws an input for each labelled field of a request struct.
-func RequestFields(r Request) templ.Component {
+// RequestFields renders an input for each labelled field of a request struct.
+func RequestFields(r RequestForm) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
 		templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context
 		if templ_7745c5c3_CtxErr := ctx.Err(); templ_7745c5c3_CtxErr != nil {

@@ -20,7 +20,7 @@ func TestRequestFieldsDrawAnInputForEachKind(t *testing.T) {
 	}{Quiet: new(true), MTU: 1400, Token: "swordfish"}
 
 	var html strings.Builder
-	request := page.Request{Form: "f", Values: values, Except: []string{"custom"}, Proposed: url.Values{"mtu": {"9000"}}}
+	request := page.RequestForm{Form: "f", Values: values, Except: []string{"custom"}, Proposed: url.Values{"mtu": {"9000"}}}
 	if err := page.RequestFields(request).Render(t.Context(), &html); err != nil {
 		t.Fatal(err)
 	}

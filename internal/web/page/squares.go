@@ -72,23 +72,23 @@ const minSharePercent = 0.8
 
 // barSegments lays out the shares in a bar whose full width represents total items.
 func (all Shares) barSegments(total int) []barSegment {
-	var wide, grown float64
+	var wideTotal, addedWidth float64
 	widths := make([]float64, len(all))
 	for i, s := range all {
 		widths[i] = 100 * float64(s.Count) / float64(max(total, 1))
 		if widths[i] < minSharePercent {
-			grown += minSharePercent - widths[i]
+			addedWidth += minSharePercent - widths[i]
 			widths[i] = minSharePercent
 		} else {
-			wide += widths[i]
+			wideTotal += widths[i]
 		}
 	}
 	out := make([]barSegment, len(all))
 	x := 0.0
 	for i, s := range all {
 		w := widths[i]
-		if w > minSharePercent && wide > grown {
-			w *= 1 - grown/wide // shrink wide segments to compensate
+		if w > minSharePercent && wideTotal > addedWidth {
+			w *= 1 - addedWidth/wideTotal // shrink wide segments to compensate
 		}
 		out[i] = barSegment{X: FormatPercent(x), Width: FormatPercent(w), Tone: s.Tone}
 		x += w

@@ -48,11 +48,11 @@ func StepDetail(op fleet.Operation) string { return condition.DescribeProgress(o
 
 func DescribeSkippedSteps(op fleet.Operation) string { return condition.DescribeSkippedSteps(op) }
 
-func WaitingFor(op fleet.Operation) string { return condition.DescribeWait(op) }
+func DescribeWait(op fleet.Operation) string { return condition.DescribeWait(op) }
 
 func KindTitle(kind string) string { return verb.ByKind(kind).Title }
 
-func PowerStatus(p fleet.Power) string {
+func PowerTitle(p fleet.Power) string {
 	switch p {
 	case fleet.PowerOn:
 		return "On"
@@ -145,16 +145,16 @@ func FormatMemorySize(n int64) string { return formatBytes(n, 1024, "B", "KiB", 
 
 // FormatProgress formats the progress of the current step, e.g. "1 GB of 4 GB".
 func FormatProgress(op fleet.Operation) string {
-	one := func(n int64) string {
+	formatAmount := func(n int64) string {
 		if op.Unit == "bytes" {
 			return FormatDiskSize(n)
 		}
 		return strings.TrimSpace(fmt.Sprintf("%d %s", n, op.Unit))
 	}
 	if op.Total > 0 {
-		return fmt.Sprintf("%s of %s", one(op.Done), one(op.Total))
+		return fmt.Sprintf("%s of %s", formatAmount(op.Done), formatAmount(op.Total))
 	}
-	return one(op.Done)
+	return formatAmount(op.Done)
 }
 
 // Capitalize upper-cases the first letter. Errors and step names are written in lower case.

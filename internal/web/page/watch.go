@@ -114,53 +114,53 @@ func watchKey(r *http.Request) string {
 func (w *watch) run(ctx context.Context, changes <-chan store.Change) {
 	defer close(w.done)
 	for {
-		l := w.loadSnapshot(ctx)
-		if l.err != nil {
-			w.end(l)
+		snap := w.loadSnapshot(ctx)
+		if snap.err != nil {
+			w.finishWith(snap)
 			return
 		}
-		w.publish(l)
-		if !sleep(ctx, reloadInterval) || !w.waitForChange(ctx, changes, l.view) {
-			w.end(&pageSnapshot{number: l.number + 1, err: context.Canceled})
+		w.publish(snap)
+		if !sleep(ctx, reloadInterval) || !w.waitForChange(ctx, changes, snap.view) {
+			w.finishWith(&pageSnapshot{number: snap.number + 1, err: context.Canceled})
 			return
 		}
 	}
 }
 
-func (w *watch) end(l *pageSnapshot) {
+func (w *watch) finishWith(snap *pageSnapshot) {
 	w.site.watches.mu.Lock()
 	w.site.watches.removeLocked(w)
 	w.site.watches.mu.Unlock()
-	w.publish(l)
+	w.publish(snap)
 }
 
 func (w *watch) loadSnapshot(ctx context.Context) *pageSnapshot {
 	w.mu.Lock()
 	w.loadsStarted++
-	l := &pageSnapshot{ctx: ctx, number: w.loadsStarted, rendered: map[string]string{}}
+	snap := &pageSnapshot{ctx: ctx, number: w.loadsStarted, rendered: map[string]string{}}
 	before := w.snapshot
 	w.mu.Unlock()
 
-	if l.view, l.err = w.load(w.r); l.err != nil {
-		return l
+	if snap.view, snap.err = w.load(w.r); snap.err != nil {
+		return snap
 	}
-	now, err := w.site.loadActivity(ctx)
+	activity, err := w.site.loadActivity(ctx)
 	if err != nil {
-		l.err = err
-		return l
+		snap.err = err
+		return snap
 	}
 
-	l.view.Parts = append(l.view.Parts, activityPart(now))
-	if log := l.view.LogOperation; log != "" {
+	snap.view.Parts = append(snap.view.Parts, activityPart(activity))
+	if log := snap.view.LogOperation; log != "" {
 		if before != nil && before.view.LogOperation == log {
-			l.lines = before.lines
+			snap.lines = before.lines
 		}
 		var fresh []fleet.LogLine
-		fresh, l.err = w.site.Store.OperationLog(ctx, log, lastLogSeq(l.lines), 0)
-		l.lines = append(slices.Clip(l.lines), fresh...)
+		fresh, snap.err = w.site.Store.OperationLog(ctx, log, lastLogSeq(snap.lines), 0)
+		snap.lines = append(slices.Clip(snap.lines), fresh...)
 	}
 
-	return l
+	return snap
 }
 
 func lastLogSeq(lines []fleet.LogLine) int64 {
@@ -170,10 +170,10 @@ func lastLogSeq(lines []fleet.LogLine) int64 {
 	return lines[len(lines)-1].Seq
 }
 
-func (w *watch) publish(l *pageSnapshot) {
+func (w *watch) publish(snap *pageSnapshot) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.snapshot = l
+	w.snapshot = snap
 	close(w.updated)
 	w.updated = make(chan struct{})
 }
@@ -181,15 +181,15 @@ func (w *watch) publish(l *pageSnapshot) {
 // waitForChange blocks until a relevant record changes, a reload is requested or v.RefreshInterval passes. It then drains the
 // queued changes, which the next load covers. It returns false if the watch should stop.
 func (w *watch) waitForChange(ctx context.Context, changes <-chan store.Change, v View) bool {
-	var again <-chan time.Time
+	var refresh <-chan time.Time
 	if v.RefreshInterval > 0 {
 		timer := time.NewTimer(v.RefreshInterval)
 		defer timer.Stop()
-		again = timer.C
+		refresh = timer.C
 	}
 	for due := false; !due; {
 		select {
-		case <-again:
+		case <-refresh:
 			due = true
 		case c, open := <-changes:
 			if !open {
@@ -223,8 +223,8 @@ func (w *watch) current() (*pageSnapshot, <-chan struct{}) {
 }
 
 func (w *watch) latest() *pageSnapshot {
-	l, _ := w.current()
-	return l
+	snap, _ := w.current()
+	return snap
 }
 
 // waitForFresh waits for a snapshot whose load starts after this call.
@@ -239,12 +239,12 @@ func (w *watch) waitForFresh(ctx context.Context) (*pageSnapshot, error) {
 		}
 	}
 	for {
-		l, renewed := w.current()
-		if l != nil && (l.number >= number || l.err != nil) {
-			return l, l.err
+		snap, updated := w.current()
+		if snap != nil && (snap.number >= number || snap.err != nil) {
+			return snap, snap.err
 		}
 		select {
-		case <-renewed:
+		case <-updated:
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}

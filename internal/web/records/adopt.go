@@ -24,7 +24,7 @@ func (s *Site) Adopt(w http.ResponseWriter, r *http.Request, ref string, load pa
 }
 
 func NewAdoptResult(done cluster.AdoptResult) page.AdoptResult {
-	out := page.AdoptResult{Queried: true, NoAnswer: done.Unanswered, Over: done.Imported, Left: done.Skipped}
+	out := page.AdoptResult{Queried: true, UnreachableCount: done.Unanswered, Imported: done.Imported, Differences: done.Skipped}
 	for _, n := range done.Nodes {
 		row := page.AdoptedNode{ID: n.Server.ID, Name: n.Server.Name, Hostname: n.Hostname, Talos: n.Talos, Role: n.Role}
 		if n.Err != nil {

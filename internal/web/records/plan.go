@@ -139,7 +139,7 @@ func AlreadyBrokenNotice(b patches.BrokenGroup) page.Notice {
 
 // BrokenNotice reports servers whose machine config cannot be generated, with the location of the cause.
 func BrokenNotice(prefix string, b patches.BrokenGroup) page.Notice {
-	return page.Notice{Tone: page.Broken, Text: prefix + page.FormatCount(len(b.Servers), "server") + ": " + page.JoinTruncated(b.Servers, MaxPlanNames) + ". " + page.Capitalize(b.Reason), Hint: b.Hint, Remedies: b.Remedies, Places: b.Locations}
+	return page.Notice{Tone: page.Broken, Text: prefix + page.FormatCount(len(b.Servers), "server") + ": " + page.JoinTruncated(b.Servers, MaxPlanNames) + ". " + page.Capitalize(b.Reason), Hint: b.Hint, Remedies: b.Remedies, Locations: b.Locations}
 }
 
 func warningNotice(w patches.BrokenGroup) page.Notice {
@@ -147,9 +147,9 @@ func warningNotice(w patches.BrokenGroup) page.Notice {
 	if len(w.Servers) > 0 {
 		text = "Warning for " + page.JoinTruncated(w.Servers, MaxPlanNames) + ". " + text
 	}
-	return page.Notice{Tone: page.Attention, Text: text, Hint: w.Hint, Remedies: w.Remedies, Places: w.Locations}
+	return page.Notice{Tone: page.Attention, Text: text, Hint: w.Hint, Remedies: w.Remedies, Locations: w.Locations}
 }
 
 func configWarningNotice(w error) page.Notice {
-	return page.Notice{Tone: page.Attention, Text: page.Capitalize(w.Error()), Hint: fleet.HintOf(w), Places: fleet.LocationsOf(w)}
+	return page.Notice{Tone: page.Attention, Text: page.Capitalize(w.Error()), Hint: fleet.HintOf(w), Locations: fleet.LocationsOf(w)}
 }

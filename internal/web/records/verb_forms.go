@@ -39,7 +39,7 @@ func (s *Site) serverVerbHandler(v verb.Verb) page.Handler {
 		}
 		if IsDryRun(r) {
 			load, _ := s.FindPage(r, "/servers/"+server.ID)
-			return s.Preview(w, r, "/servers/"+server.ID, load)
+			return s.RedirectToPreview(w, r, "/servers/"+server.ID, load)
 		}
 		return s.startVerb(w, r, v, server.Name, "/servers/"+server.ID)
 	}
@@ -54,7 +54,7 @@ func (s *Site) clusterVerbHandler(v verb.Verb) page.Handler {
 		back := "/clusters/" + c.ID + "/settings"
 		if IsDryRun(r) {
 			load, _ := s.FindPage(r, back)
-			return s.Preview(w, r, back, load)
+			return s.RedirectToPreview(w, r, back, load)
 		}
 		return s.startVerb(w, r, v, c.Name, back)
 	}

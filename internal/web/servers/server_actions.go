@@ -57,7 +57,7 @@ func (s *Site) planAssignment(r *http.Request) (patches.Plan, error) {
 func (s *Site) AssignServer(w http.ResponseWriter, r *http.Request) error {
 	ctx := r.Context()
 	if records.IsDryRun(r) {
-		return s.Preview(w, r, "/servers/"+r.PathValue("ref"), s.LoadServerPage)
+		return s.RedirectToPreview(w, r, "/servers/"+r.PathValue("ref"), s.LoadServerPage)
 	}
 	change, err := parseAssignmentForm(r)
 	if err != nil {
@@ -152,7 +152,7 @@ func (s *Site) InstallServer(w http.ResponseWriter, r *http.Request) error {
 	}
 	options := parseInstallForm(r)
 	if records.IsDryRun(r) {
-		return s.Preview(w, r, "/servers/"+v.ID, s.LoadServerPage)
+		return s.RedirectToPreview(w, r, "/servers/"+v.ID, s.LoadServerPage)
 	}
 	if options.Wipe {
 		if err := page.CheckConfirmation(r, "overwrite the disk of server "+v.Name, v.Name); err != nil {

@@ -383,7 +383,7 @@ func assignPanel(d serverData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.RequestFields(page.Request{Form: "assign", Values: field.Convert[client.AssignmentChange](d.Server.Assignment)}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.RequestFields(page.RequestForm{Form: "assign", Values: field.Convert[client.AssignmentChange](d.Server.Assignment)}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

@@ -24,7 +24,7 @@ type column struct {
 func serverColumns() []column {
 	return []column{
 		{"state", "State", "state", "state", true, func(r records.ServerRow) string { return r.Status.Label }},
-		{"power", "Power", "power", "short", true, func(r records.ServerRow) string { return page.PowerStatus(r.Power) }},
+		{"power", "Power", "power", "short", true, func(r records.ServerRow) string { return page.PowerTitle(r.Power) }},
 		{"product", "Product", "product", "product", true, func(r records.ServerRow) string { return r.Product }},
 		{"location", "Location", "location", "short", true, func(r records.ServerRow) string { return r.Location }},
 		{"address", "Address", "", "mono address", true, func(r records.ServerRow) string { return r.Address }},

@@ -1094,7 +1094,7 @@ func addAccountPanel(open bool) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = page.RequestFields(page.Request{Form: "account", Values: client.NewAccount{}}).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.RequestFields(page.RequestForm{Form: "account", Values: client.NewAccount{}}).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

@@ -64,7 +64,7 @@ func (s *Site) LoadSettingsPage(r *http.Request) (page.View, error) {
 		},
 	}
 
-	if page.WantsQuery(r) {
+	if page.WantsFreshQuery(r) {
 		d.AddressChecks = s.Operations.CheckPublicAddress(r.Context())
 		v.Address, v.ReloadOn = "/settings?ask=now", nil // a one-time result, so no live updates
 	}

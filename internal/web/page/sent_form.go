@@ -126,8 +126,8 @@ func URLWithFormID(address, id string) string {
 	return path + "?" + query + "&" + sentParam + "=" + id
 }
 
-// Preview redirects to the page that previews the posted form. That page's loader reads the form (see IsPreview).
-func (s *Site) Preview(w http.ResponseWriter, r *http.Request, address string, load Loader) error {
+// RedirectToPreview redirects to the page that previews the posted form. That page's loader reads the form (see IsPreview).
+func (s *Site) RedirectToPreview(w http.ResponseWriter, r *http.Request, address string, load Loader) error {
 	f := SentForm{Form: r.PostForm}
 	if !isNavigation(r) {
 		return s.PageHandler(load)(w, f.ApplyTo(r))
@@ -235,14 +235,14 @@ func (e RejectedFormError) Unwrap() error { return e.Err }
 
 // handleLoadError responds to a RedirectError or RejectedFormError, and returns other errors unchanged.
 func (s *Site) handleLoadError(w http.ResponseWriter, r *http.Request, err error) error {
-	if e, is := errors.AsType[RedirectError](err); is {
+	if e, ok := errors.AsType[RedirectError](err); ok {
 		if e.Message != "" {
 			SetFlash(w, r, e.Message)
 		}
 		http.Redirect(w, r, e.To, http.StatusSeeOther)
 		return nil
 	}
-	if e, is := errors.AsType[RejectedFormError](err); is {
+	if e, ok := errors.AsType[RejectedFormError](err); ok {
 		return s.RejectForm(w, r, e.Load, e.Err)
 	}
 	return err

@@ -2,7 +2,7 @@
 //
 // A page is a function of records: its loader reads them into typed structs, and its template writes HTML. Each part of a page
 // is updated over server-sent events when its data changes (live.go). Every action is a plain form that redirects on success. A
-// rejected form returns to its page with the reason and the user's input (sent.go).
+// rejected form returns to its page with the reason and the user's input (sent_form.go).
 package page
 
 import (
@@ -39,8 +39,8 @@ type Site struct {
 	PageMux *http.ServeMux // maps addresses to pages for FindPage
 }
 
-func New(p Deps) *Site {
-	return &Site{Deps: p, Assets: newAssets(), watches: &watchRegistry{}, PageMux: http.NewServeMux()}
+func New(deps Deps) *Site {
+	return &Site{Deps: deps, Assets: newAssets(), watches: &watchRegistry{}, PageMux: http.NewServeMux()}
 }
 
 // Handler is an HTTP handler that returns an error.
@@ -159,10 +159,10 @@ func (s *Site) renderPage(w http.ResponseWriter, r *http.Request, status int, v 
 }
 
 func (s *Site) loadFrameData(ctx context.Context, r *http.Request, v View) (FrameData, error) {
-	now, err := s.loadActivity(ctx)
+	activity, err := s.loadActivity(ctx)
 	f := FrameData{
 		Title: v.Title, Section: v.Section, Crumbs: v.Crumbs, Actor: access.Actor(ctx), Version: s.Version,
-		Theme: RequestTheme(r), Address: v.Address, Activity: now, Assets: s.Assets,
+		Theme: RequestTheme(r), Address: v.Address, Activity: activity, Assets: s.Assets,
 		CanExport: v.canExport(), Commands: v.Commands,
 	}
 	if id := SentFormFrom(ctx).id; id != "" {

@@ -20,12 +20,12 @@ const (
 )
 
 // ListActiveOperations returns the newest operations that wait for an answer and the newest other unfinished ones. It skips a
-// query if the counts in r show that it would be empty.
-func (s *Site) ListActiveOperations(ctx context.Context, r Activity) (asking, active []fleet.Operation, err error) {
-	if r.Asking > 0 {
+// query if the counts in activity show that it would be empty.
+func (s *Site) ListActiveOperations(ctx context.Context, activity Activity) (asking, active []fleet.Operation, err error) {
+	if activity.Asking > 0 {
 		asking, err = s.Store.Operations(ctx, store.OperationFilter{States: []fleet.OperationState{fleet.Asking}, Limit: maxDrawerRows})
 	}
-	if err == nil && r.Active > r.Asking {
+	if err == nil && activity.Active > activity.Asking {
 		active, err = s.Store.Operations(ctx, store.OperationFilter{
 			States: []fleet.OperationState{fleet.Pending, fleet.Running, fleet.Waiting}, Limit: maxDrawerRows,
 		})
@@ -38,24 +38,24 @@ func (s *Site) loadActivity(ctx context.Context) (Activity, error) {
 	if err != nil {
 		return Activity{}, err
 	}
-	r := ActivityFromCounts(counts)
-	asking, active, err := s.ListActiveOperations(ctx, r)
+	activity := ActivityFromCounts(counts)
+	asking, active, err := s.ListActiveOperations(ctx, activity)
 	key := []any{counts}
 	for _, op := range append(asking, active...) {
 		key = append(key, op.ID, op.State, StepDetail(op))
 	}
-	r.DrawerKey = HashKey(key)
-	return r, err
+	activity.DrawerKey = HashKey(key)
+	return activity, err
 }
 
 func ActivityFromCounts(counts map[fleet.OperationState]int) Activity {
-	r := Activity{Asking: counts[fleet.Asking]}
+	activity := Activity{Asking: counts[fleet.Asking]}
 	for state, n := range counts {
 		if !state.IsFinal() {
-			r.Active += n
+			activity.Active += n
 		}
 	}
-	return r
+	return activity
 }
 
-func activityPart(r Activity) Part { return NewPart("running", r, activityBadge) }
+func activityPart(activity Activity) Part { return NewPart("running", activity, activityBadge) }
