@@ -218,7 +218,7 @@ func (s *Site) active(ctx context.Context, d *overviewData) error {
 	if d.Course, err = s.ops.CurrentBatchProgress(ctx); err != nil {
 		return err
 	}
-	all = d.Course.Uncovered(all)
+	all = d.Course.OmitBatchInstalls(all)
 	if d.More = max(0, len(all)-overviewActive); d.More > 0 {
 		all = all[:overviewActive]
 	}

@@ -31,8 +31,8 @@ func (s *Site) CurrentBatchProgress(ctx context.Context) (BatchProgress, error) 
 	return s.SummarizeBatch(ctx, all)
 }
 
-// Uncovered returns the operations that the bar does not represent. It modifies all.
-func (p BatchProgress) Uncovered(all []fleet.Operation) []fleet.Operation {
+// OmitBatchInstalls removes the installs from all if the bar already represents them. It modifies all in place.
+func (p BatchProgress) OmitBatchInstalls(all []fleet.Operation) []fleet.Operation {
 	if len(p.States) == 0 {
 		return all
 	}
@@ -53,8 +53,8 @@ func (s *Site) ListCurrentBatch(ctx context.Context) ([]fleet.Operation, error) 
 func filterBatch(all []fleet.Operation, now time.Time) []fleet.Operation {
 	var since time.Time // start of the batch's first install
 	for _, op := range all {
-		on := !op.State.IsFinal() || now.Sub(op.FinishedAt) < recentWindow
-		if on || !since.IsZero() && !op.FinishedAt.Before(since) {
+		recent := !op.State.IsFinal() || now.Sub(op.FinishedAt) < recentWindow
+		if recent || !since.IsZero() && !op.FinishedAt.Before(since) {
 			since = op.CreatedAt
 		}
 	}
@@ -76,13 +76,13 @@ func InstallShare(op fleet.Operation) page.Share {
 	return page.Share{Tone: page.Working, Label: "under way"}
 }
 
-func (s *Site) SummarizeBatch(ctx context.Context, all []fleet.Operation) (c BatchProgress, err error) {
+func (s *Site) SummarizeBatch(ctx context.Context, all []fleet.Operation) (batch BatchProgress, err error) {
 	for _, op := range all {
-		c.States.Add(InstallShare(op))
+		batch.States.Add(InstallShare(op))
 	}
-	c.States = c.States.Sorted()
-	c.TimeLeft, err = s.estimateTimeLeft(ctx, all)
-	return c, err
+	batch.States = batch.States.Sorted()
+	batch.TimeLeft, err = s.estimateTimeLeft(ctx, all)
+	return batch, err
 }
 
 // forecastTTL is how long estimated end times are cached. Computing them reads many records.

@@ -53,16 +53,16 @@ func (rs *rateTracker) observe(op fleet.Operation) rate {
 	if rs.all == nil {
 		rs.all = map[string]*rateHistory{}
 	}
-	c := rs.all[op.ID]
-	if c == nil || c.step != op.Step || c.unit != op.Unit || c.total != op.Total || c.last().done > op.Done {
+	h := rs.all[op.ID]
+	if h == nil || h.step != op.Step || h.unit != op.Unit || h.total != op.Total || h.last().done > op.Done {
 		rs.evictStale(op.UpdatedAt)
-		c = &rateHistory{step: op.Step, unit: op.Unit, total: op.Total}
-		rs.all[op.ID] = c
+		h = &rateHistory{step: op.Step, unit: op.Unit, total: op.Total}
+		rs.all[op.ID] = h
 	}
-	if c.last().done != op.Done {
-		c.add(rateSample{op.UpdatedAt, op.Done})
+	if h.last().done != op.Done {
+		h.add(rateSample{op.UpdatedAt, op.Done})
 	}
-	return c.rate(op.CurrentStep())
+	return h.rate(op.CurrentStep())
 }
 
 // evictStale drops old histories once there are many.
@@ -70,8 +70,8 @@ func (rs *rateTracker) evictStale(now time.Time) {
 	if len(rs.all) < rateEvictThreshold {
 		return
 	}
-	for id, c := range rs.all {
-		if now.Sub(c.last().at) > rateTTL {
+	for id, h := range rs.all {
+		if now.Sub(h.last().at) > rateTTL {
 			delete(rs.all, id)
 		}
 	}
@@ -95,11 +95,11 @@ func (h *rateHistory) add(p rateSample) {
 // the step was retried.
 func (h *rateHistory) rate(step fleet.OperationStep) rate {
 	first, last := h.samples[0], h.last()
-	if passed := last.at.Sub(first.at); passed >= minRateSpan {
-		return rate{float64(last.done-first.done) / passed.Seconds(), last.at}
+	if elapsed := last.at.Sub(first.at); elapsed >= minRateSpan {
+		return rate{float64(last.done-first.done) / elapsed.Seconds(), last.at}
 	}
-	if passed := last.at.Sub(step.StartedAt); step.Attempts <= 1 && !step.StartedAt.IsZero() && passed >= minRateSpan {
-		return rate{float64(last.done) / passed.Seconds(), last.at}
+	if elapsed := last.at.Sub(step.StartedAt); step.Attempts <= 1 && !step.StartedAt.IsZero() && elapsed >= minRateSpan {
+		return rate{float64(last.done) / elapsed.Seconds(), last.at}
 	}
 	return rate{at: last.at}
 }
@@ -121,18 +121,18 @@ func (r rate) format(op fleet.Operation) string {
 
 // formatEstimate formats an estimated duration. It rounds up, more coarsely for longer durations.
 func formatEstimate(d time.Duration) string {
-	up := func(to time.Duration) time.Duration { return time.Duration(math.Ceil(float64(d)/float64(to))) * to }
+	roundUp := func(to time.Duration) time.Duration { return time.Duration(math.Ceil(float64(d)/float64(to))) * to }
 	switch {
 	case d > 99*time.Hour:
 		return "more than 99 h"
 	case d <= 10*time.Second:
 		return "a few seconds"
 	case d <= 55*time.Second:
-		return fmt.Sprintf("about %d s", int(up(5*time.Second).Seconds()))
+		return fmt.Sprintf("about %d s", int(roundUp(5*time.Second).Seconds()))
 	case d <= 5*time.Minute:
-		d = up(30 * time.Second)
+		d = roundUp(30 * time.Second)
 	default:
-		d = up(time.Minute)
+		d = roundUp(time.Minute)
 	}
 	switch h, m, s := int(d.Hours()), int(d.Minutes())%60, int(d.Seconds())%60; {
 	case h > 0:

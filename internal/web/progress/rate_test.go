@@ -22,7 +22,7 @@ func newWritingOperation(after time.Duration, done int64, change ...func(*fleet.
 	return op
 }
 
-func TestARateIsThatOfTheLastHalfMinute(t *testing.T) {
+func TestRateAveragesTheLastHalfMinute(t *testing.T) {
 	t.Parallel()
 	at := func(seconds int, done int64) fleet.Operation {
 		return newWritingOperation(time.Duration(seconds)*time.Second, done)
@@ -66,7 +66,7 @@ func TestARateIsThatOfTheLastHalfMinute(t *testing.T) {
 }
 
 // A rate carries the timestamp of the record it was measured from.
-func TestARateSaysWhenItWasMeasured(t *testing.T) {
+func TestRateCarriesItsMeasurementTime(t *testing.T) {
 	t.Parallel()
 	var rs rateTracker
 	first, last := newWritingOperation(10*time.Second, 100e6), newWritingOperation(20*time.Second, 300e6)
@@ -78,7 +78,7 @@ func TestARateSaysWhenItWasMeasured(t *testing.T) {
 	}
 }
 
-func TestRatesAreForgotten(t *testing.T) {
+func TestStaleRatesAreEvicted(t *testing.T) {
 	t.Parallel()
 	var rs rateTracker
 	named := func(i int, after time.Duration) fleet.Operation {
@@ -119,7 +119,7 @@ func TestRatesAreSafeForConcurrentUse(t *testing.T) {
 	}
 }
 
-func TestTimesThatNobodyKnowsAreRough(t *testing.T) {
+func TestEstimatesAreRounded(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		d    time.Duration

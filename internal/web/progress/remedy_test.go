@@ -10,7 +10,7 @@ import (
 )
 
 // Commands in a hint appear as button labels. CLI-only commands appear as copyable text.
-func TestAHintCallsItsCommandsAsTheButtonsAre(t *testing.T) {
+func TestHintShowsCommandsAsButtonLabels(t *testing.T) {
 	op := fleet.Operation{ID: "o1", State: fleet.Failed}
 	a := fleet.Advicef("log in to it (%s); else `%s`, then %s", fleet.Command("server ssh", "db-1"), fleet.Command("server install", "db-2", "--override-uuid"), fleet.Command("operation retry", "o1"))
 	op.Hint, op.Cause.Remedies = a.Text, a.Remedies

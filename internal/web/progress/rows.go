@@ -38,7 +38,7 @@ func (s *Site) OperationRows(ctx context.Context, all []fleet.Operation, known p
 	}
 	var unknown []string
 	for _, op := range all {
-		if _, there := known[op.ServerID]; !there {
+		if _, ok := known[op.ServerID]; !ok {
 			unknown = append(unknown, op.ServerID)
 		}
 	}

@@ -75,7 +75,7 @@ func (d StopData) formAction() string {
 // headline summarizes why a single operation stopped. List pages show it after the server's name.
 func (d StopData) headline() string {
 	op := d.Run.Op
-	disk, lost := findLostNodeDisk(op.Question)
+	disk, erasesNode := findErasedNodeDisk(op.Question)
 	switch {
 	case op.State == fleet.Cancelled:
 		return "cancelled at " + page.Quote(op.Step)
@@ -85,7 +85,7 @@ func (d StopData) headline() string {
 		return "stopped at " + page.Quote(op.Step)
 	case op.Question.IsDiskChoice():
 		return "on which disk is Talos to be installed?"
-	case lost:
+	case erasesNode:
 		return "disk " + disk.Disk.Name + " holds " + disk.Disk.Talos.String()
 	case len(op.Question.Disks) > 0 && d.SharedAnswer == fleet.AnswerHide:
 		return "leftovers on other disks would be booted"
@@ -119,8 +119,8 @@ func sortedQuestionDisks(q fleet.Question) []fleet.QuestionDisk {
 	})
 }
 
-// findLostNodeDisk returns the first disk to be erased that holds a node of a known cluster.
-func findLostNodeDisk(q fleet.Question) (fleet.QuestionDisk, bool) {
+// findErasedNodeDisk returns the first disk to be erased that holds a node of a known cluster.
+func findErasedNodeDisk(q fleet.Question) (fleet.QuestionDisk, bool) {
 	i := slices.IndexFunc(q.Disks, func(d fleet.QuestionDisk) bool {
 		return d.LosesData && d.Disk.Talos != nil && d.Disk.Talos.Cluster != ""
 	})
@@ -215,25 +215,25 @@ func (s *Site) stopRows(ctx context.Context, stop operation.StopGroup) ([]StopRo
 }
 
 // LoadRecovery loads the recovery options of op. back is the URL of the page that shows them.
-func (s *Site) LoadRecovery(ctx context.Context, op fleet.Operation, back string) (w Recovery, err error) {
-	w.BackURL = back
+func (s *Site) LoadRecovery(ctx context.Context, op fleet.Operation, back string) (rec Recovery, err error) {
+	rec.BackURL = back
 	if op.State != fleet.Failed && op.State != fleet.Asking {
-		return w, nil
+		return rec, nil
 	}
-	if w.Checksum, err = s.Operations.SuspectChecksum(ctx, op); err != nil {
-		return w, err
+	if rec.Checksum, err = s.Operations.SuspectChecksum(ctx, op); err != nil {
+		return rec, err
 	}
-	called, err := s.ServerNames(ctx, op.ServerID)
+	names, err := s.ServerNames(ctx, op.ServerID)
 	if err != nil {
-		return w, err
+		return rec, err
 	}
-	w.Server = called[op.ServerID]
+	rec.Server = names[op.ServerID]
 	stop, err := s.Operations.StopGroupOf(ctx, op.ID)
 	if err != nil || len(stop.Operations) < 2 {
-		return w, err
+		return rec, err
 	}
-	w.Similar, err = s.stopRows(ctx, stop)
-	return w, err
+	rec.Similar, err = s.stopRows(ctx, stop)
+	return rec, err
 }
 
 // RespondToBulk finishes a bulk retry or answer. It returns to the originating page and reports the operations that were rejected.
