@@ -228,7 +228,7 @@ func (a *App) newHandler(o Options, factory *imagefactory.Client) http.Handler {
 	mux.HandleFunc("GET /metrics", a.handleMetrics)
 	parts := api.Deps{Version: o.Version, Manager: a.Manager, Operations: a.Operations, Reconciler: a.Reconciler, Access: a.Access, Key: a.Key, Log: o.Log, Logs: a.Logs, Mirror: a.Mirror}
 	api.Routes(mux, parts)
-	web.Routes(mux, web.Deps{Version: o.Version, Manager: a.Manager, Operations: a.Operations, Reconciler: a.Reconciler, Access: a.Access, Key: a.Key, Log: o.Log, About: a.aboutSettings(), Logs: a.Logs, Mirror: a.Mirror})
+	web.Routes(mux, web.Deps{Version: o.Version, Manager: a.Manager, Operations: a.Operations, Reconciler: a.Reconciler, Access: a.Access, RescueKey: a.Key, Log: o.Log, Settings: a.aboutSettings(), Logs: a.Logs, Mirror: a.Mirror})
 	return mux
 }
 

@@ -42,7 +42,7 @@ func (s *Site) AdoptPage(r *http.Request) (page.View, error) {
 
 // AdoptNodes takes over whatever runs as a node of the cluster.
 func (s *Site) AdoptNodes(w http.ResponseWriter, r *http.Request) error {
-	return s.Adopt(w, r, r.PathValue("ref"), s.AdoptPage)
+	return s.AdoptAndRedirect(w, r, r.PathValue("ref"), s.AdoptPage)
 }
 
 // tookOver leads from a new cluster to the page that finds its nodes, and says what its file said.

@@ -116,7 +116,7 @@ func (s *Site) Cluster(r *http.Request) (page.View, error) {
 		page.NewPart("cluster-topology", d.Topology, topologyCard),
 		{ID: "cluster-nodes", Key: page.HashKey([]any{len(d.Rows), d.Rows[:min(len(d.Rows), clusterServers)]}), Component: clusterNodes(d.Cluster.ID, d.Rows)},
 		page.NewPart("cluster-history", d.History, clusterHistory),
-		{ID: "cluster-actions", Key: page.HashKey([]any{d.Row.Name, d.Bootstrapped, d.Bootstrapping, d.Row.Planes, len(d.Nodes), d.Lost}), Component: clusterActions(d)},
+		{ID: "cluster-actions", Key: page.HashKey([]any{d.Row.Name, d.Bootstrapped, d.Bootstrapping, d.Row.ControlPlanes, len(d.Nodes), d.Lost}), Component: clusterActions(d)},
 	}
 	v.Sheet = func() (page.Sheet, error) { return nodeSheet(d), nil }
 	at := "/api/v1/clusters/" + d.Row.Name
@@ -150,7 +150,7 @@ func (s *Site) clusterData(ctx context.Context, ref string) (d clusterData, err 
 		return d, err
 	}
 
-	d.Ready = readyOver(turns, d.Row.ReadyPlanes+d.Row.ReadyWorkers, d.Row.Planes+d.Row.Workers, time.Now())
+	d.Ready = readyOver(turns, d.Row.ReadyControlPlanes+d.Row.ReadyWorkers, d.Row.ControlPlanes+d.Row.Workers, time.Now())
 	d.Topology = topologyOf(c, d.Rows, addressesOf(d.Nodes))
 	d.Bootstrapped = !c.BootstrappedAt.IsZero()
 	known := page.Names{}

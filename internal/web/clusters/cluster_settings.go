@@ -58,7 +58,7 @@ func (s *Site) ClusterSettings(r *http.Request) (page.View, error) {
 
 	c := b.Cluster
 	d := clusterSettingsData{
-		Row: b.Row, Recorded: c, URL: s.About.URL, VSwitch: proposed(r, "vswitch", c.VSwitchID),
+		Row: b.Row, Recorded: c, URL: s.Settings.URL, VSwitch: proposed(r, "vswitch", c.VSwitchID),
 		Config: proposed(r, "config", c.ConfigID), Disks: proposed(r, "disks", string(cmp.Or(c.DiskPolicy, fleet.CleanOnly))),
 	}
 	if planning(r) {

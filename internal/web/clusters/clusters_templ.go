@@ -190,9 +190,9 @@ func clustersTable(rows []records.ClusterRow) templ.Component {
 					return templ_7745c5c3_Err
 				}
 				var templ_7745c5c3_Var9 string
-				templ_7745c5c3_Var9, templ_7745c5c3_Err = templ.JoinStringErrs(records.FormatReadyCount(row.ReadyPlanes, row.Planes))
+				templ_7745c5c3_Var9, templ_7745c5c3_Err = templ.JoinStringErrs(records.FormatReadyCount(row.ReadyControlPlanes, row.ControlPlanes))
 				if templ_7745c5c3_Err != nil {
-					return templ.Error{Err: templ_7745c5c3_Err, FileName: `clusters/clusters.templ`, Line: 51, Col: 110}
+					return templ.Error{Err: templ_7745c5c3_Err, FileName: `clusters/clusters.templ`, Line: 51, Col: 124}
 				}
 				_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var9))
 				if templ_7745c5c3_Err != nil {

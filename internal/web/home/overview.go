@@ -234,7 +234,7 @@ func (d overviewData) sheet() page.Sheet {
 	}
 	for _, c := range d.Clusters {
 		out.Rows = append(out.Rows, append([]string{
-			c.Name, c.Status.Label, strconv.Itoa(c.Planes), strconv.Itoa(c.ReadyPlanes), strconv.Itoa(c.Workers), strconv.Itoa(c.ReadyWorkers), c.Talos, c.Kubernetes,
+			c.Name, c.Status.Label, strconv.Itoa(c.ControlPlanes), strconv.Itoa(c.ReadyControlPlanes), strconv.Itoa(c.Workers), strconv.Itoa(c.ReadyWorkers), c.Talos, c.Kubernetes,
 		}, sums(c.capacity)...))
 	}
 	out.Rows = append(out.Rows, append([]string{"", "Free", "", "", "", "", "", ""}, sums(d.Free)...))

@@ -51,7 +51,7 @@ func (g guide) step() int {
 const guideSteps = 6
 
 func (s *Site) guideOf(r *http.Request, briefs []store.ServerBrief, existing []fleet.Cluster, accounts []fleet.Account) (guide, error) {
-	g := guide{Accounts: len(accounts), Clusters: len(existing), Key: records.PublicSSHKey(s.Key), Talos: s.Manager.DefaultTalos(r.Context())}
+	g := guide{Accounts: len(accounts), Clusters: len(existing), Key: records.PublicSSHKey(s.RescueKey), Talos: s.Manager.DefaultTalos(r.Context())}
 	g.Kubernetes = machineconfig.DefaultKubernetesFor(g.Talos)
 	install := url.Values{}
 	for _, v := range briefs {

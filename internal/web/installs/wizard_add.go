@@ -22,7 +22,7 @@ type addServerData struct {
 
 // AddServerPage adds a server by hand, or looks at what answers at one.
 func (s *Site) AddServerPage(r *http.Request) (page.View, error) {
-	d := addServerData{Key: records.PublicSSHKey(s.Key)}
+	d := addServerData{Key: records.PublicSSHKey(s.RescueKey)}
 	address := "/servers/add"
 	if ref := r.FormValue("server"); ref != "" {
 		var err error

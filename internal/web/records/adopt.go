@@ -9,23 +9,23 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// Adopt takes over nodes of a cluster and redirects to the result page.
-func (s *Site) Adopt(w http.ResponseWriter, r *http.Request, ref string, load page.Loader, servers ...string) error {
+// AdoptAndRedirect takes over nodes of a cluster and redirects to the result page.
+func (s *Site) AdoptAndRedirect(w http.ResponseWriter, r *http.Request, ref string, load page.Loader, servers ...string) error {
 	options := cluster.AdoptOptions{Servers: servers, SkipSettings: r.PostFormValue("leave") == "true"}
-	done, err := s.Operations.AdoptNodes(r.Context(), s.Manager, access.Actor(r.Context()), ref, options)
+	adoption, err := s.Operations.AdoptNodes(r.Context(), s.Manager, access.Actor(r.Context()), ref, options)
 	if err == nil && len(servers) == 1 {
-		err = done.Nodes[0].Err
+		err = adoption.Nodes[0].Err
 	}
 	if err != nil {
 		return s.RejectForm(w, r, load, err)
 	}
-	out := NewAdoptResult(done)
+	out := NewAdoptResult(adoption)
 	return s.RedirectWithForm(w, r, "/clusters/"+ref+"/adopt", page.SentForm{InputOnly: true, Adopted: &out})
 }
 
-func NewAdoptResult(done cluster.AdoptResult) page.AdoptResult {
-	out := page.AdoptResult{Queried: true, UnreachableCount: done.Unanswered, Imported: done.Imported, Differences: done.Skipped}
-	for _, n := range done.Nodes {
+func NewAdoptResult(adoption cluster.AdoptResult) page.AdoptResult {
+	out := page.AdoptResult{Queried: true, UnreachableCount: adoption.Unanswered, Imported: adoption.Imported, Differences: adoption.Skipped}
+	for _, n := range adoption.Nodes {
 		row := page.AdoptedNode{ID: n.Server.ID, Name: n.Server.Name, Hostname: n.Hostname, Talos: n.Talos, Role: n.Role}
 		if n.Err != nil {
 			row.Problem, row.Hint = page.Capitalize(n.Err.Error()), fleet.HintOf(n.Err)

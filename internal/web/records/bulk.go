@@ -25,10 +25,10 @@ func (s *Site) ForEachServer(r *http.Request, refs []string, do func(fleet.Serve
 	out := BulkResult{RowErrors: map[string]page.Notice{}}
 	var problems []error
 	var names []string
-	_, unknown := s.ServersByRef(r.Context(), refs) // an unknown ref may be a typo, so start nothing
+	_, lookupErr := s.ServersByRef(r.Context(), refs) // an unknown ref may be a typo, so start nothing
 	for _, ref := range refs {
 		v, err := s.Store.Server(r.Context(), ref)
-		if err == nil && unknown != nil {
+		if err == nil && lookupErr != nil {
 			continue
 		}
 		if err == nil {
@@ -43,15 +43,15 @@ func (s *Site) ForEachServer(r *http.Request, refs []string, do func(fleet.Serve
 	}
 
 	if len(problems) == 0 {
-		out.Err = unknown
+		out.Err = lookupErr
 		return out
 	}
 
-	first := fleet.Errorf(fleet.KindOf(problems[0]), "%s", strings.ReplaceAll(errors.Join(problems...).Error(), "\n", "; ")).WithHint("%s", fleet.AdviceOf(problems[0]))
+	combined := fleet.Errorf(fleet.KindOf(problems[0]), "%s", strings.ReplaceAll(errors.Join(problems...).Error(), "\n", "; ")).WithHint("%s", fleet.AdviceOf(problems[0]))
 	if len(out.Done) > 0 {
-		first.Text = strconv.Itoa(len(out.Done)) + " of " + page.FormatCount(len(refs), "server") + " accepted; " + strings.Join(names, " and ") + " refused: " + first.Text
+		combined.Text = strconv.Itoa(len(out.Done)) + " of " + page.FormatCount(len(refs), "server") + " accepted; " + strings.Join(names, " and ") + " refused: " + combined.Text
 	}
-	out.Err = first
+	out.Err = combined
 	return out
 }
 

@@ -22,7 +22,7 @@ type ClusterRow struct {
 	Code                                  condition.Code
 	Urgent                                bool // has an urgent problem
 	Health                                fleet.ClusterHealth
-	Planes, ReadyPlanes                   int
+	ControlPlanes, ReadyControlPlanes     int
 	Workers, ReadyWorkers                 int
 	Sites                                 []string // e.g. FSN1, HEL1
 	Created                               time.Time
@@ -58,12 +58,12 @@ func CompareByUrgency(a, b ClusterRow) int {
 }
 
 func NewClusterRow(c fleet.Cluster, nodes []fleet.Server, standing manage.FleetStatus) ClusterRow {
-	is := standing.ClusterCondition(c, nodes)
+	cond := standing.ClusterCondition(c, nodes)
 	row := ClusterRow{
 		ID: c.ID, Name: c.Name, Endpoint: c.Endpoint, Talos: c.TalosVersion, Kubernetes: c.KubernetesVersion, Created: c.CreatedAt,
 		WantedTalos: c.WantedTalos, WantedKubernetes: c.WantedKubernetes, KubernetesProgress: c.KubernetesProgress(nodes),
-		Status: page.ConditionStatus(is.Condition), Since: is.Since, Code: is.Code, Urgent: standing.HasUrgentFault(c.ID), Health: c.Health,
-		Planes: is.ControlPlanes, ReadyPlanes: is.ReadyControlPlanes, Workers: is.Workers, ReadyWorkers: is.ReadyWorkers,
+		Status: page.ConditionStatus(cond.Condition), Since: cond.Since, Code: cond.Code, Urgent: standing.HasUrgentFault(c.ID), Health: c.Health,
+		ControlPlanes: cond.ControlPlanes, ReadyControlPlanes: cond.ReadyControlPlanes, Workers: cond.Workers, ReadyWorkers: cond.ReadyWorkers,
 	}
 	for _, v := range nodes {
 		if site := SiteOf(v.Location); !slices.Contains(row.Sites, site) {

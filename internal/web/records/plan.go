@@ -29,16 +29,16 @@ type planGroup struct {
 // mergePlanGroups merges groups whose changes look the same, as is common for control planes and workers.
 func mergePlanGroups(p patches.Plan) []planGroup {
 	var out []planGroup
-	at := map[string]int{}
+	indexByKey := map[string]int{}
 	for _, g := range p.Groups {
-		one := planGroup{Servers: slices.Clone(g.Servers), Status: planStatus(g), From: g.From, Lines: planLines(g)}
-		key := fmt.Sprint(one.Status, one.From, one.Lines)
-		i, known := at[key]
+		group := planGroup{Servers: slices.Clone(g.Servers), Status: planStatus(g), From: g.From, Lines: planLines(g)}
+		key := fmt.Sprint(group.Status, group.From, group.Lines)
+		i, known := indexByKey[key]
 		if !known {
-			at[key], out = len(out), append(out, one)
+			indexByKey[key], out = len(out), append(out, group)
 			continue
 		}
-		out[i].Servers = append(out[i].Servers, one.Servers...)
+		out[i].Servers = append(out[i].Servers, group.Servers...)
 	}
 	for _, g := range out {
 		slices.SortStableFunc(g.Servers, func(a, b patches.PlanServer) int { return fleet.CompareNames(a.Name, b.Name) })

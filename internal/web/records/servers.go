@@ -28,7 +28,7 @@ type ServerRow struct {
 	PrivateIP, VSwitch     string
 	Config                 string // the server's own config
 	Cancelled              bool   // at the provider
-	Account, Number        string // Number is the provider's id
+	Account, ProviderID    string
 	Seen                   time.Time
 	Cores                  int
 	MemoryBytes, DiskBytes int64
@@ -39,11 +39,11 @@ type ServerRow struct {
 func ServerRows(all []fleet.Server, clusters page.Names, standing manage.FleetStatus) []ServerRow {
 	rows := make([]ServerRow, 0, len(all))
 	for _, v := range all {
-		is := standing.ServerCondition(v)
+		cond := standing.ServerCondition(v)
 		row := ServerRow{
-			ID: v.ID, Name: v.Name, Status: page.ConditionStatus(is), Since: is.Since, Power: v.Power, Provider: v.Provider, Product: v.Product,
+			ID: v.ID, Name: v.Name, Status: page.ConditionStatus(cond), Since: cond.Since, Power: v.Power, Provider: v.Provider, Product: v.Product,
 			Location: v.Location, Address: v.Address(), ClusterID: v.Assignment.ClusterID, Role: v.Assignment.Role, PrivateIP: v.Assignment.PrivateIP,
-			Cancelled: v.Cancelled, Number: v.ProviderID, Seen: v.SeenAt.UTC(), Cores: v.Facts.Cores, MemoryBytes: v.Facts.MemoryBytes, UUID: v.NodeUUID(),
+			Cancelled: v.Cancelled, ProviderID: v.ProviderID, Seen: v.SeenAt.UTC(), Cores: v.Facts.Cores, MemoryBytes: v.Facts.MemoryBytes, UUID: v.NodeUUID(),
 		}
 		for _, disk := range v.Facts.Disks {
 			row.DiskBytes += disk.SizeBytes
@@ -57,9 +57,9 @@ func ServerRows(all []fleet.Server, clusters page.Names, standing manage.FleetSt
 		if op := standing.LatestOperation(v.ID); op != nil && (!op.State.IsFinal() || op.State == fleet.Failed) {
 			row.OperationID = op.ID
 		}
-		row.Cordoned = is.Code == condition.Ready && standing.IsCordoned(v.ID)
-		if is.Code == condition.InRescue {
-			row.RescueSince = is.Since
+		row.Cordoned = cond.Code == condition.Ready && standing.IsCordoned(v.ID)
+		if cond.Code == condition.InRescue {
+			row.RescueSince = cond.Since
 		}
 		rows = append(rows, row)
 	}

@@ -25,9 +25,9 @@ type Deps struct {
 	Operations *install.Operations
 	Reconciler *reconcile.Reconciler
 	Access     *access.Access
-	Key        ssh.Signer // for rescue systems; only the public key is shown
+	RescueKey  ssh.Signer // for rescue systems; only the public key is shown
 	Log        *slog.Logger
-	About      AppSettings    // for the settings page
+	Settings   AppSettings    // for the settings page
 	Logs       *logs.Receiver // receives node logs; nil if disabled
 	Mirror     *mirror.Mirror // registry mirror; nil if disabled
 }
@@ -39,17 +39,17 @@ type Site struct {
 	Operations *install.Operations
 	Rollouts   *rollout.Controller
 	Reconciler *reconcile.Reconciler
-	Key        ssh.Signer
-	About      AppSettings
+	RescueKey  ssh.Signer
+	Settings   AppSettings
 	Logs       *logs.Receiver
 	Mirror     *mirror.Mirror
 }
 
-func New(p Deps) *Site {
-	frame := page.New(page.Deps{Version: p.Version, Access: p.Access, Store: p.Manager.Store, Log: p.Log})
+func New(deps Deps) *Site {
+	frame := page.New(page.Deps{Version: deps.Version, Access: deps.Access, Store: deps.Manager.Store, Log: deps.Log})
 	return &Site{
-		Site: frame, Manager: p.Manager, Operations: p.Operations, Rollouts: rollout.New(p.Operations.Runner), Reconciler: p.Reconciler,
-		Key: p.Key, About: p.About, Logs: p.Logs, Mirror: p.Mirror,
+		Site: frame, Manager: deps.Manager, Operations: deps.Operations, Rollouts: rollout.New(deps.Operations.Runner), Reconciler: deps.Reconciler,
+		RescueKey: deps.RescueKey, Settings: deps.Settings, Logs: deps.Logs, Mirror: deps.Mirror,
 	}
 }
 

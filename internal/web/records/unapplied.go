@@ -19,22 +19,22 @@ func describeUnapplied(nodes []fleet.Server) string {
 	for i, s := range nodes {
 		names[i] = s.Name
 	}
-	do := " do not run the saved settings yet: "
+	phrase := " do not run the saved settings yet: "
 	if len(nodes) == 1 {
-		do = " does not run the saved settings yet: "
+		phrase = " does not run the saved settings yet: "
 	}
-	return page.FormatCount(len(nodes), "node") + do + page.JoinTruncated(names, MaxPlanNames) + "."
+	return page.FormatCount(len(nodes), "node") + phrase + page.JoinTruncated(names, MaxPlanNames) + "."
 }
 
 // applyButton returns the link that applies the saved settings to these nodes, up to maxApplyNodes.
 func applyButton(nodes []fleet.Server) page.Option {
-	some := nodes[:min(len(nodes), maxApplyNodes)]
-	ids := make([]string, len(some))
-	for i, s := range some {
+	included := nodes[:min(len(nodes), maxApplyNodes)]
+	ids := make([]string, len(included))
+	for i, s := range included {
 		ids[i] = s.ID
 	}
-	text := "Apply to " + page.FormatCount(len(some), "node") + "…"
-	if len(some) < len(nodes) {
+	text := "Apply to " + page.FormatCount(len(included), "node") + "…"
+	if len(included) < len(nodes) {
 		text = strings.Replace(text, "to ", "to the first ", 1)
 	}
 	return page.Option{Value: "/apply?" + url.Values{"server": ids}.Encode(), Name: text}

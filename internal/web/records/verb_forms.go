@@ -60,14 +60,14 @@ func (s *Site) clusterVerbHandler(v verb.Verb) page.Handler {
 	}
 }
 
-// DryRunVerb previews the operation of a generated form. It returns nil unless the form requests a dry run. on is the kind of
-// record that the page shows.
-func (s *Site) DryRunVerb(r *http.Request, on verb.Target) (*DryRunResult, error) {
+// DryRunVerb previews the operation of a generated form. It returns nil unless the form requests a dry run. target is the kind
+// of record that the page shows.
+func (s *Site) DryRunVerb(r *http.Request, target verb.Target) (*DryRunResult, error) {
 	if !page.IsPreview(r) || !IsDryRun(r) {
 		return nil, nil
 	}
 	form := r.PostFormValue("form")
-	for _, v := range verb.GeneratedFor(on) {
+	for _, v := range verb.GeneratedFor(target) {
 		if v.Name() == form {
 			f, err := s.Operations.DryRun(r.Context(), v.Kind, r.PathValue("ref"), FormOptionsJSON(r, v))
 			f.Problem = RewriteHintForForm(v, f.Problem)
@@ -105,29 +105,29 @@ func (s *Site) TryPatch(r *http.Request, server, layer, name, text string) error
 // RewriteHintForForm returns err with a hint that names the form's fields instead of the equivalent command flags.
 func RewriteHintForForm(v verb.Verb, err error) error {
 	advice := fleet.AdviceOf(err)
-	instead := fleet.Advice{Text: advice.Text}
-	for _, w := range advice.Remedies {
-		if fields := describeFieldsForRemedy(v, w); fields != "" {
-			instead.Text = strings.Replace(instead.Text, w.Command, fields, 1)
+	rewritten := fleet.Advice{Text: advice.Text}
+	for _, remedy := range advice.Remedies {
+		if fields := describeFieldsForRemedy(v, remedy); fields != "" {
+			rewritten.Text = strings.Replace(rewritten.Text, remedy.Command, fields, 1)
 			continue
 		}
-		instead.Remedies = append(instead.Remedies, w)
+		rewritten.Remedies = append(rewritten.Remedies, remedy)
 	}
 
-	if len(instead.Remedies) == len(advice.Remedies) {
+	if len(rewritten.Remedies) == len(advice.Remedies) {
 		return err
 	}
-	return fleet.Errorf(fleet.KindOf(err), "%w", err).WithHint("%s", instead)
+	return fleet.Errorf(fleet.KindOf(err), "%w", err).WithHint("%s", rewritten)
 }
 
-// describeFieldsForRemedy describes the form inputs that match the flags of w's command, or returns "".
-func describeFieldsForRemedy(v verb.Verb, w fleet.Remedy) string {
-	if w.Action != v.Command() {
+// describeFieldsForRemedy describes the form inputs that match the flags of the remedy's command, or returns "".
+func describeFieldsForRemedy(v verb.Verb, remedy fleet.Remedy) string {
+	if remedy.Action != v.Command() {
 		return ""
 	}
 	var ticks, choices []string
 	for _, o := range v.OptionList() {
-		for _, word := range w.Args {
+		for _, word := range remedy.Args {
 			switch flag, value, chosen := strings.Cut(word, "="); {
 			case flag != "--"+o.Flag():
 			case o.FreeServer && value != fleet.NamePlaceholder: // already selected

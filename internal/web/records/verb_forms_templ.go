@@ -19,7 +19,7 @@ import (
 
 // VerbPanels renders the generated forms on their target's page. choices fills the select fields: free servers, or etcd
 // snapshots, depending on the operation.
-func VerbPanels(all []verb.Verb, id, name string, rented bool, choices []page.Option, dryRun *DryRunResult) templ.Component {
+func VerbPanels(all []verb.Verb, id, name string, hasProvider bool, choices []page.Option, dryRun *DryRunResult) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
 		templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context
 		if templ_7745c5c3_CtxErr := ctx.Err(); templ_7745c5c3_CtxErr != nil {
@@ -88,7 +88,7 @@ func VerbPanels(all []verb.Verb, id, name string, rented bool, choices []page.Op
 					return templ_7745c5c3_Err
 				}
 				for _, o := range v.OptionList() {
-					if o.Name != "yes" && !o.NoForm && (rented || !o.ProviderOnly) {
+					if o.Name != "yes" && !o.NoForm && (hasProvider || !o.ProviderOnly) {
 						templ_7745c5c3_Err = optionField(v, o, choices).Render(ctx, templ_7745c5c3_Buffer)
 						if templ_7745c5c3_Err != nil {
 							return templ_7745c5c3_Err

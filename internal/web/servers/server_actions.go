@@ -242,5 +242,5 @@ func (s *Site) AdoptServer(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	return s.Adopt(w, r, v.Assignment.ClusterID, s.LoadServerPage, v.ID)
+	return s.AdoptAndRedirect(w, r, v.Assignment.ClusterID, s.LoadServerPage, v.ID)
 }

@@ -37,7 +37,7 @@ func serverColumns() []column {
 		{"disks", "Disks", "disks", "number", false, func(r records.ServerRow) string { return page.SheetNumber(r.DiskBytes) }},
 		{"uuid", "UUID", "", "mono wrap", false, func(r records.ServerRow) string { return r.UUID }},
 		{"account", "Account", "", "", false, func(r records.ServerRow) string { return r.Account }},
-		{"number", "Number", "", "mono", false, func(r records.ServerRow) string { return r.Number }},
+		{"number", "Number", "", "mono", false, func(r records.ServerRow) string { return r.ProviderID }},
 		{"seen", "Listed", "seen", "short", false, func(r records.ServerRow) string { return page.SheetTime(r.Seen) }},
 	}
 }

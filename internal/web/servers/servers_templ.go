@@ -1189,7 +1189,7 @@ func serverCell(column string, row records.ServerRow) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		case "number":
-			templ_7745c5c3_Err = page.TextOrDash(row.Number).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = page.TextOrDash(row.ProviderID).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

@@ -60,7 +60,7 @@ func (s *Site) LoadAccountsPage(r *http.Request) (page.View, error) {
 	if err != nil {
 		return page.View{}, err
 	}
-	d := accountsData{Key: records.PublicSSHKey(s.Key)}
+	d := accountsData{Key: records.PublicSSHKey(s.RescueKey)}
 	for _, a := range all {
 		row, err := s.loadAccountRow(r.Context(), a)
 		if err != nil {

@@ -40,8 +40,8 @@ type tokenRow struct {
 
 func (s *Site) LoadSettingsPage(r *http.Request) (page.View, error) {
 	d := settingsData{
-		About: s.About, Version: s.Version, Talos: machineconfig.NewestTalos(), Kubernetes: machineconfig.DefaultKubernetes(),
-		Actor: access.Actor(r.Context()), Key: records.PublicSSHKey(s.Key), NewToken: page.SentFormFrom(r.Context()).NewToken,
+		About: s.Settings, Version: s.Version, Talos: machineconfig.NewestTalos(), Kubernetes: machineconfig.DefaultKubernetes(),
+		Actor: access.Actor(r.Context()), Key: records.PublicSSHKey(s.RescueKey), NewToken: page.SentFormFrom(r.Context()).NewToken,
 	}
 	if err := s.loadTokensAndCounts(r.Context(), &d); err != nil {
 		return page.View{}, err
