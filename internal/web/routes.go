@@ -220,7 +220,7 @@ func (s *site) serverActions() map[string]page.Handler {
 		"POST /servers/{ref}/remove":         s.servers.RemoveServer,
 
 		"POST /servers/{ref}/rescue":        s.servers.RescueServer,
-		"POST /servers/{ref}/boot":          s.servers.BootServer,
+		"POST /servers/{ref}/boot":          s.servers.LeaveRescue,
 		"POST /servers/{ref}/install":       s.servers.InstallServer,
 		"POST /servers/{ref}/override-uuid": s.servers.OverrideUUID,
 		"POST /servers/{ref}/recover-uuid":  s.servers.RecoverUUID,
@@ -230,7 +230,7 @@ func (s *site) serverActions() map[string]page.Handler {
 		"POST /servers/{ref}/config/variable/remove": s.servers.UnsetServerVariable,
 		"POST /servers/{ref}/config/publish":         s.servers.PublishServerDraft,
 		"POST /servers/{ref}/config/discard":         s.servers.DiscardServerDraft,
-		"POST /servers/{ref}/config/accept":          s.servers.AcceptRunning,
+		"POST /servers/{ref}/config/accept":          s.servers.AcceptRunningConfig,
 		"POST /servers/{ref}/machine-config":         s.servers.DownloadMachineConfig,
 	}
 }

@@ -23,10 +23,10 @@ func (s *Site) LoadBulkApplyPage(r *http.Request) (page.View, error) {
 	forecasts := s.previewApplies(r.Context(), ids[:min(len(ids), maxBulkRows)])
 	err = s.loadBulkRows(r, &d, func(v fleet.Server, row *bulkRow) {
 		row.Outcome = "Gets the settings"
-		switch f, asked := forecasts[v.ID]; {
+		switch f, queried := forecasts[v.ID]; {
 		case !v.IsNode():
 			row.Problem = "It runs as no node. An install gives it the settings"
-		case !asked:
+		case !queried:
 		case f.Problem != nil:
 			row.Problem = page.Capitalize(f.Problem.Error())
 		case f.Question.Text == "":
@@ -43,10 +43,10 @@ func (s *Site) previewApplies(ctx context.Context, ids []string) map[string]oper
 	const maxParallel = 16
 	all, sem := map[string]operation.DryRunResult{}, make(chan struct{}, maxParallel)
 	var mu sync.Mutex
-	var wait sync.WaitGroup
+	var wg sync.WaitGroup
 	for _, id := range ids {
 		sem <- struct{}{}
-		wait.Go(func() {
+		wg.Go(func() {
 			defer func() { <-sem }()
 			f, err := s.Operations.DryRun(ctx, verb.Apply.Kind, id, nil)
 			if err != nil {
@@ -57,7 +57,7 @@ func (s *Site) previewApplies(ctx context.Context, ids []string) map[string]oper
 			all[id] = f
 		})
 	}
-	wait.Wait()
+	wg.Wait()
 	return all
 }
 

@@ -193,8 +193,8 @@ func (s *Site) BulkAssign(w http.ResponseWriter, r *http.Request) error {
 	}
 	message := "Assigned: "
 	if change.Cluster != nil && *change.Cluster == records.Unassigned {
-		nothing := ""
-		change, message = client.AssignmentChange{Cluster: &nothing}, "Taken out of their clusters: "
+		noCluster := ""
+		change, message = client.AssignmentChange{Cluster: &noCluster}, "Taken out of their clusters: "
 	}
 	return s.runBulk(w, r, s.LoadBulkAssignPage, "/servers", message, func(actor, id string) error {
 		_, err := s.Manager.Assign(r.Context(), actor, id, change)
@@ -204,18 +204,18 @@ func (s *Site) BulkAssign(w http.ResponseWriter, r *http.Request) error {
 
 func (s *Site) LoadBulkVSwitchPage(r *http.Request) (page.View, error) {
 	d := bulkData{Path: "/servers/vswitch", Title: "Move servers into a vSwitch"}
-	lans, err := s.Store.VSwitches(r.Context(), "")
+	vswitches, err := s.Store.VSwitches(r.Context(), "")
 	if err != nil {
 		return page.View{}, err
 	}
 
 	names := page.Names{}
-	for _, v := range lans {
+	for _, v := range vswitches {
 		names[v.ID] = v.Name
 	}
 	d.VSwitches = []page.Option{{Value: "", Name: "None: take them out"}}
 
-	for _, v := range lans {
+	for _, v := range vswitches {
 		if v.MissingAt.IsZero() {
 			d.VSwitches = append(d.VSwitches, page.Option{Value: v.ID, Name: fmt.Sprintf("%s, VLAN %d", v.Name, v.VLAN)})
 		}
@@ -252,7 +252,7 @@ func (s *Site) runBulk(w http.ResponseWriter, r *http.Request, formPage page.Loa
 		return s.RejectForm(w, r, formPage, err)
 	}
 
-	var left []string
+	var rejected []string
 	var problems []error
 	for _, id := range ids {
 		err := r.Context().Err()
@@ -260,14 +260,14 @@ func (s *Site) runBulk(w http.ResponseWriter, r *http.Request, formPage page.Loa
 			err = do(access.Actor(r.Context()), id)
 		}
 		if err != nil {
-			left, problems = append(left, id), append(problems, err)
+			rejected, problems = append(rejected, id), append(problems, err)
 		}
 	}
 
 	if len(problems) == 0 {
 		return s.RedirectDone(w, r, next, message+page.FormatCount(len(ids), "server"))
 	}
-	r.PostForm["server"] = left // show only the rejected servers again
+	r.PostForm["server"] = rejected // show only the rejected servers again
 	r.PostForm.Del("servers")
 	return s.RejectForm(w, r, formPage, page.SummarizeRejections(problems, message, len(ids)-len(problems)))
 }

@@ -21,13 +21,13 @@ const logPageSize = 250
 
 // logsData is the view model of the node logs page.
 type logsData struct {
-	Filter       logsFilter
-	Nodes        []page.Option
-	Lines        []nodeLine
-	Older, Newer string // URLs; "" if there are no such lines
-	Status       logs.Status
-	Warnings     []page.Notice
-	Disabled     bool
+	Filter             logsFilter
+	Nodes              []page.Option
+	Lines              []nodeLine
+	OlderURL, NewerURL string // "" if there are no such lines
+	Status             logs.Status
+	Warnings           []page.Notice
+	Disabled           bool
 }
 
 // maxLineBytes limits a log line on the page. The CLI shows whole lines.
@@ -49,7 +49,7 @@ type nodeLine struct {
 
 // logsFilter is the URL of the logs page, parsed.
 type logsFilter struct {
-	Base          string // the page's path
+	Path          string
 	Text          string
 	Regexp        bool
 	Node          string // server id, or the name of an unknown sender
@@ -62,14 +62,14 @@ type logsFilter struct {
 
 func parseLogsFilter(q url.Values) logsFilter {
 	return logsFilter{
-		Base: "/logs", Text: strings.TrimSpace(q.Get("text")), Regexp: q.Get("regexp") == "true", Node: q.Get("node"), Service: strings.TrimSpace(q.Get("service")), Level: q.Get("level"),
+		Path: "/logs", Text: strings.TrimSpace(q.Get("text")), Regexp: q.Get("regexp") == "true", Node: q.Get("node"), Service: strings.TrimSpace(q.Get("service")), Level: q.Get("level"),
 		From: q.Get("from"), To: q.Get("to"), Before: q.Get("before"), After: q.Get("after"), Newest: q.Get("newest") == "true",
 	}
 }
 
 // isFiltering reports whether the filter excludes any lines.
 func (f logsFilter) isFiltering() bool {
-	return f != logsFilter{Base: f.Base, Before: f.Before, After: f.After} && (f.Base == "/logs" || f != logsFilter{Base: f.Base, Node: f.Node, Before: f.Before, After: f.After})
+	return f != logsFilter{Path: f.Path, Before: f.Before, After: f.After} && (f.Path == "/logs" || f != logsFilter{Path: f.Path, Node: f.Node, Before: f.Before, After: f.After})
 }
 
 func (f logsFilter) query() url.Values {
@@ -77,30 +77,30 @@ func (f logsFilter) query() url.Values {
 	for name, value := range map[string]string{
 		"text": f.Text, "regexp": page.TrueOrEmpty(f.Regexp), "node": f.Node, "service": f.Service, "level": f.Level, "from": f.From, "to": f.To, "before": f.Before, "after": f.After,
 	} {
-		if value != "" && (name != "node" || f.Base == "/logs") {
+		if value != "" && (name != "node" || f.Path == "/logs") {
 			q.Set(name, value)
 		}
 	}
 	return q
 }
 
-func (f logsFilter) address() string {
+func (f logsFilter) pageURL() string {
 	if q := f.query(); len(q) > 0 {
-		return f.Base + "?" + q.Encode()
+		return f.Path + "?" + q.Encode()
 	}
-	return f.Base
+	return f.Path
 }
 
 // linesURL returns the URL that serves the bare lines, without a paging position.
 func (f logsFilter) linesURL() string {
-	f.Base, f.Before, f.After = "/logs", "", ""
+	f.Path, f.Before, f.After = "/logs", "", ""
 	return "/logs/lines?" + f.query().Encode()
 }
 
 func (f logsFilter) urlWith(change func(*logsFilter)) string {
 	f.Before, f.After = "", ""
 	change(&f)
-	return f.address()
+	return f.pageURL()
 }
 
 const formTimeLayout = "2006-01-02T15:04"
@@ -133,30 +133,30 @@ func (f logsFilter) toSearchQuery() (q logs.Query, err error) {
 func (s *Site) LoadNodeLogsPage(r *http.Request) (page.View, error) {
 	d, err := s.loadLogsData(r.Context(), parseLogsFilter(r.URL.Query()))
 	v := page.View{
-		Title: "Logs", Section: "/servers", Crumbs: []page.Crumb{{Name: "Servers", Href: "/servers"}}, Address: d.Filter.address(),
+		Title: "Logs", Section: "/servers", Crumbs: []page.Crumb{{Name: "Servers", Href: "/servers"}}, Address: d.Filter.pageURL(),
 		Body: func([]fleet.LogLine) templ.Component { return logsPage(d) },
 	}
-	return d.completeView(v), err
+	return d.withLogExtras(v), err
 }
 
 // LoadServerLogsPage loads the logs of one node.
 func (s *Site) LoadServerLogsPage(r *http.Request) (page.View, error) {
-	top, err := s.loadServerHeader(r.Context(), r.PathValue("ref"), "/logs")
+	header, err := s.loadServerHeader(r.Context(), r.PathValue("ref"), "/logs")
 	if err != nil {
 		return page.View{}, err
 	}
 	f := parseLogsFilter(r.URL.Query())
-	f.Base, f.Node = top.href("/logs"), top.Server.ID
+	f.Path, f.Node = header.href("/logs"), header.Server.ID
 	d, err := s.loadLogsData(r.Context(), f)
-	v := top.newView()
-	v.Address = f.address()
-	v.Body = func([]fleet.LogLine) templ.Component { return serverLogsPage(top, d) }
-	v.Parts = []page.Part{top.livePart()}
-	return d.completeView(v), err
+	v := header.newView()
+	v.Address = f.pageURL()
+	v.Body = func([]fleet.LogLine) templ.Component { return serverLogsPage(header, d) }
+	v.Parts = []page.Part{header.livePart()}
+	return d.withLogExtras(v), err
 }
 
-// completeView adds the script, commands and export that both log pages share.
-func (d logsData) completeView(v page.View) page.View {
+// withLogExtras adds the script, commands and export that both log pages share.
+func (d logsData) withLogExtras(v page.View) page.View {
 	v.Scripts, v.Commands = []string{"nodelogs.js"}, logsCommands(d)
 	v.Sheet = func() (page.Sheet, error) {
 		out := page.Sheet{Name: "logs", NoFooterLink: true, Columns: []string{"at", "node", "service", "level", "text", "fields"}}
@@ -192,21 +192,21 @@ func (s *Site) loadLogsData(ctx context.Context, f logsFilter) (d logsData, err 
 	d.Lines = found.lines
 	if n := len(d.Lines); n > 0 {
 		if found.More || f.After != "" {
-			d.Older = f.urlWith(func(f *logsFilter) { f.Before = d.Lines[0].ID() })
+			d.OlderURL = f.urlWith(func(f *logsFilter) { f.Before = d.Lines[0].ID() })
 		}
 		if f.Before != "" || f.After != "" && found.More {
-			d.Newer = f.urlWith(func(f *logsFilter) { f.After = d.Lines[n-1].ID() })
+			d.NewerURL = f.urlWith(func(f *logsFilter) { f.After = d.Lines[n-1].ID() })
 		}
 	}
 	return d, nil
 }
 
-type foundLines struct {
+type logSearchResult struct {
 	logs.SearchResult
 	lines []nodeLine
 }
 
-func (s *Site) searchLogs(ctx context.Context, f logsFilter, names map[string]string) (out foundLines, err error) {
+func (s *Site) searchLogs(ctx context.Context, f logsFilter, names map[string]string) (out logSearchResult, err error) {
 	q, err := f.toSearchQuery()
 	if err != nil {
 		return out, err

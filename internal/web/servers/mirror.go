@@ -48,13 +48,13 @@ func (d mirrorData) visibleImages() (images []mirror.ImageStatus, more int) {
 	return d.Images[:n], len(d.Images) - n
 }
 
-// unknownClientsNotice warns about clients that the mirror rejects.
-func (d mirrorData) unknownClientsNotice() page.Notice {
-	who := d.RejectedClients[0].Address.String()
+// rejectedClientsNotice warns about clients that the mirror rejects.
+func (d mirrorData) rejectedClientsNotice() page.Notice {
+	clients := d.RejectedClients[0].Address.String()
 	if more := len(d.RejectedClients) - 1; more > 0 {
-		who += " and " + strconv.Itoa(more) + " more"
+		clients += " and " + strconv.Itoa(more) + " more"
 	}
-	return page.Notice{Tone: page.Attention, Text: "No images are given to " + who + ": no known node has this address", Hint: "If these are your nodes, add their network to the setting `mirror-from`."}
+	return page.Notice{Tone: page.Attention, Text: "No images are given to " + clients + ": no known node has this address", Hint: "If these are your nodes, add their network to the setting `mirror-from`."}
 }
 
 // trafficSummary describes the disk usage and the bytes served and fetched.

@@ -97,7 +97,7 @@ func mirrorView(d mirrorData) templ.Component {
 			}
 		} else {
 			if len(d.RejectedClients) > 0 {
-				templ_7745c5c3_Err = page.NoticeBox(d.unknownClientsNotice()).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.NoticeBox(d.rejectedClientsNotice()).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}

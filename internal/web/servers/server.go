@@ -45,48 +45,48 @@ func (d serverHeaderData) livePart() page.Part {
 	return page.Part{ID: "server-head", Key: page.HashKey([]any{d.Row, d.Tab, s.MissingAt, s.Cancelled, s.Locked, s.Status}), Component: serverHeader(d)}
 }
 
-func (s *Site) loadServerHeader(ctx context.Context, ref, path string) (t serverHeaderData, err error) {
+func (s *Site) loadServerHeader(ctx context.Context, ref, path string) (header serverHeaderData, err error) {
 	for _, tab := range serverTabs() {
 		if tab.Path == path {
-			t.Tab = tab
+			header.Tab = tab
 		}
 	}
-	if t.Server, err = s.Store.Server(ctx, ref); err != nil {
-		return t, err
+	if header.Server, err = s.Store.Server(ctx, ref); err != nil {
+		return header, err
 	}
 	clusters, err := s.ClusterNames(ctx)
 	if err != nil {
-		return t, err
+		return header, err
 	}
 	standing, err := s.LoadStanding(ctx)
 	if err != nil {
-		return t, err
+		return header, err
 	}
-	t.Row = records.ServerRows([]fleet.Server{t.Server}, clusters, standing)[0]
-	return t, nil
+	header.Row = records.ServerRows([]fleet.Server{header.Server}, clusters, standing)[0]
+	return header, nil
 }
 
 // serverData is the view model of a server's overview tab.
 type serverData struct {
-	Server       fleet.Server
-	Patch        string // the server's own patch, redacted
-	Talos        string // running and wanted version; "" if unknown
-	Row          records.ServerRow
-	Account      string
-	Config       string // name of the effective config
-	Active       *fleet.Operation
-	Latest       *fleet.Operation  // with steps; may be finished
-	Recovery     progress.Recovery // set if Latest stopped
-	Clusters     []page.Option
-	Configs      []page.Option
-	Schematics   []page.Option
-	VSwitches    []page.Option // empty for cloud servers
-	Replacements []page.Option // free servers that can replace this node
-	Changes      []fleet.Event // detected hardware changes, newest first
-	BadUUID      string        // why the UUID is unusable; "" if fine or unknown
-	Forecast     install.DiskForecast
-	DryRun       *records.DryRunResult // set if a form was only previewed
-	ConfigTrial  *operation.Trial      // a config that the node runs temporarily
+	Server          fleet.Server
+	Patch           string // the server's own patch, redacted
+	Talos           string // running and wanted version; "" if unknown
+	Row             records.ServerRow
+	Account         string
+	Config          string // name of the effective config
+	Active          *fleet.Operation
+	Latest          *fleet.Operation  // with steps; may be finished
+	Recovery        progress.Recovery // set if Latest stopped
+	Clusters        []page.Option
+	Configs         []page.Option
+	Schematics      []page.Option
+	VSwitches       []page.Option // empty for cloud servers
+	Replacements    []page.Option // free servers that can replace this node
+	HardwareChanges []fleet.Event // newest first
+	UUIDProblem     string        // why the UUID is unusable; "" if fine or unknown
+	DiskForecast    install.DiskForecast
+	DryRun          *records.DryRunResult // set if a form was only previewed
+	ConfigTrial     *operation.Trial      // a config that the node runs temporarily
 }
 
 // inRescue reports whether the last operation left the server in the rescue system.
@@ -94,8 +94,8 @@ func (d serverData) inRescue() bool { return d.Latest != nil && verb.LeftInRescu
 
 func (d serverData) isBusy() bool { return d.Active != nil }
 
-// showsLatestFirst reports whether the latest operation belongs at the top, because it is running or failed.
-func (d serverData) showsLatestFirst() bool {
+// showsOperationFirst reports whether the latest operation belongs at the top, because it is running or failed.
+func (d serverData) showsOperationFirst() bool {
 	return d.isBusy() || d.Latest != nil && d.Latest.State == fleet.Failed
 }
 
@@ -132,19 +132,19 @@ func (s *Site) loadOverview(r *http.Request, dryRun *records.DryRunResult) (page
 	if err != nil {
 		return page.View{}, err
 	}
-	if d.Forecast, err = s.Operations.ForecastDisks(ctx, d.Server); err != nil {
+	if d.DiskForecast, err = s.Operations.ForecastDisks(ctx, d.Server); err != nil {
 		return page.View{}, err
 	}
 	d.DryRun = dryRun
-	if trial, trying, err := s.Operations.ActiveTrial(ctx, d.Server.ID); err != nil {
+	if trial, inTrial, err := s.Operations.ActiveTrial(ctx, d.Server.ID); err != nil {
 		return page.View{}, err
-	} else if trying {
+	} else if inTrial {
 		d.ConfigTrial = &trial
 	}
-	top := serverHeaderData{Server: d.Server, Row: d.Row, Tab: serverTabs()[0]}
-	v := top.newView()
-	v.Body = func(lines []fleet.LogLine) templ.Component { return serverPage(top, d, lines) }
-	v.Parts, v.ReloadOn = serverPageParts(top, d), page.MatchTables("servers", "clusters", "configs", "schematics", "settings")
+	header := serverHeaderData{Server: d.Server, Row: d.Row, Tab: serverTabs()[0]}
+	v := header.newView()
+	v.Body = func(lines []fleet.LogLine) templ.Component { return serverPage(header, d, lines) }
+	v.Parts, v.ReloadOn = serverPageParts(header, d), page.MatchTables("servers", "clusters", "configs", "schematics", "settings")
 	v.Commands = serverCommands(d)
 	if len(d.Server.Facts.Disks) > 0 {
 		v.Sheet = func() (page.Sheet, error) { return diskSheet(d.Server), nil }
@@ -181,7 +181,7 @@ func (s *Site) loadServerData(ctx context.Context, ref string) (d serverData, er
 	}
 
 	changed := store.EventFilter{Verb: "server.changed", Subject: "server", TargetID: d.Server.ID, Limit: page.HistoryLength}
-	if d.Changes, err = s.Store.Events(ctx, changed); err != nil {
+	if d.HardwareChanges, err = s.Store.Events(ctx, changed); err != nil {
 		return d, err
 	}
 	account, err := s.Store.Account(ctx, d.Server.AccountID)
@@ -201,7 +201,7 @@ func (s *Site) loadServerData(ctx context.Context, ref string) (d serverData, er
 	d.Row = records.ServerRows([]fleet.Server{d.Server}, page.OptionNames(d.Clusters), standing)[0]
 	if facts := d.Server.Facts; !facts.At.IsZero() {
 		if err := fleet.CheckUUID(d.Server.Name, d.Server.NodeUUID()); err != nil {
-			d.BadUUID = err.Error()
+			d.UUIDProblem = err.Error()
 		}
 	}
 	return d, nil
@@ -258,19 +258,19 @@ func (s *Site) loadLatestOperation(ctx context.Context, d *serverData) error {
 	return err
 }
 
-func serverPageParts(top serverHeaderData, d serverData) []page.Part {
+func serverPageParts(header serverHeaderData, d serverData) []page.Part {
 	v := d.Server
-	return append(latestParts(d), []page.Part{
-		top.livePart(),
+	return append(latestOperationParts(d), []page.Part{
+		header.livePart(),
 		{ID: "server-tries", Key: page.HashKey(d.ConfigTrial), Component: configTrialNotice(d)},
-		{ID: "server-facts", Key: page.HashKey([]any{v, d.Account, d.Config, d.Row.Cluster, d.BadUUID, d.Changes, d.VSwitches}), Component: serverFacts(d)},
-		{ID: "server-disks", Key: page.HashKey([]any{v.Facts, v.Assignment, v.Installed, d.Forecast}), Component: serverDisks(d)},
-		{ID: "server-actions", Key: page.HashKey([]any{v.State, v.Name, v.MissingAt, v.Assignment, v.Facts, v.UUIDOverride, v.LastNodeUUID, v.VSwitchID, v.ProviderID, v.HostKey, d.isBusy(), d.Clusters, d.Configs, d.Schematics, d.VSwitches, d.Forecast}), Component: serverActions(d)},
+		{ID: "server-facts", Key: page.HashKey([]any{v, d.Account, d.Config, d.Row.Cluster, d.UUIDProblem, d.HardwareChanges, d.VSwitches}), Component: serverFacts(d)},
+		{ID: "server-disks", Key: page.HashKey([]any{v.Facts, v.Assignment, v.Installed, d.DiskForecast}), Component: serverDisks(d)},
+		{ID: "server-actions", Key: page.HashKey([]any{v.State, v.Name, v.MissingAt, v.Assignment, v.Facts, v.UUIDOverride, v.LastNodeUUID, v.VSwitchID, v.ProviderID, v.HostKey, d.isBusy(), d.Clusters, d.Configs, d.Schematics, d.VSwitches, d.DiskForecast}), Component: serverActions(d)},
 	}...)
 }
 
-// latestParts returns the live parts of the newest operation. A new operation replaces the whole card; otherwise only the steps update.
-func latestParts(d serverData) []page.Part {
+// latestOperationParts returns the live parts of the newest operation. A new operation replaces the whole card; otherwise only the steps update.
+func latestOperationParts(d serverData) []page.Part {
 	if d.Latest == nil {
 		return []page.Part{{ID: "server-latest", Key: "none", Component: latestOperationCard(d, nil)}}
 	}

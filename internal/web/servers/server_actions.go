@@ -18,39 +18,39 @@ import (
 
 // loadDryRunPage loads a server's page with a preview of the posted form, preserving the input.
 func (s *Site) loadDryRunPage(r *http.Request) (page.View, error) {
-	t, ctx, ref := records.DryRunResult{Form: r.PostFormValue("form")}, r.Context(), r.PathValue("ref")
+	result, ctx, ref := records.DryRunResult{Form: r.PostFormValue("form")}, r.Context(), r.PathValue("ref")
 	var err error
-	if v := verb.ByKind("server." + t.Form); len(v.Does) > 0 {
+	if v := verb.ByKind("server." + result.Form); len(v.Does) > 0 {
 		var f operation.DryRunResult
 		f, err = s.Operations.DryRun(ctx, v.Kind, ref, records.FormOptionsJSON(r, v))
 		f.Problem = records.RewriteHintForForm(v, f.Problem)
-		t.Forecast = &f
-	} else if t.Form == "install" {
+		result.Forecast = &f
+	} else if result.Form == "install" {
 		var p install.Preview
 		p, err = s.Operations.DryRunInstall(ctx, ref, parseInstallForm(r))
-		t.Install = &p
+		result.Install = &p
 	} else {
 		var p patches.Plan
 		p, err = s.planAssignment(r)
-		t.Plan = &p
+		result.Plan = &p
 	}
 	if err != nil {
 		return page.View{}, page.RejectedFormError{Load: s.LoadServerPage, Err: err}
 	}
-	return s.loadOverview(r, &t)
+	return s.loadOverview(r, &result)
 }
 
-// planAssignment returns what the form of an assignment would change in machine configs.
+// planAssignment returns the effect of the posted assignment form on machine configs.
 func (s *Site) planAssignment(r *http.Request) (patches.Plan, error) {
 	change, err := parseAssignmentForm(r)
 	if err != nil {
 		return patches.Plan{}, err
 	}
-	to, err := s.Manager.PreviewAssign(r.Context(), r.PathValue("ref"), change)
+	serverChange, err := s.Manager.PreviewAssign(r.Context(), r.PathValue("ref"), change)
 	if err != nil {
 		return patches.Plan{}, err
 	}
-	return s.Manager.Plan(r.Context(), patches.Change{Servers: []patches.ServerChange{to}}, patches.PlanOptions{})
+	return s.Manager.Plan(r.Context(), patches.Change{Servers: []patches.ServerChange{serverChange}}, patches.PlanOptions{})
 }
 
 // AssignServer changes the server's assignment, or previews the change.
@@ -96,13 +96,13 @@ func (s *Site) ReleaseServer(w http.ResponseWriter, r *http.Request) error {
 	if err := page.CheckConfirmation(r, "take server "+v.Name+" out of its cluster", v.Name); err != nil {
 		return s.RejectForm(w, r, s.LoadServerPage, err)
 	}
-	nothing := ""
-	change := client.AssignmentChange{Cluster: &nothing, Force: r.PostFormValue("force") == "true"}
-	left, err := s.Manager.Assign(r.Context(), access.Actor(r.Context()), v.ID, change)
+	noCluster := ""
+	change := client.AssignmentChange{Cluster: &noCluster, Force: r.PostFormValue("force") == "true"}
+	released, err := s.Manager.Assign(r.Context(), access.Actor(r.Context()), v.ID, change)
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadServerPage, err)
 	}
-	return s.RedirectDone(w, r, "/servers/"+v.ID, strings.TrimSuffix(v.Name+" belongs to no cluster now. "+left.StateReason, ". "))
+	return s.RedirectDone(w, r, "/servers/"+v.ID, strings.TrimSuffix(v.Name+" belongs to no cluster now. "+released.StateReason, ". "))
 }
 
 // RenameServer renames the server, also at its provider.
@@ -134,8 +134,8 @@ func (s *Site) RescueServer(w http.ResponseWriter, r *http.Request) error {
 	return s.RedirectStarted(w, r, "/servers/"+op.ServerID, "Booting the rescue system")
 }
 
-// BootServer reboots the server from the rescue system into the system on its disks.
-func (s *Site) BootServer(w http.ResponseWriter, r *http.Request) error {
+// LeaveRescue reboots the server from the rescue system into the system on its disks.
+func (s *Site) LeaveRescue(w http.ResponseWriter, r *http.Request) error {
 	op, err := s.Operations.BootFromDisk(r.Context(), access.Actor(r.Context()), r.PathValue("ref"))
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadServerPage, err)

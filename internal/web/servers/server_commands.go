@@ -58,10 +58,10 @@ func serverCommands(d serverData) []page.Command {
 		uuid := cmp.Or(s.UUIDOverride, "UUID")
 		all = append(all, page.Command{Label: "Set the UUID that the next install gives to Talos", CLI: "server override-uuid " + name + " " + uuid, API: formatServerCall("PATCH", "", s, map[string]any{"uuidOverride": uuid})})
 	}
-	return append(append(all, records.VerbCommands(verb.AvailableFor(s), s.ID, s.Name)...), manualCommands(s)...)
+	return append(append(all, records.VerbCommands(verb.AvailableFor(s), s.ID, s.Name)...), recordCommands(s)...)
 }
 
-func manualCommands(s fleet.Server) (all []page.Command) {
+func recordCommands(s fleet.Server) (all []page.Command) {
 	name := page.ShellQuote(s.Name)
 	if s.Provider == fleet.Manual {
 		all = append(all,
@@ -106,12 +106,12 @@ func firstOptionName(all []page.Option) string {
 
 // configCommands returns the CLI and REST equivalents of the machine config tab.
 func configCommands(s fleet.Server) []page.Command {
-	name, layer, of := page.ShellQuote(s.Name), page.ShellQuote("server/"+s.Name), "/api/v1/layers/server/"+url.PathEscape(s.ID)
+	name, layer, layerPath := page.ShellQuote(s.Name), page.ShellQuote("server/"+s.Name), "/api/v1/layers/server/"+url.PathEscape(s.ID)
 	all := []page.Command{
-		{Label: "Show its own patches and variables", CLI: "layer show " + layer, API: "GET " + of},
-		{Label: "Show who wrote each line of its own patches", CLI: "layer blame " + layer, API: "GET " + of + "/blame"},
-		{Label: "Change its own patch", CLI: "patch update " + layer + " own @FILE", API: "PATCH " + of + "/patches/own " + formatJSONBody(map[string]any{"text": "…"})},
-		{Label: "Set a variable of its own", CLI: "variable set " + layer + " NAME VALUE", API: "PUT " + of + "/variables/NAME " + formatJSONBody(map[string]any{"value": "VALUE"})},
+		{Label: "Show its own patches and variables", CLI: "layer show " + layer, API: "GET " + layerPath},
+		{Label: "Show who wrote each line of its own patches", CLI: "layer blame " + layer, API: "GET " + layerPath + "/blame"},
+		{Label: "Change its own patch", CLI: "patch update " + layer + " own @FILE", API: "PATCH " + layerPath + "/patches/own " + formatJSONBody(map[string]any{"text": "…"})},
+		{Label: "Set a variable of its own", CLI: "variable set " + layer + " NAME VALUE", API: "PUT " + layerPath + "/variables/NAME " + formatJSONBody(map[string]any{"value": "VALUE"})},
 	}
 	if !s.Assignment.Assigned() {
 		return all

@@ -37,7 +37,7 @@ type configSource struct {
 	Name    string // "" for Talos itself
 	EditURL string // "" if it cannot be edited
 	Lines   int
-	Idle    bool
+	NoOp    bool
 }
 
 func (c configSource) Title() string { return sourceTitle(c.Name) }
@@ -51,43 +51,43 @@ func sourceTitle(name string) string {
 
 func (s *Site) LoadMachineConfigPage(r *http.Request) (page.View, error) {
 	ctx, q := r.Context(), r.URL.Query()
-	top, err := s.loadServerHeader(ctx, r.PathValue("ref"), "/config")
+	header, err := s.loadServerHeader(ctx, r.PathValue("ref"), "/config")
 	if err != nil {
 		return page.View{}, err
 	}
 
-	d := serverConfigData{serverHeaderData: top, SourceFilter: q.Get("by")}
+	d := serverConfigData{serverHeaderData: header, SourceFilter: q.Get("by")}
 	if err := s.loadOwnLayer(ctx, &d); err != nil {
 		return page.View{}, err
 	}
-	if top.Server.Assignment.Assigned() {
+	if header.Server.Assignment.Assigned() {
 		if err := s.explainConfig(ctx, &d); err != nil {
 			return page.View{}, err
 		}
-		if d.Unapplied, err = s.Manager.OutdatedNodes(ctx, serverLayerRef(top.Server.ID)); err != nil {
+		if d.Unapplied, err = s.Manager.OutdatedNodes(ctx, serverLayerRef(header.Server.ID)); err != nil {
 			return page.View{}, err
 		}
 	}
 
-	v := top.newView()
+	v := header.newView()
 	if d.SourceFilter != "" {
 		v.Address += "?" + url.Values{"by": {d.SourceFilter}}.Encode()
 	}
-	v.Parts, v.ReloadOn = []page.Part{top.livePart(), {ID: "server-config", Key: page.HashKey([]any{d.Explained, d.Problem, d.SourceFilter}), Component: configCard(d)}}, page.MatchTables("servers", "clusters", "configs", "schematics")
+	v.Parts, v.ReloadOn = []page.Part{header.livePart(), {ID: "server-config", Key: page.HashKey([]any{d.Explained, d.Problem, d.SourceFilter}), Component: configCard(d)}}, page.MatchTables("servers", "clusters", "configs", "schematics")
 
-	if q.Get("running") == "true" && top.Server.Assignment.Assigned() { // not live: every load would query the node
+	if q.Get("running") == "true" && header.Server.Assignment.Assigned() { // not live: every load would query the node
 		accept := q.Get("accept") == "true"
-		if d.Running, err = s.compareRunning(ctx, top.Server, accept); err != nil {
+		if d.Running, err = s.compareRunning(ctx, header.Server, accept); err != nil {
 			return page.View{}, err
 		}
-		v.Address, v.ReloadOn = top.href("/config?running=true"), nil
+		v.Address, v.ReloadOn = header.href("/config?running=true"), nil
 		if accept {
 			v.Address += "&accept=true"
 		}
 	}
 
 	v.Body = func([]fleet.LogLine) templ.Component { return serverConfigPage(d) }
-	v.Commands = configCommands(top.Server)
+	v.Commands = configCommands(header.Server)
 	if len(d.Explained.Lines) > 0 {
 		v.Sheet = func() (page.Sheet, error) { return configSheet(d), nil }
 	}
@@ -107,20 +107,20 @@ func (s *Site) explainConfig(ctx context.Context, d *serverConfigData) (err erro
 
 // listSources returns the sources of a config's lines: Talos and this program first, then the patches in the order they are applied.
 func listSources(e patches.Explanation, server string) []configSource {
-	lines, first := map[string]int{}, []string{}
+	lines, builtIn := map[string]int{}, []string{}
 	for _, l := range e.Lines {
 		if lines[l.By]++; lines[l.By] == 1 {
-			first = append(first, l.By)
+			builtIn = append(builtIn, l.By)
 		}
 	}
 	patches := []configSource{}
 	for _, p := range e.Patches {
-		patches = append(patches, configSource{Name: p.Name, EditURL: patchEditURL(p, server), Lines: lines[p.Name], Idle: p.NoOp})
-		first = slices.DeleteFunc(first, func(name string) bool { return name == p.Name })
+		patches = append(patches, configSource{Name: p.Name, EditURL: patchEditURL(p, server), Lines: lines[p.Name], NoOp: p.NoOp})
+		builtIn = slices.DeleteFunc(builtIn, func(name string) bool { return name == p.Name })
 	}
-	slices.Sort(first) // "" sorts first
-	all := make([]configSource, 0, len(first)+len(patches))
-	for _, name := range first {
+	slices.Sort(builtIn) // "" sorts first
+	all := make([]configSource, 0, len(builtIn)+len(patches))
+	for _, name := range builtIn {
 		all = append(all, configSource{Name: name, Lines: lines[name]})
 	}
 	return append(all, patches...)
@@ -128,26 +128,26 @@ func listSources(e patches.Explanation, server string) []configSource {
 
 // patchEditURL returns where a patch is edited: on this page for the server's own patch, otherwise in the editor.
 func patchEditURL(p patches.ExplainedPatch, server string) string {
-	of := p.Layer
-	if of.Scope == fleet.ScopeServer {
+	layer := p.Layer
+	if layer.Scope == fleet.ScopeServer {
 		if p.Patch == fleet.PatchOwn {
 			return "#own-patches"
 		}
-		of.Owner = server // server names are not unique
+		layer.Owner = server // server names are not unique
 	}
-	return page.LayerURL(of, "/edit", url.Values{"patch": {p.Patch}})
+	return page.LayerURL(layer, "/edit", url.Values{"patch": {p.Patch}})
 }
 
 // visibleLines returns the lines that pass the source filter. Lines set by a patch are highlighted.
 func (d serverConfigData) visibleLines() []records.ConfigLine {
-	where := map[string]string{}
+	editURLs := map[string]string{}
 	for _, source := range d.Sources {
-		where[source.Name] = source.EditURL
+		editURLs[source.Name] = source.EditURL
 	}
 	var out []records.ConfigLine
 	for i, l := range d.Explained.Lines {
 		if d.SourceFilter == "" || d.SourceFilter == l.By {
-			out = append(out, records.ConfigLine{Number: i + 1, Text: l.Text, Source: sourceTitle(l.By), Href: where[l.By], Highlighted: l.By != ""})
+			out = append(out, records.ConfigLine{Number: i + 1, Text: l.Text, Source: sourceTitle(l.By), Href: editURLs[l.By], Highlighted: l.By != ""})
 		}
 	}
 	return out
@@ -281,14 +281,14 @@ func (s *Site) DownloadMachineConfig(w http.ResponseWriter, r *http.Request) err
 	if err != nil {
 		return err
 	}
-	made, err := s.Manager.Renderer.MachineConfig(ctx, v)
+	config, err := s.Manager.Renderer.MachineConfig(ctx, v)
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadMachineConfigPage, err)
 	}
 	if err := s.Store.Audit(ctx, access.Actor(ctx), "server.machine-config", "server", v.ID, "machine config of "+v.Name+" shown with secrets"); err != nil {
 		return err
 	}
-	page.ServeDownload(w, "text/yaml; charset=utf-8", "machine-config-"+v.ID+".yaml", made.YAML)
+	page.ServeDownload(w, "text/yaml; charset=utf-8", "machine-config-"+v.ID+".yaml", config.YAML)
 	return nil
 }
 

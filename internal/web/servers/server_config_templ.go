@@ -45,7 +45,7 @@ func serverConfigPage(d serverConfigData) templ.Component {
 			return templ_7745c5c3_Err
 		}
 		if d.Running != nil {
-			templ_7745c5c3_Err = runningCard(d).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = runningConfigCard(d).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
@@ -535,7 +535,7 @@ func sourceTable(d serverConfigData) templ.Component {
 					return templ_7745c5c3_Err
 				}
 			}
-			if source.Idle {
+			if source.NoOp {
 				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 32, "<small>changes nothing</small>")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err

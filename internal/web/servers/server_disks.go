@@ -24,19 +24,19 @@ type diskView struct {
 
 // diskViews returns a server's disks, the install disk first.
 func diskViews(d serverData) []diskView {
-	data := d.Server.Assignment.EphemeralWWID()
+	ephemeralWWID := d.Server.Assignment.EphemeralWWID()
 	var all []diskView
 	for _, disk := range d.Server.Facts.Disks {
 		v := diskView{
 			Disk: disk, ID: "disk-" + disk.Name, Segments: page.DiskSegments(d.Server.Facts, disk),
-			IsInstallTarget: d.Forecast.Disk.Name == disk.Name, HoldsEphemeral: data != "" && disk.WWID == data, WrittenByUs: disk.MatchesID(d.Server.Installed.Disk),
+			IsInstallTarget: d.DiskForecast.Disk.Name == disk.Name, HoldsEphemeral: ephemeralWWID != "" && disk.WWID == ephemeralWWID, WrittenByUs: disk.MatchesID(d.Server.Installed.Disk),
 		}
 		for _, s := range v.Segments {
 			if !slices.Contains(v.Kinds, s.Kind) {
 				v.Kinds = append(v.Kinds, s.Kind)
 			}
 		}
-		for _, f := range d.Forecast.Effects {
+		for _, f := range d.DiskForecast.Effects {
 			if f.Disk == disk.Name {
 				v.Effects = f.Lines
 			}
@@ -76,8 +76,8 @@ func describePartition(f fleet.Facts, p fleet.Partition) string {
 	if p.FSLabel != "" && p.FSLabel != p.Label {
 		words = append(words, page.Quote(p.FSLabel))
 	}
-	if on := page.ArraysOnDevice(f, p.Name); len(on) > 0 {
-		words = append(words, "member of "+page.FormatArrays(on))
+	if arrays := page.ArraysOnDevice(f, p.Name); len(arrays) > 0 {
+		words = append(words, "member of "+page.FormatArrays(arrays))
 	}
 	if p.MountedAt != "" {
 		words = append(words, "mounted at "+p.MountedAt)

@@ -26,12 +26,12 @@ type serverHistoryData struct {
 // LoadOperationsPage lists a server's operations, newest first.
 func (s *Site) LoadOperationsPage(r *http.Request) (page.View, error) {
 	ctx, before := r.Context(), r.URL.Query().Get("before")
-	top, err := s.loadServerHeader(ctx, r.PathValue("ref"), "/operations")
+	header, err := s.loadServerHeader(ctx, r.PathValue("ref"), "/operations")
 	if err != nil {
 		return page.View{}, err
 	}
 
-	f := store.OperationFilter{ServerID: top.Server.ID, Before: before, Limit: page.PerPage + 1}
+	f := store.OperationFilter{ServerID: header.Server.ID, Before: before, Limit: page.PerPage + 1}
 	if page.ExportFormat(r) != "" {
 		f.Before, f.Limit = "", 0
 	}
@@ -40,24 +40,24 @@ func (s *Site) LoadOperationsPage(r *http.Request) (page.View, error) {
 		return page.View{}, err
 	}
 
-	d := serverHistoryData{serverHeaderData: top, IsFirstPage: before == ""}
+	d := serverHistoryData{serverHeaderData: header, IsFirstPage: before == ""}
 	if f.Limit > 0 && len(all) > page.PerPage {
 		all = all[:page.PerPage]
-		d.OlderURL = top.href("/operations?" + url.Values{"before": {all[page.PerPage-1].ID}}.Encode())
+		d.OlderURL = header.href("/operations?" + url.Values{"before": {all[page.PerPage-1].ID}}.Encode())
 	}
 
-	if d.Rows, err = s.ops.OperationRows(ctx, all, page.Names{top.Server.ID: top.Server.Name}); err != nil {
+	if d.Rows, err = s.ops.OperationRows(ctx, all, page.Names{header.Server.ID: header.Server.Name}); err != nil {
 		return page.View{}, err
 	}
-	v := top.newView()
+	v := header.newView()
 	if before != "" {
 		v.Address += "?" + url.Values{"before": {before}}.Encode()
 	}
 
 	v.Body = func([]fleet.LogLine) templ.Component { return serverHistoryPage(d) }
-	v.Parts = []page.Part{top.livePart(), {ID: "server-history", Key: page.HashKey(d), Component: serverHistoryCard(d)}}
-	v.Sheet = func() (page.Sheet, error) { return operationSheet("operations-"+top.Server.ID, d.Rows), nil }
-	v.Commands = historyCommands(top.Server)
+	v.Parts = []page.Part{header.livePart(), {ID: "server-history", Key: page.HashKey(d), Component: serverHistoryCard(d)}}
+	v.Sheet = func() (page.Sheet, error) { return operationSheet("operations-"+header.Server.ID, d.Rows), nil }
+	v.Commands = historyCommands(header.Server)
 	return v, nil
 }
 
@@ -89,12 +89,12 @@ type serverEventsData struct {
 // LoadEventsPage lists a server's audit events, newest first.
 func (s *Site) LoadEventsPage(r *http.Request) (page.View, error) {
 	ctx, before, search := r.Context(), r.URL.Query().Get("before"), strings.TrimSpace(r.URL.Query().Get("search"))
-	top, err := s.loadServerHeader(ctx, r.PathValue("ref"), "/events")
+	header, err := s.loadServerHeader(ctx, r.PathValue("ref"), "/events")
 	if err != nil {
 		return page.View{}, err
 	}
 
-	f := store.EventFilter{Subject: "server", TargetID: top.Server.ID, Search: search, Before: before, Limit: page.PerPage + 1}
+	f := store.EventFilter{Subject: "server", TargetID: header.Server.ID, Search: search, Before: before, Limit: page.PerPage + 1}
 	if page.ExportFormat(r) != "" {
 		f.Before, f.Limit = "", 0
 	}
@@ -103,25 +103,25 @@ func (s *Site) LoadEventsPage(r *http.Request) (page.View, error) {
 		return page.View{}, err
 	}
 
-	d := serverEventsData{serverHeaderData: top, Search: search, IsFirstPage: before == ""}
+	d := serverEventsData{serverHeaderData: header, Search: search, IsFirstPage: before == ""}
 	if f.Limit > 0 && len(all) > page.PerPage {
 		all = all[:page.PerPage]
-		d.OlderURL = d.address(all[page.PerPage-1].ID)
+		d.OlderURL = d.pageURL(all[page.PerPage-1].ID)
 	}
 
 	for _, e := range all {
 		d.Rows = append(d.Rows, records.EventRow{ID: e.ID, Actor: e.Actor, Verb: e.Verb, Subject: e.Subject, Text: e.Text, At: e.At})
 	}
-	v := top.newView()
-	v.Address = d.address(before)
+	v := header.newView()
+	v.Address = d.pageURL(before)
 	v.Body = func([]fleet.LogLine) templ.Component { return serverEventsPage(d) }
-	v.Parts, v.ReloadOn = []page.Part{top.livePart(), {ID: "server-events", Key: page.HashKey(d), Component: serverEventsCard(d)}}, page.MatchTables("servers", "clusters", "events")
-	v.Sheet, v.Commands = func() (page.Sheet, error) { return eventSheet("events-"+top.Server.ID, d.Rows), nil }, eventCommands(top.Server)
+	v.Parts, v.ReloadOn = []page.Part{header.livePart(), {ID: "server-events", Key: page.HashKey(d), Component: serverEventsCard(d)}}, page.MatchTables("servers", "clusters", "events")
+	v.Sheet, v.Commands = func() (page.Sheet, error) { return eventSheet("events-"+header.Server.ID, d.Rows), nil }, eventCommands(header.Server)
 	return v, nil
 }
 
-// address returns the URL of the events older than the event with id before.
-func (d serverEventsData) address(before string) string {
+// pageURL returns the URL of the events older than the event with id before.
+func (d serverEventsData) pageURL(before string) string {
 	q := url.Values{}
 	for name, value := range map[string]string{"search": d.Search, "before": before} {
 		if value != "" {

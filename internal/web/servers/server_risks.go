@@ -46,8 +46,8 @@ func installRisk(d serverData) page.Risk {
 		Lost:       describeInstallLoss(d),
 		Safeguards: []string{"Before it writes, the install checks the config, the UUID of the server and the WWID of the disk.", "If you cancel before the write, nothing on the disk has changed."},
 	}
-	if d.Forecast.Question != "" {
-		r.Safeguards = append(r.Safeguards, "By its disk policy ("+string(d.Forecast.Policy)+") the install stops and asks. You answer with the serial number of each disk that changes.")
+	if d.DiskForecast.Question != "" {
+		r.Safeguards = append(r.Safeguards, "By its disk policy ("+string(d.DiskForecast.Policy)+") the install stops and asks. You answer with the serial number of each disk that changes.")
 	}
 	return r
 }

@@ -27,12 +27,12 @@ type runningComparison struct {
 // compareRunning fetches the node's running and boot configs and compares them. With accept, it also previews importing the
 // running config into the settings.
 func (s *Site) compareRunning(ctx context.Context, v fleet.Server, accept bool) (*runningComparison, error) {
-	var runs, boots []byte
+	var runningConfig, bootConfig []byte
 	var queryErr error
 	if v.IsNode() {
-		runs, boots, queryErr = s.Operations.MachineConfigs(ctx, v)
+		runningConfig, bootConfig, queryErr = s.Operations.MachineConfigs(ctx, v)
 	}
-	running := func(context.Context, fleet.Server) ([]byte, error) { return runs, queryErr }
+	running := func(context.Context, fleet.Server) ([]byte, error) { return runningConfig, queryErr }
 	p, err := s.Manager.Plan(ctx, patches.Change{}, patches.PlanOptions{Servers: []string{v.ID}, Running: running})
 	if err != nil {
 		return &runningComparison{QueryError: page.ErrorNotice(err)}, ctx.Err()
@@ -45,21 +45,21 @@ func (s *Site) compareRunning(ctx context.Context, v fleet.Server, accept bool) 
 	if queryErr != nil || !v.IsNode() {
 		return out, nil
 	}
-	d, err := s.Manager.DiffConfigs(ctx, v, runs, boots)
+	d, err := s.Manager.DiffConfigs(ctx, v, runningConfig, bootConfig)
 	if err != nil {
 		return nil, err
 	}
 	if !d.Empty() {
 		out.BootDiff = records.DiffLines(d)
 	}
-	if t, trying, err := s.Operations.ActiveTrial(ctx, v.ID); err != nil {
+	if t, inTrial, err := s.Operations.ActiveTrial(ctx, v.ID); err != nil {
 		return nil, err
-	} else if trying {
+	} else if inTrial {
 		out.Trial = t
 	}
 	if accept {
-		k, err := s.Manager.Accept(ctx, access.Actor(ctx), v.ID, s.Operations.SettledConfig, manage.AcceptOptions{DryRun: true})
-		if out.Accept = &k; err != nil {
+		accepted, err := s.Manager.Accept(ctx, access.Actor(ctx), v.ID, s.Operations.SettledConfig, manage.AcceptOptions{DryRun: true})
+		if out.Accept = &accepted; err != nil {
 			out.AcceptError = page.ErrorNotice(err)
 		}
 	}
@@ -72,8 +72,8 @@ func (c runningComparison) isInSync() bool {
 }
 
 // acceptLayerOptions returns the layers that can receive the patches, best first.
-func acceptLayerOptions(k manage.AcceptResult) []page.Option {
-	return page.BuildOptions(nil, k.Layers, func(l manage.AcceptedLayer) page.Option {
+func acceptLayerOptions(accepted manage.AcceptResult) []page.Option {
+	return page.BuildOptions(nil, accepted.Layers, func(l manage.AcceptedLayer) page.Option {
 		name := page.Capitalize(l.LayerRef.String())
 		if l.Nodes > 1 {
 			name += ": all " + strconv.Itoa(l.Nodes) + " nodes run the same"
@@ -82,16 +82,16 @@ func acceptLayerOptions(k manage.AcceptResult) []page.Option {
 	})
 }
 
-// AcceptRunning imports the node's running config into the settings.
-func (s *Site) AcceptRunning(w http.ResponseWriter, r *http.Request) error {
+// AcceptRunningConfig imports the node's running config into the settings.
+func (s *Site) AcceptRunningConfig(w http.ResponseWriter, r *http.Request) error {
 	ctx := r.Context()
-	k, err := s.Manager.Accept(ctx, access.Actor(ctx), r.PathValue("ref"), s.Operations.SettledConfig, manage.AcceptOptions{Scope: fleet.Scope(r.PostFormValue("layer"))})
+	accepted, err := s.Manager.Accept(ctx, access.Actor(ctx), r.PathValue("ref"), s.Operations.SettledConfig, manage.AcceptOptions{Scope: fleet.Scope(r.PostFormValue("layer"))})
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadMachineConfigPage, err)
 	}
-	message := "The settings said already what " + k.Server.Name + " runs"
-	if len(k.Layers) > 0 {
-		message = "Saved in the settings of " + k.Layers[0].LayerRef.String() + " what " + k.Server.Name + " runs"
+	message := "The settings said already what " + accepted.Server.Name + " runs"
+	if len(accepted.Layers) > 0 {
+		message = "Saved in the settings of " + accepted.Layers[0].LayerRef.String() + " what " + accepted.Server.Name + " runs"
 	}
-	return s.RedirectDone(w, r, "/servers/"+k.Server.ID+"/config", message)
+	return s.RedirectDone(w, r, "/servers/"+accepted.Server.ID+"/config", message)
 }

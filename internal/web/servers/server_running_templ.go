@@ -13,8 +13,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
-// runningCard compares the node's running config with the records.
-func runningCard(d serverConfigData) templ.Component {
+// runningConfigCard compares the node's running config with the records.
+func runningConfigCard(d serverConfigData) templ.Component {
 	return templruntime.GeneratedTemplate(func(templ_7745c5c3_Input templruntime.GeneratedComponentInput) (templ_7745c5c3_Err error) {
 		templ_7745c5c3_W, ctx := templ_7745c5c3_Input.Writer, templ_7745c5c3_Input.Context
 		if templ_7745c5c3_CtxErr := ctx.Err(); templ_7745c5c3_CtxErr != nil {

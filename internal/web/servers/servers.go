@@ -50,18 +50,18 @@ func (s *Site) LoadServersPage(r *http.Request) (page.View, error) {
 func (s *Site) loadServersData(r *http.Request, f records.ServerFilter) (d serversData, err error) {
 	ctx := r.Context()
 	d.Filter, d.Columns = f, visibleColumns(r)
-	chosen := f.StoreFilter()
-	if err := s.applyStateFilter(ctx, f, &chosen); err != nil {
+	storeFilter := f.StoreFilter()
+	if err := s.applyStateFilter(ctx, f, &storeFilter); err != nil {
 		return d, err
 	}
 
-	chosen.WithoutFacts = page.ExportFormat(r) == "" && !slices.ContainsFunc(d.Columns, column.needsFacts)
-	all, err := s.Store.Servers(ctx, chosen)
+	storeFilter.WithoutFacts = page.ExportFormat(r) == "" && !slices.ContainsFunc(d.Columns, column.needsFacts)
+	all, err := s.Store.Servers(ctx, storeFilter)
 	if err != nil {
 		return d, err
 	}
 
-	if d.Matching, err = s.Store.CountServers(ctx, chosen); err != nil {
+	if d.Matching, err = s.Store.CountServers(ctx, storeFilter); err != nil {
 		return d, err
 	}
 	if d.AllCount, err = s.Store.CountServers(ctx, store.ServerFilter{IncludeMissing: true}); err != nil {
@@ -108,14 +108,14 @@ func (s *Site) loadServerRows(ctx context.Context, all []fleet.Server, d servers
 	if err != nil {
 		return nil, err
 	}
-	owners, own, lans := page.OptionNames(d.AccountOptions), page.OptionNames(configs), page.Names{}
+	accountNames, configNames, vswitchNames := page.OptionNames(d.AccountOptions), page.OptionNames(configs), page.Names{}
 	for _, v := range vswitches {
-		lans[v.ID] = v.Name
+		vswitchNames[v.ID] = v.Name
 	}
 	rows := records.ServerRows(all, page.OptionNames(d.Clusters), standing)
 	for i, v := range all {
 		row := &rows[i]
-		row.Account, row.Config, row.VSwitch = owners[v.AccountID], own[v.Assignment.ConfigID], lans[v.VSwitchID]
+		row.Account, row.Config, row.VSwitch = accountNames[v.AccountID], configNames[v.Assignment.ConfigID], vswitchNames[v.VSwitchID]
 	}
 	return rows, nil
 }

@@ -65,9 +65,9 @@ func (s *Site) vswitchOptions(ctx context.Context, v fleet.Server) ([]page.Optio
 	}
 	all, err := s.Store.VSwitches(ctx, v.AccountID)
 	out := []page.Option{{Value: "", Name: "None"}}
-	for _, lan := range all {
-		if lan.MissingAt.IsZero() {
-			out = append(out, page.Option{Value: lan.ID, Name: lan.Name})
+	for _, vswitch := range all {
+		if vswitch.MissingAt.IsZero() {
+			out = append(out, page.Option{Value: vswitch.ID, Name: vswitch.Name})
 		}
 	}
 	return out, err

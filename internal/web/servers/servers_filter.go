@@ -35,13 +35,13 @@ func (d serversData) filterChips() []filterChip {
 		{"Account", label(d.AccountOptions, f.Account), &f.Account},
 		{"Problem", label(problemOptions(), f.Problem), &f.Problem},
 	} {
-		was := *c.field
-		if was == "" {
+		saved := *c.field
+		if saved == "" {
 			continue
 		}
 		*c.field = ""
 		out = append(out, filterChip{c.name, c.value, f.URL()})
-		*c.field = was
+		*c.field = saved
 	}
 
 	if f.Missing {

@@ -29,8 +29,8 @@ func selectedDisk(ctx context.Context, d serverData) string {
 
 // diskRule returns the disk rule that the assignment form shows.
 func diskRule(ctx context.Context, d serverData) string {
-	rule, is := strings.CutPrefix(d.Server.Assignment.InstallDisk, fleet.DiskRulePrefix)
-	if !is {
+	rule, ok := strings.CutPrefix(d.Server.Assignment.InstallDisk, fleet.DiskRulePrefix)
+	if !ok {
 		rule = ""
 	}
 	return page.FieldValue(ctx, "assign", "diskRule", rule)
@@ -59,9 +59,9 @@ func ephemeralOptions(s fleet.Server) []page.Option {
 			all = append(all, page.Option{Value: "uuid:" + a.ID, Name: strings.TrimSpace("Array "+a.Name+" "+a.Level) + " (" + a.ID + ")"})
 		}
 	}
-	is := s.Assignment.EphemeralDisk
-	if !slices.ContainsFunc(all, func(o page.Option) bool { return o.Value == is }) {
-		all = append(all, page.Option{Value: is, Name: "As it was set: " + is})
+	current := s.Assignment.EphemeralDisk
+	if !slices.ContainsFunc(all, func(o page.Option) bool { return o.Value == current }) {
+		all = append(all, page.Option{Value: current, Name: "As it was set: " + current})
 	}
 	return all
 }
