@@ -173,7 +173,7 @@ func (s *site) generalActions() map[string]page.Handler {
 		"POST /accounts":              s.settings.AddAccount,
 		"POST /accounts/{ref}/check":  s.settings.CheckAccount,
 		"POST /accounts/{ref}/sync":   s.settings.SyncAccount,
-		"POST /accounts/{ref}/rotate": s.settings.RotateAccount,
+		"POST /accounts/{ref}/rotate": s.settings.RotateCredentials,
 		"POST /accounts/{ref}/remove": s.settings.RemoveAccount,
 
 		"POST /notifiers":              s.settings.AddNotifier,

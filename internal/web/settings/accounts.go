@@ -39,17 +39,17 @@ type accountRow struct {
 // budgetRow is the rate limit of one group of provider API calls.
 type budgetRow struct {
 	Label, Group     string
-	Calls, Left      int
+	Limit, Left      int
 	RefilledAt       time.Time // zero while no call is used
 	RefillsGradually bool
 	Status           page.Status
 }
 
 func (b budgetRow) percentLeft() int {
-	if b.Calls == 0 {
+	if b.Limit == 0 {
 		return 0
 	}
-	return b.Left * 100 / b.Calls
+	return b.Left * 100 / b.Limit
 }
 
 // isManual reports whether the account holds manually added servers, and so has no provider API.
@@ -102,7 +102,7 @@ func (s *Site) loadAccountRow(ctx context.Context, a fleet.Account) (row account
 	budgets, err := s.Manager.Budgets(ctx, a.ID)
 	for _, b := range budgets {
 		row.Budgets = append(row.Budgets, budgetRow{
-			Label: b.Description, Group: b.Group, Calls: b.Limit.Calls, Left: b.Remaining(), RefilledAt: b.RefilledAt, RefillsGradually: b.Limit.Refill,
+			Label: b.Description, Group: b.Group, Limit: b.Limit.Calls, Left: b.Remaining(), RefilledAt: b.RefilledAt, RefillsGradually: b.Limit.Refill,
 			Status: budgetStatus(b.Remaining(), b.Limit.Calls),
 		})
 	}
@@ -124,11 +124,11 @@ func budgetSheet(rows []accountRow) page.Sheet {
 	out := page.Sheet{Name: "budgets", NoFooterLink: true, Columns: []string{"account", "provider", "group", "calls", "left", "all back at"}}
 	for _, row := range rows {
 		for _, b := range row.Budgets {
-			back := ""
+			refilledAt := ""
 			if !b.RefilledAt.IsZero() {
-				back = b.RefilledAt.UTC().Format(time.RFC3339)
+				refilledAt = b.RefilledAt.UTC().Format(time.RFC3339)
 			}
-			out.Rows = append(out.Rows, []string{row.Name, string(row.Provider), b.Group, strconv.Itoa(b.Calls), strconv.Itoa(b.Left), back})
+			out.Rows = append(out.Rows, []string{row.Name, string(row.Provider), b.Group, strconv.Itoa(b.Limit), strconv.Itoa(b.Left), refilledAt})
 		}
 	}
 	return out
@@ -155,15 +155,15 @@ func (s *Site) AddAccount(w http.ResponseWriter, r *http.Request) error {
 	return s.RedirectDone(w, r, "/accounts", "Added "+a.Name+": it lists "+page.FormatCount(n, "server"))
 }
 
-// RotateAccount verifies new credentials and then replaces the old ones.
-func (s *Site) RotateAccount(w http.ResponseWriter, r *http.Request) error {
-	to, err := field.ReadForm[client.Credentials](r.PostForm)
+// RotateCredentials verifies new credentials and then replaces the old ones.
+func (s *Site) RotateCredentials(w http.ResponseWriter, r *http.Request) error {
+	credentials, err := field.ReadForm[client.Credentials](r.PostForm)
 	r.PostForm.Del("password")
 	r.PostForm.Del("token")
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadAccountsPage, err)
 	}
-	a, err := s.Manager.RotateCredentials(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), to)
+	a, err := s.Manager.RotateCredentials(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), credentials)
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadAccountsPage, err)
 	}

@@ -18,7 +18,7 @@ import (
 )
 
 type settingsData struct {
-	About         records.AppSettings
+	Settings      records.AppSettings
 	Version       string
 	Talos         string // newest supported version
 	Kubernetes    string
@@ -40,7 +40,7 @@ type tokenRow struct {
 
 func (s *Site) LoadSettingsPage(r *http.Request) (page.View, error) {
 	d := settingsData{
-		About: s.Settings, Version: s.Version, Talos: machineconfig.NewestTalos(), Kubernetes: machineconfig.DefaultKubernetes(),
+		Settings: s.Settings, Version: s.Version, Talos: machineconfig.NewestTalos(), Kubernetes: machineconfig.DefaultKubernetes(),
 		Actor: access.Actor(r.Context()), Key: records.PublicSSHKey(s.RescueKey), NewToken: page.SentFormFrom(r.Context()).NewToken,
 	}
 	if err := s.loadTokensAndCounts(r.Context(), &d); err != nil {
@@ -119,11 +119,11 @@ func (t *tokenRow) expiryLabel(now time.Time) string {
 func (s *Site) CreateToken(w http.ResponseWriter, r *http.Request) error {
 	actor := access.Actor(r.Context())
 	days, _ := strconv.Atoi(r.PostFormValue("days")) // an invalid value is rejected below
-	var end time.Time
+	var expiresAt time.Time
 	if r.PostFormValue("days") != "" {
-		end = s.Manager.Now().AddDate(0, 0, days)
+		expiresAt = s.Manager.Now().AddDate(0, 0, days)
 	}
-	t, text, err := s.Access.NewTokenUntil(r.Context(), actor, strings.TrimSpace(r.PostFormValue("name")), end)
+	t, text, err := s.Access.NewTokenUntil(r.Context(), actor, strings.TrimSpace(r.PostFormValue("name")), expiresAt)
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadSettingsPage, err)
 	}

@@ -50,15 +50,15 @@ func settingsPage(d settingsData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = settingsTable("images", "Images of Talos", d.About.ImageSettings()).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = settingsTable("images", "Images of Talos", d.Settings.ImageSettings()).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = settingsTable("data", "Data", d.About.StorageSettings()).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = settingsTable("data", "Data", d.Settings.StorageSettings()).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		templ_7745c5c3_Err = settingsTable("looks", "Network and intervals", d.About.NetworkSettings()).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = settingsTable("looks", "Network and intervals", d.Settings.NetworkSettings()).Render(ctx, templ_7745c5c3_Buffer)
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
@@ -130,7 +130,7 @@ func addressCard(d settingsData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		if d.About.URL == "" {
+		if d.Settings.URL == "" {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 6, "<p>No address is set. Machines cannot fetch their config, so installs must push it to them. Set <code>HOST</code> to the name by which servers reach this program.</p>")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
@@ -141,9 +141,9 @@ func addressCard(d settingsData) templ.Component {
 				return templ_7745c5c3_Err
 			}
 			var templ_7745c5c3_Var4 string
-			templ_7745c5c3_Var4, templ_7745c5c3_Err = templ.JoinStringErrs(d.About.URL)
+			templ_7745c5c3_Var4, templ_7745c5c3_Err = templ.JoinStringErrs(d.Settings.URL)
 			if templ_7745c5c3_Err != nil {
-				return templ.Error{Err: templ_7745c5c3_Err, FileName: `settings/settings.templ`, Line: 65, Col: 43}
+				return templ.Error{Err: templ_7745c5c3_Err, FileName: `settings/settings.templ`, Line: 65, Col: 46}
 			}
 			_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var4))
 			if templ_7745c5c3_Err != nil {
@@ -168,7 +168,7 @@ func addressCard(d settingsData) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = page.StatusBadge(checkStatus(c)).Render(ctx, templ_7745c5c3_Buffer)
+				templ_7745c5c3_Err = page.StatusBadge(addressCheckStatus(c)).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
@@ -245,7 +245,7 @@ func addressCard(d settingsData) templ.Component {
 	})
 }
 
-func checkStatus(c install.AddressCheck) page.Status {
+func addressCheckStatus(c install.AddressCheck) page.Status {
 	switch {
 	case c.Problem == "":
 		return page.Status{Tone: page.Ok, Label: "Good", Detail: ""}
@@ -821,9 +821,9 @@ func aboutCard(d settingsData) templ.Component {
 			}
 			ctx = templ.InitializeContext(ctx)
 			var templ_7745c5c3_Var36 string
-			templ_7745c5c3_Var36, templ_7745c5c3_Err = templ.JoinStringErrs(d.About.Database)
+			templ_7745c5c3_Var36, templ_7745c5c3_Err = templ.JoinStringErrs(d.Settings.Database)
 			if templ_7745c5c3_Err != nil {
-				return templ.Error{Err: templ_7745c5c3_Err, FileName: `settings/settings.templ`, Line: 208, Col: 22}
+				return templ.Error{Err: templ_7745c5c3_Err, FileName: `settings/settings.templ`, Line: 208, Col: 25}
 			}
 			_, templ_7745c5c3_Err = templ_7745c5c3_Buffer.WriteString(templ.EscapeString(templ_7745c5c3_Var36))
 			if templ_7745c5c3_Err != nil {
@@ -889,7 +889,7 @@ func rescueKeyCard(d settingsData) templ.Component {
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}
-		if d.About.CustomSSHKey {
+		if d.Settings.CustomSSHKey {
 			templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 66, "It is the setting <code>SSH_PRIVATE_KEY</code>. ")
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
