@@ -26,11 +26,11 @@ func (l *lab) rebootByClicks(t *testing.T, b *webtest.Tab, c *client.Client) {
 	}
 
 	b.Navigate("/clusters/" + cluster.ID + "/settings#at-reboot")
-	b.Press("Only say what it would do")
+	b.ClickText("Only say what it would do")
 	b.WaitForText("What would be done", "Reboot 5 nodes of "+clusterName+"?", "These cannot leave now: pod default/shop-", "In this order: worker-")
 	takeScreenshots(b, "rollout-plan")
 	b.Type("#reboot-confirm", clusterName)
-	b.Press("Reboot the nodes of " + clusterName)
+	b.ClickText("Reboot the nodes of " + clusterName)
 	b.WaitForText("Rebooting the nodes of " + clusterName)
 	all, err := c.Operations(t.Context(), client.OperationFilter{Kind: "cluster.reboot"})
 	if err != nil || len(all.Items) != 1 {
@@ -39,10 +39,10 @@ func (l *lab) rebootByClicks(t *testing.T, b *webtest.Tab, c *client.Client) {
 	b.Navigate("/operations/" + all.Items[0].ID)
 	b.WaitForText("Stop after these nodes")
 	whole := b.Path()
-	b.Press("Pause")
+	b.ClickText("Pause")
 	b.WaitForText("no other node is begun with")
 	takeScreenshots(b, "rollout-paused")
-	b.Press("Resume")
+	b.ClickText("Resume")
 	b.WaitForText("Resumed") // the previous page may also show the worker with the question
 
 	const (
@@ -53,7 +53,7 @@ func (l *lab) rebootByClicks(t *testing.T, b *webtest.Tab, c *client.Client) {
 	for { // the pod may start on the next node
 		b.Navigate(webtest.Eval[string](b, asks+`.querySelector("a").getAttribute("href")`))
 		b.WaitForText("What is to become of the pods that cannot leave node", "kubectl -n default edit pdb shop")
-		b.Press("Leave")
+		b.ClickText("Leave")
 		b.WaitForText("these stay until the node stops them")
 		b.Navigate(whole)
 		b.WaitUntil("another node asks, or all are back", asks+" !== undefined || "+over)

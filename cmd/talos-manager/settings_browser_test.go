@@ -24,10 +24,10 @@ func (l *lab) changeSettingsByClicks(t *testing.T, b *webtest.Tab, c *client.Cli
 	b.Navigate("/layers/cluster/" + cluster.ID)
 	b.WaitForText("5 nodes do not run the saved settings yet")
 	takeScreenshots(b, "not-applied")
-	b.Press("Apply to 5 nodes…")
+	b.ClickText("Apply to 5 nodes…")
 	b.WaitForText("In effect: machine.sysctls", "Before a node reboots, its pods move")
 	takeScreenshots(b, "apply")
-	b.Press("Apply the settings to 5 nodes")
+	b.ClickText("Apply the settings to 5 nodes")
 	eventually(t, "all nodes run the settings", func() bool {
 		now, err := c.Layer(ctx, layer)
 		return err == nil && len(now.NotOn) == 0
@@ -41,13 +41,13 @@ func (l *lab) changeSettingsByClicks(t *testing.T, b *webtest.Tab, c *client.Cli
 		t.Fatal(err)
 	}
 	b.Navigate("/servers/" + worker.ID + "/config")
-	b.Press("Compare with the node")
+	b.ClickText("Compare with the node")
 	b.WaitForText("The node runs another config", "only on the node")
 	takeScreenshots(b, "differs")
-	b.Press("Take what the node runs into the settings…")
+	b.ClickText("Take what the node runs into the settings…")
 	b.WaitForText("all 5 nodes run the same")
 	takeScreenshots(b, "accept")
-	b.Press("Take it into the settings")
+	b.ClickText("Take it into the settings")
 	b.WaitForText("Saved in the settings of cluster " + clusterName)
 	if now, err := c.Layer(ctx, layer); err != nil || len(now.NotOn) > 0 || len(now.Patches) != 1 {
 		t.Errorf("the settings are %+v, %v", now, err)

@@ -44,7 +44,7 @@ func TestARunningClusterIsTakenOverByItsPages(t *testing.T) {
 
 	at := "/clusters/" + c.ID + "/adopt"
 	b := l.openTab(t, webtest.Options{}, at)
-	b.Press("Find and take over its nodes")
+	b.ClickText("Find and take over its nodes")
 	b.WaitForText("Taken over: 1 node", "home-1", "v1.13.9")
 	b.AssertNoErrors()
 	l.submit(t, l.get(t, at, http.StatusOK), at, nil, http.StatusOK).assertText(t, "None of 1 server runs as a node of this cluster")

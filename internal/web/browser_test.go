@@ -13,7 +13,7 @@ func (l *lab) openTab(t testing.TB, o webtest.Options, path string) *webtest.Tab
 	b := webtest.Open(t, l.server.URL, o)
 	b.Navigate("/login")
 	b.Type("#password", password)
-	b.Press("Log in")
+	b.ClickText("Log in")
 	b.WaitForText("Overview")
 	b.Navigate(path)
 	return b

@@ -60,7 +60,7 @@ func TestTheDrawingOfAClusterIsLive(t *testing.T) {
 	b.WaitUntil("the tile leads to the server", `location.pathname === "/servers/`+plane.ID+`"`)
 	b.Navigate("/clusters/" + big.ID + "/settings")
 	b.Type("#network-network", "10.0.0.0/33")
-	b.Press("Show what would change")
+	b.ClickText("Show what would change")
 	b.WaitForText("What it would change", "10.0.0.0/33")
 	b.WaitUntil("the form has what was asked about", `document.querySelector("#network-network").value === "10.0.0.0/33"`)
 	b.AssertNoErrors()

@@ -126,15 +126,15 @@ func TestAPatchIsWrittenWithoutJavaScript(t *testing.T) {
 	b.SendKeys("sysctls")
 	b.Click("#patch-text")
 	b.SendKeys("machine:\r  sysctls: [1]\r")
-	b.Press("Show what changes")
+	b.ClickText("Show what changes")
 	b.WaitForText("would break all 3 servers that use it", "line 2")
 	b.WaitUntil("what was typed is kept", `document.querySelector("#patch-text").value.includes("sysctls: [1]")`)
 	b.Click("#patch-text")
 	webtest.Eval[bool](b, `(document.querySelector("#patch-text").select(), true)`)
 	b.SendKeys("machine:\r  sysctls:\r    vm.max_map_count: '262144'\r")
-	b.Press("Show what changes")
+	b.ClickText("Show what changes")
 	b.WaitForText("The machine configs of 3 servers change", "vm.max_map_count")
-	b.Press("Save for 3 servers")
+	b.ClickText("Save for 3 servers")
 	b.WaitForText("Saved: Add patch sysctls")
 }
 

@@ -51,7 +51,7 @@ func TestAFilterOfSomebodyLoggedOutLeadsToTheLogin(t *testing.T) {
 	// Set the text at once, like a paste. Typing would trigger the redirect after a few letters.
 	webtest.Eval[bool](b, `((f) => { f.value = "server-1"; return f.dispatchEvent(new Event("input", { bubbles: true })) })(document.querySelector("#filter-search"))`)
 	b.Type("#password", password)
-	b.Press("Log in")
+	b.ClickText("Log in")
 	b.WaitUntil("the servers are filtered", `location.search === "?search=server-1" && document.querySelectorAll("#servers-table tbody tr").length === 1`)
 }
 

@@ -89,9 +89,9 @@ func TestManyServersAreChosenAtOnce(t *testing.T) {
 	b.WaitForText("1–11 of 11")
 	b.Click("tbody tr:nth-child(2) .choose label")
 	b.WaitForText("1 server chosen")
-	b.Press("All 11 that match")
+	b.ClickText("All 11 that match")
 	b.WaitForText("11 servers chosen")
-	b.Press("Install Talos…")
+	b.ClickText("Install Talos…")
 	b.WaitForText("Install Talos on 11 servers")
 }
 

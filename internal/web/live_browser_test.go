@@ -115,9 +115,9 @@ func TestAPageSaysThatItsReaderIsLoggedOut(t *testing.T) {
 	logOut(b)
 	changes("back")
 	b.WaitForText("You are logged out")
-	b.Press("Log in")
+	b.ClickText("Log in")
 	b.Type("#password", password)
-	b.Press("Log in")
+	b.ClickText("Log in")
 	b.WaitUntil("it is the page again", `location.pathname + location.search === "/servers?search=server-1"`)
 }
 

@@ -92,7 +92,7 @@ func TestManyLinesAreScrolled(t *testing.T) {
 	if n := webtest.Eval[int](b, `document.querySelectorAll(".node-log li").length`); n > 1600 {
 		t.Errorf("there are %d lines at once", n)
 	}
-	b.Press("To the end")
+	b.ClickText("To the end")
 	b.WaitUntil("the end is there", `document.querySelector(".node-log").lastElementChild.textContent.includes("line 19999 of many")`)
 	send(appendLogLine(nil, "worker-1", "kubelet", "error", time.Now(), "the newest of all"))
 	b.WaitForText("the newest of all")
@@ -143,7 +143,7 @@ func TestTheEndOfTheLinesIsReachedWhileOthersAreFetched(t *testing.T) {
 		b.WaitUntil("older lines are there", first+" !== "+fmt.Sprintf("%q", before))
 	}
 	older()
-	b.Press("To the end")
+	b.ClickText("To the end")
 	webtest.Eval[bool](b, "(answers(), true)")
 	b.WaitUntil("the end is there", end)
 
@@ -153,7 +153,7 @@ func TestTheEndOfTheLinesIsReachedWhileOthersAreFetched(t *testing.T) {
 		b.WaitUntil("older lines are there", first+" !== "+fmt.Sprintf("%q", before))
 	}
 	older()
-	b.Press("To the end")
+	b.ClickText("To the end")
 	webtest.Eval[bool](b, "(answers(), true)")
 	send(appendLogLine(nil, "worker-1", "kubelet", "info", begin.Add(time.Hour), "line 3999 of many, and one more"))
 	b.WaitForText("and one more")

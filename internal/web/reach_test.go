@@ -113,7 +113,7 @@ func TestServersFitAPhoneAndAnyColumns(t *testing.T) {
 	if at := webtest.Eval[float64](b, `document.querySelector("tbody tr").getBoundingClientRect().top`); at > 500 {
 		t.Errorf("the first server is %.0f points down", at)
 	}
-	b.Press("Filters")
+	b.ClickText("Filters")
 	b.SelectOption("#filter-role", "")
 	b.WaitForText("Filters (1)")
 
@@ -126,9 +126,9 @@ func TestServersFitAPhoneAndAnyColumns(t *testing.T) {
 
 	b.Emulate(webtest.Options{})
 	b.Navigate("/servers")
-	b.Press("Columns")
+	b.ClickText("Columns")
 	webtest.Eval[bool](b, `(document.querySelectorAll("[name=column]").forEach((c) => { c.checked = true }), true)`)
-	b.Press("Show these")
+	b.ClickText("Show these")
 	b.WaitUntil("the table has every column", `document.readyState === "complete" && [...document.querySelectorAll("thead th")].some((th) => th.textContent.includes("Listed"))`)
 
 	for _, screen := range []int64{1024, 1440} {

@@ -370,13 +370,13 @@ func TestANodeIsReleasedByItsNameInABrowser(t *testing.T) {
 		t.Helper()
 		b.WaitUntil("the panel is closed or open", "document.querySelector('#panel-release')")
 		if !webtest.Eval[bool](b, "document.querySelector('#panel-release').open") {
-			b.Press("Take out of the cluster")
+			b.ClickText("Take out of the cluster")
 		}
 		if force {
 			b.Click("#panel-release input[name=force]")
 		}
 		b.Type("#release-confirm", name)
-		b.Press("Take tab-node-1 out of tabs")
+		b.ClickText("Take tab-node-1 out of tabs")
 	}
 	release("tab-node-2", false)
 	b.WaitForText("its name was not typed")

@@ -79,7 +79,7 @@ func TestOperationsThatStoppedAlikeShareOneButton(t *testing.T) {
 		waitForButtonInView(b, page.button)
 		saveScreenshots(b, page.path[1:6])
 	}
-	b.Press("Install each on its smallest disk")
+	b.ClickText("Install each on its smallest disk")
 	b.WaitForText("Answered: 3 servers")
 	for _, id := range asking {
 		if op, err := l.store.Operation(t.Context(), id); err != nil || op.Answer != "S64GNX0T456" {
@@ -88,7 +88,7 @@ func TestOperationsThatStoppedAlikeShareOneButton(t *testing.T) {
 	}
 	b.Navigate("/")
 	b.WaitForText("Install Talos stopped at “reach the rescue system” on 5 servers")
-	b.Press("Retry all 5")
+	b.ClickText("Retry all 5")
 	b.WaitForText("Tried again: 4 servers; 1 server refused: server web-4 belongs to another cluster")
 	for i, id := range failed {
 		if op, err := l.store.Operation(t.Context(), id); err != nil || op.State.IsFinal() != (i == 4) {
@@ -107,13 +107,13 @@ func TestOperationsThatStoppedAlikeShareOneButton(t *testing.T) {
 	}
 	b.WaitForText("2 operations chosen:")
 	saveScreenshots(b, "lists")
-	b.Press("Retry 2")
+	b.ClickText("Retry 2")
 	b.WaitForText("Tried again: 2 servers")
 	l.updateOperation(t, failed[1], workflow.Change{State: fleet.Failed, Finished: ptr(time.Now()), Release: true, Error: ptr("gone")})
 	b.Navigate("/servers?search=web")
 	for _, name := range []string{"web-0", "web-1"} {
 		b.Click(fmt.Sprintf("input[name=server][value=%q]", l.serverNamed(t, name).ID))
 	}
-	b.Press("Retry")
+	b.ClickText("Retry")
 	b.WaitForText("Tried again: 1 server")
 }

@@ -375,11 +375,11 @@ func TestTwoServersAreInstalledByClicks(t *testing.T) {
 	b := l.openTab(t, webtest.Options{}, "/install")
 	b.Click(`input[name=server][value="` + plane.ID + `"]`)
 	b.Click(`input[name=server][value="` + worker.ID + `"]`)
-	b.Press("Install Talos…")
+	b.ClickText("Install Talos…")
 	b.WaitForText("Create a cluster here")
 	b.Type("#wizard-new-name", "prod")
-	b.Press("Create the cluster and go on")
-	b.Press("Go on to the disks")
+	b.ClickText("Create the cluster and go on")
+	b.ClickText("Go on to the disks")
 	b.WaitForText("What may be overwritten without asking")
 
 	for _, s := range []fleet.Server{plane, worker} {
@@ -389,8 +389,8 @@ func TestTwoServersAreInstalledByClicks(t *testing.T) {
 	b.Click("input[value=wipe-all]")
 	b.WaitForText("Everything on DATA-worker-1 is lost without a question")
 	b.WaitUntil("what the other policies do is hidden", `!document.body.innerText.includes("It stops and asks before it touches DATA-worker-1")`)
-	b.Press("Go on to boot and config")
-	b.Press("Show the plan")
+	b.ClickText("Go on to boot and config")
+	b.ClickText("Show the plan")
 	b.WaitForText("2 servers done in", "Everything on DATA-worker-1 is lost without a question")
 	b.Type("#wizard-start-confirm", "control-plane-1 worker-1")
 	b.Click("#start button.danger")
@@ -402,6 +402,6 @@ func TestTwoServersAreInstalledByClicks(t *testing.T) {
 	})
 	b.WaitForText("1 asking", "To go on, answer with S9")
 	b.Type("#answer-"+op.ID, "S9")
-	b.Press("Answer and go on")
+	b.ClickText("Answer and go on")
 	b.WaitForText("Answered")
 }

@@ -14,9 +14,9 @@ import (
 func readAxeScript() ([]byte, error) {
 	dir, err := os.Getwd()
 	for err == nil {
-		script, missing := os.ReadFile(filepath.Join(dir, "tools/web/node_modules/axe-core/axe.min.js"))
-		if missing == nil || dir == filepath.Dir(dir) {
-			return script, missing
+		script, readErr := os.ReadFile(filepath.Join(dir, "tools/web/node_modules/axe-core/axe.min.js"))
+		if readErr == nil || dir == filepath.Dir(dir) {
+			return script, readErr
 		}
 		dir = filepath.Dir(dir)
 	}

@@ -79,11 +79,11 @@ func Open(t testing.TB, origin string, o Options) *Tab {
 	if _, err := findBrowser(); err != nil {
 		skip.UnlessCI(t, "chromium is not installed: scripts/setup.sh does it")
 	}
-	running, err := sharedBrowser()
+	browser, err := sharedBrowser()
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := chromedp.NewContext(running, chromedp.WithNewBrowserContext())
+	ctx, cancel := chromedp.NewContext(browser, chromedp.WithNewBrowserContext())
 	t.Cleanup(cancel)
 	b := &Tab{t: t, ctx: ctx, origin: strings.TrimSuffix(origin, "/")}
 	if err := chromedp.Listen(ctx, b.onEvent); err != nil {
@@ -193,7 +193,7 @@ func (b *Tab) DialogCount() int {
 
 // onEvent records cross-origin requests.
 func (b *Tab) onEvent(event any) {
-	if e, is := event.(*network.EventRequestWillBeSent); is {
+	if e, ok := event.(*network.EventRequestWillBeSent); ok {
 		u, err := url.Parse(e.Request.URL)
 		if err != nil || u.Scheme != "data" && u.Scheme != "blob" && u.Scheme != "about" && u.Scheme+"://"+u.Host != b.origin {
 			b.addProblem("a request to " + e.Request.URL)
@@ -240,11 +240,11 @@ func (b *Tab) Reload() {
 // Path returns the page's URL without the origin.
 func (b *Tab) Path() string {
 	b.t.Helper()
-	at, err := chromedp.Run(b.ctx, chromedp.Location())
+	location, err := chromedp.Run(b.ctx, chromedp.Location())
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	return strings.TrimPrefix(at, b.origin)
+	return strings.TrimPrefix(location, b.origin)
 }
 
 // Eval returns the value of a JavaScript expression.
@@ -326,8 +326,8 @@ const clickMissedJS = `(() => {
 
 func (b *Tab) waitForClickPoint(css, words string) (x, y float64) {
 	b.t.Helper()
-	at := pollExpression(b, fmt.Sprintf("%s %q can be clicked", css, words), fmt.Sprintf(clickPointJS, css, words), func(at []float64) bool { return len(at) == 2 })
-	return at[0], at[1]
+	point := pollExpression(b, fmt.Sprintf("%s %q can be clicked", css, words), fmt.Sprintf(clickPointJS, css, words), func(point []float64) bool { return len(point) == 2 })
+	return point[0], point[1]
 }
 
 // Click clicks the first reachable element that matches the CSS selector.
@@ -336,8 +336,8 @@ func (b *Tab) Click(css string) {
 	b.clickWithRetry(css, "")
 }
 
-// Press clicks the button, link or summary whose text starts with words.
-func (b *Tab) Press(words string) {
+// ClickText clicks the button, link or summary whose text starts with words.
+func (b *Tab) ClickText(words string) {
 	b.t.Helper()
 	b.clickWithRetry("button, a, summary, label, [role=button], [role=option], input[type=submit]", words)
 }
@@ -347,8 +347,8 @@ func (b *Tab) clickWithRetry(css, words string) {
 	b.t.Helper()
 	for range 5 {
 		b.clickAt(b.waitForClickPoint(css, words))
-		again, err := chromedp.Run(b.ctx, chromedp.Evaluate[bool](clickMissedJS))
-		if err != nil || !again { // an error means that the click navigated away
+		missed, err := chromedp.Run(b.ctx, chromedp.Evaluate[bool](clickMissedJS))
+		if err != nil || !missed { // an error means that the click navigated away
 			return
 		}
 	}

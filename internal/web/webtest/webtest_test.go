@@ -69,7 +69,7 @@ func TestAPageWithFaultsFails(t *testing.T) {
 	}
 }
 
-func TestWhatMovesAwayIsPressedOnceMore(t *testing.T) {
+func TestClickIsRetriedWhenItsTargetMoves(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/html; charset=utf-8")
 		fmt.Fprint(w, `<!DOCTYPE html><html lang="en"><head><title>t</title></head><body><main><h1>Moves</h1><button onclick="this.textContent = 'Done'">Go on</button></main>`+
@@ -78,6 +78,6 @@ func TestWhatMovesAwayIsPressedOnceMore(t *testing.T) {
 	defer server.Close()
 	b := Open(t, server.URL, Options{})
 	b.Navigate("/")
-	b.Press("Go on")
+	b.ClickText("Go on")
 	b.WaitForText("Done")
 }
