@@ -33,10 +33,10 @@ func newBenchLab(b *testing.B) *lab {
 	b.Helper()
 	l := newLab(b)
 	robot, _ := l.addAccounts(b)
-	places := []string{"FSN1-DC8", "FSN1-DC14", "NBG1-DC3", "HEL1-DC2"}
+	locations := []string{"FSN1-DC8", "FSN1-DC14", "NBG1-DC3", "HEL1-DC2"}
 	all := make([]fleet.Server, benchServers)
 	for i := range all {
-		all[i] = fleet.Server{ProviderID: fmt.Sprint(i), Name: fmt.Sprintf("server-%04d", i), Product: "AX41-NVMe", Location: places[i%4], Architecture: fleet.AMD64, Power: fleet.PowerOn, IPv4: fmt.Sprintf("10.0.%d.%d", i/250, i%250+1)}
+		all[i] = fleet.Server{ProviderID: fmt.Sprint(i), Name: fmt.Sprintf("server-%04d", i), Product: "AX41-NVMe", Location: locations[i%4], Architecture: fleet.AMD64, Power: fleet.PowerOn, IPv4: fmt.Sprintf("10.0.%d.%d", i/250, i%250+1)}
 	}
 
 	l.storeServers(b, robot, all...)
@@ -81,7 +81,7 @@ func (l *lab) newMux() *http.ServeMux {
 // measurePage requests path, posting form if it is set, and reports the median of the given number of runs.
 func measurePage(b *testing.B, mux http.Handler, times int, path string, form url.Values) {
 	b.Helper()
-	ask := func(h http.Handler) *httptest.ResponseRecorder {
+	request := func(h http.Handler) *httptest.ResponseRecorder {
 		r := httptest.NewRequest(http.MethodGet, path, nil)
 		if form != nil {
 			r = httptest.NewRequest(http.MethodPost, path, strings.NewReader(form.Encode()))
@@ -92,7 +92,7 @@ func measurePage(b *testing.B, mux http.Handler, times int, path string, form ur
 		h.ServeHTTP(w, r)
 		return w
 	}
-	page := ask(mux)
+	page := request(mux)
 	if page.Code != http.StatusOK {
 		b.Fatal(page.Code, page.Body.String())
 	}
@@ -102,13 +102,13 @@ func measurePage(b *testing.B, mux http.Handler, times int, path string, form ur
 	for range times {
 		for name, h := range map[string]http.Handler{"page": mux, "plain": plain} {
 			begun := time.Now()
-			ask(h)
+			request(h)
 			took[name] = append(took[name], time.Since(begun))
 		}
 	}
 
 	for b.Loop() {
-		ask(mux)
+		request(mux)
 	}
 	median := func(name string) float64 {
 		slices.Sort(took[name])

@@ -67,7 +67,7 @@ func TestTheDrawingOfAClusterIsLive(t *testing.T) {
 }
 
 // Unreachable nodes are listed with the reason.
-func TestNodesAreAskedOnRequestOnly(t *testing.T) {
+func TestNodesAreQueriedOnRequestOnly(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	big := l.addBigCluster(t)
@@ -244,7 +244,7 @@ func TestCredentialsAreRotatedByAForm(t *testing.T) {
 }
 
 // Removing a dead etcd member requires its name, and a quorum of the other members.
-func TestADeadMemberOfEtcdIsRemovedKnowingly(t *testing.T) {
+func TestRemovingADeadEtcdMemberNeedsItsNameAndQuorum(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	c := l.addBigCluster(t)

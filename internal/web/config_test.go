@@ -223,7 +223,7 @@ func (l *lab) currentRevision(t testing.TB, f configFixture) string {
 }
 
 // A save that conflicts with another user's change is rejected, and the typed text is preserved.
-func TestAnEditOfWhatWasChangedMeanwhileIsRefused(t *testing.T) {
+func TestAConflictingEditIsRefused(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	f := l.newConfigFixture(t, "fabric")

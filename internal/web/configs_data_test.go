@@ -60,9 +60,9 @@ func (f configFixture) layer() patches.LayerRef {
 	return patches.LayerRef{Scope: fleet.ScopeConfig, Owner: f.config.ID}
 }
 
-func (l *lab) addPatch(t testing.TB, f configFixture, p fleet.Patch, how patches.SaveOptions) {
+func (l *lab) addPatch(t testing.TB, f configFixture, p fleet.Patch, opts patches.SaveOptions) {
 	t.Helper()
-	_, err := l.app.Manager.AddPatch(t.Context(), "admin", f.layer(), p, -1, how)
+	_, err := l.app.Manager.AddPatch(t.Context(), "admin", f.layer(), p, -1, opts)
 	must(t, err)
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-func TestADrainedNodeShowsAsCordonedWithItsWayBack(t *testing.T) {
+func TestADrainedNodeShowsAsCordonedWithAnUncordonButton(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	robot, _ := l.addAccounts(t)

@@ -20,11 +20,11 @@ func emptySite() *site { return &site{Site: new(records.Site)} }
 
 // Formatters that app.js must match.
 var (
-	Age  = page.FormatAge
-	Span = page.FormatDuration
+	FormatAge      = page.FormatAge
+	FormatDuration = page.FormatDuration
 )
 
-var FailureOf = page.NewFailure
+var NewFailure = page.NewFailure
 
 // LiveOperations serves the streams of operation pages and counts how often they load the records.
 func LiveOperations(p Deps, loads *atomic.Int64) http.Handler {

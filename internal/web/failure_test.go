@@ -26,7 +26,7 @@ func TestAnErrorPageSaysWhatToDo(t *testing.T) {
 		{fleet.Errorf(fleet.Exhausted, "too many"), "POST", "Too much at once", "Nothing was lost", "", "", "/servers"},
 		{http.ErrBodyNotAllowed, "GET", "A bug in Talos Manager", "with path /servers/db-1", "/servers/db-1?tab=log", "", "/servers"},
 	} {
-		f := web.FailureOf(httptest.NewRequest(c.method, "/servers/db-1?tab=log", nil), c.err)
+		f := web.NewFailure(httptest.NewRequest(c.method, "/servers/db-1?tab=log", nil), c.err)
 		if f.Title != c.title || !strings.Contains(f.Advice, c.next) || f.RetryURL != c.again || f.Search != c.search || f.List.Href != c.list {
 			t.Errorf("%v by %s: %+v", c.err, c.method, f)
 		}

@@ -7,7 +7,7 @@ import (
 )
 
 // Each filter field applies when it loses focus, without Enter.
-func TestEachFieldOfAFilterWorksWhenItIsLeft(t *testing.T) {
+func TestFilterFieldsApplyOnBlur(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.populate(t)
@@ -42,7 +42,7 @@ func TestARefusedFilterSaysWhy(t *testing.T) {
 }
 
 // After the session ends, a filter leads to the login and then to the filtered page.
-func TestAFilterOfSomebodyLoggedOutLeadsToTheLogin(t *testing.T) {
+func TestFilteringAfterLogoutLeadsToTheLogin(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.populate(t)

@@ -96,7 +96,7 @@ func TestManyServersAreChosenAtOnce(t *testing.T) {
 }
 
 // With many servers, the wizard has fields for groups. Servers that a form omits stay unchanged.
-func TestTheWizardAsksForGroupsOfMany(t *testing.T) {
+func TestTheWizardGroupsManyServers(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	robot, _ := l.addAccounts(t)

@@ -148,7 +148,7 @@ func TestDestructiveActionsRequireTheName(t *testing.T) {
 	}
 }
 
-func TestOverwritingUnaskedWantsTheServersName(t *testing.T) {
+func TestWipingWithoutAQuestionRequiresTheServerName(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.addAccounts(t)
@@ -178,7 +178,7 @@ func TestOverwritingUnaskedWantsTheServersName(t *testing.T) {
 	}
 }
 
-func TestAnInstallIsOrderedAsItIsFilledIn(t *testing.T) {
+func TestTheInstallFormSetsTheInstallOptions(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.addAccounts(t)
@@ -203,7 +203,7 @@ func TestAnInstallIsOrderedAsItIsFilledIn(t *testing.T) {
 }
 
 // Only a person can boot the rescue system of a manually added server.
-func TestAServerThatWasAddedByHandIsNotSaidToBeRestarted(t *testing.T) {
+func TestManualServerPagesPromiseNoRestart(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	a, err := l.store.CreateAccount(t.Context(), fleet.Account{Name: "manual", Provider: fleet.Manual})
@@ -291,7 +291,7 @@ func TestQuestionsAreAnsweredAndOperationsStopped(t *testing.T) {
 	}
 }
 
-func TestAccessToAClusterIsHandedOutAndNoted(t *testing.T) {
+func TestClusterCredentialsAreDownloadedAndAudited(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.addAccounts(t)

@@ -139,7 +139,7 @@ func (l *lab) submit(t testing.TB, p *parsedPage, action string, fill url.Values
 	form := p.form(t, action)
 	values := defaultFormValues(form)
 	for name, value := range fill {
-		if _, there := values[name]; !there && !hasField(form, name) {
+		if _, ok := values[name]; !ok && !hasField(form, name) {
 			t.Fatalf("%s: form %s has no field %s", p.path, action, name)
 		}
 		values[name] = value

@@ -52,7 +52,7 @@ func TestAChosenDiskStaysWhenItsServerIsReadAgain(t *testing.T) {
 }
 
 // A focused link gets its new target, and keeps the focus when other links appear.
-func TestALinkWithTheFocusIsRenewed(t *testing.T) {
+func TestAFocusedLinkIsUpdatedAndKeepsFocus(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.populate(t)
@@ -148,7 +148,7 @@ const patchLogParentJS = `(() => {
 })()`
 
 // A server's log keeps its scroll position when the part around it changes.
-func TestALogThatIsReadStaysWhereItIs(t *testing.T) {
+func TestALogKeepsItsScrollPosition(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	id := l.addInstall(t, "web-0", l.addWebCluster(t, 1), time.Now().Add(-5*time.Minute), 3)

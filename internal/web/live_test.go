@@ -184,7 +184,7 @@ func TestManyChangesAreSentAtMostAFewTimesASecond(t *testing.T) {
 }
 
 // When a new operation starts, an open server page switches to it and shows its log from the start.
-func TestAServersPageTurnsToItsNewOperation(t *testing.T) {
+func TestAServerPageSwitchesToItsNewOperation(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	robot, _ := l.addAccounts(t)
@@ -221,7 +221,7 @@ func TestAStreamThatMissedNothingSendsNothing(t *testing.T) {
 	waitForEvent(t, l.openStream(t, p), "patch", "renamed")
 }
 
-func TestARecordThatGoesReloadsItsPage(t *testing.T) {
+func TestDeletingARecordReloadsItsPage(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.populate(t)

@@ -48,7 +48,7 @@ func (l *lab) seedMirrorPage(t testing.TB) []string {
 	return []string{"/mirror"}
 }
 
-func TestThePageOfImagesSaysWhatNodesGotAndWhatNot(t *testing.T) {
+func TestTheMirrorPageListsServedAndFailedImages(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.seedMirrorPage(t)

@@ -18,16 +18,16 @@ import (
 // startLogReceiver receives node logs until the test ends. It returns a function that sends lines.
 func (l *lab) startLogReceiver(t testing.TB) (send func(text []byte)) {
 	t.Helper()
-	at, err := net.Listen("tcp", "127.0.0.1:0")
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	ctx, stop := context.WithCancel(t.Context())
 	var running sync.WaitGroup
-	running.Go(func() { _ = l.app.Logs.Serve(ctx, at, nil) })
+	running.Go(func() { _ = l.app.Logs.Serve(ctx, listener, nil) })
 	t.Cleanup(func() { stop(); running.Wait() })
 	return func(text []byte) {
 		t.Helper()
 		want := l.app.Logs.Store.Stored.Load() + int64(bytes.Count(text, []byte{'\n'}))
-		c, err := net.Dial("tcp", at.Addr().String())
+		c, err := net.Dial("tcp", listener.Addr().String())
 		must(t, err)
 		_, err = c.Write(text)
 		must(t, err)
@@ -161,7 +161,7 @@ func TestTheEndOfTheLinesIsReachedWhileOthersAreFetched(t *testing.T) {
 }
 
 // When lines stop arriving, the page says why: the user is logged out, or the manager is unreachable.
-func TestLinesThatComeNoMoreSayWhy(t *testing.T) {
+func TestTheLogPageExplainsWhyLinesStopped(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.startLogReceiver(t)(appendLogLine(nil, "worker-1", "kubelet", "info", time.Now(), "the only line"))

@@ -69,7 +69,7 @@ func TestTwoBrowsersSeeOneOperation(t *testing.T) {
 // restart stops the program and starts it again with the same address and data. It calls whileDown in between.
 func (l *lab) restart(t testing.TB, whileDown func()) {
 	t.Helper()
-	at := l.server.Listener.Addr().String()
+	addr := l.server.Listener.Addr().String()
 	l.server.CloseClientConnections()
 	must(t, l.app.Close())
 	l.server.Close()
@@ -79,7 +79,7 @@ func (l *lab) restart(t testing.TB, whileDown func()) {
 	t.Cleanup(func() { a.Close() })
 	l.app, l.store = a, a.Store
 	whileDown()
-	listener, err := net.Listen("tcp", at)
+	listener, err := net.Listen("tcp", addr)
 	must(t, err)
 	l.server = httptest.NewUnstartedServer(httpd.WithRecovery(log, httpd.WithBrowserSecurity(a.Handler)))
 	must(t, l.server.Listener.Close())

@@ -34,7 +34,7 @@ func TestAStepIsSkipped(t *testing.T) {
 		t.Error("it can be skipped once more")
 	}
 	lines := p.findAll(func(n *html.Node) bool { return n.Data == "li" && attr(n, "class") == "step skipped" })
-	if len(lines) != 1 || !strings.Contains(textWithSpaces(lines[0]), "Skipped") || !strings.Contains(textWithSpaces(lines[0]), "Wait for Kubernetes") {
+	if len(lines) != 1 || !strings.Contains(trimmedText(lines[0]), "Skipped") || !strings.Contains(trimmedText(lines[0]), "Wait for Kubernetes") {
 		t.Errorf("%d steps look skipped", len(lines))
 	}
 

@@ -17,7 +17,7 @@ import (
 )
 
 // addRunningCluster records a running cluster as the reconcile loops would.
-func (l *lab) addRunningCluster(t testing.TB, account fleet.Account, name string, planes, workers int) (fleet.Cluster, []fleet.Server) {
+func (l *lab) addRunningCluster(t testing.TB, account fleet.Account, name string, controlPlanes, workers int) (fleet.Cluster, []fleet.Server) {
 	t.Helper()
 	ctx := t.Context()
 	c, err := l.app.Manager.CreateCluster(ctx, "admin", client.NewCluster{Name: name, Endpoint: "https://" + name + ".example.com:6443"})
@@ -31,9 +31,9 @@ func (l *lab) addRunningCluster(t testing.TB, account fleet.Account, name string
 	}
 
 	first := len(all)
-	for i := range planes + workers {
+	for i := range controlPlanes + workers {
 		role := "w"
-		if i < planes {
+		if i < controlPlanes {
 			role = "cp"
 		}
 		id := fmt.Sprintf("%s-%s-%d", name, role, i+1)
@@ -42,13 +42,13 @@ func (l *lab) addRunningCluster(t testing.TB, account fleet.Account, name string
 
 	l.storeServers(t, account, all...)
 	h := fleet.ClusterHealth{API: fleet.HealthStatus{OK: true, Since: time.Now()}, Endpoint: fleet.HealthStatus{OK: true, Since: time.Now()}, Etcd: fleet.HealthStatus{OK: true, Since: time.Now()}}
-	nodes := make([]fleet.Server, 0, planes+workers)
+	nodes := make([]fleet.Server, 0, controlPlanes+workers)
 	for i, v := range all[first:] {
 		s := l.serverNamed(t, v.Name)
 		role := fleet.Worker
-		if i < planes {
+		if i < controlPlanes {
 			role = fleet.ControlPlane
-			h.Members = append(h.Members, fleet.EtcdMember{ID: uint64(i + 1), Name: v.Name, Running: true, Leader: i == 1 || planes == 1})
+			h.Members = append(h.Members, fleet.EtcdMember{ID: uint64(i + 1), Name: v.Name, Running: true, Leader: i == 1 || controlPlanes == 1})
 		}
 		_, err := l.store.Assign(ctx, s.ID, fleet.Assignment{ClusterID: c.ID, Role: role})
 		must(t, err)
@@ -127,7 +127,7 @@ func TestTheFirstPageSaysWhetherTheClustersLive(t *testing.T) {
 }
 
 // The overview shows the problem behind an alert, even if all nodes are Ready.
-func TestTheFirstPageSaysWhatIsWrongWithClusters(t *testing.T) {
+func TestTheOverviewShowsClusterProblems(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	robot, _ := l.addAccounts(t)
@@ -183,7 +183,7 @@ func TestAClusterShowsHowManyNodesWereReadyLately(t *testing.T) {
 }
 
 // The tiles' numbers add up, and each tile links to exactly its servers.
-func TestTheTilesOfTheFirstPageAddUp(t *testing.T) {
+func TestTheOverviewTilesAddUp(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.populate(t)

@@ -8,7 +8,7 @@ import (
 
 // Two users open a server that has no patches yet. The second save is rejected as a conflict, even after an earlier rejection
 // for another reason.
-func TestTheFirstPatchOfAServerIsNotReplacedUnseen(t *testing.T) {
+func TestConcurrentFirstPatchesOfAServerConflict(t *testing.T) {
 	l := newLab(t)
 	l.addAccounts(t)
 	l.rentServers(t, "worker-1")

@@ -49,7 +49,7 @@ func TestThePaletteLeadsAnywhereByKeys(t *testing.T) {
 	b.WaitUntil("what can be done is done, and the page is the same", `document.documentElement.dataset.theme === "dark" && location.pathname === "/install"`+andLoadedJS)
 }
 
-func TestTheDrawerShowsWhatRunsAsItRuns(t *testing.T) {
+func TestTheDrawerUpdatesRunningOperationsLive(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.populate(t)

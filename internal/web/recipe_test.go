@@ -66,7 +66,7 @@ func TestARecipeIsPreviewedBeforeItIsApplied(t *testing.T) {
 	l.get(t, "/recipes", http.StatusOK).assertText(t, "In use: workers of prod")
 }
 
-func TestWhatIsWrongWithAParameterStandsBesideIt(t *testing.T) {
+func TestAParameterErrorAppearsAtItsField(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	p := l.submit(t, l.get(t, "/recipes/kubespan", http.StatusOK), "/recipes/kubespan", url.Values{"p_mtu": {"9"}, "do": {"preview"}}, http.StatusUnprocessableEntity)

@@ -16,9 +16,9 @@ import (
 func (l *lab) addRollout(t testing.TB, cluster fleet.Cluster, server string, nodes int) (id string) {
 	t.Helper()
 	r := rollout.State{Round: "1"}
-	on := l.addWaitingInstall(t, server, cluster, time.Now().Add(-2*time.Minute))
+	operationID := l.addWaitingInstall(t, server, cluster, time.Now().Add(-2*time.Minute))
 	for i := range nodes {
-		n := rollout.Node{ServerID: l.serverNamed(t, server).ID, Name: fmt.Sprintf("web-%d", i), Status: rollout.NodeDone, OperationID: on}
+		n := rollout.Node{ServerID: l.serverNamed(t, server).ID, Name: fmt.Sprintf("web-%d", i), Status: rollout.NodeDone, OperationID: operationID}
 		switch nodes - i {
 		case 5:
 			n.Status, n.Reason = rollout.NodeFailed, "its upgrade failed: web-2 runs Talos v1.13.9 again: the new one was not installed, or did not start, and the node went back by itself"

@@ -50,19 +50,19 @@ func newSite(deps Deps) *site {
 }
 
 // Routes registers the pages on mux. They handle every path that no other surface does.
-func Routes(mux *http.ServeMux, p Deps) {
-	s := newSite(p)
-	known := http.NewServeMux()
+func Routes(mux *http.ServeMux, deps Deps) {
+	s := newSite(deps)
+	private := http.NewServeMux()
 	for path, load := range s.pages() {
 		s.PageMux.Handle("GET "+path, page.PageRoute{Load: load})
-		known.HandleFunc("GET "+path, s.Wrap(s.PageHandler(load)))
-		known.HandleFunc("GET "+page.LivePrefix+path, s.Wrap(s.StreamHandler(load)))
+		private.HandleFunc("GET "+path, s.Wrap(s.PageHandler(load)))
+		private.HandleFunc("GET "+page.LivePrefix+path, s.Wrap(s.StreamHandler(load)))
 	}
 	for route, h := range s.actions() {
-		known.HandleFunc(route, s.Wrap(h))
+		private.HandleFunc(route, s.Wrap(h))
 	}
-	known.HandleFunc("POST /clusters/{ref}/snapshots", s.WrapUpload(s.clusters.TakeSnapshot))
-	mux.Handle("/", p.Access.RequireAuth(known, s.handleAuthError))
+	private.HandleFunc("POST /clusters/{ref}/snapshots", s.WrapUpload(s.clusters.TakeSnapshot))
+	mux.Handle("/", deps.Access.RequireAuth(private, s.handleAuthError))
 	for route, h := range s.publicRoutes() {
 		mux.HandleFunc(route, s.Wrap(h))
 	}
@@ -153,8 +153,8 @@ func (s *site) layerPages() map[string]page.Loader {
 // actions returns the handlers of forms and downloads, by route.
 func (s *site) actions() map[string]page.Handler {
 	all := map[string]page.Handler{"/": s.NotFound}
-	for _, some := range []map[string]page.Handler{s.generalActions(), s.serverListActions(), s.serverActions(), s.installActions(), s.clusterActions(), s.configActions(), s.VerbHandlers()} {
-		maps.Copy(all, some)
+	for _, group := range []map[string]page.Handler{s.generalActions(), s.serverListActions(), s.serverActions(), s.installActions(), s.clusterActions(), s.configActions(), s.VerbHandlers()} {
+		maps.Copy(all, group)
 	}
 	return all
 }
@@ -299,11 +299,11 @@ func (s *site) configActions() map[string]page.Handler {
 		"POST /rules/{id}/delete":       s.configs.DeleteRule,
 	}
 	for _, layer := range layerPathPrefixes() {
-		for verb, h := range map[string]page.Handler{
+		for suffix, h := range map[string]page.Handler{
 			"/plan": s.configs.SubmitChange, "/save": s.configs.SaveConfig, "/draft": s.configs.SaveDraft, "/try": s.configs.TryPatchOnNode, "/edit": s.configs.ReturnToEditor, "/secrets": s.configs.ShowSecrets,
 			"/discard": s.configs.DiscardDraft, "/rebase": s.configs.RebaseDraft, "/complete": s.configs.CompleteConfig, "/hover": s.configs.HoverConfig, "/check": s.configs.CheckConfig,
 		} {
-			all["POST "+layer+verb] = h
+			all["POST "+layer+suffix] = h
 		}
 	}
 	return all

@@ -9,7 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-func TestARuleSaysWhomItIsForBeforeAndAfterItIsSaved(t *testing.T) {
+func TestARuleListsItsServersBeforeAndAfterSaving(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	c := l.addProdWithServers(t, "db-1", "web-1")
@@ -55,7 +55,7 @@ func TestTheServersOfARuleAreShownAsTheyChange(t *testing.T) {
 	waitForEvent(t, events, "patch", "It matches")
 }
 
-func TestARuleIsChangedInItsPlace(t *testing.T) {
+func TestAnEditedRuleKeepsItsPosition(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.addProdWithServers(t, "db-1", "web-1")

@@ -55,7 +55,7 @@ func TestSearchFindsWhateverHasAName(t *testing.T) {
 	}
 }
 
-func TestWhatIsFoundCanBeDone(t *testing.T) {
+func TestSearchOffersActions(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.addAccounts(t)
@@ -87,7 +87,7 @@ func (l *lab) latestOperationID(t testing.TB, server string) string {
 	return ""
 }
 
-func TestTheServerOfThisVeryNameIsFoundFirst(t *testing.T) {
+func TestAnExactServerNameMatchComesFirst(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	robot, _ := l.addAccounts(t)
@@ -113,7 +113,7 @@ func TestTheServerOfThisVeryNameIsFoundFirst(t *testing.T) {
 }
 
 // The palette searches on every keystroke, so it shows only a few results even among 5,000 servers.
-func TestThePaletteShowsFewOfMany(t *testing.T) {
+func TestThePaletteLimitsItsResults(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	robot, _ := l.addAccounts(t)

@@ -104,9 +104,9 @@ func (l *lab) addRobotAccount(t testing.TB, account string, names ...string) fle
 // addLayerPatches gives a cluster and a server patches and variables.
 func (l *lab) addLayerPatches(t testing.TB, cluster, server string) {
 	t.Helper()
-	save := func(ref patches.LayerRef, c fleet.Contents, how patches.SaveOptions) {
+	save := func(ref patches.LayerRef, c fleet.Contents, opts patches.SaveOptions) {
 		t.Helper()
-		_, err := l.app.Manager.SetLayer(t.Context(), "ada", ref, c, how)
+		_, err := l.app.Manager.SetLayer(t.Context(), "ada", ref, c, opts)
 		must(t, err)
 	}
 	save(patches.LayerRef{Scope: fleet.ScopeCluster, Owner: cluster}, fleet.Contents{

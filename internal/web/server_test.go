@@ -79,7 +79,7 @@ func TestDisksAreDrawnWithWhatIsOnThem(t *testing.T) {
 	}
 }
 
-func TestAUUIDThatWillNotDoIsMailedOrOverridden(t *testing.T) {
+func TestABadUUIDOffersASupportMailOrAnOverride(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.seedServerPages(t)
@@ -107,7 +107,7 @@ func TestAUUIDThatWillNotDoIsMailedOrOverridden(t *testing.T) {
 	}
 }
 
-func TestAnAssignmentCanBeTriedAndChoosesByRuleAndPolicy(t *testing.T) {
+func TestAnAssignmentHasADryRunADiskRuleAndAPolicy(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.seedServerPages(t)
@@ -275,7 +275,7 @@ func TestAServerIsMovedToAVSwitch(t *testing.T) {
 	}
 }
 
-func TestWhatWasDoneToAServerIsListedOverPages(t *testing.T) {
+func TestAServersHistoryIsPaginated(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.seedServerPages(t)
@@ -346,7 +346,7 @@ func TestAChangeReachesTheTabsOfAServer(t *testing.T) {
 }
 
 // The commands in a page's footer work exactly as shown.
-func TestTheCommandsOfAServerNameItAsAShellNeedsIt(t *testing.T) {
+func TestServerCommandsAreShellQuoted(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.addRobotAccount(t, "odd", "it's a box")

@@ -24,7 +24,7 @@ func (p *parsedPage) byClass(class string) []*html.Node {
 	return p.findAll(func(n *html.Node) bool { return attr(n, "class") == class })
 }
 
-func TestEachFilterIsTakenAwayByItself(t *testing.T) {
+func TestEachFilterCanBeRemovedSeparately(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.populate(t)
@@ -42,7 +42,7 @@ func TestEachFilterIsTakenAwayByItself(t *testing.T) {
 	}
 }
 
-func TestServersWithAProblemAreFoundAtTheirPlace(t *testing.T) {
+func TestServersAreFilteredByProblemAndLocation(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	robot, _ := l.addAccounts(t)
@@ -63,7 +63,7 @@ func TestServersWithAProblemAreFoundAtTheirPlace(t *testing.T) {
 }
 
 // The overview's "more" link leads to a table with exactly the servers of that kind.
-func TestMoreOfAKindIsInTheTableThatTheOverviewLeadsTo(t *testing.T) {
+func TestOverviewMoreLinksOpenTheFilteredTable(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	robot, _ := l.addAccounts(t)
@@ -310,7 +310,7 @@ func TestTheCommandsOfTheServersPageListItsServers(t *testing.T) {
 	for _, state := range states {
 		for _, missing := range []string{"", "&missing=true"} {
 			p := l.get(t, "/servers?state="+state+missing, http.StatusOK)
-			words, err := splitCommandLine(textWithSpaces(p.byID("as-cli-0")))
+			words, err := splitCommandLine(trimmedText(p.byID("as-cli-0")))
 			must(t, err)
 			var out, said bytes.Buffer
 			code := cli.Run("test", append(words[1:], "-o", "json", "--url", l.server.URL, "--token", token), strings.NewReader(""), &out, &said)
@@ -319,7 +319,7 @@ func TestTheCommandsOfTheServersPageListItsServers(t *testing.T) {
 				t.Errorf("%v ends with %d: %s", words, code, said.String())
 				continue
 			}
-			_, address, _ := strings.Cut(textWithSpaces(p.byID("as-api-0")), " ")
+			_, address, _ := strings.Cut(trimmedText(p.byID("as-api-0")), " ")
 			r, err := l.browser.Get(l.server.URL + address)
 			must(t, err)
 			err = json.NewDecoder(r.Body).Decode(&asked)

@@ -64,7 +64,7 @@ func waitForButtonInView(b *webtest.Tab, button string) {
 
 // One button continues all operations that stopped for the same reason. It is visible on a phone on every page that shows them.
 // A rejected server is named and does not block the others.
-func TestOperationsThatStoppedAlikeShareOneButton(t *testing.T) {
+func TestOperationsStoppedForOneReasonShareAButton(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	failed, asking := l.addStoppedInstalls(t)

@@ -71,8 +71,8 @@ func readLogStream(client *http.Client, address string, lines int, onFirstEvent 
 	next := 0
 	for text := bufio.NewScanner(r.Body); next < lines && text.Scan(); {
 		once.Do(onFirstEvent)
-		_, rest, told := strings.Cut(text.Text(), "<span>told ")
-		if !told {
+		_, rest, found := strings.Cut(text.Text(), "<span>told ")
+		if !found {
 			continue
 		}
 		if want := fmt.Sprintf("%d.", next); !strings.HasPrefix(rest, want) {
@@ -88,7 +88,7 @@ func readLogStream(client *http.Client, address string, lines int, onFirstEvent 
 }
 
 // The last stream to end stops the page's watch. The next stream starts a new one.
-func TestAPageIsWatchedOnlyWhileSomebodyLooks(t *testing.T) {
+func TestAWatchEndsWithItsLastStream(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	id := l.addInstall(t, "web-0", l.addWebCluster(t, 1), time.Now(), 5)

@@ -107,7 +107,7 @@ func TestEveryPageIsSoundWithRecords(t *testing.T) {
 	l.get(t, "/servers/server-7", http.StatusOK).assertText(t, "was cancelled at its provider")
 }
 
-func TestWhatIsNotThereIsSaidSo(t *testing.T) {
+func TestMissingRecordsAndPagesAreNotFound(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	for _, path := range []string{"/servers/nobody", "/clusters/nobody", "/operations/nobody", "/no/such/page", "/assets/none.js", "/operations/nobody/log.txt", "/live/servers/nobody", "/live/install"} {
@@ -248,7 +248,7 @@ func TestNamesAreNeverHTML(t *testing.T) {
 	l.get(t, "/install?server="+q+"x", http.StatusNotFound)
 }
 
-func TestAssetsAreKeptByBrowsers(t *testing.T) {
+func TestAssetsAreCacheable(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	p := l.get(t, "/", http.StatusOK)
@@ -298,7 +298,7 @@ func TestTheScriptFormatsTimesLikeTheServer(t *testing.T) {
 	script, err := os.ReadFile("page/assets/app.js")
 	must(t, err)
 	for _, d := range []time.Duration{0, 30 * time.Second, 5 * time.Minute, 3 * time.Hour, 90 * time.Hour} {
-		for _, text := range []string{web.Age(d), web.Span(d)} {
+		for _, text := range []string{web.FormatAge(d), web.FormatDuration(d)} {
 			for _, word := range regexp.MustCompile(`[a-z]+( [a-z]+)*`).FindAllString(text, -1) {
 				if !strings.Contains(string(script), word) {
 					t.Errorf("app.js does not know %q of %q", word, text)

@@ -15,7 +15,7 @@ import (
 )
 
 // newWizardLab returns a lab with four free servers. Two of them have known disks, one full and one blank.
-func newWizardLab(t testing.TB) (l *lab, plane, worker fleet.Server) {
+func newWizardLab(t testing.TB) (l *lab, controlPlane, worker fleet.Server) {
 	t.Helper()
 	l = newLab(t)
 	l.addAccounts(t)
@@ -204,7 +204,7 @@ func TestAWizardThatIsSentTwiceInstallsOnce(t *testing.T) {
 	l.readPage(t, r, err, http.StatusUnprocessableEntity).assertText(t, "No server was chosen")
 }
 
-func TestOverwritingWantsTheNamesOfTheServers(t *testing.T) {
+func TestOverwritingRequiresTheServerNames(t *testing.T) {
 	t.Parallel()
 	l, plane, worker := newWizardLab(t)
 	unread := l.serverNamed(t, "worker-2")
@@ -272,7 +272,7 @@ func TestServersThatCannotBeInstalledOnAreLeftOut(t *testing.T) {
 }
 
 // Disks that were never inspected are shown as unknown, with two remedies: the rescue system or a rule.
-func TestUnknownDisksAreSaidToBe(t *testing.T) {
+func TestUninspectedDisksShowAsUnknown(t *testing.T) {
 	t.Parallel()
 	l, plane, worker := newWizardLab(t)
 	unread := l.serverNamed(t, "worker-2")

@@ -30,7 +30,7 @@ func TestShellEquivalentsAreValid(t *testing.T) {
 	for _, path := range paths {
 		p := l.get(t, path, http.StatusOK)
 		for _, box := range p.findAll(func(n *html.Node) bool { return strings.HasPrefix(attr(n, "id"), "as-") && n.Data == "pre" }) {
-			text := textWithSpaces(box)
+			text := trimmedText(box)
 			said, problem := commands, shell.check
 			if strings.HasPrefix(attr(box, "id"), "as-api-") {
 				said, problem = addresses, api.check
@@ -62,7 +62,7 @@ func TestEveryPageHasShellEquivalents(t *testing.T) {
 	}
 }
 
-func textWithSpaces(n *html.Node) string {
+func trimmedText(n *html.Node) string {
 	var out strings.Builder
 	for d := range n.Descendants() {
 		if d.Type == html.TextNode {
@@ -212,8 +212,8 @@ func (d openAPIDoc) check(line string) error {
 	}
 
 	for template, methods := range d.Paths {
-		known, there := methods[strings.ToLower(method)]
-		if !there || !matchesPathTemplate(template, u.Path) {
+		known, ok := methods[strings.ToLower(method)]
+		if !ok || !matchesPathTemplate(template, u.Path) {
 			continue
 		}
 		for name := range u.Query() {
@@ -252,12 +252,12 @@ func (d openAPIDoc) checkBody(ref, body string) error {
 	}
 	schema := d.Components.Schemas[ref[strings.LastIndexByte(ref, '/')+1:]]
 	for name := range fields {
-		if _, there := schema.Properties[name]; !there {
+		if _, ok := schema.Properties[name]; !ok {
 			return fmt.Errorf("its body has no field %s: %v", name, schema.Properties)
 		}
 	}
 	for _, name := range schema.Required {
-		if _, there := fields[name]; !there {
+		if _, ok := fields[name]; !ok {
 			return fmt.Errorf("its body lacks the field %s", name)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 // Long input survives both an expired session and a stray click.
-func TestWhatWasWrittenIsNotLost(t *testing.T) {
+func TestUnsavedInputIsNotLost(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	b := l.openTab(t, webtest.Options{Phone: true}, "/modernise")
@@ -85,7 +85,7 @@ func TestDownloadsAreMarked(t *testing.T) {
 }
 
 // A form submitted after the session ended returns to its page after the login.
-func TestAFormOfSomebodyLoggedOutLeadsBackToItsPage(t *testing.T) {
+func TestAFormSentAfterLogoutLeadsBackToItsPage(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	for from, want := range map[string]string{

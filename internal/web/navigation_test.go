@@ -50,7 +50,7 @@ func TestEveryPageIsReachedInTwoClicks(t *testing.T) {
 }
 
 // A form's error appears at its field. The notice at the top and the URL's anchor both link to it.
-func TestARefusalStandsAtItsField(t *testing.T) {
+func TestAFormErrorAppearsAtItsField(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.addAccounts(t)

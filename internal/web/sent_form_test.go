@@ -35,8 +35,8 @@ func TestNoFormIsAnsweredWithAPage(t *testing.T) {
 		if !posts || path == "/logout" {
 			continue
 		}
-		for _, there := range []bool{true, false} {
-			to := fillRoute(path, refs, there)
+		for _, ok := range []bool{true, false} {
+			to := fillRoute(path, refs, ok)
 			r := l.postNoRedirect(t, to, nil)
 			if strings.HasPrefix(r.Header.Get("Content-Type"), "text/html") && r.StatusCode != http.StatusSeeOther {
 				t.Errorf("%s: %s with a page", to, r.Status)
@@ -96,7 +96,7 @@ func TestGoingBackDoesNotHideWhatOthersSaved(t *testing.T) {
 }
 
 // Both roles share one editor path, but an unsaved edit of one role does not appear for the other.
-func TestWhatIsNotSavedStaysWithItsRole(t *testing.T) {
+func TestAnUnsavedEditStaysWithItsRole(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	at := "/layers/role/" + l.createProdCluster(t).ID
