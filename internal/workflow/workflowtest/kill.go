@@ -52,12 +52,12 @@ func KillInSteps(t *testing.T, setup func(t *testing.T) Scenario, steps []string
 	t.Helper()
 	var points []killPoint
 	var want fleet.OperationState
-	deaths := 1
+	killsPerRun := 1
 	ok := t.Run("undisturbed", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			k, s := newKiller(nil), setup(t)
 			want = runScenario(t, s, k).State
-			points, deaths = k.reachedPoints(), max(1, s.KillsPerRun)
+			points, killsPerRun = k.reachedPoints(), max(1, s.KillsPerRun)
 		})
 	})
 	if !ok {
@@ -76,20 +76,20 @@ func KillInSteps(t *testing.T, setup func(t *testing.T) Scenario, steps []string
 		points = slices.DeleteFunc(points, func(p killPoint) bool { return !slices.ContainsFunc(steps, p.isInStep) })
 	}
 
-	runs := (len(points) + deaths - 1) / deaths
+	runs := (len(points) + killsPerRun - 1) / killsPerRun
 	for i := range runs {
-		var at []killPoint
+		var targets []killPoint
 		for n := i; n < len(points); n += runs {
-			at = append(at, points[n])
+			targets = append(targets, points[n])
 		}
-		name := at[0].String()
-		if len(at) > 1 {
-			name += fmt.Sprintf(", and %d more", len(at)-1)
+		name := targets[0].String()
+		if len(targets) > 1 {
+			name += fmt.Sprintf(", and %d more", len(targets)-1)
 		}
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				k := newKiller(at)
+				k := newKiller(targets)
 				op := runScenario(t, setup(t), k)
 				if op.State != want {
 					t.Errorf("the operation is %s (%s), undisturbed it was %s", op.State, op.Error, want)
@@ -97,7 +97,7 @@ func KillInSteps(t *testing.T, setup func(t *testing.T) Scenario, steps []string
 				if t.Failed() {
 					t.Logf("it was killed %s", k.hits)
 				}
-				for _, p := range at {
+				for _, p := range targets {
 					if p.isAlwaysReached() && !slices.Contains(k.hits, p) {
 						t.Errorf("it was never killed %s: the run did not come to this point", p)
 					}
@@ -124,20 +124,20 @@ func runScenario(t *testing.T, s Scenario, k *killer) fleet.Operation {
 		t.Fatal(err)
 	}
 
-	over := make(chan struct{})
+	finished := make(chan struct{})
 	background.Go(func() {
-		defer close(over)
+		defer close(finished)
 		pollOperation(ctx, s.Journal, id, s.Timeout, 100*time.Millisecond, IsFinal)
 	})
 	for alive := true; alive; {
-		life, until := e, died
-		background.Go(func() { actAsUser(ctx, s, life, id, until) })
+		engine, killed := e, died
+		background.Go(func() { actAsUser(ctx, s, engine, id, killed) })
 		select {
 		case <-died:
 			abortEngine(e)
 			options, died = k.engineOptions()
 			e = startEngine(ctx, t, s, options)
-		case <-over:
+		case <-finished:
 			alive = false
 		}
 	}
@@ -237,22 +237,22 @@ type killer struct {
 	seen  map[string]int // across restarts
 }
 
-func newKiller(at []killPoint) *killer { return &killer{targets: at, seen: map[string]int{}} }
+func newKiller(targets []killPoint) *killer { return &killer{targets: targets, seen: map[string]int{}} }
 
 // engineOptions returns the options for an engine that resumes at once, without waiting for leases. died is closed when that
 // engine is killed; it writes nothing after that.
 func (k *killer) engineOptions() (o workflow.Options, died <-chan struct{}) {
-	end := make(chan struct{})
+	killed := make(chan struct{})
 	return workflow.Options{
 		Replica: "killed", SingleReplica: true, ScanInterval: 50 * time.Millisecond, PollInterval: 50 * time.Millisecond,
 		Backoff: 50 * time.Millisecond, MaxBackoff: time.Second,
 		AfterStep: func(op fleet.Operation, step string) error {
-			return k.visit(end, fmt.Sprintf("%s: after %s, %s", op.Kind, step, stepState(op, step)))
+			return k.killIfTarget(killed, fmt.Sprintf("%s: after %s, %s", op.Kind, step, stepState(op, step)))
 		},
 		BeforeWrite: func(op fleet.Operation, step string) error {
-			return k.visit(end, fmt.Sprintf("%s: before a write in %s, %s", op.Kind, step, op.State))
+			return k.killIfTarget(killed, fmt.Sprintf("%s: before a write in %s, %s", op.Kind, step, op.State))
 		},
-	}, end
+	}, killed
 }
 
 func stepState(op fleet.Operation, step string) fleet.OperationState {
@@ -270,11 +270,11 @@ func (k *killer) reachedPoints() []killPoint {
 	defer k.mu.Unlock()
 	var out []killPoint
 	for _, where := range k.order {
-		most := 1
+		limit := 1
 		if strings.Contains(where, "before a write") {
-			most = 3
+			limit = 3
 		}
-		for nth := 1; nth <= min(k.seen[where], most); nth++ {
+		for nth := 1; nth <= min(k.seen[where], limit); nth++ {
 			out = append(out, killPoint{where: where, nth: nth})
 		}
 	}
@@ -283,11 +283,11 @@ func (k *killer) reachedPoints() []killPoint {
 
 var errKilled = errors.New("killed")
 
-func (k *killer) visit(end chan struct{}, where string) error {
+func (k *killer) killIfTarget(killed chan struct{}, where string) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	select {
-	case <-end:
+	case <-killed:
 		return errKilled
 	default:
 	}
@@ -300,6 +300,6 @@ func (k *killer) visit(end chan struct{}, where string) error {
 		return nil
 	}
 	k.hits = append(k.hits, here)
-	close(end)
+	close(killed)
 	return errKilled
 }

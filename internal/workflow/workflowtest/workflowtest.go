@@ -65,9 +65,9 @@ func pollOperation(ctx context.Context, j workflow.Journal, id string, timeout, 
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for {
-		now, err := j.Operation(ctx, id)
+		current, err := j.Operation(ctx, id)
 		if err == nil {
-			op = now
+			op = current
 		}
 		if err == nil && want(op) {
 			return op, true
