@@ -91,7 +91,7 @@ func (l *notifyLab) findFault(check string) fleet.Fault {
 // askQuestion makes an operation ask a question, as if its previous one had been answered.
 func (l *notifyLab) askQuestion(id, title string) {
 	l.t.Helper()
-	must(l.t, l.Store.RequestOperation(l.t.Context(), id, func(fleet.Operation) (workflow.Change, error) { return workflow.Change{State: fleet.Pending}, nil }))
+	must(l.t, l.Store.UpdateAndFence(l.t.Context(), id, func(fleet.Operation) (workflow.Change, error) { return workflow.Change{State: fleet.Pending}, nil }))
 	claim, err := l.Store.ClaimOperation(l.t.Context(), id, "test", time.Now(), time.Minute)
 	must(l.t, err)
 	step := "choose the disk"

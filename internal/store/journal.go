@@ -241,8 +241,8 @@ func (s *Store) WriteOperation(ctx context.Context, id string, revision int64, c
 	})
 }
 
-// CheckOperation returns workflow.ErrFenced if the revision is no longer the claim's.
-func (s *Store) CheckOperation(ctx context.Context, id string, revision int64) error {
+// CheckRevision returns workflow.ErrFenced if the revision is no longer the claim's.
+func (s *Store) CheckRevision(ctx context.Context, id string, revision int64) error {
 	var now int64
 	err := s.reader.QueryRowContext(ctx, `SELECT revision FROM operations WHERE id = $1`, id).Scan(&now)
 	switch {
@@ -345,10 +345,10 @@ func writeSteps(ctx context.Context, t *tx, id string, all []fleet.OperationStep
 	return nil
 }
 
-// RequestOperation applies change to the current record, and fences a running slice. change runs inside the transaction,
+// UpdateAndFence applies change to the current record, and fences a running slice. change runs inside the transaction,
 // possibly more than once, and must not call the store. As in CreateOperation, the error is fleet.Conflict if it reactivates an
 // operation whose target now has another one.
-func (s *Store) RequestOperation(ctx context.Context, id string, change func(fleet.Operation) (workflow.Change, error)) error {
+func (s *Store) UpdateAndFence(ctx context.Context, id string, change func(fleet.Operation) (workflow.Change, error)) error {
 	var op fleet.Operation
 	err := s.write(ctx, "change operation "+id, func(t *tx) error {
 		// Lock the row first, so that on Postgres the record read next stays current until the commit.

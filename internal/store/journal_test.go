@@ -132,7 +132,7 @@ func TestOneActiveOperation(t *testing.T) {
 			c := mustClaim(t, s, test.first.ID, "r", noon)
 			mustWrite(t, s, c, workflow.Change{State: fleet.Failed, Release: true, Finished: ptr(noon)})
 			mustCreate(t, s, test.second)
-			err = s.RequestOperation(t.Context(), test.first.ID, func(fleet.Operation) (workflow.Change, error) {
+			err = s.UpdateAndFence(t.Context(), test.first.ID, func(fleet.Operation) (workflow.Change, error) {
 				return workflow.Change{State: fleet.Pending}, nil
 			})
 			wantError(t, err, fleet.Conflict, test.second.ID)
@@ -259,7 +259,7 @@ func TestFencedWriteWritesNothing(t *testing.T) {
 	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		op := mustCreate(t, s, newOperation("s1", "", "server.install"))
 		c := mustClaim(t, s, op.ID, "r", noon)
-		err := s.RequestOperation(t.Context(), op.ID, func(o fleet.Operation) (workflow.Change, error) {
+		err := s.UpdateAndFence(t.Context(), op.ID, func(o fleet.Operation) (workflow.Change, error) {
 			if o.State != fleet.Running {
 				t.Errorf("request sees state %s", o.State)
 			}
@@ -285,7 +285,7 @@ func TestRequestRefused(t *testing.T) {
 		op := mustCreate(t, s, newOperation("s1", "", "server.install"))
 		c := mustClaim(t, s, op.ID, "r", noon)
 		refusal := fleet.Errorf(fleet.Conflict, "not now")
-		err := s.RequestOperation(t.Context(), op.ID, func(fleet.Operation) (workflow.Change, error) { return workflow.Change{State: fleet.Failed}, refusal })
+		err := s.UpdateAndFence(t.Context(), op.ID, func(fleet.Operation) (workflow.Change, error) { return workflow.Change{State: fleet.Failed}, refusal })
 		if !errors.Is(err, refusal) {
 			t.Errorf("request = %v, want %v", err, refusal)
 		}
@@ -301,8 +301,8 @@ func TestUnknownOperationIsNotFound(t *testing.T) {
 		_, err = s.ClaimOperation(ctx, "nope", "r", noon, time.Second)
 		wantError(t, err, fleet.NotFound, "nope")
 		wantError(t, s.WriteOperation(ctx, "nope", 1, workflow.Change{}), fleet.NotFound, "nope")
-		wantError(t, s.CheckOperation(ctx, "nope", 1), fleet.NotFound, "nope")
-		wantError(t, s.RequestOperation(ctx, "nope", nil), fleet.NotFound, "nope")
+		wantError(t, s.CheckRevision(ctx, "nope", 1), fleet.NotFound, "nope")
+		wantError(t, s.UpdateAndFence(ctx, "nope", nil), fleet.NotFound, "nope")
 	})
 }
 

@@ -96,7 +96,7 @@ func (l *lab) addWaitingInstall(t testing.TB, server string, cluster fleet.Clust
 // markStepSkipped marks a step of a finished operation as skipped.
 func (l *lab) markStepSkipped(t testing.TB, id, name string) {
 	t.Helper()
-	must(t, l.store.RequestOperation(t.Context(), id, func(op fleet.Operation) (workflow.Change, error) {
+	must(t, l.store.UpdateAndFence(t.Context(), id, func(op fleet.Operation) (workflow.Change, error) {
 		i := slices.IndexFunc(op.Steps, func(s fleet.OperationStep) bool { return s.Name == name })
 		op.Steps[i].State = fleet.Skipped
 		return workflow.Change{Steps: op.Steps[i : i+1]}, nil

@@ -42,12 +42,12 @@ func burstKind(nSteps, waits int, wait time.Duration, calls *atomic.Int64, late 
 
 func TestABurstOfOperationsLosesNone(t *testing.T) {
 	forEachJournal(t, func(t *testing.T, l lab) {
-		var looks, late atomic.Int64
-		kind := burstKind(3, 1, 20*time.Millisecond, &looks, &late)
+		var calls, late atomic.Int64
+		kind := burstKind(3, 1, 20*time.Millisecond, &calls, &late)
 		e := l.start(t, workflow.Options{Replica: "a"}, kind)
 		l.start(t, workflow.Options{Replica: "b"}, kind)
 		runBurst(t, l, e, 30)
-		if got, want := looks.Load(), int64(30*3*2); got != want {
+		if got, want := calls.Load(), int64(30*3*2); got != want {
 			t.Errorf("steps looked %d times, want %d: one ran twice or not at all", got, want)
 		}
 	})
@@ -62,17 +62,17 @@ func TestOperationsSurviveARestartOfPostgres(t *testing.T) {
 
 	t.Cleanup(func() { _ = server.Remove() })
 	l := newStoreLab(storetest.PostgresOn(t, server).Open(t))
-	var looks, late atomic.Int64
+	var calls, late atomic.Int64
 	o := fastOptions("a")
 	o.Backoff = 100 * time.Millisecond
-	e := l.start(t, o, burstKind(6, 2, 50*time.Millisecond, &looks, &late))
+	e := l.start(t, o, burstKind(6, 2, 50*time.Millisecond, &calls, &late))
 	ids := enqueueBurst(t, e, 20)
-	awaitCalls(t, &looks, 100)
+	awaitCalls(t, &calls, 100)
 
 	if err := server.Stop(); err != nil {
 		t.Fatal(err)
 	}
-	down := looks.Load()
+	down := calls.Load()
 	if err := server.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -82,9 +82,9 @@ func TestOperationsSurviveARestartOfPostgres(t *testing.T) {
 	t.Logf("stopped after %d looks, back for %s until all were done", down, time.Since(back).Round(time.Millisecond))
 }
 
-func awaitCalls(t *testing.T, looks *atomic.Int64, n int64) {
+func awaitCalls(t *testing.T, calls *atomic.Int64, n int64) {
 	t.Helper()
-	err := wait.Until(t.Context(), "steps to run", 5*time.Millisecond, func(context.Context) (bool, error) { return looks.Load() >= n, nil })
+	err := wait.Until(t.Context(), "steps to run", 5*time.Millisecond, func(context.Context) (bool, error) { return calls.Load() >= n, nil })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -124,8 +124,8 @@ func BenchmarkOperations(b *testing.B) {
 		for b.Loop() {
 			b.StopTimer()
 			l := open(b)
-			var looks, late atomic.Int64
-			e, err := l.engine([]workflow.Kind{burstKind(nSteps, waits, wait, &looks, &late)}, workflow.Options{})
+			var calls, late atomic.Int64
+			e, err := l.engine([]workflow.Kind{burstKind(nSteps, waits, wait, &calls, &late)}, workflow.Options{})
 			if err != nil {
 				b.Fatal(err)
 			}
@@ -141,7 +141,7 @@ func BenchmarkOperations(b *testing.B) {
 				b.Fatal(err)
 			}
 			b.ReportMetric(float64(ops*nSteps)/took.Seconds(), "steps/s")
-			b.ReportMetric(float64(looks.Load())/took.Seconds(), "looks/s")
+			b.ReportMetric(float64(calls.Load())/took.Seconds(), "looks/s")
 			b.ReportMetric(float64(late.Load())/float64(ops*nSteps*waits)/1e6, "ms-late/wait")
 			b.StartTimer()
 		}

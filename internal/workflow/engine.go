@@ -176,10 +176,10 @@ func (e *Engine) Stop(ctx context.Context) error {
 		return nil
 	}
 	e.interruptAll(errStopping)
-	hard, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
+	graceCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 	defer cancel()
-	if err := e.queue.shutdown(hard); err != nil {
-		return errors.Join(err, e.queue.kill(hard))
+	if err := e.queue.shutdown(graceCtx); err != nil {
+		return errors.Join(err, e.queue.kill(graceCtx))
 	}
 	return nil
 }

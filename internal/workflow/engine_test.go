@@ -57,9 +57,9 @@ func newStep(name string, do func(ctx context.Context, run *workflow.Run) error)
 	return workflow.Step{Name: name, Do: do}
 }
 
-func enqueue(t *testing.T, e *workflow.Engine, n workflow.Request) string {
+func enqueue(t *testing.T, e *workflow.Engine, req workflow.Request) string {
 	t.Helper()
-	op, err := e.Enqueue(t.Context(), n)
+	op, err := e.Enqueue(t.Context(), req)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -113,13 +113,13 @@ func TestStepsRunInOrderAndAreWrittenDown(t *testing.T) {
 func TestAStepThatWaitsRunsAgain(t *testing.T) {
 	forEachJournal(t, func(t *testing.T, l lab) {
 		var mu sync.Mutex
-		var looks []time.Time
+		var calls []time.Time
 		seen := false
 		e := l.start(t, workflow.Options{}, workflow.Kind{Name: "boot", Steps: fixedSteps(
 			newStep("wait", func(ctx context.Context, run *workflow.Run) error {
 				mu.Lock()
 				defer mu.Unlock()
-				if looks = append(looks, time.Now()); len(looks) < 4 || !seen {
+				if calls = append(calls, time.Now()); len(calls) < 4 || !seen {
 					return workflow.Wait("the server to boot", 200*time.Millisecond)
 				}
 				return nil
@@ -137,8 +137,8 @@ func TestAStepThatWaitsRunsAgain(t *testing.T) {
 		if op.State != fleet.Succeeded || op.WaitingFor != "" || op.Steps[0].Attempts != 1 {
 			t.Errorf("operation is %+v", op)
 		}
-		for i := 1; i < len(looks); i++ {
-			if d := looks[i].Sub(looks[i-1]); d < 195*time.Millisecond {
+		for i := 1; i < len(calls); i++ {
+			if d := calls[i].Sub(calls[i-1]); d < 195*time.Millisecond {
 				t.Errorf("look %d came after %s, want 200ms", i, d)
 			}
 		}
@@ -161,10 +161,10 @@ func TestAWaitThatTakesTooLongFailsWithItsReason(t *testing.T) {
 
 func TestWakeShortensAWait(t *testing.T) {
 	forEachJournal(t, func(t *testing.T, l lab) {
-		var looks trace
+		var calls trace
 		e := l.start(t, workflow.Options{}, workflow.Kind{Name: "boot", Steps: fixedSteps(
 			newStep("wait", func(ctx context.Context, run *workflow.Run) error {
-				if looks.add("look"); looks.count("look") < 2 {
+				if calls.add("look"); calls.count("look") < 2 {
 					return workflow.Wait("the config to be fetched", time.Hour)
 				}
 				return nil
@@ -271,7 +271,7 @@ func (b *budgetError) RetryAt() time.Time { return b.until }
 func TestAUsedUpBudgetWaitsTillItComesBack(t *testing.T) {
 	forEachJournal(t, func(t *testing.T, l lab) {
 		var mu sync.Mutex
-		var told []time.Time // the budget's refill time at each attempt
+		var refillTimes []time.Time // the budget's refill time at each attempt
 		back := false
 		e := l.start(t, workflow.Options{MaxAttempts: 1}, workflow.Kind{Name: "reset", Steps: fixedSteps(
 			newStep("reset", func(context.Context, *workflow.Run) error {
@@ -280,16 +280,16 @@ func TestAUsedUpBudgetWaitsTillItComesBack(t *testing.T) {
 				if back {
 					return nil
 				}
-				told = append(told, time.Now().Add(300*raceSlowdown*time.Millisecond))
-				return fmt.Errorf("reset db-1: %w", &budgetError{told[len(told)-1]})
+				refillTimes = append(refillTimes, time.Now().Add(300*raceSlowdown*time.Millisecond))
+				return fmt.Errorf("reset db-1: %w", &budgetError{refillTimes[len(refillTimes)-1]})
 			}),
 		)})
 		id := enqueue(t, e, workflow.Request{Kind: "reset"})
 		op := workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.InState(fleet.Waiting))
 		mu.Lock()
 		back = true
-		if !slices.ContainsFunc(told, func(until time.Time) bool { return op.WaitUntil.Sub(until).Abs() <= 2*time.Millisecond }) || op.Error == "" {
-			t.Errorf("it waits until %s, want one of %s; error %q", op.WaitUntil, told, op.Error)
+		if !slices.ContainsFunc(refillTimes, func(until time.Time) bool { return op.WaitUntil.Sub(until).Abs() <= 2*time.Millisecond }) || op.Error == "" {
+			t.Errorf("it waits until %s, want one of %s; error %q", op.WaitUntil, refillTimes, op.Error)
 		}
 		mu.Unlock()
 		op = workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.IsFinal)
@@ -299,7 +299,7 @@ func TestAUsedUpBudgetWaitsTillItComesBack(t *testing.T) {
 	})
 }
 
-func TestRetryGoesOnAtTheStepItStoodAt(t *testing.T) {
+func TestRetryResumesAtTheCurrentStep(t *testing.T) {
 	forEachJournal(t, func(t *testing.T, l lab) {
 		var tr trace
 		e := l.start(t, workflow.Options{}, workflow.Kind{Name: "install", Steps: fixedSteps(
@@ -456,7 +456,7 @@ func TestCleanUpAfterAFailureIsTriedAgain(t *testing.T) {
 	})
 }
 
-func TestStopLetsGoOfWhatRuns(t *testing.T) {
+func TestStopReleasesRunningOperations(t *testing.T) {
 	forEachJournal(t, func(t *testing.T, l lab) {
 		var tr trace
 		kind := workflow.Kind{Name: "install", Steps: fixedSteps(

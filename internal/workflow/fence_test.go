@@ -116,7 +116,7 @@ func TestNothingBeginsBeforeACancelledStepHasStopped(t *testing.T) {
 	})
 }
 
-func TestAStepThatIgnoresNothingEndsBeforeTheLease(t *testing.T) {
+func TestAStepsContextEndsBeforeTheLease(t *testing.T) {
 	forEachJournal(t, func(t *testing.T, l lab) {
 		var tr trace
 		kind := workflow.Kind{Name: "slow", Steps: fixedSteps(
@@ -187,12 +187,12 @@ const childEnvVar = "WORKFLOW_TEST_CHILD"
 func startAndKill(t *testing.T, o store.Options, s *store.Store, lease time.Duration) (before fleet.Operation) {
 	t.Helper()
 	child := exec.Command(os.Args[0], "-test.run=^TestChildProcess$", "-test.v")
-	where, err := json.Marshal(childTask{DataDir: o.DataDir, DatabaseURL: o.DatabaseURL, Lease: lease})
+	task, err := json.Marshal(childTask{DataDir: o.DataDir, DatabaseURL: o.DatabaseURL, Lease: lease})
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	child.Env = append(os.Environ(), childEnvVar+"="+string(where))
+	child.Env = append(os.Environ(), childEnvVar+"="+string(task))
 	out, err := child.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)

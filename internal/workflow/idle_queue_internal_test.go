@@ -10,11 +10,11 @@ import (
 
 func TestAQueueStopsWhenIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var did []string
+		var traced []string
 		stuck := false
 		note := func(what string) func(context.Context) error {
 			return func(ctx context.Context) error {
-				did = append(did, what)
+				traced = append(traced, what)
 				if stuck && what == "stop" {
 					<-ctx.Done()
 				}
@@ -26,10 +26,10 @@ func TestAQueueStopsWhenIdle(t *testing.T) {
 		}}, time.Minute)
 		needed := func(what string, do error, want ...string) {
 			t.Helper()
-			if do != nil || !slices.Equal(did, want) {
-				t.Errorf("%s: %v, it did %q, want %q", what, do, did, want)
+			if do != nil || !slices.Equal(traced, want) {
+				t.Errorf("%s: %v, it did %q, want %q", what, do, traced, want)
 			}
-			did = nil
+			traced = nil
 		}
 		ctx := t.Context()
 		needed("a job before it begins", r.insert(ctx, nil, 0), "insert")
@@ -54,7 +54,7 @@ func TestAQueueStopsWhenIdle(t *testing.T) {
 		if err := r.stopIfIdle(short, false); err == nil {
 			t.Error("a stop that did not end is called done")
 		}
-		stuck, did = false, nil
+		stuck, traced = false, nil
 		needed("a job after a stop that hung", r.insert(ctx, nil, 0), "stop", "start", "insert")
 		needed("the end", r.shutdown(ctx), "stop")
 		needed("a job after the end", r.insert(ctx, nil, 0), "insert")

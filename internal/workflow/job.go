@@ -72,14 +72,14 @@ func (e *Engine) runJob(ctx context.Context, id string) (snooze time.Duration, a
 	began := time.Now()
 	var next time.Time // when the operation is next due, if known
 	for {
-		v := e.runSliceInSlot(ctx, id, h)
+		check := e.runSliceInSlot(ctx, id, h)
 		switch {
-		case !v.notDue:
-			next = v.at
+		case !check.notDue:
+			next = check.at
 		case next.IsZero():
 			next = e.imminentDueTime(ctx, id)
 		}
-		if next.IsZero() || v.notDue && !next.After(e.opts.Now()) {
+		if next.IsZero() || check.notDue && !next.After(e.opts.Now()) {
 			if e.tryReleaseHold(id, h) {
 				return 0, false
 			}
@@ -155,17 +155,17 @@ func (e *Engine) runSliceInSlot(ctx context.Context, id string, h *heldOperation
 	e.mu.Lock()
 	h.cancel = cancel
 	e.mu.Unlock()
-	v := e.runSlice(sliceCtx, cancel, id, h)
+	check := e.runSlice(sliceCtx, cancel, id, h)
 	e.mu.Lock()
 	h.cancel, h.stop = nil, nil
 	wake := h.wakePending
 	h.wakePending = false
 	e.mu.Unlock()
 
-	if wake && v.at.After(e.now()) && e.makeDue(ctx, id) == nil {
-		v.at = e.now()
+	if wake && check.at.After(e.now()) && e.makeDue(ctx, id) == nil {
+		check.at = e.now()
 	}
-	return v
+	return check
 }
 
 // filterUnheld removes the operations that a job on this replica is already handling.

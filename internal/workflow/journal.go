@@ -32,12 +32,12 @@ type Journal interface {
 	ClaimOperation(ctx context.Context, id, holder string, now time.Time, lease time.Duration) (Claim, error)
 	// WriteOperation stores a slice's change. It returns ErrFenced if revision is stale.
 	WriteOperation(ctx context.Context, id string, revision int64, change Change) error
-	// CheckOperation returns ErrFenced if revision is stale. It writes nothing.
-	CheckOperation(ctx context.Context, id string, revision int64) error
-	// RequestOperation applies a person's request. In one transaction it calls change with the current record and increments the
-	// revision, which fences a running slice. The lease remains unless change releases it, because the step may still be
-	// running. change returns an error (fleet.Conflict) to reject the request.
-	RequestOperation(ctx context.Context, id string, change func(fleet.Operation) (Change, error)) error
+	// CheckRevision returns ErrFenced if revision is stale. It writes nothing.
+	CheckRevision(ctx context.Context, id string, revision int64) error
+	// UpdateAndFence applies a change from outside a slice, such as a person's request. In one transaction it calls change with
+	// the current record and increments the revision, which fences a running slice. The lease remains unless change releases it,
+	// because the step may still be running. change returns an error (fleet.Conflict) to reject the request.
+	UpdateAndFence(ctx context.Context, id string, change func(fleet.Operation) (Change, error)) error
 	// DueOperations returns the ids of the operations that can be claimed now, oldest first.
 	DueOperations(ctx context.Context, now time.Time, limit int) ([]string, error)
 	// ReleaseLeases ends a holder's leases. On SQLite the previous process is certainly dead when a new one starts, so its

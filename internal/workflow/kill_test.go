@@ -40,7 +40,7 @@ func allFeaturesKinds(tr *trace) []workflow.Kind {
 				return nil
 			}),
 			newStep("delegate", func(ctx context.Context, run *workflow.Run) error {
-				id, err := run.Start(ctx, workflow.Request{Kind: "child", Key: "only"})
+				id, err := run.StartChild(ctx, workflow.Request{Kind: "child", Key: "only"})
 				if err != nil {
 					return err
 				}
@@ -68,7 +68,7 @@ func allFeaturesKinds(tr *trace) []workflow.Kind {
 	}
 }
 
-func TestAnOperationSurvivesADeathAnywhere(t *testing.T) {
+func TestAnOperationSurvivesACrashAnywhere(t *testing.T) {
 	t.Parallel()
 	workflowtest.KillEverywhere(t, func(t *testing.T) workflowtest.Scenario {
 		var tr trace
@@ -91,14 +91,14 @@ func TestAnOperationSurvivesADeathAnywhere(t *testing.T) {
 }
 
 // checkAllFeaturesRun checks that all steps ran in order, and that only interrupted steps were repeated.
-func checkAllFeaturesRun(t *testing.T, op fleet.Operation, did []string) {
+func checkAllFeaturesRun(t *testing.T, op fleet.Operation, traced []string) {
 	t.Helper()
 	if op.State != fleet.Succeeded {
 		t.Errorf("operation is %s: %s", op.State, op.Error)
 	}
 	want := []string{"prepare", "wait", "answer yes", "child", "finish"}
-	if got := slices.Compact(slices.Clone(did)); !slices.Equal(got, want) {
-		t.Errorf("it did %q, want each of %q, in this order", did, want)
+	if got := slices.Compact(slices.Clone(traced)); !slices.Equal(got, want) {
+		t.Errorf("it did %q, want each of %q, in this order", traced, want)
 	}
 	for _, s := range op.Steps {
 		if s.State != fleet.Succeeded || s.Attempts > 2 {
@@ -107,7 +107,7 @@ func checkAllFeaturesRun(t *testing.T, op fleet.Operation, did []string) {
 	}
 }
 
-func TestAnOperationSurvivesADeathInADatabase(t *testing.T) {
+func TestAnOperationSurvivesACrashOnRealDatabases(t *testing.T) {
 	t.Parallel()
 	for _, p := range []struct {
 		reason string

@@ -20,14 +20,14 @@ type Pause struct {
 	cause    fleet.Cause
 }
 
-// Wait makes the step run again after interval, because the world is not ready. what is shown to people, e.g. "rescue system to
-// answer SSH".
-func Wait(what string, interval time.Duration) *Pause {
-	return &Pause{reason: what, interval: interval}
+// Wait makes the step run again after interval, because the condition it needs is not met yet. reason is shown to people, e.g.
+// "rescue system to answer SSH".
+func Wait(reason string, interval time.Duration) *Pause {
+	return &Pause{reason: reason, interval: interval}
 }
 
 // WaitUntil makes the step run again at the given time.
-func WaitUntil(what string, at time.Time) *Pause { return &Pause{reason: what, until: at} }
+func WaitUntil(reason string, at time.Time) *Pause { return &Pause{reason: reason, until: at} }
 
 // WithTimeout fails the operation once the step has been waiting for d, for any reason. Waits without a timeout do not count,
 // and reset the clock.
@@ -162,20 +162,20 @@ type retryPolicy struct {
 const minWait = 10 * time.Millisecond
 
 // decide maps a step's result to an outcome. It has no side effects.
-func (p retryPolicy) decide(err error, m stepState, now time.Time) outcome {
-	out := p.classify(err, m, now)
+func (p retryPolicy) decide(err error, state stepState, now time.Time) outcome {
+	out := p.classify(err, state, now)
 	if part := out.until.Sub(out.until.Truncate(time.Millisecond)); part > 0 { // round up to database precision
 		out.until = out.until.Add(time.Millisecond - part)
 	}
 	return out
 }
 
-func (p retryPolicy) classify(err error, m stepState, now time.Time) outcome {
+func (p retryPolicy) classify(err error, state stepState, now time.Time) outcome {
 	if err == nil {
 		return outcome{state: fleet.Succeeded}
 	}
 	if pause, ok := errors.AsType[*Pause](err); ok {
-		return pause.toOutcome(m, now, p.interval)
+		return pause.toOutcome(state, now, p.interval)
 	}
 
 	if q, ok := errors.AsType[*questionError](err); ok {
@@ -185,54 +185,54 @@ func (p retryPolicy) classify(err error, m stepState, now time.Time) outcome {
 		return failedOutcome(err)
 	}
 
-	if at, what := retryTime(err); at.After(now) {
-		m = m.shiftedBy(at.Sub(now)) // time without API budget does not count toward the timeout
-		m.Errors = 0
+	if at, reason := retryTime(err); at.After(now) {
+		state = state.shiftedBy(at.Sub(now)) // time without API budget does not count toward the timeout
+		state.Errors = 0
 		return outcome{
-			state: fleet.Waiting, until: at, waitingFor: what, err: err,
-			hint: fleet.HintOf(err), cause: fleet.CauseOf(err), stepState: m,
+			state: fleet.Waiting, until: at, waitingFor: reason, err: err,
+			hint: fleet.HintOf(err), cause: fleet.CauseOf(err), stepState: state,
 		}
 	}
 
-	m.Errors++
-	if m.Errors >= p.maxAttempts {
+	state.Errors++
+	if state.Errors >= p.maxAttempts {
 		return failedOutcome(err)
 	}
-	next, total := m.Errors+1, p.maxAttempts
+	next, total := state.Errors+1, p.maxAttempts
 	if r, ok := errors.AsType[*retryError](err); ok && r.total > 0 {
 		next, total = r.next, r.total
 	}
 	return outcome{
-		state: fleet.Waiting, until: now.Add(p.retryDelay(err, m.Errors)), err: err, hint: fleet.HintOf(err), cause: fleet.CauseOf(err), stepState: m,
+		state: fleet.Waiting, until: now.Add(p.retryDelay(err, state.Errors)), err: err, hint: fleet.HintOf(err), cause: fleet.CauseOf(err), stepState: state,
 		waitingFor: fmt.Sprintf("attempt %d of %d", next, total),
 	}
 }
 
-func (p *Pause) toOutcome(m stepState, now time.Time, interval func(requested, unchanged time.Duration) time.Duration) outcome {
-	m.Errors = 0
-	if m.WaitingSince.IsZero() {
-		m.WaitingSince = now
+func (p *Pause) toOutcome(state stepState, now time.Time, interval func(requested, unchanged time.Duration) time.Duration) outcome {
+	state.Errors = 0
+	if state.WaitingSince.IsZero() {
+		state.WaitingSince = now
 	}
 	switch {
 	case p.timeout <= 0:
-		m.TimeoutSince = time.Time{}
-	case m.TimeoutSince.IsZero():
-		m.TimeoutSince = now
+		state.TimeoutSince = time.Time{}
+	case state.TimeoutSince.IsZero():
+		state.TimeoutSince = now
 	}
-	if p.timeout > 0 && now.Sub(m.TimeoutSince) >= p.timeout {
+	if p.timeout > 0 && now.Sub(state.TimeoutSince) >= p.timeout {
 		return failedOutcome(fleet.Errorf(fleet.Unavailable, "waited %s for %s", fleet.FormatDuration(p.timeout), p.reason).WithHint("%s", p.advice).WithCause(p.cause))
 	}
-	if m.SameReasonSince.IsZero() {
-		m.SameReasonSince = now
+	if state.SameReasonSince.IsZero() {
+		state.SameReasonSince = now
 	}
 	if interval == nil {
 		interval = stretchInterval
 	}
 	until := p.until
 	if until.IsZero() {
-		until = now.Add(max(interval(p.interval, now.Sub(m.SameReasonSince)), minWait))
+		until = now.Add(max(interval(p.interval, now.Sub(state.SameReasonSince)), minWait))
 	}
-	return outcome{state: fleet.Waiting, until: until, waitingFor: p.describe(), stepState: m}
+	return outcome{state: fleet.Waiting, until: until, waitingFor: p.describe(), stepState: state}
 }
 
 // describe returns the wait's reason and note.
@@ -268,26 +268,26 @@ func isPermanent(err error) bool {
 	return false
 }
 
-// retryTime returns when an error will clear by itself, or the zero time if unknown. what describes the wait, and defaults to an
-// exhausted rate budget.
-func retryTime(err error) (at time.Time, what string) {
-	var known interface{ RetryAt() time.Time }
-	if !errors.As(err, &known) {
+// retryTime returns when an error will clear by itself, or the zero time if unknown. reason describes the wait, and defaults to
+// an exhausted rate budget.
+func retryTime(err error) (at time.Time, reason string) {
+	var timed interface{ RetryAt() time.Time }
+	if !errors.As(err, &timed) {
 		return time.Time{}, ""
 	}
 	var waiter interface{ WaitsFor() string }
 	if errors.As(err, &waiter) {
-		return known.RetryAt(), waiter.WaitsFor()
+		return timed.RetryAt(), waiter.WaitsFor()
 	}
-	return known.RetryAt(), "the rate budget to come back"
+	return timed.RetryAt(), "the rate budget to come back"
 }
 
 // retryDelay returns the delay given to Retry, or an exponential backoff. The backoff has 20% jitter, so that operations that
 // failed together do not retry together.
-func (p retryPolicy) retryDelay(err error, errs int) time.Duration {
+func (p retryPolicy) retryDelay(err error, failures int) time.Duration {
 	if r, ok := errors.AsType[*retryError](err); ok {
 		return max(r.after, minWait)
 	}
-	d := min(p.backoff<<min(errs-1, 16), p.maxBackoff)
+	d := min(p.backoff<<min(failures-1, 16), p.maxBackoff)
 	return d + time.Duration((rand.Float64()-0.5)*0.4*float64(d))
 }

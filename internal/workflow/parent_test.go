@@ -22,7 +22,7 @@ func TestChildrenAreStartedOnceAndWakeTheirParent(t *testing.T) {
 		)}, workflow.Kind{Name: "parent", Steps: fixedSteps(
 			newStep("roll out", func(ctx context.Context, run *workflow.Run) error {
 				for _, server := range []string{"s1", "s2"} {
-					if _, err := run.Start(ctx, workflow.Request{Kind: "child", Key: server, ServerID: server}); err != nil {
+					if _, err := run.StartChild(ctx, workflow.Request{Kind: "child", Key: server, ServerID: server}); err != nil {
 						return err
 					}
 				}
@@ -58,7 +58,7 @@ func TestAParentIsWokenWhenItsChildAsksOrIsAnswered(t *testing.T) {
 			}),
 		)}, workflow.Kind{Name: "parent", Steps: fixedSteps(
 			newStep("follow", func(ctx context.Context, run *workflow.Run) error {
-				if _, err := run.Start(ctx, workflow.Request{Kind: "child", Key: "only"}); err != nil {
+				if _, err := run.StartChild(ctx, workflow.Request{Kind: "child", Key: "only"}); err != nil {
 					return err
 				}
 				children, err := run.Children(ctx)

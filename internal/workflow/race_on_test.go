@@ -2,5 +2,5 @@
 
 package workflow_test
 
-// slower is the factor by which the race detector slows the program. Simulated time and timeouts are scaled by it.
+// raceSlowdown is the factor by which the race detector slows the program. Simulated time and timeouts are scaled by it.
 const raceSlowdown = 4

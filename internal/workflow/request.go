@@ -20,28 +20,28 @@ type Request struct {
 	ServerID  string // the server that it locks, or ""
 	ClusterID string // the cluster it belongs to, or ""
 	ParentID  string // or ""
-	Key       string // for Run.Start: identifies the child within its parent
+	Key       string // for Run.StartChild: identifies the child within its parent
 	Actor     string // the requester
 	Input     any    // stored as JSON; must hold no secrets
 }
 
 // Enqueue stores an operation and schedules it to start at once, on any replica. If the server is busy, it returns a
 // fleet.Conflict that names the active operation.
-func (e *Engine) Enqueue(ctx context.Context, n Request) (fleet.Operation, error) {
-	return e.enqueue(ctx, fleet.NewID(), n)
+func (e *Engine) Enqueue(ctx context.Context, req Request) (fleet.Operation, error) {
+	return e.enqueue(ctx, fleet.NewID(), req)
 }
 
-func (e *Engine) enqueue(ctx context.Context, id string, n Request) (fleet.Operation, error) {
-	if _, ok := e.kinds[n.Kind]; !ok {
-		return fleet.Operation{}, fleet.Errorf(fleet.Invalid, "there is no operation %q", n.Kind)
+func (e *Engine) enqueue(ctx context.Context, id string, req Request) (fleet.Operation, error) {
+	if _, ok := e.kinds[req.Kind]; !ok {
+		return fleet.Operation{}, fleet.Errorf(fleet.Invalid, "there is no operation %q", req.Kind)
 	}
-	input, err := json.Marshal(n.Input)
+	input, err := json.Marshal(req.Input)
 	if err != nil {
-		return fleet.Operation{}, fmt.Errorf("input of operation %s: %w", n.Kind, err)
+		return fleet.Operation{}, fmt.Errorf("input of operation %s: %w", req.Kind, err)
 	}
 	now := e.now()
 	op := fleet.Operation{
-		ID: id, Kind: n.Kind, ServerID: n.ServerID, ClusterID: n.ClusterID, ParentID: n.ParentID, Actor: n.Actor,
+		ID: id, Kind: req.Kind, ServerID: req.ServerID, ClusterID: req.ClusterID, ParentID: req.ParentID, Actor: req.Actor,
 		State: fleet.Pending, CreatedAt: now, UpdatedAt: now,
 	}
 	if err := e.journal.CreateOperation(ctx, op, input); err != nil {
@@ -62,7 +62,7 @@ func childID(parent, key string) string {
 func (e *Engine) Cancel(ctx context.Context, id, actor string) error {
 	stop := e.sliceCanceller(id)
 	var after fleet.Operation
-	err := e.journal.RequestOperation(ctx, id, func(op fleet.Operation) (Change, error) {
+	err := e.journal.UpdateAndFence(ctx, id, func(op fleet.Operation) (Change, error) {
 		if op.State.IsFinal() {
 			return Change{}, fleet.Errorf(fleet.Conflict, "operation %s is over already: %s", id, op.State)
 		}
@@ -108,8 +108,8 @@ func (e *Engine) cancelChange(op fleet.Operation, actor string) Change {
 	if known && (k.OnCancel == nil || k.NeedsNoCleanup != nil && k.NeedsNoCleanup(op)) {
 		return c
 	}
-	what := waitingForCleanup
-	c.State, c.Finished, c.WaitingFor, c.WaitUntil = fleet.Waiting, nil, &what, &now
+	reason := waitingForCleanup
+	c.State, c.Finished, c.WaitingFor, c.WaitUntil = fleet.Waiting, nil, &reason, &now
 	c.Values[stepStateKey], _ = json.Marshal(stepState{FinalState: fleet.Cancelled})
 	return c
 }
@@ -170,16 +170,16 @@ func (e *Engine) Answer(ctx context.Context, id, answer, actor string) error {
 		if op.State != fleet.Asking {
 			return Change{}, fleet.Errorf(fleet.Conflict, "operation %s asks nothing: it is %s", id, op.State)
 		}
-		meant, err := op.Question.ResolveAnswer(answer)
+		resolved, err := op.Question.ResolveAnswer(answer)
 		if err != nil {
 			return Change{}, err
 		}
 		text := "answered by " + actor + ": " + answer
-		if meant != answer {
-			text += ", which is " + meant
+		if resolved != answer {
+			text += ", which is " + resolved
 		}
 		return Change{
-			State: fleet.Pending, Question: new(fleet.Question), Answer: &meant,
+			State: fleet.Pending, Question: new(fleet.Question), Answer: &resolved,
 			Log: []fleet.LogLine{{At: e.now(), Step: op.Step, Level: "info", Text: text}},
 		}, nil
 	})
@@ -191,7 +191,7 @@ func (e *Engine) Answer(ctx context.Context, id, answer, actor string) error {
 
 // applyRequest applies a person's change and schedules a check of the operation.
 func (e *Engine) applyRequest(ctx context.Context, id string, change func(fleet.Operation) (Change, error)) error {
-	if err := e.journal.RequestOperation(ctx, id, change); err != nil {
+	if err := e.journal.UpdateAndFence(ctx, id, change); err != nil {
 		return err
 	}
 	e.scheduleCheck(ctx, id)
@@ -217,7 +217,7 @@ func (e *Engine) Wake(ctx context.Context, id string) error {
 
 // makeDue ends a waiting operation's delay.
 func (e *Engine) makeDue(ctx context.Context, id string) error {
-	return e.journal.RequestOperation(ctx, id, func(op fleet.Operation) (Change, error) {
+	return e.journal.UpdateAndFence(ctx, id, func(op fleet.Operation) (Change, error) {
 		if op.State != fleet.Waiting {
 			return Change{}, errNotWaiting
 		}

@@ -20,12 +20,12 @@ const (
 	queueName  = "operations"
 )
 
-// checkArgs is the job that checks one operation. By and Round deduplicate jobs (see enqueueDueJobs). Round is 0 for jobs caused
-// by a request, which are never deduplicated.
+// checkArgs is the job that checks one operation. InsertedBy and Round deduplicate jobs (see enqueueDueJobs). Round is 0 for
+// jobs caused by a request, which are never deduplicated.
 type checkArgs struct {
-	Operation string `json:"operation" river:"unique"`
-	By        string `json:"by" river:"unique"` // the process that inserted the job
-	Round     int64  `json:"round" river:"unique"`
+	Operation  string `json:"operation" river:"unique"`
+	InsertedBy string `json:"by" river:"unique"` // id of the process
+	Round      int64  `json:"round" river:"unique"`
 }
 
 // Kind returns the job name that River stores.
@@ -88,7 +88,7 @@ func newQueue[TTx any](driver riverdriver.Driver[TTx], work func(context.Context
 	}, nil
 }
 
-func insertJobs[TTx any](ctx context.Context, client *river.Client[TTx], ids []string, by string, round int64) error {
+func insertJobs[TTx any](ctx context.Context, client *river.Client[TTx], ids []string, insertedBy string, round int64) error {
 	jobs := make([]river.InsertManyParams, len(ids))
 	for i, id := range ids {
 		opts := &river.InsertOpts{Queue: queueName, MaxAttempts: 3}
@@ -97,7 +97,7 @@ func insertJobs[TTx any](ctx context.Context, client *river.Client[TTx], ids []s
 				rivertype.JobStateAvailable, rivertype.JobStatePending, rivertype.JobStateRunning, rivertype.JobStateScheduled,
 			}}
 		}
-		jobs[i] = river.InsertManyParams{Args: checkArgs{Operation: id, By: by, Round: round}, InsertOpts: opts}
+		jobs[i] = river.InsertManyParams{Args: checkArgs{Operation: id, InsertedBy: insertedBy, Round: round}, InsertOpts: opts}
 	}
 	_, err := client.InsertMany(ctx, jobs)
 	return err

@@ -24,7 +24,7 @@ type Run struct {
 	revision       int64
 	deadline       time.Time // on the local clock; every step's context ends by then
 	stop           context.CancelCauseFunc
-	takeover       bool
+	takenOver      bool
 	due, claimedAt time.Time // scheduled and actual time of this check
 
 	writeMu   sync.Mutex // serializes writes
@@ -38,15 +38,15 @@ type Run struct {
 
 func newRun(e *Engine, c Claim, deadline time.Time, stop context.CancelCauseFunc) *Run {
 	r := &Run{
-		engine: e, input: c.Input, revision: c.Revision, deadline: deadline, stop: stop, takeover: c.TakenOver,
+		engine: e, input: c.Input, revision: c.Revision, deadline: deadline, stop: stop, takenOver: c.TakenOver,
 		due: c.Operation.WaitUntil, claimedAt: e.now(),
 		op: c.Operation, values: c.Values,
 	}
 	if r.values == nil {
 		r.values = map[string][]byte{}
 	}
-	if m, ok := r.values[stepStateKey]; ok {
-		if err := json.Unmarshal(m, &r.stepState); err != nil {
+	if data, ok := r.values[stepStateKey]; ok {
+		if err := json.Unmarshal(data, &r.stepState); err != nil {
 			e.opts.Log.Error("cannot read the engine's own value", "operation", r.op.ID, "error", err)
 		}
 	}
@@ -182,24 +182,24 @@ func (r *Run) Answer() (string, bool) {
 	return r.op.Answer, r.op.Answer != ""
 }
 
-// Start starts a child operation and returns its id. The same key always yields the same child, even across crashes. It returns
+// StartChild starts a child operation and returns its id. The same key always yields the same child, even across crashes. It returns
 // fleet.Conflict if the child's server is busy. The parent is woken when the child ends.
-func (r *Run) Start(ctx context.Context, n Request) (string, error) {
-	if n.Key == "" {
+func (r *Run) StartChild(ctx context.Context, req Request) (string, error) {
+	if req.Key == "" {
 		return "", Permanent(fmt.Errorf("a child of operation %s needs a key", r.op.ID))
 	}
 	if err := r.checkClaim(ctx); err != nil {
 		return "", err
 	}
-	n.ParentID = r.op.ID
-	if n.Actor == "" {
-		n.Actor = r.op.Actor
+	req.ParentID = r.op.ID
+	if req.Actor == "" {
+		req.Actor = r.op.Actor
 	}
-	id := childID(r.op.ID, n.Key)
+	id := childID(r.op.ID, req.Key)
 	if _, err := r.engine.journal.Operation(ctx, id); fleet.KindOf(err) != fleet.NotFound {
 		return id, err
 	}
-	op, err := r.engine.enqueue(ctx, id, n)
+	op, err := r.engine.enqueue(ctx, id, req)
 	return op.ID, err
 }
 

@@ -18,7 +18,7 @@ type SkipRule struct {
 // the step must be waiting or have failed. op must include its steps.
 func (e *Engine) CheckSkip(op fleet.Operation) (SkipRule, error) {
 	st := op.CurrentStep()
-	skip, may := e.kinds[op.Kind].SkippableSteps[op.Step]
+	skip, skippable := e.kinds[op.Kind].SkippableSteps[op.Step]
 	switch {
 	case op.Step == "":
 		return SkipRule{}, fleet.Errorf(fleet.Conflict, "operation %s has not begun: there is nothing to skip", op.ID)
@@ -30,7 +30,7 @@ func (e *Engine) CheckSkip(op fleet.Operation) (SkipRule, error) {
 	case op.WaitingFor == waitingForCleanup:
 		return SkipRule{}, fleet.Errorf(fleet.Conflict, "operation %s is being stopped: there is nothing to skip", op.ID).
 			WithHint("look again once it is over")
-	case !may:
+	case !skippable:
 		return SkipRule{}, fleet.Errorf(fleet.Refused, "step %q cannot be skipped: it keeps something safe, or what follows needs it", op.Step).
 			WithHint("repair what it waits for, or cancel the operation: %s", fleet.Command("operation cancel", op.ID))
 	case st.State == fleet.Skipped:
@@ -50,7 +50,7 @@ func (e *Engine) CheckSkip(op fleet.Operation) (SkipRule, error) {
 // running step is stopped, as by Cancel.
 func (e *Engine) SkipStep(ctx context.Context, id, step, actor string) error {
 	stop := e.sliceCanceller(id)
-	err := e.journal.RequestOperation(ctx, id, func(op fleet.Operation) (Change, error) {
+	err := e.journal.UpdateAndFence(ctx, id, func(op fleet.Operation) (Change, error) {
 		skip, err := e.CheckSkip(op)
 		finished := op.State == fleet.Succeeded || op.State == fleet.Cancelled
 		if !finished && op.Step != "" && op.Step != step {
@@ -88,16 +88,16 @@ func (e *Engine) skipChange(op fleet.Operation, skip SkipRule, actor string) Cha
 		Values: map[string][]byte{stepStateKey: nil},
 	}
 	if op.State == fleet.Running {
-		what := "the step to stop"
-		c.State, c.WaitingFor, c.WaitUntil = fleet.Waiting, &what, &now
+		reason := "the step to stop"
+		c.State, c.WaitingFor, c.WaitUntil = fleet.Waiting, &reason, &now
 	}
 	return c
 }
 
 // isSkipped reports whether a step is marked as skipped. The caller must hold r.mu.
 func (r *Run) isSkipped(name string) bool {
-	_, may := r.engine.kinds[r.op.Kind].SkippableSteps[name]
-	return may && r.stepRecord(name).State == fleet.Skipped
+	_, skippable := r.engine.kinds[r.op.Kind].SkippableSteps[name]
+	return skippable && r.stepRecord(name).State == fleet.Skipped
 }
 
 // stepFunc returns the step's function, or its fallback if it is skipped.

@@ -43,7 +43,7 @@ func tracingFallback(tr *trace) func(context.Context, *workflow.Run) error {
 func waitForever(context.Context) error { return workflow.Wait("the wind", time.Hour) }
 
 // checkSkipped checks that the operation continued exactly once after the skipped step.
-func checkSkipped(t *testing.T, l lab, op fleet.Operation, did []string) {
+func checkSkipped(t *testing.T, l lab, op fleet.Operation, traced []string) {
 	t.Helper()
 	if op.State != fleet.Succeeded || op.Error != "" || op.WaitingFor != "" {
 		t.Errorf("operation is %s: %q, waits for %q", op.State, op.Error, op.WaitingFor)
@@ -57,8 +57,8 @@ func checkSkipped(t *testing.T, l lab, op fleet.Operation, did []string) {
 	if want := []fleet.OperationState{fleet.Succeeded, fleet.Skipped, fleet.Succeeded}; !slices.Equal(states, want) {
 		t.Errorf("its steps are %v, want %v", states, want)
 	}
-	if got, want := slices.Compact(slices.Clone(did)), []string{"depart", "hang", "instead", "arrive"}; !slices.Equal(got, want) {
-		t.Errorf("it did %q, want %q", did, want)
+	if got, want := slices.Compact(slices.Clone(traced)), []string{"depart", "hang", "instead", "arrive"}; !slices.Equal(got, want) {
+		t.Errorf("it did %q, want %q", traced, want)
 	}
 	said := slices.DeleteFunc(l.logLines(t, op.ID), func(line string) bool { return !strings.Contains(line, "skipped by") })
 	if want := []string{"warn hang: skipped by anna. Nobody hangs."}; !slices.Equal(said, want) {
@@ -97,7 +97,7 @@ func TestAStepThatWaitsOrFailedIsSkipped(t *testing.T) {
 }
 
 // A skipped step's fallback may wait or fail. The next step starts only after it succeeds.
-func TestWhatIsDoneInsteadOfAStepIsDoneToItsEnd(t *testing.T) {
+func TestAFallbackFinishesBeforeTheNextStep(t *testing.T) {
 	forEachJournal(t, func(t *testing.T, l lab) {
 		var tr trace
 		e := l.start(t, workflow.Options{Backoff: 10 * time.Millisecond}, skippableKind(&tr, waitForever, func(context.Context, *workflow.Run) error {
@@ -153,7 +153,7 @@ func TestARetryDoesWhatWasSkippedBefore(t *testing.T) {
 	})
 }
 
-func TestTwoWhoSkipAtOnceSkipOneStep(t *testing.T) {
+func TestConcurrentSkipsSkipOneStep(t *testing.T) {
 	forEachJournal(t, func(t *testing.T, l lab) {
 		var tr trace
 		e := l.start(t, workflow.Options{}, skippableKind(&tr, waitForever, tracingFallback(&tr)))
@@ -257,8 +257,8 @@ func TestWhatMayNotBeSkippedIsRefused(t *testing.T) {
 				t.Errorf("%s: %v", c.why, err)
 			}
 			after, err := l.journal.Operation(t.Context(), id)
-			looks := after.State == fleet.Running // rechecking the step it waits at
-			if err != nil || after.State != before.State && !looks || !slices.Equal(after.Steps, before.Steps) {
+			rechecking := after.State == fleet.Running // rechecking the step it waits at
+			if err != nil || after.State != before.State && !rechecking || !slices.Equal(after.Steps, before.Steps) {
 				t.Errorf("%s: was %+v, is %+v, %v", c.why, before, after, err)
 			}
 			if !after.State.IsFinal() && after.WaitingFor != "its clean-up" {
@@ -276,7 +276,7 @@ func TestWhatMayNotBeSkippedIsRefused(t *testing.T) {
 	})
 }
 
-func TestASkipSurvivesADeathAnywhere(t *testing.T) {
+func TestASkipSurvivesACrashAnywhere(t *testing.T) {
 	t.Parallel()
 	workflowtest.KillEverywhere(t, func(t *testing.T) workflowtest.Scenario {
 		var tr trace

@@ -41,7 +41,7 @@ func (e *Engine) runSlice(ctx context.Context, stop context.CancelCauseFunc, id 
 	e.mu.Unlock()
 	r := newRun(e, claim, began.Add(e.opts.Lease-e.leaseMargin()), stop)
 	defer r.startFlusher(ctx)()
-	v := r.advance(ctx, began)
+	check := r.advance(ctx, began)
 	switch op := r.Operation(); {
 	case op.State.IsFinal():
 		e.notifyEnded(context.WithoutCancel(ctx), op)
@@ -51,7 +51,7 @@ func (e *Engine) runSlice(ctx context.Context, stop context.CancelCauseFunc, id 
 	if errors.Is(context.Cause(ctx), ErrFenced) {
 		return r.releaseAfterFence(context.WithoutCancel(ctx))
 	}
-	return v
+	return check
 }
 
 // releaseAfterFence ends the lease of a fenced slice that has stopped, so that a person's pending request can proceed. It gives
@@ -59,7 +59,7 @@ func (e *Engine) runSlice(ctx context.Context, stop context.CancelCauseFunc, id 
 func (r *Run) releaseAfterFence(ctx context.Context) nextCheck {
 	ctx, cancel := context.WithDeadline(ctx, r.deadline.Add(r.engine.leaseMargin()))
 	defer cancel()
-	err := r.engine.journal.RequestOperation(ctx, r.op.ID, func(op fleet.Operation) (Change, error) {
+	err := r.engine.journal.UpdateAndFence(ctx, r.op.ID, func(op fleet.Operation) (Change, error) {
 		if op.State == fleet.Running {
 			return Change{}, ErrFenced
 		}
@@ -94,8 +94,8 @@ func (e *Engine) wakeParent(ctx context.Context, op fleet.Operation) {
 func (r *Run) advance(ctx context.Context, began time.Time) nextCheck {
 	steps, i, err := r.resolveSteps()
 	if isUnknownOperation(err) {
-		if v, left := r.deferToNewerReplica(ctx); left {
-			return v
+		if check, deferred := r.deferToNewerReplica(ctx); deferred {
+			return check
 		}
 		r.logf("error", "nobody knows how it goes on: %s", err)
 	}
@@ -119,11 +119,11 @@ func (r *Run) advance(ctx context.Context, began time.Time) nextCheck {
 		if err != nil {
 			return r.handleStepError(ctx, err)
 		}
-		goOn := time.Since(began) < r.engine.opts.SliceBudget && !r.engine.isStopping() && ctx.Err() == nil
-		if !r.completeStep(ctx, steps, i, goOn) || i+1 == len(steps) {
+		keepRunning := time.Since(began) < r.engine.opts.SliceBudget && !r.engine.isStopping() && ctx.Err() == nil
+		if !r.tryCompleteStep(ctx, steps, i, keepRunning) || i+1 == len(steps) {
 			return nextCheck{}
 		}
-		if !goOn {
+		if !keepRunning {
 			return nextCheck{at: r.engine.now()}
 		}
 		i++
@@ -131,7 +131,7 @@ func (r *Run) advance(ctx context.Context, began time.Time) nextCheck {
 }
 
 // resolveSteps returns the kind's steps and the index of the current one.
-func (r *Run) resolveSteps() (steps []Step, at int, err error) {
+func (r *Run) resolveSteps() (steps []Step, current int, err error) {
 	kind, ok := r.engine.kinds[r.op.Kind]
 	if !ok { // a newer replica may know it
 		return nil, 0, Permanent(fleet.Errorf(fleet.Unavailable, "this version knows no operation %s", r.op.Kind).
@@ -159,13 +159,13 @@ func (r *Run) resolveSteps() (steps []Step, at int, err error) {
 		return steps, 0, nil
 	}
 
-	at = slices.IndexFunc(steps, func(s Step) bool { return s.Name == r.op.Step })
-	if at < 0 {
+	current = slices.IndexFunc(steps, func(s Step) bool { return s.Name == r.op.Step })
+	if current < 0 {
 		return nil, 0, Permanent(fleet.Errorf(fleet.Unavailable, "this version of operation %s has no step %q", r.op.Kind, r.op.Step).
 			WithCause(fleet.Cause{Code: fleet.CodeOldManager}).
 			WithHint("update the manager on all replicas, then retry the operation, or start another one"))
 	}
-	return steps, at, nil
+	return steps, current, nil
 }
 
 // beginStep records a new attempt: the first, one after an error, or one after a replica died. Calls after a Wait or an answer,
@@ -173,16 +173,16 @@ func (r *Run) resolveSteps() (steps []Step, at int, err error) {
 func (r *Run) beginStep(ctx context.Context, steps []Step, i int) error {
 	r.mu.Lock()
 	st := r.stepRecord(steps[i].Name)
-	known, retrying, skipped := len(r.op.Steps), r.stepState.Errors > 0, r.isSkipped(st.Name)
+	recorded, retrying, skipped := len(r.op.Steps), r.stepState.Errors > 0, r.isSkipped(st.Name)
 	r.mu.Unlock()
 	if st.State == fleet.Waiting && !retrying || st.State == fleet.Asking || skipped {
 		return nil
 	}
-	if r.takeover && st.State == fleet.Running {
+	if r.takenOver && st.State == fleet.Running {
 		r.logf("warn", "step %q goes on: the program that ran it stopped without a message", st.Name)
 	}
 	c := r.enterStepChange(steps[i].Name, true)
-	if known < len(steps) {
+	if recorded < len(steps) {
 		c.Steps = append(r.allStepRecords(steps), c.Steps...)
 	}
 	return r.persist(ctx, c)
@@ -245,9 +245,9 @@ func (r *Run) recoverPanic(name string, do func() error) (err error) {
 	return do()
 }
 
-// completeStep records that step i succeeded or was skipped, and moves to the next step or ends the operation. It reports
+// tryCompleteStep records that step i succeeded or was skipped, and moves to the next step or ends the operation. It reports
 // whether the write succeeded.
-func (r *Run) completeStep(ctx context.Context, steps []Step, i int, goOn bool) bool {
+func (r *Run) tryCompleteStep(ctx context.Context, steps []Step, i int, keepRunning bool) bool {
 	now := r.engine.now()
 	r.mu.Lock()
 	st := r.stepRecord(steps[i].Name)
@@ -260,10 +260,10 @@ func (r *Run) completeStep(ctx context.Context, steps []Step, i int, goOn bool) 
 	if i+1 == len(steps) {
 		c = c.merge(Change{State: fleet.Succeeded, Finished: &now, Release: true})
 	} else {
-		c = c.merge(r.enterStepChange(steps[i+1].Name, goOn))
-		c.Release = !goOn
+		c = c.merge(r.enterStepChange(steps[i+1].Name, keepRunning))
+		c.Release = !keepRunning
 	}
-	return r.commitStep(ctx, c)
+	return r.tryCommitStep(ctx, c)
 }
 
 // resetStepChange returns the change that stores st and clears the wait, question, error and progress.
@@ -296,22 +296,22 @@ func (r *Run) resetStepChange(st fleet.OperationStep) Change {
 	return c
 }
 
-// stepStateChange returns the change that stores m, or an empty change if m is unchanged.
-func (r *Run) stepStateChange(m stepState) Change {
+// stepStateChange returns the change that stores state, or an empty change if it is unchanged.
+func (r *Run) stepStateChange(state stepState) Change {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if m == r.stepState {
+	if state == r.stepState {
 		return Change{}
 	}
 	var data []byte
-	if m != (stepState{}) {
-		data, _ = json.Marshal(m) // cannot fail for this struct
+	if state != (stepState{}) {
+		data, _ = json.Marshal(state) // cannot fail for this struct
 	}
 	return Change{Values: map[string][]byte{stepStateKey: data}}
 }
 
-// commitStep stores the result of a step's call and reports whether it did. The AfterStep hook may kill the slice first.
-func (r *Run) commitStep(ctx context.Context, c Change) bool {
+// tryCommitStep stores the result of a step's call and reports whether it did. The AfterStep hook may kill the slice first.
+func (r *Run) tryCommitStep(ctx context.Context, c Change) bool {
 	op := r.Operation()
 	c.ApplyTo(&op)
 	if c.State == "" {

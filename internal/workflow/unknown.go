@@ -27,21 +27,21 @@ func isUnknownOperation(err error) bool { return fleet.CauseOf(err).Code == flee
 
 // deferToNewerReplica releases the operation unchanged, without counting an attempt. It returns false once unknownTimeout has passed.
 func (r *Run) deferToNewerReplica(ctx context.Context) (nextCheck, bool) {
-	var m unknownStepState
-	_, _ = r.Get(stepStateKey, &m) // our own JSON
+	var state unknownStepState
+	_, _ = r.Get(stepStateKey, &state) // our own JSON
 	now := r.engine.now()
-	if m.UnknownSince.IsZero() || m.LastRevision != r.revision-1 {
-		m.UnknownSince = now
+	if state.UnknownSince.IsZero() || state.LastRevision != r.revision-1 {
+		state.UnknownSince = now
 	}
-	if now.Sub(m.UnknownSince) >= unknownTimeout {
+	if now.Sub(state.UnknownSince) >= unknownTimeout {
 		return nextCheck{}, false
 	}
-	m.LastRevision = r.revision
-	data, _ := json.Marshal(m) // cannot fail for this struct
+	state.LastRevision = r.revision
+	data, _ := json.Marshal(state) // cannot fail for this struct
 	c := Change{State: fleet.Waiting, WaitUntil: &now, Release: true, Values: map[string][]byte{stepStateKey: data}}
 	if r.stepState.FinalState == "" {
-		what := "a replica of the manager that knows this operation"
-		c.WaitingFor = &what
+		reason := "a replica of the manager that knows this operation"
+		c.WaitingFor = &reason
 	}
 	if r.persist(ctx, c) != nil {
 		return nextCheck{}, true

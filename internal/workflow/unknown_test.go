@@ -56,11 +56,11 @@ func TestAnOlderReplicaLeavesWhatItDoesNotKnow(t *testing.T) {
 
 				second := l.start(t, fastOptions("second "+what), newer)
 				op := workflowtest.Await(t, l.journal, id, raceSlowdown*time.Minute, workflowtest.IsFinal)
-				did, state := "grow grow", fleet.Succeeded
+				traced, state := "grow grow", fleet.Succeeded
 				if cancel {
-					did, state = "grow let go", fleet.Cancelled
+					traced, state = "grow let go", fleet.Cancelled
 				}
-				if got := strings.Join(tr.all(), " "); op.State != state || got != did || op.Steps[0].Attempts != 1 || op.Error != "" {
+				if got := strings.Join(tr.all(), " "); op.State != state || got != traced || op.Steps[0].Attempts != 1 || op.Error != "" {
 					t.Errorf("%s: it is %s (%s) after %q and %d attempts", what, op.State, op.Error, got, op.Steps[0].Attempts)
 				}
 				stopEngine(t, old)
@@ -78,7 +78,7 @@ func stopEngine(t *testing.T, e *workflow.Engine) {
 }
 
 // An operation that no replica knows eventually fails, with the reason.
-func TestAnOperationThatNobodyKnowsEnds(t *testing.T) {
+func TestAnOperationUnknownToAllReplicasFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newMemoryLab(t)
 		for _, cancel := range []bool{false, true} {

@@ -30,17 +30,17 @@ func (r *Run) write(ctx context.Context, c Change) error {
 
 	staged := r.staged
 	r.staged = Change{}
-	whole := staged.merge(c)
+	merged := staged.merge(c)
 	op := r.op
 	r.mu.Unlock()
-	whole.ApplyTo(&op)
+	merged.ApplyTo(&op)
 
 	if r.killedByHook(r.engine.opts.BeforeWrite, op) {
 		return errKilled
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.engine.journalTimeout())
 	defer cancel()
-	err := r.engine.journal.WriteOperation(ctx, r.op.ID, r.revision, whole)
+	err := r.engine.journal.WriteOperation(ctx, r.op.ID, r.revision, merged)
 	if errors.Is(err, ErrFenced) {
 		r.stop(ErrFenced)
 		return err
@@ -101,7 +101,7 @@ func (r *Run) persist(ctx context.Context, c Change) error {
 func (r *Run) checkClaim(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, r.engine.journalTimeout())
 	defer cancel()
-	err := r.engine.journal.CheckOperation(ctx, r.op.ID, r.revision)
+	err := r.engine.journal.CheckRevision(ctx, r.op.ID, r.revision)
 	if errors.Is(err, ErrFenced) {
 		r.stop(ErrFenced)
 	}
@@ -109,7 +109,7 @@ func (r *Run) checkClaim(ctx context.Context) error {
 }
 
 // startFlusher periodically writes buffered log lines and progress, and detects a lost claim. Call the returned function to stop it.
-func (r *Run) startFlusher(ctx context.Context) (done func()) {
+func (r *Run) startFlusher(ctx context.Context) (stop func()) {
 	finished := make(chan struct{})
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -118,7 +118,7 @@ func (r *Run) startFlusher(ctx context.Context) (done func()) {
 		for {
 			select {
 			case <-tick.C:
-				r.flushOrCheck(ctx)
+				r.flushOrCheckClaim(ctx)
 			case <-finished:
 				return
 			case <-ctx.Done():
@@ -132,7 +132,7 @@ func (r *Run) startFlusher(ctx context.Context) (done func()) {
 	}
 }
 
-func (r *Run) flushOrCheck(ctx context.Context) {
+func (r *Run) flushOrCheckClaim(ctx context.Context) {
 	r.mu.Lock()
 	idle := r.staged.isEmpty()
 	r.mu.Unlock()

@@ -386,7 +386,7 @@ func TestARunningInstallIsForecastByItsBootMethod(t *testing.T) {
 		}
 		left := func(step string) time.Duration {
 			t.Helper()
-			err := l.Store.RequestOperation(t.Context(), op.ID, func(fleet.Operation) (workflow.Change, error) {
+			err := l.Store.UpdateAndFence(t.Context(), op.ID, func(fleet.Operation) (workflow.Change, error) {
 				return workflow.Change{Steps: []fleet.OperationStep{{Name: step, State: fleet.Pending}}}, nil
 			})
 			if err != nil {
@@ -405,7 +405,7 @@ func TestARunningInstallIsForecastByItsBootMethod(t *testing.T) {
 		if ends, err := l.Ops.ForecastInstallEnds(t.Context()); err != nil || !ends[s.ID].After(time.Now()) {
 			t.Errorf("it ends at %s: %v", ends[s.ID], err)
 		}
-		if err := l.Store.RequestOperation(t.Context(), op.ID, func(fleet.Operation) (workflow.Change, error) {
+		if err := l.Store.UpdateAndFence(t.Context(), op.ID, func(fleet.Operation) (workflow.Change, error) {
 			return workflow.Change{State: fleet.Asking, Question: &fleet.Question{Text: "?", Title: "?"}}, nil
 		}); err != nil {
 			t.Fatal(err)

@@ -200,7 +200,7 @@ func (o *Operations) runKubernetesHops(ctx context.Context, run *workflow.Run, p
 func (o *Operations) runHop(ctx context.Context, run *workflow.Run, req operation.Request, h hop) error {
 	options := nextHopRequest(req, h.To).Options.(verb.KubernetesOptions)
 	options.To = h.To
-	id, err := run.Start(ctx, workflow.Request{Kind: verb.Kubernetes.Kind, Key: h.Key, ClusterID: req.Cluster.ID, Input: options})
+	id, err := run.StartChild(ctx, workflow.Request{Kind: verb.Kubernetes.Kind, Key: h.Key, ClusterID: req.Cluster.ID, Input: options})
 	if fleet.KindOf(err) == fleet.Conflict {
 		return workflow.Wait("the other upgrade of Kubernetes to end", o.Paced(operation.ChildPollInterval))
 	}

@@ -184,7 +184,7 @@ func (o *Operations) waitForSuccessor(ctx context.Context, run *workflow.Run, re
 
 // ensureChild starts or finds a child operation and returns it. A stopped child is retried once for each retry of this operation.
 func (o *Operations) ensureChild(ctx context.Context, run *workflow.Run, n workflow.Request, name string) (fleet.Operation, error) {
-	id, err := run.Start(ctx, n)
+	id, err := run.StartChild(ctx, n)
 	if fleet.KindOf(err) == fleet.Conflict {
 		return fleet.Operation{}, workflow.Wait("another operation on "+name+" to end", o.Paced(operation.ChildPollInterval))
 	}

@@ -175,7 +175,7 @@ func (sc *scheduler) startNext(ctx context.Context, active, pending []int) (prog
 		}
 	}
 
-	id, err := sc.run.Start(ctx, workflow.Request{
+	id, err := sc.run.StartChild(ctx, workflow.Request{
 		Kind: sc.Verb.Kind, Key: sc.state.Round + s.ID, ServerID: s.ID, ClusterID: sc.req.Cluster.ID, Input: sc.Options(sc.req.Options),
 	})
 	if fleet.KindOf(err) == fleet.Conflict {

@@ -160,7 +160,7 @@ func (j *Journal) WriteOperation(_ context.Context, id string, revision int64, c
 	return nil
 }
 
-func (j *Journal) CheckOperation(_ context.Context, id string, revision int64) error {
+func (j *Journal) CheckRevision(_ context.Context, id string, revision int64) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	r, err := j.findRecord(id)
@@ -170,8 +170,8 @@ func (j *Journal) CheckOperation(_ context.Context, id string, revision int64) e
 	return err
 }
 
-// RequestOperation applies a person's change and fences the running slice.
-func (j *Journal) RequestOperation(_ context.Context, id string, change func(fleet.Operation) (workflow.Change, error)) error {
+// UpdateAndFence applies a person's change and fences the running slice.
+func (j *Journal) UpdateAndFence(_ context.Context, id string, change func(fleet.Operation) (workflow.Change, error)) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	r, err := j.findRecord(id)

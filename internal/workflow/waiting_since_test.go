@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestSinceWhenAStepWaitsIsRead(t *testing.T) {
+func TestWaitingSinceDecodesTheStepState(t *testing.T) {
 	now := time.Date(2026, 5, 1, 12, 0, 0, 0, time.UTC)
 	first := retryPolicy{maxAttempts: 3}.decide(Wait("SSH", time.Second), stepState{}, now)
 	again := retryPolicy{maxAttempts: 3}.decide(Wait("SSH", time.Second), first.stepState, now.Add(time.Minute))

@@ -10,9 +10,9 @@ const StepStateKey = stepStateKey
 
 // WaitingSince decodes that value and returns when the step's current wait began, or the zero time.
 func WaitingSince(value []byte) time.Time {
-	var m stepState
-	if len(value) == 0 || json.Unmarshal(value, &m) != nil {
+	var state stepState
+	if len(value) == 0 || json.Unmarshal(value, &state) != nil {
 		return time.Time{}
 	}
-	return m.WaitingSince
+	return state.WaitingSince
 }

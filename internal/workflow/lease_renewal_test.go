@@ -61,7 +61,7 @@ func TestALongStepEndsWithItsConnections(t *testing.T) {
 }
 
 // If new connections work, the step continues.
-func TestALongStepOutlivesSilentConnections(t *testing.T) {
+func TestALongStepOutlivesHungConnections(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		if who := runWithHungConnections(t, 0); who != "a" {
@@ -72,10 +72,10 @@ func TestALongStepOutlivesSilentConnections(t *testing.T) {
 
 // runWithHungConnections starts a long step on replica a, then hangs its connections, including new ones for a while. It returns
 // the replicas that ran the step, which must never overlap.
-func runWithHungConnections(t *testing.T, again time.Duration) (who string) {
+func runWithHungConnections(t *testing.T, hangDuration time.Duration) (replicas string) {
 	t.Helper()
 	d := storetest.PostgresInBubble(t)
-	through, silence := d.WithBlackhole(t)
+	viaProxy, hang := d.WithBlackhole(t)
 	var tr trace
 	kind := func(replica string) workflow.Kind {
 		return workflow.Kind{Name: "copy", Steps: fixedSteps(workflow.Step{Name: "copy", Timeout: time.Hour, Do: func(ctx context.Context, _ *workflow.Run) error {
@@ -90,24 +90,24 @@ func runWithHungConnections(t *testing.T, again time.Duration) (who string) {
 		}})}
 	}
 
-	a, b := newStoreLab(through.Open(t)), newStoreLab(d.Open(t))
+	a, b := newStoreLab(viaProxy.Open(t)), newStoreLab(d.Open(t))
 	id := enqueue(t, a.start(t, workflow.Options{Replica: "a"}, kind("a")), workflow.Request{Kind: "copy"})
 	workflowtest.Await(t, b.journal, id, time.Minute, func(fleet.Operation) bool { return tr.count("a enters") == 1 })
 	b.start(t, workflow.Options{Replica: "b"}, kind("b"))
 	synctest.Wait() // otherwise an open transaction would keep its locks
-	silence(again)
+	hang(hangDuration)
 	time.Sleep(90 * time.Second) // the step has ended by then, or will soon
 	op := workflowtest.Await(t, b.journal, id, 10*time.Minute, workflowtest.IsFinal)
 	if op.State != fleet.Succeeded {
 		t.Errorf("it is %s: %s", op.State, op.Error)
 	}
-	did := tr.all()
-	for pair := range slices.Chunk(did, 2) {
+	traced := tr.all()
+	for pair := range slices.Chunk(traced, 2) {
 		name, entered := strings.CutSuffix(pair[0], " enters")
 		if !entered || len(pair) < 2 || pair[1] != name+" leaves" {
-			t.Fatalf("two were in the step at once: %q", did)
+			t.Fatalf("two were in the step at once: %q", traced)
 		}
-		who += name
+		replicas += name
 	}
-	return who
+	return replicas
 }

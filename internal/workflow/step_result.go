@@ -10,16 +10,16 @@ import (
 
 // handleStepError stores the outcome of a step that returned an error, including a wait or a question.
 func (r *Run) handleStepError(ctx context.Context, err error) nextCheck {
-	if v, finished := r.handleInterrupt(ctx); finished {
-		return v
+	if check, interrupted := r.handleInterrupt(ctx); interrupted {
+		return check
 	}
-	m := r.stepState.excludeDowntime(r.due, r.claimedAt)
+	state := r.stepState.excludeDowntime(r.due, r.claimedAt)
 	if pause, ok := errors.AsType[*Pause](err); !ok || pause.describe() != r.Operation().WaitingFor {
-		m.SameReasonSince = time.Time{}
+		state.SameReasonSince = time.Time{}
 	}
-	out := r.engine.policy.decide(err, m, r.engine.now())
+	out := r.engine.policy.decide(err, state, r.engine.now())
 	c := r.outcomeChange(out)
-	if !r.commitStep(ctx, c) {
+	if !r.tryCommitStep(ctx, c) {
 		return nextCheck{}
 	}
 	if c.State == fleet.Waiting {
@@ -104,8 +104,8 @@ func (r *Run) outcomeChange(out outcome) Change {
 func (r *Run) endChange(state fleet.OperationState, now time.Time) Change {
 	kind := r.engine.kinds[r.op.Kind]
 	if kind.cleanupHook(state) != nil {
-		what := waitingForCleanup
-		return Change{State: fleet.Waiting, WaitingFor: &what, WaitUntil: &now}
+		reason := waitingForCleanup
+		return Change{State: fleet.Waiting, WaitingFor: &reason, WaitUntil: &now}
 	}
 	return Change{State: state, Finished: &now}
 }
@@ -122,22 +122,22 @@ func (k Kind) cleanupHook(state fleet.OperationState) func(context.Context, *Run
 
 // runCleanup calls OnCancel or OnFail and then ends the operation.
 func (r *Run) runCleanup(ctx context.Context) nextCheck {
-	m := r.stepState
+	state := r.stepState
 	var err error
-	if hook := r.engine.kinds[r.op.Kind].cleanupHook(m.FinalState); hook != nil {
+	if hook := r.engine.kinds[r.op.Kind].cleanupHook(state.FinalState); hook != nil {
 		err = r.callWithTimeout(ctx, waitingForCleanup, hook)
 	}
 
 	if err != nil {
-		if v, finished := r.handleInterrupt(ctx); finished {
-			return v
+		if check, interrupted := r.handleInterrupt(ctx); interrupted {
+			return check
 		}
 	}
 
 	if err != nil {
-		if again, ok := r.cleanupRetryChange(err, m); ok {
-			if r.commitStep(ctx, again) {
-				return nextCheck{at: *again.WaitUntil}
+		if retry, ok := r.cleanupRetryChange(err, state); ok {
+			if r.tryCommitStep(ctx, retry) {
+				return nextCheck{at: *retry.WaitUntil}
 			}
 			return nextCheck{}
 		}
@@ -145,16 +145,16 @@ func (r *Run) runCleanup(ctx context.Context) nextCheck {
 	}
 
 	now := r.engine.now()
-	c := Change{State: m.FinalState, Finished: &now, Release: true, WaitingFor: new(string)}
-	r.commitStep(ctx, c.merge(r.stepStateChange(stepState{})))
+	c := Change{State: state.FinalState, Finished: &now, Release: true, WaitingFor: new(string)}
+	r.tryCommitStep(ctx, c.merge(r.stepStateChange(stepState{})))
 	return nextCheck{}
 }
 
 // cleanupRetryChange returns the change that schedules another clean-up attempt, or false if it gives up.
-func (r *Run) cleanupRetryChange(err error, m stepState) (Change, bool) {
-	out := r.engine.policy.decide(err, stepState{Errors: m.Errors, WaitingSince: m.WaitingSince, TimeoutSince: m.TimeoutSince}, r.engine.now())
+func (r *Run) cleanupRetryChange(err error, state stepState) (Change, bool) {
+	out := r.engine.policy.decide(err, stepState{Errors: state.Errors, WaitingSince: state.WaitingSince, TimeoutSince: state.TimeoutSince}, r.engine.now())
 	if out.err != nil {
-		out.stepState.Errors = m.Errors + 1 // count self-clearing errors too: the server stays locked meanwhile
+		out.stepState.Errors = state.Errors + 1 // count self-clearing errors too: the server stays locked meanwhile
 	}
 	if out.state != fleet.Waiting || out.stepState.Errors >= maxCleanupAttempts {
 		return Change{}, false
@@ -162,8 +162,8 @@ func (r *Run) cleanupRetryChange(err error, m stepState) (Change, bool) {
 	if out.err != nil {
 		r.logf("warn", "the clean-up starts again: %s", out.err)
 	}
-	out.stepState.FinalState = m.FinalState
-	what := waitingForCleanup
-	c := Change{State: fleet.Waiting, WaitUntil: &out.until, WaitingFor: &what, Release: true}
+	out.stepState.FinalState = state.FinalState
+	reason := waitingForCleanup
+	c := Change{State: fleet.Waiting, WaitUntil: &out.until, WaitingFor: &reason, Release: true}
 	return c.merge(r.stepStateChange(out.stepState)), true
 }
