@@ -8,22 +8,22 @@ import (
 	"strings"
 )
 
-// comment is what the documentation comment of a field says, in the form of Talos' own generator of documentation.
-type comment struct {
-	description string
-	documented  []string // values:
-	examples    []string
-	required    bool
-	deprecated  string
+// docComment is a field's parsed doc comment, in the format of Talos' documentation generator.
+type docComment struct {
+	description      string
+	documentedValues []string // from the section "values:"
+	examples         []string
+	required         bool
+	deprecated       string
 }
 
-// parseComment reads the sections of a comment: `description: |` with deeper lines below it, `values:` and `examples:`
-// with a list, `Deprecated: ...` to the end of its paragraph.
-func parseComment(group *ast.CommentGroup) comment {
+// parseComment parses the sections of a comment: `description: |` with indented lines, `values:` and `examples:` with a list,
+// and `Deprecated: ...` up to the end of its paragraph.
+func parseComment(group *ast.CommentGroup) docComment {
 	if group == nil {
-		return comment{}
+		return docComment{}
 	}
-	var c comment
+	var c docComment
 	lines := strings.Split(strings.ReplaceAll(group.Text(), "\t", "    "), "\n")
 	for i := 0; i < len(lines); i++ {
 		line := strings.TrimSpace(lines[i])
@@ -31,15 +31,15 @@ func parseComment(group *ast.CommentGroup) comment {
 		rest = strings.TrimSpace(rest)
 		switch key {
 		case "description":
-			body := below(lines, i)
+			body := nestedLines(lines, i)
 			if rest != "" && rest != "|" && rest != ">" {
 				body = append([]string{rest}, body...)
 			}
-			c.description = paragraph(body)
+			c.description = unwrapParagraphs(body)
 		case "values":
-			c.documented = listed(below(lines, i))
+			c.documentedValues = parseListItems(nestedLines(lines, i))
 		case "examples":
-			c.examples = examples(below(lines, i))
+			c.examples = parseExamples(nestedLines(lines, i))
 		case "schemaRequired":
 			c.required = rest == "true"
 		case "Deprecated":
@@ -49,13 +49,13 @@ func parseComment(group *ast.CommentGroup) comment {
 		}
 	}
 	if c.description == "" && c.deprecated == "" {
-		c.description = leadIn(group.Text())
+		c.description = firstParagraph(group.Text())
 	}
 	return c
 }
 
-// leadIn is the first paragraph of a usual Go comment, as types have it.
-func leadIn(text string) string {
+// firstParagraph returns the first paragraph of an ordinary Go comment, as on types. It returns "" if that contains generator directives.
+func firstParagraph(text string) string {
 	text, _, _ = strings.Cut(text, "\n\n")
 	if strings.Contains(text, "docgen:") || strings.Contains(text, "examples:") || strings.Contains(text, "schema:") {
 		return ""
@@ -63,20 +63,20 @@ func leadIn(text string) string {
 	return strings.TrimSpace(strings.ReplaceAll(text, "\n", " "))
 }
 
-func indent(line string) int { return len(line) - len(strings.TrimLeft(line, " ")) }
+func indentWidth(line string) int { return len(line) - len(strings.TrimLeft(line, " ")) }
 
-// below gives the lines that are deeper than line i.
-func below(lines []string, i int) []string {
+// nestedLines returns the lines after line i that are indented more deeply.
+func nestedLines(lines []string, i int) []string {
 	start := i + 1
 	end := start
-	for end < len(lines) && (strings.TrimSpace(lines[end]) == "" || indent(lines[end]) > indent(lines[i])) {
+	for end < len(lines) && (strings.TrimSpace(lines[end]) == "" || indentWidth(lines[end]) > indentWidth(lines[i])) {
 		end++
 	}
 	return lines[start:end]
 }
 
-// paragraph takes the common indentation away and joins the sentences of a paragraph.
-func paragraph(lines []string) string {
+// unwrapParagraphs removes the indentation and joins the lines of each paragraph.
+func unwrapParagraphs(lines []string) string {
 	var out strings.Builder
 	fresh := true
 	for _, line := range lines {
@@ -98,7 +98,7 @@ func paragraph(lines []string) string {
 	return strings.TrimSpace(out.String())
 }
 
-func listed(lines []string) []string {
+func parseListItems(lines []string) []string {
 	var out []string
 	for _, line := range lines {
 		if item, ok := strings.CutPrefix(strings.TrimSpace(line), "- "); ok {
@@ -113,8 +113,8 @@ func listed(lines []string) []string {
 	return out
 }
 
-// examples keeps those that are literals; the others are calls of Go functions.
-func examples(lines []string) []string {
+// parseExamples returns the examples that are literals. It skips examples that call Go functions.
+func parseExamples(lines []string) []string {
 	var out []string
 	for i, line := range lines {
 		line = strings.TrimPrefix(strings.TrimSpace(line), "- ")
@@ -124,7 +124,7 @@ func examples(lines []string) []string {
 		}
 		value = strings.TrimSpace(value)
 		if value == ">" || value == "|" {
-			value = strings.TrimSpace(strings.Join(below(lines, i), " "))
+			value = strings.TrimSpace(strings.Join(nestedLines(lines, i), " "))
 		}
 		if len(value) > 1 && value[0] == '\'' {
 			value = strings.ReplaceAll(strings.Trim(value, "'"), "''", "'")
@@ -138,8 +138,8 @@ func examples(lines []string) []string {
 	return out
 }
 
-// literalText turns a Go literal into YAML: text, numbers, truth, lists of those, and calls like
-// netip.MustParsePrefix("10.0.0.0/8") into what they are called with.
+// literalText converts a Go literal to YAML: a string, number, boolean, or a list of these. A call like
+// netip.MustParsePrefix("10.0.0.0/8") yields its argument.
 func literalText(value string) (string, bool) {
 	e, err := parser.ParseExpr(value)
 	if err != nil {

@@ -1,12 +1,12 @@
-// Command configschema reads the Go sources of every Talos release and writes the table of machine config documents
-// and fields that internal/machineconfig/schema embeds: what each release decodes, which it calls deprecated, and what
-// its comments say.
+// Command configschema reads the Go sources of every Talos release and writes the table of machine config documents and fields
+// that internal/machineconfig/schema embeds. The table records what each release decodes, what it deprecates, and its doc
+// comments.
 //
 //	configschema -git TALOS [-newest v1.14.1] [-machinery v1.14.1=DIR]... -out talos.txt.gz
 //
-// TALOS is a git checkout of github.com/siderolabs/talos (or its .git) with the tags of the releases. A release that
-// has no tag there is read from a directory with its pkg/machinery instead. JSON schemas are not used: they lack
-// deprecated fields, and a node decodes by its Go types.
+// TALOS is a git checkout of github.com/siderolabs/talos (or its .git) with the release tags. A release without a tag there is
+// read from a directory with its pkg/machinery. The JSON schemas are not used: they lack deprecated fields, and a node decodes
+// with the Go types.
 package main
 
 import (
@@ -60,7 +60,7 @@ func run(git, out, newest string, extra map[string]string) error {
 	for i, tag := range releases {
 		dir, ok := extra[tag]
 		if !ok {
-			if dir, err = checkOut(git, tag); err != nil {
+			if dir, err = extractMachinery(git, tag); err != nil {
 				return fmt.Errorf("%s: %w", tag, err)
 			}
 		}
@@ -74,12 +74,12 @@ func run(git, out, newest string, extra map[string]string) error {
 		fmt.Fprintf(os.Stderr, "%s: %d documents\n", tag, len(roots))
 		m.add(i, roots)
 	}
-	return write(out, m)
+	return writeTableFile(out, m)
 }
 
 var releaseTag = regexp.MustCompile(`^v1\.(\d+)\.(\d+)$`)
 
-// listReleases gives the releases, oldest first. Alphas and release candidates are nobody's node.
+// listReleases returns the stable releases, oldest first. Nodes do not run alphas or release candidates.
 func listReleases(git, newest string, extra map[string]string) ([]string, error) {
 	out, err := exec.Command("git", "-C", git, "tag").Output()
 	if err != nil {
@@ -92,14 +92,14 @@ func listReleases(git, newest string, extra map[string]string) ([]string, error)
 		}
 	}
 	tags = slices.DeleteFunc(tags, func(tag string) bool {
-		return order(tag) < oldestMinor*1000 || newest != "" && order(tag) > order(newest)
+		return releaseSortKey(tag) < oldestMinor*1000 || newest != "" && releaseSortKey(tag) > releaseSortKey(newest)
 	})
-	slices.SortFunc(tags, func(a, b string) int { return order(a) - order(b) })
+	slices.SortFunc(tags, func(a, b string) int { return releaseSortKey(a) - releaseSortKey(b) })
 	return tags, nil
 }
 
-// order is minor*1000+patch, -1 for what is no release.
-func order(tag string) int {
+// releaseSortKey returns minor*1000+patch, or -1 if tag is not a stable release.
+func releaseSortKey(tag string) int {
 	m := releaseTag.FindStringSubmatch(tag)
 	if m == nil {
 		return -1
@@ -109,8 +109,8 @@ func order(tag string) int {
 	return minor*1000 + patch
 }
 
-// checkOut unpacks pkg/machinery of a release into a temporary directory.
-func checkOut(git, tag string) (string, error) {
+// extractMachinery unpacks a release's pkg/machinery into a temporary directory.
+func extractMachinery(git, tag string) (string, error) {
 	dir, err := os.MkdirTemp("", "configschema")
 	if err != nil {
 		return "", err
@@ -157,7 +157,7 @@ func untar(r io.Reader, dir string) error {
 	}
 }
 
-func write(name string, m *merger) error {
+func writeTableFile(name string, m *merger) error {
 	f, err := os.Create(name)
 	if err != nil {
 		return err

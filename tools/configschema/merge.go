@@ -9,30 +9,30 @@ import (
 	"strings"
 )
 
-// merger lays the trees of all releases over each other.
+// merger merges the trees of all releases.
 type merger struct {
 	releases []string
-	roots    []*merged
+	roots    []*mergedNode
 }
 
-// merged is a node with its history. A field whose type changed has a form for each type.
-type merged struct {
-	name       string
-	seen       []span
-	forms      []form
-	deprecated int // release that says so first, -1 for none
-	instead    string
-	comment
-	children []*merged
+// mergedNode is a node with its history across releases. A field whose type changed has one variant per type.
+type mergedNode struct {
+	name            string
+	seen            []releaseSpan
+	variants        []typeVariant
+	deprecatedSince int // index of the first such release, or -1
+	instead         string
+	docComment
+	children []*mergedNode
 }
 
-type span struct{ from, to int }
+type releaseSpan struct{ from, to int }
 
-type form struct {
+type typeVariant struct {
 	typ     string
 	values  []string
 	pointer bool
-	seen    []span
+	seen    []releaseSpan
 }
 
 func newMerger(releases []string) *merger { return &merger{releases: releases} }
@@ -41,11 +41,11 @@ func (m *merger) add(release int, roots []*node) {
 	m.roots = m.mergeAll(m.roots, release, roots)
 }
 
-func (m *merger) mergeAll(into []*merged, release int, nodes []*node) []*merged {
+func (m *merger) mergeAll(into []*mergedNode, release int, nodes []*node) []*mergedNode {
 	for _, n := range nodes {
-		i := slices.IndexFunc(into, func(c *merged) bool { return c.name == n.name })
+		i := slices.IndexFunc(into, func(c *mergedNode) bool { return c.name == n.name })
 		if i < 0 {
-			into = append(into, &merged{name: n.name, deprecated: -1})
+			into = append(into, &mergedNode{name: n.name, deprecatedSince: -1})
 			i = len(into) - 1
 		}
 		m.merge(into[i], release, n)
@@ -53,20 +53,22 @@ func (m *merger) mergeAll(into []*merged, release int, nodes []*node) []*merged 
 	return into
 }
 
-func (m *merger) merge(to *merged, release int, n *node) {
+func (m *merger) merge(to *mergedNode, release int, n *node) {
 	if len(to.seen) > 0 && to.seen[len(to.seen)-1].to == release {
-		return // a key twice in one struct: the outer one wins
+		return // a key appears twice in one struct; the outer one wins
 	}
-	to.seen = extend(to.seen, release)
-	i := slices.IndexFunc(to.forms, func(f form) bool { return f.typ == n.typ && slices.Equal(f.values, n.values) && f.pointer == n.pointer })
+	to.seen = extendSpans(to.seen, release)
+	i := slices.IndexFunc(to.variants, func(f typeVariant) bool {
+		return f.typ == n.typ && slices.Equal(f.values, n.values) && f.pointer == n.pointer
+	})
 	if i < 0 {
-		to.forms = append(to.forms, form{typ: n.typ, values: n.values, pointer: n.pointer})
-		i = len(to.forms) - 1
+		to.variants = append(to.variants, typeVariant{typ: n.typ, values: n.values, pointer: n.pointer})
+		i = len(to.variants) - 1
 	}
-	to.forms[i].seen = extend(to.forms[i].seen, release)
+	to.variants[i].seen = extendSpans(to.variants[i].seen, release)
 	if n.deprecated != "" {
-		if to.deprecated < 0 {
-			to.deprecated = release
+		if to.deprecatedSince < 0 {
+			to.deprecatedSince = release
 		}
 		to.instead = n.deprecated
 	}
@@ -76,23 +78,23 @@ func (m *merger) merge(to *merged, release int, n *node) {
 	if len(n.examples) > 0 {
 		to.examples = n.examples
 	}
-	if len(n.documented) > 0 {
-		to.documented = n.documented
+	if len(n.documentedValues) > 0 {
+		to.documentedValues = n.documentedValues
 	}
 	to.required = n.required
 	to.children = m.mergeAll(to.children, release, n.children)
 }
 
-func extend(spans []span, release int) []span {
+func extendSpans(spans []releaseSpan, release int) []releaseSpan {
 	if last := len(spans) - 1; last >= 0 && spans[last].to == release-1 {
 		spans[last].to = release
 		return spans
 	}
-	return append(spans, span{release, release})
+	return append(spans, releaseSpan{release, release})
 }
 
-// write gives the table: a line with all releases, then a line for each node with its fields separated by tabs:
-// depth, name, spans, forms, deprecated since, instead, required, documented values, description, examples.
+// write writes the table: a line with all releases, then a line per node with the tab-separated columns depth, name, spans,
+// variants, deprecated since, instead, required, documented values, description and examples.
 func (m *merger) write(w io.Writer) error {
 	b := bufio.NewWriter(w)
 	fmt.Fprintln(b, strings.Join(m.releases, " "))
@@ -102,25 +104,25 @@ func (m *merger) write(w io.Writer) error {
 	return b.Flush()
 }
 
-func (m *merger) writeNode(b *bufio.Writer, depth int, n *merged) {
-	forms := make([]string, len(n.forms))
-	for i, f := range n.forms {
+func (m *merger) writeNode(b *bufio.Writer, depth int, n *mergedNode) {
+	forms := make([]string, len(n.variants))
+	for i, f := range n.variants {
 		typ := f.typ
 		if f.pointer {
 			typ += "!"
 		}
-		forms[i] = m.spans(f.seen) + " " + typ + "=" + strings.Join(f.values, ",")
+		forms[i] = m.formatSpans(f.seen) + " " + typ + "=" + strings.Join(f.values, ",")
 	}
 	deprecated, required := "", ""
-	if n.deprecated >= 0 {
-		deprecated = strconv.Itoa(n.deprecated)
+	if n.deprecatedSince >= 0 {
+		deprecated = strconv.Itoa(n.deprecatedSince)
 	}
 	if n.required {
 		required = "required"
 	}
 	columns := []string{
-		strconv.Itoa(depth), n.name, m.spans(n.seen), strings.Join(forms, "|"), deprecated, n.instead, required,
-		strings.Join(n.documented, "\x1f"), n.description, strings.Join(n.examples, "\x1f"),
+		strconv.Itoa(depth), n.name, m.formatSpans(n.seen), strings.Join(forms, "|"), deprecated, n.instead, required,
+		strings.Join(n.documentedValues, "\x1f"), n.description, strings.Join(n.examples, "\x1f"),
 	}
 	for i, c := range columns {
 		c = strings.ReplaceAll(c, "\t", " ")
@@ -132,8 +134,8 @@ func (m *merger) writeNode(b *bufio.Writer, depth int, n *merged) {
 	}
 }
 
-// spans writes release numbers: 0-75 or 10-20,25-75.
-func (m *merger) spans(spans []span) string {
+// formatSpans formats release indexes, like 0-75 or 10-20,25-75.
+func (m *merger) formatSpans(spans []releaseSpan) string {
 	out := make([]string, len(spans))
 	for i, s := range spans {
 		out[i] = fmt.Sprintf("%d-%d", s.from, s.to)

@@ -13,15 +13,15 @@ import (
 	"strings"
 )
 
-const machinery = "github.com/siderolabs/talos/pkg/machinery"
+const machineryPath = "github.com/siderolabs/talos/pkg/machinery"
 
-// source is pkg/machinery of one release, parsed as far as it is asked for.
+// source is pkg/machinery of one release. Its packages are parsed on demand.
 type source struct {
 	dir      string
 	packages map[string]*pkg
 }
 
-// pkg is one package: its types with their comments, string constants, and who has which method.
+// pkg is a parsed package: its types with their comments, its string constants, and its methods.
 type pkg struct {
 	path    string
 	types   map[string]*typeDecl
@@ -34,7 +34,7 @@ type pkg struct {
 type typeDecl struct {
 	name string
 	expr ast.Expr
-	doc  comment
+	doc  docComment
 	file *ast.File
 	pkg  *pkg
 }
@@ -43,7 +43,7 @@ func (s *source) load(importPath string) (*pkg, error) {
 	if p := s.packages[importPath]; p != nil {
 		return p, nil
 	}
-	rel, ok := strings.CutPrefix(importPath, machinery)
+	rel, ok := strings.CutPrefix(importPath, machineryPath)
 	if !ok {
 		return nil, fmt.Errorf("%s is not part of machinery", importPath)
 	}
@@ -62,28 +62,28 @@ func (s *source) load(importPath string) (*pkg, error) {
 			return nil, err
 		}
 		p.files = append(p.files, f)
-		p.declare(f)
+		p.addDecls(f)
 	}
 	s.packages[importPath] = p
 	return p, nil
 }
 
-func (p *pkg) declare(f *ast.File) {
+func (p *pkg) addDecls(f *ast.File) {
 	for _, d := range f.Decls {
 		switch d := d.(type) {
 		case *ast.FuncDecl:
 			if d.Recv != nil && len(d.Recv.List) == 1 {
-				p.methods[receiver(d.Recv.List[0].Type)+"."+d.Name.Name] = true
+				p.methods[receiverTypeName(d.Recv.List[0].Type)+"."+d.Name.Name] = true
 			}
 		case *ast.GenDecl:
 			for _, spec := range d.Specs {
-				p.declareSpec(f, d, spec)
+				p.addSpec(f, d, spec)
 			}
 		}
 	}
 }
 
-func (p *pkg) declareSpec(f *ast.File, d *ast.GenDecl, spec ast.Spec) {
+func (p *pkg) addSpec(f *ast.File, d *ast.GenDecl, spec ast.Spec) {
 	switch spec := spec.(type) {
 	case *ast.TypeSpec:
 		doc := spec.Doc
@@ -104,27 +104,27 @@ func (p *pkg) declareSpec(f *ast.File, d *ast.GenDecl, spec ast.Spec) {
 	}
 }
 
-func receiver(e ast.Expr) string {
+func receiverTypeName(e ast.Expr) string {
 	switch e := e.(type) {
 	case *ast.StarExpr:
-		return receiver(e.X)
+		return receiverTypeName(e.X)
 	case *ast.Ident:
 		return e.Name
 	case *ast.IndexExpr:
-		return receiver(e.X)
+		return receiverTypeName(e.X)
 	}
 	return ""
 }
 
-// enum lists the names of a type made by enumer, from `var _XNameToValueMap = map[string]X{_XName[0:3]: XAny, ...}`.
-func (p *pkg) enum(typ string) []string {
+// enumNames lists the values of an enumer type, from `var _XNameToValueMap = map[string]X{_XName[0:3]: XAny, ...}`.
+func (p *pkg) enumNames(typ string) []string {
 	table, ok := p.values["_"+typ+"NameToValueMap"].(*ast.CompositeLit)
 	if !ok {
 		return nil
 	}
 	var names []string
 	for _, e := range table.Elts {
-		name, ok := p.cut(e.(*ast.KeyValueExpr).Key)
+		name, ok := p.evalStringSlice(e.(*ast.KeyValueExpr).Key)
 		if !ok {
 			return nil
 		}
@@ -132,19 +132,19 @@ func (p *pkg) enum(typ string) []string {
 			names = append(names, name)
 		}
 	}
-	// the lower case form of a name is only another way to write it
+	// a lowercase name is only an alternative spelling
 	return slices.DeleteFunc(names, func(name string) bool {
 		return slices.ContainsFunc(names, func(n string) bool { return n != name && strings.ToLower(n) == name })
 	})
 }
 
-// cut evaluates _XName[0:3].
-func (p *pkg) cut(e ast.Expr) (string, bool) {
+// evalStringSlice evaluates an expression like _XName[0:3].
+func (p *pkg) evalStringSlice(e ast.Expr) (string, bool) {
 	s, ok := e.(*ast.SliceExpr)
 	if !ok {
 		return "", false
 	}
-	whole, ok := s.X.(*ast.Ident) // _XName, or _XName_0 and so on where the values have gaps
+	whole, ok := s.X.(*ast.Ident) // _XName, or _XName_0 and so on if the values have gaps
 	if !ok {
 		return "", false
 	}
@@ -157,8 +157,8 @@ func (p *pkg) cut(e ast.Expr) (string, bool) {
 	return all[low:high], true
 }
 
-// importOf resolves the name of a package in a file.
-func importOf(f *ast.File, name string) string {
+// importPathOf returns the import path of a package name in f, or "".
+func importPathOf(f *ast.File, name string) string {
 	for _, imp := range f.Imports {
 		p, _ := strconv.Unquote(imp.Path.Value)
 		base := path.Base(p)
@@ -175,7 +175,7 @@ func importOf(f *ast.File, name string) string {
 	return ""
 }
 
-// readRelease gives the documents that a release registers, one tree each.
+// readRelease returns a tree for each document that a release registers.
 func readRelease(dir string) ([]*node, error) {
 	s := &source{dir: dir, packages: map[string]*pkg{}}
 	var roots []*node
@@ -188,11 +188,11 @@ func readRelease(dir string) ([]*node, error) {
 		if err != nil {
 			return err
 		}
-		p, err := s.load(machinery + "/" + filepath.ToSlash(rel))
+		p, err := s.load(machineryPath + "/" + filepath.ToSlash(rel))
 		if err != nil {
 			return err
 		}
-		found, err := s.documents(p)
+		found, err := s.findDocuments(p)
 		roots = append(roots, found...)
 		return err
 	})
@@ -200,17 +200,17 @@ func readRelease(dir string) ([]*node, error) {
 	return roots, err
 }
 
-// documents finds registry.Register(KIND, func(version string) ... &TYPE{}) in a package.
-func (s *source) documents(p *pkg) ([]*node, error) {
+// findDocuments finds the calls registry.Register(KIND, func(version string) ... &TYPE{}) in a package.
+func (s *source) findDocuments(p *pkg) ([]*node, error) {
 	var roots []*node
 	var failed error
 	for _, f := range p.files {
 		ast.Inspect(f, func(n ast.Node) bool {
 			call, ok := n.(*ast.CallExpr)
-			if !ok || !isRegister(call) || len(call.Args) != 2 || failed != nil {
+			if !ok || !isRegisterCall(call) || len(call.Args) != 2 || failed != nil {
 				return true
 			}
-			root, err := s.document(p, f, call)
+			root, err := s.parseRegistration(p, f, call)
 			if err != nil {
 				failed = fmt.Errorf("%s: %w", p.path, err)
 				return false
@@ -222,7 +222,7 @@ func (s *source) documents(p *pkg) ([]*node, error) {
 	return roots, failed
 }
 
-func isRegister(call *ast.CallExpr) bool {
+func isRegisterCall(call *ast.CallExpr) bool {
 	sel, ok := call.Fun.(*ast.SelectorExpr)
 	if !ok || sel.Sel.Name != "Register" {
 		return false
@@ -231,7 +231,7 @@ func isRegister(call *ast.CallExpr) bool {
 	return ok && x.Name == "registry"
 }
 
-func (s *source) document(p *pkg, f *ast.File, call *ast.CallExpr) (*node, error) {
+func (s *source) parseRegistration(p *pkg, f *ast.File, call *ast.CallExpr) (*node, error) {
 	var kind string
 	switch arg := call.Args[0].(type) {
 	case *ast.BasicLit:
@@ -244,7 +244,7 @@ func (s *source) document(p *pkg, f *ast.File, call *ast.CallExpr) (*node, error
 		switch n := n.(type) {
 		case *ast.CaseClause:
 			if len(n.List) == 1 {
-				version = literal(n.List[0])
+				version = stringLiteral(n.List[0])
 			}
 		case *ast.CompositeLit:
 			if id, ok := n.Type.(*ast.Ident); ok {
@@ -260,15 +260,15 @@ func (s *source) document(p *pkg, f *ast.File, call *ast.CallExpr) (*node, error
 	if kind != "v1alpha1" && version != "v1alpha1" {
 		return nil, fmt.Errorf("%s has the apiVersion %q", kind, version)
 	}
-	root, err := s.named(decl)
+	root, err := s.resolveNamed(decl)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", kind, err)
 	}
-	root.name, root.comment = kind, decl.doc
+	root.name, root.docComment = kind, decl.doc
 	return root, nil
 }
 
-func literal(e ast.Expr) string {
+func stringLiteral(e ast.Expr) string {
 	if lit, ok := e.(*ast.BasicLit); ok && lit.Kind == token.STRING {
 		s, _ := strconv.Unquote(lit.Value)
 		return s

@@ -13,14 +13,14 @@ import (
 type node struct {
 	name     string
 	typ      string   // see leafTypes; object, list and map have children
-	values   []string // of an enum: the decoder refuses others
+	values   []string // of an enum; the decoder rejects others
 	children []*node
-	pointer  bool // a null element is refused by decoders that look for them
-	comment
+	pointer  bool // decoders that check for null elements reject them
+	docComment
 }
 
-// leafTypes are the types with a decoder of their own, by import path (without machinery's) and name, and what they
-// take. A type with UnmarshalYAML that is not here stops the generator: somebody must look at what it takes.
+// leafTypes maps types with a custom decoder to the values that they accept. Keys are the import path, without machinery's
+// prefix, and the name. An unlisted type with UnmarshalYAML stops the generator, so that a maintainer checks what it accepts.
 var leafTypes = map[string]string{
 	"time.Duration":                "duration",
 	"time.Time":                    "time",
@@ -54,56 +54,56 @@ var leafTypes = map[string]string{
 	"/config/types/v1alpha1.DiskSize":               "disk size",
 }
 
-// transparent have a decoder that takes what their underlying type takes.
-var transparent = []string{"/config/types/v1alpha1.ClusterInlineManifests"}
+// transparentTypes have a custom decoder that accepts the same as their underlying type.
+var transparentTypes = []string{"/config/types/v1alpha1.ClusterInlineManifests"}
 
-// foreign are structs of other modules, with the keys that they decode.
-var foreign = map[string][]*node{
+// externalStructs lists structs of other modules and the keys that they decode.
+var externalStructs = map[string][]*node{
 	"github.com/siderolabs/crypto/x509.PEMEncodedCertificateAndKey": {{name: "crt", typ: "base64"}, {name: "key", typ: "base64"}},
 	"github.com/siderolabs/crypto/x509.PEMEncodedCertificate":       {{name: "crt", typ: "base64"}},
 	"github.com/siderolabs/crypto/x509.PEMEncodedKey":               {{name: "key", typ: "base64"}},
 }
 
-var basic = map[string]string{
+var basicTypes = map[string]string{
 	"string": "string", "bool": "bool", "int": "int64", "int8": "int8", "int16": "int16", "int32": "int32", "int64": "int64",
 	"uint": "uint64", "uint8": "uint8", "byte": "uint8", "uint16": "uint16", "uint32": "uint32", "uint64": "uint64",
 	"float32": "float", "float64": "float", "any": "any",
 }
 
-// resolve gives the tree of a type expression.
-func (s *source) resolve(p *pkg, f *ast.File, e ast.Expr) (*node, error) {
+// resolveType returns the tree of a type expression.
+func (s *source) resolveType(p *pkg, f *ast.File, e ast.Expr) (*node, error) {
 	switch e := e.(type) {
 	case *ast.StarExpr:
-		n, err := s.resolve(p, f, e.X)
+		n, err := s.resolveType(p, f, e.X)
 		if n != nil {
 			n.pointer = true
 		}
 		return n, err
 	case *ast.Ident:
 		if decl := p.types[e.Name]; decl != nil {
-			return s.named(decl)
+			return s.resolveNamed(decl)
 		}
-		if typ := basic[e.Name]; typ != "" {
+		if typ := basicTypes[e.Name]; typ != "" {
 			return &node{typ: typ}, nil
 		}
 		return nil, fmt.Errorf("unknown type %s", e.Name)
 	case *ast.SelectorExpr:
-		return s.imported(f, e)
+		return s.resolveImported(f, e)
 	case *ast.ArrayType:
-		return s.list(p, f, e)
+		return s.resolveList(p, f, e)
 	case *ast.MapType:
-		elem, err := s.resolve(p, f, e.Value)
+		elem, err := s.resolveType(p, f, e.Value)
 		if err != nil {
 			return nil, err
 		}
 		elem.name = "*"
 		return &node{typ: "map", children: []*node{elem}}, nil
 	case *ast.StructType:
-		if inner := promoted(e); inner != nil {
-			return s.resolve(p, f, inner)
+		if inner := soleEmbeddedType(e); inner != nil {
+			return s.resolveType(p, f, inner)
 		}
-		fields, err := s.fields(p, f, e)
-		if len(fields) == 1 && fields[0].name == "*" { // of an inlined map: any key is a key of that map
+		fields, err := s.resolveFields(p, f, e)
+		if len(fields) == 1 && fields[0].name == "*" { // an inlined map, which accepts any key
 			return &node{typ: "map", children: fields}, err
 		}
 		return &node{typ: "object", children: fields}, err
@@ -113,16 +113,17 @@ func (s *source) resolve(p *pkg, f *ast.File, e ast.Expr) (*node, error) {
 	return nil, fmt.Errorf("cannot read type %T", e)
 }
 
-// promoted is the type that a struct like `struct{ netip.Prefix }` decodes as, by the methods it takes over.
-func promoted(e *ast.StructType) ast.Expr {
+// soleEmbeddedType returns the embedded type of a struct like `struct{ netip.Prefix }`, or nil. Such a struct decodes through
+// the promoted methods.
+func soleEmbeddedType(e *ast.StructType) ast.Expr {
 	if len(e.Fields.List) == 1 && len(e.Fields.List[0].Names) == 0 && e.Fields.List[0].Tag == nil {
 		return e.Fields.List[0].Type
 	}
 	return nil
 }
 
-func (s *source) list(p *pkg, f *ast.File, e *ast.ArrayType) (*node, error) {
-	elem, err := s.resolve(p, f, e.Elt)
+func (s *source) resolveList(p *pkg, f *ast.File, e *ast.ArrayType) (*node, error) {
+	elem, err := s.resolveType(p, f, e.Elt)
 	if err != nil {
 		return nil, err
 	}
@@ -130,15 +131,15 @@ func (s *source) list(p *pkg, f *ast.File, e *ast.ArrayType) (*node, error) {
 	return &node{typ: "list", children: []*node{elem}}, nil
 }
 
-func (s *source) imported(f *ast.File, e *ast.SelectorExpr) (*node, error) {
+func (s *source) resolveImported(f *ast.File, e *ast.SelectorExpr) (*node, error) {
 	x, ok := e.X.(*ast.Ident)
 	if !ok {
 		return nil, fmt.Errorf("cannot read selector %T", e.X)
 	}
-	path := importOf(f, x.Name)
+	path := importPathOf(f, x.Name)
 	full := path + "." + e.Sel.Name
-	if fields, ok := foreign[full]; ok {
-		return &node{typ: "object", children: clone(fields)}, nil
+	if fields, ok := externalStructs[full]; ok {
+		return &node{typ: "object", children: cloneNodes(fields)}, nil
 	}
 	if typ := leafTypes[full]; typ != "" {
 		return &node{typ: typ}, nil
@@ -151,27 +152,27 @@ func (s *source) imported(f *ast.File, e *ast.SelectorExpr) (*node, error) {
 	if decl == nil {
 		return nil, fmt.Errorf("no type %s", full)
 	}
-	return s.named(decl)
+	return s.resolveNamed(decl)
 }
 
-// named gives the tree of a declared type of machinery.
-func (s *source) named(decl *typeDecl) (*node, error) {
-	short := strings.TrimPrefix(decl.pkg.path, machinery) + "." + decl.name
+// resolveNamed returns the tree of a type declared in machinery.
+func (s *source) resolveNamed(decl *typeDecl) (*node, error) {
+	short := strings.TrimPrefix(decl.pkg.path, machineryPath) + "." + decl.name
 	n := &node{}
 	typ, leaf := leafTypes[short]
 	switch {
 	case leaf:
 		n.typ = typ
-	case decl.pkg.methods[decl.name+".UnmarshalYAML"] && !slices.Contains(transparent, short):
+	case decl.pkg.methods[decl.name+".UnmarshalYAML"] && !slices.Contains(transparentTypes, short):
 		return nil, fmt.Errorf("%s decodes itself: say in leafTypes what it takes", short)
 	case decl.pkg.methods[decl.name+".UnmarshalText"]:
-		n.typ, n.values = "enum", decl.pkg.enum(decl.name)
+		n.typ, n.values = "enum", decl.pkg.enumNames(decl.name)
 		if n.values == nil {
 			return nil, fmt.Errorf("%s decodes itself from text: say in leafTypes what it takes", short)
 		}
 	default:
 		var err error
-		if n, err = s.resolve(decl.pkg, decl.file, decl.expr); err != nil {
+		if n, err = s.resolveType(decl.pkg, decl.file, decl.expr); err != nil {
 			return nil, fmt.Errorf("%s: %w", short, err)
 		}
 		n.pointer = false
@@ -182,15 +183,15 @@ func (s *source) named(decl *typeDecl) (*node, error) {
 	return n, nil
 }
 
-// fields lists the keys of a struct, those of inlined structs among them, as the YAML decoder sees them.
-func (s *source) fields(p *pkg, f *ast.File, st *ast.StructType) ([]*node, error) {
+// resolveFields returns a struct's keys as the YAML decoder sees them, including the keys of inlined structs.
+func (s *source) resolveFields(p *pkg, f *ast.File, st *ast.StructType) ([]*node, error) {
 	var out []*node
 	for _, field := range st.Fields.List {
 		key, inline, skip := yamlKey(field)
 		if skip {
 			continue
 		}
-		n, err := s.resolve(p, f, field.Type)
+		n, err := s.resolveType(p, f, field.Type)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", key, err)
 		}
@@ -202,13 +203,13 @@ func (s *source) fields(p *pkg, f *ast.File, st *ast.StructType) ([]*node, error
 		if doc.deprecated == "" {
 			doc.deprecated = n.deprecated
 		}
-		n.name, n.comment = key, doc
+		n.name, n.docComment = key, doc
 		out = append(out, n)
 	}
 	return out, nil
 }
 
-// yamlKey says what a field is called in YAML.
+// yamlKey returns a field's name in YAML.
 func yamlKey(field *ast.Field) (key string, inline, skip bool) {
 	name := ""
 	if len(field.Names) > 0 {
@@ -233,11 +234,11 @@ func yamlKey(field *ast.Field) (key string, inline, skip bool) {
 	return strings.ToLower(name), false, false
 }
 
-func clone(nodes []*node) []*node {
+func cloneNodes(nodes []*node) []*node {
 	out := make([]*node, len(nodes))
 	for i, n := range nodes {
 		c := *n
-		c.children = clone(n.children)
+		c.children = cloneNodes(n.children)
 		out[i] = &c
 	}
 	return out
