@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// commands names the function in cmd/PROGRAM/app that sets up each program.
-var commands = map[string]string{
+// commandConstructors names the function in cmd/PROGRAM/app that sets up each program.
+var commandConstructors = map[string]string{
 	"kube-apiserver":          "NewAPIServerCommand",
 	"kube-controller-manager": "NewControllerManagerCommand",
 	"kube-scheduler":          "NewSchedulerCommand",
@@ -17,10 +17,10 @@ var commands = map[string]string{
 	"kubelet":                 "NewKubeletCommand",
 }
 
-// implicit are flags that no call in the sources names: libraries add them, or they come from the global flag sets.
-var implicit = []struct {
+// implicitFlags appear in no call in the sources. Libraries add them, or they come from the global flag sets.
+var implicitFlags = []struct {
 	programs string // a regular expression
-	last     int    // minor; 0 while they last
+	last     int    // last minor that has them; 0 if they still exist
 	names    string
 }{
 	{".", 0, "help version feature-gates v vmodule log-flush-frequency"},
@@ -39,9 +39,9 @@ var (
 	flagName     = regexp.MustCompile(`^[a-z][a-zA-Z0-9_-]*$`)
 )
 
-func (s *source) flags(program string) []entry {
-	flags := s.flagsFrom("k8s.io/kubernetes/cmd/"+program+"/app", commands[program])
-	for _, i := range implicit {
+func (s *source) flagEntries(program string) []entry {
+	flags := s.flagsFrom("k8s.io/kubernetes/cmd/"+program+"/app", commandConstructors[program])
+	for _, i := range implicitFlags {
 		if regexp.MustCompile(i.programs).MatchString(program) && (i.last == 0 || s.minor <= i.last) {
 			flags.add("", strings.Fields(i.names)...)
 		}
@@ -49,10 +49,10 @@ func (s *source) flags(program string) []entry {
 	return flags.entries(program)
 }
 
-// flagTypes has the type of each flag's value: bool, int, uint, float, duration, or "" for any other.
+// flagTypes maps each flag to the type of its value: bool, int, uint, float, duration, or "" for any other.
 type flagTypes map[string]string
 
-// add notes flags. A flag that is defined with two types gets none.
+// add records flags. A flag that is defined with two different types gets the type "".
 func (f flagTypes) add(valueType string, names ...string) {
 	for _, name := range names {
 		if !flagName.MatchString(name) {
@@ -74,7 +74,7 @@ func (f flagTypes) entries(program string) (all []entry) {
 	return all
 }
 
-// flagsFrom lists the flags that are defined in all code that a function refers to.
+// flagsFrom lists the flags defined in all code that is reachable from a function.
 func (s *source) flagsFrom(path, function string) flagTypes {
 	flags := flagTypes{}
 	start := s.lookup(path, function)
@@ -87,7 +87,7 @@ func (s *source) flagsFrom(path, function string) flagTypes {
 	visit = func(n ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.CallExpr:
-			flags.add(valueType(lastName(n.Fun)), s.definedBy(n)...)
+			flags.add(flagValueType(lastName(n.Fun)), s.flagsDefinedBy(n)...)
 		case *ast.Ident:
 			for _, body := range s.codeOf(s.info.Uses[n]) {
 				if !seen[body] {
@@ -102,15 +102,16 @@ func (s *source) flagsFrom(path, function string) flagTypes {
 	return flags
 }
 
-// valueType returns the type of the values of a flag that a method of pflag.FlagSet defines.
-func valueType(method string) string {
+// flagValueType returns the value type of a flag defined by the given pflag.FlagSet method.
+func flagValueType(method string) string {
 	if match := definesScalar.FindStringSubmatch(method); match != nil {
 		return strings.ToLower(match[1])
 	}
 	return ""
 }
 
-// codeOf returns the code behind a name. For the method of an interface, that is each method of this name in the interface's package.
+// codeOf returns the code that defines an object. For an interface's AddFlag… method, it returns every method of that name in
+// the interface's package.
 func (s *source) codeOf(o types.Object) (code []ast.Node) {
 	if body := s.bodies[o]; body != nil {
 		return []ast.Node{body}
@@ -126,8 +127,7 @@ func (s *source) codeOf(o types.Object) (code []ast.Node) {
 	return code
 }
 
-// definedBy returns the names of the flags that a call defines.
-func (s *source) definedBy(call *ast.CallExpr) []string {
+func (s *source) flagsDefinedBy(call *ast.CallExpr) []string {
 	var name ast.Expr
 	switch method, n := lastName(call.Fun), len(call.Args); {
 	case definesVar.MatchString(method) && n >= 3:
@@ -144,7 +144,7 @@ func (s *source) definedBy(call *ast.CallExpr) []string {
 
 	// The two backends of the audit log share their code: fmt.Sprintf("audit-%s-batch-max-size", pluginName).
 	if format, ok := name.(*ast.CallExpr); ok && lastName(format.Fun) == "Sprintf" {
-		return []string{fmt.Sprintf(s.text(format.Args[0]), "log"), fmt.Sprintf(s.text(format.Args[0]), "webhook")}
+		return []string{fmt.Sprintf(s.stringValue(format.Args[0]), "log"), fmt.Sprintf(s.stringValue(format.Args[0]), "webhook")}
 	}
-	return []string{s.text(name)}
+	return []string{s.stringValue(name)}
 }

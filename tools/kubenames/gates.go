@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// gatePackages define the feature gates. Every program links them all, so it also takes the gates of the other programs.
+// gatePackages define the feature gates. Every program links them all, so it also accepts the gates of the other programs.
 var gatePackages = []string{
 	"k8s.io/apiextensions-apiserver/pkg/features",
 	"k8s.io/apiserver/pkg/features",
@@ -23,13 +23,13 @@ var gatePackages = []string{
 	"k8s.io/kubernetes/pkg/features",
 }
 
-// gates lists the feature gates with their stage, default, lock and dependencies.
-func (s *source) gates() (all []entry) {
+// gateEntries lists the feature gates with their stage, default, lock and dependencies.
+func (s *source) gateEntries() (all []entry) {
 	specs, needs := map[string]string{}, map[string]string{}
 	for _, path := range gatePackages {
 		p := s.load(path)
 		if p == nil {
-			continue // other minors have it
+			continue // it only exists in other minors
 		}
 		for _, name := range p.Scope().Names() {
 			if body := s.lookup(path, name); body != nil {
@@ -60,24 +60,24 @@ func (s *source) readGates(body ast.Node, specs, needs map[string]string) {
 			if !ok {
 				continue
 			}
-			switch name := s.mustText(pair.Key); lastName(m.Value) {
+			switch name := s.mustStringValue(pair.Key); lastName(m.Value) {
 			case "FeatureSpec":
-				specs[name] = s.specOf(value)
+				specs[name] = s.formatSpec(value)
 			case "VersionedSpecs":
-				specs[name] = s.specOf(s.current(value))
+				specs[name] = s.formatSpec(s.effectiveSpec(value))
 			case "Feature":
-				needs[name] = strings.Join(s.texts(value), ",")
+				needs[name] = strings.Join(s.stringValues(value), ",")
 			}
 		}
 	}
 }
 
-// current returns the spec in a gate's history that applies to the release by default.
-func (s *source) current(history *ast.CompositeLit) *ast.CompositeLit {
+// effectiveSpec returns the spec in a gate's history that applies to the release by default.
+func (s *source) effectiveSpec(history *ast.CompositeLit) *ast.CompositeLit {
 	for _, e := range slices.Backward(history.Elts) {
 		spec := e.(*ast.CompositeLit)
 		fields := s.fieldsOf(spec)
-		if minorIn(fields["Version"]) <= s.minor && minorIn(fields["MinCompatibilityVersion"]) < s.minor {
+		if parseMinor(fields["Version"]) <= s.minor && parseMinor(fields["MinCompatibilityVersion"]) < s.minor {
 			return spec
 		}
 	}
@@ -85,7 +85,7 @@ func (s *source) current(history *ast.CompositeLit) *ast.CompositeLit {
 	return history.Elts[0].(*ast.CompositeLit)
 }
 
-func (s *source) specOf(spec *ast.CompositeLit) string {
+func (s *source) formatSpec(spec *ast.CompositeLit) string {
 	fields := s.fieldsOf(spec)
 	stage := cmp.Or(strings.TrimPrefix(fields["PreRelease"], "featuregate."), "GA")
 	lock := "free"
@@ -111,8 +111,8 @@ func (s *source) fieldsOf(spec *ast.CompositeLit) map[string]string {
 	return fields
 }
 
-// minorIn returns 31 for version.MustParse("1.31") and version.MajorMinor(1, 31), and 0 for "".
-func minorIn(code string) int {
+// parseMinor returns 31 for version.MustParse("1.31") and version.MajorMinor(1, 31), and 0 for "".
+func parseMinor(code string) int {
 	numbers := strings.FieldsFunc(code, func(r rune) bool { return r < '0' || r > '9' })
 	if len(numbers) < 2 {
 		return 0
@@ -121,28 +121,28 @@ func minorIn(code string) int {
 	return minor
 }
 
-// plugins lists the admission plugins of kube-apiserver.
-func (s *source) plugins() (all []entry) {
+// pluginEntries lists the admission plugins of kube-apiserver.
+func (s *source) pluginEntries() (all []entry) {
 	list, ok := s.lookup("k8s.io/kubernetes/pkg/kubeapiserver/options", "AllOrderedPlugins").(*ast.CompositeLit)
 	if !ok {
 		s.failf("there is no list AllOrderedPlugins")
 		return nil
 	}
-	for _, name := range s.texts(list) {
+	for _, name := range s.stringValues(list) {
 		all = append(all, entry{kind: "plugin", name: name})
 	}
 	return all
 }
 
-func (s *source) texts(list *ast.CompositeLit) (all []string) {
+func (s *source) stringValues(list *ast.CompositeLit) (all []string) {
 	for _, e := range list.Elts {
-		all = append(all, s.mustText(e))
+		all = append(all, s.mustStringValue(e))
 	}
 	return all
 }
 
-func (s *source) mustText(e ast.Expr) string {
-	text := s.text(e)
+func (s *source) mustStringValue(e ast.Expr) string {
+	text := s.stringValue(e)
 	if text == "" {
 		s.failf("%s: the value of %s is unknown", s.fset.Position(e.Pos()), types.ExprString(e))
 	}

@@ -13,7 +13,7 @@ import (
 	"strings"
 )
 
-// releases has one release of each minor that a supported Talos runs. Take late ones: patch releases sometimes add a gate.
+// releases lists one release of each minor that a supported Talos runs. Use late ones, because patch releases sometimes add a gate.
 var releases = []release{
 	{24, 17}, {25, 16}, {26, 15}, {27, 16}, {28, 15}, {29, 15}, {30, 14}, {31, 14}, {32, 13}, {33, 13}, {34, 4}, {35, 12}, {36, 8}, {37, 3},
 }
@@ -25,10 +25,10 @@ const header = `# Written by tools/kubenames from the sources of Kubernetes and 
 # KIND is gate, plugin, or the program that has a flag. FIRST and LAST are minors of Kubernetes 1 or etcd 3.
 `
 
-// entry is a name that a release has. Its details are the type of a flag, or the state of a gate.
+// entry is a flag, gate or plugin of a release. details holds the type of a flag or the state of a gate.
 type entry struct{ kind, name, details string }
 
-// row is an entry with the successive minors that have it.
+// row is an entry and the range of minors that have it.
 type row struct {
 	entry
 	first, last int
@@ -46,11 +46,11 @@ func main() {
 }
 
 func run(files []string) error {
-	kubernetes, err := collect(releases, readKubernetes)
+	kubernetes, err := collectRows(releases, readKubernetes)
 	if err != nil {
 		return fmt.Errorf("read Kubernetes: %w", err)
 	}
-	etcd, err := collect(etcdReleases, readEtcd)
+	etcd, err := collectRows(etcdReleases, readEtcd)
 	if err != nil {
 		return fmt.Errorf("read etcd: %w", err)
 	}
@@ -69,8 +69,8 @@ func run(files []string) error {
 	return nil
 }
 
-// collect reads successive minors, and joins the entries that stay the same.
-func collect(releases []release, read func(release) ([]entry, error)) (rows []*row, err error) {
+// collectRows reads successive minors and merges the entries that stay the same.
+func collectRows(releases []release, read func(release) ([]entry, error)) (rows []*row, err error) {
 	latest := map[entry]*row{}
 	for _, r := range releases {
 		entries, err := read(r)
@@ -89,13 +89,13 @@ func collect(releases []release, read func(release) ([]entry, error)) (rows []*r
 }
 
 func readKubernetes(r release) ([]entry, error) {
-	s, err := download(r, kubernetesModules(r)...)
+	s, err := downloadSource(r, kubernetesModules(r)...)
 	if err != nil {
 		return nil, err
 	}
-	all := slices.Concat(s.gates(), s.plugins())
-	for _, program := range slices.Sorted(maps.Keys(commands)) {
-		all = append(all, s.flags(program)...)
+	all := slices.Concat(s.gateEntries(), s.pluginEntries())
+	for _, program := range slices.Sorted(maps.Keys(commandConstructors)) {
+		all = append(all, s.flagEntries(program)...)
 	}
 	return all, s.err
 }

@@ -18,36 +18,36 @@ import (
 	"strings"
 )
 
-// staging are the modules beside k8s.io/kubernetes that define flags, gates or plugins of its programs.
-var staging = []string{"apiextensions-apiserver", "apiserver", "client-go", "cloud-provider", "component-base", "controller-manager"}
+// stagingModules are the modules besides k8s.io/kubernetes that define flags, gates or plugins of its programs.
+var stagingModules = []string{"apiextensions-apiserver", "apiserver", "client-go", "cloud-provider", "component-base", "controller-manager"}
 
-// substitutes stand in for versions of modules that could not be downloaded.
+// substitutes replaces module versions that could not be downloaded.
 var substitutes = map[string]string{
 	"k8s.io/controller-manager@v0.25.16": "k8s.io/controller-manager@v0.24.17",
 	"k8s.io/controller-manager@v0.26.15": "k8s.io/controller-manager@v0.26.8",
 }
 
-// source is the code of one release. Only packages that matter are read, so most types stay unknown, and type errors are ignored.
+// source is the code of one release. Only relevant packages are loaded, so most types stay unknown and type errors are ignored.
 type source struct {
 	release
 	dirs     map[string]string // by module
 	fset     *token.FileSet
-	packages map[string]*types.Package // nil for a package that is left out
+	packages map[string]*types.Package // nil for a skipped package
 	info     types.Info
 	bodies   map[types.Object]ast.Node // of functions, and the values of package variables
-	err      error                     // everything that was not understood
+	err      error                     // all errors so far, joined
 }
 
 func kubernetesModules(r release) []string {
 	modules := []string{fmt.Sprintf("k8s.io/kubernetes@v1.%d.%d", r.minor, r.patch)}
-	for _, name := range staging {
+	for _, name := range stagingModules {
 		module := fmt.Sprintf("k8s.io/%s@v0.%d.%d", name, r.minor, r.patch)
 		modules = append(modules, cmp.Or(substitutes[module], module))
 	}
 	return modules
 }
 
-func download(r release, modules ...string) (*source, error) {
+func downloadSource(r release, modules ...string) (*source, error) {
 	s := &source{
 		release: r, dirs: map[string]string{}, fset: token.NewFileSet(), packages: map[string]*types.Package{}, bodies: map[types.Object]ast.Node{},
 		info: types.Info{Defs: map[*ast.Ident]types.Object{}, Uses: map[*ast.Ident]types.Object{}},
@@ -80,7 +80,7 @@ func (s *source) Import(path string) (*types.Package, error) {
 	return nil, errors.New("left out")
 }
 
-// load reads a package as it is built for Linux, if it has to do with flags, gates or admission.
+// load type-checks a package as built for Linux. It returns nil unless the package concerns flags, gates or admission.
 func (s *source) load(path string) *types.Package {
 	if p, seen := s.packages[path]; seen {
 		return p
@@ -89,7 +89,7 @@ func (s *source) load(path string) *types.Package {
 	linux := build.Default
 	linux.GOOS, linux.GOARCH = "linux", "amd64"
 	found, err := linux.ImportDir(s.dirOf(path), 0)
-	if err != nil || !matters(path, found.Imports) {
+	if err != nil || !isRelevantPackage(path, found.Imports) {
 		return nil
 	}
 
@@ -105,7 +105,7 @@ func (s *source) load(path string) *types.Package {
 	config := types.Config{Importer: s, Error: func(error) {}}
 	s.packages[path], _ = config.Check(path, s.fset, files, &s.info)
 	for _, f := range files {
-		s.index(f)
+		s.indexBodies(f)
 	}
 	return s.packages[path]
 }
@@ -120,14 +120,14 @@ func (s *source) dirOf(path string) string {
 	return ""
 }
 
-func matters(path string, imports []string) bool {
+func isRelevantPackage(path string, imports []string) bool {
 	return slices.Contains(gatePackages, path) || strings.Contains(path, "/admission/") || strings.HasSuffix(path, "/app") ||
 		slices.ContainsFunc(imports, func(i string) bool {
 			return i == "flag" || i == "github.com/spf13/pflag" || i == "k8s.io/component-base/cli/flag"
 		})
 }
 
-func (s *source) index(f *ast.File) {
+func (s *source) indexBodies(f *ast.File) {
 	ast.Inspect(f, func(n ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.FuncDecl:
@@ -143,7 +143,7 @@ func (s *source) index(f *ast.File) {
 	delete(s.bodies, nil)
 }
 
-// lookup returns the code of a function or a variable, nil if the release has none of that name.
+// lookup returns the code of a function or variable, or nil if the release has none of that name.
 func (s *source) lookup(path, name string) ast.Node {
 	p := s.load(path)
 	if p == nil {
@@ -152,8 +152,8 @@ func (s *source) lookup(path, name string) ast.Node {
 	return s.bodies[p.Scope().Lookup(name)]
 }
 
-// text returns the value of a string literal or a named string constant, "" for any other expression.
-func (s *source) text(e ast.Expr) string {
+// stringValue returns the value of a string literal or a named string constant, and "" for any other expression.
+func (s *source) stringValue(e ast.Expr) string {
 	switch e := e.(type) {
 	case *ast.BasicLit:
 		if e.Kind == token.STRING {
@@ -161,19 +161,19 @@ func (s *source) text(e ast.Expr) string {
 		}
 	case *ast.CallExpr:
 		if lastName(e.Fun) == "Feature" { // a conversion
-			return s.text(e.Args[0])
+			return s.stringValue(e.Args[0])
 		}
 	case *ast.SelectorExpr:
-		return s.text(e.Sel)
+		return s.stringValue(e.Sel)
 	case *ast.Ident:
 		if value, ok := s.bodies[s.info.Uses[e]].(ast.Expr); ok {
-			return s.text(value)
+			return s.stringValue(value)
 		}
 	}
 	return ""
 }
 
-// lastName returns Name of both Name and x.Name.
+// lastName returns Name for both Name and x.Name.
 func lastName(e ast.Expr) string {
 	name := types.ExprString(e)
 	return name[strings.LastIndex(name, ".")+1:]
