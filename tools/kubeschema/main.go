@@ -16,8 +16,8 @@ import (
 
 const oldestMinor = 29 // Talos v1.6, the oldest that the manager supports, is built with Kubernetes 1.29
 
-// roots are the types of whole files, by package. A name is a pattern.
-var roots = map[string][]string{
+// rootTypes lists the top-level types of configuration files, by package. Names are glob patterns.
+var rootTypes = map[string][]string{
 	"k8s.io/api/core/v1":                             {"Pod"},
 	"k8s.io/apiserver/pkg/apis/apiserver/v1":         {"EncryptionConfiguration"},
 	"k8s.io/apiserver/pkg/apis/apiserver/v1beta1":    {"AuthenticationConfiguration", "WebhookConfiguration"},
@@ -33,13 +33,13 @@ func main() {
 	newest := flag.Int("newest", 0, "minor version of the Kubernetes that the newest Talos is built with")
 	flag.Parse()
 
-	if err := write(*newest); err != nil {
+	if err := printTable(*newest); err != nil {
 		fmt.Fprintln(os.Stderr, "kubeschema:", err)
 		os.Exit(1)
 	}
 }
 
-func write(newest int) error {
+func printTable(newest int) error {
 	if newest < oldestMinor {
 		return fmt.Errorf("want -newest with %d or more", oldestMinor)
 	}
@@ -47,7 +47,7 @@ func write(newest int) error {
 	minors := map[string][]int{}
 	for minor := oldestMinor; minor <= newest; minor++ {
 		r := newRelease(minor)
-		for pkg, patterns := range roots {
+		for pkg, patterns := range rootTypes {
 			if err := r.addRoots(pkg, patterns); err != nil {
 				return fmt.Errorf("read %s of Kubernetes 1.%d: %w", pkg, minor, err)
 			}

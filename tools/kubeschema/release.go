@@ -16,7 +16,7 @@ import (
 	"strings"
 )
 
-// leafTypes are the types that decode themselves, and the basic ones, with their names in the table.
+// leafTypes maps basic types and types with a custom decoder to their names in the table.
 var leafTypes = map[string]string{
 	"string": "string", "bool": "bool", "float32": "float", "float64": "float",
 	"int": "int", "int32": "int", "int64": "int", "uint32": "int", "uint64": "int",
@@ -32,15 +32,15 @@ var leafTypes = map[string]string{
 	"k8s.io/api/core/v1.PodStatus":                         "any", // the kubelet writes it
 }
 
-// release collects the fields that can be reached from the roots in one minor version.
+// release collects the fields that are reachable from rootTypes in one minor version.
 type release struct {
 	minor    int
 	packages map[string]map[string]declaration
-	structs  map[string]string // the name in the table -> the full name
+	structs  map[string]string // name in the table -> full name
 	fields   []string          // "struct field type"
 }
 
-// declaration is a type expression with what is needed to resolve the names in it.
+// declaration is a type expression with the context needed to resolve its names.
 type declaration struct {
 	expr       ast.Expr
 	pkg        string
@@ -62,7 +62,7 @@ func (r *release) addRoots(pkg string, patterns []string) error {
 			if root, _ := path.Match(pattern, name); !root {
 				continue
 			}
-			if _, err := r.named(pkg, name); err != nil {
+			if _, err := r.resolveNamed(pkg, name); err != nil {
 				return err
 			}
 		}
@@ -70,8 +70,8 @@ func (r *release) addRoots(pkg string, patterns []string) error {
 	return nil
 }
 
-// named returns the table's name for a declared type. It adds the fields of a struct to the table.
-func (r *release) named(pkg, name string) (string, error) {
+// resolveNamed returns the table's name for a declared type. It adds the fields of a struct to the table.
+func (r *release) resolveNamed(pkg, name string) (string, error) {
 	full := pkg + "." + name
 	if leaf := cmp.Or(leafTypes[name], leafTypes[full]); leaf != "" {
 		return leaf, nil
@@ -85,7 +85,7 @@ func (r *release) named(pkg, name string) (string, error) {
 		return "", fmt.Errorf("%s needs a line in leafTypes", full)
 	}
 	if _, isStruct := d.expr.(*ast.StructType); !isStruct {
-		return r.typeOf(d, d.expr)
+		return r.resolveType(d, d.expr)
 	}
 
 	short := shortName(pkg) + "." + name
@@ -99,10 +99,10 @@ func (r *release) named(pkg, name string) (string, error) {
 	return "", fmt.Errorf("%s and %s have the same name in the table", full, r.structs[short])
 }
 
-var unspecific = regexp.MustCompile(`(/admission)?(/api|/config)?/v1\w*$`)
+var genericPathSuffix = regexp.MustCompile(`(/admission)?(/api|/config)?/v1\w*$`)
 
-// shortName is kubelet for k8s.io/kubelet/config/v1beta1.
-func shortName(pkg string) string { return path.Base(unspecific.ReplaceAllString(pkg, "")) }
+// shortName returns "kubelet" for k8s.io/kubelet/config/v1beta1.
+func shortName(pkg string) string { return path.Base(genericPathSuffix.ReplaceAllString(pkg, "")) }
 
 func (r *release) addFields(owner string, d declaration) error {
 	for _, f := range d.expr.(*ast.StructType).Fields.List {
@@ -120,7 +120,7 @@ func (r *release) addFields(owner string, d declaration) error {
 			name = f.Names[0].Name
 		}
 
-		typ, err := r.typeOf(d, f.Type)
+		typ, err := r.resolveType(d, f.Type)
 		if err != nil {
 			return err
 		}
@@ -138,21 +138,21 @@ func (r *release) addEmbedded(owner string, d declaration, expr ast.Expr) error 
 	return r.addFields(owner, types[name])
 }
 
-func (r *release) typeOf(d declaration, expr ast.Expr) (string, error) {
+func (r *release) resolveType(d declaration, expr ast.Expr) (string, error) {
 	switch e := expr.(type) {
 	case *ast.StarExpr:
-		return r.typeOf(d, e.X)
+		return r.resolveType(d, e.X)
 	case *ast.ArrayType:
 		if _, name := d.resolve(e.Elt); name == "byte" {
 			return "bytes", nil
 		}
-		item, err := r.typeOf(d, e.Elt)
+		item, err := r.resolveType(d, e.Elt)
 		return "[]" + item, err
 	case *ast.MapType:
-		value, err := r.typeOf(d, e.Value)
+		value, err := r.resolveType(d, e.Value)
 		return "{}" + value, err
 	}
-	return r.named(d.resolve(expr))
+	return r.resolveNamed(d.resolve(expr))
 }
 
 // resolve returns the package and the name of a type that the declaration refers to.
@@ -210,7 +210,7 @@ func (r *release) load(pkg string) (map[string]declaration, error) {
 	return types, nil
 }
 
-// download returns the directory of a package of k8s.io.
+// download fetches the module of a k8s.io package and returns the package's directory.
 func (r *release) download(pkg string) (string, error) {
 	parts := strings.SplitN(pkg, "/", 3)
 	cmd := exec.Command("go", "mod", "download", "-json", fmt.Sprintf("k8s.io/%s@v0.%d.0", parts[1], r.minor))
