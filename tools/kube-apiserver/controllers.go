@@ -21,13 +21,13 @@ import (
 	"k8s.io/kubernetes/pkg/scheduler/profile"
 )
 
-// unseen is how long a node may say nothing before it counts as lost. Nodes of tests say nothing, or are late where the
-// processor is busy.
-const unseen = time.Hour
+// nodeGracePeriod is how long a node may miss heartbeats before it counts as lost. Test nodes send none, or send them late on a
+// busy machine.
+const nodeGracePeriod = time.Hour
 
-// control runs, against the API at a URL, the controllers that matter when pods leave a node, and a scheduler. These are
-// the real ones: of kube-controller-manager and kube-scheduler the parts that do the work.
-func control(ctx context.Context, dir, url string) error {
+// runControllers runs a scheduler and the controllers that matter for draining nodes against the API at url. They are the real
+// components of kube-controller-manager and kube-scheduler.
+func runControllers(ctx context.Context, dir, url string) error {
 	config := &rest.Config{Host: url, QPS: 1000, Burst: 1000, TLSClientConfig: rest.TLSClientConfig{
 		CAFile: filepath.Join(dir, "ca.crt"), CertFile: filepath.Join(dir, "admin.crt"), KeyFile: filepath.Join(dir, "admin.key"),
 	}}
@@ -48,7 +48,7 @@ func control(ctx context.Context, dir, url string) error {
 		return err
 	}
 	nodes, err := nodelifecycle.NewNodeLifecycleController(ctx, all.Coordination().V1().Leases(), core.Pods(), core.Nodes(), apps.DaemonSets(), client,
-		5*time.Second, unseen, unseen, 0.1, 0.01, 50, 0.55)
+		5*time.Second, nodeGracePeriod, nodeGracePeriod, 0.1, 0.01, 50, 0.55)
 	if err != nil {
 		return err
 	}
@@ -56,8 +56,8 @@ func control(ctx context.Context, dir, url string) error {
 	slices := endpointslice.NewController(ctx, core.Pods(), core.Services(), core.Nodes(), all.Discovery().V1().EndpointSlices(), 100, client, 0)
 	budgets := disruption.NewDisruptionController(ctx, core.Pods(), all.Policy().V1().PodDisruptionBudgets(), core.ReplicationControllers(),
 		apps.ReplicaSets(), apps.Deployments(), apps.StatefulSets(), client, mapper, scales, client.Discovery())
-	said := events.NewBroadcaster(&events.EventSinkImpl{Interface: client.EventsV1()})
-	places, err := scheduler.New(ctx, client, all, nil, profile.NewRecorderFactory(said), scheduler.WithKubeConfig(config))
+	broadcaster := events.NewBroadcaster(&events.EventSinkImpl{Interface: client.EventsV1()})
+	sched, err := scheduler.New(ctx, client, all, nil, profile.NewRecorderFactory(broadcaster), scheduler.WithKubeConfig(config))
 	if err != nil {
 		return err
 	}
@@ -69,9 +69,9 @@ func control(ctx context.Context, dir, url string) error {
 	go budgets.Run(ctx)
 	go nodes.Run(ctx)
 	all.WaitForCacheSync(ctx.Done())
-	if err := places.WaitForHandlersSync(ctx); err != nil {
+	if err := sched.WaitForHandlersSync(ctx); err != nil {
 		return err
 	}
-	places.Run(ctx)
+	sched.Run(ctx)
 	return nil
 }

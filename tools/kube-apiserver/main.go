@@ -1,17 +1,17 @@
-// Command kube-apiserver is a real Kubernetes API with its own etcd in one process, for tests that must not believe
-// the simulator alone. It is for tests: etcd listens on the loopback address without TLS, and nothing is kept.
+// Command kube-apiserver runs a real Kubernetes API and its etcd in one process, for tests that must not rely on the simulator
+// alone. It is only for tests: etcd listens on loopback without TLS, and its data is not durable.
 //
 //	kube-apiserver DIR
 //	kube-apiserver DIR URL
 //
-// DIR holds ca.crt (who may come), server.crt, server.key and accounts.key, and takes etcd's data. The first line on
-// stdout is the URL; the API is ready some seconds later, when /readyz says so.
+// DIR holds ca.crt (the client CA), server.crt, server.key and accounts.key, and receives etcd's data. The first line on stdout
+// is the URL. The API is ready a few seconds later, when /readyz succeeds.
 //
-// With flags instead, it is kube-apiserver itself.
+// Given flags instead, it acts as the plain kube-apiserver.
 //
-// With the URL of such an API, it runs controllers and a scheduler for it, as the user of admin.crt and admin.key in DIR.
+// Given the URL of such an API, it runs controllers and a scheduler for it, authenticated by admin.crt and admin.key in DIR.
 //
-// It ends when stdin does, so that it never outlives a test that was killed. Or kill it: it has nothing to lose.
+// It exits when stdin is closed, so it never outlives a killed test. It is also safe to kill.
 package main
 
 import (
@@ -49,16 +49,16 @@ func main() {
 
 func run(dir string, url []string) error {
 	if len(url) > 0 {
-		return control(context.Background(), dir, url[0])
+		return runControllers(context.Background(), dir, url[0])
 	}
 	etcd, err := startEtcd(dir)
 	if err != nil {
 		return err
 	}
-	return serve(dir, etcd)
+	return runAPIServer(dir, etcd)
 }
 
-// startEtcd starts a member without peers and gives the URL for clients.
+// startEtcd starts a single-member etcd and returns its client URL.
 func startEtcd(dir string) (string, error) {
 	client, err := freeURL()
 	if err != nil {
@@ -74,7 +74,7 @@ func startEtcd(dir string) (string, error) {
 	c.ListenClientUrls, c.AdvertiseClientUrls = []url.URL{*client}, []url.URL{*client}
 	c.ListenPeerUrls, c.AdvertisePeerUrls = []url.URL{*peer}, []url.URL{*peer}
 	c.InitialCluster = c.InitialClusterFromName(c.Name)
-	c.UnsafeNoFsync = true // a test's data need not survive
+	c.UnsafeNoFsync = true // test data need not survive a crash
 	e, err := embed.StartEtcd(c)
 	if err != nil {
 		return "", fmt.Errorf("start etcd: %w", err)
@@ -87,8 +87,8 @@ func startEtcd(dir string) (string, error) {
 	}
 }
 
-// serve runs kube-apiserver until it fails. As on Talos nobody comes without a certificate.
-func serve(dir, etcd string) error {
+// runAPIServer runs kube-apiserver until it fails. As on Talos, it allows no anonymous access.
+func runAPIServer(dir, etcd string) error {
 	u, err := freeURL()
 	if err != nil {
 		return err
@@ -110,7 +110,7 @@ func serve(dir, etcd string) error {
 	return fmt.Errorf("kube-apiserver ended with code %d", cli.Run(cmd))
 }
 
-// freeURL finds a port of the loopback address that nobody uses now.
+// freeURL returns a loopback URL with an unused port.
 func freeURL() (*url.URL, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
