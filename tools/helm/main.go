@@ -1,5 +1,5 @@
-// Command helm checks a chart and renders it, with Helm's own engine: helm CHART [KEY=VALUE...] prints what `helm template` would. It is for tests:
-// the whole of Helm takes minutes to build.
+// Command helm validates and renders a chart with Helm's own engine: helm CHART [KEY=VALUE...] prints what `helm template`
+// would. It exists for tests, because all of Helm takes minutes to build.
 package main
 
 import (
@@ -15,13 +15,13 @@ import (
 )
 
 func main() {
-	if err := render(os.Args[1], os.Args[2:]); err != nil {
+	if err := renderChart(os.Args[1], os.Args[2:]); err != nil {
 		fmt.Fprintln(os.Stderr, "error:", err)
 		os.Exit(1)
 	}
 }
 
-func render(dir string, set []string) error {
+func renderChart(dir string, set []string) error {
 	chart, err := loader.Load(dir)
 	if err != nil {
 		return err
