@@ -19,43 +19,43 @@
 # Environment: TLS_KEY.
 #tls-key: ""
 
-# Address for Let's Encrypt to reach you at: with it, the manager gets the certificate for host itself. Its port must be reachable as 443.
+# Contact address for Let's Encrypt; if set, the manager obtains the certificate for host itself and must be reachable on port 443.
 # Environment: ACME_EMAIL.
 #acme-email: ""
 
-# Directory of another authority that speaks ACME.
+# Directory URL of another ACME certificate authority.
 # Environment: ACME_URL.
 #acme-url: https://acme-v02.api.letsencrypt.org/directory
 
-# Key id of your account at an authority that wants an external account binding.
+# Key ID of your account at a certificate authority that requires an external account binding.
 # Environment: ACME_EAB_KEY_ID.
 #acme-eab-key-id: ""
 
-# HMAC key of that binding, in base64 as the authority shows it.
+# HMAC key of that binding, in base64 as the certificate authority shows it.
 # Environment: ACME_EAB_HMAC_KEY. Secret: better there than here.
 #acme-eab-hmac-key: ""
 
-# Addresses or networks of your own proxies, comma-separated: their X-Forwarded-For counts.
+# Addresses or networks of your own proxies, comma-separated: their X-Forwarded-For is trusted.
 # Environment: TRUSTED_PROXIES.
 #trusted-proxies: ""
 
-# Address to open encrypted disks of servers at, as :4050; empty: nobody is answered.
+# Address of the KMS that unlocks encrypted disks of servers, like :4050; empty: disabled.
 # Environment: KMS_LISTEN.
 #kms-listen: ""
 
-# How long encrypted disks are opened while the database does not answer.
+# How long to keep unlocking encrypted disks while the database is unreachable.
 # Environment: KMS_OFFLINE.
 #kms-offline: 24h
 
-# Address to receive the logs of nodes at, over TCP and UDP, as :5044; empty: none are received.
+# Address that receives node logs over TCP and UDP, like :5044; empty: disabled.
 # Environment: NODE_LOGS_LISTEN.
 #node-logs-listen: ""
 
-# Addresses or networks whose logs are taken, too, comma-separated, like 10.0.0.0/8; empty: only those of known servers.
+# Further addresses or networks that may send logs, comma-separated, like 10.0.0.0/8; empty: only known servers.
 # Environment: NODE_LOGS_FROM.
 #node-logs-from: ""
 
-# Space for logs of nodes in data-dir/logs; if it is full, the oldest of the node with most are deleted.
+# Space for node logs in data-dir/logs; when it is full, the node that uses the most loses its oldest logs.
 # Environment: NODE_LOGS_SIZE.
 #node-logs-size: 5GB
 
@@ -63,15 +63,15 @@
 # Environment: NODE_LOGS_KEEP.
 #node-logs-keep: 336h
 
-# Where logs of nodes are passed on to: http://LOKI:3100, tcp://HOST:PORT (as Talos sends them), syslog+tcp://HOST:601 or syslog+udp://HOST:514; empty: nowhere.
+# Where to forward node logs: http://LOKI:3100, tcp://HOST:PORT (as Talos sends them), syslog+tcp://HOST:601 or syslog+udp://HOST:514; empty: nowhere.
 # Environment: NODE_LOGS_FORWARD. Secret: better there than here.
 #node-logs-forward: ""
 
-# Address to give nodes the images of containers at, as :5000; empty: they get none from here.
+# Address of the registry mirror for nodes, like :5000; empty: disabled.
 # Environment: MIRROR_LISTEN.
 #mirror-listen: ""
 
-# Registries whose images are given, comma-separated; one that answers elsewhere as NAME=URL.
+# Registries to mirror, comma-separated; write NAME=URL for a registry at another address.
 # Environment: MIRROR_REGISTRIES.
 #mirror-registries: docker.io,ghcr.io,gcr.io,quay.io,registry.k8s.io,factory.talos.dev
 
@@ -79,11 +79,11 @@
 # Environment: MIRROR_LOGINS.
 #mirror-logins: ""
 
-# Addresses or networks that get images, too, comma-separated, like 10.0.0.0/8; empty: only known nodes.
+# Further addresses or networks that may pull images, comma-separated, like 10.0.0.0/8; empty: only known nodes.
 # Environment: MIRROR_FROM.
 #mirror-from: ""
 
-# Space for images of containers in data-dir/mirror; if it is full, what was unused for longest is deleted.
+# Space for container images in data-dir/mirror; when it is full, the least recently used are deleted.
 # Environment: MIRROR_SIZE.
 #mirror-size: 20GB
 
@@ -91,7 +91,7 @@
 # Environment: MAIL_SERVER. Secret: better there than here.
 #mail-server: ""
 
-# Address that this e-mail comes from, like talos-manager@example.com.
+# Sender address of that e-mail, like talos-manager@example.com.
 # Environment: MAIL_FROM.
 #mail-from: ""
 
@@ -127,7 +127,7 @@
 # Environment: BACKUP_KEEP.
 #backup-keep: 14
 
-# Public key of age (age1…) or SSH that backups are encrypted for; empty: only the secrets in them are.
+# Age (age1…) or SSH public key to encrypt backups to; empty: only the secrets in them are encrypted.
 # Environment: BACKUP_RECIPIENT.
 #backup-recipient: ""
 
@@ -163,7 +163,7 @@
 # Environment: IMAGE_VIA_MANAGER.
 #image-via-manager: no
 
-# Space for images in data-dir/images; if it is full, the images that were unused for longest are deleted.
+# Space for images in data-dir/images; when it is full, the least recently used are deleted.
 # Environment: IMAGE_CACHE_SIZE.
 #image-cache-size: 5GB
 
@@ -195,7 +195,7 @@
 # Environment: PACE.
 #pace: 1
 
-# How long to keep events, and operations that ended with their logs; the last on each server stays.
+# How long to keep events and finished operations with their logs; each server's last operation is always kept.
 # Environment: HISTORY_KEEP.
 #history-keep: 8760h
 
@@ -203,11 +203,11 @@
 # Environment: HISTORY_MOST.
 #history-most: 100000
 
-# How long to go on after a stop was asked for, while /readyz says no: a load balancer sends nothing new meanwhile.
+# How long to keep serving after a shutdown signal while /readyz fails, so that a load balancer can stop sending requests.
 # Environment: DRAIN.
 #drain: 0s
 
-# Form of the log: text or json.
+# Log format: text or json.
 # Environment: LOG_FORMAT.
 #log-format: text
 

@@ -11,15 +11,16 @@ go_test = time go test -vet=off -count=1 -cpu 1 -parallel 4 -p 1 -timeout 25m
 
 emulated_tests = ^(TestAnEmulatedServerIsInstalledAndGetsItsConfigOnce|TestLeftoversOnRealDisksAreSeenAndClearedAway|TestAnImageIsWrittenOverALiveMirrorOfARealMachine)$$
 
-# The race detector runs in all tests of raced, and in the concurrent tests of mixed. Operations and the simulator get it from the demo.
+# The race detector runs in all tests of raced, and in the concurrent tests of mixed. Operations and the simulator get it from raced_demos.
+raced_demos = TestTheDemoSurvivesInjectedFaults|TestAServiceAnswersWhileEachNodeIsUpgraded
 raced = $(addprefix ./internal/,access bootconfig kube provider/hcloud provider/robot talos workflow)
 mixed = ./client $(addprefix ./internal/,api imagecache manage patches reconcile store web)
-concurrent = Stream|Change|Watch|Browsers|AtOnce|Log|Goes|Turns|Replica|Load|Many|Hundred|Concurrent|Wins|Batch|Fetched
+concurrent = Stream|Change|Watch|Browsers|AtOnce|Log|Goes|Turns|Reloads|Resumes|Switches|Replica|Load|Many|Hundred|Concurrent|Wins|Batch|Fetched
 # SQLite is C translated to Go. The race detector cannot see its memory, and would make it ten times slower.
 race_flags = -race $(foreach m,sqlite/lib libc memory,-gcflags=modernc.org/$m=-race=false)
 
 tested = $(subst github.com/talos-manager/talos-manager,.,$(shell go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...))
-plain = $(filter-out $(raced) ./internal/demo ./internal/simulator/emulated/%,$(tested))
+plain = $(filter-out $(raced) ./internal/simulator/emulated/%,$(tested))
 operations = $(filter ./internal/operation%,$(plain))
 surfaces = $(filter ./cmd/% $(addprefix ./internal/,app cli drill simulator/talosnode web%),$(plain))
 
@@ -39,13 +40,13 @@ lint: packages compile
 
 # These need none of the tools.
 units: packages compile
-	$(go_test) -skip '$(emulated_tests)' $(filter-out $(operations) $(surfaces),$(plain))
+	$(go_test) -skip '$(emulated_tests)|$(raced_demos)' $(filter-out $(operations) $(surfaces),$(plain))
 
 operations surfaces: tools
 	$(go_test) -skip '$(emulated_tests)' $($@)
 
 race-demo: packages
-	export CGO_ENABLED=1; $(go_test) $(race_flags) -cpu 2 ./internal/demo
+	export CGO_ENABLED=1; $(go_test) $(race_flags) -cpu 2 -run '$(raced_demos)' ./internal/demo
 
 # Tests in bubbles of testing/synctest crash the race detector on two processors (Go 1.26, timer.maybeRunChan), so raced gets one.
 race: race-demo tools

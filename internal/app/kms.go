@@ -106,7 +106,7 @@ func sourceAddresses(v fleet.Server) (all []netip.Prefix) {
 	return all
 }
 
-// Note records a server's request in the audit log.
+// RecordAudit records a server's request in the audit log.
 func (r kmsRecords) RecordAudit(ctx context.Context, m kms.Machine, did, text string) error {
 	return r.Audit(ctx, m.Name, did, "server", m.ID, text)
 }

@@ -30,7 +30,7 @@ type Setting struct {
 	Secret  bool
 }
 
-// AllSettings lists every setting, in the order of the sample file.
+// List lists every setting, in the order of the sample file.
 var List = []Setting{
 	{"listen", "LISTEN", ":8080", "address to listen on; PORT sets only the port", false},
 	{"host", "HOST", "", "public address of the manager, for servers and people: https://talos-manager.example.com. Without https:// it is added", false},

@@ -22,7 +22,7 @@ func TestADescribedOperationIsNamedNowhereElse(t *testing.T) {
 			if name != v.Kind && !strings.EqualFold(name, "verb."+strings.ReplaceAll(v.Name(), "-", "")) {
 				continue
 			}
-			lists := []string{filepath.Join("internal", "verb", "verb.go"), filepath.Join("internal", "operation", "work.go")}
+			lists := []string{filepath.Join("internal", "verb", "verb.go"), filepath.Join("internal", "operation", "definition.go")}
 			if filepath.Base(path) != own+".go" && !strings.HasPrefix(filepath.Base(path), own+"_") && !slices.Contains(lists, path) && !strings.HasSuffix(path, "_test.go") && !strings.Contains(path, "operationtest") {
 				t.Errorf("%s knows %s by name: read what it needs from package verb", path, v.Kind)
 			}

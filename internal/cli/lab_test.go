@@ -38,7 +38,7 @@ const password = "correct horse"
 // sharedSecrets is one secrets bundle for all scripts.
 var sharedSecrets = sync.OnceValues(func() ([]byte, error) { return machineconfig.QuickSecrets(machineconfig.NewestTalos(), time.Now()) })
 
-// setupScript gives a script a manager on a simulated Hetzner with two Cloud and two dedicated servers, plus a user's files and
+// setup gives a script a manager on a simulated Hetzner with two Cloud and two dedicated servers, plus a user's files and
 // variables. The engine only runs in scripts named live-…; the others use the command "journal".
 func setup(env *testscript.Env) error {
 	cloud := hetzner.Token("cli")

@@ -27,7 +27,7 @@ func TestCacheKeyHoldsEveryField(t *testing.T) {
 		case reflect.Bool:
 			v.SetBool(true)
 		case reflect.Map:
-			if f.Name == "From" { // redundant with the patch names
+			if f.Name == "PatchSources" { // redundant with the patch names
 				continue
 			}
 			v.Set(reflect.ValueOf(Variables{"a": "c"}))

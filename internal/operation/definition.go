@@ -25,7 +25,7 @@ type Definition struct {
 	// TextChanges, if set, returns the settings texts that the operation would change, for a dry run.
 	TextChanges func(ctx context.Context, in Request) ([]TextChange, error)
 	// RetryPoint returns the step at which to resume a stopped operation ("" for where it stopped) and the values to set. If
-	// nil, ResumesAt is used.
+	// nil, RetryStep is used.
 	RetryPoint func(ctx context.Context, op fleet.Operation, s fleet.Server) (step string, values map[string]any, err error)
 	// WritesImage is set if the operation accepts RetryOptions.
 	WritesImage bool

@@ -33,7 +33,7 @@ func encodeUpgrade(a fleet.KubernetesUpgrade) string {
 	return mustJSON(a)
 }
 
-// aheadColumn returns the column of c.KubernetesAhead. It must be scanned after the Kubernetes versions.
+// aheadColumn returns the column of c.KubernetesUpgrade. It must be scanned after the Kubernetes versions.
 func aheadColumn(c *fleet.Cluster) column { return column{"kubernetes_ahead", aheadAdapter{c}} }
 
 type aheadAdapter struct{ c *fleet.Cluster }

@@ -163,7 +163,7 @@ func (c *call) interruptPipesOnCancel() (restore func()) {
 	}
 }
 
-// readsHungDisk reports whether the command would read the disk that the fault DiskSilent names.
+// readsHungDisk reports whether the command would read the disk that the fault HangingDisk names.
 func (c *call) readsHungDisk() bool {
 	hung := c.host.machine.CurrentFaults().HangingDisk
 	if hung == "" {
