@@ -1,10 +1,10 @@
-# An image with nothing but Talos Manager: `docker build -t talos-manager .`
+# An image that contains only Talos Manager: `docker build -t talos-manager .`
 FROM docker.io/library/golang:1.26 AS build
 WORKDIR /src
 COPY . .
 ARG VERSION=unknown
 RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X main.version=$VERSION" -o /out/talos-manager ./cmd/talos-manager
-# Some platforms run it as a user of their own, as Heroku does.
+# Some platforms, such as Heroku, run the image as an arbitrary user.
 RUN mkdir -p /out/folders/data /out/folders/tmp && chmod 1777 /out/folders/*
 
 FROM scratch

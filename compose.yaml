@@ -1,4 +1,4 @@
-# Talos Manager with Postgres: see docs/deploy/compose.md. All settings of the manager can stand in a file .env beside this one.
+# Talos Manager with Postgres: see docs/deploy/compose.md. Any setting can go in a .env file next to this file.
 services:
   manager:
     build: .
@@ -7,12 +7,12 @@ services:
     read_only: true
     tmpfs: [/tmp]
     volumes: [data:/data]
-    ports: ["${BIND:-127.0.0.1}:${PORT:-8080}:8080"] # a proxy on this machine gives it HTTPS
+    ports: ["${BIND:-127.0.0.1}:${PORT:-8080}:8080"] # a proxy on this host terminates HTTPS
     env_file: .env
-    environment: # these win over the file
+    environment: # overrides .env
       LISTEN: ":8080"
       DATA_DIR: /data
-      TMPDIR: /data # /tmp is in memory, and snapshots of etcd may be large
+      TMPDIR: /data # /tmp is in memory, and etcd snapshots may be large
       DATABASE_URL: postgres://manager:${POSTGRES_PASSWORD}@database:5432/manager
       HOST: ${HOST:?the public address of the manager}
       SEAL_KEY: ${SEAL_KEY:?make one with openssl rand -hex 32, and keep a copy}
@@ -25,7 +25,7 @@ services:
     environment:
       POSTGRES_USER: manager
       POSTGRES_PASSWORD: ${POSTGRES_PASSWORD:?any password}
-    healthcheck: # by TCP, because its first start answers at the socket before it is ready
+    healthcheck: # over TCP: on its first start, Postgres answers on the Unix socket before it is ready
       test: [CMD, pg_isready, -h, 127.0.0.1, -U, manager]
       interval: 2s
       retries: 60

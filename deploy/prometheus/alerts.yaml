@@ -1,5 +1,5 @@
-# Alerts for Talos Manager: add this file to rule_files of Prometheus.
-# All replicas show the same records: max takes them once. What ended, each counts for itself: sum adds that up.
+# Alerts for Talos Manager: add this file to rule_files in the Prometheus configuration.
+# All replicas report the same records, so those metrics use max. Each replica counts finished work separately, so those use sum.
 groups:
   - name: talos-manager
     rules:
@@ -45,7 +45,7 @@ groups:
           summary: "The servers of account {{ $labels.account }} cannot be listed"
           description: "`talos-manager account check {{ $labels.account }}` says why."
       - alert: TalosProviderCallsLow
-        # Each hard reset of an older board also sends a wake-up, and goes on if none is left.
+        # A hard reset of an older board also sends Wake-on-LAN, but continues if that budget is used up.
         expr: min without (instance, pod) (talos_manager_provider_calls_left{group!="robot POST /wol"} / talos_manager_provider_calls_limit) < 0.1
         for: 10m
         labels: {severity: warning}
@@ -60,7 +60,7 @@ groups:
           description: "`talos-manager cluster rotate-ca {{ $labels.cluster }}` makes a new one."
       - alert: TalosBackupOld
         expr: time() - max without (instance, pod) (talos_manager_cluster_backup_due_timestamp_seconds) > 6 * 3600
-        for: 1h # the first one of a new plan, or after the manager was down, takes a moment
+        for: 1h # the first backup takes a while after a new plan or manager downtime
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.cluster }}: a backup is due since {{ $value | humanizeDuration }}"

@@ -2,44 +2,45 @@
 image: ""
 imagePullSecrets: []
 
-# Public address of the manager, for servers and people. Nodes must reach it while their cluster is down: run the manager in another cluster.
+# Public address of the manager, for servers and users. Nodes must reach it while their cluster is down, so run the manager in another
+# cluster.
 host: ""
 
-# One with SQLite. Several need Postgres: DATABASE_URL and SEAL_KEY in the secret.
+# SQLite allows one replica. More need Postgres: set DATABASE_URL and SEAL_KEY in the secret.
 replicas: 1
 
-# Name of a secret whose keys become variables: BASIC_AUTH_PASSWORD, SEAL_KEY, DATABASE_URL, …
+# Name of a secret whose keys become environment variables: BASIC_AUTH_PASSWORD, SEAL_KEY, DATABASE_URL, …
 secret: ""
-# More settings, as variables: {TRUSTED_PROXIES: 10.0.0.0/8}
+# More settings, as environment variables: {TRUSTED_PROXIES: 10.0.0.0/8}
 env: {}
 
-# Where SQLite, its key, images and logs are. Without it they are lost with the pod.
+# Storage for the SQLite database, its key, images and logs. Without it they are lost with the pod.
 storage:
   size: 20Gi
   className: ""
-  # The folder on the volume. Restore a backup into a new one: it needs an empty database.
+  # The directory on the volume. A restore needs an empty database, so give it a new directory.
   folder: ""
 
-# Instead of the manager, its pod waits for a backup to restore, and reads it from `kubectl attach -i`.
+# If set, the pod does not run the manager. It reads a backup from `kubectl attach -i` and restores it.
 restore: false
 
-# Name of a volume claim for backups of clusters, at /backups. Several replicas need one that all can mount: ReadWriteMany.
+# Name of a volume claim for cluster backups, mounted at /backups. Several replicas need ReadWriteMany.
 backupClaim: ""
 
 ingress:
   enabled: false
   className: ""
   annotations:
-    nginx.ingress.kubernetes.io/proxy-body-size: "0" # snapshots of etcd are large
+    nginx.ingress.kubernetes.io/proxy-body-size: "0" # etcd snapshots are large
   tlsSecret: ""
 
-# What nodes reach besides the public address, at a port each, from 30000 to 32767. A port switches it on.
+# Extra services for nodes, each on its own port from 30000 to 32767. Setting a port enables the service.
 nodes:
-  kms: 0 # opens their encrypted disks
-  logs: 0 # takes their logs, over TCP and UDP
-  mirror: 0 # gives them images of containers
-  # Of the service for them. NodePort opens the ports on the machine where the manager runs. LoadBalancer takes any port, but only works
-  # if it keeps the sender's address, by which the manager knows its nodes. Hetzner's does not.
+  kms: 0 # unlocks encrypted disks
+  logs: 0 # receives logs over TCP and UDP
+  mirror: 0 # serves container images
+  # Service type for these ports. NodePort opens them on the machine that runs the manager. LoadBalancer allows any port, but must preserve
+  # the source address, by which the manager identifies nodes. Hetzner's load balancer does not.
   type: NodePort
   annotations: {}
 

@@ -1,25 +1,25 @@
 #!/usr/bin/env bash
 # Prints the architectures that a written image boots on by UEFI, "amd64" or "arm64": those whose boot loader is in
-# EFI/BOOT of its EFI system partition, where firmware looks for it. It reads the FAT file system itself, because it
-# must not depend on a kernel that has seen the new partition table. Nothing is printed if there is no such partition.
+# EFI/BOOT of its EFI system partition, where firmware looks for it. It parses the FAT file system itself, because the
+# kernel may not have read the new partition table. It prints nothing if there is no such partition.
 #
 #   boot-loader.sh DISK
 set -euo pipefail
 
 disk=$1
 
-# lines prints COUNT sectors from FIRST on as hexadecimal, WIDTH bytes a line.
+# lines FIRST COUNT WIDTH prints COUNT sectors from sector FIRST in hexadecimal, WIDTH bytes per line.
 lines() { dd if="$disk" bs=512 skip="$1" count="$2" status=none | od -An -v -tx1 -w"$3" | tr -d ' '; }
 
-# little prints the little-endian number of LENGTH bytes at byte AT of a line.
+# little LINE AT LENGTH prints the little-endian number of LENGTH bytes at byte AT of a hexadecimal line.
 little() {
 	local i out=
 	for ((i = $2 + $3 - 1; i >= $2; i--)); do out+=${1:i*2:2}; done
 	printf %d "0x$out"
 }
 
-# first prints the first of the lines of its input that begin with BEGINNING. It reads all of them: who writes them would
-# fail if it did not.
+# first PREFIX prints the first input line that starts with PREFIX. It reads all input, so that the writer does not fail
+# on a closed pipe.
 first() {
 	local found
 	found=$(grep "^$1") || return 1
@@ -37,10 +37,10 @@ entries=$(little "$boot" 17 2)
 root=$((start + $(little "$boot" 14 2) + $(little "$boot" 16 1) * fat))
 data=$((root + entries * 32 / 512))
 
-# entry prints the directory entry NAME (11 characters) of the directory whose sectors are given.
+# entry FIRST COUNT NAME prints the entry NAME (11 characters) of the directory in the given sectors.
 entry() { lines "$1" "$2" 32 | first "$(printf %s "$3" | od -An -v -tx1 -w16 | tr -d ' ')"; }
 
-# inside prints the first sector of what an entry stands for.
+# inside ENTRY prints the first sector of a directory entry's contents.
 inside() { echo $((data + ($(little "$1" 20 2) * 65536 + $(little "$1" 26 2) - 2) * cluster)); }
 
 if [ "$entries" = 0 ]; then

@@ -6,7 +6,7 @@
 set -euo pipefail
 
 vars=/sys/firmware/efi/efivars
-if ! grep -qE "^[^ ]+ $vars [^ ]+ rw" /proc/mounts; then # rescue systems have it read-only
+if ! grep -qE "^[^ ]+ $vars [^ ]+ rw" /proc/mounts; then # rescue systems mount it read-only
 	mount -o remount,rw "$vars"
 	trap 'mount -o remount,ro "$vars"' EXIT
 fi

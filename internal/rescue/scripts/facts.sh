@@ -3,18 +3,18 @@
 #
 #   facts.sh PROGRAM...
 #
-# It changes nothing: what it mounts, to see which Talos and which boot loaders are there, it mounts read-only, without
-# replaying a journal, and unmounts again. Of an earlier Talos it prints the cluster's name, id and endpoint and the
-# host's name, and nothing else of its config. Of the system that a Cloud server came with it says whether anybody has
-# worked with it. It names the PROGRAMs that this system lacks.
+# It changes nothing. To find an earlier Talos and boot loaders, it mounts file systems read-only, without replaying
+# journals, and unmounts them again. From an earlier Talos config it prints only the cluster name, id and endpoint and the
+# hostname. For the system that a Cloud server came with, it reports whether it has been used. It also lists the PROGRAMs
+# that are missing.
 set -u
 
 section() { printf '\n==> %s\n' "$1"; }
 
-# slow runs what may hang on a broken disk. What it prints is cut, and what it says of errors is of no use.
+# slow runs a command that may hang on a broken disk, with a timeout. It truncates the output and discards errors.
 slow() { timeout 60 "$@" 2>/dev/null </dev/null | head -c 400000; }
 
-# line prints the first line of a file of sysfs as NAME=VALUE, without what is not text.
+# line NAME FILE prints the start of a sysfs file as NAME=VALUE, without unprintable characters.
 line() {
 	[ -r "$2" ] || return 0
 	printf '%s=%s\n' "$1" "$(head -c 300 "$2" 2>/dev/null | tr -cd '[:print:]')"
@@ -28,7 +28,7 @@ section root
 mount | grep ' on / '
 section mounts
 cat /proc/mounts
-section filesystems # in use by the kernel, even if no mount shows them: see foreign.go
+section filesystems # in use by the kernel, even if no mount shows them; see generic.go
 for used in /sys/fs/ext4/* /sys/fs/xfs/* /sys/fs/f2fs/* /sys/fs/btrfs/*/devices/*; do
 	[ ! -e "$used" ] || printf '%s\n' "${used##*/}"
 done
@@ -59,8 +59,8 @@ grep '^MemTotal:' /proc/meminfo
 
 section lsblk
 slow lsblk -J -b -o NAME,TYPE,SIZE,MODEL,SERIAL,WWN,RO,ROTA,TRAN,LOG-SEC,FSTYPE,LABEL,UUID,PTTYPE,PARTTYPE,PARTUUID,PARTLABEL,MOUNTPOINT
-# Who asks a disk that fails may hang for minutes, and cannot be stopped then. So each is asked first by somebody who is not waited
-# for, and one that is silent for 8 s is left alone.
+# Reading a failing disk may hang for minutes and cannot be interrupted. So each disk is first probed in the background,
+# and a disk that does not respond within 8 s is skipped.
 section silent
 asked=$(mktemp -d) disks='' silent=''
 for disk in /sys/block/*; do
@@ -84,7 +84,7 @@ echo "$silent"
 rm -rf "$asked"
 # shellcheck disable=SC2086 # one word a disk
 alone="^/dev/($(printf '%s|' $silent)none)(p?[0-9]+)?( |$)"
-# answering prints the lines of lsblk about devices that answer.
+# answering prints lsblk's lines for the devices that responded.
 answering() { lsblk -nrpo "$@" 2>/dev/null | grep -vE "$alone"; }
 
 section sysfs
@@ -93,14 +93,14 @@ for disk in /sys/block/*; do
 	echo "disk=${disk##*/}"
 	for name in wwid device/wwid serial device/serial; do line "$name" "$disk/$name"; done
 	case " $silent " in *" ${disk##*/} "*) continue ;; esac
-	# Of the boot sector: the beginning of its code, and its mark.
+	# The first two bytes of the boot sector's code, and its signature.
 	printf 'boot=%s\n' "$(slow head -c 512 "/dev/${disk##*/}" | od -An -v -tx1 | tr -d ' \n' | sed 's/^\(....\).*\(....\)$/\1\2/')"
-	# The SCSI page of the serial number, behind its head of four bytes.
+	# The SCSI serial number page, without its four-byte header.
 	if [ -r "$disk/device/vpd_pg80" ]; then
 		printf 'vpd80=%s\n' "$(tail -c +5 "$disk/device/vpd_pg80" 2>/dev/null | head -c 100 | tr -cd '[:print:]')"
 	fi
 done
-# lsblk knows what udev knows, which may be late, or not run: the devices are asked, too.
+# lsblk relies on udev, which may lag or not be running, so probe the devices directly too.
 devices=$(answering NAME,TYPE | grep -vE ' (loop|rom)$' | cut -d ' ' -f 1 | sort -u | head -n 500)
 section blkid
 # shellcheck disable=SC2086 # one word a device
@@ -110,7 +110,7 @@ section wipefs
 [ -z "$devices" ] || slow wipefs -n -J $devices
 section mdstat
 head -c 65536 /proc/mdstat 2>/dev/null
-# These two ask all disks, unless they are told which.
+# mdadm and pvs scan all disks unless they are given a list.
 only='' which=()
 if [ -n "$silent" ]; then
 	only=$devices accept=''
@@ -123,7 +123,7 @@ slow mdadm --examine --scan --verbose $only
 section pvs
 slow pvs "${which[@]}" --noheadings --nosuffix --separator '|' -o pv_name,vg_name,vg_uuid,vg_missing_pv_count
 
-# look mounts a device read-only, runs a command in it, and unmounts it.
+# look DEVICE TYPE OPTIONS COMMAND... mounts a device read-only, runs the command in it, and unmounts it.
 look() {
 	local device=$1 kind=$2 options=$3 at
 	shift 3
@@ -133,14 +133,13 @@ look() {
 		umount "$at"
 	else
 		echo "unreadable=yes"
-		umount "$at" 2>/dev/null # it was only too slow
+		umount "$at" 2>/dev/null # the mount may have succeeded despite the timeout
 	fi
 	rmdir "$at"
 }
 
 # shellcheck disable=SC2317 # look calls it
-# talos prints the names in the config of an earlier Talos, whatever its indentation. Since 1.14 they stand in documents of
-# their own.
+# talos prints the names in the config of an earlier Talos, at any indentation. Since 1.14 they are in separate documents.
 talos() {
 	[ -f config.yaml ] || return 0
 	echo config=yes
@@ -162,14 +161,15 @@ talos() {
 
 # shellcheck disable=SC2317 # look calls it
 loaders() {
-	for entry in EFI/*; do # FAT knows no case
+	for entry in EFI/*; do # FAT is case-insensitive
 		[ ! -e "$entry" ] || printf 'loader=%s\n' "$entry"
 	done | head -n 40
 }
 
 # shellcheck disable=SC2317 # look calls it
-# image names an installed system, and the first sign that somebody has worked with it since its provider put it there. What
-# cannot be ruled out is a sign, too. The last half minute before the restart may be missing: it was in memory only.
+# image prints the name of an installed system and the first sign that it has been used since the provider installed it.
+# If use cannot be ruled out, that counts as a sign. The last 30 s before the restart may be missing, because they were
+# only in memory.
 image() {
 	local id dir set=var/lib/cloud/instances
 	[ -f etc/os-release ] || return 0
@@ -189,7 +189,7 @@ image() {
 			return 0
 		fi
 	done
-	# Short messages stand in a journal as they are. Its first file has the number 1 in its name, once there are several.
+	# The journal stores short messages uncompressed. After rotation, its first file has sequence number 1 in its name.
 	if ! cd var/log/journal 2>/dev/null || ! ls ./*/system.journal >/dev/null 2>&1; then
 		echo "used=it has no journal that would tell whether anybody logged in"
 	elif ls ./*/*@* >/dev/null 2>&1 && ! ls ./*/system@*-0000000000000001-*.journal >/dev/null 2>&1; then
@@ -224,7 +224,7 @@ section esp
 answering NAME,PARTTYPE | while read -r device type; do
 	case $type in c12a7328-f81f-11d2-ba4b-00a0c93ec93b | C12A7328-F81F-11D2-BA4B-00A0C93EC93B | 0xef) ;; *) continue ;; esac
 	echo "device=${device##*/}"
-	top=$(lsblk -nrpo NAME "$device" | tail -n 1) # an array that stands on it holds it
+	top=$(lsblk -nrpo NAME "$device" | tail -n 1) # if the partition is in an array, mount the array
 	look "$top" vfat ro loaders
 done
 
@@ -239,7 +239,7 @@ ip -j route
 section routes6
 ip -j -6 route show default
 section dhcp
-# Who gave the address is known to the kernel's or the initramfs' own client, to networkd, or by the route.
+# Detect DHCP from the kernel's or the initramfs' client, from networkd, or from the route.
 if grep -qs 'ip=[^ ]*dhcp' /proc/cmdline || grep -qs '^PROTO=.*dhcp' /run/net-*.conf || ip -j route show default | grep -q '"dhcp"'; then echo yes; fi
 section missing
 for program in "$@"; do

@@ -5,8 +5,8 @@
 #
 #   kernel-argument.sh ARGUMENT BOOT EFI     (the partitions as /dev/…, "" where the image has none)
 #
-# The addon is /run/talos-manager/addon.efi. Prints a line for each thing that it changed: "grub", "uki NAME"; and
-# "sealed NAME ARGUMENT" for a kernel image that has such an argument of its own, which would win over the addon's.
+# The addon is /run/talos-manager/addon.efi. The script prints one line per change: "grub" or "uki NAME". It prints
+# "sealed NAME ARGUMENT" for a kernel image with a built-in talos.config, which would override the addon's.
 # Exit 65: a grub.cfg without a kernel line, 74: the disk cannot be written.
 set -euo pipefail
 
@@ -16,20 +16,20 @@ addon=/run/talos-manager/addon.efi
 mkdir -p "$mnt"
 
 attach() {
-	if mountpoint -q "$mnt"; then umount "$mnt"; fi # of a run that died here
+	if mountpoint -q "$mnt"; then umount "$mnt"; fi # left by an interrupted run
 	mount -t "$1" "$2" "$mnt" || { echo "partition $2 cannot be mounted as $1" >&2; exit 74; }
 }
 
-# Written through: what is read later comes from the disk.
+# detach unmounts and flushes, so that later reads come from the disk.
 detach() {
 	sync
 	umount "$mnt"
 	blockdev --flushbufs "$1"
 }
 
-# GRUB's menu is a script: what means something to it is escaped as Talos' own installer does it (bootloader/grub/
-# quote.go); the second sed protects the result from the third. The menu entry "Reset Talos installation" leads to
-# maintenance mode: it is left alone.
+# grub adds the argument to grub.cfg. That file is a script, so special characters are escaped as in Talos' installer
+# (bootloader/grub/quote.go). The second sed escapes the result for the third. The menu entry "Reset Talos installation"
+# leads to maintenance mode and is left unchanged.
 grub() {
 	local config=$mnt/grub/grub.cfg escaped
 	[ -f "$config" ] || return 0
@@ -42,8 +42,8 @@ s|^\( *linux .*[^ ]\) *$|\1 '"$escaped"'|
 	echo grub
 }
 
-# systemd-stub reads EFI/Linux/NAME.efi.extra.d/*.addon.efi. What a kernel image has in its own command line comes
-# first, and Talos takes the first.
+# uki installs the addon: systemd-stub reads EFI/Linux/NAME.efi.extra.d/*.addon.efi. A kernel image's built-in command
+# line comes first, and Talos uses the first value.
 uki() {
 	local image sealed
 	for image in "$mnt"/EFI/Linux/*.efi; do

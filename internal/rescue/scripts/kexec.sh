@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Starts the kernel that load-kernel.sh loaded, in a moment: who asked for it can hang up first. Nothing is shut down in
-# the rescue system, which has nothing to lose but its network: file systems are written and let go of.
+# Starts the kernel that load-kernel.sh loaded, in a moment: who asked for it can hang up first. The rescue system is not
+# shut down: its file systems are already synced and unmounted, so it loses only its network.
 #
 #   kexec.sh TOKEN
 #
@@ -13,5 +13,5 @@ run=/run/talos-manager
 	exit 70
 }
 sync
-# -x leaves the network interfaces to the kernel: the program itself may still have to be read over the network.
+# -x keeps the network interfaces up, because kexec itself may still have to be read over the network.
 setsid nohup bash -c 'sleep 2; sync; kexec -e -x' >/dev/null 2>&1 </dev/null &

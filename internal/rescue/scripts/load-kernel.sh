@@ -4,15 +4,15 @@
 #
 #   load-kernel.sh TOKEN DISK KERNEL INITRAMFS
 #
-# TOKEN names the operation, DISK is /dev/…, KERNEL and INITRAMFS are addresses. The kernel's command line is in
-# /run/talos-manager/cmdline.TOKEN, and removed at the end: it has a one-time code in it. The old contents of DISK are gone
-# once the phase is "wiping", and not before the kernel was taken; nothing on other disks is touched.
+# TOKEN identifies the operation, DISK is /dev/…, KERNEL and INITRAMFS are URLs. The kernel command line is in
+# /run/talos-manager/cmdline.TOKEN, which is removed at the end because it contains a one-time code. The old contents of
+# DISK are lost once the phase is "wiping", which starts only after the kernel is loaded. Other disks are not touched.
 #
-# A disk with an older Talos must not stay: its STATE would win over the config that is fetched.
+# An older Talos must not stay on the disk: its STATE would override the fetched config.
 #
-# State goes to /run/talos-manager/state, the log beside it. Exit 66: no such disk, 69: kernel or initramfs cannot be had,
-# 70: kexec does not take them, 71: something holds the disk, 74: it cannot be written,
-# 78: too little memory, 79: it was called off.
+# The state goes to /run/talos-manager/state, with the log next to it. Exit 66: no such disk, 69: kernel or initramfs
+# unavailable, 70: kexec rejects them, 71: the disk is busy, 74: the disk cannot be written, 78: too little memory, 79:
+# cancelled.
 set -euo pipefail
 
 token=$1 disk=$2 kernel=$3 initramfs=$4
@@ -39,29 +39,29 @@ finish() {
 }
 trap finish EXIT
 
-# fail ends the script with a code and the one line that people read.
+# fail CODE MESSAGE prints a one-line message for the user and exits.
 fail() {
 	echo "$2"
 	exit "$1"
 } >&2
 
-# length asks how many bytes a file has; redirects come before the last answer.
+# length URL prints the Content-Length of the last response, after redirects.
 length() {
 	curl -fsSIL --connect-timeout 30 --max-time 60 "$1" | tr -d '\r' | sed -n 's/^[Cc]ontent-[Ll]ength: *\([0-9]*\)$/\1/p' | tail -n 1
 }
 
 memory() { sed -n "s/^$1: *\([0-9]*\) kB/\1/p" /proc/meminfo; }
 
-# get stores a file. curl itself sees that it is as long as its server says.
+# get URL FILE downloads a file. curl checks its length against Content-Length.
 get() {
 	curl -fsSL --connect-timeout 30 --speed-limit 1000 --speed-time 60 --retry 5 -o "$2" "$1" || fail 69 "$1 cannot be had"
 	[ -s "$2" ] || fail 69 "$1 is empty"
 	echo "$1 has SHA-256 $(sha256sum "$2" | cut -d ' ' -f 1)"
 }
 
-# wipe takes away signatures: of the partitions first, since a partition made later at the same place would show the old
-# file system or array again; then both ends of the disk, where partition tables are. "set -e" does not hold in it: who
-# calls it asks whether it worked.
+# wipe erases signatures. It starts with the partitions, because a later partition at the same offset would expose the old
+# file system or array. Then it zeroes the partition tables at both ends of the disk. "set -e" does not apply here,
+# because the caller tests the result.
 wipe() {
 	lsblk -nrpo NAME,TYPE "$disk" | tac | while read -r name type; do
 		[ "$type" = part ] || [ "$name" = "$disk" ] || continue
@@ -80,17 +80,17 @@ first=$(length "$kernel") || fail 69 "$kernel cannot be had: nothing was changed
 second=$(length "$initramfs") || fail 69 "$initramfs cannot be had: nothing was changed"
 if [ -n "$first" ] && [ -n "$second" ]; then
 	total=$((first + second))
-	# As files here, in kexec's memory, and in the kernel's that takes them; Talos itself wants 2 GB.
+	# Three copies: the files, kexec's memory and the kernel's. Talos itself needs 2 GB.
 	need=$((total * 3 / 1024 + 131072))
 	free=$(memory MemAvailable)
 	[ "$free" -ge "$need" ] || fail 78 "kernel and initramfs need $((need / 1024)) MB of memory, $((free / 1024)) MB are free: nothing was changed"
 fi
 [ "$(memory MemTotal)" -ge 1900000 ] || fail 78 "Talos needs 2 GB of memory to install itself: nothing was changed"
 
-# The files of a rescue system are in memory that is limited; this takes what it needs.
+# The rescue system's own in-memory file system is limited in size, so mount a larger tmpfs.
 phase downloading
 mkdir -p "$store"
-if mountpoint -q "$store"; then umount "$store"; fi # of a run that was killed
+if mountpoint -q "$store"; then umount "$store"; fi # left by a killed run
 mount -t tmpfs -o size=90%,mode=700 talos-manager "$store"
 get "$kernel" "$store/vmlinuz"
 get "$initramfs" "$store/initramfs.xz"

@@ -4,15 +4,15 @@
 #   meta.sh read DISK SECTOR START      prints it as base64
 #   meta.sh write DISK SECTOR START     writes /run/talos-manager/meta, then removes that
 #
-# SECTOR is the size of a sector in bytes, START where the partition begins, in sectors: the disk itself is read and
-# written, for the kernel may not know its new partitions yet. Exit 74: what was written does not read back.
+# SECTOR is the sector size in bytes and START the partition's first sector. The script accesses the disk itself, because
+# the kernel may not know the new partitions yet. Exit 74: the written data does not read back.
 set -euo pipefail
 
 disk=$2 sector=$3 start=$4
 file=/run/talos-manager/meta
 count=$((512 * 1024 / sector))
 
-# From the disk, not from memory. The copies hold a secret for a short time: they stay in memory.
+# take prints META from the disk, bypassing the cache. The copies briefly hold a secret, so they stay in memory.
 take() {
 	blockdev --flushbufs "$disk"
 	dd if="$disk" bs="$sector" skip="$start" count="$count" status=none

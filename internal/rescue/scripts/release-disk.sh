@@ -3,15 +3,15 @@
 #
 #   release-disk.sh DISK      (/dev/…)
 #
-# Nothing is lost by it: "mdadm --assemble --scan", "vgchange -ay" and mount bring all of it back. lsblk prints the disk,
-# then its partitions, then the arrays and volumes on them, so it is undone backwards. Exit 71: something does not let go.
+# No data is lost: "mdadm --assemble --scan", "vgchange -ay" and mount restore everything. lsblk lists the disk, then its
+# partitions, then the arrays and volumes on them, so they are stopped in reverse order. Exit 71: the disk is still busy.
 set -u
 
 disk=$1
 [ -b "$disk" ] || { echo "there is no disk $disk" >&2; exit 66; }
 
 lsblk -nrpo NAME,TYPE "$disk" | tac | while read -r name type; do
-	[ -b "$name" ] || continue # it stood on two partitions, and is gone
+	[ -b "$name" ] || continue # it spanned two partitions and is already stopped
 	if grep -q "^$name " /proc/swaps 2>/dev/null && swapoff "$name"; then echo "swap on ${name#/dev/} switched off"; fi
 	while grep -q "^$name " /proc/mounts && umount "$name"; do echo "${name#/dev/} unmounted"; done
 	case $type in

@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
 # Starts write-image.sh or load-kernel.sh detached, unless it runs or ran for the same TOKEN already. Exit 73: another
-# operation writes here. The lock is taken here and inherited by what is started, so that there is no moment in which a
-# write was started and does not hold it.
+# operation is writing. The lock is taken here and inherited by the started script, so a write never runs without it.
 #
 #   start.sh SCRIPT TOKEN ARGUMENT…
 set -eu

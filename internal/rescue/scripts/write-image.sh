@@ -3,23 +3,23 @@
 #
 #   write-image.sh TOKEN DISK URL FORMAT [SHA256 [PATIENCE]]
 #
-# TOKEN names the operation, DISK is /dev/…, FORMAT is zst, xz, gz or raw, SHA256 is of the file behind URL ("" if
-# unknown), PATIENCE is how many seconds the link may be down before this gives up. The file is streamed, never stored; so
-# with a SHA256 it is fetched twice, the first time before anything is lost.
-# The old contents of DISK are gone once the phase is "wiping"; nothing on other disks is touched. When it fails after
-# that, the disk's ends are blanked, so that nothing half written ever boots.
+# TOKEN identifies the operation, DISK is /dev/…, FORMAT is zst, xz, gz or raw, SHA256 is the checksum of the file at URL
+# ("" if unknown), and PATIENCE is how many seconds the connection may be down. The file is streamed, never stored. With a
+# SHA256 it is therefore fetched twice: first to verify it, before any data is lost.
+# The old contents of DISK are lost once the phase is "wiping". Other disks are not touched. After a later failure both
+# ends of the disk are zeroed, so that a partial image never boots.
 #
-# State goes to /run/talos-manager/state, the log beside it. Exit 65: wrong checksum, 66: no such disk, 69: no image,
-# 71: something holds the disk, 74: writing or reading the disk failed, 75: the disk is too small, 76: image of another
-# architecture, 77: the clock is wrong, 78: no memory left for our own files, 79: it was called off.
+# The state goes to /run/talos-manager/state, with the log next to it. Exit 65: wrong checksum, 66: no such disk, 69:
+# image unavailable, 71: the disk is busy, 74: writing or reading the disk failed, 75: the disk is too small, 76: wrong
+# architecture, 77: the clock is wrong, 78: no memory left for the state files, 79: cancelled.
 set -euo pipefail
 
 token=$1 disk=$2 url=$3 format=$4 sum=${5:-} patience=${6:-300}
 run=/run/talos-manager
 where=$(dirname "$0")
 
-# What state shows: size is of the image in bytes and total of the file, "" while unknown; start and
-# end are what the disk had taken before and after, in sectors.
+# Fields of the state file. size is the image's size and total the download's, in bytes ("" while unknown). start and end
+# are the disk's count of written sectors before and after the write.
 total='' size='' way='' start='' end='' began='' restarts=0 digest=''
 
 say() {
@@ -27,7 +27,7 @@ say() {
 		"$token" "$1" "$2" "$began" "$total" "$size" "$way" "$start" "$end" "$restarts" "$digest" "$disk"
 }
 
-# What is left of what was on the disk, as people are told.
+# fate is appended to error messages and tells the user what happened to the disk's old contents.
 now=starting touched='' fate=': nothing was written'
 
 phase() {
@@ -44,13 +44,13 @@ finish() {
 }
 trap finish EXIT
 
-# fail ends the script with a code and the one line that people read.
+# fail CODE MESSAGE prints a one-line message for the user and exits.
 fail() {
 	echo "$2$fate"
 	exit "$1"
 } >&2
 
-# blank takes away both ends of the disk, where partition tables and boot code are.
+# blank zeroes both ends of the disk, which hold the partition tables and boot code.
 blank() {
 	local mib=$(($(blockdev --getsize64 "$disk" || echo 0) / 1048576))
 	[ "$mib" -gt 1 ] || return 0
@@ -60,21 +60,21 @@ blank() {
 
 # ---- the file ------------------------------------------------------------------------------------------------------
 
-# get runs curl with what every request has. Its last word, on stderr, is in $run/curl.
+# get runs curl with the common options. Its stderr, ending with the byte count and HTTP status, goes to $run/curl.
 get() {
 	curl -fsSL --connect-timeout 15 --speed-limit 1000 --speed-time 15 -w '%{stderr}got=%{size_download} code=%{http_code}\n' "$@" "$url" 2>"$run/curl"
 }
 
 word() { sed -n "s/.*$1=\([0-9][0-9]*\).*/\1/p" "$run/curl" | tail -n 1; }
 
-# reason is curl's sentence, or the status of the server.
+# reason prints curl's error message, or else the HTTP status.
 reason() {
 	local text
 	text=$(sed -n 's/^curl: ([0-9]*) //p' "$run/curl" | tail -n 1)
 	echo "${text:-the server answers $(word code)}"
 }
 
-# lost says whether asking again is of no use.
+# lost CODE reports whether curl's failure is permanent, so that a retry is useless.
 lost() {
 	case $1,$(word code) in
 	22,408 | 22,429 | 22,5*) return 1 ;;
@@ -83,8 +83,8 @@ lost() {
 	return 1
 }
 
-# unavailable ends it when the file cannot be had. A certificate that is not valid yet or not any more often means that
-# the clock of this machine is wrong: the server's own is asked, without trust, to tell.
+# unavailable CODE REASON exits because the file cannot be fetched. A certificate outside its validity period often means
+# that the local clock is wrong, so it compares with the server's Date header, fetched without TLS verification.
 unavailable() {
 	local theirs ours
 	ours=$(date -u +%s)
@@ -95,7 +95,7 @@ unavailable() {
 	fail 69 "image $url cannot be had: $2"
 }
 
-# look asks for the first bytes of the file: whether it is there, what it is, how long, whether parts of it can be had.
+# look fetches the first bytes of the file to learn whether it exists, its type, its length and range support.
 ranges='' tag=''
 look() {
 	local code until
@@ -111,7 +111,7 @@ look() {
 	read -ra b <<<"$(od -An -v -tu1 -N32 -w32 "$run/first")"
 }
 
-# headers reads those of the last answer; redirects come before it.
+# headers parses the headers of the last response, after redirects.
 headers() {
 	local name value length='' range='' etag='' modified=''
 	while read -r name value; do
@@ -129,13 +129,13 @@ headers() {
 	*) total=$length ranges='' ;;
 	esac
 	case $etag in
-	'' | W/*) tag=$modified ;; # a weak tag does not promise the same bytes
+	'' | W/*) tag=$modified ;; # a weak ETag does not guarantee the same bytes
 	*) tag=$etag ;;
 	esac
 }
 
-# fetch prints the file. When the link breaks or stalls it goes on at that byte, if the server still has the same file;
-# else it ends with 33, and the write begins anew. Why it gave up is in $run/why.
+# fetch prints the file. If the connection breaks or stalls, it resumes, provided that the file has not changed. Otherwise
+# it returns 33 and the write restarts. The reason for a failure goes to $run/why.
 fetch() {
 	local at=0 nap=1 code got up condition=()
 	up=$(date +%s)
@@ -148,9 +148,9 @@ fetch() {
 		if [ "${got:-0}" -gt 0 ]; then up=$(date +%s) nap=1; fi
 		case $code in
 		0) [ -n "$total" ] && [ "$at" -lt "$total" ] || return 0 ;;
-		23) return 23 ;; # who reads this has ended: he says why
+		23) return 23 ;; # the reader has exited and reports its own error
 		33) code=33 ;;
-		*) [ -n "$got" ] || code=33 ;; # curl was killed: how far it came is not known
+		*) [ -n "$got" ] || code=33 ;; # curl was killed, so the offset is unknown
 		esac
 		if [ "$(word code)" = 416 ] || { [ "$at" -gt 0 ] && [ -z "$ranges" ]; }; then code=33; fi
 		if [ "$code" = 33 ] || lost "$code" || [ $(($(date +%s) - up)) -ge "$patience" ]; then
@@ -163,13 +163,13 @@ fetch() {
 	done
 }
 
-# sha256 prints the SHA-256 of its input. OpenSSL uses the processor's instructions for it.
+# sha256 prints the SHA-256 of its input. It prefers OpenSSL, which uses the CPU's SHA instructions.
 sha256() { if command -v openssl >/dev/null; then openssl dgst -sha256 -r; else sha256sum; fi | cut -d ' ' -f 1; }
 
-# keep puts its input into a file that appears when it is whole.
+# keep FILE writes its input to FILE atomically.
 keep() { cat >"$1.new" && mv "$1.new" "$1"; }
 
-# kept waits for that: bash does not wait for what runs in >(…).
+# kept FILE waits for keep and prints the file. bash does not wait for commands in >(…).
 kept() {
 	local i
 	for ((i = 0; i < 200; i++)); do
@@ -179,22 +179,22 @@ kept() {
 	cat "$1"
 }
 
-# number prints COUNT bytes of the file's beginning, from FROM, as one little-endian number.
+# number FROM COUNT prints COUNT bytes of the file's header at offset FROM as a little-endian number.
 number() {
 	local i n=0
 	for ((i = $2 - 1; i >= 0; i--)); do n=$((n * 256 + b[$1 + i])); done
 	echo "$n"
 }
 
-# recognise looks at the first bytes: whether the file is what its name says, and for zstd the size of the image and
-# whether its own checksum stands at the end. Source: RFC 8878, section 3.1.1.
+# recognise checks that the file's magic number matches FORMAT. For zstd it also reads the image size and whether the
+# frame ends with a checksum. Source: RFC 8878, section 3.1.1.
 summed=''
 recognise() {
 	local magic flags at
 	magic="${b[0]:-} ${b[1]:-} ${b[2]:-} ${b[3]:-} ${b[4]:-} ${b[5]:-}"
 	case $format,$magic in
 	zst,"40 181 47 253 "* | xz,"253 55 122 88 90 0" | gz,"31 139 "*) ;;
-	zst,8?" 42 77 24 "* | zst,9?" 42 77 24 "*) return ;; # an information for others stands before the data
+	zst,8?" 42 77 24 "* | zst,9?" 42 77 24 "*) return ;; # a skippable frame precedes the data
 	raw,*) size=$total && return ;;
 	*) fail 69 "what $url gives is no $format file (an error page perhaps)" ;;
 	esac
@@ -218,7 +218,7 @@ sectors() {
 	echo "${stat[6]:-}"
 } 2>/dev/null
 
-# health is what kernel and disk say about errors, "" if nothing.
+# health prints the errors that the kernel and SMART report for the disk, if any.
 health() {
 	local name=${disk#/dev/}
 	{
@@ -228,14 +228,14 @@ health() {
 	} 2>/dev/null | sed 's/^\[[^]]*\] //; s/^..*/ (&)/' | tr -d '\n'
 }
 
-# broken ends it when the disk did not do what it should.
+# broken MESSAGE exits with a disk error.
 broken() {
 	[ "$(blockdev --getsize64 "$disk" || true)" = "$room" ] || fail 66 "disk $disk vanished while $now"
 	fail 74 "$1$(health)"
 }
 
-# wipe takes away signatures: of the partitions first, since a partition made later at the same place would show the old
-# file system or array again.
+# wipe erases signatures. It starts with the partitions, because a later partition at the same offset would expose the old
+# file system or array.
 wipe() {
 	lsblk -nrpo NAME,TYPE "$disk" | tac | while read -r name type; do
 		[ "$type" = part ] || [ "$name" = "$disk" ] || continue
@@ -244,8 +244,8 @@ wipe() {
 	blank
 }
 
-# punch has the range of the image read as zero, so that zeroes need not be written. Punching a hole is the kernel's
-# promise of that, unlike a discard, and it refuses where the disk does not do it without writing.
+# punch makes the image's range of the disk read as zero, so that zeroes need not be written. Unlike a discard, punching a
+# hole guarantees zeroes. The kernel refuses it if the disk would have to write them.
 punch() {
 	local span=${size:-17179869184}
 	span=$(((span + 4095) / 4096 * 4096))
@@ -264,11 +264,11 @@ unpack() {
 # hex prints its input in hexadecimal.
 hex() { od -An -v -tx1; }
 
-# digest prints the SHA-256 of its input, and notes how far it came.
+# digest prints the SHA-256 of its input and records its progress.
 digest() { dd bs=256k status=progress 2>"$run/passed" | sha256; }
 
-# digested hashes the file while it passes, and keeps its last four bytes. Perl, where it is there, does what tee, tail
-# and dd do, in larger pieces: processes take turns less often, which small machines feel.
+# digested copies its input to its output, hashes it and saves its last four bytes. If Perl is available, it replaces tee,
+# tail and dd: its larger blocks cause fewer context switches, which matters on small machines.
 digested() {
 	if ! command -v perl >/dev/null; then
 		tee >(digest | keep "$run/sum.$puts") >(tail -c 4 | hex | keep "$run/tail.$puts")
@@ -291,12 +291,12 @@ digested() {
 	' >(sha256 | keep "$run/sum.$puts") "$run/passed" "$run/tail.$puts"
 }
 
-# wide runs a command into a larger pipe.
+# wide runs a command with a larger pipe buffer on stdout.
 wide() {
 	if command -v perl >/dev/null; then perl -e 'fcntl(STDOUT, 1031, 1 << 20); exec @ARGV or die' "$@"; else "$@"; fi
 }
 
-# zstd is quicker without threads of its own for reading and writing, where it knows of such.
+# zstd is faster without its I/O threads. Older versions lack the option.
 plain=()
 ! zstd --no-asyncio -V >/dev/null 2>&1 || plain=(--no-asyncio)
 
@@ -312,7 +312,7 @@ put() {
 		dd of="$disk" bs=1M iflag=fullblock oflag=direct conv="$([ "$way" = dense ] || echo sparse,)fsync,nocreat" status=progress 2>"$run/dd"
 }
 
-# gaveup ends it for the reason of a fetch, if it had one.
+# gaveup exits with the reason that fetch recorded, if any.
 gaveup() {
 	local code=0 text=''
 	[ ! -s "$run/why" ] || read -r code text <"$run/why"
@@ -320,7 +320,7 @@ gaveup() {
 	fail 69 "image $url cannot be had"
 }
 
-# write runs put, anew if the file has to be read from its beginning once more.
+# write runs put, and retries if the download has to restart from the beginning.
 write() {
 	local code text
 	while ! put; do
@@ -341,12 +341,12 @@ write() {
 		[ -b "$disk" ] || broken "$text"
 		fail 65 "what $url gives cannot be unpacked: ${text:-it breaks off}"
 	done
-	# To open a disk that has just vanished creates a file of its name, in memory.
+	# Opening a disk that has just vanished creates a regular file of that name, in memory.
 	[ -b "$disk" ] || { rm -f "$disk" && broken ''; }
 }
 
-# back prints the first N bytes of the disk. Direct reads come from the disk, not from memory; what is left of a MiB
-# cannot be read so, hence the flush before.
+# back N prints the first N bytes of the disk. Direct reads bypass the cache. A final partial MiB cannot be read directly,
+# so the cache is flushed first.
 back() {
 	local mib=$(($1 / 1048576)) rest=$(($1 % 1048576))
 	blockdev --flushbufs "$disk"
@@ -354,8 +354,8 @@ back() {
 	[ "$rest" = 0 ] || dd if="$disk" bs=1M skip="$mib" count="$rest" iflag=count_bytes status=none 2>>"$run/dd"
 }
 
-# holds says whether the disk gives back every byte of the image: by the image's own checksum, which zstd computes over
-# what it reads, or by one that was taken on the way.
+# holds reports whether the disk reads back the whole image. It compares with the image's own zstd checksum, or with a
+# checksum taken during the write.
 holds() {
 	local want got
 	if [ "$way,$format" = sparse,zst ] && [ -n "$summed" ]; then
@@ -370,7 +370,7 @@ holds() {
 	[ "$got" = "$want" ]
 }
 
-# ---- what is done --------------------------------------------------------------------------------------------------
+# ---- main ----------------------------------------------------------------------------------------------------------
 
 phase checking
 [ -b "$disk" ] || fail 66 "there is no disk $disk"
@@ -389,14 +389,14 @@ if [ -n "$sum" ]; then
 	[ "$got" = "$sum" ] || fail 65 "image $url has checksum $got, expected was $sum"
 fi
 
-# Who calls it off leaves that file, then reads the phase: unless that is this one, nothing will be lost.
+# To cancel, the manager creates this file and then reads the phase. If wiping has not begun, no data will be lost.
 phase wiping
 if [ -e "$run/off.$token" ]; then
 	now=stopped
 	fail 79 "it was called off"
 fi
 fate=''
-bash "$where/release-disk.sh" "$disk" >/dev/null 2>&1 || true # what still holds it shows in the next line
+bash "$where/release-disk.sh" "$disk" >/dev/null 2>&1 || true # the next line reports a disk that is still busy
 wipe || fail 71 "something on disk $disk does not let go of it: $(lsblk -nro NAME,TYPE "$disk" | tr '\n' ' ')"
 touched=yes fate='; what the disk held is gone, and nothing on it boots'
 if punch; then way=sparse; else way=dense; fi
@@ -409,7 +409,7 @@ while :; do
 	[ -z "$sum" ] || [ "$digest" = "$sum" ] || fail 65 "image $url has checksum $digest, expected was $sum"
 	phase verifying
 	if holds; then break; fi
-	# A disk may say that a range reads as zero when it does not. Then every byte is written.
+	# A disk may wrongly claim that a range reads as zero. In that case, write every byte.
 	[ "$way" = sparse ] || broken "disk $disk does not hold what was written to it"
 	echo "disk $disk does not hold what was written to it: once more, with every zero" >&2
 	way=dense

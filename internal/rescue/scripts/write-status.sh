@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Prints how write-image.sh stands: whether it runs, its state, how far it came, and the end of its log. The lock is
-# looked at before the state: a write that ends in between looks like one that still runs, never like one that was killed.
-# It is asked every few seconds while the machine has better things to do, so it starts few programs.
+# Prints how write-image.sh stands: whether it runs, its state, how far it came, and the end of its log. It checks the
+# lock before the state, so a write that ends in between appears to be running, never killed. It is polled every few
+# seconds on a busy machine, so it starts few processes.
 run=/run/talos-manager disk=''
 
-# copied prints the bytes that a dd of ours has reported last.
+# copied FILE prints the last byte count in dd's progress output.
 copied() {
 	local text=''
 	if [ -f "$1" ]; then text=$(tail -c 200 "$1"); fi

@@ -6,7 +6,7 @@ metadata:
   labels: {{- include "labels" . | nindent 4 }}
 spec:
   replicas: {{ if .Values.restore }}1{{ else }}{{ .Values.replicas }}{{ end }}
-  # SQLite is for one at a time, and so is the database into which a backup goes. Else the next is there before the last one goes.
+  # SQLite and a restore allow only one pod at a time. Otherwise the new pod starts before the old one stops.
   strategy:
     {{- if and $several (not .Values.restore) }}
     type: RollingUpdate
@@ -113,7 +113,7 @@ metadata:
   name: {{ .Release.Name }}
   labels: {{- include "labels" . | nindent 4 }}
   annotations:
-    helm.sh/resource-policy: keep # the key that opens the secrets is in it
+    helm.sh/resource-policy: keep # it holds the key that decrypts the secrets
 spec:
   accessModes: [ReadWriteOnce]
   {{- with .Values.storage.className }}

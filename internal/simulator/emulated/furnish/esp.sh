@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# An EFI system partition that somebody's Debian left behind, whose boot loader starts and finds nothing to boot, and with
-# UEFI the boot entry "debian", first in the order.
+# Creates an EFI system partition left over from Debian, whose boot loader starts but finds nothing to boot. With UEFI it
+# also puts the entry "debian" first in the boot order.
 set -euo pipefail
 sgdisk --zap-all "$1" >/dev/null
 sgdisk -n 1:0:+64M -t 1:ef00 -c 1:EFI-SYSTEM "$1" >/dev/null

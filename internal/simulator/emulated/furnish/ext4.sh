@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# An ext4 in a partition, with a file in it.
+# Creates an ext4 partition that contains one file.
 set -euo pipefail
 sgdisk --zap-all "$1" >/dev/null
 sgdisk -n 1:0:+256M -c 1:data "$1" >/dev/null

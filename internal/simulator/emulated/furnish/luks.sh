@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# An encrypted partition, open as "secret", with a file system in it. The key derivation is the cheapest there is.
+# Creates an encrypted partition with a file system and opens it as "secret". It uses the cheapest key derivation.
 set -euo pipefail
 sgdisk --zap-all "$1" >/dev/null
 sgdisk -n 1:0:+256M -t 1:8309 "$1" >/dev/null

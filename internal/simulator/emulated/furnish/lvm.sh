@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# A volume group vg0 over a partition of each disk, with an active volume root of ext4.
+# Creates the volume group vg0 across one partition of each disk, with an active ext4 volume named root.
 set -euo pipefail
 parts=()
 for disk; do

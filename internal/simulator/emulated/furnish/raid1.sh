@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# What Hetzner's installimage makes: a mirror md0 for swap and md1 with ext4, over partitions of two disks or more.
-# Running, as after a boot.
+# Creates the layout of Hetzner's installimage on two or more disks: mirror md0 for swap and mirror md1 with ext4. The
+# arrays are left running, as after a boot.
 set -euo pipefail
 zero=() one=()
 for disk; do
@@ -10,7 +10,7 @@ for disk; do
 	zero+=("$(lsblk -nrpo NAME "$disk" | sed -n 2p)")
 	one+=("$(lsblk -nrpo NAME "$disk" | sed -n 3p)")
 done
-# --assume-clean: nothing is to be copied, all of it is zero.
+# --assume-clean skips the initial sync, since the disks are all zeroes.
 mdadm --create /dev/md0 --quiet --run --assume-clean --level=1 --metadata=1.2 --homehost=rescue --name=0 --raid-devices=$# "${zero[@]}"
 mdadm --create /dev/md1 --quiet --run --assume-clean --level=1 --metadata=1.2 --homehost=rescue --name=1 --raid-devices=$# "${one[@]}"
 mkswap -q /dev/md0

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# An older Talos with the partitions and labels of v1.14, whose STATE has the config of another cluster: "old", node
-# "old-1". Nothing of it boots.
+# Creates an unbootable earlier Talos with the partitions and labels of v1.14. Its STATE holds the config of node "old-1"
+# in cluster "old".
 set -euo pipefail
 sgdisk --zap-all "$1" >/dev/null
 sgdisk -n 1:0:+100M -t 1:ef00 -c 1:EFI -n 2:0:+1M -t 2:ef02 -c 2:BIOS -n 3:0:+400M -t 3:8300 -c 3:BOOT \
@@ -9,7 +9,7 @@ udevadm settle
 part() { lsblk -nrpo NAME,PARTLABEL "$1" | sed -n "s/ $2\$//p"; }
 mkfs.vfat -n EFI "$(part "$1" EFI)" >/dev/null
 mkfs.xfs -q -f -L BOOT "$(part "$1" BOOT)"
-mkfs.xfs -q -f --unsupported -L STATE "$(part "$1" STATE)" # Talos' is smaller than what mkfs.xfs makes these days
+mkfs.xfs -q -f --unsupported -L STATE "$(part "$1" STATE)" # Talos' STATE is below the minimum size of current mkfs.xfs
 mkfs.xfs -q -f -L EPHEMERAL "$(part "$1" EPHEMERAL)"
 at=$(mktemp -d)
 mount "$(part "$1" STATE)" "$at"

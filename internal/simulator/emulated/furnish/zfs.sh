@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# What tells that a disk belongs to the ZFS pool "tank": the first label of four, with its name and its uberblocks. There
-# is no pool in it, as Hetzner's rescue system has no ZFS either. Layout: libblkid's superblocks/zfs.c.
+# Writes the signature of the ZFS pool "tank": the first of four labels, with the name and uberblocks. It creates no real
+# pool, since Hetzner's rescue system has no ZFS either. Layout: libblkid's superblocks/zfs.c.
 set -euo pipefail
-# A variable of the list: its encoded and decoded size, its name, its type (8 is a number, 9 a string), one element.
+# A name-value pair: encoded and decoded size, name, type (8 is a number, 9 a string) and one element.
 perl -e '
 	sub padded { my $s = shift; pack("N", length $s) . $s . "\0" x (-length($s) % 4) }
 	sub pair { my ($name, $type, $value) = @_; my $rest = padded($name) . pack("NN", $type, 1) . $value; pack("NN", 8 + length $rest, 64) . $rest }

@@ -1,13 +1,13 @@
-// Filters renew their list while one types and chooses. Without this they are forms with a button.
+// Reloads a filtered list as the user types or selects. Without this script, filters are forms with a button.
 (() => {
   "use strict";
 
-  // What is searched for was asked for while it was typed: the change that the field tells of when it is left would ask again.
+  // Typing has already sent the search. The change event on blur would send it again.
   document.addEventListener("change", (event) => {
     if (event.target.matches("form[hx-get] [data-search]")) event.stopPropagation();
   }, true);
 
-  // A refusal stands above the list that it would have filtered. An answer without a list is another page, as that of the login: go there.
+  // An error notice goes above the list. A response without the list is another page, such as the login page, so navigate to it.
   document.addEventListener("htmx:beforeSwap", (event) => {
     const { xhr, target, requestConfig: { elt } } = event.detail;
     document.getElementById("refusal")?.remove();
@@ -15,33 +15,33 @@
     event.detail.shouldSwap = event.detail.isError = false;
     if (xhr.status < 400) return location.assign(xhr.responseURL);
     const notice = new DOMParser().parseFromString(xhr.responseText, "text/html").querySelector(".notice");
-    if (!notice) return unanswered(elt); // a proxy speaks for the manager
+    if (!notice) return retryFilter(elt); // the error came from a proxy
     notice.id = "refusal";
     target.before(notice);
   });
 
-  // A filter that got no answer asks again until it does.
-  function unanswered(form) {
+  // retryFilter reports the manager as unreachable and resubmits a filter after a delay.
+  function retryFilter(form) {
     reach.is("away");
     if (form.matches("form.filter")) setTimeout(() => form.isConnected && htmx.trigger(form, "submit"), 2000);
   }
-  document.addEventListener("htmx:sendError", (event) => unanswered(event.detail.elt));
+  document.addEventListener("htmx:sendError", (event) => retryFilter(event.detail.elt));
 
-  // What is pressed stays where it is until it was clicked: a filter's answer that comes meanwhile would take it away, and the
-  // click with it. It is asked for again afterwards.
+  // A response that arrives during a click would replace the pressed element and lose the click. Drop such a response and resubmit the
+  // filter after the click.
   let pressed = null;
-  let missed = null;
-  let release;
+  let deferredFilter = null;
+  let releaseTimer;
   document.addEventListener("pointerdown", (event) => {
-    clearTimeout(release); // of the click before
+    clearTimeout(releaseTimer); // from the previous click
     pressed = event.target;
   }, true);
   for (const end of ["pointerup", "pointercancel"]) {
     document.addEventListener(end, () => {
-      release = setTimeout(() => {
+      releaseTimer = setTimeout(() => {
         pressed = null;
-        if (missed?.isConnected) htmx.trigger(missed, "submit");
-        missed = null;
+        if (deferredFilter?.isConnected) htmx.trigger(deferredFilter, "submit");
+        deferredFilter = null;
       }, 200);
     }, true);
   }
@@ -49,10 +49,10 @@
     const { requestConfig: { elt }, target, shouldSwap } = event.detail;
     if (!shouldSwap || !pressed || !target.contains(pressed) || !elt.matches("form.filter")) return;
     event.detail.shouldSwap = false;
-    missed = elt;
+    deferredFilter = elt;
   });
 
-  // What is empty is not in the address.
+  // Leave empty parameters out of the URL.
   document.addEventListener("htmx:configRequest", (event) => {
     const values = event.detail.parameters;
     for (const name of Object.keys(values)) if (values[name] === "") delete values[name];

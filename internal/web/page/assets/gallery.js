@@ -1,11 +1,11 @@
-// What recipes and schematics do beyond plain HTML: a list is narrowed while one types, and what a recipe does is shown
-// in its place, so that nothing that was typed, a password neither, has to be typed again.
+// Enhances the recipe and schematic pages: filters a list as the user types, and previews a recipe in place, so that no input (passwords
+// included) has to be typed again.
 (() => {
   "use strict";
 
-  // --- narrowing a list: what is chosen stays ---
+  // --- list filter: selected items stay visible ---
 
-  function narrow(field) {
+  function filterList(field) {
     const list = document.querySelector(field.dataset.filter);
     const words = field.value.toLowerCase().split(/\s+/).filter(Boolean);
     let shown = 0;
@@ -14,20 +14,20 @@
       item.hidden = !chosen && !words.every((word) => item.dataset.words.includes(word));
       if (!item.hidden) shown++;
     }
-    const none = document.querySelector("[data-filter-none]");
-    if (none) none.hidden = shown > 0;
+    const emptyNotice = document.querySelector("[data-filter-none]");
+    if (emptyNotice) emptyNotice.hidden = shown > 0;
   }
 
   document.addEventListener("input", (event) => {
-    if (event.target.matches("[data-filter]")) narrow(event.target);
+    if (event.target.matches("[data-filter]")) filterList(event.target);
   });
   document.addEventListener("keydown", (event) => {
-    if (event.key === "Enter" && event.target.matches("[data-filter]")) event.preventDefault(); // it is narrowed already
+    if (event.key === "Enter" && event.target.matches("[data-filter]")) event.preventDefault(); // the list is already filtered
   });
 
-  // --- looking before saving ---
+  // --- preview before saving ---
 
-  function renew(page) {
+  function applyPreview(page) {
     for (const fresh of page.querySelectorAll("[data-renew]")) document.getElementById(fresh.id)?.replaceWith(fresh);
     const main = document.getElementById("main");
     main.querySelector(":scope > .notice")?.remove();
@@ -37,28 +37,28 @@
     return notice;
   }
 
-  let asked = 0;
+  let lastRequestID = 0;
   async function preview(form, button) {
-    const turn = ++asked;
+    const requestID = ++lastRequestID;
     button.setAttribute("aria-busy", "true");
     try {
-      const answer = await fetch(form.action, { method: "POST", body: new URLSearchParams(new FormData(form, button)) });
-      const page = new DOMParser().parseFromString(await answer.text(), "text/html");
-      if (turn !== asked) return;
+      const response = await fetch(form.action, { method: "POST", body: new URLSearchParams(new FormData(form, button)) });
+      const page = new DOMParser().parseFromString(await response.text(), "text/html");
+      if (requestID !== lastRequestID) return;
       if (!page.querySelector(form.dataset.preview)) throw new Error("another page was answered");
-      const notice = renew(page);
+      const notice = applyPreview(page);
       const to = notice || document.querySelector(form.dataset.preview);
       to.scrollIntoView({ block: "nearest" });
       if (!notice) to.focus({ preventScroll: true });
     } catch {
-      form.dataset.plainly = "1"; // the browser shows what is wrong better than we could
+      form.dataset.plainly = "1"; // submit normally, so the browser shows the error
       form.requestSubmit(button);
     } finally {
       button.removeAttribute("aria-busy");
     }
   }
 
-  // Before app.js, which marks a form as sent.
+  // Capture the event before forms.js marks the form as sent.
   document.addEventListener("submit", (event) => {
     const form = event.target, button = event.submitter;
     if (!form.matches("[data-preview]") || button?.value !== "preview" || form.dataset.plainly) return;
@@ -66,7 +66,7 @@
     preview(form, button);
   }, true);
 
-  // What was looked at is not what would be saved any more.
+  // An edit makes the preview stale, so hide the apply button.
   document.addEventListener("input", (event) => {
     const form = event.target.form;
     if (!form?.matches("[data-preview]")) return;

@@ -1,150 +1,150 @@
-// The stream of the page: its parts that changed, and new lines of its log. There is one at a time, and it goes on where the one before it
-// ended. Without it a page has to be loaded again.
+// Applies the page's event stream: changed parts and new log lines. Only one stream is open at a time, and it resumes where the previous
+// one ended. Without this script the user has to reload the page.
 (() => {
   "use strict";
 
   // --- parts ---
 
-  // Forms that somebody is filling in, and what says it keeps its own state, are left as they are.
-  const kept = (node) =>
+  // Updates skip forms with unsaved input and elements marked data-keep.
+  const isPreserved = (node) =>
     node.nodeType === 1 && (node.hasAttribute("data-keep") || (node.tagName === "FORM" && node.hasAttribute("data-dirty")));
 
   const callbacks = {
-    beforeNodeMorphed: (old) => !kept(old),
+    beforeNodeMorphed: (old) => !isPreserved(old),
     beforeAttributeUpdated: (name, node) => !(name === "open" && node.tagName === "DETAILS"),
   };
 
-  // A part may lie within a form. What somebody has chosen or typed in it is still there when it was renewed, if its field is.
-  const ticks = (field) => field.type === "radio" || field.type === "checkbox";
-  const standing = (field) => field.defaultValue ?? (field.querySelector("[selected]") ?? field.options[0])?.value;
-  const changed = (field) =>
-    field.form?.dataset.dirty === "refused" || (ticks(field) ? field.checked !== field.defaultChecked : field.value !== standing(field));
+  // A part may be inside a form. The user's input survives an update of the part if its field still exists.
+  const isCheckable = (field) => field.type === "radio" || field.type === "checkbox";
+  const initialValue = (field) => field.defaultValue ?? (field.querySelector("[selected]") ?? field.options[0])?.value;
+  const isChanged = (field) =>
+    field.form?.dataset.dirty === "refused" || (isCheckable(field) ? field.checked !== field.defaultChecked : field.value !== initialValue(field));
 
-  function fieldsOf(part) {
+  function fieldsByKey(part) {
     const all = new Map();
     for (const field of part.querySelectorAll("input:not([type=hidden], [type=file]), textarea, select")) {
-      let key = [field.form?.getAttribute("action"), field.name, ticks(field) ? field.value : ""].join("\n");
+      let key = [field.form?.getAttribute("action"), field.name, isCheckable(field) ? field.value : ""].join("\n");
       while (all.has(key)) key += "\n";
       all.set(key, field);
     }
     return all;
   }
 
-  function stateOf(part) {
-    const all = [...fieldsOf(part)].filter(([, field]) => changed(field));
+  function saveFields(part) {
+    const all = [...fieldsByKey(part)].filter(([, field]) => isChanged(field));
     return all.map(([key, { value, checked }]) => ({ key, value, checked }));
   }
 
-  function restore(part, state) {
-    const fields = fieldsOf(part);
+  function restoreFields(part, state) {
+    const fields = fieldsByKey(part);
     for (const { key, value, checked } of state) {
       const field = fields.get(key);
       if (!field) continue;
       if (field.type === "checkbox" || (field.type === "radio" && checked)) field.checked = checked;
-      else if (!ticks(field) && field.value !== value && (!field.options || [...field.options].some((o) => o.value === value))) field.value = value;
+      else if (!isCheckable(field) && field.value !== value && (!field.options || [...field.options].some((o) => o.value === value))) field.value = value;
     }
   }
 
-  function patch(event) {
-    const holder = document.createElement("template");
-    holder.innerHTML = event.data;
-    const fresh = holder.content.firstElementChild;
+  function patchPart(event) {
+    const template = document.createElement("template");
+    template.innerHTML = event.data;
+    const fresh = template.content.firstElementChild;
     const old = fresh && document.getElementById(fresh.id);
     if (!old) return;
-    const state = stateOf(old);
+    const state = saveFields(old);
     const typing = document.activeElement?.matches("input, textarea, select");
     Idiomorph.morph(old, fresh, { morphStyle: "outerHTML", ignoreActiveValue: typing, callbacks });
-    const now = document.getElementById(fresh.id);
-    if (!now) return;
-    restore(now, state);
-    htmx.process(now);
-    now.dispatchEvent(new CustomEvent("renewed", { bubbles: true }));
+    const updated = document.getElementById(fresh.id);
+    if (!updated) return;
+    restoreFields(updated, state);
+    htmx.process(updated);
+    updated.dispatchEvent(new CustomEvent("renewed", { bubbles: true }));
   }
 
   // --- the log ---
 
-  function line(event) {
-    const holder = document.createElement("template");
-    holder.innerHTML = event.data;
-    const fresh = holder.content.firstElementChild;
+  function appendLogLine(event) {
+    const template = document.createElement("template");
+    template.innerHTML = event.data;
+    const fresh = template.content.firstElementChild;
     const log = fresh && document.getElementById(fresh.dataset.of);
     if (!log || document.getElementById(fresh.id)) return;
-    const follows = log.scrollHeight - log.scrollTop - log.clientHeight < 24;
+    const atEnd = log.scrollHeight - log.scrollTop - log.clientHeight < 24;
     log.append(fresh);
-    if (follows) log.scrollTop = log.scrollHeight;
+    if (atEnd) log.scrollTop = log.scrollHeight;
   }
 
   // --- the connection ---
 
-  const silence = 40000; // ms that a stream may say nothing: the server tells every 15 s that it is there
-  const unseen = 20000; // ms
-  let holder = null; // the element that names the stream, and has it: a filter replaces it
-  let heard = 0;
-  let tries = 0;
-  let again;
+  const idleTimeout = 40000; // ms; the server sends a heartbeat every 15 s
+  const hiddenTimeout = 20000; // ms
+  let stream = null; // the element with the stream's URL and EventSource; a filter replaces it
+  let lastEventAt = 0;
+  let attempts = 0;
+  let retryTimer;
 
   const events = {
-    patch,
-    log: line,
-    seen: (event) => (holder.dataset.live = event.data), // where to go on from now
+    patch: patchPart,
+    log: appendLogLine,
+    seen: (event) => (stream.dataset.live = event.data), // the URL to resume from
     here: () => {},
     reload: () => {
       close();
-      delete holder.dataset.live; // whoever would rather stay is not asked again
+      delete stream.dataset.live; // do not ask again if the user cancels the reload
       location.reload();
     },
   };
 
   function close() {
-    clearTimeout(again);
-    holder?.source?.close();
-    if (holder) holder.source = null;
+    clearTimeout(retryTimer);
+    stream?.source?.close();
+    if (stream) stream.source = null;
   }
 
   function connect() {
     close();
-    holder = document.getElementById("stream");
-    if (!holder?.dataset.live) return;
-    const source = (holder.source = new EventSource(holder.dataset.live));
-    heard = Date.now();
-    for (const [name, use] of Object.entries(events)) {
+    stream = document.getElementById("stream");
+    if (!stream?.dataset.live) return;
+    const source = (stream.source = new EventSource(stream.dataset.live));
+    lastEventAt = Date.now();
+    for (const [name, handle] of Object.entries(events)) {
       source.addEventListener(name, (event) => {
-        heard = Date.now();
-        use(event);
+        lastEventAt = Date.now();
+        handle(event);
       });
     }
     source.addEventListener("open", () => {
-      heard = Date.now();
-      tries = 0;
+      lastEventAt = Date.now();
+      attempts = 0;
       reach.is("here");
     });
-    source.addEventListener("error", () => lost(source.readyState === EventSource.CLOSED));
+    source.addEventListener("error", () => reconnect(source.readyState === EventSource.CLOSED));
   }
 
-  // lost tries again, a little later each time. Who was refused may be logged out.
-  async function lost(refused) {
+  // reconnect retries with exponential backoff. A refused connection may mean that the session has ended.
+  async function reconnect(refused) {
     close();
-    again = setTimeout(connect, Math.min(500 * 2 ** tries++, 30000));
-    const out = refused && (await reach.ask()) === "out";
-    if (tries > 0) reach.is(out ? "out" : "away");
+    retryTimer = setTimeout(connect, Math.min(500 * 2 ** attempts++, 30000));
+    const loggedOut = refused && (await reach.ask()) === "out";
+    if (attempts > 0) reach.is(loggedOut ? "out" : "away");
   }
 
   setInterval(() => {
-    if (holder?.source && Date.now() - heard > silence) lost();
+    if (stream?.source && Date.now() - lastEventAt > idleTimeout) reconnect();
   }, 1000);
 
-  // A browser has few connections for one address: a page that nobody looks at gives its own back after a while.
-  const wake = () => holder?.source || connect();
-  let asleep;
+  // Browsers allow few connections per host, so a hidden page closes its stream after a while.
+  const ensureConnected = () => stream?.source || connect();
+  let hiddenTimer;
   document.addEventListener("visibilitychange", () => {
-    clearTimeout(asleep);
-    if (document.hidden) asleep = setTimeout(close, unseen);
-    else wake();
+    clearTimeout(hiddenTimer);
+    if (document.hidden) hiddenTimer = setTimeout(close, hiddenTimeout);
+    else ensureConnected();
   });
-  addEventListener("focus", wake); // back from a login in another window
+  addEventListener("focus", ensureConnected); // the user may have logged in from another window
 
   document.addEventListener("htmx:afterSettle", () => {
-    if (document.getElementById("stream") !== holder) connect();
+    if (document.getElementById("stream") !== stream) connect();
   });
   connect();
 })();

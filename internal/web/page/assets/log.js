@@ -1,5 +1,5 @@
-// The log of an operation: it is filtered as one types, follows unless it is scrolled up, and its times are the clock's
-// or those since its begin. Without this script the same form asks the server.
+// Drives an operation's log: filters it as the user types, follows it unless scrolled up, and shows clock or elapsed times. Without this
+// script the server handles the same form.
 (() => {
   "use strict";
 
@@ -10,66 +10,66 @@
   const follow = document.querySelector("[data-log-follow]");
   const value = (name) => form.elements[name].value;
 
-  // --- what is shown: the same rules and words as the server's ---
+  // --- rendering, with the same rules and wording as on the server ---
 
-  function keeps(line) {
+  function matchesFilter(line) {
     const level = value("level");
     return (level === "" || line.classList.contains(level) || (level === "warn" && line.classList.contains("error"))) &&
       (value("step") === "" || line.dataset.step === value("step")) &&
       line.lastElementChild.textContent.toLowerCase().includes(value("log").trim().toLowerCase());
   }
 
-  const two = (n) => String(n).padStart(2, "0");
+  const padTwo = (n) => String(n).padStart(2, "0");
 
-  function elapsed(seconds) {
+  function formatElapsed(seconds) {
     const s = Math.max(0, Math.floor(seconds));
     const [h, m] = [Math.floor(s / 3600), Math.floor(s / 60) % 60];
-    return h ? `+${h}:${two(m)}:${two(s % 60)}` : `+${two(m)}:${two(s % 60)}`;
+    return h ? `+${h}:${padTwo(m)}:${padTwo(s % 60)}` : `+${padTwo(m)}:${padTwo(s % 60)}`;
   }
 
-  function show(line) {
-    line.hidden = !keeps(line);
+  function renderLine(line) {
+    line.hidden = !matchesFilter(line);
     const time = line.querySelector("time");
     const first = log.querySelector("time");
-    time.textContent = value("times") === "elapsed" ? elapsed((Date.parse(time.dateTime) - Date.parse(first.dateTime)) / 1000) : time.dateTime.slice(11, 19);
+    time.textContent = value("times") === "elapsed" ? formatElapsed((Date.parse(time.dateTime) - Date.parse(first.dateTime)) / 1000) : time.dateTime.slice(11, 19);
   }
 
-  function count() {
+  function updateCount() {
     const all = log.children.length;
     const shown = log.querySelectorAll(":scope > :not([hidden])").length;
-    const words = all === 1 ? "1 line" : `${all} lines`;
-    counter.textContent = shown === all ? words : `${shown} of ${words}`;
+    const total = all === 1 ? "1 line" : `${all} lines`;
+    counter.textContent = shown === all ? total : `${shown} of ${total}`;
   }
 
-  function offer(step) {
+  function addStepOption(step) {
     const list = form.elements.step;
     if (!step || [...list.options].some((o) => o.value === step)) return;
     list.add(new Option(step[0].toUpperCase() + step.slice(1), step));
   }
 
-  function apply() {
+  function renderLog() {
     const end = atEnd();
-    for (const line of log.children) show(line);
+    for (const line of log.children) renderLine(line);
     log.classList.toggle("nowrap", value("wrap") === "no");
-    count();
-    if (end) toEnd();
-    scrolled();
+    updateCount();
+    if (end) scrollToEnd();
+    updateFollowButton();
   }
 
   // --- following ---
 
   let unread = 0;
   const atEnd = () => log.scrollHeight - log.scrollTop - log.clientHeight < 24;
-  const toEnd = () => (log.scrollTop = log.scrollHeight);
+  const scrollToEnd = () => (log.scrollTop = log.scrollHeight);
 
-  function scrolled() {
+  function updateFollowButton() {
     if (atEnd()) unread = 0;
     follow.hidden = atEnd();
     follow.textContent = unread === 0 ? "To the end" : unread === 1 ? "1 new line" : `${unread} new lines`;
   }
-  log.addEventListener("scroll", scrolled);
+  log.addEventListener("scroll", updateFollowButton);
   follow.addEventListener("click", () => {
-    toEnd();
+    scrollToEnd();
     log.focus();
   });
 
@@ -77,49 +77,49 @@
     for (const change of changes) {
       for (const line of change.addedNodes) {
         if (line.nodeType !== 1) continue;
-        offer(line.dataset.step);
-        show(line);
+        addStepOption(line.dataset.step);
+        renderLine(line);
         if (!line.hidden) unread++;
       }
     }
-    count();
-    scrolled();
+    updateCount();
+    updateFollowButton();
   }).observe(log, { childList: true });
 
-  // --- the form; how lines are shown is kept for the next log ---
+  // --- the form; display settings are saved for the next log ---
 
-  const kept = ["times", "wrap"];
+  const savedSettings = ["times", "wrap"];
 
-  function keep() {
+  function saveSettings() {
     try {
-      for (const name of kept) localStorage.setItem(`log-${name}`, value(name));
+      for (const name of savedSettings) localStorage.setItem(`log-${name}`, value(name));
     } catch {
-      // a browser that keeps nothing forgets it
+      // localStorage is unavailable
     }
   }
 
-  function changed() {
+  function handleFormChange() {
     const q = new URLSearchParams();
     for (const [name, v] of new FormData(form)) if (v.trim() !== "") q.set(name, v.trim());
     history.replaceState(history.state, "", new URL(form.action).pathname + (q.size ? `?${q}` : ""));
-    keep();
-    apply();
+    saveSettings();
+    renderLog();
   }
-  form.addEventListener("input", changed);
+  form.addEventListener("input", handleFormChange);
   form.addEventListener("submit", (event) => {
     event.preventDefault();
-    changed();
+    handleFormChange();
   });
 
-  const asked = new URLSearchParams(location.search);
+  const query = new URLSearchParams(location.search);
   try {
-    for (const name of kept) {
-      const was = localStorage.getItem(`log-${name}`);
-      if (was !== null && !asked.has(name)) form.elements[name].value = was;
+    for (const name of savedSettings) {
+      const saved = localStorage.getItem(`log-${name}`);
+      if (saved !== null && !query.has(name)) form.elements[name].value = saved;
     }
   } catch {
-    // as above
+    // localStorage is unavailable
   }
-  apply();
-  toEnd();
+  renderLog();
+  scrollToEnd();
 })();

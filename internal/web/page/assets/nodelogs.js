@@ -1,157 +1,158 @@
-// Logs of nodes: older and newer lines come as the list is scrolled, and those far away go, so that a million lines scroll like a
-// hundred. At its end the list follows. Without this script there are links to older and newer pages.
+// Drives the node log viewer: loads older and newer lines on scroll and drops distant ones, so that a million lines scroll as fast as a
+// hundred. At its end the list follows new lines. Without this script, links lead to older and newer pages.
 (() => {
   "use strict";
 
-  const most = 1500; // lines at once
-  const near = 600; // points from an end of the list at which more are fetched
-  const late = 3000; // ms that a line may come after a newer one of another node
+  const maxLines = 1500;
+  const fetchMargin = 600; // px from either end of the list at which more lines are fetched
+  const maxLineDelay = 3000; // ms that a line may arrive after a newer line from another node
   let log = null;
   let busy = false;
-  let failed = 0; // requests, one after the other
-  let ending = false; // the end is wanted, and is not there yet
+  let failures = 0; // consecutive failed requests
+  let jumpPending = false; // a jump to the end is waiting for the newest lines
 
-  const newest = () => "newest" in log.dataset;
+  const hasNewest = () => "newest" in log.dataset;
   const atEnd = () => log.scrollHeight - log.scrollTop - log.clientHeight < 24;
-  const nearStart = () => log.scrollTop < near;
-  const nearEnd = () => log.scrollHeight - log.scrollTop - log.clientHeight < near;
-  const toEnd = () => (log.scrollTop = log.scrollHeight);
+  const nearStart = () => log.scrollTop < fetchMargin;
+  const nearEnd = () => log.scrollHeight - log.scrollTop - log.clientHeight < fetchMargin;
+  const scrollToEnd = () => (log.scrollTop = log.scrollHeight);
   const button = () => log.parentElement.querySelector("[data-newest-lines]");
-  const offer = () => (button().hidden = newest() && atEnd());
+  const updateButton = () => (button().hidden = hasNewest() && atEnd());
 
-  async function lines(where, from = log.dataset.lines) {
-    const answer = await fetch(`${from}&${new URLSearchParams(where)}`, { redirect: "manual" }).catch(() => null);
-    if (!answer?.ok) {
-      failed++;
-      if (answer?.type === "opaqueredirect") reach.is("out");
-      else if (failed > 1) reach.is("away");
+  async function fetchLines(params, from = log.dataset.lines) {
+    const response = await fetch(`${from}&${new URLSearchParams(params)}`, { redirect: "manual" }).catch(() => null);
+    if (!response?.ok) {
+      failures++;
+      if (response?.type === "opaqueredirect") reach.is("out");
+      else if (failures > 1) reach.is("away");
       return null;
     }
-    if (failed > 0) reach.is("here");
-    failed = 0;
+    if (failures > 0) reach.is("here");
+    failures = 0;
     const box = document.createElement("template");
-    box.innerHTML = await answer.text();
-    return { items: [...box.content.children], more: answer.headers.has("X-More") };
+    box.innerHTML = await response.text();
+    return { items: [...box.content.children], more: response.headers.has("X-More") };
   }
 
-  // keep changes the list without moving what is read.
-  function keep(line, change) {
-    const was = line.offsetTop;
+  // preserveScroll runs change and keeps line at the same position on the screen.
+  function preserveScroll(line, change) {
+    const oldTop = line.offsetTop;
     change();
-    log.scrollTop += line.offsetTop - was;
+    log.scrollTop += line.offsetTop - oldTop;
   }
 
-  // Whoever has gone elsewhere meanwhile does not lose the lines there to older or newer ones.
-  function older({ items, more }) {
+  // prependOlder and appendNewer do nothing if the user has scrolled away, since they could drop the visible lines.
+  function prependOlder({ items, more }) {
     if (!nearStart()) return;
-    keep(log.firstElementChild, () => log.prepend(...items));
+    preserveScroll(log.firstElementChild, () => log.prepend(...items));
     if (!more) delete log.dataset.older;
-    while (log.children.length > most) {
+    while (log.children.length > maxLines) {
       log.lastElementChild.remove();
       delete log.dataset.newest;
     }
   }
 
-  function shorten() {
-    if (log.children.length <= most) return;
-    keep(log.lastElementChild, () => {
-      while (log.children.length > most) log.firstElementChild.remove();
+  function dropOldest() {
+    if (log.children.length <= maxLines) return;
+    preserveScroll(log.lastElementChild, () => {
+      while (log.children.length > maxLines) log.firstElementChild.remove();
     });
     log.dataset.older = "";
   }
 
-  function newer({ items, more }) {
+  function appendNewer({ items, more }) {
     if (!nearEnd()) return;
     log.append(...items);
     if (!more) log.dataset.newest = "";
-    shorten();
+    dropOldest();
   }
 
-  function restart({ items, more }) {
-    ending = false;
+  function replaceLines({ items, more }) {
+    jumpPending = false;
     if (items.length === 0) return;
     log.replaceChildren(...items);
     log.dataset.newest = "";
     if (more) log.dataset.older = "";
-    toEnd();
+    scrollToEnd();
   }
 
-  // follow puts what came where it belongs. If that is more than a page, the list begins anew with the newest. Whoever has scrolled away meanwhile stays
-  // there, and gets it later.
-  function follow(found) {
+  // mergeNewLines inserts lines in order, or replaces the list if there is more than a page of them. If the user has scrolled away, it does
+  // nothing and the lines are fetched again later.
+  function mergeNewLines(found) {
     if (!atEnd()) return;
-    if (found.more) return restart(found);
-    const known = new Set([...log.children].slice(-found.items.length - 500).map((line) => line.dataset.id));
+    if (found.more) return replaceLines(found);
+    const knownIDs = new Set([...log.children].slice(-found.items.length - 500).map((line) => line.dataset.id));
     for (const item of found.items) {
-      if (known.has(item.dataset.id)) continue;
+      if (knownIDs.has(item.dataset.id)) continue;
       let before = log.lastElementChild;
       while (before && before.dataset.id > item.dataset.id) before = before.previousElementSibling;
       if (before) before.after(item);
     }
-    shorten();
-    toEnd();
+    dropOldest();
+    scrollToEnd();
   }
 
-  // once does one thing at a time, and forgets the answer if the list is another one by then. Whoever has scrolled meanwhile is not forgotten.
-  async function once(where, use) {
+  // load fetches lines and passes them to handle, one request at a time. It drops the response if the list has been replaced, and
+  // afterwards handles any scrolling that happened during the request.
+  async function load(params, handle) {
     if (busy) return;
     busy = true;
-    const asked = log;
-    const found = await lines(where).catch(() => null);
-    const known = found && log === asked && log.isConnected;
-    if (known) use(found);
+    const requestedLog = log;
+    const found = await fetchLines(params).catch(() => null);
+    const usable = found && log === requestedLog && log.isConnected;
+    if (usable) handle(found);
     busy = false;
-    if (known) scrolled();
-    else if (log) offer(); // the manager is away: the next second asks again
+    if (usable) handleScroll();
+    else if (log) updateButton(); // the next tick retries
   }
 
-  function scrolled() {
-    offer();
-    if (ending) end();
-    else if (nearStart() && "older" in log.dataset) once({ before: log.firstElementChild.dataset.id }, older);
-    else if (nearEnd() && !newest()) once({ after: log.lastElementChild.dataset.id }, newer);
+  function handleScroll() {
+    updateButton();
+    if (jumpPending) jumpToEnd();
+    else if (nearStart() && "older" in log.dataset) load({ before: log.firstElementChild.dataset.id }, prependOlder);
+    else if (nearEnd() && !hasNewest()) load({ after: log.lastElementChild.dataset.id }, appendNewer);
   }
 
-  // end shows the newest lines; what is under way is waited for.
-  function end() {
-    ending = !newest();
-    if (ending) once({}, restart);
-    else toEnd();
+  // jumpToEnd shows the newest lines, after any request in flight has finished.
+  function jumpToEnd() {
+    jumpPending = !hasNewest();
+    if (jumpPending) load({}, replaceLines);
+    else scrollToEnd();
   }
 
-  // look finds the list, which a filter replaces.
-  function look() {
-    const now = document.querySelector("[data-lines]");
-    if (now === log) return;
-    log = now;
-    ending = false;
+  // attachToLog finds the list element, which a filter may have replaced.
+  function attachToLog() {
+    const current = document.querySelector("[data-lines]");
+    if (current === log) return;
+    log = current;
+    jumpPending = false;
     if (!log) return;
     log.closest("section").querySelector("[data-unscripted]").hidden = true;
-    if (!new URLSearchParams(location.search).has("after")) toEnd();
-    button().addEventListener("click", end);
-    offer();
+    if (!new URLSearchParams(location.search).has("after")) scrollToEnd();
+    button().addEventListener("click", jumpToEnd);
+    updateButton();
   }
 
-  // first waits for the first line of all.
-  async function first() {
-    const none = document.querySelector("[data-awaits]");
-    if (!none || busy || document.hidden) return;
+  // pollForFirstLine reloads an empty page once a line has arrived.
+  async function pollForFirstLine() {
+    const placeholder = document.querySelector("[data-awaits]");
+    if (!placeholder || busy || document.hidden) return;
     busy = true;
-    const found = await lines({}, none.dataset.awaits).catch(() => null);
+    const found = await fetchLines({}, placeholder.dataset.awaits).catch(() => null);
     busy = false;
-    if (found && found.items.length > 0 && none.isConnected) location.reload();
+    if (found && found.items.length > 0 && placeholder.isConnected) location.reload();
   }
 
-  document.addEventListener("scroll", (event) => event.target === log && scrolled(), true);
-  document.addEventListener("htmx:afterSettle", look);
+  document.addEventListener("scroll", (event) => event.target === log && handleScroll(), true);
+  document.addEventListener("htmx:afterSettle", attachToLog);
   setInterval(() => {
-    look();
-    if (!log) return first();
+    attachToLog();
+    if (!log) return pollForFirstLine();
     if (document.hidden) return;
-    scrolled();
-    if (!newest() || !atEnd()) return;
+    handleScroll();
+    if (!hasNewest() || !atEnd()) return;
     const last = Date.parse(log.lastElementChild.dataset.id.slice(0, 23) + "Z");
-    once({ after: new Date(last - late).toISOString().replace("Z", "000000Z"), newest: "true" }, follow);
+    load({ after: new Date(last - maxLineDelay).toISOString().replace("Z", "000000Z"), newest: "true" }, mergeNewLines);
   }, 1000);
-  look();
+  attachToLog();
 })();

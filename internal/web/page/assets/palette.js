@@ -1,15 +1,16 @@
-// The search over every page, the drawer of what is running, and the keys. Without this their links lead to pages.
+// Implements the search palette, the drawer of running operations and keyboard shortcuts. Without this script their links lead to
+// ordinary pages.
 (() => {
   "use strict";
 
   const byId = (id) => document.getElementById(id);
-  const field = (el) => el.isContentEditable || el.matches?.("textarea, select, input:not([type=checkbox], [type=radio], [type=button], [type=submit])");
+  const isEditable = (el) => el.isContentEditable || el.matches?.("textarea, select, input:not([type=checkbox], [type=radio], [type=button], [type=submit])");
 
-  // --- dialogs: the browser keeps the focus inside, closes them by Escape, and gives the focus back ---
+  // --- dialogs: the browser traps focus, closes on Escape and restores focus ---
 
-  const opening = { palette: openPalette, drawer: fillDrawer };
+  const onOpen = { palette: openPalette, drawer: fillDrawer };
 
-  function open(id) {
+  function openDialog(id) {
     const dialog = byId(id);
     if (!dialog) return false; // the login page has none
     if (!dialog.open) {
@@ -17,63 +18,63 @@
       for (const menu of document.querySelectorAll("details[data-menu][open]")) menu.open = false;
       dialog.showModal();
     }
-    opening[id]?.();
+    onOpen[id]?.();
     return true;
   }
 
   document.addEventListener("click", (event) => {
     if (event.target instanceof HTMLDialogElement) {
-      const r = event.target.getBoundingClientRect(); // the dialog itself, or what is behind it
+      const r = event.target.getBoundingClientRect(); // the click may be on the dialog or on its backdrop
       const inside = event.clientX >= r.left && event.clientX <= r.right && event.clientY >= r.top && event.clientY <= r.bottom;
       if (!inside) event.target.close();
       return;
     }
     const opener = event.target.closest?.("[data-opens]");
     if (!opener || event.ctrlKey || event.metaKey || event.shiftKey || event.button) return;
-    if (open(opener.dataset.opens)) event.preventDefault();
+    if (openDialog(opener.dataset.opens)) event.preventDefault();
   });
 
-  // text reads a piece of a page; somebody whose session is over is led to the login page.
-  async function piece(address, signal) {
-    const answer = await fetch(address, { signal, headers: { Accept: "text/html" } });
-    if (answer.redirected) {
+  // fetchFragment returns a piece of HTML. It goes to the login page if the session has expired.
+  async function fetchFragment(address, signal) {
+    const response = await fetch(address, { signal, headers: { Accept: "text/html" } });
+    if (response.redirected) {
       location.assign("/login?next=" + encodeURIComponent(location.pathname + location.search));
       throw new DOMException("log in first", "AbortError");
     }
-    if (!answer.ok) throw new Error(`the server answers ${answer.status}`);
-    return answer.text();
+    if (!response.ok) throw new Error(`the server answers ${response.status}`);
+    return response.text();
   }
 
   // --- the palette ---
 
-  const words = byId("palette-words");
+  const input = byId("palette-words");
   const list = byId("palette-hits");
-  let asked = null; // words that the list answers, or will
-  let answered = Promise.resolve();
+  let lastQuery = null; // the query of the shown or pending results
+  let searchDone = Promise.resolve();
   let request;
-  let due;
-  let chosen = false; // by keys: what is marked stays so when a later answer has it, too
+  let debounceTimer;
+  let selectedByKey = false; // a selection made with the keyboard carries over to later results
 
   const options = () => [...list.querySelectorAll("[role=option]")];
-  const marked = () => list.querySelector("[aria-selected=true]");
+  const selectedOption = () => list.querySelector("[aria-selected=true]");
 
-  function mark(option) {
-    marked()?.setAttribute("aria-selected", "false");
+  function selectOption(option) {
+    selectedOption()?.setAttribute("aria-selected", "false");
     if (!option) {
-      words.removeAttribute("aria-activedescendant");
+      input.removeAttribute("aria-activedescendant");
       return;
     }
     option.setAttribute("aria-selected", "true");
-    words.setAttribute("aria-activedescendant", option.id);
+    input.setAttribute("aria-activedescendant", option.id);
     option.scrollIntoView({ block: "nearest" });
   }
 
-  // What can be done on the page itself: its panels.
-  function here(text) {
+  // addPanelHits adds the current page's matching panels to the results.
+  function addPanelHits(text) {
     const parts = text.toLowerCase().split(/\s+/).filter(Boolean);
-    const some = [...document.querySelectorAll("main details.panel > summary")].filter((summary) =>
+    const matches = [...document.querySelectorAll("main details.panel > summary")].filter((summary) =>
       parts.every((word) => summary.textContent.toLowerCase().includes(word)));
-    if (!some.length) return;
+    if (!matches.length) return;
     const group = document.createElement("div");
     group.setAttribute("role", "group");
     group.setAttribute("aria-label", "On this page");
@@ -81,7 +82,7 @@
     name.className = "hits-name";
     name.textContent = "On this page";
     group.append(name);
-    some.slice(0, 8).forEach((summary, i) => {
+    matches.slice(0, 8).forEach((summary, i) => {
       const option = document.createElement("button");
       option.type = "button";
       option.className = "hit";
@@ -101,84 +102,84 @@
     list.append(group);
   }
 
-  // One slash too many means the same.
-  const wanted = () => words.value.replace(/^\/+/, "").trim();
+  // Ignore leading slashes: "/" is also the key that opens the palette.
+  const currentQuery = () => input.value.replace(/^\/+/, "").trim();
 
-  function ask() {
-    clearTimeout(due);
-    const text = wanted();
-    if (text === asked) return answered;
-    asked = text;
+  function ensureSearched() {
+    clearTimeout(debounceTimer);
+    const text = currentQuery();
+    if (text === lastQuery) return searchDone;
+    lastQuery = text;
     request?.abort();
     request = new AbortController();
-    answered = answer(text, request.signal);
-    return answered;
+    searchDone = runSearch(text, request.signal);
+    return searchDone;
   }
 
-  async function answer(text, signal) {
-    let say = "";
+  async function runSearch(text, signal) {
+    let status = "";
     try {
-      const html = await piece("/search/hits?q=" + encodeURIComponent(text), signal);
-      const before = chosen ? marked()?.textContent : null;
+      const html = await fetchFragment("/search/hits?q=" + encodeURIComponent(text), signal);
+      const before = selectedByKey ? selectedOption()?.textContent : null;
       list.innerHTML = html;
-      here(text);
+      addPanelHits(text);
       const n = options().length;
-      say = n ? `${n} found` : `Nothing is called “${text}”`;
-      mark(options().find((option) => option.textContent === before) ?? (text ? options()[0] : null));
+      status = n ? `${n} found` : `Nothing is called “${text}”`;
+      selectOption(options().find((option) => option.textContent === before) ?? (text ? options()[0] : null));
       list.scrollTop = 0;
     } catch (error) {
       if (error.name === "AbortError") return;
-      asked = null;
+      lastQuery = null;
       list.replaceChildren();
-      say = `No answer: ${error.message}. Press Enter to try the page of the search.`;
+      status = `No answer: ${error.message}. Press Enter to try the page of the search.`;
     }
-    byId("palette-said").textContent = say;
+    byId("palette-said").textContent = status;
   }
 
   function openPalette() {
-    words.focus();
-    words.select();
-    ask();
+    input.focus();
+    input.select();
+    ensureSearched();
   }
 
-  if (words) {
-    words.addEventListener("input", () => {
-      clearTimeout(due);
-      due = setTimeout(ask, 60);
-      chosen = false;
+  if (input) {
+    input.addEventListener("input", () => {
+      clearTimeout(debounceTimer);
+      debounceTimer = setTimeout(ensureSearched, 60);
+      selectedByKey = false;
     });
-    words.addEventListener("keydown", (event) => {
+    input.addEventListener("keydown", (event) => {
       if (event.key !== "ArrowDown" && event.key !== "ArrowUp") return;
       event.preventDefault();
-      chosen = true;
+      selectedByKey = true;
       const all = options();
-      const at = all.indexOf(marked());
-      mark(all[event.key === "ArrowDown" ? (at + 1) % all.length : (Math.max(at, 0) + all.length - 1) % all.length]);
+      const at = all.indexOf(selectedOption());
+      selectOption(all[event.key === "ArrowDown" ? (at + 1) % all.length : (Math.max(at, 0) + all.length - 1) % all.length]);
     });
     byId("palette-form").addEventListener("submit", async (event) => {
       event.preventDefault();
-      await ask();
-      const option = marked();
+      await ensureSearched();
+      const option = selectedOption();
       if (option) option.click();
-      else location.assign("/search?q=" + encodeURIComponent(wanted()));
+      else location.assign("/search?q=" + encodeURIComponent(currentQuery()));
     });
     list.addEventListener("mousemove", (event) => {
       const option = event.target.closest("[role=option]");
-      if (option && option !== marked()) mark(option);
+      if (option && option !== selectedOption()) selectOption(option);
     });
   }
 
-  // --- the drawer: read again whenever the page's stream says that something is going on ---
+  // --- the drawer: reloaded whenever the page's stream reports activity ---
 
   async function fillDrawer() {
     let html;
     try {
-      html = await piece("/running");
+      html = await fetchFragment("/running");
     } catch (error) {
       if (error.name === "AbortError") return;
-      const said = document.createElement("p");
-      said.textContent = `No answer: ${error.message}.`;
-      byId("drawer-list").replaceChildren(said);
+      const message = document.createElement("p");
+      message.textContent = `No answer: ${error.message}.`;
+      byId("drawer-list").replaceChildren(message);
       return;
     }
     Idiomorph.morph(byId("drawer-list"), html, { morphStyle: "outerHTML" });
@@ -190,41 +191,41 @@
 
   // --- keys ---
 
-  const single = () => {
+  const singleKeysEnabled = () => {
     try {
       return localStorage.getItem("keys") !== "off";
     } catch {
-      return true; // a browser that keeps nothing
+      return true; // localStorage is unavailable
     }
   };
-  const choice = byId("keys-single");
-  if (choice) {
-    choice.checked = single();
-    choice.addEventListener("change", () => {
+  const singleKeysBox = byId("keys-single");
+  if (singleKeysBox) {
+    singleKeysBox.checked = singleKeysEnabled();
+    singleKeysBox.addEventListener("change", () => {
       try {
-        localStorage.setItem("keys", choice.checked ? "on" : "off");
+        localStorage.setItem("keys", singleKeysBox.checked ? "on" : "off");
       } catch {
-        choice.checked = true;
+        singleKeysBox.checked = true;
       }
     });
   }
 
-  // Rows of tables, and of lists that are like tables.
+  // rows returns the visible rows of tables and table-like lists.
   const rows = () => [...document.querySelectorAll("main tbody tr, main .needs > li, main ul.hits > li")].filter((row) => row.getClientRects().length);
-  let at; // id of the row that had the focus last, for when it was renewed
+  let focusedRowID; // finds the row again after an update has replaced it
 
-  function step(by) {
+  function moveFocus(delta) {
     const all = rows();
     if (!all.length) return;
-    const here = document.activeElement.closest?.("tr, li");
-    let i = all.indexOf(here);
-    if (i < 0 && at) i = all.findIndex((row) => row.id === at);
-    i = i < 0 ? (by > 0 ? 0 : all.length - 1) : Math.min(all.length - 1, Math.max(0, i + by));
+    const current = document.activeElement.closest?.("tr, li");
+    let i = all.indexOf(current);
+    if (i < 0 && focusedRowID) i = all.findIndex((row) => row.id === focusedRowID);
+    i = i < 0 ? (delta > 0 ? 0 : all.length - 1) : Math.min(all.length - 1, Math.max(0, i + delta));
     focusRow(all[i]);
   }
 
   function focusRow(row) {
-    at = row.id;
+    focusedRowID = row.id;
     let target = row.querySelector("th a[href], a[href], button:not([hidden])");
     if (!target) {
       row.tabIndex = -1;
@@ -237,11 +238,11 @@
   const row = () => document.activeElement.closest?.("main tbody tr, main .needs > li");
 
   const actions = {
-    "/": () => open("palette"),
-    "?": () => open("keys"),
-    r: () => open("drawer"),
-    j: () => step(1),
-    k: () => step(-1),
+    "/": () => openDialog("palette"),
+    "?": () => openDialog("keys"),
+    r: () => openDialog("drawer"),
+    j: () => moveFocus(1),
+    k: () => moveFocus(-1),
     x: (event) => {
       const box = row()?.querySelector("input[type=checkbox]");
       box?.dispatchEvent(new MouseEvent("click", { bubbles: true, cancelable: true, shiftKey: event.shiftKey }));
@@ -258,17 +259,17 @@
     },
   };
 
-  let going; // g was typed, and this is its end
+  let goDeadline; // after "g", the time until which the next key picks a page
   document.addEventListener("keydown", (event) => {
     if ((event.ctrlKey || event.metaKey) && !event.altKey && !event.shiftKey && event.key.toLowerCase() === "k") {
-      if (open("palette")) event.preventDefault();
+      if (openDialog("palette")) event.preventDefault();
       return;
     }
-    if (event.ctrlKey || event.metaKey || event.altKey || event.isComposing || field(event.composedPath()[0])) return; // the editor has its text in a shadow root
-    if (document.querySelector("dialog[open]") || !single()) return;
+    if (event.ctrlKey || event.metaKey || event.altKey || event.isComposing || isEditable(event.composedPath()[0])) return; // the editor's text is in a shadow root
+    if (document.querySelector("dialog[open]") || !singleKeysEnabled()) return;
     const key = event.key.length === 1 ? event.key.toLowerCase() : event.key;
-    if (going > Date.now()) {
-      going = 0;
+    if (goDeadline > Date.now()) {
+      goDeadline = 0;
       const to = document.querySelector(`.rail [data-go="${CSS.escape(key)}"]`);
       if (to) {
         event.preventDefault();
@@ -277,7 +278,7 @@
       return;
     }
     if (key === "g") {
-      going = Date.now() + 1500;
+      goDeadline = Date.now() + 1500;
       return;
     }
     if (Object.hasOwn(actions, key)) {
@@ -286,9 +287,9 @@
     }
   });
 
-  // --- menus: arrows move in them, Escape closes them, and so does leaving them ---
+  // --- menus: arrow keys move; Escape or leaving the menu closes it ---
 
-  const entries = (menu) => [...menu.querySelectorAll("a[href], button, input, select")].filter((el) => el.getClientRects().length && !el.disabled);
+  const menuItems = (menu) => [...menu.querySelectorAll("a[href], button, input, select")].filter((el) => el.getClientRects().length && !el.disabled);
 
   document.addEventListener("keydown", (event) => {
     const menu = event.target.closest?.("details[data-menu]");
@@ -298,9 +299,9 @@
       menu.querySelector("summary").focus();
       return;
     }
-    if ((event.key !== "ArrowDown" && event.key !== "ArrowUp") || field(event.target)) return;
+    if ((event.key !== "ArrowDown" && event.key !== "ArrowUp") || isEditable(event.target)) return;
     event.preventDefault();
-    const all = entries(menu);
+    const all = menuItems(menu);
     const i = all.indexOf(event.target) + (event.key === "ArrowDown" ? 1 : -1);
     all[(i + all.length) % all.length]?.focus();
   });

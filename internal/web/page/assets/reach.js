@@ -1,40 +1,40 @@
-// Whether the manager answers, and still knows who asks. Whoever finds out says it here, and the top of the page shows it.
+// Tracks whether the manager is reachable and the session valid. Other scripts report the state here, and the page header shows it.
 window.reach = (() => {
   "use strict";
 
-  const lost = document.getElementById("reconnecting");
-  const out = document.getElementById("logged-out");
-  let shown = 0; // a short interruption is not worth a word
-  let now = "here";
+  const reconnecting = document.getElementById("reconnecting");
+  const loggedOut = document.getElementById("logged-out");
+  let noticeTimer = 0; // delays the notice, so that short interruptions do not show
+  let current = "here";
 
-  // is takes "here", "away" (no answer, or none of use) or "out" (nobody is logged in any more).
+  // is sets the state: "here", "away" (no usable response) or "out" (logged out).
   function is(state) {
-    if (!out) return; // the login page has neither
-    now = state;
-    out.hidden = state !== "out";
+    if (!loggedOut) return; // the login page has neither notice
+    current = state;
+    loggedOut.hidden = state !== "out";
     if (state === "away") {
-      if (!document.hidden) shown ||= setTimeout(() => (lost.hidden = false), 1000);
+      if (!document.hidden) noticeTimer ||= setTimeout(() => (reconnecting.hidden = false), 1000);
       return;
     }
-    clearTimeout(shown);
-    shown = 0;
-    lost.hidden = true;
+    clearTimeout(noticeTimer);
+    noticeTimer = 0;
+    reconnecting.hidden = true;
   }
 
-  // ask finds out.
+  // ask probes the manager and returns the state.
   async function ask() {
-    const answer = await fetch("/running", { method: "HEAD", redirect: "manual" }).catch(() => null);
-    return answer?.ok ? "here" : answer?.type === "opaqueredirect" ? "out" : "away";
+    const response = await fetch("/running", { method: "HEAD", redirect: "manual" }).catch(() => null);
+    return response?.ok ? "here" : response?.type === "opaqueredirect" ? "out" : "away";
   }
 
-  // Not every page has a stream that finds out when all is well again.
+  // Not every page has a stream that would detect recovery.
   addEventListener("focus", async () => {
-    if (now !== "here") is(await ask());
+    if (current !== "here") is(await ask());
   });
 
-  out?.querySelector("a").addEventListener("click", ({ currentTarget: link }) => {
+  loggedOut?.querySelector("a").addEventListener("click", ({ currentTarget: link }) => {
     link.href = "/login?next=" + encodeURIComponent(location.pathname + location.search);
-    link.target = document.querySelector("form[data-written]") ? "_blank" : ""; // what was written stays here
+    link.target = document.querySelector("form[data-written]") ? "_blank" : ""; // keep unsaved text in this tab
   });
 
   return { is, ask };

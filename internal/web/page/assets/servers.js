@@ -1,5 +1,5 @@
-// The table of servers: the panel of a row opens in place, what is ticked stays ticked when the table is made anew, and
-// all that match can be chosen at once. Without this the panel is a page, and the server does the rest.
+// Enhances the server table: opens a row's panel in place, keeps the selection when the table reloads, and selects all matching servers
+// at once. Without this script the panel is a separate page and the server does the rest.
 (() => {
   "use strict";
 
@@ -18,18 +18,18 @@
     });
   });
 
-  // What was ticked before the table is made anew is ticked after.
-  let ticked = new Set();
+  // Restore the selection after the table is replaced.
+  let checkedIDs = new Set();
   document.addEventListener("htmx:beforeSwap", (event) => {
-    if (event.detail.target === table()) ticked = new Set(boxes().filter((box) => box.checked).map((box) => box.value));
+    if (event.detail.target === table()) checkedIDs = new Set(boxes().filter((box) => box.checked).map((box) => box.value));
   });
   document.addEventListener("htmx:afterSettle", () => {
-    for (const box of boxes()) if (ticked.has(box.value)) box.checked = true;
-    ticked.clear();
+    for (const box of boxes()) if (checkedIDs.has(box.value)) box.checked = true;
+    checkedIDs.clear();
     table()?.querySelector("form[data-bulk]")?.dispatchEvent(new Event("counted"));
   });
 
-  // All that match: those of this page are ticked along.
+  // Selecting all matching servers also checks the rows on this page.
   document.addEventListener("change", (event) => {
     const all = event.target;
     if (all.name !== "all" || !all.form?.hasAttribute("data-bulk")) return;
