@@ -75,7 +75,7 @@ func (a *api) searchLogs(ctx context.Context, in *client.NodeLogFilter) (*body[c
 
 // newLineConverter returns a function that converts log lines using the current server names.
 func (a *api) newLineConverter(ctx context.Context) (func(logs.Line) client.NodeLine, error) {
-	names, err := a.store.ServerNames(ctx)
+	names, err := a.store.AllServerNames(ctx)
 	return func(l logs.Line) client.NodeLine {
 		out := client.NodeLine{ID: l.ID(), At: l.At, Node: nodeRef(l.Node, names), Service: l.Service, Level: l.Level, Text: l.Text}
 		if l.Fields != "" {
@@ -94,7 +94,7 @@ func (a *api) showLogStatus(ctx context.Context, _ *empty) (*body[client.NodeLog
 	if _, err := a.newLogQuery(ctx, &client.NodeLogFilter{}); err != nil {
 		return nil, err
 	}
-	names, err := a.store.ServerNames(ctx)
+	names, err := a.store.AllServerNames(ctx)
 	if err != nil {
 		return nil, err
 	}

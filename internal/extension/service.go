@@ -100,6 +100,9 @@ func (d *document) addVersionProblem(n *yaml.Node, fieldPath, hint, format strin
 }
 
 func (d *document) checkServiceName(n *yaml.Node, fieldPath, text string) {
+	if strings.HasPrefix(text, "ext-") {
+		d.addWarning(n, fieldPath, "write "+strings.TrimPrefix(text, "ext-"), "Talos puts ext- before it by itself")
+	}
 	if text == "" || serviceNamePattern.MatchString(text) {
 		return
 	}
@@ -109,9 +112,6 @@ func (d *document) checkServiceName(n *yaml.Node, fieldPath, text string) {
 		hint = "write " + clean
 	}
 	d.addError(n, fieldPath, hint, "%q has other characters than a-z, 0-9, - and _", text)
-	if strings.HasPrefix(text, "ext-") {
-		d.addWarning(n, fieldPath, "write "+strings.TrimPrefix(text, "ext-"), "Talos puts ext- before it by itself")
-	}
 }
 
 func (d *document) checkContainer(n *yaml.Node, fieldPath string) {

@@ -161,6 +161,7 @@ func TestEachMalformedFieldHasItsOwnMessage(t *testing.T) {
 
 func TestWhatMayGoWrongIsAWarning(t *testing.T) {
 	for _, c := range []struct{ why, yaml, want string }{
+		{"a name with the prefix", "name: ext-a\nrestart: always\ncontainer: {entrypoint: ./a}\n", "line 1: name: Talos puts ext- before it by itself"},
 		{"a deprecated file", serviceYAML("container: {entrypoint: ./a, environmentFile: /var/a.env}"), "line 4: container.environmentFile: it is deprecated"},
 		{"a service that Talos has not", serviceYAML("depends: [{service: criu}]"), `line 4: depends[0].service: Talos has no service "criu"`},
 		{"a folder that cannot be made", serviceYAML("container: {entrypoint: ./a, mounts: [{source: /data, destination: /data, type: bind, options: [bind]}]}"), "line 4: container.mounts[0].source: Talos has no /data"},

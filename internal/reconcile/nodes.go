@@ -112,7 +112,11 @@ func (r *Reconciler) connectAndListNodes(ctx context.Context, c fleet.Cluster) (
 		k.Close()
 		return nil, nil, err
 	}
-	return k, nodes, r.Operations.RecordKubernetesVersion(ctx, c.ID, version)
+	if err := r.Operations.RecordKubernetesVersion(ctx, c.ID, version); err != nil {
+		k.Close()
+		return nil, nil, err
+	}
+	return k, nodes, nil
 }
 
 // recordVersions stores the versions that each node runs, and the cluster's Talos version once all nodes agree.

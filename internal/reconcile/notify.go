@@ -158,7 +158,7 @@ func (r *Reconciler) operationNotices(ctx context.Context, clusterNames map[stri
 	if err != nil || len(stops) == 0 {
 		return nil, err
 	}
-	servers, err := r.Store.ServerNames(ctx)
+	servers, err := r.Store.AllServerNames(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -196,6 +196,30 @@ func TestEveryQuestionIsNotified(t *testing.T) {
 	})
 }
 
+func TestTheNoticeOfAnOperationNamesItsServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newNotifyLab(t, fleet.Notifier{Name: "all"})
+		account, err := p.Store.CreateAccount(t.Context(), fleet.Account{Name: "home", Provider: fleet.Manual})
+		must(t, err)
+		s, err := p.Store.AddServer(t.Context(), fleet.Server{Name: "basement", Provider: fleet.Manual, AccountID: account.ID})
+		must(t, err)
+		op := fleet.Operation{ID: fleet.NewID(), Kind: "server.install", Actor: "test", ServerID: s.ID, ClusterID: p.cluster.ID}
+		must(t, p.Store.CreateOperation(t.Context(), op, []byte("{}")))
+		var subjects []string
+		p.Send = func(_ context.Context, _ fleet.Notifier, begun, _ []fleet.Notice) error {
+			for _, n := range begun {
+				subjects = append(subjects, n.Subject)
+			}
+			return nil
+		}
+		p.askQuestion(op.ID, "Which disk?")
+		p.wantMessages("it asks", time.Hour)
+		if !slices.Equal(subjects, []string{"basement"}) {
+			t.Errorf("the subjects are %q", subjects)
+		}
+	})
+}
+
 func TestANotifierThatGotANoticeGetsItsEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newNotifyLab(t, fleet.Notifier{Name: "urgent", UrgentOnly: true}, fleet.Notifier{Name: "weekdays", QuietHours: []string{"Sat-Sun 00:00-24:00"}})

@@ -1,6 +1,7 @@
 package rescue
 
 import (
+	"io"
 	"os/exec"
 	"strings"
 	"testing"
@@ -117,7 +118,8 @@ func TestLimitedBufferDropsExcessOutput(t *testing.T) {
 	full := 0
 	c := &limitedBuffer{limit: 10, onOverflow: func() { full++ }}
 	for range 5 {
-		if n, err := c.Write([]byte("1234")); n != 4 || err != nil {
+		// An SSH session copies from a plain reader, so io.Copy would prefer a ReadFrom method to Write.
+		if n, err := io.Copy(c, io.LimitReader(strings.NewReader("1234"), 4)); n != 4 || err != nil {
 			t.Fatal(n, err)
 		}
 	}

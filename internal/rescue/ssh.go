@@ -166,7 +166,7 @@ const (
 
 // limitedBuffer is a buffer that drops everything beyond a limit.
 type limitedBuffer struct {
-	bytes.Buffer
+	buf        bytes.Buffer // not embedded: io.Copy would use its ReadFrom and bypass the limit
 	limit      int
 	overflowed bool
 	onOverflow func() // called once when the limit is exceeded; may be nil
@@ -174,14 +174,16 @@ type limitedBuffer struct {
 
 // Write never fails. It drops the data beyond the limit.
 func (b *limitedBuffer) Write(p []byte) (int, error) {
-	free := b.limit - b.Len()
-	b.Buffer.Write(p[:min(len(p), free)])
+	free := b.limit - b.buf.Len()
+	b.buf.Write(p[:min(len(p), free)])
 	if len(p) > free && !b.overflowed && b.onOverflow != nil {
 		b.overflowed = true
 		b.onOverflow()
 	}
 	return len(p), nil
 }
+
+func (b *limitedBuffer) String() string { return b.buf.String() }
 
 // errNotRun means that the connection broke before the command started.
 var errNotRun = errors.New("the connection is broken")

@@ -24,8 +24,13 @@ func (s *Store) SearchByName(ctx context.Context, search string, limit int) ([]N
 	return all, s.wrapError("search accounts, clusters, configs and schematics", err)
 }
 
+// AllServerNames returns the names of all servers, by ID.
+func (s *Store) AllServerNames(ctx context.Context) (map[string]string, error) {
+	return s.queryNames(ctx, "servers", `SELECT id, name FROM servers`)
+}
+
 // ServerNames returns the names of the given servers, by ID. Unknown IDs are left out.
-func (s *Store) ServerNames(ctx context.Context, ids ...string) (map[string]string, error) {
+func (s *Store) ServerNames(ctx context.Context, ids []string) (map[string]string, error) {
 	if len(ids) == 0 {
 		return map[string]string{}, nil
 	}

@@ -69,11 +69,11 @@ func TestServersAreFoundBySerialNumber(t *testing.T) {
 				t.Errorf("%s: %q finds %q, want %q", c.reason, c.serial, got, c.want)
 			}
 		}
-		names := must(s.ServerNames(t.Context(), ids[0], ids[2], "nobody"))(t)
+		names := must(s.ServerNames(t.Context(), []string{ids[0], ids[2], "nobody"}))(t)
 		if len(names) != 2 || names[ids[2]] != "db-2" {
 			t.Errorf("servers are called %v", names)
 		}
-		if none := must(s.ServerNames(t.Context()))(t); len(none) != 0 {
+		if none := must(s.ServerNames(t.Context(), nil))(t); len(none) != 0 {
 			t.Errorf("nobody is called %v", none)
 		}
 	})

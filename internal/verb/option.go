@@ -73,13 +73,13 @@ func (v Verb) FormatArgs(options any) (all []string) {
 		switch {
 		case o.Name == "yes" || value.IsZero() || fmt.Sprint(value) == o.Default:
 		case o.Positional:
-			all = append([]string{value.String()}, all...)
+			all = append([]string{fmt.Sprint(value)}, all...)
 		case o.Kind == reflect.Bool:
 			all = append(all, "--"+o.Flag())
 		case o.FromFile:
 			all = append(all, "--"+o.Flag()+"=@FILE")
 		default:
-			all = append(all, "--"+o.Flag()+"="+value.String())
+			all = append(all, "--"+o.Flag()+"="+fmt.Sprint(value))
 		}
 	}
 	return all

@@ -169,7 +169,12 @@ func (d *Driver) ensureKey(ctx context.Context, name string, key ssh.PublicKey) 
 			return nil, d.wrapError(ctx, err, "upload our SSH key")
 		}
 	}
-	return d.findKey(ctx, key)
+	existing, err := d.findKey(ctx, key)
+	if existing == nil && err == nil {
+		return nil, fleet.Errorf(fleet.Invalid, "hcloud: upload our SSH key: other keys have the names %q and %q", name, provider.FallbackKeyName(name, key)).
+			WithHint("rename or delete one of them in the Cloud console")
+	}
+	return existing, err
 }
 
 // findKey returns the project's key with the same fingerprint, or nil.

@@ -231,3 +231,16 @@ func TestAServerThatHetznerWorksOnIsNotReset(t *testing.T) {
 		t.Errorf("locked: %v", err)
 	}
 }
+
+func TestArmingFailsIfBothKeyNamesAreTaken(t *testing.T) {
+	d := New(Options{Token: "x", HTTP: &http.Client{Transport: roundTripFunc(func(r *http.Request) *http.Response {
+		if r.Method == http.MethodPost {
+			return newResponse(r, 409, "application/json", apiErrorBody("uniqueness_error"))
+		}
+		return newResponse(r, 200, "application/json", `{"ssh_keys":[]}`)
+	})}})
+	_, err := d.ArmRescue(t.Context(), "4711", providertest.NewKey(t))
+	if fleet.KindOf(err) != fleet.Invalid || !strings.Contains(err.Error(), "upload our SSH key") {
+		t.Errorf("got %v (%s)", err, fleet.KindOf(err))
+	}
+}

@@ -18,8 +18,8 @@ func (s *Site) ClusterNames(ctx context.Context) (Names, error) {
 }
 
 // ServerNames returns the names of the given servers. Removed servers have no entry.
-func (s *Site) ServerNames(ctx context.Context, ids ...string) (Names, error) {
-	return s.Store.ServerNames(ctx, slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return id == "" })...)
+func (s *Site) ServerNames(ctx context.Context, ids []string) (Names, error) {
+	return s.Store.ServerNames(ctx, slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return id == "" }))
 }
 
 func BuildOptions[T any](first []Option, all []T, convert func(T) Option) []Option {

@@ -43,7 +43,7 @@ func (s *Site) OperationRows(ctx context.Context, all []fleet.Operation, known p
 		}
 	}
 
-	servers, err := s.ServerNames(ctx, unknown...)
+	servers, err := s.ServerNames(ctx, unknown)
 	if err != nil {
 		return nil, err
 	}

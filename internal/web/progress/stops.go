@@ -223,7 +223,7 @@ func (s *Site) LoadRecovery(ctx context.Context, op fleet.Operation, back string
 	if rec.Checksum, err = s.Operations.SuspectChecksum(ctx, op); err != nil {
 		return rec, err
 	}
-	names, err := s.ServerNames(ctx, op.ServerID)
+	names, err := s.ServerNames(ctx, []string{op.ServerID})
 	if err != nil {
 		return rec, err
 	}

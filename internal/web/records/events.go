@@ -46,7 +46,7 @@ func (s *Site) loadTargetNames(ctx context.Context, all []fleet.Event) (map[stri
 	for _, e := range all {
 		ids[e.Subject] = append(ids[e.Subject], e.TargetID)
 	}
-	servers, err := s.ServerNames(ctx, ids["server"]...)
+	servers, err := s.ServerNames(ctx, ids["server"])
 	if err != nil {
 		return nil, err
 	}

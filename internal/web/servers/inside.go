@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"sync"
@@ -62,7 +63,7 @@ func (d insideData) sectionURL(section string) templ.SafeURL {
 }
 
 func (d insideData) logURL(source string) templ.SafeURL {
-	return templ.SafeURL(d.href("/inside?log=" + templ.EscapeString(source)))
+	return templ.SafeURL(d.href("/inside?log=" + url.QueryEscape(source)))
 }
 
 // LoadInsidePage queries a node for its load and the selected section or log.
@@ -101,7 +102,7 @@ func (s *Site) LoadInsidePage(r *http.Request) (page.View, error) {
 
 	v := header.newView()
 	if d.LogSource != "" {
-		v.Address += "?log=" + templ.EscapeString(d.LogSource)
+		v.Address += "?log=" + url.QueryEscape(d.LogSource)
 	} else {
 		v.Address += "?show=" + d.Section
 	}
@@ -121,7 +122,7 @@ func (s *Site) loadLogTail(ctx context.Context, d *insideData) error {
 func insideCommands(d insideData) []page.Command {
 	name, id := page.ShellQuote(d.Server.Name), d.Server.ID
 	if d.LogSource != "" {
-		return []page.Command{{Label: "Follow this log", CLI: "node logs " + name + " " + page.ShellQuote(d.LogSource) + " --follow", API: "GET /api/v1/nodes/" + id + "/log?source=" + templ.EscapeString(d.LogSource)}}
+		return []page.Command{{Label: "Follow this log", CLI: "node logs " + name + " " + page.ShellQuote(d.LogSource) + " --follow", API: "GET /api/v1/nodes/" + id + "/log?source=" + url.QueryEscape(d.LogSource)}}
 	}
 	command := d.Section
 	if d.Section == string(talos.PartProcesses) {

@@ -118,15 +118,25 @@ func (f logsFilter) toSearchQuery() (q logs.Query, err error) {
 	if q.Text = f.Text; f.Regexp {
 		q.Text, q.Regexp = "", f.Text
 	}
-	for text, at := range map[string]*time.Time{f.From: &q.Since, f.To: &q.Until} {
-		if text == "" {
-			continue
-		}
-		if *at, err = time.Parse(formTimeLayout, text[:min(len(text), len(formTimeLayout))]); err != nil {
-			return q, fleet.Errorf(fleet.Invalid, "%q is not a time", text).WithHint("write it like 2027-01-31T13:00")
-		}
+	if q.Since, err = parseFormTime(f.From); err != nil {
+		return q, err
+	}
+	if q.Until, err = parseFormTime(f.To); err != nil {
+		return q, err
 	}
 	return q, q.Validate()
+}
+
+// parseFormTime parses the value of a time field, ignoring seconds. An empty value is the zero time.
+func parseFormTime(text string) (time.Time, error) {
+	if text == "" {
+		return time.Time{}, nil
+	}
+	at, err := time.Parse(formTimeLayout, text[:min(len(text), len(formTimeLayout))])
+	if err != nil {
+		return time.Time{}, fleet.Errorf(fleet.Invalid, "%q is not a time", text).WithHint("write it like 2027-01-31T13:00")
+	}
+	return at, nil
 }
 
 // LoadNodeLogsPage loads the logs of all nodes.
@@ -174,7 +184,7 @@ func (s *Site) loadLogsData(ctx context.Context, f logsFilter) (d logsData, err 
 		d.Disabled = true
 		return d, nil
 	}
-	names, err := s.Store.ServerNames(ctx)
+	names, err := s.Store.AllServerNames(ctx)
 	if err != nil {
 		return d, err
 	}
@@ -230,7 +240,7 @@ func (s *Site) ServeLogLines(w http.ResponseWriter, r *http.Request) error {
 		return fleet.Errorf(fleet.NotFound, "this manager receives no logs of nodes")
 	}
 	f := parseLogsFilter(r.URL.Query())
-	names, err := s.Store.ServerNames(r.Context())
+	names, err := s.Store.AllServerNames(r.Context())
 	if err != nil {
 		return err
 	}
