@@ -194,13 +194,8 @@ const tokenPrefix = "tm_"
 // reservedActors cannot be token names, so that no token can impersonate them in the audit log.
 var reservedActors = []string{"admin", "machine", "talos-manager"}
 
-// NewToken creates an API token that never expires. Its text is returned once; only a hash is stored.
-func (a *Access) NewToken(ctx context.Context, actor, name string) (store.Token, string, error) {
-	return a.NewTokenUntil(ctx, actor, name, time.Time{})
-}
-
-// NewTokenUntil creates an API token that expires at expiresAt, or never if that is zero.
-func (a *Access) NewTokenUntil(ctx context.Context, actor, name string, expiresAt time.Time) (store.Token, string, error) {
+// NewToken creates an API token that expires at expiresAt, or never if that is zero.
+func (a *Access) NewToken(ctx context.Context, actor, name string, expiresAt time.Time) (store.Token, string, error) {
 	if err := fleet.CheckName("token", name); err != nil {
 		return store.Token{}, "", err
 	}

@@ -73,7 +73,7 @@ func (l *lab) login(t *testing.T, a *Access) *http.Cookie {
 
 func TestAuthenticate(t *testing.T) {
 	l := newLab(t)
-	_, token, err := l.NewToken(t.Context(), "admin", "ci")
+	_, token, err := l.NewToken(t.Context(), "admin", "ci", time.Time{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -116,11 +116,11 @@ func TestAuthenticate(t *testing.T) {
 func TestATokenCannotTakeAReservedName(t *testing.T) {
 	l := newLab(t)
 	for _, name := range []string{"admin", "machine", "talos-manager", "No label", ""} {
-		if _, _, err := l.NewToken(t.Context(), "admin", name); fleet.KindOf(err) != fleet.Invalid || fleet.HintOf(err) == "" {
+		if _, _, err := l.NewToken(t.Context(), "admin", name, time.Time{}); fleet.KindOf(err) != fleet.Invalid || fleet.HintOf(err) == "" {
 			t.Errorf("a token named %q: %v", name, err)
 		}
 	}
-	kept, text, err := l.NewToken(t.Context(), "ada", "ci")
+	kept, text, err := l.NewToken(t.Context(), "ada", "ci", time.Time{})
 	if err != nil || strings.Contains(kept.Hash, text) || !strings.HasPrefix(text, "tm_") || len(text) < 29 || kept.Actor != "ada" {
 		t.Errorf("%+v, %q, %v", kept, text, err)
 	}
@@ -270,10 +270,10 @@ func TestLoggingOutEndsTheSessionEverywhere(t *testing.T) {
 // A token expires by the clock, so it is also rejected when the clock has been set back.
 func TestATokenExpires(t *testing.T) {
 	l := newLab(t)
-	if _, _, err := l.NewTokenUntil(t.Context(), "admin", "late", noon); fleet.KindOf(err) != fleet.Invalid {
+	if _, _, err := l.NewToken(t.Context(), "admin", "late", noon); fleet.KindOf(err) != fleet.Invalid {
 		t.Errorf("a token that has expired already: %v", err)
 	}
-	_, text, err := l.NewTokenUntil(t.Context(), "admin", "visitor", noon.Add(24*time.Hour))
+	_, text, err := l.NewToken(t.Context(), "admin", "visitor", noon.Add(24*time.Hour))
 	if err != nil {
 		t.Fatal(err)
 	}

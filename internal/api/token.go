@@ -23,7 +23,7 @@ func (a *api) listTokens(ctx context.Context, _ *empty) (*body[client.List[clien
 
 func (a *api) createToken(ctx context.Context, in *body[client.NewToken]) (*body[client.CreatedToken], error) {
 	actor := access.Actor(ctx)
-	t, text, err := a.Access.NewTokenUntil(ctx, actor, in.Body.Name, in.Body.ExpiresAt)
+	t, text, err := a.Access.NewToken(ctx, actor, in.Body.Name, in.Body.ExpiresAt)
 	if err != nil {
 		return nil, err
 	}

@@ -112,8 +112,7 @@ type Settings struct {
 	BackupDir       string // "" disables daily backups
 	BackupKeep      int
 	SSHKey          ssh.Signer // generated if nil
-	SSHKeyPEM       []byte
-	Password        string // generated if empty
+	Password        string     // generated if empty
 	CloudToken      string
 	RobotUser       string
 	RobotPass       string
@@ -229,7 +228,7 @@ func parseSettings(values map[string]string) (Settings, error) {
 		SSHPort: int(c.parseNumber("rescue-ssh-port", 1, 65535)), Pace: c.parseNumber("pace", 1, 1000),
 		LogFormat: c.parseEnum("log-format", "text", "json"), LogLevel: c.parseEnum("log-level", "debug", "info", "warn", "error"),
 	}
-	s.SSHKey, s.SSHKeyPEM = c.parseSSHKey("ssh-private-key")
+	s.SSHKey = c.parseSSHKey("ssh-private-key")
 
 	if given := map[bool]int{true: 1}; given[s.SealKey != ""]+given[s.SealKeyFile != ""]+given[s.SealKeyCommand != ""] > 1 {
 		c.fail("seal-key", "seal-key, seal-key-file and seal-key-command say the same: choose one")
@@ -369,14 +368,14 @@ func (c *settingsParser) parseEnum(name string, words ...string) string {
 	return c.values[name]
 }
 
-func (c *settingsParser) parseSSHKey(name string) (ssh.Signer, []byte) {
+func (c *settingsParser) parseSSHKey(name string) ssh.Signer {
 	if c.values[name] == "" {
-		return nil, nil
+		return nil
 	}
 	pem := []byte(strings.ReplaceAll(c.values[name], `\n`, "\n") + "\n")
 	signer, err := ssh.ParsePrivateKey(pem)
 	if err != nil {
 		c.fail(name, "%v", err)
 	}
-	return signer, pem
+	return signer
 }

@@ -135,12 +135,12 @@ func TestAnUnusableSettingIsNamed(t *testing.T) {
 func TestTheSampleIsTheDocumentation(t *testing.T) {
 	file := filepath.Join("..", "..", "docs", "talos-manager.sample.yaml")
 	if *update {
-		if err := os.WriteFile(file, []byte(SampleSettings()), 0o644); err != nil {
+		if err := os.WriteFile(file, []byte(sampleSettings()), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
 	have, err := os.ReadFile(file)
-	if err != nil || string(have) != SampleSettings() {
+	if err != nil || string(have) != sampleSettings() {
 		t.Errorf("docs/talos-manager.sample.yaml is not what the settings say (%v): run go test ./internal/app -update", err)
 	}
 	uncommented := strings.ReplaceAll(string(have), "#listen:", "listen:")

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -139,11 +140,11 @@ func fillCredentialsFromEnv(n *client.NewAccount, getenv func(string) string) {
 		}
 	}
 	if n.Provider == client.HetznerCloud {
-		n.Token = firstNonEmpty(n.Token, getenv("HCLOUD_TOKEN"), getenv("HETZNER_CLOUD_API_TOKEN"))
+		n.Token = cmp.Or(n.Token, getenv("HCLOUD_TOKEN"), getenv("HETZNER_CLOUD_API_TOKEN"))
 		return
 	}
-	n.User = firstNonEmpty(n.User, getenv("HETZNER_WEBSERVICE_USER"))
-	n.Password = firstNonEmpty(n.Password, getenv("HETZNER_WEBSERVICE_PASSWORD"))
+	n.User = cmp.Or(n.User, getenv("HETZNER_WEBSERVICE_USER"))
+	n.Password = cmp.Or(n.Password, getenv("HETZNER_WEBSERVICE_PASSWORD"))
 }
 
 // showAccounts prints l as a table, or v as JSON or YAML.

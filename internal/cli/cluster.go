@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -80,7 +81,7 @@ func (p *program) showClusters(l client.List[client.Cluster], v any) error {
 			}
 			s := c.Servers
 			t.row(c.Name, conditionWord(c.Condition), fmt.Sprintf("%d/%d ready", s.ReadyControlPlanes, s.ControlPlanes), fmt.Sprintf("%d/%d ready", s.ReadyWorkers, s.Workers),
-				fleet.FormatVersions(c.TalosVersion, c.WantedTalosVersion), formatKubernetesVersion(c), c.Endpoint, firstNonEmpty(t.age(c.BootstrappedAt), "no"), t.age(c.CreatedAt))
+				fleet.FormatVersions(c.TalosVersion, c.WantedTalosVersion), formatKubernetesVersion(c), c.Endpoint, cmp.Or(t.age(c.BootstrappedAt), "no"), t.age(c.CreatedAt))
 		}
 	})
 }
@@ -123,11 +124,11 @@ func (p *program) clusterShow() *cobra.Command {
 				t.field("Kubernetes", formatKubernetesVersion(v))
 				t.field("config form", v.ConfigForm)
 				t.field("config", refName(v.Config))
-				t.field("schematic", firstNonEmpty(refName(v.Schematic), "plain"))
+				t.field("schematic", cmp.Or(refName(v.Schematic), "plain"))
 				t.field("vSwitch", refName(v.VSwitch))
 				t.fields(v)
 				t.field("created", t.ago(v.CreatedAt))
-				t.field("bootstrapped", firstNonEmpty(strings.TrimSpace(t.ago(v.BootstrappedAt)+formatOnServer(v.BootstrapServer)), "not yet"))
+				t.field("bootstrapped", cmp.Or(strings.TrimSpace(t.ago(v.BootstrappedAt)+formatOnServer(v.BootstrapServer)), "not yet"))
 				fmt.Fprintln(t.w)
 				writeServerTable(t, servers.Items)
 			})

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -113,16 +114,16 @@ Make the key of the recipient on a machine outside of the cluster, and keep it t
 			fmt.Fprintf(p.err, "warning: %s\n", stripControlChars(plan.Warning))
 		}
 		return p.show(plan, func(t *table) {
-			t.field("backups go to", firstNonEmpty(plan.To, "nowhere: there are none"))
+			t.field("backups go to", cmp.Or(plan.To, "nowhere: there are none"))
 			if plan.To == "" {
 				return
 			}
 			t.field("access key", plan.KeyID)
 			t.field("region", plan.Region)
 			t.field("who can read them", plan.Recipient)
-			t.field("every", firstNonEmpty(plan.Every, "when you say so"))
-			t.field("how many stay", firstNonEmpty(strings.TrimPrefix(strconv.Itoa(plan.Keep), "0"), "all"))
-			t.field("how long", firstNonEmpty(plan.KeepFor, "for ever"))
+			t.field("every", cmp.Or(plan.Every, "when you say so"))
+			t.field("how many stay", cmp.Or(strings.TrimPrefix(strconv.Itoa(plan.Keep), "0"), "all"))
+			t.field("how long", cmp.Or(plan.KeepFor, "for ever"))
 		})
 	})
 	return cmd
@@ -209,7 +210,7 @@ the control planes. To recover a cluster that has lost its etcd: talos-manager c
 			if err != nil {
 				return err
 			}
-			into := firstNonEmpty(directory, strings.TrimSuffix(b.Name, ".tar.age"))
+			into := cmp.Or(directory, strings.TrimSuffix(b.Name, ".tar.age"))
 			if err := os.Mkdir(into, 0o700); err != nil {
 				return fleet.Errorf(fleet.Conflict, "%w", err).WithHint("name a folder that is not there yet with -d")
 			}

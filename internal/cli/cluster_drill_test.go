@@ -49,7 +49,7 @@ func newDrillFixture(t *testing.T) *drillFixture {
 	ok(err)
 	server := httptest.NewServer(httpd.WithBrowserSecurity(a.Handler))
 	t.Cleanup(server.Close)
-	_, token, err := a.Access.NewToken(t.Context(), "admin", "maria")
+	_, token, err := a.Access.NewToken(t.Context(), "admin", "maria", time.Time{})
 	ok(err)
 
 	d := &drillFixture{app: a, dir: t.TempDir()}

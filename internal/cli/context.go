@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -97,7 +98,7 @@ func (p *program) currentContext() (managerContext, error) {
 	if err != nil {
 		return managerContext{}, err
 	}
-	chosen := firstNonEmpty(p.context, all.Context)
+	chosen := cmp.Or(p.context, all.Context)
 	if chosen == "" {
 		return managerContext{}, &usageError{
 			text: "which manager?",
@@ -111,7 +112,7 @@ func (all contextConfig) find(name string) (managerContext, error) {
 	m, ok := all.Contexts[name]
 	if !ok {
 		return m, fleet.Errorf(fleet.NotFound, "there is no context %q", name).
-			WithHint("there are: %s", firstNonEmpty(strings.Join(slices.Sorted(maps.Keys(all.Contexts)), ", "), "none"))
+			WithHint("there are: %s", cmp.Or(strings.Join(slices.Sorted(maps.Keys(all.Contexts)), ", "), "none"))
 	}
 	return m, nil
 }
@@ -143,7 +144,7 @@ and keeps only the token. Scripts give the password by --password-stdin.`,
 			if withToken == withPassword && (withToken || p.token == "" && !ask) {
 				return &usageError{text: "context add: give either a token or a password", hint: "--token, --token-stdin or --password-stdin"}
 			}
-			m := managerContext{URL: strings.TrimRight(firstNonEmpty(p.url, os.Getenv("TALOS_MANAGER_URL")), "/"), Token: p.token}
+			m := managerContext{URL: strings.TrimRight(cmp.Or(p.url, os.Getenv("TALOS_MANAGER_URL")), "/"), Token: p.token}
 			if _, err := client.New(client.Options{URL: m.URL}); err != nil { // check before prompting for a password
 				return &usageError{text: "--url: " + err.Error(), hint: hintOf(err)}
 			}

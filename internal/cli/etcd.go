@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -56,10 +57,10 @@ func (p *program) etcdStatus() *cobra.Command {
 				t.row("MEMBER", "STATE", "VOTE", "BEHIND", "DATABASE", "IN USE", "VERSION")
 				for _, m := range e.Members {
 					if m.Size == 0 {
-						t.row(firstNonEmpty(m.Hostname, m.ID), firstNonEmpty(m.State, "no answer"), formatVote(m), "", "", "", "")
+						t.row(cmp.Or(m.Hostname, m.ID), cmp.Or(m.State, "no answer"), formatVote(m), "", "", "", "")
 						continue
 					}
-					t.row(firstNonEmpty(m.Hostname, m.ID), m.State, formatVote(m), fmt.Sprint(m.Behind), formatBytes(m.Size), fmt.Sprintf("%d%%", m.InUse*100/m.Size), m.Version)
+					t.row(cmp.Or(m.Hostname, m.ID), m.State, formatVote(m), fmt.Sprint(m.Behind), formatBytes(m.Size), fmt.Sprintf("%d%%", m.InUse*100/m.Size), m.Version)
 				}
 			})
 		}),
@@ -89,7 +90,7 @@ talos-manager etcd defragment, then --disarm. This disarms the alarms of all mem
 					if i == 0 {
 						t.row("MEMBER", "ALARM")
 					}
-					t.row(firstNonEmpty(m.Hostname, m.ID), strings.Join(m.Alarms, ", "))
+					t.row(cmp.Or(m.Hostname, m.ID), strings.Join(m.Alarms, ", "))
 				}
 			})
 		}),
@@ -111,7 +112,7 @@ happens if another one leads. All members must be healthy.`,
 			}
 			for _, m := range e.Members {
 				if m.Leader {
-					p.notef("%s leads etcd of %s now", firstNonEmpty(m.Hostname, m.ID), args[0])
+					p.notef("%s leads etcd of %s now", cmp.Or(m.Hostname, m.ID), args[0])
 				}
 			}
 			return p.showEtcdAfterChange(args[0], e)

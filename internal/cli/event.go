@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -129,7 +130,7 @@ func (p *program) tokenList() *cobra.Command {
 					if i == 0 {
 						t.row("NAME", "MADE BY", "AGE", "USED", "ENDS")
 					}
-					t.row(k.Name, k.Actor, t.age(k.CreatedAt), firstNonEmpty(t.age(k.UsedAt), "never"), t.expiry(k.ExpiresAt))
+					t.row(k.Name, k.Actor, t.age(k.CreatedAt), cmp.Or(t.age(k.UsedAt), "never"), t.expiry(k.ExpiresAt))
 				}
 			})
 		}),

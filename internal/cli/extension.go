@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -31,7 +32,7 @@ A program is a static Linux program, or a script together with what runs it. You
 	}
 	cmd.RunE = func(_ *cobra.Command, args []string) error {
 		t.Name = args[0]
-		dir = firstNonEmpty(dir, t.Name)
+		dir = cmp.Or(dir, t.Name)
 		files, err := extension.Init(dir, t)
 		if err != nil {
 			return err

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -15,13 +16,13 @@ const maxTextWidth = 80
 // describeFacts adds a server's hardware facts and install history to t.
 func describeFacts(t *table, s client.Server) {
 	if i := s.Installed; i != nil {
-		t.field("installed", fmt.Sprintf("%s, for cluster %s, %s", firstNonEmpty(i.Serial, i.Disk), firstNonEmpty(i.Cluster, "unknown"), t.ago(i.At)))
+		t.field("installed", fmt.Sprintf("%s, for cluster %s, %s", cmp.Or(i.Serial, i.Disk), cmp.Or(i.Cluster, "unknown"), t.ago(i.At)))
 	}
 	if l := s.Lost; l != nil {
-		t.field("given up", fmt.Sprintf("as node %s (%s) of %s, %s", l.Hostname, l.Role, firstNonEmpty(l.Cluster, "an unknown cluster"), t.ago(l.At)))
+		t.field("given up", fmt.Sprintf("as node %s (%s) of %s, %s", l.Hostname, l.Role, cmp.Or(l.Cluster, "an unknown cluster"), t.ago(l.At)))
 	}
 	t.field("UUID for Talos", s.UUIDOverride)
-	if f := s.Facts; s.RanAs != "" && (f == nil || s.RanAs != firstNonEmpty(s.UUIDOverride, f.UUID)) {
+	if f := s.Facts; s.RanAs != "" && (f == nil || s.RanAs != cmp.Or(s.UUIDOverride, f.UUID)) {
 		t.field("Talos ran as", s.RanAs)
 	}
 
@@ -68,7 +69,7 @@ func describeMachine(t *table, f client.Facts) {
 		firmware += ", secure boot"
 	}
 	t.field("firmware", firmware)
-	t.field("CPU", fmt.Sprintf("%s, %d cores", firstNonEmpty(f.CPU, "unknown"), f.Cores))
+	t.field("CPU", fmt.Sprintf("%s, %d cores", cmp.Or(f.CPU, "unknown"), f.Cores))
 	t.field("memory", formatBytes(f.MemoryBytes))
 	gateway := strings.Join(strings.Fields(f.Gateway+" "+f.Gateway6), ", ")
 	if gateway != "" && f.DHCP {
@@ -106,7 +107,7 @@ func formatDisk(d client.Disk) string {
 		kind += " hard disk"
 	}
 	lines := []string{strings.Join(strings.Fields(strings.Join([]string{formatBytes(d.SizeBytes), kind, d.Model}, " ")), " ")}
-	id := firstNonEmpty(d.ID, "(no identity: it cannot be named in an assignment)")
+	id := cmp.Or(d.ID, "(no identity: it cannot be named in an assignment)")
 	if d.Serial != "" && d.ID != "serial:"+d.Serial {
 		id += "  serial number " + d.Serial
 	}
@@ -137,7 +138,7 @@ func partitionRow(p client.Partition) []string {
 	if len(p.Loaders) > 0 {
 		what += " with " + strings.Join(p.Loaders, ", ")
 	}
-	return []string{fmt.Sprint(p.Number), firstNonEmpty(p.Label, "-"), formatBytes(p.SizeBytes), strings.TrimSpace(what)}
+	return []string{fmt.Sprint(p.Number), cmp.Or(p.Label, "-"), formatBytes(p.SizeBytes), strings.TrimSpace(what)}
 }
 
 func arrayRow(a client.Array) []string {

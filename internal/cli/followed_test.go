@@ -133,7 +133,7 @@ func newHintFollower(t *testing.T) *hintFollower {
 	t.Cleanup(func() { a.Engine.Stop(context.Background()) })
 	server := httptest.NewServer(httpd.WithBrowserSecurity(a.Handler))
 	t.Cleanup(server.Close)
-	_, token, err := a.Access.NewToken(t.Context(), "admin", "hints")
+	_, token, err := a.Access.NewToken(t.Context(), "admin", "hints", time.Time{})
 	if err != nil {
 		t.Fatal(err)
 	}

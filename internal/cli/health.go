@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -70,7 +71,7 @@ func writeHealthTable(t *table, h client.ClusterHealth) {
 		etcd = fmt.Sprintf("%d of %d members run, %d are needed", e.Running, e.Voters, e.Quorum)
 	}
 	t.field("etcd", etcd)
-	t.field("Kubernetes", firstNonEmpty(h.Kubernetes.Version, h.Kubernetes.Problem))
+	t.field("Kubernetes", cmp.Or(h.Kubernetes.Version, h.Kubernetes.Problem))
 
 	for _, note := range h.Notes {
 		t.field("note", note)
@@ -94,7 +95,7 @@ func writeHealthTable(t *table, h client.ClusterHealth) {
 		if n.Unasked {
 			silent = "not asked"
 		}
-		t.row(n.Hostname, n.Server.Name, n.Role, firstNonEmpty(n.Talos, silent), n.Etcd, k.Kubelet, formatNodeStatus(k, there))
+		t.row(n.Hostname, n.Server.Name, n.Role, cmp.Or(n.Talos, silent), n.Etcd, k.Kubelet, formatNodeStatus(k, there))
 	}
 	for _, k := range h.Kubernetes.Nodes {
 		if k.Server == nil {

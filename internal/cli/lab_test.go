@@ -82,7 +82,7 @@ func setup(env *testscript.Env) error {
 		}
 	}
 
-	_, token, err := a.Access.NewToken(context.Background(), "admin", "script")
+	_, token, err := a.Access.NewToken(context.Background(), "admin", "script", time.Time{})
 	if err != nil {
 		return err
 	}

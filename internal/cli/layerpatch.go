@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -34,7 +35,7 @@ func findPatchIndex(contents *client.ConfigContents, name string) (int, error) {
 	i := slices.IndexFunc(contents.Patches, func(q client.Patch) bool { return q.Name == name })
 	if i < 0 {
 		existing := mapSlice(contents.Patches, func(q client.Patch) string { return q.Name })
-		return i, &client.Error{Kind: client.NotFound, Message: "there is no patch " + name, Hint: "it has " + firstNonEmpty(strings.Join(existing, ", "), "none")}
+		return i, &client.Error{Kind: client.NotFound, Message: "there is no patch " + name, Hint: "it has " + cmp.Or(strings.Join(existing, ", "), "none")}
 	}
 	return i, nil
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -107,7 +108,7 @@ func parseTimeFlag(flag, text string, now time.Time) (time.Time, error) {
 }
 
 func formatNodeLogLine(l client.NodeLine, now time.Time) string {
-	text := formatLocalTime(l.At, now, "2006-01-02 15:04:05.000") + "  " + refName(&l.Node) + "  " + firstNonEmpty(l.Service, "-") + ": " + levelPrefix(l.Level) +
+	text := formatLocalTime(l.At, now, "2006-01-02 15:04:05.000") + "  " + refName(&l.Node) + "  " + cmp.Or(l.Service, "-") + ": " + levelPrefix(l.Level) +
 		strings.ReplaceAll(strings.TrimRight(l.Text, "\n"), "\n", "\n  ")
 	if l.Service != "kernel" {
 		for _, k := range slices.Sorted(maps.Keys(l.Fields)) {

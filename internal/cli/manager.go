@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/url"
@@ -16,7 +17,7 @@ import (
 // newClient returns a client for the manager named by the flags, the environment or the context file. A token from the file is
 // only sent to the address that it was created for.
 func (p *program) newClient() (*client.Client, error) {
-	o := client.Options{URL: firstNonEmpty(p.url, os.Getenv("TALOS_MANAGER_URL")), Token: firstNonEmpty(p.token, os.Getenv("TALOS_MANAGER_TOKEN"))}
+	o := client.Options{URL: cmp.Or(p.url, os.Getenv("TALOS_MANAGER_URL")), Token: cmp.Or(p.token, os.Getenv("TALOS_MANAGER_TOKEN"))}
 	named := o.URL != "" && (p.context == "" || p.url != "")
 	if !named || o.Token == "" {
 		c, err := p.currentContext()
@@ -44,15 +45,6 @@ func sameAddress(a, b string) bool {
 	x, err := url.Parse(a)
 	y, other := url.Parse(b)
 	return err == nil && other == nil && strings.EqualFold(x.Scheme, y.Scheme) && strings.EqualFold(x.Host, y.Host) && strings.TrimRight(x.Path, "/") == strings.TrimRight(y.Path, "/")
-}
-
-func firstNonEmpty(values ...string) string {
-	for _, v := range values {
-		if v != "" {
-			return v
-		}
-	}
-	return ""
 }
 
 // withClient adapts f to a cobra RunE function that provides a client and adds hints to errors.

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -65,7 +66,7 @@ func (p *program) probeServer(ctx context.Context, c *client.Client, ref string)
 			t.field("UUID", f.UUID)
 			describeMachine(t, *f)
 			t.block("disks", alignColumns(mapSlice(f.Disks, func(d client.Disk) []string {
-				return []string{d.Name, firstNonEmpty(d.ID, "(no identity)"), formatBytes(d.SizeBytes), d.Model}
+				return []string{d.Name, cmp.Or(d.ID, "(no identity)"), formatBytes(d.SizeBytes), d.Model}
 			})))
 		}
 		if found.Hint != "" {

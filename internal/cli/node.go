@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -69,7 +70,7 @@ func (p *program) newNodeTableCommand(name, short, part, title string, rows func
 
 func serviceRows(t *table, n client.NodeInside, row func(...string)) {
 	for _, s := range n.Services {
-		row(s.ID, s.State, firstNonEmpty(s.Health, "?"), t.age(s.Since), s.Message)
+		row(s.ID, s.State, cmp.Or(s.Health, "?"), t.age(s.Since), s.Message)
 	}
 }
 
@@ -83,7 +84,7 @@ func diskRows(_ *table, n client.NodeInside, row func(...string)) {
 		if v.Encrypted {
 			system += ", encrypted"
 		}
-		row(v.Name, v.At, formatBytes(int64(v.Size)), used, system, v.Mounted, firstNonEmpty(v.Problem, v.Phase)) //nolint:gosec // bytes of a disk
+		row(v.Name, v.At, formatBytes(int64(v.Size)), used, system, v.Mounted, cmp.Or(v.Problem, v.Phase)) //nolint:gosec // bytes of a disk
 	}
 	for _, d := range n.Disks {
 		what := strings.TrimSpace(d.Transport + " " + d.Model)
@@ -106,7 +107,7 @@ func linkRows(t *table, n client.NodeInside, row func(...string)) {
 		row(l.Name, l.Kind, state, speed, fmt.Sprint(l.MTU), l.MAC, strings.Join(l.Addresses, ", "))
 	}
 	for _, peer := range n.Peers {
-		row(peer.Name, "KubeSpan", peer.State, "", "", "", peer.Endpoint+", last heard of "+firstNonEmpty(t.age(peer.Handshake), "never"))
+		row(peer.Name, "KubeSpan", peer.State, "", "", "", peer.Endpoint+", last heard of "+cmp.Or(t.age(peer.Handshake), "never"))
 	}
 }
 
@@ -196,7 +197,7 @@ func (p *program) showTop(all []client.NodeInside, maxProcesses int) error {
 		t.row("NODE", "PID", "BUSY", "TIME", "MEMORY", "THREADS", "PROGRAM")
 		for _, n := range all {
 			for _, x := range n.Processes {
-				t.row(n.Node.Name, fmt.Sprint(x.PID), fmt.Sprintf("%.1f%%", x.Busy), formatDuration(time.Duration(x.Seconds)*time.Second), formatBytes(int64(x.Memory)), fmt.Sprint(x.Threads), truncateText(firstNonEmpty(x.Arguments, x.Command), maxCommandWidth)) //nolint:gosec // bytes of memory
+				t.row(n.Node.Name, fmt.Sprint(x.PID), fmt.Sprintf("%.1f%%", x.Busy), formatDuration(time.Duration(x.Seconds)*time.Second), formatBytes(int64(x.Memory)), fmt.Sprint(x.Threads), truncateText(cmp.Or(x.Arguments, x.Command), maxCommandWidth)) //nolint:gosec // bytes of memory
 			}
 		}
 	})

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -71,7 +72,7 @@ func operationDetail(o client.Operation) string {
 	case client.Asking:
 		return o.Question
 	case client.Waiting:
-		return firstNonEmpty(o.WaitingFor, o.Error)
+		return cmp.Or(o.WaitingFor, o.Error)
 	case client.Failed:
 		return o.Error
 	case client.Succeeded:
@@ -255,7 +256,7 @@ func (p *program) operationLogs() *cobra.Command {
 }
 
 func formatLogLine(l client.LogLine, now time.Time) string {
-	return formatLocalTime(l.At, now, time.DateTime) + "  " + firstNonEmpty(l.Step, "-") + ": " + levelPrefix(l.Level) + strings.ReplaceAll(strings.TrimRight(stripControlChars(l.Text), "\n"), "\n", "\n  ")
+	return formatLocalTime(l.At, now, time.DateTime) + "  " + cmp.Or(l.Step, "-") + ": " + levelPrefix(l.Level) + strings.ReplaceAll(strings.TrimRight(stripControlChars(l.Text), "\n"), "\n", "\n  ")
 }
 
 // followOperationLog prints log lines to stdout as they arrive. Questions and the result go to stderr.

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"strings"
 
@@ -53,7 +54,7 @@ func dropEmpty(all []string) (out []string) {
 func (p *program) showPolicy(s client.PolicyState) error {
 	return p.show(s, func(t *table) {
 		t.field("next", s.Next)
-		t.field("channel", firstNonEmpty(s.Channel, "off"))
+		t.field("channel", cmp.Or(s.Channel, "off"))
 		if s.Channel != "" {
 			t.fields(s.Policy)
 		}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -50,7 +51,7 @@ func describePreview(t *table, v client.InstallPreview) {
 		t.field("boot, delivery", v.Boot+", "+v.Delivery)
 	}
 
-	t.field("facts of", firstNonEmpty(t.ago(v.FactsAt), "never: the install reads them, then chooses the disk"))
+	t.field("facts of", cmp.Or(t.ago(v.FactsAt), "never: the install reads them, then chooses the disk"))
 	t.field("disk policy", v.DiskPolicy)
 	if v.Disk != nil {
 		t.block("disk", formatDisk(*v.Disk))

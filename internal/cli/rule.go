@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -148,7 +149,7 @@ func (p *program) showRules(l client.List[client.Rule], v any) error {
 				t.row("ID", "MATCH", "CLUSTER", "LABELS", "TAINTS", "AGE")
 			}
 			taints := mapSlice(r.Taints, func(x client.Taint) string { return fleet.Taint(x).String() })
-			t.row(r.ID, r.Match, firstNonEmpty(refName(r.Cluster), "every"), fleet.FormatLabels(r.Labels), strings.Join(taints, ","), t.age(r.CreatedAt))
+			t.row(r.ID, r.Match, cmp.Or(refName(r.Cluster), "every"), fleet.FormatLabels(r.Labels), strings.Join(taints, ","), t.age(r.CreatedAt))
 		}
 	})
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -208,7 +209,7 @@ func writeSchematicReports(t *table, all []client.SchematicReport) {
 	for _, r := range all {
 		used := strings.Join(r.UsedBy, ", ")
 		for _, m := range r.Missing {
-			t.row(r.TalosVersion, m.Kind, m.Name, firstNonEmpty(m.Text, "missing"), strings.Join(m.Nearest, ", "), used)
+			t.row(r.TalosVersion, m.Kind, m.Name, cmp.Or(m.Text, "missing"), strings.Join(m.Nearest, ", "), used)
 		}
 		for _, x := range r.Renamed {
 			t.row(r.TalosVersion, "extension", x.From, "renamed", x.To, used)

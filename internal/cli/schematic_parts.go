@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -201,8 +202,8 @@ func mergeSchematicParts(to, more *client.SchematicParts) {
 	if more.SecureBoot != nil {
 		to.SecureBoot = more.SecureBoot
 	}
-	to.Bootloader = firstNonEmpty(more.Bootloader, to.Bootloader)
-	to.MachineConfig = firstNonEmpty(more.MachineConfig, to.MachineConfig)
+	to.Bootloader = cmp.Or(more.Bootloader, to.Bootloader)
+	to.MachineConfig = cmp.Or(more.MachineConfig, to.MachineConfig)
 
 	if more.SectorSize != 0 {
 		to.SectorSize = more.SectorSize

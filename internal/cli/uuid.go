@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/spf13/cobra"
@@ -24,7 +25,7 @@ does not change now. "server install --override-uuid" makes a random one if the 
 			if err != nil {
 				return err
 			}
-			p.notef("the next install of server %s gives Talos the UUID %s", s.Name, firstNonEmpty(s.UUIDOverride, "of its board"))
+			p.notef("the next install of server %s gives Talos the UUID %s", s.Name, cmp.Or(s.UUIDOverride, "of its board"))
 			return p.show(s, func(*table) {})
 		}),
 	}

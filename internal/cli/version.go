@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"runtime"
 	"runtime/debug"
@@ -21,13 +22,13 @@ func readBuildInfo(version string) buildInfo {
 	b := buildInfo{Version: version, Go: runtime.Version()}
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
-		b.Version = firstNonEmpty(version, "unknown")
+		b.Version = cmp.Or(version, "unknown")
 		return b
 	}
 	if v := info.Main.Version; b.Version == "" && v != "(devel)" {
 		b.Version = v
 	}
-	b.Version = firstNonEmpty(b.Version, "development")
+	b.Version = cmp.Or(b.Version, "development")
 	for _, s := range info.Settings {
 		if s.Key == "vcs.revision" {
 			b.Commit = s.Value

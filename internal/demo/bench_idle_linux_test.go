@@ -23,11 +23,10 @@ func BenchmarkIdle(b *testing.B) {
 		if err := s.addAccounts(ctx); err != nil {
 			b.Fatal(err)
 		}
-		cluster, err := s.createCluster(ctx)
-		if err != nil {
+		if _, err := s.createCluster(ctx); err != nil {
 			b.Fatal(err)
 		}
-		operations, err := s.startInstalls(ctx, cluster)
+		operations, err := s.startInstalls(ctx)
 		if err != nil {
 			b.Fatal(err)
 		}

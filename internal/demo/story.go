@@ -63,7 +63,7 @@ func (s *runner) runStory(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	operations, err := s.startInstalls(ctx, cluster)
+	operations, err := s.startInstalls(ctx)
 	if err != nil {
 		return err
 	}
@@ -175,7 +175,7 @@ func (s *runner) createCluster(ctx context.Context) (client.Cluster, error) {
 }
 
 // startInstalls starts all installs at once. The result includes the cluster's bootstrap operation.
-func (s *runner) startInstalls(ctx context.Context, _ client.Cluster) ([]client.Operation, error) {
+func (s *runner) startInstalls(ctx context.Context) ([]client.Operation, error) {
 	var out []client.Operation
 	for _, m := range s.inventory.machines {
 		op, err := s.client.InstallServer(ctx, m.Name, client.InstallOptions{})

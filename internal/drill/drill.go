@@ -81,7 +81,6 @@ func (w *Workspace) remove(name string) error {
 // Result counts the objects of the restored cluster. Secrets counts the Secrets that could be decrypted; their contents are never fetched.
 type Result struct {
 	Nodes, Namespaces, Secrets int
-	Kubernetes, Etcd           string // the images that ran
 }
 
 // RestoreAndCount runs etcd from a snapshot in the workspace and kube-apiserver on top of it, and counts the objects. A fleet.Invalid
@@ -99,7 +98,6 @@ func (w *Workspace) RestoreAndCount(ctx context.Context, p ControlPlane, snapsho
 	if err != nil {
 		return result, err
 	}
-	result.Etcd, result.Kubernetes = p.Etcd, p.APIServer
 	w.Logf("start etcd and the Kubernetes API from it, on this machine alone")
 
 	for attempt := 1; ; attempt++ { // a free port may be taken before it is used

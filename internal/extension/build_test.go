@@ -149,7 +149,7 @@ func TestTheReferenceExtensionIsBuiltAndTalosAcceptsIt(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if s, problems := ParseService("", text); len(problems) > 0 || s.ID() != "ext-hello-world" {
+	if s, problems := parseService("", text, targetVersions{}); len(problems) > 0 || s.ID() != "ext-hello-world" {
 		t.Error(s, problems)
 	}
 	config, err := image.ConfigFile()

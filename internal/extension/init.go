@@ -2,6 +2,7 @@ package extension
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -68,8 +69,8 @@ func Init(dir string, t Template) ([]string, error) {
 	if len(existing) > 0 {
 		return nil, fleet.Errorf(fleet.Conflict, "folder %s has %s in it", dir, existing[0].Name()).WithHint("choose another with --dir, or remove what is there")
 	}
-	t.Version, t.Author, t.Talos = firstNonEmpty(t.Version, "v1.0.0"), firstNonEmpty(t.Author, "unknown"), firstNonEmpty(t.Talos, ">= v1.6.0")
-	t.Description = firstNonEmpty(t.Description, "This system extension runs "+t.Name+" as a service of Talos.")
+	t.Version, t.Author, t.Talos = cmp.Or(t.Version, "v1.0.0"), cmp.Or(t.Author, "unknown"), cmp.Or(t.Talos, ">= v1.6.0")
+	t.Description = cmp.Or(t.Description, "This system extension runs "+t.Name+" as a service of Talos.")
 	destinations, err := programDestinations(t)
 	if err != nil {
 		return nil, err
@@ -168,13 +169,4 @@ func renderTemplate(text string, t Template) ([]byte, error) {
 
 func quoteYAML(text string) string {
 	return fmt.Sprintf(`"%s"`, strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`, "\t", `\t`).Replace(text))
-}
-
-func firstNonEmpty(values ...string) string {
-	for _, v := range values {
-		if v != "" {
-			return v
-		}
-	}
-	return ""
 }

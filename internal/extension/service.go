@@ -28,11 +28,7 @@ type Service struct {
 // ID returns the service's name in Talos, as used by talosctl service and in the depends of other services.
 func (s Service) ID() string { return "ext-" + s.Name }
 
-// ParseService parses and checks a service file. The file name only appears in problems. The Service holds as much as Talos could decode.
-func ParseService(file string, text []byte) (Service, Problems) {
-	return parseService(file, text, targetVersions{})
-}
-
+// parseService parses and checks a service file. The file name only appears in problems. The Service holds as much as Talos could decode.
 func parseService(file string, text []byte, talos targetVersions) (Service, Problems) {
 	d := &document{file: file, talos: talos}
 	s := Service{File: file}

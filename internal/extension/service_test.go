@@ -45,7 +45,7 @@ func TestTheServiceFilesOfTheReferenceAreRead(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, problems := ParseService(file, text)
+		got, problems := parseService(file, text, targetVersions{})
 		if len(problems) > 0 {
 			t.Errorf("%s: %v", file, problems)
 		}
@@ -141,7 +141,7 @@ func TestEachMalformedFieldHasItsOwnMessage(t *testing.T) {
 		{"no time at all", "name: a\nrestart: always\nrunnerMode: host\ncontainer: {entrypoint: /a}\npreShutdown: {entrypoint: /a, timeout: 0s}\n", "line 5: preShutdown.timeout: 0s is no time at all", "30s"},
 	} {
 		t.Run(c.why, func(t *testing.T) {
-			_, problems := ParseService("a.yaml", []byte(c.yaml))
+			_, problems := parseService("a.yaml", []byte(c.yaml), targetVersions{})
 			err := problems.Err()
 			if err == nil || fleet.KindOf(err) != fleet.Invalid {
 				t.Fatalf("taken: %v", problems)
@@ -168,12 +168,12 @@ func TestWhatMayGoWrongIsAWarning(t *testing.T) {
 		{"a mount option", serviceYAML("container: {entrypoint: ./a, mounts: [{source: /var/a, destination: /a, type: bind, options: [bind, readonly]}]}"), `line 4: container.mounts[0].options[1]: no mount option is called "readonly"`},
 		{"a type of mount", serviceYAML("container: {entrypoint: ./a, mounts: [{source: /var/a, destination: /a, type: nfs}]}"), `line 4: container.mounts[0].type: "nfs"`},
 	} {
-		_, problems := ParseService("a.yaml", []byte(c.yaml))
+		_, problems := parseService("a.yaml", []byte(c.yaml), targetVersions{})
 		if problems.Err() != nil || len(problems.Warnings()) != 1 || !strings.HasPrefix(problems[0].Error(), "a.yaml, "+c.want) {
 			t.Errorf("%s: %v", c.why, problems)
 		}
 	}
-	_, problems := ParseService("a.yaml", []byte(serviceYAML("depends: [{service: time}]")))
+	_, problems := parseService("a.yaml", []byte(serviceYAML("depends: [{service: time}]")), targetVersions{})
 	if len(problems) != 1 || problems[0].Hint != "write - time: true" {
 		t.Errorf("a state of the node as a service: %+v", problems)
 	}
@@ -191,19 +191,19 @@ func TestServicesThatTalosAcceptsAreAccepted(t *testing.T) {
 		{"a program on the host", "name: a\nrunnerMode: host\nrestart: always\ncontainer: {entrypoint: /usr/local/bin/a, security: {}}\npreShutdown: {entrypoint: /usr/local/bin/b, args: [-x], timeout: 1m}\n"},
 		{"a tmpfs", serviceYAML("container: {entrypoint: ./a, mounts: [{source: /run, destination: /tmp, type: tmpfs, options: [nosuid, size=64m]}]}")},
 	} {
-		if s, problems := ParseService("a.yaml", []byte(c.yaml)); len(problems) > 0 || s.Validate() != nil {
+		if s, problems := parseService("a.yaml", []byte(c.yaml), targetVersions{}); len(problems) > 0 || s.Validate() != nil {
 			t.Errorf("%s: %v", c.why, problems)
 		}
 	}
 }
 
-// ParseService reports everything that Talos would reject, and never panics.
+// parseService reports everything that Talos would reject, and never panics.
 func FuzzParseService(f *testing.F) {
 	for _, seed := range []string{serviceYAML("depends: [{network: [addresses]}]"), "a: &a [*a]", "container: {<<: [1]}", "- - -", "name: !!binary aGk="} {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
-		if s, problems := ParseService("a.yaml", text); problems.Err() == nil && s.Validate() != nil {
+		if s, problems := parseService("a.yaml", text, targetVersions{}); problems.Err() == nil && s.Validate() != nil {
 			t.Errorf("Talos says %v", s.Validate())
 		}
 	})

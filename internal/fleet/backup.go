@@ -109,7 +109,7 @@ func (d Drill) Summary() string {
 // MoveFutureDatedLast moves backups dated in the future to the end of a list that is sorted newest first. They were made while a
 // clock was wrong, so their age is unknown.
 func MoveFutureDatedLast(all []Backup, now time.Time) []Backup {
-	isFuture := func(b Backup) bool { return b.At.After(now.Add(maxClockSkew)) }
+	isFuture := func(b Backup) bool { return b.At.After(now.Add(MaxClockSkew)) }
 	return slices.Concat(
 		slices.DeleteFunc(slices.Clone(all), isFuture),
 		slices.DeleteFunc(slices.Clone(all), func(b Backup) bool { return !isFuture(b) }),

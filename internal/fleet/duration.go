@@ -48,12 +48,13 @@ func ParseDuration(text string) (time.Duration, error) {
 	return d, nil
 }
 
-const maxClockSkew = 5 * time.Minute
+// MaxClockSkew is how far the clocks of replicas may differ. A time further in the future was written before the clock was set back.
+const MaxClockSkew = 5 * time.Minute
 
 // Elapsed returns the time since at, for scheduling periodic work. A time in the future was written by a wrong clock and counts
 // as long ago; otherwise the work would stall until then.
 func Elapsed(now, at time.Time) time.Duration {
-	if at.After(now.Add(maxClockSkew)) {
+	if at.After(now.Add(MaxClockSkew)) {
 		return math.MaxInt64
 	}
 	return now.Sub(at)

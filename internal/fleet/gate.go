@@ -3,7 +3,6 @@ package fleet
 import (
 	"net/http"
 	"net/url"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -48,11 +47,9 @@ const (
 	maxGateTimeout       = 24 * time.Hour
 )
 
-var gateNamePattern = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
-
 // Normalize fills in defaults and rejects a gate that could never pass. It does not parse the expression.
 func (g *Gate) Normalize() error {
-	if !gateNamePattern.MatchString(g.Name) {
+	if !dnsLabel.MatchString(g.Name) {
 		return Errorf(Invalid, "%q is no name for a gate", g.Name).WithHint("use small letters, digits and dashes: shop-answers")
 	}
 	if g.Check == "" {

@@ -39,12 +39,14 @@ func StatusForKind(kind fleet.Kind) int {
 	return http.StatusInternalServerError
 }
 
+// stopTimeout is the grace period for running requests.
+const stopTimeout = 5 * time.Second
+
 // Options configures Serve.
 type Options struct {
-	Handler     http.Handler
-	Log         *slog.Logger
-	TLS         *tls.Config   // nil for plain HTTP behind a proxy
-	StopTimeout time.Duration // grace period for running requests; default 5 s
+	Handler http.Handler
+	Log     *slog.Logger
+	TLS     *tls.Config // nil for plain HTTP behind a proxy
 }
 
 // Serve serves l until ctx ends, then lets running requests finish.
@@ -75,11 +77,7 @@ func Serve(ctx context.Context, l net.Listener, o Options) error {
 	case <-ctx.Done():
 	}
 
-	timeout := o.StopTimeout
-	if timeout == 0 {
-		timeout = 5 * time.Second
-	}
-	stopCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
+	stopCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 	defer cancel()
 
 	if err := server.Shutdown(stopCtx); err != nil {

@@ -46,9 +46,9 @@ func publicFactoryClient(t *testing.T) *Client {
 func TestASchematicIsCreatedAndReadBack(t *testing.T) {
 	c, _ := startFactory(t, factory.Options{})
 	for _, c2 := range []struct{ why, yaml, id string }{
-		{"nothing is the vanilla schematic", "", Vanilla},
-		{"comments are nothing", "# later\n", Vanilla},
-		{"an empty customization is nothing", "customization: {}\n", Vanilla},
+		{"nothing is the vanilla schematic", "", fleet.VanillaSchematic},
+		{"comments are nothing", "# later\n", fleet.VanillaSchematic},
+		{"an empty customization is nothing", "customization: {}\n", fleet.VanillaSchematic},
 		// The schematic of Hetzner's public Talos ISO (docs of Sidero Labs, platform hetzner).
 		{
 			"qemu-guest-agent", "customization:\n  systemExtensions:\n    officialExtensions: [siderolabs/qemu-guest-agent]\n",
@@ -195,7 +195,7 @@ func TestNamesOfImagesAndInstallers(t *testing.T) {
 
 func TestAnImageIsCheckedBeforeItIsNeeded(t *testing.T) {
 	c, f := startFactory(t, factory.Options{Redirect: true})
-	size, err := c.CheckImage(t.Context(), c.ImageURL(Vanilla, "v1.14.1", "metal", "amd64"))
+	size, err := c.CheckImage(t.Context(), c.ImageURL(fleet.VanillaSchematic, "v1.14.1", "metal", "amd64"))
 	if err != nil || size < 1<<20 {
 		t.Errorf("%d bytes, %v", size, err)
 	}
@@ -208,9 +208,9 @@ func TestAnImageIsCheckedBeforeItIsNeeded(t *testing.T) {
 		why, url string
 		kind     fleet.Kind
 	}{
-		{"no such version", c.ImageURL(Vanilla, "v1.14.77", "metal", "amd64"), fleet.NotFound},
+		{"no such version", c.ImageURL(fleet.VanillaSchematic, "v1.14.77", "metal", "amd64"), fleet.NotFound},
 		{"a schematic that nobody created", c.ImageURL(none, "v1.14.1", "metal", "amd64"), fleet.NotFound},
-		{"no such architecture", c.ImageURL(Vanilla, "v1.14.1", "metal", "riscv64"), fleet.Invalid},
+		{"no such architecture", c.ImageURL(fleet.VanillaSchematic, "v1.14.1", "metal", "riscv64"), fleet.Invalid},
 		{"no address", "http://%", fleet.Invalid},
 	} {
 		if _, err := c.CheckImage(t.Context(), c2.url); fleet.KindOf(err) != c2.kind {
@@ -219,7 +219,7 @@ func TestAnImageIsCheckedBeforeItIsNeeded(t *testing.T) {
 	}
 
 	f.SetFaults(func(x *factory.Faults) { x.ImageError = 1 })
-	if _, err := c.CheckImage(t.Context(), c.ImageURL(Vanilla, "v1.14.1", "metal", "amd64")); fleet.KindOf(err) != fleet.Unavailable {
+	if _, err := c.CheckImage(t.Context(), c.ImageURL(fleet.VanillaSchematic, "v1.14.1", "metal", "amd64")); fleet.KindOf(err) != fleet.Unavailable {
 		t.Errorf("500: %v", err)
 	}
 }

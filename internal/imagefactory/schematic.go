@@ -16,9 +16,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Vanilla is the ID of the schematic without customizations. Every factory knows it.
-const Vanilla = fleet.VanillaSchematic
-
 // document mirrors the factory's schematic type. Field order matters, because the ID is the hash of the canonical YAML
 // (image-factory v1.5.0 pkg/schematic). We cannot import that version, which needs alphas of Talos' machinery. The version we
 // import lacks embeddedMachineConfiguration, diskImage and enrollKeys.

@@ -34,7 +34,7 @@ func TestASchematicRoundTrips(t *testing.T) {
 			t.Error(diff)
 		}
 	}
-	if id, err := publicFactoryClient(t).SchematicID(mustFormatSchematic(t, fleet.Customization{Bootloader: "auto"})); err != nil || id != Vanilla {
+	if id, err := publicFactoryClient(t).SchematicID(mustFormatSchematic(t, fleet.Customization{Bootloader: "auto"})); err != nil || id != fleet.VanillaSchematic {
 		t.Errorf("the boot loader that is chosen anyway: %s, %v", id, err)
 	}
 	if _, err := FormatSchematic(fleet.Customization{Bootloader: "lilo"}); fleet.KindOf(err) != fleet.Invalid {

@@ -33,7 +33,6 @@ type Node struct {
 	CordonedByTalos     bool   // Talos cordoned it on its way down, and uncordons it after the boot
 	CordonedByOperation string // ID of our operation that cordoned it and will uncordon it, or ""
 	Version             string // of the kubelet: v1.36.3
-	OSImage             string // "Talos (v1.14.1)"
 	TalosVersion        string // v1.14.1; "" if the OS is not Talos
 	ProviderID          string
 	BootID              string // as last reported by the kubelet; changes with every boot
@@ -113,7 +112,7 @@ func shortenNotReadyMessage(message string) string {
 func convertNode(n *corev1.Node) Node {
 	out := Node{
 		Name: n.Name, UID: string(n.UID), Unschedulable: n.Spec.Unschedulable, Version: n.Status.NodeInfo.KubeletVersion,
-		CordonedByTalos: n.Annotations[cordonedAnnotation] == "true", CordonedByOperation: n.Annotations[cordonedByAnnotation], OSImage: n.Status.NodeInfo.OSImage, TalosVersion: parseTalosVersion(n.Status.NodeInfo.OSImage),
+		CordonedByTalos: n.Annotations[cordonedAnnotation] == "true", CordonedByOperation: n.Annotations[cordonedByAnnotation], TalosVersion: parseTalosVersion(n.Status.NodeInfo.OSImage),
 		ProviderID: n.Spec.ProviderID, BootID: n.Status.NodeInfo.BootID, Labels: n.Labels, CreatedAt: n.CreationTimestamp.Time, Reason: "NodeStatusNeverUpdated: the kubelet has not said anything yet",
 	}
 	out.labelsSetByUs = labelsSetByUs(n)

@@ -2,9 +2,6 @@ package kube
 
 import "slices"
 
-// OldestRemoval is the last Kubernetes minor version whose API removals are ignored. The oldest Talos that we upgrade runs later versions.
-const OldestRemoval = 28
-
 // removals lists the API versions that Kubernetes removes, ordered by minor version. Source: APILifecycleRemoved of the types in
 // k8s.io/api; a test compares the two.
 var removals = []Removal{

@@ -15,6 +15,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/kube"
 )
 
+// oldestRemoval is the last Kubernetes minor version whose API removals are ignored. The oldest Talos that we upgrade runs later versions.
+const oldestRemoval = 28
+
 func TestTheTableOfRemovedVersionsMatchesKubernetes(t *testing.T) {
 	var want []kube.Removal
 	for gvk, kind := range scheme.Scheme.AllKnownTypes() {
@@ -22,7 +25,7 @@ func TestTheTableOfRemovedVersionsMatchesKubernetes(t *testing.T) {
 		if !ends || gvk.Group == "" || strings.HasSuffix(gvk.Kind, "List") {
 			continue
 		}
-		if major, minor := o.APILifecycleRemoved(); major == 1 && minor > kube.OldestRemoval {
+		if major, minor := o.APILifecycleRemoved(); major == 1 && minor > oldestRemoval {
 			want = append(want, kube.Removal{Version: gvk.GroupVersion().String(), Kind: gvk.Kind, Minor: minor})
 		}
 	}

@@ -26,7 +26,7 @@ func (c *originComparer) markAll(n *yaml.Node) {
 }
 
 // markRemoved records that the current patch removed a value.
-func (c *originComparer) markRemoved(path string, n *yaml.Node) {
+func (c *originComparer) markRemoved(path string) {
 	c.changed = true
 	*c.removed = append(*c.removed, Origin{c.document.kind, c.document.name, path, 0, c.patch})
 }
@@ -56,7 +56,7 @@ func (c *originComparer) compareMapping(path string, old, n *yaml.Node) {
 	}
 	for i := 0; i+1 < len(old.Content); i += 2 {
 		if key := old.Content[i].Value; valueAt(n, key) == nil {
-			c.markRemoved(keyPath(path, key), old.Content[i+1])
+			c.markRemoved(keyPath(path, key))
 		}
 	}
 }
@@ -89,9 +89,9 @@ func (c *originComparer) compareSequence(path string, old, n *yaml.Node) {
 		c.compareNode(elementPath(path, i), pair[i], e)
 	}
 
-	for j, o := range old.Content {
+	for j := range old.Content {
 		if !taken[j] {
-			c.markRemoved(elementPath(path, j), o)
+			c.markRemoved(elementPath(path, j))
 		}
 	}
 }

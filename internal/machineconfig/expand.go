@@ -13,21 +13,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// Expand substitutes every ${name} in a patch; `$${` stands for a literal `${`. Outside comments, an unknown or empty variable
-// is an error with line and column. Values never change the structure of the YAML. A patch without variables is returned
-// unchanged.
-func (v Variables) Expand(text string) (string, error) {
-	t, err := parseTemplate(text)
-	if err != nil || len(t.refs) == 0 {
-		return text, err
-	}
-	nodes, err := t.substitute(v)
-	if err != nil {
-		return "", err
-	}
-	return encodeNodes(nodes)
-}
-
 func encodeNodes(nodes []*yaml.Node) (string, error) {
 	var out bytes.Buffer
 	enc := yaml.NewEncoder(&out)

@@ -103,7 +103,7 @@ func (t *originTracer) recordPatch(name string, d *documents) (changed bool, err
 	for _, old := range t.docs {
 		if findParsed(docs, old) == nil {
 			c.document = old
-			c.markRemoved("", old.root)
+			c.markRemoved("")
 		}
 	}
 	t.docs = docs

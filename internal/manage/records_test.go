@@ -10,6 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/manage"
 )
 
 func TestAnAccountIsKeptOnlyIfItsCredentialsWork(t *testing.T) {
@@ -164,9 +165,9 @@ func TestRulesAndSchematicsAreChecked(t *testing.T) {
 	assertRefused(t, "no label", err, fleet.Invalid, "not a key", hintInMessage)
 	_, err = l.AddRule(t.Context(), "test", fleet.Rule{Match: "db", ClusterID: "nope", Labels: map[string]string{"a": "b"}})
 	assertRefused(t, "no such cluster", err, fleet.NotFound, "nope", "")
-	_, err = l.AddSchematic(t.Context(), "test", fleet.Schematic{Name: "gpu", YAML: "customization:\n  nonsense: true\n"})
+	_, err = l.CreateSchematic(t.Context(), "test", manage.SchematicEdit{Name: "gpu", YAML: new("customization:\n  nonsense: true\n")})
 	assertRefused(t, "a field that the factory does not know", err, fleet.Invalid, "nonsense", hintInMessage)
-	ok(l.AddSchematic(t.Context(), "test", fleet.Schematic{Name: "gpu", YAML: "customization:\n  extraKernelArgs: [quiet]\n"}))(t)
+	ok(l.CreateSchematic(t.Context(), "test", manage.SchematicEdit{Name: "gpu", YAML: new("customization:\n  extraKernelArgs: [quiet]\n")}))(t)
 	l.RentServers(t, "worker-1")
 	c := l.AddCluster(t, "prod", "worker-1")
 	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Schematic: ptr("gpu")}))(t)

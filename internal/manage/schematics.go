@@ -25,11 +25,6 @@ type SchematicEdit struct {
 	Unchecked    bool // do not check that the factory has the parts
 }
 
-// AddSchematic is CreateSchematic for a name and verbatim YAML.
-func (m *Manager) AddSchematic(ctx context.Context, actor string, s fleet.Schematic) (fleet.Schematic, error) {
-	return m.CreateSchematic(ctx, actor, SchematicEdit{Name: s.Name, YAML: &s.YAML})
-}
-
 // CreateSchematic stores a new schematic. The factory must accept it, it must not publish a secret, and its extensions and
 // overlay must exist.
 func (m *Manager) CreateSchematic(ctx context.Context, actor string, edit SchematicEdit) (fleet.Schematic, error) {

@@ -37,7 +37,7 @@ func TestASchematicIsMadeOfParts(t *testing.T) {
 		t.Errorf("parts are added to %+v", got)
 	}
 	written := "# kept as it is\ncustomization: {extraKernelArgs: [quiet]}\n"
-	if s := ok(l.AddSchematic(t.Context(), "test", fleet.Schematic{Name: "written", YAML: written}))(t); s.YAML != written {
+	if s := ok(l.CreateSchematic(t.Context(), "test", manage.SchematicEdit{Name: "written", YAML: new(written)}))(t); s.YAML != written {
 		t.Errorf("got %q", s.YAML)
 	}
 
@@ -173,7 +173,7 @@ func TestAClusterGetsNoVersionThatItsSchematicLacks(t *testing.T) {
 func TestTheSameContentsAreRecognised(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	a := ok(l.AddSchematic(t.Context(), "test", fleet.Schematic{Name: "a", YAML: "# by hand\ncustomization: {extraKernelArgs: [quiet]}\n"}))(t)
+	a := ok(l.CreateSchematic(t.Context(), "test", manage.SchematicEdit{Name: "a", YAML: new("# by hand\ncustomization: {extraKernelArgs: [quiet]}\n")}))(t)
 	b := ok(l.CreateSchematic(t.Context(), "test", manage.SchematicEdit{Name: "b", Parts: &fleet.Customization{KernelArgs: []string{"quiet"}}}))(t)
 	c := ok(l.CreateSchematic(t.Context(), "test", manage.SchematicEdit{Name: "c", Parts: &fleet.Customization{KernelArgs: []string{"loud"}}}))(t)
 	twins := ok(l.DuplicateSchematics(t.Context()))(t)

@@ -9,8 +9,6 @@ import (
 
 func RetryCommand(run *workflow.Run) fleet.Remedy { return fleet.Command("operation retry", run.ID()) }
 
-func UnassignCommand(s fleet.Server) fleet.Remedy { return fleet.UnassignCommand(s.Name) }
-
 func ServiceLogsCommand(s fleet.Server, service string) fleet.Remedy {
 	return fleet.ExternalCommand("talosctl -n %s logs %s", s.Address(), service)
 }

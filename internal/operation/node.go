@@ -14,6 +14,13 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
+const (
+	// ConfigFetchWindow is how long Talos keeps requesting its machine config. The intervals grow to more than an hour.
+	ConfigFetchWindow = 3 * time.Hour
+	// ServiceRestartDelay is how long Talos may take to begin restarting the services that a new config affects.
+	ServiceRestartDelay = 15 * time.Second
+)
+
 // SetServerState moves a server to state unless it is already in it. When a control plane becomes Configured, it wakes the
 // cluster's bootstrap.
 func (o *Runner) SetServerState(ctx context.Context, s fleet.Server, state fleet.State) error {

@@ -260,10 +260,6 @@ func (ls *Layers) MovePatch(ctx context.Context, actor string, ref LayerRef, nam
 	return ls.EditLayer(ctx, actor, ref, opts, MovePatchEdit(ref, name, index))
 }
 
-func (ls *Layers) SetPatchEnabled(ctx context.Context, actor string, ref LayerRef, name string, on bool, opts SaveOptions) (fleet.Layer, error) {
-	return ls.EditLayer(ctx, actor, ref, opts, UpdatePatchEdit(ref, name, func(p *fleet.Patch) { p.Off = !on }))
-}
-
 // SetVariable sets a user-defined variable in a layer. Later scopes override earlier scopes.
 func (ls *Layers) SetVariable(ctx context.Context, actor string, ref LayerRef, name, value string, opts SaveOptions) (fleet.Layer, error) {
 	return ls.EditLayer(ctx, actor, ref, opts, SetVariableEdit(name, value))

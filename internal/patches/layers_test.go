@@ -86,7 +86,7 @@ func TestPatchesAreAddedChangedMovedSwitchedAndRemoved(t *testing.T) {
 	}
 	names(l.AddPatch(ctx, "ada", ref, patch("c"), 99, patches.SaveOptions{}))("a", "b", "c")
 	names(l.MovePatch(ctx, "ada", ref, "a", 99, patches.SaveOptions{}))("b", "c", "a")
-	names(l.SetPatchEnabled(ctx, "ada", ref, "c", false, patches.SaveOptions{}))("b", "c off", "a")
+	names(l.EditLayer(ctx, "ada", ref, patches.SaveOptions{}, turnOff(ref, "c")))("b", "c off", "a")
 	names(l.UpdatePatch(ctx, "ada", ref, "b", func(p *fleet.Patch) { p.Name, p.Role = "b2", fleet.Worker }, patches.SaveOptions{}))("b2", "c off", "a")
 	names(l.RemovePatch(ctx, "ada", ref, "a", patches.SaveOptions{}))("b2", "c off")
 
@@ -233,7 +233,7 @@ func TestADraftIsInEffectNowhereUntilItIsPublished(t *testing.T) {
 
 	_, err = l.Publish(ctx, "ada", ref, patches.SaveOptions{})
 	refused(t, "eve's change would be lost", err, fleet.Conflict, "changed since its draft", "or discard it")
-	_, err = l.SetPatchEnabled(ctx, "bob", ref, "a", false, patches.SaveOptions{Draft: true})
+	_, err = l.EditLayer(ctx, "bob", ref, patches.SaveOptions{Draft: true}, turnOff(ref, "a"))
 	refused(t, "nor does bob take it back by the way", err, fleet.Conflict, "changed since its draft", "compare draft with current")
 	current, _, _ := l.Layer(ctx, ref)
 	ok(l.AddPatch(ctx, "bob", ref, fleet.Patch{Name: "c", Text: sysctl("vm.c", "1")}, -1, patches.SaveOptions{Draft: true, Base: current.Revision}))(t)
@@ -291,7 +291,7 @@ func TestASaveOnAnOldRevisionIsAConflict(t *testing.T) {
 	second := l.setPatches(t, ref, fleet.Patch{Name: "a", Text: sysctl("vm.a", "2")})
 	_, err := l.RemovePatch(ctx, "test", ref, "a", patches.SaveOptions{Base: first.Revision})
 	refused(t, "on the first", err, fleet.Conflict, "meanwhile", "save again")
-	ok(l.SetPatchEnabled(ctx, "test", ref, "a", false, patches.SaveOptions{Base: second.Revision}))(t)
+	ok(l.EditLayer(ctx, "test", ref, patches.SaveOptions{Base: second.Revision}, turnOff(ref, "a")))(t)
 	third, _, _ := l.Layer(ctx, ref)
 	ok(l.RemovePatch(ctx, "test", ref, "a", patches.SaveOptions{Base: third.Revision[:12]}))(t) // abbreviated, as displayed
 }
@@ -407,4 +407,8 @@ func TestAnUnrelatedMistakeDoesNotBlockAChange(t *testing.T) {
 	refused(t, "its own mistakes count", err, fleet.Invalid, "nonsense", "draft")
 	_, err = l.SetLayer(ctx, "test", onRole("prod", fleet.Worker), fleet.Contents{Patches: []fleet.Patch{{Name: "b", Text: "machine: {nonsense: 1}"}}}, patches.SaveOptions{})
 	refused(t, "a role's too", err, fleet.Invalid, "nonsense", "draft")
+}
+
+func turnOff(ref patches.LayerRef, name string) patches.Edit {
+	return patches.UpdatePatchEdit(ref, name, func(p *fleet.Patch) { p.Off = true })
 }

@@ -15,7 +15,6 @@ import (
 type ListedPatch struct {
 	Layer  LayerRef // by name
 	Patch  string
-	Role   fleet.Role // empty for all servers of the layer
 	Off    bool
 	Recipe string // the recipe that generated it, if any
 }
@@ -94,7 +93,7 @@ func (p *LegacyPatch) detectNewerForm(text string, role fleet.Role) (bool, error
 }
 
 func newListedPatch(layer *resolvedLayer, p fleet.Patch) ListedPatch {
-	return ListedPatch{Layer: layer.ref(), Patch: p.Name, Role: p.Role, Off: p.Off, Recipe: recipeName(p.Text)}
+	return ListedPatch{Layer: layer.ref(), Patch: p.Name, Off: p.Off, Recipe: recipeName(p.Text)}
 }
 
 // forEachLayer visits the layers of clusters, roles, configs and the given servers, by scope in order of application and then by name.

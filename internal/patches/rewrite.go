@@ -149,7 +149,7 @@ func replaceWithRewritten(c *fleet.Contents, i int, scope fleet.Scope, result *m
 	old := c.Patches[i]
 	c.Patches = slices.Delete(c.Patches, i, i+1)
 	add := func(name, text string, role fleet.Role) {
-		if isBlank(text) {
+		if modernise.IsBlank(text) {
 			return
 		}
 		p := old
@@ -168,16 +168,6 @@ func replaceWithRewritten(c *fleet.Contents, i int, scope fleet.Scope, result *m
 	}
 	add(name, result.ControlPlane, fleet.ControlPlane)
 	return names
-}
-
-// isBlank reports whether text contains only comments.
-func isBlank(text string) bool {
-	for _, line := range splitLines(text) {
-		if line = strings.TrimSpace(line); line != "" && line != "---" && !strings.HasPrefix(line, "#") {
-			return false
-		}
-	}
-	return true
 }
 
 // checkProof rejects a rewrite that is not proven equivalent. A draft only needs to be accepted by Talos.

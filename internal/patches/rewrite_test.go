@@ -99,7 +99,7 @@ func TestAPatchIsModernisedInPlaceWithProofAndPlan(t *testing.T) {
 		t.Errorf("draft: %+v", out)
 	}
 	// The next rewrite starts from the draft. The removed parts belong in a schematic.
-	s := ok(l.AddSchematic(ctx, "test", fleet.Schematic{Name: "bench", YAML: "customization: {}"}))(t)
+	s := ok(l.CreateSchematic(ctx, "test", manage.SchematicEdit{Name: "bench", YAML: new("customization: {}")}))(t)
 	out = ok(l.Modernise(ctx, "test", onConfig("base"), "kernel", manage.ModerniseOptions{TalosVersion: "v1.14.1", Schematic: "bench"}, patches.SaveOptions{Draft: true}))(t)
 	if len(out.Patches) != 0 || !slices.Equal(out.Schematics, []string{""}) || out.Schematic == nil || out.Schematic.ID != s.ID || !strings.Contains(out.Schematic.YAML, "mitigations=off") {
 		t.Errorf("kernel arguments: %+v", out)
@@ -197,7 +197,7 @@ func TestARecipeIsUsedForALayer(t *testing.T) {
 	}
 
 	// Schematic parts are added to the schematic on request.
-	ok(l.AddSchematic(ctx, "test", fleet.Schematic{Name: "gov", YAML: "customization: {}"}))(t)
+	ok(l.CreateSchematic(ctx, "test", manage.SchematicEdit{Name: "gov", YAML: new("customization: {}")}))(t)
 	out = ok(l.ApplyRecipe(ctx, "test", onCluster("old"), manage.RecipeOptions{Recipe: "cpu-governor", Schematic: "gov"}, patches.SaveOptions{}))(t)
 	if out.Schematic == nil || !strings.Contains(out.Schematic.YAML, "cpufreq.default_governor") || !slices.Equal(out.Schematics, []string{""}) {
 		t.Errorf("schematic %+v of %q", out.Schematic, out.Schematics)

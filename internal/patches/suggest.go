@@ -65,7 +65,7 @@ func (ls *Layers) moderniseIfNeeded(ctx context.Context, snap *snapshot, layer *
 			return false, err
 		}
 		changed = true
-		if prependSchematicComments(result); isBlank(result.Text) && result.ControlPlane == "" && strings.Contains(result.Text, modernise.SchematicCommentPrefix) {
+		if prependSchematicComments(result); modernise.IsBlank(result.Text) && result.ControlPlane == "" && strings.Contains(result.Text, modernise.SchematicCommentPrefix) {
 			c.Patches[i].Text = result.Text // the whole patch belongs in the schematic
 			continue
 		}
@@ -83,7 +83,7 @@ func prependSchematicComments(result *modernise.Result) {
 	for _, e := range result.Schematic.Extensions {
 		lines.WriteString(modernise.SchematicCommentPrefix + "extension " + e + "\n")
 	}
-	if isBlank(result.Text) && result.ControlPlane != "" {
+	if modernise.IsBlank(result.Text) && result.ControlPlane != "" {
 		result.ControlPlane = lines.String() + result.ControlPlane
 		return
 	}

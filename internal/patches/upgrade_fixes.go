@@ -92,7 +92,7 @@ func (f *UpgradeFix) applyTo(c *fleet.Contents) {
 	i := c.PatchIndex(f.Patch)
 	switch {
 	case i < 0 || c.Patches[i].Text != f.oldText:
-	case isBlank(f.newText):
+	case modernise.IsBlank(f.newText):
 		c.Patches = slices.Delete(slices.Clone(c.Patches), i, i+1)
 	default:
 		c.Patches = slices.Clone(c.Patches)

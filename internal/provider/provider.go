@@ -28,11 +28,8 @@ type Driver interface {
 	// 120 s, so each call starts what it can for all servers, returns the servers that are done, and fails with Conflict until
 	// all are. Cloud servers return fleet.Invalid.
 	SetVSwitch(ctx context.Context, ids []string, vswitch string) (done []string, err error)
-	// EnsureKey uploads the public key under name, unless the account has a key with the same fingerprint. If another key has
-	// the name, it uses FallbackKeyName.
-	EnsureKey(ctx context.Context, name string, key ssh.PublicKey) error
-	// ArmRescue makes the next boot enter the rescue system with our key, which it uploads if necessary. It does not reboot. It
-	// replaces an earlier activation, and describes that in replaced unless it was certainly ours. It returns ErrNoPowerControl
+	// ArmRescue makes the next boot enter the rescue system with our key, which it uploads as KeyName if necessary. It does not
+	// reboot. It replaces an earlier activation, and describes that in replaced unless it was certainly ours. It returns ErrNoPowerControl
 	// if the provider cannot arm anything.
 	ArmRescue(ctx context.Context, id string, key ssh.PublicKey) (replaced string, err error)
 	// DisarmRescue makes the next boot an ordinary one, unless the provider reports that the activation is for another key.

@@ -151,7 +151,7 @@ func TestRescueSystemsForTheBenchmark(t *testing.T) {
 	for i := range benchMachines {
 		a := netip.AddrFrom4([4]byte{203, 0, 113, byte(i + 1)})
 		m := w.AddMachine(world.Spec{Number: int64(i + 1), Name: fmt.Sprint("node-", i), IPv4: a, BootTime: time.Second, Disks: benchDisks(t, i), UEFI: true})
-		m.ArmRescue(&world.Rescue{Keys: []ssh.PublicKey{key}, HostKeys: []ssh.Signer{host}, ArmedAt: time.Now(), OS: "linux"})
+		m.ArmRescue(&world.Rescue{Keys: []ssh.PublicKey{key}, HostKeys: []ssh.Signer{host}, ArmedAt: time.Now()})
 		m.PowerOn()
 		all = append(all, a)
 	}

@@ -26,7 +26,7 @@ func (r *rig) bootGeneric(foreign *rescuehost.Foreign, keys ...ssh.Signer) {
 	r.w.BootRescue = func(m *world.Machine, a world.Rescue) world.System {
 		return rescuehost.NewForeign(m, a, rescuehost.Options{}, foreign)
 	}
-	r.m.ArmRescue(&world.Rescue{Keys: []ssh.PublicKey{r.key.PublicKey()}, HostKeys: keys, ArmedAt: time.Now(), OS: "linux"})
+	r.m.ArmRescue(&world.Rescue{Keys: []ssh.PublicKey{r.key.PublicKey()}, HostKeys: keys, ArmedAt: time.Now()})
 	r.m.PowerOn()
 }
 

@@ -61,7 +61,7 @@ func newRig(t *testing.T, o rescuehost.Options, change func(*world.Spec)) *rig {
 	go server.Serve(l) //nolint:errcheck // ends with Close
 	r.w.BootRescue = func(m *world.Machine, a world.Rescue) world.System { return rescuehost.New(m, a, o) }
 	r.m = r.w.AddMachine(spec)
-	r.m.ArmRescue(&world.Rescue{Password: "secret", Keys: []ssh.PublicKey{r.key.PublicKey()}, HostKeys: []ssh.Signer{r.host}, ArmedAt: time.Now(), OS: "linux"})
+	r.m.ArmRescue(&world.Rescue{Password: "secret", Keys: []ssh.PublicKey{r.key.PublicKey()}, HostKeys: []ssh.Signer{r.host}, ArmedAt: time.Now()})
 	r.m.PowerOn()
 	return r
 }

@@ -93,7 +93,7 @@ func (s *Store) RemoveAccount(ctx context.Context, id string) error {
 				SELECT server_id FROM operations WHERE state NOT IN ('succeeded', 'failed', 'cancelled'))`, id); err != nil {
 			return err
 		}
-		names, err := queryAll(ctx, t, scanName, `SELECT name FROM servers WHERE account_id = $1 ORDER BY `+s.sortKeySQL("name"), id)
+		names, err := queryAll(ctx, t, scanText, `SELECT name FROM servers WHERE account_id = $1 ORDER BY `+s.sortKeySQL("name"), id)
 		if err != nil {
 			return err
 		}

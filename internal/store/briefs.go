@@ -90,7 +90,7 @@ func (s *Store) Names(ctx context.Context) (map[string]string, error) {
 
 // ServerLocations lists the distinct locations of all servers.
 func (s *Store) ServerLocations(ctx context.Context) ([]string, error) {
-	all, err := queryAll(ctx, s.reader, scanName, `SELECT location FROM servers WHERE location <> '' GROUP BY location ORDER BY `+s.sortKeySQL("location"))
+	all, err := queryAll(ctx, s.reader, scanText, `SELECT location FROM servers WHERE location <> '' GROUP BY location ORDER BY `+s.sortKeySQL("location"))
 	return all, s.wrapError("list the locations of servers", err)
 }
 

@@ -116,14 +116,14 @@ func (s *Store) Clusters(ctx context.Context) ([]fleet.Cluster, error) {
 // has servers or an active operation.
 func (s *Store) RemoveCluster(ctx context.Context, id string) error {
 	err := s.write(ctx, "remove cluster "+id, func(t *tx) error {
-		names, err := queryAll(ctx, t, scanName, `SELECT name FROM servers WHERE cluster_id = $1 ORDER BY `+s.sortKeySQL("name"), id)
+		names, err := queryAll(ctx, t, scanText, `SELECT name FROM servers WHERE cluster_id = $1 ORDER BY `+s.sortKeySQL("name"), id)
 		if err != nil {
 			return err
 		}
 		if len(names) > 0 {
 			return fleet.Errorf(fleet.Conflict, "cluster %s still has servers: %s", displayName(ctx, t, "clusters", id), joinFewNames(names)).WithHint("take them out of it first")
 		}
-		busy, err := queryAll(ctx, t, scanName, `
+		busy, err := queryAll(ctx, t, scanText, `
 			SELECT kind || ' (' || id || ')' FROM operations WHERE cluster_id = $1 AND state NOT IN ('succeeded', 'failed', 'cancelled')`, id)
 		if err != nil {
 			return err
@@ -187,7 +187,7 @@ func (s *Store) ReassignBootstrap(ctx context.Context, clusterID, lostID, server
 }
 
 func bootstrapServerID(ctx context.Context, t *tx, clusterID string) (string, error) {
-	all, err := queryAll(ctx, t, scanName, `SELECT bootstrap_server_id FROM clusters WHERE id = $1`, clusterID)
+	all, err := queryAll(ctx, t, scanText, `SELECT bootstrap_server_id FROM clusters WHERE id = $1`, clusterID)
 	if err != nil {
 		return "", err
 	}

@@ -39,16 +39,6 @@ func (s *Store) CreateConfig(ctx context.Context, c fleet.Config, actor string) 
 	return out, err
 }
 
-// UpdateConfig writes the name and contents, with a new revision if the contents changed. If c.Revision is set, it must still be
-// the current revision, or the error is fleet.Conflict.
-func (s *Store) UpdateConfig(ctx context.Context, c fleet.Config, actor string) (out fleet.Config, err error) {
-	err = s.Edit(ctx, "change config "+c.Name, nil, func(e *Edit) error {
-		out, err = e.UpdateConfig(ctx, c, LayerEdit{Verb: VerbSave, Actor: actor})
-		return err
-	})
-	return out, err
-}
-
 // CreateConfig is like Store.CreateConfig, within the edit. save gives the actor, the reason, and whether it is a draft.
 func (e *Edit) CreateConfig(ctx context.Context, c fleet.Config, save LayerEdit) (fleet.Config, error) {
 	e.s.fillIDAndTime(&c.ID, &c.CreatedAt)
@@ -62,7 +52,8 @@ func (e *Edit) CreateConfig(ctx context.Context, c fleet.Config, save LayerEdit)
 	return withLayer(c, l), err
 }
 
-// UpdateConfig is like Store.UpdateConfig, within the edit. save gives the actor, the reason, and whether it is a draft.
+// UpdateConfig writes the name and contents, with a new revision if the contents changed. If c.Revision is set, it must still be
+// the current revision, or the error is fleet.Conflict. save gives the actor, the reason, and whether it is a draft.
 func (e *Edit) UpdateConfig(ctx context.Context, c fleet.Config, save LayerEdit) (fleet.Config, error) {
 	n, err := rowsAffected(e.t.ExecContext(ctx, `UPDATE configs SET name = $2 WHERE id = $1`, c.ID, c.Name)) // also locks the row
 	if err := requireRow(n, err, "config", c.ID); err != nil {
@@ -105,11 +96,6 @@ func (s *Store) Configs(ctx context.Context) ([]fleet.Config, error) {
 }
 
 // RemoveConfig deletes a config; its revisions stay readable. If it is in use, a fleet.Conflict error names the users.
-func (s *Store) RemoveConfig(ctx context.Context, id string) error {
-	return s.Edit(ctx, "remove config "+id, nil, func(e *Edit) error { return e.RemoveConfig(ctx, id) })
-}
-
-// RemoveConfig is like Store.RemoveConfig, within the edit.
 func (e *Edit) RemoveConfig(ctx context.Context, id string) error {
 	if err := removeLayers(ctx, e.t, fleet.ScopeConfig, id); err != nil {
 		return err
@@ -125,7 +111,7 @@ func (s *Store) removeUnlessUsed(ctx context.Context, kind, table, id, deleteQue
 }
 
 func (t *tx) removeUnlessUsed(ctx context.Context, kind, table, id, deleteQuery, usersQuery string) error {
-	names, err := queryAll(ctx, t, scanName, usersQuery, id)
+	names, err := queryAll(ctx, t, scanText, usersQuery, id)
 	if err != nil {
 		return err
 	}

@@ -142,7 +142,7 @@ var nameQueries = map[string]string{
 // suggestSimilarNames adds a "did you mean" hint to a NotFound error.
 func (s *Store) suggestSimilarNames(ctx context.Context, err error, kind, ref string) error {
 	if query := nameQueries[kind]; query != "" && fleet.KindOf(err) == fleet.NotFound {
-		names, failed := queryAll(ctx, s.reader, scanName, query)
+		names, failed := queryAll(ctx, s.reader, scanText, query)
 		if near := fleet.SimilarWords(ref, names); failed == nil && len(near) > 0 {
 			return fleet.Errorf(fleet.NotFound, "%w", err).WithHint("did you mean %s?", strings.Join(near, " or "))
 		}

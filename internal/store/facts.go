@@ -83,7 +83,7 @@ func (s *Store) ServersBySerial(ctx context.Context, prefix string, limit int) (
 
 // forEachFacts calls fn with the facts of each server. Migrations use it to backfill new columns.
 func (s *Store) forEachFacts(ctx context.Context, t *tx, fn func(id string, facts fleet.Facts) error) error {
-	ids, err := queryAll(ctx, t, scanName, `SELECT id FROM servers WHERE facts <> '' ORDER BY id`)
+	ids, err := queryAll(ctx, t, scanText, `SELECT id FROM servers WHERE facts <> '' ORDER BY id`)
 	if err != nil {
 		return err
 	}

@@ -117,7 +117,7 @@ func consumeCodes(ctx context.Context, t *tx, all []ServedConfig) (served map[st
 		}
 	}
 
-	ids, err := queryAll(ctx, t, scanName, `
+	ids, err := queryAll(ctx, t, scanText, `
 		UPDATE arms SET served_at = $2, served_to = asked.value->>1, attempts = 1
 		FROM json_each($1) AS asked, servers
 		WHERE arms.id = asked.key AND served_at = 0 AND expires_at > $2

@@ -115,10 +115,10 @@ func TestAConfigMadeBeforeAChangeIsNotHandedOver(t *testing.T) {
 			}, true},
 			{"the bootstrap of its cluster", func() { must(0, s.MarkBootstrapped(ctx, c.ID, noon))(t) }, true},
 			{"a config", func() {
-				must(s.UpdateConfig(ctx, fleet.Config{ID: config.ID, Name: "base", Contents: fleet.Contents{KubeSpan: true}}, "tester"))(t)
+				must(updateConfig(ctx, s, fleet.Config{ID: config.ID, Name: "base", Contents: fleet.Contents{KubeSpan: true}}, "tester"))(t)
 			}, true},
 			{"a schematic", func() {
-				must(0, s.UpdateSchematic(ctx, fleet.Schematic{ID: schematic.ID, Name: "plain", YAML: "a: b"}))(t)
+				must(0, updateSchematic(ctx, s, fleet.Schematic{ID: schematic.ID, Name: "plain", YAML: "a: b"}))(t)
 			}, true},
 			{"patches of its cluster", layer(fleet.ScopeCluster, c.ID), true},
 			{"patches of a role", layer(fleet.ScopeRole, fleet.RoleOwnerID(c.ID, fleet.Worker)), true},

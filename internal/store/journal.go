@@ -103,10 +103,6 @@ type journalRow struct {
 	leaseUntil time.Time
 }
 
-// maxClockSkew is how far the clocks of replicas may differ. A time further in the future was written before the clock was set
-// back. Its wait would last too long, and checking early does no harm.
-const maxClockSkew = 5 * time.Minute
-
 // maxLease is longer than any lease that an engine takes. A lease that ends later was written before the clock was set back; see
 // shortenLease.
 const maxLease = time.Hour / 2
@@ -121,7 +117,7 @@ func (r journalRow) isDue(now, dbNow time.Time) bool {
 	case fleet.Pending, fleet.Running:
 		return true
 	case fleet.Waiting:
-		return !r.op.WaitUntil.After(now) || r.op.UpdatedAt.After(now.Add(maxClockSkew))
+		return !r.op.WaitUntil.After(now) || r.op.UpdatedAt.After(now.Add(fleet.MaxClockSkew))
 	default:
 		return false
 	}
@@ -151,7 +147,7 @@ func (s *Store) ClaimOperation(ctx context.Context, id, holder string, now time.
 		if err != nil {
 			return err
 		}
-		if h.leaseUntil.After(dbNow.Add(lease + maxClockSkew)) {
+		if h.leaseUntil.After(dbNow.Add(lease + fleet.MaxClockSkew)) {
 			return s.shortenLease(ctx, t, h, dbNow.Add(lease))
 		}
 		if !h.isDue(now, dbNow) {
@@ -388,11 +384,11 @@ func (s *Store) DueOperations(ctx context.Context, now time.Time, limit int) ([]
 	if err != nil {
 		return nil, s.wrapError("list due operations", err)
 	}
-	ids, err := queryAll(ctx, s.reader, scanName, `
+	ids, err := queryAll(ctx, s.reader, scanText, `
 		SELECT id FROM operations
 		WHERE state IN ('pending', 'waiting', 'running')
 		  AND (state <> 'waiting' OR wait_until <= $1 OR updated_at > $3) AND (lease_until <= $4 OR lease_until > $5)
-		ORDER BY created_at, id LIMIT $2`, toMicros(now), limit, toMicros(now.Add(maxClockSkew)), toMicros(dbNow), toMicros(dbNow.Add(maxLease)))
+		ORDER BY created_at, id LIMIT $2`, toMicros(now), limit, toMicros(now.Add(fleet.MaxClockSkew)), toMicros(dbNow), toMicros(dbNow.Add(maxLease)))
 	return ids, s.wrapError("list due operations", err)
 }
 

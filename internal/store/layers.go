@@ -43,9 +43,9 @@ func decodeContents(body []byte) (fleet.Contents, error) {
 		InstallImage: read.InstallImage, KubernetesVersion: read.KubernetesVersion, KubeSpan: read.KubeSpan,
 		Patches: read.Patches, Variables: read.Variables,
 	}
-	c.SetPatchText(fleet.PatchControlPlane, firstNonEmpty(read.PatchControlPlane, c.PatchText(fleet.PatchControlPlane)))
-	c.SetPatchText(fleet.PatchWorker, firstNonEmpty(read.PatchWorker, c.PatchText(fleet.PatchWorker)))
-	c.SetPatchText(fleet.PatchAll, firstNonEmpty(read.PatchAll, c.PatchText(fleet.PatchAll)))
+	c.SetPatchText(fleet.PatchControlPlane, cmp.Or(read.PatchControlPlane, c.PatchText(fleet.PatchControlPlane)))
+	c.SetPatchText(fleet.PatchWorker, cmp.Or(read.PatchWorker, c.PatchText(fleet.PatchWorker)))
+	c.SetPatchText(fleet.PatchAll, cmp.Or(read.PatchAll, c.PatchText(fleet.PatchAll)))
 	return c, nil
 }
 
@@ -306,13 +306,4 @@ func (s *Store) moveServerPatches(ctx context.Context, t *tx) error {
 		}
 	}
 	return nil
-}
-
-func firstNonEmpty(values ...string) string {
-	for _, v := range values {
-		if v != "" {
-			return v
-		}
-	}
-	return ""
 }

@@ -157,7 +157,7 @@ func TestRecordsAreReadAsTheyAre(t *testing.T) {
 		if len(first.Layers("")) != 1 {
 			t.Error("what was read earlier has changed")
 		}
-		must(0, s.RemoveConfig(ctx, config.ID))(t)
+		must(0, removeConfig(ctx, s, config.ID))(t)
 		third := must(s.Records(ctx, second))(t)
 		if l := third.Layer(fleet.ScopeConfig, config.ID); !l.Empty() || len(third.Configs) != 0 {
 			t.Errorf("a removed config has %+v", l)
@@ -230,7 +230,7 @@ func TestPatchesOfTheFirstVersionBecomeLayers(t *testing.T) {
 		if server := must(s.Server(t.Context(), "db-1"))(t); server.Assignment.ConfigID != "cfg" || server.Assignment.Draft {
 			t.Errorf("server %+v", server.Assignment)
 		}
-		same := must(s.UpdateConfig(t.Context(), config, "carol"))(t)
+		same := must(updateConfig(t.Context(), s, config, "carol"))(t)
 		if same.Revision != "r1" {
 			t.Error("a save without a change makes a revision because it would be written otherwise today")
 		}

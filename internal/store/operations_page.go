@@ -126,5 +126,3 @@ func (s *Store) EventVerbs(ctx context.Context) ([]string, error) {
 		`SELECT DISTINCT verb FROM (SELECT verb FROM events ORDER BY at DESC, id DESC LIMIT $1) AS newest ORDER BY verb`, filterSampleSize)
 	return all, s.wrapError("list the verbs of events", err)
 }
-
-func scanText(r row) (text string, err error) { return text, r.Scan(&text) }

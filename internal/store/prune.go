@@ -44,7 +44,7 @@ func (s *Store) pruneTable(ctx context.Context, table, timeColumn, condition str
 func (s *Store) pruneBatch(ctx context.Context, table, idQuery string, before time.Time) (removed int64, err error) {
 	err = s.write(ctx, "delete old "+table, func(t *tx) error {
 		removed = 0
-		ids, err := queryAll(ctx, t, scanName, idQuery, toMicros(before), pruneBatchSize)
+		ids, err := queryAll(ctx, t, scanText, idQuery, toMicros(before), pruneBatchSize)
 		if err != nil || len(ids) == 0 {
 			return err
 		}

@@ -50,7 +50,7 @@ func wrapNameTaken(err error, kind, name string) error {
 	return fleet.Errorf(fleet.Conflict, "there is a %s %q already", kind, name).WithHint("choose another name")
 }
 
-func scanName(r row) (name string, err error) { return name, r.Scan(&name) }
+func scanText(r row) (text string, err error) { return text, r.Scan(&text) }
 
 // joinFewNames lists about five names and counts the rest.
 func joinFewNames(names []string) string { return fleet.JoinTruncated(names, 5) }

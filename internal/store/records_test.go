@@ -129,7 +129,7 @@ func TestClusters(t *testing.T) {
 		}
 		wantError(t, s.PatchCluster(ctx, fleet.Cluster{ID: "nope"}, fleet.Cluster{ID: "nope", Name: "x"}), fleet.NotFound, "nope")
 		wantError(t, s.RemoveAccount(ctx, a.ID), fleet.Conflict, "vSwitch")
-		wantError(t, s.RemoveConfig(ctx, config.ID), fleet.Conflict, "cluster prod")
+		wantError(t, removeConfig(ctx, s, config.ID), fleet.Conflict, "cluster prod")
 	})
 }
 
@@ -208,16 +208,16 @@ func TestConfigsKeepEveryRevision(t *testing.T) {
 		}
 		change := first
 		change.SetPatchText(fleet.PatchAll, "a: 2")
-		second := must(s.UpdateConfig(ctx, change, "bob"))(t)
+		second := must(updateConfig(ctx, s, change, "bob"))(t)
 		if second.Revision == first.Revision || len(second.Revision) != 64 {
 			t.Errorf("revision %s after %s", second.Revision, first.Revision)
 		}
-		_, err := s.UpdateConfig(ctx, change, "eve") // still based on the first
+		_, err := updateConfig(ctx, s, change, "eve") // still based on the first
 		wantError(t, err, fleet.Conflict, "meanwhile")
-		same := must(s.UpdateConfig(ctx, second, "carol"))(t)
+		same := must(updateConfig(ctx, s, second, "carol"))(t)
 		back := second
 		back.SetPatchText(fleet.PatchAll, "a: 1")
-		back = must(s.UpdateConfig(ctx, back, "dan"))(t)
+		back = must(updateConfig(ctx, s, back, "dan"))(t)
 		if same.Revision != second.Revision || back.Revision != first.Revision {
 			t.Error("equal contents have different revisions")
 		}
@@ -228,7 +228,7 @@ func TestConfigsKeepEveryRevision(t *testing.T) {
 		if diff := cmp.Diff([]string{"dan", "bob", "ada"}, who); diff != "" {
 			t.Errorf("who saved (-want +got):\n%s", diff)
 		}
-		must(0, s.RemoveConfig(ctx, first.ID))(t)
+		must(0, removeConfig(ctx, s, first.ID))(t)
 		if old := must(s.RevisionContents(ctx, second.Revision))(t); old.PatchText("all") != "a: 2" || old.PatchText("worker") != "c: 3" || !old.KubeSpan {
 			t.Errorf("the second revision reads %+v", old)
 		}
@@ -237,7 +237,7 @@ func TestConfigsKeepEveryRevision(t *testing.T) {
 		}
 		_, err = s.RevisionContents(ctx, "nope")
 		wantError(t, err, fleet.NotFound, "nope")
-		_, err = s.UpdateConfig(ctx, first, "ada")
+		_, err = updateConfig(ctx, s, first, "ada")
 		wantError(t, err, fleet.NotFound, first.ID)
 		if all := must(s.Configs(ctx))(t); len(all) != 0 {
 			t.Errorf("configs = %v", all)
@@ -252,13 +252,13 @@ func TestSchematicsAndRules(t *testing.T) {
 		_, err := s.CreateSchematic(ctx, fleet.Schematic{Name: "gpu"})
 		wantError(t, err, fleet.Conflict, "gpu")
 		sch.YAML = "y"
-		must(0, s.UpdateSchematic(ctx, sch))(t)
+		must(0, updateSchematic(ctx, s, sch))(t)
 		if diff := cmp.Diff([]fleet.Schematic{must(s.Schematic(ctx, "gpu"))(t)}, must(s.Schematics(ctx))(t)); diff != "" {
 			t.Errorf("schematics (-want +got):\n%s", diff)
 		}
 		must(0, s.RemoveSchematic(ctx, sch.ID))(t)
 		wantError(t, s.RemoveSchematic(ctx, sch.ID), fleet.NotFound)
-		wantError(t, s.UpdateSchematic(ctx, sch), fleet.NotFound)
+		wantError(t, updateSchematic(ctx, s, sch), fleet.NotFound)
 
 		c, other := mustCluster(t, s, "prod"), mustCluster(t, s, "other")
 		rule := must(s.CreateRule(ctx, fleet.Rule{

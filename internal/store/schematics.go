@@ -29,11 +29,6 @@ func (e *Edit) CreateSchematic(ctx context.Context, c fleet.Schematic) error {
 }
 
 // UpdateSchematic writes the name and YAML.
-func (s *Store) UpdateSchematic(ctx context.Context, c fleet.Schematic) error {
-	return s.Edit(ctx, "change schematic "+c.Name, nil, func(e *Edit) error { return e.UpdateSchematic(ctx, c) })
-}
-
-// UpdateSchematic is like Store.UpdateSchematic, within the edit.
 func (e *Edit) UpdateSchematic(ctx context.Context, c fleet.Schematic) error {
 	n, err := e.t.update(ctx, "schematics", c.ID, schematicSettings(&c))
 	e.t.markChanged("schematics", c.ID)

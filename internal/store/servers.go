@@ -134,7 +134,6 @@ type ServerFilter struct {
 	Role           fleet.Role
 	Location       string
 	Problem        fleet.ServerProblem
-	Power          fleet.Power
 	States         []fleet.State
 	Search         string // substring of name, hostname, address, product, location or provider ID; case is ignored
 	IncludeMissing bool
@@ -151,7 +150,6 @@ func (o ServerFilter) filter() filter {
 		{"cluster_id", o.ClusterID},
 		{"role", string(o.Role)},
 		{"location", o.Location},
-		{"power", string(o.Power)},
 		{"lost_cluster_id", o.LostFrom},
 	} {
 		if equal.value != "" {
@@ -282,11 +280,6 @@ func (s *Store) SetStateWithReason(ctx context.Context, id string, from, to flee
 // SetStateWithReason is like Store.SetStateWithReason, within the edit.
 func (e *Edit) SetStateWithReason(ctx context.Context, id string, from, to fleet.State, reason string) error {
 	return e.s.setState(ctx, e.t, id, from, to, reason)
-}
-
-// SetState is like Store.SetState, within the edit.
-func (e *Edit) SetState(ctx context.Context, id string, from, to fleet.State) error {
-	return e.s.setState(ctx, e.t, id, from, to, "")
 }
 
 func (s *Store) setState(ctx context.Context, t *tx, id string, from, to fleet.State, reason string) error {

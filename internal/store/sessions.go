@@ -18,6 +18,6 @@ func (s *Store) EndSession(ctx context.Context, hash string, until time.Time) er
 
 // IsSessionEnded reports whether a session was ended before it expired.
 func (s *Store) IsSessionEnded(ctx context.Context, hash string) (bool, error) {
-	all, err := queryAll(ctx, s.reader, scanName, `SELECT hash FROM ended_sessions WHERE hash = $1`, hash)
+	all, err := queryAll(ctx, s.reader, scanText, `SELECT hash FROM ended_sessions WHERE hash = $1`, hash)
 	return len(all) > 0, s.wrapError("look whether a session was ended", err)
 }

@@ -4,7 +4,7 @@ import "context"
 
 // Setting returns a setting, or "" if it was never set.
 func (s *Store) Setting(ctx context.Context, name string) (string, error) {
-	all, err := queryAll(ctx, s.reader, scanName, `SELECT value FROM settings WHERE name = $1`, name)
+	all, err := queryAll(ctx, s.reader, scanText, `SELECT value FROM settings WHERE name = $1`, name)
 	if err != nil || len(all) == 0 {
 		return "", s.wrapError("read setting "+name, err)
 	}

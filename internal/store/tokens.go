@@ -79,7 +79,7 @@ func (k *Token) checkExpiry(now time.Time) error {
 		return nil
 	case !k.ExpiresAt.After(now):
 		return fleet.Errorf(fleet.Unauthorized, "token %s has expired: it was good until %s", k.Name, k.ExpiresAt.UTC().Format(utcLayout)).WithHint("%s", hint)
-	case k.CreatedAt.After(now.Add(maxClockSkew)):
+	case k.CreatedAt.After(now.Add(fleet.MaxClockSkew)):
 		return fleet.Errorf(fleet.Unauthorized, "token %s was made at %s, and the manager's clock says %s: it does not know whether the token has expired",
 			k.Name, k.CreatedAt.UTC().Format(utcLayout), now.UTC().Format(utcLayout)).WithHint("set the manager's clock; or %s", hint)
 	}

@@ -11,7 +11,6 @@ import (
 // FilesystemUsage is the usage of one of a node's file systems.
 type FilesystemUsage struct {
 	MountPoint  string // /var
-	Size        uint64
 	UsedPercent int
 }
 
@@ -32,7 +31,7 @@ func (n *Node) FullFilesystems(ctx context.Context, minPercent int) (all []Files
 			seen = append(seen, device)
 			used := s.GetSize() - min(s.GetSize(), s.GetAvailable())
 			if used := int((used*100 + s.GetSize() - 1) / s.GetSize()); used >= minPercent { // rounded up, as df does
-				all = append(all, FilesystemUsage{MountPoint: s.GetMountedOn(), Size: s.GetSize(), UsedPercent: used})
+				all = append(all, FilesystemUsage{MountPoint: s.GetMountedOn(), UsedPercent: used})
 			}
 		}
 	}

@@ -25,7 +25,6 @@ type Telemetry struct {
 	ended *prometheus.CounterVec
 	steps *prometheus.HistogramVec
 	trace func(fleet.Operation) // nil if tracing is off
-	log   *slog.Logger
 }
 
 // New returns a Telemetry. If OTEL_EXPORTER_OTLP_ENDPOINT is set, it also exports traces; closeTraces flushes and stops them.
@@ -38,7 +37,6 @@ func New(ctx context.Context, version string, m *manage.Manager) (t *Telemetry, 
 			Namespace: namespace, Name: "operation_step_duration_seconds", Help: "How long steps of operations took that succeeded.",
 			Buckets: []float64{0.1, 1, 5, 15, 60, 180, 600, 1800, 7200},
 		}, []string{"kind", "step"}),
-		log: m.Log,
 	}
 	for _, kind := range verb.Kinds() { // start at zero, or Prometheus misses the first increase
 		for _, state := range []fleet.OperationState{fleet.Succeeded, fleet.Failed, fleet.Cancelled} {

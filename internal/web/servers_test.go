@@ -301,7 +301,7 @@ func TestTheTableInABrowser(t *testing.T) {
 func TestTheCommandsOfTheServersPageListItsServers(t *testing.T) {
 	l := newLab(t)
 	l.populate(t)
-	_, token, err := l.app.Access.NewToken(t.Context(), "admin", "same")
+	_, token, err := l.app.Access.NewToken(t.Context(), "admin", "same", time.Time{})
 	must(t, err)
 	states := []string{"known", "installing", "configured", "unhealthy", "broken"} // used in URLs of earlier releases
 	for _, o := range records.StateOptions() {

@@ -313,14 +313,14 @@ func TestRetryResumesAtTheCurrentStep(t *testing.T) {
 		)})
 		id := enqueue(t, e, workflow.Request{Kind: "install", ServerID: "s1"})
 		workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.InState(fleet.Failed))
-		if err := e.Retry(t.Context(), id, "anna"); err != nil {
+		if err := e.RetryFrom(t.Context(), id, "anna", "", nil); err != nil {
 			t.Fatal(err)
 		}
 		op := workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.InState(fleet.Succeeded))
 		if got := tr.all(); !slices.Equal(got, []string{"one", "two", "two"}) || op.Error != "" {
 			t.Errorf("steps did %q, error %q", got, op.Error)
 		}
-		if err := e.Retry(t.Context(), id, "anna"); fleet.KindOf(err) != fleet.Conflict {
+		if err := e.RetryFrom(t.Context(), id, "anna", "", nil); fleet.KindOf(err) != fleet.Conflict {
 			t.Errorf("retrying what succeeded gives %v", err)
 		}
 	})
@@ -388,7 +388,7 @@ func TestAServerHasOneActiveOperation(t *testing.T) {
 			t.Fatal(err)
 		}
 		second := enqueue(t, e, n)
-		if err := e.Retry(t.Context(), first, "anna"); fleet.KindOf(err) != fleet.Conflict {
+		if err := e.RetryFrom(t.Context(), first, "anna", "", nil); fleet.KindOf(err) != fleet.Conflict {
 			t.Errorf("retrying the first beside the second gives %v", err)
 		}
 		close(release)

@@ -93,7 +93,9 @@ func TestNothingBeginsBeforeACancelledStepHasStopped(t *testing.T) {
 		}))}
 		a := l.start(t, fastOptions("a"), kind)
 		for i, again := range []func(b *workflow.Engine, id string) (string, error){
-			func(b *workflow.Engine, id string) (string, error) { return id, b.Retry(t.Context(), id, "ada") },
+			func(b *workflow.Engine, id string) (string, error) {
+				return id, b.RetryFrom(t.Context(), id, "ada", "", nil)
+			},
 			func(b *workflow.Engine, _ string) (string, error) {
 				return enqueue(t, b, workflow.Request{Kind: "reboot", ServerID: "s1"}), nil
 			},

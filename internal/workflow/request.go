@@ -96,7 +96,7 @@ func (e *Engine) cancelChange(op fleet.Operation, actor string) Change {
 	c := Change{
 		State: fleet.Cancelled, Finished: &now, WaitingFor: new(string), Question: new(fleet.Question), Release: op.State != fleet.Running,
 		Log:    []fleet.LogLine{{At: now, Step: op.Step, Level: "warn", Text: "cancelled by " + actor}},
-		Values: map[string][]byte{stepStateKey: nil},
+		Values: map[string][]byte{StepStateKey: nil},
 	}
 	for _, st := range op.Steps {
 		if st.Name == op.Step && !st.State.IsFinal() {
@@ -110,19 +110,14 @@ func (e *Engine) cancelChange(op fleet.Operation, actor string) Change {
 	}
 	reason := waitingForCleanup
 	c.State, c.Finished, c.WaitingFor, c.WaitUntil = fleet.Waiting, nil, &reason, &now
-	c.Values[stepStateKey], _ = json.Marshal(stepState{FinalState: fleet.Cancelled})
+	c.Values[StepStateKey], _ = json.Marshal(stepState{FinalState: fleet.Cancelled})
 	return c
 }
 
-// Retry resumes a failed or cancelled operation at its current step. It returns fleet.Conflict if another operation has the server.
-func (e *Engine) Retry(ctx context.Context, id, actor string) error {
-	return e.RetryFrom(ctx, id, actor, "", nil)
-}
-
-// RetryFrom is like Retry but restarts at an earlier step; "" means the current step. values replace the saved values of the
-// same names, and a nil value deletes one.
+// RetryFrom resumes a failed or cancelled operation at a step; "" means the current step. values replace the saved values of the
+// same names, and a nil value deletes one. It returns fleet.Conflict if another operation has the server.
 func (e *Engine) RetryFrom(ctx context.Context, id, actor, step string, values map[string]any) error {
-	saved := map[string][]byte{stepStateKey: nil}
+	saved := map[string][]byte{StepStateKey: nil}
 	for name, value := range values {
 		if saved[name] = nil; value == nil {
 			continue

@@ -11,10 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-const (
-	stepStateKey    = "workflow:memo" // reserved for the engine
-	maxLogLineBytes = 8 << 10
-)
+const maxLogLineBytes = 8 << 10
 
 // Run gives steps access to their operation's input, values and log during a slice. It is safe for concurrent use, but not after
 // the step returns.
@@ -45,7 +42,7 @@ func newRun(e *Engine, c Claim, deadline time.Time, stop context.CancelCauseFunc
 	if r.values == nil {
 		r.values = map[string][]byte{}
 	}
-	if data, ok := r.values[stepStateKey]; ok {
+	if data, ok := r.values[StepStateKey]; ok {
 		if err := json.Unmarshal(data, &r.stepState); err != nil {
 			e.opts.Log.Error("cannot read the engine's own value", "operation", r.op.ID, "error", err)
 		}

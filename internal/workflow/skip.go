@@ -85,7 +85,7 @@ func (e *Engine) skipChange(op fleet.Operation, skip SkipRule, actor string) Cha
 		State: fleet.Pending, Error: new(string), Hint: new(string), Answer: new(string), WaitingFor: new(string), WaitUntil: new(time.Time),
 		Finished: new(time.Time), Release: op.State != fleet.Running, Steps: []fleet.OperationStep{st},
 		Log:    []fleet.LogLine{{At: now, Step: op.Step, Level: "warn", Text: "skipped by " + actor + ". " + skip.Consequence}},
-		Values: map[string][]byte{stepStateKey: nil},
+		Values: map[string][]byte{StepStateKey: nil},
 	}
 	if op.State == fleet.Running {
 		reason := "the step to stop"

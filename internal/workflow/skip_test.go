@@ -143,7 +143,7 @@ func TestARetryDoesWhatWasSkippedBefore(t *testing.T) {
 		if err := e.Cancel(t.Context(), id, "anna"); err != nil {
 			t.Fatal(err)
 		}
-		if err := e.Retry(t.Context(), id, "anna"); err != nil {
+		if err := e.RetryFrom(t.Context(), id, "anna", "", nil); err != nil {
 			t.Fatal(err)
 		}
 		op = workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, workflowtest.IsFinal)

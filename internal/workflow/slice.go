@@ -307,7 +307,7 @@ func (r *Run) stepStateChange(state stepState) Change {
 	if state != (stepState{}) {
 		data, _ = json.Marshal(state) // cannot fail for this struct
 	}
-	return Change{Values: map[string][]byte{stepStateKey: data}}
+	return Change{Values: map[string][]byte{StepStateKey: data}}
 }
 
 // tryCommitStep stores the result of a step's call and reports whether it did. The AfterStep hook may kill the slice first.

@@ -28,7 +28,7 @@ func isUnknownOperation(err error) bool { return fleet.CauseOf(err).Code == flee
 // deferToNewerReplica releases the operation unchanged, without counting an attempt. It returns false once unknownTimeout has passed.
 func (r *Run) deferToNewerReplica(ctx context.Context) (nextCheck, bool) {
 	var state unknownStepState
-	_, _ = r.Get(stepStateKey, &state) // our own JSON
+	_, _ = r.Get(StepStateKey, &state) // our own JSON
 	now := r.engine.now()
 	if state.UnknownSince.IsZero() || state.LastRevision != r.revision-1 {
 		state.UnknownSince = now
@@ -38,7 +38,7 @@ func (r *Run) deferToNewerReplica(ctx context.Context) (nextCheck, bool) {
 	}
 	state.LastRevision = r.revision
 	data, _ := json.Marshal(state) // cannot fail for this struct
-	c := Change{State: fleet.Waiting, WaitUntil: &now, Release: true, Values: map[string][]byte{stepStateKey: data}}
+	c := Change{State: fleet.Waiting, WaitUntil: &now, Release: true, Values: map[string][]byte{StepStateKey: data}}
 	if r.stepState.FinalState == "" {
 		reason := "a replica of the manager that knows this operation"
 		c.WaitingFor = &reason

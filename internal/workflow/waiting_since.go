@@ -6,7 +6,7 @@ import (
 )
 
 // StepStateKey names the value in which the engine stores the state of the current step.
-const StepStateKey = stepStateKey
+const StepStateKey = "workflow:memo"
 
 // WaitingSince decodes that value and returns when the step's current wait began, or the zero time.
 func WaitingSince(value []byte) time.Time {

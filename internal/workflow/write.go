@@ -66,7 +66,7 @@ func (r *Run) cacheValues(values map[string][]byte) {
 		} else {
 			r.values[k] = v
 		}
-		if k == stepStateKey {
+		if k == StepStateKey {
 			r.stepState = stepState{}
 			if v != nil {
 				_ = json.Unmarshal(v, &r.stepState) // our own JSON

@@ -14,11 +14,10 @@ import (
 
 // VolumeStatus describes how a node opened a system volume at its current boot.
 type VolumeStatus struct {
-	Reported   bool   // the node reports this status, as Talos does since 1.8
-	Encrypted  bool   // the volume is encrypted on disk
-	Slot       *int   // slot of the key that opened it; reported since Talos 1.11
-	KeysInSync bool   // the disk has exactly the keys in the config
-	Size       string // such as "107 GB"
+	Reported   bool // the node reports this status, as Talos does since 1.8
+	Encrypted  bool // the volume is encrypted on disk
+	Slot       *int // slot of the key that opened it; reported since Talos 1.11
+	KeysInSync bool // the disk has exactly the keys in the config
 }
 
 // EncryptionChange describes the work needed to encrypt a volume as a new config specifies.

@@ -192,9 +192,9 @@ func allOutputs(t *testing.T, a, b, key []byte) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	redacted, err := diff.Redact(b)
+	whole, err := diff.Unified(nil, b)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return strings.Join([]string{diff.Format(d, v), string(asJSON), unified, redacted}, "\n")
+	return strings.Join([]string{diff.Format(d, v), string(asJSON), unified, whole}, "\n")
 }

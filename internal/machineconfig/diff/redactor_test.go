@@ -274,7 +274,7 @@ func TestNoSecretOfAnyDocumentLeaks(t *testing.T) {
 		}
 	}
 
-	text, err := diff.Redact([]byte(configWithSecrets))
+	text, err := diff.Unified(nil, []byte(configWithSecrets))
 	if err != nil {
 		t.Fatal(err)
 	}

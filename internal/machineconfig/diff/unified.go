@@ -43,16 +43,6 @@ func Unified(old, new []byte) (string, error) {
 	return formatUnified(splitLines(before), splitLines(after)), nil
 }
 
-// Redact formats a machine config, patch or secrets bundle for display: without secrets or comments, and with documents and fields sorted.
-func Redact(text []byte) (string, error) {
-	docs, err := parseDocuments(text)
-	if err != nil {
-		return "", err
-	}
-	n := normalizer{newMasker(nil, docs)}
-	return n.formatConfig(docs, nil)
-}
-
 // normalizer writes configs in a canonical form, so that equivalent configs have the same text.
 type normalizer struct {
 	mask *masker

@@ -3,6 +3,7 @@ package modernise
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
@@ -50,9 +51,9 @@ func (w *rewriter) linkSelectorCEL(f legacyField, n *yaml.Node) (string, bool) {
 		switch v := childString(n, c.key); {
 		case v == "":
 		case strings.Contains(v, "*"):
-			terms = append(terms, fmt.Sprintf("glob(%s, %s)", w.quoteCEL(v), c.expression))
+			terms = append(terms, fmt.Sprintf("glob(%s, %s)", strconv.Quote(v), c.expression))
 		default:
-			terms = append(terms, fmt.Sprintf("%s == %s", c.expression, w.quoteCEL(v)))
+			terms = append(terms, fmt.Sprintf("%s == %s", c.expression, strconv.Quote(v)))
 		}
 	}
 

@@ -105,7 +105,7 @@ func (b *baseConfig) applyAndValidate(strict bool, texts ...string) (config.Prov
 		return nil, err
 	}
 	for _, text := range texts {
-		if isBlank(text) {
+		if IsBlank(text) {
 			continue
 		}
 		patch, err := configpatcher.LoadPatch([]byte(text))

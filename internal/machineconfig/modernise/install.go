@@ -110,7 +110,7 @@ func moveInstall(w *rewriter, f legacyField) {
 			write(p[0], p[1], "provisioning", "wipe")
 		case "disk":
 			if selector == nil && p[1].Value != "" { // a selector overrides the disk's name
-				write(p[0], withLineComment(scalarNode("disk.dev_path == "+w.quoteCEL(p[1].Value)), p[1]), "provisioning", "diskSelector", "match")
+				write(p[0], withLineComment(scalarNode("disk.dev_path == "+strconv.Quote(p[1].Value)), p[1]), "provisioning", "diskSelector", "match")
 			}
 		case "diskSelector":
 			if match, ok := w.diskSelectorCEL(f, p[1]); ok {
@@ -145,15 +145,12 @@ func (w *rewriter) noteDroppedInstallField(f legacyField, pair [2]*yaml.Node) {
 	}
 }
 
-// quoteCEL returns a CEL string literal. Variables remain readable in it.
-func (w *rewriter) quoteCEL(s string) string { return strconv.Quote(s) }
-
 // diskSelectorCEL translates a disk selector to the same CEL expression as the library (InstallConfig.DiskMatchExpression).
 func (w *rewriter) diskSelectorCEL(f legacyField, n *yaml.Node) (string, bool) {
 	var terms []string
 	glob := func(key, cel string) {
 		if v := childString(n, key); v != "" {
-			terms = append(terms, fmt.Sprintf("glob(%s, disk.%s)", w.quoteCEL(v), cel))
+			terms = append(terms, fmt.Sprintf("glob(%s, disk.%s)", strconv.Quote(v), cel))
 		}
 	}
 

@@ -19,8 +19,8 @@ import (
 func moveInterfaces(w *rewriter, f legacyField) {
 	rest := sequenceNode()
 	for _, n := range sequenceItems(f.val) {
-		if remainder := w.moveInterface(f, n); remainder != nil {
-			rest.Content = append(rest.Content, remainder)
+		if !w.moveInterface(f, n) {
+			rest.Content = append(rest.Content, n)
 		}
 	}
 	if isDelete(f.val) {
@@ -52,17 +52,16 @@ func (w *rewriter) convertCIDRFields() {
 
 // interfaceConverter converts one legacy interface to documents.
 type interfaceConverter struct {
-	w         *rewriter
-	f         legacyField
-	n         *yaml.Node
-	name      string
-	remainder *yaml.Node // settings that have no document and stay
+	w    *rewriter
+	f    legacyField
+	n    *yaml.Node
+	name string
 }
 
-// moveInterface converts one interface, and returns the part that must stay in the legacy form, or nil.
-func (w *rewriter) moveInterface(f legacyField, n *yaml.Node) *yaml.Node {
+// moveInterface converts one interface, and reports whether it could. Otherwise it must stay in the legacy form.
+func (w *rewriter) moveInterface(f legacyField, n *yaml.Node) bool {
 	if isDelete(n) || n.Kind != yaml.MappingNode || w.needsLegacyForm(f, n) {
-		return n
+		return false
 	}
 	f.line = n.Line
 	conv := &interfaceConverter{w: w, f: f, n: n, name: childString(n, "interface")}
@@ -71,7 +70,7 @@ func (w *rewriter) moveInterface(f legacyField, n *yaml.Node) *yaml.Node {
 	if selector := childNode(n, "deviceSelector"); selector != nil && conv.name == "" {
 		alias, ok := w.ensureLinkAlias(f, selector)
 		if !ok {
-			return n
+			return false
 		}
 		conv.name = alias
 	}
@@ -89,7 +88,7 @@ func (w *rewriter) moveInterface(f legacyField, n *yaml.Node) *yaml.Node {
 	if len(w.newDocs) > before {
 		w.newDocs[before].adoptComments(n, f)
 	}
-	return conv.remainder
+	return true
 }
 
 // needsLegacyForm reports whether an interface has a setting that no document can express, and leaves a note if so.

@@ -118,8 +118,8 @@ func NeedsRewrite(text, version string, o Options) (bool, error) {
 	return w.hasChanges(), nil
 }
 
-// isBlank reports whether text contains only comments.
-func isBlank(text string) bool {
+// IsBlank reports whether text contains only comments.
+func IsBlank(text string) bool {
 	for line := range strings.Lines(text) {
 		line = strings.TrimSpace(line)
 		if line != "" && line != "---" && !strings.HasPrefix(line, "#") {

@@ -85,10 +85,8 @@ func (w *rewriter) replacesGeneratedList(opName string, steps []pathStep, val, b
 		path = append(path, s.key)
 	}
 	last := path[len(path)-1]
-	return last != "podSubnets" && last != "serviceSubnets" && len(sequenceItems(nodeAtPath(base, path))) > 0
+	return last != "podSubnets" && last != "serviceSubnets" && len(sequenceItems(nodeAt(base, path...))) > 0
 }
-
-func nodeAtPath(m *yaml.Node, path []string) *yaml.Node { return nodeAt(m, path...) }
 
 // pathStep is one segment of a JSON pointer in merge terms: a map key, or a list element identified by its merge field.
 type pathStep struct {

@@ -42,7 +42,7 @@ func (w *rewriter) buildResult() *Result {
 
 // formatDocument returns the text of one document with its separator, or nil if the document is empty.
 func (w *rewriter) formatDocument(d *document, first bool) []string {
-	if d.root == nil && isBlank(d.raw) && strings.TrimSpace(d.raw) == "" {
+	if d.root == nil && strings.TrimSpace(d.raw) == "" {
 		return nil
 	}
 	text, err := d.encode()

@@ -191,7 +191,7 @@ func parseDocument(text string, lineOffset int) (*yaml.Node, error) {
 	var doc yaml.Node
 	dec := yaml.NewDecoder(strings.NewReader(text))
 	if err := dec.Decode(&doc); err != nil {
-		if isBlank(text) {
+		if IsBlank(text) {
 			return nil, nil
 		}
 		if node, ok := parseJSON(text); ok {

@@ -15,7 +15,7 @@ import (
 
 // Cluster holds the cluster details in a machine config. Missing values are empty.
 type Cluster struct {
-	Name, Endpoint    string
+	Endpoint          string
 	Talos, Kubernetes string // versions, such as v1.14.1
 	Role              fleet.Role
 }
@@ -40,7 +40,6 @@ func ReadCluster(config []byte) (c Cluster, err error) {
 		}
 		return ""
 	}
-	c.Name = first(findValue(docs, "", "cluster", "clusterName"), findValue(docs, "KubeClusterConfig", "clusterName"))
 	c.Endpoint = strings.TrimSuffix(first(findValue(docs, "", "cluster", "controlPlane", "endpoint"), findValue(docs, "KubeClusterConfig", "endpoint")), "/")
 	c.Talos = imageVersion(first(findValue(docs, "", "machine", "install", "image"), findValue(docs, "UnattendedInstallConfig", "installer", "image")))
 	c.Kubernetes = imageVersion(first(findValue(docs, "", "machine", "kubelet", "image"), findValue(docs, "KubeletConfig", "image")))

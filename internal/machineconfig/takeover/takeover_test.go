@@ -170,7 +170,7 @@ func TestReadClusterReturnsClusterDetails(t *testing.T) {
 			t.Fatal(err)
 		}
 		got, err := takeover.ReadCluster(files.ControlPlane)
-		want := takeover.Cluster{Name: "home", Endpoint: "https://203.0.113.10:6443", Talos: version, Kubernetes: machineconfig.DefaultKubernetesFor(version), Role: fleet.ControlPlane}
+		want := takeover.Cluster{Endpoint: "https://203.0.113.10:6443", Talos: version, Kubernetes: machineconfig.DefaultKubernetesFor(version), Role: fleet.ControlPlane}
 		if err != nil || got != want || !takeover.IsCompleteConfig(files.Worker) {
 			t.Errorf("%s: %+v, %v", version, got, err)
 		}

@@ -88,7 +88,7 @@ func (o *Operations) adoptionCandidates(ctx context.Context, cluster fleet.Clust
 			return nil, err
 		}
 		if of := s.Assignment.ClusterID; of != "" && of != cluster.ID {
-			return nil, fleet.Errorf(fleet.Refused, "server %s belongs to another cluster than %s", s.Name, cluster.Name).WithHint("take it out of that first: %s", operation.UnassignCommand(s))
+			return nil, fleet.Errorf(fleet.Refused, "server %s belongs to another cluster than %s", s.Name, cluster.Name).WithHint("take it out of that first: %s", fleet.UnassignCommand(s.Name))
 		}
 		servers = append(servers, s)
 	}

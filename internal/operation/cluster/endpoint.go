@@ -7,7 +7,6 @@ import (
 	"net"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -57,9 +56,6 @@ const (
 	lastUpdateKey          = "told" // when the last control plane was updated
 	unreachableNodeTimeout = 2 * time.Minute
 	endpointPollInterval   = 2 * time.Second
-	// serviceRestartDelay is how long Talos may take to begin restarting the services that a new config affects.
-	serviceRestartDelay = 15 * time.Second
-	maxParallelUpdates  = 32
 )
 
 // checkEndpointChange refuses anything that would stop the change halfway. It also records the issuer of the cluster's service
@@ -203,7 +199,7 @@ func (o *Operations) apiServerPendingReason(ctx context.Context, run *workflow.R
 	if _, err := run.Get(lastUpdateKey, &updatedAt); err != nil {
 		return "", err
 	}
-	if o.Now().Sub(updatedAt) < o.Paced(serviceRestartDelay) {
+	if o.Now().Sub(updatedAt) < o.Paced(operation.ServiceRestartDelay) {
 		return "it is about to restart", nil
 	}
 	if report := o.InspectNode(ctx, &cluster, s); slices.ContainsFunc(report.Diagnostics, func(text string) bool { return strings.Contains(text, "kube-apiserver") }) {
@@ -226,17 +222,8 @@ func (o *Operations) setEndpointOnWorkers(ctx context.Context, run *workflow.Run
 	}
 
 	problems := make([]error, len(workers))
-	slots := make(chan struct{}, maxParallelUpdates)
-	var all sync.WaitGroup
-	for i, s := range workers {
-		all.Go(func() {
-			slots <- struct{}{}
-			defer func() { <-slots }()
-			_, problems[i] = o.ApplyEndpoint(ctx, &cluster, s)
-		})
-	}
+	operation.ForEachParallel(len(workers), func(i int) { _, problems[i] = o.ApplyEndpoint(ctx, &cluster, workers[i]) })
 
-	all.Wait()
 	var unreachable []string
 	for i, err := range problems {
 		if fleet.KindOf(err) == fleet.Unavailable {

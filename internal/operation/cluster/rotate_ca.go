@@ -125,7 +125,7 @@ func (o *Operations) checkAllNodesReachable(ctx context.Context, c fleet.Cluster
 			s := nodes[i]
 			return fleet.Errorf(fleet.Refused, "%s does not answer (%s): it would be locked out", s.Name, talos.ErrorText(err)).
 				WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address(), Servers: []string{s.Name}}).
-				WithHint("bring it back, or take it out of the cluster: %s", operation.UnassignCommand(s))
+				WithHint("bring it back, or take it out of the cluster: %s", fleet.UnassignCommand(s.Name))
 		}
 		if err != nil {
 			return err

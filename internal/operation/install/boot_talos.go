@@ -52,8 +52,6 @@ func (o *Operations) leaveRescue(ctx context.Context, run *workflow.Run, logText
 const (
 	configPollInterval = 2 * time.Second
 	configFetchTimeout = 25 * time.Minute
-	// configFetchWindow is how long Talos keeps requesting its config. The intervals grow to more than an hour.
-	configFetchWindow = 3 * time.Hour
 )
 
 // deliverConfig waits until the machine has fetched its config from /config, or pushes the config to it.
@@ -89,7 +87,7 @@ func (o *Operations) deliverConfig(ctx context.Context, run *workflow.Run) error
 	}
 
 	hint := fleet.Advicef("can the machine reach %s? Look at its screen, and at the events of server %s for refused requests. Then: %s", o.URL, s.Name, operation.RetryCommand(run))
-	what, within := "the machine to fetch its config", o.Paced(configFetchWindow)
+	what, within := "the machine to fetch its config", o.Paced(operation.ConfigFetchWindow)
 	if code.Refusal != "" {
 		what += " (last refused: " + code.Refusal + "; it asks again, ever more rarely, or at once if it is restarted)"
 	}

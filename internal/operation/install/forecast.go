@@ -106,7 +106,6 @@ type simulation struct {
 type simInstall struct {
 	installJob
 
-	order        int
 	phase        int
 	calls        []budgetKey // still to be drawn before the phase can start
 	phaseEntered bool
@@ -140,8 +139,8 @@ func newSimulation(in *forecastInput) *simulation {
 		}
 		sim.clusters[id] = a
 	}
-	for i, j := range in.jobs {
-		r := &simInstall{installJob: j, order: i, phase: j.startPhase}
+	for _, j := range in.jobs {
+		r := &simInstall{installJob: j, phase: j.startPhase}
 		r.PlannedInstall.Phases = nil
 		sim.installs = append(sim.installs, r)
 		if len(r.Problems) == 0 {

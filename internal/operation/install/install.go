@@ -105,7 +105,7 @@ func (o *Operations) checkInstallable(s fleet.Server) error {
 			WithCause(fleet.Cause{Code: fleet.CodeGone}).WithHint("read the account again: %s", fleet.Command("server sync", ""))
 	case s.IsNode():
 		return fleet.Errorf(fleet.Refused, "server %s is a node of its cluster already; an install would wipe it", s.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("wipe it first: %s. If it does not answer, take it out of its cluster: %s", fleet.Command("server reset", s.Name), operation.UnassignCommand(s))
+			WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("wipe it first: %s. If it does not answer, take it out of its cluster: %s", fleet.Command("server reset", s.Name), fleet.UnassignCommand(s.Name))
 	case s.IsUnadopted() && !s.WasNode():
 		return unadoptedNodeError(s)
 	case s.Address() == "":

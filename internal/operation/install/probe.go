@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/rescue"
 	"github.com/talos-manager/talos-manager/internal/talos"
 )
@@ -60,7 +59,7 @@ func (o *Operations) Probe(ctx context.Context, actor, ref string) (ProbeResult,
 	}
 	reinstall := fleet.Advicef("%s", fleet.Command("server install", s.Name))
 	if s.IsNode() {
-		reinstall = fleet.Advicef("%s, then assign it to its cluster again, and %s", operation.UnassignCommand(s), reinstall)
+		reinstall = fleet.Advicef("%s, then assign it to its cluster again, and %s", fleet.UnassignCommand(s.Name), reinstall)
 	}
 
 	if was, is := s.Facts.UUID, p.Facts.UUID; was != "" && is != was && is != s.NodeUUID() {

@@ -70,7 +70,7 @@ func newManualServer(t *testing.T, l *operationtest.Lab, v4, v6 string, foreign 
 // boot starts the machine's rescue system, as a user would.
 func (b *manualServer) boot() {
 	b.m.CutPower()
-	b.m.ArmRescue(&world.Rescue{Keys: []ssh.PublicKey{b.l.Ops.Key.PublicKey()}, HostKeys: []ssh.Signer{b.hostKey}, ArmedAt: time.Now(), OS: "linux"})
+	b.m.ArmRescue(&world.Rescue{Keys: []ssh.PublicKey{b.l.Ops.Key.PublicKey()}, HostKeys: []ssh.Signer{b.hostKey}, ArmedAt: time.Now()})
 	b.m.PowerOn()
 }
 

@@ -9,11 +9,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"golang.org/x/crypto/ssh"
+
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
 	"github.com/talos-manager/talos-manager/internal/provider"
 	"github.com/talos-manager/talos-manager/internal/provider/providertest"
+	"github.com/talos-manager/talos-manager/internal/provider/robot"
 	"github.com/talos-manager/talos-manager/internal/simulator/hetzner"
 	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
@@ -201,7 +204,8 @@ func TestObstaclesToARestartAreReported(t *testing.T) {
 				t.Fatal(err)
 			}
 			theirs := providertest.NewKey(t)
-			if err := d.EnsureKey(t.Context(), "anna's laptop", theirs); err != nil {
+			api := robot.NewClient(robot.Options{User: operationtest.RobotUser, Password: operationtest.RobotPassword, BaseURL: l.Sim.RobotURL(), HTTP: l.HTTP})
+			if err := api.CreateKey(t.Context(), "anna's laptop", strings.TrimSpace(string(ssh.MarshalAuthorizedKey(theirs)))); err != nil {
 				t.Fatal(err)
 			}
 			if _, err := d.ArmRescue(t.Context(), s.ProviderID, theirs); err != nil {

@@ -42,11 +42,9 @@ func (o *Operations) applyDefinition() operation.Definition {
 }
 
 const (
-	compareStep = "compare the configs"
-	applyKey    = "apply"
-
-	serviceRestartDelay = 15 * time.Second // until Talos has begun to restart the affected services
-	configEffectDelay   = 5 * time.Second  // until addresses, routes and firewall rules are in effect
+	compareStep         = "compare the configs"
+	applyKey            = "apply"
+	configEffectDelay   = 5 * time.Second // until addresses, routes and firewall rules are in effect
 	servicePollInterval = 2 * time.Second
 	nodeBusyTimeout     = 5 * time.Minute
 	serviceTimeout      = 10 * time.Minute

@@ -61,7 +61,7 @@ func (o *Operations) waitForHealthyAfterApply(ctx context.Context, run *workflow
 
 	what, after := "the new config to be in effect on "+req.Server.Name, configEffectDelay
 	if len(state.Services) > 0 {
-		what, after = strings.Join(state.Services, ", ")+" on "+req.Server.Name+" to restart", serviceRestartDelay
+		what, after = strings.Join(state.Services, ", ")+" on "+req.Server.Name+" to restart", operation.ServiceRestartDelay
 	}
 	if o.Now().Sub(state.SentAt) < o.Paced(after) {
 		return workflow.Wait(what, o.Paced(servicePollInterval))
@@ -70,7 +70,7 @@ func (o *Operations) waitForHealthyAfterApply(ctx context.Context, run *workflow
 		return workflow.Wait("Talos on "+req.Server.Name+" to answer with its new config: "+talos.ErrorText(bootErr), o.Paced(servicePollInterval)).WithTimeout(o.Paced(serviceTimeout)).
 			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: req.Server.Address(), Servers: []string{req.Server.Name}}).
 			WithHint("the config may have cut it off: look at the server's screen, and change the setting. A node that nobody reaches gets it only with a new install: %s, then %s",
-				operation.UnassignCommand(req.Server), fleet.Command("server install", req.Server.Name))
+				fleet.UnassignCommand(req.Server.Name), fleet.Command("server install", req.Server.Name))
 	}
 	if state.WasUnhealthy {
 		run.Warn(ctx, "%s was not well before it got this config, so it is not waited for: see whether it recovers", req.Server.Name)

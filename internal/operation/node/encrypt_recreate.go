@@ -58,7 +58,7 @@ func (o *Operations) issueConfigCode(ctx context.Context, run *workflow.Run, s f
 	code := rand.Text()
 	if _, err := o.Store.CreateConfigCode(ctx, store.ConfigCode{
 		ServerID: s.ID, OperationID: run.ID(), CodeHash: operation.HashConfigCode(code), UUID: s.NodeUUID(), NoCode: !strings.Contains(source, "${code}"),
-		CreatedAt: o.Now(), ExpiresAt: o.Now().Add(configFetchWindow),
+		CreatedAt: o.Now(), ExpiresAt: o.Now().Add(operation.ConfigFetchWindow),
 	}); err != nil {
 		return err
 	}

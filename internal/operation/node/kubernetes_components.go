@@ -61,7 +61,7 @@ func (o *Operations) waitForComponents(ctx context.Context, run *workflow.Run, r
 	if err != nil || len(state.Components) == 0 || req.Cluster.BootstrappedAt.IsZero() {
 		return err
 	}
-	if state.Summary != "" && !state.Reboots && o.Now().Sub(state.SentAt) < o.Paced(serviceRestartDelay) {
+	if state.Summary != "" && !state.Reboots && o.Now().Sub(state.SentAt) < o.Paced(operation.ServiceRestartDelay) {
 		return workflow.Wait(strings.Join(state.Components, ", ")+" on "+req.Server.Name+" to restart", o.Paced(servicePollInterval))
 	}
 	why := ""

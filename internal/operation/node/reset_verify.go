@@ -150,15 +150,12 @@ func (o *Operations) survivingPartitions(ctx context.Context, run *workflow.Run,
 	return old, err
 }
 
-// configFetchWindow is how long Talos keeps requesting a machine config, at growing intervals.
-const configFetchWindow = 3 * time.Hour
-
 // watchConfigRequests makes the manager record the server's config requests. It stores no code, so they are all refused.
 func (o *Operations) watchConfigRequests(ctx context.Context, run *workflow.Run, s fleet.Server) error {
 	if s.NodeUUID() == "" {
 		return nil
 	}
-	_, err := o.Store.CreateConfigCode(ctx, store.ConfigCode{ServerID: s.ID, OperationID: run.ID(), UUID: s.NodeUUID(), CreatedAt: o.Now(), ExpiresAt: o.Now().Add(configFetchWindow)})
+	_, err := o.Store.CreateConfigCode(ctx, store.ConfigCode{ServerID: s.ID, OperationID: run.ID(), UUID: s.NodeUUID(), CreatedAt: o.Now(), ExpiresAt: o.Now().Add(operation.ConfigFetchWindow)})
 	return err
 }
 

@@ -146,12 +146,7 @@ func (d *Driver) SetVSwitch(_ context.Context, ids []string, _ string) ([]string
 		WithHint("attach it to a Cloud network that is coupled with the vSwitch")
 }
 
-// EnsureKey implements provider.Driver.
-func (d *Driver) EnsureKey(ctx context.Context, name string, key ssh.PublicKey) error {
-	_, err := d.ensureKey(ctx, name, key)
-	return err
-}
-
+// ensureKey uploads the public key under name, unless the account has it. If another key has the name, it uses FallbackKeyName.
 func (d *Driver) ensureKey(ctx context.Context, name string, key ssh.PublicKey) (*hcloud.SSHKey, error) {
 	for _, name := range []string{name, provider.FallbackKeyName(name, key)} {
 		existing, err := d.findKey(ctx, key)

@@ -56,9 +56,6 @@ func (Driver) SetVSwitch(ctx context.Context, ids []string, _ string) ([]string,
 		WithHint("vSwitches connect dedicated servers of one Robot account")
 }
 
-// EnsureKey implements provider.Driver. It does nothing.
-func (Driver) EnsureKey(ctx context.Context, _ string, _ ssh.PublicKey) error { return ctx.Err() }
-
 // ArmRescue implements provider.Driver.
 func (Driver) ArmRescue(ctx context.Context, id string, _ ssh.PublicKey) (string, error) {
 	return "", noPowerControlError(ctx, id)

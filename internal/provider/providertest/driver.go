@@ -220,18 +220,18 @@ func testRename(t *testing.T, p Provider) {
 }
 
 func testKeyUploadedOnce(t *testing.T, p Provider) {
-	a, key := p.Open(t, 0), NewKey(t)
+	a, key := p.Open(t, 4), NewKey(t)
 	d := a.Driver(nil)
-	must(t, d.EnsureKey(t.Context(), provider.KeyName, key))
-	must(t, d.EnsureKey(t.Context(), provider.KeyName, key))
+	mustArm(t, d, a.ServerIDs[0], key)
+	mustArm(t, d, a.ServerIDs[0], key)
 	if a.KeyCount() != 1 {
 		t.Errorf("the account has %d keys", a.KeyCount())
 	}
 	var wg sync.WaitGroup
 	other := NewKey(t)
-	for range 4 {
+	for _, id := range a.ServerIDs {
 		wg.Go(func() {
-			if err := a.Driver(nil).EnsureKey(t.Context(), "other", other); err != nil {
+			if _, err := a.Driver(nil).ArmRescue(t.Context(), id, other); err != nil {
 				t.Error(err)
 			}
 		})
@@ -246,12 +246,11 @@ func testKeyNameTaken(t *testing.T, p Provider) {
 	a, key := p.Open(t, 1), NewKey(t)
 	a.AddKey(provider.KeyName, NewKey(t))
 	d := a.Driver(nil)
-	must(t, d.EnsureKey(t.Context(), provider.KeyName, key))
-	must(t, d.EnsureKey(t.Context(), provider.KeyName, key))
+	mustArm(t, d, a.ServerIDs[0], key)
+	mustArm(t, d, a.ServerIDs[0], key)
 	if a.KeyCount() != 2 {
 		t.Errorf("the account has %d keys", a.KeyCount())
 	}
-	mustArm(t, d, a.ServerIDs[0], key)
 }
 
 func testArmAndReset(t *testing.T, p Provider) {
@@ -282,7 +281,7 @@ func testArmReplacesActivation(t *testing.T, p Provider) {
 	if replaced := mustArm(t, d, id, NewKey(t)); replaced != "" {
 		t.Errorf("nothing was armed, and it says that it replaced %s", replaced)
 	}
-	must(t, d.EnsureKey(t.Context(), "ours", ours))
+	a.AddKey("ours", ours)
 	if replaced := mustArm(t, d, id, ours); replaced == "" {
 		t.Error("it does not say that it replaced somebody else's")
 	}
@@ -306,7 +305,7 @@ func testDisarm(t *testing.T, p Provider) {
 func testArmRetriesWhileBusy(t *testing.T, p Provider) {
 	a, key := p.Open(t, 1), NewKey(t)
 	d := a.Driver(nil)
-	must(t, d.EnsureKey(t.Context(), provider.KeyName, key))
+	a.AddKey(provider.KeyName, key)
 	a.Fail(Busy, 2)
 	mustArm(t, d, a.ServerIDs[0], key)
 }
@@ -314,7 +313,7 @@ func testArmRetriesWhileBusy(t *testing.T, p Provider) {
 func testArmGivesUp(t *testing.T, p Provider) {
 	a, key := p.Open(t, 1), NewKey(t)
 	d := a.Driver(nil)
-	must(t, d.EnsureKey(t.Context(), provider.KeyName, key))
+	a.AddKey(provider.KeyName, key)
 	a.Fail(Busy, -1)
 	_, err := d.ArmRescue(t.Context(), a.ServerIDs[0], key)
 	wantKind(t, err, fleet.Conflict, fleet.Unavailable)

@@ -37,7 +37,6 @@ func TestDriverWithoutPowerControl(t *testing.T, d provider.Driver, id string, i
 				t.Errorf("got %v", err)
 			}
 		}},
-		{"our key has no place, and that is no error", func(t *testing.T) { must(t, d.EnsureKey(t.Context(), provider.KeyName, NewKey(t))) }},
 		{"a name is ours to give", func(t *testing.T) { must(t, d.Rename(t.Context(), id, "control-plane-1")) }},
 		{"it is in no vSwitch", func(t *testing.T) {
 			_, err := d.SetVSwitch(t.Context(), []string{id}, "1")

@@ -115,8 +115,8 @@ func (d *Driver) Rename(ctx context.Context, id, name string) error {
 	return wrapf(err, "rename server %s to %q", id, name)
 }
 
-// EnsureKey implements provider.Driver.
-func (d *Driver) EnsureKey(ctx context.Context, name string, key ssh.PublicKey) error {
+// ensureKey uploads the public key under name, unless the account has it. If another key has the name, it uses FallbackKeyName.
+func (d *Driver) ensureKey(ctx context.Context, name string, key ssh.PublicKey) error {
 	have, err := d.api.HasKey(ctx, ssh.FingerprintLegacyMD5(key))
 	if err != nil || have {
 		return wrapf(err, "look for our SSH key")

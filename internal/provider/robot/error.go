@@ -21,7 +21,6 @@ type APIError struct {
 	Message string
 	Missing []string // with INVALID_INPUT: parameters
 	Invalid []string
-	Path    string
 	// Interval is the window of an exceeded rate limit, in seconds, or 0 if not given.
 	Interval int
 }
@@ -84,7 +83,7 @@ func responseError(r request, resp response) error {
 	}
 
 	e := &APIError{
-		Status: resp.status, Code: body.Error.Code, Message: body.Error.Message, Path: r.path,
+		Status: resp.status, Code: body.Error.Code, Message: body.Error.Message,
 		Missing: body.Error.Missing, Invalid: body.Error.Invalid, Interval: body.Error.Interval,
 	}
 	if !hasErrorObject {

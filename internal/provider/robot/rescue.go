@@ -40,7 +40,7 @@ func (d *Driver) armRescue(ctx context.Context, n int64, key ssh.PublicKey) (rep
 	err = d.activate(ctx, n, fingerprint)
 	switch {
 	case hasCode(err, "INVALID_INPUT"): // an unknown fingerprint
-		if err := d.EnsureKey(ctx, provider.KeyName, key); err != nil {
+		if err := d.ensureKey(ctx, provider.KeyName, key); err != nil {
 			return replaced, err
 		}
 		return replaced, d.activate(ctx, n, fingerprint)

@@ -548,7 +548,7 @@ func TestATechnicianIsNotDisturbed(t *testing.T) {
 func TestAnActivationOfSomebodyElseIsNamed(t *testing.T) {
 	s := newSim(t, 1, hetzner.RobotOptions{})
 	d, theirs, ours := New(s.options()), providertest.NewKey(t), providertest.NewKey(t)
-	if err := d.EnsureKey(t.Context(), "ops of others", theirs); err != nil {
+	if err := d.ensureKey(t.Context(), "ops of others", theirs); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := d.ArmRescue(t.Context(), "321", theirs); err != nil {

@@ -11,9 +11,7 @@ type Layout string
 
 // RAID1 and LVM span several disks; the other layouts take one.
 const (
-	GPT   Layout = "gpt"   // an empty partition "data"
 	Ext4  Layout = "ext4"  // a partition with a file system "family"
-	XFS   Layout = "xfs"   // a file system "backup", no partition table
 	RAID1 Layout = "raid1" // arrays md0 (swap) and md1 (ext4 "root"), running
 	LVM   Layout = "lvm"   // volume group vg0, its volume root active
 	LUKS  Layout = "luks"  // an encrypted partition "vault", open as "secret"

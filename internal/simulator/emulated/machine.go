@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"golang.org/x/crypto/ssh"
 )
@@ -19,7 +18,6 @@ import (
 // Boot is one start of a machine.
 type Boot struct {
 	Rescue bool // false: the firmware booted from disk
-	At     time.Time
 }
 
 // Machine is an emulated server. It is shut down when its test ends.
@@ -186,7 +184,7 @@ func (m *Machine) boot() error {
 	}
 
 	m.off, m.rescueKeys, m.onExit, m.process, m.monitor = off, nil, followGuest, cmd, monitor
-	m.boots = append(m.boots, Boot{rescue, time.Now()})
+	m.boots = append(m.boots, Boot{rescue})
 	close(m.nextBoot)
 	m.nextBoot = make(chan struct{})
 	return nil

@@ -155,7 +155,7 @@ func (cl *Cloud) enableRescue(c *cloudCall, v *cloudServer) response {
 	if in.Type != nil && *in.Type != "" && *in.Type != "linux64" {
 		return invalidField("type", "unknown rescue type")
 	}
-	armed := &world.Rescue{Password: randomPassword(16), OS: "linux"}
+	armed := &world.Rescue{Password: randomPassword(16)}
 	for _, id := range in.SSHKeys {
 		k, known := c.findResource("ssh_keys", id).(*sshKey)
 		if !known {

@@ -115,7 +115,7 @@ func (r *Robot) activateRescue(c *robotCall, s *dedicatedServer) response {
 		return robotErrorResponse(http.StatusConflict, "BOOT_ALREADY_ENABLED", "boot configuration is already enabled")
 	}
 	a := &rescueActivation{os: system, password: randomPassword(14), keys: keys, at: c.now}
-	a.boot = &world.Rescue{Password: a.password, HostKeys: newHostKeys(), ArmedAt: time.Now(), OS: system}
+	a.boot = &world.Rescue{Password: a.password, HostKeys: newHostKeys(), ArmedAt: time.Now()}
 
 	for _, k := range keys {
 		a.boot.Keys = append(a.boot.Keys, k.public)

@@ -102,7 +102,7 @@ func (kl *kubelet) nodeStatus() corev1.NodeStatus {
 		},
 		DaemonEndpoints: corev1.NodeDaemonEndpoints{KubeletEndpoint: corev1.DaemonEndpoint{Port: 10250}},
 		NodeInfo: corev1.NodeSystemInfo{
-			MachineID: md5Hex(kl.conf.Node), SystemUUID: kl.systemUUID(), BootID: kl.bootID, KernelVersion: kernelVersion(kl.conf.TalosVersion),
+			MachineID: md5Hex(kl.conf.Node), SystemUUID: md5Hex(kl.conf.Node), BootID: kl.bootID, KernelVersion: kernelVersion(kl.conf.TalosVersion),
 			OSImage: fmt.Sprintf("Talos (%s)", kl.conf.TalosVersion), ContainerRuntimeVersion: "containerd://2.2.4",
 			KubeletVersion: kl.conf.Version, OperatingSystem: "linux", Architecture: kl.conf.Arch,
 		},
@@ -126,13 +126,6 @@ func (kl *kubelet) capacity(reservedMilliCPU, reservedBytes int64) corev1.Resour
 		"hugepages-1Gi":       *quantity.NewQuantity(0, quantity.DecimalSI),
 		"hugepages-2Mi":       *quantity.NewQuantity(0, quantity.DecimalSI),
 	}
-}
-
-func (kl *kubelet) systemUUID() string {
-	if kl.conf.UUID != "" {
-		return kl.conf.UUID
-	}
-	return md5Hex(kl.conf.Node)
 }
 
 // md5Hex derives a stable ID from a name.

@@ -29,10 +29,9 @@ type object interface {
 
 // storedObject is one immutable version of an object. Its JSON is encoded on first use.
 type storedObject struct {
-	object  object
-	version uint64
-	once    sync.Once
-	json    []byte
+	object object
+	once   sync.Once
+	json   []byte
 }
 
 // JSON returns the encoded object, including its kind.
@@ -165,7 +164,7 @@ func (s *store) removeLocked(res *resource, k string, old *storedObject) *stored
 	delete(s.objects[res], k)
 	last := old.object.DeepCopyObject().(object)
 	last.SetResourceVersion(strconv.FormatUint(s.version+1, 10))
-	e := &storedObject{object: last, version: s.version + 1}
+	e := &storedObject{object: last}
 	s.commitChange(change{kind: watch.Deleted, res: res, after: e, before: old})
 	return e
 }
@@ -173,7 +172,7 @@ func (s *store) removeLocked(res *resource, k string, old *storedObject) *stored
 func (s *store) putLocked(res *resource, k string, obj object) *storedObject {
 	obj.GetObjectKind().SetGroupVersionKind(res.groupVersionKind())
 	obj.SetResourceVersion(strconv.FormatUint(s.version+1, 10))
-	e := &storedObject{object: obj, version: s.version + 1}
+	e := &storedObject{object: obj}
 	if s.objects[res] == nil {
 		s.objects[res] = map[string]*storedObject{}
 	}

@@ -67,7 +67,7 @@ func newRig(t *testing.T, o Options, change func(*world.Spec)) *rig {
 }
 
 func (r *rig) arm() {
-	r.m.ArmRescue(&world.Rescue{Password: "secret", Keys: []ssh.PublicKey{r.key.PublicKey()}, HostKeys: []ssh.Signer{r.host}, ArmedAt: time.Now(), OS: "linux"})
+	r.m.ArmRescue(&world.Rescue{Password: "secret", Keys: []ssh.PublicKey{r.key.PublicKey()}, HostKeys: []ssh.Signer{r.host}, ArmedAt: time.Now()})
 }
 
 // dial logs in, and retries until sshd is up.

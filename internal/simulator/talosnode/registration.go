@@ -61,7 +61,7 @@ func (n *node) kubeletListFlag(flag string) []string {
 	if c == nil {
 		return nil
 	}
-	return strings.FieldsFunc(strings.Join(c.ExtraArgs()[flag], ","), func(r rune) bool { return r == ',' })
+	return splitList(c.ExtraArgs()[flag])
 }
 
 // awaitCordon fails after a minute if Kubernetes has refused Talos' cordon (v1alpha1_sequencer_tasks.go, waitForNodeCordoned).

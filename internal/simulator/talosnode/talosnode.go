@@ -27,8 +27,6 @@ type Env struct {
 	UserData func(*world.Machine) []byte
 	// Schematic looks up a schematic ID in the factory. If nil, every ID has no extensions and no kernel arguments.
 	Schematic func(id string) (Schematic, bool)
-	// ImageExists reports whether a registry has an image. If nil, all exist except the tags nosuch and v9.9.9.
-	ImageExists func(ref string) bool
 }
 
 // Schematic lists the additions that a schematic's installer image installs along with Talos.

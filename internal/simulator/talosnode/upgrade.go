@@ -24,7 +24,7 @@ func (n *node) resolveInstallerImage(ref string) (world.ImageSpec, error) {
 		return world.ImageSpec{}, fmt.Errorf("failed to parse image reference %q: invalid reference format", ref)
 	}
 	errNotFound := fmt.Errorf("failed to pull image %q: failed to resolve reference %q: %s: not found", ref, ref, ref)
-	if !n.imageExists(ref) {
+	if !imageExists(ref) {
 		return world.ImageSpec{}, errNotFound
 	}
 
@@ -51,10 +51,8 @@ func (n *node) resolveInstallerImage(ref string) (world.ImageSpec, error) {
 	return spec, nil
 }
 
-func (n *node) imageExists(ref string) bool {
-	if n.env.ImageExists != nil {
-		return n.env.ImageExists(ref)
-	}
+// imageExists reports whether a registry has an image. All exist except the tags nosuch and v9.9.9.
+func imageExists(ref string) bool {
 	return !strings.HasSuffix(ref, ":nosuch") && !strings.HasSuffix(ref, ":v9.9.9")
 }
 

@@ -72,7 +72,7 @@ func (n *node) view() resources.View {
 	st := n.status.current()
 	n.mu.Lock()
 	v := resources.View{
-		Version: n.bootInfo.Version, Platform: n.platformMetadata(), BootedAt: n.bootedAt, BootID: n.bootID,
+		Version: n.bootInfo.Version, Platform: n.platformMetadata(), BootID: n.bootID,
 		Cmdline: n.bootInfo.Cmdline, Machine: n.machine, Running: n.runningConfig, Persistent: n.persistentConfig,
 		SecureBoot: n.machine.CurrentFaults().SecureBoot, Maintenance: n.inMaintenance, TimeSynced: n.timeSynced, Meta: cloneMeta(n.meta), Encryption: maps.Clone(n.encryptionStatus),
 	}
@@ -212,7 +212,7 @@ func (n *node) newHost() *host.Host {
 			return ""
 		},
 		Maintenance: func() bool { return !n.isConfigured() },
-		Files:       n.nodeFiles, Services: n.processes, Pods: n.kube.runningPods, ImageExists: n.imageExists, UnusedImageTTL: n.world.RealDuration(unusedImageTTL),
+		Files:       n.nodeFiles, Services: n.processes, Pods: n.kube.runningPods, ImageExists: imageExists, UnusedImageTTL: n.world.RealDuration(unusedImageTTL),
 		TimeServers: func() []string { return []string{"time.cloudflare.com"} },
 		Logs:        n.logs, Dmesg: n.dmesg,
 	})

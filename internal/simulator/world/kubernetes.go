@@ -48,7 +48,6 @@ type Kubelet struct {
 	ControlPlane   bool
 	Schedulable    bool              // control plane without the taint (allowSchedulingOnControlPlanes)
 	BootID         string            // changes with each boot; default: generated
-	UUID           string            // SMBIOS system UUID; default: derived from the name
 	ServingCSR     bool              // rotate-server-certificates: requests a serving certificate, which needs approval
 	IssuerCA       []byte            // PEM CA of its client certificate; nil: every API server accepts it
 	TrustedCAs     []byte            // PEM CAs of the API servers it trusts; nil: all

@@ -89,7 +89,6 @@ type Rescue struct {
 	Keys     []ssh.PublicKey
 	HostKeys []ssh.Signer // generated for this boot: ECDSA, Ed25519, RSA
 	ArmedAt  time.Time
-	OS       string // linux
 }
 
 // Halt describes how a system stopped.

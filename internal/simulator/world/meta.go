@@ -27,7 +27,6 @@ const (
 const (
 	MetaUpgrade             uint8 = 0x06
 	MetaStagedUpgradeImage  uint8 = 0x07
-	MetaStateEncryption     uint8 = 0x09
 	MetaNetworkConfig       uint8 = 0x0a
 	MetaDownloadURLCode     uint8 = 0x0b
 	MetaUUIDOverride        uint8 = 0x0f

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/machineconfig/recipe"
@@ -106,20 +107,13 @@ func parseRecipeParams(r recipe.Recipe, form url.Values) recipe.Params {
 	for _, p := range r.Parameters {
 		value, current := strings.ReplaceAll(form.Get(recipeFieldPrefix+p.Name), "\r\n", "\n"), formatFieldValue(p.Default)
 		if p.Type == recipe.TypeBool {
-			value, current = formatBool(value == "true"), formatBool(current == "true")
+			value, current = strconv.FormatBool(value == "true"), strconv.FormatBool(current == "true")
 		}
 		if strings.TrimSpace(value) != "" && value != current {
 			params[p.Name] = value
 		}
 	}
 	return params
-}
-
-func formatBool(yes bool) string {
-	if yes {
-		return "true"
-	}
-	return "false"
 }
 
 // removeSecrets deletes secret parameters from a form that will be shown again.
@@ -146,7 +140,7 @@ func setFieldProblems(fields []recipeField, problems []recipe.Problem) {
 
 // isChecked reports whether a checkbox is checked. A rejected form's input overrides current.
 func isChecked(ctx context.Context, form, name string, current bool) bool {
-	return page.FieldValue(ctx, form, name, formatBool(current)) == "true"
+	return page.FieldValue(ctx, form, name, strconv.FormatBool(current)) == "true"
 }
 
 func oneBasedIndex(i int) string { return fmt.Sprint(i + 1) }

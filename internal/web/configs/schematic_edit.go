@@ -140,7 +140,9 @@ func (s *Site) loadExtensionOptions(ctx context.Context, d *schematicEditData, c
 			d.addExtension(extensionOption{Name: name, Chosen: true, NotOffered: err == nil})
 		}
 	}
-	slices.SortStableFunc(d.Extensions, func(a, b extensionOption) int { return strings.Compare(formatBool(b.Chosen), formatBool(a.Chosen)) })
+	slices.SortStableFunc(d.Extensions, func(a, b extensionOption) int {
+		return strings.Compare(strconv.FormatBool(b.Chosen), strconv.FormatBool(a.Chosen))
+	})
 }
 
 func (s *Site) loadOverlayOptions(ctx context.Context, d *schematicEditData, chosen string) {

@@ -17,8 +17,8 @@ type Square struct {
 
 // SquareGroup is a labelled group of squares, e.g. for one location.
 type SquareGroup struct {
-	Name, Href string // Href may be ""
-	Squares    []Square
+	Name    string
+	Squares []Square
 }
 
 // Share is the number of items in one state.

@@ -20,7 +20,6 @@ type bulkData struct {
 	Rows        []bulkRow // at most maxBulkRows
 	Selected    int
 	EligibleIDs []string // servers that the action applies to
-	Note        string   // applies to all rows
 
 	Clusters, Configs, Schematics, VSwitches []page.Option // options of the form's fields
 }

@@ -4,7 +4,6 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
-	"time"
 
 	"github.com/a-h/templ"
 
@@ -64,17 +63,9 @@ func (s *Site) LoadOperationsPage(r *http.Request) (page.View, error) {
 func operationSheet(name string, rows []progress.OperationRow) page.Sheet {
 	out := page.Sheet{Name: name, Columns: []string{"operation", "kind", "state", "detail", "by", "begun", "finished"}}
 	for _, r := range rows {
-		out.Rows = append(out.Rows, []string{r.ID, r.Kind, r.Status.Label, r.Status.Detail, r.Actor, formatSheetTime(r.Created), formatSheetTime(r.Finished)})
+		out.Rows = append(out.Rows, []string{r.ID, r.Kind, r.Status.Label, r.Status.Detail, r.Actor, page.SheetTime(r.Created), page.SheetTime(r.Finished)})
 	}
 	return out
-}
-
-// formatSheetTime formats t as RFC 3339, or returns "" if t is zero.
-func formatSheetTime(t time.Time) string {
-	if t.IsZero() {
-		return ""
-	}
-	return t.UTC().Format(time.RFC3339)
 }
 
 // serverEventsData is the view model of a server's audit log.
@@ -137,7 +128,7 @@ func (d serverEventsData) pageURL(before string) string {
 func eventSheet(name string, rows []records.EventRow) page.Sheet {
 	out := page.Sheet{Name: name, Columns: []string{"when", "who", "what", "text"}}
 	for _, r := range rows {
-		out.Rows = append(out.Rows, []string{formatSheetTime(r.At), r.Actor, r.Verb, r.Text})
+		out.Rows = append(out.Rows, []string{page.SheetTime(r.At), r.Actor, r.Verb, r.Text})
 	}
 	return out
 }

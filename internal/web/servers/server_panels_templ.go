@@ -426,7 +426,7 @@ func assignPanel(d serverData) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			if page.FieldValue(ctx, "assign", "draft", trueOrEmpty(d.Server.Assignment.Draft)) == "true" {
+			if page.FieldValue(ctx, "assign", "draft", page.TrueOrEmpty(d.Server.Assignment.Draft)) == "true" {
 				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 31, " checked")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
@@ -1905,13 +1905,6 @@ func removePanel(s fleet.Server) templ.Component {
 		}
 		return nil
 	})
-}
-
-func trueOrEmpty(v bool) string {
-	if v {
-		return "true"
-	}
-	return ""
 }
 
 var _ = templruntime.GeneratedTemplate

@@ -27,12 +27,10 @@ type accountRow struct {
 	ID, Name        string
 	Provider        fleet.Provider
 	Status          page.Status
-	Problem         string
 	Servers         int
 	Missing         int    // servers that the account no longer lists
 	User            string // Robot webservice user; "" for the Cloud
 	Checked, Synced time.Time
-	Created         time.Time
 	Budgets         []budgetRow
 }
 
@@ -89,7 +87,7 @@ func (s *Site) LoadAccountsPage(r *http.Request) (page.View, error) {
 // loadAccountRow builds an account's row, without its credentials.
 func (s *Site) loadAccountRow(ctx context.Context, a fleet.Account) (row accountRow, err error) {
 	row = accountRow{
-		ID: a.ID, Name: a.Name, Provider: a.Provider, Status: records.AccountStatus(a), Problem: a.Problem, User: a.User, Checked: a.CheckedAt, Synced: a.SyncedAt, Created: a.CreatedAt,
+		ID: a.ID, Name: a.Name, Provider: a.Provider, Status: records.AccountStatus(a), User: a.User, Checked: a.CheckedAt, Synced: a.SyncedAt,
 	}
 	if row.Servers, err = s.Store.CountServers(ctx, store.ServerFilter{AccountID: a.ID}); err != nil {
 		return row, err

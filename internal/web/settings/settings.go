@@ -123,7 +123,7 @@ func (s *Site) CreateToken(w http.ResponseWriter, r *http.Request) error {
 	if r.PostFormValue("days") != "" {
 		expiresAt = s.Manager.Now().AddDate(0, 0, days)
 	}
-	t, text, err := s.Access.NewTokenUntil(r.Context(), actor, strings.TrimSpace(r.PostFormValue("name")), expiresAt)
+	t, text, err := s.Access.NewToken(r.Context(), actor, strings.TrimSpace(r.PostFormValue("name")), expiresAt)
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadSettingsPage, err)
 	}

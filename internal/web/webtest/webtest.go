@@ -386,13 +386,6 @@ func (b *Tab) SelectOption(css, value string) {
 	Eval[bool](b, fmt.Sprintf(`((s) => { s.value = %q; s.dispatchEvent(new Event("input", { bubbles: true })); s.dispatchEvent(new Event("change", { bubbles: true })); return true })(document.querySelector(%q))`, value, css))
 }
 
-// Text waits for an element and returns its visible text.
-func (b *Tab) Text(css string) string {
-	b.t.Helper()
-	b.WaitUntil("there is "+css, fmt.Sprintf("document.querySelector(%q)", css))
-	return Eval[string](b, fmt.Sprintf("document.querySelector(%q).innerText", css))
-}
-
 // FullScreenshot saves an image of the whole page, using a window as tall as the page.
 func (b *Tab) FullScreenshot(file string) {
 	b.t.Helper()

@@ -58,7 +58,6 @@ type Options struct {
 	Version    string   // "": v1.14.1
 	KernelArgs []string // a schematic's extraKernelArgs, such as talos.config=
 	Meta       map[uint8]string
-	FullSize   bool // use Talos' real partition sizes: 4.45 GB, mostly zeroes
 }
 
 // Image describes a built disk image and the related assets that the factory serves.
@@ -111,7 +110,7 @@ func Build(ctx context.Context, dir string, p Parts, o Options) (Image, error) {
 	if err := writeUKI(i.UKI, p.Stub, i, o.Version); err != nil {
 		return i, fmt.Errorf("build the UKI: %w", err)
 	}
-	l := layoutFor(o)
+	l := smallLayout()
 	if err := l.writeEFI(ctx, dir, p, i, o.Version); err != nil {
 		return i, fmt.Errorf("build the EFI partition: %w", err)
 	}

@@ -20,12 +20,8 @@ type layout struct {
 	disk                  int64
 }
 
-// layoutFor returns Talos' sizes (pkg/machinery/imager/quirks/partitions.go: EFI is 100 + 1 + BOOT MiB), or small ones. FAT32
-// needs 33 MiB, and XFS is unusable below 64 MiB.
-func layoutFor(o Options) layout {
-	if o.FullSize {
-		return layout{efi: 2101 * mib, bios: mib, boot: 2000 * mib, meta: mib, disk: 4243 * mib}
-	}
+// smallLayout returns sizes far below Talos' own. FAT32 needs 33 MiB, and XFS is unusable below 64 MiB.
+func smallLayout() layout {
 	return layout{efi: 48 * mib, bios: mib, boot: 64 * mib, meta: mib, disk: 120 * mib}
 }
 

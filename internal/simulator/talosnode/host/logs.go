@@ -46,7 +46,8 @@ func (l *Logs) find(id string) *ringBuffer {
 	return l.logs[id]
 }
 
-func (l *Logs) ids() []string {
+// IDs lists the services that have a log.
+func (l *Logs) IDs() []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.Sorted(maps.Keys(l.logs))
@@ -122,7 +123,7 @@ func chunkSender(s grpc.ServerStreamingServer[common.Data]) func([]byte) error {
 
 // LogsContainers lists the services that have a log.
 func (h *Host) LogsContainers(context.Context, *emptypb.Empty) (*machine.LogsContainersResponse, error) {
-	return &machine.LogsContainersResponse{Messages: []*machine.LogsContainer{{Ids: h.options.Logs.ids()}}}, nil
+	return &machine.LogsContainersResponse{Messages: []*machine.LogsContainer{{Ids: h.options.Logs.IDs()}}}, nil
 }
 
 var errStopFollowing = errors.New("enough")
@@ -134,9 +135,6 @@ func (l *Logs) Follow(ctx context.Context, id string, f func(line string) bool) 
 		log.followLines(ctx, f)
 	}
 }
-
-// IDs lists the services that have a log.
-func (l *Logs) IDs() []string { return l.ids() }
 
 // Follow is Logs.Follow for the kernel log.
 func (d *Dmesg) Follow(ctx context.Context, f func(line string) bool) { d.log.followLines(ctx, f) }

@@ -127,7 +127,7 @@ func (h *Host) varLogFiles() []File {
 		return nil
 	}
 	files := []File{{Path: "/var/log/audit", Dir: true}, {Path: "/var/log/containers", Dir: true}, {Path: "/var/log/pods", Dir: true}}
-	for _, id := range h.options.Logs.ids() {
+	for _, id := range h.options.Logs.IDs() {
 		files = append(files, File{Path: "/var/log/" + id + ".log", Mode: 0o600, Contents: h.options.Logs.find(id).contents()})
 	}
 	for _, p := range callOrZero(h.options.Pods) {

@@ -8,7 +8,6 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/resources/cluster"
 	"github.com/siderolabs/talos/pkg/machinery/resources/etcd"
 	"github.com/siderolabs/talos/pkg/machinery/resources/k8s"
-	"github.com/siderolabs/talos/pkg/machinery/resources/kubespan"
 	"github.com/siderolabs/talos/pkg/machinery/resources/secrets"
 )
 
@@ -34,16 +33,6 @@ func (v View) addCluster(desired *desiredResources) {
 
 	v.addDiscoveredEndpoints(desired)
 	v.addCertSANs(desired)
-	for _, p := range v.Peers {
-		state := kubespan.PeerStateDown
-		if p.Up {
-			state = kubespan.PeerStateUp
-		}
-		desired.add("kubespan.ManagerController", withSpec(kubespan.NewPeerStatus(kubespan.NamespaceName, p.PublicKey), kubespan.PeerStatusSpec{
-			Endpoint: p.Endpoint, Label: p.Label, State: state, LastHandshakeTime: p.LastHandshake, LastUsedEndpoint: p.Endpoint,
-			LastEndpointChange: p.LastHandshake,
-		}))
-	}
 	v.addEtcd(desired)
 }
 

@@ -84,7 +84,7 @@ func loadConfig(t *testing.T, text string) config.Provider {
 // maintenanceView describes the recorded node in maintenance mode, on a metal machine.
 func maintenanceView(w *world.World) resources.View {
 	return resources.View{
-		Version: "v1.13.9", Platform: resources.Platform{Name: "hcloud", Hostname: "n1", InstanceType: "cx23"}, Cmdline: "talos.platform=metal", BootedAt: time.Now(),
+		Version: "v1.13.9", Platform: resources.Platform{Name: "hcloud", Hostname: "n1", InstanceType: "cx23"}, Cmdline: "talos.platform=metal",
 		Machine: w.AddMachine(world.Spec{Kind: world.Dedicated, Number: 1, UUID: "8f0f1b5c-7b1e-4c8e-9b7d-0d3c6f3f1c11", Disks: []*world.Disk{
 			{Name: "nvme0n1", Model: "SAMSUNG MZVL2512HCJQ-00B00", Serial: "S675NX1T364492", WWN: "eui.002538b321c5527c", SizeBytes: 512 << 30, Transport: "nvme"},
 			{Name: "sda", Model: "ST4000NM0245-1Z2107", Serial: "ZC1A", WWN: "0x5000c500a1b2c3d4", SizeBytes: 4 << 40, Transport: "sata", Rotational: true},

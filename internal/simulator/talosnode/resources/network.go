@@ -1,6 +1,7 @@
 package resources
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"net/netip"
@@ -12,6 +13,8 @@ import (
 
 // loopbackIndex is the link index of lo. Real links follow it.
 const loopbackIndex = 1
+
+const linkSpeedMbit = 1000
 
 func (v View) addNetwork(desired *desiredResources) {
 	v.addLinks(desired)
@@ -34,65 +37,24 @@ func (v View) addLinks(desired *desiredResources) {
 	}))
 	for i, l := range v.Network.Links {
 		desired.add("network.LinkStatusController", withSpec(network.NewLinkStatus(network.NamespaceName, l.Name), v.linkStatus(i, l)))
-		if l.Kind != "" {
-			continue
-		}
-		up := !l.Down
 		desired.add("network.EthernetStatusController", withSpec(network.NewEthernetStatus(network.NamespaceName, l.Name),
-			network.EthernetStatusSpec{LinkState: &up, SpeedMegabits: l.speedMbit(), Port: nethelpers.TwistedPair, Duplex: nethelpers.Full}))
+			network.EthernetStatusSpec{LinkState: new(true), SpeedMegabits: linkSpeedMbit, Port: nethelpers.TwistedPair, Duplex: nethelpers.Full}))
 	}
-	if i := v.firstPhysicalLinkIndex(); i >= 0 {
-		l := v.Network.Links[i]
+	if len(v.Network.Links) > 0 {
+		l := v.Network.Links[0]
 		desired.add("network.HardwareAddrController", withSpec(network.NewHardwareAddr(network.NamespaceName, network.FirstHardwareAddr),
 			network.HardwareAddrSpec{Name: l.Name, HardwareAddr: parseMAC(l.MAC)}))
 	}
 }
 
-// firstPhysicalLinkIndex returns an index into v.Network.Links, or -1.
-func (v View) firstPhysicalLinkIndex() int {
-	for i, l := range v.Network.Links {
-		if l.Kind == "" {
-			return i
-		}
-	}
-	return -1
-}
-
 func (v View) linkStatus(i int, l Link) network.LinkStatusSpec {
-	s := network.LinkStatusSpec{
-		Alias: l.Alias, Index: v.linkIndex(l.Name), Type: nethelpers.LinkEther, Kind: l.Kind, MTU: l.MTU,
-		HardwareAddr: parseMAC(l.MAC), BroadcastAddr: parseMAC("ff:ff:ff:ff:ff:ff"), QueueDisc: "mq", LinkState: !l.Down,
+	return network.LinkStatusSpec{
+		Index: v.linkIndex(l.Name), Type: nethelpers.LinkEther, MTU: cmp.Or(l.MTU, 1500),
+		PermanentAddr: parseMAC(l.MAC), Driver: l.Driver, BusPath: fmt.Sprintf("0000:%02d:00.0", i+1),
+		HardwareAddr: parseMAC(l.MAC), BroadcastAddr: parseMAC("ff:ff:ff:ff:ff:ff"), QueueDisc: "mq", LinkState: true,
 		Flags:            nethelpers.LinkFlags(nethelpers.LinkUp | nethelpers.LinkBroadcast | nethelpers.LinkRunning | nethelpers.LinkMulticast | nethelpers.LinkLowerUp),
-		OperationalState: nethelpers.OperStateUp, Port: nethelpers.TwistedPair, Duplex: nethelpers.Full, SpeedMegabits: l.speedMbit(),
+		OperationalState: nethelpers.OperStateUp, Port: nethelpers.TwistedPair, Duplex: nethelpers.Full, SpeedMegabits: linkSpeedMbit,
 	}
-
-	if l.Down {
-		s.Flags = nethelpers.LinkFlags(nethelpers.LinkBroadcast | nethelpers.LinkMulticast)
-		s.OperationalState, s.SpeedMegabits = nethelpers.OperStateDown, 0
-	}
-	if s.MTU == 0 {
-		s.MTU = 1500
-	}
-
-	switch l.Kind {
-	case "":
-		s.PermanentAddr, s.Driver, s.BusPath = parseMAC(l.MAC), l.Driver, fmt.Sprintf("0000:%02d:00.0", i+1)
-	case "vlan":
-		s.LinkIndex, s.QueueDisc = v.linkIndex(l.Parent), "noqueue"
-		s.VLAN = network.VLANSpec{VID: l.VLAN, Protocol: nethelpers.VLANProtocol8021Q}
-	case "wireguard":
-		s.Type, s.QueueDisc, s.SpeedMegabits = nethelpers.LinkNone, "noqueue", 0
-		s.HardwareAddr, s.BroadcastAddr = nil, nil
-	}
-
-	return s
-}
-
-func (l Link) speedMbit() int {
-	if l.SpeedMbit == 0 {
-		return 1000
-	}
-	return l.SpeedMbit
 }
 
 // linkIndex returns the kernel's index for a link; lo is 1.
@@ -213,16 +175,12 @@ func (v View) addRoutes(desired *desiredResources) {
 	}
 
 	for _, g := range v.Network.Gateways {
-		metric := g.Metric
-		if metric == 0 {
-			metric = network.DefaultRouteMetric
-		}
 		family := nethelpers.FamilyInet4
 		if g.Via.Is6() {
 			family = nethelpers.FamilyInet6
 		}
 		add(network.RouteStatusSpec{
-			Family: family, Gateway: g.Via, OutLinkName: g.Link, Priority: metric,
+			Family: family, Gateway: g.Via, OutLinkName: g.Link, Priority: network.DefaultRouteMetric,
 			Protocol: nethelpers.ProtocolStatic, Scope: nethelpers.ScopeGlobal,
 		})
 	}

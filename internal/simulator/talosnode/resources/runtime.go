@@ -83,7 +83,7 @@ func (v View) addRuntime(desired *desiredResources) {
 	}
 
 	v.addMeta(desired)
-	v.addKernelParams(desired)
+	addKernelParams(desired)
 	desired.add("runtime.BootIDController", withSpec(runtime.NewBootID(), runtime.BootIDSpec{BootID: v.BootID}))
 	for i, e := range v.Extensions {
 		desired.add("runtime.ExtensionStatusController",
@@ -92,11 +92,6 @@ func (v View) addRuntime(desired *desiredResources) {
 			desired.add("runtime.ImageFactorySchematicController", withSpec(runtime.NewImageFactorySchematic(runtime.NamespaceName, runtime.ImageFactorySchematicID),
 				runtime.ImageFactorySchematicSpec{SchematicID: e.Version, Flavor: flavor, APIURL: strings.TrimSuffix(url, ")")}))
 		}
-	}
-
-	for _, m := range v.Modules {
-		desired.add("runtime.LoadedKernelModuleController", withSpec(runtime.NewLoadedKernelModule(runtime.NamespaceName, m),
-			runtime.LoadedKernelModuleSpec{Size: 65536, State: "Live", Address: "0x0000000000000000"}))
 	}
 }
 
@@ -114,23 +109,15 @@ func (v View) addMeta(desired *desiredResources) {
 	}
 }
 
-// addKernelParams adds Talos' own kernel parameters and the config's.
-func (v View) addKernelParams(desired *desiredResources) {
+// addKernelParams adds Talos' own kernel parameters.
+func addKernelParams(desired *desiredResources) {
 	defaults := kernelDefaults()
 	for _, k := range slices.Sorted(maps.Keys(defaults)) {
 		d := defaults[k]
 		desired.add("runtime.KernelParamDefaultsController", withSpec(runtime.NewKernelParamDefaultSpec(runtime.NamespaceName, k),
 			runtime.KernelParamDefaultSpecSpec{Value: d.talos}))
-		if _, set := v.KernelParams[k]; !set {
-			desired.add("runtime.KernelParamSpecController", withSpec(runtime.NewKernelParamStatus(runtime.NamespaceName, k),
-				runtime.KernelParamStatusSpec{Current: d.talos, Default: d.kernel}))
-		}
-	}
-	for _, k := range slices.Sorted(maps.Keys(v.KernelParams)) {
-		desired.add("runtime.KernelParamConfigController", withSpec(runtime.NewKernelParamSpec(runtime.NamespaceName, k),
-			runtime.KernelParamSpecSpec{Value: v.KernelParams[k]}))
 		desired.add("runtime.KernelParamSpecController", withSpec(runtime.NewKernelParamStatus(runtime.NamespaceName, k),
-			runtime.KernelParamStatusSpec{Current: v.KernelParams[k], Default: defaults[k].kernel}))
+			runtime.KernelParamStatusSpec{Current: d.talos, Default: d.kernel}))
 	}
 }
 

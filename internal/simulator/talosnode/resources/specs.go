@@ -93,7 +93,7 @@ func (v View) addConfiguredNodeResources(desired *desiredResources) {
 	}
 
 	desired.add("kubespan.ConfigController", withSpec(kubespan.NewConfig("config", kubespan.ConfigID),
-		kubespan.ConfigSpec{Enabled: len(v.Peers) > 0, ClusterID: v.ClusterID}))
+		kubespan.ConfigSpec{ClusterID: v.ClusterID}))
 	desired.add("cluster.ConfigController", withSpec(cluster.NewConfig("config", cluster.ConfigID), cluster.ConfigSpec{
 		DiscoveryEnabled: true, RegistryServiceEnabled: true, ServiceEndpoint: "discovery.talos.dev:443", ServiceClusterID: v.ClusterID,
 		ServiceEndpoints: []cluster.ServiceEndpoint{{Name: "default", Endpoint: "discovery.talos.dev:443"}},

@@ -17,7 +17,6 @@ import (
 type View struct {
 	Version  string   // v1.14.1
 	Platform Platform // metal, hcloud
-	BootedAt time.Time
 	BootID   string
 	Cmdline  string // kernel command line
 	Machine  *world.Machine
@@ -41,16 +40,14 @@ type View struct {
 	// new version, even with the same text.
 	Running, Persistent config.Provider
 
-	Services     []Service // only running services have a resource
-	Extensions   []Extension
-	Volumes      []Volume                     // nil: META, STATE and EPHEMERAL as found on the disks
-	Placements   map[string]Placement         // of the config's volumes, by ID
-	Encryption   map[string]*EncryptionStatus // of the encrypted volumes, by ID
-	Discovered   []DiscoveredVolume           // nil: read from the machine's disks by DiscoverVolumes
-	SystemDisk   string                       // name of the disk Talos is installed on (nvme0n1), "" if none
-	Meta         map[uint8]string
-	KernelParams map[string]string // set by the config: proc.sys.… -> value
-	Modules      []string          // loaded kernel modules
+	Services   []Service // only running services have a resource
+	Extensions []Extension
+	Volumes    []Volume                     // nil: META, STATE and EPHEMERAL as found on the disks
+	Placements map[string]Placement         // of the config's volumes, by ID
+	Encryption map[string]*EncryptionStatus // of the encrypted volumes, by ID
+	Discovered []DiscoveredVolume           // nil: read from the machine's disks by DiscoverVolumes
+	SystemDisk string                       // name of the disk Talos is installed on (nvme0n1), "" if none
+	Meta       map[uint8]string
 
 	// The remaining fields are empty in maintenance mode.
 	ClusterID, ClusterName string
@@ -61,7 +58,6 @@ type View struct {
 	EtcdMember             uint64      // this node's member ID; 0 if it is not a member
 	StaticPods             []StaticPod
 	Credentials            Credentials // of the static pods
-	Peers                  []Peer      // KubeSpan; empty when it is off
 
 	bootFilesystemUUIDs map[string]string // see Store.atBoot
 }
@@ -82,18 +78,12 @@ type Network struct {
 	AddressReady, ConnectivityReady, HostnameReady, EtcFilesReady bool
 }
 
-// Link is a network interface other than lo.
+// Link is a physical network interface.
 type Link struct {
-	Name      string // enp1s0, eth0
-	Alias     string
-	MAC       string
-	MTU       uint32 // 0: 1500
-	Kind      string // "" physical, vlan, bond, wireguard
-	VLAN      uint16 // of kind vlan
-	Parent    string // of kind vlan
-	Down      bool
-	Driver    string
-	SpeedMbit int // 0: 1000
+	Name   string // enp1s0, eth0
+	MAC    string
+	MTU    uint32 // 0: 1500
+	Driver string
 }
 
 // Address is an address on a link.
@@ -104,9 +94,8 @@ type Address struct {
 
 // Gateway is a default route. An invalid Via means an on-link route.
 type Gateway struct {
-	Link   string
-	Via    netip.Addr
-	Metric uint32 // 0: 1024
+	Link string
+	Via  netip.Addr
 }
 
 // UnmetCondition is a reason why the node is not ready.
@@ -200,13 +189,4 @@ type StaticPod struct {
 type Credentials struct {
 	Version                     int    // incremented when they are reissued
 	ControllerManagerKubeconfig string // "" until issued
-}
-
-// Peer is a KubeSpan peer.
-type Peer struct {
-	PublicKey     string
-	Label         string
-	Endpoint      netip.AddrPort
-	Up            bool
-	LastHandshake time.Time
 }

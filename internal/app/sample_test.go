@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// SampleSettings returns an annotated settings file that lists every setting with its environment variable, meaning and default.
-func SampleSettings() string {
+// sampleSettings returns an annotated settings file that lists every setting with its environment variable, meaning and default.
+func sampleSettings() string {
 	var b strings.Builder
 	b.WriteString(`# Settings of Talos Manager: talos-manager serve --config talos-manager.yaml
 #
