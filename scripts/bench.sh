@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Prints figures: all benchmarks, or those of one name (start, sync, installs, render, facts, …), with their goals beside them.
-# What they need is installed first. Where that cannot be, they fail and name it: a figure that is missing looks like none asked for.
+# Their prerequisites are installed first. A benchmark that lacks one fails, because a missing figure would go unnoticed.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

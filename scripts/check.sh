@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# make check: what to run before a commit. Formats, types, lint and tests of the packages that differ from HEAD, then types and tests
-# of those that import them, the nearest first, for less than a minute. What it had no time for it names: make test runs all.
+# make check: lints and tests the packages that differ from HEAD, then tests their importers, the nearest first. It stops after a minute
+# and lists the packages that it did not reach; make test runs them all.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -11,7 +11,7 @@ if [ "${#files[@]}" -eq 0 ]; then
 	exit 0
 fi
 
-# A file that is no Go belongs to the package above it that embeds or tests with it.
+# A file in a folder without Go files belongs to the nearest package above it.
 changed=()
 for file in "${files[@]}"; do
 	case $file in tools/*) continue ;; go.mod | go.sum) changed+=(./...) ;; esac
@@ -20,7 +20,7 @@ for file in "${files[@]}"; do
 	[ "$dir" = . ] || changed+=("./$dir")
 done
 
-# importers prints the changed packages, then those that import them, their tests included, in order of distance.
+# importers prints the changed packages, then their importers, their tests included, in order of distance.
 importers() {
 	[ $# -gt 0 ] || return 0
 	# shellcheck disable=SC2016 # templates

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Debian's kernel for the emulated machine: kernel/vmlinuz, kernel/release, and in kernel/modules/lib/modules/RELEASE
-# the modules named here with all that they need. It is that of Debian 13: the one before is
+# the modules named here with all that they need. It is Debian 13's, because Debian 12's is
 # packed with xz, and an emulated processor spends a quarter of each boot on unpacking it. Modules are unpacked here.
 set -euo pipefail
 # shellcheck source=scripts/emulated-lib.sh
@@ -13,7 +13,7 @@ modules=(
 	efivarfs qemu_fw_cfg button rtc_cmos crc32c_generic crc32c_intel crc32_pclmul libcrc32c softdog nfnetlink fuse
 )
 
-fresh "$cache/kernel" "$0" "$root/scripts/emulated-lib.sh" && exit 0
+use_cached "$cache/kernel" "$0" "$root/scripts/emulated-lib.sh" && exit 0
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 packages trixie "$work/deb" linux-image-amd64
@@ -36,4 +36,4 @@ done
 depmod -b "$out/modules" "$release"
 cp "$work/tree/boot/vmlinuz-$release" "$out/vmlinuz"
 echo "$release" >"$out/release"
-built
+cache_output

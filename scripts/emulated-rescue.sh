@@ -14,7 +14,7 @@ tools=(
 
 inputs=("$0" "$root/scripts/emulated-lib.sh" "$root/scripts/emulated-kernel.sh" "$root/scripts/emulated-systemd-boot.sh")
 while read -r file; do inputs+=("$file"); done < <(find "$root/internal/simulator/emulated/rescue" -type f | sort)
-fresh "$cache/rescue" "${inputs[@]}" && exit 0
+use_cached "$cache/rescue" "${inputs[@]}" && exit 0
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 packages bookworm "$work/deb" "${tools[@]}"
@@ -67,4 +67,4 @@ install -m 755 "$root/internal/simulator/emulated/rescue/init.sh" "$initrd/init"
 # For tests: a boot loader for a disk, a kernel for kexec.
 cp "$cache/systemd-boot/systemd-bootx64.efi" "$out/loader.efi"
 cp "$cache/kernel/vmlinuz" "$out/vmlinuz"
-built
+cache_output

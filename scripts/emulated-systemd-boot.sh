@@ -5,11 +5,11 @@ set -euo pipefail
 # shellcheck source=scripts/emulated-lib.sh
 . "$(dirname "$0")/emulated-lib.sh"
 
-fresh "$cache/systemd-boot" "$0" "$root/scripts/emulated-lib.sh" && exit 0
+use_cached "$cache/systemd-boot" "$0" "$root/scripts/emulated-lib.sh" && exit 0
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 packages trixie "$work" systemd-boot-efi
 mkdir "$work/tree"
 (cd "$work/tree" && unpack "$work"/systemd-boot-efi_*.deb)
 cp "$work"/tree/usr/lib/systemd/boot/efi/*x64* "$out/"
-built
+cache_output

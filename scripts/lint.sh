@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Vet, format, static analysis, shell scripts; of all packages, or of those given. The tools are built from modules at
+# Vet, format, static analysis, shell scripts; of all packages, or of the given ones. The tools are built from modules at
 # fixed versions.
 set -euo pipefail
 cd "$(dirname "$0")/.."

@@ -1,40 +1,39 @@
 # shellcheck shell=bash
-# Shared by the scripts that build parts for tests: a part is a directory, made of nothing but its inputs. It is kept for
-# this user under their checksum, as Go keeps what it compiles, so that a new clone does not build it again. Sourced,
-# never run.
+# Sourced by the scripts that build parts for tests. A part is a directory that depends only on its input files. It is cached for the user
+# under their checksum, so that a new clone does not build it again.
 
-kept=${XDG_CACHE_HOME:-$HOME/.cache}/talos-manager
+parts_cache=${XDG_CACHE_HOME:-$HOME/.cache}/talos-manager
 
-# fresh LINK INPUT...: does LINK lead to the part made of just these files? Else it is to be made in the empty directory
-# $out, and takes its place with "built": who uses the old one meanwhile keeps it.
-fresh() {
+# use_cached LINK INPUT...: points LINK at the cached part for these inputs. If there is none, it fails; the caller then builds the part in
+# the empty directory $out and calls cache_output.
+use_cached() {
 	link=$1 part=$(basename "$1")
 	shift
 	local sum
 	sum=$(cat "${BASH_SOURCE[0]}" "$@" | sha256sum)
-	home=$kept/$part-${sum%% *}
-	if [ -d "$home" ]; then
-		touch "$home"
-		lead
+	entry=$parts_cache/$part-${sum%% *}
+	if [ -d "$entry" ]; then
+		touch "$entry"
+		link_entry
 		return 0
 	fi
 	echo "build $part"
-	mkdir -p "$kept"
-	out=$(mktemp -d "$home.XXXXXX")
+	mkdir -p "$parts_cache"
+	out=$(mktemp -d "$entry.XXXXXX")
 	return 1
 }
 
-# built: it is whole. What nobody has used for a month goes.
-built() {
+# cache_output moves $out into the cache, and deletes entries that were not used for a month.
+cache_output() {
 	chmod 755 "$out"
-	mv -T "$out" "$home" 2>/dev/null || rm -rf "$out" # somebody else was faster
-	lead
-	find "$kept" -mindepth 1 -maxdepth 1 -mtime +30 -exec rm -rf {} +
+	mv -T "$out" "$entry" 2>/dev/null || rm -rf "$out" # a concurrent build finished first
+	link_entry
+	find "$parts_cache" -mindepth 1 -maxdepth 1 -mtime +30 -exec rm -rf {} +
 }
 
-lead() {
-	[ "$(readlink "$link")" = "$home" ] && return
+link_entry() {
+	[ "$(readlink "$link")" = "$entry" ] && return
 	mkdir -p "$(dirname "$link")"
 	rm -rf "$link"
-	ln -s "$home" "$link"
+	ln -s "$entry" "$link"
 }

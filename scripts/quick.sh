@@ -3,7 +3,7 @@
 # times as long with it.
 quick=()
 for package in web/... api; do quick+=("-gcflags=github.com/talos-manager/talos-manager/internal/$package=-l"); done
-# Without paths in what is compiled, a clone in another folder finds it in Go's cache.
+# With -trimpath, clones in different folders share Go's build cache.
 GOFLAGS="$(go env GOFLAGS) -trimpath ${quick[*]}"
-# Without cgo, tests share what is compiled with the program as it is shipped, its image and the tools. Only the race detector needs cgo.
+# Without cgo, tests share compiled packages with the shipped program, its image and the tools. Only the race detector needs cgo.
 export GOFLAGS CGO_ENABLED=0

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Sees to it that the tests' peers are there: Postgres, shellcheck, OpenSSH, QEMU, Chromium, npm, jq. Installs them from the system's packages
-# where it may (Debian, root), else says what to install.
+# Installs the programs that tests need: Postgres, shellcheck, OpenSSH, QEMU, Chromium, npm, jq. Without Debian and root, it lists what
+# to install.
 set -euo pipefail
 
 missing=()
@@ -12,8 +12,7 @@ command -v chromium-headless-shell >/dev/null || missing+=(chromium-headless-she
 command -v npm >/dev/null || missing+=(npm)
 command -v jq >/dev/null || missing+=(jq)
 
-# What the emulated machine runs on, what its parts are built with and read by, and clients that are real. A test that lacks it says so and is
-# skipped, except in CI.
+# Programs for the emulated machine, and real clients. A test that lacks one is skipped with a message, and fails in CI.
 emulated=()
 while read -r package path; do
 	[ -e "$path" ] || command -v "$path" >/dev/null || [ -x "/usr/sbin/$path" ] || [ -x "/sbin/$path" ] || emulated+=("$package")
@@ -57,7 +56,7 @@ END
 if [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; then
 	export DEBIAN_FRONTEND=noninteractive
 	apt-get update -q
-	# sshd is for tests that start one of their own; the system's shall not listen because of us.
+	# Tests start their own sshd. The package must not start the system's.
 	policy=/usr/sbin/policy-rc.d
 	[ -e "$policy" ] || { printf '#!/bin/sh\nexit 101\n' >"$policy" && chmod +x "$policy" && trap 'rm -f "$policy"' EXIT; }
 	apt-get install -q -y --no-install-recommends "${missing[@]}" "${emulated[@]}"

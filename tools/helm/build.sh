@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Builds what renders charts for tests to bin/helm of the repository. Takes some 100 seconds of a processor the first time.
+# Builds the chart renderer for tests to bin/helm of the repository. Takes some 100 seconds of a processor the first time.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 # shellcheck source=scripts/parts.sh
 . "$here/../../scripts/parts.sh"
 
 cd "$here"
-fresh "$here/../../bin/helm" build.sh main.go go.mod go.sum && exit 0
+use_cached "$here/../../bin/helm" build.sh main.go go.mod go.sum && exit 0
 CGO_ENABLED=0 go build -trimpath -o "$out/helm" .
-built
+cache_output

@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Builds Pebble, the authority for tests of Let's Encrypt, to bin/pebble of the repository. Takes some 10 seconds the first time.
+# Builds Pebble, Let's Encrypt's CA for tests, to bin/pebble of the repository. Takes some 10 seconds the first time.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 # shellcheck source=scripts/parts.sh
 . "$here/../../scripts/parts.sh"
 
 cd "$here"
-fresh "$here/../../bin/pebble" build.sh go.mod go.sum && exit 0
+use_cached "$here/../../bin/pebble" build.sh go.mod go.sum && exit 0
 CGO_ENABLED=0 go build -trimpath -o "$out/" github.com/letsencrypt/pebble/v2/cmd/pebble github.com/letsencrypt/pebble/v2/cmd/pebble-challtestsrv
-built
+cache_output
