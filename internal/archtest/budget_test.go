@@ -74,7 +74,7 @@ func TestFilesAndFunctionsStayShort(t *testing.T) {
 	forEachGoFile(t, func(path string, source []byte, file *ast.File, files *token.FileSet) {
 		text := strings.Split(string(source), "\n")
 		if lines := countNonBlank(text); lines > maxFileLines {
-			t.Errorf("%s has %d lines, %d are the end: split it", path, lines, maxFileLines)
+			t.Errorf("%s has %d lines, the limit is %d: split it", path, lines, maxFileLines)
 		}
 		if strings.HasSuffix(path, "_test.go") {
 			return
@@ -90,7 +90,7 @@ func TestFilesAndFunctionsStayShort(t *testing.T) {
 				long++
 			}
 			if lines > maxFunctionLines {
-				t.Errorf("%s: %s has %d lines, %d are the end", path, fn.Name.Name, lines, maxFunctionLines)
+				t.Errorf("%s: %s has %d lines, the limit is %d", path, fn.Name.Name, lines, maxFunctionLines)
 			}
 		}
 	})
@@ -134,16 +134,16 @@ func TestHouseRules(t *testing.T) {
 		}
 		for _, d := range file.Decls {
 			if fn, ok := d.(*ast.FuncDecl); ok && fn.Recv == nil && fn.Name.Name == "init" {
-				t.Errorf("%s: init() hides work: do it where it is asked for", path)
+				t.Errorf("%s: init() hides work: initialize explicitly where it is needed", path)
 			}
 		}
 		if !strings.Contains(path, "simulator") && !strings.Contains(path, "operationtest") && bytes.Contains(source, []byte("time.Sleep(")) {
-			t.Errorf("%s: time.Sleep waits for nothing in particular: use wait.Until", path)
+			t.Errorf("%s: time.Sleep does not wait for a condition: use wait.Until", path)
 		}
 		if !strings.HasPrefix(path, filepath.Join("internal", "store")) && slices.ContainsFunc([]string{"SELECT ", "INSERT INTO ", "UPDATE ", "DELETE FROM "}, func(s string) bool {
 			return bytes.Contains(source, []byte("`"+s)) || bytes.Contains(source, []byte("\""+s))
 		}) {
-			t.Errorf("%s: SQL belongs into package store", path)
+			t.Errorf("%s: SQL belongs in package store", path)
 		}
 	})
 }

@@ -64,11 +64,11 @@ func TestCommentsCiteOnlyAvailableDocuments(t *testing.T) {
 			text, at := group.Text(), files.Position(group.Pos())
 			for _, m := range documents.FindAllStringSubmatch(text, -1) {
 				if _, err := os.Stat(filepath.Join("..", "..", m[1])); err != nil {
-					t.Errorf("%s: there is no %s: write the fact", at, m[1])
+					t.Errorf("%s: %s is not in this repository: state the fact in the comment", at, m[1])
 				}
 			}
 			if m := issues.FindString(text); m != "" {
-				t.Errorf("%s: write what %s is about", at, m)
+				t.Errorf("%s: describe what %s is about", at, m)
 			}
 		}
 	})

@@ -28,14 +28,14 @@ var allowedImports = map[string][]string{
 	// subpackages that each cover one aspect of machine configs
 	"internal/machineconfig/incoming":   {"fleet"},
 	"internal/machineconfig/kubeschema": {"fleet"},
-	"internal/machineconfig/schema":     {"fleet"},
+	"internal/machineconfig/schema":     {},
 	"internal/machineconfig/diff":       {"fleet", "machineconfig/schema"},
-	"internal/machineconfig/modernise":  {"fleet", "machineconfig", "machineconfig/diff", "machineconfig/schema"},
-	"internal/machineconfig/recipe":     {"fleet", "machineconfig", "machineconfig/modernise", "machineconfig/schema"},
+	"internal/machineconfig/modernise":  {"fleet", "machineconfig", "machineconfig/schema"},
+	"internal/machineconfig/recipe":     {"fleet"},
 	"internal/machineconfig/takeover":   {"fleet", "machineconfig", "machineconfig/diff", "machineconfig/schema"},
 	// engine
-	"internal/workflow":              {"fleet", "wait"},
-	"internal/workflow/workflowtest": {"fleet", "wait", "workflow"},
+	"internal/workflow":              {"fleet"},
+	"internal/workflow/workflowtest": {"fleet", "workflow"},
 	// shared by clients of container registries
 	"internal/redirect": {},
 	// the world: these do not import each other
@@ -43,10 +43,10 @@ var allowedImports = map[string][]string{
 	"internal/provider/robot":        {"fleet", "provider", "wait"},
 	"internal/provider/hcloud":       {"fleet", "provider", "wait"},
 	"internal/provider/manual":       {"fleet", "provider"},
-	"internal/provider/providertest": {"fleet", "provider", "wait"},
-	"internal/rescue":                {"fleet", "verdict", "wait"},
-	"internal/talos":                 {"fleet", "wait"},
-	"internal/kube":                  {"fleet", "wait"},
+	"internal/provider/providertest": {"fleet", "provider"},
+	"internal/rescue":                {"fleet", "verdict"},
+	"internal/talos":                 {"fleet"},
+	"internal/kube":                  {"fleet"},
 	"internal/kube/answers":          {},
 	"internal/kube/kubetest":         {"simulator/world", "skip", "wait"},
 	"internal/imagefactory":          {"fleet"},
@@ -79,7 +79,7 @@ var allowedImports = map[string][]string{
 		"provider", "provider/hcloud", "provider/manual", "provider/robot", "reconcile", "simulator", "simulator/factory", "simulator/hetzner", "simulator/rescuehost", "simulator/world",
 		"store", "store/storetest", "talos", "verb", "wait", "workflow", "workflow/workflowtest",
 	},
-	"internal/reconcile": {"condition", "fleet", "kube", "manage", "operation", "operation/etcd", "patches", "provider", "store", "talos", "verb", "wait"},
+	"internal/reconcile": {"condition", "fleet", "kube", "manage", "operation", "operation/etcd", "patches", "provider", "store", "talos", "verb"},
 	// surfaces
 	"internal/httpd":          {"fleet"},
 	"internal/api":            {"/client", "access", "condition", "field", "fleet", "httpd", "logs", "machineconfig", "machineconfig/diff", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "manage", "mirror", "operation", "operation/cluster", "operation/etcd", "operation/install", "operation/rollout", "patches", "reconcile", "redact", "store", "talos", "verb"},
@@ -91,7 +91,7 @@ var allowedImports = map[string][]string{
 	"internal/web/configs":    {"/client", "access", "field", "fleet", "machineconfig", "machineconfig/diff", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "manage", "patches", "store", "web/page", "web/records"},
 	"internal/web/servers":    {"/client", "access", "condition", "field", "fleet", "logs", "manage", "mirror", "operation", "operation/install", "patches", "store", "talos", "verb", "web/page", "web/progress", "web/records"},
 	"internal/web/clusters":   {"/client", "access", "condition", "field", "fleet", "manage", "operation", "operation/cluster", "operation/etcd", "operation/rollout", "patches", "store", "verb", "web/page", "web/progress", "web/records"},
-	"internal/web/settings":   {"/client", "access", "field", "fleet", "machineconfig", "manage", "operation/install", "store", "web/page", "web/records"},
+	"internal/web/settings":   {"/client", "access", "field", "fleet", "machineconfig", "operation/install", "store", "web/page", "web/records"},
 	"internal/web/installs":   {"/client", "access", "field", "fleet", "machineconfig", "manage", "operation", "operation/install", "store", "verb", "web/page", "web/progress", "web/records"},
 	"internal/web/home":       {"/client", "access", "condition", "fleet", "machineconfig", "manage", "patches", "store", "verb", "web/page", "web/progress", "web/records"},
 	"internal/web/webtest":    {"skip"},
@@ -115,7 +115,7 @@ var allowedImports = map[string][]string{
 	"internal/simulator/rescuehost":          {"simulator/world"},
 	"internal/simulator/kubeapi":             {"simulator/world"},
 	"internal/simulator/talosnode":           {"simulator/talosnode/apid", "simulator/talosnode/host", "simulator/talosnode/resources", "simulator/world"},
-	"internal/simulator/talosnode/apid":      {"simulator/world"},
+	"internal/simulator/talosnode/apid":      {},
 	"internal/simulator/talosnode/host":      {"simulator/world"},
 	"internal/simulator/talosnode/resources": {"simulator/world"},
 	"internal/simulator/registry":            {},
@@ -136,7 +136,7 @@ func TestNoAreaOfPagesImportsAnother(t *testing.T) {
 	for name, may := range allowedImports {
 		for _, next := range may {
 			if strings.HasPrefix(name, "internal/web/") && strings.HasPrefix(next, "web/") && !slices.Contains(shared, next) {
-				t.Errorf("%s must not import %s: what both show belongs into one of %s", name, next, strings.Join(shared, ", "))
+				t.Errorf("%s must not import %s: move shared components to one of %s", name, next, strings.Join(shared, ", "))
 			}
 		}
 	}
@@ -176,6 +176,7 @@ func TestImportsFollowTheMap(t *testing.T) {
 		if pkg.Doc == "" {
 			t.Errorf("%s has no package comment", name)
 		}
+		unused := slices.Clone(may)
 		for _, imp := range pkg.Imports {
 			rel, ours := strings.CutPrefix(imp, module)
 			if !ours {
@@ -185,6 +186,10 @@ func TestImportsFollowTheMap(t *testing.T) {
 			if !slices.Contains(may, shortPackageName(rel)) {
 				t.Errorf("%s must not import %s", name, shortPackageName(rel))
 			}
+			unused = slices.DeleteFunc(unused, func(s string) bool { return s == shortPackageName(rel) })
+		}
+		if len(unused) > 0 {
+			t.Errorf("%s does not import %s: remove that from allowedImports", name, strings.Join(unused, ", "))
 		}
 	}
 
@@ -197,7 +202,7 @@ func TestImportsFollowTheMap(t *testing.T) {
 		}
 	}
 	if chain := longestImportChain("cmd/talos-manager", imports, map[string][]string{}); len(chain)-1 > maxImportDepth {
-		t.Errorf("%d imports follow each other, %d are the end:\n%s", len(chain)-1, maxImportDepth, strings.Join(chain, " > "))
+		t.Errorf("the import chain has depth %d, the limit is %d:\n%s", len(chain)-1, maxImportDepth, strings.Join(chain, " > "))
 	}
 }
 

@@ -14,30 +14,30 @@ import (
 // The exceptions are listed here with their reasons.
 var (
 	patternsRead = map[string]string{
-		`talos-manager (server|operation`:       "operations that an earlier release has stopped have their ways on in the hint only",
-		`(power on|soft reset|hard reset|power`: "operations of an earlier release have their restarts in the log only",
-		`[^\s]*[0-9][^\s]*`:                     "operations that stopped without a cause are alike by their text",
+		`talos-manager (server|operation`:       "earlier releases stored the suggested commands only in the hint",
+		`(power on|soft reset|hard reset|power`: "earlier releases recorded restarts only in the log",
+		`[^\s]*[0-9][^\s]*`:                     "operations without a cause are grouped by their text",
 		`(^|[^\w.-])`:                           "the same",
 		`url\("([^"/]+\.woff2)"\)`:              "a style sheet",
 		`["']?[A-Za-z0-9_][A-Za-z0-9_./-]*$`:    "what a person types",
 		`\$\{[a-z0-9_.-]*$`:                     "what a person types",
-		`fleet.VariableName`:                    "variables in a patch",
+		`fleet.VariableNamePattern`:             "variables in a patch",
 		`bearer|basic`:                          "secrets in a patch",
-		`^# Recipe ([a-z0-9-]+) for Talos`:      "patches of an earlier release know their recipe by this comment",
+		`^# Recipe ([a-z0-9-]+) for Talos`:      "earlier releases named a patch's recipe only in this comment",
 		`^(/dev/.*|(sd|hd|vd|xvd)[a-z]+[0-9]*`:  "names of disks",
 		`^/proc/(\d+|self`:                      "names of files",
-		`[^a-z0-9]+`:                            "a name is made of an address",
-		`\bFILE\b`:                              "a place in a command, to be filled in",
+		`[^a-z0-9]+`:                            "derives a name from an address",
+		`\bFILE\b`:                              "a placeholder in a command",
 		`^[^\s:{}]+\.(ya?ml|json)$`:             "what a person types",
 		`([,"]|$)`:                              "the same",
 	}
 	textsRead = map[string]string{
-		`"not supported for learner"`:                         "etcd says it",
-		`strings.HasPrefix(err.Error(), "required flag(s)")`:  "the library for commands says it",
+		`"not supported for learner"`:                         "a message of etcd",
+		`strings.HasPrefix(err.Error(), "required flag(s)")`:  "a message of cobra",
 		`strings.Contains(err.Error(), "flags in the group")`: "the same",
-		`strings.Contains(e.Hint, "context add")`:             "managers of an earlier release say no more",
+		`strings.Contains(e.Hint, "context add")`:             "earlier releases send no other sign",
 		`strings.HasPrefix(e.Hint, "/openapi.json")`:          "the same",
-		`strings.Contains(o.Error.Message, name)`:             "a name that is in the text already is not said twice",
+		`strings.Contains(o.Error.Message, name)`:             "avoids repeating a name",
 	}
 )
 
@@ -68,11 +68,11 @@ func TestNoCodeParsesOurMessages(t *testing.T) {
 			text := string(source[files.Position(call.Pos()).Offset:files.Position(call.End()).Offset])
 			switch name, _, _ := strings.Cut(text, "("); {
 			case reads && name == "regexp.MustCompile" && !known(text, patternsRead):
-				t.Errorf("%s: %s: is it one of our own texts? Then have it carry what is read there as data; else name the pattern in internal/archtest", files.Position(call.Pos()), text)
+				t.Errorf("%s: %s: if this parses our own message, carry the value as data instead; otherwise add the pattern to allowedPatterns in internal/archtest", files.Position(call.Pos()), text)
 			case reads && stringSearchFuncs[name] && isUserMessage(call.Args[0]) && !known(text, textsRead):
-				t.Errorf("%s: %s reads a message: have it carry that as data (fleet.Error has Cause, Places and Way)", files.Position(call.Pos()), text)
-			case callsOneOf(call, "WithHint", "Advise") && !strings.HasPrefix(path, "internal/cli/") && hasMatchingLiteralArg(call, ourCommandPattern):
-				t.Errorf("%s: a command in a hint is made by fleet.Do, so that pages have a button for it", files.Position(call.Pos()))
+				t.Errorf("%s: %s parses a message: carry the value as data instead (fleet.Error has Cause, Locations and SuggestedField)", files.Position(call.Pos()), text)
+			case callsOneOf(call, "WithHint", "Advicef") && !strings.HasPrefix(path, "internal/cli/") && hasMatchingLiteralArg(call, ourCommandPattern):
+				t.Errorf("%s: build a command in a hint with fleet.Command, so that pages can show a button for it", files.Position(call.Pos()))
 			}
 			return true
 		})
@@ -80,12 +80,12 @@ func TestNoCodeParsesOurMessages(t *testing.T) {
 
 	for _, part := range slices.Sorted(maps.Keys(patternsRead)) {
 		if !used[part] {
-			t.Errorf("nobody reads %s any more: take it off the list", part)
+			t.Errorf("pattern %s is no longer used: remove it from allowedPatterns", part)
 		}
 	}
 	for _, part := range slices.Sorted(maps.Keys(textsRead)) {
 		if !used[part] {
-			t.Errorf("nobody asks %s any more: take it off the list", part)
+			t.Errorf("%s is no longer used: remove it from allowedMessageSearches", part)
 		}
 	}
 }
@@ -98,7 +98,7 @@ var stringSearchFuncs = map[string]bool{
 // isUserMessage reports whether an expression uses a message that is meant for people.
 func isUserMessage(text ast.Expr) (is bool) {
 	ast.Inspect(text, func(n ast.Node) bool {
-		if s, ok := n.(*ast.SelectorExpr); ok && slices.Contains([]string{"Error", "Hint", "Message", "WaitingFor", "StateWhy", "Reason"}, s.Sel.Name) {
+		if s, ok := n.(*ast.SelectorExpr); ok && slices.Contains([]string{"Error", "Hint", "Message", "WaitingFor", "StateReason", "Reason"}, s.Sel.Name) {
 			is = true
 		}
 		return true

@@ -24,7 +24,7 @@ func TestADescribedOperationIsNamedNowhereElse(t *testing.T) {
 			}
 			lists := []string{filepath.Join("internal", "verb", "verb.go"), filepath.Join("internal", "operation", "definition.go")}
 			if filepath.Base(path) != own+".go" && !strings.HasPrefix(filepath.Base(path), own+"_") && !slices.Contains(lists, path) && !strings.HasSuffix(path, "_test.go") && !strings.Contains(path, "operationtest") {
-				t.Errorf("%s knows %s by name: read what it needs from package verb", path, v.Kind)
+				t.Errorf("%s hard-codes the operation kind %s: get what it needs from package verb", path, v.Kind)
 			}
 		}
 	}

@@ -45,7 +45,7 @@ func TestCommandsOfHintsExist(t *testing.T) {
 			}
 			where := files.Position(node.Pos()).String()
 			if call, ok := node.(*ast.CallExpr); ok {
-				if words := doCallWords(call); len(words) > 0 {
+				if words := commandCallWords(call); len(words) > 0 {
 					noun, verb, _ := strings.Cut(words[0], " ")
 					c := known(where, noun, verb)
 					for _, word := range words[1:] {
@@ -70,8 +70,8 @@ func TestCommandsOfHintsExist(t *testing.T) {
 	}
 }
 
-// doCallWords returns the literal arguments of a call of fleet.Command, or nil for any other call.
-func doCallWords(call *ast.CallExpr) (words []string) {
+// commandCallWords returns the literal arguments of a call of fleet.Command, or nil for any other call.
+func commandCallWords(call *ast.CallExpr) (words []string) {
 	name := ""
 	switch f := call.Fun.(type) {
 	case *ast.Ident:
@@ -81,7 +81,7 @@ func doCallWords(call *ast.CallExpr) (words []string) {
 			name = f.Sel.Name
 		}
 	}
-	if name != "Do" || len(call.Args) == 0 || stringLiteral(call.Args[0]) == "" {
+	if name != "Command" || len(call.Args) == 0 || stringLiteral(call.Args[0]) == "" {
 		return nil
 	}
 	for _, arg := range call.Args {

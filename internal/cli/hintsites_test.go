@@ -87,7 +87,7 @@ func exprText(e ast.Expr) (text string, hasLiteral bool) {
 		right, other := exprText(e.Y)
 		return left + right, e.Op == token.ADD && (one || other)
 	case *ast.CallExpr:
-		if words := doCallWords(e); words != nil {
+		if words := commandCallWords(e); words != nil {
 			for i := range words {
 				if words[i] == "" {
 					words[i] = runtimeValue

@@ -6,7 +6,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// ControlPlanes lists the control planes of a cluster that are in one of the states, the one that bootstrapped first.
+// ControlPlanes lists a cluster's control planes in the given states. The bootstrap server comes first.
 func (s *Store) ControlPlanes(ctx context.Context, cluster fleet.Cluster, states ...fleet.State) ([]fleet.Server, error) {
 	all, err := s.Servers(ctx, ServerFilter{ClusterID: cluster.ID, Role: fleet.ControlPlane, States: states, IncludeMissing: true, WithoutFacts: true})
 	if err != nil {
