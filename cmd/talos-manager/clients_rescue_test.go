@@ -45,7 +45,7 @@ func (g *clientSuite) testRescueAndMaintenance(t *testing.T) {
 	key := g.bootRescue(t, name)
 	g.checkRescueSystem(t, address, key)
 	image := fmt.Sprintf("%s/image/%s/%s/hcloud-amd64.raw.xz", g.envValues["FACTORY_URL"], vanillaSchematicID, version.Messages[0].Version.Tag)
-	g.runSSH(t, address, key, "set -o pipefail; wget -q -O - '"+image+"' | xz -d | dd of=/dev/sda bs=4M && sync")
+	g.runSSH(t, address, key, "set -o pipefail; curl -fsSL '"+image+"' | xz -dqc | dd of=/dev/sda bs=4M && sync")
 
 	if out, err := g.sshCommand(address, key, "reboot").CombinedOutput(); err != nil { // the reboot drops the connection
 		t.Logf("reboot: %v %s", err, out)

@@ -11,7 +11,7 @@ import (
 // column pairs the name of an SQL column with its Go value. Each record has a function that lists its columns, and
 // SELECT, INSERT and UPDATE are built from that list.
 //
-// The value is a pointer to a field, or an adapter around one, such as moment or document. A column that is only
+// The value is a pointer to a field, or an adapter around one, such as timeScanner or jsonScanner. A column that is only
 // written may have a plain value or an expression. A column that is only read may have an SQL expression as its name.
 // Columns are scanned in order, so an adapter may use the fields before it.
 type column struct {
@@ -151,7 +151,7 @@ func (p *params) addValue(value any) string {
 	return e.sql
 }
 
-// storedValue resolves pointers and adapters, and cleans strings with text.
+// storedValue resolves pointers and adapters, and cleans strings with sanitize.
 func storedValue(value any) driver.Value {
 	v, err := driver.DefaultParameterConverter.ConvertValue(value)
 	if err != nil {
