@@ -90,8 +90,8 @@ func (c *Client) CheckAccount(ctx context.Context, ref string) (a Account, err e
 }
 
 // RotateAccount replaces an account's credentials. The new credentials must work and must list servers that the account already has.
-func (c *Client) RotateAccount(ctx context.Context, ref string, to Credentials) (a Account, err error) {
-	return a, c.call(ctx, http.MethodPut, apiPath("/accounts/%s/credentials", ref), nil, to, &a)
+func (c *Client) RotateAccount(ctx context.Context, ref string, credentials Credentials) (a Account, err error) {
+	return a, c.call(ctx, http.MethodPut, apiPath("/accounts/%s/credentials", ref), nil, credentials, &a)
 }
 
 // Budgets returns the account's remaining provider calls, scarcest first. It does not contact the provider.

@@ -30,7 +30,7 @@ type Backup struct {
 	Source   string    `json:"source" doc:"the member of etcd that wrote the snapshot"`
 	Members  []string  `json:"members" doc:"etcd members at that time"`
 	Size     int64     `json:"size" doc:"file size in bytes"`
-	SHA256   string    `json:"sha256" doc:"file name"`
+	SHA256   string    `json:"sha256" doc:"checksum of the file"`
 	Drill    *Drill    `json:"drill,omitempty" doc:"the last drill with this backup, if any"`
 }
 
@@ -73,9 +73,9 @@ func (c *Client) Backups(ctx context.Context, cluster string) (l List[Backup], e
 	return l, c.call(ctx, http.MethodGet, apiPath("/clusters/%s/backups", cluster), nil, nil, &l)
 }
 
-// ReadBackup downloads a backup, still encrypted, into to.
-func (c *Client) ReadBackup(ctx context.Context, cluster, id string, to io.Writer) error {
-	return c.download(ctx, apiPath("/clusters/%s/backups/%s", cluster, id), to)
+// ReadBackup downloads a backup, still encrypted, into w.
+func (c *Client) ReadBackup(ctx context.Context, cluster, id string, w io.Writer) error {
+	return c.download(ctx, apiPath("/clusters/%s/backups/%s", cluster, id), w)
 }
 
 // Drills lists a cluster's backup drills, newest first.

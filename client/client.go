@@ -144,9 +144,9 @@ func (c *Client) transportError(ctx context.Context, err error) error {
 		plain.Scheme = "http"
 		return &Error{Kind: Invalid, Message: "the manager at " + c.base.String() + " speaks HTTP, not HTTPS", Hint: "write " + plain.String() + ", or give the manager a certificate (TLS_CERT, TLS_KEY)", Err: err}
 	}
-	var failed *url.Error
-	if errors.As(err, &failed) {
-		err = failed.Err
+	var urlErr *url.Error
+	if errors.As(err, &urlErr) {
+		err = urlErr.Err
 	}
 	return &Error{Kind: Unavailable, Message: "the manager at " + c.base.String() + " does not answer: " + err.Error(), Hint: "is it running, and is the address right?", Err: err}
 }

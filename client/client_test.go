@@ -32,7 +32,7 @@ func TestAnInvalidURLIsRejected(t *testing.T) {
 	}
 }
 
-func TestRequestsAreWrittenWell(t *testing.T) {
+func TestRequestsAreWellFormed(t *testing.T) {
 	var got *http.Request
 	c := newTestClient(t, func(w http.ResponseWriter, r *http.Request) {
 		got = r
@@ -55,7 +55,7 @@ func TestRequestsAreWrittenWell(t *testing.T) {
 	}
 }
 
-func TestEveryAnswerThatIsNoSuccessIsAnError(t *testing.T) {
+func TestEveryUnsuccessfulResponseIsAnError(t *testing.T) {
 	for _, c := range []struct {
 		why, body string
 		status    int
@@ -96,7 +96,7 @@ func TestAnEndedContextIsTheError(t *testing.T) {
 	}
 }
 
-func TestAStreamIsReadByItsRules(t *testing.T) {
+func TestAStreamIsParsedAsServerSentEvents(t *testing.T) {
 	calls := 0
 	c := newTestClient(t, func(w http.ResponseWriter, r *http.Request) {
 		calls++

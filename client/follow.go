@@ -26,19 +26,19 @@ const (
 	streamIdleTimeout = 45 * time.Second // the server sends a heartbeat every 15 s
 )
 
-// Follow calls f for each log line of an operation with a sequence number greater than after, and for each change of the
+// Follow calls onEvent for each log line of an operation with a sequence number greater than after, and for each change of the
 // operation. It returns nil when the operation finishes, and an error if ctx is done or the server rejects the request.
 //
 // If the connection breaks, for example when the manager restarts, Follow reconnects without losing or repeating a line. The
 // first connection is retried for about five seconds if the manager responds that it is unavailable, and not at all if nothing
 // responds.
-func (c *Client) Follow(ctx context.Context, id string, after int64, f func(Event)) error {
-	s := &stream{client: c, id: id, lastSeq: after, onEvent: f}
+func (c *Client) Follow(ctx context.Context, id string, after int64, onEvent func(Event)) error {
+	s := &stream{client: c, id: id, lastSeq: after, onEvent: onEvent}
 	return c.streamWithRetry(ctx, func() (int, error) {
 		before := s.events
 		err := s.readConnection(ctx)
 		return s.events - before, err
-	}, func(err error) { f(Event{Lost: err}) })
+	}, func(err error) { onEvent(Event{Lost: err}) })
 }
 
 // errStreamDone signals the normal end of a stream.
@@ -47,7 +47,7 @@ var errStreamDone = errors.New("the stream is over")
 // streamWithRetry calls connect until the stream ends normally, ctx is done or the server rejects the request. connect returns
 // the number of events that it received.
 func (c *Client) streamWithRetry(ctx context.Context, connect func() (events int, err error), onLost func(error)) error {
-	delay, all := minReconnectDelay, 0
+	delay, total := minReconnectDelay, 0
 	for {
 		events, err := connect()
 		if errors.Is(err, errStreamDone) {
@@ -56,7 +56,7 @@ func (c *Client) streamWithRetry(ctx context.Context, connect func() (events int
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		if all += events; isRejected(err) || all == 0 && err != nil && (!isTemporarilyUnavailable(err) || delay == maxReconnectDelay) {
+		if total += events; isRejected(err) || total == 0 && err != nil && (!isTemporarilyUnavailable(err) || delay == maxReconnectDelay) {
 			return err
 		}
 		if events > 0 {
@@ -84,16 +84,16 @@ func isTemporarilyUnavailable(err error) bool {
 	return errors.As(err, &e) && e.Status == http.StatusServiceUnavailable
 }
 
-// WaitOperation follows an operation until it finishes and returns its final state. If f is not nil, it receives each event. The
-// error reports only a failure to follow; use Operation.Err to see whether the operation succeeded.
-func (c *Client) WaitOperation(ctx context.Context, id string, f func(Event)) (Operation, error) {
+// WaitOperation follows an operation until it finishes and returns its final state. If onEvent is not nil, it receives each
+// event. The error reports only a failure to follow; use Operation.Err to see whether the operation succeeded.
+func (c *Client) WaitOperation(ctx context.Context, id string, onEvent func(Event)) (Operation, error) {
 	var last Operation
-	err := c.Follow(ctx, id, 0, func(h Event) {
-		if h.Operation != nil {
-			last = *h.Operation
+	err := c.Follow(ctx, id, 0, func(event Event) {
+		if event.Operation != nil {
+			last = *event.Operation
 		}
-		if f != nil {
-			f(h)
+		if onEvent != nil {
+			onEvent(event)
 		}
 	})
 	return last, err
@@ -127,14 +127,14 @@ func (c *Client) readEvents(ctx context.Context, path string, query url.Values, 
 		return err
 	}
 	defer resp.Body.Close()
-	quiet := time.AfterFunc(streamIdleTimeout, func() { cancel(errors.New("the manager has become silent")) })
-	defer quiet.Stop()
+	idleTimer := time.AfterFunc(streamIdleTimeout, func() { cancel(errors.New("the manager has become silent")) })
+	defer idleTimer.Stop()
 
 	lines := bufio.NewScanner(resp.Body)
 	lines.Buffer(nil, 4<<20)
 	var e message
 	for lines.Scan() {
-		quiet.Reset(streamIdleTimeout)
+		idleTimer.Reset(streamIdleTimeout)
 		if line := lines.Text(); line != "" {
 			e.parseLine(line)
 			continue
@@ -157,32 +157,32 @@ type message struct {
 	id, name, data string
 }
 
-func (e *message) parseLine(line string) {
+func (m *message) parseLine(line string) {
 	field, value, _ := strings.Cut(line, ":")
 	value = strings.TrimPrefix(value, " ")
 	switch field {
 	case "id":
-		e.id = value
+		m.id = value
 	case "event":
-		e.name = value
+		m.name = value
 	case "data":
-		if e.data != "" {
-			e.data += "\n"
+		if m.data != "" {
+			m.data += "\n"
 		}
-		e.data += value
+		m.data += value
 	}
 }
 
 // dispatch decodes an event and passes it to the callback. It ignores unknown event names, because the server may be newer.
 func (s *stream) dispatch(e message) (done bool, err error) {
-	var h Event
+	var event Event
 	switch e.name {
 	case "log":
-		h.Line = &LogLine{}
-		err = json.Unmarshal([]byte(e.data), h.Line)
+		event.Line = &LogLine{}
+		err = json.Unmarshal([]byte(e.data), event.Line)
 	case "state":
-		h.Operation = &Operation{}
-		err = json.Unmarshal([]byte(e.data), h.Operation)
+		event.Operation = &Operation{}
+		err = json.Unmarshal([]byte(e.data), event.Operation)
 	default:
 		return false, nil
 	}
@@ -190,9 +190,9 @@ func (s *stream) dispatch(e message) (done bool, err error) {
 		return false, fmt.Errorf("event %s of operation %s: %w", e.name, s.id, err)
 	}
 	s.events++
-	if h.Line != nil {
-		s.lastSeq = h.Line.Seq
+	if event.Line != nil {
+		s.lastSeq = event.Line.Seq
 	}
-	s.onEvent(h)
-	return h.Operation != nil && h.Operation.Final(), nil
+	s.onEvent(event)
+	return event.Operation != nil && event.Operation.Final(), nil
 }

@@ -164,8 +164,8 @@ type Ordered struct {
 
 // InstallServers starts installs on several servers, in order. If any name is unknown, nothing starts. A rejected install does
 // not prevent the others.
-func (c *Client) InstallServers(ctx context.Context, order InstallPlanRequest) (l List[Ordered], err error) {
-	return l, c.call(ctx, http.MethodPost, apiPath("/servers/install"), nil, order, &l)
+func (c *Client) InstallServers(ctx context.Context, req InstallPlanRequest) (l List[Ordered], err error) {
+	return l, c.call(ctx, http.MethodPost, apiPath("/servers/install"), nil, req, &l)
 }
 
 // PreviewInstall returns what an install would do, without changing anything. A manually added server is probed for Talos in

@@ -213,8 +213,8 @@ func (c *Client) ChangePatch(ctx context.Context, l LayerRef, name string, chang
 }
 
 // RemovePatch removes a patch of a layer.
-func (c *Client) RemovePatch(ctx context.Context, l LayerRef, name string, how LayerSave) (v Layer, err error) {
-	return v, c.callLayer(ctx, http.MethodPost, l, "/patches/"+url.PathEscape(name)+"/remove", nil, how, &v)
+func (c *Client) RemovePatch(ctx context.Context, l LayerRef, name string, opts LayerSave) (v Layer, err error) {
+	return v, c.callLayer(ctx, http.MethodPost, l, "/patches/"+url.PathEscape(name)+"/remove", nil, opts, &v)
 }
 
 // SetVariable sets a user-defined variable in a layer.
@@ -223,8 +223,8 @@ func (c *Client) SetVariable(ctx context.Context, l LayerRef, name string, chang
 }
 
 // UnsetVariable removes a user-defined variable from a layer.
-func (c *Client) UnsetVariable(ctx context.Context, l LayerRef, name string, how LayerSave) (v Layer, err error) {
-	return v, c.callLayer(ctx, http.MethodPost, l, "/variables/"+url.PathEscape(name)+"/remove", nil, how, &v)
+func (c *Client) UnsetVariable(ctx context.Context, l LayerRef, name string, opts LayerSave) (v Layer, err error) {
+	return v, c.callLayer(ctx, http.MethodPost, l, "/variables/"+url.PathEscape(name)+"/remove", nil, opts, &v)
 }
 
 // LayerRevisions returns a layer's history, newest first.
@@ -254,13 +254,13 @@ func (c *Client) RevertLayer(ctx context.Context, l LayerRef, r LayerRevert) (v 
 }
 
 // PublishLayer puts a layer's draft into effect. It is validated like any other save.
-func (c *Client) PublishLayer(ctx context.Context, l LayerRef, how LayerSave) (v Layer, err error) {
-	return v, c.callLayer(ctx, http.MethodPost, l, "/publish", nil, how, &v)
+func (c *Client) PublishLayer(ctx context.Context, l LayerRef, opts LayerSave) (v Layer, err error) {
+	return v, c.callLayer(ctx, http.MethodPost, l, "/publish", nil, opts, &v)
 }
 
 // DiscardLayer discards a layer's draft. The draft stays in the history.
-func (c *Client) DiscardLayer(ctx context.Context, l LayerRef, how LayerSave) (v Layer, err error) {
-	return v, c.callLayer(ctx, http.MethodPost, l, "/discard", nil, how, &v)
+func (c *Client) DiscardLayer(ctx context.Context, l LayerRef, opts LayerSave) (v Layer, err error) {
+	return v, c.callLayer(ctx, http.MethodPost, l, "/discard", nil, opts, &v)
 }
 
 // Draft identifies a layer's unpublished draft.

@@ -175,8 +175,8 @@ func (c *Client) Modernise(ctx context.Context, r ModerniseRequest) (w Rewriting
 }
 
 // ModernisePatch rewrites a patch of a layer in place.
-func (c *Client) ModernisePatch(ctx context.Context, l LayerRef, name string, how PatchModernise) (m ModernisedPatch, err error) {
-	return m, c.callLayer(ctx, http.MethodPost, l, "/patches/"+url.PathEscape(name)+"/modernise", nil, how, &m)
+func (c *Client) ModernisePatch(ctx context.Context, l LayerRef, name string, opts PatchModernise) (m ModernisedPatch, err error) {
+	return m, c.callLayer(ctx, http.MethodPost, l, "/patches/"+url.PathEscape(name)+"/modernise", nil, opts, &m)
 }
 
 // Complete lists the completions at a cursor position.

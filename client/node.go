@@ -23,8 +23,8 @@ type NodeInside struct {
 	Peers        []NodePeer        `json:"peers,omitempty" doc:"other nodes in the network of KubeSpan"`
 	Containers   []NodeContainer   `json:"containers,omitempty"`
 	Extensions   []NodeExtension   `json:"extensions,omitempty"`
-	Modules      []string          `json:"modules,omitempty" doc:"for the kernel"`
-	Arguments    []string          `json:"arguments,omitempty" doc:"for the kernel"`
+	Modules      []string          `json:"modules,omitempty" doc:"kernel modules"`
+	Arguments    []string          `json:"arguments,omitempty" doc:"kernel arguments"`
 	Events       []NodeEvent       `json:"events,omitempty"`
 	Certificates []NodeCertificate `json:"certificates,omitempty"`
 }
@@ -155,9 +155,10 @@ func (c *Client) Inside(ctx context.Context, server string, parts ...string) (n 
 	return n, c.call(ctx, http.MethodGet, apiPath("/nodes/%s", server), (map[string][]string)(queryParams{}.add("show", strings.Join(parts, ","))), nil, &n)
 }
 
-// ChangeService starts, stops or restarts a service on a node. Talos allows this for the kubelet and for extension services.
-func (c *Client) ChangeService(ctx context.Context, server, service, do string) error {
-	return c.call(ctx, http.MethodPost, apiPath("/nodes/%s/services/%s/%s", server, service, do), nil, nil, nil)
+// ChangeService controls a service on a node; action is "start", "stop" or "restart". Talos allows this for the kubelet and for
+// extension services.
+func (c *Client) ChangeService(ctx context.Context, server, service, action string) error {
+	return c.call(ctx, http.MethodPost, apiPath("/nodes/%s/services/%s/%s", server, service, action), nil, nil, nil)
 }
 
 // NodeFile reads a non-secret file from a node.
@@ -168,14 +169,14 @@ func (c *Client) NodeFile(ctx context.Context, server, path string) ([]byte, err
 	return out.Text, c.call(ctx, http.MethodGet, apiPath("/nodes/%s/file", server), (map[string][]string)(queryParams{}.add("path", path)), nil, &out)
 }
 
-// Support downloads a support bundle for the nodes into to. It is a ZIP file without secrets.
-func (c *Client) Support(ctx context.Context, servers []string, to io.Writer) error {
+// Support downloads a support bundle for the nodes into w. It is a ZIP file without secrets.
+func (c *Client) Support(ctx context.Context, servers []string, w io.Writer) error {
 	resp, err := c.send(ctx, http.MethodGet, apiPath("/support"), (map[string][]string)(queryParams{}.add("node", strings.Join(servers, ","))), nil, http.Header{"Accept": {"application/zip"}})
 	if err != nil {
 		return err
 	}
 	defer resp.Body.Close()
-	if _, err := io.Copy(to, resp.Body); err != nil {
+	if _, err := io.Copy(w, resp.Body); err != nil {
 		return c.transportError(ctx, err)
 	}
 	return nil
@@ -188,11 +189,11 @@ type NodeLogOptions struct {
 	Follow bool   // keep streaming new lines
 }
 
-// NodeLines streams a log directly from a node and calls g for each line. It returns when the log ends, ctx is done or the node
-// becomes unreachable.
-func (c *Client) NodeLines(ctx context.Context, server string, o NodeLogOptions, g func(line string)) error {
+// NodeLines streams a log directly from a node and calls onLine for each line. It returns when the log ends, ctx is done or the
+// node becomes unreachable.
+func (c *Client) NodeLines(ctx context.Context, server string, o NodeLogOptions, onLine func(line string)) error {
 	query := (map[string][]string)(queryParams{}.add("source", o.Source).addInt("last", o.Last).addBool("follow", o.Follow))
-	var failed error
+	var streamErr error
 	err := c.readEvents(ctx, apiPath("/nodes/%s/log", server), query, nil, func(m message) (done bool, err error) {
 		switch m.name {
 		case "line":
@@ -200,21 +201,21 @@ func (c *Client) NodeLines(ctx context.Context, server string, o NodeLogOptions,
 			if err := json.Unmarshal([]byte(m.data), &line); err != nil {
 				return false, err
 			}
-			g(line)
+			onLine(line)
 		case "end":
 			var body ErrorBody
 			if err := json.Unmarshal([]byte(m.data), &body); err != nil {
 				return false, err
 			}
 			if body.Error.Message != "" {
-				failed = &body.Error
+				streamErr = &body.Error
 			}
 			return true, nil
 		}
 		return false, nil
 	})
 	if errors.Is(err, errStreamDone) {
-		return failed
+		return streamErr
 	}
 	return err
 }

@@ -109,9 +109,9 @@ func (c *Client) NodeLogStatus(ctx context.Context) (s NodeLogStatus, err error)
 	return s, c.call(ctx, http.MethodGet, apiPath("/logs/status"), nil, nil, &s)
 }
 
-// FollowNodeLog calls g for the most recent matching lines and then for each new one, until ctx is done or the server rejects
-// the request. If the connection breaks, it reconnects and resumes after the last line.
-func (c *Client) FollowNodeLog(ctx context.Context, f NodeLogFilter, g func(NodeLogNews)) error {
+// FollowNodeLog calls onUpdate for the most recent matching lines and then for each new one, until ctx is done or the server
+// rejects the request. If the connection breaks, it reconnects and resumes after the last line.
+func (c *Client) FollowNodeLog(ctx context.Context, f NodeLogFilter, onUpdate func(NodeLogNews)) error {
 	return c.streamWithRetry(ctx, func() (events int, err error) {
 		query := (map[string][]string)(f.query())
 		return events, c.readEvents(ctx, apiPath("/logs/follow"), query, nil, func(e message) (done bool, err error) {
@@ -131,8 +131,8 @@ func (c *Client) FollowNodeLog(ctx context.Context, f NodeLogFilter, g func(Node
 				return false, err
 			}
 			events++
-			g(n)
+			onUpdate(n)
 			return false, nil
 		})
-	}, func(err error) { g(NodeLogNews{Lost: err}) })
+	}, func(err error) { onUpdate(NodeLogNews{Lost: err}) })
 }

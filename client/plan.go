@@ -132,8 +132,8 @@ func (c *Client) Plan(ctx context.Context, r PlanRequest) (p Plan, err error) {
 }
 
 // DiffMachineConfigs compares the machine configs of two servers.
-func (c *Client) DiffMachineConfigs(ctx context.Context, server, with string) (d ConfigDiff, err error) {
-	return d, c.call(ctx, http.MethodGet, apiPath("/servers/%s/machine-config/diff", server), url.Values{"with": {with}}, nil, &d)
+func (c *Client) DiffMachineConfigs(ctx context.Context, server, other string) (d ConfigDiff, err error) {
+	return d, c.call(ctx, http.MethodGet, apiPath("/servers/%s/machine-config/diff", server), url.Values{"with": {other}}, nil, &d)
 }
 
 // ExplainMachineConfig reports which patch set each line of a server's machine config.

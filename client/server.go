@@ -62,7 +62,7 @@ type Server struct {
 	DiffersSince       time.Time   `json:"differsSince,omitzero"`
 	Trial              *Trial      `json:"trial,omitempty" doc:"the machine config that its node has on trial; not in lists"`
 	AtReboot           *AtReboot   `json:"atReboot,omitempty" doc:"settings that take effect at its node's next boot"`
-	CreatedAt          time.Time   `json:"createdAt,omitzero" doc:"name at the provider"`
+	CreatedAt          time.Time   `json:"createdAt,omitzero" doc:"when it was created at the provider"`
 	SeenAt             time.Time   `json:"seenAt,omitzero" doc:"last listing that contained it"`
 	MissingSince       time.Time   `json:"missingSince,omitzero" doc:"when its account stopped listing it"`
 }
@@ -80,7 +80,7 @@ type Lost struct {
 	At       time.Time `json:"at"`
 	Cluster  string    `json:"cluster,omitempty" doc:"name of the cluster; absent: deleted or unknown"`
 	Role     string    `json:"role" enum:"controlplane,worker"`
-	Hostname string    `json:"hostname" doc:"address of its node"`
+	Hostname string    `json:"hostname" doc:"name of its node"`
 }
 
 // AtReboot lists the settings that take effect at a node's next boot.
@@ -201,7 +201,8 @@ func (c *Client) Server(ctx context.Context, ref string) (s Server, err error) {
 	return s, c.call(ctx, http.MethodGet, apiPath("/servers/%s", ref), nil, nil, &s)
 }
 
-// ChangeServer changes a server at its provider.
+// ChangeServer changes a server's name or vSwitch at its provider, its UUID override, or the address and host keys of a manually
+// added server.
 func (c *Client) ChangeServer(ctx context.Context, ref string, change ServerChange) (s Server, err error) {
 	return s, c.call(ctx, http.MethodPatch, apiPath("/servers/%s", ref), nil, change, &s)
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// EtcdSnapshot describes a copy of a cluster's etcd database. The manager keeps it for a few days.
+// EtcdSnapshot describes a copy of a cluster's etcd database. The manager keeps it for 14 days.
 type EtcdSnapshot struct {
 	ID       string    `json:"id"`
 	Source   string    `json:"source" doc:"the server that it was taken from, or the name of the uploaded file"`
@@ -28,19 +28,19 @@ func (c *Client) TakeEtcdSnapshot(ctx context.Context, cluster, file string, dat
 	return s, c.call(ctx, http.MethodPost, apiPath("/clusters/%s/etcd/snapshots", cluster), url.Values(queryParams{}.add("file", file)), data, &s)
 }
 
-// ReadEtcdSnapshot downloads a snapshot into to. The snapshot contains the cluster's secrets.
-func (c *Client) ReadEtcdSnapshot(ctx context.Context, cluster, id string, to io.Writer) error {
-	return c.download(ctx, apiPath("/clusters/%s/etcd/snapshots/%s", cluster, id), to)
+// ReadEtcdSnapshot downloads a snapshot into w. The snapshot contains the cluster's secrets.
+func (c *Client) ReadEtcdSnapshot(ctx context.Context, cluster, id string, w io.Writer) error {
+	return c.download(ctx, apiPath("/clusters/%s/etcd/snapshots/%s", cluster, id), w)
 }
 
 // download streams a response, which may not fit into memory.
-func (c *Client) download(ctx context.Context, path string, to io.Writer) error {
+func (c *Client) download(ctx context.Context, path string, w io.Writer) error {
 	resp, err := c.send(ctx, http.MethodGet, path, nil, nil, http.Header{})
 	if err != nil {
 		return err
 	}
 	defer resp.Body.Close()
-	if _, err := io.Copy(to, resp.Body); err != nil {
+	if _, err := io.Copy(w, resp.Body); err != nil {
 		return c.transportError(ctx, err)
 	}
 	return nil

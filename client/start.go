@@ -41,6 +41,6 @@ func (c *Client) PreviewOperation(ctx context.Context, kind, ref string, options
 
 // operationPath returns the route that starts an operation, such as /servers/db-1/reboot or /clusters/prod/etcd/defragment.
 func operationPath(kind, ref string) string {
-	on, name, _ := strings.Cut(kind, ".")
-	return apiPath("/"+on+"s/%s", ref) + "/" + strings.ReplaceAll(url.PathEscape(name), ".", "/")
+	target, name, _ := strings.Cut(kind, ".")
+	return apiPath("/"+target+"s/%s", ref) + "/" + strings.ReplaceAll(url.PathEscape(name), ".", "/")
 }

@@ -12,7 +12,7 @@ type Trouble struct {
 	Check   string     `json:"check" doc:"what was checked: etcd, kubernetes, endpoint, talos, service kubelet, disk /var, certificate etcd, …"`
 	Node    string     `json:"node,omitempty" doc:"absent: it is about the cluster"`
 	Server  *Ref       `json:"server,omitempty" doc:"server of the node; absent: the node has no known server, or the problem is about the cluster"`
-	Problem string     `json:"problem" doc:"the result as a sentence"`
+	Problem string     `json:"problem" doc:"the problem as a sentence"`
 	Hint    string     `json:"hint,omitempty" doc:"how to fix it"`
 	Urgent  bool       `json:"urgent,omitempty" doc:"it keeps the cluster or the node from working properly"`
 	Since   time.Time  `json:"since"`
