@@ -19,7 +19,7 @@ var (
 )
 
 // testRESTDocs runs the commands of docs/rest-api.md in order in one shell, as a reader would.
-func (g *clientSuite) testRESTDocs(t *testing.T) {
+func (cs *clientSuite) testRESTDocs(t *testing.T) {
 	for _, tool := range []string{"bash", "curl", "jq"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			skip.UnlessCI(t, "%v: install %s", err, tool)
@@ -37,7 +37,7 @@ func (g *clientSuite) testRESTDocs(t *testing.T) {
 	}
 
 	dir := t.TempDir()
-	if err := os.Symlink(g.dir, filepath.Join(dir, "talos-manager-demo")); err != nil {
+	if err := os.Symlink(cs.dir, filepath.Join(dir, "talos-manager-demo")); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)

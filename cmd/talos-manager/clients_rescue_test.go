@@ -23,11 +23,11 @@ const vanillaSchematicID = "376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f
 // testRescueAndMaintenance resets a worker, which then requests a config without a pending install and is rejected. The test
 // writes a plain image from the rescue system. The worker boots into maintenance mode, accepts its config without certificates,
 // and becomes a node again.
-func (g *clientSuite) testRescueAndMaintenance(t *testing.T) {
+func (cs *clientSuite) testRescueAndMaintenance(t *testing.T) {
 	const name = "worker-2"
-	address := g.cloudServerAddress(t, name)
-	c := g.talosClient(t, g.talos, address)
-	mc, err := safe.StateGetByID[*config.MachineConfig](g.ctx, c.COSI, config.ActiveID)
+	address := cs.cloudServerAddress(t, name)
+	c := cs.talosClient(t, cs.talos, address)
+	mc, err := safe.StateGetByID[*config.MachineConfig](cs.ctx, c.COSI, config.ActiveID)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,48 +36,48 @@ func (g *clientSuite) testRescueAndMaintenance(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	version, err := c.Version(g.ctx)
+	version, err := c.Version(cs.ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	g.resetNode(t, c)
-	key := g.bootRescue(t, name)
-	g.checkRescueSystem(t, address, key)
-	image := fmt.Sprintf("%s/image/%s/%s/hcloud-amd64.raw.xz", g.envValues["FACTORY_URL"], vanillaSchematicID, version.Messages[0].Version.Tag)
-	g.runSSH(t, address, key, "set -o pipefail; curl -fsSL '"+image+"' | xz -dqc | dd of=/dev/sda bs=4M && sync")
+	cs.resetNode(t, c)
+	key := cs.bootRescue(t, name)
+	cs.checkRescueSystem(t, address, key)
+	image := fmt.Sprintf("%s/image/%s/%s/hcloud-amd64.raw.xz", cs.envValues["FACTORY_URL"], vanillaSchematicID, version.Messages[0].Version.Tag)
+	cs.runSSH(t, address, key, "set -o pipefail; curl -fsSL '"+image+"' | xz -dqc | dd of=/dev/sda bs=4M && sync")
 
-	if out, err := g.sshCommand(address, key, "reboot").CombinedOutput(); err != nil { // the reboot drops the connection
+	if out, err := cs.sshCommand(address, key, "reboot").CombinedOutput(); err != nil { // the reboot drops the connection
 		t.Logf("reboot: %v %s", err, out)
 	}
-	m := maintenanceClient(g.ctx, t, address)
+	m := maintenanceClient(cs.ctx, t, address)
 	eventually(t, "maintenance mode", func() bool {
-		s, err := safe.StateGetByID[*runtime.MachineStatus](g.ctx, m.COSI, runtime.MachineStatusID)
+		s, err := safe.StateGetByID[*runtime.MachineStatus](cs.ctx, m.COSI, runtime.MachineStatusID)
 		return err == nil && s.TypedSpec().Stage == runtime.MachineStageMaintenance
 	})
-	g.checkMaintenanceMode(t, m, text)
-	kube := g.kubeClient(t)
+	cs.checkMaintenanceMode(t, m, text)
+	kube := cs.kubeClient(t)
 	eventually(t, "the node is back", func() bool {
-		s, err := safe.StateGetByID[*runtime.MachineStatus](g.ctx, c.COSI, runtime.MachineStatusID)
-		return err == nil && s.TypedSpec().Status.Ready && isNodeReady(getNode(t, g, kube, name))
+		s, err := safe.StateGetByID[*runtime.MachineStatus](cs.ctx, c.COSI, runtime.MachineStatusID)
+		return err == nil && s.TypedSpec().Status.Ready && isNodeReady(getNode(t, cs, kube, name))
 	})
 }
 
 // resetNode wipes STATE and EPHEMERAL like talosctl reset. The kernel argument remains, so the server requests its config, which
 // is only handed out once.
-func (g *clientSuite) resetNode(t *testing.T, c *talos.Client) {
+func (cs *clientSuite) resetNode(t *testing.T, c *talos.Client) {
 	t.Helper()
-	if err := c.ResetGeneric(g.ctx, &machine.ResetRequest{Reboot: true, SystemPartitionsToWipe: []*machine.ResetPartitionSpec{
+	if err := c.ResetGeneric(cs.ctx, &machine.ResetRequest{Reboot: true, SystemPartitionsToWipe: []*machine.ResetPartitionSpec{
 		{Label: "STATE", Wipe: true}, {Label: "EPHEMERAL", Wipe: true},
 	}}); err != nil {
 		t.Fatal(err)
 	}
-	manager, err := client.New(client.Options{URL: g.envValues["TALOS_MANAGER_URL"], Token: g.envValues["TALOS_MANAGER_TOKEN"]})
+	manager, err := client.New(client.Options{URL: cs.envValues["TALOS_MANAGER_URL"], Token: cs.envValues["TALOS_MANAGER_TOKEN"]})
 	if err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "the refusal is an event", func() bool {
-		l, err := manager.Events(g.ctx, client.EventFilter{})
+		l, err := manager.Events(cs.ctx, client.EventFilter{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -91,36 +91,36 @@ func (g *clientSuite) resetNode(t *testing.T, c *talos.Client) {
 }
 
 // runSSH runs a command with the system's ssh client.
-func (g *clientSuite) runSSH(t *testing.T, address, key, command string) string {
+func (cs *clientSuite) runSSH(t *testing.T, address, key, command string) string {
 	t.Helper()
-	out, err := g.sshCommand(address, key, command).CombinedOutput()
+	out, err := cs.sshCommand(address, key, command).CombinedOutput()
 	if err != nil {
 		t.Fatalf("ssh: %v\n%s", err, out)
 	}
 	return string(out)
 }
 
-func (g *clientSuite) sshCommand(address, key, command string) *exec.Cmd {
-	return exec.CommandContext(g.ctx, "ssh", "-F", "none", "-i", key, "-p", "2222", "-o", "IdentitiesOnly=yes", "-o", "BatchMode=yes", "-o", "LogLevel=ERROR",
+func (cs *clientSuite) sshCommand(address, key, command string) *exec.Cmd {
+	return exec.CommandContext(cs.ctx, "ssh", "-F", "none", "-i", key, "-p", "2222", "-o", "IdentitiesOnly=yes", "-o", "BatchMode=yes", "-o", "LogLevel=ERROR",
 		"-o", "StrictHostKeyChecking=accept-new", "-o", "UserKnownHostsFile="+filepath.Join(filepath.Dir(key), "known_hosts"), "root@"+address, command)
 }
 
 // checkRescueSystem waits for the rescue system's SSH and runs the usual first commands.
-func (g *clientSuite) checkRescueSystem(t *testing.T, address, key string) {
+func (cs *clientSuite) checkRescueSystem(t *testing.T, address, key string) {
 	t.Helper()
 	eventually(t, "SSH of the rescue system", func() bool {
-		return exec.CommandContext(g.ctx, "ssh-keyscan", "-T", "2", "-p", "2222", address).Run() == nil
+		return exec.CommandContext(cs.ctx, "ssh-keyscan", "-T", "2", "-p", "2222", address).Run() == nil
 	})
-	if said := g.runSSH(t, address, key, "hostname"); !strings.Contains(said, "rescue") {
-		t.Errorf("hostname: %q", said)
+	if output := cs.runSSH(t, address, key, "hostname"); !strings.Contains(output, "rescue") {
+		t.Errorf("hostname: %q", output)
 	}
-	said := g.runSSH(t, address, key, "lsblk --output NAME,TYPE,SIZE,UUID,MODEL,WWN --bytes --json && id -un && cat /etc/os-release")
+	output := cs.runSSH(t, address, key, "lsblk --output NAME,TYPE,SIZE,UUID,MODEL,WWN --bytes --json && id -un && cat /etc/os-release")
 	for _, want := range []string{`"blockdevices"`, `"sda"`, "root", "Debian"} {
-		if !strings.Contains(said, want) {
-			t.Errorf("no %s in: %s", want, said)
+		if !strings.Contains(output, want) {
+			t.Errorf("no %s in: %s", want, output)
 		}
 	}
-	out, err := exec.CommandContext(g.ctx, "ssh", "-F", "none", "-p", "2222", "-o", "BatchMode=yes", "-o", "IdentitiesOnly=yes", "-o", "LogLevel=ERROR", "-o", "StrictHostKeyChecking=no",
+	out, err := exec.CommandContext(cs.ctx, "ssh", "-F", "none", "-p", "2222", "-o", "BatchMode=yes", "-o", "IdentitiesOnly=yes", "-o", "LogLevel=ERROR", "-o", "StrictHostKeyChecking=no",
 		"-o", "UserKnownHostsFile=/dev/null", "-i", "/dev/null", "root@"+address, "id").CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "Permission denied") {
 		t.Errorf("without a key: %v %s", err, out)
@@ -128,24 +128,24 @@ func (g *clientSuite) checkRescueSystem(t *testing.T, address, key string) {
 }
 
 // checkMaintenanceMode covers allowed and forbidden calls, and apply-config --insecure.
-func (g *clientSuite) checkMaintenanceMode(t *testing.T, m *talos.Client, text []byte) {
+func (cs *clientSuite) checkMaintenanceMode(t *testing.T, m *talos.Client, text []byte) {
 	t.Helper()
-	if v, err := m.Version(g.ctx); err != nil || v.Messages[0].Version.Tag == "" {
+	if v, err := m.Version(cs.ctx); err != nil || v.Messages[0].Version.Tag == "" {
 		t.Errorf("version: %v", err)
 	}
-	if _, err := m.Disks(g.ctx); err != nil {
+	if _, err := m.Disks(cs.ctx); err != nil {
 		t.Errorf("disks: %v", err)
 	}
-	if err := m.Reboot(g.ctx); talos.StatusCode(err) != codes.PermissionDenied {
+	if err := m.Reboot(cs.ctx); talos.StatusCode(err) != codes.PermissionDenied {
 		t.Errorf("reboot: %v", err)
 	}
-	if err := m.BlockDeviceWipe(g.ctx, &storage.BlockDeviceWipeRequest{Devices: []*storage.BlockDeviceWipeDescriptor{{Device: "nosuch"}}}); talos.StatusCode(err) == codes.PermissionDenied {
+	if err := m.BlockDeviceWipe(cs.ctx, &storage.BlockDeviceWipeRequest{Devices: []*storage.BlockDeviceWipeDescriptor{{Device: "nosuch"}}}); talos.StatusCode(err) == codes.PermissionDenied {
 		t.Errorf("wipe: %v", err)
 	}
-	if _, err := m.ApplyConfiguration(g.ctx, &machine.ApplyConfigurationRequest{Data: []byte("machine: {type: nonsense}\n")}); talos.StatusCode(err) != codes.InvalidArgument {
+	if _, err := m.ApplyConfiguration(cs.ctx, &machine.ApplyConfigurationRequest{Data: []byte("machine: {type: nonsense}\n")}); talos.StatusCode(err) != codes.InvalidArgument {
 		t.Errorf("nonsense as config: %v", err)
 	}
-	applied, err := m.ApplyConfiguration(g.ctx, &machine.ApplyConfigurationRequest{Data: text})
+	applied, err := m.ApplyConfiguration(cs.ctx, &machine.ApplyConfigurationRequest{Data: text})
 	if err != nil || !strings.Contains(applied.Messages[0].ModeDetails, "Applied configuration without a reboot") {
 		t.Errorf("apply-config --insecure: %v, %v", applied, err)
 	}

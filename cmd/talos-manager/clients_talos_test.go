@@ -27,73 +27,73 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 )
 
-func (g *clientSuite) controlPlaneClient(t *testing.T) *talos.Client {
+func (cs *clientSuite) controlPlaneClient(t *testing.T) *talos.Client {
 	t.Helper()
-	return g.talosClient(t, g.talos, g.cloudServerAddress(t, "control-plane-2"))
+	return cs.talosClient(t, cs.talos, cs.cloudServerAddress(t, "control-plane-2"))
 }
 
 // testTalosReads covers version, services, etcd members and status, memory, processes, containers, mounts, time, list, read,
 // usage and kubeconfig.
-func (g *clientSuite) testTalosReads(t *testing.T) {
-	c := g.controlPlaneClient(t)
+func (cs *clientSuite) testTalosReads(t *testing.T) {
+	c := cs.controlPlaneClient(t)
 	for _, r := range []struct {
 		what string
 		good func() (bool, error)
 	}{
 		{"version", func() (bool, error) {
-			v, err := c.Version(g.ctx)
+			v, err := c.Version(cs.ctx)
 			return err == nil && strings.HasPrefix(v.Messages[0].Version.Tag, "v1.") && v.Messages[0].Platform.Name == "metal", err // docs/decisions/first-boot.md
 		}},
 		{"services", func() (bool, error) {
-			v, err := c.ServiceList(g.ctx)
+			v, err := c.ServiceList(cs.ctx)
 			return err == nil && slices.ContainsFunc(v.Messages[0].Services, func(s *machine.ServiceInfo) bool {
 				return s.Id == "etcd" && s.State == "Running" && s.Health.Healthy
 			}), err
 		}},
 		{"etcd members", func() (bool, error) {
-			v, err := c.EtcdMemberList(g.ctx, &machine.EtcdMemberListRequest{})
+			v, err := c.EtcdMemberList(cs.ctx, &machine.EtcdMemberListRequest{})
 			return err == nil && len(v.Messages[0].Members) == 3, err
 		}},
 		{"etcd status", func() (bool, error) {
-			v, err := c.EtcdStatus(g.ctx)
+			v, err := c.EtcdStatus(cs.ctx)
 			return err == nil && v.Messages[0].MemberStatus.Leader != 0 && len(v.Messages[0].MemberStatus.Errors) == 0, err
 		}},
 		{"memory", func() (bool, error) {
-			v, err := c.Memory(g.ctx)
+			v, err := c.Memory(cs.ctx)
 			return err == nil && v.Messages[0].Meminfo.Memtotal > 1<<20, err
 		}},
 		{"processes", func() (bool, error) {
-			v, err := c.Processes(g.ctx)
+			v, err := c.Processes(cs.ctx)
 			return err == nil && len(v.Messages[0].Processes) > 5, err
 		}},
 		{"containers of Talos", func() (bool, error) {
-			v, err := c.Containers(g.ctx, constants.SystemContainerdNamespace, common.ContainerDriver_CONTAINERD)
+			v, err := c.Containers(cs.ctx, constants.SystemContainerdNamespace, common.ContainerDriver_CONTAINERD)
 			return err == nil && len(v.Messages[0].Containers) > 2, err
 		}},
 		{"containers of pods", func() (bool, error) {
-			v, err := c.Containers(g.ctx, constants.K8sContainerdNamespace, common.ContainerDriver_CRI)
+			v, err := c.Containers(cs.ctx, constants.K8sContainerdNamespace, common.ContainerDriver_CRI)
 			return err == nil && slices.ContainsFunc(v.Messages[0].Containers, func(i *machine.ContainerInfo) bool { return strings.Contains(i.Image, "kube-apiserver") }), err
 		}},
 		{"mounts", func() (bool, error) {
-			v, err := c.Mounts(g.ctx)
+			v, err := c.Mounts(cs.ctx)
 			return err == nil && slices.ContainsFunc(v.Messages[0].Stats, func(s *machine.MountStat) bool { return s.MountedOn == "/var" }), err
 		}},
 		{"time", func() (bool, error) {
-			v, err := c.Time(g.ctx)
+			v, err := c.Time(cs.ctx)
 			return err == nil && v.Messages[0].Localtime.IsValid() && v.Messages[0].Server != "", err
 		}},
 		{"list", func() (bool, error) {
-			stream, err := c.LS(g.ctx, &machine.ListRequest{Root: "/"})
+			stream, err := c.LS(cs.ctx, &machine.ListRequest{Root: "/"})
 			names, err := collectStream(stream, err, (*machine.FileInfo).GetRelativeName)
 			return slices.Contains(names, "etc") && slices.Contains(names, "var"), err
 		}},
 		{"usage", func() (bool, error) {
-			stream, err := c.DiskUsage(g.ctx, &machine.DiskUsageRequest{Paths: []string{"/var"}})
+			stream, err := c.DiskUsage(cs.ctx, &machine.DiskUsageRequest{Paths: []string{"/var"}})
 			sizes, err := collectStream(stream, err, (*machine.DiskUsageInfo).GetSize)
 			return len(sizes) > 0 && sizes[0] > 0, err
 		}},
 		{"read", func() (bool, error) {
-			r, err := c.Read(g.ctx, "/etc/os-release")
+			r, err := c.Read(cs.ctx, "/etc/os-release")
 			if err != nil {
 				return false, err
 			}
@@ -101,11 +101,11 @@ func (g *clientSuite) testTalosReads(t *testing.T) {
 			return strings.Contains(string(text), "ID=talos"), err
 		}},
 		{"kubeconfig", func() (bool, error) {
-			text, err := c.Kubeconfig(g.ctx)
+			text, err := c.Kubeconfig(cs.ctx)
 			return strings.Contains(string(text), "client-certificate-data"), err
 		}},
 		{"etcd snapshot", func() (bool, error) {
-			r, err := c.EtcdSnapshot(g.ctx, &machine.EtcdSnapshotRequest{})
+			r, err := c.EtcdSnapshot(cs.ctx, &machine.EtcdSnapshotRequest{})
 			if err != nil {
 				return false, err
 			}
@@ -113,7 +113,7 @@ func (g *clientSuite) testTalosReads(t *testing.T) {
 			return len(data)%512 == 32, err // talosctl expects a trailing checksum
 		}},
 		{"copy", func() (bool, error) {
-			r, err := c.Copy(g.ctx, "/etc/hosts")
+			r, err := c.Copy(cs.ctx, "/etc/hosts")
 			if err != nil {
 				return false, err
 			}
@@ -128,52 +128,52 @@ func (g *clientSuite) testTalosReads(t *testing.T) {
 }
 
 // testTalosResources covers talosctl get.
-func (g *clientSuite) testTalosResources(t *testing.T) {
-	c := g.controlPlaneClient(t)
-	if all, err := safe.StateListAll[*cluster.Member](g.ctx, c.COSI); err != nil || all.Len() != 5 {
+func (cs *clientSuite) testTalosResources(t *testing.T) {
+	c := cs.controlPlaneClient(t)
+	if all, err := safe.StateListAll[*cluster.Member](cs.ctx, c.COSI); err != nil || all.Len() != 5 {
 		t.Errorf("members: %d, %v", all.Len(), err)
 	}
-	status, err := safe.StateGetByID[*runtime.MachineStatus](g.ctx, c.COSI, runtime.MachineStatusID)
+	status, err := safe.StateGetByID[*runtime.MachineStatus](cs.ctx, c.COSI, runtime.MachineStatusID)
 	if err != nil || status.TypedSpec().Stage != runtime.MachineStageRunning || !status.TypedSpec().Status.Ready {
 		t.Errorf("machinestatus: %+v, %v", status, err)
 	}
 
-	mc, err := safe.StateGetByID[*config.MachineConfig](g.ctx, c.COSI, config.ActiveID)
+	mc, err := safe.StateGetByID[*config.MachineConfig](cs.ctx, c.COSI, config.ActiveID)
 	if err != nil || mc.Provider().RawV1Alpha1() == nil {
 		t.Errorf("machineconfig: %v", err)
 	}
-	if disk, err := safe.StateGetByID[*block.Disk](g.ctx, c.COSI, "sda"); err != nil || disk.TypedSpec().Size < 10<<30 {
+	if disk, err := safe.StateGetByID[*block.Disk](cs.ctx, c.COSI, "sda"); err != nil || disk.TypedSpec().Size < 10<<30 {
 		t.Errorf("disks: %+v, %v", disk, err)
 	}
 
-	links, err := safe.StateListAll[*network.LinkStatus](g.ctx, c.COSI)
+	links, err := safe.StateListAll[*network.LinkStatus](cs.ctx, c.COSI)
 	if err != nil || links.Len() < 2 {
 		t.Errorf("links: %d, %v", links.Len(), err)
 	}
-	if _, err := safe.StateGetByID[*network.AddressStatus](g.ctx, c.COSI, "enp1s0/"+g.cloudServerAddress(t, "control-plane-2")+"/32"); err != nil {
+	if _, err := safe.StateGetByID[*network.AddressStatus](cs.ctx, c.COSI, "enp1s0/"+cs.cloudServerAddress(t, "control-plane-2")+"/32"); err != nil {
 		t.Errorf("addresses: %v", err)
 	}
 
-	extensions, err := safe.StateListAll[*runtime.ExtensionStatus](g.ctx, c.COSI)
+	extensions, err := safe.StateListAll[*runtime.ExtensionStatus](cs.ctx, c.COSI)
 	if err != nil || extensions.Len() != 1 || extensions.Get(0).TypedSpec().Metadata.Name != "schematic" || len(extensions.Get(0).TypedSpec().Metadata.Version) != 64 {
 		t.Errorf("extensions: %d, %v", extensions.Len(), err)
 	}
 	for _, id := range []resource.ID{constants.MetaPartitionLabel, constants.StatePartitionLabel, constants.EphemeralPartitionLabel} {
-		if v, err := safe.StateGetByID[*block.VolumeStatus](g.ctx, c.COSI, id); err != nil || v.TypedSpec().Phase != block.VolumePhaseReady || v.TypedSpec().Location == "" {
+		if v, err := safe.StateGetByID[*block.VolumeStatus](cs.ctx, c.COSI, id); err != nil || v.TypedSpec().Phase != block.VolumePhaseReady || v.TypedSpec().Location == "" {
 			t.Errorf("volumestatus %s: %+v, %v", id, v, err)
 		}
 	}
 
-	if kind, err := c.ResolveResourceKind(g.ctx, new(resource.Namespace), "machinestatus"); err != nil || kind.TypedSpec().Type != runtime.MachineStatusType {
+	if kind, err := c.ResolveResourceKind(cs.ctx, new(resource.Namespace), "machinestatus"); err != nil || kind.TypedSpec().Type != runtime.MachineStatusType {
 		t.Errorf("the name on the command line: %v, %v", kind, err)
 	}
 }
 
 // testTalosStreams covers logs and dmesg, with and without following.
-func (g *clientSuite) testTalosStreams(t *testing.T) {
-	c := g.controlPlaneClient(t)
+func (cs *clientSuite) testTalosStreams(t *testing.T) {
+	c := cs.controlPlaneClient(t)
 	for _, follow := range []bool{false, true} {
-		ctx, cancel := context.WithCancel(g.ctx)
+		ctx, cancel := context.WithCancel(cs.ctx)
 		logs, err := c.Logs(ctx, constants.SystemContainerdNamespace, common.ContainerDriver_CONTAINERD, "kubelet", follow, -1)
 		if text := readStreamUntil(t, logs, err, "Health check successful"); text == "" {
 			t.Errorf("logs, follow %v", follow)
@@ -184,7 +184,7 @@ func (g *clientSuite) testTalosStreams(t *testing.T) {
 		}
 		cancel()
 	}
-	logs, err := c.Logs(g.ctx, constants.SystemContainerdNamespace, common.ContainerDriver_CONTAINERD, "nosuch", false, -1)
+	logs, err := c.Logs(cs.ctx, constants.SystemContainerdNamespace, common.ContainerDriver_CONTAINERD, "nosuch", false, -1)
 	if _, err = collectStream(logs, err, (*common.Data).GetBytes); err == nil || !strings.Contains(err.Error(), "nosuch") {
 		t.Errorf("the log of nothing: %v", err)
 	}
@@ -230,64 +230,64 @@ func gunzip(t *testing.T, r io.Reader) io.Reader {
 }
 
 // testTalosHealth makes the call behind talosctl health --server.
-func (g *clientSuite) testTalosHealth(t *testing.T) {
-	stream, err := g.controlPlaneClient(t).ClusterHealthCheck(g.ctx, 20*time.Second, nil)
+func (cs *clientSuite) testTalosHealth(t *testing.T) {
+	stream, err := cs.controlPlaneClient(t).ClusterHealthCheck(cs.ctx, 20*time.Second, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var said []string
+	var messages []string
 	for {
 		m, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
 			break
 		}
 		if err != nil {
-			t.Fatalf("after %q: %v", said, err)
+			t.Fatalf("after %q: %v", messages, err)
 		}
-		said = append(said, m.Message)
+		messages = append(messages, m.Message)
 	}
-	if len(said) < 10 {
-		t.Errorf("it checked only %q", said)
+	if len(messages) < 10 {
+		t.Errorf("it checked only %q", messages)
 	}
 }
 
 // testTalosRoles covers the roles in Talos' RBAC guide.
-func (g *clientSuite) testTalosRoles(t *testing.T) {
-	address := g.cloudServerAddress(t, "control-plane-2")
-	admin := g.controlPlaneClient(t)
+func (cs *clientSuite) testTalosRoles(t *testing.T) {
+	address := cs.cloudServerAddress(t, "control-plane-2")
+	admin := cs.controlPlaneClient(t)
 	calls := map[string]func(c *talos.Client) error{
-		"version":  func(c *talos.Client) error { _, err := c.Version(g.ctx); return err },
-		"services": func(c *talos.Client) error { _, err := c.ServiceList(g.ctx); return err },
-		"members":  func(c *talos.Client) error { _, err := safe.StateListAll[*cluster.Member](g.ctx, c.COSI); return err },
+		"version":  func(c *talos.Client) error { _, err := c.Version(cs.ctx); return err },
+		"services": func(c *talos.Client) error { _, err := c.ServiceList(cs.ctx); return err },
+		"members":  func(c *talos.Client) error { _, err := safe.StateListAll[*cluster.Member](cs.ctx, c.COSI); return err },
 		"etcd members": func(c *talos.Client) error {
-			_, err := c.EtcdMemberList(g.ctx, &machine.EtcdMemberListRequest{})
+			_, err := c.EtcdMemberList(cs.ctx, &machine.EtcdMemberListRequest{})
 			return err
 		},
 		"snapshot": func(c *talos.Client) error {
-			r, err := c.EtcdSnapshot(g.ctx, &machine.EtcdSnapshotRequest{})
+			r, err := c.EtcdSnapshot(cs.ctx, &machine.EtcdSnapshotRequest{})
 			if err == nil {
 				_, err = io.Copy(io.Discard, r)
 			}
 			return err
 		},
 		"machineconfig": func(c *talos.Client) error {
-			_, err := safe.StateListAll[*config.MachineConfig](g.ctx, c.COSI)
+			_, err := safe.StateListAll[*config.MachineConfig](cs.ctx, c.COSI)
 			return err
 		},
 		"read": func(c *talos.Client) error {
-			r, err := c.Read(g.ctx, "/etc/hosts")
+			r, err := c.Read(cs.ctx, "/etc/hosts")
 			if err == nil {
 				_, err = io.Copy(io.Discard, r)
 			}
 			return err
 		},
-		"kubeconfig": func(c *talos.Client) error { _, err := c.Kubeconfig(g.ctx); return err },
-		"restart":    func(c *talos.Client) error { _, err := c.ServiceRestart(g.ctx, "nosuch"); return err },
+		"kubeconfig": func(c *talos.Client) error { _, err := c.Kubeconfig(cs.ctx); return err },
+		"restart":    func(c *talos.Client) error { _, err := c.ServiceRestart(cs.ctx, "nosuch"); return err },
 		"apply": func(c *talos.Client) error {
-			_, err := c.ApplyConfiguration(g.ctx, &machine.ApplyConfigurationRequest{Data: []byte("version: v1alpha1\n"), DryRun: true})
+			_, err := c.ApplyConfiguration(cs.ctx, &machine.ApplyConfigurationRequest{Data: []byte("version: v1alpha1\n"), DryRun: true})
 			return err
 		},
-		"bootstrap": func(c *talos.Client) error { return c.Bootstrap(g.ctx, &machine.BootstrapRequest{}) },
+		"bootstrap": func(c *talos.Client) error { return c.Bootstrap(cs.ctx, &machine.BootstrapRequest{}) },
 	}
 	for role, may := range map[string][]string{
 		"os:admin":       {"version", "services", "members", "etcd members", "snapshot", "machineconfig", "read", "kubeconfig", "restart", "apply", "bootstrap"},
@@ -295,7 +295,7 @@ func (g *clientSuite) testTalosRoles(t *testing.T) {
 		"os:reader":      {"version", "services", "members", "etcd members"},
 		"os:etcd:backup": {"etcd members", "snapshot"},
 	} {
-		made, err := admin.GenerateClientConfiguration(g.ctx, &machine.GenerateClientConfigurationRequest{Roles: []string{role}, CrtTtl: durationpb.New(time.Hour)})
+		made, err := admin.GenerateClientConfiguration(cs.ctx, &machine.GenerateClientConfigurationRequest{Roles: []string{role}, CrtTtl: durationpb.New(time.Hour)})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -303,7 +303,7 @@ func (g *clientSuite) testTalosRoles(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c := g.talosClient(t, cfg, address)
+		c := cs.talosClient(t, cfg, address)
 		for name, call := range calls {
 			denied := talos.StatusCode(call(c)) == codes.PermissionDenied
 			if denied == slices.Contains(may, name) {
@@ -314,18 +314,18 @@ func (g *clientSuite) testTalosRoles(t *testing.T) {
 }
 
 // testTalosRejections covers a second bootstrap, on a control plane and on a worker, and an invalid config.
-func (g *clientSuite) testTalosRejections(t *testing.T) {
-	if err := g.controlPlaneClient(t).Bootstrap(g.ctx, &machine.BootstrapRequest{}); talos.StatusCode(err) != codes.AlreadyExists {
+func (cs *clientSuite) testTalosRejections(t *testing.T) {
+	if err := cs.controlPlaneClient(t).Bootstrap(cs.ctx, &machine.BootstrapRequest{}); talos.StatusCode(err) != codes.AlreadyExists {
 		t.Errorf("a second bootstrap: %v", err)
 	}
-	worker := g.talosClient(t, g.talos, g.cloudServerAddress(t, "worker-2"))
-	if err := worker.Bootstrap(g.ctx, &machine.BootstrapRequest{}); talos.StatusCode(err) != codes.Unimplemented {
+	worker := cs.talosClient(t, cs.talos, cs.cloudServerAddress(t, "worker-2"))
+	if err := worker.Bootstrap(cs.ctx, &machine.BootstrapRequest{}); talos.StatusCode(err) != codes.Unimplemented {
 		t.Errorf("bootstrap of a worker: %v", err)
 	}
-	if _, err := worker.ApplyConfiguration(g.ctx, &machine.ApplyConfigurationRequest{Data: []byte("machine: {type: nonsense}\n"), Mode: machine.ApplyConfigurationRequest_AUTO}); talos.StatusCode(err) != codes.InvalidArgument {
+	if _, err := worker.ApplyConfiguration(cs.ctx, &machine.ApplyConfigurationRequest{Data: []byte("machine: {type: nonsense}\n"), Mode: machine.ApplyConfigurationRequest_AUTO}); talos.StatusCode(err) != codes.InvalidArgument {
 		t.Errorf("nonsense as config: %v", err)
 	}
-	if _, err := maintenanceClient(g.ctx, t, g.cloudServerAddress(t, "worker-2")).Version(g.ctx); err == nil {
+	if _, err := maintenanceClient(cs.ctx, t, cs.cloudServerAddress(t, "worker-2")).Version(cs.ctx); err == nil {
 		t.Error("a configured node answers without a certificate")
 	}
 }

@@ -35,11 +35,11 @@ func TestOfficialClientsWorkOnAnExposedDemo(t *testing.T) {
 	t.Parallel()
 	d := startDemo(t, "--expose", "--speed", "40")
 	seen := watchPort(t, 2222)
-	said := d.waitForOutput(40*time.Second, staysUp)
+	output := d.waitForOutput(40*time.Second, staysUpMessage)
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	g := &clientSuite{demoProcess: d, ctx: ctx, envValues: d.readEnv()}
-	g.checkEnvFile(said)
+	g.checkEnvFile(output)
 	var err error
 	if g.talos, err = clientconfig.Open(g.envValues["TALOSCONFIG"]); err != nil {
 		t.Fatal(err)
@@ -64,24 +64,24 @@ func TestOfficialClientsWorkOnAnExposedDemo(t *testing.T) {
 }
 
 // checkEnvFile checks that env.sh sets every needed variable and that the demo's output explains its use.
-func (g *clientSuite) checkEnvFile(said string) {
-	g.t.Helper()
+func (cs *clientSuite) checkEnvFile(output string) {
+	cs.t.Helper()
 	for _, name := range []string{
 		"TALOS_MANAGER_URL", "TALOS_MANAGER_TOKEN", "TALOSCONFIG", "KUBECONFIG", "HCLOUD_ENDPOINT", "HCLOUD_TOKEN",
 		"ROBOT_URL", "HETZNER_WEBSERVICE_USER", "HETZNER_WEBSERVICE_PASSWORD", "FACTORY_URL",
 	} {
-		if g.envValues[name] == "" {
-			g.t.Errorf("env.sh lacks %s", name)
+		if cs.envValues[name] == "" {
+			cs.t.Errorf("env.sh lacks %s", name)
 		}
 	}
 	for _, name := range []string{"env.sh", "talosconfig", "kubeconfig"} {
-		if info, err := os.Stat(filepath.Join(g.dir, name)); err != nil || info.Mode().Perm() != 0o600 {
-			g.t.Errorf("%s: %v %v; it holds secrets", name, info, err)
+		if info, err := os.Stat(filepath.Join(cs.dir, name)); err != nil || info.Mode().Perm() != 0o600 {
+			cs.t.Errorf("%s: %v %v; it holds secrets", name, info, err)
 		}
 	}
 	for _, command := range []string{"talos-manager server list", "hcloud server list", "talosctl version", "kubectl get nodes"} {
-		if !strings.Contains(said, command) {
-			g.t.Errorf("it does not say: %s", command)
+		if !strings.Contains(output, command) {
+			cs.t.Errorf("it does not say: %s", command)
 		}
 	}
 }
@@ -129,38 +129,38 @@ func watchPort(t *testing.T, port int) func() []string {
 
 // checkPorts expects Talos on port 50000 of each server's own loopback address and Kubernetes on 6443 of each control plane. SSH
 // must have been on 2222 during rescue, because this user may not bind port 22.
-func (g *clientSuite) checkPorts(t *testing.T, rescue []string) {
-	own := map[string]bool{}
-	for _, c := range g.nodeAddresses(t) {
-		if !net.ParseIP(c).IsLoopback() || c == "127.0.0.1" || own[c] {
+func (cs *clientSuite) checkPorts(t *testing.T, rescueAddresses []string) {
+	addresses := map[string]bool{}
+	for _, c := range cs.nodeAddresses(t) {
+		if !net.ParseIP(c).IsLoopback() || c == "127.0.0.1" || addresses[c] {
 			t.Errorf("address %s", c)
 		}
-		own[c] = true
+		addresses[c] = true
 	}
 
-	if len(own) != 5 {
-		t.Errorf("%d addresses", len(own))
+	if len(addresses) != 5 {
+		t.Errorf("%d addresses", len(addresses))
 	}
-	for address := range own {
+	for address := range addresses {
 		for _, port := range []string{"50000", "6443"} {
-			if port == "6443" && !slices.Contains(g.talos.Contexts[g.talos.Context].Endpoints, address) {
+			if port == "6443" && !slices.Contains(cs.talos.Contexts[cs.talos.Context].Endpoints, address) {
 				continue
 			}
 			// The API server of a joining control plane comes up after its node is Ready.
 			eventually(t, address+" listens on "+port, func() bool {
-				return slices.Contains(listeningAddresses(t, g.cmd.Process.Pid), net.JoinHostPort(address, port))
+				return slices.Contains(listeningAddresses(t, cs.cmd.Process.Pid), net.JoinHostPort(address, port))
 			})
 		}
-		if !slices.Contains(rescue, net.JoinHostPort(address, "2222")) {
+		if !slices.Contains(rescueAddresses, net.JoinHostPort(address, "2222")) {
 			t.Errorf("SSH never listened on %s:2222", address)
 		}
 	}
 }
 
 // nodeAddresses returns the nodes' addresses according to Kubernetes.
-func (g *clientSuite) nodeAddresses(t *testing.T) (all []string) {
+func (cs *clientSuite) nodeAddresses(t *testing.T) (all []string) {
 	t.Helper()
-	nodes, err := g.kubeClient(t).CoreV1().Nodes().List(g.ctx, metav1.ListOptions{})
+	nodes, err := cs.kubeClient(t).CoreV1().Nodes().List(cs.ctx, metav1.ListOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -174,9 +174,9 @@ func (g *clientSuite) nodeAddresses(t *testing.T) (all []string) {
 	return all
 }
 
-func (g *clientSuite) kubeClient(t *testing.T) *kubernetes.Clientset {
+func (cs *clientSuite) kubeClient(t *testing.T) *kubernetes.Clientset {
 	t.Helper()
-	config, err := clientcmd.BuildConfigFromFlags("", g.envValues["KUBECONFIG"])
+	config, err := clientcmd.BuildConfigFromFlags("", cs.envValues["KUBECONFIG"])
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -188,14 +188,14 @@ func (g *clientSuite) kubeClient(t *testing.T) *kubernetes.Clientset {
 }
 
 // testKubernetes makes the calls behind kubectl get, cordon and taint.
-func (g *clientSuite) testKubernetes(t *testing.T) {
-	c := g.kubeClient(t)
+func (cs *clientSuite) testKubernetes(t *testing.T) {
+	c := cs.kubeClient(t)
 	version, err := c.ServerVersion()
 	if err != nil || !strings.HasPrefix(version.GitVersion, "v1.") {
 		t.Fatalf("version %v, %v", version, err)
 	}
 
-	nodes, err := c.CoreV1().Nodes().List(g.ctx, metav1.ListOptions{})
+	nodes, err := c.CoreV1().Nodes().List(cs.ctx, metav1.ListOptions{})
 	if err != nil || len(nodes.Items) != 5 {
 		t.Fatalf("%d nodes, %v", len(nodes.Items), err)
 	}
@@ -209,27 +209,27 @@ func (g *clientSuite) testKubernetes(t *testing.T) {
 		}
 	}
 
-	if taints := getNode(t, g, c, "worker-1").Spec.Taints; len(taints) != 1 || taints[0] != (corev1.Taint{Key: "role", Value: "database", Effect: "NoSchedule"}) {
+	if taints := getNode(t, cs, c, "worker-1").Spec.Taints; len(taints) != 1 || taints[0] != (corev1.Taint{Key: "role", Value: "database", Effect: "NoSchedule"}) {
 		t.Errorf("taints of worker-1: %v", taints)
 	}
 	patch := []byte(`{"spec":{"unschedulable":true}}`)
-	if n, err := c.CoreV1().Nodes().Patch(g.ctx, "worker-1", types.StrategicMergePatchType, patch, metav1.PatchOptions{}); err != nil || !n.Spec.Unschedulable {
+	if n, err := c.CoreV1().Nodes().Patch(cs.ctx, "worker-1", types.StrategicMergePatchType, patch, metav1.PatchOptions{}); err != nil || !n.Spec.Unschedulable {
 		t.Errorf("cordon: %v, %v", n.Spec.Unschedulable, err)
 	}
 
 	patch = []byte(`{"spec":{"unschedulable":null}}`)
-	if n, err := c.CoreV1().Nodes().Patch(g.ctx, "worker-1", types.StrategicMergePatchType, patch, metav1.PatchOptions{}); err != nil || n.Spec.Unschedulable {
+	if n, err := c.CoreV1().Nodes().Patch(cs.ctx, "worker-1", types.StrategicMergePatchType, patch, metav1.PatchOptions{}); err != nil || n.Spec.Unschedulable {
 		t.Errorf("uncordon: %v, %v", n.Spec.Unschedulable, err)
 	}
-	pods, err := c.CoreV1().Pods("kube-system").List(g.ctx, metav1.ListOptions{LabelSelector: "tier=control-plane"})
+	pods, err := c.CoreV1().Pods("kube-system").List(cs.ctx, metav1.ListOptions{LabelSelector: "tier=control-plane"})
 	if err != nil || len(pods.Items) != 9 {
 		t.Errorf("%d static pods of three control planes, %v", len(pods.Items), err)
 	}
 }
 
-func getNode(t *testing.T, g *clientSuite, c *kubernetes.Clientset, name string) *corev1.Node {
+func getNode(t *testing.T, cs *clientSuite, c *kubernetes.Clientset, name string) *corev1.Node {
 	t.Helper()
-	n, err := c.CoreV1().Nodes().Get(g.ctx, name, metav1.GetOptions{})
+	n, err := c.CoreV1().Nodes().Get(cs.ctx, name, metav1.GetOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -243,9 +243,9 @@ func isNodeReady(n *corev1.Node) bool {
 }
 
 // talosClient returns the official Talos client for one node.
-func (g *clientSuite) talosClient(t *testing.T, config *clientconfig.Config, address string) *talos.Client {
+func (cs *clientSuite) talosClient(t *testing.T, config *clientconfig.Config, address string) *talos.Client {
 	t.Helper()
-	c, err := talos.New(g.ctx, talos.WithConfig(config), talos.WithEndpoints(address))
+	c, err := talos.New(cs.ctx, talos.WithConfig(config), talos.WithEndpoints(address))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -253,9 +253,9 @@ func (g *clientSuite) talosClient(t *testing.T, config *clientconfig.Config, add
 	return c
 }
 
-func (g *clientSuite) cloudServerAddress(t *testing.T, name string) string {
+func (cs *clientSuite) cloudServerAddress(t *testing.T, name string) string {
 	t.Helper()
-	s, _, err := g.hcloud.Server.GetByName(g.ctx, name)
+	s, _, err := cs.hcloud.Server.GetByName(cs.ctx, name)
 	if err != nil || s == nil {
 		t.Fatalf("server %s: %v, %v", name, s, err)
 	}

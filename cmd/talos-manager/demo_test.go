@@ -73,8 +73,8 @@ func (d *demoProcess) waitForOutput(timeout time.Duration, what string) string {
 	d.t.Helper()
 	for deadline := time.Now().Add(timeout); ; time.Sleep(10 * time.Millisecond) {
 		ended := d.hasExited()
-		if said := d.out.String(); strings.Contains(said, what) {
-			return said
+		if output := d.out.String(); strings.Contains(output, what) {
+			return output
 		} else if ended || time.Now().After(deadline) {
 			d.t.Fatalf("it ended, or %s passed, and it did not say %q", timeout, what)
 		}
@@ -126,7 +126,7 @@ func (d *demoProcess) readEnv() map[string]string {
 	return values
 }
 
-const staysUp = "It stays up"
+const staysUpMessage = "It stays up"
 
 // A demo creates its cluster with port 8080 taken, no environment and no privileges. It listens on the manager's socket only,
 // and Ctrl-C ends it.
@@ -141,15 +141,15 @@ func TestADemoListensOnOneSocketAndEndsAtCtrlC(t *testing.T) {
 		time.Sleep(100 * time.Millisecond)
 	}
 	d := startDemo(t, "--speed", "40")
-	said := d.waitForOutput(40*time.Second, staysUp)
+	output := d.waitForOutput(40*time.Second, staysUpMessage)
 	url := d.readEnv()["TALOS_MANAGER_URL"]
-	if url == "" || strings.HasSuffix(url, ":8080") || !strings.Contains(said, url) {
+	if url == "" || strings.HasSuffix(url, ":8080") || !strings.Contains(output, url) {
 		t.Errorf("it is at %q", url)
 	}
 	if got := listeningAddresses(t, d.cmd.Process.Pid); len(got) != 1 || "http://"+got[0] != url {
 		t.Errorf("it listens on %v, want the manager's %s alone", got, url)
 	}
-	if strings.Contains(said, "hcloud server list") || d.readEnv()["HCLOUD_ENDPOINT"] != "" {
+	if strings.Contains(output, "hcloud server list") || d.readEnv()["HCLOUD_ENDPOINT"] != "" {
 		t.Error("it tells of APIs that nobody can reach")
 	}
 	d.interrupt()
@@ -161,7 +161,7 @@ func TestADemoListensOnOneSocketAndEndsAtCtrlC(t *testing.T) {
 // listeningAddresses returns the TCP and UDP addresses that a process listens on.
 func listeningAddresses(t *testing.T, pid int) (addresses []string) {
 	t.Helper()
-	own := map[string]bool{}
+	inodes := map[string]bool{}
 	links, err := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", pid))
 	if err != nil {
 		t.Fatal(err)
@@ -169,11 +169,11 @@ func listeningAddresses(t *testing.T, pid int) (addresses []string) {
 
 	for _, link := range links {
 		if to, err := os.Readlink(link); err == nil && strings.HasPrefix(to, "socket:[") {
-			own[strings.Trim(to, "socket:[]")] = true
+			inodes[strings.Trim(to, "socket:[]")] = true
 		}
 	}
 
-	if len(own) == 0 {
+	if len(inodes) == 0 {
 		t.Fatal("/proc shows no sockets of the process")
 	}
 	const listen, udp = "0A", "07"
@@ -184,7 +184,7 @@ func listeningAddresses(t *testing.T, pid int) (addresses []string) {
 		}
 		for line := range strings.Lines(string(text)) {
 			f := strings.Fields(line)
-			if len(f) > 9 && own[f[9]] && (f[3] == listen || strings.HasPrefix(table, "udp") && f[3] == udp) {
+			if len(f) > 9 && inodes[f[9]] && (f[3] == listen || strings.HasPrefix(table, "udp") && f[3] == udp) {
 				addresses = append(addresses, parseProcNetAddress(f[1]))
 			}
 		}
@@ -297,7 +297,7 @@ func TestDemosDoNotDisturbEachOther(t *testing.T) {
 		t.Errorf("a second demo in one folder: %v %s", err, out)
 	}
 	for _, d := range []*demoProcess{a, b} {
-		if said := d.waitForOutput(40*time.Second, staysUp); !strings.Contains(said, "all 2 nodes are Ready") {
+		if output := d.waitForOutput(40*time.Second, staysUpMessage); !strings.Contains(output, "all 2 nodes are Ready") {
 			t.Error("it is not healthy")
 		}
 	}

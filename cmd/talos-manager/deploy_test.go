@@ -33,12 +33,12 @@ func renderChart(t *testing.T, set ...string) ([]*unstructured.Unstructured, err
 	if _, err := os.Stat(helm); err != nil {
 		skip.UnlessCI(t, "tools/helm/build.sh was not run: %v", err)
 	}
-	var said bytes.Buffer
+	var stderr bytes.Buffer
 	c := exec.CommandContext(t.Context(), helm, append([]string{"../../deploy/helm/talos-manager"}, set...)...)
-	c.Stderr = &said
+	c.Stderr = &stderr
 	text, err := c.Output()
 	if err != nil {
-		return nil, errors.New(said.String())
+		return nil, errors.New(stderr.String())
 	}
 	var all []*unstructured.Unstructured
 	for docs := yaml.NewYAMLOrJSONDecoder(bytes.NewReader(text), 4096); ; {
@@ -55,7 +55,7 @@ func renderChart(t *testing.T, set ...string) ([]*unstructured.Unstructured, err
 }
 
 // A real Kubernetes accepts the chart in a namespace that enforces the restricted profile, and its controllers create the pods.
-func TestTheChartIsTakenByKubernetes(t *testing.T) {
+func TestKubernetesAcceptsTheChart(t *testing.T) {
 	t.Parallel()
 	cluster := &kubetest.Server{}
 	cluster.RequireStarted(t)
@@ -107,7 +107,7 @@ func TestTheChartIsTakenByKubernetes(t *testing.T) {
 }
 
 // etcd snapshots pass through the ingress, and nginx limits bodies to one megabyte by default.
-func TestTheIngressTakesSnapshotsOfAnySize(t *testing.T) {
+func TestTheIngressAcceptsSnapshotsOfAnySize(t *testing.T) {
 	t.Parallel()
 	all, err := renderChart(t, "image=x", "host=tm.example.com", "secret=x", "ingress.enabled=true", "ingress.annotations.mine=stays")
 	if err != nil {
@@ -122,7 +122,7 @@ func TestTheIngressTakesSnapshotsOfAnySize(t *testing.T) {
 	}
 }
 
-func TestTheChartTakesLogsOverTCPAndUDP(t *testing.T) {
+func TestTheChartAcceptsLogsOverTCPAndUDP(t *testing.T) {
 	t.Parallel()
 	all, err := renderChart(t, "image=x", "host=tm.example.com", "secret=x", "nodes.logs=30044", "nodes.kms=30050")
 	if err != nil {

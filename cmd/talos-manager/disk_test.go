@@ -46,7 +46,7 @@ func TestAnInstallSurvivesAFullDisk(t *testing.T) {
 			d.fill(t, p)
 			begun := time.Now()
 			assertWriteRejected(ctx, t, p, d.path(), c.says)
-			// This is long for the simulated server: rescue, image and boot would have finished.
+			// Three seconds are long for the simulated server: rescue, image and boot would have finished.
 			eventually(t, "", func() bool { return time.Since(begun) > 3*time.Second })
 			if list, err := p.client.Servers(ctx, client.ServerFilter{}); err != nil || list.Total != 2 {
 				t.Errorf("reading: %d servers, %v", list.Total, err)
@@ -65,15 +65,15 @@ func TestAnInstallSurvivesAFullDisk(t *testing.T) {
 }
 
 // assertWriteRejected attempts a write through the API and through the CLI, and checks both errors.
-func assertWriteRejected(ctx context.Context, t *testing.T, p *managerProcess, path, says string) {
+func assertWriteRejected(ctx context.Context, t *testing.T, p *managerProcess, path, wantText string) {
 	t.Helper()
 	_, err := p.client.CreateRule(ctx, client.NewRule{Cluster: clusterName, Match: "worker", Labels: map[string]string{"a": "b"}})
 	e := new(client.Error)
-	if !errors.As(err, &e) || e.Kind != client.Unavailable || !strings.Contains(e.Message, path) || !strings.Contains(e.Message, says) || !strings.Contains(e.Hint, "disk") {
+	if !errors.As(err, &e) || e.Kind != client.Unavailable || !strings.Contains(e.Message, path) || !strings.Contains(e.Message, wantText) || !strings.Contains(e.Hint, "disk") {
 		t.Errorf("a rule is refused with: %v (%s; hint: %s)", err, e.Kind, e.Hint)
 	}
 	_, stderr, code := p.run("cluster", "create", "second", "--endpoint", "https://192.0.2.1:6443")
-	if code != 8 || !strings.Contains(stderr, says) || !strings.Contains(stderr, "hint: ") {
+	if code != 8 || !strings.Contains(stderr, wantText) || !strings.Contains(stderr, "hint: ") {
 		t.Errorf("exit code %d: %s", code, stderr)
 	}
 }

@@ -216,9 +216,9 @@ func (l *emulatedLab) checkPushedConfig() {
 
 func (l *emulatedLab) assertGotMachineConfig(got console.Event) {
 	l.Helper()
-	made, err := l.client.MachineConfig(l.Context(), "node-1", true)
+	want, err := l.client.MachineConfig(l.Context(), "node-1", true)
 	l.must(err)
-	if sum := sha256.Sum256([]byte(made.YAML)); got.SHA256 != hex.EncodeToString(sum[:]) {
-		l.Errorf("it got %+v, its config begins with %.200s", got, made.YAML)
+	if sum := sha256.Sum256([]byte(want.YAML)); got.SHA256 != hex.EncodeToString(sum[:]) {
+		l.Errorf("it got %+v, its config begins with %.200s", got, want.YAML)
 	}
 }

@@ -113,8 +113,8 @@ func newManagerProcess(t *testing.T, env ...string) *managerProcess {
 	t.Cleanup(func() {
 		p.kill()
 		if t.Failed() {
-			said := strings.Split(p.out.String(), "\n")
-			t.Logf("%s said last:\n%s", p.url, strings.Join(said[max(0, len(said)-20):], "\n"))
+			output := strings.Split(p.out.String(), "\n")
+			t.Logf("%s said last:\n%s", p.url, strings.Join(output[max(0, len(output)-20):], "\n"))
 		}
 	})
 	return p
@@ -171,11 +171,11 @@ func (p *managerProcess) waitForAPI() {
 	if p.token != "" {
 		return
 	}
-	made, err := p.client.CreateToken(p.t.Context(), client.NewToken{Name: "shell-" + p.url[strings.LastIndex(p.url, ":")+1:]})
+	created, err := p.client.CreateToken(p.t.Context(), client.NewToken{Name: "shell-" + p.url[strings.LastIndex(p.url, ":")+1:]})
 	if err != nil {
 		p.t.Fatal(err)
 	}
-	p.token = made.Token
+	p.token = created.Token
 }
 
 func (p *managerProcess) kill() { p.signalAndWait(syscall.SIGKILL) }

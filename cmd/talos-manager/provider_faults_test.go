@@ -65,18 +65,18 @@ func TestAProviderAPIFaultIsReportedAndChangesNothing(t *testing.T) {
 	for i, c := range apiFaultCases() {
 		t.Run(map[bool]string{false: "cloud ", true: "robot "}[c.robot]+c.name, func(t *testing.T) {
 			account := f.addAccount(t, c.robot, i)
-			before, _, _ := f.p.run("server", "list", "--account", account)
+			before, _, _ := f.manager.run("server", "list", "--account", account)
 			calls := f.calls.Load()
 			if c.fault.Times = -1; c.fault.Status == 0 {
 				c.fault.Path = map[bool]string{false: "/servers", true: "/server"}[c.robot]
 			}
 			f.inject(c.robot, c.fault)
 			if c.fault.Status != 0 {
-				_, stderr, code := f.p.run("account", "check", account)
+				_, stderr, code := f.manager.run("account", "check", account)
 				assertCommandFailed(t, "account check", code, stderr, c.code, c.wantText)
 			}
 			for range 2 {
-				_, stderr, code := f.p.run("server", "sync", "--account", account)
+				_, stderr, code := f.manager.run("server", "sync", "--account", account)
 				assertCommandFailed(t, "server sync", code, stderr, c.code, c.wantText)
 				if !strings.Contains(stderr, account) {
 					t.Errorf("whose servers? %s", stderr)
@@ -85,10 +85,10 @@ func TestAProviderAPIFaultIsReportedAndChangesNothing(t *testing.T) {
 			if n := f.calls.Load() - calls; n > c.maxCalls {
 				t.Errorf("%d calls were made, want %d at most", n, c.maxCalls)
 			}
-			if after, _, _ := f.p.run("server", "list", "--account", account); after != before {
+			if after, _, _ := f.manager.run("server", "list", "--account", account); after != before {
 				t.Errorf("before:\n%s\nafter:\n%s", before, after)
 			}
-			if problem, _, _ := f.p.run("account", "show", account); !strings.Contains(problem, c.wantText) {
+			if problem, _, _ := f.manager.run("account", "show", account); !strings.Contains(problem, c.wantText) {
 				t.Errorf("the account does not show its problem:\n%s", problem)
 			}
 		})
@@ -97,9 +97,9 @@ func TestAProviderAPIFaultIsReportedAndChangesNothing(t *testing.T) {
 	}
 }
 
-func assertCommandFailed(t *testing.T, command string, code int, stderr string, want int, says string) {
+func assertCommandFailed(t *testing.T, command string, code int, stderr string, want int, wantText string) {
 	t.Helper()
-	if code != want || !strings.Contains(stderr, says) || !strings.Contains(stderr, "hint: ") || strings.Contains(stderr, "TALOS_MANAGER_TOKEN") {
+	if code != want || !strings.Contains(stderr, wantText) || !strings.Contains(stderr, "hint: ") || strings.Contains(stderr, "TALOS_MANAGER_TOKEN") {
 		t.Errorf("%s: exit code %d, want %d:\n%s", command, code, want, stderr)
 	}
 }
@@ -110,29 +110,29 @@ func TestServersThatARobotListingLacksAreNotForgotten(t *testing.T) {
 	t.Parallel()
 	f := newFaultLab(t, 1)
 	account := f.addAccount(t, true, 0)
-	before, _, _ := f.p.run("server", "list", "--account", account)
+	before, _, _ := f.manager.run("server", "list", "--account", account)
 	f.inject(true, hetzner.Fault{Path: "/server", Body: hetzner.PartialPage})
-	stdout, stderr, code := f.p.run("server", "sync")
+	stdout, stderr, code := f.manager.run("server", "sync")
 	if code != 0 || !strings.Contains(stdout, "dedicated-0-2") || !strings.Contains(stdout, "dedicated-0-3") {
 		t.Errorf("%d: it does not say which servers are missing: %s%s", code, stdout, stderr)
 	}
-	if list, _, _ := f.p.run("server", "list", "--missing"); strings.Count(list, "missing for") != 2 || strings.Count(list, "dedicated-0-") != 4 {
+	if list, _, _ := f.manager.run("server", "list", "--missing"); strings.Count(list, "missing for") != 2 || strings.Count(list, "dedicated-0-") != 4 {
 		t.Errorf("while they are missing:\n%s", list)
 	}
-	f.p.run("server", "sync")
-	if after, _, _ := f.p.run("server", "list", "--account", account); after != before {
+	f.manager.run("server", "sync")
+	if after, _, _ := f.manager.run("server", "list", "--account", account); after != before {
 		t.Errorf("before:\n%s\nafter:\n%s", before, after)
 	}
 }
 
 // Three wrong passwords make Robot block an address for ten minutes. A valid login then gets an error that says so, and until when.
-func TestABlockedAddressAtRobotIsSaid(t *testing.T) {
+func TestAnAddressBlockedByRobotIsReported(t *testing.T) {
 	t.Parallel()
 	f := newFaultLab(t, 5)
 	good := f.addAccount(t, true, 4)
 	calls := f.calls.Load()
 	add := func(i int, password string) (stderr string, code int) {
-		_, stderr, code = f.p.run("account", "add", "--name", fmt.Sprintf("new-%d", i), "--user", f.users[i].User, "--password", password)
+		_, stderr, code = f.manager.run("account", "add", "--name", fmt.Sprintf("new-%d", i), "--user", f.logins[i].User, "--password", password)
 		return stderr, code
 	}
 	for i := range 3 {
@@ -140,29 +140,29 @@ func TestABlockedAddressAtRobotIsSaid(t *testing.T) {
 		assertCommandFailed(t, "account add", code, stderr, 7, "was refused")
 	}
 
-	stderr, code := add(3, f.users[3].Password) // there is no way to know whether it is right
+	stderr, code := add(3, f.logins[3].Password) // there is no way to know whether it is right
 	assertCommandFailed(t, "account add", code, stderr, 7, "If they are right, `talos-manager account check` tries them after ")
 	for range 3 {
-		_, stderr, code = f.p.run("account", "check", good) // this login has worked before
+		_, stderr, code = f.manager.run("account", "check", good) // this login has worked before
 		assertCommandFailed(t, "account check", code, stderr, 8, "blocked this address")
 	}
 
 	if n := f.calls.Load() - calls; n > 5 {
 		t.Errorf("%d calls for five logins", n)
 	}
-	if list, _, _ := f.p.run("account", "list"); strings.Contains(list, "new-") {
+	if list, _, _ := f.manager.run("account", "list"); strings.Contains(list, "new-") {
 		t.Errorf("accounts were kept that do not work:\n%s", list)
 	}
 }
 
 // faultLab is a manager whose calls to Hetzner's APIs are counted, including failed ones.
 type faultLab struct {
-	p     *managerProcess
-	robot *hetzner.Robot
-	cloud *hetzner.Cloud
-	calls atomic.Int64
-	users []hetzner.Login
-	token []string
+	manager *managerProcess
+	robot   *hetzner.Robot
+	cloud   *hetzner.Cloud
+	calls   atomic.Int64
+	logins  []hetzner.Login
+	tokens  []string
 }
 
 // newFaultLab creates a Robot login and a Cloud project per case, so that cases cannot affect each other.
@@ -171,12 +171,12 @@ func newFaultLab(t *testing.T, cases int) *faultLab {
 	f := &faultLab{}
 	o := simulator.Options{World: world.Options{Speed: pace}}
 	for i := range cases {
-		f.users = append(f.users, hetzner.Login{User: fmt.Sprintf("#ws+case%d", i), Password: "good"})
-		f.token = append(f.token, hetzner.Token(fmt.Sprintf("case %d", i)))
-		o.Cloud.Projects = append(o.Cloud.Projects, hetzner.Project{Token: f.token[i]})
+		f.logins = append(f.logins, hetzner.Login{User: fmt.Sprintf("#ws+case%d", i), Password: "good"})
+		f.tokens = append(f.tokens, hetzner.Token(fmt.Sprintf("case %d", i)))
+		o.Cloud.Projects = append(o.Cloud.Projects, hetzner.Project{Token: f.tokens[i]})
 	}
 
-	o.Robot.Logins = f.users
+	o.Robot.Logins = f.logins
 	sim, err := simulator.New(o)
 	if err != nil {
 		t.Fatal(err)
@@ -186,8 +186,8 @@ func newFaultLab(t *testing.T, cases int) *faultLab {
 	f.robot, f.cloud = sim.Robot, sim.Cloud
 	for i := range cases {
 		for n := range 4 {
-			sim.AddDedicated(f.users[i].User, fmt.Sprintf("dedicated-%d-%d", i, n))
-			sim.AddCloud(f.token[i], fmt.Sprintf("cloud-%d-%d", i, n))
+			sim.AddDedicated(f.logins[i].User, fmt.Sprintf("dedicated-%d-%d", i, n))
+			sim.AddCloud(f.tokens[i], fmt.Sprintf("cloud-%d-%d", i, n))
 		}
 	}
 
@@ -199,8 +199,8 @@ func newFaultLab(t *testing.T, cases int) *faultLab {
 		t.Cleanup(s.Close)
 		return s.URL
 	}
-	f.p = newSimulatedManager(t, &lab{sim: sim}, "ROBOT_URL="+counted(sim.Robot), "HCLOUD_ENDPOINT="+counted(sim.Cloud)+"/v1", "FACTORY_URL=http://127.0.0.1:1")
-	f.p.start()
+	f.manager = newSimulatedManager(t, &lab{sim: sim}, "ROBOT_URL="+counted(sim.Robot), "HCLOUD_ENDPOINT="+counted(sim.Cloud)+"/v1", "FACTORY_URL=http://127.0.0.1:1")
+	f.manager.start()
 
 	return f
 }
@@ -216,14 +216,14 @@ func (f *faultLab) inject(robot bool, fault hetzner.Fault) {
 // addAccount adds and syncs the account of case i, before any fault is injected.
 func (f *faultLab) addAccount(t *testing.T, robot bool, i int) string {
 	t.Helper()
-	n := client.NewAccount{Name: fmt.Sprintf("case-%d", i), Provider: "hetzner_cloud", Token: f.token[i]}
+	n := client.NewAccount{Name: fmt.Sprintf("case-%d", i), Provider: "hetzner_cloud", Token: f.tokens[i]}
 	if robot {
-		n = client.NewAccount{Name: n.Name, Provider: "hetzner_robot", User: f.users[i].User, Password: f.users[i].Password}
+		n = client.NewAccount{Name: n.Name, Provider: "hetzner_robot", User: f.logins[i].User, Password: f.logins[i].Password}
 	}
-	if _, err := f.p.client.AddAccount(t.Context(), n); err != nil {
+	if _, err := f.manager.client.AddAccount(t.Context(), n); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := f.p.client.SyncAccount(t.Context(), n.Name); err != nil {
+	if _, err := f.manager.client.SyncAccount(t.Context(), n.Name); err != nil {
 		t.Fatal(err)
 	}
 	return n.Name

@@ -62,7 +62,7 @@ func (c *realCluster) testRollout(t *testing.T) {
 func (c *realCluster) testUpgradeAll(t *testing.T) {
 	image := requireEnv(t, installerEnv)
 	c.requireAllNodesUp(t)
-	if said, err := c.subject.client.Version(t.Context()); err == nil && said.GetMessages()[0].GetPlatform().GetName() == "container" {
+	if resp, err := c.testNode.client.Version(t.Context()); err == nil && resp.GetMessages()[0].GetPlatform().GetName() == "container" {
 		skip.UnlessCI(t, "nodes in containers do not say which image of the factory they run")
 	}
 	want := image[strings.LastIndex(image, ":")+1:]

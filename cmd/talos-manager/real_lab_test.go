@@ -31,7 +31,7 @@ type realCluster struct {
 	*managerProcess
 	nodes       []*realNode // reachable nodes
 	unreachable []string    // names of the other nodes
-	subject     *realNode   // the node whose config changes; a worker, if there is one
+	testNode    *realNode   // the node whose config changes; a worker, if there is one
 	endpoint    string      // of Kubernetes
 
 	talosconfig string // path
@@ -47,12 +47,12 @@ type realNode struct {
 // openRealCluster discovers the nodes of a cluster and starts a manager that knows none of them.
 func openRealCluster(t *testing.T, path string) *realCluster {
 	t.Helper()
-	access, err := clientconfig.Open(path)
+	talosconfig, err := clientconfig.Open(path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	c := &realCluster{talosconfig: path}
-	for _, m := range listMembers(t, access) {
+	for _, m := range listMembers(t, talosconfig) {
 		n := &realNode{name: m.Metadata().ID()}
 		for _, a := range m.TypedSpec().Addresses {
 			if n.address == "" && isTalosReachable(a.String()) {
@@ -63,7 +63,7 @@ func openRealCluster(t *testing.T, path string) *realCluster {
 			c.unreachable = append(c.unreachable, n.name)
 			continue
 		}
-		n.client = newTalosClient(t, access, n.address)
+		n.client = newTalosClient(t, talosconfig, n.address)
 		n.controlPlane = n.isControlPlane(t)
 		c.nodes = append(c.nodes, n)
 	}
@@ -72,12 +72,12 @@ func openRealCluster(t *testing.T, path string) *realCluster {
 	if len(c.controlPlanes()) == 0 {
 		t.Fatal("no control plane answers")
 	}
-	c.subject = c.nodes[max(0, slices.IndexFunc(c.nodes, func(n *realNode) bool { return !n.controlPlane }))]
-	if c.isCordoned(t, c.subject) {
-		t.Fatalf("%s is cordoned: uncordon it first", c.subject.name)
+	c.testNode = c.nodes[max(0, slices.IndexFunc(c.nodes, func(n *realNode) bool { return !n.controlPlane }))]
+	if c.isCordoned(t, c.testNode) {
+		t.Fatalf("%s is cordoned: uncordon it first", c.testNode.name)
 	}
-	c.subject.originalConfig = c.subject.machineConfig(t, true)
-	t.Cleanup(func() { c.subject.restoreConfig(t) })
+	c.testNode.originalConfig = c.testNode.machineConfig(t, true)
+	t.Cleanup(func() { c.testNode.restoreConfig(t) })
 
 	c.managerProcess = newManagerProcess(t)
 	c.start()
@@ -95,13 +95,13 @@ func (n *realNode) isControlPlane(t *testing.T) bool {
 }
 
 // listMembers gets the cluster's members from the first reachable endpoint.
-func listMembers(t *testing.T, access *clientconfig.Config) (all []*cluster.Member) {
+func listMembers(t *testing.T, talosconfig *clientconfig.Config) (all []*cluster.Member) {
 	t.Helper()
-	for _, endpoint := range access.Contexts[access.Context].Endpoints {
+	for _, endpoint := range talosconfig.Contexts[talosconfig.Context].Endpoints {
 		if !isTalosReachable(endpoint) {
 			continue
 		}
-		list, err := safe.StateListAll[*cluster.Member](t.Context(), newTalosClient(t, access, endpoint).COSI)
+		list, err := safe.StateListAll[*cluster.Member](t.Context(), newTalosClient(t, talosconfig, endpoint).COSI)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -123,9 +123,9 @@ func isTalosReachable(address string) bool {
 	return true
 }
 
-func newTalosClient(t *testing.T, access *clientconfig.Config, address string) *talos.Client {
+func newTalosClient(t *testing.T, talosconfig *clientconfig.Config, address string) *talos.Client {
 	t.Helper()
-	client, err := talos.New(context.Background(), talos.WithConfig(access), talos.WithEndpoints(address))
+	client, err := talos.New(context.Background(), talos.WithConfig(talosconfig), talos.WithEndpoints(address))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -152,10 +152,10 @@ func (c *realCluster) runExpectingCode(t *testing.T, code int, args ...string) s
 	return stdout + stderr
 }
 
-// downtimeArgs adds the flags for a command that takes c.subject down briefly.
+// downtimeArgs adds the flags for a command that takes c.testNode down briefly.
 func (c *realCluster) downtimeArgs(args ...string) []string {
 	args = append(args, "--pods=leave", "--yes", "--wait")
-	if c.subject.controlPlane && len(c.nodes) == 1 {
+	if c.testNode.controlPlane && len(c.nodes) == 1 {
 		args = append(args, "--lose-quorum")
 	}
 	return args
@@ -202,12 +202,12 @@ func (c *realCluster) kubeClient(t *testing.T) *kubernetes.Clientset {
 	if err != nil {
 		t.Fatal(err)
 	}
-	access, err := clientcmd.RESTConfigFromKubeConfig(text)
+	restConfig, err := clientcmd.RESTConfigFromKubeConfig(text)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.endpoint, access.Host = access.Host, "https://"+net.JoinHostPort(plane.address, "6443")
-	client, err := kubernetes.NewForConfig(access)
+	c.endpoint, restConfig.Host = restConfig.Host, "https://"+net.JoinHostPort(plane.address, "6443")
+	client, err := kubernetes.NewForConfig(restConfig)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -240,14 +240,14 @@ func (n *realNode) machineConfig(t *testing.T, persistent bool) []byte {
 	if persistent {
 		id = config.PersistentID
 	}
-	made, err := safe.StateGetByID[*config.MachineConfig](t.Context(), n.client.COSI, id)
+	resource, err := safe.StateGetByID[*config.MachineConfig](t.Context(), n.client.COSI, id)
 	if state.IsNotFoundError(err) { // nothing was applied since it booted
 		return n.machineConfig(t, false)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	text, err := made.Container().Bytes()
+	text, err := resource.Container().Bytes()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -256,16 +256,16 @@ func (n *realNode) machineConfig(t *testing.T, persistent bool) []byte {
 
 // restoreConfig restores the node's original config, even after the test has failed.
 func (n *realNode) restoreConfig(t *testing.T) {
-	was := n.originalConfig
-	if n.originalConfig = nil; was == nil {
+	original := n.originalConfig
+	if n.originalConfig = nil; original == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	_, err := n.client.ApplyConfiguration(ctx, &machine.ApplyConfigurationRequest{Data: was, Mode: machine.ApplyConfigurationRequest_NO_REBOOT})
+	_, err := n.client.ApplyConfiguration(ctx, &machine.ApplyConfigurationRequest{Data: original, Mode: machine.ApplyConfigurationRequest_NO_REBOOT})
 	if err == nil {
 		return
 	}
-	_, err = n.client.ApplyConfiguration(ctx, &machine.ApplyConfigurationRequest{Data: was, Mode: machine.ApplyConfigurationRequest_STAGED})
+	_, err = n.client.ApplyConfiguration(ctx, &machine.ApplyConfigurationRequest{Data: original, Mode: machine.ApplyConfigurationRequest_STAGED})
 	t.Logf("%s has its old config again from its next reboot on, %v", n.name, err)
 }

@@ -45,7 +45,7 @@ func (c *realCluster) testReplace(t *testing.T) {
 
 	setPower(t, "new", lost)
 	c.joinNodes(t, "worker", lost)
-	c.subject = lost
+	c.testNode = lost
 	c.runExpectingCode(t, 0, "etcd", "status", realClusterName)
 }
 
@@ -82,8 +82,8 @@ func (c *realCluster) breakQuorum(t *testing.T, planes []*realNode) (lost []*rea
 	}
 	names = lost[0].name + "," + lost[1].name
 	eventually(t, "the manager to say how the cluster is recovered without "+names, func() bool {
-		_, said, code := c.run("cluster", "recover", realClusterName, "--yes")
-		return code == 6 && strings.Contains(said, "--lost="+names)
+		_, stderr, code := c.run("cluster", "recover", realClusterName, "--yes")
+		return code == 6 && strings.Contains(stderr, "--lost="+names)
 	})
 	return lost, names
 }
@@ -91,24 +91,24 @@ func (c *realCluster) breakQuorum(t *testing.T, planes []*realNode) (lost []*rea
 // rejoinLostControlPlanes checks that etcd has one member, then joins the lost servers as new members.
 func (c *realCluster) rejoinLostControlPlanes(t *testing.T, planes, lost []*realNode) {
 	t.Helper()
-	if has := c.etcdVoterNames(t); !slices.Equal(has, []string{planes[c.endpointIndex(planes)].name}) {
-		t.Errorf("members of etcd: %q", has)
+	if voters := c.etcdVoterNames(t); !slices.Equal(voters, []string{planes[c.endpointIndex(planes)].name}) {
+		t.Errorf("members of etcd: %q", voters)
 	}
 	for _, n := range lost {
 		c.runExpectingCode(t, 0, "server", "leave", n.name, "--lost", "--yes", "--wait")
 		setPower(t, "new", n)
 	}
 	c.joinNodes(t, "controlplane", lost...)
-	if has := c.etcdVoterNames(t); len(has) != 3 {
-		t.Errorf("members of etcd: %q", has)
+	if voters := c.etcdVoterNames(t); len(voters) != 3 {
+		t.Errorf("members of etcd: %q", voters)
 	}
 	c.runExpectingCode(t, 0, "etcd", "status", realClusterName)
 }
 
 func (c *realCluster) createConfigMap(t *testing.T) *corev1.ConfigMap {
 	t.Helper()
-	note := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{GenerateName: "talos-manager-e2e-"}, Data: map[string]string{"written": time.Now().String()}}
-	written, err := c.kubeClient(t).CoreV1().ConfigMaps(metav1.NamespaceDefault).Create(t.Context(), note, metav1.CreateOptions{})
+	configMap := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{GenerateName: "talos-manager-e2e-"}, Data: map[string]string{"written": time.Now().String()}}
+	written, err := c.kubeClient(t).CoreV1().ConfigMaps(metav1.NamespaceDefault).Create(t.Context(), configMap, metav1.CreateOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -118,8 +118,8 @@ func (c *realCluster) createConfigMap(t *testing.T) *corev1.ConfigMap {
 // assertConfigMapExists checks whether the ConfigMap survived, as want says, and deletes it.
 func (c *realCluster) assertConfigMapExists(t *testing.T, written *corev1.ConfigMap, want bool) {
 	t.Helper()
-	notes := c.kubeClient(t).CoreV1().ConfigMaps(metav1.NamespaceDefault)
-	found, err := notes.Get(t.Context(), written.Name, metav1.GetOptions{})
+	configMaps := c.kubeClient(t).CoreV1().ConfigMaps(metav1.NamespaceDefault)
+	found, err := configMaps.Get(t.Context(), written.Name, metav1.GetOptions{})
 	if !want {
 		if !apierrors.IsNotFound(err) {
 			t.Errorf("Kubernetes still knows what was written after the snapshot: %v", err)
@@ -129,7 +129,7 @@ func (c *realCluster) assertConfigMapExists(t *testing.T, written *corev1.Config
 	if err != nil || found.Data["written"] != written.Data["written"] {
 		t.Errorf("Kubernetes has forgotten what it knew: %v", err)
 	}
-	if err := notes.Delete(t.Context(), written.Name, metav1.DeleteOptions{}); err != nil {
+	if err := configMaps.Delete(t.Context(), written.Name, metav1.DeleteOptions{}); err != nil {
 		t.Error(err)
 	}
 }

@@ -54,14 +54,14 @@ const (
 )
 
 func (c *realCluster) testAdopt(t *testing.T) {
-	order := []string{"cluster", "adopt", realClusterName, "--talosconfig", c.talosconfig}
+	args := []string{"cluster", "adopt", realClusterName, "--talosconfig", c.talosconfig}
 	if len(c.unreachable) > 0 {
-		order = append(order, "--yes")
+		args = append(args, "--yes")
 	}
-	c.runExpectingCode(t, 0, append(order, "--dry-run")...)
-	said := c.runExpectingCode(t, 0, order...)
+	c.runExpectingCode(t, 0, append(args, "--dry-run")...)
+	output := c.runExpectingCode(t, 0, args...)
 	for _, n := range c.nodes {
-		if !strings.Contains(said, n.name) {
+		if !strings.Contains(output, n.name) {
 			t.Errorf("%s was not taken over", n.name)
 		}
 	}
@@ -73,64 +73,64 @@ func (c *realCluster) testNoDrift(t *testing.T) {
 
 // testTryMode applies a config that the node reverts after a minute.
 func (c *realCluster) testTryMode(t *testing.T) {
-	c.runExpectingCode(t, 0, "patch", "add", "server/"+c.subject.name, "at-once", livePatch)
-	c.runExpectingCode(t, 0, "server", "apply", c.subject.name, "--mode=try", "--yes", "--wait")
-	c.subject.assertRunningConfigContains(t, "talos-manager.e2e", true)
-	if bytes.Contains(c.subject.machineConfig(t, true), []byte("talos-manager.e2e")) {
+	c.runExpectingCode(t, 0, "patch", "add", "server/"+c.testNode.name, "at-once", livePatch)
+	c.runExpectingCode(t, 0, "server", "apply", c.testNode.name, "--mode=try", "--yes", "--wait")
+	c.testNode.assertRunningConfigContains(t, "talos-manager.e2e", true)
+	if bytes.Contains(c.testNode.machineConfig(t, true), []byte("talos-manager.e2e")) {
 		t.Error("it would boot with it")
 	}
-	eventually(t, "the node to take back what it ran", func() bool { return !bytes.Contains(c.subject.machineConfig(t, false), []byte("talos-manager.e2e")) })
+	eventually(t, "the node to take back what it ran", func() bool { return !bytes.Contains(c.testNode.machineConfig(t, false), []byte("talos-manager.e2e")) })
 }
 
 func (c *realCluster) testApply(t *testing.T) {
-	boot := c.subject.bootID(t)
-	c.runExpectingCode(t, 0, "server", "apply", c.subject.name, "--yes", "--wait")
-	c.subject.assertRunningConfigContains(t, "talos-manager.e2e", true)
-	eventually(t, "the new name in /etc/hosts", func() bool { return strings.Contains(c.subject.readFile(t, "/etc/hosts"), "talos-manager.e2e") })
-	if c.subject.bootID(t) != boot {
+	boot := c.testNode.bootID(t)
+	c.runExpectingCode(t, 0, "server", "apply", c.testNode.name, "--yes", "--wait")
+	c.testNode.assertRunningConfigContains(t, "talos-manager.e2e", true)
+	eventually(t, "the new name in /etc/hosts", func() bool { return strings.Contains(c.testNode.readFile(t, "/etc/hosts"), "talos-manager.e2e") })
+	if c.testNode.bootID(t) != boot {
 		t.Error("it rebooted for that")
 	}
 }
 
 func (c *realCluster) testStagedMode(t *testing.T) {
-	c.runExpectingCode(t, 0, "patch", "add", "server/"+c.subject.name, "with-boot", rebootPatch)
-	c.runExpectingCode(t, 0, "server", "apply", c.subject.name, "--mode=staged", "--yes", "--wait")
-	c.subject.assertRunningConfigContains(t, "TALOS_MANAGER_E2E", false)
-	if !bytes.Contains(c.subject.machineConfig(t, true), []byte("TALOS_MANAGER_E2E")) {
+	c.runExpectingCode(t, 0, "patch", "add", "server/"+c.testNode.name, "with-boot", rebootPatch)
+	c.runExpectingCode(t, 0, "server", "apply", c.testNode.name, "--mode=staged", "--yes", "--wait")
+	c.testNode.assertRunningConfigContains(t, "TALOS_MANAGER_E2E", false)
+	if !bytes.Contains(c.testNode.machineConfig(t, true), []byte("TALOS_MANAGER_E2E")) {
 		t.Error("it would not boot with it")
 	}
 }
 
 func (c *realCluster) testRebootMode(t *testing.T) {
-	boot := c.subject.bootID(t)
-	c.runExpectingCode(t, 0, c.downtimeArgs("server", "apply", c.subject.name, "--mode=reboot")...)
-	c.subject.assertRunningConfigContains(t, "TALOS_MANAGER_E2E", true)
-	c.assertRebooted(t, c.subject, boot)
-	c.runExpectingCode(t, 0, "plan", c.subject.name, "--running", "--exit-code")
+	boot := c.testNode.bootID(t)
+	c.runExpectingCode(t, 0, c.downtimeArgs("server", "apply", c.testNode.name, "--mode=reboot")...)
+	c.testNode.assertRunningConfigContains(t, "TALOS_MANAGER_E2E", true)
+	c.assertRebooted(t, c.testNode, boot)
+	c.runExpectingCode(t, 0, "plan", c.testNode.name, "--running", "--exit-code")
 }
 
 func (c *realCluster) testDrain(t *testing.T) {
-	c.runExpectingCode(t, 0, "server", "drain", c.subject.name, "--pods=leave", "--yes", "--wait")
-	if !c.isCordoned(t, c.subject) {
+	c.runExpectingCode(t, 0, "server", "drain", c.testNode.name, "--pods=leave", "--yes", "--wait")
+	if !c.isCordoned(t, c.testNode) {
 		t.Error("it takes pods")
 	}
-	c.runExpectingCode(t, 0, "server", "uncordon", c.subject.name, "--wait")
-	if c.isCordoned(t, c.subject) {
+	c.runExpectingCode(t, 0, "server", "uncordon", c.testNode.name, "--wait")
+	if c.isCordoned(t, c.testNode) {
 		t.Error("it takes no pods")
 	}
 }
 
 // testRevert reboots the node into its original config.
 func (c *realCluster) testRevert(t *testing.T) {
-	c.runExpectingCode(t, 0, "patch", "remove", "server/"+c.subject.name, "at-once")
-	c.runExpectingCode(t, 0, "patch", "remove", "server/"+c.subject.name, "with-boot")
-	c.runExpectingCode(t, 0, "server", "apply", c.subject.name, "--mode=staged", "--yes", "--wait")
-	boot := c.subject.bootID(t)
-	c.runExpectingCode(t, 0, c.downtimeArgs("server", "reboot", c.subject.name)...)
-	c.assertRebooted(t, c.subject, boot)
-	c.subject.assertRunningConfigContains(t, "TALOS_MANAGER_E2E", false)
-	c.subject.assertRunningConfigContains(t, "talos-manager.e2e", false)
-	c.subject.restoreConfig(t)
+	c.runExpectingCode(t, 0, "patch", "remove", "server/"+c.testNode.name, "at-once")
+	c.runExpectingCode(t, 0, "patch", "remove", "server/"+c.testNode.name, "with-boot")
+	c.runExpectingCode(t, 0, "server", "apply", c.testNode.name, "--mode=staged", "--yes", "--wait")
+	boot := c.testNode.bootID(t)
+	c.runExpectingCode(t, 0, c.downtimeArgs("server", "reboot", c.testNode.name)...)
+	c.assertRebooted(t, c.testNode, boot)
+	c.testNode.assertRunningConfigContains(t, "TALOS_MANAGER_E2E", false)
+	c.testNode.assertRunningConfigContains(t, "talos-manager.e2e", false)
+	c.testNode.restoreConfig(t)
 }
 
 // testEtcd transfers leadership and defragments if all members are healthy. Otherwise the commands must report the problem and

@@ -25,44 +25,44 @@ const (
 )
 
 // requireEnv returns an environment variable, or skips the test if it is not set.
-func requireEnv(t *testing.T, setting string) string {
+func requireEnv(t *testing.T, name string) string {
 	t.Helper()
-	value := os.Getenv(setting)
+	value := os.Getenv(name)
 	if value == "" {
-		skip.UnlessCI(t, "set %s for it", setting)
+		skip.UnlessCI(t, "set %s for it", name)
 	}
 	return value
 }
 
-// testUpgrade upgrades c.subject to another Talos version.
+// testUpgrade upgrades c.testNode to another Talos version.
 func (c *realCluster) testUpgrade(t *testing.T) {
 	image := requireEnv(t, installerEnv)
-	boot := c.subject.bootID(t)
-	c.runExpectingCode(t, 0, c.downtimeArgs("server", "upgrade", c.subject.name, "--image", image)...)
-	c.assertRebooted(t, c.subject, boot)
-	if tag := c.subject.talosVersion(t); !strings.HasSuffix(image, ":"+tag) {
+	boot := c.testNode.bootID(t)
+	c.runExpectingCode(t, 0, c.downtimeArgs("server", "upgrade", c.testNode.name, "--image", image)...)
+	c.assertRebooted(t, c.testNode, boot)
+	if tag := c.testNode.talosVersion(t); !strings.HasSuffix(image, ":"+tag) {
 		t.Errorf("it runs Talos %s", tag)
 	}
-	c.runExpectingCode(t, 0, "plan", c.subject.name, "--running", "--exit-code")
+	c.runExpectingCode(t, 0, "plan", c.testNode.name, "--running", "--exit-code")
 }
 
 func (n *realNode) talosVersion(t *testing.T) string {
 	t.Helper()
-	said, err := n.client.Version(t.Context())
+	resp, err := n.client.Version(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	return said.GetMessages()[0].GetVersion().GetTag()
+	return resp.GetMessages()[0].GetVersion().GetTag()
 }
 
 // requireWipeableWorker returns a worker whose data may be deleted, or skips the test.
 func (c *realCluster) requireWipeableWorker(t *testing.T) *realNode {
 	t.Helper()
 	requireEnv(t, machinesEnv)
-	if c.subject.controlPlane {
+	if c.testNode.controlPlane {
 		skip.UnlessCI(t, "the cluster has no worker")
 	}
-	return c.subject
+	return c.testNode
 }
 
 // testReset wipes a worker and installs it again.
@@ -94,11 +94,11 @@ func (c *realCluster) joinNodes(t *testing.T, role string, nodes ...*realNode) {
 // installNodes installs the nodes in parallel and checks that they become ready.
 func (c *realCluster) installNodes(t *testing.T, nodes ...*realNode) {
 	t.Helper()
-	order := []string{"server", "install", "--disk-policy=wipe-all", "--wait"}
+	args := []string{"server", "install", "--disk-policy=wipe-all", "--wait"}
 	for _, n := range nodes {
-		order = append(order, n.name)
+		args = append(args, n.name)
 	}
-	c.runExpectingCode(t, 0, order...)
+	c.runExpectingCode(t, 0, args...)
 	for _, n := range nodes {
 		c.assertReady(t, n)
 	}

@@ -36,7 +36,7 @@ func TestAReleaseIsComplete(t *testing.T) {
 		skip.UnlessCI(t, "a package for Debian is made on Debian: %v", err)
 	}
 	dist := filepath.Join(t.TempDir(), "dist")
-	// With the flags of other tests Go need not compile everything once more. The best compression would take most of the time.
+	// The same flags as in other tests let Go reuse its build cache. The best compression would take most of the time.
 	env := []string{"VERSION=v9.9.9", "DIST=" + dist, "TARGETS=linux/" + runtime.GOARCH, "BUILD=", "DPKG_DEB_COMPRESSOR_LEVEL=1"}
 	mustRun(t, "../..", env, "bash", "scripts/release.sh")
 	mustRun(t, dist, nil, "sha256sum", "--check", "--strict", "SHA256SUMS")
@@ -52,8 +52,8 @@ func TestAReleaseIsComplete(t *testing.T) {
 
 	root := t.TempDir()
 	mustRun(t, dist, nil, "dpkg-deb", "-x", "talos-manager_9.9.9_"+runtime.GOARCH+".deb", root)
-	if said := mustRun(t, root, nil, "usr/bin/talos-manager", "version", "--url", ""); !strings.Contains(said, "v9.9.9") {
-		t.Errorf("the program of the package is %s", said)
+	if output := mustRun(t, root, nil, "usr/bin/talos-manager", "version", "--url", ""); !strings.Contains(output, "v9.9.9") {
+		t.Errorf("the program of the package is %s", output)
 	}
 	if info, err := os.Stat(filepath.Join(root, "etc/talos-manager/env")); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("others can read the settings: %v, %v", info, err)
@@ -169,8 +169,8 @@ func TestTheImageStartsAsNobodyOnAReadOnlyDisk(t *testing.T) {
 // checkImageServes starts the image, waits until it is ready, and stops it.
 func checkImageServes(t *testing.T, c *exec.Cmd, address string, wantCleanExit bool) {
 	t.Helper()
-	var said strings.Builder
-	c.Stdout, c.Stderr = &said, &said
+	var output strings.Builder
+	c.Stdout, c.Stderr = &output, &output
 	if err := c.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -181,7 +181,7 @@ func checkImageServes(t *testing.T, c *exec.Cmd, address string, wantCleanExit b
 	for ready := false; !ready; time.Sleep(50 * time.Millisecond) {
 		select {
 		case err := <-ended:
-			t.Fatalf("%s\nended: %v\n%s", c, err, said.String())
+			t.Fatalf("%s\nended: %v\n%s", c, err, output.String())
 		case <-ctx.Done():
 			t.Fatalf("%s\ndoes not answer", c)
 		default:
@@ -194,7 +194,7 @@ func checkImageServes(t *testing.T, c *exec.Cmd, address string, wantCleanExit b
 	if err := c.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	if err := <-ended; err != nil && wantCleanExit || !strings.Contains(said.String(), "Talos Manager v9.9.9") {
-		t.Errorf("in the end: %v\n%s", err, said.String())
+	if err := <-ended; err != nil && wantCleanExit || !strings.Contains(output.String(), "Talos Manager v9.9.9") {
+		t.Errorf("in the end: %v\n%s", err, output.String())
 	}
 }

@@ -30,45 +30,45 @@ type dbProxy struct {
 	open         []net.Conn
 }
 
-func newDBProxy(t *testing.T, to string) *dbProxy {
+func newDBProxy(t *testing.T, target string) *dbProxy {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { l.Close() })
-	c := &dbProxy{t: t, target: to, addr: l.Addr().String()}
+	p := &dbProxy{t: t, target: target, addr: l.Addr().String()}
 	go func() {
 		for {
-			near, err := l.Accept()
+			conn, err := l.Accept()
 			if err != nil {
 				return
 			}
-			go c.forward(near)
+			go p.forward(conn)
 		}
 	}()
-	return c
+	return p
 }
 
-func (p *dbProxy) forward(near net.Conn) {
-	defer near.Close()
-	far, err := net.Dial("tcp", p.target)
+func (p *dbProxy) forward(clientConn net.Conn) {
+	defer clientConn.Close()
+	dbConn, err := net.Dial("tcp", p.target)
 	if err != nil {
 		return
 	}
-	defer far.Close()
+	defer dbConn.Close()
 	p.mu.Lock()
-	pulled := p.disconnected
-	p.open = append(p.open, near, far)
+	disconnected := p.disconnected
+	p.open = append(p.open, clientConn, dbConn)
 	p.mu.Unlock()
-	if pulled {
+	if disconnected {
 		return
 	}
 	go func() {
-		io.Copy(far, near) //nolint:errcheck // it ends with the connection
-		far.Close()
+		io.Copy(dbConn, clientConn) //nolint:errcheck // it ends with the connection
+		dbConn.Close()
 	}()
-	io.Copy(near, far) //nolint:errcheck
+	io.Copy(clientConn, dbConn) //nolint:errcheck
 }
 
 func (p *dbProxy) setDisconnected(disconnected bool) {
@@ -162,7 +162,7 @@ func TestReplicasThatFailAtRandomLoseNothing(t *testing.T) {
 }
 
 // A load balancer polls each replica's readiness. The replicas restart one by one while they are in use.
-func TestARollingRestartRefusesNobody(t *testing.T) {
+func TestARollingRestartDropsNoRequests(t *testing.T) {
 	t.Parallel()
 	database := storetest.UnmigratedPostgres(t).Options.DatabaseURL
 	var all []*managerProcess

@@ -10,12 +10,12 @@ import (
 )
 
 // runCLI runs talos-manager against the demo.
-func (g *clientSuite) runCLI(t *testing.T, args ...string) (stdout, stderr string, code int) {
+func (cs *clientSuite) runCLI(t *testing.T, args ...string) (stdout, stderr string, code int) {
 	t.Helper()
 	var out, errs bytes.Buffer
-	cmd := exec.CommandContext(g.ctx, binaryPath(t), args...)
+	cmd := exec.CommandContext(cs.ctx, binaryPath(t), args...)
 	cmd.Stdout, cmd.Stderr = &out, &errs
-	cmd.Env = append(os.Environ(), "TALOS_MANAGER_URL="+g.envValues["TALOS_MANAGER_URL"], "TALOS_MANAGER_TOKEN="+g.envValues["TALOS_MANAGER_TOKEN"])
+	cmd.Env = append(os.Environ(), "TALOS_MANAGER_URL="+cs.envValues["TALOS_MANAGER_URL"], "TALOS_MANAGER_TOKEN="+cs.envValues["TALOS_MANAGER_TOKEN"])
 	err := cmd.Run()
 	if e, ok := errors.AsType[*exec.ExitError](err); ok {
 		return out.String(), errs.String(), e.ExitCode()
@@ -27,7 +27,7 @@ func (g *clientSuite) runCLI(t *testing.T, args ...string) (stdout, stderr strin
 }
 
 // testRescueSSH logs in to the rescue system with our ssh command and a pinned host key, then boots the server out of it again.
-func (g *clientSuite) testRescueSSH(t *testing.T) {
+func (cs *clientSuite) testRescueSSH(t *testing.T) {
 	const name = "worker-2"
 	for _, step := range []struct {
 		args   []string
@@ -41,7 +41,7 @@ func (g *clientSuite) testRescueSSH(t *testing.T) {
 		{args: []string{"server", "ssh", name, "--", "hostname; exit 7"}, code: 7, stdout: "rescue\n"},
 		{args: []string{"server", "boot", name, "--wait"}, stderr: "Talos answers at "},
 	} {
-		stdout, stderr, code := g.runCLI(t, step.args...)
+		stdout, stderr, code := cs.runCLI(t, step.args...)
 		if code != step.code || !strings.Contains(stdout, step.stdout) || !strings.Contains(stderr, step.stderr) {
 			t.Fatalf("%v ended with %d:\n%s%s", step.args, code, stdout, stderr)
 		}
