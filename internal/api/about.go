@@ -36,7 +36,7 @@ func (a *api) showSSHKey(context.Context, *empty) (*body[client.SSHKey], error) 
 	return &body[client.SSHKey]{client.SSHKey{Public: line[:len(line)-1] + " talos-manager", SHA256: ssh.FingerprintSHA256(k), MD5: ssh.FingerprintLegacyMD5(k)}}, nil
 }
 
-func (a *api) checkAddress(ctx context.Context, _ *empty) (*body[client.List[client.AddressCheck]], error) {
+func (a *api) checkPublicAddress(ctx context.Context, _ *empty) (*body[client.List[client.AddressCheck]], error) {
 	return respond(toList(a.Operations.CheckPublicAddress(ctx), func(c install.AddressCheck) client.AddressCheck {
 		return client.AddressCheck{What: c.Title, Problem: c.Problem, Hint: c.Hint, Warning: c.Warning}
 	}), ctx.Err())

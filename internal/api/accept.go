@@ -23,13 +23,13 @@ type acceptInput struct {
 
 func (a *api) acceptHandler(dryRun bool) func(context.Context, *acceptInput) (*body[client.Accepted], error) {
 	return func(ctx context.Context, in *acceptInput) (*body[client.Accepted], error) {
-		k, err := a.Manager.Accept(ctx, access.Actor(ctx), in.Ref, a.Operations.SettledConfig, manage.AcceptOptions{Scope: fleet.Scope(in.Body.Layer), DryRun: dryRun})
+		result, err := a.Manager.Accept(ctx, access.Actor(ctx), in.Ref, a.Operations.SettledConfig, manage.AcceptOptions{Scope: fleet.Scope(in.Body.Layer), DryRun: dryRun})
 		if err != nil {
 			return nil, err
 		}
 		return respond(client.Accepted{
-			Server: client.Ref{ID: k.Server.ID, Name: k.Server.Name}, Patches: convert(k.Patches, toPatch), Settings: append([]string{}, k.Accepted...), Left: k.Skipped,
-			Layers: convert(k.Layers, func(l manage.AcceptedLayer) client.AcceptedLayer {
+			Server: client.Ref{ID: result.Server.ID, Name: result.Server.Name}, Patches: convertSlice(result.Patches, toPatch), Settings: append([]string{}, result.Accepted...), Left: result.Skipped,
+			Layers: convertSlice(result.Layers, func(l manage.AcceptedLayer) client.AcceptedLayer {
 				return client.AcceptedLayer{LayerRef: client.LayerRef{Scope: string(l.Scope), Owner: l.Owner, Role: string(l.Role)}, Nodes: l.Nodes}
 			}),
 		}, nil)

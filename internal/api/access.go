@@ -14,7 +14,7 @@ import (
 // accessRoutes registers the routes that list and issue talosconfigs and kubeconfigs.
 func (a *api) accessRoutes(h huma.API) {
 	addRoute(a, h, "list-access", "GET /clusters/{ref}/access", "List who has a talosconfig or kubeconfig of a cluster", a.listAccess)
-	addRoute(a, h, "give-access", "POST /clusters/{ref}/access", "Issue a talosconfig or kubeconfig with the given roles", a.giveAccess)
+	addRoute(a, h, "give-access", "POST /clusters/{ref}/access", "Issue a talosconfig or kubeconfig with the given roles", a.issueAccess)
 }
 
 func (a *api) listAccess(ctx context.Context, in *ByRef) (*body[client.List[client.Access]], error) {
@@ -28,18 +28,18 @@ func (a *api) listAccess(ctx context.Context, in *ByRef) (*body[client.List[clie
 	}), err)
 }
 
-func (a *api) giveAccess(ctx context.Context, in *struct {
+func (a *api) issueAccess(ctx context.Context, in *struct {
 	ByRef
 	Body client.NewAccess
 },
 ) (*body[client.GivenAccess], error) {
 	b := in.Body
-	lasts, err := fleet.ParseDuration(b.Lasts)
+	lifetime, err := fleet.ParseDuration(b.Lasts)
 	if err != nil {
 		return nil, err
 	}
 	config, err := a.Manager.IssueGrant(ctx, access.Actor(ctx), in.Ref, manage.GrantRequest{
-		API: fleet.API(b.Opens), Holder: b.For, Roles: b.As, Lifetime: lasts, Endpoints: b.Endpoints, Nodes: b.Nodes,
+		API: fleet.API(b.Opens), Holder: b.For, Roles: b.As, Lifetime: lifetime, Endpoints: b.Endpoints, Nodes: b.Nodes,
 	})
 	return respond(client.GivenAccess{Config: string(config)}, err)
 }

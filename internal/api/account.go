@@ -64,8 +64,8 @@ func (a *api) checkAccount(ctx context.Context, in *ByRef) (*body[client.Account
 	return respond(a.toAccount(ctx, v))
 }
 
-// rotateAccount keeps the account's user unless the request names another.
-func (a *api) rotateAccount(ctx context.Context, in *struct {
+// rotateCredentials keeps the account's user unless the request names another.
+func (a *api) rotateCredentials(ctx context.Context, in *struct {
 	ByRef
 	Body client.Credentials
 },
@@ -100,8 +100,8 @@ func (a *api) syncAccount(ctx context.Context, in *ByRef) (*body[client.Synced],
 	if err != nil {
 		return nil, err
 	}
-	done, err := a.Reconciler.Sync(ctx, v.ID)
-	return respond(toSynced(v, done), err)
+	result, err := a.Reconciler.Sync(ctx, v.ID)
+	return respond(toSynced(v, result), err)
 }
 
 func (a *api) syncServers(ctx context.Context, _ *empty) (*body[client.List[client.Synced]], error) {
@@ -110,10 +110,10 @@ func (a *api) syncServers(ctx context.Context, _ *empty) (*body[client.List[clie
 		return nil, err
 	}
 	out := make([]client.Synced, len(all))
-	for i, one := range a.Reconciler.SyncAccounts(ctx, all) {
-		out[i] = toSynced(all[i], one.Result)
-		if one.Err != nil {
-			out[i].Error = &newErrorResponse(one.Err).Body
+	for i, account := range a.Reconciler.SyncAccounts(ctx, all) {
+		out[i] = toSynced(all[i], account.Result)
+		if account.Err != nil {
+			out[i].Error = &newErrorResponse(account.Err).Body
 		}
 	}
 	return respond(client.List[client.Synced]{Items: out}, ctx.Err())

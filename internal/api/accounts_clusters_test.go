@@ -30,7 +30,7 @@ func TestCredentialsAreReplacedAndNeverComeBack(t *testing.T) {
 	l.assertError(err, client.NotFound, 404, "nobody", "account list")
 }
 
-func TestBudgetsSayWhenCallsAreBack(t *testing.T) {
+func TestBudgetsReportTheRefillTime(t *testing.T) {
 	l := newLab(t)
 	l.addAccounts()
 	robot, err := l.Account(t.Context(), "robot")

@@ -23,28 +23,28 @@ func (a *api) adoptNodes(ctx context.Context, in *struct {
 },
 ) (*body[client.Adoption], error) {
 	b := in.Body
-	whole := b.Talosconfig+b.Secrets != ""
-	if !whole && (b.DryRun || b.Yes || len(b.Nodes) > 0) {
+	wholeCluster := b.Talosconfig+b.Secrets != ""
+	if !wholeCluster && (b.DryRun || b.Yes || len(b.Nodes) > 0) {
 		return nil, fleet.Errorf(fleet.Invalid, "nodes, dryRun and yes are for a cluster that is not here yet").WithHint("give its talosconfig, too")
 	}
-	if whole && (b.LeaveSettings || len(b.Servers) > 0) {
+	if wholeCluster && (b.LeaveSettings || len(b.Servers) > 0) {
 		return nil, fleet.Errorf(fleet.Invalid, "servers and leaveSettings are for nodes of a cluster that is here already").
 			WithHint("leave them out: a cluster that is taken over by its talosconfig comes whole, with the settings of its nodes")
 	}
-	var done cluster.AdoptResult
+	var result cluster.AdoptResult
 	var err error
-	if whole {
-		done, err = a.Operations.AdoptCluster(ctx, a.Manager, access.Actor(ctx), in.Ref, cluster.AdoptClusterOptions{
+	if wholeCluster {
+		result, err = a.Operations.AdoptCluster(ctx, a.Manager, access.Actor(ctx), in.Ref, cluster.AdoptClusterOptions{
 			Talosconfig: b.Talosconfig, Context: b.Context, Secrets: b.Secrets, Nodes: b.Nodes, Try: b.DryRun, Sure: b.Yes,
 		})
 	} else {
-		done, err = a.Operations.AdoptNodes(ctx, a.Manager, access.Actor(ctx), in.Ref, cluster.AdoptOptions{Servers: b.Servers, SkipSettings: b.LeaveSettings})
+		result, err = a.Operations.AdoptNodes(ctx, a.Manager, access.Actor(ctx), in.Ref, cluster.AdoptOptions{Servers: b.Servers, SkipSettings: b.LeaveSettings})
 	}
 	if err != nil {
 		return nil, err
 	}
-	out := client.Adoption{Nodes: []client.AdoptedNode{}, Silent: done.Unanswered, TakenOver: done.Imported, NotTakenOver: done.Skipped, DryRun: b.DryRun}
-	for _, n := range done.Nodes {
+	out := client.Adoption{Nodes: []client.AdoptedNode{}, Silent: result.Unanswered, TakenOver: result.Imported, NotTakenOver: result.Skipped, DryRun: b.DryRun}
+	for _, n := range result.Nodes {
 		v := client.AdoptedNode{Server: client.Ref{ID: n.Server.ID, Name: n.Server.Name}, TalosVersion: n.Talos, Adopted: n.Err == nil && !b.DryRun, Added: n.Added}
 		if n.Talos != "" {
 			v.Hostname, v.Role = n.Hostname, string(n.Role)

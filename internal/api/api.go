@@ -45,10 +45,10 @@ type Deps struct {
 const basePath = "/api/v1"
 
 // Routes registers everything under /api/v1, and /openapi.json, on mux.
-func Routes(mux *http.ServeMux, p Deps) {
-	a := &api{Deps: p, store: p.Manager.Store, rollouts: rollout.New(p.Operations.Runner)}
+func Routes(mux *http.ServeMux, deps Deps) {
+	a := &api{Deps: deps, store: deps.Manager.Store, rollouts: rollout.New(deps.Operations.Runner)}
 	routes := http.NewServeMux()
-	h := humago.New(routes, humaConfig(p.Version))
+	h := humago.New(routes, humaConfig(deps.Version))
 	a.routes(h)
 	a.verbRoutes(h)
 	schemas := h.OpenAPI().Components.Schemas.Map()
@@ -57,7 +57,7 @@ func Routes(mux *http.ServeMux, p Deps) {
 	}
 	completeSchemas(h.OpenAPI().Components.Schemas)
 	routes.HandleFunc(basePath+"/", noRouteHandler(routes))
-	mux.Handle(basePath+"/", a.recoverPanics(p.Access.RequireAuth(limitBodyReadTime(bodyReadTimeout, routes), writeError)))
+	mux.Handle(basePath+"/", a.recoverPanics(deps.Access.RequireAuth(limitBodyReadTime(bodyReadTimeout, routes), writeError)))
 	mux.HandleFunc("GET /openapi.json", openAPIHandler(h))
 }
 
@@ -85,7 +85,7 @@ func humaConfig(version string) huma.Config {
 }
 
 // addRoute registers a handler for a route such as "GET /servers/{ref}".
-func addRoute[I, O any](a *api, h huma.API, name, route, summary string, f func(context.Context, *I) (*O, error), options ...func(*huma.Operation)) {
+func addRoute[I, O any](a *api, h huma.API, name, route, summary string, handler func(context.Context, *I) (*O, error), options ...func(*huma.Operation)) {
 	method, path, _ := strings.Cut(route, " ")
 	tag, _, _ := strings.Cut(strings.TrimPrefix(path, "/"), "/")
 	op := huma.Operation{
@@ -95,11 +95,11 @@ func addRoute[I, O any](a *api, h huma.API, name, route, summary string, f func(
 			"application/json": {Schema: h.OpenAPI().Components.Schemas.Schema(errorType, true, "")},
 		}}},
 	}
-	for _, m := range options {
-		m(&op)
+	for _, option := range options {
+		option(&op)
 	}
 	huma.Register(h, op, func(ctx context.Context, in *I) (*O, error) {
-		out, err := f(ctx, in)
+		out, err := handler(ctx, in)
 		if err != nil {
 			return nil, a.handlerError(ctx, route, err)
 		}

@@ -47,7 +47,7 @@ func TestOnlyOpenAPIIsPublic(t *testing.T) {
 	}
 }
 
-func TestEveryErrorHasTheOneShape(t *testing.T) {
+func TestAllErrorsHaveTheSameShape(t *testing.T) {
 	l := newLab(t)
 	for _, c := range []struct {
 		why, method, path, body string

@@ -34,8 +34,8 @@ func formatDuration(d time.Duration) string {
 		return strconv.Itoa(int(d/(24*time.Hour))) + "d"
 	}
 	text := d.String()
-	for _, none := range []string{"m0s", "h0m"} { // match the preceding unit too, so that "30m" stays intact
-		if strings.HasSuffix(text, none) {
+	for _, zeroSuffix := range []string{"m0s", "h0m"} { // match the preceding unit too, so that "30m" stays intact
+		if strings.HasSuffix(text, zeroSuffix) {
 			text = text[:len(text)-2]
 		}
 	}
@@ -132,11 +132,11 @@ func (a *api) downloadBackup(ctx context.Context, in *struct {
 	ByID
 },
 ) (*huma.StreamResponse, error) {
-	b, place, err := a.Manager.OpenBackup(ctx, access.Actor(ctx), in.Ref, in.ID)
+	b, dest, err := a.Manager.OpenBackup(ctx, access.Actor(ctx), in.Ref, in.ID)
 	if err != nil {
 		return nil, err
 	}
-	data, size, err := place.Open(ctx, b.Name)
+	data, size, err := dest.Open(ctx, b.Name)
 	if err != nil {
 		return nil, err
 	}

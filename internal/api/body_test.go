@@ -66,7 +66,7 @@ func TestNoRouteHasATimeLimitOfHuma(t *testing.T) {
 	}
 }
 
-func TestAPanicIsAnErrorOfTheOneShape(t *testing.T) {
+func TestAPanicBecomesAnErrorResponse(t *testing.T) {
 	a := &api{Deps: Deps{Log: slog.New(slog.DiscardHandler)}}
 	w := httptest.NewRecorder()
 	a.recoverPanics(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("swordfish") })).ServeHTTP(w, httptest.NewRequest("GET", "/api/v1/x", nil))

@@ -39,13 +39,13 @@ func (a *api) clusterResponse(ctx context.Context, c fleet.Cluster) (*body[clien
 }
 
 func (a *api) createCluster(ctx context.Context, in *body[client.NewCluster]) (*body[client.Cluster], error) {
-	c, taken, err := a.Manager.TakeOverCluster(ctx, access.Actor(ctx), in.Body, "")
+	c, report, err := a.Manager.TakeOverCluster(ctx, access.Actor(ctx), in.Body, "")
 	if err != nil {
 		return nil, err
 	}
 	out, err := a.clusterResponse(ctx, c)
 	if err == nil {
-		out.Body.TakenOver, out.Body.NotTakenOver = taken.Imported, taken.Skipped
+		out.Body.TakenOver, out.Body.NotTakenOver = report.Imported, report.Skipped
 	}
 	return out, err
 }
@@ -100,8 +100,8 @@ func (a *api) previewEndpoint(ctx context.Context, in *struct {
 	Body client.ClusterEndpoint
 },
 ) (*body[client.OperationPreview], error) {
-	f, err := a.Operations.DryRunEndpoint(ctx, in.Ref, cluster.EndpointOptions(in.Body))
-	return respond(toOperationPreview(f), err)
+	result, err := a.Operations.DryRunEndpoint(ctx, in.Ref, cluster.EndpointOptions(in.Body))
+	return respond(toOperationPreview(result), err)
 }
 
 func (a *api) issueTalosconfig(ctx context.Context, in *ByRef) (*rawResponse, error) {
@@ -141,11 +141,11 @@ func (a *api) toClusters(ctx context.Context, all ...fleet.Cluster) ([]client.Cl
 		for _, s := range servers {
 			n[s.ID] = s.Name
 		}
-		is := status.ClusterCondition(c, servers)
+		cond := status.ClusterCondition(c, servers)
 		v := client.Cluster{
 			WantedTalosVersion: c.WantedTalos, WantedKubernetesVersion: c.WantedKubernetes, KubernetesProgress: c.KubernetesProgress(servers),
-			Config: n.optionalRef(c.ConfigID), Schematic: n.optionalRef(c.SchematicID), VSwitch: n.optionalRef(c.VSwitchID), Condition: toCondition(is.Condition), Vitals: toVitals(c.Health),
-			Servers:   client.ServerCounts{ControlPlanes: is.ControlPlanes, ReadyControlPlanes: is.ReadyControlPlanes, Workers: is.Workers, ReadyWorkers: is.ReadyWorkers},
+			Config: n.optionalRef(c.ConfigID), Schematic: n.optionalRef(c.SchematicID), VSwitch: n.optionalRef(c.VSwitchID), Condition: toCondition(cond.Condition), Vitals: toVitals(c.Health),
+			Servers:   client.ServerCounts{ControlPlanes: cond.ControlPlanes, ReadyControlPlanes: cond.ReadyControlPlanes, Workers: cond.Workers, ReadyWorkers: cond.ReadyWorkers},
 			CreatedAt: c.CreatedAt, BootstrapServer: n.optionalRef(c.BootstrapServerID), BootstrappedAt: c.BootstrappedAt,
 			FormerAuthorities: fleet.CertificateFingerprints([]byte(c.FormerCAs)),
 		}

@@ -15,11 +15,11 @@ func toCondition(c condition.Condition) *client.Condition {
 	return &client.Condition{Level: string(c.Level), Code: string(c.Code), Word: c.Word, Why: c.Reason, Since: c.Since}
 }
 
-func toVital(f fleet.HealthStatus) *client.Vital {
-	if !f.Known() {
+func toVital(status fleet.HealthStatus) *client.Vital {
+	if !status.Known() {
 		return nil
 	}
-	return &client.Vital{OK: f.OK, Since: f.Since, Why: f.Reason}
+	return &client.Vital{OK: status.OK, Since: status.Since, Why: status.Reason}
 }
 
 func toVitals(h fleet.ClusterHealth) *client.Vitals {

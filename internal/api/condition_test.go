@@ -8,7 +8,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-func TestServersAndClustersSayHowTheyDo(t *testing.T) {
+func TestServersAndClustersReportTheirCondition(t *testing.T) {
 	l := newLab(t)
 	l.addClusterWithControlPlane()
 	s, err := l.Server(t.Context(), "worker-1")

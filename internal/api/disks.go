@@ -11,20 +11,20 @@ import (
 )
 
 func (a *api) diskRoutes(h huma.API) {
-	addRoute(a, h, "open-disks", "POST /servers/{ref}/disk-window", "Allow a server to unlock its encrypted disks from any address for a limited time", a.openDisks)
+	addRoute(a, h, "open-disks", "POST /servers/{ref}/disk-window", "Allow a server to unlock its encrypted disks from any address for a limited time", a.allowDiskUnlock)
 }
 
-func (a *api) openDisks(ctx context.Context, in *struct {
+func (a *api) allowDiskUnlock(ctx context.Context, in *struct {
 	ByRef
 	Body struct {
 		Lasts string `json:"lasts" doc:"duration, such as 1h"`
 	}
 },
 ) (*body[client.DiskWindow], error) {
-	lasts, err := fleet.ParseDuration(in.Body.Lasts)
+	duration, err := fleet.ParseDuration(in.Body.Lasts)
 	if err != nil {
 		return nil, err
 	}
-	until, err := a.Manager.AllowDiskUnlock(ctx, access.Actor(ctx), in.Ref, lasts)
+	until, err := a.Manager.AllowDiskUnlock(ctx, access.Actor(ctx), in.Ref, duration)
 	return respond(client.DiskWindow{Until: until}, err)
 }

@@ -13,6 +13,6 @@ func (a *api) editMachineConfig(ctx context.Context, in *struct {
 	Body client.ConfigEdit
 },
 ) (*body[client.List[client.Patch]], error) {
-	made, err := a.Manager.EditMachineConfig(ctx, access.Actor(ctx), in.Ref, in.Body)
-	return respond(toList(made, toPatch), err)
+	edits, err := a.Manager.EditMachineConfig(ctx, access.Actor(ctx), in.Ref, in.Body)
+	return respond(toList(edits, toPatch), err)
 }

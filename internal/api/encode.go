@@ -15,12 +15,12 @@ import (
 // thus never in memory at once.
 func responseFormats() map[string]huma.Format {
 	f := huma.DefaultJSONFormat
-	whole := f.Marshal
+	marshalAll := f.Marshal
 	f.Marshal = func(w io.Writer, v any) error {
 		if l, ok := v.(client.List[client.Server]); ok {
 			return streamList(w, l)
 		}
-		return whole(w, v)
+		return marshalAll(w, v)
 	}
 	return map[string]huma.Format{"application/json": f, "json": f}
 }
@@ -28,21 +28,21 @@ func responseFormats() map[string]huma.Format {
 func streamList[T any](w io.Writer, l client.List[T]) error {
 	items := l.Items
 	l.Items = []T{}
-	rest, err := json.Marshal(l)
+	envelope, err := json.Marshal(l)
 	if err != nil {
 		return err
 	}
-	before, after, _ := bytes.Cut(rest, []byte("]"))
+	before, after, _ := bytes.Cut(envelope, []byte("]"))
 
 	out := bufio.NewWriter(w)
-	each := json.NewEncoder(out)
-	each.SetEscapeHTML(false)
+	encoder := json.NewEncoder(out)
+	encoder.SetEscapeHTML(false)
 	out.Write(before)
 	for i := range items {
 		if i > 0 {
 			out.WriteByte(',')
 		}
-		if err := each.Encode(&items[i]); err != nil {
+		if err := encoder.Encode(&items[i]); err != nil {
 			return err
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 )
 
-func TestServersAreSentOneByOneAndMeanTheSameAsAWholeList(t *testing.T) {
+func TestAStreamedServerListEqualsAMarshalledOne(t *testing.T) {
 	l := newLab(t)
 	for accounts, want := range []int{0, 4} {
 		if accounts > 0 {

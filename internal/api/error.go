@@ -37,18 +37,18 @@ func (r *errorResponse) GetHeaders() http.Header { return r.headers }
 var patternRedactor = &diff.Redactor{}
 
 func newErrorResponse(err error) *errorResponse {
-	kind, shown := fleet.KindOf(err), patternRedactor.Error(err)
-	f := &errorResponse{Body: client.Error{Status: httpd.StatusForKind(kind), Kind: client.Kind(kind), Message: shown.Error(), Hint: fleet.HintOf(shown), Way: fleet.SuggestedFieldOf(shown), Places: toPlaces(fleet.LocationsOf(shown))}, headers: http.Header{}}
+	kind, redacted := fleet.KindOf(err), patternRedactor.Error(err)
+	resp := &errorResponse{Body: client.Error{Status: httpd.StatusForKind(kind), Kind: client.Kind(kind), Message: redacted.Error(), Hint: fleet.HintOf(redacted), Way: fleet.SuggestedFieldOf(redacted), Places: toPlaces(fleet.LocationsOf(redacted))}, headers: http.Header{}}
 	if kind == fleet.Unauthorized {
-		f.headers.Set("WWW-Authenticate", `Bearer realm="talos-manager"`)
+		resp.headers.Set("WWW-Authenticate", `Bearer realm="talos-manager"`)
 	}
-	var later interface{ RetryAt() time.Time }
-	if errors.As(err, &later) {
-		if wait := time.Until(later.RetryAt()); wait > 0 {
-			f.headers.Set("Retry-After", strconv.Itoa(int(wait.Seconds())+1))
+	var retryable interface{ RetryAt() time.Time }
+	if errors.As(err, &retryable) {
+		if wait := time.Until(retryable.RetryAt()); wait > 0 {
+			resp.headers.Set("Retry-After", strconv.Itoa(int(wait.Seconds())+1))
 		}
 	}
-	return f
+	return resp
 }
 
 // toPlaces converts locations in patches. It drops locations in other texts, which have no name to send.
@@ -57,32 +57,32 @@ func toPlaces(all []fleet.PatchLocation) (out []client.Place) {
 		if p.Patch == "" {
 			continue
 		}
-		sent := client.Place{Patch: p.Patch, Line: p.Line, Column: p.Column, Path: p.Path, Message: p.Reason}
+		place := client.Place{Patch: p.Patch, Line: p.Line, Column: p.Column, Path: p.Path, Message: p.Reason}
 		if p.Layer.Owner != "" {
 			layer := toLayerRef(p.Layer)
-			sent.Layer = &layer
+			place.Layer = &layer
 		}
-		out = append(out, sent)
+		out = append(out, place)
 	}
 	return out
 }
 
 // handlerError converts a handler's error to a response. It logs internal errors, since the client cannot act on them.
 func (a *api) handlerError(ctx context.Context, route string, err error) error {
-	f := newErrorResponse(err)
-	if f.Body.Kind == client.Internal && ctx.Err() == nil {
+	resp := newErrorResponse(err)
+	if resp.Body.Kind == client.Internal && ctx.Err() == nil {
 		a.Log.Error("request", "route", route, "error", patternRedactor.Error(err))
 	}
-	return f
+	return resp
 }
 
 // writeError sends an error response outside huma's routes.
 func writeError(w http.ResponseWriter, _ *http.Request, err error) {
-	f := newErrorResponse(err)
-	for name, values := range f.headers {
+	resp := newErrorResponse(err)
+	for name, values := range resp.headers {
 		w.Header()[name] = values
 	}
-	writeErrorBody(w, f.Body)
+	writeErrorBody(w, resp.Body)
 }
 
 func writeErrorBody(w http.ResponseWriter, e client.Error) {
@@ -108,19 +108,19 @@ func transformHumaErrors(ctx huma.Context, _ string, v any) (any, error) {
 		if d == nil {
 			continue
 		}
-		at, inQuery := strings.CutPrefix(strings.TrimPrefix(d.Location, "body."), "query.")
+		location, inQuery := strings.CutPrefix(strings.TrimPrefix(d.Location, "body."), "query.")
 		if inQuery {
-			at, _, _ = strings.Cut(at, "[")
+			location, _, _ = strings.Cut(location, "[")
 		}
 		message := d.Message
-		if words, ok := strings.CutPrefix(message, `expected value to be one of "`); ok {
-			words = strings.TrimPrefix(strings.TrimSuffix(words, `"`), ", ") // an enum may begin with the empty value
-			message = "use " + words
-			if near := fleet.SimilarWords(fmt.Sprint(d.Value), strings.Split(words, ", ")); len(near) > 0 {
+		if values, ok := strings.CutPrefix(message, `expected value to be one of "`); ok {
+			values = strings.TrimPrefix(strings.TrimSuffix(values, `"`), ", ") // an enum may begin with the empty value
+			message = "use " + values
+			if near := fleet.SimilarWords(fmt.Sprint(d.Value), strings.Split(values, ", ")); len(near) > 0 {
 				e.Hint = "did you mean " + strings.Join(near, " or ") + "?"
 			}
 		}
-		details = append(details, strings.TrimPrefix(at+": "+message, ": "))
+		details = append(details, strings.TrimPrefix(location+": "+message, ": "))
 	}
 
 	if len(details) > 0 {

@@ -13,8 +13,8 @@ import (
 
 func (a *api) etcdRoutes(h huma.API) {
 	addRoute(a, h, "show-etcd", "GET /clusters/{ref}/etcd", "Show the status of every etcd member of a cluster", a.showEtcd)
-	addRoute(a, h, "forfeit-etcd", "POST /clusters/{ref}/etcd/forfeit", "Move the etcd leadership of a cluster to another member", a.forfeitEtcd)
-	addRoute(a, h, "disarm-etcd", "POST /clusters/{ref}/etcd/disarm", "Clear the etcd alarms of a cluster", a.disarmEtcd)
+	addRoute(a, h, "forfeit-etcd", "POST /clusters/{ref}/etcd/forfeit", "Move the etcd leadership of a cluster to another member", a.forfeitEtcdLeadership)
+	addRoute(a, h, "disarm-etcd", "POST /clusters/{ref}/etcd/disarm", "Clear the etcd alarms of a cluster", a.disarmEtcdAlarms)
 	a.snapshotRoutes(h)
 	addRoute(a, h, "remove-etcd-member", "POST /clusters/{ref}/etcd/remove", "Remove a dead member from the etcd of a cluster", a.removeEtcdMember)
 }
@@ -28,11 +28,11 @@ func (a *api) showEtcd(ctx context.Context, in *ByRef) (*body[client.Etcd], erro
 	return etcdResponse(a.Operations.Etcd.Status(ctx, in.Ref))
 }
 
-func (a *api) forfeitEtcd(ctx context.Context, in *etcdMemberInput) (*body[client.Etcd], error) {
+func (a *api) forfeitEtcdLeadership(ctx context.Context, in *etcdMemberInput) (*body[client.Etcd], error) {
 	return etcdResponse(a.Operations.Etcd.ForfeitLeadership(ctx, access.Actor(ctx), in.Ref, in.Body.Member))
 }
 
-func (a *api) disarmEtcd(ctx context.Context, in *ByRef) (*body[client.Etcd], error) {
+func (a *api) disarmEtcdAlarms(ctx context.Context, in *ByRef) (*body[client.Etcd], error) {
 	return etcdResponse(a.Operations.Etcd.DisarmAlarms(ctx, access.Actor(ctx), in.Ref))
 }
 

@@ -36,19 +36,19 @@ func (a *api) resolveEventTarget(ctx context.Context, subject, ref string) (stri
 	if ref == "" {
 		return "", nil
 	}
-	var ids, are []string
+	var ids, subjects []string
 	hint := "give the name of a server, cluster or account, or the id of anything else"
-	for _, of := range []struct {
+	for _, candidate := range []struct {
 		subject string
 		find    func(context.Context, string) (string, error)
 	}{{"server", a.serverID}, {"cluster", a.clusterID}, {"account", a.accountID}} {
-		if subject != "" && subject != of.subject {
+		if subject != "" && subject != candidate.subject {
 			continue
 		}
-		id, err := of.find(ctx, ref)
+		id, err := candidate.find(ctx, ref)
 		switch {
 		case err == nil:
-			ids, are = append(ids, id), append(are, of.subject)
+			ids, subjects = append(ids, id), append(subjects, candidate.subject)
 		case fleet.KindOf(err) != fleet.NotFound:
 			return "", err
 		}
@@ -70,5 +70,5 @@ func (a *api) resolveEventTarget(ctx context.Context, subject, ref string) (stri
 	case 1:
 		return ids[0], nil
 	}
-	return "", fleet.Errorf(fleet.Invalid, "%q is the name of a %s", ref, strings.Join(are, " and of a ")).WithHint("say which: --subject %s", are[0])
+	return "", fleet.Errorf(fleet.Invalid, "%q is the name of a %s", ref, strings.Join(subjects, " and of a ")).WithHint("say which: --subject %s", subjects[0])
 }

@@ -7,7 +7,7 @@ import (
 )
 
 // An invalid filter is rejected, because an empty list would suggest that nothing happened.
-func TestAFilterThatIsWrittenWrongIsNotAnEmptyList(t *testing.T) {
+func TestAnInvalidFilterIsRejected(t *testing.T) {
 	l := newLab(t)
 	l.addClusterWithControlPlane()
 	ctx := t.Context()

@@ -75,7 +75,7 @@ func toDisk(d fleet.Disk) client.Disk {
 // toBootEntries returns the boot menu in boot order. Entries outside the boot order come last.
 func toBootEntries(u fleet.UEFI) []client.BootEntry {
 	var out []client.BootEntry
-	place := func(e client.BootEntry) int {
+	position := func(e client.BootEntry) int {
 		if i := slices.Index(u.Order, e.Number); i >= 0 {
 			return i
 		}
@@ -87,6 +87,6 @@ func toBootEntries(u fleet.UEFI) []client.BootEntry {
 			Current: e.Number == u.Current, Next: e.Number == u.Next,
 		})
 	}
-	slices.SortStableFunc(out, func(a, b client.BootEntry) int { return place(a) - place(b) })
+	slices.SortStableFunc(out, func(a, b client.BootEntry) int { return position(a) - position(b) })
 	return out
 }

@@ -21,8 +21,8 @@ var samples = map[string]string{
 	"address": "198.51.100.7", "hostKey": "SHA256:47DEQpj8HBSa+/TImW+5JCeuQeRkm5NMpJWZG3hSuFU", "user": "#ws+lab", "password": "secret",
 }
 
-// filled returns a T with a value in every field but those in skip.
-func filled[T any](l *lab, skip ...string) T {
+// newFilledRequest returns a T with a value in every field but those in skip.
+func newFilledRequest[T any](l *lab, skip ...string) T {
 	l.Helper()
 	var request T
 	for _, f := range field.Of(&request) {
@@ -38,8 +38,8 @@ func filled[T any](l *lab, skip ...string) T {
 	return request
 }
 
-// wantStored fails unless the JSON of record has every value of request, except those in skip. A reference matches by name or id.
-func (l *lab) wantStored(request, record any, skip ...string) {
+// assertStored fails unless the JSON of record has every value of request, except those in skip. A reference matches by name or id.
+func (l *lab) assertStored(request, record any, skip ...string) {
 	l.Helper()
 	got := l.asJSON(record)
 	for name, sent := range l.asJSON(request) {
@@ -59,8 +59,8 @@ func (l *lab) asJSON(v any) (object map[string]any) {
 	return object
 }
 
-// openWithReferences returns a lab with the records that samples name, and the id of a vSwitch.
-func openWithReferences(t *testing.T) (l *lab, vSwitch string) {
+// newLabWithReferences returns a lab with the records that samples name, and the id of a vSwitch.
+func newLabWithReferences(t *testing.T) (l *lab, vSwitch string) {
 	t.Helper()
 	l, ctx := newLab(t), t.Context()
 	_, err := l.CreateConfig(ctx, client.NewConfig{Name: "base"})
@@ -81,70 +81,70 @@ func openWithReferences(t *testing.T) (l *lab, vSwitch string) {
 
 func TestEveryFieldOfAClusterIsStored(t *testing.T) {
 	t.Parallel()
-	l, vSwitch := openWithReferences(t)
+	l, vSwitch := newLabWithReferences(t)
 
-	n := filled[client.NewCluster](l, "secrets")
+	n := newFilledRequest[client.NewCluster](l, "secrets")
 	n.VSwitch = vSwitch
 	_, err := l.CreateCluster(t.Context(), n)
 	l.must(err)
 	created, err := l.Cluster(t.Context(), n.Name)
 	l.must(err)
-	l.wantStored(n, created)
+	l.assertStored(n, created)
 
-	change := filled[client.ClusterChange](l, "why", "nextInstall")
+	change := newFilledRequest[client.ClusterChange](l, "why", "nextInstall")
 	change.VSwitch = &vSwitch
 	_, err = l.UpdateCluster(t.Context(), "first", change)
 	l.must(err)
 	changed, err := l.Cluster(t.Context(), "first")
 	l.must(err)
-	l.wantStored(change, changed)
-	l.wantStored(change, n, "configForm") // a new cluster takes every other field, too
+	l.assertStored(change, changed)
+	l.assertStored(change, n, "configForm") // a new cluster takes every other field, too
 }
 
 func TestEveryFieldOfAServerIsStored(t *testing.T) {
 	t.Parallel()
-	l, _ := openWithReferences(t)
+	l, _ := newLabWithReferences(t)
 
-	n := filled[client.NewServer](l)
+	n := newFilledRequest[client.NewServer](l)
 	_, err := l.AddServer(t.Context(), n)
 	l.must(err)
-	change := filled[client.AssignmentChange](l, "modernise", "force")
+	change := newFilledRequest[client.AssignmentChange](l, "modernise", "force")
 	_, err = l.AssignServer(t.Context(), n.Name, change)
 	l.must(err)
 
 	s, err := l.Server(t.Context(), n.Name)
 	l.must(err)
-	l.wantStored(n, s, "address", "hostKey")
+	l.assertStored(n, s, "address", "hostKey")
 	if s.IPv4 != n.Address || !slices.Equal(s.HostKeys, []string{n.HostKey}) {
 		t.Errorf("address %s, host keys %v", s.IPv4, s.HostKeys)
 	}
-	l.wantStored(change, s.Assignment)
+	l.assertStored(change, s.Assignment)
 }
 
 func TestEveryFieldOfAConfigAPolicyAndAnAccountIsStored(t *testing.T) {
 	t.Parallel()
-	l, _ := openWithReferences(t)
+	l, _ := newLabWithReferences(t)
 
-	n := filled[client.NewConfig](l, "modernise")
+	n := newFilledRequest[client.NewConfig](l, "modernise")
 	_, err := l.CreateConfig(t.Context(), n)
 	l.must(err)
 	config, err := l.Config(t.Context(), n.Name)
 	l.must(err)
-	l.wantStored(n, config)
+	l.assertStored(n, config)
 
 	_, err = l.CreateCluster(t.Context(), client.NewCluster{Name: "second", Endpoint: samples["endpoint"]})
 	l.must(err)
-	settings := filled[client.Policy](l)
+	settings := newFilledRequest[client.Policy](l)
 	policy, err := l.SetPolicy(t.Context(), "second", settings)
 	l.must(err)
-	l.wantStored(settings, policy)
+	l.assertStored(settings, policy)
 
-	login := filled[client.NewAccount](l)
+	login := newFilledRequest[client.NewAccount](l)
 	_, err = l.AddAccount(t.Context(), login)
 	l.must(err)
 	account, err := l.app.Store.Account(t.Context(), login.Name) // REST never returns credentials
 	l.must(err)
-	l.wantStored(login, field.Convert[client.NewAccount](account))
+	l.assertStored(login, field.Convert[client.NewAccount](account))
 }
 
 func TestEveryFieldIsDescribed(t *testing.T) {

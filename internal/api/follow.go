@@ -74,7 +74,7 @@ func (a *api) followOperation(ctx context.Context, in *struct {
 	}}, nil
 }
 
-// stream sends the events of one operation to one client.
+// stream writes server-sent events to one client. Its run method follows an operation; log streams use only write.
 type stream struct {
 	store     *store.Store
 	id        string
@@ -90,28 +90,28 @@ func (s *stream) run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	changes := s.store.Changes(ctx)
-	look, alive := time.NewTicker(pollInterval), time.NewTicker(heartbeatInterval)
-	defer look.Stop()
-	defer alive.Stop()
+	poll, heartbeat := time.NewTicker(pollInterval), time.NewTicker(heartbeatInterval)
+	defer poll.Stop()
+	defer heartbeat.Stop()
 
 	for {
 		if err := access.Reauthenticate(ctx); err != nil {
 			return err
 		}
-		over, err := s.sendUpdates(ctx)
-		if over || err != nil {
+		finished, err := s.sendUpdates(ctx)
+		if finished || err != nil {
 			return err
 		}
-		for mine := false; !mine; {
+		for relevant := false; !relevant; {
 			select {
 			case change, open := <-changes:
 				if !open {
 					return ctx.Err()
 				}
-				mine = change == store.Change{} || change.Table == "operations" && change.ID == s.id
-			case <-look.C:
-				mine = true
-			case <-alive.C:
+				relevant = change == store.Change{} || change.Table == "operations" && change.ID == s.id
+			case <-poll.C:
+				relevant = true
+			case <-heartbeat.C:
 				if err := s.write([]byte(": still here\n\n")); err != nil {
 					return err
 				}
@@ -140,14 +140,14 @@ func (s *stream) sendUpdates(ctx context.Context) (finished bool, err error) {
 		}
 	}
 
-	now, err := s.convert(o)
+	current, err := s.convert(o)
 	if err != nil {
 		return false, err
 	}
-	if changed, err := s.updateLastState(now); err != nil {
+	if changed, err := s.updateLastState(current); err != nil {
 		return false, err
 	} else if changed {
-		if err := s.appendEvent(&out, "state", now); err != nil {
+		if err := s.appendEvent(&out, "state", current); err != nil {
 			return false, err
 		}
 	}

@@ -59,8 +59,8 @@ func (a *api) removeGate(ctx context.Context, in *ByGate) (*empty, error) {
 }
 
 func (a *api) testGates(ctx context.Context, in *ByRef) (*body[client.List[client.GateSeen]], error) {
-	seen, err := a.rollouts.TestGates(ctx, in.Ref)
-	return respond(toList(seen, func(s rollout.GateResult) client.GateSeen {
+	results, err := a.rollouts.TestGates(ctx, in.Ref)
+	return respond(toList(results, func(s rollout.GateResult) client.GateSeen {
 		return client.GateSeen{Name: s.Gate.Name, Yes: s.Passed, Saw: s.Detail}
 	}), err)
 }

@@ -55,8 +55,8 @@ func (a *api) installServers(ctx context.Context, in *body[client.InstallPlanReq
 			return out
 		}
 		n[o.Server.ID] = o.Server.Name
-		begun := toOperationSummary(o.Operation, n)
-		out.Operation = &begun
+		started := toOperationSummary(o.Operation, n)
+		out.Operation = &started
 		return out
 	}), err)
 }
@@ -66,9 +66,9 @@ func (a *api) previewInstall(ctx context.Context, in *installInput) (*body[clien
 	out := client.InstallPreview{
 		Server: p.Server, Cluster: p.Cluster, TalosVersion: p.TalosVersion, Schematic: p.Schematic, Image: p.Image, Kernel: p.Kernel, Initramfs: p.Initramfs, Plain: p.Plain,
 		Delivery: string(p.Delivery), Boot: string(p.Boot), Maintenance: p.Maintenance, FactsAt: p.FactsAt, Contents: p.Contents, DiskPolicy: string(p.Policy),
-		Verdict: p.Verdict, Question: p.Question, Steps: p.Steps, Problems: convertOrNil(p.Problems, toProblem), Warnings: convertOrNil(p.Warnings, toProblem),
-		Meta: convertOrNil(p.Meta, func(m install.PreviewMeta) client.PreviewMeta { return client.PreviewMeta(m) }),
-		Scripts: convertOrNil(p.Scripts, func(s install.PreviewScript) client.PreviewScript {
+		Verdict: p.Verdict, Question: p.Question, Steps: p.Steps, Problems: convertSliceOrNil(p.Problems, toProblem), Warnings: convertSliceOrNil(p.Warnings, toProblem),
+		Meta: convertSliceOrNil(p.Meta, func(m install.PreviewMeta) client.PreviewMeta { return client.PreviewMeta(m) }),
+		Scripts: convertSliceOrNil(p.Scripts, func(s install.PreviewScript) client.PreviewScript {
 			return client.PreviewScript{Step: s.Step, Name: s.Name, Line: s.CommandLine(), Why: s.Summary, Text: s.Text}
 		}),
 	}
@@ -83,15 +83,15 @@ func (a *api) planInstalls(ctx context.Context, in *body[client.InstallPlanReque
 	p, err := a.Operations.PlanInstalls(ctx, in.Body.Servers, fromInstallOptions(in.Body.InstallOptions))
 	return respond(client.InstallPlan{
 		At: p.At, End: p.End, AtOnce: p.Concurrency, Servers: toList(p.Servers, toPlannedInstall).Items,
-		Budgets: convertOrNil(p.Budgets, func(b install.PlannedBudget) client.PlannedBudget {
+		Budgets: convertSliceOrNil(p.Budgets, func(b install.PlannedBudget) client.PlannedBudget {
 			return client.PlannedBudget{
 				Account: b.Account, Group: b.Group, Calls: b.Limit.Calls, Seconds: b.Limit.Window.Seconds(), Used: b.Used, Back: b.RestoredAt, Needed: b.Needed, Last: b.LastUse,
 			}
 		}),
-		Times: convertOrNil(p.Phases, func(t install.PhaseTime) client.PhaseTime {
+		Times: convertSliceOrNil(p.Phases, func(t install.PhaseTime) client.PhaseTime {
 			return client.PhaseTime{Provider: string(t.Provider), Phase: t.Phase, Seconds: t.Duration.Seconds(), Measured: t.Samples}
 		}),
-		Shorter: convertOrNil(p.Alternatives, func(s install.Alternative) client.ShorterPlan {
+		Shorter: convertSliceOrNil(p.Alternatives, func(s install.Alternative) client.ShorterPlan {
 			return client.ShorterPlan{What: s.Summary, How: s.How, Seconds: s.SavesTotal.Seconds(), Each: s.SavesAverage.Seconds(), End: s.End}
 		}),
 	}, err)
@@ -100,15 +100,15 @@ func (a *api) planInstalls(ctx context.Context, in *body[client.InstallPlanReque
 func toPlannedInstall(s install.PlannedInstall) client.PlannedInstall {
 	return client.PlannedInstall{
 		Server: client.Ref{ID: s.ServerID, Name: s.Server}, Cluster: s.Cluster, Role: string(s.Role), Account: s.Account,
-		Start: s.Start, End: s.End, Restarts: s.Restarts, Questions: s.Questions, Problems: convertOrNil(s.Problems, toProblem), Warnings: convertOrNil(s.Warnings, toProblem),
-		Phases: convertOrNil(s.Phases, func(p install.PlannedPhase) client.PlannedPhase { return client.PlannedPhase(p) }),
+		Start: s.Start, End: s.End, Restarts: s.Restarts, Questions: s.Questions, Problems: convertSliceOrNil(s.Problems, toProblem), Warnings: convertSliceOrNil(s.Warnings, toProblem),
+		Phases: convertSliceOrNil(s.Phases, func(p install.PlannedPhase) client.PlannedPhase { return client.PlannedPhase(p) }),
 	}
 }
 
 func toProblem(p install.Problem) client.Problem { return client.Problem{Text: p.Text, Hint: p.Hint} }
 
-// convertOrNil is like convert, but returns nil for an empty slice, so that JSON omits it.
-func convertOrNil[T, U any](all []T, f func(T) U) []U {
+// convertSliceOrNil is like convertSlice, but returns nil for an empty slice, so that JSON omits it.
+func convertSliceOrNil[T, U any](all []T, f func(T) U) []U {
 	if len(all) == 0 {
 		return nil
 	}

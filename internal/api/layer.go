@@ -88,7 +88,7 @@ func (a *api) showLayer(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	out.Warnings = convertOrNil(warnings, toBrokenServers)
+	out.Warnings = convertSliceOrNil(warnings, toBrokenServers)
 
 	if l.Draft != "" {
 		out.Draft = &client.LayerDraft{Revision: l.Draft, Base: l.DraftBase, Hidden: hidden[1], ConfigContents: toContents(draft)}
@@ -102,7 +102,7 @@ func (a *api) outdatedNodes(ctx context.Context, l patches.LayerRef) ([]client.R
 	if len(nodes) == 0 {
 		return nil, err
 	}
-	return convert(nodes, func(s fleet.Server) client.Ref { return client.Ref{ID: s.ID, Name: s.Name} }), err
+	return convertSlice(nodes, func(s fleet.Server) client.Ref { return client.Ref{ID: s.ID, Name: s.Name} }), err
 }
 
 func (a *api) layerOwner(ctx context.Context, in client.LayerRef) (client.Ref, error) {
@@ -132,11 +132,11 @@ func (a *api) addPatch(ctx context.Context, in *struct {
 	Body client.NewPatch
 },
 ) (*body[client.Layer], error) {
-	place := -1
+	position := -1
 	if in.Body.Place != nil {
-		place = *in.Body.Place
+		position = *in.Body.Place
 	}
-	_, err := a.Manager.AddPatch(ctx, access.Actor(ctx), fromLayerRef(in.LayerRef), fromPatch(in.Body.Patch), place, fromLayerSave(in.Body.LayerSave))
+	_, err := a.Manager.AddPatch(ctx, access.Actor(ctx), fromLayerRef(in.LayerRef), fromPatch(in.Body.Patch), position, fromLayerSave(in.Body.LayerSave))
 	return a.layerAfterSave(ctx, in.LayerRef, err)
 }
 
@@ -145,13 +145,13 @@ func (a *api) changePatch(ctx context.Context, in *struct {
 	Body client.PatchChange
 },
 ) (*body[client.Layer], error) {
-	c, how, actor := in.Body, fromLayerSave(in.Body.LayerSave), access.Actor(ctx)
+	c, opts, actor := in.Body, fromLayerSave(in.Body.LayerSave), access.Actor(ctx)
 	changes := c.Name != nil || c.Text != nil || c.Role != nil || c.Architecture != nil || c.Provider != nil || c.Off != nil
 	if c.Place != nil {
 		if changes {
 			return nil, fleet.Errorf(fleet.Invalid, "patch %s: a move and a change are two changes", in.Name).WithHint("move it first, then change it")
 		}
-		_, err := a.Manager.MovePatch(ctx, actor, fromLayerRef(in.LayerRef), in.Name, *c.Place, how)
+		_, err := a.Manager.MovePatch(ctx, actor, fromLayerRef(in.LayerRef), in.Name, *c.Place, opts)
 		return a.layerAfterSave(ctx, in.LayerRef, err)
 	}
 
@@ -165,7 +165,7 @@ func (a *api) changePatch(ctx context.Context, in *struct {
 		setIfNotNil((*string)(&p.Architecture), c.Architecture)
 		setIfNotNil((*string)(&p.Provider), c.Provider)
 		setIfNotNil(&p.Off, c.Off)
-	}, how)
+	}, opts)
 
 	return a.layerAfterSave(ctx, in.LayerRef, err)
 }

@@ -22,7 +22,7 @@ func (a *api) lintRoutes(h huma.API) {
 		"The answer has the texts as you sent them, with their secrets. Nothing is stored."))
 	addRoute(a, h, "modernise-patch", "POST /layers/{scope}/{owner}/patches/{name}/modernise", "Update a patch of a layer for a Talos version", a.modernisePatch, withDescription(
 		"It is refused if there is no proof that nodes do the same with the result. You can then save it as a draft. The answer has no secrets."))
-	addRoute(a, h, "complete", "POST /schema/complete", "List the completions at a position in a text", a.complete)
+	addRoute(a, h, "complete", "POST /schema/complete", "List the completions at a position in a text", a.listCompletions)
 	addRoute(a, h, "hover", "POST /schema/hover", "Describe the field at a position in a text", a.hover)
 }
 
@@ -49,12 +49,12 @@ func (a *api) lintCluster(ctx context.Context, in *struct {
 ) (*body[client.UpgradeLint], error) {
 	l, err := a.Manager.LintUpgrade(ctx, in.Ref, in.TalosVersion)
 	return respond(client.UpgradeLint{
-		Cluster: client.Ref{ID: l.Cluster.ID, Name: l.Cluster.Name}, From: l.From, To: l.To, Form: l.Form, Broken: convert(l.Broken, toBrokenServers),
-		Warnings: convertOrNil(l.Warnings, toBrokenServers),
-		Patches: convert(l.Patches, func(p patches.PatchLint) client.PatchLint {
+		Cluster: client.Ref{ID: l.Cluster.ID, Name: l.Cluster.Name}, From: l.From, To: l.To, Form: l.Form, Broken: convertSlice(l.Broken, toBrokenServers),
+		Warnings: convertSliceOrNil(l.Warnings, toBrokenServers),
+		Patches: convertSlice(l.Patches, func(p patches.PatchLint) client.PatchLint {
 			return client.PatchLint{
 				Layer: toLayerRef(p.Layer), Patch: p.Patch, Servers: p.Servers, Modernise: string(p.Modernise), Problem: p.Problem,
-				Findings: convert(p.Findings, func(f patches.PatchFinding) client.UpgradeFinding {
+				Findings: convertSlice(p.Findings, func(f patches.PatchFinding) client.UpgradeFinding {
 					return client.UpgradeFinding{Finding: toFinding(f.Finding), Before: f.Preexisting}
 				}),
 			}
@@ -79,11 +79,11 @@ func toRewriting(r *modernise.Result) client.Rewriting {
 		Text: r.Text, ControlPlane: r.ControlPlane, Changed: r.Changed,
 		KernelArgs: r.Schematic.KernelArguments, Extensions: r.Schematic.Extensions,
 		Verdict: string(r.Proof.Verdict), Against: r.Proof.Against, Problem: r.Proof.Problem,
-		Changes: convert(r.Changes, func(c modernise.Change) client.FieldRewrite { return client.FieldRewrite(c) }),
-		Notes: convert(r.Notes, func(n modernise.Note) client.RewriteNote {
+		Changes: convertSlice(r.Changes, func(c modernise.Change) client.FieldRewrite { return client.FieldRewrite(c) }),
+		Notes: convertSlice(r.Notes, func(n modernise.Note) client.RewriteNote {
 			return client.RewriteNote{Kind: string(n.Kind), Line: n.Line, Path: n.Path, Text: n.Text}
 		}),
-		Differences: convert(r.Proof.Differences, func(d modernise.Difference) client.RewriteChange {
+		Differences: convertSlice(r.Proof.Differences, func(d modernise.Difference) client.RewriteChange {
 			return client.RewriteChange{Role: string(d.Role), Path: d.Path, Old: d.Old, New: d.New, Why: d.Reason}
 		}),
 	}
@@ -94,8 +94,8 @@ func (a *api) modernisePatch(ctx context.Context, in *struct {
 	Body client.PatchModernise
 },
 ) (*body[client.ModernisedPatch], error) {
-	how := manage.ModerniseOptions{TalosVersion: in.Body.TalosVersion, All: in.Body.All, DryRun: in.Body.DryRun, Schematic: in.Body.Schematic}
-	m, err := a.Manager.Modernise(ctx, access.Actor(ctx), fromLayerRef(in.LayerRef), in.Name, how, fromLayerSave(in.Body.LayerSave))
+	opts := manage.ModerniseOptions{TalosVersion: in.Body.TalosVersion, All: in.Body.All, DryRun: in.Body.DryRun, Schematic: in.Body.Schematic}
+	m, err := a.Manager.Modernise(ctx, access.Actor(ctx), fromLayerRef(in.LayerRef), in.Name, opts, fromLayerSave(in.Body.LayerSave))
 	if err != nil {
 		return nil, err
 	}
@@ -118,14 +118,14 @@ func schematicRef(s *fleet.Schematic) *client.Ref {
 
 // currentLayer returns a layer for embedding in a larger response.
 func (a *api) currentLayer(ctx context.Context, l client.LayerRef) (*client.Layer, error) {
-	now, err := a.layerAfterSave(ctx, l, nil)
+	resp, err := a.layerAfterSave(ctx, l, nil)
 	if err != nil {
 		return nil, err
 	}
-	return &now.Body, nil
+	return &resp.Body, nil
 }
 
-func (a *api) complete(_ context.Context, in *body[client.EditorPosition]) (*body[client.List[client.Completion]], error) {
+func (a *api) listCompletions(_ context.Context, in *body[client.EditorPosition]) (*body[client.List[client.Completion]], error) {
 	p := in.Body
 	if err := patches.CheckLintable(p.TalosVersion); err != nil {
 		return nil, err

@@ -39,7 +39,7 @@ func (a *api) showMachineConfig(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	made, err := a.renderOrFetchConfig(ctx, s, in.Running)
+	config, err := a.renderOrFetchConfig(ctx, s, in.Running)
 	if err != nil {
 		return nil, err
 	}
@@ -48,39 +48,39 @@ func (a *api) showMachineConfig(ctx context.Context, in *struct {
 		err = a.store.Audit(ctx, access.Actor(ctx), "server.machine-config", "server", s.ID, "machine config of "+s.Name+" shown with secrets")
 	} else {
 		var shown []byte
-		shown, err = machineconfig.Redact(made.YAML)
-		made.YAML = redact.Config(made.YAML, shown)
+		shown, err = machineconfig.Redact(config.YAML)
+		config.YAML = redact.Config(config.YAML, shown)
 	}
 
 	if err != nil {
 		return nil, err
 	}
 	if strings.Contains(in.Accept, "yaml") {
-		return &rawResponse{"text/yaml; charset=utf-8", made.YAML}, nil
+		return &rawResponse{"text/yaml; charset=utf-8", config.YAML}, nil
 	}
-	out, err := json.Marshal(toMachineConfig(client.Ref{ID: s.ID, Name: s.Name}, made, in.Secrets))
+	out, err := json.Marshal(toMachineConfig(client.Ref{ID: s.ID, Name: s.Name}, config, in.Secrets))
 	return &rawResponse{"application/json", append(out, '\n')}, err
 }
 
 // renderOrFetchConfig renders a server's config from the records or, if running is set, fetches it from the node.
-func (a *api) renderOrFetchConfig(ctx context.Context, s fleet.Server, running bool) (made patches.ServerConfig, err error) {
+func (a *api) renderOrFetchConfig(ctx context.Context, s fleet.Server, running bool) (config patches.ServerConfig, err error) {
 	if !running {
 		return a.Manager.Renderer.MachineConfig(ctx, s)
 	}
-	if made, err = a.Manager.Renderer.CollectInput(ctx, s); err == nil {
-		made.YAML, err = a.Operations.RunningConfig(ctx, s)
+	if config, err = a.Manager.Renderer.CollectInput(ctx, s); err == nil {
+		config.YAML, err = a.Operations.RunningConfig(ctx, s)
 	}
-	return made, err
+	return config, err
 }
 
-func toMachineConfig(server client.Ref, made patches.ServerConfig, secrets bool) client.MachineConfig {
+func toMachineConfig(server client.Ref, config patches.ServerConfig, secrets bool) client.MachineConfig {
 	m := client.MachineConfig{
-		Server: server, Cluster: client.Ref{ID: made.Cluster.ID, Name: made.Cluster.Name},
-		Revision: made.Config.Revision, TalosVersion: made.Input.TalosVersion, KubernetesVersion: made.Input.KubernetesVersion,
-		Secrets: secrets, YAML: string(made.YAML),
+		Server: server, Cluster: client.Ref{ID: config.Cluster.ID, Name: config.Cluster.Name},
+		Revision: config.Config.Revision, TalosVersion: config.Input.TalosVersion, KubernetesVersion: config.Input.KubernetesVersion,
+		Secrets: secrets, YAML: string(config.YAML),
 	}
-	if made.Config.ID != "" {
-		m.Config = &client.Ref{ID: made.Config.ID, Name: made.Config.Name}
+	if config.Config.ID != "" {
+		m.Config = &client.Ref{ID: config.Config.ID, Name: config.Config.Name}
 	}
 	return m
 }

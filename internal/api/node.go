@@ -28,7 +28,7 @@ func (a *api) nodeRoutes(h huma.API) {
 	addRoute(a, h, "collect-support", "GET /support", "Download a support bundle for nodes, as a ZIP file without secrets", a.downloadSupportBundle, func(o *huma.Operation) {
 		o.Responses["200"] = &huma.Response{Description: "OK", Content: map[string]*huma.MediaType{"application/zip": {Schema: &huma.Schema{Type: "string", Format: "binary"}}}}
 	})
-	addRoute(a, h, "change-node-service", "POST /nodes/{ref}/services/{id}/{do}", "Start, stop or restart a service of a node", a.changeService)
+	addRoute(a, h, "change-node-service", "POST /nodes/{ref}/services/{id}/{do}", "Start, stop or restart a service of a node", a.controlService)
 }
 
 func nodeLogStreamResponse(o *huma.Operation) {
@@ -62,30 +62,30 @@ func (a *api) showNode(ctx context.Context, in *struct {
 	out := toNodeInside(found)
 	out.Node = client.Ref{ID: s.ID, Name: s.Name}
 	if slices.Contains(in.Show, "certificates") {
-		out.Certificates = convert(a.Operations.NodeCertificates(ctx, s), func(c operation.Certificate) client.NodeCertificate { return client.NodeCertificate(c) })
+		out.Certificates = convertSlice(a.Operations.NodeCertificates(ctx, s), func(c operation.Certificate) client.NodeCertificate { return client.NodeCertificate(c) })
 	}
 	return &body[client.NodeInside]{out}, nil
 }
 
 func toNodeInside(in talos.Details) client.NodeInside {
 	return client.NodeInside{
-		Services:   convert(in.Services, func(s talos.ServiceDetails) client.NodeService { return client.NodeService(s) }),
+		Services:   convertSlice(in.Services, func(s talos.ServiceDetails) client.NodeService { return client.NodeService(s) }),
 		Load:       (*client.NodeLoad)(in.Load),
 		Memory:     (*client.NodeMemory)(in.Memory),
-		Processes:  convert(in.Processes, func(p talos.Process) client.NodeProcess { return client.NodeProcess(p) }),
-		Disks:      convert(in.Disks, func(d talos.DiskDetails) client.NodeDisk { return client.NodeDisk(d) }),
-		Volumes:    convert(in.Volumes, func(v talos.VolumeDetails) client.NodeVolume { return client.NodeVolume(v) }),
-		Links:      convert(in.Links, func(l talos.Link) client.NodeLink { return client.NodeLink(l) }),
-		Peers:      convert(in.Peers, func(p talos.KubeSpanPeer) client.NodePeer { return client.NodePeer(p) }),
-		Containers: convert(in.Containers, func(c talos.Container) client.NodeContainer { return client.NodeContainer(c) }),
-		Extensions: convert(in.Extensions, func(e talos.Extension) client.NodeExtension { return client.NodeExtension(e) }),
+		Processes:  convertSlice(in.Processes, func(p talos.Process) client.NodeProcess { return client.NodeProcess(p) }),
+		Disks:      convertSlice(in.Disks, func(d talos.DiskDetails) client.NodeDisk { return client.NodeDisk(d) }),
+		Volumes:    convertSlice(in.Volumes, func(v talos.VolumeDetails) client.NodeVolume { return client.NodeVolume(v) }),
+		Links:      convertSlice(in.Links, func(l talos.Link) client.NodeLink { return client.NodeLink(l) }),
+		Peers:      convertSlice(in.Peers, func(p talos.KubeSpanPeer) client.NodePeer { return client.NodePeer(p) }),
+		Containers: convertSlice(in.Containers, func(c talos.Container) client.NodeContainer { return client.NodeContainer(c) }),
+		Extensions: convertSlice(in.Extensions, func(e talos.Extension) client.NodeExtension { return client.NodeExtension(e) }),
 		Modules:    in.Modules,
 		Arguments:  in.KernelArgs,
-		Events:     convert(in.Events, func(e talos.Event) client.NodeEvent { return client.NodeEvent(e) }),
+		Events:     convertSlice(in.Events, func(e talos.Event) client.NodeEvent { return client.NodeEvent(e) }),
 	}
 }
 
-func (a *api) changeService(ctx context.Context, in *struct {
+func (a *api) controlService(ctx context.Context, in *struct {
 	ByRef
 	ID string `path:"id"`
 	Do string `path:"do" enum:"start,stop,restart"`
@@ -194,7 +194,7 @@ func (a *api) streamNodeLog(ctx context.Context, in *struct {
 const firstLineTimeout = 2 * time.Second
 
 // sendLines writes the available lines in batches, and a heartbeat while there are none.
-func sendLines(ctx context.Context, to *stream, first string, hasFirst bool, lines <-chan string, ended <-chan error) error {
+func sendLines(ctx context.Context, w *stream, first string, hasFirst bool, lines <-chan string, ended <-chan error) error {
 	var out bytes.Buffer
 	emit := func(name string, v any) {
 		data, _ := json.Marshal(v) // cannot fail for strings and errors
@@ -203,8 +203,8 @@ func sendLines(ctx context.Context, to *stream, first string, hasFirst bool, lin
 	if hasFirst {
 		emit("line", first)
 	}
-	alive := time.NewTicker(heartbeatInterval)
-	defer alive.Stop()
+	heartbeat := time.NewTicker(heartbeatInterval)
+	defer heartbeat.Stop()
 	for {
 		if err := access.Reauthenticate(ctx); err != nil {
 			return err
@@ -220,7 +220,7 @@ func sendLines(ctx context.Context, to *stream, first string, hasFirst bool, lin
 						e.Error = client.Error{Kind: client.Unavailable, Message: "the log ended: " + err.Error()}
 					}
 					emit("end", e)
-					return to.write(out.Bytes())
+					return w.write(out.Bytes())
 				}
 				emit("line", line)
 			default:
@@ -228,7 +228,7 @@ func sendLines(ctx context.Context, to *stream, first string, hasFirst bool, lin
 			}
 		}
 		if out.Len() > 0 {
-			if err := to.write(out.Bytes()); err != nil {
+			if err := w.write(out.Bytes()); err != nil {
 				return err
 			}
 			out.Reset()
@@ -236,7 +236,7 @@ func sendLines(ctx context.Context, to *stream, first string, hasFirst bool, lin
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-alive.C:
+		case <-heartbeat.C:
 			out.WriteString(": still here\n\n")
 		case line, open := <-lines:
 			if open {

@@ -161,8 +161,8 @@ func (s *lineFollower) run(ctx context.Context, store *logs.Store, q logs.Query)
 		if err := access.Reauthenticate(ctx); err != nil {
 			return err
 		}
-		soon, cancel := context.WithTimeout(ctx, heartbeatInterval)
-		lines, missed, err := f.Next(soon)
+		waitCtx, cancel := context.WithTimeout(ctx, heartbeatInterval)
+		lines, missed, err := f.Next(waitCtx)
 		cancel()
 		if ctx.Err() != nil {
 			return ctx.Err()

@@ -38,8 +38,8 @@ func (a *api) listOperations(ctx context.Context, in *client.OperationFilter) (*
 	return respond(toList(all, func(o fleet.Operation) client.Operation { return toOperation(o, n) }), err)
 }
 
-func parseOperationStates(words []string) (out []fleet.OperationState) {
-	for _, w := range words {
+func parseOperationStates(values []string) (out []fleet.OperationState) {
+	for _, w := range values {
 		if w == "active" {
 			out = append(out, fleet.Pending, fleet.Running, fleet.Waiting, fleet.Asking)
 			continue
@@ -101,12 +101,12 @@ func (a *api) approveOperation(ctx context.Context, in *struct {
 
 // listSimilarOperations lists the operations that one request can retry or answer together with this one.
 func (a *api) listSimilarOperations(ctx context.Context, in *ByID) (*body[client.List[client.Operation]], error) {
-	stop, err := a.Operations.StopGroupOf(ctx, in.ID)
+	group, err := a.Operations.StopGroupOf(ctx, in.ID)
 	if err != nil {
 		return nil, err
 	}
-	n, err := a.loadOperationNames(ctx, stop.Operations...)
-	return respond(toList(stop.Operations, func(o fleet.Operation) client.Operation { return toOperationSummary(o, n) }), err)
+	n, err := a.loadOperationNames(ctx, group.Operations...)
+	return respond(toList(group.Operations, func(o fleet.Operation) client.Operation { return toOperationSummary(o, n) }), err)
 }
 
 func (a *api) retryOperations(ctx context.Context, in *struct{ Body client.SeveralRetries }) (*body[client.List[client.Outcome]], error) {

@@ -294,7 +294,7 @@ func (r *streamRecorder) hasLine(text string) func() bool {
 	return func() bool { return strings.Contains(strings.Join(r.texts, "|"), text) }
 }
 
-func TestAStreamTellsEveryLineOnceAndEndsWithTheOperation(t *testing.T) {
+func TestAStreamSendsEveryLineOnceAndEndsWithTheOperation(t *testing.T) {
 	l := newLab(t)
 	l.addClusterWithControlPlane()
 	o, err := l.RescueServer(t.Context(), "cp-1")

@@ -22,7 +22,7 @@ func (a *api) verbRoutes(h huma.API) {
 		if noun, verb, _ := strings.Cut(v.Command(), " "); noun != string(v.Target()) {
 			name = verb + "-" + noun
 		}
-		about := func(o *huma.Operation) {
+		describe := func(o *huma.Operation) {
 			o.Description = strings.Join(append(v.Does, "What is lost: "+v.Loses), " ")
 			o.RequestBody = &huma.RequestBody{Content: map[string]*huma.MediaType{"application/json": {
 				Schema: h.OpenAPI().Components.Schemas.Schema(reflect.TypeOf(v.Options), true, ""),
@@ -31,10 +31,10 @@ func (a *api) verbRoutes(h huma.API) {
 		addRoute(a, h, name, path, v.TitleWithTarget(v.Title, "a "+string(v.Target())), func(ctx context.Context, in *verbInput) (*body[client.Operation], error) {
 			o, err := a.Operations.Start(ctx, access.Actor(ctx), v.Kind, in.Ref, in.optionsJSON())
 			return a.operationResponse(ctx, o, err)
-		}, statusAccepted, about)
+		}, statusAccepted, describe)
 		addRoute(a, h, "preview-"+name, path+"/preview", "Show what the "+v.Noun+" of a "+string(v.Target())+" would do", func(ctx context.Context, in *verbInput) (*body[client.OperationPreview], error) {
 			return a.previewOperation(ctx, v, in)
-		}, about)
+		}, describe)
 	}
 }
 
@@ -56,22 +56,22 @@ func (in *verbInput) optionsJSON() []byte {
 }
 
 func (a *api) previewOperation(ctx context.Context, v verb.Verb, in *verbInput) (*body[client.OperationPreview], error) {
-	f, err := a.Operations.DryRun(ctx, v.Kind, in.Ref, in.optionsJSON())
-	return respond(toOperationPreview(f), err)
+	result, err := a.Operations.DryRun(ctx, v.Kind, in.Ref, in.optionsJSON())
+	return respond(toOperationPreview(result), err)
 }
 
-func toOperationPreview(f operation.DryRunResult) client.OperationPreview {
+func toOperationPreview(result operation.DryRunResult) client.OperationPreview {
 	out := client.OperationPreview{
-		Kind: f.Kind, Name: f.Name, Does: f.Does, Takes: f.Loses, Guards: f.Guards, Question: f.Question.Text, Answer: f.Question.ExampleAnswer(),
+		Kind: result.Kind, Name: result.Name, Does: result.Does, Takes: result.Loses, Guards: result.Guards, Question: result.Question.Text, Answer: result.Question.ExampleAnswer(),
 	}
-	if f.Question.Text == "" {
-		out.Finds = f.Question.Title
+	if result.Question.Text == "" {
+		out.Finds = result.Question.Title
 	}
-	for _, text := range f.Texts {
+	for _, text := range result.Texts {
 		out.Texts = append(out.Texts, client.TextChange(text))
 	}
-	if f.Problem != nil {
-		out.Problems = []client.Problem{{Text: f.Problem.Error(), Hint: fleet.HintOf(f.Problem)}}
+	if result.Problem != nil {
+		out.Problems = []client.Problem{{Text: result.Problem.Error(), Hint: fleet.HintOf(result.Problem)}}
 	}
 	return out
 }

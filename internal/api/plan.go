@@ -49,14 +49,14 @@ func fromLayerRef(l client.LayerRef) patches.LayerRef {
 
 func toPlan(p patches.Plan) client.Plan {
 	out := client.Plan{
-		Groups: []client.PlanGroup{}, Unchanged: convert(p.Unchanged, toPlanServer), Broken: convert(p.Broken, toBrokenServers), Silent: convert(p.Unreachable, toBrokenServers),
-		Warnings: convertOrNil(p.Warnings, toBrokenServers), Reboots: p.RebootCount(),
+		Groups: []client.PlanGroup{}, Unchanged: convertSlice(p.Unchanged, toPlanServer), Broken: convertSlice(p.Broken, toBrokenServers), Silent: convertSlice(p.Unreachable, toBrokenServers),
+		Warnings: convertSliceOrNil(p.Warnings, toBrokenServers), Reboots: p.RebootCount(),
 	}
 	if p.Refusal != nil {
 		out.Refusal = &client.PlanRefusal{Message: p.Refusal.Error(), Hint: fleet.HintOf(p.Refusal), Way: fleet.SuggestedFieldOf(p.Refusal), Places: toPlaces(fleet.LocationsOf(p.Refusal))}
 	}
 	for _, g := range p.Groups {
-		out.Groups = append(out.Groups, client.PlanGroup{Servers: convert(g.Servers, toPlanServer), From: string(g.From), ConfigDiff: toConfigDiff(g.Diff, g.Prediction)})
+		out.Groups = append(out.Groups, client.PlanGroup{Servers: convertSlice(g.Servers, toPlanServer), From: string(g.From), ConfigDiff: toConfigDiff(g.Diff, g.Prediction)})
 	}
 	return out
 }
@@ -69,15 +69,15 @@ func toBrokenServers(b patches.BrokenGroup) client.BrokenServers {
 	return client.BrokenServers{Servers: b.Servers, Reason: b.Reason, Hint: b.Hint, Places: toPlaces(b.Locations)}
 }
 
-func convert[T, U any](all []T, f func(T) U) []U { return toList(all, f).Items }
+func convertSlice[T, U any](all []T, f func(T) U) []U { return toList(all, f).Items }
 
-func toConfigDiff(d *diff.Diff, v *diff.Prediction) client.ConfigDiff {
-	out := client.ConfigDiff{Text: diff.Format(d, v), Documents: convert(d.Documents, func(doc diff.Document) client.DocumentDiff {
-		return client.DocumentDiff{Kind: doc.Kind, APIVersion: doc.APIVersion, Name: doc.Name, Op: string(doc.Op), Changes: convert(doc.Changes, toConfigChange)}
+func toConfigDiff(d *diff.Diff, prediction *diff.Prediction) client.ConfigDiff {
+	out := client.ConfigDiff{Text: diff.Format(d, prediction), Documents: convertSlice(d.Documents, func(doc diff.Document) client.DocumentDiff {
+		return client.DocumentDiff{Kind: doc.Kind, APIVersion: doc.APIVersion, Name: doc.Name, Op: string(doc.Op), Changes: convertSlice(doc.Changes, toConfigChange)}
 	})}
-	if v != nil {
+	if prediction != nil {
 		out.Verdict = &client.Verdict{
-			TalosVersion: v.TalosVersion, Effect: string(v.Effect), Reboots: v.Reboots, Pending: v.PendingReboot, Refused: cmp.Or(v.RefusalReason, v.FatalReason), Services: v.Services, Summary: v.Summary(),
+			TalosVersion: prediction.TalosVersion, Effect: string(prediction.Effect), Reboots: prediction.Reboots, Pending: prediction.PendingReboot, Refused: cmp.Or(prediction.RefusalReason, prediction.FatalReason), Services: prediction.Services, Summary: prediction.Summary(),
 		}
 	}
 	return out
@@ -105,11 +105,11 @@ func (a *api) explainMachineConfig(ctx context.Context, in *ByRef) (*body[client
 	if err != nil {
 		return nil, err
 	}
-	made, err := a.Manager.Renderer.MachineConfig(ctx, s)
+	config, err := a.Manager.Renderer.MachineConfig(ctx, s)
 	if err != nil {
 		return nil, err
 	}
-	e, err := machineconfig.Explain(made.Input)
+	e, err := machineconfig.Explain(config.Input)
 	if err != nil {
 		return nil, err
 	}
@@ -119,7 +119,7 @@ func (a *api) explainMachineConfig(ctx context.Context, in *ByRef) (*body[client
 	}
 	text, lines, err := e.Redacted()
 	return respond(client.ExplainedConfig{
-		YAML: string(redact.Config(e.YAML, text)), Lines: lines, Idle: e.NoOpPatches, Warnings: convertOrNil(warnings, toBrokenServers),
-		Removed: convert(e.Removed, func(o machineconfig.Origin) string { return o.SetBy + ": " + o.Kind + " " + o.Path }),
+		YAML: string(redact.Config(e.YAML, text)), Lines: lines, Idle: e.NoOpPatches, Warnings: convertSliceOrNil(warnings, toBrokenServers),
+		Removed: convertSlice(e.Removed, func(o machineconfig.Origin) string { return o.SetBy + ": " + o.Kind + " " + o.Path }),
 	}, err)
 }

@@ -41,9 +41,9 @@ func toVersionSpan(s recipe.VersionRange) client.VersionSpan {
 func toRecipe(r recipe.Recipe) client.Recipe {
 	return client.Recipe{
 		Name: r.Name, Title: r.Title, Group: r.Group, Description: r.Description, Traps: r.Traps, Example: r.Example, VersionSpan: toVersionSpan(r.VersionRange),
-		Roles:      convert(r.Roles, func(role fleet.Role) string { return string(role) }),
-		Parameters: convert(r.Parameters, toRecipeParameter),
-		Conflicts: convert(r.Conflicts, func(c recipe.Conflict) client.RecipeConflict {
+		Roles:      convertSlice(r.Roles, func(role fleet.Role) string { return string(role) }),
+		Parameters: convertSlice(r.Parameters, toRecipeParameter),
+		Conflicts: convertSlice(r.Conflicts, func(c recipe.Conflict) client.RecipeConflict {
 			return client.RecipeConflict{With: c.With, Why: c.Why, VersionSpan: toVersionSpan(c.VersionRange)}
 		}),
 	}
@@ -53,7 +53,7 @@ func toRecipeParameter(p recipe.Parameter) client.RecipeParameter {
 	return client.RecipeParameter{
 		Name: p.Name, Type: string(p.Type), Of: string(p.ElementType), Help: p.Help, Default: p.Default, Required: p.Required, Secret: p.Secret,
 		Min: p.Min, Max: p.Max, Pattern: p.Pattern, Write: p.PatternHint, Key: p.KeyPattern, Schemes: p.Schemes, VersionSpan: toVersionSpan(p.VersionRange),
-		Values: convert(p.Values, func(v recipe.EnumValue) client.RecipeValue {
+		Values: convertSlice(p.Values, func(v recipe.EnumValue) client.RecipeValue {
 			return client.RecipeValue{Value: v.Value, Help: v.Help, VersionSpan: toVersionSpan(v.VersionRange)}
 		}),
 	}
@@ -68,21 +68,21 @@ func (a *api) applyRecipe(ctx context.Context, in *struct {
 	if use.Layer == nil {
 		return a.previewRecipe(in.Name, use)
 	}
-	used, err := a.Manager.ApplyRecipe(ctx, access.Actor(ctx), fromLayerRef(*use.Layer), manage.RecipeOptions{
+	result, err := a.Manager.ApplyRecipe(ctx, access.Actor(ctx), fromLayerRef(*use.Layer), manage.RecipeOptions{
 		Recipe: in.Name, Parameters: use.Parameters, TalosVersion: use.TalosVersion, As: use.As, DryRun: use.DryRun, Schematic: use.Schematic,
 	}, fromLayerSave(use.LayerSave))
 	if err != nil {
 		return nil, err
 	}
 
-	plan := toPlan(used.Plan)
+	plan := toPlan(result.Plan)
 	out := client.RecipeResult{
-		Recipe: used.Recipe, TalosVersion: used.TalosVersion, Patches: convert(used.Patches, toPatch), Removed: used.Removed,
-		Extensions: used.SchematicParts.Extensions, KernelArgs: used.SchematicParts.KernelArgs, Schematics: used.Schematics, Schematic: schematicRef(used.Schematic),
-		Notes: used.Notes, Plan: &plan, Saved: used.Saved,
+		Recipe: result.Recipe, TalosVersion: result.TalosVersion, Patches: convertSlice(result.Patches, toPatch), Removed: result.Removed,
+		Extensions: result.SchematicParts.Extensions, KernelArgs: result.SchematicParts.KernelArgs, Schematics: result.Schematics, Schematic: schematicRef(result.Schematic),
+		Notes: result.Notes, Plan: &plan, Saved: result.Saved,
 	}
 
-	if used.Saved {
+	if result.Saved {
 		out.Layer, err = a.currentLayer(ctx, *use.Layer)
 	}
 	return respond(out, err)
@@ -102,10 +102,10 @@ func (a *api) previewRecipe(name string, use client.RecipeUse) (*body[client.Rec
 	if version == "" {
 		version = machineconfig.NewestTalos()
 	}
-	made, err := r.Apply(version, use.Parameters)
+	result, err := r.Apply(version, use.Parameters)
 	return respond(client.RecipeResult{
-		Recipe: r.Name, TalosVersion: version, Extensions: made.Schematic.Extensions, KernelArgs: made.Schematic.KernelArgs, Notes: made.Notes,
-		Patches: convert(made.Patches, func(p recipe.Patch) client.Patch {
+		Recipe: r.Name, TalosVersion: version, Extensions: result.Schematic.Extensions, KernelArgs: result.Schematic.KernelArgs, Notes: result.Notes,
+		Patches: convertSlice(result.Patches, func(p recipe.Patch) client.Patch {
 			return client.Patch{Name: p.Name, Role: string(p.Role), Text: p.Redacted}
 		}),
 	}, err)

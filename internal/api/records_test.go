@@ -12,7 +12,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-func TestAccountsAreTriedBeforeTheyAreKept(t *testing.T) {
+func TestAccountsAreVerifiedBeforeTheyAreStored(t *testing.T) {
 	l := newLab(t)
 	_, err := l.AddAccount(t.Context(), client.NewAccount{Name: "cloud", Provider: client.HetznerCloud, Token: "swordfish"})
 	l.assertError(err, client.Unauthorized, 401, "account cloud", "")
@@ -44,7 +44,7 @@ func TestAccountsAreTriedBeforeTheyAreKept(t *testing.T) {
 	l.assertError(err, client.NotFound, 404, "robot", "account list")
 }
 
-func TestASyncSaysOfEachAccountWhatItChanged(t *testing.T) {
+func TestASyncReportsTheChangesOfEachAccount(t *testing.T) {
 	l := newLab(t)
 	l.app.Manager.Sync = nil // otherwise a new account is synced at once
 	_, err := l.AddAccount(t.Context(), client.NewAccount{Name: "cloud", Provider: client.HetznerCloud, Token: l.cloudToken})
@@ -327,7 +327,7 @@ func TestRules(t *testing.T) {
 	l.assertError(l.DeleteRule(t.Context(), r.ID), client.NotFound, 404, "rule", "")
 }
 
-func TestTokensOpenUntilTheyAreRevoked(t *testing.T) {
+func TestTokensWorkUntilTheyAreRevoked(t *testing.T) {
 	l := newLab(t)
 	made, err := l.CreateToken(t.Context(), client.NewToken{Name: "ci"})
 	l.must(err)
@@ -377,7 +377,7 @@ func TestTheSSHKeyAndTheVSwitchesAreShown(t *testing.T) {
 }
 
 // Streams depend on the table names in store.Change.
-func TestOperationsTellOfTheirChanges(t *testing.T) {
+func TestOperationsPublishTheirChanges(t *testing.T) {
 	l := newLab(t)
 	l.addClusterWithControlPlane()
 	changes := l.app.Store.Changes(t.Context())

@@ -23,10 +23,10 @@ func (a *api) rolloutRoutes(h huma.API) {
 	addRoute(a, h, "stop-operation", "POST /operations/{id}/stop", "Stop a roll-out once its current nodes are back", func(ctx context.Context, in *ByID) (*body[client.Operation], error) {
 		return a.operationAfterAction(ctx, in.ID, a.rollouts.Stop(ctx, access.Actor(ctx), in.ID))
 	})
-	addRoute(a, h, "leave-out", "POST /operations/{id}/leave-out", "Leave out a node that a roll-out has not started on", a.leaveOut)
+	addRoute(a, h, "leave-out", "POST /operations/{id}/leave-out", "Leave out a node that a roll-out has not started on", a.leaveOutNode)
 }
 
-func (a *api) leaveOut(ctx context.Context, in *struct {
+func (a *api) leaveOutNode(ctx context.Context, in *struct {
 	ByID
 	Body client.LeftOut
 },
@@ -41,11 +41,11 @@ func (a *api) rolloutNodes(ctx context.Context, o fleet.Operation) (all []client
 	}
 	r, err := a.rollouts.State(ctx, o.ID)
 	for _, n := range r.Nodes {
-		turn := n.Status
-		if turn == rollout.NodePending {
-			turn = "waiting"
+		status := n.Status
+		if status == rollout.NodePending {
+			status = "waiting"
 		}
-		all = append(all, client.Rolled{Name: n.Name, Turn: string(turn), Operation: n.OperationID, Why: n.Reason})
+		all = append(all, client.Rolled{Name: n.Name, Turn: string(status), Operation: n.OperationID, Why: n.Reason})
 	}
 	return all, err
 }

@@ -6,7 +6,7 @@ import "github.com/danielgtaylor/huma/v2"
 func (a *api) routes(h huma.API) {
 	addRoute(a, h, "show-version", "GET /version", "Show the version of the manager", a.showVersion)
 	addRoute(a, h, "show-ssh-key", "GET /ssh-key", "Show the public SSH key for rescue systems", a.showSSHKey)
-	addRoute(a, h, "check-address", "POST /address/check", "Check that the public address is usable by servers", a.checkAddress)
+	addRoute(a, h, "check-address", "POST /address/check", "Check that the public address is usable by servers", a.checkPublicAddress)
 	addRoute(a, h, "list-vswitches", "GET /vswitches", "List the vSwitches", a.listVSwitches)
 
 	addRoute(a, h, "list-accounts", "GET /accounts", "List the accounts", a.listAccounts)
@@ -14,7 +14,7 @@ func (a *api) routes(h huma.API) {
 	addRoute(a, h, "show-account", "GET /accounts/{ref}", "Show an account", a.showAccount)
 	addRoute(a, h, "remove-account", "DELETE /accounts/{ref}", "Remove an account", a.removeAccount)
 	addRoute(a, h, "check-account", "POST /accounts/{ref}/check", "Test the credentials of an account", a.checkAccount)
-	addRoute(a, h, "rotate-account", "PUT /accounts/{ref}/credentials", "Test and replace the credentials of an account", a.rotateAccount)
+	addRoute(a, h, "rotate-account", "PUT /accounts/{ref}/credentials", "Test and replace the credentials of an account", a.rotateCredentials)
 	addRoute(a, h, "list-budgets", "GET /accounts/{ref}/budgets", "Show how many calls an account has left at its provider", a.listBudgets)
 	addRoute(a, h, "sync-account", "POST /accounts/{ref}/sync", "Read the servers of an account from its provider now", a.syncAccount)
 
@@ -45,7 +45,7 @@ func (a *api) routes(h huma.API) {
 	addRoute(a, h, "set-cluster-endpoint", "POST /clusters/{ref}/endpoint", "Change the endpoint of a cluster and its nodes", a.setEndpoint, statusAccepted)
 	addRoute(a, h, "preview-cluster-endpoint", "POST /clusters/{ref}/endpoint/preview", "Preview a change of the endpoint of a cluster", a.previewEndpoint)
 	addRoute(a, h, "bootstrap-cluster", "POST /clusters/{ref}/bootstrap", "Start etcd of a new cluster", a.bootstrapCluster, statusAccepted)
-	addRoute(a, h, "list-troubles", "GET /clusters/{ref}/troubles", "List the current and past problems of a cluster", a.listTroubles)
+	addRoute(a, h, "list-troubles", "GET /clusters/{ref}/troubles", "List the current and past problems of a cluster", a.listFaults)
 	addRoute(a, h, "show-cluster-health", "GET /clusters/{ref}/health", "Check the nodes, etcd and the Kubernetes API of a cluster", a.showClusterHealth)
 	a.etcdRoutes(h)
 	a.gateRoutes(h)

@@ -169,8 +169,8 @@ func fromSchematicParts(p *client.SchematicParts) *fleet.Customization {
 	}
 	if p.Overlay != nil {
 		c.Overlay = fleet.Overlay{Name: p.Overlay.Name, Image: p.Overlay.Image}
-		if whole, ok := floatsToInts(p.Overlay.Options).(map[string]any); ok && len(whole) > 0 {
-			c.Overlay.Options = whole
+		if options, ok := floatsToInts(p.Overlay.Options).(map[string]any); ok && len(options) > 0 {
+			c.Overlay.Options = options
 		}
 	}
 	if p.SecureBoot != nil {
@@ -184,17 +184,17 @@ func fromSchematicParts(p *client.SchematicParts) *fleet.Customization {
 func floatsToInts(v any) any {
 	switch v := v.(type) {
 	case map[string]any:
-		whole := make(map[string]any, len(v))
+		converted := make(map[string]any, len(v))
 		for name, item := range v {
-			whole[name] = floatsToInts(item)
+			converted[name] = floatsToInts(item)
 		}
-		return whole
+		return converted
 	case []any:
-		whole := make([]any, 0, len(v))
+		converted := make([]any, 0, len(v))
 		for _, item := range v {
-			whole = append(whole, floatsToInts(item))
+			converted = append(converted, floatsToInts(item))
 		}
-		return whole
+		return converted
 	case float64:
 		if v == math.Trunc(v) && math.Abs(v) < 1<<53 {
 			return int64(v)

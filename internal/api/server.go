@@ -111,14 +111,14 @@ func (a *api) toServerDetails(ctx context.Context, s fleet.Server) (client.Serve
 	}
 	out := toServer(s, n, active[s.ID], status)
 	if out.Assignment != nil {
-		own, err := a.store.Layer(ctx, fleet.ScopeServer, s.ID)
+		layer, err := a.store.Layer(ctx, fleet.ScopeServer, s.ID)
 		if err != nil {
 			return out, err
 		}
-		if _, err := a.Manager.RedactContents(ctx, &own.Contents); err != nil {
+		if _, err := a.Manager.RedactContents(ctx, &layer.Contents); err != nil {
 			return out, err
 		}
-		out.Assignment.Patch = own.PatchText(fleet.PatchOwn)
+		out.Assignment.Patch = layer.PatchText(fleet.PatchOwn)
 	}
 	if s.IsNode() && out.Assignment != nil {
 		c, err := a.store.Cluster(ctx, s.Assignment.ClusterID)
@@ -128,9 +128,9 @@ func (a *api) toServerDetails(ctx context.Context, s fleet.Server) (client.Serve
 		_, out.WantedTalosVersion = c.NodeTalosVersions(&s)
 	}
 
-	if trial, trying, err := a.Operations.ActiveTrial(ctx, s.ID); err != nil {
+	if trial, active, err := a.Operations.ActiveTrial(ctx, s.ID); err != nil {
 		return out, err
-	} else if trying {
+	} else if active {
 		out.Trial = &client.Trial{Until: trial.Until, Patch: trial.Patch, Layer: trial.Layer}
 	}
 

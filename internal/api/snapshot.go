@@ -45,8 +45,8 @@ type uploadInput struct {
 }
 
 // Resolve implements huma.Resolver.
-func (i *uploadInput) Resolve(c huma.Context) []error {
-	i.data = c.BodyReader()
+func (in *uploadInput) Resolve(c huma.Context) []error {
+	in.data = c.BodyReader()
 	return nil
 }
 

@@ -9,7 +9,7 @@ import (
 )
 
 // For older clients, talosVersion is still the running version.
-func TestWhatRunsAndWhatIsWantedAreTwoFields(t *testing.T) {
+func TestRunningAndWantedVersionsAreSeparateFields(t *testing.T) {
 	l := newLab(t)
 	l.addClusterWithControlPlane()
 	old, err := l.CreateCluster(l.Context(), client.NewCluster{Name: "old", Endpoint: "https://203.0.113.11:6443", TalosVersion: "v1.13.9", KubernetesVersion: "v1.35.1", Secrets: l.secrets()})

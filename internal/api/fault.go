@@ -8,7 +8,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-func (a *api) listTroubles(ctx context.Context, in *struct {
+func (a *api) listFaults(ctx context.Context, in *struct {
 	ByRef
 	Since time.Time `query:"since" doc:"also include resolved problems that were open at any time since then"`
 },
