@@ -63,7 +63,7 @@ func newEmulatedLab(t *testing.T, p image.Parts, c emulatedCase) *emulatedLab {
 	_, port, err := net.SplitHostPort(server.Listener.Addr().String())
 	l.must(err)
 	l.startManager(c, "http://"+net.JoinHostPort(loopbackOfGuest, port))
-	l.machine.ArmRescue(l.app.Key.PublicKey())
+	l.machine.ArmRescue(l.app.RescueKey.PublicKey())
 	l.machine.PowerOn()
 	if len(c.existingLayouts) > 0 {
 		l.must(l.machine.AwaitRescue(t.Context()))

@@ -10,14 +10,14 @@ import (
 // aboutSettings returns the settings that the settings page shows. It contains no secrets.
 func (a *App) aboutSettings() web.AppSettings {
 	s := a.Settings
-	proxies := make([]string, len(s.Proxies))
-	for i, p := range s.Proxies {
+	proxies := make([]string, len(s.TrustedProxies))
+	for i, p := range s.TrustedProxies {
 		proxies[i] = p.String()
 	}
 	about := web.AppSettings{
 		URL: s.URL, Listen: s.Listen, TLS: a.tls != nil, TrustedProxies: strings.Join(proxies, ", "), DataDir: s.DataDir, Database: "SQLite",
 		SealKeyFile: sealKeyLocation(s), PasswordFile: a.Access.PasswordFile, Factory: s.FactoryURL, Images: s.Images,
-		ViaManager: s.ViaManager, ImageBytes: s.ImageCacheBytes, Robot: s.RobotURL, Cloud: s.CloudURL, SyncInterval: s.SyncInterval, CheckInterval: s.CheckInterval,
+		ViaManager: s.ImagesViaManager, ImageBytes: s.ImageCacheBytes, Robot: s.RobotURL, Cloud: s.CloudURL, SyncInterval: s.SyncInterval, CheckInterval: s.CheckInterval,
 		CustomSSHKey: s.SSHKey != nil,
 	}
 	if a.Store.Adapter() == store.Postgres {

@@ -14,17 +14,17 @@ import (
 )
 
 // parseACMEBinding parses the external account binding. CAs show its key in either base64 alphabet, with or without padding.
-func (c *settingsParser) parseACMEBinding() *acme.ExternalAccountBinding {
-	id, text := c.values["acme-eab-key-id"], c.values["acme-eab-hmac-key"]
+func (p *settingsParser) parseACMEBinding() *acme.ExternalAccountBinding {
+	id, text := p.values["acme-eab-key-id"], p.values["acme-eab-hmac-key"]
 	if (id == "") != (text == "") {
-		c.fail("acme-eab-hmac-key", "acme-eab-key-id and acme-eab-hmac-key go together")
+		p.fail("acme-eab-hmac-key", "acme-eab-key-id and acme-eab-hmac-key go together")
 	}
 	if id == "" {
 		return nil
 	}
 	key, err := base64.RawURLEncoding.DecodeString(strings.NewReplacer("+", "-", "/", "_", "=", "").Replace(text))
 	if err != nil {
-		c.fail("acme-eab-hmac-key", "it is not base64")
+		p.fail("acme-eab-hmac-key", "it is not base64")
 	}
 	return &acme.ExternalAccountBinding{KID: id, Key: key}
 }

@@ -32,7 +32,7 @@ import (
 const host = "manager.example.com"
 
 // The manager gets its certificate from the CA, and other replicas find it in the database.
-func TestACertificateComesFromAnAuthority(t *testing.T) {
+func TestACertificateComesFromAnACMECA(t *testing.T) {
 	a := newApp(t, nowhere(t, filepath.Join(t.TempDir(), "data")))
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -73,8 +73,8 @@ func TestACertificateComesFromAnAuthority(t *testing.T) {
 		t.Error("there is a certificate for any name")
 	}
 
-	nobody := newTransport(func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("nobody answers") })
-	other, err := a.newTLSConfig(&http.Client{Transport: nobody})
+	unreachableURL := newTransport(func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("nobody answers") })
+	other, err := a.newTLSConfig(&http.Client{Transport: unreachableURL})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -183,9 +183,10 @@ func (c *countingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return c.next.RoundTrip(r)
 }
 
-// startPebble starts Let's Encrypt's test CA, which resolves host to at. It returns the directory URL, a client that trusts the
-// CA's API, and the roots of the issued certificates. If keys (by key ID) are given, it requires an external account binding.
-func startPebble(t *testing.T, at net.Addr, keys map[string]string) (directory string, client *http.Client, roots *x509.CertPool) {
+// startPebble starts Let's Encrypt's test CA, which resolves host to target. It returns the directory URL, a client that trusts
+// the CA's API, and the roots of the issued certificates. If keys (by key ID) are given, it requires an external account
+// binding.
+func startPebble(t *testing.T, target net.Addr, keys map[string]string) (directory string, client *http.Client, roots *x509.CertPool) {
 	t.Helper()
 	dir, bin := t.TempDir(), "../../bin/pebble/"
 	if _, err := os.Stat(bin); err != nil {
@@ -195,7 +196,7 @@ func startPebble(t *testing.T, at net.Addr, keys map[string]string) (directory s
 	listen, admin, dns := freeAddr(t), freeAddr(t), freeAddr(t)
 	config, err := json.Marshal(map[string]any{"pebble": map[string]any{
 		"listenAddress": listen, "managementListenAddress": admin, "certificate": cert, "privateKey": key,
-		"httpPort": 1, "tlsPort": at.(*net.TCPAddr).Port,
+		"httpPort": 1, "tlsPort": target.(*net.TCPAddr).Port,
 		"externalAccountBindingRequired": len(keys) > 0, "externalAccountMACKeys": keys,
 	}})
 	if err != nil {

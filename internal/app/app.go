@@ -70,7 +70,7 @@ type App struct {
 	Images      *imagecache.Cache
 	Logs        *logs.Receiver // node logs; nil if disabled
 	Mirror      *mirror.Mirror // registry mirror; nil if disabled
-	Key         ssh.Signer     // for rescue systems
+	RescueKey   ssh.Signer     // for rescue systems
 	Handler     http.Handler
 	NewDatabase bool // the database was created at this start
 
@@ -125,27 +125,27 @@ func (a *App) openDatabase(ctx context.Context) error {
 // buildComponents creates the components in dependency order.
 func (a *App) buildComponents(ctx context.Context, o Options) (err error) {
 	client := &http.Client{Timeout: 60 * time.Second, Transport: newTransport(o.Dial)}
-	d := &driverCache{store: a.Store, settings: a.Settings, http: client, pace: a.Settings.Pace, logins: &robot.LoginTracker{}, byAccount: map[string]cachedDriver{}}
+	drivers := &driverCache{store: a.Store, settings: a.Settings, http: client, pace: a.Settings.Pace, logins: &robot.LoginTracker{}, byAccount: map[string]cachedDriver{}}
 	factory, err := imagefactory.New(a.Settings.FactoryURL, client)
 	if err != nil {
 		return err
 	}
 
-	if a.Key, err = a.loadOrCreateSSHKey(ctx); err != nil {
+	if a.RescueKey, err = a.loadOrCreateSSHKey(ctx); err != nil {
 		return err
 	}
 	renderer := patches.NewRenderer(a.Store, factory, patches.DefaultCacheBytes)
-	a.Manager = &manage.Manager{Layers: patches.New(renderer), Drivers: d, Factory: factory, Images: a.Settings.Images, Log: o.Log, Now: time.Now, QuickSecrets: o.QuickSecrets}
+	a.Manager = &manage.Manager{Layers: patches.New(renderer), Drivers: drivers, Factory: factory, Images: a.Settings.Images, Log: o.Log, Now: time.Now, QuickSecrets: o.QuickSecrets}
 	if a.Images, err = a.newImageCache(ctx, o); err != nil {
 		return err
 	}
-	all := operation.New(operation.Env{
-		Store: a.Store, Drivers: d, Factory: factory, Renderer: renderer, Key: a.Key, Dial: o.Dial,
-		URL: a.Settings.URL, Images: a.Settings.Images, SSHPort: a.Settings.SSHPort, UserSSHPort: o.UserSSHPort, Pace: a.Settings.Pace, Log: o.Log,
-		ImageCache: a.Images, ViaManager: a.Settings.ViaManager,
+	ops := operation.New(operation.Env{
+		Store: a.Store, Drivers: drivers, Factory: factory, Renderer: renderer, Key: a.RescueKey, Dial: o.Dial,
+		URL: a.Settings.URL, Images: a.Settings.Images, SSHPort: a.Settings.RescueSSHPort, UserSSHPort: o.UserSSHPort, Pace: a.Settings.Pace, Log: o.Log,
+		ImageCache: a.Images, ViaManager: a.Settings.ImagesViaManager,
 	})
-	node.New(all)
-	a.Operations = install.New(cluster.New(all))
+	node.New(ops)
+	a.Operations = install.New(cluster.New(ops))
 
 	if a.tls, err = a.newTLSConfig(client); err != nil {
 		return err
@@ -158,7 +158,7 @@ func (a *App) buildComponents(ctx context.Context, o Options) (err error) {
 	}
 	a.Operations.SetEngine(a.Engine)
 	a.Reconciler = &reconcile.Reconciler{
-		Store: a.Store, Drivers: d, Operations: all, Log: o.Log, Now: time.Now,
+		Store: a.Store, Drivers: drivers, Operations: ops, Log: o.Log, Now: time.Now,
 		SyncInterval: a.Settings.SyncInterval, CheckInterval: a.Settings.CheckInterval,
 		HistoryMaxAge: a.Settings.HistoryMaxAge, HistoryMaxCount: a.Settings.HistoryMaxCount,
 	}
@@ -182,7 +182,7 @@ func (a *App) buildComponents(ctx context.Context, o Options) (err error) {
 		return err
 	}
 	a.Access.Log = o.Log
-	a.Access.ClientAddress = func(r *http.Request) string { return httpd.ClientAddress(r, a.Settings.Proxies) }
+	a.Access.ClientAddress = func(r *http.Request) string { return httpd.ClientAddress(r, a.Settings.TrustedProxies) }
 	a.Handler = a.newHandler(o, factory)
 	return a.syncConfiguredAccounts(ctx)
 }
@@ -213,22 +213,22 @@ func (a *App) newImageCache(ctx context.Context, o Options) (*imagecache.Cache, 
 	return imagecache.New(imagecache.Options{
 		Dir: filepath.Join(a.Settings.DataDir, "images"), MaxBytes: a.Settings.ImageCacheBytes, Client: &http.Client{Transport: t},
 		URL: a.Settings.URL, Key: []byte(key), Log: a.log,
-		ClientAddr: func(r *http.Request) string { return httpd.ClientAddress(r, a.Settings.Proxies) },
+		ClientAddr: func(r *http.Request) string { return httpd.ClientAddress(r, a.Settings.TrustedProxies) },
 	}), nil
 }
 
 // newHandler mounts all HTTP routes. Only the health checks and the routes for booting servers work without a login.
 func (a *App) newHandler(o Options, factory *imagefactory.Client) http.Handler {
 	mux := http.NewServeMux()
-	a.Boot = &bootconfig.Handler{Store: a.Store, Renderer: a.Manager.Renderer, Log: o.Log, Now: time.Now, Proxies: a.Settings.Proxies}
+	a.Boot = &bootconfig.Handler{Store: a.Store, Renderer: a.Manager.Renderer, Log: o.Log, Now: time.Now, Proxies: a.Settings.TrustedProxies}
 	mux.Handle("GET /config", a.Boot)
 	mux.Handle(imagecache.Route, a.Images)
 	mux.HandleFunc("GET /healthz", a.handleHealthz)
 	mux.HandleFunc("GET /readyz", a.handleReadyz)
 	mux.HandleFunc("GET /metrics", a.handleMetrics)
-	parts := api.Deps{Version: o.Version, Manager: a.Manager, Operations: a.Operations, Reconciler: a.Reconciler, Access: a.Access, Key: a.Key, Log: o.Log, Logs: a.Logs, Mirror: a.Mirror}
-	api.Routes(mux, parts)
-	web.Routes(mux, web.Deps{Version: o.Version, Manager: a.Manager, Operations: a.Operations, Reconciler: a.Reconciler, Access: a.Access, RescueKey: a.Key, Log: o.Log, Settings: a.aboutSettings(), Logs: a.Logs, Mirror: a.Mirror})
+	deps := api.Deps{Version: o.Version, Manager: a.Manager, Operations: a.Operations, Reconciler: a.Reconciler, Access: a.Access, Key: a.RescueKey, Log: o.Log, Logs: a.Logs, Mirror: a.Mirror}
+	api.Routes(mux, deps)
+	web.Routes(mux, web.Deps{Version: o.Version, Manager: a.Manager, Operations: a.Operations, Reconciler: a.Reconciler, Access: a.Access, RescueKey: a.RescueKey, Log: o.Log, Settings: a.aboutSettings(), Logs: a.Logs, Mirror: a.Mirror})
 	return mux
 }
 
@@ -287,12 +287,12 @@ func (a *App) newTLSConfig(client *http.Client) (*tls.Config, error) {
 		}
 		return config, nil
 	case s.ACMEEmail != "":
-		at, err := url.Parse(s.URL)
+		publicURL, err := url.Parse(s.URL)
 		if err != nil {
 			return nil, err
 		}
 		return httpd.ACME{
-			Email: s.ACMEEmail, Directory: s.ACMEURL, Binding: s.ACMEBinding, Host: at.Hostname(),
+			Email: s.ACMEEmail, Directory: s.ACMEURL, Binding: s.ACMEBinding, Host: publicURL.Hostname(),
 			Client: client, Dial: newTransport(a.dial).DialContext, Cache: acmeCache{a.Store}, Log: a.log,
 		}.TLSConfig(), nil
 	}
@@ -345,18 +345,18 @@ func (a *App) Run(ctx context.Context, l net.Listener) error {
 	err = httpd.Serve(ctx, l, httpd.Options{Handler: a.Handler, Log: a.log, TLS: a.tls})
 	cancel()
 	running.Wait()
-	end, done := context.WithTimeout(context.Background(), 10*time.Second)
-	defer done()
-	return errors.Join(err, a.Engine.Stop(end), a.shutdownTracing(end))
+	stopCtx, cancelStop := context.WithTimeout(context.Background(), 10*time.Second)
+	defer cancelStop()
+	return errors.Join(err, a.Engine.Stop(stopCtx), a.shutdownTracing(stopCtx))
 }
 
-// withDrainDelay returns a context that ends Settings.Drain after ctx does. In between, /readyz fails.
+// withDrainDelay returns a context that ends Settings.DrainDelay after ctx does. In between, /readyz fails.
 func (a *App) withDrainDelay(ctx context.Context) (context.Context, context.CancelFunc) {
 	delayed, stop := context.WithCancel(context.WithoutCancel(ctx))
 	unhook := context.AfterFunc(ctx, func() {
 		a.draining.Store(true)
 		select {
-		case <-time.After(a.Settings.Drain):
+		case <-time.After(a.Settings.DrainDelay):
 		case <-delayed.Done():
 		}
 		stop()

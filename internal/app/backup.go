@@ -70,12 +70,12 @@ func writeBackup(ctx context.Context, s Settings, from *store.Store, file string
 	if _, err := os.Lstat(file); err == nil {
 		return Backup{}, fleet.Errorf(fleet.Conflict, "%s is there already", file).WithHint("choose another name")
 	}
-	work, err := store.NewScratchDir(s.scratchDir())
+	tmpDir, err := store.NewScratchDir(s.scratchDir())
 	if err != nil {
 		return Backup{}, fleet.Errorf(fleet.Invalid, "write the backup %s: %w", file, err)
 	}
-	defer os.RemoveAll(work)
-	plain := filepath.Join(work, store.ScratchFile)
+	defer os.RemoveAll(tmpDir)
+	plain := filepath.Join(tmpDir, store.ScratchFile)
 	if err := from.BackUpDatabase(ctx, plain); err != nil {
 		return Backup{}, err
 	}
@@ -106,12 +106,12 @@ func encryptFile(from, to, recipient string) error {
 		return fail(err)
 	}
 	defer in.Close()
-	work, err := store.NewScratchDir(filepath.Dir(to))
+	tmpDir, err := store.NewScratchDir(filepath.Dir(to))
 	if err != nil {
 		return fail(err)
 	}
-	defer os.RemoveAll(work)
-	part := filepath.Join(work, "sealed")
+	defer os.RemoveAll(tmpDir)
+	part := filepath.Join(tmpDir, "sealed")
 	out, err := os.OpenFile(part, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return fail(err)
@@ -183,12 +183,12 @@ func listDailyBackups(dir string) []string {
 		return nil
 	}
 	var files []string
-	for _, end := range []string{"", encryptedSuffix} {
-		some, err := filepath.Glob(filepath.Join(dir, "talos-manager-????????-??????.db"+end))
+	for _, suffix := range []string{"", encryptedSuffix} {
+		matches, err := filepath.Glob(filepath.Join(dir, "talos-manager-????????-??????.db"+suffix))
 		if err != nil { // the directory's name contains glob characters
 			return nil
 		}
-		files = append(files, some...)
+		files = append(files, matches...)
 	}
 	slices.Sort(files)
 	return files
@@ -201,15 +201,15 @@ func withBackupCopy(ctx context.Context, s Settings, file string, fn func(*store
 	if err != nil {
 		return err
 	}
-	work, err := store.NewScratchDir(os.TempDir())
+	tmpDir, err := store.NewScratchDir(os.TempDir())
 	if err != nil {
 		return fleet.Errorf(fleet.Unavailable, "open the backup %s: %w", file, err)
 	}
-	defer os.RemoveAll(work)
-	if err := copyDecryptedBackup(s, file, filepath.Join(work, store.FileName)); err != nil {
+	defer os.RemoveAll(tmpDir)
+	if err := copyDecryptedBackup(s, file, filepath.Join(tmpDir, store.FileName)); err != nil {
 		return err
 	}
-	from, err := store.Open(ctx, store.Options{DataDir: work, Box: box})
+	from, err := store.Open(ctx, store.Options{DataDir: tmpDir, Box: box})
 	if err != nil {
 		return fleet.Errorf(fleet.KindOf(err), "open the backup %s: %w", file, err)
 	}
@@ -291,8 +291,8 @@ func (a *App) backUpIfDue(ctx context.Context, now time.Time) error {
 	}
 	// Ignore backups dated in the future, made while the clock was wrong. They must neither suppress new backups nor displace others.
 	files := slices.DeleteFunc(listDailyBackups(dir), func(f string) bool {
-		at, err := parseBackupTime(f)
-		return err != nil || at.After(now.Add(backupCheckInterval))
+		createdAt, err := parseBackupTime(f)
+		return err != nil || createdAt.After(now.Add(backupCheckInterval))
 	})
 	if len(files) > 0 {
 		if last, err := parseBackupTime(files[len(files)-1]); err == nil && now.Sub(last) < 24*time.Hour {

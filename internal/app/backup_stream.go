@@ -15,21 +15,21 @@ func StreamBackup(ctx context.Context, s Settings, to io.Writer) (Backup, error)
 	fail := func(err error) (Backup, error) {
 		return Backup{}, fleet.Errorf(fleet.Unavailable, "write the backup: %w", err).WithHint("check the free space and the permissions there")
 	}
-	work, err := store.NewScratchDir(s.scratchDir())
+	tmpDir, err := store.NewScratchDir(s.scratchDir())
 	if err != nil {
 		return fail(err)
 	}
-	defer os.RemoveAll(work)
-	b, err := CreateBackup(ctx, s, filepath.Join(work, "backup"))
+	defer os.RemoveAll(tmpDir)
+	b, err := CreateBackup(ctx, s, filepath.Join(tmpDir, "backup"))
 	if err != nil {
 		return b, err
 	}
-	whole, err := os.Open(b.File)
+	file, err := os.Open(b.File)
 	if err != nil {
 		return fail(err)
 	}
-	defer whole.Close()
-	if _, err := io.Copy(to, whole); err != nil {
+	defer file.Close()
+	if _, err := io.Copy(to, file); err != nil {
 		return fail(err)
 	}
 	b.File = "stdout"

@@ -31,17 +31,17 @@ func (a *App) checkDatabase(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	was, err := readMarker(a.Settings)
+	marker, err := readMarker(a.Settings)
 	if err != nil {
 		a.log.Warn("it is not known which database belongs to the data folder", "error", err)
 	}
-	a.NewDatabase = was.ID == "" && identity.Empty()
-	why := was.describeLoss(identity)
-	if why == "" && a.NewDatabase {
-		why = a.describeUnrestoredBackup(ctx)
+	a.NewDatabase = marker.ID == "" && identity.Empty()
+	reason := marker.describeLoss(identity)
+	if reason == "" && a.NewDatabase {
+		reason = a.describeUnrestoredBackup(ctx)
 	}
-	if why != "" && !a.Settings.AcceptDatabase {
-		return fleet.Errorf(fleet.Refused, "%s %s", describeDatabase(a.Settings), why).
+	if reason != "" && !a.Settings.AcceptDatabase {
+		return fleet.Errorf(fleet.Refused, "%s %s", describeDatabase(a.Settings), reason).
 			WithHint("if the right one is elsewhere, name it (--data-dir, DATABASE_URL), or copy it here with all files that begin with its name. If it is lost, restore the last backup: talos-manager backup restore FILE. To use this one: talos-manager serve --accept-database")
 	}
 	if err := writeMarker(a.Settings, identity); err != nil {
@@ -79,10 +79,10 @@ func (a *App) describeUnrestoredBackup(ctx context.Context) string {
 // runMarkerUpdates updates the marker every minute, and once more when ctx is done.
 func (a *App) runMarkerUpdates(ctx context.Context) {
 	var last store.Identity
-	for over := false; !over; {
+	for done := false; !done; {
 		select {
 		case <-ctx.Done():
-			over = true
+			done = true
 		case <-time.After(time.Minute):
 		}
 		identity, err := a.Store.Identity(context.WithoutCancel(ctx))

@@ -11,7 +11,7 @@ import (
 // A load balancer learns of a shutdown before the replica stops serving.
 func TestAManagerKeepsServingWhileItDrains(t *testing.T) {
 	s := nowhere(t, t.TempDir())
-	s.Drain = time.Second
+	s.DrainDelay = time.Second
 	a := newApp(t, s)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

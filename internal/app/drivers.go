@@ -49,8 +49,8 @@ func (d *driverCache) Driver(ctx context.Context, accountID string) (provider.Dr
 	d.mu.Lock()
 	defer d.mu.Unlock()
 
-	if m, ok := d.byAccount[a.ID]; ok && m.account.Token == a.Token && m.account.User == a.User && m.account.Password == a.Password {
-		return m.driver, nil
+	if cached, ok := d.byAccount[a.ID]; ok && cached.account.Token == a.Token && cached.account.User == a.User && cached.account.Password == a.Password {
+		return cached.driver, nil
 	}
 	driver, err := d.newDriver(a, storeBudget{d.store, a.ID})
 	if err != nil {

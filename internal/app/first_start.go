@@ -19,11 +19,11 @@ func (a *App) loadOrCreateSSHKey(ctx context.Context) (ssh.Signer, error) {
 	if a.Settings.SSHKey != nil {
 		return a.Settings.SSHKey, nil
 	}
-	kept, err := a.Store.EnsureSSHKey(ctx, generateSSHKey)
+	stored, err := a.Store.EnsureSSHKey(ctx, generateSSHKey)
 	if err != nil {
 		return nil, err
 	}
-	signer, err := ssh.ParsePrivateKey(kept.Private)
+	signer, err := ssh.ParsePrivateKey(stored.Private)
 	if err != nil {
 		return nil, fmt.Errorf("SSH key of the database: %w", err)
 	}
@@ -67,15 +67,15 @@ func (a *App) syncConfiguredAccounts(ctx context.Context) error {
 // because the configured credentials may have been revoked.
 func (a *App) syncAccount(ctx context.Context, want fleet.Account) error {
 	name := "settings of account " + want.Name
-	given := fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q", []string{want.Token, want.User, want.Password})))
+	digest := fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q", []string{want.Token, want.User, want.Password})))
 	last, err := a.Store.Secret(ctx, name)
-	if err != nil && fleet.KindOf(err) != fleet.NotFound || last == given {
+	if err != nil && fleet.KindOf(err) != fleet.NotFound || last == digest {
 		return err
 	}
 	if err := a.upsertAccount(ctx, want, last == ""); err != nil {
 		return err
 	}
-	return a.Store.SetSecret(ctx, name, given)
+	return a.Store.SetSecret(ctx, name, digest)
 }
 
 // upsertAccount creates the account or updates its credentials. On the first sync the previous settings are unknown, because

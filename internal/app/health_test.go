@@ -11,8 +11,8 @@ import (
 // nowhere returns settings in which all external APIs are unreachable.
 func nowhere(t *testing.T, dir string) Settings {
 	t.Helper()
-	const nobody = "http://127.0.0.1:1"
-	s, err := Read(map[string]string{"data-dir": dir, "password": "x", "robot-url": nobody, "cloud-url": nobody, "factory-url": nobody}, func(string) string { return "" }, "")
+	const unreachableURL = "http://127.0.0.1:1"
+	s, err := Read(map[string]string{"data-dir": dir, "password": "x", "robot-url": unreachableURL, "cloud-url": unreachableURL, "factory-url": unreachableURL}, func(string) string { return "" }, "")
 	if err != nil {
 		t.Fatal(err)
 	}

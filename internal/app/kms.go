@@ -60,7 +60,7 @@ func (a *App) newKMSServer(ctx context.Context) (s *kms.Server, options []grpc.S
 	} else {
 		a.log.Warn("passphrases of disks go over the network unencrypted: set tls-cert and tls-key, or let nobody else into that network", "listen", a.Settings.KMSListen)
 	}
-	return &kms.Server{Records: kmsRecords{a.Store}, Box: seal.NewBox(key), MaxCacheAge: a.Settings.KMSOffline, Log: a.log, Now: time.Now}, options, nil
+	return &kms.Server{Records: kmsRecords{a.Store}, Box: seal.NewBox(key), MaxCacheAge: a.Settings.KMSMaxCacheAge, Log: a.log, Now: time.Now}, options, nil
 }
 
 // kmsRecords gives the KMS server access to the store.
@@ -72,7 +72,7 @@ func (r kmsRecords) Machines(ctx context.Context) ([]kms.Machine, error) {
 	if err != nil {
 		return nil, err
 	}
-	open, err := r.DiskUnlockWindows(ctx)
+	unlockUntil, err := r.DiskUnlockWindows(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -81,7 +81,7 @@ func (r kmsRecords) Machines(ctx context.Context) ([]kms.Machine, error) {
 		if !v.Assignment.Assigned() {
 			continue
 		}
-		m := kms.Machine{ID: v.ID, Name: v.Name, AnyAddressUntil: open[v.ID]}
+		m := kms.Machine{ID: v.ID, Name: v.Name, AnyAddressUntil: unlockUntil[v.ID]}
 		for _, uuid := range []string{v.UUIDOverride, v.LastNodeUUID, v.Facts.UUID} {
 			if uuid = strings.ToLower(uuid); uuid != "" && !slices.Contains(m.UUIDs, uuid) {
 				m.UUIDs = append(m.UUIDs, uuid)
@@ -107,6 +107,6 @@ func sourceAddresses(v fleet.Server) (all []netip.Prefix) {
 }
 
 // RecordAudit records a server's request in the audit log.
-func (r kmsRecords) RecordAudit(ctx context.Context, m kms.Machine, did, text string) error {
-	return r.Audit(ctx, m.Name, did, "server", m.ID, text)
+func (r kmsRecords) RecordAudit(ctx context.Context, m kms.Machine, action, text string) error {
+	return r.Audit(ctx, m.Name, action, "server", m.ID, text)
 }

@@ -36,7 +36,7 @@ func TestEncryptedDisksOpenForKnownServersOnly(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a := &App{Store: db, Settings: Settings{KMSOffline: time.Hour}, log: slog.New(slog.DiscardHandler)}
+	a := &App{Store: db, Settings: Settings{KMSMaxCacheAge: time.Hour}, log: slog.New(slog.DiscardHandler)}
 	s, options, err := a.newKMSServer(ctx)
 	if err != nil {
 		t.Fatal(err)

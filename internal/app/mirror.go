@@ -28,18 +28,18 @@ type MirrorSettings struct {
 	LoginsFile string         // registry credentials; optional
 }
 
-func (c *settingsParser) parseMirror() MirrorSettings {
-	m := MirrorSettings{Listen: c.values["mirror-listen"], AllowFrom: c.parseNetworks("mirror-from"), MaxBytes: c.parseByteSize("mirror-size", 1_000_000_000), LoginsFile: c.values["mirror-logins"]}
-	for _, text := range strings.Split(c.values["mirror-registries"], ",") {
+func (p *settingsParser) parseMirror() MirrorSettings {
+	m := MirrorSettings{Listen: p.values["mirror-listen"], AllowFrom: p.parseNetworks("mirror-from"), MaxBytes: p.parseByteSize("mirror-size", 1_000_000_000), LoginsFile: p.values["mirror-logins"]}
+	for _, text := range strings.Split(p.values["mirror-registries"], ",") {
 		r, err := mirror.ParseRegistry(text)
 		if err != nil {
-			c.fail("mirror-registries", "%v", err)
+			p.fail("mirror-registries", "%v", err)
 		}
 		m.Registries = append(m.Registries, r)
 	}
 	if m.LoginsFile != "" {
 		if _, err := mirror.OpenLogins(m.LoginsFile, slog.New(slog.DiscardHandler)); err != nil {
-			c.fail("mirror-logins", "%v", err)
+			p.fail("mirror-logins", "%v", err)
 		}
 	}
 	return m
@@ -119,29 +119,29 @@ const (
 	knownAddressTTL   = time.Minute
 )
 
-func (n *mirrorAllowlist) allows(ctx context.Context, a netip.Addr) bool {
-	within := func(p netip.Prefix) bool { return p.Contains(a) }
-	if a.IsLoopback() || slices.ContainsFunc(n.extra, within) {
+func (l *mirrorAllowlist) allows(ctx context.Context, addr netip.Addr) bool {
+	within := func(p netip.Prefix) bool { return p.Contains(addr) }
+	if addr.IsLoopback() || slices.ContainsFunc(l.extra, within) {
 		return true
 	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	age := time.Since(n.refreshedAt)
-	known := slices.ContainsFunc(n.nodes, within)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	age := time.Since(l.refreshedAt)
+	known := slices.ContainsFunc(l.nodes, within)
 	if known && age < knownAddressTTL || !known && age < unknownAddressTTL {
 		return known
 	}
-	all, err := n.store.Servers(ctx, store.ServerFilter{IncludeMissing: true})
+	all, err := l.store.Servers(ctx, store.ServerFilter{IncludeMissing: true})
 	if err != nil {
 		return known // keep serving known nodes while the database is down
 	}
-	n.refreshedAt, n.nodes = time.Now(), nil
+	l.refreshedAt, l.nodes = time.Now(), nil
 	for _, v := range all {
 		if v.Assignment.Assigned() {
-			n.nodes = append(n.nodes, sourceAddresses(v)...)
+			l.nodes = append(l.nodes, sourceAddresses(v)...)
 		}
 	}
-	return slices.ContainsFunc(n.nodes, within)
+	return slices.ContainsFunc(l.nodes, within)
 }
 
 // listenMirror opens the mirror's listener and returns the function that serves it. If the mirror is disabled, that function

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-func TestAMirrorThatIsOffTakesNoRoom(t *testing.T) {
+func TestADisabledMirrorUsesNoDiskSpace(t *testing.T) {
 	a := &App{Settings: Settings{DataDir: t.TempDir()}, log: slog.New(slog.DiscardHandler)}
 	files := filepath.Join(a.mirrorDir(), mirrorFilesDir)
 	if err := os.MkdirAll(files, 0o700); err != nil {
@@ -39,7 +39,7 @@ func TestAMirrorThatIsOffTakesNoRoom(t *testing.T) {
 	}
 }
 
-func TestAMirrorWaitsShortlyForAConnection(t *testing.T) {
+func TestTheMirrorHasAShortDialTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		registries := withDialTimeout(newTransport(func(ctx context.Context, _, _ string) (net.Conn, error) {
 			<-ctx.Done()

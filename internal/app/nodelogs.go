@@ -24,24 +24,24 @@ type NodeLogSettings struct {
 	ForwardTo string // "" disables forwarding
 }
 
-func (c *settingsParser) parseNodeLogs() NodeLogSettings {
+func (p *settingsParser) parseNodeLogs() NodeLogSettings {
 	return NodeLogSettings{
-		Listen: c.values["node-logs-listen"], AllowFrom: c.parseNetworks("node-logs-from"), MaxBytes: c.parseByteSize("node-logs-size", 100_000_000),
-		MaxAge: c.parseDuration("node-logs-keep", time.Hour), ForwardTo: c.parseForwardTarget("node-logs-forward"),
+		Listen: p.values["node-logs-listen"], AllowFrom: p.parseNetworks("node-logs-from"), MaxBytes: p.parseByteSize("node-logs-size", 100_000_000),
+		MaxAge: p.parseDuration("node-logs-keep", time.Hour), ForwardTo: p.parseForwardTarget("node-logs-forward"),
 	}
 }
 
 // parseForwardTarget validates and returns the address that logs are forwarded to.
-func (c *settingsParser) parseForwardTarget(name string) string {
-	to := c.values[name]
+func (p *settingsParser) parseForwardTarget(name string) string {
+	to := p.values[name]
 	if to == "" {
 		return ""
 	}
 	if _, err := logs.NewForwarder(to, nil, nil, nil); err != nil {
-		c.fail(name, "%v", err)
+		p.fail(name, "%v", err)
 	}
-	if c.values["node-logs-listen"] == "" {
-		c.fail(name, "there are no logs without node-logs-listen")
+	if p.values["node-logs-listen"] == "" {
+		p.fail(name, "there are no logs without node-logs-listen")
 	}
 	return to
 }
@@ -52,11 +52,11 @@ func (a *App) newLogReceiver(dial logs.DialFunc) *logs.Receiver {
 	if s.Listen == "" {
 		return nil
 	}
-	kept := &logs.Store{Dir: filepath.Join(a.Settings.DataDir, "logs"), MaxBytes: s.MaxBytes, MaxAge: s.MaxAge, Log: a.log, Now: time.Now}
-	if err := kept.Open(); err != nil {
-		a.log.Warn("some logs of nodes cannot be read", "folder", kept.Dir, "error", err)
+	logStore := &logs.Store{Dir: filepath.Join(a.Settings.DataDir, "logs"), MaxBytes: s.MaxBytes, MaxAge: s.MaxAge, Log: a.log, Now: time.Now}
+	if err := logStore.Open(); err != nil {
+		a.log.Warn("some logs of nodes cannot be read", "folder", logStore.Dir, "error", err)
 	}
-	r := &logs.Receiver{Store: kept, AllowFrom: s.AllowFrom, Log: a.log, ListNodes: func(ctx context.Context) ([]logs.Node, error) { return listLogSenders(ctx, a.Store) }}
+	r := &logs.Receiver{Store: logStore, AllowFrom: s.AllowFrom, Log: a.log, ListNodes: func(ctx context.Context) ([]logs.Node, error) { return listLogSenders(ctx, a.Store) }}
 	if s.ForwardTo != "" {
 		client := &http.Client{Timeout: time.Minute, Transport: newTransport(dial)}
 		if dial == nil {
@@ -88,18 +88,18 @@ func (a *App) listenNodeLogs() (serve func(context.Context), address string, err
 	if a.Logs == nil {
 		return func(context.Context) {}, "", nil
 	}
-	at := a.Settings.NodeLogs.Listen
+	addr := a.Settings.NodeLogs.Listen
 	fail := func(err error) error {
 		return fleet.Errorf(fleet.Invalid, "setting node-logs-listen (NODE_LOGS_LISTEN): %w", err).WithHint("choose another address: --node-logs-listen :5044")
 	}
-	l, packets, err := a.openLogSockets(at)
+	l, packets, err := a.openLogSockets(addr)
 	if err != nil {
 		return nil, "", fail(err)
 	}
 	return func(ctx context.Context) {
 		var running sync.WaitGroup
-		keep, stop := context.WithCancel(context.WithoutCancel(ctx))
-		running.Go(func() { a.Logs.Store.Run(keep) })
+		storeCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
+		running.Go(func() { a.Logs.Store.Run(storeCtx) })
 		if a.Logs.Forwarder != nil {
 			running.Go(func() { a.Logs.Forwarder.Run(ctx, a.Logs.Store) })
 		}

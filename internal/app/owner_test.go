@@ -11,7 +11,7 @@ import (
 )
 
 // Root restores the backup, but the manager runs as the owner of the data directory.
-func TestWhatRootRestoresBelongsToTheOwnerOfTheFolder(t *testing.T) {
+func TestARestoreByRootKeepsTheDirectoryOwner(t *testing.T) {
 	if os.Geteuid() != 0 {
 		skip.UnlessCI(t, "only root can give files away")
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 // On an ephemeral disk, a key created at the first start would be gone at the second, and with it every secret in the external database.
-func TestADatabaseElsewhereWantsAKeyThatLasts(t *testing.T) {
+func TestAnExternalDatabaseRequiresAPersistentSealKey(t *testing.T) {
 	s := Settings{DataDir: filepath.Join(t.TempDir(), "data"), DatabaseURL: "postgres://manager@db.example.com/manager"}
 	_, err := New(t.Context(), s, Options{})
 	if fleet.KindOf(err) != fleet.Invalid || !strings.Contains(err.Error(), "SEAL_KEY") || !strings.Contains(fleet.HintOf(err), "openssl rand -hex 32") {

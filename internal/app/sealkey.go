@@ -140,8 +140,8 @@ func (a *App) resealIfNeeded(ctx context.Context) {
 	if a.Store.Adapter() == store.Postgres {
 		return
 	}
-	by, err := a.Store.SealedKeyID(ctx)
-	if err != nil || by == a.box.KeyID() {
+	keyID, err := a.Store.SealedKeyID(ctx)
+	if err != nil || keyID == a.box.KeyID() {
 		return
 	}
 	n, err := a.Store.Reseal(ctx)

@@ -16,11 +16,11 @@ import (
 func (l *lab) backUpAndRotateCAs() {
 	l.Helper()
 	ctx := l.Context()
-	who, err := age.GenerateX25519Identity()
+	identity, err := age.GenerateX25519Identity()
 	l.must(err)
 	const storage = "key-of-the-storage-4711"
 	dir := filepath.Join(l.dir, "backups")
-	_, err = l.SetBackupPlan(ctx, "prod", client.BackupPlan{To: dir, KeyID: "id", Secret: storage, Recipient: who.Recipient().String()})
+	_, err = l.SetBackupPlan(ctx, "prod", client.BackupPlan{To: dir, KeyID: "id", Secret: storage, Recipient: identity.Recipient().String()})
 	l.must(err)
 	op, err := l.StartOperation(ctx, verb.Backup.Kind, "prod", nil)
 	l.must(err)

@@ -100,7 +100,7 @@ func (l *lab) recordNames(path, collection string) (all []string) {
 }
 
 // layerURLs returns the URLs to request for each layer and each pair of its revisions.
-func (l *lab) layerURLs(below string) (all []string) {
+func (l *lab) layerURLs(subpath string) (all []string) {
 	l.Helper()
 	for _, layer := range l.allLayers() {
 		revisions := []string{"current", "draft", "nothing"}
@@ -114,11 +114,11 @@ func (l *lab) layerURLs(below string) (all []string) {
 			if layer.Role != "" {
 				q.Set("role", layer.Role)
 			}
-			if below == "/diff" {
+			if subpath == "/diff" {
 				q.Set("from", r)
 				q.Set("to", revisions[len(revisions)-1])
 			}
-			all = append(all, "/api/v1/layers/"+layer.Scope+"/"+layer.Owner+strings.Replace(below, "{revision}", r, 1)+"?"+q.Encode())
+			all = append(all, "/api/v1/layers/"+layer.Scope+"/"+layer.Owner+strings.Replace(subpath, "{revision}", r, 1)+"?"+q.Encode())
 		}
 	}
 	return all
@@ -177,18 +177,18 @@ func (l *lab) crawlPages() {
 }
 
 // fetchPage returns a page, or the start of an endless stream.
-func (l *lab) fetchPage(browser *http.Client, at string) string {
+func (l *lab) fetchPage(browser *http.Client, path string) string {
 	l.Helper()
 	timeout := 20 * time.Second
-	if strings.HasPrefix(at, "/live") {
+	if strings.HasPrefix(path, "/live") {
 		timeout = 500 * time.Millisecond
 	}
 
 	ctx, cancel := context.WithTimeout(l.Context(), timeout)
 	defer cancel()
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, l.url+at, nil)
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, l.url+path, nil)
 	if err != nil {
-		l.Errorf("page %s: %v", at, err)
+		l.Errorf("page %s: %v", path, err)
 		return ""
 	}
 
@@ -197,12 +197,12 @@ func (l *lab) fetchPage(browser *http.Client, at string) string {
 		if timeout < time.Second && ctx.Err() != nil {
 			return "" // it sent nothing
 		}
-		l.Errorf("page %s: %v", at, err)
+		l.Errorf("page %s: %v", path, err)
 		return ""
 	}
 	defer resp.Body.Close()
 
 	text, _ := io.ReadAll(resp.Body) // a stream is cut off
-	l.output.add("page "+at, string(text))
+	l.output.add("page "+path, string(text))
 	return string(text)
 }

@@ -13,7 +13,7 @@ import (
 
 // The test queries everything on a manager whose clusters, patches, variables and accounts hold secrets of every kind. No secret
 // may appear, in any encoding, in a response, error, page, event, the log or the database, unless it was explicitly requested.
-func TestNoSecretLeavesButWhereItIsAskedFor(t *testing.T) {
+func TestSecretsOnlyAppearOnRequest(t *testing.T) {
 	l := newLab(t)
 	l.addAccounts()
 	l.addClusters()
@@ -26,7 +26,7 @@ func TestNoSecretLeavesButWhereItIsAskedFor(t *testing.T) {
 	l.recordEvents()
 	l.output.assertNoSecrets(t, l.secrets)
 
-	l.proveSearch()
+	l.checkSearchFindsSecrets()
 	l.scanDataFiles()
 }
 
@@ -53,12 +53,12 @@ func (l *lab) getAllRoutes() {
 	}
 }
 
-// proveSearch checks that the search finds each secret in the responses that are meant to contain it.
-func (l *lab) proveSearch() {
+// checkSearchFindsSecrets checks that the search finds each secret in the responses that are meant to contain it.
+func (l *lab) checkSearchFindsSecrets() {
 	l.Helper()
 	ctx := l.Context()
 	found := map[string]bool{}
-	look := func(text string) {
+	search := func(text string) {
 		for _, s := range l.secrets {
 			for _, form := range s.encodings() {
 				found[s.what] = found[s.what] || strings.Contains(text, form)
@@ -68,7 +68,7 @@ func (l *lab) proveSearch() {
 	for _, server := range []string{"cp-1", "worker-1", "metal-cp-1"} {
 		m, err := l.MachineConfig(ctx, server, true)
 		l.must(err)
-		look(m.YAML)
+		search(m.YAML)
 	}
 
 	for _, layer := range l.allLayers() {
@@ -76,7 +76,7 @@ func (l *lab) proveSearch() {
 		l.must(err)
 		text, err := json.Marshal(v)
 		l.must(err)
-		look(string(text))
+		search(string(text))
 	}
 
 	for _, s := range l.secrets {
@@ -110,9 +110,9 @@ func (l *lab) scanDataFiles() {
 			return err
 		}
 		files++
-		kept := corpus{}
-		kept.add("file "+d.Name(), string(text))
-		kept.assertNoSecrets(l.T, l.secrets)
+		contents := corpus{}
+		contents.add("file "+d.Name(), string(text))
+		contents.assertNoSecrets(l.T, l.secrets)
 		return nil
 	}))
 	if files == 0 {

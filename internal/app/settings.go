@@ -89,48 +89,48 @@ var List = []Setting{
 
 // Settings holds the validated settings.
 type Settings struct {
-	Listen      string
-	URL         string // from the setting host; "" if not set
-	TLSCert     string
-	TLSKey      string
-	ACMEEmail   string // "" disables ACME
-	ACMEURL     string
-	ACMEBinding *acme.ExternalAccountBinding // optional
-	Proxies     []netip.Prefix
-	KMSListen   string        // "" disables the KMS for encrypted disks
-	KMSOffline  time.Duration // how long the KMS works without the database
-	NodeLogs    NodeLogSettings
-	Mirror      MirrorSettings
-	Mail        notify.Mail
-	DataDir     string
-	DatabaseURL string // "" for SQLite
-	SealKey     string
-	SealKeyFile string
+	Listen         string
+	URL            string // from the setting host; "" if not set
+	TLSCert        string
+	TLSKey         string
+	ACMEEmail      string // "" disables ACME
+	ACMEURL        string
+	ACMEBinding    *acme.ExternalAccountBinding // optional
+	TrustedProxies []netip.Prefix
+	KMSListen      string        // "" disables the KMS for encrypted disks
+	KMSMaxCacheAge time.Duration // how long the KMS works without the database
+	NodeLogs       NodeLogSettings
+	Mirror         MirrorSettings
+	Mail           notify.Mail
+	DataDir        string
+	DatabaseURL    string // "" for SQLite
+	SealKey        string
+	SealKeyFile    string
 	// SealKeyCommand is a shell command that prints the key.
-	SealKeyCommand  string
-	BackupRecipient string // "" leaves backups unencrypted, except for their secrets
-	BackupDir       string // "" disables daily backups
-	BackupKeep      int
-	SSHKey          ssh.Signer // generated if nil
-	Password        string     // generated if empty
-	CloudToken      string
-	RobotUser       string
-	RobotPass       string
-	Images          map[fleet.Architecture]string
-	ViaManager      bool  // servers download images from the manager
-	ImageCacheBytes int64 // disk space limit
-	RobotURL        string
-	CloudURL        string
-	FactoryURL      string
-	SyncInterval    time.Duration
-	CheckInterval   time.Duration
-	SSHPort         int     // for rescue systems
-	Pace            float64 // divides all waiting times
-	Drain           time.Duration
-	HistoryMaxAge   time.Duration
-	HistoryMaxCount int
-	LogFormat       string
-	LogLevel        string
+	SealKeyCommand   string
+	BackupRecipient  string // "" leaves backups unencrypted, except for their secrets
+	BackupDir        string // "" disables daily backups
+	BackupKeep       int
+	SSHKey           ssh.Signer // generated if nil
+	Password         string     // generated if empty
+	CloudToken       string
+	RobotUser        string
+	RobotPass        string
+	Images           map[fleet.Architecture]string
+	ImagesViaManager bool  // servers download images from the manager
+	ImageCacheBytes  int64 // disk space limit
+	RobotURL         string
+	CloudURL         string
+	FactoryURL       string
+	SyncInterval     time.Duration
+	CheckInterval    time.Duration
+	RescueSSHPort    int     // for rescue systems
+	Pace             float64 // divides all waiting times
+	DrainDelay       time.Duration
+	HistoryMaxAge    time.Duration
+	HistoryMaxCount  int
+	LogFormat        string
+	LogLevel         string
 
 	BackupIdentity []byte    // decrypts backups; set by commands, not a setting
 	Stdin          io.Reader // source of the backup "-"; set by commands
@@ -202,10 +202,10 @@ type settingsParser struct {
 	err    error
 }
 
-func (c *settingsParser) fail(name, format string, args ...any) {
-	if c.err == nil {
+func (p *settingsParser) fail(name, format string, args ...any) {
+	if p.err == nil {
 		i := slices.IndexFunc(List, func(s Setting) bool { return s.Name == name })
-		c.err = fleet.Errorf(fleet.Invalid, "setting %s (%s): %s", name, List[i].Env, fmt.Sprintf(format, args...)).
+		p.err = fleet.Errorf(fleet.Invalid, "setting %s (%s): %s", name, List[i].Env, fmt.Sprintf(format, args...)).
 			WithHint("%s", List[i].Help)
 	}
 }
@@ -214,18 +214,18 @@ func parseSettings(values map[string]string) (Settings, error) {
 	c := &settingsParser{values: values}
 	s := Settings{
 		Listen: values["listen"], URL: c.parseHost("host"), TLSCert: values["tls-cert"], TLSKey: values["tls-key"],
-		Proxies: c.parseNetworks("trusted-proxies"), DataDir: values["data-dir"], DatabaseURL: c.parseDatabaseURL(),
+		TrustedProxies: c.parseNetworks("trusted-proxies"), DataDir: values["data-dir"], DatabaseURL: c.parseDatabaseURL(),
 		SealKey: values["seal-key"], SealKeyFile: values["seal-key-file"], SealKeyCommand: values["seal-key-command"], BackupRecipient: c.parseRecipient("backup-recipient"), BackupDir: values["backup-dir"], BackupKeep: int(c.parseNumber("backup-keep", 1, 10000)), Password: values["password"],
 		CloudToken: values["hetzner-cloud-api-token"], RobotUser: values["hetzner-webservice-user"], RobotPass: values["hetzner-webservice-password"],
-		Images:     map[fleet.Architecture]string{fleet.AMD64: c.parseURL("talos-amd64-image-url"), fleet.ARM64: c.parseURL("talos-arm64-image-url")},
-		ViaManager: c.parseEnum("image-via-manager", "yes", "no") == "yes", ImageCacheBytes: c.parseByteSize("image-cache-size", 500_000_000),
+		Images:           map[fleet.Architecture]string{fleet.AMD64: c.parseURL("talos-amd64-image-url"), fleet.ARM64: c.parseURL("talos-arm64-image-url")},
+		ImagesViaManager: c.parseEnum("image-via-manager", "yes", "no") == "yes", ImageCacheBytes: c.parseByteSize("image-cache-size", 500_000_000),
 		RobotURL: c.parseURL("robot-url"), CloudURL: c.parseURL("cloud-url"), FactoryURL: c.parseURL("factory-url"),
-		KMSListen: values["kms-listen"], KMSOffline: c.parseDuration("kms-offline", 0),
+		KMSListen: values["kms-listen"], KMSMaxCacheAge: c.parseDuration("kms-offline", 0),
 		ACMEEmail: firstEmailAddress(values["acme-email"]), ACMEURL: c.parseURL("acme-url"), ACMEBinding: c.parseACMEBinding(),
-		Drain: c.parseDuration("drain", 0), HistoryMaxAge: c.parseDuration("history-keep", 24*time.Hour), HistoryMaxCount: int(c.parseNumber("history-most", 1000, 1e9)),
+		DrainDelay: c.parseDuration("drain", 0), HistoryMaxAge: c.parseDuration("history-keep", 24*time.Hour), HistoryMaxCount: int(c.parseNumber("history-most", 1000, 1e9)),
 		NodeLogs: c.parseNodeLogs(), Mirror: c.parseMirror(), Mail: c.parseMail(),
 		SyncInterval: c.parseDuration("sync-every", time.Minute), CheckInterval: c.parseDuration("look-every", time.Second),
-		SSHPort: int(c.parseNumber("rescue-ssh-port", 1, 65535)), Pace: c.parseNumber("pace", 1, 1000),
+		RescueSSHPort: int(c.parseNumber("rescue-ssh-port", 1, 65535)), Pace: c.parseNumber("pace", 1, 1000),
 		LogFormat: c.parseEnum("log-format", "text", "json"), LogLevel: c.parseEnum("log-level", "debug", "info", "warn", "error"),
 	}
 	s.SSHKey = c.parseSSHKey("ssh-private-key")
@@ -253,64 +253,64 @@ func parseSettings(values map[string]string) (Settings, error) {
 	return s, c.err
 }
 
-func (c *settingsParser) parseRecipient(name string) string {
-	if c.values[name] != "" {
-		if _, err := backup.ParseRecipient(c.values[name]); err != nil {
-			c.fail(name, "%v", err)
+func (p *settingsParser) parseRecipient(name string) string {
+	if p.values[name] != "" {
+		if _, err := backup.ParseRecipient(p.values[name]); err != nil {
+			p.fail(name, "%v", err)
 		}
 	}
-	return c.values[name]
+	return p.values[name]
 }
 
-func (c *settingsParser) parseMail() notify.Mail {
-	m, err := notify.ParseMail(c.values["mail-server"], c.values["mail-from"])
+func (p *settingsParser) parseMail() notify.Mail {
+	m, err := notify.ParseMail(p.values["mail-server"], p.values["mail-from"])
 	if err != nil {
-		c.fail("mail-server", "%v", err)
+		p.fail("mail-server", "%v", err)
 	}
 	return m
 }
 
-func (c *settingsParser) parseURL(name string) string {
-	v := strings.TrimSuffix(c.values[name], "/")
+func (p *settingsParser) parseURL(name string) string {
+	v := strings.TrimSuffix(p.values[name], "/")
 	if v == "" {
 		return ""
 	}
 	u, err := url.Parse(v)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
-		c.fail(name, "%q is not an http or https address", v)
+		p.fail(name, "%q is not an http or https address", v)
 	}
 	return v
 }
 
 // parseHost also accepts a bare host name, like the reference application's HOST.
-func (c *settingsParser) parseHost(name string) string {
-	if v := c.values[name]; v != "" && !strings.Contains(v, "://") {
-		c.values[name] = "https://" + v
+func (p *settingsParser) parseHost(name string) string {
+	if v := p.values[name]; v != "" && !strings.Contains(v, "://") {
+		p.values[name] = "https://" + v
 	}
-	return c.parseURL(name)
+	return p.parseURL(name)
 }
 
-func (c *settingsParser) parseDatabaseURL() string {
-	address := c.values["database-url"]
-	switch c.values["db-adapter"] {
+func (p *settingsParser) parseDatabaseURL() string {
+	address := p.values["database-url"]
+	switch p.values["db-adapter"] {
 	case "", "postgresql", "postgres":
-		if c.values["db-adapter"] != "" && address == "" {
-			c.fail("database-url", "db-adapter is %s, but no address is given", c.values["db-adapter"])
+		if p.values["db-adapter"] != "" && address == "" {
+			p.fail("database-url", "db-adapter is %s, but no address is given", p.values["db-adapter"])
 		}
 	case "sqlite", "sqlite3":
 		return ""
 	default:
-		c.fail("db-adapter", "%q is neither sqlite nor postgresql", c.values["db-adapter"])
+		p.fail("db-adapter", "%q is neither sqlite nor postgresql", p.values["db-adapter"])
 	}
 	if address != "" && !strings.HasPrefix(address, "postgres://") && !strings.HasPrefix(address, "postgresql://") {
-		c.fail("database-url", "it does not begin with postgres://")
+		p.fail("database-url", "it does not begin with postgres://")
 	}
 	return address
 }
 
-func (c *settingsParser) parseNetworks(name string) []netip.Prefix {
+func (p *settingsParser) parseNetworks(name string) []netip.Prefix {
 	var out []netip.Prefix
-	for part := range strings.SplitSeq(c.values[name], ",") {
+	for part := range strings.SplitSeq(p.values[name], ",") {
 		part = strings.TrimSpace(part)
 		if part == "" {
 			continue
@@ -319,34 +319,34 @@ func (c *settingsParser) parseNetworks(name string) []netip.Prefix {
 			out = append(out, netip.PrefixFrom(a, a.BitLen()))
 			continue
 		}
-		p, err := netip.ParsePrefix(part)
+		prefix, err := netip.ParsePrefix(part)
 		if err != nil {
-			c.fail(name, "%q is no network", part)
+			p.fail(name, "%q is no network", part)
 		}
-		out = append(out, p)
+		out = append(out, prefix)
 	}
 	return out
 }
 
-func (c *settingsParser) parseDuration(name string, minimum time.Duration) time.Duration {
-	d, err := time.ParseDuration(c.values[name])
+func (p *settingsParser) parseDuration(name string, minimum time.Duration) time.Duration {
+	d, err := time.ParseDuration(p.values[name])
 	if err != nil || d < minimum {
-		c.fail(name, "%q is no duration of at least %s", c.values[name], minimum)
+		p.fail(name, "%q is no duration of at least %s", p.values[name], minimum)
 	}
 	return d
 }
 
-func (c *settingsParser) parseNumber(name string, minimum, maximum float64) float64 {
-	n, err := strconv.ParseFloat(c.values[name], 64)
+func (p *settingsParser) parseNumber(name string, minimum, maximum float64) float64 {
+	n, err := strconv.ParseFloat(p.values[name], 64)
 	if err != nil || n < minimum || n > maximum {
-		c.fail(name, "%q is no number from %g to %g", c.values[name], minimum, maximum)
+		p.fail(name, "%q is no number from %g to %g", p.values[name], minimum, maximum)
 	}
 	return n
 }
 
 // parseByteSize parses a size such as 5GB or 500 MB.
-func (c *settingsParser) parseByteSize(name string, minimum int64) int64 {
-	text := strings.ToUpper(strings.ReplaceAll(c.values[name], " ", ""))
+func (p *settingsParser) parseByteSize(name string, minimum int64) int64 {
+	text := strings.ToUpper(strings.ReplaceAll(p.values[name], " ", ""))
 	unit := int64(1)
 	for suffix, n := range map[string]int64{"MB": 1e6, "GB": 1e9, "TB": 1e12} {
 		if number, ok := strings.CutSuffix(text, suffix); ok {
@@ -355,27 +355,27 @@ func (c *settingsParser) parseByteSize(name string, minimum int64) int64 {
 	}
 	n, err := strconv.ParseInt(text, 10, 64)
 	if err != nil || n <= 0 || n > math.MaxInt64/unit || n*unit < minimum {
-		c.fail(name, "%q is no amount of at least %d MB, like 5GB", c.values[name], minimum/1e6)
+		p.fail(name, "%q is no amount of at least %d MB, like 5GB", p.values[name], minimum/1e6)
 		return 0
 	}
 	return n * unit
 }
 
-func (c *settingsParser) parseEnum(name string, words ...string) string {
-	if !slices.Contains(words, c.values[name]) {
-		c.fail(name, "%q is none of %s", c.values[name], strings.Join(words, ", "))
+func (p *settingsParser) parseEnum(name string, allowed ...string) string {
+	if !slices.Contains(allowed, p.values[name]) {
+		p.fail(name, "%q is none of %s", p.values[name], strings.Join(allowed, ", "))
 	}
-	return c.values[name]
+	return p.values[name]
 }
 
-func (c *settingsParser) parseSSHKey(name string) ssh.Signer {
-	if c.values[name] == "" {
+func (p *settingsParser) parseSSHKey(name string) ssh.Signer {
+	if p.values[name] == "" {
 		return nil
 	}
-	pem := []byte(strings.ReplaceAll(c.values[name], `\n`, "\n") + "\n")
+	pem := []byte(strings.ReplaceAll(p.values[name], `\n`, "\n") + "\n")
 	signer, err := ssh.ParsePrivateKey(pem)
 	if err != nil {
-		c.fail(name, "%v", err)
+		p.fail(name, "%v", err)
 	}
 	return signer
 }

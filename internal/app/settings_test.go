@@ -18,7 +18,7 @@ var update = flag.Bool("update", false, "rewrite golden files")
 
 // Docker Compose passes on the settings in .env, except for the container's own. The file holds keys, so it must stay out of Git
 // and images.
-func TestComposeHandsOnEverySetting(t *testing.T) {
+func TestComposePassesOnEverySetting(t *testing.T) {
 	read := func(file string) []byte {
 		text, err := os.ReadFile("../../" + file)
 		if err != nil {
@@ -84,7 +84,7 @@ func TestPlatformsThatSetPORT(t *testing.T) {
 	}
 }
 
-func TestHerokuSaysWhereTheManagerIs(t *testing.T) {
+func TestHostDefaultsToTheHerokuDomain(t *testing.T) {
 	for host, want := range map[string]string{"": "https://my-app-123.herokuapp.com", "tm.example.com": "https://tm.example.com"} {
 		env := map[string]string{"HOST": host, "HEROKU_APP_DEFAULT_DOMAIN_NAME": "my-app-123.herokuapp.com"}
 		if s, err := Read(nil, func(k string) string { return env[k] }, ""); err != nil || s.URL != want {

@@ -74,7 +74,7 @@ func scrapeMetrics(t *testing.T) string {
 }
 
 // A server that awaits its install is not a lost node, and a cluster without a backup plan is not missing a backup.
-func TestFiguresLeaveOutWhatIsFine(t *testing.T) {
+func TestMetricsOmitExpectedStates(t *testing.T) {
 	a := openReleased(t, "testdata/released/39d8bdb")
 	clusters, err := a.Store.Clusters(t.Context())
 	if err != nil {
@@ -133,7 +133,7 @@ func runPromtool(t *testing.T, in string, args ...string) {
 	}
 }
 
-func TestFiguresFollowTheRulesOfPrometheus(t *testing.T) {
+func TestMetricsFollowPrometheusConventions(t *testing.T) {
 	text := scrapeMetrics(t)
 	for _, want := range []string{
 		`talos_manager_build_info{version="test"} 1`, `talos_manager_operations_ended_total{kind="server.install",state="failed"} 1`,
@@ -148,13 +148,13 @@ func TestFiguresFollowTheRulesOfPrometheus(t *testing.T) {
 	runPromtool(t, text, "check", "metrics")
 }
 
-func TestAlertsComeWhenTheyShould(t *testing.T) {
+func TestAlertsFireWhenTheyShould(t *testing.T) {
 	runPromtool(t, "", "check", "rules", "../../deploy/prometheus/alerts.yaml")
 	runPromtool(t, "", "test", "rules", "testdata/prometheus/alerts.yaml")
 }
 
 // Alerts and panels only use metrics that exist.
-func TestDashboardAndAlertsKnowTheFigures(t *testing.T) {
+func TestDashboardAndAlertsUseExistingMetrics(t *testing.T) {
 	text := scrapeMetrics(t)
 	name := regexp.MustCompile(`talos_manager_[a-z_]+`)
 	for _, file := range []string{"../../deploy/prometheus/alerts.yaml", "../../deploy/grafana/talos-manager.json"} {

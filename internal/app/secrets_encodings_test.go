@@ -87,7 +87,7 @@ func bundleSecrets(t *testing.T, name string, text []byte) (out []secret) {
 		}
 	}
 
-	for i := range out { // the search is proved with what every control plane config contains; keys line by line
+	for i := range out { // only secrets that every control plane config contains can test the search; keys are matched line by line
 		out[i].notInConfig = strings.HasPrefix(out[i].what, "key ")
 	}
 	if len(out) < 30 {
@@ -143,10 +143,10 @@ func (c *corpus) assertNoSecrets(t *testing.T, secrets []secret) {
 
 func (c *corpus) reportLeaks(t *testing.T, s secret, form string) {
 	t.Helper()
-	said := map[string]bool{}
+	reported := map[string]bool{}
 	for line, source := range c.lines {
-		if at := strings.Index(line, form); at >= 0 && !said[source] {
-			said[source] = true
+		if at := strings.Index(line, form); at >= 0 && !reported[source] {
+			reported[source] = true
 			t.Errorf("%s is in %s: %.300q", s.what, source, line[max(0, at-120):])
 		}
 	}
