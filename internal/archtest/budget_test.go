@@ -101,8 +101,8 @@ func TestFilesAndFunctionsStayShort(t *testing.T) {
 }
 
 // countNonBlank ignores blank lines, so that paragraphs cost nothing.
-func countNonBlank(text []string) (n int) {
-	for _, line := range text {
+func countNonBlank(lines []string) (n int) {
+	for _, line := range lines {
 		if strings.TrimSpace(line) != "" {
 			n++
 		}
@@ -126,8 +126,8 @@ func TestNothingIsSkippedInCI(t *testing.T) {
 	})
 }
 
-// These are conventions that the compiler cannot enforce.
-func TestHouseRules(t *testing.T) {
+// The compiler cannot enforce these conventions.
+func TestCodeConventions(t *testing.T) {
 	forEachGoFile(t, func(path string, source []byte, file *ast.File, _ *token.FileSet) {
 		if strings.HasSuffix(path, "_test.go") {
 			return

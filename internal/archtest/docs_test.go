@@ -19,7 +19,7 @@ var (
 )
 
 // Every link in the README and the docs points to an existing file and heading, and every page is linked.
-func TestLinksOfTheDocsLeadSomewhere(t *testing.T) {
+func TestDocLinksResolve(t *testing.T) {
 	t.Parallel()
 	root := filepath.Join("..", "..")
 	reached := map[string]bool{"README.md": true}

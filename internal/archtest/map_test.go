@@ -131,7 +131,7 @@ var allowedImports = map[string][]string{
 }
 
 // Components that several areas share belong in packages below the areas.
-func TestNoAreaOfPagesImportsAnother(t *testing.T) {
+func TestNoWebAreaImportsAnother(t *testing.T) {
 	shared := []string{"web/page", "web/progress", "web/records"}
 	for name, may := range allowedImports {
 		for _, next := range may {
@@ -211,7 +211,7 @@ const maxImportDepth = 14
 
 // longestImportChain returns the longest chain of imports that starts at name. It memoizes results in cache.
 func longestImportChain(name string, imports, cache map[string][]string) []string {
-	if chain, is := cache[name]; is {
+	if chain, ok := cache[name]; ok {
 		return chain
 	}
 	var longest []string

@@ -13,7 +13,7 @@ import (
 // An error carries its cause, suggested commands and locations as data, so that no code parses its text and the text can change.
 // The exceptions are listed here with their reasons.
 var (
-	patternsRead = map[string]string{
+	allowedPatterns = map[string]string{
 		`talos-manager (server|operation`:       "earlier releases stored the suggested commands only in the hint",
 		`(power on|soft reset|hard reset|power`: "earlier releases recorded restarts only in the log",
 		`[^\s]*[0-9][^\s]*`:                     "operations without a cause are grouped by their text",
@@ -31,7 +31,7 @@ var (
 		`^[^\s:{}]+\.(ya?ml|json)$`:             "what a person types",
 		`([,"]|$)`:                              "the same",
 	}
-	textsRead = map[string]string{
+	allowedMessageSearches = map[string]string{
 		`"not supported for learner"`:                         "a message of etcd",
 		`strings.HasPrefix(err.Error(), "required flag(s)")`:  "a message of cobra",
 		`strings.Contains(err.Error(), "flags in the group")`: "the same",
@@ -67,9 +67,9 @@ func TestNoCodeParsesOurMessages(t *testing.T) {
 			}
 			text := string(source[files.Position(call.Pos()).Offset:files.Position(call.End()).Offset])
 			switch name, _, _ := strings.Cut(text, "("); {
-			case reads && name == "regexp.MustCompile" && !known(text, patternsRead):
+			case reads && name == "regexp.MustCompile" && !known(text, allowedPatterns):
 				t.Errorf("%s: %s: if this parses our own message, carry the value as data instead; otherwise add the pattern to allowedPatterns in internal/archtest", files.Position(call.Pos()), text)
-			case reads && stringSearchFuncs[name] && isUserMessage(call.Args[0]) && !known(text, textsRead):
+			case reads && stringSearchFuncs[name] && isUserMessage(call.Args[0]) && !known(text, allowedMessageSearches):
 				t.Errorf("%s: %s parses a message: carry the value as data instead (fleet.Error has Cause, Locations and SuggestedField)", files.Position(call.Pos()), text)
 			case callsOneOf(call, "WithHint", "Advicef") && !strings.HasPrefix(path, "internal/cli/") && hasMatchingLiteralArg(call, ourCommandPattern):
 				t.Errorf("%s: build a command in a hint with fleet.Command, so that pages can show a button for it", files.Position(call.Pos()))
@@ -78,12 +78,12 @@ func TestNoCodeParsesOurMessages(t *testing.T) {
 		})
 	})
 
-	for _, part := range slices.Sorted(maps.Keys(patternsRead)) {
+	for _, part := range slices.Sorted(maps.Keys(allowedPatterns)) {
 		if !used[part] {
 			t.Errorf("pattern %s is no longer used: remove it from allowedPatterns", part)
 		}
 	}
-	for _, part := range slices.Sorted(maps.Keys(textsRead)) {
+	for _, part := range slices.Sorted(maps.Keys(allowedMessageSearches)) {
 		if !used[part] {
 			t.Errorf("%s is no longer used: remove it from allowedMessageSearches", part)
 		}
@@ -96,14 +96,14 @@ var stringSearchFuncs = map[string]bool{
 }
 
 // isUserMessage reports whether an expression uses a message that is meant for people.
-func isUserMessage(text ast.Expr) (is bool) {
-	ast.Inspect(text, func(n ast.Node) bool {
+func isUserMessage(expr ast.Expr) (found bool) {
+	ast.Inspect(expr, func(n ast.Node) bool {
 		if s, ok := n.(*ast.SelectorExpr); ok && slices.Contains([]string{"Error", "Hint", "Message", "WaitingFor", "StateReason", "Reason"}, s.Sel.Name) {
-			is = true
+			found = true
 		}
 		return true
 	})
-	return is
+	return found
 }
 
 func callsOneOf(call *ast.CallExpr, names ...string) bool {
@@ -112,13 +112,13 @@ func callsOneOf(call *ast.CallExpr, names ...string) bool {
 }
 
 func hasMatchingLiteralArg(call *ast.CallExpr, pattern *regexp.Regexp) bool {
-	return slices.ContainsFunc(call.Args, func(arg ast.Expr) (has bool) {
+	return slices.ContainsFunc(call.Args, func(arg ast.Expr) (found bool) {
 		ast.Inspect(arg, func(n ast.Node) bool {
 			if l, ok := n.(*ast.BasicLit); ok && pattern.MatchString(l.Value) {
-				has = true
+				found = true
 			}
 			return true
 		})
-		return has
+		return found
 	})
 }

@@ -14,7 +14,7 @@ import (
 
 // A new operation needs a description, its steps, and one line in the list of each. All other code must learn of it from there:
 // see docs/how-to-add/operation.md.
-func TestADescribedOperationIsNamedNowhereElse(t *testing.T) {
+func TestOperationKindsAreNotHardCoded(t *testing.T) {
 	described := append(verb.GeneratedFor(verb.Server), verb.GeneratedFor(verb.Cluster)...)
 	named := func(path, name string) {
 		for _, v := range described {
