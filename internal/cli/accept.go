@@ -12,7 +12,7 @@ import (
 )
 
 func (p *program) serverAccept() *cobra.Command {
-	var k client.Accept
+	var request client.Accept
 	var dryRun bool
 	cmd := &cobra.Command{
 		Use: "accept SERVER...", Short: "Save the running config of nodes in their settings, as patches",
@@ -31,36 +31,36 @@ To give nodes what the settings say instead, use server apply.`,
 			all := client.List[client.Accepted]{Items: []client.Accepted{}}
 			var problems []error
 			for _, ref := range servers {
-				done, err := do(ctx, ref, k)
+				accepted, err := do(ctx, ref, request)
 				if err != nil {
 					problems = append(problems, addCLIHint(err))
 					continue
 				}
-				all.Items = append(all.Items, done)
+				all.Items = append(all.Items, accepted)
 			}
 			if len(all.Items) == 0 {
 				return errors.Join(problems...)
 			}
 			return errors.Join(append(problems, p.show(all, func(t *table) {
-				for _, done := range all.Items {
-					p.showAccepted(t, done, dryRun)
+				for _, accepted := range all.Items {
+					p.writeAccepted(t, accepted, dryRun)
 				}
 			}))...)
 		}),
 	}
-	cmd.Flags().StringVar(&k.Layer, "layer", "", "layer that gets the patch: cluster, role or server")
+	cmd.Flags().StringVar(&request.Layer, "layer", "", "layer that gets the patch: cluster, role or server")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only show the patch")
 	completeFlagValues(cmd, "layer", client.ScopeCluster, client.ScopeRole, client.ScopeServer)
 	return cmd
 }
 
-func (p *program) showAccepted(t *table, k client.Accepted, dryRun bool) {
-	t.field("server", k.Server.Name)
-	t.block("it runs this differently", strings.Join(k.Settings, "\n"))
-	t.block("this stays different", strings.Join(k.Left, "\n"))
+func (p *program) writeAccepted(t *table, accepted client.Accepted, dryRun bool) {
+	t.field("server", accepted.Server.Name)
+	t.block("it runs this differently", strings.Join(accepted.Settings, "\n"))
+	t.block("this stays different", strings.Join(accepted.Left, "\n"))
 	switch {
-	case len(k.Patches) > 0:
-	case len(k.Left) > 0:
+	case len(accepted.Patches) > 0:
+	case len(accepted.Left) > 0:
 		t.field("accepted", "nothing")
 		return
 	default:
@@ -68,19 +68,19 @@ func (p *program) showAccepted(t *table, k client.Accepted, dryRun bool) {
 		return
 	}
 
-	into, of := k.Layers[0], ""
-	if into.Nodes > 1 {
-		of = fmt.Sprintf(", for %d nodes that run the same", into.Nodes)
+	layer, suffix := accepted.Layers[0], ""
+	if layer.Nodes > 1 {
+		suffix = fmt.Sprintf(", for %d nodes that run the same", layer.Nodes)
 	}
-	word := "saved in"
+	label := "saved in"
 	if dryRun {
-		word = "would be saved in"
+		label = "would be saved in"
 	}
-	t.field(word, into.LayerRef.String()+of)
-	for _, other := range k.Layers[1:] {
+	t.field(label, layer.LayerRef.String()+suffix)
+	for _, other := range accepted.Layers[1:] {
 		t.field("or in", other.LayerRef.String()+" (--layer "+other.Scope+")")
 	}
-	for _, patch := range k.Patches {
+	for _, patch := range accepted.Patches {
 		t.block("patch "+patch.Name, patch.Text)
 	}
 }

@@ -47,12 +47,12 @@ func (p *program) accessList() *cobra.Command {
 
 // formatExpiry formats an expiry date and notes if it is near or past.
 func formatExpiry(at time.Time) string {
-	day, left := at.Local().Format(time.DateOnly), time.Until(at)
+	day, remaining := at.Local().Format(time.DateOnly), time.Until(at)
 	switch {
-	case left < 0:
+	case remaining < 0:
 		return day + " (ended)"
-	case left < fleet.GrantRenewalWindow:
-		return day + " (in " + fleet.FormatDuration(left.Truncate(time.Minute)) + ")"
+	case remaining < fleet.GrantRenewalWindow:
+		return day + " (in " + fleet.FormatDuration(remaining.Truncate(time.Minute)) + ")"
 	}
 	return day
 }
@@ -68,15 +68,15 @@ func (p *program) accessInfo() *cobra.Command {
 			}
 			return p.show(all, func(t *table) {
 				t.row("CONTEXT", "OPENS", "USER", "AS", "ENDS", "AT")
-				for _, h := range all {
-					name, until := h.Context, h.UnknownReason
-					if h.Current {
+				for _, identity := range all {
+					name, until := identity.Context, identity.UnknownReason
+					if identity.Current {
 						name = "* " + name
 					}
 					if until == "" {
-						until = formatExpiry(h.NotAfter)
+						until = formatExpiry(identity.NotAfter)
 					}
-					t.row(name, string(h.API), h.Name, strings.Join(h.Roles, ", "), until, strings.Join(h.Endpoints, ", "))
+					t.row(name, string(identity.API), identity.Name, strings.Join(identity.Roles, ", "), until, strings.Join(identity.Endpoints, ", "))
 				}
 			})
 		},
@@ -109,35 +109,35 @@ renewed; the others in the file stay as they are. This also works after the cert
 			if err != nil {
 				return withFileName(file, err)
 			}
-			h := credentialFile{api: string(current.API), merge: mergeTalosconfig, fetch: func(c *client.Client) func(context.Context, string) ([]byte, error) { return c.Kubeconfig }}
-			n := client.NewAccess{Opens: h.api}
+			kind := credentialKind{api: string(current.API), merge: mergeTalosconfig, fetch: func(c *client.Client) func(context.Context, string) ([]byte, error) { return c.Kubeconfig }}
+			request := client.NewAccess{Opens: kind.api}
 			if current.API == fleet.KubernetesAPI {
-				h.merge = mergeKubeconfig
+				kind.merge = mergeKubeconfig
 			} else {
-				n.Endpoints, n.Nodes = current.Endpoints, current.Nodes
+				request.Endpoints, request.Nodes = current.Endpoints, current.Nodes
 			}
-			given, err := findIssuedAccess(ctx, c, cluster, current)
+			issued, err := findIssuedAccess(ctx, c, cluster, current)
 			if err != nil {
 				return err
 			}
-			known := force || given.Opens != ""
+			known := force || issued.Opens != ""
 			if !known {
 				if known, err = pointsAtCluster(ctx, c, cluster, current); err != nil {
 					return err
 				}
 			}
 			if current.API == fleet.TalosAPI { // a Talos certificate does not name its user
-				n.For = given.For
+				request.For = issued.For
 			}
 			if !current.isAdmin() {
-				n.For, n.As, n.Lasts = cmp.Or(current.Name, n.For), current.Roles, current.NotAfter.Sub(current.NotBefore).Round(time.Hour).String()
+				request.For, request.As, request.Lasts = cmp.Or(current.Name, request.For), current.Roles, current.NotAfter.Sub(current.NotBefore).Round(time.Hour).String()
 			}
-			text, err := h.issue(ctx, c, cluster, n)
+			text, err := kind.issue(ctx, c, cluster, request)
 			if err != nil {
 				return err
 			}
-			h.merge = keepingCurrentContext(h.merge)
-			text, err = h.mergeWithFile(file, text, known)
+			kind.merge = keepingCurrentContext(kind.merge)
+			text, err = kind.mergeWithFile(file, text, known)
 			if fleet.KindOf(err) == fleet.Refused {
 				return fleet.Errorf(fleet.Refused, "%w", err).WithHint("if it is this one, and had other certificate authorities then, add --force")
 			}
@@ -179,7 +179,7 @@ func pointsAtCluster(ctx context.Context, c *client.Client, cluster string, curr
 	for _, s := range l.Items {
 		hosts = append(hosts, s.IPv4, s.IPv6)
 	}
-	return slices.ContainsFunc(current.Endpoints, func(at string) bool { return hostOf(at) != "" && slices.Contains(hosts, hostOf(at)) }), err
+	return slices.ContainsFunc(current.Endpoints, func(endpoint string) bool { return hostOf(endpoint) != "" && slices.Contains(hosts, hostOf(endpoint)) }), err
 }
 
 // hostOf returns the host of an address that may have a scheme and a port.
@@ -205,15 +205,15 @@ func (c credentialContext) isAdmin() bool {
 // findClusterContext finds a cluster's context by the name that talos-manager and talosctl give it.
 func findClusterContext(all []machineconfig.ContextIdentity, cluster string) (credentialContext, error) {
 	var names []string
-	for _, h := range all {
-		names = append(names, h.Context)
-		if _, of, _ := strings.Cut(h.Context, "@"); h.Context != cluster && of != cluster {
+	for _, identity := range all {
+		names = append(names, identity.Context)
+		if _, suffix, _ := strings.Cut(identity.Context, "@"); identity.Context != cluster && suffix != cluster {
 			continue
 		}
-		if h.UnknownReason != "" {
-			return credentialContext{}, fleet.Errorf(fleet.Refused, "context %s cannot be renewed: %s", h.Context, h.UnknownReason).WithHint("fetch another one: talos-manager cluster talosconfig %s --merge", cluster)
+		if identity.UnknownReason != "" {
+			return credentialContext{}, fleet.Errorf(fleet.Refused, "context %s cannot be renewed: %s", identity.Context, identity.UnknownReason).WithHint("fetch another one: talos-manager cluster talosconfig %s --merge", cluster)
 		}
-		return credentialContext(h), nil
+		return credentialContext(identity), nil
 	}
 	return credentialContext{}, fleet.Errorf(fleet.NotFound, "it has no context of cluster %s", cluster).WithHint("it has %s", strings.Join(names, ", "))
 }

@@ -35,7 +35,7 @@ password (or HETZNER_WEBSERVICE_USER and HETZNER_WEBSERVICE_PASSWORD).
 	}
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, _ []string) (err error) {
 		var n client.NewAccount
-		readFlags(cmd.Flags(), &n)
+		readStructFlags(cmd.Flags(), &n)
 		if n.Name == "" {
 			return &usageError{text: "account add: --name is missing", hint: cmd.UseLine()}
 		}
@@ -51,7 +51,7 @@ password (or HETZNER_WEBSERVICE_USER and HETZNER_WEBSERVICE_PASSWORD).
 	})
 	cmd.Flags().String("provider", "", "hetzner_cloud or hetzner_robot; the default follows from the credentials")
 	in.addFlags(cmd)
-	addFlags(cmd, client.NewAccount{})
+	addStructFlags(cmd, client.NewAccount{})
 	completeFlagValues(cmd, "provider", client.HetznerCloud, client.HetznerRobot)
 	return cmd
 }
@@ -69,31 +69,31 @@ func (in *credentialsInput) addFlags(cmd *cobra.Command) {
 
 // read fills in credentials from stdin and the environment, and prompts for the rest at a terminal. It prompts for the Robot
 // user only if askUser is set.
-func (in *credentialsInput) read(ctx context.Context, p *program, n *client.NewAccount, askUser bool) (err error) {
+func (in *credentialsInput) read(ctx context.Context, p *program, account *client.NewAccount, askUser bool) (err error) {
 	if in.token {
-		n.Token, err = p.readSecret(ctx, "token-stdin", "API token of the Cloud project")
+		account.Token, err = p.readSecret(ctx, "token-stdin", "API token of the Cloud project")
 	}
 	if in.password && err == nil {
-		n.Password, err = p.readSecret(ctx, "password-stdin", "password of the Robot webservice user")
+		account.Password, err = p.readSecret(ctx, "password-stdin", "password of the Robot webservice user")
 	}
 
 	if err != nil {
 		return err
 	}
-	fillCredentialsFromEnv(n, os.Getenv)
+	fillCredentialsFromEnv(account, os.Getenv)
 	if !p.isInteractive() {
 		return nil
 	}
 
-	if n.Provider == client.HetznerCloud && n.Token == "" {
-		n.Token, err = p.promptSecret(ctx, "API token of the Cloud project: ")
+	if account.Provider == client.HetznerCloud && account.Token == "" {
+		account.Token, err = p.promptSecret(ctx, "API token of the Cloud project: ")
 	}
-	if n.Provider == client.HetznerRobot && n.User == "" && askUser {
-		n.User, err = p.prompt(ctx, "Robot webservice user (#ws+…): ")
+	if account.Provider == client.HetznerRobot && account.User == "" && askUser {
+		account.User, err = p.prompt(ctx, "Robot webservice user (#ws+…): ")
 	}
 
-	if n.Provider == client.HetznerRobot && n.Password == "" && err == nil {
-		n.Password, err = p.promptSecret(ctx, "password of the Robot webservice user: ")
+	if account.Provider == client.HetznerRobot && account.Password == "" && err == nil {
+		account.Password, err = p.promptSecret(ctx, "password of the Robot webservice user: ")
 	}
 	return err
 }
@@ -116,7 +116,7 @@ HETZNER_WEBSERVICE_PASSWORD. Without a user, the account keeps its user.`,
 			return err
 		}
 		n := client.NewAccount{Provider: a.Provider}
-		readFlags(cmd.Flags(), &n)
+		readStructFlags(cmd.Flags(), &n)
 		if err := in.read(ctx, p, &n, false); err != nil {
 			return err
 		}
@@ -127,24 +127,24 @@ HETZNER_WEBSERVICE_PASSWORD. Without a user, the account keeps its user.`,
 		return p.showAccounts(client.List[client.Account]{Items: []client.Account{a}}, a)
 	})
 	in.addFlags(cmd)
-	addFlags(cmd, client.Credentials{})
+	addStructFlags(cmd, client.Credentials{})
 	return cmd
 }
 
 // fillCredentialsFromEnv infers the provider and takes missing credentials from the environment.
-func fillCredentialsFromEnv(n *client.NewAccount, getenv func(string) string) {
-	if n.Provider == "" {
-		n.Provider = client.HetznerCloud
-		if n.Token == "" && (n.User != "" || n.Password != "") {
-			n.Provider = client.HetznerRobot
+func fillCredentialsFromEnv(account *client.NewAccount, getenv func(string) string) {
+	if account.Provider == "" {
+		account.Provider = client.HetznerCloud
+		if account.Token == "" && (account.User != "" || account.Password != "") {
+			account.Provider = client.HetznerRobot
 		}
 	}
-	if n.Provider == client.HetznerCloud {
-		n.Token = cmp.Or(n.Token, getenv("HCLOUD_TOKEN"), getenv("HETZNER_CLOUD_API_TOKEN"))
+	if account.Provider == client.HetznerCloud {
+		account.Token = cmp.Or(account.Token, getenv("HCLOUD_TOKEN"), getenv("HETZNER_CLOUD_API_TOKEN"))
 		return
 	}
-	n.User = cmp.Or(n.User, getenv("HETZNER_WEBSERVICE_USER"))
-	n.Password = cmp.Or(n.Password, getenv("HETZNER_WEBSERVICE_PASSWORD"))
+	account.User = cmp.Or(account.User, getenv("HETZNER_WEBSERVICE_USER"))
+	account.Password = cmp.Or(account.Password, getenv("HETZNER_WEBSERVICE_PASSWORD"))
 }
 
 // showAccounts prints l as a table, or v as JSON or YAML.
@@ -187,7 +187,7 @@ func (p *program) accountShow() *cobra.Command {
 				t.field("id", a.ID)
 				t.field("provider", a.Provider)
 				t.field("user", a.User)
-				t.fields(a)
+				t.structFields(a)
 				t.field("servers", strconv.Itoa(a.Servers))
 				t.field("added", t.ago(a.CreatedAt))
 				t.field("checked", t.ago(a.CheckedAt))

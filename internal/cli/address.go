@@ -52,7 +52,7 @@ func writeAddressTable(t *table, all []client.AddressCheck) {
 	}
 	for _, c := range all {
 		if c.Problem != "" {
-			describeProblems(t, c.What, []client.Problem{{Text: c.Problem, Hint: c.Hint}})
+			writeProblems(t, c.What, []client.Problem{{Text: c.Problem, Hint: c.Hint}})
 		}
 	}
 }

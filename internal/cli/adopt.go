@@ -37,17 +37,17 @@ certificates of the cluster become its nodes.`,
 			if a.Secrets, err = p.readFlagText("secrets", a.Secrets); err != nil {
 				return err
 			}
-			done, err := c.AdoptNodes(ctx, args[0], a)
+			adoption, err := c.AdoptNodes(ctx, args[0], a)
 			if err != nil {
 				return err
 			}
-			if len(done.Nodes) == 0 {
-				return errors.Join(p.showAdoption(done), &client.Error{
+			if len(adoption.Nodes) == 0 {
+				return errors.Join(p.showAdoption(adoption), &client.Error{
 					Kind: client.NotFound, Message: "no server runs as a node of cluster " + args[0],
 					Hint: "are its servers in your accounts, and is port 50000 open to the manager? talos-manager server list shows them; talos-manager server add adds others",
 				})
 			}
-			return p.showAdoption(done)
+			return p.showAdoption(adoption)
 		}),
 	}
 	addLeaveSettingsFlag(cmd, &a)
@@ -87,11 +87,11 @@ in their machine configs become patches. No machine changes.`,
 				}
 				cluster = s.Assignment.Cluster.ID
 			}
-			done, err := c.AdoptNodes(ctx, cluster, a)
+			adoption, err := c.AdoptNodes(ctx, cluster, a)
 			if err != nil {
 				return err
 			}
-			return p.showAdoption(done)
+			return p.showAdoption(adoption)
 		}),
 	}
 	cmd.Flags().StringVar(&cluster, "cluster", "", "cluster they run in; by default the cluster of the first server")
@@ -102,24 +102,24 @@ in their machine configs become patches. No machine changes.`,
 }
 
 // showAdoption prints the adopted nodes and the changes to the records. It returns an error for each node that was not adopted.
-func (p *program) showAdoption(done client.Adoption) error {
+func (p *program) showAdoption(adoption client.Adoption) error {
 	var problems []error
-	adopted := done.Nodes[:0:0]
-	for _, n := range done.Nodes {
-		if n.Adopted || done.DryRun && n.Problem == "" {
+	adopted := adoption.Nodes[:0:0]
+	for _, n := range adoption.Nodes {
+		if n.Adopted || adoption.DryRun && n.Problem == "" {
 			adopted = append(adopted, n)
 			continue
 		}
 		problems = append(problems, addCLIHint(&client.Error{Kind: n.Kind, Message: n.Problem, Hint: n.Hint}))
 	}
 	title := "taken over from the nodes"
-	if done.DryRun {
+	if adoption.DryRun {
 		title = "this would be taken over; nothing was written"
 	}
-	p.printList(title, done.TakenOver)
-	p.printList("nodes run this differently from the records", done.NotTakenOver)
+	p.printList(title, adoption.TakenOver)
+	p.printList("nodes run this differently from the records", adoption.NotTakenOver)
 	if len(adopted) > 0 || p.output != "table" {
-		problems = append(problems, p.show(done, func(t *table) {
+		problems = append(problems, p.show(adoption, func(t *table) {
 			t.row("SERVER", "NODE", "ROLE", "TALOS", "FOUND")
 			for _, n := range adopted {
 				found := "in an account"

@@ -52,7 +52,7 @@ control-plane, master or cp are control planes, all others workers.`,
 			}
 			return p.runPlan(ctx, c, r)
 		}
-		var done client.List[client.Server]
+		var assigned client.List[client.Server]
 		var problems []error
 		for _, ref := range servers {
 			if change.Cluster != nil && *change.Cluster == "" && !confirmed {
@@ -66,20 +66,20 @@ control-plane, master or cp are control planes, all others workers.`,
 				problems = append(problems, addCLIHint(err))
 				continue
 			}
-			done.Items = append(done.Items, s)
+			assigned.Items = append(assigned.Items, s)
 			p.printAssignmentNotes(s, change.Modernise)
 		}
 		if change.Cluster != nil && *change.Cluster != "" && change.Role == nil {
-			p.printDefaultRoles(done.Items)
+			p.printDefaultRoles(assigned.Items)
 		}
-		if len(done.Items) > 0 {
-			problems = append(problems, p.show(done, func(t *table) { writeServerTable(t, done.Items) }))
+		if len(assigned.Items) > 0 {
+			problems = append(problems, p.show(assigned, func(t *table) { writeServerTable(t, assigned.Items) }))
 		}
 		return errors.Join(problems...)
 	})
 	f := cmd.Flags()
 	f.String("patch", "", "patch for this server, YAML or @FILE")
-	addFlags(cmd, client.AssignmentChange{})
+	addStructFlags(cmd, client.AssignmentChange{})
 	f.Bool("dry-run", false, "only show what would change in the machine configs")
 	f.BoolVarP(&confirmed, "yes", "y", false, "do not ask before a running node is taken out of its cluster")
 	p.completeFlag(cmd, "cluster", clusterNames)
@@ -138,9 +138,9 @@ func (p *program) printDefaultRoles(servers []client.Server) {
 }
 
 // parseAssignmentFlags builds a change from the flags. It rejects per-server flags if there are several servers.
-func (p *program) parseAssignmentFlags(fs *pflag.FlagSet, servers int) (client.AssignmentChange, error) {
+func (p *program) parseAssignmentFlags(fs *pflag.FlagSet, serverCount int) (client.AssignmentChange, error) {
 	var a client.AssignmentChange
-	readFlags(fs, &a)
+	readStructFlags(fs, &a)
 	if a == (client.AssignmentChange{Modernise: a.Modernise, Draft: a.Draft, Force: a.Force}) {
 		return a, &usageError{text: "server assign: no change is given", hint: "--cluster NAME, --role controlplane, …; more with --help"}
 	}
@@ -149,7 +149,7 @@ func (p *program) parseAssignmentFlags(fs *pflag.FlagSet, servers int) (client.A
 		if flag == "disk" && a.InstallDisk != nil && (*a.InstallDisk == "" || strings.HasPrefix(*a.InstallDisk, "rule:")) {
 			continue // a rule is evaluated on each server
 		}
-		if servers > 1 && fs.Changed(flag) {
+		if serverCount > 1 && fs.Changed(flag) {
 			return a, &usageError{text: "server assign: --" + flag + " is for one server only", hint: "assign the servers one by one"}
 		}
 	}

@@ -69,7 +69,7 @@ their servers, then retry them. FILE "-" is stdin, as it is for backup check.`,
 			if err != nil {
 				return err
 			}
-			return p.show(b, func(t *table) { t.backupSummary(b, cmd.Name()) })
+			return p.show(b, func(t *table) { t.writeBackupSummary(b, cmd.Name()) })
 		}
 	}
 
@@ -86,10 +86,10 @@ func (p *program) streamBackup(ctx context.Context, s app.Settings) error {
 		return err
 	}
 	p.out = p.err
-	return p.show(b, func(t *table) { t.backupSummary(b, "create") })
+	return p.show(b, func(t *table) { t.writeBackupSummary(b, "create") })
 }
 
-func (t *table) backupSummary(b app.Backup, command string) {
+func (t *table) writeBackupSummary(b app.Backup, command string) {
 	what := map[string]string{"create": "written", "check": "whole", "restore": "restored"}[command]
 	t.field(filepath.Base(b.File), what)
 	t.field("clusters", fmt.Sprint(b.Clusters))

@@ -32,7 +32,7 @@ func Run(version string, args []string, in io.Reader, out, err io.Writer) int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(ctx, stop) // a second Ctrl-C ends the program at once
-	p := &program{build: readBuildInfo(version), in: in, out: out, err: err, now: time.Now, args: args, stopped: ctx.Done()}
+	p := &program{build: readBuildInfo(version), in: in, out: out, err: err, now: time.Now, args: args, interrupted: ctx.Done()}
 	root := p.root()
 	root.SetArgs(args)
 	root.SetIn(in)
@@ -57,7 +57,7 @@ type program struct {
 	out, err      io.Writer
 	now           func() time.Time
 	args          []string        // the command line as given
-	stopped       <-chan struct{} // closed by Ctrl-C
+	interrupted   <-chan struct{} // closed by Ctrl-C
 	cmd           *cobra.Command
 	sensitiveArgs []string // inline texts, which may be secret
 
@@ -78,9 +78,9 @@ func (p *program) reportError(ctx context.Context, err error) int {
 		return int(status)
 	}
 	all := unjoin(err)
-	for _, one := range all {
-		fmt.Fprintf(p.err, "error: %s\n", strings.TrimSpace(stripControlChars(one.Error())))
-		if hint := strings.TrimPrefix(hintOf(one)+p.suggestCommand(one), ": "); hint != "" {
+	for _, e := range all {
+		fmt.Fprintf(p.err, "error: %s\n", strings.TrimSpace(stripControlChars(e.Error())))
+		if hint := strings.TrimPrefix(hintOf(e)+p.suggestCommand(e), ": "); hint != "" {
 			fmt.Fprintf(p.err, "hint: %s\n", stripControlChars(hint))
 		}
 	}
@@ -89,11 +89,11 @@ func (p *program) reportError(ctx context.Context, err error) int {
 
 // suggestCommand returns a hint suffix that repeats the command with the flag that resolves err, or "" if there is no such flag.
 func (p *program) suggestCommand(err error) string {
-	way := fleet.SuggestedFieldOf(err)
+	suggested := fleet.SuggestedFieldOf(err)
 	if e, ok := errors.AsType[*client.Error](err); ok {
-		way = e.Way
+		suggested = e.Way
 	}
-	flag := map[string]string{"modernise": "--modernise", "nextInstall": "--next-install"}[way]
+	flag := map[string]string{"modernise": "--modernise", "nextInstall": "--next-install"}[suggested]
 	if flag == "" {
 		return ""
 	}
@@ -103,7 +103,7 @@ func (p *program) suggestCommand(err error) string {
 	if p.cmd.Flags().Lookup(strings.TrimPrefix(flag, "--")) == nil {
 		return ""
 	}
-	if way == "nextInstall" {
+	if suggested == "nextInstall" {
 		return ". The command that saves it: " + p.commandLineWith(flag)
 	}
 	return ": " + p.commandLineWith(flag)
@@ -243,7 +243,7 @@ func (p *program) readFlagText(flag, value string) (string, error) {
 	}
 	if !isFile {
 		p.sensitiveArgs = append(p.sensitiveArgs, value)
-		return value, checkMissingAt(flag, value)
+		return value, checkMissingAtSign(flag, value)
 	}
 	text, err := p.readFileOrStdin(name)
 	if errors.Is(err, context.Canceled) {
@@ -261,8 +261,8 @@ func (p *program) readFlagText(flag, value string) (string, error) {
 // freeTextFlags are the flags whose values may be arbitrary text.
 var freeTextFlags = []string{"value", "set", "meta", "overlay-option"}
 
-// checkMissingAt returns an error if value looks like a file name without its @. Free-text flags are exempt.
-func checkMissingAt(flag, value string) error {
+// checkMissingAtSign returns an error if value looks like a file name without its @. Free-text flags are exempt.
+func checkMissingAtSign(flag, value string) error {
 	if slices.Contains(freeTextFlags, flag) || !regexp.MustCompile(`^[^\s:{}]+\.(ya?ml|json)$`).MatchString(value) {
 		return nil
 	}

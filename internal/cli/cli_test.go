@@ -69,7 +69,7 @@ func TestEveryCommandExplainsItself(t *testing.T) {
 }
 
 // Shells complete the names of records and the values of enums.
-func TestNamesAndWordsAreCompleted(t *testing.T) {
+func TestNamesAndEnumValuesAreCompleted(t *testing.T) {
 	flags := strings.Fields("account architecture cluster config disk-policy kind layer location output problem provider publish role schematic server sort state subject talos-version vswitch")
 	arguments := strings.Fields("ACCOUNT CLUSTER CONFIG LAYER OPERATION RECIPE RULE SCHEMATIC SERVER TOKEN")
 	p := &program{in: strings.NewReader(""), out: &bytes.Buffer{}, err: &bytes.Buffer{}, now: time.Now}
@@ -150,7 +150,7 @@ func TestEveryKindHasItsExitCode(t *testing.T) {
 }
 
 // A rejection may name the request field that would make it succeed. The command must have a flag for that field.
-func TestCommandsHaveTheFlagsThatRefusalsAdvise(t *testing.T) {
+func TestCommandsHaveTheFlagsThatErrorsSuggest(t *testing.T) {
 	p := &program{in: strings.NewReader(""), out: &bytes.Buffer{}, err: &bytes.Buffer{}, now: time.Now}
 	root := p.root()
 	for flag, commands := range map[string]string{
@@ -190,7 +190,7 @@ func TestSizesUseDecimalUnits(t *testing.T) {
 func TestTheStatusLineLeavesOtherLinesAlone(t *testing.T) {
 	var out bytes.Buffer
 	s := newProgressView(&out)
-	s.live, s.columns = true, func() int { return 60 }
+	s.isTerminal, s.columns = true, func() int { return 60 }
 	at := time.Date(2026, 11, 20, 12, 0, 0, 0, time.Local)
 	op := client.Operation{ID: "1", Server: &client.Ref{Name: "db-1"}, State: client.Running, Step: "write the image", UpdatedAt: at, CreatedAt: at, Progress: &client.Progress{Done: 1, Total: 4}}
 	s.handleEvent("1", "db-1", client.Event{Operation: &op})
@@ -259,7 +259,7 @@ func TestControlCharactersDoNotReachTheTerminal(t *testing.T) {
 }
 
 // A waiting command reports a lost and a restored connection once each, however many operations it follows.
-func TestALostConnectionIsToldOnceAndThatItIsBack(t *testing.T) {
+func TestAnOutageAndItsEndAreReportedOnce(t *testing.T) {
 	var out bytes.Buffer
 	s := newProgressView(&out)
 	line := func(text string) client.Event { return client.Event{Line: &client.LogLine{Text: text}} }

@@ -32,7 +32,7 @@ and settings are taken over, too. Then find its nodes with cluster adopt.`,
 	}
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) (err error) {
 		n := client.NewCluster{Name: args[0]}
-		readFlags(cmd.Flags(), &n)
+		readStructFlags(cmd.Flags(), &n)
 		if n.Secrets, err = p.readFlagText("secrets", n.Secrets); err != nil {
 			return err
 		}
@@ -48,7 +48,7 @@ and settings are taken over, too. Then find its nodes with cluster adopt.`,
 	})
 	f := cmd.Flags()
 	f.String("secrets", "", "secrets to take over, YAML or @FILE: of talosctl gen secrets, Terraform or Pulumi, or the machine config of a control plane")
-	addFlags(cmd, client.NewCluster{})
+	addStructFlags(cmd, client.NewCluster{})
 	addFlagAlias(f, "talos", "talos-version")
 	addFlagAlias(f, "kubernetes", "kubernetes-version")
 	completeVersions(cmd, "talos-version")
@@ -118,7 +118,7 @@ func (p *program) clusterShow() *cobra.Command {
 				t.field("name", v.Name)
 				t.field("id", v.ID)
 				t.field("state", formatCondition(t, v.Condition))
-				describeVitals(t, v.Vitals)
+				writeVitals(t, v.Vitals)
 				t.field("endpoint", v.Endpoint)
 				t.field("Talos", fleet.FormatVersions(v.TalosVersion, v.WantedTalosVersion))
 				t.field("Kubernetes", formatKubernetesVersion(v))
@@ -126,7 +126,7 @@ func (p *program) clusterShow() *cobra.Command {
 				t.field("config", refName(v.Config))
 				t.field("schematic", cmp.Or(refName(v.Schematic), "plain"))
 				t.field("vSwitch", refName(v.VSwitch))
-				t.fields(v)
+				t.structFields(v)
 				t.field("created", t.ago(v.CreatedAt))
 				t.field("bootstrapped", cmp.Or(strings.TrimSpace(t.ago(v.BootstrappedAt)+formatOnServer(v.BootstrapServer)), "not yet"))
 				fmt.Fprintln(t.w)

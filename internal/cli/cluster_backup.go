@@ -58,7 +58,7 @@ func (p *program) backupList() *cobra.Command {
 }
 
 func (p *program) backupPlan() *cobra.Command {
-	var set client.BackupPlan
+	var given client.BackupPlan
 	var secret bool
 	cmd := &cobra.Command{
 		Use: "plan CLUSTER", Short: "Show or set the destination and schedule of a cluster's backups",
@@ -71,14 +71,14 @@ Make the key of the recipient on a machine outside of the cluster, and keep it t
 		Args: expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false),
 	}
 	f := cmd.Flags()
-	f.StringVar(&set.To, "to", "", "folder on the manager's machine, or https://HOST/BUCKET/FOLDER of an S3 storage; '' for no backups")
-	f.StringVar(&set.KeyID, "key-id", "", "ID of the access key of the storage")
+	f.StringVar(&given.To, "to", "", "folder on the manager's machine, or https://HOST/BUCKET/FOLDER of an S3 storage; '' for no backups")
+	f.StringVar(&given.KeyID, "key-id", "", "ID of the access key of the storage")
 	f.BoolVar(&secret, "secret-stdin", false, "read the secret of the access key from standard input")
-	f.StringVar(&set.Region, "region", "", "region of the storage, if it requires one")
-	f.StringVar(&set.Recipient, "recipient", "", "who can read the backups: the public key of age-keygen, or an SSH key")
-	f.StringVar(&set.Every, "every", "", "interval between backups, like 6h or 1d; '' for manual backups only")
-	f.IntVar(&set.Keep, "keep", 0, "how many backups to keep; 0 keeps all")
-	f.StringVar(&set.KeepFor, "keep-for", "", "how long to keep a backup, like 90d; '' for ever. The newest is always kept")
+	f.StringVar(&given.Region, "region", "", "region of the storage, if it requires one")
+	f.StringVar(&given.Recipient, "recipient", "", "who can read the backups: the public key of age-keygen, or an SSH key")
+	f.StringVar(&given.Every, "every", "", "interval between backups, like 6h or 1d; '' for manual backups only")
+	f.IntVar(&given.Keep, "keep", 0, "how many backups to keep; 0 keeps all")
+	f.StringVar(&given.KeepFor, "keep-for", "", "how long to keep a backup, like 90d; '' for ever. The newest is always kept")
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 		plan, err := c.BackupPlan(ctx, args[0])
 		if err != nil {
@@ -86,9 +86,9 @@ Make the key of the recipient on a machine outside of the cluster, and keep it t
 		}
 		changed := false
 		for flag, change := range map[string]func(){
-			"to": func() { plan.To = set.To }, "key-id": func() { plan.KeyID = set.KeyID }, "region": func() { plan.Region = set.Region },
-			"recipient": func() { plan.Recipient = set.Recipient }, "every": func() { plan.Every = set.Every }, "keep": func() { plan.Keep = set.Keep },
-			"keep-for": func() { plan.KeepFor = set.KeepFor }, "secret-stdin": func() {},
+			"to": func() { plan.To = given.To }, "key-id": func() { plan.KeyID = given.KeyID }, "region": func() { plan.Region = given.Region },
+			"recipient": func() { plan.Recipient = given.Recipient }, "every": func() { plan.Every = given.Every }, "keep": func() { plan.Keep = given.Keep },
+			"keep-for": func() { plan.KeepFor = given.KeepFor }, "secret-stdin": func() {},
 		} {
 			if f.Changed(flag) {
 				changed = true
@@ -146,8 +146,8 @@ func findBackup(ctx context.Context, c *client.Client, cluster, ref string) (cli
 	return client.Backup{}, fleet.Errorf(fleet.NotFound, "cluster %s has no such backup", cluster).WithHint("see which there are: talos-manager cluster backup list %s", cluster)
 }
 
-func addBackupFlag(cmd *cobra.Command, which *string) {
-	cmd.Flags().StringVar(which, "backup", "", "ID or file name of the backup; the newest by default")
+func addBackupFlag(cmd *cobra.Command, ref *string) {
+	cmd.Flags().StringVar(ref, "backup", "", "ID or file name of the backup; the newest by default")
 }
 
 func (p *program) backupCheck() *cobra.Command {
@@ -278,20 +278,20 @@ func readIdentityFile(name string) ([]byte, error) {
 	return key, withFileName(name, backup.CheckKey(key))
 }
 
-// extractBackup decrypts a whole backup and inspects its etcd snapshot. It writes the files to into, unless that is empty.
-func extractBackup(from io.Reader, identity []byte, into string) (facts snapshot.Facts, others []string, err error) {
+// extractBackup decrypts a whole backup and inspects its etcd snapshot. It writes the files to dir, unless that is empty.
+func extractBackup(from io.Reader, identity []byte, dir string) (facts snapshot.Facts, otherFiles []string, err error) {
 	err = backup.ReadArchive(from, identity, func(f backup.File) error {
 		if !filepath.IsLocal(f.Name) {
 			return fleet.Errorf(fleet.Invalid, "it has a file called %q", f.Name)
 		}
 		isSnapshot := f.Name == "etcd.db"
 		if !isSnapshot {
-			others = append(others, f.Name)
+			otherFiles = append(otherFiles, f.Name)
 		}
-		if into == "" && !isSnapshot {
+		if dir == "" && !isSnapshot {
 			return nil
 		}
-		file, err := createExtractedFile(into, f.Name)
+		file, err := createExtractedFile(dir, f.Name)
 		if err != nil {
 			return err
 		}
@@ -304,16 +304,16 @@ func extractBackup(from io.Reader, identity []byte, into string) (facts snapshot
 		}
 		return err
 	})
-	return facts, others, err
+	return facts, otherFiles, err
 }
 
-func createExtractedFile(into, name string) (*os.File, error) {
-	if into == "" {
+func createExtractedFile(dir, name string) (*os.File, error) {
+	if dir == "" {
 		return createUnlinkedTemp()
 	}
-	at := filepath.Join(into, filepath.FromSlash(name))
-	if err := os.MkdirAll(filepath.Dir(at), 0o700); err != nil {
+	target := filepath.Join(dir, filepath.FromSlash(name))
+	if err := os.MkdirAll(filepath.Dir(target), 0o700); err != nil {
 		return nil, err
 	}
-	return os.OpenFile(at, os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600)
+	return os.OpenFile(target, os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600)
 }

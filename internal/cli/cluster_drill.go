@@ -21,7 +21,7 @@ import (
 )
 
 func (p *program) backupDrill() *cobra.Command {
-	var which, key, dir string
+	var ref, key, dir string
 	cmd := &cobra.Command{
 		Use: "drill CLUSTER", Short: "Test a backup by starting the cluster from it on this machine",
 		Long: `Fetch a backup, open it with the key of its recipient, and start etcd and the Kubernetes API from it on this machine, in the versions of the cluster.
@@ -36,24 +36,24 @@ command reports "not started". It then exits with an error, as it does if the dr
 			if err != nil {
 				return err
 			}
-			b, err := findBackup(ctx, c, args[0], which)
+			b, err := findBackup(ctx, c, args[0], ref)
 			if err != nil {
 				return err
 			}
 			if dir == "" {
 				dir = drillCacheDir()
 			}
-			d, why := p.runDrill(ctx, c, args[0], b, identity, dir)
+			d, drillErr := p.runDrill(ctx, c, args[0], b, identity, dir)
 			if d.Result == "" {
-				return withFileName(b.Name, why)
+				return withFileName(b.Name, drillErr)
 			}
 			if d, err = c.NoteDrill(ctx, args[0], b.ID, d); err != nil {
-				return errors.Join(why, withFileName("the manager has not written down that the drill "+string(d.Result), err))
+				return errors.Join(drillErr, withFileName("the manager has not written down that the drill "+string(d.Result), err))
 			}
-			if why != nil && p.output == "table" {
-				return withFileName(b.Name, why)
+			if drillErr != nil && p.output == "table" {
+				return withFileName(b.Name, drillErr)
 			}
-			return errors.Join(why, p.show(d, func(t *table) {
+			return errors.Join(drillErr, p.show(d, func(t *table) {
 				t.field("drill", string(d.Result))
 				t.field("backup", b.Name)
 				t.field("nodes", fmt.Sprint(d.Nodes))
@@ -62,7 +62,7 @@ command reports "not started". It then exits with an error, as it does if the dr
 			}))
 		}),
 	}
-	addBackupFlag(cmd, &which)
+	addBackupFlag(cmd, &ref)
 	cmd.Flags().StringVar(&key, "identity", "backups.key", "FILE with the secret key of the recipient")
 	cmd.Flags().StringVar(&dir, "cache-dir", "", "folder for cached images and the temporary cluster; the default is your user's cache folder")
 	must(cmd.MarkFlagFilename("identity"))
@@ -80,36 +80,36 @@ func drillCacheDir() string {
 }
 
 // runDrill tests a backup. If d.Result is empty, the error is not the backup's fault.
-func (p *program) runDrill(ctx context.Context, c *client.Client, cluster string, b client.Backup, key []byte, dir string) (d client.Drill, err error) {
-	sandbox, err := drill.Open(dir)
+func (p *program) runDrill(ctx context.Context, c *client.Client, cluster string, b client.Backup, identity []byte, cacheDir string) (d client.Drill, err error) {
+	sandbox, err := drill.Open(cacheDir)
 	if err != nil {
 		return d, err
 	}
 	defer func() { err = errors.Join(err, sandbox.Close()) }()
 	sandbox.Logf = p.notef
 
-	found, err := p.startFromBackup(ctx, c, cluster, b, key, sandbox)
+	found, err := p.startFromBackup(ctx, c, cluster, b, identity, sandbox)
 	if err == nil {
 		return client.Drill{Result: client.DrillPassed, Nodes: found.Nodes, Namespaces: found.Namespaces, Secrets: found.Secrets}, nil
 	}
 	if ctx.Err() != nil {
 		return d, err
 	}
-	switch of, _ := errors.AsType[*client.Error](err); {
-	case of != nil && of.Kind == client.NotFound, of == nil && fleet.KindOf(err) == fleet.Invalid:
+	switch apiErr, _ := errors.AsType[*client.Error](err); {
+	case apiErr != nil && apiErr.Kind == client.NotFound, apiErr == nil && fleet.KindOf(err) == fleet.Invalid:
 		return client.Drill{Result: client.DrillFailed, Why: err.Error()}, fleet.Errorf(fleet.Invalid, "the drill has failed: %w", err)
-	case of == nil && fleet.KindOf(err) == fleet.Unavailable:
+	case apiErr == nil && fleet.KindOf(err) == fleet.Unavailable:
 		return client.Drill{Result: client.DrillNotStarted, Why: err.Error()}, fleet.Errorf(fleet.Unavailable, "not started: %w. The backup was read to its end, and is whole", err)
 	}
 	return d, err
 }
 
-func (p *program) startFromBackup(ctx context.Context, c *client.Client, cluster string, b client.Backup, key []byte, sandbox *drill.Workspace) (f drill.Result, err error) {
+func (p *program) startFromBackup(ctx context.Context, c *client.Client, cluster string, b client.Backup, identity []byte, sandbox *drill.Workspace) (f drill.Result, err error) {
 	file, err := downloadBackup(ctx, c, cluster, b)
 	if err != nil {
 		return f, err
 	}
-	plane, facts, err := unpackForDrill(file, key, sandbox)
+	plane, facts, err := unpackForDrill(file, identity, sandbox)
 	file.Close()
 	if err != nil {
 		return f, err
@@ -131,10 +131,10 @@ const snapshotFile = "etcd.db"
 
 // unpackForDrill decrypts a backup and writes its snapshot into the sandbox. It derives the control plane's settings from the
 // first machine config.
-func unpackForDrill(from io.Reader, key []byte, sandbox *drill.Workspace) (plane drill.ControlPlane, facts snapshot.Facts, err error) {
+func unpackForDrill(from io.Reader, identity []byte, sandbox *drill.Workspace) (plane drill.ControlPlane, facts snapshot.Facts, err error) {
 	var config []byte
-	var ran drill.Versions
-	err = backup.ReadArchive(from, key, func(f backup.File) error {
+	var versions drill.Versions
+	err = backup.ReadArchive(from, identity, func(f backup.File) error {
 		switch {
 		case f.Name == snapshotFile:
 			file, err := sandbox.CreateFile(f.Name)
@@ -148,7 +148,7 @@ func unpackForDrill(from io.Reader, key []byte, sandbox *drill.Workspace) (plane
 			facts, err = snapshot.Inspect(file, f.Size)
 			return err
 		case f.Name == "about.json":
-			return json.NewDecoder(f.Data).Decode(&ran)
+			return json.NewDecoder(f.Data).Decode(&versions)
 		case strings.HasPrefix(f.Name, "machine-configs/") && config == nil:
 			var text bytes.Buffer
 			_, err := text.ReadFrom(f.Data)
@@ -158,7 +158,7 @@ func unpackForDrill(from io.Reader, key []byte, sandbox *drill.Workspace) (plane
 		return nil
 	})
 	if err == nil {
-		plane, err = drill.ParseControlPlane(config, ran)
+		plane, err = drill.ParseControlPlane(config, versions)
 	}
 	return plane, facts, err
 }

@@ -95,11 +95,11 @@ func (d *drillFixture) addBackup(t *testing.T, name string, data, config []byte)
 }
 
 // run runs the drill command.
-func (d *drillFixture) run(t *testing.T, flags ...string) (code int, out, said string) {
+func (d *drillFixture) run(t *testing.T, flags ...string) (code int, stdout, stderr string) {
 	t.Helper()
-	var answer, words bytes.Buffer
-	code = Run("v0.9.0", append(append([]string{"cluster", "backup", "drill", "prod"}, d.flags...), flags...), strings.NewReader(""), &answer, &words)
-	return code, answer.String(), words.String()
+	var outBuf, errBuf bytes.Buffer
+	code = Run("v0.9.0", append(append([]string{"cluster", "backup", "drill", "prod"}, d.flags...), flags...), strings.NewReader(""), &outBuf, &errBuf)
+	return code, outBuf.String(), errBuf.String()
 }
 
 // lastDrill returns the most recent drill that the manager recorded.

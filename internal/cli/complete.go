@@ -53,7 +53,7 @@ func vswitchIDs(ctx context.Context, c *client.Client) ([]string, error) {
 	return mapSlice(l.Items, func(v client.VSwitch) string { return v.ID + "\t" + v.Name }), err
 }
 
-func vswitchesOrNone(ctx context.Context, c *client.Client) ([]string, error) {
+func vswitchIDsAndNone(ctx context.Context, c *client.Client) ([]string, error) {
 	all, err := vswitchIDs(ctx, c)
 	return append(all, "none"), err
 }
@@ -90,8 +90,8 @@ func layerPartNames(l client.LayerRef, argument string) nameLister {
 	}
 }
 
-// completeParameters completes --set with the parameters of the recipe that was named.
-func completeParameters(_ *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
+// completeRecipeParameters completes --set with the parameters of the recipe that was named.
+func completeRecipeParameters(_ *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
 	if len(args) == 0 {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}

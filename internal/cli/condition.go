@@ -36,8 +36,8 @@ func formatCondition(t *table, c *client.Condition) string {
 	return line
 }
 
-// describeVitals adds the last observed health of the cluster's API and etcd to t.
-func describeVitals(t *table, v *client.Vitals) {
+// writeVitals adds the last observed health of the cluster's API and etcd to t.
+func writeVitals(t *table, v *client.Vitals) {
 	if v == nil {
 		return
 	}

@@ -22,8 +22,8 @@ func TestAnUnqueriedStateShowsAsUnknown(t *testing.T) {
 		why, want string
 		say       func(*table)
 	}{
-		{"Talos answers", "1 of 1 members run, cp-1 leads", func(t *table) { describeVitals(t, v) }},
-		{"it does not", "not known: Talos does not answer, for 5m", func(t *table) { describeVitals(t, &shut) }},
+		{"Talos answers", "1 of 1 members run, cp-1 leads", func(t *table) { writeVitals(t, v) }},
+		{"it does not", "not known: Talos does not answer, for 5m", func(t *table) { writeVitals(t, &shut) }},
 		{"a node is silent", "no answer", func(t *table) { writeHealthTable(t, client.ClusterHealth{Nodes: []client.NodeHealth{silent}}) }},
 		{"there was no time for it", "not asked", func(t *table) { writeHealthTable(t, client.ClusterHealth{Nodes: []client.NodeHealth{unasked}}) }},
 	} {

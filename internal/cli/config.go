@@ -24,7 +24,7 @@ func addConfigContentFlags(cmd *cobra.Command) {
 	f.String("patch-all", "", "patch for every server, YAML or @FILE")
 	f.String("patch-control-plane", "", "patch for control planes, YAML or @FILE")
 	f.String("patch-worker", "", "patch for workers, YAML or @FILE")
-	addFlags(cmd, client.ConfigContents{})
+	addStructFlags(cmd, client.ConfigContents{})
 	addFlagAlias(f, "kubernetes", "kubernetes-version")
 	f.Bool("no-variables", false, "the patches have no variables: keep each ${…} as it is, for example in scripts")
 }
@@ -38,14 +38,14 @@ func (p *program) applyConfigContentFlags(f *pflag.FlagSet, c *client.ConfigCont
 			if patch.Text, err = p.readFlagText(flag, *v); err != nil {
 				return err
 			}
-			if plain, err := f.GetBool("no-variables"); err == nil && plain {
+			if noVariables, err := f.GetBool("no-variables"); err == nil && noVariables {
 				patch.Text = escapeVariables(patch.Text)
 			}
 			c.SetPatch(patch)
 		}
 	}
 
-	readFlags(f, c)
+	readStructFlags(f, c)
 	return nil
 }
 
@@ -136,7 +136,7 @@ func (p *program) configShow() *cobra.Command {
 				t.field("revision", v.Revision)
 				t.field("created", t.ago(v.CreatedAt))
 				t.field("updated", t.ago(v.UpdatedAt))
-				t.fields(v)
+				t.structFields(v)
 				for _, patch := range v.Patches {
 					t.block("patch "+patch.Name, patch.Text)
 				}

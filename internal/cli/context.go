@@ -51,34 +51,34 @@ func contextFilePath() (string, error) {
 
 // readContexts reads the context file. A missing file counts as empty.
 func readContexts() (contextConfig, error) {
-	all := contextConfig{Contexts: map[string]managerContext{}}
+	config := contextConfig{Contexts: map[string]managerContext{}}
 	file, err := contextFilePath()
 	if err != nil {
-		return all, err
+		return config, err
 	}
 	text, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
-		return all, nil
+		return config, nil
 	}
 	if err == nil {
-		err = yaml.Unmarshal(text, &all)
+		err = yaml.Unmarshal(text, &config)
 	}
 	if err != nil {
-		return all, fleet.Errorf(fleet.Invalid, "context file %s: %w", file, err).WithHint("correct it, or delete it and log in again: talos-manager context add NAME --url URL")
+		return config, fleet.Errorf(fleet.Invalid, "context file %s: %w", file, err).WithHint("correct it, or delete it and log in again: talos-manager context add NAME --url URL")
 	}
-	if all.Contexts == nil {
-		all.Contexts = map[string]managerContext{}
+	if config.Contexts == nil {
+		config.Contexts = map[string]managerContext{}
 	}
-	return all, nil
+	return config, nil
 }
 
 // write replaces the context file atomically, readable only by its owner.
-func (all contextConfig) write() error {
+func (c contextConfig) write() error {
 	file, err := contextFilePath()
 	if err != nil {
 		return err
 	}
-	text, err := yaml.Marshal(all)
+	text, err := yaml.Marshal(c)
 	if err != nil {
 		return err
 	}
@@ -108,11 +108,11 @@ func (p *program) currentContext() (managerContext, error) {
 	return all.find(chosen)
 }
 
-func (all contextConfig) find(name string) (managerContext, error) {
-	m, ok := all.Contexts[name]
+func (c contextConfig) find(name string) (managerContext, error) {
+	m, ok := c.Contexts[name]
 	if !ok {
 		return m, fleet.Errorf(fleet.NotFound, "there is no context %q", name).
-			WithHint("there are: %s", cmp.Or(strings.Join(slices.Sorted(maps.Keys(all.Contexts)), ", "), "none"))
+			WithHint("there are: %s", cmp.Or(strings.Join(slices.Sorted(maps.Keys(c.Contexts)), ", "), "none"))
 	}
 	return m, nil
 }
@@ -180,11 +180,11 @@ func (p *program) login(ctx context.Context, name string, m managerContext, pass
 	}
 
 	if password != "" {
-		made, err := c.CreateToken(ctx, client.NewToken{Name: newTokenName()})
+		created, err := c.CreateToken(ctx, client.NewToken{Name: newTokenName()})
 		if err != nil {
 			return err
 		}
-		m.Token = made.Token
+		m.Token = created.Token
 	} else if _, err := c.Version(ctx); err != nil {
 		return err
 	}

@@ -18,8 +18,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 )
 
-// credentialFile describes a kind of cluster credentials: talosconfig or kubeconfig.
-type credentialFile struct {
+// credentialKind describes a kind of cluster credentials: talosconfig or kubeconfig.
+type credentialKind struct {
 	name, short, long string
 	fetch             func(*client.Client) func(context.Context, string) ([]byte, error)
 	merge             mergeFunc
@@ -30,7 +30,7 @@ type credentialFile struct {
 }
 
 func (p *program) clusterTalosconfig() *cobra.Command {
-	cmd := p.credentialsCommand(credentialFile{
+	cmd := p.credentialsCommand(credentialKind{
 		name: "talosconfig", short: "Create an admin talosconfig",
 		long:  "Make an admin talosconfig. Its endpoints are the control planes of the cluster; talosctl queries one of them unless you name a node.",
 		fetch: func(c *client.Client) func(context.Context, string) ([]byte, error) { return c.Talosconfig },
@@ -47,7 +47,7 @@ func (p *program) clusterTalosconfig() *cobra.Command {
 }
 
 func (p *program) clusterKubeconfig() *cobra.Command {
-	return p.credentialsCommand(credentialFile{
+	return p.credentialsCommand(credentialKind{
 		name: "kubeconfig", short: "Fetch an admin kubeconfig",
 		long:  "Fetch an admin kubeconfig from a control plane of the cluster.",
 		fetch: func(c *client.Client) func(context.Context, string) ([]byte, error) { return c.Kubeconfig },
@@ -60,22 +60,22 @@ func (p *program) clusterKubeconfig() *cobra.Command {
 }
 
 // credentialsCommand returns the command that issues a talosconfig or kubeconfig.
-func (p *program) credentialsCommand(h credentialFile) *cobra.Command {
+func (p *program) credentialsCommand(kind credentialKind) *cobra.Command {
 	var file string
 	var force, merge bool
-	n := client.NewAccess{Opens: h.api}
+	request := client.NewAccess{Opens: kind.api}
 	cmd := &cobra.Command{
-		Use: h.name + " CLUSTER", Short: h.short,
+		Use: kind.name + " CLUSTER", Short: kind.short,
 		Long: fmt.Sprintf(`%s An event records who got it.
 
 It is printed, or written to a file that only you can read. --merge adds it to a file that has other clusters, and makes its
-context the current one: to the file of -f, of %s, or ~/%s.`, h.long, h.envVar, strings.Join(h.homePath, "/")),
-		Example: fmt.Sprintf("  talos-manager cluster %s prod --merge\n  talos-manager cluster %s prod -f %s", h.name, h.name, h.name), Args: expectArgs("CLUSTER"),
+context the current one: to the file of -f, of %s, or ~/%s.`, kind.long, kind.envVar, strings.Join(kind.homePath, "/")),
+		Example: fmt.Sprintf("  talos-manager cluster %s prod --merge\n  talos-manager cluster %s prod -f %s", kind.name, kind.name, kind.name), Args: expectArgs("CLUSTER"),
 		ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) (err error) {
 			switch {
 			case merge && file == "":
-				if file, err = defaultConfigPath(h.envVar, h.homePath...); err != nil {
+				if file, err = prepareConfigPath(kind.envVar, kind.homePath...); err != nil {
 					return err
 				}
 			case file != "" && !force && !merge: // check before the manager records the credentials as issued
@@ -85,11 +85,11 @@ context the current one: to the file of -f, of %s, or ~/%s.`, h.long, h.envVar, 
 					return err
 				}
 			}
-			text, err := h.issue(ctx, c, args[0], n)
+			text, err := kind.issue(ctx, c, args[0], request)
 			if err != nil {
 				return err
 			}
-			if h.api == "kubernetes" {
+			if kind.api == "kubernetes" {
 				p.warnIfEndpointDown(ctx, c, args[0])
 			}
 			if file == "" {
@@ -101,8 +101,8 @@ context the current one: to the file of -f, of %s, or ~/%s.`, h.long, h.envVar, 
 				if err != nil {
 					return err
 				}
-				h.merge = allowingRotatedCAs(h.merge, v.FormerAuthorities)
-				if text, err = h.mergeWithFile(file, text, force); err != nil {
+				kind.merge = allowingRotatedCAs(kind.merge, v.FormerAuthorities)
+				if text, err = kind.mergeWithFile(file, text, force); err != nil {
 					return err
 				}
 			}
@@ -110,17 +110,17 @@ context the current one: to the file of -f, of %s, or ~/%s.`, h.long, h.envVar, 
 				return err
 			}
 			if merge {
-				p.notef("%s of %s added to %s; its context is the current one now", h.name, args[0], file)
+				p.notef("%s of %s added to %s; its context is the current one now", kind.name, args[0], file)
 			} else {
-				p.notef("%s of %s written to %s", h.name, args[0], file)
+				p.notef("%s of %s written to %s", kind.name, args[0], file)
 			}
 			return nil
 		}),
 	}
 	cmd.Flags().StringVarP(&file, "file", "f", "", "write it to this file")
 	cmd.Flags().BoolVar(&merge, "merge", false, "add it to the file, and keep the other clusters in it")
-	h.addFlags(cmd.Flags(), &n)
-	cmd.Flags().StringVar(&n.Lasts, "lasts", "", "how long it is valid, like 12h or 30d (default a year)")
+	kind.addFlags(cmd.Flags(), &request)
+	cmd.Flags().StringVar(&request.Lasts, "lasts", "", "how long it is valid, like 12h or 30d (default a year)")
 	cmd.Flags().BoolVar(&force, "force", false, "replace the file; with --merge: only another cluster of the same name in it")
 	must(cmd.MarkFlagFilename("file"))
 	return cmd
@@ -141,25 +141,25 @@ func (p *program) warnIfEndpointDown(ctx context.Context, c *client.Client, ref 
 }
 
 // issue fetches an admin file, or has the manager create a file with the requested rights.
-func (f credentialFile) issue(ctx context.Context, c *client.Client, cluster string, n client.NewAccess) ([]byte, error) {
-	if reflect.DeepEqual(n, client.NewAccess{Opens: f.api}) {
-		return f.fetch(c)(ctx, cluster)
+func (k credentialKind) issue(ctx context.Context, c *client.Client, cluster string, request client.NewAccess) ([]byte, error) {
+	if reflect.DeepEqual(request, client.NewAccess{Opens: k.api}) {
+		return k.fetch(c)(ctx, cluster)
 	}
-	if f.api == "kubernetes" && n.For == "" {
+	if k.api == "kubernetes" && request.For == "" {
 		return nil, &usageError{text: "--group and --lasts are for a person: a control plane makes the kubeconfig of an administrator", hint: "name the person with --user"}
 	}
-	given, err := c.GiveAccess(ctx, cluster, n)
-	return []byte(given.Config), err
+	issued, err := c.GiveAccess(ctx, cluster, request)
+	return []byte(issued.Config), err
 }
 
 // mergeWithFile returns the contents of file with the credentials in text merged in. It writes nothing.
-func (f credentialFile) mergeWithFile(file string, text []byte, force bool) ([]byte, error) {
+func (k credentialKind) mergeWithFile(file string, text []byte, force bool) ([]byte, error) {
 	existing, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return text, nil
 	}
 	if err == nil {
-		text, err = f.merge(existing, text, force)
+		text, err = k.merge(existing, text, force)
 	}
 	if err != nil && fleet.KindOf(err) == fleet.Internal {
 		err = fleet.Errorf(fleet.Invalid, "%w", err).WithHint("name another file with -f")

@@ -31,19 +31,19 @@ never shown. With --talos-version it also says whether a node of that version mu
 			if err != nil {
 				return attributeParseError(args, texts, err)
 			}
-			var v *diff.Prediction
+			var prediction *diff.Prediction
 			if version != "" {
 				if err := machineconfig.CheckTalosVersion(version); err != nil {
 					return err
 				}
-				if v, err = diff.Predict(d, version); err != nil {
+				if prediction, err = diff.Predict(d, version); err != nil {
 					return err
 				}
 			}
 			if unified {
 				err = p.showUnified(texts[0], texts[1])
 			} else {
-				err = p.showDiff(d, v)
+				err = p.showDiff(d, prediction)
 			}
 			if err != nil {
 				return err
@@ -84,17 +84,17 @@ func attributeParseError(names []string, texts [2][]byte, err error) error {
 }
 
 // showDiff prints the differences and their effect on a node.
-func (p *program) showDiff(d *diff.Diff, v *diff.Prediction) error {
+func (p *program) showDiff(d *diff.Diff, prediction *diff.Prediction) error {
 	if p.output != "table" {
 		return p.show(struct {
 			*diff.Diff
 			Verdict *diff.Prediction `json:"verdict,omitempty"`
-		}{d, v}, nil)
+		}{d, prediction}, nil)
 	}
-	if d.Empty() && (v == nil || len(v.Outcomes) == 0) { // older Talos versions also reboot for changes of form only
+	if d.Empty() && (prediction == nil || len(prediction.Outcomes) == 0) { // older Talos versions also reboot for changes of form only
 		p.notef("they mean the same")
 		return nil
 	}
-	_, err := fmt.Fprint(p.out, diff.Format(d, v))
+	_, err := fmt.Fprint(p.out, diff.Format(d, prediction))
 	return err
 }

@@ -9,14 +9,14 @@ import (
 )
 
 func (p *program) serverOpenDisks() *cobra.Command {
-	var lasts string
+	var duration string
 	cmd := &cobra.Command{
 		Use: "open-disks SERVER", Short: "Allow unlocking a server's encrypted disks from any address for a while",
 		Long: `Allow unlocking a server's encrypted disks from any address for a while. The manager unlocks disks with a key of kind kms if
 kms-listen is set. It only answers requests from a server's own addresses. A server behind a router, or with a new address, needs this for its next boot.`,
 		Example: "  talos-manager server open-disks worker-1 --lasts 30m", Args: expectArgs("SERVER"), ValidArgsFunction: p.completeArgs(serverNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			w, err := c.OpenDisks(ctx, args[0], lasts)
+			w, err := c.OpenDisks(ctx, args[0], duration)
 			if err != nil {
 				return err
 			}
@@ -24,6 +24,6 @@ kms-listen is set. It only answers requests from a server's own addresses. A ser
 			return nil
 		}),
 	}
-	cmd.Flags().StringVar(&lasts, "lasts", "1h", "how long")
+	cmd.Flags().StringVar(&duration, "lasts", "1h", "how long")
 	return cmd
 }

@@ -77,7 +77,7 @@ var (
 func commandsInPage(page string) (all []string) {
 	for _, block := range consoleBlockPattern.FindAllStringSubmatch(page, -1) {
 		for line := range strings.Lines(strings.ReplaceAll(block[1], "\\\n", " ")) {
-			if command, is := strings.CutPrefix(line, "$ "); is {
+			if command, ok := strings.CutPrefix(line, "$ "); ok {
 				all = append(all, strings.TrimSpace(command))
 			}
 		}

@@ -100,9 +100,9 @@ func (p *program) editMachineConfig(ctx context.Context, c *client.Client, ref s
 	}
 
 	e.From, e.To = m.YAML, m.YAML
-	refused := error(nil)
+	rejection := error(nil)
 	for range maxEditAttempts {
-		text, err := p.runEditor(file, editHeader(s.Name, refused)+e.To)
+		text, err := p.runEditor(file, editHeader(s.Name, rejection)+e.To)
 		if err != nil {
 			return "", errors.Join(err, os.Remove(file))
 		}
@@ -110,24 +110,24 @@ func (p *program) editMachineConfig(ctx context.Context, c *client.Client, ref s
 		case strings.TrimSpace(text) == "" || strings.TrimSpace(text) == strings.TrimSpace(e.From):
 			p.notef("%s: you changed nothing", s.Name)
 			return "", os.Remove(file)
-		case refused != nil && strings.TrimSpace(text) == strings.TrimSpace(e.To):
-			return "", errors.Join(refused, p.saveRejectedEdit(s.Name, file, text))
+		case rejection != nil && strings.TrimSpace(text) == strings.TrimSpace(e.To):
+			return "", errors.Join(rejection, p.saveRejectedEdit(s.Name, file, text))
 		}
 
 		e.To = text
-		if refused = machineconfig.CheckConfigOrPatch([]byte(text)); refused != nil {
+		if rejection = machineconfig.CheckConfigOrPatch([]byte(text)); rejection != nil {
 			continue
 		}
-		made, err := c.EditMachineConfig(ctx, ref, e)
+		result, err := c.EditMachineConfig(ctx, ref, e)
 		if err == nil {
-			return p.reportEdit(s, made.Items, e), os.Remove(file)
+			return p.reportEdit(s, result.Items, e), os.Remove(file)
 		}
-		if wrong, ok := errors.AsType[*client.Error](err); !ok || wrong.Kind != client.Invalid {
+		if apiErr, ok := errors.AsType[*client.Error](err); !ok || apiErr.Kind != client.Invalid {
 			return "", errors.Join(err, p.saveRejectedEdit(s.Name, file, text))
 		}
-		refused = err
+		rejection = err
 	}
-	return "", errors.Join(refused, p.saveRejectedEdit(s.Name, file, e.To))
+	return "", errors.Join(rejection, p.saveRejectedEdit(s.Name, file, e.To))
 }
 
 // saveRejectedEdit leaves the rejected text in file, without our header, so that the error's line numbers match.
@@ -140,9 +140,9 @@ func (p *program) saveRejectedEdit(server, file, text string) error {
 const maxEditAttempts = 50
 
 // reportEdit prints the result of an edit. It returns the node to apply it to, or "".
-func (p *program) reportEdit(s client.Server, made []client.Patch, e client.ConfigEdit) (node string) {
+func (p *program) reportEdit(s client.Server, patches []client.Patch, e client.ConfigEdit) (node string) {
 	if e.DryRun {
-		for _, patch := range made {
+		for _, patch := range patches {
 			fmt.Fprintf(p.out, "# patch %s of server/%s\n%s", patch.Name, s.Name, stripControlChars(patch.Text))
 		}
 		return ""
@@ -173,14 +173,14 @@ func describeTrial(s client.Server) string {
 const editHeaderPrefix = "#: "
 
 // editHeader returns the comment lines above the config in the editor, including the last error.
-func editHeader(server string, refused error) string {
+func editHeader(server string, rejection error) string {
 	lines := []string{
 		"Machine config of " + server + ", as the settings make it. Save your changes and close the editor.",
 		"[secret] hides a secret: leave it as it is. To stop, change nothing, or empty the file.",
 	}
-	if refused != nil {
-		why := append([]string{"", "This is wrong:"}, strings.Split(strings.TrimSpace(stripControlChars(refused.Error())), "\n")...)
-		if hint := hintOf(refused); hint != "" {
+	if rejection != nil {
+		why := append([]string{"", "This is wrong:"}, strings.Split(strings.TrimSpace(stripControlChars(rejection.Error())), "\n")...)
+		if hint := hintOf(rejection); hint != "" {
 			why = append(why, strings.Split(stripControlChars(hint), "\n")...)
 		}
 		lines = append(lines, why...)
@@ -188,18 +188,18 @@ func editHeader(server string, refused error) string {
 
 	text := ""
 	for _, line := range lines {
-		text += strings.TrimRight(editHeaderPrefix+shiftLineNumber(line, refused, len(lines)), " ") + "\n"
+		text += strings.TrimRight(editHeaderPrefix+shiftLineNumber(line, rejection, len(lines)), " ") + "\n"
 	}
 	return text
 }
 
 // shiftLineNumber adjusts the error's line number in text to the line that the editor shows below the header.
-func shiftLineNumber(text string, refused error, headerLines int) string {
-	places := fleet.LocationsOf(refused)
-	if len(places) == 0 {
+func shiftLineNumber(text string, rejection error, headerLines int) string {
+	locations := fleet.LocationsOf(rejection)
+	if len(locations) == 0 {
 		return text
 	}
-	line := places[0].Line
+	line := locations[0].Line
 	return strings.ReplaceAll(text, fmt.Sprintf("line %d", line), fmt.Sprintf("line %d", line+headerLines))
 }
 
@@ -217,11 +217,11 @@ func (p *program) runEditor(file, text string) (string, error) {
 	}
 
 	changed, err := os.ReadFile(file)
-	var kept []string
+	var lines []string
 	for line := range strings.Lines(string(changed)) {
 		if !strings.HasPrefix(line, strings.TrimSpace(editHeaderPrefix)) {
-			kept = append(kept, line)
+			lines = append(lines, line)
 		}
 	}
-	return strings.Join(kept, ""), err
+	return strings.Join(lines, ""), err
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 )
 
-func TestAKubeconfigForASilentEndpointComesWithAWarning(t *testing.T) {
+func TestAKubeconfigForAnUnreachableEndpointComesWithAWarning(t *testing.T) {
 	for _, answers := range []bool{true, false} {
 		manager := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Type", "application/json")

@@ -75,11 +75,11 @@ func (p *program) etcdAlarms() *cobra.Command {
 talos-manager etcd defragment, then --disarm. This disarms the alarms of all members.`,
 		Example: "  talos-manager etcd alarms prod\n  talos-manager etcd alarms prod --disarm", Args: expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			ask := c.Etcd
+			fetch := c.Etcd
 			if disarm {
-				ask = c.DisarmEtcdAlarms
+				fetch = c.DisarmEtcdAlarms
 			}
-			e, err := ask(ctx, args[0])
+			e, err := fetch(ctx, args[0])
 			if err != nil {
 				return err
 			}

@@ -13,8 +13,8 @@ import (
 // maxTextWidth is the width of descriptions. Terminals have 80 columns, and longer lines are hard to read.
 const maxTextWidth = 80
 
-// describeFacts adds a server's hardware facts and install history to t.
-func describeFacts(t *table, s client.Server) {
+// writeFacts adds a server's hardware facts and install history to t.
+func writeFacts(t *table, s client.Server) {
 	if i := s.Installed; i != nil {
 		t.field("installed", fmt.Sprintf("%s, for cluster %s, %s", cmp.Or(i.Serial, i.Disk), cmp.Or(i.Cluster, "unknown"), t.ago(i.At)))
 	}
@@ -35,7 +35,7 @@ func describeFacts(t *table, s client.Server) {
 
 	t.field("facts of", t.ago(f.At))
 	t.field("UUID", f.UUID)
-	describeMachine(t, *f)
+	writeMachineFacts(t, *f)
 	t.block("interfaces", alignColumns(mapSlice(f.NICs, nicRow)))
 	for _, d := range f.Disks {
 		t.block("disk "+d.Name, formatDisk(d))
@@ -58,7 +58,7 @@ func factsCommandFor(s client.Server) string {
 	return "rescue"
 }
 
-func describeMachine(t *table, f client.Facts) {
+func writeMachineFacts(t *table, f client.Facts) {
 	t.field("machine", strings.Join(strings.Fields(f.Manufacturer+" "+f.Product+" "+f.Serial), " "))
 	if b := f.Board; b != nil {
 		t.field("board", strings.Join(strings.Fields(b.Vendor+" "+b.Product+" "+b.Serial), " "))
@@ -77,12 +77,12 @@ func describeMachine(t *table, f client.Facts) {
 	}
 
 	t.field("gateway", gateway)
-	if off := secondsToDuration(f.ClockOffset); off.Abs() > 10*time.Second {
-		way := "ahead"
-		if off < 0 {
-			way = "behind"
+	if offset := secondsToDuration(f.ClockOffset); offset.Abs() > 10*time.Second {
+		direction := "ahead"
+		if offset < 0 {
+			direction = "behind"
 		}
-		t.field("clock", formatDuration(off.Abs())+" "+way)
+		t.field("clock", formatDuration(offset.Abs())+" "+direction)
 	}
 	t.field("lacks programs", strings.Join(f.MissingTools, " "))
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/field"
 )
 
-// addFlags declares a flag for each field of the struct request. A flag that cmd has already stays as it is.
-func addFlags(cmd *cobra.Command, request any) {
+// addStructFlags declares a flag for each field of the struct request. It skips flags that cmd already has.
+func addStructFlags(cmd *cobra.Command, request any) {
 	flags := cmd.Flags()
 	for _, f := range field.Of(request) {
 		name := f.Flag()
@@ -34,8 +34,8 @@ func addFlags(cmd *cobra.Command, request any) {
 	}
 }
 
-// readFlags sets the fields of *request whose flags were given, and reports whether there were any.
-func readFlags(flags *pflag.FlagSet, request any) (changed bool) {
+// readStructFlags sets the fields of *request whose flags were given, and reports whether there were any.
+func readStructFlags(flags *pflag.FlagSet, request any) (changed bool) {
 	for _, f := range field.Of(request) {
 		if !flags.Changed(f.Flag()) {
 			continue
@@ -52,9 +52,9 @@ func readFlags(flags *pflag.FlagSet, request any) (changed bool) {
 	return changed
 }
 
-// fields prints the labelled fields of the struct record.
-func (t *table) fields(record any) {
-	for _, f := range field.Labelled(record) {
+// structFields adds a "name: value" line for each labelled field of the struct v.
+func (t *table) structFields(v any) {
+	for _, f := range field.Labelled(v) {
 		t.field(f.Row(), f.Display())
 	}
 }

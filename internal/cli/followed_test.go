@@ -209,7 +209,7 @@ func (f *hintFollower) waitForState(t *testing.T, id string, state fleet.Operati
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	var o fleet.Operation
-	err := wait.Until(ctx, "operation "+id+" to be "+string(state), 10*time.Millisecond, func(ctx context.Context) (there bool, err error) {
+	err := wait.Until(ctx, "operation "+id+" to be "+string(state), 10*time.Millisecond, func(ctx context.Context) (reached bool, err error) {
 		o, err = f.app.Store.Operation(ctx, id)
 		return o.State == state, err
 	})
@@ -222,20 +222,20 @@ func (f *hintFollower) waitForState(t *testing.T, id string, state fleet.Operati
 func (f *hintFollower) runSuggested(t *testing.T, want string) int {
 	t.Helper()
 	want, filled, _ := strings.Cut(want, " ; ")
-	like := strings.ReplaceAll(regexp.QuoteMeta(want), `\*`, "[a-z0-9]+")
-	command := regexp.MustCompile(like).FindString(f.lastOutput)
+	pattern := strings.ReplaceAll(regexp.QuoteMeta(want), `\*`, "[a-z0-9]+")
+	command := regexp.MustCompile(pattern).FindString(f.lastOutput)
 	if command == "" {
 		t.Fatalf("nobody tells %q:\n%s", want, f.lastOutput)
 	}
-	was := followedHint{f.lastOutput, command}
+	hint := followedHint{f.lastOutput, command}
 	for _, pair := range splitShellWords(filled) {
-		old, with, _ := strings.Cut(pair, "=")
+		old, secretsFile, _ := strings.Cut(pair, "=")
 		if !strings.Contains(command, old) {
 			t.Fatalf("there is no %s in %s", old, command)
 		}
-		command = strings.ReplaceAll(command, old, with)
+		command = strings.ReplaceAll(command, old, secretsFile)
 	}
-	f.followed = append(f.followed, was)
+	f.followed = append(f.followed, hint)
 	return f.run(t, strings.TrimPrefix(command, "talos-manager "))
 }
 

@@ -20,20 +20,20 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/incoming"
 )
 
-// outputFile holds the output flags of the commands that work on plain files. Their --output is a path, as in talosctl.
-type outputFile struct {
-	output string
-	force  bool
+// outputFlags holds the output flags of the commands that work on plain files. Their --output is a path, as in talosctl.
+type outputFlags struct {
+	path  string
+	force bool
 }
 
-func (f *outputFile) addFlags(cmd *cobra.Command, fallback, help string) {
-	cmd.Flags().StringVarP(&f.output, "output", "o", fallback, help)
+func (f *outputFlags) addFlags(cmd *cobra.Command, defaultPath, help string) {
+	cmd.Flags().StringVarP(&f.path, "output", "o", defaultPath, help)
 	cmd.Flags().BoolVarP(&f.force, "force", "f", false, "overwrite files")
 	must(cmd.MarkFlagFilename("output"))
 }
 
 // write writes text to stdout for "-". A file is readable only by its owner, because machine configs hold secrets.
-func (f *outputFile) write(p *program, file string, text []byte) error {
+func (f *outputFlags) write(p *program, file string, text []byte) error {
 	if file == "-" {
 		_, err := p.out.Write(text)
 		return err
@@ -76,9 +76,9 @@ const generateSecretsHint = "make one: talos-manager secrets generate -o secrets
 
 func (p *program) configGenerate() *cobra.Command {
 	var o machineconfig.GenerateOptions
-	var d outputFile
-	var with string
-	var types, all, planes, workers []string
+	var output outputFlags
+	var secretsFile string
+	var types, commonPatches, controlPlanePatches, workerPatches []string
 	discovery := true
 	cmd := &cobra.Command{
 		Use: "generate NAME ENDPOINT", Short: "Generate the files of a cluster, without a manager",
@@ -91,12 +91,12 @@ You need no manager. The endpoint is the URL of the Kubernetes API: https://HOST
 			if err := checkEndpoint(o.Endpoint); err != nil {
 				return err
 			}
-			paths, err := d.pathsByType(types)
+			paths, err := output.pathsByType(types)
 			if err != nil {
 				return err
 			}
-			if with != "" {
-				if o.Secrets, err = p.readSecretsBundle("with-secrets", with, generateSecretsHint); err != nil {
+			if secretsFile != "" {
+				if o.Secrets, err = p.readSecretsBundle("with-secrets", secretsFile, generateSecretsHint); err != nil {
 					return err
 				}
 			}
@@ -104,7 +104,7 @@ You need no manager. The endpoint is the URL of the Kubernetes API: https://HOST
 				flag   string
 				values []string
 				into   *[]machineconfig.Patch
-			}{{"config-patch", all, &o.Patches}, {"config-patch-control-plane", planes, &o.ControlPlanePatches}, {"config-patch-worker", workers, &o.WorkerPatches}} {
+			}{{"config-patch", commonPatches, &o.Patches}, {"config-patch-control-plane", controlPlanePatches, &o.ControlPlanePatches}, {"config-patch-worker", workerPatches, &o.WorkerPatches}} {
 				if *f.into, err = p.readPatches(f.flag, f.values); err != nil {
 					return err
 				}
@@ -118,7 +118,7 @@ You need no manager. The endpoint is the URL of the Kubernetes API: https://HOST
 			}
 			for _, kind := range types {
 				text := map[string][]byte{"controlplane": files.ControlPlane, "worker": files.Worker, "talosconfig": files.Talosconfig}[kind]
-				if err := d.write(p, paths[kind], text); err != nil {
+				if err := output.write(p, paths[kind], text); err != nil {
 					return err
 				}
 			}
@@ -126,7 +126,7 @@ You need no manager. The endpoint is the URL of the Kubernetes API: https://HOST
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&with, "with-secrets", "", "secrets bundle to use; a new one without it")
+	f.StringVar(&secretsFile, "with-secrets", "", "secrets bundle to use; a new one without it")
 	f.StringVar(&o.TalosVersion, "talos-version", machineconfig.NewestTalos(), "Talos version to generate for")
 	f.StringVar(&o.KubernetesVersion, "kubernetes-version", "", "Kubernetes version to run; the default depends on the Talos version")
 	f.StringVar(&o.InstallDisk, "install-disk", "/dev/sda", "disk to install to")
@@ -134,15 +134,15 @@ You need no manager. The endpoint is the URL of the Kubernetes API: https://HOST
 	f.StringVar(&o.DNSDomain, "dns-domain", "cluster.local", "DNS domain of the cluster")
 	f.StringSliceVar(&o.SANs, "additional-sans", nil, "further names in the API server's certificate")
 	f.StringSliceVar(&o.RegistryMirrors, "registry-mirror", nil, "registry mirror, HOST=URL")
-	f.StringArrayVar(&all, "config-patch", nil, "patch for every node: the text, or @FILE")
-	f.StringArrayVar(&planes, "config-patch-control-plane", nil, "patch for control planes")
-	f.StringArrayVar(&workers, "config-patch-worker", nil, "patch for workers")
+	f.StringArrayVar(&commonPatches, "config-patch", nil, "patch for every node: the text, or @FILE")
+	f.StringArrayVar(&controlPlanePatches, "config-patch-control-plane", nil, "patch for control planes")
+	f.StringArrayVar(&workerPatches, "config-patch-worker", nil, "patch for workers")
 	f.BoolVar(&discovery, "with-cluster-discovery", true, "let nodes find each other by the discovery service")
 	f.BoolVar(&o.KubeSpan, "with-kubespan", false, "enable KubeSpan")
 	f.BoolVar(&o.Docs, "with-docs", true, "explain each field in a comment")
 	f.BoolVar(&o.Examples, "with-examples", true, "give examples in comments")
 	f.StringSliceVarP(&types, "output-types", "t", []string{"controlplane", "worker", "talosconfig"}, "what to write")
-	d.addFlags(cmd, "", `directory to write to; a file, or "-" for stdout, if only one type is written`)
+	output.addFlags(cmd, "", `directory to write to; a file, or "-" for stdout, if only one type is written`)
 	completeFlagValues(cmd, "output-types", "controlplane", "worker", "talosconfig")
 	completeVersions(cmd, "talos-version")
 
@@ -150,7 +150,7 @@ You need no manager. The endpoint is the URL of the Kubernetes API: https://HOST
 }
 
 // pathsByType returns the output path for each type of generated file.
-func (f *outputFile) pathsByType(types []string) (map[string]string, error) {
+func (f *outputFlags) pathsByType(types []string) (map[string]string, error) {
 	out := map[string]string{"controlplane": "controlplane.yaml", "worker": "worker.yaml", "talosconfig": "talosconfig"}
 	for _, t := range types {
 		if out[t] == "" {
@@ -161,14 +161,14 @@ func (f *outputFile) pathsByType(types []string) (map[string]string, error) {
 	switch {
 	case len(types) == 0:
 		return nil, &usageError{text: "--output-types is empty", hint: "controlplane, worker or talosconfig"}
-	case len(types) == 1 && f.output != "":
-		return map[string]string{types[0]: f.output}, nil
-	case f.output == "-":
+	case len(types) == 1 && f.path != "":
+		return map[string]string{types[0]: f.path}, nil
+	case f.path == "-":
 		return nil, &usageError{text: "--output -: several types cannot go to stdout", hint: "choose one: --output-types controlplane"}
 	}
 
 	for t, name := range out {
-		out[t] = filepath.Join(f.output, name)
+		out[t] = filepath.Join(f.path, name)
 		if slices.Contains(types, t) && !f.force {
 			if err := checkNotExists(out[t]); err != nil { // fail before anything is written
 				return nil, err
@@ -204,7 +204,7 @@ cluster, so only you can read the file.`,
 			if err != nil {
 				return err
 			}
-			return (&outputFile{force: force}).write(p, file, text)
+			return (&outputFlags{force: force}).write(p, file, text)
 		},
 	}
 	f := cmd.Flags()

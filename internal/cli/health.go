@@ -90,12 +90,12 @@ func writeHealthTable(t *table, h client.ClusterHealth) {
 	}
 
 	for _, n := range h.Nodes {
-		k, there := listed[n.Server.ID]
-		silent := "no answer"
+		k, registered := listed[n.Server.ID]
+		noVersion := "no answer"
 		if n.Unasked {
-			silent = "not asked"
+			noVersion = "not asked"
 		}
-		t.row(n.Hostname, n.Server.Name, n.Role, cmp.Or(n.Talos, silent), n.Etcd, k.Kubelet, formatNodeStatus(k, there))
+		t.row(n.Hostname, n.Server.Name, n.Role, cmp.Or(n.Talos, noVersion), n.Etcd, k.Kubelet, formatNodeStatus(k, registered))
 	}
 	for _, k := range h.Kubernetes.Nodes {
 		if k.Server == nil {

@@ -41,8 +41,8 @@ func findHintSites(t *testing.T, root *cobra.Command) (all []hintSite) {
 			if !ok {
 				return true
 			}
-			text, made := exprText(e)
-			if !made || !containsCommand(root, text) {
+			text, result := exprText(e)
+			if !result || !containsCommand(root, text) {
 				return true
 			}
 			like := regexp.QuoteMeta(strings.Join(strings.Fields(text), " "))
@@ -105,8 +105,8 @@ var formatVerbPattern = regexp.MustCompile(`%[-+# 0-9.]*[a-zA-Z%]`)
 // formatCallText returns the text that a printf-style call produces.
 func formatCallText(call *ast.CallExpr) (string, bool) {
 	for i, arg := range call.Args {
-		format, made := exprText(arg)
-		if _, inner := arg.(*ast.CallExpr); !made || inner || !strings.Contains(format, "%") {
+		format, hasLiteral := exprText(arg)
+		if _, inner := arg.(*ast.CallExpr); !hasLiteral || inner || !strings.Contains(format, "%") {
 			continue
 		}
 		rest := call.Args[i+1:]

@@ -149,13 +149,13 @@ func (p *program) checkServersExistAtTerminal(ctx context.Context, c *client.Cli
 	return checkServersExist(ctx, c, servers)
 }
 
-// startOperations calls f for each server or cluster and shows or follows the operations. A rejected one does not keep the
+// startOperations calls start for each server or cluster and shows or follows the operations. A rejection does not keep the
 // others from starting.
-func (p *program) startOperations(ctx context.Context, c *client.Client, refs []string, w waitFlags, f func(context.Context, string) (client.Operation, error)) error {
+func (p *program) startOperations(ctx context.Context, c *client.Client, refs []string, w waitFlags, start func(context.Context, string) (client.Operation, error)) error {
 	var started []watchedOperation
 	var problems []error
 	for _, ref := range refs {
-		o, err := f(ctx, ref)
+		o, err := start(ctx, ref)
 		if err != nil {
 			problems = append(problems, addCLIHint(err))
 			continue
@@ -168,13 +168,13 @@ func (p *program) startOperations(ctx context.Context, c *client.Client, refs []
 	return errors.Join(append(problems, p.awaitAndShow(ctx, c, started, w))...)
 }
 
-// continueOperation calls f on an existing operation and follows only the new log lines.
-func (p *program) continueOperation(ctx context.Context, c *client.Client, id string, w waitFlags, f func(context.Context, string) (client.Operation, error)) error {
+// continueOperation calls resume on an existing operation and follows only the new log lines.
+func (p *program) continueOperation(ctx context.Context, c *client.Client, id string, w waitFlags, resume func(context.Context, string) (client.Operation, error)) error {
 	log, err := c.OperationLog(ctx, id, 0)
 	if err != nil {
 		return err
 	}
-	o, err := f(ctx, id)
+	o, err := resume(ctx, id)
 	if err != nil {
 		return err
 	}
@@ -229,9 +229,9 @@ func followCommand(ops []watchedOperation) string {
 	return "talos-manager operation list --state active"
 }
 
-func (p *program) showWatched(ops []watchedOperation, one bool) error {
+func (p *program) showWatched(ops []watchedOperation, single bool) error {
 	l := client.List[client.Operation]{Items: mapSlice(ops, func(w watchedOperation) client.Operation { return w.Operation })}
-	if one {
+	if single {
 		return p.showOperations(l, l.Items[0])
 	}
 	return p.showOperations(l, l)

@@ -133,7 +133,7 @@ func commands() map[string]func(*testscript.TestScript, bool, []string) {
 		"disks":      cmdServeKMS,
 		"unzip":      cmdUnzip,
 		"receives":   cmdReceiveLogs,
-		"field":      jsonField,
+		"field":      cmdJSONField,
 		"journal":    cmdJournal,
 		"plug":       cmdPowerOn,
 		"checkup":    cmdCheckUp,
@@ -228,21 +228,21 @@ func cmdExits(ts *testscript.TestScript, _ bool, args []string) {
 	}
 }
 
-// jsonField implements "field NAME PATH", which sets a variable to a field of the JSON that was printed last: items.0.id.
-func jsonField(ts *testscript.TestScript, _ bool, args []string) {
+// cmdJSONField implements "field NAME PATH", which sets a variable to a field of the JSON that was printed last: items.0.id.
+func cmdJSONField(ts *testscript.TestScript, _ bool, args []string) {
 	var v any
 	ts.Check(json.Unmarshal([]byte(ts.ReadFile("stdout")), &v))
 	for part := range strings.SplitSeq(args[1], ".") {
-		switch at := v.(type) {
+		switch node := v.(type) {
 		case map[string]any:
-			v = at[part]
+			v = node[part]
 		case []any:
 			i, err := strconv.Atoi(part)
 			ts.Check(err)
-			if i >= len(at) {
+			if i >= len(node) {
 				ts.Fatalf("there is no item %d in %s", i, ts.ReadFile("stdout"))
 			}
-			v = at[i]
+			v = node[i]
 		}
 	}
 	text, ok := v.(string)

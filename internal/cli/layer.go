@@ -38,16 +38,16 @@ func (p *program) newLayerCommand(use, short, example string, f func(ctx context
 }
 
 func (p *program) completeLayer(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
-	if takes := strings.Fields(cmd.Use)[1:]; len(args) > 0 {
+	if argNames := strings.Fields(cmd.Use)[1:]; len(args) > 0 {
 		l, err := client.ParseLayer(args[0])
-		if err != nil || len(args) >= len(takes) {
+		if err != nil || len(args) >= len(argNames) {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
-		return p.completeArgs(layerPartNames(l, strings.Trim(takes[len(args)], "[]")), true)(cmd, args, word)
+		return p.completeArgs(layerPartNames(l, strings.Trim(argNames[len(args)], "[]")), true)(cmd, args, word)
 	}
 	var out []string
-	for scope, of := range map[string]nameLister{client.ScopeConfig: configNames, client.ScopeCluster: clusterNames, client.ScopeServer: serverNames} {
-		found, _ := p.completeArgs(of, false)(cmd, nil, "")
+	for scope, lister := range map[string]nameLister{client.ScopeConfig: configNames, client.ScopeCluster: clusterNames, client.ScopeServer: serverNames} {
+		found, _ := p.completeArgs(lister, false)(cmd, nil, "")
 		for _, name := range found {
 			out = append(out, scope+"/"+name)
 			if scope == client.ScopeCluster {
@@ -106,7 +106,7 @@ func (p *program) showLayer(v client.Layer, err error) error {
 		contents := v.ConfigContents
 		if v.Draft != nil {
 			contents = v.Draft.ConfigContents
-			p.notef("the draft, revision %.12s, has no effect yet; published is %.12s", v.Draft.Revision, shortRevisionOr(v.Revision, "nothing"))
+			p.notef("the draft, revision %.12s, has no effect yet; published is %.12s", v.Draft.Revision, firstShortRevision(v.Revision, "nothing"))
 		}
 		t.row("PLACE", "PATCH", "ROLE", "ARCHITECTURE", "PROVIDER", "ON")
 		for i, patch := range contents.Patches {
@@ -120,13 +120,13 @@ func (p *program) showLayer(v client.Layer, err error) error {
 
 // printOutdatedNodes reports the nodes that do not run the saved settings yet, and the command that applies them.
 func (p *program) printOutdatedNodes(nodes []client.Ref) {
-	const most = 20
+	const maxNames = 20
 	names := mapSlice(nodes, func(r client.Ref) string { return r.Name })
 	switch {
 	case len(names) == 1:
 		p.notef("1 node does not run the saved settings yet: talos-manager server apply %s", names[0])
-	case len(names) > most:
-		p.notef("%d nodes do not run the saved settings yet. For the first %d: talos-manager server apply %s", len(names), most, strings.Join(names[:most], " "))
+	case len(names) > maxNames:
+		p.notef("%d nodes do not run the saved settings yet. For the first %d: talos-manager server apply %s", len(names), maxNames, strings.Join(names[:maxNames], " "))
 	case len(names) > 0:
 		p.notef("%d nodes do not run the saved settings yet: talos-manager server apply %s", len(names), strings.Join(names, " "))
 	}
@@ -140,8 +140,8 @@ func (p *program) printOutdatedNodesOfLayer(ctx context.Context, c *client.Clien
 	}
 }
 
-func shortRevisionOr(values ...string) string {
-	for _, v := range values {
+func firstShortRevision(revisions ...string) string {
+	for _, v := range revisions {
 		if v != "" {
 			return v[:min(len(v), 12)]
 		}
@@ -247,7 +247,7 @@ func formatTransition(from, to string) string {
 	if from == to {
 		return ""
 	}
-	return fmt.Sprintf(" (%s -> %s)", orNone(from), orNone(to))
+	return fmt.Sprintf(" (%s -> %s)", orNothing(from), orNothing(to))
 }
 
 func (p *program) layerBlame() *cobra.Command {
@@ -284,22 +284,22 @@ func (p *program) newLayerSaveCommand(use, short, example string, save layerSave
 
 func (p *program) layerRevert() *cobra.Command {
 	return p.newLayerSaveCommand("revert LAYER REVISION", "Publish an old revision again", "layer revert config/base 3f2a1b --why 'nodes were slow'",
-		func(ctx context.Context, c *client.Client, l client.LayerRef, args []string, how client.LayerSave) (client.Layer, error) {
-			return c.RevertLayer(ctx, l, client.LayerRevert{LayerSave: how, Revision: args[0]})
+		func(ctx context.Context, c *client.Client, l client.LayerRef, args []string, opts client.LayerSave) (client.Layer, error) {
+			return c.RevertLayer(ctx, l, client.LayerRevert{LayerSave: opts, Revision: args[0]})
 		})
 }
 
 func (p *program) layerPublish() *cobra.Command {
 	return p.newLayerSaveCommand("publish LAYER", "Publish a draft", "layer publish config/base",
-		func(ctx context.Context, c *client.Client, l client.LayerRef, _ []string, how client.LayerSave) (client.Layer, error) {
-			return c.PublishLayer(ctx, l, how)
+		func(ctx context.Context, c *client.Client, l client.LayerRef, _ []string, opts client.LayerSave) (client.Layer, error) {
+			return c.PublishLayer(ctx, l, opts)
 		})
 }
 
 func (p *program) layerDiscard() *cobra.Command {
 	return p.newLayerSaveCommand("discard LAYER", "Discard a draft; it stays in the history", "layer discard config/base",
-		func(ctx context.Context, c *client.Client, l client.LayerRef, _ []string, how client.LayerSave) (client.Layer, error) {
-			return c.DiscardLayer(ctx, l, how)
+		func(ctx context.Context, c *client.Client, l client.LayerRef, _ []string, opts client.LayerSave) (client.Layer, error) {
+			return c.DiscardLayer(ctx, l, opts)
 		})
 }
 

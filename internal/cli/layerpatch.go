@@ -16,7 +16,7 @@ import (
 
 func (p *program) patchCommand() *cobra.Command {
 	return p.newGroupCommand("patch", "Patches of a layer: add, change, move, switch", layersHelp,
-		p.patchShow(), p.patchAdd(), p.patchUpdate(), p.patchMove(), p.patchSwitch("on", false), p.patchSwitch("off", true), p.patchModernise(), p.patchRemove())
+		p.patchShow(), p.patchAdd(), p.patchUpdate(), p.patchMove(), p.patchOnOff("on", false), p.patchOnOff("off", true), p.patchModernise(), p.patchRemove())
 }
 
 // planLayerEdit previews the effect of edit on a layer without saving it.
@@ -76,8 +76,8 @@ func addPatchSelectorFlags(cmd *cobra.Command) {
 func (p *program) patchAdd() *cobra.Command {
 	var saveOpts *client.LayerSave
 	var dryRun *bool
-	var at int
-	var off, plain bool
+	var position int
+	var off, noVariables bool
 	var cmd *cobra.Command
 	cmd = p.newLayerCommand("add LAYER PATCH TEXT", "Add a patch: its text, or @FILE", "patch add config/base sysctls @sysctls.yaml --why 'elasticsearch wants it'",
 		func(ctx context.Context, c *client.Client, l client.LayerRef, args []string) error {
@@ -85,7 +85,7 @@ func (p *program) patchAdd() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if plain {
+			if noVariables {
 				text = escapeVariables(text)
 			}
 			n := client.NewPatch{LayerSave: *saveOpts, Patch: client.Patch{Name: args[0], Text: text, Off: off}}
@@ -94,14 +94,14 @@ func (p *program) patchAdd() *cobra.Command {
 					*field = *v
 				}
 			}
-			if at >= 0 {
-				n.Place = &at
+			if position >= 0 {
+				n.Place = &position
 			}
 			if *dryRun {
 				return p.planLayerEdit(ctx, c, l, saveOpts, func(contents *client.ConfigContents) error {
 					i := len(contents.Patches)
-					if at >= 0 {
-						i = min(at, i)
+					if position >= 0 {
+						i = min(position, i)
 					}
 					contents.Patches = slices.Insert(contents.Patches, i, n.Patch)
 					return nil
@@ -114,11 +114,11 @@ func (p *program) patchAdd() *cobra.Command {
 			return p.showLayer(v, err)
 		})
 	addPatchSelectorFlags(cmd)
-	cmd.Flags().IntVar(&at, "place", -1, "position in the order, 0 is first; the default is the end")
+	cmd.Flags().IntVar(&position, "place", -1, "position in the order, 0 is first; the default is the end")
 	cmd.Flags().BoolVar(&off, "off", false, "add it switched off")
 	saveOpts, dryRun = addDraftFlags(cmd)
 	addModerniseFlag(cmd, &saveOpts.Modernise)
-	addNoVariablesFlag(cmd, &plain)
+	addNoVariablesFlag(cmd, &noVariables)
 
 	return cmd
 }
@@ -126,7 +126,7 @@ func (p *program) patchAdd() *cobra.Command {
 func (p *program) patchUpdate() *cobra.Command {
 	var saveOpts *client.LayerSave
 	var dryRun *bool
-	var plain bool
+	var noVariables bool
 	var cmd *cobra.Command
 	cmd = p.newLayerCommand("update LAYER PATCH [TEXT]", "Change a patch: its text, name or limits", "patch update config/base sysctls @sysctls.yaml",
 		func(ctx context.Context, c *client.Client, l client.LayerRef, args []string) error {
@@ -137,7 +137,7 @@ func (p *program) patchUpdate() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				if plain {
+				if noVariables {
 					text = escapeVariables(text)
 				}
 				change.Text = &text
@@ -167,7 +167,7 @@ func (p *program) patchUpdate() *cobra.Command {
 	cmd.Flags().String("name", "", "new name")
 	saveOpts, dryRun = addDraftFlags(cmd)
 	addModerniseFlag(cmd, &saveOpts.Modernise)
-	addNoVariablesFlag(cmd, &plain)
+	addNoVariablesFlag(cmd, &noVariables)
 
 	return cmd
 }
@@ -194,16 +194,16 @@ func (p *program) newLayerChangeCommand(use, short, example string, edit layerEd
 }
 
 func (p *program) patchMove() *cobra.Command {
-	to := func(args []string) (int, error) {
-		at, err := strconv.Atoi(args[1])
-		if err != nil || at < 0 {
+	parsePosition := func(args []string) (int, error) {
+		position, err := strconv.Atoi(args[1])
+		if err != nil || position < 0 {
 			return 0, &usageError{text: fmt.Sprintf("%q is no place", args[1]), hint: "0 is the first"}
 		}
-		return at, nil
+		return position, nil
 	}
 	return p.newLayerChangeCommand("move LAYER PATCH PLACE", "Move a patch in the order; 0 is applied first", "patch move config/base sysctls 0",
 		func(contents *client.ConfigContents, args []string) error {
-			at, err := to(args)
+			position, err := parsePosition(args)
 			if err != nil {
 				return err
 			}
@@ -213,20 +213,20 @@ func (p *program) patchMove() *cobra.Command {
 			}
 			q := contents.Patches[i]
 			rest := slices.Delete(slices.Clone(contents.Patches), i, i+1)
-			contents.Patches = slices.Insert(rest, min(at, len(rest)), q)
+			contents.Patches = slices.Insert(rest, min(position, len(rest)), q)
 			return nil
 		},
-		func(ctx context.Context, c *client.Client, l client.LayerRef, args []string, how client.LayerSave) (client.Layer, error) {
-			at, err := to(args)
+		func(ctx context.Context, c *client.Client, l client.LayerRef, args []string, opts client.LayerSave) (client.Layer, error) {
+			position, err := parsePosition(args)
 			if err != nil {
 				return client.Layer{}, err
 			}
-			return c.ChangePatch(ctx, l, args[0], client.PatchChange{LayerSave: how, Place: &at})
+			return c.ChangePatch(ctx, l, args[0], client.PatchChange{LayerSave: opts, Place: &position})
 		})
 }
 
-func (p *program) patchSwitch(verb string, off bool) *cobra.Command {
-	return p.newLayerChangeCommand(verb+" LAYER PATCH", "Switch a patch "+verb, "patch "+verb+" config/base sysctls",
+func (p *program) patchOnOff(name string, off bool) *cobra.Command {
+	return p.newLayerChangeCommand(name+" LAYER PATCH", "Switch a patch "+name, "patch "+name+" config/base sysctls",
 		func(contents *client.ConfigContents, args []string) error {
 			i, err := findPatchIndex(contents, args[0])
 			if err == nil {
@@ -234,8 +234,8 @@ func (p *program) patchSwitch(verb string, off bool) *cobra.Command {
 			}
 			return err
 		},
-		func(ctx context.Context, c *client.Client, l client.LayerRef, args []string, how client.LayerSave) (client.Layer, error) {
-			return c.ChangePatch(ctx, l, args[0], client.PatchChange{LayerSave: how, Off: &off})
+		func(ctx context.Context, c *client.Client, l client.LayerRef, args []string, opts client.LayerSave) (client.Layer, error) {
+			return c.ChangePatch(ctx, l, args[0], client.PatchChange{LayerSave: opts, Off: &off})
 		})
 }
 
@@ -248,8 +248,8 @@ func (p *program) patchRemove() *cobra.Command {
 			}
 			return err
 		},
-		func(ctx context.Context, c *client.Client, l client.LayerRef, args []string, how client.LayerSave) (client.Layer, error) {
-			return c.RemovePatch(ctx, l, args[0], how)
+		func(ctx context.Context, c *client.Client, l client.LayerRef, args []string, opts client.LayerSave) (client.Layer, error) {
+			return c.RemovePatch(ctx, l, args[0], opts)
 		})
 	cmd.Aliases = []string{"rm"}
 	return cmd
@@ -294,12 +294,12 @@ func (p *program) variableSet() *cobra.Command {
 			contents.Variables[args[0]] = value
 			return nil
 		},
-		func(ctx context.Context, c *client.Client, l client.LayerRef, args []string, how client.LayerSave) (client.Layer, error) {
+		func(ctx context.Context, c *client.Client, l client.LayerRef, args []string, opts client.LayerSave) (client.Layer, error) {
 			value, err := p.readFlagText("value", args[1])
 			if err != nil {
 				return client.Layer{}, err
 			}
-			return c.SetVariable(ctx, l, args[0], client.VariableChange{LayerSave: how, Value: value})
+			return c.SetVariable(ctx, l, args[0], client.VariableChange{LayerSave: opts, Value: value})
 		})
 }
 
@@ -309,7 +309,7 @@ func (p *program) variableUnset() *cobra.Command {
 			delete(contents.Variables, args[0])
 			return nil
 		},
-		func(ctx context.Context, c *client.Client, l client.LayerRef, args []string, how client.LayerSave) (client.Layer, error) {
-			return c.UnsetVariable(ctx, l, args[0], how)
+		func(ctx context.Context, c *client.Client, l client.LayerRef, args []string, opts client.LayerSave) (client.Layer, error) {
+			return c.UnsetVariable(ctx, l, args[0], opts)
 		})
 }

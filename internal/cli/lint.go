@@ -108,11 +108,11 @@ func lintError(found []fileFinding, version string, texts []machineconfig.Patch)
 
 // canModernise reports whether a rejected patch can be rewritten into an equivalent valid one.
 func canModernise(text, version string) bool {
-	made, err := modernise.Rewrite(text, version, modernise.Options{})
-	if err != nil || !made.Changed || made.Proof.Verdict != modernise.Equal && made.Proof.Verdict != modernise.EqualOlder {
+	result, err := modernise.Rewrite(text, version, modernise.Options{})
+	if err != nil || !result.Changed || result.Proof.Verdict != modernise.Equal && result.Proof.Verdict != modernise.EqualOlder {
 		return false
 	}
-	return !slices.ContainsFunc(machineconfig.Lint([]byte(made.Text), version, machineconfig.Patch{Text: made.Text}, machineconfig.Patch{Text: made.ControlPlane}), func(f schema.Finding) bool {
+	return !slices.ContainsFunc(machineconfig.Lint([]byte(result.Text), version, machineconfig.Patch{Text: result.Text}, machineconfig.Patch{Text: result.ControlPlane}), func(f schema.Finding) bool {
 		return f.Severity == schema.Error
 	})
 }

@@ -153,12 +153,12 @@ func (p *program) logStatus() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return p.show(s, func(t *table) { describeLogStatus(t, s) })
+			return p.show(s, func(t *table) { writeLogStatus(t, s) })
 		}),
 	}
 }
 
-func describeLogStatus(t *table, s client.NodeLogStatus) {
+func writeLogStatus(t *table, s client.NodeLogStatus) {
 	t.field("connections", fmt.Sprint(s.Connections))
 	t.field("lines since the start", fmt.Sprintf("%d received, %d kept", s.Received, s.Kept))
 	if s.Lost > 0 {

@@ -23,7 +23,7 @@ ssh-key show" prints. The address is an IP address, with a port if SSH is not on
 	}
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 		n := client.NewServer{Name: args[0], Address: args[1]}
-		readFlags(cmd.Flags(), &n)
+		readStructFlags(cmd.Flags(), &n)
 		s, err := c.AddServer(ctx, n)
 		if err != nil {
 			return err
@@ -34,7 +34,7 @@ ssh-key show" prints. The address is an IP address, with a port if SSH is not on
 		p.notef("server %s added; check what answers there: talos-manager server probe %s", s.Name, s.Name)
 		return p.show(s, func(t *table) { writeServerTable(t, []client.Server{s}) })
 	})
-	addFlags(cmd, client.NewServer{})
+	addStructFlags(cmd, client.NewServer{})
 	cmd.Flags().BoolVar(&probe, "probe", false, "check at once what answers there")
 	p.completeFlag(cmd, "account", accountNames)
 
@@ -64,7 +64,7 @@ func (p *program) probeServer(ctx context.Context, c *client.Client, ref string)
 		t.field("certificate", found.Certificate)
 		if f := found.Facts; f != nil {
 			t.field("UUID", f.UUID)
-			describeMachine(t, *f)
+			writeMachineFacts(t, *f)
 			t.block("disks", alignColumns(mapSlice(f.Disks, func(d client.Disk) []string {
 				return []string{d.Name, cmp.Or(d.ID, "(no identity)"), formatBytes(d.SizeBytes), d.Model}
 			})))

@@ -69,8 +69,8 @@ func mergeTalosconfig(existing, add []byte, force bool) ([]byte, error) {
 func allowingRotatedCAs(merge mergeFunc, former []string) mergeFunc {
 	return func(existing, add []byte, force bool) ([]byte, error) {
 		current, same := caFingerprints(existing), true
-		for name, now := range caFingerprints(add) {
-			same = same && slices.ContainsFunc(current[name], func(ca string) bool { return slices.Contains(former, ca) || slices.Contains(now, ca) })
+		for name, added := range caFingerprints(add) {
+			same = same && slices.ContainsFunc(current[name], func(ca string) bool { return slices.Contains(former, ca) || slices.Contains(added, ca) })
 		}
 		return merge(existing, add, force || same)
 	}
@@ -99,24 +99,24 @@ func keepingCurrentContext(merge mergeFunc) mergeFunc {
 		if err != nil {
 			return nil, err
 		}
-		if was, err := clientconfig.FromBytes(existing); err == nil && len(was.Contexts) > 0 {
-			is, err := clientconfig.FromBytes(text)
+		if before, err := clientconfig.FromBytes(existing); err == nil && len(before.Contexts) > 0 {
+			after, err := clientconfig.FromBytes(text)
 			if err != nil {
 				return nil, err
 			}
-			is.Context = was.Context
-			return is.Bytes()
+			after.Context = before.Context
+			return after.Bytes()
 		}
-		was, err := clientcmd.Load(existing)
+		before, err := clientcmd.Load(existing)
 		if err != nil {
 			return nil, err
 		}
-		is, err := clientcmd.Load(text)
+		after, err := clientcmd.Load(text)
 		if err != nil {
 			return nil, err
 		}
-		is.CurrentContext = was.CurrentContext
-		return clientcmd.Write(*is)
+		after.CurrentContext = before.CurrentContext
+		return clientcmd.Write(*after)
 	}
 }
 
@@ -124,16 +124,16 @@ func nameConflictError(name string) error {
 	return fleet.Errorf(fleet.Refused, "it has another cluster that is called %s", name).WithHint("name another file, or replace that cluster in it with --force")
 }
 
-// defaultConfigPath returns the file that kubectl or talosctl reads: the first path in the variable, or else the path in the
-// home directory, whose parent it creates.
-func defaultConfigPath(variable string, home ...string) (string, error) {
-	if files := filepath.SplitList(os.Getenv(variable)); len(files) > 0 && files[0] != "" {
+// prepareConfigPath returns the file that kubectl or talosctl reads: the first path in envVar, or else homePath in the home
+// directory. In that case it creates the parent directory.
+func prepareConfigPath(envVar string, homePath ...string) (string, error) {
+	if files := filepath.SplitList(os.Getenv(envVar)); len(files) > 0 && files[0] != "" {
 		return files[0], nil
 	}
 	dir, err := os.UserHomeDir()
 	if err != nil {
 		return "", &usageError{text: "--merge: " + err.Error(), hint: "name the file with -f"}
 	}
-	file := filepath.Join(append([]string{dir}, home...)...)
+	file := filepath.Join(append([]string{dir}, homePath...)...)
 	return file, wrapWriteError(os.MkdirAll(filepath.Dir(file), 0o700))
 }

@@ -23,12 +23,12 @@ func (p *program) mirrorStatus() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return p.show(s, func(t *table) { describeMirror(t, s) })
+			return p.show(s, func(t *table) { writeMirrorStatus(t, s) })
 		}),
 	}
 }
 
-func describeMirror(t *table, s client.MirrorStatus) {
+func writeMirrorStatus(t *table, s client.MirrorStatus) {
 	var names []string
 	for _, r := range s.Registries {
 		names = append(names, r.Name)

@@ -15,9 +15,9 @@ import (
 )
 
 func (p *program) configModernise() *cobra.Command {
-	var version, role, planes string
+	var version, role, controlPlaneFile string
 	var all, inPlace bool
-	var d outputFile
+	var output outputFlags
 	cmd := &cobra.Command{
 		Use: "modernise FILE", Aliases: []string{"modernize"}, Short: "Update an old patch for a Talos version, without a manager",
 		Long: `Update a patch for a newer Talos version. Comments and ${variables} stay. The command says on stderr what it changed, and whether
@@ -37,27 +37,27 @@ nodes do the same with the old patch and the new one. A part that only control p
 			if r != "" && r != fleet.ControlPlane && r != fleet.Worker {
 				return &usageError{text: fmt.Sprintf("--role: there is no role %q", role), hint: "controlplane or worker; none for both"}
 			}
-			made, err := modernise.Rewrite(string(text), version, modernise.Options{Role: r, IncludeDeprecated: all})
+			result, err := modernise.Rewrite(string(text), version, modernise.Options{Role: r, IncludeDeprecated: all})
 			if err != nil {
 				return withFileName(args[0], err)
 			}
 			if p.output != "table" {
-				return cmp.Or(p.show(made, nil), unusableResultError(args[0], version, made), behaviorChangeError(args[0], made))
+				return cmp.Or(p.show(result, nil), unusableResultError(args[0], version, result), behaviorChangeError(args[0], result))
 			}
 			if inPlace {
-				d.output, d.force = args[0], true
+				output.path, output.force = args[0], true
 			}
-			return p.writeModernised(args[0], version, made, d, planes)
+			return p.writeModernised(args[0], version, result, output, controlPlaneFile)
 		},
 	}
 	f := cmd.Flags()
 	f.StringVar(&version, "talos-version", machineconfig.NewestTalos(), "Talos version to update the patch for")
 	f.StringVar(&role, "role", "", "role of the nodes that get the patch, controlplane or worker; the default is both")
 	f.BoolVar(&all, "all", false, "also update deprecated fields that the version still accepts")
-	f.StringVar(&d.output, "write", "-", `file to write the result to, "-" for stdout`)
-	f.StringVar(&planes, "control-plane-output", "", "file for the part that only control planes accept; the default is the end of the result")
+	f.StringVar(&output.path, "write", "-", `file to write the result to, "-" for stdout`)
+	f.StringVar(&controlPlaneFile, "control-plane-output", "", "file for the part that only control planes accept; the default is the end of the result")
 	f.BoolVarP(&inPlace, "in-place", "i", false, "overwrite the file")
-	f.BoolVarP(&d.force, "force", "f", false, "overwrite files")
+	f.BoolVarP(&output.force, "force", "f", false, "overwrite files")
 	must(cmd.MarkFlagFilename("write"))
 	must(cmd.MarkFlagFilename("control-plane-output"))
 	completeFlagValues(cmd, "role", "controlplane", "worker")
@@ -67,65 +67,65 @@ nodes do the same with the old patch and the new one. A part that only control p
 }
 
 // writeModernised writes the result and reports the changes, the remaining work and the outcome of the proof.
-func (p *program) writeModernised(file, version string, made *modernise.Result, d outputFile, planes string) error {
-	if err := unusableResultError(file, version, made); err != nil {
+func (p *program) writeModernised(file, version string, result *modernise.Result, output outputFlags, controlPlaneFile string) error {
+	if err := unusableResultError(file, version, result); err != nil {
 		return err
 	}
-	text := made.Text
-	if made.ControlPlane != "" && planes == "" && d.output == "-" {
-		text = strings.TrimRight(text, "\n") + "\n---\n# for control planes only\n" + made.ControlPlane
+	text := result.Text
+	if result.ControlPlane != "" && controlPlaneFile == "" && output.path == "-" {
+		text = strings.TrimRight(text, "\n") + "\n---\n# for control planes only\n" + result.ControlPlane
 	}
 
-	if made.ControlPlane != "" && planes == "" && d.output != "-" {
+	if result.ControlPlane != "" && controlPlaneFile == "" && output.path != "-" {
 		return &usageError{text: "a part of the result is for control planes only, and needs a file of its own", hint: "name it: --control-plane-output planes.yaml; or say for whom the patch is: --role"}
 	}
-	if d.output != "-" && !d.force {
-		if err := checkNotExists(d.output); err != nil {
+	if output.path != "-" && !output.force {
+		if err := checkNotExists(output.path); err != nil {
 			return err
 		}
 	}
 
-	if planes != "" && made.ControlPlane != "" {
-		if err := d.write(p, planes, []byte(made.ControlPlane)); err != nil {
+	if controlPlaneFile != "" && result.ControlPlane != "" {
+		if err := output.write(p, controlPlaneFile, []byte(result.ControlPlane)); err != nil {
 			return err
 		}
 	}
 
-	if err := d.write(p, d.output, []byte(text)); err != nil {
+	if err := output.write(p, output.path, []byte(text)); err != nil {
 		return err
 	}
-	p.printModerniseReport(file, version, made)
-	return behaviorChangeError(file, made)
+	p.printModerniseReport(file, version, result)
+	return behaviorChangeError(file, result)
 }
 
 // behaviorChangeError returns an error if the result has a different effect than the original patch.
-func behaviorChangeError(file string, made *modernise.Result) error {
-	if made.Proof.Verdict != modernise.Differs {
+func behaviorChangeError(file string, result *modernise.Result) error {
+	if result.Proof.Verdict != modernise.Differs {
 		return nil
 	}
-	return fleet.Errorf(fleet.Invalid, "%s: the new patch has another effect: %d differences", file, len(made.Proof.Differences)).
+	return fleet.Errorf(fleet.Invalid, "%s: the new patch has another effect: %d differences", file, len(result.Proof.Differences)).
 		WithHint("read them above, and correct the result by hand")
 }
 
 // unusableResultError returns an error if no node would accept the result, because the patch is broken rather than outdated.
-func unusableResultError(file, version string, made *modernise.Result) error {
-	for _, f := range schema.Lint([]byte(made.Text), version) {
+func unusableResultError(file, version string, result *modernise.Result) error {
+	for _, f := range schema.Lint([]byte(result.Text), version) {
 		if f.Problem == schema.TooNew {
 			return fleet.Errorf(fleet.Invalid, "%s: it is too new for Talos %s, and cannot be rewritten: %s", file, version, f.Message).WithHint("%s", f.Hint)
 		}
 	}
 	problem := ""
-	switch made.Proof.Verdict {
+	switch result.Proof.Verdict {
 	case modernise.Refused:
-		problem = fmt.Sprintf("Talos %s would refuse the result: %s", version, made.Proof.Problem)
+		problem = fmt.Sprintf("Talos %s would refuse the result: %s", version, result.Proof.Problem)
 	case modernise.Unproven: // no version accepts the old patch, but the new one may still be valid
-		all := machineconfig.Lint([]byte(made.Text), version)
+		all := machineconfig.Lint([]byte(result.Text), version)
 		if i := slices.IndexFunc(all, func(f schema.Finding) bool { return f.Severity == schema.Error }); i >= 0 {
 			problem = "it is not old but broken: " + all[i].Message
 		}
 	}
-	if i := slices.IndexFunc(made.Notes, func(n modernise.Note) bool { return n.Kind == modernise.ByHand }); i >= 0 && made.Proof.Verdict == modernise.Unproven {
-		n := made.Notes[i]
+	if i := slices.IndexFunc(result.Notes, func(n modernise.Note) bool { return n.Kind == modernise.ByHand }); i >= 0 && result.Proof.Verdict == modernise.Unproven {
+		n := result.Notes[i]
 		return fleet.Errorf(fleet.Invalid, "%s: line %d: %s cannot be rewritten, and would be lost", file, n.Line, n.Path).WithHint("%s", n.Text)
 	}
 	if problem == "" {
@@ -135,11 +135,11 @@ func unusableResultError(file, version string, made *modernise.Result) error {
 		WithHint("correct the patch first: talos-manager config lint %s --talos-version %s", file, version)
 }
 
-func (p *program) printModerniseReport(file, version string, made *modernise.Result) {
-	if !made.Changed {
+func (p *program) printModerniseReport(file, version string, result *modernise.Result) {
+	if !result.Changed {
 		p.notef("%s: nothing to do for Talos %s", file, version)
 	}
-	for _, c := range made.Changes {
+	for _, c := range result.Changes {
 		to := "dropped"
 		if len(c.To) > 0 {
 			to = "now " + strings.Join(c.To, ", ")
@@ -147,31 +147,31 @@ func (p *program) printModerniseReport(file, version string, made *modernise.Res
 		p.notef("%s:%d: %s: %s: %s", file, c.Line, c.Path, to, c.Why)
 	}
 
-	for _, n := range made.Notes {
+	for _, n := range result.Notes {
 		p.notef("%s:%d: %s: %s", file, n.Line, n.Kind, strings.TrimSpace(n.Path+" "+n.Text))
 	}
-	for _, e := range made.Schematic.Extensions {
+	for _, e := range result.Schematic.Extensions {
 		p.notef("into the schematic: extension %s", e)
 	}
 
-	for _, a := range made.Schematic.KernelArguments {
+	for _, a := range result.Schematic.KernelArguments {
 		p.notef("into the schematic: kernel argument %s", a)
 	}
-	switch made.Proof.Verdict {
+	switch result.Proof.Verdict {
 	case modernise.Equal:
 		p.notef("proven: nodes do the same with it")
 	case modernise.EqualOlder:
-		p.notef("proven: nodes do with it what Talos %s did with the old one, which %s refuses", made.Proof.Against, version)
+		p.notef("proven: nodes do with it what Talos %s did with the old one, which %s refuses", result.Proof.Against, version)
 	case modernise.Unproven:
-		p.notef("not proven: %s", made.Proof.Problem)
+		p.notef("not proven: %s", result.Proof.Problem)
 	}
 
-	for _, x := range made.Proof.Differences {
-		fmt.Fprintf(p.err, "differs for %s: %s: %s -> %s %s\n", x.Role, x.Path, orNone(x.Old), orNone(x.New), x.Reason)
+	for _, x := range result.Proof.Differences {
+		fmt.Fprintf(p.err, "differs for %s: %s: %s -> %s %s\n", x.Role, x.Path, orNothing(x.Old), orNothing(x.New), x.Reason)
 	}
 }
 
-func orNone(s string) string {
+func orNothing(s string) string {
 	if s == "" {
 		return "nothing"
 	}

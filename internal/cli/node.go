@@ -31,17 +31,17 @@ func (p *program) nodeCommand() *cobra.Command {
 // inspectNodes queries several nodes concurrently. It returns the results of the reachable ones and the errors of the rest.
 func (p *program) inspectNodes(ctx context.Context, c *client.Client, names []string, parts ...string) ([]client.NodeInside, error) {
 	all, problems := make([]client.NodeInside, len(names)), make([]error, len(names))
-	var asked sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, name := range names {
-		asked.Go(func() { all[i], problems[i] = c.Inside(ctx, name, parts...) })
+		wg.Go(func() { all[i], problems[i] = c.Inside(ctx, name, parts...) })
 	}
-	asked.Wait()
+	wg.Wait()
 	return slices.DeleteFunc(all, func(n client.NodeInside) bool { return n.Node.ID == "" }), errors.Join(problems...)
 }
 
 // newNodeTableCommand returns a command that shows one aspect of nodes as a table. With several nodes, the first column is the
 // node's name.
-func (p *program) newNodeTableCommand(name, short, part, title string, rows func(t *table, n client.NodeInside, row func(...string))) *cobra.Command {
+func (p *program) newNodeTableCommand(name, short, part, columns string, rows func(t *table, n client.NodeInside, row func(...string))) *cobra.Command {
 	return &cobra.Command{
 		Use: name + " NODE...", Short: short, Example: "  talos-manager node " + name + " worker-1", Args: expectArgs("NODE..."), ValidArgsFunction: p.completeArgs(serverNames, true),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -50,11 +50,11 @@ func (p *program) newNodeTableCommand(name, short, part, title string, rows func
 				return err
 			}
 			return errors.Join(p.show(all, func(t *table) {
-				head := strings.Split(title, ", ")
+				header := strings.Split(columns, ", ")
 				if len(args) > 1 {
-					head = append([]string{"NODE"}, head...)
+					header = append([]string{"NODE"}, header...)
 				}
-				t.row(head...)
+				t.row(header...)
 				for _, n := range all {
 					rows(t, n, func(cells ...string) {
 						if len(args) > 1 {
@@ -159,8 +159,8 @@ func (p *program) nodeTop() *cobra.Command {
 				if watch && p.output == "table" && terminalWidth(p.out) > 0 {
 					fmt.Fprint(p.out, "\x1b[H\x1b[2J") // clear the screen
 				}
-				if shown := p.showTop(all, maxProcesses); shown != nil || !watch {
-					return errors.Join(shown, err)
+				if showErr := p.showTop(all, maxProcesses); showErr != nil || !watch {
+					return errors.Join(showErr, err)
 				}
 				p.reportError(ctx, err) // list unreachable nodes below the others
 				select {
@@ -264,13 +264,13 @@ func addNodeLogFlags(cmd *cobra.Command, o *client.NodeLogOptions) {
 // printLogs prints the lines of several nodes as they arrive, prefixed with the node's name if there is more than one.
 func (p *program) printLogs(ctx context.Context, c *client.Client, names []string, o client.NodeLogOptions) error {
 	problems := make([]error, len(names))
-	var one sync.Mutex
+	var mu sync.Mutex
 	var reads sync.WaitGroup
 	for i, name := range names {
 		reads.Go(func() {
 			problems[i] = c.NodeLines(ctx, name, o, func(line string) {
-				one.Lock()
-				defer one.Unlock()
+				mu.Lock()
+				defer mu.Unlock()
 				if len(names) > 1 {
 					line = name + "  " + line
 				}

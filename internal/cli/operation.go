@@ -105,13 +105,13 @@ func (p *program) operationShow() *cobra.Command {
 			if l, err := c.OperationsAlike(ctx, o.ID); err == nil && p.output == "table" { // older managers lack this route
 				others = len(l.Items) - 1
 			}
-			return p.show(o, func(t *table) { describeOperation(t, o, others) })
+			return p.show(o, func(t *table) { writeOperationDetails(t, o, others) })
 		}),
 	}
 }
 
-// describeOperation adds an operation's details to t. similarCount is the number of other operations with the same failure or question.
-func describeOperation(t *table, o client.Operation, similarCount int) {
+// writeOperationDetails adds an operation's details to t. similarCount is the number of other operations with the same failure or question.
+func writeOperationDetails(t *table, o client.Operation, similarCount int) {
 	t.field("id", o.ID)
 	t.field("kind", o.Kind)
 	t.field("server", refName(o.Server))
@@ -263,10 +263,10 @@ func formatLogLine(l client.LogLine, now time.Time) string {
 func (p *program) followOperationLog(ctx context.Context, c *client.Client, id string) error {
 	enc := json.NewEncoder(p.out)
 	enc.SetEscapeHTML(false)
-	asked, lost := "", outageTracker{}
+	lastQuestion, outages := "", outageTracker{}
 	p.noteTimeZone(1)
 	last, err := c.WaitOperation(ctx, id, func(e client.Event) {
-		if message := lost.observe(id, e); message != "" {
+		if message := outages.observe(id, e); message != "" {
 			p.notef("%s", message)
 		}
 		switch {
@@ -278,9 +278,9 @@ func (p *program) followOperationLog(ctx context.Context, c *client.Client, id s
 			must(printYAML(p.out, e.Line))
 		case e.Line != nil:
 			fmt.Fprintln(p.out, formatLogLine(*e.Line, p.now()))
-		case e.Operation.State == client.Asking && e.Operation.Question != asked:
-			asked = e.Operation.Question
-			p.notef("it asks: %s\nanswer with: talos-manager operation approve %s --answer …", stripControlChars(asked), id)
+		case e.Operation.State == client.Asking && e.Operation.Question != lastQuestion:
+			lastQuestion = e.Operation.Question
+			p.notef("it asks: %s\nanswer with: talos-manager operation approve %s --answer …", stripControlChars(lastQuestion), id)
 		}
 	})
 	if err != nil {

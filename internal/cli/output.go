@@ -147,8 +147,8 @@ func formatLocalTime(at, now time.Time, layout string) string {
 }
 
 // noteTimeZone names the time zone on stderr before log lines are printed.
-func (p *program) noteTimeZone(lines int) {
-	if lines > 0 && p.output == "table" {
+func (p *program) noteTimeZone(lineCount int) {
+	if lineCount > 0 && p.output == "table" {
 		p.notef("times are in %s", localZoneName(p.now()))
 	}
 }
@@ -198,8 +198,8 @@ func refName(r *client.Ref) string {
 }
 
 // noteIfEmpty prints "no WHAT" and a hint to stderr if a table has no rows.
-func (p *program) noteIfEmpty(n int, what, hint string) {
-	if n > 0 || p.output != "table" {
+func (p *program) noteIfEmpty(count int, what, hint string) {
+	if count > 0 || p.output != "table" {
 		return
 	}
 	fmt.Fprintf(p.err, "no %s\n", what)

@@ -75,11 +75,11 @@ func withFileName(file string, err error) error {
 }
 
 func withPatchNameInHint(err error) error {
-	places := fleet.LocationsOf(err)
-	if len(places) == 0 || places[0].Patch == "" {
+	locations := fleet.LocationsOf(err)
+	if len(locations) == 0 || locations[0].Patch == "" {
 		return err
 	}
-	return fleet.Errorf(fleet.KindOf(err), "%w", err).WithHint("%s", fillFilePlaceholder(places[0].Patch, fleet.HintOf(err)))
+	return fleet.Errorf(fleet.KindOf(err), "%w", err).WithHint("%s", fillFilePlaceholder(locations[0].Patch, fleet.HintOf(err)))
 }
 
 var filePlaceholder = regexp.MustCompile(`\bFILE\b`)
@@ -94,7 +94,7 @@ func fillFilePlaceholder(file, hint string) string {
 
 func (p *program) configPatch() *cobra.Command {
 	var patches []string
-	var d outputFile
+	var output outputFlags
 	cmd := &cobra.Command{
 		Use: "patch FILE", Short: "Apply patches to a machine config, without a manager",
 		Long: `Apply patches to the machine config in a file, in their order, like talosctl machineconfig patch: strategic merge patches or
@@ -113,15 +113,15 @@ JSON patches, in YAML or JSON. To check the result, use config validate.`,
 			if err != nil {
 				return withFileName(args[0], withPatchNameInHint(err))
 			}
-			if d.output == "-" { // talosctl adds a newline on stdout only
+			if output.path == "-" { // talosctl adds a newline on stdout only
 				out = append(out, '\n')
 			}
-			d.force = true // like talosctl, so that the command can be repeated
-			return d.write(p, d.output, out)
+			output.force = true // like talosctl, so that the command can be repeated
+			return output.write(p, output.path, out)
 		},
 	}
 	cmd.Flags().StringArrayVarP(&patches, "patch", "p", nil, "patch: the text, or @FILE; can be given several times")
-	cmd.Flags().StringVarP(&d.output, "output", "o", "-", `file to write to, "-" for stdout`)
+	cmd.Flags().StringVarP(&output.path, "output", "o", "-", `file to write to, "-" for stdout`)
 	must(cmd.MarkFlagFilename("output"))
 
 	return cmd

@@ -38,11 +38,11 @@ commands that change layers and assignments do the same with --dry-run.`,
 			if !exitCode {
 				return p.runPlan(ctx, c, r)
 			}
-			made, err := p.fetchAndShowPlan(ctx, c, r)
+			plan, err := p.fetchAndShowPlan(ctx, c, r)
 			if err != nil {
 				return err
 			}
-			return planDifferenceError(made, running)
+			return planDifferenceError(plan, running)
 		}),
 	}
 	cmd.Flags().BoolVar(&exitCode, "exit-code", false, "exit with 5 if something differs")
@@ -55,20 +55,20 @@ commands that change layers and assignments do the same with --dry-run.`,
 }
 
 // planDifferenceError returns an error if the plan has a difference or is incomplete.
-func planDifferenceError(made client.Plan, running bool) error {
+func planDifferenceError(plan client.Plan, running bool) error {
 	var names []string
-	for _, g := range made.Groups {
+	for _, g := range plan.Groups {
 		for _, s := range g.Servers {
 			if len(g.Documents) > 0 && (!running || g.From == "running") {
 				names = append(names, s.Name)
 			}
 		}
 	}
-	var silent, broken []string
-	for _, b := range made.Silent {
-		silent = append(silent, b.Servers...)
+	var unreachable, broken []string
+	for _, b := range plan.Silent {
+		unreachable = append(unreachable, b.Servers...)
 	}
-	for _, b := range made.Broken {
+	for _, b := range plan.Broken {
 		broken = append(broken, b.Servers...)
 	}
 
@@ -80,8 +80,8 @@ func planDifferenceError(made client.Plan, running bool) error {
 		return fleet.Errorf(fleet.Conflict, "the machine configs of these servers change: %s", strings.Join(names, ", "))
 	case len(broken) > 0:
 		return fleet.Errorf(fleet.Invalid, "the machine configs of these servers cannot be made: %s", strings.Join(broken, ", "))
-	case len(silent) > 0:
-		return fleet.Errorf(fleet.Unavailable, "these nodes did not say what they run: %s", strings.Join(silent, ", ")).WithHint("look at the clusters: %s", fleet.Command("cluster list", ""))
+	case len(unreachable) > 0:
+		return fleet.Errorf(fleet.Unavailable, "these nodes did not say what they run: %s", strings.Join(unreachable, ", ")).WithHint("look at the clusters: %s", fleet.Command("cluster list", ""))
 	}
 	return nil
 }
@@ -93,24 +93,24 @@ func (p *program) runPlan(ctx context.Context, c *client.Client, r client.PlanRe
 }
 
 func (p *program) fetchAndShowPlan(ctx context.Context, c *client.Client, r client.PlanRequest) (client.Plan, error) {
-	made, err := c.Plan(ctx, r)
+	plan, err := c.Plan(ctx, r)
 	if err != nil {
-		return made, err
+		return plan, err
 	}
 	if p.output != "table" {
-		err = p.show(made, nil)
+		err = p.show(plan, nil)
 	} else {
-		err = p.showPlan(made, false)
+		err = p.showPlan(plan, false)
 	}
-	if err != nil || made.Refusal == nil {
-		return made, err
+	if err != nil || plan.Refusal == nil {
+		return plan, err
 	}
-	return made, &client.Error{Kind: client.Invalid, Message: "it would be refused: " + made.Refusal.Message, Hint: made.Refusal.Hint, Way: made.Refusal.Way}
+	return plan, &client.Error{Kind: client.Invalid, Message: "it would be refused: " + plan.Refusal.Message, Hint: plan.Refusal.Hint, Way: plan.Refusal.Way}
 }
 
 // showPlan prints a plan as text. saved means that the change has already been saved, perhaps as a draft.
-func (p *program) showPlan(made client.Plan, saved bool) error {
-	for i, g := range made.Groups {
+func (p *program) showPlan(plan client.Plan, saved bool) error {
+	for i, g := range plan.Groups {
 		if i > 0 {
 			fmt.Fprintln(p.out)
 		}
@@ -120,7 +120,7 @@ func (p *program) showPlan(made client.Plan, saved bool) error {
 		}
 	}
 
-	for _, g := range made.Groups {
+	for _, g := range plan.Groups {
 		for _, s := range g.Servers {
 			if s.Note != "" {
 				p.notef("note: %s", stripControlChars(s.Note))
@@ -128,18 +128,18 @@ func (p *program) showPlan(made client.Plan, saved bool) error {
 		}
 	}
 
-	for _, b := range made.Broken {
+	for _, b := range plan.Broken {
 		fmt.Fprintf(p.out, "\nwould break %s: %s\n", strings.Join(b.Servers, ", "), stripControlChars(b.Reason))
 		if b.Hint != "" {
 			fmt.Fprintf(p.out, "  instead: %s\n", stripControlChars(b.Hint))
 		}
 	}
 
-	p.printConfigWarnings(made.Warnings)
-	for _, b := range made.Silent {
+	p.printConfigWarnings(plan.Warnings)
+	for _, b := range plan.Silent {
 		p.notef("%s did not answer: %s", strings.Join(b.Servers, ", "), stripControlChars(b.Reason))
 	}
-	p.notef("%s", formatPlanSummary(made, saved))
+	p.notef("%s", formatPlanSummary(plan, saved))
 	return nil
 }
 
@@ -156,12 +156,12 @@ func (p *program) printConfigWarnings(warnings []client.BrokenServers) {
 	}
 }
 
-func formatPlanSummary(made client.Plan, saved bool) string {
-	changed, reboots, broken := 0, made.Reboots, 0
-	for _, g := range made.Groups {
+func formatPlanSummary(plan client.Plan, saved bool) string {
+	changed, reboots, broken := 0, plan.Reboots, 0
+	for _, g := range plan.Groups {
 		changed += len(g.Servers)
 	}
-	for _, b := range made.Broken {
+	for _, b := range plan.Broken {
 		broken += len(b.Servers)
 	}
 
@@ -169,7 +169,7 @@ func formatPlanSummary(made client.Plan, saved bool) string {
 	if changed == 1 {
 		text = "1 server changes, " + map[bool]string{true: "with", false: "without"}[reboots > 0] + " a reboot"
 	}
-	text += fmt.Sprintf("; %d do not change", len(made.Unchanged))
+	text += fmt.Sprintf("; %d do not change", len(plan.Unchanged))
 	switch {
 	case broken > 0 && saved:
 		text += fmt.Sprintf("; %d would break now", broken)

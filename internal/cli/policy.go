@@ -23,7 +23,7 @@ or a gate fails, it stops and asks you. A stopped policy resumes when you set it
 	}
 	f := cmd.Flags()
 	f.String("channel", "", "releases that it follows: patch, minor, pinned (none), or off")
-	addFlags(cmd, client.Policy{})
+	addStructFlags(cmd, client.Policy{})
 	completeFlagValues(cmd, "channel", "patch", "minor", "pinned", "off")
 	p.completeFlag(cmd, "canary-cluster", clusterNames)
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
@@ -31,7 +31,7 @@ or a gate fails, it stops and asks you. A stopped policy resumes when you set it
 		if err != nil {
 			return err
 		}
-		if readFlags(f, &s.Policy) {
+		if readStructFlags(f, &s.Policy) {
 			s.Channel = strings.TrimSuffix(s.Channel, "off")
 			if s, err = c.SetPolicy(ctx, args[0], s.Policy); err != nil {
 				return err
@@ -56,7 +56,7 @@ func (p *program) showPolicy(s client.PolicyState) error {
 		t.field("next", s.Next)
 		t.field("channel", cmp.Or(s.Channel, "off"))
 		if s.Channel != "" {
-			t.fields(s.Policy)
+			t.structFields(s.Policy)
 		}
 	})
 }

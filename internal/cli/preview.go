@@ -29,15 +29,15 @@ func (p *program) previewInstalls(ctx context.Context, c *client.Client, servers
 				if i > 0 {
 					fmt.Fprintln(t.w)
 				}
-				describePreview(t, v)
+				writeInstallPreview(t, v)
 			}
-			printScripts(t, l.Items)
+			writeScripts(t, l.Items)
 		}))
 	}
 	return errors.Join(problems...)
 }
 
-func describePreview(t *table, v client.InstallPreview) {
+func writeInstallPreview(t *table, v client.InstallPreview) {
 	t.field("server", v.Server)
 	t.field("cluster", v.Cluster)
 	t.field("Talos", v.TalosVersion)
@@ -64,12 +64,12 @@ func describePreview(t *table, v client.InstallPreview) {
 		t.block(fmt.Sprintf("META 0x%x, %s", m.Key, m.Name), m.Value)
 	}
 
-	describeProblems(t, "problem", v.Problems)
-	describeProblems(t, "warning", v.Warnings)
+	writeProblems(t, "problem", v.Problems)
+	writeProblems(t, "warning", v.Warnings)
 	t.block("steps", strings.Join(v.Steps, "\n"))
 }
 
-func describeProblems(t *table, title string, all []client.Problem) {
+func writeProblems(t *table, title string, all []client.Problem) {
 	for _, problem := range all {
 		text := wrapText(problem.Text, maxTextWidth-2)
 		if problem.Hint != "" {
@@ -79,8 +79,8 @@ func describeProblems(t *table, title string, all []client.Problem) {
 	}
 }
 
-// printScripts prints each script's text once, and its command line for each server.
-func printScripts(t *table, all []client.InstallPreview) {
+// writeScripts prints each script's text once, and its command line for each server.
+func writeScripts(t *table, all []client.InstallPreview) {
 	seen := map[string]bool{}
 	for _, v := range all {
 		for _, s := range v.Scripts {
@@ -101,10 +101,10 @@ func (p *program) planInstalls(ctx context.Context, c *client.Client, r client.I
 	if err != nil {
 		return err
 	}
-	return p.show(plan, func(t *table) { describePlan(t, plan) })
+	return p.show(plan, func(t *table) { writeInstallPlan(t, plan) })
 }
 
-func describePlan(t *table, plan client.InstallPlan) {
+func writeInstallPlan(t *table, plan client.InstallPlan) {
 	for i, s := range plan.Servers {
 		if i == 0 {
 			t.row("SERVER", "CLUSTER", "ROLE", "BEGINS", "DONE", "RESTARTS", "WAITS FOR")
@@ -122,32 +122,32 @@ func describePlan(t *table, plan client.InstallPlan) {
 		if s.End.IsZero() && len(s.Questions) > 0 && len(s.Problems) == 0 {
 			done = "after your answer"
 		}
-		t.row(s.Server.Name, s.Cluster, s.Role, begins, done, fmt.Sprint(s.Restarts), longestWait(s))
+		t.row(s.Server.Name, s.Cluster, s.Role, begins, done, fmt.Sprint(s.Restarts), describeLongestWait(s))
 	}
 
 	fmt.Fprintln(t.w)
-	ends := 0
+	finishing := 0
 	for _, s := range plan.Servers {
 		if !s.End.IsZero() {
-			ends++
+			finishing++
 		}
 	}
 
-	switch done := formatDuration(plan.End.Sub(plan.At)) + ", at " + plan.End.Local().Format(layoutWithZone); ends {
+	switch done := formatDuration(plan.End.Sub(plan.At)) + ", at " + plan.End.Local().Format(layoutWithZone); finishing {
 	case 0:
 		fmt.Fprintln(t.w, "none of them can finish without you")
 	case len(plan.Servers):
 		fmt.Fprintln(t.w, "all done in "+done)
 	default:
-		fmt.Fprintf(t.w, "%d of %d done in %s\n", ends, len(plan.Servers), done)
+		fmt.Fprintf(t.w, "%d of %d done in %s\n", finishing, len(plan.Servers), done)
 	}
 
 	for _, b := range plan.Budgets {
 		fmt.Fprintln(t.w, wrapText(formatBudget(plan, b), maxTextWidth))
 	}
 	for _, s := range plan.Servers {
-		describeProblems(t, s.Server.Name+" cannot be installed", s.Problems)
-		describeProblems(t, s.Server.Name+": warning", s.Warnings)
+		writeProblems(t, s.Server.Name+" cannot be installed", s.Problems)
+		writeProblems(t, s.Server.Name+": warning", s.Warnings)
 		for _, q := range s.Questions {
 			t.block(s.Server.Name+" would ask", wrapText(q, maxTextWidth-2))
 		}
@@ -166,8 +166,8 @@ func describePlan(t *table, plan client.InstallPlan) {
 
 func secondsToDuration(n float64) time.Duration { return time.Duration(n * float64(time.Second)) }
 
-// longestWait describes an install's longest wait, or returns "".
-func longestWait(s client.PlannedInstall) string {
+// describeLongestWait describes an install's longest wait, or returns "".
+func describeLongestWait(s client.PlannedInstall) string {
 	var longest time.Duration
 	what := ""
 	for _, ph := range s.Phases {

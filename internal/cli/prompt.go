@@ -45,8 +45,8 @@ func (p *program) promptSecret(ctx context.Context, question string) (string, er
 			io.Writer
 		}{p.in, p.err}, "").ReadPassword(question)
 	})
-	if failed := term.Restore(fd, before); failed != nil {
-		return "", failed
+	if restoreErr := term.Restore(fd, before); restoreErr != nil {
+		return "", restoreErr
 	}
 	if errors.Is(err, io.EOF) { // in raw mode, Ctrl-C arrives as EOF instead of a signal
 		fmt.Fprintln(p.err)
@@ -71,7 +71,7 @@ func (p *program) readAllStdin() ([]byte, error) {
 	if p.isInteractive() {
 		p.notef("type the text, then Ctrl-D in a line of its own")
 	}
-	text, err := readInterruptibly(p.stopped, func() ([]byte, error) { return io.ReadAll(p.in) })
+	text, err := readInterruptibly(p.interrupted, func() ([]byte, error) { return io.ReadAll(p.in) })
 	if errors.Is(err, context.Canceled) {
 		fmt.Fprintln(p.err)
 	}
@@ -99,14 +99,14 @@ func readInterruptibly[T any](stopped <-chan struct{}, read func() (T, error)) (
 }
 
 // confirmLoss states what will be lost and has the user type its name. Without a terminal it requires --yes.
-func (p *program) confirmLoss(ctx context.Context, confirmed bool, lost, name string) error {
+func (p *program) confirmLoss(ctx context.Context, confirmed bool, loss, name string) error {
 	switch {
 	case confirmed:
 		return nil
 	case !p.isInteractive():
-		return fleet.Errorf(fleet.Refused, "%s will be lost, and nobody is at a terminal to confirm it", lost).WithHint("add --yes if you want that")
+		return fleet.Errorf(fleet.Refused, "%s will be lost, and nobody is at a terminal to confirm it", loss).WithHint("add --yes if you want that")
 	}
-	typed, err := p.prompt(ctx, lost+" will be lost.\nType its name to continue: ")
+	typed, err := p.prompt(ctx, loss+" will be lost.\nType its name to continue: ")
 	if err == nil && typed != name {
 		return &usageError{text: fmt.Sprintf("%q is not %s: nothing was done", typed, name)}
 	}
@@ -114,12 +114,12 @@ func (p *program) confirmLoss(ctx context.Context, confirmed bool, lost, name st
 }
 
 // confirmLossIfInteractive only prints a note without a terminal. It is for commands that scripts have always run unprompted.
-func (p *program) confirmLossIfInteractive(ctx context.Context, confirmed bool, lost, name string) error {
+func (p *program) confirmLossIfInteractive(ctx context.Context, confirmed bool, loss, name string) error {
 	if !confirmed && !p.isInteractive() {
-		p.notef("note: %s will be lost; --yes says that you know it", lost)
+		p.notef("note: %s will be lost; --yes says that you know it", loss)
 		return nil
 	}
-	return p.confirmLoss(ctx, confirmed, lost, name)
+	return p.confirmLoss(ctx, confirmed, loss, name)
 }
 
 // readSecret prompts without echo at a terminal, and reads all of stdin otherwise.

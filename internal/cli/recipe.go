@@ -156,7 +156,7 @@ func (p *program) recipeApply() *cobra.Command {
 	var version, directory string
 	var set []string
 	var force bool
-	var on *recipeLayerFlags
+	var layerFlags *recipeLayerFlags
 	cmd := &cobra.Command{
 		Use: "apply RECIPE", Short: "Create the patches of a recipe",
 		Long: `Create the patches of a recipe for a Talos version, on stdout or as files in a directory. The command also says what to add
@@ -170,18 +170,18 @@ use. The Talos version then comes from the clusters that use the layer.`,
 			if err != nil {
 				return err
 			}
-			if on.anyGiven(cmd) {
-				return p.applyRecipeToLayer(cmd, args, on, params)
+			if layerFlags.anyGiven(cmd) {
+				return p.applyRecipeToLayer(cmd, args, layerFlags, params)
 			}
 			r, err := recipe.Get(args[0])
 			if err != nil {
 				return err
 			}
-			made, err := r.Apply(version, params)
+			result, err := r.Apply(version, params)
 			if err != nil {
 				return err
 			}
-			return p.showRecipe(made, directory, force)
+			return p.showRecipe(result, directory, force)
 		},
 	}
 	f := cmd.Flags()
@@ -191,8 +191,8 @@ use. The Talos version then comes from the clusters that use the layer.`,
 	f.BoolVarP(&force, "force", "f", false, "overwrite files")
 	must(cmd.MarkFlagDirname("directory"))
 	completeVersions(cmd, "talos-version")
-	must(cmd.RegisterFlagCompletionFunc("set", completeParameters))
-	on = p.addRecipeLayerFlags(cmd)
+	must(cmd.RegisterFlagCompletionFunc("set", completeRecipeParameters))
+	layerFlags = p.addRecipeLayerFlags(cmd)
 
 	return cmd
 }
@@ -216,19 +216,19 @@ func (p *program) parseSetFlags(set []string) (recipe.Params, error) {
 	return params, nil
 }
 
-func (p *program) showRecipe(made recipe.Result, directory string, force bool) error {
+func (p *program) showRecipe(result recipe.Result, directory string, force bool) error {
 	switch {
 	case directory != "":
-		for _, patch := range made.Patches {
-			d := outputFile{force: force}
-			if err := d.write(p, filepath.Join(directory, patch.Name+".yaml"), []byte(patch.Text)); err != nil {
+		for _, patch := range result.Patches {
+			output := outputFlags{force: force}
+			if err := output.write(p, filepath.Join(directory, patch.Name+".yaml"), []byte(patch.Text)); err != nil {
 				return err
 			}
 		}
 	case p.output != "table":
-		return p.show(made, nil)
+		return p.show(result, nil)
 	default:
-		for i, patch := range made.Patches {
+		for i, patch := range result.Patches {
 			if i > 0 {
 				fmt.Fprintln(p.out, "---")
 			}
@@ -236,17 +236,17 @@ func (p *program) showRecipe(made recipe.Result, directory string, force bool) e
 		}
 	}
 
-	if len(made.Patches) == 0 {
+	if len(result.Patches) == 0 {
 		p.notef("no patch is needed")
 	}
-	for _, e := range made.Schematic.Extensions {
+	for _, e := range result.Schematic.Extensions {
 		p.notef("into the schematic: extension %s", e)
 	}
 
-	for _, a := range made.Schematic.KernelArgs {
+	for _, a := range result.Schematic.KernelArgs {
 		p.notef("into the schematic: kernel argument %s", a)
 	}
-	for _, note := range made.Notes {
+	for _, note := range result.Notes {
 		p.notef("\n%s", strings.TrimSpace(note))
 	}
 	return nil

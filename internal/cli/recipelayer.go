@@ -15,16 +15,16 @@ import (
 
 // recipeLayerFlags holds the flags for saving a recipe in a layer.
 type recipeLayerFlags struct {
-	layer, as, schematic string
-	saveOpts             *client.LayerSave
-	dryRun               *bool
+	layer, patchName, schematic string
+	saveOpts                    *client.LayerSave
+	dryRun                      *bool
 }
 
 func (p *program) addRecipeLayerFlags(cmd *cobra.Command) *recipeLayerFlags {
 	o := &recipeLayerFlags{}
 	f := cmd.Flags()
 	f.StringVar(&o.layer, "layer", "", "put the patches into this layer: config/NAME, cluster/NAME, role/CLUSTER/worker, server/NAME")
-	f.StringVar(&o.as, "as", "", "with --layer: name for its patches instead of the recipe's name, to use it twice")
+	f.StringVar(&o.patchName, "as", "", "with --layer: name for its patches instead of the recipe's name, to use it twice")
 	f.StringVar(&o.schematic, "schematic", "", "with --layer: schematic that gets the recipe's extensions and kernel arguments")
 	o.saveOpts, o.dryRun = addDraftFlags(cmd)
 	must(cmd.RegisterFlagCompletionFunc("layer", func(cmd *cobra.Command, _ []string, word string) ([]string, cobra.ShellCompDirective) {
@@ -39,56 +39,56 @@ func (f *recipeLayerFlags) anyGiven(cmd *cobra.Command) bool {
 	return slices.ContainsFunc([]string{"layer", "as", "schematic", "why", "base", "draft", "dry-run"}, cmd.Flags().Changed)
 }
 
-func (p *program) applyRecipeToLayer(cmd *cobra.Command, args []string, o *recipeLayerFlags, params recipe.Params) error {
-	if o.layer == "" {
+func (p *program) applyRecipeToLayer(cmd *cobra.Command, args []string, flags *recipeLayerFlags, params recipe.Params) error {
+	if flags.layer == "" {
 		return &usageError{text: "recipe apply: --layer is missing", hint: "--layer config/NAME; to print the patches, leave out the flags for layers"}
 	}
 	if cmd.Flags().Changed("directory") || cmd.Flags().Changed("force") {
 		return &usageError{text: "recipe apply: --layer and --directory do not go together", hint: "leave --directory and --force out"}
 	}
-	l, err := client.ParseLayer(o.layer)
+	l, err := client.ParseLayer(flags.layer)
 	if err != nil {
 		return err
 	}
-	use := client.RecipeUse{LayerSave: *o.saveOpts, Parameters: params, Layer: &l, As: o.as, DryRun: *o.dryRun, Schematic: o.schematic}
+	use := client.RecipeUse{LayerSave: *flags.saveOpts, Parameters: params, Layer: &l, As: flags.patchName, DryRun: *flags.dryRun, Schematic: flags.schematic}
 	if v := optionalStringFlag(cmd.Flags(), "talos-version"); v != nil {
 		use.TalosVersion = *v
 	}
 	return p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-		made, err := c.ApplyRecipe(ctx, args[0], use)
+		result, err := c.ApplyRecipe(ctx, args[0], use)
 		if err != nil {
 			return err
 		}
-		return p.showRecipeResult(made, l, o.saveOpts.Draft)
+		return p.showRecipeResult(result, l, flags.saveOpts.Draft)
 	})(cmd, args)
 }
 
 // showRecipeResult prints what a recipe did or would do to a layer.
-func (p *program) showRecipeResult(made client.RecipeResult, l client.LayerRef, draft bool) error {
+func (p *program) showRecipeResult(result client.RecipeResult, l client.LayerRef, draft bool) error {
 	if p.output != "table" {
-		return p.show(made, nil)
+		return p.show(result, nil)
 	}
-	for i, patch := range made.Patches {
+	for i, patch := range result.Patches {
 		if i > 0 {
 			fmt.Fprintln(p.out, "---")
 		}
 		fmt.Fprintf(p.out, "# %s%s\n%s", patch.Name, roleSuffix(fleet.Role(patch.Role)), stripControlChars(patch.Text))
 	}
 
-	for _, name := range made.Removed {
+	for _, name := range result.Removed {
 		p.notef("removed patch %s of an earlier use", name)
 	}
-	if made.Plan != nil {
-		if err := p.showPlan(*made.Plan, made.Saved); err != nil {
+	if result.Plan != nil {
+		if err := p.showPlan(*result.Plan, result.Saved); err != nil {
 			return err
 		}
 	}
 
-	p.printSchematicAdditions(made.Extensions, made.KernelArgs, made.Schematics, made.Schematic)
-	for _, note := range made.Notes {
+	p.printSchematicAdditions(result.Extensions, result.KernelArgs, result.Schematics, result.Schematic)
+	for _, note := range result.Notes {
 		p.notef("\n%s", strings.TrimSpace(note))
 	}
-	p.printSaveResult(made.Layer, l, draft)
+	p.printSaveResult(result.Layer, l, draft)
 	return nil
 }
 

@@ -18,11 +18,11 @@ import (
 
 func (p *program) configRender() *cobra.Command {
 	var in machineconfig.Input
-	var d outputFile
-	var role, with string
+	var output outputFlags
+	var role, secretsFile string
 	var patches []string
-	own := map[string]string{}
-	var explain, redact, modern, plain bool
+	variables := map[string]string{}
+	var explain, redact, modern, noVariables bool
 	cmd := &cobra.Command{
 		Use: "render HOSTNAME", Short: "Create the machine config of one server, without a manager",
 		Long: `Create the machine config of one server from plain files, exactly as the manager does: hostname and disks, then the patches
@@ -35,7 +35,7 @@ line.`,
 			if err := errors.Join(fleet.CheckName("host", args[0]), checkEndpoint(in.Endpoint)); err != nil {
 				return err
 			}
-			if in.Secrets, err = p.readSecretsBundle("with-secrets", with, generateSecretsHint); err != nil {
+			if in.Secrets, err = p.readSecretsBundle("with-secrets", secretsFile, generateSecretsHint); err != nil {
 				return err
 			}
 			in.Server, in.Role = args[0], fleet.Role(role)
@@ -57,9 +57,9 @@ line.`,
 				"hostname": args[0], "server_name": args[0], "cluster_name": in.ClusterName, "endpoint": in.Endpoint,
 				"talos_version": in.TalosVersion, "kubernetes_version": in.KubernetesVersion, "bootstrap_disk_wwid": in.InstallDisk,
 			}
-			maps.Copy(in.Variables, own)
-			p.sensitiveArgs = slices.AppendSeq(p.sensitiveArgs, maps.Values(own))
-			if plain {
+			maps.Copy(in.Variables, variables)
+			p.sensitiveArgs = slices.AppendSeq(p.sensitiveArgs, maps.Values(variables))
+			if noVariables {
 				for i := range in.Patches {
 					in.Patches[i].Text = escapeVariables(in.Patches[i].Text)
 				}
@@ -67,11 +67,11 @@ line.`,
 			if modern {
 				in.Patches = modernisePatches(in, func(patch, part string) { p.notef("%s: %s belongs into the schematic", patch, part) })
 			}
-			return suggestModernise(in, p.writeRenderedConfig(in, d, explain, redact))
+			return suggestModernise(in, p.writeRenderedConfig(in, output, explain, redact))
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&with, "with-secrets", "secrets.yaml", "secrets bundle of the cluster")
+	f.StringVar(&secretsFile, "with-secrets", "secrets.yaml", "secrets bundle of the cluster")
 	f.StringVar(&in.ClusterName, "cluster", "", "name of the cluster")
 	f.StringVar(&in.Endpoint, "endpoint", "", "https URL of its Kubernetes API")
 	f.StringVar(&role, "role", "worker", "controlplane or worker")
@@ -83,11 +83,11 @@ line.`,
 	f.BoolVar(&in.KubeSpan, "kubespan", false, "enable KubeSpan")
 	f.StringArrayVarP(&patches, "patch", "p", nil, "patch: the text, or @FILE; can be given several times")
 	addModerniseFlag(cmd, &modern)
-	addNoVariablesFlag(cmd, &plain)
-	f.StringToStringVar(&own, "variable", nil, "value of a variable, NAME=VALUE")
+	addNoVariablesFlag(cmd, &noVariables)
+	f.StringToStringVar(&variables, "variable", nil, "value of a variable, NAME=VALUE")
 	f.BoolVar(&explain, "explain", false, "show which patch set each line, without secrets")
 	f.BoolVar(&redact, "redact", false, "leave secrets out")
-	d.addFlags(cmd, "-", `file to write to, "-" for stdout`)
+	output.addFlags(cmd, "-", `file to write to, "-" for stdout`)
 	must(cmd.MarkFlagRequired("cluster"))
 	must(cmd.MarkFlagRequired("endpoint"))
 	completeFlagValues(cmd, "role", "controlplane", "worker")
@@ -101,13 +101,13 @@ line.`,
 func modernisePatches(in machineconfig.Input, onSchematicPart func(patch, part string)) []machineconfig.Patch {
 	out := slices.Clone(in.Patches)
 	for i, patch := range out {
-		made, err := modernise.Rewrite(patch.Text, in.TalosVersion, modernise.Options{Role: in.Role, KubernetesVersion: in.KubernetesVersion, Variables: in.Variables})
-		if err == nil && made.Changed && (made.Proof.Verdict == modernise.Equal || made.Proof.Verdict == modernise.EqualOlder) {
-			out[i].Text = made.Text
-			for _, a := range made.Schematic.KernelArguments {
+		result, err := modernise.Rewrite(patch.Text, in.TalosVersion, modernise.Options{Role: in.Role, KubernetesVersion: in.KubernetesVersion, Variables: in.Variables})
+		if err == nil && result.Changed && (result.Proof.Verdict == modernise.Equal || result.Proof.Verdict == modernise.EqualOlder) {
+			out[i].Text = result.Text
+			for _, a := range result.Schematic.KernelArguments {
 				onSchematicPart(patch.Name, "kernel argument "+a)
 			}
-			for _, e := range made.Schematic.Extensions {
+			for _, e := range result.Schematic.Extensions {
 				onSchematicPart(patch.Name, "extension "+e)
 			}
 		}
@@ -122,16 +122,16 @@ func suggestModernise(in machineconfig.Input, renderErr error) error {
 	}
 	old := in.Patches
 	in.Patches = modernisePatches(in, func(string, string) {})
-	at := slices.IndexFunc(old, func(p machineconfig.Patch) bool { return !slices.Contains(in.Patches, p) })
-	if at < 0 {
+	changed := slices.IndexFunc(old, func(p machineconfig.Patch) bool { return !slices.Contains(in.Patches, p) })
+	if changed < 0 {
 		return renderErr
 	}
 	if _, err := machineconfig.Render(in); err != nil {
 		return renderErr
 	}
 	hint := "Talos " + in.TalosVersion + " wants another form of it, which means the same"
-	if !strings.HasPrefix(old[at].Name, "--") && old[at].Name != "stdin" {
-		hint += ": config modernise " + old[at].Name + " writes it, and so does"
+	if !strings.HasPrefix(old[changed].Name, "--") && old[changed].Name != "stdin" {
+		hint += ": config modernise " + old[changed].Name + " writes it, and so does"
 	}
 	return fleet.Errorf(fleet.Invalid, "%w", renderErr).WithHint("%s", hint).WithSuggestedField("modernise")
 }
@@ -147,9 +147,9 @@ func addNoVariablesFlag(cmd *cobra.Command, on *bool) {
 	cmd.Flags().BoolVar(on, "no-variables", false, "the patches have no variables: keep each ${…} as it is, for example in scripts")
 }
 
-func (p *program) writeRenderedConfig(in machineconfig.Input, d outputFile, explain, redact bool) error {
+func (p *program) writeRenderedConfig(in machineconfig.Input, output outputFlags, explain, redact bool) error {
 	if explain {
-		return p.writeExplainedConfig(in, d)
+		return p.writeExplainedConfig(in, output)
 	}
 	text, err := machineconfig.Render(in)
 	if err == nil && redact {
@@ -161,37 +161,37 @@ func (p *program) writeRenderedConfig(in machineconfig.Input, d outputFile, expl
 	if err != nil {
 		return err
 	}
-	return d.write(p, d.output, text)
+	return output.write(p, output.path, text)
 }
 
 // redactExtraSecrets hides the secrets that Talos' own redaction misses: in environments, files, manifests and headers.
 func redactExtraSecrets(config, redacted []byte) ([]byte, error) {
-	hidden, err := diff.NewRedactor(config)
+	redactor, err := diff.NewRedactor(config)
 	if err != nil {
 		return nil, err
 	}
-	return []byte(strings.Join(hidden.Lines(strings.Split(string(redacted), "\n")), "\n")), nil
+	return []byte(strings.Join(redactor.Lines(strings.Split(string(redacted), "\n")), "\n")), nil
 }
 
 // writeExplainedConfig writes each line of the config next to the name of the patch that set it.
-func (p *program) writeExplainedConfig(in machineconfig.Input, d outputFile) error {
+func (p *program) writeExplainedConfig(in machineconfig.Input, output outputFlags) error {
 	e, err := machineconfig.Explain(in)
 	if err != nil {
 		return err
 	}
-	text, by, err := e.Redacted()
+	text, sources, err := e.Redacted()
 	if err == nil {
 		text, err = redactExtraSecrets(e.YAML, text)
 	}
 	if err != nil {
 		return err
 	}
-	out := strings.Join(annotateLines(string(text), by), "\n") + "\n"
+	out := strings.Join(annotateLines(string(text), sources), "\n") + "\n"
 	for _, r := range e.Removed {
 		p.notef("%s removed %s %s", r.SetBy, r.Kind, r.Path)
 	}
 	for _, name := range e.NoOpPatches {
 		p.notef("%s changed nothing", name)
 	}
-	return d.write(p, d.output, []byte(out))
+	return output.write(p, output.path, []byte(out))
 }

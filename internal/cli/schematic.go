@@ -28,7 +28,7 @@ overlays for the newest Talos version, or for --talos-version.`,
   talos-manager schematic create storage --file storage.yaml
   talos-manager schematic create board --overlay rpi_generic --overlay-option configTxt=@config.txt`, Args: expectArgs("NAME"),
 	}
-	parts := p.addPartFlags(cmd)
+	parts := p.addSchematicFlags(cmd)
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 		n := client.NewSchematic{Name: args[0]}
 		var err error
@@ -38,7 +38,7 @@ overlays for the newest Talos version, or for --talos-version.`,
 		if n.Parts == nil && !parts.hasYAML(cmd) {
 			return &usageError{text: "schematic create: give parts such as --extension, or --file or --yaml", hint: cmd.UseLine()}
 		}
-		n.TalosVersion, n.Unchecked = parts.talos, parts.unchecked
+		n.TalosVersion, n.Unchecked = parts.talosVersion, parts.unchecked
 		v, err := c.CreateSchematic(ctx, n)
 		if err != nil {
 			return err
@@ -128,23 +128,23 @@ the clusters that use it.`,
   talos-manager schematic update storage --name data --kernel-arg mitigations=off`, Args: expectArgs("SCHEMATIC"),
 		ValidArgsFunction: p.completeArgs(schematicNames, false),
 	}
-	parts := p.addPartFlags(cmd)
-	less := addRemoveFlags(cmd)
+	parts := p.addSchematicFlags(cmd)
+	removals := addSchematicRemoveFlags(cmd)
 	cmd.Flags().StringVar(&name, "name", "", "new name")
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-		u := client.SchematicUpdate{Name: name, TalosVersion: parts.talos, Unchecked: parts.unchecked}
-		text, more, err := parts.read(p, cmd)
+		u := client.SchematicUpdate{Name: name, TalosVersion: parts.talosVersion, Unchecked: parts.unchecked}
+		text, additions, err := parts.read(p, cmd)
 		if err != nil {
 			return err
 		}
 		switch {
 		case parts.hasYAML(cmd):
-			if less.anyGiven() {
+			if removals.anyGiven() {
 				return &usageError{text: "schematic update: a new text and --remove-… do not go together", hint: "change the text, or leave --file and --yaml out"}
 			}
-			u.YAML, u.Parts = &text, more
-		case more != nil || less.anyGiven():
-			if u.FactoryID, u.Parts, err = editSchematicParts(ctx, c, args[0], more, less); err != nil {
+			u.YAML, u.Parts = &text, additions
+		case additions != nil || removals.anyGiven():
+			if u.FactoryID, u.Parts, err = editSchematicParts(ctx, c, args[0], additions, removals); err != nil {
 				return err
 			}
 		case name == "":
@@ -163,7 +163,7 @@ the clusters that use it.`,
 }
 
 // editSchematicParts fetches a schematic and applies the changes to its parts. It also returns the factory ID that the change is based on.
-func editSchematicParts(ctx context.Context, c *client.Client, ref string, additions *client.SchematicParts, removals *removeFlags) (string, *client.SchematicParts, error) {
+func editSchematicParts(ctx context.Context, c *client.Client, ref string, additions *client.SchematicParts, removals *schematicRemoveFlags) (string, *client.SchematicParts, error) {
 	v, err := c.Schematic(ctx, ref)
 	if err != nil {
 		return "", nil, err

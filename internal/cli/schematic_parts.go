@@ -14,38 +14,38 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 )
 
-// partFlags holds the flags that describe a schematic.
-type partFlags struct {
-	file, yaml                      string
-	extensions, args, without, meta []string
-	overlay, overlayImage           string
-	options                         []string
-	bootloader, enrollKeys          string
-	wellKnown                       bool
-	sectorSize                      uint
-	machineConfig                   string
-	talos                           string
-	unchecked                       bool
+// schematicFlags holds the flags that describe a schematic.
+type schematicFlags struct {
+	file, yaml                                      string
+	extensions, kernelArgs, withoutKernelArgs, meta []string
+	overlay, overlayImage                           string
+	overlayOptions                                  []string
+	bootloader, enrollKeys                          string
+	wellKnownCerts                                  bool
+	sectorSize                                      uint
+	machineConfig                                   string
+	talosVersion                                    string
+	unchecked                                       bool
 }
 
-func (p *program) addPartFlags(cmd *cobra.Command) *partFlags {
-	var o partFlags
+func (p *program) addSchematicFlags(cmd *cobra.Command) *schematicFlags {
+	var o schematicFlags
 	f := cmd.Flags()
 	f.StringVarP(&o.file, "file", "f", "", "file with the customization, - for stdin")
 	f.StringVar(&o.yaml, "yaml", "", "the customization itself")
 	f.StringArrayVar(&o.extensions, "extension", nil, "official extension, gvisor or siderolabs/gvisor; may be given several times")
-	f.StringArrayVar(&o.args, "kernel-arg", nil, "kernel argument to add, NAME=VALUE; may be given several times")
-	f.StringArrayVar(&o.without, "without-kernel-arg", nil, "name of a kernel argument of Talos to leave out; may be given several times")
+	f.StringArrayVar(&o.kernelArgs, "kernel-arg", nil, "kernel argument to add, NAME=VALUE; may be given several times")
+	f.StringArrayVar(&o.withoutKernelArgs, "without-kernel-arg", nil, "name of a kernel argument of Talos to leave out; may be given several times")
 	f.StringArrayVar(&o.meta, "meta", nil, "KEY=VALUE or KEY=@FILE to write into META, 0xc=text; may be given several times")
 	f.StringVar(&o.overlay, "overlay", "", "overlay for an arm64 board, such as rpi_generic")
 	f.StringVar(&o.overlayImage, "overlay-image", "", "image of the overlay; the default is the factory's")
-	f.StringArrayVar(&o.options, "overlay-option", nil, "NAME=VALUE or NAME=@FILE, a value in YAML; may be given several times")
+	f.StringArrayVar(&o.overlayOptions, "overlay-option", nil, "NAME=VALUE or NAME=@FILE, a value in YAML; may be given several times")
 	f.StringVar(&o.bootloader, "bootloader", "", "auto, dual-boot, sd-boot or grub")
 	f.StringVar(&o.enrollKeys, "secureboot-enroll-keys", "", "how images for secure boot enrol their keys: off, manual, if-safe or force")
-	f.BoolVar(&o.wellKnown, "secureboot-well-known-certs", false, "enrol Microsoft's certificates too")
+	f.BoolVar(&o.wellKnownCerts, "secureboot-well-known-certs", false, "enrol Microsoft's certificates too")
 	f.UintVar(&o.sectorSize, "sector-size", 0, "sectors of the disk image, 512 or 4096 bytes")
 	f.StringVar(&o.machineConfig, "machine-config", "", "documents without secrets to build into the image, YAML or @FILE")
-	f.StringVar(&o.talos, "talos-version", "", "Talos version that the extensions and overlays must exist for")
+	f.StringVar(&o.talosVersion, "talos-version", "", "Talos version that the extensions and overlays must exist for")
 	f.BoolVar(&o.unchecked, "unchecked", false, "save it even if the factory lacks a part of it, or does not answer")
 	must(cmd.MarkFlagFilename("file", "yaml", "yml"))
 	p.completeFlag(cmd, "extension", extensionNames)
@@ -68,18 +68,18 @@ func overlayNames(ctx context.Context, c *client.Client) ([]string, error) {
 }
 
 // hasYAML reports whether --yaml or --file was given.
-func (o *partFlags) hasYAML(cmd *cobra.Command) bool {
+func (f *schematicFlags) hasYAML(cmd *cobra.Command) bool {
 	return cmd.Flags().Changed("yaml") || cmd.Flags().Changed("file")
 }
 
 // read returns the YAML and the parts that the flags describe. parts is nil if no part flag was given.
-func (o *partFlags) read(p *program, cmd *cobra.Command) (text string, parts *client.SchematicParts, err error) {
+func (f *schematicFlags) read(p *program, cmd *cobra.Command) (text string, parts *client.SchematicParts, err error) {
 	if cmd.Flags().Changed("yaml") && cmd.Flags().Changed("file") {
 		return "", nil, &usageError{text: cmd.CommandPath() + ": give either --file or --yaml", hint: cmd.UseLine()}
 	}
-	text = o.yaml
-	if o.file != "" {
-		if text, err = p.readFlagText("file", "@"+strings.TrimPrefix(o.file, "@")); err != nil {
+	text = f.yaml
+	if f.file != "" {
+		if text, err = p.readFlagText("file", "@"+strings.TrimPrefix(f.file, "@")); err != nil {
 			return "", nil, err
 		}
 	}
@@ -95,28 +95,28 @@ func (o *partFlags) read(p *program, cmd *cobra.Command) (text string, parts *cl
 	if !given {
 		return text, nil, nil
 	}
-	parts = &client.SchematicParts{Extensions: o.extensions, KernelArgs: slices.Clone(o.args), Bootloader: o.bootloader, SectorSize: o.sectorSize}
-	for _, name := range o.without {
+	parts = &client.SchematicParts{Extensions: f.extensions, KernelArgs: slices.Clone(f.kernelArgs), Bootloader: f.bootloader, SectorSize: f.sectorSize}
+	for _, name := range f.withoutKernelArgs {
 		parts.KernelArgs = append(parts.KernelArgs, "-"+strings.TrimPrefix(name, "-"))
 	}
 
-	if o.wellKnown || o.enrollKeys != "" {
-		parts.SecureBoot = &client.SecureBoot{WellKnownCertificates: o.wellKnown, EnrollKeys: o.enrollKeys}
+	if f.wellKnownCerts || f.enrollKeys != "" {
+		parts.SecureBoot = &client.SecureBoot{WellKnownCertificates: f.wellKnownCerts, EnrollKeys: f.enrollKeys}
 	}
-	if parts.MachineConfig, err = p.readFlagText("machine-config", o.machineConfig); err != nil {
+	if parts.MachineConfig, err = p.readFlagText("machine-config", f.machineConfig); err != nil {
 		return "", nil, err
 	}
 
-	if parts.Meta, err = o.readMeta(p); err != nil {
+	if parts.Meta, err = f.readMeta(p); err != nil {
 		return "", nil, err
 	}
-	parts.Overlay, err = o.readOverlay(p)
+	parts.Overlay, err = f.readOverlay(p)
 	return text, parts, err
 }
 
-func (o *partFlags) readMeta(p *program) ([]client.MetaValue, error) {
+func (f *schematicFlags) readMeta(p *program) ([]client.MetaValue, error) {
 	var all []client.MetaValue
-	for _, m := range o.meta {
+	for _, m := range f.meta {
 		name, value, ok := strings.Cut(m, "=")
 		key, err := parseMetaKey(name)
 		if err != nil || !ok {
@@ -139,16 +139,16 @@ func parseMetaKey(text string) (uint8, error) {
 	return uint8(n), err
 }
 
-func (o *partFlags) readOverlay(p *program) (*client.Overlay, error) {
-	if o.overlay == "" {
-		if o.overlayImage != "" || len(o.options) > 0 {
+func (f *schematicFlags) readOverlay(p *program) (*client.Overlay, error) {
+	if f.overlay == "" {
+		if f.overlayImage != "" || len(f.overlayOptions) > 0 {
 			return nil, &usageError{text: "--overlay is missing: which one are its image and options for?", hint: "--overlay rpi_generic; talos-manager schematic overlays lists them"}
 		}
 		return nil, nil
 	}
 
-	v := &client.Overlay{Name: o.overlay, Image: o.overlayImage}
-	for _, option := range o.options {
+	v := &client.Overlay{Name: f.overlay, Image: f.overlayImage}
+	for _, option := range f.overlayOptions {
 		name, value, ok := strings.Cut(option, "=")
 		if !ok || name == "" {
 			return nil, &usageError{text: fmt.Sprintf("--overlay-option: %q is not of the form NAME=VALUE", option), hint: "--overlay-option configTxt=@config.txt"}
@@ -172,55 +172,55 @@ func (o *partFlags) readOverlay(p *program) (*client.Overlay, error) {
 	return v, nil
 }
 
-// mergeSchematicParts merges more into to. It extends lists and replaces single values.
-func mergeSchematicParts(to, more *client.SchematicParts) {
+// mergeSchematicParts merges src into dst. It extends lists and replaces single values.
+func mergeSchematicParts(dst, src *client.SchematicParts) {
 	full := func(name string) string {
 		if strings.Contains(name, "/") {
 			return name
 		}
 		return "siderolabs/" + name
 	}
-	for _, name := range more.Extensions {
-		if name = full(name); !slices.Contains(to.Extensions, name) {
-			to.Extensions = append(to.Extensions, name)
+	for _, name := range src.Extensions {
+		if name = full(name); !slices.Contains(dst.Extensions, name) {
+			dst.Extensions = append(dst.Extensions, name)
 		}
 	}
 
-	for _, arg := range more.KernelArgs {
-		if !slices.Contains(to.KernelArgs, arg) {
-			to.KernelArgs = append(to.KernelArgs, arg)
+	for _, arg := range src.KernelArgs {
+		if !slices.Contains(dst.KernelArgs, arg) {
+			dst.KernelArgs = append(dst.KernelArgs, arg)
 		}
 	}
 
-	for _, m := range more.Meta {
-		to.Meta = append(slices.DeleteFunc(to.Meta, func(existing client.MetaValue) bool { return existing.Key == m.Key }), m)
+	for _, m := range src.Meta {
+		dst.Meta = append(slices.DeleteFunc(dst.Meta, func(existing client.MetaValue) bool { return existing.Key == m.Key }), m)
 	}
-	if more.Overlay != nil {
-		to.Overlay = more.Overlay
+	if src.Overlay != nil {
+		dst.Overlay = src.Overlay
 	}
 
-	if more.SecureBoot != nil {
-		to.SecureBoot = more.SecureBoot
+	if src.SecureBoot != nil {
+		dst.SecureBoot = src.SecureBoot
 	}
-	to.Bootloader = cmp.Or(more.Bootloader, to.Bootloader)
-	to.MachineConfig = cmp.Or(more.MachineConfig, to.MachineConfig)
+	dst.Bootloader = cmp.Or(src.Bootloader, dst.Bootloader)
+	dst.MachineConfig = cmp.Or(src.MachineConfig, dst.MachineConfig)
 
-	if more.SectorSize != 0 {
-		to.SectorSize = more.SectorSize
+	if src.SectorSize != 0 {
+		dst.SectorSize = src.SectorSize
 	}
 }
 
-// removeFlags holds the flags that remove parts from a schematic.
-type removeFlags struct {
-	extensions, args, meta             []string
+// schematicRemoveFlags holds the flags that remove parts from a schematic.
+type schematicRemoveFlags struct {
+	extensions, kernelArgs, meta       []string
 	overlay, secureBoot, machineConfig bool
 }
 
-func addRemoveFlags(cmd *cobra.Command) *removeFlags {
-	var o removeFlags
+func addSchematicRemoveFlags(cmd *cobra.Command) *schematicRemoveFlags {
+	var o schematicRemoveFlags
 	f := cmd.Flags()
 	f.StringArrayVar(&o.extensions, "remove-extension", nil, "extension to take out; may be given several times")
-	f.StringArrayVar(&o.args, "remove-kernel-arg", nil, "kernel argument to take out, NAME=VALUE, or NAME for all of that name; may be given several times")
+	f.StringArrayVar(&o.kernelArgs, "remove-kernel-arg", nil, "kernel argument to take out, NAME=VALUE, or NAME for all of that name; may be given several times")
 	f.StringArrayVar(&o.meta, "remove-meta", nil, "key of META to take out; may be given several times")
 	f.BoolVar(&o.overlay, "remove-overlay", false, "take the overlay out")
 	f.BoolVar(&o.secureBoot, "remove-secureboot", false, "take the settings for secure boot out")
@@ -228,12 +228,12 @@ func addRemoveFlags(cmd *cobra.Command) *removeFlags {
 	return &o
 }
 
-func (f *removeFlags) anyGiven() bool {
-	return len(f.extensions)+len(f.args)+len(f.meta) > 0 || f.overlay || f.secureBoot || f.machineConfig
+func (f *schematicRemoveFlags) anyGiven() bool {
+	return len(f.extensions)+len(f.kernelArgs)+len(f.meta) > 0 || f.overlay || f.secureBoot || f.machineConfig
 }
 
 // removeFrom removes the parts from v. A part that is not there is an error, because the user must have meant another.
-func (f *removeFlags) removeFrom(schematic string, v *client.SchematicParts) error {
+func (f *schematicRemoveFlags) removeFrom(schematic string, v *client.SchematicParts) error {
 	missing := func(what, name string) error {
 		return &usageError{text: fmt.Sprintf("schematic update: it has no %s %s", what, name), hint: "talos-manager schematic show " + schematic + " says what it has"}
 	}
@@ -245,7 +245,7 @@ func (f *removeFlags) removeFrom(schematic string, v *client.SchematicParts) err
 		v.Extensions = left
 	}
 
-	for _, arg := range f.args {
+	for _, arg := range f.kernelArgs {
 		left := slices.DeleteFunc(slices.Clone(v.KernelArgs), func(existing string) bool { return existing == arg || strings.HasPrefix(existing, arg+"=") })
 		if len(left) == len(v.KernelArgs) {
 			return missing("kernel argument", arg)

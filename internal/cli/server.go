@@ -107,12 +107,12 @@ func (p *program) serverShow() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return p.show(s, func(t *table) { describeServer(t, s) })
+			return p.show(s, func(t *table) { writeServerDetails(t, s) })
 		}),
 	}
 }
 
-func describeServer(t *table, s client.Server) {
+func writeServerDetails(t *table, s client.Server) {
 	t.field("name", s.Name)
 	t.field("id", s.ID)
 	t.field("account", fmt.Sprintf("%s (%s %s)", s.Account.Name, s.Provider, s.ProviderID))
@@ -150,7 +150,7 @@ func describeServer(t *table, s client.Server) {
 		t.field("Kubernetes", s.KubernetesVersion)
 		t.field("config", refName(a.Config))
 		t.field("schematic", refName(a.Schematic))
-		t.fields(a)
+		t.structFields(a)
 		t.field("install disk", a.InstallDisk)
 		t.field("disk policy", a.DiskPolicy)
 		t.field("EPHEMERAL disk", a.EphemeralDisk)
@@ -160,7 +160,7 @@ func describeServer(t *table, s client.Server) {
 	if o := s.Operation; o != nil {
 		t.field("operation", strings.TrimSpace(o.ID+" "+o.Kind+" "+o.State+" "+o.Step))
 	}
-	describeFacts(t, s)
+	writeFacts(t, s)
 }
 
 func (p *program) serverSync() *cobra.Command {
@@ -237,7 +237,7 @@ func (p *program) serverVSwitch() *cobra.Command {
 		Use: "vswitch SERVER VSWITCH", Short: "Move a dedicated server into a vSwitch, or out of all",
 		Long:    "Move a dedicated server into a vSwitch; none removes it from all. Robot needs one or two minutes.",
 		Example: "  talos-manager vswitch list\n  talos-manager server vswitch worker-7 cg1hs5...", Args: expectArgs("SERVER", "VSWITCH"),
-		ValidArgsFunction: p.completePositional(serverNames, vswitchesOrNone),
+		ValidArgsFunction: p.completePositional(serverNames, vswitchIDsAndNone),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			id := args[1]
 			if id == "none" {

@@ -85,12 +85,12 @@ func (p *program) uploadFileOptions(ctx context.Context, c *client.Client, v ver
 		if len(refs) != 1 {
 			return &usageError{text: "--" + o.Flag() + " is for one " + string(v.Target()) + " at a time"}
 		}
-		kept, err := c.TakeEtcdSnapshot(ctx, refs[0], filepath.Base(name), file)
+		uploaded, err := c.TakeEtcdSnapshot(ctx, refs[0], filepath.Base(name), file)
 		if err != nil {
 			return err
 		}
-		p.notef("%s is kept as snapshot %s, revision %d", name, kept.ID, kept.Revision)
-		options[o.Name] = kept.ID
+		p.notef("%s is kept as snapshot %s, revision %d", name, uploaded.ID, uploaded.Revision)
+		options[o.Name] = uploaded.ID
 	}
 	return nil
 }

@@ -74,15 +74,15 @@ func (p *program) tokenList() *cobra.Command {
 					if i == 0 {
 						t.row("NAME", "MADE BY", "AGE", "USED", "ENDS")
 					}
-					t.row(k.Name, k.Actor, t.age(k.CreatedAt), cmp.Or(t.age(k.UsedAt), "never"), t.expiry(k.ExpiresAt))
+					t.row(k.Name, k.Actor, t.age(k.CreatedAt), cmp.Or(t.age(k.UsedAt), "never"), t.formatTimeLeft(k.ExpiresAt))
 				}
 			})
 		}),
 	}
 }
 
-// expiry formats the time left until at, or "never" or "expired".
-func (t *table) expiry(at time.Time) string {
+// formatTimeLeft formats the time left until at, or "never" or "expired".
+func (t *table) formatTimeLeft(at time.Time) string {
 	switch {
 	case at.IsZero():
 		return "never"

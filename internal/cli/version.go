@@ -47,10 +47,10 @@ func (p *program) versionCommand() *cobra.Command {
 				Client buildInfo       `json:"client"`
 				Server *client.Version `json:"server,omitempty"`
 			}{Client: p.build}
-			c, problem := p.newClient()
-			if problem == nil && !clientOnly {
+			c, managerErr := p.newClient()
+			if managerErr == nil && !clientOnly {
 				s, err := c.Version(cmd.Context())
-				if problem = addCLIHint(err); err == nil {
+				if managerErr = addCLIHint(err); err == nil {
 					v.Server = &s
 				}
 			}
@@ -65,10 +65,10 @@ func (p *program) versionCommand() *cobra.Command {
 					t.field("default Kubernetes", v.Server.Kubernetes)
 				}
 			})
-			if _, unnamed := errors.AsType[*usageError](problem); err != nil || clientOnly || unnamed {
+			if _, noManager := errors.AsType[*usageError](managerErr); err != nil || clientOnly || noManager {
 				return err
 			}
-			return problem
+			return managerErr
 		},
 	}
 	cmd.Flags().BoolVar(&clientOnly, "client", false, "only the version of this program")

@@ -21,9 +21,9 @@ type watchedOperation struct {
 
 // watchOperations follows operations to their end and shows the progress on stderr. It updates ops with their final state.
 func (p *program) watchOperations(ctx context.Context, c *client.Client, ops []watchedOperation) error {
-	s := newProgressView(p.err)
+	view := newProgressView(p.err)
 	for _, o := range ops {
-		s.width = max(s.width, len(o.Subject()))
+		view.subjectWidth = max(view.subjectWidth, len(o.Subject()))
 	}
 	problems := make([]error, len(ops))
 	var followers sync.WaitGroup
@@ -34,15 +34,15 @@ func (p *program) watchOperations(ctx context.Context, c *client.Client, ops []w
 				if e.Operation != nil {
 					ops[i].Operation = *e.Operation
 				}
-				s.handleEvent(id, subject, e)
+				view.handleEvent(id, subject, e)
 			})
 		})
 	}
 
 	followers.Wait()
-	s.close()
+	view.close()
 	if ctx.Err() != nil {
-		if _, late := errors.AsType[*waitTimeoutError](context.Cause(ctx)); !late {
+		if _, timedOut := errors.AsType[*waitTimeoutError](context.Cause(ctx)); !timedOut {
 			fmt.Fprintf(p.err, "the work continues; follow it: %s\n", followCommand(ops))
 		}
 		return context.Cause(ctx)
@@ -52,44 +52,44 @@ func (p *program) watchOperations(ctx context.Context, c *client.Client, ops []w
 
 // progressView prints the progress of operations as permanent lines. On a terminal it also keeps a status line below them.
 type progressView struct {
-	w     io.Writer
-	live  bool
-	width int // of the column of subjects
+	w            io.Writer
+	isTerminal   bool
+	subjectWidth int // of the column of subjects
 
-	mu      sync.Mutex
-	seen    map[string]client.Operation
-	held    map[string]client.LogLine // an operation's last line, held back in case its state repeats it
-	order   []string
-	status  string // current text of the status line
-	lost    outageTracker
-	columns func() int
+	mu        sync.Mutex
+	lastState map[string]client.Operation
+	heldLines map[string]client.LogLine // an operation's last line, held back in case its state repeats it
+	order     []string
+	status    string // current text of the status line
+	outages   outageTracker
+	columns   func() int
 }
 
 func newProgressView(w io.Writer) *progressView {
-	s := &progressView{w: w, seen: map[string]client.Operation{}, held: map[string]client.LogLine{}, columns: func() int { return 80 }}
+	v := &progressView{w: w, lastState: map[string]client.Operation{}, heldLines: map[string]client.LogLine{}, columns: func() int { return 80 }}
 	if terminalWidth(w) > 0 && os.Getenv("TERM") != "dumb" {
-		s.live, s.columns = true, func() int { return terminalWidth(w) }
+		v.isTerminal, v.columns = true, func() int { return terminalWidth(w) }
 	}
-	return s
+	return v
 }
 
 func (v *progressView) handleEvent(id, subject string, e client.Event) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if message := v.lost.observe(id, e); message != "" {
+	if message := v.outages.observe(id, e); message != "" {
 		v.printLine(time.Now(), "", message)
 	}
 	switch {
 	case e.Line != nil && (e.Line.Level == "error" || strings.HasPrefix(e.Line.Text, questionPrefix)):
 		v.flushHeldLine(id, subject)
-		v.held[id] = *e.Line
+		v.heldLines[id] = *e.Line
 	case e.Line != nil:
 		v.flushHeldLine(id, subject)
 		v.printLine(e.Line.At, subject, levelPrefix(e.Line.Level)+e.Line.Text)
 	case e.Operation != nil:
-		held := v.held[id]
+		held := v.heldLines[id]
 		if held.Text == e.Operation.Error || held.Text == questionPrefix+e.Operation.Question {
-			delete(v.held, id) // the question is printed now, the error at the end
+			delete(v.heldLines, id) // the question is printed now, the error at the end
 		}
 		if !e.Operation.UpdatedAt.Before(held.At) { // a state older than the line may still arrive
 			v.flushHeldLine(id, subject)
@@ -103,8 +103,8 @@ func (v *progressView) handleEvent(id, subject string, e client.Event) {
 const questionPrefix = "asking: "
 
 func (v *progressView) flushHeldLine(id, subject string) {
-	if l, ok := v.held[id]; ok {
-		delete(v.held, id)
+	if l, ok := v.heldLines[id]; ok {
+		delete(v.heldLines, id)
 		v.printLine(l.At, subject, levelPrefix(l.Level)+l.Text)
 	}
 }
@@ -131,31 +131,31 @@ func (o *outageTracker) observe(id string, e client.Event) string {
 }
 
 // levelPrefix returns "LEVEL: ", or "" for info.
-func levelPrefix(l string) string {
-	if l == "info" || l == "" {
+func levelPrefix(level string) string {
+	if level == "info" || level == "" {
 		return ""
 	}
-	return l + ": "
+	return level + ": "
 }
 
 func (v *progressView) printStateChange(id, subject string, o client.Operation) {
-	was, known := v.seen[id]
+	previous, known := v.lastState[id]
 	if !known {
 		v.order = append(v.order, id)
 	}
-	if o.State == client.Running && o.Step == was.Step && o.WaitingFor == "" {
-		o.WaitingFor = was.WaitingFor // it is only rechecking; keep the status line from flickering
+	if o.State == client.Running && o.Step == previous.Step && o.WaitingFor == "" {
+		o.WaitingFor = previous.WaitingFor // it is only rechecking; keep the status line from flickering
 	}
-	v.seen[id] = o
+	v.lastState[id] = o
 	at := o.UpdatedAt
-	if o.Step != "" && o.Step != was.Step && !o.Final() {
+	if o.Step != "" && o.Step != previous.Step && !o.Final() {
 		v.printLine(at, subject, "— "+o.Step)
 	}
 	switch {
-	case o.State == client.Asking && (was.State != o.State || was.Question != o.Question):
+	case o.State == client.Asking && (previous.State != o.State || previous.Question != o.Question):
 		v.printLine(at, subject, "asks: "+o.Question)
 		v.printLine(at, subject, "answer with: talos-manager operation approve "+o.ID+" --answer …")
-	case o.Final() && was.State != o.State:
+	case o.Final() && previous.State != o.State:
 		text := o.State + " after " + formatDuration(o.FinishedAt.Sub(o.CreatedAt))
 		if o.Outcome != "" {
 			text += ": " + o.Outcome
@@ -166,7 +166,7 @@ func (v *progressView) printStateChange(id, subject string, o client.Operation) 
 
 func (v *progressView) printLine(at time.Time, subject, text string) {
 	v.clearStatus()
-	fmt.Fprintf(v.w, "%s  %-*s  %s\n", at.Local().Format(time.TimeOnly), v.width, subject, strings.ReplaceAll(strings.TrimRight(stripControlChars(text), "\n"), "\n", "\n          "))
+	fmt.Fprintf(v.w, "%s  %-*s  %s\n", at.Local().Format(time.TimeOnly), v.subjectWidth, subject, strings.ReplaceAll(strings.TrimRight(stripControlChars(text), "\n"), "\n", "\n          "))
 }
 
 func (v *progressView) clearStatus() {
@@ -178,12 +178,12 @@ func (v *progressView) clearStatus() {
 
 // redrawStatus rewrites the status line with the number of running operations and their activities.
 func (v *progressView) redrawStatus() {
-	if !v.live {
+	if !v.isTerminal {
 		return
 	}
 	var parts []string
 	for _, id := range v.order {
-		if o := v.seen[id]; !o.Final() {
+		if o := v.lastState[id]; !o.Final() {
 			parts = append(parts, strings.TrimSpace(o.Subject()+" "+describeActivity(o)))
 		}
 	}
@@ -192,8 +192,8 @@ func (v *progressView) redrawStatus() {
 		return
 	}
 	text := []rune(stripControlChars(fmt.Sprintf("%d of %d under way: %s", len(parts), len(v.order), strings.Join(parts, " · "))))
-	if most := v.columns() - 1; len(text) > most {
-		text = append(text[:most-1], '…')
+	if maxWidth := v.columns() - 1; len(text) > maxWidth {
+		text = append(text[:maxWidth-1], '…')
 	}
 	if v.status != string(text) {
 		v.clearStatus()

@@ -18,13 +18,13 @@ import (
 // only sent to the address that it was created for.
 func (p *program) newClient() (*client.Client, error) {
 	o := client.Options{URL: cmp.Or(p.url, os.Getenv("TALOS_MANAGER_URL")), Token: cmp.Or(p.token, os.Getenv("TALOS_MANAGER_TOKEN"))}
-	named := o.URL != "" && (p.context == "" || p.url != "")
-	if !named || o.Token == "" {
+	explicitURL := o.URL != "" && (p.context == "" || p.url != "")
+	if !explicitURL || o.Token == "" {
 		c, err := p.currentContext()
 		switch {
-		case !named && err != nil:
+		case !explicitURL && err != nil:
 			return nil, err
-		case !named:
+		case !explicitURL:
 			o.URL = c.URL
 			if p.token == "" && (o.Token == "" || p.context != "") {
 				o.Token = c.Token
@@ -43,8 +43,8 @@ func (p *program) newClient() (*client.Client, error) {
 // sameAddress reports whether two URLs refer to the same manager.
 func sameAddress(a, b string) bool {
 	x, err := url.Parse(a)
-	y, other := url.Parse(b)
-	return err == nil && other == nil && strings.EqualFold(x.Scheme, y.Scheme) && strings.EqualFold(x.Host, y.Host) && strings.TrimRight(x.Path, "/") == strings.TrimRight(y.Path, "/")
+	y, errB := url.Parse(b)
+	return err == nil && errB == nil && strings.EqualFold(x.Scheme, y.Scheme) && strings.EqualFold(x.Host, y.Host) && strings.TrimRight(x.Path, "/") == strings.TrimRight(y.Path, "/")
 }
 
 // withClient adapts f to a cobra RunE function that provides a client and adds hints to errors.

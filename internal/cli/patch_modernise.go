@@ -17,11 +17,11 @@ func (p *program) patchModernise() *cobra.Command {
 	cmd := p.newLayerCommand("modernise LAYER PATCH", "Update an old patch for a Talos version", "patch modernise config/base all --talos-version v1.14.1 --draft",
 		func(ctx context.Context, c *client.Client, l client.LayerRef, args []string) error {
 			request.LayerSave, request.DryRun = *save, *dryRun
-			made, err := c.ModernisePatch(ctx, l, args[0], request)
+			result, err := c.ModernisePatch(ctx, l, args[0], request)
 			if err != nil {
 				return err
 			}
-			return p.showModernised(made, l, args[0], request.Draft)
+			return p.showModernised(result, l, args[0], request.Draft)
 		})
 	cmd.Aliases = []string{"modernize"}
 	cmd.Long = `Update an old patch of a layer for a newer Talos version, in its place. A part that only control planes accept becomes a patch of
@@ -38,40 +38,40 @@ draft, and publish it after the upgrade.`
 	return cmd
 }
 
-func (p *program) showModernised(made client.ModernisedPatch, l client.LayerRef, patch string, draft bool) error {
+func (p *program) showModernised(result client.ModernisedPatch, l client.LayerRef, patch string, draft bool) error {
 	if p.output != "table" {
-		return p.show(made, nil)
+		return p.show(result, nil)
 	}
-	if !made.Changed {
-		p.notef("%s, patch %s: nothing to do for Talos %s", l, patch, made.TalosVersion)
-		if made.Verdict != "equal" {
-			p.printPatchRewrite(patch, made)
+	if !result.Changed {
+		p.notef("%s, patch %s: nothing to do for Talos %s", l, patch, result.TalosVersion)
+		if result.Verdict != "equal" {
+			p.printPatchRewrite(patch, result)
 		}
 		return nil
 	}
 
-	for i, text := range []string{made.Text, made.ControlPlane} {
+	for i, text := range []string{result.Text, result.ControlPlane} {
 		if strings.TrimSpace(text) != "" {
 			fmt.Fprintf(p.out, "%s%s\n", []string{"", "---\n# for control planes only\n"}[i], strings.TrimRight(stripControlChars(text), "\n"))
 		}
 	}
 
-	p.printPatchRewrite(patch, made)
-	if err := p.showPlan(made.Plan, made.Saved); err != nil {
+	p.printPatchRewrite(patch, result)
+	if err := p.showPlan(result.Plan, result.Saved); err != nil {
 		return err
 	}
-	p.printSchematicAdditions(made.Extensions, made.KernelArgs, made.Schematics, made.Schematic)
+	p.printSchematicAdditions(result.Extensions, result.KernelArgs, result.Schematics, result.Schematic)
 
-	if made.Saved && len(made.Patches) == 0 {
+	if result.Saved && len(result.Patches) == 0 {
 		p.notef("nothing is left of the patch: it is removed")
 	}
-	p.printSaveResult(made.Layer, l, draft)
+	p.printSaveResult(result.Layer, l, draft)
 	return nil
 }
 
 // printPatchRewrite reports the changes to a patch and the outcome of the proof.
-func (p *program) printPatchRewrite(patch string, made client.ModernisedPatch) {
-	for _, c := range made.Changes {
+func (p *program) printPatchRewrite(patch string, result client.ModernisedPatch) {
+	for _, c := range result.Changes {
 		to := "dropped"
 		if len(c.To) > 0 {
 			to = "now " + strings.Join(c.To, ", ")
@@ -79,21 +79,21 @@ func (p *program) printPatchRewrite(patch string, made client.ModernisedPatch) {
 		p.notef("%s:%d: %s: %s: %s", patch, c.Line, stripControlChars(c.Path), to, stripControlChars(c.Why))
 	}
 
-	for _, n := range made.Notes {
+	for _, n := range result.Notes {
 		p.notef("%s:%d: %s: %s", patch, n.Line, n.Kind, stripControlChars(strings.TrimSpace(n.Path+" "+n.Text)))
 	}
-	switch made.Verdict {
+	switch result.Verdict {
 	case "equal":
 		p.notef("proven: nodes do the same with it")
 	case "equal-on-older":
-		p.notef("proven: nodes do with it what Talos %s did with the old one, which %s refuses", made.Against, made.TalosVersion)
+		p.notef("proven: nodes do with it what Talos %s did with the old one, which %s refuses", result.Against, result.TalosVersion)
 	case "unproven":
-		p.notef("not proven: %s", stripControlChars(made.Problem))
+		p.notef("not proven: %s", stripControlChars(result.Problem))
 	case "refused":
-		p.notef("Talos %s would refuse it: %s", made.TalosVersion, stripControlChars(made.Problem))
+		p.notef("Talos %s would refuse it: %s", result.TalosVersion, stripControlChars(result.Problem))
 	}
 
-	for _, d := range made.Differences {
-		p.notef("differs for %s: %s: %s -> %s %s", d.Role, stripControlChars(d.Path), orNone(stripControlChars(d.Old)), orNone(stripControlChars(d.New)), stripControlChars(d.Why))
+	for _, d := range result.Differences {
+		p.notef("differs for %s: %s: %s -> %s %s", d.Role, stripControlChars(d.Path), orNothing(stripControlChars(d.Old)), orNothing(stripControlChars(d.New)), stripControlChars(d.Why))
 	}
 }

@@ -22,7 +22,7 @@ with cluster upgrade. New nodes get the Talos version that you give here.`,
 		Args:    expectArgs("CLUSTER"), ValidArgsFunction: p.completeArgs(clusterNames, false),
 	}
 	f := cmd.Flags()
-	addFlags(cmd, client.ClusterChange{})
+	addStructFlags(cmd, client.ClusterChange{})
 	f.BoolVar(&dryRun, "dry-run", false, "only show what would change")
 	p.completeFlag(cmd, "config", configNames)
 	p.completeFlag(cmd, "schematic", schematicNames)
@@ -31,7 +31,7 @@ with cluster upgrade. New nodes get the Talos version that you give here.`,
 	completeVersions(cmd, "config-form")
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 		var change client.ClusterChange
-		readFlags(f, &change)
+		readStructFlags(f, &change)
 		if change == (client.ClusterChange{Why: change.Why, NextInstall: change.NextInstall}) {
 			return &usageError{text: "cluster update: no change is given", hint: "--config NAME, …; more with --help"}
 		}
@@ -92,11 +92,11 @@ are, and which ones can be updated. The exit code is 3 if that version refuses s
 
 // upgradeLintError returns an error if the target version would reject a patch or break a server.
 func upgradeLintError(l client.UpgradeLint) error {
-	refused := 0
+	rejected := 0
 	for _, patch := range l.Patches {
 		for _, f := range patch.Findings {
 			if f.Severity == "error" {
-				refused++
+				rejected++
 			}
 		}
 	}
@@ -106,15 +106,15 @@ func upgradeLintError(l client.UpgradeLint) error {
 		servers += len(b.Servers)
 	}
 
-	var why []string
-	if refused > 0 {
-		why = append(why, fmt.Sprintf("would refuse %d things in patches", refused))
+	var reasons []string
+	if rejected > 0 {
+		reasons = append(reasons, fmt.Sprintf("would refuse %d things in patches", rejected))
 	}
 	if servers > 0 {
-		why = append(why, fmt.Sprintf("leaves %d servers without a machine config", servers))
+		reasons = append(reasons, fmt.Sprintf("leaves %d servers without a machine config", servers))
 	}
 
-	if len(why) == 0 {
+	if len(reasons) == 0 {
 		return nil
 	}
 	hint := fmt.Sprintf("rewrite them as drafts, and publish these with the upgrade: talos-manager patch modernise LAYER PATCH --talos-version %s --draft", l.To)
@@ -122,7 +122,7 @@ func upgradeLintError(l client.UpgradeLint) error {
 		hint = fmt.Sprintf("the upgrade can bring them up to date, and shows it before: talos-manager cluster upgrade %s --talos %s --modernise --plan", l.Cluster.Name, l.To)
 	}
 	return &client.Error{
-		Kind: client.Invalid, Message: fmt.Sprintf("cluster %s: Talos %s %s", l.Cluster.Name, l.To, strings.Join(why, ", and ")), Hint: hint,
+		Kind: client.Invalid, Message: fmt.Sprintf("cluster %s: Talos %s %s", l.Cluster.Name, l.To, strings.Join(reasons, ", and ")), Hint: hint,
 	}
 }
 

@@ -96,9 +96,9 @@ func (p *program) missingAnswerError(ctx context.Context, c *client.Client, id s
 	return u
 }
 
-// continueOperations calls f on several operations. With alike it includes all operations that stopped in the same way.
-func (p *program) continueOperations(ctx context.Context, c *client.Client, ids []string, alike bool, w waitFlags, f func(context.Context, []string) (client.List[client.Outcome], error)) error {
-	if alike {
+// continueOperations calls resume on several operations. includeSimilar adds all operations that stopped in the same way.
+func (p *program) continueOperations(ctx context.Context, c *client.Client, ids []string, includeSimilar bool, w waitFlags, resume func(context.Context, []string) (client.List[client.Outcome], error)) error {
+	if includeSimilar {
 		for _, id := range slices.Clone(ids) {
 			l, err := c.OperationsAlike(ctx, id)
 			if err != nil {
@@ -108,29 +108,29 @@ func (p *program) continueOperations(ctx context.Context, c *client.Client, ids 
 		}
 	}
 
-	seen := map[string]int64{}
+	lastSeq := map[string]int64{}
 	for _, id := range ids {
-		if _, known := seen[id]; known || !w.wait {
+		if _, known := lastSeq[id]; known || !w.wait {
 			continue
 		}
 		log, err := c.OperationLog(ctx, id, 0)
 		if err != nil {
 			return err
 		}
-		if seen[id] = 0; len(log.Items) > 0 {
-			seen[id] = log.Items[len(log.Items)-1].Seq
+		if lastSeq[id] = 0; len(log.Items) > 0 {
+			lastSeq[id] = log.Items[len(log.Items)-1].Seq
 		}
 	}
 
-	all, err := f(ctx, ids)
+	all, err := resume(ctx, ids)
 	if err != nil {
 		return err
 	}
-	var begun []watchedOperation
+	var resumed []watchedOperation
 	var problems []error
 	for _, o := range all.Items {
 		if o.Error == nil {
-			begun = append(begun, watchedOperation{Operation: o.Operation, afterSeq: seen[o.Operation.ID]})
+			resumed = append(resumed, watchedOperation{Operation: o.Operation, afterSeq: lastSeq[o.Operation.ID]})
 			continue
 		}
 		if name := o.Operation.Subject(); !strings.Contains(o.Error.Message, name) {
@@ -139,8 +139,8 @@ func (p *program) continueOperations(ctx context.Context, c *client.Client, ids 
 		problems = append(problems, addCLIHint(o.Error))
 	}
 
-	if len(begun) == 0 {
+	if len(resumed) == 0 {
 		return errors.Join(problems...)
 	}
-	return errors.Join(append(problems, p.awaitAndShow(ctx, c, begun, w))...)
+	return errors.Join(append(problems, p.awaitAndShow(ctx, c, resumed, w))...)
 }

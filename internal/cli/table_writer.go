@@ -83,14 +83,14 @@ func fitToWidth(rows [][]string, width int) [][]string {
 	if tableWidth(rows, false) <= width || !slices.Contains(wrappableColumns, rows[0][last]) {
 		return rows
 	}
-	room := max(minWrapWidth, width-tableWidth(dropColumns(rows, func(i int) bool { return i == last }), false)-2)
+	available := max(minWrapWidth, width-tableWidth(dropColumns(rows, func(i int) bool { return i == last }), false)-2)
 	var out [][]string
 	for _, r := range rows {
 		if len(r) <= last {
 			out = append(out, r)
 			continue
 		}
-		for i, line := range strings.Split(wrapText(r[last], room), "\n") {
+		for i, line := range strings.Split(wrapText(r[last], available), "\n") {
 			if i > 0 {
 				r = make([]string, last+1)
 			}
@@ -102,15 +102,15 @@ func fitToWidth(rows [][]string, width int) [][]string {
 }
 
 func dropColumns(rows [][]string, drop func(column int) bool) [][]string {
-	left := make([][]string, len(rows))
+	result := make([][]string, len(rows))
 	for n, r := range rows {
 		for i, cell := range r {
 			if !drop(i) {
-				left[n] = append(left[n], cell)
+				result[n] = append(result[n], cell)
 			}
 		}
 	}
-	return left
+	return result
 }
 
 // tableWidth returns a table's width. If wrapped is set, a wrappable last column counts as minWrapWidth at most.

@@ -29,20 +29,20 @@ func (p *program) verbCommands(noun string) (all []*cobra.Command) {
 func (p *program) newVerbCommand(v verb.Verb) *cobra.Command {
 	var w waitFlags
 	var dryRun bool
-	what, names, example := "SERVER...", serverNames, "worker-1"
+	target, names, example := "SERVER...", serverNames, "worker-1"
 	if v.Target() == verb.Cluster {
-		what, names, example = "CLUSTER...", clusterNames, "prod"
+		target, names, example = "CLUSTER...", clusterNames, "prod"
 	}
 
-	arguments, last := []string{what}, v.PositionalOption()
-	optional := len(last.Values) == 0
+	arguments, positional := []string{target}, v.PositionalOption()
+	optional := len(positional.Values) == 0
 	switch {
-	case last.Name == "":
+	case positional.Name == "":
 	case optional: // only one target, because a second name would be ambiguous with the optional argument
-		arguments = []string{strings.TrimSuffix(what, "..."), "[" + strings.ToUpper(last.Name) + "]"}
+		arguments = []string{strings.TrimSuffix(target, "..."), "[" + strings.ToUpper(positional.Name) + "]"}
 	default:
-		arguments = append(arguments, strings.Join(last.Values, "|"))
-		example += " " + last.Values[0]
+		arguments = append(arguments, strings.Join(positional.Values, "|"))
+		example += " " + positional.Values[0]
 	}
 
 	for _, o := range v.OptionList() {
@@ -67,8 +67,8 @@ func (p *program) newVerbCommand(v verb.Verb) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if last.Name != "" && (!optional || len(refs) > 1) {
-			options[last.Name], refs = refs[len(refs)-1], refs[:len(refs)-1]
+		if positional.Name != "" && (!optional || len(refs) > 1) {
+			options[positional.Name], refs = refs[len(refs)-1], refs[:len(refs)-1]
 		}
 		if err := p.uploadFileOptions(ctx, c, v, refs, options); err != nil {
 			return err
@@ -166,31 +166,31 @@ func (p *program) confirmOperations(ctx context.Context, c *client.Client, v ver
 
 // confirmPreviews previews the operations and has the user confirm each question. It asks nothing if any operation would be rejected.
 func (p *program) confirmPreviews(ctx context.Context, c *client.Client, v verb.Verb, refs []string, options any) error {
-	var asked []client.OperationPreview
+	var withQuestion []client.OperationPreview
 	var problems []error
 	for _, ref := range refs {
-		f, err := c.PreviewOperation(ctx, v.Kind, ref, options)
-		for _, q := range f.Problems {
+		preview, err := c.PreviewOperation(ctx, v.Kind, ref, options)
+		for _, q := range preview.Problems {
 			err = fleet.Errorf(fleet.Refused, "%s", q.Text).WithHint("%s", q.Hint)
 		}
 		problems = append(problems, addCLIHint(err))
-		if f.Question != "" {
-			asked = append(asked, f)
+		if preview.Question != "" {
+			withQuestion = append(withQuestion, preview)
 		}
 	}
 	if err := errors.Join(problems...); err != nil {
 		return err
 	}
 
-	for _, f := range asked {
+	for _, preview := range withQuestion {
 		if !p.isInteractive() {
-			return fleet.Errorf(fleet.Refused, "nobody is at a terminal to answer: %s", f.Question).WithHint("add --yes if you want that")
+			return fleet.Errorf(fleet.Refused, "nobody is at a terminal to answer: %s", preview.Question).WithHint("add --yes if you want that")
 		}
-		typed, err := p.prompt(ctx, wrapText(f.Question, maxTextWidth)+"\nType its name to continue: ")
+		typed, err := p.prompt(ctx, wrapText(preview.Question, maxTextWidth)+"\nType its name to continue: ")
 		if err != nil {
 			return err
 		}
-		if typed != f.Answer {
+		if typed != preview.Answer {
 			return &usageError{text: "nothing was done"}
 		}
 	}
@@ -200,24 +200,24 @@ func (p *program) confirmPreviews(ctx context.Context, c *client.Client, v verb.
 func (p *program) showOperationPreviews(ctx context.Context, c *client.Client, v verb.Verb, refs []string, options any) error {
 	l := client.List[client.OperationPreview]{Items: []client.OperationPreview{}}
 	for _, ref := range refs {
-		f, err := c.PreviewOperation(ctx, v.Kind, ref, options)
+		preview, err := c.PreviewOperation(ctx, v.Kind, ref, options)
 		if err != nil {
 			return err
 		}
-		l.Items = append(l.Items, f)
+		l.Items = append(l.Items, preview)
 	}
 	return p.show(l, func(t *table) {
-		for _, f := range l.Items {
-			t.field(string(v.Target()), f.Name)
-			t.block("what it does", wrapText(strings.Join(f.Does, "\n"), maxTextWidth-2))
-			t.block("what is lost", wrapText(f.Takes, maxTextWidth-2))
-			t.block("it finds", wrapText(f.Finds, maxTextWidth-2))
-			t.block("it asks", wrapText(f.Question, maxTextWidth-2))
-			for _, text := range f.Texts {
+		for _, preview := range l.Items {
+			t.field(string(v.Target()), preview.Name)
+			t.block("what it does", wrapText(strings.Join(preview.Does, "\n"), maxTextWidth-2))
+			t.block("what is lost", wrapText(preview.Takes, maxTextWidth-2))
+			t.block("it finds", wrapText(preview.Finds, maxTextWidth-2))
+			t.block("it asks", wrapText(preview.Question, maxTextWidth-2))
+			for _, text := range preview.Texts {
 				t.block(text.Name+", now", stripControlChars(text.Was))
 				t.block(text.Name+", then", cmp.Or(stripControlChars(text.Is), "nothing is left of it"))
 			}
-			for _, q := range f.Problems {
+			for _, q := range preview.Problems {
 				t.block("refused", wrapText(strings.Trim(q.Text+". "+q.Hint, " ."), maxTextWidth-2))
 			}
 		}
