@@ -33,7 +33,7 @@ time. The demo counts the answers, and fails if one is lost. With --story reboot
 	f := cmd.Flags()
 	f.StringVar(&o.Story, "story", demo.Stories[0], "what it shows: "+strings.Join(demo.Stories, ", "))
 	f.IntVar(&o.Servers, "servers", 5, "how many servers the cluster has")
-	f.Uint64Var(&o.Faults, "faults", 0, "inject faults, chosen by this seed; 0 is none")
+	f.Uint64Var(&o.FaultSeed, "faults", 0, "inject faults, chosen by this seed; 0 is none")
 	f.StringVar(&o.Dir, "dir", "talos-manager-demo", "folder for its data, talosconfig, kubeconfig and env.sh")
 	f.BoolVar(&o.Once, "once", false, "end when the cluster is healthy; exit 0 only then")
 	f.BoolVar(&o.Expose, "expose", false, "make every simulated API reachable on this computer, for hcloud, talosctl and kubectl")

@@ -65,15 +65,15 @@ func measureFleet(b *testing.B, binary, dir string, servers int) []measurement {
 		_, err := s.createCluster(ctx)
 		return err
 	})
-	begun := time.Now()
+	start := time.Now()
 	m.recordCPUSeconds("sync: s of processor", func() error {
 		_, err := s.client.SyncServers(ctx)
 		return err
 	})
-	m.record("sync: s", time.Since(begun).Seconds())
+	m.record("sync: s", time.Since(start).Seconds())
 	m.recordCPUSeconds("three plans of changes for all: s of processor", func() error {
 		for i := range 3 {
-			if err := s.planForAll(ctx, i, servers); err != nil {
+			if err := s.previewClusterPatch(ctx, i, servers); err != nil {
 				return err
 			}
 		}
@@ -119,11 +119,11 @@ func measureFleet(b *testing.B, binary, dir string, servers int) []measurement {
 	return m.measurements
 }
 
-// planForAll previews a change of the cluster's patches, which affects every server.
-func (s *runner) planForAll(ctx context.Context, value, servers int) error {
+// previewClusterPatch previews a change of the cluster's patches, which affects every server.
+func (r *runner) previewClusterPatch(ctx context.Context, value, servers int) error {
 	change := client.PlannedLayer{LayerRef: client.LayerRef{Scope: "cluster", Owner: clusterName}}
 	change.Patches = []client.Patch{{Name: "more", Text: fmt.Sprintf("machine:\n  sysctls:\n    vm.swappiness: \"%d\"\n", value)}}
-	p, err := s.client.Plan(ctx, client.PlanRequest{Layers: []client.PlannedLayer{change}})
+	p, err := r.client.Plan(ctx, client.PlanRequest{Layers: []client.PlannedLayer{change}})
 	if err != nil {
 		return err
 	}

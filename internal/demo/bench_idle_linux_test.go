@@ -43,10 +43,10 @@ func BenchmarkIdle(b *testing.B) {
 	}
 }
 
-func (s *runner) databaseSize(b *testing.B) (bytes int64) {
+func (r *runner) databaseSize(b *testing.B) (bytes int64) {
 	b.Helper()
 	for _, file := range []string{store.FileName, store.FileName + "-wal"} {
-		info, err := os.Stat(filepath.Join(s.opts.Dir, "data", file))
+		info, err := os.Stat(filepath.Join(r.opts.Dir, "data", file))
 		if err != nil {
 			b.Fatal(err)
 		}

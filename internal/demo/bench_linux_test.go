@@ -14,7 +14,7 @@ func BenchmarkSyncLargeFleet(b *testing.B) {
 		if err := s.addAccounts(b.Context()); err != nil {
 			b.Fatal(err)
 		}
-		begun := cpuTime(b)
+		start := cpuTime(b)
 		if _, err := s.client.SyncServers(b.Context()); err != nil {
 			b.Fatal(err)
 		}
@@ -22,7 +22,7 @@ func BenchmarkSyncLargeFleet(b *testing.B) {
 		if _, err := s.createCluster(b.Context()); err != nil {
 			b.Fatal(err)
 		}
-		b.ReportMetric((listed - begun).Seconds(), "cpu-s-sync-5000")
+		b.ReportMetric((listed - start).Seconds(), "cpu-s-sync-5000")
 		b.ReportMetric((cpuTime(b) - listed).Seconds(), "cpu-s-assign-5000")
 		s.shutdown()
 	}

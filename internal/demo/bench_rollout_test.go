@@ -54,11 +54,11 @@ func BenchmarkRollout(b *testing.B) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		begun := time.Now()
+		start := time.Now()
 		if _, err := s.app.Operations.DryRun(ctx, verb.RebootCluster.Kind, clusters[0].Name, text); err != nil {
 			b.Fatal(err)
 		}
-		b.ReportMetric(time.Since(begun).Seconds(), "s-plan-of-100")
+		b.ReportMetric(time.Since(start).Seconds(), "s-plan-of-100")
 		var calls atomic.Int64 // connections to nodes and the Kubernetes API, each for a few calls at most
 		dial := s.app.Operations.Dial
 		s.app.Operations.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -78,23 +78,23 @@ func BenchmarkRollout(b *testing.B) {
 }
 
 // timeOperation runs an operation, which must succeed, and returns its duration.
-func (s *runner) timeOperation(ctx context.Context, b *testing.B, kind, ref string, options any) time.Duration {
+func (r *runner) timeOperation(ctx context.Context, b *testing.B, kind, ref string, options any) time.Duration {
 	b.Helper()
 	text, err := json.Marshal(options)
 	if err != nil {
 		b.Fatal(err)
 	}
-	begun := time.Now()
-	op, err := s.app.Operations.Start(ctx, "bench", kind, ref, text)
+	start := time.Now()
+	op, err := r.app.Operations.Start(ctx, "bench", kind, ref, text)
 	for err == nil && !op.State.IsFinal() {
 		if op.State == fleet.Asking {
 			b.Fatalf("%s of %s asks: %s", kind, ref, op.Question.Text)
 		}
 		time.Sleep(20 * time.Millisecond)
-		op, err = s.app.Store.Operation(ctx, op.ID)
+		op, err = r.app.Store.Operation(ctx, op.ID)
 	}
 	if err != nil || op.State != fleet.Succeeded {
 		b.Fatalf("%s of %s: %s %s, %v", kind, ref, op.State, op.Error, err)
 	}
-	return time.Since(begun)
+	return time.Since(start)
 }

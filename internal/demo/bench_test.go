@@ -77,9 +77,9 @@ func timeStartup(b *testing.B, binary, data string, servers int) float64 {
 		b.Fatal(err)
 	}
 
-	begun := time.Now()
-	const nobody = "http://127.0.0.1:1"
-	run := exec.Command(binary, "serve", "--listen", "127.0.0.1:18080", "--data-dir", data, "--robot-url", nobody, "--cloud-url", nobody, "--factory-url", nobody)
+	start := time.Now()
+	const unreachableURL = "http://127.0.0.1:1"
+	run := exec.Command(binary, "serve", "--listen", "127.0.0.1:18080", "--data-dir", data, "--robot-url", unreachableURL, "--cloud-url", unreachableURL, "--factory-url", unreachableURL)
 	run.Stderr = os.Stderr
 	if err := run.Start(); err != nil {
 		b.Fatal(err)
@@ -95,25 +95,25 @@ func timeStartup(b *testing.B, binary, data string, servers int) float64 {
 			resp.Body.Close()
 			break
 		}
-		if time.Since(begun) > 20*time.Second {
+		if time.Since(start) > 20*time.Second {
 			b.Fatal("it does not answer")
 		}
 		time.Sleep(2 * time.Millisecond)
 	}
 
-	took := time.Since(begun).Seconds()
+	took := time.Since(start).Seconds()
 	c, err := client.New(client.Options{URL: "http://127.0.0.1:18080", Password: string(password[:len(password)-1])})
 	if err != nil {
 		b.Fatal(err)
 	}
 
-	begun = time.Now()
+	start = time.Now()
 	list, err := c.Servers(b.Context(), client.ServerFilter{})
 	if err != nil || list.Total != servers {
 		b.Fatalf("%d servers, %v", list.Total, err)
 	}
 
-	b.ReportMetric(float64(time.Since(begun).Milliseconds()), "ms-list-1000")
+	b.ReportMetric(float64(time.Since(start).Milliseconds()), "ms-list-1000")
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", run.Process.Pid))
 	if err != nil {
 		b.Fatal(err)
@@ -134,11 +134,11 @@ func BenchmarkSync(b *testing.B) {
 	before, _ := s.apiCallCounts()
 	n := 0
 	for b.Loop() {
-		begun := time.Now()
+		start := time.Now()
 		if _, err := s.client.SyncServers(b.Context()); err != nil {
 			b.Fatal(err)
 		}
-		b.ReportMetric(time.Since(begun).Seconds(), "s-sync-1000")
+		b.ReportMetric(time.Since(start).Seconds(), "s-sync-1000")
 		n++
 	}
 	after, refused := s.apiCallCounts()
@@ -147,14 +147,14 @@ func BenchmarkSync(b *testing.B) {
 }
 
 // apiCallCounts returns how many calls the simulated APIs received and how many they rejected.
-func (s *runner) apiCallCounts() (calls, refused int) {
-	for _, l := range s.inventory.logins {
-		for _, c := range s.sim.Robot.CallCounts(l.User) {
+func (r *runner) apiCallCounts() (calls, refused int) {
+	for _, l := range r.inventory.logins {
+		for _, c := range r.sim.Robot.CallCounts(l.User) {
 			calls, refused = calls+c.Calls, refused+c.Refused
 		}
 	}
-	for _, t := range s.inventory.tokens {
-		for _, c := range s.sim.Cloud.CallCounts(t) {
+	for _, t := range r.inventory.tokens {
+		for _, c := range r.sim.Cloud.CallCounts(t) {
 			calls, refused = calls+c.Calls, refused+c.Refused
 		}
 	}
@@ -165,7 +165,7 @@ func (s *runner) apiCallCounts() (calls, refused int) {
 func BenchmarkInstalls(b *testing.B) {
 	for b.Loop() {
 		s := startBenchRunner(b, Options{Servers: 200, Speed: 20, Dir: b.TempDir()})
-		begun := time.Now()
+		start := time.Now()
 		ctx, cancel := context.WithTimeout(b.Context(), 9*time.Minute)
 		err := s.runWithTimeout(ctx)
 		cancel()
@@ -174,7 +174,7 @@ func BenchmarkInstalls(b *testing.B) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		b.ReportMetric(time.Since(begun).Seconds(), "s-200-installs")
+		b.ReportMetric(time.Since(start).Seconds(), "s-200-installs")
 		b.ReportMetric(float64(refused), "refused(=0)")
 	}
 }

@@ -24,18 +24,18 @@ import (
 
 // Options configure a demo. The zero value means five servers, no faults, and 20 times real speed.
 type Options struct {
-	Story   string        // one of Stories; "" means the first
-	Servers int           // how many to install
-	Faults  uint64        // seed for injected faults; 0 disables them
-	Dir     string        // for its data, talosconfig, kubeconfig and env.sh
-	Once    bool          // exit when the cluster is healthy
-	Expose  bool          // serve every simulated API on a loopback address
-	Speed   float64       // of the simulated world
-	Listen  string        // the manager's address; default 127.0.0.1:8080, or a free port if that is taken
-	Timeout time.Duration // for the whole story; default 10 minutes
-	Out     io.Writer
-	Version string
-	Log     *slog.Logger // default: DIR/manager.log
+	Story     string        // one of Stories; "" means the first
+	Servers   int           // how many to install
+	FaultSeed uint64        // seed for injected faults; 0 disables them
+	Dir       string        // for its data, talosconfig, kubeconfig and env.sh
+	Once      bool          // exit when the cluster is healthy
+	Expose    bool          // serve every simulated API on a loopback address
+	Speed     float64       // of the simulated world
+	Listen    string        // the manager's address; default 127.0.0.1:8080, or a free port if that is taken
+	Timeout   time.Duration // for the whole story; default 10 minutes
+	Out       io.Writer
+	Version   string
+	Log       *slog.Logger // default: DIR/manager.log
 }
 
 // markerFile marks a directory as created by the demo, which may then delete its contents.
@@ -74,13 +74,13 @@ func Run(ctx context.Context, o Options) error {
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stage, err := startRunner(ctx, o)
+	r, err := startRunner(ctx, o)
 	if err != nil {
 		return err
 	}
-	defer stage.shutdown()
+	defer r.shutdown()
 
-	err = stage.runWithTimeout(ctx)
+	err = r.runWithTimeout(ctx)
 	if err != nil && ctx.Err() != nil { // the error is a side effect: the manager is shutting down too
 		err = ctx.Err()
 	}
@@ -94,7 +94,7 @@ func Run(ctx context.Context, o Options) error {
 	select {
 	case <-ctx.Done():
 		return nil
-	case err := <-stage.appDone:
+	case err := <-r.appDone:
 		return err
 	}
 }
@@ -149,7 +149,7 @@ func prepareDir(dir string) (release func(), err error) {
 }
 
 // resetDir removes the files of an earlier demo.
-func resetDir(dir string, f *os.File) error {
+func resetDir(dir string, marker *os.File) error {
 	for _, name := range []string{"data", "talosconfig", "kubeconfig", "env.sh", "manager.log"} {
 		if err := os.RemoveAll(filepath.Join(dir, name)); err != nil {
 			return err
@@ -158,7 +158,7 @@ func resetDir(dir string, f *os.File) error {
 	if err := os.Mkdir(filepath.Join(dir, "data"), 0o700); err != nil {
 		return err
 	}
-	_, err := f.WriteString("made by talos-manager demo; it may delete what is in here\n")
+	_, err := marker.WriteString("made by talos-manager demo; it may delete what is in here\n")
 	return err
 }
 
@@ -180,28 +180,28 @@ type runner struct {
 
 // startRunner starts the simulator and the manager.
 func startRunner(ctx context.Context, o Options) (*runner, error) {
-	s := &runner{opts: o, startedAt: time.Now(), appDone: make(chan error, 1)}
+	r := &runner{opts: o, startedAt: time.Now(), appDone: make(chan error, 1)}
 	var err error
-	if s.sim, s.inventory, err = startSimulator(o); err != nil {
+	if r.sim, r.inventory, err = startSimulator(o); err != nil {
 		return nil, err
 	}
 
 	l, err := listen(ctx, o.Listen)
 	if err != nil {
-		s.sim.Close()
+		r.sim.Close()
 		return nil, err
 	}
 
-	s.url = "http://" + l.Addr().String()
+	r.url = "http://" + l.Addr().String()
 	settings, err := app.Read(map[string]string{
-		"data-dir": filepath.Join(o.Dir, "data"), "host": s.url, "listen": l.Addr().String(),
-		"robot-url": s.sim.RobotURL(), "cloud-url": s.sim.CloudURL(), "factory-url": s.sim.FactoryURL(),
+		"data-dir": filepath.Join(o.Dir, "data"), "host": r.url, "listen": l.Addr().String(),
+		"robot-url": r.sim.RobotURL(), "cloud-url": r.sim.CloudURL(), "factory-url": r.sim.FactoryURL(),
 		"sync-every": "5m", "look-every": "2s", "pace": fmt.Sprint(o.Speed), "node-logs-listen": logsAddr,
 	}, func(string) string { return "" }, "")
 	if err == nil {
-		s.app, err = app.New(ctx, settings, app.Options{
-			Version: o.Version, Log: o.Log, Dial: s.sim.Dial, UserSSHPort: s.sim.SSHPort(), QuickSecrets: true,
-			ListenLogs: func() (net.Listener, error) { return s.sim.World.Net.Listen(logsAddr) },
+		r.app, err = app.New(ctx, settings, app.Options{
+			Version: o.Version, Log: o.Log, Dial: r.sim.Dial, UserSSHPort: r.sim.SSHPort(), QuickSecrets: true,
+			ListenLogs: func() (net.Listener, error) { return r.sim.World.Net.Listen(logsAddr) },
 			// All simulated servers share this machine's CPU.
 			Engine: workflow.Options{PollInterval: 100 * time.Millisecond, Backoff: 200 * time.Millisecond, StepTimeout: time.Minute, Lease: 90 * time.Second},
 		})
@@ -209,21 +209,21 @@ func startRunner(ctx context.Context, o Options) (*runner, error) {
 
 	if err != nil {
 		l.Close()
-		s.sim.Close()
+		r.sim.Close()
 		return nil, err
 	}
 
 	running, stop := context.WithCancel(ctx)
-	s.stop = stop
+	r.stop = stop
 	go func() {
-		s.appDone <- s.app.Run(running, l)
-		close(s.appDone) // there may be several waiters
+		r.appDone <- r.app.Run(running, l)
+		close(r.appDone) // there may be several waiters
 	}()
-	if err := s.login(ctx); err != nil {
-		s.shutdown()
+	if err := r.login(ctx); err != nil {
+		r.shutdown()
 		return nil, err
 	}
-	return s, nil
+	return r, nil
 }
 
 func listen(ctx context.Context, addr string) (net.Listener, error) {
@@ -243,36 +243,36 @@ func listen(ctx context.Context, addr string) (net.Listener, error) {
 }
 
 // login creates an API token with the generated password, as a user would.
-func (s *runner) login(ctx context.Context) error {
-	password, err := os.ReadFile(s.app.Access.PasswordFile)
+func (r *runner) login(ctx context.Context) error {
+	password, err := os.ReadFile(r.app.Access.PasswordFile)
 	if err != nil {
 		return err
 	}
-	s.password = string(password[:len(password)-1])
-	return s.createTokenClient(ctx)
+	r.password = string(password[:len(password)-1])
+	return r.createTokenClient(ctx)
 }
 
-func (s *runner) createTokenClient(ctx context.Context) error {
-	first, err := client.New(client.Options{URL: s.url, Password: s.password})
+func (r *runner) createTokenClient(ctx context.Context) error {
+	passwordClient, err := client.New(client.Options{URL: r.url, Password: r.password})
 	if err != nil {
 		return err
 	}
-	made, err := first.CreateToken(ctx, client.NewToken{Name: "demo"})
+	created, err := passwordClient.CreateToken(ctx, client.NewToken{Name: "demo"})
 	if err != nil {
 		return err
 	}
-	s.token = made.Token
-	s.client, err = client.New(client.Options{URL: s.url, Token: s.token})
+	r.token = created.Token
+	r.client, err = client.New(client.Options{URL: r.url, Token: r.token})
 	return err
 }
 
 // shutdown stops the manager, then the simulator.
-func (s *runner) shutdown() {
-	s.stop()
+func (r *runner) shutdown() {
+	r.stop()
 	select {
-	case <-s.appDone:
+	case <-r.appDone:
 	case <-time.After(15 * time.Second):
 	}
-	s.app.Close()
-	s.sim.Close()
+	r.app.Close()
+	r.sim.Close()
 }

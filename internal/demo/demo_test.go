@@ -19,7 +19,7 @@ import (
 
 var discardLog = slog.New(slog.DiscardHandler)
 
-// It has more workers than usual. The test of the upgrade has the default of five servers.
+// This demo has more workers than usual. The upgrade test covers the default of five servers.
 func TestOneCommandMakesAHealthyClusterAndItsFiles(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "demo")
 	var out bytes.Buffer
@@ -53,7 +53,7 @@ func TestOneCommandMakesAHealthyClusterAndItsFiles(t *testing.T) {
 	}
 }
 
-func TestAllServersAreUpBeforeTheDemoOrdersAnything(t *testing.T) {
+func TestAllServersAreUpBeforeTheDemoStartsOperations(t *testing.T) {
 	sim, cast, err := startSimulator(Options{Servers: 5, Speed: 1})
 	if err != nil {
 		t.Fatal(err)
@@ -68,7 +68,7 @@ func TestAllServersAreUpBeforeTheDemoOrdersAnything(t *testing.T) {
 
 func TestTheDemoSurvivesInjectedFaults(t *testing.T) {
 	var out bytes.Buffer
-	err := Run(t.Context(), Options{Once: true, Dir: filepath.Join(t.TempDir(), "demo"), Speed: 60 / raceSlowdown, Faults: 7, Listen: "127.0.0.1:0", Out: &out, Log: discardLog})
+	err := Run(t.Context(), Options{Once: true, Dir: filepath.Join(t.TempDir(), "demo"), Speed: 60 / raceSlowdown, FaultSeed: 7, Listen: "127.0.0.1:0", Out: &out, Log: discardLog})
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out.String())
 	}
@@ -81,7 +81,7 @@ func TestADemoThatCannotBecomeHealthyFails(t *testing.T) {
 	}
 }
 
-func TestADemoTakesNoFolderThatIsNotItsOwn(t *testing.T) {
+func TestADemoRejectsADirectoryItDidNotCreate(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "thesis.txt"), []byte("years of work"), 0o600); err != nil {
 		t.Fatal(err)

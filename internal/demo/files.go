@@ -8,25 +8,25 @@ import (
 )
 
 // writeEnv writes env.sh with the variables that other tools need to reach this manager and, with Expose, the simulated APIs.
-func (s *runner) writeEnv() error {
-	dir := s.opts.Dir
+func (r *runner) writeEnv() error {
+	dir := r.opts.Dir
 	var b strings.Builder
 	set := func(name, value string) { fmt.Fprintf(&b, "export %s=%s\n", name, shellQuote(value)) }
 	b.WriteString("# source this file: . env.sh\n")
-	set("TALOS_MANAGER_URL", s.url)
-	set("TALOS_MANAGER_TOKEN", s.token)
+	set("TALOS_MANAGER_URL", r.url)
+	set("TALOS_MANAGER_TOKEN", r.token)
 
-	if s.opts.Expose {
+	if r.opts.Expose {
 		set("TALOSCONFIG", filepath.Join(dir, "talosconfig"))
 		set("KUBECONFIG", filepath.Join(dir, "kubeconfig"))
-		if len(s.inventory.tokens) > 0 {
-			set("HCLOUD_ENDPOINT", s.sim.ExposedCloudURL())
-			set("HCLOUD_TOKEN", s.inventory.tokens[0])
+		if len(r.inventory.tokens) > 0 {
+			set("HCLOUD_ENDPOINT", r.sim.ExposedCloudURL())
+			set("HCLOUD_TOKEN", r.inventory.tokens[0])
 		}
-		set("ROBOT_URL", s.sim.ExposedRobotURL())
-		set("FACTORY_URL", s.sim.ExposedFactoryURL())
-		set("HETZNER_WEBSERVICE_USER", s.inventory.logins[0].User)
-		set("HETZNER_WEBSERVICE_PASSWORD", s.inventory.logins[0].Password)
+		set("ROBOT_URL", r.sim.ExposedRobotURL())
+		set("FACTORY_URL", r.sim.ExposedFactoryURL())
+		set("HETZNER_WEBSERVICE_USER", r.inventory.logins[0].User)
+		set("HETZNER_WEBSERVICE_PASSWORD", r.inventory.logins[0].Password)
 	} else {
 		b.WriteString("# talosctl and kubectl reach the nodes only if you start the demo with --expose: else they are inside the program.\n")
 	}
@@ -39,22 +39,22 @@ func (s *runner) writeEnv() error {
 
 func shellQuote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
 
-func (s *runner) formatNextSteps() string {
+func (r *runner) formatNextSteps() string {
 	var b strings.Builder
-	env := filepath.Join(s.opts.Dir, "env.sh")
+	env := filepath.Join(r.opts.Dir, "env.sh")
 	if strings.ContainsAny(env, " '\"$\\`&;()<>|*?[]#~!{}") {
 		env = shellQuote(env)
 	}
 	fmt.Fprintf(&b, "Look at it:\n")
-	fmt.Fprintf(&b, "  %s   user admin, password %s\n", s.url, s.password)
+	fmt.Fprintf(&b, "  %s   user admin, password %s\n", r.url, r.password)
 	fmt.Fprintf(&b, "  . %s && talos-manager server list\n", env)
-	if s.opts.Servers <= maxLoggingServers {
+	if r.opts.Servers <= maxLoggingServers {
 		fmt.Fprintf(&b, "  . %s && talos-manager log search --follow\n", env)
 	}
-	if s.probes != nil {
-		fmt.Fprintf(&b, "  %s/operations   what was done to each node, step by step\n", s.url)
+	if r.probes != nil {
+		fmt.Fprintf(&b, "  %s/operations   what was done to each node, step by step\n", r.url)
 	}
-	if !s.opts.Expose {
+	if !r.opts.Expose {
 		fmt.Fprintf(&b, "  start it with --expose to use hcloud, talosctl and kubectl with it\n")
 		return b.String()
 	}
@@ -62,6 +62,6 @@ func (s *runner) formatNextSteps() string {
 	fmt.Fprintf(&b, "  . %s && talosctl version\n", env)
 	fmt.Fprintf(&b, "  . %s && kubectl get nodes -o wide\n", env)
 	fmt.Fprintf(&b, "  . %s && curl -u \"$HETZNER_WEBSERVICE_USER:$HETZNER_WEBSERVICE_PASSWORD\" \"$ROBOT_URL/server\"\n", env)
-	fmt.Fprintf(&b, "  servers are at their addresses of 127.0.0.0/8: SSH %d (in rescue), Talos 50000, Kubernetes 6443\n", s.sim.SSHPort())
+	fmt.Fprintf(&b, "  servers are at their addresses of 127.0.0.0/8: SSH %d (in rescue), Talos 50000, Kubernetes 6443\n", r.sim.SSHPort())
 	return b.String()
 }

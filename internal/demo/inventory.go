@@ -30,46 +30,46 @@ type inventory struct {
 func startSimulator(o Options) (*simulator.Simulator, *inventory, error) {
 	dedicated := max(1, o.Servers*2/5)
 	cloud := o.Servers - dedicated
-	c := &inventory{}
+	inv := &inventory{}
 	for i := range (dedicated + serversPerRobotAccount - 1) / serversPerRobotAccount {
-		c.logins = append(c.logins, hetzner.Login{User: fmt.Sprintf("#ws+demo%04d", i+1), Password: fmt.Sprintf("demo-password-%d", i+1)})
+		inv.logins = append(inv.logins, hetzner.Login{User: fmt.Sprintf("#ws+demo%04d", i+1), Password: fmt.Sprintf("demo-password-%d", i+1)})
 	}
 
 	for i := range (cloud + serversPerCloudProject - 1) / serversPerCloudProject {
-		c.tokens = append(c.tokens, hetzner.Token(fmt.Sprintf("demo %d", i+1)))
+		inv.tokens = append(inv.tokens, hetzner.Token(fmt.Sprintf("demo %d", i+1)))
 	}
-	so := simulator.Options{
-		World:         world.Options{Speed: o.Speed, Seed: o.Faults, Expose: o.Expose, Unprivileged: os.Geteuid() != 0},
-		Robot:         hetzner.RobotOptions{Logins: c.logins},
+	simOpts := simulator.Options{
+		World:         world.Options{Speed: o.Speed, Seed: o.FaultSeed, Expose: o.Expose, Unprivileged: os.Geteuid() != 0},
+		Robot:         hetzner.RobotOptions{Logins: inv.logins},
 		Rescue:        rescuehost.Options{},
 		SkipFirstBoot: true,
 	}
-	for _, token := range c.tokens {
-		so.Cloud.Projects = append(so.Cloud.Projects, hetzner.Project{Token: token})
+	for _, token := range inv.tokens {
+		simOpts.Cloud.Projects = append(simOpts.Cloud.Projects, hetzner.Project{Token: token})
 	}
 
-	sim, err := simulator.New(so)
+	sim, err := simulator.New(simOpts)
 	if err != nil {
 		return nil, nil, err
 	}
-	d, v := 0, 0
+	dedicatedAdded, cloudAdded := 0, 0
 	for i, name := range serverNames(o.Servers) {
-		if v >= cloud || d < dedicated && i%5%3 == 0 { // the first and the fourth of every five
+		if cloudAdded >= cloud || dedicatedAdded < dedicated && i%5%3 == 0 { // the first and the fourth of every five
 			if strings.HasPrefix(name, "worker") {
 				name += ".example.com" // a common naming style at Robot
 			}
-			c.machines = append(c.machines, sim.AddDedicated(c.logins[d/serversPerRobotAccount].User, name))
-			d++
+			inv.machines = append(inv.machines, sim.AddDedicated(inv.logins[dedicatedAdded/serversPerRobotAccount].User, name))
+			dedicatedAdded++
 			continue
 		}
-		c.machines = append(c.machines, sim.AddCloud(c.tokens[v/serversPerCloudProject], name))
-		v++
+		inv.machines = append(inv.machines, sim.AddCloud(inv.tokens[cloudAdded/serversPerCloudProject], name))
+		cloudAdded++
 	}
 
-	if o.Faults != 0 {
-		c.injectFaults(o.Faults)
+	if o.FaultSeed != 0 {
+		inv.injectFaults(o.FaultSeed)
 	}
-	return sim, c, nil
+	return sim, inv, nil
 }
 
 // serverNames returns n names: the control planes first, then the workers.
@@ -94,7 +94,7 @@ func controlPlaneCount(servers int) int {
 }
 
 // injectFaults gives about every second server a fault that an install must survive without help.
-func (i *inventory) injectFaults(seed uint64) {
+func (inv *inventory) injectFaults(seed uint64) {
 	r := rand.New(rand.NewPCG(seed, 2))
 	faults := []func(*world.Faults){
 		func(f *world.Faults) { f.RescueBootTime = 330 * 1e9 },
@@ -102,7 +102,7 @@ func (i *inventory) injectFaults(seed uint64) {
 		func(f *world.Faults) { f.RescueBootSkipped = 1 },
 		func(f *world.Faults) { f.ResetIgnored = 1 },
 	}
-	for _, m := range i.machines {
+	for _, m := range inv.machines {
 		if r.IntN(2) == 0 {
 			m.SetFaults(faults[r.IntN(len(faults))])
 		}

@@ -13,11 +13,11 @@ const (
 )
 
 // enableNodeLogs makes the cluster's nodes send their logs to the manager.
-func (s *runner) enableNodeLogs(ctx context.Context, cluster string) error {
-	if s.opts.Servers > maxLoggingServers {
+func (r *runner) enableNodeLogs(ctx context.Context, cluster string) error {
+	if r.opts.Servers > maxLoggingServers {
 		return nil
 	}
-	_, err := s.client.ApplyRecipe(ctx, "manager-logs", client.RecipeUse{
+	_, err := r.client.ApplyRecipe(ctx, "manager-logs", client.RecipeUse{
 		Layer: &client.LayerRef{Scope: "cluster", Owner: cluster}, Parameters: map[string]any{"manager": fmt.Sprintf("tcp://%s/", logsAddr)},
 	})
 	return err

@@ -53,9 +53,9 @@ func (m *meter) recordCPUPerCall(name string, do func() error) {
 // recordCPUPercent records the share of one core that the process uses over a period.
 func (m *meter) recordCPUPercent(name string, period time.Duration) {
 	m.b.Helper()
-	before, begun := m.cpuTime(), time.Now()
+	before, start := m.cpuTime(), time.Now()
 	time.Sleep(period)
-	m.record(name, 100*float64(m.cpuTime()-before)/float64(time.Since(begun)))
+	m.record(name, 100*float64(m.cpuTime()-before)/float64(time.Since(start)))
 }
 
 // recordMedianLatency records the median duration of five calls of do, in milliseconds.
@@ -63,11 +63,11 @@ func (m *meter) recordMedianLatency(name string, do func() error) {
 	m.b.Helper()
 	var took []time.Duration
 	for range 5 {
-		begun := time.Now()
+		start := time.Now()
 		if err := do(); err != nil {
 			m.b.Fatalf("%s: %v", name, err)
 		}
-		took = append(took, time.Since(begun))
+		took = append(took, time.Since(start))
 	}
 	slices.Sort(took)
 	m.record(name, float64(took[len(took)/2])/float64(time.Millisecond))

@@ -34,57 +34,57 @@ func checkStory(o Options) error {
 }
 
 // restartAllNodes reboots or upgrades each node once. It fails if the service missed a request in the meantime.
-func (s *runner) restartAllNodes(ctx context.Context, kubeconfig []byte) error {
+func (r *runner) restartAllNodes(ctx context.Context, kubeconfig []byte) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	if err := s.startProbedService(ctx, kubeconfig); err != nil {
+	if err := r.startProbedService(ctx, kubeconfig); err != nil {
 		return err
 	}
 
-	was, err := s.runningVersions(ctx)
+	before, err := r.runningVersions(ctx)
 	if err != nil {
 		return err
 	}
-	desc, begun := verb.ByKind(string(verb.Server)+"."+s.opts.Story), time.Now()
+	desc, start := verb.ByKind(string(verb.Server)+"."+r.opts.Story), time.Now()
 	var operations []client.Operation
-	for _, m := range slices.Backward(s.inventory.machines) { // workers first
-		op, err := s.client.StartOperation(ctx, desc.Kind, m.Name, map[string]any{"yes": true})
+	for _, m := range slices.Backward(r.inventory.machines) { // workers first
+		op, err := r.client.StartOperation(ctx, desc.Kind, m.Name, map[string]any{"yes": true})
 		if err != nil {
 			return err
 		}
 		operations = append(operations, op)
 	}
-	s.logf("%s ordered for all %d nodes", desc.Noun, len(operations))
+	r.logf("%s ordered for all %d nodes", desc.Noun, len(operations))
 
-	if err := s.waitForOperations(ctx, operations); err != nil {
+	if err := r.waitForOperations(ctx, operations); err != nil {
 		return err
 	}
-	if err := s.waitForHealthy(ctx); err != nil {
+	if err := r.waitForHealthy(ctx); err != nil {
 		return err
 	}
-	now, err := s.runningVersions(ctx)
+	after, err := r.runningVersions(ctx)
 	if err != nil {
 		return err
 	}
-	if upgraded := now != was; upgraded != s.isUpgradeStory() {
-		return fleet.Errorf(fleet.Internal, "the nodes ran Talos %s, and now %s", was, now)
+	if upgraded := after != before; upgraded != r.isUpgradeStory() {
+		return fleet.Errorf(fleet.Internal, "the nodes ran Talos %s, and now %s", before, after)
 	} else if upgraded {
-		s.logf("all %d nodes run Talos %s instead of %s", len(operations), now, was)
+		r.logf("all %d nodes run Talos %s instead of %s", len(operations), after, before)
 	}
 
 	desc.Phases = slices.Clone(restartPhases)
 	desc.Phases[0].Steps = []string{operations[0].Steps[0].Name}
-	fmt.Fprint(s.opts.Out, "\n", formatTimeline(operations, desc, begun), "\n")
-	return s.checkNoRequestsLost()
+	fmt.Fprint(r.opts.Out, "\n", formatTimeline(operations, desc, start), "\n")
+	return r.checkNoRequestsLost()
 }
 
 // waitForHealthy waits until all nodes are reported healthy. The last node may have been checked while it was down, and keeps
 // that state until the next check.
-func (s *runner) waitForHealthy(ctx context.Context) (lastErr error) {
+func (r *runner) waitForHealthy(ctx context.Context) (lastErr error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
 	err := wait.Until(ctx, "all nodes to be well", probeInterval, func(ctx context.Context) (bool, error) {
-		lastErr = s.checkHealthy(ctx)
+		lastErr = r.checkHealthy(ctx)
 		return lastErr == nil, nil
 	})
 	return cmp.Or(lastErr, err)
@@ -98,38 +98,38 @@ var restartPhases = []verb.Phase{
 	{Name: "back", Steps: []string{"wait for the node"}},
 }
 
-func (s *runner) isUpgradeStory() bool { return s.opts.Story == Stories[2] }
+func (r *runner) isUpgradeStory() bool { return r.opts.Story == Stories[2] }
 
 // runningVersions returns the distinct Talos versions of the nodes, joined with "and".
-func (s *runner) runningVersions(ctx context.Context) (string, error) {
-	servers, err := s.client.Servers(ctx, client.ServerFilter{Cluster: clusterName})
+func (r *runner) runningVersions(ctx context.Context) (string, error) {
+	servers, err := r.client.Servers(ctx, client.ServerFilter{Cluster: clusterName})
 	if err != nil {
 		return "", err
 	}
 	var all []string
-	for _, one := range servers.Items {
-		all = append(all, one.TalosVersion)
+	for _, server := range servers.Items {
+		all = append(all, server.TalosVersion)
 	}
 	slices.Sort(all)
 	return strings.Join(slices.Compact(all), " and "), nil
 }
 
 // formatProbeCounts returns the service's answered and lost requests so far, or "" without a service.
-func (s *runner) formatProbeCounts() string {
-	if s.probes == nil {
+func (r *runner) formatProbeCounts() string {
+	if r.probes == nil {
 		return ""
 	}
-	answered, lost := s.probes.Totals()
+	answered, lost := r.probes.Totals()
 	return fmt.Sprintf("  (%d answers, %d lost)", answered, lost)
 }
 
 // checkNoRequestsLost stops probing the service and fails if it missed a request.
-func (s *runner) checkNoRequestsLost() error {
-	who, lost := s.probes.Stop()
+func (r *runner) checkNoRequestsLost() error {
+	pods, lost := r.probes.Stop()
 	if len(lost) > 0 {
 		return fleet.Errorf(fleet.Internal, "the service did not answer %d times; the first time: %s", len(lost), lost[0])
 	}
-	answered, _ := s.probes.Totals()
-	s.logf("the service answered all %d questions; %d pods took turns", answered, len(who))
+	answered, _ := r.probes.Totals()
+	r.logf("the service answered all %d questions; %d pods took turns", answered, len(pods))
 	return nil
 }

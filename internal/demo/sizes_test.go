@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestDemosOfEverySizeAndWithEveryMisfortuneBecomeHealthy(t *testing.T) {
+func TestDemosOfEverySizeAndFaultSeedBecomeHealthy(t *testing.T) {
 	for _, c := range []struct {
 		why     string
 		servers int
@@ -20,7 +20,7 @@ func TestDemosOfEverySizeAndWithEveryMisfortuneBecomeHealthy(t *testing.T) {
 		t.Run(c.why, func(t *testing.T) {
 			var out bytes.Buffer
 			err := Run(t.Context(), Options{
-				Once: true, Servers: c.servers, Faults: c.faults, Dir: filepath.Join(t.TempDir(), "demo"), Speed: 60 / raceSlowdown, Listen: "127.0.0.1:0", Out: &out, Log: discardLog,
+				Once: true, Servers: c.servers, FaultSeed: c.faults, Dir: filepath.Join(t.TempDir(), "demo"), Speed: 60 / raceSlowdown, Listen: "127.0.0.1:0", Out: &out, Log: discardLog,
 			})
 			if err != nil || !strings.Contains(out.String(), fmt.Sprintf("all %d nodes are Ready", c.servers)) {
 				t.Errorf("%v\n%s", err, out.String())

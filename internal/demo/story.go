@@ -16,107 +16,107 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-func (s *runner) runWithTimeout(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, s.opts.Timeout)
+func (r *runner) runWithTimeout(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, r.opts.Timeout)
 	defer cancel()
-	err := s.runStory(ctx)
+	err := r.runStory(ctx)
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return s.timeoutError()
+		return r.timeoutError()
 	}
 	return err
 }
 
 // timeoutError lists the operations that were still active at the timeout.
-func (s *runner) timeoutError() error {
+func (r *runner) timeoutError() error {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
-	active, err := s.client.Operations(ctx, client.OperationFilter{States: []string{"active"}})
+	active, err := r.client.Operations(ctx, client.OperationFilter{States: []string{"active"}})
 	if err != nil {
 		return err
 	}
-	var left []string
+	var pending []string
 	for _, op := range active.Items {
-		left = append(left, fmt.Sprintf("%s is at %q", op.Subject(), op.Step))
+		pending = append(pending, fmt.Sprintf("%s is at %q", op.Subject(), op.Step))
 	}
-	slices.Sort(left)
-	if more := len(left) - 5; more > 0 {
-		left = append(left[:5], fmt.Sprintf("and %d more", more))
+	slices.Sort(pending)
+	if more := len(pending) - 5; more > 0 {
+		pending = append(pending[:5], fmt.Sprintf("and %d more", more))
 	}
-	if len(left) == 0 {
-		left = []string{"no operation is under way"}
+	if len(pending) == 0 {
+		pending = []string{"no operation is under way"}
 	}
-	return fleet.Errorf(fleet.Unavailable, "the cluster is not healthy after %s: %s: %w", s.opts.Timeout, strings.Join(left, ", "), context.DeadlineExceeded).
-		WithHint("give it more time with --within; %s tells what went on", filepath.Join(s.opts.Dir, "manager.log"))
+	return fleet.Errorf(fleet.Unavailable, "the cluster is not healthy after %s: %s: %w", r.opts.Timeout, strings.Join(pending, ", "), context.DeadlineExceeded).
+		WithHint("give it more time with --within; %s tells what went on", filepath.Join(r.opts.Dir, "manager.log"))
 }
 
-func (s *runner) runStory(ctx context.Context) error {
-	fmt.Fprintf(s.opts.Out, "Talos Manager on a simulated Hetzner, %g times faster than life\n\n", s.opts.Speed)
-	fmt.Fprintf(s.opts.Out, "  web page  %s   (user admin, password %s)\n", s.url, s.password)
-	fmt.Fprintf(s.opts.Out, "  files     %s\n\n", s.opts.Dir)
-	if err := s.writeEnv(); err != nil {
+func (r *runner) runStory(ctx context.Context) error {
+	fmt.Fprintf(r.opts.Out, "Talos Manager on a simulated Hetzner, %g times faster than life\n\n", r.opts.Speed)
+	fmt.Fprintf(r.opts.Out, "  web page  %s   (user admin, password %s)\n", r.url, r.password)
+	fmt.Fprintf(r.opts.Out, "  files     %s\n\n", r.opts.Dir)
+	if err := r.writeEnv(); err != nil {
 		return err
 	}
-	if err := s.addAccounts(ctx); err != nil {
+	if err := r.addAccounts(ctx); err != nil {
 		return err
 	}
-	cluster, err := s.createCluster(ctx)
+	cluster, err := r.createCluster(ctx)
 	if err != nil {
 		return err
 	}
-	operations, err := s.startInstalls(ctx)
+	operations, err := r.startInstalls(ctx)
 	if err != nil {
 		return err
 	}
-	if err := s.waitForOperations(ctx, operations); err != nil {
+	if err := r.waitForOperations(ctx, operations); err != nil {
 		return err
 	}
-	kubeconfig, err := s.writeClientConfigs(ctx, cluster)
+	kubeconfig, err := r.writeClientConfigs(ctx, cluster)
 	if err != nil {
 		return err
 	}
-	if err := s.checkHealthy(ctx); err != nil {
+	if err := r.checkHealthy(ctx); err != nil {
 		return err
 	}
-	s.logf("all %d nodes are Ready", len(s.inventory.machines))
-	fmt.Fprint(s.opts.Out, "\n", formatTimeline(operations, verb.Install, s.startedAt))
+	r.logf("all %d nodes are Ready", len(r.inventory.machines))
+	fmt.Fprint(r.opts.Out, "\n", formatTimeline(operations, verb.Install, r.startedAt))
 
-	if s.opts.Story != Stories[0] {
-		fmt.Fprintln(s.opts.Out)
-		if err := s.restartAllNodes(ctx, kubeconfig); err != nil {
+	if r.opts.Story != Stories[0] {
+		fmt.Fprintln(r.opts.Out)
+		if err := r.restartAllNodes(ctx, kubeconfig); err != nil {
 			return err
 		}
 	}
-	if !s.opts.Once { // with Once, the demo exits now
-		fmt.Fprint(s.opts.Out, "\n", s.formatNextSteps())
+	if !r.opts.Once { // with Once, the demo exits now
+		fmt.Fprint(r.opts.Out, "\n", r.formatNextSteps())
 	}
 	return nil
 }
 
 // logf prints a line, prefixed with the elapsed time.
-func (s *runner) logf(format string, args ...any) {
-	fmt.Fprintf(s.opts.Out, "%6.1fs  %s\n", time.Since(s.startedAt).Seconds(), fmt.Sprintf(format, args...))
+func (r *runner) logf(format string, args ...any) {
+	fmt.Fprintf(r.opts.Out, "%6.1fs  %s\n", time.Since(r.startedAt).Seconds(), fmt.Sprintf(format, args...))
 }
 
 // addAccounts adds the accounts and syncs their servers.
-func (s *runner) addAccounts(ctx context.Context) error {
-	for i, l := range s.inventory.logins {
-		if _, err := s.client.AddAccount(ctx, client.NewAccount{Name: numberedName("robot", i), Provider: "hetzner_robot", User: l.User, Password: l.Password}); err != nil {
+func (r *runner) addAccounts(ctx context.Context) error {
+	for i, l := range r.inventory.logins {
+		if _, err := r.client.AddAccount(ctx, client.NewAccount{Name: numberedName("robot", i), Provider: "hetzner_robot", User: l.User, Password: l.Password}); err != nil {
 			return err
 		}
 	}
-	for i, token := range s.inventory.tokens {
-		if _, err := s.client.AddAccount(ctx, client.NewAccount{Name: numberedName("cloud", i), Provider: "hetzner_cloud", Token: token}); err != nil {
+	for i, token := range r.inventory.tokens {
+		if _, err := r.client.AddAccount(ctx, client.NewAccount{Name: numberedName("cloud", i), Provider: "hetzner_cloud", Token: token}); err != nil {
 			return err
 		}
 	}
-	if _, err := s.client.SyncServers(ctx); err != nil {
+	if _, err := r.client.SyncServers(ctx); err != nil {
 		return err
 	}
-	servers, err := s.client.Servers(ctx, client.ServerFilter{Limit: 1})
+	servers, err := r.client.Servers(ctx, client.ServerFilter{Limit: 1})
 	if err != nil {
 		return err
 	}
-	s.logf("%d accounts added, %d servers found", len(s.inventory.logins)+len(s.inventory.tokens), servers.Total)
+	r.logf("%d accounts added, %d servers found", len(r.inventory.logins)+len(r.inventory.tokens), servers.Total)
 	return nil
 }
 
@@ -130,21 +130,21 @@ func numberedName(name string, i int) string {
 const clusterName = "demo"
 
 // createCluster creates the cluster and its rules for labels and taints, and assigns every server.
-func (s *runner) createCluster(ctx context.Context) (client.Cluster, error) {
-	endpoint := "https://" + s.inventory.machines[0].IPv4.String() + ":6443"
-	made := client.NewCluster{Name: clusterName, Endpoint: endpoint}
-	if s.isUpgradeStory() {
-		made.TalosVersion = talosVersionBeforeUpgrade
+func (r *runner) createCluster(ctx context.Context) (client.Cluster, error) {
+	endpoint := "https://" + r.inventory.machines[0].IPv4.String() + ":6443"
+	request := client.NewCluster{Name: clusterName, Endpoint: endpoint}
+	if r.isUpgradeStory() {
+		request.TalosVersion = talosVersionBeforeUpgrade
 	}
-	c, err := s.client.CreateCluster(ctx, made)
+	c, err := r.client.CreateCluster(ctx, request)
 	if err != nil {
 		return c, err
 	}
-	if err := s.enableNodeLogs(ctx, clusterName); err != nil {
+	if err := r.enableNodeLogs(ctx, clusterName); err != nil {
 		return c, err
 	}
 
-	if _, err := s.client.CreateRule(ctx, client.NewRule{
+	if _, err := r.client.CreateRule(ctx, client.NewRule{
 		Cluster: clusterName, Match: "worker",
 		Labels: map[string]string{"node-role.kubernetes.io/worker": ""},
 	}); err != nil {
@@ -152,40 +152,40 @@ func (s *runner) createCluster(ctx context.Context) (client.Cluster, error) {
 	}
 
 	database := client.NewRule{Cluster: clusterName, Match: "worker-1", Labels: map[string]string{"node-role.kubernetes.io/database": ""}}
-	if s.opts.Story == Stories[0] { // in the other stories, pods must be able to move to any worker
+	if r.opts.Story == Stories[0] { // in the other stories, pods must be able to move to any worker
 		database.Taints = []client.Taint{{Key: "role", Value: "database", Effect: "NoSchedule"}}
 	}
-	if _, err := s.client.CreateRule(ctx, database); err != nil {
+	if _, err := r.client.CreateRule(ctx, database); err != nil {
 		return c, err
 	}
 
-	for _, m := range s.inventory.machines {
+	for _, m := range r.inventory.machines {
 		name := clusterName
 		change := client.AssignmentChange{Cluster: &name}
 		if len(m.Disks) > 1 {
 			change.InstallDisk = &m.Disks[0].WWN
 		}
-		if _, err := s.client.AssignServer(ctx, m.Name, change); err != nil {
+		if _, err := r.client.AssignServer(ctx, m.Name, change); err != nil {
 			return c, err
 		}
 	}
-	s.logf("cluster %s: Talos %s, Kubernetes %s, endpoint %s", c.Name, c.TalosVersion, c.KubernetesVersion, c.Endpoint)
+	r.logf("cluster %s: Talos %s, Kubernetes %s, endpoint %s", c.Name, c.TalosVersion, c.KubernetesVersion, c.Endpoint)
 
 	return c, nil
 }
 
 // startInstalls starts all installs at once. The result includes the cluster's bootstrap operation.
-func (s *runner) startInstalls(ctx context.Context) ([]client.Operation, error) {
+func (r *runner) startInstalls(ctx context.Context) ([]client.Operation, error) {
 	var out []client.Operation
-	for _, m := range s.inventory.machines {
-		op, err := s.client.InstallServer(ctx, m.Name, client.InstallOptions{})
+	for _, m := range r.inventory.machines {
+		op, err := r.client.InstallServer(ctx, m.Name, client.InstallOptions{})
 		if err != nil {
 			return nil, err
 		}
 		out = append(out, op)
 	}
-	s.logf("%d installs started", len(out))
-	bootstraps, err := s.client.Operations(ctx, client.OperationFilter{Cluster: clusterName, Kind: verb.Bootstrap.Kind})
+	r.logf("%d installs started", len(out))
+	bootstraps, err := r.client.Operations(ctx, client.OperationFilter{Cluster: clusterName, Kind: verb.Bootstrap.Kind})
 	return append(out, bootstraps.Items...), err
 }
 
@@ -204,14 +204,14 @@ var stepMessages = map[string]string{
 }
 
 // waitForOperations follows all operations to their end. It answers no questions: a question or a failure ends the demo.
-func (s *runner) waitForOperations(ctx context.Context, operations []client.Operation) error {
+func (r *runner) waitForOperations(ctx context.Context, operations []client.Operation) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	for i := range operations {
 		wg.Go(func() {
-			op, err := s.followOperation(ctx, &mu, operations[i].ID, operations[i].Subject())
+			op, err := r.followOperation(ctx, &mu, operations[i].ID, operations[i].Subject())
 			if err != nil {
 				cancel(fmt.Errorf("%s: %w", operations[i].Subject(), err))
 			}
@@ -222,21 +222,21 @@ func (s *runner) waitForOperations(ctx context.Context, operations []client.Oper
 	return context.Cause(ctx)
 }
 
-func (s *runner) followOperation(ctx context.Context, mu *sync.Mutex, id, subject string) (client.Operation, error) {
+func (r *runner) followOperation(ctx context.Context, mu *sync.Mutex, id, subject string) (client.Operation, error) {
 	seen := map[string]bool{}
-	op, err := s.client.WaitOperation(ctx, id, func(e client.Event) {
+	op, err := r.client.WaitOperation(ctx, id, func(e client.Event) {
 		mu.Lock()
 		defer mu.Unlock()
 		if e.Line != nil && strings.Contains(e.Line.Text, "did not come within") {
-			s.logf("%-16s %s", subject, "restarted once more: "+e.Line.Text)
+			r.logf("%-16s %s", subject, "restarted once more: "+e.Line.Text)
 		}
 		if e.Operation == nil {
 			return
 		}
 		for _, step := range e.Operation.Steps {
-			if text := stepMessages[step.Name]; text != "" && step.State == "succeeded" && !seen[step.Name] && len(s.inventory.machines) <= 20 {
+			if text := stepMessages[step.Name]; text != "" && step.State == "succeeded" && !seen[step.Name] && len(r.inventory.machines) <= 20 {
 				seen[step.Name] = true
-				s.logf("%-16s %s", subject, text+s.formatProbeCounts())
+				r.logf("%-16s %s", subject, text+r.formatProbeCounts())
 			}
 		}
 	})
@@ -247,34 +247,34 @@ func (s *runner) followOperation(ctx context.Context, mu *sync.Mutex, id, subjec
 }
 
 // writeClientConfigs writes the talosconfig and the kubeconfig.
-func (s *runner) writeClientConfigs(ctx context.Context, c client.Cluster) (kubeconfig []byte, err error) {
-	talosconfig, err := s.client.Talosconfig(ctx, c.ID)
+func (r *runner) writeClientConfigs(ctx context.Context, c client.Cluster) (kubeconfig []byte, err error) {
+	talosconfig, err := r.client.Talosconfig(ctx, c.ID)
 	if err != nil {
 		return nil, err
 	}
-	if kubeconfig, err = s.client.Kubeconfig(ctx, c.ID); err != nil {
+	if kubeconfig, err = r.client.Kubeconfig(ctx, c.ID); err != nil {
 		return nil, err
 	}
-	if err := os.WriteFile(filepath.Join(s.opts.Dir, "talosconfig"), talosconfig, 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(r.opts.Dir, "talosconfig"), talosconfig, 0o600); err != nil {
 		return nil, err
 	}
-	return kubeconfig, os.WriteFile(filepath.Join(s.opts.Dir, "kubeconfig"), kubeconfig, 0o600)
+	return kubeconfig, os.WriteFile(filepath.Join(r.opts.Dir, "kubeconfig"), kubeconfig, 0o600)
 }
 
 // checkHealthy returns an error unless the manager sees every server as a ready node.
-func (s *runner) checkHealthy(ctx context.Context) error {
-	servers, err := s.client.Servers(ctx, client.ServerFilter{Cluster: clusterName})
+func (r *runner) checkHealthy(ctx context.Context) error {
+	servers, err := r.client.Servers(ctx, client.ServerFilter{Cluster: clusterName})
 	if err != nil {
 		return err
 	}
 	var notReady []string
-	for _, one := range servers.Items {
-		if one.State != "ready" {
-			notReady = append(notReady, one.Name+" is "+one.State)
+	for _, server := range servers.Items {
+		if server.State != "ready" {
+			notReady = append(notReady, server.Name+" is "+server.State)
 		}
 	}
-	if len(notReady) > 0 || servers.Total != len(s.inventory.machines) {
-		return fmt.Errorf("%d of %d servers are nodes; %s", servers.Total-len(notReady), len(s.inventory.machines), strings.Join(notReady, ", "))
+	if len(notReady) > 0 || servers.Total != len(r.inventory.machines) {
+		return fmt.Errorf("%d of %d servers are nodes; %s", servers.Total-len(notReady), len(r.inventory.machines), strings.Join(notReady, ", "))
 	}
 	return nil
 }

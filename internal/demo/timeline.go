@@ -19,9 +19,9 @@ const (
 )
 
 // formatTimeline draws the operations of all servers on one time axis.
-func formatTimeline(operations []client.Operation, desc verb.Verb, begun time.Time) string {
+func formatTimeline(operations []client.Operation, desc verb.Verb, start time.Time) string {
 	var shown []client.Operation
-	end := begun
+	end := start
 	for _, op := range operations {
 		if op.Kind == desc.Kind {
 			shown = append(shown, op)
@@ -38,13 +38,13 @@ func formatTimeline(operations []client.Operation, desc verb.Verb, begun time.Ti
 	}
 
 	var b strings.Builder
-	fmt.Fprintf(&b, "%-*s  0s%*s\n", width, "", barWidth-2, fmt.Sprintf("%.1fs", end.Sub(begun).Seconds()))
+	fmt.Fprintf(&b, "%-*s  0s%*s\n", width, "", barWidth-2, fmt.Sprintf("%.1fs", end.Sub(start).Seconds()))
 	for i, op := range shown {
 		if i == maxTimelineRows {
 			fmt.Fprintf(&b, "%-*s  … and %d more\n", width, "", len(shown)-maxTimelineRows)
 			break
 		}
-		fmt.Fprintf(&b, "%-*s  %s  %5.1fs\n", width, op.Subject(), formatBar(op, desc, begun, end), op.FinishedAt.Sub(op.CreatedAt).Seconds())
+		fmt.Fprintf(&b, "%-*s  %s  %5.1fs\n", width, op.Subject(), formatBar(op, desc, start, end), op.FinishedAt.Sub(op.CreatedAt).Seconds())
 	}
 
 	fmt.Fprintf(&b, "%-*s ", width, "")
@@ -55,15 +55,15 @@ func formatTimeline(operations []client.Operation, desc verb.Verb, begun time.Ti
 }
 
 // formatBar draws one operation, with a different glyph for each phase.
-func formatBar(op client.Operation, desc verb.Verb, begun, end time.Time) string {
+func formatBar(op client.Operation, desc verb.Verb, start, end time.Time) string {
 	cells := []rune(strings.Repeat(" ", barWidth))
-	at := func(t time.Time) int {
-		return min(barWidth, max(0, int(float64(barWidth)*float64(t.Sub(begun))/float64(end.Sub(begun)))))
+	column := func(t time.Time) int {
+		return min(barWidth, max(0, int(float64(barWidth)*float64(t.Sub(start))/float64(end.Sub(start)))))
 	}
-	sign := ' '
+	glyph := ' '
 	for _, step := range op.Steps {
 		if i := desc.PhaseIndex(step.Name); i >= 0 {
-			sign = phaseGlyphs[i]
+			glyph = phaseGlyphs[i]
 		}
 		if step.StartedAt.IsZero() {
 			continue
@@ -72,8 +72,8 @@ func formatBar(op client.Operation, desc verb.Verb, begun, end time.Time) string
 		if until.IsZero() {
 			until = end
 		}
-		for i := at(step.StartedAt); i < at(until); i++ {
-			cells[i] = sign
+		for i := column(step.StartedAt); i < column(until); i++ {
+			cells[i] = glyph
 		}
 	}
 	return string(cells)

@@ -49,20 +49,20 @@ func startManagerProcess(b *testing.B, binary string, o Options) (s *runner, pid
 	return s, run.Process.Pid
 }
 
-func (s *runner) getPage(ctx context.Context, path string) error {
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, s.url+path, nil)
+func (r *runner) getPage(ctx context.Context, path string) error {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, r.url+path, nil)
 	if err != nil {
 		return err
 	}
-	r.SetBasicAuth("admin", s.password)
-	answer, err := http.DefaultClient.Do(r)
+	req.SetBasicAuth("admin", r.password)
+	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		return err
 	}
-	defer answer.Body.Close()
-	if answer.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s: %s", path, answer.Status)
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return fmt.Errorf("%s: %s", path, resp.Status)
 	}
-	_, err = io.Copy(io.Discard, answer.Body)
+	_, err = io.Copy(io.Discard, resp.Body)
 	return err
 }
