@@ -55,6 +55,6 @@ func readStructFlags(flags *pflag.FlagSet, request any) (changed bool) {
 // structFields adds a "name: value" line for each labelled field of the struct v.
 func (t *table) structFields(v any) {
 	for _, f := range field.Labelled(v) {
-		t.field(f.Row(), f.Display())
+		t.field(f.RowLabel(), f.Display())
 	}
 }

@@ -24,7 +24,7 @@ type Field struct {
 	GoName   string
 	Doc      string
 	Label    string   // for people; "" if forms and tables handle the field by hand
-	Values   []string // allowed values; none: any
+	Values   []string // allowed values; empty allows any
 	Kind     reflect.Kind
 	Optional bool // a pointer: nil means "no change"
 	Tag      reflect.StructTag
@@ -95,21 +95,21 @@ var wordBoundary = regexp.MustCompile(`([a-z0-9])([A-Z])`)
 
 // Flag returns the name of the field's flag, such as "private-mtu", or "" if it has none.
 func (f Field) Flag() string {
-	return f.nameIn("flag", strings.ToLower(wordBoundary.ReplaceAllString(f.Name, "$1-$2")))
+	return f.nameFromTag("flag", strings.ToLower(wordBoundary.ReplaceAllString(f.Name, "$1-$2")))
 }
 
-// Input returns the name of the field in forms, or "" if forms do not have it.
-func (f Field) Input() string { return f.nameIn("form", f.Name) }
+// FormName returns the name of the field's form input, or "" if forms omit the field.
+func (f Field) FormName() string { return f.nameFromTag("form", f.Name) }
 
-func (f Field) nameIn(key, fallback string) string {
-	if name := f.Tag.Get(key); name != "-" {
+func (f Field) nameFromTag(tagKey, fallback string) string {
+	if name := f.Tag.Get(tagKey); name != "-" {
 		return cmp.Or(name, fallback)
 	}
 	return ""
 }
 
-// Row returns the name of the field in tables and events.
-func (f Field) Row() string { return cmp.Or(f.Tag.Get("row"), f.Label) }
+// RowLabel returns the field's label in tables and events: the "row" tag, or else Label.
+func (f Field) RowLabel() string { return cmp.Or(f.Tag.Get("row"), f.Label) }
 
 // EmptyValue returns the default: the value that an empty field stands for. Its tag is "empty" because huma writes the value of a "default" tag
 // into every request that omits the field, which would turn "no change" into a change.

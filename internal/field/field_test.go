@@ -35,7 +35,7 @@ type record struct {
 func TestNamesAndHelpFollowTheTags(t *testing.T) {
 	var got []string
 	for _, f := range field.Of(change{}) {
-		got = append(got, strings.Join([]string{f.Flag(), f.Input(), f.Display(), f.Help()}, "|"))
+		got = append(got, strings.Join([]string{f.Flag(), f.FormName(), f.Display(), f.Help()}, "|"))
 	}
 	want := []string{"color|color|red|color of the case; one of red, blue; default: red", "max-mtu|mtu||", "silent|quiet||", "days|days||", "|||"}
 	if !reflect.DeepEqual(got, want) {
@@ -48,8 +48,8 @@ func TestAStructInheritsTheTagsThatItLacks(t *testing.T) {
 	for _, f := range field.Of(client.NewCluster{}) {
 		fields[f.Name] = f
 	}
-	if talos := fields["talosVersion"]; talos.Input() != "talos" || !strings.Contains(talos.Doc, "default:") {
-		t.Errorf("input %q, doc %q: want the input of ClusterChange and the doc of NewCluster", talos.Input(), talos.Doc)
+	if talos := fields["talosVersion"]; talos.FormName() != "talos" || !strings.Contains(talos.Doc, "default:") {
+		t.Errorf("input %q, doc %q: want the input of ClusterChange and the doc of NewCluster", talos.FormName(), talos.Doc)
 	}
 }
 

@@ -14,11 +14,11 @@ import (
 func ReadForm[T any](form url.Values) (T, error) {
 	var request T
 	for _, f := range Of(&request) {
-		if f.Input() == "" || !form.Has(f.Input()) {
+		if f.FormName() == "" || !form.Has(f.FormName()) {
 			continue
 		}
 
-		text := strings.TrimSpace(form.Get(f.Input()))
+		text := strings.TrimSpace(form.Get(f.FormName()))
 		if text != "" && f.Tag.Get("enum") != "" && !slices.Contains(f.Values, text) {
 			return request, fleet.Errorf(fleet.Invalid, "unknown %s %q", cmp.Or(f.Label, f.Name), text).WithHint("use one of %s", strings.Join(f.Values, ", "))
 		}

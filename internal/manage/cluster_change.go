@@ -213,7 +213,7 @@ func describeClusterChange(records *store.Records, was, c fleet.Cluster) string 
 	}
 	before := field.Labelled(field.Convert[client.ClusterChange](was))
 	for i, f := range field.Labelled(field.Convert[client.ClusterChange](c)) {
-		changes = append(changes, change{f.Row(), before[i].Display(), f.Display()})
+		changes = append(changes, change{f.RowLabel(), before[i].Display(), f.Display()})
 	}
 
 	var all []string

@@ -37,7 +37,7 @@ func TestEveryFieldHasAnInput(t *testing.T) {
 			inputs = append(inputs, l.get(t, path, http.StatusOK).inputNames(c.action)...)
 		}
 		for _, f := range field.Of(c.request) {
-			if !slices.Contains(inputs, f.Input()) {
+			if !slices.Contains(inputs, f.FormName()) {
 				t.Errorf("%T: %s has no input on %v: give it a label", c.request, f.Name, c.pages)
 			}
 		}

@@ -22,13 +22,13 @@ type RequestForm struct {
 
 func (r RequestForm) fields() []field.Field {
 	return slices.DeleteFunc(field.Labelled(r.Values), func(f field.Field) bool {
-		return f.Input() == "" || slices.Contains(r.Except, f.Name) || len(r.Only) > 0 && !slices.Contains(r.Only, f.Name)
+		return f.FormName() == "" || slices.Contains(r.Except, f.Name) || len(r.Only) > 0 && !slices.Contains(r.Only, f.Name)
 	})
 }
 
 func (r RequestForm) input(f field.Field) Field {
 	input := Field{
-		Form: r.Form, Name: f.Input(), Label: Capitalize(f.Label), Value: f.Text(), Hint: Capitalize(f.Doc) + ".",
+		Form: r.Form, Name: f.FormName(), Label: Capitalize(f.Label), Value: f.Text(), Hint: Capitalize(f.Doc) + ".",
 		Placeholder: f.Tag.Get("placeholder"), Options: r.Options[f.Name],
 	}
 	if f.Kind == reflect.Slice {
