@@ -105,7 +105,7 @@ func (a *api) previewEndpoint(ctx context.Context, in *struct {
 }
 
 func (a *api) issueTalosconfig(ctx context.Context, in *ByRef) (*rawResponse, error) {
-	config, err := a.Manager.Talosconfig(ctx, access.Actor(ctx), in.Ref)
+	config, err := a.Manager.IssueAdminTalosconfig(ctx, access.Actor(ctx), in.Ref)
 	return &rawResponse{"text/yaml; charset=utf-8", config}, err
 }
 

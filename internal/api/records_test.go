@@ -46,7 +46,7 @@ func TestAccountsAreVerifiedBeforeTheyAreStored(t *testing.T) {
 
 func TestASyncReportsTheChangesOfEachAccount(t *testing.T) {
 	l := newLab(t)
-	l.app.Manager.Sync = nil // otherwise a new account is synced at once
+	l.app.Manager.SyncAccount = nil // otherwise a new account is synced at once
 	_, err := l.AddAccount(t.Context(), client.NewAccount{Name: "cloud", Provider: client.HetznerCloud, Token: l.cloudToken})
 	l.must(err)
 	bad, err := l.app.Store.CreateAccount(t.Context(), fleet.Account{Name: "bad", Provider: fleet.HetznerRobot, User: "#ws+other", Password: "swordfish"})

@@ -135,7 +135,7 @@ func (a *api) toSchematic(s fleet.Schematic, duplicates map[string][]string) cli
 		id = ""
 	}
 	v := client.Schematic{ID: s.ID, Name: s.Name, FactoryID: id, YAML: s.YAML, SameAs: duplicates[s.ID], CreatedAt: s.CreatedAt}
-	if c, err := a.Manager.Customization(s); err == nil {
+	if c, err := a.Manager.ParseCustomization(s); err == nil {
 		v.Parts = toSchematicParts(c)
 	}
 	return v

@@ -165,7 +165,7 @@ func (a *App) buildComponents(ctx context.Context, o Options) (err error) {
 	a.Manager.OnAssigned = a.Reconciler.ProbeNewlyAssigned
 	a.wireNotifiers(o)
 	a.Manager.ChangeSealKey = a.rotateSealKey
-	a.Manager.Sync = func(ctx context.Context, accountID string) error {
+	a.Manager.SyncAccount = func(ctx context.Context, accountID string) error {
 		_, err := a.Reconciler.Sync(ctx, accountID)
 		return err
 	}

@@ -13,7 +13,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// AcceptOptions are the options of Accept.
 type AcceptOptions struct {
 	Scope  fleet.Scope // cluster, role or server; "" picks the widest layer that fits
 	DryRun bool
@@ -42,7 +41,7 @@ const acceptedPatchName = "accepted"
 
 // Accept adds the drift of a node's running config to its settings, as patches. Before it writes, it checks that the new patches
 // reproduce the running config of every node in the layer.
-func (m *Manager) Accept(ctx context.Context, actor, ref string, running patches.RunningConfigFunc, o AcceptOptions) (out AcceptResult, err error) {
+func (m *Manager) Accept(ctx context.Context, actor, ref string, fetchRunning patches.RunningConfigFunc, o AcceptOptions) (out AcceptResult, err error) {
 	s, err := m.Store.Server(ctx, ref)
 	if err != nil {
 		return out, err
@@ -53,14 +52,14 @@ func (m *Manager) Accept(ctx context.Context, actor, ref string, running patches
 			WithHint("if it runs already, take it over: %s", fleet.Command("server adopt", s.Name))
 	}
 
-	k := acceptor{m: m, node: queriedNode{Server: s}}
-	if k.cluster, err = m.Store.Cluster(ctx, s.Assignment.ClusterID); err != nil {
+	ac := acceptor{m: m, node: queriedNode{Server: s}}
+	if ac.cluster, err = m.Store.Cluster(ctx, s.Assignment.ClusterID); err != nil {
 		return out, err
 	}
-	if k.node.config, err = running(ctx, s); err != nil {
+	if ac.node.config, err = fetchRunning(ctx, s); err != nil {
 		return out, err
 	}
-	found, err := k.driftAfter(ctx, patches.Change{}, []queriedNode{k.node})
+	found, err := ac.driftAfter(ctx, patches.Change{}, []queriedNode{ac.node})
 	if err != nil {
 		return out, err
 	}
@@ -70,23 +69,23 @@ func (m *Manager) Accept(ctx context.Context, actor, ref string, running patches
 			out.Skipped = append(out.Skipped, f.Text+"\n"+f.SkipReason)
 			continue
 		}
-		k.settings, out.Accepted = append(k.settings, f), append(out.Accepted, f.Text)
+		ac.settings, out.Accepted = append(ac.settings, f), append(out.Accepted, f.Text)
 	}
-	if len(k.settings) == 0 {
+	if len(ac.settings) == 0 {
 		return out, nil
 	}
-	if err := k.fetchOtherConfigs(ctx, running, o.Scope); err != nil {
+	if err := ac.fetchOtherConfigs(ctx, fetchRunning, o.Scope); err != nil {
 		return out, err
 	}
 
-	if out.Layers, err = k.fittingLayers(ctx, o.Scope); err != nil {
+	if out.Layers, err = ac.fittingLayers(ctx, o.Scope); err != nil {
 		return out, err
 	}
 	out.Patches = out.Layers[0].patches
 	if o.DryRun {
 		return out, nil
 	}
-	return out, k.save(ctx, actor, out.Layers[0])
+	return out, ac.save(ctx, actor, out.Layers[0])
 }
 
 // acceptor holds the state of one Accept call: the node and the other nodes of its cluster.
@@ -105,30 +104,30 @@ type queriedNode struct {
 }
 
 // fetchOtherConfigs fetches the running configs of the other nodes in scope.
-func (k *acceptor) fetchOtherConfigs(ctx context.Context, running patches.RunningConfigFunc, scope fleet.Scope) error {
+func (ac *acceptor) fetchOtherConfigs(ctx context.Context, fetchRunning patches.RunningConfigFunc, scope fleet.Scope) error {
 	if scope == fleet.ScopeServer {
 		return nil
 	}
-	filter := store.ServerFilter{ClusterID: k.cluster.ID, IncludeMissing: true}
+	filter := store.ServerFilter{ClusterID: ac.cluster.ID, IncludeMissing: true}
 	if scope == fleet.ScopeRole {
-		filter.Role = k.node.Assignment.Role
+		filter.Role = ac.node.Assignment.Role
 	}
-	all, err := k.m.Store.Servers(ctx, filter)
+	all, err := ac.m.Store.Servers(ctx, filter)
 	if err != nil {
 		return err
 	}
 	for _, s := range all {
-		if s.IsNode() && !s.Assignment.Draft && s.ID != k.node.ID {
-			k.others = append(k.others, queriedNode{Server: s})
+		if s.IsNode() && !s.Assignment.Draft && s.ID != ac.node.ID {
+			ac.others = append(ac.others, queriedNode{Server: s})
 		}
 	}
 
 	const maxParallel = 32
 	var group errgroup.Group
 	group.SetLimit(maxParallel)
-	for i := range k.others {
+	for i := range ac.others {
 		group.Go(func() error {
-			k.others[i].config, k.others[i].err = running(ctx, k.others[i].Server)
+			ac.others[i].config, ac.others[i].err = fetchRunning(ctx, ac.others[i].Server)
 			return nil
 		})
 	}
@@ -137,12 +136,12 @@ func (k *acceptor) fetchOtherConfigs(ctx context.Context, running patches.Runnin
 }
 
 // driftAfter returns, for each node, the running settings that would differ from its wanted config after the change.
-func (k *acceptor) driftAfter(ctx context.Context, c patches.Change, nodes []queriedNode) ([][]takeover.Setting, error) {
+func (ac *acceptor) driftAfter(ctx context.Context, c patches.Change, nodes []queriedNode) ([][]takeover.Setting, error) {
 	servers, running := make([]fleet.Server, len(nodes)), make([][]byte, len(nodes))
 	for i, n := range nodes {
 		servers[i], running[i] = n.Server, n.config
 	}
-	wanted, err := k.m.RenderForNodes(ctx, c, servers, running)
+	wanted, err := ac.m.RenderForNodes(ctx, c, servers, running)
 	if err != nil {
 		return nil, err
 	}
@@ -161,94 +160,94 @@ func (k *acceptor) driftAfter(ctx context.Context, c patches.Change, nodes []que
 
 // fittingLayers returns the layers that can take the patches, widest first. If a setting is specific to one machine, the
 // server's layer comes first.
-func (k *acceptor) fittingLayers(ctx context.Context, scope fleet.Scope) (fit []AcceptedLayer, err error) {
-	c, s, role := k.cluster, k.node.Server, k.node.Assignment.Role
+func (ac *acceptor) fittingLayers(ctx context.Context, scope fleet.Scope) (fit []AcceptedLayer, err error) {
+	c, s, role := ac.cluster, ac.node.Server, ac.node.Assignment.Role
 	all := []AcceptedLayer{
 		{LayerRef: patches.LayerRef{Scope: fleet.ScopeCluster, Owner: c.Name}, refByID: patches.LayerRef{Scope: fleet.ScopeCluster, Owner: c.ID}},
 		{LayerRef: patches.LayerRef{Scope: fleet.ScopeRole, Owner: c.Name, Role: role}, refByID: patches.LayerRef{Scope: fleet.ScopeRole, Owner: c.ID, Role: role}},
 		{LayerRef: patches.LayerRef{Scope: fleet.ScopeServer, Owner: s.Name}, refByID: patches.LayerRef{Scope: fleet.ScopeServer, Owner: s.ID}},
 	}
-	if slices.ContainsFunc(k.settings, func(s takeover.Setting) bool { return s.Scope == fleet.ScopeServer }) {
+	if slices.ContainsFunc(ac.settings, func(s takeover.Setting) bool { return s.Scope == fleet.ScopeServer }) {
 		slices.Reverse(all)
 	}
 
-	var why error
+	var rejection error
 	for _, l := range all {
 		if scope != "" && scope != l.Scope {
 			continue
 		}
-		err := k.tryLayer(ctx, &l)
+		err := ac.prepareLayerPatches(ctx, &l)
 		switch kind := fleet.KindOf(err); {
 		case err == nil:
 			fit = append(fit, l)
 		case kind != fleet.Refused && kind != fleet.Invalid:
 			return nil, err
-		case why == nil || l.Scope == fleet.ScopeServer:
-			why = err
+		case rejection == nil || l.Scope == fleet.ScopeServer:
+			rejection = err
 		}
 	}
 	if len(fit) == 0 {
-		return nil, why
+		return nil, rejection
 	}
 	return fit, nil
 }
 
-// tryLayer builds the patches for l and stores them in it. It fails if, with them, the settings of a node in the layer would not
+// prepareLayerPatches builds the patches for l and stores them in it. It fails if, with them, the settings of a node in the layer would not
 // match its running config.
-func (k *acceptor) tryLayer(ctx context.Context, l *AcceptedLayer) error {
-	nodes := []queriedNode{k.node}
-	for _, n := range k.others {
+func (ac *acceptor) prepareLayerPatches(ctx context.Context, l *AcceptedLayer) error {
+	nodes := []queriedNode{ac.node}
+	for _, n := range ac.others {
 		if l.Scope == fleet.ScopeCluster || l.Scope == fleet.ScopeRole && n.Assignment.Role == l.Role {
 			nodes = append(nodes, n)
 		}
 	}
-	before, err := k.checkSameDrift(ctx, l, nodes)
+	before, err := ac.checkSameDrift(ctx, l, nodes)
 	if err != nil {
 		return err
 	}
 
-	records, _, err := k.m.Layer(ctx, l.refByID)
+	layer, _, err := ac.m.Layer(ctx, l.refByID)
 	if err != nil {
 		return err
 	}
-	if l.patches, err = takeover.ToNamedPatches(acceptedPatchName, k.settings); err != nil {
+	if l.patches, err = takeover.ToNamedPatches(acceptedPatchName, ac.settings); err != nil {
 		return err
 	}
-	contents := records.Clone()
+	contents := layer.Clone()
 	for i := range l.patches {
 		l.patches[i].Name = contents.UniquePatchName(l.patches[i].Name)
 		contents.Patches = append(contents.Patches, l.patches[i])
 	}
 	shown := fleet.Contents{Patches: slices.Clone(l.patches)}
-	hidden, err := k.m.RedactContents(ctx, &shown)
+	hidden, err := ac.m.RedactContents(ctx, &shown)
 	if err != nil {
 		return err
 	}
 	if hidden[0] {
-		return fleet.Errorf(fleet.Refused, "what %s runs otherwise holds a secret, which no patch of ours gets", k.node.Name).WithHint("write the patch yourself: %s", fleet.Command("patch add", "server/"+k.node.Name))
+		return fleet.Errorf(fleet.Refused, "what %s runs otherwise holds a secret, which no patch of ours gets", ac.node.Name).WithHint("write the patch yourself: %s", fleet.Command("patch add", "server/"+ac.node.Name))
 	}
 
 	change := patches.Change{Layers: []patches.LayerChange{{LayerRef: l.refByID, Contents: contents}}, NextInstall: true}
-	after, err := k.driftAfter(ctx, change, nodes)
+	after, err := ac.driftAfter(ctx, change, nodes)
 	if err != nil {
 		return err
 	}
-	for i, left := range after {
-		for _, s := range left {
-			if containsSetting(k.settings, s) || !containsSetting(before[i], s) {
+	for i, remaining := range after {
+		for _, s := range remaining {
+			if containsSetting(ac.settings, s) || !containsSetting(before[i], s) {
 				return fleet.Errorf(fleet.Refused, "with a patch in %s, %s would still run something else: %s", l.LayerRef, nodes[i].Name, s.Text).
-					WithHint("write the patch yourself: %s", fleet.Command("patch add", "server/"+k.node.Name))
+					WithHint("write the patch yourself: %s", fleet.Command("patch add", "server/"+ac.node.Name))
 			}
 		}
 	}
-	l.Nodes, l.revision = len(nodes), store.BaseRevision(records)
+	l.Nodes, l.revision = len(nodes), store.BaseRevision(layer)
 	return nil
 }
 
 // checkSameDrift rejects a shared layer unless all of its nodes run the settings being accepted. It returns the drift of each node.
-func (k *acceptor) checkSameDrift(ctx context.Context, l *AcceptedLayer, nodes []queriedNode) ([][]takeover.Setting, error) {
+func (ac *acceptor) checkSameDrift(ctx context.Context, l *AcceptedLayer, nodes []queriedNode) ([][]takeover.Setting, error) {
 	refused := func(format string, a ...any) error {
-		return fleet.Errorf(fleet.Refused, format, a...).WithHint("accept it for this server alone: %s", fleet.Command("server accept", k.node.Name, "--layer=server"))
+		return fleet.Errorf(fleet.Refused, format, a...).WithHint("accept it for this server alone: %s", fleet.Command("server accept", ac.node.Name, "--layer=server"))
 	}
 	if l.Scope != fleet.ScopeServer && len(nodes) < 2 {
 		return nil, refused("%s has no other node that runs the same", l.LayerRef)
@@ -259,12 +258,12 @@ func (k *acceptor) checkSameDrift(ctx context.Context, l *AcceptedLayer, nodes [
 		}
 	}
 
-	found, err := k.driftAfter(ctx, patches.Change{}, nodes)
+	found, err := ac.driftAfter(ctx, patches.Change{}, nodes)
 	if err != nil {
 		return nil, err
 	}
 	for i, differs := range found {
-		for _, s := range k.settings {
+		for _, s := range ac.settings {
 			if !containsSetting(differs, s) {
 				return nil, refused("not all nodes of %s run the same: %s does not", l.LayerRef, nodes[i].Name)
 			}
@@ -277,10 +276,11 @@ func containsSetting(all []takeover.Setting, s takeover.Setting) bool {
 	return slices.ContainsFunc(all, func(o takeover.Setting) bool { return s.Equal(&o) })
 }
 
-// save writes the patches into their layer. It fails if the layer has changed since tryLayer.
-func (k *acceptor) save(ctx context.Context, actor string, l AcceptedLayer) error {
-	opts := patches.SaveOptions{Reason: "accepted: " + k.node.Name + " ran it", Base: l.revision, NextInstall: true}
-	_, err := k.m.EditLayer(ctx, actor, l.refByID, opts, func(c *fleet.Contents) error {
+// save writes the patches into their layer and updates the recorded drift of the nodes. It fails if the layer has changed since
+// prepareLayerPatches.
+func (ac *acceptor) save(ctx context.Context, actor string, l AcceptedLayer) error {
+	opts := patches.SaveOptions{Reason: "accepted: " + ac.node.Name + " ran it", Base: l.revision, NextInstall: true}
+	_, err := ac.m.EditLayer(ctx, actor, l.refByID, opts, func(c *fleet.Contents) error {
 		c.Patches = append(slices.Clone(c.Patches), l.patches...)
 		return nil
 	})
@@ -288,19 +288,19 @@ func (k *acceptor) save(ctx context.Context, actor string, l AcceptedLayer) erro
 		return err
 	}
 
-	for _, n := range append([]queriedNode{k.node}, k.others...) {
-		if n.err != nil || l.Scope == fleet.ScopeServer && n.ID != k.node.ID {
+	for _, n := range append([]queriedNode{ac.node}, ac.others...) {
+		if n.err != nil || l.Scope == fleet.ScopeServer && n.ID != ac.node.ID {
 			continue
 		}
-		made, err := k.m.Renderer.MachineConfig(ctx, n.Server)
+		rendered, err := ac.m.Renderer.MachineConfig(ctx, n.Server)
 		if err != nil {
 			return err
 		}
-		fields, err := k.m.Renderer.CountDifferences(made, n.config)
+		fields, err := ac.m.Renderer.CountDifferences(rendered, n.config)
 		if err != nil {
 			return err
 		}
-		if err := k.m.Store.SetConfigDrift(ctx, n.ID, fields, made.Hash()); err != nil {
+		if err := ac.m.Store.SetConfigDrift(ctx, n.ID, fields, rendered.Hash()); err != nil {
 			return err
 		}
 	}

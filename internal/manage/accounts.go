@@ -32,11 +32,11 @@ func (m *Manager) AddAccount(ctx context.Context, actor string, n client.NewAcco
 	if a, err = m.Store.CreateAccount(ctx, a); err != nil {
 		return a, err
 	}
-	if err := m.Store.Audit(ctx, actor, "account.add", "account", a.ID, "added "+a.Name+" ("+string(a.Provider)+")"); err != nil || m.Sync == nil {
+	if err := m.Store.Audit(ctx, actor, "account.add", "account", a.ID, "added "+a.Name+" ("+string(a.Provider)+")"); err != nil || m.SyncAccount == nil {
 		return a, err
 	}
 
-	if err := m.Sync(ctx, a.ID); err != nil {
+	if err := m.SyncAccount(ctx, a.ID); err != nil {
 		m.Log.Warn("sync a new account", "account", a.Name, "error", err)
 	}
 	return m.Store.Account(ctx, a.ID)

@@ -15,11 +15,11 @@ import (
 // AddServer records a server by its address without contacting it (see operation.Probe). It returns fleet.Conflict, naming the
 // other server, if the name or address is taken.
 func (m *Manager) AddServer(ctx context.Context, actor string, n client.NewServer) (fleet.Server, error) {
-	s, at, err := newServer(n)
+	s, addr, err := newServer(n)
 	if err != nil {
 		return s, err
 	}
-	if err := m.checkNameAndAddressFree(ctx, s, at); err != nil {
+	if err := m.checkNameAndAddressFree(ctx, s, addr); err != nil {
 		return s, err
 	}
 	account, err := m.ensureManualAccount(ctx, actor, n.Account)
@@ -34,27 +34,27 @@ func (m *Manager) AddServer(ctx context.Context, actor string, n client.NewServe
 }
 
 // newServer builds a server from the request and validates everything that needs no database.
-func newServer(n client.NewServer) (s fleet.Server, at netip.AddrPort, err error) {
+func newServer(n client.NewServer) (s fleet.Server, addr netip.AddrPort, err error) {
 	if err := fleet.CheckName("server", n.Name); err != nil {
-		return s, at, err
+		return s, addr, err
 	}
-	if at, err = fleet.ParseSSHAddress(n.Address); err != nil {
-		return s, at, err
+	if addr, err = fleet.ParseSSHAddress(n.Address); err != nil {
+		return s, addr, err
 	}
 	s = fleet.Server{Provider: fleet.Manual, Power: fleet.PowerUnknown, State: fleet.Known}
 	field.Copy(&s, n)
 	s.Architecture = cmp.Or(s.Architecture, fleet.AMD64)
 	if s.Architecture != fleet.AMD64 && s.Architecture != fleet.ARM64 {
-		return s, at, fleet.Errorf(fleet.Invalid, "server %s: unknown architecture %q", n.Name, n.Architecture).WithHint("use %s or %s", fleet.AMD64, fleet.ARM64)
+		return s, addr, fleet.Errorf(fleet.Invalid, "server %s: unknown architecture %q", n.Name, n.Architecture).WithHint("use %s or %s", fleet.AMD64, fleet.ARM64)
 	}
-	s.SetAddress(at)
+	s.SetAddress(addr)
 	s.HostKey, err = fleet.ParseHostKeys(n.HostKey)
-	return s, at, err
+	return s, addr, err
 }
 
 // checkNameAndAddressFree rejects a name or address that another server has. Loopback addresses forward ports to virtual
 // machines, so only there do two ports count as two machines.
-func (m *Manager) checkNameAndAddressFree(ctx context.Context, s fleet.Server, at netip.AddrPort) error {
+func (m *Manager) checkNameAndAddressFree(ctx context.Context, s fleet.Server, addr netip.AddrPort) error {
 	all, err := m.Store.Servers(ctx, store.ServerFilter{WithoutFacts: true})
 	if err != nil {
 		return err
@@ -64,23 +64,23 @@ func (m *Manager) checkNameAndAddressFree(ctx context.Context, s fleet.Server, a
 		case other.ID == s.ID:
 		case other.Name == s.Name:
 			return fleet.Errorf(fleet.Conflict, "there is a server %s already, at %s", other.Name, cmp.Or(other.Address(), "no address")).WithHint("choose another name")
-		case answersAt(other, at):
-			return fleet.Errorf(fleet.Conflict, "server %s has the address %s already", other.Name, at.Addr()).
+		case hasSSHAddress(other, addr):
+			return fleet.Errorf(fleet.Conflict, "server %s has the address %s already", other.Name, addr.Addr()).
 				WithHint("look at it: %s", fleet.Command("server show", other.Name))
 		}
 	}
 	return nil
 }
 
-// answersAt reports whether the address belongs to s.
-func answersAt(s fleet.Server, at netip.AddrPort) bool {
-	if s.Provider == fleet.Manual && at.Addr().IsLoopback() {
-		return s.ProviderID == at.String()
+// hasSSHAddress reports whether addr belongs to s. The port counts only for a manually added server on a loopback address.
+func hasSSHAddress(s fleet.Server, addr netip.AddrPort) bool {
+	if s.Provider == fleet.Manual && addr.Addr().IsLoopback() {
+		return s.ProviderID == addr.String()
 	}
-	if net, err := netip.ParsePrefix(s.IPv6Net); err == nil && net.Contains(at.Addr()) {
+	if net, err := netip.ParsePrefix(s.IPv6Net); err == nil && net.Contains(addr.Addr()) {
 		return true
 	}
-	text := at.Addr().String()
+	text := addr.Addr().String()
 	return s.IPv4 == text || s.IPv6 == text
 }
 
@@ -127,12 +127,12 @@ func (m *Manager) ChangeServerAddress(ctx context.Context, actor, ref string, ch
 
 	updated := s
 	if change.Address != nil {
-		at, err := fleet.ParseSSHAddress(*change.Address)
+		addr, err := fleet.ParseSSHAddress(*change.Address)
 		if err != nil {
 			return s, err
 		}
-		updated.SetAddress(at)
-		if err := m.checkNameAndAddressFree(ctx, updated, at); err != nil {
+		updated.SetAddress(addr)
+		if err := m.checkNameAndAddressFree(ctx, updated, addr); err != nil {
 			return s, err
 		}
 	}

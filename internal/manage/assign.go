@@ -38,21 +38,21 @@ func (m *Manager) Assign(ctx context.Context, actor, ref string, change client.A
 			}
 			return nil, err
 		}
-		own := fleet.Contents{}
+		contents := fleet.Contents{}
 		if !leaves {
 			if to, err = newServerChange(t.Records(), s, change); err != nil {
 				return nil, err
 			}
-			if own, err = t.CheckAssignment(ctx, to); err != nil {
+			if contents, err = t.CheckAssignment(ctx, to); err != nil {
 				return nil, err
 			}
 		}
 		if err := m.checkControlPlaneRemoval(ctx, s, to.After.Assignment, change.Force); err != nil {
 			return nil, err
 		}
-		was := t.Records().Layer(fleet.ScopeServer, s.ID)
+		previous := t.Records().Layer(fleet.ScopeServer, s.ID)
 		return &patches.PendingWrite{Action: "assign server " + s.Name, Write: func(e *store.Edit) (err error) {
-			if err := writeServerLayer(ctx, e, actor, was, own, leaves); err != nil {
+			if err := writeServerLayer(ctx, e, actor, previous, contents, leaves); err != nil {
 				return err
 			}
 			assigned, err = m.writeAssignment(ctx, e, actor, s, to.After.Assignment)
@@ -108,16 +108,16 @@ func (m *Manager) writeAssignment(ctx context.Context, e *store.Edit, actor stri
 	if err != nil {
 		return s, err
 	}
-	ran := before.IsUnadopted() && to.ClusterID != before.Assignment.ClusterID
-	if !to.Assigned() && s.State != fleet.Known || ran {
-		left := ""
-		if before.IsNode() || ran {
-			left = "Talos still runs on it, as a node of its old cluster and with its secrets, until you install it again"
+	leavesRunningNode := before.IsUnadopted() && to.ClusterID != before.Assignment.ClusterID
+	if !to.Assigned() && s.State != fleet.Known || leavesRunningNode {
+		reason := ""
+		if before.IsNode() || leavesRunningNode {
+			reason = "Talos still runs on it, as a node of its old cluster and with its secrets, until you install it again"
 		}
-		if err := e.SetStateWithReason(ctx, s.ID, s.State, fleet.Known, left); err != nil {
+		if err := e.SetStateWithReason(ctx, s.ID, s.State, fleet.Known, reason); err != nil {
 			return s, err
 		}
-		s.State, s.StateReason = fleet.Known, left
+		s.State, s.StateReason = fleet.Known, reason
 	}
 	return s, e.Audit(ctx, actor, "server.assign", "server", s.ID, describeAssignment(before, s))
 }

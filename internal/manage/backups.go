@@ -23,13 +23,13 @@ func (m *Manager) SetBackupPlan(ctx context.Context, actor, ref string, p fleet.
 	if err != nil {
 		return p, err
 	}
-	was, err := m.Store.BackupPlan(ctx, c.ID)
+	old, err := m.Store.BackupPlan(ctx, c.ID)
 	if err != nil {
 		return p, err
 	}
 	p.ClusterID, p.Destination, p.Recipient = c.ID, strings.TrimSuffix(strings.TrimSpace(p.Destination), "/"), strings.TrimSpace(p.Recipient)
-	if p.Secret == "" && p.KeyID == was.KeyID && p.Destination == was.Destination { // the secret is never shown, so clients cannot send it back
-		p.Secret = was.Secret
+	if p.Secret == "" && p.KeyID == old.KeyID && p.Destination == old.Destination { // the secret is never shown, so clients cannot send it back
+		p.Secret = old.Secret
 	}
 	if err := p.Validate(); err != nil {
 		return p, err
@@ -53,7 +53,7 @@ func (m *Manager) SetBackupPlan(ctx context.Context, actor, ref string, p fleet.
 // BackupWarning returns a warning about the plan, or "". With Postgres several managers may run, and none can check that the
 // others share the plan's folder.
 func (m *Manager) BackupWarning(p fleet.BackupPlan) string {
-	if _, _, _, _, storage := p.ParseS3(); storage || p.Destination == "" || m.Store.SQLite() != nil {
+	if _, _, _, _, isS3 := p.ParseS3(); isS3 || p.Destination == "" || m.Store.SQLite() != nil {
 		return ""
 	}
 	return "if several managers run, each has to have the folder " + p.Destination + " from one shared volume; if they share none, use a storage that speaks S3"
@@ -67,7 +67,7 @@ func (m *Manager) saveBackupPlan(ctx context.Context, actor string, c fleet.Clus
 }
 
 func checkDestinationWritable(ctx context.Context, p fleet.BackupPlan) error {
-	place, err := backup.OpenDestination(p)
+	dest, err := backup.OpenDestination(p)
 	if err == nil {
 		err = backup.PrepareDestination(p)
 	}
@@ -86,15 +86,15 @@ func checkDestinationWritable(ctx context.Context, p fleet.BackupPlan) error {
 	}
 	defer os.Remove(file.Name())
 	defer file.Close()
-	const words = "Talos Manager tries whether it can write here.\n"
-	if _, err := file.WriteString(words); err != nil {
+	const content = "Talos Manager tries whether it can write here.\n"
+	if _, err := file.WriteString(content); err != nil {
 		return localErr(err)
 	}
 	name := "talos-manager-" + fleet.NewID() + ".try"
-	if err := place.Put(ctx, name, file, int64(len(words))); err != nil {
+	if err := dest.Put(ctx, name, file, int64(len(content))); err != nil {
 		return err
 	}
-	if err := place.Remove(ctx, name); !errors.Is(err, backup.ErrLocked) {
+	if err := dest.Remove(ctx, name); !errors.Is(err, backup.ErrLocked) {
 		return err
 	}
 	return nil
@@ -102,8 +102,8 @@ func checkDestinationWritable(ctx context.Context, p fleet.BackupPlan) error {
 
 // OpenBackup returns a backup and the destination that holds its file, and audits the download. Only the backup's recipient can
 // decrypt the file.
-func (m *Manager) OpenBackup(ctx context.Context, actor, ref, id string) (b fleet.Backup, place backup.Destination, err error) {
-	c, b, err := m.findBackup(ctx, ref, id)
+func (m *Manager) OpenBackup(ctx context.Context, actor, ref, backupID string) (b fleet.Backup, dest backup.Destination, err error) {
+	c, b, err := m.findBackup(ctx, ref, backupID)
 	if err != nil {
 		return b, nil, err
 	}
@@ -111,13 +111,13 @@ func (m *Manager) OpenBackup(ctx context.Context, actor, ref, id string) (b flee
 	if err != nil {
 		return b, nil, err
 	}
-	if place, err = backup.OpenDestinationOf(p, b); err != nil {
+	if dest, err = backup.OpenDestinationOf(p, b); err != nil {
 		return b, nil, err
 	}
-	return b, place, m.Store.Audit(ctx, actor, "backup.fetch", "cluster", c.ID, "backup "+b.Name+" fetched")
+	return b, dest, m.Store.Audit(ctx, actor, "backup.fetch", "cluster", c.ID, "backup "+b.Name+" fetched")
 }
 
-func (m *Manager) findBackup(ctx context.Context, ref, id string) (c fleet.Cluster, b fleet.Backup, err error) {
+func (m *Manager) findBackup(ctx context.Context, ref, backupID string) (c fleet.Cluster, b fleet.Backup, err error) {
 	if c, err = m.Store.Cluster(ctx, ref); err != nil {
 		return c, b, err
 	}
@@ -126,16 +126,16 @@ func (m *Manager) findBackup(ctx context.Context, ref, id string) (c fleet.Clust
 		return c, b, err
 	}
 	for _, b := range all {
-		if b.ID == id {
+		if b.ID == backupID {
 			return c, b, nil
 		}
 	}
-	return c, b, fleet.Errorf(fleet.NotFound, "cluster %s has no backup %s", c.Name, id).WithHint("see which there are: %s", fleet.Command("cluster backup list", c.Name))
+	return c, b, fleet.Errorf(fleet.NotFound, "cluster %s has no backup %s", c.Name, backupID).WithHint("see which there are: %s", fleet.Command("cluster backup list", c.Name))
 }
 
 // RecordDrill stores the result of a drill. Drills run where the backup's key is, never on the manager.
-func (m *Manager) RecordDrill(ctx context.Context, actor, ref, id string, d fleet.Drill) (fleet.Drill, error) {
-	c, b, err := m.findBackup(ctx, ref, id)
+func (m *Manager) RecordDrill(ctx context.Context, actor, ref, backupID string, d fleet.Drill) (fleet.Drill, error) {
+	c, b, err := m.findBackup(ctx, ref, backupID)
 	if err != nil {
 		return d, err
 	}

@@ -26,9 +26,9 @@ func (m *Manager) UpdateCluster(ctx context.Context, actor, ref string, change c
 			return nil, err
 		}
 		records := t.Records()
-		what := describeClusterChange(records, records.Clusters[c.ID], c)
+		summary := describeClusterChange(records, records.Clusters[c.ID], c)
 		if why := t.RedactLine(change.Why); why != "" {
-			what += " (" + why + ")"
+			summary += " (" + why + ")"
 		}
 		return &patches.PendingWrite{Action: "change cluster " + c.Name, Write: func(e *store.Edit) error {
 			if err := e.UpdateCluster(ctx, c); err != nil {
@@ -37,7 +37,7 @@ func (m *Manager) UpdateCluster(ctx context.Context, actor, ref string, change c
 			if err := t.WriteMigratedLayers(ctx, e, actor, "machine configs in the form of Talos "+c.ConfigFormVersion()); err != nil {
 				return err
 			}
-			return e.Audit(ctx, actor, "cluster.update", "cluster", c.ID, c.Name+": "+what)
+			return e.Audit(ctx, actor, "cluster.update", "cluster", c.ID, c.Name+": "+summary)
 		}}, nil
 	})
 	return c, patches.SuggestNextInstall(err)
@@ -58,17 +58,17 @@ func (m *Manager) PreviewClusterChange(ctx context.Context, ref string, change c
 }
 
 func (m *Manager) checkClusterChange(ctx context.Context, t *patches.Trial, ref string, change client.ClusterChange) (fleet.Cluster, error) {
-	was, err := t.Records().FindCluster(ref)
+	old, err := t.Records().FindCluster(ref)
 	if err != nil {
-		return was, err
+		return old, err
 	}
-	c, err := applyClusterChange(t.Records(), was, change)
+	c, err := applyClusterChange(t.Records(), old, change)
 	if err != nil {
 		return c, err
 	}
 
-	if c.TalosVersion != was.TalosVersion || c.KubernetesVersion != was.KubernetesVersion || c.WantedTalos != was.WantedTalos {
-		if err := m.checkVersionsChangeable(ctx, was); err != nil {
+	if c.TalosVersion != old.TalosVersion || c.KubernetesVersion != old.KubernetesVersion || c.WantedTalos != old.WantedTalos {
+		if err := m.checkVersionsChangeable(ctx, old); err != nil {
 			return c, err
 		}
 	}
@@ -149,8 +149,8 @@ func applyClusterChange(records *store.Records, c fleet.Cluster, change client.C
 // checkKubernetesTarget rejects a new target version while a Kubernetes upgrade is half done. Within a minor release, choosing
 // the running version abandons the upgrade.
 func checkKubernetesTarget(c fleet.Cluster, version string) error {
-	begun := c.KubernetesUpgrade.Version
-	if begun == "" || version == begun || version == c.NextKubernetes() {
+	inProgress := c.KubernetesUpgrade.Version
+	if inProgress == "" || version == inProgress || version == c.NextKubernetes() {
 		return nil
 	}
 	if err := machineconfig.CheckKubernetesRollback(c, version); err != nil {
@@ -167,11 +167,11 @@ func checkKubernetesTarget(c fleet.Cluster, version string) error {
 // must have the same version.
 func (m *Manager) checkVersionsChangeable(ctx context.Context, c fleet.Cluster) error {
 	if c.BootstrappedAt.IsZero() {
-		why, err := m.InUseReason(ctx, c)
-		if err != nil || why == "" {
+		reason, err := m.InUseReason(ctx, c)
+		if err != nil || reason == "" {
 			return err
 		}
-		return fleet.Errorf(fleet.Refused, "cluster %s: %s", c.Name, why).WithHint("wait until it runs, then upgrade its nodes")
+		return fleet.Errorf(fleet.Refused, "cluster %s: %s", c.Name, reason).WithHint("wait until it runs, then upgrade its nodes")
 	}
 
 	installing, err := m.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, States: []fleet.State{fleet.Installing}, IncludeMissing: true, WithoutFacts: true})
@@ -183,7 +183,7 @@ func (m *Manager) checkVersionsChangeable(ctx context.Context, c fleet.Cluster) 
 }
 
 // InUseReason returns why the cluster counts as in use, or "" if nothing of it is on any machine yet.
-func (m *Manager) InUseReason(ctx context.Context, c fleet.Cluster) (why string, err error) {
+func (m *Manager) InUseReason(ctx context.Context, c fleet.Cluster) (reason string, err error) {
 	if !c.BootstrappedAt.IsZero() {
 		return "it runs already", nil
 	}
@@ -199,19 +199,19 @@ func (m *Manager) InUseReason(ctx context.Context, c fleet.Cluster) (why string,
 	return "", err
 }
 
-func describeClusterChange(records *store.Records, was, c fleet.Cluster) string {
+func describeClusterChange(records *store.Records, old, c fleet.Cluster) string {
 	type change struct{ name, was, is string }
 	changes := []change{
-		{"Talos", was.TalosVersion, c.TalosVersion},
-		{"Kubernetes", was.KubernetesVersion, c.KubernetesVersion},
-		{"config form", was.ConfigForm, c.ConfigForm},
-		{"wanted Talos", was.WantedTalos, c.WantedTalos},
-		{"wanted Kubernetes", was.WantedKubernetes, c.WantedKubernetes},
-		{"config", records.Configs[was.ConfigID].Name, records.Configs[c.ConfigID].Name},
-		{"schematic", records.Schematics[was.SchematicID].Name, records.Schematics[c.SchematicID].Name},
-		{"vSwitch", records.VSwitches[was.VSwitchID].Name, records.VSwitches[c.VSwitchID].Name},
+		{"Talos", old.TalosVersion, c.TalosVersion},
+		{"Kubernetes", old.KubernetesVersion, c.KubernetesVersion},
+		{"config form", old.ConfigForm, c.ConfigForm},
+		{"wanted Talos", old.WantedTalos, c.WantedTalos},
+		{"wanted Kubernetes", old.WantedKubernetes, c.WantedKubernetes},
+		{"config", records.Configs[old.ConfigID].Name, records.Configs[c.ConfigID].Name},
+		{"schematic", records.Schematics[old.SchematicID].Name, records.Schematics[c.SchematicID].Name},
+		{"vSwitch", records.VSwitches[old.VSwitchID].Name, records.VSwitches[c.VSwitchID].Name},
 	}
-	before := field.Labelled(field.Convert[client.ClusterChange](was))
+	before := field.Labelled(field.Convert[client.ClusterChange](old))
 	for i, f := range field.Labelled(field.Convert[client.ClusterChange](c)) {
 		changes = append(changes, change{f.RowLabel(), before[i].Display(), f.Display()})
 	}

@@ -22,12 +22,12 @@ func (m *Manager) ReplaceSecrets(ctx context.Context, actor, ref string, bundle 
 		if err != nil {
 			return nil, err
 		}
-		why, err := m.InUseReason(ctx, c)
+		reason, err := m.InUseReason(ctx, c)
 		if err != nil {
 			return nil, err
 		}
-		if why != "" {
-			return nil, fleet.Errorf(fleet.Refused, "cluster %s: %s", c.Name, why).
+		if reason != "" {
+			return nil, fleet.Errorf(fleet.Refused, "cluster %s: %s", c.Name, reason).
 				WithHint("its machines already use its secrets. Create another cluster with yours: %s", fleet.Command("cluster create", fleet.NamePlaceholder, "--endpoint", "https://HOST:6443", "--secrets", "@secrets.yaml"))
 		}
 		if err := machineconfig.CheckSecrets(bundle, c.TalosVersion); err != nil {

@@ -166,8 +166,8 @@ func (m *Manager) DeleteCluster(ctx context.Context, actor, ref string) error {
 	return m.Store.Audit(ctx, actor, "cluster.delete", "cluster", c.ID, "deleted "+c.Name)
 }
 
-// Talosconfig issues an admin talosconfig with the cluster's control planes as endpoints. Its default node is one of them, a
+// IssueAdminTalosconfig issues an admin talosconfig with the cluster's control planes as endpoints. Its default node is one of them, a
 // ready one if possible.
-func (m *Manager) Talosconfig(ctx context.Context, actor, ref string) ([]byte, error) {
+func (m *Manager) IssueAdminTalosconfig(ctx context.Context, actor, ref string) ([]byte, error) {
 	return m.IssueGrant(ctx, actor, ref, GrantRequest{API: fleet.TalosAPI})
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // Nodes and images write v1.14.1. Users and other tools omit the v.
-func TestVersionsAreKeptAsNodesCallThem(t *testing.T) {
+func TestVersionsAreStoredWithALeadingV(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.RentServers(t, "worker-1")
@@ -40,7 +40,7 @@ func TestVersionsAreKeptAsNodesCallThem(t *testing.T) {
 	}
 }
 
-func TestTheVersionsOfARunningClusterAreWanted(t *testing.T) {
+func TestNewVersionsOfARunningClusterBecomeWantedVersions(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.RentServers(t, "control-plane-1", "worker-1")

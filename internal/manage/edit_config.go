@@ -29,30 +29,30 @@ func (m *Manager) EditMachineConfig(ctx context.Context, actor, ref string, e cl
 		return nil, err
 	}
 
-	own := patches.LayerRef{Scope: fleet.ScopeServer, Owner: s.ID}
-	layer, _, err := m.Layer(ctx, own)
+	layerRef := patches.LayerRef{Scope: fleet.ScopeServer, Owner: s.ID}
+	layer, _, err := m.Layer(ctx, layerRef)
 	if err != nil {
 		return nil, err
 	}
 	contents := layer.Clone()
 	contents.Patches = slices.DeleteFunc(contents.Patches, func(p fleet.Patch) bool { return strings.TrimSuffix(p.Name, "-removed") == EditedPatchName })
-	made, err := m.patchesForEdit(ctx, s, own, contents, wanted)
+	edits, err := m.patchesForEdit(ctx, s, layerRef, contents, wanted)
 	if err != nil {
 		return nil, err
 	}
-	for i := range made {
-		if made[i].Text, err = takeover.WithCommentsFrom(made[i].Text, e.To, layer.PatchText(made[i].Name)); err != nil {
+	for i := range edits {
+		if edits[i].Text, err = takeover.WithCommentsFrom(edits[i].Text, e.To, layer.PatchText(edits[i].Name)); err != nil {
 			return nil, err
 		}
 	}
-	contents.Patches = append(contents.Patches, made...)
+	contents.Patches = append(contents.Patches, edits...)
 
 	opts := patches.SaveOptions{Reason: e.Why, Base: store.BaseRevision(layer), NextInstall: e.NextInstall}
 	if e.DryRun {
-		return made, m.CheckSave(ctx, own, contents, opts)
+		return edits, m.CheckSave(ctx, layerRef, contents, opts)
 	}
-	_, err = m.SetLayer(ctx, actor, own, contents, opts)
-	return made, err
+	_, err = m.SetLayer(ctx, actor, layerRef, contents, opts)
+	return edits, err
 }
 
 // editedConfig validates the edit and returns the edited config with its secrets restored.
@@ -63,26 +63,26 @@ func (m *Manager) editedConfig(ctx context.Context, s fleet.Server, e client.Con
 	if err := machineconfig.CheckConfigOrPatch([]byte(e.To)); err != nil {
 		return nil, err
 	}
-	made, err := m.Renderer.MachineConfig(ctx, s)
+	rendered, err := m.Renderer.MachineConfig(ctx, s)
 	if err != nil {
 		return nil, err
 	}
-	shown, err := patches.RedactedYAML(made)
+	redacted, err := patches.RedactedYAML(rendered)
 	if err != nil {
 		return nil, err
 	}
-	if strings.TrimSpace(e.From) != strings.TrimSpace(string(shown)) {
+	if strings.TrimSpace(e.From) != strings.TrimSpace(string(redacted)) {
 		return nil, fleet.Errorf(fleet.Conflict, "the settings of %s have changed since its machine config was read", s.Name).WithHint("read it again: %s", fleet.Command("machine-config show", s.Name))
 	}
-	return patches.RestoreSecrets([]byte(e.To), shown, made.YAML)
+	return patches.RestoreSecrets([]byte(e.To), redacted, rendered.YAML)
 }
 
 // patchesForEdit returns the patches that turn the config rendered from the given layer contents into wanted.
-func (m *Manager) patchesForEdit(ctx context.Context, s fleet.Server, own patches.LayerRef, without fleet.Contents, wanted []byte) ([]fleet.Patch, error) {
-	with := func(c fleet.Contents) (patches.ServerConfig, error) {
-		return m.RenderWithChange(ctx, s, patches.Change{Layers: []patches.LayerChange{{LayerRef: own, Contents: c}}})
+func (m *Manager) patchesForEdit(ctx context.Context, s fleet.Server, layerRef patches.LayerRef, contents fleet.Contents, wanted []byte) ([]fleet.Patch, error) {
+	render := func(c fleet.Contents) (patches.ServerConfig, error) {
+		return m.RenderWithChange(ctx, s, patches.Change{Layers: []patches.LayerChange{{LayerRef: layerRef, Contents: c}}})
 	}
-	base, err := with(without)
+	base, err := render(contents)
 	if err != nil {
 		return nil, err
 	}
@@ -96,19 +96,19 @@ func (m *Manager) patchesForEdit(ctx context.Context, s fleet.Server, own patche
 		}
 	}
 
-	made, err := takeover.ToNamedPatches(EditedPatchName, changes)
-	if err != nil || len(made) == 0 {
+	edits, err := takeover.ToNamedPatches(EditedPatchName, changes)
+	if err != nil || len(edits) == 0 {
 		return nil, err
 	}
-	without = without.Clone()
-	without.Patches = append(without.Patches, made...)
-	is, err := with(without)
+	contents = contents.Clone()
+	contents.Patches = append(contents.Patches, edits...)
+	result, err := render(contents)
 	if err != nil {
 		return nil, err
 	}
-	left, err := takeover.DiffSettings(is.YAML, wanted)
-	if err != nil || len(left) == 0 {
-		return made, err
+	remaining, err := takeover.DiffSettings(result.YAML, wanted)
+	if err != nil || len(remaining) == 0 {
+		return edits, err
 	}
-	return nil, fleet.Errorf(fleet.Invalid, "no patch says exactly this: %s", left[0].Text).WithHint("write it another way, or take it back")
+	return nil, fleet.Errorf(fleet.Invalid, "no patch says exactly this: %s", remaining[0].Text).WithHint("write it another way, or take it back")
 }

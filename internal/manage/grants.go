@@ -28,34 +28,34 @@ func TalosRoles() []string { return machineconfig.TalosRoles() }
 const maxGrantLifetime = 5 * machineconfig.DefaultCredentialTTL
 
 // IssueGrant creates a talosconfig or kubeconfig for a cluster and records who holds it.
-func (m *Manager) IssueGrant(ctx context.Context, actor, ref string, n GrantRequest) ([]byte, error) {
+func (m *Manager) IssueGrant(ctx context.Context, actor, ref string, req GrantRequest) ([]byte, error) {
 	c, err := m.Store.Cluster(ctx, ref)
 	if err != nil {
 		return nil, err
 	}
-	if n.Lifetime = cmp.Or(n.Lifetime, machineconfig.DefaultCredentialTTL); n.Lifetime < 0 || n.Lifetime > maxGrantLifetime {
+	if req.Lifetime = cmp.Or(req.Lifetime, machineconfig.DefaultCredentialTTL); req.Lifetime < 0 || req.Lifetime > maxGrantLifetime {
 		return nil, fleet.Errorf(fleet.Invalid, "access can last for five years at most").WithHint("short is safe: nobody can take it back alone")
 	}
 	var config []byte
-	switch n.API {
+	switch req.API {
 	case fleet.TalosAPI:
-		if len(n.Roles) == 0 {
-			n.Roles = machineconfig.TalosRoles()[:1]
+		if len(req.Roles) == 0 {
+			req.Roles = machineconfig.TalosRoles()[:1]
 		}
-		if config, err = m.newTalosconfig(ctx, &c, n); err != nil {
+		if config, err = m.newTalosconfig(ctx, &c, req); err != nil {
 			return nil, err
 		}
 	case fleet.KubernetesAPI:
-		if config, err = machineconfig.UserKubeconfig(&c, n.Holder, n.Roles, n.Lifetime); err != nil {
+		if config, err = machineconfig.UserKubeconfig(&c, req.Holder, req.Roles, req.Lifetime); err != nil {
 			return nil, err
 		}
 	default:
-		return nil, fleet.Errorf(fleet.Invalid, "a cluster has no API %q", n.API).WithHint("choose %s or %s", fleet.TalosAPI, fleet.KubernetesAPI)
+		return nil, fleet.Errorf(fleet.Invalid, "a cluster has no API %q", req.API).WithHint("choose %s or %s", fleet.TalosAPI, fleet.KubernetesAPI)
 	}
-	return config, m.recordGrant(ctx, actor, c, n, config)
+	return config, m.recordGrant(ctx, actor, c, req, config)
 }
 
-func (m *Manager) newTalosconfig(ctx context.Context, c *fleet.Cluster, n GrantRequest) ([]byte, error) {
+func (m *Manager) newTalosconfig(ctx context.Context, c *fleet.Cluster, req GrantRequest) ([]byte, error) {
 	servers, err := m.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, Role: fleet.ControlPlane})
 	if err != nil {
 		return nil, err
@@ -70,13 +70,13 @@ func (m *Manager) newTalosconfig(ctx context.Context, c *fleet.Cluster, n GrantR
 			node = []string{s.Address()}
 		}
 	}
-	if len(n.Endpoints) > 0 {
-		endpoints = n.Endpoints
+	if len(req.Endpoints) > 0 {
+		endpoints = req.Endpoints
 	}
-	if len(n.Nodes) > 0 {
-		node = n.Nodes
+	if len(req.Nodes) > 0 {
+		node = req.Nodes
 	}
-	return machineconfig.TalosconfigWithRoles(c, n.Roles, n.Lifetime, endpoints, node)
+	return machineconfig.TalosconfigWithRoles(c, req.Roles, req.Lifetime, endpoints, node)
 }
 
 // RecordAdminKubeconfig records who holds an admin kubeconfig that a control plane has issued.
@@ -84,26 +84,26 @@ func (m *Manager) RecordAdminKubeconfig(ctx context.Context, actor string, c fle
 	return m.recordGrant(ctx, actor, c, GrantRequest{API: fleet.KubernetesAPI, Roles: []string{"system:masters"}}, config)
 }
 
-func (m *Manager) recordGrant(ctx context.Context, actor string, c fleet.Cluster, n GrantRequest, config []byte) error {
+func (m *Manager) recordGrant(ctx context.Context, actor string, c fleet.Cluster, req GrantRequest, config []byte) error {
 	all, err := machineconfig.ParseIdentities(config)
 	if err != nil {
 		return err
 	}
-	g := fleet.Grant{ID: fleet.NewID(), ClusterID: c.ID, ExpiresAt: all[0].NotAfter, API: n.API, Holder: cmp.Or(n.Holder, actor), IssuedBy: actor, Roles: n.Roles, Certificate: all[0].Certificate}
+	g := fleet.Grant{ID: fleet.NewID(), ClusterID: c.ID, ExpiresAt: all[0].NotAfter, API: req.API, Holder: cmp.Or(req.Holder, actor), IssuedBy: actor, Roles: req.Roles, Certificate: all[0].Certificate}
 	if err := m.Store.AddGrant(ctx, g); err != nil {
 		return err
 	}
 	verb, file := "cluster.talosconfig", "talosconfig"
-	if n.API == fleet.KubernetesAPI {
+	if req.API == fleet.KubernetesAPI {
 		verb, file = "cluster.kubeconfig", "kubeconfig"
 	}
 	what := "admin " + file
-	if len(n.Roles) != 1 || n.Roles[0] != "os:admin" && n.Roles[0] != "system:masters" {
-		what = fmt.Sprintf("%s (%s)", file, cmp.Or(strings.Join(n.Roles, ", "), "no group"))
+	if len(req.Roles) != 1 || req.Roles[0] != "os:admin" && req.Roles[0] != "system:masters" {
+		what = fmt.Sprintf("%s (%s)", file, cmp.Or(strings.Join(req.Roles, ", "), "no group"))
 	}
 	text := fmt.Sprintf("%s of %s handed out", what, c.Name)
-	if n.Holder != "" {
-		text += " for " + n.Holder
+	if req.Holder != "" {
+		text += " for " + req.Holder
 	}
 	return m.Store.Audit(ctx, actor, verb, "cluster", c.ID, text)
 }

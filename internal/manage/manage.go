@@ -26,8 +26,8 @@ type Manager struct {
 	Now             func() time.Time
 	// Images holds the configured disk images that replace the image factory's, by architecture.
 	Images map[fleet.Architecture]string
-	// Sync lists the servers of a new account immediately. If nil, they appear after the next periodic sync.
-	Sync func(ctx context.Context, accountID string) error
+	// SyncAccount lists the servers of a new account immediately. If nil, they appear after the next periodic sync.
+	SyncAccount func(ctx context.Context, accountID string) error
 	// OnAssigned inspects a newly assigned server, which may already run as a node of its cluster. If nil, that is detected later.
 	OnAssigned      func(ctx context.Context, s fleet.Server) fleet.Server
 	SendTestMessage func(ctx context.Context, n fleet.Notifier) error

@@ -25,11 +25,11 @@ func (m *Manager) AddNotifier(ctx context.Context, actor string, n fleet.Notifie
 
 // ChangeNotifier updates a notifier. A new address is stored only after a test message has been delivered to it.
 func (m *Manager) ChangeNotifier(ctx context.Context, actor, ref string, change client.NotifierUpdate) (fleet.Notifier, error) {
-	was, err := m.Store.Notifier(ctx, ref)
+	old, err := m.Store.Notifier(ctx, ref)
 	if err != nil {
-		return was, err
+		return old, err
 	}
-	n := was
+	n := old
 	for _, f := range []struct{ to, from *string }{{&n.Name, change.Name}, {&n.Address, change.Address}, {&n.TimeZone, change.TimeZone}} {
 		if f.from != nil {
 			*f.to = strings.TrimSpace(*f.from)
@@ -42,17 +42,17 @@ func (m *Manager) ChangeNotifier(ctx context.Context, actor, ref string, change 
 		n.UrgentOnly = *change.UrgentOnly
 	}
 	if err := n.Validate(); err != nil {
-		return was, err
+		return old, err
 	}
-	if n.Address != was.Address {
+	if n.Address != old.Address {
 		if err := m.SendTestMessage(ctx, n); err != nil {
-			return was, err
+			return old, err
 		}
 	}
 	if err := m.Store.UpdateNotifier(ctx, n); err != nil {
-		return was, err
+		return old, err
 	}
-	if n.Address != was.Address {
+	if n.Address != old.Address {
 		n.Problem = ""
 		if err := m.Store.SetNotifierProblem(ctx, n.ID, ""); err != nil {
 			return n, err
@@ -67,14 +67,14 @@ func (m *Manager) TestNotifier(ctx context.Context, ref string) (fleet.Notifier,
 	if err != nil {
 		return n, err
 	}
-	sent, problem := m.SendTestMessage(ctx, n), ""
-	if sent != nil {
-		problem = sent.Error()
+	sendErr, problem := m.SendTestMessage(ctx, n), ""
+	if sendErr != nil {
+		problem = sendErr.Error()
 	}
 	if err := m.Store.SetNotifierProblem(ctx, n.ID, problem); err != nil {
 		return n, err
 	}
-	return n, sent
+	return n, sendErr
 }
 
 func (m *Manager) RemoveNotifier(ctx context.Context, actor, ref string) error {

@@ -22,20 +22,20 @@ func (m *Manager) SetPolicy(ctx context.Context, actor, cluster string, settings
 		return p, err
 	}
 	if p.CanaryCluster != "" {
-		first, err := m.Store.Cluster(ctx, p.CanaryCluster)
+		canary, err := m.Store.Cluster(ctx, p.CanaryCluster)
 		if err != nil {
 			return p, err
 		}
-		if p.CanaryCluster = first.ID; first.ID == c.ID {
+		if p.CanaryCluster = canary.ID; canary.ID == c.ID {
 			return p, fleet.Errorf(fleet.Invalid, "cluster %s cannot wait for itself", c.Name).WithHint("name another cluster, or nodes that go first")
 		}
 	}
 	for saved := false; !saved; {
-		was, err := m.Store.Policy(ctx, c.ID)
+		old, err := m.Store.Policy(ctx, c.ID)
 		if err != nil {
 			return p, err
 		}
-		p.ClusterID, p.Revision, p.Progress = c.ID, was.Revision, fleet.PolicyProgress{}
+		p.ClusterID, p.Revision, p.Progress = c.ID, old.Revision, fleet.PolicyProgress{}
 		if saved, err = m.Store.SavePolicy(ctx, p); err != nil {
 			return p, err
 		}

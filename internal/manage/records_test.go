@@ -53,7 +53,7 @@ func TestANewAccountIsListedAtOnce(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	var synced string
-	l.Sync = func(_ context.Context, id string) error {
+	l.SyncAccount = func(_ context.Context, id string) error {
 		synced = id
 		return fleet.Errorf(fleet.Unavailable, "no answer")
 	}
@@ -148,7 +148,7 @@ func TestATalosconfigNamesTheControlPlanesAndIsAudited(t *testing.T) {
 	l := newLab(t)
 	l.RentServers(t, "control-plane-1", "worker-1")
 	l.AddCluster(t, "prod", "control-plane-1", "worker-1")
-	text := string(ok(l.Talosconfig(t.Context(), "ada", "prod"))(t))
+	text := string(ok(l.IssueAdminTalosconfig(t.Context(), "ada", "prod"))(t))
 	plane, worker := ok(l.Store.Server(t.Context(), "control-plane-1"))(t), ok(l.Store.Server(t.Context(), "worker-1"))(t)
 	if !strings.Contains(text, plane.IPv4) || strings.Contains(text, worker.IPv4) {
 		t.Errorf("endpoints in\n%s", text)

@@ -20,23 +20,23 @@ func TestAServerReplacesAnother(t *testing.T) {
 	network, ip, rule := "10.0.1.0/24", "10.0.1.7", "rule:smallest"
 	ok(l.UpdateCluster(ctx, "test", "prod", client.ClusterChange{PrivateNetwork: &network}))(t)
 	ok(l.Assign(ctx, "test", "worker-1", client.AssignmentChange{PrivateIP: &ip, InstallDisk: &rule}))(t)
-	was := ok(l.Store.Server(ctx, "worker-1"))(t)
-	own := fleet.Contents{Variables: map[string]string{"zone": "a", "at": was.IPv4}, Patches: []fleet.Patch{
+	old := ok(l.Store.Server(ctx, "worker-1"))(t)
+	own := fleet.Contents{Variables: map[string]string{"zone": "a", "at": old.IPv4}, Patches: []fleet.Patch{
 		{Name: "swap", Text: "machine: {sysctls: {vm.swappiness: \"${zone}7\"}}"},
-		{Name: "address", Text: "machine: {sysctls: {kernel.domainname: \"" + was.IPv4 + "\"}}"},
+		{Name: "address", Text: "machine: {sysctls: {kernel.domainname: \"" + old.IPv4 + "\"}}"},
 	}}
 	ok(l.SetLayer(ctx, "test", serverLayer("worker-1"), own, patches.SaveOptions{}))(t)
 	l.SetServerState(t, "worker-1", fleet.Ready)
 
 	h := ok(manage.PlanReplacement(ctx, l.Layers, manage.ReplaceRequest{Old: "worker-1", New: "spare-1"}))(t)
 	a := h.Assignment
-	if a.ClusterID != was.Assignment.ClusterID || a.Role != fleet.Worker || a.Hostname != "" || a.PrivateIP != "10.0.1.8" || a.InstallDisk != rule {
+	if a.ClusterID != old.Assignment.ClusterID || a.Role != fleet.Worker || a.Hostname != "" || a.PrivateIP != "10.0.1.8" || a.InstallDisk != rule {
 		t.Errorf("it becomes %+v", a)
 	}
 	if h.Contents.PatchIndex("swap") < 0 || h.Contents.PatchIndex("address") >= 0 || len(h.Contents.Variables) != 1 {
 		t.Errorf("it gets %+v", h.Contents)
 	}
-	if left := strings.Join(h.Warnings, "; "); !strings.Contains(left, "patch address of worker-1 names "+was.IPv4) || !strings.Contains(left, "variable at of worker-1") || len(h.Warnings) != 2 {
+	if left := strings.Join(h.Warnings, "; "); !strings.Contains(left, "patch address of worker-1 names "+old.IPv4) || !strings.Contains(left, "variable at of worker-1") || len(h.Warnings) != 2 {
 		t.Errorf("it does not take over %q", left)
 	}
 	for range 2 { // the second call changes nothing

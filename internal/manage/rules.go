@@ -8,7 +8,7 @@ import (
 
 // AddRule validates and stores a label and taint rule.
 func (m *Manager) AddRule(ctx context.Context, actor string, r fleet.Rule) (fleet.Rule, error) {
-	if err := m.checkRule(ctx, &r); err != nil {
+	if err := m.normalizeRule(ctx, &r); err != nil {
 		return r, err
 	}
 	r.ID, r.CreatedAt = fleet.NewID(), m.Now()
@@ -46,7 +46,7 @@ func (m *Manager) ChangeRule(ctx context.Context, actor, id string, change RuleC
 	if change.Taints != nil {
 		r.Taints = *change.Taints
 	}
-	if err := m.checkRule(ctx, &r); err != nil {
+	if err := m.normalizeRule(ctx, &r); err != nil {
 		return r, err
 	}
 
@@ -56,8 +56,8 @@ func (m *Manager) ChangeRule(ctx context.Context, actor, id string, change RuleC
 	return r, m.Store.Audit(ctx, actor, "rule.update", "rule", r.ID, "for "+r.Match)
 }
 
-// checkRule validates r and resolves its cluster reference to an ID.
-func (m *Manager) checkRule(ctx context.Context, r *fleet.Rule) error {
+// normalizeRule validates r and resolves its cluster reference to an ID.
+func (m *Manager) normalizeRule(ctx context.Context, r *fleet.Rule) error {
 	if err := r.Validate(); err != nil || r.ClusterID == "" {
 		return err
 	}

@@ -225,27 +225,26 @@ func (m *Manager) DuplicateSchematics(ctx context.Context) (map[string][]string,
 	if err != nil {
 		return nil, err
 	}
-	same := map[string][]fleet.Schematic{}
+	byFactoryID := map[string][]fleet.Schematic{}
 	for _, s := range all {
 		if id := m.factoryID(s.YAML); id != "" {
-			same[id] = append(same[id], s)
+			byFactoryID[id] = append(byFactoryID[id], s)
 		}
 	}
-	twins := map[string][]string{}
-	for _, group := range same {
+	duplicates := map[string][]string{}
+	for _, group := range byFactoryID {
 		for _, s := range group {
 			for _, other := range group {
 				if other.ID != s.ID {
-					twins[s.ID] = append(twins[s.ID], other.Name)
+					duplicates[s.ID] = append(duplicates[s.ID], other.Name)
 				}
 			}
 		}
 	}
-	return twins, nil
+	return duplicates, nil
 }
 
-// Customization parses a schematic's YAML.
-func (m *Manager) Customization(s fleet.Schematic) (fleet.Customization, error) {
+func (m *Manager) ParseCustomization(s fleet.Schematic) (fleet.Customization, error) {
 	return imagefactory.ParseSchematic(s.YAML)
 }
 

@@ -170,7 +170,7 @@ func TestAClusterGetsNoVersionThatItsSchematicLacks(t *testing.T) {
 	ok(l.Assign(t.Context(), "test", "worker-1", client.AssignmentChange{Cluster: ptr("prod")}))(t)
 }
 
-func TestTheSameContentsAreRecognised(t *testing.T) {
+func TestDuplicateSchematicsAreDetected(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	a := ok(l.CreateSchematic(t.Context(), "test", manage.SchematicEdit{Name: "a", YAML: new("# by hand\ncustomization: {extraKernelArgs: [quiet]}\n")}))(t)

@@ -22,9 +22,9 @@ func (m *Manager) RenameServer(ctx context.Context, actor, ref, name string) (fl
 		return s, err
 	}
 	renamed := s
-	renamed.Name = name                                                                         // patches may use the name
-	if at, err := netip.ParseAddrPort(s.ProviderID); err == nil && s.Provider == fleet.Manual { // no provider enforces unique names
-		if err := m.checkNameAndAddressFree(ctx, renamed, at); err != nil {
+	renamed.Name = name                                                                           // patches may use the name
+	if addr, err := netip.ParseAddrPort(s.ProviderID); err == nil && s.Provider == fleet.Manual { // no provider enforces unique names
+		if err := m.checkNameAndAddressFree(ctx, renamed, addr); err != nil {
 			return s, err
 		}
 	}

@@ -62,7 +62,7 @@ func TestAnAssignmentThatCannotWorkIsRefused(t *testing.T) {
 }
 
 // Real server names have dots and capitals. Hetzner's cloud controller finds a server by its node name.
-func TestAServerWhoseNameNoNodeCanHaveGetsOneThatWorks(t *testing.T) {
+func TestAServerWithAnInvalidNodeNameGetsAValidOne(t *testing.T) {
 	l := newLab(t)
 	l.RentServers(t, "worker-1", "DB1.example.com")
 	l.AddCluster(t, "prod", "worker-1")

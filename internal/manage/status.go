@@ -22,11 +22,11 @@ type FleetStatus struct {
 // LoadFleetStatus reads the current status. The result is small, because a healthy server has no entry.
 func LoadFleetStatus(ctx context.Context, s *store.Store) (FleetStatus, error) {
 	out := FleetStatus{map[string]*fleet.Operation{}, map[string][]fleet.Operation{}, map[string][]fleet.Fault{}, map[string]time.Time{}}
-	troubles, err := s.Faults(ctx, "", time.Time{})
+	faults, err := s.Faults(ctx, "", time.Time{})
 	if err != nil {
 		return out, err
 	}
-	for _, t := range troubles {
+	for _, t := range faults {
 		out.faults[t.ClusterID] = append(out.faults[t.ClusterID], t)
 		if t.Check == fleet.FaultCordon {
 			out.cordonedSince[t.ServerID] = t.Since
@@ -53,11 +53,11 @@ func (s FleetStatus) IsBusy(serverID string) bool {
 }
 
 func (s FleetStatus) ServerCondition(v fleet.Server) condition.Condition {
-	is := condition.OfServer(v, s.servers[v.ID])
+	cond := condition.OfServer(v, s.servers[v.ID])
 	if since, cordoned := s.cordonedSince[v.ID]; cordoned {
-		return is.WithCordon(since)
+		return cond.WithCordon(since)
 	}
-	return is
+	return cond
 }
 
 // IsCordoned reports whether the server's node is known to be cordoned.
@@ -85,14 +85,14 @@ func (s FleetStatus) HasUrgentFault(clusterID string) bool {
 
 // ServerIDsInCondition returns the IDs of the servers whose condition has one of the codes.
 func ServerIDsInCondition(ctx context.Context, s *store.Store, codes ...condition.Code) ([]string, error) {
-	standing, err := LoadFleetStatus(ctx, s)
+	status, err := LoadFleetStatus(ctx, s)
 	if err != nil {
 		return nil, err
 	}
 	all, err := s.ServerBriefs(ctx)
 	ids := []string{}
 	for _, v := range all {
-		if slices.Contains(codes, standing.ServerCondition(v.Server()).Code) {
+		if slices.Contains(codes, status.ServerCondition(v.Server()).Code) {
 			ids = append(ids, v.ID)
 		}
 	}

@@ -25,10 +25,11 @@ type TakeoverReport struct {
 // Empty reports whether there was nothing to take over.
 func (t TakeoverReport) Empty() bool { return len(t.Imported)+len(t.Skipped) == 0 }
 
-// TakeOverCluster is like CreateCluster, but for a running cluster. If n.Secrets is the machine config of a control plane, it
-// supplies the endpoint and versions that the request leaves empty. Its other non-default settings become patches of the cluster
-// and its control planes. An endpoint equal to suggested was not typed by the user, so the config's endpoint wins.
-func (m *Manager) TakeOverCluster(ctx context.Context, actor string, n client.NewCluster, suggested string) (fleet.Cluster, TakeoverReport, error) {
+// TakeOverCluster is like CreateCluster, but also accepts a running cluster. If n.Secrets is the machine config of a control
+// plane, it supplies the endpoint and versions that the request leaves empty. Its other non-default settings become patches of
+// the cluster and its control planes. An endpoint equal to suggestedEndpoint was not typed by the user, so the config's endpoint
+// wins.
+func (m *Manager) TakeOverCluster(ctx context.Context, actor string, n client.NewCluster, suggestedEndpoint string) (fleet.Cluster, TakeoverReport, error) {
 	running := incoming.ExtractConfig([]byte(n.Secrets))
 	if n.Secrets != "" {
 		bundle, err := m.ExtractSecrets([]byte(n.Secrets))
@@ -45,10 +46,10 @@ func (m *Manager) TakeOverCluster(ctx context.Context, actor string, n client.Ne
 	if err != nil {
 		return fleet.Cluster{}, TakeoverReport{}, err
 	}
-	if n.Endpoint == suggested && info.Endpoint != "" {
+	if n.Endpoint == suggestedEndpoint && info.Endpoint != "" {
 		n.Endpoint = ""
 	}
-	var taken TakeoverReport
+	var report TakeoverReport
 	for _, f := range []struct {
 		what   string
 		to     *string
@@ -56,37 +57,37 @@ func (m *Manager) TakeOverCluster(ctx context.Context, actor string, n client.Ne
 	}{{"endpoint", &n.Endpoint, info.Endpoint}, {"Talos", &n.TalosVersion, info.Talos}, {"Kubernetes", &n.KubernetesVersion, info.Kubernetes}} {
 		switch {
 		case f.config == "":
-			taken.Skipped = append(taken.Skipped, f.what+": the config does not say it. Compare it with what runs")
+			report.Skipped = append(report.Skipped, f.what+": the config does not say it. Compare it with what runs")
 		case *f.to == "":
 			*f.to = f.config
 			fallthrough
 		case *f.to == f.config:
-			taken.Imported = append(taken.Imported, f.what+" "+f.config)
+			report.Imported = append(report.Imported, f.what+" "+f.config)
 		default:
-			taken.Skipped = append(taken.Skipped, fmt.Sprintf("%s: the config says %s, you gave %s", f.what, f.config, *f.to))
+			report.Skipped = append(report.Skipped, fmt.Sprintf("%s: the config says %s, you gave %s", f.what, f.config, *f.to))
 		}
 	}
 
 	if talos := machineconfig.MinTalosForKubernetes(n.TalosVersion, n.KubernetesVersion); info.Talos == n.TalosVersion && talos != n.TalosVersion {
-		taken.Skipped = append(taken.Skipped, fmt.Sprintf("Talos: the config names an installer of %s, which cannot run Kubernetes %s. The nodes say what they run when you take them over", n.TalosVersion, n.KubernetesVersion))
+		report.Skipped = append(report.Skipped, fmt.Sprintf("Talos: the config names an installer of %s, which cannot run Kubernetes %s. The nodes say what they run when you take them over", n.TalosVersion, n.KubernetesVersion))
 		n.TalosVersion = talos
 	}
 
 	c, err := m.newCluster(ctx, n, time.Time{})
 	if err != nil {
-		return c, taken, err
+		return c, report, err
 	}
 	if info.Endpoint != "" && info.Endpoint != strings.TrimSuffix(c.Endpoint, "/") {
 		c.Issuer = info.Endpoint // otherwise pods would lose their tokens
 	}
 	if err := detectConfigForm(&c, running); err != nil {
-		return c, taken, err
+		return c, report, err
 	}
-	layers, err := layersFromConfig(c, running, &taken)
+	layers, err := layersFromConfig(c, running, &report)
 	if err != nil {
-		return c, taken, err
+		return c, report, err
 	}
-	return c, taken, m.Store.Edit(ctx, "take over cluster "+c.Name, nil, func(e *store.Edit) error {
+	return c, report, m.Store.Edit(ctx, "take over cluster "+c.Name, nil, func(e *store.Edit) error {
 		if _, err := e.CreateCluster(ctx, c); err != nil {
 			return err
 		}
@@ -96,12 +97,12 @@ func (m *Manager) TakeOverCluster(ctx context.Context, actor string, n client.Ne
 				return err
 			}
 		}
-		return e.Audit(ctx, actor, "cluster.create", "cluster", c.ID, "created "+c.Name+" at "+c.Endpoint+", which runs already: "+strings.Join(taken.Imported[:min(len(taken.Imported), 3)], ", "))
+		return e.Audit(ctx, actor, "cluster.create", "cluster", c.ID, "created "+c.Name+" at "+c.Endpoint+", which runs already: "+strings.Join(report.Imported[:min(len(report.Imported), 3)], ", "))
 	})
 }
 
 // layersFromConfig turns the settings in which a control plane's config differs from the default into layers of patches.
-func layersFromConfig(c fleet.Cluster, config []byte, taken *TakeoverReport) ([]store.LayerEdit, error) {
+func layersFromConfig(c fleet.Cluster, config []byte, report *TakeoverReport) ([]store.LayerEdit, error) {
 	in := baseInput(&c)
 	all, err := takeover.ExtractSettings(config, in)
 	if err != nil {
@@ -112,9 +113,9 @@ func layersFromConfig(c fleet.Cluster, config []byte, taken *TakeoverReport) ([]
 		switch {
 		case s.DecidedByRecord: // endpoint and versions are already reported
 		case s.SkipReason != "":
-			taken.Skipped = append(taken.Skipped, s.Text+"\n"+s.SkipReason)
+			report.Skipped = append(report.Skipped, s.Text+"\n"+s.SkipReason)
 		case s.Scope == fleet.ScopeServer:
-			taken.Skipped = append(taken.Skipped, s.Text+"\nthis is of one machine: it comes when you take its node over")
+			report.Skipped = append(report.Skipped, s.Text+"\nthis is of one machine: it comes when you take its node over")
 		default:
 			byScope[s.Scope] = append(byScope[s.Scope], s)
 		}
@@ -128,11 +129,11 @@ func layersFromConfig(c fleet.Cluster, config []byte, taken *TakeoverReport) ([]
 		}
 		patches, err := validatedPatches(byScope[scope], role, &in)
 		if err != nil {
-			taken.addSkipped(byScope[scope], err)
+			report.addSkipped(byScope[scope], err)
 			continue
 		}
 		for _, s := range byScope[scope] {
-			taken.Imported = append(taken.Imported, s.Text)
+			report.Imported = append(report.Imported, s.Text)
 		}
 		if len(patches) > 0 {
 			layers = append(layers, store.LayerEdit{Scope: scope, OwnerID: owner, Contents: fleet.Contents{Patches: patches}})
@@ -145,38 +146,38 @@ func layersFromConfig(c fleet.Cluster, config []byte, taken *TakeoverReport) ([]
 // worker's config does not render, the patches are limited to control planes. It adds the patches to in, so that later calls
 // build on them.
 func validatedPatches(settings []takeover.Setting, role fleet.Role, in *machineconfig.Input) ([]fleet.Patch, error) {
-	taken, err := takeover.ToPatches(settings)
-	if err != nil || len(taken) == 0 {
+	converted, err := takeover.ToPatches(settings)
+	if err != nil || len(converted) == 0 {
 		return nil, err
 	}
-	with := func(of fleet.Role) machineconfig.Input {
+	inputFor := func(nodeRole fleet.Role) machineconfig.Input {
 		next := *in
-		next.Role, next.Patches = of, slices.Clone(in.Patches)
-		for _, p := range taken {
-			if p.Role == "" || p.Role == of {
+		next.Role, next.Patches = nodeRole, slices.Clone(in.Patches)
+		for _, p := range converted {
+			if p.Role == "" || p.Role == nodeRole {
 				next.Patches = append(next.Patches, machineconfig.Patch{Name: p.Name, Text: p.Text})
 			}
 		}
 		return next
 	}
-	next := with(fleet.ControlPlane)
+	next := inputFor(fleet.ControlPlane)
 	if _, err := machineconfig.Render(next); err != nil {
 		return nil, err
 	}
 
 	if role == "" {
-		if _, err := machineconfig.Render(with(fleet.Worker)); err != nil {
-			for i := range taken {
-				taken[i].Role = fleet.ControlPlane
+		if _, err := machineconfig.Render(inputFor(fleet.Worker)); err != nil {
+			for i := range converted {
+				converted[i].Role = fleet.ControlPlane
 			}
 		}
 	}
 	*in = next
-	return taken, nil
+	return converted, nil
 }
 
-func (t *TakeoverReport) addSkipped(settings []takeover.Setting, why error) {
+func (t *TakeoverReport) addSkipped(settings []takeover.Setting, reason error) {
 	for _, s := range settings {
-		t.Skipped = append(t.Skipped, s.Text+"\n"+why.Error())
+		t.Skipped = append(t.Skipped, s.Text+"\n"+reason.Error())
 	}
 }

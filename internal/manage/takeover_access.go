@@ -33,11 +33,11 @@ func (m *Manager) AdoptionTalosconfig(name, talosconfig, context, secrets string
 	}
 	addresses = a.Addresses
 	if text := incoming.ExtractConfig([]byte(secrets)); takeover.IsCompleteConfig(text) {
-		is, err := takeover.ReadCluster(text)
+		info, err := takeover.ReadCluster(text)
 		if err != nil {
 			return nil, nil, err
 		}
-		if u, err := url.Parse(is.Endpoint); err == nil && !slices.Contains(addresses, u.Hostname()) {
+		if u, err := url.Parse(info.Endpoint); err == nil && !slices.Contains(addresses, u.Hostname()) {
 			addresses = append(addresses, u.Hostname())
 		}
 	}
@@ -45,9 +45,9 @@ func (m *Manager) AdoptionTalosconfig(name, talosconfig, context, secrets string
 	return config, addresses, err
 }
 
-// SettledConfig returns a node's machine config if its running and boot configs are equivalent. Otherwise a change is staged for
+// RequireSettledConfig returns a node's machine config if its running and boot configs are equivalent. Otherwise a change is staged for
 // the reboot or is on trial, and it fails because the intended config is unknown.
-func SettledConfig(address string, running, bootConfig []byte) ([]byte, error) {
+func RequireSettledConfig(address string, running, bootConfig []byte) ([]byte, error) {
 	if same, err := patches.Equivalent(running, bootConfig); err != nil || !same {
 		return nil, fleet.Errorf(fleet.Refused, "the node at %s boots with another machine config than it runs: one waits for the reboot, or is tried", address).
 			WithHint("a trial ends by itself after a minute. If it does not, reboot the node: talosctl -n %s reboot", address)

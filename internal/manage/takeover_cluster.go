@@ -50,21 +50,21 @@ var errDryRun = fleet.Errorf(fleet.Conflict, "this was only tried")
 // AdoptCluster records a running cluster and all of its nodes in one transaction. It first checks that the records reproduce
 // each node's running config. Remaining differences are listed in Skipped, and make the call fail unless the request is
 // confirmed.
-func (m *Manager) AdoptCluster(ctx context.Context, actor string, n AdoptRequest) (AdoptResult, error) {
-	w, err := m.newAdoption(ctx, n)
+func (m *Manager) AdoptCluster(ctx context.Context, actor string, req AdoptRequest) (AdoptResult, error) {
+	ad, err := m.newAdoption(ctx, req)
 	if err != nil {
 		return AdoptResult{}, err
 	}
 	err = m.CheckAndWrite(ctx, func(t *patches.Trial) (*patches.PendingWrite, error) {
-		if err := w.derivePatches(ctx, t); err != nil {
+		if err := ad.derivePatches(ctx, t); err != nil {
 			return nil, err
 		}
-		if !n.DryRun && !n.Confirmed && len(w.Skipped) > 0 {
-			return nil, fleet.Errorf(fleet.Refused, "cluster %s: nothing was taken over yet, because this would stay different:\n%s", w.Cluster.Name, strings.Join(w.Skipped, "\n")).
-				WithHint("no node changes by itself. If you have looked at all of this: %s", fleet.Command("cluster adopt", w.Cluster.Name, "--talosconfig", fleet.NamePlaceholder, "--yes"))
+		if !req.DryRun && !req.Confirmed && len(ad.Skipped) > 0 {
+			return nil, fleet.Errorf(fleet.Refused, "cluster %s: nothing was taken over yet, because this would stay different:\n%s", ad.Cluster.Name, strings.Join(ad.Skipped, "\n")).
+				WithHint("no node changes by itself. If you have looked at all of this: %s", fleet.Command("cluster adopt", ad.Cluster.Name, "--talosconfig", fleet.NamePlaceholder, "--yes"))
 		}
-		return &patches.PendingWrite{Action: "take over cluster " + w.Cluster.Name, Write: func(e *store.Edit) error {
-			if err := w.write(ctx, e, actor); err != nil || !n.DryRun {
+		return &patches.PendingWrite{Action: "take over cluster " + ad.Cluster.Name, Write: func(e *store.Edit) error {
+			if err := ad.write(ctx, e, actor); err != nil || !req.DryRun {
 				return err
 			}
 			return errDryRun
@@ -73,7 +73,7 @@ func (m *Manager) AdoptCluster(ctx context.Context, actor string, n AdoptRequest
 	if errors.Is(err, errDryRun) {
 		err = nil
 	}
-	return w.AdoptResult, err
+	return ad.AdoptResult, err
 }
 
 // adoption holds the records of an external cluster until they are written.
@@ -90,58 +90,58 @@ type adoption struct {
 
 // newAdoption builds all records of a cluster from its nodes, except the patches.
 func (m *Manager) newAdoption(ctx context.Context, n AdoptRequest) (*adoption, error) {
-	w := &adoption{m: m, nodes: slices.Clone(n.Nodes), notes: slices.Clone(n.Notes)}
+	ad := &adoption{m: m, nodes: slices.Clone(n.Nodes), notes: slices.Clone(n.Notes)}
 	roles := map[string]fleet.Role{}
-	for _, node := range w.nodes {
-		is, err := takeover.ReadCluster(node.Config)
+	for _, node := range ad.nodes {
+		info, err := takeover.ReadCluster(node.Config)
 		if err != nil {
 			return nil, err
 		}
-		roles[node.UUID+node.Hostname] = is.Role
+		roles[node.UUID+node.Hostname] = info.Role
 	}
 	roleOf := func(n FoundNode) fleet.Role { return roles[n.UUID+n.Hostname] }
-	slices.SortStableFunc(w.nodes, func(a, b FoundNode) int { // control planes first
+	slices.SortStableFunc(ad.nodes, func(a, b FoundNode) int { // control planes first
 		return cmp.Or(cmp.Compare(roleOf(a), roleOf(b)), fleet.CompareNames(a.Hostname, b.Hostname))
 	})
-	if len(w.nodes) == 0 || roleOf(w.nodes[0]) != fleet.ControlPlane {
+	if len(ad.nodes) == 0 || roleOf(ad.nodes[0]) != fleet.ControlPlane {
 		return nil, fleet.Errorf(fleet.Refused, "cluster %s: no control plane answers, and only they have its secrets", n.Name).
 			WithHint("is port 50000 of its control planes open to this manager?")
 	}
 
-	if err := w.readCluster(ctx, n.Name); err != nil {
+	if err := ad.buildCluster(ctx, n.Name); err != nil {
 		return nil, err
 	}
-	if err := w.readSchematics(ctx); err != nil {
+	if err := ad.detectSchematics(ctx); err != nil {
 		return nil, err
 	}
-	if err := w.readServers(ctx, roleOf); err != nil {
+	if err := ad.buildServers(ctx, roleOf); err != nil {
 		return nil, err
 	}
-	if err := w.readForms(); err != nil {
+	if err := ad.detectConfigForms(); err != nil {
 		return nil, err
 	}
-	if err := w.readNetwork(ctx); err != nil {
+	if err := ad.detectPrivateNetwork(ctx); err != nil {
 		return nil, err
 	}
-	return w, w.noteMatchingRules(ctx)
+	return ad, ad.noteMatchingRules(ctx)
 }
 
-// readCluster builds the cluster record from the first control plane.
-func (w *adoption) readCluster(ctx context.Context, name string) error {
-	first := w.nodes[0]
-	is, err := takeover.ReadCluster(first.Config)
+// buildCluster builds the cluster record from the first control plane.
+func (ad *adoption) buildCluster(ctx context.Context, name string) error {
+	first := ad.nodes[0]
+	info, err := takeover.ReadCluster(first.Config)
 	if err != nil {
 		return err
 	}
-	bundle, err := w.m.ExtractSecrets(first.Config)
+	bundle, err := ad.m.ExtractSecrets(first.Config)
 	if err != nil {
 		return err
 	}
-	if err := w.m.checkClusterIsNew(ctx, name, bundle); err != nil {
+	if err := ad.m.checkClusterIsNew(ctx, name, bundle); err != nil {
 		return err
 	}
 
-	c, err := w.m.newCluster(ctx, client.NewCluster{Name: name, Endpoint: is.Endpoint, TalosVersion: w.mostCommonTalos(), KubernetesVersion: is.Kubernetes, Secrets: string(bundle)}, w.m.Now())
+	c, err := ad.m.newCluster(ctx, client.NewCluster{Name: name, Endpoint: info.Endpoint, TalosVersion: ad.mostCommonTalos(), KubernetesVersion: info.Kubernetes, Secrets: string(bundle)}, ad.m.Now())
 	if err != nil {
 		return err
 	}
@@ -152,8 +152,8 @@ func (w *adoption) readCluster(ctx context.Context, name string) error {
 	if issuer != strings.TrimSuffix(c.Endpoint, "/") {
 		c.Issuer = issuer
 	}
-	w.Cluster = c
-	return detectConfigForm(&w.Cluster, first.Config)
+	ad.Cluster = c
+	return detectConfigForm(&ad.Cluster, first.Config)
 }
 
 // checkClusterIsNew fails if a stored cluster has the same secrets or name.
@@ -176,9 +176,9 @@ func (m *Manager) checkClusterIsNew(ctx context.Context, name string, bundle []b
 	return nil
 }
 
-func (w *adoption) mostCommonTalos() (version string) {
+func (ad *adoption) mostCommonTalos() (version string) {
 	count := map[string]int{}
-	for _, n := range w.nodes {
+	for _, n := range ad.nodes {
 		if count[n.Talos]++; count[n.Talos] > count[version] {
 			version = n.Talos
 		}
@@ -186,9 +186,9 @@ func (w *adoption) mostCommonTalos() (version string) {
 	return version
 }
 
-// readServers builds the server records as they will be after the adoption.
-func (w *adoption) readServers(ctx context.Context, roleOf func(FoundNode) fleet.Role) error {
-	for i, n := range w.nodes {
+// buildServers builds the server records as they will be after the adoption.
+func (ad *adoption) buildServers(ctx context.Context, roleOf func(FoundNode) fleet.Role) error {
+	for i, n := range ad.nodes {
 		s := n.Server
 		if s.ID != "" {
 			if err := checkServerFree(s); err != nil {
@@ -196,19 +196,19 @@ func (w *adoption) readServers(ctx context.Context, roleOf func(FoundNode) fleet
 			}
 		}
 		if s.ID == "" {
-			if err := w.newServer(ctx, &s, n); err != nil {
+			if err := ad.newServer(ctx, &s, n); err != nil {
 				return err
 			}
 		}
-		is, err := takeover.ReadCluster(n.Config)
+		info, err := takeover.ReadCluster(n.Config)
 		if err != nil {
 			return err
 		}
-		s.Assignment = fleet.Assignment{ClusterID: w.Cluster.ID, Role: roleOf(n), Hostname: n.Hostname, InstallDisk: n.Disk, SchematicID: w.Servers[i].Assignment.SchematicID}
-		s.State, s.StateReason, s.LastNodeUUID, s.TalosVersion, s.KubernetesVersion = fleet.Configured, "", n.UUID, n.Talos, cmp.Or(is.Kubernetes, w.Cluster.KubernetesVersion)
-		w.Servers[i] = s
+		s.Assignment = fleet.Assignment{ClusterID: ad.Cluster.ID, Role: roleOf(n), Hostname: n.Hostname, InstallDisk: n.Disk, SchematicID: ad.Servers[i].Assignment.SchematicID}
+		s.State, s.StateReason, s.LastNodeUUID, s.TalosVersion, s.KubernetesVersion = fleet.Configured, "", n.UUID, n.Talos, cmp.Or(info.Kubernetes, ad.Cluster.KubernetesVersion)
+		ad.Servers[i] = s
 	}
-	w.Cluster.BootstrapServerID, w.Cluster.BootstrappedAt = w.Servers[0].ID, w.m.Now()
+	ad.Cluster.BootstrapServerID, ad.Cluster.BootstrappedAt = ad.Servers[0].ID, ad.m.Now()
 	return nil
 }
 
@@ -224,49 +224,49 @@ func checkServerFree(s fleet.Server) error {
 }
 
 // newServer builds the record for a server that no account lists.
-func (w *adoption) newServer(ctx context.Context, s *fleet.Server, n FoundNode) error {
-	all, err := w.m.Store.Servers(ctx, store.ServerFilter{IncludeMissing: true, WithoutFacts: true})
+func (ad *adoption) newServer(ctx context.Context, s *fleet.Server, n FoundNode) error {
+	all, err := ad.m.Store.Servers(ctx, store.ServerFilter{IncludeMissing: true, WithoutFacts: true})
 	if err != nil {
 		return err
 	}
 	name, _, _ := strings.Cut(n.Hostname, ".")
-	taken := func(name string) bool {
-		called := func(o fleet.Server) bool { return o.Name == name }
-		return slices.ContainsFunc(all, called) || slices.ContainsFunc(w.Servers, called)
+	isTaken := func(name string) bool {
+		hasName := func(o fleet.Server) bool { return o.Name == name }
+		return slices.ContainsFunc(all, hasName) || slices.ContainsFunc(ad.Servers, hasName)
 	}
-	if taken(name) {
-		name += "-" + w.Cluster.Name
+	if isTaken(name) {
+		name += "-" + ad.Cluster.Name
 	}
-	made, _, err := newServer(client.NewServer{Name: name, Address: s.Address(), Architecture: string(s.Architecture)})
+	server, _, err := newServer(client.NewServer{Name: name, Address: s.Address(), Architecture: string(s.Architecture)})
 	if err != nil {
 		return err
 	}
-	if w.account.ID == "" {
-		if err := w.readAccount(ctx); err != nil {
+	if ad.account.ID == "" {
+		if err := ad.loadManualAccount(ctx); err != nil {
 			return err
 		}
 	}
-	made.ID, made.AccountID, made.CreatedAt = fleet.NewID(), w.account.ID, w.m.Now()
-	*s = made
+	server.ID, server.AccountID, server.CreatedAt = fleet.NewID(), ad.account.ID, ad.m.Now()
+	*s = server
 	return nil
 }
 
-func (w *adoption) readAccount(ctx context.Context) error {
-	a, err := w.m.Store.Account(ctx, fleet.ManualAccount)
+func (ad *adoption) loadManualAccount(ctx context.Context) error {
+	a, err := ad.m.Store.Account(ctx, fleet.ManualAccount)
 	if fleet.KindOf(err) == fleet.NotFound {
-		a, err, w.newAccount = fleet.Account{ID: fleet.NewID(), Name: fleet.ManualAccount, Provider: fleet.Manual, CreatedAt: w.m.Now()}, nil, true
+		a, err, ad.newAccount = fleet.Account{ID: fleet.NewID(), Name: fleet.ManualAccount, Provider: fleet.Manual, CreatedAt: ad.m.Now()}, nil, true
 	}
 	if err == nil && a.Provider != fleet.Manual {
 		return fleet.Errorf(fleet.Conflict, "account %s is at %s, and servers that no account lists go into one of that name", a.Name, a.Provider).WithHint("give it another name")
 	}
-	w.account = a
+	ad.account = a
 	return err
 }
 
 // noteMatchingRules adds a note for each node that existing rules would label or taint.
-func (w *adoption) noteMatchingRules(ctx context.Context) error {
-	rules, err := w.m.Store.Rules(ctx, w.Cluster.ID)
-	for _, s := range w.Servers {
+func (ad *adoption) noteMatchingRules(ctx context.Context) error {
+	rules, err := ad.m.Store.Rules(ctx, ad.Cluster.ID)
+	for _, s := range ad.Servers {
 		labels, taints := fleet.LabelsAndTaintsFor(&s, nil, rules)
 		if len(labels)+len(taints) == 0 {
 			continue
@@ -279,33 +279,33 @@ func (w *adoption) noteMatchingRules(ctx context.Context) error {
 			all = append(all, "taint "+t.String())
 		}
 		slices.Sort(all)
-		w.notes = append(w.notes, "node "+s.Hostname()+" will get "+strings.Join(all, ", ")+": your rules say so")
+		ad.notes = append(ad.notes, "node "+s.Hostname()+" will get "+strings.Join(all, ", ")+": your rules say so")
 	}
 	return err
 }
 
-func (w *adoption) write(ctx context.Context, e *store.Edit, actor string) error {
-	if w.newAccount {
-		if err := e.CreateAccount(ctx, w.account); err != nil {
+func (ad *adoption) write(ctx context.Context, e *store.Edit, actor string) error {
+	if ad.newAccount {
+		if err := e.CreateAccount(ctx, ad.account); err != nil {
 			return err
 		}
 	}
-	for _, s := range w.schematics {
+	for _, s := range ad.schematics {
 		if err := e.CreateSchematic(ctx, s); err != nil {
 			return err
 		}
 	}
-	c, err := e.CreateCluster(ctx, w.Cluster)
+	c, err := e.CreateCluster(ctx, ad.Cluster)
 	if err != nil {
 		return err
 	}
-	for i, s := range w.Servers {
-		if err := w.writeServer(ctx, e, actor, w.nodes[i].Server, s); err != nil {
+	for i, s := range ad.Servers {
+		if err := ad.writeServer(ctx, e, actor, ad.nodes[i].Server, s); err != nil {
 			return err
 		}
 	}
 
-	for _, l := range w.layers {
+	for _, l := range ad.layers {
 		edit := store.LayerEdit{Scope: l.Scope, OwnerID: l.OwnerID, Contents: l.Contents, Actor: actor, Reason: "taken over from nodes that run", Verb: store.VerbSave}
 		if _, err := e.SaveLayer(ctx, edit); err != nil {
 			return err
@@ -314,9 +314,9 @@ func (w *adoption) write(ctx context.Context, e *store.Edit, actor string) error
 	return e.Audit(ctx, actor, "cluster.adopt", "cluster", c.ID, "took over "+c.Name+" at "+c.Endpoint+", which runs Talos "+c.TalosVersion+" and Kubernetes "+c.KubernetesVersion)
 }
 
-func (w *adoption) writeServer(ctx context.Context, e *store.Edit, actor string, was, s fleet.Server) error {
-	from := was.State
-	if was.ID == "" {
+func (ad *adoption) writeServer(ctx context.Context, e *store.Edit, actor string, old, s fleet.Server) error {
+	from := old.State
+	if old.ID == "" {
 		from = fleet.Known
 		if _, err := e.AddServer(ctx, s); err != nil {
 			return err
@@ -331,10 +331,10 @@ func (w *adoption) writeServer(ctx context.Context, e *store.Edit, actor string,
 	if err := e.SetAdoptedNode(ctx, s); err != nil {
 		return err
 	}
-	return e.Audit(ctx, actor, "server.adopt", "server", s.ID, s.Name+" runs Talos "+s.TalosVersion+" as "+string(s.Assignment.Role)+" of "+w.Cluster.Name+" and was taken over")
+	return e.Audit(ctx, actor, "server.adopt", "server", s.ID, s.Name+" runs Talos "+s.TalosVersion+" as "+string(s.Assignment.Role)+" of "+ad.Cluster.Name+" and was taken over")
 }
 
-// ServerHasAddress reports whether the address belongs to s.
-func ServerHasAddress(s fleet.Server, at netip.Addr) bool {
-	return answersAt(s, netip.AddrPortFrom(at, 22))
+// ServerHasAddress reports whether ip is a public address of s.
+func ServerHasAddress(s fleet.Server, ip netip.Addr) bool {
+	return hasSSHAddress(s, netip.AddrPortFrom(ip, 22))
 }

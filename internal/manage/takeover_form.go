@@ -27,10 +27,10 @@ func detectConfigForm(c *fleet.Cluster, config []byte) error {
 	return err
 }
 
-// detectNodeForms returns the form of each node's machine config. Forms can differ, because nodes are often added with a newer
+// detectNodeConfigForms returns the form of each node's machine config. Forms can differ, because nodes are often added with a newer
 // talosctl than the cluster was created with.
-func detectNodeForms(c *fleet.Cluster, nodes []RunningNode) ([]string, error) {
-	known, forms := map[string]string{}, make([]string, len(nodes))
+func detectNodeConfigForms(c *fleet.Cluster, nodes []RunningNode) ([]string, error) {
+	formByKey, forms := map[string]string{}, make([]string, len(nodes))
 	for i, n := range nodes {
 		in := baseInput(c)
 		in.Role, in.TalosVersion = n.Server.Assignment.Role, cmp.Or(n.Server.TalosVersion, c.TalosVersion)
@@ -40,41 +40,41 @@ func detectNodeForms(c *fleet.Cluster, nodes []RunningNode) ([]string, error) {
 			return nil, err
 		}
 
-		alike := string(in.Role) + " " + in.TalosVersion + " " + shape
-		if known[alike] == "" {
-			if known[alike], err = takeover.DetectForm(n.Config, in); err != nil {
+		key := string(in.Role) + " " + in.TalosVersion + " " + shape
+		if formByKey[key] == "" {
+			if formByKey[key], err = takeover.DetectForm(n.Config, in); err != nil {
 				return nil, err
 			}
 		}
-		forms[i] = known[alike]
+		forms[i] = formByKey[key]
 	}
 	return forms, nil
 }
 
-// readForms gives the cluster the oldest form of any node, because forms only move forward. Newer forms are recorded on their servers.
-func (w *adoption) readForms() error {
-	nodes := make([]RunningNode, len(w.nodes))
-	for i, n := range w.nodes {
-		nodes[i] = RunningNode{Server: w.Servers[i], Config: n.Config}
+// detectConfigForms gives the cluster the oldest form of any node, because forms only move forward. Newer forms are recorded on their servers.
+func (ad *adoption) detectConfigForms() error {
+	nodes := make([]RunningNode, len(ad.nodes))
+	for i, n := range ad.nodes {
+		nodes[i] = RunningNode{Server: ad.Servers[i], Config: n.Config}
 	}
 	for {
-		forms, err := detectNodeForms(&w.Cluster, nodes)
+		forms, err := detectNodeConfigForms(&ad.Cluster, nodes)
 		if err != nil {
 			return err
 		}
-		earliest := w.Cluster.ConfigFormVersion()
+		earliest := ad.Cluster.ConfigFormVersion()
 		for i, form := range forms {
-			w.Servers[i].ConfigForm = ""
-			if machineconfig.IsNewerMinor(form, w.Cluster.ConfigFormVersion()) {
-				w.Servers[i].ConfigForm = form
+			ad.Servers[i].ConfigForm = ""
+			if machineconfig.IsNewerMinor(form, ad.Cluster.ConfigFormVersion()) {
+				ad.Servers[i].ConfigForm = form
 			}
 			if machineconfig.IsNewerMinor(earliest, form) {
 				earliest = form
 			}
 		}
-		if earliest == w.Cluster.ConfigFormVersion() {
+		if earliest == ad.Cluster.ConfigFormVersion() {
 			return nil
 		}
-		w.Cluster.ConfigForm = earliest
+		ad.Cluster.ConfigForm = earliest
 	}
 }

@@ -8,13 +8,13 @@ import (
 	"github.com/talos-manager/talos-manager/internal/machineconfig/takeover"
 )
 
-// readNetwork finds the private network that all nodes share, each node's address in it, and its vSwitch. New nodes get an
+// detectPrivateNetwork finds the private network that all nodes share, each node's address in it, and its vSwitch. New nodes get an
 // address from it, and a replacement gets the old server's address. If the network is ambiguous, nothing is recorded.
-func (w *adoption) readNetwork(ctx context.Context) error {
-	named, vips := make([][]takeover.Network, len(w.nodes)), []netip.Addr{}
-	for i, n := range w.nodes {
+func (ad *adoption) detectPrivateNetwork(ctx context.Context) error {
+	configured, vips := make([][]takeover.Network, len(ad.nodes)), []netip.Addr{}
+	for i, n := range ad.nodes {
 		var err error
-		if named[i], err = takeover.Networks(n.Config); err != nil {
+		if configured[i], err = takeover.Networks(n.Config); err != nil {
 			return err
 		}
 		shared, err := takeover.VIPs(n.Config)
@@ -24,55 +24,55 @@ func (w *adoption) readNetwork(ctx context.Context) error {
 		vips = append(vips, shared...)
 	}
 
-	for _, of := range named[0] {
-		addresses, vlan := w.addressesIn(of.Prefix, named, vips)
+	for _, network := range configured[0] {
+		addresses, vlan := ad.addressesIn(network.Prefix, configured, vips)
 		if addresses == nil {
 			continue
 		}
-		w.Cluster.PrivateNetwork = of.Prefix.String()
-		for i, at := range addresses {
-			w.Servers[i].Assignment.PrivateIP = at.String()
+		ad.Cluster.PrivateNetwork = network.Prefix.String()
+		for i, ip := range addresses {
+			ad.Servers[i].Assignment.PrivateIP = ip.String()
 		}
-		return w.readVSwitch(ctx, vlan)
+		return ad.detectVSwitch(ctx, vlan)
 	}
 	return nil
 }
 
 // addressesIn returns each node's address in a network, and the VLAN. It returns nil unless every node has exactly one address there.
-func (w *adoption) addressesIn(network netip.Prefix, named [][]takeover.Network, vips []netip.Addr) (addresses []netip.Addr, vlan int) {
-	for i, n := range w.nodes {
-		has := slices.Clone(n.Addresses)
-		for _, of := range named[i] {
-			if of.Address.IsValid() && network.Contains(of.Address) {
-				has, vlan = append(has, of.Address), max(vlan, of.VLAN)
+func (ad *adoption) addressesIn(network netip.Prefix, configured [][]takeover.Network, vips []netip.Addr) (addresses []netip.Addr, vlan int) {
+	for i, n := range ad.nodes {
+		candidates := slices.Clone(n.Addresses)
+		for _, nodeNetwork := range configured[i] {
+			if nodeNetwork.Address.IsValid() && network.Contains(nodeNetwork.Address) {
+				candidates, vlan = append(candidates, nodeNetwork.Address), max(vlan, nodeNetwork.VLAN)
 			}
 		}
-		has = slices.DeleteFunc(has, func(at netip.Addr) bool { return !network.Contains(at) || slices.Contains(vips, at) })
-		slices.SortFunc(has, netip.Addr.Compare)
-		if has = slices.Compact(has); len(has) != 1 || slices.Contains(addresses, has[0]) {
+		candidates = slices.DeleteFunc(candidates, func(ip netip.Addr) bool { return !network.Contains(ip) || slices.Contains(vips, ip) })
+		slices.SortFunc(candidates, netip.Addr.Compare)
+		if candidates = slices.Compact(candidates); len(candidates) != 1 || slices.Contains(addresses, candidates[0]) {
 			return nil, 0
 		}
-		addresses = append(addresses, has[0])
+		addresses = append(addresses, candidates[0])
 	}
 	return addresses, vlan
 }
 
-func (w *adoption) readVSwitch(ctx context.Context, vlan int) error {
+func (ad *adoption) detectVSwitch(ctx context.Context, vlan int) error {
 	if vlan == 0 {
 		return nil
 	}
-	all, err := w.m.Store.VSwitches(ctx, "")
+	all, err := ad.m.Store.VSwitches(ctx, "")
 	if err != nil {
 		return err
 	}
 	for _, v := range all {
 		switch {
 		case v.VLAN != vlan || !v.MissingAt.IsZero():
-		case w.Cluster.VSwitchID != "": // ambiguous: two accounts use this VLAN
-			w.Cluster.VSwitchID = ""
+		case ad.Cluster.VSwitchID != "": // ambiguous: two accounts use this VLAN
+			ad.Cluster.VSwitchID = ""
 			return nil
 		default:
-			w.Cluster.VSwitchID = v.ID
+			ad.Cluster.VSwitchID = v.ID
 		}
 	}
 	return nil

@@ -23,44 +23,44 @@ type RunningNode struct {
 // ImportVersions records the Talos version that a cluster's nodes run, and the Kubernetes version and form of a control plane's
 // config. A cluster that is already in use is left unchanged. If the Talos version or form changes, patches imported earlier
 // from a file are dropped, because the nodes are the better source.
-func (m *Manager) ImportVersions(ctx context.Context, actor, ref, talos string, config []byte) (taken TakeoverReport, err error) {
+func (m *Manager) ImportVersions(ctx context.Context, actor, ref, talos string, config []byte) (report TakeoverReport, err error) {
 	c, err := m.Store.Cluster(ctx, ref)
 	if err != nil {
-		return taken, err
+		return report, err
 	}
 	info, err := takeover.ReadCluster(config)
 	if err != nil {
-		return taken, err
+		return report, err
 	}
-	if begun, err := m.InUseReason(ctx, c); err != nil || begun != "" {
-		return taken, err
+	if inUse, err := m.InUseReason(ctx, c); err != nil || inUse != "" {
+		return report, err
 	}
 
-	runs := c
-	runs.TalosVersion, runs.KubernetesVersion = talos, cmp.Or(info.Kubernetes, c.KubernetesVersion)
+	running := c
+	running.TalosVersion, running.KubernetesVersion = talos, cmp.Or(info.Kubernetes, c.KubernetesVersion)
 	if info.Role == fleet.ControlPlane { // the form is detected by comparing control plane configs
-		if err := detectConfigForm(&runs, config); err != nil {
-			return taken, err
+		if err := detectConfigForm(&running, config); err != nil {
+			return report, err
 		}
 	}
-	if runs.TalosVersion == c.TalosVersion && runs.KubernetesVersion == c.KubernetesVersion && runs.ConfigForm == c.ConfigForm {
-		return taken, nil
+	if running.TalosVersion == c.TalosVersion && running.KubernetesVersion == c.KubernetesVersion && running.ConfigForm == c.ConfigForm {
+		return report, nil
 	}
-	if talos != c.TalosVersion || runs.ConfigForm != c.ConfigForm {
-		for _, of := range []patches.LayerRef{{Scope: fleet.ScopeCluster, Owner: c.ID}, {Scope: fleet.ScopeRole, Owner: c.ID, Role: fleet.ControlPlane}} {
-			if _, err := m.EditLayer(ctx, actor, of, patches.SaveOptions{Reason: "the nodes run Talos " + talos}, removeImportedPatches); err != nil {
-				return taken, err
+	if talos != c.TalosVersion || running.ConfigForm != c.ConfigForm {
+		for _, layerRef := range []patches.LayerRef{{Scope: fleet.ScopeCluster, Owner: c.ID}, {Scope: fleet.ScopeRole, Owner: c.ID, Role: fleet.ControlPlane}} {
+			if _, err := m.EditLayer(ctx, actor, layerRef, patches.SaveOptions{Reason: "the nodes run Talos " + talos}, removeImportedPatches); err != nil {
+				return report, err
 			}
 		}
 	}
 
-	change := client.ClusterChange{TalosVersion: &runs.TalosVersion, KubernetesVersion: &runs.KubernetesVersion, ConfigForm: &runs.ConfigForm, Why: "its nodes run them"}
+	change := client.ClusterChange{TalosVersion: &running.TalosVersion, KubernetesVersion: &running.KubernetesVersion, ConfigForm: &running.ConfigForm, Why: "its nodes run them"}
 	if _, err := m.UpdateCluster(ctx, actor, c.ID, change); err != nil {
-		taken.Skipped = append(taken.Skipped, "Talos "+talos+", Kubernetes "+runs.KubernetesVersion+"\n"+err.Error())
-		return taken, nil
+		report.Skipped = append(report.Skipped, "Talos "+talos+", Kubernetes "+running.KubernetesVersion+"\n"+err.Error())
+		return report, nil
 	}
-	taken.Imported = append(taken.Imported, "Talos "+talos, "Kubernetes "+runs.KubernetesVersion)
-	return taken, nil
+	report.Imported = append(report.Imported, "Talos "+talos, "Kubernetes "+running.KubernetesVersion)
+	return report, nil
 }
 
 func removeImportedPatches(c *fleet.Contents) error {
@@ -70,54 +70,54 @@ func removeImportedPatches(c *fleet.Contents) error {
 
 // ImportSettings creates patches for the running settings of nodes that the records do not reproduce. Each goes to the cluster,
 // to a role whose nodes all have it, or else to the server. If save is false, it only reports the differences.
-func (m *Manager) ImportSettings(ctx context.Context, actor, ref string, nodes []RunningNode, save bool) (taken TakeoverReport, err error) {
+func (m *Manager) ImportSettings(ctx context.Context, actor, ref string, nodes []RunningNode, save bool) (report TakeoverReport, err error) {
 	c, err := m.Store.Cluster(ctx, ref)
 	if err != nil {
-		return taken, err
+		return report, err
 	}
 	completeRoles, err := m.fullyCoveredRoles(ctx, c, nodes)
 	if err != nil {
-		return taken, err
+		return report, err
 	}
-	if nodes, err = m.importForms(ctx, c, nodes, save); err != nil {
-		return taken, err
+	if nodes, err = m.importConfigForms(ctx, c, nodes, save); err != nil {
+		return report, err
 	}
 	// In the second round, settings that another patch overrides or a shared layer rejects go to the servers' layers.
 	for round := 0; round < 2 && save; round++ {
-		found, err := m.findDrift(ctx, nodes)
+		drift, err := m.findDrift(ctx, nodes)
 		if err != nil {
-			return taken, err
+			return report, err
 		}
-		for _, l := range groupSettingsByLayer(c, nodes, found, completeRoles, round > 0) {
+		for _, l := range groupSettingsByLayer(c, nodes, drift, completeRoles, round > 0) {
 			if err := m.saveImportedSettings(ctx, actor, l); err != nil {
 				if round > 0 {
-					taken.addSkipped(l.settings, err)
+					report.addSkipped(l.settings, err)
 				}
 				continue
 			}
 			for _, s := range l.settings {
-				taken.Imported = append(taken.Imported, s.Text+"\n"+l.title)
+				report.Imported = append(report.Imported, s.Text+"\n"+l.title)
 			}
 		}
 	}
 
-	left, err := m.findDrift(ctx, nodes)
-	for i, all := range left {
+	remaining, err := m.findDrift(ctx, nodes)
+	for i, all := range remaining {
 		for _, s := range all {
 			text := s.Text + "\nserver " + nodes[i].Server.Name
 			if s.SkipReason != "" {
 				text += ": " + s.SkipReason
 			}
-			taken.Skipped = append(taken.Skipped, text)
+			report.Skipped = append(report.Skipped, text)
 		}
 	}
-	return taken, err
+	return report, err
 }
 
-// importForms records the form of nodes whose machine config has a newer form than their cluster. If save is false, it sets the
+// importConfigForms records the form of nodes whose machine config has a newer form than their cluster. If save is false, it sets the
 // form only in the returned nodes.
-func (m *Manager) importForms(ctx context.Context, c fleet.Cluster, nodes []RunningNode, save bool) ([]RunningNode, error) {
-	forms, err := detectNodeForms(&c, nodes)
+func (m *Manager) importConfigForms(ctx context.Context, c fleet.Cluster, nodes []RunningNode, save bool) ([]RunningNode, error) {
+	forms, err := detectNodeConfigForms(&c, nodes)
 	if err != nil {
 		return nil, err
 	}
@@ -140,13 +140,13 @@ func (m *Manager) importForms(ctx context.Context, c fleet.Cluster, nodes []Runn
 // fullyCoveredRoles reports for each role whether nodes includes all of its running nodes.
 func (m *Manager) fullyCoveredRoles(ctx context.Context, c fleet.Cluster, nodes []RunningNode) (map[fleet.Role]bool, error) {
 	all, err := m.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, IncludeMissing: true, WithoutFacts: true})
-	whole := map[fleet.Role]bool{fleet.ControlPlane: true, fleet.Worker: true}
+	covered := map[fleet.Role]bool{fleet.ControlPlane: true, fleet.Worker: true}
 	for _, s := range all {
 		if s.IsNode() && !slices.ContainsFunc(nodes, func(n RunningNode) bool { return n.Server.ID == s.ID }) {
-			whole[s.Assignment.Role] = false
+			covered[s.Assignment.Role] = false
 		}
 	}
-	return whole, err
+	return covered, err
 }
 
 // findDrift returns, for each node, the running settings that the current records do not reproduce.
@@ -180,13 +180,13 @@ type layerSettings struct {
 	settings []takeover.Setting
 }
 
-func groupSettingsByLayer(c fleet.Cluster, nodes []RunningNode, found [][]takeover.Setting, completeRoles map[fleet.Role]bool, serverOnly bool) (layers []layerSettings) {
+func groupSettingsByLayer(c fleet.Cluster, nodes []RunningNode, drift [][]takeover.Setting, completeRoles map[fleet.Role]bool, serverOnly bool) (layers []layerSettings) {
 	shared := func(s takeover.Setting, role fleet.Role) bool {
 		for i, n := range nodes {
 			if role != "" && n.Server.Assignment.Role != role {
 				continue
 			}
-			if !slices.ContainsFunc(found[i], func(o takeover.Setting) bool { return s.Equal(&o) }) {
+			if !slices.ContainsFunc(drift[i], func(o takeover.Setting) bool { return s.Equal(&o) }) {
 				return false
 			}
 		}
@@ -194,7 +194,7 @@ func groupSettingsByLayer(c fleet.Cluster, nodes []RunningNode, found [][]takeov
 	}
 	for i, n := range nodes {
 		role := n.Server.Assignment.Role
-		for _, s := range found[i] {
+		for _, s := range drift[i] {
 			l := layerSettings{ref: patches.LayerRef{Scope: fleet.ScopeServer, Owner: n.Server.ID}, title: "server " + n.Server.Name}
 			switch {
 			case s.SkipReason != "":
@@ -205,12 +205,12 @@ func groupSettingsByLayer(c fleet.Cluster, nodes []RunningNode, found [][]takeov
 			case s.Scope != fleet.ScopeServer && completeRoles[role] && shared(s, role):
 				l = layerSettings{ref: patches.LayerRef{Scope: fleet.ScopeRole, Owner: c.ID, Role: role}, title: patches.RoleLayerTitle(role, c.Name)}
 			}
-			at := slices.IndexFunc(layers, func(o layerSettings) bool { return o.ref == l.ref })
-			if at < 0 {
-				at, layers = len(layers), append(layers, l)
+			index := slices.IndexFunc(layers, func(o layerSettings) bool { return o.ref == l.ref })
+			if index < 0 {
+				index, layers = len(layers), append(layers, l)
 			}
-			if !slices.ContainsFunc(layers[at].settings, func(o takeover.Setting) bool { return s.Equal(&o) }) {
-				layers[at].settings = append(layers[at].settings, s)
+			if !slices.ContainsFunc(layers[index].settings, func(o takeover.Setting) bool { return s.Equal(&o) }) {
+				layers[index].settings = append(layers[index].settings, s)
 			}
 		}
 	}
@@ -220,12 +220,12 @@ func groupSettingsByLayer(c fleet.Cluster, nodes []RunningNode, found [][]takeov
 
 // saveImportedSettings adds patches for the settings to their layer. The nodes already run them, so they are saved for the next install.
 func (m *Manager) saveImportedSettings(ctx context.Context, actor string, l layerSettings) error {
-	taken, err := takeover.ToPatches(l.settings)
-	if err != nil || len(taken) == 0 {
+	imported, err := takeover.ToPatches(l.settings)
+	if err != nil || len(imported) == 0 {
 		return err
 	}
 	_, err = m.EditLayer(ctx, actor, l.ref, patches.SaveOptions{Reason: "taken over from nodes that run", NextInstall: true}, func(c *fleet.Contents) error {
-		for _, p := range taken {
+		for _, p := range imported {
 			p.Name = c.UniquePatchName(p.Name)
 			c.Patches = append(slices.Clone(c.Patches), p)
 		}

@@ -11,29 +11,29 @@ import (
 
 // derivePatches finds the patches that reproduce each node's running config. A setting goes into the widest layer whose nodes
 // all have it. Settings that no patch can express, or that a layer must not contain, are listed in Skipped.
-func (w *adoption) derivePatches(ctx context.Context, t *patches.Trial) error {
-	w.layers, w.TakeoverReport = nil, TakeoverReport{Skipped: slices.Clone(w.notes)}
-	w.Imported = []string{"endpoint " + w.Cluster.Endpoint, "Talos " + w.Cluster.TalosVersion, "Kubernetes " + w.Cluster.KubernetesVersion}
-	if w.Cluster.PrivateNetwork != "" {
-		w.Imported = append(w.Imported, "private network "+w.Cluster.PrivateNetwork)
+func (ad *adoption) derivePatches(ctx context.Context, t *patches.Trial) error {
+	ad.layers, ad.TakeoverReport = nil, TakeoverReport{Skipped: slices.Clone(ad.notes)}
+	ad.Imported = []string{"endpoint " + ad.Cluster.Endpoint, "Talos " + ad.Cluster.TalosVersion, "Kubernetes " + ad.Cluster.KubernetesVersion}
+	if ad.Cluster.PrivateNetwork != "" {
+		ad.Imported = append(ad.Imported, "private network "+ad.Cluster.PrivateNetwork)
 	}
-	for _, s := range w.Servers { // a server from another cluster may still have patches
+	for _, s := range ad.Servers { // a server from another cluster may still have patches
 		if l := t.Records().Layer(fleet.ScopeServer, s.ID); !l.Empty() {
-			w.layers = append(w.layers, fleet.Layer{Scope: l.Scope, OwnerID: l.OwnerID, Contents: l.Contents.Clone()})
+			ad.layers = append(ad.layers, fleet.Layer{Scope: l.Scope, OwnerID: l.OwnerID, Contents: l.Contents.Clone()})
 		}
 	}
 
 	var refused []refusedSetting
 	for _, widest := range []fleet.Scope{fleet.ScopeCluster, fleet.ScopeRole, fleet.ScopeServer} {
-		found, err := w.findDrift(ctx, t)
+		drift, err := ad.findDrift(ctx, t)
 		if err != nil {
 			return err
 		}
-		if err := w.checkSameSecrets(found); err != nil {
+		if err := ad.checkSameSecrets(drift); err != nil {
 			return err
 		}
-		for _, l := range w.groupByLayer(found, widest) {
-			more, err := w.addValidSettings(ctx, t, l)
+		for _, l := range ad.groupByLayer(drift, widest) {
+			more, err := ad.addValidSettings(ctx, t, l)
 			if err != nil {
 				return err
 			}
@@ -41,10 +41,10 @@ func (w *adoption) derivePatches(ctx context.Context, t *patches.Trial) error {
 		}
 	}
 
-	found, err := w.findDrift(ctx, t)
-	for i, all := range found {
+	drift, err := ad.findDrift(ctx, t)
+	for i, all := range drift {
 		for _, s := range all {
-			w.Skipped = append(w.Skipped, s.Text+"\nnode "+w.nodes[i].Hostname+": "+skipReason(s, refused))
+			ad.Skipped = append(ad.Skipped, s.Text+"\nnode "+ad.nodes[i].Hostname+": "+skipReason(s, refused))
 		}
 	}
 	return err
@@ -68,42 +68,42 @@ func skipReason(s takeover.Setting, refused []refusedSetting) string {
 }
 
 // render returns the wanted and the running configs of the nodes that a layer affects. A zero layer selects all nodes.
-func (w *adoption) render(ctx context.Context, t *patches.Trial, layer patches.LayerRef) (wanted, running [][]byte, err error) {
-	a := patches.ClusterImport{Cluster: w.Cluster, Schematics: w.schematics, Layers: w.layers}
-	for i, n := range w.nodes {
-		if s := w.Servers[i]; layer.Scope != fleet.ScopeServer || layer.Owner == s.ID {
-			a.Nodes, running = append(a.Nodes, s), append(running, n.Config)
+func (ad *adoption) render(ctx context.Context, t *patches.Trial, layer patches.LayerRef) (wanted, running [][]byte, err error) {
+	clusterImport := patches.ClusterImport{Cluster: ad.Cluster, Schematics: ad.schematics, Layers: ad.layers}
+	for i, n := range ad.nodes {
+		if s := ad.Servers[i]; layer.Scope != fleet.ScopeServer || layer.Owner == s.ID {
+			clusterImport.Nodes, running = append(clusterImport.Nodes, s), append(running, n.Config)
 		}
 	}
-	wanted, err = t.RenderImport(ctx, a, running)
+	wanted, err = t.RenderImport(ctx, clusterImport, running)
 	return wanted, running, err
 }
 
 // findDrift returns, for each node, the running settings that the planned records do not reproduce.
-func (w *adoption) findDrift(ctx context.Context, t *patches.Trial) ([][]takeover.Setting, error) {
-	wanted, running, err := w.render(ctx, t, patches.LayerRef{})
+func (ad *adoption) findDrift(ctx context.Context, t *patches.Trial) ([][]takeover.Setting, error) {
+	wanted, running, err := ad.render(ctx, t, patches.LayerRef{})
 	if err != nil {
 		return nil, err
 	}
-	found := make([][]takeover.Setting, len(w.nodes))
+	drift := make([][]takeover.Setting, len(ad.nodes))
 	for i := range wanted {
-		if found[i], err = takeover.DiffSettingsWithSecrets(wanted[i], running[i]); err != nil {
+		if drift[i], err = takeover.DiffSettingsWithSecrets(wanted[i], running[i]); err != nil {
 			return nil, err
 		}
 	}
-	return found, nil
+	return drift, nil
 }
 
 // checkSameSecrets fails if the nodes have different secrets, which means that a rotation was left unfinished. The records use
 // the secrets of the first control plane.
-func (w *adoption) checkSameSecrets(found [][]takeover.Setting) error {
-	for i, all := range found {
-		role := w.Servers[i].Assignment.Role
+func (ad *adoption) checkSameSecrets(drift [][]takeover.Setting) error {
+	for i, all := range drift {
+		role := ad.Servers[i].Assignment.Role
 		for _, s := range all {
-			if !s.AffectsTrust || w.allNodesHave(found, &s, role) && (role == fleet.ControlPlane || s.IsAcceptedCA) {
+			if !s.AffectsTrust || ad.allNodesHave(drift, &s, role) && (role == fleet.ControlPlane || s.IsAcceptedCA) {
 				continue
 			}
-			return fleet.Errorf(fleet.Refused, "node %s does not have the same secrets as control plane %s: %s", w.nodes[i].Hostname, w.nodes[0].Hostname, s.Text).
+			return fleet.Errorf(fleet.Refused, "node %s does not have the same secrets as control plane %s: %s", ad.nodes[i].Hostname, ad.nodes[0].Hostname, s.Text).
 				WithHint("somebody has begun to exchange them, and did not end it: end that first, as with talosctl rotate-ca. Then take the cluster over")
 		}
 	}
@@ -111,12 +111,12 @@ func (w *adoption) checkSameSecrets(found [][]takeover.Setting) error {
 }
 
 // allNodesHave reports whether all nodes of a role have the setting. An empty role means the whole cluster.
-func (w *adoption) allNodesHave(found [][]takeover.Setting, s *takeover.Setting, role fleet.Role) bool {
-	for i := range w.nodes {
-		if role != "" && w.Servers[i].Assignment.Role != role {
+func (ad *adoption) allNodesHave(drift [][]takeover.Setting, s *takeover.Setting, role fleet.Role) bool {
+	for i := range ad.nodes {
+		if role != "" && ad.Servers[i].Assignment.Role != role {
 			continue
 		}
-		if !slices.ContainsFunc(found[i], func(o takeover.Setting) bool { return s.Equal(&o) }) {
+		if !slices.ContainsFunc(drift[i], func(o takeover.Setting) bool { return s.Equal(&o) }) {
 			return false
 		}
 	}
@@ -124,11 +124,11 @@ func (w *adoption) allNodesHave(found [][]takeover.Setting, s *takeover.Setting,
 }
 
 // groupByLayer assigns settings to layers, widest first.
-func (w *adoption) groupByLayer(found [][]takeover.Setting, widest fleet.Scope) (layers []layerSettings) {
-	c := w.Cluster
-	workers := w.Servers[len(w.Servers)-1].Assignment.Role == fleet.Worker
+func (ad *adoption) groupByLayer(drift [][]takeover.Setting, widest fleet.Scope) (layers []layerSettings) {
+	c := ad.Cluster
+	hasWorkers := ad.Servers[len(ad.Servers)-1].Assignment.Role == fleet.Worker
 	for _, scope := range []fleet.Scope{fleet.ScopeCluster, fleet.ScopeRole, fleet.ScopeServer} {
-		for i, s := range w.Servers {
+		for i, s := range ad.Servers {
 			role := s.Assignment.Role
 			l := layerSettings{ref: patches.LayerRef{Scope: fleet.ScopeServer, Owner: s.ID}, title: "server " + s.Name}
 			switch scope {
@@ -137,8 +137,8 @@ func (w *adoption) groupByLayer(found [][]takeover.Setting, widest fleet.Scope) 
 			case fleet.ScopeRole:
 				l = layerSettings{ref: patches.LayerRef{Scope: scope, Owner: fleet.RoleOwnerID(c.ID, role)}, title: patches.RoleLayerTitle(role, c.Name)}
 			}
-			for _, setting := range found[i] {
-				if setting.SkipReason == "" && w.widestScope(found, &setting, role, widest, workers) == scope {
+			for _, setting := range drift[i] {
+				if setting.SkipReason == "" && ad.widestScope(drift, &setting, role, widest, hasWorkers) == scope {
 					l.settings = append(l.settings, setting)
 				}
 			}
@@ -149,13 +149,13 @@ func (w *adoption) groupByLayer(found [][]takeover.Setting, widest fleet.Scope) 
 }
 
 // widestScope returns the widest scope that a setting fits into.
-func (w *adoption) widestScope(found [][]takeover.Setting, s *takeover.Setting, role fleet.Role, widest fleet.Scope, workers bool) fleet.Scope {
+func (ad *adoption) widestScope(drift [][]takeover.Setting, s *takeover.Setting, role fleet.Role, widest fleet.Scope, hasWorkers bool) fleet.Scope {
 	switch {
 	case s.Scope == fleet.ScopeServer || widest == fleet.ScopeServer:
 		return fleet.ScopeServer
-	case widest == fleet.ScopeCluster && (workers || s.Scope == fleet.ScopeCluster) && w.allNodesHave(found, s, ""):
+	case widest == fleet.ScopeCluster && (hasWorkers || s.Scope == fleet.ScopeCluster) && ad.allNodesHave(drift, s, ""):
 		return fleet.ScopeCluster
-	case w.allNodesHave(found, s, role):
+	case ad.allNodesHave(drift, s, role):
 		return fleet.ScopeRole
 	}
 	return fleet.ScopeServer
@@ -180,14 +180,14 @@ func mergeLayer(layers []layerSettings, l layerSettings) []layerSettings {
 
 // addValidSettings adds patches for the settings to their layer. If Talos rejects them together, it tries them one by one and
 // returns the rejected ones.
-func (w *adoption) addValidSettings(ctx context.Context, t *patches.Trial, l layerSettings) (refused []refusedSetting, err error) {
-	before := slices.Clone(w.layers)
+func (ad *adoption) addValidSettings(ctx context.Context, t *patches.Trial, l layerSettings) (refused []refusedSetting, err error) {
+	before := slices.Clone(ad.layers)
 	try := func(settings []takeover.Setting) error {
-		w.layers = slices.Clone(before)
-		if err := w.addPatches(l.ref, settings); err != nil {
+		ad.layers = slices.Clone(before)
+		if err := ad.addPatches(l.ref, settings); err != nil {
 			return err
 		}
-		_, _, err := w.render(ctx, t, l.ref) // a server's layer can only break that server
+		_, _, err := ad.render(ctx, t, l.ref) // a server's layer can only break that server
 		return err
 	}
 	fits := l.settings
@@ -212,26 +212,26 @@ func (w *adoption) addValidSettings(ctx context.Context, t *patches.Trial, l lay
 		}
 	}
 	for _, s := range fits {
-		w.Imported = append(w.Imported, s.Text+"\n"+l.title)
+		ad.Imported = append(ad.Imported, s.Text+"\n"+l.title)
 	}
 	return refused, nil
 }
 
 // addPatches appends patches for the settings to the pending layer.
-func (w *adoption) addPatches(ref patches.LayerRef, settings []takeover.Setting) error {
-	made, err := takeover.ToPatches(settings)
-	if err != nil || len(made) == 0 {
+func (ad *adoption) addPatches(ref patches.LayerRef, settings []takeover.Setting) error {
+	newPatches, err := takeover.ToPatches(settings)
+	if err != nil || len(newPatches) == 0 {
 		return err
 	}
-	i := slices.IndexFunc(w.layers, func(l fleet.Layer) bool { return l.Scope == ref.Scope && l.OwnerID == ref.Owner })
+	i := slices.IndexFunc(ad.layers, func(l fleet.Layer) bool { return l.Scope == ref.Scope && l.OwnerID == ref.Owner })
 	if i < 0 {
-		i, w.layers = len(w.layers), append(w.layers, fleet.Layer{Scope: ref.Scope, OwnerID: ref.Owner})
+		i, ad.layers = len(ad.layers), append(ad.layers, fleet.Layer{Scope: ref.Scope, OwnerID: ref.Owner})
 	}
-	contents := w.layers[i].Contents.Clone()
-	for _, p := range made {
+	contents := ad.layers[i].Contents.Clone()
+	for _, p := range newPatches {
 		p.Name = contents.UniquePatchName(p.Name)
 		contents.Patches = append(contents.Patches, p)
 	}
-	w.layers[i].Contents = contents
+	ad.layers[i].Contents = contents
 	return nil
 }

@@ -87,7 +87,7 @@ func TestClustersOfOtherToolsAreTakenOverAsTheyRun(t *testing.T) {
 }
 
 // The cluster is created from its control plane's config, and its nodes are taken over afterwards, in either way.
-func TestNodesOfAClusterThatWasBroughtAlongAreTakenOverAsTheyRun(t *testing.T) {
+func TestNodesOfAnImportedClusterAreTakenOverAsTheyRun(t *testing.T) {
 	t.Parallel()
 	for _, e := range toolsClusters {
 		t.Run(e.tool, func(t *testing.T) {

@@ -34,39 +34,39 @@ type failureCache struct {
 // ListVersions returns the versions that the image factory builds and this program supports. If the factory does not answer
 // quickly, it returns only the newest.
 func (m *Manager) ListVersions(ctx context.Context) VersionChoices {
-	var o VersionChoices
+	var choices VersionChoices
 	newest := machineconfig.NewestTalos()
-	if o.Problem = m.factoryFailure.recent(m.Now()); o.Problem == "" {
+	if choices.Problem = m.factoryFailure.recent(m.Now()); choices.Problem == "" {
 		ctx, cancel := context.WithTimeout(ctx, factoryTimeout)
 		defer cancel()
 		var err error
-		if o.Talos, err = m.Factory.Releases(ctx, oldestOfferedTalos, newest); err != nil {
-			o.Problem = err.Error()
-			m.factoryFailure.record(m.Now(), o.Problem)
+		if choices.Talos, err = m.Factory.Releases(ctx, oldestOfferedTalos, newest); err != nil {
+			choices.Problem = err.Error()
+			m.factoryFailure.record(m.Now(), choices.Problem)
 		}
 	}
-	if len(o.Talos) == 0 {
-		o.Talos = []string{newest}
+	if len(choices.Talos) == 0 {
+		choices.Talos = []string{newest}
 	}
-	for _, v := range o.Talos {
-		if k := machineconfig.DefaultKubernetesFor(v); !slices.Contains(o.Kubernetes, k) {
-			o.Kubernetes = append(o.Kubernetes, k)
+	for _, v := range choices.Talos {
+		if k := machineconfig.DefaultKubernetesFor(v); !slices.Contains(choices.Kubernetes, k) {
+			choices.Kubernetes = append(choices.Kubernetes, k)
 		}
 	}
-	return o
+	return choices
 }
 
-func (c *failureCache) recent(records time.Time) string {
+func (c *failureCache) recent(now time.Time) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if records.Sub(c.at) < factoryRetryDelay {
+	if now.Sub(c.at) < factoryRetryDelay {
 		return c.problem
 	}
 	return ""
 }
 
-func (c *failureCache) record(records time.Time, problem string) {
+func (c *failureCache) record(now time.Time, problem string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.at, c.problem = records, problem
+	c.at, c.problem = now, problem
 }

@@ -18,7 +18,7 @@ func (l *lab) schematicParts(t *testing.T, name string) fleet.Customization {
 	t.Helper()
 	v, err := l.store.Schematic(t.Context(), name)
 	must(t, err)
-	c, err := l.app.Manager.Customization(v)
+	c, err := l.app.Manager.ParseCustomization(v)
 	must(t, err)
 	return c
 }

@@ -195,7 +195,7 @@ func (i *nodeInfo) fetch(ctx context.Context, node *talos.Node) error {
 	if err != nil {
 		return err
 	}
-	if i.Config, err = manage.SettledConfig(node.Address, running, boots); err != nil {
+	if i.Config, err = manage.RequireSettledConfig(node.Address, running, boots); err != nil {
 		return err
 	}
 	extensions, err := node.Extensions(ctx)

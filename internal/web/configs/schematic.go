@@ -94,7 +94,7 @@ func (s *Site) loadSchematicData(ctx context.Context, ref, version string) (d sc
 	use := uses[d.Schematic.ID]
 	d.Version, d.Clusters, d.Row = version, use.Clusters, s.schematicRow(d.Schematic, use, twins[d.Schematic.ID])
 
-	if d.Parts, err = s.Manager.Customization(d.Schematic); err != nil {
+	if d.Parts, err = s.Manager.ParseCustomization(d.Schematic); err != nil {
 		d.ParseError = err.Error()
 	}
 	clusters, err := s.ClusterNames(ctx)

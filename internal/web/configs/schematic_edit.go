@@ -57,7 +57,7 @@ func (s *Site) LoadEditSchematicPage(r *http.Request) (page.View, error) {
 	if id, err := s.Manager.Factory.SchematicID(v.YAML); err == nil {
 		d.BaseFactoryID = id
 	}
-	if d.Parts, err = s.Manager.Customization(v); err != nil {
+	if d.Parts, err = s.Manager.ParseCustomization(v); err != nil {
 		d.AsYAML = true // it cannot be split into fields
 	}
 	if err := s.loadSchematicOptions(r, &d); err != nil {
@@ -217,7 +217,7 @@ func (s *Site) UpdateSchematic(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	current, err := s.Manager.Customization(v)
+	current, err := s.Manager.ParseCustomization(v)
 	if err != nil && r.PostFormValue("as") != "yaml" {
 		return s.RejectForm(w, r, s.LoadEditSchematicPage, err)
 	}

@@ -69,7 +69,7 @@ func (s *Site) schematicRow(v fleet.Schematic, use manage.SchematicUse, twins []
 	if id, err := s.Manager.Factory.SchematicID(v.YAML); err == nil {
 		row.FactoryID = id
 	}
-	if c, err := s.Manager.Customization(v); err == nil {
+	if c, err := s.Manager.ParseCustomization(v); err == nil {
 		row.Extensions, row.KernelArgs, row.Overlay = c.Extensions, c.KernelArgs, c.Overlay.Name
 	}
 	return row

@@ -27,7 +27,7 @@ func (m *Manager) EndpointWarning(ctx context.Context, c fleet.Cluster) (string,
 		return "", err
 	}
 	for _, s := range servers {
-		if !hasAddress(s, ip) {
+		if !hasPublicOrPrivateIP(s, ip) {
 			continue
 		}
 		a := s.Assignment
@@ -43,7 +43,7 @@ func (m *Manager) EndpointWarning(ctx context.Context, c fleet.Cluster) (string,
 	return fmt.Sprintf("no known server has the address %s. kubectl works only if the address leads to the control planes, as that of a load balancer does", ip), nil
 }
 
-func hasAddress(s fleet.Server, ip netip.Addr) bool {
+func hasPublicOrPrivateIP(s fleet.Server, ip netip.Addr) bool {
 	for _, text := range []string{s.IPv4, s.IPv6, s.Assignment.PrivateIP} {
 		if own, err := netip.ParseAddr(text); err == nil && own == ip {
 			return true

@@ -54,8 +54,8 @@ func (m *Manager) RotateCredentials(ctx context.Context, actor, ref string, to c
 
 // checkListsKnownServers rejects credentials that list none of the servers from the account's last sync.
 func (m *Manager) checkListsKnownServers(ctx context.Context, a fleet.Account, driver provider.Driver) error {
-	had, err := m.Store.Servers(ctx, store.ServerFilter{AccountID: a.ID, WithoutFacts: true})
-	if err != nil || len(had) == 0 {
+	known, err := m.Store.Servers(ctx, store.ServerFilter{AccountID: a.ID, WithoutFacts: true})
+	if err != nil || len(known) == 0 {
 		return err
 	}
 	listing, err := driver.List(ctx)
@@ -66,11 +66,11 @@ func (m *Manager) checkListsKnownServers(ctx context.Context, a fleet.Account, d
 	for _, s := range listing.Servers {
 		listed[s.ProviderID] = true
 	}
-	for _, s := range had {
+	for _, s := range known {
 		if listed[s.ProviderID] {
 			return nil
 		}
 	}
-	return fleet.Errorf(fleet.Refused, "the new credentials of account %s list none of its %d servers: they belong to another project or login", a.Name, len(had)).
+	return fleet.Errorf(fleet.Refused, "the new credentials of account %s list none of its %d servers: they belong to another project or login", a.Name, len(known)).
 		WithHint("add them as an account of their own, and remove this one when its servers are gone")
 }

@@ -11,7 +11,6 @@ import (
 
 // Some patch changes also need system extensions or kernel arguments in the image. A schematic is then updated together with the layer.
 
-// ModerniseOptions are the options of Modernise.
 type ModerniseOptions struct {
 	TalosVersion string // target version; "" means the version of the clusters that use the layer
 	All          bool   // also rewrite fields that are deprecated but still accepted
@@ -21,7 +20,6 @@ type ModerniseOptions struct {
 	Schematic string
 }
 
-// ModerniseResult is the result of Modernise.
 type ModerniseResult struct {
 	patches.RewriteResult
 	SaveResult
@@ -56,7 +54,6 @@ type RecipeOptions struct {
 	Schematic string
 }
 
-// RecipeResult is the result of ApplyRecipe.
 type RecipeResult struct {
 	patches.RecipeResult
 	SaveResult
@@ -79,11 +76,11 @@ func (m *Manager) saveLayerAndSchematic(ctx context.Context, actor string, p *pa
 		if err := m.CheckPrepared(ctx, p, save); err != nil {
 			return out, err
 		}
-		was, err := m.Store.Schematic(ctx, schematic)
+		old, err := m.Store.Schematic(ctx, schematic)
 		if err != nil {
 			return out, err
 		}
-		s, err := m.UpdateSchematic(ctx, actor, was.ID, SchematicEdit{YAML: &was.YAML, Parts: &p.SchematicParts, BaseID: m.factoryID(was.YAML)})
+		s, err := m.UpdateSchematic(ctx, actor, old.ID, SchematicEdit{YAML: &old.YAML, Parts: &p.SchematicParts, BaseID: m.factoryID(old.YAML)})
 		if err != nil {
 			return out, err
 		}

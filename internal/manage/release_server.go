@@ -12,30 +12,30 @@ import (
 // ReleaseServer clears the assignment of a server that an operation has removed from its cluster. lostAt is when the server was
 // given up without a wipe, or zero if it was wiped. An unassigned server is left unchanged. It returns fleet.Conflict if the
 // server's state changes concurrently.
-func ReleaseServer(ctx context.Context, layers *patches.Layers, actor, id string, lostAt time.Time) error {
-	s, err := layers.Store.Server(ctx, id)
+func ReleaseServer(ctx context.Context, layers *patches.Layers, actor, serverID string, lostAt time.Time) error {
+	s, err := layers.Store.Server(ctx, serverID)
 	if err != nil || !s.Assignment.Assigned() {
 		return err
 	}
 	return layers.CheckAndWrite(ctx, func(t *patches.Trial) (*patches.PendingWrite, error) {
-		s, err := layers.Store.Server(ctx, id)
+		s, err := layers.Store.Server(ctx, serverID)
 		if err != nil {
 			return nil, err
 		}
-		loss, left := fleet.LostRecord{}, ""
+		loss, reason := fleet.LostRecord{}, ""
 		if !lostAt.IsZero() {
 			loss = s.NewLostRecord(lostAt)
-			left = "It was lost as a node. If it comes back, Talos still runs on it with the secrets of its old cluster, until you install it again"
+			reason = "It was lost as a node. If it comes back, Talos still runs on it with the secrets of its old cluster, until you install it again"
 		}
-		was := t.Records().Layer(fleet.ScopeServer, s.ID)
+		previous := t.Records().Layer(fleet.ScopeServer, s.ID)
 		return &patches.PendingWrite{Action: "free server " + s.Name, Write: func(e *store.Edit) error {
-			if err := writeServerLayer(ctx, e, actor, was, fleet.Contents{}, true); err != nil {
+			if err := writeServerLayer(ctx, e, actor, previous, fleet.Contents{}, true); err != nil {
 				return err
 			}
 			if _, err := e.Assign(ctx, s.ID, fleet.Assignment{}); err != nil {
 				return err
 			}
-			if err := e.SetStateWithReason(ctx, s.ID, s.State, fleet.Known, left); err != nil {
+			if err := e.SetStateWithReason(ctx, s.ID, s.State, fleet.Known, reason); err != nil {
 				return err
 			}
 			if err := e.SetLost(ctx, s.ID, loss); err != nil {

@@ -10,7 +10,7 @@ import (
 )
 
 // New credentials must work, belong to no other account, and list the account's servers.
-func TestCredentialsAreReplacedByThoseThatListTheSameServers(t *testing.T) {
+func TestNewCredentialsMustListTheSameServers(t *testing.T) {
 	l := newLab(t)
 	l.RentServers(t, "db-1")
 	ctx := t.Context()
@@ -51,7 +51,7 @@ func TestCredentialsAreReplacedByThoseThatListTheSameServers(t *testing.T) {
 	}
 }
 
-func TestBudgetsTellWhatIsLeftAndWhenItIsBack(t *testing.T) {
+func TestBudgetsReportRemainingCallsAndRefillTime(t *testing.T) {
 	l := newLab(t)
 	l.RentServers(t, "db-1")
 	ctx := t.Context()
