@@ -35,7 +35,7 @@ func (a *api) adoptNodes(ctx context.Context, in *struct {
 	var err error
 	if wholeCluster {
 		result, err = a.Operations.AdoptCluster(ctx, a.Manager, access.Actor(ctx), in.Ref, cluster.AdoptClusterOptions{
-			Talosconfig: b.Talosconfig, Context: b.Context, Secrets: b.Secrets, Nodes: b.Nodes, Try: b.DryRun, Sure: b.Yes,
+			Talosconfig: b.Talosconfig, Context: b.Context, Secrets: b.Secrets, Nodes: b.Nodes, DryRun: b.DryRun, Confirmed: b.Yes,
 		})
 	} else {
 		result, err = a.Operations.AdoptNodes(ctx, a.Manager, access.Actor(ctx), in.Ref, cluster.AdoptOptions{Servers: b.Servers, SkipSettings: b.LeaveSettings})

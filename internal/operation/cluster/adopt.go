@@ -42,14 +42,14 @@ func (o *Operations) Adopt(ctx context.Context, actor, ref string) (fleet.Server
 		return s, err
 	}
 
-	to := fleet.Configured
+	state := fleet.Configured
 	if why, err := o.NotReadyReason(ctx, s); err == nil && why == "" {
-		to = fleet.Ready
+		state = fleet.Ready
 	}
-	if err := o.SetServerState(ctx, s, to); err != nil {
+	if err := o.SetServerState(ctx, s, state); err != nil {
 		return s, err
 	}
-	s.State = to
+	s.State = state
 	return s, o.Audit(ctx, actor, "server.adopt", "server", s.ID, s.Name+" runs Talos "+node.Talos+" as "+string(s.Assignment.Role)+" of "+cluster.Name+" and was taken over")
 }
 
@@ -97,13 +97,13 @@ func checkMatchesAssignment(s fleet.Server, n operation.RunningNode) error {
 }
 
 // checkSameNodeName refuses a node whose Kubernetes name differs from its hostname, because the records have one name for both.
-func checkSameNodeName(hostname, inKubernetes string) error {
-	if inKubernetes == "" || inKubernetes == hostname {
+func checkSameNodeName(hostname, kubernetesName string) error {
+	if kubernetesName == "" || kubernetesName == hostname {
 		return nil
 	}
-	return fleet.Errorf(fleet.Refused, "node %s is called %s in Kubernetes: the manager would not find it there, and could not move its pods", hostname, inKubernetes).
+	return fleet.Errorf(fleet.Refused, "node %s is called %s in Kubernetes: the manager would not find it there, and could not move its pods", hostname, kubernetesName).
 		WithHint("drain the node, and take registerWithFQDN and the kubelet's hostname-override out of its machine config; write its hostname in lower case. "+
-			"If it joins under a new name then, delete the old one: %s", fleet.ExternalCommand("kubectl delete node %s", inKubernetes))
+			"If it joins under a new name then, delete the old one: %s", fleet.ExternalCommand("kubectl delete node %s", kubernetesName))
 }
 
 // adoptEtcd marks the cluster as bootstrapped if the control plane has etcd data, so that it is never bootstrapped again.

@@ -14,7 +14,7 @@ type AdoptClusterOptions struct {
 	Talosconfig, Context string
 	Secrets              string   // the machine config of a control plane, or a secrets bundle
 	Nodes                []string // addresses; if empty, the nodes are discovered
-	Try, Sure            bool     // see manage.AdoptRequest
+	DryRun, Confirmed    bool     // see manage.AdoptRequest
 }
 
 // AdoptCluster adopts a cluster that has no record yet. It discovers the nodes from one of them, reads what each runs, and
@@ -37,8 +37,8 @@ func (o *Operations) AdoptCluster(ctx context.Context, m *manage.Manager, actor,
 		return out, err
 	}
 
-	whole := manage.AdoptRequest{Name: name, DryRun: options.Try, Confirmed: options.Sure}
-	started := false
+	req := manage.AdoptRequest{Name: name, DryRun: options.DryRun, Confirmed: options.Confirmed}
+	hasEtcdData := false
 	found := f.readNodes(ctx, all)
 	f.searchInventory(ctx, all, found)
 	for _, n := range found {
@@ -46,20 +46,20 @@ func (o *Operations) AdoptCluster(ctx context.Context, m *manage.Manager, actor,
 			return out, n.err
 		}
 		if n.err != nil {
-			whole.Notes = append(whole.Notes, n.err.Error()+". It is left out; when it answers: talos-manager cluster adopt "+name)
+			req.Notes = append(req.Notes, n.err.Error()+". It is left out; when it answers: talos-manager cluster adopt "+name)
 			continue
 		}
-		started = started || n.hasEtcdData
-		whole.Nodes = append(whole.Nodes, n.FoundNode)
+		hasEtcdData = hasEtcdData || n.hasEtcdData
+		req.Nodes = append(req.Nodes, n.FoundNode)
 		f.facts = append(f.facts, n.facts)
 	}
-	if len(whole.Nodes) > 0 && !started {
+	if len(req.Nodes) > 0 && !hasEtcdData {
 		return out, fleet.Errorf(fleet.Refused, "cluster %s does not run: etcd was never started on a control plane that answers", name).
 			WithHint("start it first: talosctl bootstrap. Or open port 50000 of its control planes to this manager")
 	}
 
-	taken, err := m.AdoptCluster(ctx, actor, whole)
-	out.TakeoverReport = taken.TakeoverReport
+	adopted, err := m.AdoptCluster(ctx, actor, req)
+	out.TakeoverReport = adopted.TakeoverReport
 	if err != nil {
 		return out, err
 	}
@@ -67,10 +67,10 @@ func (o *Operations) AdoptCluster(ctx context.Context, m *manage.Manager, actor,
 	for _, s := range inventory {
 		known[s.ID] = true
 	}
-	for _, s := range taken.Servers {
+	for _, s := range adopted.Servers {
 		n := AdoptedNode{Server: s, Added: !known[s.ID]}
 		n.Talos, n.Role, n.Hostname, n.UUID = s.TalosVersion, s.Assignment.Role, s.Hostname(), s.LastNodeUUID
-		if !options.Try {
+		if !options.DryRun {
 			n.Server = o.finishAdoption(ctx, s, f.facts)
 		}
 		out.Nodes = append(out.Nodes, n)

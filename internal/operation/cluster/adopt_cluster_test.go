@@ -74,11 +74,11 @@ func newUnmanagedClusterWith(t *testing.T, version, patch string, change func(*w
 }
 
 // waitForMembers waits until the first control plane has discovered all nodes.
-func (h *unmanagedCluster) waitForMembers(t *testing.T) {
+func (uc *unmanagedCluster) waitForMembers(t *testing.T) {
 	t.Helper()
-	err := wait.Until(t.Context(), "the nodes to know each other", h.WorldSecond(), func(ctx context.Context) (bool, error) {
-		all, err := h.Ops.FindNodes(ctx, h.talosconfig(), h.address(0))
-		return err == nil && len(all) == len(h.machines), nil
+	err := wait.Until(t.Context(), "the nodes to know each other", uc.WorldSecond(), func(ctx context.Context) (bool, error) {
+		all, err := uc.Ops.FindNodes(ctx, uc.talosconfig(), uc.address(0))
+		return err == nil && len(all) == len(uc.machines), nil
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -86,16 +86,16 @@ func (h *unmanagedCluster) waitForMembers(t *testing.T) {
 }
 
 // talosconfig returns the cluster creator's talosconfig, with the first control plane as its endpoint.
-func (h *unmanagedCluster) talosconfig() []byte {
-	return []byte(strings.Replace(string(h.files.Talosconfig), "endpoints: []", "endpoints: ['"+h.address(0)+"']", 1))
+func (uc *unmanagedCluster) talosconfig() []byte {
+	return []byte(strings.Replace(string(uc.files.Talosconfig), "endpoints: []", "endpoints: ['"+uc.address(0)+"']", 1))
 }
 
-func (h *unmanagedCluster) address(i int) string { return h.machines[i].Addresses()[0].String() }
+func (uc *unmanagedCluster) address(i int) string { return uc.machines[i].Addresses()[0].String() }
 
 // patch changes the machine config of one node, as talosctl patch does.
-func (h *unmanagedCluster) patch(t *testing.T, m *world.Machine, text string) {
+func (uc *unmanagedCluster) patch(t *testing.T, m *world.Machine, text string) {
 	t.Helper()
-	node, err := talos.Open(t.Context(), h.talosconfig(), m.IPv4.String(), h.Dial)
+	node, err := talos.Open(t.Context(), uc.talosconfig(), m.IPv4.String(), uc.Dial)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -112,19 +112,19 @@ func (h *unmanagedCluster) patch(t *testing.T, m *world.Machine, text string) {
 	}
 }
 
-func (h *unmanagedCluster) adopt(t *testing.T, o cluster.AdoptClusterOptions) (cluster.AdoptResult, error) {
+func (uc *unmanagedCluster) adopt(t *testing.T, o cluster.AdoptClusterOptions) (cluster.AdoptResult, error) {
 	t.Helper()
-	return h.Ops.AdoptCluster(t.Context(), h.Manager, "ada", "home", o)
+	return uc.Ops.AdoptCluster(t.Context(), uc.Manager, "ada", "home", o)
 }
 
 // wantNoRecords fails the test if any part of the cluster was recorded.
-func (h *unmanagedCluster) wantNoRecords(t *testing.T) {
+func (uc *unmanagedCluster) wantNoRecords(t *testing.T) {
 	t.Helper()
-	clusters, err := h.Store.Clusters(t.Context())
+	clusters, err := uc.Store.Clusters(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	servers, err := h.Store.Servers(t.Context(), store.ServerFilter{})
+	servers, err := uc.Store.Servers(t.Context(), store.ServerFilter{})
 	if err != nil || len(clusters) > 0 || len(servers) != 3 {
 		t.Errorf("%d clusters and %d servers were written, %v", len(clusters), len(servers), err)
 	}
@@ -144,7 +144,7 @@ func TestAWholeClusterIsTakenOver(t *testing.T) {
 				h.patch(t, h.machines[0], "machine: {registries: {config: {registry.example.org: {auth: {username: ada, password: not-for-all}}}}}")
 				h.patch(t, h.machines[1], "machine: {sysctls: {vm.max_map_count: '262144'}}")
 				h.patch(t, h.machines[3], "machine: {sysctls: {vm.max_map_count: '262144'}}")
-				tried, err := h.adopt(t, cluster.AdoptClusterOptions{Talosconfig: string(h.talosconfig()), Try: true})
+				tried, err := h.adopt(t, cluster.AdoptClusterOptions{Talosconfig: string(h.talosconfig()), DryRun: true})
 				if err != nil || len(tried.Nodes) != 4 || len(tried.Skipped) > 0 {
 					t.Fatalf("%+v, %v", tried, err)
 				}
@@ -169,10 +169,10 @@ func TestAWholeClusterIsTakenOver(t *testing.T) {
 }
 
 // wantNoDiff fails if a plan would change a node.
-func (h *unmanagedCluster) wantNoDiff(t *testing.T) {
+func (uc *unmanagedCluster) wantNoDiff(t *testing.T) {
 	t.Helper()
-	p, err := h.Manager.Plan(t.Context(), patches.Change{}, patches.PlanOptions{Running: h.Ops.RunningConfig})
-	if err != nil || len(p.Unchanged) != len(h.machines) || len(p.Unreachable)+len(p.Broken) > 0 {
+	p, err := uc.Manager.Plan(t.Context(), patches.Change{}, patches.PlanOptions{Running: uc.Ops.RunningConfig})
+	if err != nil || len(p.Unchanged) != len(uc.machines) || len(p.Unreachable)+len(p.Broken) > 0 {
 		t.Errorf("a plan changes nodes: %+v, %v", p, err)
 	}
 }
@@ -231,7 +231,7 @@ func TestAVirtualIPIsNotRecordedForAServer(t *testing.T) {
 }
 
 // Another cluster's talosconfig is not mistaken for a closed port.
-func TestATalosconfigOfAnotherClusterIsNamed(t *testing.T) {
+func TestATalosconfigOfAnotherClusterIsReported(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newUnmanagedCluster(t, "v1.13.9", manualPatch)
@@ -252,7 +252,7 @@ func TestATalosconfigOfAnotherClusterIsNamed(t *testing.T) {
 }
 
 // Nothing is written while the nodes have different secrets or one has a staged config.
-func TestAClusterInTheMiddleOfSomethingIsNotTakenOver(t *testing.T) {
+func TestAClusterWithMixedSecretsOrAStagedConfigIsNotAdopted(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		h := newUnmanagedCluster(t, "v1.13.9", manualPatch)
@@ -271,7 +271,7 @@ func TestAClusterInTheMiddleOfSomethingIsNotTakenOver(t *testing.T) {
 			return "cluster:\n    ca:\n" + lines[0] + "\n" + lines[1] + "\n"
 		}
 		h.patch(t, h.machines[1], ca(files.ControlPlane))
-		o := cluster.AdoptClusterOptions{Talosconfig: string(h.talosconfig()), Sure: true}
+		o := cluster.AdoptClusterOptions{Talosconfig: string(h.talosconfig()), Confirmed: true}
 		if _, err := h.adopt(t, o); fleet.KindOf(err) != fleet.Refused || !strings.Contains(err.Error(), "does not have the same secrets") {
 			t.Errorf("with two authorities: %v", err)
 		}
@@ -279,12 +279,12 @@ func TestAClusterInTheMiddleOfSomethingIsNotTakenOver(t *testing.T) {
 
 		// Omitted nodes are reported in advance.
 		h.machines[3].CutPower()
-		o.Sure = false
+		o.Confirmed = false
 		if _, err := h.adopt(t, o); fleet.KindOf(err) != fleet.Refused || !strings.Contains(err.Error(), "does not answer") {
 			t.Errorf("with a node that is off: %v", err)
 		}
 		h.wantNoRecords(t)
-		o.Sure = true
+		o.Confirmed = true
 		if done, err := h.adopt(t, o); err != nil || len(done.Nodes) != 3 {
 			t.Errorf("%+v, %v", done, err)
 		}

@@ -23,15 +23,15 @@ type nodeFinder struct {
 	facts     []fleet.Facts
 }
 
-// listNodes queries the addresses in order until one lists the cluster's nodes. If the user gave a complete list in named, it
-// returns that instead.
-func (f *nodeFinder) listNodes(ctx context.Context, addresses, named []string) (all []talos.ClusterNode, err error) {
-	for _, text := range named {
-		at, err := netip.ParseAddr(strings.Trim(text, "[]"))
+// listNodes queries the addresses in order until one lists the cluster's nodes. If the user gave an explicit list of node
+// addresses, it returns that instead.
+func (f *nodeFinder) listNodes(ctx context.Context, addresses, explicit []string) (all []talos.ClusterNode, err error) {
+	for _, text := range explicit {
+		addr, err := netip.ParseAddr(strings.Trim(text, "[]"))
 		if err != nil {
 			return nil, fleet.Errorf(fleet.Invalid, "node %q is no address", text).WithHint("write it as 203.0.113.10 or 2001:db8::1")
 		}
-		all = append(all, talos.ClusterNode{Addresses: []netip.Addr{at}})
+		all = append(all, talos.ClusterNode{Addresses: []netip.Addr{addr}})
 	}
 	if len(all) > 0 {
 		return all, nil
@@ -71,10 +71,10 @@ func (f *nodeFinder) searchInventory(ctx context.Context, nodes []talos.ClusterN
 	}
 	var others []talos.ClusterNode
 	for _, s := range f.inventory {
-		at, err := netip.ParseAddr(s.Address())
+		addr, err := netip.ParseAddr(s.Address())
 		known := slices.ContainsFunc(found, func(n nodeInfo) bool { return n.err == nil && n.Server.ID == s.ID })
 		if err == nil && !known && !s.Assignment.Assigned() && s.State != fleet.Installing {
-			others = append(others, talos.ClusterNode{Addresses: []netip.Addr{at}})
+			others = append(others, talos.ClusterNode{Addresses: []netip.Addr{addr}})
 		}
 	}
 	for _, other := range f.readNodes(ctx, others) {
@@ -104,59 +104,59 @@ func (f *nodeFinder) readNodes(ctx context.Context, nodes []talos.ClusterNode) [
 }
 
 // readNode tries each of a node's addresses until one answers. It starts with the server's address, which the manager uses from then on.
-func (f *nodeFinder) readNode(ctx context.Context, n talos.ClusterNode) (r nodeInfo) {
+func (f *nodeFinder) readNode(ctx context.Context, n talos.ClusterNode) (info nodeInfo) {
 	var addresses []string
 	for _, s := range f.inventory {
 		if s.Address() != "" && (f.hasNodeAddress(s, n) || matchesHostname(s, n.Hostname)) {
 			addresses = append(addresses, s.Address())
 		}
 	}
-	for _, at := range n.Addresses {
-		if text := at.String(); !slices.Contains(addresses, text) {
+	for _, addr := range n.Addresses {
+		if text := addr.String(); !slices.Contains(addresses, text) {
 			addresses = append(addresses, text)
 		}
 	}
 
-	name, foreign, shared := cmp.Or(n.Hostname, strings.Join(addresses, ", ")), "", ""
+	name, unknownCAAddress, vip := cmp.Or(n.Hostname, strings.Join(addresses, ", ")), "", ""
 	for _, address := range addresses {
-		if r = f.queryAddress(ctx, address); r.err == nil && (n.Hostname == "" || r.Hostname == n.Hostname) {
-			if r.isVIP(address) { // the address may move to another control plane
-				name, shared = r.Hostname, address
+		if info = f.queryAddress(ctx, address); info.err == nil && (n.Hostname == "" || info.Hostname == n.Hostname) {
+			if info.isVIP(address) { // the address may move to another control plane
+				name, vip = info.Hostname, address
 				continue
 			}
-			r.Addresses = append(r.Addresses, n.Addresses...)
-			if r.Server, r.err = f.findServer(r, address); r.err == nil {
-				r.err = checkSameNodeName(r.Hostname, r.kubernetesName)
+			info.Addresses = append(info.Addresses, n.Addresses...)
+			if info.Server, info.err = f.findServer(info, address); info.err == nil {
+				info.err = checkSameNodeName(info.Hostname, info.kubernetesName)
 			}
-			return r
+			return info
 		}
-		if talos.IsUnknownCA(r.err) {
-			foreign = address
-		} else if kind := fleet.KindOf(r.err); r.err != nil && kind != fleet.Unavailable {
-			return r
+		if talos.IsUnknownCA(info.err) {
+			unknownCAAddress = address
+		} else if kind := fleet.KindOf(info.err); info.err != nil && kind != fleet.Unavailable {
+			return info
 		}
 	}
-	if shared != "" {
-		r.err = fleet.Errorf(fleet.Refused, "node %s answers at %s only, which control planes share: whoever has it answers there", name, shared).
+	if vip != "" {
+		info.err = fleet.Errorf(fleet.Refused, "node %s answers at %s only, which control planes share: whoever has it answers there", name, vip).
 			WithHint("open port 50000 of its own address to this manager. If the manager does not know that address, name all nodes: --nodes 203.0.113.10,203.0.113.11")
-		return r
+		return info
 	}
-	if r.err = fleet.Errorf(fleet.Unavailable, "node %s does not answer at %s", name, strings.Join(addresses, ", ")); foreign != "" {
-		r.err = fleet.Errorf(fleet.Refused, "node %s at %s has a certificate of another authority: somebody has begun to exchange the secrets of the cluster, and did not end it, or the server is in another cluster now", name, foreign).
+	if info.err = fleet.Errorf(fleet.Unavailable, "node %s does not answer at %s", name, strings.Join(addresses, ", ")); unknownCAAddress != "" {
+		info.err = fleet.Errorf(fleet.Refused, "node %s at %s has a certificate of another authority: somebody has begun to exchange the secrets of the cluster, and did not end it, or the server is in another cluster now", name, unknownCAAddress).
 			WithHint("end the exchange first, as with talosctl rotate-ca. Or leave the node out: --nodes with the addresses of the others")
 	}
-	return r
+	return info
 }
 
 // isVIP reports whether address is a virtual IP that the control planes share.
 func (i nodeInfo) isVIP(address string) bool {
-	at, err := netip.ParseAddr(address)
-	shared, unreadable := takeover.VIPs(i.Config)
-	return err == nil && unreadable == nil && slices.Contains(shared, at)
+	addr, err := netip.ParseAddr(address)
+	vips, configErr := takeover.VIPs(i.Config)
+	return err == nil && configErr == nil && slices.Contains(vips, addr)
 }
 
 func (f *nodeFinder) hasNodeAddress(s fleet.Server, n talos.ClusterNode) bool {
-	return slices.ContainsFunc(n.Addresses, func(at netip.Addr) bool { return manage.ServerHasAddress(s, at) })
+	return slices.ContainsFunc(n.Addresses, func(addr netip.Addr) bool { return manage.ServerHasAddress(s, addr) })
 }
 
 // matchesHostname reports whether the server's name, with or without its domain, is hostname.
@@ -165,16 +165,16 @@ func matchesHostname(s fleet.Server, hostname string) bool {
 	return hostname != "" && (s.Name == hostname || short == hostname)
 }
 
-func (f *nodeFinder) queryAddress(ctx context.Context, address string) (r nodeInfo) {
+func (f *nodeFinder) queryAddress(ctx context.Context, address string) (info nodeInfo) {
 	node, err := talos.Open(ctx, f.config, address, f.o.Dial)
 	if err != nil {
-		r.err = err
-		return r
+		info.err = err
+		return info
 	}
 	defer node.Close()
-	r.err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return r.fetch(ctx, node) })
-	r.Server.Name, r.facts.At = address, f.o.Now()
-	return r
+	info.err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return info.fetch(ctx, node) })
+	info.Server.Name, info.facts.At = address, f.o.Now()
+	return info
 }
 
 func (i *nodeInfo) fetch(ctx context.Context, node *talos.Node) error {
@@ -191,11 +191,11 @@ func (i *nodeInfo) fetch(ctx context.Context, node *talos.Node) error {
 	if i.kubernetesName, err = node.KubernetesNodeName(ctx); err != nil {
 		return err
 	}
-	running, boots, err := node.MachineConfigs(ctx)
+	running, persistent, err := node.MachineConfigs(ctx)
 	if err != nil {
 		return err
 	}
-	if i.Config, err = manage.RequireSettledConfig(node.Address, running, boots); err != nil {
+	if i.Config, err = manage.RequireSettledConfig(node.Address, running, persistent); err != nil {
 		return err
 	}
 	extensions, err := node.Extensions(ctx)
@@ -213,8 +213,8 @@ func (i *nodeInfo) fetch(ctx context.Context, node *talos.Node) error {
 		i.facts = facts
 		for _, card := range facts.NICs {
 			for _, text := range card.Addresses {
-				if at, err := netip.ParsePrefix(text); err == nil {
-					i.Addresses = append(i.Addresses, at.Addr())
+				if prefix, err := netip.ParsePrefix(text); err == nil {
+					i.Addresses = append(i.Addresses, prefix.Addr())
 				}
 			}
 		}
@@ -229,13 +229,15 @@ func (i *nodeInfo) fetch(ctx context.Context, node *talos.Node) error {
 
 // findServer finds the server that a node runs on by address, UUID or name. If none matches, it returns a new manual server with
 // that address.
-func (f *nodeFinder) findServer(r nodeInfo, address string) (fleet.Server, error) {
-	at, _ := netip.ParseAddr(address)
+func (f *nodeFinder) findServer(info nodeInfo, address string) (fleet.Server, error) {
+	addr, _ := netip.ParseAddr(address)
 	for _, matches := range []func(fleet.Server) bool{
-		func(s fleet.Server) bool { return manage.ServerHasAddress(s, at) },
-		func(s fleet.Server) bool { return s.NodeUUID() == r.UUID && fleet.CheckUUID(s.Name, r.UUID) == nil },
+		func(s fleet.Server) bool { return manage.ServerHasAddress(s, addr) },
 		func(s fleet.Server) bool {
-			return matchesHostname(s, r.Hostname) && s.NodeUUID() == "" && !s.Assignment.Assigned()
+			return s.NodeUUID() == info.UUID && fleet.CheckUUID(s.Name, info.UUID) == nil
+		},
+		func(s fleet.Server) bool {
+			return matchesHostname(s, info.Hostname) && s.NodeUUID() == "" && !s.Assignment.Assigned()
 		},
 	} {
 		i := slices.IndexFunc(f.inventory, matches)
@@ -244,16 +246,16 @@ func (f *nodeFinder) findServer(r nodeInfo, address string) (fleet.Server, error
 		}
 		s := f.inventory[i]
 		switch {
-		case s.NodeUUID() != "" && s.NodeUUID() != r.UUID:
-			return s, fleet.Errorf(fleet.Refused, "node %s at %s has UUID %s, server %s has %s: another machine answers", r.Hostname, address, r.UUID, s.Name, s.NodeUUID()).
+		case s.NodeUUID() != "" && s.NodeUUID() != info.UUID:
+			return s, fleet.Errorf(fleet.Refused, "node %s at %s has UUID %s, server %s has %s: another machine answers", info.Hostname, address, info.UUID, s.Name, s.NodeUUID()).
 				WithHint("check whose address this is")
 		case s.Address() != address:
-			return s, fleet.Errorf(fleet.Unavailable, "node %s answers at %s, and server %s, which it seems to be, not at %s", r.Hostname, address, s.Name, cmp.Or(s.Address(), "any address"))
+			return s, fleet.Errorf(fleet.Unavailable, "node %s answers at %s, and server %s, which it seems to be, not at %s", info.Hostname, address, s.Name, cmp.Or(s.Address(), "any address"))
 		}
-		return s, operation.CheckSerial(s, r.serial)
+		return s, operation.CheckSerial(s, info.serial)
 	}
 
-	s := fleet.Server{Provider: fleet.Manual, Architecture: r.Server.Architecture}
+	s := fleet.Server{Provider: fleet.Manual, Architecture: info.Server.Architecture}
 	port, err := fleet.ParseSSHAddress(address)
 	if err == nil {
 		s.SetAddress(port)

@@ -98,7 +98,7 @@ func checkStagedConfigStopsAdoption(t *testing.T, l *operationtest.Lab, c fleet.
 
 // A cluster made with talosctl is recognised by its nodes' certificates. Nothing is installed over the nodes, and their running
 // settings end up in the records.
-func TestAClusterThatSomebodyElseMadeIsTakenOver(t *testing.T) {
+func TestAnExternallyCreatedClusterIsAdopted(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})

@@ -86,13 +86,13 @@ func (o *Operations) storeBackup(ctx context.Context, run *workflow.Run) error {
 	}
 	b.Name = fmt.Sprintf("%s-%s-%s.tar.age", req.Cluster.Name, b.At.Format("20060102T150405Z"), b.ID[max(0, len(b.ID)-5):]) // the suffix separates two backups in the same second
 
-	taken, facts, err := o.takeSnapshot(ctx, run, req.Cluster)
+	snap, facts, err := o.takeSnapshot(ctx, run, req.Cluster)
 	if err != nil {
 		return err
 	}
-	defer taken.Close()
-	b.Source, b.Revision, b.Members = taken.Source, facts.Revision, facts.Members
-	files, err := o.backupFiles(ctx, req.Cluster, b, taken)
+	defer snap.Close()
+	b.Source, b.Revision, b.Members = snap.Source, facts.Revision, facts.Members
+	files, err := o.backupFiles(ctx, req.Cluster, b, snap)
 	if err != nil {
 		return err
 	}
@@ -112,18 +112,18 @@ func (o *Operations) storeBackup(ctx context.Context, run *workflow.Run) error {
 	if err := storage.Put(ctx, b.Name, sealed.file, b.Size); err != nil {
 		return err
 	}
-	run.Log(ctx, "%s is in %s: revision %d of etcd, as %s had it, %s", b.Name, p.Destination, b.Revision, b.Source, megabytes(b.Size))
+	run.Log(ctx, "%s is in %s: revision %d of etcd, as %s had it, %s", b.Name, p.Destination, b.Revision, b.Source, formatMegabytes(b.Size))
 	return o.Store.AddBackup(ctx, b)
 }
 
 // takeSnapshot reads a snapshot from the most up-to-date etcd member, preferring followers to the leader. It verifies that the
 // snapshot is complete and belongs to this cluster.
 func (o *Operations) takeSnapshot(ctx context.Context, run *workflow.Run, c fleet.Cluster) (*tempSnapshot, snapshot.Facts, error) {
-	e, err := o.Etcd.Status(ctx, c.ID)
+	status, err := o.Etcd.Status(ctx, c.ID)
 	if err != nil {
 		return nil, snapshot.Facts{}, err
 	}
-	members := slices.DeleteFunc(slices.Clone(e.Members), func(m etcd.Member) bool { return !m.Running || m.Learner })
+	members := slices.DeleteFunc(slices.Clone(status.Members), func(m etcd.Member) bool { return !m.Running || m.Learner })
 	slices.SortStableFunc(members, func(a, b etcd.Member) int {
 		if a.Leader != b.Leader {
 			return map[bool]int{false: -1, true: 1}[a.Leader]
@@ -132,9 +132,9 @@ func (o *Operations) takeSnapshot(ctx context.Context, run *workflow.Run, c flee
 	})
 	why := "no member of it runs"
 	for _, m := range members {
-		taken, facts, err := o.readSnapshot(ctx, c, m)
+		snap, facts, err := o.readSnapshot(ctx, c, m)
 		if err == nil {
-			return taken, facts, nil
+			return snap, facts, nil
 		}
 		if kind := fleet.KindOf(err); kind == fleet.Internal || kind == fleet.Exhausted { // a fault of this program or its disk
 			return nil, facts, err
@@ -151,11 +151,11 @@ func (o *Operations) readSnapshot(ctx context.Context, c fleet.Cluster, m etcd.M
 	if err != nil {
 		return nil, facts, err
 	}
-	access, err := machineconfig.TalosconfigWithRoles(&c, []string{"os:etcd:backup"}, backupCertLifetime, []string{server.Address()}, nil)
+	talosconfig, err := machineconfig.TalosconfigWithRoles(&c, []string{"os:etcd:backup"}, backupCertLifetime, []string{server.Address()}, nil)
 	if err != nil {
 		return nil, facts, err
 	}
-	node, err := talos.Open(ctx, access, server.Address(), o.Dial)
+	node, err := talos.Open(ctx, talosconfig, server.Address(), o.Dial)
 	if err != nil {
 		return nil, facts, err
 	}
@@ -172,8 +172,8 @@ func (o *Operations) readSnapshot(ctx context.Context, c fleet.Cluster, m etcd.M
 		err = fleet.Errorf(fleet.Invalid, "the snapshot ended early")
 	}
 	if err == nil {
-		var authorities []byte
-		if authorities, err = machineconfig.KubernetesCABundle(&c); err == nil && len(facts.CACertificates) > 0 && !facts.MatchesCA(authorities) {
+		var caBundle []byte
+		if caBundle, err = machineconfig.KubernetesCABundle(&c); err == nil && len(facts.CACertificates) > 0 && !facts.MatchesCA(caBundle) {
 			err = fleet.Errorf(fleet.Invalid, "the snapshot is of another cluster")
 		}
 	}
@@ -200,31 +200,31 @@ func wrapDiskFullError(err error) error {
 }
 
 // backupFiles returns the files needed to restore the cluster. A snapshot alone is not enough, because the secrets in it are encrypted.
-func (o *Operations) backupFiles(ctx context.Context, c fleet.Cluster, b fleet.Backup, taken *tempSnapshot) ([]backup.File, error) {
-	text := func(name string, data []byte) backup.File {
+func (o *Operations) backupFiles(ctx context.Context, c fleet.Cluster, b fleet.Backup, snap *tempSnapshot) ([]backup.File, error) {
+	newFile := func(name string, data []byte) backup.File {
 		return backup.File{Name: name, Size: int64(len(data)), Data: bytes.NewReader(data)}
 	}
 	about, err := json.MarshalIndent(map[string]any{
 		"cluster": c.Name, "endpoint": c.Endpoint, "talos": c.TalosVersion, "kubernetes": c.KubernetesVersion, "at": b.At,
-		"revision": b.Revision, "members": b.Members, "source": b.Source, "etcd": taken.etcdVersion,
+		"revision": b.Revision, "members": b.Members, "source": b.Source, "etcd": snap.etcdVersion,
 	}, "", "  ")
 	if err != nil {
 		return nil, err
 	}
-	files := []backup.File{text("about.json", append(about, '\n')), text("secrets.yaml", c.Secrets)}
+	files := []backup.File{newFile("about.json", append(about, '\n')), newFile("secrets.yaml", c.Secrets)}
 	planes, err := o.Store.ControlPlanes(ctx, c, fleet.NodeStates...)
 	if err != nil {
 		return nil, err
 	}
 	slices.SortFunc(planes, func(a, b fleet.Server) int { return strings.Compare(a.Hostname(), b.Hostname()) })
 	for _, s := range planes {
-		made, err := o.Renderer.MachineConfigUnchecked(ctx, s)
+		rendered, err := o.Renderer.MachineConfigUnchecked(ctx, s)
 		if err != nil {
 			return nil, err
 		}
-		files = append(files, text("machine-configs/"+strings.ReplaceAll(s.Hostname(), "/", "-")+".yaml", made.YAML))
+		files = append(files, newFile("machine-configs/"+strings.ReplaceAll(s.Hostname(), "/", "-")+".yaml", rendered.YAML))
 	}
-	return append(files, backup.File{Name: "etcd.db", Size: taken.Size, Data: io.NewSectionReader(taken.file, 0, taken.Size)}), nil
+	return append(files, backup.File{Name: "etcd.db", Size: snap.Size, Data: io.NewSectionReader(snap.file, 0, snap.Size)}), nil
 }
 
 // deleteOldBackups deletes the backups that the plan no longer retains.

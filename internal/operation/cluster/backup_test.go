@@ -129,18 +129,18 @@ func checkRecoverFromBackup(t *testing.T, l *operationtest.Lab, snapshotData []b
 	for len(l.EtcdStatus(t).Problems()) == 0 {
 		time.Sleep(time.Second)
 	}
-	kept, err := l.Ops.ImportSnapshot(t.Context(), "test", "prod", "etcd.db", bytes.NewReader(snapshotData))
+	stored, err := l.Ops.ImportSnapshot(t.Context(), "test", "prod", "etcd.db", bytes.NewReader(snapshotData))
 	if err != nil {
 		t.Fatalf("%v; %s", err, fleet.HintOf(err))
 	}
-	op := l.StartAs(t, operationtest.CrashActor, verb.Recover, "prod", `{"yes": true, "lost": "control-plane-2", "snapshot": "`+kept.ID+`"}`)
-	started := fmt.Sprintf("etcd starts on control-plane-1 from revision %d, as etcd.db had it", kept.Revision)
+	op := l.StartAs(t, operationtest.CrashActor, verb.Recover, "prod", `{"yes": true, "lost": "control-plane-2", "snapshot": "`+stored.ID+`"}`)
+	started := fmt.Sprintf("etcd starts on control-plane-1 from revision %d, as etcd.db had it", stored.Revision)
 	l.WantLog(t, l.WaitSuccessAfterCrashes(t, op.ID), started)
 	l.WantMembers(t, "control-plane-1")
 
 	// Restore once more while etcd is healthy, as after a reinstall of all servers.
 	again := func(options string) (fleet.Operation, error) {
-		return l.Ops.Start(t.Context(), operationtest.CrashActor, verb.Recover.Kind, "prod", []byte(`{"yes": true, "lost": "control-plane-2", "snapshot": "`+kept.ID+`"`+options+`}`))
+		return l.Ops.Start(t.Context(), operationtest.CrashActor, verb.Recover.Kind, "prod", []byte(`{"yes": true, "lost": "control-plane-2", "snapshot": "`+stored.ID+`"`+options+`}`))
 	}
 	_, err = again("")
 	operationtest.WantError(t, "an etcd that is well", err, "has its quorum", "--roll-back")
@@ -178,7 +178,7 @@ func checkDrills(t *testing.T, l *operationtest.Lab, c fleet.Cluster, b fleet.Ba
 }
 
 // If a backup does not fit into the manager's temporary folder, the error says so and does not blame etcd.
-func TestAFullFolderOfTheManagerIsNoFaultOfEtcd(t *testing.T) {
+func TestAFullTempDirIsNotBlamedOnEtcd(t *testing.T) {
 	small := t.TempDir()
 	if err := syscall.Mount("tmpfs", small, "tmpfs", 0, "size=16k"); err != nil {
 		skip.UnlessCI(t, "mounting a small disk: %v: run as root", err)

@@ -46,7 +46,7 @@ func (o *Operations) EnsureBootstrap(ctx context.Context, actor string, s fleet.
 }
 
 func (o *Operations) bootstrapDefinition() operation.Definition {
-	return operation.Definition{Verb: verb.Bootstrap, SkippableSteps: bootstrapSkips(), Steps: operation.FixedSteps(
+	return operation.Definition{Verb: verb.Bootstrap, SkippableSteps: bootstrapSkipRules(), Steps: operation.FixedSteps(
 		workflow.Step{Name: "choose the control plane", Do: o.chooseControlPlane},
 		workflow.Step{Name: "bootstrap etcd", Do: o.bootstrapEtcd},
 		workflow.Step{Name: "wait for etcd", Do: o.waitForEtcdHealthy},
@@ -70,10 +70,10 @@ func (o *Operations) chooseControlPlane(ctx context.Context, run *workflow.Run) 
 	}
 	previous := cluster.BootstrapServerID
 	if previous != "" {
-		if stays, err := o.isControlPlaneOf(ctx, cluster, previous); err != nil || stays {
+		if stillAssigned, err := o.isControlPlaneOf(ctx, cluster, previous); err != nil || stillAssigned {
 			return err
 		}
-		if err := o.confirmNewChoice(ctx, run, cluster, previous); err != nil {
+		if err := o.confirmNewBootstrapServer(ctx, run, cluster, previous); err != nil {
 			return err
 		}
 	}
@@ -102,11 +102,11 @@ func (o *Operations) chooseControlPlane(ctx context.Context, run *workflow.Run) 
 		WithCause(fleet.Cause{Code: fleet.CodeNoControlPlane}).WithHint("install a control plane: %s. Then: %s", fleet.Command("server install", fleet.NamePlaceholder), operation.RetryCommand(run))
 }
 
-func (o *Operations) claimBootstrap(ctx context.Context, cluster fleet.Cluster, previous, serverID string) (string, error) {
-	if previous == "" {
+func (o *Operations) claimBootstrap(ctx context.Context, cluster fleet.Cluster, previousServerID, serverID string) (string, error) {
+	if previousServerID == "" {
 		return o.Store.ClaimBootstrap(ctx, cluster.ID, serverID)
 	}
-	return o.Store.ReassignBootstrap(ctx, cluster.ID, previous, serverID)
+	return o.Store.ReassignBootstrap(ctx, cluster.ID, previousServerID, serverID)
 }
 
 // isControlPlaneOf reports whether the server is still assigned to the cluster as a control plane.
@@ -118,9 +118,9 @@ func (o *Operations) isControlPlaneOf(ctx context.Context, cluster fleet.Cluster
 	return s.Assignment.ClusterID == cluster.ID && s.Assignment.Role == fleet.ControlPlane, err
 }
 
-// confirmNewChoice allows another control plane to bootstrap after the chosen one was unassigned. If the bootstrap call was
+// confirmNewBootstrapServer allows another control plane to bootstrap after the chosen one was unassigned. If the bootstrap call was
 // never made, etcd cannot split. Otherwise it asks, because only a person knows whether that etcd still runs.
-func (o *Operations) confirmNewChoice(ctx context.Context, run *workflow.Run, cluster fleet.Cluster, previous string) error {
+func (o *Operations) confirmNewBootstrapServer(ctx context.Context, run *workflow.Run, cluster fleet.Cluster, previous string) error {
 	called, err := o.bootstrapCalledOn(ctx, cluster)
 	if err != nil || called == "" {
 		return err
@@ -177,7 +177,7 @@ func (o *Operations) bootstrapEtcd(ctx context.Context, run *workflow.Run) error
 
 // startEtcd calls the bootstrap once per boot, and again if etcd has failed since, for example to pull its image.
 func (o *Operations) startEtcd(ctx context.Context, run *workflow.Run, cluster fleet.Cluster, s fleet.Server) error {
-	boot, err := o.BootID(ctx, s)
+	bootID, err := o.BootID(ctx, s)
 	if err != nil {
 		return o.waitIfUnreachable(run, err, "Talos on "+s.Name+" to answer", s)
 	}
@@ -190,23 +190,23 @@ func (o *Operations) startEtcd(ctx context.Context, run *workflow.Run, cluster f
 		return err
 	}
 
-	what := fmt.Sprintf("etcd on %s to wait for its bootstrap (it is %s)", s.Name, state.State)
-	if acceptedIn == boot {
-		what = fmt.Sprintf("etcd on %s to start (it is %s: %s)", s.Name, state.State, state.Message)
+	waitingFor := fmt.Sprintf("etcd on %s to wait for its bootstrap (it is %s)", s.Name, state.State)
+	if acceptedIn == bootID {
+		waitingFor = fmt.Sprintf("etcd on %s to start (it is %s: %s)", s.Name, state.State, state.Message)
 	}
-	if isAwaitingBootstrap(state) && (state.State == "Failed" || acceptedIn != boot) {
+	if isAwaitingBootstrap(state) && (state.State == "Failed" || acceptedIn != bootID) {
 		if err := o.recordInitialKubernetes(ctx, cluster, s); err != nil {
 			return err
 		}
-		if err := o.callBootstrap(ctx, cluster, s, boot); err != nil {
+		if err := o.callBootstrap(ctx, cluster, s, bootID); err != nil {
 			return o.waitIfUnreachable(run, err, "Talos on "+s.Name+" to take the bootstrap", s)
 		}
-		if acceptedIn != boot {
+		if acceptedIn != bootID {
 			run.Log(ctx, "%s bootstraps etcd", s.Name)
-			what = "etcd on " + s.Name + " to start"
+			waitingFor = "etcd on " + s.Name + " to start"
 		}
 	}
-	return workflow.Wait(what, o.Paced(bootstrapPollInterval)).WithTimeout(o.Paced(etcdStartTimeout)).
+	return workflow.Wait(waitingFor, o.Paced(bootstrapPollInterval)).WithTimeout(o.Paced(etcdStartTimeout)).
 		WithCause(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{s.Name}}).WithHint("read its log: %s. Then: %s", operation.ServiceLogsCommand(s, "etcd"), operation.RetryCommand(run))
 }
 
@@ -269,17 +269,17 @@ func (o *Operations) probeKubernetesVersion(ctx context.Context, cluster fleet.C
 
 // recordInitialKubernetes records the Kubernetes version that the cluster starts with. All nodes join with it from the bootstrap on.
 func (o *Operations) recordInitialKubernetes(ctx context.Context, cluster fleet.Cluster, s fleet.Server) error {
-	made, err := o.Renderer.MachineConfig(ctx, s)
-	if err != nil || made.Input.KubernetesVersion == cluster.KubernetesVersion {
+	rendered, err := o.Renderer.MachineConfig(ctx, s)
+	if err != nil || rendered.Input.KubernetesVersion == cluster.KubernetesVersion {
 		return err
 	}
 	updated := cluster
-	updated.KubernetesVersion = made.Input.KubernetesVersion
+	updated.KubernetesVersion = rendered.Input.KubernetesVersion
 	return o.Store.PatchCluster(ctx, cluster, updated)
 }
 
 // callBootstrap tells the node to start a new etcd, and records the boot that accepted the call.
-func (o *Operations) callBootstrap(ctx context.Context, cluster fleet.Cluster, s fleet.Server, boot string) error {
+func (o *Operations) callBootstrap(ctx context.Context, cluster fleet.Cluster, s fleet.Server, bootID string) error {
 	if err := o.Store.SetSetting(ctx, bootstrapCalledKey(cluster), s.ID); err != nil {
 		return err
 	}
@@ -290,16 +290,16 @@ func (o *Operations) callBootstrap(ctx context.Context, cluster fleet.Cluster, s
 	if err != nil {
 		return err
 	}
-	return o.Store.SetSetting(ctx, bootstrapAcceptedKey(cluster), boot)
+	return o.Store.SetSetting(ctx, bootstrapAcceptedKey(cluster), bootID)
 }
 
 // waitIfUnreachable turns an Unavailable error from a control plane into a pause, with a hint on how to continue if it never
 // answers again.
-func (o *Operations) waitIfUnreachable(run *workflow.Run, err error, what string, s fleet.Server) error {
+func (o *Operations) waitIfUnreachable(run *workflow.Run, err error, waitingFor string, s fleet.Server) error {
 	if fleet.KindOf(err) != fleet.Unavailable {
 		return err
 	}
-	return workflow.Wait(what, o.Paced(bootstrapPollInterval)).WithTimeout(o.Paced(controlPlaneTimeout)).
+	return workflow.Wait(waitingFor, o.Paced(bootstrapPollInterval)).WithTimeout(o.Paced(controlPlaneTimeout)).
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Servers: []string{s.Name}, Address: s.Address()}).
 		WithHint("%v. If %s is lost for good: %s, then %s", err, s.Name, fleet.UnassignCommand(s.Name), operation.RetryCommand(run))
 }
@@ -315,16 +315,16 @@ func (o *Operations) waitForEtcdHealthy(ctx context.Context, run *workflow.Run) 
 		return err
 	}
 	state, err := o.Etcd.Service(ctx, &cluster, s)
-	what := fmt.Sprintf("etcd on %s to be healthy (it is %s)", s.Name, state.State)
+	waitingFor := fmt.Sprintf("etcd on %s to be healthy (it is %s)", s.Name, state.State)
 	switch {
 	case err != nil && fleet.KindOf(err) != fleet.Unavailable:
 		return err
 	case err != nil:
-		what = "Talos on " + s.Name + " to answer"
+		waitingFor = "Talos on " + s.Name + " to answer"
 	case state.State == "Running" && state.Healthy:
 		return nil
 	}
-	return workflow.Wait(what, o.Paced(bootstrapPollInterval)).WithTimeout(o.Paced(controlPlaneTimeout)).
+	return workflow.Wait(waitingFor, o.Paced(bootstrapPollInterval)).WithTimeout(o.Paced(controlPlaneTimeout)).
 		WithCause(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{s.Name}}).WithHint("read its log: %s. Then: %s", operation.ServiceLogsCommand(s, "etcd"), operation.RetryCommand(run))
 }
 
@@ -367,8 +367,8 @@ func (o *Operations) waitForAPI(ctx context.Context, run *workflow.Run) error {
 	return o.RecordKubernetesVersion(ctx, cluster.ID, version)
 }
 
-// bootstrapSkips allows skipping only the last step, when etcd is known to run.
-func bootstrapSkips() map[string]workflow.SkipRule {
+// bootstrapSkipRules allows skipping only the last step, when etcd is known to run.
+func bootstrapSkipRules() map[string]workflow.SkipRule {
 	return map[string]workflow.SkipRule{"wait for the Kubernetes API": {
 		Consequence: "Nobody waits for the Kubernetes API to answer at the cluster's endpoint. Which Kubernetes the cluster runs is noted once one of its nodes is Ready.",
 	}}

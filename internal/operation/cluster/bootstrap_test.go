@@ -172,7 +172,7 @@ func TestAClusterThatRunsElsewhereIsNotBootstrapped(t *testing.T) {
 }
 
 // A config overrides the cluster's Kubernetes version. Later nodes join with the version that the cluster started with.
-func TestTheKubernetesThatTheClusterBeganWithIsNoted(t *testing.T) {
+func TestTheInitialKubernetesVersionIsRecorded(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.New(t)

@@ -29,20 +29,20 @@ func (o *Operations) checkDefragment(ctx context.Context, req operation.Request)
 // membersToDefragment lists the members to defragment, the leader last. Each is briefly unavailable, which for the leader causes
 // an election.
 func (o *Operations) membersToDefragment(ctx context.Context, req operation.Request) ([]etcd.Member, error) {
-	e, err := o.Etcd.Status(ctx, req.Cluster.ID)
+	status, err := o.Etcd.Status(ctx, req.Cluster.ID)
 	if err != nil {
 		return nil, err
 	}
-	options, chosen := req.Options.(verb.DefragmentOptions), e.Members
+	options, chosen := req.Options.(verb.DefragmentOptions), status.Members
 	if options.Member != "" {
-		m, err := e.FindMember(options.Member)
+		m, err := status.FindMember(options.Member)
 		if err != nil {
 			return nil, err
 		}
 		chosen = []etcd.Member{m}
 	}
-	if why := e.UnhealthyReason(); why != "" {
-		return nil, e.RefusedError("databases of etcd", "a member is defragmented only while all others are well, but "+why)
+	if why := status.UnhealthyReason(); why != "" {
+		return nil, status.RefusedError("databases of etcd", "a member is defragmented only while all others are well, but "+why)
 	}
 
 	var all, leader []etcd.Member
@@ -85,11 +85,11 @@ func (o *Operations) chooseMembersToDefragment(ctx context.Context, run *workflo
 	if err != nil {
 		return err
 	}
-	var d defragmentState
+	var state defragmentState
 	for _, m := range all {
-		d.Remaining = append(d.Remaining, m.ID)
+		state.Remaining = append(state.Remaining, m.ID)
 	}
-	return run.Set(ctx, defragmentKey, d)
+	return run.Set(ctx, defragmentKey, state)
 }
 
 // defragmentEach defragments one member after another, as long as etcd is healthy.
@@ -98,8 +98,8 @@ func (o *Operations) defragmentEach(ctx context.Context, run *workflow.Run) erro
 	if err != nil {
 		return err
 	}
-	var d defragmentState
-	if _, err := run.Get(defragmentKey, &d); err != nil {
+	var state defragmentState
+	if _, err := run.Get(defragmentKey, &state); err != nil {
 		return err
 	}
 
@@ -107,57 +107,57 @@ func (o *Operations) defragmentEach(ctx context.Context, run *workflow.Run) erro
 		if err := o.LockControlPlane(ctx, run, req.Cluster); err != nil { // lock first; the status may change until then
 			return err
 		}
-		e, err := o.Etcd.Status(ctx, req.Cluster.ID)
+		status, err := o.Etcd.Status(ctx, req.Cluster.ID)
 		if err != nil {
 			return err
 		}
-		if why := e.UnhealthyReason(); why != "" {
+		if why := status.UnhealthyReason(); why != "" {
 			return workflow.Wait("etcd of "+req.Cluster.Name+" to be well: "+why, o.Paced(defragmentPollInterval)).WithTimeout(o.Paced(2*defragmentTimeout)).
 				WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at etcd: %s. Then: %s", fleet.Command("etcd status", req.Cluster.Name), operation.RetryCommand(run))
 		}
-		if len(d.Remaining) == 0 {
-			if e.Alarmed {
-				run.Warn(ctx, "%s. To have etcd take writes again: %s", e.Problem, fleet.Command("etcd alarms", req.Cluster.Name, "--disarm"))
+		if len(state.Remaining) == 0 {
+			if status.Alarmed {
+				run.Warn(ctx, "%s. To have etcd take writes again: %s", status.Problem, fleet.Command("etcd alarms", req.Cluster.Name, "--disarm"))
 			}
 			return nil
 		}
 
-		if i := slices.IndexFunc(e.Members, func(m etcd.Member) bool { return m.ID == d.Remaining[0] }); i >= 0 {
-			if err := o.defragmentMember(ctx, run, e, e.Members[i], &d); err != nil {
+		if i := slices.IndexFunc(status.Members, func(m etcd.Member) bool { return m.ID == state.Remaining[0] }); i >= 0 {
+			if err := o.defragmentMember(ctx, run, status, status.Members[i], &state); err != nil {
 				return err
 			}
 		}
-		d = defragmentState{Remaining: d.Remaining[1:]}
-		if err := run.Set(ctx, defragmentKey, d); err != nil {
+		state = defragmentState{Remaining: state.Remaining[1:]}
+		if err := run.Set(ctx, defragmentKey, state); err != nil {
 			return err
 		}
 	}
 }
 
 // defragmentMember sends the request only once, because the member keeps working even if the call is cut off.
-func (o *Operations) defragmentMember(ctx context.Context, run *workflow.Run, e etcd.Status, m etcd.Member, d *defragmentState) error {
+func (o *Operations) defragmentMember(ctx context.Context, run *workflow.Run, status etcd.Status, m etcd.Member, state *defragmentState) error {
 	busy := workflow.Wait(m.Name()+" to be done", o.Paced(defragmentPollInterval))
 
-	if d.RequestedAt.IsZero() {
-		d.RequestedAt, d.SizeBefore = o.Now(), m.Size
-		if err := run.Set(ctx, defragmentKey, *d); err != nil {
+	if state.RequestedAt.IsZero() {
+		state.RequestedAt, state.SizeBefore = o.Now(), m.Size
+		if err := run.Set(ctx, defragmentKey, *state); err != nil {
 			return err
 		}
-		err := o.Etcd.WithMemberNode(ctx, &e.Cluster, m, func(ctx context.Context, n *talos.Node) error { return n.DefragmentEtcd(ctx) })
+		err := o.Etcd.WithMemberNode(ctx, &status.Cluster, m, func(ctx context.Context, n *talos.Node) error { return n.DefragmentEtcd(ctx) })
 		if fleet.KindOf(err) == fleet.Unavailable {
 			return busy
 		}
 		if err != nil {
 			return err
 		}
-		run.Log(ctx, "%s is done: %s of its %s were in use", m.Name(), megabytes(m.InUse), megabytes(d.SizeBefore))
+		run.Log(ctx, "%s is done: %s of its %s were in use", m.Name(), formatMegabytes(m.InUse), formatMegabytes(state.SizeBefore))
 		return nil
 	}
 
 	switch {
-	case m.Size < d.SizeBefore:
-		run.Log(ctx, "%s is done: its database had %s, and has %s now", m.Name(), megabytes(d.SizeBefore), megabytes(m.Size))
-	case o.Now().Before(d.RequestedAt.Add(o.Paced(defragmentTimeout))):
+	case m.Size < state.SizeBefore:
+		run.Log(ctx, "%s is done: its database had %s, and has %s now", m.Name(), formatMegabytes(state.SizeBefore), formatMegabytes(m.Size))
+	case o.Now().Before(state.RequestedAt.Add(o.Paced(defragmentTimeout))):
 		return busy
 	default:
 		run.Warn(ctx, "the database of %s did not get smaller within %s", m.Name(), fleet.FormatDuration(defragmentTimeout))
@@ -165,4 +165,4 @@ func (o *Operations) defragmentMember(ctx context.Context, run *workflow.Run, e 
 	return nil
 }
 
-func megabytes(n int64) string { return fmt.Sprintf("%.1f MB", float64(n)/1e6) }
+func formatMegabytes(n int64) string { return fmt.Sprintf("%.1f MB", float64(n)/1e6) }

@@ -17,7 +17,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// EndpointOptions are the options of SetEndpoint.
 type EndpointOptions struct {
 	Endpoint string `json:"endpoint"` // https://HOST:6443
 	// InvalidateTokens accepts that pods' tokens are invalid until the pods restart. Before Talos 1.14 a new endpoint has that effect.
@@ -145,9 +144,9 @@ func (o *Operations) saveEndpoint(ctx context.Context, run *workflow.Run) error 
 		return nil
 	}
 	run.Log(ctx, "endpoint: %s, it was %s", options.Endpoint, cluster.Endpoint)
-	moved := cluster
-	moved.Endpoint, moved.Issuer = options.Endpoint, issuer
-	return o.Store.PatchCluster(ctx, cluster, moved)
+	updated := cluster
+	updated.Endpoint, updated.Issuer = options.Endpoint, issuer
+	return o.Store.PatchCluster(ctx, cluster, updated)
 }
 
 // setEndpointOnControlPlanes updates one control plane at a time and waits for its API server. Talos restarts the API server
@@ -283,9 +282,9 @@ func (o *Operations) waitForEndpoint(ctx context.Context, run *workflow.Run) err
 	}
 	version, err := o.KubernetesVersionAt(ctx, cluster, cluster.Endpoint)
 	if err != nil {
-		public, failed := o.publicEndpoint(ctx, cluster)
-		if failed != nil {
-			return failed
+		public, lookupErr := o.publicEndpoint(ctx, cluster)
+		if lookupErr != nil {
+			return lookupErr
 		}
 		if public != "" {
 			version, err = o.KubernetesVersionAt(ctx, cluster, public)

@@ -18,9 +18,9 @@ func (o *Operations) DryRunEndpoint(ctx context.Context, clusterRef string, opti
 	if err != nil {
 		return operation.DryRunResult{}, err
 	}
-	f := operation.DryRunResult{Verb: verb.Endpoint, Name: cluster.Name}
-	f.Question, f.Problem = o.endpointQuestion(ctx, cluster, options)
-	return f, ctx.Err()
+	result := operation.DryRunResult{Verb: verb.Endpoint, Name: cluster.Name}
+	result.Question, result.Problem = o.endpointQuestion(ctx, cluster, options)
+	return result, ctx.Err()
 }
 
 func (o *Operations) loadEndpointRequest(ctx context.Context, clusterRef string, options EndpointOptions) (fleet.Cluster, EndpointOptions, error) {

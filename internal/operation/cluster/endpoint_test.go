@@ -60,8 +60,8 @@ func TestAWrongEndpointIsReportedAndChanged(t *testing.T) {
 		}
 		l.StartEngine(t, workflow.Options{})
 		l.InstallNodes(t, "control-plane-1", "control-plane-2", "control-plane-3", "worker-1", "worker-2")
-		boot := l.WaitSuccess(t, l.LastBootstrap(t, c).ID)
-		if !l.LogContains(t, boot.ID, "its endpoint https://203.0.113.250:6443 does not") {
+		bootID := l.WaitSuccess(t, l.LastBootstrap(t, c).ID)
+		if !l.LogContains(t, bootID.ID, "its endpoint https://203.0.113.250:6443 does not") {
 			t.Error("nobody says that the endpoint does not answer")
 		}
 		look, err := l.Ops.InspectCluster(t.Context(), c.ID)
@@ -90,7 +90,7 @@ func TestAWrongEndpointIsReportedAndChanged(t *testing.T) {
 }
 
 // Before Talos 1.14, a new endpoint invalidates the pods' tokens. The user is warned and must opt in.
-func TestAnOlderTalosLosesTokensWithItsEndpointOnlyWhenToldTo(t *testing.T) {
+func TestAnEndpointChangeOnOlderTalosNeedsConsentToInvalidateTokens(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.NewRunningVersions(t, "v1.13.0", "v1.35.0", "control-plane-1")
@@ -138,33 +138,33 @@ func TestAnInvalidEndpointIsRefused(t *testing.T) {
 func TestAStagedConfigStopsANewEndpointBeforeItsFirstChange(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		a := operationtest.NewSmallInSync(t, 1)
+		l := operationtest.NewSmallInSync(t, 1)
 		options := cluster.EndpointOptions{Endpoint: "https://api.example.com:6443", InvalidateTokens: true}
 		stage := func() {
-			a.Mu.Lock()
-			defer a.Mu.Unlock()
-			a.Node("worker-2").BootConfig = a.Node("worker-2").Configs[1]
+			l.Mu.Lock()
+			defer l.Mu.Unlock()
+			l.Node("worker-2").BootConfig = l.Node("worker-2").Configs[1]
 		}
 
-		a.Crash.Dead.Store(true) // so that the config is staged after the request, but before the first step
-		op, err := a.Ops.SetEndpoint(t.Context(), "test", "prod", options)
+		l.Crash.Dead.Store(true) // so that the config is staged after the request, but before the first step
+		op, err := l.Ops.SetEndpoint(t.Context(), "test", "prod", options)
 		if err != nil {
 			t.Fatal(err)
 		}
 		stage()
-		a.StartManager(t)
-		if op = a.Wait(t, op.ID, time.Hour); op.State != fleet.Failed || op.Step != "look at the control planes" {
+		l.StartManager(t)
+		if op = l.Wait(t, op.ID, time.Hour); op.State != fleet.Failed || op.Step != "look at the control planes" {
 			t.Errorf("it is %s at %q: %s", op.State, op.Step, op.Error)
 		}
 
-		_, err = a.Ops.SetEndpoint(t.Context(), "test", "prod", options)
+		_, err = l.Ops.SetEndpoint(t.Context(), "test", "prod", options)
 		operationtest.WantError(t, "an order", err, "worker-2 has a machine config that waits", "server reboot worker-2")
-		f, err := a.Ops.DryRunEndpoint(t.Context(), "prod", options)
+		f, err := l.Ops.DryRunEndpoint(t.Context(), "prod", options)
 		if err != nil {
 			t.Fatal(err)
 		}
 		operationtest.WantError(t, "a dry run", f.Problem, "worker-2 has a machine config that waits", "server reboot worker-2")
-		if now := a.ClusterRecord(t).Endpoint; now != a.Cluster.Endpoint {
+		if now := l.ClusterRecord(t).Endpoint; now != l.Cluster.Endpoint {
 			t.Errorf("the record has %s", now)
 		}
 	})

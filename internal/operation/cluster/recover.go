@@ -25,9 +25,9 @@ import (
 func (o *Operations) recoverDefinition() operation.Definition {
 	return operation.Definition{Verb: verb.Recover, Precheck: o.checkRecover, Confirmation: o.recoverQuestion, RetryPoint: o.recoverRetryPoint, Steps: operation.FixedSteps(
 		workflow.Step{Name: surveyStep, Do: o.lockAndSurvey},
-		workflow.Step{Name: "keep a snapshot", Do: unlessRunning(o.saveNewestData), Timeout: snapshotTransferTimeout},
-		workflow.Step{Name: "delete the data of etcd", Do: unlessRunning(o.wipeEtcdOnAll)},
-		workflow.Step{Name: "start etcd from the snapshot", Do: unlessRunning(o.startFromSnapshot), Timeout: snapshotTransferTimeout},
+		workflow.Step{Name: "keep a snapshot", Do: skipIfEtcdRunning(o.saveNewestData), Timeout: snapshotTransferTimeout},
+		workflow.Step{Name: "delete the data of etcd", Do: skipIfEtcdRunning(o.wipeEtcdOnAll)},
+		workflow.Step{Name: "start etcd from the snapshot", Do: skipIfEtcdRunning(o.startFromSnapshot), Timeout: snapshotTransferTimeout},
 		workflow.Step{Name: "wait for etcd", Do: o.waitForMembers},
 		workflow.Step{Name: "wait for the Kubernetes API", Do: o.waitForAPI},
 		workflow.Step{Name: "restart the kubelets", Do: o.restartKubelets},
@@ -83,21 +83,21 @@ func (o *Operations) recoverQuestion(ctx context.Context, req operation.Request)
 	if err != nil {
 		return fleet.Question{}, err
 	}
-	var have, all []string
-	for _, report := range survey.withData() {
-		have = append(have, report.server.Name)
+	var withData, all []string
+	for _, report := range survey.reachableWithData() {
+		withData = append(withData, report.server.Name)
 	}
 	for _, report := range survey.reachable {
 		all = append(all, report.server.Name)
 	}
 
-	from := "what " + strings.Join(have, " or ") + " has"
-	wanted, err := o.requestedSnapshot(ctx, req)
+	from := "what " + strings.Join(withData, " or ") + " has"
+	requested, err := o.requestedSnapshot(ctx, req)
 	if err != nil {
 		return fleet.Question{}, err
 	}
-	if wanted.ID != "" {
-		from = fmt.Sprintf("revision %d, as %s had it", wanted.Revision, wanted.Source)
+	if requested.ID != "" {
+		from = fmt.Sprintf("revision %d, as %s had it", requested.Revision, requested.Source)
 	}
 
 	q := fleet.Question{Title: fmt.Sprintf("Recover etcd of cluster %s from %s?", req.Cluster.Name, from), Answers: []string{req.Cluster.Name}}
@@ -118,28 +118,28 @@ func (o *Operations) lockAndSurvey(ctx context.Context, run *workflow.Run) error
 	if err := o.LockControlPlane(ctx, run, req.Cluster); err != nil {
 		return err
 	}
-	was, err := loadRecoveryState(run)
+	previous, err := loadRecoveryState(run)
 	if err != nil {
 		return err
 	}
-	if running, err := o.resumeIfRunning(ctx, run, req, was); running || err != nil {
+	if running, err := o.resumeIfEtcdRunning(ctx, run, req, previous); running || err != nil {
 		return err
 	}
-	survey, err := o.surveyAndCheck(ctx, req, was.SnapshotID)
+	survey, err := o.surveyAndCheck(ctx, req, previous.SnapshotID)
 	if err != nil {
 		return err
 	}
 
-	now := recoveryState{SnapshotID: was.SnapshotID, EtcdRanSince: was.EtcdRanSince || was.FoundRunning || !was.RestoreRequestedAt.IsZero(), Lost: req.Options.(verb.RecoverOptions).LostServers()}
-	if now.Cordons = was.Cordons; !now.EtcdRanSince && req.Options.(verb.RecoverOptions).Snapshot != "" { // the survivors' data is newer than our records
-		if now.Cordons, err = o.lastCordons(ctx, req.Cluster.ID); err != nil {
+	next := recoveryState{SnapshotID: previous.SnapshotID, EtcdRanSince: previous.EtcdRanSince || previous.FoundRunning || !previous.RestoreRequestedAt.IsZero(), Lost: req.Options.(verb.RecoverOptions).LostServers()}
+	if next.Cordons = previous.Cordons; !next.EtcdRanSince && req.Options.(verb.RecoverOptions).Snapshot != "" { // the survivors' data is newer than our records
+		if next.Cordons, err = o.lastCordons(ctx, req.Cluster.ID); err != nil {
 			return err
 		}
 	}
 	for _, report := range survey.reachable {
-		now.ControlPlanes = append(now.ControlPlanes, wipeState{ServerID: report.server.ID})
+		next.ControlPlanes = append(next.ControlPlanes, wipeState{ServerID: report.server.ID})
 	}
-	return run.Set(ctx, recoveryKey, now)
+	return run.Set(ctx, recoveryKey, next)
 }
 
 func (o *Operations) loadRecovery(ctx context.Context, run *workflow.Run) (fleet.Cluster, recoveryState, error) {
@@ -162,7 +162,6 @@ func (o *Operations) recoveryServers(ctx context.Context, r recoveryState) (all 
 	return all, nil
 }
 
-// withNode connects to the node, calls do, and closes the connection.
 func (o *Operations) withNode(ctx context.Context, cluster fleet.Cluster, s fleet.Server, do func(context.Context, *talos.Node) error) error {
 	node, err := o.ConnectWith(ctx, &cluster, s)
 	if err != nil {
@@ -226,8 +225,8 @@ func (o *Operations) startFromSnapshot(ctx context.Context, run *workflow.Run) e
 	return err
 }
 
-func (o *Operations) recoveryPause(run *workflow.Run, r recoveryState, what string) error {
-	return workflow.Wait(what, o.Paced(recoverPollInterval)).WithTimeout(o.Paced(controlPlaneTimeout)).WithCause(fleet.Cause{Code: fleet.CodeEtcd}).
+func (o *Operations) recoveryPause(run *workflow.Run, r recoveryState, waitingFor string) error {
+	return workflow.Wait(waitingFor, o.Paced(recoverPollInterval)).WithTimeout(o.Paced(controlPlaneTimeout)).WithCause(fleet.Cause{Code: fleet.CodeEtcd}).
 		WithHint("the snapshot %s is kept. When the control planes are back: %s", r.SnapshotID, operation.RetryCommand(run))
 }
 

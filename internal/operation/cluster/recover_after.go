@@ -29,11 +29,11 @@ func (o *Operations) restartKubelets(ctx context.Context, run *workflow.Run) err
 		return err
 	}
 
-	failed := make([]error, len(workers))
+	errs := make([]error, len(workers))
 	operation.ForEachParallel(len(workers), func(i int) {
-		failed[i] = o.withNode(ctx, cluster, workers[i], func(ctx context.Context, node *talos.Node) error { return node.RestartKubelet(ctx) })
+		errs[i] = o.withNode(ctx, cluster, workers[i], func(ctx context.Context, node *talos.Node) error { return node.RestartKubelet(ctx) })
 	})
-	for i, err := range failed {
+	for i, err := range errs {
 		if err != nil {
 			run.Warn(ctx, "the kubelet of %s was not restarted: %s. Reboot the node when it is back: %s", workers[i].Name, talos.ErrorText(talos.UnwrapCallError(err)), fleet.Command("server reboot", workers[i].Name))
 		}
@@ -55,7 +55,7 @@ func (o *Operations) restartSystemPods(ctx context.Context, run *workflow.Run) e
 		}
 	}
 
-	manual, err := o.restartNamespace(ctx, run.Operation().ClusterID, "kube-system", since)
+	manual, err := o.restartNamespacePods(ctx, run.Operation().ClusterID, "kube-system", since)
 	switch {
 	case fleet.KindOf(err) == fleet.Unavailable && o.Now().Sub(run.StepStarted()) < o.Paced(controlPlaneTimeout):
 		return workflow.Wait("the Kubernetes API to restart the pods of kube-system: "+talos.ErrorText(err), o.Paced(recoverPollInterval))
@@ -71,14 +71,14 @@ func (o *Operations) restartSystemPods(ctx context.Context, run *workflow.Run) e
 	return ctx.Err()
 }
 
-func (o *Operations) restartNamespace(ctx context.Context, clusterID, namespace string, since time.Time) (manual []string, err error) {
+func (o *Operations) restartNamespacePods(ctx context.Context, clusterID, namespace string, since time.Time) (needManualRestart []string, err error) {
 	k, err := o.Kubernetes(ctx, clusterID)
 	if err != nil {
 		return nil, err
 	}
 	defer k.Close()
-	if _, manual, err = k.RestartWorkloads(ctx, namespace, since); err != nil {
+	if _, needManualRestart, err = k.RestartWorkloads(ctx, namespace, since); err != nil {
 		return nil, err
 	}
-	return manual, k.DeleteDaemonPods(ctx, namespace, since, manual)
+	return needManualRestart, k.DeleteDaemonPods(ctx, namespace, since, needManualRestart)
 }

@@ -64,7 +64,7 @@ func TestChangesSinceASnapshotAreReappliedAfterARecovery(t *testing.T) {
 }
 
 // Right after a recovery from a snapshot that predates an upgrade, the Node object shows the old Talos version.
-func TestARecoveryTakesNoRecordBackToAnOlderTalos(t *testing.T) {
+func TestARecoveryKeepsTheRecordedTalosVersion(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const name = "control-plane-1"
@@ -87,7 +87,7 @@ func TestARecoveryTakesNoRecordBackToAnOlderTalos(t *testing.T) {
 	})
 }
 
-func TestANodeThatASnapshotLacksRegistersAgainAsHealthAdvises(t *testing.T) {
+func TestTheHealthHintReregistersANodeMissingFromTheSnapshot(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const plane, worker = "control-plane-1", "worker-1"

@@ -24,8 +24,7 @@ type memberSurvey struct {
 	unreachable map[string]string // reason by name; includes members that have no server record
 }
 
-// withData returns the reachable control planes that have etcd data.
-func (survey memberSurvey) withData() (all []etcdReport) {
+func (survey memberSurvey) reachableWithData() (all []etcdReport) {
 	return slices.DeleteFunc(slices.Clone(survey.reachable), func(report etcdReport) bool { return !etcd.HasData(report.etcd) })
 }
 
@@ -41,13 +40,13 @@ func (o *Operations) surveyAndCheck(ctx context.Context, req operation.Request, 
 	if err != nil {
 		return survey, err
 	}
-	wanted, err := o.requestedSnapshot(ctx, req)
+	requested, err := o.requestedSnapshot(ctx, req)
 	if err != nil {
 		return survey, err
 	}
 	options := req.Options.(verb.RecoverOptions)
-	if err := survey.checkQuorumLost(); err != nil && (wanted.ID == "" || !options.RollBack) {
-		if wanted.ID != "" {
+	if err := survey.checkQuorumLost(); err != nil && (requested.ID == "" || !options.RollBack) {
+		if requested.ID != "" {
 			options.RollBack = true
 			err = err.WithHint("it says how it does: %s. To go back to the snapshot all the same, and lose what etcd has now: %s",
 				fleet.Command("etcd status", survey.Cluster.Name), fleet.Command(verb.Recover.Command(), survey.Cluster.Name, verb.Recover.FormatArgs(options)...))
@@ -57,7 +56,7 @@ func (o *Operations) surveyAndCheck(ctx context.Context, req operation.Request, 
 	if err := survey.checkDeclaredLost(req); err != nil {
 		return survey, err
 	}
-	if savedSnapshotID == "" && wanted.ID == "" && len(survey.withData()) == 0 {
+	if savedSnapshotID == "" && requested.ID == "" && len(survey.reachableWithData()) == 0 {
 		return survey, o.noDataError(ctx, req)
 	}
 	return survey, o.checkNoOtherOperation(ctx, survey)
@@ -66,16 +65,16 @@ func (o *Operations) surveyAndCheck(ctx context.Context, req operation.Request, 
 // noDataError returns the refusal to recover without data. Its hint names a stored snapshot, if there is one.
 func (o *Operations) noDataError(ctx context.Context, req operation.Request) error {
 	refused := fleet.Errorf(fleet.Refused, "no control plane of cluster %s that answers has data of etcd", req.Cluster.Name).WithCause(fleet.Cause{Code: fleet.CodeEtcd})
-	kept, err := o.Store.EtcdSnapshots(ctx, req.Cluster.ID)
+	stored, err := o.Store.EtcdSnapshots(ctx, req.Cluster.ID)
 	if err != nil {
 		return err
 	}
-	if len(kept) == 0 {
+	if len(stored) == 0 {
 		return refused.WithHint("bring back one that has: %s", fleet.Command("cluster health", req.Cluster.Name))
 	}
 	options := req.Options.(verb.RecoverOptions)
-	options.Snapshot = kept[0].ID
-	return refused.WithHint("the manager keeps a snapshot of %s: %s", kept[0].MadeAt.Format(time.DateTime), fleet.Command(verb.Recover.Command(), req.Cluster.Name, verb.Recover.FormatArgs(options)...))
+	options.Snapshot = stored[0].ID
+	return refused.WithHint("the manager keeps a snapshot of %s: %s", stored[0].MadeAt.Format(time.DateTime), fleet.Command(verb.Recover.Command(), req.Cluster.Name, verb.Recover.FormatArgs(options)...))
 }
 
 // requestedSnapshot returns the snapshot that the request names, or the zero value if it names none.
@@ -141,9 +140,9 @@ func (survey memberSurvey) checkQuorumLost() *fleet.Error {
 	refused := func(text string, args ...any) *fleet.Error {
 		return fleet.Errorf(fleet.Refused, "etcd of cluster %s %s", name, fmt.Sprintf(text, args...)).WithCause(fleet.Cause{Code: fleet.CodeEtcd})
 	}
-	_, leads := survey.Leader()
+	_, hasLeader := survey.Leader()
 	switch {
-	case leads || survey.Problem == "" || survey.Alarmed:
+	case hasLeader || survey.Problem == "" || survey.Alarmed:
 		return refused("has its quorum: there is nothing to recover").WithHint("it says how it does: %s", fleet.Command("etcd status", name))
 	case running >= needed:
 		return refused("has no leader, but %d of %d members run and %d are needed: they choose one as soon as they reach each other", running, voters, needed).
@@ -160,28 +159,28 @@ func (o *Operations) recheckBeforeWipe(ctx context.Context, run *workflow.Run, w
 	if err != nil {
 		return err
 	}
-	now, err := o.surveyMembers(ctx, req.Cluster)
+	survey, err := o.surveyMembers(ctx, req.Cluster)
 	if err != nil {
 		return err
 	}
 	options := req.Options.(verb.RecoverOptions)
-	if well := now.checkQuorumLost(); well != nil && !options.RollBack {
-		return well
+	if quorumErr := survey.checkQuorumLost(); quorumErr != nil && !options.RollBack {
+		return quorumErr
 	}
 
 	lost := options.LostServers()
-	back := func(name string) bool {
-		return slices.ContainsFunc(now.reachable, func(report etcdReport) bool { return report.server.Name == name })
+	isReachable := func(name string) bool {
+		return slices.ContainsFunc(survey.reachable, func(report etcdReport) bool { return report.server.Name == name })
 	}
-	i := slices.IndexFunc(lost, back)
+	i := slices.IndexFunc(lost, isReachable)
 	if wipeStarted {
 		return nil
 	}
 	if i < 0 {
-		return o.markLost(ctx, run, now, lost)
+		return o.markLost(ctx, run, survey, lost)
 	}
 	name := lost[i]
-	options.Lost = strings.Join(slices.DeleteFunc(lost, back), ",")
+	options.Lost = strings.Join(slices.DeleteFunc(lost, isReachable), ",")
 	return fleet.Errorf(fleet.Refused, "%s was said to be lost, and answers again: its data of etcd may be the newest", name).
 		WithCause(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{name}}).
 		WithHint("nothing is deleted yet. If etcd does not recover by itself, begin anew: %s", fleet.Command(verb.Recover.Command(), req.Cluster.Name, verb.Recover.FormatArgs(options)...))
@@ -190,31 +189,31 @@ func (o *Operations) recheckBeforeWipe(ctx context.Context, run *workflow.Run, w
 // checkDeclaredLost returns an error if an unreachable control plane is not declared lost, or a declared one answers.
 func (survey memberSurvey) checkDeclaredLost(req operation.Request) error {
 	options := req.Options.(verb.RecoverOptions)
-	named := options.LostServers()
-	for _, name := range named {
+	declared := options.LostServers()
+	for _, name := range declared {
 		if _, unreachable := survey.unreachable[name]; !unreachable {
 			return fleet.Errorf(fleet.Invalid, "%s is no control plane of cluster %s that is lost: it answers, or there is none of this name", name, req.Cluster.Name).
 				WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look who answers: %s", fleet.Command("cluster health", req.Cluster.Name))
 		}
 	}
 
-	var left []string
+	var undeclared []string
 	for name := range survey.unreachable {
 		givenUp := slices.ContainsFunc(survey.Servers, func(s fleet.Server) bool { return s.Name == name && s.IsLost() })
-		if !slices.Contains(named, name) && !givenUp {
-			left = append(left, name)
+		if !slices.Contains(declared, name) && !givenUp {
+			undeclared = append(undeclared, name)
 		}
 	}
-	if len(left) == 0 {
+	if len(undeclared) == 0 {
 		return nil
 	}
-	slices.SortFunc(left, fleet.CompareNames)
-	all := strings.Join(slices.SortedFunc(slices.Values(append(named, left...)), fleet.CompareNames), ",")
+	slices.SortFunc(undeclared, fleet.CompareNames)
+	all := strings.Join(slices.SortedFunc(slices.Values(append(declared, undeclared...)), fleet.CompareNames), ",")
 	options.Lost = all
 	v := verb.ByKind(req.Kind)
-	return fleet.Errorf(fleet.Refused, "%s may still have data of etcd of cluster %s, and does not answer (%s)", left[0], req.Cluster.Name, survey.unreachable[left[0]]).
-		WithCause(fleet.Cause{Code: fleet.CodeEtcd, Servers: left}).
-		WithHint("bring it back first: %s. Only if nothing can: %s", survey.powerOnHint(left[0]), fleet.Command(v.Command(), req.Cluster.Name, v.FormatArgs(options)...))
+	return fleet.Errorf(fleet.Refused, "%s may still have data of etcd of cluster %s, and does not answer (%s)", undeclared[0], req.Cluster.Name, survey.unreachable[undeclared[0]]).
+		WithCause(fleet.Cause{Code: fleet.CodeEtcd, Servers: undeclared}).
+		WithHint("bring it back first: %s. Only if nothing can: %s", survey.powerOnHint(undeclared[0]), fleet.Command(v.Command(), req.Cluster.Name, v.FormatArgs(options)...))
 }
 
 func (survey memberSurvey) powerOnHint(name string) fleet.Advice {

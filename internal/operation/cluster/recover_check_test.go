@@ -26,31 +26,31 @@ func TestARecoveryDeletesNothingOnceControlPlanesAreBack(t *testing.T) {
 		t.Run(c.back+" of "+c.lost, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				a := operationtest.NewSmallWithoutFaults(t)
-				a.StartEngineWithHook(t, verb.Recover, "keep a snapshot", func(fleet.Operation) {
+				l := operationtest.NewSmallWithoutFaults(t)
+				l.StartEngineWithHook(t, verb.Recover, "keep a snapshot", func(fleet.Operation) {
 					for name := range strings.SplitSeq(c.back, ",") {
-						a.Node(name).Machine.PowerOn()
+						l.Node(name).Machine.PowerOn()
 					}
-					a.Sleep(3 * time.Minute)
+					l.Sleep(3 * time.Minute)
 				})
 				if strings.Contains(c.lost, "spare-1") {
 					plane := fleet.ControlPlane
-					if _, err := a.Manager.Assign(t.Context(), "test", "spare-1", client.AssignmentChange{Cluster: &a.Cluster.Name, Role: new(string(plane))}); err != nil {
+					if _, err := l.Manager.Assign(t.Context(), "test", "spare-1", client.AssignmentChange{Cluster: &l.Cluster.Name, Role: new(string(plane))}); err != nil {
 						t.Fatal(err)
 					}
-					op, err := a.Ops.Install(t.Context(), "test", "spare-1", install.Options{Wipe: true})
+					op, err := l.Ops.Install(t.Context(), "test", "spare-1", install.Options{Wipe: true})
 					if err != nil {
 						t.Fatal(err)
 					}
-					a.WaitSuccess(t, op.ID)
+					l.WaitSuccess(t, op.ID)
 				}
-				if err := a.Reconciler.ReconcileNodes(t.Context()); err != nil {
+				if err := l.Reconciler.ReconcileNodes(t.Context()); err != nil {
 					t.Fatal(err)
 				}
-				operationtest.LoseNodes(strings.Split(c.lost, ",")...)(a)
-				op := a.Start(t, verb.Recover, "prod", `{"yes": true, "lost": "`+c.lost+`"}`)
-				a.WantFailure(t, op.ID, c.text, c.hint)
-				a.WantNotWiped(t, "control-plane-1", "control-plane-2", "control-plane-3")
+				operationtest.LoseNodes(strings.Split(c.lost, ",")...)(l)
+				op := l.Start(t, verb.Recover, "prod", `{"yes": true, "lost": "`+c.lost+`"}`)
+				l.WantFailure(t, op.ID, c.text, c.hint)
+				l.WantNotWiped(t, "control-plane-1", "control-plane-2", "control-plane-3")
 			})
 		})
 	}
@@ -59,31 +59,31 @@ func TestARecoveryDeletesNothingOnceControlPlanesAreBack(t *testing.T) {
 func TestARecoveryThatIsTriedAgainStartsFromTheNewestData(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		a := operationtest.NewSmallWithoutFaults(t)
-		if err := a.Reconciler.ReconcileNodes(t.Context()); err != nil {
+		l := operationtest.NewSmallWithoutFaults(t)
+		if err := l.Reconciler.ReconcileNodes(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		operationtest.LoseNodes("control-plane-2", "control-plane-3")(a)
-		a.StartEngineWithHook(t, verb.Recover, "wait for the Kubernetes API", func(op fleet.Operation) {
-			if err := a.Ops.Cancel(t.Context(), "test", op.ID); err != nil {
+		operationtest.LoseNodes("control-plane-2", "control-plane-3")(l)
+		l.StartEngineWithHook(t, verb.Recover, "wait for the Kubernetes API", func(op fleet.Operation) {
+			if err := l.Ops.Cancel(t.Context(), "test", op.ID); err != nil {
 				t.Error(err)
 			}
 		})
-		op := a.Start(t, verb.Recover, "prod", `{"yes": true, "lost": "control-plane-2,control-plane-3"}`)
-		a.WaitUntil(t, op.ID, time.Hour, workflowtest.IsFinal)
+		op := l.Start(t, verb.Recover, "prod", `{"yes": true, "lost": "control-plane-2,control-plane-3"}`)
+		l.WaitUntil(t, op.ID, time.Hour, workflowtest.IsFinal)
 
 		time.Sleep(24 * time.Hour)
 		since := time.Now()
-		n := a.Node("control-plane-1")
-		a.Mu.Lock()
+		n := l.Node("control-plane-1")
+		l.Mu.Lock()
 		n.EtcdFailed = true
-		a.Mu.Unlock()
+		l.Mu.Unlock()
 		n.SetVoting(false)
-		a.Retry(t, op.ID)
-		a.WaitSuccess(t, op.ID)
-		kept, err := a.Store.EtcdSnapshots(t.Context(), a.Cluster.ID)
-		if err != nil || !slices.ContainsFunc(kept, func(s fleet.EtcdSnapshot) bool { return !s.MadeAt.Before(since) }) {
-			t.Errorf("a day is lost: it keeps %+v, %v", kept, err)
+		l.Retry(t, op.ID)
+		l.WaitSuccess(t, op.ID)
+		stored, err := l.Store.EtcdSnapshots(t.Context(), l.Cluster.ID)
+		if err != nil || !slices.ContainsFunc(stored, func(s fleet.EtcdSnapshot) bool { return !s.MadeAt.Before(since) }) {
+			t.Errorf("a day is lost: it keeps %+v, %v", stored, err)
 		}
 	})
 }

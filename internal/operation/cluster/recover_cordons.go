@@ -12,9 +12,9 @@ import (
 func (o *Operations) lastCordons(ctx context.Context, clusterID string) (map[string]bool, error) {
 	history, err := o.Store.Faults(ctx, clusterID, time.Unix(1, 0))
 	cordons := map[string]bool{}
-	for _, t := range history {
-		if t.Check == fleet.FaultCordon {
-			cordons[t.Node] = cordons[t.Node] || t.Until.IsZero()
+	for _, fault := range history {
+		if fault.Check == fleet.FaultCordon {
+			cordons[fault.Node] = cordons[fault.Node] || fault.Until.IsZero()
 		}
 	}
 	return cordons, err
@@ -37,13 +37,13 @@ func (o *Operations) restoreCordons(ctx context.Context, run *workflow.Run, clus
 	}
 
 	for _, n := range nodes {
-		was, known := cordons[n.Name]
-		is := n.Unschedulable && n.CordonedByOperation == "" && !n.CordonedByTalos
-		if !known || was == is {
+		wasCordoned, known := cordons[n.Name]
+		isCordoned := n.Unschedulable && n.CordonedByOperation == "" && !n.CordonedByTalos
+		if !known || wasCordoned == isCordoned {
 			continue
 		}
 		change, done := k.Uncordon, "uncordoned"
-		if was {
+		if wasCordoned {
 			change, done = k.Cordon, "cordoned"
 		}
 		if err := change(ctx, n.Name); err != nil {

@@ -14,63 +14,63 @@ import (
 // recoverRetryPoint starts over with the newest remaining data, which may be the stored snapshot. If etcd is running by now,
 // only the last steps remain.
 func (o *Operations) recoverRetryPoint(ctx context.Context, op fleet.Operation, _ fleet.Server) (string, map[string]any, error) {
-	begun := func(s fleet.OperationStep) bool { return s.Name == surveyStep && s.State != fleet.Pending }
-	if !slices.ContainsFunc(op.Steps, begun) { // it has not been confirmed yet
+	surveyStarted := func(s fleet.OperationStep) bool { return s.Name == surveyStep && s.State != fleet.Pending }
+	if !slices.ContainsFunc(op.Steps, surveyStarted) { // it has not been confirmed yet
 		return "", nil, nil
 	}
-	after := slices.Contains([]string{"wait for etcd", "wait for the Kubernetes API", "restart the kubelets", restartSystemPodsStep, "wait for the nodes"}, op.Step)
+	pastRestore := slices.Contains([]string{"wait for etcd", "wait for the Kubernetes API", "restart the kubelets", restartSystemPodsStep, "wait for the nodes"}, op.Step)
 	values := map[string]any{retriedKey: true}
-	if !after {
+	if !pastRestore {
 		return surveyStep, values, nil
 	}
-	e, err := o.Etcd.Status(ctx, op.ClusterID)
+	status, err := o.Etcd.Status(ctx, op.ClusterID)
 	if err != nil {
 		return "", nil, err
 	}
-	if _, leads := e.Leader(); leads {
+	if _, hasLeader := status.Leader(); hasLeader {
 		return "", nil, nil
 	}
 	return surveyStep, values, nil
 }
 
-// resumeIfRunning reports whether a retried recovery finds an etcd with a leader, because it was recovered by hand or regained
+// resumeIfEtcdRunning reports whether a retried recovery finds an etcd with a leader, because it was recovered by hand or regained
 // its quorum. Then only the last steps remain. A roll-back starts with a leader, so the check does not apply to it.
-func (o *Operations) resumeIfRunning(ctx context.Context, run *workflow.Run, req operation.Request, was recoveryState) (bool, error) {
+func (o *Operations) resumeIfEtcdRunning(ctx context.Context, run *workflow.Run, req operation.Request, previous recoveryState) (bool, error) {
 	options, retried := req.Options.(verb.RecoverOptions), false
 	if _, err := run.Get(retriedKey, &retried); err != nil || !retried || options.RollBack {
 		return false, err
 	}
 	survey, err := o.surveyMembers(ctx, req.Cluster)
-	if _, leads := survey.Leader(); err != nil || !leads {
+	if _, hasLeader := survey.Leader(); err != nil || !hasLeader {
 		return false, err
 	}
 
-	now := recoveryState{SnapshotID: was.SnapshotID, FoundRunning: true}
+	next := recoveryState{SnapshotID: previous.SnapshotID, FoundRunning: true}
 	for _, report := range survey.reachable {
-		now.ControlPlanes = append(now.ControlPlanes, wipeState{ServerID: report.server.ID})
+		next.ControlPlanes = append(next.ControlPlanes, wipeState{ServerID: report.server.ID})
 	}
-	var outside []string // not in the running etcd; their disks hold another one
+	var nonMembers []string // not in the running etcd; their disks hold another one
 	for _, name := range options.LostServers() {
 		if _, unreachable := survey.unreachable[name]; !unreachable {
 			continue
 		}
-		now.Lost = append(now.Lost, name)
+		next.Lost = append(next.Lost, name)
 		member := func(s fleet.Server) bool {
 			return s.Name == name && slices.ContainsFunc(survey.Members, func(m etcd.Member) bool { return m.RunsOn(s) })
 		}
 		if !slices.ContainsFunc(survey.Servers, member) {
-			outside = append(outside, name)
+			nonMembers = append(nonMembers, name)
 		}
 	}
-	if err := o.markLost(ctx, run, survey, outside); err != nil {
+	if err := o.markLost(ctx, run, survey, nonMembers); err != nil {
 		return false, err
 	}
 	run.Warn(ctx, "etcd of %s runs again: it keeps the data that it has, no snapshot is restored, and only the last steps are done", req.Cluster.Name)
-	return true, run.Set(ctx, recoveryKey, now)
+	return true, run.Set(ctx, recoveryKey, next)
 }
 
-// unlessRunning wraps a step so that it does nothing if the recovery found etcd running.
-func unlessRunning(do func(context.Context, *workflow.Run) error) func(context.Context, *workflow.Run) error {
+// skipIfEtcdRunning wraps a step so that it does nothing if the recovery found etcd running.
+func skipIfEtcdRunning(do func(context.Context, *workflow.Run) error) func(context.Context, *workflow.Run) error {
 	return func(ctx context.Context, run *workflow.Run) error {
 		if r, err := loadRecoveryState(run); err != nil || r.FoundRunning {
 			return err

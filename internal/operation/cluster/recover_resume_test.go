@@ -16,48 +16,48 @@ import (
 func TestARetryFinishesARecoveryThatWasDoneByHand(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		a := operationtest.NewSmall(t, 1)
-		a.FaultRand = nil
-		a.StartManager(t)
-		if err := a.Reconciler.ReconcileNodes(t.Context()); err != nil {
+		l := operationtest.NewSmall(t, 1)
+		l.FaultRand = nil
+		l.StartManager(t)
+		if err := l.Reconciler.ReconcileNodes(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		order := func(kind, name, options string) fleet.Operation {
 			t.Helper()
-			op, err := a.TryStart(t, kind, name, options)
+			op, err := l.TryStart(t, kind, name, options)
 			if err != nil {
 				t.Fatalf("%v; %s", err, fleet.HintOf(err))
 			}
-			return a.Wait(t, op.ID, time.Minute)
+			return l.Wait(t, op.ID, time.Minute)
 		}
-		a.WaitSuccess(t, order(verb.Leave.Kind, "control-plane-3", `{"yes": true, "pods": "stop"}`).ID)
-		a.CutPower(a.Node("control-plane-2"))
+		l.WaitSuccess(t, order(verb.Leave.Kind, "control-plane-3", `{"yes": true, "pods": "stop"}`).ID)
+		l.CutPower(l.Node("control-plane-2"))
 
-		last := a.Node("control-plane-1")
+		last := l.Node("control-plane-1")
 		last.RefuseResets(true)
 		op := order(verb.Recover.Kind, "prod", `{"yes": true, "lost": "control-plane-2"}`) // the node that left need not be named
-		if op.State != fleet.Failed || a.LogContains(t, op.ID, "was told to delete") || !a.LogContains(t, op.ID, "control-plane-1 did not accept the order") {
-			a.LogOperation(t, op)
+		if op.State != fleet.Failed || l.LogContains(t, op.ID, "was told to delete") || !l.LogContains(t, op.ID, "control-plane-1 did not accept the order") {
+			l.LogOperation(t, op)
 			t.Fatalf("the recovery is %s", op.State)
 		}
 
 		last.RefuseResets(false)
-		kept, err := a.Store.EtcdSnapshots(t.Context(), a.Cluster.ID)
-		if err != nil || len(kept) != 1 {
-			t.Fatalf("kept are %v, %v", kept, err)
+		stored, err := l.Store.EtcdSnapshots(t.Context(), l.Cluster.ID)
+		if err != nil || len(stored) != 1 {
+			t.Fatalf("kept are %v, %v", stored, err)
 		}
-		a.WithNode(t, last.Name, func(n *talos.Node) error { return n.WipeEtcd(t.Context()) })
-		a.Sleep(time.Minute)
-		a.WithNode(t, last.Name, func(n *talos.Node) error {
-			return n.RecoverEtcd(t.Context(), a.Store.OpenEtcdSnapshot(t.Context(), kept[0]), kept[0].HasChecksum)
+		l.WithNode(t, last.Name, func(n *talos.Node) error { return n.WipeEtcd(t.Context()) })
+		l.Sleep(time.Minute)
+		l.WithNode(t, last.Name, func(n *talos.Node) error {
+			return n.RecoverEtcd(t.Context(), l.Store.OpenEtcdSnapshot(t.Context(), stored[0]), stored[0].HasChecksum)
 		})
-		a.Sleep(time.Minute)
+		l.Sleep(time.Minute)
 
 		boots := last.Machine.BootCount()
-		if err := a.Ops.Retry(t.Context(), "test", op.ID); err != nil {
+		if err := l.Ops.Retry(t.Context(), "test", op.ID); err != nil {
 			t.Fatal(err)
 		}
-		a.WantLog(t, a.WaitSuccess(t, op.ID), "only the last steps are done", "programs in other namespaces", "node control-plane-1 is Ready", "control-plane-2 is lost")
+		l.WantLog(t, l.WaitSuccess(t, op.ID), "only the last steps are done", "programs in other namespaces", "node control-plane-1 is Ready", "control-plane-2 is lost")
 		if last.Machine.BootCount() != boots {
 			t.Error("the etcd that was recovered by hand was deleted again")
 		}

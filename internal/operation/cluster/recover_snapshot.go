@@ -35,57 +35,57 @@ func (o *Operations) saveNewestData(ctx context.Context, run *workflow.Run) erro
 	if err != nil || r.DataCollected {
 		return err
 	}
-	wanted, err := o.requestedSnapshot(ctx, req)
+	requested, err := o.requestedSnapshot(ctx, req)
 	if err != nil {
 		return err
 	}
-	from, err := o.Store.EtcdSnapshot(ctx, r.SnapshotID)
+	source, err := o.Store.EtcdSnapshot(ctx, r.SnapshotID)
 	if fleet.KindOf(err) == fleet.NotFound { // the recovery has just started
-		from, err = wanted, nil
+		source, err = requested, nil
 	}
 	if err != nil {
 		return err
 	}
 
-	best, unreadable, err := o.fetchNewestData(ctx, run, req.Cluster, r)
+	newest, unreadable, err := o.fetchNewestData(ctx, run, req.Cluster, r)
 	if err != nil {
 		return err
 	}
-	if best != nil {
-		defer best.Close()
+	if newest != nil {
+		defer newest.Close()
 	}
-	if (best != nil || from.ID != "") && (wanted.ID == "" || r.EtcdRanSince) {
+	if (newest != nil || source.ID != "") && (requested.ID == "" || r.EtcdRanSince) {
 		if err := confirmUnreadableData(ctx, run, unreadable); err != nil {
 			return err
 		}
 	}
-	if best != nil && (r.SnapshotID == "" || r.EtcdRanSince || best.Revision > from.Revision) {
-		kept, err := o.saveSnapshot(ctx, best)
+	if newest != nil && (r.SnapshotID == "" || r.EtcdRanSince || newest.Revision > source.Revision) {
+		stored, err := o.saveSnapshot(ctx, newest)
 		if err != nil {
 			return err
 		}
-		run.Log(ctx, "the snapshot of %s is kept as %s: %s, revision %d", kept.Source, kept.ID, megabytes(kept.Size), kept.Revision)
-		if wanted.ID == "" || r.EtcdRanSince {
-			from = kept
+		run.Log(ctx, "the snapshot of %s is kept as %s: %s, revision %d", stored.Source, stored.ID, formatMegabytes(stored.Size), stored.Revision)
+		if requested.ID == "" || r.EtcdRanSince {
+			source = stored
 		}
 	}
 
 	switch {
-	case from.ID != "":
+	case source.ID != "":
 	case len(unreadable) > 0:
 		return unreadable[0].err
 	default:
 		return o.noDataError(ctx, req)
 	}
-	run.Log(ctx, "etcd is to start from revision %d, as %s had it", from.Revision, from.Source)
-	r.SnapshotID, r.DataCollected, r.EtcdRanSince = from.ID, true, false
+	run.Log(ctx, "etcd is to start from revision %d, as %s had it", source.Revision, source.Source)
+	r.SnapshotID, r.DataCollected, r.EtcdRanSince = source.ID, true, false
 	return run.Set(ctx, recoveryKey, r)
 }
 
 // saveSnapshot stores a snapshot unless an identical one is stored.
 func (o *Operations) saveSnapshot(ctx context.Context, s *tempSnapshot) (fleet.EtcdSnapshot, error) {
-	if kept, err := o.findIdenticalSnapshot(ctx, s); err != nil || kept.ID != "" {
-		return kept, err
+	if stored, err := o.findIdenticalSnapshot(ctx, s); err != nil || stored.ID != "" {
+		return stored, err
 	}
 	return o.Store.SaveEtcdSnapshot(ctx, s.EtcdSnapshot, io.NewSectionReader(s.file, 0, s.Size))
 }
@@ -113,7 +113,7 @@ func confirmUnreadableData(ctx context.Context, run *workflow.Run, unreadable []
 
 // fetchNewestData fetches the etcd data of all control planes. It returns the newest, or nil if there is none, and the control
 // planes whose data cannot be read.
-func (o *Operations) fetchNewestData(ctx context.Context, run *workflow.Run, cluster fleet.Cluster, r recoveryState) (best *tempSnapshot, unreadable []etcdReport, err error) {
+func (o *Operations) fetchNewestData(ctx context.Context, run *workflow.Run, cluster fleet.Cluster, r recoveryState) (newest *tempSnapshot, unreadable []etcdReport, err error) {
 	planes, err := o.recoveryServers(ctx, r)
 	if err != nil {
 		return nil, nil, err
@@ -130,22 +130,22 @@ func (o *Operations) fetchNewestData(ctx context.Context, run *workflow.Run, clu
 	}
 
 	defer func() {
-		if err != nil && best != nil {
-			best.Close()
-			best = nil
+		if err != nil && newest != nil {
+			newest.Close()
+			newest = nil
 		}
 	}()
 	for _, report := range reports {
-		got, err := o.fetchEtcdData(ctx, cluster, report)
+		snap, err := o.fetchEtcdData(ctx, cluster, report)
 		if err != nil && !talos.IsTransportError(err) { // a node ends a broken transfer as if it were complete
-			got, err = o.fetchEtcdData(ctx, cluster, report)
+			snap, err = o.fetchEtcdData(ctx, cluster, report)
 		}
-		_, ours := errors.AsType[*fs.PathError](err)
+		_, isLocalError := errors.AsType[*fs.PathError](err)
 		switch {
-		case ours:
-			return best, nil, err
+		case isLocalError:
+			return newest, nil, err
 		case talos.IsTransportError(err) && o.Now().Sub(run.StepStarted()) < o.Paced(dataFetchTimeout):
-			return best, nil, wait(report)
+			return newest, nil, wait(report)
 		case err != nil && (etcd.HasData(report.etcd) || talos.IsTransportError(err)): // an etcd that has just started may have data too
 			run.Warn(ctx, "the data of etcd on %s cannot be used: %s", report.server.Name, err)
 			report.err = err
@@ -154,80 +154,80 @@ func (o *Operations) fetchNewestData(ctx context.Context, run *workflow.Run, clu
 		case err != nil:
 			continue
 		}
-		run.Log(ctx, "%s has revision %d", report.server.Name, got.Revision)
-		if best == nil {
-			best = got
+		run.Log(ctx, "%s has revision %d", report.server.Name, snap.Revision)
+		if newest == nil {
+			newest = snap
 			continue
 		}
-		if got.Revision > best.Revision {
-			best, got = got, best
+		if snap.Revision > newest.Revision {
+			newest, snap = snap, newest
 		}
-		got.Close()
+		snap.Close()
 	}
-	return best, unreadable, nil
+	return newest, unreadable, nil
 }
 
 // ImportSnapshot stores an etcd snapshot file that a user supplies for a recovery. It rejects a snapshot that is incomplete or
 // belongs to another cluster.
-func (o *Operations) ImportSnapshot(ctx context.Context, actor, clusterRef, name string, data io.Reader) (kept fleet.EtcdSnapshot, err error) {
+func (o *Operations) ImportSnapshot(ctx context.Context, actor, clusterRef, name string, data io.Reader) (stored fleet.EtcdSnapshot, err error) {
 	cluster, err := o.Store.Cluster(ctx, clusterRef)
 	if err != nil {
-		return kept, err
+		return stored, err
 	}
 	ca, err := machineconfig.KubernetesCABundle(&cluster)
 	if err != nil {
-		return kept, err
+		return stored, err
 	}
 	s, err := newTempSnapshot()
 	if err != nil {
-		return kept, err
+		return stored, err
 	}
 	defer s.Close()
 
 	if _, err := io.Copy(s, data); err != nil {
-		return kept, fleet.Errorf(fleet.Unavailable, "take the snapshot %s: %w", name, err)
+		return stored, fleet.Errorf(fleet.Unavailable, "take the snapshot %s: %w", name, err)
 	}
 	s.ClusterID, s.Source = cluster.ID, cmp.Or(name, "a file")
 	facts, err := s.inspect()
 	if err != nil {
-		return kept, err
+		return stored, err
 	}
 	if !facts.MatchesCA(ca) {
-		return kept, fleet.Errorf(fleet.Refused, "%s is no snapshot of cluster %s: Kubernetes in it has another certificate authority", s.Source, cluster.Name).
+		return stored, fleet.Errorf(fleet.Refused, "%s is no snapshot of cluster %s: Kubernetes in it has another certificate authority", s.Source, cluster.Name).
 			WithHint("take a snapshot of this cluster")
 	}
 
-	if kept, err = o.saveSnapshot(ctx, s); err != nil {
-		return kept, err
+	if stored, err = o.saveSnapshot(ctx, s); err != nil {
+		return stored, err
 	}
-	return kept, o.Audit(ctx, actor, "cluster.etcd-snapshot", "cluster", cluster.ID, fmt.Sprintf("%s: snapshot %s of etcd taken from %s", cluster.Name, kept.ID, kept.Source))
+	return stored, o.Audit(ctx, actor, "cluster.etcd-snapshot", "cluster", cluster.ID, fmt.Sprintf("%s: snapshot %s of etcd taken from %s", cluster.Name, stored.ID, stored.Source))
 }
 
 // ReadSnapshot opens a stored etcd snapshot. It audits the access, because the snapshot contains the cluster's secrets.
-func (o *Operations) ReadSnapshot(ctx context.Context, actor, clusterRef, id string) (kept fleet.EtcdSnapshot, data io.Reader, err error) {
+func (o *Operations) ReadSnapshot(ctx context.Context, actor, clusterRef, id string) (stored fleet.EtcdSnapshot, data io.Reader, err error) {
 	c, err := o.Store.Cluster(ctx, clusterRef)
 	if err != nil {
-		return kept, nil, err
+		return stored, nil, err
 	}
-	if kept, err = o.Store.EtcdSnapshot(ctx, id); err == nil && kept.ClusterID != c.ID {
+	if stored, err = o.Store.EtcdSnapshot(ctx, id); err == nil && stored.ClusterID != c.ID {
 		err = fleet.Errorf(fleet.NotFound, "cluster %s has no snapshot %s", c.Name, id)
 	}
 	if err != nil {
-		return kept, nil, err
+		return stored, nil, err
 	}
-	return kept, o.Store.OpenEtcdSnapshot(ctx, kept), o.Audit(ctx, actor, "cluster.etcd-snapshot", "cluster", c.ID, c.Name+": snapshot "+kept.ID+" of etcd read")
+	return stored, o.Store.OpenEtcdSnapshot(ctx, stored), o.Audit(ctx, actor, "cluster.etcd-snapshot", "cluster", c.ID, c.Name+": snapshot "+stored.ID+" of etcd read")
 }
 
 // findIdenticalSnapshot returns the stored snapshot with the same content, or the zero value. A user who does a dry run first
 // uploads the file twice.
 func (o *Operations) findIdenticalSnapshot(ctx context.Context, s *tempSnapshot) (fleet.EtcdSnapshot, error) {
 	all, err := o.Store.EtcdSnapshots(ctx, s.ClusterID)
-	for _, kept := range all {
-		if kept.Size != s.Size || kept.Revision != s.Revision {
+	for _, stored := range all {
+		if stored.Size != s.Size || stored.Revision != s.Revision {
 			continue
 		}
-		if same, err := readersEqual(o.Store.OpenEtcdSnapshot(ctx, kept), io.NewSectionReader(s.file, 0, s.Size)); same || err != nil {
-			return kept, err
+		if same, err := readersEqual(o.Store.OpenEtcdSnapshot(ctx, stored), io.NewSectionReader(s.file, 0, s.Size)); same || err != nil {
+			return stored, err
 		}
 	}
 	return fleet.EtcdSnapshot{}, err
@@ -235,17 +235,17 @@ func (o *Operations) findIdenticalSnapshot(ctx context.Context, s *tempSnapshot)
 
 // readersEqual reports whether two streams of the same length have the same content.
 func readersEqual(a, b io.Reader) (bool, error) {
-	one, other := make([]byte, 1<<20), make([]byte, 1<<20)
+	bufA, bufB := make([]byte, 1<<20), make([]byte, 1<<20)
 	for {
-		n, err := io.ReadFull(a, one)
+		n, err := io.ReadFull(a, bufA)
 		if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
 			return false, err
 		}
-		m, _ := io.ReadFull(b, other)
+		m, _ := io.ReadFull(b, bufB)
 		switch {
-		case n != m || !bytes.Equal(one[:n], other[:m]):
+		case n != m || !bytes.Equal(bufA[:n], bufB[:m]):
 			return false, nil
-		case n < len(one):
+		case n < len(bufA):
 			return true, nil
 		}
 	}

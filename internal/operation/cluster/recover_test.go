@@ -125,11 +125,11 @@ func checkBadSnapshotsAreRefused(t *testing.T, l *operationtest.Lab) {
 	l.WithNode(t, "control-plane-1", func(n *talos.Node) error { return n.WriteEtcdSnapshot(t.Context(), &own) })
 	_, err = l.Ops.ImportSnapshot(t.Context(), "test", "prod", "own.db", bytes.NewReader(own.Bytes()[:own.Len()-1000]))
 	operationtest.WantError(t, "a snapshot that was cut short", err, "cut short", "etcd snapshot")
-	if kept, err := l.Store.EtcdSnapshots(t.Context(), l.Server(t, "control-plane-1").Assignment.ClusterID); err != nil || len(kept) > 0 {
-		t.Errorf("kept are %+v, %v", kept, err)
+	if stored, err := l.Store.EtcdSnapshots(t.Context(), l.Server(t, "control-plane-1").Assignment.ClusterID); err != nil || len(stored) > 0 {
+		t.Errorf("kept are %+v, %v", stored, err)
 	}
-	if kept, err := l.Ops.ImportSnapshot(t.Context(), "test", "prod", "own.db", &own); err != nil || kept.Revision == 0 {
-		t.Errorf("a snapshot of its own: %+v, %v", kept, err)
+	if stored, err := l.Ops.ImportSnapshot(t.Context(), "test", "prod", "own.db", &own); err != nil || stored.Revision == 0 {
+		t.Errorf("a snapshot of its own: %+v, %v", stored, err)
 	}
 }
 
@@ -193,17 +193,17 @@ func checkRecoverToOneControlPlane(t *testing.T, l *operationtest.Lab, order fun
 
 // One control plane is lost, and etcd has failed on another. One of the two survivors bootstraps and the other joins; there is
 // never a second etcd.
-func TestARecoverySurvivesDeathAtEveryPoint(t *testing.T) {
-	before := func(a *operationtest.SmallLab) {
-		a.Mu.Lock()
-		a.Node("control-plane-2").EtcdFailed = true
-		a.Mu.Unlock()
-		a.Node("control-plane-2").SetVoting(false)
-		operationtest.LoseNodes("control-plane-3")(a)
+func TestARecoverySurvivesACrashAtEveryPoint(t *testing.T) {
+	before := func(l *operationtest.SmallLab) {
+		l.Mu.Lock()
+		l.Node("control-plane-2").EtcdFailed = true
+		l.Mu.Unlock()
+		l.Node("control-plane-2").SetVoting(false)
+		operationtest.LoseNodes("control-plane-3")(l)
 	}
-	operationtest.KillEverywhere(t, verb.Recover, "prod", `{"yes": true, "lost": "control-plane-3"}`, before, nil, func(t *testing.T, a *operationtest.SmallLab) {
+	operationtest.KillEverywhere(t, verb.Recover, "prod", `{"yes": true, "lost": "control-plane-3"}`, before, nil, func(t *testing.T, l *operationtest.SmallLab) {
 		for _, name := range []string{"control-plane-1", "control-plane-2"} {
-			if n := a.Node(name); !n.Voting || !n.Member || n.WipeCount[0] != 1 {
+			if n := l.Node(name); !n.Voting || !n.Member || n.WipeCount[0] != 1 {
 				t.Errorf("%s: its etcd runs: %v, a member: %v; its data was deleted %d times", name, n.Voting, n.Member, n.WipeCount[0])
 			}
 		}

@@ -33,18 +33,18 @@ type wipeObservation struct {
 	volume talos.Volume // holds its etcd data
 }
 
-func (s wipeState) nextAction(now wipeObservation, justRequested bool) wipeAction {
-	rebooted := s.BootID != "" && now.bootID != s.BootID
+func (s wipeState) nextAction(observed wipeObservation, justRequested bool) wipeAction {
+	rebooted := s.BootID != "" && observed.bootID != s.BootID
 	switch {
 	case s.Wiped:
 		return wipeDone
-	case now.bootID == "" || now.err != nil, s.BootID == now.bootID && justRequested:
+	case observed.bootID == "" || observed.err != nil, s.BootID == observed.bootID && justRequested:
 		return wipeWait
-	case !rebooted || etcd.HasData(now.etcd):
+	case !rebooted || etcd.HasData(observed.etcd):
 		return wipeRequest
-	case !isAwaitingBootstrap(now.etcd): // until then, some volumes may not be discovered
+	case !isAwaitingBootstrap(observed.etcd): // until then, some volumes may not be discovered
 		return wipeWait
-	case s.VolumeFingerprint == "" && !now.volume.HasStatus, now.volume.RecreatedSince(s.VolumeFingerprint): // before Talos 1.8, only the service state is available
+	case s.VolumeFingerprint == "" && !observed.volume.HasStatus, observed.volume.RecreatedSince(s.VolumeFingerprint): // before Talos 1.8, only the service state is available
 		return wipeDone
 	}
 	return wipeRequest
@@ -64,12 +64,12 @@ func (o *Operations) wipeEtcdOnAll(ctx context.Context, run *workflow.Run) error
 		return err
 	}
 
-	begun := slices.ContainsFunc(r.ControlPlanes, func(p wipeState) bool { return !p.RequestedAt.IsZero() })
+	wipeStarted := slices.ContainsFunc(r.ControlPlanes, func(p wipeState) bool { return !p.RequestedAt.IsZero() })
 	var pending []string
 	var toWipe []fleet.Server
-	for i, now := range o.observeWipes(ctx, &cluster, planes) {
-		p, name := &r.ControlPlanes[i], now.server.Name
-		next := p.nextAction(now, o.Now().Before(p.RequestedAt.Add(o.Paced(resetGracePeriod))))
+	for i, observed := range o.observeWipes(ctx, &cluster, planes) {
+		p, name := &r.ControlPlanes[i], observed.server.Name
+		next := p.nextAction(observed, o.Now().Before(p.RequestedAt.Add(o.Paced(resetGracePeriod))))
 		if next == wipeDone {
 			if !p.Wiped {
 				run.Log(ctx, "%s has no data of etcd any more", name)
@@ -82,13 +82,13 @@ func (o *Operations) wipeEtcdOnAll(ctx context.Context, run *workflow.Run) error
 			if p.BootID != "" {
 				run.Warn(ctx, "%s still has its data of etcd: it is told once more", name)
 			}
-			p.BootID, p.VolumeFingerprint, p.RequestedAt = now.bootID, now.volume.Fingerprint(), o.Now()
-			toWipe = append(toWipe, now.server)
+			p.BootID, p.VolumeFingerprint, p.RequestedAt = observed.bootID, observed.volume.Fingerprint(), o.Now()
+			toWipe = append(toWipe, observed.server)
 		}
 	}
 
 	if len(toWipe) > 0 {
-		if err := o.recheckBeforeWipe(ctx, run, begun); err != nil {
+		if err := o.recheckBeforeWipe(ctx, run, wipeStarted); err != nil {
 			return err
 		}
 		for i, p := range r.ControlPlanes { // the check above takes seconds
@@ -126,7 +126,6 @@ func (o *Operations) observeWipes(ctx context.Context, cluster *fleet.Cluster, p
 	return all
 }
 
-// etcdVolume returns the volume that holds the node's etcd data.
 func (o *Operations) etcdVolume(ctx context.Context, cluster fleet.Cluster, s fleet.Server) (v talos.Volume, err error) {
 	err = o.withNode(ctx, cluster, s, func(ctx context.Context, node *talos.Node) error {
 		return talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
@@ -139,16 +138,16 @@ func (o *Operations) etcdVolume(ctx context.Context, cluster fleet.Cluster, s fl
 }
 
 func (o *Operations) requestEtcdWipe(ctx context.Context, run *workflow.Run, cluster fleet.Cluster, planes []fleet.Server) error {
-	failed := make([]error, len(planes))
+	errs := make([]error, len(planes))
 	operation.ForEachParallel(len(planes), func(i int) {
-		failed[i] = o.withNode(ctx, cluster, planes[i], func(ctx context.Context, node *talos.Node) error { return talos.WithProbeTimeout(ctx, node.WipeEtcd) })
+		errs[i] = o.withNode(ctx, cluster, planes[i], func(ctx context.Context, node *talos.Node) error { return talos.WithProbeTimeout(ctx, node.WipeEtcd) })
 	})
 	for i, s := range planes {
-		if failed[i] == nil {
+		if errs[i] == nil {
 			run.Log(ctx, "%s was told to delete the data of etcd and to reboot", s.Name)
 		} else {
-			run.Warn(ctx, "%s did not accept the order to delete the data of etcd: %s", s.Name, talos.ErrorText(talos.UnwrapCallError(failed[i])))
+			run.Warn(ctx, "%s did not accept the order to delete the data of etcd: %s", s.Name, talos.ErrorText(talos.UnwrapCallError(errs[i])))
 		}
 	}
-	return cmp.Or(failed...)
+	return cmp.Or(errs...)
 }

@@ -157,9 +157,9 @@ func (o *Operations) findHalfInstalledNode(ctx context.Context, servers []fleet.
 
 func (o *Operations) rotateQuestion(ctx context.Context, req operation.Request) (q fleet.Question, err error) {
 	options := req.Options.(verb.RotateCAOptions)
-	var of []string
+	var apiNames []string
 	for _, api := range options.APIs() {
-		of = append(of, strings.ToUpper(string(api[:1]))+string(api[1:]))
+		apiNames = append(apiNames, strings.ToUpper(string(api[:1]))+string(api[1:]))
 	}
 	grants, err := o.Store.Grants(ctx, req.Cluster.ID)
 	if err != nil {
@@ -171,7 +171,7 @@ func (o *Operations) rotateQuestion(ctx context.Context, req operation.Request) 
 			files++
 		}
 	}
-	q = fleet.Question{Title: fmt.Sprintf("Exchange the certificate authority of %s of cluster %s?", strings.Join(of, " and "), req.Cluster.Name), Answers: []string{req.Cluster.Name}}
+	q = fleet.Question{Title: fmt.Sprintf("Exchange the certificate authority of %s of cluster %s?", strings.Join(apiNames, " and "), req.Cluster.Name), Answers: []string{req.Cluster.Name}}
 	q.Text = fmt.Sprintf("%s In its middle, when the new one begins to issue certificates, the files that open it today stop working: %d that the manager has handed out, and all others. "+
 		"Fetch new ones then, which work at once: %s. Nodes accept the keys of the old files until its end.", q.Title, files, newCredentialsCommands(req))
 	if slices.Contains(options.APIs(), fleet.KubernetesAPI) {
@@ -216,15 +216,15 @@ func (o *Operations) generateCAs(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return err
 	}
-	was := req.Cluster
-	if len(was.AcceptedSecrets) > 0 {
+	previous := req.Cluster
+	if len(previous.AcceptedSecrets) > 0 {
 		run.Log(ctx, "it goes on with the authorities that were made for it before")
 		return nil
 	}
-	if req.Cluster.AcceptedSecrets, err = machineconfig.SecretsWithNewCAs(&was, req.Options.(verb.RotateCAOptions).APIs(), o.Now()); err != nil {
+	if req.Cluster.AcceptedSecrets, err = machineconfig.SecretsWithNewCAs(&previous, req.Options.(verb.RotateCAOptions).APIs(), o.Now()); err != nil {
 		return err
 	}
-	return o.Store.SetClusterCAs(ctx, was, req.Cluster)
+	return o.Store.SetClusterCAs(ctx, previous, req.Cluster)
 }
 
 // restartPodsForNewCA makes pods load the new CA. Kubernetes publishes only the issuing CA (Talos gives its controller manager
@@ -248,9 +248,9 @@ func (o *Operations) restartPodsForNewCA(ctx context.Context, run *workflow.Run)
 	if err != nil {
 		return err
 	}
-	if knows, err := machineconfig.ContainsKubernetesCA(published, &req.Cluster); err != nil {
+	if hasNewCA, err := machineconfig.ContainsKubernetesCA(published, &req.Cluster); err != nil {
 		return err
-	} else if !knows {
+	} else if !hasNewCA {
 		return o.rotationPause(run, "Kubernetes to tell pods of the new authority", caPublishTimeout).WithCause(fleet.Cause{Code: fleet.CodePods}).
 			WithHint("look at the controller managers: %s. Then: %s", fleet.Command("cluster health", req.Cluster.Name), operation.RetryCommand(run))
 	}
@@ -268,12 +268,12 @@ func (o *Operations) restartPodsForNewCA(ctx context.Context, run *workflow.Run)
 	if options.Restart == "all" {
 		namespace = ""
 	}
-	left, manual, err := k.RestartWorkloads(ctx, namespace, since)
+	pending, manual, err := k.RestartWorkloads(ctx, namespace, since)
 	if err != nil {
 		return err
 	}
-	if len(left) > 0 {
-		return o.rotationPause(run, "pods to restart: "+fleet.JoinTruncated(left, 5), podRestartTimeout).WithCause(fleet.Cause{Code: fleet.CodePods}).
+	if len(pending) > 0 {
+		return o.rotationPause(run, "pods to restart: "+fleet.JoinTruncated(pending, 5), podRestartTimeout).WithCause(fleet.Cause{Code: fleet.CodePods}).
 			WithHint("see why they do not: %s. Then: %s. Or leave them, and skip this step", fleet.ExternalCommand("kubectl get pods -A"), operation.RetryCommand(run))
 	}
 	if len(manual) > 0 {
@@ -288,17 +288,17 @@ func (o *Operations) switchToNewCAs(ctx context.Context, run *workflow.Run) erro
 	if err != nil {
 		return err
 	}
-	if _, issues, err := machineconfig.CARotationState(&req.Cluster); err != nil {
+	if _, newCAIssues, err := machineconfig.CARotationState(&req.Cluster); err != nil {
 		return err
-	} else if !issues {
-		was := req.Cluster
+	} else if !newCAIssues {
+		previous := req.Cluster
 		if err := machineconfig.PromoteNewCAs(&req.Cluster); err != nil {
 			return err
 		}
-		if err := o.Store.SetSetting(ctx, issuingSinceKey(was), o.Now().UTC().Format(time.RFC3339Nano)); err != nil {
+		if err := o.Store.SetSetting(ctx, issuingSinceKey(previous), o.Now().UTC().Format(time.RFC3339Nano)); err != nil {
 			return err
 		}
-		if err := o.Store.SetClusterCAs(ctx, was, req.Cluster); err != nil {
+		if err := o.Store.SetClusterCAs(ctx, previous, req.Cluster); err != nil {
 			return err
 		}
 		run.Warn(ctx, "files that people have stop working now. For new ones: %s", newCredentialsCommands(req))
@@ -312,19 +312,19 @@ func (o *Operations) dropOldCAs(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return err
 	}
-	was := req.Cluster
-	if unfinished, issues, err := machineconfig.CARotationState(&was); err != nil {
+	previous := req.Cluster
+	if unfinished, newCAIssues, err := machineconfig.CARotationState(&previous); err != nil {
 		return err
-	} else if len(unfinished) > 0 && !issues {
+	} else if len(unfinished) > 0 && !newCAIssues {
 		return fleet.Errorf(fleet.Refused, "another exchange has begun since, and its authorities issue no certificates yet").
-			WithHint("finish that: %s", operation.FinishRotationCommand(was, unfinished))
+			WithHint("finish that: %s", operation.FinishRotationCommand(previous, unfinished))
 	}
 	if err := o.dropOldCAsOnWorkers(ctx, run, req); err != nil {
 		return err
 	}
-	if len(was.AcceptedSecrets) > 0 {
+	if len(previous.AcceptedSecrets) > 0 {
 		req.Cluster.AcceptedSecrets = nil
-		if err := o.Store.SetClusterCAs(ctx, was, req.Cluster); err != nil {
+		if err := o.Store.SetClusterCAs(ctx, previous, req.Cluster); err != nil {
 			return err
 		}
 	}
@@ -340,10 +340,10 @@ func (o *Operations) dropOldCAs(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return fmt.Errorf("since when the new authorities issue: %w", err)
 	}
-	ended, err := o.Store.ExpireGrants(ctx, req.Cluster.ID, req.Options.(verb.RotateCAOptions).APIs(), issued)
+	expired, err := o.Store.ExpireGrants(ctx, req.Cluster.ID, req.Options.(verb.RotateCAOptions).APIs(), issued)
 	if err != nil {
 		return err
 	}
-	run.Log(ctx, "nobody believes the old authorities any more. Files that the manager had handed out, and that are void now: %d. For new ones: %s", ended, newCredentialsCommands(req))
+	run.Log(ctx, "nobody believes the old authorities any more. Files that the manager had handed out, and that are void now: %d. For new ones: %s", expired, newCredentialsCommands(req))
 	return nil
 }

@@ -49,9 +49,9 @@ func (o *Operations) dropOldCAsOnWorkers(ctx context.Context, run *workflow.Run,
 	if err := o.lockAndWaitForInstalls(ctx, run, req.Cluster); err != nil {
 		return err
 	}
-	after := req.Cluster
-	after.AcceptedSecrets = nil
-	workers, err := o.applyCAsToWorkers(ctx, run, after)
+	withoutOldCAs := req.Cluster
+	withoutOldCAs.AcceptedSecrets = nil
+	workers, err := o.applyCAsToWorkers(ctx, run, withoutOldCAs)
 	if err != nil {
 		return err
 	}
@@ -110,7 +110,7 @@ func (o *Operations) applyCAsToControlPlanes(ctx context.Context, run *workflow.
 			return nil, err
 		}
 		if why != "" {
-			return nil, o.waitForNodeCAs(run, req.Cluster, s, why)
+			return nil, o.nodeCAsPause(run, req.Cluster, s, why)
 		}
 	}
 	return planes, nil
@@ -122,21 +122,22 @@ func (o *Operations) applyCAsToWorkers(ctx context.Context, run *workflow.Run, c
 	if err != nil {
 		return nil, err
 	}
-	reasons, failed := make([]string, len(workers)), make([]error, len(workers))
-	operation.ForEachParallel(len(workers), func(i int) { reasons[i], failed[i] = o.applyCAs(ctx, &c, workers[i]) })
+	reasons, errs := make([]string, len(workers)), make([]error, len(workers))
+	operation.ForEachParallel(len(workers), func(i int) { reasons[i], errs[i] = o.applyCAs(ctx, &c, workers[i]) })
 	for i, s := range workers {
-		if failed[i] != nil {
-			return nil, failed[i]
+		if errs[i] != nil {
+			return nil, errs[i]
 		}
 		if reasons[i] != "" {
-			return nil, o.waitForNodeCAs(run, c, s, reasons[i])
+			return nil, o.nodeCAsPause(run, c, s, reasons[i])
 		}
 	}
 	return workers, nil
 }
 
-// waitForNodeCAs waits long enough for a person to bring the node back. The rotation cannot continue without it.
-func (o *Operations) waitForNodeCAs(run *workflow.Run, c fleet.Cluster, s fleet.Server, why string) error {
+// nodeCAsPause returns the pause for a node that does not work with the CAs yet. It is long enough for a person to bring the
+// node back, because the rotation cannot continue without it.
+func (o *Operations) nodeCAsPause(run *workflow.Run, c fleet.Cluster, s fleet.Server, why string) error {
 	return o.rotationPause(run, s.Name+" to work with the authorities: "+why, rotateNodeTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address(), Servers: []string{s.Name}}).
 		WithHint("look at the node: %s. Bring it back, or take it out of the cluster: %s. Then: %s", fleet.Command("cluster health", c.Name), fleet.UnassignCommand(s.Name), operation.RetryCommand(run))
@@ -144,8 +145,8 @@ func (o *Operations) waitForNodeCAs(run *workflow.Run, c fleet.Cluster, s fleet.
 
 // rotationPause returns a pause with a note on how to reboot a control plane in the meantime. The rotation restarts API servers
 // and so holds the control plane lock. A reboot would wait for the rotation, which may be waiting for that very node.
-func (o *Operations) rotationPause(run *workflow.Run, what string, timeout time.Duration) *workflow.Pause {
-	return workflow.Wait(what, o.Paced(rotatePollInterval)).WithTimeout(o.Paced(timeout)).
+func (o *Operations) rotationPause(run *workflow.Run, waitingFor string, timeout time.Duration) *workflow.Pause {
+	return workflow.Wait(waitingFor, o.Paced(rotatePollInterval)).WithTimeout(o.Paced(timeout)).
 		WithNote(fmt.Sprintf("To reboot a control plane, cancel this first. When it is back: %s", operation.RetryCommand(run)))
 }
 
@@ -181,11 +182,11 @@ func (o *Operations) applyCAs(ctx context.Context, c *fleet.Cluster, s fleet.Ser
 
 // verifyNextRoundLogin logs in to the node as will be required after the next round, so that the round locks nobody out.
 func (o *Operations) verifyNextRoundLogin(ctx context.Context, c fleet.Cluster, s fleet.Server) error {
-	_, issues, err := machineconfig.CARotationState(&c)
+	_, newCAIssues, err := machineconfig.CARotationState(&c)
 	switch {
 	case err != nil || len(c.AcceptedSecrets) == 0:
 		return err
-	case issues:
+	case newCAIssues:
 		c.AcceptedSecrets = nil // the node's certificate must be from the new CA
 	default:
 		c.Secrets, c.AcceptedSecrets = c.AcceptedSecrets, c.Secrets // our certificate is from the new CA
@@ -209,40 +210,40 @@ func (o *Operations) staleCertificatesReason(ctx context.Context, c fleet.Cluste
 		return "", err
 	}
 	defer node.Close()
-	var made talos.StaticPodSecrets
+	var podSecrets talos.StaticPodSecrets
 	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
-		made, err = node.StaticPodSecrets(ctx)
+		podSecrets, err = node.StaticPodSecrets(ctx)
 		return err
 	})
 	if err != nil {
-		return transientAsReason(err)
+		return transientErrorToReason(err)
 	}
-	if why, err := machineconfig.KubeconfigStaleReason(made.ControllerManagerKubeconfig, &c); why != "" || err != nil {
+	if why, err := machineconfig.KubeconfigStaleReason(podSecrets.ControllerManagerKubeconfig, &c); why != "" || err != nil {
 		return why, err
 	}
 
 	k, err := o.Kubernetes(ctx, c.ID)
 	if err != nil {
-		return transientAsReason(err)
+		return transientErrorToReason(err)
 	}
 	defer k.Close()
-	has, err := k.StaticPodSecretsVersions(ctx, s.Hostname())
+	versions, err := k.StaticPodSecretsVersions(ctx, s.Hostname())
 	if err != nil {
-		return transientAsReason(err)
+		return transientErrorToReason(err)
 	}
-	for _, part := range []string{fleet.APIServer, fleet.ControllerManager, fleet.Scheduler} {
-		if version, ready := has[part]; !ready || version < made.Version {
-			return part + " has not restarted with its new certificates yet", nil
+	for _, component := range []string{fleet.APIServer, fleet.ControllerManager, fleet.Scheduler} {
+		if version, ready := versions[component]; !ready || version < podSecrets.Version {
+			return component + " has not restarted with its new certificates yet", nil
 		}
 	}
 	if _, err := o.KubernetesVersionAt(ctx, c, "https://"+net.JoinHostPort(s.Address(), operation.APIPort)); err != nil {
-		return transientAsReason(err)
+		return transientErrorToReason(err)
 	}
 	return "", nil
 }
 
-// transientAsReason turns an error that may go away into a reason to wait. It returns other errors unchanged.
-func transientAsReason(err error) (string, error) {
+// transientErrorToReason turns an error that may go away into a reason to wait. It returns other errors unchanged.
+func transientErrorToReason(err error) (string, error) {
 	if kind := fleet.KindOf(err); kind == fleet.Unavailable || kind == fleet.NotFound || kind == fleet.Forbidden {
 		return talos.ErrorText(err), nil
 	}
@@ -250,8 +251,8 @@ func transientAsReason(err error) (string, error) {
 }
 
 // waitForKubeletHeartbeats waits until every kubelet has sent a heartbeat since all nodes got their CAs. A node stays Ready for
-// a while after its kubelet is locked out. name distinguishes the waits within one step.
-func (o *Operations) waitForKubeletHeartbeats(ctx context.Context, run *workflow.Run, c fleet.Cluster, name string, nodes []fleet.Server) error {
+// a while after its kubelet is locked out. keyPrefix distinguishes the waits within one step.
+func (o *Operations) waitForKubeletHeartbeats(ctx context.Context, run *workflow.Run, c fleet.Cluster, keyPrefix string, nodes []fleet.Server) error {
 	k, err := o.Kubernetes(ctx, c.ID)
 	if err != nil {
 		return err
@@ -261,7 +262,7 @@ func (o *Operations) waitForKubeletHeartbeats(ctx context.Context, run *workflow
 	if err != nil {
 		return err
 	}
-	key := fmt.Sprintf("%s %d", name, run.StepStarted().UnixMilli())
+	key := fmt.Sprintf("%s %d", keyPrefix, run.StepStarted().UnixMilli())
 	var baseline time.Time // by the nodes' clocks
 	if known, err := run.Get(key, &baseline); err != nil {
 		return err
@@ -287,7 +288,7 @@ func (o *Operations) waitForKubeletHeartbeats(ctx context.Context, run *workflow
 	for _, s := range nodes {
 		unreachable = append(unreachable, s.Name)
 	}
-	what := "the kubelets of " + fleet.JoinTruncated(unreachable, 5) + " to log in again" + o.KubeletFailure(ctx, nodes[0]) // query only one; there may be hundreds
-	return o.rotationPause(run, what, rotateNodeTimeout).
+	waitingFor := "the kubelets of " + fleet.JoinTruncated(unreachable, 5) + " to log in again" + o.KubeletFailure(ctx, nodes[0]) // query only one; there may be hundreds
+	return o.rotationPause(run, waitingFor, rotateNodeTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeNotReady, Servers: unreachable}).WithHint("look at them: %s. Then: %s", fleet.Command("cluster health", c.Name), operation.RetryCommand(run))
 }

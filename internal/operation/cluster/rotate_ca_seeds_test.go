@@ -46,16 +46,16 @@ type rotationScenario struct {
 }
 
 // watch checks for rejected kubelets every simulated second, until the timeout or until done returns true.
-func (e *rotationScenario) watch(t *testing.T, timeout time.Duration, done func(fleet.Operation) bool) {
+func (sc *rotationScenario) watch(t *testing.T, timeout time.Duration, done func(fleet.Operation) bool) {
 	t.Helper()
 	for passed := time.Duration(0); passed < timeout; passed += time.Second {
-		for kubelet, servers := range e.Sim.Kubernetes.RejectedKubelets() {
+		for kubelet, servers := range sc.Sim.Kubernetes.RejectedKubelets() {
 			if kubelet == "worker-1" || slices.Contains(servers, kubelet) {
 				t.Fatalf("the kubelet of %s cannot log in to the API servers of %v", kubelet, servers)
 			}
 		}
 		if done != nil {
-			op, err := e.Store.Operation(t.Context(), e.id)
+			op, err := sc.Store.Operation(t.Context(), sc.id)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -63,47 +63,47 @@ func (e *rotationScenario) watch(t *testing.T, timeout time.Duration, done func(
 				return
 			}
 		}
-		time.Sleep(e.Sim.World.RealDuration(time.Second))
+		time.Sleep(sc.Sim.World.RealDuration(time.Second))
 	}
 }
 
-func (e *rotationScenario) disturb(t *testing.T) {
+func (sc *rotationScenario) disturb(t *testing.T) {
 	t.Helper()
-	name, lasts := e.names[e.rand.IntN(len(e.names))], time.Duration(30+e.rand.IntN(120))*time.Second
-	switch m := e.Machine(t, name); e.rand.IntN(3) {
+	name, duration := sc.names[sc.rand.IntN(len(sc.names))], time.Duration(30+sc.rand.IntN(120))*time.Second
+	switch m := sc.Machine(t, name); sc.rand.IntN(3) {
 	case 0:
 		t.Logf("the API server of %s is slow", name)
-		m.SetFaults(func(f *world.Faults) { f.APIServerStartTime = lasts })
-		e.watch(t, lasts, nil)
+		m.SetFaults(func(f *world.Faults) { f.APIServerStartTime = duration })
+		sc.watch(t, duration, nil)
 		m.SetFaults(func(f *world.Faults) { f.APIServerStartTime = 0 })
 	case 1:
 		t.Logf("%s loses its power", name)
 		m.CutPower()
-		e.watch(t, lasts, nil)
+		sc.watch(t, duration, nil)
 		m.PowerOn()
-		waitForNode(t, e.Lab, name)
+		waitForNode(t, sc.Lab, name)
 	default:
-		e.interrupt(t)
+		sc.interrupt(t)
 	}
 }
 
 // interrupt cancels the rotation, applies the settings to the control planes, and then retries or restarts the rotation.
-func (e *rotationScenario) interrupt(t *testing.T) {
+func (sc *rotationScenario) interrupt(t *testing.T) {
 	t.Helper()
-	if err := e.Ops.Cancel(t.Context(), "test", e.id); err != nil {
+	if err := sc.Ops.Cancel(t.Context(), "test", sc.id); err != nil {
 		return // already finished
 	}
 	t.Log("it is cancelled")
-	for _, name := range e.names {
+	for _, name := range sc.names {
 		if name != "worker-1" {
-			op, err := e.Ops.Start(t.Context(), "test", verb.Apply.Kind, name, []byte(`{"yes": true}`))
+			op, err := sc.Ops.Start(t.Context(), "test", verb.Apply.Kind, name, []byte(`{"yes": true}`))
 			t.Logf("%s gets the settings: %s %v", name, op.ID, err)
-			e.watch(t, time.Minute, nil)
+			sc.watch(t, time.Minute, nil)
 		}
 	}
-	if e.rand.IntN(2) == 0 {
-		e.id = e.Start(t, verb.RotateCA, "prod", rotationOptions).ID
-	} else if err := e.Ops.Retry(t.Context(), "test", e.id); err != nil {
+	if sc.rand.IntN(2) == 0 {
+		sc.id = sc.Start(t, verb.RotateCA, "prod", rotationOptions).ID
+	} else if err := sc.Ops.Retry(t.Context(), "test", sc.id); err != nil {
 		t.Fatal(err)
 	}
 }

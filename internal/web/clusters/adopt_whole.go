@@ -38,19 +38,19 @@ func (s *Site) AdoptWhole(w http.ResponseWriter, r *http.Request) error {
 		return s.RejectForm(w, r, s.WholePage, err)
 	}
 	value := func(name string) string { return strings.TrimSpace(r.PostFormValue(name)) }
-	o := cluster.AdoptClusterOptions{Context: value("context"), Nodes: strings.FieldsFunc(value("nodes"), separates), Try: value("do") == "try", Sure: value("sure") == "true"}
+	o := cluster.AdoptClusterOptions{Context: value("context"), Nodes: strings.FieldsFunc(value("nodes"), separates), DryRun: value("do") == "try", Confirmed: value("sure") == "true"}
 	if s.Manager.IsTalosconfig(text) {
 		o.Talosconfig = string(text)
 	} else {
 		o.Secrets = string(text)
 	}
 	done, err := s.Operations.AdoptCluster(r.Context(), s.Manager, access.Actor(r.Context()), value("name"), o)
-	if err != nil && (o.Sure || len(done.Skipped) == 0) { // else it is asked whether that is all right
+	if err != nil && (o.Confirmed || len(done.Skipped) == 0) { // else it is asked whether that is all right
 		return s.RejectForm(w, r, s.WholePage, err)
 	}
 
 	out := records.NewAdoptResult(done)
-	if out.DryRun = o.Try || err != nil; out.DryRun {
+	if out.DryRun = o.DryRun || err != nil; out.DryRun {
 		f := page.SentForm{Form: r.PostForm, Adopted: &out}
 		if err != nil {
 			f.Notice = &page.Notice{Tone: page.Attention, Text: "Nothing was taken over yet: look at what would stay different"}

@@ -87,7 +87,7 @@ func (o *Operations) adoptionCandidates(ctx context.Context, cluster fleet.Clust
 		if err != nil {
 			return nil, err
 		}
-		if of := s.Assignment.ClusterID; of != "" && of != cluster.ID {
+		if clusterID := s.Assignment.ClusterID; clusterID != "" && clusterID != cluster.ID {
 			return nil, fleet.Errorf(fleet.Refused, "server %s belongs to another cluster than %s", s.Name, cluster.Name).WithHint("take it out of that first: %s", fleet.UnassignCommand(s.Name))
 		}
 		servers = append(servers, s)
@@ -135,24 +135,25 @@ func (o *Operations) probeCandidate(ctx context.Context, cluster fleet.Cluster, 
 	return n
 }
 
-// importVersionsAndSettings records the versions and settings of the nodes that are about to be adopted.
-func (o *Operations) importVersionsAndSettings(ctx context.Context, m *manage.Manager, actor string, cluster fleet.Cluster, nodes []AdoptedNode, settings bool) (taken manage.TakeoverReport, err error) {
+// importVersionsAndSettings records the versions and settings of the nodes that are about to be adopted. Without createPatches,
+// it only lists the settings that differ.
+func (o *Operations) importVersionsAndSettings(ctx context.Context, m *manage.Manager, actor string, cluster fleet.Cluster, nodes []AdoptedNode, createPatches bool) (report manage.TakeoverReport, err error) {
 	var running []manage.RunningNode
 	for _, n := range nodes {
 		if n.Err != nil {
 			continue
 		}
 		if len(running) == 0 {
-			if taken, err = m.ImportVersions(ctx, actor, cluster.ID, n.Talos, n.config); err != nil {
-				return taken, err
+			if report, err = m.ImportVersions(ctx, actor, cluster.ID, n.Talos, n.config); err != nil {
+				return report, err
 			}
 		}
 		running = append(running, manage.RunningNode{Server: n.Server, Config: n.config})
 	}
 	if len(running) == 0 {
-		return taken, nil
+		return report, nil
 	}
-	more, err := m.ImportSettings(ctx, actor, cluster.ID, running, settings)
-	taken.Imported, taken.Skipped = append(taken.Imported, more.Imported...), append(taken.Skipped, more.Skipped...)
-	return taken, err
+	settingsReport, err := m.ImportSettings(ctx, actor, cluster.ID, running, createPatches)
+	report.Imported, report.Skipped = append(report.Imported, settingsReport.Imported...), append(report.Skipped, settingsReport.Skipped...)
+	return report, err
 }
