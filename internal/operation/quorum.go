@@ -45,7 +45,7 @@ func (o *Runner) CheckQuorumWithout(ctx context.Context, req Request, override f
 		return err
 	}
 	v := view.VotesWithout(req.Server)
-	if !v.AllowsQuorumLoss() {
+	if !v.LosesQuorum() {
 		return nil
 	}
 	if gone, err := o.hasNoLiveVote(ctx, req, view); gone || err != nil {
@@ -73,7 +73,7 @@ func (o *Runner) hasNoLiveVote(ctx context.Context, req Request, view etcd.View)
 	case view.Members[i].Running:
 		return false, nil
 	}
-	why, err := o.Etcd.SignOfLife(ctx, req.Cluster, view.Members[i])
+	why, err := o.Etcd.MaybeAliveReason(ctx, req.Cluster, view.Members[i])
 	if fleet.KindOf(err) == fleet.Unavailable {
 		return false, nil
 	}
@@ -112,7 +112,7 @@ func (o *Runner) WaitUntilSafeToStop(ctx context.Context, run *workflow.Run, req
 		switch {
 		case acceptsLoss(v):
 			return nil
-		case v.AllowsQuorumLoss():
+		case v.LosesQuorum():
 			blocker = QuorumLostError(req, v, override)
 		default:
 			blocker = o.waitForHealthyMembers(req, view, "to be well without "+req.Server.Name, func(m etcd.Member) bool { return m.Hostname != req.Server.Hostname() })

@@ -129,7 +129,7 @@ func queryOrder(servers []fleet.Server) []int {
 // InspectNode queries one node. It requests the etcd members only from a control plane whose etcd is running, because the call
 // hangs before that.
 func (o *Runner) InspectNode(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) NodeReport {
-	l := NodeReport{Server: s, etcdAnswer: etcd.NotQueried(s)}
+	l := NodeReport{Server: s, etcdAnswer: etcd.NotQueriedAnswer(s)}
 	if ctx.Err() != nil {
 		l.Skipped, l.Problem = true, skippedMessage
 		return l

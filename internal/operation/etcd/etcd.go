@@ -17,10 +17,8 @@ import (
 
 // Client reaches the etcd of any cluster in the store.
 type Client struct {
-	Store *store.Store
-	// Connect opens the Talos API of a server.
-	Connect func(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (*talos.Node, error)
-	// Kubernetes opens the Kubernetes API of a cluster.
+	Store      *store.Store
+	Connect    func(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (*talos.Node, error)
 	Kubernetes func(ctx context.Context, clusterID string) (*kube.Cluster, error)
 	Now        func() time.Time
 }

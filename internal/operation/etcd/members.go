@@ -48,13 +48,13 @@ func (c *Client) CheckNotMember(ctx context.Context, cluster fleet.Cluster, s fl
 }
 
 // stillMemberError returns the refusal to wipe an etcd member, with a hint on how to remove it. A running member must leave by itself.
-func (c *Client) stillMemberError(ctx context.Context, cluster fleet.Cluster, s, plane fleet.Server, id uint64) error {
-	leave := fleet.Advicef("remove the member first: %s", fleet.Command("etcd remove", cluster.Name, strconv.FormatUint(id, 16)))
+func (c *Client) stillMemberError(ctx context.Context, cluster fleet.Cluster, s, plane fleet.Server, memberID uint64) error {
+	hint := fleet.Advicef("remove the member first: %s", fleet.Command("etcd remove", cluster.Name, strconv.FormatUint(memberID, 16)))
 	if service, err := c.Service(ctx, &cluster, s); err == nil && service.State == "Running" {
-		leave = fleet.Advicef("it runs, so have it leave first: %s", fleet.ExternalCommand("talosctl -n %s reset --graceful --reboot", s.Address()))
+		hint = fleet.Advicef("it runs, so have it leave first: %s", fleet.ExternalCommand("talosctl -n %s reset --graceful --reboot", s.Address()))
 	}
-	return fleet.Errorf(fleet.Refused, "etcd of cluster %s still has %s as a member (%x): without it, the cluster is closer to losing its quorum", cluster.Name, s.Hostname(), id).
-		WithCause(fleet.Cause{Code: fleet.CodeEtcdMember, Servers: []string{plane.Name}}).WithHint("%s; then retry the operation", leave)
+	return fleet.Errorf(fleet.Refused, "etcd of cluster %s still has %s as a member (%x): without it, the cluster is closer to losing its quorum", cluster.Name, s.Hostname(), memberID).
+		WithCause(fleet.Cause{Code: fleet.CodeEtcdMember, Servers: []string{plane.Name}}).WithHint("%s; then retry the operation", hint)
 }
 
 func (c *Client) fetchMembers(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (members []talos.EtcdMember, err error) {
@@ -98,17 +98,17 @@ func (c *Client) ServerOf(ctx context.Context, m Member) (fleet.Server, error) {
 }
 
 // RemoveMemberUnchecked has the leader remove a member. The caller must have checked that this is safe.
-func (c *Client) RemoveMemberUnchecked(ctx context.Context, cluster *fleet.Cluster, view View, id uint64) error {
-	i := slices.IndexFunc(view.Members, func(m Member) bool { return m.Leader && m.ID != id })
+func (c *Client) RemoveMemberUnchecked(ctx context.Context, cluster *fleet.Cluster, view View, memberID uint64) error {
+	i := slices.IndexFunc(view.Members, func(m Member) bool { return m.Leader && m.ID != memberID })
 	if i < 0 {
 		return fleet.Errorf(fleet.Unavailable, "etcd of cluster %s has no leader to take a member out", cluster.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at it: %s", fleet.Command("etcd status", cluster.Name))
 	}
-	err := c.WithMemberNode(ctx, cluster, view.Members[i], func(ctx context.Context, n *talos.Node) error { return n.RemoveEtcdMember(ctx, id) })
+	err := c.WithMemberNode(ctx, cluster, view.Members[i], func(ctx context.Context, n *talos.Node) error { return n.RemoveEtcdMember(ctx, memberID) })
 	if err != nil && fleet.KindOf(err) != fleet.NotFound { // not found means that it was already removed
 		return err
 	}
-	view.Members = slices.DeleteFunc(slices.Clone(view.Members), func(m Member) bool { return m.ID == id })
+	view.Members = slices.DeleteFunc(slices.Clone(view.Members), func(m Member) bool { return m.ID == memberID })
 	return c.RecordMembers(ctx, cluster.ID, view)
 }
 
@@ -123,9 +123,9 @@ func (c *Client) RecordMembers(ctx context.Context, clusterID string, view View)
 	return c.Store.SetClusterHealth(ctx, clusterID, cluster.Health)
 }
 
-// SignOfLife explains why a member that does not answer may still be alive, or returns "" if it is dead. The manager itself may
-// be cut off from it.
-func (c *Client) SignOfLife(ctx context.Context, cluster fleet.Cluster, m Member) (string, error) {
+// MaybeAliveReason explains why a member that does not answer may still be alive, or returns "" if it is dead. The manager
+// itself may be cut off from it.
+func (c *Client) MaybeAliveReason(ctx context.Context, cluster fleet.Cluster, m Member) (string, error) {
 	if m.ServerID != "" {
 		s, err := c.Store.Server(ctx, m.ServerID)
 		if err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-func TestAControlPlaneThatEtcdCountsIsNotWiped(t *testing.T) {
+func TestAnEtcdMemberIsNotWiped(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.New(t)

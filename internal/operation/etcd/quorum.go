@@ -19,15 +19,15 @@ type Health struct {
 	Split   bool // control planes list different members
 }
 
-// HealthOf counts the voters among members. runs reports whether a member counts as running.
-func HealthOf(members []Member, runs func(Member) bool) (h Health) {
+// HealthOf counts the voters among members. isRunning reports whether a member counts as running.
+func HealthOf(members []Member, isRunning func(Member) bool) (h Health) {
 	for _, m := range members {
 		h.Split = h.Split || len(m.NotSeenBy) > 0
 		if m.Learner {
 			continue
 		}
 		h.Voters++
-		if runs(m) {
+		if isRunning(m) {
 			h.Running++
 		}
 	}
@@ -46,11 +46,11 @@ func (h Health) DescribeRemoval(m Member) string {
 
 // Votes counts the etcd votes that remain while one control plane is down.
 type Votes struct {
-	Voters, Left     int
-	IsVoter          bool   // the control plane is a voter; false if it was removed or left out of a recovery
-	IsRunning        bool   // its node reports that its member runs
-	RunsSeparateEtcd bool   // see View.RunsSeparateEtcd
-	Problem          string // why etcd is already unhealthy, or ""
+	Voters, OthersRunning int
+	IsVoter               bool   // the control plane is a voter; false if it was removed or left out of a recovery
+	IsRunning             bool   // its node reports that its member runs
+	RunsSeparateEtcd      bool   // see View.RunsSeparateEtcd
+	Problem               string // why etcd is already unhealthy, or ""
 }
 
 // VotesWithout returns the votes that remain while s is down.
@@ -65,14 +65,14 @@ func (view View) VotesWithout(s fleet.Server) Votes {
 		v.Voters++
 		v.IsVoter = v.IsVoter || own
 		if m.Running && !own {
-			v.Left++
+			v.OthersRunning++
 		}
 	}
 	return v
 }
 
-// AllowsQuorumLoss reports whether etcd would have no quorum, or that cannot be determined.
-func (v Votes) AllowsQuorumLoss() bool { return v.Left < v.quorum() }
+// LosesQuorum reports whether etcd would have no quorum without the control plane. It is also true if that cannot be determined.
+func (v Votes) LosesQuorum() bool { return v.OthersRunning < v.quorum() }
 
 func (v Votes) quorum() int { return v.Voters/2 + 1 }
 
@@ -80,12 +80,12 @@ func (v Votes) String() string {
 	if v.Problem != "" {
 		return v.Problem
 	}
-	return fmt.Sprintf("%d of %d members would run, %d are needed", v.Left, v.Voters, v.quorum())
+	return fmt.Sprintf("%d of %d members would run, %d are needed", v.OthersRunning, v.Voters, v.quorum())
 }
 
 // HasQuorumAfterRemoval reports whether etcd has a quorum once the control plane has left it permanently.
 func (v Votes) HasQuorumAfterRemoval() bool {
-	return v.Problem == "" && v.Left > 0 && v.Left >= v.OtherVoters()/2+1
+	return v.Problem == "" && v.OthersRunning > 0 && v.OthersRunning >= v.OtherVoters()/2+1
 }
 
 func (v Votes) OtherVoters() int {
@@ -100,10 +100,10 @@ func (v Votes) DescribeRemaining() string {
 	if v.Problem != "" {
 		return v.Problem
 	}
-	if v.OtherVoters() == 1 && v.Left == 1 {
+	if v.OtherVoters() == 1 && v.OthersRunning == 1 {
 		return "1 member remains, and runs"
 	}
-	return fmt.Sprintf("%d members remain, and %d of them run", v.OtherVoters(), v.Left)
+	return fmt.Sprintf("%d members remain, and %d of them run", v.OtherVoters(), v.OthersRunning)
 }
 
 const maxLag = 1000 // raft entries; members are not queried at the same instant
@@ -150,7 +150,7 @@ func (c *Client) NotVotingReason(ctx context.Context, s fleet.Server) (string, e
 		return "", err
 	}
 	// Query all in parallel with a short timeout, because a lost control plane never answers.
-	bounded, cancel := context.WithTimeout(ctx, memberListTimeout)
+	queryCtx, cancel := context.WithTimeout(ctx, memberListTimeout)
 	defer cancel()
 	type reply struct {
 		own     bool
@@ -160,7 +160,7 @@ func (c *Client) NotVotingReason(ctx context.Context, s fleet.Server) (string, e
 	replies := make(chan reply, len(planes))
 	for _, plane := range planes {
 		go func() {
-			members, err := c.fetchMembers(bounded, &cluster, plane)
+			members, err := c.fetchMembers(queryCtx, &cluster, plane)
 			replies <- reply{plane.ID == s.ID, members, err}
 		}()
 	}

@@ -149,9 +149,9 @@ func (st Status) UnhealthyReason() string {
 	return view.UnsettledReason(func(Member) bool { return true })
 }
 
-// RefusedError returns an error that refuses an action on what, because of etcd's current state.
-func (st Status) RefusedError(what, why string) error {
-	return fleet.Errorf(fleet.Refused, "%s of cluster %s: %s", what, st.Cluster.Name, why).
+// RefusedError returns an error that refuses an action on subject because of etcd's current state.
+func (st Status) RefusedError(subject, why string) error {
+	return fleet.Errorf(fleet.Refused, "%s of cluster %s: %s", subject, st.Cluster.Name, why).
 		WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at etcd: %s", fleet.Command("etcd status", st.Cluster.Name))
 }
 
@@ -163,19 +163,19 @@ func (c *Client) ForfeitLeadership(ctx context.Context, actor, clusterRef, name 
 		return st, err
 	}
 	const what = "leadership in etcd"
-	leader, leads := st.Leader()
+	leader, hasLeader := st.Leader()
 	if name != "" {
 		m, err := st.FindMember(name)
 		if err != nil {
 			return st, err
 		}
-		if leads && m.ID != leader.ID {
+		if hasLeader && m.ID != leader.ID {
 			return st, nil
 		}
 	}
 
 	switch why := st.UnhealthyReason(); {
-	case !leads:
+	case !hasLeader:
 		return st, st.RefusedError(what, "nobody leads")
 	case len(st.Members) == 1:
 		return st, st.RefusedError(what, leader.Name()+" is its only member")
@@ -183,15 +183,15 @@ func (c *Client) ForfeitLeadership(ctx context.Context, actor, clusterRef, name 
 		return st, st.RefusedError(what, "it can be handed over only while all members are well, but "+why)
 	}
 
-	to := ""
+	newLeader := ""
 	err = c.WithMemberNode(ctx, &st.Cluster, leader, func(ctx context.Context, n *talos.Node) error {
-		to, err = n.ForfeitEtcdLeadership(ctx)
+		newLeader, err = n.ForfeitEtcdLeadership(ctx)
 		return err
 	})
 	if err != nil {
 		return st, err
 	}
-	if err := c.Store.Audit(ctx, actor, "cluster.etcd-forfeit", "cluster", st.Cluster.ID, fmt.Sprintf("%s: %s gave up the leadership of etcd, %s leads", st.Cluster.Name, leader.Name(), to)); err != nil {
+	if err := c.Store.Audit(ctx, actor, "cluster.etcd-forfeit", "cluster", st.Cluster.ID, fmt.Sprintf("%s: %s gave up the leadership of etcd, %s leads", st.Cluster.Name, leader.Name(), newLeader)); err != nil {
 		return st, err
 	}
 	return c.Status(ctx, clusterRef)
@@ -203,8 +203,8 @@ func (c *Client) DisarmAlarms(ctx context.Context, actor, clusterRef string) (St
 	if err != nil {
 		return st, err
 	}
-	leader, leads := st.Leader()
-	if !leads {
+	leader, hasLeader := st.Leader()
+	if !hasLeader {
 		return st, st.RefusedError("alarms of etcd", "nobody leads, so nothing can be changed")
 	}
 	if !st.Alarmed {
@@ -255,30 +255,30 @@ func (st Status) leaveHint(m Member) fleet.Advice {
 
 // checkRemovable refuses to remove a member that is alive or that the quorum needs.
 func (c *Client) checkRemovable(ctx context.Context, st Status, m Member) error {
-	what := "member " + m.Name() + " of etcd"
+	subject := "member " + m.Name() + " of etcd"
 	voters := st.Health.Voters
 	if !m.Learner {
 		voters--
 	}
 	switch {
 	case st.Health.Split:
-		return st.RefusedError(what, "control planes list different members; nobody knows which ones belong together")
+		return st.RefusedError(subject, "control planes list different members; nobody knows which ones belong together")
 	case st.Problem != "" && !st.Alarmed:
-		return st.RefusedError(what, "without a quorum etcd changes no member: "+st.Problem)
+		return st.RefusedError(subject, "without a quorum etcd changes no member: "+st.Problem)
 	case m.Running:
 		return fleet.Errorf(fleet.Refused, "member %s of etcd of cluster %s runs: only a dead one is removed", m.Name(), st.Cluster.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).
 			WithHint("%s", st.leaveHint(m))
 	case st.Health.Running < voters/2+1:
-		return st.RefusedError(what, fmt.Sprintf("without it there is no quorum: %d of %d members would run, %d are needed", st.Health.Running, voters, voters/2+1))
+		return st.RefusedError(subject, fmt.Sprintf("without it there is no quorum: %d of %d members would run, %d are needed", st.Health.Running, voters, voters/2+1))
 	}
 
 	if m.Replaced {
 		return nil
 	}
-	why, err := c.SignOfLife(ctx, st.Cluster, m)
+	why, err := c.MaybeAliveReason(ctx, st.Cluster, m)
 	if err == nil && why != "" {
-		err = st.RefusedError(what, why)
+		err = st.RefusedError(subject, why)
 	}
 	return err
 }

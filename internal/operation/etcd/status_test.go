@@ -32,8 +32,8 @@ func TestEtcdIsRepairedByItsCommands(t *testing.T) {
 func checkRepairs(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
 	e := l.EtcdStatus(t)
-	before, leads := e.Leader()
-	if problems := e.Problems(); len(problems) > 0 || !leads || len(e.Members) != 3 || before.Size == 0 || before.Version == "" {
+	before, hasLeader := e.Leader()
+	if problems := e.Problems(); len(problems) > 0 || !hasLeader || len(e.Members) != 3 || before.Size == 0 || before.Version == "" {
 		t.Fatalf("etcd of three: %q, %+v", problems, e.Members)
 	}
 	_, err := l.Ops.Etcd.RemoveMember(t.Context(), "test", "prod", "control-plane-2")

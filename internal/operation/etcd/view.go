@@ -67,34 +67,34 @@ func (view View) RunsSeparateEtcd(s fleet.Server) bool {
 	if i < 0 || len(view.Members[i].NotSeenBy) == 0 || view.Members[i].Behind == 0 { // the others list it, or are no further than it is
 		return false
 	}
-	counted := len(view.Members[i].NotSeenBy) > 1
+	expectedByOthers := len(view.Members[i].NotSeenBy) > 1
 	for j, m := range view.Members {
 		if j != i && slices.Contains(m.SeenBy, s.Hostname()) {
 			return false
 		}
-		counted = counted || j != i && m.RunsOn(s)
+		expectedByOthers = expectedByOthers || j != i && m.RunsOn(s)
 	}
-	return counted
+	return expectedByOthers
 }
 
 // updateFrom merges a control plane's answer into m: the alarms, and the member's status if the answer is its own.
-func (m *Member) updateFrom(answer Answer, newest uint64) {
+func (m *Member) updateFrom(answer Answer, newestIndex uint64) {
 	for _, a := range answer.status.Alarms {
 		if a.Member == m.ID && !slices.Contains(m.Alarms, a.Kind) {
 			m.Alarms = append(m.Alarms, a.Kind)
 		}
 	}
 
-	own, named := answer.err == nil && answer.status.ID == m.ID, answer.hostname == m.Hostname && answer.hostname != ""
-	if own || named {
+	own, sameHostname := answer.err == nil && answer.status.ID == m.ID, answer.hostname == m.Hostname && answer.hostname != ""
+	if own || sameHostname {
 		m.ServerID = cmp.Or(m.ServerID, answer.serverID)
 	}
 	switch {
 	case own:
 		m.Running, m.State, m.Replaced, m.Problem = true, "Running", false, ""
-		m.Behind = newest - min(newest, answer.status.Applied)
+		m.Behind = newestIndex - min(newestIndex, answer.status.Applied)
 		m.Size, m.InUse, m.Version = answer.status.Size, answer.status.InUse, answer.status.Version
-	case m.Running || !named:
+	case m.Running || !sameHostname:
 	case answer.err == nil:
 		m.Replaced = true
 	case !errors.Is(answer.err, errNotQueried):
@@ -114,11 +114,11 @@ func (view View) Records() []fleet.EtcdMember {
 // Inspect queries the given control planes in parallel for the state of the cluster's etcd.
 func (c *Client) Inspect(ctx context.Context, cluster fleet.Cluster, planes []fleet.Server) View {
 	answers := make([]Answer, len(planes))
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, s := range planes {
-		all.Go(func() { answers[i] = c.queryServer(ctx, &cluster, s) })
+		wg.Go(func() { answers[i] = c.queryServer(ctx, &cluster, s) })
 	}
-	all.Wait()
+	wg.Wait()
 	view := c.Merge(ctx, cluster, answers)
 	view.Unreachable = !slices.ContainsFunc(answers, func(answer Answer) bool { return answer.reachable })
 	return view
@@ -137,8 +137,8 @@ type Answer struct {
 
 var errNotQueried = errors.New("not asked")
 
-// NotQueried returns a placeholder answer for a server whose etcd was not queried.
-func NotQueried(s fleet.Server) Answer {
+// NotQueriedAnswer returns a placeholder answer for a server whose etcd was not queried.
+func NotQueriedAnswer(s fleet.Server) Answer {
 	return Answer{hostname: s.Hostname(), serverID: s.ID, err: errNotQueried}
 }
 
@@ -181,49 +181,49 @@ func Query(ctx context.Context, node *talos.Node, s fleet.Server) Answer {
 // Merge combines the control planes' answers. Without a quorum etcd lists no members, so the recorded ones are used. A member
 // that has no server record is queried directly.
 func (c *Client) Merge(ctx context.Context, cluster fleet.Cluster, answers []Answer) View {
-	answers = withoutOldEtcd(cluster, answers)
+	answers = dropPreRecoveryAnswers(cluster, answers)
 	members := mergeMemberLists(answers)
 	if members == nil {
 		for _, m := range cluster.Health.Members {
 			members = append(members, Member{ID: m.ID, Hostname: m.Name, Learner: m.Learner, Address: m.Address})
 		}
 	}
-	leader, why, alarmed := findLeader(answers)
-	var newest uint64
+	leader, problem, alarmed := findLeader(answers)
+	var newestIndex uint64
 	var terms []uint64
 	for _, answer := range answers {
 		if answer.err == nil {
-			newest, terms = max(newest, answer.status.Index), append(terms, answer.status.Term)
+			newestIndex, terms = max(newestIndex, answer.status.Index), append(terms, answer.status.Term)
 		}
 	}
 
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for i := range members {
 		m := &members[i]
 		m.Leader = leader != 0 && m.ID == leader
 		for _, answer := range answers {
-			m.updateFrom(answer, newest)
+			m.updateFrom(answer, newestIndex)
 		}
 		if !m.Running && m.Address != "" && !slices.ContainsFunc(answers, func(answer Answer) bool { return answer.hostname == m.Hostname }) {
-			all.Go(func() {
-				m.updateFrom(c.queryServer(ctx, &cluster, fleet.Server{Name: m.Hostname, IPv4: m.Address}), newest)
+			wg.Go(func() {
+				m.updateFrom(c.queryServer(ctx, &cluster, fleet.Server{Name: m.Hostname, IPv4: m.Address}), newestIndex)
 			})
 		}
 	}
-	all.Wait()
+	wg.Wait()
 
-	return View{Members: members, Problem: why, Alarmed: alarmed, Electing: len(terms) > 0 && slices.Min(terms) != slices.Max(terms)}
+	return View{Members: members, Problem: problem, Alarmed: alarmed, Electing: len(terms) > 0 && slices.Min(terms) != slices.Max(terms)}
 }
 
 // mergeMemberLists returns the union of the control planes' member lists, or nil if none has one. Lists that differ indicate a fault.
 func mergeMemberLists(answers []Answer) []Member {
 	var all []Member
-	var asked []string
+	var reporters []string
 	for _, answer := range answers {
 		if answer.err != nil || len(answer.members) == 0 {
 			continue
 		}
-		asked = append(asked, answer.hostname)
+		reporters = append(reporters, answer.hostname)
 		for _, m := range answer.members {
 			i := slices.IndexFunc(all, func(e Member) bool { return e.ID == m.ID })
 			if i < 0 {
@@ -235,9 +235,9 @@ func mergeMemberLists(answers []Answer) []Member {
 	}
 
 	for i := range all {
-		for _, by := range asked {
-			if !slices.Contains(all[i].SeenBy, by) {
-				all[i].NotSeenBy = append(all[i].NotSeenBy, by)
+		for _, reporter := range reporters {
+			if !slices.Contains(all[i].SeenBy, reporter) {
+				all[i].NotSeenBy = append(all[i].NotSeenBy, reporter)
 			}
 		}
 	}
@@ -246,22 +246,22 @@ func mergeMemberLists(answers []Answer) []Member {
 }
 
 // findLeader returns etcd's leader and what is wrong with its quorum. A full etcd has a leader but raises an alarm and rejects writes.
-func findLeader(answers []Answer) (leader uint64, why string, alarmed bool) {
-	why, alarm := "no control plane says how etcd does", ""
+func findLeader(answers []Answer) (leader uint64, problem string, alarmed bool) {
+	problem, alarm := "no control plane says how etcd does", ""
 	for _, answer := range answers {
 		if answer.err != nil {
 			continue
 		}
 		leader = cmp.Or(answer.status.Leader, leader)
 		if len(answer.status.Problems) > 0 {
-			why = "etcd: " + strings.TrimPrefix(answer.status.Problems[0], "etcdserver: ")
+			problem = "etcd: " + strings.TrimPrefix(answer.status.Problems[0], "etcdserver: ")
 		}
 		if len(answer.status.Alarms) > 0 {
 			alarm = "etcd has the alarm " + answer.status.Alarms[0].Kind
 		}
 	}
 	if leader == 0 {
-		return 0, why, false
+		return 0, problem, false
 	}
 	return leader, alarm, alarm != ""
 }
@@ -272,9 +272,9 @@ func (view View) IsConfirmedMember(s fleet.Server) bool {
 	return slices.ContainsFunc(view.Members, func(m Member) bool { return m.ServerID == s.ID && m.Running && m.confirmed })
 }
 
-// withoutOldEtcd drops the answers of lost control planes whose member is not in the cluster's etcd, because they describe the
+// dropPreRecoveryAnswers drops the answers of lost control planes whose member is not in the cluster's etcd, because they describe the
 // etcd from before a recovery. Without a quorum no members are listed, so the recorded ones count.
-func withoutOldEtcd(cluster fleet.Cluster, answers []Answer) []Answer {
+func dropPreRecoveryAnswers(cluster fleet.Cluster, answers []Answer) []Answer {
 	current := map[uint64]bool{}
 	for _, answer := range answers {
 		if answer.lost {

@@ -9,7 +9,7 @@ import (
 
 // A control plane that stops just as it joins may start its own etcd. Other differences between member lists must not be
 // mistaken for that.
-func TestAControlPlaneWithAnEtcdOfItsOwnIsKnown(t *testing.T) {
+func TestAControlPlaneWithASeparateEtcdIsDetected(t *testing.T) {
 	t.Parallel()
 	s := fleet.Server{ID: "c", Name: "c", IPv4: "192.0.2.3"}
 	own := etcd.Member{ID: 9, Hostname: "c", ServerID: "c", Running: true, Behind: 8000, SeenBy: []string{"c"}, NotSeenBy: []string{"a", "b"}}

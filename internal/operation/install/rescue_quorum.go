@@ -21,7 +21,7 @@ func (o *Operations) checkQuorumForRescue(ctx context.Context, s fleet.Server) e
 		return err
 	}
 	v, err := o.VotesWithout(ctx, req)
-	if err != nil || !v.IsRunning || !v.AllowsQuorumLoss() {
+	if err != nil || !v.IsRunning || !v.LosesQuorum() {
 		return err
 	}
 	return operation.QuorumLostError(req, v, shutDownFirstHint(s))

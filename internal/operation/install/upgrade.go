@@ -192,7 +192,7 @@ func (o *Operations) waitUntilSafeToReboot(ctx context.Context, run *workflow.Ru
 	pair := false
 	override := fleet.Advicef("%s", fleet.Command("server upgrade", name, "--lose-quorum"))
 	err := o.WaitUntilSafeToStop(ctx, run, req, override, func(v etcd.Votes) bool {
-		healthy := v.Problem == "" && v.IsVoter && v.Left == v.Voters-1
+		healthy := v.Problem == "" && v.IsVoter && v.OthersRunning == v.Voters-1
 		pair = healthy && v.Voters == 2
 		return healthy && v.Voters == 1 || pair && strings.TrimSpace(answer) == name
 	})

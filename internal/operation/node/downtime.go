@@ -121,7 +121,7 @@ func (o *Operations) waitUntilMayGoDown(ctx context.Context, run *workflow.Run, 
 	acceptsLoss := req.Options.(disruptionOptions).AllowsQuorumLoss()
 	leaves, _ := o.willLeaveEtcd(ctx, req) // on error assume that it stays a member, which needs more votes
 	err := o.WaitUntilSafeToStop(ctx, run, req, loseQuorumHint(req), func(v etcd.Votes) bool {
-		return acceptsLoss || leaves && v.AllowsQuorumLoss() && v.HasQuorumAfterRemoval() // one of two members can continue alone
+		return acceptsLoss || leaves && v.LosesQuorum() && v.HasQuorumAfterRemoval() // one of two members can continue alone
 	})
 	if leaves && fleet.KindOf(err) == fleet.Refused { // a leaving member cannot accept the quorum loss
 		return cmp.Or(o.checkCanLeaveEtcd(ctx, req), err)
@@ -295,7 +295,7 @@ func (o *Operations) describeDowntime(ctx context.Context, req operation.Request
 	if err != nil {
 		return "", err
 	}
-	if v.AllowsQuorumLoss() {
+	if v.LosesQuorum() {
 		return fmt.Sprintf("%s etcd has no quorum without it (%s): the Kubernetes API does not answer until it is back.", text, v), nil
 	}
 	return fmt.Sprintf("%s It is a control plane. In etcd, %s.", text, v), nil

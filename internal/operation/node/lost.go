@@ -14,7 +14,7 @@ import (
 // waitUntilKnownDead waits until neither Kubernetes nor etcd considers a lost node alive. The manager may be the only one that
 // cannot reach it.
 func (o *Operations) waitUntilKnownDead(ctx context.Context, req operation.Request) error {
-	why, err := o.Etcd.SignOfLife(ctx, req.Cluster, etcd.Member{ServerID: req.Server.ID, Hostname: req.Server.Hostname()})
+	why, err := o.Etcd.MaybeAliveReason(ctx, req.Cluster, etcd.Member{ServerID: req.Server.ID, Hostname: req.Server.Hostname()})
 	if err != nil || why == "" {
 		return err
 	}

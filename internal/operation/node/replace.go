@@ -137,7 +137,7 @@ func (o *Operations) checkEtcdCanGrow(ctx context.Context, req operation.Request
 		return nil
 	}
 	v, err := o.VotesWithout(ctx, req)
-	if err != nil || v.Problem == "" && v.Left >= v.OtherVoters() {
+	if err != nil || v.Problem == "" && v.OthersRunning >= v.OtherVoters() {
 		return err
 	}
 	return fleet.Errorf(fleet.Refused, "etcd of cluster %s is not well: %s", req.Cluster.Name, v).

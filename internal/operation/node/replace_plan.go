@@ -91,14 +91,14 @@ func (o *Operations) describeVotesDuringReplace(ctx context.Context, req operati
 	format := func(when string, run, all int) string {
 		return fmt.Sprintf("%s %d of %d members run, %d are needed", when, run, all, all/2+1)
 	}
-	run := v.Left
+	run := v.OthersRunning
 	if v.IsRunning {
 		run++
 	}
-	now, end := format("now", run, v.Voters), format("at the end", v.Left+1, v.OtherVoters()+1)
+	now, end := format("now", run, v.Voters), format("at the end", v.OthersRunning+1, v.OtherVoters()+1)
 	between := format("when "+next+" has joined", run+1, v.Voters+1)
 	if req.Options.(verb.ReplaceOptions).RemovesOldFirst() {
-		between = format("without "+req.Server.Name, v.Left, v.OtherVoters())
+		between = format("without "+req.Server.Name, v.OthersRunning, v.OtherVoters())
 	}
 	return fmt.Sprintf("In etcd, %s; %s; %s.", now, between, end), nil
 }

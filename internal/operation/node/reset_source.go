@@ -99,7 +99,7 @@ func (o *Operations) wipeDoubtReason(ctx context.Context, req operation.Request)
 	if power, err := o.queryPower(ctx, s); err != nil || power == fleet.PowerOff {
 		return "its provider does not say that it is on"
 	}
-	lives, err := o.Etcd.SignOfLife(ctx, req.Cluster, etcd.Member{Hostname: s.Hostname()})
+	lives, err := o.Etcd.MaybeAliveReason(ctx, req.Cluster, etcd.Member{Hostname: s.Hostname()})
 	switch {
 	case lives != "":
 		return "Kubernetes says that its node is Ready"
