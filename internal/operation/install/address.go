@@ -134,9 +134,9 @@ func (o *Operations) httpRequest(ctx context.Context, method, address string) (s
 
 // explainUnreachable turns a connection error into a reason and a hint for people.
 func explainUnreachable(u *url.URL, err error) (why, hint string) {
-	var named x509.HostnameError
-	var unknown x509.UnknownAuthorityError
-	var invalid x509.CertificateInvalidError
+	var hostnameErr x509.HostnameError
+	var authorityErr x509.UnknownAuthorityError
+	var certErr x509.CertificateInvalidError
 	var dns *net.DNSError
 	why = err.Error()
 
@@ -144,11 +144,11 @@ func explainUnreachable(u *url.URL, err error) (why, hint string) {
 		why = inner.Error() // without the method and URL, which are already shown
 	}
 	switch {
-	case errors.As(err, &named):
+	case errors.As(err, &hostnameErr):
 		return why, "its certificate is for another name: give the proxy one for " + u.Hostname()
-	case errors.As(err, &unknown):
+	case errors.As(err, &authorityErr):
 		return why, "its certificate is signed by nobody that Talos trusts either: use one of a public authority"
-	case errors.As(err, &invalid):
+	case errors.As(err, &certErr):
 		return why, "its certificate is not valid now: renew it, and look at the clocks"
 	case errors.As(err, &dns):
 		return why, "DNS does not know " + u.Hostname() + ": create the record, or correct HOST"

@@ -10,24 +10,24 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// minSavingDivisor sets the fraction of the total time that an alternative must save to be listed.
-const minSavingDivisor = 50 // one fiftieth
+// minSavingDivisor sets the smallest saving worth listing: an alternative must save more than a fiftieth of the total time.
+const minSavingDivisor = 50
 
 // alternatives simulates variants of the plan and returns the faster ones, the best first.
 func (in *forecastInput) alternatives(p Plan) []Alternative {
 	var all []Alternative
 	for _, variant := range []func(Plan) (Alternative, *forecastInput){in.controlPlanesFirst, in.withKexec, in.withMoreAccounts} {
-		s, other := variant(p)
+		alt, other := variant(p)
 		if other == nil {
 			continue
 		}
-		then := other.forecast()
-		if then.End.IsZero() || p.Total() == 0 {
+		variantPlan := other.forecast()
+		if variantPlan.End.IsZero() || p.Total() == 0 {
 			continue
 		}
-		s.End, s.SavesTotal, s.SavesAverage = then.End, p.End.Sub(then.End), p.averageDuration()-then.averageDuration()
-		if max(s.SavesTotal, s.SavesAverage) > p.Total()/minSavingDivisor {
-			all = append(all, s)
+		alt.End, alt.SavesTotal, alt.SavesAverage = variantPlan.End, p.End.Sub(variantPlan.End), p.averageDuration()-variantPlan.averageDuration()
+		if max(alt.SavesTotal, alt.SavesAverage) > p.Total()/minSavingDivisor {
+			all = append(all, alt)
 		}
 	}
 	slices.SortStableFunc(all, func(a, b Alternative) int {
@@ -75,14 +75,14 @@ func (in *forecastInput) controlPlanesFirst(Plan) (Alternative, *forecastInput) 
 
 // withKexec starts Talos with kexec wherever possible.
 func (in *forecastInput) withKexec(Plan) (Alternative, *forecastInput) {
-	may := func(j installJob) bool { return !j.kexec && !j.cannotKexec && !j.alreadyRunning }
-	if !slices.ContainsFunc(in.jobs, may) {
+	canSwitch := func(j installJob) bool { return !j.kexec && !j.cannotKexec && !j.alreadyRunning }
+	if !slices.ContainsFunc(in.jobs, canSwitch) {
 		return Alternative{}, nil
 	}
 	return Alternative{
 		Summary: "start Talos from the rescue system with kexec: no image is written and the firmware is gone through once less, so none that hangs there costs another restart",
 		How:     "--boot " + string(fleet.BootKexec), Boot: fleet.BootKexec,
-	}, in.cloneWith(func(j *installJob) { j.kexec = j.kexec || may(*j) })
+	}, in.cloneWith(func(j *installJob) { j.kexec = j.kexec || canSwitch(*j) })
 }
 
 // withMoreAccounts spreads the servers over more accounts if one has too few restarts.

@@ -10,7 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// configCodeTTL is how long a machine may fetch its config after its install last checked. A waiting install keeps extending it.
+// configCodeTTL is how long a one-time code is valid. An install extends it while it waits for the machine.
 const configCodeTTL = 45 * time.Minute
 
 const rebootedAtKey = "reboot"
@@ -30,13 +30,13 @@ func (o *Operations) leaveRescue(ctx context.Context, run *workflow.Run, logText
 	if err != nil {
 		return err
 	}
-	var before time.Time
-	if _, err := run.Get(rebootedAtKey, &before); err != nil {
+	var rebootedAt time.Time
+	if _, err := run.Get(rebootedAtKey, &rebootedAt); err != nil {
 		return err
 	}
 	session, err := o.openPinnedRescue(ctx, run, s)
 	if err != nil {
-		if !before.IsZero() {
+		if !rebootedAt.IsZero() {
 			return nil // requested before a crash; it is already booting
 		}
 		return err
@@ -87,7 +87,7 @@ func (o *Operations) deliverConfig(ctx context.Context, run *workflow.Run) error
 	}
 
 	hint := fleet.Advicef("can the machine reach %s? Look at its screen, and at the events of server %s for refused requests. Then: %s", o.URL, s.Name, operation.RetryCommand(run))
-	what, within := "the machine to fetch its config", o.Paced(operation.ConfigFetchWindow)
+	what, timeout := "the machine to fetch its config", o.Paced(operation.ConfigFetchWindow)
 	if code.Refusal != "" {
 		what += " (last refused: " + code.Refusal + "; it asks again, ever more rarely, or at once if it is restarted)"
 	}
@@ -98,7 +98,7 @@ func (o *Operations) deliverConfig(ctx context.Context, run *workflow.Run) error
 			return err
 		}
 		what += nextAction
-		within = o.timeoutFrom(run, last, configFetchTimeout)
+		timeout = o.pauseTimeoutAfter(run, last, configFetchTimeout)
 	}
-	return workflow.Wait(what, o.Paced(configPollInterval)).WithTimeout(within).WithCause(fleet.Cause{Code: fleet.CodeConfigNotFetched, Address: o.URL}).WithHint("%s", hint)
+	return workflow.Wait(what, o.Paced(configPollInterval)).WithTimeout(timeout).WithCause(fleet.Cause{Code: fleet.CodeConfigNotFetched, Address: o.URL}).WithHint("%s", hint)
 }

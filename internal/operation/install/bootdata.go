@@ -70,7 +70,7 @@ func (o *Operations) writePullBootData(ctx context.Context, run *workflow.Run, s
 	}
 
 	run.Log(ctx, "META holds %s", meta)
-	if !state.Plain {
+	if !state.PlainImage {
 		run.Log(ctx, "the schematic names %s", o.URL)
 		return false, nil
 	}
@@ -130,10 +130,10 @@ func (o *Operations) staticNetwork(ctx context.Context, s fleet.Server) (rescue.
 	n.Hostname = s.Hostname()
 
 	// The Cloud's rescue system has ::2 in the server's network. An installed system has ::1, where the manager expects it.
-	if own, unknown := netip.ParseAddr(s.IPv6); unknown == nil && s.Provider == fleet.HetznerCloud {
+	if addr, parseErr := netip.ParseAddr(s.IPv6); parseErr == nil && s.Provider == fleet.HetznerCloud {
 		for i, p := range n.Addresses {
 			if p.Addr().Is6() {
-				n.Addresses[i] = netip.PrefixFrom(own, p.Bits())
+				n.Addresses[i] = netip.PrefixFrom(addr, p.Bits())
 			}
 		}
 	}

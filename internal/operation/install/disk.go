@@ -60,7 +60,7 @@ func (o *Operations) chooseDisk(ctx context.Context, run *workflow.Run) error {
 	}
 	disk := v.Disk
 	if state.Disk.ID() != disk.ID() || state.Disk.SizeBytes != disk.SizeBytes { // an earlier attempt wrote to another disk
-		state.Writing = false
+		state.WriteStarted = false
 	}
 
 	state.Disk, state.BootConflicts, state.Firmware = disk, v.BootConflicts, s.Facts.Firmware
@@ -88,16 +88,16 @@ func (o *Operations) currentVerdict(ctx context.Context, run *workflow.Run, s fl
 	if _, err := run.Get(rescueStateKey, &boot); err != nil {
 		return verdict.Verdict{}, "", err
 	}
-	c, err := o.verdictInput(ctx, s, options)
+	input, err := o.verdictInput(ctx, s, options)
 	if err != nil {
 		return verdict.Verdict{}, "", err
 	}
-	c.Image = verdict.Image{File: state.Image, SectorBytes: state.SectorBytes, Kexec: options.Boot == fleet.BootKexec}
-	c.InMaintenanceMode, c.RetryHint = boot.MaintenanceFingerprint != "", "retry the operation"
-	if state.Writing {
-		c.WrittenDisk, c.ClusterID = &state.Disk, o.talosClusterID(ctx, s.Assignment.ClusterID)
+	input.Image = verdict.Image{File: state.Image, SectorBytes: state.SectorBytes, Kexec: options.Boot == fleet.BootKexec}
+	input.InMaintenanceMode, input.RetryHint = boot.MaintenanceFingerprint != "", "retry the operation"
+	if state.WriteStarted {
+		input.WrittenDisk, input.ClusterID = &state.Disk, o.talosClusterID(ctx, s.Assignment.ClusterID)
 	}
-	return verdict.Decide(c), c.Policy, nil
+	return verdict.Decide(input), input.Policy, nil
 }
 
 // verdictInput builds the verdict's input for an assigned server from the records.
@@ -106,11 +106,11 @@ func (o *Operations) verdictInput(ctx context.Context, s fleet.Server, options O
 	if err != nil {
 		return verdict.Input{}, err
 	}
-	c := verdict.Input{Server: s, Cluster: cluster.Name, Policy: options.effectiveDiskPolicy(s, cluster)}
-	if c.Policy == fleet.WipeOurs {
-		c.LastClusterID = o.talosClusterID(ctx, s.Installed.ClusterID)
+	input := verdict.Input{Server: s, Cluster: cluster.Name, Policy: options.effectiveDiskPolicy(s, cluster)}
+	if input.Policy == fleet.WipeOurs {
+		input.LastClusterID = o.talosClusterID(ctx, s.Installed.ClusterID)
 	}
-	return c, nil
+	return input, nil
 }
 
 // askForDisk has a person choose the disk when the records do not determine one. It stores the choice first, because the next

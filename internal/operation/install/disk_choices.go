@@ -56,15 +56,15 @@ func (o *Operations) DiskChoices(ctx context.Context, s fleet.Server, options Op
 		return nil, nil
 	}
 	maintenance := o.probeMaintenanceMode(ctx, s)[s.ID]
-	cases := make([]verdict.Input, 0, len(DiskPolicies()))
+	inputs := make([]verdict.Input, 0, len(DiskPolicies()))
 	for _, policy := range DiskPolicies() {
 		options.Wipe, options.DiskPolicy = false, policy
-		c, err := o.verdictInput(ctx, s, options)
+		input, err := o.verdictInput(ctx, s, options)
 		if err != nil {
 			return nil, err
 		}
-		c.InMaintenanceMode = maintenance
-		cases = append(cases, c)
+		input.InMaintenanceMode = maintenance
+		inputs = append(inputs, input)
 	}
 
 	image, err := o.predictImage(ctx, s, options)
@@ -72,17 +72,17 @@ func (o *Operations) DiskChoices(ctx context.Context, s fleet.Server, options Op
 		return nil, err
 	}
 	for _, d := range s.CurrentFacts().Disks {
-		l := DiskChoice{Disk: d}
-		for _, c := range cases {
-			c.Server.Assignment.InstallDisk, c.Image = d.ID(), image
-			v := verdict.Predict(c)
-			if l.Problem = diskProblem(c.Server, v); l.Problem != "" {
-				l.Outcomes = nil
+		choice := DiskChoice{Disk: d}
+		for _, input := range inputs {
+			input.Server.Assignment.InstallDisk, input.Image = d.ID(), image
+			v := verdict.Predict(input)
+			if choice.Problem = diskProblem(input.Server, v); choice.Problem != "" {
+				choice.Outcomes = nil
 				break
 			}
-			l.Outcomes = append(l.Outcomes, newDiskOutcome(c.Policy, v))
+			choice.Outcomes = append(choice.Outcomes, newDiskOutcome(input.Policy, v))
 		}
-		all = append(all, l)
+		all = append(all, choice)
 	}
 
 	return all, nil
@@ -100,9 +100,9 @@ func diskProblem(s fleet.Server, v verdict.Verdict) string {
 }
 
 func newDiskOutcome(policy fleet.DiskPolicy, v verdict.Verdict) DiskOutcome {
-	c := DiskOutcome{Policy: policy, ToConfirm: verdict.DiskNames(v.ToConfirm), Notes: v.Notes, StockSystem: v.StockSystem, Installed: v.AlreadyInstalled}
+	outcome := DiskOutcome{Policy: policy, ToConfirm: verdict.DiskNames(v.ToConfirm), Notes: v.Notes, StockSystem: v.StockSystem, Installed: v.AlreadyInstalled}
 	for _, l := range v.Losses {
-		c.Losses = append(c.Losses, DiskLoss{Disk: l.Name, Lines: l.Effects})
+		outcome.Losses = append(outcome.Losses, DiskLoss{Disk: l.Name, Lines: l.Effects})
 	}
-	return c
+	return outcome
 }

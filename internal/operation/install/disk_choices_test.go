@@ -14,7 +14,7 @@ import (
 )
 
 // The prediction for a disk matches the install's decision.
-func TestEveryPolicySaysWhatBecomesOfEveryDisk(t *testing.T) {
+func TestDiskChoicesPredictEveryDiskUnderEveryPolicy(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.New(t)

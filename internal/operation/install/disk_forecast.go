@@ -31,8 +31,8 @@ func (o *Operations) ForecastDisks(ctx context.Context, s fleet.Server) (f DiskF
 	if s.Facts.At.IsZero() {
 		return f, nil
 	}
-	if _, why := verdict.InstallDisk(s); why != nil {
-		f.Problem, f.Hint = why.Error(), fleet.HintOf(why)
+	if _, diskErr := verdict.InstallDisk(s); diskErr != nil {
+		f.Problem, f.Hint = diskErr.Error(), fleet.HintOf(diskErr)
 		return f, nil
 	}
 

@@ -175,7 +175,7 @@ func TestAnEarlierTalosOnAnotherDiskDoesNotWin(t *testing.T) {
 	})
 }
 
-func TestWhatWeInstalledBeforeIsOverwrittenWhereThePolicySaysSo(t *testing.T) {
+func TestOurEarlierInstallIsOverwrittenIfThePolicyAllows(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
 		why, cluster, id string

@@ -57,9 +57,9 @@ func (history resetHistory) predictNext() provider.Reset {
 
 // nextReset picks the next reset after the earlier ones failed: a more forceful one or, if there was only one attempt, the same
 // again, because a reset can get lost. It returns "" if none is left.
-func nextReset(offered []provider.Reset, done []resetAttempt) provider.Reset {
+func nextReset(offered []provider.Reset, attempts []resetAttempt) provider.Reset {
 	count, strongest := map[provider.Reset]int{}, -1
-	for _, d := range done {
+	for _, d := range attempts {
 		count[d.Kind]++
 		strongest = max(strongest, resetSeverity(d.Kind))
 	}
@@ -74,8 +74,8 @@ func nextReset(offered []provider.Reset, done []resetAttempt) provider.Reset {
 			return kind
 		}
 	}
-	if len(done) == 1 && slices.Contains(offered, done[0].Kind) {
-		return done[0].Kind
+	if len(attempts) == 1 && slices.Contains(offered, attempts[0].Kind) {
+		return attempts[0].Kind
 	}
 	return ""
 }
@@ -91,7 +91,7 @@ const (
 	sshRebootTimeout     = 8 * time.Minute
 	resetTimeout         = 10 * time.Minute
 	cloudResetTimeout    = 4 * time.Minute
-	lastResetTimeout     = 10 * time.Minute // longer, because another reset would only restart a slow boot
+	lastResetTimeout     = 10 * time.Minute // at least, because no reset follows and a slow boot may still finish
 	manualRestartTimeout = 60 * time.Minute // a person must act
 )
 
@@ -173,15 +173,15 @@ func (o *Operations) escalateIfDue(ctx context.Context, run *workflow.Run, s fle
 	if kind == "" {
 		return "", workflow.Permanent(noBootError(s, esc))
 	}
-	before := esc.history.last()
-	l := esc.history.withAttempt(kind, o.Now(), offered)
-	if err := esc.saveAndReset(ctx, l); err != nil {
+	lastAttempt := esc.history.last()
+	history := esc.history.withAttempt(kind, o.Now(), offered)
+	if err := esc.saveAndReset(ctx, history); err != nil {
 		return o.postponeReset(ctx, run, s, esc, err)
 	}
 
-	esc.history, esc.missedRescue = l, false
+	esc.history, esc.missedRescue = history, false
 	nextAction = esc.describeNext(o.nextResetTime(s, esc))
-	why := fmt.Sprintf("%s did not come within %s of the %s", esc.awaited, fleet.FormatDuration(o.unpaced(o.Now().Sub(before.At))), before.Kind)
+	why := fmt.Sprintf("%s did not come within %s of the %s", esc.awaited, fleet.FormatDuration(o.unpaced(o.Now().Sub(lastAttempt.At))), lastAttempt.Kind)
 	run.Warn(ctx, "%s: %s ordered%s%s", why, kind, operation.FormatResetCost(s.Provider, kind), nextAction)
 	return nextAction, o.RecordRestart(run, s.Provider, kind, why)
 }
@@ -212,15 +212,15 @@ func (o *Operations) postponeReset(ctx context.Context, run *workflow.Run, s fle
 	}
 	err = o.WaitIfBusy(err, "server "+s.Name+" to be free")
 	if pause, ok := errors.AsType[*workflow.Pause](err); ok && esc.hasDeadline { // the time waited so far does not count as busy time
-		err = pause.WithTimeout(o.timeoutFrom(run, o.nextResetTime(s, esc), operation.BusyTimeout))
+		err = pause.WithTimeout(o.pauseTimeoutAfter(run, o.nextResetTime(s, esc), operation.BusyTimeout))
 	}
 	return "", err
 }
 
-// timeoutFrom returns the pause timeout that expires d after at. It is for steps whose pauses all have a timeout, which the
-// engine counts from the first pause.
-func (o *Operations) timeoutFrom(run *workflow.Run, at time.Time, d time.Duration) time.Duration {
-	return o.Paced(d) + max(0, at.Sub(run.StepStarted()))
+// pauseTimeoutAfter returns the pause timeout that expires d after start. Use it only in steps whose pauses all have a timeout,
+// because the engine counts from the first pause.
+func (o *Operations) pauseTimeoutAfter(run *workflow.Run, start time.Time, d time.Duration) time.Duration {
+	return o.Paced(d) + max(0, start.Sub(run.StepStarted()))
 }
 
 // noBootError returns the final error, which lists the resets that were tried.
@@ -247,24 +247,24 @@ const minTalosBootTimeout = 8 * time.Minute
 
 // escalateTalosBoot sends increasingly forceful resets to a machine that should boot Talos from its disk and shows no sign of
 // it. It returns a clause for the wait message and the time of the last reset.
-func (o *Operations) escalateTalosBoot(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver, hint fleet.Advice) (nextAction string, last time.Time, err error) {
+func (o *Operations) escalateTalosBoot(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver, hint fleet.Advice) (nextAction string, lastReset time.Time, err error) {
 	var state installState
 	if _, err := run.Get(installStateKey, &state); err != nil || state.Boot == fleet.BootKexec {
-		return "", last, err // its disk has nothing to boot yet
+		return "", lastReset, err // its disk has nothing to boot yet
 	}
 	var boot rescueState
 	var rebootedAt time.Time
 	var history resetHistory
 
 	if _, err := run.Get(rescueStateKey, &boot); err != nil {
-		return "", last, err
+		return "", lastReset, err
 	}
 	if _, err := run.Get(rebootedAtKey, &rebootedAt); err != nil {
-		return "", last, err
+		return "", lastReset, err
 	}
 
 	if _, err := run.Get(talosResetsKey, &history); err != nil {
-		return "", last, err
+		return "", lastReset, err
 	}
 	if len(history.Attempts) == 0 {
 		history = resetHistory{}.withAttempt(operation.SSHReboot, rebootedAt, boot.Resets.Offered)

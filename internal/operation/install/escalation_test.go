@@ -44,7 +44,7 @@ func TestRestartsEscalate(t *testing.T) {
 	}
 }
 
-func TestTheFirstRestartAsksNoSystem(t *testing.T) {
+func TestTheFirstRestartIsAForcedReset(t *testing.T) {
 	for _, c := range []struct {
 		offered []provider.Reset
 		want    provider.Reset

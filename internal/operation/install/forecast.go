@@ -78,14 +78,14 @@ func (in *forecastInput) forecast() Plan {
 	sim := newSimulation(in)
 	sim.run()
 	p := Plan{At: in.at, Phases: in.phases, Concurrency: in.concurrency}
-	for _, r := range sim.installs {
-		sim.explainUnfinished(r)
-		if r.alreadyRunning {
+	for _, inst := range sim.installs {
+		sim.explainUnfinished(inst)
+		if inst.alreadyRunning {
 			continue
 		}
-		p.Servers = append(p.Servers, r.PlannedInstall)
-		if r.End.After(p.End) {
-			p.End = r.End
+		p.Servers = append(p.Servers, inst.PlannedInstall)
+		if inst.End.After(p.End) {
+			p.End = inst.End
 		}
 	}
 	p.Budgets = sim.usedBudgets()
@@ -107,7 +107,7 @@ type simInstall struct {
 	installJob
 
 	phase        int
-	calls        []budgetKey // still to be drawn before the phase can start
+	pendingCalls []budgetKey // still to be drawn before the phase can start
 	phaseEntered bool
 	phaseDone    bool // the phase's work ends at the pending event
 }
@@ -123,8 +123,8 @@ type simCluster struct {
 type simBudget struct {
 	budgetInfo
 
-	needed int
-	last   time.Time
+	needed  int
+	lastUse time.Time
 }
 
 func newSimulation(in *forecastInput) *simulation {
@@ -133,19 +133,19 @@ func newSimulation(in *forecastInput) *simulation {
 		sim.budgets[k] = &simBudget{budgetInfo: b}
 	}
 	for id, c := range in.clusters {
-		a := &simCluster{}
+		cluster := &simCluster{}
 		if c.bootstrapped {
-			a.bootstrappedAt, a.apiReadyAt, a.bootstrapStarted = in.at, in.at, true
+			cluster.bootstrappedAt, cluster.apiReadyAt, cluster.bootstrapStarted = in.at, in.at, true
 		}
-		sim.clusters[id] = a
+		sim.clusters[id] = cluster
 	}
 	for _, j := range in.jobs {
-		r := &simInstall{installJob: j, phase: j.startPhase}
-		r.PlannedInstall.Phases = nil
-		sim.installs = append(sim.installs, r)
-		if len(r.Problems) == 0 {
-			r.Start = in.at
-			sim.schedule(in.at, r)
+		inst := &simInstall{installJob: j, phase: j.startPhase}
+		inst.PlannedInstall.Phases = nil
+		sim.installs = append(sim.installs, inst)
+		if len(inst.Problems) == 0 {
+			inst.Start = in.at
+			sim.schedule(in.at, inst)
 		}
 	}
 	return sim
@@ -173,20 +173,20 @@ func (sim *simulation) advance(inst *simInstall, now time.Time) {
 	phases := Phases()
 	if !inst.phaseEntered {
 		inst.phaseEntered, inst.phaseDone = true, false
-		inst.calls = inst.budgetCalls(inst.phase)
+		inst.pendingCalls = inst.budgetCalls(inst.phase)
 		inst.Phases = append(inst.Phases, PlannedPhase{Name: phases[inst.phase], Start: now})
 	}
 
 	last := &inst.Phases[len(inst.Phases)-1]
-	until, what, parked := sim.blocker(inst, now)
-	if what != "" {
-		last.WaitsFor = what
+	until, waitsFor, parked := sim.tryStartPhase(inst, now)
+	if waitsFor != "" {
+		last.WaitsFor = waitsFor
 	}
 
 	switch {
 	case parked:
-		a := sim.clusters[inst.clusterID]
-		a.waiting = append(a.waiting, inst)
+		cluster := sim.clusters[inst.clusterID]
+		cluster.waiting = append(cluster.waiting, inst)
 		return
 	case until.After(now):
 		sim.schedule(until, inst)
@@ -199,56 +199,57 @@ func (sim *simulation) advance(inst *simInstall, now time.Time) {
 	sim.schedule(last.End, inst)
 }
 
-// blocker returns what keeps an install from its phase, and until when. parked is set if that time depends on another install.
-func (sim *simulation) blocker(inst *simInstall, now time.Time) (until time.Time, what string, parked bool) {
-	for len(inst.calls) > 0 {
-		b := sim.budgets[inst.calls[0]]
+// tryStartPhase draws the phase's calls from their budgets, and returns what the install still waits for and until when. parked
+// is set if that time depends on another install.
+func (sim *simulation) tryStartPhase(inst *simInstall, now time.Time) (blockedUntil time.Time, waitsFor string, parked bool) {
+	for len(inst.pendingCalls) > 0 {
+		b := sim.budgets[inst.pendingCalls[0]]
 		if b != nil {
 			next := b.take(now)
 			if !next.IsZero() {
-				return next, fmt.Sprintf("the budget of account %s for %s", b.account, inst.calls[0].group), false
+				return next, fmt.Sprintf("the budget of account %s for %s", b.account, inst.pendingCalls[0].group), false
 			}
 		}
-		inst.calls = inst.calls[1:]
+		inst.pendingCalls = inst.pendingCalls[1:]
 	}
-	a := sim.clusters[inst.clusterID]
+	cluster := sim.clusters[inst.clusterID]
 	switch {
 	case inst.phase == rescueIndex && inst.manualBoot:
 		return now, "somebody to boot its rescue system", false
-	case a == nil:
+	case cluster == nil:
 	case inst.phase == nodeIndex && inst.Role == fleet.Worker:
-		return a.bootstrappedAt, reasonIfPending(a.bootstrappedAt, now, "the bootstrap of cluster "+sim.in.clusters[inst.clusterID].name), a.bootstrappedAt.IsZero()
+		return cluster.bootstrappedAt, reasonIfPending(cluster.bootstrappedAt, now, "the bootstrap of cluster "+sim.in.clusters[inst.clusterID].name), cluster.bootstrappedAt.IsZero()
 	case inst.phase == joinIndex:
-		return a.apiReadyAt, reasonIfPending(a.apiReadyAt, now, "the Kubernetes API of cluster "+sim.in.clusters[inst.clusterID].name), a.apiReadyAt.IsZero()
+		return cluster.apiReadyAt, reasonIfPending(cluster.apiReadyAt, now, "the Kubernetes API of cluster "+sim.in.clusters[inst.clusterID].name), cluster.apiReadyAt.IsZero()
 	}
 	return now, "", false
 }
 
-// reasonIfPending returns what if ready is unknown or after now, and "" otherwise.
-func reasonIfPending(ready, now time.Time, what string) string {
-	if ready.IsZero() || ready.After(now) {
-		return what
+// reasonIfPending returns reason if readyAt is zero or after now, and "" otherwise.
+func reasonIfPending(readyAt, now time.Time, reason string) string {
+	if readyAt.IsZero() || readyAt.After(now) {
+		return reason
 	}
 	return ""
 }
 
 // endPhase bootstraps a new cluster when its first control plane has started, and wakes the installs that wait for it.
 func (sim *simulation) endPhase(inst *simInstall, now time.Time) {
-	a := sim.clusters[inst.clusterID]
-	if inst.phase != nodeIndex || inst.Role != fleet.ControlPlane || a == nil || a.bootstrapStarted {
+	cluster := sim.clusters[inst.clusterID]
+	if inst.phase != nodeIndex || inst.Role != fleet.ControlPlane || cluster == nil || cluster.bootstrapStarted {
 		return
 	}
-	a.bootstrapStarted = true
-	a.bootstrappedAt = now.Add(sim.phaseDuration(inst, PhaseBootstrap))
-	a.apiReadyAt = a.bootstrappedAt.Add(sim.phaseDuration(inst, PhaseAPI))
-	for _, p := range a.waiting {
-		at := a.apiReadyAt
-		if p.phase == nodeIndex {
-			at = a.bootstrappedAt
+	cluster.bootstrapStarted = true
+	cluster.bootstrappedAt = now.Add(sim.phaseDuration(inst, PhaseBootstrap))
+	cluster.apiReadyAt = cluster.bootstrappedAt.Add(sim.phaseDuration(inst, PhaseAPI))
+	for _, waiter := range cluster.waiting {
+		at := cluster.apiReadyAt
+		if waiter.phase == nodeIndex {
+			at = cluster.bootstrappedAt
 		}
-		sim.schedule(at, p)
+		sim.schedule(at, waiter)
 	}
-	a.waiting = nil
+	cluster.waiting = nil
 }
 
 // budgetCalls lists the provider calls that an install makes when it reaches a phase.
@@ -315,7 +316,7 @@ func (b *simBudget) take(now time.Time) (next time.Time) {
 	b.state, next = b.state.Take(b.limit.Calls, b.limit.Window, b.limit.Refill, now)
 	if next.IsZero() {
 		b.needed++
-		b.last = now
+		b.lastUse = now
 	}
 	return next
 }
@@ -327,9 +328,9 @@ func (sim *simulation) usedBudgets() []PlannedBudget {
 		if b.needed == 0 {
 			continue
 		}
-		was := sim.in.budgets[k]
-		p := PlannedBudget{Account: b.account, Group: k.group, Limit: b.limit, Needed: b.needed, LastUse: b.last}
-		p.Used, p.RestoredAt = was.state.Used(b.limit.Calls, b.limit.Window, b.limit.Refill, sim.in.at)
+		initial := sim.in.budgets[k]
+		p := PlannedBudget{Account: b.account, Group: k.group, Limit: b.limit, Needed: b.needed, LastUse: b.lastUse}
+		p.Used, p.RestoredAt = initial.state.Used(b.limit.Calls, b.limit.Window, b.limit.Refill, sim.in.at)
 		all = append(all, p)
 	}
 	slices.SortFunc(all, func(a, b PlannedBudget) int {

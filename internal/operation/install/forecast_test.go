@@ -41,7 +41,7 @@ func newForecastInput(names ...string) *forecastInput {
 	return in
 }
 
-// add adds an install whose account made used calls half an hour ago.
+// add adds an install. used is the number of calls that its account made half an hour ago.
 func (in *forecastInput) add(j installJob, used int) {
 	for _, c := range j.costs {
 		key := budgetKey{j.accountID, c.Group}
@@ -165,26 +165,26 @@ func TestInstallsWaitForRestartsInTheirOrder(t *testing.T) {
 	if b := p.Budgets[0]; b.Used != 20 || b.Needed != 61 || !b.RestoredAt.Equal(start.Add(30*time.Minute)) {
 		t.Errorf("got %+v", b)
 	}
-	ways := in.alternatives(p)
-	if len(ways) == 0 || ways[0].SavesTotal < 20*time.Minute {
-		t.Fatalf("shorter ways: %+v", ways)
+	alternatives := in.alternatives(p)
+	if len(alternatives) == 0 || alternatives[0].SavesTotal < 20*time.Minute {
+		t.Fatalf("shorter ways: %+v", alternatives)
 	}
 
-	if !slices.ContainsFunc(ways, func(s Alternative) bool { return s.How == "--boot kexec" }) {
-		t.Errorf("no kexec among %+v", ways)
+	if !slices.ContainsFunc(alternatives, func(s Alternative) bool { return s.How == "--boot kexec" }) {
+		t.Errorf("no kexec among %+v", alternatives)
 	}
 }
 
 func TestControlPlanesFirstIsShorterWhenBudgetsAreLow(t *testing.T) {
 	in := newForecastInput(append(numberedNames("w", 50), "cp-1")...)
-	ways := in.alternatives(in.forecast())
-	i := slices.IndexFunc(ways, func(s Alternative) bool { return s.Summary[:5] == "order" })
-	if i < 0 || ways[i].How[:36] != "talos-manager server install cp-1 w-" || ways[i].SavesAverage < 50*time.Minute {
-		t.Errorf("got %+v", ways)
+	alternatives := in.alternatives(in.forecast())
+	i := slices.IndexFunc(alternatives, func(s Alternative) bool { return s.Summary[:5] == "order" })
+	if i < 0 || alternatives[i].How[:36] != "talos-manager server install cp-1 w-" || alternatives[i].SavesAverage < 50*time.Minute {
+		t.Errorf("got %+v", alternatives)
 	}
 }
 
-func TestAServerThatWouldBeRefusedTakesNothing(t *testing.T) {
+func TestARefusedServerUsesNoBudget(t *testing.T) {
 	in := newForecastInput("cp-1", "cp-2")
 	in.jobs[0].Problems = []Problem{{Text: "it is a node"}}
 	p := in.forecast()

@@ -11,18 +11,18 @@ import (
 )
 
 // chooseBootFiles decides what the machine boots Talos from: an image or a kernel.
-func (o *Operations) chooseBootFiles(ctx context.Context, run *workflow.Run, s fleet.Server, made patches.ServerConfig, options Options, state *installState) error {
+func (o *Operations) chooseBootFiles(ctx context.Context, run *workflow.Run, s fleet.Server, rendered patches.ServerConfig, options Options, state *installState) error {
 	choose := o.chooseImage
 	if bootMethod(options, *state) == fleet.BootKexec {
 		choose = o.chooseKernel
 	}
 	state.Architecture = s.Architecture
-	return choose(ctx, run, s, made, state)
+	return choose(ctx, run, s, rendered, state)
 }
 
-// withArchitectureCheck wraps a step that runs after the facts are read, and chooses the boot files again if the architecture
+// withBootFilesForArchitecture wraps a step that runs after the facts are read, and chooses the boot files again if the architecture
 // has changed. For an auction server, only the machine itself reveals that it is ARM.
-func (o *Operations) withArchitectureCheck(next func(context.Context, *workflow.Run) error) func(context.Context, *workflow.Run) error {
+func (o *Operations) withBootFilesForArchitecture(next func(context.Context, *workflow.Run) error) func(context.Context, *workflow.Run) error {
 	return func(ctx context.Context, run *workflow.Run) error {
 		s, _, err := o.ServerAndDriver(ctx, run)
 		if err != nil {
@@ -40,11 +40,11 @@ func (o *Operations) withArchitectureCheck(next func(context.Context, *workflow.
 		if err != nil {
 			return err
 		}
-		made, err := o.Renderer.MachineConfig(ctx, s)
+		rendered, err := o.Renderer.MachineConfig(ctx, s)
 		if err != nil {
 			return err
 		}
-		if err := o.chooseBootFiles(ctx, run, s, made, options, &state); err != nil {
+		if err := o.chooseBootFiles(ctx, run, s, rendered, options, &state); err != nil {
 			return err
 		}
 		if err := run.Set(ctx, installStateKey, state); err != nil {
@@ -55,7 +55,7 @@ func (o *Operations) withArchitectureCheck(next func(context.Context, *workflow.
 }
 
 // chooseImage decides which image is written and where the machine downloads it, and checks that it exists before the machine is touched.
-func (o *Operations) chooseImage(ctx context.Context, run *workflow.Run, s fleet.Server, made patches.ServerConfig, state *installState) error {
+func (o *Operations) chooseImage(ctx context.Context, run *workflow.Run, s fleet.Server, rendered patches.ServerConfig, state *installState) error {
 	options, err := installOptions(run)
 	if err != nil {
 		return err
@@ -65,17 +65,17 @@ func (o *Operations) chooseImage(ctx context.Context, run *workflow.Run, s fleet
 		return err
 	}
 
-	state.TalosVersion, state.Image, state.Plain, state.SectorBytes = made.Input.TalosVersion, o.Images[s.Architecture], true, 0
+	state.TalosVersion, state.Image, state.PlainImage, state.SectorBytes = rendered.Input.TalosVersion, o.Images[s.Architecture], true, 0
 	if state.Image == "" {
-		if state.Image, err = o.prepareFactoryImage(ctx, s, made, options.Delivery, viaManager); err != nil {
+		if state.Image, err = o.prepareFactoryImage(ctx, s, rendered, options.Delivery, viaManager); err != nil {
 			return err
 		}
-		if state.SectorBytes, err = imageSectorSize(made); err != nil {
+		if state.SectorBytes, err = imageSectorSize(rendered); err != nil {
 			return err
 		}
-		state.Plain = false
+		state.PlainImage = false
 	}
-	if state.PlainVersion = o.plainImageVersion(ctx, s); state.Plain && state.PlainVersion == "" {
+	if state.PlainVersion = o.plainImageVersion(ctx, s); state.PlainImage && state.PlainVersion == "" {
 		run.Warn(ctx, "neither the address nor the beginning of the image in %s tells its Talos version: the install fails in the end unless it is %s", imageEnvVar(s), state.TalosVersion)
 	}
 
@@ -92,12 +92,12 @@ func (o *Operations) chooseImage(ctx context.Context, run *workflow.Run, s fleet
 
 // usesImageCache reports whether the machine downloads its files from the manager. With push delivery it does so only on explicit request.
 func (o *Operations) usesImageCache(options Options) (bool, error) {
-	able := o.ImageCache != nil && o.URL != ""
-	if options.ViaManager && !able {
+	available := o.ImageCache != nil && o.URL != ""
+	if options.ViaManager && !available {
 		return false, fleet.Errorf(fleet.Invalid, "machines cannot get images from this program: HOST is not set").
 			WithCause(fleet.Cause{Code: fleet.CodeManagerUnreachable}).WithHint("set HOST to the address under which servers reach it, or install without --via-manager")
 	}
-	return able && (options.ViaManager || o.ViaManager && options.Delivery != fleet.Push), nil
+	return available && (options.ViaManager || o.ViaManager && options.Delivery != fleet.Push), nil
 }
 
 // prepareDownload checks that a file is available and returns the URL from which the machine downloads it.
@@ -125,7 +125,7 @@ func (o *Operations) waitIfImageSlow(ctx context.Context, image string, err erro
 // prepareFactoryImage registers the server's schematic, extended by our /config URL, and returns its image URL. The plain
 // schematic is registered too, because the installer image for upgrades uses it. If the factory is down and the image may be
 // cached, the URL is computed locally.
-func (o *Operations) prepareFactoryImage(ctx context.Context, s fleet.Server, made patches.ServerConfig, delivery fleet.Delivery, mayBeCached bool) (string, error) {
+func (o *Operations) prepareFactoryImage(ctx context.Context, s fleet.Server, rendered patches.ServerConfig, delivery fleet.Delivery, mayBeCached bool) (string, error) {
 	create := func(yaml string) (string, error) {
 		id, err := o.Factory.CreateSchematic(ctx, yaml)
 		if err != nil && mayBeCached && fleet.KindOf(err) == fleet.Unavailable {
@@ -134,12 +134,12 @@ func (o *Operations) prepareFactoryImage(ctx context.Context, s fleet.Server, ma
 		}
 		return id, err
 	}
-	id, err := create(made.Schematic.YAML)
+	id, err := create(rendered.Schematic.YAML)
 	if err != nil {
 		return "", err
 	}
 	if delivery != fleet.Push { // a machine with a config URL never reaches maintenance mode
-		yaml, err := o.Factory.WithKernelArg(made.Schematic.YAML, "talos.config="+o.configURL())
+		yaml, err := o.Factory.WithKernelArg(rendered.Schematic.YAML, "talos.config="+o.configURL())
 		if err != nil {
 			return "", err
 		}
@@ -147,5 +147,5 @@ func (o *Operations) prepareFactoryImage(ctx context.Context, s fleet.Server, ma
 			return "", err
 		}
 	}
-	return o.Factory.ImageURL(id, made.Input.TalosVersion, "metal", string(s.Architecture)), nil
+	return o.Factory.ImageURL(id, rendered.Input.TalosVersion, "metal", string(s.Architecture)), nil
 }

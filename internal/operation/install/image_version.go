@@ -22,14 +22,14 @@ func (o *Operations) plainImageVersion(ctx context.Context, s fleet.Server) stri
 // checkTalosVersion refuses an install whose image or installer has another Talos version than the server should run.
 // selfInstalls is set if Talos installs itself, after kexec or from maintenance mode.
 func (o *Operations) checkTalosVersion(ctx context.Context, s fleet.Server, selfInstalls bool) error {
-	made, err := o.Renderer.MachineConfig(ctx, s)
+	rendered, err := o.Renderer.MachineConfig(ctx, s)
 	if err != nil {
 		return err
 	}
 	if selfInstalls {
-		return checkInstallerVersion(s, made)
+		return checkInstallerVersion(s, rendered)
 	}
-	return checkImageVersion(s, made.Cluster, o.plainImageVersion(ctx, s), made.Input.TalosVersion)
+	return checkImageVersion(s, rendered.Cluster, o.plainImageVersion(ctx, s), rendered.Input.TalosVersion)
 }
 
 // checkPlannedVersion is the last version check before the disk is written. By now the boot method and the server's architecture
@@ -39,35 +39,35 @@ func (o *Operations) checkPlannedVersion(ctx context.Context, run *workflow.Run,
 	if _, err := run.Get(rescueStateKey, &boot); err != nil {
 		return err
 	}
-	made, err := o.Renderer.MachineConfig(ctx, s)
+	rendered, err := o.Renderer.MachineConfig(ctx, s)
 	if err != nil {
 		return err
 	}
-	return state.checkTalosVersion(s, made, boot.MaintenanceFingerprint != "")
+	return state.checkTalosVersion(s, rendered, boot.MaintenanceFingerprint != "")
 }
 
 // checkTalosVersion checks the version of the files that the install has chosen.
-func (state *installState) checkTalosVersion(s fleet.Server, made patches.ServerConfig, maintenance bool) error {
+func (state *installState) checkTalosVersion(s fleet.Server, rendered patches.ServerConfig, maintenance bool) error {
 	if maintenance || state.Image == "" {
-		return checkInstallerVersion(s, made)
+		return checkInstallerVersion(s, rendered)
 	}
-	return checkImageVersion(s, made.Cluster, state.PlainVersion, state.TalosVersion)
+	return checkImageVersion(s, rendered.Cluster, state.PlainVersion, state.TalosVersion)
 }
 
-func checkImageVersion(s fleet.Server, c fleet.Cluster, image, wanted string) error {
-	if wanted = machineconfig.NormalizeVersion(wanted); image == "" || image == wanted {
+func checkImageVersion(s fleet.Server, c fleet.Cluster, imageVersion, wanted string) error {
+	if wanted = machineconfig.NormalizeVersion(wanted); imageVersion == "" || imageVersion == wanted {
 		return nil
 	}
 	variable := imageEnvVar(s)
 	hint := fleet.Advicef("set %s to an image of %s, or unset it to use the image factory, and restart the manager", variable, wanted)
-	if c.BootstrappedAt.IsZero() && machineconfig.CheckTalosVersion(image) == nil {
-		flags := []string{"--talos-version", image}
-		if machineconfig.CheckVersions(image, c.KubernetesVersion) != nil {
-			flags = append(flags, "--kubernetes-version", machineconfig.DefaultKubernetesFor(image))
+	if c.BootstrappedAt.IsZero() && machineconfig.CheckTalosVersion(imageVersion) == nil {
+		flags := []string{"--talos-version", imageVersion}
+		if machineconfig.CheckVersions(imageVersion, c.KubernetesVersion) != nil {
+			flags = append(flags, "--kubernetes-version", machineconfig.DefaultKubernetesFor(imageVersion))
 		}
 		hint = fleet.Advicef("%s. Or give the cluster the version of the image: %s", hint, fleet.Command("cluster update", c.Name, flags...))
 	}
-	return fleet.Errorf(fleet.Refused, "%s names an image of Talos %s, but server %s is to run %s in cluster %s", variable, image, s.Name, wanted, c.Name).
+	return fleet.Errorf(fleet.Refused, "%s names an image of Talos %s, but server %s is to run %s in cluster %s", variable, imageVersion, s.Name, wanted, c.Name).
 		WithCause(fleet.Cause{Code: fleet.CodeImage}).WithHint("%s", hint)
 }
 
@@ -75,15 +75,15 @@ func imageEnvVar(s fleet.Server) string {
 	return "TALOS_" + strings.ToUpper(string(s.Architecture)) + "_IMAGE_URL"
 }
 
-func checkInstallerVersion(s fleet.Server, made patches.ServerConfig) error {
-	name, _, _ := strings.Cut(made.Config.InstallImage, "@")
+func checkInstallerVersion(s fleet.Server, rendered patches.ServerConfig) error {
+	name, _, _ := strings.Cut(rendered.Config.InstallImage, "@")
 	tag := machineconfig.NormalizeVersion(name[strings.LastIndex(name, ":")+1:])
-	wanted := machineconfig.NormalizeVersion(made.Input.TalosVersion)
+	wanted := machineconfig.NormalizeVersion(rendered.Input.TalosVersion)
 	isRelease := strings.Count(tag, ".") >= 2 && machineconfig.CheckTalosVersion(tag) == nil
 	if !isRelease || strings.HasPrefix(tag+"-", wanted+"-") { // users add their own suffixes
 		return nil
 	}
-	return fleet.Errorf(fleet.Refused, "config %s names an installer of Talos %s, but server %s is to run %s in cluster %s", made.Config.Name, tag, s.Name, wanted, made.Cluster.Name).
+	return fleet.Errorf(fleet.Refused, "config %s names an installer of Talos %s, but server %s is to run %s in cluster %s", rendered.Config.Name, tag, s.Name, wanted, rendered.Cluster.Name).
 		WithCause(fleet.Cause{Code: fleet.CodeImage}).
-		WithHint("name an installer of %s: %s", wanted, fleet.Command("config update", made.Config.Name, "--install-image", "IMAGE"))
+		WithHint("name an installer of %s: %s", wanted, fleet.Command("config update", rendered.Config.Name, "--install-image", "IMAGE"))
 }

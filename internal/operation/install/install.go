@@ -149,9 +149,9 @@ func (o *Operations) stepsForRun(run *workflow.Run) ([]workflow.Step, error) {
 // installSteps lists what an install does, in order. Nothing is lost before "write the image" or "load Talos' kernel"; after
 // that, the old system is gone. With BootAuto, the first step decides which steps follow.
 func (o *Operations) installSteps(boot fleet.BootMethod) []workflow.Step {
-	steps := []workflow.Step{{Name: "check the records", Do: o.checkRecords}}
+	steps := []workflow.Step{{Name: "check the records", Do: o.prepareInstall}}
 	steps = append(steps, o.rescueSteps()...)
-	steps = append(steps, workflow.Step{Name: "choose the disk", Do: o.withArchitectureCheck(o.chooseDisk)})
+	steps = append(steps, workflow.Step{Name: "choose the disk", Do: o.withBootFilesForArchitecture(o.chooseDisk)})
 	switch boot {
 	case fleet.BootAuto:
 		return steps
@@ -186,11 +186,11 @@ type installState struct {
 	Image        string `json:"image"`
 	// Architecture is the architecture of Image; "" if an earlier release started the install.
 	Architecture fleet.Architecture `json:"architecture,omitempty"`
-	Plain        bool               `json:"plain,omitempty"`        // the image comes from our settings, not the factory
+	PlainImage   bool               `json:"plain,omitempty"`        // the image comes from our settings, not the factory
 	PlainVersion string             `json:"plainVersion,omitempty"` // Talos version of a plain image; "" if unknown
 	SectorBytes  int                `json:"sector,omitempty"`       // of the disks that the image is built for; 0 if unknown
 	Disk         fleet.Disk         `json:"disk,omitzero"`
-	Writing      bool               `json:"writing,omitempty"` // from here on the disk holds what we wrote
+	WriteStarted bool               `json:"writing,omitempty"` // from here on the disk holds what we wrote
 	FailedWrites int                `json:"failed,omitempty"`
 	AttemptID    string             `json:"attempt,omitempty"` // identifies this attempt; see writeToken
 	Firmware     string             `json:"firmware,omitempty"`
@@ -199,7 +199,7 @@ type installState struct {
 	Kernel      string           `json:"kernel,omitempty"`
 	Initramfs   string           `json:"initramfs,omitempty"`
 	CommandLine string           `json:"commandLine,omitempty"`
-	NoKexec     bool             `json:"noKexec,omitempty"` // kexec failed on this machine; the next attempt decides again
+	KexecFailed bool             `json:"noKexec,omitempty"` // the next attempt chooses the boot method again
 	// Installer is the image to upgrade to if the Talos in maintenance mode is already installed; otherwise "".
 	Installer string `json:"installer,omitempty"`
 	// BootConflicts are the systems on other disks that would boot instead of Talos. ConfirmedQuestion is the text that a person
@@ -215,7 +215,7 @@ func (state *installState) isPlannedVersion(tag string) bool {
 	return machineconfig.NormalizeVersion(state.TalosVersion) == tag
 }
 
-func (o *Operations) checkRecords(ctx context.Context, run *workflow.Run) error {
+func (o *Operations) prepareInstall(ctx context.Context, run *workflow.Run) error {
 	s, driver, err := o.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
@@ -241,7 +241,7 @@ func (o *Operations) checkRecords(ctx context.Context, run *workflow.Run) error 
 	if err := o.EnsureBootstrap(ctx, run.Operation().Actor, s); err != nil {
 		return err
 	}
-	made, err := o.Renderer.MachineConfig(ctx, s)
+	rendered, err := o.Renderer.MachineConfig(ctx, s)
 	if err != nil {
 		return err
 	}
@@ -256,14 +256,14 @@ func (o *Operations) checkRecords(ctx context.Context, run *workflow.Run) error 
 		return workflow.Wait("the steps that follow", time.Millisecond)
 	}
 
-	if err := o.chooseBootFiles(ctx, run, s, made, options, &state); err != nil {
+	if err := o.chooseBootFiles(ctx, run, s, rendered, options, &state); err != nil {
 		return err
 	}
 	for _, w := range o.installWarnings(ctx, s) {
 		run.Warn(ctx, "%s (%s)", w.Text, w.Hint)
 	}
 	if s.Provider != fleet.Manual {
-		if err := state.checkTalosVersion(s, made, false); err != nil {
+		if err := state.checkTalosVersion(s, rendered, false); err != nil {
 			return err
 		}
 	}

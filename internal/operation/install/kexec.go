@@ -72,12 +72,12 @@ func (o *Operations) chooseBootMethod(ctx context.Context, run *workflow.Run, s 
 		state.Boot = fleet.BootKexec
 		return false, o.checkKexecPossible(s)
 	}
-	if options.Boot != fleet.BootAuto || state.Boot != "" && !state.NoKexec {
+	if options.Boot != fleet.BootAuto || state.Boot != "" && !state.KexecFailed {
 		return false, nil
 	}
 	why := "the machine cannot start another kernel"
-	if state.NoKexec {
-		state.Boot, state.NoKexec = fleet.BootImage, false
+	if state.KexecFailed {
+		state.Boot, state.KexecFailed = fleet.BootImage, false
 	} else if state.Boot, why, err = o.preferredBootMethod(ctx, s); err != nil {
 		return false, err
 	}
@@ -105,11 +105,11 @@ func (o *Operations) preferredBootMethod(ctx context.Context, s fleet.Server) (b
 		return "", "", err
 	}
 
-	costly, ok := driver.(provider.CostEstimator)
+	estimator, ok := driver.(provider.CostEstimator)
 	if !ok {
 		return fleet.BootImage, "its restarts are not counted", nil
 	}
-	for _, c := range costly.RescueCosts() {
+	for _, c := range estimator.RescueCosts() {
 		if !c.Bottleneck || c.RestartCalls == 0 {
 			continue
 		}
@@ -117,9 +117,9 @@ func (o *Operations) preferredBootMethod(ctx context.Context, s fleet.Server) (b
 		if err != nil {
 			return "", "", err
 		}
-		used, back := state.Used(c.Limit.Calls, c.Limit.Window, c.Limit.Refill, o.Now())
+		used, restoredAt := state.Used(c.Limit.Calls, c.Limit.Window, c.Limit.Refill, o.Now())
 		if left := (c.Limit.Calls - used) / c.RestartCalls; left <= restartReserve {
-			return fleet.BootKexec, fmt.Sprintf("%d restarts are left of the account's budget until %s", max(0, left), back.Format("15:04:05")), nil
+			return fleet.BootKexec, fmt.Sprintf("%d restarts are left of the account's budget until %s", max(0, left), restoredAt.Format("15:04:05")), nil
 		}
 	}
 
@@ -127,13 +127,13 @@ func (o *Operations) preferredBootMethod(ctx context.Context, s fleet.Server) (b
 }
 
 // chooseKernel is like chooseImage for kexec. It uses the unchanged schematic, because the config URL goes on the kernel command line.
-func (o *Operations) chooseKernel(ctx context.Context, run *workflow.Run, s fleet.Server, made patches.ServerConfig, state *installState) error {
-	id, err := o.Factory.CreateSchematic(ctx, made.Schematic.YAML)
+func (o *Operations) chooseKernel(ctx context.Context, run *workflow.Run, s fleet.Server, rendered patches.ServerConfig, state *installState) error {
+	id, err := o.Factory.CreateSchematic(ctx, rendered.Schematic.YAML)
 	if err != nil {
 		return err
 	}
-	version, arch := made.Input.TalosVersion, string(s.Architecture)
-	state.TalosVersion, state.Image, state.Plain, state.SectorBytes = version, "", false, 0
+	version, arch := rendered.Input.TalosVersion, string(s.Architecture)
+	state.TalosVersion, state.Image, state.PlainImage, state.SectorBytes = version, "", false, 0
 	state.Kernel, state.Initramfs = o.Factory.KernelURL(id, version, arch), o.Factory.InitramfsURL(id, version, arch)
 	run.Log(ctx, "Talos %s from %s and %s, by kexec", version, fleet.RedactURL(state.Kernel), fleet.RedactURL(state.Initramfs))
 	options, err := installOptions(run)
@@ -250,7 +250,7 @@ func (o *Operations) startKernelLoad(ctx context.Context, run *workflow.Run, ses
 func (o *Operations) handleLoadFailure(ctx context.Context, run *workflow.Run, options Options, state installState, k rescue.Kernel, status rescue.WriteStatus, err error) error {
 	unsupported := k.IsUnstartable(status)
 	if unsupported && options.Boot == fleet.BootAuto {
-		state.NoKexec = true
+		state.KexecFailed = true
 		err = fleet.Errorf(fleet.KindOf(err), "%w", err).
 			WithCause(fleet.Cause{Code: fleet.CodeKernel}).WithHint("the next attempt writes the image: %s", operation.RetryCommand(run))
 	}

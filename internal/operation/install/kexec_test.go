@@ -17,9 +17,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
 )
 
-// With kexec, Talos starts from the rescue system: the firmware boots twice less, an older Talos on the disk does not win, and
-// the META values are present from the start. Talos before 1.9 would come up without its network, so the install fails before it
-// changes the disk.
+// With a static network, Talos before 1.9 would come up unreachable, so the install fails before it changes the disk.
 func TestAStaticNetworkIsRefusedToATalosThatCannotTakeIt(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

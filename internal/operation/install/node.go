@@ -69,7 +69,7 @@ func (o *Operations) verifyInstalledNode(ctx context.Context, run *workflow.Run)
 	if _, err := run.Get(installStateKey, &state); err != nil {
 		return err
 	}
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return o.checkVersionAndUUID(ctx, run, node, s, state) })
+	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return o.verifyAndRecordNode(ctx, run, node, s, state) })
 	if err == nil {
 		if err := o.Store.RevokeConfigCode(ctx, s.ID); err != nil { // its one-time code has served its purpose
 			return err
@@ -151,7 +151,7 @@ func (o *Operations) resendLostConfig(ctx context.Context, run *workflow.Run, s 
 	return true, workflow.Wait("Talos on "+s.Name+" to answer with the cluster's certificates", o.Paced(nodePollInterval))
 }
 
-func (o *Operations) checkVersionAndUUID(ctx context.Context, run *workflow.Run, node *talos.Node, s fleet.Server, state installState) error {
+func (o *Operations) verifyAndRecordNode(ctx context.Context, run *workflow.Run, node *talos.Node, s fleet.Server, state installState) error {
 	version, err := node.Version(ctx)
 	if err != nil {
 		return err
@@ -207,7 +207,7 @@ func (o *Operations) labelNode(ctx context.Context, run *workflow.Run) error {
 		return err
 	}
 	state := finalState(run)
-	err = o.applyRules(ctx, run, s)
+	err = o.applyNodeRules(ctx, run, s)
 	switch kind := fleet.KindOf(err); {
 	case err == nil:
 		return o.SetServerState(ctx, s, state)
@@ -218,8 +218,8 @@ func (o *Operations) labelNode(ctx context.Context, run *workflow.Run) error {
 	return err
 }
 
-// applyRules sets the labels and taints of the cluster's rules on the server's node.
-func (o *Operations) applyRules(ctx context.Context, run *workflow.Run, s fleet.Server) error {
+// applyNodeRules sets the labels and taints of the cluster's rules on the server's node.
+func (o *Operations) applyNodeRules(ctx context.Context, run *workflow.Run, s fleet.Server) error {
 	k, err := o.Kubernetes(ctx, s.Assignment.ClusterID)
 	if err != nil {
 		return err
@@ -243,7 +243,7 @@ func (o *Operations) applyRules(ctx context.Context, run *workflow.Run, s fleet.
 	return nil
 }
 
-// formatLabelsAndTaints uses the notation of kubectl.
+// formatLabelsAndTaints lists labels and taints in the notation of kubectl.
 func formatLabelsAndTaints(labels map[string]string, taints []fleet.Taint) string {
 	var out []string
 	for _, key := range slices.Sorted(maps.Keys(labels)) {

@@ -66,10 +66,10 @@ func problemFrom(err error) Problem {
 // PlannedPhase is one phase of an install. It first waits, then works.
 type PlannedPhase struct {
 	Name     string    // one of the Phase constants
-	Start    time.Time // of its wait, or of its work if it does not wait
-	Works    time.Time // the end of its wait
+	Start    time.Time // when its wait begins, or its work if it does not wait
+	Works    time.Time // when its wait ends
 	End      time.Time
-	WaitsFor string // "the restart budget of account robot"; "" if it does not wait
+	WaitsFor string // such as "the bootstrap of cluster prod"; "" if it does not wait
 }
 
 // The phases of an install, in order, followed by the phases of its cluster.
@@ -100,7 +100,7 @@ type PhaseTime struct {
 	Provider fleet.Provider
 	Phase    string
 	Duration time.Duration
-	// Samples is the number of past operations whose median Duration is. 0 means a typical value.
+	// Samples is the number of past operations from which Duration is the median. If it is 0, Duration is a typical value.
 	Samples int
 }
 

@@ -87,7 +87,7 @@ func restartOffsets(at []time.Time) []time.Duration {
 }
 
 // The forecast matches what the engine and the budget do.
-func TestAPlanIsWhatHappens(t *testing.T) {
+func TestAPlanMatchesTheActualInstalls(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.New(t).WithExactPolling()
@@ -285,7 +285,7 @@ func TestADryRunShowsWhatWouldBeDone(t *testing.T) {
 	})
 }
 
-// The plan suggests a shorter way for a worker without a control plane.
+// The plan reports a worker without a control plane, and a server without a cluster.
 func TestAPlanNamesWhatIsMissing(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

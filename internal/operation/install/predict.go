@@ -18,17 +18,17 @@ import (
 // predictVerdict returns the verdict on an install that has not started. maintenance is set if Talos is known to answer in
 // maintenance mode.
 func (o *Operations) predictVerdict(ctx context.Context, s fleet.Server, options Options, maintenance bool) (verdict.Verdict, fleet.DiskPolicy, error) {
-	c, err := o.verdictInput(ctx, s, options)
+	input, err := o.verdictInput(ctx, s, options)
 	if err != nil {
 		return verdict.Verdict{}, "", err
 	}
-	c.InMaintenanceMode = maintenance
+	input.InMaintenanceMode = maintenance
 	if !maintenance {
-		if c.Image, err = o.predictImage(ctx, s, options); err != nil {
+		if input.Image, err = o.predictImage(ctx, s, options); err != nil {
 			return verdict.Verdict{}, "", err
 		}
 	}
-	return verdict.Predict(c), c.Policy, nil
+	return verdict.Predict(input), input.Policy, nil
 }
 
 // predictImage describes the image without contacting the factory. It returns the zero value if the server's config cannot be rendered.
@@ -46,18 +46,18 @@ func (o *Operations) predictImage(ctx context.Context, s fleet.Server, options O
 	if plain := o.Images[s.Architecture]; plain != "" {
 		return verdict.Image{File: plain}, nil
 	}
-	made, err := o.Renderer.MachineConfig(ctx, s)
+	rendered, err := o.Renderer.MachineConfig(ctx, s)
 	if err != nil {
 		return verdict.Image{}, ctx.Err() // the install is refused for that anyway
 	}
-	sector, err := imageSectorSize(made)
-	return verdict.Image{File: o.Factory.ImageURL("", made.Input.TalosVersion, "metal", string(s.Architecture)), SectorBytes: sector}, err
+	sector, err := imageSectorSize(rendered)
+	return verdict.Image{File: o.Factory.ImageURL("", rendered.Input.TalosVersion, "metal", string(s.Architecture)), SectorBytes: sector}, err
 }
 
 // imageSectorSize returns the disk sector size, in bytes, for which the factory builds the server's image.
-func imageSectorSize(made patches.ServerConfig) (int, error) {
-	what, err := imagefactory.ParseSchematic(made.Schematic.YAML)
-	return cmp.Or(int(what.SectorSize), 512), err
+func imageSectorSize(rendered patches.ServerConfig) (int, error) {
+	schematic, err := imagefactory.ParseSchematic(rendered.Schematic.YAML)
+	return cmp.Or(int(schematic.SectorSize), 512), err
 }
 
 // predictProblems returns why an install of the server would be refused now, and what it would ask.
@@ -118,7 +118,7 @@ func (o *Operations) predictProblems(ctx context.Context, s fleet.Server, option
 // precheckUpgradable runs checkUpgradable on the Talos that answers in maintenance mode now. Anything that cannot be determined
 // is left to the install.
 func (o *Operations) precheckUpgradable(ctx context.Context, s fleet.Server) error {
-	made, err := o.Renderer.MachineConfig(ctx, s)
+	rendered, err := o.Renderer.MachineConfig(ctx, s)
 	if err != nil {
 		return nil //nolint:nilerr // one of the problems already
 	}
@@ -128,7 +128,7 @@ func (o *Operations) precheckUpgradable(ctx context.Context, s fleet.Server) err
 	if _, installed := verdict.SystemDisk(facts); err != nil || !installed {
 		return nil //nolint:nilerr // it does not say, or was wiped since its facts were read
 	}
-	return checkUpgradable(s, made, version.Tag)
+	return checkUpgradable(s, rendered, version.Tag)
 }
 
 // previewProbeTimeout is how long a machine may take to answer for a mere prediction.

@@ -56,7 +56,7 @@ func TestTheUnusedSystemOfACloudServerNeedsNoQuestion(t *testing.T) {
 }
 
 // The disk of a Cloud server created through the API has neither a WWID nor a serial number.
-func TestOurOwnDiskIsKnownWithoutAName(t *testing.T) {
+func TestOurOwnDiskIsRecognisedWithoutAnID(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.New(t)
@@ -124,7 +124,7 @@ func TestObstaclesToAnInstallAreReportedInAdvance(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			outlook, err := l.Ops.DiskChoices(t.Context(), s, install.Options{})
+			choices, err := l.Ops.DiskChoices(t.Context(), s, install.Options{})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -132,7 +132,7 @@ func TestObstaclesToAnInstallAreReportedInAdvance(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			reply := []string{outlook[0].Problem, page.Refusal}
+			reply := []string{choices[0].Problem, page.Refusal}
 			for _, all := range [][]install.Problem{plan.Servers[0].Problems, dry.Problems} {
 				if (len(all) == 1) != (tc.text != "") {
 					t.Fatalf("%q: %+v", tc.text, all)

@@ -130,24 +130,24 @@ func (o *Operations) previewSteps(p Preview) []string {
 
 // previewImage fills in the image URLs. The factory names images by content hash, so it need not be contacted.
 func (o *Operations) previewImage(ctx context.Context, s fleet.Server, options Options, p *Preview) error {
-	made, err := o.Renderer.MachineConfig(ctx, s)
+	rendered, err := o.Renderer.MachineConfig(ctx, s)
 	if err != nil {
 		return ctx.Err() // already reported as a problem
 	}
-	p.Cluster, p.TalosVersion = made.Cluster.Name, made.Input.TalosVersion
+	p.Cluster, p.TalosVersion = rendered.Cluster.Name, rendered.Input.TalosVersion
 	viaManager, err := o.usesImageCache(options)
 	if err != nil {
 		p.Problems = append(p.Problems, problemFrom(err))
 	}
 
-	version, arch := made.Input.TalosVersion, string(s.Architecture)
+	version, arch := rendered.Input.TalosVersion, string(s.Architecture)
 	if p.Maintenance { // it pulls the installer that its config names
-		p.Schematic, err = o.Factory.SchematicID(made.Schematic.YAML)
+		p.Schematic, err = o.Factory.SchematicID(rendered.Schematic.YAML)
 		return err
 	}
 
 	if p.Boot == fleet.BootKexec {
-		p.Schematic, err = o.Factory.SchematicID(made.Schematic.YAML)
+		p.Schematic, err = o.Factory.SchematicID(rendered.Schematic.YAML)
 		p.Kernel, p.Initramfs = o.Factory.KernelURL(p.Schematic, version, arch), o.Factory.InitramfsURL(p.Schematic, version, arch)
 		if viaManager {
 			p.Kernel, p.Initramfs = o.ImageCache.URL(p.Kernel, ""), o.ImageCache.URL(p.Initramfs, "")
@@ -157,7 +157,7 @@ func (o *Operations) previewImage(ctx context.Context, s fleet.Server, options O
 
 	p.Image, p.Plain = o.Images[s.Architecture], true
 	if p.Image == "" {
-		if p.Schematic, err = o.imageSchematicID(made, p.Delivery); err != nil {
+		if p.Schematic, err = o.imageSchematicID(rendered, p.Delivery); err != nil {
 			return err
 		}
 		p.Image, p.Plain = o.Factory.ImageURL(p.Schematic, version, "metal", arch), false
@@ -170,11 +170,11 @@ func (o *Operations) previewImage(ctx context.Context, s fleet.Server, options O
 }
 
 // imageSchematicID computes the schematic ID that prepareFactoryImage would use, without contacting the factory.
-func (o *Operations) imageSchematicID(made patches.ServerConfig, delivery fleet.Delivery) (string, error) {
+func (o *Operations) imageSchematicID(rendered patches.ServerConfig, delivery fleet.Delivery) (string, error) {
 	if delivery == fleet.Push {
-		return o.Factory.SchematicID(made.Schematic.YAML)
+		return o.Factory.SchematicID(rendered.Schematic.YAML)
 	}
-	yaml, err := o.Factory.WithKernelArg(made.Schematic.YAML, "talos.config="+o.configURL())
+	yaml, err := o.Factory.WithKernelArg(rendered.Schematic.YAML, "talos.config="+o.configURL())
 	if err != nil {
 		return "", err
 	}
@@ -231,9 +231,9 @@ func (o *Operations) previewScripts(s fleet.Server, options Options, p Preview) 
 
 	calls := []scriptCall{{"read the facts", "facts.sh", rescue.Tools}, {"release the disk", "release-disk.sh", []string{disk}}}
 	if p.Boot == fleet.BootKexec {
-		calls = append(calls, kexecCalls(p, disk)...)
+		calls = append(calls, kexecScriptCalls(p, disk)...)
 	} else {
-		calls = append(calls, o.imageCalls(options, p, disk)...)
+		calls = append(calls, o.imageScriptCalls(options, p, disk)...)
 	}
 
 	calls = append(calls,
@@ -259,9 +259,9 @@ func (o *Operations) previewScripts(s fleet.Server, options Options, p Preview) 
 	return all, nil
 }
 
-// imageCalls returns the calls that write an image and its boot data. META is always written for pull delivery, and for push
+// imageScriptCalls returns the calls that write an image and its boot data. META is always written for pull delivery, and for push
 // only if it has values.
-func (o *Operations) imageCalls(options Options, p Preview, disk string) []scriptCall {
+func (o *Operations) imageScriptCalls(options Options, p Preview, disk string) []scriptCall {
 	path, _, _ := strings.Cut(p.Image, "?")
 	write := []string{placeholder, disk, p.Image, path[strings.LastIndex(path, ".")+1:], options.ImageSHA256, placeholder}
 	calls := []scriptCall{
@@ -279,8 +279,8 @@ func (o *Operations) imageCalls(options Options, p Preview, disk string) []scrip
 	return calls
 }
 
-// kexecCalls returns the calls that load a kernel. Its command line carries the values that META otherwise would.
-func kexecCalls(p Preview, disk string) []scriptCall {
+// kexecScriptCalls returns the calls that load a kernel. Its command line carries the values that META otherwise would.
+func kexecScriptCalls(p Preview, disk string) []scriptCall {
 	load := []string{placeholder, disk, p.Kernel, p.Initramfs}
 	return []scriptCall{
 		{"load Talos' kernel", "start.sh", append([]string{"load-kernel.sh"}, load...)},

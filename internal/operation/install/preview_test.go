@@ -21,7 +21,7 @@ type scriptCalls struct {
 	all [][]string
 }
 
-func (h *scriptCalls) record(command string) {
+func (calls *scriptCalls) record(command string) {
 	line, ok := strings.CutPrefix(command, "bash -s --")
 	if !ok {
 		return
@@ -33,9 +33,9 @@ func (h *scriptCalls) record(command string) {
 	if strings.TrimSpace(line) == "" {
 		args = nil
 	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.all = append(h.all, args)
+	calls.mu.Lock()
+	defer calls.mu.Unlock()
+	calls.all = append(calls.all, args)
 }
 
 // argumentsMatch reports whether ran matches the arguments that a dry run showed. "…" matches anything.

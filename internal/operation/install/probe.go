@@ -62,9 +62,9 @@ func (o *Operations) Probe(ctx context.Context, actor, ref string) (ProbeResult,
 		reinstall = fleet.Advicef("%s, then assign it to its cluster again, and %s", fleet.UnassignCommand(s.Name), reinstall)
 	}
 
-	if was, is := s.Facts.UUID, p.Facts.UUID; was != "" && is != was && is != s.NodeUUID() {
+	if oldUUID, newUUID := s.Facts.UUID, p.Facts.UUID; oldUUID != "" && newUUID != oldUUID && newUUID != s.NodeUUID() {
 		p.Text += fmt.Sprintf("; it is another machine than before: that was %s %s with UUID %s, this is %s %s with UUID %s",
-			s.Facts.Manufacturer, s.Facts.Product, was, p.Facts.Manufacturer, p.Facts.Product, is)
+			s.Facts.Manufacturer, s.Facts.Product, oldUUID, p.Facts.Manufacturer, p.Facts.Product, newUUID)
 		return p.withAdvice(fleet.Advicef("look whose address it is. If it took the other's place: %s asks, and goes on with it", reinstall)), nil
 	}
 	if s.IsNode() {
@@ -126,7 +126,7 @@ func (o *Operations) probeTalosPort(ctx context.Context, s fleet.Server, withFac
 	probe := o.ProbeTalos(ctx, s)
 	switch {
 	case probe.Configured:
-		p := o.identifyCluster(ctx, s)
+		p := o.probeConfiguredTalos(ctx, s)
 		p.Certificate = probe.Fingerprint
 		return p
 	case probe.Err != nil:
@@ -149,8 +149,8 @@ func (o *Operations) probeTalosPort(ctx context.Context, s fleet.Server, withFac
 	return p
 }
 
-// identifyCluster finds out whether a configured Talos belongs to its server's cluster, another of our clusters, or an unknown one.
-func (o *Operations) identifyCluster(ctx context.Context, s fleet.Server) ProbeResult {
+// probeConfiguredTalos finds out whether a configured Talos belongs to its server's cluster, another of our clusters, or an unknown one.
+func (o *Operations) probeConfiguredTalos(ctx context.Context, s fleet.Server) ProbeResult {
 	unknown := ProbeResult{
 		Found: FoundTalos, Text: "a Talos of a cluster that is not known here answers at " + s.Address(),
 		Hint: "if nobody needs it, reset it: talosctl reset --reboot puts it into maintenance mode",

@@ -161,13 +161,13 @@ func (o *Operations) waitForMaintenanceMode(ctx context.Context, run *workflow.R
 	cause := fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}
 	what := "Talos on " + s.Name + " to run in maintenance mode"
 	if p.Fingerprint != "" { // it has answered before
-		return workflow.Wait(what, o.Paced(pushPollInterval)).WithTimeout(o.timeoutFrom(run, p.FirstSeenAt, configFetchTimeout)).WithCause(cause).WithHint("%s", hint)
+		return workflow.Wait(what, o.Paced(pushPollInterval)).WithTimeout(o.pauseTimeoutAfter(run, p.FirstSeenAt, configFetchTimeout)).WithCause(cause).WithHint("%s", hint)
 	}
 	nextAction, last, err := o.escalateTalosBoot(ctx, run, s, driver, hint)
 	if err != nil {
 		return err
 	}
-	return workflow.Wait(what+nextAction, o.Paced(pushPollInterval)).WithTimeout(o.timeoutFrom(run, last, configFetchTimeout)).WithCause(cause).WithHint("%s", hint)
+	return workflow.Wait(what+nextAction, o.Paced(pushPollInterval)).WithTimeout(o.pauseTimeoutAfter(run, last, configFetchTimeout)).WithCause(cause).WithHint("%s", hint)
 }
 
 // verifyMaintenanceMachine checks that the machine in maintenance mode is the installed server and runs the Talos that was written.
@@ -202,8 +202,8 @@ func (o *Operations) verifyMaintenanceMachine(ctx context.Context, run *workflow
 	return nil
 }
 
-func wrongTalosError(s fleet.Server, runs, installed string) error {
-	return fleet.Errorf(fleet.Refused, "server %s runs Talos %s, installed was %s", s.Name, runs, installed).
+func wrongTalosError(s fleet.Server, running, installed string) error {
+	return fleet.Errorf(fleet.Refused, "server %s runs Talos %s, installed was %s", s.Name, running, installed).
 		WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).
 		WithHint("another disk with an older Talos wins the boot, or the image is not what its name says: wipe the other disks in the rescue system (%s) and install again", fleet.Command("server rescue", s.Name))
 }
@@ -230,7 +230,7 @@ func (o *Operations) queryMaintenance(ctx context.Context, s fleet.Server, finge
 func (o *Operations) waitIfFactsPending(run *workflow.Run, err error, firstSeen time.Time) error {
 	switch fleet.KindOf(err) {
 	case fleet.Unavailable, fleet.NotFound:
-		return workflow.Wait("the machine to say what it is ("+err.Error()+")", o.Paced(pushPollInterval)).WithTimeout(o.timeoutFrom(run, firstSeen, diskDiscoveryTimeout))
+		return workflow.Wait("the machine to say what it is ("+err.Error()+")", o.Paced(pushPollInterval)).WithTimeout(o.pauseTimeoutAfter(run, firstSeen, diskDiscoveryTimeout))
 	}
 	return err
 }
@@ -244,13 +244,13 @@ func (o *Operations) waitIfDiscovering(err error, firstSeen time.Time) error {
 	return err
 }
 
-// sendConfig records the attempt before sending the config, so that a second attempt knows of the first.
+// sendConfig sends the config to the machine in maintenance mode. It records the attempt first, so that a second attempt knows of it.
 func (o *Operations) sendConfig(ctx context.Context, run *workflow.Run, s fleet.Server, p pushState) error {
 	s, err := o.recordSelfInstallDisk(ctx, run, s)
 	if err != nil {
 		return err
 	}
-	made, err := o.Renderer.MachineConfig(ctx, s)
+	rendered, err := o.Renderer.MachineConfig(ctx, s)
 	if err != nil {
 		return err
 	}
@@ -267,19 +267,19 @@ func (o *Operations) sendConfig(ctx context.Context, run *workflow.Run, s fleet.
 
 	reply := ""
 	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
-		reply, err = node.ApplyAuto(ctx, made.YAML)
+		reply, err = node.ApplyAuto(ctx, rendered.YAML)
 		return err
 	})
 	switch kind := fleet.KindOf(err); {
 	case err == nil:
 		return o.recordConfigSent(ctx, run, s, p, reply)
 	case kind == fleet.Unavailable: // it may have received the config
-		return workflow.Wait("Talos to say that it has the config ("+err.Error()+")", o.Paced(pushPollInterval)).WithTimeout(o.timeoutFrom(run, p.FirstSeenAt, configFetchTimeout))
+		return workflow.Wait("Talos to say that it has the config ("+err.Error()+")", o.Paced(pushPollInterval)).WithTimeout(o.pauseTimeoutAfter(run, p.FirstSeenAt, configFetchTimeout))
 	}
 
 	p.SendingAt = time.Time{}
-	if failed := run.Set(ctx, pushKey, p); failed != nil {
-		return failed
+	if otherErr := run.Set(ctx, pushKey, p); otherErr != nil {
+		return otherErr
 	}
 	if e, ok := errors.AsType[*fleet.Error](err); ok && e.Hint == "" {
 		return e.WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("Talos does not take the config as it is: change it, then %s", operation.RetryCommand(run))

@@ -115,7 +115,6 @@ func TestAMachineThatIsNotTheServerGetsNothing(t *testing.T) {
 	}
 }
 
-// The maintenance certificate changes with every boot. Data is sent only to the certificate seen first.
 func TestAMachineConfiguredElsewhereIsReported(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -48,7 +48,7 @@ func checkRescuable(s fleet.Server) error {
 func (o *Operations) rescueDefinition() operation.Definition {
 	steps := o.rescueSteps()
 	return operation.Definition{
-		Verb: verb.Rescue, Steps: operation.FixedSteps(steps...), RetryPoint: rescueRetryPoint(verb.Rescue), OnFail: o.cleanUpRescue, OnCancel: o.cleanUpRescue, NeedsNoCleanup: needsNoDisarm(steps),
+		Verb: verb.Rescue, Steps: operation.FixedSteps(steps...), RetryPoint: rescueRetryPoint(verb.Rescue), OnFail: o.cleanUpRescue, OnCancel: o.cleanUpRescue, NeedsNoCleanup: nothingToDisarmFunc(steps),
 	}
 }
 
@@ -65,9 +65,9 @@ const (
 	stepReach      = "reach the rescue system"
 )
 
-// needsNoDisarm returns a predicate that reports whether an operation with these steps has no armed rescue system still waiting
+// nothingToDisarmFunc returns a predicate that reports whether an operation with these steps has no armed rescue system still waiting
 // for its restart.
-func needsNoDisarm(steps []workflow.Step) func(fleet.Operation) bool {
+func nothingToDisarmFunc(steps []workflow.Step) func(fleet.Operation) bool {
 	return func(op fleet.Operation) bool {
 		switch op.Step {
 		case "":
@@ -97,7 +97,7 @@ type rescueState struct {
 	ArmedAt           time.Time    `json:"armed,omitzero"`   // when the rescue system was last armed; zero if it may be used up
 	ResetAt           time.Time    `json:"ordered,omitzero"` // just before the last reset
 	Resets            resetHistory `json:"orders,omitzero"`
-	RunningHostKeys   []string     `json:"ours,omitempty"`    // of an already running rescue system that accepts our key and can be rebooted
+	RunningHostKeys   []string     `json:"ours,omitempty"`    // host keys of a running rescue system that accepts our key and can be rebooted
 	HostKeys          []string     `json:"pins,omitempty"`    // pinned for this boot
 	HostKeyMismatches int          `json:"strange,omitempty"` // probes that met an unpublished host key
 	// UnconfirmedStep is the step that recorded the last reset, until it records that the reset was accepted. A crash in between
@@ -107,8 +107,8 @@ type rescueState struct {
 	MaintenanceFingerprint string `json:"maintenance,omitempty"`
 
 	ArmedCheckedAt time.Time `json:"looked,omitzero"`  // when the provider was last asked whether an unreachable server has booted
-	UsedUpAt       time.Time `json:"usedUp,omitzero"`  // when the provider first reported a boot
-	Booted         bool      `json:"booted,omitempty"` // that boot entered the rescue system, as far as is known
+	BootReportedAt time.Time `json:"usedUp,omitzero"`  // when the provider first reported the armed rescue system as used up
+	Booted         bool      `json:"booted,omitempty"` // the reported boot entered the rescue system, as far as is known
 	NeedsReset     bool      `json:"lost,omitempty"`   // the rescue system cannot come without another reset
 
 	missedRescue bool // the running system booted while no rescue system was armed
@@ -128,7 +128,7 @@ func (o *Operations) prepareRescue(ctx context.Context, run *workflow.Run) error
 	if s.Provider == fleet.Manual {
 		return o.logManualAddress(ctx, run, s)
 	}
-	if still, err := o.tryReuseRescue(ctx, run, s); still || err != nil {
+	if reused, err := o.tryReuseRescue(ctx, run, s); reused || err != nil {
 		return err
 	}
 	var boot rescueState
@@ -145,15 +145,15 @@ func (o *Operations) prepareRescue(ctx context.Context, run *workflow.Run) error
 }
 
 // reusesRescue reports whether the operation reuses an earlier attempt's rescue system.
-func reusesRescue(run *workflow.Run) (kept bool, err error) {
-	_, err = run.Get(reuseRescueKey, &kept)
-	return kept, err
+func reusesRescue(run *workflow.Run) (reuse bool, err error) {
+	_, err = run.Get(reuseRescueKey, &reuse)
+	return reuse, err
 }
 
 // tryReuseRescue reports whether the rescue system to reuse is still running. If not, it clears the state so that a new one is booted.
 func (o *Operations) tryReuseRescue(ctx context.Context, run *workflow.Run, s fleet.Server) (bool, error) {
-	kept, err := reusesRescue(run)
-	if err != nil || !kept {
+	reuse, err := reusesRescue(run)
+	if err != nil || !reuse {
 		return false, err
 	}
 	session, err := o.openPinnedRescue(ctx, run, s)
@@ -195,7 +195,7 @@ func (o *Operations) armRescue(ctx context.Context, run *workflow.Run, s fleet.S
 	if replaced != "" {
 		run.Warn(ctx, "armed before was %s: it was taken away", replaced)
 	}
-	boot.ArmedAt, boot.UsedUpAt = o.Now(), time.Time{}
+	boot.ArmedAt, boot.BootReportedAt = o.Now(), time.Time{}
 	run.Log(ctx, "rescue system armed for the next boot")
 	return boot, run.Set(ctx, rescueStateKey, boot)
 }
@@ -209,7 +209,7 @@ func (o *Operations) bootRescue(ctx context.Context, run *workflow.Run) error {
 		return o.waitForManualBoot(ctx, run, s)
 	}
 
-	if kept, err := reusesRescue(run); kept || err != nil {
+	if reuse, err := reusesRescue(run); reuse || err != nil {
 		return err
 	}
 	var boot rescueState
@@ -277,7 +277,7 @@ func (o *Operations) waitForRescueSSH(ctx context.Context, run *workflow.Run) er
 		return o.pinManualHostKey(ctx, run, s)
 	}
 
-	if kept, err := reusesRescue(run); kept || err != nil {
+	if reuse, err := reusesRescue(run); reuse || err != nil {
 		return err
 	}
 	var boot rescueState
@@ -365,15 +365,15 @@ func (o *Operations) pinFirstHostKey(ctx context.Context, run *workflow.Run, s f
 	case err == nil:
 		return o.saveHostKeys(ctx, run, s, boot, session, []string{session.HostKeyFingerprint})
 	case fleet.CauseOf(err).Code == fleet.CodeOtherMachine:
-		moved, failed := o.refreshAddresses(ctx, run, s, driver)
-		if failed != nil || moved.Address() == s.Address() {
-			return cmp.Or(failed, err)
+		moved, otherErr := o.refreshAddresses(ctx, run, s, driver)
+		if otherErr != nil || moved.Address() == s.Address() {
+			return cmp.Or(otherErr, err)
 		}
 		return workflow.Wait("the rescue system to answer at "+moved.RescueAddress(), o.Paced(probeInterval[s.Provider]))
 	case kind == fleet.Unauthorized, kind == fleet.Refused && !errors.Is(err, rescue.ErrHostKey):
-		missed, failed := o.hasMissedRescue(ctx, run, s, driver)
-		if failed != nil {
-			return failed
+		missed, otherErr := o.hasMissedRescue(ctx, run, s, driver)
+		if otherErr != nil {
+			return otherErr
 		}
 		boot.missedRescue = missed
 		return o.escalateRescueBoot(ctx, run, s, driver, boot, "the rescue system to answer SSH ("+err.Error()+")")
@@ -390,7 +390,7 @@ func (o *Operations) saveHostKeys(ctx context.Context, run *workflow.Run, s flee
 }
 
 // escalateRescueBoot returns a pause, after sending a more forceful reset if the earlier ones have timed out.
-func (o *Operations) escalateRescueBoot(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver, boot rescueState, what string) error {
+func (o *Operations) escalateRescueBoot(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver, boot rescueState, waitingFor string) error {
 	if len(boot.Resets.Attempts) == 0 && !boot.Resets.ManualOnly { // started by a version that did not record resets
 		boot.Resets.Attempts = []resetAttempt{{provider.HardReset, boot.ResetAt}}
 	}
@@ -412,9 +412,9 @@ func (o *Operations) escalateRescueBoot(ctx context.Context, run *workflow.Run, 
 		return err
 	}
 
-	pause := workflow.Wait(what+next, max(o.Paced(probeInterval[s.Provider]), o.Now().Sub(boot.ResetAt)/20))
+	pause := workflow.Wait(waitingFor+next, max(o.Paced(probeInterval[s.Provider]), o.Now().Sub(boot.ResetAt)/20))
 	if boot.Resets.ManualOnly {
-		pause = workflow.Wait(what+next, o.Paced(manualRestartPollInterval)).WithTimeout(o.Paced(manualRestartTimeout)).
+		pause = workflow.Wait(waitingFor+next, o.Paced(manualRestartPollInterval)).WithTimeout(o.Paced(manualRestartTimeout)).
 			WithCause(fleet.Cause{Code: fleet.CodeNoRestart, Address: s.RescueAddress()}).
 			WithHint("start its rescue system by hand with our public key (%s) as an authorized key of root; it is reached at %s. Then: %s", fleet.Command("ssh-key show", ""), s.RescueAddress(), operation.RetryCommand(run))
 	}

@@ -71,12 +71,12 @@ func providerImageName(ctx context.Context, s fleet.Server, driver provider.Driv
 	if !slices.ContainsFunc(facts.Disks, func(d fleet.Disk) bool { return slices.ContainsFunc(d.Partitions, unused) }) {
 		return "", nil
 	}
-	at, err := driver.Server(ctx, s.ProviderID)
+	listed, err := driver.Server(ctx, s.ProviderID)
 	switch fleet.KindOf(err) {
 	case fleet.NotFound, fleet.Forbidden, fleet.Unauthorized, fleet.Invalid, fleet.Refused:
 		return "", nil
 	}
-	return at.Image, err
+	return listed.Image, err
 }
 
 // waitForEarlierWrite waits for a write that an earlier attempt started in the same rescue system. Facts read during a write

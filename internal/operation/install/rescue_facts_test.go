@@ -14,7 +14,7 @@ import (
 )
 
 // A failing disk blocks every query. The other disks are reported, the server is installed on one of them, and the bad disk is named.
-func TestADiskThatDoesNotAnswerKeepsNoServerFromItsInstall(t *testing.T) {
+func TestAnUnresponsiveDiskDoesNotBlockTheInstall(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
 		why, silent string

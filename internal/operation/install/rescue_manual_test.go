@@ -37,8 +37,8 @@ func newManualServer(t *testing.T, l *operationtest.Lab, v4, v6 string, foreign 
 		t.Fatal(err)
 	}
 
-	b := &manualServer{l: l}
-	if b.hostKey, err = ssh.NewSignerFromKey(key); err != nil {
+	srv := &manualServer{l: l}
+	if srv.hostKey, err = ssh.NewSignerFromKey(key); err != nil {
 		t.Fatal(err)
 	}
 	spec := world.Spec{
@@ -47,42 +47,42 @@ func newManualServer(t *testing.T, l *operationtest.Lab, v4, v6 string, foreign 
 	}
 
 	if v4 != "" {
-		spec.IPv4, b.address = netip.MustParseAddr(v4), v4
+		spec.IPv4, srv.address = netip.MustParseAddr(v4), v4
 	}
 	if v6 != "" {
 		spec.IPv6Net, spec.AutoIPv6 = netip.MustParsePrefix(v6), true
 		if v4 == "" {
-			b.address = spec.IPv6Net.Addr().Next().String()
+			srv.address = spec.IPv6Net.Addr().Next().String()
 		}
 	}
 
-	hetzners := l.Sim.World.BootRescue
+	defaultRescue := l.Sim.World.BootRescue
 	l.Sim.World.BootRescue = func(m *world.Machine, r world.Rescue) world.System {
 		if m.Number == 77 && foreign != nil {
 			return rescuehost.NewForeign(m, r, rescuehost.Options{Outside: l.Sim.Dial}, foreign)
 		}
-		return hetzners(m, r)
+		return defaultRescue(m, r)
 	}
-	b.m = l.Sim.World.AddMachine(spec)
-	return b
+	srv.m = l.Sim.World.AddMachine(spec)
+	return srv
 }
 
 // boot starts the machine's rescue system, as a user would.
-func (b *manualServer) boot() {
-	b.m.CutPower()
-	b.m.ArmRescue(&world.Rescue{Keys: []ssh.PublicKey{b.l.Ops.Key.PublicKey()}, HostKeys: []ssh.Signer{b.hostKey}, ArmedAt: time.Now()})
-	b.m.PowerOn()
+func (srv *manualServer) boot() {
+	srv.m.CutPower()
+	srv.m.ArmRescue(&world.Rescue{Keys: []ssh.PublicKey{srv.l.Ops.Key.PublicKey()}, HostKeys: []ssh.Signer{srv.hostKey}, ArmedAt: time.Now()})
+	srv.m.PowerOn()
 }
 
 // add adds the machine as the server "basement", in its own cluster.
-func (b *manualServer) add(t *testing.T, n client.NewServer) fleet.Server {
+func (srv *manualServer) add(t *testing.T, n client.NewServer) fleet.Server {
 	t.Helper()
 	n.Name = "basement"
 	if n.Address == "" {
-		n.Address = b.address
+		n.Address = srv.address
 	}
 
-	s, err := b.l.Manager.AddServer(t.Context(), "test", n)
+	s, err := srv.l.Manager.AddServer(t.Context(), "test", n)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -91,23 +91,23 @@ func (b *manualServer) add(t *testing.T, n client.NewServer) fleet.Server {
 		t.Fatal(err)
 	}
 
-	host := b.address
+	host := srv.address
 	if strings.Contains(host, ":") {
 		host = "[" + host + "]"
 	}
-	c, err := b.l.Manager.CreateCluster(t.Context(), "test", client.NewCluster{Name: "home", Endpoint: "https://" + host + ":6443", Secrets: string(bundle)})
+	c, err := srv.l.Manager.CreateCluster(t.Context(), "test", client.NewCluster{Name: "home", Endpoint: "https://" + host + ":6443", Secrets: string(bundle)})
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	role := fleet.ControlPlane
-	if _, err := b.l.Manager.Assign(t.Context(), "test", s.Name, client.AssignmentChange{Cluster: &c.Name, Role: new(string(role))}); err != nil {
+	if _, err := srv.l.Manager.Assign(t.Context(), "test", s.Name, client.AssignmentChange{Cluster: &c.Name, Role: new(string(role))}); err != nil {
 		t.Fatal(err)
 	}
 	return s
 }
 
-func TestServersOfAnyMakeAreInstalledFromTheirRescueSystems(t *testing.T) {
+func TestManualServersAreInstalledFromTheirRescueSystems(t *testing.T) {
 	t.Parallel()
 	elsewhere := rescuehost.OVH()
 	elsewhere.Port = 2222
@@ -168,7 +168,7 @@ func TestAnInstalledSystemIsNoRescueSystem(t *testing.T) {
 	})
 }
 
-func TestAServerThatIsOffWaitsForSomebody(t *testing.T) {
+func TestAManualServerThatIsOffWaitsForAUser(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.New(t)
@@ -321,7 +321,7 @@ func TestAProbeSaysThatANodeIsGone(t *testing.T) {
 }
 
 // Facts that Talos does not report are kept, and the UUID from META is not mistaken for the board's.
-func TestAProbeOfMaintenanceModeKeepsWhatTheRescueSystemTold(t *testing.T) {
+func TestAProbeInMaintenanceModeKeepsTheRescueFacts(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.New(t)
@@ -394,7 +394,7 @@ func checkMaintenancePlan(t *testing.T, l *operationtest.Lab) {
 	}
 }
 
-func TestAServerOfAnyMakeThatDoesNotComeBackWaitsForSomebody(t *testing.T) {
+func TestAManualServerThatDoesNotBootWaitsForAUser(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.New(t)

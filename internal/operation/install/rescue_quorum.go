@@ -41,8 +41,9 @@ func shutDownFirstHint(s fleet.Server) fleet.Advice {
 	return fleet.Advicef("%s; then boot its rescue system", off)
 }
 
-// waitUntilSafeToReset has a voting control plane wait until no other one is down. For an install it checks again that the
-// server is not an etcd member, because the wait for the restart budget may have taken an hour.
+// waitUntilSafeToReset has a voting control plane wait until no other one is down, and then records it as going down. For an
+// install it only checks again that the server is not an etcd member, because the wait for the restart budget may have taken an
+// hour.
 func (o *Operations) waitUntilSafeToReset(ctx context.Context, run *workflow.Run, s fleet.Server) error {
 	if s.Assignment.Role != fleet.ControlPlane || !s.Assignment.Assigned() {
 		return nil
@@ -54,13 +55,13 @@ func (o *Operations) waitUntilSafeToReset(ctx context.Context, run *workflow.Run
 	if err != nil {
 		return err
 	}
-	runs := false
-	if err := o.WaitUntilSafeToStop(ctx, run, req, shutDownFirstHint(s), func(v etcd.Votes) bool { runs = v.IsRunning; return !runs }); err != nil || !runs {
+	memberRuns := false
+	if err := o.WaitUntilSafeToStop(ctx, run, req, shutDownFirstHint(s), func(v etcd.Votes) bool { memberRuns = v.IsRunning; return !memberRuns }); err != nil || !memberRuns {
 		return err
 	}
-	ended := operation.ShutdownRecord{RequestedAt: o.Now()}
-	if ended.BootID, err = o.BootID(ctx, s); err != nil {
+	shutdown := operation.ShutdownRecord{RequestedAt: o.Now()}
+	if shutdown.BootID, err = o.BootID(ctx, s); err != nil {
 		return nil //nolint:nilerr // it has gone just now
 	}
-	return run.Set(ctx, operation.ShutdownKey, ended)
+	return run.Set(ctx, operation.ShutdownKey, shutdown)
 }

@@ -81,7 +81,7 @@ func (o *Operations) wasResetSent(ctx context.Context, s fleet.Server, driver pr
 	return false, nil
 }
 
-// withoutLastReset returns b without its last reset, which was never sent.
+// withoutLastReset returns the state without its last reset, which was never sent.
 func (boot rescueState) withoutLastReset() rescueState {
 	boot.ArmedAt, boot.UnconfirmedStep = boot.ResetAt, ""
 	boot.Resets.Attempts = boot.Resets.Attempts[:max(0, len(boot.Resets.Attempts)-1)]

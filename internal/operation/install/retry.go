@@ -27,17 +27,17 @@ func installOptions(run *workflow.Run) (options Options, err error) {
 	return withRetryOptions(options, change), nil
 }
 
-func withRetryOptions(options Options, c operation.RetryOptions) Options {
-	if c.ImageSHA256 != nil {
-		options.ImageSHA256 = *c.ImageSHA256
+func withRetryOptions(options Options, retry operation.RetryOptions) Options {
+	if retry.ImageSHA256 != nil {
+		options.ImageSHA256 = *retry.ImageSHA256
 	}
 	return options
 }
 
 // SuspectChecksum returns the image checksum of a failed install if that checksum may have caused the failure, and "" otherwise.
 func (o *Operations) SuspectChecksum(ctx context.Context, op fleet.Operation) (string, error) {
-	other := op.Cause.Code != "" && op.Cause.Code != fleet.CodeChecksum
-	if op.Kind != verb.Install.Kind || op.State != fleet.Failed || op.Step != stepWriteImage || other {
+	otherCause := op.Cause.Code != "" && op.Cause.Code != fleet.CodeChecksum
+	if op.Kind != verb.Install.Kind || op.State != fleet.Failed || op.Step != stepWriteImage || otherCause {
 		return "", nil
 	}
 	input, err := o.Store.OperationInput(ctx, op.ID)
@@ -77,11 +77,11 @@ func (o *Operations) installRetryPoint(ctx context.Context, op fleet.Operation, 
 	}
 
 	if verb.StoppedInRescue(op) { // if reusing it did not help last time, boot a new one
-		kept, err := o.Store.OperationValue(ctx, op.ID, reuseRescueKey)
+		reused, err := o.Store.OperationValue(ctx, op.ID, reuseRescueKey)
 		if err != nil {
 			return "", nil, err
 		}
-		if kept == nil && s.Provider != fleet.Manual {
+		if reused == nil && s.Provider != fleet.Manual {
 			delete(values, rescueStateKey)
 			values[reuseRescueKey] = true
 		}
@@ -93,8 +93,8 @@ func (o *Operations) installRetryPoint(ctx context.Context, op fleet.Operation, 
 // checkRetryable refuses to retry an install that a later one has superseded, or whose server has been reassigned.
 func (o *Operations) checkRetryable(ctx context.Context, op fleet.Operation, s fleet.Server) error {
 	// If the server has joined in the meantime, the remaining steps do not harm the node.
-	last := []string{"boot Talos", stepStartKernel, "hand over the config", "wait for the control plane", "check the node", stepWaitKubernetes, stepUpgrade, stepLabel}
-	joined := s.IsNode() && slices.Contains(last, op.Step)
+	lateSteps := []string{"boot Talos", stepStartKernel, "hand over the config", "wait for the control plane", "check the node", stepWaitKubernetes, stepUpgrade, stepLabel}
+	joined := s.IsNode() && slices.Contains(lateSteps, op.Step)
 	if err := o.checkInstallable(s); err != nil && !joined {
 		return err
 	}

@@ -164,7 +164,7 @@ func TestBootDataIsNotWrittenByKernelNameAlone(t *testing.T) {
 }
 
 // The position of an image's partition table depends on the sector size, so it is not found on a disk with other sectors.
-func TestAnImageForOtherSectorsIsNotWritten(t *testing.T) {
+func TestAnImageForAnotherSectorSizeIsNotWritten(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.New(t)

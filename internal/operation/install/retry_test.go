@@ -128,7 +128,7 @@ func TestAnInstallIsStoppedAtAnyStepAndTriedAgain(t *testing.T) {
 	}
 }
 
-func TestAnInstallThatWasOvertakenIsNotTriedAgain(t *testing.T) {
+func TestASupersededInstallIsNotRetried(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.New(t)
@@ -164,7 +164,7 @@ func TestAnInstallThatWasOvertakenIsNotTriedAgain(t *testing.T) {
 }
 
 // The machine comes up after its config window would have ended, because the install had to wait for something else.
-func TestTheWindowStaysOpenWhileAnInstallWaits(t *testing.T) {
+func TestTheConfigCodeIsExtendedWhileAnInstallWaits(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.New(t)
@@ -173,15 +173,15 @@ func TestTheWindowStaysOpenWhileAnInstallWaits(t *testing.T) {
 		m.SetFaults(func(f *world.Faults) { f.TalosBootHangs = true })
 		l.StartEngine(t, workflow.Options{})
 		op := l.StartInstall(t, "control-plane-1")
-		arm := store.ConfigCode{}
+		configCode := store.ConfigCode{}
 		operationtest.Eventually(t, "the window", func() (err error) {
-			arm, err = l.Store.ConfigCodeOfServer(t.Context(), op.ServerID)
+			configCode, err = l.Store.ConfigCodeOfServer(t.Context(), op.ServerID)
 			return err
 		})
 		l.ClockOffset.Store(int64(30 * time.Minute)) // of the window's 45 minutes
 		operationtest.Eventually(t, "a longer window", func() error {
 			longer, err := l.Store.ConfigCodeOfServer(t.Context(), op.ServerID)
-			if err == nil && !longer.ExpiresAt.After(arm.ExpiresAt) {
+			if err == nil && !longer.ExpiresAt.After(configCode.ExpiresAt) {
 				return fleet.Errorf(fleet.Unavailable, "it ends at %s", longer.ExpiresAt)
 			}
 			return err
@@ -217,7 +217,7 @@ func TestAnOperationThatRunsIsNotTriedAgain(t *testing.T) {
 
 // A wrong checksum stops the install before anything is written. Correcting it in the retry costs no restart, because the
 // machine is still in the rescue system.
-func TestAWrongChecksumIsPutRightAtTheRetry(t *testing.T) {
+func TestARetryCanCorrectAWrongChecksum(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})

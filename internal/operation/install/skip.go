@@ -51,10 +51,10 @@ func (o *Operations) onSkipLabel(ctx context.Context, run *workflow.Run) error {
 // finalState returns the server's state at the end of the operation: Ready, or Unhealthy if the wait for that was skipped.
 // Package reconcile takes over in both cases.
 func finalState(run *workflow.Run) fleet.State {
-	unseen := slices.ContainsFunc(run.Operation().Steps, func(s fleet.OperationStep) bool {
+	skipped := slices.ContainsFunc(run.Operation().Steps, func(s fleet.OperationStep) bool {
 		return s.Name == stepWaitKubernetes && s.State == fleet.Skipped
 	})
-	if unseen {
+	if skipped {
 		return fleet.Unhealthy
 	}
 	return fleet.Ready

@@ -44,7 +44,7 @@ func (o *Operations) chooseInstaller(ctx context.Context, run *workflow.Run, s f
 	if _, err := run.Get(rescueStateKey, &boot); err != nil {
 		return "", err
 	}
-	made, err := o.Renderer.MachineConfig(ctx, s)
+	rendered, err := o.Renderer.MachineConfig(ctx, s)
 	if err != nil {
 		return "", err
 	}
@@ -52,20 +52,20 @@ func (o *Operations) chooseInstaller(ctx context.Context, run *workflow.Run, s f
 	if err != nil {
 		return "", err
 	}
-	if err := checkUpgradable(s, made, version.Tag); err != nil {
+	if err := checkUpgradable(s, rendered, version.Tag); err != nil {
 		return "", err
 	}
-	if made.Config.InstallImage == "" && made.Schematic.ID != "" {
-		if _, err := o.Factory.CreateSchematic(ctx, made.Schematic.YAML); err != nil {
+	if rendered.Config.InstallImage == "" && rendered.Schematic.ID != "" {
+		if _, err := o.Factory.CreateSchematic(ctx, rendered.Schematic.YAML); err != nil {
 			return "", err
 		}
 	}
-	return made.Input.InstallImage, nil
+	return rendered.Input.InstallImage, nil
 }
 
 // checkUpgradable refuses an installed Talos that cannot join the cluster, or cannot reach the wanted version in one upgrade.
-func checkUpgradable(s fleet.Server, made patches.ServerConfig, installed string) error {
-	wanted, why := made.Input.TalosVersion, ""
+func checkUpgradable(s fleet.Server, rendered patches.ServerConfig, installed string) error {
+	wanted, why := rendered.Input.TalosVersion, ""
 	switch {
 	case installed == "": // only Talos before 1.10 hides its version in maintenance mode
 		if !machineconfig.IsNewerMinor(wanted, "v1.10.0") {
@@ -78,16 +78,16 @@ func checkUpgradable(s fleet.Server, made patches.ServerConfig, installed string
 		return nil
 	case len(machineconfig.UpgradeMinors(installed, wanted)) > 1:
 		why = "Talos is upgraded minor by minor"
-	case machineconfig.CheckVersions(installed, made.Input.KubernetesVersion) != nil:
-		why = "it does not run Kubernetes " + made.Input.KubernetesVersion
+	case machineconfig.CheckVersions(installed, rendered.Input.KubernetesVersion) != nil:
+		why = "it does not run Kubernetes " + rendered.Input.KubernetesVersion
 	case s.Assignment.Role == fleet.ControlPlane && machineconfig.EtcdMinorFor(installed) != machineconfig.EtcdMinorFor(wanted):
 		why = "its etcd is older than the cluster's"
-	case machineconfig.IncompatibilityReason(made.YAML, wanted, installed) != "":
+	case machineconfig.IncompatibilityReason(rendered.YAML, wanted, installed) != "":
 		why = "it does not take the machine config"
 	default:
 		return nil
 	}
-	return fleet.Errorf(fleet.Refused, "server %s has Talos %s on its disk, which cannot join cluster %s and be upgraded to %s: %s", s.Name, installed, made.Cluster.Name, wanted, why).
+	return fleet.Errorf(fleet.Refused, "server %s has Talos %s on its disk, which cannot join cluster %s and be upgraded to %s: %s", s.Name, installed, rendered.Cluster.Name, wanted, why).
 		WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).
 		WithHint("it got no config. Boot the server's rescue system with the program's public key in it (%s prints it): an install from there overwrites the old Talos", fleet.Command("ssh-key show", ""))
 }
@@ -98,8 +98,8 @@ func (o *Operations) upgradeInstalled(ctx context.Context, run *workflow.Run) er
 	if _, err := run.Get(installStateKey, &state); err != nil {
 		return err
 	}
-	var ended operation.ShutdownRecord
-	if _, err := run.Get(operation.ShutdownKey, &ended); err != nil {
+	var shutdown operation.ShutdownRecord
+	if _, err := run.Get(operation.ShutdownKey, &shutdown); err != nil {
 		return err
 	}
 	req, err := o.loadInstallRequest(ctx, run)
@@ -109,32 +109,32 @@ func (o *Operations) upgradeInstalled(ctx context.Context, run *workflow.Run) er
 
 	s := req.Server
 	b, err := o.BootInfo(ctx, s)
-	rebooted := ended.BootID != "" && b.BootID != ended.BootID
+	rebooted := shutdown.BootID != "" && b.BootID != shutdown.BootID
 	switch {
 	case err != nil, b.GoingDown:
 		return o.upgradePause(run, s)
-	case state.isRunningOn(b, rebooted):
+	case state.runsPlannedTalos(b, rebooted):
 		return o.waitForUpgradedNode(ctx, run, req, b)
 	case rebooted:
 		return fleet.Errorf(fleet.Refused, "%s runs Talos %s with schematic %q after its upgrade to %s: the new one was not installed, or did not start", s.Name, b.Tag, b.Schematic, state.Installer).
 			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("it is a node of its cluster. Look why: %s. Then: %s", operation.ServiceLogsCommand(s, "machined"), operation.RetryCommand(run))
-	case o.Now().Before(ended.RequestedAt.Add(o.Paced(upgradeStartDelay))):
+	case o.Now().Before(shutdown.RequestedAt.Add(o.Paced(upgradeStartDelay))):
 		return o.upgradePause(run, s)
 	}
 
 	if err := o.waitUntilSafeToReboot(ctx, run, req); err != nil {
 		return err
 	}
-	if err := o.setCordon(ctx, run, s, true); err != nil {
+	if err := o.setWorkerCordon(ctx, run, s, true); err != nil {
 		return err
 	}
 	return o.requestUpgrade(ctx, run, s, b, state.Installer)
 }
 
-// setCordon cordons a worker for its upgrade, or uncordons it. Talos aborts unless the node is cordoned, and cannot cordon it
+// setWorkerCordon cordons a worker for its upgrade, or uncordons it. Talos aborts unless the node is cordoned, and cannot cordon it
 // itself while its config has a taint or label that a worker may not set. Package reconcile removes a cordon that is left
 // behind.
-func (o *Operations) setCordon(ctx context.Context, run *workflow.Run, s fleet.Server, cordon bool) error {
+func (o *Operations) setWorkerCordon(ctx context.Context, run *workflow.Run, s fleet.Server, cordon bool) error {
 	if s.Assignment.Role != fleet.Worker || finalState(run) != fleet.Ready {
 		return nil
 	}
@@ -150,19 +150,19 @@ func (o *Operations) setCordon(ctx context.Context, run *workflow.Run, s fleet.S
 	return err
 }
 
-// isRunningOn reports whether the boot b runs the planned Talos. An installer from outside the factory names no schematic, so
-// only the reboot after the upgrade shows that the node has it.
-func (state *installState) isRunningOn(b talos.BootInfo, rebooted bool) bool {
+// runsPlannedTalos reports whether a node has booted the planned version and schematic. An installer from outside the factory
+// names no schematic, so only the reboot after the upgrade shows that the node has it.
+func (state *installState) runsPlannedTalos(bootInfo talos.BootInfo, rebooted bool) bool {
 	schematic, _, _ := strings.Cut(path.Base(state.Installer), ":")
 	switch {
-	case !state.isPlannedVersion(b.Tag):
+	case !state.isPlannedVersion(bootInfo.Tag):
 		return false
 	case len(schematic) != len(fleet.VanillaSchematic):
 		return rebooted
-	case b.Schematic == "": // not a factory image
-		return schematic == fleet.VanillaSchematic && len(b.Extensions) == 0
+	case bootInfo.Schematic == "": // not a factory image
+		return schematic == fleet.VanillaSchematic && len(bootInfo.Extensions) == 0
 	}
-	return b.Schematic == schematic
+	return bootInfo.Schematic == schematic
 }
 
 // loadInstallRequest reads the install's server and cluster. It refuses a server that has since left the cluster.
@@ -189,18 +189,18 @@ func (o *Operations) upgradePause(run *workflow.Run, s fleet.Server) error {
 func (o *Operations) waitUntilSafeToReboot(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	name := req.Server.Name
 	answer, _ := run.Answer()
-	pair := false
+	twoMembers := false
 	override := fleet.Advicef("%s", fleet.Command("server upgrade", name, "--lose-quorum"))
 	err := o.WaitUntilSafeToStop(ctx, run, req, override, func(v etcd.Votes) bool {
 		healthy := v.Problem == "" && v.IsVoter && v.OthersRunning == v.Voters-1
-		pair = healthy && v.Voters == 2
-		return healthy && v.Voters == 1 || pair && strings.TrimSpace(answer) == name
+		twoMembers = healthy && v.Voters == 2
+		return healthy && v.Voters == 1 || twoMembers && strings.TrimSpace(answer) == name
 	})
-	if !pair || fleet.KindOf(err) != fleet.Refused {
+	if !twoMembers || fleet.KindOf(err) != fleet.Refused {
 		return err
 	}
 
-	third, err := o.joiningControlPlane(ctx, req)
+	third, err := o.findJoiningControlPlane(ctx, req)
 	if err != nil {
 		return err
 	}
@@ -212,8 +212,8 @@ func (o *Operations) waitUntilSafeToReboot(ctx context.Context, run *workflow.Ru
 		"%s It has joined cluster %s with the Talos that was on its disk. etcd has two members: the Kubernetes API does not answer until it is back. To go on, answer %s", title, req.Cluster.Name, name)})
 }
 
-// joiningControlPlane returns the name of another control plane whose install has not yet joined it to etcd, or "".
-func (o *Operations) joiningControlPlane(ctx context.Context, req operation.Request) (string, error) {
+// findJoiningControlPlane returns the name of another control plane whose install has not yet joined it to etcd, or "".
+func (o *Operations) findJoiningControlPlane(ctx context.Context, req operation.Request) (string, error) {
 	installs, err := o.Store.Operations(ctx, store.OperationFilter{ClusterID: req.Cluster.ID, Kind: verb.Install.Kind, Active: true})
 	if err != nil {
 		return "", err
@@ -230,27 +230,28 @@ func (o *Operations) joiningControlPlane(ctx context.Context, req operation.Requ
 	return "", nil
 }
 
-// requestUpgrade records the boot ID before sending the request, so that a repeated step does not send it again.
-func (o *Operations) requestUpgrade(ctx context.Context, run *workflow.Run, s fleet.Server, b talos.BootInfo, installer string) error {
+// requestUpgrade asks Talos to upgrade itself, and returns a pause. It records the boot ID first, so that a repeated step does
+// not send the request again.
+func (o *Operations) requestUpgrade(ctx context.Context, run *workflow.Run, s fleet.Server, bootInfo talos.BootInfo, installer string) error {
 	node, err := o.Connect(ctx, s)
 	if err != nil {
 		return err
 	}
 	defer node.Close()
-	if b.SecureBoot {
+	if bootInfo.SecureBoot {
 		installer = strings.Replace(installer, "installer/", "installer-secureboot/", 1)
 	}
 
-	if err := run.Set(ctx, operation.ShutdownKey, operation.ShutdownRecord{BootID: b.BootID, RequestedAt: o.Now()}); err != nil {
+	if err := run.Set(ctx, operation.ShutdownKey, operation.ShutdownRecord{BootID: bootInfo.BootID, RequestedAt: o.Now()}); err != nil {
 		return err
 	}
 	const force, cold = true, false // waitUntilSafeToReboot has checked etcd
 	if err := node.Upgrade(ctx, installer, force, cold); err != nil {
 		return fleet.Errorf(fleet.KindOf(err), "%w", err).WithCause(fleet.Cause{Code: fleet.CodeImageUnreachable}).
-			WithHint("it is a node of its cluster, with Talos %s. It must reach the registry of %s. Then: %s", b.Tag, installer, operation.RetryCommand(run))
+			WithHint("it is a node of its cluster, with Talos %s. It must reach the registry of %s. Then: %s", bootInfo.Tag, installer, operation.RetryCommand(run))
 	}
-	run.Log(ctx, "Talos %s, which was on the disk, was told to upgrade itself to %s, and to restart", b.Tag, installer)
-	if err := run.Set(ctx, operation.ShutdownKey, operation.ShutdownRecord{BootID: b.BootID, RequestedAt: o.Now()}); err != nil {
+	run.Log(ctx, "Talos %s, which was on the disk, was told to upgrade itself to %s, and to restart", bootInfo.Tag, installer)
+	if err := run.Set(ctx, operation.ShutdownKey, operation.ShutdownRecord{BootID: bootInfo.BootID, RequestedAt: o.Now()}); err != nil {
 		return err
 	}
 	if err := o.RecordRestart(run, s.Provider, operation.TalosReboot, ""); err != nil {
@@ -260,16 +261,16 @@ func (o *Operations) requestUpgrade(ctx context.Context, run *workflow.Run, s fl
 }
 
 // waitForUpgradedNode waits until the node is back in Kubernetes and etcd with the boot that runs the planned Talos.
-func (o *Operations) waitForUpgradedNode(ctx context.Context, run *workflow.Run, req operation.Request, b talos.BootInfo) error {
+func (o *Operations) waitForUpgradedNode(ctx context.Context, run *workflow.Run, req operation.Request, bootInfo talos.BootInfo) error {
 	s := req.Server
-	if s.TalosVersion != b.Tag {
-		if err := o.Store.SetNodeVersions(ctx, s.ID, b.Tag, s.KubernetesVersion); err != nil {
+	if s.TalosVersion != bootInfo.Tag {
+		if err := o.Store.SetNodeVersions(ctx, s.ID, bootInfo.Tag, s.KubernetesVersion); err != nil {
 			return err
 		}
 	}
 	if finalState(run) == fleet.Ready { // otherwise a person has skipped that wait
 		err := o.WaitForReadyQuietly(ctx, run, s, func(ctx context.Context, s fleet.Server) (string, error) {
-			return o.NotReadyAfterBoot(ctx, s, b.BootID)
+			return o.NotReadyAfterBoot(ctx, s, bootInfo.BootID)
 		})
 		if err != nil {
 			return err
@@ -278,9 +279,9 @@ func (o *Operations) waitForUpgradedNode(ctx context.Context, run *workflow.Run,
 			return err
 		}
 	}
-	if err := o.setCordon(ctx, run, s, false); err != nil {
+	if err := o.setWorkerCordon(ctx, run, s, false); err != nil {
 		return err
 	}
-	run.Log(ctx, "it runs Talos %s with the schematic of its settings", b.Tag)
+	run.Log(ctx, "it runs Talos %s with the schematic of its settings", bootInfo.Tag)
 	return nil
 }

@@ -110,7 +110,7 @@ func (o *Operations) recoverUUIDDefinition() operation.Definition {
 	)
 	return operation.Definition{
 		Verb: verb.RecoverUUID, Steps: operation.FixedSteps(steps...), SkippableSteps: o.joinSkipRules(), RetryPoint: rescueRetryPoint(verb.RecoverUUID),
-		OnFail: o.cleanUpRescue, OnCancel: o.cleanUpRescue, NeedsNoCleanup: needsNoDisarm(steps),
+		OnFail: o.cleanUpRescue, OnCancel: o.cleanUpRescue, NeedsNoCleanup: nothingToDisarmFunc(steps),
 	}
 }
 
@@ -224,5 +224,5 @@ func (o *Operations) waitForRecoveredNode(ctx context.Context, run *workflow.Run
 		return err
 	}
 	return workflow.Wait("node "+s.Hostname()+" to answer with the cluster's certificates"+nextAction, o.Paced(nodePollInterval)).
-		WithTimeout(o.timeoutFrom(run, last, nodeStartTimeout)).WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("%s", hint)
+		WithTimeout(o.pauseTimeoutAfter(run, last, nodeStartTimeout)).WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("%s", hint)
 }

@@ -143,7 +143,7 @@ func (o *Operations) wasMovedByLeader(ctx context.Context, run *workflow.Run, le
 
 // moveBatch has Robot move all servers of the batch if this operation is its leader. It reports whether its own server has been moved.
 func (o *Operations) moveBatch(ctx context.Context, run *workflow.Run, s fleet.Server, driver provider.Driver, v fleet.VSwitch, leader batchLeader) (ownMoved bool, err error) {
-	if others, err := o.isOtherLeaderActive(ctx, run, leader); others || err != nil {
+	if otherLeader, err := o.isOtherLeaderActive(ctx, run, leader); otherLeader || err != nil {
 		return false, cmp.Or(err, o.batchPause(leader))
 	}
 	all, err := o.listMoves(ctx, s.AccountID, v.ID, 1)
@@ -208,11 +208,11 @@ func (o *Operations) isOtherLeaderActive(ctx context.Context, run *workflow.Run,
 	if leader.OperationID == run.ID() || leader.ServerName == "" {
 		return false, nil
 	}
-	by, err := o.Store.Operation(ctx, leader.OperationID)
+	op, err := o.Store.Operation(ctx, leader.OperationID)
 	if fleet.KindOf(err) == fleet.NotFound {
 		return false, nil
 	}
-	return err == nil && !by.State.IsFinal(), err
+	return err == nil && !op.State.IsFinal(), err
 }
 
 func (o *Operations) batchPause(leader batchLeader) error {
@@ -257,11 +257,11 @@ func (o *Operations) listMoves(ctx context.Context, accountID, vswitchID string,
 	return filterMoves(active, byID, vswitchID, limit, func(id string) ([]byte, error) { return o.Store.OperationInput(ctx, id) })
 }
 
-// filterMoves returns the oldest operations in active, which is ordered newest first, that move their servers to the vSwitch. It
-// reads no more inputs than needed.
-func filterMoves(active []fleet.Operation, byID map[string]fleet.Server, vswitchID string, limit int, input func(id string) ([]byte, error)) (all []vswitchMove, err error) {
+// filterMoves returns up to limit operations that move their servers to the vSwitch, oldest first. active must be ordered newest
+// first. It reads no more inputs than needed.
+func filterMoves(active []fleet.Operation, serversByID map[string]fleet.Server, vswitchID string, limit int, readInput func(id string) ([]byte, error)) (all []vswitchMove, err error) {
 	for _, op := range slices.Backward(active) {
-		server, known := byID[op.ServerID]
+		server, known := serversByID[op.ServerID]
 		if !known {
 			continue
 		}
@@ -269,7 +269,7 @@ func filterMoves(active []fleet.Operation, byID map[string]fleet.Server, vswitch
 			break
 		}
 		var in vswitchInput
-		text, err := input(op.ID)
+		text, err := readInput(op.ID)
 		if err == nil {
 			err = json.Unmarshal(text, &in)
 		}

@@ -48,8 +48,8 @@ func (o *Operations) writeImage(ctx context.Context, run *workflow.Run) error {
 		return workflow.Wait("the image to be written", o.Paced(writePollInterval))
 	}
 
-	done, of := status.Progress()
-	run.Progress(ctx, done, of, "bytes")
+	done, total := status.Progress()
+	run.Progress(ctx, done, total, "bytes")
 	if err := status.Err(w); err != nil {
 		return o.handleWriteFailure(ctx, run, state, status.DiskUntouched(), false, err)
 	}
@@ -63,21 +63,20 @@ func (o *Operations) writeImage(ctx context.Context, run *workflow.Run) error {
 	return o.recordInstalled(ctx, s, state.Disk, fleet.BootImage)
 }
 
-// handleWriteFailure makes the next attempt a new write, and fails the operation after maxWrites attempts, or at once if final
-// is set. It counts the failures itself, because the engine does not count them across a pause. untouched means that the disk is
-// unchanged.
-func (o *Operations) handleWriteFailure(ctx context.Context, run *workflow.Run, state installState, untouched, final bool, err error) error {
+// handleWriteFailure makes the next attempt a new write. It fails the operation after maxWrites attempts, or at once if
+// permanent is set. It counts the failures itself, because the engine does not count them across a pause.
+func (o *Operations) handleWriteFailure(ctx context.Context, run *workflow.Run, state installState, diskUntouched, permanent bool, err error) error {
 	if advice := fleet.AdviceOf(err); fleet.CauseOf(err).Code == fleet.CodeChecksum {
 		err = fleet.Errorf(fleet.KindOf(err), "%w", err).WithHint("%s; with another checksum: %s", advice, fleet.Command("operation retry", run.ID(), "--image-sha256", "SHA256"))
 	}
 	state.FailedWrites++
-	if untouched {
-		state.Writing = false
+	if diskUntouched {
+		state.WriteStarted = false
 	}
 	if err := run.Set(ctx, installStateKey, state); err != nil {
 		return err
 	}
-	if final || state.FailedWrites%maxWrites == 0 {
+	if permanent || state.FailedWrites%maxWrites == 0 {
 		return workflow.Permanent(err)
 	}
 	return workflow.RetryCounted(err, o.Paced(time.Duration(state.FailedWrites)*10*time.Second), state.FailedWrites%maxWrites+1, maxWrites)
@@ -87,10 +86,10 @@ func (o *Operations) markWriting(ctx context.Context, run *workflow.Run) (state 
 	if options, err = installOptions(run); err != nil {
 		return state, options, err
 	}
-	if _, err := run.Get(installStateKey, &state); err != nil || state.Writing {
+	if _, err := run.Get(installStateKey, &state); err != nil || state.WriteStarted {
 		return state, options, err
 	}
-	state.Writing = true
+	state.WriteStarted = true
 	return state, options, run.Set(ctx, installStateKey, state)
 }
 

@@ -28,7 +28,7 @@ func (o *Operations) detectMissedRescue(ctx context.Context, run *workflow.Run, 
 	if boot.NeedsReset || boot.Resets.ManualOnly {
 		return boot, nil
 	}
-	if boot.UsedUpAt.IsZero() {
+	if boot.BootReportedAt.IsZero() {
 		if pause := o.Paced(armedPollInterval[s.Provider]); o.Now().Sub(boot.ResetAt) < pause || o.Now().Sub(boot.ArmedCheckedAt) < pause {
 			return boot, nil
 		}
@@ -36,8 +36,8 @@ func (o *Operations) detectMissedRescue(ctx context.Context, run *workflow.Run, 
 		if armed, err := driver.RescueArmed(ctx, s.ProviderID); err != nil || armed { // on error, the reset keeps its usual timeout
 			return boot, run.Set(ctx, rescueStateKey, boot)
 		}
-		boot.UsedUpAt = o.Now()
-		boot.Booted, boot.NeedsReset = o.checkRescueBootTime(ctx, s, driver, boot)
+		boot.BootReportedAt = o.Now()
+		boot.Booted, boot.NeedsReset = o.inspectRescueBoot(ctx, s, driver, boot)
 		if boot.NeedsReset {
 			run.Warn(ctx, "another boot of %s used up the rescue system that was armed, before our restart", s.Name)
 		}
@@ -47,7 +47,7 @@ func (o *Operations) detectMissedRescue(ctx context.Context, run *workflow.Run, 
 	switch {
 	case o.ProbeTalos(ctx, s).Err == nil:
 		run.Warn(ctx, "%s runs another system: the rescue system that was armed is used up", s.Name)
-	case boot.Booted && len(boot.Resets.Attempts) == 1 && o.Now().Sub(boot.UsedUpAt) > o.Paced(sshdStartTimeout): // only once, because a firewall looks the same
+	case boot.Booted && len(boot.Resets.Attempts) == 1 && o.Now().Sub(boot.BootReportedAt) > o.Paced(sshdStartTimeout): // only once, because a firewall looks the same
 		run.Warn(ctx, "the rescue system of %s has booted and does not answer: somebody may have restarted the server", s.Name)
 	default:
 		return boot, nil
@@ -56,11 +56,11 @@ func (o *Operations) detectMissedRescue(ctx context.Context, run *workflow.Run, 
 	return boot, run.Set(ctx, rescueStateKey, boot)
 }
 
-// checkRescueBootTime reports whether the used-up rescue system has booted, and whether that was too early to result from our
+// inspectRescueBoot reports whether the used-up rescue system has booted, and whether that was too early to result from our
 // reset. The Cloud reports neither, so a boot is assumed there.
-func (o *Operations) checkRescueBootTime(ctx context.Context, s fleet.Server, driver provider.Driver, boot rescueState) (booted, early bool) {
-	ours, err := driver.RescueHostKeys(ctx, s.ProviderID, boot.ResetAt.Add(o.Paced(minBootTime)))
-	if err != nil || len(ours) > 0 {
+func (o *Operations) inspectRescueBoot(ctx context.Context, s fleet.Server, driver provider.Driver, boot rescueState) (booted, tooEarly bool) {
+	afterReset, err := driver.RescueHostKeys(ctx, s.ProviderID, boot.ResetAt.Add(o.Paced(minBootTime)))
+	if err != nil || len(afterReset) > 0 {
 		return true, false
 	}
 	all, _ := driver.RescueHostKeys(ctx, s.ProviderID, time.Time{}) // on error, nothing is known

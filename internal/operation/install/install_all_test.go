@@ -55,7 +55,7 @@ func TestFortyServersQueueForTheirResets(t *testing.T) {
 }
 
 // Robot unblocks an address after ten minutes and says when. Running operations continue then.
-func TestAnInstallWaitsForTheEndOfABlock(t *testing.T) {
+func TestAnInstallWaitsUntilRobotUnblocksUs(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := newRealTimeLab(t)

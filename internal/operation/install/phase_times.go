@@ -81,11 +81,11 @@ func (o *Operations) phaseTimes(ctx context.Context) ([]PhaseTime, error) {
 				continue
 			}
 			t := PhaseTime{Provider: kind, Phase: phase, Duration: o.Paced(typicalDurations()[kind][phase])}
-			of := kind
+			sampleProvider := kind
 			if phase == PhaseBootstrap || phase == PhaseAPI {
-				of = "" // a cluster's servers may be at any provider
+				sampleProvider = "" // a cluster's servers may be at any provider
 			}
-			if m := measured[phaseKey{of, phase}]; len(m) >= minSamples {
+			if m := measured[phaseKey{sampleProvider, phase}]; len(m) >= minSamples {
 				t.Duration, t.Samples = median(m), len(m)
 			}
 			all = append(all, t)
@@ -100,24 +100,25 @@ type phaseKey struct {
 	phase    string
 }
 
-// stepSpan defines a phase: it begins at the end of step after or the start of step from, and ends with step to.
+// stepSpan defines a phase by its steps. The phase begins when afterStep ends or, if that is empty, when firstStep starts. It
+// ends with lastStep.
 type stepSpan struct {
-	after, from, to string
+	afterStep, firstStep, lastStep string
 }
 
 // phaseSpans maps phases to operation steps. The spans exclude waits for a person or a budget.
 func phaseSpans() map[string]stepSpan {
 	return map[string]stepSpan{
-		PhasePrepare:             {from: "check the records", to: "ask for the rescue system"},
-		PhaseRescue:              {after: "boot the rescue system", to: "read the facts"},
-		PhaseWrite:               {from: "write the image", to: "write the boot data"},
-		PhaseBoot:                {from: "boot Talos", to: "hand over the config"},
-		PhaseNode:                {from: "check the node", to: "check the node"},
-		PhaseWrite + kexecSuffix: {from: "load Talos' kernel", to: "clear the way for the boot"},
-		PhaseBoot + kexecSuffix:  {from: "start Talos' kernel", to: "hand over the config"},
-		PhaseJoin:                {from: stepWaitKubernetes, to: stepLabel},
-		PhaseBootstrap:           {after: "choose the control plane", to: "bootstrap etcd"},
-		PhaseAPI:                 {from: "wait for etcd", to: "wait for the Kubernetes API"},
+		PhasePrepare:             {firstStep: "check the records", lastStep: "ask for the rescue system"},
+		PhaseRescue:              {afterStep: "boot the rescue system", lastStep: "read the facts"},
+		PhaseWrite:               {firstStep: "write the image", lastStep: "write the boot data"},
+		PhaseBoot:                {firstStep: "boot Talos", lastStep: "hand over the config"},
+		PhaseNode:                {firstStep: "check the node", lastStep: "check the node"},
+		PhaseWrite + kexecSuffix: {firstStep: "load Talos' kernel", lastStep: "clear the way for the boot"},
+		PhaseBoot + kexecSuffix:  {firstStep: "start Talos' kernel", lastStep: "hand over the config"},
+		PhaseJoin:                {firstStep: stepWaitKubernetes, lastStep: stepLabel},
+		PhaseBootstrap:           {afterStep: "choose the control plane", lastStep: "bootstrap etcd"},
+		PhaseAPI:                 {firstStep: "wait for etcd", lastStep: "wait for the Kubernetes API"},
 	}
 }
 
@@ -137,10 +138,10 @@ func measurePhases(steps []store.StepTime, minWriteTime time.Duration) map[phase
 		write := op["write the image"]
 		selfInstalled := !write.Finished.IsZero() && write.Finished.Sub(write.Started) < minWriteTime
 		for phase, s := range phaseSpans() {
-			first, last := op[s.from], op[s.to]
+			first, last := op[s.firstStep], op[s.lastStep]
 			start := first.Started
-			if s.after != "" {
-				first = op[s.after]
+			if s.afterStep != "" {
+				first = op[s.afterStep]
 				start = first.Finished
 			}
 			switch {

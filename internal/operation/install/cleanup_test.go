@@ -50,7 +50,7 @@ func TestACancelledInstallWipesNoDiskAfterwards(t *testing.T) {
 }
 
 // Cancelling before the restart disarms the rescue system, so that the next reboot is a normal one.
-func TestWhatIsCancelledLeavesNoRescueSystemArmed(t *testing.T) {
+func TestCancellingDisarmsTheRescueSystem(t *testing.T) {
 	t.Parallel()
 	for name, cloud := range map[string]bool{"control-plane-1": false, "control-plane-2": true} {
 		t.Run(name, func(t *testing.T) {
@@ -88,7 +88,7 @@ func wantDisarmed(t *testing.T, l *operationtest.Lab, op fleet.Operation) {
 }
 
 // A user cancels after the provider has armed the rescue system, but before that is recorded.
-func TestWhatIsCancelledWhileItArmsTheRescueSystemDisarmsIt(t *testing.T) {
+func TestCancellingWhileArmingDisarmsTheRescueSystem(t *testing.T) {
 	t.Parallel()
 	for name, order := range map[string]func(*operationtest.Lab, *testing.T, string) fleet.Operation{"install": (*operationtest.Lab).StartInstall, "rescue": (*operationtest.Lab).StartRescue} {
 		t.Run(name, func(t *testing.T) {

@@ -17,12 +17,12 @@ func TestVerbsAndDefinitionsAgree(t *testing.T) {
 	t.Parallel()
 	o := New(cluster.New(operation.New(operation.Env{Renderer: &patches.Renderer{}})))
 	node.New(o.Runner)
-	works := o.Definitions()
-	if len(works) != len(verb.All()) {
-		t.Errorf("%d operations are described, %d do something", len(verb.All()), len(works))
+	definitions := o.Definitions()
+	if len(definitions) != len(verb.All()) {
+		t.Errorf("%d operations are described, %d do something", len(verb.All()), len(definitions))
 	}
 
-	for _, w := range works {
+	for _, w := range definitions {
 		if !slices.Contains(verb.Kinds(), w.Kind) || w.Title == "" || w.ProgressTitle == "" || w.Noun == "" {
 			t.Errorf("%s is not described", w.Kind)
 		}

@@ -59,7 +59,7 @@ func (d hookedDriver) Reset(ctx context.Context, id string, kind provider.Reset)
 
 // The manager crashes around a restart that it has recorded, and the next manager finds out whether it was sent. It neither
 // waits for a boot that was never requested nor requests one twice.
-func TestARestartIsOrderedOnceThoughTheProgramDies(t *testing.T) {
+func TestARestartIsSentOnceDespiteACrash(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		why     string

@@ -15,7 +15,7 @@ import (
 
 // An unrelated boot uses up the rescue system, and the server boots from its disk. The next restart does not wait for the first
 // one's timeout.
-func TestARescueSystemThatAnotherBootTookIsOrderedAgain(t *testing.T) {
+func TestAUsedUpRescueSystemIsArmedAgain(t *testing.T) {
 	t.Parallel()
 	const blank, talos, debian = "blank", "Talos", "Debian"
 	for _, c := range []struct {

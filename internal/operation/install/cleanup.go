@@ -34,7 +34,7 @@ func (o *Operations) cleanUpInstall(ctx context.Context, run *workflow.Run) erro
 		return nil
 	}
 	to := fleet.Broken
-	if !state.Writing {
+	if !state.WriteStarted {
 		to = fleet.Known // the disk is unchanged
 	}
 	if s.State == fleet.Installing || s.State == fleet.Configured {
@@ -46,7 +46,7 @@ func (o *Operations) cleanUpInstall(ctx context.Context, run *workflow.Run) erro
 // cancelPendingWrite stops the rescue system's detached write if no data is lost yet. Otherwise the write runs to its end,
 // because half an image is useless.
 func (o *Operations) cancelPendingWrite(ctx context.Context, run *workflow.Run, s fleet.Server, state *installState) error {
-	if at := run.Operation().Step; !state.Writing || at != stepWriteImage && at != stepLoadKernel {
+	if step := run.Operation().Step; !state.WriteStarted || step != stepWriteImage && step != stepLoadKernel {
 		return nil
 	}
 	return o.tryCleanup(ctx, run, "what was begun in the rescue system may go on, and wipe disk "+state.Disk.ID(), func() error {
@@ -60,7 +60,7 @@ func (o *Operations) cancelPendingWrite(ctx context.Context, run *workflow.Run, 
 			return err
 		}
 		run.Log(ctx, "nothing was written to disk %s", state.Disk.ID())
-		state.Writing = false
+		state.WriteStarted = false
 		return run.Set(ctx, installStateKey, state)
 	})
 }
@@ -68,8 +68,8 @@ func (o *Operations) cancelPendingWrite(ctx context.Context, run *workflow.Run, 
 // cleanUpRescue disarms a rescue system whose restart was never requested. Otherwise any restart within the hour would boot into it.
 func (o *Operations) cleanUpRescue(ctx context.Context, run *workflow.Run) error {
 	var boot rescueState
-	at := run.Operation().Step
-	if _, err := run.Get(rescueStateKey, &boot); err != nil || boot.ArmedAt.IsZero() && at != stepArmRescue && at != stepBootRescue { // in these steps it may just have been armed
+	step := run.Operation().Step
+	if _, err := run.Get(rescueStateKey, &boot); err != nil || boot.ArmedAt.IsZero() && step != stepArmRescue && step != stepBootRescue { // in these steps it may just have been armed
 		return err
 	}
 	return o.tryCleanup(ctx, run, "a restart within an hour may end in the rescue system", func() error {
@@ -94,8 +94,8 @@ func (o *Operations) tryCleanup(ctx context.Context, run *workflow.Run, conseque
 		return nil
 	}
 	var retryable interface{ RetryAt() time.Time }
-	long := errors.As(err, &retryable) && retryable.RetryAt().After(o.Now().Add(time.Minute))
-	if run.Attempt() < 3 && !long {
+	longWait := errors.As(err, &retryable) && retryable.RetryAt().After(o.Now().Add(time.Minute))
+	if run.Attempt() < 3 && !longWait {
 		return workflow.Retry(err, o.Paced(5*time.Second))
 	}
 	run.Warn(ctx, "%s: %v", consequence, err)

@@ -25,15 +25,15 @@ func (o *Operations) InstallAll(ctx context.Context, actor string, refs []string
 		switch {
 		case err != nil:
 			unknown = append(unknown, err)
-		case !slices.ContainsFunc(all, func(a StartResult) bool { return a.Server.ID == s.ID }):
+		case !slices.ContainsFunc(all, func(result StartResult) bool { return result.Server.ID == s.ID }):
 			all = append(all, StartResult{Server: s})
 		}
 	}
 	if len(unknown) > 0 {
 		return nil, errors.Join(unknown...)
 	}
-	for i, a := range all {
-		all[i].Operation, all[i].Err = o.Install(ctx, actor, a.Server.ID, options)
+	for i, result := range all {
+		all[i].Operation, all[i].Err = o.Install(ctx, actor, result.Server.ID, options)
 	}
 	return all, nil
 }

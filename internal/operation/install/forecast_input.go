@@ -177,33 +177,33 @@ func (o *Operations) loadJob(ctx context.Context, in *forecastInput, s fleet.Ser
 
 // loadAccountCosts reads an account's rescue boot costs and budgets, once for all its servers.
 func (o *Operations) loadAccountCosts(ctx context.Context, in *forecastInput, id string) (accountCosts, error) {
-	if p, known := in.accounts[id]; known {
-		return p, nil
+	if costs, known := in.accounts[id]; known {
+		return costs, nil
 	}
 	account, err := o.Store.Account(ctx, id)
 	if err != nil {
 		return accountCosts{}, err
 	}
 
-	p := accountCosts{name: account.Name}
+	costs := accountCosts{name: account.Name}
 	driver, err := o.Drivers.Driver(ctx, id)
 	if err != nil {
-		return p, err
+		return costs, err
 	}
 
-	if costly, is := driver.(provider.CostEstimator); is {
-		p.costs = costly.RescueCosts()
+	if estimator, ok := driver.(provider.CostEstimator); ok {
+		costs.costs = estimator.RescueCosts()
 	}
-	for _, c := range p.costs {
+	for _, c := range costs.costs {
 		state, err := o.Store.Budget(ctx, id, c.Group)
 		if err != nil {
-			return p, err
+			return costs, err
 		}
 		in.budgets[budgetKey{id, c.Group}] = budgetInfo{account: account.Name, limit: c.Limit, state: state}
 	}
-	in.accounts[id] = p
+	in.accounts[id] = costs
 
-	return p, nil
+	return costs, nil
 }
 
 // isInOurRescue reports whether, by the records, a dedicated server is still in the rescue system that we booted. It is then

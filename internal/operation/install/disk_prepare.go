@@ -35,8 +35,8 @@ func (o *Operations) releaseDisk(ctx context.Context, run *workflow.Run) error {
 	defer session.Close()
 
 	// A question may have been open for days, so the disk may have changed. An earlier attempt's writer may also still be running.
-	if what := verdict.DescribeDiskChange(state.Disk, disk); what != "" && !state.Writing {
-		return fleet.Errorf(fleet.Refused, "disk %s of server %s changed after it was chosen: %s; nothing was written", disk.ID(), s.Name, what).
+	if change := verdict.DescribeDiskChange(state.Disk, disk); change != "" && !state.WriteStarted {
+		return fleet.Errorf(fleet.Refused, "disk %s of server %s changed after it was chosen: %s; nothing was written", disk.ID(), s.Name, change).
 			WithCause(fleet.Cause{Code: fleet.CodeDiskHeld}).WithHint("somebody works on it. To install on it anyway: %s", operation.RetryCommand(run))
 	}
 
@@ -119,19 +119,19 @@ func (o *Operations) resolveBootConflicts(ctx context.Context, run *workflow.Run
 	return nil
 }
 
-// hideBootConflicts never touches the chosen disk, even if two disks look alike: an image's partitions have the same UUIDs
-// wherever it is written.
+// hideBootConflicts hides the systems on other disks that would boot instead of Talos. It never touches the chosen disk, even if
+// two disks look alike: an image's partitions have the same UUIDs wherever it is written.
 func hideBootConflicts(ctx context.Context, run *workflow.Run, session *rescue.Session, facts fleet.Facts, chosen fleet.Disk, conflicts []verdict.BootConflict) error {
 	facts.Disks = slices.DeleteFunc(slices.Clone(facts.Disks), func(d fleet.Disk) bool { return d.Name == chosen.Name })
-	for _, r := range conflicts {
-		done, err := session.HideBootConflict(ctx, facts, r)
+	for _, conflict := range conflicts {
+		done, err := session.HideBootConflict(ctx, facts, conflict)
 		switch {
-		case err != nil && r.Unreadable: // the firmware is unlikely to read it either
+		case err != nil && conflict.Unreadable: // the firmware is unlikely to read it either
 			run.Warn(ctx, "%v", err)
 		case err != nil:
 			return err
 		case done != "":
-			run.Warn(ctx, "%s: %s", r.Text, done)
+			run.Warn(ctx, "%s: %s", conflict.Text, done)
 		}
 	}
 	return nil
