@@ -17,7 +17,7 @@ import (
 // reboot steps do nothing.
 func (o *Operations) applyDefinition() operation.Definition {
 	return operation.Definition{
-		Verb: verb.Apply, Precheck: o.checkApplyAndName, Confirmation: o.applyQuestion, RetryPoint: o.applyRetryPoint, OnFail: o.releaseCordon, OnCancel: o.releaseCordon,
+		Verb: verb.Apply, Precheck: o.checkApplyAndNodeName, Confirmation: o.applyQuestion, RetryPoint: o.applyRetryPoint, OnFail: o.releaseCordon, OnCancel: o.releaseCordon,
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			var options verb.ApplyOptions
 			err := run.Input(&options)
@@ -52,15 +52,15 @@ const (
 
 // applyState is the stored progress of an apply. It holds no secrets.
 type applyState struct {
-	Reboots      bool      `json:"reboots,omitempty"`
-	SentAt       time.Time `json:"given,omitzero"`
-	Summary      string    `json:"when,omitempty"`     // what changes, and when it takes effect
-	Services     []string  `json:"services,omitempty"` // the services that restart
-	AfterReboot  []string  `json:"later,omitempty"`    // settings that are applied but take effect only at the next boot
-	Components   []string  `json:"parts,omitempty"`    // Kubernetes components whose version changes
-	WasUnhealthy bool      `json:"unwell,omitempty"`   // the new config may or may not repair the node
-	MayDisrupt   bool      `json:"holds,omitempty"`    // some changes take effect at once and may break the node
-	Heartbeat    time.Time `json:"heard,omitzero"`     // the kubelet's last heartbeat once the config was in effect, by the node's clock
+	Reboots          bool      `json:"reboots,omitempty"`
+	SentAt           time.Time `json:"given,omitzero"`
+	Summary          string    `json:"when,omitempty"`     // what changes, and when it takes effect
+	Services         []string  `json:"services,omitempty"` // the services that restart
+	DeferredSettings []string  `json:"later,omitempty"`    // settings that are applied but take effect only at the next boot
+	Components       []string  `json:"parts,omitempty"`    // Kubernetes components whose version changes
+	WasUnhealthy     bool      `json:"unwell,omitempty"`   // the new config may or may not repair the node
+	MayDisrupt       bool      `json:"holds,omitempty"`    // some changes take effect at once and may break the node
+	Heartbeat        time.Time `json:"heard,omitzero"`     // the kubelet's last heartbeat once the config was in effect, by the node's clock
 }
 
 func loadApplyState(run *workflow.Run) (state applyState, err error) {
@@ -68,9 +68,9 @@ func loadApplyState(run *workflow.Run) (state applyState, err error) {
 	return state, err
 }
 
-// checkApplyAndName is like checkApply but also refuses a node that was renamed externally. Its name would change back, which
+// checkApplyAndNodeName is like checkApply but also refuses a node that was renamed externally. Its name would change back, which
 // stops its pods.
-func (o *Operations) checkApplyAndName(ctx context.Context, req operation.Request) error {
+func (o *Operations) checkApplyAndNodeName(ctx context.Context, req operation.Request) error {
 	if err := o.checkApply(ctx, req); err != nil {
 		return err
 	}
@@ -138,7 +138,7 @@ func (o *Operations) sendConfig(ctx context.Context, run *workflow.Run) error {
 		if err := o.verifyNetworkTrial(ctx, run, req, trial); err != nil {
 			return err
 		}
-		return o.logApplied(ctx, run, req, state, len(state.AfterReboot) > 0)
+		return o.logApplied(ctx, run, req, state, len(state.DeferredSettings) > 0)
 	}
 	return o.sendNewConfig(ctx, run, req, state)
 }
@@ -165,7 +165,7 @@ func (o *Operations) sendNewConfig(ctx context.Context, run *workflow.Run, req o
 		return o.waitIfUnavailable(req, err)
 	}
 
-	state.SentAt, state.Summary, state.Services, state.AfterReboot = o.Now(), plan.summary(), plan.Prediction.Services, plan.deferredSettings()
+	state.SentAt, state.Summary, state.Services, state.DeferredSettings = o.Now(), plan.summary(), plan.Prediction.Services, plan.deferredSettings()
 	state.MayDisrupt = plan.mode == talos.ApplyNow && plan.Prediction.MayDisruptNow()
 	if state.Reboots || plan.mode == talos.ApplyNow {
 		state.Components = union(state.Components, plan.components)

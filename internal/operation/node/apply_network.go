@@ -64,7 +64,7 @@ func (plan *applyPlan) networkNote() string {
 
 func (o *Operations) startNetworkTrial(ctx context.Context, run *workflow.Run, req operation.Request, plan applyPlan) error {
 	network := plan.Diff.NetworkChanges()
-	by, err := o.layers.PatchesBehindDiff(ctx, req.Server, network)
+	patchNames, err := o.layers.PatchesBehindDiff(ctx, req.Server, network)
 	if err != nil {
 		return err
 	}
@@ -73,24 +73,24 @@ func (o *Operations) startNetworkTrial(ctx context.Context, run *workflow.Run, r
 		return err
 	}
 	defer node.Close()
-	bounded, cancel := context.WithTimeout(ctx, configCheckTimeout)
+	callCtx, cancel := context.WithTimeout(ctx, configCheckTimeout)
 	defer cancel()
-	if err := node.EnsurePersistentConfig(bounded); err != nil {
+	if err := node.EnsurePersistentConfig(callCtx); err != nil {
 		return o.waitIfUnavailable(req, plan.RedactError(err))
 	}
-	before, err := node.MachineConfig(bounded)
+	before, err := node.MachineConfig(callCtx)
 	if err != nil {
 		return o.waitIfUnavailable(req, err)
 	}
 
-	trial := networkTrial{RequestedAt: o.Now(), PreviousChecksum: checksum(before), Changes: network.ChangeNames(), Patches: by}
+	trial := networkTrial{RequestedAt: o.Now(), PreviousChecksum: checksum(before), Changes: network.ChangeNames(), Patches: patchNames}
 	if err := run.Set(ctx, networkTrialKey, trial); err != nil {
 		return err
 	}
 	if err := o.recordTrialStart(ctx, run, req, plan); err != nil {
 		return err
 	}
-	switch err := node.ApplyConfig(bounded, plan.Wanted, talos.ApplyTry); {
+	switch err := node.ApplyConfig(callCtx, plan.Wanted, talos.ApplyTry); {
 	case err == nil:
 		trial.AppliedAt = o.Now()
 		run.Log(ctx, "%s tries the config, because it changes the network", req.Server.Name)
@@ -100,7 +100,7 @@ func (o *Operations) startNetworkTrial(ctx context.Context, run *workflow.Run, r
 	case fleet.KindOf(err) != fleet.Unavailable: // if unavailable, the address change may have cut off the reply
 		return o.clearNetworkTrial(ctx, run, req, plan.RedactError(err))
 	}
-	return o.waitForConfigEffect(req, configEffectDelay)
+	return o.configEffectPause(req, configEffectDelay)
 }
 
 // verifyNetworkTrial returns nil once the node has kept the config on trial. A trial that ended without a result starts over.
@@ -111,9 +111,9 @@ func (o *Operations) verifyNetworkTrial(ctx context.Context, run *workflow.Run, 
 		return err
 	}
 	defer node.Close()
-	var runs, boots []byte
+	var running, persistent []byte
 	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
-		runs, boots, err = node.MachineConfigs(ctx)
+		running, persistent, err = node.MachineConfigs(ctx)
 		return err
 	})
 
@@ -128,19 +128,19 @@ func (o *Operations) verifyNetworkTrial(ctx context.Context, run *workflow.Run, 
 			WithHint("the config was only tried, so a reboot ends it: %s", hardRebootHint(req.Server))
 	case err != nil:
 		return err
-	case checksum(runs) == trial.PreviousChecksum:
-		return o.handleRevertedTrial(ctx, run, req, trial, node, runs, boots)
+	case checksum(running) == trial.PreviousChecksum:
+		return o.handleRevertedTrial(ctx, run, req, trial, node, running, persistent)
 	case trial.AppliedAt.IsZero():
 		trial.AppliedAt = o.Now()
 		if err := run.Set(ctx, networkTrialKey, trial); err != nil {
 			return err
 		}
-		return o.waitForConfigEffect(req, configEffectDelay)
+		return o.configEffectPause(req, configEffectDelay)
 	case !inEffect:
-		return o.waitForConfigEffect(req, servicePollInterval)
+		return o.configEffectPause(req, servicePollInterval)
 	}
 
-	if err := talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return node.ApplyConfig(ctx, runs, talos.ApplyNow) }); err != nil {
+	if err := talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return node.ApplyConfig(ctx, running, talos.ApplyNow) }); err != nil {
 		return o.waitIfUnavailable(req, err)
 	}
 	run.Log(ctx, "%s answers a new connection, and keeps the config", req.Server.Name)
@@ -149,14 +149,14 @@ func (o *Operations) verifyNetworkTrial(ctx context.Context, run *workflow.Run, 
 
 // handleRevertedTrial ends the trial of a node that runs its old config. If no connection has failed, the manager was down or
 // the node never got the new config, so the trial is repeated.
-func (o *Operations) handleRevertedTrial(ctx context.Context, run *workflow.Run, req operation.Request, trial networkTrial, node *talos.Node, runs, boots []byte) error {
+func (o *Operations) handleRevertedTrial(ctx context.Context, run *workflow.Run, req operation.Request, trial networkTrial, node *talos.Node, running, persistent []byte) error {
 	if tried := !trial.AppliedAt.IsZero() || o.Now().Sub(trial.RequestedAt) >= o.Paced(talos.TryTimeout); !tried || !trial.WasUnreachable {
 		return o.clearNetworkTrial(ctx, run, req, workflow.Wait(req.Server.Name+" to try the config again", o.Paced(servicePollInterval)).WithTimeout(o.Paced(serviceTimeout)))
 	}
 
-	same, err := patches.Equivalent(runs, boots)
+	same, err := patches.Equivalent(running, persistent)
 	if err == nil && !same { // the config was staged before the trial; the next boot would cut the node off for good
-		err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return node.ApplyConfig(ctx, runs, talos.ApplyNow) })
+		err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return node.ApplyConfig(ctx, running, talos.ApplyNow) })
 	}
 	if err == nil {
 		err = o.ClearTrial(ctx, req.Server.ID)
@@ -164,11 +164,11 @@ func (o *Operations) handleRevertedTrial(ctx context.Context, run *workflow.Run,
 	if err != nil {
 		return o.waitIfUnavailable(req, err)
 	}
-	what := fleet.JoinTruncated(trial.Changes, maxNamesInSentence)
+	changes := fleet.JoinTruncated(trial.Changes, maxNamesInSentence)
 	if len(trial.Patches) > 0 {
-		what += " (set by " + fleet.JoinTruncated(trial.Patches, maxNamesInSentence) + ")"
+		changes += " (set by " + fleet.JoinTruncated(trial.Patches, maxNamesInSentence) + ")"
 	}
-	return fleet.Errorf(fleet.Refused, "%s answered no new connection with its new machine config, so it has taken it back and runs what it ran before. The config changes %s", req.Server.Name, what).
+	return fleet.Errorf(fleet.Refused, "%s answered no new connection with its new machine config, so it has taken it back and runs what it ran before. The config changes %s", req.Server.Name, changes).
 		WithCause(fleet.Cause{Code: fleet.CodeConfigRefused, Address: req.Server.Address(), Servers: []string{req.Server.Name}}).
 		WithHint("the node needs its address %s, a default route, and port 50000 open to the manager. Change the settings, then: %s", req.Server.Address(), operation.RetryCommand(run))
 }
@@ -184,8 +184,8 @@ func (o *Operations) clearNetworkTrial(ctx context.Context, run *workflow.Run, r
 	return outcome
 }
 
-func (o *Operations) waitForConfigEffect(req operation.Request, after time.Duration) error {
-	return workflow.Wait("the new config to be in effect on "+req.Server.Name, o.Paced(after)).WithTimeout(o.Paced(serviceTimeout))
+func (o *Operations) configEffectPause(req operation.Request, interval time.Duration) error {
+	return workflow.Wait("the new config to be in effect on "+req.Server.Name, o.Paced(interval)).WithTimeout(o.Paced(serviceTimeout))
 }
 
 // waitForUserNetworkTrial waits until a network change that a user is trying is in effect and the node answers a new connection.
@@ -195,13 +195,13 @@ func (o *Operations) waitForUserNetworkTrial(ctx context.Context, req operation.
 		return err
 	}
 	if trial.Until.Sub(o.Now()) > o.Paced(talos.TryTimeout-configEffectDelay) {
-		return o.waitForConfigEffect(req, servicePollInterval)
+		return o.configEffectPause(req, servicePollInterval)
 	}
-	runs, boots, err := o.MachineConfigs(ctx, req.Server)
+	running, persistent, err := o.MachineConfigs(ctx, req.Server)
 	if err != nil {
 		return o.waitIfUnavailable(req, err)
 	}
-	if same, err := patches.Equivalent(runs, boots); err != nil || !same {
+	if same, err := patches.Equivalent(running, persistent); err != nil || !same {
 		return err
 	}
 	return o.ClearTrial(ctx, req.Server.ID) // the node has reverted it

@@ -21,7 +21,7 @@ func (plan *applyPlan) deferredSettings() []string {
 // recordPendingReboot records the deferred settings, because the node itself does not show them.
 func (o *Operations) recordPendingReboot(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	state, err := loadApplyState(run)
-	if err != nil || len(state.AfterReboot) == 0 {
+	if err != nil || len(state.DeferredSettings) == 0 {
 		return err
 	}
 	boot, err := o.BootID(ctx, req.Server)
@@ -29,15 +29,15 @@ func (o *Operations) recordPendingReboot(ctx context.Context, run *workflow.Run,
 		return o.waitIfUnavailable(req, err)
 	}
 
-	was := req.Server.PendingReboot
+	previous := req.Server.PendingReboot
 	pending := fleet.PendingReboot{BootID: boot, Since: o.Now().UTC()}
-	if was.BootID == boot && !was.Staged {
-		pending.Since, pending.Settings = was.Since, slices.Clone(was.Settings)
+	if previous.BootID == boot && !previous.Staged {
+		pending.Since, pending.Settings = previous.Since, slices.Clone(previous.Settings)
 	}
-	for _, name := range state.AfterReboot {
+	for _, name := range state.DeferredSettings {
 		if !slices.Contains(pending.Settings, name) {
 			pending.Settings = append(pending.Settings, name)
 		}
 	}
-	return o.Store.SetPendingReboot(ctx, req.Server.ID, was, pending)
+	return o.Store.SetPendingReboot(ctx, req.Server.ID, previous, pending)
 }

@@ -28,10 +28,10 @@ type applyPlan struct {
 
 // configState compares a node's running and persistent configs with the wanted one. The two differ while a config is staged or on trial.
 type configState struct {
-	runsWanted, bootsWanted bool // that config equals the rendered one
-	settled                 bool // the running and persistent configs are equal
+	runsWanted, bootsWanted bool // the running or the persistent config equals the rendered one
+	runningIsPersistent     bool // false while a config is staged or on trial
 	needsReboot             bool // for all of the new config to take effect
-	onlyWithReboot          bool // Talos refuses to apply it without one
+	rejectedWithoutReboot   bool // Talos refuses to apply the config without a reboot
 }
 
 func (plan *applyPlan) isNoop() bool { return plan.mode == "" && !plan.reboots }
@@ -54,11 +54,11 @@ func (o *Operations) planApply(ctx context.Context, req operation.Request) (plan
 		return plan, err
 	}
 
-	with, err := o.trialLayerChanges(ctx, req)
+	trialChanges, err := o.trialLayerChanges(ctx, req)
 	if err != nil {
 		return plan, err
 	}
-	if plan.NodeDiff, err = o.layers.DiffNode(ctx, req.Server, running, version.Tag, with...); err != nil {
+	if plan.NodeDiff, err = o.layers.DiffNode(ctx, req.Server, running, version.Tag, trialChanges...); err != nil {
 		return plan, err
 	}
 	if plan.runsWanted = plan.Diff.Empty(); !plan.runsWanted {
@@ -69,20 +69,20 @@ func (o *Operations) planApply(ctx context.Context, req operation.Request) (plan
 	if plan.bootsWanted, err = plan.MatchesWanted(persistent); err != nil {
 		return plan, err
 	}
-	if plan.settled, err = patches.Equivalent(running, persistent); err != nil {
+	if plan.runningIsPersistent, err = patches.Equivalent(running, persistent); err != nil {
 		return plan, plan.RedactError(err)
 	}
 	_, trying, err := o.ActiveTrial(ctx, req.Server.ID) // a trial may have begun since the configs were read
 	if err != nil {
 		return plan, err
 	}
-	if plan.settled && !plan.runsWanted && !trying { // a dry run would end a trial
-		if plan.onlyWithReboot, err = node.DryRunApply(ctx, plan.Wanted); err != nil {
+	if plan.runningIsPersistent && !plan.runsWanted && !trying { // a dry run would end a trial
+		if plan.rejectedWithoutReboot, err = node.DryRunApply(ctx, plan.Wanted); err != nil {
 			return plan, wrapConfigRejection(req.Server, plan.RedactError(err))
 		}
 	}
-	plan.onlyWithReboot = !plan.runsWanted && (plan.onlyWithReboot || plan.Prediction.Reboots)
-	plan.needsReboot = !plan.runsWanted && (plan.onlyWithReboot || plan.Prediction.NeedsReboot())
+	plan.rejectedWithoutReboot = !plan.runsWanted && (plan.rejectedWithoutReboot || plan.Prediction.Reboots)
+	plan.needsReboot = !plan.runsWanted && (plan.rejectedWithoutReboot || plan.Prediction.NeedsReboot())
 
 	options := req.Options.(verb.ApplyOptions)
 	if plan.mode, plan.reboots, err = plan.chooseMode(req.Server, options.Mode); err != nil || plan.isNoop() {
@@ -103,30 +103,30 @@ func wrapConfigRejection(s fleet.Server, err error) error {
 }
 
 // chooseMode decides how the node gets the config, and whether it is then rebooted.
-func (n configState) chooseMode(s fleet.Server, mode string) (how talos.ApplyMode, reboots bool, err error) {
-	next := talos.ApplyStaged
-	if n.bootsWanted {
-		next = ""
+func (state configState) chooseMode(s fleet.Server, requested string) (applyMode talos.ApplyMode, reboots bool, err error) {
+	stagedMode := talos.ApplyStaged
+	if state.bootsWanted {
+		stagedMode = ""
 	}
 	switch {
-	case !n.settled && !n.runsWanted && (!n.bootsWanted || mode == verb.ApplyTry):
+	case !state.runningIsPersistent && !state.runsWanted && (!state.bootsWanted || requested == verb.ApplyTry):
 		return "", false, fleet.Errorf(fleet.Refused, "node %s has another machine config that waits for its next boot, or tries one", s.Hostname()).
 			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
 			WithHint("a trial ends by itself after a minute. If it does not, reboot the node, so that it runs what it has: %s", rebootHint(s))
-	case n.runsWanted && (n.bootsWanted && mode != verb.ApplyReboot || mode == verb.ApplyTry):
+	case state.runsWanted && (state.bootsWanted && requested != verb.ApplyReboot || requested == verb.ApplyTry):
 		return "", false, nil
-	case mode == verb.ApplyStaged:
-		return next, false, nil
-	case n.onlyWithReboot && (mode == verb.ApplyNoReboot || mode == verb.ApplyTry):
+	case requested == verb.ApplyStaged:
+		return stagedMode, false, nil
+	case state.rejectedWithoutReboot && (requested == verb.ApplyNoReboot || requested == verb.ApplyTry):
 		return "", false, fleet.Errorf(fleet.Refused, "Talos on %s takes this config only with a reboot", s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
 			WithHint("let it reboot: %s; or leave it to the next reboot: %s", fleet.Command("server apply", s.Name), fleet.Command("server apply", s.Name, "--mode=staged"))
-	case mode == verb.ApplyTry:
+	case requested == verb.ApplyTry:
 		return talos.ApplyTry, false, nil
-	case mode == verb.ApplyNoReboot || !n.needsReboot && mode != verb.ApplyReboot:
+	case requested == verb.ApplyNoReboot || !state.needsReboot && requested != verb.ApplyReboot:
 		return talos.ApplyNow, false, nil
 	}
-	return next, true, nil
+	return stagedMode, true, nil
 }
 
 // rebootHint explains how to reboot a server that runs Talos, whether or not it is a node yet.
@@ -228,7 +228,7 @@ func (o *Operations) applyQuestion(ctx context.Context, req operation.Request) (
 	if plan.FatalReason != "" {
 		q.Text += " Left as it is on the node: " + plan.FatalReason + "."
 	}
-	q.Text += warningsText(plan.warnings)
+	q.Text += formatWarnings(plan.warnings)
 	if note := plan.networkNote(); note != "" {
 		q.Text += " " + note
 	}

@@ -11,11 +11,11 @@ import (
 
 // checkOnNode refuses a config that would break the node in its current state, and records the warnings.
 func (plan *applyPlan) checkOnNode(ctx context.Context, node *talos.Node, running []byte, version string) error {
-	seen, err := operation.ObserveNode(ctx, node, running, version)
+	observed, err := operation.ObserveNode(ctx, node, running, version)
 	if err != nil {
 		return plan.RedactError(err)
 	}
-	v, err := plan.CheckObserved(ctx, seen)
+	v, err := plan.CheckObserved(ctx, observed)
 	if err != nil {
 		return err
 	}
@@ -47,8 +47,8 @@ func (o *Operations) bootWarning(ctx context.Context, s fleet.Server) string {
 	return " If it has the machine config of its settings, it may not work after the reboot: " + formatWithHint(err) + "."
 }
 
-// warningsText formats warnings as sentences for a question, each with a leading space.
-func warningsText(warnings []error) string {
+// formatWarnings formats warnings as sentences for a question, each with a leading space.
+func formatWarnings(warnings []error) string {
 	var b strings.Builder
 	for _, w := range warnings {
 		b.WriteString(" Warning: " + formatWithHint(w) + ".")
@@ -56,7 +56,8 @@ func warningsText(warnings []error) string {
 	return b.String()
 }
 
-// formatWithHint puts the hint in parentheses, because a full stop after a command would look like part of it.
+// formatWithHint returns the error's text and its hint. The hint is in parentheses, because a full stop after a command would
+// look like part of it.
 func formatWithHint(err error) string {
 	if hint := fleet.HintOf(err); hint != "" {
 		return err.Error() + " (" + hint + ")"

@@ -15,16 +15,16 @@ func (o *Operations) recordCordon(ctx context.Context, req operation.Request, co
 	if err != nil {
 		return err
 	}
-	t := operation.CordonFault(req.Server.ID, req.Server.Hostname(), fleet.Command("server uncordon", req.Server.Name))
-	t.ClusterID, t.Since, t.Stage = req.Cluster.ID, o.Now(), fleet.StageConfirmed
+	fault := operation.CordonFault(req.Server.ID, req.Server.Hostname(), fleet.Command("server uncordon", req.Server.Name))
+	fault.ClusterID, fault.Since, fault.Stage = req.Cluster.ID, o.Now(), fleet.StageConfirmed
 
-	i := slices.IndexFunc(open, t.SameAs)
+	i := slices.IndexFunc(open, fault.SameAs)
 	switch {
 	case cordoned && i < 0:
-		return o.Store.UpdateFaults(ctx, req.Cluster.ID, []fleet.Fault{t}, nil, nil)
+		return o.Store.UpdateFaults(ctx, req.Cluster.ID, []fleet.Fault{fault}, nil, nil)
 	case cordoned: // the checkup may have seen but not yet confirmed it
-		t.ID = open[i].ID
-		return o.Store.UpdateFaults(ctx, req.Cluster.ID, nil, []fleet.Fault{t}, nil)
+		fault.ID = open[i].ID
+		return o.Store.UpdateFaults(ctx, req.Cluster.ID, nil, []fleet.Fault{fault}, nil)
 	case i >= 0:
 		return o.Store.UpdateFaults(ctx, req.Cluster.ID, nil, nil, []string{open[i].ID})
 	}

@@ -33,21 +33,21 @@ type disruptionOptions interface {
 
 // withDowntimeSteps surrounds an action with the steps that take the node down and bring it back.
 func (o *Operations) withDowntimeSteps(drain bool, action ...workflow.Step) []workflow.Step {
-	steps := slices.Concat(o.takeDownSteps(drain), action, o.comeBackSteps())
+	steps := slices.Concat(o.takeDownSteps(drain), action, o.afterBootSteps())
 	if drain {
 		steps = append(steps, workflow.Step{Name: "uncordon the node", Do: o.releaseCordon})
 	}
 	return steps
 }
 
-// comeBackSteps returns the steps that wait for a node after a boot.
-func (o *Operations) comeBackSteps() []workflow.Step {
+// afterBootSteps returns the steps that wait for Talos, the Kubernetes node and etcd.
+func (o *Operations) afterBootSteps() []workflow.Step {
 	return []workflow.Step{{Name: "wait for Talos", Do: o.waitForNewBoot}, {Name: "wait for the node", Do: o.waitForReadyAfterBoot}, {Name: "wait for etcd", Do: o.waitForEtcdCatchUp}}
 }
 
 // takeDownSteps returns the steps that run before a node goes down.
 func (o *Operations) takeDownSteps(drain bool) []workflow.Step {
-	steps := []workflow.Step{{Name: inspectNodeStep, Do: o.checkBlockedPods}, {Name: lockStep, Do: o.acquireLocks}}
+	steps := []workflow.Step{{Name: inspectNodeStep, Do: o.askAboutBlockedPods}, {Name: lockStep, Do: o.acquireLocks}}
 	if !drain {
 		return steps
 	}
@@ -75,8 +75,8 @@ func loadDowntimeState(run *workflow.Run) (state downtimeState, err error) {
 	return state, err
 }
 
-// checkBlockedPods asks a person about pods that can never be evicted, before anything is changed.
-func (o *Operations) checkBlockedPods(ctx context.Context, run *workflow.Run) error {
+// askAboutBlockedPods asks a person about pods that can never be evicted, before anything is changed.
+func (o *Operations) askAboutBlockedPods(ctx context.Context, run *workflow.Run) error {
 	req, err := o.RequestOf(ctx, run)
 	if err != nil || !o.needsDrain(req) {
 		return err
@@ -85,7 +85,7 @@ func (o *Operations) checkBlockedPods(ctx context.Context, run *workflow.Run) er
 	if err != nil {
 		return err
 	}
-	stuck := slices.DeleteFunc(pods, func(g kube.DrainPod) bool { return !g.Permanent })
+	stuck := slices.DeleteFunc(pods, func(pod kube.DrainPod) bool { return !pod.Permanent })
 	if len(stuck) == 0 {
 		return nil
 	}
@@ -94,8 +94,8 @@ func (o *Operations) checkBlockedPods(ctx context.Context, run *workflow.Run) er
 
 // needsDrain reports whether the node's pods are moved before it goes down.
 func (o *Operations) needsDrain(req operation.Request) bool {
-	t, ok := req.Options.(disruptionOptions)
-	return ok && t.MovesPods() && req.Server.IsNode() && !req.Cluster.BootstrappedAt.IsZero()
+	options, ok := req.Options.(disruptionOptions)
+	return ok && options.MovesPods() && req.Server.IsNode() && !req.Cluster.BootstrappedAt.IsZero()
 }
 
 // acquireLocks waits until the nodes that could take this node's pods are back. A control plane also waits until no other one is
@@ -115,7 +115,7 @@ func (o *Operations) waitUntilMayGoDown(ctx context.Context, run *workflow.Run, 
 	if power, ok := req.Options.(verb.PowerOptions); ok && power.State == "on" { // it is already down
 		return nil
 	}
-	if err := o.waitForSuccessor(ctx, run, req); err != nil {
+	if err := o.waitUntilSuccessorCanTakeOver(ctx, run, req); err != nil {
 		return err
 	}
 	acceptsLoss := req.Options.(disruptionOptions).AllowsQuorumLoss()
@@ -164,14 +164,14 @@ func (o *Operations) requestShutdownOnce(ctx context.Context, run *workflow.Run,
 		}
 	}
 
-	was := state
+	previous := state
 	state.BootID, state.RequestedAt = boot, o.Now()
 	if err := run.Set(ctx, downtimeKey, state); err != nil {
 		return err
 	}
 	switch err = request(); {
 	case operation.WasRejected(err) || talos.IsRejectedByNode(err):
-		return cmp.Or(run.Set(ctx, downtimeKey, was), err)
+		return cmp.Or(run.Set(ctx, downtimeKey, previous), err)
 	case hard: // the provider may have accepted it; wait and see before sending it again
 		return workflow.Retry(err, o.Paced(providerActionDelay))
 	}
@@ -242,7 +242,7 @@ func (o *Operations) waitForReadyAfterBoot(ctx context.Context, run *workflow.Ru
 	return o.SetServerState(ctx, req.Server, fleet.Ready)
 }
 
-// waitForEtcdCatchUp keeps the operation, and so its control plane lock, until the node's etcd has caught up.
+// waitForEtcdCatchUp waits until the node's etcd has caught up. The operation holds the control plane lock until then.
 func (o *Operations) waitForEtcdCatchUp(ctx context.Context, run *workflow.Run) error {
 	req, err := o.RequestOf(ctx, run)
 	if err != nil {
@@ -257,9 +257,9 @@ func (o *Operations) downtimeRetryPoint(ctx context.Context, op fleet.Operation,
 	if !operation.HasReachedStep(op, inspectNodeStep) { // it has not been confirmed yet
 		return "", nil, nil
 	}
-	fresh := operation.ClearValues(downtimeKey, stuckPodsKey)
+	retryValues := operation.ClearValues(downtimeKey, stuckPodsKey)
 	if !slices.Contains([]string{"wait for Talos", "wait for the node", "wait for etcd", waitOffStep, "uncordon the node"}, op.Step) {
-		return inspectNodeStep, fresh, nil
+		return inspectNodeStep, retryValues, nil
 	}
 	state, err := o.downtimeStateOf(ctx, op.ID)
 	if err != nil {
@@ -269,7 +269,7 @@ func (o *Operations) downtimeRetryPoint(ctx context.Context, op fleet.Operation,
 	if bootErr == nil && boot != state.BootID || bootErr != nil && op.Step == waitOffStep || op.Step == "uncordon the node" || !s.IsNode() {
 		return "", nil, nil
 	}
-	return inspectNodeStep, fresh, nil
+	return inspectNodeStep, retryValues, nil
 }
 
 // describeDowntime describes what stops and what moves when the node goes down.

@@ -16,7 +16,7 @@ func (o *Operations) drainDefinition() operation.Definition {
 	return operation.Definition{
 		Verb: verb.Drain, Precheck: checkIsKubernetesNode, Confirmation: o.drainQuestion, RetryPoint: o.downtimeRetryPoint, OnFail: o.releaseCordon, OnCancel: o.releaseCordon,
 		Steps: operation.FixedSteps(slices.Concat(
-			[]workflow.Step{{Name: inspectNodeStep, Do: o.checkBlockedPods}}, o.drainSteps(), []workflow.Step{{Name: "leave it cordoned", Do: o.makeCordonPermanent}},
+			[]workflow.Step{{Name: inspectNodeStep, Do: o.askAboutBlockedPods}}, o.drainSteps(), []workflow.Step{{Name: "leave it cordoned", Do: o.makeCordonPermanent}},
 		)...),
 	}
 }
@@ -69,15 +69,15 @@ func (o *Operations) makeCordonPermanent(ctx context.Context, run *workflow.Run)
 }
 
 // reportRemainingPods sets the drain's outcome to the number of pods still on the node.
-func reportRemainingPods(ctx context.Context, run *workflow.Run, stayed []kube.DrainPod) {
-	switch len(stayed) {
+func reportRemainingPods(ctx context.Context, run *workflow.Run, remaining []kube.DrainPod) {
+	switch len(remaining) {
 	case 0:
 		run.SetOutcome("") // an earlier attempt may have left some
 		return
 	case 1:
 		run.SetOutcome("Drained, 1 pod stayed")
 	default:
-		run.SetOutcome(fmt.Sprintf("Drained, %d pods stayed", len(stayed)))
+		run.SetOutcome(fmt.Sprintf("Drained, %d pods stayed", len(remaining)))
 	}
-	run.Warn(ctx, "still on the node: %s", formatPodsWithReasons(stayed))
+	run.Warn(ctx, "still on the node: %s", formatPodsWithReasons(remaining))
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // A drain reports the pods that stayed, and its node shows as cordoned before the next health check.
-func TestADrainSaysWhatStayed(t *testing.T) {
+func TestADrainReportsRemainingPods(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		a := operationtest.NewSmall(t, 1)
@@ -35,11 +35,11 @@ func TestADrainSaysWhatStayed(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			standing, err := manage.LoadFleetStatus(t.Context(), a.Store)
+			status, err := manage.LoadFleetStatus(t.Context(), a.Store)
 			if err != nil {
 				t.Fatal(err)
 			}
-			return condition.OfOperation(op), standing.ServerCondition(s)
+			return condition.OfOperation(op), status.ServerCondition(s)
 		}
 
 		op, server := do(verb.Drain, "worker-1", `{"yes": true, "pods": "leave"}`)

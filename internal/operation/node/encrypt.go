@@ -46,12 +46,12 @@ const (
 
 // encryptState is the stored progress of an encryption change. It holds no secrets.
 type encryptState struct {
-	Differ         bool     `json:"differ,omitempty"`
-	Recreate       []string `json:"anew,omitempty"`    // volumes to delete
-	KeyChanges     int      `json:"keys,omitempty"`    // how many configs with new keys are needed
-	KeyChangesSent int      `json:"given,omitempty"`   // how many were sent
-	KeysOnDisk     bool     `json:"settled,omitempty"` // the disks have the keys of the config
-	NeedsExtraBoot bool     `json:"later,omitempty"`   // the keys reach STATE only after another boot
+	DisksDiffer       bool     `json:"differ,omitempty"`
+	VolumesToRecreate []string `json:"anew,omitempty"`
+	KeyChangesNeeded  int      `json:"keys,omitempty"` // how many configs with new keys the node must get
+	KeyChangesSent    int      `json:"given,omitempty"`
+	KeysOnDisk        bool     `json:"settled,omitempty"` // the disks have the keys of the config
+	NeedsExtraBoot    bool     `json:"later,omitempty"`   // the keys reach STATE only after another boot
 	// PushedAt is when the config was sent to the machine in maintenance mode, which takes some seconds to leave that mode.
 	PushedAt time.Time `json:"pushed,omitzero"`
 }
@@ -64,7 +64,7 @@ func loadEncryptState(run *workflow.Run) (progress encryptState, err error) {
 // onlyIfDisksDiffer wraps a step so that it does nothing if the disks already match the settings.
 func onlyIfDisksDiffer(do func(context.Context, *workflow.Run) error) func(context.Context, *workflow.Run) error {
 	return func(ctx context.Context, run *workflow.Run) error {
-		if progress, err := loadEncryptState(run); err != nil || !progress.Differ {
+		if progress, err := loadEncryptState(run); err != nil || !progress.DisksDiffer {
 			return err
 		}
 		return do(ctx, run)
@@ -87,9 +87,9 @@ func (o *Operations) compareDisks(ctx context.Context, run *workflow.Run) error 
 		run.Log(ctx, "the disks of %s are as its settings say", req.Server.Name)
 		return nil
 	}
-	d := encryptState{Differ: true, Recreate: plan.volumesToRecreate(), KeyChanges: plan.keyChanges(), KeysOnDisk: plan.hasKeysOnDisk()}
+	progress := encryptState{DisksDiffer: true, VolumesToRecreate: plan.volumesToRecreate(), KeyChangesNeeded: plan.countKeyChanges(), KeysOnDisk: plan.hasKeysOnDisk()}
 	run.Log(ctx, "%s", plan.describe())
-	return run.Set(ctx, encryptStateKey, d)
+	return run.Set(ctx, encryptStateKey, progress)
 }
 
 // checkEncrypt refuses a change that the node would not come back from.
@@ -145,7 +145,7 @@ func (o *Operations) verifyEncryption(ctx context.Context, run *workflow.Run) er
 		return err
 	}
 	progress, err := loadEncryptState(run)
-	if err != nil || !progress.Differ {
+	if err != nil || !progress.DisksDiffer {
 		return err
 	}
 	plan, err := o.planEncryption(ctx, req)
@@ -165,9 +165,9 @@ func (o *Operations) verifyEncryption(ctx context.Context, run *workflow.Run) er
 			run.Log(ctx, "volume %s opens with the key in slot %d", v.Name, *slot)
 		}
 	}
-	made, err := o.Renderer.MachineConfig(ctx, req.Server)
+	rendered, err := o.Renderer.MachineConfig(ctx, req.Server)
 	if err == nil {
-		err = o.RecordConfigDrift(ctx, req.Server, made)
+		err = o.RecordConfigDrift(ctx, req.Server, rendered)
 	}
 	if fleet.KindOf(err) == fleet.Unavailable {
 		return nil // it is compared again soon
@@ -193,8 +193,8 @@ func (o *Operations) encryptRetryPoint(ctx context.Context, op fleet.Operation, 
 // groupDiskChanges groups the volumes that get the same change.
 func groupDiskChanges(changes []diff.EncryptionChange) (groups [][]diff.EncryptionChange) {
 	for _, c := range changes {
-		i := slices.IndexFunc(groups, func(g []diff.EncryptionChange) bool {
-			return g[0].RecreateReason == c.RecreateReason && g[0].NewKeys == c.NewKeys && g[0].KeyChanges == c.KeyChanges
+		i := slices.IndexFunc(groups, func(pod []diff.EncryptionChange) bool {
+			return pod[0].RecreateReason == c.RecreateReason && pod[0].NewKeys == c.NewKeys && pod[0].KeyChanges == c.KeyChanges
 		})
 		if i < 0 {
 			i, groups = len(groups), append(groups, nil)
@@ -205,20 +205,20 @@ func groupDiskChanges(changes []diff.EncryptionChange) (groups [][]diff.Encrypti
 }
 
 // describeDiskChange describes the change of one group of volumes in a sentence.
-func describeDiskChange(all ...diff.EncryptionChange) string {
-	names, c, who, is, gets := []string{}, all[0], "volume", "is", "gets"
-	for _, d := range all {
+func describeDiskChange(group ...diff.EncryptionChange) string {
+	names, c, subject, is, gets := []string{}, group[0], "volume", "is", "gets"
+	for _, d := range group {
 		names = append(names, d.Volume)
 	}
-	if len(all) > 1 {
-		who, is, gets = "volumes", "are", "get"
+	if len(group) > 1 {
+		subject, is, gets = "volumes", "are", "get"
 	}
-	who += " " + strings.Join(names, " and ")
+	subject += " " + strings.Join(names, " and ")
 	switch {
 	case c.RecreateReason != "" && c.NewKeys == "":
-		return fmt.Sprintf("%s %s deleted, and made anew without encryption", who, is)
+		return fmt.Sprintf("%s %s deleted, and made anew without encryption", subject, is)
 	case c.RecreateReason != "":
-		return fmt.Sprintf("%s %s deleted, and made anew with the keys %s", who, is, c.NewKeys)
+		return fmt.Sprintf("%s %s deleted, and made anew with the keys %s", subject, is, c.NewKeys)
 	}
-	return fmt.Sprintf("%s %s the keys %s, with at least %s", who, gets, c.NewKeys, formatRebootCount(c.KeyChanges))
+	return fmt.Sprintf("%s %s the keys %s, with at least %s", subject, gets, c.NewKeys, formatRebootCount(c.KeyChanges))
 }

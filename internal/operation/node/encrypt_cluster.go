@@ -11,15 +11,15 @@ import (
 )
 
 func (o *Operations) encryptClusterDefinition() operation.Definition {
-	sr := rollout.Series{
+	series := rollout.Series{
 		Verb: verb.Encrypt, CompareStep: "compare the nodes", UpToDate: "have their disks as the settings say", Recompare: true, Preview: o.previewEncrypt,
 		Options: func(options any) any { return options.(verb.EncryptClusterOptions).NodeOptions() },
 	}
 	return operation.Definition{
-		Verb: verb.EncryptCluster, RetryPoint: o.rollouts.RetryPointFunc(sr), OnCancel: cancelChildren, Steps: operation.FixedSteps(o.rollouts.Steps(sr, "encrypt one after the other")...),
-		Precheck: func(ctx context.Context, req operation.Request) error { return o.rollouts.Check(ctx, req, sr) },
+		Verb: verb.EncryptCluster, RetryPoint: o.rollouts.RetryPointFunc(series), OnCancel: cancelChildren, Steps: operation.FixedSteps(o.rollouts.Steps(series, "encrypt one after the other")...),
+		Precheck: func(ctx context.Context, req operation.Request) error { return o.rollouts.Check(ctx, req, series) },
 		Confirmation: func(ctx context.Context, req operation.Request) (fleet.Question, error) {
-			return o.rollouts.Question(ctx, req, sr, fmt.Sprintf("Change how the disks of %%s of %s are encrypted?", req.Cluster.Name), o.addPodPreviews)
+			return o.rollouts.Question(ctx, req, series, fmt.Sprintf("Change how the disks of %%s of %s are encrypted?", req.Cluster.Name), o.addPodPreviews)
 		},
 	}
 }

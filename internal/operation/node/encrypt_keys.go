@@ -21,7 +21,7 @@ func (o *Operations) changeKeys(ctx context.Context, run *workflow.Run) error {
 		return err
 	}
 	progress, err := loadEncryptState(run)
-	if err != nil || progress.KeyChanges == 0 {
+	if err != nil || progress.KeyChangesNeeded == 0 {
 		return err
 	}
 	rebootAndWait := func() error {
@@ -42,7 +42,7 @@ func (o *Operations) changeKeys(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return o.waitIfUnavailable(req, err)
 	}
-	next, drops, err := diff.NextKeyStep(plan.running, plan.WantedWithEncryption, plan.opened)
+	next, dropsKey, err := diff.NextKeyStep(plan.running, plan.WantedWithEncryption, plan.volumeStatus)
 	if err != nil {
 		return plan.RedactError(err)
 	}
@@ -50,19 +50,19 @@ func (o *Operations) changeKeys(ctx context.Context, run *workflow.Run) error {
 	switch {
 	case err != nil:
 		return plan.RedactError(err)
-	case same && plan.keyChanges() > 0:
+	case same && plan.countKeyChanges() > 0:
 		return fleet.Errorf(fleet.Refused, "node %s does not get all keys of its settings onto its disks: %s", req.Server.Hostname(), plan.keyErrors()).
 			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
 			WithHint("it opens them as before. Mend what Talos says, or choose another key, then %s", operation.RetryCommand(run))
 	case same && progress.KeysOnDisk:
 		return nil
-	case same || drops && !progress.KeysOnDisk:
+	case same || dropsKey && !progress.KeysOnDisk:
 		run.Log(ctx, "it reboots, so that the keys of its config are on its disks")
 	default:
 		if err := o.sendKeys(ctx, run, req, &progress, next); err != nil {
 			return o.waitIfUnavailable(req, plan.RedactError(err))
 		}
-		run.Log(ctx, "it has other keys, and reboots with them (%d of %d)", progress.KeyChangesSent, max(progress.KeyChangesSent, progress.KeyChanges))
+		run.Log(ctx, "it has other keys, and reboots with them (%d of %d)", progress.KeyChangesSent, max(progress.KeyChangesSent, progress.KeyChangesNeeded))
 	}
 	return rebootAndWait()
 }
@@ -77,22 +77,22 @@ func (o *Operations) sendKeys(ctx context.Context, run *workflow.Run, req operat
 	defer node.Close()
 	ctx, cancel := context.WithTimeout(ctx, configCheckTimeout)
 	defer cancel()
-	refuses, err := node.DryRunApply(ctx, config)
+	needsReboot, err := node.DryRunApply(ctx, config)
 	if err != nil {
 		return err
 	}
-	how := talos.ApplyNow
-	if refuses {
-		how = talos.ApplyStaged
+	mode := talos.ApplyNow
+	if needsReboot {
+		mode = talos.ApplyStaged
 	}
-	progress.KeyChangesSent, progress.KeysOnDisk, progress.NeedsExtraBoot = progress.KeyChangesSent+1, false, refuses
+	progress.KeyChangesSent, progress.KeysOnDisk, progress.NeedsExtraBoot = progress.KeyChangesSent+1, false, needsReboot
 	if err := run.Set(ctx, encryptStateKey, progress); err != nil {
 		return err
 	}
 	if err := o.Store.SetVolumeConfig(ctx, req.Server.ID, nil); err != nil { // they are read again afterwards
 		return err
 	}
-	return node.ApplyConfig(ctx, config, how)
+	return node.ApplyConfig(ctx, config, mode)
 }
 
 // waitForKeyReboot waits for the node and its etcd if a reboot was requested.

@@ -24,7 +24,7 @@ type encryptPlan struct {
 	patches.NodeDiff
 	running          []byte // the config that it runs and boots with, secrets included
 	volumes          []talos.Volume
-	opened           map[string]diff.VolumeStatus
+	volumeStatus     map[string]diff.VolumeStatus
 	changes          []diff.EncryptionChange
 	bootedWithConfig bool // the config was not applied after the boot
 	hasTPM           bool
@@ -67,11 +67,11 @@ func (o *Operations) planEncryption(ctx context.Context, req operation.Request) 
 	if plan.NodeDiff, err = o.layers.DiffNode(ctx, req.Server, running, b.Tag); err != nil {
 		return plan, err
 	}
-	plan.opened = map[string]diff.VolumeStatus{}
+	plan.volumeStatus = map[string]diff.VolumeStatus{}
 	for _, v := range plan.volumes {
-		plan.opened[v.Name] = diff.VolumeStatus{Reported: v.HasStatus, Encrypted: v.Encrypted, Slot: v.KeySlot, KeysInSync: len(v.KeySyncErrors) == 0}
+		plan.volumeStatus[v.Name] = diff.VolumeStatus{Reported: v.HasStatus, Encrypted: v.Encrypted, Slot: v.KeySlot, KeysInSync: len(v.KeySyncErrors) == 0}
 	}
-	plan.changes, err = diff.PlanEncryption(plan.running, plan.WantedWithEncryption, plan.opened)
+	plan.changes, err = diff.PlanEncryption(plan.running, plan.WantedWithEncryption, plan.volumeStatus)
 	return plan, plan.RedactError(err)
 }
 
@@ -92,21 +92,21 @@ func configSourceOf(kernelArgs []string) string {
 	return source
 }
 
-func (plan *encryptPlan) volumesToRecreate() (all []string) {
+func (plan *encryptPlan) volumesToRecreate() (names []string) {
 	for _, c := range plan.changes {
 		if c.RecreateReason != "" {
-			all = append(all, c.Volume)
+			names = append(names, c.Volume)
 		}
 	}
-	return append(all, lockedOutVolumes(all, plan.volumes)...)
+	return append(names, lockedOutVolumes(names, plan.volumes)...)
 }
 
-// keyChanges returns how many times the node must get new keys.
-func (plan *encryptPlan) keyChanges() (most int) {
+// countKeyChanges returns how many times the node must get new keys.
+func (plan *encryptPlan) countKeyChanges() (n int) {
 	for _, c := range plan.changes {
-		most = max(most, c.KeyChanges)
+		n = max(n, c.KeyChanges)
 	}
-	return most
+	return n
 }
 
 // hasKeysOnDisk reports whether the config's keys are certain to be on the disks. Talos writes them at boot; on STATE it writes
@@ -150,9 +150,9 @@ func formatRebootCount(n int) string {
 func (o *Operations) checkEncryptPlan(ctx context.Context, req operation.Request, plan encryptPlan) error {
 	s := req.Server
 	for _, c := range plan.changes {
-		by := strings.Split(c.NewKeys, ", ")
+		keys := strings.Split(c.NewKeys, ", ")
 		only := func(kind string) bool {
-			return !slices.ContainsFunc(by, func(k string) bool { return !strings.HasPrefix(k, kind+" ") })
+			return !slices.ContainsFunc(keys, func(k string) bool { return !strings.HasPrefix(k, kind+" ") })
 		}
 		if strings.Contains(c.NewKeys, "nodeID") {
 			if err := fleet.CheckUUID(s.Name, s.NodeUUID()); err != nil {
@@ -201,8 +201,8 @@ func checkNoUserVolumeLost(s fleet.Server, recreated []string, all []talos.Volum
 			fleet.Command("server reset", s.Name, "--volumes="+strings.Join(append(system, others...), ",")), fleet.Command("server install", s.Name))
 }
 
-// checkStateDeletable refuses to delete a node's machine config if the node would fetch the next one from elsewhere, or if that
-// one changes more than the disks.
+// checkStateDeletable refuses to delete a node's machine config if the node would fetch the next one from elsewhere, or if the
+// next one changes more than the disks.
 func (o *Operations) checkStateDeletable(req operation.Request, plan encryptPlan) error {
 	s := req.Server
 	if plan.configSource != "" && !o.isOwnConfigURL(plan.configSource) {
@@ -210,11 +210,11 @@ func (o *Operations) checkStateDeletable(req operation.Request, plan encryptPlan
 			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
 			WithHint("install it again instead, which encrypts its disks as well: %s, then %s", fleet.Command("server reset", s.Name), fleet.Command("server install", s.Name))
 	}
-	rest, err := diff.WithEncryptionOf(plan.running, plan.WantedWithEncryption)
+	withNewEncryption, err := diff.WithEncryptionOf(plan.running, plan.WantedWithEncryption)
 	if err != nil {
 		return plan.RedactError(err)
 	}
-	if same, err := patches.Equivalent(rest, plan.WantedWithEncryption); err != nil || !same {
+	if same, err := patches.Equivalent(withNewEncryption, plan.WantedWithEncryption); err != nil || !same {
 		return fleet.Errorf(fleet.Refused, "node %s would get its whole machine config again, and more has changed in it than its disks", s.Hostname()).
 			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("give it the other changes first: %s", fleet.Command("server apply", s.Name))
 	}

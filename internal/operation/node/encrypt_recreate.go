@@ -23,7 +23,7 @@ func (o *Operations) recreateVolumes(ctx context.Context, run *workflow.Run) err
 		return err
 	}
 	progress, err := loadEncryptState(run)
-	if err != nil || len(progress.Recreate) == 0 {
+	if err != nil || len(progress.VolumesToRecreate) == 0 {
 		return err
 	}
 	state, err := loadDowntimeState(run)
@@ -38,10 +38,10 @@ func (o *Operations) recreateVolumes(ctx context.Context, run *workflow.Run) err
 		if err != nil {
 			return o.waitIfUnavailable(req, err)
 		}
-		if progress.Recreate = plan.volumesToRecreate(); len(progress.Recreate) == 0 {
+		if progress.VolumesToRecreate = plan.volumesToRecreate(); len(progress.VolumesToRecreate) == 0 {
 			return run.Set(ctx, encryptStateKey, progress)
 		}
-		if slices.Contains(progress.Recreate, stateVolume) && plan.configSource != "" {
+		if slices.Contains(progress.VolumesToRecreate, stateVolume) && plan.configSource != "" {
 			if err := o.issueConfigCode(ctx, run, req.Server, plan.configSource); err != nil {
 				return err
 			}
@@ -50,7 +50,7 @@ func (o *Operations) recreateVolumes(ctx context.Context, run *workflow.Run) err
 			return err
 		}
 	}
-	return o.requestShutdownOnce(ctx, run, req, false, func() error { return o.deleteVolumes(ctx, run, req, progress.Recreate) })
+	return o.requestShutdownOnce(ctx, run, req, false, func() error { return o.deleteVolumes(ctx, run, req, progress.VolumesToRecreate) })
 }
 
 // issueConfigCode writes a new one-time code to the node, so that it can fetch its machine config again.
@@ -78,8 +78,8 @@ func (o *Operations) deleteVolumes(ctx context.Context, run *workflow.Run, req o
 		return err
 	}
 	defer node.Close()
-	w := talos.ResetOptions{Volumes: volumes}
-	if w.LeaveEtcd, err = o.shouldLeaveEtcdFirst(ctx, req, node, volumes); err != nil {
+	reset := talos.ResetOptions{Volumes: volumes}
+	if reset.LeaveEtcd, err = o.shouldLeaveEtcdFirst(ctx, req, node, volumes); err != nil {
 		return err
 	}
 
@@ -93,7 +93,7 @@ func (o *Operations) deleteVolumes(ctx context.Context, run *workflow.Run, req o
 		return err
 	}
 	run.Log(ctx, "Talos deletes %s", strings.Join(volumes, " and "))
-	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return node.Reset(ctx, w) })
+	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return node.Reset(ctx, reset) })
 	if running != nil && talos.IsRejectedByNode(err) { // refused: unstage, or the next boot would not find the disks as configured
 		return cmp.Or(talos.WithProbeTimeout(ctx, func(ctx context.Context) error { return node.ApplyConfig(ctx, running, talos.ApplyNow) }), err)
 	}
@@ -111,15 +111,15 @@ func (o *Operations) stageEncryption(ctx context.Context, req operation.Request,
 	if running, err = node.MachineConfig(ctx); err != nil {
 		return nil, err
 	}
-	to, err := o.layers.DiffNode(ctx, req.Server, running, version.Tag)
+	nodeDiff, err := o.layers.DiffNode(ctx, req.Server, running, version.Tag)
 	if err != nil {
 		return nil, err
 	}
-	next, err := diff.WithEncryptionOf(running, to.WantedWithEncryption)
+	next, err := diff.WithEncryptionOf(running, nodeDiff.WantedWithEncryption)
 	if err == nil {
 		err = node.ApplyConfig(ctx, next, talos.ApplyStaged)
 	}
-	return running, to.RedactError(err)
+	return running, nodeDiff.RedactError(err)
 }
 
 // includesEtcdVolume reports whether one of the named volumes holds the etcd data.
@@ -147,7 +147,7 @@ func (o *Operations) redeliverConfig(ctx context.Context, run *workflow.Run) err
 		return err
 	}
 	progress, err := loadEncryptState(run)
-	if err != nil || !slices.Contains(progress.Recreate, stateVolume) {
+	if err != nil || !slices.Contains(progress.VolumesToRecreate, stateVolume) {
 		return err
 	}
 	state, err := loadDowntimeState(run)
@@ -177,8 +177,8 @@ func (o *Operations) redeliverConfig(ctx context.Context, run *workflow.Run) err
 			what = "to take its machine config"
 		}
 	}
-	if arm, err := o.Store.ConfigCodeOfServer(ctx, s.ID); err == nil && arm.OperationID == run.ID() && arm.Refusal != "" {
-		what += " (it got none: " + arm.Refusal + ")"
+	if configCode, err := o.Store.ConfigCodeOfServer(ctx, s.ID); err == nil && configCode.OperationID == run.ID() && configCode.Refusal != "" {
+		what += " (it got none: " + configCode.Refusal + ")"
 	}
 	return workflow.Wait("Talos on "+s.Name+" "+what, o.Paced(bootPollInterval)).WithTimeout(o.Paced(wipeTimeout)).
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
@@ -211,12 +211,12 @@ func (o *Operations) pushConfigInMaintenance(ctx context.Context, run *workflow.
 		}
 		return workflow.Wait("the machine to find what it has ("+err.Error()+")", o.Paced(bootPollInterval)).WithTimeout(o.Paced(wipeTimeout + hardwareDiscoveryTimeout))
 	}
-	made, err := o.Renderer.MachineConfig(ctx, req.Server)
+	rendered, err := o.Renderer.MachineConfig(ctx, req.Server)
 	if err != nil {
 		return err
 	}
 	return talos.WithProbeTimeout(ctx, func(ctx context.Context) error {
-		reply, err := node.ApplyAuto(ctx, made.YAML)
+		reply, err := node.ApplyAuto(ctx, rendered.YAML)
 		if err == nil {
 			run.Log(ctx, "%s is in maintenance mode, and gets its machine config: %s", req.Server.Name, reply)
 		}

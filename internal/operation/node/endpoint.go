@@ -88,15 +88,15 @@ func (o *Operations) hasEndpointChanged(ctx context.Context, run *workflow.Run, 
 
 // chooseEndpointServer picks the endpoint's new target: the new server if it is already a node, otherwise a control plane whose
 // API answers. The records alone may still show a lost one as healthy.
-func (o *Operations) chooseEndpointServer(ctx context.Context, run *workflow.Run, cluster fleet.Cluster, next fleet.Server) (fleet.Server, error) {
-	if next.IsNode() {
-		return next, nil
+func (o *Operations) chooseEndpointServer(ctx context.Context, run *workflow.Run, cluster fleet.Cluster, successor fleet.Server) (fleet.Server, error) {
+	if successor.IsNode() {
+		return successor, nil
 	}
-	planes, err := o.Store.ControlPlanes(ctx, cluster, fleet.NodeStates...)
+	controlPlanes, err := o.Store.ControlPlanes(ctx, cluster, fleet.NodeStates...)
 	if err != nil {
-		return next, err
+		return successor, err
 	}
-	for _, p := range planes {
+	for _, p := range controlPlanes {
 		if p.ID == run.Operation().ServerID {
 			continue
 		}
@@ -104,7 +104,7 @@ func (o *Operations) chooseEndpointServer(ctx context.Context, run *workflow.Run
 			return p, nil
 		}
 	}
-	return next, workflow.Wait("another control plane of "+cluster.Name+" whose Kubernetes API answers: the endpoint is an address of the old server", o.Paced(operation.ChildPollInterval)).
+	return successor, workflow.Wait("another control plane of "+cluster.Name+" whose Kubernetes API answers: the endpoint is an address of the old server", o.Paced(operation.ChildPollInterval)).
 		WithTimeout(o.Paced(blockedTimeout)).WithCause(fleet.Cause{Code: fleet.CodeNoControlPlane}).
 		WithHint("choose another endpoint: %s. Then: %s", fleet.Command("cluster endpoint", cluster.Name, "https://HOST:6443"), operation.RetryCommand(run))
 }

@@ -32,7 +32,7 @@ const (
 	apiUnreachableTimeout = 15 * time.Minute
 )
 
-// forfeitEtcdLeadership saves the cluster the second or two of an election. A failure is harmless.
+// forfeitEtcdLeadership hands etcd's leadership to another member, which saves an election of a second or two. A failure is only logged.
 func (o *Operations) forfeitEtcdLeadership(ctx context.Context, run *workflow.Run) error {
 	req, err := o.RequestOf(ctx, run)
 	if err != nil || !operation.HasVote(req) {
@@ -130,18 +130,18 @@ func (o *Operations) evictPods(ctx context.Context, run *workflow.Run) error {
 	}
 	return o.withKubernetes(ctx, req.Cluster.ID, func(k *kube.Cluster) error {
 		overdue := o.Now().Sub(run.StepStarted()) > o.Paced(blockedTimeout)
-		p, err := k.EvictPods(ctx, req.Server.Hostname(), o.Now(), overdue)
+		result, err := k.EvictPods(ctx, req.Server.Hostname(), o.Now(), overdue)
 		switch {
 		case err != nil:
 			return err
-		case len(p.Terminating) > 0:
-			return workflow.Wait(formatPods(p.Terminating)+" to leave node "+req.Server.Hostname(), o.Paced(drainPollInterval))
-		case len(p.LastReplicas) > 0:
-			return workflow.Wait("another pod to be ready before the last of its kind leaves: "+formatPods(p.LastReplicas), o.Paced(drainPollInterval))
-		case len(p.Stuck) > 0:
-			return o.handleStuckPods(ctx, run, req, p.Stuck)
-		case len(p.Skipped) > 0:
-			run.Log(ctx, "these stay until the node stops: %s", formatPods(p.Skipped))
+		case len(result.Terminating) > 0:
+			return workflow.Wait(formatPods(result.Terminating)+" to leave node "+req.Server.Hostname(), o.Paced(drainPollInterval))
+		case len(result.LastReplicas) > 0:
+			return workflow.Wait("another pod to be ready before the last of its kind leaves: "+formatPods(result.LastReplicas), o.Paced(drainPollInterval))
+		case len(result.Stuck) > 0:
+			return o.handleStuckPods(ctx, run, req, result.Stuck)
+		case len(result.Skipped) > 0:
+			run.Log(ctx, "these stay until the node stops: %s", formatPods(result.Skipped))
 		}
 		return nil
 	})
@@ -178,10 +178,10 @@ const (
 // stuckPodsState tracks the decision about pods that cannot be evicted. It covers only the pods stuck at that moment; others
 // still wait for their budgets.
 type stuckPodsState struct {
-	Stuck []string  `json:"stuck,omitempty"` // pods not yet decided on
-	AskAt time.Time `json:"askAt,omitzero"`  // when to ask a person about them
-	Asked bool      `json:"asked,omitempty"`
-	Stay  []string  `json:"stay,omitempty"` // pods that stay until the node stops
+	Undecided []string  `json:"stuck,omitempty"` // stuck pods that wait for a decision
+	AskAt     time.Time `json:"askAt,omitzero"`  // when to ask a person about them
+	Asked     bool      `json:"asked,omitempty"`
+	Staying   []string  `json:"stay,omitempty"` // pods that stay until the node stops
 }
 
 const stuckPodsKey = "stuck pods"
@@ -189,62 +189,62 @@ const stuckPodsKey = "stuck pods"
 // handleStuckPods waits for pods that cannot be evicted, then asks a person what to do. The wait restarts whenever one of them
 // leaves. A nil result means that the remaining pods stay until the node stops.
 func (o *Operations) handleStuckPods(ctx context.Context, run *workflow.Run, req operation.Request, stuck []kube.DrainPod) error {
-	var d stuckPodsState
-	if _, err := run.Get(stuckPodsKey, &d); err != nil {
+	var state stuckPodsState
+	if _, err := run.Get(stuckPodsKey, &state); err != nil {
 		return err
 	}
 	keepWaiting := false
-	if answer, ok := run.Answer(); ok && d.Asked {
-		if d.Asked = false; len(d.Stuck) == 0 { // an earlier release asked without recording the pods
-			d.Stuck = podNames(stuck)
+	if answer, ok := run.Answer(); ok && state.Asked {
+		if state.Asked = false; len(state.Undecided) == 0 { // an earlier release asked without recording the pods
+			state.Undecided = podNames(stuck)
 		}
 		switch strings.ToLower(strings.TrimSpace(answer)) {
 		case answerGiveUp:
 			return fleet.Errorf(fleet.Refused, "given up: %s cannot leave node %s", formatPods(stuck), req.Server.Hostname()).
 				WithCause(fleet.Cause{Code: fleet.CodePods}).WithHint("when they can: %s", operation.RetryCommand(run))
 		case answerLeave:
-			d.markStaying(ctx, run, stuck)
+			state.markStaying(ctx, run, stuck)
 		default:
 			keepWaiting = true
 		}
 	}
 
-	stuck = slices.DeleteFunc(stuck, func(g kube.DrainPod) bool { return slices.Contains(d.Stay, g.String()) })
-	if names := podNames(stuck); keepWaiting || !slices.Equal(names, d.Stuck) {
-		d.Stuck, d.AskAt = names, o.Now()
-		if keepWaiting || slices.ContainsFunc(stuck, func(g kube.DrainPod) bool { return !g.Permanent }) {
-			d.AskAt = d.AskAt.Add(o.Paced(blockedTimeout))
+	stuck = slices.DeleteFunc(stuck, func(pod kube.DrainPod) bool { return slices.Contains(state.Staying, pod.String()) })
+	if names := podNames(stuck); keepWaiting || !slices.Equal(names, state.Undecided) {
+		state.Undecided, state.AskAt = names, o.Now()
+		if keepWaiting || slices.ContainsFunc(stuck, func(pod kube.DrainPod) bool { return !pod.Permanent }) {
+			state.AskAt = state.AskAt.Add(o.Paced(blockedTimeout))
 		}
 	}
-	due := len(stuck) > 0 && !o.Now().Before(d.AskAt)
+	due := len(stuck) > 0 && !o.Now().Before(state.AskAt)
 	if due && !req.Options.(disruptionOptions).LeavesStuckPods() {
-		d.Asked = true
-		if err := run.SetBuffered(stuckPodsKey, d); err != nil { // saved with the question, so that an earlier answer does not count
+		state.Asked = true
+		if err := run.SetBuffered(stuckPodsKey, state); err != nil { // saved with the question, so that an earlier answer does not count
 			return err
 		}
 		return workflow.Ask(stuckPodsQuestion(req, stuck))
 	}
 	if due {
-		d.markStaying(ctx, run, stuck)
+		state.markStaying(ctx, run, stuck)
 	}
-	if err := run.Set(ctx, stuckPodsKey, d); err != nil || due || len(stuck) == 0 {
+	if err := run.Set(ctx, stuckPodsKey, state); err != nil || due || len(stuck) == 0 {
 		return err
 	}
 	return workflow.Wait(formatPodsWithReasons(stuck), o.Paced(drainPollInterval))
 }
 
-// markStaying lets the given pods stay, as far as the decision covered them.
+// markStaying lets the given pods stay on the node. It ignores pods that were not stuck when the decision was requested.
 func (s *stuckPodsState) markStaying(ctx context.Context, run *workflow.Run, all []kube.DrainPod) {
-	all = slices.DeleteFunc(slices.Clone(all), func(g kube.DrainPod) bool { return !slices.Contains(s.Stuck, g.String()) })
-	s.Stay = append(s.Stay, podNames(all)...)
+	all = slices.DeleteFunc(slices.Clone(all), func(pod kube.DrainPod) bool { return !slices.Contains(s.Undecided, pod.String()) })
+	s.Staying = append(s.Staying, podNames(all)...)
 	if len(all) > 0 {
 		run.Warn(ctx, "these stay until the node stops them: %s", formatPodsWithReasons(all))
 	}
 }
 
 func podNames(all []kube.DrainPod) (names []string) {
-	for _, g := range all {
-		names = append(names, g.String())
+	for _, pod := range all {
+		names = append(names, pod.String())
 	}
 	return names
 }
@@ -256,9 +256,9 @@ func stuckPodsQuestion(req operation.Request, stuck []kube.DrainPod) fleet.Quest
 		Answers: []string{answerWait, answerLeave, answerGiveUp},
 	}
 	text := []string{q.Title, "These are stuck: " + formatPodsWithReasons(stuck) + "."}
-	for _, g := range stuck {
-		if g.Budget != "" {
-			text = append(text, fmt.Sprintf("Whoever runs them can start more of them, or change the budget: kubectl -n %s edit pdb %s.", g.Namespace, g.Budget))
+	for _, pod := range stuck {
+		if pod.Budget != "" {
+			text = append(text, fmt.Sprintf("Whoever runs them can start more of them, or change the budget: kubectl -n %s edit pdb %s.", pod.Namespace, pod.Budget))
 			break
 		}
 	}
@@ -272,23 +272,23 @@ const maxPodsListed = 5
 
 // formatPods names the first maxPodsListed pods.
 func formatPods(all []kube.DrainPod) string {
-	return joinPods(all, func(g kube.DrainPod) string { return "pod " + g.String() })
+	return joinPods(all, func(pod kube.DrainPod) string { return "pod " + pod.String() })
 }
 
 // formatPodsWithReasons is like formatPods and adds why each pod does not leave.
 func formatPodsWithReasons(all []kube.DrainPod) string {
-	return joinPods(all, func(g kube.DrainPod) string {
-		if g.SkipReason+g.BlockReason == "" {
-			return "pod " + g.String()
+	return joinPods(all, func(pod kube.DrainPod) string {
+		if pod.SkipReason+pod.BlockReason == "" {
+			return "pod " + pod.String()
 		}
-		return "pod " + g.String() + " (" + g.SkipReason + g.BlockReason + ")"
+		return "pod " + pod.String() + " (" + pod.SkipReason + pod.BlockReason + ")"
 	})
 }
 
 func joinPods(all []kube.DrainPod, format func(kube.DrainPod) string) string {
 	names := make([]string, len(all))
-	for i, g := range all {
-		names[i] = format(g)
+	for i, pod := range all {
+		names[i] = format(pod)
 	}
 	return fleet.JoinTruncated(names, maxPodsListed)
 }
@@ -332,7 +332,7 @@ func (o *Operations) addPodPreviews(ctx context.Context, req operation.Request, 
 	if err := o.checkNodeNames(ctx, due); err != nil {
 		return err
 	}
-	var all *kube.DrainSnapshot
+	var snapshot *kube.DrainSnapshot
 	for i := range due {
 		p := &due[i]
 		switch {
@@ -340,17 +340,17 @@ func (o *Operations) addPodPreviews(ctx context.Context, req operation.Request, 
 		case !o.needsDrain(p.Request):
 			p.Summary = strings.TrimSpace(p.Summary + " " + podsStopText)
 		default:
-			if all == nil {
+			if snapshot == nil {
 				k, err := o.Kubernetes(ctx, req.Cluster.ID)
 				if err == nil {
-					all, err = k.DrainSnapshot(ctx)
+					snapshot, err = k.DrainSnapshot(ctx)
 					k.Close()
 				}
 				if err != nil {
 					return wrapPodListError(p.Request, err)
 				}
 			}
-			p.Summary = strings.TrimSpace(p.Summary + " " + describeDrain(all.PodsToEvict(p.Request.Server.Hostname()), stopWithNodeText))
+			p.Summary = strings.TrimSpace(p.Summary + " " + describeDrain(snapshot.PodsToEvict(p.Request.Server.Hostname()), stopWithNodeText))
 		}
 	}
 	return nil
@@ -360,14 +360,14 @@ const stopWithNodeText = "These stop with it"
 
 const podsStopText = "Its pods stop: none is moved to another node, and they start again when it is back."
 
-// describeDrain describes which pods will move, stay, or block the drain. staying introduces the list of pods that stay.
-func describeDrain(pods []kube.DrainPod, staying string) string {
+// describeDrain describes which pods will move, stay, or block the drain. stayingIntro introduces the list of pods that stay.
+func describeDrain(pods []kube.DrainPod, stayingIntro string) string {
 	var stay, blocked []kube.DrainPod
-	for _, g := range pods {
-		if g.SkipReason != "" {
-			stay = append(stay, g)
-		} else if g.BlockReason != "" {
-			blocked = append(blocked, g)
+	for _, pod := range pods {
+		if pod.SkipReason != "" {
+			stay = append(stay, pod)
+		} else if pod.BlockReason != "" {
+			blocked = append(blocked, pod)
 		}
 	}
 
@@ -376,7 +376,7 @@ func describeDrain(pods []kube.DrainPod, staying string) string {
 		text = []string{fmt.Sprintf("Of its pods, %d will move to other nodes.", move)}
 	}
 	if len(stay) > 0 {
-		text = append(text, staying+": "+formatPodsWithReasons(stay)+".")
+		text = append(text, stayingIntro+": "+formatPodsWithReasons(stay)+".")
 	}
 	if len(blocked) > 0 {
 		text = append(text, "These cannot leave now: "+formatPodsWithReasons(blocked)+".")
@@ -385,8 +385,8 @@ func describeDrain(pods []kube.DrainPod, staying string) string {
 }
 
 // downtimeStateOf reads the downtime state of the operation with the given ID.
-func (o *Operations) downtimeStateOf(ctx context.Context, id string) (state downtimeState, err error) {
-	data, err := o.Store.OperationValue(ctx, id, downtimeKey)
+func (o *Operations) downtimeStateOf(ctx context.Context, operationID string) (state downtimeState, err error) {
+	data, err := o.Store.OperationValue(ctx, operationID, downtimeKey)
 	if err != nil || len(data) == 0 {
 		return state, err
 	}

@@ -98,14 +98,14 @@ func (o *Operations) upgradeComponentFunc(component string) func(context.Context
 		if err != nil {
 			return err
 		}
-		begun, rolled := "", ""
-		if _, err := run.Get(finishedComponentKey, &rolled); err != nil || rolled == component {
+		started, finished := "", ""
+		if _, err := run.Get(finishedComponentKey, &finished); err != nil || finished == component {
 			return err
 		}
-		if _, err := run.Get(componentKey, &begun); err != nil {
+		if _, err := run.Get(componentKey, &started); err != nil {
 			return err
 		}
-		if begun != component {
+		if started != component {
 			if err := o.startComponentRollout(ctx, run, req, u, component); err != nil {
 				return err
 			}
@@ -171,15 +171,15 @@ func (o *Operations) waitForControlPlaneComponents(ctx context.Context, run *wor
 	if len(components) == 0 {
 		return nil
 	}
-	planes, err := o.Store.ControlPlanes(ctx, req.Cluster, fleet.NodeStates...)
+	controlPlanes, err := o.Store.ControlPlanes(ctx, req.Cluster, fleet.NodeStates...)
 	if err != nil {
 		return err
 	}
-	behind := make([]string, len(planes))
-	operation.ForEachParallel(len(planes), func(i int) {
-		why, err := o.outdatedConfigReason(ctx, planes[i], version, components)
+	behind := make([]string, len(controlPlanes))
+	operation.ForEachParallel(len(controlPlanes), func(i int) {
+		why, err := o.outdatedConfigReason(ctx, controlPlanes[i], version, components)
 		if err == nil && why == "" {
-			why, err = o.ComponentsPendingReason(ctx, req.Cluster, planes[i], components)
+			why, err = o.ComponentsPendingReason(ctx, req.Cluster, controlPlanes[i], components)
 		}
 		if err != nil {
 			why = talos.ErrorText(err)
@@ -188,9 +188,9 @@ func (o *Operations) waitForControlPlaneComponents(ctx context.Context, run *wor
 	})
 	for i, why := range behind {
 		if why != "" {
-			return workflow.Wait(fmt.Sprintf("%s to run the new version of what was upgraded: %s", planes[i].Name, why), o.Paced(servicePollInterval)).WithTimeout(o.Paced(componentStartTimeout)).
-				WithCause(fleet.Cause{Code: fleet.CodeNotReady, Servers: []string{planes[i].Name}}).
-				WithHint("nothing else may be newer than that. Look at what runs there: %s. When it is well: %s", fleet.ExternalCommand("talosctl -n %s containers -k", planes[i].Address()), operation.RetryCommand(run))
+			return workflow.Wait(fmt.Sprintf("%s to run the new version of what was upgraded: %s", controlPlanes[i].Name, why), o.Paced(servicePollInterval)).WithTimeout(o.Paced(componentStartTimeout)).
+				WithCause(fleet.Cause{Code: fleet.CodeNotReady, Servers: []string{controlPlanes[i].Name}}).
+				WithHint("nothing else may be newer than that. Look at what runs there: %s. When it is well: %s", fleet.ExternalCommand("talosctl -n %s containers -k", controlPlanes[i].Address()), operation.RetryCommand(run))
 		}
 	}
 	return ctx.Err()
@@ -204,8 +204,8 @@ func (o *Operations) outdatedConfigReason(ctx context.Context, s fleet.Server, v
 	}
 	images, err := machineconfig.KubernetesImages(config)
 	for _, component := range components {
-		if has := machineconfig.ImageVersion(images[component]); images[component] != "" && has != version {
-			return fmt.Sprintf("its machine config has %s %s (%s)", component, has, fleet.Command("server apply", s.Name).Command), nil
+		if current := machineconfig.ImageVersion(images[component]); images[component] != "" && current != version {
+			return fmt.Sprintf("its machine config has %s %s (%s)", component, current, fleet.Command("server apply", s.Name).Command), nil
 		}
 	}
 	return "", err
@@ -263,7 +263,7 @@ func (o *Operations) kubernetesRetryPoint(ctx context.Context, op fleet.Operatio
 		return "", nil, nil
 	}
 	if op.Step != recordVersionStep {
-		if err := o.checkStillWanted(ctx, op); err != nil {
+		if err := o.checkKubernetesStillWanted(ctx, op); err != nil {
 			return "", nil, err
 		}
 	}

@@ -32,8 +32,8 @@ const (
 func resolveKubernetesUpgrade(req operation.Request) (u kubernetesUpgrade, err error) {
 	c := req.Cluster
 	u.From = c.KubernetesVersion
-	asked := req.Options.(verb.KubernetesOptions).To
-	if u.To = cmp.Or(asked, c.NextKubernetes()); asked+c.WantedKubernetes+c.KubernetesUpgrade.Version == "" {
+	requested := req.Options.(verb.KubernetesOptions).To
+	if u.To = cmp.Or(requested, c.NextKubernetes()); requested+c.WantedKubernetes+c.KubernetesUpgrade.Version == "" {
 		if next := machineconfig.DefaultKubernetesFor(c.TalosVersion); machineconfig.IsOlder(u.From, next) {
 			u.To = next
 		}
@@ -154,8 +154,8 @@ func (o *Operations) clusterNotReadyReason(ctx context.Context, req operation.Re
 		return "it waits for " + waits, nil
 	}
 
-	planes := slices.DeleteFunc(servers, func(s fleet.Server) bool { return s.Assignment.Role != fleet.ControlPlane })
-	if why := o.Etcd.Inspect(ctx, req.Cluster, planes).UnsettledReason(func(etcd.Member) bool { return true }); why != "" {
+	controlPlanes := slices.DeleteFunc(servers, func(s fleet.Server) bool { return s.Assignment.Role != fleet.ControlPlane })
+	if why := o.Etcd.Inspect(ctx, req.Cluster, controlPlanes).UnsettledReason(func(etcd.Member) bool { return true }); why != "" {
 		return "etcd: " + why, nil
 	}
 	return "", ctx.Err()
@@ -164,8 +164,8 @@ func (o *Operations) clusterNotReadyReason(ctx context.Context, req operation.Re
 // findDriftedNodes returns the nodes that do not answer, and the nodes that differ from the settings by more than the Kubernetes images.
 func (o *Operations) findDriftedNodes(ctx context.Context, req operation.Request) (unreachable, drifted []string, err error) {
 	var mu sync.Mutex
-	sr := o.kubernetesSeries()
-	sr.Preview = func(ctx context.Context, _ any, req operation.Request) (change rollout.Change, err error) {
+	series := o.kubernetesSeries()
+	series.Preview = func(ctx context.Context, _ any, req operation.Request) (change rollout.Change, err error) {
 		plan, err := o.planApply(ctx, req)
 		if err != nil || plan.runsWanted || !slices.ContainsFunc(plan.Diff.ChangeNames(), func(name string) bool { return !slices.Contains(kubernetesImageFields, name) }) {
 			return change, err
@@ -175,7 +175,7 @@ func (o *Operations) findDriftedNodes(ctx context.Context, req operation.Request
 		drifted = append(drifted, req.Server.Name)
 		return change, nil
 	}
-	_, unreachable, err = o.rollouts.Scan(ctx, req, sr)
+	_, unreachable, err = o.rollouts.Scan(ctx, req, series)
 	slices.SortFunc(drifted, fleet.CompareNames)
 	return unreachable, drifted, err
 }

@@ -20,34 +20,34 @@ const componentStartTimeout = 5 * time.Minute
 // changedComponents lists the Kubernetes components whose image differs between two machine configs. It omits kube-proxy, whose
 // version comes from its DaemonSet.
 func changedComponents(running, wanted []byte) (components []string, err error) {
-	was, err := machineconfig.KubernetesImages(running)
+	runningImages, err := machineconfig.KubernetesImages(running)
 	if err != nil {
 		return nil, err
 	}
-	is, err := machineconfig.KubernetesImages(wanted)
+	wantedImages, err := machineconfig.KubernetesImages(wanted)
 	for _, component := range fleet.KubernetesComponents() {
-		if component != fleet.Proxy && is[component] != "" && is[component] != was[component] {
+		if component != fleet.Proxy && wantedImages[component] != "" && wantedImages[component] != runningImages[component] {
 			components = append(components, component)
 		}
 	}
 	return components, err
 }
 
-// union returns a followed by the elements of b that are not in it.
+// union returns the elements of a, followed by the elements of b that are not in a.
 func union(a, b []string) []string {
 	all := slices.Clone(a)
-	for _, component := range b {
-		if !slices.Contains(all, component) {
-			all = append(all, component)
+	for _, element := range b {
+		if !slices.Contains(all, element) {
+			all = append(all, element)
 		}
 	}
 	return all
 }
 
 // pendingComponentsOf returns the components that a stopped apply was still waiting for.
-func (o *Operations) pendingComponentsOf(ctx context.Context, id string) ([]string, error) {
+func (o *Operations) pendingComponentsOf(ctx context.Context, operationID string) ([]string, error) {
 	var state applyState
-	data, err := o.Store.OperationValue(ctx, id, applyKey)
+	data, err := o.Store.OperationValue(ctx, operationID, applyKey)
 	if err != nil || len(data) == 0 {
 		return nil, err
 	}

@@ -32,8 +32,8 @@ var (
 
 // hop is the Kubernetes version that a cluster upgrade is currently moving to.
 type hop struct {
-	To  string `json:"to"`
-	Key string `json:"key"` // of its child operation
+	To       string `json:"to"`
+	ChildKey string `json:"key"` // the key of the child operation that does this hop
 }
 
 func (phase kubernetesPhase) newStep(o *Operations) workflow.Step {
@@ -69,11 +69,11 @@ func targetKubernetes(req operation.Request) string {
 	case "":
 		return ""
 	case verb.Newest:
-		has := cmp.Or(req.Cluster.KubernetesUpgrade.Version, req.Cluster.KubernetesVersion)
-		if to := machineconfig.DefaultKubernetesFor(req.Cluster.NextTalos()); machineconfig.IsOlder(has, to) {
+		current := cmp.Or(req.Cluster.KubernetesUpgrade.Version, req.Cluster.KubernetesVersion)
+		if to := machineconfig.DefaultKubernetesFor(req.Cluster.NextTalos()); machineconfig.IsOlder(current, to) {
 			return to
 		}
-		return has
+		return current
 	default:
 		return "v" + strings.TrimPrefix(version, "v")
 	}
@@ -87,12 +87,12 @@ func nextHopRequest(req operation.Request, to string) operation.Request {
 }
 
 // checkKubernetesTarget refuses a Kubernetes target that the cluster's future Talos does not support.
-func (o *Operations) checkKubernetesTarget(ctx context.Context, req operation.Request, talos string) error {
+func (o *Operations) checkKubernetesTarget(ctx context.Context, req operation.Request, talosVersion string) error {
 	to := targetKubernetes(req)
 	if machineconfig.IsNewerMinor(req.Cluster.KubernetesVersion, to) {
 		return fleet.Errorf(fleet.Refused, "Kubernetes %s is older than %s, which %s runs", to, req.Cluster.KubernetesVersion, req.Cluster.Name).WithHint("name that version or a later one: Kubernetes does not go back to an older minor")
 	}
-	if err := machineconfig.CheckVersions(talos, to); err != nil {
+	if err := machineconfig.CheckVersions(talosVersion, to); err != nil {
 		return err
 	}
 	servers, err := o.rollouts.SelectServers(ctx, req)
@@ -108,8 +108,8 @@ func (o *Operations) checkKubernetesTarget(ctx context.Context, req operation.Re
 	return o.checkUpgradeKubernetes(ctx, nextHopRequest(req, to))
 }
 
-// checkKubernetesFirst refuses a Talos target that needs a Kubernetes which the cluster's current Talos does not support.
-func (o *Operations) checkKubernetesFirst(ctx context.Context, req operation.Request, needed string) error {
+// checkKubernetesBeforeTalos refuses a Talos target that needs a Kubernetes which the cluster's current Talos does not support.
+func (o *Operations) checkKubernetesBeforeTalos(ctx context.Context, req operation.Request, needed string) error {
 	c := req.Cluster
 	if err := machineconfig.CheckVersions(c.TalosVersion, needed); err != nil {
 		return fleet.Errorf(fleet.Refused, "Talos %s needs Kubernetes %s, which Talos %s does not run", c.WantedTalos, needed, c.TalosVersion).
@@ -119,17 +119,17 @@ func (o *Operations) checkKubernetesFirst(ctx context.Context, req operation.Req
 	return o.checkUpgradeKubernetes(ctx, nextHopRequest(req, needed))
 }
 
-// kubernetesFirstQuestion describes the plan if Kubernetes must go first: its first hop in detail, then what follows.
-func (o *Operations) kubernetesFirstQuestion(ctx context.Context, req operation.Request, needed, talos string) (q fleet.Question, err error) {
+// kubernetesBeforeTalosQuestion describes the plan if Kubernetes must go first: its first hop in detail, then what follows.
+func (o *Operations) kubernetesBeforeTalosQuestion(ctx context.Context, req operation.Request, needed, talosVersion string) (q fleet.Question, err error) {
 	to := targetKubernetes(req) // depends on the next Talos, so read it first
 	req.Cluster.WantedTalos = ""
 	first := nextHopRequest(req, needed)
 	if q, err = o.upgradeKubernetesQuestion(ctx, first); err != nil {
 		return q, err
 	}
-	at := first.Options.(verb.KubernetesOptions).To
+	firstHop := first.Options.(verb.KubernetesOptions).To
 	q.Text = fmt.Sprintf("Talos %s does not run Kubernetes %s, so that goes first. %s%s Then the nodes are upgraded to Talos %s, one after the other.%s",
-		talos, req.Cluster.KubernetesVersion, q.Text, o.describeLaterHops(at, needed), talos, o.describeLaterHops(needed, to))
+		talosVersion, req.Cluster.KubernetesVersion, q.Text, o.describeLaterHops(firstHop, needed), talosVersion, o.describeLaterHops(needed, to))
 	return q, nil
 }
 
@@ -146,9 +146,9 @@ func (o *Operations) kubernetesHopsQuestion(ctx context.Context, req operation.R
 
 func (o *Operations) describeLaterHops(from, to string) string {
 	var versions []string
-	for at := from; machineconfig.IsOlder(at, to); {
-		at = machineconfig.NextKubernetes(at, to)
-		versions = append(versions, at)
+	for version := from; machineconfig.IsOlder(version, to); {
+		version = machineconfig.NextKubernetes(version, to)
+		versions = append(versions, version)
 	}
 	if len(versions) == 0 {
 		return ""
@@ -168,17 +168,17 @@ func (o *Operations) runKubernetesHops(ctx context.Context, run *workflow.Run, p
 			return err
 		}
 		to, err := phase.target(o, ctx, req)
-		if err != nil || to == "" && h.Key == "" {
+		if err != nil || to == "" && h.ChildKey == "" {
 			return err
 		}
-		if h.Key == "" {
+		if h.ChildKey == "" {
 			if err := o.LockVersions(ctx, run, req.Cluster); err != nil {
 				return err
 			}
 			if err := o.rollouts.CheckPauseAndStop(ctx, run); err != nil {
 				return err
 			}
-			h = hop{To: nextHopRequest(req, to).Options.(verb.KubernetesOptions).To, Key: fleet.NewID()}
+			h = hop{To: nextHopRequest(req, to).Options.(verb.KubernetesOptions).To, ChildKey: fleet.NewID()}
 			if err := run.Set(ctx, phase.key, h); err != nil {
 				return err
 			}
@@ -200,7 +200,7 @@ func (o *Operations) runKubernetesHops(ctx context.Context, run *workflow.Run, p
 func (o *Operations) runHop(ctx context.Context, run *workflow.Run, req operation.Request, h hop) error {
 	options := nextHopRequest(req, h.To).Options.(verb.KubernetesOptions)
 	options.To = h.To
-	id, err := run.StartChild(ctx, workflow.Request{Kind: verb.Kubernetes.Kind, Key: h.Key, ClusterID: req.Cluster.ID, Input: options})
+	id, err := run.StartChild(ctx, workflow.Request{Kind: verb.Kubernetes.Kind, Key: h.ChildKey, ClusterID: req.Cluster.ID, Input: options})
 	if fleet.KindOf(err) == fleet.Conflict {
 		return workflow.Wait("the other upgrade of Kubernetes to end", o.Paced(operation.ChildPollInterval))
 	}

@@ -21,12 +21,12 @@ import (
 
 // fetchManifests returns the manifests of the first control plane that answers.
 func (o *Operations) fetchManifests(ctx context.Context, cluster fleet.Cluster) ([]map[string]any, error) {
-	planes, err := o.Store.ControlPlanes(ctx, cluster, fleet.NodeStates...)
+	controlPlanes, err := o.Store.ControlPlanes(ctx, cluster, fleet.NodeStates...)
 	if err != nil {
 		return nil, err
 	}
 	var problems []error
-	for _, s := range planes {
+	for _, s := range controlPlanes {
 		all, _, err := o.fetchManifestsFrom(ctx, cluster, s)
 		if err == nil {
 			return all, nil
@@ -70,13 +70,13 @@ func (o *Operations) syncManifests(ctx context.Context, cluster fleet.Cluster, d
 			return err
 		}
 		if err != nil || !d.Empty() {
-			hidden, unread := diff.NewRedactor(d.JSON...) // objects other than Secrets hold passwords too
-			if unread != nil {
-				return unread
+			redactor, redactErr := diff.NewRedactor(d.JSON...) // objects other than Secrets hold passwords too
+			if redactErr != nil {
+				return redactErr
 			}
-			d.Before, d.After = hidden.Lines(d.Before), hidden.Lines(d.After)
+			d.Before, d.After = redactor.Lines(d.Before), redactor.Lines(d.After)
 			if err != nil {
-				err = fleet.Errorf(fleet.KindOf(err), "%s", hidden.String(talos.ErrorText(err)))
+				err = fleet.Errorf(fleet.KindOf(err), "%s", redactor.String(talos.ErrorText(err)))
 			}
 			report(d, err)
 		}
@@ -87,26 +87,26 @@ func (o *Operations) syncManifests(ctx context.Context, cluster fleet.Cluster, d
 // findLeftovers returns the objects that Talos created and that no control plane's machine config has any more. All control
 // planes must answer. If manifests are downloaded, a missing one may just have failed to arrive, so nothing may be deleted.
 func (o *Operations) findLeftovers(ctx context.Context, cluster fleet.Cluster, k *kube.Cluster) ([]kube.Leftover, error) {
-	planes, err := o.Store.ControlPlanes(ctx, cluster, fleet.NodeStates...)
+	controlPlanes, err := o.Store.ControlPlanes(ctx, cluster, fleet.NodeStates...)
 	if err != nil {
 		return nil, err
 	}
 	var manifests []map[string]any
-	from := ""
-	for _, s := range planes {
-		own, fetched, err := o.fetchManifestsFrom(ctx, cluster, s)
+	remoteURL := ""
+	for _, s := range controlPlanes {
+		nodeManifests, nodeURL, err := o.fetchManifestsFrom(ctx, cluster, s)
 		if err != nil {
 			return nil, err
 		}
-		if len(own) == 0 { // it is starting and has none yet
+		if len(nodeManifests) == 0 { // it is starting and has none yet
 			return nil, nil
 		}
-		manifests, from = append(manifests, own...), cmp.Or(from, fetched)
+		manifests, remoteURL = append(manifests, nodeManifests...), cmp.Or(remoteURL, nodeURL)
 	}
 	all, err := k.Leftovers(ctx, manifests)
 	for i := range all {
-		if from != "" && all[i].KeepReason == "" {
-			all[i].KeepReason = "it may be one of those that are fetched from " + from
+		if remoteURL != "" && all[i].KeepReason == "" {
+			all[i].KeepReason = "it may be one of those that are fetched from " + remoteURL
 		}
 	}
 	return all, err
@@ -130,16 +130,16 @@ func (o *Operations) previewManifestChanges(ctx context.Context, req operation.R
 		return nil, err
 	}
 	defer k.Close()
-	left, err := o.findLeftovers(ctx, req.Cluster, k)
-	for _, l := range left {
+	leftovers, err := o.findLeftovers(ctx, req.Cluster, k)
+	for _, l := range leftovers {
 		if l.KeepReason != "" {
 			continue
 		}
-		hidden, err := diff.NewRedactor(l.JSON)
+		redactor, err := diff.NewRedactor(l.JSON)
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, operation.TextChange{Name: l.Object + " is deleted", Was: strings.Join(hidden.Lines(l.FieldLines), "\n")})
+		all = append(all, operation.TextChange{Name: l.Object + " is deleted", Was: strings.Join(redactor.Lines(l.FieldLines), "\n")})
 	}
 	return all, err
 }
@@ -186,8 +186,8 @@ func (o *Operations) applyManifests(ctx context.Context, run *workflow.Run) erro
 		return err
 	}
 	defer k.Close()
-	left, err := o.findLeftovers(ctx, req.Cluster, k)
-	for _, l := range left {
+	leftovers, err := o.findLeftovers(ctx, req.Cluster, k)
+	for _, l := range leftovers {
 		if l.KeepReason != "" {
 			run.Warn(ctx, "%s is in no machine config any more, and stays: %s", l.Object, l.KeepReason)
 			continue

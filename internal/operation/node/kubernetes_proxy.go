@@ -27,11 +27,11 @@ func (o *Operations) upgradeKubeProxy(ctx context.Context, run *workflow.Run) er
 	if err != nil {
 		return err
 	}
-	planes, err := o.Store.ControlPlanes(ctx, req.Cluster, fleet.NodeStates...)
-	if err != nil || len(planes) == 0 {
+	controlPlanes, err := o.Store.ControlPlanes(ctx, req.Cluster, fleet.NodeStates...)
+	if err != nil || len(controlPlanes) == 0 {
 		return err
 	}
-	config, err := o.Renderer.RenderWithKubernetes(ctx, planes[0], u.To)
+	config, err := o.Renderer.RenderWithKubernetes(ctx, controlPlanes[0], u.To)
 	if err != nil {
 		return err
 	}

@@ -16,10 +16,10 @@ import (
 func TestAnUpgradeOfKubernetesEndsWhateverHappens(t *testing.T) {
 	operationtest.EachSeed(t, 1, func(t *testing.T, seed uint64) {
 		names := []string{"control-plane-1", "control-plane-2", "control-plane-3", "worker-1"}
-		l, luck := operationtest.NewWithRunningCluster(t, operationtest.CrashEverywhere(), names...), rand.New(rand.NewPCG(seed, 5))
+		l, random := operationtest.NewWithRunningCluster(t, operationtest.CrashEverywhere(), names...), rand.New(rand.NewPCG(seed, 5))
 		id := l.StartAs(t, operationtest.CrashActor, verb.Kubernetes, "prod", `{"to": "v1.37.0", "yes": true}`).ID
 		for happened := 0; ; {
-			time.Sleep(time.Duration(1+luck.IntN(8)) * time.Second / 2)
+			time.Sleep(time.Duration(1+random.IntN(8)) * time.Second / 2)
 			op, err := l.Store.Operation(t.Context(), id)
 			if err != nil {
 				t.Fatal(err)
@@ -43,15 +43,15 @@ func TestAnUpgradeOfKubernetesEndsWhateverHappens(t *testing.T) {
 			if happened++; happened > 12 { // no more faults after that
 				continue
 			}
-			m := l.Machine(t, names[luck.IntN(len(names))])
-			switch luck.IntN(4) {
+			m := l.Machine(t, names[random.IntN(len(names))])
+			switch random.IntN(4) {
 			case 0:
 				m.CutPower()
-				time.Sleep(l.Sim.World.RealDuration(time.Duration(luck.IntN(900)) * time.Second))
+				time.Sleep(l.Sim.World.RealDuration(time.Duration(random.IntN(900)) * time.Second))
 				m.PowerOn()
 			case 1:
-				m.SetFaults(func(f *world.Faults) { f.PodPullFails = fleet.KubernetesComponents()[luck.IntN(3)] })
-				time.Sleep(l.Sim.World.RealDuration(time.Duration(luck.IntN(900)) * time.Second))
+				m.SetFaults(func(f *world.Faults) { f.PodPullFails = fleet.KubernetesComponents()[random.IntN(3)] })
+				time.Sleep(l.Sim.World.RealDuration(time.Duration(random.IntN(900)) * time.Second))
 				m.SetFaults(func(f *world.Faults) { f.PodPullFails = "" })
 			}
 		}

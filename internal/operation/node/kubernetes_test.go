@@ -77,7 +77,7 @@ func wantProxyImage(t *testing.T, l *operationtest.Lab, image string) {
 }
 
 // Each component is upgraded on all nodes before the next, while the manager keeps crashing. Afterwards the settings match the nodes.
-func TestKubernetesIsUpgradedPartByPart(t *testing.T) {
+func TestKubernetesIsUpgradedComponentByComponent(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.NewWithRunningCluster(t, operationtest.CrashEverywhere(), "control-plane-1", "control-plane-2", "control-plane-3", "worker-1")
@@ -181,7 +181,7 @@ func TestKubernetesGoesFirstWhereTheNextTalosNeedsThat(t *testing.T) {
 }
 
 // Objects that Talos created and no machine config has any more stay, unless the user asks to delete them.
-func TestObjectsThatNoMachineConfigHasAnyMoreAreDeletedIfWanted(t *testing.T) {
+func TestLeftoverObjectsAreDeletedOnlyOnRequest(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.NewWithRunningCluster(t, workflow.Options{}, "control-plane-1")
@@ -203,7 +203,7 @@ func TestObjectsThatNoMachineConfigHasAnyMoreAreDeletedIfWanted(t *testing.T) {
 }
 
 // A component that does not start stops the upgrade, which says where and why. Later components are not touched.
-func TestAnUpgradeOfKubernetesWaitsForWhatRuns(t *testing.T) {
+func TestAKubernetesUpgradeWaitsForEachComponentToStart(t *testing.T) {
 	t.Parallel()
 	for why, tc := range map[string]struct {
 		fault       func(*world.Faults)
@@ -272,7 +272,7 @@ func TestAKubeProxyThatNeverRunsEndsTheUpgrade(t *testing.T) {
 	})
 }
 
-func TestAnUpgradeOfKubernetesRefusesWhatDoesNotFit(t *testing.T) {
+func TestAnIncompatibleKubernetesUpgradeIsRefused(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.NewWithRunningCluster(t, workflow.Options{}, "control-plane-1")

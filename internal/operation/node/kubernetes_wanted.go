@@ -27,11 +27,11 @@ func (o *Operations) loadKubernetesUpgrade(ctx context.Context, run *workflow.Ru
 	if !known {
 		return req, u, fleet.Errorf(fleet.Refused, "it is not written down to which version").WithHint("%s", operation.RetryCommand(run))
 	}
-	return req, u, checkTarget(req.Cluster, u.To)
+	return req, u, checkIsKubernetesTarget(req.Cluster, u.To)
 }
 
-// checkStillWanted refuses to retry a Kubernetes upgrade that was abandoned after it stopped.
-func (o *Operations) checkStillWanted(ctx context.Context, op fleet.Operation) error {
+// checkKubernetesStillWanted refuses to retry a Kubernetes upgrade that was abandoned after it stopped.
+func (o *Operations) checkKubernetesStillWanted(ctx context.Context, op fleet.Operation) error {
 	data, err := o.Store.OperationValue(ctx, op.ID, kubernetesKey)
 	if err != nil || len(data) == 0 {
 		return err
@@ -44,21 +44,21 @@ func (o *Operations) checkStillWanted(ctx context.Context, op fleet.Operation) e
 	if err != nil {
 		return err
 	}
-	return checkTarget(c, u.To)
+	return checkIsKubernetesTarget(c, u.To)
 }
 
-// checkHopStillWanted is like checkStillWanted for the minor at which a cluster upgrade stopped.
+// checkHopStillWanted is like checkKubernetesStillWanted for the minor at which a cluster upgrade stopped.
 func (o *Operations) checkHopStillWanted(ctx context.Context, op fleet.Operation) error {
 	hops, err := o.Store.Operations(ctx, store.OperationFilter{ParentID: op.ID, Kind: verb.Kubernetes.Kind, Limit: 1})
 	if err != nil || len(hops) == 0 {
 		return err
 	}
-	return o.checkStillWanted(ctx, hops[0])
+	return o.checkKubernetesStillWanted(ctx, hops[0])
 }
 
-// checkTarget refuses a version that is not the cluster's target. The kubelets may still finish the recorded version while a
+// checkIsKubernetesTarget refuses a version that is not the cluster's target. The kubelets may still finish the recorded version while a
 // later one is wanted.
-func checkTarget(c fleet.Cluster, version string) error {
+func checkIsKubernetesTarget(c fleet.Cluster, version string) error {
 	next := c.NextKubernetes()
 	finishing := c.KubernetesVersion == version && c.KubernetesUpgrade.Version == "" && machineconfig.IsOlder(version, next)
 	if next == version || finishing {

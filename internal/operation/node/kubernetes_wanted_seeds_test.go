@@ -98,11 +98,11 @@ func checkRenderedKubernetes(t *testing.T, a *operationtest.SmallLab) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	made, err := a.Ops.Renderer.MachineConfig(t.Context(), s)
+	rendered, err := a.Ops.Renderer.MachineConfig(t.Context(), s)
 	if err != nil {
 		t.Fatal(err)
 	}
-	images, err := machineconfig.KubernetesImages(made.YAML)
+	images, err := machineconfig.KubernetesImages(rendered.YAML)
 	if err != nil {
 		t.Fatal(err)
 	}

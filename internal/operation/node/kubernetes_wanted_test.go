@@ -82,7 +82,7 @@ func TestAKubernetesDowngradeWaitsForEveryControlPlane(t *testing.T) {
 }
 
 // The previous release let users withdraw the wanted version, and left the upgraded components as they were.
-func TestPartsThatWereLeftAheadAreTakenBackOrNamed(t *testing.T) {
+func TestComponentsLeftAheadAreDowngradedOrReported(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		a := operationtest.NewSmallInSync(t, 1)

@@ -126,18 +126,18 @@ func (o *Operations) leaveQuestion(ctx context.Context, req operation.Request) (
 	if isDeclaredLost(req) {
 		q.Title = fmt.Sprintf("Take server %s out of cluster %s without it?", s.Name, c)
 	}
-	etcd, err := o.describeEtcdAfterLeave(ctx, req)
+	etcdText, err := o.describeEtcdAfterLeave(ctx, req)
 	if err != nil {
 		return q, err
 	}
 
-	etcd += endpointMoveText(req)
+	etcdText += endpointMoveText(req)
 	if isDeclaredLost(req) {
-		q.Text = q.Title + " " + lostServerWarning(s) + etcd
+		q.Text = q.Title + " " + lostServerWarning(s) + etcdText
 		return q, nil
 	}
-	lost, err := o.describeWipe(ctx, req)
-	q.Text = q.Title + " " + lost + etcd
+	wipeText, err := o.describeWipe(ctx, req)
+	q.Text = q.Title + " " + wipeText + etcdText
 	return q, err
 }
 
@@ -181,9 +181,9 @@ func (o *Operations) describeWipe(ctx context.Context, req operation.Request) (s
 // leaveRetryPoint continues with a server that is already wiped or lost. Otherwise it starts over, because the node was
 // uncordoned when the operation stopped.
 func (o *Operations) leaveRetryPoint(ctx context.Context, op fleet.Operation, s fleet.Server) (string, map[string]any, error) {
-	fresh := map[string]any{retryChildKey: true}
+	retryValues := map[string]any{retryChildKey: true}
 	if slices.ContainsFunc(append(o.removeAndUnassignSteps(), o.moveEndpointStep()), func(st workflow.Step) bool { return st.Name == op.Step }) {
-		return "", fresh, nil
+		return "", retryValues, nil
 	}
 	state, err := o.downtimeStateOf(ctx, op.ID)
 	if err != nil {
@@ -193,6 +193,6 @@ func (o *Operations) leaveRetryPoint(ctx context.Context, op fleet.Operation, s 
 		return waitWipedStep, nil, nil
 	}
 	step, values, err := o.downtimeRetryPoint(ctx, op, s)
-	maps.Copy(fresh, values)
-	return step, fresh, err
+	maps.Copy(retryValues, values)
+	return step, retryValues, err
 }

@@ -52,11 +52,11 @@ func (o *Operations) ensureRemovedFromEtcd(ctx context.Context, run *workflow.Ru
 	if err := o.checkStillLost(ctx, req); err != nil {
 		return err
 	}
-	planes, err := o.otherControlPlanes(ctx, req)
+	controlPlanes, err := o.otherControlPlanes(ctx, req)
 	if err != nil {
 		return err
 	}
-	view := o.Etcd.Inspect(ctx, req.Cluster, planes)
+	view := o.Etcd.Inspect(ctx, req.Cluster, controlPlanes)
 	unhealthy := view.Problem != "" && !view.Alarmed || len(view.Members) == 0
 	if unhealthy && req.Options.(disruptionOptions).AllowsQuorumLoss() {
 		run.Warn(ctx, "etcd of %s does not go on without %s: %s", req.Cluster.Name, req.Server.Name, view.Problem)
@@ -92,9 +92,9 @@ func (o *Operations) deleteNode(ctx context.Context, run *workflow.Run) error {
 		return err
 	}
 	err = o.withKubernetes(ctx, req.Cluster.ID, func(k *kube.Cluster) error { return k.DeleteNode(ctx, req.Server.Hostname()) })
-	_, waits := errors.AsType[*workflow.Pause](err)
+	_, paused := errors.AsType[*workflow.Pause](err)
 	switch {
-	case waits && req.Options.(disruptionOptions).AllowsQuorumLoss():
+	case paused && req.Options.(disruptionOptions).AllowsQuorumLoss():
 		run.Warn(ctx, "the Kubernetes API does not answer: node %s is not deleted there", req.Server.Hostname())
 		return nil
 	case err == nil:
@@ -108,11 +108,11 @@ func (o *Operations) unassignServer(ctx context.Context, run *workflow.Run) erro
 	if err != nil {
 		return err
 	}
-	var lost time.Time
+	var lostAt time.Time
 	if isDeclaredLost(req) {
-		lost = o.Now()
+		lostAt = o.Now()
 	}
-	err = manage.ReleaseServer(ctx, o.layers, run.Operation().Actor, req.Server.ID, lost)
+	err = manage.ReleaseServer(ctx, o.layers, run.Operation().Actor, req.Server.ID, lostAt)
 	if fleet.KindOf(err) == fleet.Conflict {
 		return workflow.Wait("the record of "+req.Server.Name+" to be left alone", o.Paced(bootPollInterval))
 	}

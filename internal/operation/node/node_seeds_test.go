@@ -56,7 +56,7 @@ func runRandomScenario(t testing.TB, a *operationtest.SmallLab) {
 
 // startRandomOperations starts one or two random operations concurrently.
 func startRandomOperations(t testing.TB, a *operationtest.SmallLab) {
-	var people sync.WaitGroup
+	var users sync.WaitGroup
 	for range 1 + a.Rand.IntN(2) {
 		name, yes := operationtest.SmallNames[a.Rand.IntN(len(operationtest.SmallNames))], a.Rand.IntN(5) > 0
 		pods := []string{"ask", "leave", "stop"}[a.Rand.IntN(3)]
@@ -96,7 +96,7 @@ func startRandomOperations(t testing.TB, a *operationtest.SmallLab) {
 			kind, options = verb.Encrypt, fmt.Sprintf(`{"yes": %t, "pods": %q}`, yes, pods)
 			a.Nodes[slices.Index(operationtest.SmallNames, name)].EncryptEphemeral()
 		}
-		people.Go(func() {
+		users.Go(func() {
 			op, err := a.TryStart(t, kind.Kind, name, options)
 			a.Mu.Lock()
 			defer a.Mu.Unlock()
@@ -106,7 +106,7 @@ func startRandomOperations(t testing.TB, a *operationtest.SmallLab) {
 			}
 		})
 	}
-	people.Wait()
+	users.Wait()
 }
 
 // checkCordons records a violation for each cordon that no operation accounts for. A node that could not be uncordoned during an

@@ -44,79 +44,79 @@ type rename struct {
 	at   time.Time
 }
 
-func (a *renameScenario) run(t *testing.T) {
-	a.Mu.Lock()
-	a.ShutdownDelay, a.OnKubelet = 2*time.Second, a.checkStop
-	a.Mu.Unlock()
-	a.StartManager(t)
+func (sc *renameScenario) run(t *testing.T) {
+	sc.Mu.Lock()
+	sc.ShutdownDelay, sc.OnKubelet = 2*time.Second, sc.checkStop
+	sc.Mu.Unlock()
+	sc.StartManager(t)
 	for range 5 {
-		name := operationtest.SmallNames[2+a.Rand.IntN(3)]
-		switch a.Rand.IntN(6) {
+		name := operationtest.SmallNames[2+sc.Rand.IntN(3)]
+		switch sc.Rand.IntN(6) {
 		case 0:
-			a.InjectFault()
+			sc.InjectFault()
 		case 1:
-			a.renameByHand(t, a.Node(name))
+			sc.renameByHand(t, sc.Node(name))
 		default:
-			a.saveNamePatch(t, name)
+			sc.saveNamePatch(t, name)
 		}
-		a.startRandom(t, name)
-		for range 1 + a.Rand.IntN(4) {
-			a.Sleep(time.Duration(1+a.Rand.IntN(10)) * time.Second)
-			if a.Rand.IntN(10) == 0 { // in the middle of an operation
-				a.renameByHand(t, a.Node(name))
+		sc.startRandom(t, name)
+		for range 1 + sc.Rand.IntN(4) {
+			sc.Sleep(time.Duration(1+sc.Rand.IntN(10)) * time.Second)
+			if sc.Rand.IntN(10) == 0 { // in the middle of an operation
+				sc.renameByHand(t, sc.Node(name))
 			}
-			a.Supervise(t, true)
-			a.checkNames()
+			sc.Supervise(t, true)
+			sc.checkNames()
 		}
 	}
 
-	a.Heal()
-	for n := 0; len(a.ActiveOperations(t)) > 0 && n < 500; n++ {
-		a.Sleep(20 * time.Second)
-		a.Supervise(t, true)
+	sc.Heal()
+	for n := 0; len(sc.ActiveOperations(t)) > 0 && n < 500; n++ {
+		sc.Sleep(20 * time.Second)
+		sc.Supervise(t, true)
 	}
-	a.checkNames()
-	a.CheckViolations(t)
+	sc.checkNames()
+	sc.CheckViolations(t)
 }
 
 // saveNamePatch tries to save a patch that names a server's node, in a random layer.
-func (a *renameScenario) saveNamePatch(t *testing.T, server string) {
+func (sc *renameScenario) saveNamePatch(t *testing.T, server string) {
 	layers := []patches.LayerRef{
 		{Scope: fleet.ScopeServer, Owner: server}, {Scope: fleet.ScopeRole, Owner: "prod", Role: fleet.Worker}, {Scope: fleet.ScopeCluster, Owner: "prod"},
 	}
-	layer, name := layers[a.Rand.IntN(len(layers))], []string{"db-3", "worker-1", "${hostname}"}[a.Rand.IntN(3)]
-	patch := fleet.Patch{Name: "name", Text: fmt.Sprintf(namingPatches[a.Rand.IntN(len(namingPatches))], name)}
-	_, err := a.Manager.SetLayer(t.Context(), "test", layer, fleet.Contents{Patches: []fleet.Patch{patch}}, patches.SaveOptions{NextInstall: a.Rand.IntN(2) == 0})
-	a.RecordEvent("save %q in %s: %v", patch.Text, layer, err)
+	layer, name := layers[sc.Rand.IntN(len(layers))], []string{"db-3", "worker-1", "${hostname}"}[sc.Rand.IntN(3)]
+	patch := fleet.Patch{Name: "name", Text: fmt.Sprintf(namingPatches[sc.Rand.IntN(len(namingPatches))], name)}
+	_, err := sc.Manager.SetLayer(t.Context(), "test", layer, fleet.Contents{Patches: []fleet.Patch{patch}}, patches.SaveOptions{NextInstall: sc.Rand.IntN(2) == 0})
+	sc.RecordEvent("save %q in %s: %v", patch.Text, layer, err)
 	if err != nil && !strings.Contains(err.Error(), "knows the node by another name") {
-		a.RecordViolation("refused for another reason: %v", err)
+		sc.RecordViolation("refused for another reason: %v", err)
 	}
 }
 
 // startRandom starts two random operations concurrently, one of them on this server.
-func (a *renameScenario) startRandom(t *testing.T, server string) {
+func (sc *renameScenario) startRandom(t *testing.T, server string) {
 	kinds := []verb.Verb{verb.Apply, verb.Apply, verb.Reboot, verb.Shutdown, verb.Drain}
-	var people sync.WaitGroup
-	for _, name := range []string{server, operationtest.SmallNames[a.Rand.IntN(5)]} {
-		kind := kinds[a.Rand.IntN(len(kinds))].Kind
-		people.Go(func() {
-			op, err := a.TryStart(t, kind, name, `{"yes": true, "pods": "leave"}`)
-			a.Mu.Lock()
-			defer a.Mu.Unlock()
-			a.RecordEvent("%s %s: %s %v", kind, name, op.ID, err)
+	var users sync.WaitGroup
+	for _, name := range []string{server, operationtest.SmallNames[sc.Rand.IntN(5)]} {
+		kind := kinds[sc.Rand.IntN(len(kinds))].Kind
+		users.Go(func() {
+			op, err := sc.TryStart(t, kind, name, `{"yes": true, "pods": "leave"}`)
+			sc.Mu.Lock()
+			defer sc.Mu.Unlock()
+			sc.RecordEvent("%s %s: %s %v", kind, name, op.ID, err)
 		})
 	}
-	people.Wait()
+	users.Wait()
 }
 
 // renameByHand renames a node, as a user would with talosctl.
-func (a *renameScenario) renameByHand(t *testing.T, n *operationtest.SmallNode) {
-	a.Mu.Lock()
-	defer a.Mu.Unlock()
-	if _, done := a.renamed[n]; done || n.Stopping || !n.KubeletUp {
+func (sc *renameScenario) renameByHand(t *testing.T, n *operationtest.SmallNode) {
+	sc.Mu.Lock()
+	defer sc.Mu.Unlock()
+	if _, done := sc.renamed[n]; done || n.Stopping || !n.KubeletUp {
 		return
 	}
-	patch, err := configpatcher.LoadPatch(fmt.Appendf(nil, namingPatches[a.Rand.IntN(len(namingPatches))], "other-"+n.Name))
+	patch, err := configpatcher.LoadPatch(fmt.Appendf(nil, namingPatches[sc.Rand.IntN(len(namingPatches))], "other-"+n.Name))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -127,30 +127,30 @@ func (a *renameScenario) renameByHand(t *testing.T, n *operationtest.SmallNode) 
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.BootConfig, a.renamed[n] = n.RunningConfig, rename{operationtest.RegisteredName(n.RunningConfig), time.Now()}
-	a.RecordEvent("%s is called %s now", n.Name, operationtest.RegisteredName(n.RunningConfig))
+	n.BootConfig, sc.renamed[n] = n.RunningConfig, rename{operationtest.RegisteredName(n.RunningConfig), time.Now()}
+	sc.RecordEvent("%s is called %s now", n.Name, operationtest.RegisteredName(n.RunningConfig))
 }
 
 // checkNames records a violation if the manager renamed a node. Even restoring its former name stops its pods.
-func (a *renameScenario) checkNames() {
-	a.Mu.Lock()
-	defer a.Mu.Unlock()
-	for _, n := range a.Nodes {
+func (sc *renameScenario) checkNames() {
+	sc.Mu.Lock()
+	defer sc.Mu.Unlock()
+	for _, n := range sc.Nodes {
 		if n.RunningConfig == nil {
 			continue
 		}
-		if want, is := cmp.Or(a.renamed[n].name, n.Name), operationtest.RegisteredName(n.RunningConfig); is != want {
-			a.Violations = append(a.Violations, "the manager renamed node "+want+" to "+is)
+		if want, is := cmp.Or(sc.renamed[n].name, n.Name), operationtest.RegisteredName(n.RunningConfig); is != want {
+			sc.Violations = append(sc.Violations, "the manager renamed node "+want+" to "+is)
 		}
 	}
 }
 
 // checkStop is the OnKubelet hook. It records a violation if a renamed node is shut down.
-func (a *renameScenario) checkStop(n *operationtest.SmallNode, starts bool) {
-	a.Mu.Lock()
-	defer a.Mu.Unlock()
-	if r, renamed := a.renamed[n]; renamed && !starts && time.Since(r.at) > a.World.RealDuration(a.ShutdownDelay) {
-		a.Violations = append(a.Violations, n.Name+" was stopped under the pods of node "+r.name)
+func (sc *renameScenario) checkStop(n *operationtest.SmallNode, starts bool) {
+	sc.Mu.Lock()
+	defer sc.Mu.Unlock()
+	if r, renamed := sc.renamed[n]; renamed && !starts && time.Since(r.at) > sc.World.RealDuration(sc.ShutdownDelay) {
+		sc.Violations = append(sc.Violations, n.Name+" was stopped under the pods of node "+r.name)
 	}
 }
 

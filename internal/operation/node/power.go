@@ -21,7 +21,7 @@ func (o *Operations) powerDefinition() operation.Definition {
 			act := workflow.Step{Name: "switch the server", Do: o.switchPower, Timeout: operation.RestartStepTimeout}
 			switch options.State {
 			case "on": // it is already down, so no lock is needed
-				return slices.Concat([]workflow.Step{{Name: inspectNodeStep, Do: o.checkBlockedPods}, act}, o.comeBackSteps()), err
+				return slices.Concat([]workflow.Step{{Name: inspectNodeStep, Do: o.askAboutBlockedPods}, act}, o.afterBootSteps()), err
 			case "off":
 				return append(o.takeDownSteps(false), act, workflow.Step{Name: waitOffStep, Do: o.waitUntilOff}), err
 			}

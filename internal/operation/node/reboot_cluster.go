@@ -16,12 +16,12 @@ import (
 const certExpiryWindow = 90 * 24 * time.Hour
 
 func (o *Operations) rebootClusterDefinition() operation.Definition {
-	sr := rollout.Series{Verb: verb.Reboot, CompareStep: "choose the nodes", UpToDate: "need no reboot", Preview: o.previewReboot, Options: func(options any) any { return options.(verb.RebootClusterOptions).NodeOptions() }}
+	series := rollout.Series{Verb: verb.Reboot, CompareStep: "choose the nodes", UpToDate: "need no reboot", Preview: o.previewReboot, Options: func(options any) any { return options.(verb.RebootClusterOptions).NodeOptions() }}
 	return operation.Definition{
-		Verb: verb.RebootCluster, RetryPoint: o.rollouts.RetryPointFunc(sr), OnCancel: cancelChildren, Steps: operation.FixedSteps(o.rollouts.Steps(sr, "reboot one after the other")...),
-		Precheck: func(ctx context.Context, req operation.Request) error { return o.rollouts.Check(ctx, req, sr) },
+		Verb: verb.RebootCluster, RetryPoint: o.rollouts.RetryPointFunc(series), OnCancel: cancelChildren, Steps: operation.FixedSteps(o.rollouts.Steps(series, "reboot one after the other")...),
+		Precheck: func(ctx context.Context, req operation.Request) error { return o.rollouts.Check(ctx, req, series) },
 		Confirmation: func(ctx context.Context, req operation.Request) (fleet.Question, error) {
-			return o.rollouts.Question(ctx, req, sr, fmt.Sprintf("Reboot %%s of %s?", req.Cluster.Name), o.addPodPreviews)
+			return o.rollouts.Question(ctx, req, series, fmt.Sprintf("Reboot %%s of %s?", req.Cluster.Name), o.addPodPreviews)
 		},
 	}
 }
@@ -32,29 +32,29 @@ func (o *Operations) previewReboot(ctx context.Context, clusterOptions any, req 
 	if err != nil {
 		return change, err
 	}
-	var waits []string
+	var pending []string
 	if req.Server.PendingReboot.IsPending() {
-		waits = append(waits, req.Server.PendingReboot.Summary())
+		pending = append(pending, req.Server.PendingReboot.Summary())
 	}
 	if version != "" {
-		waits = append(waits, "Talos "+version)
+		pending = append(pending, "Talos "+version)
 	}
-	ends := ""
+	expiryText := ""
 	if options := clusterOptions.(verb.RebootClusterOptions); options.OnlyExpiringCerts {
 		until, known := o.KubeletCertificateExpiry(ctx, req.Server)
 		if known && until.Sub(o.Now()) < certExpiryWindow {
-			ends = "The certificate of its kubelet ends on " + until.UTC().Format(time.DateOnly) + "."
+			expiryText = "The certificate of its kubelet ends on " + until.UTC().Format(time.DateOnly) + "."
 		}
-		change.UpToDate = ends == "" && !(options.OnlyPendingReboot && len(waits) > 0)
+		change.UpToDate = expiryText == "" && !(options.OnlyPendingReboot && len(pending) > 0)
 	} else {
-		change.UpToDate = options.OnlyPendingReboot && len(waits) == 0
+		change.UpToDate = options.OnlyPendingReboot && len(pending) == 0
 	}
 	if change.UpToDate {
 		return change, nil
 	}
-	change.GoesDown, change.Summary = true, ends
-	if len(waits) > 0 {
-		change.Summary = strings.TrimSpace("Then in effect: " + strings.Join(waits, ", ") + ". " + ends)
+	change.GoesDown, change.Summary = true, expiryText
+	if len(pending) > 0 {
+		change.Summary = strings.TrimSpace("Then in effect: " + strings.Join(pending, ", ") + ". " + expiryText)
 	}
 	change.Summary = strings.TrimSpace(change.Summary + o.bootWarning(ctx, req.Server))
 	_, err = o.BootID(ctx, req.Server)

@@ -28,9 +28,9 @@ func TestNodesRebootForNewCertificatesOfTheirKubelets(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			for _, trouble := range all {
-				if trouble.Check == fleet.FaultCertificate+" the kubelet" {
-					nodes = append(nodes, trouble.Node)
+			for _, fault := range all {
+				if fault.Check == fleet.FaultCertificate+" the kubelet" {
+					nodes = append(nodes, fault.Node)
 				}
 			}
 			return nodes

@@ -242,7 +242,7 @@ func rebootWithPods(t *testing.T, l *operationtest.Lab) (id string) {
 		t.Error("nobody says what becomes of the pods")
 	}
 
-	// A cordon that was left behind is given back, a minute after the end of its operation.
+	// A cordon that was left behind is removed a minute after its operation has ended.
 	time.Sleep(l.Ops.Paced(time.Minute))
 	k := l.Kube(t)
 	if held, err := k.CordonFor(t.Context(), "worker-1", id); err != nil || !held {

@@ -35,24 +35,24 @@ func (o *Operations) checkRenewEtcd(ctx context.Context, req operation.Request) 
 	if _, err := o.BootID(ctx, s); err != nil {
 		return talosUnreachableError(s, err)
 	}
-	_, err := o.checkMemberStuck(ctx, req)
+	_, err := o.inspectStuckMember(ctx, req)
 	return err
 }
 
-// checkMemberStuck returns an error unless the node's etcd member needs renewing. The returned view has the members to remove,
-// which may be gone already.
-func (o *Operations) checkMemberStuck(ctx context.Context, req operation.Request) (view etcd.View, err error) {
+// inspectStuckMember returns a view of etcd with the node's members to remove, which may be gone already. It returns an error
+// unless the node's member needs renewing.
+func (o *Operations) inspectStuckMember(ctx context.Context, req operation.Request) (view etcd.View, err error) {
 	s, status := req.Server, fleet.Command("etcd status", req.Cluster.Name)
 	if err := o.CheckSafeToJoinEtcd(ctx, req.Cluster, s); err != nil {
 		return view, err
 	}
-	planes, err := o.Store.ControlPlanes(ctx, req.Cluster, fleet.NodeStates...)
+	controlPlanes, err := o.Store.ControlPlanes(ctx, req.Cluster, fleet.NodeStates...)
 	if err != nil {
 		return view, err
 	}
-	view = o.Etcd.Inspect(ctx, req.Cluster, planes)
+	view = o.Etcd.Inspect(ctx, req.Cluster, controlPlanes)
 	if view.RunsSeparateEtcd(s) { // only the others know the real membership
-		view = o.Etcd.Inspect(ctx, req.Cluster, slices.DeleteFunc(planes, func(p fleet.Server) bool { return p.ID == s.ID }))
+		view = o.Etcd.Inspect(ctx, req.Cluster, slices.DeleteFunc(controlPlanes, func(p fleet.Server) bool { return p.ID == s.ID }))
 		return view, nil
 	}
 	if why := view.Problem; why != "" && !view.Alarmed {
@@ -84,7 +84,7 @@ func (o *Operations) removeStuckMember(ctx context.Context, run *workflow.Run) e
 	if err != nil {
 		return err
 	}
-	view, err := o.checkMemberStuck(ctx, req)
+	view, err := o.inspectStuckMember(ctx, req)
 	if err != nil {
 		return err
 	}

@@ -41,8 +41,8 @@ func (o *Operations) oldServerLeaveSteps(options verb.ReplaceOptions) []workflow
 	return slices.Concat(o.beforeWipeSteps(options.MovesPods()), o.wipeSteps(), o.removeAndUnassignSteps())
 }
 
-// inheritanceOf returns which server replaces which and what it keeps, as requested.
-func inheritanceOf(req operation.Request) manage.ReplaceRequest {
+// replaceRequestOf returns the old and the new server that req names, and whether the name and address are kept.
+func replaceRequestOf(req operation.Request) manage.ReplaceRequest {
 	options := req.Options.(verb.ReplaceOptions)
 	return manage.ReplaceRequest{Old: req.Server.ID, New: options.With, KeepName: options.KeepName, KeepAddress: options.KeepAddress}
 }
@@ -52,11 +52,11 @@ func (o *Operations) checkReplace(ctx context.Context, req operation.Request) er
 	if err := checkIsKubernetesNode(ctx, req); err != nil {
 		return err
 	}
-	_, heir, err := o.planSuccessor(ctx, req)
+	_, replacement, err := o.planSuccessor(ctx, req)
 	if err != nil {
 		return err
 	}
-	if err := o.checkSuccessorInstallable(ctx, heir); err != nil {
+	if err := o.checkSuccessorInstallable(ctx, replacement); err != nil {
 		return err
 	}
 	if err := o.checkOldServer(ctx, req); err != nil {
@@ -70,18 +70,18 @@ func (o *Operations) checkReplace(ctx context.Context, req operation.Request) er
 
 // planSuccessor returns what the new server would inherit, and its record with that assignment. Nothing is stored.
 func (o *Operations) planSuccessor(ctx context.Context, req operation.Request) (manage.Replacement, fleet.Server, error) {
-	want := inheritanceOf(req)
+	want := replaceRequestOf(req)
 	if want.New == "" {
 		return manage.Replacement{}, fleet.Server{}, fleet.Errorf(fleet.Invalid, "no server is named that takes the place of %s", req.Server.Name).
 			WithHint("name one: %s. These are free: %s", commandWithFlag(req, "--with="+fleet.NamePlaceholder), fleet.Command("server list", "", "--unassigned"))
 	}
-	h, err := manage.PlanReplacement(ctx, o.layers, want)
+	replacement, err := manage.PlanReplacement(ctx, o.layers, want)
 	if err != nil {
-		return h, fleet.Server{}, err
+		return replacement, fleet.Server{}, err
 	}
 	s, err := o.Store.Server(ctx, want.New)
-	s.Assignment = h.Assignment
-	return h, s, err
+	s.Assignment = replacement.Assignment
+	return replacement, s, err
 }
 
 // checkSuccessorInstallable runs the record checks of an install on the new server.
@@ -95,7 +95,7 @@ func (o *Operations) checkSuccessorInstallable(ctx context.Context, s fleet.Serv
 			WithCause(fleet.Cause{Code: fleet.CodeBusy}).WithHint("wait for it, or stop it first: %s", fleet.Command("operation cancel", busy[0].ID))
 	}
 	all := o.Definitions()
-	if i := slices.IndexFunc(all, func(w operation.Definition) bool { return w.Kind == verb.Install.Kind }); i >= 0 {
+	if i := slices.IndexFunc(all, func(def operation.Definition) bool { return def.Kind == verb.Install.Kind }); i >= 0 {
 		return all[i].Precheck(ctx, operation.Request{Kind: verb.Install.Kind, Server: s})
 	}
 	return nil
@@ -106,9 +106,9 @@ func (o *Operations) checkOldServer(ctx context.Context, req operation.Request) 
 	s, options := req.Server, req.Options.(verb.ReplaceOptions)
 	graceful := options
 	graceful.Lost = false
-	inOrder := fleet.Advicef("replace it in good order: %s", fleet.Command(verb.Replace.Command(), s.Name, verb.Replace.FormatArgs(graceful)...))
+	gracefulHint := fleet.Advicef("replace it in good order: %s", fleet.Command(verb.Replace.Command(), s.Name, verb.Replace.FormatArgs(graceful)...))
 	lostHint := fleet.Advicef("If the server is lost for good: %s", commandWithFlag(req, "--lost"))
-	if err := o.checkLostFlag(ctx, s, options.Lost, inOrder, lostHint); err != nil {
+	if err := o.checkLostFlag(ctx, s, options.Lost, gracefulHint, lostHint); err != nil {
 		if !options.Lost && o.isAlreadyWiped(ctx, req) { // it has no vote and cannot accept a new endpoint, so it must go first
 			return fleet.Errorf(fleet.Refused, "server %s is wiped already: its Talos has no machine config any more", s.Name).
 				WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("replace it as a lost one: %s", commandWithFlag(req, "--lost"))
@@ -146,11 +146,11 @@ func (o *Operations) checkEtcdCanGrow(ctx context.Context, req operation.Request
 
 // replaceRetryPoint resumes where the replacement stopped: at the new server's install, or at the old server as a leave would.
 func (o *Operations) replaceRetryPoint(ctx context.Context, op fleet.Operation, s fleet.Server) (string, map[string]any, error) {
-	fresh := map[string]any{retryChildKey: true}
-	left := s.Assignment.ClusterID != op.ClusterID
-	going := slices.ContainsFunc(o.oldServerLeaveSteps(verb.ReplaceOptions{}), func(st workflow.Step) bool { return st.Name == op.Step })
-	if left || !going {
-		return "", fresh, nil
+	retryValues := map[string]any{retryChildKey: true}
+	hasLeft := s.Assignment.ClusterID != op.ClusterID
+	isLeaving := slices.ContainsFunc(o.oldServerLeaveSteps(verb.ReplaceOptions{}), func(st workflow.Step) bool { return st.Name == op.Step })
+	if hasLeft || !isLeaving {
+		return "", retryValues, nil
 	}
 	return o.leaveRetryPoint(ctx, op, s)
 }

@@ -12,7 +12,7 @@ import (
 // A successor that keeps the name or address of a running node can join only after that node is wiped. Its install still starts
 // first, under an interim name and address, and pauses once its disk is agreed on; see operation.HoldStep.
 
-// prepareSuccessorSteps returns the steps that bring the new server to that point.
+// prepareSuccessorSteps returns the steps that start the new server's install and wait until it pauses.
 func (o *Operations) prepareSuccessorSteps() []workflow.Step {
 	return []workflow.Step{{Name: "reserve the new server", Do: o.reserveSuccessor}, {Name: "check the new server", Do: o.waitForSuccessorPrepared}}
 }
@@ -30,14 +30,14 @@ func (o *Operations) reserveSuccessor(ctx context.Context, run *workflow.Run) er
 	if err := manage.AssignReplacement(ctx, o.layers, run.Operation().Actor, s.ID, interim); err != nil {
 		return err
 	}
-	state.Held = true
+	state.InstallHeld = true
 	return run.Set(ctx, replaceStateKey, state)
 }
 
 // waitForSuccessorPrepared waits until the new server's install has nothing left to ask or refuse.
 func (o *Operations) waitForSuccessorPrepared(ctx context.Context, run *workflow.Run) error {
 	state, s, err := o.loadSuccessor(ctx, run)
-	if err != nil || !state.Held { // an earlier release started this replacement
+	if err != nil || !state.InstallHeld { // an earlier release started this replacement
 		return err
 	}
 	if err := o.checkSuccessorAssigned(ctx, run, s); err != nil {
@@ -57,5 +57,5 @@ func (o *Operations) waitForSuccessorPrepared(ctx context.Context, run *workflow
 	if err != nil || op.Step == operation.HoldStep {
 		return err
 	}
-	return o.waitForInstall(ctx, run, state, s, op, workflow.Wait(s.Name+" to be checked in its rescue system", o.Paced(operation.ChildPollInterval)))
+	return o.forwardInstallQuestion(ctx, run, state, s, op, workflow.Wait(s.Name+" to be checked in its rescue system", o.Paced(operation.ChildPollInterval)))
 }

@@ -28,75 +28,75 @@ type replaceScenario struct {
 	written       atomic.Bool
 }
 
-func (a *replaceScenario) run(t *testing.T) {
-	a.old, a.obstacle = a.Nodes[1+a.Rand.IntN(2)], a.Rand.IntN(3)
-	a.InstallSteps = []workflow.Step{
+func (sc *replaceScenario) run(t *testing.T) {
+	sc.old, sc.obstacle = sc.Nodes[1+sc.Rand.IntN(2)], sc.Rand.IntN(3)
+	sc.InstallSteps = []workflow.Step{
 		{Name: "check the records", Do: func(context.Context, *workflow.Run) error { return nil }},
-		{Name: "choose the disk", Do: a.chooseDisk},
-		{Name: "write the image", Do: a.write},
+		{Name: "choose the disk", Do: sc.chooseDisk},
+		{Name: "write the image", Do: sc.write},
 	}
-	a.StartManager(t)
-	op := a.Start(t, verb.Replace, a.old.Name, `{"yes": true, "with": "spare-1", "keepName": true, "pods": "stop"}`)
-	for round := 0; !a.written.Load(); round++ {
+	sc.StartManager(t)
+	op := sc.Start(t, verb.Replace, sc.old.Name, `{"yes": true, "with": "spare-1", "keepName": true, "pods": "stop"}`)
+	for round := 0; !sc.written.Load(); round++ {
 		if round == 400 {
-			a.RecordViolation("the successor is never installed")
+			sc.RecordViolation("the successor is never installed")
 			break
 		}
-		switch a.Healed = round > 25; {
-		case a.Healed:
-			a.retryIfStopped(t, op.ID)
-		case a.Rand.IntN(6) == 0:
-			a.Crash.WritesLeft.Store(int64(1 + a.Rand.IntN(20)))
-		case a.Rand.IntN(12) == 0:
-			_, err := a.TryStart(t, verb.Reboot.Kind, "control-plane-1", `{"yes": true, "pods": "stop"}`)
-			a.RecordEvent("reboot control-plane-1: %v", err)
+		switch sc.Healed = round > 25; {
+		case sc.Healed:
+			sc.retryIfStopped(t, op.ID)
+		case sc.Rand.IntN(6) == 0:
+			sc.Crash.WritesLeft.Store(int64(1 + sc.Rand.IntN(20)))
+		case sc.Rand.IntN(12) == 0:
+			_, err := sc.TryStart(t, verb.Reboot.Kind, "control-plane-1", `{"yes": true, "pods": "stop"}`)
+			sc.RecordEvent("reboot control-plane-1: %v", err)
 		}
-		a.Sleep(time.Duration(5+a.Rand.IntN(20)) * time.Second)
-		a.Supervise(t, a.Healed || a.Rand.IntN(5) == 0)
-		if !a.diskConfirmed.Load() && !a.oldIsIntact() {
-			a.RecordViolation("%s has left while the disk of its successor is not settled", a.old.Name)
+		sc.Sleep(time.Duration(5+sc.Rand.IntN(20)) * time.Second)
+		sc.Supervise(t, sc.Healed || sc.Rand.IntN(5) == 0)
+		if !sc.diskConfirmed.Load() && !sc.oldIsIntact() {
+			sc.RecordViolation("%s has left while the disk of its successor is not settled", sc.old.Name)
 			break
 		}
 	}
-	a.CheckEnd(t)
+	sc.CheckEnd(t)
 }
 
-func (a *replaceScenario) retryIfStopped(t *testing.T, id string) {
-	if op, err := a.Store.Operation(t.Context(), id); err == nil && op.State.IsFinal() {
-		a.RecordEvent("retry at %q: %v", op.Step, a.Ops.Retry(t.Context(), "test", id))
+func (sc *replaceScenario) retryIfStopped(t *testing.T, id string) {
+	if op, err := sc.Store.Operation(t.Context(), id); err == nil && op.State.IsFinal() {
+		sc.RecordEvent("retry at %q: %v", op.Step, sc.Ops.Retry(t.Context(), "test", id))
 	}
 }
 
-func (a *replaceScenario) oldIsIntact() bool {
-	a.Mu.Lock()
-	defer a.Mu.Unlock()
-	return a.old.Member && !a.old.EtcdEmpty && !a.old.Blank
+func (sc *replaceScenario) oldIsIntact() bool {
+	sc.Mu.Lock()
+	defer sc.Mu.Unlock()
+	return sc.old.Member && !sc.old.EtcdEmpty && !sc.old.Blank
 }
 
-func (a *replaceScenario) chooseDisk(_ context.Context, run *workflow.Run) error {
+func (sc *replaceScenario) chooseDisk(_ context.Context, run *workflow.Run) error {
 	_, answered := run.Answer()
-	switch looks := a.attempts.Add(1); {
-	case a.diskConfirmed.Load():
-	case a.obstacle == 0 && !answered:
+	switch attempt := sc.attempts.Add(1); {
+	case sc.diskConfirmed.Load():
+	case sc.obstacle == 0 && !answered:
 		return workflow.Ask(fleet.Question{Title: "Delete the data?", Text: "Delete the data?", Answers: []string{"sda"}})
-	case a.obstacle == 1 && looks == 1:
+	case sc.obstacle == 1 && attempt == 1:
 		return fleet.Errorf(fleet.Refused, "the disk is too small")
-	case a.obstacle == 2 && looks < 5:
-		return workflow.Wait("the rescue system", a.Ops.Paced(time.Minute))
+	case sc.obstacle == 2 && attempt < 5:
+		return workflow.Wait("the rescue system", sc.Ops.Paced(time.Minute))
 	}
-	a.diskConfirmed.Store(true)
+	sc.diskConfirmed.Store(true)
 	return nil
 }
 
 // write is the step at which the successor would get its config. By then only the successor may have the name.
-func (a *replaceScenario) write(ctx context.Context, run *workflow.Run) error {
-	s, _, err := a.Ops.ServerAndDriver(ctx, run)
+func (sc *replaceScenario) write(ctx context.Context, run *workflow.Run) error {
+	s, _, err := sc.Ops.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}
-	if s.Hostname() != a.old.Name || a.oldIsIntact() {
-		a.RecordViolation("the successor is installed as %s; %s is still a member: %t", s.Hostname(), a.old.Name, a.oldIsIntact())
+	if s.Hostname() != sc.old.Name || sc.oldIsIntact() {
+		sc.RecordViolation("the successor is installed as %s; %s is still a member: %t", s.Hostname(), sc.old.Name, sc.oldIsIntact())
 	}
-	a.written.Store(true)
+	sc.written.Store(true)
 	return nil
 }

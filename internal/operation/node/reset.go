@@ -39,12 +39,12 @@ func (o *Operations) checkReset(ctx context.Context, req operation.Request) erro
 	if !s.IsNode() {
 		return notANodeError(req, fleet.Advicef("an install deletes what is on it: %s", fleet.Command("server install", s.Name)))
 	}
-	_, unreachable := o.BootID(ctx, s)
-	if unreachable != nil {
-		unreachable = fleet.Errorf(fleet.Refused, "Talos on %s cannot be asked to delete anything: %s", s.Name, talos.ErrorText(unreachable)).
+	_, unreachableErr := o.BootID(ctx, s)
+	if unreachableErr != nil {
+		unreachableErr = fleet.Errorf(fleet.Refused, "Talos on %s cannot be asked to delete anything: %s", s.Name, talos.ErrorText(unreachableErr)).
 			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("%s", hardRebootHint(s))
 	}
-	if err := o.checkWipe(ctx, req, unreachable); err != nil {
+	if err := o.checkWipe(ctx, req, unreachableErr); err != nil {
 		return err
 	}
 
@@ -58,10 +58,10 @@ func (o *Operations) checkReset(ctx context.Context, req operation.Request) erro
 	return o.CheckQuorumWithout(ctx, req, loseQuorumHint(req))
 }
 
-// checkWipe refuses a wipe that the node cannot do as requested. unreachable is the error to return if the node does not answer,
-// or nil if it answers. It does not apply to a node that is already wiped.
-func (o *Operations) checkWipe(ctx context.Context, req operation.Request, unreachable error) error {
-	if unreachable == nil {
+// checkWipe refuses a wipe that the node cannot do as requested. unreachableErr is nil if the node answers. Otherwise it is
+// returned, unless a Talos in maintenance mode answers at the server's address.
+func (o *Operations) checkWipe(ctx context.Context, req operation.Request, unreachableErr error) error {
+	if unreachableErr == nil {
 		_, err := o.planWipe(ctx, req)
 		return err
 	}
@@ -69,7 +69,7 @@ func (o *Operations) checkWipe(ctx context.Context, req operation.Request, unrea
 	s := req.Server
 	switch machine := o.identifyInMaintenance(ctx, s, o.ProbeTalos(ctx, s), preResetState{}); {
 	case machine == matchNone:
-		return unreachable
+		return unreachableErr
 	case machine != matchSameServer:
 		return fleet.Errorf(fleet.Refused, "a Talos without a machine config answers at %s, and is not known to be server %s", s.Address(), s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).
@@ -85,7 +85,7 @@ func (o *Operations) checkWipe(ctx context.Context, req operation.Request, unrea
 func (o *Operations) resetQuestion(ctx context.Context, req operation.Request) (fleet.Question, error) {
 	s, options := req.Server, req.Options.(verb.ResetOptions)
 	q := fleet.Question{Title: fmt.Sprintf("Delete data of server %s?", s.Name), Answers: []string{s.Name}}
-	lost, err := o.describeWipe(ctx, req)
+	wipeText, err := o.describeWipe(ctx, req)
 	if err != nil {
 		return q, err
 	}
@@ -94,13 +94,13 @@ func (o *Operations) resetQuestion(ctx context.Context, req operation.Request) (
 		return q, err
 	}
 
-	etcd := ""
+	etcdText := ""
 	if leaves {
-		if etcd, err = o.describeEtcdAfterLeave(ctx, req); err != nil {
+		if etcdText, err = o.describeEtcdAfterLeave(ctx, req); err != nil {
 			return q, err
 		}
 	}
-	q.Text = q.Title + " " + lost + etcd
+	q.Text = q.Title + " " + wipeText + etcdText
 	if options.DeletesConfig() {
 		q.Text += " It is no node afterwards, until you install it again."
 	}

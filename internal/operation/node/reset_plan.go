@@ -12,7 +12,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// wipePlan is what a reset, leave or replacement deletes on a node, and what the node has.
+// wipePlan lists a node's volumes and disks, and which of them a reset, leave or replacement deletes.
 type wipePlan struct {
 	talos.ResetOptions
 	volumes    []talos.Volume
@@ -52,20 +52,20 @@ func (o *Operations) planWipe(ctx context.Context, req operation.Request) (p wip
 
 // resolveVolumes checks the named volumes against all. If none is named, it returns the system volumes.
 func resolveVolumes(s fleet.Server, named []string, all []talos.Volume) ([]string, error) {
-	var has []string
+	var available []string
 	for _, v := range all {
-		has = append(has, v.Name)
+		available = append(available, v.Name)
 	}
 	switch {
 	case len(named) == 0:
-		return slices.DeleteFunc(has, func(name string) bool { return !talos.IsSystemVolume(name) }), nil
+		return slices.DeleteFunc(available, func(name string) bool { return !talos.IsSystemVolume(name) }), nil
 	case len(named) == 1 && named[0] == "none":
 		return nil, nil
 	}
 
 	for _, name := range named {
-		if !slices.Contains(has, name) {
-			return nil, fleet.Errorf(fleet.Invalid, "node %s has no volume %q of its own", s.Hostname(), name).WithHint("it has %s", strings.Join(has, ", "))
+		if !slices.Contains(available, name) {
+			return nil, fleet.Errorf(fleet.Invalid, "node %s has no volume %q of its own", s.Hostname(), name).WithHint("it has %s", strings.Join(available, ", "))
 		}
 	}
 	return named, nil
@@ -76,11 +76,11 @@ func resolveDisks(s fleet.Server, named []string, all []fleet.Disk) (paths []str
 	for _, id := range named {
 		found := slices.DeleteFunc(slices.Clone(all), func(d fleet.Disk) bool { return !d.MatchesID(id) })
 		if len(found) == 0 {
-			var has []string
+			var ids []string
 			for _, d := range all {
-				has = append(has, d.ID())
+				ids = append(ids, d.ID())
 			}
-			return nil, fleet.Errorf(fleet.Invalid, "server %s has no other disk %q", s.Name, id).WithHint("beside its system disk it has: %s", strings.Join(has, ", "))
+			return nil, fleet.Errorf(fleet.Invalid, "server %s has no other disk %q", s.Name, id).WithHint("beside its system disk it has: %s", strings.Join(ids, ", "))
 		}
 		if len(found) > 1 {
 			return nil, fleet.Errorf(fleet.Refused, "server %s has %d disks with the same name %s: nobody can tell which one is meant", s.Name, len(found), id).
@@ -120,7 +120,7 @@ func (p wipePlan) check(req operation.Request) error {
 	return refused.WithHint("copy what you need from it, and delete both: %s. Then: %s", reset, fleet.UnassignCommand(s.Name))
 }
 
-// lockedOutVolumes returns the remaining volumes that can never be opened again once deleted are gone.
+// lockedOutVolumes returns the volumes that are not in deleted but can never be opened again, because their key is on a deleted STATE.
 func lockedOutVolumes(deleted []string, all []talos.Volume) (names []string) {
 	for _, v := range all {
 		if v.LockedToState && slices.Contains(deleted, stateVolume) && !slices.Contains(deleted, v.Name) {
@@ -138,7 +138,7 @@ func (p wipePlan) wipedOtherDisks() []fleet.Disk {
 
 // String describes in sentences what is deleted and what stays.
 func (p wipePlan) String() string {
-	var goes, stays, disks []string
+	var deletedNames, keptNames, disks []string
 	deleted := p.DeletedVolumes(p.volumes)
 	for _, v := range p.volumes {
 		name := v.Name
@@ -146,9 +146,9 @@ func (p wipePlan) String() string {
 			name += " (" + v.Size + ")"
 		}
 		if slices.Contains(deleted, v.Name) {
-			goes = append(goes, name)
+			deletedNames = append(deletedNames, name)
 		} else {
-			stays = append(stays, name)
+			keptNames = append(keptNames, name)
 		}
 	}
 	for _, d := range p.wipedOtherDisks() {
@@ -158,15 +158,15 @@ func (p wipePlan) String() string {
 	var text []string
 	switch {
 	case p.SystemDisk:
-		text = append(text, fmt.Sprintf("Talos deletes its whole disk, itself included: %s. The server does not boot from it any more.", strings.Join(goes, ", ")))
-	case len(goes) > 0:
-		text = append(text, "Talos deletes "+strings.Join(goes, ", ")+".")
+		text = append(text, fmt.Sprintf("Talos deletes its whole disk, itself included: %s. The server does not boot from it any more.", strings.Join(deletedNames, ", ")))
+	case len(deletedNames) > 0:
+		text = append(text, "Talos deletes "+strings.Join(deletedNames, ", ")+".")
 	}
 	if len(disks) > 0 {
 		text = append(text, "It wipes the disks "+strings.Join(disks, ", ")+".")
 	}
-	if len(stays) > 0 {
-		text = append(text, "These volumes stay: "+strings.Join(stays, ", ")+".")
+	if len(keptNames) > 0 {
+		text = append(text, "These volumes stay: "+strings.Join(keptNames, ", ")+".")
 	}
 	return strings.Join(text, " ")
 }

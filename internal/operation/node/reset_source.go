@@ -26,7 +26,8 @@ import (
 
 const (
 	refusedProbeInterval = 10 * time.Second
-	// minRefusedProbes take three minutes. A failing reset closes the API for up to a minute for each volume that it cannot lock.
+	// minRefusedProbes is how many consecutive probes must find the port closed, which takes three minutes. A failing reset
+	// closes the API for up to a minute for each volume that it cannot lock.
 	minRefusedProbes = 18
 )
 
@@ -63,18 +64,18 @@ func (o *Operations) isOwnConfigURL(source string) bool {
 	return o.URL != "" && strings.HasPrefix(source, o.URL+"/config?")
 }
 
-// waitForRefusedProbes waits until the server has been up without an API for so long that it cannot have a machine config. It
+// inferWipeFromClosedPort waits until the server has been up without an API for so long that it cannot have a machine config. It
 // counts probes rather than time, because the server was not observed while the manager was down.
-func (o *Operations) waitForRefusedProbes(ctx context.Context, run *workflow.Run, req operation.Request, probe operation.TalosProbe, before preResetState) error {
-	s, was := req.Server, before.RefusedProbes
+func (o *Operations) inferWipeFromClosedPort(ctx context.Context, run *workflow.Run, req operation.Request, probe operation.TalosProbe, before preResetState) error {
+	s, previous := req.Server, before.RefusedProbes
 	before.RefusedProbes = 0
 	if errors.Is(probe.Err, syscall.ECONNREFUSED) {
-		before.RefusedProbes = was + 1
+		before.RefusedProbes = previous + 1
 	}
 
 	what := "to show that it is wiped: then it asks " + before.ConfigHost + " for a machine config, and is up without an API for " + fleet.FormatDuration(minRefusedProbes*refusedProbeInterval)
 	if before.RefusedProbes >= minRefusedProbes {
-		doubt := o.wipeDoubtReason(ctx, req)
+		doubt := o.wipeUnconfirmedReason(ctx, req)
 		if doubt == "" {
 			run.Log(ctx, "%s is wiped: it is up and opens no API, as a Talos that waits for its machine config", s.Name)
 			run.Warn(ctx, "%s keeps asking %s for a machine config until it is installed again: with one from there, it would join the cluster again", s.Name, before.ConfigHost)
@@ -82,7 +83,7 @@ func (o *Operations) waitForRefusedProbes(ctx context.Context, run *workflow.Run
 		}
 		what = "to show that it is wiped (" + doubt + ")"
 	}
-	if before.RefusedProbes != was {
+	if before.RefusedProbes != previous {
 		if err := run.Set(ctx, preResetKey, before); err != nil {
 			return err
 		}
@@ -90,8 +91,8 @@ func (o *Operations) waitForRefusedProbes(ctx context.Context, run *workflow.Run
 	return o.wipePause(run, s, what, refusedProbeInterval)
 }
 
-// wipeDoubtReason explains why the machine that refuses connections at the server's address may not be its wiped Talos, or returns "".
-func (o *Operations) wipeDoubtReason(ctx context.Context, req operation.Request) string {
+// wipeUnconfirmedReason explains why the machine that refuses connections at the server's address may not be its wiped Talos, or returns "".
+func (o *Operations) wipeUnconfirmedReason(ctx context.Context, req operation.Request) string {
 	s := req.Server
 	if o.answersSSH(ctx, s) {
 		return "a system with SSH answers at " + s.Address() + ", and Talos has none"
@@ -99,9 +100,9 @@ func (o *Operations) wipeDoubtReason(ctx context.Context, req operation.Request)
 	if power, err := o.queryPower(ctx, s); err != nil || power == fleet.PowerOff {
 		return "its provider does not say that it is on"
 	}
-	lives, err := o.Etcd.MaybeAliveReason(ctx, req.Cluster, etcd.Member{Hostname: s.Hostname()})
+	signOfLife, err := o.Etcd.MaybeAliveReason(ctx, req.Cluster, etcd.Member{Hostname: s.Hostname()})
 	switch {
-	case lives != "":
+	case signOfLife != "":
 		return "Kubernetes says that its node is Ready"
 	case err != nil && !req.Options.(disruptionOptions).AllowsQuorumLoss():
 		return "Kubernetes does not say whether its node still runs"
@@ -123,8 +124,8 @@ func (o *Operations) answersSSH(ctx context.Context, s fleet.Server) bool {
 	return err == nil
 }
 
-// reconfiguredError returns the error for a wiped server that got a machine config from another source.
-func reconfiguredError(s fleet.Server, run *workflow.Run) error {
+// rejoinedAfterWipeError returns the error for a wiped server that got a machine config from another source.
+func rejoinedAfterWipeError(s fleet.Server, run *workflow.Run) error {
 	return fleet.Errorf(fleet.Refused, "server %s was wiped, and is a node again: its Talos got a machine config from its user data, or from the tool that installed it", s.Name).
 		WithCause(fleet.Cause{Code: fleet.CodeIsNode}).
 		WithHint("remove the config there, then: %s. Or wipe Talos as well: %s, then %s", operation.RetryCommand(run), fleet.Command("server reset", s.Name, "--whole-disk"), fleet.UnassignCommand(s.Name))

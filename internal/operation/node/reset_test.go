@@ -55,7 +55,7 @@ func TestANodeThatAsksElsewhereForItsConfigLeaves(t *testing.T) {
 }
 
 // The power state of a manual server is unknown. The wait explains its purpose, and a user who can see the server may skip it.
-func TestTheWaitAfterAWholeDiskCanBeSkipped(t *testing.T) {
+func TestTheWaitAfterAWholeDiskWipeCanBeSkipped(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		a := operationtest.NewSmall(t, 1)
@@ -144,7 +144,7 @@ func TestAResetSurvivesDeathAtEveryPoint(t *testing.T) {
 }
 
 // An interrupted reset cannot be retried after a later one: it would report the later reset's work, or delete newer data.
-func TestAResetThatWasOvertakenIsNotRetried(t *testing.T) {
+func TestASupersededResetIsNotRetried(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		a := operationtest.NewSmallWithoutFaults(t)

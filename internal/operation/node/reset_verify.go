@@ -26,7 +26,8 @@ const (
 	preResetKey           = "before-reset"
 )
 
-// preResetState holds what else is recorded about a node right before its reset. Operations of earlier releases do not have it.
+// preResetState holds what is recorded about a node right before its reset, besides its volume fingerprints. Operations of
+// earlier releases do not have it.
 type preResetState struct {
 	UUID           string   `json:"uuid,omitempty"`
 	MACs           []string `json:"macs,omitempty"`
@@ -35,9 +36,9 @@ type preResetState struct {
 	RefusedProbes  int      `json:"refusals,omitempty"`   // consecutive probes since the reset that found its port closed
 }
 
-func loadPreResetState(run *workflow.Run) (b preResetState, err error) {
-	_, err = run.Get(preResetKey, &b)
-	return b, err
+func loadPreResetState(run *workflow.Run) (state preResetState, err error) {
+	_, err = run.Get(preResetKey, &state)
+	return state, err
 }
 
 // recordPreResetState records what is needed to verify the reset afterwards.
@@ -89,7 +90,7 @@ func (o *Operations) verifyVolumesRecreated(ctx context.Context, run *workflow.R
 		return err
 	}
 	for _, v := range all {
-		if mark, deleted := fingerprints[v.Name]; deleted && v.HasStatus && !v.RecreatedSince(mark) {
+		if fingerprint, deleted := fingerprints[v.Name]; deleted && v.HasStatus && !v.RecreatedSince(fingerprint) {
 			old = append(old, v.Name)
 		}
 	}
@@ -161,11 +162,11 @@ func (o *Operations) watchConfigRequests(ctx context.Context, run *workflow.Run,
 
 // hasRequestedConfig reports whether the server has requested its machine config since watchConfigRequests.
 func (o *Operations) hasRequestedConfig(ctx context.Context, run *workflow.Run, s fleet.Server) (bool, error) {
-	arm, err := o.Store.ConfigCodeOfServer(ctx, s.ID)
+	configCode, err := o.Store.ConfigCodeOfServer(ctx, s.ID)
 	if fleet.KindOf(err) == fleet.NotFound {
 		return false, nil
 	}
-	return arm.OperationID == run.ID() && arm.Attempts > 0, err
+	return configCode.OperationID == run.ID() && configCode.Attempts > 0, err
 }
 
 // waitUntilWiped waits until the server no longer has a machine config.
@@ -185,7 +186,7 @@ func (o *Operations) waitUntilWiped(ctx context.Context, run *workflow.Run) erro
 	if err != nil {
 		return err
 	}
-	asks, err := o.hasRequestedConfig(ctx, run, s)
+	requested, err := o.hasRequestedConfig(ctx, run, s)
 	if err != nil {
 		return err
 	}
@@ -195,21 +196,21 @@ func (o *Operations) waitUntilWiped(ctx context.Context, run *workflow.Run) erro
 	case machine == matchSameServer, machine == matchUnknown && !hasKnownIdentity(s, before):
 		run.Log(ctx, "%s is wiped: its Talos is in maintenance mode", s.Name)
 		return nil
-	case asks:
+	case requested:
 		run.Log(ctx, "%s is wiped: its Talos asks for a machine config, and gets none", s.Name)
 		return nil
 	case machine == matchOtherMachine:
 		what += " (another machine answers at " + s.Address() + ")"
 	}
 	if before.ConfigHost != "" {
-		return o.waitForRefusedProbes(ctx, run, req, probe, before)
+		return o.inferWipeFromClosedPort(ctx, run, req, probe, before)
 	}
 	return o.wipePause(run, s, what, bootPollInterval)
 }
 
 // waitUntilNodeGone waits until the server stops answering as a node. It fails if the node answers again after a reboot.
 func (o *Operations) waitUntilNodeGone(ctx context.Context, run *workflow.Run, s fleet.Server) error {
-	a, err := loadDowntimeState(run)
+	downtime, err := loadDowntimeState(run)
 	if err != nil {
 		return err
 	}
@@ -217,7 +218,7 @@ func (o *Operations) waitUntilNodeGone(ctx context.Context, run *workflow.Run, s
 	switch {
 	case bootErr != nil:
 		return nil
-	case boot == a.BootID:
+	case boot == downtime.BootID:
 		return o.wipePause(run, s, "to stop what runs on it", bootPollInterval)
 	}
 
@@ -227,7 +228,7 @@ func (o *Operations) waitUntilNodeGone(ctx context.Context, run *workflow.Run, s
 	}
 	all, err := o.fetchVolumes(ctx, s)
 	if state, _ := talos.FindVolume(all, stateVolume); err == nil && state.RecreatedSince(fingerprints[stateVolume]) {
-		return reconfiguredError(s, run)
+		return rejoinedAfterWipeError(s, run)
 	}
 	return notWipedError(s, "it has rebooted, and runs as the same node", run)
 }
@@ -273,15 +274,15 @@ const (
 	wipeTimeout = 25 * time.Minute
 )
 
-func (o *Operations) wipePause(run *workflow.Run, s fleet.Server, what string, interval time.Duration) error {
-	return workflow.Wait("Talos on "+s.Name+" "+what, o.Paced(interval)).WithTimeout(o.Paced(wipeTimeout)).
+func (o *Operations) wipePause(run *workflow.Run, s fleet.Server, waitingFor string, interval time.Duration) error {
+	return workflow.Wait("Talos on "+s.Name+" "+waitingFor, o.Paced(interval)).WithTimeout(o.Paced(wipeTimeout)).
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
 		WithHint("nobody knows if it is wiped: look at the server's screen. Then: %s", operation.RetryCommand(run))
 }
 
 // notWipedError returns the error for a server that rebooted with its data intact.
-func notWipedError(s fleet.Server, how string, run *workflow.Run) error {
-	return fleet.Errorf(fleet.Refused, "server %s is not wiped: %s", s.Name, how).
+func notWipedError(s fleet.Server, reason string, run *workflow.Run) error {
+	return fleet.Errorf(fleet.Refused, "server %s is not wiped: %s", s.Name, reason).
 		WithCause(fleet.Cause{Code: fleet.CodeIsNode}).
 		WithHint("it may have lost its power, or its log says why: %s. To wipe it once more: %s", fleet.ExternalCommand("talosctl -n %s dmesg", s.Address()), operation.RetryCommand(run))
 }

@@ -31,7 +31,7 @@ func (o *Operations) rollbackDefinition() operation.Definition {
 
 const rollbackKey = "rollback"
 
-// rollbackVersions holds the Talos version that a node runs and the one it would roll back to. To is "" if unknown.
+// rollbackVersions holds the Talos version that a node runs (From) and the version that a rollback would boot (To). To is "" if unknown.
 type rollbackVersions struct {
 	From string `json:"from"`
 	To   string `json:"to,omitempty"`
@@ -41,14 +41,14 @@ type rollbackVersions struct {
 
 // previousTalos returns the other Talos version on the node's disk, or "" if unknown. Either of the two recorded versions may be
 // the running one, because a node can also roll back by itself.
-func (o *Operations) previousTalos(ctx context.Context, s fleet.Server, running string) (string, error) {
+func (o *Operations) previousTalos(ctx context.Context, s fleet.Server, runningVersion string) (string, error) {
 	text, err := o.Store.Setting(ctx, rollbackVersionsKey(s))
 	if err != nil || text == "" {
 		return "", err
 	}
 	var versions rollbackVersions
 	err = json.Unmarshal([]byte(text), &versions)
-	switch running {
+	switch runningVersion {
 	case versions.From:
 		return versions.To, err
 	case versions.To:
@@ -78,14 +78,14 @@ func (o *Operations) planRollback(ctx context.Context, req operation.Request) (v
 	if err != nil {
 		return versions, talosUnreachableError(s, err)
 	}
-	i, err := o.lastInstallerRun(ctx, s)
+	installer, err := o.lastInstallerRun(ctx, s)
 	if err != nil {
 		return versions, err
 	}
-	if err := i.checkSafeToRollBack(s, b); err != nil {
+	if err := installer.checkSafeToRollBack(s, b); err != nil {
 		return versions, err
 	}
-	if i.BootID == b.BootID && !i.WroteNothing { // installed but not booted
+	if installer.BootID == b.BootID && !installer.WroteNothing { // installed but not booted
 		return rollbackVersions{From: b.Tag, To: b.Tag, DiscardsStaged: true}, nil
 	}
 
@@ -96,19 +96,19 @@ func (o *Operations) planRollback(ctx context.Context, req operation.Request) (v
 	if err := o.checkRollbackConfig(ctx, s, versions); err != nil {
 		return versions, err
 	}
-	return versions, o.checkRollbackEtcd(ctx, req, versions)
+	return versions, o.checkEtcdSurvivesRollback(ctx, req, versions)
 }
 
 // checkSafeToRollBack refuses a rollback if it is unknown what an installer wrote. If the installer did not reach the boot
 // loader, a rollback switches from the running Talos to one that may be half written.
-func (i *installerRun) checkSafeToRollBack(s fleet.Server, b talos.BootInfo) error {
+func (r *installerRun) checkSafeToRollBack(s fleet.Server, bootInfo talos.BootInfo) error {
 	switch {
-	case i.BootID == "" || i.WroteNothing || i.hasEnded() && i.Problem == "":
+	case r.BootID == "" || r.WroteNothing || r.hasEnded() && r.Problem == "":
 		return nil
-	case i.BootID == b.BootID:
-		return fleet.Errorf(fleet.Refused, "the installer of Talos %s has not ended well on %s, as far as anybody knows: a rollback may boot what it has half written", i.Version, s.Name).
+	case r.BootID == bootInfo.BootID:
+		return fleet.Errorf(fleet.Refused, "the installer of Talos %s has not ended well on %s, as far as anybody knows: a rollback may boot what it has half written", r.Version, s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("if no upgrade is on its way there, reboot it: %s", fleet.Command("server reboot", s.Name))
-	case i.StartedAt.After(s.Installed.At):
+	case r.StartedAt.After(s.Installed.At):
 		return fleet.Errorf(fleet.Refused, "the last installer on %s did not end well, as far as anybody knows: the Talos beside the one that runs may be half written", s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("%s", upgradeInsteadHint(s))
 	}
@@ -121,15 +121,15 @@ func (o *Operations) checkRollbackConfig(ctx context.Context, s fleet.Server, ve
 	if versions.To == "" {
 		return nil
 	}
-	_, boots, err := o.MachineConfigs(ctx, s)
+	_, persistent, err := o.MachineConfigs(ctx, s)
 	if err != nil {
 		return talosUnreachableError(s, err)
 	}
-	why := machineconfig.IncompatibilityReason(boots, versions.From, versions.To)
+	why := machineconfig.IncompatibilityReason(persistent, versions.From, versions.To)
 	if why == "" {
 		return nil
 	}
-	if err := checkSupportsKubernetes(versions.To, boots); err != nil {
+	if err := checkSupportsKubernetes(versions.To, persistent); err != nil {
 		return fleet.Errorf(fleet.Refused, "%s cannot go back to Talos %s, and Kubernetes never goes back: %w", s.Name, versions.To, err).
 			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("%s", upgradeInsteadHint(s))
 	}
@@ -140,7 +140,7 @@ func (o *Operations) checkRollbackConfig(ctx context.Context, s fleet.Server, ve
 }
 
 // checkSupportsKubernetes returns an error if the Talos version does not support the Kubernetes in config. No patch can fix that.
-func checkSupportsKubernetes(talos string, config []byte) error {
+func checkSupportsKubernetes(talosVersion string, config []byte) error {
 	images, err := machineconfig.KubernetesImages(config)
 	if err != nil {
 		return err
@@ -150,7 +150,7 @@ func checkSupportsKubernetes(talos string, config []byte) error {
 		if version == "" {
 			continue
 		}
-		if err := machineconfig.CheckVersions(talos, version); err != nil {
+		if err := machineconfig.CheckVersions(talosVersion, version); err != nil {
 			return err
 		}
 	}
@@ -164,13 +164,13 @@ func upgradeInsteadHint(s fleet.Server) fleet.Advice {
 
 // checkConfigForAutoRollback refuses a machine config that the node's previous Talos would reject, while the node can still roll
 // back by itself. It does so on any failure until it has been Ready once.
-func (o *Operations) checkConfigForAutoRollback(ctx context.Context, req operation.Request, running string, config []byte) error {
+func (o *Operations) checkConfigForAutoRollback(ctx context.Context, req operation.Request, runningVersion string, config []byte) error {
 	s := req.Server
-	to, err := o.previousTalos(ctx, s, running)
+	to, err := o.previousTalos(ctx, s, runningVersion)
 	if err != nil || to == "" {
 		return err
 	}
-	why := machineconfig.IncompatibilityReason(config, running, to)
+	why := machineconfig.IncompatibilityReason(config, runningVersion, to)
 	if why == "" {
 		return nil
 	}
@@ -185,9 +185,9 @@ func (o *Operations) checkConfigForAutoRollback(ctx context.Context, req operati
 		WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("%s", hint)
 }
 
-// checkRollbackEtcd refuses to roll a control plane back to a Talos whose etcd cannot read the data on its disk. Once all
+// checkEtcdSurvivesRollback refuses to roll a control plane back to a Talos whose etcd cannot read the data on its disk. Once all
 // members run a new etcd minor, they write in its format.
-func (o *Operations) checkRollbackEtcd(ctx context.Context, req operation.Request, versions rollbackVersions) error {
+func (o *Operations) checkEtcdSurvivesRollback(ctx context.Context, req operation.Request, versions rollbackVersions) error {
 	if !operation.HasVote(req) {
 		return nil
 	}
@@ -197,7 +197,7 @@ func (o *Operations) checkRollbackEtcd(ctx context.Context, req operation.Reques
 			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("if you know: %s", fleet.ExternalCommand("talosctl -n %s rollback", s.Address()))
 	}
 	var status talos.EtcdStatus
-	_, err := o.nodeCall(s, func(ctx context.Context, node *talos.Node) (string, error) {
+	_, err := o.bindNodeCall(s, func(ctx context.Context, node *talos.Node) (string, error) {
 		return "", talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
 			status, err = node.EtcdStatus(ctx)
 			return err
@@ -207,13 +207,13 @@ func (o *Operations) checkRollbackEtcd(ctx context.Context, req operation.Reques
 		return fleet.Errorf(fleet.Refused, "etcd of %s does not say in which form its data is: %s", s.Name, talos.ErrorText(err)).
 			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at it: %s", fleet.Command("etcd status", req.Cluster.Name))
 	}
-	reads := machineconfig.EtcdMinorFor(versions.To)
-	if !machineconfig.IsOlder(reads+".0", status.StorageVersion) {
+	etcdMinor := machineconfig.EtcdMinorFor(versions.To)
+	if !machineconfig.IsOlder(etcdMinor+".0", status.StorageVersion) {
 		return nil
 	}
 	minor, _, _ := strings.Cut(strings.TrimPrefix(status.StorageVersion, "3."), ".")
-	return fleet.Errorf(fleet.Refused, "%s cannot go back to Talos %s: its etcd %s does not read the data, which is in the form of 3.%s", s.Name, versions.To, reads, minor).
-		WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("have etcd go back to that form first: %s", fleet.ExternalCommand("talosctl -n %s etcd downgrade enable %s", s.Address(), reads))
+	return fleet.Errorf(fleet.Refused, "%s cannot go back to Talos %s: its etcd %s does not read the data, which is in the form of 3.%s", s.Name, versions.To, etcdMinor, minor).
+		WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("have etcd go back to that form first: %s", fleet.ExternalCommand("talosctl -n %s etcd downgrade enable %s", s.Address(), etcdMinor))
 }
 
 func (o *Operations) checkRollbackRequest(ctx context.Context, req operation.Request) error {
@@ -246,7 +246,7 @@ func (o *Operations) rollbackQuestion(ctx context.Context, req operation.Request
 	return q, err
 }
 
-// rollBack requests the rollback only once, because a second request would switch back again.
+// rollBack has Talos reboot into its previous version. It sends the request only once, because a second one would switch back again.
 func (o *Operations) rollBack(ctx context.Context, run *workflow.Run) error {
 	req, err := o.RequestOf(ctx, run)
 	if err != nil {
@@ -274,7 +274,7 @@ func (o *Operations) rollBack(ctx context.Context, run *workflow.Run) error {
 		if err := o.RecordRestart(run, req.Server.Provider, operation.TalosReboot, ""); err != nil {
 			return err
 		}
-		_, err := o.nodeCall(req.Server, func(ctx context.Context, node *talos.Node) (string, error) { return "", node.Rollback(ctx) })(ctx)
+		_, err := o.bindNodeCall(req.Server, func(ctx context.Context, node *talos.Node) (string, error) { return "", node.Rollback(ctx) })(ctx)
 		if fleet.KindOf(err) == fleet.NotFound {
 			return noPreviousTalosError(req.Server, err)
 		}

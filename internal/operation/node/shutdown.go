@@ -43,7 +43,7 @@ func (o *Operations) checkShutdown(ctx context.Context, req operation.Request) e
 	return o.CheckQuorumWithout(ctx, req, loseQuorumHint(req))
 }
 
-// shutdownQuestion also explains how to power the server on again, which Talos cannot do.
+// shutdownQuestion describes the downtime and how to power the server on again, which Talos cannot do.
 func (o *Operations) shutdownQuestion(ctx context.Context, req operation.Request) (fleet.Question, error) {
 	s := req.Server
 	q := fleet.Question{Title: fmt.Sprintf("Shut down server %s?", s.Name), Answers: []string{s.Name}}
@@ -58,13 +58,13 @@ func (o *Operations) shutdownQuestion(ctx context.Context, req operation.Request
 
 // describePowerOn explains how to start the server again after a shutdown.
 func (o *Operations) describePowerOn(ctx context.Context, s fleet.Server) string {
-	can, power := false, fleet.PowerUnknown
+	canPowerOn, power := false, fleet.PowerUnknown
 	if driver, err := o.Drivers.Driver(ctx, s.AccountID); err == nil && s.Provider != fleet.Manual {
 		offered, err := driver.AvailableResets(ctx, s.ProviderID)
-		can = err == nil && operation.ChooseForcedReset(offered) != ""
+		canPowerOn = err == nil && operation.ChooseForcedReset(offered) != ""
 		power, _ = driver.Power(ctx, s.ProviderID)
 	}
-	if !can {
+	if !canPowerOn {
 		return "It stays off until somebody presses its button: no program can switch it on."
 	}
 	text := fmt.Sprintf("It stays off until you switch it on: %s.", fleet.Command("server power", s.Name, "on"))

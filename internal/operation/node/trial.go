@@ -99,10 +99,10 @@ func (o *Operations) finishTrial(ctx context.Context, run *workflow.Run, choose 
 		return err
 	}
 	defer node.Close()
-	bounded, cancel := context.WithTimeout(ctx, configCheckTimeout)
+	callCtx, cancel := context.WithTimeout(ctx, configCheckTimeout)
 	defer cancel()
 
-	running, before, err := node.MachineConfigs(bounded)
+	running, before, err := node.MachineConfigs(callCtx)
 	if err != nil {
 		return o.waitIfUnavailable(req, err)
 	}
@@ -114,7 +114,7 @@ func (o *Operations) finishTrial(ctx context.Context, run *workflow.Run, choose 
 		run.Warn(ctx, "%s tries nothing any more. To give it the config of the settings: %s", req.Server.Name, fleet.Command("server apply", req.Server.Name))
 		return o.ClearTrial(ctx, req.Server.ID)
 	}
-	if err := node.ApplyConfig(bounded, choose(running, before), talos.ApplyNow); err != nil {
+	if err := node.ApplyConfig(callCtx, choose(running, before), talos.ApplyNow); err != nil {
 		return o.waitIfUnavailable(req, err)
 	}
 	run.Log(ctx, logFormat, req.Server.Name)

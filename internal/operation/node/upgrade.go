@@ -23,14 +23,14 @@ func (o *Operations) upgradeDefinition() operation.Definition {
 			var options verb.UpgradeOptions
 			err := run.Input(&options)
 			steps := o.withDowntimeSteps(options.MovesPods(), workflow.Step{Name: "install Talos", Do: o.installTalos}, workflow.Step{Name: "reboot into it", Do: o.rebootIntoUpgrade})
-			boots := stepIndex(steps, "wait for Talos")
-			steps[boots].Do = o.waitForUpgradedBoot
-			steps = slices.Insert(steps, boots+1, workflow.Step{Name: "check the new Talos", Do: o.verifyUpgrade})
+			bootStep := stepIndex(steps, "wait for Talos")
+			steps[bootStep].Do = o.waitForUpgradedBoot
+			steps = slices.Insert(steps, bootStep+1, workflow.Step{Name: "check the new Talos", Do: o.verifyUpgrade})
 			steps = slices.Insert(steps, stepIndex(steps, "wait for etcd")+1, workflow.Step{Name: "wait until it is kept", Do: o.waitForFallbackRemoval})
 			if !options.MovesPods() {
-				steps[len(steps)-1].Do = o.waitForFallbackAndUncordon
+				steps[len(steps)-1].Do = o.waitForFallbackRemovalAndUncordon
 			}
-			first := []workflow.Step{{Name: chooseTalosStep, Do: o.chooseTalos}, {Name: "fetch the installer", Do: o.fetchInstaller}}
+			first := []workflow.Step{{Name: chooseTalosStep, Do: o.recordUpgradePlan}, {Name: "fetch the installer", Do: o.fetchInstaller}}
 			if options.Modernise {
 				first = append(first, workflow.Step{Name: "bring patches up to date", Do: o.saveModernisedPatches}, workflow.Step{Name: "give it the config", Do: o.sendModernisedConfig})
 			}
@@ -98,7 +98,7 @@ func (u *upgradePlan) notes() (all []string) {
 		all = append(all, "Its schematic has changed: these extensions come: "+strings.Join(u.AddedExtensions, ", ")+".")
 	}
 	if len(u.warnings) > 0 {
-		all = append(all, strings.TrimSpace(warningsText(u.warnings)))
+		all = append(all, strings.TrimSpace(formatWarnings(u.warnings)))
 	}
 	if u.ColdBoot {
 		all = append(all, "It is the first of its hardware with this version, and so it boots through its firmware, which takes some minutes.")
@@ -118,8 +118,8 @@ func (u *upgradePlan) notes() (all []string) {
 
 const talosDocs = "https://docs.siderolabs.com/talos"
 
-// chooseTalos plans the upgrade and registers its schematic with the image factory.
-func (o *Operations) chooseTalos(ctx context.Context, run *workflow.Run) error {
+// recordUpgradePlan plans the upgrade, registers its schematic with the image factory, and stores the plan.
+func (o *Operations) recordUpgradePlan(ctx context.Context, run *workflow.Run) error {
 	req, err := o.RequestOf(ctx, run)
 	if err != nil {
 		return err
@@ -167,17 +167,17 @@ func (o *Operations) cleanUpUpgrade(ctx context.Context, run *workflow.Run) erro
 	if err != nil {
 		return err
 	}
-	i, err := o.lastInstallerRun(ctx, s)
-	if err != nil || i.OperationID != run.ID() || i.hasEnded() && i.WroteNothing {
+	installer, err := o.lastInstallerRun(ctx, s)
+	if err != nil || installer.OperationID != run.ID() || installer.hasEnded() && installer.WroteNothing {
 		return err
 	}
 	boot, err := o.BootID(ctx, s)
 	switch {
-	case err != nil || boot != i.BootID:
-	case !i.hasEnded():
-		run.Warn(ctx, "the installer of Talos %s works on: nobody can stop it. %s runs that Talos from its next reboot on, which waits for the installer: %s", i.Version, s.Name, fleet.Command("server reboot", s.Name))
+	case err != nil || boot != installer.BootID:
+	case !installer.hasEnded():
+		run.Warn(ctx, "the installer of Talos %s works on: nobody can stop it. %s runs that Talos from its next reboot on, which waits for the installer: %s", installer.Version, s.Name, fleet.Command("server reboot", s.Name))
 	default:
-		run.Warn(ctx, "Talos %s is installed on %s, and runs from its next reboot on: %s", i.Version, s.Name, fleet.Command("server reboot", s.Name))
+		run.Warn(ctx, "Talos %s is installed on %s, and runs from its next reboot on: %s", installer.Version, s.Name, fleet.Command("server reboot", s.Name))
 	}
 	return nil
 }

@@ -16,7 +16,7 @@ import (
 )
 
 func (o *Operations) upgradeClusterDefinition() operation.Definition {
-	sr := rollout.Series{
+	series := rollout.Series{
 		Verb: verb.Upgrade, CompareStep: "choose the nodes", UpToDate: "run that Talos already", Recompare: true, Preview: o.previewUpgrade,
 		Options: func(options any) any { return options.(verb.UpgradeClusterOptions).NodeOptions() },
 	}
@@ -29,7 +29,7 @@ func (o *Operations) upgradeClusterDefinition() operation.Definition {
 				}
 				return "", operation.ClearValues(phaseBeforeTalos.key, phaseAfterTalos.key), o.rollouts.ClearPauseAndStop(ctx, op.ID)
 			}
-			return o.rollouts.RetryPointFunc(sr)(ctx, op, s)
+			return o.rollouts.RetryPointFunc(series)(ctx, op, s)
 		},
 		Steps: func(run *workflow.Run) ([]workflow.Step, error) {
 			var options verb.UpgradeClusterOptions
@@ -37,7 +37,7 @@ func (o *Operations) upgradeClusterDefinition() operation.Definition {
 			if options.Kubernetes != "" && options.Talos == "" {
 				return []workflow.Step{phaseAfterTalos.newStep(o)}, err
 			}
-			steps := slices.Concat([]workflow.Step{{Name: "note the version", Do: o.recordTargetTalos}}, o.rollouts.Steps(sr, "upgrade one after the other"), []workflow.Step{{Name: "note what it runs", Do: o.clearReachedTarget}})
+			steps := slices.Concat([]workflow.Step{{Name: "note the version", Do: o.recordTargetTalos}}, o.rollouts.Steps(series, "upgrade one after the other"), []workflow.Step{{Name: "note what it runs", Do: o.clearReachedTalosTarget}})
 			if options.Kubernetes != "" {
 				steps = slices.Concat([]workflow.Step{phaseBeforeTalos.newStep(o)}, steps, []workflow.Step{phaseAfterTalos.newStep(o)})
 			}
@@ -58,10 +58,10 @@ func (o *Operations) upgradeClusterDefinition() operation.Definition {
 				if needed, err := o.requiredKubernetes(ctx, req); err != nil {
 					return err
 				} else if needed != "" {
-					return o.checkKubernetesFirst(ctx, req, needed)
+					return o.checkKubernetesBeforeTalos(ctx, req, needed)
 				}
 			}
-			return o.rollouts.Check(ctx, req, sr)
+			return o.rollouts.Check(ctx, req, series)
 		},
 		Confirmation: func(ctx context.Context, req operation.Request) (q fleet.Question, err error) {
 			options := req.Options.(verb.UpgradeClusterOptions)
@@ -75,10 +75,10 @@ func (o *Operations) upgradeClusterDefinition() operation.Definition {
 				if needed, err := o.requiredKubernetes(ctx, req); err != nil {
 					return q, err
 				} else if needed != "" {
-					return o.kubernetesFirstQuestion(ctx, req, needed, req.Cluster.WantedTalos)
+					return o.kubernetesBeforeTalosQuestion(ctx, req, needed, req.Cluster.WantedTalos)
 				}
 			}
-			q, err = o.rollouts.Question(ctx, req, sr, fmt.Sprintf("Upgrade %%s of %s to Talos %s?", req.Cluster.Name, req.Cluster.WantedTalos), o.addPodPreviews)
+			q, err = o.rollouts.Question(ctx, req, series, fmt.Sprintf("Upgrade %%s of %s to Talos %s?", req.Cluster.Name, req.Cluster.WantedTalos), o.addPodPreviews)
 			if later := o.describeLaterHops(req.Cluster.KubernetesVersion, targetKubernetes(req)); err == nil && options.Kubernetes != "" && later != "" {
 				q.Text, q.Answers = strings.TrimSpace(cmp.Or(q.Text, q.Title)+later), []string{req.Cluster.Name}
 			}
@@ -125,16 +125,16 @@ func (o *Operations) recordTargetTalos(ctx context.Context, run *workflow.Run) e
 	if to == req.Cluster.WantedTalos {
 		return nil
 	}
-	was := req.Cluster
+	previous := req.Cluster
 	req.Cluster.WantedTalos = to
-	if err := o.Store.PatchCluster(ctx, was, req.Cluster); err != nil {
+	if err := o.Store.PatchCluster(ctx, previous, req.Cluster); err != nil {
 		return err
 	}
 	return o.Audit(ctx, run.Operation().Actor, "cluster.talos", "cluster", req.Cluster.ID, req.Cluster.Name+" is to run Talos "+to)
 }
 
-// clearReachedTarget clears the wanted Talos version if the record already has it.
-func (o *Operations) clearReachedTarget(ctx context.Context, run *workflow.Run) error {
+// clearReachedTalosTarget clears the wanted Talos version if the record already has it.
+func (o *Operations) clearReachedTalosTarget(ctx context.Context, run *workflow.Run) error {
 	c, err := o.Store.Cluster(ctx, run.Operation().ClusterID)
 	if err != nil || c.WantedTalos != c.TalosVersion {
 		return err

@@ -29,11 +29,11 @@ func (o *Operations) fetchInstaller(ctx context.Context, run *workflow.Run) erro
 		return err
 	}
 	u, err := loadUpgradePlan(run)
-	if err != nil || u.Fetched {
+	if err != nil || u.InstallerPulled {
 		return err
 	}
 
-	name, done, err := o.pullInstaller(ctx, run, req, u)
+	name, done, err := o.pollInstallerPull(ctx, run, req, u)
 	switch {
 	case err != nil:
 		return fleet.Errorf(fleet.KindOf(err), "%w", err).WithCause(fleet.Cause{Code: fleet.CodeImageUnreachable}).
@@ -42,14 +42,14 @@ func (o *Operations) fetchInstaller(ctx context.Context, run *workflow.Run) erro
 		return workflow.Wait(req.Server.Name+" to fetch the installer", o.Paced(installPollInterval)).WithTimeout(o.Paced(installTimeout)).WithCause(fleet.Cause{Code: fleet.CodeImageUnreachable})
 	}
 	run.Log(ctx, "the node has the installer")
-	if u.Fetched = true; !u.InOneCall { // Talos' own upgrade pulls it again, by its familiar name
+	if u.InstallerPulled = true; !u.InOneCall { // Talos' own upgrade call pulls it again, and needs the original name
 		u.Image = name
 	}
 	return run.Set(ctx, upgradeKey, u)
 }
 
-func (o *Operations) pullInstaller(ctx context.Context, run *workflow.Run, req operation.Request, u upgradePlan) (name string, done bool, err error) {
-	return o.calls.startOrPoll(ctx, "fetch "+attemptKey(run), o.nodeCall(req.Server, func(ctx context.Context, node *talos.Node) (string, error) {
+func (o *Operations) pollInstallerPull(ctx context.Context, run *workflow.Run, req operation.Request, u upgradePlan) (pulledImage string, done bool, err error) {
+	return o.calls.startOrPoll(ctx, "fetch "+attemptKey(run), o.bindNodeCall(req.Server, func(ctx context.Context, node *talos.Node) (string, error) {
 		return node.PullInstaller(ctx, u.Image)
 	}))
 }
@@ -68,59 +68,60 @@ func (o *Operations) installTalos(ctx context.Context, run *workflow.Run) error 
 	if err != nil {
 		return o.waitIfUnavailable(req, err)
 	}
-	i, err := o.lastInstallerRun(ctx, req.Server)
+	installer, err := o.lastInstallerRun(ctx, req.Server)
 	if err != nil {
 		return err
 	}
 
 	switch {
-	case i.BootID != boot && i.OperationID == run.ID() && i.StartedAt.After(run.StepStarted()):
+	case installer.BootID != boot && installer.OperationID == run.ID() && installer.StartedAt.After(run.StepStarted()):
 		run.Log(ctx, "the node has rebooted since the installer began")
 		return nil
-	case i.BootID != boot, i.hasEnded() && i.WroteNothing && !i.StartedAt.After(run.StepStarted()):
+	case installer.BootID != boot, installer.hasEnded() && installer.WroteNothing && !installer.StartedAt.After(run.StepStarted()):
 		return o.startInstaller(ctx, run, req, u, boot)
-	case i.Image != u.Image:
-		return fleet.Errorf(fleet.Refused, "Talos %s is installed on %s already, and runs from its next reboot on", i.Version, req.Server.Name).
+	case installer.Image != u.Image:
+		return fleet.Errorf(fleet.Refused, "Talos %s is installed on %s already, and runs from its next reboot on", installer.Version, req.Server.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("reboot it first: %s", fleet.Command("server reboot", req.Server.Name))
-	case !i.hasEnded():
-		return o.waitForInstaller(ctx, run, req, i)
+	case !installer.hasEnded():
+		return o.waitForInstaller(ctx, run, req, installer)
 	}
 
-	for _, line := range i.Output {
+	for _, line := range installer.Output {
 		run.Log(ctx, "installer: %s", line)
 	}
-	if i.Problem == "" {
+	if installer.Problem == "" {
 		if err := o.recordRollbackVersions(ctx, req.Server, rollbackVersions{From: u.To, To: u.From}); err != nil { // the previous fallback is overwritten
 			return err
 		}
 		return o.recordStagedTalos(ctx, req.Server, u.To, boot)
 	}
-	failed := fleet.Errorf(fleet.Refused, "Talos %s was not installed on %s: %s", u.To, req.Server.Name, i.Problem).WithCause(fleet.Cause{Code: fleet.CodeImage})
-	if i.WroteNothing {
+	failed := fleet.Errorf(fleet.Refused, "Talos %s was not installed on %s: %s", u.To, req.Server.Name, installer.Problem).WithCause(fleet.Cause{Code: fleet.CodeImage})
+	if installer.WroteNothing {
 		return failed.WithHint("nothing has changed on its disk. When the reason is gone: %s", operation.RetryCommand(run))
 	}
 	return failed.WithHint("nobody knows what it has written. Reboot the node before you try again: %s, then %s", fleet.Command("server reboot", req.Server.Name), operation.RetryCommand(run))
 }
 
-// startInstaller records the installer before starting it, because it keeps running if this program ends. It pulls the image
-// again first: Talos deletes images that are unused for an hour, and the drain may have taken longer.
-func (o *Operations) startInstaller(ctx context.Context, run *workflow.Run, req operation.Request, u upgradePlan, boot string) error {
+// startInstaller starts the installer in the background. It records the run first, because the installer keeps running if this
+// program ends. It also pulls the image again: Talos deletes images that are unused for an hour, and the drain may have taken
+// longer.
+func (o *Operations) startInstaller(ctx context.Context, run *workflow.Run, req operation.Request, u upgradePlan, bootID string) error {
 	if err := o.waitUntilMayGoDown(ctx, run, req); err != nil { // another control plane may have failed during the drain
 		return err
 	}
-	_, done, err := o.pullInstaller(ctx, run, req, u)
+	_, done, err := o.pollInstallerPull(ctx, run, req, u)
 	switch {
 	case err != nil:
 		run.Warn(ctx, "the node does not reach the registry of the installer any more, and uses what it has: %s", talos.ErrorText(talos.UnwrapCallError(err)))
 	case !done:
 		return workflow.Wait(req.Server.Name+" to see whether it still has the installer", o.Paced(installPollInterval)).WithTimeout(o.Paced(installTimeout))
 	}
-	i := installerRun{OperationID: run.ID(), BootID: boot, Version: u.To, Image: u.Image, StartedAt: o.Now()}
-	if err := o.saveInstallerRun(ctx, req.Server, i); err != nil {
+	installer := installerRun{OperationID: run.ID(), BootID: bootID, Version: u.To, Image: u.Image, StartedAt: o.Now()}
+	if err := o.saveInstallerRun(ctx, req.Server, installer); err != nil {
 		return err
 	}
 	goDetached(ctx, func(ctx context.Context) {
-		if err := o.runInstaller(ctx, req.Server, i); err != nil {
+		if err := o.runInstaller(ctx, req.Server, installer); err != nil {
 			o.Log.Warn("nobody heard how an installer ended", "server", req.Server.ID, "error", err)
 		}
 	})
@@ -130,28 +131,28 @@ func (o *Operations) startInstaller(ctx context.Context, run *workflow.Run, req 
 
 // waitForInstaller waits for an installer whose end is not recorded. If none is running any more, the next boot shows its
 // result. A second installer could overwrite the running Talos.
-func (o *Operations) waitForInstaller(ctx context.Context, run *workflow.Run, req operation.Request, i installerRun) error {
+func (o *Operations) waitForInstaller(ctx context.Context, run *workflow.Run, req operation.Request, installer installerRun) error {
 	busy, err := o.isInstallerRunning(ctx, req.Server)
 	why := ""
 	switch {
 	case err != nil:
 		why = " (" + talos.ErrorText(err) + ")"
-	case !busy && o.Now().After(i.StartedAt.Add(o.Paced(installerStartGrace))):
-		if i, err = o.lastInstallerRun(ctx, req.Server); err != nil {
+	case !busy && o.Now().After(installer.StartedAt.Add(o.Paced(installerStartGrace))):
+		if installer, err = o.lastInstallerRun(ctx, req.Server); err != nil {
 			return err
 		}
-		if i.hasEnded() {
+		if installer.hasEnded() {
 			break
 		}
 		run.Warn(ctx, "nobody has heard how the installer ended: the reboot shows it")
-		return o.recordStagedTalos(ctx, req.Server, i.Version, i.BootID)
+		return o.recordStagedTalos(ctx, req.Server, installer.Version, installer.BootID)
 	}
-	return workflow.Wait("the installer of Talos "+i.Version+why, o.Paced(installPollInterval)).WithTimeout(o.Paced(installTimeout)).
+	return workflow.Wait("the installer of Talos "+installer.Version+why, o.Paced(installPollInterval)).WithTimeout(o.Paced(installTimeout)).
 		WithHint("reboot the node before you try again: %s", fleet.Command("server reboot", req.Server.Name))
 }
 
 func (o *Operations) isInstallerRunning(ctx context.Context, s fleet.Server) (busy bool, err error) {
-	_, err = o.nodeCall(s, func(ctx context.Context, node *talos.Node) (string, error) {
+	_, err = o.bindNodeCall(s, func(ctx context.Context, node *talos.Node) (string, error) {
 		return "", talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
 			busy, err = node.IsInstalling(ctx)
 			return err
@@ -162,30 +163,30 @@ func (o *Operations) isInstallerRunning(ctx context.Context, s fleet.Server) (bu
 
 // waitUntilInstallerIdle delays a shutdown while an installer writes to the disk, because a half-written Talos may not boot. An
 // installer keeps running when its upgrade is cancelled.
-func (o *Operations) waitUntilInstallerIdle(ctx context.Context, s fleet.Server, boot string) error {
-	i, err := o.lastInstallerRun(ctx, s)
-	if err != nil || i.BootID != boot || i.hasEnded() {
+func (o *Operations) waitUntilInstallerIdle(ctx context.Context, s fleet.Server, bootID string) error {
+	installer, err := o.lastInstallerRun(ctx, s)
+	if err != nil || installer.BootID != bootID || installer.hasEnded() {
 		return err
 	}
 	busy, err := o.isInstallerRunning(ctx, s)
-	if err == nil && !busy && o.Now().After(i.StartedAt.Add(o.Paced(installerStartGrace))) {
+	if err == nil && !busy && o.Now().After(installer.StartedAt.Add(o.Paced(installerStartGrace))) {
 		return nil
 	}
-	return workflow.Wait("the installer of Talos "+i.Version+" on "+s.Name+" to end", o.Paced(installPollInterval)).WithTimeout(o.Paced(installTimeout)).
+	return workflow.Wait("the installer of Talos "+installer.Version+" on "+s.Name+" to end", o.Paced(installPollInterval)).WithTimeout(o.Paced(installTimeout)).
 		WithHint("it has worked for too long. %s", hardRebootHint(s))
 }
 
 // recordStagedTalos records that the node runs another Talos after its next reboot, however it is rebooted.
-func (o *Operations) recordStagedTalos(ctx context.Context, s fleet.Server, version, boot string) error {
-	was := s.PendingReboot
-	pending := fleet.PendingReboot{BootID: boot, Since: o.Now().UTC(), Staged: was.Staged}
-	if was.BootID == boot {
-		pending.Settings, pending.Since = was.Settings, was.Since
+func (o *Operations) recordStagedTalos(ctx context.Context, s fleet.Server, version, bootID string) error {
+	previous := s.PendingReboot
+	pending := fleet.PendingReboot{BootID: bootID, Since: o.Now().UTC(), Staged: previous.Staged}
+	if previous.BootID == bootID {
+		pending.Settings, pending.Since = previous.Settings, previous.Since
 	}
 	if name := "Talos " + version; !slices.Contains(pending.Settings, name) {
 		pending.Settings = append(slices.Clone(pending.Settings), name)
 	}
-	return o.Store.SetPendingReboot(ctx, s.ID, was, pending)
+	return o.Store.SetPendingReboot(ctx, s.ID, previous, pending)
 }
 
 // rebootIntoUpgrade reboots the node into the installed Talos. Talos before 1.13 also installs in this step.
@@ -212,7 +213,7 @@ func (o *Operations) rebootIntoUpgrade(ctx context.Context, run *workflow.Run) e
 		if err := o.RecordRestart(run, req.Server.Provider, operation.TalosReboot, ""); err != nil {
 			return err
 		}
-		_, err := o.nodeCall(req.Server, func(ctx context.Context, node *talos.Node) (string, error) {
+		_, err := o.bindNodeCall(req.Server, func(ctx context.Context, node *talos.Node) (string, error) {
 			return "", talos.WithProbeTimeout(ctx, node.RebootCold)
 		})(ctx)
 		return err
@@ -225,15 +226,15 @@ func (o *Operations) hasRebootedSinceInstall(ctx context.Context, run *workflow.
 	if err != nil || !state.RequestedAt.IsZero() {
 		return false, err
 	}
-	i, err := o.lastInstallerRun(ctx, req.Server)
-	if err != nil || i.OperationID != run.ID() {
+	installer, err := o.lastInstallerRun(ctx, req.Server)
+	if err != nil || installer.OperationID != run.ID() {
 		return false, err
 	}
 	boot, err := o.BootID(ctx, req.Server)
-	if err != nil || boot == i.BootID {
+	if err != nil || boot == installer.BootID {
 		return false, nil // requestShutdownOnce reports any problem
 	}
-	state.BootID, state.RequestedAt = i.BootID, o.Now()
+	state.BootID, state.RequestedAt = installer.BootID, o.Now()
 	return true, run.Set(ctx, downtimeKey, state)
 }
 
@@ -266,7 +267,7 @@ func (o *Operations) upgradeInOneCall(ctx context.Context, run *workflow.Run, re
 		}
 	}
 	force := req.Options.(disruptionOptions).AllowsQuorumLoss() // or Talos would refuse what was confirmed
-	_, done, err := o.calls.startOrPoll(ctx, run.ID()+" upgrade "+b.BootID+" "+u.Image, o.nodeCall(req.Server, func(ctx context.Context, node *talos.Node) (string, error) {
+	_, done, err := o.calls.startOrPoll(ctx, run.ID()+" upgrade "+b.BootID+" "+u.Image, o.bindNodeCall(req.Server, func(ctx context.Context, node *talos.Node) (string, error) {
 		return "", node.Upgrade(ctx, u.Image, force, u.ColdBoot)
 	}))
 	switch {
@@ -297,9 +298,9 @@ func (o *Operations) cordonForTalosUpgrade(ctx context.Context, run *workflow.Ru
 	return nil
 }
 
-// waitForFallbackAndUncordon is the last step of an upgrade without a drain, which has no other step to release the cordon of
+// waitForFallbackRemovalAndUncordon is the last step of an upgrade without a drain, which has no other step to release the cordon of
 // cordonForTalosUpgrade.
-func (o *Operations) waitForFallbackAndUncordon(ctx context.Context, run *workflow.Run) error {
+func (o *Operations) waitForFallbackRemovalAndUncordon(ctx context.Context, run *workflow.Run) error {
 	if err := o.waitForFallbackRemoval(ctx, run); err != nil {
 		return err
 	}
@@ -311,11 +312,11 @@ func (o *Operations) waitForFallbackAndUncordon(ctx context.Context, run *workfl
 
 func hardwareModel(s fleet.Server) string {
 	b := s.Facts.Board
-	if kind := strings.TrimSpace(b.Vendor + " " + b.Product); kind != "" {
-		return kind
+	if model := strings.TrimSpace(b.Vendor + " " + b.Product); model != "" {
+		return model
 	}
-	if kind := strings.TrimSpace(s.Facts.Manufacturer + " " + s.Facts.Product); kind != "" {
-		return kind
+	if model := strings.TrimSpace(s.Facts.Manufacturer + " " + s.Facts.Product); model != "" {
+		return model
 	}
 	return cmp.Or(s.Product, "server")
 }

@@ -140,7 +140,7 @@ func checkHangingKernel(t *testing.T, l *operationtest.Lab, c fleet.Cluster) {
 	}
 }
 
-func TestNobodyRebootsWhileAnInstallerWrites(t *testing.T) {
+func TestARebootWaitsForARunningInstaller(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		a := operationtest.NewSmall(t, 1)

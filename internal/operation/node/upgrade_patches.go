@@ -67,13 +67,13 @@ func (o *Operations) sendModernisedConfig(ctx context.Context, run *workflow.Run
 	if err != nil {
 		return err
 	}
-	running, boots, err := o.MachineConfigs(ctx, req.Server)
+	running, persistent, err := o.MachineConfigs(ctx, req.Server)
 	if err != nil {
 		return o.waitIfUnavailable(req, err)
 	}
 	why, mode := machineconfig.InstallerRejectionReason(running, u.From, u.To), verb.ApplyNoReboot
 	if why == "" {
-		why, mode = machineconfig.IncompatibilityReason(boots, u.From, u.To), verb.ApplyStaged
+		why, mode = machineconfig.IncompatibilityReason(persistent, u.From, u.To), verb.ApplyStaged
 	}
 	if why == "" {
 		return nil
@@ -87,7 +87,7 @@ func (o *Operations) sendModernisedConfig(ctx context.Context, run *workflow.Run
 	req.Options = verb.ApplyOptions{Mode: mode}
 	plan, err := o.planApply(ctx, req)
 	switch {
-	case err != nil && plan.onlyWithReboot && mode == verb.ApplyNoReboot:
+	case err != nil && plan.rejectedWithoutReboot && mode == verb.ApplyNoReboot:
 		return installerRejectsConfigError(req.Server, u.To, why)
 	case err != nil:
 		return o.waitIfUnavailable(req, err)

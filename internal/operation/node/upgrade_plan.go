@@ -25,9 +25,9 @@ type upgradePlan struct {
 	BootID             string   `json:"boot"`           // the boot that the upgrade ends
 	From               string   `json:"from"`
 	To                 string   `json:"to"`
-	FinalVersion       string   `json:"wanted,omitempty"`    // set if To is only the next minor on the way
-	Image              string   `json:"image"`               // of the installer
-	Fetched            bool     `json:"fetched,omitempty"`   // the node has it
+	FinalVersion       string   `json:"wanted,omitempty"` // set if To is only the next minor on the way
+	Image              string   `json:"image"`            // the installer image
+	InstallerPulled    bool     `json:"fetched,omitempty"`
 	Schematic          string   `json:"schematic,omitempty"` // of the image; "" if unknown
 	Extensions         []string `json:"extensions,omitempty"`
 	KernelArgs         []string `json:"arguments,omitempty"` // without Talos' built-in ones
@@ -48,8 +48,8 @@ func loadUpgradePlan(run *workflow.Run) (u upgradePlan, err error) {
 	return u, err
 }
 
-func (o *Operations) upgradePlanOf(ctx context.Context, id string) (u upgradePlan, err error) {
-	data, err := o.Store.OperationValue(ctx, id, upgradeKey)
+func (o *Operations) upgradePlanOf(ctx context.Context, operationID string) (u upgradePlan, err error) {
+	data, err := o.Store.OperationValue(ctx, operationID, upgradeKey)
 	if err != nil || len(data) == 0 {
 		return u, err
 	}
@@ -97,18 +97,18 @@ func (o *Operations) planUpgrade(ctx context.Context, req operation.Request) (u 
 
 // checkNoOtherTalosStaged refuses if another Talos is, or may be, waiting for the reboot.
 func (o *Operations) checkNoOtherTalosStaged(ctx context.Context, s fleet.Server, u *upgradePlan) error {
-	i, err := o.lastInstallerRun(ctx, s)
-	if err != nil || i.BootID != u.BootID || i.WroteNothing || i.hasEnded() && i.Problem == "" && i.Version == u.To {
+	installer, err := o.lastInstallerRun(ctx, s)
+	if err != nil || installer.BootID != u.BootID || installer.WroteNothing || installer.hasEnded() && installer.Problem == "" && installer.Version == u.To {
 		return err
 	}
 	state := "is installed on %s already, and runs from its next reboot on"
 	switch {
-	case !i.hasEnded():
+	case !installer.hasEnded():
 		state = "is being installed on %s"
-	case i.Problem != "":
+	case installer.Problem != "":
 		state = "may be installed on %s: the installer has failed"
 	}
-	return fleet.Errorf(fleet.Refused, "Talos %s "+state, i.Version, s.Name).
+	return fleet.Errorf(fleet.Refused, "Talos %s "+state, installer.Version, s.Name).
 		WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("reboot it first: %s", fleet.Command("server reboot", s.Name))
 }
 
@@ -175,37 +175,37 @@ func splitImageVersion(image string) (name, version string) {
 }
 
 // chooseImage picks the installer image. It uses the schematic of the settings or, if they have none, the node's current schematic.
-func (o *Operations) chooseImage(ctx context.Context, req operation.Request, b *talos.BootInfo, u *upgradePlan) error {
+func (o *Operations) chooseImage(ctx context.Context, req operation.Request, bootInfo *talos.BootInfo, u *upgradePlan) error {
 	if u.Image = req.Options.(verb.UpgradeOptions).Image; u.Image != "" {
 		if name, _ := splitImageVersion(u.Image); len(path.Base(name)) == len(fleet.VanillaSchematic) { // the name is an image factory schematic ID
 			u.Schematic = path.Base(name)
 		}
-		u.UpToDate = u.Schematic != "" && u.Schematic == b.Schematic
+		u.UpToDate = u.Schematic != "" && u.Schematic == bootInfo.Schematic
 		return nil
 	}
 	s := req.Server
 	s.TalosVersion = u.To
-	made, err := o.Renderer.CollectInput(ctx, s)
+	rendered, err := o.Renderer.CollectInput(ctx, s)
 	if err != nil {
 		return err
 	}
-	if own := made.Config.InstallImage; own != "" {
-		name, tag := splitImageVersion(own)
+	if configured := rendered.Config.InstallImage; configured != "" {
+		name, tag := splitImageVersion(configured)
 		if tag == "" {
-			return fleet.Errorf(fleet.Refused, "config %s names an installer without a version: %s", made.Config.Name, own).
+			return fleet.Errorf(fleet.Refused, "config %s names an installer without a version: %s", rendered.Config.Name, configured).
 				WithHint("name the one to install: %s", fleet.Command("server upgrade", s.Name, "--to", u.To, "--image", "IMAGE"))
 		}
 		u.Image, u.UpToDate = name+":"+u.To, true
 		return nil
 	}
 
-	current, known, err := o.runningCustomization(ctx, req, b)
+	current, known, err := o.runningCustomization(ctx, req, bootInfo)
 	if err != nil {
 		return err
 	}
 	wanted := current
-	if made.Schematic.ID != "" {
-		if wanted, err = imagefactory.ParseSchematic(made.Schematic.YAML); err != nil {
+	if rendered.Schematic.ID != "" {
+		if wanted, err = imagefactory.ParseSchematic(rendered.Schematic.YAML); err != nil {
 			return err
 		}
 	}
@@ -217,7 +217,7 @@ func (o *Operations) chooseImage(ctx context.Context, req operation.Request, b *
 		return err
 	}
 
-	u.KernelArgs = append(slices.DeleteFunc(slices.Clone(wanted.KernelArgs), func(arg string) bool { return strings.HasPrefix(arg, "-") }), b.ConfigKernelArgs...)
+	u.KernelArgs = append(slices.DeleteFunc(slices.Clone(wanted.KernelArgs), func(arg string) bool { return strings.HasPrefix(arg, "-") }), bootInfo.ConfigKernelArgs...)
 	if u.schematicYAML, err = imagefactory.FormatSchematic(wanted); err != nil {
 		return err
 	}
@@ -228,8 +228,8 @@ func (o *Operations) chooseImage(ctx context.Context, req operation.Request, b *
 		u.UpToDate = text == u.schematicYAML
 		u.RemovedExtensions, u.AddedExtensions = subtract(current.Extensions, wanted.Extensions), subtract(wanted.Extensions, current.Extensions)
 	}
-	u.Image = o.Factory.InstallerImage(u.Schematic, u.To, cmp.Or(b.Platform, "metal"))
-	if b.SecureBoot {
+	u.Image = o.Factory.InstallerImage(u.Schematic, u.To, cmp.Or(bootInfo.Platform, "metal"))
+	if bootInfo.SecureBoot {
 		u.Image = strings.Replace(u.Image, "installer/", "installer-secureboot/", 1)
 	}
 	return nil
@@ -237,10 +237,10 @@ func (o *Operations) chooseImage(ctx context.Context, req operation.Request, b *
 
 // runningCustomization returns the customization of the node's running image, without its talos.config argument. If that is
 // unknown, the settings must name a schematic.
-func (o *Operations) runningCustomization(ctx context.Context, req operation.Request, b *talos.BootInfo) (c fleet.Customization, known bool, err error) {
+func (o *Operations) runningCustomization(ctx context.Context, req operation.Request, bootInfo *talos.BootInfo) (c fleet.Customization, known bool, err error) {
 	why := "it is not from an image factory"
-	if b.Schematic != "" {
-		text, err := o.Factory.Schematic(ctx, b.Schematic)
+	if bootInfo.Schematic != "" {
+		text, err := o.Factory.Schematic(ctx, bootInfo.Schematic)
 		if err == nil {
 			c, err = imagefactory.ParseSchematic(text)
 		}
@@ -254,7 +254,7 @@ func (o *Operations) runningCustomization(ctx context.Context, req operation.Req
 	switch {
 	case req.Server.Assignment.SchematicID != "" || req.Cluster.SchematicID != "":
 		return c, false, nil
-	case b.Schematic == "" && len(b.Extensions) == 0:
+	case bootInfo.Schematic == "" && len(bootInfo.Extensions) == 0:
 		return c, true, nil
 	}
 	return c, false, fleet.Errorf(fleet.Refused, "nobody knows what is in the image that %s runs (%s): the upgrade could lose its extensions", req.Server.Name, why).
@@ -272,10 +272,10 @@ func subtract(all, others []string) []string {
 // both the config on the node, which the installer reads, and the one rendered for the new version.
 func (o *Operations) checkUpgradeCompatible(ctx context.Context, req operation.Request, u *upgradePlan) error {
 	s := req.Server
-	runs := cmp.Or(s.KubernetesVersion, req.Cluster.KubernetesVersion)
-	if err := machineconfig.CheckVersions(u.To, runs); err != nil {
+	kubernetes := cmp.Or(s.KubernetesVersion, req.Cluster.KubernetesVersion)
+	if err := machineconfig.CheckVersions(u.To, kubernetes); err != nil {
 		refused := fleet.Errorf(fleet.Refused, "server %s: %w", s.Name, err).WithCause(fleet.Cause{Code: fleet.CodeOtherTalos})
-		if machineconfig.MinKubernetesForTalos(u.To, runs) == "" {
+		if machineconfig.MinKubernetesForTalos(u.To, kubernetes) == "" {
 			return refused.WithHint("choose another version of Talos. %s", fleet.AdviceOf(err))
 		}
 		return refused.WithHint("have Kubernetes come along: %s", fleet.Command(verb.UpgradeCluster.Command(), req.Cluster.Name, "--talos="+u.To, "--kubernetes="+verb.Newest))
@@ -289,18 +289,18 @@ func (o *Operations) checkUpgradeCompatible(ctx context.Context, req operation.R
 	}
 	u.warnings = v.Warnings
 	if err != nil {
-		all, renewErr := o.layers.PrepareUpgradeFixes(ctx, req.Server, u.To)
+		fixes, fixErr := o.layers.PrepareUpgradeFixes(ctx, req.Server, u.To)
 		refused := fleet.Errorf(fleet.Refused, "Talos %s does not take the machine config of %s: %w", u.To, s.Name, err).WithCause(fleet.Cause{Code: fleet.CodeConfigRefused})
 		switch {
-		case renewErr != nil && modernise:
-			return fleet.Errorf(fleet.Refused, "the patches of %s cannot be brought up to date for Talos %s: %w", s.Name, u.To, renewErr).
-				WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("%s", fleet.AdviceOf(renewErr))
-		case renewErr != nil:
+		case fixErr != nil && modernise:
+			return fleet.Errorf(fleet.Refused, "the patches of %s cannot be brought up to date for Talos %s: %w", s.Name, u.To, fixErr).
+				WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("%s", fleet.AdviceOf(fixErr))
+		case fixErr != nil:
 			return refused.WithHint("%s", fleet.AdviceOf(err))
 		case !modernise:
 			return refused.WithHint("have the upgrade bring its patches up to date: %s", commandWithFlag(req, "--modernise"))
 		}
-		for _, p := range all {
+		for _, p := range fixes {
 			u.PatchesToModernise = append(u.PatchesToModernise, fmt.Sprintf("%s, patch %s", p.Layer, p.Patch))
 		}
 	}
@@ -308,14 +308,14 @@ func (o *Operations) checkUpgradeCompatible(ctx context.Context, req operation.R
 		return nil
 	}
 
-	running, boots, err := o.MachineConfigs(ctx, req.Server)
+	running, persistent, err := o.MachineConfigs(ctx, req.Server)
 	if err != nil {
 		return err
 	}
-	if why := machineconfig.IncompatibilityReason(boots, u.From, u.To); why != "" {
+	if why := machineconfig.IncompatibilityReason(persistent, u.From, u.To); why != "" {
 		return talosRejectsConfigError(s, u.To, why)
 	}
-	if !bytes.Equal(running, boots) {
+	if !bytes.Equal(running, persistent) {
 		if why := machineconfig.InstallerRejectionReason(running, u.From, u.To); why != "" {
 			return installerRejectsConfigError(s, u.To, why)
 		}

@@ -14,7 +14,7 @@ import (
 )
 
 // A worker's config has a taint that it may not set, so its Talos can neither update nor cordon its Node.
-func TestAWorkerWhoseTalosIsRefusedIsUpgradedAndFollowsRules(t *testing.T) {
+func TestAWorkerWithAForbiddenTaintIsUpgradedAndFollowsRules(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const name = "worker-1"
@@ -51,7 +51,7 @@ func TestAWorkerWhoseTalosIsRefusedIsUpgradedAndFollowsRules(t *testing.T) {
 	})
 }
 
-func TestAWorkerWhoseTalosIsRefusedIsUpgradedByItsInstall(t *testing.T) {
+func TestAWorkerWithAForbiddenTaintIsUpgradedByItsInstall(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.New(t)

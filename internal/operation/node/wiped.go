@@ -74,7 +74,7 @@ func hasKnownIdentity(s fleet.Server, before preResetState) bool {
 	return uuid != "" || len(macs) > 0
 }
 
-// isAlreadyWiped reports whether the request's server is in maintenance mode and the request asks for no more than that.
+// isAlreadyWiped reports whether the request's server is in maintenance mode and the request wipes only the default volumes.
 func (o *Operations) isAlreadyWiped(ctx context.Context, req operation.Request) bool {
 	return !hasCustomWipe(req) && o.identifyInMaintenance(ctx, req.Server, o.ProbeTalos(ctx, req.Server), preResetState{}) == matchSameServer
 }

@@ -30,20 +30,20 @@ func (o *Operations) upgradeKubernetesQuestion(ctx context.Context, req operatio
 	if err != nil {
 		return q, err
 	}
-	planes := slices.DeleteFunc(slices.Clone(servers), func(s fleet.Server) bool { return s.Assignment.Role != fleet.ControlPlane })
+	controlPlanes := slices.DeleteFunc(slices.Clone(servers), func(s fleet.Server) bool { return s.Assignment.Role != fleet.ControlPlane })
 
 	q = fleet.Question{Title: kubernetesTitle(req.Cluster, u), Answers: []string{req.Cluster.Name}}
 	text := []string{
 		q.Title, "All nodes fetch the images first.",
-		fmt.Sprintf("Then the API servers restart one after the other, the controller managers, and the schedulers: %s.", fleet.JoinTruncated(serverNames(planes), maxNamesInPlan)),
+		fmt.Sprintf("Then the API servers restart one after the other, the controller managers, and the schedulers: %s.", fleet.JoinTruncated(serverNames(controlPlanes), maxNamesInPlan)),
 		fmt.Sprintf("Then the kubelets: %s.", fleet.JoinTruncated(serverNames(servers), maxNamesInPlan)),
 		"No node reboots, and pods stay where they are.",
 	}
-	if len(planes) == 1 {
+	if len(controlPlanes) == 1 {
 		text = append(text, "There is one control plane: the Kubernetes API does not answer while its API server restarts.")
 	}
-	if takes := o.estimateKubernetesUpgrade(ctx, req, planes, servers); takes != "" {
-		text = append(text, takes)
+	if estimate := o.estimateKubernetesUpgrade(ctx, req, controlPlanes, servers); estimate != "" {
+		text = append(text, estimate)
 	}
 	removed, err := o.describeRemovedAPIUses(ctx, req, u)
 	if err != nil {
@@ -52,12 +52,12 @@ func (o *Operations) upgradeKubernetesQuestion(ctx context.Context, req operatio
 	if removed != "" {
 		text = append(text, removed)
 	}
-	left, err := o.describeLeftovers(ctx, req)
+	leftovers, err := o.describeLeftovers(ctx, req)
 	if err != nil {
 		return q, err
 	}
-	if left != "" {
-		text = append(text, left)
+	if leftovers != "" {
+		text = append(text, leftovers)
 	}
 	if machineconfig.IsNewerMinor(u.To, u.From) {
 		text = append(text, "It cannot go back to the minor before.")
@@ -125,10 +125,10 @@ func (o *Operations) describeLeftovers(ctx context.Context, req operation.Reques
 
 // estimateKubernetesUpgrade estimates the duration from the cluster's earlier config changes. Each control plane gets one change
 // per component.
-func (o *Operations) estimateKubernetesUpgrade(ctx context.Context, req operation.Request, planes, all []fleet.Server) string {
+func (o *Operations) estimateKubernetesUpgrade(ctx context.Context, req operation.Request, controlPlanes, all []fleet.Server) string {
 	var due []rollout.PlannedNode
 	for range fleet.KubernetesComponents()[1:] {
-		for _, s := range planes {
+		for _, s := range controlPlanes {
 			due = append(due, rollout.PlannedNode{Request: operation.Request{Server: s}})
 		}
 	}

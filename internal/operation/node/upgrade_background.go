@@ -69,8 +69,8 @@ func goDetached(ctx context.Context, do func(context.Context)) {
 	}()
 }
 
-// nodeCall returns a function that connects to the server's node and calls do.
-func (o *Operations) nodeCall(s fleet.Server, do func(context.Context, *talos.Node) (string, error)) func(context.Context) (string, error) {
+// bindNodeCall returns a function that connects to the server's node and calls do.
+func (o *Operations) bindNodeCall(s fleet.Server, do func(context.Context, *talos.Node) (string, error)) func(context.Context) (string, error) {
 	return func(ctx context.Context) (string, error) {
 		node, err := o.Connect(ctx, s)
 		if err != nil {
@@ -94,32 +94,32 @@ type installerRun struct {
 	Output       []string  `json:"said,omitempty"`
 }
 
-func (i *installerRun) hasEnded() bool { return !i.EndedAt.IsZero() }
+func (r *installerRun) hasEnded() bool { return !r.EndedAt.IsZero() }
 
 // lastInstallerRun reads the server's installer record. The record outlives its operation, because a second install in the same
 // boot is not allowed.
-func (o *Operations) lastInstallerRun(ctx context.Context, s fleet.Server) (i installerRun, err error) {
+func (o *Operations) lastInstallerRun(ctx context.Context, s fleet.Server) (installer installerRun, err error) {
 	text, err := o.Store.Setting(ctx, installerKey(s))
 	if err != nil || text == "" {
-		return i, err
+		return installer, err
 	}
-	return i, json.Unmarshal([]byte(text), &i)
+	return installer, json.Unmarshal([]byte(text), &installer)
 }
 
 // stagedTalosVersion returns the Talos version that the node runs from its next boot on, or "" if none is staged.
 func (o *Operations) stagedTalosVersion(ctx context.Context, s fleet.Server) (version string, err error) {
-	i, err := o.lastInstallerRun(ctx, s)
-	if err != nil || i.BootID == "" || i.WroteNothing {
+	installer, err := o.lastInstallerRun(ctx, s)
+	if err != nil || installer.BootID == "" || installer.WroteNothing {
 		return "", err
 	}
-	if boot, err := o.BootID(ctx, s); err != nil || boot != i.BootID {
+	if boot, err := o.BootID(ctx, s); err != nil || boot != installer.BootID {
 		return "", nil // it has rebooted since, or is unreachable
 	}
-	return i.Version, nil
+	return installer.Version, nil
 }
 
-func (o *Operations) saveInstallerRun(ctx context.Context, s fleet.Server, i installerRun) error {
-	text, err := json.Marshal(i)
+func (o *Operations) saveInstallerRun(ctx context.Context, s fleet.Server, installer installerRun) error {
+	text, err := json.Marshal(installer)
 	if err != nil {
 		return err
 	}
@@ -128,34 +128,36 @@ func (o *Operations) saveInstallerRun(ctx context.Context, s fleet.Server, i ins
 
 // markInstallSucceeded records that the last installed version runs, which clears any earlier installer problem.
 func (o *Operations) markInstallSucceeded(ctx context.Context, s fleet.Server, version string) error {
-	i, err := o.lastInstallerRun(ctx, s)
-	if err != nil || i.BootID == "" || i.hasEnded() && i.Problem == "" {
+	installer, err := o.lastInstallerRun(ctx, s)
+	if err != nil || installer.BootID == "" || installer.hasEnded() && installer.Problem == "" {
 		return err
 	}
-	i.Version, i.EndedAt, i.Problem = version, o.Now(), ""
-	return o.saveInstallerRun(ctx, s, i)
+	installer.Version, installer.EndedAt, installer.Problem = version, o.Now(), ""
+	return o.saveInstallerRun(ctx, s, installer)
 }
 
 func installerKey(s fleet.Server) string { return "installer." + s.ID }
 
 // runInstaller runs the installer and records the result. If the connection is lost it records nothing, because the installer
 // may still be running.
-func (o *Operations) runInstaller(ctx context.Context, s fleet.Server, i installerRun) error {
+func (o *Operations) runInstaller(ctx context.Context, s fleet.Server, installer installerRun) error {
 	node, err := o.Connect(ctx, s)
 	if err != nil {
 		return err
 	}
 	defer node.Close()
-	err = node.Install(ctx, i.Image, func(line string) { i.Output = append(i.Output[max(0, len(i.Output)-maxInstallerLines):], line) })
+	err = node.Install(ctx, installer.Image, func(line string) {
+		installer.Output = append(installer.Output[max(0, len(installer.Output)-maxInstallerLines):], line)
+	})
 	if fleet.KindOf(err) == fleet.Unavailable {
 		return err
 	}
-	i.EndedAt = o.Now()
+	installer.EndedAt = o.Now()
 	if err != nil {
-		ran, began := errors.AsType[*talos.InstallError](err)
-		i.Problem, i.WroteNothing = talos.ErrorText(err), !began || ran.WroteNothing()
+		installErr, started := errors.AsType[*talos.InstallError](err)
+		installer.Problem, installer.WroteNothing = talos.ErrorText(err), !started || installErr.WroteNothing()
 	}
-	return o.saveInstallerRun(ctx, s, i)
+	return o.saveInstallerRun(ctx, s, installer)
 }
 
 // maxInstallerLines is how many output lines are kept before the latest one.

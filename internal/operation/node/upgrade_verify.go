@@ -17,8 +17,8 @@ import (
 // failure, but a kernel that hangs triggers no rollback and hangs at every boot.
 func (o *Operations) waitForUpgradedBoot(ctx context.Context, run *workflow.Run) error {
 	err := o.waitForNewBoot(ctx, run)
-	pause, waits := errors.AsType[*workflow.Pause](err)
-	if !waits {
+	pause, paused := errors.AsType[*workflow.Pause](err)
+	if !paused {
 		return err
 	}
 	req, err := o.RequestOf(ctx, run)

@@ -32,9 +32,9 @@ func (o *Operations) finishApply(ctx context.Context, run *workflow.Run) error {
 	if err := o.recordPendingReboot(ctx, run, req); err != nil {
 		return err
 	}
-	made, err := o.Renderer.MachineConfig(ctx, req.Server)
+	rendered, err := o.Renderer.MachineConfig(ctx, req.Server)
 	if err == nil {
-		err = o.RecordConfigDrift(ctx, req.Server, made)
+		err = o.RecordConfigDrift(ctx, req.Server, rendered)
 	}
 	if fleet.KindOf(err) == fleet.Unavailable {
 		return nil // it is compared again soon

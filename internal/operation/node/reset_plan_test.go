@@ -56,14 +56,14 @@ func TestAWipeDeletesOnlyWhatWasNamed(t *testing.T) {
 
 func TestSecretsOfObjectsAreNotShown(t *testing.T) {
 	t.Parallel()
-	hidden, err := diff.NewRedactor(
+	redactor, err := diff.NewRedactor(
 		[]byte(`{"kind": "ConfigMap", "data": {"db-password": "old-and-secret", "mode": "fast"}}`),
 		[]byte(`{"kind": "Deployment", "spec": {"containers": [{"env": [{"name": "API_TOKEN", "value": "new-and-secret"}]}]}}`),
 	)
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := strings.Join(hidden.Lines([]string{"data.db-password: old-and-secret", "spec.containers[0].env[0].value: new-and-secret", "data.mode: fast"}), "\n")
+	got := strings.Join(redactor.Lines([]string{"data.db-password: old-and-secret", "spec.containers[0].env[0].value: new-and-secret", "data.mode: fast"}), "\n")
 	if want := "data.db-password: [secret]\nspec.containers[0].env[0].value: [secret]\ndata.mode: fast"; got != want {
 		t.Errorf("it says %s", got)
 	}

@@ -20,11 +20,11 @@ const (
 // replaceState stores what was decided when both servers were inspected. The old server's assignment is gone before the new one needs it.
 type replaceState struct {
 	NewServerID       string             `json:"server"`
-	Heir              manage.Replacement `json:"heir"`
+	Replacement       manage.Replacement `json:"heir"`
 	Labels            map[string]string  `json:"labels,omitempty"`
 	Taints            []fleet.Taint      `json:"taints,omitempty"`
 	ForwardedQuestion string             `json:"asked,omitempty"` // operation ID and title of the question last passed on
-	Held              bool               `json:"held,omitempty"`  // the install began before the old server left
+	InstallHeld       bool               `json:"held,omitempty"`  // the install began before the old server left
 	// OldEndpoint is the cluster's endpoint if it points to the old server. NewEndpoint replaces it.
 	OldEndpoint       string `json:"endpoint,omitempty"`
 	EndpointIsPrivate bool   `json:"private,omitempty"`
@@ -54,11 +54,11 @@ func (o *Operations) planReplacement(ctx context.Context, run *workflow.Run) err
 		}
 	}
 
-	heir, s, err := o.planSuccessor(ctx, req)
+	replacement, s, err := o.planSuccessor(ctx, req)
 	if err != nil {
 		return err
 	}
-	state := replaceState{NewServerID: s.ID, Heir: heir}
+	state := replaceState{NewServerID: s.ID, Replacement: replacement}
 	state.recordEndpoint(req)
 	if err := o.withKubernetes(ctx, req.Cluster.ID, func(k *kube.Cluster) error {
 		n, err := k.Node(ctx, req.Server.Hostname())
@@ -70,7 +70,7 @@ func (o *Operations) planReplacement(ctx context.Context, run *workflow.Run) err
 	}); err != nil {
 		return err
 	}
-	for _, text := range heir.Warnings {
+	for _, text := range replacement.Warnings {
 		run.Warn(ctx, "%s", text)
 	}
 	return run.Set(ctx, replaceStateKey, state)
@@ -90,14 +90,14 @@ func (o *Operations) assignSuccessor(ctx context.Context, run *workflow.Run) err
 	if err != nil {
 		return err
 	}
-	if state.Held { // the install has chosen the disk since
-		state.Heir.Assignment.InstallDisk = s.Assignment.InstallDisk
-		state.Heir.Assignment.Hostname = cmp.Or(state.Heir.Assignment.Hostname, s.Name)
+	if state.InstallHeld { // the install has chosen the disk since
+		state.Replacement.Assignment.InstallDisk = s.Assignment.InstallDisk
+		state.Replacement.Assignment.Hostname = cmp.Or(state.Replacement.Assignment.Hostname, s.Name)
 	}
-	if err := manage.AssignReplacement(ctx, o.layers, run.Operation().Actor, s.ID, state.Heir); err != nil {
+	if err := manage.AssignReplacement(ctx, o.layers, run.Operation().Actor, s.ID, state.Replacement); err != nil {
 		return err
 	}
-	s.Assignment = state.Heir.Assignment
+	s.Assignment = state.Replacement.Assignment
 	run.Log(ctx, "%s is assigned as a %s, node name %s", s.Name, s.Assignment.Role, s.Hostname())
 	return nil
 }
@@ -124,23 +124,23 @@ func (o *Operations) installSuccessor(ctx context.Context, run *workflow.Run) er
 			return err
 		}
 	}
-	return o.waitForInstall(ctx, run, state, s, op, workflow.Wait(s.Name+" to be installed", o.Paced(operation.WakeFallbackInterval)))
+	return o.forwardInstallQuestion(ctx, run, state, s, op, workflow.Wait(s.Name+" to be installed", o.Paced(operation.WakeFallbackInterval)))
 }
 
 // ensureInstallChild starts the new server's install, or finds the existing one.
 func (o *Operations) ensureInstallChild(ctx context.Context, run *workflow.Run, state replaceState, s fleet.Server) (fleet.Operation, error) {
-	install := workflow.Request{Kind: verb.Install.Kind, Key: "install", ServerID: s.ID, ClusterID: run.Operation().ClusterID, Input: operation.HeldInstall{Held: state.Held}}
+	install := workflow.Request{Kind: verb.Install.Kind, Key: "install", ServerID: s.ID, ClusterID: run.Operation().ClusterID, Input: operation.HeldInstall{Held: state.InstallHeld}}
 	return o.ensureChild(ctx, run, install, s.Name)
 }
 
-// waitForInstall returns wait, unless the install has a question, which it then passes on.
-func (o *Operations) waitForInstall(ctx context.Context, run *workflow.Run, state replaceState, s fleet.Server, op fleet.Operation, wait error) error {
-	if op.State != fleet.Asking {
-		return wait
+// forwardInstallQuestion logs the install's open question once and waits for the answer. If there is no question, it returns pause.
+func (o *Operations) forwardInstallQuestion(ctx context.Context, run *workflow.Run, state replaceState, s fleet.Server, install fleet.Operation, pause error) error {
+	if install.State != fleet.Asking {
+		return pause
 	}
-	if state.ForwardedQuestion != op.ID+op.Question.Title {
-		state.ForwardedQuestion = op.ID + op.Question.Title
-		run.Warn(ctx, "the install of %s asks: %s To answer: %s", s.Name, op.Question.Text, fleet.Command("operation approve", op.ID))
+	if state.ForwardedQuestion != install.ID+install.Question.Title {
+		state.ForwardedQuestion = install.ID + install.Question.Title
+		run.Warn(ctx, "the install of %s asks: %s To answer: %s", s.Name, install.Question.Text, fleet.Command("operation approve", install.ID))
 		if err := run.Set(ctx, replaceStateKey, state); err != nil {
 			return err
 		}
@@ -162,9 +162,9 @@ func (o *Operations) checkSuccessorAssigned(ctx context.Context, run *workflow.R
 		WithHint("if it is to have the place: %s, then %s, then %s", fleet.Command("server assign", s.Name, "--cluster", c.Name), fleet.Command("server install", s.Name), operation.RetryCommand(run))
 }
 
-// waitForSuccessor keeps the old node until the new one has taken over or is ready to. It checks each time, because days may
-// have passed since the last step.
-func (o *Operations) waitForSuccessor(ctx context.Context, run *workflow.Run, req operation.Request) error {
+// waitUntilSuccessorCanTakeOver keeps the old node of a replacement up until the new one is Ready or prepared to join. It
+// returns nil for other operations. It checks on every call, because days may have passed since the last step.
+func (o *Operations) waitUntilSuccessorCanTakeOver(ctx context.Context, run *workflow.Run, req operation.Request) error {
 	options, ok := req.Options.(verb.ReplaceOptions)
 	if !ok {
 		return nil
@@ -183,10 +183,10 @@ func (o *Operations) waitForSuccessor(ctx context.Context, run *workflow.Run, re
 }
 
 // ensureChild starts or finds a child operation and returns it. A stopped child is retried once for each retry of this operation.
-func (o *Operations) ensureChild(ctx context.Context, run *workflow.Run, n workflow.Request, name string) (fleet.Operation, error) {
-	id, err := run.StartChild(ctx, n)
+func (o *Operations) ensureChild(ctx context.Context, run *workflow.Run, child workflow.Request, targetName string) (fleet.Operation, error) {
+	id, err := run.StartChild(ctx, child)
 	if fleet.KindOf(err) == fleet.Conflict {
-		return fleet.Operation{}, workflow.Wait("another operation on "+name+" to end", o.Paced(operation.ChildPollInterval))
+		return fleet.Operation{}, workflow.Wait("another operation on "+targetName+" to end", o.Paced(operation.ChildPollInterval))
 	}
 	if err != nil {
 		return fleet.Operation{}, err
@@ -209,11 +209,12 @@ func (o *Operations) ensureChild(ctx context.Context, run *workflow.Run, n workf
 		}
 		return o.Store.Operation(ctx, id)
 	}
-	return op, fleet.Errorf(fleet.Refused, "the %s of %s %s", verb.ByKind(op.Kind).Noun, name, operation.DescribeOutcome(op)).WithCause(op.Cause).
+	return op, fleet.Errorf(fleet.Refused, "the %s of %s %s", verb.ByKind(op.Kind).Noun, targetName, operation.DescribeOutcome(op)).WithCause(op.Cause).
 		WithHint("see what stopped it: %s. Then go on: %s", fleet.Command("operation show", op.ID), operation.RetryCommand(run))
 }
 
-// labelSuccessor copies the labels and taints that users gave the old node. The ones from the new node's machine config stay.
+// labelSuccessor copies the labels and taints that users gave the old node. It keeps the labels and taints from the new node's
+// machine config.
 func (o *Operations) labelSuccessor(ctx context.Context, run *workflow.Run) error {
 	state, s, err := o.loadSuccessor(ctx, run)
 	if err != nil || len(state.Labels)+len(state.Taints) == 0 {

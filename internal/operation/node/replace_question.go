@@ -13,27 +13,27 @@ import (
 // replaceQuestion describes the order in which the servers join and leave, etcd's votes at each stage, and what the new server
 // does not inherit.
 func (o *Operations) replaceQuestion(ctx context.Context, req operation.Request) (fleet.Question, error) {
-	heir, next, err := o.planSuccessor(ctx, req)
+	replacement, successor, err := o.planSuccessor(ctx, req)
 	if err != nil {
 		return fleet.Question{}, err
 	}
-	q := fleet.Question{Title: fmt.Sprintf("Replace server %s by %s?", req.Server.Name, next.Name), Answers: []string{req.Server.Name}}
+	q := fleet.Question{Title: fmt.Sprintf("Replace server %s by %s?", req.Server.Name, successor.Name), Answers: []string{req.Server.Name}}
 	const asks = " Its install asks before it deletes data."
-	becomes := fmt.Sprintf("%s becomes %s of cluster %s: node %s%s.", next.Name, roleWithArticle(next.Assignment.Role), req.Cluster.Name, next.Hostname(), privateIPSuffix(next))
-	comes := becomes + asks
-	goes, err := o.describeOldServerLeave(ctx, req)
+	becomes := fmt.Sprintf("%s becomes %s of cluster %s: node %s%s.", successor.Name, roleWithArticle(successor.Assignment.Role), req.Cluster.Name, successor.Hostname(), privateIPSuffix(successor))
+	joinText := becomes + asks
+	leaveText, err := o.describeOldServerLeave(ctx, req)
 	if err != nil {
 		return q, err
 	}
 
-	text := []string{q.Title, "First: " + comes, "Then: " + goes}
+	text := []string{q.Title, "First: " + joinText, "Then: " + leaveText}
 	switch options := req.Options.(verb.ReplaceOptions); {
 	case options.Lost:
-		text = []string{q.Title, "First: " + goes, "Then: " + comes}
+		text = []string{q.Title, "First: " + leaveText, "Then: " + joinText}
 	case options.RemovesOldFirst():
-		text = []string{q.Title, "First: " + next.Name + " is checked in its rescue system." + asks, "Then: " + goes, "Then: " + becomes}
+		text = []string{q.Title, "First: " + successor.Name + " is checked in its rescue system." + asks, "Then: " + leaveText, "Then: " + becomes}
 	}
-	votes, err := o.describeVotesDuringReplace(ctx, req, next.Name)
+	votes, err := o.describeVotesDuringReplace(ctx, req, successor.Name)
 	if err != nil {
 		return q, err
 	}
@@ -43,11 +43,11 @@ func (o *Operations) replaceQuestion(ctx context.Context, req operation.Request)
 	if moves := endpointMoveText(req); moves != "" {
 		text = append(text, strings.TrimSpace(moves))
 	}
-	if note := next.NodeNameWarning(); note != "" {
+	if note := successor.NodeNameWarning(); note != "" {
 		text = append(text, "Note: "+note+".")
 	}
-	for _, left := range heir.Warnings {
-		text = append(text, "Not taken over: "+left+".")
+	for _, warning := range replacement.Warnings {
+		text = append(text, "Not taken over: "+warning+".")
 	}
 	q.Text = strings.Join(text, " ")
 	return q, nil
@@ -71,12 +71,12 @@ func (o *Operations) describeOldServerLeave(ctx context.Context, req operation.R
 	if req.Options.(verb.ReplaceOptions).Lost {
 		return fmt.Sprintf("%s leaves the cluster without being asked. %s", req.Server.Name, lostServerWarning(req.Server)), nil
 	}
-	pods, err := o.describeWipe(ctx, req)
-	return fmt.Sprintf("%s leaves the cluster, and its data is deleted. %s", req.Server.Name, pods), err
+	wipeText, err := o.describeWipe(ctx, req)
+	return fmt.Sprintf("%s leaves the cluster, and its data is deleted. %s", req.Server.Name, wipeText), err
 }
 
 // describeVotesDuringReplace describes how many etcd members run and are needed at each stage. It returns "" for a worker.
-func (o *Operations) describeVotesDuringReplace(ctx context.Context, req operation.Request, next string) (string, error) {
+func (o *Operations) describeVotesDuringReplace(ctx context.Context, req operation.Request, successorName string) (string, error) {
 	if !operation.HasVote(req) {
 		return "", nil
 	}
@@ -96,7 +96,7 @@ func (o *Operations) describeVotesDuringReplace(ctx context.Context, req operati
 		run++
 	}
 	now, end := format("now", run, v.Voters), format("at the end", v.OthersRunning+1, v.OtherVoters()+1)
-	between := format("when "+next+" has joined", run+1, v.Voters+1)
+	between := format("when "+successorName+" has joined", run+1, v.Voters+1)
 	if req.Options.(verb.ReplaceOptions).RemovesOldFirst() {
 		between = format("without "+req.Server.Name, v.OthersRunning, v.OtherVoters())
 	}
