@@ -80,7 +80,7 @@ func runPolicy(t *testing.T, l *operationtest.Lab) (all []fleet.Operation) {
 func TestAPolicyUpgradesInItsWindows(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewRunningVersions(t, "v1.13.9", "v1.34.1", "control-plane-1", "control-plane-2", "control-plane-3", "worker-1")
+		l := operationtest.NewWithClusterVersions(t, "v1.13.9", "v1.34.1", "control-plane-1", "control-plane-2", "control-plane-3", "worker-1")
 		setPolicy(t, l, "1999-12-27T07:00:00Z", fleet.Policy{Channel: fleet.MinorChannel, Windows: []string{"Sat 02:00-06:00"}, TimeZone: "Europe/Berlin", Nodes: 1, Canary: "worker-1", Soak: 24 * time.Hour})
 		if got := nextPolicyAction(t, l); !strings.HasPrefix(got, "Saturday, 1 January, 02:00 (Europe/Berlin): Talos v1.13.9 becomes v1.14.1 on worker-1.") || !strings.HasSuffix(got, "The others follow after 1 d.") {
 			t.Errorf("on Monday, it says %q", got)

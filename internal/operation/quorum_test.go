@@ -62,7 +62,7 @@ func TestControlPlanesAreStoppedOneAtATime(t *testing.T) {
 				}
 				a.StartEngine(t, workflow.Options{})
 				happens(t, a)
-				a.CheckEnd(t)
+				a.CheckFinalState(t)
 			})
 		})
 	}

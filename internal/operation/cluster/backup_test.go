@@ -33,7 +33,7 @@ func TestAClusterIsBackedUp(t *testing.T) {
 	}
 	dir := filepath.Join(t.TempDir(), "backups")
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewWithRunningCluster(t, operationtest.CrashEverywhere(), "control-plane-1", "control-plane-2")
+		l := operationtest.NewWithRunningCluster(t, operationtest.CrashingEngineOptions(), "control-plane-1", "control-plane-2")
 		back := func(actor string) (fleet.Operation, error) {
 			return l.Ops.Start(t.Context(), actor, verb.Backup.Kind, "prod", nil)
 		}

@@ -93,7 +93,7 @@ func TestAWrongEndpointIsReportedAndChanged(t *testing.T) {
 func TestAnEndpointChangeOnOlderTalosNeedsConsentToInvalidateTokens(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewRunningVersions(t, "v1.13.0", "v1.35.0", "control-plane-1")
+		l := operationtest.NewWithClusterVersions(t, "v1.13.0", "v1.35.0", "control-plane-1")
 		c := l.ClusterRecord(t)
 		u, err := url.Parse(c.Endpoint)
 		if err != nil {
@@ -146,7 +146,7 @@ func TestAStagedConfigStopsANewEndpointBeforeItsFirstChange(t *testing.T) {
 			l.Node("worker-2").BootConfig = l.Node("worker-2").Configs[1]
 		}
 
-		l.Crash.Dead.Store(true) // so that the config is staged after the request, but before the first step
+		l.Crash.Crashed.Store(true) // so that the config is staged after the request, but before the first step
 		op, err := l.Ops.SetEndpoint(t.Context(), "test", "prod", options)
 		if err != nil {
 			t.Fatal(err)

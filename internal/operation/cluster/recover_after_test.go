@@ -41,20 +41,20 @@ func TestChangesSinceASnapshotAreReappliedAfterARecovery(t *testing.T) {
 		l.Assign(t, l.WaitBooted(t, "worker-joined").Name, fleet.Cluster{Name: "prod"})
 		l.WaitSuccess(t, l.StartInstall(t, "worker-joined").ID)
 		l.AddRule(t, "worker", map[string]string{"tier": "web"})
-		joined := l.SettledNode(t, "worker-joined")
+		joined := l.KubeNodeAfterReconcile(t, "worker-joined")
 
 		snapshot, err := l.Ops.ImportSnapshot(t.Context(), "test", "prod", "etcd.db", &data)
 		if err != nil {
 			t.Fatal(err)
 		}
 		order(verb.Recover, "prod", `{"yes": true, "rollBack": true, "snapshot": "`+snapshot.ID+`"}`)
-		if n := l.SettledNode(t, "worker-repaired"); n.Unschedulable || n.Labels["tier"] != "web" {
+		if n := l.KubeNodeAfterReconcile(t, "worker-repaired"); n.Unschedulable || n.Labels["tier"] != "web" {
 			t.Errorf("the node that was uncordoned is %+v", n)
 		}
-		if n := l.SettledNode(t, "worker-drained"); !n.Unschedulable {
+		if n := l.KubeNodeAfterReconcile(t, "worker-drained"); !n.Unschedulable {
 			t.Error("the node that was drained takes pods")
 		}
-		if n := l.SettledNode(t, "worker-joined"); !n.Ready || n.UID == joined.UID || n.Labels["tier"] != "web" {
+		if n := l.KubeNodeAfterReconcile(t, "worker-joined"); !n.Ready || n.UID == joined.UID || n.Labels["tier"] != "web" {
 			t.Errorf("the node that joined is %+v", n)
 		}
 		if _, err := l.Kube(t).Node(t.Context(), "worker-left"); fleet.KindOf(err) != fleet.NotFound {
@@ -68,11 +68,11 @@ func TestARecoveryKeepsTheRecordedTalosVersion(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const name = "control-plane-1"
-		l := operationtest.NewRunningVersions(t, "v1.14.0", "v1.36.3", name)
+		l := operationtest.NewWithClusterVersions(t, "v1.14.0", "v1.36.3", name)
 		var data bytes.Buffer
 		l.WithNode(t, name, func(n *talos.Node) error { return n.WriteEtcdSnapshot(t.Context(), &data) })
 		l.WaitSuccess(t, l.Start(t, verb.Upgrade, name, `{"to": "v1.14.1", "yes": true, "loseQuorum": true, "pods": "stop"}`).ID)
-		l.SettledNode(t, name)
+		l.KubeNodeAfterReconcile(t, name)
 
 		recoverByHand(t, l, name, &data)
 		for answered := 0; answered < 20; time.Sleep(l.Ops.Paced(500 * time.Millisecond)) {
@@ -108,7 +108,7 @@ func TestTheHealthHintReregistersANodeMissingFromTheSnapshot(t *testing.T) {
 			t.Fatalf("health says %+v, %v", look.Faults(), err)
 		}
 		l.WithNode(t, worker, func(n *talos.Node) error { return n.RestartKubelet(t.Context()) })
-		if n := l.SettledNode(t, worker); !n.Ready {
+		if n := l.KubeNodeAfterReconcile(t, worker); !n.Ready {
 			t.Errorf("its node is %+v", n)
 		}
 	})

@@ -47,7 +47,7 @@ func TestARecoveryDeletesNothingOnceControlPlanesAreBack(t *testing.T) {
 				if err := l.Reconciler.ReconcileNodes(t.Context()); err != nil {
 					t.Fatal(err)
 				}
-				operationtest.LoseNodes(strings.Split(c.lost, ",")...)(l)
+				operationtest.PowerCutSetup(strings.Split(c.lost, ",")...)(l)
 				op := l.Start(t, verb.Recover, "prod", `{"yes": true, "lost": "`+c.lost+`"}`)
 				l.WantFailure(t, op.ID, c.text, c.hint)
 				l.WantNotWiped(t, "control-plane-1", "control-plane-2", "control-plane-3")
@@ -63,7 +63,7 @@ func TestARecoveryThatIsTriedAgainStartsFromTheNewestData(t *testing.T) {
 		if err := l.Reconciler.ReconcileNodes(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		operationtest.LoseNodes("control-plane-2", "control-plane-3")(l)
+		operationtest.PowerCutSetup("control-plane-2", "control-plane-3")(l)
 		l.StartEngineWithHook(t, verb.Recover, "wait for the Kubernetes API", func(op fleet.Operation) {
 			if err := l.Ops.Cancel(t.Context(), "test", op.ID); err != nil {
 				t.Error(err)

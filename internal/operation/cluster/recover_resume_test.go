@@ -34,14 +34,14 @@ func TestARetryFinishesARecoveryThatWasDoneByHand(t *testing.T) {
 		l.CutPower(l.Node("control-plane-2"))
 
 		last := l.Node("control-plane-1")
-		last.RefuseResets(true)
+		last.SetRefuseResets(true)
 		op := order(verb.Recover.Kind, "prod", `{"yes": true, "lost": "control-plane-2"}`) // the node that left need not be named
 		if op.State != fleet.Failed || l.LogContains(t, op.ID, "was told to delete") || !l.LogContains(t, op.ID, "control-plane-1 did not accept the order") {
 			l.LogOperation(t, op)
 			t.Fatalf("the recovery is %s", op.State)
 		}
 
-		last.RefuseResets(false)
+		last.SetRefuseResets(false)
 		stored, err := l.Store.EtcdSnapshots(t.Context(), l.Cluster.ID)
 		if err != nil || len(stored) != 1 {
 			t.Fatalf("kept are %v, %v", stored, err)

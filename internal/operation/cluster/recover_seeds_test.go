@@ -46,11 +46,11 @@ func (sc *lostScenario) run(t *testing.T) {
 		}
 		for range 3 {
 			sc.Sleep(20 * time.Second)
-			sc.Supervise(t, true)
+			sc.ActAsUser(t, true)
 			sc.checkStillOff()
 		}
 	}
-	sc.CheckEnd(t)
+	sc.CheckFinalState(t)
 }
 
 // loseControlPlanes loses two control planes and recovers etcd, or loses one and has it leave.
@@ -59,7 +59,7 @@ func (sc *lostScenario) loseControlPlanes(t *testing.T) {
 	if err := sc.Reconciler.ReconcileNodes(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	operationtest.LoseNodes(sc.lost...)(sc.SmallLab)
+	operationtest.PowerCutSetup(sc.lost...)(sc.SmallLab)
 	sc.FaultRand = nil
 	if len(sc.lost) == 1 {
 		sc.WaitSuccess(t, sc.Start(t, verb.Leave, sc.lost[0], `{"yes": true, "lost": true}`).ID)
@@ -137,7 +137,7 @@ func (sc *lostScenario) restorePower(t *testing.T, name string) {
 		sc.RecordViolation("%s runs again, and the look says %q", name, all)
 	}
 	busy, err := sc.Store.Operations(t.Context(), store.OperationFilter{ServerID: sc.ServerID(t, name), Active: true})
-	if err != nil || len(busy) > 0 || sc.Crash.WritesLeft.Load() > 0 || sc.Crash.Dead.Load() || sc.Rand.IntN(2) == 0 {
+	if err != nil || len(busy) > 0 || sc.Crash.WritesLeft.Load() > 0 || sc.Crash.Crashed.Load() || sc.Rand.IntN(2) == 0 {
 		return
 	}
 

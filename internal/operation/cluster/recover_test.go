@@ -167,7 +167,7 @@ func replaceLostControlPlanes(t *testing.T, l *operationtest.Lab) {
 	if old := l.Server(t, "control-plane-1"); err != nil || strings.Contains(c.Endpoint, old.IPv4) {
 		t.Errorf("the endpoint is %s, where nobody is: %v", c.Endpoint, err)
 	}
-	l.Leave(t, operationtest.CrashActor, "control-plane-3", `{"lost": true, "yes": true}`)
+	l.LeaveAndVerify(t, operationtest.CrashActor, "control-plane-3", `{"lost": true, "yes": true}`)
 	l.WantMembers(t, "control-plane-2", "control-plane-4", "spare-1")
 	if e := l.EtcdStatus(t); len(e.Problems()) > 0 {
 		t.Errorf("etcd of three: %q", e.Problems())
@@ -199,9 +199,9 @@ func TestARecoverySurvivesACrashAtEveryPoint(t *testing.T) {
 		l.Node("control-plane-2").EtcdFailed = true
 		l.Mu.Unlock()
 		l.Node("control-plane-2").SetVoting(false)
-		operationtest.LoseNodes("control-plane-3")(l)
+		operationtest.PowerCutSetup("control-plane-3")(l)
 	}
-	operationtest.KillEverywhere(t, verb.Recover, "prod", `{"yes": true, "lost": "control-plane-3"}`, before, nil, func(t *testing.T, l *operationtest.SmallLab) {
+	operationtest.RunWithCrashes(t, verb.Recover, "prod", `{"yes": true, "lost": "control-plane-3"}`, before, nil, func(t *testing.T, l *operationtest.SmallLab) {
 		for _, name := range []string{"control-plane-1", "control-plane-2"} {
 			if n := l.Node(name); !n.Voting || !n.Member || n.WipeCount[0] != 1 {
 				t.Errorf("%s: its etcd runs: %v, a member: %v; its data was deleted %d times", name, n.Voting, n.Member, n.WipeCount[0])

@@ -158,7 +158,7 @@ func checkRebootDuringRotation(t *testing.T, l *operationtest.Lab, rotation flee
 func TestACARotationWaitsForAnUnreachableNode(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewWithRunningCluster(t, operationtest.CrashEverywhere(), "control-plane-1", "worker-1")
+		l := operationtest.NewWithRunningCluster(t, operationtest.CrashingEngineOptions(), "control-plane-1", "worker-1")
 		talosconfig, kubeconfig := fetchCredentials(t, l)
 		l.Machine(t, "worker-1").CutPower()
 		time.Sleep(l.Ops.Paced(time.Minute))

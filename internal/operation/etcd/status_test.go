@@ -86,10 +86,10 @@ func checkDefragment(t *testing.T, l *operationtest.Lab) {
 func checkRemoveDeadMember(t *testing.T, l *operationtest.Lab) {
 	t.Helper()
 	m := l.Machine(t, "control-plane-2")
-	l.Unreachable.Store(m.IPv4.String())
+	l.UnreachableIP.Store(m.IPv4.String())
 	_, err := l.Ops.Etcd.RemoveMember(t.Context(), "test", "prod", "control-plane-2")
 	operationtest.WantError(t, "one that may live", err, "its node is Ready", "etcd status prod")
-	l.Unreachable.Store("")
+	l.UnreachableIP.Store("")
 
 	checkBootingMemberStays(t, l, m)
 

@@ -62,7 +62,7 @@ func TestCancellingDisarmsTheRescueSystem(t *testing.T) {
 				} else {
 					l.CreateCluster(t, []string{name}, nil)
 				}
-				l.CancelAfterStep(t, "ask for the rescue system")
+				l.StartEngineCancellingAfter(t, "ask for the rescue system")
 				op := l.Wait(t, l.StartInstall(t, name).ID, time.Minute)
 				wantDisarmed(t, l, op)
 			})

@@ -31,7 +31,7 @@ func cancelInstallAfter(t *testing.T, step string, o install.Options) (*operatio
 	b.boot()
 	b.add(t, client.NewServer{})
 	assignDisk(t, l, "serial:B1")
-	l.CancelAfterStep(t, step)
+	l.StartEngineCancellingAfter(t, step)
 	op, err := l.Ops.Install(t.Context(), "test", "basement", o)
 	if err != nil {
 		t.Fatal(err)

@@ -108,7 +108,7 @@ func TestAnInstallIsStoppedAtAnyStepAndTriedAgain(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				l := operationtest.NewWith(t, operationtest.FastSpeed, rescuehost.Options{})
 				l.CreateCluster(t, nil, []string{"control-plane-1"})
-				l.CancelAfterStep(t, step)
+				l.StartEngineCancellingAfter(t, step)
 				op := l.Wait(t, l.StartInstall(t, "control-plane-1").ID, 60*time.Second)
 				if op.State != fleet.Cancelled || op.Step != step {
 					t.Fatalf("%s at %q", op.State, op.Step)

@@ -57,13 +57,13 @@ func checkApplyCluster(t *testing.T, l *operationtest.Lab) {
 	l.WaitUntil(t, each(op)[0].ID, 60*time.Second, workflowtest.InState(fleet.Cancelled))
 
 	// An unreachable node does not block the others.
-	l.Unreachable.Store(l.Machine(t, "control-plane-2").IPv4.String())
+	l.UnreachableIP.Store(l.Machine(t, "control-plane-2").IPv4.String())
 	f, err := l.Ops.DryRun(t.Context(), verb.ApplyCluster.Kind, "prod", nil)
 	if want := "Give the new machine config to 4 nodes of prod? worker-1, worker-2, control-plane-1, control-plane-3: In effect: machine.sysctls"; err != nil || f.Problem != nil || !strings.HasPrefix(f.Question.Text, want) {
 		t.Errorf("it asks %q, %v, %v", f.Question.Text, f.Problem, err)
 	}
 	l.WantLog(t, l.WaitSuccessAfterCrashes(t, order(operationtest.CrashActor, `{"yes": true}`).ID), "left out, because they do not answer: control-plane-2", "worker-1, worker-2, control-plane-1, control-plane-3")
-	l.Unreachable.Store("")
+	l.UnreachableIP.Store("")
 
 	op = l.WaitSuccess(t, order("test", `{"yes": true}`).ID)
 	if all := each(op); len(all) != 1 || all[0].State != fleet.Succeeded {
@@ -89,7 +89,7 @@ func TestARollOutStopsAtTheFirstNodeThatItsConfigBreaks(t *testing.T) {
 				var l *operationtest.Lab
 				l = operationtest.NewWithRunningCluster(t, workflow.Options{AfterStep: func(op fleet.Operation, at string) error {
 					if c.what == "cut off" && op.Kind == verb.Apply.Kind && at == "give it the config" {
-						l.Unreachable.Store(l.Machine(t, "worker-1").IPv4.String())
+						l.UnreachableIP.Store(l.Machine(t, "worker-1").IPv4.String())
 					}
 					return nil
 				}}, "control-plane-1", "worker-1", "worker-2")

@@ -192,7 +192,7 @@ func wantDifferingFields(t *testing.T, l *operationtest.Lab, name string, fields
 func TestAnOlderTalosGetsConfigsAndEncryptsItsState(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewRunningVersions(t, "v1.13.0", "v1.35.0", "control-plane-1")
+		l := operationtest.NewWithClusterVersions(t, "v1.13.0", "v1.35.0", "control-plane-1")
 		checkApplyToOlderTalos(t, l, "control-plane-1")
 		checkEncryptOlderTalos(t, l, "control-plane-1")
 	})

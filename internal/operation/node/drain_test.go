@@ -60,7 +60,7 @@ func TestADrainThatIsCancelledInTheEndLeavesNoCordon(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		a := operationtest.NewSmall(t, 0)
-		a.CancelAfterStep(t, "leave it cordoned")
+		a.StartEngineCancellingAfter(t, "leave it cordoned")
 		op := a.RunToStep(t, verb.Drain.Kind, "worker-1", `{"yes": true}`, "none")
 		if got := a.OperationState(t, op.ID); got != fleet.Cancelled || a.Node("worker-1").Cordoned {
 			t.Errorf("it is %s, and the node cordoned", got)
@@ -100,7 +100,7 @@ func TestAPodThatStaysBlocksNoOtherEviction(t *testing.T) {
 					}
 				}
 				a.WaitSuccess(t, op.ID)
-				a.CheckEnd(t)
+				a.CheckFinalState(t)
 			})
 		})
 	}

@@ -140,7 +140,7 @@ func TestEncryptionNeverLosesTheQuorumPermanently(t *testing.T) {
 		if err := a.Reconciler.ReconcileNodes(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		operationtest.LoseNodes("control-plane-3")(a)
+		operationtest.PowerCutSetup("control-plane-3")(a)
 		a.StartEngine(t, workflow.Options{})
 		_, err := a.Ops.Start(t.Context(), "test", verb.Encrypt.Kind, "control-plane-1", []byte(`{"yes": true, "loseQuorum": true}`))
 		operationtest.WantError(t, "the loss of one more copy", err, "cannot go on without control-plane-1", "bring back the other control planes first")

@@ -16,7 +16,7 @@ import (
 func TestAnUpgradeOfKubernetesEndsWhateverHappens(t *testing.T) {
 	operationtest.EachSeed(t, 1, func(t *testing.T, seed uint64) {
 		names := []string{"control-plane-1", "control-plane-2", "control-plane-3", "worker-1"}
-		l, random := operationtest.NewWithRunningCluster(t, operationtest.CrashEverywhere(), names...), rand.New(rand.NewPCG(seed, 5))
+		l, random := operationtest.NewWithRunningCluster(t, operationtest.CrashingEngineOptions(), names...), rand.New(rand.NewPCG(seed, 5))
 		id := l.StartAs(t, operationtest.CrashActor, verb.Kubernetes, "prod", `{"to": "v1.37.0", "yes": true}`).ID
 		for happened := 0; ; {
 			time.Sleep(time.Duration(1+random.IntN(8)) * time.Second / 2)

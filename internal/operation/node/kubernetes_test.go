@@ -80,7 +80,7 @@ func wantProxyImage(t *testing.T, l *operationtest.Lab, image string) {
 func TestKubernetesIsUpgradedComponentByComponent(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewWithRunningCluster(t, operationtest.CrashEverywhere(), "control-plane-1", "control-plane-2", "control-plane-3", "worker-1")
+		l := operationtest.NewWithRunningCluster(t, operationtest.CrashingEngineOptions(), "control-plane-1", "control-plane-2", "control-plane-3", "worker-1")
 		f, err := l.Ops.DryRun(t.Context(), verb.Kubernetes.Kind, "prod", []byte(`{"to": "1.37.0"}`))
 		if err != nil || f.Problem != nil {
 			t.Fatalf("%v, %v; %s", err, f.Problem, fleet.HintOf(f.Problem))
@@ -128,7 +128,7 @@ func TestKubernetesIsUpgradedComponentByComponent(t *testing.T) {
 func TestTalosAndKubernetesAreUpgradedInOneRequest(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewRunningVersions(t, "v1.13.9", "v1.35.4", "control-plane-1")
+		l := operationtest.NewWithClusterVersions(t, "v1.13.9", "v1.35.4", "control-plane-1")
 
 		_, err := l.Ops.Start(t.Context(), "test", verb.UpgradeCluster.Kind, "prod", []byte(`{"kubernetes": "v1.37.0", "yes": true}`))
 		operationtest.WantError(t, "a Kubernetes that its Talos does not run", err, "too new", "")
@@ -157,7 +157,7 @@ func TestTalosAndKubernetesAreUpgradedInOneRequest(t *testing.T) {
 func TestKubernetesGoesFirstWhereTheNextTalosNeedsThat(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewRunningVersions(t, "v1.13.9", "v1.31.4", "control-plane-1")
+		l := operationtest.NewWithClusterVersions(t, "v1.13.9", "v1.31.4", "control-plane-1")
 
 		_, err := l.Ops.Start(t.Context(), "test", verb.UpgradeCluster.Kind, "prod", []byte(`{"talos": "v1.14.1", "loseQuorum": true, "yes": true}`))
 		operationtest.WantError(t, "a Talos that does not run its Kubernetes", err, "1.31.4 is too old", "--kubernetes=newest")

@@ -36,11 +36,11 @@ func TestAnAbandonedKubernetesUpgradeDoesNotResume(t *testing.T) {
 		for range 3 + a.Rand.IntN(4) {
 			disturbKubernetes(t, a)
 			time.Sleep(a.Ops.Paced(time.Duration(1+a.Rand.IntN(20)) * time.Second))
-			a.Supervise(t, true)
+			a.ActAsUser(t, true)
 			checkRenderedKubernetes(t, a)
 		}
 
-		a.Heal()
+		a.ClearFaults()
 		a.StartManager(t)
 		cancelAll(t, a)
 		a.Sleep(time.Minute)
@@ -69,7 +69,7 @@ func disturbKubernetes(t *testing.T, a *operationtest.SmallLab) {
 		first := all[len(all)-1]
 		a.RecordEvent("%s: retry: %v", first.ID, a.Ops.Retry(t.Context(), "test", first.ID))
 	case 3:
-		a.InjectFault()
+		a.InjectRandomFault()
 	default:
 		a.RecordEvent("the nodes are looked at: %v", a.Reconciler.ReconcileNodes(t.Context()))
 	}

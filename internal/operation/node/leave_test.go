@@ -26,9 +26,9 @@ func TestNodesAreWipedAndLeaveTheirCluster(t *testing.T) {
 		l.StartEngine(t, workflow.Options{AfterStep: operationtest.CrashAfterSteps(), Lease: 6 * time.Second})
 
 		checkReset(t, l, "worker-1")
-		l.Leave(t, operationtest.CrashActor, "worker-1", `{"yes": true}`)
+		l.LeaveAndVerify(t, operationtest.CrashActor, "worker-1", `{"yes": true}`)
 		checkLostNodeLeaves(t, l, "control-plane-3")
-		l.Leave(t, operationtest.CrashActor, "control-plane-2", `{"yes": true}`)
+		l.LeaveAndVerify(t, operationtest.CrashActor, "control-plane-2", `{"yes": true}`)
 		_, err := l.Ops.Start(t.Context(), "test", verb.Leave.Kind, "control-plane-1", nil)
 		operationtest.WantError(t, "the last control plane", err, "the last control plane", "talos-manager server reset control-plane-1 --lose-quorum")
 		checkResetLastControlPlane(t, l, "control-plane-1")
@@ -138,7 +138,7 @@ func checkLostNodeLeaves(t *testing.T, l *operationtest.Lab, name string) {
 	l.Machine(t, name).CutPower()
 	_, err = l.Ops.Start(t.Context(), "test", verb.Leave.Kind, name, nil)
 	operationtest.WantError(t, "one that does not answer", err, "cannot be asked to leave", "talos-manager server leave "+name+" --lost")
-	l.Leave(t, "test", name, lost)
+	l.LeaveAndVerify(t, "test", name, lost)
 	if s, err := l.Store.Server(t.Context(), name); err != nil || !strings.Contains(s.StateReason, "It was lost as a node") {
 		t.Errorf("nobody says what is still on it: %q, %v", s.StateReason, err)
 	}
@@ -154,7 +154,7 @@ func wantServer(t *testing.T, a *operationtest.SmallLab, name string, state flee
 }
 
 func TestALeaveSurvivesDeathAtEveryPoint(t *testing.T) {
-	operationtest.KillEverywhere(t, verb.Leave, "control-plane-1", `{"yes": true}`, nil, nil, func(t *testing.T, a *operationtest.SmallLab) {
+	operationtest.RunWithCrashes(t, verb.Leave, "control-plane-1", `{"yes": true}`, nil, nil, func(t *testing.T, a *operationtest.SmallLab) {
 		wantServer(t, a, "control-plane-1", fleet.Known, false)
 		c, err := a.Store.Cluster(t.Context(), "prod")
 		if err != nil || strings.Contains(c.Endpoint, a.Node("control-plane-1").Machine.IPv4.String()) {
@@ -164,7 +164,7 @@ func TestALeaveSurvivesDeathAtEveryPoint(t *testing.T) {
 }
 
 func TestALostNodeLeavesDespiteCrashes(t *testing.T) {
-	operationtest.KillEverywhere(t, verb.Leave, "control-plane-3", `{"yes": true, "lost": true}`, operationtest.LoseNodes("control-plane-3"), nil, func(t *testing.T, a *operationtest.SmallLab) {
+	operationtest.RunWithCrashes(t, verb.Leave, "control-plane-3", `{"yes": true, "lost": true}`, operationtest.PowerCutSetup("control-plane-3"), nil, func(t *testing.T, a *operationtest.SmallLab) {
 		wantServer(t, a, "control-plane-3", fleet.Known, false)
 	})
 }
@@ -203,7 +203,7 @@ func TestANodeThatCameBackIsNotLost(t *testing.T) {
 		if err := a.Reconciler.ReconcileNodes(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		operationtest.LoseNodes("control-plane-3")(a)
+		operationtest.PowerCutSetup("control-plane-3")(a)
 		a.StartEngineWithHook(t, verb.Leave, "look at the node", func(fleet.Operation) {
 			a.CutPower(a.Node("control-plane-2"))
 			a.Sleep(10 * time.Second)

@@ -24,25 +24,25 @@ func runRandomScenario(t testing.TB, a *operationtest.SmallLab) {
 	a.StartManager(t)
 	for range 4 + a.Rand.IntN(5) {
 		if a.Rand.IntN(3) == 0 {
-			a.InjectFault()
+			a.InjectRandomFault()
 		} else {
 			startRandomOperations(t, a)
 		}
 		for range 1 + a.Rand.IntN(5) {
 			a.Sleep(time.Duration(1+a.Rand.IntN(15)) * time.Second)
-			a.Supervise(t, a.Rand.IntN(2) == 0)
+			a.ActAsUser(t, a.Rand.IntN(2) == 0)
 			checkCordons(t, a)
 		}
 	}
 
-	a.Heal()
+	a.ClearFaults()
 	for n := 0; len(a.ActiveOperations(t)) > 0; n++ {
 		if n == 2000 {
 			a.RecordViolation("an operation does not end")
 			break
 		}
 		a.Sleep(20 * time.Second)
-		a.Supervise(t, true)
+		a.ActAsUser(t, true)
 		checkCordons(t, a)
 	}
 	a.Sleep(10 * time.Minute)
@@ -51,7 +51,7 @@ func runRandomScenario(t testing.TB, a *operationtest.SmallLab) {
 	}
 	checkCordons(t, a)
 	a.CheckRecords(t)
-	a.CheckEnd(t)
+	a.CheckFinalState(t)
 }
 
 // startRandomOperations starts one or two random operations concurrently.

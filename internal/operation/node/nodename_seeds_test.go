@@ -46,14 +46,14 @@ type rename struct {
 
 func (sc *renameScenario) run(t *testing.T) {
 	sc.Mu.Lock()
-	sc.ShutdownDelay, sc.OnKubelet = 2*time.Second, sc.checkStop
+	sc.ShutdownDelay, sc.OnKubeletChange = 2*time.Second, sc.checkStop
 	sc.Mu.Unlock()
 	sc.StartManager(t)
 	for range 5 {
 		name := operationtest.SmallNames[2+sc.Rand.IntN(3)]
 		switch sc.Rand.IntN(6) {
 		case 0:
-			sc.InjectFault()
+			sc.InjectRandomFault()
 		case 1:
 			sc.renameByHand(t, sc.Node(name))
 		default:
@@ -65,15 +65,15 @@ func (sc *renameScenario) run(t *testing.T) {
 			if sc.Rand.IntN(10) == 0 { // in the middle of an operation
 				sc.renameByHand(t, sc.Node(name))
 			}
-			sc.Supervise(t, true)
+			sc.ActAsUser(t, true)
 			sc.checkNames()
 		}
 	}
 
-	sc.Heal()
+	sc.ClearFaults()
 	for n := 0; len(sc.ActiveOperations(t)) > 0 && n < 500; n++ {
 		sc.Sleep(20 * time.Second)
-		sc.Supervise(t, true)
+		sc.ActAsUser(t, true)
 	}
 	sc.checkNames()
 	sc.CheckViolations(t)

@@ -42,8 +42,8 @@ func (sc *replaceScenario) run(t *testing.T) {
 			sc.RecordViolation("the successor is never installed")
 			break
 		}
-		switch sc.Healed = round > 25; {
-		case sc.Healed:
+		switch sc.FaultsCleared = round > 25; {
+		case sc.FaultsCleared:
 			sc.retryIfStopped(t, op.ID)
 		case sc.Rand.IntN(6) == 0:
 			sc.Crash.WritesLeft.Store(int64(1 + sc.Rand.IntN(20)))
@@ -52,13 +52,13 @@ func (sc *replaceScenario) run(t *testing.T) {
 			sc.RecordEvent("reboot control-plane-1: %v", err)
 		}
 		sc.Sleep(time.Duration(5+sc.Rand.IntN(20)) * time.Second)
-		sc.Supervise(t, sc.Healed || sc.Rand.IntN(5) == 0)
+		sc.ActAsUser(t, sc.FaultsCleared || sc.Rand.IntN(5) == 0)
 		if !sc.diskConfirmed.Load() && !sc.oldIsIntact() {
 			sc.RecordViolation("%s has left while the disk of its successor is not settled", sc.old.Name)
 			break
 		}
 	}
-	sc.CheckEnd(t)
+	sc.CheckFinalState(t)
 }
 
 func (sc *replaceScenario) retryIfStopped(t *testing.T, id string) {

@@ -179,21 +179,21 @@ func TestAServerGetsThePrivateAddressOfAnotherOne(t *testing.T) {
 			t.Errorf("the endpoint is %s, %v", c.Endpoint, err)
 		}
 		a.CheckRecords(t)
-		a.CheckEnd(t)
+		a.CheckFinalState(t)
 	})
 }
 
 func TestAReplacementSurvivesDeathAtEveryPoint(t *testing.T) {
 	t.Run("of one that works", func(t *testing.T) {
 		steps := []string{"look at both servers", "assign the new server", "install the new server", "label the new node", "move the endpoint", "reset the server", "free the server"}
-		operationtest.KillEverywhere(t, verb.Replace, "control-plane-1", `{"yes": true, "with": "spare-1"}`, nil, steps, func(t *testing.T, a *operationtest.SmallLab) {
+		operationtest.RunWithCrashes(t, verb.Replace, "control-plane-1", `{"yes": true, "with": "spare-1"}`, nil, steps, func(t *testing.T, a *operationtest.SmallLab) {
 			wantServer(t, a, "control-plane-1", fleet.Known, false)
 			wantServer(t, a, "spare-1", fleet.Ready, true)
 		})
 	})
 	t.Run("of a lost one", func(t *testing.T) {
 		steps := []string{"look at both servers", "take it out of etcd", "delete its node", "free the server", "assign the new server"}
-		operationtest.KillEverywhere(t, verb.Replace, "control-plane-2", `{"yes": true, "with": "spare-1", "lost": true}`, operationtest.LoseNodes("control-plane-2"), steps, func(t *testing.T, a *operationtest.SmallLab) {
+		operationtest.RunWithCrashes(t, verb.Replace, "control-plane-2", `{"yes": true, "with": "spare-1", "lost": true}`, operationtest.PowerCutSetup("control-plane-2"), steps, func(t *testing.T, a *operationtest.SmallLab) {
 			wantServer(t, a, "control-plane-2", fleet.Known, false)
 			wantServer(t, a, "spare-1", fleet.Ready, true)
 		})

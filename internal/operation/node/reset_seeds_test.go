@@ -58,20 +58,20 @@ func (sc *wipeScenario) run(t testing.TB) {
 			sc.Sleep(3 * time.Second)
 			sc.interruptResets()
 			if i%4 == 3 { // with more cancels, few operations would end
-				sc.Supervise(t, true)
+				sc.ActAsUser(t, true)
 			}
 		}
 		sc.hijackedAddress.Store("")
 	}
 
-	sc.Heal()
+	sc.ClearFaults()
 	for n := 0; len(sc.ActiveOperations(t)) > 0; n++ {
 		if n == 500 {
 			sc.RecordViolation("an operation does not end")
 			break
 		}
 		sc.Sleep(20 * time.Second)
-		sc.Supervise(t, true)
+		sc.ActAsUser(t, true)
 	}
 	sc.CheckRecords(t)
 	sc.checkVolumes(t)

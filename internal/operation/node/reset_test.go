@@ -120,13 +120,13 @@ func TestALeaveGoesOnWithANodeThatIsWipedAlready(t *testing.T) {
 		}
 		a.WantLog(t, a.WaitSuccess(t, op.ID), "Talos on worker-1 has no machine config any more", "worker-1 belongs to no cluster")
 		a.CheckRecords(t)
-		a.CheckEnd(t)
+		a.CheckFinalState(t)
 	})
 }
 
 func TestAResetSurvivesDeathAtEveryPoint(t *testing.T) {
 	t.Run("of all", func(t *testing.T) {
-		operationtest.KillEverywhere(t, verb.Reset, "worker-1", `{"yes": true}`, nil, []string{"reset the server", "wait until it is wiped", "note that it is wiped"}, func(t *testing.T, a *operationtest.SmallLab) {
+		operationtest.RunWithCrashes(t, verb.Reset, "worker-1", `{"yes": true}`, nil, []string{"reset the server", "wait until it is wiped", "note that it is wiped"}, func(t *testing.T, a *operationtest.SmallLab) {
 			wantServer(t, a, "worker-1", fleet.Known, true)
 			if n := a.Node("worker-1"); !n.Blank {
 				t.Error("it has its data")
@@ -134,7 +134,7 @@ func TestAResetSurvivesDeathAtEveryPoint(t *testing.T) {
 		})
 	})
 	t.Run("of one volume", func(t *testing.T) {
-		operationtest.KillEverywhere(t, verb.Reset, "control-plane-2", `{"yes": true, "volumes": "EPHEMERAL"}`, nil, []string{"reset the server", "wait for etcd", "look if its volumes are new"}, func(t *testing.T, a *operationtest.SmallLab) {
+		operationtest.RunWithCrashes(t, verb.Reset, "control-plane-2", `{"yes": true, "volumes": "EPHEMERAL"}`, nil, []string{"reset the server", "wait for etcd", "look if its volumes are new"}, func(t *testing.T, a *operationtest.SmallLab) {
 			wantServer(t, a, "control-plane-2", fleet.Ready, true)
 			if n := a.Node("control-plane-2"); n.WipeCount[0] != 1 || !n.Voting {
 				t.Errorf("its volume was made %d times, and its etcd runs: %v", n.WipeCount[0], n.Voting)

@@ -28,7 +28,7 @@ import (
 func TestAClusterIsUpgradedMinorByMinor(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewRunningVersions(t, "v1.12.4", "v1.34.1", "control-plane-1", "worker-1")
+		l := operationtest.NewWithClusterVersions(t, "v1.12.4", "v1.34.1", "control-plane-1", "worker-1")
 
 		_, err := l.Ops.Start(t.Context(), "test", verb.UpgradeCluster.Kind, "prod", []byte(`{"talos": "v1.14.1"}`))
 		operationtest.WantError(t, "the only control plane", err, "has no quorum", "cluster upgrade prod --talos=v1.14.1 --lose-quorum")
@@ -96,7 +96,7 @@ func TestAServiceAnswersDuringAWholeUpgrade(t *testing.T) {
 	}
 	a.Mu.Lock()
 	a.API, a.Pods = adminProxy(t, api), nil
-	a.OnKubelet = func(n *operationtest.SmallNode, ready bool) {
+	a.OnKubeletChange = func(n *operationtest.SmallNode, ready bool) {
 		switch k := nodes[n.Name]; {
 		case k == nil:
 		case ready:
@@ -141,7 +141,7 @@ func TestAServiceAnswersDuringAWholeUpgrade(t *testing.T) {
 	if len(lost) > 0 || len(who) < 4 { // each pod had to move, some more than once
 		t.Errorf("%v answered, nobody did %d times: %.500q", who, len(lost), lost)
 	}
-	a.CheckEnd(t)
+	a.CheckFinalState(t)
 }
 
 // adminProxy forwards every request to a real API server as its administrator.

@@ -25,7 +25,7 @@ func TestControlPlanesAreUpgradedOneAfterTheOther(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		names := []string{"control-plane-1", "control-plane-2", "control-plane-3"}
-		l := operationtest.NewRunningVersions(t, "v1.13.9", "v1.34.1", names...)
+		l := operationtest.NewWithClusterVersions(t, "v1.13.9", "v1.34.1", names...)
 		c := l.ClusterRecord(t)
 		l.WaitSuccess(t, l.Start(t, verb.Upgrade, names[0], `{"yes": true}`).ID)
 		checkControlPlaneRollback(t, l, names[0])
@@ -95,7 +95,7 @@ func downgradeEtcd(t *testing.T, l *operationtest.Lab, c fleet.Cluster, name, to
 func TestTheDataOfAnOldTalosStaysWhenItIsUpgraded(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewRunningVersions(t, "v1.7.7", "v1.30.1", "control-plane-1")
+		l := operationtest.NewWithClusterVersions(t, "v1.7.7", "v1.30.1", "control-plane-1")
 		before := l.EtcdStatus(t).Members
 		l.WantLog(t, l.WaitSuccess(t, l.Start(t, verb.Upgrade, "control-plane-1", `{"yes": true, "loseQuorum": true}`).ID), "it runs Talos v1.8.4")
 		if after := l.EtcdStatus(t).Members; len(before) != 1 || len(after) != 1 || after[0].ID != before[0].ID || strings.TrimSpace(after[0].Hostname) == "" {

@@ -37,7 +37,7 @@ func wantWorkerQuestion(t *testing.T, l *operationtest.Lab, v verb.Verb, text st
 func TestUnusualUpgradesEndWell(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewRunningVersions(t, "v1.13.9", "v1.34.1", "control-plane-1", "worker-1")
+		l := operationtest.NewWithClusterVersions(t, "v1.13.9", "v1.34.1", "control-plane-1", "worker-1")
 		c := l.ClusterRecord(t)
 		checkRollbackWithoutUpgrade(t, l)
 		checkLostInstallerConnection(t, l)
@@ -132,7 +132,7 @@ func checkHangingKernel(t *testing.T, l *operationtest.Lab, c fleet.Cluster) {
 		}
 	}
 
-	l.Leave(t, "test", "worker-1", `{"yes": true, "lost": true}`)
+	l.LeaveAndVerify(t, "test", "worker-1", `{"yes": true, "lost": true}`)
 	l.Assign(t, "worker-1", c)
 	reinstall(t, l, "worker-1")
 	if got := l.TalosVersion(t, "worker-1"); got != "v1.13.9" {

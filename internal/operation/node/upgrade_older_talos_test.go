@@ -17,7 +17,7 @@ func TestAnOlderTalosKeepsTrialsAndStagedConfigs(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const name = "control-plane-1"
-		l := operationtest.NewRunningVersions(t, "v1.7.7", "v1.30.1", name)
+		l := operationtest.NewWithClusterVersions(t, "v1.7.7", "v1.30.1", name)
 
 		applyConfig(t, l, "test", name, `{"yes": true, "mode": "try", "as": "swap", "patch": "machine: {sysctls: {vm.swappiness: '7'}}"}`)
 		keep, err := l.Ops.Start(t.Context(), "test", verb.Keep.Kind, name, nil)
@@ -46,7 +46,7 @@ func TestTheInstallerValidatesTheRunningConfig(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const name = "control-plane-1"
-		l := operationtest.NewRunningVersions(t, "v1.12.11", "v1.34.1", name)
+		l := operationtest.NewWithClusterVersions(t, "v1.12.11", "v1.34.1", name)
 		l.SetPatch(t, "oom", "apiVersion: v1alpha1\nkind: OOMConfig\nstrictCgroupClassOrdering: true\n")
 		applyConfig(t, l, "test", name, `{"yes": true, "mode": "no-reboot"}`)
 		l.SetPatch(t, "oom", "machine: {}")

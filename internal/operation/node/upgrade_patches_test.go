@@ -30,7 +30,7 @@ machine:
 func TestAnUpgradeBringsPatchesUpToDate(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewRunningVersions(t, "v1.13.9", "v1.34.1", "control-plane-1", "worker-1")
+		l := operationtest.NewWithClusterVersions(t, "v1.13.9", "v1.34.1", "control-plane-1", "worker-1")
 		layer := patches.LayerRef{Scope: fleet.ScopeCluster, Owner: "prod"}
 		if _, err := l.Manager.AddPatch(t.Context(), "test", layer, fleet.Patch{Name: "hardening", Text: hardeningPatch}, -1, patches.SaveOptions{}); err != nil {
 			t.Fatal(err)

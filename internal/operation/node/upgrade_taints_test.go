@@ -18,13 +18,13 @@ func TestAWorkerWithAForbiddenTaintIsUpgradedAndFollowsRules(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const name = "worker-1"
-		l := operationtest.NewRunningVersions(t, "v1.12.4", "v1.34.1", "control-plane-1", name)
+		l := operationtest.NewWithClusterVersions(t, "v1.12.4", "v1.34.1", "control-plane-1", name)
 		configure := func(patch string) {
 			l.SetPatch(t, "marks", patch)
 			applyConfig(t, l, "test", name, `{"yes": true}`)
 		}
 		configure("machine: {nodeLabels: {rack: a, node-role.kubernetes.io/db: ''}, nodeTaints: {pool: 'db:NoSchedule'}}")
-		if n := l.SettledNode(t, name); n.Labels["rack"] != "" || len(n.Taints) > 0 {
+		if n := l.KubeNodeAfterReconcile(t, name); n.Labels["rack"] != "" || len(n.Taints) > 0 {
 			t.Fatalf("it has set %v and %v", n.Labels, n.Taints)
 		}
 
@@ -35,17 +35,17 @@ func TestAWorkerWithAForbiddenTaintIsUpgradedAndFollowsRules(t *testing.T) {
 
 		pool := fleet.Taint{Key: "pool", Value: "db", Effect: fleet.NoSchedule}
 		rule := l.AddRule(t, name, map[string]string{"node-role.kubernetes.io/db": ""}, pool)
-		if n := l.SettledNode(t, name); n.Labels["rack"] != "a" {
+		if n := l.KubeNodeAfterReconcile(t, name); n.Labels["rack"] != "a" {
 			t.Errorf("a rule has set the same, and it has %v", n.Labels)
 		}
 		configure("machine: {nodeLabels: {rack: b}}")
-		if n := l.SettledNode(t, name); n.Labels["rack"] != "b" || !slices.Contains(n.Taints, pool) {
+		if n := l.KubeNodeAfterReconcile(t, name); n.Labels["rack"] != "b" || !slices.Contains(n.Taints, pool) {
 			t.Errorf("taint and label have moved to the rule, and it has %v and %v", n.Labels, n.Taints)
 		}
 		if err := l.Manager.DeleteRule(t.Context(), "test", rule.ID); err != nil {
 			t.Fatal(err)
 		}
-		if n := l.SettledNode(t, name); len(n.Taints) > 0 {
+		if n := l.KubeNodeAfterReconcile(t, name); len(n.Taints) > 0 {
 			t.Errorf("the rule is gone, and it has %v", n.Taints)
 		}
 	})

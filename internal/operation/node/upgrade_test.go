@@ -20,7 +20,7 @@ import (
 func TestTalosIsUpgraded(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewRunningVersions(t, "v1.12.4", "v1.34.1", "control-plane-1", "worker-1")
+		l := operationtest.NewWithClusterVersions(t, "v1.12.4", "v1.34.1", "control-plane-1", "worker-1")
 
 		_, err := l.Ops.Start(t.Context(), "test", verb.Upgrade.Kind, "worker-1", []byte(`{"to": "v1.14.1"}`))
 		operationtest.WantError(t, "two minors at once", err, "minor by minor", "server upgrade worker-1 --to v1.13.9")

@@ -37,7 +37,7 @@ func (l *Lab) BootNodes(t *testing.T, names ...string) {
 	}
 }
 
-// retry calls f every 20 seconds of the world until it succeeds. Each call costs TLS handshakes, while waiting costs almost nothing.
+// retry calls f every 20 simulated seconds until it succeeds. Each call costs TLS handshakes, while waiting costs almost nothing.
 func (l *Lab) retry(t *testing.T, what string, f func(context.Context) error) {
 	t.Helper()
 	for attempt := 1; ; attempt++ {
@@ -52,19 +52,19 @@ func (l *Lab) retry(t *testing.T, what string, f func(context.Context) error) {
 	}
 }
 
-// writeImage puts the Talos of a server's settings on its first disk, and boots it.
+// writeImage writes the server's configured Talos image to its first disk and boots it.
 func (l *Lab) writeImage(t *testing.T, s fleet.Server) {
 	t.Helper()
-	made, err := l.Ops.Renderer.MachineConfig(t.Context(), s)
+	rendered, err := l.Ops.Renderer.MachineConfig(t.Context(), s)
 	if err != nil {
 		t.Fatal(err)
 	}
-	schematic, err := l.Ops.Factory.CreateSchematic(t.Context(), made.Schematic.YAML)
+	schematic, err := l.Ops.Factory.CreateSchematic(t.Context(), rendered.Schematic.YAML)
 	if err != nil {
 		t.Fatal(err)
 	}
 	m := l.Machine(t, s.Name)
-	image, err := l.Sim.Factory.ImageSpec(schematic, made.Input.TalosVersion, "metal", m.Arch)
+	image, err := l.Sim.Factory.ImageSpec(schematic, rendered.Input.TalosVersion, "metal", m.Arch)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -90,11 +90,11 @@ func (l *Lab) pushConfig(ctx context.Context, s fleet.Server) error {
 	if len(facts.Disks) == 0 {
 		return errors.New("it has not found its disks")
 	}
-	made, err := l.Ops.Renderer.MachineConfig(ctx, s)
+	rendered, err := l.Ops.Renderer.MachineConfig(ctx, s)
 	if err != nil {
 		return err
 	}
-	if _, err := node.ApplyAuto(ctx, made.YAML); err != nil {
+	if _, err := node.ApplyAuto(ctx, rendered.YAML); err != nil {
 		return err
 	}
 
@@ -102,8 +102,8 @@ func (l *Lab) pushConfig(ctx context.Context, s fleet.Server) error {
 	disk := facts.Disks[0]
 	return errors.Join(
 		l.Store.SetFacts(ctx, s.ID, facts),
-		l.Store.SetInstalled(ctx, s.ID, fleet.InstallRecord{Disk: disk.ID(), Serial: disk.Serial, ClusterID: made.Cluster.ID, Cluster: made.Cluster.Name, At: l.Now()}),
-		l.Store.SetNodeVersions(ctx, s.ID, made.Input.TalosVersion, ""),
+		l.Store.SetInstalled(ctx, s.ID, fleet.InstallRecord{Disk: disk.ID(), Serial: disk.Serial, ClusterID: rendered.Cluster.ID, Cluster: rendered.Cluster.Name, At: l.Now()}),
+		l.Store.SetNodeVersions(ctx, s.ID, rendered.Input.TalosVersion, ""),
 		l.Store.SetLastNodeUUID(ctx, s.ID, facts.UUID),
 		l.Store.SetState(ctx, s.ID, s.State, fleet.Configured),
 	)

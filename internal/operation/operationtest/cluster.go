@@ -101,7 +101,7 @@ func (l *Lab) WaitBooted(t testing.TB, name string) *world.Machine {
 	return m
 }
 
-// NewWithRunningCluster returns a lab with a running engine, and a cluster of these Cloud servers on Kubernetes v1.36.3.
+// NewWithRunningCluster returns a lab with a running engine and a cluster of the named Cloud servers on Kubernetes v1.36.3.
 func NewWithRunningCluster(t *testing.T, o workflow.Options, names ...string) *Lab {
 	t.Helper()
 	l := New(t)
@@ -110,8 +110,9 @@ func NewWithRunningCluster(t *testing.T, o workflow.Options, names ...string) *L
 	return l
 }
 
-// NewRunningVersions is NewWithRunningCluster with other versions, and with an engine that obeys CrashActor and CancelActor.
-func NewRunningVersions(t *testing.T, talos, kubernetes string, names ...string) *Lab {
+// NewWithClusterVersions is like NewWithRunningCluster with the given versions. Its engine crashes for CrashActor and cancels
+// for CancelActor.
+func NewWithClusterVersions(t *testing.T, talos, kubernetes string, names ...string) *Lab {
 	t.Helper()
 	l := New(t)
 	crash := CrashAfterSteps()
@@ -143,7 +144,7 @@ func (l *Lab) bootCluster(t *testing.T, versions client.ClusterChange, names []s
 	}
 }
 
-// InstallNodes installs servers side by side, and waits until all have succeeded. BootNodes is cheaper.
+// InstallNodes installs servers in parallel and waits until all have succeeded. BootNodes is cheaper.
 func (l *Lab) InstallNodes(t *testing.T, names ...string) {
 	t.Helper()
 	var installs []fleet.Operation
@@ -158,14 +159,14 @@ func (l *Lab) InstallNodes(t *testing.T, names ...string) {
 // CancelActor is an actor whose upgrades are cancelled as soon as Talos is installed.
 const CancelActor = "hesitant"
 
-// AddFormerNode adds the nth manual server as it is after it has left a cluster: in maintenance mode, with Talos on its disk. Server 0
-// also creates the cluster "home".
-func (l *Lab) AddFormerNode(t *testing.T, n int, name, version string) *world.Machine {
+// AddFormerNode adds a manual server in the state of a node that has left its cluster: in maintenance mode, with Talos on its
+// disk. index makes its address and IDs unique. Index 0 also creates the cluster "home".
+func (l *Lab) AddFormerNode(t *testing.T, index int, name, version string) *world.Machine {
 	t.Helper()
-	ctx, address := t.Context(), fmt.Sprint("192.0.2.", 10+n)
+	ctx, address := t.Context(), fmt.Sprint("192.0.2.", 10+index)
 	m := l.Sim.World.AddMachine(world.Spec{
-		Number: int64(100 + n), Name: name, BootTime: 5 * time.Second, IPv4: netip.MustParseAddr(address), Gateway: netip.MustParseAddr("192.0.2.254"),
-		Disks: []*world.Disk{{Name: "sda", Serial: fmt.Sprint("B", n), WWN: fmt.Sprint("0x5000c500a1b2c3d", n), SizeBytes: 256 << 30, Transport: "sata"}},
+		Number: int64(100 + index), Name: name, BootTime: 5 * time.Second, IPv4: netip.MustParseAddr(address), Gateway: netip.MustParseAddr("192.0.2.254"),
+		Disks: []*world.Disk{{Name: "sda", Serial: fmt.Sprint("B", index), WWN: fmt.Sprint("0x5000c500a1b2c3d", index), SizeBytes: 256 << 30, Transport: "sata"}},
 	})
 	spec, err := l.Sim.Factory.ImageSpec(factory.VanillaID, version, "metal", "amd64")
 	if err == nil {
@@ -174,7 +175,7 @@ func (l *Lab) AddFormerNode(t *testing.T, n int, name, version string) *world.Ma
 	if err == nil {
 		_, err = l.Manager.AddServer(ctx, "test", client.NewServer{Name: name, Address: address})
 	}
-	if err == nil && n == 0 {
+	if err == nil && index == 0 {
 		bundle, _ := Secrets()
 		_, err = l.Manager.CreateCluster(ctx, "test", client.NewCluster{Name: "home", Endpoint: "https://" + address + ":6443", Secrets: string(bundle)})
 	}

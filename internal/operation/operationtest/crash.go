@@ -14,25 +14,25 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
 )
 
-// CrashActor is an actor whose operations make the manager crash, given CrashAfterSteps or CrashEverywhere.
+// CrashActor is the actor whose operations make the manager crash, if the engine uses CrashAfterSteps or CrashingEngineOptions.
 const CrashActor = "unlucky"
 
 // CrashAfterSteps returns an AfterStep hook that crashes once after each step of each kind of operation by CrashActor.
 func CrashAfterSteps() func(op fleet.Operation, step string) error {
-	var died sync.Map
+	var crashed sync.Map
 	return func(op fleet.Operation, step string) error {
 		if op.Actor != CrashActor || op.State != fleet.Running {
 			return nil
 		}
-		if _, again := died.LoadOrStore(op.Kind+step, true); again {
+		if _, seen := crashed.LoadOrStore(op.Kind+step, true); seen {
 			return nil
 		}
 		return errors.New("killed")
 	}
 }
 
-// CrashEverywhere returns engine options that crash as CrashAfterSteps does, and also before each of a step's first three writes.
-func CrashEverywhere() workflow.Options {
+// CrashingEngineOptions returns engine options that crash as CrashAfterSteps does, and also before each of a step's first three writes.
+func CrashingEngineOptions() workflow.Options {
 	var mu sync.Mutex
 	writes := map[string]int{}
 	return workflow.Options{Lease: 6 * time.Second, AfterStep: CrashAfterSteps(), BeforeWrite: func(op fleet.Operation, step string) error {
@@ -49,20 +49,20 @@ func CrashEverywhere() workflow.Options {
 	}}
 }
 
-// KillEverywhere crashes the manager at every point of an operation on a small cluster, or only in the given steps. The
-// operation must succeed, the records must match the nodes, and no node may stay cordoned. before and check may be nil.
-func KillEverywhere(t *testing.T, v verb.Verb, name, options string, before func(*SmallLab), steps []string, check func(*testing.T, *SmallLab)) {
+// RunWithCrashes runs an operation on a small cluster and crashes the manager at every point of it, or only in the given steps.
+// The operation must succeed, the records must match the nodes, and no node may stay cordoned. setup and check may be nil.
+func RunWithCrashes(t *testing.T, v verb.Verb, ref, options string, setup func(*SmallLab), steps []string, check func(*testing.T, *SmallLab)) {
 	t.Helper()
 	workflowtest.KillInSteps(t, func(t *testing.T) workflowtest.Scenario {
-		a := NewSmallWithoutFaults(t)
-		if before != nil {
-			before(a)
+		l := NewSmallWithoutFaults(t)
+		if setup != nil {
+			setup(l)
 		}
 		return workflowtest.Scenario{
 			KillsPerRun: 8,
-			Journal:     a.Store, NewEngine: a.NewEngine, Timeout: 10 * time.Minute,
+			Journal:     l.Store, NewEngine: l.NewEngine, Timeout: 10 * time.Minute,
 			Begin: func(ctx context.Context, _ *workflow.Engine) (string, error) {
-				op, err := a.Ops.Start(ctx, "test", v.Kind, name, []byte(options))
+				op, err := l.Ops.Start(ctx, "test", v.Kind, ref, []byte(options))
 				if err != nil {
 					t.Fatalf("%v; %s", err, fleet.HintOf(err))
 				}
@@ -70,25 +70,25 @@ func KillEverywhere(t *testing.T, v verb.Verb, name, options string, before func
 			},
 			Check: func(t *testing.T, op fleet.Operation) {
 				if op.State != fleet.Succeeded {
-					a.LogOperation(t, op)
+					l.LogOperation(t, op)
 					t.Fatalf("it is %s", op.State)
 				}
-				a.CheckRecords(t)
+				l.CheckRecords(t)
 				if check != nil {
-					check(t, a)
+					check(t, l)
 				}
-				a.CheckEnd(t)
+				l.CheckFinalState(t)
 			},
 		}
 	}, steps)
 }
 
-// CancelAfterStep starts an engine that cancels the first operation on a server at the end of a step.
-func (l *Lab) CancelAfterStep(t *testing.T, step string) {
+// StartEngineCancellingAfter starts an engine that cancels the first server operation to finish the step.
+func (l *Lab) StartEngineCancellingAfter(t *testing.T, step string) {
 	t.Helper()
 	var stopped atomic.Bool
-	l.StartEngine(t, workflow.Options{AfterStep: func(op fleet.Operation, at string) error {
-		if op.ServerID != "" && at == step && !stopped.Swap(true) {
+	l.StartEngine(t, workflow.Options{AfterStep: func(op fleet.Operation, finished string) error {
+		if op.ServerID != "" && finished == step && !stopped.Swap(true) {
 			return l.Ops.Cancel(context.WithoutCancel(t.Context()), "test", op.ID)
 		}
 		return nil
@@ -99,8 +99,8 @@ func (l *Lab) CancelAfterStep(t *testing.T, step string) {
 func (l *Lab) StartEngineWithHook(t *testing.T, v verb.Verb, step string, do func(op fleet.Operation)) {
 	t.Helper()
 	var done atomic.Bool
-	l.StartEngine(t, workflow.Options{AfterStep: func(op fleet.Operation, at string) error {
-		if op.Kind == v.Kind && at == step && op.WaitingFor == "" && !done.Swap(true) {
+	l.StartEngine(t, workflow.Options{AfterStep: func(op fleet.Operation, finished string) error {
+		if op.Kind == v.Kind && finished == step && op.WaitingFor == "" && !done.Swap(true) {
 			do(op)
 		}
 		return nil
@@ -110,25 +110,25 @@ func (l *Lab) StartEngineWithHook(t *testing.T, v verb.Verb, step string, do fun
 // crashCounter makes the manager crash when WritesLeft has counted down to zero.
 type crashCounter struct {
 	WritesLeft atomic.Int64
-	Dead       atomic.Bool
+	Crashed    atomic.Bool
 }
 
-func (l *crashCounter) countWrite(fleet.Operation, string) error {
-	if l.Dead.Load() || l.WritesLeft.Add(-1) == 0 {
-		l.Dead.Store(true)
+func (c *crashCounter) countWrite(fleet.Operation, string) error {
+	if c.Crashed.Load() || c.WritesLeft.Add(-1) == 0 {
+		c.Crashed.Store(true)
 		return errors.New("killed")
 	}
 	return nil
 }
 
 // StartManager starts the engine, or restarts it after a crash.
-func (a *SmallLab) StartManager(t testing.TB) {
+func (l *SmallLab) StartManager(t testing.TB) {
 	t.Helper()
-	if a.engine != nil {
+	if l.engine != nil {
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		_ = a.engine.Stop(ctx)
+		_ = l.engine.Stop(ctx)
 	}
-	a.Crash = &crashCounter{}
-	a.engine = a.StartEngine(t, workflow.Options{Replica: "it", PollInterval: time.Second, Backoff: 50 * time.Millisecond, MaxBackoff: time.Second, AfterStep: a.Crash.countWrite, BeforeWrite: a.Crash.countWrite})
+	l.Crash = &crashCounter{}
+	l.engine = l.StartEngine(t, workflow.Options{Replica: "it", PollInterval: time.Second, Backoff: 50 * time.Millisecond, MaxBackoff: time.Second, AfterStep: l.Crash.countWrite, BeforeWrite: l.Crash.countWrite})
 }

@@ -63,26 +63,26 @@ const (
 // CloudToken is the token of the simulated Cloud project.
 var CloudToken = hetzner.Token("test")
 
-// Lab is a manager without pages, API and commands, on a simulated Hetzner. Tests use it in a bubble of testing/synctest, where time
+// Lab is a manager without web UI, API and CLI, on a simulated Hetzner. Tests use it in a testing/synctest bubble, where time
 // passes only while all goroutines wait, so a busy machine causes no timeout.
 type Lab struct {
-	Sim          *simulator.Simulator
-	Store        *store.Store
-	Manager      *manage.Manager
-	Ops          *install.Operations
-	Reconciler   *reconcile.Reconciler
-	HTTP         *http.Client
-	ConfigServer *httptest.Server
-	Speed        float64
-	ClockOffset  atomic.Int64                          // nanoseconds by which the manager's clock is ahead
-	Budget       provider.Budget                       // shared by all accounts; nil gives each driver its own
-	Logins       *robot.LoginTracker                   // shared by all accounts; nil gives each driver its own
-	Unreachable  atomic.Value                          // an IP address that the manager cannot dial, although the machine is up
-	FailDial     atomic.Value                          // a func(addr string) bool that makes single dials fail
-	WrapDriver   func(provider.Driver) provider.Driver // may be nil
-	InstallSteps []workflow.Step                       // if not nil, these replace the steps of an install
-	exactPolling bool
-	conns        sync.Map // the address of each connection that Dial has opened
+	Sim           *simulator.Simulator
+	Store         *store.Store
+	Manager       *manage.Manager
+	Ops           *install.Operations
+	Reconciler    *reconcile.Reconciler
+	HTTP          *http.Client
+	ConfigServer  *httptest.Server
+	Speed         float64
+	ClockOffset   atomic.Int64                          // nanoseconds by which the manager's clock is ahead
+	Budget        provider.Budget                       // shared by all accounts; nil gives each driver its own
+	Logins        *robot.LoginTracker                   // shared by all accounts; nil gives each driver its own
+	UnreachableIP atomic.Value                          // an IP address that the manager cannot dial, although the machine is up
+	FailDial      atomic.Value                          // a func(addr string) bool that makes single dials fail
+	WrapDriver    func(provider.Driver) provider.Driver // may be nil
+	InstallSteps  []workflow.Step                       // if not nil, these replace the steps of an install
+	exactPolling  bool
+	conns         sync.Map // the address of each connection that Dial has opened
 }
 
 // New returns a lab without servers or records. Its engine does not run yet.
@@ -91,13 +91,13 @@ func New(t testing.TB) *Lab {
 	return NewWith(t, Speed, rescuehost.Options{})
 }
 
-// NewWith is New with another speed of the world and options for its rescue systems.
+// NewWith is like New with the given world speed and rescue system options.
 func NewWith(t testing.TB, speed float64, rescue rescuehost.Options) *Lab {
 	t.Helper()
 	return newWithDatabase(t, storetest.SQLite(t), speed, rescue)
 }
 
-func newWithDatabase(t testing.TB, records storetest.Database, speed float64, rescue rescuehost.Options) *Lab {
+func newWithDatabase(t testing.TB, db storetest.Database, speed float64, rescue rescuehost.Options) *Lab {
 	t.Helper()
 	sim, err := simulator.New(simulator.Options{
 		World:  world.Options{Speed: speed, Seed: 1},
@@ -110,7 +110,7 @@ func newWithDatabase(t testing.TB, records storetest.Database, speed float64, re
 	}
 
 	t.Cleanup(sim.Close)
-	l := &Lab{Sim: sim, Store: records.Open(t), Speed: speed}
+	l := &Lab{Sim: sim, Store: db.Open(t), Speed: speed}
 	l.HTTP = &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{DialContext: sim.Dial}}
 	t.Cleanup(l.HTTP.CloseIdleConnections)
 	factory, err := imagefactory.New(sim.FactoryURL(), l.HTTP)
@@ -143,11 +143,11 @@ func newWithDatabase(t testing.TB, records storetest.Database, speed float64, re
 	return l
 }
 
-// NewOperations returns a new set of all operations, as a manager has it after a start.
+// NewOperations registers all operations on a new runner, as the manager does at startup.
 func NewOperations(env operation.Env) *install.Operations {
-	all := operation.New(env)
-	node.New(all)
-	return install.New(cluster.New(all))
+	runner := operation.New(env)
+	node.New(runner)
+	return install.New(cluster.New(runner))
 }
 
 // isOldBoard reports whether a machine has only the buttons of older boards: Ctrl-Alt-Del and reset, and no power state.
@@ -156,9 +156,9 @@ func isOldBoard(m *world.Machine) bool { return strings.Contains(m.Name, "old-bo
 // Now returns the time on the manager's clock.
 func (l *Lab) Now() time.Time { return time.Now().Add(time.Duration(l.ClockOffset.Load())) }
 
-// Dial connects the manager to the simulated world. Its timeout is short, because a second here is a minute there.
+// Dial connects the manager to the simulated world. Its timeout is short, because one second of the test is a simulated minute.
 func (l *Lab) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
-	if host, _, _ := net.SplitHostPort(addr); host == l.Unreachable.Load() {
+	if host, _, _ := net.SplitHostPort(addr); host == l.UnreachableIP.Load() {
 		return nil, errors.New("no route to host")
 	}
 	if fails, ok := l.FailDial.Load().(func(addr string) bool); ok && fails(addr) {
@@ -175,12 +175,12 @@ func (l *Lab) Dial(ctx context.Context, network, addr string) (net.Conn, error) 
 
 // CloseConnections closes the manager's connections to a machine, or to all machines if name is empty.
 func (l *Lab) CloseConnections(name string) {
-	l.conns.Range(func(line, addr any) bool {
+	l.conns.Range(func(conn, addr any) bool {
 		host, _, _ := net.SplitHostPort(addr.(string))
 		for _, m := range l.Sim.World.Machines() {
 			if (name == "" || m.Name == name) && m.IPv4.String() == host {
-				_ = line.(net.Conn).Close()
-				l.conns.Delete(line)
+				_ = conn.(net.Conn).Close()
+				l.conns.Delete(conn)
 			}
 		}
 		return true
@@ -222,7 +222,7 @@ func (l *Lab) New(a fleet.Account) (provider.Driver, error) {
 // WorldSecond returns how long a second of the simulated world takes on the test's clock.
 func (l *Lab) WorldSecond() time.Duration { return time.Duration(float64(time.Second) / l.Speed) }
 
-// StartEngine runs the operations until the test ends.
+// StartEngine starts a workflow engine that runs until the test ends.
 func (l *Lab) StartEngine(t testing.TB, o workflow.Options) *workflow.Engine {
 	t.Helper()
 	e, err := l.NewEngine(o)
@@ -247,7 +247,7 @@ func (l *Lab) NewEngine(o workflow.Options) (*workflow.Engine, error) {
 	o.SingleReplica = true
 	o.PollInterval = cmp.Or(o.PollInterval, time.Second) // jobs wake the engine, and a test spans many simulated seconds
 	if !l.exactPolling {
-		o.WaitInterval = growQuickly
+		o.WaitInterval = backoffInterval
 	}
 	kinds := l.Ops.Kinds()
 	for i := range kinds {
@@ -268,9 +268,10 @@ func (l *Lab) WithExactPolling() *Lab {
 	return l
 }
 
-// growQuickly makes a step that keeps waiting for the same thing poll less and less often. It is late by at most a third of its wait.
-func growQuickly(requested, unchanged time.Duration) time.Duration {
-	return max(requested, min(unchanged/3, 20*requested, time.Minute))
+// backoffInterval lengthens the poll interval of a step that keeps waiting for the same thing. This delays the step by at most a
+// third of its wait.
+func backoffInterval(requested, waited time.Duration) time.Duration {
+	return max(requested, min(waited/3, 20*requested, time.Minute))
 }
 
 // replacedInstallSteps returns InstallSteps. Like a real install, they can be held after the disk is chosen.

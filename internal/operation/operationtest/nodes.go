@@ -55,25 +55,25 @@ func (l *Lab) TalosVersion(t *testing.T, name string) string {
 // EtcdStatus queries the etcd of the cluster "prod".
 func (l *Lab) EtcdStatus(t *testing.T) etcd.Status {
 	t.Helper()
-	e, err := l.Ops.Etcd.Status(t.Context(), "prod")
+	st, err := l.Ops.Etcd.Status(t.Context(), "prod")
 	if err != nil {
 		t.Fatal(err)
 	}
-	return e
+	return st
 }
 
 // WantMembers checks that etcd has exactly these members, and that all of them vote.
 func (l *Lab) WantMembers(t *testing.T, want ...string) {
 	t.Helper()
 	var names []string
-	e := l.EtcdStatus(t)
-	for _, m := range e.Members {
+	st := l.EtcdStatus(t)
+	for _, m := range st.Members {
 		if m.Running && !m.Learner {
 			names = append(names, m.Hostname)
 		}
 	}
-	if !slices.Equal(names, want) || len(e.Members) != len(want) {
-		t.Errorf("etcd has %v of %d members, want %v", names, len(e.Members), want)
+	if !slices.Equal(names, want) || len(st.Members) != len(want) {
+		t.Errorf("etcd has %v of %d members, want %v", names, len(st.Members), want)
 	}
 }
 
@@ -109,41 +109,41 @@ func (l *Lab) Clientset(t *testing.T) kubernetes.Interface {
 	if err != nil {
 		t.Fatal(err)
 	}
-	text, err := l.Ops.FetchKubeconfig(t.Context(), c.ID)
+	kubeconfig, err := l.Ops.FetchKubeconfig(t.Context(), c.ID)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if text, err = kube.WithServer(text, c.Endpoint); err != nil { // a control plane that was off may have an older one
+	if kubeconfig, err = kube.WithServer(kubeconfig, c.Endpoint); err != nil { // a control plane that was off may have an older one
 		t.Fatal(err)
 	}
-	config, err := clientcmd.RESTConfigFromKubeConfig(text)
+	config, err := clientcmd.RESTConfigFromKubeConfig(kubeconfig)
 	if err != nil {
 		t.Fatal(err)
 	}
 	config.Dial = l.Dial
-	admin, err := kubernetes.NewForConfig(config)
+	clientset, err := kubernetes.NewForConfig(config)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return admin
+	return clientset
 }
 
 // RunPod starts a pod on a node. A pod with labels also gets a disruption budget that forbids its eviction.
 func (l *Lab) RunPod(t *testing.T, node, name string, labels map[string]string) {
 	t.Helper()
-	admin := l.Clientset(t)
+	clientset := l.Clientset(t)
 	if labels != nil {
-		least := intstr.FromInt32(1)
-		if _, err := admin.PolicyV1().PodDisruptionBudgets("default").Create(t.Context(), &policyv1.PodDisruptionBudget{
-			ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: policyv1.PodDisruptionBudgetSpec{MinAvailable: &least, Selector: &metav1.LabelSelector{MatchLabels: labels}},
+		minAvailable := intstr.FromInt32(1)
+		if _, err := clientset.PolicyV1().PodDisruptionBudgets("default").Create(t.Context(), &policyv1.PodDisruptionBudget{
+			ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: policyv1.PodDisruptionBudgetSpec{MinAvailable: &minAvailable, Selector: &metav1.LabelSelector{MatchLabels: labels}},
 		}, metav1.CreateOptions{}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	yes := true
-	if _, err := admin.CoreV1().Pods("default").Create(t.Context(), &corev1.Pod{
+	isController := true
+	if _, err := clientset.CoreV1().Pods("default").Create(t.Context(), &corev1.Pod{
 		ObjectMeta: metav1.ObjectMeta{
-			Name: name, Labels: labels, OwnerReferences: []metav1.OwnerReference{{APIVersion: "apps/v1", Kind: "StatefulSet", Name: name, UID: "1", Controller: &yes}},
+			Name: name, Labels: labels, OwnerReferences: []metav1.OwnerReference{{APIVersion: "apps/v1", Kind: "StatefulSet", Name: name, UID: "1", Controller: &isController}},
 		},
 		Spec: corev1.PodSpec{NodeName: node, Containers: []corev1.Container{{Name: "c", Image: "nginx"}}, Tolerations: []corev1.Toleration{{Operator: corev1.TolerationOpExists}}},
 	}, metav1.CreateOptions{}); err != nil {
@@ -151,13 +151,13 @@ func (l *Lab) RunPod(t *testing.T, node, name string, labels map[string]string) 
 	}
 
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); <-time.After(50 * time.Millisecond) {
-		p, err := admin.CoreV1().Pods("default").Get(t.Context(), name, metav1.GetOptions{})
+		p, err := clientset.CoreV1().Pods("default").Get(t.Context(), name, metav1.GetOptions{})
 		if err != nil {
 			t.Fatal(err)
 		}
 		counted := labels == nil
 		if !counted {
-			b, err := admin.PolicyV1().PodDisruptionBudgets("default").Get(t.Context(), name, metav1.GetOptions{})
+			b, err := clientset.PolicyV1().PodDisruptionBudgets("default").Get(t.Context(), name, metav1.GetOptions{})
 			counted = err == nil && b.Status.CurrentHealthy == 1
 		}
 		if p.Status.Phase == corev1.PodRunning && counted {
@@ -167,8 +167,8 @@ func (l *Lab) RunPod(t *testing.T, node, name string, labels map[string]string) 
 	t.Fatalf("pod %s does not run on %s", name, node)
 }
 
-// SettledNode returns a node after Talos and two rounds of reconcile have acted on it.
-func (l *Lab) SettledNode(t *testing.T, name string) kube.Node {
+// KubeNodeAfterReconcile runs two rounds of reconcile, gives Talos time to act, and returns the Kubernetes node.
+func (l *Lab) KubeNodeAfterReconcile(t *testing.T, name string) kube.Node {
 	t.Helper()
 	for range 2 {
 		if err := l.Reconciler.ReconcileNodes(t.Context()); err != nil {

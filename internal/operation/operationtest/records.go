@@ -8,7 +8,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/patches"
 )
 
-// Server returns the record of a server.
 func (l *Lab) Server(t *testing.T, name string) fleet.Server {
 	t.Helper()
 	s, err := l.Store.Server(t.Context(), name)
@@ -18,7 +17,6 @@ func (l *Lab) Server(t *testing.T, name string) fleet.Server {
 	return s
 }
 
-// ServerID returns the ID of a server.
 func (l *Lab) ServerID(t testing.TB, name string) string {
 	t.Helper()
 	s, err := l.Store.Server(t.Context(), name)
@@ -90,5 +88,5 @@ func (l *Lab) ClusterRecord(t *testing.T) fleet.Cluster {
 	return c
 }
 
-// HostnamePatch sets a hostname, which the caller appends.
+// HostnamePatch is the start of a patch that sets a hostname. The caller appends the name.
 const HostnamePatch = "apiVersion: v1alpha1\nkind: HostnameConfig\nauto: 'off'\nhostname: "

@@ -25,9 +25,9 @@ func EachSeed(t *testing.T, n uint64, test func(t *testing.T, seed uint64)) {
 	t.Parallel()
 	first, last := uint64(1), n
 	if chosen := os.Getenv(seedsVariable); chosen != "" {
-		from, to, many := strings.Cut(chosen, "-")
+		from, to, isRange := strings.Cut(chosen, "-")
 		first, _ = strconv.ParseUint(from, 10, 64)
-		if last = first; many {
+		if last = first; isRange {
 			last, _ = strconv.ParseUint(to, 10, 64)
 		}
 	}
@@ -47,57 +47,56 @@ func EachSeed(t *testing.T, n uint64, test func(t *testing.T, seed uint64)) {
 }
 
 // RecordEvent adds an event to the list that is logged if the test fails.
-func (a *SmallLab) RecordEvent(format string, args ...any) {
-	a.events = append(a.events, time.Now().Format("15:04:05.000 ")+fmt.Sprintf(format, args...))
+func (l *SmallLab) RecordEvent(format string, args ...any) {
+	l.events = append(l.events, time.Now().Format("15:04:05.000 ")+fmt.Sprintf(format, args...))
 }
 
-// RecordViolation records that a safety rule was violated.
-func (a *SmallLab) RecordViolation(format string, args ...any) {
-	a.Mu.Lock()
-	defer a.Mu.Unlock()
-	a.Violations = append(a.Violations, fmt.Sprintf(format, args...))
+func (l *SmallLab) RecordViolation(format string, args ...any) {
+	l.Mu.Lock()
+	defer l.Mu.Unlock()
+	l.Violations = append(l.Violations, fmt.Sprintf(format, args...))
 }
 
-// InjectFault breaks a node, the Kubernetes API, etcd or the manager at random.
-func (a *SmallLab) InjectFault() {
-	n, lasts := a.Nodes[a.Rand.IntN(len(a.Nodes))], time.Now().Add(a.World.RealDuration(time.Duration(1+a.Rand.IntN(10))*time.Minute))
-	what := a.Rand.IntN(6)
-	if what == 0 {
-		a.CutPower(n)
+// InjectRandomFault breaks a node, the Kubernetes API, etcd or the manager at random.
+func (l *SmallLab) InjectRandomFault() {
+	n, until := l.Nodes[l.Rand.IntN(len(l.Nodes))], time.Now().Add(l.World.RealDuration(time.Duration(1+l.Rand.IntN(10))*time.Minute))
+	choice := l.Rand.IntN(6)
+	if choice == 0 {
+		l.CutPower(n)
 		return
 	}
-	a.Mu.Lock()
-	defer a.Mu.Unlock()
-	switch what {
+	l.Mu.Lock()
+	defer l.Mu.Unlock()
+	switch choice {
 	case 1:
 		n.Machine.SetFaults(func(f *world.Faults) { f.TalosBootHangs = true })
-		a.RecordEvent("%s does not boot any more", n.Name)
+		l.RecordEvent("%s does not boot any more", n.Name)
 	case 2:
-		a.apiDownUntil = lasts
-		a.RecordEvent("the Kubernetes API is silent until %s", lasts.Format(time.TimeOnly))
+		l.apiDownUntil = until
+		l.RecordEvent("the Kubernetes API is silent until %s", until.Format(time.TimeOnly))
 	case 3:
-		a.etcdSlowUntil = lasts
-		a.RecordEvent("etcd is slow until %s", lasts.Format(time.TimeOnly))
+		l.etcdSlowUntil = until
+		l.RecordEvent("etcd is slow until %s", until.Format(time.TimeOnly))
 	default:
-		a.Crash.WritesLeft.Store(int64(1 + a.Rand.IntN(30)))
-		a.RecordEvent("the program is about to die")
+		l.Crash.WritesLeft.Store(int64(1 + l.Rand.IntN(30)))
+		l.RecordEvent("the program is about to die")
 	}
 }
 
-// Heal undoes all faults, and stops Supervise from cancelling and retrying.
-func (a *SmallLab) Heal() {
-	a.Mu.Lock()
-	a.apiDownUntil, a.etcdSlowUntil = time.Time{}, time.Time{}
-	for _, n := range a.Nodes {
+// ClearFaults undoes all injected faults, and stops ActAsUser from cancelling and retrying.
+func (l *SmallLab) ClearFaults() {
+	l.Mu.Lock()
+	l.apiDownUntil, l.etcdSlowUntil = time.Time{}, time.Time{}
+	for _, n := range l.Nodes {
 		n.lagsUntil = time.Time{}
 	}
-	a.Healed = true
-	a.RecordEvent("all is mended")
-	a.Mu.Unlock()
-	for _, n := range a.Nodes {
-		a.Mu.Lock()
+	l.FaultsCleared = true
+	l.RecordEvent("all is mended")
+	l.Mu.Unlock()
+	for _, n := range l.Nodes {
+		l.Mu.Lock()
 		lost := n.faultInjected && !n.Machine.IsOn()
-		a.Mu.Unlock()
+		l.Mu.Unlock()
 		hangs := n.Machine.CurrentFaults().TalosBootHangs && n.Machine.IsOn() && n.Machine.System() == nil
 		n.Machine.SetFaults(func(f *world.Faults) { f.TalosBootHangs = false })
 		if hangs {
@@ -110,24 +109,23 @@ func (a *SmallLab) Heal() {
 }
 
 // ActiveOperations returns the operations of the cluster that have not ended.
-func (a *SmallLab) ActiveOperations(t testing.TB) []fleet.Operation {
+func (l *SmallLab) ActiveOperations(t testing.TB) []fleet.Operation {
 	t.Helper()
-	all, err := a.Store.Operations(t.Context(), store.OperationFilter{ClusterID: a.Cluster.ID})
+	all, err := l.Store.Operations(t.Context(), store.OperationFilter{ClusterID: l.Cluster.ID})
 	if err != nil {
 		t.Fatal(err)
 	}
 	return slices.DeleteFunc(all, func(op fleet.Operation) bool { return op.State.IsFinal() })
 }
 
-// Supervise restarts a crashed manager and acts as a user: it answers questions if answerQuestions is set, and cancels and
-// retries operations at random.
-func (a *SmallLab) Supervise(t testing.TB, answerQuestions bool) {
+// ActAsUser restarts a crashed manager, answers questions if answerQuestions is set, and cancels and retries operations at random.
+func (l *SmallLab) ActAsUser(t testing.TB, answerQuestions bool) {
 	t.Helper()
-	if a.Crash.Dead.Load() {
-		a.RecordEvent("the program died, and starts again")
-		a.StartManager(t)
+	if l.Crash.Crashed.Load() {
+		l.RecordEvent("the program died, and starts again")
+		l.StartManager(t)
 	}
-	all, err := a.Store.Operations(t.Context(), store.OperationFilter{ClusterID: a.Cluster.ID})
+	all, err := l.Store.Operations(t.Context(), store.OperationFilter{ClusterID: l.Cluster.ID})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -135,114 +133,114 @@ func (a *SmallLab) Supervise(t testing.TB, answerQuestions bool) {
 		switch {
 		case op.State == fleet.Asking && answerQuestions:
 			answer := op.Question.Answers[0]
-			if can := func(answer string) bool { return a.Healed && slices.Contains(op.Question.Answers, answer) }; can("leave") {
+			if offers := func(answer string) bool { return l.FaultsCleared && slices.Contains(op.Question.Answers, answer) }; offers("leave") {
 				answer = "leave"
-			} else if can("skip") {
+			} else if offers("skip") {
 				answer = "skip"
 			} else if len(op.Question.Answers) > 1 {
-				answer = op.Question.Answers[a.Rand.IntN(len(op.Question.Answers))]
+				answer = op.Question.Answers[l.Rand.IntN(len(op.Question.Answers))]
 			}
-			a.RecordEvent("%s: answer %s: %v", op.ID, answer, a.Ops.Approve(t.Context(), "test", op.ID, answer))
-		case a.Healed:
-		case !op.State.IsFinal() && a.Rand.IntN(12) == 0:
-			a.RecordEvent("%s: cancel at %q: %v", op.ID, op.Step, a.Ops.Cancel(t.Context(), "test", op.ID))
-		case (op.State == fleet.Failed || op.State == fleet.Cancelled) && a.Rand.IntN(8) == 0:
-			a.RecordEvent("%s: retry at %q: %v", op.ID, op.Step, a.Ops.Retry(t.Context(), "test", op.ID))
+			l.RecordEvent("%s: answer %s: %v", op.ID, answer, l.Ops.Approve(t.Context(), "test", op.ID, answer))
+		case l.FaultsCleared:
+		case !op.State.IsFinal() && l.Rand.IntN(12) == 0:
+			l.RecordEvent("%s: cancel at %q: %v", op.ID, op.Step, l.Ops.Cancel(t.Context(), "test", op.ID))
+		case (op.State == fleet.Failed || op.State == fleet.Cancelled) && l.Rand.IntN(8) == 0:
+			l.RecordEvent("%s: retry at %q: %v", op.ID, op.Step, l.Ops.Retry(t.Context(), "test", op.ID))
 		}
 	}
 }
 
 // IsCordonExplained reports whether a node is schedulable, or an operation accounts for its cordon.
-func (a *SmallLab) IsCordonExplained(t testing.TB, n *SmallNode) bool {
+func (l *SmallLab) IsCordonExplained(t testing.TB, n *SmallNode) bool {
 	t.Helper()
-	a.Mu.Lock()
+	l.Mu.Lock()
 	cordoned, holder := n.Cordoned, n.cordonedBy
-	a.Mu.Unlock()
+	l.Mu.Unlock()
 	if !cordoned {
 		return true
 	}
-	all, err := a.Store.Operations(t.Context(), store.OperationFilter{ServerID: a.ServerID(t, n.Name)})
+	all, err := l.Store.Operations(t.Context(), store.OperationFilter{ServerID: l.ServerID(t, n.Name)})
 	if err != nil {
 		t.Fatal(err)
 	}
-	a.Mu.Lock()
-	defer a.Mu.Unlock()
-	says := func(op fleet.Operation) bool {
+	l.Mu.Lock()
+	defer l.Mu.Unlock()
+	explains := func(op fleet.Operation) bool {
 		drains := op.Kind == verb.Drain.Kind && (op.State == fleet.Succeeded || !op.State.IsFinal())
-		leaves := time.Since(op.FinishedAt) < a.Ops.Paced(2*time.Minute) // the node may still be shutting down
-		return drains || op.ID == holder && (!op.State.IsFinal() || leaves || a.lastOutage.After(op.CreatedAt))
+		justFinished := time.Since(op.FinishedAt) < l.Ops.Paced(2*time.Minute) // the node may still be shutting down
+		return drains || op.ID == holder && (!op.State.IsFinal() || justFinished || l.lastOutage.After(op.CreatedAt))
 	}
-	return !n.Cordoned || n.cordonedBy != holder || slices.ContainsFunc(all, says)
+	return !n.Cordoned || n.cordonedBy != holder || slices.ContainsFunc(all, explains)
 }
 
-// CheckEnd is CheckViolations, and also fails the test if an operation has left a node cordoned.
-func (a *SmallLab) CheckEnd(t testing.TB) {
+// CheckFinalState is like CheckViolations but also fails the test if an operation has left a node cordoned.
+func (l *SmallLab) CheckFinalState(t testing.TB) {
 	t.Helper()
-	a.Mu.Lock()
-	for _, n := range a.Nodes {
+	l.Mu.Lock()
+	for _, n := range l.Nodes {
 		if n.cordonedBy != "" {
-			a.Violations = append(a.Violations, n.Name+" is left cordoned")
+			l.Violations = append(l.Violations, n.Name+" is left cordoned")
 		}
 	}
-	a.Mu.Unlock()
-	a.CheckViolations(t)
+	l.Mu.Unlock()
+	l.CheckViolations(t)
 }
 
 // CheckViolations fails the test, with the log of every operation, if a safety rule was violated.
-func (a *SmallLab) CheckViolations(t testing.TB) {
+func (l *SmallLab) CheckViolations(t testing.TB) {
 	t.Helper()
-	a.Mu.Lock()
-	defer a.Mu.Unlock()
-	if len(a.Violations) == 0 {
+	l.Mu.Lock()
+	defer l.Mu.Unlock()
+	if len(l.Violations) == 0 {
 		return
 	}
-	all, err := a.Store.Operations(t.Context(), store.OperationFilter{ClusterID: a.Cluster.ID})
+	all, err := l.Store.Operations(t.Context(), store.OperationFilter{ClusterID: l.Cluster.ID})
 	if err != nil {
 		t.Error(err)
 	}
 	for _, op := range all {
 		t.Logf("%s %s of %s is %s at %q", op.ID, op.Kind, op.ServerID, op.State, op.Step)
-		a.LogOperation(t, op)
+		l.LogOperation(t, op)
 	}
-	t.Error(strings.Join(slices.Compact(a.Violations), "\n"))
+	t.Error(strings.Join(slices.Compact(l.Violations), "\n"))
 }
 
-// CheckRecords records a violation if etcd has no quorum, or a free server still has data, a member of etcd or a node. Lost servers are
-// exempt, because they may have come back.
-func (a *SmallLab) CheckRecords(t testing.TB) {
+// CheckRecords records a violation if etcd has no quorum, or if an unassigned server still has data, an etcd member or a
+// Kubernetes node. Lost servers are exempt, because they may have come back.
+func (l *SmallLab) CheckRecords(t testing.TB) {
 	t.Helper()
-	all, err := a.Store.Servers(t.Context(), store.ServerFilter{})
+	all, err := l.Store.Servers(t.Context(), store.ServerFilter{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	a.Mu.Lock()
-	defer a.Mu.Unlock()
-	if a.Leader == 0 {
-		a.Violations = append(a.Violations, "etcd has lost its quorum")
+	l.Mu.Lock()
+	defer l.Mu.Unlock()
+	if l.Leader == 0 {
+		l.Violations = append(l.Violations, "etcd has lost its quorum")
 	}
 	for _, s := range all {
-		n := a.Node(s.Name)
+		n := l.Node(s.Name)
 		if s.Assignment.Assigned() || strings.Contains(s.StateReason, "lost as a node") {
 			continue
 		}
 		switch {
 		case !n.Blank:
-			a.Violations = append(a.Violations, s.Name+" is free, and has its data")
+			l.Violations = append(l.Violations, s.Name+" is free, and has its data")
 		case n.Member:
-			a.Violations = append(a.Violations, s.Name+" is free, and a member of etcd")
+			l.Violations = append(l.Violations, s.Name+" is free, and a member of etcd")
 		case !n.Deleted:
-			a.Violations = append(a.Violations, s.Name+" is free, and Kubernetes has its node")
+			l.Violations = append(l.Violations, s.Name+" is free, and Kubernetes has its node")
 		}
 	}
 }
 
 // WantNotWiped checks that nothing on these nodes was ever wiped.
-func (a *SmallLab) WantNotWiped(t *testing.T, names ...string) {
+func (l *SmallLab) WantNotWiped(t *testing.T, names ...string) {
 	t.Helper()
-	a.Mu.Lock()
-	defer a.Mu.Unlock()
+	l.Mu.Lock()
+	defer l.Mu.Unlock()
 	for _, name := range names {
-		if n := a.Node(name); n.WipeCount != [4]int{} || n.EtcdEmpty {
+		if n := l.Node(name); n.WipeCount != [4]int{} || n.EtcdEmpty {
 			t.Errorf("the data of %s was deleted", name)
 		}
 	}

@@ -54,7 +54,7 @@ type SmallCluster struct {
 	Pods              []*SmallPod
 	Leader            uint64
 	term              uint64
-	joined            uint64 // number of members that have joined etcd since it started
+	joinCount         uint64 // number of members that have joined etcd since it started
 	apiDownUntil      time.Time
 	etcdSlowUntil     time.Time                      // until then, a returning member lags behind
 	lastOutage        time.Time                      // when a Kubernetes API request last failed
@@ -63,7 +63,7 @@ type SmallCluster struct {
 	PullTime          time.Duration                  // duration of an image pull
 	FaultRand         *rand.Rand                     // decides which installers and resets fail
 	API               http.Handler                   // if set, replaces the built-in Kubernetes API
-	OnKubelet         func(n *SmallNode, ready bool) // called when a kubelet starts or stops
+	OnKubeletChange   func(n *SmallNode, ready bool) // called when a kubelet starts or stops
 	InstallersSucceed bool                           // disables random installer failures
 }
 
@@ -92,8 +92,8 @@ type SmallNode struct {
 	RunningConfig, BootConfig config.Provider
 	Configs                   []config.Provider // the rendered config, and three variants
 	sharesConfig              bool              // Configs are another worker's, so their hostname is not its own
-	smallSystems
-	smallData
+	nodeVersions
+	nodeData
 }
 
 // Startup times of a node, in simulated time.
@@ -103,7 +103,6 @@ const (
 	smallKubeletStartTime = 3 * time.Second
 )
 
-// Node returns the node of a server.
 func (c *SmallCluster) Node(name string) *SmallNode {
 	i := slices.IndexFunc(c.Nodes, func(n *SmallNode) bool { return n.Name == name })
 	return c.Nodes[i]
@@ -111,13 +110,13 @@ func (c *SmallCluster) Node(name string) *SmallNode {
 
 // Run implements world.System. It runs one boot of the node.
 func (n *SmallNode) Run(ctx context.Context) world.Halt {
-	c, w, told := n.c, n.c.World, make(chan world.Halt, 1)
+	c, w, haltRequests := n.c, n.c.World, make(chan world.Halt, 1)
 	if !w.Sleep(ctx, smallBootTime) {
 		return world.PowerOff
 	}
 	c.Mu.Lock()
-	n.BootID, n.halt, n.RunningConfig = uuid.NewString(), told, n.BootConfig
-	n.selectSystem()
+	n.BootID, n.halt, n.RunningConfig = uuid.NewString(), haltRequests, n.BootConfig
+	n.selectBootVersion()
 	blank := n.Blank
 	c.Mu.Unlock()
 	ctx, cancel := context.WithCancel(ctx)
@@ -125,17 +124,17 @@ func (n *SmallNode) Run(ctx context.Context) world.Halt {
 	if blank {
 		return n.runMaintenance(ctx)
 	}
-	var all sync.WaitGroup
-	defer all.Wait()
+	var wg sync.WaitGroup
+	defer wg.Wait()
 	defer cancel()
 
 	w.Net.SetUp(n.Machine.Addresses()...)
 	defer w.Net.SetDown(n.Machine.Addresses()...)
-	all.Go(func() { n.serveTalos(ctx) })
+	wg.Go(func() { n.serveTalos(ctx) })
 	if n.controlPlane {
-		all.Go(func() { n.serveKubernetes(ctx) })
+		wg.Go(func() { n.serveKubernetes(ctx) })
 	}
-	all.Go(func() {
+	wg.Go(func() {
 		if w.Sleep(ctx, smallEtcdStartTime) && n.waitForEtcd(ctx) {
 			n.SetVoting(true)
 		}
@@ -147,13 +146,13 @@ func (n *SmallNode) Run(ctx context.Context) world.Halt {
 	halt := world.PowerOff
 	select {
 	case <-ctx.Done(): // its power was cut
-	case halt = <-told:
+	case halt = <-haltRequests:
 		w.Sleep(ctx, cmp.Or(c.ShutdownDelay, time.Duration(1+w.IntN(20))*time.Second)) // its pods terminate while etcd keeps running
 		n.setKubelet(false)
 		n.applyReset()
 	}
 	cancel()
-	all.Wait()
+	wg.Wait()
 	c.Mu.Lock()
 	n.KubeletUp, n.BootID = false, ""
 	c.Mu.Unlock()
@@ -182,13 +181,13 @@ func (n *SmallNode) SetVoting(voting bool) {
 	}
 
 	n.downSince = time.Now()
-	for _, o := range c.Nodes {
+	for _, other := range c.Nodes {
 		switch {
-		case o == n || !o.Member || n.faultInjected || c.Leader == 0: // without a quorum, there is none to lose
-		case !o.Voting && (!o.faultInjected || time.Since(o.downSince) > c.World.RealDuration(time.Minute)):
-			c.Violations = append(c.Violations, fmt.Sprintf("%s was taken away while %s was away since %s", n.Name, o.Name, o.downSince.Format(time.TimeOnly)))
-		case o.Voting && o.lagsUntil.After(time.Now().Add(c.World.RealDuration(time.Minute))):
-			c.Violations = append(c.Violations, fmt.Sprintf("%s was taken away while %s had to catch up", n.Name, o.Name))
+		case other == n || !other.Member || n.faultInjected || c.Leader == 0: // without a quorum, there is none to lose
+		case !other.Voting && (!other.faultInjected || time.Since(other.downSince) > c.World.RealDuration(time.Minute)):
+			c.Violations = append(c.Violations, fmt.Sprintf("%s was taken away while %s was away since %s", n.Name, other.Name, other.downSince.Format(time.TimeOnly)))
+		case other.Voting && other.lagsUntil.After(time.Now().Add(c.World.RealDuration(time.Minute))):
+			c.Violations = append(c.Violations, fmt.Sprintf("%s was taken away while %s had to catch up", n.Name, other.Name))
 		}
 	}
 	c.electLeader()
@@ -197,16 +196,16 @@ func (n *SmallNode) SetVoting(voting bool) {
 // electLeader picks a leader if there is a quorum. The caller holds Mu.
 func (c *SmallCluster) electLeader() {
 	var up []uint64
-	all := 0
+	members := 0
 	for _, n := range c.Nodes {
 		if !n.Member {
 			continue
 		}
-		if all++; n.Voting {
+		if members++; n.Voting {
 			up = append(up, n.MemberID)
 		}
 	}
-	if len(up) < all/2+1 {
+	if len(up) < members/2+1 {
 		c.Leader = 0
 	} else if !slices.Contains(up, c.Leader) {
 		c.Leader = up[0]
@@ -270,81 +269,80 @@ func (c *SmallCluster) serveAPI(w http.ResponseWriter, r *http.Request) {
 	api.ServeHTTP(w, r)
 }
 
-// machineService implements the machine API of a node.
 type machineService struct {
 	machine.UnimplementedMachineServiceServer
 	n *SmallNode
 }
 
-func (v *machineService) Version(context.Context, *emptypb.Empty) (*machine.VersionResponse, error) {
-	v.n.c.Mu.Lock()
-	defer v.n.c.Mu.Unlock()
+func (svc *machineService) Version(context.Context, *emptypb.Empty) (*machine.VersionResponse, error) {
+	svc.n.c.Mu.Lock()
+	defer svc.n.c.Mu.Unlock()
 	return &machine.VersionResponse{Messages: []*machine.Version{{
-		Version: &machine.VersionInfo{Tag: v.n.Talos, Arch: "amd64"}, Platform: &machine.PlatformInfo{Name: "hcloud"},
+		Version: &machine.VersionInfo{Tag: svc.n.Talos, Arch: "amd64"}, Platform: &machine.PlatformInfo{Name: "hcloud"},
 	}}}, nil
 }
 
-func (v *machineService) Read(in *machine.ReadRequest, out grpc.ServerStreamingServer[common.Data]) error {
-	v.n.c.Mu.Lock()
-	boot := v.n.BootID
-	v.n.c.Mu.Unlock()
+func (svc *machineService) Read(in *machine.ReadRequest, out grpc.ServerStreamingServer[common.Data]) error {
+	svc.n.c.Mu.Lock()
+	boot := svc.n.BootID
+	svc.n.c.Mu.Unlock()
 	if in.GetPath() == "/proc/cmdline" {
 		boot = "talos.platform=hcloud"
 	}
 	return out.Send(&common.Data{Bytes: []byte(boot + "\n")})
 }
 
-func (v *machineService) Reboot(context.Context, *machine.RebootRequest) (*machine.RebootResponse, error) {
-	v.n.requestHalt(world.Reboot)
+func (svc *machineService) Reboot(context.Context, *machine.RebootRequest) (*machine.RebootResponse, error) {
+	svc.n.requestHalt(world.Reboot)
 	return &machine.RebootResponse{Messages: []*machine.Reboot{{}}}, nil
 }
 
-func (v *machineService) Shutdown(context.Context, *machine.ShutdownRequest) (*machine.ShutdownResponse, error) {
-	v.n.requestHalt(world.PowerOff)
+func (svc *machineService) Shutdown(context.Context, *machine.ShutdownRequest) (*machine.ShutdownResponse, error) {
+	svc.n.requestHalt(world.PowerOff)
 	return &machine.ShutdownResponse{Messages: []*machine.Shutdown{{}}}, nil
 }
 
-func (v *machineService) ServiceList(context.Context, *emptypb.Empty) (*machine.ServiceListResponse, error) {
-	v.n.c.Mu.Lock()
-	defer v.n.c.Mu.Unlock()
+func (svc *machineService) ServiceList(context.Context, *emptypb.Empty) (*machine.ServiceListResponse, error) {
+	svc.n.c.Mu.Lock()
+	defer svc.n.c.Mu.Unlock()
 	s := &machine.ServiceInfo{Id: "etcd", State: "Preparing", Health: &machine.ServiceHealth{Unknown: true}}
-	if v.n.RemovedFromEtcd || v.n.EtcdFailed {
+	if svc.n.RemovedFromEtcd || svc.n.EtcdFailed {
 		s.State, s.Health = "Failed", &machine.ServiceHealth{LastMessage: "it exits with code 1"}
 	}
-	if v.n.Voting {
+	if svc.n.Voting {
 		s.State, s.Health = "Running", &machine.ServiceHealth{Healthy: true}
 	}
 	return &machine.ServiceListResponse{Messages: []*machine.ServiceList{{Services: []*machine.ServiceInfo{s}}}}, nil
 }
 
 // List lists etcd's directory, which has data once the node was a member, until it is wiped.
-func (v *machineService) List(in *machine.ListRequest, out grpc.ServerStreamingServer[machine.FileInfo]) error {
-	v.n.c.Mu.Lock()
-	data := v.n.Voting || v.n.RemovedFromEtcd || v.n.EtcdFailed
-	v.n.c.Mu.Unlock()
-	if err := out.Send(&machine.FileInfo{Name: in.GetRoot(), RelativeName: ".", IsDir: true}); err != nil || !data {
+func (svc *machineService) List(in *machine.ListRequest, out grpc.ServerStreamingServer[machine.FileInfo]) error {
+	svc.n.c.Mu.Lock()
+	hasData := svc.n.Voting || svc.n.RemovedFromEtcd || svc.n.EtcdFailed
+	svc.n.c.Mu.Unlock()
+	if err := out.Send(&machine.FileInfo{Name: in.GetRoot(), RelativeName: ".", IsDir: true}); err != nil || !hasData {
 		return err
 	}
 	return out.Send(&machine.FileInfo{Name: in.GetRoot() + "/member", RelativeName: "member", IsDir: true})
 }
 
 // requireEtcd hangs for a while and then fails if the node's etcd does not run.
-func (v *machineService) requireEtcd(ctx context.Context) error {
-	v.n.c.Mu.Lock()
-	runs := v.n.Voting
-	v.n.c.Mu.Unlock()
+func (svc *machineService) requireEtcd(ctx context.Context) error {
+	svc.n.c.Mu.Lock()
+	runs := svc.n.Voting
+	svc.n.c.Mu.Unlock()
 	if runs {
 		return nil
 	}
-	v.n.c.World.Sleep(ctx, time.Second)
+	svc.n.c.World.Sleep(ctx, time.Second)
 	return status.Error(codes.DeadlineExceeded, "context deadline exceeded")
 }
 
-func (v *machineService) EtcdStatus(ctx context.Context, _ *emptypb.Empty) (*machine.EtcdStatusResponse, error) {
-	if err := v.requireEtcd(ctx); err != nil {
+func (svc *machineService) EtcdStatus(ctx context.Context, _ *emptypb.Empty) (*machine.EtcdStatusResponse, error) {
+	if err := svc.requireEtcd(ctx); err != nil {
 		return nil, err
 	}
-	n, c := v.n, v.n.c
+	n, c := svc.n, svc.n.c
 	c.Mu.Lock()
 	defer c.Mu.Unlock()
 	index := uint64(time.Now().Unix())
@@ -361,11 +359,11 @@ func (v *machineService) EtcdStatus(ctx context.Context, _ *emptypb.Empty) (*mac
 	return &machine.EtcdStatusResponse{Messages: []*machine.EtcdStatus{{MemberStatus: s}}}, nil
 }
 
-func (v *machineService) EtcdMemberList(ctx context.Context, _ *machine.EtcdMemberListRequest) (*machine.EtcdMemberListResponse, error) {
-	if err := v.requireEtcd(ctx); err != nil {
+func (svc *machineService) EtcdMemberList(ctx context.Context, _ *machine.EtcdMemberListRequest) (*machine.EtcdMemberListResponse, error) {
+	if err := svc.requireEtcd(ctx); err != nil {
 		return nil, err
 	}
-	c := v.n.c
+	c := svc.n.c
 	c.Mu.Lock()
 	defer c.Mu.Unlock()
 	if c.Leader == 0 {
@@ -380,29 +378,29 @@ func (v *machineService) EtcdMemberList(ctx context.Context, _ *machine.EtcdMemb
 	return &machine.EtcdMemberListResponse{Messages: []*machine.EtcdMembers{all}}, nil
 }
 
-func (v *machineService) EtcdForfeitLeadership(ctx context.Context, _ *machine.EtcdForfeitLeadershipRequest) (*machine.EtcdForfeitLeadershipResponse, error) {
-	if err := v.requireEtcd(ctx); err != nil {
+func (svc *machineService) EtcdForfeitLeadership(ctx context.Context, _ *machine.EtcdForfeitLeadershipRequest) (*machine.EtcdForfeitLeadershipResponse, error) {
+	if err := svc.requireEtcd(ctx); err != nil {
 		return nil, err
 	}
-	c := v.n.c
+	c := svc.n.c
 	c.Mu.Lock()
 	defer c.Mu.Unlock()
-	to := ""
+	newLeader := ""
 	for _, n := range c.Nodes {
-		if c.Leader == v.n.MemberID && n.Voting && n != v.n {
-			c.Leader, to = n.MemberID, n.Name
+		if c.Leader == svc.n.MemberID && n.Voting && n != svc.n {
+			c.Leader, newLeader = n.MemberID, n.Name
 			c.term++
 		}
 	}
-	return &machine.EtcdForfeitLeadershipResponse{Messages: []*machine.EtcdForfeitLeadership{{Member: to}}}, nil
+	return &machine.EtcdForfeitLeadershipResponse{Messages: []*machine.EtcdForfeitLeadership{{Member: newLeader}}}, nil
 }
 
 // EtcdDefragment makes the member unresponsive for a moment.
-func (v *machineService) EtcdDefragment(ctx context.Context, _ *emptypb.Empty) (*machine.EtcdDefragmentResponse, error) {
-	if err := v.requireEtcd(ctx); err != nil {
+func (svc *machineService) EtcdDefragment(ctx context.Context, _ *emptypb.Empty) (*machine.EtcdDefragmentResponse, error) {
+	if err := svc.requireEtcd(ctx); err != nil {
 		return nil, err
 	}
-	n, c := v.n, v.n.c
+	n, c := svc.n, svc.n.c
 	c.Mu.Lock()
 	boot := n.BootID
 	c.Mu.Unlock()
@@ -418,38 +416,38 @@ func (v *machineService) EtcdDefragment(ctx context.Context, _ *emptypb.Empty) (
 	return &machine.EtcdDefragmentResponse{Messages: []*machine.EtcdDefragment{{}}}, nil
 }
 
-func (v *machineService) ApplyConfiguration(_ context.Context, in *machine.ApplyConfigurationRequest) (*machine.ApplyConfigurationResponse, error) {
-	given, err := configloader.NewFromBytes(in.GetData())
+func (svc *machineService) ApplyConfiguration(_ context.Context, in *machine.ApplyConfigurationRequest) (*machine.ApplyConfigurationResponse, error) {
+	cfg, err := configloader.NewFromBytes(in.GetData())
 	if err != nil {
 		return nil, status.Error(codes.InvalidArgument, err.Error())
 	}
-	v.n.c.Mu.Lock()
-	defer v.n.c.Mu.Unlock()
-	did := &machine.ApplyConfiguration{Mode: in.GetMode()}
+	svc.n.c.Mu.Lock()
+	defer svc.n.c.Mu.Unlock()
+	result := &machine.ApplyConfiguration{Mode: in.GetMode()}
 	switch {
 	case in.GetDryRun():
-		did.Mode = machine.ApplyConfigurationRequest_NO_REBOOT
+		result.Mode = machine.ApplyConfigurationRequest_NO_REBOOT
 	case in.GetMode() == machine.ApplyConfigurationRequest_STAGED:
-		v.n.BootConfig = given
+		svc.n.BootConfig = cfg
 	default:
-		v.n.BootConfig, v.n.RunningConfig = given, given
+		svc.n.BootConfig, svc.n.RunningConfig = cfg, cfg
 	}
-	return &machine.ApplyConfigurationResponse{Messages: []*machine.ApplyConfiguration{did}}, nil
+	return &machine.ApplyConfigurationResponse{Messages: []*machine.ApplyConfiguration{result}}, nil
 }
 
 // smallKubeconfig has no credentials, because the API server does not authenticate.
 const smallKubeconfig = `{apiVersion: v1, kind: Config, current-context: a, contexts: [{name: a, context: {cluster: a, user: a}}], users: [{name: a, user: {}}],
 clusters: [{name: a, cluster: {server: "https://%s:6443", certificate-authority-data: %s}}]}`
 
-func (v *machineService) Kubeconfig(_ *emptypb.Empty, out grpc.ServerStreamingServer[common.Data]) error {
-	text := fmt.Appendf(nil, smallKubeconfig, v.n.c.Nodes[0].Machine.IPv4, base64.StdEncoding.EncodeToString(v.n.c.ca))
+func (svc *machineService) Kubeconfig(_ *emptypb.Empty, out grpc.ServerStreamingServer[common.Data]) error {
+	text := fmt.Appendf(nil, smallKubeconfig, svc.n.c.Nodes[0].Machine.IPv4, base64.StdEncoding.EncodeToString(svc.n.c.ca))
 	var packed bytes.Buffer
-	zip := gzip.NewWriter(&packed)
-	files := tar.NewWriter(zip)
+	gz := gzip.NewWriter(&packed)
+	files := tar.NewWriter(gz)
 	_ = files.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: "kubeconfig", Size: int64(len(text)), Mode: 0o600})
 	_, _ = files.Write(text)
 	_ = files.Close()
-	_ = zip.Close()
+	_ = gz.Close()
 	return out.Send(&common.Data{Bytes: packed.Bytes()})
 }
 
@@ -459,27 +457,27 @@ type stateService struct {
 	n *SmallNode
 }
 
-func (v *stateService) Get(_ context.Context, in *v1alpha1.GetRequest) (*v1alpha1.GetResponse, error) {
-	v.n.c.Mu.Lock()
-	defer v.n.c.Mu.Unlock()
-	held := map[string]config.Provider{configs.ActiveID: v.n.RunningConfig, configs.PersistentID: v.n.BootConfig}[in.GetId()]
-	back := v.n.upgradeMetaKey(in.GetId())
+func (svc *stateService) Get(_ context.Context, in *v1alpha1.GetRequest) (*v1alpha1.GetResponse, error) {
+	svc.n.c.Mu.Lock()
+	defer svc.n.c.Mu.Unlock()
+	cfg := map[string]config.Provider{configs.ActiveID: svc.n.RunningConfig, configs.PersistentID: svc.n.BootConfig}[in.GetId()]
+	fallbackKey := svc.n.upgradeMetaKey(in.GetId())
 	var found resource.Resource
 	switch {
-	case strings.EqualFold(in.GetType(), configs.MachineConfigType) && held != nil:
-		found = configs.NewMachineConfigWithID(held, in.GetId())
+	case strings.EqualFold(in.GetType(), configs.MachineConfigType) && cfg != nil:
+		found = configs.NewMachineConfigWithID(cfg, in.GetId())
 	case strings.EqualFold(in.GetType(), hardware.SystemInformationType):
 		info := hardware.NewSystemInformation(hardware.SystemInformationID)
-		info.TypedSpec().UUID, info.TypedSpec().SerialNumber = v.n.Machine.UUID, v.n.Machine.Serial
+		info.TypedSpec().UUID, info.TypedSpec().SerialNumber = svc.n.Machine.UUID, svc.n.Machine.Serial
 		found = info
-	case strings.EqualFold(in.GetType(), k8s.NodenameType) && v.n.RunningConfig != nil:
-		found = v.n.nodename()
-	case strings.EqualFold(in.GetType(), k8s.KubeletSpecType) && v.n.RunningConfig != nil:
-		found = v.n.kubeletSpec()
+	case strings.EqualFold(in.GetType(), k8s.NodenameType) && svc.n.RunningConfig != nil:
+		found = svc.n.nodename()
+	case strings.EqualFold(in.GetType(), k8s.KubeletSpecType) && svc.n.RunningConfig != nil:
+		found = svc.n.kubeletSpec()
 	case strings.EqualFold(in.GetType(), runtime.MachineStatusType):
-		found = v.n.machineStatus()
-	case strings.EqualFold(in.GetType(), runtime.MetaKeyType) && back != nil:
-		found = back
+		found = svc.n.machineStatus()
+	case strings.EqualFold(in.GetType(), runtime.MetaKeyType) && fallbackKey != nil:
+		found = fallbackKey
 	default:
 		return nil, status.Error(codes.NotFound, "resource doesn't exist")
 	}
@@ -496,25 +494,25 @@ func marshalResource(r resource.Resource) (*v1alpha1.Resource, error) {
 }
 
 // List serves only static pod statuses, volumes and extensions.
-func (v *stateService) List(in *v1alpha1.ListRequest, out grpc.ServerStreamingServer[v1alpha1.ListResponse]) error {
-	v.n.c.Mu.Lock()
+func (svc *stateService) List(in *v1alpha1.ListRequest, out grpc.ServerStreamingServer[v1alpha1.ListResponse]) error {
+	svc.n.c.Mu.Lock()
 	var all []resource.Resource
 	switch {
 	case strings.EqualFold(in.GetType(), block.VolumeStatusType):
-		all = v.n.volumes()
+		all = svc.n.volumes()
 	case strings.EqualFold(in.GetType(), runtime.ExtensionStatusType):
-		all = v.n.extensions()
-	case v.n.Voting && strings.EqualFold(in.GetType(), k8s.StaticPodStatusType):
+		all = svc.n.extensions()
+	case svc.n.Voting && strings.EqualFold(in.GetType(), k8s.StaticPodStatusType):
 		for _, name := range []string{fleet.APIServer, fleet.ControllerManager, fleet.Scheduler} {
-			pod := k8s.NewStaticPodStatus(k8s.NamespaceName, "kube-system/"+name+"-"+v.n.Name)
+			pod := k8s.NewStaticPodStatus(k8s.NamespaceName, "kube-system/"+name+"-"+svc.n.Name)
 			pod.TypedSpec().PodStatus = map[string]any{
 				"conditions":        []any{map[string]any{"type": "Ready", "status": "True"}},
-				"containerStatuses": []any{map[string]any{"name": name, "image": "registry.k8s.io/" + name + ":" + v.n.KubernetesVersion(name)}},
+				"containerStatuses": []any{map[string]any{"name": name, "image": "registry.k8s.io/" + name + ":" + svc.n.KubernetesVersion(name)}},
 			}
 			all = append(all, pod)
 		}
 	}
-	v.n.c.Mu.Unlock()
+	svc.n.c.Mu.Unlock()
 	for _, found := range all {
 		r, err := marshalResource(found)
 		if err != nil {

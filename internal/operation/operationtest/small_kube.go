@@ -58,8 +58,8 @@ func (c *SmallCluster) hasReadyPeer(p *SmallPod) bool {
 
 // setKubelet starts the kubelet, or makes it announce its node's shutdown.
 func (n *SmallNode) setKubelet(running bool) {
-	if n.c.OnKubelet != nil {
-		defer n.c.OnKubelet(n, running)
+	if n.c.OnKubeletChange != nil {
+		defer n.c.OnKubeletChange(n, running)
 	}
 	n.c.Mu.Lock()
 	defer n.c.Mu.Unlock()
@@ -107,30 +107,30 @@ func (c *SmallCluster) apiServerVersionAt(address string) string {
 }
 
 func (n *SmallNode) kubeNode() corev1.Node {
-	o := corev1.Node{TypeMeta: metav1.TypeMeta{Kind: "Node", APIVersion: "v1"}}
-	o.Name, o.UID, o.ResourceVersion, o.Annotations = n.Name, types.UID(n.Name), strconv.Itoa(n.resourceVersion), map[string]string{}
+	node := corev1.Node{TypeMeta: metav1.TypeMeta{Kind: "Node", APIVersion: "v1"}}
+	node.Name, node.UID, node.ResourceVersion, node.Annotations = n.Name, types.UID(n.Name), strconv.Itoa(n.resourceVersion), map[string]string{}
 	if n.cordonedBy != "" {
-		o.Annotations[cordonedByAnnotation] = n.cordonedBy
+		node.Annotations[cordonedByAnnotation] = n.cordonedBy
 	}
-	o.Spec.Unschedulable = n.Cordoned
-	o.Status.NodeInfo = corev1.NodeSystemInfo{BootID: n.reportedBootID, KubeletVersion: n.KubernetesVersion(fleet.Kubelet), OSImage: "Talos (" + n.Talos + ")"}
+	node.Spec.Unschedulable = n.Cordoned
+	node.Status.NodeInfo = corev1.NodeSystemInfo{BootID: n.reportedBootID, KubeletVersion: n.KubernetesVersion(fleet.Kubelet), OSImage: "Talos (" + n.Talos + ")"}
 	ready := corev1.NodeCondition{Type: corev1.NodeReady, Status: corev1.ConditionUnknown, Reason: "NodeStatusUnknown", Message: "Kubelet stopped posting node status."}
 	if n.isReady() {
 		ready.Status = corev1.ConditionTrue
 	}
-	o.Status.Conditions = []corev1.NodeCondition{ready}
-	return o
+	node.Status.Conditions = []corev1.NodeCondition{ready}
+	return node
 }
 
 // ServeHTTP implements the part of the Kubernetes API that operations use.
 func (c *SmallCluster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c.Mu.Lock()
-	dead := c.Leader == 0 || time.Now().Before(c.apiDownUntil)
-	if dead {
+	down := c.Leader == 0 || time.Now().Before(c.apiDownUntil)
+	if down {
 		c.lastOutage = time.Now()
 	}
 	c.Mu.Unlock()
-	if dead {
+	if down {
 		c.World.Sleep(r.Context(), 2*time.Second)
 		writeJSON(w, apierrors.NewServiceUnavailable("etcdserver: request timed out").ErrStatus)
 		return
@@ -219,10 +219,10 @@ func (c *SmallCluster) serveNode(w http.ResponseWriter, r *http.Request, name st
 		return
 	}
 
-	if held, there := patch.Metadata.Annotations[cordonedByAnnotation]; there {
+	if value, ok := patch.Metadata.Annotations[cordonedByAnnotation]; ok {
 		n.cordonedBy = ""
-		if held != nil {
-			n.cordonedBy = *held
+		if value != nil {
+			n.cordonedBy = *value
 		}
 	}
 	if patch.Spec.Unschedulable != nil {
@@ -237,8 +237,8 @@ func (c *SmallCluster) rescheduleEvictedPods() {
 		if p.evictedAt.IsZero() || time.Now().Before(p.evictedAt) {
 			continue
 		}
-		open := func(n *SmallNode) bool { return !n.Cordoned && !n.Deleted && n.isReady() && n.Name != p.Node }
-		if i := slices.IndexFunc(c.Nodes, open); i >= 0 {
+		schedulable := func(n *SmallNode) bool { return !n.Cordoned && !n.Deleted && n.isReady() && n.Name != p.Node }
+		if i := slices.IndexFunc(c.Nodes, schedulable); i >= 0 {
 			p.Node, p.evictedAt = c.Nodes[i].Name, time.Time{}
 			if p.Service != "" {
 				p.readyAt = time.Now().Add(c.World.RealDuration(podStartTime))
@@ -248,24 +248,24 @@ func (c *SmallCluster) rescheduleEvictedPods() {
 }
 
 func (c *SmallCluster) listPods(w http.ResponseWriter, node string) {
-	l, yes := corev1.PodList{TypeMeta: metav1.TypeMeta{Kind: "PodList", APIVersion: "v1"}}, true
+	l, isController := corev1.PodList{TypeMeta: metav1.TypeMeta{Kind: "PodList", APIVersion: "v1"}}, true
 	for _, p := range c.Pods {
 		if node != "" && p.Node != node || !p.evictedAt.IsZero() && time.Now().After(p.evictedAt) {
 			continue
 		}
-		o := corev1.Pod{ObjectMeta: metav1.ObjectMeta{
+		pod := corev1.Pod{ObjectMeta: metav1.ObjectMeta{
 			Namespace: "default", Name: p.Name, UID: types.UID(p.Name), Labels: map[string]string{"app": p.Name},
-			OwnerReferences: []metav1.OwnerReference{{APIVersion: "apps/v1", Kind: "StatefulSet", Name: p.Name, UID: "1", Controller: &yes}},
+			OwnerReferences: []metav1.OwnerReference{{APIVersion: "apps/v1", Kind: "StatefulSet", Name: p.Name, UID: "1", Controller: &isController}},
 		}}
 		if !p.evictedAt.IsZero() {
-			o.DeletionTimestamp = &metav1.Time{Time: p.evictedAt}
+			pod.DeletionTimestamp = &metav1.Time{Time: p.evictedAt}
 		}
-		o.Spec.NodeName, o.Status.Phase = p.Node, corev1.PodRunning
-		o.Status.Conditions = []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionFalse}}
+		pod.Spec.NodeName, pod.Status.Phase = p.Node, corev1.PodRunning
+		pod.Status.Conditions = []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionFalse}}
 		if p.isReady() || !p.evictedAt.IsZero() {
-			o.Status.Conditions[0].Status = corev1.ConditionTrue
+			pod.Status.Conditions[0].Status = corev1.ConditionTrue
 		}
-		l.Items = append(l.Items, o)
+		l.Items = append(l.Items, pod)
 	}
 	writeJSON(w, l)
 }

@@ -32,26 +32,26 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// SmallNames are the servers of a small lab. The last one is free.
+// SmallNames are the servers of a small lab. The last one is unassigned.
 var SmallNames = []string{"control-plane-1", "control-plane-2", "control-plane-3", "worker-1", "worker-2", "spare-1"}
 
-var cachedRecords [2]struct {
+var cachedFixtures [2]struct {
 	once    sync.Once
-	records smallRecords
+	records smallFixture
 }
 
-// smallRecords hold the database and the credentials of a small cluster, so that tests can share the work of making them.
-type smallRecords struct {
-	file    []byte // the SQLite database
-	ca      []byte
-	cert    tls.Certificate
-	configs map[string][]config.Provider // by node; see configVariants
+// smallFixture holds the database and the credentials of a small cluster, so that tests can share the work of making them.
+type smallFixture struct {
+	database []byte // the SQLite database
+	ca       []byte
+	cert     tls.Certificate
+	configs  map[string][]config.Provider // by node; see configVariants
 }
 
-func newSmallRecords(t testing.TB, names []string) (r smallRecords) {
+func newSmallFixture(t testing.TB, names []string) (r smallFixture) {
 	t.Helper()
-	records := storetest.SQLite(t)
-	l := newWithDatabase(t, records, Speed, rescuehost.Options{})
+	db := storetest.SQLite(t)
+	l := newWithDatabase(t, db, Speed, rescuehost.Options{})
 	l.Sim.World.BootDisk = func(*world.Machine) world.System { return nil }
 	machines := l.addSmallMachines(names)
 	if _, err := l.Manager.AddAccount(t.Context(), "test", client.NewAccount{Name: "cloud", Provider: client.HetznerCloud, Token: CloudToken}); err != nil {
@@ -73,9 +73,9 @@ func newSmallRecords(t testing.TB, names []string) (r smallRecords) {
 	}
 
 	r.configs = map[string][]config.Provider{}
-	var at []net.IP
+	var ips []net.IP
 	for _, m := range machines {
-		if at = append(at, m.IPv4.AsSlice()); m.Name == "spare-1" {
+		if ips = append(ips, m.IPv4.AsSlice()); m.Name == "spare-1" {
 			continue
 		}
 		l.Assign(t, m.Name, cluster)
@@ -86,11 +86,11 @@ func newSmallRecords(t testing.TB, names []string) (r smallRecords) {
 			r.configs[m.Name] = r.configs["worker-1"]
 		}
 	}
-	r.ca, r.cert = issueCertificate(t, bundle, at)
+	r.ca, r.cert = issueCertificate(t, bundle, ips)
 	if err := l.Store.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if r.file, err = os.ReadFile(filepath.Join(records.Options.DataDir, store.FileName)); err != nil {
+	if r.database, err = os.ReadFile(filepath.Join(db.Options.DataDir, store.FileName)); err != nil {
 		t.Fatal(err)
 	}
 	return r
@@ -106,34 +106,34 @@ func (l *Lab) addSmallMachines(names []string) (all []*world.Machine) {
 	return all
 }
 
-// configVariants returns the machine config of the settings and three variants. They differ in a setting that applies at once, one that
-// restarts a service, and one that needs a reboot.
+// configVariants returns the server's rendered machine config and three variants. They differ in a setting that applies at once,
+// one that restarts a service, and one that needs a reboot.
 func (l *Lab) configVariants(t testing.TB, name string) (all []config.Provider) {
 	t.Helper()
 	s, err := l.Store.Server(t.Context(), name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	made, err := l.Ops.Renderer.MachineConfig(t.Context(), s)
+	rendered, err := l.Ops.Renderer.MachineConfig(t.Context(), s)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, text := range []string{"", "machine: {sysctls: {vm.swappiness: \"1\"}}", "machine: {kubelet: {extraArgs: {v: \"2\"}}}", "machine: {env: {GRPC_GO_LOG_VERBOSITY_LEVEL: \"99\"}}"} {
-		whole := made.YAML
+		patched := rendered.YAML
 		if text != "" {
 			patch, err := configpatcher.LoadPatch([]byte(text))
 			if err != nil {
 				t.Fatal(err)
 			}
-			out, err := configpatcher.Apply(configpatcher.WithBytes(whole), []configpatcher.Patch{patch})
+			out, err := configpatcher.Apply(configpatcher.WithBytes(patched), []configpatcher.Patch{patch})
 			if err != nil {
 				t.Fatal(err)
 			}
-			if whole, err = out.Bytes(); err != nil {
+			if patched, err = out.Bytes(); err != nil {
 				t.Fatal(err)
 			}
 		}
-		config, err := configloader.NewFromBytes(whole)
+		config, err := configloader.NewFromBytes(patched)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -143,17 +143,17 @@ func (l *Lab) configVariants(t testing.TB, name string) (all []config.Provider) 
 }
 
 // issueCertificate issues one certificate for all nodes, signed by the CA of Talos.
-func issueCertificate(t testing.TB, text []byte, at []net.IP) (ca []byte, cert tls.Certificate) {
+func issueCertificate(t testing.TB, secretsYAML []byte, ips []net.IP) (ca []byte, cert tls.Certificate) {
 	t.Helper()
 	var bundle talossecrets.Bundle
-	if err := yaml.Unmarshal(text, &bundle); err != nil {
+	if err := yaml.Unmarshal(secretsYAML, &bundle); err != nil {
 		t.Fatal(err)
 	}
-	authority, err := x509.NewCertificateAuthorityFromCertificateAndKey(bundle.Certs.OS)
+	issuer, err := x509.NewCertificateAuthorityFromCertificateAndKey(bundle.Certs.OS)
 	if err != nil {
 		t.Fatal(err)
 	}
-	pair, err := x509.NewKeyPair(authority, x509.IPAddresses(at), x509.NotBefore(time.Now().Add(-time.Hour)), x509.NotAfter(time.Now().AddDate(1, 0, 0)),
+	pair, err := x509.NewKeyPair(issuer, x509.IPAddresses(ips), x509.NotBefore(time.Now().Add(-time.Hour)), x509.NotAfter(time.Now().AddDate(1, 0, 0)),
 		x509.KeyUsage(stdx509.KeyUsageDigitalSignature), x509.ExtKeyUsage([]stdx509.ExtKeyUsage{stdx509.ExtKeyUsageServerAuth}))
 	if err != nil {
 		t.Fatal(err)
@@ -165,163 +165,163 @@ func issueCertificate(t testing.TB, text []byte, at []net.IP) (ca []byte, cert t
 type SmallLab struct {
 	*Lab
 	*SmallCluster
-	Rand    *rand.Rand
-	Cluster fleet.Cluster
-	engine  *workflow.Engine
-	Crash   *crashCounter
-	Healed  bool
-	events  []string // logged if the test fails
+	Rand          *rand.Rand
+	Cluster       fleet.Cluster
+	engine        *workflow.Engine
+	Crash         *crashCounter
+	FaultsCleared bool
+	events        []string // logged if the test fails
 }
 
 // NewSmall returns a small lab in which, at random, nodes run outdated configs and pods are blocked. Its engine does not run yet.
 func NewSmall(t testing.TB, seed uint64) *SmallLab { return NewSmallWithSpeed(t, seed, FastSpeed) }
 
-// NewSmallWithSpeed is NewSmall with another speed of the world.
+// NewSmallWithSpeed is like NewSmall with the given world speed.
 func NewSmallWithSpeed(t testing.TB, seed uint64, speed float64) *SmallLab {
 	t.Helper()
-	at := &cachedRecords[0]
+	cached := &cachedFixtures[0]
 	if time.Now().Year() > 2001 { // certificates issued in a synctest bubble are invalid outside it
-		at = &cachedRecords[1]
+		cached = &cachedFixtures[1]
 	}
-	at.once.Do(func() { at.records = newSmallRecords(t, SmallNames) })
-	return newSmallFrom(t, seed, speed, at.records, SmallNames)
+	cached.once.Do(func() { cached.records = newSmallFixture(t, SmallNames) })
+	return newSmallFrom(t, seed, speed, cached.records, SmallNames)
 }
 
-// NewSmallWithServers returns a small lab with other servers than SmallNames. The first three are control planes.
+// NewSmallWithServers returns a small lab with the given servers instead of SmallNames. The first three are control planes.
 func NewSmallWithServers(t testing.TB, names []string) *SmallLab {
 	t.Helper()
-	return newSmallFrom(t, 0, Speed, newSmallRecords(t, names), names)
+	return newSmallFrom(t, 0, Speed, newSmallFixture(t, names), names)
 }
 
-func newSmallFrom(t testing.TB, seed uint64, speed float64, r smallRecords, names []string) *SmallLab {
+func newSmallFrom(t testing.TB, seed uint64, speed float64, r smallFixture, names []string) *SmallLab {
 	t.Helper()
-	records := storetest.SQLite(t)
-	if err := os.WriteFile(filepath.Join(records.Options.DataDir, store.FileName), r.file, 0o600); err != nil {
+	db := storetest.SQLite(t)
+	if err := os.WriteFile(filepath.Join(db.Options.DataDir, store.FileName), r.database, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	l := newWithDatabase(t, records, speed, rescuehost.Options{})
+	l := newWithDatabase(t, db, speed, rescuehost.Options{})
 	l.Ops.Pace = min(speed, 60) // keep nodes fast relative to polling, to avoid hundreds of polls
-	a := &SmallLab{Lab: l, Rand: rand.New(rand.NewPCG(seed, 3))}
+	small := &SmallLab{Lab: l, Rand: rand.New(rand.NewPCG(seed, 3))}
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Log(strings.Join(a.events, "\n"))
+			t.Log(strings.Join(small.events, "\n"))
 		}
 	})
-	a.SmallCluster = &SmallCluster{World: l.Sim.World, ca: r.ca, cert: r.cert, FaultRand: rand.New(rand.NewPCG(seed, 4))}
-	l.Sim.World.BootDisk = func(m *world.Machine) world.System { return a.Node(m.Name) }
+	small.SmallCluster = &SmallCluster{World: l.Sim.World, ca: r.ca, cert: r.cert, FaultRand: rand.New(rand.NewPCG(seed, 4))}
+	l.Sim.World.BootDisk = func(m *world.Machine) world.System { return small.Node(m.Name) }
 	for i, m := range l.addSmallMachines(names) {
-		n := &SmallNode{c: a.SmallCluster, Name: m.Name, Machine: m, controlPlane: i < 3, MemberID: uint64(i + 1), dbSize: 9 << 20, smallSystems: smallSystems{Talos: SmallTalos}}
-		a.Nodes = append(a.Nodes, n)
+		n := &SmallNode{c: small.SmallCluster, Name: m.Name, Machine: m, controlPlane: i < 3, MemberID: uint64(i + 1), dbSize: 9 << 20, nodeVersions: nodeVersions{Talos: SmallTalos}}
+		small.Nodes = append(small.Nodes, n)
 		if r.configs[m.Name] == nil {
 			n.Blank, n.Deleted = true, true
 			continue
 		}
 		n.Configs, n.sharesConfig = r.configs[m.Name], i >= len(SmallNames)
-		n.BootConfig, n.Member = n.Configs[a.Rand.IntN(4)], n.controlPlane
-		a.Pods = append(a.Pods, &SmallPod{Name: "pod-" + m.Name, Node: m.Name, Blocked: a.Rand.IntN(8) == 0})
+		n.BootConfig, n.Member = n.Configs[small.Rand.IntN(4)], n.controlPlane
+		small.Pods = append(small.Pods, &SmallPod{Name: "pod-" + m.Name, Node: m.Name, Blocked: small.Rand.IntN(8) == 0})
 	}
-	for _, n := range a.Nodes {
+	for _, n := range small.Nodes {
 		n.Machine.PowerOn()
 	}
-	a.Sleep(20 * time.Second)
-	a.InstallSteps = []workflow.Step{{Name: "check the records", Do: a.InstallStep}, {Name: "wait for Kubernetes", Do: a.waitForInstall}}
+	small.Sleep(20 * time.Second)
+	small.InstallSteps = []workflow.Step{{Name: "check the records", Do: small.InstallStep}, {Name: "wait for Kubernetes", Do: small.waitForInstall}}
 
 	var err error
-	if a.Cluster, err = l.Store.Cluster(t.Context(), "prod"); err != nil {
+	if small.Cluster, err = l.Store.Cluster(t.Context(), "prod"); err != nil {
 		t.Fatal(err)
 	}
-	return a
+	return small
 }
 
 // Sleep waits until d has passed in the simulated world.
-func (a *SmallLab) Sleep(d time.Duration) { time.Sleep(a.World.RealDuration(d)) }
+func (l *SmallLab) Sleep(d time.Duration) { time.Sleep(l.World.RealDuration(d)) }
 
 // CutPower cuts the power of a node. Its downtime then counts as an injected fault, not as the manager's doing.
-func (a *SmallLab) CutPower(n *SmallNode) {
-	a.Mu.Lock()
+func (l *SmallLab) CutPower(n *SmallNode) {
+	l.Mu.Lock()
 	n.faultInjected = true
-	a.RecordEvent("%s loses its power", n.Name)
-	a.Mu.Unlock()
+	l.RecordEvent("%s loses its power", n.Name)
+	l.Mu.Unlock()
 	n.Machine.CutPower()
 }
 
 // NewSmallWithoutFaults returns a small lab in which no reset fails and no pod is blocked.
 func NewSmallWithoutFaults(t *testing.T) *SmallLab {
 	t.Helper()
-	a := NewSmall(t, 1)
-	a.FaultRand = nil
-	for _, p := range a.Pods {
+	l := NewSmall(t, 1)
+	l.FaultRand = nil
+	for _, p := range l.Pods {
 		p.Blocked = false
 	}
-	return a
+	return l
 }
 
-// LoseNodes returns a function that cuts the power of nodes and waits until Kubernetes has noticed.
-func LoseNodes(names ...string) func(*SmallLab) {
-	return func(a *SmallLab) {
+// PowerCutSetup returns a setup function that cuts the power of the nodes and waits until Kubernetes has noticed.
+func PowerCutSetup(names ...string) func(*SmallLab) {
+	return func(l *SmallLab) {
 		for _, name := range names {
-			a.CutPower(a.Node(name))
+			l.CutPower(l.Node(name))
 		}
-		a.Sleep(2 * time.Minute)
+		l.Sleep(2 * time.Minute)
 	}
 }
 
 // NewSmallInSync returns a small lab with a running engine, whose nodes run their rendered machine configs.
 func NewSmallInSync(t *testing.T, seed uint64) *SmallLab {
 	t.Helper()
-	a := NewSmall(t, seed)
-	a.Mu.Lock()
-	for _, n := range a.Nodes {
+	l := NewSmall(t, seed)
+	l.Mu.Lock()
+	for _, n := range l.Nodes {
 		if n.Configs != nil {
 			n.RunningConfig, n.BootConfig = n.Configs[0], n.Configs[0]
 		}
 	}
-	a.Mu.Unlock()
-	a.StartManager(t)
-	return a
+	l.Mu.Unlock()
+	l.StartManager(t)
+	return l
 }
 
 // InstallStep stands in for an install: it gives a server the machine config of its records and boots it.
-func (a *SmallLab) InstallStep(ctx context.Context, run *workflow.Run) error {
-	s, _, err := a.Ops.ServerAndDriver(ctx, run)
+func (l *SmallLab) InstallStep(ctx context.Context, run *workflow.Run) error {
+	s, _, err := l.Ops.ServerAndDriver(ctx, run)
 	if err != nil || s.IsNode() {
 		return err
 	}
-	if err := a.Ops.CheckNotEtcdMember(ctx, s); err != nil {
+	if err := l.Ops.CheckNotEtcdMember(ctx, s); err != nil {
 		return err
 	}
-	made, err := a.Ops.Renderer.MachineConfig(ctx, s)
+	rendered, err := l.Ops.Renderer.MachineConfig(ctx, s)
 	if err != nil {
 		return err
 	}
-	config, err := configloader.NewFromBytes(made.YAML)
+	config, err := configloader.NewFromBytes(rendered.YAML)
 	if err != nil {
 		return err
 	}
 	if s.State != fleet.Installing {
-		if err := a.Store.SetState(ctx, s.ID, s.State, fleet.Installing); err != nil {
+		if err := l.Store.SetState(ctx, s.ID, s.State, fleet.Installing); err != nil {
 			return err
 		}
 	}
 
-	n := a.Node(s.Name)
+	n := l.Node(s.Name)
 	n.Machine.CutPower()
-	a.Mu.Lock()
+	l.Mu.Lock()
 	n.controlPlane, n.BootConfig = s.Assignment.Role == fleet.ControlPlane, config
 	n.Blank, n.EtcdEmpty, n.RemovedFromEtcd = false, true, false
-	n.smallSystems = smallSystems{Talos: SmallTalos}
-	a.Mu.Unlock()
+	n.nodeVersions = nodeVersions{Talos: SmallTalos}
+	l.Mu.Unlock()
 	n.Machine.PowerOn()
-	return a.Store.SetState(ctx, s.ID, fleet.Installing, fleet.Configured)
+	return l.Store.SetState(ctx, s.ID, fleet.Installing, fleet.Configured)
 }
 
-func (a *SmallLab) waitForInstall(ctx context.Context, run *workflow.Run) error {
-	s, _, err := a.Ops.ServerAndDriver(ctx, run)
+func (l *SmallLab) waitForInstall(ctx context.Context, run *workflow.Run) error {
+	s, _, err := l.Ops.ServerAndDriver(ctx, run)
 	if err != nil {
 		return err
 	}
-	if err := a.Ops.WaitForReady(ctx, run, s, a.Ops.NotReadyReason); err != nil {
+	if err := l.Ops.WaitForReady(ctx, run, s, l.Ops.NotReadyReason); err != nil {
 		return err
 	}
-	return a.Ops.SetServerState(ctx, s, fleet.Ready)
+	return l.Ops.SetServerState(ctx, s, fleet.Ready)
 }

@@ -17,7 +17,7 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// etcdDatabase returns a database that a real etcd wrote, which stands for the data of every member.
+// etcdDatabase returns a database written by a real etcd. Every member serves it as its data.
 var etcdDatabase = sync.OnceValues(func() ([]byte, error) {
 	packed, err := os.Open("../../snapshot/testdata/etcd-3.4.db.gz") // relative to a subpackage of operation
 	if err != nil {
@@ -32,8 +32,8 @@ var etcdDatabase = sync.OnceValues(func() ([]byte, error) {
 })
 
 // EtcdSnapshot needs a running member, but no quorum.
-func (v *machineService) EtcdSnapshot(_ *machine.EtcdSnapshotRequest, out grpc.ServerStreamingServer[common.Data]) error {
-	if err := v.requireEtcd(out.Context()); err != nil {
+func (svc *machineService) EtcdSnapshot(_ *machine.EtcdSnapshotRequest, out grpc.ServerStreamingServer[common.Data]) error {
+	if err := svc.requireEtcd(out.Context()); err != nil {
 		return err
 	}
 	data, err := etcdDatabase()
@@ -44,24 +44,24 @@ func (v *machineService) EtcdSnapshot(_ *machine.EtcdSnapshotRequest, out grpc.S
 }
 
 // Copy returns the database file of a stopped member as an archive. The file has no checksum.
-func (v *machineService) Copy(_ *machine.CopyRequest, out grpc.ServerStreamingServer[common.Data]) error {
+func (svc *machineService) Copy(_ *machine.CopyRequest, out grpc.ServerStreamingServer[common.Data]) error {
 	data, err := etcdDatabase()
 	if err != nil {
 		return err
 	}
 	data = data[:len(data)/512*512]
 	var packed bytes.Buffer
-	zip := gzip.NewWriter(&packed)
-	files := tar.NewWriter(zip)
+	gz := gzip.NewWriter(&packed)
+	files := tar.NewWriter(gz)
 	_ = files.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: "db", Size: int64(len(data)), Mode: 0o600})
 	_, _ = files.Write(data)
 	_ = files.Close()
-	_ = zip.Close()
+	_ = gz.Close()
 	return out.Send(&common.Data{Bytes: packed.Bytes()})
 }
 
 // EtcdRecover receives a snapshot, which is lost at the next boot.
-func (v *machineService) EtcdRecover(in grpc.ClientStreamingServer[common.Data, machine.EtcdRecoverResponse]) error {
+func (svc *machineService) EtcdRecover(in grpc.ClientStreamingServer[common.Data, machine.EtcdRecoverResponse]) error {
 	size := 0
 	for {
 		part, err := in.Recv()
@@ -73,15 +73,15 @@ func (v *machineService) EtcdRecover(in grpc.ClientStreamingServer[common.Data, 
 		}
 		size += len(part.GetBytes())
 	}
-	v.n.c.Mu.Lock()
-	v.n.snapshotSize = size
-	v.n.c.Mu.Unlock()
+	svc.n.c.Mu.Lock()
+	svc.n.snapshotSize = size
+	svc.n.c.Mu.Unlock()
 	return in.SendAndClose(&machine.EtcdRecoverResponse{Messages: []*machine.EtcdRecover{{}}})
 }
 
 // Bootstrap starts etcd from the uploaded snapshot. It records a violation if another etcd still exists.
-func (v *machineService) Bootstrap(_ context.Context, in *machine.BootstrapRequest) (*machine.BootstrapResponse, error) {
-	n, c := v.n, v.n.c
+func (svc *machineService) Bootstrap(_ context.Context, in *machine.BootstrapRequest) (*machine.BootstrapResponse, error) {
+	n, c := svc.n, svc.n.c
 	c.Mu.Lock()
 	defer c.Mu.Unlock()
 	switch {
@@ -96,11 +96,11 @@ func (v *machineService) Bootstrap(_ context.Context, in *machine.BootstrapReque
 		}
 		o.Member = false
 	}
-	c.joined++
-	n.MemberID, n.Member, n.EtcdEmpty, n.snapshotSize = 100+c.joined, true, false, 0
+	c.joinCount++
+	n.MemberID, n.Member, n.EtcdEmpty, n.snapshotSize = 100+c.joinCount, true, false, 0
 	return &machine.BootstrapResponse{Messages: []*machine.Bootstrap{{}}}, nil
 }
 
-func (v *machineService) ServiceRestart(context.Context, *machine.ServiceRestartRequest) (*machine.ServiceRestartResponse, error) {
+func (svc *machineService) ServiceRestart(context.Context, *machine.ServiceRestartRequest) (*machine.ServiceRestartResponse, error) {
 	return &machine.ServiceRestartResponse{Messages: []*machine.ServiceRestart{{}}}, nil
 }

@@ -21,8 +21,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// smallData is the state on a node's disks, and its etcd membership. The cluster's Mu guards it.
-type smallData struct {
+// nodeData is the state on a node's disks, and its etcd membership. The cluster's Mu guards it.
+type nodeData struct {
 	Blank           bool // has no machine config and waits in maintenance mode
 	Member          bool // is a member of etcd
 	EtcdEmpty       bool // has no etcd data
@@ -67,18 +67,17 @@ func (n *SmallNode) EncryptEphemeral() {
 	n.encrypted = true
 }
 
-// RefuseResets sets whether the node rejects resets.
-func (n *SmallNode) RefuseResets(yes bool) {
+func (n *SmallNode) SetRefuseResets(refuse bool) {
 	n.c.Mu.Lock()
 	defer n.c.Mu.Unlock()
-	n.refusesResets = yes
+	n.refusesResets = refuse
 }
 
 // Reset schedules a wipe for the end of the current boot.
-func (v *machineService) Reset(_ context.Context, in *machine.ResetRequest) (*machine.ResetResponse, error) {
-	v.n.c.Mu.Lock()
-	refuses := v.n.refusesResets
-	v.n.c.Mu.Unlock()
+func (svc *machineService) Reset(_ context.Context, in *machine.ResetRequest) (*machine.ResetResponse, error) {
+	svc.n.c.Mu.Lock()
+	refuses := svc.n.refusesResets
+	svc.n.c.Mu.Unlock()
 	if refuses {
 		return nil, status.Error(codes.Unknown, "failed to reset: volume is not located")
 	}
@@ -86,10 +85,10 @@ func (v *machineService) Reset(_ context.Context, in *machine.ResetRequest) (*ma
 	if in.GetReboot() {
 		halt = world.Reboot
 	}
-	if v.n.requestHalt(halt) {
-		v.n.c.Mu.Lock()
-		v.n.PendingReset = in
-		v.n.c.Mu.Unlock()
+	if svc.n.requestHalt(halt) {
+		svc.n.c.Mu.Lock()
+		svc.n.PendingReset = in
+		svc.n.c.Mu.Unlock()
 	}
 	return &machine.ResetResponse{Messages: []*machine.Reset{{}}}, nil
 }
@@ -99,11 +98,11 @@ func (n *SmallNode) applyReset() {
 	c := n.c
 	c.Mu.Lock()
 	defer c.Mu.Unlock()
-	w := n.PendingReset
-	if n.PendingReset = nil; w == nil {
+	req := n.PendingReset
+	if n.PendingReset = nil; req == nil {
 		return
 	}
-	if w.GetGraceful() && n.Member {
+	if req.GetGraceful() && n.Member {
 		if c.Leader == 0 { // Talos tries for minutes, then gives up
 			return
 		}
@@ -113,15 +112,15 @@ func (n *SmallNode) applyReset() {
 	if c.FaultRand != nil && c.FaultRand.IntN(5) == 0 {
 		return
 	}
-	goes := func(label string) bool {
-		return slices.ContainsFunc(w.GetSystemPartitionsToWipe(), func(p *machine.ResetPartitionSpec) bool { return p.GetLabel() == label && p.GetWipe() })
+	wipes := func(label string) bool {
+		return slices.ContainsFunc(req.GetSystemPartitionsToWipe(), func(p *machine.ResetPartitionSpec) bool { return p.GetLabel() == label && p.GetWipe() })
 	}
-	if goes("EPHEMERAL") {
+	if wipes("EPHEMERAL") {
 		n.EtcdEmpty, n.RemovedFromEtcd, n.EtcdFailed, n.encrypted = true, false, false, false
 	}
-	n.Blank = goes("STATE")
+	n.Blank = wipes("STATE")
 	for i, name := range SmallVolumes {
-		if goes(name) {
+		if wipes(name) {
 			n.WipeCount[i]++
 			n.wipedInBoot[i] = n.Machine.BootCount() + 1
 		}
@@ -150,12 +149,12 @@ type maintenanceState struct {
 	uuid string
 }
 
-func (v maintenanceState) Get(_ context.Context, in *v1alpha1.GetRequest) (*v1alpha1.GetResponse, error) {
+func (svc maintenanceState) Get(_ context.Context, in *v1alpha1.GetRequest) (*v1alpha1.GetResponse, error) {
 	if !strings.EqualFold(in.GetType(), hardware.SystemInformationType) {
 		return nil, status.Error(codes.NotFound, "resource doesn't exist")
 	}
 	info := hardware.NewSystemInformation(hardware.SystemInformationID)
-	info.TypedSpec().UUID = v.uuid
+	info.TypedSpec().UUID = svc.uuid
 	out, err := marshalResource(info)
 	return &v1alpha1.GetResponse{Resource: out}, err
 }
@@ -182,16 +181,16 @@ func (n *SmallNode) waitForEtcd(ctx context.Context) bool {
 // joinEtcd makes a node without data a new member. The caller holds Mu.
 func (n *SmallNode) joinEtcd() {
 	if !n.Member || n.EtcdEmpty {
-		n.c.joined++
-		n.MemberID, n.Member, n.EtcdEmpty = 100+n.c.joined, true, false
+		n.c.joinCount++
+		n.MemberID, n.Member, n.EtcdEmpty = 100+n.c.joinCount, true, false
 	}
 }
 
-func (v *machineService) EtcdRemoveMemberByID(ctx context.Context, in *machine.EtcdRemoveMemberByIDRequest) (*machine.EtcdRemoveMemberByIDResponse, error) {
-	if err := v.requireEtcd(ctx); err != nil {
+func (svc *machineService) EtcdRemoveMemberByID(ctx context.Context, in *machine.EtcdRemoveMemberByIDRequest) (*machine.EtcdRemoveMemberByIDResponse, error) {
+	if err := svc.requireEtcd(ctx); err != nil {
 		return nil, err
 	}
-	c := v.n.c
+	c := svc.n.c
 	c.Mu.Lock()
 	defer c.Mu.Unlock()
 	i := slices.IndexFunc(c.Nodes, func(n *SmallNode) bool { return n.Member && n.MemberID == in.GetMemberId() })

@@ -19,8 +19,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// smallSystems holds the two Talos versions on a node's disk. The cluster's Mu guards it.
-type smallSystems struct {
+// nodeVersions holds the two Talos versions on a node's disk. The cluster's Mu guards it.
+type nodeVersions struct {
 	Talos           string            // running version
 	OtherTalos      string            // the other version on the disk, or ""
 	bootOther       bool              // the next boot uses OtherTalos
@@ -33,8 +33,8 @@ type smallSystems struct {
 }
 
 // extensions returns the extension status that names the running Talos' schematic.
-func (s *smallSystems) extensions() (all []resource.Resource) {
-	if id := s.schematics[s.Talos]; id != "" {
+func (v *nodeVersions) extensions() (all []resource.Resource) {
+	if id := v.schematics[v.Talos]; id != "" {
 		e := runtime.NewExtensionStatus(runtime.NamespaceName, "0")
 		e.TypedSpec().Metadata = extensions.Metadata{Name: "schematic", Version: id}
 		all = append(all, e)
@@ -42,13 +42,13 @@ func (s *smallSystems) extensions() (all []resource.Resource) {
 	return all
 }
 
-// selectSystem chooses the Talos for a new boot.
-func (s *smallSystems) selectSystem() {
-	s.Installing, s.Stopping = false, false
-	if s.bootOther && !s.otherFails {
-		s.Talos, s.OtherTalos, s.OnTrial = s.OtherTalos, s.Talos, true
+// selectBootVersion chooses the Talos for a new boot.
+func (v *nodeVersions) selectBootVersion() {
+	v.Installing, v.Stopping = false, false
+	if v.bootOther && !v.otherFails {
+		v.Talos, v.OtherTalos, v.OnTrial = v.OtherTalos, v.Talos, true
 	}
-	s.bootOther, s.otherFails = false, false
+	v.bootOther, v.otherFails = false, false
 }
 
 // imageService pulls any image successfully.
@@ -57,8 +57,8 @@ type imageService struct {
 	c *SmallCluster
 }
 
-func (v imageService) Pull(in *machine.ImageServicePullRequest, out grpc.ServerStreamingServer[machine.ImageServicePullResponse]) error {
-	v.c.World.Sleep(out.Context(), v.c.PullTime)
+func (svc imageService) Pull(in *machine.ImageServicePullRequest, out grpc.ServerStreamingServer[machine.ImageServicePullResponse]) error {
+	svc.c.World.Sleep(out.Context(), svc.c.PullTime)
 	return out.Send(&machine.ImageServicePullResponse{Response: &machine.ImageServicePullResponse_Name{Name: in.GetImageRef()}})
 }
 
@@ -68,8 +68,8 @@ type lifecycleService struct {
 	n *SmallNode
 }
 
-func (v *lifecycleService) Upgrade(in *machine.LifecycleServiceUpgradeRequest, out grpc.ServerStreamingServer[machine.LifecycleServiceUpgradeResponse]) error {
-	n, c, image := v.n, v.n.c, in.GetSource().GetImageName()
+func (svc *lifecycleService) Upgrade(in *machine.LifecycleServiceUpgradeRequest, out grpc.ServerStreamingServer[machine.LifecycleServiceUpgradeResponse]) error {
+	n, c, image := svc.n, svc.n.c, in.GetSource().GetImageName()
 	c.Mu.Lock()
 	boot, busy := n.BootID, n.Installing
 	if image != "" && !busy {
@@ -91,16 +91,16 @@ func (v *lifecycleService) Upgrade(in *machine.LifecycleServiceUpgradeRequest, o
 	c.Mu.Lock()
 	if n.BootID == boot {
 		n.Installing = false
-		switch luck := c.FaultRand.IntN(8); {
-		case luck == 0 && !c.InstallersSucceed:
+		switch roll := c.FaultRand.IntN(8); {
+		case roll == 0 && !c.InstallersSucceed:
 			code, n.installedInBoot = 2, "" // the installer refuses and writes nothing
-		case luck == 1 && !c.InstallersSucceed:
+		case roll == 1 && !c.InstallersSucceed:
 			code = 7
 		default:
-			from, version, _ := strings.Cut(image[strings.LastIndex(image, "/")+1:], ":")
+			schematicID, version, _ := strings.Cut(image[strings.LastIndex(image, "/")+1:], ":")
 			n.OtherTalos, n.bootOther, n.otherFails = version, true, c.FaultRand.IntN(5) == 0 && !c.InstallersSucceed
-			if len(from) == sha256.Size*2 {
-				n.schematics = map[string]string{version: from}
+			if len(schematicID) == sha256.Size*2 {
+				n.schematics = map[string]string{version: schematicID}
 			}
 		}
 	}
@@ -111,15 +111,15 @@ func (v *lifecycleService) Upgrade(in *machine.LifecycleServiceUpgradeRequest, o
 }
 
 // Rollback reboots into the other system, or cancels a pending switch to it.
-func (v *machineService) Rollback(context.Context, *machine.RollbackRequest) (*machine.RollbackResponse, error) {
-	n := v.n
+func (svc *machineService) Rollback(context.Context, *machine.RollbackRequest) (*machine.RollbackResponse, error) {
+	n := svc.n
 	n.c.Mu.Lock()
-	there := n.OtherTalos != ""
-	if there {
+	ok := n.OtherTalos != ""
+	if ok {
 		n.bootOther, n.otherFails = !n.bootOther, false
 	}
 	n.c.Mu.Unlock()
-	if !there {
+	if !ok {
 		return nil, fmt.Errorf("previous UKI not found")
 	}
 	n.requestHalt(world.Reboot)

@@ -18,7 +18,7 @@ func (l *Lab) Start(t *testing.T, v verb.Verb, ref, options string) fleet.Operat
 	return l.StartAs(t, "test", v, ref, options)
 }
 
-// StartAs is Start for another actor, such as CrashActor.
+// StartAs is like Start for another actor, such as CrashActor.
 func (l *Lab) StartAs(t *testing.T, actor string, v verb.Verb, ref, options string) fleet.Operation {
 	t.Helper()
 	op, err := l.Ops.Start(t.Context(), actor, v.Kind, ref, []byte(options))
@@ -68,8 +68,8 @@ func (l *Lab) LastBootstrap(t *testing.T, c fleet.Cluster) fleet.Operation {
 	return all[0]
 }
 
-// Leave takes a node out of its cluster, and checks that the records, Kubernetes and etcd no longer have it.
-func (l *Lab) Leave(t *testing.T, actor, name, options string) fleet.Operation {
+// LeaveAndVerify takes a node out of its cluster, and checks that the records, Kubernetes and etcd no longer have it.
+func (l *Lab) LeaveAndVerify(t *testing.T, actor, name, options string) fleet.Operation {
 	t.Helper()
 	op, err := l.Ops.Start(t.Context(), actor, verb.Leave.Kind, name, []byte(options))
 	if err != nil {
@@ -92,8 +92,8 @@ func (l *Lab) Leave(t *testing.T, actor, name, options string) fleet.Operation {
 	return op
 }
 
-// WaitReplaced waits until the operation has replaced the server old, and checks that etcd keeps its quorum meanwhile.
-func (l *Lab) WaitReplaced(t *testing.T, op fleet.Operation, old string) {
+// WaitReplaced waits until the operation has replaced oldServer, and checks that etcd keeps its quorum meanwhile.
+func (l *Lab) WaitReplaced(t *testing.T, op fleet.Operation, oldServer string) {
 	t.Helper()
 	var err error
 	for n := 0; !op.State.IsFinal(); n++ {
@@ -116,8 +116,8 @@ func (l *Lab) WaitReplaced(t *testing.T, op fleet.Operation, old string) {
 		}
 	}
 	l.WaitSuccess(t, op.ID)
-	if s := l.Server(t, old); s.State != fleet.Known || s.Assignment.Assigned() {
-		t.Errorf("%s is %s, and in cluster %q", old, s.State, s.Assignment.ClusterID)
+	if s := l.Server(t, oldServer); s.State != fleet.Known || s.Assignment.Assigned() {
+		t.Errorf("%s is %s, and in cluster %q", oldServer, s.State, s.Assignment.ClusterID)
 	}
 }
 
@@ -170,7 +170,6 @@ func (l *Lab) RunToStep(t *testing.T, kind, name, options, step string) fleet.Op
 	return op
 }
 
-// Retry retries an operation that has stopped.
 func (l *Lab) Retry(t *testing.T, id string) {
 	t.Helper()
 	if err := l.Ops.Retry(t.Context(), "test", id); err != nil {

@@ -12,31 +12,31 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
 )
 
-// WaitUntil waits until an operation is in the wanted state. It reads the operation only after writes, because polling through a
+// WaitUntil waits until done returns true for the operation. It reads the operation only after writes, because polling through a
 // simulated hour would cost more than the rest of a test.
-func (l *Lab) WaitUntil(t testing.TB, id string, within time.Duration, want func(fleet.Operation) bool) fleet.Operation {
+func (l *Lab) WaitUntil(t testing.TB, id string, timeout time.Duration, done func(fleet.Operation) bool) fleet.Operation {
 	t.Helper()
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	changes := l.Store.Changes(ctx)
-	for deadline := time.Now().Add(within); ; waitForWrite(changes, id) {
+	for deadline := time.Now().Add(timeout); ; waitForWrite(changes, id) {
 		op, err := l.Store.Operation(t.Context(), id)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if want(op) {
+		if done(op) {
 			return op
 		}
 		if time.Now().After(deadline) {
 			l.LogOperation(t, op)
-			t.Fatalf("after %s, operation %s is %s at step %q, waiting for %s", within, op.Kind, op.State, op.Step, op.WaitingFor)
+			t.Fatalf("after %s, operation %s is %s at step %q, waiting for %s", timeout, op.Kind, op.State, op.Step, op.WaitingFor)
 		}
 	}
 }
 
 // waitForWrite returns shortly after the next write of an operation, or after a second.
 func waitForWrite(changes <-chan store.Change, id string) {
-	for enough := time.After(time.Second); ; {
+	for timeout := time.After(time.Second); ; {
 		select {
 		case c, open := <-changes:
 			if !open {
@@ -48,16 +48,16 @@ func waitForWrite(changes <-chan store.Change, id string) {
 				}
 				return
 			}
-		case <-enough:
+		case <-timeout:
 			return
 		}
 	}
 }
 
 // Wait waits until an operation has ended or asks a question.
-func (l *Lab) Wait(t testing.TB, id string, within time.Duration) fleet.Operation {
+func (l *Lab) Wait(t testing.TB, id string, timeout time.Duration) fleet.Operation {
 	t.Helper()
-	return l.WaitUntil(t, id, within, func(op fleet.Operation) bool { return op.State.IsFinal() || op.State == fleet.Asking })
+	return l.WaitUntil(t, id, timeout, func(op fleet.Operation) bool { return op.State.IsFinal() || op.State == fleet.Asking })
 }
 
 // WaitForReason waits until an operation waits for a reason that contains text.
@@ -93,14 +93,13 @@ func (l *Lab) WaitSuccess(t *testing.T, id string) fleet.Operation {
 	return op
 }
 
-// WaitSuccessAfterCrashes is WaitSuccess for an operation of CrashActor, which stands still for one lease after each crash.
+// WaitSuccessAfterCrashes is like WaitSuccess for an operation of CrashActor, which stalls for one lease after each crash.
 func (l *Lab) WaitSuccessAfterCrashes(t *testing.T, id string) fleet.Operation {
 	t.Helper()
 	l.Wait(t, id, 15*time.Minute)
 	return l.WaitSuccess(t, id)
 }
 
-// OperationState returns the stored state of an operation.
 func (l *Lab) OperationState(t *testing.T, id string) fleet.OperationState {
 	t.Helper()
 	op, err := l.Store.Operation(t.Context(), id)
@@ -129,12 +128,12 @@ func Eventually(t *testing.T, what string, f func() error) {
 }
 
 // WantLog checks that the log of an operation contains each text.
-func (l *Lab) WantLog(t *testing.T, op fleet.Operation, text ...string) {
+func (l *Lab) WantLog(t *testing.T, op fleet.Operation, texts ...string) {
 	t.Helper()
-	for _, words := range text {
-		if !l.LogContains(t, op.ID, words) {
+	for _, want := range texts {
+		if !l.LogContains(t, op.ID, want) {
 			l.LogOperation(t, op)
-			t.Errorf("nobody says %q", words)
+			t.Errorf("nobody says %q", want)
 		}
 	}
 }

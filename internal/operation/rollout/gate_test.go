@@ -95,7 +95,7 @@ func TestNoNodeStartsBeforeTheGatesPass(t *testing.T) {
 				}
 				a.StartEngine(t, workflow.Options{})
 				happens(t, a, a.AddWebsiteGate(t))
-				a.CheckEnd(t)
+				a.CheckFinalState(t)
 			})
 		})
 	}

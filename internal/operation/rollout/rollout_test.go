@@ -156,7 +156,7 @@ func TestUsersControlARollOut(t *testing.T) {
 				}
 				a.StartEngine(t, workflow.Options{})
 				happens(t, a)
-				a.CheckEnd(t)
+				a.CheckFinalState(t)
 			})
 		})
 	}
