@@ -13,15 +13,15 @@ import (
 // The nodes of a cluster get their machine configs one after the other, each in an apply operation of its own. Workers come
 // first, so that a harmful config is discovered where it does the least damage.
 func (o *Operations) applyClusterDefinition() operation.Definition {
-	series := rollout.Series{
-		Verb: verb.Apply, CompareStep: "compare the nodes", UpToDate: "run the machine config of the settings already", Recompare: true, Preview: o.previewApply,
+	series := rollout.Spec{
+		Verb: verb.Apply, CompareStep: "compare the nodes", UpToDateText: "run the machine config of the settings already", RecompareOnRetry: true, Preview: o.previewApply,
 		Options: func(options any) any { return options.(verb.ApplyClusterOptions).NodeOptions() },
 	}
 	return operation.Definition{
 		Verb: verb.ApplyCluster, RetryPoint: o.rollouts.RetryPointFunc(series), OnCancel: cancelChildren, Steps: operation.FixedSteps(o.rollouts.Steps(series, "configure one after the other")...),
-		Precheck: func(ctx context.Context, req operation.Request) error { return o.rollouts.Check(ctx, req, series) },
+		Precheck: func(ctx context.Context, req operation.Request) error { return o.rollouts.Precheck(ctx, req, series) },
 		Confirmation: func(ctx context.Context, req operation.Request) (fleet.Question, error) {
-			return o.rollouts.Question(ctx, req, series, fmt.Sprintf("Give the new machine config to %%s of %s?", req.Cluster.Name), o.addPodPreviews)
+			return o.rollouts.ConfirmationQuestion(ctx, req, series, fmt.Sprintf("Give the new machine config to %%s of %s?", req.Cluster.Name), o.addPodPreviews)
 		},
 	}
 }

@@ -51,8 +51,8 @@ type kubernetesUpgrade struct {
 }
 
 // kubernetesSeries returns the roll-out that applies the rendered machine config to each node.
-func (o *Operations) kubernetesSeries() rollout.Series {
-	return rollout.Series{
+func (o *Operations) kubernetesSeries() rollout.Spec {
+	return rollout.Spec{
 		Verb: verb.ConfigApplyVerb(), Preview: o.previewApply,
 		Options: func(options any) any { return options.(verb.KubernetesOptions).NodeOptions() },
 	}

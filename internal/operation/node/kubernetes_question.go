@@ -135,7 +135,7 @@ func (o *Operations) estimateKubernetesUpgrade(ctx context.Context, req operatio
 	for _, s := range all {
 		due = append(due, rollout.PlannedNode{Request: operation.Request{Server: s}})
 	}
-	return o.rollouts.EstimateDuration(ctx, req, o.kubernetesSeries(), due)
+	return o.rollouts.DescribeExpectedDuration(ctx, req, o.kubernetesSeries(), due)
 }
 
 func serverNames(all []fleet.Server) (names []string) {

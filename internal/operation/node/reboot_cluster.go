@@ -16,12 +16,12 @@ import (
 const certExpiryWindow = 90 * 24 * time.Hour
 
 func (o *Operations) rebootClusterDefinition() operation.Definition {
-	series := rollout.Series{Verb: verb.Reboot, CompareStep: "choose the nodes", UpToDate: "need no reboot", Preview: o.previewReboot, Options: func(options any) any { return options.(verb.RebootClusterOptions).NodeOptions() }}
+	series := rollout.Spec{Verb: verb.Reboot, CompareStep: "choose the nodes", UpToDateText: "need no reboot", Preview: o.previewReboot, Options: func(options any) any { return options.(verb.RebootClusterOptions).NodeOptions() }}
 	return operation.Definition{
 		Verb: verb.RebootCluster, RetryPoint: o.rollouts.RetryPointFunc(series), OnCancel: cancelChildren, Steps: operation.FixedSteps(o.rollouts.Steps(series, "reboot one after the other")...),
-		Precheck: func(ctx context.Context, req operation.Request) error { return o.rollouts.Check(ctx, req, series) },
+		Precheck: func(ctx context.Context, req operation.Request) error { return o.rollouts.Precheck(ctx, req, series) },
 		Confirmation: func(ctx context.Context, req operation.Request) (fleet.Question, error) {
-			return o.rollouts.Question(ctx, req, series, fmt.Sprintf("Reboot %%s of %s?", req.Cluster.Name), o.addPodPreviews)
+			return o.rollouts.ConfirmationQuestion(ctx, req, series, fmt.Sprintf("Reboot %%s of %s?", req.Cluster.Name), o.addPodPreviews)
 		},
 	}
 }

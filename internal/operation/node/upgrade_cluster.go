@@ -16,8 +16,8 @@ import (
 )
 
 func (o *Operations) upgradeClusterDefinition() operation.Definition {
-	series := rollout.Series{
-		Verb: verb.Upgrade, CompareStep: "choose the nodes", UpToDate: "run that Talos already", Recompare: true, Preview: o.previewUpgrade,
+	series := rollout.Spec{
+		Verb: verb.Upgrade, CompareStep: "choose the nodes", UpToDateText: "run that Talos already", RecompareOnRetry: true, Preview: o.previewUpgrade,
 		Options: func(options any) any { return options.(verb.UpgradeClusterOptions).NodeOptions() },
 	}
 	return operation.Definition{
@@ -61,7 +61,7 @@ func (o *Operations) upgradeClusterDefinition() operation.Definition {
 					return o.checkKubernetesBeforeTalos(ctx, req, needed)
 				}
 			}
-			return o.rollouts.Check(ctx, req, series)
+			return o.rollouts.Precheck(ctx, req, series)
 		},
 		Confirmation: func(ctx context.Context, req operation.Request) (q fleet.Question, err error) {
 			options := req.Options.(verb.UpgradeClusterOptions)
@@ -78,7 +78,7 @@ func (o *Operations) upgradeClusterDefinition() operation.Definition {
 					return o.kubernetesBeforeTalosQuestion(ctx, req, needed, req.Cluster.WantedTalos)
 				}
 			}
-			q, err = o.rollouts.Question(ctx, req, series, fmt.Sprintf("Upgrade %%s of %s to Talos %s?", req.Cluster.Name, req.Cluster.WantedTalos), o.addPodPreviews)
+			q, err = o.rollouts.ConfirmationQuestion(ctx, req, series, fmt.Sprintf("Upgrade %%s of %s to Talos %s?", req.Cluster.Name, req.Cluster.WantedTalos), o.addPodPreviews)
 			if later := o.describeLaterHops(req.Cluster.KubernetesVersion, targetKubernetes(req)); err == nil && options.Kubernetes != "" && later != "" {
 				q.Text, q.Answers = strings.TrimSpace(cmp.Or(q.Text, q.Title)+later), []string{req.Cluster.Name}
 			}

@@ -68,18 +68,18 @@ func (c *Controller) Stop(ctx context.Context, actor, id string) error {
 
 // LeaveOut makes a roll-out skip a node that it has not started yet.
 func (c *Controller) LeaveOut(ctx context.Context, actor, id, node, why string) error {
-	return c.updateControl(ctx, actor, id, "leave-out", "leaves out "+node, func(control *Control, r State) error {
-		i := slices.IndexFunc(r.Nodes, func(n Node) bool { return strings.EqualFold(n.Name, node) || n.ServerID == node })
+	return c.updateControl(ctx, actor, id, "leave-out", "leaves out "+node, func(control *Control, state State) error {
+		i := slices.IndexFunc(state.Nodes, func(n Node) bool { return strings.EqualFold(n.Name, node) || n.ServerID == node })
 		switch {
 		case i < 0:
 			return fleet.Errorf(fleet.NotFound, "operation %s has no node %s", id, node).WithHint("see its nodes: %s", fleet.Command("operation show", id))
-		case r.Nodes[i].Status != NodePending:
-			return fleet.Errorf(fleet.Conflict, "%s is %s already", node, r.Nodes[i].Status)
+		case state.Nodes[i].Status != NodePending:
+			return fleet.Errorf(fleet.Conflict, "%s is %s already", node, state.Nodes[i].Status)
 		}
 		if control.SkipReasons == nil {
 			control.SkipReasons = map[string]string{}
 		}
-		control.SkipReasons[r.Nodes[i].ServerID] = strings.TrimSuffix(fmt.Sprintf("%s wanted that: %s", actor, strings.TrimSpace(why)), ": ")
+		control.SkipReasons[state.Nodes[i].ServerID] = strings.TrimSuffix(fmt.Sprintf("%s wanted that: %s", actor, strings.TrimSpace(why)), ": ")
 		return nil
 	})
 }
@@ -96,30 +96,30 @@ func (c *Controller) updateControl(ctx context.Context, actor, id, action, audit
 	case op.State.IsFinal():
 		return fleet.Errorf(fleet.Conflict, "operation %s is over already: %s", id, op.State)
 	}
-	r, err := c.State(ctx, id)
+	state, err := c.State(ctx, id)
 	if err != nil {
 		return err
 	}
 
 	for changed := false; !changed; {
-		was, err := c.ops.Store.Setting(ctx, controlKey(id))
+		oldValue, err := c.ops.Store.Setting(ctx, controlKey(id))
 		if err != nil {
 			return err
 		}
 		var control Control
-		if was != "" {
-			if err := json.Unmarshal([]byte(was), &control); err != nil {
+		if oldValue != "" {
+			if err := json.Unmarshal([]byte(oldValue), &control); err != nil {
 				return err
 			}
 		}
-		if err := change(&control, r); err != nil {
+		if err := change(&control, state); err != nil {
 			return err
 		}
 		text, err := json.Marshal(control)
 		if err != nil {
 			return err
 		}
-		if changed, err = c.ops.Store.CompareAndSwapSetting(ctx, controlKey(id), was, string(text)); err != nil {
+		if changed, err = c.ops.Store.CompareAndSwapSetting(ctx, controlKey(id), oldValue, string(text)); err != nil {
 			return err
 		}
 	}

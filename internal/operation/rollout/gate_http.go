@@ -45,16 +45,16 @@ func (c *Controller) checkHTTPGate(ctx context.Context, cluster fleet.Cluster, g
 			return c.dialPublic(ctx, network, addr, nodeAddrs)
 		}},
 	}
-	begun := time.Now()
+	start := time.Now()
 	response, err := client.Do(request)
-	if urlErr, is := errors.AsType[*url.Error](err); is {
+	if urlErr, ok := errors.AsType[*url.Error](err); ok {
 		return false, urlErr.Err.Error(), nil // without the URL, which the gate already shows
 	}
 	if err != nil {
 		return false, "", err
 	}
 	defer response.Body.Close()
-	return response.StatusCode == g.Status, fmt.Sprintf("%d after %d ms", response.StatusCode, time.Since(begun).Milliseconds()), nil
+	return response.StatusCode == g.Status, fmt.Sprintf("%d after %d ms", response.StatusCode, time.Since(start).Milliseconds()), nil
 }
 
 // dialPublic connects to a public address or to one of nodeAddrs. It resolves the name once and dials the checked address,

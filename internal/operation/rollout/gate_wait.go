@@ -22,8 +22,8 @@ const maxGateResultAge = time.Minute
 // gateTimeoutResetGap is the gap between two checks after which the gates' timeouts start over.
 const gateTimeoutResetGap = 10 * time.Minute
 
-// passGates reports whether all gates are open. If one fails for too long, it asks a person.
-func (sc *scheduler) passGates(ctx context.Context, active []int) (open bool, err error) {
+// pollGates checks the gates, saves their state, and reports whether all are open. If one fails for too long, it asks a person.
+func (sc *scheduler) pollGates(ctx context.Context, active []int) (open bool, err error) {
 	if sc.state.Gates.Open && sc.c.ops.Now().Sub(sc.state.Gates.CheckedAt) <= maxGateResultAge {
 		return true, nil
 	}
@@ -44,7 +44,7 @@ func (sc *scheduler) passGates(ctx context.Context, active []int) (open bool, er
 		g.WaitingSince = time.Time{}
 	}
 	if g.WaitingSince.IsZero() {
-		if g.WaitingSince = sc.c.ops.Now(); !g.PodsCounted || len(sc.state.WithStatus(NodeDone)) == 0 {
+		if g.WaitingSince = sc.c.ops.Now(); !g.PodsCounted || len(sc.state.IndexesWithStatus(NodeDone)) == 0 {
 			if g.UnreadyBefore, err = sc.c.CountUnreadyPods(ctx, sc.req.Cluster); err != nil {
 				return false, err
 			}
@@ -52,7 +52,7 @@ func (sc *scheduler) passGates(ctx context.Context, active []int) (open bool, er
 		}
 	}
 	results := sc.c.CheckGates(ctx, sc.req.Cluster, gates, g.UnreadyBefore)
-	if i := slices.IndexFunc(results, func(s GateResult) bool { return sc.state.AskingAbout == gateKey(s.Gate) }); i >= 0 {
+	if i := slices.IndexFunc(results, func(result GateResult) bool { return sc.state.AskingAbout == gateKey(result.Gate) }); i >= 0 {
 		return false, sc.handleGateTimeout(ctx, results[i])
 	}
 	blocking := sc.c.blockingGates(g, results, sc.c.ops.Now())
@@ -61,9 +61,9 @@ func (sc *scheduler) passGates(ctx context.Context, active []int) (open bool, er
 		g.Open, g.WaitingSince, g.PassingSince = true, time.Time{}, nil
 		return true, sc.save(ctx)
 	}
-	for _, s := range blocking {
-		if !s.Passed && sc.c.ops.Now().Sub(g.WaitingSince) >= sc.c.ops.Paced(s.Gate.Timeout) {
-			return false, sc.handleGateTimeout(ctx, s)
+	for _, result := range blocking {
+		if !result.Passed && sc.c.ops.Now().Sub(g.WaitingSince) >= sc.c.ops.Paced(result.Gate.Timeout) {
+			return false, sc.handleGateTimeout(ctx, result)
 		}
 	}
 	sc.waitingFor = "gate " + blocking[0].Gate.Name + ": " + blocking[0].Detail
@@ -78,20 +78,20 @@ func (c *Controller) blockingGates(g *GateState, results []GateResult, now time.
 	}
 	g.CheckedAt = now
 	var unstable []GateResult
-	for _, s := range results {
-		since, was := g.PassingSince[s.Gate.Name]
+	for _, result := range results {
+		since, wasPassing := g.PassingSince[result.Gate.Name]
 		switch {
-		case !s.Passed:
-			delete(g.PassingSince, s.Gate.Name)
-			blocking = append(blocking, s)
+		case !result.Passed:
+			delete(g.PassingSince, result.Gate.Name)
+			blocking = append(blocking, result)
 			continue
-		case !was:
+		case !wasPassing:
 			since = now
-			g.PassingSince[s.Gate.Name] = now
+			g.PassingSince[result.Gate.Name] = now
 		}
-		if now.Sub(since) < c.ops.Paced(s.Gate.StableFor) {
-			s.Detail = fmt.Sprintf("yes, and has to stay so for %s (%s)", fleet.FormatDuration(s.Gate.StableFor), s.Detail)
-			unstable = append(unstable, s)
+		if now.Sub(since) < c.ops.Paced(result.Gate.StableFor) {
+			result.Detail = fmt.Sprintf("yes, and has to stay so for %s (%s)", fleet.FormatDuration(result.Gate.StableFor), result.Detail)
+			unstable = append(unstable, result)
 		}
 	}
 	return append(blocking, unstable...)
@@ -99,8 +99,8 @@ func (c *Controller) blockingGates(g *GateState, results []GateResult, now time.
 
 func formatGateResults(results []GateResult) string {
 	var all []string
-	for _, s := range results {
-		all = append(all, s.Gate.Name+" ("+s.Detail+")")
+	for _, result := range results {
+		all = append(all, result.Gate.Name+" ("+result.Detail+")")
 	}
 	return strings.Join(all, ", ")
 }
@@ -108,40 +108,40 @@ func formatGateResults(results []GateResult) string {
 func gateKey(g fleet.Gate) string { return "gate " + g.Name }
 
 // handleGateTimeout asks a person how to continue after a gate has failed for too long, and acts on the answer.
-func (sc *scheduler) handleGateTimeout(ctx context.Context, s GateResult) error {
+func (sc *scheduler) handleGateTimeout(ctx context.Context, result GateResult) error {
 	answer, ok := sc.run.Answer()
-	if !ok || sc.state.AskingAbout != gateKey(s.Gate) {
-		sc.state.AskingAbout = gateKey(s.Gate)
+	if !ok || sc.state.AskingAbout != gateKey(result.Gate) {
+		sc.state.AskingAbout = gateKey(result.Gate)
 		if err := sc.run.SetBuffered(StateKey, sc.state); err != nil {
 			return err
 		}
-		return workflow.Ask(sc.gateQuestion(s))
+		return workflow.Ask(sc.gateQuestion(result))
 	}
 
 	sc.state.AskingAbout, sc.state.Gates.WaitingSince = "", sc.c.ops.Now()
 	switch strings.ToLower(strings.TrimSpace(answer)) {
 	case answerRetry:
-		sc.waitingFor = "gate " + s.Gate.Name
+		sc.waitingFor = "gate " + result.Gate.Name
 		return sc.save(ctx)
 	case answerSkip:
-		sc.state.Gates.Skipped = append(sc.state.Gates.Skipped, s.Gate.Name)
-		sc.run.Warn(ctx, "it goes on without gate %s", s.Gate.Name)
+		sc.state.Gates.Skipped = append(sc.state.Gates.Skipped, result.Gate.Name)
+		sc.run.Warn(ctx, "it goes on without gate %s", result.Gate.Name)
 		sc.waitingFor = "the other gates"
 		return sc.save(ctx)
 	}
 	if err := sc.save(ctx); err != nil {
 		return err
 	}
-	return fleet.Errorf(fleet.Refused, "ended at gate %s: %s", s.Gate.Name, s.Detail).
+	return fleet.Errorf(fleet.Refused, "ended at gate %s: %s", result.Gate.Name, result.Detail).
 		WithHint("see what the gates say now: %s. To go on with the nodes that are left: %s", fleet.Command("gate test", sc.req.Cluster.Name), operation.RetryCommand(sc.run))
 }
 
-func (sc *scheduler) gateQuestion(s GateResult) fleet.Question {
-	q := fleet.Question{Title: fmt.Sprintf("How to go on, while gate %s says no?", s.Gate.Name), Answers: []string{answerRetry, answerSkip, answerStop}}
-	text := []string{q.Title, fmt.Sprintf("It wants that %s.", s.Gate.Description()), fleet.AsSentence("It saw: " + s.Detail)}
-	if pending := sc.state.WithStatus(NodePending); len(pending) > 0 {
+func (sc *scheduler) gateQuestion(result GateResult) fleet.Question {
+	q := fleet.Question{Title: fmt.Sprintf("How to go on, while gate %s says no?", result.Gate.Name), Answers: []string{answerRetry, answerSkip, answerStop}}
+	text := []string{q.Title, fmt.Sprintf("It wants that %s.", result.Gate.Description()), fleet.AsSentence("It saw: " + result.Detail)}
+	if pending := sc.state.IndexesWithStatus(NodePending); len(pending) > 0 {
 		text = append(text, fmt.Sprintf("These have not begun: %s.", fleet.JoinTruncated(sc.state.Names(pending), maxNamesInSentence)))
 	}
-	q.Text = strings.Join(append(text, fmt.Sprintf("Answer %s to wait for it for another %s; %s to go on without this gate; %s to end this here.", answerRetry, fleet.FormatDuration(s.Gate.Timeout), answerSkip, answerStop)), " ")
+	q.Text = strings.Join(append(text, fmt.Sprintf("Answer %s to wait for it for another %s; %s to go on without this gate; %s to end this here.", answerRetry, fleet.FormatDuration(result.Gate.Timeout), answerSkip, answerStop)), " ")
 	return q
 }

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	scanTimeout        = 8 * time.Second  // for all nodes; a step has a few seconds more
+	planTimeout        = 8 * time.Second  // for all nodes; a step has a few seconds more
 	pausedPollInterval = 10 * time.Minute // resuming also wakes the roll-out
 	maxNamesInSentence = 5
 	maxNamesInPlan     = 40
@@ -61,20 +61,20 @@ func (c *Controller) SelectServers(ctx context.Context, req operation.Request) (
 	if !ok || options.NodeSelector() == "" {
 		return servers, nil
 	}
-	choice, err := fleet.ParseNodeSelector(options.NodeSelector())
+	selector, err := fleet.ParseNodeSelector(options.NodeSelector())
 	if err != nil {
 		return nil, err
 	}
-	if unknown := choice.UnknownNames(servers); len(unknown) > 0 {
+	if unknown := selector.UnknownNames(servers); len(unknown) > 0 {
 		return nil, fleet.Errorf(fleet.NotFound, "cluster %s has no node %s", req.Cluster.Name, strings.Join(unknown, ", ")).WithHint("see its nodes: %s", fleet.Command("cluster show", req.Cluster.Name))
 	}
 	labels := map[string]map[string]string{}
-	if choice.UsesLabels() {
+	if selector.UsesLabels() {
 		if labels, err = c.nodeLabels(ctx, req.Cluster); err != nil {
 			return nil, err
 		}
 	}
-	servers = slices.DeleteFunc(servers, func(s fleet.Server) bool { return !choice.Matches(&s, labels[s.Hostname()]) })
+	servers = slices.DeleteFunc(servers, func(s fleet.Server) bool { return !selector.Matches(&s, labels[s.Hostname()]) })
 	if len(servers) == 0 {
 		return nil, fleet.Errorf(fleet.NotFound, "no node of cluster %s is %s", req.Cluster.Name, options.NodeSelector()).WithHint("see its nodes: %s", fleet.Command("cluster show", req.Cluster.Name))
 	}
@@ -113,21 +113,21 @@ func MaxUnavailable(options any, nodes int) (int, error) {
 	return max(1, n), nil
 }
 
-// Scan previews the operation on each selected node. It returns the nodes that need it, and the names of the unreachable ones.
-func (c *Controller) Scan(ctx context.Context, req operation.Request, sr Series) (due []PlannedNode, unreachable []string, err error) {
+// PlanNodes previews the operation on each selected node. It returns the nodes that need it, and the names of the unreachable ones.
+func (c *Controller) Scan(ctx context.Context, req operation.Request, spec Spec) (planned []PlannedNode, unreachable []string, err error) {
 	servers, err := c.SelectServers(ctx, req)
 	if err != nil {
 		return nil, nil, err
 	}
 	all := make([]PlannedNode, len(servers))
-	bounded, cancel := context.WithTimeout(ctx, scanTimeout)
+	previewCtx, cancel := context.WithTimeout(ctx, planTimeout)
 	defer cancel()
 	operation.ForEachParallel(len(servers), func(i int) {
-		p := PlannedNode{Request: req.ForNode(sr.Verb.Kind, servers[i], sr.Options(req.Options))}
-		if p.Change, p.err = sr.Preview(bounded, req.Options, p.Request); p.err != nil && bounded.Err() != nil {
+		p := PlannedNode{Request: req.ForNode(spec.Verb.Kind, servers[i], spec.Options(req.Options))}
+		if p.Change, p.err = spec.Preview(previewCtx, req.Options, p.Request); p.err != nil && previewCtx.Err() != nil {
 			p.err = fleet.Errorf(fleet.Unavailable, "it did not answer in time")
 		}
-		if p.err == nil && p.GoesDown && !p.ChangesNetwork && c.hasStagedNetworkChange(bounded, servers[i]) {
+		if p.err == nil && p.GoesDown && !p.ChangesNetwork && c.hasStagedNetworkChange(previewCtx, servers[i]) {
 			p.ChangesNetwork, p.Notes = true, append(p.Notes, stagedNetworkNote)
 		}
 		all[i] = p
@@ -140,26 +140,26 @@ func (c *Controller) Scan(ctx context.Context, req operation.Request, sr Series)
 		case p.err != nil:
 			return nil, nil, fleet.Errorf(fleet.KindOf(p.err), "%s: %w", p.Request.Server.Name, p.err).WithCause(fleet.CauseOf(p.err)).WithHint("%s", fleet.AdviceOf(p.err))
 		case !p.UpToDate:
-			due = append(due, p)
+			planned = append(planned, p)
 		}
 	}
 	if len(unreachable) == len(all) && len(all) > 0 {
 		return nil, nil, fleet.Errorf(fleet.Refused, "no node of cluster %s says what it runs", req.Cluster.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Servers: unreachable}).WithHint("look at the nodes: %s", fleet.Command("cluster health", req.Cluster.Name))
 	}
-	return due, unreachable, ctx.Err()
+	return planned, unreachable, ctx.Err()
 }
 
-// Check refuses a roll-out that a node would reject, or that takes down a control plane which etcd's quorum needs.
-func (c *Controller) Check(ctx context.Context, req operation.Request, sr Series) error {
+// Precheck refuses a roll-out that a node would reject, or that takes down a control plane which etcd's quorum needs.
+func (c *Controller) Precheck(ctx context.Context, req operation.Request, spec Spec) error {
 	if _, err := MaxUnavailable(req.Options, 0); err != nil {
 		return err
 	}
-	due, _, err := c.Scan(ctx, req, sr)
+	planned, _, err := c.Scan(ctx, req, spec)
 	if err != nil || req.Options.(interface{ AllowsQuorumLoss() bool }).AllowsQuorumLoss() {
 		return err
 	}
-	for _, p := range due {
+	for _, p := range planned {
 		if !p.GoesDown {
 			continue
 		}
@@ -172,10 +172,10 @@ func (c *Controller) Check(ctx context.Context, req operation.Request, sr Series
 	return nil
 }
 
-// Question returns the confirmation question for a roll-out: what happens to which nodes, in which order, what stops, and how
+// ConfirmationQuestion returns the confirmation question for a roll-out: what happens to which nodes, in which order, what stops, and how
 // long it takes. titleFormat has a %s for the node count. addPods appends to each node's Summary what happens to its pods.
-func (c *Controller) Question(ctx context.Context, req operation.Request, sr Series, titleFormat string, addPods func(context.Context, operation.Request, []PlannedNode) error) (fleet.Question, error) {
-	due, unreachable, err := c.Scan(ctx, req, sr)
+func (c *Controller) ConfirmationQuestion(ctx context.Context, req operation.Request, spec Spec, titleFormat string, addPods func(context.Context, operation.Request, []PlannedNode) error) (fleet.Question, error) {
+	planned, unreachable, err := c.Scan(ctx, req, spec)
 	if err != nil {
 		return fleet.Question{}, err
 	}
@@ -183,27 +183,27 @@ func (c *Controller) Question(ctx context.Context, req operation.Request, sr Ser
 	if len(unreachable) > 0 {
 		unreachableText = " Left out, because they do not answer: " + fleet.JoinTruncated(unreachable, maxNamesInSentence) + "."
 	}
-	if len(due) == 0 {
-		return fleet.Question{Title: fmt.Sprintf("The nodes of %s %s.%s", req.Cluster.Name, sr.UpToDate, unreachableText)}, nil
+	if len(planned) == 0 {
+		return fleet.Question{Title: fmt.Sprintf("The nodes of %s %s.%s", req.Cluster.Name, spec.UpToDateText, unreachableText)}, nil
 	}
 
-	if err := addPods(ctx, req, due); err != nil {
+	if err := addPods(ctx, req, planned); err != nil {
 		return fleet.Question{}, err
 	}
 
-	q := fleet.Question{Title: fmt.Sprintf(titleFormat, FormatNodeCount(len(due))), Answers: []string{req.Cluster.Name}}
+	q := fleet.Question{Title: fmt.Sprintf(titleFormat, FormatNodeCount(len(planned))), Answers: []string{req.Cluster.Name}}
 	text := []string{q.Title}
-	groups := groupBySummary(due)
+	groups := groupBySummary(planned)
 	for _, group := range groups {
 		text = append(text, fmt.Sprintf("%s: %s", fleet.JoinTruncated(group.names, maxNamesInSentence), group.summary))
 	}
 	if len(groups) > 1 {
-		text = append(text, "In this order: "+fleet.JoinTruncated(ServerNames(due), maxNamesInPlan)+".")
+		text = append(text, "In this order: "+fleet.JoinTruncated(ServerNames(planned), maxNamesInPlan)+".")
 	}
-	if estimate := c.EstimateDuration(ctx, req, sr, due); estimate != "" {
+	if estimate := c.DescribeExpectedDuration(ctx, req, spec, planned); estimate != "" {
 		text = append(text, estimate)
 	}
-	for _, p := range due {
+	for _, p := range planned {
 		for _, note := range p.Notes {
 			if !slices.Contains(text, note) {
 				text = append(text, note)
@@ -214,8 +214,8 @@ func (c *Controller) Question(ctx context.Context, req operation.Request, sr Ser
 	return q, nil
 }
 
-func ServerNames(due []PlannedNode) (names []string) {
-	for _, p := range due {
+func ServerNames(planned []PlannedNode) (names []string) {
+	for _, p := range planned {
 		names = append(names, p.Request.Server.Name)
 	}
 	return names
@@ -249,57 +249,57 @@ func groupBySummary(all []PlannedNode) (groups []nodeGroup) {
 // estimateSampleSize is how many earlier operations an estimate is based on.
 const estimateSampleSize = 20
 
-// EstimateDuration returns a sentence on the expected duration, based on the cluster's earlier operations, or "" if there were none.
-func (c *Controller) EstimateDuration(ctx context.Context, req operation.Request, sr Series, due []PlannedNode) string {
-	earlier, err := c.ops.Store.Operations(ctx, store.OperationFilter{ClusterID: req.Cluster.ID, Kind: sr.Verb.Kind, States: []fleet.OperationState{fleet.Succeeded}, Limit: estimateSampleSize})
+// DescribeExpectedDuration returns a sentence on the expected duration, based on the cluster's earlier operations, or "" if there were none.
+func (c *Controller) DescribeExpectedDuration(ctx context.Context, req operation.Request, spec Spec, planned []PlannedNode) string {
+	earlier, err := c.ops.Store.Operations(ctx, store.OperationFilter{ClusterID: req.Cluster.ID, Kind: spec.Verb.Kind, States: []fleet.OperationState{fleet.Succeeded}, Limit: estimateSampleSize})
 	if err != nil || len(earlier) == 0 {
 		return ""
 	}
-	var took []time.Duration
+	var durations []time.Duration
 	for _, op := range earlier {
-		took = append(took, op.FinishedAt.Sub(op.CreatedAt))
+		durations = append(durations, op.FinishedAt.Sub(op.CreatedAt))
 	}
-	slices.Sort(took)
-	median := took[len(took)/2]
+	slices.Sort(durations)
+	median := durations[len(durations)/2]
 
 	workers := 0
-	for _, p := range due {
+	for _, p := range planned {
 		if p.Request.Server.Assignment.Role != fleet.ControlPlane {
 			workers++
 		}
 	}
-	limit, err := MaxUnavailable(req.Options, len(due))
+	limit, err := MaxUnavailable(req.Options, len(planned))
 	if err != nil {
 		return ""
 	}
-	batches := (workers+limit-1)/limit + len(due) - workers
+	batches := (workers+limit-1)/limit + len(planned) - workers
 	return fmt.Sprintf("Earlier ones took %s each: this takes about %s.", fleet.FormatDuration(median), fleet.FormatDuration(time.Duration(batches)*median))
 }
 
-// chooseNodes scans the nodes and stores the ones that the roll-out will work on, in order.
-func (c *Controller) chooseNodes(ctx context.Context, run *workflow.Run, sr Series) error {
+// chooseNodes plans the nodes and stores the ones that the roll-out will work on, in order.
+func (c *Controller) chooseNodes(ctx context.Context, run *workflow.Run, spec Spec) error {
 	req, err := c.ops.RequestOf(ctx, run)
 	if err != nil {
 		return err
 	}
-	due, unreachable, err := c.Scan(ctx, req, sr)
+	planned, unreachable, err := c.Scan(ctx, req, spec)
 	if err != nil {
 		return err
 	}
 	if len(unreachable) > 0 {
 		run.Warn(ctx, "left out, because they do not answer: %s. When they are back: %s", strings.Join(unreachable, ", "), fleet.Command(verb.ByKind(req.Kind).Command(), req.Cluster.Name))
 	}
-	r := State{Round: fleet.NewID(), Nodes: []Node{}}
-	for _, p := range due {
-		r.Nodes = append(r.Nodes, Node{ServerID: p.Request.Server.ID, Name: p.Request.Server.Name, ChangesNetwork: p.ChangesNetwork})
-		r.NeedsAnotherRound = r.NeedsAnotherRound || p.NeedsAnotherRound
+	state := State{Round: fleet.NewID(), Nodes: []Node{}}
+	for _, p := range planned {
+		state.Nodes = append(state.Nodes, Node{ServerID: p.Request.Server.ID, Name: p.Request.Server.Name, ChangesNetwork: p.ChangesNetwork})
+		state.NeedsAnotherRound = state.NeedsAnotherRound || p.NeedsAnotherRound
 	}
-	if len(due) == 0 {
-		run.Log(ctx, "the others %s", sr.UpToDate)
+	if len(planned) == 0 {
+		run.Log(ctx, "the others %s", spec.UpToDateText)
 	} else {
-		run.Log(ctx, "these are next, in this order: %s", strings.Join(ServerNames(due), ", "))
+		run.Log(ctx, "these are next, in this order: %s", strings.Join(ServerNames(planned), ", "))
 	}
-	return run.Set(ctx, StateKey, r)
+	return run.Set(ctx, StateKey, state)
 }
 
 const stagedNetworkNote = "A change of the network waits for this reboot, and can cut a node off: one node goes first."
@@ -309,10 +309,10 @@ func (c *Controller) hasStagedNetworkChange(ctx context.Context, s fleet.Server)
 	if !s.PendingReboot.Staged {
 		return false
 	}
-	runs, boots, err := c.ops.MachineConfigs(ctx, s)
+	running, persistent, err := c.ops.MachineConfigs(ctx, s)
 	if err != nil {
 		return true
 	}
-	d, err := diff.Compare(runs, boots, nil)
+	d, err := diff.Compare(running, persistent, nil)
 	return err != nil || !d.NetworkChanges().Empty()
 }

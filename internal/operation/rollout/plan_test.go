@@ -16,10 +16,10 @@ func BenchmarkRolloutPlan(b *testing.B) {
 	for i := range 997 {
 		names = append(names, fmt.Sprintf("worker-%d", i+1))
 	}
-	a := operationtest.NewSmallWithServers(b, names)
+	l := operationtest.NewSmallWithServers(b, names)
 	for b.Loop() {
 		begun := time.Now()
-		f, err := a.Ops.DryRun(b.Context(), verb.RebootCluster.Kind, "prod", nil)
+		f, err := l.Ops.DryRun(b.Context(), verb.RebootCluster.Kind, "prod", nil)
 		if err != nil || f.Problem != nil || f.Question.Text == "" {
 			b.Fatalf("%v, %v, %q", err, f.Problem, f.Question.Text)
 		}

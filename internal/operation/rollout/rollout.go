@@ -19,43 +19,43 @@ type Controller struct{ ops *operation.Runner }
 // New returns a controller that starts child operations through ops.
 func New(ops *operation.Runner) *Controller { return &Controller{ops} }
 
-// Series describes what a roll-out does to each node.
-type Series struct {
+// Spec describes what a roll-out does to each node.
+type Spec struct {
 	Verb verb.Verb
 	// Options derives the options for one node from the options of the roll-out.
 	Options func(whole any) any
 	// Preview returns what the operation would change on one node.
-	Preview     func(ctx context.Context, whole any, in operation.Request) (Change, error)
-	CompareStep string // name of the step that chooses the nodes
-	UpToDate    string // ends the sentence "The nodes of prod …" if no node needs anything
-	Recompare   bool   // a retry compares all nodes again, because finished nodes then need nothing
+	Preview          func(ctx context.Context, whole any, in operation.Request) (Change, error)
+	CompareStep      string // name of the step that chooses the nodes
+	UpToDateText     string // ends the sentence "The nodes of prod …" if no node needs anything
+	RecompareOnRetry bool   // all nodes are compared again, because finished nodes then need nothing
 }
 
-// Steps returns a roll-out's two steps: one chooses the nodes, and the one called name works through them.
-func (c *Controller) Steps(sr Series, name string) []workflow.Step {
+// Steps returns a roll-out's two steps: the first chooses the nodes, and the second, named advanceStep, works through them.
+func (c *Controller) Steps(spec Spec, advanceStep string) []workflow.Step {
 	return []workflow.Step{
-		{Name: sr.CompareStep, Do: func(ctx context.Context, run *workflow.Run) error { return c.chooseNodes(ctx, run, sr) }},
-		{Name: name, Do: func(ctx context.Context, run *workflow.Run) error { return c.Advance(ctx, run, sr) }},
+		{Name: spec.CompareStep, Do: func(ctx context.Context, run *workflow.Run) error { return c.chooseNodes(ctx, run, spec) }},
+		{Name: advanceStep, Do: func(ctx context.Context, run *workflow.Run) error { return c.Advance(ctx, run, spec) }},
 	}
 }
 
 // RetryPointFunc returns the function that resumes a stopped roll-out with its remaining nodes.
-func (c *Controller) RetryPointFunc(sr Series) func(context.Context, fleet.Operation, fleet.Server) (string, map[string]any, error) {
+func (c *Controller) RetryPointFunc(spec Spec) func(context.Context, fleet.Operation, fleet.Server) (string, map[string]any, error) {
 	return func(ctx context.Context, op fleet.Operation, _ fleet.Server) (string, map[string]any, error) {
-		if !operation.HasReachedStep(op, sr.CompareStep) { // it has not been confirmed yet
+		if !operation.HasReachedStep(op, spec.CompareStep) { // it has not been confirmed yet
 			return "", nil, nil
 		}
 		if err := c.ClearPauseAndStop(ctx, op.ID); err != nil {
 			return "", nil, err
 		}
-		r, err := c.State(ctx, op.ID)
-		if err != nil || sr.Recompare || len(r.Nodes) == 0 {
-			return sr.CompareStep, operation.ClearValues(StateKey), err
+		state, err := c.State(ctx, op.ID)
+		if err != nil || spec.RecompareOnRetry || len(state.Nodes) == 0 {
+			return spec.CompareStep, operation.ClearValues(StateKey), err
 		}
-		r.Round, r.AskingAbout, r.Gates = fleet.NewID(), "", GateState{UnreadyBefore: r.Gates.UnreadyBefore, PodsCounted: r.Gates.PodsCounted}
-		for _, i := range r.WithStatus(NodeActive, NodeFailed) {
-			r.Nodes[i].Status, r.Nodes[i].OperationID, r.Nodes[i].Reason = NodePending, "", ""
+		state.Round, state.AskingAbout, state.Gates = fleet.NewID(), "", GateState{UnreadyBefore: state.Gates.UnreadyBefore, PodsCounted: state.Gates.PodsCounted}
+		for _, i := range state.IndexesWithStatus(NodeActive, NodeFailed) {
+			state.Nodes[i].Status, state.Nodes[i].OperationID, state.Nodes[i].Reason = NodePending, "", ""
 		}
-		return "", map[string]any{StateKey: r}, nil
+		return "", map[string]any{StateKey: state}, nil
 	}
 }

@@ -22,24 +22,24 @@ import (
 
 func TestUsersControlARollOut(t *testing.T) {
 	t.Parallel()
-	for why, happens := range map[string]func(t *testing.T, a *operationtest.SmallLab){
-		"it goes from workers to control planes, and the leader of etcd is last": func(t *testing.T, a *operationtest.SmallLab) {
-			a.Mu.Lock()
-			a.Leader = a.Node("control-plane-1").MemberID
-			a.Mu.Unlock()
-			f, err := a.Ops.DryRun(t.Context(), verb.RebootCluster.Kind, "prod", nil)
+	for why, happens := range map[string]func(t *testing.T, l *operationtest.SmallLab){
+		"it goes from workers to control planes, and the leader of etcd is last": func(t *testing.T, l *operationtest.SmallLab) {
+			l.Mu.Lock()
+			l.Leader = l.Node("control-plane-1").MemberID
+			l.Mu.Unlock()
+			f, err := l.Ops.DryRun(t.Context(), verb.RebootCluster.Kind, "prod", nil)
 			if want := "Reboot 5 nodes of prod? "; err != nil || f.Problem != nil || !strings.HasPrefix(f.Question.Text, want) || !slices.Equal(f.Question.Answers, []string{"prod"}) {
 				t.Errorf("it asks %q, %v, %v", f.Question.Text, f.Problem, err)
 			}
-			f, err = a.Ops.DryRun(t.Context(), verb.RebootCluster.Kind, "prod", []byte(`{"waiting": true}`))
+			f, err = l.Ops.DryRun(t.Context(), verb.RebootCluster.Kind, "prod", []byte(`{"waiting": true}`))
 			if err != nil || f.Question.Text != "" || f.Question.Title != "The nodes of prod need no reboot." {
 				t.Errorf("where nothing waits, it asks %+v, %v", f.Question, err)
 			}
-			op := a.WaitSuccess(t, a.RunToStep(t, verb.RebootCluster.Kind, "prod", `{"yes": true}`, "reboot one after the other").ID)
-			children := a.Children(t, op.ID)
+			op := l.WaitSuccess(t, l.RunToStep(t, verb.RebootCluster.Kind, "prod", `{"yes": true}`, "reboot one after the other").ID)
+			children := l.Children(t, op.ID)
 			var order []string
 			for i, c := range children {
-				order = append(order, serverName(t, a.Lab, c.ServerID))
+				order = append(order, serverName(t, l.Lab, c.ServerID))
 				if i > 0 && c.CreatedAt.Before(children[i-1].FinishedAt) {
 					t.Errorf("%s begins before %s is back", order[i], order[i-1])
 				}
@@ -47,102 +47,102 @@ func TestUsersControlARollOut(t *testing.T) {
 			if got, want := strings.Join(order, " "), "worker-1 worker-2 control-plane-2 control-plane-3 control-plane-1"; got != want {
 				t.Errorf("they go in the order %s", got)
 			}
-			f, err = a.Ops.DryRun(t.Context(), verb.RebootCluster.Kind, "prod", []byte(`{"nodes": "role=worker"}`))
+			f, err = l.Ops.DryRun(t.Context(), verb.RebootCluster.Kind, "prod", []byte(`{"nodes": "role=worker"}`))
 			if err != nil || !strings.Contains(f.Question.Text, "Reboot 2 nodes of prod?") || !strings.Contains(f.Question.Text, "Earlier ones took") {
 				t.Errorf("it asks %q, %v", f.Question.Text, err)
 			}
 		},
-		"it is paused, and goes on without a node": func(t *testing.T, a *operationtest.SmallLab) {
-			op := a.RunToStep(t, verb.RebootCluster.Kind, "prod", `{"yes": true, "nodes": "role=worker"}`, "reboot one after the other")
-			if err := rollout.New(a.Ops.Runner).Pause(t.Context(), "anna", op.ID); err != nil {
+		"it is paused, and goes on without a node": func(t *testing.T, l *operationtest.SmallLab) {
+			op := l.RunToStep(t, verb.RebootCluster.Kind, "prod", `{"yes": true, "nodes": "role=worker"}`, "reboot one after the other")
+			if err := rollout.New(l.Ops.Runner).Pause(t.Context(), "anna", op.ID); err != nil {
 				t.Fatal(err)
 			}
-			a.WaitUntil(t, op.ID, time.Minute, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "anna has paused it") })
-			if got := a.RolloutSummary(t, op.ID); got != "worker-1 done, worker-2" {
+			l.WaitUntil(t, op.ID, time.Minute, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "anna has paused it") })
+			if got := l.RolloutSummary(t, op.ID); got != "worker-1 done, worker-2" {
 				t.Errorf("while it is paused: %s", got)
 			}
-			a.WaitSuccess(t, a.RunToStep(t, verb.Reboot.Kind, "control-plane-1", `{"yes": true}`, "").ID) // a paused roll-out blocks no other operation
-			operationtest.WantError(t, "a node that is done", rollout.New(a.Ops.Runner).LeaveOut(t.Context(), "anna", op.ID, "worker-1", ""), "worker-1 is done already", "")
-			if err := rollout.New(a.Ops.Runner).LeaveOut(t.Context(), "anna", op.ID, "worker-2", "an import runs"); err != nil {
+			l.WaitSuccess(t, l.RunToStep(t, verb.Reboot.Kind, "control-plane-1", `{"yes": true}`, "").ID) // a paused roll-out blocks no other operation
+			operationtest.WantError(t, "a node that is done", rollout.New(l.Ops.Runner).LeaveOut(t.Context(), "anna", op.ID, "worker-1", ""), "worker-1 is done already", "")
+			if err := rollout.New(l.Ops.Runner).LeaveOut(t.Context(), "anna", op.ID, "worker-2", "an import runs"); err != nil {
 				t.Fatal(err)
 			}
-			if err := rollout.New(a.Ops.Runner).Resume(t.Context(), "anna", op.ID); err != nil {
+			if err := rollout.New(l.Ops.Runner).Resume(t.Context(), "anna", op.ID); err != nil {
 				t.Fatal(err)
 			}
-			a.WantLog(t, a.WaitSuccess(t, op.ID), "worker-2 is left out: anna wanted that: an import runs")
-			operationtest.WantError(t, "what is over", rollout.New(a.Ops.Runner).Pause(t.Context(), "anna", op.ID), "is over already", "")
+			l.WantLog(t, l.WaitSuccess(t, op.ID), "worker-2 is left out: anna wanted that: an import runs")
+			operationtest.WantError(t, "what is over", rollout.New(l.Ops.Runner).Pause(t.Context(), "anna", op.ID), "is over already", "")
 		},
-		"it stops after the node that is away, and is taken up again": func(t *testing.T, a *operationtest.SmallLab) {
-			op := a.RunToStep(t, verb.RebootCluster.Kind, "prod", `{"yes": true, "nodes": "worker-1,worker-2"}`, "reboot one after the other")
-			if err := rollout.New(a.Ops.Runner).Stop(t.Context(), "anna", op.ID); err != nil {
+		"it stops after the node that is away, and is taken up again": func(t *testing.T, l *operationtest.SmallLab) {
+			op := l.RunToStep(t, verb.RebootCluster.Kind, "prod", `{"yes": true, "nodes": "worker-1,worker-2"}`, "reboot one after the other")
+			if err := rollout.New(l.Ops.Runner).Stop(t.Context(), "anna", op.ID); err != nil {
 				t.Fatal(err)
 			}
-			a.WaitUntil(t, op.ID, time.Minute, workflowtest.InState(fleet.Cancelled))
-			if got := a.RolloutSummary(t, op.ID); got != "worker-1 done, worker-2" {
+			l.WaitUntil(t, op.ID, time.Minute, workflowtest.InState(fleet.Cancelled))
+			if got := l.RolloutSummary(t, op.ID); got != "worker-1 done, worker-2" {
 				t.Errorf("it was stopped at %s", got)
 			}
-			if err := a.Ops.Retry(t.Context(), "test", op.ID); err != nil {
+			if err := l.Ops.Retry(t.Context(), "test", op.ID); err != nil {
 				t.Fatal(err)
 			}
-			a.WaitSuccess(t, op.ID)
-			if got := len(a.Children(t, op.ID)); got != 2 {
+			l.WaitSuccess(t, op.ID)
+			if got := len(l.Children(t, op.ID)); got != 2 {
 				t.Errorf("%d reboots for 2 nodes", got)
 			}
 		},
-		"a node fails, and nobody else goes before a person has said how to go on": func(t *testing.T, a *operationtest.SmallLab) {
-			a.Node("worker-1").Machine.SetFaults(func(f *world.Faults) { f.TalosBootHangs = true })
-			op := a.RunToStep(t, verb.RebootCluster.Kind, "prod", `{"yes": true, "nodes": "role=worker"}`, "reboot one after the other")
-			asks := a.Wait(t, op.ID, time.Hour)
+		"a node fails, and nobody else goes before a person has said how to go on": func(t *testing.T, l *operationtest.SmallLab) {
+			l.Node("worker-1").Machine.SetFaults(func(f *world.Faults) { f.TalosBootHangs = true })
+			op := l.RunToStep(t, verb.RebootCluster.Kind, "prod", `{"yes": true, "nodes": "role=worker"}`, "reboot one after the other")
+			asks := l.Wait(t, op.ID, time.Hour)
 			if asks.State != fleet.Asking || !strings.Contains(asks.Question.Text, "Its reboot failed") || !strings.Contains(asks.Question.Text, "These have not begun: worker-2.") {
 				t.Fatalf("it is %s and asks %q", asks.State, asks.Question.Text)
 			}
-			a.Node("worker-1").Machine.SetFaults(func(f *world.Faults) { f.TalosBootHangs = false })
-			a.Node("worker-1").Machine.CutPower()
-			a.Node("worker-1").Machine.PowerOn()
-			if err := a.Ops.Approve(t.Context(), "test", op.ID, "retry"); err != nil {
+			l.Node("worker-1").Machine.SetFaults(func(f *world.Faults) { f.TalosBootHangs = false })
+			l.Node("worker-1").Machine.CutPower()
+			l.Node("worker-1").Machine.PowerOn()
+			if err := l.Ops.Approve(t.Context(), "test", op.ID, "retry"); err != nil {
 				t.Fatal(err)
 			}
-			a.WaitSuccess(t, op.ID)
-			if got := a.RolloutSummary(t, op.ID); got != "worker-1 done, worker-2 done" {
+			l.WaitSuccess(t, op.ID)
+			if got := l.RolloutSummary(t, op.ID); got != "worker-1 done, worker-2 done" {
 				t.Errorf("in the end: %s", got)
 			}
 		},
-		"who takes several at once lets a node go first that is at work": func(t *testing.T, a *operationtest.SmallLab) {
-			reboot := a.Wait(t, a.RunToStep(t, verb.Reboot.Kind, "worker-1", "", "").ID, time.Hour)
-			op := a.RunToStep(t, verb.RebootCluster.Kind, "prod", `{"yes": true, "nodes": "role=worker", "atOnce": "2"}`, "reboot one after the other")
-			a.WaitUntil(t, op.ID, time.Minute, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "another operation on worker-1") })
-			if err := a.Ops.Approve(t.Context(), "test", reboot.ID, "worker-1"); err != nil {
+		"who takes several at once lets a node go first that is at work": func(t *testing.T, l *operationtest.SmallLab) {
+			reboot := l.Wait(t, l.RunToStep(t, verb.Reboot.Kind, "worker-1", "", "").ID, time.Hour)
+			op := l.RunToStep(t, verb.RebootCluster.Kind, "prod", `{"yes": true, "nodes": "role=worker", "atOnce": "2"}`, "reboot one after the other")
+			l.WaitUntil(t, op.ID, time.Minute, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "another operation on worker-1") })
+			if err := l.Ops.Approve(t.Context(), "test", reboot.ID, "worker-1"); err != nil {
 				t.Fatal(err)
 			}
-			a.WaitSuccess(t, reboot.ID)
-			a.WaitSuccess(t, op.ID)
+			l.WaitSuccess(t, reboot.ID)
+			l.WaitSuccess(t, op.ID)
 		},
-		"a node that was lost has its hour once, however often the gates say yes": func(t *testing.T, a *operationtest.SmallLab) {
-			a.Ops.Pace = 15 // gates are checked again after a minute, at any pace
-			if _, err := a.Manager.SetGate(t.Context(), "test", "prod", fleet.Gate{Name: "etcd"}); err != nil {
+		"a node that was lost has its hour once, however often the gates say yes": func(t *testing.T, l *operationtest.SmallLab) {
+			l.Ops.Pace = 15 // gates are checked again after a minute, at any pace
+			if _, err := l.Manager.SetGate(t.Context(), "test", "prod", fleet.Gate{Name: "etcd"}); err != nil {
 				t.Fatal(err)
 			}
-			a.Node("worker-1").Machine.SetFaults(func(f *world.Faults) { f.TalosBootHangs = true })
-			reboot := a.Wait(t, a.RunToStep(t, verb.Reboot.Kind, "worker-1", "", "").ID, time.Hour)
-			op := a.RunToStep(t, verb.RebootCluster.Kind, "prod", `{"yes": true, "nodes": "role=worker", "atOnce": "2"}`, "reboot one after the other")
-			a.WaitUntil(t, op.ID, time.Minute, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "another operation on worker-1") })
-			if err := a.Ops.Approve(t.Context(), "test", reboot.ID, "worker-1"); err != nil {
+			l.Node("worker-1").Machine.SetFaults(func(f *world.Faults) { f.TalosBootHangs = true })
+			reboot := l.Wait(t, l.RunToStep(t, verb.Reboot.Kind, "worker-1", "", "").ID, time.Hour)
+			op := l.RunToStep(t, verb.RebootCluster.Kind, "prod", `{"yes": true, "nodes": "role=worker", "atOnce": "2"}`, "reboot one after the other")
+			l.WaitUntil(t, op.ID, time.Minute, func(op fleet.Operation) bool { return strings.Contains(op.WaitingFor, "another operation on worker-1") })
+			if err := l.Ops.Approve(t.Context(), "test", reboot.ID, "worker-1"); err != nil {
 				t.Fatal(err)
 			}
-			a.WaitUntil(t, op.ID, time.Hour, func(op fleet.Operation) bool {
+			l.WaitUntil(t, op.ID, time.Hour, func(op fleet.Operation) bool {
 				return strings.Contains(op.WaitingFor, "To go on without it, cancel this")
 			})
-			a.WantFailure(t, op.ID, "waited 4 min for node worker-1 to be Ready", "operation retry")
+			l.WantFailure(t, op.ID, "waited 4 min for node worker-1 to be Ready", "operation retry")
 		},
-		"workers go together, control planes do not": func(t *testing.T, a *operationtest.SmallLab) {
-			op := a.WaitSuccess(t, a.RunToStep(t, verb.RebootCluster.Kind, "prod", `{"yes": true, "pods": "leave", "atOnce": "50%"}`, "reboot one after the other").ID)
-			all := a.Children(t, op.ID)
+		"workers go together, control planes do not": func(t *testing.T, l *operationtest.SmallLab) {
+			op := l.WaitSuccess(t, l.RunToStep(t, verb.RebootCluster.Kind, "prod", `{"yes": true, "pods": "leave", "atOnce": "50%"}`, "reboot one after the other").ID)
+			all := l.Children(t, op.ID)
 			if !all[1].CreatedAt.Before(all[0].FinishedAt) {
 				t.Error("the workers go one after the other")
 			}
 			for i := range all[2:] {
 				if all[i+2].CreatedAt.Before(all[i+1].FinishedAt) {
-					t.Errorf("a control plane goes before %s is back", serverName(t, a.Lab, all[i+1].ServerID))
+					t.Errorf("a control plane goes before %s is back", serverName(t, l.Lab, all[i+1].ServerID))
 				}
 			}
 		},
@@ -150,13 +150,13 @@ func TestUsersControlARollOut(t *testing.T) {
 		t.Run(why, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				a := operationtest.NewSmall(t, 0)
-				for _, p := range a.Pods {
+				l := operationtest.NewSmall(t, 0)
+				for _, p := range l.Pods {
 					p.Blocked = false
 				}
-				a.StartEngine(t, workflow.Options{})
-				happens(t, a)
-				a.CheckFinalState(t)
+				l.StartEngine(t, workflow.Options{})
+				happens(t, l)
+				l.CheckFinalState(t)
 			})
 		})
 	}
@@ -165,14 +165,14 @@ func TestUsersControlARollOut(t *testing.T) {
 func TestARollOutRejectsAnInvalidSelection(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		a := operationtest.NewSmall(t, 0)
+		l := operationtest.NewSmall(t, 0)
 		for options, words := range map[string][2]string{
 			`{"nodes": "worker-9"}`:      {"has no node worker-9", "cluster show prod"},
 			`{"nodes": "role=boss"}`:     {`there is no role "boss"`, "role=worker"},
 			`{"nodes": "location=mars"}`: {"no node of cluster prod is location=mars", "cluster show prod"},
 			`{"atOnce": "0"}`:            {`"0" is no number`, "20%"},
 		} {
-			_, err := a.Ops.Start(t.Context(), "test", verb.RebootCluster.Kind, "prod", []byte(options))
+			_, err := l.Ops.Start(t.Context(), "test", verb.RebootCluster.Kind, "prod", []byte(options))
 			if err == nil || !strings.Contains(err.Error(), words[0]) || !strings.Contains(fleet.HintOf(err), words[1]) {
 				t.Errorf("%s: %v; %s", options, err, fleet.HintOf(err))
 			}

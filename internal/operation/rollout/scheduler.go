@@ -16,7 +16,7 @@ import (
 
 // scheduler holds the state of one Advance call.
 type scheduler struct {
-	Series
+	Spec
 	c              *Controller
 	run            *workflow.Run
 	req            operation.Request
@@ -28,8 +28,8 @@ type scheduler struct {
 }
 
 // Advance updates the status of the active nodes and starts the next ones. It returns a pause until the roll-out is finished.
-func (c *Controller) Advance(ctx context.Context, run *workflow.Run, sr Series) error {
-	sc := scheduler{Series: sr, c: c, run: run}
+func (c *Controller) Advance(ctx context.Context, run *workflow.Run, spec Spec) error {
+	sc := scheduler{Spec: spec, c: c, run: run}
 	var err error
 	if sc.req, err = c.ops.RequestOf(ctx, run); err != nil {
 		return err
@@ -48,7 +48,7 @@ func (c *Controller) Advance(ctx context.Context, run *workflow.Run, sr Series) 
 		if err := sc.refreshNodes(ctx); err != nil {
 			return err
 		}
-		failed, active, pending := sc.state.WithStatus(NodeFailed), sc.state.WithStatus(NodeActive), sc.state.WithStatus(NodePending)
+		failed, active, pending := sc.state.IndexesWithStatus(NodeFailed), sc.state.IndexesWithStatus(NodeActive), sc.state.IndexesWithStatus(NodePending)
 		if len(active) == 0 {
 			if err := c.ops.UnlockPodMoves(ctx, run, sc.req.Cluster); err != nil {
 				return err
@@ -59,8 +59,8 @@ func (c *Controller) Advance(ctx context.Context, run *workflow.Run, sr Series) 
 		case len(failed) > 0 && len(active) == 0:
 			progressed, err = true, sc.handleFailedNode(ctx, &sc.state.Nodes[failed[0]])
 		case len(active)+len(pending) == 0:
-			if len(sc.state.WithStatus(NodeDone)) > 0 { // otherwise nothing has changed
-				if open, err := sc.passGates(ctx, active); err != nil || !open {
+			if len(sc.state.IndexesWithStatus(NodeDone)) > 0 { // otherwise nothing has changed
+				if open, err := sc.pollGates(ctx, active); err != nil || !open {
 					return cmp.Or(err, sc.pause(active))
 				}
 			}
@@ -86,7 +86,7 @@ func (sc *scheduler) pause(active []int) error {
 	switch {
 	case len(active) > 0:
 		interval := sc.c.ops.Paced(operation.WakeFallbackInterval)
-		if len(active) < sc.maxUnavailable && len(sc.state.WithStatus(NodePending)) > 0 { // the next node may start alongside them
+		if len(active) < sc.maxUnavailable && len(sc.state.IndexesWithStatus(NodePending)) > 0 { // the next node may start alongside them
 			interval = sc.c.ops.Paced(operation.ChildPollInterval)
 		}
 		for _, i := range active {
@@ -106,13 +106,13 @@ func (sc *scheduler) save(ctx context.Context) error { return sc.run.Set(ctx, St
 // refreshNodes updates the started nodes from their child operations.
 func (sc *scheduler) refreshNodes(ctx context.Context) error {
 	changed := false
-	for _, i := range sc.state.WithStatus(NodeActive, NodeFailed) {
+	for _, i := range sc.state.IndexesWithStatus(NodeActive, NodeFailed) {
 		n := &sc.state.Nodes[i]
 		op, err := sc.c.ops.Store.Operation(ctx, n.OperationID)
 		if err != nil {
 			return err
 		}
-		was := *n
+		before := *n
 		switch n.Status, n.QuestionLogged = NodeActive, op.State == fleet.Asking; op.State {
 		case fleet.Succeeded:
 			n.Status, n.Reason, sc.state.Gates.Open = NodeDone, "", false
@@ -120,15 +120,15 @@ func (sc *scheduler) refreshNodes(ctx context.Context) error {
 		case fleet.Failed, fleet.Cancelled:
 			n.Status, n.Reason = NodeFailed, fmt.Sprintf("its %s %s", sc.Verb.Noun, operation.DescribeOutcome(op))
 		case fleet.Asking:
-			if !was.QuestionLogged {
+			if !before.QuestionLogged {
 				sc.run.Warn(ctx, "%s asks: %s To answer: %s", n.Name, op.Question.Text, fleet.Command("operation approve", op.ID))
 			}
 		}
-		if *n != was {
+		if *n != before {
 			changed = true
 		}
 	}
-	finished := len(sc.state.WithStatus(NodeDone, NodeSkipped))
+	finished := len(sc.state.IndexesWithStatus(NodeDone, NodeSkipped))
 	sc.run.Progress(ctx, int64(finished), int64(len(sc.state.Nodes)), "nodes")
 	if !changed {
 		return nil
@@ -139,7 +139,7 @@ func (sc *scheduler) refreshNodes(ctx context.Context) error {
 // startNext starts the next node if it may be down together with the active ones.
 func (sc *scheduler) startNext(ctx context.Context, active, pending []int) (progressed bool, err error) {
 	n := &sc.state.Nodes[pending[0]]
-	if why, leaves := sc.control.SkipReasons[n.ServerID]; leaves {
+	if why, skip := sc.control.SkipReasons[n.ServerID]; skip {
 		return true, sc.skipNode(ctx, n, why)
 	}
 	s, err := sc.c.ops.Store.Server(ctx, n.ServerID)
@@ -159,7 +159,7 @@ func (sc *scheduler) startNext(ctx context.Context, active, pending []int) (prog
 			return false, err
 		}
 	}
-	if open, err := sc.passGates(ctx, active); err != nil || !open {
+	if open, err := sc.pollGates(ctx, active); err != nil || !open {
 		return false, err
 	}
 	switch allowed, err := sc.canStartAlongside(ctx, n, s, active); {
@@ -276,7 +276,7 @@ func (sc *scheduler) failedNodeQuestion(ctx context.Context, n *Node) fleet.Ques
 	if op, err := sc.c.ops.Store.Operation(ctx, n.OperationID); err == nil && op.Hint != "" {
 		text = append(text, fleet.AsSentence(op.Hint))
 	}
-	if pending := sc.state.WithStatus(NodePending); len(pending) > 0 {
+	if pending := sc.state.IndexesWithStatus(NodePending); len(pending) > 0 {
 		text = append(text, fmt.Sprintf("These have not begun: %s.", fleet.JoinTruncated(sc.state.Names(pending), maxNamesInSentence)))
 	}
 	q.Text = strings.Join(append(text, fmt.Sprintf("Answer %s to try %s again; %s to go on with the others; %s to end this here.", answerRetry, n.Name, answerSkip, answerStop)), " ")
@@ -285,7 +285,7 @@ func (sc *scheduler) failedNodeQuestion(ctx context.Context, n *Node) fleet.Ques
 
 // stop ends a roll-out that a person asked to stop after its active nodes.
 func (sc *scheduler) stop(ctx context.Context) error {
-	pending := sc.state.Names(sc.state.WithStatus(NodePending))
+	pending := sc.state.Names(sc.state.IndexesWithStatus(NodePending))
 	sc.run.Log(ctx, "these were not begun with: %s", fleet.JoinTruncated(pending, maxNamesInSentence))
 	if err := sc.save(ctx); err != nil { // flushes the log; a cancelled operation writes nothing more
 		return err
@@ -298,24 +298,24 @@ func (sc *scheduler) stop(ctx context.Context) error {
 
 // finishRound logs the skipped nodes and prepares the next round, if there is one.
 func (sc *scheduler) finishRound(ctx context.Context) (anotherRound bool, err error) {
-	if out := sc.state.Names(sc.state.WithStatus(NodeSkipped)); len(out) > 0 {
-		sc.run.Warn(ctx, "left out: %s", strings.Join(out, ", "))
+	if skipped := sc.state.Names(sc.state.IndexesWithStatus(NodeSkipped)); len(skipped) > 0 {
+		sc.run.Warn(ctx, "left out: %s", strings.Join(skipped, ", "))
 	}
 	if !sc.state.NeedsAnotherRound {
 		return false, nil
 	}
-	due, _, err := sc.c.Scan(ctx, sc.req, sc.Series)
+	planned, _, err := sc.c.Scan(ctx, sc.req, sc.Spec)
 	if err != nil {
 		return false, err
 	}
 	sc.state.Round, sc.state.NeedsAnotherRound = fleet.NewID(), false
-	for _, p := range due {
+	for _, p := range planned {
 		i := slices.IndexFunc(sc.state.Nodes, func(n Node) bool { return n.ServerID == p.Request.Server.ID && n.Status == NodeDone })
 		if i >= 0 {
 			sc.state.Nodes[i].Status, sc.state.NeedsAnotherRound = NodePending, sc.state.NeedsAnotherRound || p.NeedsAnotherRound
 		}
 	}
-	if anotherRound = len(sc.state.WithStatus(NodePending)) > 0; anotherRound {
+	if anotherRound = len(sc.state.IndexesWithStatus(NodePending)) > 0; anotherRound {
 		sc.run.Log(ctx, "all have come to the version between, and go on to the next")
 	}
 	return anotherRound, sc.save(ctx)

@@ -60,9 +60,8 @@ type GateState struct {
 	Skipped       []string             `json:"left,omitempty"` // gates that a person chose to skip
 }
 
-// WithStatus returns the indexes of the nodes that have one of the statuses.
-func (r *State) WithStatus(statuses ...NodeStatus) (all []int) {
-	for i, n := range r.Nodes {
+func (s *State) IndexesWithStatus(statuses ...NodeStatus) (all []int) {
+	for i, n := range s.Nodes {
 		if slices.Contains(statuses, n.Status) {
 			all = append(all, i)
 		}
@@ -71,18 +70,18 @@ func (r *State) WithStatus(statuses ...NodeStatus) (all []int) {
 }
 
 // Names returns the names of the nodes at the indexes.
-func (r *State) Names(indexes []int) (names []string) {
+func (s *State) Names(indexes []int) (names []string) {
 	for _, i := range indexes {
-		names = append(names, r.Nodes[i].Name)
+		names = append(names, s.Nodes[i].Name)
 	}
 	return names
 }
 
 // State reads a roll-out's progress. It is empty if the roll-out has not started, or the operation is not a roll-out.
-func (c *Controller) State(ctx context.Context, id string) (r State, err error) {
+func (c *Controller) State(ctx context.Context, id string) (state State, err error) {
 	data, err := c.ops.Store.OperationValue(ctx, id, StateKey)
 	if err != nil || len(data) == 0 {
-		return r, err
+		return state, err
 	}
-	return r, json.Unmarshal(data, &r)
+	return state, json.Unmarshal(data, &state)
 }

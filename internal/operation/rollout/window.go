@@ -23,8 +23,8 @@ func (sc *scheduler) isAllowedByWindow(ctx context.Context) (bool, error) {
 		sc.waitingFor, sc.pollInterval = "somebody to resume it: the policy is off", sc.c.ops.Paced(pausedPollInterval)
 		return false, nil
 	}
-	if n := &sc.state.Window; !n.From.Equal(window.From) {
-		n.From, n.NodesStarted = window.From, 0
+	if usage := &sc.state.Window; !usage.From.Equal(window.From) {
+		usage.From, usage.NodesStarted = window.From, 0
 	}
 	why := ""
 	if window.Contains(now) {
