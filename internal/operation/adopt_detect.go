@@ -13,21 +13,21 @@ import (
 // DetectUnadoptedNode checks whether a server already runs as a node of its assigned cluster although the records say otherwise,
 // and records the result: an install would wipe a working node. answered reports whether anything responded. An unreachable
 // server keeps its previous record.
-func (o *Runner) DetectUnadoptedNode(ctx context.Context, s fleet.Server) (answered bool, err error) {
+func (r *Runner) DetectUnadoptedNode(ctx context.Context, s fleet.Server) (answered bool, err error) {
 	if s.State != fleet.Known || !s.Assignment.Assigned() || s.Address() == "" {
 		return true, nil
 	}
-	probe := o.ProbeTalos(ctx, s)
+	probe := r.ProbeTalos(ctx, s)
 	if probe.Err != nil {
 		return errors.Is(probe.Err, syscall.ECONNREFUSED), nil // another OS runs, or Talos is restarting its API
 	}
 	why := ""
 	if probe.Configured {
-		cluster, err := o.Store.Cluster(ctx, s.Assignment.ClusterID)
+		cluster, err := r.Store.Cluster(ctx, s.Assignment.ClusterID)
 		if err != nil {
 			return true, err
 		}
-		n, err := o.IdentifyNode(ctx, &cluster, s)
+		n, err := r.IdentifyNode(ctx, &cluster, s)
 		switch {
 		case err == nil && CheckSerial(s, n.Serial) != nil:
 			return false, nil // the address has moved to another server since the last sync
@@ -41,18 +41,18 @@ func (o *Runner) DetectUnadoptedNode(ctx context.Context, s fleet.Server) (answe
 	if why == s.StateReason || why == "" && !s.IsUnadopted() {
 		return true, nil
 	}
-	if err := o.Store.SetStateWithReason(ctx, s.ID, fleet.Known, fleet.Known, why); err != nil || why == "" {
+	if err := r.Store.SetStateWithReason(ctx, s.ID, fleet.Known, fleet.Known, why); err != nil || why == "" {
 		if fleet.KindOf(err) == fleet.Conflict {
 			err = nil // an operation changed the state first
 		}
 		return true, err
 	}
-	return true, o.Audit(ctx, "talos-manager", "server.runs-already", "server", s.ID, s.Name+": "+why)
+	return true, r.Audit(ctx, "talos-manager", "server.runs-already", "server", s.ID, s.Name+": "+why)
 }
 
 // RunsAsNode reports whether the server runs Talos with its cluster's certificates, regardless of the records.
-func (o *Runner) RunsAsNode(ctx context.Context, s fleet.Server) bool {
-	node, err := o.Connect(ctx, s)
+func (r *Runner) RunsAsNode(ctx context.Context, s fleet.Server) bool {
+	node, err := r.Connect(ctx, s)
 	if err != nil {
 		return false
 	}
@@ -75,8 +75,8 @@ type RunningNode struct {
 }
 
 // IdentifyNode queries the machine at the server's address, using the cluster's certificates.
-func (o *Runner) IdentifyNode(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (n RunningNode, err error) {
-	node, err := o.ConnectWith(ctx, cluster, s)
+func (r *Runner) IdentifyNode(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (n RunningNode, err error) {
+	node, err := r.ConnectWith(ctx, cluster, s)
 	if err != nil {
 		return n, err
 	}

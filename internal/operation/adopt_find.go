@@ -13,8 +13,8 @@ import (
 
 // FindNodes queries one node of an unmanaged cluster for all its nodes. It uses Talos discovery and falls back to the Kubernetes
 // API, which works only if address is a control plane.
-func (o *Runner) FindNodes(ctx context.Context, talosconfig []byte, address string) (all []talos.ClusterNode, err error) {
-	node, err := talos.Open(ctx, talosconfig, address, o.Dial)
+func (r *Runner) FindNodes(ctx context.Context, talosconfig []byte, address string) (all []talos.ClusterNode, err error) {
+	node, err := talos.Open(ctx, talosconfig, address, r.Dial)
 	if err != nil {
 		return nil, err
 	}
@@ -35,7 +35,7 @@ func (o *Runner) FindNodes(ctx context.Context, talosconfig []byte, address stri
 	if err != nil {
 		return nil, err
 	}
-	k, err := kube.Open(config, o.Dial, net.JoinHostPort(address, APIPort))
+	k, err := kube.Open(config, r.Dial, net.JoinHostPort(address, APIPort))
 	if err != nil {
 		return nil, err
 	}
@@ -45,8 +45,8 @@ func (o *Runner) FindNodes(ctx context.Context, talosconfig []byte, address stri
 		hostname, _, _ := strings.Cut(n.Name, ".")
 		found := talos.ClusterNode{Hostname: hostname}
 		for _, ip := range n.InternalIPs {
-			if at, err := netip.ParseAddr(ip); err == nil {
-				found.Addresses = append(found.Addresses, at)
+			if addr, err := netip.ParseAddr(ip); err == nil {
+				found.Addresses = append(found.Addresses, addr)
 			}
 		}
 		all = append(all, found)

@@ -12,26 +12,26 @@ import (
 
 const backupRetryDelay = 15 * time.Minute
 
-func (o *Runner) StartBackupIfDue(ctx context.Context, c fleet.Cluster) error {
-	p, err := o.Store.BackupPlan(ctx, c.ID)
+func (r *Runner) StartBackupIfDue(ctx context.Context, c fleet.Cluster) error {
+	p, err := r.Store.BackupPlan(ctx, c.ID)
 	if err != nil || p.Interval == 0 || p.Destination == "" || c.BootstrappedAt.IsZero() {
 		return err
 	}
-	last, err := o.lastBackupTime(ctx, c)
-	if err != nil || fleet.Elapsed(o.Now(), last) < p.Interval {
+	last, err := r.lastBackupTime(ctx, c)
+	if err != nil || fleet.Elapsed(r.Now(), last) < p.Interval {
 		return err
 	}
-	tried, err := o.Store.Operations(ctx, store.OperationFilter{ClusterID: c.ID, Kind: verb.Backup.Kind, Limit: 1})
-	if err != nil || len(tried) > 0 && (!tried[0].State.IsFinal() || fleet.Elapsed(o.Now(), tried[0].CreatedAt) < min(p.Interval, backupRetryDelay)) {
+	attempts, err := r.Store.Operations(ctx, store.OperationFilter{ClusterID: c.ID, Kind: verb.Backup.Kind, Limit: 1})
+	if err != nil || len(attempts) > 0 && (!attempts[0].State.IsFinal() || fleet.Elapsed(r.Now(), attempts[0].CreatedAt) < min(p.Interval, backupRetryDelay)) {
 		return err
 	}
-	_, err = o.Start(ctx, fleet.PolicyActor, verb.Backup.Kind, c.ID, nil)
+	_, err = r.Start(ctx, fleet.PolicyActor, verb.Backup.Kind, c.ID, nil)
 	return err
 }
 
-func (o *Runner) lastBackupTime(ctx context.Context, c fleet.Cluster) (at time.Time, err error) {
-	all, err := o.Store.Backups(ctx, c.ID)
-	if all = fleet.MoveFutureDatedLast(all, o.Now()); len(all) > 0 {
+func (r *Runner) lastBackupTime(ctx context.Context, c fleet.Cluster) (at time.Time, err error) {
+	all, err := r.Store.Backups(ctx, c.ID)
+	if all = fleet.MoveFutureDatedLast(all, r.Now()); len(all) > 0 {
 		at = all[0].At
 	}
 	return at, err
@@ -41,17 +41,17 @@ func (o *Runner) lastBackupTime(ctx context.Context, c fleet.Cluster) (at time.T
 const maxDrillAge = 90 * 24 * time.Hour
 
 // backupFaults reports an overdue backup, and a restore drill that has failed or is overdue.
-func (o *Runner) backupFaults(ctx context.Context, c fleet.Cluster) ([]fleet.Fault, error) {
-	p, err := o.Store.BackupPlan(ctx, c.ID)
+func (r *Runner) backupFaults(ctx context.Context, c fleet.Cluster) ([]fleet.Fault, error) {
+	p, err := r.Store.BackupPlan(ctx, c.ID)
 	if err != nil || p.Interval == 0 {
 		return nil, err
 	}
-	last, err := o.lastBackupTime(ctx, c)
+	last, err := r.lastBackupTime(ctx, c)
 	if err != nil {
 		return nil, err
 	}
 	var all []fleet.Fault
-	if fleet.Elapsed(o.Now(), last) >= 2*p.Interval {
+	if fleet.Elapsed(r.Now(), last) >= 2*p.Interval {
 		why := "there is no backup of it yet"
 		if !last.IsZero() {
 			why = fmt.Sprintf("its last backup is of %s, and there should be one every %s", last.UTC().Format("2006-01-02 15:04"), fleet.FormatDuration(p.Interval))
@@ -61,8 +61,8 @@ func (o *Runner) backupFaults(ctx context.Context, c fleet.Cluster) ([]fleet.Fau
 	if last.IsZero() {
 		return all, nil
 	}
-	drills, err := o.Store.Drills(ctx, c.ID)
-	if why := drillProblem(c, drills, o.Now()); err == nil && why != "" {
+	drills, err := r.Store.Drills(ctx, c.ID)
+	if why := drillProblem(c, drills, r.Now()); err == nil && why != "" {
 		all = append(all, fleet.Fault{
 			Check: fleet.FaultBackup + " drill", Reason: why,
 			Hint: fleet.Advicef("on a machine that has the key of the backups: %s", fleet.Command("cluster backup drill", c.Name, "--identity=backups.key")),

@@ -40,22 +40,22 @@ type closedPorts struct{ since sync.Map }
 const closedPortTTL = time.Hour
 
 // KubeletCertificateExpiry returns when the kubelet's certificate expires. known is false if its port is unreachable.
-func (o *Runner) KubeletCertificateExpiry(ctx context.Context, s fleet.Server) (until time.Time, known bool) {
-	return o.certificateExpiry(ctx, s, KubeletPort)
+func (r *Runner) KubeletCertificateExpiry(ctx context.Context, s fleet.Server) (until time.Time, known bool) {
+	return r.certificateExpiry(ctx, s, KubeletPort)
 }
 
-func (o *Runner) certificateExpiry(ctx context.Context, s fleet.Server, port string) (until time.Time, known bool) {
-	at := s.Address() + ":" + port
-	if since, closed := o.closedPorts.since.Load(at); closed && o.Now().Sub(since.(time.Time)) < closedPortTTL {
+func (r *Runner) certificateExpiry(ctx context.Context, s fleet.Server, port string) (until time.Time, known bool) {
+	addr := s.Address() + ":" + port
+	if since, closed := r.closedPorts.since.Load(addr); closed && r.Now().Sub(since.(time.Time)) < closedPortTTL {
 		return until, false
 	}
 	err := talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
-		until, err = talos.CertificateExpiry(ctx, s.Address(), port, o.Dial)
+		until, err = talos.CertificateExpiry(ctx, s.Address(), port, r.Dial)
 		return err
 	})
 	if err != nil {
 		if ctx.Err() == nil {
-			o.closedPorts.since.Store(at, o.Now())
+			r.closedPorts.since.Store(addr, r.Now())
 		}
 		return until, false
 	}
@@ -63,7 +63,7 @@ func (o *Runner) certificateExpiry(ctx context.Context, s fleet.Server, port str
 }
 
 // certificateFaults reports node certificates that expire soon, and marks the unreadable ones as unchecked in the report.
-func (o *Runner) certificateFaults(ctx context.Context, report ClusterReport) (all []fleet.Fault) {
+func (r *Runner) certificateFaults(ctx context.Context, report ClusterReport) (all []fleet.Fault) {
 	found := make([][]fleet.Fault, len(report.Nodes))
 	ForEachParallel(len(report.Nodes), func(i int) {
 		n := &report.Nodes[i]
@@ -75,11 +75,11 @@ func (o *Runner) certificateFaults(ctx context.Context, report ClusterReport) (a
 				continue
 			}
 			check := fleet.FaultCertificate + " " + c.service
-			until, known := o.certificateExpiry(ctx, n.Server, c.port)
+			until, known := r.certificateExpiry(ctx, n.Server, c.port)
 			if !known {
 				n.unchecked = append(n.unchecked, check)
 			}
-			if left := until.Sub(o.Now()); known && left < c.warnBefore {
+			if left := until.Sub(r.Now()); known && left < c.warnBefore {
 				found[i] = append(found[i], fleet.Fault{
 					ServerID: n.Server.ID, Node: n.Server.Hostname(), Check: check, Urgent: left < c.warnBefore/4,
 					Reason: fmt.Sprintf("the certificate of %s on it ends on %s: who looks at it is refused then", c.service, until.UTC().Format("2006-01-02 15:04")),
@@ -88,8 +88,8 @@ func (o *Runner) certificateFaults(ctx context.Context, report ClusterReport) (a
 			}
 		}
 	})
-	for _, troubles := range found {
-		all = append(all, troubles...)
+	for _, faults := range found {
+		all = append(all, faults...)
 	}
 	return all
 }

@@ -23,32 +23,32 @@ const (
 )
 
 // CheckCluster returns the cluster's current and impending faults, and the underlying report, which records what could not be checked.
-func (o *Runner) CheckCluster(ctx context.Context, cluster fleet.Cluster) (all []fleet.Fault, report ClusterReport, err error) {
-	if report, err = o.InspectCluster(ctx, cluster.ID); err != nil {
+func (r *Runner) CheckCluster(ctx context.Context, cluster fleet.Cluster) (all []fleet.Fault, report ClusterReport, err error) {
+	if report, err = r.InspectCluster(ctx, cluster.ID); err != nil {
 		return nil, report, err
 	}
-	expiring, err := caExpiryFaults(cluster, o.Now())
+	expiring, err := caExpiryFaults(cluster, r.Now())
 	if err != nil {
 		return nil, report, err
 	}
-	access, err := o.accessFaults(ctx, cluster)
+	access, err := r.accessFaults(ctx, cluster)
 	if err != nil {
 		return nil, report, err
 	}
-	backups, err := o.backupFaults(ctx, cluster)
+	backups, err := r.backupFaults(ctx, cluster)
 	if err != nil {
 		return nil, report, err
 	}
-	unapproved, read, err := o.unapprovedCSRFaults(ctx, cluster)
+	unapproved, checked, err := r.unapprovedCSRFaults(ctx, cluster)
 	if err != nil {
 		return nil, report, err
 	}
-	report.Kubernetes.requestsUnread = !read
-	all = slices.Concat(report.Faults(), report.Warnings(), expiring, o.certificateFaults(ctx, report), access, backups, unapproved)
+	report.Kubernetes.csrsUnchecked = !checked
+	all = slices.Concat(report.Faults(), report.Warnings(), expiring, r.certificateFaults(ctx, report), access, backups, unapproved)
 	for i := range all {
 		all[i].ClusterID = cluster.ID
 	}
-	report.poweredOff, err = o.downgradeShutdownFaults(ctx, report, all)
+	report.poweredOff, err = r.downgradeShutdownFaults(ctx, report, all)
 	return all, report, err
 }
 
@@ -67,7 +67,7 @@ func (r ClusterReport) Warnings() (all []fleet.Fault) {
 		all = append(all, r.memberWarnings(m)...)
 	}
 	for _, n := range r.Kubernetes.Nodes {
-		if !n.Cordoned || n.HeldBy != "" {
+		if !n.Cordoned || n.CordonedByOperation != "" {
 			continue
 		}
 		all = append(all, CordonFault(n.ServerID, n.Name, r.uncordonCommand(n)))
@@ -95,16 +95,16 @@ func (r ClusterReport) memberWarnings(m etcd.Member) (all []fleet.Fault) {
 
 // caExpiryFaults reports the cluster's CAs that expire soon. Talos renews the certificates they sign, but not the CAs.
 func caExpiryFaults(cluster fleet.Cluster, now time.Time) (all []fleet.Fault, err error) {
-	authorities, err := machineconfig.ListCAs(&cluster)
+	cas, err := machineconfig.ListCAs(&cluster)
 	if err != nil {
 		return nil, err
 	}
-	for _, a := range authorities {
-		if left := a.NotAfter.Sub(now); left < caExpiryWarning {
+	for _, ca := range cas {
+		if left := ca.NotAfter.Sub(now); left < caExpiryWarning {
 			all = append(all, fleet.Fault{
-				Check: fleet.FaultCertificate + " " + a.Component, Urgent: left < caExpiryUrgent,
-				Reason: fmt.Sprintf("the certificate authority of %s ends on %s: nothing that it has signed is believed then", a.Component, a.NotAfter.UTC().Format(time.DateOnly)),
-				Hint:   caRenewalHint(cluster, a.Component),
+				Check: fleet.FaultCertificate + " " + ca.Component, Urgent: left < caExpiryUrgent,
+				Reason: fmt.Sprintf("the certificate authority of %s ends on %s: nothing that it has signed is believed then", ca.Component, ca.NotAfter.UTC().Format(time.DateOnly)),
+				Hint:   caRenewalHint(cluster, ca.Component),
 			})
 		}
 	}

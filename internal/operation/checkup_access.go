@@ -11,17 +11,17 @@ import (
 )
 
 // accessFaults reports access grants that expire soon, and an unfinished CA rotation.
-func (o *Runner) accessFaults(ctx context.Context, cluster fleet.Cluster) (all []fleet.Fault, err error) {
-	grants, err := o.Store.Grants(ctx, cluster.ID)
+func (r *Runner) accessFaults(ctx context.Context, cluster fleet.Cluster) (all []fleet.Fault, err error) {
+	grants, err := r.Store.Grants(ctx, cluster.ID)
 	if err != nil {
 		return nil, err
 	}
 	for i, g := range grants { // newest first
-		later := slices.ContainsFunc(grants[:i], func(o fleet.Grant) bool {
-			return o.Holder == g.Holder && o.API == g.API && slices.Equal(o.Roles, g.Roles)
+		renewed := slices.ContainsFunc(grants[:i], func(r fleet.Grant) bool {
+			return r.Holder == g.Holder && r.API == g.API && slices.Equal(r.Roles, g.Roles)
 		})
-		left, soon := g.ExpiresAt.Sub(o.Now()), min(fleet.GrantRenewalWindow, g.ExpiresAt.Sub(g.At)/4)
-		if later || left <= 0 || left > soon || g.ExpiresAt.Sub(g.At) < minGrantForWarning {
+		left, warnBefore := g.ExpiresAt.Sub(r.Now()), min(fleet.GrantRenewalWindow, g.ExpiresAt.Sub(g.At)/4)
+		if renewed || left <= 0 || left > warnBefore || g.ExpiresAt.Sub(g.At) < minGrantForWarning {
 			continue
 		}
 		all = append(all, fleet.Fault{
@@ -31,8 +31,8 @@ func (o *Runner) accessFaults(ctx context.Context, cluster fleet.Cluster) (all [
 		})
 	}
 
-	half, err := o.caRotationFaults(ctx, cluster)
-	return append(all, half...), err
+	rotationFaults, err := r.caRotationFaults(ctx, cluster)
+	return append(all, rotationFaults...), err
 }
 
 // minGrantForWarning is the shortest grant whose expiry causes a warning. Shorter ones are meant to expire.

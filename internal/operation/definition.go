@@ -31,17 +31,15 @@ type Definition struct {
 	WritesImage bool
 }
 
-// Register adds the operations of a subpackage.
-func (o *Runner) Register(defs ...Definition) { o.definitions = append(o.definitions, defs...) }
+func (r *Runner) Register(defs ...Definition) { r.definitions = append(r.definitions, defs...) }
 
-// Definitions returns all registered operations.
-func (o *Runner) Definitions() []Definition {
-	return o.definitions
+func (r *Runner) Definitions() []Definition {
+	return r.definitions
 }
 
 // definitionOf returns the definition of a kind of operation. It has no steps if only a later release knows the kind.
-func (o *Runner) definitionOf(kind string) Definition {
-	all := o.Definitions()
+func (r *Runner) definitionOf(kind string) Definition {
+	all := r.Definitions()
 	if i := slices.IndexFunc(all, func(def Definition) bool { return def.Kind == kind }); i >= 0 {
 		return all[i]
 	}
@@ -49,22 +47,22 @@ func (o *Runner) definitionOf(kind string) Definition {
 }
 
 // Kinds lists the operations for the engine.
-func (o *Runner) Kinds() []workflow.Kind {
+func (r *Runner) Kinds() []workflow.Kind {
 	var all []workflow.Kind
-	for _, def := range o.Definitions() {
-		all = append(all, workflow.Kind{Name: def.Kind, Steps: o.stepsOf(def), SkippableSteps: def.SkippableSteps, OnFail: def.OnFail, OnCancel: def.OnCancel, NeedsNoCleanup: def.NeedsNoCleanup})
+	for _, def := range r.Definitions() {
+		all = append(all, workflow.Kind{Name: def.Kind, Steps: r.stepsOf(def), SkippableSteps: def.SkippableSteps, OnFail: def.OnFail, OnCancel: def.OnCancel, NeedsNoCleanup: def.NeedsNoCleanup})
 	}
 	return all
 }
 
 // stepsOf returns the operation's steps, preceded by its confirmation step if it has one.
-func (o *Runner) stepsOf(def Definition) func(*workflow.Run) ([]workflow.Step, error) {
+func (r *Runner) stepsOf(def Definition) func(*workflow.Run) ([]workflow.Step, error) {
 	if def.Confirmation == nil {
 		return def.Steps
 	}
 	return func(run *workflow.Run) ([]workflow.Step, error) {
 		steps, err := def.Steps(run)
-		return append([]workflow.Step{o.confirmationStep(def.Confirmation)}, steps...), err
+		return append([]workflow.Step{r.confirmationStep(def.Confirmation)}, steps...), err
 	}
 }
 

@@ -21,7 +21,7 @@ func (req Request) ForNode(kind string, s fleet.Server, options any) Request {
 }
 
 // cachedEtcdView returns the state of the cluster's etcd, querying it at most once per check.
-func (o *Runner) cachedEtcdView(ctx context.Context, req Request) (etcd.View, error) {
+func (r *Runner) cachedEtcdView(ctx context.Context, req Request) (etcd.View, error) {
 	if req.etcd != nil {
 		req.etcd.mu.Lock()
 		view := req.etcd.view
@@ -30,19 +30,19 @@ func (o *Runner) cachedEtcdView(ctx context.Context, req Request) (etcd.View, er
 			return *view, nil
 		}
 	}
-	return o.refreshEtcdView(ctx, req)
+	return r.refreshEtcdView(ctx, req)
 }
 
 // refreshEtcdView queries etcd and updates the cache. It also queries req.Server, even if the records do not list it as a node.
-func (o *Runner) refreshEtcdView(ctx context.Context, req Request) (etcd.View, error) {
-	planes, err := o.Store.ControlPlanes(ctx, req.Cluster, fleet.NodeStates...)
+func (r *Runner) refreshEtcdView(ctx context.Context, req Request) (etcd.View, error) {
+	planes, err := r.Store.ControlPlanes(ctx, req.Cluster, fleet.NodeStates...)
 	if err != nil {
 		return etcd.View{}, err
 	}
 	if !req.Server.IsNode() {
 		planes = append(planes, req.Server)
 	}
-	view := o.Etcd.Inspect(ctx, req.Cluster, planes)
+	view := r.Etcd.Inspect(ctx, req.Cluster, planes)
 	if err := ctx.Err(); err != nil {
 		return view, err
 	}

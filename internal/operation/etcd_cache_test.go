@@ -11,19 +11,19 @@ import (
 )
 
 // All parts of a dry run share one snapshot of etcd's status.
-func TestACheckAsksEtcdOnce(t *testing.T) {
+func TestADryRunQueriesEtcdOnce(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		a := operationtest.NewSmallWithoutFaults(t)
+		l := operationtest.NewSmallWithoutFaults(t)
 		var dials atomic.Int64
-		other := a.Node("control-plane-3").Machine.IPv4.String() + ":50000"
-		a.FailDial.Store(func(addr string) bool {
+		other := l.Node("control-plane-3").Machine.IPv4.String() + ":50000"
+		l.FailDial.Store(func(addr string) bool {
 			if addr == other {
 				dials.Add(1)
 			}
 			return false
 		})
-		if _, err := a.Ops.Kubernetes(t.Context(), a.Cluster.ID); err != nil { // fetches and caches the kubeconfig
+		if _, err := l.Ops.Kubernetes(t.Context(), l.Cluster.ID); err != nil { // fetches and caches the kubeconfig
 			t.Fatal(err)
 		}
 		synctest.Wait()
@@ -37,7 +37,7 @@ func TestACheckAsksEtcdOnce(t *testing.T) {
 			{verb.Replace, "control-plane-2", `{"with": "spare-1"}`},
 		} {
 			dials.Store(0)
-			f, err := a.Ops.DryRun(t.Context(), tc.Kind, tc.name, []byte(tc.options))
+			f, err := l.Ops.DryRun(t.Context(), tc.Kind, tc.name, []byte(tc.options))
 			if err != nil || f.Problem != nil || !strings.Contains(f.Question.Text, "In etcd") {
 				t.Fatalf("%s: %v, %v: %s", tc.Kind, err, f.Problem, f.Question.Text)
 			}

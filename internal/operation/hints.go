@@ -5,7 +5,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// Commands that many hints suggest.
+// RetryCommand returns the command that retries the running operation, for use in hints.
 
 func RetryCommand(run *workflow.Run) fleet.Remedy { return fleet.Command("operation retry", run.ID()) }
 

@@ -7,10 +7,10 @@ import (
 	"github.com/talos-manager/talos-manager/internal/talos"
 )
 
-// KubeletFailure explains why the server's kubelet does not start, as a clause to append to a wait message. It returns "" if the
+// KubeletFailureSuffix explains why the server's kubelet does not start, as a clause to append to a wait message. It returns "" if the
 // kubelet has not failed or Talos does not answer.
-func (o *Runner) KubeletFailure(ctx context.Context, s fleet.Server) string {
-	node, err := o.Connect(ctx, s)
+func (r *Runner) KubeletFailureSuffix(ctx context.Context, s fleet.Server) string {
+	node, err := r.Connect(ctx, s)
 	if err != nil {
 		return ""
 	}

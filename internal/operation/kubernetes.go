@@ -19,12 +19,12 @@ import (
 )
 
 // FetchKubeconfig fetches an admin kubeconfig from the first control plane that answers.
-func (o *Runner) FetchKubeconfig(ctx context.Context, clusterRef string) ([]byte, error) {
-	cluster, err := o.Store.Cluster(ctx, clusterRef)
+func (r *Runner) FetchKubeconfig(ctx context.Context, clusterRef string) ([]byte, error) {
+	cluster, err := r.Store.Cluster(ctx, clusterRef)
 	if err != nil {
 		return nil, err
 	}
-	planes, err := o.Store.ControlPlanes(ctx, cluster, fleet.NodeStates...)
+	planes, err := r.Store.ControlPlanes(ctx, cluster, fleet.NodeStates...)
 	if err != nil {
 		return nil, err
 	}
@@ -41,7 +41,7 @@ func (o *Runner) FetchKubeconfig(ctx context.Context, clusterRef string) ([]byte
 	answers := make(chan answer, len(planes))
 	for _, s := range planes {
 		go func() {
-			config, err := o.fetchKubeconfigFrom(ctx, &cluster, s)
+			config, err := r.fetchKubeconfigFrom(ctx, &cluster, s)
 			answers <- answer{config, err}
 		}()
 	}
@@ -58,8 +58,8 @@ func (o *Runner) FetchKubeconfig(ctx context.Context, clusterRef string) ([]byte
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable})
 }
 
-func (o *Runner) fetchKubeconfigFrom(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) ([]byte, error) {
-	node, err := o.ConnectWith(ctx, cluster, s)
+func (r *Runner) fetchKubeconfigFrom(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) ([]byte, error) {
+	node, err := r.ConnectWith(ctx, cluster, s)
 	if err != nil {
 		return nil, err
 	}
@@ -74,31 +74,31 @@ func (o *Runner) fetchKubeconfigFrom(ctx context.Context, cluster *fleet.Cluster
 
 // Kubernetes connects to a cluster's API at its endpoint, falling back to its control planes. The admin kubeconfig is cached for
 // only an hour, because its certificate expires and the cluster's CA may be rotated.
-func (o *Runner) Kubernetes(ctx context.Context, clusterID string) (*kube.Cluster, error) {
-	cluster, err := o.Store.Cluster(ctx, clusterID)
+func (r *Runner) Kubernetes(ctx context.Context, clusterID string) (*kube.Cluster, error) {
+	cluster, err := r.Store.Cluster(ctx, clusterID)
 	if err != nil {
 		return nil, err
 	}
-	config, err := o.cachedKubeconfig(ctx, cluster)
+	config, err := r.cachedKubeconfig(ctx, cluster)
 	if err != nil {
 		return nil, err
 	}
-	planes, err := o.Store.ControlPlanes(ctx, cluster, fleet.NodeStates...)
+	planes, err := r.Store.ControlPlanes(ctx, cluster, fleet.NodeStates...)
 	if err != nil {
 		return nil, err
 	}
-	var others []string
+	var fallbacks []string
 	for _, s := range planes {
 		if !s.IsLost() { // a lost server's API would answer from the old etcd
-			others = append(others, net.JoinHostPort(s.Address(), APIPort))
+			fallbacks = append(fallbacks, net.JoinHostPort(s.Address(), APIPort))
 		}
 	}
-	return kube.Open(config, o.Dial, others...)
+	return kube.Open(config, r.Dial, fallbacks...)
 }
 
-func (o *Runner) cachedKubeconfig(ctx context.Context, cluster fleet.Cluster) ([]byte, error) {
-	return o.kubeconfigs.get(cluster.ID+fmt.Sprintf(" %x", sha256.Sum256(slices.Concat(cluster.Secrets, cluster.AcceptedSecrets))), o.Now(), func() ([]byte, error) {
-		config, err := o.FetchKubeconfig(ctx, cluster.ID)
+func (r *Runner) cachedKubeconfig(ctx context.Context, cluster fleet.Cluster) ([]byte, error) {
+	return r.kubeconfigs.get(cluster.ID+fmt.Sprintf(" %x", sha256.Sum256(slices.Concat(cluster.Secrets, cluster.AcceptedSecrets))), r.Now(), func() ([]byte, error) {
+		config, err := r.FetchKubeconfig(ctx, cluster.ID)
 		if fleet.CauseOf(err).Code != fleet.CodeTalosUnreachable || cluster.BootstrappedAt.IsZero() {
 			return config, err
 		}
@@ -111,15 +111,15 @@ func (o *Runner) cachedKubeconfig(ctx context.Context, cluster fleet.Cluster) ([
 const APIPort = "6443"
 
 // KubernetesVersionAt queries the version of the cluster's API server at url, without falling back to other addresses.
-func (o *Runner) KubernetesVersionAt(ctx context.Context, cluster fleet.Cluster, url string) (version string, err error) {
-	config, err := o.cachedKubeconfig(ctx, cluster)
+func (r *Runner) KubernetesVersionAt(ctx context.Context, cluster fleet.Cluster, url string) (version string, err error) {
+	config, err := r.cachedKubeconfig(ctx, cluster)
 	if err != nil {
 		return "", err
 	}
 	if config, err = kube.WithServer(config, url); err != nil {
 		return "", err
 	}
-	k, err := kube.Open(config, o.Dial)
+	k, err := kube.Open(config, r.Dial)
 	if err != nil {
 		return "", err
 	}
@@ -139,8 +139,8 @@ func EndpointPointsTo(endpoint string, s fleet.Server) bool {
 
 // EndpointProblem explains why the cluster's endpoint does not answer, or returns "" if it does. The message assumes that the
 // control planes answer.
-func (o *Runner) EndpointProblem(ctx context.Context, cluster fleet.Cluster) string {
-	_, err := o.KubernetesVersionAt(ctx, cluster, cluster.Endpoint)
+func (r *Runner) EndpointProblem(ctx context.Context, cluster fleet.Cluster) string {
+	_, err := r.KubernetesVersionAt(ctx, cluster, cluster.Endpoint)
 	if err == nil {
 		return ""
 	}
@@ -150,41 +150,41 @@ func (o *Runner) EndpointProblem(ctx context.Context, cluster fleet.Cluster) str
 
 // RecordKubernetesVersion records the Kubernetes version that a cluster runs, so that new nodes join with it whatever was
 // configured. It ignores the versions of an upgrade in progress, during which API servers of both versions answer.
-func (o *Runner) RecordKubernetesVersion(ctx context.Context, clusterID, version string) error {
-	cluster, err := o.Store.Cluster(ctx, clusterID)
+func (r *Runner) RecordKubernetesVersion(ctx context.Context, clusterID, version string) error {
+	cluster, err := r.Store.Cluster(ctx, clusterID)
 	if err != nil || cluster.KubernetesVersion == version || cluster.KubernetesUpgrade.InvolvesVersion(version) { // an upgrade records its own progress
 		return err
 	}
-	was := cluster.KubernetesVersion
-	if err := o.Store.SetKubernetesVersions(ctx, cluster, version, stillWantedVersion(cluster.WantedKubernetes, version), fleet.KubernetesUpgrade{}); err != nil {
+	previous := cluster.KubernetesVersion
+	if err := r.Store.SetKubernetesVersions(ctx, cluster, version, stillWantedVersion(cluster.WantedKubernetes, version), fleet.KubernetesUpgrade{}); err != nil {
 		return err
 	}
-	return o.Audit(ctx, "talos-manager", "cluster.kubernetes", "cluster", cluster.ID, cluster.Name+" runs Kubernetes "+version+", our records had "+was)
+	return r.Audit(ctx, "talos-manager", "cluster.kubernetes", "cluster", cluster.ID, cluster.Name+" runs Kubernetes "+version+", our records had "+previous)
 }
 
 // RecordTalosVersion records the Talos version that all nodes of a cluster run, however they got it, so that the next node gets
 // it too. The form of the machine configs stays unless the version is too old for it. A version newer than this program supports
 // is not recorded.
-func (o *Runner) RecordTalosVersion(ctx context.Context, clusterID, version string) error {
-	cluster, err := o.Store.Cluster(ctx, clusterID)
+func (r *Runner) RecordTalosVersion(ctx context.Context, clusterID, version string) error {
+	cluster, err := r.Store.Cluster(ctx, clusterID)
 	if err != nil || cluster.TalosVersion == version || machineconfig.CheckTalosVersion(version) != nil {
 		return err
 	}
-	installing, err := o.Store.CountServers(ctx, store.ServerFilter{ClusterID: clusterID, States: []fleet.State{fleet.Installing}, IncludeMissing: true})
+	installing, err := r.Store.CountServers(ctx, store.ServerFilter{ClusterID: clusterID, States: []fleet.State{fleet.Installing}, IncludeMissing: true})
 	if err != nil || installing > 0 { // installs in progress use the recorded version
 		return err
 	}
 
-	was, form := cluster, cluster.ConfigFormVersion()
+	previous, form := cluster, cluster.ConfigFormVersion()
 	cluster.TalosVersion, cluster.ConfigForm = version, ""
 	if machineconfig.IsNewerMinor(version, form) {
 		cluster.ConfigForm = form
 	}
 	cluster.WantedTalos = stillWantedVersion(cluster.WantedTalos, version)
-	if err := o.Store.PatchCluster(ctx, was, cluster); err != nil {
+	if err := r.Store.PatchCluster(ctx, previous, cluster); err != nil {
 		return err
 	}
-	return o.Audit(ctx, "talos-manager", "cluster.talos", "cluster", cluster.ID, cluster.Name+" runs Talos "+version+", our records had "+was.TalosVersion)
+	return r.Audit(ctx, "talos-manager", "cluster.talos", "cluster", cluster.ID, cluster.Name+" runs Talos "+version+", our records had "+previous.TalosVersion)
 }
 
 // stillWantedVersion returns wanted, or "" if the cluster already runs that version or a later minor.
@@ -211,20 +211,20 @@ const configCacheTTL = time.Hour
 // get returns the cached value, calling fetch if it is older than configCacheTTL. If fetch fails, get returns the stale value.
 func (c *configCache) get(key string, now time.Time, fetch func() ([]byte, error)) ([]byte, error) {
 	c.mu.Lock()
-	have := c.entries[key]
+	cached := c.entries[key]
 	c.mu.Unlock()
-	if have.value != nil && now.Sub(have.fetchedAt) < configCacheTTL {
-		return have.value, nil
+	if cached.value != nil && now.Sub(cached.fetchedAt) < configCacheTTL {
+		return cached.value, nil
 	}
-	got, err := fetch()
+	fresh, err := fetch()
 	if err != nil {
-		if have.value != nil {
-			return have.value, nil
+		if cached.value != nil {
+			return cached.value, nil
 		}
 		return nil, err
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.entries[key] = configCacheEntry{got, now}
-	return got, nil
+	c.entries[key] = configCacheEntry{fresh, now}
+	return fresh, nil
 }

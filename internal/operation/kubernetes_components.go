@@ -15,8 +15,8 @@ import (
 // specifies, or returns "" if all do. It checks what actually runs: the static pods as the kubelet sees them, and the versions
 // that the API server and the kubelet report. On a control plane the other components must be ready too, because a kubelet
 // restart restarts them.
-func (o *Runner) ComponentsPendingReason(ctx context.Context, cluster fleet.Cluster, s fleet.Server, components []string) (why string, err error) {
-	node, err := o.ConnectWith(ctx, &cluster, s)
+func (r *Runner) ComponentsPendingReason(ctx context.Context, cluster fleet.Cluster, s fleet.Server, components []string) (why string, err error) {
+	node, err := r.ConnectWith(ctx, &cluster, s)
 	if err != nil {
 		return "", err
 	}
@@ -38,13 +38,13 @@ func (o *Runner) ComponentsPendingReason(ctx context.Context, cluster fleet.Clus
 	}
 
 	if slices.Contains(components, fleet.Kubelet) {
-		if why, err = o.kubeletPendingReason(ctx, cluster, s, machineconfig.ImageVersion(images[fleet.Kubelet])); why != "" || err != nil {
+		if why, err = r.kubeletPendingReason(ctx, cluster, s, machineconfig.ImageVersion(images[fleet.Kubelet])); why != "" || err != nil {
 			return why, err
 		}
 	}
-	for _, part := range []string{fleet.APIServer, fleet.ControllerManager, fleet.Scheduler} {
-		if image := images[part]; image != "" {
-			if why := staticPodPendingReason(part, image, slices.Contains(components, part), pods); why != "" {
+	for _, component := range []string{fleet.APIServer, fleet.ControllerManager, fleet.Scheduler} {
+		if image := images[component]; image != "" {
+			if why := staticPodPendingReason(component, image, slices.Contains(components, component), pods); why != "" {
 				return why, nil
 			}
 		}
@@ -52,7 +52,7 @@ func (o *Runner) ComponentsPendingReason(ctx context.Context, cluster fleet.Clus
 	if !slices.Contains(components, fleet.APIServer) {
 		return "", nil
 	}
-	return o.apiServerVersionMismatch(ctx, cluster, s, machineconfig.ImageVersion(images[fleet.APIServer])), nil
+	return r.apiServerVersionMismatch(ctx, cluster, s, machineconfig.ImageVersion(images[fleet.APIServer])), nil
 }
 
 // staticPodPendingReason explains why a static pod is not up to date and ready, or returns "".
@@ -61,20 +61,20 @@ func staticPodPendingReason(component, image string, checkVersion bool, pods []t
 	if i < 0 {
 		return component + " does not run"
 	}
-	want, has := machineconfig.ImageVersion(image), machineconfig.ImageVersion(pods[i].Image)
+	want, running := machineconfig.ImageVersion(image), machineconfig.ImageVersion(pods[i].Image)
 	switch p := pods[i]; {
 	case p.Reason != "":
 		return fmt.Sprintf("%s does not start: %s", component, p.Reason)
-	case checkVersion && has != "" && has != want: // the image is named by digest if several tags are identical
-		return fmt.Sprintf("%s still runs %s, or %s is the same image", component, has, want)
+	case checkVersion && running != "" && running != want: // the image is named by digest if several tags are identical
+		return fmt.Sprintf("%s still runs %s, or %s is the same image", component, running, want)
 	case !p.Ready:
 		return component + " is not ready"
 	}
 	return ""
 }
 
-func (o *Runner) kubeletPendingReason(ctx context.Context, cluster fleet.Cluster, s fleet.Server, want string) (string, error) {
-	k, err := o.Kubernetes(ctx, cluster.ID)
+func (r *Runner) kubeletPendingReason(ctx context.Context, cluster fleet.Cluster, s fleet.Server, want string) (string, error) {
+	k, err := r.Kubernetes(ctx, cluster.ID)
 	if err != nil {
 		return "", err
 	}
@@ -93,8 +93,8 @@ func (o *Runner) kubeletPendingReason(ctx context.Context, cluster fleet.Cluster
 
 // apiServerVersionMismatch queries the API server itself, because a new image may contain an old binary. It returns "" if the
 // version matches or the port is unreachable.
-func (o *Runner) apiServerVersionMismatch(ctx context.Context, cluster fleet.Cluster, s fleet.Server, want string) string {
-	reported, err := o.KubernetesVersionAt(ctx, cluster, "https://"+net.JoinHostPort(s.Address(), APIPort))
+func (r *Runner) apiServerVersionMismatch(ctx context.Context, cluster fleet.Cluster, s fleet.Server, want string) string {
+	reported, err := r.KubernetesVersionAt(ctx, cluster, "https://"+net.JoinHostPort(s.Address(), APIPort))
 	if err != nil || want == "" || reported == want {
 		return ""
 	}

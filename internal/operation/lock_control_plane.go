@@ -16,12 +16,12 @@ const lockPollInterval = 5 * time.Second
 // LockControlPlane takes the cluster's lock for taking a control plane down, and holds it until the operation ends. An operation
 // that ended before its control plane was back leaves etcd a member short, and the next one waits for that: see
 // WaitUntilSafeToStop.
-func (o *Runner) LockControlPlane(ctx context.Context, run *workflow.Run, cluster fleet.Cluster) error {
+func (r *Runner) LockControlPlane(ctx context.Context, run *workflow.Run, cluster fleet.Cluster) error {
 	waitingFor := "another control plane of " + cluster.Name + " to be back"
-	return o.acquireLock(ctx, run, "control-plane-away."+cluster.ID, waitingFor, func(last fleet.Operation) error {
-		pending, err := o.isShutdownPending(ctx, last)
+	return r.acquireLock(ctx, run, "control-plane-away."+cluster.ID, waitingFor, func(last fleet.Operation) error {
+		pending, err := r.isShutdownPending(ctx, last)
 		if err == nil && pending {
-			return workflow.Wait(waitingFor, o.Paced(lockPollInterval))
+			return workflow.Wait(waitingFor, r.Paced(lockPollInterval))
 		}
 		return err
 	})
@@ -29,27 +29,27 @@ func (o *Runner) LockControlPlane(ctx context.Context, run *workflow.Run, cluste
 
 // isShutdownPending reports whether a finished operation may still take its control plane down. It may have been cancelled right
 // after requesting the shutdown.
-func (o *Runner) isShutdownPending(ctx context.Context, op fleet.Operation) (bool, error) {
-	var ended ShutdownRecord
-	data, err := o.Store.OperationValue(ctx, op.ID, ShutdownKey)
+func (r *Runner) isShutdownPending(ctx context.Context, op fleet.Operation) (bool, error) {
+	var record ShutdownRecord
+	data, err := r.Store.OperationValue(ctx, op.ID, ShutdownKey)
 	if err != nil || len(data) == 0 {
 		return false, err
 	}
-	if err := json.Unmarshal(data, &ended); err != nil {
+	if err := json.Unmarshal(data, &record); err != nil {
 		return false, err
 	}
-	if ended.BootID == "" || o.Now().After(ended.RequestedAt.Add(o.Paced(maxShutdownDelay))) {
+	if record.BootID == "" || r.Now().After(record.RequestedAt.Add(r.Paced(maxShutdownDelay))) {
 		return false, nil
 	}
-	s, err := o.Store.Server(ctx, op.ServerID)
+	s, err := r.Store.Server(ctx, op.ServerID)
 	if fleet.KindOf(err) == fleet.NotFound {
 		return false, nil
 	}
 	if err != nil {
 		return false, err
 	}
-	boot, bootErr := o.BootID(ctx, s)
-	return bootErr == nil && boot == ended.BootID, nil
+	bootID, bootErr := r.BootID(ctx, s)
+	return bootErr == nil && bootID == record.BootID, nil
 }
 
 // ShutdownRecord records a request to reboot or stop a node. It is stored under ShutdownKey.
@@ -65,8 +65,8 @@ const ShutdownKey = "away"
 const maxShutdownDelay = 5 * time.Minute
 
 // BootID queries the ID of the node's current boot.
-func (o *Runner) BootID(ctx context.Context, s fleet.Server) (id string, err error) {
-	node, err := o.Connect(ctx, s)
+func (r *Runner) BootID(ctx context.Context, s fleet.Server) (id string, err error) {
+	node, err := r.Connect(ctx, s)
 	if err != nil {
 		return "", err
 	}

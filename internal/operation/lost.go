@@ -15,8 +15,8 @@ import (
 // its quorum. Any lost node takes over its successor's Kubernetes node if both have the same name.
 
 // CheckBootFromDisk refuses to boot the old system of a lost server if that would harm its cluster.
-func (o *Runner) CheckBootFromDisk(ctx context.Context, s fleet.Server) error {
-	harm, err := o.HarmOfReturn(ctx, s)
+func (r *Runner) CheckBootFromDisk(ctx context.Context, s fleet.Server) error {
+	harm, err := r.DescribeLostServerRisk(ctx, s)
 	if err != nil || harm == "" {
 		return err
 	}
@@ -25,15 +25,15 @@ func (o *Runner) CheckBootFromDisk(ctx context.Context, s fleet.Server) error {
 		WithHint("to look at its disks: %s. To use it again: %s", fleet.Command("server rescue", s.Name), reuseHint(s))
 }
 
-// HarmOfReturn describes the harm that a lost server would do to its cluster by running, or returns "".
-func (o *Runner) HarmOfReturn(ctx context.Context, s fleet.Server) (string, error) {
+// DescribeLostServerRisk describes the harm that a lost server would do to its cluster by running again, or returns "".
+func (r *Runner) DescribeLostServerRisk(ctx context.Context, s fleet.Server) (string, error) {
 	if !s.IsLost() {
 		return "", nil
 	}
 	name := "its old cluster"
 	var nodes []fleet.Server
 	if s.Lost.ClusterID != "" {
-		cluster, err := o.Store.Cluster(ctx, s.Lost.ClusterID)
+		cluster, err := r.Store.Cluster(ctx, s.Lost.ClusterID)
 		if fleet.KindOf(err) == fleet.NotFound {
 			return "", nil
 		}
@@ -41,7 +41,7 @@ func (o *Runner) HarmOfReturn(ctx context.Context, s fleet.Server) (string, erro
 			return "", err
 		}
 		name = "cluster " + cluster.Name
-		if nodes, err = o.Store.Servers(ctx, store.ServerFilter{ClusterID: cluster.ID, IncludeMissing: true, WithoutFacts: true}); err != nil {
+		if nodes, err = r.Store.Servers(ctx, store.ServerFilter{ClusterID: cluster.ID, IncludeMissing: true, WithoutFacts: true}); err != nil {
 			return "", err
 		}
 	}
@@ -79,38 +79,38 @@ func switchOffHint(s fleet.Server) fleet.Advice {
 // LostServer is a server that a cluster has given up as lost.
 type LostServer struct {
 	fleet.Server
-	Harm     string // see HarmOfReturn
+	Harm     string // see DescribeLostServerRisk
 	Returned bool   // it is harmful and answers with the cluster's certificates
 }
 
 // LostServers lists a cluster's lost servers, and probes the harmful ones to see whether they are running.
-func (o *Runner) LostServers(ctx context.Context, cluster fleet.Cluster) ([]LostServer, error) {
-	servers, err := o.Store.Servers(ctx, store.ServerFilter{LostFrom: cluster.ID, IncludeMissing: true})
+func (r *Runner) LostServers(ctx context.Context, cluster fleet.Cluster) ([]LostServer, error) {
+	servers, err := r.Store.Servers(ctx, store.ServerFilter{LostFrom: cluster.ID, IncludeMissing: true})
 	if err != nil {
 		return nil, err
 	}
 	all := make([]LostServer, len(servers))
 	for i, s := range servers {
 		all[i].Server = s
-		if all[i].Harm, err = o.HarmOfReturn(ctx, s); err != nil {
+		if all[i].Harm, err = r.DescribeLostServerRisk(ctx, s); err != nil {
 			return nil, err
 		}
 	}
 
 	ForEachParallel(len(all), func(i int) {
 		s := &all[i]
-		s.Returned = s.Harm != "" && s.State != fleet.Installing && o.answersAsClusterNode(ctx, cluster, s.Server)
+		s.Returned = s.Harm != "" && s.State != fleet.Installing && r.answersAsClusterNode(ctx, cluster, s.Server)
 	})
 	return all, nil
 }
 
 // answersAsClusterNode reports whether the server runs Talos with the cluster's certificates. Its address may now belong to its
 // successor, so a machine with another UUID does not count.
-func (o *Runner) answersAsClusterNode(ctx context.Context, cluster fleet.Cluster, s fleet.Server) bool {
-	if s.Address() == "" || !o.ProbeTalos(ctx, s).Configured {
+func (r *Runner) answersAsClusterNode(ctx context.Context, cluster fleet.Cluster, s fleet.Server) bool {
+	if s.Address() == "" || !r.ProbeTalos(ctx, s).Configured {
 		return false
 	}
-	node, err := o.ConnectWith(ctx, &cluster, s)
+	node, err := r.ConnectWith(ctx, &cluster, s)
 	if err != nil {
 		return false
 	}
@@ -130,8 +130,8 @@ func (o *Runner) answersAsClusterNode(ctx context.Context, cluster fleet.Cluster
 
 // CheckSafeToJoinEtcd refuses to let a control plane join etcd while a lost control plane runs. Talos joins whichever etcd
 // answers, which may be the old one.
-func (o *Runner) CheckSafeToJoinEtcd(ctx context.Context, cluster fleet.Cluster, joiner fleet.Server) error {
-	all, err := o.LostServers(ctx, cluster)
+func (r *Runner) CheckSafeToJoinEtcd(ctx context.Context, cluster fleet.Cluster, joiner fleet.Server) error {
+	all, err := r.LostServers(ctx, cluster)
 	if err != nil {
 		return err
 	}
@@ -139,7 +139,7 @@ func (o *Runner) CheckSafeToJoinEtcd(ctx context.Context, cluster fleet.Cluster,
 		if !s.Returned || s.Lost.Role != fleet.ControlPlane || s.ID == joiner.ID {
 			continue
 		}
-		view, err := o.cachedEtcdView(ctx, Request{Server: joiner, Cluster: cluster})
+		view, err := r.cachedEtcdView(ctx, Request{Server: joiner, Cluster: cluster})
 		if err != nil {
 			return err
 		}

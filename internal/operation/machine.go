@@ -38,7 +38,7 @@ func CheckSerial(s fleet.Server, serial string) error {
 }
 
 // verifyNode returns an error if identity belongs to another machine than s.
-func (o *Runner) verifyNode(ctx context.Context, s fleet.Server, identity talos.Identity) error {
+func (r *Runner) verifyNode(ctx context.Context, s fleet.Server, identity talos.Identity) error {
 	if s.Provider == fleet.HetznerCloud {
 		return CheckSerial(s, identity.Serial)
 	}
@@ -48,7 +48,7 @@ func (o *Runner) verifyNode(ctx context.Context, s fleet.Server, identity talos.
 	}
 
 	// A new mainboard changes the UUID. The name alone is not enough, because a successor may have taken it over.
-	owners, err := o.Store.ServersByUUID(ctx, identity.UUID)
+	owners, err := r.Store.ServersByUUID(ctx, identity.UUID)
 	if err != nil {
 		return err
 	}
@@ -70,7 +70,7 @@ func CheckSameMachine(s fleet.Server, found fleet.Facts) error {
 		differs = append(differs, "it has no network card "+mac)
 	}
 	for _, d := range s.Facts.Disks {
-		if !slices.ContainsFunc(found.Disks, func(e fleet.Disk) bool { return sameDisk(d, e) }) {
+		if !slices.ContainsFunc(found.Disks, func(e fleet.Disk) bool { return isSameDisk(d, e) }) {
 			differs = append(differs, fmt.Sprintf("it has no disk %s (serial number %s)", d.ID(), d.Serial))
 		}
 	}
@@ -85,28 +85,28 @@ func CheckSameMachine(s fleet.Server, found fleet.Facts) error {
 // missingMACs returns the MAC addresses in want that are not in have. Locally administered addresses (second bit of the first
 // byte) may belong to bridges, so they count only if no address matches at all.
 func missingMACs(want, have []fleet.NIC) []string {
-	var all, missing []string
+	var unmatched, missing []string
 	for _, n := range want {
 		mac, err := net.ParseMAC(n.MAC)
 		if err != nil {
 			continue
 		}
-		all = append(all, n.MAC)
+		unmatched = append(unmatched, n.MAC)
 		if slices.ContainsFunc(have, func(h fleet.NIC) bool { return strings.EqualFold(h.MAC, n.MAC) }) {
-			all = all[:len(all)-1]
+			unmatched = unmatched[:len(unmatched)-1]
 		} else if mac[0]&2 == 0 {
 			missing = append(missing, n.MAC)
 		}
 	}
-	if len(all) == len(want) {
-		return all
+	if len(unmatched) == len(want) {
+		return unmatched
 	}
 	return missing
 }
 
-// sameDisk compares a disk as the rescue system and as Talos see it. Talos has no serial number for many disks, and identifies a
+// isSameDisk compares a disk as the rescue system and as Talos see it. Talos has no serial number for many disks, and identifies a
 // disk without a WWN by model and serial number (t10.…).
-func sameDisk(rescue, talos fleet.Disk) bool {
+func isSameDisk(rescue, talos fleet.Disk) bool {
 	switch {
 	case rescue.SizeBytes != talos.SizeBytes:
 		return false

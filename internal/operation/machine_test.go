@@ -12,7 +12,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-func TestACloudServerThatDoesNotSayItsNumberIsRefused(t *testing.T) {
+func TestACloudServerWithoutASerialNumberIsRefused(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.New(t)
@@ -67,7 +67,7 @@ func TestNodesThatSwappedAddressesAreNotChanged(t *testing.T) {
 }
 
 // A node with an unexpected UUID is accepted as the server after a board change, unless the UUID belongs to another server.
-func TestANodeWithoutANumberIsKnownByItsUUID(t *testing.T) {
+func TestANodeWithoutASerialNumberIsIdentifiedByItsUUID(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.New(t)

@@ -23,39 +23,39 @@ const (
 
 // SetServerState moves a server to state unless it is already in it. When a control plane becomes Configured, it wakes the
 // cluster's bootstrap.
-func (o *Runner) SetServerState(ctx context.Context, s fleet.Server, state fleet.State) error {
+func (r *Runner) SetServerState(ctx context.Context, s fleet.Server, state fleet.State) error {
 	if s.State == state {
 		return nil
 	}
-	if err := o.Store.SetState(ctx, s.ID, s.State, state); err != nil {
+	if err := r.Store.SetState(ctx, s.ID, s.State, state); err != nil {
 		return err
 	}
 	if state == fleet.Configured && s.Assignment.Role == fleet.ControlPlane {
-		return o.wakeBootstrap(ctx, s.Assignment.ClusterID)
+		return r.wakeBootstrap(ctx, s.Assignment.ClusterID)
 	}
 	return nil
 }
 
 // wakeBootstrap wakes the cluster's bootstrap operation, if one is active.
-func (o *Runner) wakeBootstrap(ctx context.Context, clusterID string) error {
-	all, err := o.LastBootstrap(ctx, clusterID)
+func (r *Runner) wakeBootstrap(ctx context.Context, clusterID string) error {
+	all, err := r.LastBootstrap(ctx, clusterID)
 	if err != nil || len(all) == 0 || all[0].State.IsFinal() {
 		return err
 	}
-	return o.Engine.Wake(ctx, all[0].ID)
+	return r.Engine.Wake(ctx, all[0].ID)
 }
 
 // LastBootstrap returns the cluster's latest bootstrap operation, or an empty slice.
-func (o *Runner) LastBootstrap(ctx context.Context, clusterID string) ([]fleet.Operation, error) {
-	return o.Store.Operations(ctx, store.OperationFilter{ClusterID: clusterID, Kind: verb.Bootstrap.Kind, Limit: 1})
+func (r *Runner) LastBootstrap(ctx context.Context, clusterID string) ([]fleet.Operation, error) {
+	return r.Store.Operations(ctx, store.OperationFilter{ClusterID: clusterID, Kind: verb.Bootstrap.Kind, Limit: 1})
 }
 
 // RecordNodeUUID records the UUID under which a server's Talos runs. Volumes encrypted with a nodeID key open only with that UUID.
-func (o *Runner) RecordNodeUUID(ctx context.Context, s fleet.Server, uuid string) error {
+func (r *Runner) RecordNodeUUID(ctx context.Context, s fleet.Server, uuid string) error {
 	if uuid = strings.ToLower(uuid); uuid == "" || uuid == s.LastNodeUUID {
 		return nil
 	}
-	return o.Store.SetLastNodeUUID(ctx, s.ID, uuid)
+	return r.Store.SetLastNodeUUID(ctx, s.ID, uuid)
 }
 
 // How often and how long to poll Kubernetes for a node.
@@ -71,8 +71,8 @@ const WakeFallbackInterval = time.Minute
 const ChildPollInterval = 5 * time.Second
 
 // WaitForReady pauses the operation until notReadyReason returns "", then logs that the node is Ready.
-func (o *Runner) WaitForReady(ctx context.Context, run *workflow.Run, s fleet.Server, notReadyReason func(context.Context, fleet.Server) (string, error)) error {
-	err := o.WaitForReadyQuietly(ctx, run, s, notReadyReason)
+func (r *Runner) WaitForReady(ctx context.Context, run *workflow.Run, s fleet.Server, notReadyReason func(context.Context, fleet.Server) (string, error)) error {
+	err := r.WaitForReadyQuietly(ctx, run, s, notReadyReason)
 	if err == nil {
 		run.Log(ctx, "node %s is Ready", s.Hostname())
 	}
@@ -80,7 +80,7 @@ func (o *Runner) WaitForReady(ctx context.Context, run *workflow.Run, s fleet.Se
 }
 
 // WaitForReadyQuietly is like WaitForReady but logs nothing. It is for nodes that were Ready before.
-func (o *Runner) WaitForReadyQuietly(ctx context.Context, run *workflow.Run, s fleet.Server, notReadyReason func(context.Context, fleet.Server) (string, error)) error {
+func (r *Runner) WaitForReadyQuietly(ctx context.Context, run *workflow.Run, s fleet.Server, notReadyReason func(context.Context, fleet.Server) (string, error)) error {
 	why := ""
 	err := talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
 		why, err = notReadyReason(ctx, s)
@@ -94,7 +94,7 @@ func (o *Runner) WaitForReadyQuietly(ctx context.Context, run *workflow.Run, s f
 		why, hint, code = "the Kubernetes API does not answer", err.Error()+". ", fleet.CodeAPIUnreachable
 	}
 	if why != "" {
-		return workflow.Wait("node "+s.Hostname()+" to be Ready: "+why+o.diagnosticsSuffix(ctx, s), o.Paced(NodePollInterval)).WithTimeout(o.Paced(NodeReadyTimeout)).
+		return workflow.Wait("node "+s.Hostname()+" to be Ready: "+why+r.diagnosticsSuffix(ctx, s), r.Paced(NodePollInterval)).WithTimeout(r.Paced(NodeReadyTimeout)).
 			WithCause(fleet.Cause{Code: code}).
 			WithHint("%sAsk the node: %s. When the node is well: %s", hint, fleet.ExternalCommand("talosctl -n %s health", s.Address()), RetryCommand(run))
 	}
@@ -102,16 +102,16 @@ func (o *Runner) WaitForReadyQuietly(ctx context.Context, run *workflow.Run, s f
 }
 
 // diagnosticsSuffix returns the problems that the node reports, as a clause to append to a wait message, or "".
-func (o *Runner) diagnosticsSuffix(ctx context.Context, s fleet.Server) string {
-	cluster, err := o.Store.Cluster(ctx, s.Assignment.ClusterID)
+func (r *Runner) diagnosticsSuffix(ctx context.Context, s fleet.Server) string {
+	cluster, err := r.Store.Cluster(ctx, s.Assignment.ClusterID)
 	if err != nil {
 		return ""
 	}
-	report := o.InspectNode(ctx, &cluster, s)
+	report := r.InspectNode(ctx, &cluster, s)
 	if report.Problem != "" {
 		return "; Talos on it does not answer"
 	}
-	if failure := o.KubeletFailure(ctx, s); failure != "" { // the other problems follow from it
+	if failure := r.KubeletFailureSuffix(ctx, s); failure != "" { // the other problems follow from it
 		return failure
 	}
 	if all := append(report.UnhealthyServices, report.Diagnostics...); len(all) > 0 {
@@ -121,8 +121,8 @@ func (o *Runner) diagnosticsSuffix(ctx context.Context, s fleet.Server) string {
 }
 
 // NotReadyReason explains why the server's node is not Ready, or returns "". A control plane must also vote in etcd and serve the API.
-func (o *Runner) NotReadyReason(ctx context.Context, s fleet.Server) (string, error) {
-	k, err := o.Kubernetes(ctx, s.Assignment.ClusterID)
+func (r *Runner) NotReadyReason(ctx context.Context, s fleet.Server) (string, error) {
+	k, err := r.Kubernetes(ctx, s.Assignment.ClusterID)
 	if err != nil {
 		return "", err
 	}
@@ -138,16 +138,16 @@ func (o *Runner) NotReadyReason(ctx context.Context, s fleet.Server) (string, er
 	case s.Assignment.Role != fleet.ControlPlane:
 		return "", nil
 	}
-	if why, err := o.Etcd.NotVotingReason(ctx, s); why != "" || err != nil {
+	if why, err := r.Etcd.NotVotingReason(ctx, s); why != "" || err != nil {
 		return why, err
 	}
-	return o.apiServerNotReadyReason(ctx, s)
+	return r.apiServerNotReadyReason(ctx, s)
 }
 
 // apiServerNotReadyReason returns "" once the control plane's API server is ready. It starts after the node is Ready, and
 // clients may know no other API server. The check goes through Talos because port 6443 may be closed to us.
-func (o *Runner) apiServerNotReadyReason(ctx context.Context, s fleet.Server) (string, error) {
-	node, err := o.Connect(ctx, s)
+func (r *Runner) apiServerNotReadyReason(ctx context.Context, s fleet.Server) (string, error) {
+	node, err := r.Connect(ctx, s)
 	if err != nil {
 		return "", err
 	}
@@ -169,10 +169,10 @@ type TalosProbe struct {
 }
 
 // ProbeTalos makes a TLS handshake with the machine's Talos port. It sends no request.
-func (o *Runner) ProbeTalos(ctx context.Context, s fleet.Server) TalosProbe {
-	ctx, cancel := context.WithTimeout(ctx, max(o.Paced(ProbeTimeout), 300*time.Millisecond))
+func (r *Runner) ProbeTalos(ctx context.Context, s fleet.Server) TalosProbe {
+	ctx, cancel := context.WithTimeout(ctx, max(r.Paced(ProbeTimeout), 300*time.Millisecond))
 	defer cancel()
-	fingerprint, configured, err := talos.FetchFingerprint(ctx, s.Address(), o.Dial)
+	fingerprint, configured, err := talos.FetchFingerprint(ctx, s.Address(), r.Dial)
 	if configured {
 		err = nil // a configured node is expected to abort the handshake
 	}

@@ -12,14 +12,12 @@ import (
 	"github.com/talos-manager/talos-manager/internal/talos"
 )
 
-// Node details are queried on demand and never stored.
-
 const nodeDetailsTimeout = 10 * time.Second
 
-func (o *Runner) NodeDetails(ctx context.Context, s fleet.Server, parts ...talos.Part) (details talos.Details, err error) {
+func (r *Runner) NodeDetails(ctx context.Context, s fleet.Server, parts ...talos.Part) (details talos.Details, err error) {
 	ctx, cancel := context.WithTimeout(ctx, nodeDetailsTimeout)
 	defer cancel()
-	node, err := o.connectIfNode(ctx, s)
+	node, err := r.connectIfNode(ctx, s)
 	if err != nil {
 		return details, err
 	}
@@ -28,12 +26,12 @@ func (o *Runner) NodeDetails(ctx context.Context, s fleet.Server, parts ...talos
 }
 
 // connectIfNode is like Connect but refuses a server that is not a node.
-func (o *Runner) connectIfNode(ctx context.Context, s fleet.Server) (*talos.Node, error) {
+func (r *Runner) connectIfNode(ctx context.Context, s fleet.Server) (*talos.Node, error) {
 	if !s.IsNode() {
 		return nil, fleet.Errorf(fleet.Refused, "server %s runs as no node of a cluster here", s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("see what it is: %s", fleet.Command("server show", s.Name))
 	}
-	return o.Connect(ctx, s)
+	return r.Connect(ctx, s)
 }
 
 // Certificate describes a certificate that a node presents.
@@ -43,12 +41,12 @@ type Certificate struct {
 }
 
 // NodeCertificates returns the certificates that a node presents on its reachable ports.
-func (o *Runner) NodeCertificates(ctx context.Context, s fleet.Server) (all []Certificate) {
+func (r *Runner) NodeCertificates(ctx context.Context, s fleet.Server) (all []Certificate) {
 	for _, c := range servedCertificates() {
 		if c.controlPlaneOnly && s.Assignment.Role != fleet.ControlPlane {
 			continue
 		}
-		if until, known := o.certificateExpiry(ctx, s, c.port); known {
+		if until, known := r.certificateExpiry(ctx, s, c.port); known {
 			all = append(all, Certificate{c.service, until})
 		}
 	}
@@ -56,10 +54,10 @@ func (o *Runner) NodeCertificates(ctx context.Context, s fleet.Server) (all []Ce
 }
 
 // ControlService starts, stops or restarts a service of a node.
-func (o *Runner) ControlService(ctx context.Context, actor string, s fleet.Server, id, action string) error {
+func (r *Runner) ControlService(ctx context.Context, actor string, s fleet.Server, serviceID, action string) error {
 	ctx, cancel := context.WithTimeout(ctx, nodeDetailsTimeout)
 	defer cancel()
-	node, err := o.connectIfNode(ctx, s)
+	node, err := r.connectIfNode(ctx, s)
 	if err != nil {
 		return err
 	}
@@ -68,17 +66,17 @@ func (o *Runner) ControlService(ctx context.Context, actor string, s fleet.Serve
 	if err != nil {
 		return err
 	}
-	i := slices.IndexFunc(details.Services, func(x talos.ServiceDetails) bool { return x.ID == id })
+	i := slices.IndexFunc(details.Services, func(x talos.ServiceDetails) bool { return x.ID == serviceID })
 	if i < 0 {
-		return fleet.Errorf(fleet.NotFound, "node %s has no service %q", s.Hostname(), id).WithHint("see which it has: %s", fleet.Command("node services", s.Name))
+		return fleet.Errorf(fleet.NotFound, "node %s has no service %q", s.Hostname(), serviceID).WithHint("see which it has: %s", fleet.Command("node services", s.Name))
 	}
-	if can := details.Services[i].Can; !slices.Contains(can, action) {
-		return fleet.Errorf(fleet.Refused, "Talos lets nobody %s service %s", action, id).WithHint("%s", serviceActionHint(s, can))
+	if allowed := details.Services[i].Can; !slices.Contains(allowed, action) {
+		return fleet.Errorf(fleet.Refused, "Talos lets nobody %s service %s", action, serviceID).WithHint("%s", serviceActionHint(s, allowed))
 	}
-	if err := node.ControlService(ctx, id, action); err != nil {
+	if err := node.ControlService(ctx, serviceID, action); err != nil {
 		return err
 	}
-	return o.Audit(ctx, actor, "server.service", "server", s.ID, action+" service "+id+" of "+s.Name)
+	return r.Audit(ctx, actor, "server.service", "server", s.ID, action+" service "+serviceID+" of "+s.Name)
 }
 
 func serviceActionHint(s fleet.Server, allowed []string) fleet.Advice {
@@ -95,7 +93,7 @@ var (
 )
 
 // ReadNodeFile reads a file from a node. It refuses paths that may hold secrets.
-func (o *Runner) ReadNodeFile(ctx context.Context, s fleet.Server, name string) ([]byte, error) {
+func (r *Runner) ReadNodeFile(ctx context.Context, s fleet.Server, name string) ([]byte, error) {
 	name = path.Clean("/" + strings.TrimSpace(name))
 	if secretPaths.MatchString(name) || !slices.ContainsFunc(readableDirs, func(f string) bool { return strings.HasPrefix(name, f) }) {
 		return nil, fleet.Errorf(fleet.Refused, "%s may have secrets", name).
@@ -103,7 +101,7 @@ func (o *Runner) ReadNodeFile(ctx context.Context, s fleet.Server, name string) 
 	}
 	ctx, cancel := context.WithTimeout(ctx, nodeDetailsTimeout)
 	defer cancel()
-	node, err := o.connectIfNode(ctx, s)
+	node, err := r.connectIfNode(ctx, s)
 	if err != nil {
 		return nil, err
 	}
@@ -116,19 +114,19 @@ func (o *Runner) ReadNodeFile(ctx context.Context, s fleet.Server, name string) 
 }
 
 // StreamNodeLog calls emit for the last lines of a node's log and, with follow, for each new line. See talos.Node.StreamLogs.
-func (o *Runner) StreamNodeLog(ctx context.Context, s fleet.Server, source string, last int32, follow bool, emit func(line string) error) error {
-	node, err := o.connectIfNode(ctx, s)
+func (r *Runner) StreamNodeLog(ctx context.Context, s fleet.Server, source string, tailLines int32, follow bool, emit func(line string) error) error {
+	node, err := r.connectIfNode(ctx, s)
 	if err != nil {
 		return err
 	}
 	defer node.Close()
 	switch source {
 	case "events":
-		return node.StreamEvents(ctx, last, func(e talos.Event) error { return emit(e.Kind + "  " + e.Text) })
+		return node.StreamEvents(ctx, tailLines, func(e talos.Event) error { return emit(e.Kind + "  " + e.Text) })
 	case "kernel":
-		return streamKernelLog(ctx, node, int(last), follow, emit)
+		return streamKernelLog(ctx, node, int(tailLines), follow, emit)
 	}
-	err = node.StreamLogs(ctx, source, last, follow, emit)
+	err = node.StreamLogs(ctx, source, tailLines, follow, emit)
 	if talos.IsRejectedByNode(err) {
 		return fleet.Errorf(fleet.NotFound, "node %s has no log of %q", s.Hostname(), source).
 			WithHint("name a service (%s), or a container by its ID (%s)", fleet.Command("node services", s.Name), fleet.Command("node containers", s.Name))
@@ -137,7 +135,7 @@ func (o *Runner) StreamNodeLog(ctx context.Context, s fleet.Server, source strin
 }
 
 // streamKernelLog selects the last lines itself, because Talos returns either the whole kernel log or none of it.
-func streamKernelLog(ctx context.Context, node *talos.Node, last int, follow bool, emit func(string) error) error {
+func streamKernelLog(ctx context.Context, node *talos.Node, tailLines int, follow bool, emit func(string) error) error {
 	var lines []string
 	if err := node.StreamLogs(ctx, "kernel", -1, false, func(line string) error {
 		lines = append(lines, line)
@@ -145,8 +143,8 @@ func streamKernelLog(ctx context.Context, node *talos.Node, last int, follow boo
 	}); err != nil {
 		return err
 	}
-	if last >= 0 {
-		lines = lines[max(0, len(lines)-last):]
+	if tailLines >= 0 {
+		lines = lines[max(0, len(lines)-tailLines):]
 	}
 	for _, line := range lines {
 		if err := emit(line); err != nil {

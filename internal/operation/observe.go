@@ -9,27 +9,27 @@ import (
 )
 
 // Observe queries a node for the facts that its machine configs are checked against, and records them.
-func (o *Runner) Observe(ctx context.Context, s fleet.Server) (fleet.Observed, error) {
-	_, seen, err := o.observeWithConfigs(ctx, s)
-	return seen, err
+func (r *Runner) Observe(ctx context.Context, s fleet.Server) (fleet.Observed, error) {
+	_, observed, err := r.observeWithConfigs(ctx, s)
+	return observed, err
 }
 
-func (o *Runner) observeWithConfigs(ctx context.Context, s fleet.Server) (n nodeConfigs, seen fleet.Observed, err error) {
-	node, err := o.Connect(ctx, s)
+func (r *Runner) observeWithConfigs(ctx context.Context, s fleet.Server) (configs nodeConfigs, observed fleet.Observed, err error) {
+	node, err := r.Connect(ctx, s)
 	if err != nil {
-		return n, seen, err
+		return configs, observed, err
 	}
 	defer node.Close()
 	err = talos.WithProbeTimeout(ctx, func(ctx context.Context) (err error) {
-		if err = n.read(ctx, node); err == nil {
-			seen, err = ObserveNode(ctx, node, n.running, s.TalosVersion)
+		if err = configs.read(ctx, node); err == nil {
+			observed, err = ObserveNode(ctx, node, configs.running, s.TalosVersion)
 		}
 		return err
 	})
 	if err != nil {
-		return n, seen, err
+		return configs, observed, err
 	}
-	return n, seen, o.Store.SetNodeFacts(ctx, s.ID, seen)
+	return configs, observed, r.Store.SetNodeFacts(ctx, s.ID, observed)
 }
 
 // ObserveNode is like Observe for a caller that already has a connection and the running config. It records nothing.
@@ -42,7 +42,7 @@ func ObserveNode(ctx context.Context, node *talos.Node, running []byte, version 
 	if err != nil {
 		return fleet.Observed{}, err
 	}
-	seen := machineconfig.ObservedFromConfig(running, version, addresses, taints)
-	seen.Disks, err = node.VolumeDisks(ctx)
-	return seen, err
+	observed := machineconfig.ObservedFromConfig(running, version, addresses, taints)
+	observed.Disks, err = node.VolumeDisks(ctx)
+	return observed, err
 }

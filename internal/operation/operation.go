@@ -87,56 +87,56 @@ func New(env Env) *Runner {
 	return o
 }
 
-func (o *Runner) SetEngine(engine *workflow.Engine) { o.Engine = engine }
+func (r *Runner) SetEngine(engine *workflow.Engine) { r.Engine = engine }
 
 // Paced returns d divided by Env.Pace.
-func (o *Runner) Paced(d time.Duration) time.Duration {
-	return time.Duration(float64(d) / o.Pace)
+func (r *Runner) Paced(d time.Duration) time.Duration {
+	return time.Duration(float64(d) / r.Pace)
 }
 
 // Cancel stops an operation. Changes to the machine are not undone; the log shows how far it got.
-func (o *Runner) Cancel(ctx context.Context, actor, id string) error {
-	if err := o.Engine.Cancel(ctx, id, actor); err != nil {
+func (r *Runner) Cancel(ctx context.Context, actor, id string) error {
+	if err := r.Engine.Cancel(ctx, id, actor); err != nil {
 		return err
 	}
-	return o.Audit(ctx, actor, "operation.cancel", "operation", id, "cancelled")
+	return r.Audit(ctx, actor, "operation.cancel", "operation", id, "cancelled")
 }
 
 // Approve answers the question an operation asks.
-func (o *Runner) Approve(ctx context.Context, actor, id, answer string) error {
-	if err := o.Engine.Answer(ctx, id, answer, actor); err != nil {
+func (r *Runner) Approve(ctx context.Context, actor, id, answer string) error {
+	if err := r.Engine.Answer(ctx, id, answer, actor); err != nil {
 		return err
 	}
-	return o.Audit(ctx, actor, "operation.approve", "operation", id, "answered: "+answer)
+	return r.Audit(ctx, actor, "operation.approve", "operation", id, "answered: "+answer)
 }
 
 // Audit records who did what. text is shown to people.
-func (o *Runner) Audit(ctx context.Context, actor, verb, subject, id, text string) error {
-	return o.Store.Audit(ctx, actor, verb, subject, id, text)
+func (r *Runner) Audit(ctx context.Context, actor, verb, subject, id, text string) error {
+	return r.Store.Audit(ctx, actor, verb, subject, id, text)
 }
 
 // ServerAndDriver loads the operation's server and the driver of its account.
-func (o *Runner) ServerAndDriver(ctx context.Context, run *workflow.Run) (fleet.Server, provider.Driver, error) {
-	s, err := o.Store.Server(ctx, run.Operation().ServerID)
+func (r *Runner) ServerAndDriver(ctx context.Context, run *workflow.Run) (fleet.Server, provider.Driver, error) {
+	s, err := r.Store.Server(ctx, run.Operation().ServerID)
 	if err != nil {
 		return s, nil, err
 	}
-	d, err := o.Drivers.Driver(ctx, s.AccountID)
+	d, err := r.Drivers.Driver(ctx, s.AccountID)
 	return s, d, err
 }
 
 // ConnectWith opens a server's Talos API with the cluster's certificates. Calls that delete, write or stop something are refused
 // if another machine answers.
-func (o *Runner) ConnectWith(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (*talos.Node, error) {
-	config, err := o.talosconfigs.get(fmt.Sprintf("%x", sha256.Sum256(slices.Concat(cluster.Secrets, cluster.AcceptedSecrets))), o.Now(), func() ([]byte, error) {
+func (r *Runner) ConnectWith(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) (*talos.Node, error) {
+	config, err := r.talosconfigs.get(fmt.Sprintf("%x", sha256.Sum256(slices.Concat(cluster.Secrets, cluster.AcceptedSecrets))), r.Now(), func() ([]byte, error) {
 		return machineconfig.Talosconfig(cluster, []string{s.Address()})
 	})
 	if err != nil {
 		return nil, err
 	}
-	node, err := talos.Open(ctx, config, s.Address(), o.Dial)
+	node, err := talos.Open(ctx, config, s.Address(), r.Dial)
 	if err == nil {
-		node.Verify = func(ctx context.Context, identity talos.Identity) error { return o.verifyNode(ctx, s, identity) }
+		node.Verify = func(ctx context.Context, identity talos.Identity) error { return r.verifyNode(ctx, s, identity) }
 	}
 	return node, err
 }
@@ -145,12 +145,12 @@ func (o *Runner) ConnectWith(ctx context.Context, cluster *fleet.Cluster, s flee
 const RestartStepTimeout = time.Minute
 
 // Connect is like ConnectWith, using the cluster that the server is assigned to.
-func (o *Runner) Connect(ctx context.Context, s fleet.Server) (*talos.Node, error) {
-	cluster, err := o.Store.Cluster(ctx, s.Assignment.ClusterID)
+func (r *Runner) Connect(ctx context.Context, s fleet.Server) (*talos.Node, error) {
+	cluster, err := r.Store.Cluster(ctx, s.Assignment.ClusterID)
 	if err != nil {
 		return nil, err
 	}
-	return o.ConnectWith(ctx, &cluster, s)
+	return r.ConnectWith(ctx, &cluster, s)
 }
 
 // ImageCache serves images to machines from the manager's disk.

@@ -41,35 +41,34 @@ type policyInputs struct {
 	canaryUpgradedAt time.Time
 }
 
-// PolicyStatus returns what the cluster's policy does next.
-func (o *Runner) PolicyStatus(ctx context.Context, c fleet.Cluster, p fleet.Policy) (PolicyStatus, error) {
+func (r *Runner) PolicyStatus(ctx context.Context, c fleet.Cluster, p fleet.Policy) (PolicyStatus, error) {
 	if p.Channel == fleet.NoChannel || p.Channel == fleet.PinnedChannel {
 		return PolicyStatus{Summary: fleet.AsSentence(p.Summary())}, nil
 	}
-	if err := o.findUnrecordedRollout(ctx, &p); err != nil {
+	if err := r.recoverUnrecordedRollout(ctx, &p); err != nil {
 		return PolicyStatus{}, err
 	}
-	return o.evaluatePolicy(ctx, c, p)
+	return r.evaluatePolicy(ctx, c, p)
 }
 
-// evaluatePolicy is like PolicyStatus for a policy that findUnrecordedRollout has already updated.
-func (o *Runner) evaluatePolicy(ctx context.Context, c fleet.Cluster, p fleet.Policy) (PolicyStatus, error) {
-	inputs, err := o.loadPolicyInputs(ctx, c, p)
+// evaluatePolicy is like PolicyStatus for a policy that recoverUnrecordedRollout has already updated.
+func (r *Runner) evaluatePolicy(ctx context.Context, c fleet.Cluster, p fleet.Policy) (PolicyStatus, error) {
+	inputs, err := r.loadPolicyInputs(ctx, c, p)
 	if err != nil {
 		return PolicyStatus{}, err
 	}
-	return decidePolicy(c, p, inputs, o.Now()), nil
+	return decidePolicy(c, p, inputs, r.Now()), nil
 }
 
-// findUnrecordedRollout adds the policy's last roll-out to p if it was never recorded, because the program died right after
+// recoverUnrecordedRollout adds the policy's last roll-out to p if it was never recorded, because the program died right after
 // starting it or a person changed the policy at that moment. Otherwise the policy would start another one even if a person had
 // stopped the first.
-func (o *Runner) findUnrecordedRollout(ctx context.Context, p *fleet.Policy) error {
+func (r *Runner) recoverUnrecordedRollout(ctx context.Context, p *fleet.Policy) error {
 	progress := &p.Progress
 	if progress.LastAttempt.IsZero() || progress.FullOperation != "" {
 		return nil
 	}
-	all, err := o.Store.Operations(ctx, store.OperationFilter{ClusterID: p.ClusterID, Kind: verb.UpgradeCluster.Kind, Limit: 10})
+	all, err := r.Store.Operations(ctx, store.OperationFilter{ClusterID: p.ClusterID, Kind: verb.UpgradeCluster.Kind, Limit: 10})
 	i := slices.IndexFunc(all, func(op fleet.Operation) bool { return op.Actor == fleet.PolicyActor })
 	if i < 0 || all[i].ID == progress.CanaryOperation || all[i].CreatedAt.Before(progress.LastAttempt) {
 		return err
@@ -82,53 +81,52 @@ func (o *Runner) findUnrecordedRollout(ctx context.Context, p *fleet.Policy) err
 	return err
 }
 
-func (o *Runner) loadPolicyInputs(ctx context.Context, c fleet.Cluster, p fleet.Policy) (inputs policyInputs, err error) {
+func (r *Runner) loadPolicyInputs(ctx context.Context, c fleet.Cluster, p fleet.Policy) (inputs policyInputs, err error) {
 	upTo := machineconfig.NewestTalos()
 	if p.Channel == fleet.PatchChannel {
 		upTo = c.TalosVersion
 	}
-	if inputs.newest, err = o.NewestTalos(ctx, c, upTo, supportsKubernetesOf(c)); err != nil {
+	if inputs.newest, err = r.NewestTalos(ctx, c, upTo, kubernetesCompatibilityFilter(c)); err != nil {
 		return inputs, err
 	}
 	kind := verb.UpgradeCluster.Kind
-	if inputs.active, err = o.Store.Operations(ctx, store.OperationFilter{ClusterID: c.ID, Kind: kind, Active: true}); err != nil {
+	if inputs.active, err = r.Store.Operations(ctx, store.OperationFilter{ClusterID: c.ID, Kind: kind, Active: true}); err != nil {
 		return inputs, err
 	}
 	if id := cmp.Or(p.Progress.FullOperation, p.Progress.CanaryOperation); id != "" {
-		if inputs.last, err = o.Store.Operation(ctx, id); err != nil && fleet.KindOf(err) != fleet.NotFound {
+		if inputs.last, err = r.Store.Operation(ctx, id); err != nil && fleet.KindOf(err) != fleet.NotFound {
 			return inputs, err
 		}
 	}
 	if p.CanaryCluster == "" {
 		return inputs, nil
 	}
-	if inputs.canaryCluster, err = o.Store.Cluster(ctx, p.CanaryCluster); err != nil {
+	if inputs.canaryCluster, err = r.Store.Cluster(ctx, p.CanaryCluster); err != nil {
 		return inputs, err
 	}
-	ran, err := o.Store.Operations(ctx, store.OperationFilter{ClusterID: inputs.canaryCluster.ID, Kind: kind, States: []fleet.OperationState{fleet.Succeeded}, Limit: 1})
-	if len(ran) > 0 {
-		inputs.canaryUpgradedAt = ran[0].FinishedAt
+	upgrades, err := r.Store.Operations(ctx, store.OperationFilter{ClusterID: inputs.canaryCluster.ID, Kind: kind, States: []fleet.OperationState{fleet.Succeeded}, Limit: 1})
+	if len(upgrades) > 0 {
+		inputs.canaryUpgradedAt = upgrades[0].FinishedAt
 	}
 	return inputs, err
 }
 
-func supportsKubernetesOf(c fleet.Cluster) func(talos string) bool {
+func kubernetesCompatibilityFilter(c fleet.Cluster) func(talos string) bool {
 	return func(talos string) bool { return machineconfig.CheckVersions(talos, c.KubernetesVersion) == nil }
 }
 
-// NewestTalos returns the newest Talos release up to the minor version upTo that satisfies fits, or "" if none is newer than the
-// cluster's.
-func (o *Runner) NewestTalos(ctx context.Context, c fleet.Cluster, upTo string, fits func(talos string) bool) (string, error) {
-	releases, err := o.Factory.Releases(ctx, c.TalosVersion, upTo)
+// NewestTalos returns the newest Talos release up to the minor version upTo for which accept returns true, or "" if none is
+// newer than the cluster's.
+func (r *Runner) NewestTalos(ctx context.Context, c fleet.Cluster, upTo string, accept func(talos string) bool) (string, error) {
+	releases, err := r.Factory.Releases(ctx, c.TalosVersion, upTo)
 	for _, v := range releases { // newest first
-		if machineconfig.IsOlder(c.TalosVersion, v) && fits(v) {
+		if machineconfig.IsOlder(c.TalosVersion, v) && accept(v) {
 			return v, nil
 		}
 	}
 	return "", err
 }
 
-// decidePolicy decides what a policy does next.
 func decidePolicy(c fleet.Cluster, p fleet.Policy, inputs policyInputs, now time.Time) (status PolicyStatus) {
 	switch inputs.last.State {
 	case fleet.Failed, fleet.Cancelled:
@@ -140,8 +138,8 @@ func decidePolicy(c fleet.Cluster, p fleet.Policy, inputs policyInputs, now time
 	}
 	if len(inputs.active) > 0 {
 		status.OperationID, status.Summary = inputs.active[0].ID, "An upgrade is under way"
-		if waits := inputs.active[0].WaitingFor; waits != "" {
-			status.Summary += ", and waits for " + waits
+		if waitingFor := inputs.active[0].WaitingFor; waitingFor != "" {
+			status.Summary += ", and waits for " + waitingFor
 		}
 		status.Summary += "."
 		return status
@@ -157,29 +155,29 @@ func decidePolicy(c fleet.Cluster, p fleet.Policy, inputs policyInputs, now time
 	}
 
 	status.Talos = inputs.newest
-	on, ready := "all nodes", now
+	target, readyAt := "all nodes", now
 	if p.CanaryCluster != "" {
 		if machineconfig.IsOlder(inputs.canaryCluster.TalosVersion, inputs.newest) {
 			status.Summary = fmt.Sprintf("Waits until cluster %s runs Talos %s.", inputs.canaryCluster.Name, inputs.newest)
 			return status
 		}
-		ready = maxTime(now, inputs.canaryUpgradedAt.Add(p.Soak))
+		readyAt = maxTime(now, inputs.canaryUpgradedAt.Add(p.Soak))
 	}
 	if p.Canary != "" {
 		if status.canaryOnly = p.Progress.Talos != inputs.newest || p.Progress.CanaryOperation == ""; status.canaryOnly {
-			on = p.Canary
+			target = p.Canary
 		} else {
-			ready = maxTime(ready, inputs.last.FinishedAt.Add(p.Soak))
+			readyAt = maxTime(readyAt, inputs.last.FinishedAt.Add(p.Soak))
 		}
 	}
-	window, found := p.NextWindow(ready)
+	window, found := p.NextWindow(readyAt)
 	if !found {
 		status.Summary = "Waits for a maintenance window, and there is none within a year."
 		return status
 	}
-	status.At = maxTime(window.From, ready)
-	status.due = !ready.After(now) && (window.Contains(now) || p.Approve) && now.Sub(p.Progress.LastAttempt) >= policyRetryDelay
-	status.Summary = fmt.Sprintf("%s (%s): Talos %s becomes %s on %s.", fleet.FormatDayAndTime(status.At.In(window.From.Location())), window.From.Location(), c.TalosVersion, inputs.newest, on)
+	status.At = maxTime(window.From, readyAt)
+	status.due = !readyAt.After(now) && (window.Contains(now) || p.Approve) && now.Sub(p.Progress.LastAttempt) >= policyRetryDelay
+	status.Summary = fmt.Sprintf("%s (%s): Talos %s becomes %s on %s.", fleet.FormatDayAndTime(status.At.In(window.From.Location())), window.From.Location(), c.TalosVersion, inputs.newest, target)
 	if status.canaryOnly && p.Soak > 0 {
 		status.Summary += fmt.Sprintf(" The others follow after %s.", fleet.FormatDuration(p.Soak))
 	}
@@ -197,57 +195,57 @@ func maxTime(a, b time.Time) time.Time {
 }
 
 // RunPolicy starts the roll-out that the cluster's policy has due, if any.
-func (o *Runner) RunPolicy(ctx context.Context, c fleet.Cluster) error {
-	p, err := o.Store.Policy(ctx, c.ID)
+func (r *Runner) RunPolicy(ctx context.Context, c fleet.Cluster) error {
+	p, err := r.Store.Policy(ctx, c.ID)
 	if err != nil || p.Channel == fleet.NoChannel || p.Channel == fleet.PinnedChannel {
 		return err
 	}
-	if err := o.findUnrecordedRollout(ctx, &p); err != nil {
+	if err := r.recoverUnrecordedRollout(ctx, &p); err != nil {
 		return err
 	}
-	next, err := o.evaluatePolicy(ctx, c, p)
+	status, err := r.evaluatePolicy(ctx, c, p)
 	if err != nil {
 		return err
 	}
-	if next.Stopped && next.OperationID != "" && p.Progress.Notified != next.Summary { // report it only once
-		p.Progress.Notified = next.Summary
-		if saved, err := o.Store.SavePolicy(ctx, p); err != nil || !saved {
+	if status.Stopped && status.OperationID != "" && p.Progress.Notified != status.Summary { // report it only once
+		p.Progress.Notified = status.Summary
+		if saved, err := r.Store.SavePolicy(ctx, p); err != nil || !saved {
 			return err
 		}
-		return o.Audit(ctx, fleet.PolicyActor, "policy.stop", "cluster", c.ID, "policy of "+c.Name+": "+next.Summary)
+		return r.Audit(ctx, fleet.PolicyActor, "policy.stop", "cluster", c.ID, "policy of "+c.Name+": "+status.Summary)
 	}
-	if !next.due {
+	if !status.due {
 		return nil
 	}
 
-	if p.Progress.Talos != next.Talos {
-		p.Progress = fleet.PolicyProgress{Talos: next.Talos}
+	if p.Progress.Talos != status.Talos {
+		p.Progress = fleet.PolicyProgress{Talos: status.Talos}
 	}
-	p.Progress.LastAttempt, p.Progress.Problem = o.Now(), ""
-	if saved, err := o.Store.SavePolicy(ctx, p); err != nil || !saved { // another replica is starting it
+	p.Progress.LastAttempt, p.Progress.Problem = r.Now(), ""
+	if saved, err := r.Store.SavePolicy(ctx, p); err != nil || !saved { // another replica is starting it
 		return err
 	}
 	p.Revision++
-	order := verb.UpgradeClusterOptions{Confirmation: verb.Confirmation{Yes: !p.Approve}, Talos: next.Talos}
-	if next.canaryOnly {
-		order.Nodes = p.Canary
+	upgrade := verb.UpgradeClusterOptions{Confirmation: verb.Confirmation{Yes: !p.Approve}, Talos: status.Talos}
+	if status.canaryOnly {
+		upgrade.Nodes = p.Canary
 	}
-	options, err := json.Marshal(order)
+	options, err := json.Marshal(upgrade)
 	if err != nil {
 		return err
 	}
-	op, err := o.Start(ctx, fleet.PolicyActor, verb.UpgradeCluster.Kind, c.ID, options)
+	op, err := r.Start(ctx, fleet.PolicyActor, verb.UpgradeCluster.Kind, c.ID, options)
 	switch {
 	case err != nil:
 		p.Progress.Problem = err.Error()
-		if err := o.Audit(ctx, fleet.PolicyActor, "policy.stop", "cluster", c.ID, "policy of "+c.Name+" could not begin: "+err.Error()); err != nil {
+		if err := r.Audit(ctx, fleet.PolicyActor, "policy.stop", "cluster", c.ID, "policy of "+c.Name+" could not begin: "+err.Error()); err != nil {
 			return err
 		}
-	case next.canaryOnly:
+	case status.canaryOnly:
 		p.Progress.CanaryOperation = op.ID
 	default:
 		p.Progress.FullOperation = op.ID
 	}
-	_, err = o.Store.SavePolicy(ctx, p)
+	_, err = r.Store.SavePolicy(ctx, p)
 	return err
 }

@@ -123,27 +123,27 @@ func TestAPolicyUpgradesInItsWindows(t *testing.T) {
 	})
 }
 
-func TestAPolicyStopsItselfAndSaysSo(t *testing.T) {
+func TestAPolicyStopsAfterAFailureAndReportsIt(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		a := operationtest.NewSmall(t, 0)
-		for _, p := range a.Pods {
+		l := operationtest.NewSmall(t, 0)
+		for _, p := range l.Pods {
 			p.Blocked = false
 		}
-		a.InstallersSucceed = true
-		a.StartEngine(t, workflow.Options{})
-		a.AddWebsiteGate(t).Status.Store(502)
-		setPolicy(t, a.Lab, "2000-01-01T01:10:00Z", fleet.Policy{Channel: fleet.MinorChannel, Windows: []string{"Sat 02:00-06:00"}, TimeZone: "Europe/Berlin"})
-		all := runPolicy(t, a.Lab)
+		l.InstallersSucceed = true
+		l.StartEngine(t, workflow.Options{})
+		l.AddWebsiteGate(t).Status.Store(502)
+		setPolicy(t, l.Lab, "2000-01-01T01:10:00Z", fleet.Policy{Channel: fleet.MinorChannel, Windows: []string{"Sat 02:00-06:00"}, TimeZone: "Europe/Berlin"})
+		all := runPolicy(t, l.Lab)
 		if len(all) != 1 {
 			t.Fatalf("%d roll-outs", len(all))
 		}
-		if op := a.Wait(t, all[0].ID, time.Hour); op.State != fleet.Asking {
+		if op := l.Wait(t, all[0].ID, time.Hour); op.State != fleet.Asking {
 			t.Fatalf("it is %s: %s", op.State, op.Error)
 		}
-		runPolicy(t, a.Lab)
-		runPolicy(t, a.Lab)
-		events, err := a.Store.Events(t.Context(), store.EventFilter{TargetID: a.Cluster.ID})
+		runPolicy(t, l.Lab)
+		runPolicy(t, l.Lab)
+		events, err := l.Store.Events(t.Context(), store.EventFilter{TargetID: l.Cluster.ID})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -157,20 +157,20 @@ func TestAPolicyStopsItselfAndSaysSo(t *testing.T) {
 			t.Errorf("%d events say that it has stopped: %+v", said, events)
 		}
 
-		if err := a.Ops.Approve(t.Context(), "anna", all[0].ID, "stop"); err != nil {
+		if err := l.Ops.Approve(t.Context(), "anna", all[0].ID, "stop"); err != nil {
 			t.Fatal(err)
 		}
-		a.Wait(t, all[0].ID, time.Hour)
-		p, err := a.Store.Policy(t.Context(), a.Cluster.ID)
+		l.Wait(t, all[0].ID, time.Hour)
+		p, err := l.Store.Policy(t.Context(), l.Cluster.ID)
 		if err != nil || p.Progress.FullOperation != all[0].ID {
 			t.Fatalf("the policy knows of %+v, %v", p.Progress, err)
 		}
 		p.Progress.FullOperation, p.Progress.LastAttempt = "", all[0].CreatedAt // as if the manager had crashed before saving this; the store has its own clock here
-		if saved, err := a.Store.SavePolicy(t.Context(), p); err != nil || !saved {
+		if saved, err := l.Store.SavePolicy(t.Context(), p); err != nil || !saved {
 			t.Fatal(saved, err)
 		}
-		setClock(t, a.Lab, "2000-01-01T01:40:00Z")
-		if all := runPolicy(t, a.Lab); len(all) != 1 {
+		setClock(t, l.Lab, "2000-01-01T01:40:00Z")
+		if all := runPolicy(t, l.Lab); len(all) != 1 {
 			t.Errorf("after anna said stop, there are %d roll-outs", len(all))
 		}
 	})
@@ -180,65 +180,65 @@ func TestAPolicyStopsItselfAndSaysSo(t *testing.T) {
 func TestAPolicyAsksByDayAndBeginsAtNight(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		a := operationtest.NewSmall(t, 0)
-		for _, p := range a.Pods {
+		l := operationtest.NewSmall(t, 0)
+		for _, p := range l.Pods {
 			p.Blocked = false
 		}
-		a.InstallersSucceed = true
-		engine := a.StartEngine(t, workflow.Options{})
-		setPolicy(t, a.Lab, "1999-12-27T07:00:00Z", fleet.Policy{Channel: fleet.PatchChannel, Windows: []string{"Sat 02:00-06:00"}, TimeZone: "Europe/Berlin", Approve: true})
-		all := runPolicy(t, a.Lab)
+		l.InstallersSucceed = true
+		engine := l.StartEngine(t, workflow.Options{})
+		setPolicy(t, l.Lab, "1999-12-27T07:00:00Z", fleet.Policy{Channel: fleet.PatchChannel, Windows: []string{"Sat 02:00-06:00"}, TimeZone: "Europe/Berlin", Approve: true})
+		all := runPolicy(t, l.Lab)
 		if len(all) != 1 {
 			t.Fatalf("on Monday, %d roll-outs", len(all))
 		}
-		asks := a.Wait(t, all[0].ID, time.Minute)
-		if asks.State != fleet.Asking || !strings.HasPrefix(nextPolicyAction(t, a.Lab), "Waits for your answer: Upgrade 5 nodes of prod to Talos v1.14.1?") {
-			t.Fatalf("it is %s, and the policy says %q", asks.State, nextPolicyAction(t, a.Lab))
+		asks := l.Wait(t, all[0].ID, time.Minute)
+		if asks.State != fleet.Asking || !strings.HasPrefix(nextPolicyAction(t, l.Lab), "Waits for your answer: Upgrade 5 nodes of prod to Talos v1.14.1?") {
+			t.Fatalf("it is %s, and the policy says %q", asks.State, nextPolicyAction(t, l.Lab))
 		}
-		if err := a.Ops.Approve(t.Context(), "anna", asks.ID, "prod"); err != nil {
+		if err := l.Ops.Approve(t.Context(), "anna", asks.ID, "prod"); err != nil {
 			t.Fatal(err)
 		}
-		a.WaitUntil(t, asks.ID, time.Minute, func(op fleet.Operation) bool {
+		l.WaitUntil(t, asks.ID, time.Minute, func(op fleet.Operation) bool {
 			return op.WaitingFor == "the maintenance window on Saturday, 1 January, 02:00"
 		})
-		if got := a.RolloutSummary(t, asks.ID); strings.Contains(got, "done") {
+		if got := l.RolloutSummary(t, asks.ID); strings.Contains(got, "done") {
 			t.Errorf("on Monday it begins with %s", got)
 		}
-		setClock(t, a.Lab, "2000-01-01T01:10:00Z")
+		setClock(t, l.Lab, "2000-01-01T01:10:00Z")
 		if err := engine.Wake(t.Context(), asks.ID); err != nil {
 			t.Fatal(err)
 		}
-		a.WaitUntil(t, asks.ID, time.Minute, func(op fleet.Operation) bool { return op.WaitingFor == "worker-1 to be done" })
+		l.WaitUntil(t, asks.ID, time.Minute, func(op fleet.Operation) bool { return op.WaitingFor == "worker-1 to be done" })
 	})
 }
 
 // A cluster waits until its canary cluster runs the version, and then for the soak time.
-func TestAPolicyWaitsForTheClusterThatGoesFirst(t *testing.T) {
+func TestAPolicyWaitsForItsCanaryCluster(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		a := operationtest.NewSmall(t, 0)
-		a.StartEngine(t, workflow.Options{})
-		stage, err := a.Manager.CreateCluster(t.Context(), "test", client.NewCluster{Name: "stage", Endpoint: "https://stage.example:6443", TalosVersion: "v1.14.0"})
+		l := operationtest.NewSmall(t, 0)
+		l.StartEngine(t, workflow.Options{})
+		stage, err := l.Manager.CreateCluster(t.Context(), "test", client.NewCluster{Name: "stage", Endpoint: "https://stage.example:6443", TalosVersion: "v1.14.0"})
 		if err != nil {
 			t.Fatal(err)
 		}
-		setPolicy(t, a.Lab, "2000-01-01T01:10:00Z", fleet.Policy{Channel: fleet.PatchChannel, Windows: []string{"Sat 02:00-06:00"}, TimeZone: "Europe/Berlin", CanaryCluster: "stage", Soak: 48 * time.Hour})
-		if got := nextPolicyAction(t, a.Lab); got != "Waits until cluster stage runs Talos v1.14.1." || len(runPolicy(t, a.Lab)) > 0 {
-			t.Errorf("it says %q, and has begun %d roll-outs", got, len(runPolicy(t, a.Lab)))
+		setPolicy(t, l.Lab, "2000-01-01T01:10:00Z", fleet.Policy{Channel: fleet.PatchChannel, Windows: []string{"Sat 02:00-06:00"}, TimeZone: "Europe/Berlin", CanaryCluster: "stage", Soak: 48 * time.Hour})
+		if got := nextPolicyAction(t, l.Lab); got != "Waits until cluster stage runs Talos v1.14.1." || len(runPolicy(t, l.Lab)) > 0 {
+			t.Errorf("it says %q, and has begun %d roll-outs", got, len(runPolicy(t, l.Lab)))
 		}
-		if stage, err = a.Store.Cluster(t.Context(), stage.ID); err != nil {
+		if stage, err = l.Store.Cluster(t.Context(), stage.ID); err != nil {
 			t.Fatal(err)
 		}
 		stage.TalosVersion = "v1.14.1"
-		if err := a.Store.PatchCluster(t.Context(), fleet.Cluster{ID: stage.ID}, stage); err != nil {
+		if err := l.Store.PatchCluster(t.Context(), fleet.Cluster{ID: stage.ID}, stage); err != nil {
 			t.Fatal(err)
 		}
-		upgrade, now := fleet.Operation{ID: fleet.NewID(), Kind: verb.UpgradeCluster.Kind, ClusterID: stage.ID, State: fleet.Pending}, a.Ops.Now()
-		if err := errors.Join(a.Store.CreateOperation(t.Context(), upgrade, []byte("{}")),
-			a.Store.WriteOperation(t.Context(), upgrade.ID, 0, workflow.Change{State: fleet.Succeeded, Finished: &now})); err != nil {
+		upgrade, now := fleet.Operation{ID: fleet.NewID(), Kind: verb.UpgradeCluster.Kind, ClusterID: stage.ID, State: fleet.Pending}, l.Ops.Now()
+		if err := errors.Join(l.Store.CreateOperation(t.Context(), upgrade, []byte("{}")),
+			l.Store.WriteOperation(t.Context(), upgrade.ID, 0, workflow.Change{State: fleet.Succeeded, Finished: &now})); err != nil {
 			t.Fatal(err)
 		}
-		if got := nextPolicyAction(t, a.Lab); !strings.HasPrefix(got, "Saturday, 8 January, 02:00 (Europe/Berlin): Talos v1.14.0 becomes v1.14.1 on all nodes.") {
+		if got := nextPolicyAction(t, l.Lab); !strings.HasPrefix(got, "Saturday, 8 January, 02:00 (Europe/Berlin): Talos v1.14.0 becomes v1.14.1 on all nodes.") {
 			t.Errorf("then it says %q", got)
 		}
 	})

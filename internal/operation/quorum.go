@@ -16,11 +16,11 @@ import (
 // lock that is stored in the database.
 
 // VotesWithout queries the control planes and returns the etcd votes that would remain without req.Server.
-func (o *Runner) VotesWithout(ctx context.Context, req Request) (etcd.Votes, error) {
+func (r *Runner) VotesWithout(ctx context.Context, req Request) (etcd.Votes, error) {
 	if !mayHaveVote(req) {
 		return etcd.Votes{}, nil
 	}
-	view, err := o.cachedEtcdView(ctx, req)
+	view, err := r.cachedEtcdView(ctx, req)
 	return view.VotesWithout(req.Server), err
 }
 
@@ -35,12 +35,12 @@ func mayHaveVote(req Request) bool {
 	return a.Role == fleet.ControlPlane && a.Assigned() && !a.Draft && !req.Cluster.BootstrappedAt.IsZero()
 }
 
-// CheckQuorumWithout returns an error if etcd would lose its quorum without req.Server. override tells the user how to proceed anyway.
-func (o *Runner) CheckQuorumWithout(ctx context.Context, req Request, override fleet.Advice) error {
+// CheckQuorumWithout returns an error if etcd would lose its quorum without req.Server. overrideHint tells the user how to proceed anyway.
+func (r *Runner) CheckQuorumWithout(ctx context.Context, req Request, overrideHint fleet.Advice) error {
 	if !mayHaveVote(req) {
 		return nil
 	}
-	view, err := o.cachedEtcdView(ctx, req)
+	view, err := r.cachedEtcdView(ctx, req)
 	if err != nil {
 		return err
 	}
@@ -48,22 +48,22 @@ func (o *Runner) CheckQuorumWithout(ctx context.Context, req Request, override f
 	if !v.LosesQuorum() {
 		return nil
 	}
-	if gone, err := o.hasNoLiveVote(ctx, req, view); gone || err != nil {
+	if noVote, err := r.hasNoLiveVote(ctx, req, view); noVote || err != nil {
 		return err
 	}
-	return QuorumLostError(req, v, override)
+	return QuorumLostError(req, v, overrideHint)
 }
 
-// QuorumLostError returns the refusal to take a control plane down. override tells the user how to proceed anyway.
-func QuorumLostError(req Request, v etcd.Votes, override fleet.Advice) error {
+// QuorumLostError returns the refusal to take a control plane down. overrideHint tells the user how to proceed anyway.
+func QuorumLostError(req Request, v etcd.Votes, overrideHint fleet.Advice) error {
 	return fleet.Errorf(fleet.Refused, "without %s, etcd of cluster %s has no quorum (%s): the Kubernetes API would not answer until it is back", req.Server.Name, req.Cluster.Name, v).
 		WithCause(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{req.Server.Name}}).
-		WithHint("look at the other control planes first: %s. To do it all the same: %s", fleet.Command("cluster health", req.Cluster.Name), override)
+		WithHint("look at the other control planes first: %s. To do it all the same: %s", fleet.Command("cluster health", req.Cluster.Name), overrideHint)
 }
 
 // hasNoLiveVote reports whether the control plane is not an etcd member or is already down. If that cannot be determined, it
 // returns false.
-func (o *Runner) hasNoLiveVote(ctx context.Context, req Request, view etcd.View) (bool, error) {
+func (r *Runner) hasNoLiveVote(ctx context.Context, req Request, view etcd.View) (bool, error) {
 	i := slices.IndexFunc(view.Members, func(m etcd.Member) bool { return m.Hostname == req.Server.Hostname() })
 	switch {
 	case view.RunsSeparateEtcd(req.Server):
@@ -73,7 +73,7 @@ func (o *Runner) hasNoLiveVote(ctx context.Context, req Request, view etcd.View)
 	case view.Members[i].Running:
 		return false, nil
 	}
-	why, err := o.Etcd.MaybeAliveReason(ctx, req.Cluster, view.Members[i])
+	why, err := r.Etcd.MaybeAliveReason(ctx, req.Cluster, view.Members[i])
 	if fleet.KindOf(err) == fleet.Unavailable {
 		return false, nil
 	}
@@ -84,26 +84,26 @@ func (o *Runner) hasNoLiveVote(ctx context.Context, req Request, view etcd.View)
 // without it. Callers check again right before the shutdown, because moving pods takes time. A control plane that is already
 // down does not wait.
 //
-// acceptsLoss reports whether the quorum may be lost; override tells the user how to accept that.
-func (o *Runner) WaitUntilSafeToStop(ctx context.Context, run *workflow.Run, req Request, override fleet.Advice, acceptsLoss func(etcd.Votes) bool) error {
+// acceptsLoss reports whether the quorum may be lost; overrideHint tells the user how to accept that.
+func (r *Runner) WaitUntilSafeToStop(ctx context.Context, run *workflow.Run, req Request, overrideHint fleet.Advice, acceptsLoss func(etcd.Votes) bool) error {
 	if !mayHaveVote(req) {
 		return nil
 	}
 	if !req.Server.IsNode() { // most such servers never were a member
-		view, err := o.cachedEtcdView(ctx, req)
+		view, err := r.cachedEtcdView(ctx, req)
 		if err != nil {
 			return err
 		}
-		if gone, err := o.hasNoLiveVote(ctx, req, view); gone || err != nil {
+		if noVote, err := r.hasNoLiveVote(ctx, req, view); noVote || err != nil {
 			return err
 		}
 	}
 
-	blocker := o.LockControlPlane(ctx, run, req.Cluster)
-	if _, taken := errors.AsType[*workflow.Pause](blocker); blocker != nil && !taken {
+	blocker := r.LockControlPlane(ctx, run, req.Cluster)
+	if _, paused := errors.AsType[*workflow.Pause](blocker); blocker != nil && !paused {
 		return blocker
 	}
-	view, err := o.refreshEtcdView(ctx, req) // query again under the lock; the state may have changed
+	view, err := r.refreshEtcdView(ctx, req) // query again under the lock; the state may have changed
 	if err != nil {
 		return err
 	}
@@ -113,15 +113,15 @@ func (o *Runner) WaitUntilSafeToStop(ctx context.Context, run *workflow.Run, req
 		case acceptsLoss(v):
 			return nil
 		case v.LosesQuorum():
-			blocker = QuorumLostError(req, v, override)
+			blocker = QuorumLostError(req, v, overrideHint)
 		default:
-			blocker = o.waitForHealthyMembers(req, view, "to be well without "+req.Server.Name, func(m etcd.Member) bool { return m.Hostname != req.Server.Hostname() })
+			blocker = r.waitForHealthyMembers(req, view, "to be well without "+req.Server.Name, func(m etcd.Member) bool { return m.Hostname != req.Server.Hostname() })
 		}
 	}
 	if blocker == nil {
 		return nil
 	}
-	if gone, err := o.hasNoLiveVote(ctx, req, view); gone || err != nil {
+	if noVote, err := r.hasNoLiveVote(ctx, req, view); noVote || err != nil {
 		return err
 	}
 	return blocker
@@ -130,40 +130,40 @@ func (o *Runner) WaitUntilSafeToStop(ctx context.Context, run *workflow.Run, req
 const etcdHealthyTimeout = 10 * time.Minute
 
 // WaitForEtcdRejoin pauses the operation until its control plane votes again and has caught up, so that the next one may go down.
-func (o *Runner) WaitForEtcdRejoin(ctx context.Context, req Request) error {
+func (r *Runner) WaitForEtcdRejoin(ctx context.Context, req Request) error {
 	if !HasVote(req) {
 		return nil
 	}
-	view, err := o.cachedEtcdView(ctx, req)
+	view, err := r.cachedEtcdView(ctx, req)
 	if err != nil {
 		return err
 	}
-	return o.waitForHealthyMembers(req, view, "to have "+req.Server.Name+" back", func(m etcd.Member) bool { return m.Hostname == req.Server.Hostname() })
+	return r.waitForHealthyMembers(req, view, "to have "+req.Server.Name+" back", func(m etcd.Member) bool { return m.Hostname == req.Server.Hostname() })
 }
 
 // waitForHealthyMembers returns a pause until all members selected by include are healthy.
-func (o *Runner) waitForHealthyMembers(req Request, view etcd.View, what string, include func(etcd.Member) bool) error {
+func (r *Runner) waitForHealthyMembers(req Request, view etcd.View, waitingFor string, include func(etcd.Member) bool) error {
 	why := view.UnsettledReason(include)
 	if why == "" {
 		return nil
 	}
-	return workflow.Wait("etcd of "+req.Cluster.Name+" "+what+": "+why, o.Paced(lockPollInterval)).WithTimeout(o.Paced(etcdHealthyTimeout)).
+	return workflow.Wait("etcd of "+req.Cluster.Name+" "+waitingFor+": "+why, r.Paced(lockPollInterval)).WithTimeout(r.Paced(etcdHealthyTimeout)).
 		WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("look at the control planes: %s", fleet.Command("cluster health", req.Cluster.Name))
 }
 
 // CheckNotEtcdMember refuses to wipe a control plane that is a member of its running cluster's etcd, which would wait for it
 // forever and lose its quorum sooner. Call it before the reboot: a two-member etcd stops answering once one member is down. It
 // also refuses while the server could join the wrong etcd; see CheckSafeToJoinEtcd.
-func (o *Runner) CheckNotEtcdMember(ctx context.Context, s fleet.Server) error {
+func (r *Runner) CheckNotEtcdMember(ctx context.Context, s fleet.Server) error {
 	if s.Assignment.Role != fleet.ControlPlane {
 		return nil
 	}
-	cluster, err := o.Store.Cluster(ctx, s.Assignment.ClusterID)
+	cluster, err := r.Store.Cluster(ctx, s.Assignment.ClusterID)
 	if err != nil || cluster.BootstrappedAt.IsZero() {
 		return err
 	}
-	if err := o.CheckSafeToJoinEtcd(ctx, cluster, s); err != nil {
+	if err := r.CheckSafeToJoinEtcd(ctx, cluster, s); err != nil {
 		return err
 	}
-	return o.Etcd.CheckNotMember(ctx, cluster, s)
+	return r.Etcd.CheckNotMember(ctx, cluster, s)
 }

@@ -56,19 +56,19 @@ type KubernetesReport struct {
 	// EndpointProblem is why the cluster's endpoint does not answer although a control plane does; "" if it answers.
 	EndpointProblem  string
 	endpointServerID string // the control plane that the endpoint points to, if any
-	requestsUnread   bool   // the kubelets' certificate requests could not be read
+	csrsUnchecked    bool   // the kubelets' certificate requests could not be read
 }
 
 // KubeNode is a node as Kubernetes reports it.
 type KubeNode struct {
-	Name     string
-	Ready    bool
-	Reason   string // why it is not Ready
-	Since    time.Time
-	Kubelet  string // v1.36.3
-	Cordoned bool
-	HeldBy   string // ID of the operation that cordoned it and will uncordon it, if any
-	ServerID string // the server with this hostname; "" if there is none
+	Name                string
+	Ready               bool
+	Reason              string // why it is not Ready
+	Since               time.Time
+	Kubelet             string // v1.36.3
+	Cordoned            bool
+	CordonedByOperation string // ID of the operation that cordoned it and will uncordon it, if any
+	ServerID            string // the server with this hostname; "" if there is none
 
 	addresses []string
 }
@@ -80,30 +80,30 @@ const (
 
 // InspectCluster queries the Talos API of each node and the Kubernetes API. Anything that has not answered within inspectTimeout
 // is reported as such. Nothing is stored.
-func (o *Runner) InspectCluster(ctx context.Context, ref string) (ClusterReport, error) {
-	cluster, err := o.Store.Cluster(ctx, ref)
+func (r *Runner) InspectCluster(ctx context.Context, ref string) (ClusterReport, error) {
+	cluster, err := r.Store.Cluster(ctx, ref)
 	if err != nil {
 		return ClusterReport{}, err
 	}
-	servers, err := o.Store.Servers(ctx, store.ServerFilter{ClusterID: cluster.ID, States: fleet.NodeStates, IncludeMissing: true, WithoutFacts: true})
+	servers, err := r.Store.Servers(ctx, store.ServerFilter{ClusterID: cluster.ID, States: fleet.NodeStates, IncludeMissing: true, WithoutFacts: true})
 	if err != nil {
 		return ClusterReport{}, err
 	}
 
-	l := ClusterReport{At: o.Now(), Cluster: cluster.Name, Talos: cluster.NextTalos(), Nodes: make([]NodeReport, len(servers))}
-	begun := time.Now()
+	report := ClusterReport{At: r.Now(), Cluster: cluster.Name, Talos: cluster.NextTalos(), Nodes: make([]NodeReport, len(servers))}
+	start := time.Now()
 	slices.SortFunc(servers, func(a, b fleet.Server) int { return fleet.CompareNames(a.Hostname(), b.Hostname()) })
-	bounded, cancel := context.WithTimeout(ctx, inspectTimeout)
+	queryCtx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
-	var others sync.WaitGroup
-	others.Go(func() { l.Kubernetes = o.inspectKubernetes(bounded, cluster, servers) })
-	others.Go(func() { l.Lost, err = o.LostServers(ctx, cluster) })
+	var wg sync.WaitGroup
+	wg.Go(func() { report.Kubernetes = r.inspectKubernetes(queryCtx, cluster, servers) })
+	wg.Go(func() { report.Lost, err = r.LostServers(ctx, cluster) })
 	order := queryOrder(servers)
-	ForEachParallel(len(order), func(i int) { l.Nodes[order[i]] = o.InspectNode(bounded, &cluster, servers[order[i]]) })
-	others.Wait()
-	l.Members = o.mergeEtcdMembers(ctx, cluster, l.Nodes)
-	l.Duration = time.Since(begun)
-	return l, cmp.Or(err, ctx.Err())
+	ForEachParallel(len(order), func(i int) { report.Nodes[order[i]] = r.InspectNode(queryCtx, &cluster, servers[order[i]]) })
+	wg.Wait()
+	report.Members = r.mergeEtcdMembers(ctx, cluster, report.Nodes)
+	report.Duration = time.Since(start)
+	return report, cmp.Or(err, ctx.Err())
 }
 
 // queryOrder returns the indexes of servers in the order to query them. Control planes come first because they report on the
@@ -128,17 +128,17 @@ func queryOrder(servers []fleet.Server) []int {
 
 // InspectNode queries one node. It requests the etcd members only from a control plane whose etcd is running, because the call
 // hangs before that.
-func (o *Runner) InspectNode(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) NodeReport {
-	l := NodeReport{Server: s, etcdAnswer: etcd.NotQueriedAnswer(s)}
+func (r *Runner) InspectNode(ctx context.Context, cluster *fleet.Cluster, s fleet.Server) NodeReport {
+	report := NodeReport{Server: s, etcdAnswer: etcd.NotQueriedAnswer(s)}
 	if ctx.Err() != nil {
-		l.Skipped, l.Problem = true, skippedMessage
-		return l
+		report.Skipped, report.Problem = true, skippedMessage
+		return report
 	}
 
-	node, err := o.ConnectWith(ctx, cluster, s)
+	node, err := r.ConnectWith(ctx, cluster, s)
 	if err != nil {
-		l.Problem = talos.ErrorText(err)
-		return l
+		report.Problem = talos.ErrorText(err)
+		return report
 	}
 	defer node.Close()
 
@@ -147,36 +147,36 @@ func (o *Runner) InspectNode(ctx context.Context, cluster *fleet.Cluster, s flee
 		if err != nil {
 			return err
 		}
-		l.Talos = version.Tag
+		report.Talos = version.Tag
 		services, err := node.Services(ctx)
-		l.recordServices(services)
-		if says, failed := node.Diagnostics(ctx); failed == nil { // older versions have no diagnostics
-			l.Diagnostics = says
+		report.recordServices(services)
+		if diagnostics, checkErr := node.Diagnostics(ctx); checkErr == nil { // older versions have no diagnostics
+			report.Diagnostics = diagnostics
 		} else if ctx.Err() != nil {
-			l.unchecked = append(l.unchecked, fleet.FaultDiagnostic)
+			report.unchecked = append(report.unchecked, fleet.FaultDiagnostic)
 		}
-		full, failed := node.FullFilesystems(ctx, diskWarnPercent)
-		if l.FullFilesystems = full; failed != nil {
-			l.unchecked = append(l.unchecked, fleet.FaultDisk)
+		full, checkErr := node.FullFilesystems(ctx, diskWarnPercent)
+		if report.FullFilesystems = full; checkErr != nil {
+			report.unchecked = append(report.unchecked, fleet.FaultDisk)
 		}
-		if err != nil || s.Assignment.Role != fleet.ControlPlane || l.Etcd != "Running" || cluster.BootstrappedAt.IsZero() {
+		if err != nil || s.Assignment.Role != fleet.ControlPlane || report.Etcd != "Running" || cluster.BootstrappedAt.IsZero() {
 			return err
 		}
-		l.etcdAnswer = etcd.Query(ctx, node, s)
-		l.Joining = l.Joining || l.etcdAnswer.IsLearner()
-		return l.etcdAnswer.Err()
+		report.etcdAnswer = etcd.Query(ctx, node, s)
+		report.Joining = report.Joining || report.etcdAnswer.IsLearner()
+		return report.etcdAnswer.Err()
 	})
 	switch {
 	case err != nil && ctx.Err() != nil: // it had less time than the others
-		l.Skipped, l.Problem = true, skippedMessage
+		report.Skipped, report.Problem = true, skippedMessage
 	case err != nil:
-		l.Problem = talos.ErrorText(talos.UnwrapCallError(err))
+		report.Problem = talos.ErrorText(talos.UnwrapCallError(err))
 	}
 
-	if l.OtherCluster = talos.IsUnknownCA(err); l.OtherCluster {
-		l.Problem = "Talos answers there, but with the certificates of another cluster"
+	if report.OtherCluster = talos.IsUnknownCA(err); report.OtherCluster {
+		report.Problem = "Talos answers there, but with the certificates of another cluster"
 	}
-	return l
+	return report
 }
 
 const skippedMessage = "it was not asked any more: the others took too long"
@@ -198,20 +198,20 @@ func (r *NodeReport) recordServices(services []talos.Service) {
 }
 
 // mergeEtcdMembers merges the control planes' member lists and links each member to its server.
-func (o *Runner) mergeEtcdMembers(ctx context.Context, cluster fleet.Cluster, reports []NodeReport) []etcd.Member {
+func (r *Runner) mergeEtcdMembers(ctx context.Context, cluster fleet.Cluster, reports []NodeReport) []etcd.Member {
 	var answers []etcd.Answer
-	for _, l := range reports {
-		if l.Server.Assignment.Role == fleet.ControlPlane {
-			answers = append(answers, l.etcdAnswer)
+	for _, report := range reports {
+		if report.Server.Assignment.Role == fleet.ControlPlane {
+			answers = append(answers, report.etcdAnswer)
 		}
 	}
-	members := o.Etcd.Merge(ctx, cluster, answers).Members
+	members := r.Etcd.Merge(ctx, cluster, answers).Members
 
 	for i := range members {
 		m := &members[i]
-		for _, l := range reports {
-			if m.Hostname != "" && l.Server.Hostname() == m.Hostname {
-				m.ServerID, m.State = l.Server.ID, l.Etcd
+		for _, report := range reports {
+			if m.Hostname != "" && report.Server.Hostname() == m.Hostname {
+				m.ServerID, m.State = report.Server.ID, report.Etcd
 			}
 		}
 	}
@@ -219,39 +219,39 @@ func (o *Runner) mergeEtcdMembers(ctx context.Context, cluster fleet.Cluster, re
 }
 
 // inspectKubernetes queries the cluster's API. A cluster that was never bootstrapped has none.
-func (o *Runner) inspectKubernetes(ctx context.Context, cluster fleet.Cluster, servers []fleet.Server) (l KubernetesReport) {
+func (r *Runner) inspectKubernetes(ctx context.Context, cluster fleet.Cluster, servers []fleet.Server) (report KubernetesReport) {
 	if cluster.BootstrappedAt.IsZero() {
-		l.Problem = "etcd is not bootstrapped yet: there is no Kubernetes API"
-		return l
+		report.Problem = "etcd is not bootstrapped yet: there is no Kubernetes API"
+		return report
 	}
-	k, err := o.Kubernetes(ctx, cluster.ID)
+	k, err := r.Kubernetes(ctx, cluster.ID)
 	if err != nil {
-		l.Problem = talos.ErrorText(err)
-		return l
+		report.Problem = talos.ErrorText(err)
+		return report
 	}
 	defer k.Close()
 
-	if l.Version, err = k.Version(ctx); err != nil {
-		l.Problem = talos.ErrorText(err)
-		return l
+	if report.Version, err = k.Version(ctx); err != nil {
+		report.Problem = talos.ErrorText(err)
+		return report
 	}
-	l.EndpointProblem = o.EndpointProblem(ctx, cluster)
+	report.EndpointProblem = r.EndpointProblem(ctx, cluster)
 	if i := slices.IndexFunc(servers, func(s fleet.Server) bool { return EndpointPointsTo(cluster.Endpoint, s) }); i >= 0 {
-		l.endpointServerID = servers[i].ID
+		report.endpointServerID = servers[i].ID
 	}
 
 	listed, err := k.Nodes(ctx)
 	if err != nil {
-		l.Problem = talos.ErrorText(err)
+		report.Problem = talos.ErrorText(err)
 	}
 	for _, n := range listed {
-		l.Nodes = append(l.Nodes, newKubeNode(n, servers))
+		report.Nodes = append(report.Nodes, newKubeNode(n, servers))
 	}
-	return l
+	return report
 }
 
 func newKubeNode(n kube.Node, servers []fleet.Server) KubeNode {
-	out := KubeNode{Name: n.Name, Ready: n.Ready, Reason: n.Reason, Since: n.Since, Kubelet: n.Version, Cordoned: n.Unschedulable, HeldBy: n.CordonedByOperation, addresses: n.InternalIPs}
+	out := KubeNode{Name: n.Name, Ready: n.Ready, Reason: n.Reason, Since: n.Since, Kubelet: n.Version, Cordoned: n.Unschedulable, CordonedByOperation: n.CordonedByOperation, addresses: n.InternalIPs}
 	for _, s := range servers {
 		if s.Hostname() == n.Name {
 			out.ServerID = s.ID

@@ -13,21 +13,21 @@ const unapprovedCSRCheck = fleet.FaultCertificate + " request"
 
 // CouldDetect reports whether the report would contain the fault if it still existed. An unreachable node proves nothing: its
 // disk may still be full.
-func (r ClusterReport) CouldDetect(t fleet.Fault) bool {
-	check, _, _ := strings.Cut(t.Check, " ")
+func (r ClusterReport) CouldDetect(fault fleet.Fault) bool {
+	check, _, _ := strings.Cut(fault.Check, " ")
 	switch {
 	case check == fleet.FaultReturned:
 		return true
-	case t.Check == unapprovedCSRCheck:
-		return r.Kubernetes.Problem == "" && !r.Kubernetes.requestsUnread
+	case fault.Check == unapprovedCSRCheck:
+		return r.Kubernetes.Problem == "" && !r.Kubernetes.csrsUnchecked
 	case slices.Contains([]string{fleet.FaultNode, fleet.FaultCordon, fleet.FaultAddress, fleet.FaultEndpoint}, check):
 		return r.Kubernetes.Problem == ""
 	case check == fleet.FaultDatabase:
-		i := slices.IndexFunc(r.Members, func(m etcd.Member) bool { return m.Name() == t.Node })
+		i := slices.IndexFunc(r.Members, func(m etcd.Member) bool { return m.Name() == fault.Node })
 		return i < 0 && len(r.Members) > 0 || i >= 0 && r.Members[i].Running
 	}
 
-	i := slices.IndexFunc(r.Nodes, func(n NodeReport) bool { return n.Server.ID == t.ServerID })
+	i := slices.IndexFunc(r.Nodes, func(n NodeReport) bool { return n.Server.ID == fault.ServerID })
 	if i < 0 { // a cluster-wide fault, or the server has left the cluster
 		return true
 	}
@@ -35,5 +35,5 @@ func (r ClusterReport) CouldDetect(t fleet.Fault) bool {
 	if check == fleet.FaultTalos {
 		return !n.Skipped
 	}
-	return n.Problem == "" && !slices.Contains(n.unchecked, check) && !slices.Contains(n.unchecked, t.Check)
+	return n.Problem == "" && !slices.Contains(n.unchecked, check) && !slices.Contains(n.unchecked, fault.Check)
 }

@@ -51,10 +51,10 @@ func (r ClusterReport) KubeNodeOf(serverID string) *KubeNode {
 // Problems describes the faults in sentences, most urgent first: lost servers that run, etcd, the Kubernetes API, then each
 // node. It is empty if everything queried answered and is healthy.
 func (r ClusterReport) Problems() (all []string) {
-	for _, t := range r.Faults() {
-		text := t.String()
-		if slices.Contains([]string{fleet.FaultVote, fleet.FaultReturned, fleet.FaultAddress}, t.Check) {
-			text += ". " + fleet.Capitalize(t.Hint.Text)
+	for _, fault := range r.Faults() {
+		text := fault.String()
+		if slices.Contains([]string{fleet.FaultVote, fleet.FaultReturned, fleet.FaultAddress}, fault.Check) {
+			text += ". " + fleet.Capitalize(fault.Hint.Text)
 		}
 		all = append(all, text)
 	}
@@ -65,25 +65,25 @@ func (r ClusterReport) Problems() (all []string) {
 func (r ClusterReport) Faults() []fleet.Fault {
 	all := append(r.lostServerFaults(), r.etcdFaults()...)
 	if r.Kubernetes.Problem != "" {
-		t := r.urgentFault(fleet.FaultAPI, r.Kubernetes.Problem, fleet.Advicef("look at its control planes: %s", fleet.Command("etcd status", r.Cluster)))
+		fault := r.urgentFault(fleet.FaultAPI, r.Kubernetes.Problem, fleet.Advicef("look at its control planes: %s", fleet.Command("etcd status", r.Cluster)))
 		if r.lacksQuorum() { // with a quorum, the API should answer regardless
-			t.CausedBy = r.downVoterServerIDs()
+			fault.CausedBy = r.downVoterServerIDs()
 		}
-		all = append(all, t)
+		all = append(all, fault)
 	}
 	if r.Kubernetes.EndpointProblem != "" {
-		t := r.urgentFault(fleet.FaultEndpoint, r.Kubernetes.EndpointProblem,
+		fault := r.urgentFault(fleet.FaultEndpoint, r.Kubernetes.EndpointProblem,
 			fleet.Advicef("give it another one: %s", fleet.Command("cluster endpoint", r.Cluster, "https://HOST:6443")))
 		if r.Kubernetes.endpointServerID != "" {
-			t.CausedBy = []string{r.Kubernetes.endpointServerID}
+			fault.CausedBy = []string{r.Kubernetes.endpointServerID}
 		}
-		all = append(all, t)
+		all = append(all, fault)
 	}
 	if r.areControlPlanesFirewalled() {
-		t := r.urgentFault(fleet.FaultTalos, "Talos does not answer on port 50000 of the control planes, though Kubernetes does",
+		fault := r.urgentFault(fleet.FaultTalos, "Talos does not answer on port 50000 of the control planes, though Kubernetes does",
 			fleet.Advicef("see whether a firewall keeps the manager away from it, and ask the nodes again: %s", fleet.Command("cluster health", r.Cluster)))
-		t.Urgent = false
-		all = append(all, t)
+		fault.Urgent = false
+		all = append(all, fault)
 	}
 
 	for _, n := range r.Nodes {
@@ -91,9 +91,9 @@ func (r ClusterReport) Faults() []fleet.Fault {
 	}
 	for _, n := range r.Kubernetes.Nodes {
 		if !n.Ready {
-			t := r.urgentFault(fleet.FaultNode, "Kubernetes says it is not Ready: "+n.Reason, fleet.Advicef("see what it says itself: %s", fleet.Command("cluster health", r.Cluster)))
-			t.Node, t.ServerID = n.Name, n.ServerID
-			all = append(all, t)
+			fault := r.urgentFault(fleet.FaultNode, "Kubernetes says it is not Ready: "+n.Reason, fleet.Advicef("see what it says itself: %s", fleet.Command("cluster health", r.Cluster)))
+			fault.Node, fault.ServerID = n.Name, n.ServerID
+			all = append(all, fault)
 		}
 	}
 	return all
@@ -125,9 +125,9 @@ func (r ClusterReport) urgentFault(check, why string, hint fleet.Advice) fleet.F
 
 func (r ClusterReport) nodeFaults(n NodeReport) (all []fleet.Fault) {
 	add := func(check, why string, hint fleet.Advice) {
-		t := r.urgentFault(check, why, hint)
-		t.Node, t.ServerID = n.Server.Hostname(), n.Server.ID
-		all = append(all, t)
+		fault := r.urgentFault(check, why, hint)
+		fault.Node, fault.ServerID = n.Server.Hostname(), n.Server.ID
+		all = append(all, fault)
 	}
 	name, talosctlHint := n.Server.Name, func(what string) fleet.Advice {
 		return fleet.Advicef("ask the node: %s", fleet.ExternalCommand("talosctl -n %s %s", n.Server.Address(), what))
@@ -190,8 +190,8 @@ func (r ClusterReport) Notes() (all []string) {
 		}
 	}
 	for _, n := range r.Kubernetes.Nodes {
-		if n.Cordoned && n.HeldBy != "" {
-			all = append(all, fmt.Sprintf("%s takes no new pods while an operation works on it (%s)", n.Name, fleet.Command("operation show", n.HeldBy)))
+		if n.Cordoned && n.CordonedByOperation != "" {
+			all = append(all, fmt.Sprintf("%s takes no new pods while an operation works on it (%s)", n.Name, fleet.Command("operation show", n.CordonedByOperation)))
 		} else if n.Cordoned {
 			all = append(all, n.Name+" takes no new pods: it is cordoned ("+r.uncordonCommand(n).Command+")")
 		}
@@ -200,31 +200,31 @@ func (r ClusterReport) Notes() (all []string) {
 }
 
 func (r ClusterReport) uncordonCommand(n KubeNode) fleet.Remedy {
-	if i := slices.IndexFunc(r.Nodes, func(own NodeReport) bool { return own.Server.ID == n.ServerID }); i >= 0 {
+	if i := slices.IndexFunc(r.Nodes, func(node NodeReport) bool { return node.Server.ID == n.ServerID }); i >= 0 {
 		return fleet.Command("server uncordon", r.Nodes[i].Server.Name)
 	}
 	return fleet.ExternalCommand("kubectl uncordon %s", n.Name)
 }
 
 func (r ClusterReport) etcdFaults() []fleet.Fault {
-	one := func(why string, hint fleet.Advice) []fleet.Fault {
-		t := r.urgentFault(fleet.FaultEtcd, why, hint)
-		t.CausedBy = r.downVoterServerIDs()
-		return []fleet.Fault{t}
+	newFault := func(why string, hint fleet.Advice) []fleet.Fault {
+		fault := r.urgentFault(fleet.FaultEtcd, why, hint)
+		fault.CausedBy = r.downVoterServerIDs()
+		return []fleet.Fault{fault}
 	}
 	statusHint := fleet.Advicef("see which member has what: %s", fleet.Command("etcd status", r.Cluster))
 	switch h := r.EtcdHealth(); {
 	case h.Voters == 0 && (len(r.Nodes) == 0 || r.areControlPlanesFirewalled()):
 		return nil // nothing runs yet, or other faults report it as unreachable
 	case h.Voters == 0:
-		return one("no control plane told of members", statusHint)
+		return newFault("no control plane told of members", statusHint)
 	case h.Split:
-		return one("control planes list different members, it may be split; restore none of them before you know why", statusHint)
+		return newFault("control planes list different members, it may be split; restore none of them before you know why", statusHint)
 	case h.Running < h.Quorum:
-		return one(fmt.Sprintf("no quorum, %d of %d members run and %d are needed", h.Running, h.Voters, h.Quorum),
+		return newFault(fmt.Sprintf("no quorum, %d of %d members run and %d are needed", h.Running, h.Voters, h.Quorum),
 			fleet.Advicef("bring one back that is missing. If none comes back: %s", fleet.Command("cluster recover", r.Cluster)))
 	case h.Running < h.Voters:
-		return one(fmt.Sprintf("%d of %d members run", h.Running, h.Voters), statusHint)
+		return newFault(fmt.Sprintf("%d of %d members run", h.Running, h.Voters), statusHint)
 	}
 	return nil
 }

@@ -139,7 +139,7 @@ func TestNotesOnAHealthyClusterAreNotFaults(t *testing.T) {
 			At: now, Talos: "v1.14.1", Members: []etcd.Member{{Hostname: "a", State: "Running"}, {Learner: true}},
 			Nodes: []operation.NodeReport{{Server: fleet.Server{ID: "a", Name: "a"}, Talos: "v1.13.9"}, joins},
 			Kubernetes: operation.KubernetesReport{Nodes: []operation.KubeNode{
-				{Name: "a", ServerID: "a", Ready: true, Cordoned: true}, {Name: "b", ServerID: "b", Ready: true, Cordoned: true, HeldBy: "op-1"},
+				{Name: "a", ServerID: "a", Ready: true, Cordoned: true}, {Name: "b", ServerID: "b", Ready: true, Cordoned: true, CordonedByOperation: "op-1"},
 			}},
 		}
 	}

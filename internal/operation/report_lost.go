@@ -19,9 +19,9 @@ func (r ClusterReport) lostServerFaults() (all []fleet.Fault) {
 		if s.IsNode() {
 			hint = fleet.Advicef("%s. Or have it join the new etcd: %s", hint, fleet.Command("server renew-etcd", s.Name))
 		}
-		t := r.urgentFault(fleet.FaultReturned, fmt.Sprintf("server %s was given up as lost, and runs again: %s", s.Name, s.Harm), hint)
-		t.ServerID = s.ID
-		all = append(all, t)
+		fault := r.urgentFault(fleet.FaultReturned, fmt.Sprintf("server %s was given up as lost, and runs again: %s", s.Name, s.Harm), hint)
+		fault.ServerID = s.ID
+		all = append(all, fault)
 	}
 
 	for _, n := range r.Nodes {
@@ -42,11 +42,11 @@ func (r ClusterReport) hijackedNodeFaults(owner fleet.Server) []fleet.Fault {
 		if i < 0 {
 			continue
 		}
-		t := r.urgentFault(fleet.FaultAddress,
+		fault := r.urgentFault(fleet.FaultAddress,
 			fmt.Sprintf("Kubernetes has it at %s, which is the address of lost server %s, not of %s", node.addresses[i], s.Name, owner.Name),
 			fleet.Advicef("see that %s is off. Then: %s", s.Name, fleet.Command("node service", owner.Name, "restart", "kubelet")))
-		t.Node, t.ServerID = node.Name, owner.ID
-		return []fleet.Fault{t}
+		fault.Node, fault.ServerID = node.Name, owner.ID
+		return []fleet.Fault{fault}
 	}
 	return nil
 }

@@ -42,8 +42,8 @@ type TextChange struct {
 }
 
 // Start starts an operation on the server or cluster ref. options is the JSON form of the verb's options.
-func (o *Runner) Start(ctx context.Context, actor, kind, ref string, options []byte) (fleet.Operation, error) {
-	def, req, err := o.loadRequest(ctx, kind, ref, options)
+func (r *Runner) Start(ctx context.Context, actor, kind, ref string, options []byte) (fleet.Operation, error) {
+	def, req, err := r.loadRequest(ctx, kind, ref, options)
 	if err != nil {
 		return fleet.Operation{}, err
 	}
@@ -53,7 +53,7 @@ func (o *Runner) Start(ctx context.Context, actor, kind, ref string, options []b
 		}
 	}
 
-	op, err := o.Engine.Enqueue(ctx, workflow.Request{Kind: kind, ServerID: req.Server.ID, ClusterID: req.Cluster.ID, Actor: actor, Input: req.Options})
+	op, err := r.Engine.Enqueue(ctx, workflow.Request{Kind: kind, ServerID: req.Server.ID, ClusterID: req.Cluster.ID, Actor: actor, Input: req.Options})
 	if err != nil {
 		return op, err
 	}
@@ -61,31 +61,31 @@ func (o *Runner) Start(ctx context.Context, actor, kind, ref string, options []b
 	if def.Target() == verb.Cluster {
 		subject = req.Cluster.ID
 	}
-	return op, o.Audit(ctx, actor, kind, string(def.Target()), subject, def.Noun+" of "+req.targetName())
+	return op, r.Audit(ctx, actor, kind, string(def.Target()), subject, def.Noun+" of "+req.targetName())
 }
 
 // DryRun reports what Start would do now.
-func (o *Runner) DryRun(ctx context.Context, kind, ref string, options []byte) (DryRunResult, error) {
-	def, req, err := o.loadRequest(ctx, kind, ref, options)
+func (r *Runner) DryRun(ctx context.Context, kind, ref string, options []byte) (DryRunResult, error) {
+	def, req, err := r.loadRequest(ctx, kind, ref, options)
 	if err != nil {
 		return DryRunResult{}, err
 	}
-	f := DryRunResult{Verb: def.Verb, Name: req.targetName()}
+	result := DryRunResult{Verb: def.Verb, Name: req.targetName()}
 	if def.Precheck != nil {
-		f.Problem = def.Precheck(ctx, req)
+		result.Problem = def.Precheck(ctx, req)
 	}
-	if f.Problem == nil && def.Confirmation != nil {
-		f.Question, f.Problem = def.Confirmation(ctx, req)
+	if result.Problem == nil && def.Confirmation != nil {
+		result.Question, result.Problem = def.Confirmation(ctx, req)
 	}
-	if f.Problem == nil && def.TextChanges != nil {
-		f.Texts, f.Problem = def.TextChanges(ctx, req)
+	if result.Problem == nil && def.TextChanges != nil {
+		result.Texts, result.Problem = def.TextChanges(ctx, req)
 	}
-	return f, ctx.Err()
+	return result, ctx.Err()
 }
 
 // loadRequest finds the operation's definition, parses its options and loads its target.
-func (o *Runner) loadRequest(ctx context.Context, kind, ref string, options []byte) (def Definition, req Request, err error) {
-	def, req.Kind, req.etcd = o.definitionOf(kind), kind, &etcdCache{}
+func (r *Runner) loadRequest(ctx context.Context, kind, ref string, options []byte) (def Definition, req Request, err error) {
+	def, req.Kind, req.etcd = r.definitionOf(kind), kind, &etcdCache{}
 	if def.Steps == nil || def.HandWritten {
 		return def, req, fleet.Errorf(fleet.NotFound, "there is no operation %s to order in this way", kind)
 	}
@@ -93,17 +93,17 @@ func (o *Runner) loadRequest(ctx context.Context, kind, ref string, options []by
 		return def, req, err
 	}
 	if def.Target() == verb.Cluster {
-		req.Cluster, err = o.Store.Cluster(ctx, ref)
+		req.Cluster, err = r.Store.Cluster(ctx, ref)
 		return def, req, err
 	}
-	if req.Server, err = o.Store.Server(ctx, ref); err == nil && req.Server.Assignment.Assigned() {
-		req.Cluster, err = o.Store.Cluster(ctx, req.Server.Assignment.ClusterID)
+	if req.Server, err = r.Store.Server(ctx, ref); err == nil && req.Server.Assignment.Assigned() {
+		req.Cluster, err = r.Store.Cluster(ctx, req.Server.Assignment.ClusterID)
 	}
 	return def, req, err
 }
 
 // RequestOf returns the request of a running operation, with freshly loaded records.
-func (o *Runner) RequestOf(ctx context.Context, run *workflow.Run) (Request, error) {
+func (r *Runner) RequestOf(ctx context.Context, run *workflow.Run) (Request, error) {
 	var options json.RawMessage
 	if err := run.Input(&options); err != nil {
 		return Request{}, err
@@ -113,22 +113,22 @@ func (o *Runner) RequestOf(ctx context.Context, run *workflow.Run) (Request, err
 	if ref == "" {
 		ref = op.ClusterID
 	}
-	_, req, err := o.loadRequest(ctx, op.Kind, ref, options)
+	_, req, err := r.loadRequest(ctx, op.Kind, ref, options)
 	return req, err
 }
 
 // confirmationStep returns the first step of a disruptive operation. It asks a person to confirm, unless the request already did.
-func (o *Runner) confirmationStep(ask func(context.Context, Request) (fleet.Question, error)) workflow.Step {
+func (r *Runner) confirmationStep(buildQuestion func(context.Context, Request) (fleet.Question, error)) workflow.Step {
 	return workflow.Step{Name: "ask before it begins", Do: func(ctx context.Context, run *workflow.Run) error {
-		in, err := o.RequestOf(ctx, run)
+		req, err := r.RequestOf(ctx, run)
 		if err != nil {
 			return err
 		}
-		q, err := ask(ctx, in)
+		q, err := buildQuestion(ctx, req)
 		if err != nil || q.Text == "" {
 			return err
 		}
-		if verb.IsConfirmed(in.Options) {
+		if verb.IsConfirmed(req.Options) {
 			run.Log(ctx, "agreed to beforehand: %s", q.Text)
 			return nil
 		}

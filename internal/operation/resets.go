@@ -59,9 +59,9 @@ const BusyTimeout = 15 * time.Minute
 
 // WaitIfBusy turns a conflict error, which means that the provider is busy with the resource, into a pause. It returns other
 // errors unchanged.
-func (o *Runner) WaitIfBusy(err error, waitingFor string) error {
+func (r *Runner) WaitIfBusy(err error, waitingFor string) error {
 	if fleet.KindOf(err) == fleet.Conflict {
-		return workflow.Wait(waitingFor+" ("+err.Error()+")", o.Paced(5*time.Second)).WithTimeout(o.Paced(BusyTimeout)).
+		return workflow.Wait(waitingFor+" ("+err.Error()+")", r.Paced(5*time.Second)).WithTimeout(r.Paced(BusyTimeout)).
 			WithCause(fleet.Cause{Code: fleet.CodeBusy}).WithHint("%s", fleet.AdviceOf(err))
 	}
 	return err

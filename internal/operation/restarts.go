@@ -22,35 +22,35 @@ type Restart struct {
 const restartsKey = "restarts-ordered"
 
 // RecordRestart records a requested restart for display. why is what failed to happen after the previous one.
-func (o *Runner) RecordRestart(run *workflow.Run, p fleet.Provider, kind provider.Reset, why string) error {
+func (r *Runner) RecordRestart(run *workflow.Run, p fleet.Provider, kind provider.Reset, why string) error {
 	var all []Restart
 	if _, err := run.Get(restartsKey, &all); err != nil {
 		return err
 	}
-	return run.SetBuffered(restartsKey, append(all, Restart{At: o.Now(), Kind: string(kind), Cost: resetCost(p, kind), Reason: why}))
+	return run.SetBuffered(restartsKey, append(all, Restart{At: r.Now(), Kind: string(kind), Cost: resetCost(p, kind), Reason: why}))
 }
 
 // Restarts lists the restarts that an operation requested, oldest first. log is that operation's log.
-func (o *Runner) Restarts(ctx context.Context, id string, log []fleet.LogLine) ([]Restart, error) {
-	value, err := o.Store.OperationValue(ctx, id, restartsKey)
+func (r *Runner) Restarts(ctx context.Context, operationID string, log []fleet.LogLine) ([]Restart, error) {
+	value, err := r.Store.OperationValue(ctx, operationID, restartsKey)
 	if err != nil {
 		return nil, err
 	}
-	var noted []Restart
+	var recorded []Restart
 	if value != nil {
-		if err := json.Unmarshal(value, &noted); err != nil {
-			return nil, fmt.Errorf("read the restarts of operation %s: %w", id, err)
+		if err := json.Unmarshal(value, &recorded); err != nil {
+			return nil, fmt.Errorf("read the restarts of operation %s: %w", operationID, err)
 		}
 	}
-	earlier := parseLegacyRestarts(log)
-	return append(earlier[:max(0, len(earlier)-len(noted))], noted...), nil
+	legacy := parseLegacyRestarts(log)
+	return append(legacy[:max(0, len(legacy)-len(recorded))], recorded...), nil
 }
 
 // WaitingSince returns when the operation's current step began to wait, or the zero time if it is not waiting or that is unknown.
-func (o *Runner) WaitingSince(ctx context.Context, op fleet.Operation) (time.Time, error) {
+func (r *Runner) WaitingSince(ctx context.Context, op fleet.Operation) (time.Time, error) {
 	if op.State != fleet.Waiting {
 		return time.Time{}, nil
 	}
-	value, err := o.Store.OperationValue(ctx, op.ID, workflow.StepStateKey)
+	value, err := r.Store.OperationValue(ctx, op.ID, workflow.StepStateKey)
 	return workflow.WaitingSince(value), err
 }

@@ -16,64 +16,64 @@ type RetryOptions struct {
 
 // Retry resumes a failed or cancelled operation. By then its one-time code has been revoked and the rescue system may be gone,
 // so the steps that need them start over. Only steps that talk to a running node continue where they stopped.
-func (o *Runner) Retry(ctx context.Context, actor, id string) error {
-	return o.RetryWith(ctx, actor, id, RetryOptions{})
+func (r *Runner) Retry(ctx context.Context, actor, id string) error {
+	return r.RetryWith(ctx, actor, id, RetryOptions{})
 }
 
 // RetryWith is like Retry with changed settings.
-func (o *Runner) RetryWith(ctx context.Context, actor, id string, change RetryOptions) error {
-	op, err := o.Store.Operation(ctx, id)
+func (r *Runner) RetryWith(ctx context.Context, actor, id string, options RetryOptions) error {
+	op, err := r.Store.Operation(ctx, id)
 	if err != nil {
 		return err
 	}
-	step, values, err := o.retryPoint(ctx, op)
+	step, values, err := r.retryPoint(ctx, op)
 	if err != nil {
 		return err
 	}
 
 	text := "retried"
-	if change.ImageSHA256 != nil {
-		if !o.definitionOf(op.Kind).WritesImage {
+	if options.ImageSHA256 != nil {
+		if !r.definitionOf(op.Kind).WritesImage {
 			return fleet.Errorf(fleet.Invalid, "operation %s writes no image: it has no checksum", id)
 		}
-		if err := fleet.CheckImageSHA256(*change.ImageSHA256); err != nil {
+		if err := fleet.CheckImageSHA256(*options.ImageSHA256); err != nil {
 			return err
 		}
 		if values == nil {
 			values = map[string]any{}
 		}
-		values[RetryOptionsKey], text = change, "retried with image checksum "+cmp.Or(*change.ImageSHA256, "none")
+		values[RetryOptionsKey], text = options, "retried with image checksum "+cmp.Or(*options.ImageSHA256, "none")
 	}
 
-	if err := o.Engine.RetryFrom(ctx, id, actor, step, values); err != nil {
+	if err := r.Engine.RetryFrom(ctx, id, actor, step, values); err != nil {
 		return err
 	}
-	return o.Audit(ctx, actor, "operation.retry", "operation", id, text)
+	return r.Audit(ctx, actor, "operation.retry", "operation", id, text)
 }
 
 // RetryOptionsKey is the key of the operation value that holds its RetryOptions.
 const RetryOptionsKey = "changed"
 
 // retryPoint returns the step at which to resume an operation ("" for where it stopped) and the values to set.
-func (o *Runner) retryPoint(ctx context.Context, op fleet.Operation) (step string, values map[string]any, err error) {
+func (r *Runner) retryPoint(ctx context.Context, op fleet.Operation) (step string, values map[string]any, err error) {
 	if op.State != fleet.Failed && op.State != fleet.Cancelled || op.Step == "" {
 		return "", nil, nil // it never started, or the engine will refuse the retry
 	}
 	var s fleet.Server
 	if op.ServerID != "" {
-		if s, err = o.Store.Server(ctx, op.ServerID); err != nil {
+		if s, err = r.Store.Server(ctx, op.ServerID); err != nil {
 			return "", nil, err
 		}
 	}
-	def := o.definitionOf(op.Kind)
+	def := r.definitionOf(op.Kind)
 	if def.RetryPoint == nil {
 		return def.RetryStep, nil, nil
 	}
 	return def.RetryPoint(ctx, op, s)
 }
 
-// ClearValues returns a set of retry values that deletes the given keys.
-func ClearValues(keys ...string) map[string]any {
+// ValuesToClear returns retry values that delete the given keys.
+func ValuesToClear(keys ...string) map[string]any {
 	values := map[string]any{}
 	for _, key := range keys {
 		values[key] = nil

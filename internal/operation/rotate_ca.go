@@ -10,18 +10,18 @@ import (
 )
 
 // caRotationFaults reports a CA rotation that was left unfinished.
-func (o *Runner) caRotationFaults(ctx context.Context, cluster fleet.Cluster) ([]fleet.Fault, error) {
-	half, _, err := machineconfig.CARotationState(&cluster)
-	if err != nil || len(half) == 0 {
+func (r *Runner) caRotationFaults(ctx context.Context, cluster fleet.Cluster) ([]fleet.Fault, error) {
+	unfinished, _, err := machineconfig.CARotationState(&cluster)
+	if err != nil || len(unfinished) == 0 {
 		return nil, err
 	}
-	active, err := o.Store.Operations(ctx, store.OperationFilter{ClusterID: cluster.ID, Kind: verb.RotateCA.Kind, Active: true, Limit: 1})
+	active, err := r.Store.Operations(ctx, store.OperationFilter{ClusterID: cluster.ID, Kind: verb.RotateCA.Kind, Active: true, Limit: 1})
 	if err != nil || len(active) > 0 {
 		return nil, err
 	}
 	return []fleet.Fault{{
 		Check: fleet.FaultAccess + " authorities", Reason: "its certificate authorities are half exchanged: nodes believe the old and the new ones",
-		Hint: fleet.Advicef("finish it: %s", FinishRotationCommand(cluster, half)),
+		Hint: fleet.Advicef("finish it: %s", FinishRotationCommand(cluster, unfinished)),
 	}}, nil
 }
 

@@ -13,29 +13,29 @@ import (
 // skipped.
 
 // SkipStep resumes an operation after the step at which it waits or has failed. Only some steps may be skipped; see SkipConsequence.
-func (o *Runner) SkipStep(ctx context.Context, actor, id, step string) error {
-	op, err := o.Store.Operation(ctx, id)
+func (r *Runner) SkipStep(ctx context.Context, actor, id, step string) error {
+	op, err := r.Store.Operation(ctx, id)
 	if err != nil {
 		return err
 	}
 	consequence := ""
 	if op.Step == step {
-		consequence = o.SkipConsequence(op)
+		consequence = r.SkipConsequence(op)
 	}
 	if op.State == fleet.Failed && consequence != "" {
-		if err := o.checkResumable(ctx, op); err != nil {
+		if err := r.checkResumable(ctx, op); err != nil {
 			return err
 		}
 	}
-	if err := o.Engine.SkipStep(ctx, id, step, actor); err != nil {
+	if err := r.Engine.SkipStep(ctx, id, step, actor); err != nil {
 		return err
 	}
-	return o.Audit(ctx, actor, "operation.skip", "operation", id, "skipped "+step+". "+consequence)
+	return r.Audit(ctx, actor, "operation.skip", "operation", id, "skipped "+step+". "+consequence)
 }
 
 // SkipConsequence describes what stays undone if the operation's current step is skipped, or returns "" if it cannot be skipped.
-func (o *Runner) SkipConsequence(op fleet.Operation) string {
-	skip, err := o.Engine.CheckSkip(op)
+func (r *Runner) SkipConsequence(op fleet.Operation) string {
+	skip, err := r.Engine.CheckSkip(op)
 	if err != nil {
 		return ""
 	}
@@ -44,11 +44,11 @@ func (o *Runner) SkipConsequence(op fleet.Operation) string {
 
 // checkResumable refuses to resume a failed operation past its failed step if another operation has changed the server since.
 // The findings of its earlier steps would be stale.
-func (o *Runner) checkResumable(ctx context.Context, op fleet.Operation) error {
+func (r *Runner) checkResumable(ctx context.Context, op fleet.Operation) error {
 	if op.ServerID == "" {
 		return nil
 	}
-	s, err := o.Store.Server(ctx, op.ServerID)
+	s, err := r.Store.Server(ctx, op.ServerID)
 	if err != nil {
 		return err
 	}
@@ -56,7 +56,7 @@ func (o *Runner) checkResumable(ctx context.Context, op fleet.Operation) error {
 	if err := CheckSameCluster(op, s); err != nil {
 		return err
 	}
-	all, err := o.Store.Operations(ctx, store.OperationFilter{ServerID: s.ID})
+	all, err := r.Store.Operations(ctx, store.OperationFilter{ServerID: s.ID})
 	if err != nil {
 		return err
 	}
@@ -71,18 +71,18 @@ func (o *Runner) checkResumable(ctx context.Context, op fleet.Operation) error {
 		}
 	}
 
-	def := o.definitionOf(op.Kind)
+	def := r.definitionOf(op.Kind)
 	switch {
 	case def.Precheck == nil:
 		return nil
 	case def.HandWritten:
 		return def.Precheck(ctx, Request{Server: s})
 	}
-	input, err := o.Store.OperationInput(ctx, op.ID)
+	input, err := r.Store.OperationInput(ctx, op.ID)
 	if err != nil {
 		return err
 	}
-	_, req, err := o.loadRequest(ctx, op.Kind, s.ID, input)
+	_, req, err := r.loadRequest(ctx, op.Kind, s.ID, input)
 	if err != nil {
 		return err
 	}

@@ -34,25 +34,25 @@ func (s StopGroup) IDs() []string {
 
 // StopGroups groups the operations that wait for a person, in one cluster or, if clusterID is "", in all. Questions come first,
 // then failures that no later operation has followed.
-func (o *Runner) StopGroups(ctx context.Context, clusterID string) ([]StopGroup, error) {
-	all, err := o.Store.Operations(ctx, store.OperationFilter{States: []fleet.OperationState{fleet.Asking, fleet.Failed}, ClusterID: clusterID, Latest: true})
+func (r *Runner) StopGroups(ctx context.Context, clusterID string) ([]StopGroup, error) {
+	all, err := r.Store.Operations(ctx, store.OperationFilter{States: []fleet.OperationState{fleet.Asking, fleet.Failed}, ClusterID: clusterID, Latest: true})
 	if err != nil {
 		return nil, err
 	}
-	return o.GroupStopped(ctx, all)
+	return r.GroupStopped(ctx, all)
 }
 
 // GroupStopped is like StopGroups for the given operations, which must be ordered newest first.
-func (o *Runner) GroupStopped(ctx context.Context, all []fleet.Operation) ([]StopGroup, error) {
-	if len(all) == 0 {
+func (r *Runner) GroupStopped(ctx context.Context, ops []fleet.Operation) ([]StopGroup, error) {
+	if len(ops) == 0 {
 		return nil, nil
 	}
-	ids := make([]string, len(all))
-	for i, op := range all {
+	ids := make([]string, len(ops))
+	for i, op := range ops {
 		ids[i] = op.ServerID
 	}
 
-	servers, err := o.Store.Servers(ctx, store.ServerFilter{IDs: ids, IncludeMissing: true, WithoutFacts: true})
+	servers, err := r.Store.Servers(ctx, store.ServerFilter{IDs: ids, IncludeMissing: true, WithoutFacts: true})
 	if err != nil {
 		return nil, err
 	}
@@ -62,21 +62,21 @@ func (o *Runner) GroupStopped(ctx context.Context, all []fleet.Operation) ([]Sto
 	}
 
 	index := map[string]int{}
-	var stops []StopGroup
-	for _, op := range slices.Backward(all) {
+	var groups []StopGroup
+	for _, op := range slices.Backward(ops) {
 		if op.State != fleet.Asking && op.State != fleet.Failed {
 			continue
 		}
 		key := stopGroupKey(op, names[op.ServerID]...)
 		i, known := index[key]
 		if !known {
-			i, index[key] = len(stops), len(stops)
-			stops = append(stops, StopGroup{BulkAnswer: op.Question.BulkAnswer()})
+			i, index[key] = len(groups), len(groups)
+			groups = append(groups, StopGroup{BulkAnswer: op.Question.BulkAnswer()})
 		}
-		stops[i].Operations = append(stops[i].Operations, op)
+		groups[i].Operations = append(groups[i].Operations, op)
 	}
 
-	slices.SortStableFunc(stops, func(a, b StopGroup) int {
+	slices.SortStableFunc(groups, func(a, b StopGroup) int {
 		switch {
 		case a.IsAsking() == b.IsAsking():
 			return 0
@@ -86,12 +86,12 @@ func (o *Runner) GroupStopped(ctx context.Context, all []fleet.Operation) ([]Sto
 		return 1
 	})
 
-	return stops, nil
+	return groups, nil
 }
 
 // StopGroupOf returns the group that contains the operation. An operation that neither asks nor has failed forms a group of its own.
-func (o *Runner) StopGroupOf(ctx context.Context, id string) (StopGroup, error) {
-	op, err := o.Store.Operation(ctx, id)
+func (r *Runner) StopGroupOf(ctx context.Context, id string) (StopGroup, error) {
+	op, err := r.Store.Operation(ctx, id)
 	if err != nil {
 		return StopGroup{}, err
 	}
@@ -99,10 +99,10 @@ func (o *Runner) StopGroupOf(ctx context.Context, id string) (StopGroup, error) 
 	if op.State != fleet.Asking && op.State != fleet.Failed {
 		return alone, nil
 	}
-	all, err := o.StopGroups(ctx, "")
-	for _, stop := range all {
-		if slices.Contains(stop.IDs(), id) {
-			return stop, err
+	all, err := r.StopGroups(ctx, "")
+	for _, group := range all {
+		if slices.Contains(group.IDs(), id) {
+			return group, err
 		}
 	}
 	return alone, err // a later operation has followed it
@@ -113,7 +113,7 @@ var wordWithDigit = regexp.MustCompile(`[^\s]*[0-9][^\s]*`)
 
 // stopGroupKey returns the same key for operations that failed with the same cause code or ask for the same type of answer.
 // Failures without a code, such as an earlier release left, are compared by their text with the server-specific parts removed.
-func stopGroupKey(op fleet.Operation, names ...string) string {
+func stopGroupKey(op fleet.Operation, serverNames ...string) string {
 	prefix := fmt.Sprint(op.Kind, op.State, op.Step)
 	switch q := op.Question; {
 	case op.State == fleet.Asking:
@@ -122,7 +122,7 @@ func stopGroupKey(op fleet.Operation, names ...string) string {
 		return fmt.Sprint(prefix, op.Cause.Code)
 	}
 	text := op.Error
-	for _, name := range names {
+	for _, name := range serverNames {
 		if name != "" {
 			text = regexp.MustCompile(`(^|[^\w.-])`+regexp.QuoteMeta(name)+`($|[^\w-])`).ReplaceAllString(text, "${1}0${2}")
 		}
@@ -141,19 +141,19 @@ const maxParallelBulk = 8
 
 // RetryAll calls RetryWith for each operation. A refusal does not affect the others, and an operation that was already retried
 // concurrently counts as a success. An unknown id is an error, and nothing is retried.
-func (o *Runner) RetryAll(ctx context.Context, actor string, ids []string, change RetryOptions) ([]BulkResult, error) {
-	return o.runBulk(ctx, ids, func(id string) error { return o.RetryWith(ctx, actor, id, change) }, func(fleet.Operation) bool { return true })
+func (r *Runner) RetryAll(ctx context.Context, actor string, ids []string, options RetryOptions) ([]BulkResult, error) {
+	return r.runBulk(ctx, ids, func(id string) error { return r.RetryWith(ctx, actor, id, options) }, func(fleet.Operation) bool { return true })
 }
 
 // ApproveAll calls Approve for each operation, with the same rules as RetryAll. An answer that names a disk fits at most one
 // operation; StopGroup.BulkAnswer fits all.
-func (o *Runner) ApproveAll(ctx context.Context, actor string, ids []string, answer string) ([]BulkResult, error) {
-	return o.runBulk(ctx, ids, func(id string) error { return o.Approve(ctx, actor, id, answer) }, func(op fleet.Operation) bool { return op.Answer != "" })
+func (r *Runner) ApproveAll(ctx context.Context, actor string, ids []string, answer string) ([]BulkResult, error) {
+	return r.runBulk(ctx, ids, func(id string) error { return r.Approve(ctx, actor, id, answer) }, func(op fleet.Operation) bool { return op.Answer != "" })
 }
 
 // runBulk calls do once for each distinct id and returns the results in order. After a conflict, alreadyDone reports whether
 // another caller has just done the same to the now active operation.
-func (o *Runner) runBulk(ctx context.Context, ids []string, do func(id string) error, alreadyDone func(fleet.Operation) bool) ([]BulkResult, error) {
+func (r *Runner) runBulk(ctx context.Context, ids []string, do func(id string) error, alreadyDone func(fleet.Operation) bool) ([]BulkResult, error) {
 	var all []string
 	seen := map[string]bool{}
 	for _, id := range ids {
@@ -161,7 +161,7 @@ func (o *Runner) runBulk(ctx context.Context, ids []string, do func(id string) e
 			continue
 		}
 		seen[id] = true
-		if _, err := o.Store.Operation(ctx, id); err != nil {
+		if _, err := r.Store.Operation(ctx, id); err != nil {
 			return nil, err
 		}
 		all = append(all, id)
@@ -178,7 +178,7 @@ func (o *Runner) runBulk(ctx context.Context, ids []string, do func(id string) e
 			defer func() { <-slots }()
 			err := do(id)
 			if fleet.KindOf(err) == fleet.Conflict {
-				if op, e := o.Store.Operation(ctx, id); e == nil && !op.State.IsFinal() && op.State != fleet.Asking && alreadyDone(op) {
+				if op, e := r.Store.Operation(ctx, id); e == nil && !op.State.IsFinal() && op.State != fleet.Asking && alreadyDone(op) {
 					err = nil
 				}
 			}

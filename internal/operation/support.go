@@ -19,33 +19,33 @@ const supportBundleTimeout = 5 * time.Minute
 
 // WriteSupportBundle writes a ZIP file for troubleshooting nodes: their logs, what they run, their Talos resources and the state
 // of Kubernetes. The secrets of clusters and patches are redacted. The file lists what could not be collected.
-func (o *Runner) WriteSupportBundle(ctx context.Context, actor string, servers []fleet.Server, to io.Writer) error {
+func (r *Runner) WriteSupportBundle(ctx context.Context, actor string, servers []fleet.Server, w io.Writer) error {
 	ctx, cancel := context.WithTimeout(ctx, supportBundleTimeout)
 	defer cancel()
-	hide, err := o.Renderer.RedactFunc(ctx)
+	redactSecrets, err := r.Renderer.RedactFunc(ctx)
 	if err != nil {
 		return err
 	}
 	for _, s := range servers {
-		if err := o.Audit(ctx, actor, "server.support", "server", s.ID, "what helps others was collected from "+s.Name); err != nil {
+		if err := r.Audit(ctx, actor, "server.support", "server", s.ID, "what helps others was collected from "+s.Name); err != nil {
 			return err
 		}
 	}
 
 	var mu sync.Mutex
 	var missing []string
-	archive := zip.NewWriter(to)
+	archive := zip.NewWriter(w)
 	write := func(name string, text []byte) error {
-		text = hide(text)
+		text = redactSecrets(text)
 		mu.Lock()
 		defer mu.Unlock()
-		file, err := archive.CreateHeader(&zip.FileHeader{Name: name, Method: zip.Deflate, Modified: o.Now()})
+		file, err := archive.CreateHeader(&zip.FileHeader{Name: name, Method: zip.Deflate, Modified: r.Now()})
 		if err == nil {
 			_, err = file.Write(text)
 		}
 		return err
 	}
-	failed := func(what string, err error) {
+	recordFailure := func(what string, err error) {
 		mu.Lock()
 		defer mu.Unlock()
 		missing = append(missing, fmt.Sprintf("%s: %s", what, talos.ErrorText(err)))
@@ -53,31 +53,31 @@ func (o *Runner) WriteSupportBundle(ctx context.Context, actor string, servers [
 
 	ForEachParallel(len(servers), func(i int) {
 		s := servers[i]
-		node, err := o.connectIfNode(ctx, s)
+		node, err := r.connectIfNode(ctx, s)
 		if err == nil {
 			defer node.Close()
 			err = node.CollectSupportFiles(ctx, func(name string, text []byte) error { return write(path.Join(s.Name, name), text) },
-				func(what string, err error) { failed(s.Name+": "+what, err) })
+				func(what string, err error) { recordFailure(s.Name+": "+what, err) })
 		}
 		if err != nil {
-			failed(s.Name, err)
+			recordFailure(s.Name, err)
 		}
 	})
 
 	for _, id := range clusterIDsOf(servers) {
-		k, err := o.Kubernetes(ctx, id)
+		k, err := r.Kubernetes(ctx, id)
 		if err == nil {
-			files, listed := k.SupportFiles(ctx)
+			files, listErr := k.SupportFiles(ctx)
 			k.Close()
 			for name, text := range files {
 				if err := write(path.Join("kubernetes", name), text); err != nil {
 					return err
 				}
 			}
-			err = listed
+			err = listErr
 		}
 		if err != nil {
-			failed("Kubernetes", err)
+			recordFailure("Kubernetes", err)
 		}
 	}
 	if len(missing) > 0 {

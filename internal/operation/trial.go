@@ -19,29 +19,29 @@ type Trial struct {
 func trialKey(serverID string) string { return "trial." + serverID }
 
 // ActiveTrial returns the node's recorded trial, and whether it is still running.
-func (o *Runner) ActiveTrial(ctx context.Context, serverID string) (t Trial, trying bool, err error) {
-	text, err := o.Store.Setting(ctx, trialKey(serverID))
+func (r *Runner) ActiveTrial(ctx context.Context, serverID string) (t Trial, active bool, err error) {
+	text, err := r.Store.Setting(ctx, trialKey(serverID))
 	if err != nil || text == "" {
 		return t, false, err
 	}
 	if err := json.Unmarshal([]byte(text), &t); err != nil {
 		return t, false, err
 	}
-	return t, o.Now().Before(t.Until), nil
+	return t, r.Now().Before(t.Until), nil
 }
 
 // RecordTrial records the trial that a node is about to start.
-func (o *Runner) RecordTrial(ctx context.Context, serverID string, t Trial) error {
+func (r *Runner) RecordTrial(ctx context.Context, serverID string, t Trial) error {
 	text, err := json.Marshal(t)
 	if err != nil {
 		return err
 	}
-	return o.Store.SetSetting(ctx, trialKey(serverID), string(text))
+	return r.Store.SetSetting(ctx, trialKey(serverID), string(text))
 }
 
-func (o *Runner) ClearTrial(ctx context.Context, serverID string) error {
-	if _, trying, err := o.ActiveTrial(ctx, serverID); err != nil || !trying {
+func (r *Runner) ClearTrial(ctx context.Context, serverID string) error {
+	if _, active, err := r.ActiveTrial(ctx, serverID); err != nil || !active {
 		return err
 	}
-	return o.Store.SetSetting(ctx, trialKey(serverID), "")
+	return r.Store.SetSetting(ctx, trialKey(serverID), "")
 }

@@ -41,7 +41,7 @@ const (
 
 // backupRetryPoint clears the backup's timestamp, so that a retry gets a new one.
 func backupRetryPoint(_ context.Context, _ fleet.Operation, _ fleet.Server) (string, map[string]any, error) {
-	return "", operation.ClearValues(backupKey), nil
+	return "", operation.ValuesToClear(backupKey), nil
 }
 
 func (o *Operations) checkBackup(ctx context.Context, req operation.Request) error {

@@ -288,7 +288,7 @@ func (o *Operations) waitForKubeletHeartbeats(ctx context.Context, run *workflow
 	for _, s := range nodes {
 		unreachable = append(unreachable, s.Name)
 	}
-	waitingFor := "the kubelets of " + fleet.JoinTruncated(unreachable, 5) + " to log in again" + o.KubeletFailure(ctx, nodes[0]) // query only one; there may be hundreds
+	waitingFor := "the kubelets of " + fleet.JoinTruncated(unreachable, 5) + " to log in again" + o.KubeletFailureSuffix(ctx, nodes[0]) // query only one; there may be hundreds
 	return o.rotationPause(run, waitingFor, rotateNodeTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeNotReady, Servers: unreachable}).WithHint("look at them: %s. Then: %s", fleet.Command("cluster health", c.Name), operation.RetryCommand(run))
 }

@@ -55,7 +55,7 @@ func (o *Operations) rescueDefinition() operation.Definition {
 // rescueRetryPoint returns the retry function of an operation that needs the rescue system, which is booted again.
 func rescueRetryPoint(v verb.Verb) func(context.Context, fleet.Operation, fleet.Server) (string, map[string]any, error) {
 	return func(_ context.Context, _ fleet.Operation, s fleet.Server) (string, map[string]any, error) {
-		return v.RetryStep, operation.ClearValues(rescueStateKey, rebootedAtKey, talosResetsKey), checkRescuable(s)
+		return v.RetryStep, operation.ValuesToClear(rescueStateKey, rebootedAtKey, talosResetsKey), checkRescuable(s)
 	}
 }
 

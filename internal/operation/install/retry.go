@@ -64,10 +64,10 @@ func (o *Operations) installRetryPoint(ctx context.Context, op fleet.Operation, 
 	if err := o.checkRetryable(ctx, op, s); err != nil {
 		return "", nil, err
 	}
-	values = operation.ClearValues(rebootedAtKey, talosResetsKey, pushKey, rescueStateKey, reuseRescueKey)
+	values = operation.ValuesToClear(rebootedAtKey, talosResetsKey, pushKey, rescueStateKey, reuseRescueKey)
 	switch op.Step {
 	case stepUpgrade:
-		return "", operation.ClearValues(operation.ShutdownKey), nil
+		return "", operation.ValuesToClear(operation.ShutdownKey), nil
 	case stepWaitKubernetes, stepLabel:
 		return "", nil, o.EnsureBootstrap(ctx, op.Actor, s)
 	case "boot Talos", stepStartKernel, "hand over the config", "wait for the control plane", "check the node":

@@ -270,7 +270,7 @@ func (o *Operations) waitForUpgradedNode(ctx context.Context, run *workflow.Run,
 	}
 	if finalState(run) == fleet.Ready { // otherwise a person has skipped that wait
 		err := o.WaitForReadyQuietly(ctx, run, s, func(ctx context.Context, s fleet.Server) (string, error) {
-			return o.NotReadyAfterBoot(ctx, s, bootInfo.BootID)
+			return o.NotReadyReasonAfterBoot(ctx, s, bootInfo.BootID)
 		})
 		if err != nil {
 			return err

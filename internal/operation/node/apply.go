@@ -256,7 +256,7 @@ func (o *Operations) applyRetryPoint(ctx context.Context, op fleet.Operation, _ 
 	if !operation.HasReachedStep(op, compareStep) { // it has not been confirmed yet
 		return "", nil, nil
 	}
-	values := operation.ClearValues(downtimeKey, stuckPodsKey, applyKey, networkTrialKey)
+	values := operation.ValuesToClear(downtimeKey, stuckPodsKey, applyKey, networkTrialKey)
 	values[operation.RetriedKey] = o.Now()
 	components, err := o.pendingComponentsOf(ctx, op.ID)
 	if len(components) > 0 {

@@ -112,7 +112,7 @@ func (o *Operations) waitForHeartbeat(ctx context.Context, run *workflow.Run, re
 	if last.After(state.Heartbeat) {
 		return nil
 	}
-	what := "the kubelet of " + req.Server.Name + " to tell Kubernetes of itself" + o.KubeletFailure(ctx, req.Server)
+	what := "the kubelet of " + req.Server.Name + " to tell Kubernetes of itself" + o.KubeletFailureSuffix(ctx, req.Server)
 	return workflow.Wait(what, o.Paced(servicePollInterval)).WithTimeout(o.Paced(serviceTimeout)).
 		WithCause(fleet.Cause{Code: fleet.CodeNotReady, Servers: []string{req.Server.Name}}).
 		WithHint("it may not start with its new config: %s. If a setting is wrong, change it, then: %s", fleet.Command("node logs", req.Server.Name, "kubelet"), operation.RetryCommand(run))

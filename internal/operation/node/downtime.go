@@ -235,7 +235,7 @@ func (o *Operations) waitForReadyAfterBoot(ctx context.Context, run *workflow.Ru
 		return err
 	}
 	if err := o.WaitForReady(ctx, run, req.Server, func(ctx context.Context, s fleet.Server) (string, error) {
-		return o.NotReadyAfterBoot(ctx, s, state.NewBootID)
+		return o.NotReadyReasonAfterBoot(ctx, s, state.NewBootID)
 	}); err != nil || req.Server.State != fleet.Unhealthy {
 		return err
 	}
@@ -257,7 +257,7 @@ func (o *Operations) downtimeRetryPoint(ctx context.Context, op fleet.Operation,
 	if !operation.HasReachedStep(op, inspectNodeStep) { // it has not been confirmed yet
 		return "", nil, nil
 	}
-	retryValues := operation.ClearValues(downtimeKey, stuckPodsKey)
+	retryValues := operation.ValuesToClear(downtimeKey, stuckPodsKey)
 	if !slices.Contains([]string{"wait for Talos", "wait for the node", "wait for etcd", waitOffStep, "uncordon the node"}, op.Step) {
 		return inspectNodeStep, retryValues, nil
 	}

@@ -187,7 +187,7 @@ func (o *Operations) encryptRetryPoint(ctx context.Context, op fleet.Operation, 
 	if _, bootErr := o.BootID(ctx, s); bootErr != nil && !state.RequestedAt.IsZero() && operation.HasReachedStep(op, recreateVolumesStep) { // it is restarting
 		return "", nil, nil
 	}
-	return compareDisksStep, operation.ClearValues(downtimeKey, stuckPodsKey, encryptStateKey), nil
+	return compareDisksStep, operation.ValuesToClear(downtimeKey, stuckPodsKey, encryptStateKey), nil
 }
 
 // groupDiskChanges groups the volumes that get the same change.

@@ -267,5 +267,5 @@ func (o *Operations) kubernetesRetryPoint(ctx context.Context, op fleet.Operatio
 			return "", nil, err
 		}
 	}
-	return "", operation.ClearValues(componentKey, finishedComponentKey, rollout.StateKey), o.rollouts.ClearPauseAndStop(ctx, op.ID)
+	return "", operation.ValuesToClear(componentKey, finishedComponentKey, rollout.StateKey), o.rollouts.ClearPauseAndStop(ctx, op.ID)
 }

@@ -79,7 +79,7 @@ func (o *Operations) waitForComponents(ctx context.Context, run *workflow.Run, r
 		run.Log(ctx, "%s runs the new %s", req.Server.Name, strings.Join(state.Components, ", "))
 		return nil
 	}
-	why += o.KubeletFailure(ctx, req.Server)
+	why += o.KubeletFailureSuffix(ctx, req.Server)
 	return workflow.Wait(req.Server.Name+" to run the new version of Kubernetes: "+why, o.Paced(servicePollInterval)).WithTimeout(o.Paced(componentStartTimeout)).
 		WithCause(fleet.Cause{Code: fleet.CodeNotReady, Servers: []string{req.Server.Name}}).
 		WithHint("look at what runs there: %s. When it is well: %s", fleet.ExternalCommand("talosctl -n %s containers -k", req.Server.Address()), operation.RetryCommand(run))

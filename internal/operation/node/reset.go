@@ -129,7 +129,7 @@ func (o *Operations) resetRetryPoint(ctx context.Context, op fleet.Operation, s 
 		return "", nil, err
 	}
 	if op.Step == verifyVolumesStep { // it came back with its data
-		return inspectNodeStep, operation.ClearValues(downtimeKey, stuckPodsKey, volumeFingerprintsKey), nil
+		return inspectNodeStep, operation.ValuesToClear(downtimeKey, stuckPodsKey, volumeFingerprintsKey), nil
 	}
 	input, err := o.Store.OperationInput(ctx, op.ID)
 	if err != nil {

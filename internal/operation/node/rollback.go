@@ -317,7 +317,7 @@ func (o *Operations) verifyRollback(ctx context.Context, run *workflow.Run) erro
 // rollbackRetryPoint resumes after the reboot if the node has rebooted by now, and otherwise starts over.
 func (o *Operations) rollbackRetryPoint(ctx context.Context, op fleet.Operation, s fleet.Server) (string, map[string]any, error) {
 	if op.Step == "check the Talos before" {
-		return inspectNodeStep, operation.ClearValues(downtimeKey, stuckPodsKey, rollbackKey), nil
+		return inspectNodeStep, operation.ValuesToClear(downtimeKey, stuckPodsKey, rollbackKey), nil
 	}
 	return o.downtimeRetryPoint(ctx, op, s)
 }

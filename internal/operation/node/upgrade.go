@@ -155,7 +155,7 @@ func (o *Operations) upgradeRetryPoint(ctx context.Context, op fleet.Operation, 
 			return "", nil, nil
 		}
 	}
-	return chooseTalosStep, operation.ClearValues(downtimeKey, stuckPodsKey, upgradeKey), nil
+	return chooseTalosStep, operation.ValuesToClear(downtimeKey, stuckPodsKey, upgradeKey), nil
 }
 
 // cleanUpUpgrade uncordons the node, and warns if a new Talos is staged on it.

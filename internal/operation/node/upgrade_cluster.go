@@ -27,7 +27,7 @@ func (o *Operations) upgradeClusterDefinition() operation.Definition {
 				if err := o.checkHopStillWanted(ctx, op); err != nil {
 					return "", nil, err
 				}
-				return "", operation.ClearValues(phaseBeforeTalos.key, phaseAfterTalos.key), o.rollouts.ClearPauseAndStop(ctx, op.ID)
+				return "", operation.ValuesToClear(phaseBeforeTalos.key, phaseAfterTalos.key), o.rollouts.ClearPauseAndStop(ctx, op.ID)
 			}
 			return o.rollouts.RetryPointFunc(series)(ctx, op, s)
 		},

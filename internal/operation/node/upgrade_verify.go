@@ -101,7 +101,7 @@ func (o *Operations) waitForFallbackRemoval(ctx context.Context, run *workflow.R
 	if !b.CanRollBack {
 		return nil
 	}
-	what := "Talos on " + req.Server.Name + " to find itself ready, and to keep its new version" + o.KubeletFailure(ctx, req.Server)
+	what := "Talos on " + req.Server.Name + " to find itself ready, and to keep its new version" + o.KubeletFailureSuffix(ctx, req.Server)
 	return workflow.Wait(what, o.Paced(bootPollInterval)).WithTimeout(o.Paced(fallbackRemovalTimeout)).
 		WithCause(fleet.Cause{Code: fleet.CodeNotReady}).WithHint("look what it waits for: %s", fleet.Command("cluster health", req.Cluster.Name))
 }

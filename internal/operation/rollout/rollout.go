@@ -50,7 +50,7 @@ func (c *Controller) RetryPointFunc(spec Spec) func(context.Context, fleet.Opera
 		}
 		state, err := c.State(ctx, op.ID)
 		if err != nil || spec.RecompareOnRetry || len(state.Nodes) == 0 {
-			return spec.CompareStep, operation.ClearValues(StateKey), err
+			return spec.CompareStep, operation.ValuesToClear(StateKey), err
 		}
 		state.Round, state.AskingAbout, state.Gates = fleet.NewID(), "", GateState{UnreadyBefore: state.Gates.UnreadyBefore, PodsCounted: state.Gates.PodsCounted}
 		for _, i := range state.IndexesWithStatus(NodeActive, NodeFailed) {

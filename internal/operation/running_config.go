@@ -11,37 +11,37 @@ import (
 
 // RecordConfigDrift records in how many fields the node's running config differs from the settings, and which changes wait for
 // its next boot. It does nothing during a trial.
-func (o *Runner) RecordConfigDrift(ctx context.Context, s fleet.Server, made patches.ServerConfig) error {
-	if _, trying, err := o.ActiveTrial(ctx, s.ID); err != nil || trying {
+func (r *Runner) RecordConfigDrift(ctx context.Context, s fleet.Server, rendered patches.ServerConfig) error {
+	if _, active, err := r.ActiveTrial(ctx, s.ID); err != nil || active {
 		return err
 	}
-	n, _, err := o.observeWithConfigs(ctx, s)
+	configs, _, err := r.observeWithConfigs(ctx, s)
 	if err != nil {
 		return err
 	}
-	fields, err := o.Renderer.CountDifferences(made, n.running)
+	fields, err := r.Renderer.CountDifferences(rendered, configs.running)
 	if err != nil {
 		return err
 	}
-	if err := o.Store.SetConfigDrift(ctx, s.ID, fields, made.Hash()); err != nil {
+	if err := r.Store.SetConfigDrift(ctx, s.ID, fields, rendered.Hash()); err != nil {
 		return err
 	}
-	volumes, err := patches.StableVolumeSettings(n.running, n.persistent)
+	volumes, err := patches.StableVolumeSettings(configs.running, configs.persistent)
 	if err == nil {
-		err = o.Store.SetVolumeConfig(ctx, s.ID, volumes)
+		err = r.Store.SetVolumeConfig(ctx, s.ID, volumes)
 	}
 	if err != nil {
 		return err
 	}
 
-	if s, err = o.Store.Server(ctx, s.ID); err != nil { // an operation may have applied a config in the meantime
+	if s, err = r.Store.Server(ctx, s.ID); err != nil { // an operation may have applied a config in the meantime
 		return err
 	}
-	waits, err := n.pendingReboot(s.PendingReboot, o.Now())
+	pending, err := configs.pendingReboot(s.PendingReboot, r.Now())
 	if err != nil {
 		return err
 	}
-	return o.Store.SetPendingReboot(ctx, s.ID, s.PendingReboot, waits)
+	return r.Store.SetPendingReboot(ctx, s.ID, s.PendingReboot, pending)
 }
 
 // nodeConfigs holds a node's running machine config and the persistent one that it boots with, secrets included.
@@ -50,8 +50,8 @@ type nodeConfigs struct {
 	bootID              string
 }
 
-func (o *Runner) fetchNodeConfigs(ctx context.Context, s fleet.Server) (n nodeConfigs, err error) {
-	node, err := o.Connect(ctx, s)
+func (r *Runner) fetchNodeConfigs(ctx context.Context, s fleet.Server) (n nodeConfigs, err error) {
+	node, err := r.Connect(ctx, s)
 	if err != nil {
 		return n, err
 	}
@@ -70,27 +70,27 @@ func (n *nodeConfigs) read(ctx context.Context, node *talos.Node) (err error) {
 // pendingReboot returns the changes that wait for the node's next boot. Changes that are in the running config but not yet in
 // effect are known only to the operation that applied them, so they are taken from recorded.
 func (n nodeConfigs) pendingReboot(recorded fleet.PendingReboot, now time.Time) (fleet.PendingReboot, error) {
-	later, err := patches.ChangedFields(n.running, n.persistent)
-	switch same := recorded.BootID == n.bootID; {
+	stagedFields, err := patches.ChangedFields(n.running, n.persistent)
+	switch sameBoot := recorded.BootID == n.bootID; {
 	case err != nil:
 		return recorded, err
-	case len(later) == 0 && (!same || recorded.Staged):
+	case len(stagedFields) == 0 && (!sameBoot || recorded.Staged):
 		return fleet.PendingReboot{}, nil
-	case len(later) == 0 || same && recorded.Staged:
+	case len(stagedFields) == 0 || sameBoot && recorded.Staged:
 		return recorded, nil
 	}
-	return fleet.PendingReboot{Settings: later, Staged: true, BootID: n.bootID, Since: now.UTC()}, nil
+	return fleet.PendingReboot{Settings: stagedFields, Staged: true, BootID: n.bootID, Since: now.UTC()}, nil
 }
 
 // MachineConfigs reads a node's running machine config and the persistent one that it boots with, secrets included.
-func (o *Runner) MachineConfigs(ctx context.Context, s fleet.Server) (running, persistent []byte, err error) {
-	n, err := o.fetchNodeConfigs(ctx, s)
+func (r *Runner) MachineConfigs(ctx context.Context, s fleet.Server) (running, persistent []byte, err error) {
+	n, err := r.fetchNodeConfigs(ctx, s)
 	return n.running, n.persistent, err
 }
 
 // RunningConfig reads the node's running machine config, secrets included. Plans compare with it; see patches.RunningConfigFunc.
-func (o *Runner) RunningConfig(ctx context.Context, s fleet.Server) ([]byte, error) {
-	node, err := o.Connect(ctx, s)
+func (r *Runner) RunningConfig(ctx context.Context, s fleet.Server) ([]byte, error) {
+	node, err := r.Connect(ctx, s)
 	if err != nil {
 		return nil, err
 	}
@@ -105,8 +105,8 @@ func (o *Runner) RunningConfig(ctx context.Context, s fleet.Server) ([]byte, err
 
 // SettledConfig is like RunningConfig but returns an error if the node boots with another config than it runs. In that case a
 // config is staged or on trial, and the running one is not the intended one.
-func (o *Runner) SettledConfig(ctx context.Context, s fleet.Server) ([]byte, error) {
-	n, err := o.fetchNodeConfigs(ctx, s)
+func (r *Runner) SettledConfig(ctx context.Context, s fleet.Server) ([]byte, error) {
+	n, err := r.fetchNodeConfigs(ctx, s)
 	if err != nil {
 		return nil, err
 	}

@@ -14,13 +14,13 @@ import (
 func nodeLeftKey(clusterID, node string) string { return "node-left." + clusterID + "." + node }
 
 // RecordNodeLeft records that a node is leaving its cluster now.
-func (o *Runner) RecordNodeLeft(ctx context.Context, clusterID, node string) error {
-	return o.Store.SetSetting(ctx, nodeLeftKey(clusterID, node), o.Now().UTC().Format(time.RFC3339Nano))
+func (r *Runner) RecordNodeLeft(ctx context.Context, clusterID, node string) error {
+	return r.Store.SetSetting(ctx, nodeLeftKey(clusterID, node), r.Now().UTC().Format(time.RFC3339Nano))
 }
 
 // HasNodeLeft reports whether the manager removed a node of this name from the cluster after n registered.
-func (o *Runner) HasNodeLeft(ctx context.Context, clusterID string, n kube.Node) (bool, error) {
-	text, err := o.Store.Setting(ctx, nodeLeftKey(clusterID, n.Name))
+func (r *Runner) HasNodeLeft(ctx context.Context, clusterID string, n kube.Node) (bool, error) {
+	text, err := r.Store.Setting(ctx, nodeLeftKey(clusterID, n.Name))
 	if err != nil || text == "" {
 		return false, err
 	}

@@ -15,12 +15,12 @@ import (
 // do.
 
 // ApproveServingRequests approves the requests that match the records. It leaves the others pending, and CheckCluster reports why.
-func (o *Runner) ApproveServingRequests(ctx context.Context, k *kube.Cluster, cluster fleet.Cluster) error {
-	open, err := k.ServingRequests(ctx)
-	if err != nil || len(open) == 0 {
+func (r *Runner) ApproveServingRequests(ctx context.Context, k *kube.Cluster, cluster fleet.Cluster) error {
+	pending, err := k.ServingRequests(ctx)
+	if err != nil || len(pending) == 0 {
 		return err
 	}
-	servers, err := o.serversByHostname(ctx, cluster)
+	servers, err := r.serversByHostname(ctx, cluster)
 	if err != nil {
 		return err
 	}
@@ -28,11 +28,11 @@ func (o *Runner) ApproveServingRequests(ctx context.Context, k *kube.Cluster, cl
 	for name, s := range servers {
 		known[name] = recordedAddresses(s)
 	}
-	all, err := k.ApproveServingRequests(ctx, known)
-	for _, d := range all {
+	decisions, err := k.ApproveServingRequests(ctx, known)
+	for _, d := range decisions {
 		switch {
 		case d.Err == nil:
-			o.Log.Info("certificate of a kubelet approved", "cluster", cluster.Name, "node", d.Node)
+			r.Log.Info("certificate of a kubelet approved", "cluster", cluster.Name, "node", d.Node)
 		case err == nil && fleet.KindOf(d.Err) != fleet.Refused && fleet.KindOf(d.Err) != fleet.Conflict: // another approver may have been faster
 			err = d.Err
 		}
@@ -41,8 +41,8 @@ func (o *Runner) ApproveServingRequests(ctx context.Context, k *kube.Cluster, cl
 }
 
 // serversByHostname returns the servers that are nodes of the cluster.
-func (o *Runner) serversByHostname(ctx context.Context, cluster fleet.Cluster) (map[string]fleet.Server, error) {
-	servers, err := o.Store.Servers(ctx, store.ServerFilter{ClusterID: cluster.ID, States: fleet.NodeStates, IncludeMissing: true})
+func (r *Runner) serversByHostname(ctx context.Context, cluster fleet.Cluster) (map[string]fleet.Server, error) {
+	servers, err := r.Store.Servers(ctx, store.ServerFilter{ClusterID: cluster.ID, States: fleet.NodeStates, IncludeMissing: true})
 	all := map[string]fleet.Server{}
 	for _, s := range servers {
 		all[s.Hostname()] = s
@@ -53,55 +53,55 @@ func (o *Runner) serversByHostname(ctx context.Context, cluster fleet.Cluster) (
 // recordedAddresses returns the server's addresses from its provider, its private network and its network cards.
 func recordedAddresses(s fleet.Server) (all []netip.Addr) {
 	for _, text := range []string{s.IPv4, s.IPv6, s.Assignment.PrivateIP} {
-		if at, err := netip.ParseAddr(text); err == nil {
-			all = append(all, at)
+		if addr, err := netip.ParseAddr(text); err == nil {
+			all = append(all, addr)
 		}
 	}
 	if net, err := netip.ParsePrefix(s.IPv6Net); err == nil {
-		one := net.Masked().Addr().Next()
-		all = append(all, one, one.Next())
+		first := net.Masked().Addr().Next()
+		all = append(all, first, first.Next())
 	}
 	for _, card := range s.Facts.NICs {
 		for _, text := range card.Addresses {
-			if at, err := netip.ParsePrefix(text); err == nil && at.Addr().IsGlobalUnicast() {
-				all = append(all, at.Addr())
+			if addr, err := netip.ParsePrefix(text); err == nil && addr.Addr().IsGlobalUnicast() {
+				all = append(all, addr.Addr())
 			}
 		}
 	}
 	return all
 }
 
-// unapprovedCSRFaults reports the kubelet certificate requests that we do not approve. read is false if the requests could not
-// be listed; another check reports that.
-func (o *Runner) unapprovedCSRFaults(ctx context.Context, cluster fleet.Cluster) (all []fleet.Fault, read bool, err error) {
-	k, err := o.Kubernetes(ctx, cluster.ID)
+// unapprovedCSRFaults reports the kubelet certificate requests that we do not approve. checked is false if the requests could
+// not be listed; another check reports that.
+func (r *Runner) unapprovedCSRFaults(ctx context.Context, cluster fleet.Cluster) (all []fleet.Fault, checked bool, err error) {
+	k, err := r.Kubernetes(ctx, cluster.ID)
 	if err != nil {
 		return nil, false, nil
 	}
 	defer k.Close()
-	open, err := k.ServingRequests(ctx)
-	if err != nil || len(open) == 0 {
+	pending, err := k.ServingRequests(ctx)
+	if err != nil || len(pending) == 0 {
 		return nil, err == nil, nil
 	}
-	servers, err := o.serversByHostname(ctx, cluster)
+	servers, err := r.serversByHostname(ctx, cluster)
 	if err != nil {
 		return nil, true, err
 	}
 	reported := map[string]bool{}
-	for _, r := range open {
-		s, ours := servers[r.Node]
+	for _, csr := range pending {
+		s, ours := servers[csr.Node]
 		why := "is of no server that runs as a node here"
 		if ours {
-			why = r.RejectReason(recordedAddresses(s))
+			why = csr.RejectReason(recordedAddresses(s))
 		}
-		if why == "" || reported[r.Node] {
+		if why == "" || reported[csr.Node] {
 			continue
 		}
-		reported[r.Node] = true
+		reported[csr.Node] = true
 		all = append(all, fleet.Fault{
-			ServerID: s.ID, Node: r.Node, Check: unapprovedCSRCheck,
+			ServerID: s.ID, Node: csr.Node, Check: unapprovedCSRCheck,
 			Reason: "nobody has approved the certificate that its kubelet wants, and logs of its pods may fail: the request " + why,
-			Hint:   fleet.Advicef("if that is right: %s", fleet.ExternalCommand("kubectl certificate approve %s", r.Name)),
+			Hint:   fleet.Advicef("if that is right: %s", fleet.ExternalCommand("kubectl certificate approve %s", csr.Name)),
 		})
 	}
 	return all, true, nil

@@ -22,22 +22,22 @@ type HeldInstall struct {
 // holdPollInterval is how often a held install checks its replacement, which also wakes it.
 const holdPollInterval = 15 * time.Second
 
-// HoldSteps returns the steps that pause an install, or none unless it was started as a HeldInstall.
-func (o *Runner) HoldSteps(run *workflow.Run) ([]workflow.Step, error) {
+// HoldSteps returns the step that pauses a HeldInstall. It returns no steps for other installs.
+func (r *Runner) HoldSteps(run *workflow.Run) ([]workflow.Step, error) {
 	var input HeldInstall
 	if err := run.Input(&input); err != nil || !input.Held {
 		return nil, err
 	}
-	return []workflow.Step{{Name: HoldStep, Do: o.waitForRelease}}, nil
+	return []workflow.Step{{Name: HoldStep, Do: r.waitForRelease}}, nil
 }
 
-func (o *Runner) waitForRelease(ctx context.Context, run *workflow.Run) error {
-	parent, err := o.Store.Operation(ctx, run.Operation().ParentID)
+func (r *Runner) waitForRelease(ctx context.Context, run *workflow.Run) error {
+	parent, err := r.Store.Operation(ctx, run.Operation().ParentID)
 	if err != nil || parent.Step == ReleaseStep {
 		return err
 	}
 	if parent.State.IsFinal() {
-		return workflow.Wait("replacement "+parent.ID+", which has stopped, to be tried again", o.Paced(WakeFallbackInterval))
+		return workflow.Wait("replacement "+parent.ID+", which has stopped, to be tried again", r.Paced(WakeFallbackInterval))
 	}
-	return workflow.Wait("the old server to leave the cluster", o.Paced(holdPollInterval))
+	return workflow.Wait("the old server to leave the cluster", r.Paced(holdPollInterval))
 }

@@ -15,40 +15,40 @@ const shutdownDetectionDelay = 10 * time.Minute
 
 // downgradeShutdownFaults clears Urgent on faults caused only by servers that a user has shut down through the manager. It
 // returns the IDs of these servers.
-func (o *Runner) downgradeShutdownFaults(ctx context.Context, report ClusterReport, all []fleet.Fault) (off map[string]bool, err error) {
+func (r *Runner) downgradeShutdownFaults(ctx context.Context, report ClusterReport, faults []fleet.Fault) (poweredOff map[string]bool, err error) {
 	unreachable := map[string]fleet.Server{}
 	for _, n := range report.Nodes {
 		if n.Problem != "" && !report.isNodeReady(n.Server.Hostname()) {
 			unreachable[n.Server.ID] = n.Server
 		}
 	}
-	latest, err := o.Store.LatestOperations(ctx, slices.Collect(maps.Keys(unreachable))...)
+	latest, err := r.Store.LatestOperations(ctx, slices.Collect(maps.Keys(unreachable))...)
 	if err != nil {
 		return nil, err
 	}
-	off = map[string]bool{}
+	poweredOff = map[string]bool{}
 	for id, op := range latest {
 		if unreachable[id].StateSince.After(op.FinishedAt.Add(shutdownDetectionDelay)) {
 			continue // it has run since; it was powered on elsewhere
 		}
-		if off[id], err = o.leftServerOff(ctx, *op); err != nil {
+		if poweredOff[id], err = r.leftServerOff(ctx, *op); err != nil {
 			return nil, err
 		}
 	}
-	for i := range all {
-		all[i].Urgent = all[i].Urgent && !all[i].CausedOnlyBy(func(id string) bool { return off[id] })
+	for i := range faults {
+		faults[i].Urgent = faults[i].Urgent && !faults[i].CausedOnlyBy(func(id string) bool { return poweredOff[id] })
 	}
-	return off, nil
+	return poweredOff, nil
 }
 
 // leftServerOff reports whether the operation left its server powered off on request.
-func (o *Runner) leftServerOff(ctx context.Context, op fleet.Operation) (bool, error) {
+func (r *Runner) leftServerOff(ctx context.Context, op fleet.Operation) (bool, error) {
 	type switching interface{ StaysOff() bool }
 	v := verb.ByKind(op.Kind)
-	if _, may := v.Options.(switching); !may || op.State != fleet.Succeeded {
+	if _, ok := v.Options.(switching); !ok || op.State != fleet.Succeeded {
 		return false, nil
 	}
-	input, err := o.Store.OperationInput(ctx, op.ID)
+	input, err := r.Store.OperationInput(ctx, op.ID)
 	if err != nil {
 		return false, err
 	}

@@ -8,8 +8,8 @@ import (
 )
 
 // BootInfo queries the node for its current boot.
-func (o *Runner) BootInfo(ctx context.Context, s fleet.Server) (b talos.BootInfo, err error) {
-	node, err := o.Connect(ctx, s)
+func (r *Runner) BootInfo(ctx context.Context, s fleet.Server) (b talos.BootInfo, err error) {
+	node, err := r.Connect(ctx, s)
 	if err != nil {
 		return b, err
 	}
@@ -21,13 +21,13 @@ func (o *Runner) BootInfo(ctx context.Context, s fleet.Server) (b talos.BootInfo
 	return b, err
 }
 
-// NotReadyAfterBoot is like NotReadyReason but also requires Kubernetes to report bootID. Kubernetes keeps a node Ready for most
+// NotReadyReasonAfterBoot is like NotReadyReason but also requires Kubernetes to report bootID. Kubernetes keeps a node Ready for most
 // of a minute after it has gone down.
-func (o *Runner) NotReadyAfterBoot(ctx context.Context, s fleet.Server, bootID string) (string, error) {
-	if why, err := o.NotReadyReason(ctx, s); why != "" || err != nil {
+func (r *Runner) NotReadyReasonAfterBoot(ctx context.Context, s fleet.Server, bootID string) (string, error) {
+	if why, err := r.NotReadyReason(ctx, s); why != "" || err != nil {
 		return why, err
 	}
-	k, err := o.Kubernetes(ctx, s.Assignment.ClusterID)
+	k, err := r.Kubernetes(ctx, s.Assignment.ClusterID)
 	if err != nil {
 		return "", err
 	}
