@@ -101,12 +101,12 @@ func NewCloud(w *world.World, o CloudOptions) *Cloud {
 	cl := &Cloud{world: w, o: o, catalog: newCatalog(o.Now()), projects: map[string]*project{}, nextID: 10_000}
 	cl.routes = cl.allRoutes()
 	for _, p := range o.Projects {
-		one := &project{
+		state := &project{
 			Project: p, counts: map[string]CallCount{}, tokens: float64(o.Limit), refilledAt: o.Now(),
 			servers: map[*world.Machine]*cloudServer{}, resources: map[string][]resource{},
 		}
 		for _, t := range append([]string{p.Token}, p.ReadOnlyTokens...) {
-			cl.projects[t] = one
+			cl.projects[t] = state
 		}
 	}
 	return cl
@@ -134,7 +134,7 @@ func (cl *Cloud) CallCounts(token string) map[string]CallCount {
 
 // ServeHTTP handles a request under /v1.
 func (cl *Cloud) ServeHTTP(w http.ResponseWriter, req *http.Request) {
-	fault := cl.take(req.Method, strings.TrimPrefix(req.URL.Path, "/v1"))
+	fault := cl.takeFault(req.Method, strings.TrimPrefix(req.URL.Path, "/v1"))
 	if !fault.waitDelay(req.Context()) {
 		return
 	}
@@ -142,11 +142,11 @@ func (cl *Cloud) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	if err != nil {
 		return // the client went away
 	}
-	a, encoded := cl.handleAndEncode(w.Header(), req, body, fault)
+	resp, encoded := cl.handleAndEncode(w.Header(), req, body, fault)
 	if fault.BeforeSend != nil {
 		fault.BeforeSend()
 	}
-	a.send(w, "application/json", encoded, fault.Body)
+	resp.send(w, "application/json", encoded, fault.Body)
 }
 
 // handleAndEncode does the part of a request that needs the lock. That includes encoding, because responses point into the state.
@@ -155,8 +155,8 @@ func (cl *Cloud) handleAndEncode(header http.Header, req *http.Request, body []b
 	defer cl.mu.Unlock()
 	cl.calls++
 	header.Set("X-Correlation-Id", fmt.Sprintf("%016x", cl.calls))
-	a := cl.handle(header, req, body, fault)
-	return a, zuluTime.ReplaceAll(a.encode(), []byte(`${1}+00:00"`))
+	resp := cl.handle(header, req, body, fault)
+	return resp, zuluTime.ReplaceAll(resp.encode(), []byte(`${1}+00:00"`))
 }
 
 // handle follows the real API's order: route, authentication, rate limit, write permission, handler.
@@ -257,7 +257,7 @@ func defaultAddresses(id int64) (netip.Addr, netip.Prefix) {
 // apiTime returns a time as the API reports it: in UTC, to the second.
 func apiTime(t time.Time) time.Time { return t.UTC().Truncate(time.Second) }
 
-// zuluTime matches a time in an encoded answer. Go writes UTC as "Z", and the API writes it as "+00:00".
+// zuluTime matches a time in an encoded response. Go writes UTC as "Z", and the API writes it as "+00:00".
 var zuluTime = regexp.MustCompile(`("(?:created|started|finished)":"[-0-9T:]+)Z"`)
 
 // cloudError returns an error response without details.
@@ -294,10 +294,10 @@ func decodeBody[T any](c *cloudCall) (v T, errResp response, ok bool) {
 		return v, response{}, true
 	}
 	err := json.Unmarshal(c.body, &v)
-	var wrong *json.UnmarshalTypeError
+	var typeErr *json.UnmarshalTypeError
 	switch {
-	case errors.As(err, &wrong):
-		name := strings.TrimPrefix(wrong.Field, "ServerCreateRequest.") // embedded in createRequest
+	case errors.As(err, &typeErr):
+		name := strings.TrimPrefix(typeErr.Field, "ServerCreateRequest.") // embedded in createRequest
 		return v, invalidField(name, "has the wrong type"), false
 	case err != nil:
 		return v, cloudError(http.StatusBadRequest, "json_error", "the request body is not valid JSON"), false

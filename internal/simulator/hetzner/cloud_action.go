@@ -114,12 +114,12 @@ func (cl *Cloud) listActionsByType(kind string) func(*cloudCall) response {
 	}
 }
 
-func (s *cloudServer) resource() schema.ActionResourceReference {
+func (s *cloudServer) actionResource() schema.ActionResourceReference {
 	return schema.ActionResourceReference{ID: s.Number, Type: "server"}
 }
 
 func (cl *Cloud) listServerActions(c *cloudCall, v *cloudServer) response {
-	return listResponse(c, "actions", c.actionItems(func(a *action) bool { return slices.Contains(a.targets, v.resource()) }))
+	return listResponse(c, "actions", c.actionItems(func(a *action) bool { return slices.Contains(a.targets, v.actionResource()) }))
 }
 
 // getAction takes the ID from the last path variable.

@@ -20,12 +20,12 @@ type createRequest struct {
 
 // createServer responds with a server that is initializing and locked. Its machine is already in the world.
 func (cl *Cloud) createServer(c *cloudCall) response {
-	in, errResp, good := decodeBody[createRequest](c)
-	if !good {
+	in, errResp, ok := decodeBody[createRequest](c)
+	if !ok {
 		return errResp
 	}
-	if a, wrong := cl.rejectInvalidCreate(c, in); wrong {
-		return a
+	if resp, rejected := cl.rejectInvalidCreate(c, in); rejected {
+		return resp
 	}
 
 	kind, img, errResp := cl.findTypeAndImage(in)
@@ -39,9 +39,9 @@ func (cl *Cloud) createServer(c *cloudCall) response {
 
 	v := cl.addServer(c, in, kind, loc, img)
 	for _, n := range in.Networks {
-		if a, refused := cl.attachNetwork(c, v, n, nil); refused {
+		if resp, refused := cl.tryAttachNetwork(c, v, n, nil); refused {
 			cl.world.RemoveMachine(v.Machine) // it never ran, so this does not wait
-			return a
+			return resp
 		}
 	}
 	c.servers[v.Machine] = v
@@ -76,8 +76,8 @@ func (cl *Cloud) rejectInvalidCreate(c *cloudCall, in createRequest) (response, 
 		}
 	}
 
-	if a, wrong := cl.rejectInvalidName(c, in.Name); wrong {
-		return a, true
+	if resp, rejected := cl.rejectInvalidName(c, in.Name); rejected {
+		return resp, true
 	}
 	return rejectInvalidLabels(in.Labels)
 }
@@ -153,46 +153,46 @@ func (cl *Cloud) startCreateActions(c *cloudCall, v *cloudServer, in createReque
 	return response{status: http.StatusCreated, body: body}
 }
 
-// attachNetwork assigns the server an address in a network. On failure it returns an error response and true.
-func (cl *Cloud) attachNetwork(c *cloudCall, v *cloudServer, id int64, want *string) (response, bool) {
-	n, known := c.findResource("networks", id).(*network)
+// tryAttachNetwork assigns the server an address in a network. On failure it returns an error response and true.
+func (cl *Cloud) tryAttachNetwork(c *cloudCall, v *cloudServer, networkID int64, wantIP *string) (response, bool) {
+	n, known := c.findResource("networks", networkID).(*network)
 	if !known {
 		return notFound("network"), true
 	}
-	if slices.ContainsFunc(v.networks, func(a schema.ServerPrivateNet) bool { return a.Network == id }) {
+	if slices.ContainsFunc(v.networks, func(a schema.ServerPrivateNet) bool { return a.Network == networkID }) {
 		return cloudError(http.StatusUnprocessableEntity, "server_already_attached", "server is already attached to this network"), true
 	}
 	used := map[string]bool{}
 	for _, o := range cl.projectServers(c) {
 		for _, a := range o.networks {
-			used[a.IP] = used[a.IP] || a.Network == id
+			used[a.IP] = used[a.IP] || a.Network == networkID
 		}
 	}
-	ip, found := n.findFreeIP(want, used)
+	ip, found := n.findFreeIP(wantIP, used)
 	if !found {
 		return cloudError(http.StatusUnprocessableEntity, "no_subnet_available", "no free address in the network"), true
 	}
 	v.networks = append(v.networks, schema.ServerPrivateNet{
-		Network: id, IP: ip, AliasIPs: []string{},
-		MACAddress: fmt.Sprintf("86:00:%02x:%02x:%02x:%02x", byte(id), byte(v.Number>>16), byte(v.Number>>8), byte(v.Number)),
+		Network: networkID, IP: ip, AliasIPs: []string{},
+		MACAddress: fmt.Sprintf("86:00:%02x:%02x:%02x:%02x", byte(networkID), byte(v.Number>>16), byte(v.Number>>8), byte(v.Number)),
 	})
 	return response{}, false
 }
 
 func (cl *Cloud) attachToNetwork(c *cloudCall, v *cloudServer) response {
-	in, errResp, good := decodeBody[schema.ServerActionAttachToNetworkRequest](c)
-	if !good {
+	in, errResp, ok := decodeBody[schema.ServerActionAttachToNetworkRequest](c)
+	if !ok {
 		return errResp
 	}
-	if a, refused := cl.attachNetwork(c, v, in.Network, in.IP); refused {
-		return a
+	if resp, refused := cl.tryAttachNetwork(c, v, in.Network, in.IP); refused {
+		return resp
 	}
 	return actionCreated(cl.startServerAction(c, v, "attach_to_network", time.Second, func() {}, func() {}), nil)
 }
 
 func (cl *Cloud) detachFromNetwork(c *cloudCall, v *cloudServer) response {
-	in, errResp, good := decodeBody[schema.ServerActionDetachFromNetworkRequest](c)
-	if !good {
+	in, errResp, ok := decodeBody[schema.ServerActionDetachFromNetworkRequest](c)
+	if !ok {
 		return errResp
 	}
 	i := slices.IndexFunc(v.networks, func(a schema.ServerPrivateNet) bool { return a.Network == in.Network })

@@ -32,13 +32,13 @@ type pagination struct {
 
 // listResponse filters, sorts and paginates items according to the query.
 func listResponse(c *cloudCall, plural string, items []listItem) response {
-	wanted, err := parseSelector(c.query.Get("label_selector"))
-	if err != "" {
-		return invalidField("label_selector", err)
+	selector, problem := parseSelector(c.query.Get("label_selector"))
+	if problem != "" {
+		return invalidField("label_selector", problem)
 	}
-	items = slices.DeleteFunc(items, func(i listItem) bool { return !c.matchesQuery(i) || !wanted.match(i.labels) })
-	if wrong := sortItems(items, c.query["sort"]); wrong != "" {
-		return invalidField("sort", "cannot sort by "+wrong)
+	items = slices.DeleteFunc(items, func(i listItem) bool { return !c.matchesQuery(i) || !selector.match(i.labels) })
+	if unknown := sortItems(items, c.query["sort"]); unknown != "" {
+		return invalidField("sort", "cannot sort by "+unknown)
 	}
 
 	page, perPage := parsePositive(c.query.Get("page"), 1), min(parsePositive(c.query.Get("per_page"), 25), 50)
@@ -177,8 +177,8 @@ func splitSelector(text string) []string {
 	})
 }
 
-// validateLabels returns an error message for invalid labels, or "".
-func validateLabels(labels map[string]string) string {
+// labelsProblem returns an error message for invalid labels, or "".
+func labelsProblem(labels map[string]string) string {
 	value := regexp.MustCompile(`^([A-Za-z0-9]([A-Za-z0-9._-]{0,61}[A-Za-z0-9])?)?$`)
 	prefix := regexp.MustCompile(`^[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?$`)
 	for k, v := range labels {
@@ -203,10 +203,10 @@ func rejectInvalidLabels(labels *map[string]string) (response, bool) {
 	if labels == nil {
 		return response{}, false
 	}
-	if wrong := validateLabels(*labels); wrong != "" {
-		a := invalidField("labels", wrong)
-		a.status = http.StatusUnprocessableEntity
-		return a, true
+	if problem := labelsProblem(*labels); problem != "" {
+		resp := invalidField("labels", problem)
+		resp.status = http.StatusUnprocessableEntity
+		return resp, true
 	}
 	return response{}, false
 }

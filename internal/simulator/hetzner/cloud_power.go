@@ -23,7 +23,7 @@ func (s *cloudServer) rejectIfLocked() (response, bool) {
 // startServerAction starts an action and locks the server until it ends.
 func (cl *Cloud) startServerAction(c *cloudCall, v *cloudServer, command string, duration time.Duration, effect, done func()) *action {
 	var a *action
-	a = cl.startAction(c, command, duration, []schema.ActionResourceReference{v.resource()}, effect, func() {
+	a = cl.startAction(c, command, duration, []schema.ActionResourceReference{v.actionResource()}, effect, func() {
 		if v.runningAction == a {
 			v.runningAction, v.statusOverride = nil, ""
 		}
@@ -57,17 +57,17 @@ func (cl *Cloud) LockServer(m *world.Machine, status string, duration time.Durat
 // withUnlockedServer wraps the handler of a server action. It responds with 423 while another action runs.
 func (cl *Cloud) withUnlockedServer(handle func(*cloudCall, *cloudServer) response) func(*cloudCall) response {
 	return cl.withServer(func(c *cloudCall, v *cloudServer) response {
-		if a, busy := v.rejectIfLocked(); busy {
-			return a
+		if resp, busy := v.rejectIfLocked(); busy {
+			return resp
 		}
 		return handle(c, v)
 	})
 }
 
 // machineActionHandler returns a handler for an action that takes no input and only affects the machine.
-func (cl *Cloud) machineActionHandler(command, phase string, duration time.Duration, effect func(*cloudServer)) func(*cloudCall) response {
+func (cl *Cloud) machineActionHandler(command, status string, duration time.Duration, effect func(*cloudServer)) func(*cloudCall) response {
 	return cl.withUnlockedServer(func(c *cloudCall, v *cloudServer) response {
-		v.statusOverride = phase
+		v.statusOverride = status
 		return actionCreated(cl.startServerAction(c, v, command, duration, func() {
 			v.powerMu.Lock()
 			defer v.powerMu.Unlock()
@@ -107,12 +107,12 @@ func (cl *Cloud) rebootHandler() func(*cloudCall) response {
 		if !v.IsOn() {
 			return
 		}
-		boots, order := v.BootCount(), v.powerCommands
+		boots, command := v.BootCount(), v.powerCommands
 		v.rebooting = true
 		sendACPIEvent(v)
 		cl.world.Go(func(ctx context.Context) {
 			const shutdownTimeout, step = 5 * time.Minute, 200 * time.Millisecond
-			for waited := time.Duration(0); !v.finishReboot(order, boots, waited < shutdownTimeout); waited += step {
+			for waited := time.Duration(0); !v.finishReboot(command, boots, waited < shutdownTimeout); waited += step {
 				if !cl.world.Sleep(ctx, step) {
 					return
 				}
@@ -123,13 +123,13 @@ func (cl *Cloud) rebootHandler() func(*cloudCall) response {
 
 // finishReboot powers on a server that has shut down for a reboot. It reports whether the reboot is over: the server is booting,
 // another command took over, or the wait for the shutdown has expired.
-func (s *cloudServer) finishReboot(command, boots int, keepWaiting bool) bool {
+func (s *cloudServer) finishReboot(commandNumber, bootCount int, keepWaiting bool) bool {
 	s.powerMu.Lock()
 	defer s.powerMu.Unlock()
-	if s.powerCommands != command {
+	if s.powerCommands != commandNumber {
 		return true
 	}
-	if s.BootCount() == boots && s.IsOn() {
+	if s.BootCount() == bootCount && s.IsOn() {
 		s.rebooting = keepWaiting
 		return !keepWaiting
 	}
@@ -147,8 +147,8 @@ func sendACPIEvent(v *cloudServer) {
 
 // enableRescue arms the next boot without rebooting. The Cloud publishes no host keys.
 func (cl *Cloud) enableRescue(c *cloudCall, v *cloudServer) response {
-	in, errResp, good := decodeBody[schema.ServerActionEnableRescueRequest](c)
-	if !good {
+	in, errResp, ok := decodeBody[schema.ServerActionEnableRescueRequest](c)
+	if !ok {
 		return errResp
 	}
 
@@ -188,9 +188,9 @@ func (cl *Cloud) requestConsole(c *cloudCall, v *cloudServer) response {
 
 // changeProtection requires delete and rebuild to have the same value.
 func (cl *Cloud) changeProtection(c *cloudCall, v *cloudServer) response {
-	in, errResp, good := decodeBody[schema.ServerActionChangeProtectionRequest](c)
+	in, errResp, ok := decodeBody[schema.ServerActionChangeProtectionRequest](c)
 	switch {
-	case !good:
+	case !ok:
 		return errResp
 	case in.Delete == nil || in.Rebuild == nil || *in.Delete != *in.Rebuild:
 		return invalidField("rebuild", "must have the same value as delete")
@@ -199,8 +199,8 @@ func (cl *Cloud) changeProtection(c *cloudCall, v *cloudServer) response {
 }
 
 func (cl *Cloud) attachISO(c *cloudCall, v *cloudServer) response {
-	in, errResp, good := decodeBody[schema.ServerActionAttachISORequest](c)
-	if !good {
+	in, errResp, ok := decodeBody[schema.ServerActionAttachISORequest](c)
+	if !ok {
 		return errResp
 	}
 	i := slices.IndexFunc(cl.catalog.isos, func(i schema.ISO) bool { return refersTo(in.ISO, i.ID, i.Name) })
@@ -214,11 +214,11 @@ func (cl *Cloud) detachISO(c *cloudCall, v *cloudServer) response {
 	return actionCreated(cl.startServerAction(c, v, "detach_iso", time.Second, func() {}, func() { v.iso = nil }), nil)
 }
 
-// rebuild writes an image to the disk and starts the server.
-func (cl *Cloud) rebuild(c *cloudCall, v *cloudServer) response {
-	in, errResp, good := decodeBody[schema.ServerActionRebuildRequest](c)
+// rebuildServer writes an image to the disk and starts the server.
+func (cl *Cloud) rebuildServer(c *cloudCall, v *cloudServer) response {
+	in, errResp, ok := decodeBody[schema.ServerActionRebuildRequest](c)
 	switch {
-	case !good:
+	case !ok:
 		return errResp
 	case v.protected:
 		return cloudError(http.StatusLocked, "protected", "server rebuild is protected")

@@ -98,8 +98,8 @@ func serverIDs(servers []*cloudServer, matches func(*cloudServer) bool) []int64 
 	return ids
 }
 
-// thingRequest has the fields that all requests to create or update a thing share.
-type thingRequest = schema.SSHKeyUpdateRequest
+// resourceRequest has the fields that all requests to create or update a resource share.
+type resourceRequest = schema.SSHKeyUpdateRequest
 
 type resourceKind struct {
 	plural, singular string
@@ -117,152 +117,152 @@ func resourceKinds() []resourceKind {
 
 // findResource returns nil if there is no such resource.
 func (p *project) findResource(plural string, id int64) resource {
-	for _, t := range p.resources[plural] {
-		if t.meta().ID == id {
-			return t
+	for _, res := range p.resources[plural] {
+		if res.meta().ID == id {
+			return res
 		}
 	}
 	return nil
 }
 
-func (cl *Cloud) listResourcesHandler(s resourceKind) func(*cloudCall) response {
+func (cl *Cloud) listResourcesHandler(kind resourceKind) func(*cloudCall) response {
 	return func(c *cloudCall) response {
 		var all []listItem
-		for _, t := range c.resources[s.plural] {
-			h := t.meta()
-			i := listItem{id: h.ID, name: h.Name, labels: h.Labels, view: func() any { return t.view(cl.projectServers(c)) }}
-			if k, isKey := t.(*sshKey); isKey {
+		for _, res := range c.resources[kind.plural] {
+			meta := res.meta()
+			i := listItem{id: meta.ID, name: meta.Name, labels: meta.Labels, view: func() any { return res.view(cl.projectServers(c)) }}
+			if k, isKey := res.(*sshKey); isKey {
 				i.fields = map[string]string{"fingerprint": k.Fingerprint}
 			}
 			all = append(all, i)
 		}
-		return listResponse(c, s.plural, all)
+		return listResponse(c, kind.plural, all)
 	}
 }
 
-func (cl *Cloud) withResource(s resourceKind, handle func(*cloudCall, resource) response) func(*cloudCall) response {
+func (cl *Cloud) withResource(kind resourceKind, handle func(*cloudCall, resource) response) func(*cloudCall) response {
 	return func(c *cloudCall) response {
-		t := c.findResource(s.plural, parseID(c.args[0]))
-		if t == nil {
-			return notFound(strings.ReplaceAll(s.singular, "_", " "))
+		res := c.findResource(kind.plural, parseID(c.args[0]))
+		if res == nil {
+			return notFound(strings.ReplaceAll(kind.singular, "_", " "))
 		}
-		return handle(c, t)
+		return handle(c, res)
 	}
 }
 
-func (cl *Cloud) getResourceHandler(s resourceKind) func(*cloudCall) response {
-	return cl.withResource(s, func(c *cloudCall, t resource) response {
-		return okResponse(map[string]any{s.singular: t.view(cl.projectServers(c))})
+func (cl *Cloud) getResourceHandler(kind resourceKind) func(*cloudCall) response {
+	return cl.withResource(kind, func(c *cloudCall, res resource) response {
+		return okResponse(map[string]any{kind.singular: res.view(cl.projectServers(c))})
 	})
 }
 
-func (cl *Cloud) createResourceHandler(s resourceKind) func(*cloudCall) response {
+func (cl *Cloud) createResourceHandler(kind resourceKind) func(*cloudCall) response {
 	return func(c *cloudCall) response {
-		in, errResp, good := decodeBody[thingRequest](c)
+		in, errResp, ok := decodeBody[resourceRequest](c)
 		switch {
-		case !good:
+		case !ok:
 			return errResp
 		case in.Name == "":
 			return invalidField("name", "is required")
 		}
-		if a, wrong := rejectInvalidLabels(in.Labels); wrong {
-			return a
+		if resp, rejected := rejectInvalidLabels(in.Labels); rejected {
+			return resp
 		}
-		h := resourceMeta{ID: cl.newID(), Name: in.Name, Labels: map[string]string{}, Created: apiTime(c.now)}
+		meta := resourceMeta{ID: cl.newID(), Name: in.Name, Labels: map[string]string{}, Created: apiTime(c.now)}
 		if in.Labels != nil {
-			h.Labels = cloneLabels(*in.Labels)
+			meta.Labels = cloneLabels(*in.Labels)
 		}
-		t, errResp := s.create(c, h)
-		if t == nil {
+		res, errResp := kind.create(c, meta)
+		if res == nil {
 			return errResp
 		}
-		if c.isNameTaken(s, in.Name) {
+		if c.isNameTaken(kind, in.Name) {
 			return uniquenessError("name")
 		}
-		c.resources[s.plural] = append(c.resources[s.plural], t)
-		body := map[string]any{s.singular: t.view(cl.projectServers(c))}
-		if s.plural == "firewalls" {
+		c.resources[kind.plural] = append(c.resources[kind.plural], res)
+		body := map[string]any{kind.singular: res.view(cl.projectServers(c))}
+		if kind.plural == "firewalls" {
 			body["actions"] = []any{}
 		}
 		return response{status: http.StatusCreated, body: body}
 	}
 }
 
-func (p *project) isNameTaken(s resourceKind, name string) bool {
-	return slices.ContainsFunc(p.resources[s.plural], func(t resource) bool { return t.meta().Name == name })
+func (p *project) isNameTaken(kind resourceKind, name string) bool {
+	return slices.ContainsFunc(p.resources[kind.plural], func(t resource) bool { return t.meta().Name == name })
 }
 
-func (cl *Cloud) updateResourceHandler(s resourceKind) func(*cloudCall) response {
-	return cl.withResource(s, func(c *cloudCall, t resource) response {
-		in, errResp, good := decodeBody[thingRequest](c)
-		if !good {
+func (cl *Cloud) updateResourceHandler(kind resourceKind) func(*cloudCall) response {
+	return cl.withResource(kind, func(c *cloudCall, res resource) response {
+		in, errResp, ok := decodeBody[resourceRequest](c)
+		if !ok {
 			return errResp
 		}
-		if in.Name != "" && in.Name != t.meta().Name && c.isNameTaken(s, in.Name) {
+		if in.Name != "" && in.Name != res.meta().Name && c.isNameTaken(kind, in.Name) {
 			return uniquenessError("name")
 		}
-		if a, wrong := rejectInvalidLabels(in.Labels); wrong {
-			return a
+		if resp, rejected := rejectInvalidLabels(in.Labels); rejected {
+			return resp
 		}
 		if in.Name != "" {
-			t.meta().Name = in.Name
+			res.meta().Name = in.Name
 		}
 		if in.Labels != nil {
-			t.meta().Labels = cloneLabels(*in.Labels)
+			res.meta().Labels = cloneLabels(*in.Labels)
 		}
-		return okResponse(map[string]any{s.singular: t.view(cl.projectServers(c))})
+		return okResponse(map[string]any{kind.singular: res.view(cl.projectServers(c))})
 	})
 }
 
-func (cl *Cloud) deleteResourceHandler(s resourceKind) func(*cloudCall) response {
-	return cl.withResource(s, func(c *cloudCall, t resource) response {
-		if f, isFirewall := t.(*cloudFirewall); isFirewall && slices.ContainsFunc(cl.projectServers(c), f.appliesTo) {
+func (cl *Cloud) deleteResourceHandler(kind resourceKind) func(*cloudCall) response {
+	return cl.withResource(kind, func(c *cloudCall, res resource) response {
+		if f, isFirewall := res.(*cloudFirewall); isFirewall && slices.ContainsFunc(cl.projectServers(c), f.appliesTo) {
 			return cloudError(http.StatusUnprocessableEntity, "resource_in_use", "firewall is still in use")
 		}
 		for _, v := range cl.projectServers(c) { // deleting a network or a group detaches its servers
-			v.networks = slices.DeleteFunc(v.networks, func(a schema.ServerPrivateNet) bool { return a.Network == t.meta().ID })
-			if v.placementGroupID == t.meta().ID {
+			v.networks = slices.DeleteFunc(v.networks, func(a schema.ServerPrivateNet) bool { return a.Network == res.meta().ID })
+			if v.placementGroupID == res.meta().ID {
 				v.placementGroupID = 0
 			}
 		}
-		c.resources[s.plural] = slices.DeleteFunc(c.resources[s.plural], func(o resource) bool { return o == t })
+		c.resources[kind.plural] = slices.DeleteFunc(c.resources[kind.plural], func(o resource) bool { return o == res })
 		return response{status: http.StatusNoContent}
 	})
 }
 
 // newSSHKey requires a unique fingerprint as well as a unique name.
-func newSSHKey(c *cloudCall, h resourceMeta) (resource, response) {
-	in, errResp, good := decodeBody[schema.SSHKeyCreateRequest](c)
-	if !good {
+func newSSHKey(c *cloudCall, meta resourceMeta) (resource, response) {
+	in, errResp, ok := decodeBody[schema.SSHKeyCreateRequest](c)
+	if !ok {
 		return nil, errResp
 	}
 	public := parseKey(in.PublicKey)
 	if public == nil {
 		return nil, invalidField("public_key", "is not a valid SSH public key")
 	}
-	k := &sshKey{resourceMeta: h, Fingerprint: ssh.FingerprintLegacyMD5(public), PublicKey: strings.TrimSpace(in.PublicKey), public: public}
+	k := &sshKey{resourceMeta: meta, Fingerprint: ssh.FingerprintLegacyMD5(public), PublicKey: strings.TrimSpace(in.PublicKey), public: public}
 	if slices.ContainsFunc(c.resources["ssh_keys"], func(t resource) bool { return t.(*sshKey).Fingerprint == k.Fingerprint }) {
 		return nil, uniquenessError("fingerprint")
 	}
 	return k, response{}
 }
 
-func newNetwork(c *cloudCall, h resourceMeta) (resource, response) {
-	in, errResp, good := decodeBody[schema.NetworkCreateRequest](c)
-	if !good {
+func newNetwork(c *cloudCall, meta resourceMeta) (resource, response) {
+	in, errResp, ok := decodeBody[schema.NetworkCreateRequest](c)
+	if !ok {
 		return nil, errResp
 	}
-	whole, err := netip.ParsePrefix(in.IPRange)
+	ipRange, err := netip.ParsePrefix(in.IPRange)
 	if err != nil {
 		return nil, invalidField("ip_range", "is not a network")
 	}
-	n := &network{resourceMeta: h, request: in, Subnets: []subnet{}}
+	n := &network{resourceMeta: meta, request: in, Subnets: []subnet{}}
 	for _, s := range in.Subnets {
 		r, err := netip.ParsePrefix(s.IPRange)
-		if err != nil || !whole.Contains(r.Addr()) {
+		if err != nil || !ipRange.Contains(r.Addr()) {
 			return nil, invalidField("subnets", "is not inside of the network")
 		}
-		s.Gateway = whole.Masked().Addr().Next().String() // the whole network's gateway
+		s.Gateway = ipRange.Masked().Addr().Next().String() // the whole network's gateway
 		next := subnet{NetworkSubnet: s}
 		if s.VSwitchID != 0 {
 			next.VSwitchID = &s.VSwitchID
@@ -274,15 +274,15 @@ func newNetwork(c *cloudCall, h resourceMeta) (resource, response) {
 
 // findFreeIP returns the wanted address if it is free or, without one, the first free address in a subnet. A subnet's first two
 // addresses are reserved.
-func (n *network) findFreeIP(want *string, used map[string]bool) (string, bool) {
+func (n *network) findFreeIP(wantIP *string, used map[string]bool) (string, bool) {
 	for _, s := range n.Subnets {
 		r, err := netip.ParsePrefix(s.IPRange)
 		if err != nil {
 			continue
 		}
-		if want != nil && *want != "" {
-			if a, err := netip.ParseAddr(*want); err == nil && r.Contains(a) && !used[*want] {
-				return *want, true
+		if wantIP != nil && *wantIP != "" {
+			if a, err := netip.ParseAddr(*wantIP); err == nil && r.Contains(a) && !used[*wantIP] {
+				return *wantIP, true
 			}
 			continue
 		}
@@ -295,15 +295,15 @@ func (n *network) findFreeIP(want *string, used map[string]bool) (string, bool) 
 	return "", false
 }
 
-func newCloudFirewall(c *cloudCall, h resourceMeta) (resource, response) {
-	in, errResp, good := decodeBody[schema.FirewallCreateRequest](c)
-	if !good {
+func newCloudFirewall(c *cloudCall, meta resourceMeta) (resource, response) {
+	in, errResp, ok := decodeBody[schema.FirewallCreateRequest](c)
+	if !ok {
 		return nil, errResp
 	}
 	if len(in.Rules) > 50 {
 		return nil, invalidField("rules", "too many rules")
 	}
-	f := &cloudFirewall{resourceMeta: h, Rules: []schema.FirewallRule{}}
+	f := &cloudFirewall{resourceMeta: meta, Rules: []schema.FirewallRule{}}
 	for _, r := range in.Rules {
 		r.SourceIPs, r.DestinationIPs = append([]string{}, r.SourceIPs...), append([]string{}, r.DestinationIPs...)
 		f.Rules = append(f.Rules, schema.FirewallRule(r))
@@ -311,13 +311,13 @@ func newCloudFirewall(c *cloudCall, h resourceMeta) (resource, response) {
 	return f, response{}
 }
 
-func newPlacementGroup(c *cloudCall, h resourceMeta) (resource, response) {
-	in, errResp, good := decodeBody[schema.PlacementGroupCreateRequest](c)
+func newPlacementGroup(c *cloudCall, meta resourceMeta) (resource, response) {
+	in, errResp, ok := decodeBody[schema.PlacementGroupCreateRequest](c)
 	switch {
-	case !good:
+	case !ok:
 		return nil, errResp
 	case in.Type != "spread":
 		return nil, invalidField("type", "must be spread")
 	}
-	return &placementGroup{resourceMeta: h}, response{}
+	return &placementGroup{resourceMeta: meta}, response{}
 }

@@ -9,13 +9,13 @@ type cloudRoute struct {
 // allRoutes returns the API's routes. Routes with literal segments precede routes with variables.
 func (cl *Cloud) allRoutes() []cloudRoute {
 	routes := cl.serverRoutes()
-	for _, s := range resourceKinds() {
+	for _, kind := range resourceKinds() {
 		routes = append(routes, []cloudRoute{
-			{"GET", "/" + s.plural, cl.listResourcesHandler(s)},
-			{"POST", "/" + s.plural, cl.createResourceHandler(s)},
-			{"GET", "/" + s.plural + "/{id}", cl.getResourceHandler(s)},
-			{"PUT", "/" + s.plural + "/{id}", cl.updateResourceHandler(s)},
-			{"DELETE", "/" + s.plural + "/{id}", cl.deleteResourceHandler(s)},
+			{"GET", "/" + kind.plural, cl.listResourcesHandler(kind)},
+			{"POST", "/" + kind.plural, cl.createResourceHandler(kind)},
+			{"GET", "/" + kind.plural + "/{id}", cl.getResourceHandler(kind)},
+			{"PUT", "/" + kind.plural + "/{id}", cl.updateResourceHandler(kind)},
+			{"DELETE", "/" + kind.plural + "/{id}", cl.deleteResourceHandler(kind)},
 		}...)
 	}
 
@@ -68,7 +68,7 @@ func (cl *Cloud) serverRoutes() []cloudRoute {
 		{"POST", act + "reset_password", cl.withUnlockedServer(cl.resetPassword)},
 		{"POST", act + "request_console", cl.withUnlockedServer(cl.requestConsole)},
 		{"POST", act + "change_protection", cl.withUnlockedServer(cl.changeProtection)},
-		{"POST", act + "rebuild", cl.withUnlockedServer(cl.rebuild)},
+		{"POST", act + "rebuild", cl.withUnlockedServer(cl.rebuildServer)},
 		{"POST", act + "attach_iso", cl.withUnlockedServer(cl.attachISO)},
 		{"POST", act + "detach_iso", cl.withUnlockedServer(cl.detachISO)},
 		{"POST", act + "attach_to_network", cl.withUnlockedServer(cl.attachToNetwork)},

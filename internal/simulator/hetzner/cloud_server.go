@@ -30,7 +30,7 @@ type cloudServer struct {
 	placementGroupID int64 // 0 if none
 	ipv4ID, ipv6ID   int64 // of the primary IPs
 	userData         string
-	rescue           *world.Rescue // armedAt by enable_rescue
+	rescue           *world.Rescue // set by enable_rescue
 	armedAt          time.Time     // by the API's clock
 	statusOverride   string        // instead of running or off
 	runningAction    *action       // locks the server
@@ -55,13 +55,13 @@ type publicNet struct {
 }
 
 func (cl *Cloud) projectServers(c *cloudCall) []*cloudServer {
-	var mine []*cloudServer
+	var servers []*cloudServer
 	for _, m := range cl.world.Machines() {
 		if m.Kind == world.Cloud && m.Project == c.Token {
-			mine = append(mine, cl.serverFor(c, m))
+			servers = append(servers, cl.serverFor(c, m))
 		}
 	}
-	return mine
+	return servers
 }
 
 // DefaultImage is the image reported for a server with a system that was added to the world directly, not through the API.
@@ -174,17 +174,17 @@ func (cl *Cloud) getServer(c *cloudCall, v *cloudServer) response {
 
 // updateServer changes the name or replaces all labels. Absent fields are left unchanged.
 func (cl *Cloud) updateServer(c *cloudCall, v *cloudServer) response {
-	in, errResp, good := decodeBody[schema.ServerUpdateRequest](c)
-	if !good {
+	in, errResp, ok := decodeBody[schema.ServerUpdateRequest](c)
+	if !ok {
 		return errResp
 	}
 	if in.Name != "" && in.Name != v.name {
-		if a, wrong := cl.rejectInvalidName(c, in.Name); wrong {
-			return a
+		if resp, rejected := cl.rejectInvalidName(c, in.Name); rejected {
+			return resp
 		}
 	}
-	if a, wrong := rejectInvalidLabels(in.Labels); wrong {
-		return a
+	if resp, rejected := rejectInvalidLabels(in.Labels); rejected {
+		return resp
 	}
 	if in.Name != "" {
 		v.name = in.Name

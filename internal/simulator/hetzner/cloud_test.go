@@ -398,7 +398,7 @@ func TestCloudLimitsCalls(t *testing.T) {
 	}
 }
 
-func TestCloudRefusesInItsOrder(t *testing.T) {
+func TestCloudRejectsInTheOrderOfTheRealAPI(t *testing.T) {
 	w := newWorld(t)
 	_, _, plain := newTestCloud(t, w, hetzner.CloudOptions{})
 	addMachines(w, world.Cloud, hetzner.Token("one"), 1)
@@ -451,7 +451,7 @@ func TestCloudRefusesInItsOrder(t *testing.T) {
 	}
 }
 
-func TestCloudKnowsWhatTheCommandLineAsksFor(t *testing.T) {
+func TestCloudServesTheRoutesOfTheHcloudCLI(t *testing.T) {
 	w := newWorld(t)
 	_, c, _ := newTestCloud(t, w, hetzner.CloudOptions{})
 	addMachines(w, world.Cloud, hetzner.Token("one"), 1)

@@ -45,13 +45,13 @@ type faultList struct {
 }
 
 // Inject adds a fault for matching requests.
-func (f *faultList) Inject(add Fault) {
+func (f *faultList) Inject(fault Fault) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if add.Times == 0 {
-		add.Times = 1
+	if fault.Times == 0 {
+		fault.Times = 1
 	}
-	f.all = append(f.all, &add)
+	f.all = append(f.all, &fault)
 }
 
 func (f *faultList) ClearFaults() {
@@ -60,21 +60,21 @@ func (f *faultList) ClearFaults() {
 	f.all = nil
 }
 
-// take consumes and returns the fault that matches a request, or the zero Fault.
-func (f *faultList) take(method, at string) Fault {
+// takeFault consumes and returns the fault that matches a request, or the zero Fault.
+func (f *faultList) takeFault(method, urlPath string) Fault {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for _, x := range f.all {
-		if x.Times == 0 || x.Method != "" && x.Method != method {
+	for _, fault := range f.all {
+		if fault.Times == 0 || fault.Method != "" && fault.Method != method {
 			continue
 		}
-		if matched, err := path.Match(x.Path, at); x.Path != "" && (err != nil || !matched) {
+		if matched, err := path.Match(fault.Path, urlPath); fault.Path != "" && (err != nil || !matched) {
 			continue
 		}
-		if x.Times > 0 {
-			x.Times--
+		if fault.Times > 0 {
+			fault.Times--
 		}
-		return *x
+		return *fault
 	}
 	return Fault{}
 }

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/crypto/ssh"
 )
 
-func TestHostKeysAreOfEachBootAndSign(t *testing.T) {
+func TestHostKeysAreNewForEachBootAndCanSign(t *testing.T) {
 	seen := map[string]bool{}
 	for range 20 {
 		for i, s := range newHostKeys() {

@@ -151,26 +151,26 @@ func (r *Robot) CallCounts(user string) map[string]CallCount {
 }
 
 func (r *Robot) ServeHTTP(w http.ResponseWriter, req *http.Request) {
-	fault := r.take(req.Method, req.URL.Path)
+	fault := r.takeFault(req.Method, req.URL.Path)
 	if !fault.waitDelay(req.Context()) {
 		return
 	}
 	w.Header().Set("Server", "Apache")
-	a, encoded := r.handleAndEncode(req, fault)
+	resp, encoded := r.handleAndEncode(req, fault)
 	defer func() { // the effect happens even if the connection breaks
-		if a.after != nil {
-			a.after()
+		if resp.after != nil {
+			resp.after()
 		}
 	}()
-	a.send(w, "application/json; charset=utf-8", encoded, fault.Body)
+	resp.send(w, "application/json; charset=utf-8", encoded, fault.Body)
 }
 
 // handleAndEncode does the part of a request that needs the lock. That includes encoding, because responses point into the state.
 func (r *Robot) handleAndEncode(req *http.Request, fault Fault) (response, []byte) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	a := r.handle(req, fault)
-	return a, a.encode()
+	resp := r.handle(req, fault)
+	return resp, resp.encode()
 }
 
 // handle follows the real Robot's order: maintenance, authentication, route, rate limit, handler.
@@ -202,13 +202,13 @@ func (r *Robot) handle(req *http.Request, fault Fault) response {
 // authenticate checks the source address and the credentials, before any lookup.
 func (r *Robot) authenticate(req *http.Request) (*account, response) {
 	host, _, _ := net.SplitHostPort(req.RemoteAddr)
-	from := r.sources[host]
-	if from == nil {
-		from = &sourceState{}
-		r.sources[host] = from
+	source := r.sources[host]
+	if source == nil {
+		source = &sourceState{}
+		r.sources[host] = source
 	}
 
-	if r.o.Now().Before(from.blockedUntil) {
+	if r.o.Now().Before(source.blockedUntil) {
 		switch r.o.Blocked {
 		case BlockedForbidden:
 			return nil, response{status: http.StatusForbidden}
@@ -221,15 +221,15 @@ func (r *Robot) authenticate(req *http.Request) (*account, response) {
 	user, pass, given := req.BasicAuth()
 	acc := r.accounts[user]
 	if acc != nil && subtle.ConstantTimeCompare([]byte(pass), []byte(acc.Password)) == 1 {
-		from.failedLogins = 0
+		source.failedLogins = 0
 		return acc, response{}
 	}
 
 	if given {
-		from.failedLogins++
+		source.failedLogins++
 	}
-	if from.failedLogins >= 3 {
-		from.failedLogins, from.blockedUntil = 0, r.o.Now().Add(10*time.Minute)
+	if source.failedLogins >= 3 {
+		source.failedLogins, source.blockedUntil = 0, r.o.Now().Add(10*time.Minute)
 	}
 	return nil, unauthorizedResponse()
 }
@@ -258,19 +258,19 @@ func robotErrorResponse(status int, code, message string) response {
 }
 
 func unauthorizedResponse() response {
-	a := robotErrorResponse(http.StatusUnauthorized, "UNAUTHORIZED", "Unauthorized")
-	a.header = map[string]string{"WWW-Authenticate": `Basic realm="Robot Webservice"`}
-	return a
+	resp := robotErrorResponse(http.StatusUnauthorized, "UNAUTHORIZED", "Unauthorized")
+	resp.header = map[string]string{"WWW-Authenticate": `Basic realm="Robot Webservice"`}
+	return resp
 }
 
 // invalidInput returns an error that names the missing and invalid parameters. An empty list is null.
-func invalidInput(missing, wrong []string) response {
+func invalidInput(missing, invalid []string) response {
 	type body struct {
 		robotErrorBody
 		Missing []string `json:"missing"`
 		Invalid []string `json:"invalid"`
 	}
-	e := body{robotErrorBody{http.StatusBadRequest, "INVALID_INPUT", "invalid input"}, missing, wrong}
+	e := body{robotErrorBody{http.StatusBadRequest, "INVALID_INPUT", "invalid input"}, missing, invalid}
 	return response{status: http.StatusBadRequest, body: map[string]any{"error": e}}
 }
 

@@ -107,14 +107,14 @@ func (r *Robot) getSubnet(c *robotCall) response {
 	return robotErrorResponse(http.StatusNotFound, "SUBNET_NOT_FOUND", "subnet not found")
 }
 
-// withAddress wraps a handler so that it accepts only the caller's addresses.
-func (r *Robot) withAddress(handle func(*robotCall, string) response) func(*robotCall) response {
+// withOwnAddress wraps a handler so that it accepts only the caller's addresses.
+func (r *Robot) withOwnAddress(handle func(*robotCall, string) response) func(*robotCall) response {
 	return func(c *robotCall) response {
 		addr, err := netip.ParseAddr(c.args[0])
-		mine := func(s *dedicatedServer) bool {
+		hasAddress := func(s *dedicatedServer) bool {
 			return s.IPv4 == addr || s.IPv6Net.IsValid() && s.IPv6Net.Contains(addr)
 		}
-		if err != nil || !slices.ContainsFunc(r.accountServers(c), mine) {
+		if err != nil || !slices.ContainsFunc(r.accountServers(c), hasAddress) {
 			return robotErrorResponse(http.StatusNotFound, "IP_NOT_FOUND", "ip not found")
 		}
 		return handle(c, addr.String())
@@ -164,11 +164,11 @@ func (r *Robot) setRDNS(c *robotCall, ip string) response {
 		ptr = "static." + strings.ReplaceAll(ip, ":", "-") + ".clients.your-server.de"
 	}
 	c.ptrRecords[ip] = ptr
-	a := okResponse(rdnsView(ip, ptr))
+	resp := okResponse(rdnsView(ip, ptr))
 	if !known {
-		a.status = http.StatusCreated
+		resp.status = http.StatusCreated
 	}
-	return a
+	return resp
 }
 
 func (r *Robot) deleteRDNS(c *robotCall, ip string) response {

@@ -15,12 +15,12 @@ import (
 //	POST -> active -> boot takes it -> inactive; /last shows host keys and boot time -> POST again
 //	           \---- an hour, DELETE, another POST ----> inactive; /last shows no host keys
 type rescueActivation struct {
-	os       string
-	password string
-	keys     []*robotKey
-	at       time.Time     // by Robot's clock
-	boot     *world.Rescue // as armed on the machine
-	bootTime string        // once booted
+	os          string
+	password    string
+	keys        []*robotKey
+	activatedAt time.Time     // by Robot's clock
+	boot        *world.Rescue // as armed on the machine
+	bootTime    string        // once booted
 }
 
 // activationTimeout is how long an activation waits for its boot [doc Hetzner Rescue System].
@@ -32,7 +32,7 @@ func (r *Robot) isRescueActive(s *dedicatedServer, now time.Time) bool {
 	if a == nil || s.ArmedRescue() != a.boot {
 		return false
 	}
-	if now.Sub(a.at) > r.world.RealDuration(activationTimeout) {
+	if now.Sub(a.activatedAt) > r.world.RealDuration(activationTimeout) {
 		s.ArmRescue(nil)
 		return false
 	}
@@ -114,7 +114,7 @@ func (r *Robot) activateRescue(c *robotCall, s *dedicatedServer) response {
 	if r.o.RejectSecondActivation && r.isRescueActive(s, c.now) {
 		return robotErrorResponse(http.StatusConflict, "BOOT_ALREADY_ENABLED", "boot configuration is already enabled")
 	}
-	a := &rescueActivation{os: system, password: randomPassword(14), keys: keys, at: c.now}
+	a := &rescueActivation{os: system, password: randomPassword(14), keys: keys, activatedAt: c.now}
 	a.boot = &world.Rescue{Password: a.password, HostKeys: newHostKeys(), ArmedAt: time.Now()}
 
 	for _, k := range keys {
@@ -139,12 +139,12 @@ func (r *Robot) getLastRescue(c *robotCall, s *dedicatedServer) response {
 		return robotErrorResponse(http.StatusNotFound, "NOT_FOUND", "no rescue system was activated yet")
 	}
 	v := r.viewActivation(s, r.isRescueActive(s, c.now))
-	boot, when := s.LastRescue()
+	boot, bootedAt := s.LastRescue()
 	if boot != a.boot || a.os != "linux" && a.os != "linuxold" && a.os != "linuxbeta" {
 		return okResponse(envelope("rescue", v))
 	}
 	if a.bootTime == "" { // the machine uses the wall clock, Robot a clock that tests can move
-		a.bootTime = r.formatTime(c.now.Add(-time.Since(when)))
+		a.bootTime = r.formatTime(c.now.Add(-time.Since(bootedAt)))
 	}
 	v.BootTime = &a.bootTime
 	for _, h := range boot.HostKeys {

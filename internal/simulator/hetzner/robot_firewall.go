@@ -76,18 +76,18 @@ func (r *Robot) setFirewall(c *robotCall, s *dedicatedServer) response {
 		active: status == "active", filterIPv6: c.form.get("filter_ipv6") == "true",
 		whitelist: c.form.get("whitelist_hos") != "false", pendingUntil: c.now.Add(r.world.RealDuration(r.o.FirewallTime)),
 	}
-	var good bool
-	if f.input, good = parseFirewallRules(c.form.records("rules[input]")); good {
-		f.output, good = parseFirewallRules(c.form.records("rules[output]"))
+	var ok bool
+	if f.input, ok = parseFirewallRules(c.form.records("rules[input]")); ok {
+		f.output, ok = parseFirewallRules(c.form.records("rules[output]"))
 	}
 
-	if !good { // observed also for too many rules, though 409 FIREWALL_RULE_LIMIT_EXCEEDED is documented
+	if !ok { // observed also for too many rules, though 409 FIREWALL_RULE_LIMIT_EXCEEDED is documented
 		return invalidInput(nil, []string{"rules"})
 	}
 	s.firewall = f
-	a := r.getFirewall(c, s)
-	a.status = http.StatusAccepted
-	return a
+	resp := r.getFirewall(c, s)
+	resp.status = http.StatusAccepted
+	return resp
 }
 
 func (r *Robot) clearFirewall(c *robotCall, s *dedicatedServer) response {
@@ -96,26 +96,26 @@ func (r *Robot) clearFirewall(c *robotCall, s *dedicatedServer) response {
 	}
 	s.firewall = newFirewall()
 	s.firewall.pendingUntil = c.now.Add(r.world.RealDuration(r.o.FirewallTime))
-	a := r.getFirewall(c, s)
-	a.status = http.StatusAccepted
-	return a
+	resp := r.getFirewall(c, s)
+	resp.status = http.StatusAccepted
+	return resp
 }
 
 // parseFirewallRules parses the rules of one direction. It allows at most ten; each needs an action, and a protocol needs an IP version.
 func parseFirewallRules(records []map[string]string) ([]firewallRule, bool) {
 	all := []firewallRule{}
 	for _, rec := range records {
-		at := func(name string) *string {
+		field := func(name string) *string {
 			if v := rec[name]; v != "" {
 				return &v
 			}
 			return nil
 		}
-		one := firewallRule{at("ip_version"), at("name"), at("dst_ip"), at("src_ip"), at("dst_port"), at("src_port"), at("protocol"), at("tcp_flags"), at("action")}
-		if !slices.Contains([]string{"accept", "discard"}, rec["action"]) || one.Protocol != nil && one.IPVersion == nil {
+		rule := firewallRule{field("ip_version"), field("name"), field("dst_ip"), field("src_ip"), field("dst_port"), field("src_port"), field("protocol"), field("tcp_flags"), field("action")}
+		if !slices.Contains([]string{"accept", "discard"}, rec["action"]) || rule.Protocol != nil && rule.IPVersion == nil {
 			return nil, false
 		}
-		all = append(all, one)
+		all = append(all, rule)
 	}
 	return all, len(all) <= 10
 }

@@ -82,9 +82,9 @@ func (r *Robot) addKey(c *robotCall) response {
 		return robotErrorResponse(http.StatusConflict, "KEY_ALREADY_EXISTS", "the key already exists")
 	}
 	c.keys = append(c.keys, k)
-	a := r.getKey(c, k)
-	a.status = http.StatusCreated
-	return a
+	resp := r.getKey(c, k)
+	resp.status = http.StatusCreated
+	return resp
 }
 
 func (r *Robot) renameKey(c *robotCall, k *robotKey) response {

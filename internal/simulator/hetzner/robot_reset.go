@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// resetView has in Type either the available reset types or the type just performed.
+// resetView holds in Type either the available reset types or the type just performed.
 type resetView struct {
 	serverRef
 	Type any `json:"type"`
@@ -61,13 +61,13 @@ func (r *Robot) resetServer(c *robotCall, s *dedicatedServer) response {
 		return robotErrorResponse(http.StatusConflict, "RESET_MANUAL_ACTIVE", "a manual reset is already active")
 	}
 	effects := map[string]func(){"hw": s.Reset, "power": s.PressPowerButton, "power_long": s.CutPower, "sw": s.CtrlAltDel}
-	a := okResponse(envelope("reset", resetStateView{resetView{s.ref(), resetType}, r.operatingStatus(s)}))
+	resp := okResponse(envelope("reset", resetStateView{resetView{s.ref(), resetType}, r.operatingStatus(s)}))
 	if resetType == "man" {
 		s.manualResetUntil = c.now.Add(time.Hour)
-		return a
+		return resp
 	}
-	a.after = r.delayEffect(effects[resetType])
-	return a
+	resp.after = r.delayEffect(effects[resetType])
+	return resp
 }
 
 // delayEffect returns a function that runs effect after one simulated second.
@@ -86,7 +86,7 @@ func (r *Robot) getWakeOnLAN(_ *robotCall, s *dedicatedServer) response {
 }
 
 func (r *Robot) wakeOnLAN(c *robotCall, s *dedicatedServer) response {
-	a := r.getWakeOnLAN(c, s)
-	a.after = r.delayEffect(s.PowerOn)
-	return a
+	resp := r.getWakeOnLAN(c, s)
+	resp.after = r.delayEffect(s.PowerOn)
+	return resp
 }

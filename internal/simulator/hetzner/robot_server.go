@@ -95,13 +95,13 @@ func (s *dedicatedServer) detail(now time.Time) serverDetail {
 
 // accountServers returns the caller's servers in the order they were added to the world.
 func (r *Robot) accountServers(c *robotCall) []*dedicatedServer {
-	var mine []*dedicatedServer
+	var servers []*dedicatedServer
 	for _, m := range r.world.Machines() {
 		if m.Kind == world.Dedicated && m.Project == c.User {
-			mine = append(mine, c.serverFor(m))
+			servers = append(servers, c.serverFor(m))
 		}
 	}
-	return mine
+	return servers
 }
 
 // serverFor returns the account's state for a machine, creating it on first use.
@@ -150,9 +150,9 @@ func (r *Robot) listResponse(path string, wrapped []any) response {
 	if len(wrapped) > 0 {
 		return okResponse(wrapped)
 	}
-	seen := path == "/server" || path == "/vswitch" || path == "/rdns"
+	observedEmpty := path == "/server" || path == "/vswitch" || path == "/rdns"
 	switch {
-	case path == "/vswitch", seen && !r.o.DocumentedEmptyLists:
+	case path == "/vswitch", observedEmpty && !r.o.DocumentedEmptyLists:
 		return okResponse([]any{})
 	case path == "/server":
 		return robotErrorResponse(http.StatusNotFound, "SERVER_NOT_FOUND", "No server found")

@@ -124,8 +124,8 @@ func (f form) parseVSwitch() (vlan int, errResp response, ok bool) {
 }
 
 func (r *Robot) addVSwitch(c *robotCall) response {
-	vlan, errResp, good := c.form.parseVSwitch()
-	if !good {
+	vlan, errResp, ok := c.form.parseVSwitch()
+	if !ok {
 		return errResp
 	}
 	v := &vswitch{id: c.nextID, name: c.form.get("name"), vlan: vlan}
@@ -135,9 +135,9 @@ func (r *Robot) addVSwitch(c *robotCall) response {
 }
 
 func (r *Robot) changeVSwitch(c *robotCall, v *vswitch) response {
-	vlan, errResp, good := c.form.parseVSwitch()
+	vlan, errResp, ok := c.form.parseVSwitch()
 	switch {
-	case !good:
+	case !ok:
 		return errResp
 	case v.isBusy(c.now):
 		return vswitchInProcessError()
@@ -177,8 +177,8 @@ const (
 )
 
 func (r *Robot) addMembers(c *robotCall, v *vswitch) response {
-	servers, errResp, good := r.parseMemberChange(c, v)
-	if !good {
+	servers, errResp, ok := r.parseMemberChange(c, v)
+	if !ok {
 		return errResp
 	}
 	servers = slices.DeleteFunc(servers, func(s *dedicatedServer) bool { return v.findMember(s) != nil })
@@ -206,8 +206,8 @@ func (r *Robot) addMembers(c *robotCall, v *vswitch) response {
 }
 
 func (r *Robot) removeMembers(c *robotCall, v *vswitch) response {
-	servers, errResp, good := r.parseMemberChange(c, v)
-	if !good {
+	servers, errResp, ok := r.parseMemberChange(c, v)
+	if !ok {
 		return errResp
 	}
 	if slices.ContainsFunc(servers, func(s *dedicatedServer) bool { return v.findMember(s) == nil }) { // all or nothing
