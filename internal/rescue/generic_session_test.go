@@ -56,7 +56,7 @@ func TestSystemsOfAnyMakeAreRescueSystemsIfTheyRunInMemory(t *testing.T) {
 	}{
 		{"Debian live", rescuehost.DebianLive(), true, ""},
 		{"another provider's", rescuehost.OVH(), true, ""},
-		{"an installed system with its root in memory", rescuehost.Impermanent(), true, "its /nix is on /dev/sda2"},
+		{"an installed system with its root in memory", rescuehost.ImpermanentNixOS(), true, "its /nix is on /dev/sda2"},
 		{"Debian live, where Hetzner's is expected", rescuehost.DebianLive(), false, "not Hetzner's rescue system"},
 		{"another provider's of the same hostname, where Hetzner's is expected", rescuehost.OVH(), false, "not Hetzner's rescue system"},
 	} {

@@ -292,7 +292,7 @@ func TestOneWriterAtATimeAndOneWritePerToken(t *testing.T) {
 }
 
 func TestDisksAreIdentifiedByIDNotByDeviceName(t *testing.T) {
-	r := newRig(t, rescuehost.Options{SwapNames: true}, func(s *world.Spec) { s.Disks = s.Disks[:2] })
+	r := newRig(t, rescuehost.Options{SwapDiskNames: true}, func(s *world.Spec) { s.Disks = s.Disks[:2] })
 	s := r.open(t)
 	d := r.disk(t, s, "A")
 	if d.Name != "sdb" || d.WWID != "naa.500000000000000a" {

@@ -177,7 +177,7 @@ func TestArraysOfEveryKindAreDetectedFromTheirMembers(t *testing.T) {
 			for j := range 2 {
 				name := string(rune('a' + 2*i + j))
 				d := &world.Disk{Name: "sd" + name, Model: "SSD", Serial: strings.ToUpper(name), SizeBytes: 512 << 30, Transport: "sata"}
-				if err := rescuehost.WriteMember(d, 0, m.kind, m.name); err != nil {
+				if err := rescuehost.WriteSignature(d, 0, m.kind, m.name); err != nil {
 					t.Fatal(err)
 				}
 				s.Disks = append(s.Disks, d)

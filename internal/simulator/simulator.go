@@ -73,7 +73,7 @@ func New(o Options) (*Simulator, error) {
 	o.Cloud.Addresses = s.cloudAddresses
 	s.Robot = hetzner.NewRobot(s.World, o.Robot)
 	s.Cloud = hetzner.NewCloud(s.World, o.Cloud)
-	o.Rescue.Outside = o.Outside
+	o.Rescue.DialExternal = o.Outside
 	nodes := talosnode.Env{
 		Clusters: talosnode.NewClusters(), Kubernetes: s.Kubernetes, Outside: o.Outside,
 		UserData:  func(m *world.Machine) []byte { return []byte(s.Cloud.UserData(m)) },
@@ -86,7 +86,7 @@ func New(o Options) (*Simulator, error) {
 		case err == nil:
 			return talosnode.New(m, boot, nodes)
 		case m.OldSystem:
-			return rescuehost.NewOld(m, o.Rescue)
+			return rescuehost.NewOldSystem(m, o.Rescue)
 		}
 		return nil
 	}
@@ -121,7 +121,7 @@ func (s *Simulator) Close() {
 	s.addrRange.release()
 }
 
-// Dial connects to a simulated machine or service, and uses Options.Outside for other addresses.
+// Dial connects to a simulated machine or service, and uses Options.DialExternal for other addresses.
 func (s *Simulator) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	if s.World.Net.Contains(addr) {
 		return s.World.Net.DialContext(ctx, network, addr)

@@ -257,7 +257,7 @@ func TestHardwareChangesAreEvents(t *testing.T) {
 func TestDisksWithALateWWNAreWaitedFor(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewWith(t, operationtest.Speed, rescuehost.Options{LateWWN: 60 * time.Second})
+		l := operationtest.NewWith(t, operationtest.Speed, rescuehost.Options{WWNDelay: 60 * time.Second})
 		l.CreateCluster(t, []string{"control-plane-1"}, nil)
 		l.StartEngine(t, workflow.Options{})
 		op := l.WaitSuccess(t, l.StartInstall(t, "control-plane-1").ID)
@@ -272,7 +272,7 @@ func TestDisksWithALateWWNAreWaitedFor(t *testing.T) {
 func TestTheChosenDiskIsWrittenWhateverItsNameIs(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l := operationtest.NewWith(t, operationtest.Speed, rescuehost.Options{SwapNames: true})
+		l := operationtest.NewWith(t, operationtest.Speed, rescuehost.Options{SwapDiskNames: true})
 		l.CreateCluster(t, []string{"control-plane-1"}, nil)
 		l.StartEngine(t, workflow.Options{})
 		l.WaitSuccess(t, l.StartInstall(t, "control-plane-1").ID)

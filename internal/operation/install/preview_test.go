@@ -50,7 +50,7 @@ func TestADryRunShowsTheArgumentsOfScripts(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				var h scriptCalls
-				l := operationtest.NewWith(t, operationtest.Speed, rescuehost.Options{Ran: h.record})
+				l := operationtest.NewWith(t, operationtest.Speed, rescuehost.Options{OnCommand: h.record})
 				l.CreateCluster(t, []string{"control-plane-1"}, nil)
 				if o.Boot == "" {
 					l.UsePlainImage(l.Sim.FactoryURL() + "/image/" + factory.VanillaID + "/v1.14.1/metal-amd64.raw.zst")

@@ -59,7 +59,7 @@ func newManualServer(t *testing.T, l *operationtest.Lab, v4, v6 string, foreign 
 	defaultRescue := l.Sim.World.BootRescue
 	l.Sim.World.BootRescue = func(m *world.Machine, r world.Rescue) world.System {
 		if m.Number == 77 && foreign != nil {
-			return rescuehost.NewForeign(m, r, rescuehost.Options{Outside: l.Sim.Dial}, foreign)
+			return rescuehost.NewForeign(m, r, rescuehost.Options{DialExternal: l.Sim.Dial}, foreign)
 		}
 		return defaultRescue(m, r)
 	}
@@ -148,7 +148,7 @@ func TestAnInstalledSystemIsNoRescueSystem(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.New(t)
-		nixos := rescuehost.Impermanent()
+		nixos := rescuehost.ImpermanentNixOS()
 		b := newManualServer(t, l, "192.0.2.10", "", nixos)
 		b.boot()
 		b.add(t, client.NewServer{})

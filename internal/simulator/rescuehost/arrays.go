@@ -124,12 +124,12 @@ func (h *Host) mdstat() []byte {
 
 func runMdadm(c *call) error {
 	switch {
-	case c.matches("--stop *"):
+	case c.argsMatch("--stop *"):
 		return c.stopArray(c.args[1])
-	case c.matches("--assemble --scan"):
+	case c.argsMatch("--assemble --scan"):
 		c.host.assembleArrays()
 		return nil
-	case c.matches("--examine --scan --verbose ..."):
+	case c.argsMatch("--examine --scan --verbose ..."):
 		return c.examineArrays(c.args[3:])
 	}
 	return c.unsupported()
@@ -173,7 +173,7 @@ func (c *call) examineArrays(devices []string) error {
 // runPvs lists the physical volumes of LVM. A filter in --config only decides whether a hung disk is read.
 func runPvs(c *call) error {
 	const form = "--noheadings --nosuffix --separator | -o pv_name,vg_name,vg_uuid,vg_missing_pv_count"
-	if !c.matches(form) && !c.matches("--config * "+form) {
+	if !c.argsMatch(form) && !c.argsMatch("--config * "+form) {
 		return c.unsupported()
 	}
 	var lines []string
@@ -189,28 +189,28 @@ func runPvs(c *call) error {
 // The simulated kernel has no logical volumes, open LUKS volumes or swap. The next tools answer as the real ones do then.
 
 func runVgchange(c *call) error {
-	if !c.matches("-ay") {
+	if !c.argsMatch("-ay") {
 		return c.unsupported()
 	}
 	return nil
 }
 
 func runDmsetup(c *call) error {
-	if !c.matches("remove *") {
+	if !c.argsMatch("remove *") {
 		return c.unsupported()
 	}
 	return failf(1, "remove ioctl on %s failed: No such device or address", c.args[1])
 }
 
 func runCryptsetup(c *call) error {
-	if !c.matches("close *") {
+	if !c.argsMatch("close *") {
 		return c.unsupported()
 	}
 	return failf(4, "Device %s is not active.", c.args[1])
 }
 
 func runSwapoff(c *call) error {
-	if !c.matches("*") {
+	if !c.argsMatch("*") {
 		return c.unsupported()
 	}
 	return failf(4, "%s: swapoff failed: Invalid argument", c.args[0])

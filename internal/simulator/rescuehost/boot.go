@@ -30,7 +30,7 @@ func (h *Host) boot() {
 	h.createSys()
 	h.mountSystem()
 	h.initFirmware()
-	h.findDisks()
+	h.initDisks()
 }
 
 func (h *Host) isUEFI() bool { return h.machine.UEFI || h.machine.Arch == "arm64" }
@@ -39,7 +39,7 @@ func (h *Host) createEtc() {
 	h.fs.putText("/etc/os-release", "PRETTY_NAME=\"Debian GNU/Linux 12 (bookworm)\"\nVERSION_ID=\"12\"\nID=debian\n")
 	motd := "\n  Welcome to the Hetzner Rescue System.\n\n  This Rescue System is based on Debian GNU/Linux 12 (bookworm) with a custom kernel.\n"
 	if h.foreign != nil {
-		motd = h.foreign.Greeting
+		motd = h.foreign.MOTD
 	}
 	h.fs.putText("/etc/motd", motd)
 
@@ -90,7 +90,7 @@ func (h *Host) createSys() {
 		h.fs.putText("/sys/"+name, value+"\n")
 	}
 	if h.foreign != nil {
-		for _, name := range h.foreign.Used {
+		for _, name := range h.foreign.Ext4Entries {
 			h.fs.put("/sys/fs/ext4/"+name, newDir())
 		}
 	}

@@ -73,7 +73,7 @@ func fileError(status int, name string, err error) error {
 	return failf(status, "%s: %s", name, strerror(err))
 }
 
-// strerror returns an error in the words of the C library.
+// strerror returns an error's text as the C library words it.
 func strerror(err error) string {
 	errno, ok := errors.AsType[syscall.Errno](err)
 	if !ok {
@@ -120,11 +120,11 @@ func (c call) run(command []string) int {
 	case isBrokenPipe(err):
 		return statusBrokenPipe
 	}
-	return c.report(err)
+	return c.printError(err)
 }
 
-// report prints an error, and returns its exit status.
-func (c *call) report(err error) int {
+// printError prints an error, and returns its exit status.
+func (c *call) printError(err error) int {
 	if message := strerror(err); message != "" {
 		fmt.Fprintf(c.stderr, "%s: %s\n", c.name, message)
 	}
@@ -192,9 +192,9 @@ func (c *call) unsupported() error {
 	return failf(2, "not simulated with these arguments: %s", strings.Join(c.args, " "))
 }
 
-// matches reports whether the arguments are the words of form. It serves tools that are called in a few fixed forms.
+// argsMatch reports whether the arguments are the words of form. It serves tools that are called in a few fixed forms.
 // A "*" stands for one operand, and a final "..." for any number of them. No operand may look like an option.
-func (c *call) matches(form string) bool {
+func (c *call) argsMatch(form string) bool {
 	words := strings.Fields(form)
 	if n := len(words) - 1; n >= 0 && words[n] == "..." {
 		words = append(words[:n], slices.Repeat([]string{"*"}, max(0, len(c.args)-n))...)

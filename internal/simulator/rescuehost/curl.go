@@ -149,7 +149,7 @@ func (t *curl) client() *http.Client {
 	return client
 }
 
-// dial connects from the machine's address to the world, or through Options.Outside.
+// dial connects from the machine's address to the world, or through Options.DialExternal.
 func (t *curl) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	h := t.host
 	target, err := netip.ParseAddrPort(addr)
@@ -162,8 +162,8 @@ func (t *curl) dial(ctx context.Context, network, addr string) (net.Conn, error)
 	defer cancel()
 
 	switch known := h.world.Net.Contains(addr); {
-	case !known && h.options.Outside != nil:
-		return h.options.Outside(ctx, network, addr)
+	case !known && h.options.DialExternal != nil:
+		return h.options.DialExternal(ctx, network, addr)
 	case !known && isName:
 		return nil, &net.DNSError{Err: "no such host", Name: addr, IsNotFound: true}
 	}

@@ -50,7 +50,7 @@ func runDd(c *call) error {
 			return failf(1, "failed to open '%s': %s", d.output, strerror(err))
 		}
 		defer f.Close()
-		if w = f; d.has("sparse") {
+		if w = f; d.hasFlag("sparse") {
 			w = sparseWriter(f)
 		}
 	}
@@ -62,7 +62,7 @@ func runDd(c *call) error {
 	return d.printSummary(err)
 }
 
-func (d *dd) has(flag string) bool { return slices.Contains(d.flags, flag) }
+func (d *dd) hasFlag(flag string) bool { return slices.Contains(d.flags, flag) }
 
 // parseOperands reports whether all operands are supported.
 func (d *dd) parseOperands() bool {
@@ -116,7 +116,7 @@ func (d *dd) openSource() (io.Reader, error) {
 	switch {
 	case d.count < 0:
 		return f, nil
-	case d.has("count_bytes"):
+	case d.hasFlag("count_bytes"):
 		return io.LimitReader(f, d.count), nil
 	}
 	return io.LimitReader(f, d.count*d.blockSize), nil
@@ -124,10 +124,10 @@ func (d *dd) openSource() (io.Reader, error) {
 
 func (d *dd) openTarget() (*file, error) {
 	flag := os.O_WRONLY
-	if !d.has("nocreat") {
+	if !d.hasFlag("nocreat") {
 		flag |= os.O_CREATE
 	}
-	if !d.has("notrunc") && d.seek == 0 {
+	if !d.hasFlag("notrunc") && d.seek == 0 {
 		flag |= os.O_TRUNC
 	}
 	f, err := d.host.open(d.abs(d.output), flag)
@@ -156,14 +156,14 @@ func (d *dd) copy(w io.Writer, r io.Reader) error {
 			return failf(1, "error reading '%s': %s", cmp.Or(d.input, "standard input"), strerror(readErr))
 		}
 
-		if d.has("progress") && d.copied-d.reported >= progressInterval {
+		if d.hasFlag("progress") && d.copied-d.reported >= progressInterval {
 			d.reported = d.copied
-			fmt.Fprintf(d.stderr, "\r%s", d.progress())
+			fmt.Fprintf(d.stderr, "\r%s", d.progressLine())
 		}
 	}
 }
 
-func (d *dd) progress() string {
+func (d *dd) progressLine() string {
 	return fmt.Sprintf("%d bytes copied, %.3f s", d.copied, d.host.worldTimeSince(d.startedAt).Seconds())
 }
 
@@ -174,11 +174,11 @@ func (d *dd) printSummary(err error) error {
 	}
 	status := 0
 	if err != nil {
-		status = d.report(err)
+		status = d.printError(err)
 	}
-	if !d.has("none") {
+	if !d.hasFlag("none") {
 		records := fmt.Sprintf("%d+%d records", d.copied/d.blockSize, min(1, d.copied%d.blockSize))
-		fmt.Fprintf(d.stderr, "%s in\n%s out\n%s\n", records, records, d.progress())
+		fmt.Fprintf(d.stderr, "%s in\n%s out\n%s\n", records, records, d.progressLine())
 	}
 	return exitWith(status)
 }

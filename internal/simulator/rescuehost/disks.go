@@ -47,9 +47,9 @@ func (d *disk) WriteAt(p []byte, off int64) (int, error) {
 	return n, nil
 }
 
-// visibleWWN returns the WWN, or "" until Options.LateWWN has passed.
+// visibleWWN returns the WWN, or "" until Options.WWNDelay has passed.
 func (d *disk) visibleWWN() string {
-	if d.host.worldTimeSince(d.host.bootedAt) < d.host.options.LateWWN {
+	if d.host.worldTimeSince(d.host.bootedAt) < d.host.options.WWNDelay {
 		return ""
 	}
 	return d.WWN
@@ -67,8 +67,8 @@ func (p *partition) WriteAt(b []byte, off int64) (int, error) { return p.disk.Wr
 // IsZeroRange reports whether a range is known to be empty. world.ReadVolume skips such ranges.
 func (p *partition) IsZeroRange(off, n int64) bool { return p.disk.IsZeroRange(p.Start+off, n) }
 
-// locate returns the disk of a device, and the device's offset on it. It returns nil for an array.
-func locate(b blockDevice) (d *disk, offset int64) {
+// parentDisk returns the disk of a device, and the device's offset on it. It returns nil for an array.
+func parentDisk(b blockDevice) (d *disk, offset int64) {
 	switch b := b.(type) {
 	case *disk:
 		return b, 0
@@ -78,13 +78,13 @@ func locate(b blockDevice) (d *disk, offset int64) {
 	return nil, 0
 }
 
-// findDisks names the machine's disks, reads their partition tables and assembles their arrays.
-func (h *Host) findDisks() {
+// initDisks names the machine's disks, reads their partition tables and assembles their arrays.
+func (h *Host) initDisks() {
 	var names []string
 	for _, d := range h.machine.Disks {
 		names = append(names, d.Name)
 	}
-	if h.options.SwapNames {
+	if h.options.SwapDiskNames {
 		names = rotateNames(names)
 	}
 

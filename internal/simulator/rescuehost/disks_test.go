@@ -37,7 +37,7 @@ func TestLsblkPrintsWhatRescueSystemsPrint(t *testing.T) {
 func rigWithImage(t *testing.T) *rig {
 	t.Helper()
 	return newRig(t, Options{}, func(s *world.Spec) {
-		if err := world.InstallImage(s.Disks[0], spec()); err != nil {
+		if err := world.InstallImage(s.Disks[0], imageSpec()); err != nil {
 			t.Fatal(err)
 		}
 	})
@@ -187,7 +187,7 @@ lsblk -J -b -o NAME,WWN /dev/sda | grep -q '"wwn": null'`)
 }
 
 func TestDisksSwapTheirNames(t *testing.T) {
-	r := newRig(t, Options{SwapNames: true}, func(s *world.Spec) {
+	r := newRig(t, Options{SwapDiskNames: true}, func(s *world.Spec) {
 		s.Disks = []*world.Disk{{Name: "sda", Serial: "A", SizeBytes: 1 << 30}, {Name: "sdb", Serial: "B", SizeBytes: 2 << 30}, {Name: "nvme0n1", Serial: "N", SizeBytes: 3 << 30}}
 	})
 	if out := script(t, r.dial(), "lsblk -nro NAME,SERIAL | grep -v loop"); out != "nvme0n1 N\nsda B\nsdb A\n" {

@@ -4,17 +4,17 @@ import "github.com/talos-manager/talos-manager/internal/simulator/world"
 
 // Foreign describes another provider's rescue system, or a live system. It has the same tools as Hetzner's.
 type Foreign struct {
-	Hostname string
-	Greeting string   // /etc/motd
-	Mounts   []string // as in /proc/mounts, the root first
-	Port     uint16   // sshd's port; 0 means 22
-	Used     []string // the entries of /sys/fs/ext4: devices whose file system the kernel has open
+	Hostname    string
+	MOTD        string   // /etc/motd
+	Mounts      []string // as in /proc/mounts, the root first
+	Port        uint16   // sshd's port; 0 means 22
+	Ext4Entries []string // the entries of /sys/fs/ext4: devices whose file system the kernel has open
 }
 
 // OVH returns another provider's rescue system, which has the same hostname as Hetzner's.
 func OVH() *Foreign {
 	return &Foreign{
-		Hostname: "rescue", Greeting: "rescue mode: your data is on the disks, mount them to look at it\n",
+		Hostname: "rescue", MOTD: "rescue mode: your data is on the disks, mount them to look at it\n",
 		Mounts: []string{
 			"overlay / overlay rw,relatime,lowerdir=/run/rescue/lower,upperdir=/run/rescue/rw/upper,workdir=/run/rescue/rw/work",
 			"tmpfs /run/rescue/rw tmpfs rw,relatime",
@@ -26,27 +26,27 @@ func OVH() *Foreign {
 // DebianLive returns a live system from a USB stick or an ISO, with the mounts of Debian's live-boot.
 func DebianLive() *Foreign {
 	return &Foreign{
-		Hostname: "debian", Greeting: "The programs included with the Debian GNU/Linux system are free software\n",
+		Hostname: "debian", MOTD: "The programs included with the Debian GNU/Linux system are free software\n",
 		Mounts: []string{
 			"overlay / overlay rw,noatime,lowerdir=/run/live/rootfs/filesystem.squashfs/,upperdir=/run/live/overlay/rw,workdir=/run/live/overlay/work",
 			"/dev/sr0 /run/live/medium iso9660 ro,noatime",
 			"/dev/loop0 /run/live/rootfs/filesystem.squashfs squashfs ro,noatime",
 			"tmpfs /run/live/overlay tmpfs rw,noatime,mode=755",
 		},
-		Used: []string{"features"},
+		Ext4Entries: []string{"features"},
 	}
 }
 
-// Impermanent returns an installed NixOS with its root in memory and everything else on a disk.
-func Impermanent() *Foreign {
+// ImpermanentNixOS returns an installed NixOS with its root in memory and everything else on a disk.
+func ImpermanentNixOS() *Foreign {
 	return &Foreign{
-		Hostname: "nixos", Greeting: "Welcome to NixOS\n",
+		Hostname: "nixos", MOTD: "Welcome to NixOS\n",
 		Mounts: []string{
 			"tmpfs / tmpfs rw,relatime,mode=755",
 			"/dev/sda2 /nix ext4 rw,relatime",
 			"/dev/sda1 /boot vfat rw,relatime",
 		},
-		Used: []string{"features", "sda2"},
+		Ext4Entries: []string{"features", "sda2"},
 	}
 }
 

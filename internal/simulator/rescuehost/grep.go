@@ -56,7 +56,7 @@ func (g grep) searchFiles(c *call, names []string, noMessages bool) error {
 		r, err := c.open(name)
 		if err != nil {
 			if status = 2; !noMessages {
-				c.report(fileError(2, name, err))
+				c.printError(fileError(2, name, err))
 			}
 			continue
 		}

@@ -10,7 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-func compressed(t *testing.T, img *world.Image) []byte {
+func compressImage(t *testing.T, img *world.Image) []byte {
 	t.Helper()
 	var b bytes.Buffer
 	z, err := zstd.NewWriter(&b, zstd.WithEncoderConcurrency(1), zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(256<<10))

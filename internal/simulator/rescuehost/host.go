@@ -22,16 +22,16 @@ import (
 
 // Options configure a rescue system. The zero value is ready to use.
 type Options struct {
-	// Outside dials addresses that the world does not know. If it is nil, they are unreachable.
-	Outside func(ctx context.Context, network, addr string) (net.Conn, error)
-	// LateWWN is how long after the boot the disks begin to report their WWNs.
-	LateWWN time.Duration
-	// SwapNames gives the disks each other's names in this boot, as kernels sometimes do.
-	SwapNames bool
+	// DialExternal dials addresses that the world does not know. If it is nil, they are unreachable.
+	DialExternal func(ctx context.Context, network, addr string) (net.Conn, error)
+	// WWNDelay is how long after the boot the disks begin to report their WWNs.
+	WWNDelay time.Duration
+	// SwapDiskNames gives the disks each other's names in this boot, as kernels sometimes do.
+	SwapDiskNames bool
 	// TrimIsAdvisory makes the disks unable to guarantee that a discarded range reads as zero.
 	TrimIsAdvisory bool
-	// Ran is called with the command of every SSH session.
-	Ran func(command string)
+	// OnCommand is called with the command of every SSH session.
+	OnCommand func(command string)
 	// BootEntries are the UEFI entries of earlier installs. The last one is first in the boot order.
 	BootEntries []BootEntry
 }
@@ -74,8 +74,8 @@ func New(m *world.Machine, r world.Rescue, o Options) world.System {
 	return newHost(m, r, o)
 }
 
-// NewOld returns the Debian that an earlier owner installed. Its sshd has host keys of its own and rejects every login.
-func NewOld(m *world.Machine, o Options) world.System {
+// NewOldSystem returns the Debian that an earlier owner installed. Its sshd has host keys of its own and rejects every login.
+func NewOldSystem(m *world.Machine, o Options) world.System {
 	h := newHost(m, world.Rescue{}, o)
 	h.installed = true
 	return h
@@ -103,25 +103,25 @@ func (h *Host) Run(ctx context.Context) world.Halt {
 	}
 
 	h.workers.Go(func() {
-		if h.options.LateWWN > 0 && h.world.Sleep(h.ctx, h.options.LateWWN) {
+		if h.options.WWNDelay > 0 && h.world.Sleep(h.ctx, h.options.WWNDelay) {
 			h.updateDeviceFiles()
 		}
 	})
 	stopSSHD := h.startSSHD()
 
-	how := h.waitForHalt(ctx)
+	mode := h.waitForHalt(ctx)
 	stopSSHD()
 	h.cancel()
 	h.workers.Wait()
-	return how
+	return mode
 }
 
 // waitForHalt waits for the system to end. A clean shutdown writes the mounted file systems back; a power cut does not.
 func (h *Host) waitForHalt(ctx context.Context) world.Halt {
 	select {
-	case how := <-h.halted:
+	case mode := <-h.halted:
 		h.syncMounts()
-		return how
+		return mode
 	case <-h.machine.PowerButton():
 		h.syncMounts()
 		return world.PowerOff
@@ -134,9 +134,9 @@ func (h *Host) waitForHalt(ctx context.Context) world.Halt {
 func (h *Host) CtrlAltDel() { h.halt(world.Reboot) }
 
 // halt ends the system. Only the first call has an effect.
-func (h *Host) halt(how world.Halt) {
+func (h *Host) halt(mode world.Halt) {
 	select {
-	case h.halted <- how:
+	case h.halted <- mode:
 	default:
 	}
 }

@@ -6,7 +6,7 @@ import (
 )
 
 // The expected output is from GNU coreutils and zstd.
-func TestChecksumsAndDumpsAreThoseOfTheRealTools(t *testing.T) {
+func TestChecksumsAndDumpsMatchTheRealTools(t *testing.T) {
 	c := newRig(t, Options{}, nil).dial()
 	for _, tc := range []struct{ command, want string }{
 		{"printf talos | cksum", "1039440600 5\n"},
@@ -25,7 +25,7 @@ func TestChecksumsAndDumpsAreThoseOfTheRealTools(t *testing.T) {
 	}
 }
 
-func TestAHoleReadsAsZeroWhereTheDiskCanMakeOne(t *testing.T) {
+func TestAPunchedHoleReadsAsZeroIfTheDiskSupportsIt(t *testing.T) {
 	const fill = "printf %8192s | tr ' ' x | dd of=/dev/nvme0n1 bs=4k conv=fsync status=none; "
 	const check = "; echo $?; dd if=/dev/nvme0n1 bs=4k count=2 status=none | tr -cd '[:print:]' | cksum | sed 's/.* //'; read -ra s </sys/block/nvme0n1/stat; echo ${s[6]}"
 	for _, tc := range []struct {

@@ -32,23 +32,23 @@ type ipRoute struct {
 }
 
 func runIP(c *call) error {
-	var answer any
+	var result any
 	switch {
-	case c.matches("-j addr"):
-		answer = c.host.links()
-	case c.matches("-j route"):
-		answer = c.host.ipv4Routes()
-	case c.matches("-j route show default"):
-		answer = slices.DeleteFunc(c.host.ipv4Routes(), func(r ipRoute) bool { return r.Destination != "default" })
-	case c.matches("-j -6 route show default"):
-		answer = []ipRoute{}
+	case c.argsMatch("-j addr"):
+		result = c.host.links()
+	case c.argsMatch("-j route"):
+		result = c.host.ipv4Routes()
+	case c.argsMatch("-j route show default"):
+		result = slices.DeleteFunc(c.host.ipv4Routes(), func(r ipRoute) bool { return r.Destination != "default" })
+	case c.argsMatch("-j -6 route show default"):
+		result = []ipRoute{}
 		if c.host.machine.IPv6Net.IsValid() {
-			answer = []ipRoute{{"default", "fe80::1", "eth0"}}
+			result = []ipRoute{{"default", "fe80::1", "eth0"}}
 		}
 	default:
 		return c.unsupported()
 	}
-	return json.NewEncoder(c.stdout).Encode(answer)
+	return json.NewEncoder(c.stdout).Encode(result)
 }
 
 // ipv4Prefix returns the address that DHCP assigns: a /26 on dedicated servers, a /32 in the cloud.

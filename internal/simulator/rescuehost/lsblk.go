@@ -95,7 +95,7 @@ func (l lsblk) values(b blockDevice) map[string]any {
 	if mounts := l.host.mountsOf(b); len(mounts) > 0 {
 		v["MOUNTPOINT"] = mounts[len(mounts)-1].target
 	}
-	if d, _ := locate(b); d != nil {
+	if d, _ := parentDisk(b); d != nil {
 		v["ROTA"], v["WWN"] = d.Rotational, d.visibleWWN()
 		if d.Transport == "nvme" || d == b && d.Transport != "scsi" {
 			v["TRAN"] = d.Transport

@@ -19,10 +19,10 @@ import (
 type mount struct {
 	source, target, fsType, options string
 
-	device blockDevice // nil for other mounts, as are the fields below
-	volume *world.Volume
-	root   *node // shared by all mounts of the device
-	hidden *node // the directory that the mount covers
+	device  blockDevice // nil for other mounts, as are the fields below
+	volume  *world.Volume
+	root    *node // shared by all mounts of the device
+	covered *node // the directory that the mount covers
 }
 
 func hasOption(options, name string) bool { return slices.Contains(strings.Split(options, ","), name) }
@@ -51,14 +51,14 @@ func (h *Host) mountsOf(b blockDevice) []mount {
 }
 
 func runMount(c *call) error {
-	if c.matches("") {
+	if c.argsMatch("") {
 		var lines []string
 		for _, m := range c.host.listMounts() {
 			lines = append(lines, fmt.Sprintf("%s on %s type %s (%s)", m.source, m.target, m.fsType, m.options))
 		}
 		return c.printLines(lines)
 	}
-	if c.matches("-o remount,rw *") || c.matches("-o remount,ro *") {
+	if c.argsMatch("-o remount,rw *") || c.argsMatch("-o remount,ro *") {
 		return c.host.remount(c.abs(c.args[2]), strings.TrimPrefix(c.args[1], "remount,"))
 	}
 
@@ -133,18 +133,18 @@ func (m *memFS) attach(mnt *mount) {
 		}
 		m.used += mnt.root.size()
 	}
-	mnt.hidden, _, _ = m.lookup(mnt.target)
+	mnt.covered, _, _ = m.lookup(mnt.target)
 	m.root.put(mnt.target, mnt.root)
 }
 
-// detach uncovers the target of a mount. isLast says that the device has no other mounts.
+// detach uncovers the target of a mount. isLast is true if the device has no other mounts.
 func (m *memFS) detach(mnt *mount, isLast bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if isLast {
 		m.used -= mnt.root.size()
 	}
-	m.root.put(mnt.target, mnt.hidden)
+	m.root.put(mnt.target, mnt.covered)
 }
 
 // remount changes a mount to mode, which is "rw" or "ro".
@@ -162,7 +162,7 @@ func (h *Host) remount(target, mode string) error {
 }
 
 func runUmount(c *call) error {
-	if !c.matches("*") {
+	if !c.argsMatch("*") {
 		return c.unsupported()
 	}
 	h := c.host
@@ -209,7 +209,7 @@ func (h *Host) writeBack(m *mount) error {
 	}
 
 	m.volume.Files = files
-	d, offset := locate(m.device)
+	d, offset := parentDisk(m.device)
 	if d == nil || h.ctx.Err() != nil {
 		return syscall.EIO
 	}
@@ -233,7 +233,7 @@ func (h *Host) syncMounts() {
 }
 
 func runSync(c *call) error {
-	if !c.matches("") && !c.matches("*") {
+	if !c.argsMatch("") && !c.argsMatch("*") {
 		return c.unsupported()
 	}
 	c.host.syncMounts()
@@ -241,7 +241,7 @@ func runSync(c *call) error {
 }
 
 func runMountpoint(c *call) error {
-	if !c.matches("-q *") {
+	if !c.argsMatch("-q *") {
 		return c.unsupported()
 	}
 	if !slices.ContainsFunc(c.host.listMounts(), func(m mount) bool { return m.target == c.abs(c.args[1]) }) {

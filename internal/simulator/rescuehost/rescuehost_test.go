@@ -30,7 +30,7 @@ type rig struct {
 	key  ssh.Signer
 }
 
-func signer(t *testing.T) ssh.Signer {
+func newSigner(t *testing.T) ssh.Signer {
 	t.Helper()
 	_, key, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
@@ -58,15 +58,15 @@ func newRig(t *testing.T, o Options, change func(*world.Spec)) *rig {
 	if change != nil {
 		change(&s)
 	}
-	r := &rig{t: t, w: w, host: signer(t), key: signer(t)}
+	r := &rig{t: t, w: w, host: newSigner(t), key: newSigner(t)}
 	w.BootRescue = func(m *world.Machine, a world.Rescue) world.System { return New(m, a, o) }
 	r.m = w.AddMachine(s)
-	r.arm()
+	r.armRescue()
 	r.m.PowerOn()
 	return r
 }
 
-func (r *rig) arm() {
+func (r *rig) armRescue() {
 	r.m.ArmRescue(&world.Rescue{Password: "secret", Keys: []ssh.PublicKey{r.key.PublicKey()}, HostKeys: []ssh.Signer{r.host}, ArmedAt: time.Now()})
 }
 
@@ -127,7 +127,7 @@ func script(t *testing.T, c *ssh.Client, text string) string {
 	return out
 }
 
-func spec() world.ImageSpec {
+func imageSpec() world.ImageSpec {
 	return world.ImageSpec{Version: "v1.14.1", Arch: "amd64", Platform: "metal", Schematic: strings.Repeat("ab", 32)}
 }
 
@@ -237,11 +237,11 @@ func TestExitStatusesReachTheClient(t *testing.T) {
 func TestAnImageIsStreamedThroughSSHToADisk(t *testing.T) {
 	r := newRig(t, Options{}, nil)
 	c := r.dial()
-	img, err := world.BuildImage(spec())
+	img, err := world.BuildImage(imageSpec())
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, eout, status := run(t, c, "set -o pipefail; zstd -dc | dd of=/dev/nvme0n1 bs=4M iflag=fullblock conv=fsync", bytes.NewReader(compressed(t, img)))
+	_, eout, status := run(t, c, "set -o pipefail; zstd -dc | dd of=/dev/nvme0n1 bs=4M iflag=fullblock conv=fsync", bytes.NewReader(compressImage(t, img)))
 	if status != 0 || !strings.Contains(eout, "16777216 bytes copied") || !strings.Contains(eout, "4+0 records in") {
 		t.Fatalf("status %d: %s", status, eout)
 	}
@@ -257,12 +257,12 @@ func TestAnImageIsStreamedThroughSSHToADisk(t *testing.T) {
 
 func TestADetachedWriteSurvivesItsSession(t *testing.T) {
 	r := newRig(t, Options{}, nil)
-	img, err := world.BuildImage(spec())
+	img, err := world.BuildImage(imageSpec())
 	if err != nil {
 		t.Fatal(err)
 	}
 
-	r.serve(map[string][]byte{"/image.zst": compressed(t, img)})
+	r.serve(map[string][]byte{"/image.zst": compressImage(t, img)})
 	c := r.dial()
 	script(t, c, `mkdir -p /run/w; cat >/run/w/job.sh <<'EOF'
 set -euo pipefail

@@ -58,19 +58,19 @@ func (s *session) serve(requests <-chan *ssh.Request) {
 			continue
 		}
 		started = true
-		main := s.mainFor(r, hasTerminal)
+		main := s.mainFuncFor(r, hasTerminal)
 		running.Go(func() { s.run(main) })
 	}
 }
 
-// mainFor returns the function that runs an exec or shell request and returns its exit status.
-func (s *session) mainFor(r *ssh.Request, hasTerminal bool) func(*shell) int {
+// mainFuncFor returns the function that runs an exec or shell request and returns its exit status.
+func (s *session) mainFuncFor(r *ssh.Request, hasTerminal bool) func(*shell) int {
 	command := struct{ Text string }{"bash -s --"}
 	switch {
 	case r.Type == "exec":
 		_ = ssh.Unmarshal(r.Payload, &command)
-		if ran := s.host.options.Ran; ran != nil {
-			ran(command.Text)
+		if onCommand := s.host.options.OnCommand; onCommand != nil {
+			onCommand(command.Text)
 		}
 	case hasTerminal:
 		return (*shell).runInteractive

@@ -9,7 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// Kinds of signatures for WriteMember, as libblkid names them.
+// Kinds of signatures for WriteSignature, as libblkid names them.
 const (
 	LUKS  = "crypto_LUKS"
 	LVM   = "LVM2_member" // the name is the volume group's
@@ -30,8 +30,8 @@ const (
 	poolOffset     = 7168 // of our marks for ZFS and Btrfs; the real ones lie further into the device
 )
 
-// WriteMember writes a signature of the kind at an offset of a disk. Members with the same name belong together.
-func WriteMember(d *world.Disk, off int64, kind, name string) error {
+// WriteSignature writes a signature of the kind at an offset of a disk. Members with the same name belong together.
+func WriteSignature(d *world.Disk, off int64, kind, name string) error {
 	b, uuid := make([]byte, headerSize), memberUUID(kind, name)
 	switch kind {
 	case LUKS:
@@ -72,7 +72,7 @@ func (s signature) isPartitionTable() bool { return s.kind == "gpt" || s.kind ==
 
 func readHeader(b blockDevice) []byte {
 	header := make([]byte, headerSize)
-	_, _ = b.ReadAt(header, 0) // what cannot be read has no signature
+	_, _ = b.ReadAt(header, 0) // an unreadable device has no signature
 	return header
 }
 

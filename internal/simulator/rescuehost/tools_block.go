@@ -14,17 +14,17 @@ import (
 func runBlkid(c *call) error {
 	var lines []string
 	switch {
-	case c.matches("-p *"):
+	case c.argsMatch("-p *"):
 		if tags := c.blkidTags(c.args[1]); len(tags) > 0 {
 			lines = append(lines, c.args[1]+": "+strings.Join(tags, " "))
 		}
-	case c.matches("-p -s TYPE -o value *"):
+	case c.argsMatch("-p -s TYPE -o value *"):
 		for _, tag := range c.blkidTags(c.args[5]) {
 			if value, ok := strings.CutPrefix(tag, "TYPE="); ok {
 				lines = append(lines, value)
 			}
 		}
-	case c.matches("-p -o export * ..."):
+	case c.argsMatch("-p -o export * ..."):
 		for _, name := range c.args[3:] {
 			if tags := c.blkidTags(name); len(tags) > 0 {
 				lines = append(append(lines, "DEVNAME="+name), tags...)
@@ -56,9 +56,9 @@ func (c *call) blkidTags(name string) []string {
 
 func runWipefs(c *call) error {
 	switch {
-	case c.matches("-n -J * ..."):
+	case c.argsMatch("-n -J * ..."):
 		return c.listSignatures(c.args[2:])
-	case c.matches("-a -f *"):
+	case c.argsMatch("-a -f *"):
 		return c.eraseSignatures(c.args[2])
 	}
 	return c.unsupported()
@@ -109,7 +109,7 @@ func (c *call) eraseSignatures(name string) error {
 }
 
 func runBlockdev(c *call) error {
-	if !c.matches("--getsize64 *") && !c.matches("--flushbufs *") && !c.matches("--rereadpt *") {
+	if !c.argsMatch("--getsize64 *") && !c.argsMatch("--flushbufs *") && !c.argsMatch("--rereadpt *") {
 		return c.unsupported()
 	}
 	d, err := c.findDevice(c.args[1])
@@ -135,7 +135,7 @@ func runBlockdev(c *call) error {
 // runFallocate punches a hole into a disk. The kernel guarantees that the hole reads as zero, and refuses if the device
 // cannot do that without writing. Source: Linux block/fops.c, blkdev_fallocate.
 func runFallocate(c *call) error {
-	if !c.matches("--punch-hole --offset 0 --length * *") {
+	if !c.argsMatch("--punch-hole --offset 0 --length * *") {
 		return c.unsupported()
 	}
 	h, name := c.host, c.args[5]
@@ -159,7 +159,7 @@ func runFallocate(c *call) error {
 }
 
 func runSgdisk(c *call) error {
-	if !c.matches("--zap-all *") && !c.matches("-c * *") && !c.matches("-i * *") {
+	if !c.argsMatch("--zap-all *") && !c.argsMatch("-c * *") && !c.argsMatch("-i * *") {
 		return c.unsupported()
 	}
 	name := c.args[len(c.args)-1]
@@ -203,7 +203,7 @@ func (c *call) finishTableWrite(d *disk, err error) error {
 
 // runSfdisk prints the partition table that is on a disk, which the kernel may not have read yet.
 func runSfdisk(c *call) error {
-	if !c.matches("-J *") {
+	if !c.argsMatch("-J *") {
 		return c.unsupported()
 	}
 	name := c.args[1]

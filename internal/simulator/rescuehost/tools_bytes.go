@@ -69,7 +69,7 @@ func (c *call) compressZstd() error {
 }
 
 func runXz(c *call) error {
-	if !c.matches("-dqc") {
+	if !c.argsMatch("-dqc") {
 		return c.unsupported()
 	}
 	r, err := xz.NewReader(c.cancelable(c.stdin))
@@ -80,7 +80,7 @@ func runXz(c *call) error {
 }
 
 func runGzip(c *call) error {
-	if !c.matches("-dqc") {
+	if !c.argsMatch("-dqc") {
 		return c.unsupported()
 	}
 	r, err := gzip.NewReader(c.cancelable(c.stdin))
@@ -90,7 +90,7 @@ func runGzip(c *call) error {
 	return copyDecompressed(c.stdout, r)
 }
 
-// copyDecompressed reports errors in zstd's words, by which write-image.sh tells a failing disk from a bad image.
+// copyDecompressed reports errors with zstd's messages, which write-image.sh uses to distinguish a failing disk from a bad image.
 func copyDecompressed(w io.Writer, r io.Reader) error {
 	out := &recordingWriter{Writer: w}
 	_, err := copyBuffered(out, r)
@@ -111,7 +111,7 @@ func decompressError(err error) error {
 }
 
 func runSha256sum(c *call) error {
-	if !c.matches("...") {
+	if !c.argsMatch("...") {
 		return c.unsupported()
 	}
 	in, err := c.openInput(c.args)
@@ -128,7 +128,7 @@ func runSha256sum(c *call) error {
 // runCksum prints the POSIX checksum of stdin: a CRC-32 of the bytes and of their number. Unlike hash/crc32, it takes the
 // most significant bit first.
 func runCksum(c *call) error {
-	if !c.matches("") {
+	if !c.argsMatch("") {
 		return c.unsupported()
 	}
 	var table [256]uint32
@@ -161,7 +161,7 @@ func runCksum(c *call) error {
 
 // runCmp silently compares stdin with a file.
 func runCmp(c *call) error {
-	if !c.matches("-s - *") {
+	if !c.argsMatch("-s - *") {
 		return c.unsupported()
 	}
 	want, err := c.host.fs.readFile(c.abs(c.args[2]))
@@ -179,7 +179,7 @@ func runCmp(c *call) error {
 }
 
 func runBase64(c *call) error {
-	if !c.matches("-w 0") {
+	if !c.argsMatch("-w 0") {
 		return c.unsupported()
 	}
 	data, err := io.ReadAll(c.stdin)

@@ -7,7 +7,7 @@ import (
 )
 
 func runMkdir(c *call) error {
-	if !c.matches("-p *") {
+	if !c.argsMatch("-p *") {
 		return c.unsupported()
 	}
 	if err := c.host.fs.mkdirAll(c.abs(c.args[1])); err != nil {
@@ -17,7 +17,7 @@ func runMkdir(c *call) error {
 }
 
 func runMktemp(c *call) error {
-	if !c.matches("-d") {
+	if !c.argsMatch("-d") {
 		return c.unsupported()
 	}
 	name := fmt.Sprintf("/tmp/tmp.%010d", c.host.tempDirs.Add(1))
@@ -28,7 +28,7 @@ func runMktemp(c *call) error {
 }
 
 func runRmdir(c *call) error {
-	if !c.matches("*") {
+	if !c.argsMatch("*") {
 		return c.unsupported()
 	}
 	name := c.abs(c.args[0])
@@ -43,8 +43,8 @@ func runRmdir(c *call) error {
 }
 
 func runRm(c *call) error {
-	recursive := c.matches("-rf ...")
-	if !recursive && !c.matches("-f ...") {
+	recursive := c.argsMatch("-rf ...")
+	if !recursive && !c.argsMatch("-f ...") {
 		return c.unsupported()
 	}
 	for _, name := range c.args[1:] {
@@ -56,8 +56,8 @@ func runRm(c *call) error {
 	return nil
 }
 
-// destination returns the path that mv or cp gives to its source. The last argument may be a directory.
-func (c *call) destination() string {
+// destinationPath returns the path that mv or cp gives to its source. The last argument may be a directory.
+func (c *call) destinationPath() string {
 	target := c.abs(c.args[1])
 	if c.host.fs.isDir(target) {
 		return path.Join(target, path.Base(c.args[0]))
@@ -66,24 +66,24 @@ func (c *call) destination() string {
 }
 
 func runMv(c *call) error {
-	if !c.matches("* *") {
+	if !c.argsMatch("* *") {
 		return c.unsupported()
 	}
-	if err := c.host.fs.rename(c.abs(c.args[0]), c.destination()); err != nil {
+	if err := c.host.fs.rename(c.abs(c.args[0]), c.destinationPath()); err != nil {
 		return failf(1, "cannot move '%s' to '%s': %s", c.args[0], c.args[1], strerror(err))
 	}
 	return nil
 }
 
 func runCp(c *call) error {
-	if !c.matches("* *") {
+	if !c.argsMatch("* *") {
 		return c.unsupported()
 	}
 	data, err := c.host.fs.readFile(c.abs(c.args[0]))
 	if err != nil {
 		return failf(1, "cannot stat '%s': %s", c.args[0], strerror(err))
 	}
-	if err := c.writeFile(c.destination(), data); err != nil {
+	if err := c.writeFile(c.destinationPath(), data); err != nil {
 		return failf(1, "error writing '%s': %s", c.args[1], strerror(err))
 	}
 	return nil
@@ -91,7 +91,7 @@ func runCp(c *call) error {
 
 // runLs prints the names of files, and the entries of directories except the hidden ones.
 func runLs(c *call) error {
-	if !c.matches("...") {
+	if !c.argsMatch("...") {
 		return c.unsupported()
 	}
 	names := c.args
@@ -120,14 +120,14 @@ func runLs(c *call) error {
 }
 
 func runBasename(c *call) error {
-	if !c.matches("*") {
+	if !c.argsMatch("*") {
 		return c.unsupported()
 	}
 	return c.printf("%s\n", path.Base(c.args[0]))
 }
 
 func runDirname(c *call) error {
-	if !c.matches("*") {
+	if !c.argsMatch("*") {
 		return c.unsupported()
 	}
 	return c.printf("%s\n", path.Dir(c.args[0]))
@@ -135,7 +135,7 @@ func runDirname(c *call) error {
 
 // runDf prints the usage of the memory that all files share.
 func runDf(c *call) error {
-	if !c.matches("-h *") {
+	if !c.argsMatch("-h *") {
 		return c.unsupported()
 	}
 	files := c.host.fs

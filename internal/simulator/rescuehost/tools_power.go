@@ -8,7 +8,7 @@ import (
 
 // runReboot starts a loaded kernel instead of rebooting, as newer versions of systemd do, unless that is switched off.
 func runReboot(c *call) error {
-	if !c.matches("") {
+	if !c.argsMatch("") {
 		return c.unsupported()
 	}
 	if kernel := c.host.kexecKernel(); kernel != nil && !slices.Contains(c.env, "SYSTEMCTL_SKIP_AUTO_KEXEC=1") {
@@ -18,14 +18,14 @@ func runReboot(c *call) error {
 }
 
 // haltAndWait ends the system. The SSH connection breaks without an exit status.
-func (c *call) haltAndWait(how world.Halt) error {
-	c.host.halt(how)
+func (c *call) haltAndWait(mode world.Halt) error {
+	c.host.halt(mode)
 	<-c.host.ctx.Done()
 	return exitWith(statusKilled)
 }
 
 func runKexec(c *call) error {
-	if c.matches("-e -x") {
+	if c.argsMatch("-e -x") {
 		kernel := c.host.kexecKernel()
 		if kernel == nil {
 			return failf(255, "Nothing has been loaded!")

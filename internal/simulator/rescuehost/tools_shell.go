@@ -17,7 +17,7 @@ func runBash(c *call) error {
 	defer c.host.processes.exit(sh.process)
 
 	switch {
-	case c.matches("-c *"):
+	case c.argsMatch("-c *"):
 		return exitWith(sh.runScript("bash", c.args[1]))
 	case len(c.args) >= 2 && c.args[0] == "-s" && c.args[1] == "--":
 		script, err := io.ReadAll(c.stdin)
@@ -37,7 +37,7 @@ func runBash(c *call) error {
 
 func (c *call) startsWithOperand() bool { return len(c.args) > 0 && !strings.HasPrefix(c.args[0], "-") }
 
-// runDetached is nohup and setsid. Both only run their command, because nothing here sends signals.
+// runDetached implements nohup and setsid. Both only run their command, because nothing here sends signals.
 func runDetached(c *call) error {
 	if !c.startsWithOperand() {
 		return c.unsupported()
@@ -51,7 +51,7 @@ func parseSeconds(s string) (time.Duration, error) { return time.ParseDuration(s
 // runSleep sleeps in the world's time.
 func runSleep(c *call) error {
 	d, err := parseSeconds(strings.Join(c.args, " "))
-	if err != nil || !c.matches("*") {
+	if err != nil || !c.argsMatch("*") {
 		return c.unsupported()
 	}
 	c.host.world.Sleep(c.ctx, d)
@@ -81,10 +81,10 @@ func runTimeout(c *call) error {
 // runFlock takes the lock of an open descriptor without waiting, or tests whether the lock of a file is free.
 func runFlock(c *call) error {
 	table := &c.host.processes
-	if c.matches("-n *") {
+	if c.argsMatch("-n *") {
 		return table.tryLock(c.process, c.args[1])
 	}
-	if !c.matches("-n * true") {
+	if !c.argsMatch("-n * true") {
 		return c.unsupported()
 	}
 
@@ -100,7 +100,7 @@ func runFlock(c *call) error {
 
 // runWhich also answers "command -v".
 func runWhich(c *call) error {
-	if !c.matches("*") {
+	if !c.argsMatch("*") {
 		return c.unsupported()
 	}
 	if c.host.tools[c.args[0]] == nil {

@@ -9,27 +9,27 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// printIfMatches prints a line if the arguments match form.
-func (c *call) printIfMatches(form, line string) error {
-	if !c.matches(form) {
+// printIfArgsMatch prints a line if the arguments match form.
+func (c *call) printIfArgsMatch(form, line string) error {
+	if !c.argsMatch(form) {
 		return c.unsupported()
 	}
 	return c.printf("%s\n", line)
 }
 
-func runHostname(c *call) error { return c.printIfMatches("", c.host.hostname) }
+func runHostname(c *call) error { return c.printIfArgsMatch("", c.host.hostname) }
 
-func runID(c *call) error { return c.printIfMatches("-un", "root") }
+func runID(c *call) error { return c.printIfArgsMatch("-un", "root") }
 
 func runLscpu(c *call) error {
-	return c.printIfMatches("", "Model name:             "+c.host.machine.CPU)
+	return c.printIfArgsMatch("", "Model name:             "+c.host.machine.CPU)
 }
 
 func runUname(c *call) error {
 	if c.host.machine.Arch == "arm64" {
-		return c.printIfMatches("-m", "aarch64")
+		return c.printIfArgsMatch("-m", "aarch64")
 	}
-	return c.printIfMatches("-m", "x86_64")
+	return c.printIfArgsMatch("-m", "x86_64")
 }
 
 // runDate prints the real time, or the time of -d, in a format of strftime.
@@ -72,14 +72,14 @@ func parseDate(s string) (time.Time, error) {
 
 func runDmidecode(c *call) error {
 	m := c.host.machine
-	if c.matches("-s system-uuid") {
+	if c.argsMatch("-s system-uuid") {
 		return c.printf("%s\n", m.UUID)
 	}
 	family := "To be filled by O.E.M."
 	if m.Kind == world.Cloud {
 		family = "Hetzner_vServer"
 	}
-	return c.printIfMatches("-t system", fmt.Sprintf(`# dmidecode 3.4
+	return c.printIfArgsMatch("-t system", fmt.Sprintf(`# dmidecode 3.4
 Getting SMBIOS data from sysfs.
 SMBIOS 2.8 present.
 
@@ -102,11 +102,11 @@ func runDmesg(c *call) error {
 	for i, d := range h.disks {
 		text += fmt.Sprintf("\n[    %d.500000] %s: %d 512-byte logical blocks", i+1, d.name, d.SizeBytes/world.SectorSize)
 	}
-	return c.printIfMatches("", text)
+	return c.printIfArgsMatch("", text)
 }
 
 func runSmartctl(c *call) error {
-	if !c.matches("-H *") {
+	if !c.argsMatch("-H *") {
 		return c.unsupported()
 	}
 	if _, err := c.findDisk(c.args[1]); err != nil {
@@ -120,4 +120,4 @@ func runSmartctl(c *call) error {
 }
 
 // runNvme prints a log without warnings. A failing disk shows in smartctl.
-func runNvme(c *call) error { return c.printIfMatches("smart-log *", "critical_warning\t: 0") }
+func runNvme(c *call) error { return c.printIfArgsMatch("smart-log *", "critical_warning\t: 0") }

@@ -11,14 +11,14 @@ import (
 
 // runCat continues after a file that it cannot open, and fails at the end.
 func runCat(c *call) error {
-	if !c.matches("...") {
+	if !c.argsMatch("...") {
 		return c.unsupported()
 	}
 	status := 0
 	for _, name := range operandsOrStdin(c.args) {
 		r, err := c.open(name)
 		if err != nil {
-			status = c.report(fileError(1, name, err))
+			status = c.printError(fileError(1, name, err))
 			continue
 		}
 		if _, err := copyBuffered(c.stdout, r); err != nil {
@@ -46,7 +46,7 @@ func runTee(c *call) error {
 	return err
 }
 
-// filterLines reads all lines of stdin, and prints what f makes of them.
+// filterLines reads all lines of stdin, passes them to f, and prints the result.
 func (c *call) filterLines(f func(lines []string) []string) error {
 	lines, err := readLines(c.stdin)
 	if err != nil {
@@ -56,7 +56,7 @@ func (c *call) filterLines(f func(lines []string) []string) error {
 }
 
 func runTac(c *call) error {
-	if !c.matches("") {
+	if !c.argsMatch("") {
 		return c.unsupported()
 	}
 	return c.filterLines(func(lines []string) []string {
@@ -66,7 +66,7 @@ func runTac(c *call) error {
 }
 
 func runSort(c *call) error {
-	if !c.matches("-u") {
+	if !c.argsMatch("-u") {
 		return c.unsupported()
 	}
 	return c.filterLines(func(lines []string) []string {
@@ -76,7 +76,7 @@ func runSort(c *call) error {
 }
 
 func runCut(c *call) error {
-	if !c.matches("-d * -f 1") {
+	if !c.argsMatch("-d * -f 1") {
 		return c.unsupported()
 	}
 	return c.filterLines(func(lines []string) []string {
@@ -87,9 +87,9 @@ func runCut(c *call) error {
 	})
 }
 
-// parseCount parses the arguments of head and tail, "-n COUNT [FILE]" or "-c COUNT [FILE]", and opens the input.
-func (c *call) parseCount() (count int, in io.Reader, err error) {
-	if !c.matches("-n * ...") && !c.matches("-c * ...") {
+// parseCountAndOpen parses the arguments of head and tail, "-n COUNT [FILE]" or "-c COUNT [FILE]", and opens the input.
+func (c *call) parseCountAndOpen() (count int, in io.Reader, err error) {
+	if !c.argsMatch("-n * ...") && !c.argsMatch("-c * ...") {
 		return 0, nil, c.unsupported()
 	}
 	if count, err = strconv.Atoi(c.args[1]); err != nil || count < 1 {
@@ -101,7 +101,7 @@ func (c *call) parseCount() (count int, in io.Reader, err error) {
 
 // runHead stops reading as soon as it has enough, so the command before it may get SIGPIPE.
 func runHead(c *call) error {
-	count, in, err := c.parseCount()
+	count, in, err := c.parseCountAndOpen()
 	if err != nil {
 		return err
 	}
@@ -122,7 +122,7 @@ func runHead(c *call) error {
 }
 
 func runTail(c *call) error {
-	count, in, err := c.parseCount()
+	count, in, err := c.parseCountAndOpen()
 	if err != nil {
 		return err
 	}
@@ -158,14 +158,14 @@ func runTr(c *call) error {
 	unescape := strings.NewReplacer(`\n`, "\n", `\r`, "\r").Replace
 	var edit func(p []byte) []byte
 	switch {
-	case c.matches("-cd [:print:]"):
+	case c.argsMatch("-cd [:print:]"):
 		edit = func(p []byte) []byte { return slices.DeleteFunc(p, func(b byte) bool { return b < ' ' || b > '~' }) }
-	case c.matches("-d *") && !strings.ContainsAny(unescape(c.args[1]), `-[\`): // no ranges, classes or other escapes
+	case c.argsMatch("-d *") && !strings.ContainsAny(unescape(c.args[1]), `-[\`): // no ranges, classes or other escapes
 		set := unescape(c.args[1])
 		edit = func(p []byte) []byte {
 			return slices.DeleteFunc(p, func(b byte) bool { return strings.IndexByte(set, b) >= 0 })
 		}
-	case c.matches("* *") && len(unescape(c.args[0])) == 1 && len(unescape(c.args[1])) == 1:
+	case c.argsMatch("* *") && len(unescape(c.args[0])) == 1 && len(unescape(c.args[1])) == 1:
 		edit = func(p []byte) []byte {
 			return bytes.ReplaceAll(p, []byte(unescape(c.args[0])), []byte(unescape(c.args[1])))
 		}

@@ -15,8 +15,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/simulator/world"
 )
 
-// until polls f until it returns true.
-func until(t *testing.T, what string, f func() bool) {
+// waitUntil polls f until it returns true.
+func waitUntil(t *testing.T, what string, f func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); !f(); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
@@ -37,9 +37,9 @@ func TestAPowerCutStopsEverythingAtOnce(t *testing.T) {
 	if err := s.Start("dd of=/dev/sda bs=64k status=none & sleep 100000 & cat >/dev/nvme0n1"); err != nil {
 		t.Fatal(err)
 	}
-	go func() { _, _ = io.Copy(in, endless{}) }()
+	go func() { _, _ = io.Copy(in, endlessReader{}) }()
 	d := r.m.Disks[0]
-	until(t, "the stream is written", func() bool { return d.BytesWritten() > 1<<20 })
+	waitUntil(t, "the stream is written", func() bool { return d.BytesWritten() > 1<<20 })
 	done := make(chan bool)
 
 	go func() { r.m.CutPower(); close(done) }()
@@ -60,9 +60,9 @@ func TestAPowerCutStopsEverythingAtOnce(t *testing.T) {
 	}
 }
 
-type endless struct{}
+type endlessReader struct{}
 
-func (endless) Read(p []byte) (int, error) {
+func (endlessReader) Read(p []byte) (int, error) {
 	for i := range p {
 		p[i] = 1
 	}
@@ -72,7 +72,7 @@ func (endless) Read(p []byte) (int, error) {
 func TestNothingSurvivesAReboot(t *testing.T) {
 	r := newRig(t, Options{}, nil)
 	run(t, r.dial(), "echo x >/root/left; exec 9>/run/l; flock -n 9; sleep 100000 >/dev/null 2>&1 &", nil)
-	r.arm()
+	r.armRescue()
 	r.m.Reset()
 	script(t, r.dial(), "[ ! -e /root/left ] && flock -n /run/l true")
 }
@@ -104,7 +104,7 @@ func TestACommandGoesOnWhenItsClientIsGone(t *testing.T) {
 	}
 	c.Close()
 	c = r.dial()
-	until(t, "the script ends", func() bool {
+	waitUntil(t, "the script ends", func() bool {
 		_, _, status := run(t, c, "test -e /tmp/done && flock -n /run/l true", nil)
 		return status == 0
 	})
@@ -137,19 +137,19 @@ func TestManySessionsAtOnce(t *testing.T) {
 func TestTheOldSystemRejectsOurKey(t *testing.T) {
 	w := world.New(world.Options{Speed: 1000})
 	defer w.Close()
-	w.BootDisk = func(m *world.Machine) world.System { return NewOld(m, Options{}) }
+	w.BootDisk = func(m *world.Machine) world.System { return NewOldSystem(m, Options{}) }
 	w.AddMachine(world.Spec{
 		Number: 1, IPv4: netip.MustParseAddr("203.0.113.10"), OldSystem: true, BootTime: time.Second, Disks: []*world.Disk{{Name: "sda", SizeBytes: 1 << 30}},
 	}).PowerOn()
 
-	until(t, "the old system answers", func() bool {
+	waitUntil(t, "the old system answers", func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 		defer cancel()
 		conn, err := w.Net.DialContext(ctx, "tcp", "203.0.113.10:22")
 		if err != nil {
 			return false
 		}
-		_, _, _, err = ssh.NewClientConn(conn, "x", &ssh.ClientConfig{User: "root", Auth: []ssh.AuthMethod{ssh.PublicKeys(signer(t))}, HostKeyCallback: ssh.InsecureIgnoreHostKey()})
+		_, _, _, err = ssh.NewClientConn(conn, "x", &ssh.ClientConfig{User: "root", Auth: []ssh.AuthMethod{ssh.PublicKeys(newSigner(t))}, HostKeyCallback: ssh.InsecureIgnoreHostKey()})
 		if err == nil || !strings.Contains(err.Error(), "unable to authenticate") {
 			t.Errorf("login: %v", err)
 		}
@@ -271,12 +271,12 @@ func TestAShellWithoutATerminalRunsItsInput(t *testing.T) {
 }
 
 func TestWWNsAppearLate(t *testing.T) {
-	c := newRig(t, Options{LateWWN: 2000 * time.Second}, nil).dial()
+	c := newRig(t, Options{WWNDelay: 2000 * time.Second}, nil).dial()
 	const command = "lsblk -nro WWN /dev/sda; cat /sys/block/sda/device/wwid"
 	if out, _, _ := run(t, c, command, nil); out != "\n" {
 		t.Errorf("at first: %q", out)
 	}
-	until(t, "the WWN appears", func() bool {
+	waitUntil(t, "the WWN appears", func() bool {
 		out, _, _ := run(t, c, command, nil)
 		return out == "0x5000c500a1b2c3d4\nnaa.5000c500a1b2c3d4\n"
 	})
