@@ -84,7 +84,7 @@ func TestOpenRefusesAnotherKey(t *testing.T) {
 }
 
 func TestOpenRefusesUnusableOptions(t *testing.T) {
-	box := storetest.Box(t)
+	box := storetest.SealBox(t)
 	for _, test := range []struct {
 		why     string
 		options store.Options

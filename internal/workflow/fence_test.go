@@ -237,7 +237,7 @@ func TestChildProcess(t *testing.T) {
 	if err := json.Unmarshal([]byte(text), &task); err != nil {
 		t.Fatal(err)
 	}
-	s := storetest.Database{Options: store.Options{DataDir: task.DataDir, DatabaseURL: task.DatabaseURL, Box: storetest.Box(t)}}.Open(t)
+	s := storetest.Database{Options: store.Options{DataDir: task.DataDir, DatabaseURL: task.DatabaseURL, Box: storetest.SealBox(t)}}.Open(t)
 	o := fastOptions("child")
 	o.Lease = task.Lease
 	e, err := newStoreLab(s).engine([]workflow.Kind{victimKind(func(id string) { fmt.Println("inside " + id) }, make(chan struct{}))}, o)

@@ -14,11 +14,11 @@ import (
 // ones work.
 func (d Database) WithBlackhole(t testing.TB) (wrapped Database, blackhole func(after time.Duration)) {
 	t.Helper()
-	all := &blackholeDialer{}
-	t.Cleanup(all.closeAll)
+	dialer := &blackholeDialer{}
+	t.Cleanup(dialer.closeAll)
 	wrapped = d.WithParam("pool_max_conns=8")
-	wrapped.Options.Dial = all.dial
-	return wrapped, all.silence
+	wrapped.Options.Dial = dialer.dial
+	return wrapped, dialer.silence
 }
 
 // blackholeDialer tracks a process's connections to its database.
@@ -28,37 +28,37 @@ type blackholeDialer struct {
 	conns       []*blackholeConn
 }
 
-func (all *blackholeDialer) dial(ctx context.Context, network, address string) (net.Conn, error) {
+func (d *blackholeDialer) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	conn, err := (&net.Dialer{}).DialContext(ctx, network, address)
 	if err != nil {
 		return nil, err
 	}
-	l := &blackholeConn{Conn: conn}
-	l.deadEnd, l.sink = net.Pipe()
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	all.conns = append(all.conns, l)
-	if time.Now().Before(all.silentUntil) {
-		l.silence()
+	c := &blackholeConn{Conn: conn}
+	c.deadEnd, c.sink = net.Pipe()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.conns = append(d.conns, c)
+	if time.Now().Before(d.silentUntil) {
+		c.silence()
 	}
-	return l, nil
+	return c, nil
 }
 
-func (all *blackholeDialer) silence(after time.Duration) {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	all.silentUntil = time.Now().Add(after)
-	for _, l := range all.conns {
-		l.silence()
+func (d *blackholeDialer) silence(duration time.Duration) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.silentUntil = time.Now().Add(duration)
+	for _, c := range d.conns {
+		c.silence()
 	}
 }
 
-func (all *blackholeDialer) closeAll() {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	for _, l := range all.conns {
-		l.Conn.Close()
-		l.deadEnd.Close()
+func (d *blackholeDialer) closeAll() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, c := range d.conns {
+		c.Conn.Close()
+		c.deadEnd.Close()
 	}
 }
 

@@ -26,18 +26,18 @@ CREATE OR REPLACE FUNCTION bubble.pg_backend_pid() RETURNS int STABLE LANGUAGE s
 // advances only while all goroutines wait, and never during a query. It always uses the private server.
 func PostgresInBubble(t testing.TB) Database {
 	t.Helper()
-	f, err := sharedPool()
+	pool, err := sharedPool()
 	if err != nil {
 		skipWithoutPostgres(t, err)
 	}
-	address := f.acquire(t)
-	clock, err := os.Create(filepath.Join(f.server.dir, newDatabaseName()))
+	address := pool.acquire(t)
+	clock, err := os.Create(filepath.Join(pool.server.dir, newDatabaseName()))
 	if err != nil {
 		t.Fatal(err)
 	}
 	execSQL(t, address, fmt.Sprintf(bubbleClockSQL, strings.ReplaceAll(clock.Name(), "'", "''")))
 
-	over, stopped := make(chan struct{}), make(chan struct{})
+	done, stopped := make(chan struct{}), make(chan struct{})
 	start := time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 	set := func() {
 		if err := clock.Truncate(time.Since(start).Microseconds()); err != nil {
@@ -53,13 +53,13 @@ func PostgresInBubble(t testing.TB) Database {
 			select {
 			case <-tick.C:
 				set()
-			case <-over:
+			case <-done:
 				return
 			}
 		}
 	}()
 	t.Cleanup(func() {
-		close(over)
+		close(done)
 		<-stopped
 		clock.Close()
 		os.Remove(clock.Name())

@@ -19,7 +19,7 @@ import (
 
 // StartPooler starts PgBouncer in transaction mode in front of a server, as hosted databases do, with a pool of the given size.
 // It returns the URL of a new database.
-func StartPooler(t testing.TB, server *Server, connections int) string {
+func StartPooler(t testing.TB, server *Server, poolSize int) string {
 	t.Helper()
 	program, err := exec.LookPath("pgbouncer")
 	if err != nil {
@@ -39,7 +39,7 @@ func StartPooler(t testing.TB, server *Server, connections int) string {
 	execSQL(t, server.Address("postgres"), "CREATE DATABASE "+name)
 	dir := filepath.Join(server.dir, name) // readable by the server's user
 	settings := fmt.Sprintf("[databases]\n* = host=%s user=postgres\n[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = %d\nunix_socket_dir =\nauth_type = any\n"+
-		"pool_mode = transaction\ndefault_pool_size = %d\nmax_client_conn = 500\nignore_startup_parameters = extra_float_digits\n", server.dir, port, connections)
+		"pool_mode = transaction\ndefault_pool_size = %d\nmax_client_conn = 500\nignore_startup_parameters = extra_float_digits\n", server.dir, port, poolSize)
 	if err := os.WriteFile(dir+".ini", []byte(settings), 0o644); err != nil {
 		t.Fatal(err)
 	}

@@ -39,11 +39,11 @@ func Postgres(t testing.TB) Database {
 	if address := os.Getenv(DatabaseURLEnv); address != "" {
 		return createDatabase(t, address)
 	}
-	f, err := sharedPool()
+	pool, err := sharedPool()
 	if err != nil {
 		skipWithoutPostgres(t, err)
 	}
-	return newDatabase(t, f.acquire(t))
+	return newDatabase(t, pool.acquire(t))
 }
 
 // UnmigratedPostgres is like Postgres, but the database has no tables yet, and is dropped when the test ends.
@@ -52,15 +52,15 @@ func UnmigratedPostgres(t testing.TB) Database {
 	if address := os.Getenv(DatabaseURLEnv); address != "" {
 		return createDatabase(t, address)
 	}
-	f, err := sharedPool()
+	pool, err := sharedPool()
 	if err != nil {
 		skipWithoutPostgres(t, err)
 	}
-	return PostgresOn(t, f.server)
+	return PostgresOn(t, pool.server)
 }
 
-// DedicatedServer starts a Postgres for one test that must stop it, restart it or change its settings. Without Postgres it
-// behaves like the function Postgres.
+// DedicatedServer starts a Postgres for one test that must stop it, restart it or change its settings. If Postgres is not
+// installed, the test is skipped, or fails in CI.
 func DedicatedServer(t testing.TB, settings ...string) *Server {
 	t.Helper()
 	server, err := StartServer(settings...)
@@ -152,7 +152,7 @@ func newDatabase(t testing.TB, address string) Database {
 		}
 		address += separator + "pool_max_conns=8"
 	}
-	return Database{Options: store.Options{DatabaseURL: address, Box: Box(t)}}
+	return Database{Options: store.Options{DatabaseURL: address, Box: SealBox(t)}}
 }
 
 func execSQL(t testing.TB, address, statement string) {

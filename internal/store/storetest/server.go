@@ -85,8 +85,8 @@ func (s *Server) Start() error {
 		return true, conn.Close(ctx)
 	})
 	if err != nil {
-		said, _ := os.ReadFile(log.Name())
-		return fmt.Errorf("%w\n%s", err, said)
+		output, _ := os.ReadFile(log.Name())
+		return fmt.Errorf("%w\n%s", err, output)
 	}
 
 	return nil
@@ -94,19 +94,19 @@ func (s *Server) Start() error {
 
 // startWatchdog starts a shell that waits for this process to end in any way, and then cleans up.
 func (s *Server) startWatchdog() error {
-	const clearUp = `read nothing
+	const cleanupScript = `read nothing
 		if pid=$(head -n 1 "$1/postmaster.pid"); then
 			kill -QUIT "$pid"
 			while kill -0 "$pid"; do sleep 0.05; done
 		fi
 		rm -rf "$0"`
-	watch := exec.Command("sh", "-c", clearUp, s.dir, s.dataDir())
+	watch := exec.Command("sh", "-c", cleanupScript, s.dir, s.dataDir())
 	detach(watch)
-	lifeline, err := watch.StdinPipe()
+	stdin, err := watch.StdinPipe()
 	if err != nil {
 		return err
 	}
-	s.watchdogStdin = lifeline
+	s.watchdogStdin = stdin
 	return watch.Start()
 }
 
@@ -125,8 +125,8 @@ func (s *Server) Stop() error {
 	if err := s.running.Process.Signal(os.Interrupt); err != nil { // SIGINT: fast shutdown
 		return err
 	}
-	var ended *exec.ExitError
-	if err := s.running.Wait(); err != nil && !errors.As(err, &ended) {
+	var exitErr *exec.ExitError
+	if err := s.running.Wait(); err != nil && !errors.As(err, &exitErr) {
 		return err
 	}
 	return nil

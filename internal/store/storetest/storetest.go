@@ -99,8 +99,8 @@ func (d Database) Open(t testing.TB) *store.Store {
 	return s
 }
 
-// Box returns a box with a fixed key, so that a database can be opened twice.
-func Box(t testing.TB) *seal.Box {
+// SealBox returns a box with a fixed key, so that a database can be opened twice.
+func SealBox(t testing.TB) *seal.Box {
 	t.Helper()
 	return fixedBox()
 }

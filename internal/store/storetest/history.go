@@ -20,19 +20,19 @@ func DuplicateHistory(t testing.TB, s *store.Store, from, to time.Time, offset t
 		}
 	}
 	// IDs begin with their time, which all of them share, so replace that part.
-	other := func(column string, number int) string {
+	rewriteID := func(column string, number int) string {
 		return fmt.Sprintf(`%[1]s = CASE WHEN %[1]s = '' THEN '' ELSE '%04[2]d' || substr(%[1]s, 5) END`, column, number)
 	}
-	mine := round*100 + fleetIndex
-	const parts = `operation_id IN (SELECT id FROM operations WHERE created_at BETWEEN $1 AND $2)`
+	idPrefix := round*100 + fleetIndex
+	const ofOperations = `operation_id IN (SELECT id FROM operations WHERE created_at BETWEEN $1 AND $2)`
 	for _, c := range []struct{ table, which, change string }{
 		{"operations", "created_at BETWEEN $1 AND $2", fmt.Sprintf(
 			`%s, %s, %s, created_at = created_at + %[4]d, updated_at = updated_at + %[4]d, finished_at = finished_at + %[4]d`,
-			other("id", mine), other("parent_id", mine), other("server_id", fleetIndex), shift)},
-		{"operation_steps", parts, fmt.Sprintf(`%s, started_at = started_at + %[2]d, finished_at = finished_at + %[2]d`, other("operation_id", mine), shift)},
-		{"operation_log", parts, fmt.Sprintf(`%s, at = at + %d`, other("operation_id", mine), shift)},
-		{"operation_values", parts, other("operation_id", mine)},
-		{"events", "at BETWEEN $1 AND $2", fmt.Sprintf(`%s, at = at + %d`, other("id", mine), shift)},
+			rewriteID("id", idPrefix), rewriteID("parent_id", idPrefix), rewriteID("server_id", fleetIndex), shift)},
+		{"operation_steps", ofOperations, fmt.Sprintf(`%s, started_at = started_at + %[2]d, finished_at = finished_at + %[2]d`, rewriteID("operation_id", idPrefix), shift)},
+		{"operation_log", ofOperations, fmt.Sprintf(`%s, at = at + %d`, rewriteID("operation_id", idPrefix), shift)},
+		{"operation_values", ofOperations, rewriteID("operation_id", idPrefix)},
+		{"events", "at BETWEEN $1 AND $2", fmt.Sprintf(`%s, at = at + %d`, rewriteID("id", idPrefix), shift)},
 	} {
 		run(`CREATE TEMP TABLE again AS SELECT * FROM `+c.table+` WHERE `+c.which, from.UnixMicro(), to.UnixMicro())
 		run(`UPDATE again SET ` + c.change)
