@@ -29,7 +29,7 @@ func (r *Runner) observeWithConfigs(ctx context.Context, s fleet.Server) (config
 	if err != nil {
 		return configs, observed, err
 	}
-	return configs, observed, r.Store.SetNodeFacts(ctx, s.ID, observed)
+	return configs, observed, r.Store.SetObserved(ctx, s.ID, observed)
 }
 
 // ObserveNode is like Observe for a caller that already has a connection and the running config. It records nothing.

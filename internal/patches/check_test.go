@@ -21,7 +21,7 @@ func TestANodeIsAskedBeforeASubnetIsRefused(t *testing.T) {
 		if has == nil {
 			return fleet.Observed{}, fleet.Errorf(fleet.Unavailable, "no answer")
 		}
-		return *has, l.Store.SetNodeFacts(ctx, s.ID, *has)
+		return *has, l.Store.SetObserved(ctx, s.ID, *has)
 	}
 	subnet := fleet.Patch{Name: "subnet", Text: "apiVersion: v1alpha1\nkind: KubeNodeConfig\nnodeIP: {validSubnets: [10.0.0.0/16]}\n"}
 
@@ -39,7 +39,7 @@ func TestANodeIsAskedBeforeASubnetIsRefused(t *testing.T) {
 
 	// An existing fault does not block other changes.
 	has = &fleet.Observed{}
-	must(t, l.Store.SetNodeFacts(ctx, ok(l.Store.Server(ctx, "worker-1"))(t).ID, *has))
+	must(t, l.Store.SetObserved(ctx, ok(l.Store.Server(ctx, "worker-1"))(t).ID, *has))
 	ok(l.AddPatch(ctx, "test", onCluster("prod"), fleet.Patch{Name: "more", Text: sysctl("vm.a", "1")}, 0, patches.SaveOptions{}))(t)
 	if warnings := ok(l.Warnings(ctx, onCluster("prod"), nil))(t); len(warnings) != 1 || !strings.Contains(warnings[0].Reason, "an apply or install is refused") {
 		t.Errorf("without the address: %+v", warnings)

@@ -7,8 +7,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// accountSettings lists the columns that UpdateAccount writes.
-func (s *Store) accountSettings(a *fleet.Account) columns {
+// accountUpdateColumns lists the columns that UpdateAccount writes.
+func (s *Store) accountUpdateColumns(a *fleet.Account) columns {
 	return columns{
 		{"name", &a.Name},
 		s.secretTextColumn("accounts", "token", &a.ID, &a.Token),
@@ -22,11 +22,11 @@ func (s *Store) accountColumns(a *fleet.Account) columns {
 	return append(columns{
 		{"id", &a.ID},
 		{"provider", &a.Provider},
-		{"created_at", timeScanner{&a.CreatedAt}},
-		{"checked_at", timeScanner{&a.CheckedAt}},
-		{"synced_at", timeScanner{&a.SyncedAt}},
+		{"created_at", timeAdapter{&a.CreatedAt}},
+		{"checked_at", timeAdapter{&a.CheckedAt}},
+		{"synced_at", timeAdapter{&a.SyncedAt}},
 		{"problem", &a.Problem},
-	}, s.accountSettings(a)...)
+	}, s.accountUpdateColumns(a)...)
 }
 
 // CreateAccount inserts an account, filling in ID and CreatedAt if they are empty. The error is fleet.Conflict if the name is taken.
@@ -47,7 +47,7 @@ func (e *Edit) CreateAccount(ctx context.Context, a fleet.Account) error {
 func (s *Store) UpdateAccount(ctx context.Context, a fleet.Account) error {
 	a.Address = ""
 	err := s.write(ctx, "change account "+a.Name, func(t *tx) error {
-		n, err := t.update(ctx, "accounts", a.ID, s.accountSettings(&a))
+		n, err := t.update(ctx, "accounts", a.ID, s.accountUpdateColumns(&a))
 		t.markChanged("accounts", a.ID)
 		return requireRow(n, err, "account", a.ID)
 	})

@@ -8,14 +8,14 @@ import (
 
 func assignmentColumns(a *fleet.Assignment) columns {
 	return columns{
-		{"cluster_id", nullStringScanner{&a.ClusterID}},
+		{"cluster_id", nullStringAdapter{&a.ClusterID}},
 		{"role", &a.Role},
-		{"config_id", nullStringScanner{&a.ConfigID}},
+		{"config_id", nullStringAdapter{&a.ConfigID}},
 		{"hostname", &a.Hostname},
 		{"private_ip", &a.PrivateIP},
 		{"install_disk", &a.InstallDisk},
 		{"ephemeral_disk", &a.EphemeralDisk},
-		{"schematic_id", nullStringScanner{&a.SchematicID}},
+		{"schematic_id", nullStringAdapter{&a.SchematicID}},
 		{"draft", &a.Draft},
 		{"disk_policy", &a.DiskPolicy},
 	}
@@ -34,7 +34,7 @@ func (s *Store) Assign(ctx context.Context, id string, a fleet.Assignment) (v fl
 
 // Assign is like Store.Assign, within the edit.
 func (e *Edit) Assign(ctx context.Context, id string, a fleet.Assignment) (v fleet.Server, err error) {
-	if err = lockAssignment(ctx, e.t, a); err != nil {
+	if err = lockAssignmentRefs(ctx, e.t, a); err != nil {
 		return v, err
 	}
 	if v, err = e.s.readServer(ctx, e.t, id); err != nil {
@@ -49,12 +49,12 @@ func (e *Edit) Assign(ctx context.Context, id string, a fleet.Assignment) (v fle
 	}
 	v.Assignment = a
 	e.t.markChanged("servers", v.ID)
-	e.t.assignments = true
+	e.t.assignmentsChanged = true
 	return v, requireRow(n, err, "server", id)
 }
 
-// lockAssignment checks that the referenced records exist. On Postgres it also serializes assignments to one cluster.
-func lockAssignment(ctx context.Context, t *tx, a fleet.Assignment) error {
+// lockAssignmentRefs checks that the referenced records exist. On Postgres it also serializes assignments to one cluster.
+func lockAssignmentRefs(ctx context.Context, t *tx, a fleet.Assignment) error {
 	for _, r := range []struct{ what, id, statement string }{
 		{"cluster", a.ClusterID, `UPDATE clusters SET name = name WHERE id = $1`},
 		{"config", a.ConfigID, `UPDATE configs SET name = name WHERE id = $1`},

@@ -12,7 +12,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-func TestServersAreToldInBrief(t *testing.T) {
+func TestServerBriefs(t *testing.T) {
 	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		account := mustAccount(t, s, "a")

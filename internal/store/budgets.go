@@ -19,12 +19,12 @@ type Budget struct {
 
 // Take returns the budget after one call at now, or the time when the next call is available. Calls are restored all at the
 // window's end or, with refill, evenly over it. It has no side effects.
-func (b Budget) Take(calls int, window time.Duration, refill bool, now time.Time) (after Budget, next time.Time) {
+func (b Budget) Take(limit int, window time.Duration, refill bool, now time.Time) (after Budget, retryAt time.Time) {
 	b = b.clampToNow(window, now)
 	if b.blockedUntil.After(now) {
 		return b, b.blockedUntil
 	}
-	interval := window / time.Duration(calls)
+	interval := window / time.Duration(limit)
 
 	if !b.blockedUntil.IsZero() { // the provider's block is over, so restart the count as it does
 		b.start, b.used = time.Time{}, 0
@@ -41,7 +41,7 @@ func (b Budget) Take(calls int, window time.Duration, refill bool, now time.Time
 		b.start, b.used = now, 0
 	}
 
-	if b.used >= int64(calls) {
+	if b.used >= int64(limit) {
 		return b, b.start.Add(window)
 	}
 	b.used++
@@ -78,13 +78,13 @@ func (b Budget) takeEvenly(interval, window time.Duration, now time.Time) (Budge
 }
 
 // Used returns the number of calls in use at now, and when all of them will be restored. The time is zero if none is in use.
-func (b Budget) Used(calls int, window time.Duration, refill bool, now time.Time) (used int, restoredAt time.Time) {
+func (b Budget) Used(limit int, window time.Duration, refill bool, now time.Time) (used int, restoredAt time.Time) {
 	b = b.clampToNow(window, now)
 	switch {
 	case b.blockedUntil.After(now):
-		return calls, b.blockedUntil
+		return limit, b.blockedUntil
 	case refill && b.fullAt.After(now):
-		interval := window / time.Duration(calls)
+		interval := window / time.Duration(limit)
 		return int((b.fullAt.Sub(now) + interval - 1) / interval), b.fullAt
 	case refill || b.used == 0 || !now.Before(b.start.Add(window)) || !b.blockedUntil.IsZero():
 		return 0, time.Time{}
@@ -95,7 +95,7 @@ func (b Budget) Used(calls int, window time.Duration, refill bool, now time.Time
 // Budget returns the call count of an account's group of endpoints.
 func (s *Store) Budget(ctx context.Context, account, group string) (b Budget, err error) {
 	err = s.reader.QueryRowContext(ctx, `SELECT window_start, used, full_at, blocked_till FROM budgets WHERE account_id = $1 AND endpoints = $2`, account, group).
-		Scan(timeScanner{&b.start}, &b.used, timeScanner{&b.fullAt}, timeScanner{&b.blockedUntil})
+		Scan(timeAdapter{&b.start}, &b.used, timeAdapter{&b.fullAt}, timeAdapter{&b.blockedUntil})
 	if errors.Is(err, sql.ErrNoRows) {
 		return Budget{}, nil
 	}
@@ -104,9 +104,9 @@ func (s *Store) Budget(ctx context.Context, account, group string) (b Budget, er
 
 // TakeCall takes one call from an account's budget for a group of endpoints, which all replicas share. It returns the zero time
 // on success, or else when to retry. See Budget.Take for the limit's parameters.
-func (s *Store) TakeCall(ctx context.Context, account, group string, calls int, window time.Duration, refill bool, now time.Time) (next time.Time, err error) {
-	if calls < 1 || window <= 0 {
-		return time.Time{}, fleet.Errorf(fleet.Internal, "the budget for %s allows %d calls in %s", group, calls, window)
+func (s *Store) TakeCall(ctx context.Context, account, group string, limit int, window time.Duration, refill bool, now time.Time) (retryAt time.Time, err error) {
+	if limit < 1 || window <= 0 {
+		return time.Time{}, fleet.Errorf(fleet.Internal, "the budget for %s allows %d calls in %s", group, limit, window)
 	}
 	err = s.write(ctx, "take a call from the budget for "+group, func(t *tx) error {
 		var b Budget
@@ -115,12 +115,12 @@ func (s *Store) TakeCall(ctx context.Context, account, group string, calls int, 
 			INSERT INTO budgets (account_id, endpoints) VALUES ($1, $2)
 			ON CONFLICT (account_id, endpoints) DO UPDATE SET used = budgets.used
 			RETURNING window_start, used, full_at, blocked_till`, account, group).
-			Scan(timeScanner{&b.start}, &b.used, timeScanner{&b.fullAt}, timeScanner{&b.blockedUntil})
+			Scan(timeAdapter{&b.start}, &b.used, timeAdapter{&b.fullAt}, timeAdapter{&b.blockedUntil})
 		if err != nil {
 			return err
 		}
-		b, next = b.Take(calls, window, refill, now)
-		if !next.IsZero() {
+		b, retryAt = b.Take(limit, window, refill, now)
+		if !retryAt.IsZero() {
 			return nil
 		}
 		_, err = t.ExecContext(ctx, `
@@ -129,7 +129,7 @@ func (s *Store) TakeCall(ctx context.Context, account, group string, calls int, 
 		return err
 	})
 
-	return next, err
+	return retryAt, err
 }
 
 // MarkCallsExhausted records that the provider rejects calls until the given time, regardless of our count.

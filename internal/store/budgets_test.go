@@ -117,7 +117,7 @@ func TestBudgetIsSharedByReplicas(t *testing.T) {
 	})
 }
 
-func TestBudgetOfNothingIsABug(t *testing.T) {
+func TestAZeroCallLimitIsAnInternalError(t *testing.T) {
 	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		_, err := s.TakeCall(t.Context(), "a", "g", 0, time.Hour, false, noon)
 		wantError(t, err, fleet.Internal)

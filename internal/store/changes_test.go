@@ -30,7 +30,7 @@ func waitForChange(t testing.TB, changes <-chan store.Change, wanted store.Chang
 	}
 }
 
-func TestChangesAreTold(t *testing.T) {
+func TestChangesArePublished(t *testing.T) {
 	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx, cancel := context.WithCancel(t.Context())
 		changes := s.Changes(ctx)
@@ -78,10 +78,10 @@ func TestSlowReaderLearnsThatItMissedSomething(t *testing.T) {
 
 func TestReplicasHearOfEachOthersChanges(t *testing.T) {
 	d := storetest.Postgres(t)
-	one, two := d.Open(t), d.Open(t)
-	here, there := one.Changes(t.Context()), two.Changes(t.Context())
+	item, two := d.Open(t), d.Open(t)
+	here, there := item.Changes(t.Context()), two.Changes(t.Context())
 	waitForChange(t, there, store.Change{}) // the second replica is listening now
-	a := mustAccount(t, one, "a")
+	a := mustAccount(t, item, "a")
 	waitForChange(t, here, store.Change{Table: "accounts", ID: a.ID})
 	waitForChange(t, there, store.Change{Table: "accounts", ID: a.ID})
 }

@@ -10,25 +10,25 @@ import (
 // faultRetention is how long a fault is kept after it has ended.
 const faultRetention = 90 * 24 * time.Hour
 
-// troubleStatus lists the columns that change while a trouble lasts.
-func troubleStatus(t *fleet.Fault) columns {
+// faultStatusColumns lists the columns that change while a fault lasts.
+func faultStatusColumns(f *fleet.Fault) columns {
 	return columns{
-		{"why", &t.Reason},
-		{"urgent", &t.Urgent},
-		{"hint", jsonScanner{&t.Hint}},
-		{"stage", &t.Stage},
+		{"why", &f.Reason},
+		{"urgent", &f.Urgent},
+		{"hint", jsonAdapter{&f.Hint}},
+		{"stage", &f.Stage},
 	}
 }
 
-func faultColumns(t *fleet.Fault) columns {
-	return append(troubleStatus(t), columns{
-		{"id", &t.ID},
-		{"cluster_id", &t.ClusterID},
-		{"server_id", &t.ServerID},
-		{"node", &t.Node},
-		{"look", &t.Check},
-		{"since", timeScanner{&t.Since}},
-		{"until", timeScanner{&t.Until}},
+func faultColumns(f *fleet.Fault) columns {
+	return append(faultStatusColumns(f), columns{
+		{"id", &f.ID},
+		{"cluster_id", &f.ClusterID},
+		{"server_id", &f.ServerID},
+		{"node", &f.Node},
+		{"look", &f.Check},
+		{"since", timeAdapter{&f.Since}},
+		{"until", timeAdapter{&f.Until}},
 	}...)
 }
 
@@ -70,7 +70,7 @@ func (s *Store) UpdateFaults(ctx context.Context, clusterID string, begun, chang
 			}
 		}
 		for _, v := range changed {
-			if _, err := t.update(ctx, "troubles", v.ID, troubleStatus(&v)); err != nil {
+			if _, err := t.update(ctx, "troubles", v.ID, faultStatusColumns(&v)); err != nil {
 				return err
 			}
 		}

@@ -15,9 +15,9 @@ func clusterSettings(c *fleet.Cluster) columns {
 		{"endpoint", &c.Endpoint},
 		{"talos_version", &c.TalosVersion},
 		{"kubernetes_version", &c.KubernetesVersion},
-		{"config_id", nullStringScanner{&c.ConfigID}},
-		{"schematic_id", nullStringScanner{&c.SchematicID}},
-		{"vswitch_id", nullStringScanner{&c.VSwitchID}},
+		{"config_id", nullStringAdapter{&c.ConfigID}},
+		{"schematic_id", nullStringAdapter{&c.SchematicID}},
+		{"vswitch_id", nullStringAdapter{&c.VSwitchID}},
 		{"private_network", &c.PrivateNetwork},
 		{"private_mtu", &c.PrivateMTU},
 		{"disk_policy", &c.DiskPolicy},
@@ -32,20 +32,20 @@ func (s *Store) clusterInsertColumns(c *fleet.Cluster) columns {
 	return append(clusterSettings(c), columns{
 		{"id", &c.ID},
 		s.secretColumn("clusters", "secrets", &c.ID, &c.Secrets),
-		{"created_at", timeScanner{&c.CreatedAt}},
+		{"created_at", timeAdapter{&c.CreatedAt}},
 		{"bootstrap_server_id", &c.BootstrapServerID},
-		{"bootstrapped_at", timeScanner{&c.BootstrappedAt}},
+		{"bootstrapped_at", timeAdapter{&c.BootstrappedAt}},
 	}...)
 }
 
 func clusterUpdateColumns(c *fleet.Cluster) columns {
-	return append(clusterSettings(c), aheadColumn(c))
+	return append(clusterSettings(c), kubernetesUpgradeColumn(c))
 }
 
 func (s *Store) clusterColumns(c *fleet.Cluster) columns {
 	return append(s.clusterInsertColumns(c), columns{
-		aheadColumn(c),
-		{"health", jsonScanner{&c.Health}},
+		kubernetesUpgradeColumn(c),
+		{"health", jsonAdapter{&c.Health}},
 		s.secretColumn("clusters", "accepts", &c.ID, &c.AcceptedSecrets),
 		{"former", &c.FormerCAs},
 	}...)
@@ -135,7 +135,7 @@ func (s *Store) RemoveCluster(ctx context.Context, id string) error {
 			return err
 		}
 		for owner, scope := range map[string]fleet.Scope{id: fleet.ScopeCluster, fleet.RoleOwnerID(id, fleet.ControlPlane): fleet.ScopeRole, fleet.RoleOwnerID(id, fleet.Worker): fleet.ScopeRole} {
-			if err := removeLayers(ctx, t, scope, owner); err != nil {
+			if err := removeLayer(ctx, t, scope, owner); err != nil {
 				return err
 			}
 		}
@@ -211,7 +211,7 @@ func (s *Store) MarkBootstrapped(ctx context.Context, clusterID string, at time.
 func (s *Store) SetClusterHealth(ctx context.Context, clusterID string, h fleet.ClusterHealth) error {
 	return s.write(ctx, "note the health of cluster "+clusterID, func(t *tx) error {
 		n, err := rowsAffected(t.ExecContext(ctx, `UPDATE clusters SET health = $2 WHERE id = $1`, clusterID, mustJSON(h)))
-		t.notifyOnly("clusters", clusterID)
+		t.markChangedForReaders("clusters", clusterID)
 		return requireRow(n, err, "cluster", clusterID)
 	})
 }

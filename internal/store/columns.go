@@ -11,7 +11,7 @@ import (
 // column pairs the name of an SQL column with its Go value. Each record has a function that lists its columns, and
 // SELECT, INSERT and UPDATE are built from that list.
 //
-// The value is a pointer to a field, or an adapter around one, such as timeScanner or jsonScanner. A column that is only
+// The value is a pointer to a field, or an adapter around one, such as timeAdapter or jsonAdapter. A column that is only
 // written may have a plain value or an expression. A column that is only read may have an SQL expression as its name.
 // Columns are scanned in order, so an adapter may use the fields before it.
 type column struct {
@@ -29,8 +29,8 @@ type expression struct {
 
 func expr(sql string, args ...any) expression { return expression{sql, args} }
 
-// ifSet returns a column that keeps its stored value when value is nil.
-func ifSet(name string, value any) column {
+// columnIfSet returns a column that keeps its stored value when value is nil.
+func columnIfSet(name string, value any) column {
 	return column{name, expr("COALESCE($?, "+name+")", value)}
 }
 
@@ -46,7 +46,7 @@ func (s *Store) secretTextColumn(table, name string, key, field *string) column 
 
 // selectAll reads records with the columns that columnsOf lists. from is the rest of the query after FROM.
 func selectAll[T any](ctx context.Context, q queryer, columnsOf func(*T) columns, from string, args ...any) ([]T, error) {
-	// All rows are scanned into one record and copied, so the columns are built once a query.
+	// All rows are scanned into one record and copied, so the columns are built once per query.
 	var record, zero T
 	cols := columnsOf(&record)
 	fields := make([]any, len(cols))

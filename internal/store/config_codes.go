@@ -31,31 +31,31 @@ const maxFetches = 5
 // FetchesExhausted reports whether the machine got its config and keeps fetching it, which means that it cannot use it.
 func (c *ConfigCode) FetchesExhausted() bool { return !c.ServedAt.IsZero() && c.Attempts >= maxFetches }
 
-func configCodeColumns(a *ConfigCode) columns {
+func configCodeColumns(code *ConfigCode) columns {
 	return columns{
-		{"id", &a.ID},
-		{"server_id", &a.ServerID},
-		{"operation_id", &a.OperationID},
-		{"code_hash", &a.CodeHash},
-		{"uuid", &a.UUID},
-		{"armed_at", timeScanner{&a.CreatedAt}},
-		{"expires_at", timeScanner{&a.ExpiresAt}},
-		{"served_at", timeScanner{&a.ServedAt}},
-		{"served_to", &a.ServedTo},
-		{"attempts", &a.Attempts},
-		{"no_code", &a.NoCode},
-		{"refusal", &a.Refusal},
+		{"id", &code.ID},
+		{"server_id", &code.ServerID},
+		{"operation_id", &code.OperationID},
+		{"code_hash", &code.CodeHash},
+		{"uuid", &code.UUID},
+		{"armed_at", timeAdapter{&code.CreatedAt}},
+		{"expires_at", timeAdapter{&code.ExpiresAt}},
+		{"served_at", timeAdapter{&code.ServedAt}},
+		{"served_to", &code.ServedTo},
+		{"attempts", &code.Attempts},
+		{"no_code", &code.NoCode},
+		{"refusal", &code.Refusal},
 	}
 }
 
 // CreateConfigCode lets a machine fetch a server's config. It replaces the server's earlier code.
-func (s *Store) CreateConfigCode(ctx context.Context, a ConfigCode) (ConfigCode, error) {
-	s.fillIDAndTime(&a.ID, &a.CreatedAt)
-	a.UUID = strings.ToLower(a.UUID)
-	a.ServedAt, a.ServedTo, a.Attempts, a.Refusal = time.Time{}, "", 0, ""
-	return a, s.write(ctx, "arm server "+a.ServerID, func(t *tx) error {
-		err := t.upsert(ctx, "arms", "server_id", nil, configCodeColumns(&a))
-		t.markChanged("arms", a.ID)
+func (s *Store) CreateConfigCode(ctx context.Context, code ConfigCode) (ConfigCode, error) {
+	s.fillIDAndTime(&code.ID, &code.CreatedAt)
+	code.UUID = strings.ToLower(code.UUID)
+	code.ServedAt, code.ServedTo, code.Attempts, code.Refusal = time.Time{}, "", 0, ""
+	return code, s.write(ctx, "arm server "+code.ServerID, func(t *tx) error {
+		err := t.upsert(ctx, "arms", "server_id", nil, configCodeColumns(&code))
+		t.markChanged("arms", code.ID)
 		return err
 	})
 }
@@ -95,12 +95,12 @@ func (s *Store) RecordRefusedFetch(ctx context.Context, id, reason string) error
 }
 
 // ExtendConfigCode postpones the expiry of a code. It does nothing if the code was deleted, served or replaced.
-func (s *Store) ExtendConfigCode(ctx context.Context, a ConfigCode, until time.Time) error {
-	return s.write(ctx, "extend the time of server "+a.ServerID, func(t *tx) error {
+func (s *Store) ExtendConfigCode(ctx context.Context, code ConfigCode, until time.Time) error {
+	return s.write(ctx, "extend the time of server "+code.ServerID, func(t *tx) error {
 		n, err := rowsAffected(t.ExecContext(ctx, `
-			UPDATE arms SET expires_at = $2 WHERE id = $1 AND served_at = 0 AND expires_at < $2`, a.ID, toMicros(until)))
+			UPDATE arms SET expires_at = $2 WHERE id = $1 AND served_at = 0 AND expires_at < $2`, code.ID, toMicros(until)))
 		if n > 0 {
-			t.markChanged("arms", a.ID)
+			t.markChanged("arms", code.ID)
 		}
 		return err
 	})

@@ -9,23 +9,23 @@ import (
 const configsJoinContents = `configs JOIN layers ON layers.scope = 'config' AND layers.owner_id = configs.id
 	LEFT JOIN config_contents ON config_contents.revision = layers.revision`
 
-// configIdentity lists the columns of the table configs. The rest of a config is its layer.
-func configIdentity(c *fleet.Config) columns {
+// configTableColumns lists the columns of the table configs. The rest of a config is its layer.
+func configTableColumns(c *fleet.Config) columns {
 	return columns{
 		{"id", &c.ID},
 		{"name", &c.Name},
-		{"created_at", timeScanner{&c.CreatedAt}},
+		{"created_at", timeAdapter{&c.CreatedAt}},
 	}
 }
 
 // configColumns lists the columns of configsJoinContents.
 func (s *Store) configColumns(c *fleet.Config) columns {
-	return append(configIdentity(c), columns{
-		{"layers.revision", nullStringScanner{&c.Revision}},
-		{"draft", nullStringScanner{&c.Draft}},
+	return append(configTableColumns(c), columns{
+		{"layers.revision", nullStringAdapter{&c.Revision}},
+		{"draft", nullStringAdapter{&c.Draft}},
 		{"draft_base", &c.DraftBase},
 		// A config that has only a draft was never saved.
-		{"CASE WHEN saved_at = 0 THEN created_at ELSE saved_at END", timeScanner{&c.UpdatedAt}},
+		{"CASE WHEN saved_at = 0 THEN created_at ELSE saved_at END", timeAdapter{&c.UpdatedAt}},
 		s.contentsColumn(&c.Revision, &c.Contents),
 	}...)
 }
@@ -42,7 +42,7 @@ func (s *Store) CreateConfig(ctx context.Context, c fleet.Config, actor string) 
 // CreateConfig is like Store.CreateConfig, within the edit. save gives the actor, the reason, and whether it is a draft.
 func (e *Edit) CreateConfig(ctx context.Context, c fleet.Config, save LayerEdit) (fleet.Config, error) {
 	e.s.fillIDAndTime(&c.ID, &c.CreatedAt)
-	err := e.t.insert(ctx, "configs", configIdentity(&c))
+	err := e.t.insert(ctx, "configs", configTableColumns(&c))
 	if err != nil {
 		return c, wrapNameTaken(err, "config", c.Name)
 	}
@@ -97,7 +97,7 @@ func (s *Store) Configs(ctx context.Context) ([]fleet.Config, error) {
 
 // RemoveConfig deletes a config; its revisions stay readable. If it is in use, a fleet.Conflict error names the users.
 func (e *Edit) RemoveConfig(ctx context.Context, id string) error {
-	if err := removeLayers(ctx, e.t, fleet.ScopeConfig, id); err != nil {
+	if err := removeLayer(ctx, e.t, fleet.ScopeConfig, id); err != nil {
 		return err
 	}
 	return e.t.removeUnlessUsed(ctx, "config", "configs", id, `DELETE FROM configs WHERE id = $1`, `

@@ -49,11 +49,11 @@ func (t *tx) lockCounterAt(ctx context.Context, name string, n int64) error {
 	if err != nil {
 		return err
 	}
-	var now int64
-	if err := t.QueryRowContext(ctx, `SELECT n FROM counters WHERE name = $1`, name).Scan(&now); err != nil {
+	var current int64
+	if err := t.QueryRowContext(ctx, `SELECT n FROM counters WHERE name = $1`, name).Scan(&current); err != nil {
 		return err
 	}
-	if now != n {
+	if current != n {
 		return ErrStale
 	}
 	return nil
@@ -64,7 +64,7 @@ func (t *tx) bumpCounters(ctx context.Context) error {
 	for _, c := range []struct {
 		name    string
 		changed bool
-	}{{"assignments", t.assignments}, {"records", t.records}} { // always in this order, to avoid deadlocks
+	}{{"assignments", t.assignmentsChanged}, {"records", t.recordsChanged}} { // always in this order, to avoid deadlocks
 		if !c.changed {
 			continue
 		}

@@ -44,11 +44,11 @@ func (s *Store) wrapError(action string, err error) error {
 // unavailableReason returns why the database is unusable at the moment, with a hint. It returns "" for other errors.
 func (s *Store) unavailableReason(err error) (reason, hint string) {
 	const tryAgain = "it continues by itself when the database answers again"
-	const room = "make room on its disk; nothing that was stored is lost"
+	const freeSpace = "make room on its disk; nothing that was stored is lost"
 	if e, ok := errors.AsType[*sqlite.Error](err); ok {
 		switch e.Code() & 0xff {
 		case sqlite3.SQLITE_FULL:
-			return "disk full", room
+			return "disk full", freeSpace
 		case sqlite3.SQLITE_BUSY, sqlite3.SQLITE_LOCKED:
 			return "is held by another program", "only one talos-manager may use a SQLite database; several need Postgres"
 		case sqlite3.SQLITE_IOERR, sqlite3.SQLITE_CANTOPEN, sqlite3.SQLITE_READONLY:
@@ -62,7 +62,7 @@ func (s *Store) unavailableReason(err error) (reason, hint string) {
 	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
 		switch {
 		case e.Code == "53100":
-			return "disk full", room
+			return "disk full", freeSpace
 		case e.Code == "53300":
 			return "has no connection left", "raise max_connections, or lower pool_max_conns in DATABASE_URL"
 		case e.Code == "40001", e.Code == "40P01":
@@ -142,8 +142,8 @@ var nameQueries = map[string]string{
 // suggestSimilarNames adds a "did you mean" hint to a NotFound error.
 func (s *Store) suggestSimilarNames(ctx context.Context, err error, kind, ref string) error {
 	if query := nameQueries[kind]; query != "" && fleet.KindOf(err) == fleet.NotFound {
-		names, failed := queryAll(ctx, s.reader, scanText, query)
-		if near := fleet.SimilarWords(ref, names); failed == nil && len(near) > 0 {
+		names, queryErr := queryAll(ctx, s.reader, scanText, query)
+		if near := fleet.SimilarWords(ref, names); queryErr == nil && len(near) > 0 {
 			return fleet.Errorf(fleet.NotFound, "%w", err).WithHint("did you mean %s?", strings.Join(near, " or "))
 		}
 	}

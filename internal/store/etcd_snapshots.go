@@ -106,15 +106,15 @@ func snapshotNotFoundError(id string) error {
 	return fleet.Errorf(fleet.NotFound, "there is no snapshot %s of etcd: one is kept for %s", id, fleet.FormatDuration(snapshotRetention))
 }
 
-func snapshotColumns(e *fleet.EtcdSnapshot) columns {
+func snapshotColumns(snapshot *fleet.EtcdSnapshot) columns {
 	return columns{
-		{"id", &e.ID},
-		{"cluster_id", &e.ClusterID},
-		{"source", &e.Source},
-		{"revision", &e.Revision},
-		{"size", &e.Size},
-		{"hashed", intBool{&e.HasChecksum}},
-		{"made_at", timeScanner{&e.MadeAt}},
+		{"id", &snapshot.ID},
+		{"cluster_id", &snapshot.ClusterID},
+		{"source", &snapshot.Source},
+		{"revision", &snapshot.Revision},
+		{"size", &snapshot.Size},
+		{"hashed", intBool{&snapshot.HasChecksum}},
+		{"made_at", timeAdapter{&snapshot.MadeAt}},
 	}
 }
 
@@ -147,20 +147,20 @@ type snapshotReader struct {
 	snapshot fleet.EtcdSnapshot
 	next     int
 	read     int64
-	part     []byte
+	unread   []byte
 }
 
-func (p *snapshotReader) Read(into []byte) (int, error) {
-	if len(p.part) == 0 {
-		if p.read == p.snapshot.Size {
+func (r *snapshotReader) Read(into []byte) (int, error) {
+	if len(r.unread) == 0 {
+		if r.read == r.snapshot.Size {
 			return 0, io.EOF
 		}
-		if err := p.loadNextPiece(); err != nil {
+		if err := r.loadNextPiece(); err != nil {
 			return 0, err
 		}
 	}
-	n := copy(into, p.part)
-	p.part, p.read = p.part[n:], p.read+int64(n)
+	n := copy(into, r.unread)
+	r.unread, r.read = r.unread[n:], r.read+int64(n)
 	return n, nil
 }
 
@@ -175,6 +175,6 @@ func (p *snapshotReader) loadNextPiece() error {
 	if len(all) == 0 {
 		return snapshotNotFoundError(p.snapshot.ID)
 	}
-	p.part, p.next = all[0], p.next+1
+	p.unread, p.next = all[0], p.next+1
 	return nil
 }

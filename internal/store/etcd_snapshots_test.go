@@ -25,14 +25,14 @@ func TestASnapshotOfEtcdIsKeptForAWhile(t *testing.T) {
 		data := make([]byte, 2<<20+17)
 		_, _ = rand.NewChaCha8([32]byte{}).Read(data)
 
-		kept := must(s.SaveEtcdSnapshot(t.Context(), fleet.EtcdSnapshot{ClusterID: c.ID, Source: "cp-1", Revision: 7, HasChecksum: true}, iotest.HalfReader(bytes.NewReader(data))))(t)
+		stored := must(s.SaveEtcdSnapshot(t.Context(), fleet.EtcdSnapshot{ClusterID: c.ID, Source: "cp-1", Revision: 7, HasChecksum: true}, iotest.HalfReader(bytes.NewReader(data))))(t)
 		cut := io.MultiReader(bytes.NewReader(data[:2<<20]), iotest.ErrReader(errors.New("cut off")))
 		if _, err := s.SaveEtcdSnapshot(t.Context(), fleet.EtcdSnapshot{ClusterID: c.ID}, cut); err == nil {
 			t.Error("a snapshot that was cut off was kept")
 		}
 		all := must(s.EtcdSnapshots(t.Context(), c.ID))(t)
-		if len(all) != 1 || all[0] != kept || kept.Size != int64(len(data)) || kept.Revision != 7 || !kept.HasChecksum {
-			t.Fatalf("there are %+v, kept was %+v", all, kept)
+		if len(all) != 1 || all[0] != stored || stored.Size != int64(len(data)) || stored.Revision != 7 || !stored.HasChecksum {
+			t.Fatalf("there are %+v, kept was %+v", all, stored)
 		}
 
 		s.Close()
@@ -40,7 +40,7 @@ func TestASnapshotOfEtcdIsKeptForAWhile(t *testing.T) {
 		d.Options.Box = seal.NewBox(seal.NewKey(), old)
 		s = d.Open(t)
 		must(s.Reseal(t.Context()))(t)
-		if got := must(io.ReadAll(s.OpenEtcdSnapshot(t.Context(), kept)))(t); !bytes.Equal(got, data) {
+		if got := must(io.ReadAll(s.OpenEtcdSnapshot(t.Context(), stored)))(t); !bytes.Equal(got, data) {
 			t.Errorf("%d bytes came back as %d others", len(data), len(got))
 		}
 
@@ -49,7 +49,7 @@ func TestASnapshotOfEtcdIsKeptForAWhile(t *testing.T) {
 			t.Helper()
 			_, _, err := s.Prune(t.Context(), now.Add(-365*24*time.Hour), 100)
 			must(0, err)(t)
-			_, err = s.EtcdSnapshot(t.Context(), kept.ID)
+			_, err = s.EtcdSnapshot(t.Context(), stored.ID)
 			return err != nil
 		}
 		ended := func(kind, step string, state fleet.OperationState) {
@@ -73,10 +73,10 @@ func TestASnapshotOfEtcdIsKeptForAWhile(t *testing.T) {
 			t.Error("it is there after 15 days")
 		}
 		next := must(s.SaveEtcdSnapshot(t.Context(), fleet.EtcdSnapshot{ClusterID: c.ID}, bytes.NewReader(data[:5])))(t)
-		_, err := s.EtcdSnapshot(t.Context(), kept.ID)
+		_, err := s.EtcdSnapshot(t.Context(), stored.ID)
 		wantError(t, err, fleet.NotFound, "kept for")
-		_, err = io.ReadAll(s.OpenEtcdSnapshot(t.Context(), kept))
-		wantError(t, err, fleet.NotFound, kept.ID)
+		_, err = io.ReadAll(s.OpenEtcdSnapshot(t.Context(), stored))
+		wantError(t, err, fleet.NotFound, stored.ID)
 		must(0, s.RemoveCluster(t.Context(), c.ID))(t)
 		_, err = s.EtcdSnapshot(t.Context(), next.ID)
 		wantError(t, err, fleet.NotFound, next.ID)

@@ -11,7 +11,7 @@ import (
 func eventColumns(e *fleet.Event) columns {
 	return columns{
 		{"id", &e.ID},
-		{"at", timeScanner{&e.At}},
+		{"at", timeAdapter{&e.At}},
 		{"actor", &e.Actor},
 		{"verb", &e.Verb},
 		{"subject", &e.Subject},

@@ -19,7 +19,7 @@ func (s *Store) SetFacts(ctx context.Context, id string, facts fleet.Facts) erro
 			{"cores", cores},
 			{"memory_bytes", memory},
 			{"disk_bytes", disks},
-			ifSet("architecture", nullIfEmpty(string(facts.Architecture))),
+			columnIfSet("architecture", nullIfEmpty(string(facts.Architecture))),
 		})
 		if err := requireRow(n, err, "server", id); err != nil {
 			return err
@@ -74,10 +74,10 @@ func setSerials(ctx context.Context, t *tx, id string, facts fleet.Facts) error 
 
 // ServersBySerial lists the servers with a board or disk whose serial number has this prefix, ignoring case.
 func (s *Store) ServersBySerial(ctx context.Context, prefix string, limit int) ([]fleet.Server, error) {
-	begins := encodeSerial(prefix)
+	encoded := encodeSerial(prefix)
 	all, err := selectAll(ctx, s.reader, serverColumns, `servers
 		WHERE id IN (SELECT server_id FROM server_serials WHERE serial >= $1 AND serial < $2) ORDER BY `+s.sortKeySQL("name")+`, id LIMIT $3`,
-		begins, begins+"g", limit) // g sorts after every hex digit
+		encoded, encoded+"g", limit) // g sorts after every hex digit
 	return all, s.wrapError("look for servers with serial number "+prefix, err)
 }
 
@@ -89,7 +89,7 @@ func (s *Store) forEachFacts(ctx context.Context, t *tx, fn func(id string, fact
 	}
 	for _, id := range ids { // one at a time, because all facts together are large
 		var facts fleet.Facts
-		if err := t.QueryRowContext(ctx, `SELECT facts FROM servers WHERE id = $1`, id).Scan(jsonScanner{&facts}); err != nil {
+		if err := t.QueryRowContext(ctx, `SELECT facts FROM servers WHERE id = $1`, id).Scan(jsonAdapter{&facts}); err != nil {
 			return err
 		}
 		if err := fn(id, facts); err != nil {

@@ -10,7 +10,7 @@ const gateColumns = `cluster_id, name, gate, created_at`
 
 func scanGate(r row) (g fleet.Gate, err error) {
 	var cluster, name string
-	err = r.Scan(&cluster, &name, jsonScanner{&g}, timeScanner{&g.CreatedAt})
+	err = r.Scan(&cluster, &name, jsonAdapter{&g}, timeAdapter{&g.CreatedAt})
 	g.ClusterID, g.Name = cluster, name
 	return g, err
 }

@@ -15,7 +15,7 @@ const grantColumns = `id, cluster_id, what, at, until`
 
 func scanGrant(r row) (g fleet.Grant, err error) {
 	var id, cluster string
-	err = r.Scan(&id, &cluster, jsonScanner{&g}, timeScanner{&g.At}, timeScanner{&g.ExpiresAt})
+	err = r.Scan(&id, &cluster, jsonAdapter{&g}, timeAdapter{&g.At}, timeAdapter{&g.ExpiresAt})
 	g.ID, g.ClusterID = id, cluster
 	return g, err
 }
@@ -45,9 +45,9 @@ func (s *Store) AddGrant(ctx context.Context, g fleet.Grant) error {
 
 // ExpireGrants expires the grants for the given APIs that were issued up to before, the time of a CA change. It returns how many
 // it expired.
-func (s *Store) ExpireGrants(ctx context.Context, clusterID string, apis []fleet.API, before time.Time) (ended int, err error) {
+func (s *Store) ExpireGrants(ctx context.Context, clusterID string, apis []fleet.API, before time.Time) (expired int, err error) {
 	err = s.write(ctx, "end the access that was given before", func(t *tx) error {
-		ended = 0
+		expired = 0
 		all, err := queryAll(ctx, t, scanGrant, `SELECT `+grantColumns+` FROM grants WHERE cluster_id = $1 AND at <= $2 AND until > $3`, clusterID, toMicros(before), toMicros(s.now()))
 		if err != nil {
 			return err
@@ -59,10 +59,10 @@ func (s *Store) ExpireGrants(ctx context.Context, clusterID string, apis []fleet
 			if _, err := t.ExecContext(ctx, `UPDATE grants SET until = $2 WHERE id = $1`, g.ID, toMicros(s.now())); err != nil {
 				return err
 			}
-			ended++
+			expired++
 		}
 		t.markChanged("clusters", clusterID)
 		return nil
 	})
-	return ended, err
+	return expired, err
 }

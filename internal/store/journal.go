@@ -37,10 +37,10 @@ func (s *Store) wrapBusyError(ctx context.Context, op fleet.Operation, err error
 	if !isUniqueViolation(err) {
 		return err
 	}
-	other, found, lookErr := s.findConflictingOperation(ctx, op)
+	other, found, findErr := s.findConflictingOperation(ctx, op)
 	switch {
-	case lookErr != nil:
-		return lookErr
+	case findErr != nil:
+		return findErr
 	case !found:
 		return fleet.Errorf(fleet.Conflict, "operation %s exists already, or the one in its way ended this moment", op.ID).
 			WithHint("try again")
@@ -129,9 +129,9 @@ func (s *Store) toDBClock(ctx context.Context, q queryer, at time.Time) (time.Ti
 	if s.pool == nil {
 		return at, nil
 	}
-	ours, theirs := s.now(), time.Time{}
-	err := q.QueryRowContext(ctx, `SELECT (EXTRACT(EPOCH FROM clock_timestamp()) * 1000000)::bigint`).Scan(timeScanner{&theirs})
-	return at.Add(theirs.Sub(ours)), err
+	localNow, dbNow := s.now(), time.Time{}
+	err := q.QueryRowContext(ctx, `SELECT (EXTRACT(EPOCH FROM clock_timestamp()) * 1000000)::bigint`).Scan(timeAdapter{&dbNow})
+	return at.Add(dbNow.Sub(localNow)), err
 }
 
 // ClaimOperation claims an operation for one slice, or returns workflow.ErrNotDue. TakenOver is set if the previous slice ended
@@ -139,7 +139,7 @@ func (s *Store) toDBClock(ctx context.Context, q queryer, at time.Time) (time.Ti
 func (s *Store) ClaimOperation(ctx context.Context, id, holder string, now time.Time, lease time.Duration) (workflow.Claim, error) {
 	var c workflow.Claim
 	err := s.write(ctx, "claim operation "+id, func(t *tx) error {
-		h, err := s.readJournalRow(ctx, t, id)
+		r, err := s.readJournalRow(ctx, t, id)
 		if err != nil {
 			return err
 		}
@@ -147,28 +147,28 @@ func (s *Store) ClaimOperation(ctx context.Context, id, holder string, now time.
 		if err != nil {
 			return err
 		}
-		if h.leaseUntil.After(dbNow.Add(lease + fleet.MaxClockSkew)) {
-			return s.shortenLease(ctx, t, h, dbNow.Add(lease))
+		if r.leaseUntil.After(dbNow.Add(lease + fleet.MaxClockSkew)) {
+			return s.shortenLease(ctx, t, r, dbNow.Add(lease))
 		}
-		if !h.isDue(now, dbNow) {
+		if !r.isDue(now, dbNow) {
 			return workflow.ErrNotDue
 		}
-		if busy, err := isCancelledStepRunning(ctx, t, h.op, dbNow); busy || err != nil {
+		if busy, err := isCancelledStepRunning(ctx, t, r.op, dbNow); busy || err != nil {
 			return cmp.Or(err, workflow.ErrNotDue)
 		}
-		taken, err := rowsAffected(t.ExecContext(ctx, `
+		updated, err := rowsAffected(t.ExecContext(ctx, `
 			UPDATE operations SET state = 'running', revision = revision + 1, holder = $1, lease_until = $2, updated_at = $3
 			WHERE id = $4 AND revision = $5 AND state = $6 AND lease_until = $7`,
-			holder, toMicros(dbNow.Add(lease)), toMicros(now), id, h.revision, h.op.State, toMicros(h.leaseUntil)))
+			holder, toMicros(dbNow.Add(lease)), toMicros(now), id, r.revision, r.op.State, toMicros(r.leaseUntil)))
 		if err != nil {
 			return err
 		}
-		if taken == 0 {
+		if updated == 0 {
 			return workflow.ErrNotDue // another replica was faster
 		}
 		c = workflow.Claim{
-			Operation: h.op, Input: h.input, Revision: h.revision + 1,
-			TakenOver: h.op.State == fleet.Running && h.holder != "",
+			Operation: r.op, Input: r.input, Revision: r.revision + 1,
+			TakenOver: r.op.State == fleet.Running && r.holder != "",
 		}
 		c.Operation.State = fleet.Running
 		c.Operation.UpdatedAt = now.UTC()
@@ -188,15 +188,15 @@ func (s *Store) ClaimOperation(ctx context.Context, id, holder string, now time.
 
 // shortenLease caps a lease that was written before the clock was set back. Its holder is either dead or will be done within one
 // full lease.
-func (s *Store) shortenLease(ctx context.Context, t *tx, h journalRow, until time.Time) error {
+func (s *Store) shortenLease(ctx context.Context, t *tx, r journalRow, until time.Time) error {
 	_, err := t.ExecContext(ctx, `UPDATE operations SET lease_until = $1 WHERE id = $2 AND revision = $3 AND lease_until = $4`,
-		toMicros(until), h.op.ID, h.revision, toMicros(h.leaseUntil))
+		toMicros(until), r.op.ID, r.revision, toMicros(r.leaseUntil))
 	return err
 }
 
 // readJournalRow reads an operation without its steps.
 func (s *Store) readJournalRow(ctx context.Context, q queryer, id string) (journalRow, error) {
-	all, err := selectAll(ctx, q, s.heldColumns, `operations WHERE id = $1`, id)
+	all, err := selectAll(ctx, q, s.journalRowColumns, `operations WHERE id = $1`, id)
 	if err != nil {
 		return journalRow{}, err
 	}
@@ -206,12 +206,12 @@ func (s *Store) readJournalRow(ctx context.Context, q queryer, id string) (journ
 	return all[0], nil
 }
 
-func (s *Store) heldColumns(h *journalRow) columns {
-	return append(operationColumns(&h.op), columns{
-		s.secretColumn("operations", "input", &h.op.ID, &h.input),
-		{"revision", &h.revision},
-		{"holder", &h.holder},
-		{"lease_until", timeScanner{&h.leaseUntil}},
+func (s *Store) journalRowColumns(r *journalRow) columns {
+	return append(operationColumns(&r.op), columns{
+		s.secretColumn("operations", "input", &r.op.ID, &r.input),
+		{"revision", &r.revision},
+		{"holder", &r.holder},
+		{"lease_until", timeAdapter{&r.leaseUntil}},
 	}...)
 }
 
@@ -239,12 +239,12 @@ func (s *Store) WriteOperation(ctx context.Context, id string, revision int64, c
 
 // CheckRevision returns workflow.ErrFenced if the revision is no longer the claim's.
 func (s *Store) CheckRevision(ctx context.Context, id string, revision int64) error {
-	var now int64
-	err := s.reader.QueryRowContext(ctx, `SELECT revision FROM operations WHERE id = $1`, id).Scan(&now)
+	var current int64
+	err := s.reader.QueryRowContext(ctx, `SELECT revision FROM operations WHERE id = $1`, id).Scan(&current)
 	switch {
 	case errors.Is(err, sql.ErrNoRows):
 		return notFoundError("operation", id)
-	case err == nil && now != revision:
+	case err == nil && current != revision:
 		return workflow.ErrFenced
 	}
 	return s.wrapError("look at operation "+id, err)
@@ -260,30 +260,30 @@ func (s *Store) fencedError(ctx context.Context, t *tx, id string) error {
 
 // updateOperationRow applies c if the operation still has the revision, and returns the number of its last log line.
 func (s *Store) updateOperationRow(ctx context.Context, t *tx, id string, revision int64, c workflow.Change) (seq int64, ok bool, err error) {
-	question, facts := questionColumns(c.Question)
+	question, structured := encodeQuestion(c.Question)
 	cols := columns{
-		ifSet("state", nullIfEmpty(string(c.State))),
-		ifSet("step", c.Step),
-		ifSet("waiting_for", c.WaitingFor),
-		ifSet("wait_until", toMicrosPtr(c.WaitUntil)),
-		ifSet("question", question),
-		ifSet("asked", facts),
-		ifSet("answer", c.Answer),
-		ifSet("error", c.Error),
-		ifSet("hint", c.Hint),
-		ifSet("cause", causeColumn(&c)),
-		ifSet("done", c.Done),
-		ifSet("total", c.Total),
-		ifSet("unit", c.Unit),
-		ifSet("outcome", c.Outcome),
-		ifSet("finished_at", toMicrosPtr(c.Finished)),
+		columnIfSet("state", nullIfEmpty(string(c.State))),
+		columnIfSet("step", c.Step),
+		columnIfSet("waiting_for", c.WaitingFor),
+		columnIfSet("wait_until", toMicrosPtr(c.WaitUntil)),
+		columnIfSet("question", question),
+		columnIfSet("asked", structured),
+		columnIfSet("answer", c.Answer),
+		columnIfSet("error", c.Error),
+		columnIfSet("hint", c.Hint),
+		columnIfSet("cause", encodeCause(&c)),
+		columnIfSet("done", c.Done),
+		columnIfSet("total", c.Total),
+		columnIfSet("unit", c.Unit),
+		columnIfSet("outcome", c.Outcome),
+		columnIfSet("finished_at", toMicrosPtr(c.Finished)),
 		{"log_seq", expr("log_seq + $?", len(c.Log))},
 		{"updated_at", toMicros(s.now())},
 	}
 	if c.Release {
 		cols = append(cols, column{"holder", ""}, column{"lease_until", 0})
 	} else {
-		cols = append(cols, ifSet("lease_until", toMicrosPtr(c.Lease)))
+		cols = append(cols, columnIfSet("lease_until", toMicrosPtr(c.Lease)))
 	}
 
 	update, args := cols.updateWhere("operations", "id = $? AND revision = $?", id, revision)
@@ -308,14 +308,14 @@ func (s *Store) writeOperationDetails(ctx context.Context, t *tx, id string, seq
 		}
 	}
 	for name, value := range c.Values {
-		if err := s.writeValue(ctx, t, id, name, value); err != nil {
+		if err := s.writeOperationValue(ctx, t, id, name, value); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s *Store) writeValue(ctx context.Context, t *tx, id, name string, value []byte) error {
+func (s *Store) writeOperationValue(ctx context.Context, t *tx, id, name string, value []byte) error {
 	if value == nil {
 		_, err := t.ExecContext(ctx, `DELETE FROM operation_values WHERE operation_id = $1 AND name = $2`, id, name)
 		return err
@@ -356,19 +356,19 @@ func (s *Store) UpdateAndFence(ctx context.Context, id string, change func(fleet
 		if n == 0 {
 			return notFoundError("operation", id)
 		}
-		h, err := s.readJournalRow(ctx, t, id)
+		r, err := s.readJournalRow(ctx, t, id)
 		if err != nil {
 			return err
 		}
-		if h.op.Steps, err = readSteps(ctx, t, id); err != nil {
+		if r.op.Steps, err = readSteps(ctx, t, id); err != nil {
 			return err
 		}
-		op = h.op
+		op = r.op
 		c, err := change(op)
 		if err != nil {
 			return err
 		}
-		seq, _, err := s.updateOperationRow(ctx, t, id, h.revision, c)
+		seq, _, err := s.updateOperationRow(ctx, t, id, r.revision, c)
 		if err != nil {
 			return err
 		}

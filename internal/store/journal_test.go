@@ -381,7 +381,7 @@ func TestOperationsAreListed(t *testing.T) {
 				t.Errorf("%s (-want +got):\n%s", test.why, diff)
 			}
 		}
-		children := must(s.Children(t.Context(), ids[0]))(t)
+		children := must(s.ChildOperations(t.Context(), ids[0]))(t)
 		if len(children) != 3 || children[0].ID != ids[1] {
 			t.Errorf("children = %v, want three, oldest first", children)
 		}
@@ -421,7 +421,7 @@ func TestConcurrentWritesLoseNothing(t *testing.T) {
 
 // A lease from before the clock was set back lasts its normal length, not until the old time comes again, because its holder may
 // be dead. It is not revoked at once, because the holder may be working.
-func TestALeaseOutlivesNoClockThatIsSetBack(t *testing.T) {
+func TestSettingTheClockBackDoesNotExtendALease(t *testing.T) {
 	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		op := mustCreate(t, s, newOperation("s1", "", "server.install"))
 		mustClaim(t, s, op.ID, "dead", noon)
@@ -448,7 +448,7 @@ func TestALeaseOutlivesNoClockThatIsSetBack(t *testing.T) {
 }
 
 // Waits are stored as times. After the clock is set back by an hour, a one-minute wait must not last that hour.
-func TestAWaitOutlivesNoClockThatIsSetBack(t *testing.T) {
+func TestSettingTheClockBackDoesNotExtendAWait(t *testing.T) {
 	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		op := mustCreate(t, s, newOperation("s1", "", "server.install"))
 		now := time.Now()

@@ -26,22 +26,26 @@ func (s *Store) SetKubernetesVersions(ctx context.Context, old fleet.Cluster, ve
 	})
 }
 
-func encodeUpgrade(a fleet.KubernetesUpgrade) string {
-	if a.Version == "" {
+func encodeUpgrade(upgrade fleet.KubernetesUpgrade) string {
+	if upgrade.Version == "" {
 		return ""
 	}
-	return mustJSON(a)
+	return mustJSON(upgrade)
 }
 
-// aheadColumn returns the column of c.KubernetesUpgrade. It must be scanned after the Kubernetes versions.
-func aheadColumn(c *fleet.Cluster) column { return column{"kubernetes_ahead", aheadAdapter{c}} }
+// kubernetesUpgradeColumn returns the column of c.KubernetesUpgrade. It must be scanned after the Kubernetes versions.
+func kubernetesUpgradeColumn(c *fleet.Cluster) column {
+	return column{"kubernetes_ahead", kubernetesUpgradeAdapter{c}}
+}
 
-type aheadAdapter struct{ c *fleet.Cluster }
+type kubernetesUpgradeAdapter struct{ c *fleet.Cluster }
 
-func (a aheadAdapter) Scan(v any) error {
-	err := jsonScanner{&a.c.KubernetesUpgrade}.Scan(v)
+func (a kubernetesUpgradeAdapter) Scan(v any) error {
+	err := jsonAdapter{&a.c.KubernetesUpgrade}.Scan(v)
 	a.c.KubernetesUpgrade = a.c.WantedKubernetesUpgrade() // earlier releases left components marked as upgraded after an abandoned upgrade
 	return err
 }
 
-func (a aheadAdapter) Value() (driver.Value, error) { return encodeUpgrade(a.c.KubernetesUpgrade), nil }
+func (a kubernetesUpgradeAdapter) Value() (driver.Value, error) {
+	return encodeUpgrade(a.c.KubernetesUpgrade), nil
+}

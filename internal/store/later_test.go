@@ -28,7 +28,7 @@ func TestAConfigCodeIsExtendedUntilItIsServed(t *testing.T) {
 	})
 }
 
-func TestAnotherServerBootstrapsOnlyInPlaceOfTheOneThatIsLost(t *testing.T) {
+func TestBootstrapIsReassignedOnlyFromTheLostServer(t *testing.T) {
 	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		c := must(s.CreateCluster(ctx, fleet.Cluster{Name: "prod", Secrets: []byte("x")}))(t)

@@ -56,7 +56,7 @@ func (s *Store) contentsColumn(revision *string, c *fleet.Contents) column {
 }
 
 type contentsAdapter struct {
-	body     sealedScanner
+	body     sealedAdapter
 	contents *fleet.Contents
 }
 
@@ -90,10 +90,10 @@ func layerColumns(l *fleet.Layer) columns {
 	return columns{
 		{"scope", &l.Scope},
 		{"owner_id", &l.OwnerID},
-		{"revision", nullStringScanner{&l.Revision}},
-		{"draft", nullStringScanner{&l.Draft}},
+		{"revision", nullStringAdapter{&l.Revision}},
+		{"draft", nullStringAdapter{&l.Draft}},
 		{"draft_base", &l.DraftBase},
-		{"saved_at", timeScanner{&l.SavedAt}},
+		{"saved_at", timeAdapter{&l.SavedAt}},
 	}
 }
 
@@ -107,7 +107,7 @@ func revisionColumns(v *LayerRevision) columns {
 		{"verb", &v.Verb},
 		{"actor", &v.Actor},
 		{"why", &v.Reason},
-		{"saved_at", timeScanner{&v.At}},
+		{"saved_at", timeAdapter{&v.At}},
 	}
 }
 
@@ -254,7 +254,7 @@ func (e *Edit) writeLayer(ctx context.Context, l fleet.Layer, c LayerEdit, revis
 		{"position", expr("(SELECT COUNT(*) FROM layer_revisions WHERE scope = $? AND owner_id = $?)", l.Scope, l.OwnerID)},
 	}...))
 	e.t.markChanged(layerTable(l.Scope), l.OwnerID)
-	e.t.records = true
+	e.t.recordsChanged = true
 	return err
 }
 
@@ -279,8 +279,8 @@ func (s *Store) writeContents(ctx context.Context, t *tx, c fleet.Contents) (rev
 	return revision, err
 }
 
-// removeLayers deletes the current layer of an owner that is being removed. Its revisions are kept.
-func removeLayers(ctx context.Context, t *tx, scope fleet.Scope, owner string) error {
+// removeLayer deletes the current layer of an owner that is being removed. Its revisions are kept.
+func removeLayer(ctx context.Context, t *tx, scope fleet.Scope, owner string) error {
 	_, err := t.ExecContext(ctx, `DELETE FROM layers WHERE scope = $1 AND owner_id = $2`, scope, owner)
 	return err
 }

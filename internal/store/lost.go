@@ -6,9 +6,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-func lossColumns(l *fleet.LostRecord) columns {
+func lostRecordColumns(l *fleet.LostRecord) columns {
 	return columns{
-		{"lost_at", timeScanner{&l.At}},
+		{"lost_at", timeAdapter{&l.At}},
 		{"lost_cluster_id", &l.ClusterID},
 		{"lost_role", &l.Role},
 		{"lost_hostname", &l.Hostname},
@@ -26,7 +26,7 @@ func (e *Edit) SetLost(ctx context.Context, id string, loss fleet.LostRecord) er
 }
 
 func setLost(ctx context.Context, t *tx, id string, loss fleet.LostRecord) error {
-	n, err := t.update(ctx, "servers", id, lossColumns(&loss))
-	t.notifyOnly("servers", id)
+	n, err := t.update(ctx, "servers", id, lostRecordColumns(&loss))
+	t.markChangedForReaders("servers", id)
 	return requireRow(n, err, "server", id)
 }

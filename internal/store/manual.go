@@ -25,7 +25,7 @@ func (e *Edit) AddServer(ctx context.Context, v fleet.Server) (fleet.Server, err
 	v.SeenAt, v.State = v.CreatedAt, fleet.Known
 	v.Locked, v.Cancelled, v.VSwitchID, v.MissingAt = false, false, "", time.Time{} // only a provider reports these
 	e.t.markChanged("servers", v.ID)
-	err := e.t.insert(ctx, "servers", slices.Concat(serverIdentity(&v), serverListing(&v), columns{{"host_key", v.HostKey}}))
+	err := e.t.insert(ctx, "servers", slices.Concat(serverIdentityColumns(&v), serverListingColumns(&v), columns{{"host_key", v.HostKey}}))
 	return v, wrapNameTaken(err, "server at", v.ProviderID)
 }
 

@@ -10,13 +10,13 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-func TestAServerThatNobodyListsIsKeptAndMoved(t *testing.T) {
+func TestAManualServerIsStoredAndChangesItsAddress(t *testing.T) {
 	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		a := must(s.CreateAccount(t.Context(), fleet.Account{Name: "manual", Provider: fleet.Manual}))(t)
 		v := fleet.Server{AccountID: a.ID, Provider: fleet.Manual, ProviderID: "192.0.2.10:22", Name: "db-1", Architecture: fleet.AMD64, IPv4: "192.0.2.10", Power: fleet.PowerUnknown, HostKey: "SHA256:x"}
 		v = must(s.AddServer(t.Context(), v))(t)
-		if kept := must(s.Server(t.Context(), "db-1"))(t); kept.ID != v.ID || kept.HostKey != "SHA256:x" || kept.State != fleet.Known || !kept.SeenAt.Equal(v.SeenAt) || !kept.MissingAt.IsZero() {
-			t.Errorf("kept is %+v, added was %+v", kept, v)
+		if stored := must(s.Server(t.Context(), "db-1"))(t); stored.ID != v.ID || stored.HostKey != "SHA256:x" || stored.State != fleet.Known || !stored.SeenAt.Equal(v.SeenAt) || !stored.MissingAt.IsZero() {
+			t.Errorf("kept is %+v, added was %+v", stored, v)
 		}
 		twin := v
 		twin.ID, twin.Name = "", "db-2"
@@ -24,8 +24,8 @@ func TestAServerThatNobodyListsIsKeptAndMoved(t *testing.T) {
 		wantError(t, err, fleet.Conflict, "192.0.2.10:22")
 		v.ProviderID, v.IPv4, v.IPv6, v.HostKey = "[2001:db8::1]:22", "", "2001:db8::1", ""
 		must(0, s.SetManualAddress(t.Context(), v))(t)
-		if kept := must(s.Server(t.Context(), v.ID))(t); kept.Address() != "2001:db8::1" || kept.HostKey != "" || kept.ProviderID != v.ProviderID {
-			t.Errorf("kept is %+v", kept)
+		if stored := must(s.Server(t.Context(), v.ID))(t); stored.Address() != "2001:db8::1" || stored.HostKey != "" || stored.ProviderID != v.ProviderID {
+			t.Errorf("kept is %+v", stored)
 		}
 		op := fleet.Operation{ID: fleet.NewID(), Kind: "server.rescue", ServerID: v.ID, State: fleet.Waiting, CreatedAt: noon, UpdatedAt: noon}
 		must(0, s.CreateOperation(t.Context(), op, []byte("{}")))(t)
@@ -37,7 +37,7 @@ func TestAServerThatNobodyListsIsKeptAndMoved(t *testing.T) {
 	})
 }
 
-func TestBudgetsTellWhatIsUsed(t *testing.T) {
+func TestBudgetsReportUsedCalls(t *testing.T) {
 	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		used := func(group string, refill bool, at time.Duration, wantUsed int, wantBack time.Duration) {
 			t.Helper()
@@ -63,7 +63,7 @@ func TestBudgetsTellWhatIsUsed(t *testing.T) {
 	})
 }
 
-func TestStepTimesAreThoseOfWhatSucceeded(t *testing.T) {
+func TestStepTimesCoverOnlySuccessfulOperations(t *testing.T) {
 	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		a := must(s.CreateAccount(t.Context(), fleet.Account{Name: "manual", Provider: fleet.Manual}))(t)
 		v := must(s.AddServer(t.Context(), fleet.Server{AccountID: a.ID, Provider: fleet.Manual, ProviderID: "192.0.2.10:22", Name: "db-1"}))(t)

@@ -109,14 +109,14 @@ func (s *Store) migrateTables(ctx context.Context, to int) error {
 	if err != nil {
 		return err
 	}
-	at, err := s.schemaVersion(ctx)
+	current, err := s.schemaVersion(ctx)
 	if err != nil {
 		return err
 	}
-	if at > len(files) {
-		return s.newerDatabaseError(fmt.Sprintf("version %d of its tables, this program knows %d", at, len(files)))
+	if current > len(files) {
+		return s.newerDatabaseError(fmt.Sprintf("version %d of its tables, this program knows %d", current, len(files)))
 	}
-	for version := at + 1; version <= min(to, len(files)); version++ {
+	for version := current + 1; version <= min(to, len(files)); version++ {
 		if err := s.runMigration(ctx, version, files[version-1]); err != nil {
 			return err
 		}

@@ -49,7 +49,7 @@ func createOldSchema(t *testing.T, d storetest.Database, version int) *sql.DB {
 }
 
 // Migrations backfill new columns from stored facts: capacity in version 9, serial numbers and the bad-UUID flag in version 10.
-func TestColumnsAreFilledFromFactsOfBefore(t *testing.T) {
+func TestColumnsAreBackfilledFromFacts(t *testing.T) {
 	for _, version := range []int{8, 9} {
 		t.Run(fmt.Sprint("from version ", version), func(t *testing.T) {
 			storetest.EachUnmigrated(t, func(t *testing.T, d storetest.Database) {
@@ -101,7 +101,7 @@ func factsJSON(t *testing.T, f fleet.Facts) string {
 }
 
 // StateSince is backfilled from events. An earlier release that changes only the state meanwhile must not leave a wrong time.
-func TestSinceWhenComesFromEventsOfBefore(t *testing.T) {
+func TestStateSinceIsBackfilledFromEvents(t *testing.T) {
 	storetest.EachUnmigrated(t, func(t *testing.T, d storetest.Database) {
 		db, box := createOldSchema(t, d, 14), d.Options.Box
 		run := func(statement string, args ...any) {
@@ -138,7 +138,7 @@ func TestSinceWhenComesFromEventsOfBefore(t *testing.T) {
 }
 
 // Earlier releases stored versions as the user had typed them.
-func TestVersionsBecomeThoseOfNodes(t *testing.T) {
+func TestAMigrationNormalizesVersions(t *testing.T) {
 	storetest.EachUnmigrated(t, func(t *testing.T, d storetest.Database) {
 		db := createOldSchema(t, d, 32)
 		for name, versions := range map[string][5]string{
@@ -165,7 +165,7 @@ func TestVersionsBecomeThoseOfNodes(t *testing.T) {
 }
 
 // An earlier release that stops an operation writes no cause, so the stored cause belongs to another error.
-func TestACauseIsOfItsError(t *testing.T) {
+func TestAStaleCauseIsIgnored(t *testing.T) {
 	storetest.EachUnmigrated(t, func(t *testing.T, d storetest.Database) {
 		db := createOldSchema(t, d, 15)
 		s := d.Open(t)

@@ -17,9 +17,9 @@ const (
 )
 
 func scanNotice(r row) (n fleet.Notice, err error) {
-	var about string
-	err = r.Scan(&about, jsonScanner{&n}, timeScanner{&n.Since}, timeScanner{&n.Until})
-	n.Key = about
+	var key string
+	err = r.Scan(&key, jsonAdapter{&n}, timeAdapter{&n.Since}, timeAdapter{&n.Until})
+	n.Key = key
 	return n, err
 }
 
@@ -38,8 +38,8 @@ func (s *Store) UpdateNotices(ctx context.Context, current []fleet.Notice, resol
 				return err
 			}
 		}
-		for _, about := range resolvedKeys {
-			if _, err := t.ExecContext(ctx, `UPDATE notices SET until = $2 WHERE about = $1 AND until = 0`, about, toMicros(s.now())); err != nil {
+		for _, key := range resolvedKeys {
+			if _, err := t.ExecContext(ctx, `UPDATE notices SET until = $2 WHERE about = $1 AND until = 0`, key, toMicros(s.now())); err != nil {
 				return err
 			}
 		}
@@ -58,7 +58,7 @@ type SentNotice struct {
 }
 
 func scanSentNotice(r row) (t SentNotice, err error) {
-	return t, r.Scan(&t.Key, timeScanner{&t.SentAt}, timeScanner{&t.ResolvedSentAt}, &t.Severity)
+	return t, r.Scan(&t.Key, timeAdapter{&t.SentAt}, timeAdapter{&t.ResolvedSentAt}, &t.Severity)
 }
 
 func (s *Store) SentNotices(ctx context.Context, notifierID string) ([]SentNotice, error) {

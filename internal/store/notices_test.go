@@ -11,7 +11,7 @@ import (
 )
 
 // Exactly one of several replicas sends a new notice, a worse one, and its end.
-func TestOneReplicaTells(t *testing.T) {
+func TestOnlyOneReplicaSendsANotice(t *testing.T) {
 	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		people := must(s.CreateNotifier(t.Context(), fleet.Notifier{Name: "people", Kind: fleet.Slack, Address: "https://chat.example.com/x"}))(t)
 		disk := fleet.Notice{Key: "trouble/1", Text: "/var is 86 % full", Since: time.Now().UTC().Truncate(time.Second)}
@@ -51,7 +51,7 @@ func TestOneReplicaTells(t *testing.T) {
 }
 
 // Notices that a release without severities has sent are not sent again.
-func TestWhatWasToldByAnEarlierReleaseIsNotToldAgain(t *testing.T) {
+func TestNoticesSentByAnEarlierReleaseAreNotResent(t *testing.T) {
 	storetest.EachUnmigrated(t, func(t *testing.T, d storetest.Database) {
 		db := createOldSchema(t, d, 30)
 		for _, statement := range []string{

@@ -8,8 +8,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// notifierSettings lists the columns that UpdateNotifier writes.
-func (s *Store) notifierSettings(n *fleet.Notifier) columns {
+// notifierUpdateColumns lists the columns that UpdateNotifier writes.
+func (s *Store) notifierUpdateColumns(n *fleet.Notifier) columns {
 	return columns{
 		{"name", &n.Name},
 		s.secretTextColumn("notifiers", "address", &n.ID, &n.Address),
@@ -21,9 +21,9 @@ func (s *Store) notifierColumns(n *fleet.Notifier) columns {
 	return append(columns{
 		{"id", &n.ID},
 		{"problem", &n.Problem},
-		{"problem_at", timeScanner{&n.ProblemAt}},
-		{"created_at", timeScanner{&n.CreatedAt}},
-	}, s.notifierSettings(n)...)
+		{"problem_at", timeAdapter{&n.ProblemAt}},
+		{"created_at", timeAdapter{&n.CreatedAt}},
+	}, s.notifierUpdateColumns(n)...)
 }
 
 // notifierSettings holds the fields of a notifier that are stored as JSON.
@@ -39,7 +39,7 @@ type notifierAdapter struct{ n *fleet.Notifier }
 
 func (a notifierAdapter) Scan(v any) error {
 	var rest notifierSettings
-	err := jsonScanner{&rest}.Scan(v)
+	err := jsonAdapter{&rest}.Scan(v)
 	a.n.Kind, a.n.QuietHours, a.n.TimeZone, a.n.UrgentOnly = rest.Kind, rest.Quiet, rest.TimeZone, rest.UrgentOnly
 	return err
 }
@@ -63,7 +63,7 @@ func (s *Store) CreateNotifier(ctx context.Context, n fleet.Notifier) (fleet.Not
 // UpdateNotifier updates a notifier. The error is fleet.Conflict if its new name is taken.
 func (s *Store) UpdateNotifier(ctx context.Context, n fleet.Notifier) error {
 	err := s.write(ctx, "change notifier "+n.Name, func(t *tx) error {
-		changed, err := t.update(ctx, "notifiers", n.ID, s.notifierSettings(&n))
+		changed, err := t.update(ctx, "notifiers", n.ID, s.notifierUpdateColumns(&n))
 		t.markChanged("notifiers", n.ID)
 		return requireRow(changed, err, "notifier", n.ID)
 	})

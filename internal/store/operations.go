@@ -19,15 +19,15 @@ func operationInsertColumns(o *fleet.Operation) columns {
 		{"state", &o.State},
 		{"step", &o.Step},
 		{"hint", &o.Hint},
-		{"created_at", timeScanner{&o.CreatedAt}},
-		{"updated_at", timeScanner{&o.UpdatedAt}},
+		{"created_at", timeAdapter{&o.CreatedAt}},
+		{"updated_at", timeAdapter{&o.UpdatedAt}},
 	}
 }
 
 func operationColumns(o *fleet.Operation) columns {
 	return append(operationInsertColumns(o), columns{
 		{"waiting_for", &o.WaitingFor},
-		{"wait_until", timeScanner{&o.WaitUntil}},
+		{"wait_until", timeAdapter{&o.WaitUntil}},
 		{"question", &o.Question.Text},
 		{"asked", questionScanner{&o.Question}},
 		{"answer", &o.Answer},
@@ -37,25 +37,25 @@ func operationColumns(o *fleet.Operation) columns {
 		{"total", &o.Total},
 		{"unit", &o.Unit},
 		{"outcome", &o.Outcome},
-		{"finished_at", timeScanner{&o.FinishedAt}},
+		{"finished_at", timeAdapter{&o.FinishedAt}},
 	}...)
 }
 
-func stepColumns(p *fleet.OperationStep) columns {
+func stepColumns(step *fleet.OperationStep) columns {
 	return columns{
-		{"name", &p.Name},
-		{"state", &p.State},
-		{"attempts", &p.Attempts},
-		{"started_at", timeScanner{&p.StartedAt}},
-		{"finished_at", timeScanner{&p.FinishedAt}},
-		{"error", &p.Error},
+		{"name", &step.Name},
+		{"state", &step.State},
+		{"attempts", &step.Attempts},
+		{"started_at", timeAdapter{&step.StartedAt}},
+		{"finished_at", timeAdapter{&step.FinishedAt}},
+		{"error", &step.Error},
 	}
 }
 
 func logColumns(l *fleet.LogLine) columns {
 	return columns{
 		{"seq", &l.Seq},
-		{"at", timeScanner{&l.At}},
+		{"at", timeAdapter{&l.At}},
 		{"step", &l.Step},
 		{"level", &l.Level},
 		{"text", &l.Text},
@@ -69,7 +69,7 @@ type questionScanner struct{ q *fleet.Question }
 // Scan implements sql.Scanner.
 func (s questionScanner) Scan(v any) error {
 	var q fleet.Question
-	if err := (jsonScanner{&q}).Scan(v); err != nil {
+	if err := (jsonAdapter{&q}).Scan(v); err != nil {
 		return err
 	}
 	if q.Text != s.q.Text {
@@ -79,8 +79,8 @@ func (s questionScanner) Scan(v any) error {
 	return nil
 }
 
-// questionColumns returns the values for a question's two columns. Nil leaves them unchanged.
-func questionColumns(q *fleet.Question) (plainText, structured *string) {
+// encodeQuestion returns the values for a question's two columns. Nil leaves them unchanged.
+func encodeQuestion(q *fleet.Question) (plainText, structured *string) {
 	if q == nil {
 		return nil, nil
 	}
@@ -103,18 +103,18 @@ type causeScanner struct{ op *fleet.Operation }
 
 // Scan implements sql.Scanner.
 func (c causeScanner) Scan(v any) error {
-	var kept storedCause
-	if err := (jsonScanner{&kept}).Scan(v); err != nil {
+	var stored storedCause
+	if err := (jsonAdapter{&stored}).Scan(v); err != nil {
 		return err
 	}
-	if c.op.Cause = (fleet.Cause{}); kept.ErrorText == c.op.Error {
-		c.op.Cause = kept.Cause
+	if c.op.Cause = (fleet.Cause{}); stored.ErrorText == c.op.Error {
+		c.op.Cause = stored.Cause
 	}
 	return nil
 }
 
-// causeColumn returns the value for the cause column, which changes together with the error. Nil leaves it unchanged.
-func causeColumn(c *workflow.Change) *string {
+// encodeCause returns the value for the cause column, which changes together with the error. Nil leaves it unchanged.
+func encodeCause(c *workflow.Change) *string {
 	switch {
 	case c.Error == nil:
 		return nil
@@ -136,8 +136,8 @@ func (s *Store) Operation(ctx context.Context, id string) (fleet.Operation, erro
 	return all[0], nil
 }
 
-// Children lists the operations whose parent is id, oldest first, with their steps.
-func (s *Store) Children(ctx context.Context, id string) ([]fleet.Operation, error) {
+// ChildOperations lists the operations whose parent is id, oldest first, with their steps.
+func (s *Store) ChildOperations(ctx context.Context, id string) ([]fleet.Operation, error) {
 	all, err := s.queryOperationsWithSteps(ctx, `operations WHERE parent_id = $1 AND parent_id <> '' ORDER BY created_at, id`, id)
 	return all, s.wrapError("list the children of operation "+id, err)
 }
@@ -193,13 +193,12 @@ func (s *Store) readOperationValues(ctx context.Context, q queryer, id string) (
 
 // OperationInput returns the JSON input that an operation was started with.
 func (s *Store) OperationInput(ctx context.Context, id string) ([]byte, error) {
-	h, err := s.readJournalRow(ctx, s.reader, id)
-	return h.input, s.wrapError("read what operation "+id+" was ordered with", err)
+	r, err := s.readJournalRow(ctx, s.reader, id)
+	return r.input, s.wrapError("read what operation "+id+" was ordered with", err)
 }
 
 // isLatestSQL matches an operation that is the newest on its server or, without a server, the newest of its kind on its cluster.
-// It looks up the newest in an index for each operation. Asked whether a newer one exists, Postgres would compare each with all
-// others.
+// It looks up the newest in an index for each operation. With NOT EXISTS, Postgres would compare each operation with all others.
 const isLatestSQL = `operations.id = CASE WHEN operations.server_id <> ''
 	THEN (SELECT newest.id FROM operations newest WHERE newest.server_id = operations.server_id
 		ORDER BY newest.created_at DESC, newest.id DESC LIMIT 1)

@@ -27,9 +27,9 @@ type OperationQuery struct {
 
 // orderBy returns the ORDER BY clause. The duration of an unfinished operation runs until now.
 func (q OperationQuery) orderBy(f *filter, now time.Time) string {
-	column, backwards := strings.CutPrefix(q.Sort, "-")
+	column, descending := strings.CutPrefix(q.Sort, "-")
 	direction := " ASC"
-	if backwards {
+	if descending {
 		direction = " DESC"
 	}
 	switch column {
@@ -56,10 +56,10 @@ func (q OperationQuery) filter() filter {
 		}
 	}
 	if q.Search != "" {
-		words := containsPattern(q.Search)
+		pattern := containsPattern(q.Search)
 		f.and(`(operations.id = $? OR LOWER(step || ' ' || waiting_for || ' ' || question || ' ' || error) LIKE $? ESCAPE '!'
 			OR server_id IN (SELECT id FROM servers WHERE LOWER(name) LIKE $? ESCAPE '!')
-			OR cluster_id IN (SELECT id FROM clusters WHERE LOWER(name) LIKE $? ESCAPE '!'))`, q.Search, words, words, words)
+			OR cluster_id IN (SELECT id FROM clusters WHERE LOWER(name) LIKE $? ESCAPE '!'))`, q.Search, pattern, pattern, pattern)
 	}
 	if !q.Since.IsZero() {
 		f.and("created_at >= $?", toMicros(q.Since))
@@ -95,7 +95,7 @@ type RunTime struct {
 func (s *Store) RunTimes(ctx context.Context, kind string, limit int) ([]RunTime, error) {
 	all, err := queryAll(ctx, s.reader, func(r row) (v RunTime, err error) {
 		var end time.Time
-		err = r.Scan(&v.ID, timeScanner{&v.CreatedAt}, timeScanner{&end})
+		err = r.Scan(&v.ID, timeAdapter{&v.CreatedAt}, timeAdapter{&end})
 		v.Duration = end.Sub(v.CreatedAt)
 		return v, err
 	}, `SELECT id, created_at, finished_at FROM operations WHERE kind = $1 AND state = 'succeeded' ORDER BY created_at DESC, id DESC LIMIT $2`, kind, limit)

@@ -15,7 +15,7 @@ import (
 )
 
 // Every list has worker-2 before worker-10, across pages too, on both databases and in the same order as in Go.
-func TestListsAreInThePeoplesOrder(t *testing.T) {
+func TestListsAreInNaturalOrder(t *testing.T) {
 	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		a := mustAccount(t, s, "a")
@@ -63,7 +63,7 @@ func TestListsAreInThePeoplesOrder(t *testing.T) {
 	})
 }
 
-func TestSmallListsAreInThePeoplesOrder(t *testing.T) {
+func TestSmallListsAreInNaturalOrder(t *testing.T) {
 	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		for _, name := range []string{"prod-10", "prod-2", "prod-1"} {
@@ -122,12 +122,12 @@ func TestServersThatNeedAPersonComeFirst(t *testing.T) {
 
 		well := ""
 		for _, v := range must(s.Servers(ctx, store.ServerFilter{Sort: "trouble"}))(t) {
-			is := condition.OfServer(v, last[v.ID])
-			switch trouble := is.Level == condition.Broken || is.Code == condition.Asks || is.Code == condition.Ready && is.Level == condition.Attention; {
+			ok := condition.OfServer(v, last[v.ID])
+			switch trouble := ok.Level == condition.Broken || ok.Code == condition.Asks || ok.Code == condition.Ready && ok.Level == condition.Attention; {
 			case !trouble:
 				well = v.Name
 			case well != "":
-				t.Errorf("%s (%s) comes after %s, which needs nobody", v.Name, is.Word, well)
+				t.Errorf("%s (%s) comes after %s, which needs nobody", v.Name, ok.Word, well)
 			}
 		}
 	})

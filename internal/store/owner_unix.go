@@ -27,8 +27,8 @@ func ChownToDirOwner(path string) {
 	if err != nil || !file.Mode().IsRegular() {
 		return
 	}
-	is, owner := file.Sys().(*syscall.Stat_t), folder.Sys().(*syscall.Stat_t)
-	if is.Uid == 0 && is.Nlink == 1 {
+	stat, owner := file.Sys().(*syscall.Stat_t), folder.Sys().(*syscall.Stat_t)
+	if stat.Uid == 0 && stat.Nlink == 1 {
 		_ = f.Chown(int(owner.Uid), int(owner.Gid))
 	}
 }

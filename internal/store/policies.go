@@ -9,9 +9,9 @@ import (
 func scanPolicy(r row) (p fleet.Policy, err error) {
 	var cluster string
 	var revision int64
-	var course fleet.PolicyProgress
-	err = r.Scan(&cluster, jsonScanner{&p}, jsonScanner{&course}, &revision)
-	p.ClusterID, p.Revision, p.Progress = cluster, revision, course
+	var progress fleet.PolicyProgress
+	err = r.Scan(&cluster, jsonAdapter{&p}, jsonAdapter{&progress}, &revision)
+	p.ClusterID, p.Revision, p.Progress = cluster, revision, progress
 	return p, err
 }
 

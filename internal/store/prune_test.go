@@ -11,7 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-func TestWhatIsLongOverIsDeleted(t *testing.T) {
+func TestOldEventsAndOperationsArePruned(t *testing.T) {
 	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		// made creates a complete operation that began some hours after noon.

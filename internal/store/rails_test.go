@@ -8,7 +8,7 @@ import (
 )
 
 // A Rails-style DATABASE_URL opens the same database.
-func TestParametersOfRailsAreNoHindrance(t *testing.T) {
+func TestRailsURLParametersAreAccepted(t *testing.T) {
 	d := storetest.Postgres(t)
 	d.Options.DatabaseURL += map[bool]string{true: "&", false: "?"}[strings.Contains(d.Options.DatabaseURL, "?")] +
 		"pool=5&timeout=5000&encoding=unicode&prepared_statements=false&schema_search_path=public&reaping_frequency=10"

@@ -20,8 +20,8 @@ func (s *Store) fillIDAndTime(id *string, at *time.Time) {
 	*at = at.UTC().Truncate(time.Microsecond)
 }
 
-// getByRef returns the record that query finds for ref, which is an ID or a name. A match by ID wins over a match by name. Where
-// names are unique, there is at most one of each.
+// getByRef returns the record that the from clause finds for ref, which is an ID or a name. A match by ID wins over a match by
+// name. Where names are unique, there is at most one of each.
 func getByRef[T any](ctx context.Context, s *Store, kind, ref string, columnsOf func(*T) columns, from string) (T, error) {
 	var none T
 	all, err := selectAll(ctx, s.reader, columnsOf, from+` ORDER BY CASE WHEN id = $1 THEN 0 ELSE 1 END LIMIT 1`, ref)

@@ -111,11 +111,11 @@ func TestClusters(t *testing.T) {
 		_, err = s.Cluster(ctx, "nope")
 		wantError(t, err, fleet.NotFound, "nope")
 
-		was := c
+		old := c
 		c.TalosVersion, c.SchematicID = "v1.14.2", ""
 		changed := c
 		changed.Secrets, changed.BootstrapServerID = []byte("never"), "never"
-		must(0, s.PatchCluster(ctx, was, changed))(t)
+		must(0, s.PatchCluster(ctx, old, changed))(t)
 		if diff := cmp.Diff([]fleet.Cluster{c}, must(s.Clusters(ctx))(t)); diff != "" {
 			t.Errorf("after an update (-want +got):\n%s", diff)
 		}
@@ -124,8 +124,8 @@ func TestClusters(t *testing.T) {
 		endpoint.Endpoint, wanted.WantedTalos = "https://new:6443", "v1.14.3"
 		must(0, s.PatchCluster(ctx, read, endpoint))(t)
 		must(0, s.PatchCluster(ctx, read, wanted))(t)
-		if is := must(s.Cluster(ctx, c.ID))(t); is.Endpoint != endpoint.Endpoint || is.WantedTalos != wanted.WantedTalos {
-			t.Errorf("of two changes, it has %s and %q", is.Endpoint, is.WantedTalos)
+		if ok := must(s.Cluster(ctx, c.ID))(t); ok.Endpoint != endpoint.Endpoint || ok.WantedTalos != wanted.WantedTalos {
+			t.Errorf("of two changes, it has %s and %q", ok.Endpoint, ok.WantedTalos)
 		}
 		wantError(t, s.PatchCluster(ctx, fleet.Cluster{ID: "nope"}, fleet.Cluster{ID: "nope", Name: "x"}), fleet.NotFound, "nope")
 		wantError(t, s.RemoveAccount(ctx, a.ID), fleet.Conflict, "vSwitch")

@@ -92,9 +92,9 @@ func (c sealedColumn) nextKeys(ctx context.Context, q queryer, after []any) ([][
 
 // resealBatch reseals values until its time is up. It returns how many keys it processed and how many values it changed.
 func (s *Store) resealBatch(ctx context.Context, t *tx, c sealedColumn, keys [][]any) (done, changed int, err error) {
-	begun := time.Now()
-	for done < len(keys) && (done == 0 || time.Since(begun) < resealBatchTime) {
-		n, err := s.resealOne(ctx, t, c, keys[done])
+	start := time.Now()
+	for done < len(keys) && (done == 0 || time.Since(start) < resealBatchTime) {
+		n, err := s.resealValue(ctx, t, c, keys[done])
 		if err != nil {
 			return done, changed, err
 		}
@@ -103,7 +103,7 @@ func (s *Store) resealBatch(ctx context.Context, t *tx, c sealedColumn, keys [][
 	return done, changed, nil
 }
 
-func (s *Store) resealOne(ctx context.Context, t *tx, c sealedColumn, key []any) (changed int64, err error) {
+func (s *Store) resealValue(ctx context.Context, t *tx, c sealedColumn, key []any) (changed int64, err error) {
 	f := filter{}
 	f.and("("+c.key+") = "+placeholders(len(key)), key...)
 	var sealed []byte
@@ -135,9 +135,9 @@ const (
 	canaryText     = "sealed"
 )
 
-// checkKey opens the canary that was sealed when the database was created, so that a wrong key fails at startup instead of in
+// checkSealKey opens the canary that was sealed when the database was created, so that a wrong key fails at startup instead of in
 // the middle of an install.
-func (s *Store) checkKey(ctx context.Context) error {
+func (s *Store) checkSealKey(ctx context.Context) error {
 	text, err := s.EnsureSetting(ctx, canarySetting, encodeHex(s.box.Seal([]byte(canaryText), canaryLocation)))
 	if err != nil {
 		return err

@@ -2,8 +2,9 @@ package store
 
 import "context"
 
-// notifyOnly records a change for readers that does not affect machine configs, so rendered configs stay valid.
-func (t *tx) notifyOnly(table, id string) {
+// markChangedForReaders publishes a change after the commit, like markChanged, but leaves rendered machine configs valid. Use it
+// for changes that do not affect them.
+func (t *tx) markChangedForReaders(table, id string) {
 	t.changes = append(t.changes, Change{Table: table, ID: id})
 }
 

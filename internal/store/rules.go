@@ -6,44 +6,44 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// ruleSettings lists the columns that UpdateRule writes.
-func ruleSettings(c *fleet.Rule) columns {
+// ruleUpdateColumns lists the columns that UpdateRule writes.
+func ruleUpdateColumns(r *fleet.Rule) columns {
 	return columns{
-		{"cluster_id", nullStringScanner{&c.ClusterID}},
-		{"pattern", &c.Match},
-		{"labels", jsonScanner{&c.Labels}},
-		{"taints", jsonScanner{&c.Taints}},
+		{"cluster_id", nullStringAdapter{&r.ClusterID}},
+		{"pattern", &r.Match},
+		{"labels", jsonAdapter{&r.Labels}},
+		{"taints", jsonAdapter{&r.Taints}},
 	}
 }
 
-func ruleColumns(c *fleet.Rule) columns {
-	return append(ruleSettings(c), column{"id", &c.ID}, column{"created_at", timeScanner{&c.CreatedAt}})
+func ruleColumns(r *fleet.Rule) columns {
+	return append(ruleUpdateColumns(r), column{"id", &r.ID}, column{"created_at", timeAdapter{&r.CreatedAt}})
 }
 
 // CreateRule inserts a rule. The error is fleet.NotFound if its cluster does not exist.
-func (s *Store) CreateRule(ctx context.Context, c fleet.Rule) (fleet.Rule, error) {
-	s.fillIDAndTime(&c.ID, &c.CreatedAt)
+func (s *Store) CreateRule(ctx context.Context, r fleet.Rule) (fleet.Rule, error) {
+	s.fillIDAndTime(&r.ID, &r.CreatedAt)
 	err := s.write(ctx, "create a rule", func(t *tx) error {
-		err := t.insert(ctx, "rules", ruleColumns(&c))
-		t.markChanged("rules", c.ID)
+		err := t.insert(ctx, "rules", ruleColumns(&r))
+		t.markChanged("rules", r.ID)
 		return err
 	})
-	return c, ruleError(err, c)
+	return r, ruleError(err, r)
 }
 
 // UpdateRule writes every field except CreatedAt.
-func (s *Store) UpdateRule(ctx context.Context, c fleet.Rule) error {
-	err := s.write(ctx, "change rule "+c.ID, func(t *tx) error {
-		n, err := t.update(ctx, "rules", c.ID, ruleSettings(&c))
-		t.markChanged("rules", c.ID)
-		return requireRow(n, err, "rule", c.ID)
+func (s *Store) UpdateRule(ctx context.Context, r fleet.Rule) error {
+	err := s.write(ctx, "change rule "+r.ID, func(t *tx) error {
+		n, err := t.update(ctx, "rules", r.ID, ruleUpdateColumns(&r))
+		t.markChanged("rules", r.ID)
+		return requireRow(n, err, "rule", r.ID)
 	})
-	return ruleError(err, c)
+	return ruleError(err, r)
 }
 
-func ruleError(err error, c fleet.Rule) error {
+func ruleError(err error, r fleet.Rule) error {
 	if isForeignKeyViolation(err) {
-		return notFoundError("cluster", c.ClusterID)
+		return notFoundError("cluster", r.ClusterID)
 	}
 	return err
 }

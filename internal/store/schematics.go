@@ -6,33 +6,33 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// schematicSettings lists the columns that UpdateSchematic writes.
-func schematicSettings(c *fleet.Schematic) columns {
-	return columns{{"name", &c.Name}, {"body", &c.YAML}}
+// schematicUpdateColumns lists the columns that UpdateSchematic writes.
+func schematicUpdateColumns(s *fleet.Schematic) columns {
+	return columns{{"name", &s.Name}, {"body", &s.YAML}}
 }
 
-func schematicColumns(c *fleet.Schematic) columns {
-	return append(schematicSettings(c), column{"id", &c.ID}, column{"created_at", timeScanner{&c.CreatedAt}})
+func schematicColumns(s *fleet.Schematic) columns {
+	return append(schematicUpdateColumns(s), column{"id", &s.ID}, column{"created_at", timeAdapter{&s.CreatedAt}})
 }
 
 // CreateSchematic inserts a schematic. The error is fleet.Conflict if the name is taken.
-func (s *Store) CreateSchematic(ctx context.Context, c fleet.Schematic) (fleet.Schematic, error) {
-	s.fillIDAndTime(&c.ID, &c.CreatedAt)
-	return c, s.write(ctx, "create schematic "+c.Name, func(t *tx) error { return (&Edit{s: s, t: t}).CreateSchematic(ctx, c) })
+func (s *Store) CreateSchematic(ctx context.Context, schematic fleet.Schematic) (fleet.Schematic, error) {
+	s.fillIDAndTime(&schematic.ID, &schematic.CreatedAt)
+	return schematic, s.write(ctx, "create schematic "+schematic.Name, func(t *tx) error { return (&Edit{s: s, t: t}).CreateSchematic(ctx, schematic) })
 }
 
 // CreateSchematic is like Store.CreateSchematic, within the edit. ID and CreatedAt must already be set.
-func (e *Edit) CreateSchematic(ctx context.Context, c fleet.Schematic) error {
-	err := e.t.insert(ctx, "schematics", schematicColumns(&c))
-	e.t.markChanged("schematics", c.ID)
-	return wrapNameTaken(err, "schematic", c.Name)
+func (e *Edit) CreateSchematic(ctx context.Context, schematic fleet.Schematic) error {
+	err := e.t.insert(ctx, "schematics", schematicColumns(&schematic))
+	e.t.markChanged("schematics", schematic.ID)
+	return wrapNameTaken(err, "schematic", schematic.Name)
 }
 
 // UpdateSchematic writes the name and YAML.
-func (e *Edit) UpdateSchematic(ctx context.Context, c fleet.Schematic) error {
-	n, err := e.t.update(ctx, "schematics", c.ID, schematicSettings(&c))
-	e.t.markChanged("schematics", c.ID)
-	return wrapNameTaken(requireRow(n, err, "schematic", c.ID), "schematic", c.Name)
+func (e *Edit) UpdateSchematic(ctx context.Context, schematic fleet.Schematic) error {
+	n, err := e.t.update(ctx, "schematics", schematic.ID, schematicUpdateColumns(&schematic))
+	e.t.markChanged("schematics", schematic.ID)
+	return wrapNameTaken(requireRow(n, err, "schematic", schematic.ID), "schematic", schematic.Name)
 }
 
 // Schematic returns the schematic with this ID or name.

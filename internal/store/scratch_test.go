@@ -13,7 +13,7 @@ import (
 
 // A process that is killed during a backup leaves records behind that may not be encrypted. The next backup removes them, but
 // not a directory that is being written, nor unrelated files.
-func TestWhatKilledBackupsLeaveIsClearedAway(t *testing.T) {
+func TestAbandonedScratchDirsAreRemoved(t *testing.T) {
 	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		dir := t.TempDir()
 		old := time.Now().Add(-2 * time.Hour)

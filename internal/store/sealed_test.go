@@ -70,7 +70,7 @@ func mustEdit(t testing.TB, s *store.Store, fn func(*store.Edit) error) {
 	must(0, s.Edit(t.Context(), "edit", nil, fn))(t)
 }
 
-func TestNoSecretStandsInTheDatabase(t *testing.T) {
+func TestNoSecretIsStoredInPlainText(t *testing.T) {
 	storetest.EachDatabase(t, func(t *testing.T, d storetest.Database) {
 		s := d.Open(t)
 		read := writeSecrets(t, s)
@@ -213,7 +213,7 @@ func allRows(t testing.TB, s *store.Store, table string) (all [][]any) {
 }
 
 // A key rotation takes linear time in the number of values. Others write meanwhile, and their deletions cause no error.
-func TestManyValuesAreSealedAnewWhileOthersWrite(t *testing.T) {
+func TestManyValuesAreResealedWhileOthersWrite(t *testing.T) {
 	const values = 5_000
 	storetest.EachDatabase(t, func(t *testing.T, d storetest.Database) {
 		s := d.Open(t)

@@ -7,16 +7,16 @@ import (
 )
 
 // EnsureSecret returns one of the program's own secrets, and first stores value if there is none. The first replica to call it wins.
-func (s *Store) EnsureSecret(ctx context.Context, name, value string) (kept string, err error) {
+func (s *Store) EnsureSecret(ctx context.Context, name, value string) (stored string, err error) {
 	err = s.write(ctx, "keep the secret "+name, func(t *tx) error {
 		_, err := t.ExecContext(ctx, `INSERT INTO own_secrets (name, value) VALUES ($1, $2) ON CONFLICT (name) DO NOTHING`,
 			name, s.seal([]byte(value), "own_secrets", "value", name))
 		if err != nil {
 			return err
 		}
-		return t.QueryRowContext(ctx, `SELECT value FROM own_secrets WHERE name = $1`, name).Scan(s.scanSealedText(&kept, "own_secrets", "value", &name))
+		return t.QueryRowContext(ctx, `SELECT value FROM own_secrets WHERE name = $1`, name).Scan(s.scanSealedText(&stored, "own_secrets", "value", &name))
 	})
-	return kept, err
+	return stored, err
 }
 
 // Secret returns one of the program's own secrets. The error is fleet.NotFound if it does not exist.

@@ -12,8 +12,8 @@ import (
 // isNodeSQL matches servers that run as nodes. For other servers, earlier node observations are meaningless.
 const isNodeSQL = `state IN ('configured', 'ready', 'unhealthy')`
 
-// serverIdentity lists the columns that a sync writes only for a new server.
-func serverIdentity(v *fleet.Server) columns {
+// serverIdentityColumns lists the columns that a sync writes only for a new server.
+func serverIdentityColumns(v *fleet.Server) columns {
 	return columns{
 		{"id", &v.ID},
 		{"account_id", &v.AccountID},
@@ -22,8 +22,8 @@ func serverIdentity(v *fleet.Server) columns {
 	}
 }
 
-// serverListing lists the columns that a sync takes from the provider's listing.
-func serverListing(v *fleet.Server) columns {
+// serverListingColumns lists the columns that a sync takes from the provider's listing.
+func serverListingColumns(v *fleet.Server) columns {
 	return columns{
 		{"provider", &v.Provider},
 		{"name", &v.Name},
@@ -36,46 +36,46 @@ func serverListing(v *fleet.Server) columns {
 		{"ipv4", &v.IPv4},
 		{"ipv6", &v.IPv6},
 		{"ipv6_net", &v.IPv6Net},
-		{"vswitch_id", nullStringScanner{&v.VSwitchID}},
+		{"vswitch_id", nullStringAdapter{&v.VSwitchID}},
 		{"cancelled", &v.Cancelled},
-		{"created_at", timeScanner{&v.CreatedAt}},
-		{"seen_at", timeScanner{&v.SeenAt}},
-		{"missing_at", timeScanner{&v.MissingAt}},
+		{"created_at", timeAdapter{&v.CreatedAt}},
+		{"seen_at", timeAdapter{&v.SeenAt}},
+		{"missing_at", timeAdapter{&v.MissingAt}},
 	}
 }
 
 // serverColumns lists all columns except the facts, which are most of a row.
 func serverColumns(v *fleet.Server) columns {
-	return slices.Concat(serverIdentity(v), serverListing(v), assignmentColumns(&v.Assignment), lossColumns(&v.Lost), columns{
+	return slices.Concat(serverIdentityColumns(v), serverListingColumns(v), assignmentColumns(&v.Assignment), lostRecordColumns(&v.Lost), columns{
 		{"uuid_override", &v.UUIDOverride},
-		{"installed", jsonScanner{&v.Installed}},
+		{"installed", jsonAdapter{&v.Installed}},
 		{"host_key", &v.HostKey},
 		{"ran_as", &v.LastNodeUUID},
 		{"talos_version", &v.TalosVersion},
 		{"kubernetes_version", &v.KubernetesVersion},
 		{"runs", &v.ConfigHash},
-		{stateSince, timeScanner{&v.StateSince}},
-		{stateWhy, &v.StateReason},
-		{ifNode("differs", "0"), &v.DriftedFields},
-		{ifNode("differs_since", "0"), timeScanner{&v.DriftedSince}},
-		{ifNode("waits", "''"), jsonScanner{&v.PendingReboot}},
-		{ifNode("config_form", "''"), &v.ConfigForm},
-		{ifNode("observed", "''"), jsonScanner{&v.Observed}},
+		{stateSinceSQL, timeAdapter{&v.StateSince}},
+		{stateReasonSQL, &v.StateReason},
+		{ifNodeSQL("differs", "0"), &v.DriftedFields},
+		{ifNodeSQL("differs_since", "0"), timeAdapter{&v.DriftedSince}},
+		{ifNodeSQL("waits", "''"), jsonAdapter{&v.PendingReboot}},
+		{ifNodeSQL("config_form", "''"), &v.ConfigForm},
+		{ifNodeSQL("observed", "''"), jsonAdapter{&v.Observed}},
 	})
 }
 
 func serverColumnsWithFacts(v *fleet.Server) columns {
-	return append(serverColumns(v), column{"facts", jsonScanner{&v.Facts}})
+	return append(serverColumns(v), column{"facts", jsonAdapter{&v.Facts}})
 }
 
 // The time and reason of a state are valid only for the state that they were written with, state_of.
 const (
-	stateSince = `CASE WHEN state_of = state THEN state_since ELSE 0 END`
-	stateWhy   = `CASE WHEN state_of = state THEN state_why ELSE '' END`
+	stateSinceSQL  = `CASE WHEN state_of = state THEN state_since ELSE 0 END`
+	stateReasonSQL = `CASE WHEN state_of = state THEN state_why ELSE '' END`
 )
 
-// ifNode returns an expression that reads a column for nodes, and zero for other servers.
-func ifNode(name, zero string) string {
+// ifNodeSQL returns an expression that reads a column for nodes, and zero for other servers.
+func ifNodeSQL(name, zero string) string {
 	return `CASE WHEN ` + isNodeSQL + ` THEN ` + name + ` ELSE ` + zero + ` END`
 }
 
@@ -241,7 +241,7 @@ func (s *Store) SetUUIDOverride(ctx context.Context, id, uuid string) error {
 func (s *Store) SetLastNodeUUID(ctx context.Context, id, uuid string) error {
 	return s.write(ctx, "note the UUID of the node on server "+id, func(t *tx) error {
 		n, err := rowsAffected(t.ExecContext(ctx, `UPDATE servers SET ran_as = $2 WHERE id = $1`, id, strings.ToLower(uuid)))
-		t.notifyOnly("servers", id)
+		t.markChangedForReaders("servers", id)
 		return requireRow(n, err, "server", id)
 	})
 }
@@ -292,7 +292,7 @@ func (s *Store) setState(ctx context.Context, t *tx, id string, from, to fleet.S
 	if n == 0 {
 		return s.stateConflictError(ctx, t, id, from, to)
 	}
-	t.notifyOnly("servers", id)
+	t.markChangedForReaders("servers", id)
 	if from == fleet.Installing && to == fleet.Configured { // also covers a Talos that installed itself
 		return setLost(ctx, t, id, fleet.LostRecord{})
 	}
@@ -345,7 +345,7 @@ func (s *Store) RemoveServer(ctx context.Context, id string) error {
 		}
 		t.markChanged("servers", id)
 		if n > 0 {
-			return removeLayers(ctx, t, fleet.ScopeServer, id)
+			return removeLayer(ctx, t, fleet.ScopeServer, id)
 		}
 		v, err := s.readServer(ctx, t, id)
 		if err != nil {

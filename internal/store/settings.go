@@ -36,7 +36,7 @@ func (s *Store) CompareAndSwapSetting(ctx context.Context, name, old, value stri
 }
 
 // EnsureSetting returns a setting, and first sets it to value if it is unset. The first replica to call it wins.
-func (s *Store) EnsureSetting(ctx context.Context, name, value string) (set string, err error) {
+func (s *Store) EnsureSetting(ctx context.Context, name, value string) (stored string, err error) {
 	err = s.write(ctx, "write setting "+name, func(t *tx) error {
 		n, err := rowsAffected(t.ExecContext(ctx, `INSERT INTO settings (name, value) VALUES ($1, $2) ON CONFLICT (name) DO NOTHING`, name, sanitize(value)))
 		if err != nil {
@@ -45,7 +45,7 @@ func (s *Store) EnsureSetting(ctx context.Context, name, value string) (set stri
 		if n > 0 {
 			t.markChanged("settings", name)
 		}
-		return t.QueryRowContext(ctx, `SELECT value FROM settings WHERE name = $1`, name).Scan(&set)
+		return t.QueryRowContext(ctx, `SELECT value FROM settings WHERE name = $1`, name).Scan(&stored)
 	})
-	return set, err
+	return stored, err
 }

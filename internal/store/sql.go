@@ -25,17 +25,18 @@ type row interface{ Scan(into ...any) error }
 // tx is a write transaction that tracks what it changes.
 type tx struct {
 	*sql.Tx
-	changes              []Change
-	records, assignments bool            // see Version
-	changedServers       map[string]bool // see bumpServerRevisions
+	changes                            []Change
+	recordsChanged, assignmentsChanged bool            // see Version
+	changedServers                     map[string]bool // see bumpServerRevisions
 }
 
-// markChanged records a change, which is published after the commit.
+// markChanged records a change, which is published after the commit. A change to an input of machine configs also invalidates
+// the configs rendered before it.
 func (t *tx) markChanged(table, id string) {
 	t.changes = append(t.changes, Change{Table: table, ID: id})
 	switch table {
 	case "clusters", "configs", "schematics", "vswitches":
-		t.records = true
+		t.recordsChanged = true
 	case "servers":
 		t.changedServers[id] = true
 	}
@@ -62,20 +63,20 @@ func (s *Store) write(ctx context.Context, action string, fn func(*tx) error) er
 }
 
 func (s *Store) writeOnce(ctx context.Context, fn func(*tx) error) (*tx, error) {
-	begun, err := s.writer.BeginTx(ctx, nil)
+	sqlTx, err := s.writer.BeginTx(ctx, nil)
 	if err != nil {
 		return nil, err
 	}
-	t := &tx{Tx: begun, changedServers: map[string]bool{}}
+	t := &tx{Tx: sqlTx, changedServers: map[string]bool{}}
 	if err := fn(t); err != nil {
-		_ = begun.Rollback() // err is the real cause
+		_ = sqlTx.Rollback() // err is the real cause
 		return nil, err
 	}
 	if err := t.beforeCommit(ctx); err != nil {
-		_ = begun.Rollback()
+		_ = sqlTx.Rollback()
 		return nil, err
 	}
-	return t, begun.Commit()
+	return t, sqlTx.Commit()
 }
 
 // listChunkSize is how many rows queryAll collects per slice. Growing a single slice takes five times the memory of a long list.
@@ -91,14 +92,14 @@ func queryAll[T any](ctx context.Context, q queryer, scan func(row) (T, error), 
 	var all []T
 	var full [][]T
 	for rows.Next() {
-		one, err := scan(rows)
+		item, err := scan(rows)
 		if err != nil {
 			return nil, err
 		}
 		if len(all) == listChunkSize {
 			full, all = append(full, all), make([]T, 0, listChunkSize)
 		}
-		all = append(all, one)
+		all = append(all, item)
 	}
 	if len(full) > 0 {
 		all = slices.Concat(append(full, all)...)
@@ -177,23 +178,23 @@ func toMicros(t time.Time) int64 {
 	return t.UnixMicro()
 }
 
-// timeScanner adapts a time that is stored as micros.
-type timeScanner struct{ t *time.Time }
+// timeAdapter adapts a time that is stored as Unix microseconds.
+type timeAdapter struct{ t *time.Time }
 
 // Scan implements sql.Scanner.
-func (s timeScanner) Scan(v any) error {
+func (a timeAdapter) Scan(v any) error {
 	n, ok := v.(int64)
 	if !ok {
 		return fmt.Errorf("a time is stored as %T", v)
 	}
-	*s.t = time.Time{}
+	*a.t = time.Time{}
 	if n != 0 {
-		*s.t = time.UnixMicro(n).UTC()
+		*a.t = time.UnixMicro(n).UTC()
 	}
 	return nil
 }
 
-func (s timeScanner) Value() (driver.Value, error) { return toMicros(*s.t), nil }
+func (a timeAdapter) Value() (driver.Value, error) { return toMicros(*a.t), nil }
 
 // nullIfEmpty returns the value for a foreign key column.
 func nullIfEmpty(id string) any {
@@ -203,11 +204,11 @@ func nullIfEmpty(id string) any {
 	return id
 }
 
-// nullStringScanner adapts a string that is stored as NULL when it is empty.
-type nullStringScanner struct{ s *string }
+// nullStringAdapter adapts a string that is stored as NULL when it is empty.
+type nullStringAdapter struct{ s *string }
 
 // Scan implements sql.Scanner.
-func (s nullStringScanner) Scan(v any) error {
+func (s nullStringAdapter) Scan(v any) error {
 	var n sql.NullString
 	if err := n.Scan(v); err != nil {
 		return err
@@ -216,21 +217,21 @@ func (s nullStringScanner) Scan(v any) error {
 	return nil
 }
 
-func (s nullStringScanner) Value() (driver.Value, error) { return nullIfEmpty(*s.s), nil }
+func (s nullStringAdapter) Value() (driver.Value, error) { return nullIfEmpty(*s.s), nil }
 
-// jsonScanner adapts a value that is stored as JSON. An empty column leaves the zero value.
-type jsonScanner struct{ into any }
+// jsonAdapter adapts a value that is stored as JSON. An empty column leaves the zero value.
+type jsonAdapter struct{ into any }
 
 // Scan implements sql.Scanner.
-func (s jsonScanner) Scan(v any) error {
+func (a jsonAdapter) Scan(v any) error {
 	var n sql.NullString
 	if err := n.Scan(v); err != nil || n.String == "" {
 		return err
 	}
-	return json.Unmarshal([]byte(n.String), s.into)
+	return json.Unmarshal([]byte(n.String), a.into)
 }
 
-func (s jsonScanner) Value() (driver.Value, error) { return mustJSON(s.into), nil }
+func (a jsonAdapter) Value() (driver.Value, error) { return mustJSON(a.into), nil }
 
 // mustJSON encodes one of our own types, which cannot fail.
 func mustJSON(v any) string {
@@ -265,15 +266,15 @@ func containsPattern(search string) string {
 func encodeHex(b []byte) string          { return hex.EncodeToString(b) }
 func decodeHex(s string) ([]byte, error) { return hex.DecodeString(s) }
 
-// sealedScanner adapts a value that is stored sealed, bound to its table, column and row. NULL leaves it empty.
-type sealedScanner struct {
+// sealedAdapter adapts a value that is stored sealed, bound to its table, column and row. NULL leaves it empty.
+type sealedAdapter struct {
 	s        *Store
 	location func() string // called after the row's ID has been scanned
 	into     *[]byte
 }
 
 // Scan implements sql.Scanner.
-func (s sealedScanner) Scan(v any) error {
+func (s sealedAdapter) Scan(v any) error {
 	if v == nil {
 		*s.into = nil
 		return nil
@@ -287,7 +288,7 @@ func (s sealedScanner) Scan(v any) error {
 	return err
 }
 
-func (s sealedScanner) Value() (driver.Value, error) { return s.s.box.Seal(*s.into, s.location()), nil }
+func (s sealedAdapter) Value() (driver.Value, error) { return s.s.box.Seal(*s.into, s.location()), nil }
 
 // seal encrypts a value and binds it to its table, column and record.
 func (s *Store) seal(plain []byte, table, column, id string) []byte {
@@ -295,28 +296,28 @@ func (s *Store) seal(plain []byte, table, column, id string) []byte {
 }
 
 // scanSealed returns a scanner for a sealed column. The record's ID must come earlier in the row.
-func (s *Store) scanSealed(into *[]byte, table, column string, id *string) sealedScanner {
-	return sealedScanner{s: s, into: into, location: func() string { return sealLocation(table, column, *id) }}
+func (s *Store) scanSealed(into *[]byte, table, column string, id *string) sealedAdapter {
+	return sealedAdapter{s: s, into: into, location: func() string { return sealLocation(table, column, *id) }}
 }
 
 // scanSealedText is like scanSealed for a string.
 func (s *Store) scanSealedText(into *string, table, column string, id *string) sql.Scanner {
-	return sealedTextScanner{sealedScanner: s.scanSealed(new([]byte), table, column, id), text: into}
+	return sealedTextAdapter{sealedAdapter: s.scanSealed(new([]byte), table, column, id), text: into}
 }
 
-type sealedTextScanner struct {
-	sealedScanner
+type sealedTextAdapter struct {
+	sealedAdapter
 	text *string
 }
 
 // Scan implements sql.Scanner.
-func (s sealedTextScanner) Scan(v any) error {
-	err := s.sealedScanner.Scan(v)
+func (s sealedTextAdapter) Scan(v any) error {
+	err := s.sealedAdapter.Scan(v)
 	*s.text = string(*s.into)
 	return err
 }
 
-func (s sealedTextScanner) Value() (driver.Value, error) {
+func (s sealedTextAdapter) Value() (driver.Value, error) {
 	return s.s.box.Seal([]byte(*s.text), s.location()), nil
 }
 

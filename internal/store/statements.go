@@ -29,8 +29,8 @@ func openCachingSQLite(name string) (*sql.DB, error) {
 type cachingConnector struct{ driver.Connector }
 
 // Connect implements driver.Connector.
-func (k cachingConnector) Connect(ctx context.Context) (driver.Conn, error) {
-	c, err := k.Connector.Connect(ctx)
+func (cc cachingConnector) Connect(ctx context.Context) (driver.Conn, error) {
+	c, err := cc.Connector.Connect(ctx)
 	if err != nil {
 		return nil, err
 	}

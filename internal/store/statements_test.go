@@ -8,7 +8,7 @@ import (
 )
 
 // The statement cache of SQLite connections must be invisible.
-func TestKeptStatementsBehaveLikeNewOnes(t *testing.T) {
+func TestCachedStatementsBehaveLikeNewOnes(t *testing.T) {
 	db := storetest.SQLite(t).Open(t).SQLite()
 	tx, err := db.BeginTx(t.Context(), nil)
 	if err != nil {

@@ -23,9 +23,9 @@ func stepTimeColumns(v *StepTime) columns {
 		{"step.operation_id", &v.OperationID},
 		{"COALESCE(server.provider, '')", &v.Provider},
 		{"step.name", &v.Step},
-		{"step.started_at", timeScanner{&v.Started}},
-		{"step.finished_at", timeScanner{&v.Finished}},
-		{"COALESCE(cluster.bootstrapped_at, 0)", timeScanner{&v.Bootstrapped}},
+		{"step.started_at", timeAdapter{&v.Started}},
+		{"step.finished_at", timeAdapter{&v.Finished}},
+		{"COALESCE(cluster.bootstrapped_at, 0)", timeAdapter{&v.Bootstrapped}},
 	}
 }
 

@@ -122,7 +122,7 @@ func (s *Store) initialize(ctx context.Context, o Options) error {
 	if err := migrate(ctx); err != nil {
 		return err
 	}
-	if err := s.checkKey(ctx); err != nil {
+	if err := s.checkSealKey(ctx); err != nil {
 		return err
 	}
 	if s.pool != nil {

@@ -195,8 +195,8 @@ func wantError(t testing.TB, err error, kind fleet.Kind, words ...string) {
 		return
 	}
 	for _, w := range words {
-		if said := err.Error() + " | " + fleet.HintOf(err); !strings.Contains(said, w) {
-			t.Errorf("error %q does not mention %q", said, w)
+		if text := err.Error() + " | " + fleet.HintOf(err); !strings.Contains(text, w) {
+			t.Errorf("error %q does not mention %q", text, w)
 		}
 	}
 }

@@ -179,7 +179,7 @@ func (s *Store) writeSync(ctx context.Context, t *tx, accountID string, r SyncRe
 
 func (s *Store) upsertServer(ctx context.Context, t *tx, v fleet.Server) error {
 	t.markChanged("servers", v.ID)
-	return t.upsert(ctx, "servers", "account_id, provider_id", serverIdentity(&v), serverListing(&v))
+	return t.upsert(ctx, "servers", "account_id, provider_id", serverIdentityColumns(&v), serverListingColumns(&v))
 }
 
 // syncVSwitches upserts the listed vSwitches and returns our IDs by provider ID. With markMissing, it marks absent ones as missing.
@@ -234,7 +234,7 @@ func vswitchColumns(v *fleet.VSwitch) columns {
 		{"provider_id", &v.ProviderID},
 		{"name", &v.Name},
 		{"vlan", &v.VLAN},
-		{"missing_at", timeScanner{&v.MissingAt}},
+		{"missing_at", timeAdapter{&v.MissingAt}},
 	}
 }
 

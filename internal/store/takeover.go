@@ -8,7 +8,7 @@ import (
 )
 
 // SetAdoptedNode records, in the edit that assigns it, that a server runs a node which we did not install: its UUID, its
-// versions and the format of its machine config.
+// versions and the form of its machine config.
 func (e *Edit) SetAdoptedNode(ctx context.Context, v fleet.Server) error {
 	n, err := e.t.update(ctx, "servers", v.ID, columns{
 		{"ran_as", strings.ToLower(v.LastNodeUUID)},
@@ -22,7 +22,7 @@ func (e *Edit) SetAdoptedNode(ctx context.Context, v fleet.Server) error {
 	return requireRow(n, err, "server", v.ID)
 }
 
-// SetConfigForm records the format of a node's machine config; see fleet.Server.ConfigForm.
+// SetConfigForm records the form of a node's machine config; see fleet.Server.ConfigForm.
 func (s *Store) SetConfigForm(ctx context.Context, id, form string) error {
 	return s.write(ctx, "note the form of the machine config of server "+id, func(t *tx) error {
 		n, err := rowsAffected(t.ExecContext(ctx, `UPDATE servers SET config_form = $2 WHERE id = $1`, id, form))

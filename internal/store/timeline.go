@@ -17,32 +17,32 @@ type OverlapQuery struct {
 }
 
 // OverlappingOperations lists the operations that the query selects, oldest first, with their steps.
-func (s *Store) OverlappingOperations(ctx context.Context, b OverlapQuery) ([]fleet.Operation, error) {
+func (s *Store) OverlappingOperations(ctx context.Context, q OverlapQuery) ([]fleet.Operation, error) {
 	f := filter{}
-	if b.ClusterID != "" {
-		f.and("cluster_id = $?", b.ClusterID)
+	if q.ClusterID != "" {
+		f.and("cluster_id = $?", q.ClusterID)
 	} else {
-		f.and("kind = $?", b.Kind)
-		f.and("actor = $?", b.Actor)
+		f.and("kind = $?", q.Kind)
+		f.and("actor = $?", q.Actor)
 	}
 
-	f.and("(finished_at = 0 OR finished_at >= $?)", toMicros(b.From))
-	if !b.To.IsZero() {
-		f.and("created_at <= $?", toMicros(b.To))
+	f.and("(finished_at = 0 OR finished_at >= $?)", toMicros(q.From))
+	if !q.To.IsZero() {
+		f.and("created_at <= $?", toMicros(q.To))
 	}
 	where := f.where()
-	chosen := where + ` ORDER BY created_at, id` + f.limitOffset(b.Limit, 0)
+	clause := where + ` ORDER BY created_at, id` + f.limitOffset(q.Limit, 0)
 	t, err := s.beginSnapshotTx(ctx)
 	if err != nil {
 		return nil, s.wrapError("list operations of one time", err)
 	}
 	defer t.Rollback()
 
-	all, err := selectAll(ctx, t, operationColumns, `operations`+chosen, f.args...)
+	all, err := selectAll(ctx, t, operationColumns, `operations`+clause, f.args...)
 	if err != nil {
 		return nil, s.wrapError("list operations of one time", err)
 	}
-	return all, s.wrapError("list the steps of operations of one time", loadSteps(ctx, t, all, chosen, f.args))
+	return all, s.wrapError("list the steps of operations of one time", loadSteps(ctx, t, all, clause, f.args))
 }
 
 // loadSteps fills in the steps of the operations that clause selects, in one statement.
@@ -57,12 +57,12 @@ func loadSteps(ctx context.Context, q queryer, all []fleet.Operation, clause str
 	if err != nil {
 		return err
 	}
-	at := map[string]int{}
+	indexByID := map[string]int{}
 	for i := range all {
-		at[all[i].ID] = i
+		indexByID[all[i].ID] = i
 	}
 	for _, p := range steps {
-		if i, there := at[p.operation]; there {
+		if i, ok := indexByID[p.operation]; ok {
 			all[i].Steps = append(all[i].Steps, p.OperationStep)
 		}
 	}

@@ -55,7 +55,7 @@ func checkSelected(t *testing.T, ids []string, want []int, got []fleet.Operation
 	}
 }
 
-func TestOperationsOfOneTime(t *testing.T) {
+func TestOverlappingOperations(t *testing.T) {
 	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ids, noon := createInstalls(t, s, 6)
 		for _, c := range []struct {
@@ -86,7 +86,7 @@ func TestOperationsOfOneTime(t *testing.T) {
 	})
 }
 
-func TestOperationsAreLookedThrough(t *testing.T) {
+func TestOperationPage(t *testing.T) {
 	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ids, noon := createInstalls(t, s, 6)
 		for _, c := range []struct {
@@ -127,7 +127,7 @@ func TestOperationsAreLookedThrough(t *testing.T) {
 	})
 }
 
-func TestWhatAFilterOfEventsOffers(t *testing.T) {
+func TestEventFilterChoices(t *testing.T) {
 	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		for i, verb := range []string{"server.rename", "account.add", "server.rename"} {
 			must(s.AddEvent(t.Context(), fleet.Event{Actor: []string{"bob", "ada"}[i%2], Verb: verb}))(t)

@@ -21,28 +21,28 @@ type Token struct {
 // tokenUseResolution is the precision of UsedAt, so that not every request writes.
 const tokenUseResolution = time.Minute
 
-func tokenColumns(k *Token) columns {
+func tokenColumns(token *Token) columns {
 	return columns{
-		{"id", &k.ID},
-		{"name", &k.Name},
-		{"hash", &k.Hash},
-		{"actor", &k.Actor},
-		{"created_at", timeScanner{&k.CreatedAt}},
-		{"used_at", timeScanner{&k.UsedAt}},
-		{"expires_at", timeScanner{&k.ExpiresAt}},
+		{"id", &token.ID},
+		{"name", &token.Name},
+		{"hash", &token.Hash},
+		{"actor", &token.Actor},
+		{"created_at", timeAdapter{&token.CreatedAt}},
+		{"used_at", timeAdapter{&token.UsedAt}},
+		{"expires_at", timeAdapter{&token.ExpiresAt}},
 	}
 }
 
 // CreateToken inserts a token. The error is fleet.Conflict if the name is taken.
-func (s *Store) CreateToken(ctx context.Context, k Token) (Token, error) {
-	s.fillIDAndTime(&k.ID, &k.CreatedAt)
-	k.UsedAt = time.Time{}
-	err := s.write(ctx, "create token "+k.Name, func(t *tx) error {
-		err := t.insert(ctx, "tokens", tokenColumns(&k))
-		t.markChanged("tokens", k.ID)
+func (s *Store) CreateToken(ctx context.Context, token Token) (Token, error) {
+	s.fillIDAndTime(&token.ID, &token.CreatedAt)
+	token.UsedAt = time.Time{}
+	err := s.write(ctx, "create token "+token.Name, func(t *tx) error {
+		err := t.insert(ctx, "tokens", tokenColumns(&token))
+		t.markChanged("tokens", token.ID)
 		return err
 	})
-	return k, wrapNameTaken(err, "token", k.Name)
+	return token, wrapNameTaken(err, "token", token.Name)
 }
 
 // UseToken returns the token with this hash and records its use. The error is fleet.Unauthorized if it is unknown or expired. A
@@ -55,33 +55,33 @@ func (s *Store) UseToken(ctx context.Context, hash string, now time.Time) (Token
 	if len(all) == 0 {
 		return Token{}, fleet.Errorf(fleet.Unauthorized, "unknown token; it may have been revoked")
 	}
-	k := all[0]
-	if err := k.checkExpiry(now); err != nil || now.Sub(k.UsedAt).Abs() < tokenUseResolution {
-		return k, err
+	token := all[0]
+	if err := token.checkExpiry(now); err != nil || now.Sub(token.UsedAt).Abs() < tokenUseResolution {
+		return token, err
 	}
-	err = s.write(ctx, "note the use of token "+k.Name, func(t *tx) error {
-		_, err := t.ExecContext(ctx, `UPDATE tokens SET used_at = $2 WHERE id = $1 AND used_at = $3`, k.ID, toMicros(now), toMicros(k.UsedAt))
+	err = s.write(ctx, "note the use of token "+token.Name, func(t *tx) error {
+		_, err := t.ExecContext(ctx, `UPDATE tokens SET used_at = $2 WHERE id = $1 AND used_at = $3`, token.ID, toMicros(now), toMicros(token.UsedAt))
 		return err
 	})
 	if err != nil {
-		s.log.Debug("the use of a token is not noted", "token", k.Name, "error", err)
+		s.log.Debug("the use of a token is not noted", "token", token.Name, "error", err)
 	}
-	k.UsedAt = now.UTC().Truncate(time.Microsecond)
-	return k, nil
+	token.UsedAt = now.UTC().Truncate(time.Microsecond)
+	return token, nil
 }
 
 // checkExpiry rejects an expired token. It also rejects an expiring token that was created in the future, because after the
 // clock is set back its real age is unknown.
-func (k *Token) checkExpiry(now time.Time) error {
+func (t *Token) checkExpiry(now time.Time) error {
 	const hint = "log in with the password: talos-manager context add NAME --url URL; or create another one: talos-manager token create NAME"
 	switch {
-	case k.ExpiresAt.IsZero():
+	case t.ExpiresAt.IsZero():
 		return nil
-	case !k.ExpiresAt.After(now):
-		return fleet.Errorf(fleet.Unauthorized, "token %s has expired: it was good until %s", k.Name, k.ExpiresAt.UTC().Format(utcLayout)).WithHint("%s", hint)
-	case k.CreatedAt.After(now.Add(fleet.MaxClockSkew)):
+	case !t.ExpiresAt.After(now):
+		return fleet.Errorf(fleet.Unauthorized, "token %s has expired: it was good until %s", t.Name, t.ExpiresAt.UTC().Format(utcLayout)).WithHint("%s", hint)
+	case t.CreatedAt.After(now.Add(fleet.MaxClockSkew)):
 		return fleet.Errorf(fleet.Unauthorized, "token %s was made at %s, and the manager's clock says %s: it does not know whether the token has expired",
-			k.Name, k.CreatedAt.UTC().Format(utcLayout), now.UTC().Format(utcLayout)).WithHint("set the manager's clock; or %s", hint)
+			t.Name, t.CreatedAt.UTC().Format(utcLayout), now.UTC().Format(utcLayout)).WithHint("set the manager's clock; or %s", hint)
 	}
 	return nil
 }

@@ -9,7 +9,7 @@ import (
 
 // Release 39d8bdb stores only one version of a cluster, which serves as the running version, the wanted version and the config
 // format. It can run beside a later release without overwriting that release's data.
-func TestVersionsOfAnEarlierReleaseAreThoseThatRun(t *testing.T) {
+func TestVersionsOfAnEarlierReleaseCountAsRunning(t *testing.T) {
 	storetest.EachUnmigrated(t, func(t *testing.T, d storetest.Database) {
 		const released = 10 // its last migration
 		db, box := createOldSchema(t, d, released), d.Options.Box
@@ -23,7 +23,7 @@ func TestVersionsOfAnEarlierReleaseAreThoseThatRun(t *testing.T) {
 			run(`INSERT INTO clusters (id, name, endpoint, talos_version, kubernetes_version, secrets, created_at, bootstrap_server_id, bootstrapped_at, private_network, private_mtu, disk_policy)
 				VALUES ($1, $1, 'https://203.0.113.1:6443', 'v1.13.9', 'v1.35.1', $2, 1, '', 0, '', 0, '')`, id, box.Seal([]byte("x"), "clusters/secrets/"+id))
 		}
-		is := func(c fleet.Cluster, talos, next, form string) {
+		ok := func(c fleet.Cluster, talos, next, form string) {
 			t.Helper()
 			if c.TalosVersion != talos || c.NextTalos() != next || c.ConfigFormVersion() != form {
 				t.Errorf("cluster %s runs %s, wants %s, has the form of %s", c.Name, c.TalosVersion, c.NextTalos(), c.ConfigFormVersion())
@@ -33,7 +33,7 @@ func TestVersionsOfAnEarlierReleaseAreThoseThatRun(t *testing.T) {
 		create("before")
 		s := d.Open(t)
 		c := must(s.Cluster(t.Context(), "before"))(t)
-		is(c, "v1.13.9", "v1.13.9", "v1.13.9")
+		ok(c, "v1.13.9", "v1.13.9", "v1.13.9")
 		c.WantedTalos, c.WantedKubernetes, c.ConfigForm = "v1.14.1", "v1.36.3", "v1.12.0"
 		must(0, s.PatchCluster(t.Context(), fleet.Cluster{ID: c.ID}, c))(t)
 
@@ -43,9 +43,9 @@ func TestVersionsOfAnEarlierReleaseAreThoseThatRun(t *testing.T) {
 		create("beside")
 		db.Close()
 		c = must(s.Cluster(t.Context(), "before"))(t)
-		if is(c, "v1.13.9", "v1.14.1", "v1.12.0"); c.KubernetesVersion != "v1.35.2" || c.WantedKubernetes != "v1.36.3" || c.PrivateNetwork == "" {
+		if ok(c, "v1.13.9", "v1.14.1", "v1.12.0"); c.KubernetesVersion != "v1.35.2" || c.WantedKubernetes != "v1.36.3" || c.PrivateNetwork == "" {
 			t.Errorf("after both wrote it is %+v", c)
 		}
-		is(must(s.Cluster(t.Context(), "beside"))(t), "v1.13.9", "v1.13.9", "v1.13.9")
+		ok(must(s.Cluster(t.Context(), "beside"))(t), "v1.13.9", "v1.13.9", "v1.13.9")
 	})
 }

@@ -23,8 +23,8 @@ type Journal interface {
 	CreateOperation(ctx context.Context, op fleet.Operation, input []byte) error
 	// Operation returns an operation with its steps, or fleet.NotFound.
 	Operation(ctx context.Context, id string) (fleet.Operation, error)
-	// Children lists the operations whose parent is id, oldest first.
-	Children(ctx context.Context, id string) ([]fleet.Operation, error)
+	// ChildOperations lists the operations whose parent is id, oldest first.
+	ChildOperations(ctx context.Context, id string) ([]fleet.Operation, error)
 	// ClaimOperation claims an operation for one slice, or returns ErrNotDue. The operation must be pending, running, or waiting
 	// with WaitUntil in the past. Any lease must have expired or been released (see ReleaseLeases). The operation becomes
 	// running, with the next revision and a lease until now+lease. Leases are compared on a single clock, regardless of the

@@ -76,7 +76,7 @@ func TestAParentIsWokenWhenItsChildAsksOrIsAnswered(t *testing.T) {
 			return func(op fleet.Operation) bool { return op.State == fleet.Waiting && op.WaitingFor == what }
 		}
 		workflowtest.Await(t, l.journal, id, raceSlowdown*5*time.Second, waits("an answer"))
-		children, err := l.journal.Children(t.Context(), id)
+		children, err := l.journal.ChildOperations(t.Context(), id)
 		if err != nil || len(children) != 1 {
 			t.Fatalf("%d children, %v", len(children), err)
 		}

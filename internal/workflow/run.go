@@ -202,7 +202,7 @@ func (r *Run) StartChild(ctx context.Context, req Request) (string, error) {
 
 // Children lists the operations this one started, oldest first.
 func (r *Run) Children(ctx context.Context) ([]fleet.Operation, error) {
-	return r.engine.journal.Children(ctx, r.op.ID)
+	return r.engine.journal.ChildOperations(ctx, r.op.ID)
 }
 
 // CancelChildren cancels the unfinished children on behalf of this operation's actor.

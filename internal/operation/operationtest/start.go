@@ -152,7 +152,7 @@ func (l *Lab) RolloutSummary(t *testing.T, id string) string {
 // Children returns the operations that an operation has started.
 func (l *Lab) Children(t *testing.T, id string) []fleet.Operation {
 	t.Helper()
-	all, err := l.Store.Children(t.Context(), id)
+	all, err := l.Store.ChildOperations(t.Context(), id)
 	if err != nil {
 		t.Fatal(err)
 	}

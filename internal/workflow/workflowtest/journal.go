@@ -91,7 +91,7 @@ func (j *Journal) Operation(_ context.Context, id string) (fleet.Operation, erro
 	return r.snapshot(), nil
 }
 
-func (j *Journal) Children(_ context.Context, id string) ([]fleet.Operation, error) {
+func (j *Journal) ChildOperations(_ context.Context, id string) ([]fleet.Operation, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	var out []fleet.Operation

@@ -76,7 +76,7 @@ func TestABackupGoesIntoEitherDatabase(t *testing.T) {
 }
 
 // An earlier release may be running on the database, and may later use the backup. It would not start on a newer schema.
-func TestABackupOfEarlierTablesHasThoseAlone(t *testing.T) {
+func TestABackupKeepsAnEarlierSchemaVersion(t *testing.T) {
 	storetest.EachUnmigrated(t, func(t *testing.T, d storetest.Database) {
 		const earlier = 10
 		db := createOldSchema(t, d, earlier)

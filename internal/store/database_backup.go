@@ -20,23 +20,23 @@ func (s *Store) BackUpDatabase(ctx context.Context, file string) error {
 	if _, err := os.Lstat(file); err == nil {
 		return fleet.Errorf(fleet.Conflict, "%s is there already", file).WithHint("choose another name")
 	}
-	work, err := NewScratchDir(filepath.Dir(file))
+	scratchDir, err := NewScratchDir(filepath.Dir(file))
 	if err != nil {
 		return cannotWriteError(file, err)
 	}
-	defer os.RemoveAll(work)
-	part := filepath.Join(work, ScratchFile)
+	defer os.RemoveAll(scratchDir)
+	tempFile := filepath.Join(scratchDir, ScratchFile)
 	if s.pool == nil {
 		db, err := openCachingSQLite(sqliteDSN(s.name)) // a separate connection, so that writers do not wait for it
 		if err != nil {
 			return s.wrapError("open the database", err)
 		}
 		defer db.Close()
-		return vacuumInto(ctx, db, part, file)
+		return vacuumInto(ctx, db, tempFile, file)
 	}
 
 	copied := &Store{box: s.box, log: s.log, now: s.now, hub: newHub(), stop: func() {}, unlock: func() {}}
-	if err := copied.openSQLite(ctx, Options{DataDir: work}); err != nil {
+	if err := copied.openSQLite(ctx, Options{DataDir: scratchDir}); err != nil {
 		return err
 	}
 	defer copied.Close()
@@ -53,7 +53,7 @@ func (s *Store) BackUpDatabase(ctx context.Context, file string) error {
 	}); err != nil {
 		return s.wrapError("copy the database", err)
 	}
-	return vacuumInto(ctx, copied.writer, part, file)
+	return vacuumInto(ctx, copied.writer, tempFile, file)
 }
 
 // vacuumInto copies a SQLite database to file, which appears only once it is complete and synced.
@@ -75,12 +75,13 @@ func vacuumInto(ctx context.Context, db *sql.DB, tempFile, file string) error {
 }
 
 // Restore copies the records of a backup into this database, which must be empty. Operations that were active in the backup are
-// marked failed: the world has moved on, and a person must decide whether to retry them.
+// marked failed: the servers may have changed since, and a person must decide whether to retry them.
 func (s *Store) Restore(ctx context.Context, from *Store) error {
 	return from.readTx(ctx, func(q queryer) error { return s.replaceAllRecords(ctx, q, s.requireEmptyTx, s.failActiveOperations) })
 }
 
-// replaceAllRecords copies every table from another database with the same schema. It runs before and after in the same transaction.
+// replaceAllRecords copies every table from another database with the same schema. It calls the hooks before and after in the
+// same transaction.
 func (s *Store) replaceAllRecords(ctx context.Context, from queryer, before, after func(context.Context, *tx) error) error {
 	ctx = withoutStatementTimeout(ctx)
 	return s.write(ctx, "take over the records", func(t *tx) error {
@@ -170,10 +171,10 @@ func listTables(ctx context.Context, q queryer) ([]string, error) {
 			return nil, err
 		}
 		for line := range strings.Lines(string(text)) {
-			if rest, is := strings.CutPrefix(line, "CREATE TABLE "); is {
+			if rest, ok := strings.CutPrefix(line, "CREATE TABLE "); ok {
 				name, _, _ := strings.Cut(rest, " ")
 				all = append(all, name)
-			} else if rest, is := strings.CutPrefix(line, "DROP TABLE "); is {
+			} else if rest, ok := strings.CutPrefix(line, "DROP TABLE "); ok {
 				all = slices.DeleteFunc(all, func(t string) bool { return t == strings.Trim(rest, " ;\n") })
 			}
 		}
@@ -207,7 +208,7 @@ func copyTable(ctx context.Context, from, to queryer, table string) error {
 			return err
 		}
 		for i, name := range columns {
-			if n, is := row[i].(int64); is && isBool[name] {
+			if n, ok := row[i].(int64); ok && isBool[name] {
 				row[i] = n != 0
 			}
 		}

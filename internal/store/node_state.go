@@ -14,7 +14,7 @@ func (s *Store) SetConfigDrift(ctx context.Context, id string, fields int, confi
 			UPDATE servers SET differs = $2, differs_since = CASE WHEN $2 = 0 THEN 0 WHEN differs > 0 THEN differs_since ELSE $3 END, runs = CASE WHEN $2 = 0 THEN $4 ELSE runs END
 			WHERE id = $1 AND (differs <> $2 OR ($2 = 0 AND runs <> $4))`, id, fields, toMicros(s.now()), configHash))
 		if n > 0 {
-			t.notifyOnly("servers", id)
+			t.markChangedForReaders("servers", id)
 		}
 		return err
 	})
@@ -22,27 +22,27 @@ func (s *Store) SetConfigDrift(ctx context.Context, id string, fields int, confi
 
 // SetPendingReboot records the settings that wait for a node's next boot. It does nothing if they have changed since old was read.
 func (s *Store) SetPendingReboot(ctx context.Context, id string, old, updated fleet.PendingReboot) error {
-	text := func(w fleet.PendingReboot) string {
+	encode := func(w fleet.PendingReboot) string {
 		if !w.IsPending() {
 			return ""
 		}
 		return mustJSON(w)
 	}
-	before, after := text(old), text(updated)
+	before, after := encode(old), encode(updated)
 	if before == after {
 		return nil
 	}
 	return s.write(ctx, "note what waits for the reboot of server "+id, func(t *tx) error {
 		n, err := rowsAffected(t.ExecContext(ctx, `UPDATE servers SET waits = $2 WHERE id = $1 AND waits = $3`, id, after, before))
 		if n > 0 {
-			t.notifyOnly("servers", id)
+			t.markChangedForReaders("servers", id)
 		}
 		return err
 	})
 }
 
-// SetNodeFacts stores the server's Observed state.
-func (s *Store) SetNodeFacts(ctx context.Context, id string, o fleet.Observed) error {
+// SetObserved stores the server's fleet.Observed state.
+func (s *Store) SetObserved(ctx context.Context, id string, o fleet.Observed) error {
 	return s.write(ctx, "note what the node on server "+id+" has", func(t *tx) error {
 		_, err := t.ExecContext(ctx, `UPDATE servers SET observed = $2 WHERE id = $1 AND observed <> $2`, id, mustJSON(o))
 		return err

@@ -83,7 +83,7 @@ func TestFullDisk(t *testing.T) {
 }
 
 // Writability is inferred from ordinary writes. A test write is made only after a while without any.
-func TestWhetherItCanBeWrittenIsKnownCheaply(t *testing.T) {
+func TestCheckWritableRarelyWrites(t *testing.T) {
 	d := storetest.SQLite(t)
 	now := noon
 	d.Options.Now = func() time.Time { return now }

@@ -13,7 +13,7 @@ type ReadinessChange struct {
 
 // ReadinessChanges lists the changes of a cluster's current nodes since the given time, oldest first.
 func (s *Store) ReadinessChanges(ctx context.Context, clusterID string, since time.Time) ([]ReadinessChange, error) {
-	all, err := queryAll(ctx, s.reader, func(r row) (t ReadinessChange, err error) { return t, r.Scan(timeScanner{&t.At}, &t.Ready) }, `
+	all, err := queryAll(ctx, s.reader, func(r row) (t ReadinessChange, err error) { return t, r.Scan(timeAdapter{&t.At}, &t.Ready) }, `
 		SELECT at, verb = 'server.ready' FROM events
 			WHERE at >= $2 AND verb IN ('server.ready', 'server.unhealthy') AND target_id IN (SELECT id FROM servers WHERE cluster_id = $1)
 		UNION ALL SELECT finished_at, TRUE FROM operations

@@ -39,7 +39,7 @@ func (s *Store) SetBackupPlan(ctx context.Context, p fleet.BackupPlan) error {
 
 func scanBackup(r row) (b fleet.Backup, err error) {
 	var id, cluster string
-	err = r.Scan(&id, &cluster, jsonScanner{&b}, timeScanner{&b.At})
+	err = r.Scan(&id, &cluster, jsonAdapter{&b}, timeAdapter{&b.At})
 	b.ID, b.ClusterID = id, cluster
 	return b, err
 }
@@ -79,7 +79,7 @@ const maxDrills = 100
 func (s *Store) Drills(ctx context.Context, clusterID string) ([]fleet.Drill, error) {
 	all, err := queryAll(ctx, s.reader, func(r row) (d fleet.Drill, err error) {
 		var id, cluster string
-		err = r.Scan(&id, &cluster, jsonScanner{&d}, timeScanner{&d.At})
+		err = r.Scan(&id, &cluster, jsonAdapter{&d}, timeAdapter{&d.At})
 		d.ID, d.ClusterID = id, cluster
 		return d, err
 	}, `SELECT id, cluster_id, what, at FROM drills WHERE cluster_id = $1 ORDER BY at DESC, id DESC LIMIT $2`, clusterID, maxDrills)

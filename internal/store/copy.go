@@ -22,19 +22,19 @@ func (s *Store) CopyTo(ctx context.Context, to *Store) (rows int64, err error) {
 		return 0, err
 	}
 	for _, table := range tables {
-		here, sum, err := s.tableChecksum(ctx, table)
+		sourceRows, sum, err := s.tableChecksum(ctx, table)
 		if err != nil {
 			return rows, err
 		}
-		there, other, err := to.tableChecksum(ctx, table)
+		targetRows, targetSum, err := to.tableChecksum(ctx, table)
 		if err != nil {
 			return rows, err
 		}
-		if here != there || sum.Cmp(other) != 0 {
-			return rows, fleet.Errorf(fleet.Internal, "table %s is not the same in both databases: %d and %d rows", table, here, there).
+		if sourceRows != targetRows || sum.Cmp(targetSum) != 0 {
+			return rows, fleet.Errorf(fleet.Internal, "table %s is not the same in both databases: %d and %d rows", table, sourceRows, targetRows).
 				WithHint("go on with the old database, and report this; the new one has to be emptied before another try")
 		}
-		rows += here
+		rows += sourceRows
 	}
 	return rows, nil
 }

@@ -22,13 +22,13 @@ func (s *Store) DiskUnlockWindows(ctx context.Context) (map[string]time.Time, er
 // AllowDiskUnlock lets a server's encrypted disks be unlocked from any address until the given time.
 func (s *Store) AllowDiskUnlock(ctx context.Context, serverID string, until time.Time) error {
 	for {
-		was, err := s.Setting(ctx, diskUnlockSetting)
+		old, err := s.Setting(ctx, diskUnlockSetting)
 		if err != nil {
 			return err
 		}
 		all := map[string]time.Time{}
-		if was != "" {
-			if err := json.Unmarshal([]byte(was), &all); err != nil {
+		if old != "" {
+			if err := json.Unmarshal([]byte(old), &all); err != nil {
 				return err
 			}
 		}
@@ -42,7 +42,7 @@ func (s *Store) AllowDiskUnlock(ctx context.Context, serverID string, until time
 		if err != nil {
 			return err
 		}
-		if done, err := s.CompareAndSwapSetting(ctx, diskUnlockSetting, was, string(text)); done || err != nil {
+		if done, err := s.CompareAndSwapSetting(ctx, diskUnlockSetting, old, string(text)); done || err != nil {
 			return err
 		}
 	}

@@ -75,11 +75,11 @@ func findByRef[T any](all map[string]T, ref, kind string, name func(T) string) (
 	return none, notFoundError(kind, ref)
 }
 
-// Records reads a new snapshot. old may be an earlier result; its contents are reused, so that only changed revisions are unsealed.
-func (s *Store) Records(ctx context.Context, old *Records) (*Records, error) {
+// Records reads a new snapshot. previous may be an earlier result; its contents are reused, so that only changed revisions are unsealed.
+func (s *Store) Records(ctx context.Context, previous *Records) (*Records, error) {
 	r := &Records{contents: map[string]fleet.Contents{}}
-	if old != nil {
-		r.contents = old.contents
+	if previous != nil {
+		r.contents = previous.contents
 	}
 	err := s.readTx(ctx, func(q queryer) error { return s.readRecords(ctx, q, r) })
 	if err != nil {
@@ -118,7 +118,7 @@ func (s *Store) readRecords(ctx context.Context, q queryer, r *Records) (err err
 	if err := s.readLayers(ctx, q, r); err != nil {
 		return err
 	}
-	r.Configs, err = queryByID(ctx, q, configIdentity, func(c fleet.Config) string { return c.ID }, "configs")
+	r.Configs, err = queryByID(ctx, q, configTableColumns, func(c fleet.Config) string { return c.ID }, "configs")
 	for id, c := range r.Configs {
 		r.Configs[id] = withLayer(c, r.Layer(fleet.ScopeConfig, id))
 	}
@@ -177,11 +177,11 @@ func (s *Store) readContents(ctx context.Context, q queryer, revisions map[strin
 		return err
 	}
 	for revision := range revisions {
-		one, err := selectAll(ctx, q, s.contentsColumns, `config_contents WHERE revision = $1`, revision)
+		found, err := selectAll(ctx, q, s.contentsColumns, `config_contents WHERE revision = $1`, revision)
 		if err != nil {
 			return err
 		}
-		for _, c := range one {
+		for _, c := range found {
 			into[revision] = c.Contents
 		}
 	}

@@ -28,19 +28,19 @@ type PendingFetch struct {
 	Stamp ConfigStamp
 }
 
-func waitingColumns(w *PendingFetch) columns {
-	return append(configCodeColumns(&w.ConfigCode), column{serverRevisionSQL, &w.Stamp.server}, column{recordsCounterSQL, &w.Stamp.records})
+func pendingFetchColumns(p *PendingFetch) columns {
+	return append(configCodeColumns(&p.ConfigCode), column{serverRevisionSQL, &p.Stamp.server}, column{recordsCounterSQL, &p.Stamp.records})
 }
 
 // PendingFetches lists the config codes that are unserved and unexpired, oldest first.
 func (s *Store) PendingFetches(ctx context.Context, now time.Time) ([]PendingFetch, error) {
-	all, err := selectAll(ctx, s.reader, waitingColumns, `arms WHERE served_at = 0 AND expires_at > $1 ORDER BY armed_at, id`, toMicros(now))
+	all, err := selectAll(ctx, s.reader, pendingFetchColumns, `arms WHERE served_at = 0 AND expires_at > $1 ORDER BY armed_at, id`, toMicros(now))
 	return all, s.wrapError("list the machines that may fetch their config", err)
 }
 
 // CurrentConfigStamp returns the current stamp for the config of a code's server.
-func (s *Store) CurrentConfigStamp(ctx context.Context, a ConfigCode) (stamp ConfigStamp, err error) {
-	err = s.reader.QueryRowContext(ctx, `SELECT COALESCE((SELECT revision FROM servers WHERE id = $1), -1), `+recordsCounterSQL, a.ServerID).
+func (s *Store) CurrentConfigStamp(ctx context.Context, code ConfigCode) (stamp ConfigStamp, err error) {
+	err = s.reader.QueryRowContext(ctx, `SELECT COALESCE((SELECT revision FROM servers WHERE id = $1), -1), `+recordsCounterSQL, code.ServerID).
 		Scan(&stamp.server, &stamp.records)
 	return stamp, s.wrapError("read what changed", err)
 }
@@ -60,24 +60,24 @@ type ServedConfig struct {
 // was taken; the caller reads again to learn which.
 //
 // Every call waits for the disk. Concurrent calls share one transaction.
-func (s *Store) MarkConfigServed(ctx context.Context, h ServedConfig) error {
-	return s.batcher.submit(ctx, h, s.markServedBatch)
+func (s *Store) MarkConfigServed(ctx context.Context, config ServedConfig) error {
+	return s.batcher.submit(ctx, config, s.markServedBatch)
 }
 
 // MarkConfigServedAgain counts a repeated fetch from the same address, whose earlier response may have been lost. The error is
 // fleet.Conflict if the code has expired meanwhile.
-func (s *Store) MarkConfigServedAgain(ctx context.Context, h ServedConfig) error {
+func (s *Store) MarkConfigServedAgain(ctx context.Context, config ServedConfig) error {
 	return s.write(ctx, "hand over a machine config again", func(t *tx) error {
 		n, err := rowsAffected(t.ExecContext(ctx, `
-			UPDATE arms SET attempts = attempts + 1 WHERE id = $1 AND served_at > 0 AND served_to = $2 AND expires_at > $3`, h.CodeID, h.Source, toMicros(h.At)))
+			UPDATE arms SET attempts = attempts + 1 WHERE id = $1 AND served_at > 0 AND served_to = $2 AND expires_at > $3`, config.CodeID, config.Source, toMicros(config.At)))
 		if err != nil {
 			return err
 		}
 		if n == 0 {
 			return fleet.Errorf(fleet.Conflict, "the time for this config ended this moment")
 		}
-		t.markChanged("arms", h.CodeID)
-		return s.addEvent(ctx, t, &fleet.Event{At: h.At, Actor: "machine", Verb: "config.served", Subject: "server", TargetID: h.ServerID, Text: h.Text})
+		t.markChanged("arms", config.CodeID)
+		return s.addEvent(ctx, t, &fleet.Event{At: config.At, Actor: "machine", Verb: "config.served", Subject: "server", TargetID: config.ServerID, Text: config.Text})
 	})
 }
 
@@ -86,11 +86,11 @@ func (s *Store) markServedBatch(ctx context.Context, all []ServedConfig) []error
 	errs := make([]error, len(all))
 	err := s.write(ctx, "hand over machine configs", func(t *tx) error {
 		served, err := consumeCodes(ctx, t, all)
-		for i, h := range all {
-			if errs[i] = nil; !served[h.CodeID] {
+		for i, config := range all {
+			if errs[i] = nil; !served[config.CodeID] {
 				errs[i] = fleet.Errorf(fleet.Conflict, "the config was handed over, its time is over, or something changed this moment")
 			}
-			delete(served, h.CodeID) // of two requests for one code, the first wins
+			delete(served, config.CodeID) // of two requests for one code, the first wins
 		}
 		return err
 	})
@@ -108,12 +108,12 @@ func consumeCodes(ctx context.Context, t *tx, all []ServedConfig) (served map[st
 	if err := t.QueryRowContext(ctx, `SELECT `+recordsCounterSQL).Scan(&records); err != nil {
 		return nil, err
 	}
-	asked, first := make(map[string][2]string, len(all)), make(map[string]*ServedConfig, len(all))
+	requests, first := make(map[string][2]string, len(all)), make(map[string]*ServedConfig, len(all))
 	for i := range all {
-		h := &all[i]
-		at = max(at, toMicros(h.At))
-		if h.Stamp.records == records && first[h.CodeID] == nil {
-			first[h.CodeID], asked[h.CodeID] = h, [2]string{strconv.FormatInt(h.Stamp.server, 10), sanitize(h.Source)}
+		config := &all[i]
+		at = max(at, toMicros(config.At))
+		if config.Stamp.records == records && first[config.CodeID] == nil {
+			first[config.CodeID], requests[config.CodeID] = config, [2]string{strconv.FormatInt(config.Stamp.server, 10), sanitize(config.Source)}
 		}
 	}
 
@@ -122,7 +122,7 @@ func consumeCodes(ctx context.Context, t *tx, all []ServedConfig) (served map[st
 		FROM json_each($1) AS asked, servers
 		WHERE arms.id = asked.key AND served_at = 0 AND expires_at > $2
 			AND servers.id = arms.server_id AND servers.revision = CAST(asked.value->>0 AS BIGINT)
-		RETURNING arms.id`, mustJSON(asked), at)
+		RETURNING arms.id`, mustJSON(requests), at)
 	if err != nil {
 		return nil, err
 	}
@@ -132,8 +132,8 @@ func consumeCodes(ctx context.Context, t *tx, all []ServedConfig) (served map[st
 		served[id] = true
 		event := fleet.NewID()
 		events[event] = [2]string{first[id].ServerID, sanitize(first[id].Text)}
-		t.notifyOnly("arms", id)
-		t.notifyOnly("events", event)
+		t.markChangedForReaders("arms", id)
+		t.markChangedForReaders("events", event)
 	}
 
 	_, err = t.ExecContext(ctx, `
@@ -156,7 +156,7 @@ type batch struct {
 	done  chan struct{}
 }
 
-// errNotDone is the result of every call in a batch if do panics.
+// errNotDone is the result of every call in a batch if the batch function panics.
 var errNotDone = errors.New("the config was not handed over")
 
 const (
@@ -164,24 +164,24 @@ const (
 	batchTimeout = 10 * time.Second
 )
 
-// submit adds h to a batch and waits until do has processed it.
-func (q *serveBatcher) submit(ctx context.Context, h ServedConfig, do func(context.Context, []ServedConfig) []error) error {
-	b, i := q.add(ctx, h)
+// submit adds config to a batch and waits until process has handled it.
+func (q *serveBatcher) submit(ctx context.Context, config ServedConfig, process func(context.Context, []ServedConfig) []error) error {
+	b, i := q.add(ctx, config)
 	if i == 0 {
-		q.run(ctx, b, do)
+		q.run(ctx, b, process)
 	}
 	<-b.done
 	return b.errs[i]
 }
 
-func (q *serveBatcher) add(ctx context.Context, h ServedConfig) (b *batch, i int) {
+func (q *serveBatcher) add(ctx context.Context, config ServedConfig) (b *batch, i int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.next == nil || len(q.next.items) == batchSize {
 		q.next = &batch{done: make(chan struct{})}
 	}
 	b = q.next
-	b.items, b.ctxs = append(b.items, h), append(b.ctxs, ctx)
+	b.items, b.ctxs = append(b.items, config), append(b.ctxs, ctx)
 	return b, len(b.items) - 1
 }
 
@@ -195,7 +195,7 @@ func (q *serveBatcher) detach(b *batch) {
 }
 
 // run processes a batch after the previous one. It skips calls whose context has ended, so their codes are not used up.
-func (q *serveBatcher) run(ctx context.Context, b *batch, do func(context.Context, []ServedConfig) []error) {
+func (q *serveBatcher) run(ctx context.Context, b *batch, process func(context.Context, []ServedConfig) []error) {
 	q.runMu.Lock()
 	defer q.runMu.Unlock()
 	defer close(b.done)
@@ -203,8 +203,8 @@ func (q *serveBatcher) run(ctx context.Context, b *batch, do func(context.Contex
 	q.detach(b)
 	b.errs = make([]error, len(b.items))
 	all, indexes := make([]ServedConfig, 0, len(b.items)), make([]int, 0, len(b.items))
-	for i, from := range b.ctxs {
-		if b.errs[i] = from.Err(); b.errs[i] == nil {
+	for i, callerCtx := range b.ctxs {
+		if b.errs[i] = callerCtx.Err(); b.errs[i] == nil {
 			b.errs[i] = errNotDone
 			all, indexes = append(all, b.items[i]), append(indexes, i)
 		}
@@ -214,7 +214,7 @@ func (q *serveBatcher) run(ctx context.Context, b *batch, do func(context.Contex
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), batchTimeout)
 	defer cancel()
-	for i, err := range do(ctx, all) {
+	for i, err := range process(ctx, all) {
 		b.errs[indexes[i]] = err
 	}
 }

@@ -81,7 +81,7 @@ func (s *Store) startNotifications() {
 	s.hub.outbox = o
 	s.hub.mu.Unlock()
 	var running sync.WaitGroup
-	running.Go(func() { s.runNotifier(ctx, o, self) })
+	running.Go(func() { s.runOutboxSender(ctx, o, self) })
 	if s.pooled {
 		running.Go(func() { s.pollForWrites(ctx) })
 	} else {
@@ -93,7 +93,7 @@ func (s *Store) startNotifications() {
 	}
 }
 
-func (s *Store) runNotifier(ctx context.Context, o *outbox, self string) {
+func (s *Store) runOutboxSender(ctx context.Context, o *outbox, self string) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -179,15 +179,15 @@ func (s *Store) listenUntilError(ctx context.Context, self string) error {
 // nextNotification waits for a notification, and pings the server periodically to detect a dead connection.
 func nextNotification(ctx context.Context, conn *pgx.Conn) (*pgconn.Notification, error) {
 	for {
-		waiting, cancel := context.WithTimeout(ctx, listenPingInterval)
-		n, err := conn.WaitForNotification(waiting)
+		waitCtx, cancel := context.WithTimeout(ctx, listenPingInterval)
+		n, err := conn.WaitForNotification(waitCtx)
 		cancel()
 		if err == nil || ctx.Err() != nil || !pgconn.Timeout(err) {
 			return n, err
 		}
 
-		asking, cancel := context.WithTimeout(ctx, pingTimeout)
-		err = conn.Ping(asking)
+		pingCtx, cancel := context.WithTimeout(ctx, pingTimeout)
+		err = conn.Ping(pingCtx)
 		cancel()
 		if err != nil {
 			return nil, err
