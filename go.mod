@@ -197,3 +197,6 @@ require (
 replace github.com/cosi-project/runtime v1.16.3 => github.com/cosi-project/runtime v1.16.2
 
 replace github.com/jsimonetti/rtnetlink/v2 v2.2.1-0.20260802200809-43bafec815b3 => github.com/jsimonetti/rtnetlink/v2 v2.2.1-0.20260317095713-310581b9c6ac
+
+// npm rewrites this folder while other jobs of the tests list ./...
+ignore ./tools/web/node_modules

@@ -1,6 +1,6 @@
 # The jobs of make test, the longest first, and what each waits for. To run one: bash scripts/test.sh JOB.
-jobs = emulated race-demo tools race surfaces operations lint units
-.PHONY: all packages compile $(jobs)
+jobs = emulated race-demo tools race integration operations lint units
+.PHONY: all packages compile machine-parts $(jobs)
 all: $(jobs)
 
 SHELL := bash
@@ -22,7 +22,7 @@ race_flags = -race $(foreach m,sqlite/lib libc memory,-gcflags=modernc.org/$m=-r
 tested = $(subst github.com/talos-manager/talos-manager,.,$(shell go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...))
 plain = $(filter-out $(raced) ./internal/simulator/emulated/%,$(tested))
 operations = $(filter ./internal/operation%,$(plain))
-surfaces = $(filter ./cmd/% $(addprefix ./internal/,app cli drill simulator/talosnode web%),$(plain))
+integration = $(filter ./cmd/% $(addprefix ./internal/,app cli drill rescue simulator/talosnode web%),$(plain))
 
 packages:
 	bash scripts/setup.sh
@@ -31,7 +31,10 @@ packages:
 compile:
 	time go build ./...
 
-tools: packages compile
+machine-parts: packages
+	bash scripts/emulated-build.sh || { echo "NOT ALL IS TESTED HERE: the parts of the emulated machine could not be built" >&2; [ -z "$$CI" ]; }
+
+tools: machine-parts compile
 	cd tools/web && npm ci --silent --no-audit --no-fund
 	time for tool in $(if $(TALOS_MANAGER_KUBE_APISERVER),,kube-apiserver) pebble helm; do bash tools/$$tool/build.sh || exit; done
 
@@ -40,9 +43,9 @@ lint: packages compile
 
 # These need none of the tools.
 units: packages compile
-	$(go_test) -skip '$(emulated_tests)|$(raced_demos)' $(filter-out $(operations) $(surfaces),$(plain))
+	$(go_test) -skip '$(emulated_tests)|$(raced_demos)' $(filter-out $(operations) $(integration),$(plain))
 
-operations surfaces: tools
+operations integration: tools
 	$(go_test) -skip '$(emulated_tests)' $($@)
 
 race-demo: packages
@@ -54,7 +57,6 @@ race: race-demo tools
 	export CGO_ENABLED=1; $(go_test) $(race_flags) -cpu 2 -run '$(concurrent)' $(mixed)
 
 # One machine at a time: its clock goes on while it waits for a processor.
-emulated: packages compile
-	bash scripts/emulated-build.sh || { echo "NOT ALL IS TESTED HERE: the parts of the emulated machine could not be built" >&2; [ -z "$$CI" ]; }
+emulated: machine-parts compile
 	$(go_test) -parallel 1 -run '$(emulated_tests)' ./cmd/talos-manager ./internal/rescue
 	$(go_test) -parallel 1 ./internal/simulator/emulated/...

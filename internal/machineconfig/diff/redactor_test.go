@@ -388,3 +388,18 @@ func TestBase64PaddingIsNotAnAssignment(t *testing.T) {
 		t.Errorf("%q", r.String(text))
 	}
 }
+
+func TestSecretsOfObjectsAreNotShown(t *testing.T) {
+	t.Parallel()
+	redactor, err := diff.NewRedactor(
+		[]byte(`{"kind": "ConfigMap", "data": {"db-password": "old-and-secret", "mode": "fast"}}`),
+		[]byte(`{"kind": "Deployment", "spec": {"containers": [{"env": [{"name": "API_TOKEN", "value": "new-and-secret"}]}]}}`),
+	)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := strings.Join(redactor.Lines([]string{"data.db-password: old-and-secret", "spec.containers[0].env[0].value: new-and-secret", "data.mode: fast"}), "\n")
+	if want := "data.db-password: [secret]\nspec.containers[0].env[0].value: [secret]\ndata.mode: fast"; got != want {
+		t.Errorf("it says %s", got)
+	}
+}

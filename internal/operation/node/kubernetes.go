@@ -127,7 +127,7 @@ func (o *Operations) startComponentRollout(ctx context.Context, run *workflow.Ru
 		return err
 	}
 
-	due, unreachable, err := o.rollouts.Scan(ctx, req, o.kubernetesSeries())
+	due, unreachable, err := o.rollouts.PlanNodes(ctx, req, o.kubernetesSeries())
 	if err != nil {
 		return err
 	}

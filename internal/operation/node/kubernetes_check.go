@@ -175,7 +175,7 @@ func (o *Operations) findDriftedNodes(ctx context.Context, req operation.Request
 		drifted = append(drifted, req.Server.Name)
 		return change, nil
 	}
-	_, unreachable, err = o.rollouts.Scan(ctx, req, series)
+	_, unreachable, err = o.rollouts.PlanNodes(ctx, req, series)
 	slices.SortFunc(drifted, fleet.CompareNames)
 	return unreachable, drifted, err
 }

@@ -21,7 +21,7 @@ func (o *Operations) upgradeKubernetesQuestion(ctx context.Context, req operatio
 		return q, err
 	}
 	if u.From == u.To && req.Cluster.KubernetesUpgrade.Version == "" {
-		due, _, err := o.rollouts.Scan(ctx, req, o.kubernetesSeries())
+		due, _, err := o.rollouts.PlanNodes(ctx, req, o.kubernetesSeries())
 		if err != nil || len(due) == 0 {
 			return fleet.Question{Title: fmt.Sprintf("%s runs Kubernetes %s already.", req.Cluster.Name, u.To)}, err
 		}

@@ -145,7 +145,7 @@ func (sc *renameScenario) checkNames() {
 	}
 }
 
-// checkStop is the OnKubelet hook. It records a violation if a renamed node is shut down.
+// checkStop is the OnKubeletChange hook. It records a violation if a renamed node is shut down.
 func (sc *renameScenario) checkStop(n *operationtest.SmallNode, starts bool) {
 	sc.Mu.Lock()
 	defer sc.Mu.Unlock()

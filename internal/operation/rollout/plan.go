@@ -114,7 +114,7 @@ func MaxUnavailable(options any, nodes int) (int, error) {
 }
 
 // PlanNodes previews the operation on each selected node. It returns the nodes that need it, and the names of the unreachable ones.
-func (c *Controller) Scan(ctx context.Context, req operation.Request, spec Spec) (planned []PlannedNode, unreachable []string, err error) {
+func (c *Controller) PlanNodes(ctx context.Context, req operation.Request, spec Spec) (planned []PlannedNode, unreachable []string, err error) {
 	servers, err := c.SelectServers(ctx, req)
 	if err != nil {
 		return nil, nil, err
@@ -155,7 +155,7 @@ func (c *Controller) Precheck(ctx context.Context, req operation.Request, spec S
 	if _, err := MaxUnavailable(req.Options, 0); err != nil {
 		return err
 	}
-	planned, _, err := c.Scan(ctx, req, spec)
+	planned, _, err := c.PlanNodes(ctx, req, spec)
 	if err != nil || req.Options.(interface{ AllowsQuorumLoss() bool }).AllowsQuorumLoss() {
 		return err
 	}
@@ -175,7 +175,7 @@ func (c *Controller) Precheck(ctx context.Context, req operation.Request, spec S
 // ConfirmationQuestion returns the confirmation question for a roll-out: what happens to which nodes, in which order, what stops, and how
 // long it takes. titleFormat has a %s for the node count. addPods appends to each node's Summary what happens to its pods.
 func (c *Controller) ConfirmationQuestion(ctx context.Context, req operation.Request, spec Spec, titleFormat string, addPods func(context.Context, operation.Request, []PlannedNode) error) (fleet.Question, error) {
-	planned, unreachable, err := c.Scan(ctx, req, spec)
+	planned, unreachable, err := c.PlanNodes(ctx, req, spec)
 	if err != nil {
 		return fleet.Question{}, err
 	}
@@ -282,7 +282,7 @@ func (c *Controller) chooseNodes(ctx context.Context, run *workflow.Run, spec Sp
 	if err != nil {
 		return err
 	}
-	planned, unreachable, err := c.Scan(ctx, req, spec)
+	planned, unreachable, err := c.PlanNodes(ctx, req, spec)
 	if err != nil {
 		return err
 	}

@@ -304,7 +304,7 @@ func (sc *scheduler) finishRound(ctx context.Context) (anotherRound bool, err er
 	if !sc.state.NeedsAnotherRound {
 		return false, nil
 	}
-	planned, _, err := sc.c.Scan(ctx, sc.req, sc.Spec)
+	planned, _, err := sc.c.PlanNodes(ctx, sc.req, sc.Spec)
 	if err != nil {
 		return false, err
 	}

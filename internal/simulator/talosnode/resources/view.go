@@ -59,7 +59,7 @@ type View struct {
 	StaticPods             []StaticPod
 	Credentials            Credentials // of the static pods
 
-	bootFilesystemUUIDs map[string]string // see Store.atBoot
+	bootFilesystemUUIDs map[string]string // see Store.bootFilesystemUUIDs
 }
 
 // Platform is the metadata of the platform that the node runs on.

@@ -1,0 +1,25 @@
+package operation
+
+import (
+	"testing"
+
+	"github.com/talos-manager/talos-manager/internal/provider"
+)
+
+func TestTheFirstRestartIsAForcedReset(t *testing.T) {
+	for _, c := range []struct {
+		offered []provider.Reset
+		want    provider.Reset
+	}{
+		{[]provider.Reset{provider.PowerOn}, provider.PowerOn},
+		{[]provider.Reset{provider.SoftReset, provider.HardReset}, provider.HardReset},
+		{[]provider.Reset{provider.HardReset, provider.PowerCycle}, provider.HardReset},
+		{[]provider.Reset{provider.PowerCycle}, provider.PowerCycle},
+		{[]provider.Reset{provider.SoftReset}, provider.SoftReset},
+		{nil, ""},
+	} {
+		if got := ChooseForcedReset(c.offered); got != c.want {
+			t.Errorf("of %v: %q, want %q", c.offered, got, c.want)
+		}
+	}
+}
