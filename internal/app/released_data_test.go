@@ -48,8 +48,8 @@ func checkAnswers(t *testing.T, a *App, dir string) {
 		t.Errorf("only %d answers are kept", len(answers))
 	}
 	for address, was := range answers {
-		_, identity := ask(t, a, address)
-		for _, lost := range missing(address, was, identity) {
+		_, is := ask(t, a, address)
+		for _, lost := range missing(address, was, is) {
 			t.Error(lost)
 		}
 	}
@@ -198,10 +198,10 @@ func read(t *testing.T, file string, into any) {
 }
 
 // missing lists what was said and is not any more. More may be said, and a condition in other words.
-func missing(at string, was, identity any) (out []string) {
+func missing(at string, was, is any) (out []string) {
 	switch was := was.(type) {
 	case map[string]any:
-		now, _ := identity.(map[string]any)
+		now, _ := is.(map[string]any)
 		for name, v := range was {
 			if strings.HasSuffix(at, " condition") && (name == "word" || name == "why") {
 				continue
@@ -209,7 +209,7 @@ func missing(at string, was, identity any) (out []string) {
 			out = append(out, missing(at+" "+name, v, now[name])...)
 		}
 	case []any:
-		now, _ := identity.([]any)
+		now, _ := is.([]any)
 		if len(now) != len(was) {
 			return []string{fmt.Sprintf("%s has %d items, had %d", at, len(now), len(was))}
 		}
@@ -217,11 +217,11 @@ func missing(at string, was, identity any) (out []string) {
 			out = append(out, missing(fmt.Sprint(at, " ", i), v, now[i])...)
 		}
 	default:
-		if text, identity := was.(string); identity { // what stands for a secret was another word in machine configs
+		if text, is := was.(string); is { // what stands for a secret was another word in machine configs
 			was = strings.NewReplacer("** redacted **", "[secret]", "KiogcmVkYWN0ZWQgKio=", "W3NlY3JldF0=").Replace(text)
 		}
-		if was != identity {
-			out = append(out, fmt.Sprintf("%s is %.200v, was %.200v", at, identity, was))
+		if was != is {
+			out = append(out, fmt.Sprintf("%s is %.200v, was %.200v", at, is, was))
 		}
 	}
 
