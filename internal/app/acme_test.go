@@ -73,8 +73,8 @@ func TestACertificateComesFromAnACMECA(t *testing.T) {
 		t.Error("there is a certificate for any name")
 	}
 
-	unreachableURL := newTransport(func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("nobody answers") })
-	other, err := a.newTLSConfig(&http.Client{Transport: unreachableURL})
+	failingTransport := newTransport(func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("nobody answers") })
+	other, err := a.newTLSConfig(&http.Client{Transport: failingTransport})
 	if err != nil {
 		t.Fatal(err)
 	}

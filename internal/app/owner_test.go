@@ -38,8 +38,8 @@ func TestARestoreByRootKeepsTheDirectoryOwner(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if identity := info.Sys().(*syscall.Stat_t).Uid; identity != owner {
-			t.Errorf("%s belongs to %d", f.Name(), identity)
+		if uid := info.Sys().(*syscall.Stat_t).Uid; uid != owner {
+			t.Errorf("%s belongs to %d", f.Name(), uid)
 		}
 	}
 }

@@ -229,11 +229,11 @@ func (f *hintFollower) runSuggested(t *testing.T, want string) int {
 	}
 	hint := followedHint{f.lastOutput, command}
 	for _, pair := range splitShellWords(filled) {
-		old, secretsFile, _ := strings.Cut(pair, "=")
+		old, replacement, _ := strings.Cut(pair, "=")
 		if !strings.Contains(command, old) {
 			t.Fatalf("there is no %s in %s", old, command)
 		}
-		command = strings.ReplaceAll(command, old, secretsFile)
+		command = strings.ReplaceAll(command, old, replacement)
 	}
 	f.followed = append(f.followed, hint)
 	return f.run(t, strings.TrimPrefix(command, "talos-manager "))

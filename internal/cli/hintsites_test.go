@@ -41,8 +41,8 @@ func findHintSites(t *testing.T, root *cobra.Command) (all []hintSite) {
 			if !ok {
 				return true
 			}
-			text, result := exprText(e)
-			if !result || !containsCommand(root, text) {
+			text, hasLiteral := exprText(e)
+			if !hasLiteral || !containsCommand(root, text) {
 				return true
 			}
 			like := regexp.QuoteMeta(strings.Join(strings.Fields(text), " "))

@@ -84,24 +84,24 @@ func TestServerConditions(t *testing.T) {
 				if state == fleet.Unhealthy {
 					s.StateReason = "it is switched off"
 				}
-				counts := string(state)
+				label := string(state)
 				if op != nil {
-					counts += ", " + kind + " " + string(op.State)
+					label += ", " + kind + " " + string(op.State)
 				}
 				c := condition.OfServer(s, op)
-				writeCondition(&b, counts, c)
+				writeCondition(&b, label, c)
 				if op != nil && op.State == fleet.Failed && c.Level != condition.Broken && state != fleet.Ready {
-					t.Errorf("%s looks like %s", counts, c.Level)
+					t.Errorf("%s looks like %s", label, c.Level)
 				}
 				if c.Level == condition.OK && state != fleet.Ready {
-					t.Errorf("%s is said to be well", counts)
+					t.Errorf("%s is said to be well", label)
 				}
 			}
 		}
 	}
 
 	failed := operationsInEachState("server.install")[4]
-	for _, counts := range []struct {
+	for _, tc := range []struct {
 		why string
 		s   fleet.Server
 		op  *fleet.Operation
@@ -113,7 +113,7 @@ func TestServerConditions(t *testing.T) {
 		{"a node that is not listed any more", fleet.Server{State: fleet.Ready, MissingAt: noon, Assignment: fleet.Assignment{ClusterID: "prod"}}, nil},
 		{"a lost node that is not listed any more", fleet.Server{State: fleet.Unhealthy, MissingAt: noon, Assignment: fleet.Assignment{ClusterID: "prod"}}, nil},
 	} {
-		writeCondition(&b, counts.why, condition.OfServer(counts.s, counts.op))
+		writeCondition(&b, tc.why, condition.OfServer(tc.s, tc.op))
 	}
 	checkGolden(t, "servers.txt", b.String())
 }

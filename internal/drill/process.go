@@ -110,6 +110,6 @@ func wasSignalled(exit *exec.ExitError) bool {
 // lastLine returns the last line of a program's output, truncated.
 func lastLine(text []byte) string {
 	lines := strings.Split(strings.TrimSpace(string(text)), "\n")
-	output := lines[len(lines)-1]
-	return output[:min(len(output), 500)]
+	last := lines[len(lines)-1]
+	return last[:min(len(last), 500)]
 }

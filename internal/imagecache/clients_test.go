@@ -42,8 +42,8 @@ func TestCurlAndWgetCanResume(t *testing.T) {
 				}
 				cmd := exec.Command(tool[0], append(tool[1:], address)...)
 				cmd.Dir = here
-				var remoteMeta strings.Builder
-				cmd.Stderr = &remoteMeta
+				var stderr strings.Builder
+				cmd.Stderr = &stderr
 				if err := cmd.Start(); err != nil {
 					t.Fatal(err)
 				}
@@ -51,7 +51,7 @@ func TestCurlAndWgetCanResume(t *testing.T) {
 					close(o.gate)
 				}
 				if err := cmd.Wait(); err != nil {
-					t.Fatalf("%v: %s", err, remoteMeta.String())
+					t.Fatalf("%v: %s", err, stderr.String())
 				}
 				got, err := os.ReadFile(file)
 				if err != nil || !bytes.Equal(got, o.body) {

@@ -35,7 +35,7 @@ func TestANodeFollowsRulesAndLosesOnlyWhatTheyPutThere(t *testing.T) {
 				l.Errorf("what it has is written again: %v", err)
 			}
 		}
-		is := func(reason string, labels map[string]string, taints ...string) {
+		is := func(when string, labels map[string]string, taints ...string) {
 			l.Helper()
 			n := l.rawNode(node)
 			has := maps.Clone(n.Labels)
@@ -50,7 +50,7 @@ func TestANodeFollowsRulesAndLosesOnlyWhatTheyPutThere(t *testing.T) {
 			}
 			slices.Sort(tainted)
 			if !maps.Equal(has, labels) || !slices.Equal(tainted, taints) {
-				l.Errorf("%s: it has %v and %v, want %v and %v", reason, has, tainted, labels, taints)
+				l.Errorf("%s: it has %v and %v, want %v and %v", when, has, tainted, labels, taints)
 			}
 		}
 		taint := func(key, value string) fleet.Taint {

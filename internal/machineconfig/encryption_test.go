@@ -77,17 +77,17 @@ func TestEncryptionKeysKeepProviderAndName(t *testing.T) {
 }
 
 // checkKeys checks that a control plane's config contains the bundle's keys, and that they can be extracted again.
-func checkKeys(t *testing.T, reason string, config, bundle []byte, want, aescbc string) {
+func checkKeys(t *testing.T, name string, config, bundle []byte, want, aescbc string) {
 	t.Helper()
 	if !strings.Contains(strings.Join(strings.Fields(string(config)), " "), want) {
-		t.Errorf("%s: the config lacks %s", reason, want)
+		t.Errorf("%s: the config lacks %s", name, want)
 	}
 	back, err := SecretsFromConfig(config, time.Unix(1_700_000_000, 0))
 	if err != nil || !bytes.Equal(back, bundle) {
-		t.Errorf("%s: the config gives other secrets, %v", reason, err)
+		t.Errorf("%s: the config gives other secrets, %v", name, err)
 	}
 	if hidden, err := Redact(config); err != nil || aescbc != "" && bytes.Contains(hidden, []byte(aescbc)) {
-		t.Errorf("%s: the key is shown, %v", reason, err)
+		t.Errorf("%s: the key is shown, %v", name, err)
 	}
 }
 

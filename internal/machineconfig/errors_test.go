@@ -13,7 +13,7 @@ import (
 // Each error names the server, patch, line and field, and suggests a fix. An empty outcome means no error.
 func TestPatchesOfOlderGuidesSayWhatToWriteInstead(t *testing.T) {
 	type outcome struct{ text, hint string }
-	passes := outcome{}
+	accepted := outcome{}
 	for _, tc := range []struct {
 		why, patch string
 		role       fleet.Role
@@ -24,15 +24,15 @@ func TestPatchesOfOlderGuidesSayWhatToWriteInstead(t *testing.T) {
 		{"hostname by its document", "apiVersion: v1alpha1\nkind: HostnameConfig\nauto: off\nhostname: x\n", fleet.Worker, [4]outcome{{"HostnameConfig is known since Talos v1.12", "machine.network.hostname"}}},
 		{"hostname made by Talos", "apiVersion: v1alpha1\nkind: HostnameConfig\nauto: stable\n", fleet.Worker, [4]outcome{{"HostnameConfig is known since Talos v1.12", "machine.features.stableHostname"}}},
 		{"hostname deleted, then by its field", "apiVersion: v1alpha1\nkind: HostnameConfig\n$patch: delete\n---\nmachine: {network: {hostname: x}}\n", fleet.Worker, [4]outcome{}},
-		{"kernel arguments", "machine:\n  install:\n    extraKernelArgs: [a=b]\n", fleet.Worker, [4]outcome{passes, passes, passes, {"line 2, column 3: machine.install: either install disk or diskSelector", "schematic"}}},
-		{"kernel arguments of GRUB", "machine:\n  install:\n    extraKernelArgs: [a=b]\n    grubUseUKICmdline: false\n", fleet.Worker, [4]outcome{{"line 4, column 5: machine.install.grubUseUKICmdline is known since Talos v1.12", ""}, passes, passes, {"line 2, column 3: machine.install", "schematic"}}},
-		{"install options", "machine: {install: {wipe: true}}", fleet.Worker, [4]outcome{passes, passes, passes, {"machine.install: ", "UnattendedInstallConfig"}}},
+		{"kernel arguments", "machine:\n  install:\n    extraKernelArgs: [a=b]\n", fleet.Worker, [4]outcome{accepted, accepted, accepted, {"line 2, column 3: machine.install: either install disk or diskSelector", "schematic"}}},
+		{"kernel arguments of GRUB", "machine:\n  install:\n    extraKernelArgs: [a=b]\n    grubUseUKICmdline: false\n", fleet.Worker, [4]outcome{{"line 4, column 5: machine.install.grubUseUKICmdline is known since Talos v1.12", ""}, accepted, accepted, {"line 2, column 3: machine.install", "schematic"}}},
+		{"install options", "machine: {install: {wipe: true}}", fleet.Worker, [4]outcome{accepted, accepted, accepted, {"machine.install: ", "UnattendedInstallConfig"}}},
 		{"install document", "apiVersion: v1alpha1\nkind: UnattendedInstallConfig\nprovisioning: {diskSelector: {match: 'disk.size > 1u'}}\n", fleet.Worker, [4]outcome{{"known since Talos v1.14", "machine.install"}, {"known since Talos v1.14", "machine.install"}, {"known since Talos v1.14", "machine.install"}}},
-		{"node labels", "machine:\n  sysctls: {c: d}\n  nodeLabels: {a: b}\n", fleet.Worker, [4]outcome{passes, passes, passes, {"line 3, column 3: .machine.nodeLabels is already set", "KubeNodeConfig"}}},
+		{"node labels", "machine:\n  sysctls: {c: d}\n  nodeLabels: {a: b}\n", fleet.Worker, [4]outcome{accepted, accepted, accepted, {"line 3, column 3: .machine.nodeLabels is already set", "KubeNodeConfig"}}},
 		{"node document", "apiVersion: v1alpha1\nkind: KubeNodeConfig\nlabels: {a: b}\n", fleet.ControlPlane, [4]outcome{{"known since Talos v1.14", "machine.nodeLabels"}, {"known since Talos v1.14", "machine.nodeLabels"}, {"known since Talos v1.14", "machine.nodeLabels"}}},
-		{"kubelet mounts", "machine: {kubelet: {extraMounts: [{destination: /var/local, source: /var/local, type: bind, options: [bind]}]}}", fleet.Worker, [4]outcome{passes, passes, passes, {"machine.kubelet: kubelet config is already set", "KubeletConfig"}}},
-		{"no CNI", "cluster:\n  network:\n    cni: {name: none}\n", fleet.ControlPlane, [4]outcome{passes, passes, passes, {"line 2, column 3: cluster.network: ", "KubeNetworkConfig"}}},
-		{"no kube-proxy", "cluster:\n  proxy:\n    disabled: true\n", fleet.ControlPlane, [4]outcome{passes, passes, passes, {"line 2, column 3: cluster.proxy: ", "enabled: false"}}},
+		{"kubelet mounts", "machine: {kubelet: {extraMounts: [{destination: /var/local, source: /var/local, type: bind, options: [bind]}]}}", fleet.Worker, [4]outcome{accepted, accepted, accepted, {"machine.kubelet: kubelet config is already set", "KubeletConfig"}}},
+		{"no CNI", "cluster:\n  network:\n    cni: {name: none}\n", fleet.ControlPlane, [4]outcome{accepted, accepted, accepted, {"line 2, column 3: cluster.network: ", "KubeNetworkConfig"}}},
+		{"no kube-proxy", "cluster:\n  proxy:\n    disabled: true\n", fleet.ControlPlane, [4]outcome{accepted, accepted, accepted, {"line 2, column 3: cluster.proxy: ", "enabled: false"}}},
 		{"encryption by its field", "machine: {systemDiskEncryption: {state: {provider: luks2, keys: [{nodeID: {}, slot: 0}]}}}", fleet.Worker, [4]outcome{}},
 		{
 			"encryption twice", "apiVersion: v1alpha1\nkind: VolumeConfig\nname: STATE\nencryption: {provider: luks2, keys: [{nodeID: {}, slot: 0}]}\n---\nmachine:\n  systemDiskEncryption:\n    state: {provider: luks2, keys: [{nodeID: {}, slot: 0}]}\n", fleet.Worker,
@@ -42,7 +42,7 @@ func TestPatchesOfOlderGuidesSayWhatToWriteInstead(t *testing.T) {
 		{"files of containerd", "machine:\n  files: [{content: a, path: /etc/cri/conf.d/20-customization.part, op: create}]\n", fleet.Worker, [4]outcome{}},
 		{"registries", "machine: {registries: {mirrors: {docker.io: {endpoints: ['https://mirror.example.org']}}}}", fleet.Worker, [4]outcome{}},
 		{"JSON patch", "- op: add\n  path: /machine/sysctls\n  value: {a: b}\n", fleet.Worker, [4]outcome{}},
-		{"JSON patch of the guide", "- op: add\n  path: /machine/network/hostname\n  value: x\n", fleet.Worker, [4]outcome{passes, passes, {"line 1, column 3: /machine/network/hostname: /machine/network does not exist", "machine: {network: {hostname: x}}"}, {"/machine/network does not exist", "{op: add, path: /machine/network, value: {}}"}}},
+		{"JSON patch of the guide", "- op: add\n  path: /machine/network/hostname\n  value: x\n", fleet.Worker, [4]outcome{accepted, accepted, {"line 1, column 3: /machine/network/hostname: /machine/network does not exist", "machine: {network: {hostname: x}}"}, {"/machine/network does not exist", "{op: add, path: /machine/network, value: {}}"}}},
 		{"KubeSpan by its field", "machine: {network: {kubespan: {enabled: true, mtu: 1320}}}", fleet.Worker, [4]outcome{}},
 	} {
 		for i, v := range []struct{ talos, kubernetes string }{{"v1.11.6", "v1.34.1"}, {"v1.12.4", "v1.35.0"}, {"v1.13.9", "v1.36.3"}, {"v1.14.1", "v1.36.3"}} {
@@ -54,19 +54,19 @@ func TestPatchesOfOlderGuidesSayWhatToWriteInstead(t *testing.T) {
 }
 
 // expectError renders in and checks the error. An empty text means no error.
-func expectError(t *testing.T, reason string, in Input, text, hint string) {
+func expectError(t *testing.T, name string, in Input, text, hint string) {
 	t.Helper()
 	_, err := Render(in)
 	switch {
 	case text == "" && err != nil:
-		t.Errorf("%s: %v (%s)", reason, err, fleet.HintOf(err))
+		t.Errorf("%s: %v (%s)", name, err, fleet.HintOf(err))
 	case text == "":
 	case err == nil:
-		t.Errorf("%s: no error, want %q", reason, text)
+		t.Errorf("%s: no error, want %q", name, text)
 	case fleet.KindOf(err) != fleet.Invalid || !strings.HasPrefix(err.Error(), `server worker-1: config prod, patch "all": line `) || !strings.Contains(err.Error(), text):
-		t.Errorf("%s: got %v (%s), want %q", reason, err, fleet.KindOf(err), text)
+		t.Errorf("%s: got %v (%s), want %q", name, err, fleet.KindOf(err), text)
 	case !strings.Contains(fleet.HintOf(err), hint) || fleet.HintOf(err) == "":
-		t.Errorf("%s: hint %q lacks %q", reason, fleet.HintOf(err), hint)
+		t.Errorf("%s: hint %q lacks %q", name, fleet.HintOf(err), hint)
 	}
 }
 

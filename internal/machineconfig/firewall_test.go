@@ -19,11 +19,11 @@ func TestIngressRulesThatBlockManagerOrPeersAreFound(t *testing.T) {
 		all      = "{subnet: 0.0.0.0/0}"
 		lan      = "{subnet: 10.0.0.0/16}"
 	)
-	worker := func(reason, patch string, want ...string) nodeCheckCase {
-		return nodeCheckCase{name: reason, role: fleet.Worker, runningPatches: []string{}, patches: []string{patch}, want: want}
+	worker := func(name, patch string, want ...string) nodeCheckCase {
+		return nodeCheckCase{name: name, role: fleet.Worker, runningPatches: []string{}, patches: []string{patch}, want: want}
 	}
-	isControlPlane := func(reason, has, open, patch string, want ...string) nodeCheckCase {
-		return nodeCheckCase{name: reason, role: fleet.ControlPlane, runningPatches: []string{}, dhcpAddress: has, patches: []string{block + ingressRule("open", open, all) + patch}, want: want}
+	controlPlane := func(name, has, open, patch string, want ...string) nodeCheckCase {
+		return nodeCheckCase{name: name, role: fleet.ControlPlane, runningPatches: []string{}, dhcpAddress: has, patches: []string{block + ingressRule("open", open, all) + patch}, want: want}
 	}
 	runNodeCheckCases(t, []nodeCheckCase{
 		worker("all is closed", block, "refused: patch 1: line 3", "port 50000 (Talos' API) to everybody", "{subnet: 203.0.113.9/32}"),
@@ -38,12 +38,12 @@ func TestIngressRulesThatBlockManagerOrPeersAreFound(t *testing.T) {
 		worker("one public address", block+ingressRule("a", "50000", lan)+ingressRule("b", "50000", "{subnet: 192.0.2.1/32}")),
 		worker("another port without block", ingressRule("a", "10250", lan)),
 
-		isControlPlane("all that is needed", "", "2379-2380, 6443, 50000-50001", ""),
-		isControlPlane("the Kubernetes API", "", "2379-2380, 50000-50001", ingressRule("a", "6443", lan), "port 6443 (the Kubernetes API) to public addresses"),
-		isControlPlane("trustd", "", "2379-2380, 6443, 50000", "", "port 50001 (trustd) to everybody"),
-		isControlPlane("etcd in a network that is not there", "", "2379, 6443, 50000-50001", ingressRule("a", "2380", lan), "port 2380", "the node has no private one"),
-		isControlPlane("etcd in its network", "10.0.0.2", "6443, 50000-50001", ingressRule("a", "2379-2380", lan)),
-		isControlPlane("etcd in KubeSpan", "", "6443, 50000-50001", kubeSpan),
+		controlPlane("all that is needed", "", "2379-2380, 6443, 50000-50001", ""),
+		controlPlane("the Kubernetes API", "", "2379-2380, 50000-50001", ingressRule("a", "6443", lan), "port 6443 (the Kubernetes API) to public addresses"),
+		controlPlane("trustd", "", "2379-2380, 6443, 50000", "", "port 50001 (trustd) to everybody"),
+		controlPlane("etcd in a network that is not there", "", "2379, 6443, 50000-50001", ingressRule("a", "2380", lan), "port 2380", "the node has no private one"),
+		controlPlane("etcd in its network", "10.0.0.2", "6443, 50000-50001", ingressRule("a", "2379-2380", lan)),
+		controlPlane("etcd in KubeSpan", "", "6443, 50000-50001", kubeSpan),
 	})
 
 	in := newInput(t, newerTalos, DefaultKubernetesFor(newerTalos), fleet.Worker, Patch{"firewall", block + ingressRule("a", "50000", lan)})
@@ -62,8 +62,8 @@ func TestAddressesAndRoutesThatCutANodeOffAreFound(t *testing.T) {
 		return "apiVersion: v1alpha1\nkind: LinkConfig\nname: eth0\naddresses: [{address: " + address + "}]\nroutes: [" + routes + "]\n"
 	}
 	device := func(text string) string { return "machine: {network: {interfaces: [{" + text + "}]}}" }
-	node := func(reason, patch string, want ...string) nodeCheckCase {
-		return nodeCheckCase{name: reason, role: fleet.Worker, provider: fleet.HetznerCloud, patches: []string{patch}, want: want}
+	node := func(name, patch string, want ...string) nodeCheckCase {
+		return nodeCheckCase{name: name, role: fleet.Worker, provider: fleet.HetznerCloud, patches: []string{patch}, want: want}
 	}
 	vlan := "apiVersion: v1alpha1\nkind: VLANConfig\nname: lan\nvlanID: 4000\nparent: eth0\n"
 	runNodeCheckCases(t, []nodeCheckCase{

@@ -58,13 +58,13 @@ func FuzzPatch(f *testing.F) {
 			return
 		}
 		for range 2 { // the second pass bypasses the library's loader
-			substituted, err := p.expand(variables)
+			expanded, err := p.expand(variables)
 			if err != nil {
 				return
 			}
 			d := k.baseDocuments()
 			d.memo = nil
-			if err := substituted.apply(d); err != nil {
+			if err := expanded.apply(d); err != nil {
 				return
 			}
 			out, err := d.encode()

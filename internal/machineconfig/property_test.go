@@ -106,10 +106,10 @@ func TestNoErrorHoldsASecret(t *testing.T) {
 			return
 		}
 		errors++
-		phrase := err.Error() + fleet.HintOf(err)
+		message := err.Error() + fleet.HintOf(err)
 		for _, s := range secrets {
-			if strings.Contains(phrase, s[:8]) && strings.Contains(secret, s[:8]) {
-				rt.Fatalf("%q says %q of %q", text, s[:8], phrase)
+			if strings.Contains(message, s[:8]) && strings.Contains(secret, s[:8]) {
+				rt.Fatalf("%q says %q of %q", text, s[:8], message)
 			}
 		}
 	})

@@ -9,13 +9,13 @@ import (
 )
 
 func TestFileErrorsHaveAPositionAndNoValues(t *testing.T) {
-	const passes = "machine:\n  sysctls: {a: b}\n"
+	const valid = "machine:\n  sysctls: {a: b}\n"
 	many := "version: v1alpha1\nmachine: {type: worker}\n---\napiVersion: v1alpha1\nkind: HostnameConfig\nhostname: x\n"
 	for _, tc := range []struct{ why, config, patch, text, hint string }{
-		{"a secrets bundle for a config", "cluster: {id: hunter2}\ncerts: {os: hunter2}\nsecrets: {token: hunter2}\n", passes, "it is a secrets bundle", "config generate"},
-		{"a talosconfig for a config", "context: a\ncontexts: {a: {key: hunter2}}\n", passes, "it is a talosconfig", "worker.yaml"},
-		{"an empty config", "# nothing\n", passes, "it is empty", "version: v1alpha1"},
-		{"an unknown field in the config", "machine:\n  token: a\n  pass: hunter2\n", passes, "line 3, column 3: no Talos version has machine.pass", "reference"},
+		{"a secrets bundle for a config", "cluster: {id: hunter2}\ncerts: {os: hunter2}\nsecrets: {token: hunter2}\n", valid, "it is a secrets bundle", "config generate"},
+		{"a talosconfig for a config", "context: a\ncontexts: {a: {key: hunter2}}\n", valid, "it is a talosconfig", "worker.yaml"},
+		{"an empty config", "# nothing\n", valid, "it is empty", "version: v1alpha1"},
+		{"an unknown field in the config", "machine:\n  token: a\n  pass: hunter2\n", valid, "line 3, column 3: no Talos version has machine.pass", "reference"},
 		{"a kubeconfig for a patch", many, "clusters: []\ncontexts: []\nusers: [{token: hunter2}]\n", "p.yaml: it is a kubeconfig", "a patch"},
 		{"an unknown field", many, "machine:\n  pass: hunter2\n", "p.yaml: line 2, column 3: no Talos version has machine.pass", "reference"},
 		{"a wrong type", many, "machine:\n  sysctls: hunter2\n", "p.yaml: line 2, column 12: machine.sysctls wants a map", "reference"},
@@ -24,11 +24,11 @@ func TestFileErrorsHaveAPositionAndNoValues(t *testing.T) {
 		{"no text", many, "machine: {sysctls: {a: \"\xff\"}}\n", "p.yaml: line 1 has a letter that is not in UTF-8", "iconv"},
 		{"a variable", many, "machine:\n  network:\n    interfaces: [{vlans: [{vlanId: \"${vlan}\"}]}]\n", "p.yaml: line 3, column 36: ", "config render"},
 		{"JSON operations on documents", many, "- {op: add, path: /machine/sysctls, value: {a: hunter2}}\n", "p.yaml: JSON6902 patches are not supported", "config modernise"},
-		{"an operation that is none", passes, "- {op: put, path: /machine}\n", "p.yaml: ", "compare the path"},
+		{"an operation that is none", valid, "- {op: put, path: /machine}\n", "p.yaml: ", "compare the path"},
 		{"nothing to delete", many, "machine:\n  sysctls:\n    b: {$patch: delete}\n", "p.yaml: ", "nothing there to delete"},
 	} {
 		t.Run(tc.why, func(t *testing.T) {
-			_, err := PatchFile([]byte(tc.config), []Patch{{Name: "p0.yaml", Text: passes}, {Name: "p.yaml", Text: tc.patch}})
+			_, err := PatchFile([]byte(tc.config), []Patch{{Name: "p0.yaml", Text: valid}, {Name: "p.yaml", Text: tc.patch}})
 			if err == nil || fleet.KindOf(err) != fleet.Invalid {
 				t.Fatal(err)
 			}

@@ -25,7 +25,7 @@ func TestSecretsAreReplacedUntilAMachineHasThem(t *testing.T) {
 	}
 
 	must(t, l.ReplaceSecrets(ctx, "test", "prod", read))
-	if records, err := l.Store.Cluster(ctx, c.ID); err != nil || !bytes.Equal(records.Secrets, bundle) {
+	if stored, err := l.Store.Cluster(ctx, c.ID); err != nil || !bytes.Equal(stored.Secrets, bundle) {
 		t.Errorf("the cluster has others, %v", err)
 	}
 	if err := l.ReplaceSecrets(ctx, "test", "prod", []byte("cluster: {}\n")); fleet.KindOf(err) != fleet.Invalid {

@@ -56,9 +56,9 @@ func TestBudgetsReportRemainingCallsAndRefillTime(t *testing.T) {
 	l.RentServers(t, "db-1")
 	ctx := t.Context()
 	id := ok(l.Store.Server(ctx, "db-1"))(t).AccountID
-	records := time.Now()
+	now := time.Now()
 	for range 3 {
-		_, err := l.Store.TakeCall(ctx, id, "robot POST /reset", 50, time.Hour, false, records)
+		_, err := l.Store.TakeCall(ctx, id, "robot POST /reset", 50, time.Hour, false, now)
 		must(t, err)
 	}
 
@@ -68,7 +68,7 @@ func TestBudgetsReportRemainingCallsAndRefillTime(t *testing.T) {
 	for _, b := range all {
 		if b.Group == "robot POST /reset" {
 			found = true
-			if b.Remaining() != 47 || b.RefilledAt.Sub(records).Round(time.Minute) != time.Hour {
+			if b.Remaining() != 47 || b.RefilledAt.Sub(now).Round(time.Minute) != time.Hour {
 				t.Errorf("%+v: %d left", b, b.Remaining())
 			}
 		} else if b.Used != 0 || !b.RefilledAt.IsZero() || b.Limit.Calls == 0 || b.Description == "" {

@@ -19,7 +19,7 @@ func TestReferrersAreCachedLikeTags(t *testing.T) {
 	image := must(r.Push("library/app:v1", nil, ""))
 	o := options{dir: t.TempDir(), registries: []string{"docker.io=" + r.Front.URL, "ghcr.io=" + old.URL}}
 	s := startMirror(t, o)
-	check := func(reason, path string, status int, types ...string) {
+	check := func(name, path string, status int, types ...string) {
 		t.Helper()
 		resp := must(http.Get(s.URL + "/v2/" + path))
 		defer resp.Body.Close()
@@ -31,7 +31,7 @@ func TestReferrersAreCachedLikeTags(t *testing.T) {
 		}
 		slices.Sort(got)
 		if err != nil || resp.StatusCode != status || !slices.Equal(got, types) || status == http.StatusOK && index.Manifests == nil {
-			t.Errorf("%s: %s with %v, %v", reason, resp.Status, got, err)
+			t.Errorf("%s: %s with %v, %v", name, resp.Status, got, err)
 		}
 	}
 

@@ -130,7 +130,7 @@ func TestFaultsAreReportedAsSentences(t *testing.T) {
 func TestNotesOnAHealthyClusterAreNotFaults(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
-	report := func(installed time.Duration) operation.ClusterReport {
+	newReport := func(installed time.Duration) operation.ClusterReport {
 		joins := operation.NodeReport{
 			Server: fleet.Server{ID: "b", Name: "b", Installed: fleet.InstallRecord{At: now.Add(-installed)}}, Talos: "v1.14.1", Joining: true,
 			Diagnostics: []string{"services: etcd not healthy"},
@@ -143,7 +143,7 @@ func TestNotesOnAHealthyClusterAreNotFaults(t *testing.T) {
 			}},
 		}
 	}
-	young := report(time.Minute)
+	young := newReport(time.Minute)
 	if p := young.Problems(); len(p) > 0 {
 		t.Errorf("not well: %q", p)
 	}
@@ -155,7 +155,7 @@ func TestNotesOnAHealthyClusterAreNotFaults(t *testing.T) {
 		}
 	}
 
-	if p := report(time.Hour).Problems(); len(p) != 1 || !strings.Contains(p[0], "node b: it joined etcd long ago") {
+	if p := newReport(time.Hour).Problems(); len(p) != 1 || !strings.Contains(p[0], "node b: it joined etcd long ago") {
 		t.Errorf("a stuck learner: %q", p)
 	}
 }
@@ -163,7 +163,7 @@ func TestNotesOnAHealthyClusterAreNotFaults(t *testing.T) {
 // Faults that an operation is expected to cause are matched by server, so a cluster's fault must name its servers too.
 func TestAClusterFaultNamesTheServersThatCauseIt(t *testing.T) {
 	t.Parallel()
-	report := func(silent string, states ...string) (l operation.ClusterReport) {
+	newReport := func(silent string, states ...string) (l operation.ClusterReport) {
 		for i, state := range states {
 			id := string(rune('a' + i))
 			l.Members = append(l.Members, etcd.Member{Hostname: id, ServerID: id, State: state})
@@ -176,12 +176,12 @@ func TestAClusterFaultNamesTheServersThatCauseIt(t *testing.T) {
 		why, check, causes string
 		look               operation.ClusterReport
 	}{
-		{"one of three is missing", fleet.FaultEtcd, "c", report("", "Running", "Running", "")},
-		{"two of three are", fleet.FaultEtcd, "b c", report("no answer", "Running", "", "")},
-		{"Kubernetes is silent without them", fleet.FaultAPI, "b c", report("no answer", "Running", "", "")},
-		{"the only one is", fleet.FaultEtcd, "a", report("no answer", "")},
-		{"Kubernetes is silent without its only control plane", fleet.FaultAPI, "a", report("no answer", "")},
-		{"Kubernetes is silent, and has three", fleet.FaultAPI, "", report("no answer", "Running", "Running", "")},
+		{"one of three is missing", fleet.FaultEtcd, "c", newReport("", "Running", "Running", "")},
+		{"two of three are", fleet.FaultEtcd, "b c", newReport("no answer", "Running", "", "")},
+		{"Kubernetes is silent without them", fleet.FaultAPI, "b c", newReport("no answer", "Running", "", "")},
+		{"the only one is", fleet.FaultEtcd, "a", newReport("no answer", "")},
+		{"Kubernetes is silent without its only control plane", fleet.FaultAPI, "a", newReport("no answer", "")},
+		{"Kubernetes is silent, and has three", fleet.FaultAPI, "", newReport("no answer", "Running", "Running", "")},
 	} {
 		all := tc.look.Faults()
 		i := slices.IndexFunc(all, func(t fleet.Fault) bool { return t.Check == tc.check })

@@ -25,10 +25,10 @@ func TestANodeIsAskedBeforeASubnetIsRefused(t *testing.T) {
 	}
 	subnet := fleet.Patch{Name: "subnet", Text: "apiVersion: v1alpha1\nkind: KubeNodeConfig\nnodeIP: {validSubnets: [10.0.0.0/16]}\n"}
 
-	for reason, observed := range map[string]*fleet.Observed{"it does not answer": nil, "it has another address": {Addresses: []string{"10.1.0.2"}}} {
+	for name, observed := range map[string]*fleet.Observed{"it does not answer": nil, "it has another address": {Addresses: []string{"10.1.0.2"}}} {
 		has = observed
 		_, err := l.AddPatch(ctx, "test", onCluster("prod"), subnet, -1, patches.SaveOptions{})
-		refused(t, reason, err, fleet.Invalid, `patch "subnet": line 3`, "vswitch-vlan")
+		refused(t, name, err, fleet.Invalid, `patch "subnet": line 3`, "vswitch-vlan")
 	}
 
 	has = &fleet.Observed{Addresses: []string{"10.0.0.2"}}

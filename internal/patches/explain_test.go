@@ -14,11 +14,11 @@ func TestAnExplainedConfigSaysWhoSetEachLineAndHoldsNoSecret(t *testing.T) {
 	l := newLab(t)
 	l.RentServers(t, "worker-1")
 	c := l.AddCluster(t, "prod", "worker-1")
-	opts := func(ref patches.LayerRef, contents fleet.Contents) {
+	save := func(ref patches.LayerRef, contents fleet.Contents) {
 		t.Helper()
 		ok(l.SetLayer(t.Context(), "ada", ref, contents, patches.SaveOptions{}))(t)
 	}
-	opts(onCluster("prod"), fleet.Contents{
+	save(onCluster("prod"), fleet.Contents{
 		Patches: []fleet.Patch{
 			{Name: "base", Text: sysctl("vm.a", "${level}")},
 			{Name: "planes", Text: sysctl("vm.planes", "1"), Role: fleet.ControlPlane},
@@ -27,7 +27,7 @@ func TestAnExplainedConfigSaysWhoSetEachLineAndHoldsNoSecret(t *testing.T) {
 		Variables: map[string]string{"level": "1", "pull": "hunter2hunter2"},
 	})
 	own := patches.LayerRef{Scope: fleet.ScopeServer, Owner: "worker-1"}
-	opts(own, fleet.Contents{Patches: []fleet.Patch{{Name: "own", Text: sysctl("vm.a", "2")}, {Name: "again", Text: sysctl("vm.a", "2")}}, Variables: map[string]string{"level": "7"}})
+	save(own, fleet.Contents{Patches: []fleet.Patch{{Name: "own", Text: sysctl("vm.a", "2")}, {Name: "again", Text: sysctl("vm.a", "2")}}, Variables: map[string]string{"level": "7"}})
 	s := ok(l.Store.Server(t.Context(), "worker-1"))(t)
 	e := ok(l.Explain(t.Context(), s))(t)
 

@@ -23,15 +23,15 @@ func TestBlameNamesTheSaveOfEachLine(t *testing.T) {
 	l := newLab(t)
 	l.AddCluster(t, "prod")
 	ctx, ref := t.Context(), onCluster("prod")
-	opts := func(actor, reason string, draft bool, all ...fleet.Patch) {
+	save := func(actor, reason string, draft bool, all ...fleet.Patch) {
 		t.Helper()
 		ok(l.SetLayer(ctx, actor, ref, fleet.Contents{Patches: all}, patches.SaveOptions{Reason: reason, Draft: draft}))(t)
 	}
-	opts("ada", "begin", false, fleet.Patch{Name: "a", Text: threeLines})
-	opts("bob", "more", false, fleet.Patch{Name: "a", Text: fourLines})
-	opts("eve", "nobody publishes it", true, fleet.Patch{Name: "a", Text: sysctl("vm.eve", "1")})
-	opts("carol", "nine", false, fleet.Patch{Name: "first", Text: sysctl("vm.first", "1")}, fleet.Patch{Name: "a", Text: changed})
-	opts("dan", "a better name", false, fleet.Patch{Name: "renamed", Text: changed}, fleet.Patch{Name: "first", Text: sysctl("vm.first", "1")})
+	save("ada", "begin", false, fleet.Patch{Name: "a", Text: threeLines})
+	save("bob", "more", false, fleet.Patch{Name: "a", Text: fourLines})
+	save("eve", "nobody publishes it", true, fleet.Patch{Name: "a", Text: sysctl("vm.eve", "1")})
+	save("carol", "nine", false, fleet.Patch{Name: "first", Text: sysctl("vm.first", "1")}, fleet.Patch{Name: "a", Text: changed})
+	save("dan", "a better name", false, fleet.Patch{Name: "renamed", Text: changed}, fleet.Patch{Name: "first", Text: sysctl("vm.first", "1")})
 	var got []string
 	for _, b := range ok(l.Blame(ctx, ref))(t) {
 		for _, line := range b.Lines {

@@ -56,18 +56,18 @@ func TestPatchIsCheckedForCurrentAndTargetKubernetes(t *testing.T) {
 	t.Parallel()
 	l, c, _ := newUpgradableCluster(t)
 	ctx := t.Context()
-	opts := func(args string) error {
+	save := func(args string) error {
 		_, err := l.SetLayer(ctx, "test", onCluster("prod"), fleet.Contents{Patches: []fleet.Patch{extraArgsPatch("args", "KubeletConfig", args)}}, patches.SaveOptions{})
 		return err
 	}
-	must(t, opts("containerd: a, boot-id-file: b"))
+	must(t, save("containerd: a, boot-id-file: b"))
 	_, err := l.UpdateCluster(ctx, "test", "prod", client.ClusterChange{KubernetesVersion: ptr("v1.37.0")})
 	refused(t, "the version lacks the flags", err, fleet.Invalid, "would stop the upgrade to Kubernetes v1.37.0", "leave it out")
 
 	// Earlier releases allowed this target version.
 	must(t, l.Store.SetKubernetesVersions(ctx, ok(l.Store.Cluster(ctx, c.ID))(t), "v1.36.3", "v1.37.0", fleet.KubernetesUpgrade{}))
-	must(t, opts("containerd: a"))
-	refused(t, "another removed flag", opts("containerd: a, container-hints: b"), fleet.Invalid, "argument container-hints of kubelet: Kubernetes v1.37 has removed it", "as a draft")
-	refused(t, "a gate of the wanted version", opts("feature-gates: CompositePodGroup=false"), fleet.Invalid, "only comes with Kubernetes v1.37", "add it after the upgrade")
-	must(t, opts("max-pods: '200'"))
+	must(t, save("containerd: a"))
+	refused(t, "another removed flag", save("containerd: a, container-hints: b"), fleet.Invalid, "argument container-hints of kubelet: Kubernetes v1.37 has removed it", "as a draft")
+	refused(t, "a gate of the wanted version", save("feature-gates: CompositePodGroup=false"), fleet.Invalid, "only comes with Kubernetes v1.37", "add it after the upgrade")
+	must(t, save("max-pods: '200'"))
 }

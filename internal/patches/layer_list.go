@@ -58,14 +58,14 @@ func (ls *Layers) ListLayers(ctx context.Context) ([]LayerSummary, error) {
 	}
 
 	order := []fleet.Scope{fleet.ScopeConfig, fleet.ScopeCluster, fleet.ScopeServer}
-	index := func(s LayerSummary) int {
+	rank := func(s LayerSummary) int {
 		if s.Scope == fleet.ScopeRole {
 			return slices.Index(order, fleet.ScopeCluster)
 		}
 		return slices.Index(order, s.Scope)
 	}
 	slices.SortStableFunc(all, func(a, b LayerSummary) int {
-		return cmp.Or(cmp.Compare(index(a), index(b)), fleet.CompareNames(a.Name, b.Name), strings.Compare(a.Owner, b.Owner), strings.Compare(string(a.Role), string(b.Role)))
+		return cmp.Or(cmp.Compare(rank(a), rank(b)), fleet.CompareNames(a.Name, b.Name), strings.Compare(a.Owner, b.Owner), strings.Compare(string(a.Role), string(b.Role)))
 	})
 
 	return all, nil

@@ -360,7 +360,7 @@ func TestNothingIsWrittenWhenTheDatabaseFailsInTheMiddle(t *testing.T) {
 	if _, err := l.Store.SQLite().ExecContext(ctx, `CREATE TRIGGER broken BEFORE INSERT ON events BEGIN SELECT RAISE(ABORT, 'disk on fire'); END`); err != nil {
 		t.Fatal(err)
 	}
-	for name, opts := range map[string]func() error{
+	for name, save := range map[string]func() error{
 		"a layer": func() error {
 			_, err := l.AddPatch(ctx, "test", onCluster("prod"), fleet.Patch{Name: "a", Text: sysctl("vm.a", "1")}, -1, patches.SaveOptions{})
 			return err
@@ -378,7 +378,7 @@ func TestNothingIsWrittenWhenTheDatabaseFailsInTheMiddle(t *testing.T) {
 			return err
 		},
 	} {
-		if err := opts(); err == nil || !strings.Contains(err.Error(), "disk on fire") {
+		if err := save(); err == nil || !strings.Contains(err.Error(), "disk on fire") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

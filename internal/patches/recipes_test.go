@@ -29,7 +29,7 @@ func TestARecipeThatIsUsedAgainChangesTextsOnly(t *testing.T) {
 
 	p, _ := use("sysctls", sysctls("262144"))
 	p.Role, p.Architecture, p.Provider, p.Off = fleet.Worker, fleet.AMD64, fleet.HetznerRobot, true
-	ok(l.UpdatePatch(ctx, "test", ref, "sysctls", func(previous *fleet.Patch) { *previous = p }, patches.SaveOptions{}))(t)
+	ok(l.UpdatePatch(ctx, "test", ref, "sysctls", func(stored *fleet.Patch) { *stored = p }, patches.SaveOptions{}))(t)
 	again, notes := use("sysctls", sysctls("524288"))
 	if !strings.Contains(again.Text, "524288") {
 		t.Errorf("the text stays: %s", again.Text)

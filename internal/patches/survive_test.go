@@ -21,20 +21,20 @@ func TestEncryptionOfNodesThatRunIsRefused(t *testing.T) {
 		change.NextInstall = next
 		return ok(l.Plan(ctx, change, patches.PlanOptions{}))(t)
 	}
-	if cfg := plan(false); cfg.Refusal != nil || len(cfg.Broken) != 0 {
-		t.Errorf("servers without Talos: %v, %+v", cfg.Refusal, cfg.Broken)
+	if result := plan(false); result.Refusal != nil || len(result.Broken) != 0 {
+		t.Errorf("servers without Talos: %v, %+v", result.Refusal, result.Broken)
 	}
 	l.SetServerState(t, "worker-1", fleet.Ready)
-	cfg := plan(false)
-	refused(t, "plan", cfg.Refusal, fleet.Invalid, "would break server worker-1: the node runs: STATE is on its disk without encryption", "--next-install")
-	if len(cfg.Broken) != 1 || len(cfg.Groups) != 1 || cfg.Groups[0].Servers[0].Name != "control-plane-1" {
-		t.Errorf("plan: %+v, broken %+v", describeGroups(cfg), cfg.Broken)
+	result := plan(false)
+	refused(t, "plan", result.Refusal, fleet.Invalid, "would break server worker-1: the node runs: STATE is on its disk without encryption", "--next-install")
+	if len(result.Broken) != 1 || len(result.Groups) != 1 || result.Groups[0].Servers[0].Name != "control-plane-1" {
+		t.Errorf("plan: %+v, broken %+v", describeGroups(result), result.Broken)
 	}
 	_, err := l.AddPatch(ctx, "test", onCluster("prod"), p, -1, patches.SaveOptions{})
 	refused(t, "save", err, fleet.Invalid, "never come back", "--next-install")
 
-	if cfg := plan(true); cfg.Refusal != nil || len(cfg.Broken) != 0 {
-		t.Errorf("for the next install: %v, %+v", cfg.Refusal, cfg.Broken)
+	if result := plan(true); result.Refusal != nil || len(result.Broken) != 0 {
+		t.Errorf("for the next install: %v, %+v", result.Refusal, result.Broken)
 	}
 	ok(l.AddPatch(ctx, "test", onCluster("prod"), p, -1, patches.SaveOptions{NextInstall: true}))(t)
 	ok(l.AddPatch(ctx, "test", onCluster("prod"), fleet.Patch{Name: "more", Text: sysctl("vm.a", "1")}, -1, patches.SaveOptions{}))(t)
@@ -51,26 +51,26 @@ func TestEncryptionForTheNextInstallCanBeTakenBack(t *testing.T) {
 	l.AddCluster(t, "prod", "worker-1")
 	l.SetServerState(t, "worker-1", fleet.Ready)
 	ctx, s := t.Context(), ok(l.Store.Server(t.Context(), "worker-1"))(t)
-	observed := func() { // its volumes now match the records
+	observeVolumes := func() { // its volumes now match the records
 		runs := ok(l.Renderer.MachineConfig(ctx, s))(t).YAML
 		must(t, l.Store.SetVolumeConfig(ctx, s.ID, ok(patches.StableVolumeSettings(runs, runs))(t)))
 	}
-	observed()
+	observeVolumes()
 
 	more := fleet.Patch{Name: "more", Text: sysctl("vm.a", "1")}
 	disks := fleet.Patch{Name: "disks", Text: "apiVersion: v1alpha1\nkind: VolumeConfig\nname: EPHEMERAL\nencryption: {provider: luks2, keys: [{slot: 0, nodeID: {}}]}\n"}
 	ok(l.AddPatch(ctx, "test", onCluster("prod"), disks, -1, patches.SaveOptions{NextInstall: true}))(t)
 	ok(l.AddPatch(ctx, "test", onCluster("prod"), more, -1, patches.SaveOptions{}))(t)
 	without := layerChange(onCluster("prod"), more)
-	if cfg := ok(l.Plan(ctx, without, patches.PlanOptions{}))(t); cfg.Refusal != nil || len(cfg.Broken) > 0 {
-		t.Errorf("plan: %v, %+v", cfg.Refusal, cfg.Broken)
+	if result := ok(l.Plan(ctx, without, patches.PlanOptions{}))(t); result.Refusal != nil || len(result.Broken) > 0 {
+		t.Errorf("plan: %v, %+v", result.Refusal, result.Broken)
 	}
 	ok(l.RemovePatch(ctx, "test", onCluster("prod"), "disks", patches.SaveOptions{}))(t)
 
 	ok(l.AddPatch(ctx, "test", onCluster("prod"), disks, -1, patches.SaveOptions{NextInstall: true}))(t)
-	observed()
-	if cfg := ok(l.Plan(ctx, without, patches.PlanOptions{}))(t); cfg.Refusal == nil || len(cfg.Broken) != 1 {
-		t.Errorf("plan for an encrypted disk: %v, %+v", cfg.Refusal, cfg.Broken)
+	observeVolumes()
+	if result := ok(l.Plan(ctx, without, patches.PlanOptions{}))(t); result.Refusal == nil || len(result.Broken) != 1 {
+		t.Errorf("plan for an encrypted disk: %v, %+v", result.Refusal, result.Broken)
 	}
 	_, err := l.RemovePatch(ctx, "test", onCluster("prod"), "disks", patches.SaveOptions{})
 	refused(t, "the disk is encrypted now", err, fleet.Invalid, "EPHEMERAL is encrypted on its disk", "--next-install")

@@ -36,9 +36,9 @@ func TestFaultsAreRecordedFromTheirBeginningToTheirEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLab(t)
 		c := l.installCluster(t)
-		report := l.minutelyCheckup(t, c)
+		runCheckup := l.minutelyCheckup(t, c)
 		for range 2 {
-			if all := report(); len(all) > 0 {
+			if all := runCheckup(); len(all) > 0 {
 				t.Fatalf("a cluster that is well: %+v", all)
 			}
 		}
@@ -46,18 +46,18 @@ func TestFaultsAreRecordedFromTheirBeginningToTheirEnd(t *testing.T) {
 		worker := l.machine(t, "worker-1")
 		worker.SetFaults(func(f *world.Faults) { f.DiskUsedPercent = 91 })
 		began := l.Now().Add(time.Minute)
-		if all := report(); len(all) != 1 || len(l.confirmedFaults(t)) > 0 {
+		if all := runCheckup(); len(all) != 1 || len(l.confirmedFaults(t)) > 0 {
 			t.Errorf("seen once, it is history, and nobody is told: %+v", all)
 		}
-		all := report()
+		all := runCheckup()
 		if len(all) != 1 || all[0].String() != "node worker-1: /var is 91 % full" || all[0].Urgent || !all[0].Since.Equal(began.Truncate(time.Microsecond)) || len(all[0].Hint.Remedies) != 1 {
 			t.Fatalf("a disk that fills: %+v, it began %s", all, began)
 		}
 		worker.SetFaults(func(f *world.Faults) { f.DiskUsedPercent = 97 })
-		if all := report(); len(all) != 1 || all[0].Urgent || !strings.Contains(all[0].Reason, "97 %") {
+		if all := runCheckup(); len(all) != 1 || all[0].Urgent || !strings.Contains(all[0].Reason, "97 %") {
 			t.Errorf("seen once, it wakes nobody: %+v", all)
 		}
-		if all := report(); len(all) != 1 || !all[0].Urgent || !strings.Contains(all[0].Reason, "97 %") || !all[0].Since.Equal(began.Truncate(time.Microsecond)) {
+		if all := runCheckup(); len(all) != 1 || !all[0].Urgent || !strings.Contains(all[0].Reason, "97 %") || !all[0].Since.Equal(began.Truncate(time.Microsecond)) {
 			t.Errorf("it is worse now: %+v", all)
 		}
 
@@ -67,7 +67,7 @@ func TestFaultsAreRecordedFromTheirBeginningToTheirEnd(t *testing.T) {
 		worker.SetFaults(func(f *world.Faults) { f.DiskUsedPercent = 0 })
 		worker.CutPower()
 		for range 2 {
-			if all := report(); len(all) != 1 || !all[0].Until.IsZero() {
+			if all := runCheckup(); len(all) != 1 || !all[0].Until.IsZero() {
 				t.Errorf("while %s works on it: %+v", op.Kind, all)
 			}
 		}
@@ -267,12 +267,12 @@ func TestAClusterThatIsOffOnPurposeWakesNobody(t *testing.T) {
 		must(t, l.ReconcileNodes(t.Context()))
 		must(t, l.app.Engine.Stop(t.Context())) // operations are only recorded here, not run
 		planes := []string{"control-plane-1", "control-plane-2", "control-plane-3"}
-		calm := func(reason string) {
+		calm := func(when string) {
 			t.Helper()
 			for range 3 {
 				for _, one := range report() {
 					if one.Urgent {
-						t.Errorf("%s: %s", reason, one)
+						t.Errorf("%s: %s", when, one)
 					}
 				}
 			}

@@ -54,17 +54,17 @@ func TestAProviderThatHangsHidesNoDeadNode(t *testing.T) {
 		must(t, l.ReconcileNodes(t.Context()))
 		drivers := &hangingDrivers{Drivers: l.Drivers}
 		l.Drivers = drivers
-		report := func(reason string) {
+		check := func(when string) {
 			t.Helper()
 			begun, asked := time.Now(), drivers.queries.Load()
 			_ = l.ReconcileNodes(t.Context()) // fails because Kubernetes is silent
 			if took, asked := time.Since(begun), drivers.queries.Load()-asked; took > 45*time.Second || asked > 1 {
-				t.Errorf("%s: the look takes %s, with %d questions to the provider", reason, took, asked)
+				t.Errorf("%s: the look takes %s, with %d questions to the provider", when, took, asked)
 			}
 		}
 		l.machine(t, "worker-1").CutPower()
 		l.machine(t, "worker-2").CutPower()
-		report("two are dead")
+		check("two are dead")
 		for _, name := range []string{"worker-1", "worker-2"} {
 			if s := l.server(t, name); s.State != fleet.Unhealthy || !strings.HasPrefix(s.StateReason, "its Talos does not answer") {
 				t.Errorf("%s is %s: %s", name, s.State, s.StateReason)
@@ -72,7 +72,7 @@ func TestAProviderThatHangsHidesNoDeadNode(t *testing.T) {
 		}
 		l.machine(t, "control-plane-1").CutPower()
 		for range maxRounds {
-			report("all are dead")
+			check("all are dead")
 		}
 		if s := l.server(t, "control-plane-1"); s.State != fleet.Unhealthy {
 			t.Errorf("without power it is %s", s.State)
@@ -99,13 +99,13 @@ func TestAnOutageLeavesCallsForPeople(t *testing.T) {
 		l.Now = func() time.Time { return now }
 		drivers := &hangingDrivers{Drivers: l.Drivers, power: fleet.PowerOn}
 		l.Drivers = drivers
-		looks := func(reason string, after time.Duration, want int32) {
+		looks := func(when string, after time.Duration, want int32) {
 			t.Helper()
 			now = now.Add(after)
 			before := drivers.queries.Load()
 			must(t, l.ReconcileNodes(t.Context()))
 			if asked := drivers.queries.Load() - before; asked != want {
-				t.Errorf("%s: %d questions, and not %d", reason, asked, want)
+				t.Errorf("%s: %d questions, and not %d", when, asked, want)
 			}
 		}
 		looks("60 fall", 0, 20)
@@ -127,11 +127,11 @@ func TestAServerThatIsOnAgainIsNotCalledSwitchedOff(t *testing.T) {
 		now := l.Now()
 		l.Now = func() time.Time { return now }
 		worker := l.machine(t, "worker-1")
-		looks := func(reason string, power fleet.Power, off bool) {
+		looks := func(when string, power fleet.Power, off bool) {
 			t.Helper()
 			must(t, l.ReconcileNodes(t.Context()))
 			if s := l.server(t, "worker-1"); s.State != fleet.Unhealthy || s.Power != power || strings.Contains(s.StateReason, "switched off") != off {
-				t.Errorf("%s: it is %s, %s: %s", reason, s.State, s.Power, s.StateReason)
+				t.Errorf("%s: it is %s, %s: %s", when, s.State, s.Power, s.StateReason)
 			}
 		}
 		worker.CutPower()

@@ -100,7 +100,7 @@ func (l *notifyLab) askQuestion(id, title string) {
 }
 
 // wantMessages lets d pass, calling Notify every half minute, and checks the messages that were sent.
-func (l *notifyLab) wantMessages(reason string, d time.Duration, want ...string) {
+func (l *notifyLab) wantMessages(when string, d time.Duration, want ...string) {
 	l.t.Helper()
 	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(30 * time.Second) {
 		if err := l.Notify(l.t.Context()); err != nil && !l.failDelivery {
@@ -108,7 +108,7 @@ func (l *notifyLab) wantMessages(reason string, d time.Duration, want ...string)
 		}
 	}
 	if got := strings.Join(l.sent, "\n"); got != strings.Join(want, "\n") {
-		l.t.Errorf("%s: they were told\n%s\nand not\n%s", reason, got, strings.Join(want, "\n"))
+		l.t.Errorf("%s: they were told\n%s\nand not\n%s", when, got, strings.Join(want, "\n"))
 	}
 	l.sent = nil
 }

@@ -33,21 +33,21 @@ func TestConcurrentFactsRunsDoNotInterfere(t *testing.T) {
 		t.Fatalf("it found %+v and %+v", system, old)
 	}
 
-	again := func(reason string) {
+	again := func(when string) {
 		t.Helper()
 		s, err := rescue.Open(t.Context(), r.options())
 		if err != nil {
-			t.Errorf("%s: %v", reason, err)
+			t.Errorf("%s: %v", when, err)
 			return
 		}
 		defer s.Close()
 		got, err := s.Facts(t.Context())
 		if err != nil {
-			t.Errorf("%s: %v", reason, err)
+			t.Errorf("%s: %v", when, err)
 			return
 		}
 		if diff := cmp.Diff(want.Disks, got.Disks, cmpopts.IgnoreFields(fleet.Partition{}, "MountedAt")); diff != "" {
-			t.Errorf("%s it found something else: %s", reason, diff)
+			t.Errorf("%s it found something else: %s", when, diff)
 		}
 	}
 	var looks sync.WaitGroup

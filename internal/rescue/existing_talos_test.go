@@ -68,8 +68,8 @@ func TestAConfigWithoutClusterNameDiffersFromNoConfig(t *testing.T) {
 // The cluster of a disk's Talos decides whether it may be overwritten without asking. This test uses the local bash and sed.
 func TestTheClusterIsReadFromEveryConfigFormat(t *testing.T) {
 	want := map[string]string{"config": "yes", "cluster": "old", "id": "b2xkIGNsdXN0ZXI=", "endpoint": "https://198.51.100.7:6443", "hostname": "old-1"}
-	for reason, config := range stateConfigs() {
-		t.Run(reason, func(t *testing.T) {
+	for name, config := range stateConfigs() {
+		t.Run(name, func(t *testing.T) {
 			out := runTalosProbe(t, config)
 			found := firstValues(parseDeviceBlocks("device=x\n"+out, "device"))["x"]
 			if !maps.Equal(found, want) {

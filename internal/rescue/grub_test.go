@@ -36,8 +36,8 @@ func TestGrubConfigsOfAllVersionsAreEditedByARealShell(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	for reason, before := range grubConfigs() {
-		t.Run(reason, func(t *testing.T) {
+	for name, before := range grubConfigs() {
+		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			config := filepath.Join(dir, "mnt", "grub", "grub.cfg")
 			writeTestFile(t, config, before)

@@ -36,7 +36,7 @@ func TestACommandLineHasOneSourceOfTheConfigAndAllOfMeta(t *testing.T) {
 	if line, err = rescue.BuildCommandLine("a b", "http://h/", nil); err != nil || line != "a b talos.config=http://h/" {
 		t.Errorf("without META: %q, %v", line, err)
 	}
-	for reason, try := range map[string]struct {
+	for name, try := range map[string]struct {
 		schematics, config string
 		values             rescue.Meta
 	}{
@@ -46,7 +46,7 @@ func TestACommandLineHasOneSourceOfTheConfigAndAllOfMeta(t *testing.T) {
 		"no META":             {"talos.environment=INSTALLER_META_BASE64=%%", "http://h/", nil},
 	} {
 		if line, err := rescue.BuildCommandLine(try.schematics, try.config, try.values); err == nil {
-			t.Errorf("%s: %q", reason, line)
+			t.Errorf("%s: %q", name, line)
 		}
 	}
 }

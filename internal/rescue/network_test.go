@@ -114,7 +114,7 @@ func TestAMachineReachedByItsVSwitchGetsTheVLAN(t *testing.T) {
 }
 
 func TestNoStaticNetworkIsMadeUp(t *testing.T) {
-	for reason, change := range map[string]func(*fleet.Facts){
+	for name, change := range map[string]func(*fleet.Facts){
 		"no address": func(f *fleet.Facts) { f.NICs = f.NICs[:1] },
 		"no gateway": func(f *fleet.Facts) {
 			f.Gateway, f.NICs = "", []fleet.NIC{{MAC: "90:1b:0e:00:00:01", Addresses: []string{"203.0.113.10/26"}}}
@@ -124,7 +124,7 @@ func TestNoStaticNetworkIsMadeUp(t *testing.T) {
 		f := dedicatedServerFacts
 		change(&f)
 		if n, err := rescue.StaticNetwork("node-1", f, true); fleet.KindOf(err) != fleet.Refused {
-			t.Errorf("%s: %+v, %v", reason, n, err)
+			t.Errorf("%s: %+v, %v", name, n, err)
 		}
 	}
 }

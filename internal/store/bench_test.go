@@ -93,13 +93,13 @@ func BenchmarkFindBySerial(b *testing.B) {
 			disks := []fleet.Disk{{Name: "nvme0n1", Serial: fmt.Sprintf("S4%06dA", i)}, {Name: "nvme1n1", Serial: fmt.Sprintf("S4%06dB", i)}}
 			must(0, s.SetFacts(b.Context(), v.ID, fleet.Facts{At: noon, UUID: "u", Serial: fmt.Sprintf("B%06d", i), Dmidecode: long, Disks: disks}))(b)
 		}
-		for reason, serial := range map[string]string{"one": "s4004321b", "none": "s4nothing", "many": "S4"} {
-			b.Run(reason, func(b *testing.B) {
+		for name, serial := range map[string]string{"one": "s4004321b", "none": "s4nothing", "many": "S4"} {
+			b.Run(name, func(b *testing.B) {
 				n := 0
 				for b.Loop() {
 					n = len(must(s.ServersBySerial(b.Context(), serial, 8))(b))
 				}
-				if want := map[string]int{"one": 1, "none": 0, "many": 8}[reason]; n != want {
+				if want := map[string]int{"one": 1, "none": 0, "many": 8}[name]; n != want {
 					b.Fatalf("%d servers are found, want %d", n, want)
 				}
 			})

@@ -78,10 +78,10 @@ func TestSlowReaderLearnsThatItMissedSomething(t *testing.T) {
 
 func TestReplicasHearOfEachOthersChanges(t *testing.T) {
 	d := storetest.Postgres(t)
-	item, two := d.Open(t), d.Open(t)
-	here, there := item.Changes(t.Context()), two.Changes(t.Context())
+	one, two := d.Open(t), d.Open(t)
+	here, there := one.Changes(t.Context()), two.Changes(t.Context())
 	waitForChange(t, there, store.Change{}) // the second replica is listening now
-	a := mustAccount(t, item, "a")
+	a := mustAccount(t, one, "a")
 	waitForChange(t, here, store.Change{Table: "accounts", ID: a.ID})
 	waitForChange(t, there, store.Change{Table: "accounts", ID: a.ID})
 }

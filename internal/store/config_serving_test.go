@@ -64,9 +64,9 @@ func TestAConfigIsHandedOverOnceWithItsEvent(t *testing.T) {
 		late.At = noon.Add(time.Hour)
 		must(s.CreateConfigCode(ctx, store.ConfigCode{ServerID: all[2].ServerID, CodeHash: "new", CreatedAt: noon, ExpiresAt: noon.Add(time.Hour)}))(t)
 		must(0, s.RevokeConfigCode(ctx, all[3].ServerID))(t)
-		for reason, h := range map[string]store.ServedConfig{"a second time": servedConfigFor(all[0]), "too late": late, "armed again": again, "disarmed": servedConfigFor(all[3])} {
+		for name, h := range map[string]store.ServedConfig{"a second time": servedConfigFor(all[0]), "too late": late, "armed again": again, "disarmed": servedConfigFor(all[3])} {
 			if err := s.MarkConfigServed(ctx, h); fleet.KindOf(err) != fleet.Conflict {
-				t.Errorf("%s: %v", reason, err)
+				t.Errorf("%s: %v", name, err)
 			}
 		}
 		if n := countServedEvents(t, s); n != 1 {

@@ -52,7 +52,7 @@ func ptr[T any](v T) *T { return &v }
 
 func TestOperationIsKeptWhole(t *testing.T) {
 	sure := fleet.Question{Text: "sure?", Title: "sure", Answers: []string{"S1", "S2"}, RequireAll: true, Disks: []fleet.QuestionDisk{{Name: "S1", Disk: fleet.Disk{Serial: "S1"}, LosesData: true, Effects: []string{"gpt"}}}}
-	reason := fleet.Cause{Code: fleet.CodeNoDisk, Disks: []fleet.Disk{{Serial: "S1"}}, Remedies: []fleet.Remedy{fleet.Command("server assign", "db-1", "--disk", "WWID")}}
+	cause := fleet.Cause{Code: fleet.CodeNoDisk, Disks: []fleet.Disk{{Serial: "S1"}}, Remedies: []fleet.Remedy{fleet.Command("server assign", "db-1", "--disk", "WWID")}}
 	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		op := newOperation("s1", "", "server.install")
 		op.ParentID, op.Steps = "p1", []fleet.OperationStep{{Name: "b", State: fleet.Pending}, {Name: "a", State: fleet.Pending}}
@@ -63,7 +63,7 @@ func TestOperationIsKeptWhole(t *testing.T) {
 		}
 		mustWrite(t, s, c, workflow.Change{
 			State: fleet.Waiting, Step: ptr("a"), WaitingFor: ptr("rescue"), WaitUntil: ptr(noon.Add(time.Minute)), Question: &sure,
-			Answer: ptr("yes"), Error: ptr("error"), Hint: ptr("hint"), Cause: reason, Done: ptr(int64(5)), Total: ptr(int64(9)), Unit: ptr("bytes"),
+			Answer: ptr("yes"), Error: ptr("error"), Hint: ptr("hint"), Cause: cause, Done: ptr(int64(5)), Total: ptr(int64(9)), Unit: ptr("bytes"),
 			Steps: []fleet.OperationStep{
 				{Name: "a", State: fleet.Running, Attempts: 2, StartedAt: noon, Error: "first try"},
 				{Name: "c", State: fleet.Failed, Attempts: 1, StartedAt: noon, FinishedAt: noon.Add(time.Second)},
@@ -80,7 +80,7 @@ func TestOperationIsKeptWhole(t *testing.T) {
 				{Name: "a", State: fleet.Running, Attempts: 2, StartedAt: noon, Error: "first try"},
 				{Name: "c", State: fleet.Failed, Attempts: 1, StartedAt: noon, FinishedAt: noon.Add(time.Second)},
 			},
-			WaitingFor: "rescue", WaitUntil: noon.Add(time.Minute), Question: sure, Answer: "yes", Error: "error", Hint: "hint", Cause: reason,
+			WaitingFor: "rescue", WaitUntil: noon.Add(time.Minute), Question: sure, Answer: "yes", Error: "error", Hint: "hint", Cause: cause,
 			Done: 5, Total: 9, Unit: "bytes", CreatedAt: noon, UpdatedAt: got.UpdatedAt, FinishedAt: noon.Add(time.Hour),
 		}
 		if diff := cmp.Diff(wantOp, got); diff != "" {

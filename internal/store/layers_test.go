@@ -45,21 +45,21 @@ func TestALayerKeepsEveryRevisionAndADraftBeside(t *testing.T) {
 		if l := must(s.Layer(ctx, fleet.ScopeCluster, "c"))(t); l.Revision != "" || !l.Empty() || l.OwnerID != "c" {
 			t.Errorf("never saved: %+v", l)
 		}
-		item := must(saveClusterLayer(t, s, store.VerbDraft, "", "one"))(t)
-		if item.Draft == "" || item.Revision != "" || !item.Empty() || item.DraftBase != "" {
-			t.Errorf("only a draft: %+v", item)
+		one := must(saveClusterLayer(t, s, store.VerbDraft, "", "one"))(t)
+		if one.Draft == "" || one.Revision != "" || !one.Empty() || one.DraftBase != "" {
+			t.Errorf("only a draft: %+v", one)
 		}
 		two := must(saveClusterLayer(t, s, store.VerbSave, "", "two"))(t)
-		if two.Draft != item.Draft || two.Revision == "" || two.DraftBase != "" {
+		if two.Draft != one.Draft || two.Revision == "" || two.DraftBase != "" {
 			t.Errorf("saved beside a draft: %+v", two)
 		}
 		if diff := cmp.Diff(two, must(s.Layer(ctx, fleet.ScopeCluster, "c"))(t)); diff != "" {
 			t.Errorf("read back (-want +got):\n%s", diff)
 		}
 		must(saveClusterLayer(t, s, store.VerbSave, "", "two"))(t) // no change, no revision
-		_, err := saveClusterLayer(t, s, store.VerbSave, item.Draft, "three")
+		_, err := saveClusterLayer(t, s, store.VerbSave, one.Draft, "three")
 		wantError(t, err, fleet.Conflict, "meanwhile")
-		again := must(saveClusterLayer(t, s, store.VerbDraft, item.Draft, "three"))(t) // a draft may be based on the draft
+		again := must(saveClusterLayer(t, s, store.VerbDraft, one.Draft, "three"))(t) // a draft may be based on the draft
 		if again.DraftBase != two.Revision {
 			t.Errorf("a new draft: %+v", again)
 		}

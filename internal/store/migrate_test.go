@@ -171,9 +171,9 @@ func TestAStaleCauseIsIgnored(t *testing.T) {
 		s := d.Open(t)
 		op := newOperation("s1", "", "server.install")
 		mustCreate(t, s, op)
-		reason := fleet.Cause{Code: fleet.CodeChecksum}
-		mustWrite(t, s, mustClaim(t, s, op.ID, "r", noon), workflow.Change{State: fleet.Failed, Error: ptr("checksum"), Cause: reason, Release: true})
-		if got := must(s.Operation(t.Context(), op.ID))(t).Cause; got.Code != reason.Code {
+		cause := fleet.Cause{Code: fleet.CodeChecksum}
+		mustWrite(t, s, mustClaim(t, s, op.ID, "r", noon), workflow.Change{State: fleet.Failed, Error: ptr("checksum"), Cause: cause, Release: true})
+		if got := must(s.Operation(t.Context(), op.ID))(t).Cause; got.Code != cause.Code {
 			t.Errorf("it stopped for %q", got.Code)
 		}
 		if _, err := db.ExecContext(t.Context(), `UPDATE operations SET error = 'no disk' WHERE id = $1`, op.ID); err != nil {

@@ -15,11 +15,11 @@ func TestOnlyOneReplicaSendsANotice(t *testing.T) {
 	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		people := must(s.CreateNotifier(t.Context(), fleet.Notifier{Name: "people", Kind: fleet.Slack, Address: "https://chat.example.com/x"}))(t)
 		disk := fleet.Notice{Key: "trouble/1", Text: "/var is 86 % full", Since: time.Now().UTC().Truncate(time.Second)}
-		tell := func(reason string, over bool, want int) {
+		tell := func(when string, over bool, want int) {
 			t.Helper()
 			for _, times := range []int{want, 0} {
 				if ours := must(s.ClaimNotices(t.Context(), people.ID, []fleet.Notice{disk}, over))(t); len(ours) != times {
-					t.Errorf("%s: %v is told, and not %d", reason, ours, times)
+					t.Errorf("%s: %v is told, and not %d", when, ours, times)
 				}
 			}
 			if want == 1 {

@@ -122,12 +122,12 @@ func TestServersThatNeedAPersonComeFirst(t *testing.T) {
 
 		well := ""
 		for _, v := range must(s.Servers(ctx, store.ServerFilter{Sort: "trouble"}))(t) {
-			ok := condition.OfServer(v, last[v.ID])
-			switch trouble := ok.Level == condition.Broken || ok.Code == condition.Asks || ok.Code == condition.Ready && ok.Level == condition.Attention; {
+			cond := condition.OfServer(v, last[v.ID])
+			switch trouble := cond.Level == condition.Broken || cond.Code == condition.Asks || cond.Code == condition.Ready && cond.Level == condition.Attention; {
 			case !trouble:
 				well = v.Name
 			case well != "":
-				t.Errorf("%s (%s) comes after %s, which needs nobody", v.Name, ok.Word, well)
+				t.Errorf("%s (%s) comes after %s, which needs nobody", v.Name, cond.Word, well)
 			}
 		}
 	})

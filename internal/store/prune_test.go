@@ -43,10 +43,10 @@ func TestOldEventsAndOperationsArePruned(t *testing.T) {
 		if err != nil || events != 5 || operations != 1200 {
 			t.Errorf("%d events and %d operations are gone, %v", events, operations, err)
 		}
-		for reason, op := range all {
+		for name, op := range all {
 			_, err := s.Operation(ctx, op.ID)
-			if gone := fleet.KindOf(err) == fleet.NotFound; gone != (reason[:3] == "old") {
-				t.Fatalf("%s: %v", reason, err)
+			if gone := fleet.KindOf(err) == fleet.NotFound; gone != (name[:3] == "old") {
+				t.Fatalf("%s: %v", name, err)
 			}
 		}
 		if events, operations, err = s.Prune(ctx, noon.Add(4*time.Hour), 5); events+operations != 0 || err != nil {

@@ -124,8 +124,8 @@ func TestClusters(t *testing.T) {
 		endpoint.Endpoint, wanted.WantedTalos = "https://new:6443", "v1.14.3"
 		must(0, s.PatchCluster(ctx, read, endpoint))(t)
 		must(0, s.PatchCluster(ctx, read, wanted))(t)
-		if ok := must(s.Cluster(ctx, c.ID))(t); ok.Endpoint != endpoint.Endpoint || ok.WantedTalos != wanted.WantedTalos {
-			t.Errorf("of two changes, it has %s and %q", ok.Endpoint, ok.WantedTalos)
+		if got := must(s.Cluster(ctx, c.ID))(t); got.Endpoint != endpoint.Endpoint || got.WantedTalos != wanted.WantedTalos {
+			t.Errorf("of two changes, it has %s and %q", got.Endpoint, got.WantedTalos)
 		}
 		wantError(t, s.PatchCluster(ctx, fleet.Cluster{ID: "nope"}, fleet.Cluster{ID: "nope", Name: "x"}), fleet.NotFound, "nope")
 		wantError(t, s.RemoveAccount(ctx, a.ID), fleet.Conflict, "vSwitch")

@@ -38,10 +38,10 @@ func writeSecrets(t testing.TB, s *store.Store) (read func(t testing.TB, s *stor
 		return err
 	})
 	must(0, s.SetVolumeConfig(ctx, v.ID, []byte(secretMarker+" 12")))(t)
-	key := func() (store.SSHKey, error) {
+	generateKey := func() (store.SSHKey, error) {
 		return store.SSHKey{Public: "public", Private: []byte(secretMarker + " 7")}, nil
 	}
-	must(s.EnsureSSHKey(ctx, key))(t)
+	must(s.EnsureSSHKey(ctx, generateKey))(t)
 	must(s.EnsureSecret(ctx, "password", secretMarker+" 10"))(t)
 	form := must(s.SaveForm(ctx, []byte(secretMarker+" 11"), time.Now().Add(time.Hour)))(t)
 	op := newOperation(v.ID, "", "server.install")
@@ -50,7 +50,7 @@ func writeSecrets(t testing.TB, s *store.Store) (read func(t testing.TB, s *stor
 
 	return func(t testing.TB, s *store.Store) []string {
 		account, cluster, config := must(s.Account(ctx, "a"))(t), must(s.Cluster(ctx, "c"))(t), must(s.Config(ctx, cfg.ID))(t)
-		server, sshKey := must(s.Layer(ctx, fleet.ScopeServer, v.ID))(t), must(s.EnsureSSHKey(ctx, key))(t)
+		server, sshKey := must(s.Layer(ctx, fleet.ScopeServer, v.ID))(t), must(s.EnsureSSHKey(ctx, generateKey))(t)
 		claim := mustClaim(t, s, op.ID, "r", noon)
 		mustWrite(t, s, claim, workflow.Change{Release: true})
 		return []string{

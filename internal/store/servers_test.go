@@ -53,11 +53,11 @@ func TestSyncReportsChanges(t *testing.T) {
 		ctx := t.Context()
 		a := mustAccount(t, s, "a")
 		must(0, s.RecordAccountCheck(ctx, a.ID, noon, "a problem"))(t)
-		expect := func(reason string, r store.SyncResult, added, changed, back, missing string) {
+		expect := func(when string, r store.SyncResult, added, changed, back, missing string) {
 			t.Helper()
 			got := []string{joinServerNames(r.Added), joinServerNames(r.Changed), joinServerNames(r.Returned), joinServerNames(r.Missing)}
 			if diff := cmp.Diff([]string{added, changed, back, missing}, got); diff != "" {
-				t.Errorf("%s: added, changed, back, missing (-want +got):\n%s", reason, diff)
+				t.Errorf("%s: added, changed, back, missing (-want +got):\n%s", when, diff)
 			}
 		}
 		sync := func(servers []fleet.Server, minute int) store.SyncResult {
@@ -231,17 +231,17 @@ func TestAssignmentsDoNotCollide(t *testing.T) {
 	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		all := mustSync(t, s, mustAccount(t, s, "a").ID, "one", "two").Added
-		item, two := all[0], all[1]
+		one, two := all[0], all[1]
 		c, other := mustCluster(t, s, "prod"), mustCluster(t, s, "other")
-		must(s.Assign(ctx, item.ID, fleet.Assignment{ClusterID: c.ID, Hostname: "cp", PrivateIP: "10.0.0.1"}))(t)
+		must(s.Assign(ctx, one.ID, fleet.Assignment{ClusterID: c.ID, Hostname: "cp", PrivateIP: "10.0.0.1"}))(t)
 		for _, test := range []struct {
 			why   string
 			a     fleet.Assignment
 			kind  fleet.Kind // "" if fine
 			words []string
 		}{
-			{"a hostname twice", fleet.Assignment{ClusterID: c.ID, Hostname: "cp"}, fleet.Conflict, []string{"one", item.ID, `"cp"`}},
-			{"a private address twice", fleet.Assignment{ClusterID: c.ID, PrivateIP: "10.0.0.1"}, fleet.Conflict, []string{"one", item.ID, "10.0.0.1"}},
+			{"a hostname twice", fleet.Assignment{ClusterID: c.ID, Hostname: "cp"}, fleet.Conflict, []string{"one", one.ID, `"cp"`}},
+			{"a private address twice", fleet.Assignment{ClusterID: c.ID, PrivateIP: "10.0.0.1"}, fleet.Conflict, []string{"one", one.ID, "10.0.0.1"}},
 			{"the same in another cluster", fleet.Assignment{ClusterID: other.ID, Hostname: "cp", PrivateIP: "10.0.0.1"}, "", nil},
 			{"no such cluster", fleet.Assignment{ClusterID: "nope"}, fleet.NotFound, []string{"cluster", "nope"}},
 			{"no such config", fleet.Assignment{ConfigID: "nope"}, fleet.NotFound, []string{"config", "nope"}},
@@ -257,7 +257,7 @@ func TestAssignmentsDoNotCollide(t *testing.T) {
 			}
 		}
 		must(s.Assign(ctx, two.ID, fleet.Assignment{ClusterID: c.ID}))(t) // its node name is its own name now
-		_, err := s.Assign(ctx, item.ID, fleet.Assignment{ClusterID: c.ID, Hostname: "two"})
+		_, err := s.Assign(ctx, one.ID, fleet.Assignment{ClusterID: c.ID, Hostname: "two"})
 		wantError(t, err, fleet.Conflict, two.ID)
 		_, err = s.Assign(ctx, "nope", fleet.Assignment{})
 		wantError(t, err, fleet.NotFound, "nope")

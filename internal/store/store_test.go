@@ -109,14 +109,14 @@ func TestOpenRefusesUnusableOptions(t *testing.T) {
 
 func TestExclusiveUseOfSQLite(t *testing.T) {
 	d := storetest.UnmigratedSQLite(t)
-	dbNow := d.Open(t)
+	shared := d.Open(t)
 	d.Options.Exclusive = true
 	first := d.Open(t)
 	_, err := store.Open(t.Context(), d.Options)
 	wantError(t, err, fleet.Conflict, "another talos-manager", d.Options.DataDir)
 	first.Close()
 	d.Open(t)
-	must(dbNow.Accounts(t.Context()))(t)
+	must(shared.Accounts(t.Context()))(t)
 }
 
 // Tests of the simulated world run on fake time, including the store.

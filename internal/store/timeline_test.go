@@ -41,7 +41,7 @@ func createInstalls(t *testing.T, s *store.Store, n int) (ids []string, noon tim
 	return ids, noon
 }
 
-func checkSelected(t *testing.T, ids []string, want []int, got []fleet.Operation, reason string) {
+func checkSelected(t *testing.T, ids []string, want []int, got []fleet.Operation, name string) {
 	t.Helper()
 	var have, expected []string
 	for _, op := range got {
@@ -51,7 +51,7 @@ func checkSelected(t *testing.T, ids []string, want []int, got []fleet.Operation
 		expected = append(expected, ids[i])
 	}
 	if diff := cmp.Diff(expected, have); diff != "" {
-		t.Errorf("%s (-want +got):\n%s", reason, diff)
+		t.Errorf("%s (-want +got):\n%s", name, diff)
 	}
 }
 

@@ -23,7 +23,7 @@ func TestVersionsOfAnEarlierReleaseCountAsRunning(t *testing.T) {
 			run(`INSERT INTO clusters (id, name, endpoint, talos_version, kubernetes_version, secrets, created_at, bootstrap_server_id, bootstrapped_at, private_network, private_mtu, disk_policy)
 				VALUES ($1, $1, 'https://203.0.113.1:6443', 'v1.13.9', 'v1.35.1', $2, 1, '', 0, '', 0, '')`, id, box.Seal([]byte("x"), "clusters/secrets/"+id))
 		}
-		ok := func(c fleet.Cluster, talos, next, form string) {
+		checkVersions := func(c fleet.Cluster, talos, next, form string) {
 			t.Helper()
 			if c.TalosVersion != talos || c.NextTalos() != next || c.ConfigFormVersion() != form {
 				t.Errorf("cluster %s runs %s, wants %s, has the form of %s", c.Name, c.TalosVersion, c.NextTalos(), c.ConfigFormVersion())
@@ -33,7 +33,7 @@ func TestVersionsOfAnEarlierReleaseCountAsRunning(t *testing.T) {
 		create("before")
 		s := d.Open(t)
 		c := must(s.Cluster(t.Context(), "before"))(t)
-		ok(c, "v1.13.9", "v1.13.9", "v1.13.9")
+		checkVersions(c, "v1.13.9", "v1.13.9", "v1.13.9")
 		c.WantedTalos, c.WantedKubernetes, c.ConfigForm = "v1.14.1", "v1.36.3", "v1.12.0"
 		must(0, s.PatchCluster(t.Context(), fleet.Cluster{ID: c.ID}, c))(t)
 
@@ -43,9 +43,9 @@ func TestVersionsOfAnEarlierReleaseCountAsRunning(t *testing.T) {
 		create("beside")
 		db.Close()
 		c = must(s.Cluster(t.Context(), "before"))(t)
-		if ok(c, "v1.13.9", "v1.14.1", "v1.12.0"); c.KubernetesVersion != "v1.35.2" || c.WantedKubernetes != "v1.36.3" || c.PrivateNetwork == "" {
+		if checkVersions(c, "v1.13.9", "v1.14.1", "v1.12.0"); c.KubernetesVersion != "v1.35.2" || c.WantedKubernetes != "v1.36.3" || c.PrivateNetwork == "" {
 			t.Errorf("after both wrote it is %+v", c)
 		}
-		ok(must(s.Cluster(t.Context(), "beside"))(t), "v1.13.9", "v1.13.9", "v1.13.9")
+		checkVersions(must(s.Cluster(t.Context(), "beside"))(t), "v1.13.9", "v1.13.9", "v1.13.9")
 	})
 }

@@ -12,7 +12,7 @@ import (
 func TestVolumesAreKnownUntilTheyChange(t *testing.T) {
 	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		id, ctx := mustSync(t, s, mustAccount(t, s, "a").ID, "x").Added[0].ID, t.Context()
-		for reason, forget := range map[string]func() error{
+		for name, forget := range map[string]func() error{
 			"they are about to change": func() error { return s.SetVolumeConfig(ctx, id, nil) },
 			"an install":               func() error { return s.SetInstalled(ctx, id, fleet.InstallRecord{}) },
 		} {
@@ -22,7 +22,7 @@ func TestVolumesAreKnownUntilTheyChange(t *testing.T) {
 			}
 			must(0, forget())(t)
 			if all := must(s.VolumeConfigs(ctx))(t); len(all) != 0 {
-				t.Errorf("after %s, known is %q", reason, all)
+				t.Errorf("after %s, known is %q", name, all)
 			}
 		}
 	})

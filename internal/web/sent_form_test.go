@@ -35,8 +35,8 @@ func TestNoFormIsAnsweredWithAPage(t *testing.T) {
 		if !posts || path == "/logout" {
 			continue
 		}
-		for _, ok := range []bool{true, false} {
-			to := fillRoute(path, refs, ok)
+		for _, exists := range []bool{true, false} {
+			to := fillRoute(path, refs, exists)
 			r := l.postNoRedirect(t, to, nil)
 			if strings.HasPrefix(r.Header.Get("Content-Type"), "text/html") && r.StatusCode != http.StatusSeeOther {
 				t.Errorf("%s: %s with a page", to, r.Status)

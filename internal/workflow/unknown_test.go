@@ -56,11 +56,11 @@ func TestAnOlderReplicaLeavesWhatItDoesNotKnow(t *testing.T) {
 
 				second := l.start(t, fastOptions("second "+what), newer)
 				op := workflowtest.Await(t, l.journal, id, raceSlowdown*time.Minute, workflowtest.IsFinal)
-				traced, state := "grow grow", fleet.Succeeded
+				wantTrace, state := "grow grow", fleet.Succeeded
 				if cancel {
-					traced, state = "grow let go", fleet.Cancelled
+					wantTrace, state = "grow let go", fleet.Cancelled
 				}
-				if got := strings.Join(tr.all(), " "); op.State != state || got != traced || op.Steps[0].Attempts != 1 || op.Error != "" {
+				if got := strings.Join(tr.all(), " "); op.State != state || got != wantTrace || op.Steps[0].Attempts != 1 || op.Error != "" {
 					t.Errorf("%s: it is %s (%s) after %q and %d attempts", what, op.State, op.Error, got, op.Steps[0].Attempts)
 				}
 				stopEngine(t, old)

@@ -58,8 +58,8 @@ func TestAPodThatDoesNotAnswerIsCounted(t *testing.T) {
 	s.current.Store(&discoveryv1.EndpointSliceList{})
 	_, before := c.Totals()
 	waitFor(t, "nobody to count as lost", func() bool { _, failures := c.Totals(); return failures > before+1 })
-	if podName, failures := c.Stop(); len(podName) != 1 || podName["web-1"] == 0 || failures[len(failures)-1] != "nobody is there to ask" {
-		t.Errorf("answered: %v, lost: %q", podName, failures)
+	if answered, failures := c.Stop(); len(answered) != 1 || answered["web-1"] == 0 || failures[len(failures)-1] != "nobody is there to ask" {
+		t.Errorf("answered: %v, lost: %q", answered, failures)
 	}
 }
 

@@ -166,7 +166,7 @@ func TestEmptyTextComparesAsNoDocuments(t *testing.T) {
 }
 
 func TestMalformedConfigIsInvalid(t *testing.T) {
-	for reason, text := range map[string]string{
+	for name, text := range map[string]string{
 		"no YAML":            "a: [",
 		"a text":             "hello",
 		"a list":             "- a",
@@ -177,7 +177,7 @@ func TestMalformedConfigIsInvalid(t *testing.T) {
 	} {
 		_, err := diff.Compare([]byte("a: b"), []byte(text), nil)
 		if fleet.KindOf(err) != fleet.Invalid || err == nil {
-			t.Errorf("%s: %v", reason, err)
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 }
@@ -201,7 +201,7 @@ func TestNoConfigTakesForever(t *testing.T) {
 		return b.String()
 	}
 	nest := func(n int, in string) string { return strings.Repeat("[x, ", n) + in + strings.Repeat("]", n) }
-	for reason, sides := range map[string][2]string{
+	for name, sides := range map[string][2]string{
 		"lists in lists":    {"a: " + nest(190, "1"), "a: " + nest(190, "2")},
 		"other lists":       {"a: " + nest(190, "{b: 1}"), "a: " + nest(190, "{b: 2}")},
 		"many SANs":         {versionLine + "machine: {certSANs: [" + many(20_000, "a%d, ") + "]}", versionLine + "machine: {certSANs: [" + many(20_000, "b%d, ") + "]}"},
@@ -213,7 +213,7 @@ func TestNoConfigTakesForever(t *testing.T) {
 		start := time.Now()
 		d := compare(t, sides[0], sides[1])
 		if diff.Format(d, nil) == "" || time.Since(start) > 20*time.Second {
-			t.Errorf("%s: %v", reason, time.Since(start))
+			t.Errorf("%s: %v", name, time.Since(start))
 		}
 	}
 }

@@ -79,17 +79,17 @@ func TestCompletion(t *testing.T) {
 
 func TestCompletionOrdersAndExplains(t *testing.T) {
 	items := schema.Complete([]byte("machine:\n  "), 2, 3, "v1.14")
-	fieldPath := func(label string) int {
+	indexOf := func(label string) int {
 		return slices.IndexFunc(items, func(i schema.Completion) bool { return i.Label == label })
 	}
-	if fieldPath("certSANs") > fieldPath("sysctls") {
+	if indexOf("certSANs") > indexOf("sysctls") {
 		t.Error("a deprecated field is offered before others")
 	}
-	sysctls := items[fieldPath("sysctls")]
+	sysctls := items[indexOf("sysctls")]
 	if sysctls.Insert != "sysctls:" || sysctls.Info.Deprecated != "v1.14" || !strings.Contains(sysctls.Info.Instead, "SysctlConfig") {
 		t.Errorf("%+v", sysctls)
 	}
-	if token := items[fieldPath("token")]; token.Insert != "token: " || token.Info.Type != "text" || token.Info.Description == "" {
+	if token := items[indexOf("token")]; token.Insert != "token: " || token.Info.Type != "text" || token.Info.Description == "" {
 		t.Errorf("%+v", token)
 	}
 	for _, i := range schema.Complete([]byte("apiVersion: v1alpha1\nkind: HostnameConfig\nauto: "), 3, 7, "v1.14") {

@@ -60,8 +60,8 @@ func TestAWrongEndpointIsReportedAndChanged(t *testing.T) {
 		}
 		l.StartEngine(t, workflow.Options{})
 		l.InstallNodes(t, "control-plane-1", "control-plane-2", "control-plane-3", "worker-1", "worker-2")
-		bootID := l.WaitSuccess(t, l.LastBootstrap(t, c).ID)
-		if !l.LogContains(t, bootID.ID, "its endpoint https://203.0.113.250:6443 does not") {
+		bootstrap := l.WaitSuccess(t, l.LastBootstrap(t, c).ID)
+		if !l.LogContains(t, bootstrap.ID, "its endpoint https://203.0.113.250:6443 does not") {
 			t.Error("nobody says that the endpoint does not answer")
 		}
 		look, err := l.Ops.InspectCluster(t.Context(), c.ID)

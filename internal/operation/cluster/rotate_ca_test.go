@@ -175,11 +175,11 @@ func TestACARotationWaitsForAnUnreachableNode(t *testing.T) {
 		if err := l.Ops.Cancel(t.Context(), "test", op.ID); err != nil {
 			t.Fatal(err)
 		}
-		unfinished, err := l.Store.Cluster(t.Context(), "prod")
-		if err != nil || len(unfinished.AcceptedSecrets) == 0 {
+		midRotation, err := l.Store.Cluster(t.Context(), "prod")
+		if err != nil || len(midRotation.AcceptedSecrets) == 0 {
 			t.Fatalf("the new authorities are not kept: %v", err)
 		}
-		wantWarning(t, l, unfinished, "half exchanged")
+		wantWarning(t, l, midRotation, "half exchanged")
 		if ofTalos, ofKubernetes := tryCredentials(t, l, talosconfig, kubeconfig, "control-plane-1"); ofTalos != nil || ofKubernetes != nil {
 			t.Errorf("in between, old files open nothing: %v, %v", ofTalos, ofKubernetes)
 		}
@@ -192,7 +192,7 @@ func TestACARotationWaitsForAnUnreachableNode(t *testing.T) {
 		l.WaitSuccessAfterCrashes(t, l.StartAs(t, operationtest.CrashActor, verb.RotateCA, "prod", `{"yes": true}`).ID)
 		operationtest.WantError(t, "a retry of the first one", l.Ops.Retry(t.Context(), "test", op.ID), "a later exchange of authorities has taken its place", "operation retry")
 		whole, err := l.Store.Cluster(t.Context(), "prod")
-		if err != nil || string(whole.Secrets) != string(unfinished.AcceptedSecrets) {
+		if err != nil || string(whole.Secrets) != string(midRotation.AcceptedSecrets) {
 			t.Errorf("it has made others once more: %v", err)
 		}
 		if ofTalos, ofKubernetes := tryCredentials(t, l, talosconfig, kubeconfig, "worker-1"); ofTalos == nil || ofKubernetes == nil {

@@ -48,15 +48,15 @@ func TestAServerBootsOutOfTheRescueSystem(t *testing.T) {
 		if _, err := l.Ops.AuthorizeSSHKey(t.Context(), "test", "control-plane-1", "ssh-rsa nonsense"); fleet.KindOf(err) != fleet.Invalid {
 			t.Errorf("what is no key: %v", err)
 		}
-		probe, err := l.Ops.AuthorizeSSHKey(t.Context(), "test", "control-plane-1", line)
+		login, err := l.Ops.AuthorizeSSHKey(t.Context(), "test", "control-plane-1", line)
 		if err != nil {
 			t.Fatal(err)
 		}
-		host, _, _, _, err := ssh.ParseAuthorizedKey([]byte(probe.HostKey))
+		host, _, _, _, err := ssh.ParseAuthorizedKey([]byte(login.HostKey))
 		if err != nil {
 			t.Fatal(err)
 		}
-		session, err := rescue.Open(t.Context(), rescue.Options{Server: "control-plane-1", Address: probe.Address, Key: own, HostKeyPins: []string{ssh.FingerprintSHA256(host)}, Dial: l.Dial})
+		session, err := rescue.Open(t.Context(), rescue.Options{Server: "control-plane-1", Address: login.Address, Key: own, HostKeyPins: []string{ssh.FingerprintSHA256(host)}, Dial: l.Dial})
 		if err != nil {
 			t.Fatalf("the key is not let in: %v", err)
 		}

@@ -199,15 +199,15 @@ func TestARescueBootCostsWhatItsDriverSays(t *testing.T) {
 				t.Fatal(err)
 			}
 			l.WaitSuccess(t, op.ID)
-			reply := map[string]int{}
+			predicted := map[string]int{}
 			for _, cost := range d.(provider.CostEstimator).RescueCosts() {
-				reply[cost.Group] = cost.ArmCalls + cost.RestartCalls + cost.ConnectCalls
-				if off := b.calls[cost.Group] - reply[cost.Group]; off > c.most || off < -c.most || cost.Bottleneck && !c.cloud && off != 0 {
-					t.Errorf("%s: %d calls, said were %d", cost.Group, b.calls[cost.Group], reply[cost.Group])
+				predicted[cost.Group] = cost.ArmCalls + cost.RestartCalls + cost.ConnectCalls
+				if off := b.calls[cost.Group] - predicted[cost.Group]; off > c.most || off < -c.most || cost.Bottleneck && !c.cloud && off != 0 {
+					t.Errorf("%s: %d calls, said were %d", cost.Group, b.calls[cost.Group], predicted[cost.Group])
 				}
 			}
 			for group, n := range b.calls {
-				if reply[group] == 0 && n > 2 {
+				if predicted[group] == 0 && n > 2 {
 					t.Errorf("%d calls of %s, of which nothing was said", n, group)
 				}
 			}

@@ -132,16 +132,16 @@ func TestObstaclesToAnInstallAreReportedInAdvance(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			reply := []string{choices[0].Problem, page.Refusal}
+			messages := []string{choices[0].Problem, page.Refusal}
 			for _, all := range [][]install.Problem{plan.Servers[0].Problems, dry.Problems} {
 				if (len(all) == 1) != (tc.text != "") {
 					t.Fatalf("%q: %+v", tc.text, all)
 				}
 				if len(all) > 0 {
-					reply = append(reply, all[0].Text)
+					messages = append(messages, all[0].Text)
 				}
 			}
-			for _, text := range reply {
+			for _, text := range messages {
 				if !strings.Contains(text, tc.text) {
 					t.Errorf("%q is not said in %q", tc.text, text)
 				}

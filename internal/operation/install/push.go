@@ -278,8 +278,8 @@ func (o *Operations) sendConfig(ctx context.Context, run *workflow.Run, s fleet.
 	}
 
 	p.SendingAt = time.Time{}
-	if otherErr := run.Set(ctx, pushKey, p); otherErr != nil {
-		return otherErr
+	if setErr := run.Set(ctx, pushKey, p); setErr != nil {
+		return setErr
 	}
 	if e, ok := errors.AsType[*fleet.Error](err); ok && e.Hint == "" {
 		return e.WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("Talos does not take the config as it is: change it, then %s", operation.RetryCommand(run))

@@ -225,11 +225,11 @@ func TestASkippedInstallSurvivesDeath(t *testing.T) {
 				}
 				for _, step := range []string{"wait for Kubernetes", "label the node"} {
 					lines, err := l.Store.OperationLog(t.Context(), op.ID, 0, 0)
-					reply := slices.DeleteFunc(lines, func(line fleet.LogLine) bool {
+					skipLines := slices.DeleteFunc(lines, func(line fleet.LogLine) bool {
 						return line.Step != step || !strings.HasPrefix(line.Text, "skipped by anna")
 					})
-					if err != nil || len(reply) != 1 {
-						t.Errorf("%q was skipped %d times, %v", step, len(reply), err)
+					if err != nil || len(skipLines) != 1 {
+						t.Errorf("%q was skipped %d times, %v", step, len(skipLines), err)
 					}
 				}
 				if s, err := l.Store.Server(t.Context(), op.ServerID); err != nil || s.State != fleet.Unhealthy {

@@ -72,8 +72,8 @@ func TestADrainThatIsCancelledInTheEndLeavesNoCordon(t *testing.T) {
 // once the first is ready elsewhere.
 func TestAPodThatStaysBlocksNoOtherEviction(t *testing.T) {
 	t.Parallel()
-	for _, pods := range []string{"ask", "leave"} {
-		t.Run(pods, func(t *testing.T) {
+	for _, podPolicy := range []string{"ask", "leave"} {
+		t.Run(podPolicy, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
 				a := operationtest.NewSmallWithoutFaults(t)
@@ -89,8 +89,8 @@ func TestAPodThatStaysBlocksNoOtherEviction(t *testing.T) {
 						}
 					}
 				})
-				op := a.Start(t, verb.Reboot, "worker-1", `{"yes": true, "pods": "`+pods+`"}`)
-				if pods == "ask" {
+				op := a.Start(t, verb.Reboot, "worker-1", `{"yes": true, "pods": "`+podPolicy+`"}`)
+				if podPolicy == "ask" {
 					asks := a.Wait(t, op.ID, time.Hour)
 					if text := asks.Question.Text; !strings.Contains(text, "default/alone") || strings.Contains(text, "default/web") {
 						t.Errorf("it is %s, and asks %q", asks.State, text)

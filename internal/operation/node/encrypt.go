@@ -193,8 +193,8 @@ func (o *Operations) encryptRetryPoint(ctx context.Context, op fleet.Operation, 
 // groupDiskChanges groups the volumes that get the same change.
 func groupDiskChanges(changes []diff.EncryptionChange) (groups [][]diff.EncryptionChange) {
 	for _, c := range changes {
-		i := slices.IndexFunc(groups, func(pod []diff.EncryptionChange) bool {
-			return pod[0].RecreateReason == c.RecreateReason && pod[0].NewKeys == c.NewKeys && pod[0].KeyChanges == c.KeyChanges
+		i := slices.IndexFunc(groups, func(group []diff.EncryptionChange) bool {
+			return group[0].RecreateReason == c.RecreateReason && group[0].NewKeys == c.NewKeys && group[0].KeyChanges == c.KeyChanges
 		})
 		if i < 0 {
 			i, groups = len(groups), append(groups, nil)

@@ -82,13 +82,13 @@ func (o *Operations) describeRemovedAPIUses(ctx context.Context, req operation.R
 		return "", err
 	}
 	defer k.Close()
-	users, err := k.FindRemovedAPIUses(ctx, machineconfig.Minor(u.From), machineconfig.Minor(u.To), kube.Removals())
-	if err != nil || len(users) == 0 {
+	uses, err := k.FindRemovedAPIUses(ctx, machineconfig.Minor(u.From), machineconfig.Minor(u.To), kube.Removals())
+	if err != nil || len(uses) == 0 {
 		return "", err
 	}
 	var names []string
-	for _, user := range users {
-		names = append(names, user.String()+" by "+user.Writer)
+	for _, use := range uses {
+		names = append(names, use.String()+" by "+use.Writer)
 	}
 	return fmt.Sprintf("Kubernetes %s does not serve the version any more by which these are written: %s. They stay, but whoever writes them in the same way again is refused: change that first.",
 		u.To, fleet.JoinTruncated(names, maxNamesInPlan)), nil

@@ -175,18 +175,18 @@ func TestALeavingControlPlaneWaitsForTheOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := operationtest.NewSmallWithoutFaults(t)
 		other := a.Node("control-plane-1").Machine.IPv4.String() + ":50000"
-		var attempt atomic.Int64
+		var dials atomic.Int64
 		a.StartEngine(t, workflow.Options{AfterStep: func(op fleet.Operation, at string) error {
 			if at == "wait for its volumes" && op.WaitingFor == "" && op.ServerID == a.Server(t, "control-plane-2").ID {
-				a.FailDial.Store(func(addr string) bool { return addr == other && attempt.Add(1) == 2 })
+				a.FailDial.Store(func(addr string) bool { return addr == other && dials.Add(1) == 2 })
 			}
 			return nil
 		}})
 		for _, name := range []string{"control-plane-3", "control-plane-2"} {
 			a.WaitSuccess(t, a.Start(t, verb.Leave, name, `{"yes": true}`).ID)
 		}
-		if attempt.Load() < 3 {
-			t.Errorf("control-plane-1 was asked %d times", attempt.Load())
+		if dials.Load() < 3 {
+			t.Errorf("control-plane-1 was asked %d times", dials.Load())
 		}
 		a.Mu.Lock()
 		defer a.Mu.Unlock()

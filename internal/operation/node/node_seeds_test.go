@@ -59,8 +59,8 @@ func startRandomOperations(t testing.TB, a *operationtest.SmallLab) {
 	var users sync.WaitGroup
 	for range 1 + a.Rand.IntN(2) {
 		name, yes := operationtest.SmallNames[a.Rand.IntN(len(operationtest.SmallNames))], a.Rand.IntN(5) > 0
-		pods := []string{"ask", "leave", "stop"}[a.Rand.IntN(3)]
-		kind, options := verb.Reboot, fmt.Sprintf(`{"yes": %t, "pods": %q}`, yes, pods)
+		podPolicy := []string{"ask", "leave", "stop"}[a.Rand.IntN(3)]
+		kind, options := verb.Reboot, fmt.Sprintf(`{"yes": %t, "pods": %q}`, yes, podPolicy)
 		switch a.Rand.IntN(29) {
 		case 0, 1:
 			options = `{"yes": true, "hard": true}`
@@ -77,23 +77,23 @@ func startRandomOperations(t testing.TB, a *operationtest.SmallLab) {
 		case 10:
 			kind, name, options = verb.Defragment, "prod", `{"always": true}`
 		case 11, 12:
-			kind, options = verb.Upgrade, fmt.Sprintf(`{"yes": %t, "pods": %q, "image": "ghcr.io/siderolabs/installer:v1.14.1"}`, yes, pods)
+			kind, options = verb.Upgrade, fmt.Sprintf(`{"yes": %t, "pods": %q, "image": "ghcr.io/siderolabs/installer:v1.14.1"}`, yes, podPolicy)
 		case 13:
 			kind = verb.Rollback
 		case 14, 15:
-			kind, options = verb.Reset, fmt.Sprintf(`{"yes": %t, "pods": %q, "volumes": %q}`, yes, pods, []string{"", "EPHEMERAL"}[a.Rand.IntN(2)])
+			kind, options = verb.Reset, fmt.Sprintf(`{"yes": %t, "pods": %q, "volumes": %q}`, yes, podPolicy, []string{"", "EPHEMERAL"}[a.Rand.IntN(2)])
 		case 16, 17:
-			kind, options = verb.Leave, fmt.Sprintf(`{"yes": %t, "pods": %q, "lost": %t}`, yes, pods, a.Rand.IntN(3) == 0)
+			kind, options = verb.Leave, fmt.Sprintf(`{"yes": %t, "pods": %q, "lost": %t}`, yes, podPolicy, a.Rand.IntN(3) == 0)
 		case 18, 19:
-			kind, options = verb.Replace, fmt.Sprintf(`{"yes": %t, "pods": %q, "lost": %t, "with": %q}`, yes, pods, a.Rand.IntN(3) == 0, operationtest.SmallNames[a.Rand.IntN(len(operationtest.SmallNames))])
+			kind, options = verb.Replace, fmt.Sprintf(`{"yes": %t, "pods": %q, "lost": %t, "with": %q}`, yes, podPolicy, a.Rand.IntN(3) == 0, operationtest.SmallNames[a.Rand.IntN(len(operationtest.SmallNames))])
 		case 20, 21:
 			kind, options = verb.Install, ""
 		case 22:
-			kind, name, options = verb.RebootCluster, "prod", fmt.Sprintf(`{"yes": %t, "pods": %q, "atOnce": "2"}`, yes, pods)
+			kind, name, options = verb.RebootCluster, "prod", fmt.Sprintf(`{"yes": %t, "pods": %q, "atOnce": "2"}`, yes, podPolicy)
 		case 23, 24:
-			kind, name, options = verb.UpgradeCluster, "prod", fmt.Sprintf(`{"yes": %t, "pods": %q, "talos": "v1.14.1"}`, yes, pods)
+			kind, name, options = verb.UpgradeCluster, "prod", fmt.Sprintf(`{"yes": %t, "pods": %q, "talos": "v1.14.1"}`, yes, podPolicy)
 		case 25, 26:
-			kind, options = verb.Encrypt, fmt.Sprintf(`{"yes": %t, "pods": %q}`, yes, pods)
+			kind, options = verb.Encrypt, fmt.Sprintf(`{"yes": %t, "pods": %q}`, yes, podPolicy)
 			a.Nodes[slices.Index(operationtest.SmallNames, name)].EncryptEphemeral()
 		}
 		users.Go(func() {

@@ -42,7 +42,7 @@ func (o *Operations) checkRenewEtcd(ctx context.Context, req operation.Request) 
 // inspectStuckMember returns a view of etcd with the node's members to remove, which may be gone already. It returns an error
 // unless the node's member needs renewing.
 func (o *Operations) inspectStuckMember(ctx context.Context, req operation.Request) (view etcd.View, err error) {
-	s, status := req.Server, fleet.Command("etcd status", req.Cluster.Name)
+	s, statusCommand := req.Server, fleet.Command("etcd status", req.Cluster.Name)
 	if err := o.CheckSafeToJoinEtcd(ctx, req.Cluster, s); err != nil {
 		return view, err
 	}
@@ -57,16 +57,16 @@ func (o *Operations) inspectStuckMember(ctx context.Context, req operation.Reque
 	}
 	if why := view.Problem; why != "" && !view.Alarmed {
 		return view, fleet.Errorf(fleet.Refused, "etcd of cluster %s cannot take %s in again: %s", req.Cluster.Name, s.Name, why).
-			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("bring back another control plane first: %s", status)
+			WithCause(fleet.Cause{Code: fleet.CodeEtcd}).WithHint("bring back another control plane first: %s", statusCommand)
 	}
 
 	for _, m := range view.Members {
 		switch {
 		case !m.RunsOn(s):
 		case m.Running && !m.Learner:
-			return view, fleet.Errorf(fleet.Refused, "etcd of %s runs and has its vote: there is nothing to mend", s.Name).WithHint("%s shows all members", status)
+			return view, fleet.Errorf(fleet.Refused, "etcd of %s runs and has its vote: there is nothing to mend", s.Name).WithHint("%s shows all members", statusCommand)
 		case m.Learner && !s.Installed.At.IsZero() && etcd.MayBeJoining(s, o.Now()):
-			return view, fleet.Errorf(fleet.Refused, "%s is still joining etcd: Talos tries for ten minutes", s.Name).WithHint("look again later: %s", status)
+			return view, fleet.Errorf(fleet.Refused, "%s is still joining etcd: Talos tries for ten minutes", s.Name).WithHint("look again later: %s", statusCommand)
 		}
 	}
 	return view, nil

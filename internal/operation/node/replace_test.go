@@ -204,10 +204,10 @@ func TestANodeStaysUntilItsSuccessorIsReady(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		a := operationtest.NewSmallWithoutFaults(t)
-		var lostHint fleet.Operation
+		var leaveOp fleet.Operation
 		a.StartEngineWithHook(t, verb.Replace, "label the new node", func(fleet.Operation) {
-			lostHint = a.Start(t, verb.Leave, "spare-1", `{"yes": true}`)
-			a.WaitUntil(t, lostHint.ID, time.Hour, workflowtest.IsFinal)
+			leaveOp = a.Start(t, verb.Leave, "spare-1", `{"yes": true}`)
+			a.WaitUntil(t, leaveOp.ID, time.Hour, workflowtest.IsFinal)
 		})
 		op := a.Start(t, verb.Replace, "worker-1", `{"yes": true, "with": "spare-1"}`)
 		a.WantFailure(t, op.ID, "server spare-1, which was to take the place, is not in cluster prod any more", "server assign spare-1 --cluster prod")

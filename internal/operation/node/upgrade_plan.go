@@ -185,14 +185,14 @@ func (o *Operations) chooseImage(ctx context.Context, req operation.Request, boo
 	}
 	s := req.Server
 	s.TalosVersion = u.To
-	rendered, err := o.Renderer.CollectInput(ctx, s)
+	cfg, err := o.Renderer.CollectInput(ctx, s)
 	if err != nil {
 		return err
 	}
-	if configured := rendered.Config.InstallImage; configured != "" {
+	if configured := cfg.Config.InstallImage; configured != "" {
 		name, tag := splitImageVersion(configured)
 		if tag == "" {
-			return fleet.Errorf(fleet.Refused, "config %s names an installer without a version: %s", rendered.Config.Name, configured).
+			return fleet.Errorf(fleet.Refused, "config %s names an installer without a version: %s", cfg.Config.Name, configured).
 				WithHint("name the one to install: %s", fleet.Command("server upgrade", s.Name, "--to", u.To, "--image", "IMAGE"))
 		}
 		u.Image, u.UpToDate = name+":"+u.To, true
@@ -204,8 +204,8 @@ func (o *Operations) chooseImage(ctx context.Context, req operation.Request, boo
 		return err
 	}
 	wanted := current
-	if rendered.Schematic.ID != "" {
-		if wanted, err = imagefactory.ParseSchematic(rendered.Schematic.YAML); err != nil {
+	if cfg.Schematic.ID != "" {
+		if wanted, err = imagefactory.ParseSchematic(cfg.Schematic.YAML); err != nil {
 			return err
 		}
 	}

@@ -114,12 +114,12 @@ func (svc *lifecycleService) Upgrade(in *machine.LifecycleServiceUpgradeRequest,
 func (svc *machineService) Rollback(context.Context, *machine.RollbackRequest) (*machine.RollbackResponse, error) {
 	n := svc.n
 	n.c.Mu.Lock()
-	ok := n.OtherTalos != ""
-	if ok {
+	hasOther := n.OtherTalos != ""
+	if hasOther {
 		n.bootOther, n.otherFails = !n.bootOther, false
 	}
 	n.c.Mu.Unlock()
-	if !ok {
+	if !hasOther {
 		return nil, fmt.Errorf("previous UKI not found")
 	}
 	n.requestHalt(world.Reboot)

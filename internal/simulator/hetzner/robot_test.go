@@ -432,13 +432,13 @@ func TestRobotBlocksASourceAfterThreeWrongPasswords(t *testing.T) {
 	for mode, want := range map[hetzner.BlockedResponse]int{hetzner.BlockedUnauthorized: 401, hetzner.BlockedForbidden: 403, hetzner.BlockedDropped: 0} {
 		w, now := newWorld(t), newFakeClock()
 		_, c := newTestRobot(t, w, hetzner.RobotOptions{Now: now.Now, Blocked: mode})
-		rejected := c
-		rejected.pass = "wrong"
-		rejected.mustFail(401, "UNAUTHORIZED", "GET", "/server/999") // rejected before the lookup
-		rejected.mustFail(401, "UNAUTHORIZED", "GET", "/nothing")
+		wrongPassword := c
+		wrongPassword.pass = "wrong"
+		wrongPassword.mustFail(401, "UNAUTHORIZED", "GET", "/server/999") // rejected before the lookup
+		wrongPassword.mustFail(401, "UNAUTHORIZED", "GET", "/nothing")
 		c.mustSucceed("GET", "/server") // a successful login resets the count
 		for range 3 {
-			checkShape(t, "robot/error-unauthorized.json", rejected.call("GET", "/server").body)
+			checkShape(t, "robot/error-unauthorized.json", wrongPassword.call("GET", "/server").body)
 		}
 		if r, err := c.tryCall("GET", "/server"); r.status != want || (err != nil) != (want == 0) {
 			t.Errorf("blocked: %d %v, want %d", r.status, err, want)

@@ -152,8 +152,8 @@ func TestObjectStorageFollowsAPIConventions(t *testing.T) {
 		if _, err := maps.Update(t.Context(), changed, metav1.UpdateOptions{DryRun: []string{metav1.DryRunAll}}); err != nil {
 			t.Errorf("dry run: %v", err)
 		}
-		errs := types.UID("wrong")
-		if err := maps.Delete(t.Context(), "x", metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &errs}}); !apierrors.IsConflict(err) {
+		wrongUID := types.UID("wrong")
+		if err := maps.Delete(t.Context(), "x", metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &wrongUID}}); !apierrors.IsConflict(err) {
 			t.Errorf("delete another with this name: %v", err)
 		}
 		if err := maps.Delete(t.Context(), "x", metav1.DeleteOptions{}); err != nil {

@@ -105,11 +105,11 @@ func formatFieldValue(v any) string {
 func parseRecipeParams(r recipe.Recipe, form url.Values) recipe.Params {
 	params := recipe.Params{}
 	for _, p := range r.Parameters {
-		value, current := strings.ReplaceAll(form.Get(recipeFieldPrefix+p.Name), "\r\n", "\n"), formatFieldValue(p.Default)
+		value, defaultValue := strings.ReplaceAll(form.Get(recipeFieldPrefix+p.Name), "\r\n", "\n"), formatFieldValue(p.Default)
 		if p.Type == recipe.TypeBool {
-			value, current = strconv.FormatBool(value == "true"), strconv.FormatBool(current == "true")
+			value, defaultValue = strconv.FormatBool(value == "true"), strconv.FormatBool(defaultValue == "true")
 		}
-		if strings.TrimSpace(value) != "" && value != current {
+		if strings.TrimSpace(value) != "" && value != defaultValue {
 			params[p.Name] = value
 		}
 	}
