@@ -70,10 +70,10 @@ type ClusterChange struct {
 	VSwitch           *string `json:"vSwitch,omitempty" flag:"vswitch" form:"vswitch" doc:"id of the vSwitch that joins its dedicated servers; \"\" for none"`
 	PrivateNetwork    *string `json:"privateNetwork,omitempty" form:"network" label:"private network" placeholder:"10.0.0.0/16" doc:"network that contains the private addresses of its servers, as 10.0.0.0/16; may be empty"`
 	PrivateMTU        *int    `json:"privateMTU,omitempty" form:"mtu" label:"MTU" row:"private MTU" placeholder:"what the provider has" doc:"MTU of the private network: 1400 in a vSwitch, 1450 in a Cloud network; 0 for what the provider has"`
-	DiskPolicy        *string `json:"diskPolicy,omitempty" form:"disks" label:"disk policy" values:"clean-only,wipe-ours,wipe-all" empty:"clean-only" doc:"what installs of its servers may overwrite without a question"`
+	DiskPolicy        *string `json:"diskPolicy,omitempty" form:"disks" label:"disk policy" values:"clean-only,wipe-ours,wipe-all" empty:"clean-only" doc:"what installs of its servers may overwrite without a question; \"\" for the default"`
 	Why               string  `json:"why,omitempty" doc:"reason; the events show it"`
 	// NextInstall has the same meaning as in LayerSave.
-	NextInstall bool `json:"nextInstall,omitempty" doc:"save it for the next install: running nodes would not survive it, and keep the config that they have"`
+	NextInstall bool `json:"nextInstall,omitempty" doc:"if the change would break a running node, save it for the node's next install"`
 }
 
 // UpdateCluster changes a cluster's settings. It fails if the change would break a server's machine config. Running machines are

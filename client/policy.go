@@ -13,8 +13,8 @@ type Policy struct {
 	Freeze        []string `json:"freeze,omitempty" label:"days without maintenance" row:"no maintenance" placeholder:"2026-12-20..2027-01-06" doc:"days on which no window opens: 2026-12-24, or 2026-12-20..2027-01-06"`
 	Approve       bool     `json:"approve,omitempty" label:"ask before each version" row:"asks first" doc:"a person approves each version; the policy asks as soon as there is one"`
 	Nodes         int      `json:"nodes,omitempty" minimum:"0" label:"nodes in one window" row:"nodes a window" placeholder:"all" doc:"how many nodes begin in one window; 0 is all"`
-	Canary        string   `json:"canary,omitempty" label:"nodes that go first" row:"go first" placeholder:"worker-1" doc:"nodes that are upgraded first: their names, or a selector such as role=worker,location=fsn1"`
-	CanaryCluster string   `json:"canaryCluster,omitempty" form:"first" label:"cluster that goes first" row:"waits for cluster" doc:"cluster that has to run a version first, by name or id"`
+	Canary        string   `json:"canary,omitempty" label:"nodes that go first" row:"go first" placeholder:"worker-1" doc:"nodes that are upgraded first: their names, or a selector such as role=worker,location=fsn1; empty for none"`
+	CanaryCluster string   `json:"canaryCluster,omitempty" form:"first" label:"cluster that goes first" row:"waits for cluster" doc:"cluster that has to run a version first; empty for none"`
 	Soak          string   `json:"soak,omitempty" label:"the others wait for" row:"others wait" placeholder:"72h" doc:"how long the others wait after the first nodes or the first cluster, as 72h"`
 }
 

@@ -1,5 +1,6 @@
-# The jobs of make test, the longest first, and what each waits for. To run one: bash scripts/test.sh JOB.
-jobs = emulated race-demo tools race integration operations lint units
+# The jobs of make test, and what each needs. Jobs that wait much come first, and the others fill the end.
+# To run one job: bash scripts/test.sh JOB.
+jobs = emulated race-demo tools web commands operations race protocols units lint
 .PHONY: all packages compile machine-parts $(jobs)
 all: $(jobs)
 
@@ -22,7 +23,9 @@ race_flags = -race $(foreach m,sqlite/lib libc memory,-gcflags=modernc.org/$m=-r
 tested = $(subst github.com/talos-manager/talos-manager,.,$(shell go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...))
 plain = $(filter-out $(raced) ./internal/simulator/emulated/%,$(tested))
 operations = $(filter ./internal/operation%,$(plain))
-integration = $(filter ./cmd/% $(addprefix ./internal/,app cli drill rescue simulator/talosnode web%),$(plain))
+web = $(filter ./internal/web%,$(plain))
+commands = ./internal/cli ./cmd/talos-manager
+protocols = $(addprefix ./internal/,app drill rescue simulator/talosnode)
 
 packages:
 	bash scripts/setup.sh
@@ -43,9 +46,9 @@ lint: packages compile
 
 # These need none of the tools.
 units: packages compile
-	$(go_test) -skip '$(emulated_tests)|$(raced_demos)' $(filter-out $(operations) $(integration),$(plain))
+	$(go_test) -skip '$(emulated_tests)|$(raced_demos)' $(filter-out $(web) $(commands) $(operations) $(protocols),$(plain))
 
-operations integration: tools
+web commands operations protocols: tools
 	$(go_test) -skip '$(emulated_tests)' $($@)
 
 race-demo: packages

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# make test: runs the jobs of scripts/test.mk. Three run at a time on two cores, because most tests wait for a third of their time.
+# make test: runs the jobs of scripts/test.mk. Four run at a time on two cores, because many tests wait for half of their time.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -16,4 +16,4 @@ if [ -w /dev/shm ] && ! grep -q " /dev/shm .*noexec" /proc/mounts && [ "$(df --o
 	trap 'rm -rf "$TMPDIR"' EXIT
 fi
 
-make -f scripts/test.mk --no-print-directory --silent --keep-going --jobs=3 "$@"
+make -f scripts/test.mk --no-print-directory --silent --keep-going --jobs=4 "$@"

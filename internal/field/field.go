@@ -171,7 +171,7 @@ func (f Field) SetText(text string) error {
 }
 
 // IsTrue reports whether text is the value of a ticked checkbox or a set flag.
-func IsTrue(text string) bool { return text == "true" || text == "yes" }
+func IsTrue(text string) bool { return text == "true" || text == "yes" || text == "on" }
 
 // Set sets the field to value, which must be of the field's Kind. An optional field gets a new pointer.
 func (f Field) Set(value any) {
