@@ -25,7 +25,7 @@ const (
 // checkupState is what is remembered between health checks of a cluster.
 type checkupState struct {
 	next     time.Time // when the next one is due
-	earliest time.Time // lower bound for next when requestCheckup brings it forward
+	earliest time.Time // lower bound for next when RequestCheckup brings it forward
 	// turnedUrgent holds the faults that were urgent for the first time in the last check.
 	turnedUrgent []fleet.Fault
 }
@@ -54,8 +54,8 @@ func (r *Reconciler) lastCheckup(clusterID string) checkupState {
 	return r.checkups[clusterID]
 }
 
-// requestCheckup brings a cluster's next check forward, because one of its nodes has come or gone.
-func (r *Reconciler) requestCheckup(clusterID string) {
+// RequestCheckup brings a cluster's next check forward, because a node has come or gone or a person is looking. It does not wait.
+func (r *Reconciler) RequestCheckup(clusterID string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if last, ok := r.checkups[clusterID]; ok {

@@ -211,7 +211,7 @@ func (r *Reconciler) setState(ctx context.Context, s fleet.Server, state fleet.S
 		return false, nil // an operation was faster
 	}
 	if changed = err == nil && s.State != state; changed {
-		r.requestCheckup(s.Assignment.ClusterID)
+		r.RequestCheckup(s.Assignment.ClusterID)
 	}
 	return changed, err
 }

@@ -11,6 +11,11 @@
     s = Math.floor(Math.max(0, s));
     return s < 1 ? "< 1 s" : s < 60 ? `${s} s` : s < 3600 ? `${Math.floor(s / 60)} min ${s % 60} s` : `${Math.floor(s / 3600)} h ${Math.floor((s % 3600) / 60)} min`;
   };
+  const formatMoment = (at, age) => {
+    const format = (options) => at.toLocaleString("en-GB", options);
+    const clock = format({ hour: "2-digit", minute: "2-digit" });
+    return age < 20 * 3600 ? clock : age < 6 * 86400 ? `${format({ weekday: "long" })}, ${clock}` : format({ day: "numeric", month: "long" });
+  };
 
   // The browser's clock may be wrong, so times use the server's clock as of when it rendered the page.
   const clockOffset = Date.parse(document.querySelector("meta[name=now]")?.content) - Date.now() || 0;
@@ -22,12 +27,18 @@
       const text = el.hasAttribute("data-ago") ? formatAgo(seconds) : formatDuration(seconds);
       if (el.textContent !== text) el.textContent = text;
     }
+    for (const el of document.querySelectorAll("time[data-local]")) {
+      const at = new Date(el.dateTime);
+      const text = formatMoment(at, (Date.now() + clockOffset - at) / 1000);
+      if (el.textContent !== text) el.textContent = text;
+    }
     for (const el of document.querySelectorAll("time[data-until]")) {
       const left = (Date.parse(el.dateTime) - Date.now() - clockOffset) / 1000;
       if (left > 0) el.textContent = formatDuration(left);
       else el.closest("[data-while]")?.remove();
     }
   }
+  updateTimes();
   setInterval(updateTimes, 1000);
 
   // --- row selection: the count, and ranges with shift ---

@@ -1,0 +1,61 @@
+package condition
+
+import (
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+)
+
+// Cause is one reason why a person is needed, with its effects and its remedies. Pages, commands and alerts all show the same
+// sentence and the same first remedy.
+type Cause struct {
+	ID          string // the same for as long as the cause lasts
+	Level       Level  // Broken if a cluster is down, Working while a remedy runs, and otherwise Attention
+	ClusterID   string // "" if it concerns no cluster
+	Cluster     string
+	ServerIDs   []string
+	OperationID string // the operation that stopped, is late, or applies the remedy
+
+	Impact   string    // follows the cluster's name: "is down", "works, with one node fewer"
+	Fact     string    // "cp-2 and cp-3 have been off"
+	Since    time.Time // zero if the sentence has no time
+	Meaning  string    // whole sentences: "etcd needs one of them."
+	Remedies []Remedy  // the gentlest first
+	Effects  []Note    // the faults that follow from it
+	Before   []Note    // what changed just before
+}
+
+// Remedy is an action that ends a cause.
+type Remedy struct {
+	fleet.Remedy
+	Servers   []string // the names of all targets, if the command has several
+	Label     string   // "Switch both on"
+	Note      string   // whole sentences: "Takes about 3 min. Nothing is lost."
+	LosesData bool
+}
+
+// Note is a line of text with its time.
+type Note struct {
+	Text string
+	At   time.Time
+}
+
+// Sentence returns the fact with its time, in the time zone of now.
+func (c Cause) Sentence(now time.Time) string {
+	if c.Since.IsZero() {
+		return c.Fact + "."
+	}
+	return c.Fact + " since " + FormatMoment(c.Since, now) + "."
+}
+
+// FormatMoment formats a past time as briefly as its age allows, in the time zone of now. Keep it in sync with app.js.
+func FormatMoment(t, now time.Time) string {
+	t = t.In(now.Location())
+	switch age := now.Sub(t); {
+	case age < 20*time.Hour:
+		return t.Format("15:04 MST")
+	case age < 6*24*time.Hour:
+		return t.Format("Monday, 15:04 MST")
+	}
+	return t.Format("2 January")
+}
