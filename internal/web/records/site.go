@@ -43,6 +43,8 @@ type Site struct {
 	Settings   AppSettings
 	Logs       *logs.Receiver
 	Mirror     *mirror.Mirror
+
+	releases releaseCache
 }
 
 func New(deps Deps) *Site {

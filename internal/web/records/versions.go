@@ -2,19 +2,129 @@ package records
 
 import (
 	"context"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+	"time"
 
+	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
 // Version is the version of Talos or Kubernetes that a cluster runs, and the upgrade that it is offered.
 type Version struct {
 	Running string
-	Newer   string // "" if there is none, or it is not known yet
+	Newer   string // "" if there is none
 	Href    string // the page of the upgrade to Newer
 	Blocker string // why there is no Href: "v1.37 needs Talos v1.14"
 }
 
-// ClusterVersions returns the versions of a cluster. It never waits for the network.
-func (s *Site) ClusterVersions(_ context.Context, c fleet.Cluster) (talos, kubernetes Version) {
-	return Version{Running: c.TalosVersion}, Version{Running: c.KubernetesVersion}
+// ClusterVersions returns the versions of a cluster. It offers no upgrade before the cluster runs, or while it is being upgraded.
+// It reads no servers, and never waits for the network.
+func (s *Site) ClusterVersions(ctx context.Context, c fleet.Cluster) (talos, kubernetes Version) {
+	talos, kubernetes = talosOffer(c, s.talosReleases()), kubernetesOffer(c)
+	if c.BootstrappedAt.IsZero() || talos.Newer+kubernetes.Newer == "" || s.isUpgrading(ctx, c) {
+		return Version{Running: c.TalosVersion}, Version{Running: c.KubernetesVersion}
+	}
+
+	actions := page.Actions(access.Actor(ctx), page.Subject{Cluster: &c})
+	return talos.withHref(actions, verb.UpgradeCluster, "talos"), kubernetes.withHref(actions, verb.Kubernetes, "to")
+}
+
+// talosOffer picks the newest release that supports the cluster's Kubernetes. releases are sorted newest first.
+func talosOffer(c fleet.Cluster, releases []string) Version {
+	offer := Version{Running: c.TalosVersion}
+	for _, release := range releases {
+		if !machineconfig.IsOlder(c.TalosVersion, release) {
+			break
+		}
+		if machineconfig.CheckVersions(release, c.KubernetesVersion) == nil {
+			return Version{Running: c.TalosVersion, Newer: release}
+		}
+		if needed := machineconfig.MinKubernetesForTalos(release, c.KubernetesVersion); needed != "" {
+			offer.Newer, offer.Blocker = release, minorOf(release)+" needs Kubernetes "+minorOf(needed)
+		}
+	}
+	return offer
+}
+
+// kubernetesOffer picks the next Kubernetes version. An upgrade advances by one minor at most, and an unfinished one comes first.
+func kubernetesOffer(c fleet.Cluster) Version {
+	offer := Version{Running: c.KubernetesVersion}
+	targets := []string{c.NextKubernetes(), machineconfig.DefaultKubernetesFor(c.TalosVersion), machineconfig.DefaultKubernetes()}
+	i := slices.IndexFunc(targets, func(target string) bool { return machineconfig.IsOlder(c.KubernetesVersion, target) })
+	if i < 0 {
+		return offer
+	}
+
+	offer.Newer = machineconfig.NextKubernetes(c.KubernetesVersion, targets[i])
+	if needed := machineconfig.MinTalosForKubernetes(c.TalosVersion, offer.Newer); needed != c.TalosVersion {
+		offer.Blocker = minorOf(offer.Newer) + " needs Talos " + minorOf(needed)
+	}
+	return offer
+}
+
+// minorOf returns "v1.14" for "v1.14.1".
+func minorOf(version string) string {
+	parts := strings.Split(version, ".")
+	return strings.Join(parts[:min(2, len(parts))], ".")
+}
+
+// withHref links v to the page of upgrade, if that is among the actions. option is the name of the page's version field.
+func (v Version) withHref(actions []page.Action, upgrade verb.Verb, option string) Version {
+	i := slices.IndexFunc(actions, func(a page.Action) bool { return a.Command == upgrade.Command() })
+	if i >= 0 && v.Newer != "" && v.Blocker == "" {
+		v.Href = actions[i].Href + "?" + url.Values{option: {v.Newer}}.Encode()
+	}
+	return v
+}
+
+// isUpgrading reports whether Talos or Kubernetes of c is being upgraded. A failed read counts as yes, which only hides an offer.
+func (s *Site) isUpgrading(ctx context.Context, c fleet.Cluster) bool {
+	return slices.ContainsFunc([]string{verb.UpgradeCluster.Kind, verb.Kubernetes.Kind}, func(kind string) bool {
+		active, err := s.Store.Operations(ctx, store.OperationFilter{ClusterID: c.ID, Kind: kind, Active: true, Limit: 1})
+		return err != nil || len(active) > 0
+	})
+}
+
+// releaseRefreshInterval may be short, because the factory's client has a cache of its own.
+const releaseRefreshInterval = time.Minute
+
+// releaseCache holds the image factory's last list of Talos releases.
+type releaseCache struct {
+	mu          sync.Mutex
+	releases    []string // newest first
+	requestedAt time.Time
+}
+
+// talosReleases returns the known Talos releases, newest first, and refreshes them in the background. Until the factory has
+// answered, the only known release is the one that this program was built for.
+func (s *Site) talosReleases() []string {
+	cache := &s.releases
+	cache.mu.Lock()
+	defer cache.mu.Unlock()
+	if time.Since(cache.requestedAt) > releaseRefreshInterval {
+		cache.requestedAt = time.Now()
+		go s.refreshReleases()
+	}
+	if cache.releases == nil {
+		return []string{machineconfig.NewestTalos()}
+	}
+	return cache.releases
+}
+
+// refreshReleases outlives the request that started it. ListVersions limits how long it takes.
+func (s *Site) refreshReleases() {
+	choices := s.Manager.ListVersions(context.Background())
+	if choices.Problem != "" {
+		return
+	}
+	s.releases.mu.Lock()
+	defer s.releases.mu.Unlock()
+	s.releases.releases = choices.Talos
 }
