@@ -156,6 +156,9 @@ func (s *site) actions() map[string]page.Handler {
 	for _, group := range []map[string]page.Handler{s.generalActions(), s.serverListActions(), s.serverActions(), s.installActions(), s.clusterActions(), s.configActions(), s.VerbHandlers()} {
 		maps.Copy(all, group)
 	}
+	for path, target := range movedPages {
+		all["GET "+path] = redirectMoved(target)
+	}
 	return all
 }
 

@@ -43,6 +43,7 @@ type Tab struct {
 	origin string
 	phone  bool // set by Emulate
 	width  int64
+	clicks int // since the last Navigate
 
 	mu          sync.Mutex
 	problems    []string
@@ -229,6 +230,7 @@ func (b *Tab) AssertNoErrors() {
 
 func (b *Tab) Navigate(path string) {
 	b.t.Helper()
+	b.clicks = 0
 	b.runActions("load "+path, chromedp.Navigate(b.origin+path))
 }
 
@@ -342,9 +344,13 @@ func (b *Tab) ClickText(words string) {
 	b.clickWithRetry("button, a, summary, label, [role=button], [role=option], input[type=submit]", words)
 }
 
+// Clicks returns the number of clicks since the last Navigate. Typing into a field costs one, and so does choosing an option.
+func (b *Tab) Clicks() int { return b.clicks }
+
 // clickWithRetry clicks an element, and retries if it moved. On a busy machine the page may still be laying out.
 func (b *Tab) clickWithRetry(css, words string) {
 	b.t.Helper()
+	b.clicks++
 	for range 5 {
 		b.clickAt(b.waitForClickPoint(css, words))
 		missed, err := chromedp.Run(b.ctx, chromedp.Evaluate[bool](clickMissedJS))
@@ -382,6 +388,7 @@ func (b *Tab) SendKeys(keys string, options ...chromedp.KeyOption) {
 
 func (b *Tab) SelectOption(css, value string) {
 	b.t.Helper()
+	b.clicks++
 	b.WaitUntil(css+" offers "+value, fmt.Sprintf("[...(document.querySelector(%q)?.options ?? [])].some((o) => o.value === %q)", css, value))
 	Eval[bool](b, fmt.Sprintf(`((s) => { s.value = %q; s.dispatchEvent(new Event("input", { bubbles: true })); s.dispatchEvent(new Event("change", { bubbles: true })); return true })(document.querySelector(%q))`, value, css))
 }
