@@ -50,7 +50,7 @@ var allowedImports = map[string][]string{
 	"internal/kube/answers":          {},
 	"internal/kube/kubetest":         {"simulator/world", "skip", "wait"},
 	"internal/imagefactory":          {"fleet"},
-	"internal/backup":                {"fleet"},
+	"internal/backup":                {"fleet", "machineconfig/incoming"},
 	"internal/drill":                 {"fleet", "redirect", "wait"},
 	"internal/drill/drilltest":       {"skip"},
 	"internal/kms":                   {"seal"},

@@ -6,11 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 	"time"
 
 	"filippo.io/age"
-	"filippo.io/age/agessh"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -20,26 +18,6 @@ type File struct {
 	Name string
 	Size int64
 	Data io.Reader
-}
-
-// ParseRecipient parses an age or SSH public key.
-func ParseRecipient(text string) (age.Recipient, error) {
-	text = strings.TrimSpace(text)
-	if strings.HasPrefix(text, "ssh-") {
-		r, err := agessh.ParseRecipient(text)
-		if err != nil {
-			return nil, fleet.Errorf(fleet.Invalid, "the recipient is no SSH key that age knows: %w", err).WithHint("use an ed25519 or RSA key, or one of age-keygen")
-		}
-		return r, nil
-	}
-	if strings.Contains(text, "AGE-SECRET-KEY-") {
-		return nil, fleet.Errorf(fleet.Invalid, "this is the secret key of the recipient").WithHint("keep it where it is, and give the public one: the line that begins with age1")
-	}
-	all, err := age.ParseRecipients(strings.NewReader(text))
-	if err != nil || len(all) != 1 {
-		return nil, fleet.Errorf(fleet.Invalid, "the recipient is no public key of age").WithHint("it begins with age1: age-keygen -y backups.key")
-	}
-	return all[0], nil
 }
 
 // Encrypt returns a writer that encrypts for recipient. The caller must close it.
@@ -88,12 +66,6 @@ func WriteArchive(dst io.Writer, recipient string, modTime time.Time, files []Fi
 	return errors.Join(tw.Close(), encrypted.Close())
 }
 
-// CheckKey returns an error unless key is an age or SSH secret key.
-func CheckKey(key []byte) error {
-	_, err := parseIdentities(key)
-	return err
-}
-
 // ReadArchive decrypts a backup and calls visit for every file in it.
 func ReadArchive(src io.Reader, key []byte, visit func(File) error) error {
 	plain, err := Decrypt(src, key)
@@ -112,19 +84,4 @@ func ReadArchive(src io.Reader, key []byte, visit func(File) error) error {
 			return err
 		}
 	}
-}
-
-func parseIdentities(key []byte) ([]age.Identity, error) {
-	if bytes.Contains(key, []byte("PRIVATE KEY-----")) {
-		id, err := agessh.ParseIdentity(key)
-		if err != nil {
-			return nil, fleet.Errorf(fleet.Invalid, "the SSH key cannot be used: %w", err).WithHint("one with a passphrase has to be without it: ssh-keygen -p")
-		}
-		return []age.Identity{id}, nil
-	}
-	all, err := age.ParseIdentities(bytes.NewReader(key))
-	if err != nil {
-		return nil, fleet.Errorf(fleet.Invalid, "the file has no secret key of age or SSH: %w", err).WithHint("name the file that age-keygen has made")
-	}
-	return all, nil
 }

@@ -34,7 +34,7 @@ func OpenDestination(p fleet.BackupPlan) (Destination, error) {
 
 // PrepareDestination creates a plan's folder. S3 storage needs no preparation.
 func PrepareDestination(p fleet.BackupPlan) error {
-	if _, _, _, _, isS3 := p.ParseS3(); isS3 {
+	if fleet.IsBucket(p.Destination) {
 		return nil
 	}
 	return folder(p.Destination).prepare()
@@ -43,12 +43,11 @@ func PrepareDestination(p fleet.BackupPlan) error {
 // OpenDestinationOf opens the destination that holds b. It returns fleet.Refused for S3 storage that the plan no longer uses,
 // because its credentials are gone.
 func OpenDestinationOf(p fleet.BackupPlan, b fleet.Backup) (Destination, error) {
-	original := fleet.BackupPlan{Destination: b.Destination}
-	if _, _, _, _, isS3 := original.ParseS3(); isS3 && b.Destination != p.Destination {
+	if fleet.IsBucket(b.Destination) && b.Destination != p.Destination {
 		return nil, fleet.Errorf(fleet.Refused, "%s is in %s, which is not the place of the plan any more", b.Name, b.Destination).WithHint("fetch or delete it there yourself")
 	}
 	if b.Destination == p.Destination {
 		return OpenDestination(p)
 	}
-	return OpenDestination(original)
+	return folder(b.Destination), nil
 }

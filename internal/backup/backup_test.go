@@ -177,3 +177,33 @@ func TestALockedBucketTakesFilesOfAnySize(t *testing.T) {
 		}
 	}
 }
+
+func TestAKeyIsReadAsPeopleSaveIt(t *testing.T) {
+	secret, recipient, err := GenerateKey()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var archive bytes.Buffer
+	if err := WriteArchive(&archive, recipient, time.Now(), nil); err != nil {
+		t.Fatal(err)
+	}
+	file := string(FormatKeyFile("prod", secret))
+	for why, text := range map[string]string{
+		"as downloaded":       file,
+		"by Notepad":          "\ufeff" + strings.ReplaceAll(file, "\n", "\r\n"),
+		"by PowerShell":       "\xff\xfe" + strings.Join(strings.Split(file, ""), "\x00") + "\x00",
+		"in a one-line field": strings.ReplaceAll(file, "\n", " "),
+		"quoted and indented": "\u00a0 “" + secret + "”\t",
+		"as rich text":        `{\rtf1\ansi \f0 ` + secret + `\` + "\n}",
+		"in lower case":       strings.ToLower(secret),
+	} {
+		if _, err := Decrypt(bytes.NewReader(archive.Bytes()), []byte(text)); err != nil {
+			t.Errorf("%s: %v", why, err)
+		}
+	}
+	for text, want := range map[string]string{secret[:60]: "incomplete", secret[4:]: "no secret key", recipient: "no secret key"} {
+		if err := CheckKey([]byte(text)); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), secret[20:40]) {
+			t.Errorf("want an error with %q that does not quote the key, got %v", want, err)
+		}
+	}
+}

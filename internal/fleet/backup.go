@@ -21,6 +21,20 @@ type BackupPlan struct {
 	Interval    time.Duration `json:"every,omitempty"`     // 0: only on request
 	Keep        int           `json:"keep,omitempty"`      // number of backups to keep; 0: all
 	KeepFor     time.Duration `json:"keepFor,omitempty"`   // maximum age; 0: forever
+
+	// KeyMadeAt is when the manager generated the key of Recipient, and KeySavedAt when its secret half was downloaded. Both are
+	// zero for a key that the user brought.
+	KeyMadeAt  time.Time `json:"keyMadeAt,omitzero"`
+	KeySavedAt time.Time `json:"keySavedAt,omitzero"`
+}
+
+// HasUnsavedKey reports whether the manager generated the plan's key and it was never downloaded.
+func (p BackupPlan) HasUnsavedKey() bool { return !p.KeyMadeAt.IsZero() && p.KeySavedAt.IsZero() }
+
+// IsBucket reports whether destination is S3-compatible storage and not a folder.
+func IsBucket(destination string) bool {
+	_, _, _, _, ok := BackupPlan{Destination: destination}.ParseS3()
+	return ok
 }
 
 // ParseS3 splits Destination into the parts of an S3 location. ok is false if Destination is a directory.
@@ -64,10 +78,16 @@ type Backup struct {
 	Name        string    `json:"name"` // of the file
 	Destination string    `json:"to"`   // where the file was stored
 	Source      string    `json:"source"`
-	Revision    int64     `json:"revision"` // etcd revision; higher is newer
-	Members     []string  `json:"members"`  // etcd members
-	Size        int64     `json:"size"`     // of the file
-	Sum         string    `json:"sum"`      // SHA-256 of the file, hex
+	Revision    int64     `json:"revision"`            // etcd revision; higher is newer
+	Members     []string  `json:"members"`             // etcd members
+	Size        int64     `json:"size"`                // of the file
+	Sum         string    `json:"sum"`                 // SHA-256 of the file, hex
+	Recipient   string    `json:"recipient,omitempty"` // public key that the file is encrypted to; "" if an earlier release made it
+}
+
+// HasEarlierKey reports whether b is known to be encrypted to another key than the plan's.
+func (b Backup) HasEarlierKey(p BackupPlan) bool {
+	return b.Recipient != "" && p.Recipient != "" && b.Recipient != p.Recipient
 }
 
 // DrillResult is the outcome of a Drill.
@@ -81,7 +101,7 @@ const (
 
 func DrillResults() []DrillResult { return []DrillResult{DrillPassed, DrillNotStarted, DrillFailed} }
 
-// Drill records a test restore of a backup. The test itself runs on the machine that has the backups' private key.
+// Drill records the result of a restore test.
 type Drill struct {
 	ID        string      `json:"-"`
 	ClusterID string      `json:"-"`

@@ -19,51 +19,68 @@ const destinationTimeout = 30 * time.Second
 // SetBackupPlan sets where and how often a cluster is backed up. It first writes a test file to the destination, and deletes the
 // file unless the destination locks it.
 func (m *Manager) SetBackupPlan(ctx context.Context, actor, ref string, p fleet.BackupPlan) (fleet.BackupPlan, error) {
-	c, err := m.Store.Cluster(ctx, ref)
+	c, p, err := m.checkBackupPlan(ctx, ref, p)
 	if err != nil {
 		return p, err
 	}
-	old, err := m.Store.BackupPlan(ctx, c.ID)
+	p, err = m.Store.UpdateBackupPlan(ctx, c.ID, func(old fleet.BackupPlan) (fleet.BackupPlan, error) {
+		updated := p
+		if p.Recipient == old.Recipient {
+			updated.KeyMadeAt, updated.KeySavedAt = old.KeyMadeAt, old.KeySavedAt
+		}
+		return updated, nil
+	})
 	if err != nil {
 		return p, err
+	}
+	return p, m.auditBackupPlan(ctx, actor, c, p)
+}
+
+// checkBackupPlan normalizes and validates p, and tests its destination.
+func (m *Manager) checkBackupPlan(ctx context.Context, ref string, p fleet.BackupPlan) (fleet.Cluster, fleet.BackupPlan, error) {
+	c, err := m.Store.Cluster(ctx, ref)
+	if err != nil {
+		return c, p, err
+	}
+	old, err := m.Store.BackupPlan(ctx, c.ID)
+	if err != nil {
+		return c, p, err
 	}
 	p.ClusterID, p.Destination, p.Recipient = c.ID, strings.TrimSuffix(strings.TrimSpace(p.Destination), "/"), strings.TrimSpace(p.Recipient)
 	if p.Secret == "" && p.KeyID == old.KeyID && p.Destination == old.Destination { // the secret is never shown, so clients cannot send it back
 		p.Secret = old.Secret
 	}
 	if err := p.Validate(); err != nil {
-		return p, err
+		return c, p, err
 	}
 	if p.Destination == "" {
-		return p, m.saveBackupPlan(ctx, actor, c, fleet.BackupPlan{ClusterID: c.ID}, "no backups of "+c.Name)
+		return c, fleet.BackupPlan{ClusterID: c.ID}, nil
 	}
 	if _, err := backup.ParseRecipient(p.Recipient); err != nil {
-		return p, err
+		return c, p, err
 	}
-	if err := checkDestinationWritable(ctx, p); err != nil {
-		return p, err
-	}
-	when := "when somebody says so"
+	return c, p, checkDestinationWritable(ctx, p)
+}
+
+func (m *Manager) auditBackupPlan(ctx context.Context, actor string, c fleet.Cluster, p fleet.BackupPlan) error {
+	when := "on request"
 	if p.Interval > 0 {
 		when = "every " + fleet.FormatDuration(p.Interval)
 	}
-	return p, m.saveBackupPlan(ctx, actor, c, p, fmt.Sprintf("backups of %s go to %s, %s", c.Name, p.Destination, when))
+	text := fmt.Sprintf("backups of %s go to %s, %s", c.Name, p.Destination, when)
+	if p.Destination == "" {
+		text = "no backups of " + c.Name
+	}
+	return m.Store.Audit(ctx, actor, "backup.plan", "cluster", c.ID, text)
 }
 
 // BackupWarning returns a warning about the plan, or "". With Postgres several managers may run, and none can check that the
 // others share the plan's folder.
 func (m *Manager) BackupWarning(p fleet.BackupPlan) string {
-	if _, _, _, _, isS3 := p.ParseS3(); isS3 || p.Destination == "" || m.Store.SQLite() != nil {
+	if fleet.IsBucket(p.Destination) || p.Destination == "" || m.Store.SQLite() != nil {
 		return ""
 	}
 	return "if several managers run, each has to have the folder " + p.Destination + " from one shared volume; if they share none, use a storage that speaks S3"
-}
-
-func (m *Manager) saveBackupPlan(ctx context.Context, actor string, c fleet.Cluster, p fleet.BackupPlan, text string) error {
-	if err := m.Store.SetBackupPlan(ctx, p); err != nil {
-		return err
-	}
-	return m.Store.Audit(ctx, actor, "backup.plan", "cluster", c.ID, text)
 }
 
 func checkDestinationWritable(ctx context.Context, p fleet.BackupPlan) error {
@@ -133,7 +150,7 @@ func (m *Manager) findBackup(ctx context.Context, ref, backupID string) (c fleet
 	return c, b, fleet.Errorf(fleet.NotFound, "cluster %s has no backup %s", c.Name, backupID).WithHint("see which there are: %s", fleet.Command("cluster backup list", c.Name))
 }
 
-// RecordDrill stores the result of a drill. Drills run where the backup's key is, never on the manager.
+// RecordDrill stores the result of a restore test.
 func (m *Manager) RecordDrill(ctx context.Context, actor, ref, backupID string, d fleet.Drill) (fleet.Drill, error) {
 	c, b, err := m.findBackup(ctx, ref, backupID)
 	if err != nil {

@@ -7,34 +7,52 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// BackupPlan returns a cluster's backup plan. Its Destination is empty if none was set.
-func (s *Store) BackupPlan(ctx context.Context, clusterID string) (p fleet.BackupPlan, err error) {
-	id := clusterID
-	all, err := queryAll(ctx, s.reader, func(r row) (text []byte, err error) {
-		return text, r.Scan(s.scanSealed(&text, "backup_plans", "plan", &id))
-	}, `SELECT plan FROM backup_plans WHERE cluster_id = $1`, clusterID)
-	if err == nil && len(all) > 0 {
-		err = json.Unmarshal(all[0], &p)
+func (s *Store) scanBackupPlan(r row) (p fleet.BackupPlan, err error) {
+	var text []byte
+	if err := r.Scan(&p.ClusterID, s.scanSealed(&text, "backup_plans", "plan", &p.ClusterID)); err != nil {
+		return p, err
 	}
-	p.ClusterID = clusterID
-	return p, s.wrapError("read the plan for backups", err)
+	err = json.Unmarshal(text, &p)
+	return p, err
+}
+
+// BackupPlan returns a cluster's backup plan. Its Destination is empty if none was set.
+func (s *Store) BackupPlan(ctx context.Context, clusterID string) (fleet.BackupPlan, error) {
+	all, err := queryAll(ctx, s.reader, s.scanBackupPlan, `SELECT cluster_id, plan FROM backup_plans WHERE cluster_id = $1`, clusterID)
+	if len(all) == 0 {
+		return fleet.BackupPlan{ClusterID: clusterID}, s.wrapError("read the plan for backups", err)
+	}
+	return all[0], s.wrapError("read the plan for backups", err)
 }
 
 func (s *Store) SetBackupPlan(ctx context.Context, p fleet.BackupPlan) error {
-	text, err := json.Marshal(p)
-	if err != nil {
-		return err
+	_, err := s.UpdateBackupPlan(ctx, p.ClusterID, func(fleet.BackupPlan) (fleet.BackupPlan, error) { return p, nil })
+	return err
+}
+
+// UpdateBackupPlan replaces a cluster's backup plan with the result of change, atomically. change may run more than once.
+func (s *Store) UpdateBackupPlan(ctx context.Context, clusterID string, change func(old fleet.BackupPlan) (fleet.BackupPlan, error)) (p fleet.BackupPlan, err error) {
+	sealPlan := func(p fleet.BackupPlan) any {
+		return s.seal([]byte(mustJSON(p)), "backup_plans", "plan", clusterID)
 	}
 	err = s.write(ctx, "write the plan for backups", func(t *tx) error {
-		_, err := t.ExecContext(ctx, `INSERT INTO backup_plans (cluster_id, plan) VALUES ($1, $2) ON CONFLICT (cluster_id) DO UPDATE SET plan = excluded.plan`,
-			p.ClusterID, s.seal(text, "backup_plans", "plan", p.ClusterID))
-		t.markChanged("backups", p.ClusterID)
+		// The update changes nothing. It locks the row, which may not have existed.
+		old, err := s.scanBackupPlan(t.QueryRowContext(ctx, `INSERT INTO backup_plans (cluster_id, plan) VALUES ($1, $2)
+			ON CONFLICT (cluster_id) DO UPDATE SET plan = backup_plans.plan RETURNING cluster_id, plan`, clusterID, sealPlan(fleet.BackupPlan{})))
+		if isForeignKeyViolation(err) {
+			return notFoundError("cluster", clusterID)
+		}
+		if err != nil {
+			return err
+		}
+		if p, err = change(old); err != nil {
+			return err
+		}
+		_, err = t.ExecContext(ctx, `UPDATE backup_plans SET plan = $2 WHERE cluster_id = $1`, clusterID, sealPlan(p))
+		t.markChanged("backups", clusterID)
 		return err
 	})
-	if isForeignKeyViolation(err) {
-		return notFoundError("cluster", p.ClusterID)
-	}
-	return err
+	return p, err
 }
 
 func scanBackup(r row) (b fleet.Backup, err error) {
@@ -75,14 +93,16 @@ func (s *Store) RemoveBackup(ctx context.Context, b fleet.Backup) error {
 // maxDrills is how many drills are kept for each cluster.
 const maxDrills = 100
 
+func scanDrill(r row) (d fleet.Drill, err error) {
+	var id, cluster string
+	err = r.Scan(&id, &cluster, jsonAdapter{&d}, timeAdapter{&d.At})
+	d.ID, d.ClusterID = id, cluster
+	return d, err
+}
+
 // Drills lists a cluster's drills, newest first.
 func (s *Store) Drills(ctx context.Context, clusterID string) ([]fleet.Drill, error) {
-	all, err := queryAll(ctx, s.reader, func(r row) (d fleet.Drill, err error) {
-		var id, cluster string
-		err = r.Scan(&id, &cluster, jsonAdapter{&d}, timeAdapter{&d.At})
-		d.ID, d.ClusterID = id, cluster
-		return d, err
-	}, `SELECT id, cluster_id, what, at FROM drills WHERE cluster_id = $1 ORDER BY at DESC, id DESC LIMIT $2`, clusterID, maxDrills)
+	all, err := queryAll(ctx, s.reader, scanDrill, `SELECT id, cluster_id, what, at FROM drills WHERE cluster_id = $1 ORDER BY at DESC, id DESC LIMIT $2`, clusterID, maxDrills)
 	return all, s.wrapError("list drills", err)
 }
 

@@ -276,6 +276,7 @@ func (s *site) clusterActions() map[string]page.Handler {
 		"POST /clusters/{ref}/gates/{name}/remove": s.clusters.RemoveGate,
 		"POST /clusters/{ref}/policy":              s.clusters.SetPolicy,
 		"POST /clusters/{ref}/backup-plan":         s.clusters.SetBackupPlan,
+		"POST /clusters/{ref}/checklist/dismiss":   s.DismissChecklistItem,
 		"POST /clusters/{ref}/secrets":             s.clusters.ReplaceSecrets,
 		"POST /clusters/{ref}/talosconfig":         s.clusters.Talosconfig,
 		"POST /clusters/{ref}/kubeconfig":          s.clusters.Kubeconfig,

@@ -77,7 +77,7 @@ func (o *Operations) storeBackup(ctx context.Context, run *workflow.Run) error {
 	if err != nil {
 		return err
 	}
-	b := fleet.Backup{ID: run.ID(), ClusterID: req.Cluster.ID, At: o.Now().UTC().Truncate(time.Second), Destination: p.Destination}
+	b := fleet.Backup{ID: run.ID(), ClusterID: req.Cluster.ID, At: o.Now().UTC().Truncate(time.Second), Destination: p.Destination, Recipient: p.Recipient}
 	if _, err := run.Get(backupKey, &b.At); err != nil {
 		return err
 	}
