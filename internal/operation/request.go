@@ -17,6 +17,28 @@ type Request struct {
 	Options any           // of the type in verb.Verb.Options
 
 	etcd *etcdCache // if nil, etcd is queried every time
+	plan *NodePlan  // nil unless this is a dry run
+}
+
+// NodePlan describes what a roll-out would do to each node.
+type NodePlan struct {
+	Steps       []NodeStep // in order; nodes that need nothing are omitted
+	Unreachable []string   // names of the nodes that are left out
+	Notes       []string   // sentences about the whole roll-out
+	Known       bool       // false if the operation does not plan by node
+}
+
+// NodeStep describes what a roll-out would do to one node.
+type NodeStep struct {
+	ServerID, Summary   string
+	GoesDown, LeadsEtcd bool
+}
+
+// UpdatePlan calls update with the plan that a dry run returns. It does nothing outside a dry run.
+func (req Request) UpdatePlan(update func(*NodePlan)) {
+	if req.plan != nil {
+		update(req.plan)
+	}
 }
 
 func (req Request) targetName() string {
@@ -31,8 +53,9 @@ type DryRunResult struct {
 	verb.Verb
 	Name     string         // of the server or cluster
 	Question fleet.Question // asked before it starts; without a text, its title describes what is already the case
-	Texts    []TextChange   // the settings that it changes
-	Problem  error          // why it would be refused, or nil
+	Plan     NodePlan
+	Texts    []TextChange // the settings that it changes
+	Problem  error        // why it would be refused, or nil
 }
 
 // TextChange is a settings text before and after an operation. It holds no secrets.
@@ -71,6 +94,7 @@ func (r *Runner) DryRun(ctx context.Context, kind, ref string, options []byte) (
 		return DryRunResult{}, err
 	}
 	result := DryRunResult{Verb: def.Verb, Name: req.targetName()}
+	req.plan = &result.Plan
 	if def.Precheck != nil {
 		result.Problem = def.Precheck(ctx, req)
 	}

@@ -1,5 +1,7 @@
 package verb
 
+import "time"
+
 // Apply gives a running node the machine config generated from the settings.
 var Apply = Verb{
 	Kind: "server.apply", Title: "Configure", ProgressTitle: "Configuring", Noun: "config change", StopsNode: true, KeepsState: true, NodesOnly: true,
@@ -18,6 +20,12 @@ var Apply = Verb{
 		{[]string{"give it the config"}, "the node may have the new config. What needs a reboot takes effect with the next one."},
 	},
 	RetryHelp: "It compares the configs again, and does what is left.",
+	Duration:  4 * time.Minute,
+	Page: Page{
+		Several: true, Label: "Apply the settings", Heading: "Apply the settings to %s", Keywords: "configure config patch drift",
+		Button:  "Apply the settings to %s",
+		Summary: "The node gets the saved settings. It reboots only if a change needs it, and its pods move to other nodes first.",
+	},
 }
 
 // ConfigApplyVerb returns the operation that applies the settings to a node, for callers that have just changed them.
@@ -34,7 +42,7 @@ const (
 
 type ApplyOptions struct {
 	Confirmation
-	Mode string `json:"mode,omitempty" short:"m" enum:"auto,no-reboot,reboot,staged,try" default:"auto" doc:"when it takes effect: auto reboots the node only if a change needs it, no-reboot never does, reboot does in any case, staged leaves it to the next reboot, try takes it back after a minute"`
+	Mode string `json:"mode,omitempty" short:"m" enum:"auto,no-reboot,reboot,staged,try" default:"auto" doc:"when it takes effect: auto reboots the node only if a change needs it, no-reboot never does, reboot does in any case, staged leaves it to the next reboot, try takes it back after a minute" label:"When" page:"main"`
 	DowntimeOptions
 	Patch     string `json:"patch,omitempty" arg:"file" doc:"with mode try: also a patch that is not saved yet, YAML or @FILE. If the node keeps the config, it is saved"`
 	PatchName string `json:"as,omitempty" for:"commands" default:"tried" doc:"name of that patch: an existing patch with this name gets the new text"`

@@ -13,12 +13,18 @@ var ApplyCluster = Verb{
 	Guards:        append([]string{Apply.Guards[0]}, rolloutGuards...),
 	CancelEffects: []CancelEffect{{nil, "nothing: nodes that have the new config keep it, and the others keep the old one."}},
 	RetryHelp:     "The nodes are compared again, and the remaining nodes get their config.",
+	Duration:      Apply.Duration,
+	Page: Page{
+		Label: "Apply the settings", Heading: "Apply the settings to %s", Common: true, Keywords: "configure config patch drift",
+		Button:  "Apply the settings to %s",
+		Summary: "Each node that differs gets the saved settings. It reboots only if a change needs it, and its pods move to other nodes first.",
+	},
 }
 
 // ApplyClusterOptions has no try mode, because a trial would end before the last node began.
 type ApplyClusterOptions struct {
 	Confirmation
-	Mode string `json:"mode,omitempty" short:"m" enum:"auto,no-reboot,reboot,staged" default:"auto" doc:"when it takes effect: auto reboots a node only if a change needs it, no-reboot never does, reboot does for each node that gets a new config, staged leaves it to the next reboot"`
+	Mode string `json:"mode,omitempty" short:"m" enum:"auto,no-reboot,reboot,staged" default:"auto" doc:"when it takes effect: auto reboots a node only if a change needs it, no-reboot never does, reboot does for each node that gets a new config, staged leaves it to the next reboot" label:"When" page:"main"`
 	RolloutOptions
 	DowntimeOptions
 }

@@ -1,5 +1,7 @@
 package verb
 
+import "time"
+
 // Backup takes a backup of a cluster.
 var Backup = Verb{
 	Kind: "cluster.backup", Title: "Back up", ProgressTitle: "Backing up", Noun: "backup", NowSubcommand: true,
@@ -14,6 +16,10 @@ var Backup = Verb{
 	Guards:        []string{"The snapshot is read with a certificate that can do nothing else.", "The newest backup is never deleted."},
 	CancelEffects: []CancelEffect{{nil, "nothing. Backups that were made stay."}},
 	RetryHelp:     "The backup is taken again, unless it was stored already.",
+	Duration:      time.Minute,
+	Page: Page{
+		Label: "Back up now", Keywords: "backup snapshot etcd save",
+	},
 }
 
 // BackupOptions is empty: the backup plan decides everything.

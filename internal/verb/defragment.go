@@ -1,5 +1,7 @@
 package verb
 
+import "time"
+
 // Defragment shrinks the databases of etcd's members.
 var Defragment = Verb{
 	Kind: "cluster.etcd.defragment", Title: "Defragment etcd", ProgressTitle: "Defragmenting etcd", Noun: "defragmentation", Part: "etcd",
@@ -17,10 +19,15 @@ var Defragment = Verb{
 	},
 	CancelEffects: []CancelEffect{{nil, "nothing. Members that were done stay so."}},
 	RetryHelp:     "Members that were done are left out.",
+	Duration:      time.Minute,
+	Page: Page{
+		Keywords: "defrag compact database space",
+		Summary:  "One etcd member at a time frees its unused disk space. The cluster keeps running, and no data is lost.",
+	},
 }
 
 // DefragmentOptions selects the members to defragment.
 type DefragmentOptions struct {
-	Member string `json:"member,omitempty" arg:"last" doc:"only this member of etcd: its hostname or ID"`
-	Always bool   `json:"always,omitempty" doc:"also members with more than half of their database in use: this frees little"`
+	Member string `json:"member,omitempty" arg:"last" doc:"only this member of etcd: its hostname or ID" label:"Only this member" of:"etcd member"`
+	Always bool   `json:"always,omitempty" doc:"also members with more than half of their database in use: this frees little" label:"Also members that would free little"`
 }

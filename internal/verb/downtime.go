@@ -9,8 +9,8 @@ var downtimeGuards = []string{
 
 // DowntimeOptions is embedded in the options of operations that take a node down temporarily.
 type DowntimeOptions struct {
-	Pods       string `json:"pods,omitempty" enum:"ask,leave,stop" default:"ask" doc:"pods that cannot leave the node: ask what to do (ask), leave them until it stops (leave), or move no pod at all (stop)"`
-	LoseQuorum bool   `json:"loseQuorum,omitempty" doc:"accept that etcd has no quorum until it is back: the Kubernetes API does not answer meanwhile"`
+	Pods       string `json:"pods,omitempty" enum:"ask,leave,stop" default:"ask" doc:"pods that cannot leave the node: ask what to do (ask), leave them until it stops (leave), or move no pod at all (stop)" label:"Pods that cannot leave"`
+	LoseQuorum bool   `json:"loseQuorum,omitempty" doc:"accept that etcd has no quorum until it is back: the Kubernetes API does not answer meanwhile" label:"Accept that etcd loses its quorum" loses:"The Kubernetes API does not answer until the node is back."`
 }
 
 // MovesPods reports whether pods are evicted first.

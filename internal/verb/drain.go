@@ -1,5 +1,7 @@
 package verb
 
+import "time"
+
 // Drain evicts the pods of a node.
 var Drain = Verb{
 	Kind: "server.drain", Title: "Drain", ProgressTitle: "Draining", Noun: "drain", KeepsState: true, NodesOnly: true,
@@ -13,11 +15,16 @@ var Drain = Verb{
 	Guards:        downtimeGuards[:1],
 	CancelEffects: []CancelEffect{{nil, "nothing: the node takes pods again. Pods that have moved stay where they are."}},
 	RetryHelp:     "It starts over.",
+	Duration:      2 * time.Minute,
+	Page: Page{
+		Common: true, Keywords: "cordon evict maintenance pods",
+		Summary: "Its pods move to other nodes, and it takes no new ones until you uncordon it. The server keeps running.",
+	},
 }
 
 type DrainOptions struct {
 	Confirmation
-	Pods string `json:"pods,omitempty" enum:"ask,leave" default:"ask" doc:"pods that cannot leave the node: ask what to do (ask), or leave them where they are (leave)"`
+	Pods string `json:"pods,omitempty" enum:"ask,leave" default:"ask" doc:"pods that cannot leave the node: ask what to do (ask), or leave them where they are (leave)" label:"Pods that cannot leave"`
 }
 
 // MovesPods always returns true.

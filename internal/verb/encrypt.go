@@ -1,5 +1,7 @@
 package verb
 
+import "time"
+
 // Encrypt brings a node's disk encryption in line with its settings.
 var Encrypt = Verb{
 	Kind: "server.encrypt", Title: "Encrypt the disks", ProgressTitle: "Encrypting the disks", Noun: "disk encryption", Part: "disks", StopsNode: true, Wipes: true, NodesOnly: true,
@@ -22,6 +24,11 @@ var Encrypt = Verb{
 		{[]string{"make the volumes anew"}, "a node whose volumes are deleted all the same, once it was told to. It may wait for its machine config: try it again."},
 	},
 	RetryHelp: "The disks are compared again, and what is left is done.",
+	Duration:  10 * time.Minute,
+	Page: Page{
+		Keywords: "encryption luks key",
+		Summary:  "Its disks get the encryption that the settings ask for. Turning encryption on or off deletes the volume.",
+	},
 }
 
 type EncryptOptions struct {

@@ -2,7 +2,7 @@ package verb
 
 // EncryptCluster runs Encrypt on the nodes of a cluster, one at a time.
 var EncryptCluster = Verb{
-	Kind: "cluster.encrypt", Title: "Encrypt the disks", ProgressTitle: "Encrypting the disks", Noun: "disk encryption", Part: "nodes",
+	Kind: "cluster.encrypt", Title: "Encrypt the disks", ProgressTitle: "Encrypting the disks", Noun: "disk encryption", Part: "nodes", Wipes: true,
 	Short:   "Encrypt the disks of all nodes of clusters, or change their keys",
 	Options: EncryptClusterOptions{},
 	Does: []string{
@@ -13,6 +13,12 @@ var EncryptCluster = Verb{
 	Guards:        append([]string{Encrypt.Guards[3], Encrypt.Guards[4]}, rolloutGuards...),
 	CancelEffects: []CancelEffect{{nil, "nothing: nodes that are done keep their new disks, and the others were not touched."}},
 	RetryHelp:     "The nodes are compared again, and the remaining nodes are done.",
+	Duration:      Encrypt.Duration,
+	Page: Page{
+		Heading: "Encrypt the disks of %s", Keywords: "encryption luks key",
+		Button:  "Encrypt the disks of %s",
+		Summary: "The disks of each node get the encryption that the settings ask for. Turning encryption on or off deletes the volume.",
+	},
 }
 
 type EncryptClusterOptions struct {

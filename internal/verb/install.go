@@ -1,6 +1,9 @@
 package verb
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
 // Install puts Talos on a server and makes it a node of its cluster.
 var Install = Verb{
@@ -17,6 +20,7 @@ var Install = Verb{
 	},
 	RetryHelp:   "A node that runs by now is only checked. Otherwise the records are checked again and the rescue system is booted once more; the confirmed disk stays the same.",
 	RescueSteps: []string{"read the facts", "choose the disk", "release the disk", "write the image", "write the boot data"},
+	Duration:    10 * time.Minute,
 }
 
 // The phases of an install plan, in order. The timeline merges some of them.

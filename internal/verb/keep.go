@@ -7,6 +7,9 @@ var Keep = Verb{
 	Options: KeepOptions{},
 	Does:    []string{"The node keeps the machine config that it tries. If a patch was tried that is not saved yet, it is saved first."},
 	Loses:   "nothing.",
+	Page: Page{
+		Summary: "The node keeps the config that it is trying. An unsaved patch is saved first.",
+	},
 }
 
 type KeepOptions struct{}

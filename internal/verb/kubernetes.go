@@ -1,5 +1,7 @@
 package verb
 
+import "time"
+
 // Kubernetes upgrades a cluster's Kubernetes by at most one minor version.
 var Kubernetes = Verb{
 	Kind: "cluster.kubernetes", Title: "Upgrade Kubernetes", ProgressTitle: "Upgrading Kubernetes", Noun: "upgrade of Kubernetes", Part: "Kubernetes",
@@ -18,13 +20,18 @@ var Kubernetes = Verb{
 	},
 	CancelEffects: []CancelEffect{{nil, "what was upgraded keeps the new version. The others run the one before: both work together. The settings keep what it has begun: the next apply gives that to the other nodes. To give it up within a minor, upgrade to the version before."}},
 	RetryHelp:     "What runs the new version by now is left alone. It is refused if the cluster's target version has changed since.",
+	Duration:      2 * time.Minute,
+	Page: Page{
+		Common: true, Keywords: "update k8s kubelet version",
+		Summary: "No node reboots, and pods stay where they are. There is no way back to an older minor version.",
+	},
 }
 
 type KubernetesOptions struct {
 	Confirmation
-	To     string `json:"to,omitempty" doc:"Kubernetes version to upgrade to, as v1.37.0; within a minor, also an earlier one. By default the cluster's target version, or else the newest that its Talos brings"`
-	Prune  bool   `json:"prune,omitempty" doc:"delete the objects that Talos has made for an earlier machine config, and that it does not have any more"`
-	AtOnce string `json:"atOnce,omitempty" default:"1" doc:"how many workers may restart their kubelet at the same time: a number, or a share of the nodes as 20%. They are in one location"`
+	To     string `json:"to,omitempty" doc:"Kubernetes version to upgrade to, as v1.37.0; within a minor, also an earlier one. By default the cluster's target version, or else the newest that its Talos brings" label:"To" page:"main" of:"Kubernetes version"`
+	Prune  bool   `json:"prune,omitempty" doc:"delete the objects that Talos has made for an earlier machine config, and that it does not have any more" label:"Delete Kubernetes objects that Talos no longer needs" loses:"The objects that Talos made for an earlier config are deleted."`
+	AtOnce string `json:"atOnce,omitempty" default:"1" doc:"how many workers may restart their kubelet at the same time: a number, or a share of the nodes as 20%. They are in one location" label:"Workers at the same time" of:"worker count"`
 }
 
 // MaxParallel returns how many workers may restart their kubelet at once, as a number or a percentage.

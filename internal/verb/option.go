@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/url"
 	"reflect"
 	"slices"
 	"strings"
@@ -29,7 +30,31 @@ type Option struct {
 	Upload       bool   // commands upload a file and pass its id
 	NoForm       bool   // not in forms
 	FreeServer   bool   // required; names a free server
+
+	// Pages show the options that have a Label.
+	Hint    string
+	Main    bool   // shown first, not under "More"
+	Source  Source // what its values are; "" if it is a checkbox, an enum or free text
+	Loses   string // what is lost if it is set; the page then requires typing the name
+	Summary string // replaces Page.Summary if it is set
 }
+
+// Source is a kind of value that pages offer as a list. It is the tag "of".
+type Source string
+
+const (
+	TalosVersions           Source = "Talos version"
+	KubernetesVersions      Source = "Kubernetes version"
+	LaterKubernetesVersions Source = "later Kubernetes version" // optional, after an upgrade of Talos
+	WorkerCounts            Source = "worker count"
+	FreeServers             Source = "free server"
+	Snapshots               Source = "snapshot"
+	EtcdMembers             Source = "etcd member"
+	Nodes                   Source = "nodes"
+	ControlPlanes           Source = "control planes"
+	Volumes                 Source = "volumes"
+	Disks                   Source = "disks"
+)
 
 // Confirmation is embedded in the options of operations that ask before they start.
 type Confirmation struct {
@@ -57,10 +82,11 @@ func (v Verb) OptionList() []Option {
 	}
 	var all []Option
 	for _, f := range field.Of(v.Options) {
-		arg, audience := f.Tag.Get("arg"), f.Tag.Get("for")
+		arg, audience, source := f.Tag.Get("arg"), f.Tag.Get("for"), Source(f.Tag.Get("of"))
 		all = append(all, Option{
 			Field: f, Default: f.Tag.Get("default"), Short: f.Tag.Get("short"), ProviderOnly: audience == "rented", Positional: arg == "last", FromFile: arg == "file",
-			Upload: arg == "upload", NoForm: arg == "file" || audience == "commands", FreeServer: f.Tag.Get("of") == "free server",
+			Upload: arg == "upload", NoForm: arg == "file" || audience == "commands", FreeServer: source == FreeServers,
+			Hint: f.Tag.Get("hint"), Main: f.Tag.Get("page") == "main", Source: source, Loses: f.Tag.Get("loses"), Summary: f.Tag.Get("summary"),
 		})
 	}
 	return all
@@ -83,6 +109,34 @@ func (v Verb) FormatArgs(options any) (all []string) {
 		}
 	}
 	return all
+}
+
+// ParseArgs returns the options that command-line arguments set, by name. It skips unknown flags and placeholders.
+func (v Verb) ParseArgs(args []string) url.Values {
+	values, options := url.Values{}, v.OptionList()
+	for i := 0; i < len(args); i++ {
+		flag, value, hasValue := strings.Cut(args[i], "=")
+		at := slices.IndexFunc(options, func(o Option) bool { return flag == "--"+o.Flag() || o.Positional && !strings.HasPrefix(flag, "-") })
+		if at < 0 {
+			continue
+		}
+
+		o := options[at]
+		switch {
+		case o.Positional:
+			value = args[i]
+		case hasValue:
+		case o.Kind == reflect.Bool:
+			value = "true"
+		case i+1 < len(args):
+			i++
+			value = args[i]
+		}
+		if o.Label != "" && value != "" && value != fleet.NamePlaceholder && value != "FILE" {
+			values.Set(o.Name, value)
+		}
+	}
+	return values
 }
 
 // PositionalOption returns the positional option, or the zero Option if there is none.

@@ -1,5 +1,7 @@
 package verb
 
+import "time"
+
 // Power switches a server on or off at its provider.
 var Power = Verb{
 	Kind: "server.power", Title: "Switch on or off", ProgressTitle: "Switching", Noun: "switching", StopsNode: true, ProviderOnly: true,
@@ -13,12 +15,21 @@ var Power = Verb{
 	Guards:        append([]string{"A control plane that was given up as lost is not switched on: it has the old etcd."}, downtimeGuards[1:]...),
 	CancelEffects: []CancelEffect{{nil, "nothing."}, {[]string{"switch the server"}, "nothing. The provider does it all the same, once it was told to."}},
 	RetryHelp:     "It starts over, unless the node came back.",
+	Duration:      3 * time.Minute,
+	Page: Page{
+		Several: true,
+		Button:  "Switch on %s",
+		Summary: "The provider switches the power. If the server runs, its pods stop without warning, and what they have not written to disk is lost.",
+	},
 }
+
+// IsPower reports whether v switches the power. Menus offer its directions as separate actions.
+func (v Verb) IsPower() bool { return v.Kind == Power.Kind }
 
 type PowerOptions struct {
 	Confirmation
-	State      string `json:"state,omitempty" arg:"last" enum:"on,off,cycle" doc:"what the provider does: on, off, or off and on again (cycle)"`
-	LoseQuorum bool   `json:"loseQuorum,omitempty" doc:"accept that etcd has no quorum until it is back: the Kubernetes API does not answer meanwhile"`
+	State      string `json:"state,omitempty" arg:"last" enum:"on,off,cycle" doc:"what the provider does: on, off, or off and on again (cycle)" label:"Power" page:"main"`
+	LoseQuorum bool   `json:"loseQuorum,omitempty" doc:"accept that etcd has no quorum until it is back: the Kubernetes API does not answer meanwhile" label:"Accept that etcd loses its quorum" loses:"The Kubernetes API does not answer until the node is back."`
 }
 
 // MovesPods always returns false.

@@ -1,5 +1,7 @@
 package verb
 
+import "time"
+
 // Reboot reboots a server. A node comes back as the same node.
 var Reboot = Verb{
 	Kind: "server.reboot", Title: "Reboot", ProgressTitle: "Rebooting", Noun: "reboot", Alias: "restart", StopsNode: true,
@@ -13,11 +15,16 @@ var Reboot = Verb{
 	Guards:        downtimeGuards,
 	CancelEffects: []CancelEffect{{nil, "nothing: it has not rebooted, and takes pods again."}, {[]string{"reboot the server"}, "nothing. The server reboots all the same, once it was told to."}},
 	RetryHelp:     "If it has rebooted by now, it is only waited for. Otherwise it starts over.",
+	Duration:      4 * time.Minute,
+	Page: Page{
+		Common: true, Keywords: "restart force",
+		Summary: "Its pods move to other nodes first. Nothing on its disks is lost.",
+	},
 }
 
 type RebootOptions struct {
 	Confirmation
-	Hard bool `json:"hard,omitempty" for:"rented" doc:"its provider reboots it by force: for a server that does not answer, or is no node. Robot allows 50 restarts an hour"`
+	Hard bool `json:"hard,omitempty" for:"rented" doc:"its provider reboots it by force: for a server that does not answer, or is no node. Robot allows 50 restarts an hour" label:"By force" hint:"For a server that does not answer: its provider resets it." summary:"Its provider resets it by force. What runs on it stops without warning, and no pod moves first."`
 	DowntimeOptions
 }
 

@@ -10,12 +10,18 @@ var RebootCluster = Verb{
 	Guards:        rolloutGuards,
 	CancelEffects: []CancelEffect{{nil, "nothing: nodes that have rebooted are back, and the others were not touched."}},
 	RetryHelp:     "Nodes that have rebooted are left alone.",
+	Duration:      Reboot.Duration,
+	Page: Page{
+		Heading: "Reboot the nodes of %s", Keywords: "restart rolling kubelet certificate",
+		Button:  "Reboot %s",
+		Summary: "Workers go first, then control planes. Pods move to other nodes before each reboot, and nothing on the disks is lost.",
+	},
 }
 
 type RebootClusterOptions struct {
 	Confirmation
-	OnlyPendingReboot bool `json:"waiting,omitempty" doc:"only nodes on which something waits for a reboot"`
-	OnlyExpiringCerts bool `json:"ending,omitempty" doc:"only nodes whose kubelet has a certificate that ends within 90 days: a reboot renews it for a year"`
+	OnlyPendingReboot bool `json:"waiting,omitempty" doc:"only nodes on which something waits for a reboot" label:"Only nodes with a change that waits for a reboot"`
+	OnlyExpiringCerts bool `json:"ending,omitempty" doc:"only nodes whose kubelet has a certificate that ends within 90 days: a reboot renews it for a year" label:"Only nodes whose kubelet certificate ends within 90 days" hint:"A reboot renews it for a year."`
 	RolloutOptions
 	DowntimeOptions
 }

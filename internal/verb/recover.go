@@ -1,10 +1,13 @@
 package verb
 
-import "strings"
+import (
+	"strings"
+	"time"
+)
 
 // Recover rebuilds the etcd of a cluster that has permanently lost its quorum.
 var Recover = Verb{
-	Kind: "cluster.recover", Title: "Recover etcd", ProgressTitle: "Recovering etcd", Noun: "recovery of etcd", Part: "etcd",
+	Kind: "cluster.recover", Title: "Recover etcd", ProgressTitle: "Recovering etcd", Noun: "recovery of etcd", Part: "etcd", Wipes: true,
 	Short:   "Recover a cluster whose etcd has lost its quorum for good",
 	Options: RecoverOptions{},
 	Does: []string{
@@ -25,14 +28,19 @@ var Recover = Verb{
 		{[]string{"wait for etcd"}, "an etcd that starts from the snapshot."},
 	},
 	RetryHelp: "Its snapshot is kept. If etcd does not run by then, its data is deleted and recovered again.",
+	Duration:  10 * time.Minute,
+	Page: Page{
+		Label: "Restore etcd", Keywords: "recover recovery backup snapshot quorum disaster",
+		Summary: "For a cluster whose etcd has lost its quorum for good. Its data is deleted on all control planes, and etcd starts from a snapshot.",
+	},
 }
 
 // RecoverOptions names the lost control planes and the data to recover from.
 type RecoverOptions struct {
 	Confirmation
-	Lost     string `json:"lost,omitempty" doc:"control planes that are lost for good, with commas between them: they must never start again with their disks"`
-	Snapshot string `json:"snapshot,omitempty" arg:"upload" doc:"recover from this snapshot, not from what the control planes have: the ID of a stored snapshot. Commands also take a file"`
-	RollBack bool   `json:"rollBack,omitempty" doc:"also while etcd is healthy: it goes back to the snapshot, and what it has now is lost. Use it after all servers were reinstalled, or to get deleted data back"`
+	Lost     string `json:"lost,omitempty" doc:"control planes that are lost for good, with commas between them: they must never start again with their disks" label:"Control planes that never come back" hint:"They must never start again with their disks." page:"main" of:"control planes"`
+	Snapshot string `json:"snapshot,omitempty" arg:"upload" doc:"recover from this snapshot, not from what the control planes have: the ID of a stored snapshot. Commands also take a file" label:"Start from" page:"main" of:"snapshot"`
+	RollBack bool   `json:"rollBack,omitempty" doc:"also while etcd is healthy: it goes back to the snapshot, and what it has now is lost. Use it after all servers were reinstalled, or to get deleted data back" label:"Also if etcd is healthy" hint:"To get deleted data back, or after all servers were reinstalled." loses:"All that the running etcd has now."`
 }
 
 // LostServers splits Lost into names.

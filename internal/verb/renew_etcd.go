@@ -1,5 +1,7 @@
 package verb
 
+import "time"
+
 // RenewEtcd makes a control plane rejoin etcd with empty data.
 var RenewEtcd = Verb{
 	Kind: "server.renew-etcd", Title: "Renew etcd", ProgressTitle: "Renewing etcd", Noun: "renewal of etcd", StopsNode: true, Wipes: true, NodesOnly: true, ControlPlanesOnly: true, Part: "etcd",
@@ -13,6 +15,11 @@ var RenewEtcd = Verb{
 	Guards:        append([]string{"A member that runs and votes is not removed."}, downtimeGuards...),
 	CancelEffects: []CancelEffect{{nil, "nothing: its etcd is as it was."}, {[]string{"remove it from etcd"}, "a control plane without a member in etcd. Renew it again."}},
 	RetryHelp:     "It starts over, unless the node came back.",
+	Duration:      6 * time.Minute,
+	Page: Page{
+		Keywords: "rejoin member learner stuck",
+		Summary:  "For a control plane whose etcd is stuck. Talos deletes its etcd data and reboots, and the node joins etcd again.",
+	},
 }
 
 type RenewEtcdOptions struct {

@@ -1,5 +1,7 @@
 package verb
 
+import "time"
+
 // Replace replaces a node with another server.
 var Replace = Verb{
 	Kind: "server.replace", Title: "Replace", ProgressTitle: "Replacing", Noun: "replacement", StopsNode: true, Wipes: true, NodesOnly: true,
@@ -15,7 +17,7 @@ var Replace = Verb{
 		downtimeGuards[0],
 		"A control plane is replaced only while all others are healthy, so that etcd keeps its quorum.",
 		"Settings specific to the old hardware, such as disks and network cards, are not copied. The plan lists them.",
-		"With --lost, a server that answers is refused.",
+		"A server that still answers cannot be given up as lost.",
 	},
 	CancelEffects: []CancelEffect{
 		{nil, "nothing: the old server is a node as before."},
@@ -23,16 +25,21 @@ var Replace = Verb{
 		{[]string{"reset the server", "delete its node"}, "the old server is deleted all the same, once it was told to. Try it again: it goes on where it was."},
 	},
 	RetryHelp: "It goes on where it was, and so does the install of the new server.",
+	Duration:  20 * time.Minute,
+	Page: Page{
+		Label: "Replace with another server", Heading: "Replace %s", Common: true, WorksWhenOff: true, Keywords: "swap hardware broken lost",
+		Summary: "Another server gets its role and settings, and is installed. The old node leaves the cluster, and its data is deleted.",
+	},
 }
 
 // ReplaceOptions names the new server and what it inherits.
 type ReplaceOptions struct {
 	Confirmation
-	With        string `json:"with,omitempty" of:"free server" doc:"the new server: it must be in no cluster, or assigned to this one"`
-	KeepName    bool   `json:"keepName,omitempty" doc:"the new node gets the name of the old one: then the old one leaves first"`
-	KeepAddress bool   `json:"keepAddress,omitempty" doc:"the new node gets the private address of the old one: then the old one leaves first"`
-	Lost        bool   `json:"lost,omitempty" doc:"the old server is lost for good and does not answer: take it out of the cluster without it. Its disk is not wiped"`
-	Pods        string `json:"pods,omitempty" enum:"ask,leave,stop" default:"ask" doc:"pods that cannot leave the old node: ask what to do (ask), leave them until it stops (leave), or move no pod at all (stop)"`
+	With        string `json:"with,omitempty" of:"free server" doc:"the new server: it must be in no cluster, or assigned to this one" label:"New server" page:"main"`
+	KeepName    bool   `json:"keepName,omitempty" doc:"the new node gets the name of the old one: then the old one leaves first" label:"Keep the node name" hint:"The old node leaves first."`
+	KeepAddress bool   `json:"keepAddress,omitempty" doc:"the new node gets the private address of the old one: then the old one leaves first" label:"Keep the private address" hint:"The old node leaves first."`
+	Lost        bool   `json:"lost,omitempty" doc:"the old server is lost for good and does not answer: take it out of the cluster without it. Its disk is not wiped" label:"The server is broken and never comes back" hint:"It only leaves the cluster. Its disk is not wiped."`
+	Pods        string `json:"pods,omitempty" enum:"ask,leave,stop" default:"ask" doc:"pods that cannot leave the old node: ask what to do (ask), leave them until it stops (leave), or move no pod at all (stop)" label:"Pods that cannot leave"`
 }
 
 // RemovesOldFirst reports whether the old server must leave before the new one joins. Two nodes cannot share a name or address,

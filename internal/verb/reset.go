@@ -3,6 +3,7 @@ package verb
 import (
 	"slices"
 	"strings"
+	"time"
 )
 
 // Reset deletes a node's data.
@@ -23,16 +24,21 @@ var Reset = Verb{
 	},
 	CancelEffects: []CancelEffect{{nil, "nothing: it is a node as before, and takes pods again."}, {[]string{"reset the server"}, "a server whose data is deleted all the same, once it was told to."}},
 	RetryHelp:     "If the server is wiped by now, it goes on from there. Otherwise it starts over.",
+	Duration:      5 * time.Minute,
+	Page: Page{
+		Keywords: "wipe erase volumes disks",
+		Summary:  "Its pods move to other nodes. Then Talos deletes the volumes that you choose, and reboots.",
+	},
 }
 
 // ResetOptions selects what a reset deletes.
 type ResetOptions struct {
 	Confirmation
-	Volumes    string `json:"volumes,omitempty" doc:"volumes to delete, with commas between them: EPHEMERAL,u-data. Without it: all volumes of Talos. none: only the disks that you name"`
-	Disks      string `json:"disks,omitempty" doc:"other disks to wipe, by WWID or serial:NUMBER, with commas between them"`
-	WholeDisk  bool   `json:"wholeDisk,omitempty" doc:"wipe the whole system disk, Talos too: the server does not boot from it any more"`
-	Pods       string `json:"pods,omitempty" enum:"ask,leave,stop" default:"ask" doc:"pods that cannot leave the node: ask what to do (ask), leave them until it stops (leave), or move no pod at all (stop)"`
-	LoseQuorum bool   `json:"loseQuorum,omitempty" doc:"accept that etcd has no quorum without it. If it is the last control plane, the cluster and all its data are lost"`
+	Volumes    string `json:"volumes,omitempty" doc:"volumes to delete, with commas between them: EPHEMERAL,u-data. Without it: all volumes of Talos. none: only the disks that you name" label:"Delete" page:"main" of:"volumes"`
+	Disks      string `json:"disks,omitempty" doc:"other disks to wipe, by WWID or serial:NUMBER, with commas between them" label:"Wipe other disks, too" of:"disks"`
+	WholeDisk  bool   `json:"wholeDisk,omitempty" doc:"wipe the whole system disk, Talos too: the server does not boot from it any more" label:"Wipe the whole system disk" loses:"Talos itself: the server no longer boots from this disk."`
+	Pods       string `json:"pods,omitempty" enum:"ask,leave,stop" default:"ask" doc:"pods that cannot leave the node: ask what to do (ask), leave them until it stops (leave), or move no pod at all (stop)" label:"Pods that cannot leave"`
+	LoseQuorum bool   `json:"loseQuorum,omitempty" doc:"accept that etcd has no quorum without it. If it is the last control plane, the cluster and all its data are lost" label:"Accept that etcd loses its quorum" loses:"The quorum of etcd. If this is the last control plane, the cluster and all its data."`
 }
 
 // MovesPods reports whether pods are evicted first.

@@ -7,6 +7,9 @@ var Revert = Verb{
 	Options: RevertOptions{},
 	Does:    []string{"The node runs again what it ran before it tried another machine config. The settings stay as they are."},
 	Loses:   "nothing.",
+	Page: Page{
+		Summary: "The node returns to the config that it ran before the trial. The settings do not change.",
+	},
 }
 
 type RevertOptions struct{}

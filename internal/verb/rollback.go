@@ -1,5 +1,7 @@
 package verb
 
+import "time"
+
 // Rollback returns a node to the Talos version it ran before its last upgrade.
 var Rollback = Verb{
 	Kind: "server.rollback", Title: "Roll back Talos", ProgressTitle: "Rolling back Talos", Noun: "rollback", StopsNode: true, NodesOnly: true, Part: "Talos",
@@ -18,6 +20,11 @@ var Rollback = Verb{
 		{[]string{"boot the Talos before"}, "nothing. The node reboots all the same, once it was told to."},
 	},
 	RetryHelp: "If the node runs the Talos before by now, it is only waited for. Otherwise it starts over.",
+	Duration:  4 * time.Minute,
+	Page: Page{
+		Keywords: "downgrade undo previous version",
+		Summary:  "Its pods move to other nodes, and it reboots into the Talos that it ran before. Nothing on its disks is lost.",
+	},
 }
 
 type RollbackOptions struct {

@@ -1,6 +1,10 @@
 package verb
 
-import "github.com/talos-manager/talos-manager/internal/fleet"
+import (
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+)
 
 // RotateCA replaces a cluster's certificate authorities.
 var RotateCA = Verb{
@@ -25,13 +29,18 @@ var RotateCA = Verb{
 		{[]string{"forget the old ones"}, "nodes that may still accept the keys of old files. To finish it, try it again."},
 	},
 	RetryHelp: "It goes on with the same new authorities. Nodes that have them already are left alone.",
+	Duration:  2 * time.Minute,
+	Page: Page{
+		Label: "Renew the certificates", Heading: "Renew the certificates of %s", Keywords: "certificate CA rotation rotate authorities revoke",
+		Summary: "A CA rotation: every kubeconfig and talosconfig stops working, and people must fetch new ones. No node reboots, and no data is lost.",
+	},
 }
 
 // RotateCAOptions selects the CAs to replace and the pods to restart.
 type RotateCAOptions struct {
 	Confirmation
-	API     string `json:"api,omitempty" enum:"both,talos,kubernetes" default:"both" doc:"which API gets a new certificate authority"`
-	Restart string `json:"restart,omitempty" enum:"system,all,none" default:"system" doc:"which pods are restarted for a new Kubernetes CA: the pods of kube-system, all, or none"`
+	API     string `json:"api,omitempty" enum:"both,talos,kubernetes" default:"both" doc:"which API gets a new certificate authority" label:"Certificates of" page:"main"`
+	Restart string `json:"restart,omitempty" enum:"system,all,none" default:"system" doc:"which pods are restarted for a new Kubernetes CA: the pods of kube-system, all, or none" label:"Pods to restart" hint:"A pod cannot use the Kubernetes API until it restarts."`
 }
 
 // APIs returns the APIs whose CA is replaced.

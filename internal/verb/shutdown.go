@@ -1,5 +1,7 @@
 package verb
 
+import "time"
+
 // Shutdown shuts a server down gracefully.
 var Shutdown = Verb{
 	Kind: "server.shutdown", Title: "Shut down", ProgressTitle: "Shutting down", Noun: "shutdown", StopsNode: true, NodesOnly: true,
@@ -13,6 +15,11 @@ var Shutdown = Verb{
 	Guards:        downtimeGuards,
 	CancelEffects: []CancelEffect{{nil, "nothing: it runs, and takes pods again."}, {[]string{"shut the server down"}, "nothing. The server shuts down all the same, once it was told to."}},
 	RetryHelp:     "It starts over, unless the server is off.",
+	Duration:      2 * time.Minute,
+	Page: Page{
+		Keywords: "shutdown halt stop poweroff",
+		Summary:  "Its pods move to other nodes first. It stays off until you switch it on, and nothing on its disks is lost.",
+	},
 }
 
 type ShutdownOptions struct {

@@ -1,5 +1,7 @@
 package verb
 
+import "time"
+
 // Upgrade changes a node's Talos version.
 var Upgrade = Verb{
 	Kind: "server.upgrade", Title: "Upgrade Talos", ProgressTitle: "Upgrading Talos", Noun: "upgrade", StopsNode: true, NodesOnly: true, Part: "Talos",
@@ -22,12 +24,17 @@ var Upgrade = Verb{
 		{[]string{"reboot into it"}, "nothing. The node reboots all the same, once it was told to."},
 	},
 	RetryHelp: "If the node runs the new Talos by now, it is only waited for. Otherwise it starts over.",
+	Duration:  6 * time.Minute,
+	Page: Page{
+		Common: true, Keywords: "update version os",
+		Summary: "Its pods move to other nodes, and it reboots into the new version. No data is lost.",
+	},
 }
 
 type UpgradeOptions struct {
 	Confirmation
-	To        string `json:"to,omitempty" doc:"Talos version to upgrade to: v1.14.1, for example. By default the cluster's target version, or else the newest"`
-	Image     string `json:"image,omitempty" doc:"installer image of your own: with its tag. By default the image factory's installer for the server's schematic"`
-	Modernise bool   `json:"modernise,omitempty" doc:"update patches that the new Talos refuses: they are saved in a form that the previous Talos also accepts"`
+	To        string `json:"to,omitempty" doc:"Talos version to upgrade to: v1.14.1, for example. By default the cluster's target version, or else the newest" label:"To" page:"main" of:"Talos version"`
+	Image     string `json:"image,omitempty" doc:"installer image of your own: with its tag. By default the image factory's installer for the server's schematic" label:"Your own installer image" hint:"With its tag. It must contain the version that you chose."`
+	Modernise bool   `json:"modernise,omitempty" doc:"update patches that the new Talos refuses: they are saved in a form that the previous Talos also accepts" label:"Update patches that the new Talos refuses" hint:"They are saved in a form that both versions accept."`
 	DowntimeOptions
 }

@@ -6,8 +6,10 @@ package verb
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -37,6 +39,10 @@ type Verb struct {
 	Does   []string
 	Loses  string
 	Guards []string
+	Page   Page
+
+	// Duration is the usual time for one node. It is zero if the operation takes only seconds.
+	Duration time.Duration
 
 	// Phases groups the steps for the timeline. Without phases the timeline is one bar.
 	Phases []Phase
@@ -47,9 +53,10 @@ type Verb struct {
 
 	NodesOnly         bool
 	ControlPlanesOnly bool
+	CordonedOnly      bool
 	ProviderOnly      bool     // not for manually added servers
 	StopsNode         bool     // the node is down meanwhile
-	Wipes             bool     // can delete or overwrite the server's data
+	Wipes             bool     // can delete or overwrite data on its servers
 	RescueSteps       []string // stopping at these leaves the server in the rescue system
 	EndsInRescue      bool
 	KeepsState        bool   // what other operations observed of the server stays valid
@@ -60,6 +67,29 @@ type Verb struct {
 	NowSubcommand bool
 	// HandWritten marks operations whose route, command and form predate these descriptions and are not generated.
 	HandWritten bool
+}
+
+// Page holds what menus and the operation's page say.
+type Page struct {
+	Label        string // in menus; "" means Title
+	Heading      string // with %s for the target's name; "" joins Label and the name
+	Button       string // with %s for the number of nodes or servers, if it works on several
+	Summary      string // one or two sentences: what happens, and what is lost
+	Keywords     string // other words that people search it by
+	Common       bool   // menus list it first
+	WorksWhenOff bool   // offered for a server that is switched off
+	Several      bool   // also has a page for several servers, at /NAME
+}
+
+// Label returns the operation's name in menus.
+func (v Verb) Label() string { return cmp.Or(v.Page.Label, v.Title) }
+
+// Heading returns the label with the target's name: "Reboot db-1".
+func (v Verb) Heading(name string) string {
+	if v.Page.Heading != "" {
+		return fmt.Sprintf(v.Page.Heading, name)
+	}
+	return v.TitleWithTarget(v.Label(), name)
 }
 
 // Phase is a group of consecutive steps.

@@ -81,6 +81,7 @@ func (o *Operations) upgradeClusterDefinition() operation.Definition {
 			q, err = o.rollouts.ConfirmationQuestion(ctx, req, series, fmt.Sprintf("Upgrade %%s of %s to Talos %s?", req.Cluster.Name, req.Cluster.WantedTalos), o.addPodPreviews)
 			if later := o.describeLaterHops(req.Cluster.KubernetesVersion, targetKubernetes(req)); err == nil && options.Kubernetes != "" && later != "" {
 				q.Text, q.Answers = strings.TrimSpace(cmp.Or(q.Text, q.Title)+later), []string{req.Cluster.Name}
+				req.UpdatePlan(func(plan *operation.NodePlan) { plan.Notes = append(plan.Notes, strings.TrimSpace(later)) })
 			}
 			return q, err
 		},

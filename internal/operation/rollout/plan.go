@@ -52,10 +52,7 @@ func (c *Controller) SelectServers(ctx context.Context, req operation.Request) (
 	if err != nil {
 		return nil, err
 	}
-	servers = slices.DeleteFunc(servers, func(s fleet.Server) bool { return s.Assignment.Draft })
-	slices.SortFunc(servers, func(a, b fleet.Server) int {
-		return cmp.Or(strings.Compare(string(b.Assignment.Role), string(a.Assignment.Role)), strings.Compare(a.Location, b.Location), fleet.CompareNames(a.Name, b.Name))
-	})
+	servers = InOrder(servers)
 
 	options, ok := req.Options.(interface{ NodeSelector() string })
 	if !ok || options.NodeSelector() == "" {
@@ -79,6 +76,15 @@ func (c *Controller) SelectServers(ctx context.Context, req operation.Request) (
 		return nil, fleet.Errorf(fleet.NotFound, "no node of cluster %s is %s", req.Cluster.Name, options.NodeSelector()).WithHint("see its nodes: %s", fleet.Command("cluster show", req.Cluster.Name))
 	}
 	return servers, nil
+}
+
+// InOrder removes drafts from servers, and sorts the rest in the order of a roll-out.
+func InOrder(servers []fleet.Server) []fleet.Server {
+	servers = slices.DeleteFunc(servers, func(s fleet.Server) bool { return s.Assignment.Draft })
+	slices.SortFunc(servers, func(a, b fleet.Server) int {
+		return cmp.Or(strings.Compare(string(b.Assignment.Role), string(a.Assignment.Role)), strings.Compare(a.Location, b.Location), fleet.CompareNames(a.Name, b.Name))
+	})
+	return servers
 }
 
 // nodeLabels returns the labels of the cluster's nodes, by node name.
@@ -183,6 +189,7 @@ func (c *Controller) ConfirmationQuestion(ctx context.Context, req operation.Req
 	if len(unreachable) > 0 {
 		unreachableText = " Left out, because they do not answer: " + fleet.JoinTruncated(unreachable, maxNamesInSentence) + "."
 	}
+	req.UpdatePlan(func(plan *operation.NodePlan) { plan.Known, plan.Unreachable = true, unreachable })
 	if len(planned) == 0 {
 		return fleet.Question{Title: fmt.Sprintf("The nodes of %s %s.%s", req.Cluster.Name, spec.UpToDateText, unreachableText)}, nil
 	}
@@ -203,15 +210,27 @@ func (c *Controller) ConfirmationQuestion(ctx context.Context, req operation.Req
 	if estimate := c.DescribeExpectedDuration(ctx, req, spec, planned); estimate != "" {
 		text = append(text, estimate)
 	}
+	notes := distinctNotes(planned)
+	q.Text = strings.Join(append(text, notes...), " ") + unreachableText
+
+	req.UpdatePlan(func(plan *operation.NodePlan) {
+		plan.Notes = notes
+		for _, p := range planned {
+			plan.Steps = append(plan.Steps, operation.NodeStep{ServerID: p.Request.Server.ID, Summary: p.Summary, GoesDown: p.GoesDown, LeadsEtcd: c.ops.LeadsEtcd(ctx, p.Request)})
+		}
+	})
+	return q, nil
+}
+
+func distinctNotes(planned []PlannedNode) (notes []string) {
 	for _, p := range planned {
 		for _, note := range p.Notes {
-			if !slices.Contains(text, note) {
-				text = append(text, note)
+			if !slices.Contains(notes, note) {
+				notes = append(notes, note)
 			}
 		}
 	}
-	q.Text = strings.Join(text, " ") + unreachableText
-	return q, nil
+	return notes
 }
 
 func ServerNames(planned []PlannedNode) (names []string) {
@@ -249,18 +268,26 @@ func groupBySummary(all []PlannedNode) (groups []nodeGroup) {
 // estimateSampleSize is how many earlier operations an estimate is based on.
 const estimateSampleSize = 20
 
-// DescribeExpectedDuration returns a sentence on the expected duration, based on the cluster's earlier operations, or "" if there were none.
-func (c *Controller) DescribeExpectedDuration(ctx context.Context, req operation.Request, spec Spec, planned []PlannedNode) string {
-	earlier, err := c.ops.Store.Operations(ctx, store.OperationFilter{ClusterID: req.Cluster.ID, Kind: spec.Verb.Kind, States: []fleet.OperationState{fleet.Succeeded}, Limit: estimateSampleSize})
+// MedianDuration returns how long the cluster's last operations of a kind took, or zero if there were none.
+func (c *Controller) MedianDuration(ctx context.Context, clusterID, kind string) time.Duration {
+	earlier, err := c.ops.Store.Operations(ctx, store.OperationFilter{ClusterID: clusterID, Kind: kind, States: []fleet.OperationState{fleet.Succeeded}, Limit: estimateSampleSize})
 	if err != nil || len(earlier) == 0 {
-		return ""
+		return 0
 	}
 	var durations []time.Duration
 	for _, op := range earlier {
 		durations = append(durations, op.FinishedAt.Sub(op.CreatedAt))
 	}
 	slices.Sort(durations)
-	median := durations[len(durations)/2]
+	return durations[len(durations)/2]
+}
+
+// DescribeExpectedDuration returns a sentence on the expected duration, based on the cluster's earlier operations, or "" if there were none.
+func (c *Controller) DescribeExpectedDuration(ctx context.Context, req operation.Request, spec Spec, planned []PlannedNode) string {
+	median := c.MedianDuration(ctx, req.Cluster.ID, spec.Verb.Kind)
+	if median == 0 {
+		return ""
+	}
 
 	workers := 0
 	for _, p := range planned {

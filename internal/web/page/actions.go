@@ -3,8 +3,8 @@ package page
 import (
 	"net/http"
 	"net/url"
+	"strings"
 
-	"github.com/talos-manager/talos-manager/internal/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
@@ -26,33 +26,62 @@ type Subject struct {
 	Server   *fleet.Server
 	Cluster  *fleet.Cluster
 	Cordoned bool // the server's node accepts no new pods
+	InRescue bool // the server's last operation left it in the rescue system
+	Busy     bool // an operation runs on the server, so no other can start
+}
+
+// offer is an action, and whether it applies to its subject now.
+type offer struct {
+	Action
+	applies bool
 }
 
 // Actions returns what viewer may do with subject now. Menus, buttons, the palette and causes all take their actions from it.
-// Every logged-in viewer may do everything.
 func Actions(viewer string, subject Subject) (all []Action) {
-	if viewer == "" {
-		return nil
-	}
-	add := func(verbs []verb.Verb, base, name string) {
-		for _, v := range verbs {
-			all = append(all, Action{Command: v.Command(), Label: v.Title + "…", Title: v.TitleWithTarget(v.Title, name), Href: base + "/" + v.Path(), LosesData: v.Wipes})
+	for _, o := range offersTo(viewer, subject) {
+		if o.applies {
+			all = append(all, o.Action)
 		}
-	}
-	if s := subject.Server; s != nil {
-		add(verb.AvailableFor(*s), "/servers/"+s.ID, s.Name)
-	}
-	if c := subject.Cluster; c != nil {
-		add(verb.GeneratedFor(verb.Cluster), "/clusters/"+c.ID, c.Name)
 	}
 	return all
 }
 
-// RemedyAction returns the action that applies a remedy, with the advised options filled in. It reports false if no page can
-// apply it, or if viewer may not.
-func RemedyAction(viewer string, remedy condition.Remedy) (Action, bool) {
-	button := remedyButton(remedy.Remedy)
-	return Action{Command: remedy.Action, Label: remedy.Label + "…", Href: button.Value, LosesData: remedy.LosesData}, viewer != "" && button.Value != ""
+// offersTo returns the actions that viewer may take, in any state of subject. Every logged-in viewer may do everything.
+func offersTo(viewer string, subject Subject) (all []offer) {
+	if viewer == "" {
+		return nil
+	}
+	if subject.Server != nil {
+		all = serverOffers(subject)
+	}
+	if subject.Cluster != nil {
+		all = append(all, clusterOffers(subject.Cluster)...)
+	}
+	return all
+}
+
+// ActionURL returns the address of a verb's page for the server or cluster ref. options prefill it.
+func ActionURL(v verb.Verb, ref string, options url.Values) string {
+	return withQuery("/"+string(v.Target())+"s/"+url.PathEscape(ref)+"/"+v.Path(), options)
+}
+
+func withQuery(path string, query url.Values) string {
+	if len(query) == 0 {
+		return path
+	}
+	return path + "?" + query.Encode()
+}
+
+// verbAction returns the action that opens the page of a generated verb. An operation without options or a question starts at once.
+func verbAction(v verb.Verb, id, name string) Action {
+	a := Action{
+		Command: v.Command(), Label: v.Label() + "…", Title: v.Heading(name), Href: ActionURL(v, id, nil),
+		LosesData: v.Wipes, Common: v.Page.Common, Keywords: strings.Fields(v.Page.Keywords),
+	}
+	if v.Target() == verb.Server && len(v.OptionList()) == 0 {
+		a.Label, a.Immediate = v.Label(), true
+	}
+	return a
 }
 
 // RedirectToRun redirects to the page that shows the operations that a form has just started.

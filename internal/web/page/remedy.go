@@ -2,54 +2,105 @@ package page
 
 import (
 	"cmp"
-	"net/url"
 	"slices"
 	"strings"
 
+	"github.com/talos-manager/talos-manager/internal/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
+// RemedyAction returns the action that applies a remedy, with the advised options filled in. It reports false if no page can
+// apply it, or if viewer may not.
+func RemedyAction(viewer string, remedy condition.Remedy) (Action, bool) {
+	a, ok := findAction(viewer, remedy.Remedy)
+	if !ok {
+		link := remedyPage(remedy.Remedy)
+		return Action{Command: remedy.Action, Label: cmp.Or(remedy.Label, link.Name), Title: link.Name, Href: link.Value}, viewer != "" && link.Value != ""
+	}
+
+	if v, generated := generatedVerb(remedy.Action); generated && v.Page.Several && len(remedy.Servers) > 1 {
+		query := v.ParseArgs(remedy.Args)
+		query["server"] = remedy.Servers
+		a.Href = withQuery("/"+v.Path(), query)
+	}
+	a.Label, a.LosesData = cmp.Or(strings.TrimSuffix(remedy.Label, "…"), a.Title), a.LosesData || remedy.LosesData
+	if !a.Immediate && a.Command != "node logs" {
+		a.Label += "…"
+	}
+	return a, true
+}
+
+// findAction returns the action whose command a remedy runs. The remedy's author has checked that it applies.
+func findAction(viewer string, remedy fleet.Remedy) (Action, bool) {
+	if remedy.Target == "" {
+		return Action{}, false
+	}
+	command := remedy.Action
+	if remedy.IsUnassign() {
+		command = releaseCommand
+	}
+	offers := offersTo(viewer, Subject{
+		Server:  &fleet.Server{ID: remedy.Target, Name: remedy.Target, Assignment: fleet.Assignment{ClusterID: "any"}},
+		Cluster: &fleet.Cluster{ID: remedy.Target, Name: remedy.Target},
+	})
+	i := slices.IndexFunc(offers, func(o offer) bool { return o.Command == command })
+	if i < 0 {
+		return Action{}, false
+	}
+
+	a := offers[i].Action
+	if v, generated := generatedVerb(command); generated {
+		options := v.ParseArgs(remedy.Args)
+		a.Href = ActionURL(v, remedy.Target, options)
+		if v.IsPower() && options.Get("state") != "on" {
+			a.Title, a.Immediate = v.Heading(remedy.Target), false
+		}
+	}
+	return a, true
+}
+
+func generatedVerb(command string) (verb.Verb, bool) {
+	for _, v := range verb.All() {
+		if v.Command() == command && !v.HandWritten {
+			return v, true
+		}
+	}
+	return verb.Verb{}, false
+}
+
 // remedyButton returns the link to the page that performs a remedy. The option is empty if only the CLI can perform it.
 func remedyButton(remedy fleet.Remedy) Option {
+	const anyViewer = "anybody" // a link only opens a page
+	if a, ok := findAction(anyViewer, remedy); ok {
+		return Option{a.Href, a.Title + "…"}
+	}
+	return remedyPage(remedy)
+}
+
+// remedyPage returns the link for a remedy that is not an action of one server or cluster.
+func remedyPage(remedy fleet.Remedy) Option {
 	server, cluster := "/servers/"+remedy.Target, "/clusters/"+remedy.Target
 	if remedy.Target == "" {
 		server, cluster = "/servers", "/clusters"
 	}
-	name := cmp.Or(remedy.Target, "a server")
 	switch remedy.Action {
 	case "server install":
-		if remedy.Target == "" {
-			return Option{"/install", "Install Talos…"}
-		}
-		return Option{"/install?" + url.Values{"server": {remedy.Target}}.Encode(), "Install Talos on " + name + "…"}
-	case "server adopt":
-		return Option{server + "#at-adopt", "Take over " + name + "…"}
-	case "cluster adopt":
-		return Option{cluster + "/adopt", "Take over its nodes…"}
-	case "server assign":
-		if remedy.IsUnassign() {
-			return Option{server + "#at-release", "Take " + name + " out of its cluster…"}
-		}
-		return Option{server + "#at-assign", "Change the assignment of " + name + "…"}
-	case "server rescue":
-		return Option{server + "#at-rescue", "Boot the rescue system of " + name + "…"}
-	case "server recover-uuid":
-		return Option{server + "#at-recover-uuid", "Give Talos its UUID back…"}
-	case "server probe":
-		return Option{server + "#at-probe", "Check what answers there…"}
-	case "server show", "server boot":
-		return Option{server, "To " + name}
-	case "server sync", "account check":
+		return Option{"/install", "Install Talos…"}
+	case "server show", "server assign", "server rescue":
+		return Option{server, "To " + cmp.Or(remedy.Target, "the servers")}
+	case "server sync", "account check", "account rotate":
 		return Option{"/accounts", "To the accounts"}
-	case "cluster endpoint":
-		return Option{cluster + "/settings", "Change the endpoint…"}
-	case "cluster update":
-		return Option{cluster + "/settings", "Change the cluster…"}
+	case "cluster health", "cluster show":
+		return Option{cluster, "To " + cmp.Or(remedy.Target, "the clusters")}
 	case "cluster create":
 		return Option{"/clusters", "To the clusters"}
-	case "cluster health":
-		return Option{cluster + "/nodes", "Ask the nodes"}
+	case "cluster adopt":
+		return Option{"/clusters/adopt", "Take over a running cluster…"}
+	case "cluster update":
+		return Option{cluster + "/settings", "Change the cluster…"}
+	case "cluster backup plan", "cluster backup list":
+		return Option{cluster + "/backups", "To the backups"}
 	case "schematic create":
 		return Option{"/schematics/new", "Make a schematic…"}
 	case "schematic show", "schematic extensions":
@@ -68,7 +119,7 @@ func remedyButton(remedy fleet.Remedy) Option {
 		return Option{"/operations", "To the operations"}
 	}
 
-	return verbRemedyButton(remedy)
+	return Option{}
 }
 
 // RemedyLinks returns the links for the given remedies, without duplicates.
@@ -113,19 +164,4 @@ func OperationRemedies(op fleet.Operation) []fleet.Remedy {
 		remedies = parseLegacyRemedies(op.Hint)
 	}
 	return slices.DeleteFunc(slices.Clone(remedies), func(remedy fleet.Remedy) bool { return remedy.Action == "operation retry" && remedy.Target == op.ID })
-}
-
-// verbRemedyButton returns the link to the generated form of the verb that the remedy runs, or an empty option.
-func verbRemedyButton(remedy fleet.Remedy) Option {
-	for _, v := range verb.All() {
-		if v.Command() != remedy.Action || v.HandWritten || remedy.Target == "" {
-			continue
-		}
-		page := "/servers/" + remedy.Target
-		if v.Target() == verb.Cluster {
-			page = "/clusters/" + remedy.Target + "/settings"
-		}
-		return Option{page + "#at-" + v.Name(), v.TitleWithTarget(v.Title, remedy.Target) + "…"}
-	}
-	return Option{}
 }

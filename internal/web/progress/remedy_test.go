@@ -23,7 +23,7 @@ func TestHintShowsCommandsAsButtonLabels(t *testing.T) {
 	}
 	here := RunData{Op: op, Recovery: Recovery{BackURL: "/servers/s1", Server: "db-1"}}
 	here.Op.Cause.Remedies = []fleet.Remedy{fleet.Command("server show", "db-1"), fleet.Command("server rescue", "db-1"), fleet.Command("server show", "db-2")}
-	if diff := cmp.Diff([]page.Option{{Value: "/servers/db-1#at-rescue", Name: "Boot the rescue system of db-1…"}, {Value: "/servers/db-2", Name: "To db-2"}}, here.remedyLinks()); diff != "" {
+	if diff := cmp.Diff([]page.Option{{Value: "/servers/db-1/rescue", Name: "Boot the rescue system of db-1…"}, {Value: "/servers/db-2", Name: "To db-2"}}, here.remedyLinks()); diff != "" {
 		t.Errorf("on the page of its server (-want +got):\n%s", diff)
 	}
 }
@@ -35,8 +35,8 @@ func TestAHintsCommandsLeadToPages(t *testing.T) {
 		want      []page.Option
 	}{
 		{"no command", "look at its screen", nil},
-		{"a server's form is open", "talos-manager server assign db-1 --ephemeral-disk ''", []page.Option{{Value: "/servers/db-1#at-assign", Name: "Change the assignment of db-1…"}}},
-		{"a name that stands for any leads to the list", "talos-manager server assign cp-1 --cluster NAME; talos-manager server install NAME", []page.Option{{Value: "/servers/cp-1#at-assign", Name: "Change the assignment of cp-1…"}, {Value: "/install", Name: "Install Talos…"}}},
+		{"a server's form is open", "talos-manager server assign db-1 --ephemeral-disk ''", []page.Option{{Value: "/servers/db-1/assign", Name: "Change the assignment of db-1…"}}},
+		{"a name that stands for any leads to the list", "talos-manager server assign cp-1 --cluster NAME; talos-manager server install NAME", []page.Option{{Value: "/servers/cp-1/assign", Name: "Change the assignment of cp-1…"}, {Value: "/install", Name: "Install Talos…"}}},
 		{"in a sentence", "order a new one: talos-manager server install worker-7.", []page.Option{{Value: "/install?server=worker-7", Name: "Install Talos on worker-7…"}}},
 		{"of an operation", "retry the later one: talos-manager operation retry d0f3k2", []page.Option{{Value: "/operations/d0f3k2", Name: "To that operation"}}},
 		{"twice the same", "`talos-manager account check robot`, then talos-manager server sync", []page.Option{{Value: "/accounts", Name: "To the accounts"}}},
