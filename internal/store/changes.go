@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 )
 
 // Change reports that a record was written. The zero Change means that changes were missed, because the reader was slow or the
@@ -23,6 +24,9 @@ func (s *Store) Changes(ctx context.Context) <-chan Change {
 	return ch
 }
 
+// ChangeCount returns a number that grows with every change, before Changes reports it. A cache is current while it stays the same.
+func (s *Store) ChangeCount() uint64 { return s.hub.count.Load() }
+
 // publish sends changes to local readers and to the other replicas.
 func (s *Store) publish(changes []Change) {
 	if len(changes) == 0 {
@@ -34,6 +38,8 @@ func (s *Store) publish(changes []Change) {
 
 // hub fans out changes to the readers in this process.
 type hub struct {
+	count atomic.Uint64 // calls of send
+
 	mu      sync.Mutex
 	readers map[chan Change]bool
 	closed  bool
@@ -76,6 +82,7 @@ func (h *hub) close() {
 // send never blocks. It reserves the last slot of each buffer for the zero Change, which makes the reader reload everything, so
 // dropped changes are not lost.
 func (h *hub) send(changes []Change) {
+	h.count.Add(1)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for ch := range h.readers {

@@ -40,9 +40,6 @@ func TestManyServersAreSquaresAndBars(t *testing.T) {
 		t.Errorf("what runs is %q", got)
 	}
 	l.get(t, "/operations", http.StatusOK).assertText(t, "40 installs", "16 done")
-	if got := textOf(over.byID("overview-map")); !strings.Contains(got, "FSN1-DC8 10 prod 3 staging 2 free") || strings.Index(got, "FSN1-DC8") > strings.Index(got, "FSN1-DC14") {
-		t.Errorf("they are at %q", got)
-	}
 
 	b := l.openTab(t, webtest.Options{}, "/clusters/"+c.ID)
 	at := func(name string) string { return `document.activeElement.title.startsWith("` + name + `:")` }

@@ -64,10 +64,10 @@ func TestAFocusedLinkIsUpdatedAndKeepsFocus(t *testing.T) {
 	l.addOperation(t, fleet.Operation{Kind: "server.rescue", ServerID: l.serverNamed(t, "server-5").ID}, asks)
 	b.WaitUntil("it says what runs now", fmt.Sprintf(`%s !== %q`, focused, before))
 
-	webtest.Eval[bool](b, `([...document.querySelectorAll("#overview-needs li a")].at(-1).focus(), true)`)
+	webtest.Eval[bool](b, `(document.querySelector("#causes a").focus(), true)`)
 	before = webtest.Eval[string](b, focused)
 	l.addOperation(t, fleet.Operation{Kind: "server.boot", ServerID: l.serverNamed(t, "server-6").ID}, asks)
-	b.WaitUntil("another need is there", `document.querySelector("#overview-needs").innerText.includes("server-6")`)
+	b.WaitUntil("another cause is there", `document.querySelector("#causes").textContent.includes("server-6")`)
 	if now := webtest.Eval[string](b, focused); now != before {
 		t.Errorf("the focus was on %q, and is on %q", before, now)
 	}

@@ -3,17 +3,16 @@ package web_test
 import (
 	"fmt"
 	"net/http"
+	"os"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"golang.org/x/net/html"
-
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/web/webtest"
-	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
 // addRunningCluster records a running cluster as the reconcile loops would.
@@ -68,153 +67,132 @@ func (l *lab) markNotReady(t testing.TB, nodes ...fleet.Server) {
 	}
 }
 
-// The overview shows cluster health first, then what needs attention, with equal problems merged, then recent changes.
-func TestTheFirstPageSaysWhetherTheClustersLive(t *testing.T) {
-	t.Parallel()
-	l := newLab(t)
-	robot, _ := l.addAccounts(t)
-	l.addRunningCluster(t, robot, "prod", 3, 4)
-	l.addRunningCluster(t, robot, "edge", 1, 2)
-	dead, nodes := l.addRunningCluster(t, robot, "stage", 3, 4)
-	p := l.get(t, "/", http.StatusOK)
-	for _, want := range []string{"prod Talos v1.14.1 Healthy for", "Answers 3 of 3 run prod-cp-2 leads 3 of 3 ready 4 of 4 ready", "edge Talos v1.14.1 Healthy"} {
-		if !strings.Contains(p.text(), want) {
-			t.Errorf("healthy clusters do not say %q:\n%s", want, p.text())
-		}
-	}
-	p.assertText(t, "Nothing: no questions, no failures")
-
-	l.markNotReady(t, nodes...)
-	since := time.Now()
-	h := dead.Health
+// markDown records that control planes are off, and that their cluster has lost its quorum.
+func (l *lab) markDown(t testing.TB, c fleet.Cluster, off ...fleet.Server) {
+	t.Helper()
+	ctx, since := t.Context(), time.Now().Add(-12*time.Minute)
+	h := c.Health
 	h.API = h.API.WithResult("the Kubernetes API does not answer", since)
-	h.Etcd = h.Etcd.WithResult("no control plane says how it does", since)
-	for i := range h.Members {
-		h.Members[i].Running, h.Members[i].Leader = false, false
+	h.Etcd = h.Etcd.WithResult("etcd has no leader", since)
+	h.Members = slices.Clone(h.Members)
+	for i, m := range h.Members {
+		h.Members[i].Leader = false
+		h.Members[i].Running = !slices.ContainsFunc(off, func(v fleet.Server) bool { return v.Name == m.Name })
 	}
-	must(t, l.store.SetClusterHealth(t.Context(), dead.ID, h))
-	_, err := l.store.AddEvent(t.Context(), fleet.Event{Actor: "admin", Verb: "cluster.update", Subject: "cluster", TargetID: dead.ID, Text: "changed the schematic of stage"})
-	must(t, err)
-	p = l.get(t, "/", http.StatusOK)
-	for _, want := range []string{
-		"stage Talos v1.14.1 No quorum for", "0 of 3 members of etcd run, 2 are needed", "No answer for",
-		"7 nodes of stage", "Kubelet stopped posting node status: stage-cp-1, stage-cp-2 and 5 more", "Ask the nodes",
-		"admin changed the schematic of stage",
-	} {
-		if !strings.Contains(p.text(), want) {
-			t.Errorf("a dead cluster does not say %q:\n%s", want, p.text())
-		}
-	}
-	if n := strings.Count(p.text(), "Kubelet stopped"); n != 1 {
-		t.Errorf("one trouble of seven nodes is told %d times", n)
-	}
-	for path, want := range map[string]string{
-		"/clusters/stage": "No quorum", "/clusters": "No quorum", "/servers?state=not-ready": "stage-w-7", "/servers?state=unhealthy": "stage-w-7", "/servers/stage-w-7": "Not Ready for",
-	} {
-		l.get(t, path, http.StatusOK).assertText(t, want)
-	}
-	l.get(t, "/servers?state=not-ready", http.StatusOK).assertNoText(t, "prod-w-5")
-	if dir := screenshotDir(); dir != "" {
-		for name, o := range map[string]webtest.Options{"light": {}, "phone": {Phone: true, Dark: true}} {
-			b := l.openTab(t, o, "/")
-			b.FullScreenshot(dir + "/trouble-" + name + ".webp")
-			b.Navigate("/clusters/stage")
-			b.FullScreenshot(dir + "/dead-cluster-" + name + ".webp")
-			b.Navigate("/clusters/prod")
-			b.FullScreenshot(dir + "/healthy-cluster-" + name + ".webp")
-		}
-	}
+	l.markOff(t, c, off...)
+	must(t, l.store.SetClusterHealth(ctx, c.ID, h))
 }
 
-// The overview shows the problem behind an alert, even if all nodes are Ready.
-func TestTheOverviewShowsClusterProblems(t *testing.T) {
+// markOff records that nodes are switched off.
+func (l *lab) markOff(t testing.TB, c fleet.Cluster, off ...fleet.Server) {
+	t.Helper()
+	var faults []fleet.Fault
+	for _, v := range off {
+		must(t, l.store.SetProviderStatus(t.Context(), v.ID, v.Name, "ready", fleet.PowerOff, false, time.Now()))
+		must(t, l.store.SetStateWithReason(t.Context(), v.ID, fleet.Ready, fleet.Unhealthy, "it is switched off"))
+		faults = append(faults, fleet.Fault{
+			ServerID: v.ID, Node: v.Name, Check: fleet.FaultTalos, Reason: "it is switched off", Urgent: true, Since: time.Now().Add(-12 * time.Minute),
+		})
+	}
+	must(t, l.store.UpdateFaults(t.Context(), c.ID, faults, nil, nil))
+}
+
+func TestTheFirstPageShowsALineForEachCluster(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	robot, _ := l.addAccounts(t)
-	c, nodes := l.addRunningCluster(t, robot, "prod", 3, 4)
-	trouble := func(node int, check, why string, urgent bool) fleet.Fault {
-		return fleet.Fault{ServerID: nodes[node].ID, Node: nodes[node].Name, Check: check, Reason: why, Urgent: urgent, Since: time.Now()}
-	}
-	must(t, l.store.UpdateFaults(t.Context(), c.ID, []fleet.Fault{trouble(4, "disk /var", "/var is 86 % full", false)}, nil, nil))
-	l.get(t, "/", http.StatusOK).assertText(t, "prod Talos v1.14.1 Healthy", "Trouble", "Node prod-w-5: /var is 86 % full")
-	l.get(t, "/clusters/prod", http.StatusOK).assertNoText(t, "What is wrong")
-
-	must(t, l.store.UpdateFaults(t.Context(), c.ID, []fleet.Fault{trouble(3, "service kubelet", "service kubelet: Failed", true)}, nil, nil))
+	l.addRunningCluster(t, robot, "edge", 1, 2)
+	large, nodes := l.addRunningCluster(t, robot, "prod", 3, 10)
 	p := l.get(t, "/", http.StatusOK)
-	p.assertText(t, "prod Talos v1.14.1 Degraded", "Urgent", "Node prod-w-4: service kubelet: Failed, and 1 more")
-	p.assertNoText(t, "Nothing: no questions, no failures", "Healthy")
-	if !slices.ContainsFunc(p.byTag("a"), func(a *html.Node) bool { return attr(a, "href") == "/clusters/"+c.ID+"/health" }) {
-		t.Error("nothing leads to the page that says more")
-	}
-	l.get(t, "/clusters/prod", http.StatusOK).assertText(t, "What is wrong")
-	l.addOperation(t, fleet.Operation{Kind: "server.install", ServerID: nodes[6].ID, ClusterID: c.ID}, workflow.Change{State: fleet.Failed})
-	l.get(t, "/clusters/prod", http.StatusOK).assertText(t, "Install stopped", "What is wrong")
-	if dir := screenshotDir(); dir != "" {
-		for name, o := range map[string]webtest.Options{"light": {}, "dark": {Dark: true}, "phone": {Phone: true}} {
-			l.openTab(t, o, "/").FullScreenshot(dir + "/needs-" + name + ".webp")
+	p.assertText(t, "All is well", "2 clusters, 16 servers.", "edge Healthy for", "13 Ready API answers, etcd 3 of 3 Talos v1.14.1")
+	var squares []string
+	for _, a := range p.byTag("a") {
+		if strings.HasPrefix(attr(a, "class"), "square") {
+			squares = append(squares, attr(a, "title"))
 		}
 	}
+	if want := []string{"edge-cp-1: Ready", "edge-w-2: Ready", "edge-w-3: Ready"}; !slices.Equal(squares, want) {
+		t.Errorf("the squares are %q, want %q", squares, want)
+	}
 
-	l.markNotReady(t, nodes[3])
-	must(t, l.store.UpdateFaults(t.Context(), c.ID, []fleet.Fault{trouble(3, fleet.FaultNode, "Kubernetes says it is not Ready", true)}, nil, nil))
-	l.get(t, "/", http.StatusOK).assertNoText(t, "Kubernetes says it is not Ready") // shown in its own row
+	l.markOff(t, large, nodes[5], nodes[6])
+	p = l.get(t, "/", http.StatusOK)
+	p.assertText(t, "prod needs you", "1 of 2 clusters is healthy.", "prod Degraded for", "11 Ready")
+	if first := textOf(p.byClass("vital")[0]); !strings.HasPrefix(first, "prod") {
+		t.Errorf("the first line is %q, want the cluster that needs a person", first)
+	}
+	l.get(t, "/servers?state=not-ready", http.StatusOK).assertText(t, "prod-w-6", "prod-w-7", "1–2 of 2")
 }
 
-// The number of Ready nodes over the last day appears as a chart and as text.
-func TestAClusterShowsHowManyNodesWereReadyLately(t *testing.T) {
+func TestALargeFleetShowsHealthyClustersByNameAndFoldsCauses(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	robot, _ := l.addAccounts(t)
-	c, nodes := l.addRunningCluster(t, robot, "prod", 1, 3)
-	l.get(t, "/clusters/prod", http.StatusOK).assertNoText(t, "last 24 hours")
-	for _, e := range []struct {
-		verb string
-		node int
-	}{{"server.unhealthy", 2}, {"server.unhealthy", 3}, {"server.ready", 2}, {"server.ready", 3}} {
-		_, err := l.store.AddEvent(t.Context(), fleet.Event{Actor: "talos-manager", Verb: e.verb, Subject: "server", TargetID: nodes[e.node].ID, Text: nodes[e.node].Name})
+	for i := range 13 {
+		c, nodes := l.addRunningCluster(t, robot, fmt.Sprintf("c%d", i), 1, 1)
+		if i < 7 {
+			l.markOff(t, c, nodes[1])
+		}
+	}
+	p := l.get(t, "/", http.StatusOK)
+	p.assertText(t, "7 of 13 clusters need you", "Healthy c7 c8 c9 c10 c11 c12")
+	if lines := len(p.byClass("vital")); lines != 7 {
+		t.Errorf("%d clusters have a line, want 7", lines)
+	}
+	if folded := textOf(p.byID("more-causes")); !strings.HasPrefix(folded, "2 more") {
+		t.Errorf("the fold is %q", folded)
+	}
+	l.saveOverviewPictures(t, "many")
+}
+
+func TestTheFirstPageShowsWhatPreventsInstalls(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	robot, _ := l.addAccounts(t)
+	l.storeServers(t, robot, manyServers(6)...)
+	cluster := l.createProdCluster(t)
+	for _, name := range []string{"box-1", "box-2", "box-3"} {
+		must(t, l.store.SetFacts(t.Context(), l.serverNamed(t, name).ID, sampleFacts(1)))
+	}
+	_, err := l.store.Assign(t.Context(), l.serverNamed(t, "box-4").ID, fleet.Assignment{ClusterID: cluster.ID, Role: fleet.Worker, Draft: true})
+	must(t, err)
+
+	p := l.get(t, "/", http.StatusOK)
+	p.assertText(t, "2 problems need you", "3 servers have no UUID of their own.", "The assignment of box-4 is a draft.")
+	buttons := p.byClass("cause-do")
+	l.get(t, attr(buttons[0].FirstChild, "href"), http.StatusOK).assertText(t, "box-1", "1–3 of 3")
+	l.get(t, attr(buttons[1].FirstChild, "href"), http.StatusOK).assertText(t, "box-4")
+}
+
+// While restarts are used up, the page says when they are back, and gives no other estimate.
+func TestAUsedUpBudgetReplacesTheEstimate(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	l.addInstallingFleet(t, 20)
+	if running := textOf(l.get(t, "/", http.StatusOK).byID("overview-active")); !strings.Contains(running, " left") {
+		t.Errorf("no estimate in %q", running)
+	}
+
+	account, err := l.store.Account(t.Context(), "robot-2")
+	must(t, err)
+	budgets, err := l.app.Manager.Budgets(t.Context(), account.ID)
+	must(t, err)
+	b := budgets[slices.IndexFunc(budgets, func(b manage.Budget) bool { return b.Description == "Restarts" })]
+	for range b.Limit.Calls {
+		_, err := l.store.TakeCall(t.Context(), account.ID, b.Group, b.Limit.Calls, b.Limit.Window, b.Limit.Refill, l.app.Manager.Now())
 		must(t, err)
 	}
-	p := l.get(t, "/clusters/"+c.ID, http.StatusOK)
-	p.assertText(t, "Ready, last 24 hours Fewest: 2 of 4, just now")
-	lines := p.byTag("polyline")
-	if len(lines) != 1 || !strings.HasPrefix(attr(lines[0], "points"), "240.0,2.0 ") || !strings.HasSuffix(attr(lines[0], "points"), " 0.0,2.0") || !strings.Contains(attr(lines[0], "points"), ",16.0 ") {
-		t.Errorf("the line: %v", lines)
+	p := l.get(t, "/", http.StatusOK)
+	p.assertText(t, "Restarts: all 50 are used, and are back at", "20 installs")
+	if running := textOf(p.byID("overview-active")); strings.Contains(running, " left") {
+		t.Errorf("an estimate in %q", running)
 	}
+	l.saveOverviewPictures(t, "installs")
 }
 
-// The tiles' numbers add up, and each tile links to exactly its servers.
-func TestTheOverviewTilesAddUp(t *testing.T) {
-	t.Parallel()
-	l := newLab(t)
-	l.populate(t)
-	p := l.get(t, "/", http.StatusOK)
-	sum, all := 0, 0
-	for _, a := range p.byTag("a") {
-		if !strings.Contains(attr(a, "class"), "count") {
-			continue
-		}
-		var n int
-		if _, err := fmt.Sscan(textOf(a), &n); err != nil {
-			t.Fatal(err)
-		}
-		href := attr(a, "href")
-		rows := 0
-		for _, tr := range l.get(t, href, http.StatusOK).byTag("tr") {
-			if strings.HasPrefix(attr(tr, "id"), "server-") {
-				rows++
-			}
-		}
-		if rows != n {
-			t.Errorf("%q leads to %d servers at %s", textOf(a), rows, href)
-		}
-		if href == "/servers" {
-			all = n
-		} else {
-			sum += n
-		}
-	}
-
-	if all == 0 || sum != all {
-		t.Errorf("the tiles add up to %d of %d servers", sum, all)
+func (l *lab) saveOverviewPictures(t *testing.T, name string) {
+	t.Helper()
+	if os.Getenv("SHOTS") != "" {
+		saveScreenshots(l.openTab(t, webtest.Options{Phone: true}, "/"), "overview-"+name)
 	}
 }

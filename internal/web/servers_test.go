@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/url"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -60,48 +59,6 @@ func TestServersAreFilteredByProblemAndLocation(t *testing.T) {
 		t.Errorf("the filter has %v", form)
 	}
 	l.get(t, "/servers?problem=draft", http.StatusOK).assertText(t, "No server matches")
-}
-
-// The overview's "more" link leads to a table with exactly the servers of that kind.
-func TestOverviewMoreLinksOpenTheFilteredTable(t *testing.T) {
-	t.Parallel()
-	l := newLab(t)
-	robot, _ := l.addAccounts(t)
-	const each = 22
-	all := manyServers(5 * each)
-	for i := each; i < 2*each; i++ {
-		all[i].Cancelled = true
-	}
-
-	l.storeServers(t, robot, all...)
-	cluster := l.createProdCluster(t)
-	for i, v := range all {
-		s := l.serverNamed(t, v.Name)
-		switch i / each {
-		case 0:
-			must(t, l.store.SetFacts(t.Context(), s.ID, fleet.Facts{At: time.Now()}))
-		case 1, 2:
-			_, err := l.store.Assign(t.Context(), s.ID, fleet.Assignment{ClusterID: cluster.ID, Role: fleet.Worker, Draft: i/each == 2})
-			must(t, err)
-		case 3:
-			_, err := l.store.Assign(t.Context(), s.ID, fleet.Assignment{ClusterID: cluster.ID, Role: fleet.Worker})
-			must(t, err)
-			must(t, l.store.SetState(t.Context(), s.ID, fleet.Known, fleet.Unhealthy))
-		}
-	}
-
-	var led []string
-	for _, a := range l.get(t, "/", http.StatusOK).byTag("a") {
-		if textOf(a) != "22 servers" && textOf(a) != "22 nodes of prod" {
-			continue
-		}
-		led = append(led, attr(a, "href"))
-		l.get(t, attr(a, "href"), http.StatusOK).assertText(t, "1–22 of 22")
-	}
-
-	if want := []string{"/servers?cluster=" + cluster.ID + "&state=not-ready", "/servers?problem=gone", "/servers?problem=uuid", "/servers?problem=draft"}; !slices.Equal(led, want) {
-		t.Errorf("led to %q, want %q", led, want)
-	}
 }
 
 func TestColumnsAreChosenAndKept(t *testing.T) {
@@ -206,33 +163,6 @@ func TestTheTableSaysWhatIsInTheRescueSystem(t *testing.T) {
 	p := l.get(t, "/servers?search=box-1", http.StatusOK)
 	p.assertText(t, "Rescue system,")
 	l.get(t, "/servers?search=box-0", http.StatusOK).assertNoText(t, "Rescue system,")
-}
-
-func TestTheOverviewSaysWhatNeedsAPerson(t *testing.T) {
-	t.Parallel()
-	l := newLab(t)
-	robot, _ := l.addAccounts(t)
-	all := manyServers(5)
-	all[1].Cancelled = true
-	l.storeServers(t, robot, all...)
-	cluster := l.createProdCluster(t)
-	for _, name := range []string{"box-1", "box-2"} {
-		_, err := l.store.Assign(t.Context(), l.serverNamed(t, name).ID, fleet.Assignment{ClusterID: cluster.ID, Role: fleet.Worker})
-		must(t, err)
-	}
-
-	for name, i := range map[string]int{"box-3": 1, "box-4": 1} {
-		must(t, l.store.SetFacts(t.Context(), l.serverNamed(t, name).ID, sampleFacts(i)))
-	}
-	f := sampleFacts(2)
-	f.UUID = "00000000-0000-0000-0000-000000000000"
-	must(t, l.store.SetFacts(t.Context(), l.serverNamed(t, `box-0 "a", b`).ID, f))
-	l.storeServers(t, robot, append(all[:2:2], all[3:]...)...)
-	p := l.get(t, "/", http.StatusOK)
-	p.assertText(t, "It was cancelled at its provider, and belongs to a cluster", "Its account does not list it any more, and it belongs to a cluster",
-		"They have the same UUID", "box-3, box-4", "Capacity", "192 GiB", "0 of 2 ready", "its SMBIOS UUID", "From nothing to the first cluster")
-	must(t, l.store.SetState(t.Context(), l.serverNamed(t, "box-1").ID, fleet.Known, fleet.Ready))
-	l.get(t, "/", http.StatusOK).assertNoText(t, "From nothing to the first cluster")
 }
 
 func TestTheGuideLeadsToTheFirstInstall(t *testing.T) {

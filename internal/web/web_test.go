@@ -76,7 +76,7 @@ func TestEveryPageIsSoundWithRecords(t *testing.T) {
 		t.Errorf("only %d pages are linked: %v", len(paths), paths)
 	}
 	for path, words := range map[string][]string{
-		"/":                        {"Needs you", "Asks", "401 unauthorized", "Not Ready", "prod", "Control planes"},
+		"/":                        {"1 question", "Running now", "prod", "Changed last"},
 		"/servers":                 {"server-1", "node-1", "Installing", "Write the image: waiting for the image to be written", "Not Ready", "Joining", "1–7 of 7"},
 		"/servers?state=ready":     {"server-3"},
 		"/servers/server-0":        {"Free", "nvme0n1", "eui.0000000000000000", "ext4 on nvme0n1p1, linux_raid_member", "512 GB", "64 GiB", "Assign to a cluster"},

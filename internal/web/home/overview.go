@@ -4,128 +4,79 @@ import (
 	"context"
 	"net/http"
 	"slices"
-	"strconv"
-	"time"
 
 	"github.com/a-h/templ"
 
 	"github.com/talos-manager/talos-manager/internal/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 	"github.com/talos-manager/talos-manager/internal/web/progress"
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
-// overviewData is the first page: what there is, what runs, what needs a person.
-type overviewData struct {
-	Clusters []clusterCapacity
-	Needs    []need
-	Ways     map[string]needWay // by the address of the need
-	Untried  bool               // nobody has tried the machine configs since the records changed
-	Active   []progress.OperationRow
-	More     int                    // active operations that are not in Active
-	Course   progress.BatchProgress // of many installs, which are not in Active
-	Changed  []records.EventRow     // last
-	Counts   []tally
-	Free     capacity
-	Map      fleetMap
-	Guide    guide
-
-	standing manage.FleetStatus
-}
-
-// tally is a number with where to look at what it counts.
-type tally struct {
-	Name, Href string
-	Number     int
-	Status     page.Tone // "" for a number that needs no judgement
-}
-
-// capacity is what servers have together.
-type capacity struct {
-	Servers, Unknown int // Unknown were never looked at
-	Cores            int
-	Memory, Disks    int64
-}
-
-func (c *capacity) add(v store.ServerBrief) {
-	c.Servers++
-	if !v.HasFacts {
-		c.Unknown++
-	}
-	c.Cores, c.Memory, c.Disks = c.Cores+v.Cores, c.Memory+v.MemoryBytes, c.Disks+v.DiskBytes
-}
-
-// clusterCapacity is a cluster with what its servers have.
-type clusterCapacity struct {
-	records.ClusterRow
-	capacity
-	Lost []lostNode // the one that is lost longest first
-}
-
-// lostNode is a node that was Ready and is not any more.
-type lostNode struct {
-	ID, Name string
-	Status   page.Status
-	Since    time.Time
-}
-
-func lostNodes(nodes []fleet.Server, standing manage.FleetStatus) (lost []lostNode) {
-	for _, v := range nodes {
-		if is := standing.ServerCondition(v); is.Code == condition.NotReady {
-			lost = append(lost, lostNode{v.ID, v.Hostname(), page.ConditionStatus(is), is.Since})
-		}
-	}
-	slices.SortStableFunc(lost, func(a, b lostNode) int { return a.Since.Compare(b.Since) })
-	return lost
-}
-
 const (
-	overviewActive = 10 // operations on the first page
-	overviewNeeds  = 20 // things of each kind that need a person
-	overviewEvents = 8
+	maxRunningRows = 5
+	maxChangedRows = 5
 )
 
-// Overview is the first page.
+// overview is the data of the first page. Its size does not depend on the number of servers.
+type overview struct {
+	Causes           []condition.Cause
+	ConfigsUnchecked bool             // the records have changed since the machine configs were last rendered
+	All              []clusterSummary // the most urgent first
+	Clusters         clusterList      // the part of All that the page shows
+	Running          runningWork
+	Changed          []records.EventRow
+	Guide            guide
+}
+
+// runningWork is the unfinished work that has no card among the causes.
+type runningWork struct {
+	Installs progress.BatchProgress // many installs share one bar
+	Rows     []progress.OperationRow
+	Omitted  int
+}
+
+// Overview loads the first page.
 func (s *Site) Overview(r *http.Request) (page.View, error) {
-	d, err := s.overviewData(r)
+	d, err := s.loadOverview(r)
 	if err != nil {
 		return page.View{}, err
 	}
+	if !page.IsStream(r) {
+		for _, c := range slices.Concat(d.Clusters.Lines, d.Clusters.Healthy) {
+			s.Reconciler.RequestCheckup(c.ID)
+		}
+	}
+
+	parts := []page.Part{
+		page.NewPart("overview-head", newHeading(d.Causes, d.All), overviewHead),
+		page.CausesPart(d.Causes, ""),
+		page.NewPart("overview-guide", d.Guide, guideCard),
+		page.NewPart("overview-active", d.Running, runningCard),
+		page.NewPart("overview-clusters", d.Clusters, clustersCard),
+		page.NewPart("overview-lately", d.Changed, changedCard),
+		page.NewPart("overview-configs", d.ConfigsUnchecked, uncheckedConfigsHint),
+	}
 	return page.View{
 		Title: "Overview", Section: "/", Address: "/",
-		Body: func([]fleet.LogLine) templ.Component { return overviewPage(d) },
-		Parts: []page.Part{
-			page.NewPart("overview-guide", d.Guide, guideCard),
-			{ID: "overview-clusters", Key: page.HashKey(d.Clusters), Component: vitalsCard(d)},
-			{ID: "overview-needs", Key: page.HashKey([]any{d.Needs, d.Ways, d.Untried}), Component: needsCard(d)},
-			{ID: "overview-active", Key: page.HashKey([]any{d.Active, d.More, d.Course}), Component: activeCard(d)},
-			page.NewPart("overview-lately", d.Changed, changedCard),
-			page.NewPart("overview-counts", d.Counts, countsCard),
-			{ID: "overview-capacity", Key: page.HashKey([]any{d.Clusters, d.Free}), Component: capacityCard(d)},
-			page.NewPart("overview-map", d.Map, mapCard),
-		},
-		ReloadOn: page.MatchTables("servers", "clusters", "accounts", "configs", "layers", "budgets", "events"),
-		Sheet:    func() (page.Sheet, error) { return d.sheet(), nil },
+		Body:            func([]fleet.LogLine) templ.Component { return overviewPage(parts) },
+		Parts:           parts,
+		ReloadOn:        page.MatchTables("servers", "clusters", "accounts", "configs", "layers", "budgets", "events"),
+		RefreshInterval: page.CauseRefreshInterval,
+		Sheet:           func() (page.Sheet, error) { return clusterSheet(d.All), nil },
 		Commands: []page.Command{
 			{Label: "List the clusters", CLI: "cluster list", API: "GET /api/v1/clusters"},
 			{Label: "List what runs", CLI: "operation list --state active", API: "GET /api/v1/operations?state=pending,running,waiting,asking"},
-			{Label: "List the free servers", CLI: "server list --unassigned", API: "GET /api/v1/servers?unassigned=true"},
-			{Label: "Try the machine configs of all servers, against what the nodes run", CLI: "plan --running", API: `POST /api/v1/plan {"running": true}`},
+			{Label: "Check the machine configs of all servers against what the nodes run", CLI: "plan --running", API: `POST /api/v1/plan {"running": true}`},
 		},
 	}, nil
 }
 
-func (s *Site) overviewData(r *http.Request) (d overviewData, err error) {
+func (s *Site) loadOverview(r *http.Request) (d overview, err error) {
 	ctx := r.Context()
-	briefs, err := s.Store.ServerBriefs(ctx)
-	if err != nil {
-		return d, err
-	}
-
-	existing, err := s.Store.Clusters(ctx)
+	clusters, err := s.Store.Clusters(ctx)
 	if err != nil {
 		return d, err
 	}
@@ -134,109 +85,75 @@ func (s *Site) overviewData(r *http.Request) (d overviewData, err error) {
 		return d, err
 	}
 
-	if d.standing, err = s.LoadStanding(ctx); err != nil {
+	if d.Causes, err = s.FleetCauses(ctx); err != nil {
 		return d, err
 	}
-	d.Counts = tallies(briefs, d.standing)
-	d.Clusters, d.Free = capacities(briefs, existing, d.standing)
-	d.Map = fleetMapOf(briefs, existing, d.standing)
+	if d.All, err = s.loadClusterSummaries(ctx, clusters, d.Causes); err != nil {
+		return d, err
+	}
+	d.Clusters = s.newClusterList(ctx, d.All)
 
-	if err := s.changedLast(ctx, &d); err != nil {
-		return d, err
-	}
-	if d.Guide, err = s.guideOf(r, briefs, existing, accounts); err != nil {
-		return d, err
-	}
-
-	if err := s.needs(r, &d, briefs, accounts); err != nil {
-		return d, err
-	}
-	return d, s.active(ctx, &d)
-}
-
-// changedLast reads what people and the manager changed last. That machines fetch their configs changes nothing.
-func (s *Site) changedLast(ctx context.Context, d *overviewData) error {
-	last, err := s.Store.Events(ctx, store.EventFilter{Limit: 10 * overviewEvents})
+	budgets, err := s.loadBudgetCauses(ctx, accounts)
 	if err != nil {
-		return err
+		return d, err
 	}
-	last = slices.DeleteFunc(last, func(e fleet.Event) bool { return e.Actor == "machine" })
-	d.Changed, err = s.EventRows(ctx, last[:min(len(last), overviewEvents)])
-	return err
-}
-
-// tallies counts servers by how they do. The numbers add up to that of all.
-func tallies(briefs []store.ServerBrief, standing manage.FleetStatus) []tally {
-	all := []tally{{Name: "Servers", Href: "/servers"}}
-	at := map[condition.Code]int{}
-	for _, o := range records.StateOptions()[1:] {
-		code := condition.Code(o.Value)
-		at[code] = len(all)
-		all = append(all, tally{Name: o.Name, Href: records.ServerFilter{State: o.Value}.URL()})
-	}
-	for _, v := range briefs {
-		if v.Missing {
-			continue
-		}
-		is := standing.ServerCondition(v.Server())
-		t := &all[at[is.Code]]
-		t.Number, t.Status = t.Number+1, is.Level
-		all[0].Number++
-	}
-	return all
-}
-
-// capacities are the clusters with what their servers have, and what the servers in none have.
-func capacities(briefs []store.ServerBrief, existing []fleet.Cluster, standing manage.FleetStatus) (all []clusterCapacity, free capacity) {
-	nodes, sums := map[string][]fleet.Server{}, map[string]*capacity{"": &free}
-	for _, c := range existing {
-		sums[c.ID] = &capacity{}
-	}
-	for _, v := range briefs {
-		sum, known := sums[v.ClusterID]
-		if !known || v.ClusterID == "" && v.Missing {
-			continue
-		}
-		sum.add(v)
-		if v.ClusterID != "" {
-			nodes[v.ClusterID] = append(nodes[v.ClusterID], v.Server())
-		}
-	}
-	for _, c := range existing {
-		all = append(all, clusterCapacity{records.NewClusterRow(c, nodes[c.ID], standing), *sums[c.ID], lostNodes(nodes[c.ID], standing)})
-	}
-	slices.SortFunc(all, func(a, b clusterCapacity) int { return records.CompareByUrgency(a.ClusterRow, b.ClusterRow) })
-	return all, free
-}
-
-// active reads what runs.
-func (s *Site) active(ctx context.Context, d *overviewData) error {
-	all, err := s.Store.Operations(ctx, store.OperationFilter{Active: true})
+	obstacles, err := s.loadInstallObstacles(ctx)
 	if err != nil {
-		return err
+		return d, err
 	}
-	if d.Course, err = s.ops.CurrentBatchProgress(ctx); err != nil {
-		return err
+	configs, checked, err := s.loadConfigCauses(r, countServers(d.All))
+	if err != nil {
+		return d, err
 	}
-	all = d.Course.OmitBatchInstalls(all)
-	if d.More = max(0, len(all)-overviewActive); d.More > 0 {
-		all = all[:overviewActive]
+	d.Causes, d.ConfigsUnchecked = slices.Concat(d.Causes, budgets, configs, obstacles), !checked
+
+	if d.Running, err = s.loadRunningWork(ctx, d.Causes); err != nil {
+		return d, err
 	}
-	d.Active, err = s.ops.OperationRows(ctx, all, page.Names{})
-	return err
+	if len(budgets) > 0 {
+		d.Running.Installs.TimeLeft = "" // an estimate could contradict the card, which says when the budget is back
+	}
+	if d.Changed, err = s.loadLatestChanges(ctx); err != nil {
+		return d, err
+	}
+
+	if !slices.ContainsFunc(d.All, func(c clusterSummary) bool { return c.hasRun }) {
+		briefs, err := s.Store.ServerBriefs(ctx)
+		if err != nil {
+			return d, err
+		}
+		d.Guide, err = s.guideOf(r, briefs, clusters, accounts)
+		return d, err
+	}
+	d.Guide.Ready = 1
+	return d, nil
 }
 
-// Sheet is the table of clusters, with the free servers at its end.
-func (d overviewData) sheet() page.Sheet {
-	out := page.Sheet{Name: "overview", Columns: []string{"cluster", "state", "control_planes", "control_planes_ready", "workers", "workers_ready", "talos", "kubernetes", "servers", "servers_never_looked_at", "cores", "memory_bytes", "disk_bytes"}}
-	sums := func(c capacity) []string {
-		return []string{strconv.Itoa(c.Servers), strconv.Itoa(c.Unknown), strconv.Itoa(c.Cores), strconv.FormatInt(c.Memory, 10), strconv.FormatInt(c.Disks, 10)}
+// loadRunningWork omits the children of roll-outs, which the row of their parent covers.
+func (s *Site) loadRunningWork(ctx context.Context, causes []condition.Cause) (work runningWork, err error) {
+	if work.Installs, err = s.ops.CurrentBatchProgress(ctx); err != nil {
+		return work, err
 	}
-	for _, c := range d.Clusters {
-		out.Rows = append(out.Rows, append([]string{
-			c.Name, c.Status.Label, strconv.Itoa(c.ControlPlanes), strconv.Itoa(c.ReadyControlPlanes), strconv.Itoa(c.Workers), strconv.Itoa(c.ReadyWorkers), c.Talos, c.Kubernetes,
-		}, sums(c.capacity)...))
+	all, err := s.Store.Operations(ctx, store.OperationFilter{States: []fleet.OperationState{fleet.Pending, fleet.Running, fleet.Waiting}})
+	if err != nil {
+		return work, err
 	}
-	out.Rows = append(out.Rows, append([]string{"", "Free", "", "", "", "", "", ""}, sums(d.Free)...))
-	return out
+	all = slices.DeleteFunc(work.Installs.OmitBatchInstalls(all), func(op fleet.Operation) bool {
+		return op.ParentID != "" || slices.ContainsFunc(causes, func(c condition.Cause) bool { return c.OperationID == op.ID })
+	})
+
+	shown := all[:min(len(all), maxRunningRows)]
+	work.Omitted = len(all) - len(shown)
+	work.Rows, err = s.ops.OperationRows(ctx, shown, page.Names{})
+	return work, err
+}
+
+// loadLatestChanges returns the latest events of people and of the manager. A server that fetches its config changes nothing.
+func (s *Site) loadLatestChanges(ctx context.Context) ([]records.EventRow, error) {
+	events, err := s.Store.Events(ctx, store.EventFilter{Limit: 20 * maxChangedRows})
+	if err != nil {
+		return nil, err
+	}
+	events = slices.DeleteFunc(events, func(e fleet.Event) bool { return e.Actor == "machine" })
+	return s.EventRows(ctx, events[:min(len(events), maxChangedRows)])
 }

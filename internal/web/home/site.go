@@ -1,4 +1,4 @@
-// Package home is the overview, with the guide to a first cluster, and the search.
+// Package home serves the first page, with the guide to a first cluster, and the search.
 package home
 
 import (
@@ -6,14 +6,13 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
-// Site has the loaders and actions of these pages; the list of all routes names them.
+// Site holds the loaders and handlers of these pages.
 type Site struct {
 	*records.Site
 	ops     *progress.Site
-	configs *configTrial
+	configs *configCheck
 }
 
-// New makes them on top of what all areas share.
 func New(r *records.Site, ops *progress.Site) *Site {
-	return &Site{Site: r, ops: ops, configs: &configTrial{}}
+	return &Site{Site: r, ops: ops, configs: &configCheck{}}
 }

@@ -57,5 +57,3 @@ func ActivityFromCounts(counts map[fleet.OperationState]int) Activity {
 	}
 	return activity
 }
-
-func activityPart(activity Activity) Part { return NewPart("running", activity, activityBadge) }

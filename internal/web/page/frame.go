@@ -10,7 +10,7 @@ type FrameData struct {
 	Theme     string // light, dark or ""
 	Address   string // URL of this page
 	Stream    string // URL of the live updates; "" if none
-	Activity  Activity
+	Badge     Badge
 	Assets    Assets
 	CanExport bool
 	Commands  []Command // CLI and REST equivalents

@@ -306,5 +306,8 @@ func (v View) WithLiveParts(parts ...Part) View {
 // WantsFreshQuery reports whether the request wants the page to query its source now (?ask=now). It is always false for streams,
 // which reload the page on every change of a record.
 func WantsFreshQuery(r *http.Request) bool {
-	return r.URL.Query().Get("ask") == "now" && !strings.HasPrefix(r.URL.Path, LivePrefix+"/")
+	return r.URL.Query().Get("ask") == "now" && !IsStream(r)
 }
+
+// IsStream reports whether r reloads a page for its stream, as opposed to a person who opens the page.
+func IsStream(r *http.Request) bool { return strings.HasPrefix(r.URL.Path, LivePrefix+"/") }

@@ -2,6 +2,7 @@ package page
 
 import (
 	"cmp"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -89,6 +90,10 @@ func remedyPage(remedy fleet.Remedy) Option {
 		return Option{"/install", "Install Talos…"}
 	case "server show", "server assign", "server rescue":
 		return Option{server, "To " + cmp.Or(remedy.Target, "the servers")}
+	case "server list":
+		if len(remedy.Args) == 2 && remedy.Args[0] == "--problem" {
+			return Option{"/servers?problem=" + url.QueryEscape(remedy.Args[1]), "To the servers"}
+		}
 	case "server sync", "account check", "account rotate":
 		return Option{"/accounts", "To the accounts"}
 	case "cluster health", "cluster show":

@@ -18,6 +18,7 @@ import (
 	"github.com/a-h/templ"
 
 	"github.com/talos-manager/talos-manager/internal/access"
+	"github.com/talos-manager/talos-manager/internal/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/httpd"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -29,6 +30,8 @@ type Deps struct {
 	Access  *access.Access
 	Store   *store.Store
 	Log     *slog.Logger
+
+	LoadFleetCauses func(context.Context) ([]condition.Cause, error) // pages call FleetCauses instead
 }
 
 // Site renders pages and handles their forms.
@@ -36,11 +39,12 @@ type Site struct {
 	Deps
 	Assets  Assets
 	watches *watchRegistry
+	causes  *causeCache
 	PageMux *http.ServeMux // maps addresses to pages for FindPage
 }
 
 func New(deps Deps) *Site {
-	return &Site{Deps: deps, Assets: newAssets(), watches: &watchRegistry{}, PageMux: http.NewServeMux()}
+	return &Site{Deps: deps, Assets: newAssets(), watches: &watchRegistry{}, causes: &causeCache{}, PageMux: http.NewServeMux()}
 }
 
 // Handler is an HTTP handler that returns an error.
@@ -143,7 +147,7 @@ func (s *Site) renderPage(w http.ResponseWriter, r *http.Request, status int, v 
 	}
 
 	if v.ReloadOn != nil {
-		f.Stream = streamURL(v.Address, append(v.Parts, activityPart(f.Activity)), lastLogSeq(lines))
+		f.Stream = streamURL(v.Address, append(v.Parts, badgePart(f.Badge)), lastLogSeq(lines))
 	}
 	if _, hasNotice := NoticeFrom(ctx); !hasNotice {
 		if text := TakeFlash(w, r); text != "" {
@@ -159,10 +163,10 @@ func (s *Site) renderPage(w http.ResponseWriter, r *http.Request, status int, v 
 }
 
 func (s *Site) loadFrameData(ctx context.Context, r *http.Request, v View) (FrameData, error) {
-	activity, err := s.loadActivity(ctx)
+	badge, err := s.loadBadge(ctx)
 	f := FrameData{
 		Title: v.Title, Section: v.Section, Crumbs: v.Crumbs, Actor: access.Actor(ctx), Version: s.Version,
-		Theme: RequestTheme(r), Address: v.Address, Activity: activity, Assets: s.Assets,
+		Theme: RequestTheme(r), Address: v.Address, Badge: badge, Assets: s.Assets,
 		CanExport: v.canExport(), Commands: v.Commands,
 	}
 	if id := SentFormFrom(ctx).id; id != "" {

@@ -95,8 +95,8 @@ func (ws *watchRegistry) removeLocked(w *watch) {
 	}
 }
 
-// watchKey is equal for requests that see the same page. It includes the actor and the preference cookies, but not the session
-// or the stream's position.
+// watchKey is equal for requests that see the same page. It includes the actor, because a page offers each viewer its own
+// actions, and the preference cookies. It omits the session and the stream's position.
 func watchKey(r *http.Request) string {
 	q := r.URL.Query()
 	q.Del("seen")
@@ -144,13 +144,13 @@ func (w *watch) loadSnapshot(ctx context.Context) *pageSnapshot {
 	if snap.view, snap.err = w.load(w.r); snap.err != nil {
 		return snap
 	}
-	activity, err := w.site.loadActivity(ctx)
+	badge, err := w.site.loadBadge(ctx)
 	if err != nil {
 		snap.err = err
 		return snap
 	}
 
-	snap.view.Parts = append(snap.view.Parts, activityPart(activity))
+	snap.view.Parts = append(snap.view.Parts, badgePart(badge))
 	if log := snap.view.LogOperation; log != "" {
 		if before != nil && before.view.LogOperation == log {
 			snap.lines = before.lines
@@ -195,7 +195,7 @@ func (w *watch) waitForChange(ctx context.Context, changes <-chan store.Change, 
 			if !open {
 				return false
 			}
-			due = c == store.Change{} || c.Table == "operations" || v.ReloadOn != nil && v.ReloadOn(c)
+			due = c == store.Change{} || affectsBadge(c) || v.ReloadOn != nil && v.ReloadOn(c)
 		case <-w.reloadRequests:
 			due = true
 		case <-ctx.Done():

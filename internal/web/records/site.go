@@ -9,6 +9,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"github.com/talos-manager/talos-manager/internal/access"
+	"github.com/talos-manager/talos-manager/internal/condition"
 	"github.com/talos-manager/talos-manager/internal/logs"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/mirror"
@@ -48,7 +49,12 @@ type Site struct {
 }
 
 func New(deps Deps) *Site {
-	frame := page.New(page.Deps{Version: deps.Version, Access: deps.Access, Store: deps.Manager.Store, Log: deps.Log})
+	frame := page.New(page.Deps{
+		Version: deps.Version, Access: deps.Access, Store: deps.Manager.Store, Log: deps.Log,
+		LoadFleetCauses: func(ctx context.Context) ([]condition.Cause, error) {
+			return manage.LoadCauses(ctx, deps.Manager.Store, "")
+		},
+	})
 	return &Site{
 		Site: frame, Manager: deps.Manager, Operations: deps.Operations, Rollouts: rollout.New(deps.Operations.Runner), Reconciler: deps.Reconciler,
 		RescueKey: deps.RescueKey, Settings: deps.Settings, Logs: deps.Logs, Mirror: deps.Mirror,

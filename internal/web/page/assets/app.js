@@ -9,6 +9,7 @@
       : s < 172800 ? `${Math.floor(s / 3600)} h ago` : `${Math.floor(s / 86400)} d ago`;
   const formatDuration = (s) => {
     s = Math.floor(Math.max(0, s));
+    if (s >= 172800) return `${Math.floor(s / 86400)} d`;
     return s < 1 ? "< 1 s" : s < 60 ? `${s} s` : s < 3600 ? `${Math.floor(s / 60)} min ${s % 60} s` : `${Math.floor(s / 3600)} h ${Math.floor((s % 3600) / 60)} min`;
   };
   const formatMoment = (at, age) => {

@@ -61,6 +61,15 @@
     updated.dispatchEvent(new CustomEvent("renewed", { bubbles: true }));
   }
 
+  // --- the browser tab follows the badge in the top bar ---
+
+  document.addEventListener("renewed", ({ target }) => {
+    if (target.id !== "running") return;
+    document.title = target.dataset.mark + document.title.replace(/^[✕!↻] /, ""); // the marks of badge.go
+    const icon = document.querySelector("link[rel=icon]");
+    if (icon.getAttribute("href") !== target.dataset.icon) icon.href = target.dataset.icon;
+  });
+
   // --- the log ---
 
   function appendLogLine(event) {

@@ -211,7 +211,7 @@
   }
 
   // rows returns the visible rows of tables and table-like lists.
-  const rows = () => [...document.querySelectorAll("main tbody tr, main .needs > li, main ul.hits > li")].filter((row) => row.getClientRects().length);
+  const rows = () => [...document.querySelectorAll("main tbody tr, main .needs > li, main .vital-list > li[id], main ul.hits > li")].filter((row) => row.getClientRects().length);
   let focusedRowID; // finds the row again after an update has replaced it
 
   function moveFocus(delta) {

@@ -1,0 +1,43 @@
+package store
+
+import (
+	"context"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+)
+
+// NodeGroup is a number of servers of one cluster that have the same role and condition.
+type NodeGroup struct {
+	Count int
+	// Sample represents them all. It has only the fields that conditions are derived from. Its StateSince is the latest of a
+	// group that is Ready, and otherwise the earliest.
+	Sample fleet.Server
+}
+
+func nodeGroupColumns(g *NodeGroup) columns {
+	v := &g.Sample
+	return columns{
+		{"COUNT(*)", &g.Count},
+		{"cluster_id", &v.Assignment.ClusterID},
+		{"role", &v.Assignment.Role},
+		{"state", &v.State},
+		{"MIN(id)", &v.ID},
+		{"MIN(CASE WHEN hostname = '' THEN name ELSE hostname END)", &v.Name},
+		{"MIN(missing_at)", timeAdapter{&v.MissingAt}},
+		{"MIN(" + stateReasonSQL + ")", &v.StateReason},
+		{"CASE WHEN state = 'ready' THEN MAX(" + stateSinceSQL + ") ELSE MIN(" + stateSinceSQL + ") END", timeAdapter{&v.StateSince}},
+	}
+}
+
+// NodeGroups summarizes the servers of all clusters, so that the size of the result does not depend on the number of healthy
+// nodes. A server is a group of its own if an operation or an open fault may affect its condition, or if its cluster has at most
+// smallCluster servers.
+func (s *Store) NodeGroups(ctx context.Context, smallCluster int) ([]NodeGroup, error) {
+	all, err := selectAll(ctx, s.reader, nodeGroupColumns, `servers WHERE cluster_id IS NOT NULL
+		GROUP BY cluster_id, role, state, missing_at <> 0, `+stateReasonSQL+` <> '', CASE WHEN
+			cluster_id IN (SELECT cluster_id FROM servers WHERE cluster_id IS NOT NULL GROUP BY cluster_id HAVING COUNT(*) <= $1)
+			OR id IN (SELECT server_id FROM operations WHERE (state <> 'succeeded' OR kind = 'server.rescue')
+				UNION ALL SELECT server_id FROM troubles WHERE until = 0)
+		THEN id ELSE '' END`, smallCluster)
+	return all, s.wrapError("count the nodes of clusters", err)
+}

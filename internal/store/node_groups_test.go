@@ -1,0 +1,46 @@
+package store_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/store/storetest"
+)
+
+func TestNodeGroupsCountEqualNodes(t *testing.T) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
+		ctx := t.Context()
+		c := must(s.CreateCluster(ctx, fleet.Cluster{Name: "prod", Secrets: []byte("x")}))(t)
+		var list []fleet.Server
+		for _, name := range []string{"a", "b", "cordoned", "down", "rebooting", "free"} {
+			list = append(list, fleet.Server{ProviderID: name, Name: name})
+		}
+		must(s.SyncServers(ctx, mustAccount(t, s, "a").ID, list, nil, noon))(t)
+		ids := map[string]string{}
+		for _, v := range list[:5] {
+			ids[v.Name] = must(s.Server(ctx, v.Name))(t).ID
+			must(s.Assign(ctx, ids[v.Name], fleet.Assignment{ClusterID: c.ID, Role: fleet.Worker}))(t)
+			must(0, s.SetState(ctx, ids[v.Name], fleet.Known, fleet.Ready))(t)
+		}
+		must(0, s.SetState(ctx, ids["down"], fleet.Ready, fleet.Unhealthy))(t)
+		must(0, s.UpdateFaults(ctx, c.ID, []fleet.Fault{{ServerID: ids["cordoned"], Check: fleet.FaultCordon, Since: noon}}, nil, nil))(t)
+		reboot := fleet.Operation{ID: fleet.NewID(), Kind: "server.reboot", ServerID: ids["rebooting"], State: fleet.Pending, CreatedAt: noon}
+		must(0, s.CreateOperation(ctx, reboot, []byte("{}")))(t)
+
+		for smallCluster, want := range map[int][]string{
+			4: {"a: 2 ready", "cordoned: 1 ready", "down: 1 unhealthy", "rebooting: 1 ready"},
+			5: {"a: 1 ready", "b: 1 ready", "cordoned: 1 ready", "down: 1 unhealthy", "rebooting: 1 ready"},
+		} {
+			var got []string
+			for _, g := range must(s.NodeGroups(ctx, smallCluster))(t) {
+				got = append(got, fmt.Sprintf("%s: %d %s", g.Sample.Name, g.Count, g.Sample.State))
+			}
+			if slices.Sort(got); !slices.Equal(got, want) {
+				t.Errorf("NodeGroups(%d) = %q, want %q", smallCluster, got, want)
+			}
+		}
+	})
+}

@@ -1,0 +1,159 @@
+package home
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+	"sync"
+
+	"github.com/talos-manager/talos-manager/internal/condition"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/patches"
+	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/web/page"
+)
+
+// The causes in this file delay or prevent future work, and harm no running cluster. Only the first page shows them.
+
+// maxNamedServers is the most servers that a sentence names.
+const maxNamedServers = 2
+
+// loadBudgetCauses returns a cause for each budget of provider calls that is used up. It ends by itself.
+func (s *Site) loadBudgetCauses(ctx context.Context, accounts []fleet.Account) (causes []condition.Cause, err error) {
+	for _, a := range accounts {
+		if a.Provider == fleet.Manual || a.Problem != "" {
+			continue
+		}
+		budgets, err := s.Manager.Budgets(ctx, a.ID)
+		if err != nil {
+			return nil, err
+		}
+		for _, b := range budgets {
+			if b.Remaining() > 0 {
+				continue
+			}
+			used := fmt.Sprintf("%s: all %d are used", b.Description, b.Limit.Calls)
+			if !b.RefilledAt.IsZero() {
+				used += ", and are back at " + b.RefilledAt.UTC().Format("15:04 MST")
+			}
+			causes = append(causes, condition.Cause{
+				ID: "budget " + a.ID + " " + b.Group, Level: page.Working, Fact: "Account " + a.Name + " has used up a budget",
+				Meaning: used + ". Work that needs them waits, and continues by itself.",
+			})
+		}
+	}
+	return causes, nil
+}
+
+// loadInstallObstacles returns a cause for servers with unusable UUIDs, and one for servers whose assignment is a draft.
+func (s *Site) loadInstallObstacles(ctx context.Context) (causes []condition.Cause, err error) {
+	for _, kind := range []struct {
+		filter                store.ServerFilter
+		one, several, meaning string
+	}{
+		{
+			store.ServerFilter{Problem: fleet.ProblemUUID, States: []fleet.State{fleet.Known, fleet.Broken}},
+			"%s has no UUID of its own", "%s have no UUID of their own",
+			"The UUID is missing, a placeholder or a duplicate. An install needs a unique one: the server's page can set it.",
+		},
+		{
+			store.ServerFilter{Problem: fleet.ProblemDraft},
+			"The assignment of %s is a draft", "The assignments of %s are drafts", "Publish a draft before you install.",
+		},
+	} {
+		names, count, err := s.listServerNames(ctx, kind.filter)
+		if err != nil {
+			return nil, err
+		}
+		if count == 0 {
+			continue
+		}
+		remedy := condition.Remedy{Remedy: fleet.Command("server show", names[0]), Label: "Open " + names[0]}
+		if count > 1 {
+			remedy = condition.Remedy{Remedy: fleet.Command("server list", "", "--problem", string(kind.filter.Problem)), Label: "Show the servers"}
+		}
+		causes = append(causes, condition.Cause{
+			ID: string(kind.filter.Problem), Level: page.Attention, Meaning: kind.meaning, Remedies: []condition.Remedy{remedy},
+			Fact: fmt.Sprintf(page.Plural(count, kind.one, kind.several), describeServers(names, count)),
+		})
+	}
+	return causes, nil
+}
+
+// listServerNames returns the first few names of the servers that match filter, and the number of all.
+func (s *Site) listServerNames(ctx context.Context, filter store.ServerFilter) (names []string, count int, err error) {
+	filter.Limit, filter.WithoutFacts = maxNamedServers+1, true
+	servers, err := s.Store.Servers(ctx, filter)
+	for _, v := range servers {
+		names = append(names, v.Name)
+	}
+	if len(names) < filter.Limit {
+		return names, len(names), err
+	}
+	count, err = s.Store.CountServers(ctx, filter)
+	return names, count, err
+}
+
+// describeServers names a few servers, or counts many.
+func describeServers(names []string, count int) string {
+	if count > maxNamedServers {
+		return page.FormatCount(count, "server")
+	}
+	return strings.Join(names, " and ")
+}
+
+// configCheck caches which machine configs cannot be rendered.
+type configCheck struct {
+	mu      sync.Mutex
+	done    bool
+	version store.Version // of the records that were checked
+	broken  []patches.BrokenGroup
+}
+
+// maxInlineConfigChecks is the most machine configs that are rendered while a page waits.
+const maxInlineConfigChecks = 50
+
+// loadConfigCauses returns a cause for each reason why machine configs cannot be rendered. Checking many is slow, so it is left
+// to the page's stream or to an explicit request. checked reports whether the causes reflect the current records.
+func (s *Site) loadConfigCauses(r *http.Request, assigned int) (causes []condition.Cause, checked bool, err error) {
+	if assigned == 0 {
+		return nil, true, nil
+	}
+	version, err := s.Store.Version(r.Context())
+	if err != nil {
+		return nil, false, err
+	}
+
+	check := s.configs
+	mayWait := assigned <= maxInlineConfigChecks || page.IsStream(r) || r.URL.Query().Get("configs") == "try"
+	if mayWait {
+		check.mu.Lock()
+	} else if !check.mu.TryLock() {
+		return nil, false, nil // another request is checking
+	}
+	defer check.mu.Unlock()
+
+	if mayWait && (!check.done || check.version != version) {
+		if check.broken, err = s.Manager.BrokenConfigs(r.Context()); err != nil {
+			return nil, false, err
+		}
+		check.done, check.version = true, version
+	}
+	for _, g := range check.broken {
+		causes = append(causes, configCause(g))
+	}
+	return causes, check.done && check.version == version, nil
+}
+
+func configCause(g patches.BrokenGroup) condition.Cause {
+	first := g.Servers[0]
+	advice := cmp.Or(g.Hint, "correct the patch before you install or apply settings")
+	return condition.Cause{
+		ID: "config " + first, Level: page.Attention,
+		Fact:     "No machine config can be made for " + describeServers(g.Servers, len(g.Servers)),
+		Meaning:  "The reason: " + g.Reason + ". " + page.Capitalize(advice) + ".",
+		Remedies: []condition.Remedy{{Remedy: fleet.Command("server show", first), Label: "Open " + first}},
+	}
+}

@@ -1,0 +1,67 @@
+package home
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/talos-manager/talos-manager/internal/condition"
+	"github.com/talos-manager/talos-manager/internal/web/page"
+)
+
+// heading answers whether all is well.
+type heading struct {
+	Title   string
+	Summary string // whole sentences
+}
+
+func newHeading(causes []condition.Cause, clusters []clusterSummary) heading {
+	healthy := 0
+	for _, c := range clusters {
+		if c.Status.Tone == page.Ok {
+			healthy++
+		}
+	}
+
+	h := heading{Title: headingTitle(causes, len(clusters), healthy)}
+	switch {
+	case len(clusters) == 0:
+	case healthy == 0 || healthy == len(clusters):
+		h.Summary = page.FormatCount(len(clusters), "cluster") + ", " + page.FormatCount(countServers(clusters), "server") + "."
+	default:
+		h.Summary = fmt.Sprintf("%d of %d clusters %s healthy.", healthy, len(clusters), page.Plural(healthy, "is", "are"))
+	}
+	return h
+}
+
+// headingTitle says "All is well" only if every cluster is known to be healthy.
+func headingTitle(causes []condition.Cause, clusters, healthy int) string {
+	waiting := slices.DeleteFunc(slices.Clone(causes), func(c condition.Cause) bool { return c.Level == page.Working })
+	needy, affected := clusterNames(waiting), clusterNames(causes)
+	switch {
+	case len(needy) == 1:
+		return needy[0] + " needs you"
+	case len(needy) > 1:
+		return fmt.Sprintf("%d of %d clusters need you", len(needy), clusters)
+	case len(waiting) > 0:
+		return page.FormatCount(len(waiting), "problem") + page.Plural(len(waiting), " needs you", " need you")
+	case len(affected) == 1:
+		return affected[0] + " is recovering"
+	case len(affected) > 1:
+		return page.FormatCount(len(affected), "cluster") + " are recovering"
+	case clusters == 0:
+		return "Overview"
+	case healthy < clusters:
+		return "Nothing needs you"
+	}
+	return "All is well"
+}
+
+// clusterNames returns the distinct clusters of causes.
+func clusterNames(causes []condition.Cause) (names []string) {
+	for _, c := range causes {
+		if c.Cluster != "" && !slices.Contains(names, c.Cluster) {
+			names = append(names, c.Cluster)
+		}
+	}
+	return names
+}
