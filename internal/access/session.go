@@ -33,7 +33,7 @@ func (a *Access) Login(w http.ResponseWriter, r *http.Request, password string) 
 	text := actor + "." + strconv.FormatInt(a.now().Add(sessionTTL).Unix(), 10) + "." + rand.Text()
 	http.SetCookie(w, &http.Cookie{
 		Name: a.cookieName, Value: text + "." + a.sign(text), Path: "/",
-		MaxAge: int(sessionTTL.Seconds()), HttpOnly: true, SameSite: http.SameSiteLaxMode, Secure: isHTTPS(r),
+		MaxAge: int(sessionTTL.Seconds()), HttpOnly: true, SameSite: http.SameSiteLaxMode, Secure: IsHTTPS(r),
 	})
 	return nil
 }
@@ -47,13 +47,14 @@ func (a *Access) Logout(w http.ResponseWriter, r *http.Request) error {
 			errs = errors.Join(errs, a.store.EndSession(r.Context(), sha256Hex(value), until))
 		}
 		if value != "" || name == a.cookieName { // the other cookie may belong to another manager
-			http.SetCookie(w, &http.Cookie{Name: name, Path: "/", MaxAge: -1, HttpOnly: true, SameSite: http.SameSiteLaxMode, Secure: isHTTPS(r)})
+			http.SetCookie(w, &http.Cookie{Name: name, Path: "/", MaxAge: -1, HttpOnly: true, SameSite: http.SameSiteLaxMode, Secure: IsHTTPS(r)})
 		}
 	}
 	return errs
 }
 
-func isHTTPS(r *http.Request) bool {
+// IsHTTPS reports whether the browser used HTTPS, to the manager or to a proxy.
+func IsHTTPS(r *http.Request) bool {
 	return r.TLS != nil || r.Header.Get("X-Forwarded-Proto") == "https"
 }
 

@@ -63,12 +63,25 @@ func (f Field) describedBy(ctx context.Context) string {
 	return strings.Join(ids, " ")
 }
 
+type fieldError struct {
+	error
+	name string
+}
+
+func (e fieldError) Unwrap() error { return e.error }
+
+// AtField makes RejectForm show err at the named field. Other errors appear at the field whose value they quote.
+func AtField(name string, err error) error { return fieldError{err, name} }
+
 // findInvalidField returns the element id of the field that an error concerns, or "". It picks the field that contains the
 // longest of the rejected values.
 func findInvalidField(form url.Values, err error) string {
 	id := form.Get("form")
 	if id == "" || len(fleet.LocationsOf(err)) > 0 { // the editor shows errors in patches
 		return ""
+	}
+	if e, ok := errors.AsType[fieldError](err); ok {
+		return id + "-" + e.name
 	}
 	if errors.Is(err, errNotConfirmed) {
 		return id + "-confirm"
