@@ -12,6 +12,7 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/web/webtest"
 )
 
@@ -162,6 +163,26 @@ func TestTheFirstPageShowsWhatPreventsInstalls(t *testing.T) {
 	buttons := p.byClass("cause-do")
 	l.get(t, attr(buttons[0].FirstChild, "href"), http.StatusOK).assertText(t, "box-1", "1–3 of 3")
 	l.get(t, attr(buttons[1].FirstChild, "href"), http.StatusOK).assertText(t, "box-4")
+}
+
+// The page does not wait for the machine configs of a large fleet. Its stream brings the result.
+func TestTheFirstPageShowsConfigsThatCannotBeMade(t *testing.T) {
+	t.Parallel()
+	l, ctx := newLab(t), t.Context()
+	robot, _ := l.addAccounts(t)
+	_, nodes := l.addRunningCluster(t, robot, "prod", 1, 50)
+	patch := fleet.Contents{Patches: []fleet.Patch{{Name: "name", Text: "machine: {network: {hostname: db-3}}"}}}
+	must(t, l.store.Edit(ctx, "save as an earlier release", nil, func(e *store.Edit) error {
+		_, err := e.SaveLayer(ctx, store.LayerEdit{Scope: fleet.ScopeServer, OwnerID: nodes[1].ID, Contents: patch, Verb: store.VerbSave})
+		return err
+	}))
+
+	const sentence = "No machine config can be made for prod-w-2"
+	p := l.get(t, "/", http.StatusOK)
+	p.assertText(t, "The machine configs were not checked")
+	p.assertNoText(t, sentence)
+	waitForEvent(t, l.openStream(t, p), "patch", sentence)
+	l.get(t, "/", http.StatusOK).assertText(t, "1 problem needs you", `patch "name": line 1`)
 }
 
 // While restarts are used up, the page says when they are back, and gives no other estimate.

@@ -1,21 +1,18 @@
 package home
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"net/http"
 	"strings"
-	"sync"
 
 	"github.com/talos-manager/talos-manager/internal/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/patches"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// The causes in this file delay or prevent future work, and harm no running cluster. Only the first page shows them.
+// The causes in this file and in overview_configs.go concern future work, and harm no running cluster.
+// Only the first page shows them.
 
 // maxNamedServers is the most servers that a sentence names.
 const maxNamedServers = 2
@@ -102,58 +99,4 @@ func describeServers(names []string, count int) string {
 		return page.FormatCount(count, "server")
 	}
 	return strings.Join(names, " and ")
-}
-
-// configCheck caches which machine configs cannot be rendered.
-type configCheck struct {
-	mu      sync.Mutex
-	done    bool
-	version store.Version // of the records that were checked
-	broken  []patches.BrokenGroup
-}
-
-// maxInlineConfigChecks is the most machine configs that are rendered while a page waits.
-const maxInlineConfigChecks = 50
-
-// loadConfigCauses returns a cause for each reason why machine configs cannot be rendered. Checking many is slow, so it is left
-// to the page's stream or to an explicit request. checked reports whether the causes reflect the current records.
-func (s *Site) loadConfigCauses(r *http.Request, assigned int) (causes []condition.Cause, checked bool, err error) {
-	if assigned == 0 {
-		return nil, true, nil
-	}
-	version, err := s.Store.Version(r.Context())
-	if err != nil {
-		return nil, false, err
-	}
-
-	check := s.configs
-	mayWait := assigned <= maxInlineConfigChecks || page.IsStream(r) || r.URL.Query().Get("configs") == "try"
-	if mayWait {
-		check.mu.Lock()
-	} else if !check.mu.TryLock() {
-		return nil, false, nil // another request is checking
-	}
-	defer check.mu.Unlock()
-
-	if mayWait && (!check.done || check.version != version) {
-		if check.broken, err = s.Manager.BrokenConfigs(r.Context()); err != nil {
-			return nil, false, err
-		}
-		check.done, check.version = true, version
-	}
-	for _, g := range check.broken {
-		causes = append(causes, configCause(g))
-	}
-	return causes, check.done && check.version == version, nil
-}
-
-func configCause(g patches.BrokenGroup) condition.Cause {
-	first := g.Servers[0]
-	advice := cmp.Or(g.Hint, "correct the patch before you install or apply settings")
-	return condition.Cause{
-		ID: "config " + first, Level: page.Attention,
-		Fact:     "No machine config can be made for " + describeServers(g.Servers, len(g.Servers)),
-		Meaning:  "The reason: " + g.Reason + ". " + page.Capitalize(advice) + ".",
-		Remedies: []condition.Remedy{{Remedy: fleet.Command("server show", first), Label: "Open " + first}},
-	}
 }
