@@ -15,7 +15,9 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/web"
+	"github.com/talos-manager/talos-manager/internal/web/page"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -23,50 +25,96 @@ import (
 const (
 	benchServers  = 5000
 	benchBrowsers = 200
-	goalPage      = 100 * time.Millisecond
-	goalBytes     = 300_000
+	goalPage      = 50 * time.Millisecond
+	goalBytes     = 120_000
 	goalLine      = 2 * time.Second
 )
 
-// newBenchLab returns a lab with 5,000 servers in two clusters and four locations. Most have hardware facts, and 200 have an operation.
-func newBenchLab(b *testing.B) *lab {
+// Ranges of the bench lab's servers.
+const (
+	benchFree       = 300 // the first servers are in no cluster
+	benchInstalling = 200 // the next ones are being installed
+)
+
+func benchServerName(i int) string { return fmt.Sprintf("server-%04d", i) }
+
+// newBenchLab returns a lab with 5,000 servers in four locations. The cluster prod has most of them as Ready nodes, three of them
+// off, and is installing more. The cluster staging has nine more nodes. It also returns the installs.
+func newBenchLab(b *testing.B) (*lab, []fleet.Operation) {
 	b.Helper()
-	l := newLab(b)
-	robot, _ := l.addAccounts(b)
+	l, ctx := newLab(b), b.Context()
+	robot, cloud := l.addAccounts(b)
+	l.addRunningCluster(b, robot, "staging", 3, 6)
+	prod, _ := l.addRunningCluster(b, robot, "prod", 3, 0)
+
 	locations := []string{"FSN1-DC8", "FSN1-DC14", "NBG1-DC3", "HEL1-DC2"}
 	all := make([]fleet.Server, benchServers)
 	for i := range all {
-		all[i] = fleet.Server{ProviderID: fmt.Sprint(i), Name: fmt.Sprintf("server-%04d", i), Product: "AX41-NVMe", Location: locations[i%4], Architecture: fleet.AMD64, Power: fleet.PowerOn, IPv4: fmt.Sprintf("10.0.%d.%d", i/250, i%250+1)}
+		all[i] = fleet.Server{ProviderID: fmt.Sprint(i), Name: benchServerName(i), Product: "AX41-NVMe", Location: locations[i%4], Architecture: fleet.AMD64, Power: fleet.PowerOn, IPv4: fmt.Sprintf("10.100.%d.%d", i/250, i%250+1)}
+	}
+	l.storeServers(b, cloud, all...)
+	all, err := l.store.Servers(ctx, store.ServerFilter{AccountID: cloud.ID})
+	must(b, err)
+	for i, s := range all {
+		must(b, l.store.SetFacts(ctx, s.ID, sampleFacts(i)))
 	}
 
-	l.storeServers(b, robot, all...)
-	var clusters []fleet.Cluster
-	for _, name := range []string{"prod", "staging"} {
-		c, err := l.store.CreateCluster(b.Context(), fleet.Cluster{Name: name, Endpoint: "https://198.51.100.7:6443", TalosVersion: "v1.14.1", KubernetesVersion: "v1.37.0", Secrets: []byte("cluster: {}")})
-		must(b, err)
-		clusters = append(clusters, c)
-	}
-
-	for i := range 400 {
-		s := l.serverNamed(b, all[i].Name)
-		must(b, l.store.SetFacts(b.Context(), s.ID, sampleFacts(i)))
-		_, err := l.store.Assign(b.Context(), s.ID, fleet.Assignment{ClusterID: clusters[i%2].ID, Role: fleet.Worker})
-		must(b, err)
-		if i < 200 {
-			l.addOperation(b, fleet.Operation{Kind: "server.install", ServerID: s.ID}, workflow.Change{State: fleet.Waiting, Step: ptr("write the image"), WaitingFor: ptr("the image to be written"), WaitUntil: ptr(time.Now()), Release: true})
+	must(b, l.store.Edit(ctx, "fill the cluster", nil, func(e *store.Edit) error {
+		for i, s := range all[benchFree:] {
+			_, err := e.Assign(ctx, s.ID, fleet.Assignment{ClusterID: prod.ID, Role: fleet.Worker})
+			if err == nil && i >= benchInstalling {
+				err = e.SetStateWithReason(ctx, s.ID, fleet.Known, fleet.Ready, "")
+			}
+			if err != nil {
+				return err
+			}
 		}
-	}
+		return nil
+	}))
+	l.markOff(b, prod, all[benchServers-3:]...)
 
-	return l
+	var installs []fleet.Operation
+	writing := workflow.Change{State: fleet.Waiting, Step: ptr("write the image"), WaitingFor: ptr("the image to be written"), WaitUntil: ptr(time.Now()), Release: true}
+	for _, s := range all[benchFree:][:benchInstalling] {
+		installs = append(installs, l.addOperation(b, fleet.Operation{Kind: "server.install", ServerID: s.ID, ClusterID: prod.ID}, writing))
+	}
+	return l, installs
 }
 
-// BenchmarkWebPages renders pages without a network. A handler that only sends the same number of bytes is the baseline.
+// benchPaths returns the pages that must meet the goals, including the page of every action of a free server, a node and a cluster.
+func (l *lab) benchPaths(b *testing.B, installs []fleet.Operation) []string {
+	b.Helper()
+	free, node := l.serverNamed(b, benchServerName(0)), l.serverNamed(b, benchServerName(1000))
+	prod, err := l.store.Cluster(b.Context(), "prod")
+	must(b, err)
+
+	paths := []string{
+		"/", "/search?q=S1234", "/search?q=upgrade+prod", "/search/hits?q=reboot+server-1",
+		"/servers", "/servers?search=server-1&sort=-location&page=3", "/servers?state=known&cluster=none", "/servers?problem=uuid", "/servers/" + node.Name,
+		"/clusters", "/clusters/staging", "/clusters/prod", "/clusters/prod/history", "/clusters/prod/backups", "/clusters/prod/access", "/clusters/prod/settings",
+		"/install", "/installs", "/operations", page.RunURL(installs[0]), page.RunURL(installs...),
+	}
+	for _, subject := range []page.Subject{{Server: &free}, {Server: &node}, {Cluster: &prod}} {
+		for _, a := range page.Actions("admin", subject) {
+			if path := strings.NewReplacer(free.ID, free.Name, node.ID, node.Name, prod.ID, prod.Name).Replace(a.Href); !a.Immediate && !slices.Contains(paths, path) {
+				paths = append(paths, path)
+			}
+		}
+	}
+	return paths
+}
+
+// BenchmarkWebPages renders pages without a network, and fails if one misses a goal. A handler that only sends the same number of
+// bytes is the baseline.
 func BenchmarkWebPages(b *testing.B) {
-	l := newBenchLab(b)
+	l, installs := newBenchLab(b)
 	mux := l.newMux()
-	for _, path := range []string{"/servers", "/servers?search=server-1&sort=-location&page=3", "/servers?state=known&cluster=none", "/servers?problem=uuid", "/search?q=S1234", "/", "/clusters/prod", "/install", "/installs"} {
-		b.Run(strings.Trim(strings.ReplaceAll(path, "/", "_"), "?"), func(b *testing.B) {
-			measurePage(b, mux, 25, path, nil)
+	for _, path := range l.benchPaths(b, installs) {
+		name, _, _ := strings.Cut(path, "?op=")
+		b.Run(strings.ReplaceAll(name, "/", "_"), func(b *testing.B) {
+			if took := measurePage(b, mux, 11, path, nil); took > goalPage {
+				b.Errorf("takes %s, want at most %s", took.Round(time.Millisecond), goalPage)
+			}
 		})
 	}
 }
@@ -78,8 +126,9 @@ func (l *lab) newMux() *http.ServeMux {
 	return mux
 }
 
-// measurePage requests path, posting form if it is set, and reports the median of the given number of runs.
-func measurePage(b *testing.B, mux http.Handler, times int, path string, form url.Values) {
+// measurePage requests path, posting form if it is set, and returns the median of the given number of runs. It fails if the page
+// is too large.
+func measurePage(b *testing.B, mux http.Handler, times int, path string, form url.Values) time.Duration {
 	b.Helper()
 	request := func(h http.Handler) *httptest.ResponseRecorder {
 		r := httptest.NewRequest(http.MethodGet, path, nil)
@@ -92,12 +141,15 @@ func measurePage(b *testing.B, mux http.Handler, times int, path string, form ur
 		h.ServeHTTP(w, r)
 		return w
 	}
-	page := request(mux)
-	if page.Code != http.StatusOK {
-		b.Fatal(page.Code, page.Body.String())
+	answer := request(mux)
+	if answer.Code != http.StatusOK {
+		b.Fatal(answer.Code, answer.Header().Get("Location"))
+	}
+	if size := answer.Body.Len(); size > goalBytes {
+		b.Errorf("has %d bytes, want at most %d", size, goalBytes)
 	}
 
-	plain := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(page.Body.Bytes()) })
+	plain := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(answer.Body.Bytes()) })
 	took := map[string][]time.Duration{}
 	for range times {
 		for name, h := range map[string]http.Handler{"page": mux, "plain": plain} {
@@ -116,7 +168,8 @@ func measurePage(b *testing.B, mux http.Handler, times int, path string, form ur
 	}
 	b.ReportMetric(median("page"), fmt.Sprintf("ms/page(<=%d)", goalPage.Milliseconds()))
 	b.ReportMetric(median("plain"), "ms/plain")
-	b.ReportMetric(float64(page.Body.Len()), fmt.Sprintf("bytes(<=%d)", goalBytes))
+	b.ReportMetric(float64(answer.Body.Len()), fmt.Sprintf("bytes(<=%d)", goalBytes))
+	return took["page"][times/2]
 }
 
 // BenchmarkWebStream measures how long a new log line takes to reach 200 browsers that watch one operation.
