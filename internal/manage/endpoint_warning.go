@@ -22,7 +22,11 @@ func (m *Manager) EndpointWarning(ctx context.Context, c fleet.Cluster) (string,
 		return "", nil //nolint:nilerr // a name: who is behind it shows when the cluster runs
 	}
 
-	servers, err := m.Store.Servers(ctx, store.ServerFilter{IncludeMissing: true, WithoutFacts: true})
+	filter := store.ServerFilter{IncludeMissing: true, WithoutFacts: true}
+	if ip.Is4() { // an IPv6 address may be anywhere in a server's network
+		filter.Search = ip.String()
+	}
+	servers, err := m.Store.Servers(ctx, filter)
 	if err != nil {
 		return "", err
 	}

@@ -211,6 +211,8 @@ type OperationFilter struct {
 	Active        bool // only operations that are not final
 	Latest        bool // only the newest on its server, or of its kind on its cluster
 	StillRelevant bool // skip operations that succeeded, except boots into the rescue system
+	TopLevel      bool // skip operations that are part of another
+	WholeCluster  bool // skip operations on a single server
 	ServerID      string
 	ClusterID     string
 	ParentID      string
@@ -232,6 +234,12 @@ func (s *Store) Operations(ctx context.Context, o OperationFilter) ([]fleet.Oper
 	}
 	if o.Latest {
 		f.and(isLatestSQL)
+	}
+	if o.TopLevel {
+		f.and("parent_id = ''")
+	}
+	if o.WholeCluster {
+		f.and("server_id = ''")
 	}
 
 	for _, equal := range []struct{ column, value string }{

@@ -16,7 +16,7 @@ func TestBackupsArePlannedOnAPage(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	c := l.createProdCluster(t)
-	at, plan := "/clusters/"+c.ID+"/settings", "/clusters/"+c.ID+"/backup-plan"
+	at, plan := "/clusters/"+c.ID+"/backups", "/clusters/"+c.ID+"/backup-plan"
 	p := l.get(t, at, http.StatusOK)
 	p.assertText(t, "There are none. If the cluster loses its etcd")
 

@@ -18,18 +18,17 @@ func (l *lab) seedClusterPages(t testing.TB) []string {
 	_, _, err := l.app.Access.NewToken(t.Context(), "admin", "ci", time.Time{})
 	must(t, err)
 	l.app.Operations.URL = l.server.URL // serves /healthz and /config in tests
-	paths := []string{"/accounts", "/settings", "/settings?ask=now", "/clusters/prod/secrets"}
+	paths := []string{"/accounts", "/settings", "/settings?ask=now", "/clusters/prod/access", "/clusters/empty/delete"}
 	for _, tab := range []string{
-		"", "/health", "/nodes", "/nodes?ask=now", "/versions", "/versions?lint=" + big.TalosVersion, "/versions?lint=v1.2", "/versions?plan=yes&talos=v1.14.1", "/rollouts", "/rollouts?ask=now", "/access",
-		"/settings", "/settings?plan=yes&network=10.0.0.0%2F16&mtu=1400", "/settings?plan=yes&mtu=many", "/secrets",
+		"", "?ask=now", "/history", "/backups", "/access", "/settings", "/settings?ask=now", "/settings?plan=yes&network=10.0.0.0%2F16&mtu=1400",
+		"/settings?plan=yes&mtu=many", "/bootstrap", "/endpoint", "/etcd/remove?member=gone-1",
 	} {
 		paths = append(paths, "/clusters/"+big.ID+tab)
 	}
 	return paths
 }
 
-// addBigCluster records a running cluster in three sites. One site has more workers than the diagram draws. Nothing listens at
-// their addresses.
+// addBigCluster records a running cluster in three sites. Nothing listens at the addresses of its nodes.
 func (l *lab) addBigCluster(t testing.TB) fleet.Cluster {
 	t.Helper()
 	ctx := t.Context()

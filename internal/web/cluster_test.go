@@ -3,6 +3,7 @@ package web_test
 import (
 	"bytes"
 	"encoding/csv"
+	"fmt"
 	"mime/multipart"
 	"net/http"
 	"net/url"
@@ -14,29 +15,21 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/store"
-	"github.com/talos-manager/talos-manager/internal/web/webtest"
+	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// The diagram shows every control plane, counts the nodes that do not fit, and has the same links as the table.
-func TestAClusterIsDrawnWithItsSites(t *testing.T) {
+func TestFewNodesGetALineEachWithTroubleFirst(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	big := l.addBigCluster(t)
 	p := l.get(t, "/clusters/"+big.ID, http.StatusOK)
-	p.assertText(t, "What is lost then: the secrets of big, its own patches (1) with their history")
-	drawing := textOf(p.byID("cluster-topology"))
-	for _, words := range []string{"FSN1 · 14 servers", "NBG1 · 1 server", "HEL1 · 3 servers", "Elsewhere · 1 server", "Endpoint: name in DNS", "Ready, control plane", "more workers"} {
-		if !strings.Contains(drawing, words) {
-			t.Errorf("the drawing does not say %q: %s", words, drawing)
-		}
-	}
-
-	if !strings.Contains(drawing, "Not Ready") && !strings.Contains(drawing, "Not installed") {
-		t.Error("what is not well is not drawn, though what is has room")
-	}
-	for _, a := range p.byTag("a") {
-		if hasAncestor(a, "svg") && attr(a, "tabindex") != "-1" {
-			t.Error("a link of the drawing, which screen readers do not see, is reached by keyboard")
+	nodes := textOf(p.byID("cluster-nodes"))
+	rest := nodes
+	for _, words := range []string{"19 nodes", "node-3-", "Not Ready", "node-4-", "Not installed", "node-7-", "node-0-", "Control plane", "AX102, FSN1-DC8", "Reboot…", "node-5-", "node-10-"} {
+		var found bool
+		if _, rest, found = strings.Cut(rest, words); !found {
+			t.Fatalf("%q is missing or out of order: %s", words, nodes)
 		}
 	}
 
@@ -46,41 +39,99 @@ func TestAClusterIsDrawnWithItsSites(t *testing.T) {
 	}
 }
 
-// The diagram updates live, and its tiles link to the servers.
-func TestTheDrawingOfAClusterIsLive(t *testing.T) {
+func TestHundredsOfNodesAreBarsBySite(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	big := l.addBigCluster(t)
-	b := l.openTab(t, webtest.Options{}, "/clusters/"+big.ID)
-	b.WaitForText("FSN1 · 14 servers", "5 more workers")
-	plane := l.serverNamed(t, "big-2")
-	must(t, l.store.SetState(t.Context(), plane.ID, fleet.Ready, fleet.Unhealthy))
-	b.WaitUntil("the drawing says it", `[...document.querySelectorAll("svg.topology a")].some((a) => a.textContent.includes("node-2-") && a.textContent.includes("Not Ready"))`)
-	b.Click(`svg.topology a[href="/servers/` + plane.ID + `"] rect`)
-	b.WaitUntil("the tile leads to the server", `location.pathname === "/servers/`+plane.ID+`"`)
-	b.Navigate("/clusters/" + big.ID + "/settings")
-	b.Type("#network-network", "10.0.0.0/33")
-	b.ClickText("Show what would change")
-	b.WaitForText("What it would change", "10.0.0.0/33")
-	b.WaitUntil("the form has what was asked about", `document.querySelector("#network-network").value === "10.0.0.0/33"`)
-	b.AssertNoErrors()
+	robot, _ := l.addAccounts(t)
+	_, nodes := l.addRunningCluster(t, robot, "prod", 3, 398)
+	for _, n := range nodes[10:20] {
+		must(t, l.store.SetState(t.Context(), n.ID, fleet.Ready, fleet.Unhealthy))
+	}
+	p := l.get(t, "/clusters/prod", http.StatusOK)
+	p.assertText(t, "FSN1, 201 nodes", "391 Ready", "10 Not Ready", "And 2 more", "All 401 in the table of servers")
+	if strings.Contains(p.source, nodes[400].ID) {
+		t.Error("a healthy node has a square or a line")
+	}
+}
+
+func TestEveryTabHasTheStateAndFollowsIt(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	robot, _ := l.addAccounts(t)
+	c, nodes := l.addRunningCluster(t, robot, "prod", 3, 2)
+	for _, tab := range []string{"", "/history", "/access", "/settings"} {
+		l.get(t, "/clusters/prod"+tab, http.StatusOK).assertText(t, "All 5 nodes are ready, and etcd can lose 1 of its 3 members.")
+	}
+
+	events := l.openStream(t, l.get(t, "/clusters/prod/access", http.StatusOK))
+	must(t, l.store.SetNodeVersions(t.Context(), nodes[0].ID, "v1.13.10", ""))
+	must(t, l.store.SetNodeVersions(t.Context(), nodes[1].ID, "v1.13.9", ""))
+	waitForEvent(t, events, "patch", "v1.13.10 on 1, v1.13.9 on 1")
+	must(t, l.store.UpdateFaults(t.Context(), c.ID, []fleet.Fault{{ServerID: nodes[4].ID, Node: nodes[4].Name, Check: fleet.FaultDisk + " /var", Reason: "/var is 91 % full", Since: time.Now()}}, nil, nil))
+	waitForEvent(t, events, "patch", `<article id="cause-`)
+}
+
+func TestTheHeaderOffersUpgradesThatFit(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	newest := machineconfig.NewestTalos()
+	for i, c := range []struct {
+		reason, talos, kubernetes string
+		offer                     string // the page that is linked; "" for none
+		text                      string
+	}{
+		{"Talos goes first", "v1.13.9", "v1.36.3", "/upgrade?talos=" + newest, "v1.37 needs Talos v1.14"},
+		{"Kubernetes advances by one minor", newest, "v1.35.0", "/kubernetes?to=v1.36.3", "v1.36.3 is out: Upgrade…"},
+		{"all is current", newest, machineconfig.DefaultKubernetes(), "", newest},
+	} {
+		cluster, err := l.store.CreateCluster(t.Context(), fleet.Cluster{Name: fmt.Sprint("c", i), Endpoint: "https://api.example.com:6443", TalosVersion: c.talos, KubernetesVersion: c.kubernetes, Secrets: []byte("cluster: {}")})
+		must(t, err)
+		at := "/clusters/" + cluster.ID
+		l.get(t, at, http.StatusOK).assertNoText(t, "is out")
+		must(t, l.store.MarkBootstrapped(t.Context(), cluster.ID, time.Now()))
+		p := l.get(t, at, http.StatusOK)
+		if p.assertText(t, c.text); !strings.Contains(p.source, at+c.offer+`"`) || strings.Contains(p.text(), "is out") != (c.offer != "") {
+			t.Errorf("%s: the header is %q", c.reason, textOf(p.byID("cluster-head")))
+		}
+
+		upgrade := l.addOperation(t, fleet.Operation{Kind: verb.UpgradeCluster.Kind, ClusterID: cluster.ID}, workflow.Change{State: fleet.Running, Release: true})
+		p = l.get(t, at, http.StatusOK)
+		if p.assertNoText(t, "is out"); !strings.Contains(p.source, `/operations/`+upgrade.ID+`">Open<`) {
+			t.Errorf("%s: the header does not lead to the running upgrade", c.reason)
+		}
+	}
+}
+
+func TestTheHistoryHasOperationsChangesAndFaultsWithoutRoutine(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	c, n := l.addBigCluster(t), l.serverNamed(t, "big-5")
+	done := workflow.Change{State: fleet.Succeeded, Finished: ptr(time.Now()), Release: true}
+	rollout := l.addOperation(t, fleet.Operation{Kind: verb.UpgradeCluster.Kind, ClusterID: c.ID}, done)
+	l.addOperation(t, fleet.Operation{Kind: verb.Upgrade.Kind, ClusterID: c.ID, ServerID: n.ID, ParentID: rollout.ID}, done)
+	l.addOperation(t, fleet.Operation{Kind: verb.Reboot.Kind, ClusterID: c.ID, ServerID: n.ID}, done)
+	must(t, l.store.Audit(t.Context(), "admin", verb.Reboot.Kind, "server", n.ID, "reboot of big-5"))
+	must(t, l.store.Audit(t.Context(), "machine", "config.served", "server", n.ID, "config handed over"))
+	must(t, l.store.Audit(t.Context(), "admin", "cluster.kubeconfig", "cluster", c.ID, "kubeconfig handed out"))
+
+	history := textOf(l.get(t, "/clusters/big/history", http.StatusOK).byID("cluster-history"))
+	for words, want := range map[string]bool{
+		"Upgrade Talos Done": true, "Reboot big-5": true, "Created big at": true, "etcd: 2 of 3 members run Not over": true, "Over after": true,
+		"Talos of big-5": false, "Reboot of big-5": false, "handed": false,
+	} {
+		if strings.Contains(history, words) != want {
+			t.Errorf("has %q: want %v\n%s", words, want, history)
+		}
+	}
 }
 
 // Unreachable nodes are listed with the reason.
 func TestNodesAreQueriedOnRequestOnly(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	big := l.addBigCluster(t)
-	at := "/clusters/" + big.ID + "/nodes"
-	p := l.get(t, at, http.StatusOK)
-	p.assertText(t, "This is the last known state", "node-3-of-the-big-cluster", "Not Ready")
-	p.assertNoText(t, "Talos says", "No answer")
-	p = l.submit(t, p, at, nil, http.StatusOK)
-	p.assertText(t, "0 of 18 nodes answered, the Kubernetes API did not", "Talos says", "No answer", "connection refused", "Not asked: it is no node yet", "No control plane told of members")
-	// A stream reloads its page repeatedly, and must not query the nodes each time.
-	if p.byID("stream") == nil || hasAttr(p.byID("stream"), "data-live") {
-		t.Error("a page with answers of one moment follows changes")
-	}
+	l.addBigCluster(t)
+	l.get(t, "/clusters/big", http.StatusOK).assertNoText(t, "Answers of the nodes")
+	l.get(t, "/clusters/big?ask=now", http.StatusOK).assertText(t, "0 of 18 nodes answered, and the Kubernetes API did not", "No answer", "connection refused")
 }
 
 func TestAClustersRecordIsChangedAfterAPreview(t *testing.T) {
@@ -97,39 +148,67 @@ func TestAClustersRecordIsChangedAfterAPreview(t *testing.T) {
 	}
 	p = l.submit(t, l.get(t, at+"/settings", http.StatusOK), at+"/change", url.Values{"network": {"10.0.0.0/16"}, "mtu": {"many"}}, http.StatusUnprocessableEntity)
 	p.assertText(t, `MTU: "many" is no number`)
-	p = l.submit(t, p, at+"/change", url.Values{"mtu": {"1400"}}, http.StatusOK)
-	p.assertText(t, "Saved prod")
-	p = l.get(t, at+"/versions", http.StatusOK)
-	p = l.submit(t, p, at+"/change", url.Values{"talos": {"v1.2"}}, http.StatusUnprocessableEntity)
-	p.assertText(t, "v1.2")
-	older := "v1.13.0"
-	p = l.submit(t, p, at+"/change", url.Values{"talos": {older}, "kubernetes": {machineconfig.DefaultKubernetesFor(older)}, "why": {"as the others"}}, http.StatusOK)
-	if p.assertText(t, "Saved prod", older); p.path != at+"/versions" {
-		t.Errorf("led to %s", p.path)
-	}
+	l.submit(t, p, at+"/change", url.Values{"mtu": {"1400"}}, http.StatusOK).assertText(t, "Saved prod")
 
+	older := "v1.13.0"
+	saveVersions := func(talos string, want int) *parsedPage {
+		form := defaultFormValues(l.get(t, at+"/settings", http.StatusOK).byID("cluster-versions"))
+		form.Set("talos", talos)
+		form.Set("kubernetes", machineconfig.DefaultKubernetesFor(older))
+		r, err := l.browser.PostForm(l.server.URL+at+"/change", form)
+		return l.readPage(t, r, err, want)
+	}
+	saveVersions("v1.2", http.StatusUnprocessableEntity).assertText(t, "v1.2")
+	saveVersions(older, http.StatusOK).assertText(t, "Saved prod", older)
 	now, err := l.store.Cluster(t.Context(), c.ID)
 	if err != nil || now.PrivateNetwork != "10.0.0.0/16" || now.PrivateMTU != 1400 || now.TalosVersion != older {
 		t.Errorf("recorded is %s %d %s, %v", now.PrivateNetwork, now.PrivateMTU, now.TalosVersion, err)
 	}
 	must(t, l.store.MarkBootstrapped(t.Context(), c.ID, time.Now()))
-	p = l.get(t, at+"/versions", http.StatusOK)
-	p.assertText(t, "Nodes keep the versions that they run", "on the page of its settings")
-	p = l.submit(t, p, at+"/change", url.Values{"talos": {"v1.14.1"}}, http.StatusOK)
-	p.assertText(t, "Saved prod", older+", v1.14.1 wanted")
-	l.get(t, at, http.StatusOK).assertText(t, older+", v1.14.1 wanted")
+	saveVersions("v1.14.1", http.StatusOK).assertText(t, "Running nodes keep their versions", older+", v1.14.1 wanted")
 }
 
-func TestPatchesAreCheckedForAVersion(t *testing.T) {
+func TestSettingsListDraftsGatesAndTheVSwitch(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	big := l.addBigCluster(t)
-	at := "/clusters/" + big.ID + "/versions"
-	p := l.get(t, at, http.StatusOK)
-	p.assertText(t, "Drafts", "Cluster big", "Server big-4")
-	p.assertNoText(t, "patch old")
-	l.submit(t, p, at, url.Values{"lint": {big.TalosVersion}}, http.StatusOK).assertText(t, "Cluster big, patch old", "In effect for", "Line ")
-	l.submit(t, p, at, url.Values{"lint": {"v1.2"}}, http.StatusOK).assertText(t, "v1.2")
+	at := "/clusters/" + l.addBigCluster(t).ID
+	p := l.get(t, at+"/settings", http.StatusOK)
+	p.assertText(t, "Drafts", "Cluster big", "Server big-4", "It has 15 of the cluster’s 19 servers", "Saturdays and Sundays 02:00–06:00 Europe/Berlin")
+	p = l.submit(t, p, at+"/gates", oneValue("name", "etcd"), http.StatusOK)
+	l.submit(t, p, at+"/gates/etcd/remove", nil, http.StatusOK).assertText(t, "Roll-outs do not wait for etcd any more")
+}
+
+// The form shows windows as days and times, and saves them again without a change in meaning.
+func TestPolicyWindowsSurviveTheForm(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	c := l.createProdCluster(t)
+	at := "/clusters/" + c.ID
+	for _, test := range []struct{ windows, saved, sentence string }{
+		{"Sat 02:00-06:00", "Sat 02:00-06:00", "Patch releases, Saturdays 02:00–06:00 UTC, "},
+		{"daily 00:00-24:00", "Mon-Sun 00:00-24:00", "daily 00:00–24:00 UTC, open now."},
+		{"Mon-Fri 22:30-04:00,Sun 1:00-5:00", "Mon-Fri 22:30-04:00,Sun 01:00-05:00", "Mondays to Fridays 22:30–04:00; Sundays 01:00–05:00 UTC"},
+		{"Sun-Mon 02:00-06:00", "Mon 02:00-06:00,Sun 02:00-06:00", "Mondays and Sundays 02:00–06:00 UTC"},
+	} {
+		_, err := l.app.Manager.SetPolicy(t.Context(), "ada", c.ID, client.Policy{Channel: "patch", Windows: strings.Split(test.windows, ",")})
+		must(t, err)
+		l.submit(t, l.get(t, at+"/settings", http.StatusOK), at+"/policy", nil, http.StatusOK).assertText(t, test.sentence)
+		if p, err := l.store.Policy(t.Context(), c.ID); err != nil || strings.Join(p.Windows, ",") != test.saved {
+			t.Errorf("%s was saved as %q, %v", test.windows, p.Windows, err)
+		}
+	}
+}
+
+func TestActionsThatAreNotPossibleSayWhy(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	at := "/clusters/" + l.addBigCluster(t).ID
+	for action, reason := range map[string]string{"/delete": "big still has 19 servers", "/bootstrap": "started already"} {
+		p := l.get(t, at+action, http.StatusOK)
+		if p.assertText(t, reason); p.hasForm(at + action) {
+			t.Errorf("%s has its form", action)
+		}
+	}
 }
 
 // Secrets can be uploaded or pasted, as a bundle or as a control plane's config. They are never shown again.
@@ -141,7 +220,7 @@ func TestSecretsAreImportedByForms(t *testing.T) {
 	bundle, err := machineconfig.QuickSecrets(c.TalosVersion, time.Now())
 	must(t, err)
 	at := "/clusters/" + c.ID + "/secrets"
-	p := l.get(t, at, http.StatusOK)
+	p := l.get(t, "/clusters/prod/access", http.StatusOK)
 	p = l.submit(t, p, at, url.Values{"secrets": {string(bundle)}, "confirm": {"another"}}, http.StatusUnprocessableEntity)
 	if p.assertText(t, "its name was not typed"); strings.Contains(p.source, "BEGIN") || strings.Contains(p.source, "bootstraptoken") {
 		t.Error("the secrets are written into the page")
@@ -164,7 +243,7 @@ func TestSecretsAreImportedByForms(t *testing.T) {
 	l.upload(t, "/clusters", []byte("no: bundle\n"), url.Values{"form": {"cluster"}, "name": {"other"}, "endpoint": {"https://old.example.com:6443"}}, http.StatusUnprocessableEntity).
 		assertText(t, "Secrets bundle: it lacks")
 	must(t, l.store.MarkBootstrapped(t.Context(), c.ID, time.Now()))
-	if p := l.get(t, at, http.StatusOK); p.hasForm(at) {
+	if p := l.get(t, "/clusters/prod/access", http.StatusOK); p.hasForm(at) {
 		t.Error("the secrets of a cluster that runs can be replaced")
 	}
 }
@@ -249,9 +328,10 @@ func TestRemovingADeadEtcdMemberNeedsItsNameAndQuorum(t *testing.T) {
 	l := newLab(t)
 	c := l.addBigCluster(t)
 	must(t, l.store.SetClusterHealth(t.Context(), c.ID, fleet.ClusterHealth{Members: []fleet.EtcdMember{{ID: 1, Name: "gone-1"}, {ID: 2, Name: "gone-2"}}}))
-	at, action := "/clusters/"+c.ID+"/nodes?ask=now", "/clusters/"+c.ID+"/etcd/remove?ask=now"
-	p := l.get(t, at, http.StatusOK)
-	p.assertText(t, "Remove gone-1 from etcd", "of the 1 that remain, 1 have to run", "Defragment…")
+	l.get(t, "/clusters/big/settings?ask=etcd", http.StatusOK).assertText(t, "No control plane listed its members", "Remove gone-1 from etcd…")
+	action := "/clusters/" + c.ID + "/etcd/remove?member=gone-1"
+	p := l.get(t, action, http.StatusOK)
+	p.assertText(t, "of the 1 that remain, 1 have to run")
 	p = l.submit(t, p, action, url.Values{"confirm": {"gone"}}, http.StatusUnprocessableEntity)
 	p.assertText(t, "gone-1")
 	p = l.submit(t, p, action, url.Values{"confirm": {"gone-1"}}, http.StatusPreconditionFailed)

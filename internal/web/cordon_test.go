@@ -23,10 +23,11 @@ func TestADrainedNodeShowsAsCordonedWithAnUncordonButton(t *testing.T) {
 	for _, path := range []string{"/operations/" + drain.ID, "/servers/" + n.ID} {
 		l.get(t, path, http.StatusOK).assertText(t, "Drained, 2 pods stayed")
 	}
-	for _, path := range []string{"/servers/" + n.ID, "/servers", "/clusters/prod/nodes"} {
+	for _, path := range []string{"/servers/" + n.ID, "/servers", "/clusters/prod"} {
 		l.get(t, path, http.StatusOK).assertText(t, "Ready, cordoned")
 	}
 	l.get(t, "/servers/"+nodes[1].ID, http.StatusOK).assertNoText(t, "Ready, cordoned")
 
+	l.get(t, "/clusters/prod", http.StatusOK).form(t, "/servers/"+n.ID+"/uncordon")
 	l.submit(t, l.get(t, "/servers", http.StatusOK), "/servers/"+n.ID+"/uncordon", nil, http.StatusOK).assertText(t, "Uncordoning")
 }

@@ -25,8 +25,8 @@ func TestEveryFieldHasAnInput(t *testing.T) {
 		pages   []string
 	}{
 		{client.NewCluster{}, "/clusters", []string{"/clusters"}},
-		{client.ClusterChange{}, cluster + "/change", []string{cluster + "/settings", cluster + "/versions"}},
-		{client.Policy{}, cluster + "/policy", []string{cluster + "/rollouts"}},
+		{client.ClusterChange{}, cluster + "/change", []string{cluster + "/settings"}},
+		{client.Policy{}, cluster + "/policy", []string{cluster + "/settings"}},
 		{client.NewServer{}, "/servers/add", []string{"/servers/add"}},
 		{client.AssignmentChange{}, server + "/assign", []string{server}},
 		{client.ConfigContents{}, "/configs/" + config.ID + "/plan", []string{"/configs/" + config.ID + "/settings"}},

@@ -30,7 +30,7 @@ func TestManyServersAreSquaresAndBars(t *testing.T) {
 	if len(names) != 40 || names[0] != "control-plane-1" || strings.Join(names[2:5], " ") != "worker-2 worker-3 worker-6" {
 		t.Errorf("the squares are %v", names)
 	}
-	if got := textOf(p.byID("cluster-topology")); !strings.Contains(got, "FSN1 · 20 servers") || !strings.Contains(got, "16 Ready") {
+	if got := textOf(p.byID("cluster-nodes")); !strings.Contains(got, "FSN1, 20 nodes") || !strings.Contains(got, "16 Ready") {
 		t.Errorf("beside them stands %q", got)
 	}
 

@@ -36,8 +36,8 @@ func TestTheFirstClusterIsMadeByFormsAlone(t *testing.T) {
 		t.Errorf("no endpoint is proposed, though a server is named control-plane-1: %q", endpoint)
 	}
 	p = l.submit(t, p, "/clusters", url.Values{"name": {"prod"}}, http.StatusOK)
-	p.assertText(t, "Created prod", "Choose servers")
-	if again := l.get(t, p.path, http.StatusOK); strings.Contains(again.text(), "Created prod: assign") {
+	p.assertText(t, "Created prod", "Add nodes…")
+	if again := l.get(t, p.path, http.StatusOK); strings.Contains(again.text(), "Created prod. Add") {
 		t.Error("what was done is said twice")
 	}
 	cluster, err := l.store.Cluster(t.Context(), "prod")
@@ -96,19 +96,19 @@ func TestARefusedFormKeepsItsTicks(t *testing.T) {
 	for _, asks := range []bool{false, true} {
 		_, err := l.app.Manager.SetPolicy(t.Context(), "ada", c.ID, client.Policy{Channel: "patch", Windows: []string{"Sat 02:00-06:00"}, Approve: asks})
 		must(t, err)
-		approve := url.Values{"windows": {"at night"}, "approve": nil}
+		approve := url.Values{"windows": nil, "approve": nil}
 		if !asks {
 			approve.Set("approve", "yes")
 		}
-		p := l.submit(t, l.get(t, at+"/rollouts", http.StatusOK), at+"/policy", approve, http.StatusUnprocessableEntity)
-		l.submit(t, p, at+"/policy", oneValue("windows", "Sun 02:00-06:00"), http.StatusOK)
+		p := l.submit(t, l.get(t, at+"/settings", http.StatusOK), at+"/policy", approve, http.StatusUnprocessableEntity)
+		l.submit(t, p, at+"/policy", oneValue("windows", "Sun-0"), http.StatusOK)
 		if now, err := l.store.Policy(t.Context(), c.ID); err != nil || now.Approve == asks {
 			t.Errorf("it asked before each version: %v, and after the policy was changed and corrected: %v, %v", asks, now.Approve, err)
 		}
 	}
 
-	p := l.submit(t, l.get(t, at+"/settings", http.StatusOK), at+"/endpoint", url.Values{"endpoint": {"nowhere"}, "tokens": {"yes"}}, http.StatusUnprocessableEntity)
-	if defaultFormValues(p.form(t, at+"/endpoint")).Get("tokens") != "yes" {
+	p := l.submit(t, l.get(t, at+"/endpoint", http.StatusOK), at+"/endpoint", url.Values{"endpoint": {"nowhere"}, "tokens": {"true"}}, http.StatusUnprocessableEntity)
+	if defaultFormValues(p.form(t, at+"/endpoint")).Get("tokens") != "true" {
 		t.Error("the tick for tokens is gone")
 	}
 }
@@ -129,7 +129,7 @@ func TestDestructiveActionsRequireTheName(t *testing.T) {
 		done                       string
 	}{
 		{"a node leaves its cluster", "/servers/" + node.ID, "/servers/" + node.ID + "/release", "server-3", nil, "server-3 belongs to no cluster now"},
-		{"a cluster's secrets are forgotten", "/clusters/" + empty.ID, "/clusters/" + empty.ID + "/delete", "empty", nil, "Forgot cluster empty"},
+		{"a cluster's secrets are forgotten", "/clusters/empty/delete", "/clusters/" + empty.ID + "/delete", "empty", nil, "Deleted cluster empty"},
 		{"an account is forgotten", "/accounts", "/accounts/" + cloud.ID + "/remove", "unused", nil, "Forgot account unused"},
 	} {
 		for _, typed := range []string{"", "another"} {
@@ -137,7 +137,7 @@ func TestDestructiveActionsRequireTheName(t *testing.T) {
 				assertText(t, "its name was not typed", "type "+c.name+" into the field")
 		}
 		p := l.get(t, c.page, http.StatusOK)
-		if !strings.Contains(textOf(p.form(t, c.action)), "What is lost:") {
+		if !strings.Contains(textOf(p.form(t, c.action)), "What is lost") {
 			t.Errorf("%s: the form does not say what is lost", c.reason)
 		}
 		l.submit(t, p, c.action, oneValue("confirm", c.name), http.StatusOK).assertText(t, c.done)
@@ -317,11 +317,13 @@ func TestClusterCredentialsAreDownloadedAndAudited(t *testing.T) {
 		t.Errorf("events %+v", events)
 	}
 
-	p := l.submit(t, l.get(t, "/clusters/prod", http.StatusOK), "/clusters/"+cluster.ID+"/bootstrap", nil, http.StatusOK)
-	if p.assertText(t, "Bootstrapping etcd"); !strings.HasPrefix(p.path, "/operations/") {
+	p := l.submit(t, l.get(t, "/clusters/prod/bootstrap", http.StatusOK), "/clusters/"+cluster.ID+"/bootstrap", nil, http.StatusOK)
+	if !strings.HasPrefix(p.path, "/operations/") {
 		t.Errorf("led to %s", p.path)
 	}
-	l.get(t, "/clusters/prod", http.StatusOK).assertText(t, "Bootstrap is under way", "belongs to it: take it out first")
+	if again := l.get(t, "/clusters/prod/bootstrap", http.StatusOK); again.path != p.path {
+		t.Errorf("while it runs, its page leads to %s", again.path)
+	}
 }
 
 func TestAccountsAreCheckedAndSynced(t *testing.T) {

@@ -16,14 +16,14 @@ func TestSnapshotsAreTakenAndSaved(t *testing.T) {
 	l := newLab(t)
 	c := l.addBigCluster(t)
 	at := "/clusters/" + c.ID
-	l.get(t, at+"/settings", http.StatusOK).assertText(t, "None is kept")
+	l.get(t, at+"/backups", http.StatusOK).assertText(t, "None is kept")
 	l.upload(t, at+"/snapshots", []byte("no database"), url.Values{}, http.StatusUnprocessableEntity).assertText(t, "no whole snapshot of etcd")
 
 	data := bytes.Repeat([]byte("of etcd "), 300_000) // exceeds the limit of other forms
 	l.upload(t, at+"/snapshots", data, url.Values{}, http.StatusUnprocessableEntity).assertText(t, "no whole snapshot of etcd")
 	kept, err := l.store.SaveEtcdSnapshot(t.Context(), fleet.EtcdSnapshot{ClusterID: c.ID, Source: "control-plane-7", Revision: 4711, Size: int64(len(data))}, bytes.NewReader(data))
 	must(t, err)
-	l.get(t, at+"/settings", http.StatusOK).assertText(t, "control-plane-7", "4711", "2.4 MB")
+	l.get(t, at+"/backups", http.StatusOK).assertText(t, "control-plane-7", "4711", "2.4 MB")
 	r, err := l.browser.Get(l.server.URL + at + "/snapshots/" + kept.ID)
 	must(t, err)
 	defer r.Body.Close()

@@ -70,10 +70,9 @@ func TestOperationsStoppedForOneReasonShareAButton(t *testing.T) {
 	failed, asking := l.addStoppedInstalls(t)
 	b := l.openTab(t, webtest.Options{Phone: true}, "/")
 	for _, page := range []struct{ path, button string }{
-		{"/installs", "Install each on its smallest disk"},
 		{"/operations/" + failed[0], "Retry all 5 like it"},
 		{"/servers/" + l.serverNamed(t, "web-0").ID, "Retry all 5 like it"},
-		{"/clusters/web", "Install each on its smallest disk"},
+		{"/installs", "Install each on its smallest disk"},
 	} {
 		b.Navigate(page.path)
 		waitForButtonInView(b, page.button)

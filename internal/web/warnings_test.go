@@ -28,7 +28,7 @@ func TestAWarningShowsWhereAPatchIsWrittenPlannedAndUsed(t *testing.T) {
 	l.submit(t, l.get(t, at+"/edit", http.StatusOK), at+"/plan", patch, http.StatusOK).assertText(t, "Warning for fabric-worker-1, fabric-worker-2", warning, way)
 
 	l.addPatch(t, f, fleet.Patch{Name: "label", Text: label}, patches.SaveOptions{})
-	for _, page := range []string{at, "/servers/" + f.servers[1].ID + "/config", "/clusters/" + f.cluster.ID + "/versions?lint=" + f.cluster.TalosVersion} {
+	for _, page := range []string{at, "/servers/" + f.servers[1].ID + "/config"} {
 		l.get(t, page, http.StatusOK).assertText(t, "line 3", warning, way)
 	}
 }

@@ -8,8 +8,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/a-h/templ"
+
 	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
 // backupsShown is how many backups the page lists.
@@ -17,11 +20,50 @@ const backupsShown = 5
 
 // backupsData are the backups of a cluster, and what is planned.
 type backupsData struct {
-	ID, Name string // of the cluster
-	Plan     fleet.BackupPlan
-	Warning  string // what has to be seen to, so that all backups are there when they are needed
-	Made     []fleet.Backup
-	Drills   []fleet.Drill
+	ID, Name  string // of the cluster
+	Plan      fleet.BackupPlan
+	Warning   string // what has to be seen to, so that all backups are there when they are needed
+	Made      []fleet.Backup
+	Snapshots []fleet.EtcdSnapshot
+	Drills    []fleet.Drill
+}
+
+// LoadBackupsPage loads the tab with a cluster's backups and snapshots of etcd.
+func (s *Site) LoadBackupsPage(r *http.Request) (page.View, error) {
+	ctx := r.Context()
+	f, err := s.loadFrame(r)
+	if err != nil {
+		return page.View{}, err
+	}
+	d := backupsData{ID: f.Cluster.ID, Name: f.Cluster.Name}
+	if d.Plan, err = s.Store.BackupPlan(ctx, d.ID); err != nil {
+		return page.View{}, err
+	}
+	d.Warning = s.Manager.BackupWarning(d.Plan)
+	if d.Made, err = s.Store.Backups(ctx, d.ID); err != nil {
+		return page.View{}, err
+	}
+	if d.Drills, err = s.Store.Drills(ctx, d.ID); err != nil {
+		return page.View{}, err
+	}
+	if d.Snapshots, err = s.Store.EtcdSnapshots(ctx, d.ID); err != nil {
+		return page.View{}, err
+	}
+
+	v := f.view("/backups", templ.Join(backupsCard(d), snapshotsCard(d)), page.NewPart("cluster-backups", d, backupsCard), page.NewPart("cluster-snapshots", d, snapshotsCard))
+	v.ReloadOn = reloadOn("backups")
+	v.Commands = []page.Command{{
+		Label: "Say where backups go", CLI: "cluster backup plan " + d.Name + " --to /var/lib/talos-manager/backups --recipient age1... --every 6h",
+		API: "PUT /api/v1/clusters/" + d.Name + `/backup-plan {"to": "/var/lib/talos-manager/backups", "recipient": "age1...", "every": "6h"}`,
+	}}
+	return v, nil
+}
+
+func orNothing(text string, present bool) string {
+	if !present {
+		return ""
+	}
+	return text
 }
 
 // lastDrill is the newest one with a result; nil if there was none.
@@ -80,19 +122,19 @@ func (s *Site) SetBackupPlan(w http.ResponseWriter, r *http.Request) error {
 	}
 	var err error
 	if p.Interval, err = number("every", time.Hour); err != nil {
-		return s.RejectForm(w, r, s.ClusterSettings, err)
+		return s.RejectForm(w, r, s.LoadBackupsPage, err)
 	}
 	if p.KeepFor, err = number("days", 24*time.Hour); err != nil {
-		return s.RejectForm(w, r, s.ClusterSettings, err)
+		return s.RejectForm(w, r, s.LoadBackupsPage, err)
 	}
 	keep, err := number("keep", 1)
 	if err != nil {
-		return s.RejectForm(w, r, s.ClusterSettings, err)
+		return s.RejectForm(w, r, s.LoadBackupsPage, err)
 	}
 	p.Keep = int(keep)
 	if p, err = s.Manager.SetBackupPlan(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), p); err != nil {
-		return s.RejectForm(w, r, s.ClusterSettings, err)
+		return s.RejectForm(w, r, s.LoadBackupsPage, err)
 	}
 	d := backupsData{Plan: p}
-	return s.RedirectDone(w, r, "/clusters/"+p.ClusterID+"/settings", "Saved. "+d.says())
+	return s.RedirectDone(w, r, "/clusters/"+p.ClusterID+"/backups", "Saved. "+d.says())
 }

@@ -9,17 +9,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/web/page"
 )
-
-// snapshotOptions are what a recovery can begin with.
-func snapshotOptions(kept []fleet.EtcdSnapshot) []page.Option {
-	all := []page.Option{{Value: "", Name: "What the control planes have"}}
-	for _, k := range kept {
-		all = append(all, page.Option{Value: k.ID, Name: fmt.Sprintf("%s UTC, revision %d, of %s", k.MadeAt.UTC().Format("2006-01-02 15:04"), k.Revision, k.Source)})
-	}
-	return all
-}
 
 // TakeSnapshot keeps a file with a snapshot of etcd.
 func (s *Site) TakeSnapshot(w http.ResponseWriter, r *http.Request) error {
@@ -29,9 +19,9 @@ func (s *Site) TakeSnapshot(w http.ResponseWriter, r *http.Request) error {
 	}
 	kept, err := s.sentSnapshot(r, c.ID)
 	if err != nil {
-		return s.RejectForm(w, r, s.ClusterSettings, err)
+		return s.RejectForm(w, r, s.LoadBackupsPage, err)
 	}
-	return s.RedirectDone(w, r, "/clusters/"+c.ID+"/settings", fmt.Sprintf("Kept %s, revision %d: a recovery of %s can begin with it", kept.Source, kept.Revision, c.Name))
+	return s.RedirectDone(w, r, "/clusters/"+c.ID+"/backups", fmt.Sprintf("Kept %s, revision %d: a recovery of %s can begin with it", kept.Source, kept.Revision, c.Name))
 }
 
 func (s *Site) sentSnapshot(r *http.Request, cluster string) (kept fleet.EtcdSnapshot, err error) {

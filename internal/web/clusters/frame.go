@@ -1,7 +1,11 @@
 package clusters
 
 import (
+	"context"
+	"fmt"
+	"maps"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/a-h/templ"
@@ -21,10 +25,14 @@ type frame struct {
 
 	header header
 	causes []condition.Cause
+	nodes  []fleet.Server // incomplete records; see store.ClusterNodes
+	status manage.FleetStatus
 }
 
 type header struct {
 	Row               records.ClusterRow
+	Sentence          string // follows the status and its duration
+	OperationID       string // the operation that is running on the whole cluster, or ""
 	Talos, Kubernetes records.Version
 	Actions           []page.Action
 	Bootstrapped      bool
@@ -40,30 +48,91 @@ func tabs() []tab {
 // by the page's stream.
 func (s *Site) loadFrame(r *http.Request) (f frame, err error) {
 	ctx := r.Context()
-	if f.Cluster, err = s.Store.Cluster(ctx, r.PathValue("ref")); err != nil {
+	if f.Cluster, err = s.loadCluster(r); err != nil {
 		return f, err
 	}
-	f.Cluster.Secrets, f.Cluster.AcceptedSecrets = nil, nil
-	c := f.Cluster
-	if !strings.HasPrefix(r.URL.Path, page.LivePrefix+"/") {
-		s.Reconciler.RequestCheckup(c.ID)
+	if !page.IsStream(r) {
+		s.Reconciler.RequestCheckup(f.Cluster.ID)
 	}
 
-	nodes, err := s.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, IncludeMissing: true, WithoutFacts: true})
-	if err != nil {
+	if f.nodes, err = s.Store.ClusterNodes(ctx, f.Cluster.ID); err != nil {
 		return f, err
 	}
-	status, err := s.LoadStanding(ctx)
-	if err != nil {
+	if f.status, err = s.LoadStanding(ctx); err != nil {
 		return f, err
 	}
-	f.header = header{
-		Row: records.NewClusterRow(c, nodes, status), Actions: page.Actions(access.Actor(ctx), page.Subject{Cluster: &c}),
+	if f.causes, err = manage.LoadCauses(ctx, s.Store, f.Cluster.ID); err != nil {
+		return f, err
+	}
+	f.header, err = s.loadHeader(ctx, f)
+	return f, err
+}
+
+// loadCluster reads the cluster that r names, without its secrets.
+func (s *Site) loadCluster(r *http.Request) (fleet.Cluster, error) {
+	c, err := s.Store.Cluster(r.Context(), r.PathValue("ref"))
+	c.Secrets, c.AcceptedSecrets = nil, nil
+	return c, err
+}
+
+func (s *Site) loadHeader(ctx context.Context, f frame) (header, error) {
+	c, row := f.Cluster, records.NewClusterRow(f.Cluster, f.nodes, f.status)
+	h := header{
+		Row: row, Sentence: describeState(row), Actions: page.Actions(access.Actor(ctx), page.Subject{Cluster: &c}),
 		Bootstrapped: !c.BootstrappedAt.IsZero(),
 	}
-	f.header.Talos, f.header.Kubernetes = s.Site.ClusterVersions(ctx, c)
-	f.causes, err = manage.LoadCauses(ctx, s.Store, c.ID)
-	return f, err
+	h.Talos, h.Kubernetes = s.ClusterVersions(ctx, c)
+	h.Talos.Running, h.Kubernetes.Running = describeTalos(row, f.nodes), row.KubernetesVersions()
+
+	active, err := s.Store.Operations(ctx, store.OperationFilter{ClusterID: c.ID, Active: true, WholeCluster: true, TopLevel: true, Limit: 1})
+	if len(active) > 0 {
+		h.OperationID = active[0].ID
+	}
+	return h, err
+}
+
+// describeState returns the reason for a cluster's status. For a healthy cluster, it says how much can fail.
+func describeState(row records.ClusterRow) string {
+	detail := row.Status.Detail
+	if detail != "" {
+		detail = strings.TrimSuffix(detail, ".") + "." // not fleet.AsSentence: it may begin with a name
+	}
+	if row.Code != condition.Healthy {
+		return detail
+	}
+
+	ready, all := row.ReadyControlPlanes+row.ReadyWorkers, row.ControlPlanes+row.Workers
+	text := fmt.Sprintf("%d of %d nodes %s ready", ready, all, page.Plural(ready, "is", "are"))
+	if ready == all {
+		text = page.Plural(all, "Its node is ready", fmt.Sprintf("All %d nodes are ready", all))
+	}
+	running, voters := row.Health.CountVoters()
+	switch spare := running - (voters/2 + 1); {
+	case spare > 0:
+		text += fmt.Sprintf(", and etcd can lose %d of its %d members", spare, voters)
+	case spare == 0:
+		text += ", but etcd cannot lose a member"
+	}
+	return strings.TrimSpace(text + ". " + detail)
+}
+
+// describeTalos returns the cluster's Talos version. If its nodes differ, it counts them: "v1.14.1 on 214, v1.14.0 on 86".
+func describeTalos(row records.ClusterRow, nodes []fleet.Server) string {
+	counts := map[string]int{}
+	for i := range nodes {
+		if n := &nodes[i]; n.IsNode() && n.TalosVersion != "" {
+			counts[n.TalosVersion]++
+		}
+	}
+	if len(counts) < 2 {
+		return row.TalosVersions()
+	}
+
+	var parts []string
+	for _, version := range slices.Backward(slices.SortedFunc(maps.Keys(counts), fleet.CompareNames)) {
+		parts = append(parts, fmt.Sprintf("%s on %d", version, counts[version]))
+	}
+	return strings.Join(parts, ", ")
 }
 
 // view returns the page of the tab at path, with body below the tab bar. parts are the live parts of body.
@@ -71,7 +140,7 @@ func (f frame) view(path string, body templ.Component, parts ...page.Part) page.
 	c := f.Cluster
 	head, causes := page.NewPart("cluster-head", f.header, clusterHeader), page.CausesPart(f.causes, c.ID)
 	v := page.View{
-		Title: c.Name, Section: "/clusters", Crumbs: []page.Crumb{{Name: "Clusters", Href: "/clusters"}}, Address: "/clusters/" + c.ID + path,
+		Title: c.Name, Section: "/clusters", Crumbs: crumbs(c)[:1], Address: "/clusters/" + c.ID + path,
 		Body: func([]fleet.LogLine) templ.Component {
 			return templ.Join(head.Component, causes.Component, tabBar(c.ID, path), body)
 		},
@@ -79,10 +148,22 @@ func (f frame) view(path string, body templ.Component, parts ...page.Part) page.
 	}
 	for _, t := range tabs()[1:] {
 		if t.path == path {
-			v.Title, v.Crumbs = t.name, append(v.Crumbs, page.Crumb{Name: c.Name, Href: "/clusters/" + c.ID})
+			v.Title, v.Crumbs = t.name, crumbs(c)
 		}
 	}
 	return v
+}
+
+// actionView returns the page of an action on c. It has no frame, and is not live.
+func actionView(c fleet.Cluster, form page.ActionForm, body templ.Component, commands ...page.Command) page.View {
+	return page.View{
+		Title: form.Title, Section: "/clusters", Crumbs: crumbs(c), Address: form.Post, Commands: commands,
+		Body: func([]fleet.LogLine) templ.Component { return body },
+	}
+}
+
+func crumbs(c fleet.Cluster) []page.Crumb {
+	return []page.Crumb{{Name: "Clusters", Href: "/clusters"}, {Name: c.Name, Href: "/clusters/" + c.ID}}
 }
 
 // reloadOn matches changes to the tables that the frame shows, and to a tab's own tables.

@@ -1,4 +1,4 @@
-// Package clusters is pages of clusters.
+// Package clusters serves the list of clusters, the tabs of a cluster, and the pages of the actions that have no generated page.
 package clusters
 
 import (
@@ -6,13 +6,12 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
-// Site has the loaders and actions of these pages; the list of all routes names them.
+// Site has the loaders and handlers of these pages. Package web routes requests to them.
 type Site struct {
 	*records.Site
 	ops *progress.Site
 }
 
-// New makes them on top of what all areas share.
 func New(r *records.Site, ops *progress.Site) *Site {
 	return &Site{Site: r, ops: ops}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
+	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/web/page"
@@ -27,13 +28,13 @@ type Version struct {
 // ClusterVersions returns the versions of a cluster. It offers no upgrade before the cluster runs, or while it is being upgraded.
 // It reads no servers, and never waits for the network.
 func (s *Site) ClusterVersions(ctx context.Context, c fleet.Cluster) (talos, kubernetes Version) {
-	talos, kubernetes = talosOffer(c, s.talosReleases()), kubernetesOffer(c)
+	talos, kubernetes = talosOffer(c, s.KnownVersions().Talos), kubernetesOffer(c)
 	if c.BootstrappedAt.IsZero() || talos.Newer+kubernetes.Newer == "" || s.isUpgrading(ctx, c) {
 		return Version{Running: c.TalosVersion}, Version{Running: c.KubernetesVersion}
 	}
 
 	actions := page.Actions(access.Actor(ctx), page.Subject{Cluster: &c})
-	return talos.withHref(actions, verb.UpgradeCluster, "talos"), kubernetes.withHref(actions, verb.Kubernetes, "to")
+	return talos.withHref(actions, upgradeVerb("Talos"), "talos"), kubernetes.withHref(actions, upgradeVerb("Kubernetes"), "to")
 }
 
 // talosOffer picks the newest release that supports the cluster's Kubernetes. releases are sorted newest first.
@@ -75,6 +76,12 @@ func minorOf(version string) string {
 	return strings.Join(parts[:min(2, len(parts))], ".")
 }
 
+// upgradeVerb returns the operation that upgrades a part of a cluster: "Talos" or "Kubernetes".
+func upgradeVerb(part string) verb.Verb {
+	all := verb.GeneratedFor(verb.Cluster)
+	return all[slices.IndexFunc(all, func(v verb.Verb) bool { return v.Part == part })]
+}
+
 // withHref links v to the page of upgrade, if that is among the actions. option is the name of the page's version field.
 func (v Version) withHref(actions []page.Action, upgrade verb.Verb, option string) Version {
 	i := slices.IndexFunc(actions, func(a page.Action) bool { return a.Command == upgrade.Command() })
@@ -86,8 +93,8 @@ func (v Version) withHref(actions []page.Action, upgrade verb.Verb, option strin
 
 // isUpgrading reports whether Talos or Kubernetes of c is being upgraded. A failed read counts as yes, which only hides an offer.
 func (s *Site) isUpgrading(ctx context.Context, c fleet.Cluster) bool {
-	return slices.ContainsFunc([]string{verb.UpgradeCluster.Kind, verb.Kubernetes.Kind}, func(kind string) bool {
-		active, err := s.Store.Operations(ctx, store.OperationFilter{ClusterID: c.ID, Kind: kind, Active: true, Limit: 1})
+	return slices.ContainsFunc([]string{upgradeVerb("Talos").Kind, upgradeVerb("Kubernetes").Kind}, func(kind string) bool {
+		active, err := s.Store.Operations(ctx, store.OperationFilter{ClusterID: c.ID, Kind: kind, Active: true, WholeCluster: true, Limit: 1})
 		return err != nil || len(active) > 0
 	})
 }
@@ -95,16 +102,16 @@ func (s *Site) isUpgrading(ctx context.Context, c fleet.Cluster) bool {
 // releaseRefreshInterval may be short, because the factory's client has a cache of its own.
 const releaseRefreshInterval = time.Minute
 
-// releaseCache holds the image factory's last list of Talos releases.
+// releaseCache holds the image factory's last list of releases.
 type releaseCache struct {
 	mu          sync.Mutex
-	releases    []string // newest first
+	versions    manage.VersionChoices
 	requestedAt time.Time
 }
 
-// talosReleases returns the known Talos releases, newest first, and refreshes them in the background. Until the factory has
-// answered, the only known release is the one that this program was built for.
-func (s *Site) talosReleases() []string {
+// KnownVersions is like Manager.ListVersions, but returns the last answer at once and refreshes it in the background. Until the
+// factory has answered, the only known release is the one that this program was built for.
+func (s *Site) KnownVersions() manage.VersionChoices {
 	cache := &s.releases
 	cache.mu.Lock()
 	defer cache.mu.Unlock()
@@ -112,19 +119,18 @@ func (s *Site) talosReleases() []string {
 		cache.requestedAt = time.Now()
 		go s.refreshReleases()
 	}
-	if cache.releases == nil {
-		return []string{machineconfig.NewestTalos()}
+	if cache.versions.Talos == nil {
+		return manage.VersionChoices{Talos: []string{machineconfig.NewestTalos()}, Kubernetes: []string{machineconfig.DefaultKubernetes()}}
 	}
-	return cache.releases
+	return cache.versions
 }
 
 // refreshReleases outlives the request that started it. ListVersions limits how long it takes.
 func (s *Site) refreshReleases() {
-	choices := s.Manager.ListVersions(context.Background())
-	if choices.Problem != "" {
-		return
-	}
+	versions := s.Manager.ListVersions(context.Background())
 	s.releases.mu.Lock()
 	defer s.releases.mu.Unlock()
-	s.releases.releases = choices.Talos
+	if versions.Problem == "" || s.releases.versions.Talos == nil {
+		s.releases.versions = versions
+	}
 }

@@ -1,0 +1,171 @@
+package clusters
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/talos-manager/talos-manager/internal/access"
+	"github.com/talos-manager/talos-manager/internal/condition"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/web/page"
+	"github.com/talos-manager/talos-manager/internal/web/records"
+)
+
+// The Overview shows a line for each node of a small cluster, a square for each node of a large one, and a bar for each site of
+// a huge one. Below squares and bars, only nodes that are not simply Ready get a line.
+const (
+	maxLines        = 24
+	maxSquares      = 400
+	maxTroubleLines = 8
+)
+
+type nodeList struct {
+	ClusterID string
+	Total     int
+	Lines     []nodeLine
+	Omitted   int         // nodes that are not simply Ready, and have no line
+	States    page.Shares // nil if every node has a line
+	Squares   []page.SquareGroup
+	Bars      []siteBar
+	Actions   []page.Action // of the cluster
+}
+
+type nodeLine struct {
+	records.ServerRow
+	LeadsEtcd bool
+	Actions   []page.Action
+}
+
+type siteBar struct {
+	Title  string
+	States page.Shares
+}
+
+// nodeState is a node with its condition.
+type nodeState struct {
+	*fleet.Server
+	condition.Condition
+}
+
+func (s *Site) loadNodeList(ctx context.Context, f frame) (list nodeList, err error) {
+	nodes := make([]nodeState, len(f.nodes))
+	for i := range f.nodes {
+		nodes[i] = nodeState{&f.nodes[i], f.status.ServerCondition(f.nodes[i])}
+	}
+	if len(nodes) <= maxSquares {
+		slices.SortFunc(nodes, compareNodes)
+	}
+
+	list = nodeList{ClusterID: f.Cluster.ID, Total: len(nodes), Actions: f.header.Actions}
+	listed := filterByLevel(nodes, page.Broken, page.Attention, page.Working)
+	if len(nodes) <= maxLines {
+		listed = append(listed, filterByLevel(nodes, page.Ok, "")...)
+	} else {
+		list.Omitted = max(0, len(listed)-maxTroubleLines)
+		listed = listed[:len(listed)-list.Omitted]
+		list.States = countStates(nodes)
+		list.Squares, list.Bars = drawSites(nodes)
+	}
+	list.Lines, err = s.loadNodeLines(ctx, f, listed)
+	return list, err
+}
+
+// compareNodes orders control planes first, and then by name.
+func compareNodes(a, b nodeState) int {
+	return cmp.Or(cmp.Compare(a.Assignment.Role, b.Assignment.Role), fleet.CompareNames(a.Hostname(), b.Hostname()))
+}
+
+// filterByLevel returns the nodes that have one of the levels, in the order of the levels.
+func filterByLevel(nodes []nodeState, levels ...condition.Level) (matches []nodeState) {
+	for _, level := range levels {
+		for _, n := range nodes {
+			if n.Level == level {
+				matches = append(matches, n)
+			}
+		}
+	}
+	return matches
+}
+
+func countStates(nodes []nodeState) page.Shares {
+	var states page.Shares
+	for _, n := range nodes {
+		states.Add(page.Share{Tone: n.Level, Label: n.Word})
+	}
+	return states.Sorted()
+}
+
+// drawSites groups nodes by site. It returns squares, or bars if there are too many nodes.
+func drawSites(nodes []nodeState) (squares []page.SquareGroup, bars []siteBar) {
+	bySite := map[string][]nodeState{}
+	for _, n := range nodes {
+		site := records.SiteOf(n.Location)
+		bySite[site] = append(bySite[site], n)
+	}
+
+	for _, site := range slices.SortedFunc(maps.Keys(bySite), fleet.CompareNames) {
+		title := site + ", " + page.FormatCount(len(bySite[site]), "node")
+		if len(nodes) > maxSquares {
+			bars = append(bars, siteBar{Title: title, States: countStates(bySite[site])})
+			continue
+		}
+		group := page.SquareGroup{Name: title}
+		for _, n := range bySite[site] {
+			group.Squares = append(group.Squares, page.Square{
+				Href: "/servers/" + n.ID, Title: n.Hostname() + ": " + n.Word, Tone: n.Level, ControlPlane: n.Assignment.Role == fleet.ControlPlane,
+			})
+		}
+		squares = append(squares, group)
+	}
+	return squares, bars
+}
+
+func (s *Site) loadNodeLines(ctx context.Context, f frame, nodes []nodeState) ([]nodeLine, error) {
+	ids := make([]string, len(nodes))
+	for i, n := range nodes {
+		ids[i] = n.ID
+	}
+	servers, err := s.loadServers(ctx, ids)
+	if err != nil {
+		return nil, err
+	}
+
+	health := f.Cluster.Health
+	lines := make([]nodeLine, len(servers))
+	for i, row := range records.ServerRows(servers, nil, f.status) {
+		subject := page.Subject{Server: &servers[i], Cordoned: f.status.IsCordoned(row.ID), InRescue: !row.RescueSince.IsZero(), Busy: f.status.IsBusy(row.ID)}
+		lines[i] = nodeLine{
+			ServerRow: row, LeadsEtcd: health.Etcd.OK && health.Leader() == servers[i].Hostname(),
+			Actions: slices.DeleteFunc(page.Actions(access.Actor(ctx), subject), func(a page.Action) bool { return !a.Common }),
+		}
+	}
+	return lines, nil
+}
+
+// loadServers reads complete records, except for their facts, in the order of ids.
+func (s *Site) loadServers(ctx context.Context, ids []string) ([]fleet.Server, error) {
+	if len(ids) == 0 {
+		return nil, nil // an empty filter matches all servers
+	}
+	servers, err := s.Store.Servers(ctx, store.ServerFilter{IDs: ids, IncludeMissing: true, WithoutFacts: true})
+	slices.SortFunc(servers, func(a, b fleet.Server) int { return slices.Index(ids, a.ID) - slices.Index(ids, b.ID) })
+	return servers, err
+}
+
+func (l nodeLine) name() string { return cmp.Or(l.Hostname, l.Name) }
+
+func (l nodeLine) role() string {
+	if l.LeadsEtcd {
+		return page.RoleTitle(l.Role) + ", leads etcd"
+	}
+	return page.RoleTitle(l.Role)
+}
+
+// hardware returns the product and the location: "AX42, FSN1-DC14".
+func (l nodeLine) hardware() string {
+	return strings.Trim(l.Product+", "+strings.ToUpper(l.Location), ", ")
+}

@@ -1,0 +1,72 @@
+package clusters
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/web/page"
+	"github.com/talos-manager/talos-manager/internal/web/records"
+)
+
+// recentChanges is the length of the list "Changed last".
+const recentChanges = 4
+
+// LoadOverviewPage loads the first tab of a cluster. With ?ask=now it also queries the nodes, which takes seconds.
+func (s *Site) LoadOverviewPage(r *http.Request) (page.View, error) {
+	ctx := r.Context()
+	f, err := s.loadFrame(r)
+	if err != nil {
+		return page.View{}, err
+	}
+	nodes, err := s.loadNodeList(ctx, f)
+	if err != nil {
+		return page.View{}, err
+	}
+	changes, err := s.loadChanges(ctx, f.Cluster, time.Time{}, recentChanges)
+	if err != nil {
+		return page.View{}, err
+	}
+	checklist, err := s.ChecklistPart(ctx, f.Cluster)
+	if err != nil {
+		return page.View{}, err
+	}
+
+	var report *nodeReport
+	if page.WantsFreshQuery(r) {
+		answers, err := s.Operations.InspectCluster(ctx, f.Cluster.ID)
+		if err != nil {
+			return page.View{}, err
+		}
+		report = newNodeReport(answers)
+	}
+
+	v := f.view("", overviewTab(nodes, checklist, changes, report),
+		checklist, page.NewPart("cluster-nodes", nodes, nodesCard), page.NewPart("cluster-changes", changes, changesCard))
+	v.ReloadOn = func(c store.Change) bool { return reloadOn("events")(c) || records.AffectsChecklist(c) }
+	v.Sheet = func() (page.Sheet, error) { return s.loadNodeSheet(ctx, f) }
+	if report != nil {
+		v.Address += "?ask=now"
+		v.Sheet = func() (page.Sheet, error) { return report.sheet(f.Cluster.Name), nil }
+	}
+	name := f.Cluster.Name
+	v.Commands = []page.Command{
+		{Label: "Show the cluster and its servers", CLI: "cluster show " + name, API: "GET /api/v1/clusters/" + name},
+		{Label: "Check its nodes, etcd and Kubernetes API", CLI: "cluster health " + name, API: "GET /api/v1/clusters/" + name + "/health"},
+		{Label: "List its servers", CLI: "server list --cluster " + name, API: "GET /api/v1/servers?cluster=" + name},
+	}
+	return v, nil
+}
+
+// loadNodeSheet returns all servers of the cluster, for export.
+func (s *Site) loadNodeSheet(ctx context.Context, f frame) (page.Sheet, error) {
+	nodes, err := s.Store.Servers(ctx, store.ServerFilter{ClusterID: f.Cluster.ID, IncludeMissing: true, WithoutFacts: true, Sort: "role"})
+	sheet := page.Sheet{Name: f.Cluster.Name + "-servers", Columns: []string{"name", "node", "state", "role", "location", "address", "private address", "product"}}
+	for _, n := range nodes {
+		sheet.Rows = append(sheet.Rows, []string{
+			n.Name, n.Hostname(), f.status.ServerCondition(n).Word, string(n.Assignment.Role), n.Location, n.Address(), n.Assignment.PrivateIP, n.Product,
+		})
+	}
+	return sheet, err
+}

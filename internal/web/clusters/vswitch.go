@@ -1,0 +1,74 @@
+package clusters
+
+import (
+	"context"
+	"strconv"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/web/page"
+)
+
+// vswitchData shows which servers of a cluster are in its vSwitch.
+type vswitchData struct {
+	Name    string // "" if the cluster has none
+	Missing bool   // its account does not list it any more
+	Members int
+	Total   int
+	Rows    []vswitchRow // at most maxLines; servers outside the vSwitch come first
+}
+
+type vswitchRow struct {
+	ID, Name, PrivateIP string
+	Status              page.Status
+}
+
+// vswitchOptions returns the vSwitches that the accounts list, and the current one even if they do not.
+func (s *Site) vswitchOptions(ctx context.Context, currentID string) ([]page.Option, error) {
+	all, err := s.Store.VSwitches(ctx, "")
+	options := []page.Option{{Name: "None"}}
+	for _, v := range all {
+		if v.MissingAt.IsZero() || v.ID == currentID {
+			options = append(options, page.Option{Value: v.ID, Name: vswitchTitle(v)})
+		}
+	}
+	return options, err
+}
+
+func vswitchTitle(v fleet.VSwitch) string { return v.Name + ", VLAN " + strconv.Itoa(v.VLAN) }
+
+func (s *Site) loadVSwitchPart(ctx context.Context, f frame) (page.Part, error) {
+	if f.Cluster.VSwitchID == "" {
+		return page.NewPart("cluster-vswitch", vswitchData{}, vswitchCard), nil
+	}
+	vswitch, err := s.Store.VSwitch(ctx, f.Cluster.VSwitchID)
+	if err != nil {
+		return page.Part{}, err
+	}
+
+	var outside, inside []string
+	for i := range f.nodes {
+		if n := &f.nodes[i]; n.VSwitchID == vswitch.ID {
+			inside = append(inside, n.ID)
+		} else {
+			outside = append(outside, n.ID)
+		}
+	}
+	d := vswitchData{Name: vswitchTitle(vswitch), Missing: !vswitch.MissingAt.IsZero(), Members: len(inside), Total: len(f.nodes)}
+	servers, err := s.loadServers(ctx, append(outside, inside...)[:min(d.Total, maxLines)])
+	for _, n := range servers {
+		d.Rows = append(d.Rows, vswitchRow{ID: n.ID, Name: n.Name, PrivateIP: n.Assignment.PrivateIP, Status: vswitchStatus(n, vswitch.ID)})
+	}
+	return page.NewPart("cluster-vswitch", d, vswitchCard), err
+}
+
+func vswitchStatus(n fleet.Server, vswitchID string) page.Status {
+	switch {
+	case n.Provider != fleet.HetznerRobot:
+		return page.Status{Label: "Not a dedicated server"}
+	case n.VSwitchID == vswitchID:
+		return page.Status{Tone: page.Ok, Label: "In it"}
+	case n.VSwitchID == "":
+		return page.Status{Tone: page.Attention, Label: "In none"}
+	}
+	return page.Status{Tone: page.Attention, Label: "In another"}
+}
