@@ -46,6 +46,7 @@ const (
 	CodeConfigRefused       Code = "config-refused"
 	CodeOtherMachine        Code = "other-machine"
 	CodeOtherTalos          Code = "other-talos"
+	CodeTalosTooOld         Code = "talos-too-old"
 	CodeTalosUnreachable    Code = "talos-silent"
 	CodeNotReady            Code = "not-ready"
 	CodeNoControlPlane      Code = "no-control-plane"
@@ -90,6 +91,7 @@ var codeDescriptions = map[Code]string{
 	CodeConfigRefused:       "Talos does not take its config",
 	CodeOtherMachine:        "another machine answers at its address",
 	CodeOtherTalos:          "it runs another Talos than was installed",
+	CodeTalosTooOld:         "a node's Talos is too old for this Kubernetes",
 	CodeTalosUnreachable:    "Talos does not answer",
 	CodeNotReady:            "its node does not become Ready",
 	CodeNoControlPlane:      "no control plane of the cluster answers",

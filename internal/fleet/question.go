@@ -13,6 +13,26 @@ type Question struct {
 	Disks      []QuestionDisk `json:"Disks,omitempty"`   // the disks concerned, or the candidates
 	Answers    []string       `json:"Answers,omitempty"` // accepted answers; if empty, any answer is accepted
 	RequireAll bool           `json:"All,omitempty"`     // the answer must list all of Answers
+
+	// A question with Choices can be shown without Text. Earlier releases stored none of these fields.
+	Choices  []QuestionChoice `json:"Choices,omitempty"` // one for each answer, the gentlest first
+	Detail   string           `json:"Detail,omitempty"`  // the sentences of Text that explain the situation
+	Pods     []QuestionPod    `json:"Pods,omitempty"`    // the pods that cannot leave
+	FailedID string           `json:"Failed,omitempty"`  // the child operation whose failure caused the question
+}
+
+// QuestionChoice explains an answer.
+type QuestionChoice struct {
+	Answer  string `json:"Answer"`
+	Label   string `json:"Label"`   // of its button
+	Meaning string `json:"Meaning"` // whole sentences
+}
+
+// QuestionPod is a pod that a Question is about.
+type QuestionPod struct {
+	Name    string `json:"Name"` // namespace/name
+	Reason  string `json:"Reason"`
+	Command string `json:"Command,omitempty"` // edits the disruption budget that blocks it
 }
 
 // QuestionDisk is a disk that a Question is about.
@@ -25,6 +45,27 @@ type QuestionDisk struct {
 
 // IsDiskChoice reports whether the question asks to pick one disk, as opposed to confirming the loss of data.
 func (q *Question) IsDiskChoice() bool { return len(q.Disks) > 0 && !q.RequireAll }
+
+// DestroysData reports whether confirming the question overwrites a disk that holds data.
+func (q *Question) DestroysData() bool { return slices.ContainsFunc(q.Disks, QuestionDisk.HoldsData) }
+
+// HoldsData reports whether the disk is overwritten, and has more on it than a Talos without a machine config and without
+// volumes. A wipe leaves such a Talos behind.
+func (d QuestionDisk) HoldsData() bool {
+	t := d.Disk.Talos
+	if t == nil || t.Encrypted || t.Unreadable || t.NoClusterName || t.Cluster+t.ClusterID != "" || len(d.Disk.Partitions) == 0 {
+		return d.LosesData
+	}
+	return d.LosesData && slices.ContainsFunc(d.Disk.Partitions, func(p Partition) bool {
+		switch p.Label {
+		case "EFI", "BIOS", "BOOT", "META", "STATE":
+			return !slices.Contains([]string{"", "vfat", "xfs"}, p.FSType)
+		case "EPHEMERAL":
+			return p.FSType != ""
+		}
+		return true
+	})
+}
 
 // Bulk answers, which answer the same question for several servers at once. Neither loses data: that always needs the disk's
 // serial number, one server at a time.

@@ -51,3 +51,26 @@ func TestABulkAnswerLosesNoData(t *testing.T) {
 		t.Error("a question that an earlier release asked, without facts, takes a word for all")
 	}
 }
+
+func TestAWipedTalosHoldsNoData(t *testing.T) {
+	system := []fleet.Partition{{Label: "EFI", FSType: "vfat"}, {Label: "META"}, {Label: "STATE", FSType: "xfs"}}
+	for _, tc := range []struct {
+		why   string
+		talos *fleet.ExistingTalos
+		more  fleet.Partition
+		want  bool
+	}{
+		{"wiped", &fleet.ExistingTalos{}, fleet.Partition{Label: "EPHEMERAL"}, false},
+		{"only STATE was wiped", &fleet.ExistingTalos{}, fleet.Partition{Label: "EPHEMERAL", FSType: "xfs"}, true},
+		{"a user volume stayed", &fleet.ExistingTalos{}, fleet.Partition{Label: "u-db", FSType: "xfs"}, true},
+		{"a member of an array", &fleet.ExistingTalos{}, fleet.Partition{Label: "BOOT", FSType: "linux_raid_member"}, true},
+		{"a node", &fleet.ExistingTalos{Cluster: "prod"}, fleet.Partition{Label: "BIOS"}, true},
+		{"encrypted", &fleet.ExistingTalos{Encrypted: true}, fleet.Partition{Label: "BIOS"}, true},
+		{"another system", nil, fleet.Partition{Label: "BIOS"}, true},
+	} {
+		d := fleet.QuestionDisk{LosesData: true, Disk: fleet.Disk{Talos: tc.talos, Partitions: append([]fleet.Partition{tc.more}, system...)}}
+		if got := d.HoldsData(); got != tc.want {
+			t.Errorf("%s: holds data: %t", tc.why, got)
+		}
+	}
+}

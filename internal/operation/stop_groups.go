@@ -12,7 +12,7 @@ import (
 )
 
 // Neighbouring servers often stop for the same reason: a missing image, a closed network, the same choice of two disks.
-// Operations of one kind are grouped if they stopped at the same step for the same cause or ask the same question, so that a
+// Operations of one kind are grouped if they stopped for the same cause or ask the same question, so that a
 // person can handle them together. An answer that would lose data is never applied to a whole group.
 
 // StopGroup is a set of operations, oldest first, that wait for a person for the same reason.
@@ -111,7 +111,7 @@ func (r *Runner) StopGroupOf(ctx context.Context, id string) (StopGroup, error) 
 // wordWithDigit matches the parts of an error text that differ between servers: addresses, disks, sizes, times.
 var wordWithDigit = regexp.MustCompile(`[^\s]*[0-9][^\s]*`)
 
-// stopGroupKey returns the same key for operations that failed with the same cause code or ask for the same type of answer.
+// stopGroupKey returns the same key for operations that failed with the same cause code, at any step, or ask for the same type of answer.
 // Failures without a code, such as an earlier release left, are compared by their text with the server-specific parts removed.
 func stopGroupKey(op fleet.Operation, serverNames ...string) string {
 	prefix := fmt.Sprint(op.Kind, op.State, op.Step)
@@ -119,7 +119,7 @@ func stopGroupKey(op fleet.Operation, serverNames ...string) string {
 	case op.State == fleet.Asking:
 		return fmt.Sprint(prefix, q.BulkAnswer(), q.IsDiskChoice(), q.RequireAll, len(q.Disks) > 0)
 	case op.Cause.Code != "":
-		return fmt.Sprint(prefix, op.Cause.Code)
+		return fmt.Sprint(op.Kind, op.State, op.Cause.Code)
 	}
 	text := op.Error
 	for _, name := range serverNames {

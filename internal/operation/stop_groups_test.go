@@ -7,7 +7,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// Server-specific details in a reason do not split a group. A different step or cause does.
+// Server-specific details in a reason do not split a group. A different cause does, and so does a different step if the cause is unknown.
 func TestStoppedOperationsAreGroupedByCause(t *testing.T) {
 	failed := func(step, text string) fleet.Operation {
 		return fleet.Operation{Kind: verb.Install.Kind, State: fleet.Failed, Step: step, Error: text}
@@ -37,7 +37,7 @@ func TestStoppedOperationsAreGroupedByCause(t *testing.T) {
 	}
 
 	one := stopGroupKey(caused("reach the rescue system", fleet.CodeRescueUnreachable, "waited 20 min"))
-	if one != stopGroupKey(caused("reach the rescue system", fleet.CodeRescueUnreachable, "it did not come after 2 resets")) || one == stopGroupKey(caused("reach the rescue system", fleet.CodeHostKey, "waited 20 min")) {
+	if one != stopGroupKey(caused("boot the rescue system", fleet.CodeRescueUnreachable, "it did not come after 2 resets")) || one == stopGroupKey(caused("reach the rescue system", fleet.CodeHostKey, "waited 20 min")) {
 		t.Error("what has a cause is not told apart by it")
 	}
 }

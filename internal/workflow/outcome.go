@@ -15,6 +15,8 @@ type Pause struct {
 	interval time.Duration
 	until    time.Time
 	timeout  time.Duration
+	attempts int           // how often the timeout may expire
+	rest     time.Duration // between two attempts
 	note     string
 	advice   fleet.Advice
 	cause    fleet.Cause
@@ -34,6 +36,13 @@ func WaitUntil(reason string, at time.Time) *Pause { return &Pause{reason: reaso
 func (p *Pause) WithTimeout(d time.Duration) *Pause {
 	c := *p
 	c.timeout = d
+	return &c
+}
+
+// WithAttempts makes the step start its wait again after the timeout, until it has waited n times. It rests between two attempts.
+func (p *Pause) WithAttempts(n int, rest time.Duration) *Pause {
+	c := *p
+	c.attempts, c.rest = n, rest
 	return &c
 }
 
@@ -110,7 +119,8 @@ func RetryCounted(err error, after time.Duration, next, total int) error {
 
 // stepState is the engine's own state for the current step. It is stored among the operation's values.
 type stepState struct {
-	Errors          int                  `json:"errors,omitempty"` // consecutive failed attempts
+	Errors          int                  `json:"errors,omitempty"`   // consecutive failed attempts
+	Timeouts        int                  `json:"timeouts,omitempty"` // expired waits; see Pause.WithAttempts
 	WaitingSince    time.Time            `json:"waiting,omitzero"`
 	TimeoutSince    time.Time            `json:"limited,omitzero"` // zero if the last wait had no timeout
 	SameReasonSince time.Time            `json:"same,omitzero"`
@@ -220,7 +230,7 @@ func (p *Pause) toOutcome(state stepState, now time.Time, interval func(requeste
 		state.TimeoutSince = now
 	}
 	if p.timeout > 0 && now.Sub(state.TimeoutSince) >= p.timeout {
-		return failedOutcome(fleet.Errorf(fleet.Unavailable, "waited %s for %s", fleet.FormatDuration(p.timeout), p.reason).WithHint("%s", p.advice).WithCause(p.cause))
+		return p.timeoutOutcome(state, now)
 	}
 	if state.SameReasonSince.IsZero() {
 		state.SameReasonSince = now
@@ -233,6 +243,18 @@ func (p *Pause) toOutcome(state stepState, now time.Time, interval func(requeste
 		until = now.Add(max(interval(p.interval, now.Sub(state.SameReasonSince)), minWait))
 	}
 	return outcome{state: fleet.Waiting, until: until, waitingFor: p.describe(), stepState: state}
+}
+
+// timeoutOutcome fails the step, or schedules its next attempt.
+func (p *Pause) timeoutOutcome(state stepState, now time.Time) outcome {
+	out := failedOutcome(fleet.Errorf(fleet.Unavailable, "waited %s for %s", fleet.FormatDuration(p.timeout), p.reason).WithHint("%s", p.advice).WithCause(p.cause))
+	if state.Timeouts++; state.Timeouts >= p.attempts {
+		return out
+	}
+	state.TimeoutSince, state.SameReasonSince = time.Time{}, now
+	out.state, out.until, out.stepState = fleet.Waiting, now.Add(max(p.rest, minWait)), state
+	out.waitingFor = fmt.Sprintf("attempt %d of %d", state.Timeouts+1, p.attempts)
+	return out
 }
 
 // describe returns the wait's reason and note.

@@ -50,6 +50,15 @@ func TestDecide(t *testing.T) {
 			memo: stepState{WaitingSince: now.Add(-time.Hour), TimeoutSince: now.Add(-time.Minute)}, state: fleet.Failed,
 		},
 		{
+			reason: "a wait with attempts left rests and starts again", err: Wait("Robot", time.Second).WithTimeout(time.Minute).WithAttempts(3, time.Hour),
+			memo: stepState{Timeouts: 1, WaitingSince: now, TimeoutSince: now.Add(-time.Minute)}, state: fleet.Waiting, after: time.Hour, what: "attempt 3 of 3",
+			then: stepState{Timeouts: 2, WaitingSince: now},
+		},
+		{
+			reason: "its last attempt fails", err: Wait("Robot", time.Second).WithTimeout(time.Minute).WithAttempts(3, time.Hour),
+			memo: stepState{Timeouts: 2, WaitingSince: now, TimeoutSince: now.Add(-time.Minute)}, state: fleet.Failed,
+		},
+		{
 			reason: "two hours in a queue without a limit do not count", err: Wait("a node", time.Second).WithTimeout(time.Hour),
 			memo: stepState{WaitingSince: now.Add(-2 * time.Hour)}, state: fleet.Waiting, after: time.Second, what: "a node",
 			then: stepState{WaitingSince: now.Add(-2 * time.Hour), TimeoutSince: now},

@@ -210,7 +210,7 @@ func (o *Operations) postponeReset(ctx context.Context, run *workflow.Run, s fle
 		esc.history.NotBefore = until
 		return esc.describeNext(until), esc.save(ctx, esc.history)
 	}
-	err = o.WaitIfBusy(err, "server "+s.Name+" to be free")
+	err = o.waitForProvider(err, s)
 	if pause, ok := errors.AsType[*workflow.Pause](err); ok && esc.hasDeadline { // the time waited so far does not count as busy time
 		err = pause.WithTimeout(o.pauseTimeoutAfter(run, o.nextResetTime(s, esc), operation.BusyTimeout))
 	}

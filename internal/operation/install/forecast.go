@@ -40,9 +40,10 @@ type installJob struct {
 	clusterID      string
 	provider       fleet.Provider
 	costs          []provider.RescueCost
-	alreadyRunning bool // it uses budgets but is not listed in the plan
-	startPhase     int  // an index into Phases
-	manualBoot     bool // a person must boot its rescue system
+	alreadyRunning bool      // it uses budgets but is not listed in the plan
+	startPhase     int       // an index into Phases
+	notBefore      time.Time // a running install waits until then, usually for its account's budget
+	manualBoot     bool      // a person must boot its rescue system
 	kexec          bool
 	cannotKexec    bool
 	// maintenance is set if Talos answers in maintenance mode. It gets its config and installs itself.
@@ -145,7 +146,7 @@ func newSimulation(in *forecastInput) *simulation {
 		sim.installs = append(sim.installs, inst)
 		if len(inst.Problems) == 0 {
 			inst.Start = in.at
-			sim.schedule(in.at, inst)
+			sim.schedule(in.at.Add(max(0, j.notBefore.Sub(in.at))), inst)
 		}
 	}
 	return sim

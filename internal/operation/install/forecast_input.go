@@ -2,7 +2,9 @@ package install
 
 import (
 	"context"
+	"encoding/json"
 	"slices"
+	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/provider"
@@ -105,6 +107,9 @@ func (o *Operations) addActiveInstalls(ctx context.Context, in *forecastInput) e
 			return err
 		}
 		j.alreadyRunning, j.startPhase = true, verb.InstallPhaseIndex(op.Step)
+		if j.notBefore, err = o.nextProgressTime(ctx, op); err != nil {
+			return err
+		}
 		if op.Step == stepReach || op.Step == "read the facts" { // the restart was already requested
 			for i := range j.costs {
 				j.costs[i].RestartCalls = 0
@@ -114,6 +119,28 @@ func (o *Operations) addActiveInstalls(ctx context.Context, in *forecastInput) e
 	}
 
 	return nil
+}
+
+// nextProgressTime returns the earliest time at which a running install can advance, or the zero time. An install whose next
+// restart has to wait for the budget keeps polling meanwhile, so its next check does not tell.
+func (o *Operations) nextProgressTime(ctx context.Context, op fleet.Operation) (time.Time, error) {
+	if op.State != fleet.Waiting {
+		return time.Time{}, nil
+	}
+	var boot rescueState
+	if op.Step == stepReach {
+		data, err := o.Store.OperationValue(ctx, op.ID, rescueStateKey)
+		if err == nil && len(data) > 0 {
+			err = json.Unmarshal(data, &boot)
+		}
+		if err != nil {
+			return time.Time{}, err
+		}
+	}
+	if boot.Resets.NotBefore.After(op.WaitUntil) {
+		return boot.Resets.NotBefore, nil
+	}
+	return op.WaitUntil, nil
 }
 
 // activeBootMethod derives a running install's boot method from its steps.

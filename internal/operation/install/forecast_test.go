@@ -175,6 +175,15 @@ func TestInstallsWaitForRestartsInTheirOrder(t *testing.T) {
 	}
 }
 
+// An install that waits for its next restart has already passed the phase that draws from the budget.
+func TestARunningInstallEndsAfterItsWait(t *testing.T) {
+	in, refill := newForecastInput(), start.Add(50*time.Minute)
+	in.add(installJob{PlannedInstall: PlannedInstall{Server: "cp-1", Role: fleet.ControlPlane}, clusterID: "c", provider: fleet.HetznerRobot, startPhase: rescueIndex, notBefore: refill}, 0)
+	if end := in.forecast().End; !end.After(refill) {
+		t.Errorf("it ends after %s", end.Sub(start))
+	}
+}
+
 func TestControlPlanesFirstIsShorterWhenBudgetsAreLow(t *testing.T) {
 	in := newForecastInput(append(numberedNames("w", 50), "cp-1")...)
 	alternatives := in.alternatives(in.forecast())

@@ -190,7 +190,7 @@ func (o *Operations) armRescue(ctx context.Context, run *workflow.Run, s fleet.S
 	}
 	replaced, err := driver.ArmRescue(ctx, s.ProviderID, o.Key.PublicKey())
 	if err != nil {
-		return boot, o.WaitIfBusy(err, "server "+s.Name+" to be free")
+		return boot, o.waitForProvider(err, s)
 	}
 	if replaced != "" {
 		run.Warn(ctx, "armed before was %s: it was taken away", replaced)
@@ -229,7 +229,7 @@ func (o *Operations) bootRescue(ctx context.Context, run *workflow.Run) error {
 	}
 	offered, err := driver.AvailableResets(ctx, s.ProviderID)
 	if err != nil {
-		return o.WaitIfBusy(err, "server "+s.Name+" to be free")
+		return o.waitForProvider(err, s)
 	}
 	if len(boot.RunningHostKeys) > 0 {
 		err := o.resetIntoRescue(ctx, run, s, driver, boot, resetHistory{}.withAttempt(operation.SSHReboot, o.Now(), offered))

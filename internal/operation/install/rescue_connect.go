@@ -37,7 +37,7 @@ func (o *Operations) refreshAddresses(ctx context.Context, run *workflow.Run, s 
 	}
 	listed, err := driver.Server(ctx, s.ProviderID)
 	if err != nil || listed.IPv4 == s.IPv4 && listed.IPv6Net == s.IPv6Net {
-		return s, o.WaitIfBusy(err, "server "+s.Name+" to be free")
+		return s, o.waitForProvider(err, s)
 	}
 
 	moved := s

@@ -46,7 +46,7 @@ func (o *Operations) resetIntoRescue(ctx context.Context, run *workflow.Run, s f
 	if err := run.Set(ctx, rescueStateKey, boot); err != nil {
 		return err
 	}
-	return o.WaitIfBusy(err, "server "+s.Name+" to be free")
+	return o.waitForProvider(err, s)
 }
 
 // isStillArmed reports whether the armed rescue system can be relied on. Another boot may have used it up.

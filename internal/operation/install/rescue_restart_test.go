@@ -235,11 +235,11 @@ func TestObstaclesToARestartAreReported(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			l := operationtest.New(t).WithExactPolling()
 			l.CreateCluster(t, nil, []string{"worker-1"})
-			l.Sim.Cloud.LockServer(l.Machine(t, "worker-1"), "migrating", 2*time.Minute)
+			l.Sim.Cloud.LockServer(l.Machine(t, "worker-1"), "migrating", operation.BusyTimeout+10*time.Minute)
 			l.StartEngine(t, workflow.Options{})
 			op := l.StartRescue(t, "worker-1")
 			l.WaitForReason(t, op.ID, "server worker-1 to be free")
-			l.WaitSuccess(t, op.ID)
+			wantLogInOrder(t, l, l.WaitSuccess(t, op.ID), "attempt 2 of 3", "rescue system answers")
 		})
 	})
 	t.Run("Hetzner works on it while its rescue system does not come", func(t *testing.T) {

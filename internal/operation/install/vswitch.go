@@ -197,7 +197,8 @@ func (o *Operations) moveBatch(ctx context.Context, run *workflow.Run, s fleet.S
 	}
 	if fleet.KindOf(err) == fleet.Conflict {
 		err = workflow.Wait(fmt.Sprintf("Robot to move %s (%v)", describeMoves(all), err), o.Paced(vswitchPollInterval)).
-			WithTimeout(o.Paced(operation.BusyTimeout)).WithCause(fleet.Cause{Code: fleet.CodeBusy}).WithHint("%s", fleet.AdviceOf(err))
+			WithTimeout(o.Paced(operation.BusyTimeout)).WithAttempts(busyAttempts, o.Paced(busyRest)).
+			WithCause(fleet.Cause{Code: fleet.CodeBusy}).WithHint("%s", fleet.AdviceOf(err))
 	}
 	return false, err
 }

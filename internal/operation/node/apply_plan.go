@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -59,7 +60,7 @@ func (o *Operations) planApply(ctx context.Context, req operation.Request) (plan
 		return plan, err
 	}
 	if plan.NodeDiff, err = o.layers.DiffNode(ctx, req.Server, running, version.Tag, trialChanges...); err != nil {
-		return plan, err
+		return plan, cmp.Or(checkTalosNotBehind(req.Server, version.Tag, req.Cluster, req.Cluster.NextKubernetes()), err)
 	}
 	if plan.runsWanted = plan.Diff.Empty(); !plan.runsWanted {
 		if plan.components, err = changedComponents(running, plan.Wanted); err != nil {

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/rollout"
 	"github.com/talos-manager/talos-manager/internal/talos"
+	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -251,21 +253,46 @@ func podNames(all []kube.DrainPod) (names []string) {
 
 // stuckPodsQuestion explains which pods cannot be evicted, why, and who can change that.
 func stuckPodsQuestion(req operation.Request, stuck []kube.DrainPod) fleet.Question {
+	node := req.Server.Hostname()
 	q := fleet.Question{
-		Title:   fmt.Sprintf("What is to become of the pods that cannot leave node %s?", req.Server.Hostname()),
+		Title:   fmt.Sprintf("%d pods cannot leave node %s. What should happen to them?", len(stuck), node),
 		Answers: []string{answerWait, answerLeave, answerGiveUp},
+		Choices: stuckPodsChoices(req),
 	}
-	text := []string{q.Title, "These are stuck: " + formatPodsWithReasons(stuck) + "."}
+	if len(stuck) == 1 {
+		q.Title = fmt.Sprintf("1 pod cannot leave node %s. What should happen to it?", node)
+	}
+
+	budgetCommand := ""
 	for _, pod := range stuck {
+		entry := fleet.QuestionPod{Name: pod.String(), Reason: pod.SkipReason + pod.BlockReason}
 		if pod.Budget != "" {
-			text = append(text, fmt.Sprintf("Whoever runs them can start more of them, or change the budget: kubectl -n %s edit pdb %s.", pod.Namespace, pod.Budget))
-			break
+			entry.Command = fmt.Sprintf("kubectl -n %s edit pdb %s", pod.Namespace, pod.Budget)
 		}
+		q.Pods, budgetCommand = append(q.Pods, entry), cmp.Or(budgetCommand, entry.Command)
+	}
+
+	text := []string{q.Title, "These are stuck: " + formatPodsWithReasons(stuck) + "."}
+	if budgetCommand != "" {
+		text = append(text, "Start more replicas, or change the budget: "+budgetCommand+".")
 	}
 	q.Text = strings.Join(append(text, fmt.Sprintf(
 		"Answer %s to look again for %s; %s to let them run until the node stops them; %s to end this here: then the node takes pods again.",
 		answerWait, fleet.FormatDuration(blockedTimeout), answerLeave, answerGiveUp)), " ")
 	return q
+}
+
+func stuckPodsChoices(req operation.Request) []fleet.QuestionChoice {
+	node := req.Server.Hostname()
+	leave := "These pods run until " + node + " stops. They are down until they can start again."
+	if req.Kind == verb.Drain.Kind {
+		leave = "These pods keep running on " + node + ", which takes no new pods."
+	}
+	return []fleet.QuestionChoice{
+		{Answer: answerWait, Label: "Wait for " + fleet.FormatDuration(blockedTimeout), Meaning: "Each pod leaves as soon as it can. If one still cannot, you are asked again."},
+		{Answer: answerGiveUp, Label: "Do not continue", Meaning: fmt.Sprintf("The %s ends here, and %s takes pods again. You can retry later.", verb.ByKind(req.Kind).Noun, node)},
+		{Answer: answerLeave, Label: "Continue anyway", Meaning: leave},
+	}
 }
 
 const maxPodsListed = 5

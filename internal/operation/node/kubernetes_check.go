@@ -80,10 +80,14 @@ func (o *Operations) checkKubernetesCompatible(ctx context.Context, req operatio
 	if err := o.layers.CheckKubernetesUpgrade(ctx, req.Cluster, servers, u.To); err != nil {
 		return err
 	}
+	outdated := slices.DeleteFunc(slices.Clone(servers), func(s fleet.Server) bool { return checkTalosNotBehind(s, s.TalosVersion, req.Cluster, u.To) == nil })
+	if len(outdated) == 1 { // several are upgraded by a roll-out, as advised below
+		return checkTalosNotBehind(outdated[0], outdated[0].TalosVersion, req.Cluster, u.To)
+	}
 	for _, s := range servers {
 		if s.TalosVersion != "" && machineconfig.CheckTalosVersion(s.TalosVersion) == nil {
 			if err := machineconfig.CheckVersions(s.TalosVersion, u.To); err != nil {
-				return fleet.Errorf(fleet.Refused, "server %s: %w", s.Name, err).WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).
+				return fleet.Errorf(fleet.Refused, "server %s: %w", s.Name, err).WithCause(fleet.Cause{Code: fleet.CodeTalosTooOld}).
 					WithHint("upgrade Talos first: %s", fleet.Command(verb.UpgradeCluster.Command(), req.Cluster.Name))
 			}
 		}
@@ -96,6 +100,16 @@ func (o *Operations) checkKubernetesCompatible(ctx context.Context, req operatio
 		}
 	}
 	return nil
+}
+
+// checkTalosNotBehind refuses a node that needs its cluster's Talos to run a Kubernetes version, e.g. after a rollback.
+func checkTalosNotBehind(s fleet.Server, running string, c fleet.Cluster, kubernetes string) error {
+	err := machineconfig.CheckVersions(running, kubernetes)
+	if err == nil || running == "" || !machineconfig.IsOlder(running, c.NextTalos()) || machineconfig.CheckVersions(c.NextTalos(), kubernetes) != nil {
+		return nil
+	}
+	return fleet.Errorf(fleet.Refused, "server %s: %w", s.Name, err).WithCause(fleet.Cause{Code: fleet.CodeTalosTooOld, Servers: []string{s.Name}}).
+		WithHint("upgrade Talos first: %s", fleet.Command(verb.Upgrade.Command(), s.Name))
 }
 
 // checkNoPinnedImages refuses settings that would keep a Kubernetes component at another version.

@@ -150,6 +150,12 @@ func TestTalosAndKubernetesAreUpgradedInOneRequest(t *testing.T) {
 				t.Errorf("%s is %s", component, version)
 			}
 		}
+
+		if err := l.Store.SetNodeVersions(t.Context(), l.Server(t, "control-plane-1").ID, "v1.13.9", "v1.36.3"); err != nil {
+			t.Fatal(err)
+		}
+		_, err = l.Ops.Start(t.Context(), "test", verb.Kubernetes.Kind, "prod", []byte(`{"to": "v1.37.0", "yes": true}`))
+		operationtest.WantError(t, "a node that was rolled back", err, "too new", "server upgrade control-plane-1")
 	})
 }
 

@@ -225,6 +225,9 @@ func rebootWithPods(t *testing.T, l *operationtest.Lab) (id string) {
 	asks("To go on, answer worker-1")
 	answer("worker-1")
 	asks("pod default/kept", "kubectl -n default edit pdb kept", "Answer wait")
+	if q := l.Wait(t, id, 30*time.Second).Question; len(q.Pods) != 1 || q.Pods[0].Command != "kubectl -n default edit pdb kept" || len(q.Choices) != len(q.Answers) {
+		t.Errorf("it lists the pods %+v and the choices %+v", q.Pods, q.Choices)
+	}
 	answer("give-up")
 	if op := l.Wait(t, id, 30*time.Second); op.State != fleet.Failed || op.Cause.Code != fleet.CodePods {
 		t.Errorf("given up, it is %s: %s", op.State, op.Error)

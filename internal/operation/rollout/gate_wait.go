@@ -137,11 +137,16 @@ func (sc *scheduler) handleGateTimeout(ctx context.Context, result GateResult) e
 }
 
 func (sc *scheduler) gateQuestion(result GateResult) fleet.Question {
-	q := fleet.Question{Title: fmt.Sprintf("How to go on, while gate %s says no?", result.Gate.Name), Answers: []string{answerRetry, answerSkip, answerStop}}
-	text := []string{q.Title, fmt.Sprintf("It wants that %s.", result.Gate.Description()), fleet.AsSentence("It saw: " + result.Detail)}
-	if pending := sc.state.IndexesWithStatus(NodePending); len(pending) > 0 {
-		text = append(text, fmt.Sprintf("These have not begun: %s.", fleet.JoinTruncated(sc.state.Names(pending), maxNamesInSentence)))
+	timeout := fleet.FormatDuration(result.Gate.Timeout)
+	q := fleet.Question{
+		Title: fmt.Sprintf("How to go on, while gate %s says no?", result.Gate.Name), Answers: []string{answerRetry, answerSkip, answerStop},
+		Detail: fmt.Sprintf("It wants that %s. %s%s", result.Gate.Description(), fleet.AsSentence("It saw: "+result.Detail), sc.describePending()),
+		Choices: []fleet.QuestionChoice{
+			{Answer: answerRetry, Label: "Wait for " + timeout, Meaning: "The roll-out continues when the gate passes. If it still fails, you are asked again."},
+			stopChoice,
+			{Answer: answerSkip, Label: "Continue without this gate", Meaning: "It is not checked again during this roll-out."},
+		},
 	}
-	q.Text = strings.Join(append(text, fmt.Sprintf("Answer %s to wait for it for another %s; %s to go on without this gate; %s to end this here.", answerRetry, fleet.FormatDuration(result.Gate.Timeout), answerSkip, answerStop)), " ")
+	q.Text = fmt.Sprintf("%s %s Answer %s to wait for it for another %s; %s to go on without this gate; %s to end this here.", q.Title, q.Detail, answerRetry, timeout, answerSkip, answerStop)
 	return q
 }

@@ -271,16 +271,33 @@ func (sc *scheduler) handleFailedNode(ctx context.Context, n *Node) error {
 }
 
 func (sc *scheduler) failedNodeQuestion(ctx context.Context, n *Node) fleet.Question {
-	q := fleet.Question{Title: fmt.Sprintf("How to go on after %s?", n.Name), Answers: []string{answerRetry, answerSkip, answerStop}}
-	text := []string{q.Title, fleet.AsSentence(n.Reason)}
+	q := fleet.Question{
+		Title: fmt.Sprintf("How to go on after %s?", n.Name), Answers: []string{answerRetry, answerSkip, answerStop},
+		Detail: fleet.AsSentence(n.Reason) + sc.describePending(), FailedID: n.OperationID,
+		Choices: []fleet.QuestionChoice{
+			{Answer: answerRetry, Label: "Try " + n.Name + " again", Meaning: "If it works this time, the roll-out continues."},
+			stopChoice,
+			{Answer: answerSkip, Label: "Leave out " + n.Name, Meaning: "It stays as it is now, and the roll-out continues. Other nodes may fail in the same way."},
+		},
+	}
+	hint := ""
 	if op, err := sc.c.ops.Store.Operation(ctx, n.OperationID); err == nil && op.Hint != "" {
-		text = append(text, fleet.AsSentence(op.Hint))
+		hint = " " + fleet.AsSentence(op.Hint)
 	}
-	if pending := sc.state.IndexesWithStatus(NodePending); len(pending) > 0 {
-		text = append(text, fmt.Sprintf("These have not begun: %s.", fleet.JoinTruncated(sc.state.Names(pending), maxNamesInSentence)))
-	}
-	q.Text = strings.Join(append(text, fmt.Sprintf("Answer %s to try %s again; %s to go on with the others; %s to end this here.", answerRetry, n.Name, answerSkip, answerStop)), " ")
+	q.Text = fmt.Sprintf("%s %s%s%s Answer %s to try %s again; %s to go on with the others; %s to end this here.",
+		q.Title, fleet.AsSentence(n.Reason), hint, sc.describePending(), answerRetry, n.Name, answerSkip, answerStop)
 	return q
+}
+
+var stopChoice = fleet.QuestionChoice{Answer: answerStop, Label: "Stop here", Meaning: "No other node is changed. You can continue later."}
+
+// describePending returns a sentence that names the nodes that have not started, with a leading space, or "".
+func (sc *scheduler) describePending() string {
+	pending := sc.state.IndexesWithStatus(NodePending)
+	if len(pending) == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" These have not begun: %s.", fleet.JoinTruncated(sc.state.Names(pending), maxNamesInSentence))
 }
 
 // stop ends a roll-out that a person asked to stop after its active nodes.
