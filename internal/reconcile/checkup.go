@@ -28,6 +28,8 @@ type checkupState struct {
 	earliest time.Time // lower bound for next when RequestCheckup brings it forward
 	// turnedUrgent holds the faults that were urgent for the first time in the last check.
 	turnedUrgent []fleet.Fault
+
+	startedAt time.Time // of the last check
 }
 
 // CheckClusters runs the checks of "cluster health" on each running cluster that is due, and records which faults began and
@@ -46,6 +48,11 @@ func (r *Reconciler) CheckClusters(ctx context.Context) error {
 	}
 	wg.Wait()
 	return errors.Join(errs...)
+}
+
+// LastCheckupAt returns when this replica's last complete check of a cluster began, or the zero time.
+func (r *Reconciler) LastCheckupAt(clusterID string) time.Time {
+	return r.lastCheckup(clusterID).startedAt
 }
 
 func (r *Reconciler) lastCheckup(clusterID string) checkupState {
@@ -126,7 +133,7 @@ func (r *Reconciler) checkCluster(ctx context.Context, c fleet.Cluster) error {
 
 func (r *Reconciler) scheduleNextCheckup(clusterID string, at time.Time, nodes int, recheckSoon bool, turnedUrgent []fleet.Fault) {
 	cost := time.Duration(nodes) * checkupPerNode
-	state := checkupState{next: at.Add(max(checkupInterval, cost)), earliest: at.Add(cost), turnedUrgent: turnedUrgent}
+	state := checkupState{next: at.Add(max(checkupInterval, cost)), earliest: at.Add(cost), turnedUrgent: turnedUrgent, startedAt: at}
 	if recheckSoon {
 		state.next = at.Add(max(fastCheckupInterval, cost))
 	}

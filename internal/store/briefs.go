@@ -20,12 +20,7 @@ type ServerBrief struct {
 	Hostname            string // of its node
 	ClusterID           string
 	Role                fleet.Role
-	Draft               bool   // its assignment is a draft
-	UUID                string // the override in META, or else the board's; "" before its facts are read
-	HasFacts            bool
-	DriftedFields       int // see fleet.Server
-	DriftedSince        time.Time
-	PendingReboot       fleet.PendingReboot
+	Draft               bool // its assignment is a draft
 	Cores               int
 	MemoryBytes         int64
 	DiskBytes           int64 // of all its disks
@@ -58,14 +53,9 @@ func briefColumns(v *ServerBrief) columns {
 		{"cluster_id", nullStringAdapter{&v.ClusterID}},
 		{"role", &v.Role},
 		{"draft", &v.Draft},
-		{nodeUUIDSQL, &v.UUID},
-		{"facts <> ''", &v.HasFacts},
 		{"cores", &v.Cores},
 		{"memory_bytes", &v.MemoryBytes},
 		{"disk_bytes", &v.DiskBytes},
-		{ifNodeSQL("differs", "0"), &v.DriftedFields},
-		{"differs_since", timeAdapter{&v.DriftedSince}},
-		{ifNodeSQL("waits", "''"), jsonAdapter{&v.PendingReboot}},
 	}
 }
 

@@ -25,12 +25,12 @@ func TestServerBriefs(t *testing.T) {
 		must(s.SyncServers(ctx, account.ID, list[:1], nil, noon.Add(time.Hour)))(t)
 
 		all := must(s.ServerBriefs(ctx))(t)
-		if len(all) != 2 || all[0].Name != "a" || !all[0].Missing || all[0].HasFacts || all[0].ClusterID != "" {
+		if len(all) != 2 || all[0].Name != "a" || !all[0].Missing || all[0].ClusterID != "" {
 			t.Fatalf("briefs %+v", all)
 		}
 		want := store.ServerBrief{
 			ID: b.ID, AccountID: account.ID, Name: "b", Provider: b.Provider, Product: "cx23", Location: "fsn1", State: fleet.Known,
-			Hostname: "b", ClusterID: c.ID, Role: fleet.Worker, UUID: "ab", HasFacts: true, Cores: 8, MemoryBytes: 64, DiskBytes: 12,
+			Hostname: "b", ClusterID: c.ID, Role: fleet.Worker, Cores: 8, MemoryBytes: 64, DiskBytes: 12,
 		}
 		if !reflect.DeepEqual(all[1], want) {
 			t.Errorf("brief %+v, want %+v", all[1], want)

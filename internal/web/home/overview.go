@@ -51,7 +51,7 @@ func (s *Site) Overview(r *http.Request) (page.View, error) {
 	}
 
 	parts := []page.Part{
-		page.NewPart("overview-head", newHeading(d.Causes, d.All), overviewHead),
+		page.NewPart("overview-head", newHeading(d.Causes, d.All, s.oldestCheck(d.All)), overviewHead),
 		page.CausesPart(d.Causes, ""),
 		page.NewPart("overview-guide", d.Guide, guideCard),
 		page.NewPart("overview-active", d.Running, runningCard),

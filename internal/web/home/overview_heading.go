@@ -3,6 +3,7 @@ package home
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/talos-manager/talos-manager/internal/condition"
 	"github.com/talos-manager/talos-manager/internal/web/page"
@@ -11,10 +12,11 @@ import (
 // heading answers whether all is well.
 type heading struct {
 	Title   string
-	Summary string // whole sentences
+	Summary string    // whole sentences
+	Checked time.Time // the oldest of the clusters' last health checks; zero if unknown
 }
 
-func newHeading(causes []condition.Cause, clusters []clusterSummary) heading {
+func newHeading(causes []condition.Cause, clusters []clusterSummary, checked time.Time) heading {
 	healthy := 0
 	for _, c := range clusters {
 		if c.Status.Tone == page.Ok {
@@ -22,7 +24,7 @@ func newHeading(causes []condition.Cause, clusters []clusterSummary) heading {
 		}
 	}
 
-	h := heading{Title: headingTitle(causes, len(clusters), healthy)}
+	h := heading{Title: headingTitle(causes, len(clusters), healthy), Checked: checked}
 	switch {
 	case len(clusters) == 0:
 	case healthy == 0 || healthy == len(clusters):
@@ -31,6 +33,20 @@ func newHeading(causes []condition.Cause, clusters []clusterSummary) heading {
 		h.Summary = fmt.Sprintf("%d of %d clusters %s healthy.", healthy, len(clusters), page.Plural(healthy, "is", "are"))
 	}
 	return h
+}
+
+// oldestCheck returns the earliest of the running clusters' last health checks. It is zero if one has not been checked yet.
+func (s *Site) oldestCheck(clusters []clusterSummary) time.Time {
+	var times []time.Time
+	for _, c := range clusters {
+		if !c.cluster.BootstrappedAt.IsZero() {
+			times = append(times, s.Reconciler.LastCheckupAt(c.ID))
+		}
+	}
+	if len(times) == 0 {
+		return time.Time{}
+	}
+	return slices.MinFunc(times, time.Time.Compare)
 }
 
 // headingTitle says "All is well" only if every cluster is known to be healthy.
