@@ -2,7 +2,6 @@ package operation
 
 import (
 	"context"
-	"slices"
 	"sync"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -54,13 +53,4 @@ func (r *Runner) refreshEtcdView(ctx context.Context, req Request) (etcd.View, e
 		req.etcd.mu.Unlock()
 	}
 	return view, nil
-}
-
-// LeadsEtcd reports whether req.Server leads etcd. It reports false if that cannot be determined.
-func (r *Runner) LeadsEtcd(ctx context.Context, req Request) bool {
-	if !HasVote(req) {
-		return false
-	}
-	view, err := r.cachedEtcdView(ctx, req)
-	return err == nil && slices.ContainsFunc(view.Members, func(m etcd.Member) bool { return m.Leader && m.ServerID == req.Server.ID })
 }

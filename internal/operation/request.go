@@ -30,8 +30,8 @@ type NodePlan struct {
 
 // NodeStep describes what a roll-out would do to one node.
 type NodeStep struct {
-	ServerID, Summary   string
-	GoesDown, LeadsEtcd bool
+	ServerID, Summary string
+	GoesDown          bool
 }
 
 // UpdatePlan calls update with the plan that a dry run returns. It does nothing outside a dry run.

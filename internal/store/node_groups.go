@@ -1,7 +1,9 @@
 package store
 
 import (
+	"cmp"
 	"context"
+	"slices"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
@@ -40,4 +42,15 @@ func (s *Store) NodeGroups(ctx context.Context, smallCluster int) ([]NodeGroup, 
 				UNION ALL SELECT server_id FROM troubles WHERE until = 0)
 		THEN id ELSE '' END`, smallCluster)
 	return all, s.wrapError("count the nodes of clusters", err)
+}
+
+// NodesByLocation counts the nodes of a cluster for each role and location, workers first. Each Sample has only these two fields.
+func (s *Store) NodesByLocation(ctx context.Context, clusterID string) ([]NodeGroup, error) {
+	all, err := queryAll(ctx, s.reader, func(r row) (g NodeGroup, err error) {
+		return g, r.Scan(&g.Sample.Assignment.Role, &g.Sample.Location, &g.Count)
+	}, `SELECT role, location, COUNT(*) FROM servers WHERE cluster_id = $1 AND NOT draft AND `+isNodeSQL+` GROUP BY role, location`, clusterID)
+	slices.SortFunc(all, func(a, b NodeGroup) int {
+		return cmp.Or(cmp.Compare(b.Sample.Assignment.Role, a.Sample.Assignment.Role), cmp.Compare(a.Sample.Location, b.Sample.Location))
+	})
+	return all, s.wrapError("count the nodes of cluster "+clusterID, err)
 }

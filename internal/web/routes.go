@@ -1,6 +1,6 @@
 // Package web serves the pages. They are rendered on the server, work without JavaScript, and update live with it. This file
 // lists every route. Package page holds what all pages share, and packages progress and records hold views that several areas
-// use. Each area (servers, clusters, configs, installs, operations, settings, home) is its own package, with one file for each
+// use. Each area (servers, clusters, actions, configs, installs, operations, settings, home) is its own package, with one file for each
 // page's loader and handlers and a template beside it.
 //
 // The pages make no decisions about records or servers; manage, operation and reconcile do. They contain no inline scripts or
@@ -11,6 +11,7 @@ import (
 	"maps"
 	"net/http"
 
+	"github.com/talos-manager/talos-manager/internal/web/actions"
 	"github.com/talos-manager/talos-manager/internal/web/clusters"
 	"github.com/talos-manager/talos-manager/internal/web/configs"
 	"github.com/talos-manager/talos-manager/internal/web/home"
@@ -38,6 +39,7 @@ type site struct {
 	installs *installs.Site
 	ops      *operations.Site
 	settings *settings.Site
+	verbs    *actions.Site
 }
 
 func newSite(deps Deps) *site {
@@ -45,7 +47,7 @@ func newSite(deps Deps) *site {
 	ops := progress.New(r.Site, deps.Operations)
 	return &site{
 		Site: r, home: home.New(r, ops), servers: servers.New(r, ops), clusters: clusters.New(r, ops), configs: configs.New(r),
-		installs: installs.New(r, ops), ops: operations.New(r, ops), settings: settings.New(r),
+		installs: installs.New(r, ops), ops: operations.New(r, ops), settings: settings.New(r), verbs: actions.New(r),
 	}
 }
 
@@ -81,10 +83,6 @@ func (s *site) pages() map[string]page.Loader {
 
 		"/servers":                  s.servers.LoadServersPage,
 		"/servers/add":              s.installs.AddServerPage,
-		"/servers/assign":           s.servers.LoadBulkAssignPage,
-		"/servers/vswitch":          s.servers.LoadBulkVSwitchPage,
-		"/rescue":                   s.servers.LoadBulkRescuePage,
-		"/apply":                    s.servers.LoadBulkApplyPage,
 		"/servers/{ref}":            s.servers.LoadServerPage,
 		"/servers/{ref}/config":     s.servers.LoadMachineConfigPage,
 		"/servers/{ref}/inside":     s.servers.LoadInsidePage,
@@ -127,6 +125,11 @@ func (s *site) pages() map[string]page.Loader {
 		"/rules":                  s.configs.LoadRulesPage,
 		"/rules/{id}":             s.configs.LoadRulePage,
 	}
+	for path, load := range s.verbs.Pages() {
+		if all[path] == nil { // a page that an area writes by hand replaces the generated one
+			all[path] = load
+		}
+	}
 	for _, layer := range layerPathPrefixes() {
 		for tab, load := range s.layerPages() {
 			all[layer+tab] = load
@@ -154,7 +157,7 @@ func (s *site) layerPages() map[string]page.Loader {
 // actions returns the handlers of forms and downloads, by route.
 func (s *site) actions() map[string]page.Handler {
 	all := map[string]page.Handler{"/": s.NotFound}
-	for _, group := range []map[string]page.Handler{s.generalActions(), s.serverListActions(), s.serverActions(), s.installActions(), s.clusterActions(), s.configActions(), s.VerbHandlers()} {
+	for _, group := range []map[string]page.Handler{s.verbs.Handlers(), s.generalActions(), s.serverListActions(), s.serverActions(), s.installActions(), s.clusterActions(), s.configActions()} {
 		maps.Copy(all, group)
 	}
 	for path, target := range movedPages {
@@ -202,12 +205,8 @@ func (s *site) serverListActions() map[string]page.Handler {
 		"POST /servers/{ref}/row/assign": s.servers.AssignRow,
 		"POST /servers/{ref}/row/move":   s.servers.SetRowVSwitch,
 
-		"GET /servers/install":  s.servers.RedirectToWizard,
-		"GET /logs/lines":       s.servers.ServeLogLines,
-		"POST /rescue":          s.servers.BulkRescue,
-		"POST /apply":           s.servers.BulkApply,
-		"POST /servers/assign":  s.servers.BulkAssign,
-		"POST /servers/vswitch": s.servers.BulkSetVSwitch,
+		"GET /servers/install": s.servers.RedirectToWizard,
+		"GET /logs/lines":      s.servers.ServeLogLines,
 	}
 }
 

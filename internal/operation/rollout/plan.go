@@ -216,7 +216,7 @@ func (c *Controller) ConfirmationQuestion(ctx context.Context, req operation.Req
 	req.UpdatePlan(func(plan *operation.NodePlan) {
 		plan.Notes = notes
 		for _, p := range planned {
-			plan.Steps = append(plan.Steps, operation.NodeStep{ServerID: p.Request.Server.ID, Summary: p.Summary, GoesDown: p.GoesDown, LeadsEtcd: c.ops.LeadsEtcd(ctx, p.Request)})
+			plan.Steps = append(plan.Steps, operation.NodeStep{ServerID: p.Request.Server.ID, Summary: p.Summary, GoesDown: p.GoesDown})
 		}
 	})
 	return q, nil

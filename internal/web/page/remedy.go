@@ -20,7 +20,7 @@ func RemedyAction(viewer string, remedy condition.Remedy) (Action, bool) {
 		return Action{Command: remedy.Action, Label: cmp.Or(remedy.Label, link.Name), Title: link.Name, Href: link.Value}, viewer != "" && link.Value != ""
 	}
 
-	if v, generated := generatedVerb(remedy.Action); generated && v.Page.Several && len(remedy.Servers) > 1 {
+	if v, generated := generatedVerb(remedy.Action); generated && v.Page.Several && len(remedy.Servers) > 1 && (a.Immediate || !v.IsPower()) {
 		query := v.ParseArgs(remedy.Args)
 		query["server"] = remedy.Servers
 		a.Href = withQuery("/"+v.Path(), query)
@@ -94,6 +94,7 @@ func remedyPage(remedy fleet.Remedy) Option {
 		if len(remedy.Args) == 2 && remedy.Args[0] == "--problem" {
 			return Option{"/servers?problem=" + url.QueryEscape(remedy.Args[1]), "To the servers"}
 		}
+		return Option{"/servers", "To the servers"}
 	case "server sync", "account check", "account rotate":
 		return Option{"/accounts", "To the accounts"}
 	case "cluster health", "cluster show":
@@ -104,6 +105,8 @@ func remedyPage(remedy fleet.Remedy) Option {
 		return Option{"/clusters/adopt", "Take over a running cluster…"}
 	case "cluster update":
 		return Option{cluster + "/settings", "Change the cluster…"}
+	case "etcd status", "etcd members", "etcd alarms", "etcd remove":
+		return Option{cluster + "/settings", "To the members of etcd"}
 	case "cluster backup plan", "cluster backup list":
 		return Option{cluster + "/backups", "To the backups"}
 	case "schematic create":

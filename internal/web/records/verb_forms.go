@@ -7,7 +7,6 @@ import (
 	"reflect"
 	"strings"
 
-	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
@@ -18,47 +17,6 @@ import (
 
 // Forms, buttons and commands are generated for the operations that package verb describes. VerbPanels renders them on a
 // server's page and in a cluster's settings.
-
-// VerbHandlers returns the handlers of the generated forms, by route pattern.
-func (s *Site) VerbHandlers() map[string]page.Handler {
-	actions := map[string]page.Handler{}
-	for _, v := range verb.GeneratedFor(verb.Server) {
-		actions["POST /servers/{ref}/"+v.Path()] = s.serverVerbHandler(v)
-	}
-	for _, v := range verb.GeneratedFor(verb.Cluster) {
-		actions["POST /clusters/{ref}/"+v.Path()] = s.clusterVerbHandler(v)
-	}
-	return actions
-}
-
-func (s *Site) serverVerbHandler(v verb.Verb) page.Handler {
-	return func(w http.ResponseWriter, r *http.Request) error {
-		server, err := s.Store.Server(r.Context(), r.PathValue("ref"))
-		if err != nil {
-			return err
-		}
-		if IsDryRun(r) {
-			load, _ := s.FindPage(r, "/servers/"+server.ID)
-			return s.RedirectToPreview(w, r, "/servers/"+server.ID, load)
-		}
-		return s.startVerb(w, r, v, server.Name, "/servers/"+server.ID)
-	}
-}
-
-func (s *Site) clusterVerbHandler(v verb.Verb) page.Handler {
-	return func(w http.ResponseWriter, r *http.Request) error {
-		c, err := s.Store.Cluster(r.Context(), r.PathValue("ref"))
-		if err != nil {
-			return err
-		}
-		back := "/clusters/" + c.ID + "/settings"
-		if IsDryRun(r) {
-			load, _ := s.FindPage(r, back)
-			return s.RedirectToPreview(w, r, back, load)
-		}
-		return s.startVerb(w, r, v, c.Name, back)
-	}
-}
 
 // DryRunVerb previews the operation of a generated form. It returns nil unless the form requests a dry run. target is the kind
 // of record that the page shows.
@@ -75,31 +33,6 @@ func (s *Site) DryRunVerb(r *http.Request, target verb.Target) (*DryRunResult, e
 		}
 	}
 	return nil, nil
-}
-
-// startVerb starts the operation. Typing the name counts as confirmation, so the operation does not ask again.
-func (s *Site) startVerb(w http.ResponseWriter, r *http.Request, v verb.Verb, name, back string) error {
-	load, _ := s.FindPage(r, back)
-	if v.NeedsConfirmation() {
-		if err := page.CheckConfirmation(r, strings.ToLower(v.TitleWithTarget(v.Title, name)), name); err != nil {
-			return s.RejectForm(w, r, load, err)
-		}
-		r.PostForm.Set("yes", "true")
-	}
-	if _, err := s.Operations.Start(r.Context(), access.Actor(r.Context()), v.Kind, r.PathValue("ref"), FormOptionsJSON(r, v)); err != nil {
-		return s.RejectForm(w, r, load, RewriteHintForForm(v, err))
-	}
-	return s.RedirectStarted(w, r, back, v.TitleWithTarget(v.ProgressTitle, name))
-}
-
-// TryPatch temporarily applies an unsaved patch to a node.
-func (s *Site) TryPatch(r *http.Request, server, layer, name, text string) error {
-	options, err := json.Marshal(verb.ApplyOptions{Confirmation: verb.Confirmation{Yes: true}, Mode: verb.ApplyTry, Patch: text, PatchName: name, Layer: layer})
-	if err != nil {
-		return err
-	}
-	_, err = s.Operations.Start(r.Context(), access.Actor(r.Context()), verb.ConfigApplyVerb().Kind, server, options)
-	return err
 }
 
 // RewriteHintForForm returns err with a hint that names the form's fields instead of the equivalent command flags.

@@ -1,0 +1,52 @@
+// Package actions serves the page of every operation that package verb describes, and the pages that act on several servers.
+//
+// All have one shape: a sentence, at most two choices, what happens to each node, "More", and one button. The page comes from the
+// records at once. The dry run follows through the page's stream (check.go), and again whenever a choice changes.
+package actions
+
+import (
+	"net/http"
+	"slices"
+
+	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/web/page"
+	"github.com/talos-manager/talos-manager/internal/web/records"
+)
+
+// Site serves the pages of actions.
+type Site struct {
+	*records.Site
+	checks checkCache
+}
+
+func New(r *records.Site) *Site { return &Site{Site: r} }
+
+// Pages returns the page loaders by path.
+func (s *Site) Pages() map[string]page.Loader {
+	all := map[string]page.Loader{}
+	for _, v := range generatedVerbs() {
+		all[pathPattern(v)] = s.verbLoader(v)
+	}
+	for _, b := range s.bulkActions() {
+		all[b.path] = s.bulkLoader(b)
+	}
+	return all
+}
+
+// Handlers returns the handlers of the forms by route. Each form posts to the address of its page.
+func (s *Site) Handlers() map[string]page.Handler {
+	all := map[string]page.Handler{}
+	for _, v := range generatedVerbs() {
+		all["POST "+pathPattern(v)] = func(w http.ResponseWriter, r *http.Request) error { return s.startVerb(w, r, v) }
+	}
+	for _, b := range s.bulkActions() {
+		all["POST "+b.path] = func(w http.ResponseWriter, r *http.Request) error { return s.startBulk(w, r, b) }
+	}
+	return all
+}
+
+func generatedVerbs() []verb.Verb {
+	return slices.Concat(verb.GeneratedFor(verb.Server), verb.GeneratedFor(verb.Cluster))
+}
+
+func pathPattern(v verb.Verb) string { return "/" + string(v.Target()) + "s/{ref}/" + v.Path() }

@@ -1,0 +1,44 @@
+package web_test
+
+import (
+	"path"
+	"testing"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/web/webtest"
+	"github.com/talos-manager/talos-manager/internal/workflow"
+)
+
+// The jobs share one cluster and one browser, which take longer to start than the jobs do.
+func TestUpgradesAndRebootsTakeTwoClicks(t *testing.T) {
+	t.Parallel()
+	l := newLabWithNodes(t, "control-plane-1", "control-plane-2", "control-plane-3", "worker-1")
+	b := l.openTab(t, webtest.Options{}, "/")
+
+	b.Navigate("/clusters/prod/upgrade")
+	b.WaitForText("nothing is in the way", "Talos v1.13.9 becomes v1.14.1", "Upgrade 4 nodes")
+	saveScreenshots(b, "action-upgrade")
+	b.Click("#tick-" + l.serverNamed(t, "worker-1").ID)
+	b.WaitForText("Left out: it is not ticked", "Upgrade 3 nodes")
+
+	for _, job := range []struct {
+		verb         verb.Verb
+		link, button string
+	}{
+		{verb.Kubernetes, `main a[href*="/kubernetes?"]`, "Upgrade Kubernetes of prod"},
+		{verb.UpgradeCluster, `main a[href*="/upgrade?"]`, "Upgrade 4 nodes"},
+		{verb.Reboot, `a.square[title^="worker-1"]`, "Reboot worker-1"},
+	} {
+		b.Navigate("/")
+		before := b.Clicks()
+		b.Click(job.link)
+		b.ClickText(job.button)
+		b.WaitUntil("it lands on the run", `location.pathname.startsWith("/operations/")`)
+		if clicks := b.Clicks() - before; clicks != 2 || l.startedOptions(t, job.verb)["yes"] != true {
+			t.Errorf("%s took %d clicks, and has the options %v", job.button, clicks, l.startedOptions(t, job.verb))
+		}
+		l.updateOperation(t, path.Base(b.Path()), workflow.Change{State: fleet.Cancelled, Finished: new(time.Now()), Release: true}) // or it hides the next offer
+	}
+}

@@ -1,0 +1,53 @@
+package records
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"slices"
+
+	"github.com/talos-manager/talos-manager/internal/condition"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/web/page"
+)
+
+// SelectedServerIDs returns the servers named in the request or, with all=true, every server that matches the page's filter.
+func (s *Site) SelectedServerIDs(r *http.Request) ([]string, error) {
+	if r.Method == http.MethodPost && r.PostFormValue("all") != "true" || r.Method != http.MethodPost && r.URL.Query().Get("all") != "true" {
+		return page.SelectedServers(r), nil
+	}
+	q, err := url.ParseQuery(r.FormValue("of"))
+	if err != nil {
+		return nil, fleet.Errorf(fleet.Invalid, "the filter of servers: %w", err)
+	}
+	f := ParseServerFilter(q)
+	f.Page = 0
+	o := f.StoreFilter()
+	o.WithoutFacts = true
+	if err := s.ApplyStateFilter(r.Context(), f, &o); err != nil {
+		return nil, err
+	}
+	all, err := s.Store.Servers(r.Context(), o)
+	ids := make([]string, len(all))
+	for i, v := range all {
+		ids[i] = v.ID
+	}
+	return ids, err
+}
+
+// ApplyStateFilter restricts o to the servers whose displayed state matches f.
+func (s *Site) ApplyStateFilter(ctx context.Context, f ServerFilter, o *store.ServerFilter) error {
+	if f.State == "" {
+		return nil
+	}
+	codes := CodesForStateFilter(f.State)
+	if f.Missing {
+		codes = append(codes, condition.Missing)
+	}
+	o.IncludeMissing = slices.Contains(codes, condition.Missing)
+	ids, err := manage.ServerIDsInCondition(ctx, s.Store, codes...)
+	o.IDs = append(ids, "") // a dummy id: an empty list would match all servers
+	return err
+}
