@@ -4,12 +4,21 @@ import (
 	"context"
 
 	"github.com/talos-manager/talos-manager/client"
+	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 )
 
 func (a *api) showClusterHealth(ctx context.Context, in *ByRef) (*body[client.ClusterHealth], error) {
-	report, err := a.Operations.InspectCluster(ctx, in.Ref)
+	c, err := a.store.Cluster(ctx, in.Ref)
+	if err != nil {
+		return nil, err
+	}
+	report, err := a.Reconciler.Checkup(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	causes, err := manage.LoadCauses(ctx, a.store, c.ID)
 	if err != nil {
 		return nil, err
 	}
@@ -20,7 +29,7 @@ func (a *api) showClusterHealth(ctx context.Context, in *ByRef) (*body[client.Cl
 
 	health := report.EtcdHealth()
 	return respond(client.ClusterHealth{
-		At: report.At, Problems: report.Problems(), Notes: report.Notes(),
+		At: report.At, Problems: report.Problems(), Causes: toList(causes, toClusterCause).Items, Notes: report.Notes(),
 		Nodes: toList(report.Nodes, func(v operation.NodeReport) client.NodeHealth {
 			return client.NodeHealth{
 				Server: n.ref(v.Server.ID), Hostname: v.Server.Hostname(), Role: string(v.Server.Assignment.Role),

@@ -17,7 +17,8 @@ func (p *program) clusterHealth() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "health CLUSTER", Short: "Check the health of a cluster: nodes, etcd and Kubernetes API",
 		Long: `Check the health of a cluster: its nodes over the API of Talos, etcd, and the Kubernetes API. This takes a few seconds and
-changes nothing. If there is a problem, the error names it, and the exit code is 1.
+changes nothing on them. Below the nodes it shows each cause with its remedies, the gentlest first. If there is a problem,
+the error names it, and the exit code is 1.
 
 The manager runs the same check every minute and records the problems: --since lists them.`,
 		Example: "  talos-manager cluster health prod\n  talos-manager cluster health prod --since 24h", Args: expectArgs("CLUSTER"),
@@ -30,7 +31,10 @@ The manager runs the same check every minute and records the problems: --since l
 			if err != nil {
 				return err
 			}
-			if err := p.show(h, func(t *table) { writeHealthTable(t, h) }); err != nil || len(h.Problems) == 0 {
+			if err := p.show(h, func(t *table) {
+				writeHealthTable(t, h)
+				writeCauses(t, h.Causes)
+			}); err != nil || len(h.Problems) == 0 {
 				return err
 			}
 			return fmt.Errorf("cluster %s is not well:\n  %s", args[0], stripControlChars(strings.Join(h.Problems, "\n  ")))
@@ -100,6 +104,19 @@ func writeHealthTable(t *table, h client.ClusterHealth) {
 	for _, k := range h.Kubernetes.Nodes {
 		if k.Server == nil {
 			t.row(k.Name, "", "", "", "", k.Kubelet, formatNodeStatus(k, true))
+		}
+	}
+}
+
+// writeCauses adds a paragraph for each cause, with a line for each remedy.
+func writeCauses(t *table, causes []client.ClusterCause) {
+	for _, c := range causes {
+		fmt.Fprintf(t.w, "\n%s\n", stripControlChars(strings.TrimSpace(c.Headline+": "+c.Sentence+" "+c.Meaning)))
+		for _, r := range c.Remedies {
+			if r.LosesData {
+				r.Label += " (loses data)"
+			}
+			fmt.Fprintf(t.w, "  %s\n", stripControlChars(r.Label+": "+r.Command))
 		}
 	}
 }

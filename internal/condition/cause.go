@@ -23,6 +23,62 @@ type Cause struct {
 	Remedies []Remedy  // the gentlest first
 	Effects  []Note    // the faults that follow from it
 	Before   []Note    // what changed just before
+
+	Kind  Kind
+	Code  Code      // the condition that it gives its cluster; "" if the cluster stays healthy
+	Began time.Time // like Since, but also set if the sentence has no time
+
+	Confirmed bool  // it has lasted long enough for an alert
+	Urgent    bool  // something is failing now, and not on purpose
+	Severity  int64 // rises when the cause gets worse, or asks a new question
+}
+
+// Kind is the machine-readable type of a cause. Kinds are part of the API: never rename or reuse one.
+type Kind string
+
+// The kinds of causes.
+const (
+	KindOff          Kind = "off"
+	KindSilent       Kind = "silent" // Talos does not answer, and the server is not known to be off
+	KindGone         Kind = "gone"   // its account does not list the server any more
+	KindLost         Kind = "lost"
+	KindLostRuns     Kind = "lost-runs"
+	KindInRescue     Kind = "in-rescue"
+	KindService      Kind = "service"
+	KindNotReady     Kind = "not-ready"
+	KindRecovering   Kind = "recovering" // an operation is bringing nodes back
+	KindLate         Kind = "late"       // an operation keeps a node down for longer than planned
+	KindNoQuorum     Kind = "no-quorum"
+	KindNoAPI        Kind = "no-api"
+	KindUnreachable  Kind = "unreachable" // nothing in the cluster answers
+	KindDatabase     Kind = "database"
+	KindEndpoint     Kind = "endpoint"
+	KindFirewall     Kind = "firewall"
+	KindDisk         Kind = "disk"
+	KindCordoned     Kind = "cordoned"
+	KindCertificate  Kind = "certificate"
+	KindBackup       Kind = "backup"
+	KindSettings     Kind = "settings"
+	KindReboot       Kind = "reboot"
+	KindCancelled    Kind = "cancelled"
+	KindStopped      Kind = "stopped"
+	KindQuestion     Kind = "question"
+	KindProviderAway Kind = "provider-away"
+	KindAccount      Kind = "account"
+	KindOther        Kind = "other"
+
+	kindPlanned Kind = "planned" // a node that is down as planned; never a cause
+)
+
+// IsOutage reports whether the cluster is down, even if a remedy is running.
+func (c Cause) IsOutage() bool { return c.Code == NoQuorum || c.Code == NoAPI }
+
+// Headline returns the cluster's name with the impact, or "" if the cause concerns no cluster.
+func (c Cause) Headline() string {
+	if c.Cluster == "" {
+		return ""
+	}
+	return c.Cluster + " " + c.Impact
 }
 
 // Remedy is an action that ends a cause.

@@ -34,6 +34,10 @@ type Cluster struct {
 	Condition
 	ControlPlanes, ReadyControlPlanes int
 	Workers, ReadyWorkers             int
+	OperationID                       string // the running operation on the whole cluster, such as a roll-out; may be empty
+
+	bootstrapped bool
+	work         Condition // see ofWork
 }
 
 // OfCluster returns the condition of a cluster. latestOps are the newest operations on the cluster itself.
@@ -50,7 +54,8 @@ func OfCluster(c fleet.Cluster, nodes []Node, latestOps ...fleet.Operation) Clus
 		}
 	}
 	groups := groupNodes(nodes, latestOps)
-	if c.BootstrappedAt.IsZero() {
+	out.OperationID, out.bootstrapped, out.work = groups.operation.ID, !c.BootstrappedAt.IsZero(), ofWork(out, groups)
+	if !out.bootstrapped {
 		out.Condition = ofNewCluster(c, out, groups)
 	} else {
 		out.Condition = ofBootstrappedCluster(c, out, groups)
@@ -58,22 +63,60 @@ func OfCluster(c fleet.Cluster, nodes []Node, latestOps ...fleet.Operation) Clus
 	return out
 }
 
-// WithFaults adjusts the condition for the cluster's faults, which must be sorted urgent first. An urgent fault degrades a
-// cluster even if all nodes are Ready. A lost server that runs again overrides everything else, because it may be the cause.
-func (c Cluster) WithFaults(faults []fleet.Fault) Cluster {
-	if len(faults) > 0 && faults[0].Check == fleet.FaultReturned {
-		c.Condition = Condition{Broken, Degraded, "Degraded", fleet.Capitalize(faults[0].Reason), faults[0].Since}
+// WithCauses adjusts the condition for the cluster's causes, which must be sorted as Causes returns them. The worst cause
+// provides the reason. Without a cause, symptoms during an operation are planned, and the condition shows the work instead.
+func (c Cluster) WithCauses(causes []Cause, now time.Time) Cluster {
+	unwell := c.Code == Degraded || c.Code == NoQuorum || c.Code == NoAPI
+	i := slices.IndexFunc(causes, func(cause Cause) bool { return cause.Code != "" })
+	if (i < 0 || !causes[i].IsOutage() && causes[i].Code != Degraded) && unwell && c.work.Code != "" {
+		c.Condition = c.work
+	}
+	if i < 0 {
 		return c
 	}
-	if c.Code != Healthy || len(faults) == 0 || !faults[0].Urgent {
-		return c
+
+	cause := causes[i]
+	reason := strings.TrimSuffix(cause.Sentence(now.UTC()), ".")
+	switch {
+	case cause.Kind == KindLostRuns:
+		c.Condition = Condition{Broken, Degraded, "Degraded", reason, cause.Began}
+	case cause.Code == c.Code:
+		c.Reason = reason
+	case cause.Kind == KindDatabase && cause.IsOutage():
+		c.Condition = Condition{Broken, NoQuorum, "No writes", reason, cause.Began}
+	case cause.Code == NoQuorum:
+		c.Condition = Condition{Broken, NoQuorum, "No quorum", reason, cause.Began}
+	case cause.Code == NoAPI:
+		c.Condition = Condition{Broken, NoAPI, "No answer", reason, cause.Began}
+	case cause.Code == Degraded && c.bootstrapped:
+		c.Condition = Condition{Attention, Degraded, "Degraded", reason, cause.Began}
 	}
-	reason := fleet.Capitalize(faults[0].String())
-	if more := len(faults) - 1; more > 0 {
-		reason += fmt.Sprintf(", and %d more", more)
-	}
-	c.Condition = Condition{Attention, Degraded, "Degraded", reason, faults[0].Since}
 	return c
+}
+
+// ofWork returns the condition of a cluster from its running operations, or the zero Condition if there are none.
+func ofWork(counts Cluster, groups nodeGroups) Condition {
+	busy := groups.busy
+	if op := groups.operation; op.ID != "" {
+		cond := Condition{Working, Busy, verb.ByKind(op.Kind).ProgressTitle, DescribeProgress(op), op.CreatedAt}
+		if op.Unit == "nodes" && op.Total > 0 {
+			cond.Word += fmt.Sprintf(", %d of %d nodes", op.Done, op.Total)
+		}
+		if busy.count > 0 {
+			cond.Reason = "Now on " + busy.subject()
+		}
+		return cond
+	}
+
+	switch {
+	case busy.count == 0:
+		return Condition{}
+	case !groups.growing:
+		return Condition{Working, Busy, busy.word, busy.subject(), busy.since}
+	case counts.ReadyControlPlanes == 0:
+		return busy.condition(Working, Busy, "Coming up")
+	}
+	return busy.condition(Working, Busy, "Growing")
 }
 
 // ofNewCluster returns the condition of a cluster whose etcd was never started.
@@ -101,11 +144,11 @@ func ofBootstrappedCluster(c fleet.Cluster, counts Cluster, groups nodeGroups) C
 	switch {
 	case counts.ControlPlanes+counts.Workers == 0: // its recorded health is outdated
 		return Condition{Level: Attention, Code: Empty, Word: "Empty", Reason: "Assign servers to it"}
-	case h.Etcd.Known() && !h.Etcd.OK && h.Leader() != "":
+	case h.Etcd.Failing() && h.Leader() != "":
 		return Condition{Broken, NoQuorum, "No writes", fleet.Capitalize(h.Etcd.Reason), h.Etcd.Since}
-	case h.Etcd.Known() && !h.Etcd.OK:
+	case h.Etcd.Failing():
 		return Condition{Broken, NoQuorum, "No quorum", describeQuorum(h), h.Etcd.Since}
-	case h.API.Known() && !h.API.OK:
+	case h.API.Failing():
 		return Condition{Broken, NoAPI, "No answer", fleet.Capitalize(h.API.Reason), h.API.Since}
 	case !h.API.Known() && counts.ReadyControlPlanes == 0 && groups.busy.count == 0 && groups.down.count > 0:
 		return groups.down.condition(Broken, NoAPI, "Down")
@@ -115,14 +158,12 @@ func ofBootstrappedCluster(c fleet.Cluster, counts Cluster, groups nodeGroups) C
 		return groups.asking.condition(Attention, Asks, "")
 	case groups.stopped.count > 0:
 		return groups.stopped.condition(Attention, Stopped, "")
-	case h.Endpoint.Known() && !h.Endpoint.OK:
+	case h.Endpoint.Failing():
 		return Condition{Attention, Degraded, "Degraded", fleet.Capitalize(h.Endpoint.Reason), h.Endpoint.Since}
-	case h.Talos.Known() && !h.Talos.OK:
+	case h.Talos.Failing():
 		return Condition{Attention, Degraded, "Degraded", h.Talos.Reason, h.Talos.Since}
-	case groups.busy.count > 0 && counts.ReadyControlPlanes == 0:
-		return groups.busy.condition(Working, Busy, "Coming up")
-	case groups.busy.count > 0:
-		return groups.busy.condition(Working, Busy, "Growing")
+	case counts.work.Code != "":
+		return counts.work
 	case counts.ReadyControlPlanes == 0:
 		return Condition{Level: Attention, Code: Degraded, Word: "No control plane", Reason: "None of its control planes is a node that is known to run"}
 	}
@@ -157,8 +198,10 @@ func levelWithNodesDown(counts Cluster) Level {
 // nodeGroups sorts the nodes of a cluster by their condition.
 type nodeGroups struct {
 	down, stopped, asking, busy nodeGroup
-	unadopted                   nodeGroup // already running, but not taken over
-	lastReady                   time.Time // when the last node became Ready
+	unadopted                   nodeGroup       // already running, but not taken over
+	lastReady                   time.Time       // when the last node became Ready
+	growing                     bool            // a busy server is being installed or is joining
+	operation                   fleet.Operation // running on the whole cluster; zero if there is none
 }
 
 // nodeGroup collects nodes with the same condition. It keeps the first node's word and reason, and the earliest time.
@@ -186,11 +229,7 @@ const maxNamesShown = 3
 
 // condition returns one condition for the whole group. An empty word means the first node's.
 func (g *nodeGroup) condition(level Level, code Code, word string) Condition {
-	subject := fmt.Sprintf("%d servers", g.count)
-	if g.count <= maxNamesShown {
-		slices.SortFunc(g.names, fleet.CompareNames)
-		subject = strings.Join(g.names, ", ")
-	}
+	subject := g.subject()
 	if word != "" {
 		subject += ": " + g.word
 	}
@@ -198,6 +237,14 @@ func (g *nodeGroup) condition(level Level, code Code, word string) Condition {
 		subject += ". " + g.reason
 	}
 	return Condition{level, code, cmp.Or(word, g.word), subject, g.since}
+}
+
+func (g *nodeGroup) subject() string {
+	if g.count > maxNamesShown {
+		return fmt.Sprintf("%d servers", g.count)
+	}
+	slices.SortFunc(g.names, fleet.CompareNames)
+	return strings.Join(g.names, ", ")
 }
 
 func groupNodes(nodes []Node, latestOps []fleet.Operation) (groups nodeGroups) {
@@ -211,6 +258,7 @@ func groupNodes(nodes []Node, latestOps []fleet.Operation) (groups nodeGroups) {
 			groups.asking.add(n.Name, n.Condition)
 		case Busy, Joining:
 			groups.busy.add(n.Name, n.Condition)
+			groups.growing = groups.growing || n.State != fleet.Ready && n.State != fleet.Unhealthy
 		case Unadopted:
 			groups.unadopted.add(n.Name, n.Condition)
 		case Ready:
@@ -225,6 +273,9 @@ func groupNodes(nodes []Node, latestOps []fleet.Operation) (groups nodeGroups) {
 			groups.asking.add("etcd", Condition{Word: "Asks", Reason: op.Question.Title, Since: op.UpdatedAt})
 		case fleet.Failed:
 			groups.stopped.add(cmp.Or(verb.ByKind(op.Kind).Part, "etcd"), cond)
+		}
+		if op.State != fleet.Asking && AffectsAllNodes(op) {
+			groups.operation = op
 		}
 	}
 

@@ -68,3 +68,9 @@ func DescribeSkippedSteps(op fleet.Operation) string {
 	}
 	return "without " + strings.Join(names, " and ")
 }
+
+// AffectsAllNodes reports whether op is active and works on a whole cluster. A backup only reads, and a bootstrap is part of the
+// first installs.
+func AffectsAllNodes(op fleet.Operation) bool {
+	return op.ServerID == "" && !op.State.IsFinal() && op.Kind != verb.Backup.Kind && op.Kind != verb.Bootstrap.Kind
+}

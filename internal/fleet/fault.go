@@ -1,7 +1,6 @@
 package fleet
 
 import (
-	"regexp"
 	"slices"
 	"time"
 )
@@ -49,11 +48,45 @@ type Fault struct {
 	Reason    string
 	Urgent    bool // it is failing now, not just about to
 	Hint      Advice
+	Detail    FaultDetail
 	Stage     FaultStage
 	Since     time.Time
 	Until     time.Time // zero while it lasts
 	// CausedBy holds the IDs of other servers that together explain the fault, such as rebooting ones. It is not stored.
 	CausedBy []string
+}
+
+// FaultCode refines a fault's Check. Codes are stored: never rename or reuse one.
+type FaultCode string
+
+// The fault codes, with the fields of FaultDetail that they fill.
+const (
+	NoQuorum           FaultCode = "no-quorum"
+	Firewalled         FaultCode = "firewalled"     // Talos does not answer, but Kubernetes lists the node as Ready
+	CutOff             FaultCode = "cut-off"        // nothing in the cluster answers
+	OtherCluster       FaultCode = "other-cluster"  // Talos answers with another cluster's certificates
+	NotRegistered      FaultCode = "not-registered" // Kubernetes has no node of this name
+	ServiceDown        FaultCode = "service-down"   // Name, Text
+	DiskFilling        FaultCode = "disk-filling"   // Name, Percent
+	DatabaseLarge      FaultCode = "database-large" // Size, InUse
+	DatabaseFull       FaultCode = "database-full"
+	CAExpiring         FaultCode = "ca-expiring"          // Name, At
+	CertExpiring       FaultCode = "certificate-expiring" // Name, At
+	BackupOverdue      FaultCode = "backup-overdue"       // At, which is zero if there is no backup
+	RestoreTestFailed  FaultCode = "restore-test-failed"  // At, Text
+	RestoreTestOverdue FaultCode = "restore-test-overdue" // At, which is zero if none has passed
+	LostServerRuns     FaultCode = "lost-server-runs"     // Name, Text
+)
+
+// FaultDetail holds the facts of a fault, so that no reader has to parse its Reason. It is empty if only the text is known.
+type FaultDetail struct {
+	Code    FaultCode `json:"code,omitempty"`
+	Name    string    `json:"name,omitempty"` // of the service, mount point, component or server
+	Text    string    `json:"text,omitempty"` // the error or the harm
+	Percent int       `json:"percent,omitempty"`
+	Size    int64     `json:"size,omitempty"`  // bytes
+	InUse   int64     `json:"inUse,omitempty"` // bytes
+	At      time.Time `json:"at,omitzero"`
 }
 
 // SourceServerIDs returns the IDs of the servers that cause the fault: CausedBy, or else ServerID.
@@ -73,30 +106,13 @@ func (f Fault) CausedOnlyBy(match func(serverID string) bool) bool {
 func (f Fault) String() string {
 	switch {
 	case f.Node != "":
-		return NodeMessagePrefix(f.Node) + f.Reason
+		return "node " + f.Node + ": " + f.Reason
 	case f.Check == FaultEtcd:
 		return "etcd: " + f.Reason
 	case f.Check == FaultAPI:
 		return "Kubernetes API: " + f.Reason
 	}
 	return f.Reason
-}
-
-// NodeMessagePrefix returns the prefix of a message about the named node.
-func NodeMessagePrefix(name string) string { return "node " + name + ": " }
-
-// severeReason matches the reasons that raise a fault's severity: etcd has lost more than a member, or a backup has failed its drill.
-var severeReason = regexp.MustCompile(`^(no quorum|no control plane|control planes list|the drill of)`)
-
-// Severity ranks the fault, for comparison with the same fault at another time.
-func (f Fault) Severity() (severity int64) {
-	if f.Urgent {
-		severity++
-	}
-	if severeReason.MatchString(f.Reason) {
-		severity++
-	}
-	return severity
 }
 
 // SameAs reports whether two checks found the same fault, regardless of its reason and severity.

@@ -69,6 +69,9 @@ type Account struct {
 	CheckedAt time.Time // zero: never
 	Problem   string    // error of the last check or sync; "" if it succeeded
 	SyncedAt  time.Time // zero: never
+	// ProblemKind and ProblemSince describe Problem. They are zero if an earlier release recorded it.
+	ProblemKind  Kind
+	ProblemSince time.Time
 }
 
 // Validate checks the account without contacting the provider.

@@ -12,6 +12,9 @@ type HealthStatus struct {
 // Known reports whether the check has ever run.
 func (s HealthStatus) Known() bool { return !s.Since.IsZero() }
 
+// Failing reports whether the check has run, and failed.
+func (s HealthStatus) Failing() bool { return s.Known() && !s.OK }
+
 // WithResult returns the status after a new check; an empty problem means healthy. Since changes only when OK does.
 func (s HealthStatus) WithResult(problem string, at time.Time) HealthStatus {
 	ok := problem == ""
@@ -29,6 +32,11 @@ type ClusterHealth struct {
 	Etcd     HealthStatus `json:"Etcd"`     // etcd has its quorum
 	Talos    HealthStatus `json:"Talos"`    // the Talos API of any control plane answers
 	Members  []EtcdMember `json:"Members"`
+}
+
+// HasProblem reports whether any check is failing.
+func (h ClusterHealth) HasProblem() bool {
+	return h.API.Failing() || h.Endpoint.Failing() || h.Etcd.Failing() || h.Talos.Failing()
 }
 
 type EtcdMember struct {

@@ -102,16 +102,17 @@ func (n *Notifier) IsQuietAt(t time.Time) bool {
 	})
 }
 
-// Notice is a problem that needs a person's attention.
+// Notice is the alert for one cause.
 type Notice struct {
-	Key         string    `json:"about"`           // identifies the notice, even when its text changes
-	Subject     string    `json:"subject"`         // the server or cluster
-	Node        string    `json:"node,omitempty"`  // name of the cluster's node; Text begins with it
-	Text        string    `json:"text"`            // what is wrong, without the subject
-	Page        string    `json:"page,omitempty"`  // path of the page with details
-	Urgent      bool      `json:"urgent,omitzero"` // sent even in quiet hours
-	Severity    int64     `json:"grade,omitzero"`  // rises when it gets worse or asks a new question; it is then sent again
-	Unconfirmed bool      `json:"first,omitzero"`  // found only once; not sent until it is found again
-	Since       time.Time `json:"-"`
-	Until       time.Time `json:"-"` // zero while it lasts
+	Key      string    `json:"about"`              // identifies the notice, even when its text changes
+	Subject  string    `json:"subject"`            // the server, cluster or account
+	Headline string    `json:"headline,omitempty"` // "prod is down"; "" if the cause concerns no cluster
+	Text     string    `json:"text"`               // the cause, in whole sentences
+	Remedy   string    `json:"remedy,omitempty"`   // label of the first remedy
+	Command  string    `json:"command,omitempty"`  // command line of the first remedy
+	Page     string    `json:"page,omitempty"`     // path of the page that offers the remedy
+	Urgent   bool      `json:"urgent,omitzero"`    // sent even in quiet hours
+	Severity int64     `json:"grade,omitzero"`     // rises when it gets worse or asks a new question; it is then sent again
+	Since    time.Time `json:"-"`
+	Until    time.Time `json:"-"` // zero while it lasts
 }

@@ -1,6 +1,10 @@
 package fleet
 
-import "time"
+import (
+	"fmt"
+	"regexp"
+	"time"
+)
 
 // OperationState is the state of an operation. See package workflow for the diagram.
 type OperationState string
@@ -59,6 +63,28 @@ func (o Operation) CurrentStep() OperationStep {
 		}
 	}
 	return OperationStep{Name: o.Step, State: Pending}
+}
+
+// wordWithDigit matches the parts of an error text that differ between servers: addresses, disks, sizes, times.
+var wordWithDigit = regexp.MustCompile(`[^\s]*[0-9][^\s]*`)
+
+// StopKey returns the same key for operations that failed with the same cause code, at any step, or ask for the same type of answer.
+// Failures without a code, such as an earlier release left, are compared by their text with the server-specific parts removed.
+func (o Operation) StopKey(serverNames ...string) string {
+	prefix := fmt.Sprint(o.Kind, o.State, o.Step)
+	switch q := o.Question; {
+	case o.State == Asking:
+		return fmt.Sprint(prefix, q.BulkAnswer(), q.IsDiskChoice(), q.RequireAll, len(q.Disks) > 0)
+	case o.Cause.Code != "":
+		return fmt.Sprint(o.Kind, o.State, o.Cause.Code)
+	}
+	text := o.Error
+	for _, name := range serverNames {
+		if name != "" {
+			text = regexp.MustCompile(`(^|[^\w.-])`+regexp.QuoteMeta(name)+`($|[^\w-])`).ReplaceAllString(text, "${1}0${2}")
+		}
+	}
+	return fmt.Sprint(prefix, wordWithDigit.ReplaceAllString(text, "0"))
 }
 
 type OperationStep struct {

@@ -71,15 +71,13 @@ func (m *Manager) CheckAccount(ctx context.Context, ref string) (fleet.Account, 
 	if err != nil {
 		return a, err
 	}
-	problem := ""
 	checkErr := driver.Check(ctx)
-	if checkErr != nil {
-		problem = checkErr.Error()
-	}
-	if err := m.Store.RecordAccountCheck(ctx, a.ID, m.Now(), problem); err != nil {
+	if err := m.Store.RecordAccountResult(ctx, a.ID, m.Now(), checkErr); err != nil {
 		return a, err
 	}
-	a.CheckedAt, a.Problem = m.Now(), problem
+	if a, err = m.Store.Account(ctx, a.ID); err != nil {
+		return a, err
+	}
 	return a, checkErr
 }
 

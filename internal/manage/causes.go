@@ -2,29 +2,125 @@ package manage
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/condition"
+	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-// LoadCauses returns the causes of a cluster, or of the whole fleet if clusterID is "", the worst first. It reads only records.
+const (
+	// A change within changeWindow before a failure may be its reason.
+	changeWindow         = 30 * time.Minute
+	maxChangesPerCause   = 4
+	maxCausesWithChanges = 10 // each costs a query
+)
+
+// LoadCauses returns the causes of a cluster, or of the whole fleet if clusterID is "", the worst first. It reads only records,
+// and none of healthy servers.
 func LoadCauses(ctx context.Context, s *store.Store, clusterID string) ([]condition.Cause, error) {
-	faults, err := s.Faults(ctx, clusterID, time.Time{})
-	if err != nil || len(faults) == 0 {
+	snapshot, err := loadSnapshot(ctx, s, clusterID)
+	if err != nil {
 		return nil, err
 	}
-	names, err := s.ClusterNames(ctx)
-	var all []condition.Cause
-	for _, f := range faults {
-		c := condition.Cause{
-			ID: f.ID, Level: condition.Attention, ClusterID: f.ClusterID, Cluster: names[f.ClusterID], ServerIDs: f.SourceServerIDs(),
-			Impact: "has a fault", Fact: f.String(), Since: f.Since,
+	all := condition.Causes(snapshot)
+	for i := range all[:min(len(all), maxCausesWithChanges)] {
+		c := &all[i]
+		if !c.IsOutage() && c.Code != condition.Degraded && c.Kind != condition.KindSettings {
+			continue
 		}
-		for _, r := range f.Hint.Remedies {
-			c.Remedies = append(c.Remedies, condition.Remedy{Remedy: r, Label: r.Action})
+		events, err := s.ChangesOfCluster(ctx, c.ClusterID, c.Began.Add(-changeWindow), c.Began, maxChangesPerCause)
+		if err != nil {
+			return nil, err
 		}
-		all = append(all, c)
+		for _, e := range events {
+			c.Before = append(c.Before, condition.Note{Text: fleet.Capitalize(e.Text) + ", by " + e.Actor, At: e.At})
+		}
 	}
-	return all, err
+	return all, nil
+}
+
+func loadSnapshot(ctx context.Context, s *store.Store, clusterID string) (out condition.Snapshot, err error) {
+	out.Now = time.Now()
+	if out.Clusters, err = s.ClusterHealths(ctx, clusterID); err != nil {
+		return out, err
+	}
+	if out.Faults, err = s.OpenFaults(ctx, clusterID); err != nil {
+		return out, err
+	}
+	stopped := store.OperationFilter{States: []fleet.OperationState{fleet.Asking, fleet.Failed}, ClusterID: clusterID, Latest: true, StillRelevant: true}
+	if out.Stopped, err = s.Operations(ctx, stopped); err != nil {
+		return out, err
+	}
+	if clusterID == "" {
+		if out.Accounts, err = s.FailingAccounts(ctx); err != nil {
+			return out, err
+		}
+	}
+	if out.Servers, err = loadAffectedServers(ctx, s, clusterID, out); err != nil {
+		return out, err
+	}
+
+	unhealthy := func(c fleet.Cluster) bool { return c.Health.HasProblem() }
+	if len(out.Faults)+len(out.Servers) == 0 && !slices.ContainsFunc(out.Clusters, unhealthy) {
+		return out, nil // running operations only explain symptoms, and there are none
+	}
+	if out.Active, err = s.Operations(ctx, store.OperationFilter{Active: true}); err != nil {
+		return out, err
+	}
+	if out.Latest, err = s.LatestOperations(ctx, slices.Collect(maps.Keys(out.Servers))...); err != nil {
+		return out, err
+	}
+	out.ShutDown, err = findShutdowns(ctx, s, out.Latest)
+	return out, err
+}
+
+// loadAffectedServers returns the servers that need attention or that the snapshot's faults and operations name, by ID.
+func loadAffectedServers(ctx context.Context, s *store.Store, clusterID string, snapshot condition.Snapshot) (map[string]fleet.Server, error) {
+	all, err := s.ServersNeedingAttention(ctx, clusterID)
+	if err != nil {
+		return nil, err
+	}
+	servers := map[string]fleet.Server{}
+	for _, v := range all {
+		servers[v.ID] = v
+	}
+
+	var ids []string
+	for _, f := range snapshot.Faults {
+		ids = append(ids, f.ServerID)
+	}
+	for _, op := range snapshot.Stopped {
+		ids = append(ids, op.ServerID)
+	}
+	if ids = slices.DeleteFunc(ids, func(id string) bool { return id == "" || servers[id].ID != "" }); len(ids) == 0 {
+		return servers, nil
+	}
+	all, err = s.Servers(ctx, store.ServerFilter{IDs: ids, IncludeMissing: true, WithoutFacts: true})
+	for _, v := range all {
+		servers[v.ID] = v
+	}
+	return servers, err
+}
+
+// findShutdowns returns the IDs of the operations that switch their server off.
+func findShutdowns(ctx context.Context, s *store.Store, ops map[string]*fleet.Operation) (map[string]bool, error) {
+	shutdowns := map[string]bool{}
+	for _, op := range ops {
+		switch op.Kind {
+		case verb.Shutdown.Kind:
+			shutdowns[op.ID] = true
+		case verb.Power.Kind:
+			input, err := s.OperationInput(ctx, op.ID)
+			if err != nil {
+				return nil, err
+			}
+			options, err := verb.Power.ParseOptions(input)
+			shutdowns[op.ID] = err == nil && options.(verb.PowerOptions).StaysOff() // a later release may have stored unknown options
+		}
+	}
+	return shutdowns, nil
 }

@@ -10,28 +10,39 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// FleetStatus is a snapshot of the operations that still affect the condition of a server or cluster, and of the open faults.
+// FleetStatus is a snapshot of the operations that still affect the condition of a server or cluster, and of the causes.
 // The API, the web pages and the CLI all derive conditions from it, so they agree.
 type FleetStatus struct {
+	at            time.Time
 	servers       map[string]*fleet.Operation
 	clusters      map[string][]fleet.Operation
+	causes        map[string][]condition.Cause // by cluster ID
 	faults        map[string][]fleet.Fault
 	cordonedSince map[string]time.Time // by server ID
 }
 
 // LoadFleetStatus reads the current status. The result is small, because a healthy server has no entry.
 func LoadFleetStatus(ctx context.Context, s *store.Store) (FleetStatus, error) {
-	out := FleetStatus{map[string]*fleet.Operation{}, map[string][]fleet.Operation{}, map[string][]fleet.Fault{}, map[string]time.Time{}}
-	faults, err := s.Faults(ctx, "", time.Time{})
+	snapshot, err := loadSnapshot(ctx, s, "")
 	if err != nil {
-		return out, err
+		return FleetStatus{}, err
 	}
-	for _, t := range faults {
-		out.faults[t.ClusterID] = append(out.faults[t.ClusterID], t)
-		if t.Check == fleet.FaultCordon {
-			out.cordonedSince[t.ServerID] = t.Since
+	out := FleetStatus{
+		at: snapshot.Now, servers: map[string]*fleet.Operation{}, clusters: map[string][]fleet.Operation{},
+		causes: map[string][]condition.Cause{}, faults: map[string][]fleet.Fault{}, cordonedSince: map[string]time.Time{},
+	}
+	for _, c := range condition.Causes(snapshot) {
+		out.causes[c.ClusterID] = append(out.causes[c.ClusterID], c)
+	}
+	for _, f := range snapshot.Faults {
+		if f.Stage == fleet.StageConfirmed {
+			out.faults[f.ClusterID] = append(out.faults[f.ClusterID], f)
+		}
+		if f.Check == fleet.FaultCordon {
+			out.cordonedSince[f.ServerID] = f.Since
 		}
 	}
+
 	all, err := s.Operations(ctx, store.OperationFilter{Latest: true, StillRelevant: true})
 	for i, op := range all {
 		if op.ServerID != "" {
@@ -72,15 +83,19 @@ func (s FleetStatus) ClusterCondition(c fleet.Cluster, nodes []fleet.Server) con
 	for i, v := range nodes {
 		all[i] = condition.Node{Name: v.Hostname(), Role: v.Assignment.Role, State: v.State, Condition: s.ServerCondition(v)}
 	}
-	return condition.OfCluster(c, all, s.clusters[c.ID]...).WithFaults(s.faults[c.ID])
+	return condition.OfCluster(c, all, s.clusters[c.ID]...).WithCauses(s.causes[c.ID], s.at)
 }
 
-// Faults returns a cluster's open faults, urgent ones first.
+// Faults returns a cluster's confirmed faults.
 func (s FleetStatus) Faults(clusterID string) []fleet.Fault { return s.faults[clusterID] }
 
 func (s FleetStatus) HasUrgentFault(clusterID string) bool {
-	all := s.faults[clusterID]
-	return len(all) > 0 && all[0].Urgent
+	return slices.ContainsFunc(s.faults[clusterID], func(f fleet.Fault) bool { return f.Urgent })
+}
+
+// HasActiveOperation reports whether an operation of one of the kinds is working on the whole cluster.
+func (s FleetStatus) HasActiveOperation(clusterID string, kinds ...string) bool {
+	return slices.ContainsFunc(s.clusters[clusterID], func(op fleet.Operation) bool { return !op.State.IsFinal() && slices.Contains(kinds, op.Kind) })
 }
 
 // ServerIDsInCondition returns the IDs of the servers whose condition has one of the codes.

@@ -1,5 +1,5 @@
-// Package notify alerts people by chat, e-mail or ntfy, and programs by webhook. One message covers everything new, with similar
-// notices merged into one line. It keeps nothing of a response except whether the message was accepted.
+// Package notify alerts people by chat, e-mail or ntfy, and programs by webhook. One message covers everything new, with a line
+// for each cause. It keeps nothing of a response except whether the message was accepted.
 package notify
 
 import (
@@ -88,7 +88,7 @@ func (s *Sender) publishNtfy(ctx context.Context, address string, m Message) err
 	}
 	topic := path.Base(u.Path)
 	u.Path = path.Dir(strings.TrimSuffix(u.Path, "/"))
-	payload := map[string]any{"topic": topic, "title": m.Title(), "message": m.plainText("", maxNtfyBytes), "priority": 3, "tags": []string{"warning"}}
+	payload := map[string]any{"topic": topic, "title": m.Title(), "message": m.plainText(s.URL, maxNtfyBytes), "priority": 3, "tags": []string{"warning"}}
 	if m.isUrgent() {
 		payload["priority"] = 5
 	}

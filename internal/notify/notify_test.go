@@ -25,64 +25,43 @@ import (
 var noon = time.Date(2027, 1, 31, 12, 0, 0, 0, time.UTC)
 
 func sampleMessage() Message {
-	full := "install failed: write the image: no space left <on device> & more"
 	return Message{
 		Begun: []fleet.Notice{
-			{Key: "operation/1", Subject: "db-1", Text: full, Page: "/operations/1", Since: noon},
-			{Key: "trouble/1", Subject: "prod", Text: "etcd: it has lost its quorum", Page: "/clusters/1/health", Urgent: true, Since: noon},
-			{Key: "operation/2", Subject: "db-2", Text: full, Page: "/operations/2", Since: noon},
-			{Key: "operation/3", Subject: "db-3", Text: full, Page: "/operations/3", Since: noon},
-			{Key: "operation/4", Subject: "db-4", Text: full, Page: "/operations/4", Since: noon},
+			{Key: "operation/1", Subject: "db-1", Text: "The install of db-1 stopped. No space left <on device> & more.", Page: "/operations/1", Since: noon},
+			{
+				Key: "trouble/1", Subject: "prod", Headline: "prod is down", Text: "cp-2 and cp-3 have been off since 12:00 UTC.",
+				Remedy: "Switch both on", Command: "talos-manager server power cp-2 cp-3 on", Page: "/clusters/prod", Urgent: true, Since: noon,
+			},
 		},
-		Resolved: []fleet.Notice{{Key: "trouble/2", Subject: "test", Text: "node w-1: it is not Ready", Since: noon.Add(-time.Hour), Until: noon}},
+		Resolved: []fleet.Notice{{Key: "trouble/2", Subject: "test", Text: "w-1 has been off since 11:00 UTC.", Since: noon.Add(-time.Hour), Until: noon}},
 	}
 }
 
-const wantText = `prod: etcd: it has lost its quorum
-db-1, db-2, db-3 and 1 more: install failed: write the image: no space left <on device> & more
-Over, after 1 h: test: node w-1: it is not Ready`
+const (
+	outage   = "prod is down: cp-2 and cp-3 have been off since 12:00 UTC."
+	wantText = outage + ` Switch both on: https://tm.example.com/clusters/prod
+The install of db-1 stopped. No space left <on device> & more.
+Over, after 1 h: test: w-1 has been off since 11:00 UTC.
 
-func TestSimilarNoticesAreMerged(t *testing.T) {
+https://tm.example.com/`
+)
+
+func TestAMessageHasALineForEachCause(t *testing.T) {
 	m := sampleMessage()
-	if got := m.plainText("https://tm.example.com", math.MaxInt); got != wantText+"\n\nhttps://tm.example.com/" {
-		t.Errorf("got\n%s", got)
-	}
-	for title, m := range map[string]Message{
-		"2 things need you: prod: etcd: it has lost its quorum, …": m,
-		"prod: etcd: it has lost its quorum":                       {Begun: m.Begun[1:2]},
-		"Over: test: node w-1: it is not Ready":                    {Resolved: m.Resolved},
-		"Talos Manager can reach you":                              {Test: true},
+	one := Message{Begun: m.Begun[1:]}
+	for _, tc := range []struct{ got, want string }{
+		{m.plainText("https://tm.example.com", math.MaxInt), wantText},
+		{one.plainText("https://tm.example.com", math.MaxInt), outage + " Switch both on: https://tm.example.com/clusters/prod"},
+		{one.plainText("", math.MaxInt), outage + " Switch both on: talos-manager server power cp-2 cp-3 on"},
+		{slackText(one, "https://tm.example.com"), outage + " <https://tm.example.com/clusters/prod|Switch both on>"},
+		{m.Title(), "2 things need you. " + outage},
+		{one.Title(), outage},
+		{Message{Resolved: m.Resolved}.Title(), "Over: test: w-1 has been off since 11:00 UTC."},
+		{Message{Test: true}.Title(), "Talos Manager can reach you"},
 	} {
-		if m.Title() != title {
-			t.Errorf("got %q, want %q", m.Title(), title)
+		if tc.got != tc.want {
+			t.Errorf("got\n%s\nwant\n%s", tc.got, tc.want)
 		}
-	}
-}
-
-// outageNotices returns notices for a cluster whose nodes fail in the same way, one after another.
-func outageNotices(until time.Time) (all []fleet.Notice) {
-	for i := range 100 {
-		node := fmt.Sprint("w-", i+1)
-		for _, why := range []string{"Kubernetes says it is not Ready: cni plugin not initialized", fmt.Sprintf("dial tcp 10.0.0.%d:50000: no answer in time", i+1)} {
-			all = append(all, fleet.Notice{
-				Subject: "prod", Node: node, Text: fleet.NodeMessagePrefix(node) + why, Page: "/clusters/1/health", Urgent: true,
-				Since: noon.Add(time.Duration(i) * time.Second), Until: until,
-			})
-		}
-	}
-	return all
-}
-
-func TestAHundredNodesAreOneLine(t *testing.T) {
-	const want = `prod: nodes w-1, w-2, w-3 and 97 more: Kubernetes says it is not Ready: cni plugin not initialized
-prod: nodes w-1, w-2, w-3 and 97 more: dial tcp 10.0.0.1:50000: no answer in time, or similar`
-	got := Message{Begun: outageNotices(time.Time{})}.plainText("https://tm.example.com", math.MaxInt)
-	if got != want+"\n\nhttps://tm.example.com/clusters/1/health" {
-		t.Errorf("got\n%s", got)
-	}
-	got = Message{Resolved: outageNotices(noon.Add(time.Hour))}.plainText("", math.MaxInt)
-	if got != "Over, after 1 h: "+strings.Replace(want, "\n", "\nOver, after 1 h: ", 1) {
-		t.Errorf("got\n%s", got)
 	}
 }
 
@@ -150,7 +129,7 @@ func TestChatsGetTheirOwnForms(t *testing.T) {
 	if err := send(fleet.Slack, s.URL+"/services/T/B/x"); err != nil {
 		t.Fatal(err)
 	}
-	if text := got["text"].(string); !strings.Contains(text, "no space left &lt;on device&gt; &amp; more") || !strings.HasSuffix(text, "<https://tm.example.com/|Open Talos Manager>") {
+	if text := got["text"].(string); !strings.Contains(text, "No space left &lt;on device&gt; &amp; more") || !strings.HasSuffix(text, "<https://tm.example.com/|Open Talos Manager>") {
 		t.Errorf("Slack got %q", text)
 	}
 
@@ -165,7 +144,7 @@ func TestChatsGetTheirOwnForms(t *testing.T) {
 		t.Fatal(err)
 	}
 	items := got["items"].([]any)
-	if first := items[0].(map[string]any); len(items) != 6 || got["urgent"] != true || first["id"] != "operation/1" || first["url"] != "https://tm.example.com/operations/1" || first["state"] != "begun" {
+	if first := items[0].(map[string]any); len(items) != 3 || items[1].(map[string]any)["remedy"] != "Switch both on" || got["urgent"] != true || first["id"] != "operation/1" || first["url"] != "https://tm.example.com/operations/1" || first["state"] != "begun" {
 		t.Errorf("the webhook got %v", got)
 	}
 
@@ -234,7 +213,7 @@ func TestEmailArrives(t *testing.T) {
 		t.Fatal(err)
 	}
 	subject, err := new(mime.WordDecoder).DecodeHeader(came.Header.Get("Subject"))
-	if strings.Join(box.to, " ") != "anna@example.com ben@example.com" || err != nil || subject != sampleMessage().Title() || !strings.Contains(box.text, "prod: etcd: it has lost its quorum") {
+	if strings.Join(box.to, " ") != "anna@example.com ben@example.com" || err != nil || subject != sampleMessage().Title() || !strings.Contains(box.text, outage) {
 		t.Errorf("to %v came %q\n%s", box.to, subject, box.text)
 	}
 

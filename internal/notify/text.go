@@ -4,82 +4,33 @@ import (
 	"cmp"
 	"fmt"
 	"math"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// noticeGroup merges notices with the same text for several subjects, or for several nodes of one subject.
-type noticeGroup struct {
-	fleet.Notice
-	key         string
-	names       []string
-	textsDiffer bool
+// sortUrgentFirst returns a sorted copy of the notices.
+func sortUrgentFirst(all []fleet.Notice) []fleet.Notice {
+	urgent := slices.DeleteFunc(slices.Clone(all), func(n fleet.Notice) bool { return !n.Urgent })
+	return append(urgent, slices.DeleteFunc(slices.Clone(all), func(n fleet.Notice) bool { return n.Urgent })...)
 }
 
-// numericWordPattern matches the words that differ between nodes with the same problem: addresses, sizes and times.
-var numericWordPattern = regexp.MustCompile(`\S*[0-9]\S*`)
-
-// groupNotices merges similar notices and sorts the urgent groups first.
-func groupNotices(all []fleet.Notice) (out []noticeGroup) {
-	for _, n := range all {
-		group := noticeGroup{Notice: n, key: n.Text, names: []string{n.Subject}}
-		if n.Node != "" {
-			group.Text, group.names = strings.TrimPrefix(n.Text, fleet.NodeMessagePrefix(n.Node)), []string{n.Node}
-			group.key = fmt.Sprint(n.Subject, n.Urgent, numericWordPattern.ReplaceAllString(group.Text, "0"))
-		}
-		i := slices.IndexFunc(out, func(g noticeGroup) bool { return g.key == group.key })
-		if i < 0 {
-			out = append(out, group)
-			continue
-		}
-		g := &out[i]
-		if !slices.Contains(g.names, group.names[0]) {
-			g.names = append(g.names, group.names[0])
-		}
-		g.textsDiffer = g.textsDiffer || g.Text != group.Text
-		g.Urgent = g.Urgent || n.Urgent
-		if n.Since.Before(g.Since) {
-			g.Since = n.Since
-		}
-		if n.Until.After(g.Until) {
-			g.Until = n.Until
-		}
+// describeBegun returns a notice without its remedy: "prod is down: cp-2 and cp-3 have been off since 03:02 UTC."
+func describeBegun(n fleet.Notice) string {
+	if n.Headline == "" {
+		return withSubject(n)
 	}
-	slices.SortStableFunc(out, func(a, b noticeGroup) int {
-		switch {
-		case a.Urgent == b.Urgent:
-			return 0
-		case a.Urgent:
-			return -1
-		}
-		return 1
-	})
-	return out
+	return n.Headline + ": " + n.Text
 }
 
-const maxSubjects = 3
-
-func (g noticeGroup) String() string {
-	text := strings.Join(g.names[:min(maxSubjects, len(g.names))], ", ")
-	if more := len(g.names) - maxSubjects; more > 0 {
-		text += " and " + strconv.Itoa(more) + " more"
+// withSubject returns a notice's text, after its subject unless the text names it.
+func withSubject(n fleet.Notice) string {
+	if n.Subject == "" || strings.Contains(" "+n.Text, " "+n.Subject+" ") {
+		return n.Text
 	}
-	switch {
-	case g.Node != "" && len(g.names) == 1:
-		text = g.Subject + ": node " + text
-	case g.Node != "":
-		text = g.Subject + ": nodes " + text
-	}
-	text += ": " + g.Text
-	if g.textsDiffer {
-		text += ", or similar"
-	}
-	return text
+	return n.Subject + ": " + n.Text
 }
 
 const maxTitleBytes = 250
@@ -88,16 +39,16 @@ const maxTitleBytes = 250
 func (m Message) Title() string { return truncate(m.fullTitle(), maxTitleBytes) }
 
 func (m Message) fullTitle() string {
-	begun, resolved := groupNotices(m.Begun), groupNotices(m.Resolved)
+	begun, resolved := sortUrgentFirst(m.Begun), m.Resolved
 	switch {
 	case m.Test:
 		return "Talos Manager can reach you"
 	case len(begun) == 1:
-		return begun[0].String()
+		return describeBegun(begun[0])
 	case len(begun) > 1:
-		return fmt.Sprintf("%d things need you: %s, …", len(begun), begun[0])
+		return fmt.Sprintf("%d things need you. %s", len(begun), describeBegun(begun[0]))
 	case len(resolved) == 1:
-		return "Over: " + resolved[0].String()
+		return "Over: " + withSubject(resolved[0])
 	}
 	return fmt.Sprintf("Over: %d things that needed you", len(resolved))
 }
@@ -123,30 +74,56 @@ const (
 	maxNtfyBytes = 4096
 )
 
-// lines returns one sentence for each group of notices.
-func (m Message) lines() (out []string) {
+// line is one notice of a message. A long text is truncated, but never the remedy.
+type line struct{ text, remedy string }
+
+// lines returns a line for each notice. formatRemedy formats the remedy of a notice that has begun.
+func (m Message) lines(formatRemedy func(fleet.Notice) string) (out []line) {
 	if m.Test {
-		return []string{"This is a test. You will be told what needs a person, and when it is over."}
+		return []line{{text: "This is a test. You will be told what needs a person, and when it is over."}}
 	}
-	for _, g := range groupNotices(m.Begun) {
-		out = append(out, g.String())
+	for _, n := range sortUrgentFirst(m.Begun) {
+		l := line{text: describeBegun(n)}
+		if n.Remedy != "" {
+			l.remedy = " " + formatRemedy(n)
+		}
+		out = append(out, l)
 	}
-	for _, g := range groupNotices(m.Resolved) {
+	for _, n := range sortUrgentFirst(m.Resolved) {
 		lasted := ""
-		if d := g.Until.Sub(g.Since); d >= time.Minute {
+		if d := n.Until.Sub(n.Since); d >= time.Minute {
 			lasted = ", after " + fleet.FormatDuration(d.Round(time.Minute))
 		}
-		out = append(out, "Over"+lasted+": "+g.String())
+		out = append(out, line{text: "Over" + lasted + ": " + withSubject(n)})
 	}
 	return out
 }
 
+// needsFooter reports whether a message needs a link besides the remedy of its only notice.
+func (m Message) needsFooter(baseURL string) bool {
+	return baseURL != "" && (len(m.Begun) != 1 || len(m.Resolved) > 0 || m.Begun[0].Remedy == "")
+}
+
+// maxCommandBytes limits a command in a message. It may name hundreds of servers.
+const maxCommandBytes = 300
+
+// plainRemedy formats a remedy with the link to its page or, without baseURL, with its command.
+func plainRemedy(n fleet.Notice, baseURL string) string {
+	switch {
+	case baseURL != "":
+		return n.Remedy + ": " + baseURL + n.Page
+	case len(n.Command) > maxCommandBytes: // a truncated command would be wrong
+		return n.Remedy + "."
+	}
+	return n.Remedy + ": " + n.Command
+}
+
 // joinWithinLimit joins as many lines as fit in maxBytes, then the number omitted and footer.
-func joinWithinLimit(lines []string, footer string, maxBytes int) string {
+func joinWithinLimit(lines []line, footer string, maxBytes int) string {
 	for shown := min(len(lines), maxLines); ; shown-- {
 		text := ""
 		for _, l := range lines[:shown] {
-			text += truncate(l, maxBytes/2) + "\n"
+			text += truncate(l.text, maxBytes/2) + l.remedy + "\n"
 		}
 		if more := len(lines) - shown; more > 0 {
 			text += fmt.Sprintf("And %d more.\n", more)
@@ -172,21 +149,26 @@ func truncate(text string, maxBytes int) string {
 // plainText formats the message in at most maxBytes. baseURL is this program's URL, or "" for no link.
 func (m Message) plainText(baseURL string, maxBytes int) string {
 	footer := ""
-	if baseURL != "" {
+	if m.needsFooter(baseURL) {
 		footer = "\n\n" + baseURL + m.linkPath()
 	}
-	return joinWithinLimit(m.lines(), footer, maxBytes)
+	return joinWithinLimit(m.lines(func(n fleet.Notice) string { return plainRemedy(n, baseURL) }), footer, maxBytes)
 }
 
 // slackText formats the message in Slack's markup (api.slack.com/reference/surfaces/formatting).
 func slackText(m Message, baseURL string) string {
 	escape := strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
-	lines := m.lines()
+	lines := m.lines(func(n fleet.Notice) string {
+		if baseURL == "" {
+			return escape.Replace(plainRemedy(n, ""))
+		}
+		return "<" + baseURL + n.Page + "|" + escape.Replace(n.Remedy) + ">"
+	})
 	for i, l := range lines {
-		lines[i] = escape.Replace(l)
+		lines[i].text = escape.Replace(l.text)
 	}
 	footer := ""
-	if baseURL != "" {
+	if m.needsFooter(baseURL) {
 		footer = "\n<" + baseURL + m.linkPath() + "|Open Talos Manager>"
 	}
 	return joinWithinLimit(lines, footer, maxChatBytes)
@@ -198,6 +180,8 @@ func (m Message) webhookPayload(baseURL string) any {
 		State   string     `json:"state"`
 		Subject string     `json:"subject"`
 		Text    string     `json:"text"`
+		Remedy  string     `json:"remedy,omitempty"`
+		Command string     `json:"command,omitempty"`
 		Urgent  bool       `json:"urgent"`
 		URL     string     `json:"url,omitempty"`
 		Since   time.Time  `json:"since"`
@@ -206,7 +190,7 @@ func (m Message) webhookPayload(baseURL string) any {
 	items := []item{}
 	add := func(state string, all []fleet.Notice) {
 		for _, n := range all {
-			i := item{ID: n.Key, State: state, Subject: n.Subject, Text: n.Text, Urgent: n.Urgent, Since: n.Since}
+			i := item{ID: n.Key, State: state, Subject: n.Subject, Text: n.Text, Remedy: n.Remedy, Command: n.Command, Urgent: n.Urgent, Since: n.Since}
 			if baseURL != "" {
 				i.URL = baseURL + n.Page
 			}

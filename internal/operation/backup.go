@@ -56,15 +56,18 @@ func (r *Runner) backupFaults(ctx context.Context, c fleet.Cluster) ([]fleet.Fau
 		if !last.IsZero() {
 			why = fmt.Sprintf("its last backup is of %s, and there should be one every %s", last.UTC().Format("2006-01-02 15:04"), fleet.FormatDuration(p.Interval))
 		}
-		all = append(all, fleet.Fault{Check: fleet.FaultBackup, Reason: why, Hint: fleet.Advicef("try it, and see what goes wrong: %s", fleet.Command(verb.Backup.Command(), c.Name, "--wait"))})
+		all = append(all, fleet.Fault{
+			Check: fleet.FaultBackup, Reason: why, Detail: fleet.FaultDetail{Code: fleet.BackupOverdue, At: last},
+			Hint: fleet.Advicef("try it, and see what goes wrong: %s", fleet.Command(verb.Backup.Command(), c.Name, "--wait")),
+		})
 	}
 	if last.IsZero() {
 		return all, nil
 	}
 	drills, err := r.Store.Drills(ctx, c.ID)
-	if why := drillProblem(c, drills, r.Now()); err == nil && why != "" {
+	if why, detail := drillProblem(c, drills, r.Now()); err == nil && why != "" {
 		all = append(all, fleet.Fault{
-			Check: fleet.FaultBackup + " drill", Reason: why,
+			Check: fleet.FaultBackup + " drill", Reason: why, Detail: detail,
 			Hint: fleet.Advicef("on a machine that has the key of the backups: %s", fleet.Command("cluster backup drill", c.Name, "--identity=backups.key")),
 		})
 	}
@@ -73,11 +76,12 @@ func (r *Runner) backupFaults(ctx context.Context, c fleet.Cluster) ([]fleet.Fau
 
 // drillProblem explains why the cluster's backups are unproven, or returns "" if a recent drill passed. drills must be ordered
 // newest first.
-func drillProblem(c fleet.Cluster, drills []fleet.Drill, now time.Time) string {
+func drillProblem(c fleet.Cluster, drills []fleet.Drill, now time.Time) (string, fleet.FaultDetail) {
 	passed := c.BootstrappedAt
 	for _, d := range drills {
 		if d.Result == fleet.DrillFailed {
-			return fmt.Sprintf("the drill of %s with one of its backups has failed: %s", d.At.UTC().Format("2006-01-02 15:04"), d.Reason)
+			return fmt.Sprintf("the drill of %s with one of its backups has failed: %s", d.At.UTC().Format("2006-01-02 15:04"), d.Reason),
+				fleet.FaultDetail{Code: fleet.RestoreTestFailed, At: d.At, Text: d.Reason}
 		}
 		if d.Result == fleet.DrillPassed {
 			passed = d.At
@@ -86,9 +90,9 @@ func drillProblem(c fleet.Cluster, drills []fleet.Drill, now time.Time) string {
 	}
 	switch {
 	case fleet.Elapsed(now, passed) < maxDrillAge:
-		return ""
+		return "", fleet.FaultDetail{}
 	case passed.Equal(c.BootstrappedAt):
-		return "nobody has ever tried whether a backup brings it back"
+		return "nobody has ever tried whether a backup brings it back", fleet.FaultDetail{Code: fleet.RestoreTestOverdue}
 	}
-	return "nobody has tried since " + passed.UTC().Format(time.DateOnly) + " whether a backup brings it back"
+	return "nobody has tried since " + passed.UTC().Format(time.DateOnly) + " whether a backup brings it back", fleet.FaultDetail{Code: fleet.RestoreTestOverdue, At: passed}
 }

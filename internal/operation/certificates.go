@@ -84,6 +84,7 @@ func (r *Runner) certificateFaults(ctx context.Context, report ClusterReport) (a
 					ServerID: n.Server.ID, Node: n.Server.Hostname(), Check: check, Urgent: left < c.warnBefore/4,
 					Reason: fmt.Sprintf("the certificate of %s on it ends on %s: who looks at it is refused then", c.service, until.UTC().Format("2006-01-02 15:04")),
 					Hint:   c.hint(report.Cluster, *n),
+					Detail: fleet.FaultDetail{Code: fleet.CertExpiring, Name: c.service, At: until},
 				})
 			}
 		}

@@ -59,6 +59,7 @@ func (r ClusterReport) Warnings() (all []fleet.Fault) {
 			all = append(all, fleet.Fault{
 				ServerID: n.Server.ID, Node: n.Server.Hostname(), Check: fleet.FaultDisk + " " + f.MountPoint, Urgent: f.UsedPercent >= 95,
 				Reason: fmt.Sprintf("%s is %d %% full", f.MountPoint, f.UsedPercent),
+				Detail: fleet.FaultDetail{Code: fleet.DiskFilling, Name: f.MountPoint, Percent: int(f.UsedPercent)},
 				Hint:   fleet.Advicef("see what takes the room: %s", fleet.ExternalCommand("talosctl -n %s usage -d 2 %s", n.Server.Address(), f.MountPoint)),
 			})
 		}
@@ -82,6 +83,7 @@ func (r ClusterReport) memberWarnings(m etcd.Member) (all []fleet.Fault) {
 	if m.Size >= etcdWarnBytes {
 		add("size", fmt.Sprintf("the database of its etcd has %.1f GB. At 2.1 GB it takes no writes any more, unless its config says otherwise", float64(m.Size)/1e9),
 			fleet.Advicef("make room: %s", fleet.Command("etcd defragment", r.Cluster)))
+		all[len(all)-1].Detail = fleet.FaultDetail{Code: fleet.DatabaseLarge, Size: m.Size, InUse: m.InUse}
 	}
 	if m.IsLagging() {
 		add("lag", fmt.Sprintf("its etcd has %d changes to catch up with", m.Behind), fleet.Advicef("if that stays so, its disk or network is slow: %s", fleet.Command("etcd status", r.Cluster)))
@@ -89,6 +91,9 @@ func (r ClusterReport) memberWarnings(m etcd.Member) (all []fleet.Fault) {
 	for _, kind := range m.Alarms {
 		add("alarm "+kind, "its etcd has the alarm "+kind, fleet.Advicef("see what that means: %s", fleet.Command("etcd alarms", r.Cluster)))
 		all[len(all)-1].Urgent = true
+		if kind == "NOSPACE" {
+			all[len(all)-1].Detail.Code = fleet.DatabaseFull
+		}
 	}
 	return all
 }
@@ -105,6 +110,7 @@ func caExpiryFaults(cluster fleet.Cluster, now time.Time) (all []fleet.Fault, er
 				Check: fleet.FaultCertificate + " " + ca.Component, Urgent: left < caExpiryUrgent,
 				Reason: fmt.Sprintf("the certificate authority of %s ends on %s: nothing that it has signed is believed then", ca.Component, ca.NotAfter.UTC().Format(time.DateOnly)),
 				Hint:   caRenewalHint(cluster, ca.Component),
+				Detail: fleet.FaultDetail{Code: fleet.CAExpiring, Name: ca.Component, At: ca.NotAfter},
 			})
 		}
 	}

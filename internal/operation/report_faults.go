@@ -82,7 +82,7 @@ func (r ClusterReport) Faults() []fleet.Fault {
 	if r.areControlPlanesFirewalled() {
 		fault := r.urgentFault(fleet.FaultTalos, "Talos does not answer on port 50000 of the control planes, though Kubernetes does",
 			fleet.Advicef("see whether a firewall keeps the manager away from it, and ask the nodes again: %s", fleet.Command("cluster health", r.Cluster)))
-		fault.Urgent = false
+		fault.Urgent, fault.Detail.Code = false, fleet.Firewalled
 		all = append(all, fault)
 	}
 
@@ -141,13 +141,17 @@ func (r ClusterReport) nodeFaults(n NodeReport) (all []fleet.Fault) {
 	case r.isFirewalled(n):
 		add(fleet.FaultTalos, n.Problem,
 			fleet.Advicef("Kubernetes says that it is Ready: see whether a firewall closes its port 50000: %s", fleet.Command("server show", name)))
-		all[0].Urgent = false
+		all[0].Urgent, all[0].Detail.Code = false, fleet.Firewalled
 	case len(r.Nodes) > 1 && r.Kubernetes.Problem != "" && !slices.ContainsFunc(r.Nodes, func(n NodeReport) bool { return n.Problem == "" }): // the cluster may be healthy
 		add(fleet.FaultTalos, n.Problem, fleet.Advicef("nothing of its cluster answers: see whether a firewall keeps the manager away from it, before you reboot a server: %s", fleet.Command("server show", name)))
+		all[0].Detail.Code = fleet.CutOff
 	case n.Server.Provider == fleet.Manual:
 		add(fleet.FaultTalos, n.Problem, fleet.Advicef("look at the server's screen: %s", fleet.Command("server show", name)))
 	default:
 		add(fleet.FaultTalos, n.Problem, fleet.Advicef("look at the server's screen, and reboot it by force: %s", fleet.Command("server reboot", name, "--hard")))
+	}
+	if len(all) > 0 && n.OtherCluster {
+		all[0].Detail.Code = fleet.OtherCluster
 	}
 	if len(all) > 0 && n.Server.Assignment.Role == fleet.Worker && r.noControlPlaneAnswered() { // workers get their API certificates from the control planes
 		all[0].CausedBy = r.downVoterServerIDs()
@@ -156,8 +160,9 @@ func (r ClusterReport) nodeFaults(n NodeReport) (all []fleet.Fault) {
 		add(fleet.FaultVote, "it joined etcd long ago and still has no vote: it is stuck, and no other can join", fleet.Advicef("have it join anew: %s", fleet.Command("server renew-etcd", name)))
 	}
 	for _, service := range n.UnhealthyServices {
-		id, _, _ := strings.Cut(service, ":")
+		id, state, _ := strings.Cut(service, ": ")
 		add(fleet.FaultService+" "+id, "service "+service, talosctlHint("logs "+id))
+		all[len(all)-1].Detail = fleet.FaultDetail{Code: fleet.ServiceDown, Name: id, Text: state}
 		if id == "etcd" && r.lacksQuorum() { // etcd is waiting for the other members
 			all[len(all)-1].CausedBy = r.downVoterServerIDs()
 		}
@@ -172,6 +177,7 @@ func (r ClusterReport) nodeFaults(n NodeReport) (all []fleet.Fault) {
 	if r.KubeNodeOf(n.Server.ID) == nil && r.Kubernetes.Problem == "" {
 		add(fleet.FaultNode, "Kubernetes has no node of its name", // also after an etcd restore: a kubelet registers only at startup
 			fleet.Advicef("have its kubelet register again: %s. If that does not help, %s", fleet.Command("node service", name, "restart", "kubelet"), talosctlHint("logs kubelet")))
+		all[len(all)-1].Detail.Code = fleet.NotRegistered
 	}
 	return all
 }
@@ -221,8 +227,10 @@ func (r ClusterReport) etcdFaults() []fleet.Fault {
 	case h.Split:
 		return newFault("control planes list different members, it may be split; restore none of them before you know why", statusHint)
 	case h.Running < h.Quorum:
-		return newFault(fmt.Sprintf("no quorum, %d of %d members run and %d are needed", h.Running, h.Voters, h.Quorum),
+		all := newFault(fmt.Sprintf("no quorum, %d of %d members run and %d are needed", h.Running, h.Voters, h.Quorum),
 			fleet.Advicef("bring one back that is missing. If none comes back: %s", fleet.Command("cluster recover", r.Cluster)))
+		all[0].Detail.Code = fleet.NoQuorum
+		return all
 	case h.Running < h.Voters:
 		return newFault(fmt.Sprintf("%d of %d members run", h.Running, h.Voters), statusHint)
 	}

@@ -20,7 +20,7 @@ func (r ClusterReport) lostServerFaults() (all []fleet.Fault) {
 			hint = fleet.Advicef("%s. Or have it join the new etcd: %s", hint, fleet.Command("server renew-etcd", s.Name))
 		}
 		fault := r.urgentFault(fleet.FaultReturned, fmt.Sprintf("server %s was given up as lost, and runs again: %s", s.Name, s.Harm), hint)
-		fault.ServerID = s.ID
+		fault.ServerID, fault.Detail = s.ID, fleet.FaultDetail{Code: fleet.LostServerRuns, Name: s.Name, Text: s.Harm}
 		all = append(all, fault)
 	}
 

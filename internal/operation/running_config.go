@@ -85,7 +85,25 @@ func (n nodeConfigs) pendingReboot(recorded fleet.PendingReboot, now time.Time) 
 // MachineConfigs reads a node's running machine config and the persistent one that it boots with, secrets included.
 func (r *Runner) MachineConfigs(ctx context.Context, s fleet.Server) (running, persistent []byte, err error) {
 	n, err := r.fetchNodeConfigs(ctx, s)
+	if err == nil {
+		r.recheckDrift(ctx, s)
+	}
 	return n.running, n.persistent, err
+}
+
+// recheckDrift compares a node again if it is recorded as drifted, so that the record agrees with a comparison by hand. A failure
+// is only logged, because the caller has its answer.
+func (r *Runner) recheckDrift(ctx context.Context, s fleet.Server) {
+	if s.DriftedFields == 0 {
+		return
+	}
+	rendered, err := r.Renderer.MachineConfig(ctx, s)
+	if err == nil {
+		err = r.RecordConfigDrift(ctx, s, rendered)
+	}
+	if err != nil {
+		r.Log.Debug("config drift not checked again", "server", s.ID, "error", talos.ErrorText(err))
+	}
 }
 
 // RunningConfig reads the node's running machine config, secrets included. Plans compare with it; see patches.RunningConfigFunc.
@@ -100,6 +118,9 @@ func (r *Runner) RunningConfig(ctx context.Context, s fleet.Server) ([]byte, err
 		config, err = node.MachineConfig(ctx)
 		return err
 	})
+	if err == nil {
+		r.recheckDrift(ctx, s)
+	}
 	return config, err
 }
 

@@ -2,8 +2,6 @@ package operation
 
 import (
 	"context"
-	"fmt"
-	"regexp"
 	"slices"
 	"sync"
 
@@ -67,7 +65,7 @@ func (r *Runner) GroupStopped(ctx context.Context, ops []fleet.Operation) ([]Sto
 		if op.State != fleet.Asking && op.State != fleet.Failed {
 			continue
 		}
-		key := stopGroupKey(op, names[op.ServerID]...)
+		key := op.StopKey(names[op.ServerID]...)
 		i, known := index[key]
 		if !known {
 			i, index[key] = len(groups), len(groups)
@@ -106,28 +104,6 @@ func (r *Runner) StopGroupOf(ctx context.Context, id string) (StopGroup, error) 
 		}
 	}
 	return alone, err // a later operation has followed it
-}
-
-// wordWithDigit matches the parts of an error text that differ between servers: addresses, disks, sizes, times.
-var wordWithDigit = regexp.MustCompile(`[^\s]*[0-9][^\s]*`)
-
-// stopGroupKey returns the same key for operations that failed with the same cause code, at any step, or ask for the same type of answer.
-// Failures without a code, such as an earlier release left, are compared by their text with the server-specific parts removed.
-func stopGroupKey(op fleet.Operation, serverNames ...string) string {
-	prefix := fmt.Sprint(op.Kind, op.State, op.Step)
-	switch q := op.Question; {
-	case op.State == fleet.Asking:
-		return fmt.Sprint(prefix, q.BulkAnswer(), q.IsDiskChoice(), q.RequireAll, len(q.Disks) > 0)
-	case op.Cause.Code != "":
-		return fmt.Sprint(op.Kind, op.State, op.Cause.Code)
-	}
-	text := op.Error
-	for _, name := range serverNames {
-		if name != "" {
-			text = regexp.MustCompile(`(^|[^\w.-])`+regexp.QuoteMeta(name)+`($|[^\w-])`).ReplaceAllString(text, "${1}0${2}")
-		}
-	}
-	return fmt.Sprint(prefix, wordWithDigit.ReplaceAllString(text, "0"))
 }
 
 // BulkResult is the result of RetryAll or ApproveAll for one operation.

@@ -10,6 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation"
+	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
 const (
@@ -25,7 +26,7 @@ const (
 // checkupState is what is remembered between health checks of a cluster.
 type checkupState struct {
 	next     time.Time // when the next one is due
-	earliest time.Time // lower bound for next when RequestCheckup brings it forward
+	earliest time.Time // lower bound for next when advanceCheckup brings it forward
 	// turnedUrgent holds the faults that were urgent for the first time in the last check.
 	turnedUrgent []fleet.Fault
 
@@ -43,7 +44,7 @@ func (r *Reconciler) CheckClusters(ctx context.Context) error {
 	var wg sync.WaitGroup
 	for i, c := range clusters {
 		if !c.BootstrappedAt.IsZero() && !r.Now().Before(r.lastCheckup(c.ID).next) {
-			wg.Go(func() { errs[i] = r.checkCluster(ctx, c) })
+			wg.Go(func() { _, errs[i] = r.checkCluster(ctx, c) })
 		}
 	}
 	wg.Wait()
@@ -61,27 +62,35 @@ func (r *Reconciler) lastCheckup(clusterID string) checkupState {
 	return r.checkups[clusterID]
 }
 
-// RequestCheckup brings a cluster's next check forward, because a node has come or gone or a person is looking. It does not wait.
-func (r *Reconciler) RequestCheckup(clusterID string) {
+// advanceCheckup brings a cluster's next check forward, because a node has come or gone. It does not wait.
+func (r *Reconciler) advanceCheckup(clusterID string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if last, ok := r.checkups[clusterID]; ok {
 		last.next = last.earliest
 		r.checkups[clusterID] = last
 	}
-	select {
-	case r.wakeCheckup <- struct{}{}:
-	default:
-	}
+	wake(r.wakeCheckup)
 }
 
-// checkCluster records the faults of one cluster. A fault stays open if its check could not run.
-func (r *Reconciler) checkCluster(ctx context.Context, c fleet.Cluster) error {
+// checkCluster checks one cluster, records its faults and returns the report.
+func (r *Reconciler) checkCluster(ctx context.Context, c fleet.Cluster) (operation.ClusterReport, error) {
+	unlock, err := r.lockTask(ctx, "check "+c.ID)
+	if err != nil {
+		return operation.ClusterReport{}, err
+	}
+	defer unlock()
+
 	startedAt := r.Now()
 	found, report, err := r.Operations.CheckCluster(ctx, c)
 	if err != nil {
-		return err
+		return report, err
 	}
+	return report, r.recordFaults(ctx, c, found, report, startedAt)
+}
+
+// recordFaults records which faults began, changed and ended. A fault stays open if its check could not run.
+func (r *Reconciler) recordFaults(ctx context.Context, c fleet.Cluster, found []fleet.Fault, report operation.ClusterReport, startedAt time.Time) error {
 	open, err := r.Store.OpenFaults(ctx, c.ID)
 	if err != nil {
 		return err
@@ -98,7 +107,7 @@ func (r *Reconciler) checkCluster(ctx context.Context, c fleet.Cluster) error {
 		expected := isExplainedByOperation(fault, standing, report)
 		i := slices.IndexFunc(open, fault.SameAs)
 		if i < 0 {
-			fault.Since, fault.Stage = startedAt, firstStage(fault, expected)
+			fault.Since, fault.Stage = startedAt, firstStage(fault, expected || fault.Urgent && isReconfiguring(standing, c.ID))
 			added, recheckSoon = append(added, fault), true
 			continue
 		}
@@ -112,20 +121,25 @@ func (r *Reconciler) checkCluster(ctx context.Context, c fleet.Cluster) error {
 			fault.Urgent = false
 		}
 		fault.ID, fault.Stage = previous.ID, nextStage(previous, expected, startedAt)
-		if fault.Reason != previous.Reason || fault.Urgent != previous.Urgent || fault.Hint.Text != previous.Hint.Text || fault.Stage != previous.Stage {
+		if fault.Reason != previous.Reason || fault.Urgent != previous.Urgent || fault.Hint.Text != previous.Hint.Text || fault.Stage != previous.Stage ||
+			fault.Detail.Code != previous.Detail.Code {
 			changed = append(changed, fault)
 		}
 		recheckSoon = recheckSoon || fault.Urgent || fault.Stage != fleet.StageConfirmed
 	}
 
 	var ended []string
+	recovered := false
 	for _, fault := range open {
 		if fault.Check == fleet.FaultCordon && fault.Since.After(startedAt) { // a drain recorded it after this check began
 			continue
 		}
 		if !slices.ContainsFunc(found, fault.SameAs) && (report.CouldDetect(fault) || fault.Stage == fleet.StageExpected) {
-			ended = append(ended, fault.ID)
+			ended, recovered = append(ended, fault.ID), recovered || fault.Urgent
 		}
+	}
+	if recovered { // the states of its nodes may still show the failure
+		defer r.RequestCheckup(c.ID)
 	}
 	r.scheduleNextCheckup(c.ID, startedAt, len(report.Nodes), recheckSoon, turnedUrgent)
 	return r.Store.UpdateFaults(ctx, c.ID, added, changed, ended)
@@ -153,6 +167,12 @@ func isExplainedByOperation(fault fleet.Fault, standing manage.FleetStatus, repo
 		return standing.IsBusy(serverID) && (!fault.Urgent || standing.LatestOperation(serverID).State != fleet.Asking)
 	}
 	return slices.ContainsFunc(fault.SourceServerIDs(), busy) && fault.CausedOnlyBy(func(serverID string) bool { return busy(serverID) || report.IsSwitchedOff(serverID) })
+}
+
+// isReconfiguring reports whether an operation is changing all nodes of a cluster without an operation on each. It restarts their
+// services, and their configs lag behind the settings until it ends.
+func isReconfiguring(standing manage.FleetStatus, clusterID string) bool {
+	return standing.HasActiveOperation(clusterID, verb.RotateCA.Kind, verb.Endpoint.Kind, verb.Kubernetes.Kind)
 }
 
 // firstStage returns the stage at which a fault begins.

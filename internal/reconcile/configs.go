@@ -3,10 +3,12 @@ package reconcile
 import (
 	"context"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/patches"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/talos"
@@ -32,14 +34,45 @@ func (r *Reconciler) CompareConfigs(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	return r.compareConfigs(ctx, servers, r.claimComparisonIfDue)
+}
+
+// compareDriftedConfigs compares the nodes of a cluster that are recorded as drifted or as waiting for a reboot.
+func (r *Reconciler) compareDriftedConfigs(ctx context.Context, clusterID string) error {
+	var servers []fleet.Server
+	for _, problem := range []fleet.ServerProblem{fleet.ProblemConfig, fleet.ProblemReboot} {
+		found, err := r.Store.Servers(ctx, store.ServerFilter{ClusterID: clusterID, Problem: problem, Limit: maxComparesPerRound})
+		if err != nil {
+			return err
+		}
+		servers = append(servers, slices.DeleteFunc(found, func(s fleet.Server) bool { return problem == fleet.ProblemReboot && s.DriftedFields > 0 })...)
+	}
+	return r.compareConfigs(ctx, servers, func(fleet.Server, patches.ServerConfig) bool { return true })
+}
+
+// compareConfigs compares the servers that are due. A node that an operation is changing is due as soon as that has ended,
+// because a comparison in between would record a drift that is not there afterwards.
+func (r *Reconciler) compareConfigs(ctx context.Context, servers []fleet.Server, isDue func(fleet.Server, patches.ServerConfig) bool) error {
+	if len(servers) == 0 {
+		return nil
+	}
+	standing, err := manage.LoadFleetStatus(ctx, r.Store)
+	if err != nil {
+		return err
+	}
+
 	var wg sync.WaitGroup
 	slots, left := make(chan struct{}, maxParallelCompares), maxComparesPerRound
 	for _, s := range servers {
+		if standing.IsBusy(s.ID) || isReconfiguring(standing, s.Assignment.ClusterID) {
+			r.forgetComparison(s)
+			continue
+		}
 		if !s.Assignment.Assigned() || s.Assignment.Draft || left == 0 || ctx.Err() != nil {
 			continue
 		}
 		rendered, err := r.Operations.Renderer.MachineConfig(ctx, s)
-		if err != nil || !r.claimComparisonIfDue(s, rendered) {
+		if err != nil || !isDue(s, rendered) {
 			continue // render errors are reported elsewhere
 		}
 		left--
@@ -80,7 +113,14 @@ func (r *Reconciler) claimComparisonIfDue(s fleet.Server, rendered patches.Serve
 func (r *Reconciler) scheduleCompareRetry(s fleet.Server) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	last := r.comparisons[s.ID]
-	last.due = r.Now().Add(compareRetryInterval)
-	r.comparisons[s.ID] = last
+	if last, known := r.comparisons[s.ID]; known {
+		last.due = r.Now().Add(compareRetryInterval)
+		r.comparisons[s.ID] = last
+	}
+}
+
+func (r *Reconciler) forgetComparison(s fleet.Server) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.comparisons, s.ID)
 }

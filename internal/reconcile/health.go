@@ -21,7 +21,7 @@ const (
 )
 
 // recordComponentCheck counts the consecutive rounds in which a component of a cluster failed, and reports whether it now counts as down.
-func (r *Reconciler) recordComponentCheck(clusterID, component string, ok bool) (down bool) {
+func (r *Reconciler) recordComponentCheck(clusterID, component string, ok bool, why trigger) (down bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.failedRounds == nil {
@@ -32,7 +32,9 @@ func (r *Reconciler) recordComponentCheck(clusterID, component string, ok bool) 
 		delete(r.failedRounds, key)
 		return false
 	}
-	r.failedRounds[key]++
+	if why == periodic {
+		r.failedRounds[key]++
+	}
 	return r.failedRounds[key] >= maxFailedRounds
 }
 
@@ -55,14 +57,14 @@ func (r *Reconciler) inspectEtcd(ctx context.Context, c fleet.Cluster, servers [
 // recordClusterHealth stores the health of a cluster if it has changed. If apiErr is nil, Kubernetes has just read its nodes
 // from etcd, which proves the quorum; silent control planes are then merely unreachable for us. If nothing answers at all, we
 // may be cut off, so the status of etcd is left unchanged.
-func (r *Reconciler) recordClusterHealth(ctx context.Context, c fleet.Cluster, members etcd.View, apiErr error) error {
+func (r *Reconciler) recordClusterHealth(ctx context.Context, c fleet.Cluster, members etcd.View, apiErr error, why trigger) error {
 	ctx, now, h := context.WithoutCancel(ctx), r.Now(), c.Health
 	endpointProblem := ""
 	if apiErr == nil {
 		endpointProblem = r.Operations.EndpointProblem(ctx, c)
 	}
 	update := func(component string, previous fleet.HealthStatus, reason string) fleet.HealthStatus {
-		if down := r.recordComponentCheck(c.ID, component, reason == ""); reason != "" && !down {
+		if down := r.recordComponentCheck(c.ID, component, reason == "", why); reason != "" && !down {
 			return previous // it may just be restarting
 		}
 		return previous.WithResult(reason, now)
@@ -90,6 +92,7 @@ func (r *Reconciler) recordClusterHealth(ctx context.Context, c fleet.Cluster, m
 	if reflect.DeepEqual(h, c.Health) {
 		return nil
 	}
+	defer r.advanceCheckup(c.ID) // its faults must follow
 	return r.Store.SetClusterHealth(ctx, c.ID, h)
 }
 

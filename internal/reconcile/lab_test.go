@@ -41,9 +41,11 @@ type lab struct {
 	app             *app.App
 	blockTalos      atomic.Bool // a firewall blocks only our access to the Talos port
 	blockKubernetes atomic.Bool // the same for the Kubernetes port
+	dials           atomic.Int32
 }
 
 func (l *lab) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	l.dials.Add(1)
 	if l.blockTalos.Load() && strings.HasSuffix(addr, ":50000") || l.blockKubernetes.Load() && strings.HasSuffix(addr, ":6443") {
 		<-ctx.Done()
 		return nil, ctx.Err()

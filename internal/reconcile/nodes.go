@@ -28,7 +28,7 @@ func (r *Reconciler) ReconcileNodes(ctx context.Context) error {
 			continue
 		}
 		wg.Go(func() { // an unreachable cluster must not delay the others
-			if err := r.reconcileClusterNodes(ctx, c); err != nil {
+			if err := r.reconcileClusterNodes(ctx, c.ID, periodic); err != nil {
 				errs[i] = fleet.Errorf(fleet.KindOf(err), "cluster %s: %w", c.Name, err).WithHint("%s", fleet.AdviceOf(err))
 			}
 		})
@@ -37,7 +37,26 @@ func (r *Reconciler) ReconcileNodes(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-func (r *Reconciler) reconcileClusterNodes(ctx context.Context, c fleet.Cluster) error {
+// trigger is why the nodes of a cluster are checked.
+type trigger int
+
+const (
+	periodic trigger = iota
+	// onRequest does not count toward maxFailedRounds. Otherwise people who reload a page could turn a restart into an outage.
+	onRequest
+)
+
+func (r *Reconciler) reconcileClusterNodes(ctx context.Context, clusterID string, why trigger) error {
+	unlock, err := r.lockTask(ctx, "nodes "+clusterID)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	c, err := r.Store.Cluster(ctx, clusterID) // under the lock, for its current health
+	if err != nil {
+		return err
+	}
+
 	ctx, cancel := context.WithTimeout(ctx, 15*time.Second+silenceTimeout)
 	defer cancel()
 	servers, err := r.Store.Servers(ctx, store.ServerFilter{
@@ -55,7 +74,7 @@ func (r *Reconciler) reconcileClusterNodes(ctx context.Context, c fleet.Cluster)
 	go func() { etcdResult <- r.inspectEtcd(ctx, c, servers) }()
 	k, nodes, err := r.connectAndListNodes(ctx, c)
 	members := <-etcdResult
-	recordErr := errors.Join(r.recordClusterHealth(ctx, c, members, err), r.clearLostRecords(context.WithoutCancel(ctx), c, servers, members))
+	recordErr := errors.Join(r.recordClusterHealth(ctx, c, members, err, why), r.clearLostRecords(context.WithoutCancel(ctx), c, servers, members))
 	if err != nil {
 		return errors.Join(err, recordErr, r.handleAPIDown(context.WithoutCancel(ctx), c, servers))
 	}
@@ -184,7 +203,7 @@ func (r *Reconciler) handleAPIDown(ctx context.Context, c fleet.Cluster, servers
 
 // updateReadyServer updates the record of a server whose node is Ready, and applies the rules to the node.
 func (r *Reconciler) updateReadyServer(ctx context.Context, k *kube.Cluster, s fleet.Server, n kube.Node) error {
-	if s.State != fleet.Ready && s.Power == fleet.PowerOff { // Robot's listings do not include the power state
+	if s.State != fleet.Ready && s.Power != fleet.PowerOn && s.Provider != fleet.Manual { // Robot's listings do not include the power state
 		if err := r.recordPower(ctx, s, fleet.PowerOn); err != nil {
 			return err
 		}
@@ -211,7 +230,7 @@ func (r *Reconciler) setState(ctx context.Context, s fleet.Server, state fleet.S
 		return false, nil // an operation was faster
 	}
 	if changed = err == nil && s.State != state; changed {
-		r.RequestCheckup(s.Assignment.ClusterID)
+		r.advanceCheckup(s.Assignment.ClusterID)
 	}
 	return changed, err
 }

@@ -43,6 +43,9 @@ func (r *Reconciler) markNotReady(ctx context.Context, down []notReadyServer) er
 	for i := range down {
 		s := &down[i]
 		if s.State != fleet.Unhealthy {
+			if s.Power == fleet.PowerOn {
+				errs = append(errs, r.recordPower(ctx, s.Server, fleet.PowerUnknown))
+			}
 			s.Power = fleet.PowerUnknown // the recorded state predates the failure
 		}
 		var err error

@@ -9,8 +9,8 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/store"
-	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
 const (
@@ -40,7 +40,7 @@ func (r *Reconciler) Notify(ctx context.Context) error {
 
 // syncNotices updates the stored notices and returns them, including recently resolved ones.
 func (r *Reconciler) syncNotices(ctx context.Context) ([]fleet.Notice, error) {
-	current, err := r.currentNotices(ctx)
+	causes, err := manage.LoadCauses(ctx, r.Store, "")
 	if err != nil {
 		return nil, err
 	}
@@ -48,19 +48,18 @@ func (r *Reconciler) syncNotices(ctx context.Context) ([]fleet.Notice, error) {
 	if err != nil {
 		return nil, err
 	}
-	indexByKey := func(all []fleet.Notice, key string) int {
-		return slices.IndexFunc(all, func(n fleet.Notice) bool { return n.Key == key })
-	}
+
 	var updated []fleet.Notice
-	var resolved []string
-	for _, n := range current {
-		if i := indexByKey(known, n.Key); i >= 0 {
+	for _, c := range causes {
+		if !c.Confirmed || c.Level == condition.Working { // an earlier notice stays as it was sent
+			continue
+		}
+		n, err := r.noticeOf(ctx, c)
+		if err != nil {
+			return nil, err
+		}
+		if i := slices.IndexFunc(known, func(k fleet.Notice) bool { return k.Key == n.Key }); i >= 0 {
 			k := known[i]
-			n.Unconfirmed = n.Unconfirmed && (!k.Until.IsZero() || k.Unconfirmed && n.Since.Equal(k.Since))
-			if n.Unconfirmed && !k.Until.IsZero() {
-				updated = append(updated, n)
-				continue
-			}
 			if n.Severity == k.Severity && (k.Until.IsZero() || r.Now().Sub(k.Until) < flapWindow) {
 				n.Since = k.Since
 			}
@@ -70,8 +69,10 @@ func (r *Reconciler) syncNotices(ctx context.Context) ([]fleet.Notice, error) {
 		}
 		updated = append(updated, n)
 	}
+
+	var resolved []string
 	for _, k := range known {
-		if k.Until.IsZero() && indexByKey(current, k.Key) < 0 {
+		if k.Until.IsZero() && !slices.ContainsFunc(causes, func(c condition.Cause) bool { return c.ID == k.Key || c.MayHide(k.Key) }) {
 			resolved = append(resolved, k.Key)
 		}
 	}
@@ -101,7 +102,7 @@ func (r *Reconciler) sendNotices(ctx context.Context, n fleet.Notifier, notices 
 		previous := before[notice.Key]
 		resend := !previous.ResolvedSentAt.IsZero() && now.Sub(previous.SentAt) > renotifyInterval || notice.Severity > previous.Severity
 		switch {
-		case notice.Unconfirmed && notice.Until.IsZero(), quiet && !notice.Urgent:
+		case quiet && !notice.Urgent:
 		case notice.Until.IsZero() && (previous.SentAt.IsZero() || resend) && (notice.Urgent || !n.UrgentOnly):
 			raised = append(raised, notice)
 		case !notice.Until.IsZero() && now.Sub(notice.Until) >= flapWindow && !previous.SentAt.IsZero() && previous.ResolvedSentAt.IsZero():
@@ -123,62 +124,26 @@ func (r *Reconciler) sendNotices(ctx context.Context, n fleet.Notifier, notices 
 	return errors.Join(r.Store.MarkNoticesSent(ctx, n.ID, raised, false), r.Store.MarkNoticesSent(ctx, n.ID, resolved, true), r.Store.SetNotifierProblem(ctx, n.ID, ""))
 }
 
-// currentNotices returns what needs a person now: operations that ask or have stopped, cluster faults, and accounts that cannot be read.
-func (r *Reconciler) currentNotices(ctx context.Context) (all []fleet.Notice, err error) {
-	clusters, err := r.Store.ClusterNames(ctx)
-	if err != nil {
-		return nil, err
+// noticeOf returns the alert for a cause, with the sentence and the first remedy that pages show.
+func (r *Reconciler) noticeOf(ctx context.Context, c condition.Cause) (fleet.Notice, error) {
+	n := fleet.Notice{
+		Key: c.ID, Subject: c.Cluster, Headline: c.Headline(), Text: c.Sentence(r.Now().UTC()), Page: "/clusters/" + c.Cluster,
+		Urgent: c.Urgent, Severity: c.Severity, Since: c.Began,
 	}
-	if all, err = r.operationNotices(ctx, clusters); err != nil {
-		return nil, err
+	if len(c.Remedies) > 0 {
+		n.Remedy, n.Command = c.Remedies[0].Label, c.Remedies[0].Command
 	}
-	faults, err := r.Store.Faults(ctx, "", time.Time{})
-	if err != nil {
-		return nil, err
-	}
-	for _, fault := range faults {
-		all = append(all, fleet.Notice{
-			Key: strings.Join([]string{"trouble", fault.ClusterID, fault.ServerID, fault.Node, fault.Check}, "/"), Subject: clusters[fault.ClusterID], Node: fault.Node, Text: fault.String(),
-			Page: "/clusters/" + fault.ClusterID + "/health", Urgent: fault.Urgent, Severity: fault.Severity(), Since: fault.Since,
-		})
-	}
-	accounts, err := r.Store.Accounts(ctx)
-	for _, a := range accounts {
-		if a.Problem != "" {
-			all = append(all, fleet.Notice{Key: "account/" + a.ID, Subject: "account " + a.Name, Text: a.Problem, Page: "/accounts", Unconfirmed: true, Since: a.CheckedAt})
-		}
-	}
-	slices.SortFunc(all, func(a, b fleet.Notice) int { return strings.Compare(a.Key, b.Key) })
-	return all, err
-}
 
-// operationNotices returns a notice for each operation that waits for a person.
-func (r *Reconciler) operationNotices(ctx context.Context, clusterNames map[string]string) (all []fleet.Notice, err error) {
-	stops, err := r.Operations.StopGroups(ctx, "")
-	if err != nil || len(stops) == 0 {
-		return nil, err
-	}
-	servers, err := r.Store.AllServerNames(ctx)
-	if err != nil {
-		return nil, err
-	}
-	for _, s := range stops {
-		// Operations that stopped for the same cause share the text of the first.
-		cond := condition.OfOperation(s.Operations[0])
-		text := verb.ByKind(s.Operations[0].Kind).Noun + " " + strings.ToLower(cond.Word) + ": " + cond.Reason
-		for _, op := range s.Operations {
-			subject := servers[op.ServerID]
-			if subject == "" {
-				subject = clusterNames[op.ClusterID]
-			}
-			n := fleet.Notice{Key: "operation/" + op.ID + "/" + op.Step, Subject: subject, Text: text, Page: "/operations/" + op.ID, Since: op.UpdatedAt}
-			if op.FinishedAt.IsZero() {
-				n.Severity = op.UpdatedAt.UnixMicro() // a question after an answer is a new question
-			} else {
-				n.Key += op.FinishedAt.UTC().Format("/20060102T150405") // a failure after a retry is a new failure
-			}
-			all = append(all, n)
+	switch c.Kind {
+	case condition.KindStopped, condition.KindQuestion: // the sentence lacks the error or the question
+		n.Text, n.Page = strings.TrimSpace(n.Text+" "+c.Meaning), "/operations/"+c.OperationID
+		if len(c.ServerIDs) == 1 || len(c.ServerIDs) > 0 && c.Cluster == "" {
+			s, err := r.Store.Server(ctx, c.ServerIDs[0])
+			n.Subject = s.Name
+			return n, err
 		}
+	case condition.KindAccount, condition.KindProviderAway:
+		n.Subject, n.Text, n.Page = "account "+c.Remedies[0].Target, n.Text+" "+c.Meaning, "/accounts"
 	}
-	return all, nil
+	return n, nil
 }

@@ -12,8 +12,6 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/operation"
-	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -46,18 +44,21 @@ func newNotifyLab(t *testing.T, notifiers ...fleet.Notifier) *notifyLab {
 		}
 		line := n.Name + ":"
 		for _, n := range begun {
-			line += " +" + n.Text
-			if n.Node != "" {
-				line += " (" + n.Node + ")"
-			}
+			line += " +" + shortText(n)
 		}
 		for _, n := range over {
-			line += " -" + n.Text
+			line += " -" + shortText(n)
 		}
 		l.sent = append(l.sent, line)
 		return nil
 	}
 	return l
+}
+
+// shortText returns the last sentence of a notice in lower case, which is the reason that the tests gave it.
+func shortText(n fleet.Notice) string {
+	sentences := strings.Split(strings.TrimSuffix(n.Text, "."), ". ")
+	return strings.ToLower(sentences[len(sentences)-1])
 }
 
 func (l *notifyLab) beginFault(check string, urgent bool) {
@@ -161,38 +162,15 @@ func TestANoticeThatGetsWorseIsResentOnce(t *testing.T) {
 	})
 }
 
-// Faults of etcd and of drills never change their urgency, but they can still get worse.
-func TestALostQuorumIsWorseThanALostMember(t *testing.T) {
-	running := func(n int) (all []etcd.Member) {
-		for i := range 3 {
-			m := etcd.Member{}
-			if i < n {
-				m.State = "Running"
-			}
-			all = append(all, m)
-		}
-		return all
-	}
-	grade := func(n int) int64 { return operation.ClusterReport{Members: running(n)}.Faults()[0].Severity() }
-	if grade(2) != 1 || grade(1) != 2 {
-		t.Errorf("with two members it is %d, with one %d", grade(2), grade(1))
-	}
-	untried := fleet.Fault{Reason: "nobody has ever tried whether a backup brings it back"}
-	failed := fleet.Fault{Reason: "the drill of 2027-01-31 12:00 with one of its backups has failed: x"}
-	if untried.Severity() != 0 || failed.Severity() != 1 {
-		t.Errorf("without a drill it is %d, after one that failed %d", untried.Severity(), failed.Severity())
-	}
-}
-
 func TestEveryQuestionIsNotified(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newNotifyLab(t, fleet.Notifier{Name: "all"})
 		op := fleet.Operation{ID: fleet.NewID(), Kind: "cluster.backup", Actor: "test", ClusterID: p.cluster.ID}
 		must(t, p.Store.CreateOperation(t.Context(), op, []byte("{}")))
 		p.askQuestion(op.ID, "Which disk?")
-		p.wantMessages("it asks", time.Hour, "all: +backup asks: Which disk?")
+		p.wantMessages("it asks", time.Hour, "all: +which disk?")
 		p.askQuestion(op.ID, "May it be overwritten?")
-		p.wantMessages("it asks something else", time.Hour, "all: +backup asks: May it be overwritten?")
+		p.wantMessages("it asks something else", time.Hour, "all: +may it be overwritten?")
 	})
 }
 
@@ -245,13 +223,14 @@ func TestANotifierThatGotANoticeGetsItsEnd(t *testing.T) {
 	})
 }
 
-// A notice names its node, so that the same fault of several nodes can be summarized in one line.
-func TestAFaultOfANodeNamesIt(t *testing.T) {
+func TestTheSameFaultOfSeveralNodesIsOneNotice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newNotifyLab(t, fleet.Notifier{Name: "all"})
-		full := fleet.Fault{Node: "w-1", Check: "disk /var", Reason: "/var is 86 % full", Since: time.Now()}
-		must(t, p.Store.UpdateFaults(t.Context(), p.cluster.ID, []fleet.Fault{full}, nil, nil))
-		p.wantMessages("its disk fills", time.Minute, "all: +node w-1: /var is 86 % full (w-1)")
+		for _, step := range [][2]string{{"w-1", "all: +w-1 has been cordoned"}, {"w-2", "all: +w-1 and w-2 have been cordoned"}} {
+			cordon := fleet.Fault{Node: step[0], Check: fleet.FaultCordon, Since: time.Now()}
+			must(t, p.Store.UpdateFaults(t.Context(), p.cluster.ID, []fleet.Fault{cordon}, nil, nil))
+			p.wantMessages(step[0]+" is cordoned", 10*time.Minute, step[1]+" since 00:00 utc")
+		}
 	})
 }
 
@@ -378,7 +357,7 @@ func TestAFailedListingHidesNoResolution(t *testing.T) {
 		lists("502")
 		p.wantMessages("it fails once", 10*time.Minute)
 		lists("")
-		p.wantMessages("and is well in the morning", 6*time.Hour, "day: -502")
+		p.wantMessages("and is well in the morning", 6*time.Hour, "day: -503")
 		lists("504")
 		p.wantMessages("it fails", 10*time.Minute)
 		lists("504")

@@ -30,32 +30,36 @@ type Reconciler struct {
 	Send func(ctx context.Context, n fleet.Notifier, begun, over []fleet.Notice) error
 
 	mu                  sync.Mutex
-	comparisons         map[string]comparison   // by server
-	checkups            map[string]checkupState // by cluster
-	failedRounds        map[string]int          // consecutive failures, by cluster and component
-	talosAnswered       map[string]bool         // by server: its Talos API has answered
-	nextPowerQuery      map[string]time.Time    // by server, while its node is not Ready
-	lastUnadoptedProbe  map[string]time.Time    // by server, while it is not installed
-	silentAssignedCount int                     // newly assigned servers in a row that did not answer
+	comparisons         map[string]comparison    // by server
+	checkups            map[string]checkupState  // by cluster
+	refreshes           map[string]*refreshState // by cluster
+	accountsRetriedAt   time.Time
+	failedRounds        map[string]int       // consecutive failures, by cluster and component
+	talosAnswered       map[string]bool      // by server: its Talos API has answered
+	nextPowerQuery      map[string]time.Time // by server, while its node is not Ready
+	lastUnadoptedProbe  map[string]time.Time // by server, while it is not installed
+	silentAssignedCount int                  // newly assigned servers in a row that did not answer
 	silentAssignedAt    time.Time
 
 	lastTakeoverState sync.Map // by server: the state of its node when rules last took over from Talos
+	taskLocks         sync.Map // see lockTask
 
-	wakeCheckup chan struct{} // nil while the loops do not run
+	wakeCheckup, wakeRefresh chan struct{} // nil while the loops do not run
 }
 
 // Run runs all loops until ctx ends. The first rounds start immediately.
 func (r *Reconciler) Run(ctx context.Context) {
-	wake := make(chan struct{}, 1)
+	wakeCheckup, wakeRefresh := make(chan struct{}, 1), make(chan struct{}, 1)
 	r.mu.Lock()
-	r.wakeCheckup = wake
+	r.wakeCheckup, r.wakeRefresh = wakeCheckup, wakeRefresh
 	r.mu.Unlock()
 
 	var wg sync.WaitGroup
+	wg.Go(func() { r.serveRefreshes(ctx, wakeRefresh) })
 	wg.Go(func() { r.runLoop(ctx, r.SyncInterval, nil, "sync", r.SyncDue) })
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "look for nodes that run already", r.FindUnadoptedNodes) })
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "compare machine configs", r.CompareConfigs) })
-	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, wake, "check clusters up", r.CheckClusters) })
+	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, wakeCheckup, "check clusters up", r.CheckClusters) })
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "keep clusters current", r.StartDueUpgrades) })
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "back up clusters", r.StartDueBackups) })
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "tell people", r.Notify) })
@@ -65,7 +69,7 @@ func (r *Reconciler) Run(ctx context.Context) {
 }
 
 // runLoop calls f once per interval, or earlier when woken. It logs failures and continues.
-func (r *Reconciler) runLoop(ctx context.Context, interval time.Duration, wake <-chan struct{}, name string, f func(context.Context) error) {
+func (r *Reconciler) runLoop(ctx context.Context, interval time.Duration, woken <-chan struct{}, name string, f func(context.Context) error) {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for ctx.Err() == nil {
@@ -75,7 +79,7 @@ func (r *Reconciler) runLoop(ctx context.Context, interval time.Duration, wake <
 		select {
 		case <-ctx.Done():
 		case <-tick.C:
-		case <-wake:
+		case <-woken:
 		}
 	}
 }

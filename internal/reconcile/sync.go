@@ -97,11 +97,7 @@ func (sr *syncRound) sync(ctx context.Context, a fleet.Account) (result store.Sy
 			result, err = sr.storeListing(ctx, a, listing)
 		}
 	}
-	problem := ""
-	if err != nil {
-		problem = err.Error()
-	}
-	return result, errors.Join(err, sr.r.Store.RecordAccountCheck(ctx, a.ID, sr.r.Now(), problem))
+	return result, errors.Join(err, sr.r.Store.RecordAccountResult(ctx, a.ID, sr.r.Now(), err))
 }
 
 func (r *Reconciler) listAccount(ctx context.Context, a fleet.Account) (provider.Listing, error) {

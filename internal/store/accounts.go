@@ -18,15 +18,21 @@ func (s *Store) accountUpdateColumns(a *fleet.Account) columns {
 	}
 }
 
-func (s *Store) accountColumns(a *fleet.Account) columns {
-	return append(columns{
+func accountStatusColumns(a *fleet.Account) columns {
+	return columns{
 		{"id", &a.ID},
 		{"provider", &a.Provider},
 		{"created_at", timeAdapter{&a.CreatedAt}},
 		{"checked_at", timeAdapter{&a.CheckedAt}},
 		{"synced_at", timeAdapter{&a.SyncedAt}},
 		{"problem", &a.Problem},
-	}, s.accountUpdateColumns(a)...)
+		{"problem_kind", &a.ProblemKind},
+		{"problem_since", timeAdapter{&a.ProblemSince}},
+	}
+}
+
+func (s *Store) accountColumns(a *fleet.Account) columns {
+	return append(accountStatusColumns(a), s.accountUpdateColumns(a)...)
 }
 
 // CreateAccount inserts an account, filling in ID and CreatedAt if they are empty. The error is fleet.Conflict if the name is taken.
@@ -64,9 +70,23 @@ func (s *Store) BindAccountAddress(ctx context.Context, id, address string) erro
 
 // RecordAccountCheck stores the result of a call to the provider. problem is empty on success.
 func (s *Store) RecordAccountCheck(ctx context.Context, id string, at time.Time, problem string) error {
+	return s.recordAccountCheck(ctx, id, at, problem, "")
+}
+
+// RecordAccountResult is like RecordAccountCheck for the error of the call, which may be nil. It also stores the error's kind.
+func (s *Store) RecordAccountResult(ctx context.Context, id string, at time.Time, result error) error {
+	if result == nil {
+		return s.recordAccountCheck(ctx, id, at, "", "")
+	}
+	return s.recordAccountCheck(ctx, id, at, result.Error(), fleet.KindOf(result))
+}
+
+func (s *Store) recordAccountCheck(ctx context.Context, id string, at time.Time, problem string, kind fleet.Kind) error {
 	return s.write(ctx, "note the check of account "+id, func(t *tx) error {
-		n, err := rowsAffected(t.ExecContext(ctx, `UPDATE accounts SET checked_at = $2, problem = $3 WHERE id = $1`,
-			id, toMicros(at), sanitize(problem)))
+		n, err := rowsAffected(t.ExecContext(ctx, `
+			UPDATE accounts SET checked_at = $2, problem = $3, problem_kind = $4,
+				problem_since = CASE WHEN problem = '' OR problem_since = 0 THEN $2 ELSE problem_since END
+			WHERE id = $1`, id, toMicros(at), sanitize(problem), kind))
 		t.markChanged("accounts", id)
 		return requireRow(n, err, "account", id)
 	})

@@ -17,6 +17,7 @@ func faultStatusColumns(f *fleet.Fault) columns {
 		{"urgent", &f.Urgent},
 		{"hint", jsonAdapter{&f.Hint}},
 		{"stage", &f.Stage},
+		{"detail", jsonAdapter{&f.Detail}},
 	}
 }
 
@@ -50,9 +51,14 @@ func (s *Store) Faults(ctx context.Context, clusterID string, since time.Time) (
 	return all, s.wrapError("list troubles of cluster "+clusterID, err)
 }
 
-// OpenFaults lists the faults of a cluster that have not ended, at any stage.
+// OpenFaults lists the faults of a cluster, or of all clusters for "", that have not ended. It includes every stage, oldest first.
 func (s *Store) OpenFaults(ctx context.Context, clusterID string) ([]fleet.Fault, error) {
-	all, err := selectAll(ctx, s.reader, faultColumns, `troubles WHERE cluster_id = $1 AND until = 0`, clusterID)
+	f := filter{}
+	f.and("until = 0")
+	if clusterID != "" {
+		f.and("cluster_id = $?", clusterID)
+	}
+	all, err := selectAll(ctx, s.reader, faultColumns, `troubles`+f.where()+` ORDER BY since, node, look`, f.args...)
 	return all, s.wrapError("list troubles of cluster "+clusterID, err)
 }
 

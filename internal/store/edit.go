@@ -15,7 +15,7 @@ type Edit struct {
 // Version counts the changes to the inputs of machine configs, across all replicas.
 type Version struct {
 	Records     int64 // clusters, configs, layers, schematics, vSwitches
-	Assignments int64
+	Assignments int64 // and the versions that nodes run
 }
 
 // ErrStale means that something has changed since the caller checked it, and must be checked again. It is a fleet.Conflict.

@@ -249,6 +249,12 @@ func (s *Store) SetLastNodeUUID(ctx context.Context, id, uuid string) error {
 // SetNodeVersions records the versions that a server's node was seen to run.
 func (s *Store) SetNodeVersions(ctx context.Context, id, talos, kubernetes string) error {
 	return s.write(ctx, "note what server "+id+" runs", func(t *tx) error {
+		// An upgrade or a rollback outdates every check of machine configs. The first versions of a new node were known before.
+		if err := t.QueryRowContext(ctx, `
+			SELECT EXISTS (SELECT 1 FROM servers WHERE id = $1 AND (talos_version NOT IN ('', $2) OR kubernetes_version NOT IN ('', $3)))`,
+			id, talos, kubernetes).Scan(&t.assignmentsChanged); err != nil {
+			return err
+		}
 		n, err := rowsAffected(t.ExecContext(ctx, `UPDATE servers SET talos_version = $2, kubernetes_version = $3 WHERE id = $1`, id, talos, kubernetes))
 		t.markChanged("servers", id) // its machine config is rendered for these versions
 		return requireRow(n, err, "server", id)

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
 )
 
@@ -47,5 +48,25 @@ func TestVersionsOfAnEarlierReleaseCountAsRunning(t *testing.T) {
 			t.Errorf("after both wrote it is %+v", c)
 		}
 		checkVersions(must(s.Cluster(t.Context(), "beside"))(t), "v1.13.9", "v1.13.9", "v1.13.9")
+	})
+}
+
+// Checks of machine configs are cached by Version, and must not outlive the node's version that they were made for.
+func TestAnUpgradeOfANodeChangesTheVersion(t *testing.T) {
+	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
+		ctx := t.Context()
+		node := must(s.AddServer(ctx, fleet.Server{Name: "w-1", Provider: fleet.Manual, AccountID: mustAccount(t, s, "a").ID}))(t)
+		for _, step := range []struct {
+			talos   string
+			changes bool
+		}{{"v1.13.9", false}, {"v1.13.9", false}, {"v1.14.1", true}} {
+			before := must(s.Version(ctx))(t)
+			if err := s.SetNodeVersions(ctx, node.ID, step.talos, "v1.36.1"); err != nil {
+				t.Fatal(err)
+			}
+			if changed := must(s.Version(ctx))(t) != before; changed != step.changes {
+				t.Errorf("with %s, changed is %t", step.talos, changed)
+			}
+		}
 	})
 }

@@ -1,0 +1,197 @@
+package condition
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/verb"
+)
+
+const (
+	impactNoEndpoint = "works, but not at its address"
+	impactForNow     = "works, for now"
+	dateLayout       = "2 January 2006"
+)
+
+// faultCauses returns a cause for each group of unexplained faults that differ only in their node.
+func (d *diagnosis) faultCauses() (all []Cause) {
+	d.addHealthFaults()
+	for _, faults := range groupBy(d.faults, func(f fleet.Fault) string { return f.Check + "/" + string(f.Detail.Code) }) {
+		all = append(all, d.withRunningRemedy(d.describeFaults(faults)))
+	}
+	return all
+}
+
+// addHealthFaults adds the problems that the cluster's health has and its faults lack, because the two are checked separately.
+func (d *diagnosis) addHealthFaults() {
+	h := d.cluster.Health
+	if d.cluster.BootstrappedAt.IsZero() || h.API.Failing() || d.isBusy("") {
+		return
+	}
+	if h.Endpoint.Failing() && !slices.ContainsFunc(d.faults, hasCheck(fleet.FaultEndpoint)) && !slices.ContainsFunc(d.down, d.isEndpoint) {
+		d.faults = append(d.faults, fleet.Fault{Check: fleet.FaultEndpoint, Urgent: true, Stage: fleet.StageSeen, Since: h.Endpoint.Since})
+	}
+	if h.Talos.Failing() && !slices.ContainsFunc(d.faults, hasCode(fleet.Firewalled)) {
+		d.faults = append(d.faults, fleet.Fault{Check: fleet.FaultTalos, Detail: fleet.FaultDetail{Code: fleet.Firewalled}, Stage: fleet.StageSeen, Since: h.Talos.Since})
+	}
+}
+
+func (d *diagnosis) describeFaults(faults []fleet.Fault) Cause {
+	first := faults[0]
+	var ids, nodes []string
+	for _, f := range faults {
+		if f.ServerID != "" {
+			ids = append(ids, f.ServerID)
+		}
+		if f.Node != "" {
+			nodes = append(nodes, f.Node)
+		}
+	}
+	slices.SortFunc(nodes, fleet.CompareNames)
+	c := d.newCause(KindOther, first, ids, faults)
+	if len(faults) == 1 {
+		c.Effects = nil // the sentence says it all
+	}
+	if slices.ContainsFunc(faults, func(f fleet.Fault) bool { return f.Urgent }) {
+		c.Code = Degraded
+	}
+
+	switch detail := first.Detail; {
+	case first.Check == fleet.FaultEndpoint:
+		c.Kind, c.Impact, c.Fact, c.Since = KindEndpoint, impactNoEndpoint, "The endpoint "+d.cluster.Endpoint+" has not answered", first.Since
+		c.Meaning = "The control planes answer, so the address does not lead to them. Check its DNS record or load balancer."
+		c.Remedies = []Remedy{newRemedy("Change the endpoint", "No node reboots.", fleet.Command("cluster endpoint", d.cluster.Name, "https://HOST:6443"))}
+	case first.Check == fleet.FaultCordon:
+		d.describeCordons(&c, faults, nodes)
+	case detail.Code == fleet.Firewalled:
+		d.describeFirewall(&c, faults, nodes)
+	case detail.Code == fleet.DiskFilling:
+		d.describeDisks(&c, faults, nodes)
+	case detail.Code == fleet.DatabaseLarge:
+		c.Kind, c.Impact, c.Fact, c.Meaning = KindDatabase, impactForNow, "The database of etcd is almost full", describeDatabaseSize(detail)
+		c.Remedies = []Remedy{defragment(d.cluster.Name)}
+	case detail.Code == fleet.CAExpiring:
+		d.describeCA(&c, first)
+	case detail.Code == fleet.CertExpiring:
+		c.Kind, c.Impact = KindCertificate, impactForNow
+		c.Fact = "The certificate of " + detail.Name + " on " + listNames(nodes) + " " + d.describeExpiry(detail.At)
+		c.Meaning, c.Remedies = "It was not renewed in time. Clients refuse an expired certificate.", d.remediesOfHint(first)
+	case detail.Code == fleet.BackupOverdue:
+		d.describeOverdueBackup(&c, detail.At)
+	case detail.Code == fleet.RestoreTestFailed || detail.Code == fleet.RestoreTestOverdue:
+		d.describeRestoreTest(&c, first)
+	case detail.Code == fleet.LostServerRuns:
+		c.Kind, c.Impact, c.Fact, c.Since = KindLostRuns, "is at risk", detail.Name+" was given up as lost, and has been running again", first.Since
+		c.Meaning, c.Remedies = joinSentences(fleet.AsSentence(detail.Text), "Keep it off until its disks are wiped."), d.remediesOfHint(first)
+	default:
+		c.Fact, c.Remedies = describeFault(first), d.remediesOfHint(first)
+		if len(nodes) > 1 {
+			c.Meaning = listNames(nodes) + " have this problem."
+		}
+	}
+	return c
+}
+
+// remediesOfHint returns our own commands from a fault's hint. Without any, it leads to the server, or else keeps the commands of
+// other programs.
+func (d *diagnosis) remediesOfHint(f fleet.Fault) []Remedy {
+	all := mapSlice(f.Hint.Remedies, labelRemedy)
+	if own := filter(all, func(r Remedy) bool { return r.Action != "" }); len(own) > 0 {
+		return own
+	}
+	if s, known := d.Servers[f.ServerID]; known {
+		return append([]Remedy{showServer(s.Name)}, all...)
+	}
+	return all
+}
+
+func (d *diagnosis) describeCordons(c *Cause, faults []fleet.Fault, nodes []string) {
+	count := len(nodes)
+	c.Kind, c.Fact, c.Since = KindCordoned, namesHave(nodes)+" been cordoned", faults[0].Since
+	c.Impact = "works, but " + pick(count, "one node is", fmt.Sprint(count, " nodes are")) + " idle"
+	c.Meaning = pick(count, "It takes", "They take") + " no new pods."
+	if op := d.Latest[faults[0].ServerID]; op != nil && op.Kind == verb.Drain.Kind && count == 1 {
+		c.Meaning = op.Actor + " drained it, and it has taken no new pods since."
+	}
+	if len(c.ServerIDs) == 0 {
+		c.Remedies = d.remediesOfHint(faults[0])
+		return
+	}
+	names := mapSlice(c.ServerIDs, func(id string) string { return d.Servers[id].Name })
+	c.Remedies = []Remedy{newRemedy("Uncordon "+pronoun(len(names)), "", fleet.Command("server uncordon", names[0])).forServers(names)}
+}
+
+func (d *diagnosis) describeFirewall(c *Cause, faults []fleet.Fault, nodes []string) {
+	subject := listNames(nodes)
+	if len(nodes) < len(faults) {
+		subject, c.Code = "its control planes", Degraded
+	}
+	c.Kind, c.Fact, c.Since = KindFirewall, "Talos Manager has not reached "+subject, faults[0].Since
+	c.Meaning = "Kubernetes sees nothing wrong, so a firewall keeps only Talos Manager out. Open port 50000 for it."
+	c.Remedies = []Remedy{checkAgain(d.cluster.Name)}
+}
+
+func (d *diagnosis) describeDisks(c *Cause, faults []fleet.Fault, nodes []string) {
+	fullest := slices.MaxFunc(faults, func(a, b fleet.Fault) int { return a.Detail.Percent - b.Detail.Percent })
+	c.Kind, c.Impact = KindDisk, impactForNow
+	c.Fact = fmt.Sprintf(pick(len(nodes), "The disk of %s is %d %% full", "The disks of %s are up to %d %% full"), listNames(nodes), fullest.Detail.Percent)
+	c.Meaning = "That is its file system " + fullest.Detail.Name + "."
+	if fullest.Detail.Name == "/var" {
+		c.Meaning = "At 90 %, Kubernetes begins to stop pods there."
+	}
+	name := d.Servers[fullest.ServerID].Name
+	c.Remedies = []Remedy{showServer(name), newRemedy("Move the pods of "+name+" away", "The node stays, but takes no new pods.", fleet.Command("server drain", name))}
+}
+
+func (d *diagnosis) describeCA(c *Cause, f fleet.Fault) {
+	c.Kind, c.Impact, c.Fact = KindCertificate, impactForNow, "The certificate authority of "+f.Detail.Name+" "+d.describeExpiry(f.Detail.At)
+	c.Meaning, c.Remedies = "From then on, nothing that it has signed is accepted.", d.remediesOfHint(f)
+	if len(c.Remedies) == 0 {
+		c.Meaning += " Talos cannot rotate this one: move to a new cluster."
+		return
+	}
+	c.Remedies[0].Label, c.Remedies[0].Note = "Rotate it", "No node reboots."
+}
+
+func (d *diagnosis) describeExpiry(at time.Time) string {
+	if at.Before(d.Now) {
+		return "ended on " + at.UTC().Format(dateLayout)
+	}
+	return "ends on " + at.UTC().Format(dateLayout)
+}
+
+// describeOverdueBackup describes a missing backup. It absorbs the failed backup operation, whose error is the reason.
+func (d *diagnosis) describeOverdueBackup(c *Cause, last time.Time) {
+	c.Kind, c.Fact, c.Since = KindBackup, "There has been no backup", last
+	if last.IsZero() {
+		c.Fact = "There is no backup yet"
+	}
+	c.Remedies = []Remedy{
+		newRemedy("Back up now", "", fleet.Command(verb.Backup.Command(), d.cluster.Name)),
+		newRemedy("Change where backups go", "", fleet.Command("cluster backup plan", d.cluster.Name)),
+	}
+	for _, op := range d.Stopped {
+		if op.ClusterID == d.cluster.ID && op.Kind == verb.Backup.Kind && op.State == fleet.Failed {
+			c.Meaning, c.OperationID, d.explained[op.ID] = fleet.AsSentence("The last attempt failed: "+op.Error), op.ID, true
+		}
+	}
+}
+
+func (d *diagnosis) describeRestoreTest(c *Cause, f fleet.Fault) {
+	c.Kind, c.Meaning = KindBackup, "Only a restore test shows that a backup can bring the cluster back."
+	switch {
+	case f.Detail.Code == fleet.RestoreTestFailed:
+		c.Fact, c.Meaning = "The last restore test failed", fleet.AsSentence(f.Detail.Text)
+		c.Severity++
+	case f.Detail.At.IsZero():
+		c.Fact = "No backup has passed a restore test yet"
+	default:
+		c.Fact, c.Since = "No backup has passed a restore test", f.Detail.At
+	}
+	c.Remedies = d.remediesOfHint(f)
+	for i := range c.Remedies {
+		c.Remedies[i].Label = "Run a restore test"
+	}
+}

@@ -1,0 +1,238 @@
+package condition
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/verb"
+)
+
+const (
+	impactDown    = "is down"
+	outageMeaning = "Running pods keep running, but nothing new starts, moves or heals."
+)
+
+// outageCause returns why the cluster is down, and whether it is. A cluster that is down as planned has no cause.
+func (d *diagnosis) outageCause() (Cause, bool) {
+	h := d.cluster.Health
+	if d.cluster.BootstrappedAt.IsZero() || !h.API.Known() && d.isBusy("") { // it is still coming up
+		d.takeFaults(hasCheck(fleet.FaultEtcd, fleet.FaultAPI, fleet.FaultEndpoint))
+		return Cause{}, false
+	}
+
+	roots := filter(d.down, func(n downNode) bool {
+		return n.isControlPlane() && (n.silent || n.kind != KindNotReady && n.kind != KindService && n.kind != KindStopped)
+	})
+	running, voters := h.CountVoters()
+	missing := len(roots) - (voters-1)/2 // how many of them etcd needs
+	noQuorum := h.Etcd.Failing() && h.Leader() == "" || slices.ContainsFunc(d.faults, hasCode(fleet.NoQuorum)) || missing > 0 && running <= voters/2 && voters > 0
+
+	var c Cause
+	switch {
+	case noQuorum || h.API.Failing() || slices.ContainsFunc(d.faults, hasCheck(fleet.FaultAPI)):
+		c = d.explainOutage(roots, missing, noQuorum)
+	case slices.ContainsFunc(d.faults, hasCode(fleet.DatabaseFull)):
+		c = d.fullDatabaseCause()
+	case h.Etcd.Failing():
+		c = d.newCause(KindDatabase, fleet.Fault{Check: fleet.FaultDatabase, Since: h.Etcd.Since}, nil, d.takeFaults(hasCheck(fleet.FaultDatabase)))
+		c.Code, c.Impact, c.Fact, c.Meaning = NoQuorum, "takes no changes", h.Etcd.Reason, outageMeaning
+		c.Remedies = []Remedy{checkAgain(d.cluster.Name)}
+	}
+	if c.Kind == "" {
+		return c, false
+	}
+
+	c.Severity += severityOutage
+	if i := slices.IndexFunc(d.running, func(op fleet.Operation) bool { return op.Kind == verb.Recover.Kind }); i >= 0 {
+		c = c.withOperation(d.running[i])
+	}
+	if c.Level != Working {
+		c.Level = Broken
+	}
+	return c, true
+}
+
+// explainOutage finds why Kubernetes does not answer. roots are the control planes that are down, and etcd needs missing of them.
+func (d *diagnosis) explainOutage(roots []downNode, missing int, noQuorum bool) Cause {
+	h := d.cluster.Health
+	_, voters := h.CountVoters()
+	unreachable := len(roots) > 0 && len(ofKind(roots, KindSilent)) == len(roots) &&
+		slices.ContainsFunc(roots, func(n downNode) bool { return slices.ContainsFunc(n.symptoms, hasCode(fleet.CutOff)) })
+
+	// Without the API, no node can be known to be Ready. Without control planes, workers get no certificates for Talos.
+	effects := d.takeFaults(hasCheck(fleet.FaultEtcd, fleet.FaultAPI, fleet.FaultEndpoint, fleet.FaultDiagnostic, fleet.FaultNode, fleet.FaultTalos))
+	d.down = slices.DeleteFunc(d.down, func(n downNode) bool {
+		if missing > 0 && slices.ContainsFunc(roots, func(root downNode) bool { return root.ID == n.ID }) {
+			return true
+		}
+		follows := n.kind == KindNotReady || n.kind == KindService || n.kind == KindSilent && (unreachable || len(roots) > 0 && len(roots) >= voters)
+		if follows {
+			effects = append(effects, n.symptoms...)
+		}
+		return follows
+	})
+
+	code := NoAPI
+	if noQuorum {
+		code = NoQuorum
+	}
+	expired := slices.IndexFunc(d.faults, func(f fleet.Fault) bool { return f.Detail.Code == fleet.CAExpiring && f.Detail.At.Before(d.Now) })
+	var c Cause
+	switch {
+	case expired >= 0 && len(ofKind(roots, KindSilent)) == len(roots):
+		root := d.faults[expired]
+		c = d.newCause(KindCertificate, root, nil, append(d.takeFaults(root.SameAs), effects...))
+		d.describeCA(&c, root)
+	case unreachable:
+		c = d.unreachableCause(roots, effects)
+	case missing > 0:
+		c = d.quorumCause(roots, missing, effects)
+	default:
+		c = d.unexplainedOutageCause(noQuorum, effects)
+	}
+	if c.Kind != KindUnreachable {
+		c.Impact = impactDown
+	}
+	c.Code = code
+	return c
+}
+
+// unreachableCause describes a cluster of which nothing answers. It offers no restart: the cluster may be healthy.
+func (d *diagnosis) unreachableCause(roots []downNode, effects []fleet.Fault) Cause {
+	for i := range roots {
+		roots[i].kind = KindUnreachable
+	}
+	c := d.describeNodes(roots, effects)
+	c.Impact, c.Fact = "does not answer", "Talos Manager has not reached any of its nodes"
+	c.Meaning = "The cluster may be healthy. Check the network and the firewall between it and Talos Manager before you restart a server."
+	c.Remedies = []Remedy{checkAgain(d.cluster.Name)}
+	return c
+}
+
+// quorumCause describes an outage because too many control planes are down. It returns no cause if that is planned.
+func (d *diagnosis) quorumCause(roots []downNode, missing int, effects []fleet.Fault) Cause {
+	for i, n := range roots {
+		if n.kind == KindStopped { // the operation remains a cause of its own
+			roots[i].kind = KindSilent
+		}
+	}
+	order := []Kind{KindOff, KindSilent, KindInRescue, KindLate, KindLost, KindGone}
+	if handled := filter(roots, downNode.isHandled); len(handled) >= missing {
+		// The outage ends by itself. The other control planes are ordinary causes.
+		d.down = append(d.down, filter(roots, func(n downNode) bool { return !n.isHandled() })...)
+		roots, order = handled, []Kind{KindRecovering}
+	}
+	i := slices.IndexFunc(order, func(kind Kind) bool { return len(ofKind(roots, kind)) > 0 })
+	if i < 0 {
+		return Cause{}
+	}
+
+	lead := ofKind(roots, order[i])
+	var others []string
+	for _, kind := range order[i+1:] {
+		if nodes := ofKind(roots, kind); len(nodes) > 0 {
+			other := d.describeNodes(nodes, nil)
+			others = append(others, other.Sentence(d.Now.UTC()))
+		}
+	}
+	for _, n := range roots {
+		if n.kind != order[i] {
+			effects = append(effects, n.symptoms...)
+		}
+	}
+	c := d.describeNodes(lead, effects)
+	c.ServerIDs = mapSlice(roots, func(n downNode) string { return n.ID })
+	if c.Kind == KindRecovering {
+		return c
+	}
+	c.Meaning = joinSentences(c.Meaning, joinSentences(others...), describeNeed(missing, len(roots)), outageMeaning)
+	c.Remedies = d.quorumRemedies(c, lead, roots, missing)
+	return c
+}
+
+func describeNeed(missing, down int) string {
+	switch {
+	case down == 1:
+		return "etcd needs it."
+	case missing == 1:
+		return "etcd needs one of them."
+	}
+	return fmt.Sprintf("etcd needs %d of them.", missing)
+}
+
+// quorumRemedies adapts the remedies for single nodes to a cluster without a quorum, in which no node can be replaced or removed.
+func (d *diagnosis) quorumRemedies(c Cause, lead, roots []downNode, missing int) []Remedy {
+	all := filter(c.Remedies, func(r Remedy) bool { return !r.LosesData && c.Kind != KindGone })
+	if c.Kind == KindOff && missing == 1 && len(lead) > 1 {
+		one := switchOn(lead[:1])
+		one.Label, one.Note = "Switch on "+lead[0].Name+" only", "That is enough for etcd."
+		all = append(all, one)
+	}
+	return append(all, d.restoreEtcd(roots))
+}
+
+func (d *diagnosis) restoreEtcd(lost []downNode) Remedy {
+	r := newRemedy("Restore etcd", "", fleet.Command("cluster recover", d.cluster.Name))
+	r.Note = "Only if etcd cannot be repaired. It deletes the data of etcd on the control planes, and starts from a snapshot."
+	if len(lost) == 0 {
+		return r
+	}
+	r.Remedy = fleet.Command("cluster recover", d.cluster.Name, "--lost="+strings.Join(serverNames(lost), ","))
+	r.Note = fmt.Sprintf("Only if %s %s gone for good. You see first what is lost.", listNames(hostnames(lost)), pick(len(lost), "is", "are"))
+	survivors := filter(d.cluster.Health.Members, func(m fleet.EtcdMember) bool { return m.Running && !slices.Contains(hostnames(lost), m.Name) })
+	if len(survivors) == 1 {
+		r.Label += " from " + survivors[0].Name
+	}
+	return r
+}
+
+// unexplainedOutageCause describes an outage of a cluster whose control planes answer.
+func (d *diagnosis) unexplainedOutageCause(noQuorum bool, effects []fleet.Fault) Cause {
+	h := d.cluster.Health
+	root := fleet.Fault{Check: fleet.FaultAPI}
+	for _, status := range []fleet.HealthStatus{h.API, h.Etcd} {
+		if status.Failing() {
+			root.Since = earlierTime(root.Since, status.Since)
+		}
+	}
+	for _, f := range filter(effects, hasCheck(fleet.FaultAPI)) {
+		root.Since = earlierTime(root.Since, f.Since)
+	}
+
+	c := d.newCause(KindNoAPI, root, nil, effects)
+	c.Fact, c.Since, c.Meaning = "The Kubernetes API has not answered", root.Since, outageMeaning
+	c.Remedies = []Remedy{checkAgain(d.cluster.Name)}
+	if i := slices.IndexFunc(effects, func(f fleet.Fault) bool { return f.Detail.Code == fleet.ServiceDown && f.Detail.Name == "etcd" }); i >= 0 {
+		c.Remedies = []Remedy{showLogs(d.Servers[effects[i].ServerID].Name, "etcd")}
+	}
+	if noQuorum {
+		c.Kind, c.Fact, c.Remedies = KindNoQuorum, "etcd has had no quorum", append(c.Remedies, d.restoreEtcd(nil))
+		if running, voters := h.CountVoters(); voters > 0 && running <= voters/2 {
+			c.Fact, c.Since = describeQuorum(h), time.Time{}
+		}
+	}
+	return c
+}
+
+func (d *diagnosis) fullDatabaseCause() Cause {
+	faults := d.takeFaults(hasCode(fleet.DatabaseFull, fleet.DatabaseLarge))
+	root := fleet.Fault{Check: fleet.FaultDatabase, Since: faults[slices.IndexFunc(faults, hasCode(fleet.DatabaseFull))].Since}
+	c := d.newCause(KindDatabase, root, nil, faults)
+	c.Code, c.Impact, c.Fact, c.Since = NoQuorum, "takes no changes", "The database of etcd has been full", root.Since
+	disarm := newRemedy("Clear the alarm", "etcd then takes changes again, if it has room.", fleet.Command("etcd alarms", d.cluster.Name, "--disarm"))
+
+	i := slices.IndexFunc(faults, hasCode(fleet.DatabaseLarge))
+	if i < 0 { // defragmented, or its quota is smaller than the default
+		c.Meaning, c.Remedies = "etcd takes no changes until its alarm is cleared.", []Remedy{disarm, defragment(d.cluster.Name)}
+		return c
+	}
+	c.Meaning, c.Remedies = describeDatabaseSize(faults[i].Detail), []Remedy{defragment(d.cluster.Name), disarm}
+	return d.withRunningRemedy(c)
+}
+
+func describeDatabaseSize(db fleet.FaultDetail) string {
+	return fmt.Sprintf("It has %.1f GB, and defragmenting gives back %.1f GB.", float64(db.Size)/1e9, float64(db.Size-db.InUse)/1e9)
+}

@@ -1,0 +1,122 @@
+package condition
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/verb"
+)
+
+// newRemedy returns a remedy that runs command. Whether it loses data follows from the command, so no caller can forget it.
+func newRemedy(label, note string, command fleet.Remedy) Remedy {
+	v, _ := verbOf(command)
+	return Remedy{Remedy: command, Label: label, Note: note, LosesData: v.Wipes || v.Kind == verb.Recover.Kind || command.Action == "etcd remove"}
+}
+
+// verbOf returns the operation that a command starts, and whether it starts one.
+func verbOf(command fleet.Remedy) (verb.Verb, bool) {
+	for _, v := range verb.All() {
+		if v.Command() == command.Action {
+			return v, true
+		}
+	}
+	return verb.Verb{}, false
+}
+
+// labelRemedy returns the remedy for a command from a hint.
+func labelRemedy(command fleet.Remedy) Remedy {
+	label := "See the details"
+	switch v, isOperation := verbOf(command); {
+	case command.Action == verb.Power.Command() && len(command.Args) > 0 && command.Args[0] != "cycle":
+		label = "Switch " + command.Target + " " + command.Args[0]
+	case isOperation && command.Target != "":
+		label = v.Heading(command.Target)
+	case command.Action == "cluster health":
+		label = "Check again"
+	case command.Action == "server show":
+		label = "Look at " + command.Target
+	case command.Action != "":
+		label = fleet.Capitalize(command.Action)
+	}
+	return newRemedy(label, "", command)
+}
+
+// forServers returns the remedy with several servers as its target.
+func (r Remedy) forServers(names []string) Remedy {
+	if len(names) > 1 {
+		r.Servers = names
+		r.Command = fleet.Command(r.Action, names[0], slices.Concat(names[1:], r.Args)...).Command
+	}
+	return r
+}
+
+// pronoun returns the object of a label for n servers: "it", "both" or "all 3".
+func pronoun(n int) string {
+	if n > 2 {
+		return fmt.Sprint("all ", n)
+	}
+	return pick(n, "it", "both")
+}
+
+func describeDuration(v verb.Verb) string {
+	return "Takes about " + fleet.FormatDuration(v.Duration) + "."
+}
+
+func switchOn(nodes []downNode) Remedy {
+	return newRemedy("Switch "+pronoun(len(nodes))+" on", describeDuration(verb.Power)+" Nothing is lost.", fleet.Command("server power", nodes[0].Name, "on")).
+		forServers(serverNames(nodes))
+}
+
+func reboot(nodes []downNode) Remedy {
+	return newRemedy("Reboot "+pronoun(len(nodes)), describeDuration(verb.Reboot), fleet.Command("server reboot", nodes[0].Name)).forServers(serverNames(nodes))
+}
+
+// silentRemedies returns the remedies for nodes that do not answer and are not known to be off.
+func silentRemedies(nodes []downNode) []Remedy {
+	first := nodes[0]
+	if slices.ContainsFunc(nodes, func(n downNode) bool {
+		return n.Provider == fleet.Manual || n.IsLost() || slices.ContainsFunc(n.symptoms, hasCode(fleet.OtherCluster))
+	}) {
+		return []Remedy{showServer(first.Name)}
+	}
+	restart := newRemedy("Restart "+pronoun(len(nodes)), "Pods that still run there stop.", fleet.Command("server reboot", first.Name, "--hard"))
+	return slices.Concat([]Remedy{restart.forServers(serverNames(nodes))}, rescueRemedies(first), giveUpRemedies(first.Server))
+}
+
+// rescueRemedies returns the remedy that boots the rescue system, if the provider can and it is not running already.
+func rescueRemedies(n downNode) []Remedy {
+	if n.Provider == fleet.Manual || !n.MissingAt.IsZero() || isLeftInRescue(n.Server, n.op) {
+		return []Remedy{showServer(n.Name)}
+	}
+	return []Remedy{newRemedy("Start the rescue system of "+n.Name, "To look at its disks and logs. Nothing is written.", fleet.Command("server rescue", n.Name))}
+}
+
+// giveUpRemedies returns the remedies for a node that never comes back.
+func giveUpRemedies(s fleet.Server) []Remedy {
+	const note = "Only if it is gone for good. The cluster loses what was on its disks."
+	return []Remedy{
+		newRemedy("Replace "+s.Name, note, fleet.Command("server replace", s.Name, "--with="+fleet.NamePlaceholder, "--lost")),
+		newRemedy("Continue without "+s.Name, note, fleet.Command("server leave", s.Name, "--lost")),
+	}
+}
+
+func showServer(name string) Remedy { return labelRemedy(fleet.Command("server show", name)) }
+
+func checkAgain(cluster string) Remedy { return labelRemedy(fleet.Command("cluster health", cluster)) }
+
+func showLogs(server, service string) Remedy {
+	return newRemedy("See the log of "+service, "", fleet.Command("node logs", server, service))
+}
+
+func showOperation(id, label string) Remedy {
+	return newRemedy(label, "", fleet.Command("operation show", id))
+}
+
+func syncAccounts() Remedy {
+	return newRemedy("Read the accounts again", "In case the server has moved to another account.", fleet.Command("server sync", ""))
+}
+
+func defragment(cluster string) Remedy {
+	return newRemedy("Defragment etcd", "Nothing is lost.", fleet.Command("etcd defragment", cluster))
+}

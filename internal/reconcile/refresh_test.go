@@ -1,0 +1,81 @@
+package reconcile_test
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/condition"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/verb"
+)
+
+func TestLookingRefreshesTheCausesOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newCauseLab(t)
+		l.CheckInterval, l.SyncInterval = time.Hour, time.Hour
+		ctx, stop := context.WithCancel(t.Context())
+		var loops sync.WaitGroup
+		loops.Go(func() { l.Run(ctx) })
+		defer loops.Wait()
+		defer stop()
+		time.Sleep(time.Second)
+
+		// look opens a page for each person, and returns the number of connections to the cluster that this causes.
+		look := func(people int, wait time.Duration) int32 {
+			before := l.dials.Load()
+			for range people {
+				l.RequestCheckup(l.cluster.ID)
+				time.Sleep(100 * time.Millisecond)
+			}
+			time.Sleep(wait)
+			return l.dials.Load() - before
+		}
+		if one, ten := look(1, 6*time.Second), look(10, 6*time.Second); one == 0 || ten != one {
+			t.Errorf("one person causes %d connections, ten cause %d", one, ten)
+		}
+
+		worker := l.server(t, "worker-1")
+		must(t, l.Store.SetConfigDrift(t.Context(), worker.ID, 3, ""))
+		must(t, l.Store.SetStateWithReason(t.Context(), l.server(t, "control-plane-2").ID, fleet.Ready, fleet.Unhealthy, "it is outdated"))
+		must(t, l.Store.UpdateFaults(t.Context(), l.cluster.ID, []fleet.Fault{{Check: fleet.FaultEndpoint, Since: time.Now()}}, nil, nil))
+		if all := l.causes(); len(all) != 3 {
+			t.Fatalf("the false alarms are %q", describeCauses(all))
+		}
+		if look(1, time.Second); len(l.causes()) > 0 {
+			t.Errorf("after a look there still is %q", describeCauses(l.causes()))
+		}
+
+		time.Sleep(6 * time.Second)
+		l.cutPower("worker-1")
+		if look(1, 12*time.Second); len(l.causes()) != 1 || l.causes()[0].Kind != condition.KindOff {
+			t.Errorf("a server that is off has the causes %q", describeCauses(l.causes()))
+		}
+	})
+}
+
+func TestAComparisonLeavesNoFalseDrift(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newCauseLab(t)
+		rotation, err := l.Operations.Start(t.Context(), "anna", verb.RotateCA.Kind, "prod", []byte(`{"yes": true}`))
+		must(t, err)
+		for !rotation.State.IsFinal() {
+			must(t, l.CompareConfigs(t.Context()))
+			time.Sleep(200 * time.Millisecond)
+			rotation, err = l.Store.Operation(t.Context(), rotation.ID)
+			must(t, err)
+		}
+		if all := l.causes(); len(all) > 0 {
+			t.Errorf("after a CA rotation: %q", describeCauses(all))
+		}
+
+		must(t, l.Store.SetConfigDrift(t.Context(), l.server(t, "worker-1").ID, 3, ""))
+		_, _, err = l.Operations.MachineConfigs(t.Context(), l.server(t, "worker-1"))
+		must(t, err)
+		if all := l.causes(); len(all) > 0 {
+			t.Errorf("after a comparison by hand: %q", describeCauses(all))
+		}
+	})
+}
