@@ -36,7 +36,7 @@ func TestARunningClusterIsTakenOverByItsPages(t *testing.T) {
 	home, role := "home", fleet.ControlPlane
 	_, err = l.app.Manager.Assign(t.Context(), "ada", "home-1", client.AssignmentChange{Cluster: &home, Role: new(string(role))})
 	must(t, err)
-	l.get(t, server, http.StatusOK).assertText(t, "Runs already", "an install would wipe it", "Take over home-1")
+	l.get(t, server, http.StatusOK).assertText(t, "Runs already", "Take over…")
 	l.get(t, "/install?server=home-1", http.StatusOK).assertText(t, "Left out: 1 server", "It runs as a node of its cluster already; take it over")
 	c, err := l.store.Cluster(t.Context(), "home")
 	must(t, err)
@@ -79,5 +79,11 @@ func TestAClusterIsTakenOverByItsTalosconfigOnAPage(t *testing.T) {
 	l.upload(t, at, files.Talosconfig, form, http.StatusOK).assertText(t, "Taken over: 1 node", "home-1", "somaxconn")
 	if s := l.serverNamed(t, "home-1"); !s.IsNode() {
 		t.Errorf("it is %s", s.State)
+	}
+
+	// The node runs in the simulator, so its services tab has answers.
+	waitForEvent(t, l.openStream(t, l.get(t, "/servers/home-1/services", http.StatusOK)), "patch", "kubelet")
+	for section, words := range map[string]string{"disks": "EPHEMERAL", "network": m.IPv4.String() + "/", "containers": "apid", "system": "kernel argument"} {
+		l.get(t, "/servers/home-1/services?ask=now&show="+section, http.StatusOK).assertText(t, words)
 	}
 }

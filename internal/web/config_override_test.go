@@ -25,6 +25,6 @@ func TestAPatchForAnotherTalosIsSavedByAButton(t *testing.T) {
 		t.Errorf("saved as %q, %v", c.PatchText("swap"), err)
 	}
 	server := "/servers/" + f.servers[0].ID
-	p = l.submit(t, l.get(t, server, http.StatusOK), server+"/assign", url.Values{"patch": other["text"]}, http.StatusUnprocessableEntity)
+	p = l.submit(t, l.get(t, server+"/assign", http.StatusOK), server+"/assign", url.Values{"patch": other["text"]}, http.StatusUnprocessableEntity)
 	l.submit(t, p, server+"/assign", url.Values{"modernise": {"true"}}, http.StatusOK).assertText(t, "is assigned as a")
 }

@@ -29,5 +29,8 @@ func TestADrainedNodeShowsAsCordonedWithAnUncordonButton(t *testing.T) {
 	l.get(t, "/servers/"+nodes[1].ID, http.StatusOK).assertNoText(t, "Ready, cordoned")
 
 	l.get(t, "/clusters/prod", http.StatusOK).form(t, "/servers/"+n.ID+"/uncordon")
-	l.submit(t, l.get(t, "/servers", http.StatusOK), "/servers/"+n.ID+"/uncordon", nil, http.StatusOK).assertText(t, "Uncordoning")
+	l.submit(t, l.get(t, "/servers", http.StatusOK), "/servers/"+n.ID+"/uncordon", nil, http.StatusOK)
+	if kind := l.operationsOf(t, n.Name)[0].Kind; kind != verb.Uncordon.Kind {
+		t.Errorf("the button started %s", kind)
+	}
 }

@@ -28,7 +28,7 @@ func TestEveryFieldHasAnInput(t *testing.T) {
 		{client.ClusterChange{}, cluster + "/change", []string{cluster + "/settings"}},
 		{client.Policy{}, cluster + "/policy", []string{cluster + "/settings"}},
 		{client.NewServer{}, "/servers/add", []string{"/servers/add"}},
-		{client.AssignmentChange{}, server + "/assign", []string{server}},
+		{client.AssignmentChange{}, server + "/assign", []string{server + "/assign"}},
 		{client.ConfigContents{}, "/configs/" + config.ID + "/plan", []string{"/configs/" + config.ID + "/settings"}},
 		{client.NewAccount{}, "/accounts", []string{"/accounts"}},
 	} {

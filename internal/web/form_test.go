@@ -1,17 +1,14 @@
 package web_test
 
 import (
-	"encoding/json"
 	"io"
 	"net/http"
 	"net/url"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
@@ -44,9 +41,8 @@ func TestTheFirstClusterIsMadeByFormsAlone(t *testing.T) {
 	must(t, err)
 
 	for name, role := range map[string]fleet.Role{"control-plane-1": fleet.ControlPlane, "worker-1": fleet.Worker} {
-		s := l.serverNamed(t, name)
-		p = l.submit(t, l.get(t, "/servers/"+s.ID, http.StatusOK), "/servers/"+s.ID+"/assign", oneValue("cluster", cluster.ID), http.StatusOK)
-		p.assertText(t, "is assigned as a", "Not installed", "Install Talos on "+name)
+		p = l.submitServerAction(t, name, "assign", oneValue("cluster", cluster.ID), http.StatusOK)
+		p.assertText(t, "is assigned as a", "Not installed", "Install Talos…")
 		if a := l.serverNamed(t, name).Assignment; a.Role != role || a.ClusterID != cluster.ID {
 			t.Errorf("%s: %+v", name, a)
 		}
@@ -128,7 +124,7 @@ func TestDestructiveActionsRequireTheName(t *testing.T) {
 		fill                       url.Values
 		done                       string
 	}{
-		{"a node leaves its cluster", "/servers/" + node.ID, "/servers/" + node.ID + "/release", "server-3", nil, "server-3 belongs to no cluster now"},
+		{"a node leaves its cluster", "/servers/" + node.ID + "/release", "/servers/" + node.ID + "/release", "server-3", nil, "server-3 belongs to no cluster now"},
 		{"a cluster's secrets are forgotten", "/clusters/empty/delete", "/clusters/" + empty.ID + "/delete", "empty", nil, "Deleted cluster empty"},
 		{"an account is forgotten", "/accounts", "/accounts/" + cloud.ID + "/remove", "unused", nil, "Forgot account unused"},
 	} {
@@ -148,73 +144,6 @@ func TestDestructiveActionsRequireTheName(t *testing.T) {
 	}
 }
 
-func TestWipingWithoutAQuestionRequiresTheServerName(t *testing.T) {
-	t.Parallel()
-	l := newLab(t)
-	l.addAccounts(t)
-	l.rentServers(t, "control-plane-1")
-	l.assign(t, "control-plane-1", l.createProdCluster(t))
-	s := l.serverNamed(t, "control-plane-1")
-	page, action := "/servers/"+s.ID, "/servers/"+s.ID+"/install"
-	l.get(t, page, http.StatusOK).assertText(t, "What is lost:", "Its contents are not known yet")
-
-	for _, typed := range []string{"", "worker-1"} {
-		l.submit(t, l.get(t, page, http.StatusOK), action, url.Values{"wipe": {"true"}, "confirm": {typed}}, http.StatusUnprocessableEntity).
-			assertText(t, "Overwrite the disk of server control-plane-1: its name was not typed")
-	}
-	if n := len(l.operationsOf(t, s.Name)); n != 0 {
-		t.Fatalf("%d operations were begun", n)
-	}
-
-	l.submit(t, l.get(t, page, http.StatusOK), action, url.Values{"wipe": {"true"}, "confirm": {s.Name}}, http.StatusOK).assertText(t, "Installing Talos on control-plane-1")
-	op := l.operationsOf(t, s.Name)
-	if len(op) != 1 || op[0].Actor != "admin" {
-		t.Fatalf("operations: %+v", op)
-	}
-
-	p := l.get(t, page, http.StatusOK)
-	if p.assertText(t, "Queued", "Cancel that operation to do something else"); p.hasForm(action) {
-		t.Error("a second install is offered")
-	}
-}
-
-func TestTheInstallFormSetsTheInstallOptions(t *testing.T) {
-	t.Parallel()
-	l := newLab(t)
-	l.addAccounts(t)
-	l.rentServers(t, "control-plane-1")
-	l.assign(t, "control-plane-1", l.createProdCluster(t))
-	s := l.serverNamed(t, "control-plane-1")
-	page, action := "/servers/"+s.ID, "/servers/"+s.ID+"/install"
-	l.get(t, page, http.StatusOK).assertText(t, "control-plane-1 is restarted by force into the rescue system; then")
-	fill := url.Values{"boot": {"kexec"}, "delivery": {"push"}, "viaManager": {"true"}, "overrideUUID": {"true"}, "staticNetwork": {"true"}}
-	l.submit(t, l.get(t, page, http.StatusOK), action, fill, http.StatusOK)
-	op := l.operationsOf(t, s.Name)
-	if len(op) != 1 {
-		t.Fatalf("operations: %+v", op)
-	}
-	c, err := l.store.ClaimOperation(t.Context(), op[0].ID, "test", time.Now(), time.Minute)
-	must(t, err)
-	var got install.Options
-	must(t, json.Unmarshal(c.Input, &got))
-	if want := (install.Options{Boot: fleet.BootKexec, Delivery: fleet.Push, ViaManager: true, OverrideUUID: true, StaticNetwork: true}); got != want {
-		t.Errorf("ordered was %+v, want %+v", got, want)
-	}
-}
-
-// Only a person can boot the rescue system of a manually added server.
-func TestManualServerPagesPromiseNoRestart(t *testing.T) {
-	t.Parallel()
-	l := newLab(t)
-	a, err := l.store.CreateAccount(t.Context(), fleet.Account{Name: "manual", Provider: fleet.Manual})
-	must(t, err)
-	s, err := l.store.AddServer(t.Context(), fleet.Server{AccountID: a.ID, Provider: fleet.Manual, ProviderID: "192.0.2.10:22", Name: "rack-7", IPv4: "192.0.2.10", Architecture: fleet.AMD64})
-	must(t, err)
-	p := l.get(t, "/servers/"+s.ID, http.StatusOK)
-	p.assertText(t, "SSH at 192.0.2.10:22", "rack-7 waits until somebody boots its rescue system")
-	p.assertNoText(t, "by force")
-}
-
 func TestAServerIsAssignedByItsDisk(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
@@ -222,34 +151,25 @@ func TestAServerIsAssignedByItsDisk(t *testing.T) {
 	l.rentServers(t, "control-plane-1")
 	cluster, s := l.createProdCluster(t), l.serverNamed(t, "control-plane-1")
 	must(t, l.store.SetFacts(t.Context(), s.ID, sampleFacts(1)))
-	page, action := "/servers/"+s.ID, "/servers/"+s.ID+"/assign"
 	fill := url.Values{"cluster": {cluster.ID}, "role": {"worker"}, "hostname": {"node-1"}, "privateIP": {"10.0.1.1"}, "installDisk": {"naa.5000000000000001"}}
-	l.submit(t, l.get(t, page, http.StatusOK), action, fill, http.StatusOK).assertText(t, "is assigned as a worker, node name node-1", "Talos goes here")
+	l.submitServerAction(t, s.Name, "assign", fill, http.StatusOK).assertText(t, "is assigned as a worker, node name node-1")
 	want := fleet.Assignment{ClusterID: cluster.ID, Role: fleet.Worker, Hostname: "node-1", PrivateIP: "10.0.1.1", InstallDisk: "naa.5000000000000001"}
 	if got := l.serverNamed(t, s.Name).Assignment; got != want {
 		t.Errorf("assignment %+v, want %+v", got, want)
 	}
+
 	fill.Set("privateIP", "10.0.1.1/24")
 	fill.Set("role", "controlplane")
-	p := l.submit(t, l.get(t, page, http.StatusOK), action, fill, http.StatusUnprocessableEntity)
+	p := l.submitServerAction(t, s.Name, "assign", fill, http.StatusUnprocessableEntity)
 	p.assertText(t, "private address", "without a prefix length")
-	if typed := defaultFormValues(p.form(t, action)); typed.Get("privateIP") != "10.0.1.1/24" || typed.Get("role") != "controlplane" {
+	if typed := defaultFormValues(p.form(t, "/servers/"+s.ID+"/assign")); typed.Get("privateIP") != "10.0.1.1/24" || typed.Get("role") != "controlplane" {
 		t.Errorf("what was typed is gone: %v", typed)
 	}
-	if !hasAttr(p.byID("panel-assign"), "open") {
-		t.Error("the panel with what was typed is closed")
-	}
-	l.get(t, page, http.StatusOK).assertText(t, "Talos is written to sda (4 TB, naa.5000000000000001 )")
-	want.InstallDisk = "serial:WD456" // this disk also has a WWID
-	_, err := l.store.Assign(t.Context(), s.ID, want)
-	must(t, err)
-	l.get(t, page, http.StatusOK).assertText(t, "Talos is written to sda (4 TB, naa.5000000000000001 )")
 
-	l.submit(t, l.get(t, page, http.StatusOK), "/servers/"+s.ID+"/rename", oneValue("name", "db-1"), http.StatusOK).assertText(t, "It is named db-1")
+	l.submitServerAction(t, s.Name, "rename", oneValue("name", "db-1"), http.StatusOK).assertText(t, "It is named db-1")
 	if l.serverNamed(t, "db-1").ID != s.ID {
 		t.Error("another server was renamed")
 	}
-	l.submit(t, l.get(t, page, http.StatusOK), "/servers/"+s.ID+"/rescue", nil, http.StatusOK).assertText(t, "Booting the rescue system")
 }
 
 func TestQuestionsAreAnsweredAndOperationsStopped(t *testing.T) {
@@ -376,8 +296,7 @@ func (l *lab) createProdCluster(t *testing.T) fleet.Cluster {
 
 func (l *lab) assign(t *testing.T, name string, c fleet.Cluster) {
 	t.Helper()
-	s := l.serverNamed(t, name)
-	l.submit(t, l.get(t, "/servers/"+s.ID, http.StatusOK), "/servers/"+s.ID+"/assign", oneValue("cluster", c.ID), http.StatusOK)
+	l.submitServerAction(t, name, "assign", oneValue("cluster", c.ID), http.StatusOK)
 }
 
 func (l *lab) operationsOf(t *testing.T, server string) []fleet.Operation {

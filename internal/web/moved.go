@@ -10,11 +10,13 @@ import (
 
 // movedPages maps the addresses of earlier releases to the pages that have their content now. Bookmarks and old alerts use them.
 var movedPages = map[string]string{
-	"/clusters/{ref}/health":   "/clusters/{ref}",
-	"/clusters/{ref}/nodes":    "/clusters/{ref}",
-	"/clusters/{ref}/rollouts": "/clusters/{ref}/settings",
-	"/clusters/{ref}/secrets":  "/clusters/{ref}/access#cluster-secrets",
-	"/clusters/{ref}/versions": "/clusters/{ref}/settings#cluster-versions",
+	"/clusters/{ref}/health":    "/clusters/{ref}",
+	"/clusters/{ref}/nodes":     "/clusters/{ref}",
+	"/clusters/{ref}/rollouts":  "/clusters/{ref}/settings",
+	"/clusters/{ref}/secrets":   "/clusters/{ref}/access#cluster-secrets",
+	"/clusters/{ref}/versions":  "/clusters/{ref}/settings#cluster-versions",
+	"/servers/{ref}/inside":     "/servers/{ref}/services",
+	"/servers/{ref}/operations": "/servers/{ref}/history",
 }
 
 // redirectMoved returns a handler that redirects to the pattern target, with the request's {ref} and query.

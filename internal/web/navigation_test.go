@@ -42,10 +42,13 @@ func TestEveryPageIsReachedInTwoClicks(t *testing.T) {
 	}
 
 	tabs := links("/configs", "section-tabs")
-	for _, path := range []string{"/recipes", "/recipes/kubespan", "/schematics", "/schematics/new", "/rules", "/modernise", "/layers/cluster/prod"} {
+	for _, path := range []string{"/recipes", "/recipes/kubespan", "/schematics", "/schematics/new", "/rules", "/modernise"} {
 		if others := links(path, "section-tabs"); !slices.Equal(tabs, others) || len(tabs) < 5 {
 			t.Errorf("%s has the tabs %v, the configs %v", path, others, tabs)
 		}
+	}
+	if second := links("/layers/cluster/prod", "section-tabs"); len(second) > 0 {
+		t.Errorf("a layer has a second row of tabs: %v", second)
 	}
 }
 
@@ -67,7 +70,7 @@ func TestAFormErrorAppearsAtItsField(t *testing.T) {
 		{"/accounts", "/accounts", "account-name", url.Values{"name": {"my robot"}, "provider": {"hetzner_cloud"}, "token": {cloudToken}}},
 		{"/configs", "/configs", "config-name", oneValue("name", "not a name")},
 		{"/rules", "/rules", "rule-taints", url.Values{"match": {"web"}, "taints": {"a=b:Never"}}},
-		{server, server + "/assign", "assign-privateIP", url.Values{"privateIP": {"10.0.1.1/24"}}},
+		{server + "/assign", server + "/assign", "assign-privateIP", url.Values{"privateIP": {"10.0.1.1/24"}}},
 	} {
 		fill := defaultFormValues(l.get(t, c.page, http.StatusOK).form(t, c.action))
 		for name, value := range c.fill {

@@ -35,7 +35,7 @@ func TestANotifierIsAddedOnceATestMessageArrived(t *testing.T) {
 	defer chat.Close()
 	fill := url.Values{"name": {"ops"}, "kind": {"slack"}, "address": {chat.URL + "/services/secret"}, "quiet": {"daily 22:00-07:00"}, "zone": {"Europe/Berlin"}}
 	p := l.submit(t, l.get(t, "/notifiers", http.StatusOK), "/notifiers", fill, http.StatusServiceUnavailable)
-	p.assertText(t, "answers 404 Not Found", "Nobody is told")
+	p.assertText(t, "answers 404 Not Found", "No alert channel yet")
 
 	status = http.StatusOK
 	p = l.submit(t, p, "/notifiers", fill, http.StatusOK)
@@ -58,5 +58,5 @@ func TestANotifierIsAddedOnceATestMessageArrived(t *testing.T) {
 	}
 	p = l.submit(t, p, "/notifiers/"+n.ID+"/test", nil, http.StatusServiceUnavailable)
 	p.assertText(t, "Does not arrive", "answers 410 Gone")
-	l.submit(t, p, "/notifiers/"+n.ID+"/remove", nil, http.StatusOK).assertText(t, "Nobody is told")
+	l.submit(t, p, "/notifiers/"+n.ID+"/remove", nil, http.StatusOK).assertText(t, "No alert channel yet")
 }

@@ -81,16 +81,17 @@ func (s *site) pages() map[string]page.Loader {
 		"/settings":  s.settings.LoadSettingsPage,
 		"/failed":    s.LoadFailurePage,
 
-		"/servers":                  s.servers.LoadServersPage,
-		"/servers/add":              s.installs.AddServerPage,
-		"/servers/{ref}":            s.servers.LoadServerPage,
-		"/servers/{ref}/config":     s.servers.LoadMachineConfigPage,
-		"/servers/{ref}/inside":     s.servers.LoadInsidePage,
-		"/servers/{ref}/operations": s.servers.LoadOperationsPage,
-		"/servers/{ref}/events":     s.servers.LoadEventsPage,
-		"/servers/{ref}/logs":       s.servers.LoadServerLogsPage,
-		"/logs":                     s.servers.LoadNodeLogsPage,
-		"/mirror":                   s.servers.LoadMirrorPage,
+		"/servers":                s.servers.LoadServersPage,
+		"/servers/add":            s.installs.AddServerPage,
+		"/servers/{ref}":          s.servers.LoadServerPage,
+		"/servers/{ref}/config":   s.servers.LoadMachineConfigPage,
+		"/servers/{ref}/disks":    s.servers.LoadDisksPage,
+		"/servers/{ref}/services": s.servers.LoadServicesPage,
+		"/servers/{ref}/history":  s.servers.LoadHistoryPage,
+		"/servers/{ref}/events":   s.servers.LoadEventsPage,
+		"/servers/{ref}/logs":     s.servers.LoadServerLogsPage,
+		"/logs":                   s.servers.LoadNodeLogsPage,
+		"/mirror":                 s.servers.LoadMirrorPage,
 
 		"/install":         s.installs.WizardCluster,
 		"/install/disks":   s.installs.WizardDisks,
@@ -130,6 +131,7 @@ func (s *site) pages() map[string]page.Loader {
 			all[path] = load
 		}
 	}
+	maps.Copy(all, s.servers.ActionPages())
 	for _, layer := range layerPathPrefixes() {
 		for tab, load := range s.layerPages() {
 			all[layer+tab] = load
@@ -196,14 +198,11 @@ func (s *site) generalActions() map[string]page.Handler {
 // serverListActions returns the handlers for the server table and its bulk actions.
 func (s *site) serverListActions() map[string]page.Handler {
 	return map[string]page.Handler{
-		"POST /servers/add":              s.installs.AddServer,
-		"POST /servers/add/probe":        s.installs.ProbeAdded,
-		"POST /servers/sync":             s.servers.SyncServers,
-		"POST /servers/columns":          s.servers.ChooseColumns,
-		"POST /servers/retry":            s.servers.RetryServers,
-		"POST /servers/{ref}/row/name":   s.servers.RenameRow,
-		"POST /servers/{ref}/row/assign": s.servers.AssignRow,
-		"POST /servers/{ref}/row/move":   s.servers.SetRowVSwitch,
+		"POST /servers/add":       s.installs.AddServer,
+		"POST /servers/add/probe": s.installs.ProbeAdded,
+		"POST /servers/sync":      s.servers.SyncServers,
+		"POST /servers/columns":   s.servers.ChooseColumns,
+		"POST /servers/retry":     s.servers.RetryServers,
 
 		"GET /servers/install": s.servers.RedirectToWizard,
 		"GET /logs/lines":      s.servers.ServeLogLines,
@@ -212,19 +211,18 @@ func (s *site) serverListActions() map[string]page.Handler {
 
 func (s *site) serverActions() map[string]page.Handler {
 	return map[string]page.Handler{
-		"POST /servers/{ref}/assign":         s.servers.AssignServer,
-		"POST /servers/{ref}/adopt":          s.servers.AdoptServer,
-		"POST /servers/{ref}/release":        s.servers.ReleaseServer,
-		"POST /servers/{ref}/rename":         s.servers.RenameServer,
-		"POST /servers/{ref}/vswitch":        s.servers.MoveToVSwitch,
-		"POST /servers/{ref}/probe":          s.servers.ProbeServer,
-		"POST /servers/{ref}/move":           s.servers.ChangeServerAddress,
-		"POST /servers/{ref}/inside/service": s.servers.ControlService,
-		"POST /servers/{ref}/remove":         s.servers.RemoveServer,
+		"POST /servers/{ref}/assign":   s.servers.AssignServer,
+		"POST /servers/{ref}/adopt":    s.servers.AdoptServer,
+		"POST /servers/{ref}/release":  s.servers.ReleaseServer,
+		"POST /servers/{ref}/rename":   s.servers.RenameServer,
+		"POST /servers/{ref}/vswitch":  s.servers.MoveToVSwitch,
+		"POST /servers/{ref}/probe":    s.servers.ProbeServer,
+		"POST /servers/{ref}/move":     s.servers.ChangeServerAddress,
+		"POST /servers/{ref}/services": s.servers.ControlService,
+		"POST /servers/{ref}/remove":   s.servers.RemoveServer,
 
 		"POST /servers/{ref}/rescue":        s.servers.RescueServer,
 		"POST /servers/{ref}/boot":          s.servers.LeaveRescue,
-		"POST /servers/{ref}/install":       s.servers.InstallServer,
 		"POST /servers/{ref}/override-uuid": s.servers.OverrideUUID,
 		"POST /servers/{ref}/recover-uuid":  s.servers.RecoverUUID,
 

@@ -18,7 +18,7 @@ var realSecrets = sync.OnceValues(func() ([]byte, error) { return machineconfig.
 func usedServerFacts() fleet.Facts {
 	f := sampleFacts(42)
 	f.Board = fleet.Board{Vendor: "ASUSTeK", Product: "Pro WS 565-ACE", Serial: "B-4711"}
-	f.MissingTools = []string{"mdadm"}
+	f.MissingTools = []string{"mdadm", "perl"} // an install can do without perl
 	f.ClockOffset = 95 * time.Second
 	f.UEFI = fleet.UEFI{Current: "0002", Order: []string{"0002", "0001"}, Entries: []fleet.BootEntry{
 		{Number: "0001", Label: "debian", Active: true, PartUUID: "aaaa-01", Loader: `\EFI\debian\shimx64.efi`},
@@ -159,9 +159,16 @@ func (l *lab) seedServerPages(t testing.TB) []string {
 	must(t, err)
 	var paths []string
 	for _, s := range []fleet.Server{used, board, node, manual, l.serverNamed(t, long)} {
-		for _, tab := range []string{"", "/config", "/operations", "/events"} {
-			paths = append(paths, "/servers/"+s.ID+tab)
+		paths = append(paths, "/servers/"+s.ID)
+	}
+	for id, pages := range map[string][]string{
+		used.ID:   {"config", "disks", "history", "events", "assign", "release", "adopt", "rename", "rescue", "boot", "vswitch", "override-uuid", "recover-uuid"},
+		node.ID:   {"config", "config?running=true", "services", "assign", "release"},
+		manual.ID: {"config", "disks", "probe", "move", "remove"},
+	} {
+		for _, page := range pages {
+			paths = append(paths, "/servers/"+id+"/"+page)
 		}
 	}
-	return append(paths, "/servers/"+l.serverNamed(t, "tab-node-1").ID+"/config?running=true", "/servers/"+l.serverNamed(t, "tab-node-1").ID+"/inside")
+	return paths
 }

@@ -14,8 +14,6 @@ import (
 	"golang.org/x/net/html"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/store"
-	"github.com/talos-manager/talos-manager/internal/web/webtest"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -32,16 +30,16 @@ func TestDisksAreDrawnWithWhatIsOnThem(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	l.seedServerPages(t)
-	p := l.get(t, "/servers/"+l.serverNamed(t, "used-1").ID, http.StatusOK)
+	p := l.get(t, "/servers/"+l.serverNamed(t, "used-1").ID+"/disks", http.StatusOK)
 	for disk, c := range map[string]struct {
 		stretches int
 		says      []string
 	}{
-		"nvme0n1": {4, []string{"Talos goes here", "RAID md1", "EFI", "member of RAID md0", "boot loaders EFI/BOOT EFI/debian", "S64GNX0T", "What an install takes from it", "RAID array md1 raid1, 1 of its members missing already"}},
+		"nvme0n1": {4, []string{"install disk", "RAID md1", "EFI", "member of RAID md0", "boot loaders EFI/BOOT EFI/debian", "S64GNX0T", "What an install takes from it", "RAID array md1 raid1, 1 of its members missing already"}},
 		"nvme1n1": {4, []string{"What an install changes on it", "RAID array md0 raid1 loses a member: it is degraded", "its data is lost"}},
 		"sda":     {4, []string{"EPHEMERAL", "Talos of node node-of-somebody in cluster elsewhere (https://10.9.8.7:6443)", "has a boot sector", "META on partition 2", "are hidden; nothing of it is lost"}},
 		"sdb":     {4, []string{"LVM vg0", "LUKS 7d1f", "ZFS tank", "Ceph osd.3", "ceph_bluestore on sdb4"}},
-		"sdc":     {1, []string{"blank", "EPHEMERAL goes here", "On it: Blank"}},
+		"sdc":     {1, []string{"blank", "EPHEMERAL disk", "On it: Blank"}},
 	} {
 		drawn := p.byID("disk-" + disk)
 		if drawn == nil {
@@ -66,8 +64,10 @@ func TestDisksAreDrawnWithWhatIsOnThem(t *testing.T) {
 		}
 	}
 
-	p.assertText(t, "An install writes Talos to nvme0n1", "does not allow this: it asks", "The rescue system of server used-1 lacks mdadm. To go on, log in to it (talos-manager server ssh used-1) and install the missing programs", "Arrays, volumes and pools", "Found changed", "was exchanged for naa.02",
-		"Talos ran here by UUID 4c4c4544-0051-3610-8052-b4c04f4a9999", "Its rescue system lacks programs that an install needs: mdadm", "this boot came from it", "off by 1 min 35 s")
+	p.assertText(t, "An install writes Talos to nvme0n1", "does not allow this: it asks", "The rescue system of server used-1 lacks mdadm. To go on, log in to it (talos-manager server ssh used-1) and install the missing programs", "Arrays, volumes and pools")
+	overview := l.get(t, "/servers/used-1", http.StatusOK)
+	overview.assertText(t, "Found changed", "was exchanged for naa.02", "Talos ran here by UUID 4c4c4544-0051-3610-8052-b4c04f4a9999", "this boot came from it", "off by 1 min 35 s")
+	overview.assertNoText(t, "perl")
 	if strings.Contains(textOf(p.byID("disk-sdc")), "What an install") {
 		t.Error("a disk that an install leaves alone has a fate")
 	}
@@ -77,83 +77,6 @@ func TestDisksAreDrawnWithWhatIsOnThem(t *testing.T) {
 	if len(rows) != 1+5+14 {
 		t.Errorf("%d rows are exported", len(rows))
 	}
-}
-
-func TestABadUUIDOffersASupportMailOrAnOverride(t *testing.T) {
-	t.Parallel()
-	l := newLab(t)
-	l.seedServerPages(t)
-	s := l.serverNamed(t, "board-1")
-	page := "/servers/" + s.ID
-	l.get(t, page, http.StatusOK).assertText(t, "Ask Hetzner for a proper one", "We need to have a proper UUID")
-	l.submit(t, l.get(t, page, http.StatusOK), page+"/override-uuid", oneValue("uuid", "11111111-1111-1111-1111-111111111111"), http.StatusPreconditionFailed).assertText(t, "is mostly one character")
-	const uuid = "5d3c1d7c-3a0f-4b5e-9c1e-0f6a2f2f8a11"
-	p := l.submit(t, l.get(t, page, http.StatusOK), page+"/override-uuid", oneValue("uuid", uuid), http.StatusOK)
-	if p.assertText(t, "The next install gives Talos UUID "+uuid, "in place of the board’s"); l.serverNamed(t, "board-1").UUIDOverride != uuid {
-		t.Error("it is not noted")
-	}
-	p.assertNoText(t, "Ask Hetzner for a proper one")
-	l.submit(t, p, page+"/override-uuid", oneValue("uuid", ""), http.StatusOK).assertText(t, "leaves Talos the UUID of the board")
-
-	used := l.serverNamed(t, "used-1")
-	page = "/servers/" + used.ID
-	p = l.get(t, page, http.StatusOK)
-	if got := defaultFormValues(p.form(t, page+"/recover-uuid")).Get("uuid"); got != used.LastNodeUUID {
-		t.Errorf("the UUID %q is offered, it ran as %s", got, used.LastNodeUUID)
-	}
-	l.submit(t, p, page+"/recover-uuid", nil, http.StatusOK).assertText(t, "Giving Talos its UUID back", "Give Talos its UUID back runs on this server")
-	if op := l.operationsOf(t, "used-1"); len(op) != 1 || op[0].Kind != "server.recover-uuid" {
-		t.Errorf("operations %+v", op)
-	}
-}
-
-func TestAnAssignmentHasADryRunADiskRuleAndAPolicy(t *testing.T) {
-	t.Parallel()
-	l := newLab(t)
-	l.seedServerPages(t)
-	s := l.serverNamed(t, "used-1")
-	page, action := "/servers/"+s.ID, "/servers/"+s.ID+"/assign"
-	l.addLayerPatches(t, "tabs", "used-1")
-	fill := url.Values{"installDisk": {"rule"}, "diskRule": {"smallest,type=hdd,serial=BLANK*"}, "ephemeralDisk": {""}, "diskPolicy": {"clean-only"}, "hostname": {"tried"}, "dry": {"true"}}
-	p := l.submit(t, l.get(t, page, http.StatusOK), action, fill, http.StatusOK)
-	p.assertText(t, "What would change", "naa.5000c50000000000", "tried")
-	if now := l.serverNamed(t, "used-1"); now.Assignment != s.Assignment {
-		t.Errorf("a trial changed the assignment: %+v", now.Assignment)
-	}
-	form := defaultFormValues(p.form(t, action))
-	if form.Get("hostname") != "tried" || form.Get("diskRule") != "smallest,type=hdd,serial=BLANK*" || form.Get("installDisk") != "rule" || !hasAttr(p.byID("panel-assign"), "open") {
-		t.Errorf("what was typed is gone: %v", form)
-	}
-	fill.Del("dry")
-	r, err := l.browser.PostForm(l.server.URL+action, mergeFormValues(form, fill))
-	p = l.readPage(t, r, err, http.StatusOK)
-	p.assertText(t, "is assigned as a worker, node name tried", "An install writes Talos to sdc")
-	want := fleet.Assignment{ClusterID: s.Assignment.ClusterID, Role: fleet.Worker, Hostname: "tried", InstallDisk: "rule:smallest,type=hdd,serial=BLANK*", DiskPolicy: fleet.CleanOnly}
-	if got := l.serverNamed(t, "used-1").Assignment; got != want {
-		t.Errorf("assignment %+v, want %+v", got, want)
-	}
-	again := defaultFormValues(p.form(t, action))
-	if again.Get("installDisk") != "rule" || again.Get("diskRule") != "smallest,type=hdd,serial=BLANK*" {
-		t.Errorf("the rule is not shown as chosen: %v", again)
-	}
-	l.submit(t, p, action, url.Values{"installDisk": {"rule"}, "diskRule": {"type=hdd"}}, http.StatusUnprocessableEntity).assertText(t, "disks of server ")
-
-	p = l.submit(t, l.get(t, page, http.StatusOK), page+"/install", oneValue("dry", "true"), http.StatusOK)
-	p.assertText(t, "What it would do", "Write the image", "facts.sh", "It would ask:")
-	if len(l.operationsOf(t, "used-1")) != 0 {
-		t.Error("a trial began an install")
-	}
-}
-
-func mergeFormValues(all ...url.Values) url.Values {
-	out := url.Values{}
-	for _, values := range all {
-		for name, v := range values {
-			out[name] = v
-		}
-	}
-	out.Del("dry")
-	return out
 }
 
 func TestAMachineConfigSaysWhoSetEachLineAndHoldsNoSecret(t *testing.T) {
@@ -203,7 +126,7 @@ func TestAConfigThatCannotBeMadeSaysWhyAndWhatToDo(t *testing.T) {
 	l := newLab(t)
 	l.populate(t)
 	l.get(t, "/servers/server-1/config", http.StatusOK).assertText(t, "The machine config has an error", "cannot be installed until you correct this")
-	l.get(t, "/servers/server-0/config", http.StatusOK).assertText(t, "No machine config yet", "Assign it to a cluster")
+	l.get(t, "/servers/server-0/config", http.StatusOK).assertText(t, "No machine config yet")
 }
 
 func TestAServersOwnPatchAndVariablesAreChangedOnItsPage(t *testing.T) {
@@ -235,46 +158,6 @@ func TestAServersOwnPatchAndVariablesAreChangedOnItsPage(t *testing.T) {
 	l.submit(t, get(), at+"/variable", url.Values{"name": {"hostname"}, "value": {"b"}}, http.StatusUnprocessableEntity).assertText(t, "is built in")
 }
 
-func TestAManualServerIsProbedMovedAndRemoved(t *testing.T) {
-	t.Parallel()
-	l := newLab(t)
-	l.seedServerPages(t)
-	s := l.serverNamed(t, "rack-70")
-	page := "/servers/" + s.ID
-	l.submit(t, l.get(t, page, http.StatusOK), page+"/probe", nil, http.StatusOK).assertText(t, "192.0.2.70", "rescue system")
-	p := l.submit(t, l.get(t, page, http.StatusOK), page+"/move", oneValue("address", "rack-70.example.com"), http.StatusUnprocessableEntity)
-	if p.assertText(t, "is no address"); defaultFormValues(p.form(t, page+"/move")).Get("address") != "rack-70.example.com" {
-		t.Error("what was typed is gone")
-	}
-	l.submit(t, p, page+"/move", oneValue("address", "192.0.2.71"), http.StatusOK).assertText(t, "rack-70 is reached at 192.0.2.71:22 now", "SSH at 192.0.2.71:22")
-	l.submit(t, l.get(t, page, http.StatusOK), page+"/remove", oneValue("confirm", "rack-7"), http.StatusUnprocessableEntity).assertText(t, "its name was not typed")
-	if p = l.submit(t, l.get(t, page, http.StatusOK), page+"/remove", oneValue("confirm", "rack-70"), http.StatusOK); p.path != "/servers" {
-		t.Errorf("led to %s", p.path)
-	}
-	l.get(t, page, http.StatusNotFound)
-	l.startByForm(t, "board-1", "reboot", url.Values{"hard": {"true"}})
-	l.keepTrial(t, "used-1")
-	l.get(t, "/servers/"+l.serverNamed(t, "tab-node-1").ID, http.StatusOK).assertText(t, "Replace tab-node-1", "Choose a free server")
-	if l.get(t, "/servers/"+l.serverNamed(t, "board-1").ID, http.StatusOK).hasForm("/servers/" + l.serverNamed(t, "board-1").ID + "/remove") {
-		t.Error("a server that its account lists can be forgotten")
-	}
-}
-
-func TestAServerIsMovedToAVSwitch(t *testing.T) {
-	t.Parallel()
-	l := newLab(t)
-	l.seedServerPages(t)
-	s := l.serverNamed(t, "board-1")
-	page := "/servers/" + s.ID
-	p := l.get(t, page, http.StatusOK)
-	all, err := l.store.VSwitches(t.Context(), s.AccountID)
-	must(t, err)
-	l.submit(t, p, page+"/vswitch", oneValue("vswitch", all[1].ID), http.StatusOK).assertText(t, "Robot is asked to change its vSwitch", "Move to another vSwitch runs on this server")
-	if op := l.operationsOf(t, "board-1"); len(op) != 1 || op[0].Kind != "server.vswitch" {
-		t.Errorf("operations %+v", op)
-	}
-}
-
 func TestAServersHistoryIsPaginated(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
@@ -292,12 +175,14 @@ func TestAServersHistoryIsPaginated(t *testing.T) {
 	}
 
 	page := "/servers/" + s.ID
-	for path, rows := range map[string]int{"/operations": 55, "/events": 55} {
+	for path, rows := range map[string]int{"/history": 55, "/events": 55} {
 		p := l.get(t, page+path, http.StatusOK)
 		if got := len(p.byTag("tr")) - 1; got != 50 {
 			t.Errorf("%s: %d rows on the first page", path, got)
 		}
-		p.assertNoText(t, "Move to another vSwitch")
+		if strings.Contains(textOf(p.byTag("table")[0]), "vSwitch") {
+			t.Errorf("%s lists the operation of another server", path)
+		}
 		next := ""
 		for _, a := range p.byTag("a") {
 			if attr(a, "rel") == "next" {
@@ -322,7 +207,7 @@ func TestAChangeReachesTheTabsOfAServer(t *testing.T) {
 	l.seedServerPages(t)
 	s := l.serverNamed(t, "board-1")
 	page := "/servers/" + s.ID
-	events := l.openStream(t, l.get(t, page+"/operations", http.StatusOK))
+	events := l.openStream(t, l.get(t, page+"/history", http.StatusOK))
 	l.addOperation(t, fleet.Operation{Kind: "server.rescue", ServerID: s.ID}, workflow.Change{State: fleet.Running})
 
 	if e, _ := waitForEvent(t, events, "patch", "Boot the rescue system</a>"); rootID(t, e) != "server-history" {
@@ -333,7 +218,7 @@ func TestAChangeReachesTheTabsOfAServer(t *testing.T) {
 	must(t, err)
 	waitForEvent(t, events, "patch", "renamed just now")
 
-	for _, tab := range []string{"", "/config", "/operations", "/events"} {
+	for _, tab := range []string{"", "/config", "/disks", "/history", "/events"} {
 		for _, name := range []string{"used-1", "tab-node-1"} {
 			p := l.get(t, "/servers/"+l.serverNamed(t, name).ID+tab, http.StatusOK)
 			select {
@@ -354,43 +239,37 @@ func TestServerCommandsAreShellQuoted(t *testing.T) {
 	l.get(t, "/servers/"+s.ID, http.StatusOK).assertText(t, `talos-manager server show 'it'\''s a box'`, "GET /api/v1/servers/"+s.ID)
 }
 
-// Releasing a control plane requires its name. If etcd may still count it, the user must also confirm that it has left.
-func TestANodeIsReleasedByItsNameInABrowser(t *testing.T) {
+func TestACauseStandsAboveTheTabsOfItsServer(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.seedServerPages(t)
-	c, err := l.store.Cluster(t.Context(), "tabs")
-	must(t, err)
-	s := l.serverNamed(t, "tab-node-1")
-	_, err = l.store.ClaimBootstrap(t.Context(), c.ID, s.ID)
-	must(t, err)
-	must(t, l.store.MarkBootstrapped(t.Context(), c.ID, time.Now()))
-	b := l.openTab(t, webtest.Options{}, "/servers/"+s.ID)
-	release := func(name string, force bool) {
-		t.Helper()
-		b.WaitUntil("the panel is closed or open", "document.querySelector('#panel-release')")
-		if !webtest.Eval[bool](b, "document.querySelector('#panel-release').open") {
-			b.ClickText("Take out of the cluster")
-		}
-		if force {
-			b.Click("#panel-release input[name=force]")
-		}
-		b.Type("#release-confirm", name)
-		b.ClickText("Take tab-node-1 out of tabs")
-	}
-	release("tab-node-2", false)
-	b.WaitForText("its name was not typed")
-	release("tab-node-1", false)
-	b.WaitForText("etcd counts it as a member until it leaves")
-	release("tab-node-1", true)
-	b.WaitForText("tab-node-1 belongs to no cluster now")
+	robot, _ := l.addAccounts(t)
+	c, nodes := l.addRunningCluster(t, robot, "prod", 1, 2)
+	cordoned := nodes[2]
+	fault := fleet.Fault{ServerID: cordoned.ID, Node: cordoned.Name, Check: fleet.FaultCordon, Since: time.Now().Add(-48 * time.Hour)}
+	must(t, l.store.UpdateFaults(t.Context(), c.ID, []fleet.Fault{fault}, nil, nil))
 
-	if l.serverNamed(t, "tab-node-1").Assignment.Assigned() {
-		t.Error("it is in its cluster still")
+	for _, tab := range []string{"", "/config", "/disks", "/services", "/history", "/events", "/logs"} {
+		p := l.get(t, "/servers/"+cordoned.ID+tab, http.StatusOK)
+		if !strings.Contains(textOf(p.byID("causes")), cordoned.Name) || strings.Index(p.source, `id="causes"`) > strings.Index(p.source, `class="tabs"`) {
+			t.Errorf("%s has no cause above its tabs", p.path)
+		}
 	}
-	events, err := l.store.Events(t.Context(), store.EventFilter{Verb: "server.assign", TargetID: s.ID})
-	must(t, err)
-	if len(events) != 1 {
-		t.Errorf("%d events", len(events))
+	if text := textOf(l.get(t, "/servers/"+nodes[1].ID, http.StatusOK).byID("causes")); text != "" {
+		t.Errorf("a healthy node has the cause %q", text)
+	}
+}
+
+// The page of a control plane's reboot says what happens to etcd, so it is not skipped.
+func TestOnlyAWorkerRebootsWithoutAPage(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	robot, _ := l.addAccounts(t)
+	_, nodes := l.addRunningCluster(t, robot, "prod", 1, 1)
+	for _, n := range nodes {
+		p := l.get(t, "/servers/"+n.ID, http.StatusOK)
+		p.assertText(t, "Reboot "+n.Name)
+		if direct := p.hasForm("/servers/" + n.ID + "/reboot"); direct != (n.Assignment.Role == fleet.Worker) {
+			t.Errorf("%s reboots without a page: %v", n.Name, direct)
+		}
 	}
 }

@@ -80,45 +80,21 @@ func TestColumnsAreChosenAndKept(t *testing.T) {
 	p.assertNoText(t, "64 GiB")
 }
 
-func TestAServerIsChangedInItsRow(t *testing.T) {
+func TestARowOffersTheCommonActionsOfItsServer(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	l.addAccounts(t)
-	l.rentServers(t, "control-plane-1", "worker-1")
-	cluster, s := l.createProdCluster(t), l.serverNamed(t, "control-plane-1")
-	address := "/servers?edit=" + s.ID + "&search=control"
-	action := func(p *parsedPage, what string) string {
-		for _, f := range p.byTag("form") {
-			if strings.Contains(attr(f, "action"), "/row/"+what+"?") {
-				return attr(f, "action")
-			}
-		}
-		t.Fatalf("no form for %s:\n%s", what, p.text())
-		return ""
+	robot, _ := l.addAccounts(t)
+	_, nodes := l.addRunningCluster(t, robot, "prod", 3, 57)
+	p := l.get(t, "/servers", http.StatusOK)
+	if menu := textOf(p.byID("server-" + nodes[0].ID)); !strings.Contains(menu, "Reboot…") || strings.Contains(menu, "Wipe") {
+		t.Errorf("the row says %q", menu)
 	}
-	p := l.get(t, address, http.StatusOK)
-	p = l.submit(t, p, action(p, "name"), oneValue("name", "Not a name"), http.StatusUnprocessableEntity)
-	p.assertText(t, "is not a DNS label", "1–1 of 1")
-
-	if defaultFormValues(p.form(t, action(p, "name"))).Get("name") != "Not a name" {
-		t.Error("what was typed is gone")
+	if size := len(p.source); size > 120_000 {
+		t.Errorf("a full table has %d bytes", size)
 	}
-	p = l.submit(t, p, action(p, "name"), oneValue("name", "control-plane-7"), http.StatusOK)
-	if p.assertText(t, "It is named control-plane-7"); p.path != "/servers?search=control" {
-		t.Errorf("led to %s", p.path)
+	if p = l.get(t, "/servers?edit="+nodes[0].ID, http.StatusOK); p.path != "/servers/"+nodes[0].ID+"/assign" {
+		t.Errorf("the address of a row's former panel leads to %s", p.path)
 	}
-
-	p = l.get(t, address, http.StatusOK)
-	p = l.submit(t, p, action(p, "assign"), url.Values{"cluster": {cluster.ID}, "role": {"controlplane"}, "hostname": {"cp-7"}, "privateIP": {"10.0.0.300"}}, http.StatusUnprocessableEntity)
-	p.assertText(t, "private address")
-	p = l.submit(t, p, action(p, "assign"), url.Values{"privateIP": {"10.0.0.7"}}, http.StatusOK)
-	p.assertText(t, "is assigned as a control plane, node name cp-7", "node cp-7", "prod")
-
-	if a := l.serverNamed(t, "control-plane-7").Assignment; a.ClusterID != cluster.ID || a.PrivateIP != "10.0.0.7" || a.Hostname != "cp-7" {
-		t.Errorf("assignment %+v", a)
-	}
-	must(t, l.store.SetState(t.Context(), s.ID, fleet.Known, fleet.Ready))
-	l.get(t, address, http.StatusOK).assertText(t, "It is a node of prod")
 }
 
 func TestManyServersAreAssignedAtOnce(t *testing.T) {
@@ -131,13 +107,13 @@ func TestManyServersAreAssignedAtOnce(t *testing.T) {
 	p.assertText(t, "Assign 41 servers", "box-129")
 	p.assertNoText(t, "box-29 ")
 	l.submit(t, p, "/servers/assign", nil, http.StatusUnprocessableEntity).assertText(t, "Nothing would change")
-	l.submit(t, p, "/servers/assign", url.Values{"cluster": {cluster.ID}, "role": {"worker"}}, http.StatusOK).assertText(t, "Assigned: 41 servers")
+	l.submit(t, p, "/servers/assign", url.Values{"cluster": {cluster.ID}, "role": {"worker"}}, http.StatusOK).assertText(t, "Changed the assignment of 41 servers")
 	l.get(t, "/servers?cluster="+cluster.ID+"&role=worker", http.StatusOK).assertText(t, "1–41 of 41")
 
 	free, node := l.serverNamed(t, "box-2"), l.serverNamed(t, "box-12")
 	must(t, l.store.SetState(t.Context(), node.ID, fleet.Known, fleet.Ready))
 	q := url.Values{"server": {free.ID, node.ID}}.Encode()
-	l.get(t, "/servers/assign?"+q, http.StatusOK).assertText(t, "Assign 1 server", "Left out", "It runs as a node")
+	l.get(t, "/servers/assign?"+q, http.StatusOK).assertText(t, "Assign 1 server", "Left out: it is a node")
 	r, err := l.browser.PostForm(l.server.URL+"/rescue", url.Values{"servers": {free.ID + " " + node.ID}})
 	p = l.readPage(t, r, err, http.StatusPreconditionFailed)
 	p.assertText(t, "Booting the rescue system on 1 server; 1 server refused", "server box-12 is a node")
@@ -212,14 +188,12 @@ func TestTheTableInABrowser(t *testing.T) {
 	b.Click("tbody tr:nth-child(2) .choose input")
 	webtest.Eval[bool](b, `document.querySelectorAll(".choose input")[4].dispatchEvent(new MouseEvent("click", { bubbles: true, cancelable: true, shiftKey: true }))`)
 	b.WaitForText("4 servers chosen:")
-	b.Click("tbody tr:nth-child(3) .row-do summary")
-	b.ClickText("Name, cluster, network")
-	b.WaitUntil("the panel is open and the rest is as it was", `document.activeElement.name === "name" && document.querySelectorAll(".choose input:checked").length === 4`)
-	b.WaitForText("4 servers chosen:")
+	b.SetWidth(1024)
+	b.WaitUntil("the headings are one row, with fewer columns", `getComputedStyle(document.querySelector("thead tr")).display === "table-row" && !document.querySelector(".column-product").checkVisibility()`)
 	b.ClickText("Boot rescue")
 	b.WaitForText("Boot the rescue system on 4 servers")
 	b.ClickText("Boot the rescue system on 4 servers")
-	b.WaitForText("Booting the rescue system on 4 servers")
+	b.WaitUntil("it lands on the run", `location.pathname === "/run"`)
 	b.Navigate("/servers")
 	b.ClickText("All 60 that match")
 	b.WaitForText("60 servers chosen:")

@@ -12,7 +12,7 @@ func TestSettingsShowNothingSecret(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	p := l.get(t, "/settings", http.StatusOK)
-	p.assertText(t, "https://manager.example.com", "ssh-ed25519", "SHA256:", "SQLite", "factory.sim", "seal.key", "admin", "test", "Accounts and limits", "Audit log")
+	p.assertText(t, "https://manager.example.com", "ssh-ed25519", "SHA256:", "SQLite", "factory.sim", "seal.key", "admin", "test", "Accounts", "Alert channels", "audit log")
 	if strings.Contains(p.source, password) {
 		t.Error("the password is shown")
 	}

@@ -79,9 +79,10 @@ func TestEveryPageIsSoundWithRecords(t *testing.T) {
 		"/":                        {"1 question", "Running now", "prod", "Changed last"},
 		"/servers":                 {"server-1", "node-1", "Installing", "Write the image: waiting for the image to be written", "Not Ready", "Joining", "1–7 of 7"},
 		"/servers?state=ready":     {"server-3"},
-		"/servers/server-0":        {"Free", "nvme0n1", "eui.0000000000000000", "ext4 on nvme0n1p1, linux_raid_member", "512 GB", "64 GiB", "Assign to a cluster"},
-		"/servers/server-1":        {"Write the image: waiting for the image to be written", "500 MB of 1 GB", "its UUID was another", "Open the operation"},
-		"/servers/server-3":        {"It is a node", "Take out of the cluster"},
+		"/servers/server-0":        {"Free", "64 GiB", "Assign to a cluster"},
+		"/servers/server-0/disks":  {"nvme0n1", "eui.0000000000000000", "ext4 on nvme0n1p1, linux_raid_member", "512 GB"},
+		"/servers/server-1":        {"Write the image: waiting for the image to be written", "500 MB of 1 GB", "its UUID was another"},
+		"/servers/server-3":        {"Control plane of prod", "Take out of its cluster"},
 		"/servers/server-6":        {"are not known yet"},
 		"/clusters/prod":           {"node-3", "5 nodes", "Changed last"},
 		"/clusters/empty":          {"Empty", "Add nodes…"},
@@ -232,7 +233,7 @@ func TestNamesAreNeverHTML(t *testing.T) {
 	must(t, err)
 	q := url.QueryEscape(evil)
 	for _, path := range []string{
-		"/", "/servers", "/servers/" + s.ID, "/accounts", "/operations", "/operations/" + op.ID, "/events", "/servers?search=" + q, "/events?search=" + q,
+		"/", "/servers", "/servers/" + s.ID, "/servers/" + s.ID + "/disks", "/servers/" + s.ID + "/rename", "/accounts", "/operations", "/operations/" + op.ID, "/events", "/servers?search=" + q, "/events?search=" + q,
 		"/servers?sort=&state=" + q + "&cluster=" + q, "/install?server=" + s.ID, "/rescue?server=" + s.ID, "/operations?state=" + q,
 	} {
 		p := l.get(t, path, http.StatusOK)

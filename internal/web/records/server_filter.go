@@ -15,8 +15,7 @@ import (
 type ServerFilter struct {
 	Search, State, Cluster, Account, Role, Location, Problem, Sort string
 	Missing                                                        bool
-	Page                                                           int    // starts at 1; 0 means all rows
-	Edit                                                           string // id of the server whose panel is open
+	Page                                                           int // starts at 1; 0 means all rows
 }
 
 // Unassigned is the cluster filter value for servers without a cluster. It cannot collide with an id.
@@ -25,7 +24,7 @@ const Unassigned = "none"
 func ParseServerFilter(q url.Values) ServerFilter {
 	f := ServerFilter{
 		Search: strings.TrimSpace(q.Get("search")), State: q.Get("state"), Cluster: q.Get("cluster"), Account: q.Get("account"),
-		Role: q.Get("role"), Location: q.Get("location"), Problem: q.Get("problem"), Sort: q.Get("sort"), Missing: q.Get("missing") == "true", Page: 1, Edit: q.Get("edit"),
+		Role: q.Get("role"), Location: q.Get("location"), Problem: q.Get("problem"), Sort: q.Get("sort"), Missing: q.Get("missing") == "true", Page: 1,
 	}
 	if n, err := strconv.Atoi(q.Get("page")); err == nil && n > 1 {
 		f.Page = n
@@ -67,10 +66,8 @@ func (f ServerFilter) Query() url.Values {
 // URL returns the address of the filtered page. It omits unset values.
 func (f ServerFilter) URL() string {
 	q := f.Query()
-	for name, value := range map[string]string{"sort": f.Sort, "edit": f.Edit} {
-		if value != "" {
-			q.Set(name, value)
-		}
+	if f.Sort != "" {
+		q.Set("sort", f.Sort)
 	}
 	if f.Page > 1 {
 		q.Set("page", strconv.Itoa(f.Page))
@@ -82,13 +79,7 @@ func (f ServerFilter) URL() string {
 }
 
 func (f ServerFilter) PageURL(n int) string {
-	f.Page, f.Edit = n, ""
-	return f.URL()
-}
-
-// EditURL returns the URL with the given server's panel open. An empty id closes the panel.
-func (f ServerFilter) EditURL(id string) string {
-	f.Edit = id
+	f.Page = n
 	return f.URL()
 }
 
@@ -97,7 +88,7 @@ func (f ServerFilter) SortURL(column string) string {
 	if f.Sort == column {
 		column = "-" + column
 	}
-	f.Sort, f.Page, f.Edit = column, 1, ""
+	f.Sort, f.Page = column, 1
 	return f.URL()
 }
 

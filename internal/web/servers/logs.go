@@ -151,7 +151,7 @@ func (s *Site) LoadNodeLogsPage(r *http.Request) (page.View, error) {
 
 // LoadServerLogsPage loads the logs of one node.
 func (s *Site) LoadServerLogsPage(r *http.Request) (page.View, error) {
-	header, err := s.loadServerHeader(r.Context(), r.PathValue("ref"), "/logs")
+	header, err := s.loadServerHeader(r, logsTab)
 	if err != nil {
 		return page.View{}, err
 	}
@@ -161,7 +161,6 @@ func (s *Site) LoadServerLogsPage(r *http.Request) (page.View, error) {
 	v := header.newView()
 	v.Address = f.pageURL()
 	v.Body = func([]fleet.LogLine) templ.Component { return serverLogsPage(header, d) }
-	v.Parts = []page.Part{header.livePart()}
 	return d.withLogExtras(v), err
 }
 

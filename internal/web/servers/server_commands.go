@@ -1,15 +1,12 @@
 package servers
 
 import (
-	"cmp"
 	"encoding/json"
 	"net/url"
 	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/web/page"
-	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
 func formatJSONBody(fields map[string]any) string {
@@ -29,79 +26,13 @@ func formatServerCall(method, path string, s fleet.Server, fields map[string]any
 	return call + " " + formatJSONBody(fields)
 }
 
-// serverCommands returns the CLI and REST equivalents of the overview tab.
-func serverCommands(d serverData) []page.Command {
-	s, name := d.Server, page.ShellQuote(d.Server.Name)
-	all := []page.Command{{Label: "Show its details", CLI: "server show " + name, API: formatServerCall("GET", "", s, nil)}, assignCommand(d)}
-	if s.Assignment.Assigned() {
-		all = append(all,
-			page.Command{Label: "Show what an install would do", CLI: "server install " + name + " --dry-run", API: formatServerCall("POST", "/install/preview", s, map[string]any{})},
-			page.Command{Label: "Install Talos on it", CLI: "server install " + name + " --wait", API: formatServerCall("POST", "/install", s, map[string]any{})},
-			page.Command{Label: "Take it out of its cluster", CLI: "server assign " + name + " --cluster ''", API: formatServerCall("PATCH", "/assignment", s, map[string]any{"cluster": ""})},
-		)
-	}
-
-	all = append(all,
-		page.Command{Label: "Boot the rescue system", CLI: "server rescue " + name + " --wait", API: formatServerCall("POST", "/rescue", s, nil)},
-		page.Command{Label: "Rename it", CLI: "server rename " + name + " NAME", API: formatServerCall("PATCH", "", s, map[string]any{"name": "NAME"})},
-	)
-	if len(d.VSwitches) > 1 {
-		to := d.VSwitches[1].Value
-		all = append(all, page.Command{Label: "Move it to vSwitch " + d.VSwitches[1].Name, CLI: "server vswitch " + name + " " + to, API: formatServerCall("PATCH", "", s, map[string]any{"vSwitch": to})})
-	}
-
-	if canRecoverUUID(s) {
-		uuid := cmp.Or(s.LastNodeUUID, "UUID")
-		all = append(all, page.Command{Label: "Give Talos its UUID back", CLI: "server recover-uuid " + name + " --uuid " + uuid, API: formatServerCall("POST", "/recover-uuid", s, map[string]any{"uuid": uuid})})
-	}
-	if !d.Server.IsNode() {
-		uuid := cmp.Or(s.UUIDOverride, "UUID")
-		all = append(all, page.Command{Label: "Set the UUID that the next install gives to Talos", CLI: "server override-uuid " + name + " " + uuid, API: formatServerCall("PATCH", "", s, map[string]any{"uuidOverride": uuid})})
-	}
-	return append(append(all, records.VerbCommands(verb.AvailableFor(s), s.ID, s.Name)...), recordCommands(s)...)
+// serverCommand returns the equivalents of a page: the command "server SUBCOMMAND NAME ARGS", and a REST call.
+func serverCommand(label string, s fleet.Server, subcommand, args, call string) page.Command {
+	return page.Command{Label: label, CLI: strings.TrimSpace("server " + subcommand + " " + page.ShellQuote(s.Name) + " " + args), API: call}
 }
 
-func recordCommands(s fleet.Server) (all []page.Command) {
-	name := page.ShellQuote(s.Name)
-	if s.Provider == fleet.Manual {
-		all = append(all,
-			page.Command{Label: "Check what answers at its address", CLI: "server probe " + name, API: formatServerCall("POST", "/probe", s, nil)},
-			page.Command{Label: "Change its address", CLI: "server move " + name + " --address " + page.ShellQuote(s.ProviderID), API: formatServerCall("PATCH", "", s, map[string]any{"address": s.ProviderID})},
-		)
-	}
-	if canRemove(s) {
-		all = append(all, page.Command{Label: "Forget it", CLI: "server remove " + name, API: formatServerCall("DELETE", "", s, nil)})
-	}
-	return all
-}
-
-// assignCommand returns the command that reproduces the server's assignment, with suggestions for unset values.
-func assignCommand(d serverData) page.Command {
-	a := d.Server.Assignment
-	words, fields := "server assign "+page.ShellQuote(d.Server.Name), map[string]any{}
-	add := func(flag, name, value string) {
-		if value != "" {
-			words += " --" + flag + " " + page.ShellQuote(value)
-			fields[name] = value
-		}
-	}
-	add("cluster", "cluster", cmp.Or(d.Row.Cluster, firstOptionName(d.Clusters), "CLUSTER"))
-	add("role", "role", string(assignedOrGuessedRole(d.Server)))
-	add("hostname", "hostname", a.Hostname)
-	add("private-ip", "privateIP", a.PrivateIP)
-	add("config", "config", d.Config)
-	add("schematic", "schematic", page.OptionNames(d.Schematics[1:])[a.SchematicID])
-	add("disk", "installDisk", a.InstallDisk)
-	add("disk-policy", "diskPolicy", string(a.DiskPolicy))
-	add("ephemeral-disk", "ephemeralDisk", a.EphemeralDisk)
-	return page.Command{Label: "Assign it", CLI: words, API: formatServerCall("PATCH", "/assignment", d.Server, fields)}
-}
-
-func firstOptionName(all []page.Option) string {
-	if len(all) == 0 {
-		return ""
-	}
-	return all[0].Name
+func showCommand(s fleet.Server) page.Command {
+	return serverCommand("Show its details", s, "show", "", formatServerCall("GET", "", s, nil))
 }
 
 // configCommands returns the CLI and REST equivalents of the machine config tab.

@@ -51,7 +51,7 @@ func sourceTitle(name string) string {
 
 func (s *Site) LoadMachineConfigPage(r *http.Request) (page.View, error) {
 	ctx, q := r.Context(), r.URL.Query()
-	header, err := s.loadServerHeader(ctx, r.PathValue("ref"), "/config")
+	header, err := s.loadServerHeader(r, configTab)
 	if err != nil {
 		return page.View{}, err
 	}
@@ -73,7 +73,8 @@ func (s *Site) LoadMachineConfigPage(r *http.Request) (page.View, error) {
 	if d.SourceFilter != "" {
 		v.Address += "?" + url.Values{"by": {d.SourceFilter}}.Encode()
 	}
-	v.Parts, v.ReloadOn = []page.Part{header.livePart(), {ID: "server-config", Key: page.HashKey([]any{d.Explained, d.Problem, d.SourceFilter}), Component: configCard(d)}}, page.MatchTables("servers", "clusters", "configs", "schematics")
+	v.Parts = append(v.Parts, page.Part{ID: "server-config", Key: page.HashKey([]any{d.Explained, d.Problem, d.SourceFilter}), Component: configCard(d)})
+	v.ReloadOn = reloadOn("configs", "schematics")
 
 	if q.Get("running") == "true" && header.Server.Assignment.Assigned() { // not live: every load would query the node
 		accept := q.Get("accept") == "true"

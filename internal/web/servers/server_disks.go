@@ -2,14 +2,46 @@ package servers
 
 import (
 	"cmp"
-	"fmt"
+	"net/http"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/a-h/templ"
+
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
+
+// disksData is the view model of a server's disks tab.
+type disksData struct {
+	serverHeaderData
+	DiskForecast install.DiskForecast
+}
+
+// LoadDisksPage loads a server's disks as they were last read, and the effect of an install on them.
+func (s *Site) LoadDisksPage(r *http.Request) (page.View, error) {
+	header, err := s.loadServerHeader(r, disksTab)
+	if err != nil {
+		return page.View{}, err
+	}
+	d := disksData{serverHeaderData: header}
+	d.Server.Facts = d.Server.CurrentFacts()
+	if d.DiskForecast, err = s.Operations.ForecastDisks(r.Context(), d.Server); err != nil {
+		return page.View{}, err
+	}
+
+	v := d.newView()
+	v.Body = func([]fleet.LogLine) templ.Component { return templ.Join(serverHeader(header), serverDisks(d)) }
+	key := page.HashKey([]any{d.Server.Facts, d.Server.Assignment, d.Server.Installed, d.Actions, d.DiskForecast})
+	v.Parts = append(v.Parts, page.Part{ID: "server-disks", Key: key, Component: serverDisks(d)})
+	v.Commands = []page.Command{showCommand(d.Server)}
+	if len(d.Server.Facts.Disks) > 0 {
+		v.Sheet = func() (page.Sheet, error) { return diskSheet(d.Server), nil }
+	}
+	return v, nil
+}
 
 type diskView struct {
 	Disk            fleet.Disk
@@ -23,7 +55,7 @@ type diskView struct {
 }
 
 // diskViews returns a server's disks, the install disk first.
-func diskViews(d serverData) []diskView {
+func diskViews(d disksData) []diskView {
 	ephemeralWWID := d.Server.Assignment.EphemeralWWID()
 	var all []diskView
 	for _, disk := range d.Server.Facts.Disks {
@@ -37,7 +69,7 @@ func diskViews(d serverData) []diskView {
 			}
 		}
 		for _, f := range d.DiskForecast.Effects {
-			if f.Disk == disk.Name {
+			if f.Disk == disk.Name && !d.Server.IsNode() {
 				v.Effects = f.Lines
 			}
 		}
@@ -97,15 +129,6 @@ func partitionType(p fleet.Partition) string {
 		return "EFI system partition"
 	}
 	return p.Type
-}
-
-// describeDisks lists disks with their sizes and serial numbers.
-func describeDisks(all []fleet.Disk) string {
-	words := make([]string, len(all))
-	for i, d := range all {
-		words[i] = fmt.Sprintf("%s (%s, serial %s)", d.Name, page.FormatDiskSize(d.SizeBytes), cmp.Or(d.Serial, "unknown"))
-	}
-	return strings.Join(words, ", ")
 }
 
 // diskSheet returns an export with a row for each disk and each partition.

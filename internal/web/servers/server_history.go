@@ -14,7 +14,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
-// serverHistoryData is the view model of a server's operations tab.
+// serverHistoryData is the view model of a server's history tab.
 type serverHistoryData struct {
 	serverHeaderData
 	Rows        []progress.OperationRow
@@ -22,10 +22,10 @@ type serverHistoryData struct {
 	IsFirstPage bool
 }
 
-// LoadOperationsPage lists a server's operations, newest first.
-func (s *Site) LoadOperationsPage(r *http.Request) (page.View, error) {
+// LoadHistoryPage lists a server's operations, newest first.
+func (s *Site) LoadHistoryPage(r *http.Request) (page.View, error) {
 	ctx, before := r.Context(), r.URL.Query().Get("before")
-	header, err := s.loadServerHeader(ctx, r.PathValue("ref"), "/operations")
+	header, err := s.loadServerHeader(r, historyTab)
 	if err != nil {
 		return page.View{}, err
 	}
@@ -42,7 +42,7 @@ func (s *Site) LoadOperationsPage(r *http.Request) (page.View, error) {
 	d := serverHistoryData{serverHeaderData: header, IsFirstPage: before == ""}
 	if f.Limit > 0 && len(all) > page.PerPage {
 		all = all[:page.PerPage]
-		d.OlderURL = header.href("/operations?" + url.Values{"before": {all[page.PerPage-1].ID}}.Encode())
+		d.OlderURL = header.href("/history?" + url.Values{"before": {all[page.PerPage-1].ID}}.Encode())
 	}
 
 	if d.Rows, err = s.ops.OperationRows(ctx, all, page.Names{header.Server.ID: header.Server.Name}); err != nil {
@@ -54,7 +54,7 @@ func (s *Site) LoadOperationsPage(r *http.Request) (page.View, error) {
 	}
 
 	v.Body = func([]fleet.LogLine) templ.Component { return serverHistoryPage(d) }
-	v.Parts = []page.Part{header.livePart(), {ID: "server-history", Key: page.HashKey(d), Component: serverHistoryCard(d)}}
+	v.Parts = append(v.Parts, page.NewPart("server-history", d, serverHistoryCard))
 	v.Sheet = func() (page.Sheet, error) { return operationSheet("operations-"+header.Server.ID, d.Rows), nil }
 	v.Commands = historyCommands(header.Server)
 	return v, nil
@@ -80,7 +80,7 @@ type serverEventsData struct {
 // LoadEventsPage lists a server's audit events, newest first.
 func (s *Site) LoadEventsPage(r *http.Request) (page.View, error) {
 	ctx, before, search := r.Context(), r.URL.Query().Get("before"), strings.TrimSpace(r.URL.Query().Get("search"))
-	header, err := s.loadServerHeader(ctx, r.PathValue("ref"), "/events")
+	header, err := s.loadServerHeader(r, historyTab)
 	if err != nil {
 		return page.View{}, err
 	}
@@ -106,7 +106,7 @@ func (s *Site) LoadEventsPage(r *http.Request) (page.View, error) {
 	v := header.newView()
 	v.Address = d.pageURL(before)
 	v.Body = func([]fleet.LogLine) templ.Component { return serverEventsPage(d) }
-	v.Parts, v.ReloadOn = []page.Part{header.livePart(), {ID: "server-events", Key: page.HashKey(d), Component: serverEventsCard(d)}}, page.MatchTables("servers", "clusters", "events")
+	v.Parts, v.ReloadOn = append(v.Parts, page.NewPart("server-events", d, serverEventsCard)), reloadOn("events")
 	v.Sheet, v.Commands = func() (page.Sheet, error) { return eventSheet("events-"+header.Server.ID, d.Rows), nil }, eventCommands(header.Server)
 	return v, nil
 }

@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"net/url"
 	"slices"
 	"strconv"
 
 	"github.com/a-h/templ"
 
+	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/web/page"
@@ -19,10 +21,11 @@ import (
 type serversData struct {
 	Filter         records.ServerFilter
 	Columns        []column
+	CustomColumns  bool // the user has chosen the columns
 	Rows           []records.ServerRow
-	Edit           *editPanelData // the open edit panel, if any
-	Matching       int            // servers that match the filter
-	AllCount       int            // all servers
+	RowActions     map[string][]page.Action // by server ID
+	Matching       int                      // servers that match the filter
+	AllCount       int                      // all servers
 	AccountCount   int
 	Clusters       []page.Option
 	AccountOptions []page.Option
@@ -30,9 +33,12 @@ type serversData struct {
 }
 
 func (s *Site) LoadServersPage(r *http.Request) (page.View, error) {
+	if id := r.URL.Query().Get("edit"); id != "" { // earlier releases edited a server in its row
+		return page.View{}, page.RedirectError{To: "/servers/" + url.PathEscape(id) + "/assign"}
+	}
 	f := records.ParseServerFilter(r.URL.Query())
 	if page.ExportFormat(r) != "" {
-		f.Page, f.Edit = 0, ""
+		f.Page = 0
 	}
 	d, err := s.loadServersData(r, f)
 	if err != nil {
@@ -49,9 +55,10 @@ func (s *Site) LoadServersPage(r *http.Request) (page.View, error) {
 
 func (s *Site) loadServersData(r *http.Request, f records.ServerFilter) (d serversData, err error) {
 	ctx := r.Context()
-	d.Filter, d.Columns = f, visibleColumns(r)
+	d.Filter = f
+	d.Columns, d.CustomColumns = visibleColumns(r)
 	storeFilter := f.StoreFilter()
-	if err := s.applyStateFilter(ctx, f, &storeFilter); err != nil {
+	if err := s.ApplyStateFilter(ctx, f, &storeFilter); err != nil {
 		return d, err
 	}
 
@@ -71,10 +78,7 @@ func (s *Site) loadServersData(r *http.Request, f records.ServerFilter) (d serve
 	if err := s.loadFilterOptions(ctx, &d); err != nil {
 		return d, err
 	}
-	if d.Rows, err = s.loadServerRows(ctx, all, d); err != nil {
-		return d, err
-	}
-	d.Edit, err = s.loadEditPanel(ctx, f, all)
+	err = s.loadServerRows(ctx, all, &d)
 	return d, err
 }
 
@@ -89,35 +93,38 @@ func (s *Site) loadFilterOptions(ctx context.Context, d *serversData) error {
 	if err != nil {
 		return err
 	}
-	d.Locations = page.BuildOptions([]page.Option{{Value: "", Name: "Any location"}}, locations, func(l string) page.Option { return page.Option{Value: l, Name: l} })
+	d.Locations = page.BuildOptions([]page.Option{{Value: "", Name: "Any location"}}, locations, func(l string) page.Option { return page.Option{Value: l, Name: formatLocation(l)} })
 	d.Clusters, err = s.ClusterOptions(ctx, page.Option{Value: "", Name: "Any cluster"}, page.Option{Value: records.Unassigned, Name: "No cluster"})
 	return err
 }
 
-// loadServerRows builds the table's rows, with the data for every column.
-func (s *Site) loadServerRows(ctx context.Context, all []fleet.Server, d serversData) ([]records.ServerRow, error) {
+// loadServerRows builds the table's rows, with the data for every column and their menus.
+func (s *Site) loadServerRows(ctx context.Context, all []fleet.Server, d *serversData) error {
 	standing, err := s.LoadStanding(ctx)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	configs, err := s.ConfigOptions(ctx)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	vswitches, err := s.Store.VSwitches(ctx, "")
 	if err != nil {
-		return nil, err
+		return err
 	}
 	accountNames, configNames, vswitchNames := page.OptionNames(d.AccountOptions), page.OptionNames(configs), page.Names{}
 	for _, v := range vswitches {
 		vswitchNames[v.ID] = v.Name
 	}
-	rows := records.ServerRows(all, page.OptionNames(d.Clusters), standing)
+
+	d.Rows, d.RowActions = records.ServerRows(all, page.OptionNames(d.Clusters), standing), map[string][]page.Action{}
 	for i, v := range all {
-		row := &rows[i]
+		row := &d.Rows[i]
 		row.Account, row.Config, row.VSwitch = accountNames[v.AccountID], configNames[v.Assignment.ConfigID], vswitchNames[v.VSwitchID]
+		actions := page.Actions(access.Actor(ctx), serverSubject(&v, standing))
+		d.RowActions[v.ID] = slices.DeleteFunc(actions, func(a page.Action) bool { return !a.Common || a.LosesData })
 	}
-	return rows, nil
+	return nil
 }
 
 // serverParts returns a live part for each row, inside a table part that is replaced when the set of rows changes.
@@ -126,17 +133,10 @@ func serverParts(d serversData) []page.Part {
 	for _, row := range d.Rows {
 		ids = append(ids, row.ID)
 	}
-	edited := ""
-	if d.Edit != nil {
-		edited = d.Edit.Row.ID
-	}
-	table := page.Part{ID: "servers-table", Key: page.HashKey([]any{ids, d.Matching, d.AllCount, d.AccountCount, d.Filter, edited}), Component: serversTable(d)}
+	table := page.Part{ID: "servers-table", Key: page.HashKey([]any{ids, d.Matching, d.AllCount, d.AccountCount, d.Filter}), Component: serversTable(d)}
 	parts := []page.Part{table}
 	for _, row := range d.Rows {
-		parts = append(parts, page.Part{ID: records.RowElementID(row), Key: page.HashKey(row), ParentID: "servers-table", Component: serverTableRow(d, row)})
-	}
-	if d.Edit != nil {
-		parts = append(parts, page.Part{ID: "server-edit", Key: page.HashKey(d.Edit), ParentID: "servers-table", Component: serverEditRow(d)})
+		parts = append(parts, page.Part{ID: records.RowElementID(row), Key: page.HashKey([]any{row, d.RowActions[row.ID]}), ParentID: "servers-table", Component: serverTableRow(d, row)})
 	}
 	return parts
 }
@@ -169,7 +169,7 @@ func serversSheet(rows []records.ServerRow) page.Sheet {
 // SyncServers syncs the accounts of the selected servers, or all accounts if none is selected.
 func (s *Site) SyncServers(w http.ResponseWriter, r *http.Request) error {
 	ctx := r.Context()
-	ids, err := s.selectedServerIDs(r)
+	ids, err := s.SelectedServerIDs(r)
 	if err != nil {
 		return err
 	}

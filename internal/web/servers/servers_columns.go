@@ -24,9 +24,9 @@ type column struct {
 func serverColumns() []column {
 	return []column{
 		{"state", "State", "state", "state", true, func(r records.ServerRow) string { return r.Status.Label }},
-		{"power", "Power", "power", "short", true, func(r records.ServerRow) string { return page.PowerTitle(r.Power) }},
+		{"power", "Power", "power", "short power", true, func(r records.ServerRow) string { return page.PowerTitle(r.Power) }},
 		{"product", "Product", "product", "product", true, func(r records.ServerRow) string { return r.Product }},
-		{"location", "Location", "location", "short", true, func(r records.ServerRow) string { return r.Location }},
+		{"location", "Location", "location", "short location", true, func(r records.ServerRow) string { return r.Location }},
 		{"address", "Address", "", "mono address", true, func(r records.ServerRow) string { return r.Address }},
 		{"private", "Private network", "private", "private", false, func(r records.ServerRow) string { return r.PrivateIP }},
 		{"cluster", "Cluster", "", "", true, func(r records.ServerRow) string { return r.Cluster }},
@@ -45,26 +45,14 @@ func serverColumns() []column {
 // columnCookie stores the chosen columns as dot-separated names. It is not secret.
 const columnCookie = "server-columns"
 
-// visibleColumns returns the columns in the request's cookie, or the defaults.
-func visibleColumns(r *http.Request) []column {
-	wanted := map[string]bool{}
-	c, err := r.Cookie(columnCookie)
-	for name := range strings.SplitSeq(cookieValue(c), ".") {
-		wanted[name] = true
+// visibleColumns returns the columns in the request's cookie, or the defaults. custom reports whether there is a cookie.
+func visibleColumns(r *http.Request) (all []column, custom bool) {
+	cookie, err := r.Cookie(columnCookie)
+	if err != nil {
+		return slices.DeleteFunc(serverColumns(), func(c column) bool { return !c.Default }), false
 	}
-	return slices.DeleteFunc(serverColumns(), func(o column) bool {
-		if err != nil {
-			return !o.Default
-		}
-		return !wanted[o.Name]
-	})
-}
-
-func cookieValue(c *http.Cookie) string {
-	if c == nil {
-		return ""
-	}
-	return c.Value
+	names := strings.Split(cookie.Value, ".")
+	return slices.DeleteFunc(serverColumns(), func(c column) bool { return !slices.Contains(names, c.Name) }), true
 }
 
 // ChooseColumns stores the chosen columns in a cookie.
@@ -87,4 +75,12 @@ func (s *Site) ChooseColumns(w http.ResponseWriter, r *http.Request) error {
 // needsFacts reports whether the column shows hardware facts.
 func (c column) needsFacts() bool {
 	return c.Name == "cores" || c.Name == "memory" || c.Name == "disks" || c.Name == "uuid"
+}
+
+// headerClass returns the CSS class of the column's header. It names the column, because narrow windows hide some.
+func (c column) headerClass() string {
+	if c.Class == "number" {
+		return c.Class
+	}
+	return "column-" + c.Name
 }

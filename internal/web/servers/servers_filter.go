@@ -1,8 +1,6 @@
 package servers
 
 import (
-	"net/http"
-	"net/url"
 	"slices"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -15,7 +13,7 @@ type filterChip struct{ Name, Value, RemoveURL string }
 
 func (d serversData) filterChips() []filterChip {
 	f := d.Filter
-	f.Page, f.Edit = 1, ""
+	f.Page = 1
 	label := func(all []page.Option, value string) string {
 		if i := slices.IndexFunc(all, func(o page.Option) bool { return o.Value == value }); i >= 0 {
 			return all[i].Name
@@ -31,7 +29,7 @@ func (d serversData) filterChips() []filterChip {
 		{"State", records.StateFilterLabel(f.State), &f.State},
 		{"Cluster", label(d.Clusters, f.Cluster), &f.Cluster},
 		{"Role", label(records.RoleOptions(), f.Role), &f.Role},
-		{"Location", f.Location, &f.Location},
+		{"Location", formatLocation(f.Location), &f.Location},
 		{"Account", label(d.AccountOptions, f.Account), &f.Account},
 		{"Problem", label(problemOptions(), f.Problem), &f.Problem},
 	} {
@@ -60,28 +58,4 @@ func problemOptions() []page.Option {
 		{Value: string(fleet.ProblemConfig), Name: "Runs another config"},
 		{Value: string(fleet.ProblemReboot), Name: "Settings wait for a reboot"},
 	}
-}
-
-// selectedServerIDs returns the servers named in the request or, with all=true, every server that matches the page's filter.
-func (s *Site) selectedServerIDs(r *http.Request) ([]string, error) {
-	if r.Method == http.MethodPost && r.PostFormValue("all") != "true" || r.Method != http.MethodPost && r.URL.Query().Get("all") != "true" {
-		return page.SelectedServers(r), nil
-	}
-	q, err := url.ParseQuery(r.FormValue("of"))
-	if err != nil {
-		return nil, fleet.Errorf(fleet.Invalid, "the filter of servers: %w", err)
-	}
-	f := records.ParseServerFilter(q)
-	f.Page = 0
-	o := f.StoreFilter()
-	o.WithoutFacts = true
-	if err := s.applyStateFilter(r.Context(), f, &o); err != nil {
-		return nil, err
-	}
-	all, err := s.Store.Servers(r.Context(), o)
-	ids := make([]string, len(all))
-	for i, v := range all {
-		ids[i] = v.ID
-	}
-	return ids, err
 }

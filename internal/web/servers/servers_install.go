@@ -10,7 +10,7 @@ import (
 
 // RedirectToWizard opens the install wizard for the selected servers, or for all that match the filter.
 func (s *Site) RedirectToWizard(w http.ResponseWriter, r *http.Request) error {
-	ids, err := s.selectedServerIDs(r)
+	ids, err := s.SelectedServerIDs(r)
 	if err != nil {
 		return err
 	}

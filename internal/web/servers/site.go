@@ -1,4 +1,4 @@
-// Package servers serves the pages of servers: the table, a single server, and bulk actions.
+// Package servers serves the pages of servers: the table, the tabs of a server, and its hand-written actions.
 package servers
 
 import (

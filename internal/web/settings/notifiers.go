@@ -16,7 +16,7 @@ import (
 func (s *Site) LoadNotifiersPage(r *http.Request) (page.View, error) {
 	all, err := s.Store.Notifiers(r.Context())
 	return page.View{
-		Title: "Notifiers", Section: "/settings", Crumbs: []page.Crumb{{Name: "Settings", Href: "/settings"}}, Address: "/notifiers",
+		Title: "Alert channels", Section: "/settings", Crumbs: []page.Crumb{{Name: "Settings", Href: "/settings"}}, Address: "/notifiers",
 		Body:  func([]fleet.LogLine) templ.Component { return notifiersPage(all) },
 		Parts: []page.Part{page.NewPart("notifiers", all, notifierList)}, ReloadOn: page.MatchTables("notifiers"),
 		Sheet: func() (page.Sheet, error) {
@@ -27,11 +27,11 @@ func (s *Site) LoadNotifiersPage(r *http.Request) (page.View, error) {
 			return out, nil
 		},
 		Commands: []page.Command{
-			{Label: "List the notifiers", CLI: "notifier list", API: "GET /api/v1/notifiers"},
-			{Label: "Add a notifier", CLI: "notifier add NAME --kind slack --address-stdin < address", API: `POST /api/v1/notifiers {"name": "NAME", "kind": "slack", "address": "…"}`},
-			{Label: "Change a notifier", CLI: "notifier update NAME --quiet 'daily 22:00-07:00'", API: `PATCH /api/v1/notifiers/NAME {"quiet": ["daily 22:00-07:00"]}`},
+			{Label: "List the alert channels", CLI: "notifier list", API: "GET /api/v1/notifiers"},
+			{Label: "Add an alert channel", CLI: "notifier add NAME --kind slack --address-stdin < address", API: `POST /api/v1/notifiers {"name": "NAME", "kind": "slack", "address": "…"}`},
+			{Label: "Change an alert channel", CLI: "notifier update NAME --quiet 'daily 22:00-07:00'", API: `PATCH /api/v1/notifiers/NAME {"quiet": ["daily 22:00-07:00"]}`},
 			{Label: "Send a test message", CLI: "notifier test NAME", API: "POST /api/v1/notifiers/NAME/test"},
-			{Label: "Forget a notifier", CLI: "notifier remove NAME", API: "DELETE /api/v1/notifiers/NAME"},
+			{Label: "Forget an alert channel", CLI: "notifier remove NAME", API: "DELETE /api/v1/notifiers/NAME"},
 		},
 	}, err
 }
@@ -72,7 +72,7 @@ func (s *Site) AddNotifier(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadNotifiersPage, err)
 	}
-	return s.RedirectDone(w, r, "/notifiers", n.Name+" was sent a test message, and is told what needs a person from now on")
+	return s.RedirectDone(w, r, "/notifiers", n.Name+" was sent a test message, and gets alerts from now on")
 }
 
 func parseNotifierForm(r *http.Request) fleet.Notifier {

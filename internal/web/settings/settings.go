@@ -1,7 +1,6 @@
 package settings
 
 import (
-	"context"
 	"net/http"
 	"strconv"
 	"strings"
@@ -27,10 +26,7 @@ type settingsData struct {
 	AddressChecks []install.AddressCheck // nil unless the check was requested
 	Tokens        []tokenRow
 	NewToken      *page.CreatedToken
-	Counts        accountCounts
 }
-
-type accountCounts struct{ Accounts, Problems int }
 
 // tokenRow is an API token without its secret text.
 type tokenRow struct {
@@ -43,8 +39,12 @@ func (s *Site) LoadSettingsPage(r *http.Request) (page.View, error) {
 		Settings: s.Settings, Version: s.Version, Talos: machineconfig.NewestTalos(), Kubernetes: machineconfig.DefaultKubernetes(),
 		Actor: access.Actor(r.Context()), Key: records.PublicSSHKey(s.RescueKey), NewToken: page.SentFormFrom(r.Context()).NewToken,
 	}
-	if err := s.loadTokensAndCounts(r.Context(), &d); err != nil {
+	tokens, err := s.Store.Tokens(r.Context())
+	if err != nil {
 		return page.View{}, err
+	}
+	for _, t := range tokens {
+		d.Tokens = append(d.Tokens, tokenRow{ID: t.ID, Name: t.Name, Actor: t.Actor, Created: t.CreatedAt, Used: t.UsedAt, Expires: t.ExpiresAt})
 	}
 
 	v := page.View{
@@ -72,24 +72,6 @@ func (s *Site) LoadSettingsPage(r *http.Request) (page.View, error) {
 		v.ReloadOn = nil
 	}
 	return v, nil
-}
-
-func (s *Site) loadTokensAndCounts(ctx context.Context, d *settingsData) error {
-	tokens, err := s.Store.Tokens(ctx)
-	if err != nil {
-		return err
-	}
-	for _, t := range tokens {
-		d.Tokens = append(d.Tokens, tokenRow{ID: t.ID, Name: t.Name, Actor: t.Actor, Created: t.CreatedAt, Used: t.UsedAt, Expires: t.ExpiresAt})
-	}
-	accounts, err := s.Store.Accounts(ctx)
-	for _, a := range accounts {
-		d.Counts.Accounts++
-		if a.Problem != "" {
-			d.Counts.Problems++
-		}
-	}
-	return err
 }
 
 func tokenSheet(rows []tokenRow) page.Sheet {

@@ -3,7 +3,7 @@
 import { acceptCompletion, autocompletion, closeBrackets, closeBracketsKeymap, completionKeymap, startCompletion } from "@codemirror/autocomplete";
 import { defaultKeymap, history, historyField, historyKeymap, indentWithTab } from "@codemirror/commands";
 import { yaml } from "@codemirror/lang-yaml";
-import { bracketMatching, foldGutter, foldKeymap, HighlightStyle, indentOnInput, indentUnit, syntaxHighlighting } from "@codemirror/language";
+import { bracketMatching, foldGutter, foldKeymap, HighlightStyle, indentOnInput, indentService, indentUnit, syntaxHighlighting } from "@codemirror/language";
 import { linter, lintGutter, lintKeymap } from "@codemirror/lint";
 import { MergeView, unifiedMergeView } from "@codemirror/merge";
 import { EditorState } from "@codemirror/state";
@@ -206,6 +206,14 @@ const replacing = EditorView.domEventHandlers({
   },
 });
 
+// A new line after a key without a value, or after the start of a block text, is indented below that key. The YAML grammar
+// cannot tell, because the nested block does not exist yet.
+const indentAfterKey = indentService.of((context, pos) => {
+  if (context.simulatedBreak !== pos) return undefined;
+  const key = context.lineAt(pos, -1).text.match(/^( *(?:- +)*)[^\s#][^#]*:(?: +[|>][+-]?)? *$/);
+  return key ? key[1].length + context.unit : undefined;
+});
+
 // reading is what an editor has that is only looked at.
 function reading(label) {
   return [lineNumbers(), yaml(), syntaxHighlighting(colours), theme, EditorState.tabSize.of(2), EditorView.contentAttributes.of({ "aria-label": label, tabindex: "0" })];
@@ -214,7 +222,7 @@ function reading(label) {
 function writing(field, label) {
   return [
     reading(label), lintGutter(), foldGutter(), history(), drawSelection(), indentOnInput(), bracketMatching(), closeBrackets(),
-    highlightActiveLine(), highlightActiveLineGutter(), indentUnit.of("  "),
+    highlightActiveLine(), highlightActiveLineGutter(), indentUnit.of("  "), indentAfterKey,
     autocompletion({ override: [completing(field)], icons: false }), explaining(field), checking(field), replacing,
     EditorView.contentAttributes.of({ spellcheck: "false", autocapitalize: "off" }),
     EditorView.updateListener.of((update) => {

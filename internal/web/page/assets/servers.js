@@ -1,22 +1,9 @@
-// Enhances the server table: opens a row's panel in place, keeps the selection when the table reloads, and selects all matching servers
-// at once. Without this script the panel is a separate page and the server does the rest.
+// Enhances the server table: keeps the selection when the table reloads, and selects all matching servers at once.
 (() => {
   "use strict";
 
   const table = () => document.getElementById("servers-table");
   const boxes = () => [...(table()?.querySelectorAll('input[name="server"]') ?? [])];
-
-  // A link that opens or closes a row's panel changes only the table.
-  document.addEventListener("click", (event) => {
-    const link = event.target.closest?.("a[data-edit]");
-    if (!link || event.defaultPrevented || event.ctrlKey || event.metaKey || event.shiftKey || event.button) return;
-    event.preventDefault();
-    const to = new URL(link.href);
-    htmx.ajax("GET", to.pathname + to.search, { target: "#servers-table", select: "#servers-table", swap: "outerHTML", selectOOB: "#stream,#export-links,#as-list" }).then(() => {
-      history.replaceState(history.state, "", to.pathname + to.search);
-      (document.querySelector("#server-edit input:not([type=hidden])") ?? document.querySelector(to.hash + " th a"))?.focus();
-    });
-  });
 
   // Restore the selection after the table is replaced.
   let checkedIDs = new Set();

@@ -20,18 +20,20 @@ import (
 )
 
 const (
-	insideRefreshInterval = 3 * time.Second // while the page is open
-	nodeQueryTimeout      = 4 * time.Second
-	logTailLines          = 200
-	cpuHistoryLength      = 60
-	maxProcessRows        = 25
+	servicesRefreshInterval = 3 * time.Second // while the page is open
+	nodeQueryTimeout        = 4 * time.Second
+	logTailLines            = 200
+	cpuHistoryLength        = 60
+	maxProcessRows          = 25
+	kernelLog               = "kernel" // the name of a section and of a log source
 )
 
-// insideData is a node's live state, for the Inside tab.
-type insideData struct {
+// servicesData is a node's live state, for the services tab.
+type servicesData struct {
 	serverHeaderData
 	Section    string
 	LogSource  string
+	Queried    bool // the node was asked; the fields below are set
 	Details    talos.Details
 	Lines      []string
 	Table      detailsTable
@@ -39,87 +41,89 @@ type insideData struct {
 	CPUPoints  string      // SVG points of the CPU chart
 }
 
-// detailsTable is a read-only section of the Inside tab.
+// detailsTable is a read-only section of the services tab.
 type detailsTable struct {
 	Columns []string
 	Rows    [][]string
 }
 
-func insideSections() []page.Option {
+func nodeSections() []page.Option {
 	return []page.Option{
 		{Value: string(talos.PartServices), Name: "Services"},
 		{Value: string(talos.PartProcesses), Name: "Programs"},
-		{Value: string(talos.PartDisks), Name: "Disks"},
+		{Value: string(talos.PartDisks), Name: "Volumes"},
 		{Value: string(talos.PartNetwork), Name: "Network"},
 		{Value: string(talos.PartContainers), Name: "Containers"},
 		{Value: string(talos.PartSystem), Name: "System"},
 		{Value: string(talos.PartEvents), Name: "Events"},
-		{Value: "kernel", Name: "Kernel log"},
+		{Value: kernelLog, Name: "Kernel log"},
 	}
 }
 
-func (d insideData) sectionURL(section string) templ.SafeURL {
-	return templ.SafeURL(d.href("/inside?show=" + section))
+func (d servicesData) sectionURL(section string) string { return d.href("/services?show=" + section) }
+
+func (d servicesData) logURL(source string) string {
+	return d.href("/services?log=" + url.QueryEscape(source))
 }
 
-func (d insideData) logURL(source string) templ.SafeURL {
-	return templ.SafeURL(d.href("/inside?log=" + url.QueryEscape(source)))
+func (d servicesData) pageURL() string {
+	if d.LogSource != "" && d.LogSource != kernelLog {
+		return d.logURL(d.LogSource)
+	}
+	return d.sectionURL(d.Section)
 }
 
-// LoadInsidePage queries a node for its load and the selected section or log.
-func (s *Site) LoadInsidePage(r *http.Request) (page.View, error) {
+// LoadServicesPage loads a node's load and the selected section or log. The page itself does not wait for the node: its stream
+// asks, or a link for browsers without JavaScript.
+func (s *Site) LoadServicesPage(r *http.Request) (page.View, error) {
 	ctx, q := r.Context(), r.URL.Query()
-	header, err := s.loadServerHeader(ctx, r.PathValue("ref"), "/inside")
+	header, err := s.loadServerHeader(r, servicesTab)
 	if err != nil {
 		return page.View{}, err
 	}
-	d := insideData{serverHeaderData: header, Section: cmp.Or(q.Get("show"), string(talos.PartServices)), LogSource: q.Get("log")}
-	if d.Section == "kernel" {
-		d.LogSource = "kernel"
+	d := servicesData{serverHeaderData: header, Section: q.Get("show"), LogSource: q.Get("log")}
+	if !slices.ContainsFunc(nodeSections(), func(o page.Option) bool { return o.Value == d.Section }) {
+		d.Section = string(talos.PartServices)
 	}
-	parts := []talos.Part{talos.PartLoad}
-	if d.LogSource == "" {
-		if !slices.ContainsFunc(insideSections(), func(o page.Option) bool { return o.Value == d.Section }) {
-			d.Section = string(talos.PartServices)
-		}
-		parts = append(parts, talos.Part(d.Section))
+	if d.Section == kernelLog {
+		d.LogSource = kernelLog
 	}
-	queryCtx, cancel := context.WithTimeout(ctx, nodeQueryTimeout)
-	defer cancel()
-	if d.Details, err = s.Operations.NodeDetails(queryCtx, header.Server, parts...); err == nil && d.LogSource != "" {
-		err = s.loadLogTail(queryCtx, &d)
-	}
-	if ctx.Err() != nil {
-		return page.View{}, ctx.Err()
-	}
-	if err != nil {
-		d.QueryError = page.ErrorNotice(err)
-	}
-	if d.Details.Load != nil {
-		d.CPUPoints = s.cpu.recordSample(header.Server.ID, d.Details.Load.Busy)
-	}
-	d.Table = newDetailsTable(d.Details)
 
-	v := header.newView()
-	if d.LogSource != "" {
-		v.Address += "?log=" + url.QueryEscape(d.LogSource)
-	} else {
-		v.Address += "?show=" + d.Section
+	if d.Queried = d.Server.IsNode() && (page.IsStream(r) || page.WantsFreshQuery(r)); d.Queried {
+		if err := s.queryNode(ctx, &d); err != nil {
+			d.QueryError = page.ErrorNotice(err)
+		}
 	}
-	v.Body = func([]fleet.LogLine) templ.Component { return insidePage(d) }
-	v.Parts, v.RefreshInterval = []page.Part{header.livePart(), {ID: "inside", Key: page.HashKey(d), Component: insideCard(d)}}, insideRefreshInterval
-	v.Commands = insideCommands(d)
-	return v, nil
+
+	v := d.newView()
+	v.Address, v.Commands = d.pageURL(), servicesCommands(d)
+	v.Body = func([]fleet.LogLine) templ.Component { return templ.Join(serverHeader(header), nodeDetails(d)) }
+	v.Parts, v.RefreshInterval = append(v.Parts, page.NewPart("node-details", d, nodeDetails)), servicesRefreshInterval
+	return v, ctx.Err()
 }
 
-func (s *Site) loadLogTail(ctx context.Context, d *insideData) error {
+func (s *Site) queryNode(ctx context.Context, d *servicesData) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, nodeQueryTimeout)
+	defer cancel()
+	parts := []talos.Part{talos.PartLoad}
+	if d.LogSource == "" {
+		parts = append(parts, talos.Part(d.Section))
+	}
+	if d.Details, err = s.Operations.NodeDetails(ctx, d.Server, parts...); err != nil {
+		return err
+	}
+	d.CPUPoints = s.cpu.recordSample(d.Server.ID, d.Details.Load.Busy)
+	if d.LogSource == "" {
+		d.Table = newDetailsTable(talos.Part(d.Section), d.Details)
+		return nil
+	}
 	return s.Operations.StreamNodeLog(ctx, d.Server, d.LogSource, logTailLines, false, func(line string) error {
 		d.Lines = append(d.Lines, line)
 		return nil
 	})
 }
 
-func insideCommands(d insideData) []page.Command {
+func servicesCommands(d servicesData) []page.Command {
 	name, id := page.ShellQuote(d.Server.Name), d.Server.ID
 	if d.LogSource != "" {
 		return []page.Command{{Label: "Follow this log", CLI: "node logs " + name + " " + page.ShellQuote(d.LogSource) + " --follow", API: "GET /api/v1/nodes/" + id + "/log?source=" + url.QueryEscape(d.LogSource)}}
@@ -136,15 +140,15 @@ func (s *Site) ControlService(w http.ResponseWriter, r *http.Request) error {
 	ctx, id, action := r.Context(), r.PostFormValue("service"), r.PostFormValue("do")
 	v, err := s.Store.Server(ctx, r.PathValue("ref"))
 	if err == nil && !slices.Contains([]string{talos.StartService, talos.StopService, talos.RestartService}, action) {
-		err = fleet.Errorf(fleet.Invalid, "nobody can %s a service", action)
+		err = fleet.Errorf(fleet.Invalid, "a service cannot be told to %s", action)
 	}
 	if err == nil {
 		err = s.Operations.ControlService(ctx, access.Actor(ctx), v, id, action)
 	}
 	if err != nil {
-		return s.RejectForm(w, r, s.LoadInsidePage, err)
+		return s.RejectForm(w, r, s.LoadServicesPage, err)
 	}
-	return s.RedirectDone(w, r, "/servers/"+v.ID+"/inside", fmt.Sprintf("Talos was told to %s %s", action, id))
+	return s.RedirectDone(w, r, "/servers/"+v.ID+"/services", fmt.Sprintf("Talos was told to %s %s", action, id))
 }
 
 // cpuHistories holds the recent CPU usage of the nodes whose pages are open.
@@ -167,7 +171,7 @@ func (c *cpuHistories) recordSample(id string, value float64) string {
 		c.all = map[string]*cpuHistory{}
 	}
 	for other, history := range c.all { // evict nodes whose pages were closed
-		if now.Sub(history.last) > 10*insideRefreshInterval {
+		if now.Sub(history.last) > 10*servicesRefreshInterval {
 			delete(c.all, other)
 		}
 	}
@@ -176,7 +180,7 @@ func (c *cpuHistories) recordSample(id string, value float64) string {
 		history = &cpuHistory{}
 		c.all[id] = history
 	}
-	if now.Sub(history.last) > insideRefreshInterval/2 {
+	if now.Sub(history.last) > servicesRefreshInterval/2 {
 		history.values, history.last = append(history.values, value), now
 		history.values = history.values[max(0, len(history.values)-cpuHistoryLength):]
 	}
@@ -188,15 +192,15 @@ func (c *cpuHistories) recordSample(id string, value float64) string {
 }
 
 // newDetailsTable formats the queried section. Services have their own table.
-func newDetailsTable(details talos.Details) (t detailsTable) {
+func newDetailsTable(section talos.Part, details talos.Details) (t detailsTable) {
 	add := func(cells ...string) { t.Rows = append(t.Rows, cells) }
-	switch {
-	case details.Processes != nil:
+	switch section {
+	case talos.PartProcesses:
 		t.Columns = []string{"Program", "Busy", "Time", "Memory", "PID"}
 		for _, p := range details.Processes[:min(maxProcessRows, len(details.Processes))] {
 			add(cmp.Or(p.Arguments, p.Command), fmt.Sprintf("%.1f %%", p.Busy), page.FormatDuration(time.Duration(p.Seconds*float64(time.Second))), page.FormatMemorySize(int64(p.Memory)), fmt.Sprint(p.PID)) //nolint:gosec // bytes of memory
 		}
-	case details.Disks != nil:
+	case talos.PartDisks:
 		t.Columns = []string{"Volume", "Where", "Size", "Used", "State"}
 		for _, v := range details.Volumes {
 			used, state := "", cmp.Or(v.Problem, v.Phase)
@@ -211,7 +215,7 @@ func newDetailsTable(details talos.Details) (t detailsTable) {
 		for _, d := range details.Disks {
 			add(strings.TrimSpace("Disk "+d.Model), "/dev/"+d.Name, page.FormatDiskSize(int64(d.Size)), "", strings.TrimSpace(d.Transport+" "+d.Serial)) //nolint:gosec // bytes of a disk
 		}
-	case details.Links != nil:
+	case talos.PartNetwork:
 		t.Columns = []string{"Link", "State", "Addresses", "MAC", "MTU"}
 		for _, l := range details.Links {
 			state := "down"
@@ -226,7 +230,7 @@ func newDetailsTable(details talos.Details) (t detailsTable) {
 		for _, p := range details.Peers {
 			add("KubeSpan to "+p.Name, p.State, p.Endpoint, "", "")
 		}
-	case details.Containers != nil:
+	case talos.PartContainers:
 		t.Columns = []string{"Container", "Pod", "State", "Image"}
 		for _, c := range details.Containers {
 			pod := c.Pod
@@ -235,7 +239,7 @@ func newDetailsTable(details talos.Details) (t detailsTable) {
 			}
 			add(c.Name, pod, c.State, c.Image)
 		}
-	case details.KernelArgs != nil:
+	case talos.PartSystem:
 		t.Columns = []string{"Name", "Kind", "Version"}
 		for _, e := range details.Extensions {
 			add(e.Name, "extension", e.Version)
@@ -246,7 +250,7 @@ func newDetailsTable(details talos.Details) (t detailsTable) {
 		for _, m := range details.Modules {
 			add(m, "kernel module", "")
 		}
-	case details.Events != nil:
+	case talos.PartEvents:
 		t.Columns = []string{"Event", "About"}
 		for _, e := range slices.Backward(details.Events) {
 			add(e.Text, e.Kind)

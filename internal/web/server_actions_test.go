@@ -1,0 +1,154 @@
+package web_test
+
+import (
+	"net/http"
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/operation"
+)
+
+// submitServerAction opens the page of a server's action and submits its form.
+func (l *lab) submitServerAction(t *testing.T, server, action string, fill url.Values, want int) *parsedPage {
+	t.Helper()
+	address := "/servers/" + l.serverNamed(t, server).ID + "/" + action
+	return l.submit(t, l.get(t, address, http.StatusOK), address, fill, want)
+}
+
+func TestABadUUIDOffersASupportMailOrAnOverride(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	l.seedServerPages(t)
+	override := func(uuid string, want int) *parsedPage {
+		return l.submitServerAction(t, "board-1", "override-uuid", oneValue("uuid", uuid), want)
+	}
+	l.get(t, "/servers/board-1", http.StatusOK).assertText(t, "Ask Hetzner for a proper one", "We need to have a proper UUID")
+	override("11111111-1111-1111-1111-111111111111", http.StatusPreconditionFailed).assertText(t, "is mostly one character")
+
+	const uuid = "5d3c1d7c-3a0f-4b5e-9c1e-0f6a2f2f8a11"
+	p := override(uuid, http.StatusOK)
+	p.assertText(t, "The next install gives Talos UUID "+uuid, "in place of the board’s")
+	p.assertNoText(t, "Ask Hetzner for a proper one")
+	override("", http.StatusOK).assertText(t, "leaves Talos the UUID of the board")
+}
+
+func TestAServerActionThatStartsAnOperationLeadsToItsRun(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	l.seedServerPages(t)
+	vswitches, err := l.store.VSwitches(t.Context(), l.serverNamed(t, "board-1").AccountID)
+	must(t, err)
+	for _, c := range []struct {
+		server, action string
+		fill           url.Values
+	}{
+		{"used-1", "recover-uuid", nil}, // the form offers the UUID that Talos had
+		{"board-1", "vswitch", oneValue("vswitch", vswitches[1].ID)},
+		{"rack-70", "rescue", nil},
+	} {
+		p := l.submitServerAction(t, c.server, c.action, c.fill, http.StatusOK)
+		if ops := l.operationsOf(t, c.server); len(ops) != 1 || ops[0].Kind != "server."+c.action || p.path != "/operations/"+ops[0].ID {
+			t.Errorf("%s leads to %s, with the operations %+v", c.action, p.path, ops)
+		}
+	}
+}
+
+func TestAnAssignmentHasADiskRuleAndAPolicy(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	l.seedServerPages(t)
+	s := l.serverNamed(t, "used-1")
+	action := "/servers/" + s.ID + "/assign"
+	fill := url.Values{"installDisk": {"rule"}, "diskRule": {"smallest,type=hdd,serial=BLANK*"}, "ephemeralDisk": {""}, "diskPolicy": {"clean-only"}, "hostname": {"db"}}
+	l.submitServerAction(t, "used-1", "assign", fill, http.StatusOK).assertText(t, "is assigned as a worker, node name db")
+	want := fleet.Assignment{ClusterID: s.Assignment.ClusterID, Role: fleet.Worker, Hostname: "db", InstallDisk: "rule:smallest,type=hdd,serial=BLANK*", DiskPolicy: fleet.CleanOnly}
+	if got := l.serverNamed(t, "used-1").Assignment; got != want {
+		t.Errorf("assignment %+v, want %+v", got, want)
+	}
+	l.get(t, "/servers/used-1/disks", http.StatusOK).assertText(t, "An install writes Talos to sdc")
+
+	p := l.get(t, action+"?role=controlplane", http.StatusOK)
+	form := defaultFormValues(p.form(t, action))
+	if form.Get("installDisk") != "rule" || form.Get("diskRule") != "smallest,type=hdd,serial=BLANK*" || form.Get("role") != "controlplane" {
+		t.Errorf("the form lacks the saved rule, or the role of its address: %v", form)
+	}
+	l.submit(t, p, action, oneValue("diskRule", "type=hdd"), http.StatusUnprocessableEntity).assertText(t, "disks of server ")
+	l.get(t, "/servers/tab-node-1/assign", http.StatusOK).assertText(t, "take it out of its cluster first")
+}
+
+func TestAManualServerIsProbedMovedAndRemoved(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	l.seedServerPages(t)
+	page := "/servers/" + l.serverNamed(t, "rack-70").ID
+	l.get(t, page+"/rescue", http.StatusOK).assertNoText(t, "by force") // only a person can restart it
+	l.submitServerAction(t, "rack-70", "probe", nil, http.StatusOK).assertText(t, "192.0.2.70", "rescue system")
+
+	p := l.submitServerAction(t, "rack-70", "move", oneValue("address", "rack-70.example.com"), http.StatusUnprocessableEntity)
+	if p.assertText(t, "is no address"); defaultFormValues(p.form(t, page+"/move")).Get("address") != "rack-70.example.com" {
+		t.Error("what was typed is gone")
+	}
+	l.submit(t, p, page+"/move", oneValue("address", "192.0.2.71"), http.StatusOK).assertText(t, "rack-70 is reached at 192.0.2.71:22 now", "SSH at 192.0.2.71:22")
+
+	l.submitServerAction(t, "rack-70", "remove", oneValue("confirm", "rack-7"), http.StatusUnprocessableEntity).assertText(t, "its name was not typed")
+	if p = l.submitServerAction(t, "rack-70", "remove", oneValue("confirm", "rack-70"), http.StatusOK); p.path != "/servers" {
+		t.Errorf("led to %s", p.path)
+	}
+	l.get(t, page, http.StatusNotFound)
+}
+
+// Releasing a node requires its name. If etcd may still count it, the user must also confirm that it has left.
+func TestOnlyANodeIsReleasedByItsName(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	l.seedServerPages(t)
+	s := l.serverNamed(t, "tab-node-1")
+	_, err := l.store.ClaimBootstrap(t.Context(), s.Assignment.ClusterID, s.ID)
+	must(t, err)
+	must(t, l.store.MarkBootstrapped(t.Context(), s.Assignment.ClusterID, time.Now()))
+
+	l.submitServerAction(t, s.Name, "release", oneValue("confirm", "tab-node-2"), http.StatusUnprocessableEntity).assertText(t, "its name was not typed")
+	l.submitServerAction(t, s.Name, "release", oneValue("confirm", s.Name), http.StatusPreconditionFailed).assertText(t, "etcd counts it as a member until it leaves")
+	l.submitServerAction(t, s.Name, "release", url.Values{"confirm": {s.Name}, "force": {"true"}}, http.StatusOK).assertText(t, "tab-node-1 belongs to no cluster now")
+	l.submitServerAction(t, "used-1", "release", nil, http.StatusOK).assertText(t, "used-1 belongs to no cluster now")
+}
+
+func TestEveryLinkOfAServersMenuOpensAPage(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	l.seedServerPages(t)
+	for _, server := range []string{"used-1", "tab-node-1", "rack-70"} {
+		opened := 0
+		for _, a := range descendantsByTag(l.get(t, "/servers/"+server, http.StatusOK).byID("server-head"), "a") {
+			if href := attr(a, "href"); hasAncestor(a, "details") && strings.HasPrefix(href, "/servers/") {
+				l.get(t, href, http.StatusOK)
+				opened++
+			}
+		}
+		if opened < 4 {
+			t.Errorf("the menu of %s has %d links", server, opened)
+		}
+	}
+}
+
+func TestAConfigOnTrialIsKeptFromTheServersPage(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	l.seedServerPages(t)
+	s := l.serverNamed(t, "used-1")
+	page := "/servers/" + s.ID
+	if l.get(t, page, http.StatusOK).hasForm(page + "/keep") {
+		t.Error("it tries nothing, and can keep that")
+	}
+
+	must(t, l.app.Operations.RecordTrial(t.Context(), s.ID, operation.Trial{Until: time.Now().Add(time.Hour), Patch: "swap", Layer: "cluster/prod"}))
+	p := l.get(t, page, http.StatusOK)
+	p.assertText(t, "used-1 tries patch swap of cluster/prod", "Take it back now")
+	l.submit(t, p, page+"/keep", nil, http.StatusOK)
+	if all := l.operationsOf(t, s.Name); len(all) != 1 || all[0].Kind != "server.keep" {
+		t.Errorf("operations %+v", all)
+	}
+}

@@ -1,0 +1,127 @@
+package servers
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/talos-manager/talos-manager/internal/access"
+	"github.com/talos-manager/talos-manager/internal/condition"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/web/page"
+	"github.com/talos-manager/talos-manager/internal/web/records"
+)
+
+type serverTab struct{ Name, Path string }
+
+var (
+	overviewTab = serverTab{"Overview", ""}
+	configTab   = serverTab{"Machine config", "/config"}
+	disksTab    = serverTab{"Disks", "/disks"}
+	servicesTab = serverTab{"Services", "/services"}
+	historyTab  = serverTab{"History", "/history"}
+	logsTab     = serverTab{"Logs", "/logs"} // a button in the header, not in the row of tabs
+)
+
+// serverHeaderData holds the data that all pages of a server show at the top.
+type serverHeaderData struct {
+	Server  fleet.Server
+	Row     records.ServerRow
+	Code    condition.Code
+	Tab     serverTab
+	Actions []page.Action
+	Causes  []condition.Cause
+}
+
+// loadServerHeader loads the header of the server that r names. If a person has opened the page, it also requests a check of the
+// cluster, whose result arrives by the stream.
+func (s *Site) loadServerHeader(r *http.Request, tab serverTab) (d serverHeaderData, err error) {
+	ctx := r.Context()
+	d.Tab = tab
+	if d.Server, err = s.Store.Server(ctx, r.PathValue("ref")); err != nil {
+		return d, err
+	}
+	clusters, err := s.ClusterNames(ctx)
+	if err != nil {
+		return d, err
+	}
+	standing, err := s.LoadStanding(ctx)
+	if err != nil {
+		return d, err
+	}
+	d.Row = records.ServerRows([]fleet.Server{d.Server}, clusters, standing)[0]
+	d.Code = standing.ServerCondition(d.Server).Code
+	d.Actions = page.Actions(access.Actor(ctx), serverSubject(&d.Server, standing))
+
+	causes, err := s.FleetCauses(ctx)
+	if err != nil {
+		return d, err
+	}
+	for _, c := range causes {
+		if slices.Contains(c.ServerIDs, d.Server.ID) {
+			d.Causes = append(d.Causes, c)
+		}
+	}
+	if d.Server.IsNode() && !page.IsStream(r) {
+		s.Reconciler.RequestCheckup(d.Row.ClusterID)
+	}
+	return d, nil
+}
+
+func serverSubject(v *fleet.Server, standing manage.FleetStatus) page.Subject {
+	op := standing.LatestOperation(v.ID)
+	return page.Subject{Server: v, Cordoned: standing.IsCordoned(v.ID), Busy: standing.IsBusy(v.ID), InRescue: op != nil && verb.LeftInRescue(*op)}
+}
+
+func (d serverHeaderData) href(path string) string { return "/servers/" + d.Server.ID + path }
+
+// newView returns a view with the title, breadcrumbs, address and the header's live parts set.
+func (d serverHeaderData) newView() page.View {
+	s := d.Server
+	v := page.View{
+		Title: s.Name, Section: "/servers", Crumbs: []page.Crumb{{Name: "Servers", Href: "/servers"}}, Address: d.href(d.Tab.Path),
+		Parts: []page.Part{
+			{ID: "server-head", Key: page.HashKey([]any{d.Row, d.Actions, len(d.Causes), s.Locked, s.TalosVersion}), Component: serverTitle(d)},
+			d.causesPart(),
+		},
+		ReloadOn: reloadOn(), RefreshInterval: page.CauseRefreshInterval,
+	}
+	if d.Tab != overviewTab {
+		v.Title, v.Crumbs = d.Tab.Name, append(v.Crumbs, page.Crumb{Name: s.Name, Href: d.href("")})
+	}
+	return v
+}
+
+// reloadOn returns a filter for changes to the header's tables and to the given ones.
+func reloadOn(tables ...string) func(store.Change) bool {
+	return page.MatchTables(append(tables, "servers", "clusters")...)
+}
+
+func (d serverHeaderData) causesPart() page.Part { return page.CausesPart(d.Causes, "") }
+
+// action returns the action with this command. Its Href is empty if the server does not offer it now.
+func (d serverHeaderData) action(command string) page.Action { return findAction(d.Actions, command) }
+
+func findAction(all []page.Action, command string) page.Action {
+	if i := slices.IndexFunc(all, func(a page.Action) bool { return a.Command == command }); i >= 0 {
+		return all[i]
+	}
+	return page.Action{}
+}
+
+// setupAction returns the action that makes the server a node. Its Href is empty if there is none.
+func (d serverHeaderData) setupAction() page.Action {
+	switch d.Code {
+	case condition.Unadopted:
+		return d.action("server adopt")
+	case condition.Free, condition.NotInstalled, condition.InRescue:
+		return d.action("server install")
+	}
+	return page.Action{}
+}
+
+// formatLocation returns a location in upper case. Robot writes FSN1-DC2, and the Cloud writes fsn1 for the same site.
+func formatLocation(location string) string { return strings.ToUpper(location) }
