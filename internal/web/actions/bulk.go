@@ -122,7 +122,10 @@ func (s *Site) loadBulkView(r *http.Request, b bulkAction, ids []string) (view p
 	}
 
 	d.Plan.setBulkRows(rows)
-	d.Form.Button, d.Form.Disabled = fmt.Sprintf(b.button, page.FormatCount(len(d.Plan.EligibleIDs), b.noun)), len(d.Plan.EligibleIDs) == 0
+	d.Form.Button = fmt.Sprintf(b.button, page.FormatCount(len(d.Plan.EligibleIDs), b.noun))
+	if len(d.Plan.EligibleIDs) == 0 {
+		d.Form.Button, d.Form.Disabled = b.title, true
+	}
 	view = newView(r, d, refresh)
 	view.Address = b.path + "?" + query.Encode()
 	return view, nil

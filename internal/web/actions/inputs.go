@@ -40,7 +40,7 @@ type input struct {
 // loadInputs returns the fields of the main choices and of "More". It stores the defaults that it preselects in req.values.
 func (s *Site) loadInputs(ctx context.Context, req request) (main, more []input, err error) {
 	for _, o := range req.OptionList() {
-		if o.Label == "" || o.ProviderOnly && req.server.Provider == fleet.Manual || o.Name == "loseQuorum" && req.server.ID != "" && req.server.Assignment.Role != fleet.ControlPlane {
+		if !req.offers(o) {
 			continue
 		}
 		choices, err := s.loadChoices(ctx, req, o)
@@ -63,6 +63,14 @@ func (s *Site) loadInputs(ctx context.Context, req request) (main, more []input,
 		}
 	}
 	return main, more, nil
+}
+
+// offers reports whether the page has a field for o.
+func (req request) offers(o verb.Option) bool {
+	if o.Name == "loseQuorum" && req.Target() == verb.Server {
+		return req.server.Assignment.Role == fleet.ControlPlane
+	}
+	return o.Label != "" && (!o.ProviderOnly || req.server.Provider != fleet.Manual)
 }
 
 // otherFields are the text fields for values that the manager cannot list.

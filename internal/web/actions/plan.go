@@ -64,16 +64,22 @@ func (s *Site) loadPlan(ctx context.Context, req request, dryRun *operation.DryR
 	case len(req.nodes.groups) > 0:
 		p.Rows, p.Changing = s.forecastRollout(ctx, req, result.Plan).rows(req.nodes)
 		p.StartsAt = time.Now().Truncate(time.Minute)
-		if p.Notes = result.Plan.Notes; !result.Plan.Known {
-			p.Notes = nonEmpty(answer)
+		if p.Notes = result.Plan.Notes; !result.Plan.Known && answer != "" {
+			p.Notes = []string{answer}
 		}
 	case req.Target() == verb.Server && !req.Wipes:
-		p.Rows = []planRow{{Name: req.server.Name, Detail: cmp.Or(answer, describeRole(req.server, req.cluster.Name)), Took: s.usualDuration(ctx, req, req.Verb)}}
+		p.Rows = []planRow{{Name: req.server.Name, Detail: cmp.Or(answer, describeRole(req.server, req.cluster.Name))}}
+		if !req.KeepsState { // the time of a drain or a config change depends too much on what it finds
+			p.Rows[0].Took = s.usualDuration(ctx, req, req.Verb)
+		}
 	default:
-		for _, step := range req.Does {
+		steps := req.Does
+		if answer != "" { // it says the same for this very target
+			steps = strings.SplitAfter(answer, ". ")
+		}
+		for _, step := range steps {
 			p.Rows = append(p.Rows, planRow{Detail: step})
 		}
-		p.Notes = nonEmpty(answer)
 	}
 
 	if p.Warnings, err = s.loadWarnings(ctx, req); err != nil {
@@ -106,13 +112,6 @@ func (p *plan) setVerdict(req request, dryRun *operation.DryRunResult) {
 }
 
 const allClear = "Checked just now: nothing is in the way"
-
-func nonEmpty(text string) []string {
-	if text == "" {
-		return nil
-	}
-	return []string{text}
-}
 
 func describeRole(v fleet.Server, cluster string) string {
 	if !v.Assignment.Assigned() {

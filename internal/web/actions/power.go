@@ -8,7 +8,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// powerChoices omits what would change nothing. A server that was given up as lost is only offered to be switched off.
+// powerChoices offers only switching on for a server that is off. A server that was given up as lost can only be switched off.
 func powerChoices(server fleet.Server, state verb.Option) []page.Choice {
 	return slices.DeleteFunc(enumChoices(state), func(c page.Choice) bool {
 		return server.IsLost() && c.Value != "off" || !server.IsLost() && server.Power == fleet.PowerOff && c.Value != "on"

@@ -3,6 +3,7 @@ package actions
 import (
 	"fmt"
 	"net/http"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -132,4 +133,20 @@ func describeLoss(req request, dryRun *operation.DryRunResult) loss {
 		l.Shown = questionKey(req, dryRun.Question)
 	}
 	return l
+}
+
+// splitAtDocLinks splits text into plain pieces, and links that are named after their page.
+func splitAtDocLinks(text string) (pieces []page.Option) {
+	const docs = "https://docs.siderolabs.com/"
+	for {
+		before, after, found := strings.Cut(text, docs)
+		pieces = append(pieces, page.Option{Name: before})
+		if !found {
+			return pieces
+		}
+		link, _, _ := strings.Cut(after, " ")
+		link = strings.TrimRight(link, ".,")
+		name := strings.NewReplacer("-", " ", "%27", "’").Replace(path.Base(link))
+		pieces, text = append(pieces, page.Option{Value: docs + link, Name: name}), after[len(link):]
+	}
 }

@@ -63,15 +63,3 @@ func (s *Site) AdoptCluster(w http.ResponseWriter, r *http.Request) error {
 }
 
 func isListSeparator(c rune) bool { return c == ',' || unicode.IsSpace(c) }
-
-func adoptClusterRisk() page.Risk {
-	return page.Risk{
-		Steps: []string{
-			"The manager asks the cluster for its nodes, and each node for its machine config.",
-			"It finds their servers in your accounts, and adds the others by their address.",
-			"Custom settings in the machine configs become patches.",
-		},
-		Lost:       "nothing. No node changes.",
-		Safeguards: []string{"Before anything is written, the manager checks that it would give each node exactly what the node runs. If something would stay different, it shows that and stops."},
-	}
-}

@@ -41,11 +41,7 @@ func adoptClusterPage(result *page.AdoptResult) templ.Component {
 				return templ_7745c5c3_Err
 			}
 		}
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 2, "<section class=\"card\" aria-label=\"Take over a cluster that runs already\"><form method=\"post\" action=\"/clusters/adopt\" enctype=\"multipart/form-data\" class=\"stack\"><input type=\"hidden\" name=\"form\" value=\"adopt\">")
-		if templ_7745c5c3_Err != nil {
-			return templ_7745c5c3_Err
-		}
-		templ_7745c5c3_Err = page.RiskSummary(adoptClusterRisk()).Render(ctx, templ_7745c5c3_Buffer)
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 2, "<section class=\"card\" aria-label=\"Take over a cluster that runs already\"><form method=\"post\" action=\"/clusters/adopt\" enctype=\"multipart/form-data\" class=\"stack\"><input type=\"hidden\" name=\"form\" value=\"adopt\"><p>The manager asks the cluster for its nodes, and each node for its machine config. It finds their servers in your accounts, and adds the others by their address. Custom settings become patches.</p><p class=\"hint\">No node changes. The manager first checks that it would give each node exactly what the node runs. If something would stay different, it shows that and stops.</p>")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}

@@ -49,14 +49,3 @@ func (s *Site) redirectToAdoption(w http.ResponseWriter, r *http.Request, c flee
 		InputOnly: true, Adopted: &page.AdoptResult{Imported: taken.Imported, Differences: taken.Skipped}, Notice: &page.Notice{Tone: page.Ok, Text: "Created " + c.Name + ". Now take over its nodes"},
 	})
 }
-
-func adoptNodesRisk() page.Risk {
-	return page.Risk{
-		Steps: []string{
-			"The manager asks all servers that it has not installed. A server that answers with the certificates of this cluster is its node.",
-			"They are recorded with their role, name and versions. Custom settings in their machine configs become patches.",
-		},
-		Lost:       "nothing. No node changes.",
-		Safeguards: []string{"A server that answers with another identity, or in another role than it is assigned, is not taken over."},
-	}
-}
