@@ -86,7 +86,11 @@ func (s *Snapshot) stoppedOperation(id string) (fleet.Operation, bool) {
 func (s *Snapshot) stopRemedies(ops []fleet.Operation) []Remedy {
 	first := ops[0]
 	if len(ops) > 1 {
-		return []Remedy{showOperation(first.ID, "Retry "+pronoun(len(ops)))}
+		ids := mapSlice(ops, func(op fleet.Operation) string { return op.ID })
+		return []Remedy{
+			newRemedy("Retry "+pronoun(len(ops)), "", fleet.Command("operation retry", first.ID)).forServers(ids),
+			showOperation(first.ID, "See where they stopped"),
+		}
 	}
 	var repairs, others []Remedy
 	for _, r := range mapSlice(first.Cause.Remedies, labelRemedy) {

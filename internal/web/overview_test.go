@@ -185,6 +185,19 @@ func TestTheFirstPageShowsConfigsThatCannotBeMade(t *testing.T) {
 	l.get(t, "/", http.StatusOK).assertText(t, "1 problem needs you", `patch "name": line 1`)
 }
 
+func TestOneButtonRetriesInstallsThatStoppedForOneReason(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	l.addInstallingFleet(t, 20)
+	p := l.get(t, "/", http.StatusOK)
+	p.assertText(t, "Retry all 5")
+	l.submit(t, p, "/operations/retry", nil, http.StatusOK)
+	failed, err := l.store.Operations(t.Context(), store.OperationFilter{States: []fleet.OperationState{fleet.Failed}})
+	if err != nil || len(failed) != 1 {
+		t.Errorf("%d installs are still stopped, want only the one with another reason; %v", len(failed), err)
+	}
+}
+
 // While restarts are used up, the page says when they are back, and gives no other estimate.
 func TestAUsedUpBudgetReplacesTheEstimate(t *testing.T) {
 	t.Parallel()
