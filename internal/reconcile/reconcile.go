@@ -63,6 +63,7 @@ func (r *Reconciler) Run(ctx context.Context) {
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "keep clusters current", r.StartDueUpgrades) })
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "back up clusters", r.StartDueBackups) })
 	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "tell people", r.Notify) })
+	wg.Go(func() { r.runLoop(ctx, r.CheckInterval, nil, "summarize hours", r.RecordHours) })
 	wg.Go(func() { r.runLoop(ctx, time.Hour, nil, "delete what is long over", r.Prune) })
 	r.runLoop(ctx, r.CheckInterval, nil, "look at nodes", r.ReconcileNodes)
 	wg.Wait()

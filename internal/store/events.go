@@ -53,15 +53,16 @@ func (s *Store) Event(ctx context.Context, id string) (fleet.Event, error) {
 
 // EventFilter selects events. Zero fields match everything.
 type EventFilter struct {
-	Actor    string
-	Verb     string // "config.refused", or a prefix such as "config."
-	Subject  string
-	TargetID string
-	Search   string    // substring of the text; case is ignored
-	Since    time.Time // at or after
-	Until    time.Time // before
-	Before   string    // ID of the last event of the previous page
-	Limit    int       // 0: all
+	Actor     string
+	Verb      string // "config.refused", or a prefix such as "config."
+	Subject   string
+	TargetID  string
+	ClusterID string    // the cluster, its config and its current servers
+	Search    string    // substring of the text; case is ignored
+	Since     time.Time // at or after
+	Until     time.Time // before
+	Before    string    // ID of the last event of the previous page
+	Limit     int       // 0: all
 }
 
 // Events lists events, newest first.
@@ -71,6 +72,11 @@ func (s *Store) Events(ctx context.Context, o EventFilter) ([]fleet.Event, error
 		if equal.value != "" {
 			f.and(equal.column+" = $?", equal.value)
 		}
+	}
+
+	if o.ClusterID != "" {
+		f.and(`(target_id = $? OR target_id IN (SELECT id FROM servers WHERE cluster_id = $?) OR target_id IN (SELECT config_id FROM clusters WHERE id = $?))`,
+			o.ClusterID, o.ClusterID, o.ClusterID)
 	}
 
 	switch {

@@ -74,7 +74,7 @@ func Routes(mux *http.ServeMux, deps Deps) {
 func (s *site) pages() map[string]page.Loader {
 	all := map[string]page.Loader{
 		"/{$}":       s.home.Overview,
-		"/search":    s.home.Search,
+		"/search":    s.home.LoadSearchPage,
 		"/events":    s.ops.Events,
 		"/accounts":  s.settings.LoadAccountsPage,
 		"/notifiers": s.settings.LoadNotifiersPage,
@@ -171,7 +171,7 @@ func (s *site) actions() map[string]page.Handler {
 // generalActions returns the handlers for search, the overview, accounts and settings.
 func (s *site) generalActions() map[string]page.Handler {
 	return map[string]page.Handler{
-		"GET /search/hits": s.home.SearchHits,
+		"GET /search/hits": s.home.ServePaletteHits,
 		"GET /running":     s.ops.RunningList,
 		"POST /logout":     s.logout,
 

@@ -1,14 +1,20 @@
 package web_test
 
 import (
+	"cmp"
 	"fmt"
+	"html"
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/web"
+	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
 func TestSearchFindsWhateverHasAName(t *testing.T) {
@@ -19,7 +25,7 @@ func TestSearchFindsWhateverHasAName(t *testing.T) {
 	must(t, err)
 	_, err = l.store.CreateSchematic(t.Context(), fleet.Schematic{Name: "with-iscsi"})
 	must(t, err)
-	four := l.serverNamed(t, "server-4")
+	four, six := l.serverNamed(t, "server-4"), l.serverNamed(t, "server-6")
 	asking := l.latestOperationID(t, "server-2")
 	for _, c := range []struct {
 		reason, words string
@@ -37,8 +43,8 @@ func TestSearchFindsWhateverHasAName(t *testing.T) {
 		{"what asks, by its server", "install server-2", []string{"/operations/" + asking}},
 		{"an operation by its id", asking, []string{"/operations/" + asking}},
 		{"a page", "audit log", []string{"/events"}},
-		{"something to do with a server", "install server-4", []string{"/install?server=" + four.ID}},
-		{"the beginning of a verb", "resc on server-4", []string{"/rescue?server=" + four.ID}},
+		{"something to do with a server", "install server-6", []string{"/install?server=" + six.ID}},
+		{"the beginning of a verb", "resc on server-6", []string{"/servers/" + six.ID + "/rescue"}},
 	} {
 		p := l.get(t, "/search?"+url.Values{"q": {c.words}}.Encode(), http.StatusOK)
 		for _, want := range c.want {
@@ -108,8 +114,8 @@ func TestAnExactServerNameMatchComesFirst(t *testing.T) {
 			}
 			break
 		}
-		p.assertText(t, "All 21 servers like this")
 	}
+	l.get(t, "/search?q=db-1", http.StatusOK).assertText(t, "All 21 servers like this")
 }
 
 // The palette searches on every keystroke, so it shows only a few results even among 5,000 servers.
@@ -160,4 +166,90 @@ func (l *lab) serverID(t testing.TB, provider int) string {
 		name += ` "a", b`
 	}
 	return l.serverNamed(t, name).ID
+}
+
+// populateRunning is like populate, but the cluster prod is bootstrapped.
+func (l *lab) populateRunning(t testing.TB) fleet.Cluster {
+	t.Helper()
+	l.populate(t)
+	c, err := l.store.Cluster(t.Context(), "prod")
+	must(t, err)
+	c.BootstrappedAt = time.Now().Add(-72 * time.Hour)
+	must(t, l.store.MarkBootstrapped(t.Context(), c.ID, c.BootstrappedAt))
+	return c
+}
+
+// firstHit returns the title and the address of the result that Enter opens.
+func (l *lab) firstHit(t testing.TB, words string) (title, address string) {
+	t.Helper()
+	p := l.get(t, "/search?"+url.Values{"q": {words}}.Encode(), http.StatusOK)
+	for n := range p.root.Descendants() {
+		if attr(n, "class") == "hit" {
+			return textOf(n), cmp.Or(attr(n, "href"), attr(n.Parent, "action"))
+		}
+	}
+	return "", ""
+}
+
+func TestSearchUnderstandsTheWordsThatPeopleUse(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	c := l.populateRunning(t)
+	cluster, node := "/clusters/"+c.ID, "/servers/"+l.serverNamed(t, "server-3").ID
+	for words, want := range map[string]string{
+		"prod":                     cluster,
+		"upgrade prod":             cluster + "/upgrade",
+		"Update k8s of prod":       cluster + "/kubernetes",
+		"restart the cluster prod": cluster + "/reboot",
+		"back up prod":             cluster + "/backup",
+		"policy prod":              cluster + "/settings#policy",
+		"kubeconfig":               "/clusters/",
+		"certificate":              "/clusters/",
+		"etcd":                     "/clusters/",
+		"reboot server-3":          node + "/reboot",
+		"server-3 restart":         node + "/reboot",
+		"cordon node-3":            node + "/drain",
+		"logs server-3":            node + "/logs",
+		"logs":                     "/logs",
+		"notifier":                 "/notifiers",
+	} {
+		if title, got := l.firstHit(t, words); got != want && (want != "/clusters/" || !strings.HasPrefix(got, want)) {
+			t.Errorf("%q opens %q at %s, want %s", words, title, got, want)
+		}
+	}
+}
+
+func TestSearchFindsEveryActionAndPage(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	c := l.populateRunning(t)
+	node := l.serverNamed(t, "server-3")
+	for _, a := range append(page.Actions("admin", page.Subject{Cluster: &c}), page.Actions("admin", page.Subject{Server: &node})...) {
+		if p := l.get(t, "/search?"+url.Values{"q": {a.Title}}.Encode(), http.StatusOK); !strings.Contains(p.source, `"`+html.EscapeString(a.Href)+`"`) {
+			t.Errorf("%q does not find %s", a.Title, a.Href)
+		}
+	}
+
+	listed := l.get(t, "/search", http.StatusOK)
+	needSelection := []string{"/{$}", "/search", "/failed", "/run", "/apply", "/servers/assign", "/servers/vswitch"}
+	for _, path := range web.PagePaths() {
+		if !strings.Contains(path, "{") && !slices.Contains(needSelection, path) && !listed.linksTo(path) {
+			t.Errorf("the search does not offer %s", path)
+		}
+	}
+}
+
+func TestSearchAnswersWhyWithTheCause(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	c := l.populateRunning(t)
+	if title, _ := l.firstHit(t, "why is server-3 red?"); !strings.Contains(title, "Ready") {
+		t.Errorf("a healthy node: %q", title)
+	}
+	node := l.serverNamed(t, "server-3")
+	must(t, l.store.UpdateFaults(t.Context(), c.ID, []fleet.Fault{{ServerID: node.ID, Node: "node-3", Check: fleet.FaultCordon, Since: time.Now().Add(-48 * time.Hour)}}, nil, nil))
+	if title, to := l.firstHit(t, "why is node-3 red"); !strings.Contains(title, "has been cordoned since") || to != "/clusters/"+c.ID {
+		t.Errorf("a cordoned node: %q at %s", title, to)
+	}
+	l.get(t, "/search?q=what+is+wrong+with+prod", http.StatusOK).assertText(t, "has been cordoned since", "Uncordon")
 }

@@ -63,7 +63,7 @@ func (s *Site) Overview(r *http.Request) (page.View, error) {
 		Title: "Overview", Section: "/", Address: "/",
 		Body:            func([]fleet.LogLine) templ.Component { return overviewPage(parts) },
 		Parts:           parts,
-		ReloadOn:        page.MatchTables("servers", "clusters", "accounts", "configs", "layers", "budgets", "events"),
+		ReloadOn:        page.MatchTables("servers", "clusters", "accounts", "configs", "layers", "budgets", "events", "hours"),
 		RefreshInterval: page.CauseRefreshInterval,
 		Sheet:           func() (page.Sheet, error) { return clusterSheet(d.All), nil },
 		Commands: []page.Command{
@@ -92,6 +92,9 @@ func (s *Site) loadOverview(r *http.Request) (d overview, err error) {
 		return d, err
 	}
 	d.Clusters = s.newClusterList(ctx, d.All)
+	if err := s.addStrips(ctx, d.Clusters.Lines); err != nil {
+		return d, err
+	}
 
 	budgets, err := s.loadBudgetCauses(ctx, accounts)
 	if err != nil {
@@ -148,12 +151,12 @@ func (s *Site) loadRunningWork(ctx context.Context, causes []condition.Cause) (w
 	return work, err
 }
 
-// loadLatestChanges returns the latest events of people and of the manager. A server that fetches its config changes nothing.
+// loadLatestChanges returns the latest events that changed something.
 func (s *Site) loadLatestChanges(ctx context.Context) ([]records.EventRow, error) {
 	events, err := s.Store.Events(ctx, store.EventFilter{Limit: 20 * maxChangedRows})
 	if err != nil {
 		return nil, err
 	}
-	events = slices.DeleteFunc(events, func(e fleet.Event) bool { return e.Actor == "machine" })
+	events = slices.DeleteFunc(events, func(e fleet.Event) bool { return !e.IsChange() })
 	return s.EventRows(ctx, events[:min(len(events), maxChangedRows)])
 }

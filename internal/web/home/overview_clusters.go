@@ -32,6 +32,7 @@ type clusterSummary struct {
 	Squares  []page.Square // nil if Shares are shown instead
 
 	Talos, Kubernetes records.Version // set by newClusterList
+	Strip             records.Strip   // set by addStrips
 
 	cluster                fleet.Cluster
 	controlPlanes, workers readyCount
@@ -166,6 +167,18 @@ func (s *Site) newClusterList(ctx context.Context, all []clusterSummary) (list c
 		*shown = append(*shown, c)
 	}
 	return list
+}
+
+func (s *Site) addStrips(ctx context.Context, lines []clusterSummary) error {
+	since := map[string]time.Time{}
+	for _, c := range lines {
+		since[c.ID] = c.cluster.BootstrappedAt
+	}
+	strips, err := s.LoadStrips(ctx, since)
+	for i := range lines {
+		lines[i].Strip = strips[lines[i].ID]
+	}
+	return err
 }
 
 // countServers returns the number of servers in the clusters.

@@ -30,7 +30,7 @@ func commandPalette(address string) templ.Component {
 			templ_7745c5c3_Var1 = templ.NopComponent
 		}
 		ctx = templ.ClearChildren(ctx)
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 1, "<dialog id=\"palette\" class=\"palette\" aria-label=\"Search and commands\"><form role=\"search\" method=\"get\" action=\"/search\" id=\"palette-form\"><label for=\"palette-words\" class=\"visually-hidden\">Search, or type what to do</label> <input id=\"palette-words\" type=\"text\" enterkeyhint=\"search\" name=\"q\" role=\"combobox\" aria-expanded=\"true\" aria-autocomplete=\"list\" aria-controls=\"palette-hits\" placeholder=\"Search, or type what to do: install db-1\" autocomplete=\"off\" autocapitalize=\"off\" spellcheck=\"false\"></form><form id=\"palette-do\" method=\"post\" hidden><input type=\"hidden\" id=\"palette-next\" name=\"next\" value=\"")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 1, "<dialog id=\"palette\" class=\"palette\" aria-label=\"Search and commands\"><form role=\"search\" method=\"get\" action=\"/search\" id=\"palette-form\"><label for=\"palette-words\" class=\"visually-hidden\">Search, or type what to do</label> <input id=\"palette-words\" type=\"text\" enterkeyhint=\"search\" name=\"q\" role=\"combobox\" aria-expanded=\"true\" aria-autocomplete=\"list\" aria-controls=\"palette-hits\" placeholder=\"Search, or type what to do: upgrade prod, why is db-1 red\" autocomplete=\"off\" autocapitalize=\"off\" spellcheck=\"false\"></form><form id=\"palette-do\" method=\"post\" hidden><input type=\"hidden\" id=\"palette-next\" name=\"next\" value=\"")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
@@ -65,6 +66,12 @@ func ServerRows(all []fleet.Server, clusters page.Names, standing manage.FleetSt
 	}
 
 	return rows
+}
+
+// ServerSubject returns a server with the facts that decide which actions apply to it.
+func ServerSubject(v *fleet.Server, status manage.FleetStatus) page.Subject {
+	op := status.LatestOperation(v.ID)
+	return page.Subject{Server: v, Cordoned: status.IsCordoned(v.ID), Busy: status.IsBusy(v.ID), InRescue: op != nil && verb.LeftInRescue(*op)}
 }
 
 func RowElementID(row ServerRow) string { return "server-" + row.ID }
