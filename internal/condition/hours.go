@@ -38,7 +38,7 @@ func (h *Hours) AddFault(f fleet.Fault, from, now time.Time) {
 	until := cmp.Or(f.Until, now)
 	for start := laterTime(f.Since, from).Truncate(time.Hour); start.Before(until); start = start.Add(time.Hour) {
 		minutes := fleet.MinutesBetween(start, f.Since, until)
-		markMinutes(h.At(f.ClusterID, start), minutes, f.Check == fleet.FaultAPI || f.Check == fleet.FaultEtcd && f.Severity() > 1)
+		markMinutes(h.At(f.ClusterID, start), minutes, f.Check == fleet.FaultAPI || f.Detail.Code == fleet.NoQuorum)
 		if f.ServerID != "" {
 			markMinutes(h.At(f.ServerID, start), minutes, f.Check == fleet.FaultTalos || f.Check == fleet.FaultNode)
 		}

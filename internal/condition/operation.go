@@ -74,3 +74,9 @@ func DescribeSkippedSteps(op fleet.Operation) string {
 func AffectsAllNodes(op fleet.Operation) bool {
 	return op.ServerID == "" && !op.State.IsFinal() && op.Kind != verb.Backup.Kind && op.Kind != verb.Bootstrap.Kind
 }
+
+// IsOwnChange reports whether an event is a change that no operation also records. The start of an operation is an event too.
+func IsOwnChange(e fleet.Event) bool {
+	v := verb.ByKind(e.Verb)
+	return e.IsChange() && !strings.HasPrefix(e.Text, v.Noun+" of ")
+}

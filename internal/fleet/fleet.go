@@ -182,14 +182,3 @@ type Schematic struct {
 
 // EventSubjects lists the values of Event.Subject.
 var EventSubjects = []string{"server", "cluster", "account", "config", "schematic", "rule", "operation", "notifier", "token", "login", "settings"}
-
-// Event is a line of the audit log: who did what, or what happened by itself and why.
-type Event struct {
-	ID       string
-	At       time.Time
-	Actor    string // user, token name or "talos-manager"
-	Verb     string // "account.add", "config.refused"
-	Subject  string // "server", "cluster", …
-	TargetID string
-	Text     string
-}

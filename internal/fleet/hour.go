@@ -1,10 +1,6 @@
 package fleet
 
-import (
-	"slices"
-	"strings"
-	"time"
-)
+import "time"
 
 // HourRetention is how long hours are kept.
 const HourRetention = 31 * 24 * time.Hour
@@ -35,14 +31,3 @@ func MinutesBetween(start, from, until time.Time) Minutes {
 
 // Has reports whether the set contains the minute, counted from 0.
 func (m Minutes) Has(minute int) bool { return m&(1<<minute) != 0 }
-
-// readOnlyEvents are the verbs, and prefixes of verbs, of events that record an access or an observation.
-var readOnlyEvents = []string{
-	"backup.drill", "backup.fetch", "cluster.etcd-snapshot", "cluster.kubeconfig", "cluster.talosconfig", "config.refused", "config.served",
-	"disk.", "server.machine-config", "server.runs-already", "server.ssh", "server.support",
-}
-
-// IsChange reports whether the event changed something.
-func (e Event) IsChange() bool {
-	return !strings.HasSuffix(e.Verb, ".patches.secrets") && !slices.ContainsFunc(readOnlyEvents, func(verb string) bool { return strings.HasPrefix(e.Verb, verb) })
-}

@@ -40,10 +40,13 @@ func (r *Reconciler) RecordHours(ctx context.Context) error {
 		return err
 	}
 	for _, e := range events {
-		if e.IsChange() && e.ClusterID != "" {
+		if !condition.IsOwnChange(e.Event) {
+			continue
+		}
+		if e.ClusterID != "" {
 			hours.At(e.ClusterID, e.At).Changes++
 		}
-		if e.IsChange() && e.Subject == "server" {
+		if e.Subject == "server" {
 			hours.At(e.TargetID, e.At).Changes++
 		}
 	}
@@ -66,6 +69,7 @@ func (r *Reconciler) addOperationsToHours(ctx context.Context, hours *condition.
 			subjectID = op.ClusterID
 		}
 		isUpgrade := op.State == fleet.Succeeded && (part == "Talos" || part == "Kubernetes")
+		isByPerson := op.Actor != "talos-manager" && op.Actor != fleet.PolicyActor
 		switch {
 		case subjectID == "":
 		case isUpgrade:
@@ -76,11 +80,11 @@ func (r *Reconciler) addOperationsToHours(ctx context.Context, hours *condition.
 			if hour := hours.At(subjectID, op.FinishedAt); !strings.Contains(hour.Upgrade, part) {
 				hour.Upgrade = strings.TrimSuffix(label+", "+hour.Upgrade, ", ")
 			}
-		case op.Actor != "talos-manager":
+		case isByPerson:
 			hours.At(subjectID, op.FinishedAt).Changes++
 		}
 		hasLater[subjectID+part] = true
-		if op.ServerID != "" && op.ClusterID != "" && op.ParentID == "" && op.Actor != "talos-manager" {
+		if op.ServerID != "" && op.ClusterID != "" && op.ParentID == "" && isByPerson {
 			hours.At(op.ClusterID, op.FinishedAt).Changes++
 		}
 	}

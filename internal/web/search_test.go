@@ -202,7 +202,7 @@ func TestSearchUnderstandsTheWordsThatPeopleUse(t *testing.T) {
 		"Update k8s of prod":       cluster + "/kubernetes",
 		"restart the cluster prod": cluster + "/reboot",
 		"back up prod":             cluster + "/backup",
-		"policy prod":              cluster + "/settings#policy",
+		"policy prod":              cluster + "/settings#cluster-policy",
 		"kubeconfig":               "/clusters/",
 		"certificate":              "/clusters/",
 		"etcd":                     "/clusters/",

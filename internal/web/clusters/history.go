@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/verb"
@@ -60,11 +61,11 @@ func (s *Site) LoadHistoryPage(r *http.Request) (page.View, error) {
 
 // loadChanges returns the newest operations and changes of a cluster and its servers. A roll-out is one entry.
 func (s *Site) loadChanges(ctx context.Context, c fleet.Cluster, since time.Time, limit int) ([]historyEntry, error) {
-	events, err := s.Store.EventsOfCluster(ctx, c.ID, since, limit+historySurplus)
+	events, err := s.Store.Events(ctx, store.EventFilter{ClusterID: c.ID, Since: since, Limit: limit + historySurplus})
 	if err != nil {
 		return nil, err
 	}
-	events = slices.DeleteFunc(events, isRoutineEvent)
+	events = slices.DeleteFunc(events, func(e fleet.Event) bool { return !condition.IsOwnChange(e) })
 	eventRows, err := s.EventRows(ctx, events[:min(len(events), limit)])
 	if err != nil {
 		return nil, err
@@ -89,18 +90,6 @@ func (s *Site) loadChanges(ctx context.Context, c fleet.Cluster, since time.Time
 		entries = append(entries, operationEntry(op))
 	}
 	return newestEntries(entries, limit), err
-}
-
-// isRoutineEvent reports whether an event changed nothing, or repeats what an operation or a fault already says.
-func isRoutineEvent(e fleet.Event) bool {
-	switch e.Verb {
-	case "config.served", "config.patches.secrets", "server.machine-config", "server.support", "server.ready", "server.unhealthy",
-		"cluster.talosconfig", "cluster.kubeconfig", "backup.fetch", "disk.open":
-		return true
-	}
-	return e.Actor == "machine" || slices.ContainsFunc(verb.All(), func(v verb.Verb) bool {
-		return v.Kind == e.Verb && strings.HasPrefix(e.Text, v.Noun+" of ")
-	})
 }
 
 // isRoutineOperation reports whether op ran by a schedule and changed nothing, like a backup. Scheduled upgrades are not routine.

@@ -32,6 +32,11 @@ func (s *Site) LoadOverviewPage(r *http.Request) (page.View, error) {
 	if err != nil {
 		return page.View{}, err
 	}
+	base := "/clusters/" + f.Cluster.ID
+	strip, openDay, err := s.LoadStripPart(r, records.StripSubject{ClusterID: f.Cluster.ID, Since: f.Cluster.BootstrappedAt, URL: base, HistoryURL: base + "/history"})
+	if err != nil {
+		return page.View{}, err
+	}
 
 	var report *nodeReport
 	if page.WantsFreshQuery(r) {
@@ -42,13 +47,15 @@ func (s *Site) LoadOverviewPage(r *http.Request) (page.View, error) {
 		report = newNodeReport(answers)
 	}
 
-	v := f.view("", overviewTab(nodes, checklist, changes, report),
-		checklist, page.NewPart("cluster-nodes", nodes, nodesCard), page.NewPart("cluster-changes", changes, changesCard))
-	v.ReloadOn = func(c store.Change) bool { return reloadOn("events")(c) || records.AffectsChecklist(c) }
+	v := f.view("", overviewTab(nodes, strip, checklist, changes, report),
+		strip, checklist, page.NewPart("cluster-nodes", nodes, nodesCard), page.NewPart("cluster-changes", changes, changesCard))
+	v.ReloadOn = func(c store.Change) bool { return reloadOn("events", "hours")(c) || records.AffectsChecklist(c) }
 	v.Sheet = func() (page.Sheet, error) { return s.loadNodeSheet(ctx, f) }
 	if report != nil {
 		v.Address += "?ask=now"
 		v.Sheet = func() (page.Sheet, error) { return report.sheet(f.Cluster.Name), nil }
+	} else {
+		v.Address += openDay
 	}
 	name := f.Cluster.Name
 	v.Commands = []page.Command{

@@ -62,9 +62,9 @@ func clusterPageHits(c fleet.Cluster) []hit {
 		{Icon: "cluster", Title: "Backups of " + c.Name, Href: base + "/backups", Keywords: "snapshots etcd s3 bucket"},
 		{Icon: "cluster", Title: "Access to " + c.Name, Href: base + "/access", Keywords: "talosconfig secrets certificates credentials"},
 		{Icon: "settings", Title: "Settings of " + c.Name, Href: base + "/settings", Keywords: "mtu vswitch schematic versions"},
-		{Icon: "settings", Title: "Automatic upgrades of " + c.Name, Href: base + "/settings#policy", Keywords: "policy maintenance window"},
-		{Icon: "settings", Title: "Gates of " + c.Name, Href: base + "/settings#gates", Keywords: "health checks"},
-		{Icon: "cluster", Title: "etcd members of " + c.Name, Href: base + "/settings#etcd", Keywords: "leader quorum alarms"},
+		{Icon: "settings", Title: "Automatic upgrades of " + c.Name, Href: base + "/settings#cluster-policy", Keywords: "policy maintenance window"},
+		{Icon: "settings", Title: "Gates of " + c.Name, Href: base + "/settings#cluster-gates", Keywords: "health checks"},
+		{Icon: "cluster", Title: "etcd members of " + c.Name, Href: base + "/settings#cluster-etcd", Keywords: "leader quorum alarms"},
 		{Icon: "config", Title: "Patches of " + c.Name, Href: "/layers/cluster/" + c.ID, Keywords: "machine config variables edit"},
 	}
 }
@@ -73,7 +73,8 @@ func serverPageHits(v fleet.Server) []hit {
 	base := "/servers/" + v.ID
 	return []hit{
 		{Icon: "config", Title: "Machine config of " + v.Name, Href: base + "/config", Keywords: "patches variables yaml"},
-		{Icon: "server", Title: "Services of " + v.Name, Href: base + "/inside", Keywords: "containers processes network"},
-		{Icon: "server", Title: "History of " + v.Name, Href: base + "/operations", Keywords: "operations events"},
+		{Icon: "server", Title: "Disks of " + v.Name, Href: base + "/disks", Keywords: "partitions volumes storage"},
+		{Icon: "server", Title: "Services of " + v.Name, Href: base + "/services", Keywords: "containers processes network"},
+		{Icon: "server", Title: "History of " + v.Name, Href: base + "/history", Keywords: "operations events"},
 	}
 }

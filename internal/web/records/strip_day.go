@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/web/page"
@@ -170,7 +171,7 @@ func (s *Site) loadEventLines(ctx context.Context, subject StripSubject, span pe
 	}
 	events, err := s.Store.Events(ctx, filter)
 	for _, e := range events {
-		if e.IsChange() {
+		if condition.IsOwnChange(e) {
 			lines = append(lines, dayLine{At: e.At, Actor: e.Actor, Text: e.Text})
 		}
 	}

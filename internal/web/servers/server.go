@@ -1,6 +1,7 @@
 package servers
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 	"github.com/talos-manager/talos-manager/internal/web/progress"
+	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
 const recentEventCount = 4
@@ -44,9 +46,15 @@ func (s *Site) LoadServerPage(r *http.Request) (page.View, error) {
 		}
 	}
 
+	strip, openDay, err := s.LoadStripPart(r, d.stripSubject())
+	if err != nil {
+		return page.View{}, err
+	}
+
 	v := d.newView()
-	v.Body = func(lines []fleet.LogLine) templ.Component { return overviewPage(d, lines) }
-	v.Parts, v.ReloadOn = append(v.Parts, d.parts()...), reloadOn("configs", "schematics", "settings", "events")
+	v.Address += openDay
+	v.Body = func(lines []fleet.LogLine) templ.Component { return overviewPage(d, strip, lines) }
+	v.Parts, v.ReloadOn = append(append(v.Parts, strip), d.parts()...), reloadOn("configs", "schematics", "settings", "events", "hours")
 	v.Commands = []page.Command{showCommand(d.Server)}
 	if d.Latest != nil {
 		v.LogOperation, v.RenderLogLine = d.Latest.ID, progress.LogLine
@@ -134,6 +142,14 @@ func (d overviewData) latestRun() progress.RunData {
 	run := progress.NewRunData(*d.Latest)
 	run.Recovery = d.Recovery
 	return run
+}
+
+func (d overviewData) stripSubject() records.StripSubject {
+	subject := records.StripSubject{ClusterID: d.Row.ClusterID, ServerID: d.Server.ID, URL: d.href(""), HistoryURL: d.href("/history")}
+	if d.Server.IsNode() {
+		subject.Since = cmp.Or(d.Server.Installed.At, d.Server.CreatedAt)
+	}
+	return subject
 }
 
 func (d overviewData) parts() []page.Part {

@@ -8,9 +8,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/store"
-	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
@@ -54,7 +52,7 @@ func (s *Site) loadServerHeader(r *http.Request, tab serverTab) (d serverHeaderD
 	}
 	d.Row = records.ServerRows([]fleet.Server{d.Server}, clusters, standing)[0]
 	d.Code = standing.ServerCondition(d.Server).Code
-	d.Actions = page.Actions(access.Actor(ctx), serverSubject(&d.Server, standing))
+	d.Actions = page.Actions(access.Actor(ctx), records.ServerSubject(&d.Server, standing))
 
 	causes, err := s.FleetCauses(ctx)
 	if err != nil {
@@ -69,11 +67,6 @@ func (s *Site) loadServerHeader(r *http.Request, tab serverTab) (d serverHeaderD
 		s.Reconciler.RequestCheckup(d.Row.ClusterID)
 	}
 	return d, nil
-}
-
-func serverSubject(v *fleet.Server, standing manage.FleetStatus) page.Subject {
-	op := standing.LatestOperation(v.ID)
-	return page.Subject{Server: v, Cordoned: standing.IsCordoned(v.ID), Busy: standing.IsBusy(v.ID), InRescue: op != nil && verb.LeftInRescue(*op)}
 }
 
 func (d serverHeaderData) href(path string) string { return "/servers/" + d.Server.ID + path }

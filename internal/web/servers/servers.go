@@ -121,7 +121,7 @@ func (s *Site) loadServerRows(ctx context.Context, all []fleet.Server, d *server
 	for i, v := range all {
 		row := &d.Rows[i]
 		row.Account, row.Config, row.VSwitch = accountNames[v.AccountID], configNames[v.Assignment.ConfigID], vswitchNames[v.VSwitchID]
-		actions := page.Actions(access.Actor(ctx), serverSubject(&v, standing))
+		actions := page.Actions(access.Actor(ctx), records.ServerSubject(&v, standing))
 		d.RowActions[v.ID] = slices.DeleteFunc(actions, func(a page.Action) bool { return !a.Common || a.LosesData })
 	}
 	return nil

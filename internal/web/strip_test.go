@@ -1,0 +1,52 @@
+package web_test
+
+import (
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+)
+
+// seedOutage gives prod an outage of 19 minutes two days ago, after a change, and returns its day.
+func (l *lab) seedOutage(t testing.TB, c fleet.Cluster) time.Time {
+	t.Helper()
+	day := time.Now().UTC().Truncate(24*time.Hour).AddDate(0, 0, -2)
+	nine := day.Add(9 * time.Hour)
+	node := l.serverNamed(t, "server-3")
+	_, err := l.store.AddEvent(t.Context(), fleet.Event{At: nine, Actor: "admin", Verb: "cluster.update", Subject: "cluster", TargetID: c.ID, Text: "changed the MTU"})
+	must(t, err)
+	must(t, l.app.Reconciler.RecordHours(t.Context()))
+	minutes := fleet.MinutesBetween(nine, nine.Add(12*time.Minute), nine.Add(31*time.Minute))
+	must(t, l.store.SaveHours(t.Context(), nine, []fleet.Hour{
+		{SubjectID: c.ID, Start: nine, Down: minutes, Changes: 1},
+		{SubjectID: node.ID, Start: nine, Down: minutes},
+		{SubjectID: c.ID, Start: nine.Add(24 * time.Hour), Upgrade: "Talos v1.14.1"},
+	}))
+	return day
+}
+
+func TestAMomentOfTheStripOpensWithItsEventsAndLogs(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	c := l.populateRunning(t)
+	day := l.seedOutage(t, c)
+	date, base := day.Format(time.DateOnly), "/clusters/"+c.ID
+
+	p := l.get(t, base, http.StatusOK)
+	p.assertText(t, day.Format("2 Jan")+", down for 19 min", "Talos v1.14.1")
+	p.assertNoText(t, "Logs, 09:07")
+	if !p.linksTo(base + "?at=" + date + "#moment") {
+		t.Error("the outage is no link")
+	}
+	p = l.get(t, base+"?at="+date, http.StatusOK)
+	p.assertText(t, "09:00 admin changed the MTU", "Logs, 09:07 to 09:36")
+	logs := "/logs?from=" + date + "T09%3A07&to=" + date + "T09%3A36"
+	if !p.linksTo(logs) {
+		t.Errorf("no link to %s", logs)
+	}
+	l.get(t, logs, http.StatusOK)
+
+	l.get(t, "/servers/server-3?at="+date, http.StatusOK).assertText(t, "down for 19 min", "Logs, 09:07 to 09:36")
+	l.get(t, base+"?at=yesterday", http.StatusUnprocessableEntity).assertText(t, "is not a day")
+}
