@@ -27,7 +27,7 @@ const (
 
 const (
 	maxPickChoices = 5   // more make a drop-down list
-	maxFreeServers = 200 // offered as a replacement
+	maxFreeServers = 100 // offered as a replacement
 )
 
 // input is a form field.
@@ -136,7 +136,7 @@ func (s *Site) loadChoices(ctx context.Context, req request, o verb.Option) ([]p
 	case verb.LaterKubernetesVersions:
 		return []page.Choice{{Name: "No"}, {Value: verb.Newest, Name: "Yes, to the version that comes with this Talos"}}, nil
 	case verb.WorkerCounts:
-		return s.workerCountChoices(ctx, req.cluster)
+		return s.workerCountChoices(ctx, req)
 	case verb.FreeServers:
 		return s.freeServerChoices(ctx, req.server)
 	case verb.Snapshots:
@@ -166,8 +166,16 @@ func enumChoices(o verb.Option) (all []page.Choice) {
 }
 
 // workerCountChoices returns nothing for a cluster with fewer than two workers.
-func (s *Site) workerCountChoices(ctx context.Context, c fleet.Cluster) (all []page.Choice, err error) {
-	workers, err := s.Store.CountServers(ctx, store.ServerFilter{ClusterID: c.ID, Role: fleet.Worker, States: fleet.NodeStates})
+func (s *Site) workerCountChoices(ctx context.Context, req request) (all []page.Choice, err error) {
+	workers := 0
+	for _, g := range req.nodes.groups {
+		if g.first.Assignment.Role == fleet.Worker {
+			workers += g.count
+		}
+	}
+	if !req.nodes.tickable { // the rows do not have all nodes
+		workers, err = s.Store.CountServers(ctx, store.ServerFilter{ClusterID: req.cluster.ID, Role: fleet.Worker, States: fleet.NodeStates})
+	}
 	if err != nil || workers < 2 {
 		return nil, err
 	}

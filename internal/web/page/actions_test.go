@@ -37,6 +37,13 @@ func TestActionsFollowTheStateOfAServer(t *testing.T) {
 	}
 }
 
+func TestARemedyForSeveralServersSaysIfItsPageHasOnlyOne(t *testing.T) {
+	remedy := condition.Remedy{Remedy: fleet.Command("server reboot", "a"), Servers: []string{"a", "b"}, Label: "Reboot both"}
+	if a, _ := RemedyAction("anna", remedy); a.Label != "Reboot a…" || a.Href != "/servers/a/reboot" {
+		t.Errorf("got %+v", a)
+	}
+}
+
 func TestRemedyActionPrefillsTheAdvisedOptions(t *testing.T) {
 	for _, tc := range []struct {
 		remedy    condition.Remedy

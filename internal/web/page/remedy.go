@@ -20,7 +20,11 @@ func RemedyAction(viewer string, remedy condition.Remedy) (Action, bool) {
 		return Action{Command: remedy.Action, Label: cmp.Or(remedy.Label, link.Name), Title: link.Name, Href: link.Value}, viewer != "" && link.Value != ""
 	}
 
-	if v, generated := generatedVerb(remedy.Action); generated && v.Page.Several && len(remedy.Servers) > 1 && (a.Immediate || !v.IsPower()) {
+	switch v, _ := generatedVerb(remedy.Action); {
+	case len(remedy.Servers) < 2:
+	case !v.Page.Several || v.IsPower() && !a.Immediate:
+		remedy.Label = a.Title // the page is for the first server only
+	default:
 		query := v.ParseArgs(remedy.Args)
 		query["server"] = remedy.Servers
 		a.Href = withQuery("/"+v.Path(), query)
@@ -95,6 +99,8 @@ func remedyPage(remedy fleet.Remedy) Option {
 			return Option{"/servers?problem=" + url.QueryEscape(remedy.Args[1]), "To the servers"}
 		}
 		return Option{"/servers", "To the servers"}
+	case "node service", "node services":
+		return Option{server + "/services", "To the services"}
 	case "server sync", "account check", "account rotate":
 		return Option{"/accounts", "To the accounts"}
 	case "cluster health", "cluster show":
