@@ -16,8 +16,6 @@ var (
 	allowedPatterns = map[string]string{
 		`talos-manager (server|operation`:       "earlier releases stored the suggested commands only in the hint",
 		`(power on|soft reset|hard reset|power`: "earlier releases recorded restarts only in the log",
-		`[^\s]*[0-9][^\s]*`:                     "operations without a cause are grouped by their text",
-		`(^|[^\w.-])`:                           "the same",
 		`url\("([^"/]+\.woff2)"\)`:              "a style sheet",
 		`["']?[A-Za-z0-9_][A-Za-z0-9_./-]*$`:    "what a person types",
 		`\$\{[a-z0-9_.-]*$`:                     "what a person types",

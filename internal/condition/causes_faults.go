@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
 const (
@@ -112,8 +111,8 @@ func (d *diagnosis) describeCordons(c *Cause, faults []fleet.Fault, nodes []stri
 	c.Kind, c.Fact, c.Since = KindCordoned, namesHave(nodes)+" been cordoned", faults[0].Since
 	c.Impact = "works, but " + pick(count, "one node is", fmt.Sprint(count, " nodes are")) + " idle"
 	c.Meaning = pick(count, "It takes", "They take") + " no new pods."
-	if op := d.Latest[faults[0].ServerID]; op != nil && op.Kind == verb.Drain.Kind && count == 1 {
-		c.Meaning = op.Actor + " drained it, and it has taken no new pods since."
+	if op := d.Latest[faults[0].ServerID]; op != nil && count == 1 && c.Since.After(op.CreatedAt) && !c.Since.After(op.FinishedAt) {
+		c.Meaning = op.Actor + " cordoned it, and it has taken no new pods since."
 	}
 	if len(c.ServerIDs) == 0 {
 		c.Remedies = d.remediesOfHint(faults[0])
@@ -169,11 +168,11 @@ func (d *diagnosis) describeOverdueBackup(c *Cause, last time.Time) {
 		c.Fact = "There is no backup yet"
 	}
 	c.Remedies = []Remedy{
-		newRemedy("Back up now", "", fleet.Command(verb.Backup.Command(), d.cluster.Name)),
+		newRemedy("Back up now", "", fleet.Command("cluster backup now", d.cluster.Name)),
 		newRemedy("Change where backups go", "", fleet.Command("cluster backup plan", d.cluster.Name)),
 	}
 	for _, op := range d.Stopped {
-		if op.ClusterID == d.cluster.ID && op.Kind == verb.Backup.Kind && op.State == fleet.Failed {
+		if op.ClusterID == d.cluster.ID && c.Remedies[0].starts(op) && op.State == fleet.Failed {
 			c.Meaning, c.OperationID, d.explained[op.ID] = fleet.AsSentence("The last attempt failed: "+op.Error), op.ID, true
 		}
 	}

@@ -1,7 +1,6 @@
 package condition
 
 import (
-	"cmp"
 	"fmt"
 	"net/url"
 	"slices"
@@ -223,7 +222,7 @@ func (d *diagnosis) describeNodes(nodes []downNode, effects []fleet.Fault) Cause
 		c.Fact, c.Meaning = namesHave(names)+" been in the rescue system", first.op.Actor+" started it."
 		c.Remedies = []Remedy{newRemedy("Start Talos on "+first.Name, "", fleet.Command("server boot", first.Name))}
 	case KindService:
-		d.describeService(&c, nodes)
+		describeService(&c, nodes)
 	case KindNotReady:
 		describeNotReady(&c, nodes)
 	case KindStopped:
@@ -249,20 +248,25 @@ func explainSilence(nodes []downNode) string {
 	return "Hetzner says that " + pick(count, "it is on. So it hangs, or its network is cut.", "they are on. So they hang, or their network is cut.")
 }
 
-func (d *diagnosis) describeService(c *Cause, nodes []downNode) {
+// describeRecentChange names who applied settings to a node just before it failed, or returns "".
+func describeRecentChange(n downNode) string {
+	if !verb.ByKind(n.op.Kind).AppliesSettings || n.since.Sub(n.op.FinishedAt).Abs() > maxDetectionDelay {
+		return ""
+	}
+	return n.op.Actor + " changed the settings of " + n.Hostname() + " just before."
+}
+
+func describeService(c *Cause, nodes []downNode) {
 	first := nodes[0]
 	service := first.service.Detail
 	c.Fact = "The " + service.Name + " service on " + listNames(hostnames(nodes)) + " has been down"
-	c.Meaning = fleet.AsSentence("Talos reports: " + service.Text)
-	if first.op.Kind == verb.Apply.Kind && first.since.Sub(first.op.FinishedAt) < maxDetectionDelay {
-		c.Meaning = joinSentences(first.op.Actor+" changed its settings just before.", c.Meaning)
-	}
+	c.Meaning = joinSentences(describeRecentChange(first), fleet.AsSentence("Talos reports: "+service.Text))
 	c.Remedies = []Remedy{showLogs(first.Name, service.Name), reboot(nodes)}
 }
 
 func describeNotReady(c *Cause, nodes []downNode) {
 	first := nodes[0]
-	c.Fact, c.Meaning = namesHave(hostnames(nodes))+" not been Ready", fleet.AsSentence(first.StateReason)
+	c.Fact, c.Meaning = namesHave(hostnames(nodes))+" not been Ready", joinSentences(describeRecentChange(first), fleet.AsSentence(first.StateReason))
 	c.Remedies = []Remedy{showLogs(first.Name, "kubelet"), reboot(nodes)}
 	if slices.ContainsFunc(first.symptoms, hasCode(fleet.NotRegistered)) {
 		c.Meaning = "Kubernetes has no node named " + first.Hostname() + ". A kubelet registers only when it starts."
@@ -294,11 +298,11 @@ func (d *diagnosis) describeLate(c *Cause, first downNode, names []string) {
 
 func describeRecovery(c Cause, first downNode, names []string, switchesOff bool) Cause {
 	op, count := first.op, len(names)
-	if switchesOff || op.Kind != verb.Power.Kind && op.Kind != verb.Reboot.Kind && op.Kind != verb.Boot.Kind {
+	if switchesOff || !verb.ByKind(op.Kind).OnlyBoots {
 		c.Fact = namesHave(names) + " been down"
 		return c
 	}
 	c.Fact, c.Since = namesHave(names)+" been starting", op.CreatedAt
-	c.Meaning = fmt.Sprintf("%s started %s. That usually takes %s.", cmp.Or(op.Actor, "Talos Manager"), pick(count, "it", "them"), fleet.FormatDuration(plannedDuration(op)))
+	c.Meaning = fmt.Sprintf("%s started %s. That usually takes %s.", op.Actor, pick(count, "it", "them"), fleet.FormatDuration(plannedDuration(op)))
 	return c
 }

@@ -112,7 +112,7 @@ func (s *Snapshot) stopRemedies(ops []fleet.Operation) []Remedy {
 
 // wouldStartLostServer reports whether a remedy, which runs v, boots a server that was given up as lost from its disks.
 func (s *Snapshot) wouldStartLostServer(v verb.Verb, r Remedy) bool {
-	if !slices.Contains([]string{verb.Power.Kind, verb.Reboot.Kind, verb.Boot.Kind}, v.Kind) || slices.Contains(r.Args, "off") {
+	if !v.OnlyBoots || slices.Contains(r.Args, "off") {
 		return false
 	}
 	for _, server := range s.Servers {

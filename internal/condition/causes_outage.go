@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
 const (
@@ -46,7 +45,7 @@ func (d *diagnosis) outageCause() (Cause, bool) {
 	}
 
 	c.Severity += severityOutage
-	if i := slices.IndexFunc(d.running, func(op fleet.Operation) bool { return op.Kind == verb.Recover.Kind }); i >= 0 {
+	if i := slices.IndexFunc(d.running, d.restoreEtcd(nil).starts); i >= 0 {
 		c = c.withOperation(d.running[i])
 	}
 	if c.Level != Working {
@@ -166,6 +165,9 @@ func describeNeed(missing, down int) string {
 // quorumRemedies adapts the remedies for single nodes to a cluster without a quorum, in which no node can be replaced or removed.
 func (d *diagnosis) quorumRemedies(c Cause, lead, roots []downNode, missing int) []Remedy {
 	all := filter(c.Remedies, func(r Remedy) bool { return !r.LosesData && c.Kind != KindGone })
+	if c.Kind == KindOff && len(lead) == 1 && len(roots) > 1 { // the text names other servers too
+		all[0].Label = "Switch on " + lead[0].Name
+	}
 	if c.Kind == KindOff && missing == 1 && len(lead) > 1 {
 		one := switchOn(lead[:1])
 		one.Label, one.Note = "Switch on "+lead[0].Name+" only", "That is enough for etcd."

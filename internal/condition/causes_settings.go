@@ -14,9 +14,7 @@ func (d *diagnosis) settingsCauses() (all []Cause) {
 	for _, n := range d.down {
 		down[n.ID] = true
 	}
-	rollsOut := slices.ContainsFunc(d.running, func(op fleet.Operation) bool {
-		return AffectsAllNodes(op) && op.Kind != verb.ApplyCluster.Kind && op.Kind != verb.RebootCluster.Kind
-	})
+	reconfiguring := slices.ContainsFunc(d.running, func(op fleet.Operation) bool { return verb.ByKind(op.Kind).Reconfigures })
 	var drifted, waiting, cancelled, missing []fleet.Server
 	for _, s := range d.servers {
 		op := d.Latest[s.ID]
@@ -26,7 +24,7 @@ func (d *diagnosis) settingsCauses() (all []Cause) {
 			missing = append(missing, s)
 		case s.Cancelled:
 			cancelled = append(cancelled, s)
-		case rollsOut || op != nil && !op.State.IsFinal() && op.ParentID == "": // the operation may be changing its config
+		case reconfiguring || op != nil && !op.State.IsFinal() && op.ParentID == "": // the operation may be changing its config
 		case s.DriftedFields > 0 && !s.PendingReboot.Staged:
 			drifted = append(drifted, s)
 		case s.PendingReboot.IsPending():

@@ -69,10 +69,10 @@ func DescribeSkippedSteps(op fleet.Operation) string {
 	return "without " + strings.Join(names, " and ")
 }
 
-// AffectsAllNodes reports whether op is active and works on a whole cluster. A backup only reads, and a bootstrap is part of the
-// first installs.
+// AffectsAllNodes reports whether op is active and works on a whole cluster. A bootstrap does not count: it is part of
+// the first installs.
 func AffectsAllNodes(op fleet.Operation) bool {
-	return op.ServerID == "" && !op.State.IsFinal() && op.Kind != verb.Backup.Kind && op.Kind != verb.Bootstrap.Kind
+	return op.ServerID == "" && !op.State.IsFinal() && !verb.ByKind(op.Kind).ReadOnly && op.Kind != verb.Bootstrap.Kind
 }
 
 // IsOwnChange reports whether an event is a change that no operation also records. The start of an operation is an event too.

@@ -11,7 +11,7 @@ import (
 // newRemedy returns a remedy that runs command. Whether it loses data follows from the command, so no caller can forget it.
 func newRemedy(label, note string, command fleet.Remedy) Remedy {
 	v, _ := verbOf(command)
-	return Remedy{Remedy: command, Label: label, Note: note, LosesData: v.Wipes || v.Kind == verb.Recover.Kind || command.Action == "etcd remove"}
+	return Remedy{Remedy: command, Label: label, Note: note, LosesData: v.Wipes || command.Action == "etcd remove"}
 }
 
 // verbOf returns the operation that a command starts, and whether it starts one.
@@ -24,12 +24,17 @@ func verbOf(command fleet.Remedy) (verb.Verb, bool) {
 	return verb.Verb{}, false
 }
 
+// starts reports whether op is of the kind that the remedy starts.
+func (r Remedy) starts(op fleet.Operation) bool { return verb.ByKind(op.Kind).Command() == r.Action }
+
 // labelRemedy returns the remedy for a command from a hint.
 func labelRemedy(command fleet.Remedy) Remedy {
 	label := "See the details"
 	switch v, isOperation := verbOf(command); {
-	case command.Action == verb.Power.Command() && len(command.Args) > 0 && command.Args[0] != "cycle":
+	case command.Action == "server power" && len(command.Args) > 0 && command.Args[0] != "cycle":
 		label = "Switch " + command.Target + " " + command.Args[0]
+	case isOperation && v.HandWritten: // its title has no place for a name
+		label = v.Title
 	case isOperation && command.Target != "":
 		label = v.Heading(command.Target)
 	case command.Action == "cluster health":
@@ -59,17 +64,20 @@ func pronoun(n int) string {
 	return pick(n, "it", "both")
 }
 
-func describeDuration(v verb.Verb) string {
+// describeDuration returns how long the operation that a command starts usually takes.
+func describeDuration(command fleet.Remedy) string {
+	v, _ := verbOf(command)
 	return "Takes about " + fleet.FormatDuration(v.Duration) + "."
 }
 
 func switchOn(nodes []downNode) Remedy {
-	return newRemedy("Switch "+pronoun(len(nodes))+" on", describeDuration(verb.Power)+" Nothing is lost.", fleet.Command("server power", nodes[0].Name, "on")).
-		forServers(serverNames(nodes))
+	command := fleet.Command("server power", nodes[0].Name, "on")
+	return newRemedy("Switch "+pronoun(len(nodes))+" on", describeDuration(command)+" Nothing is lost.", command).forServers(serverNames(nodes))
 }
 
 func reboot(nodes []downNode) Remedy {
-	return newRemedy("Reboot "+pronoun(len(nodes)), describeDuration(verb.Reboot), fleet.Command("server reboot", nodes[0].Name)).forServers(serverNames(nodes))
+	command := fleet.Command("server reboot", nodes[0].Name)
+	return newRemedy("Reboot "+pronoun(len(nodes)), describeDuration(command), command).forServers(serverNames(nodes))
 }
 
 // silentRemedies returns the remedies for nodes that do not answer and are not known to be off.
@@ -81,7 +89,12 @@ func silentRemedies(nodes []downNode) []Remedy {
 		return []Remedy{showServer(first.Name)}
 	}
 	restart := newRemedy("Restart "+pronoun(len(nodes)), "Pods that still run there stop.", fleet.Command("server reboot", first.Name, "--hard"))
-	return slices.Concat([]Remedy{restart.forServers(serverNames(nodes))}, rescueRemedies(first), giveUpRemedies(first.Server))
+	restarts := []Remedy{restart.forServers(serverNames(nodes))}
+	if len(nodes) > maxNamesShown {
+		restart.Label, restart.Note = "Restart "+first.Name, "Try one first: servers that fall silent together often share a broken network."
+		restarts = slices.Insert(restarts, 0, restart)
+	}
+	return slices.Concat(restarts, rescueRemedies(first), giveUpRemedies(first.Server))
 }
 
 // rescueRemedies returns the remedy that boots the rescue system, if the provider can and it is not running already.

@@ -51,14 +51,14 @@ func loadSnapshot(ctx context.Context, s *store.Store, clusterID string) (out co
 	if out.Faults, err = s.OpenFaults(ctx, clusterID); err != nil {
 		return out, err
 	}
-	stopped := store.OperationFilter{States: []fleet.OperationState{fleet.Asking, fleet.Failed}, ClusterID: clusterID, Latest: true, StillRelevant: true}
+	stopped := store.OperationFilter{States: []fleet.OperationState{fleet.Asking, fleet.Failed}, Latest: true, StillRelevant: true}
 	if out.Stopped, err = s.Operations(ctx, stopped); err != nil {
 		return out, err
 	}
-	if clusterID == "" {
-		if out.Accounts, err = s.FailingAccounts(ctx); err != nil {
-			return out, err
-		}
+	if clusterID != "" { // filtered here, because the database would read the cluster's whole history instead
+		out.Stopped = slices.DeleteFunc(out.Stopped, func(op fleet.Operation) bool { return op.ClusterID != clusterID })
+	} else if out.Accounts, err = s.FailingAccounts(ctx); err != nil {
+		return out, err
 	}
 	if out.Servers, err = loadAffectedServers(ctx, s, clusterID, out); err != nil {
 		return out, err
@@ -108,19 +108,19 @@ func loadAffectedServers(ctx context.Context, s *store.Store, clusterID string, 
 
 // findShutdowns returns the IDs of the operations that switch their server off.
 func findShutdowns(ctx context.Context, s *store.Store, ops map[string]*fleet.Operation) (map[string]bool, error) {
+	type switching interface{ StaysOff() bool }
 	shutdowns := map[string]bool{}
 	for _, op := range ops {
-		switch op.Kind {
-		case verb.Shutdown.Kind:
-			shutdowns[op.ID] = true
-		case verb.Power.Kind:
-			input, err := s.OperationInput(ctx, op.ID)
-			if err != nil {
-				return nil, err
-			}
-			options, err := verb.Power.ParseOptions(input)
-			shutdowns[op.ID] = err == nil && options.(verb.PowerOptions).StaysOff() // a later release may have stored unknown options
+		v := verb.ByKind(op.Kind)
+		if _, ok := v.Options.(switching); !ok {
+			continue
 		}
+		input, err := s.OperationInput(ctx, op.ID)
+		if err != nil {
+			return nil, err
+		}
+		options, err := v.ParseOptions(input)
+		shutdowns[op.ID] = err == nil && options.(switching).StaysOff() // a later release may have stored unknown options
 	}
 	return shutdowns, nil
 }

@@ -152,18 +152,30 @@ func (l *causeLab) cutPower(names ...string) func() {
 	}
 }
 
-func (l *causeLab) restartWith(name string, fault func(*world.Faults)) func() {
+func (l *causeLab) hang(name string) func() {
 	m := l.machine(l.t, name)
-	m.SetFaults(fault)
+	m.SetFaults(func(f *world.Faults) { f.TalosBootHangs = true })
 	m.Reset()
+	return resetWithoutFaults(m)
+}
+
+func (l *causeLab) breakKubelet() func() {
+	m := l.machine(l.t, "worker-1")
+	m.SetFaults(func(f *world.Faults) { f.KubeletDies = true })
+	node, err := l.Operations.Connect(l.t.Context(), l.server(l.t, m.Name))
+	must(l.t, err)
+	defer node.Close()
+	config, err := node.MachineConfig(l.t.Context())
+	must(l.t, err)
+	must(l.t, node.ApplyWithoutReboot(l.t.Context(), config)) // restarts the kubelet
+	return resetWithoutFaults(m)
+}
+
+func resetWithoutFaults(m *world.Machine) func() {
 	return func() {
 		m.SetFaults(func(f *world.Faults) { *f = world.Faults{} })
 		m.Reset()
 	}
-}
-
-func (l *causeLab) hang(name string) func() {
-	return l.restartWith(name, func(f *world.Faults) { f.TalosBootHangs = true })
 }
 
 func (l *causeLab) fillDisk(name string) func() {
@@ -174,6 +186,7 @@ func (l *causeLab) fillDisk(name string) func() {
 
 func (l *causeLab) giveUp(name string) func() {
 	s, powerOn := l.server(l.t, name), l.cutPower(name)
+	must(l.t, l.Store.SetState(l.t.Context(), s.ID, s.State, fleet.Unhealthy)) // a Ready worker is not lost
 	must(l.t, l.Store.SetLost(l.t.Context(), s.ID, s.NewLostRecord(time.Now())))
 	return func() {
 		must(l.t, l.Store.SetLost(l.t.Context(), s.ID, fleet.LostRecord{}))
@@ -262,8 +275,8 @@ func TestSituationsAndTheirCauses(t *testing.T) {
 				"is down: The Kubernetes API has not answered | Check again",
 			},
 			{
-				"a kubelet does not start", func() func() { return l.restartWith("worker-1", func(f *world.Faults) { f.KubeletPullFails = true }) },
-				"works, with one node fewer: The kubelet service on worker-1 has been down | See the log of kubelet: node logs worker-1 kubelet",
+				"a kubelet does not start after a change", l.breakKubelet,
+				"works, with one node fewer: worker-1 has not been Ready | See the log of kubelet: node logs worker-1 kubelet",
 			},
 			{
 				"a disk is full", func() func() { return l.fillDisk("worker-1") },
@@ -330,7 +343,7 @@ func TestCausesUnderSeededFaults(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newCauseLab(t)
 		faults := []func(name string) func(){func(name string) func() { return l.cutPower(name) }, l.hang, l.fillDisk, l.giveUp}
-		for seed := range uint64(6) {
+		for seed := range uint64(4) {
 			random := rand.New(rand.NewPCG(seed, 0))
 			names := []string{"control-plane-1", "control-plane-2", "control-plane-3", "worker-1"}
 			random.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })

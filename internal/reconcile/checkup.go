@@ -172,7 +172,7 @@ func isExplainedByOperation(fault fleet.Fault, standing manage.FleetStatus, repo
 // isReconfiguring reports whether an operation is changing all nodes of a cluster without an operation on each. It restarts their
 // services, and their configs lag behind the settings until it ends.
 func isReconfiguring(standing manage.FleetStatus, clusterID string) bool {
-	return standing.HasActiveOperation(clusterID, verb.RotateCA.Kind, verb.Endpoint.Kind, verb.Kubernetes.Kind)
+	return slices.ContainsFunc(verb.All(), func(v verb.Verb) bool { return v.Reconfigures && standing.HasActiveOperation(clusterID, v.Kind) })
 }
 
 // firstStage returns the stage at which a fault begins.

@@ -61,10 +61,17 @@ func (r *Reconciler) compareConfigs(ctx context.Context, servers []fleet.Server,
 		return err
 	}
 
+	reconfiguring := map[string]bool{} // by cluster
+	for _, s := range servers {
+		if _, known := reconfiguring[s.Assignment.ClusterID]; !known {
+			reconfiguring[s.Assignment.ClusterID] = isReconfiguring(standing, s.Assignment.ClusterID)
+		}
+	}
+
 	var wg sync.WaitGroup
 	slots, left := make(chan struct{}, maxParallelCompares), maxComparesPerRound
 	for _, s := range servers {
-		if standing.IsBusy(s.ID) || isReconfiguring(standing, s.Assignment.ClusterID) {
+		if standing.IsBusy(s.ID) || reconfiguring[s.Assignment.ClusterID] {
 			r.forgetComparison(s)
 			continue
 		}

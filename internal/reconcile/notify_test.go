@@ -227,7 +227,7 @@ func TestTheSameFaultOfSeveralNodesIsOneNotice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newNotifyLab(t, fleet.Notifier{Name: "all"})
 		for _, step := range [][2]string{{"w-1", "all: +w-1 has been cordoned"}, {"w-2", "all: +w-1 and w-2 have been cordoned"}} {
-			cordon := fleet.Fault{Node: step[0], Check: fleet.FaultCordon, Since: time.Now()}
+			cordon := fleet.Fault{ServerID: step[0], Node: step[0], Check: fleet.FaultCordon, Since: time.Now()}
 			must(t, p.Store.UpdateFaults(t.Context(), p.cluster.ID, []fleet.Fault{cordon}, nil, nil))
 			p.wantMessages(step[0]+" is cordoned", 10*time.Minute, step[1]+" since 00:00 utc")
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
 func TestLookingRefreshesTheCausesOnce(t *testing.T) {
@@ -58,24 +59,31 @@ func TestLookingRefreshesTheCausesOnce(t *testing.T) {
 
 func TestAComparisonLeavesNoFalseDrift(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := newCauseLab(t)
-		rotation, err := l.Operations.Start(t.Context(), "anna", verb.RotateCA.Kind, "prod", []byte(`{"yes": true}`))
-		must(t, err)
-		for !rotation.State.IsFinal() {
+		l := &causeLab{lab: newLab(t), t: t}
+		l.cluster = l.installCluster(t)
+		must(t, l.app.Engine.Stop(t.Context())) // operations are only recorded here, not run
+		rotation := fleet.Operation{ID: fleet.NewID(), Kind: verb.RotateCA.Kind, Actor: "anna", ClusterID: l.cluster.ID}
+		must(t, l.Store.CreateOperation(t.Context(), rotation, []byte("{}")))
+		l.setEndpoint("https://" + l.server(t, "worker-1").IPv4 + ":6443") // the settings are ahead of the nodes, as in a rotation
+		drifted := func() bool {
 			must(t, l.CompareConfigs(t.Context()))
-			time.Sleep(200 * time.Millisecond)
-			rotation, err = l.Store.Operation(t.Context(), rotation.ID)
-			must(t, err)
+			return l.server(t, "worker-1").DriftedFields > 0
 		}
-		if all := l.causes(); len(all) > 0 {
-			t.Errorf("after a CA rotation: %q", describeCauses(all))
+		if drifted() {
+			t.Error("a drift is recorded during a CA rotation")
+		}
+		must(t, l.Store.UpdateAndFence(t.Context(), rotation.ID, func(fleet.Operation) (workflow.Change, error) {
+			return workflow.Change{State: fleet.Succeeded, Finished: new(time.Now())}, nil
+		}))
+		if !drifted() {
+			t.Error("the node is not compared after the rotation")
 		}
 
-		must(t, l.Store.SetConfigDrift(t.Context(), l.server(t, "worker-1").ID, 3, ""))
-		_, _, err = l.Operations.MachineConfigs(t.Context(), l.server(t, "worker-1"))
+		l.setEndpoint(l.cluster.Endpoint)
+		_, _, err := l.Operations.MachineConfigs(t.Context(), l.server(t, "worker-1"))
 		must(t, err)
-		if all := l.causes(); len(all) > 0 {
-			t.Errorf("after a comparison by hand: %q", describeCauses(all))
+		if l.server(t, "worker-1").DriftedFields > 0 {
+			t.Error("the drift outlasts a comparison by hand")
 		}
 	})
 }

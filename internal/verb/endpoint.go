@@ -4,7 +4,7 @@ import "time"
 
 // Endpoint changes the address of a cluster's Kubernetes API.
 var Endpoint = Verb{
-	Kind: "cluster.endpoint", Title: "Change the endpoint", ProgressTitle: "Changing the endpoint", Noun: "endpoint change", HandWritten: true, Part: "endpoint",
+	Kind: "cluster.endpoint", Title: "Change the endpoint", ProgressTitle: "Changing the endpoint", Noun: "endpoint change", HandWritten: true, Part: "endpoint", Reconfigures: true,
 	Does: []string{
 		"All running nodes get the new endpoint, the control planes first. No node reboots, but the API servers restart one after the other.",
 		"A node that does not answer keeps the old one: give the cluster the same endpoint again when it is back.",

@@ -4,7 +4,7 @@ import "time"
 
 // Kubernetes upgrades a cluster's Kubernetes by at most one minor version.
 var Kubernetes = Verb{
-	Kind: "cluster.kubernetes", Title: "Upgrade Kubernetes", ProgressTitle: "Upgrading Kubernetes", Noun: "upgrade of Kubernetes", Part: "Kubernetes",
+	Kind: "cluster.kubernetes", Title: "Upgrade Kubernetes", ProgressTitle: "Upgrading Kubernetes", Noun: "upgrade of Kubernetes", Part: "Kubernetes", Reconfigures: true,
 	Short:   "Upgrade Kubernetes of clusters by one minor at most",
 	Options: KubernetesOptions{},
 	Does: []string{

@@ -8,7 +8,7 @@ import (
 
 // RotateCA replaces a cluster's certificate authorities.
 var RotateCA = Verb{
-	Kind: "cluster.rotate-ca", Title: "Exchange the certificate authorities", ProgressTitle: "Exchanging the certificate authorities", Noun: "exchange of authorities", Part: "authorities",
+	Kind: "cluster.rotate-ca", Title: "Exchange the certificate authorities", ProgressTitle: "Exchanging the certificate authorities", Noun: "exchange of authorities", Part: "authorities", Reconfigures: true,
 	Short:   "Exchange the certificate authorities of Talos and Kubernetes",
 	Options: RotateCAOptions{},
 	Does: []string{

@@ -59,6 +59,10 @@ type Verb struct {
 	Wipes             bool     // can delete or overwrite data on its servers
 	RescueSteps       []string // stopping at these leaves the server in the rescue system
 	EndsInRescue      bool
+	ReadOnly          bool   // changes nothing on its target
+	OnlyBoots         bool   // does no more than boot the server from its disks, or switch it off
+	AppliesSettings   bool   // gives the node its saved machine config
+	Reconfigures      bool   // changes the configs of all nodes, without an operation on each
 	KeepsState        bool   // what other operations observed of the server stays valid
 	Part              string // the affected part of the target, e.g. "etcd"
 	TrialOnly         bool   // offered only during a config trial, by its own buttons
