@@ -45,7 +45,11 @@ func (s *Site) loadBudgetCauses(ctx context.Context, accounts []fleet.Account) (
 }
 
 // loadInstallObstacles returns a cause for servers with unusable UUIDs, and one for servers whose assignment is a draft.
-func (s *Site) loadInstallObstacles(ctx context.Context) (causes []condition.Cause, err error) {
+func (s *Site) loadInstallObstacles(ctx context.Context) ([]condition.Cause, error) {
+	return s.obstacles.Get(ctx, s.Store, serverScanMaxAge, s.findInstallObstacles)
+}
+
+func (s *Site) findInstallObstacles(ctx context.Context) (causes []condition.Cause, err error) {
 	for _, kind := range []struct {
 		filter                store.ServerFilter
 		one, several, meaning string

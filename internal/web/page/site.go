@@ -39,12 +39,12 @@ type Site struct {
 	Deps
 	Assets  Assets
 	watches *watchRegistry
-	causes  *causeCache
+	causes  *Cache[condition.Cause]
 	PageMux *http.ServeMux // maps addresses to pages for FindPage
 }
 
 func New(deps Deps) *Site {
-	return &Site{Deps: deps, Assets: newAssets(), watches: &watchRegistry{}, causes: &causeCache{}, PageMux: http.NewServeMux()}
+	return &Site{Deps: deps, Assets: newAssets(), watches: &watchRegistry{}, causes: &Cache[condition.Cause]{}, PageMux: http.NewServeMux()}
 }
 
 // Handler is an HTTP handler that returns an error.
