@@ -91,6 +91,7 @@ func (l *lab) benchPaths(b *testing.B, installs []fleet.Operation) []string {
 	paths := []string{
 		"/", "/search?q=S1234", "/search?q=upgrade+prod", "/search/hits?q=reboot+server-1",
 		"/servers", "/servers?search=server-1&sort=-location&page=3", "/servers?state=known&cluster=none", "/servers?problem=uuid", "/servers/" + node.Name,
+		"/servers/" + node.Name + "/disks", "/servers/" + node.Name + "/services", "/servers/" + node.Name + "/history",
 		"/clusters", "/clusters/staging", "/clusters/prod", "/clusters/prod/history", "/clusters/prod/backups", "/clusters/prod/access", "/clusters/prod/settings",
 		"/install", "/installs", "/operations", page.RunURL(installs[0]), page.RunURL(installs...),
 	}

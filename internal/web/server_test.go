@@ -250,7 +250,7 @@ func TestACauseStandsAboveTheTabsOfItsServer(t *testing.T) {
 
 	for _, tab := range []string{"", "/config", "/disks", "/services", "/history", "/events", "/logs"} {
 		p := l.get(t, "/servers/"+cordoned.ID+tab, http.StatusOK)
-		if !strings.Contains(textOf(p.byID("causes")), cordoned.Name) || strings.Index(p.source, `id="causes"`) > strings.Index(p.source, `class="tabs"`) {
+		if !strings.Contains(textOf(p.byID("causes")), cordoned.Name) || strings.Index(p.source, `id="causes"`) > strings.Index(p.source, "server-tabs") {
 			t.Errorf("%s has no cause above its tabs", p.path)
 		}
 	}
