@@ -61,13 +61,6 @@ func (l *lab) addRunningCluster(t testing.TB, account fleet.Account, name string
 	return c, nodes
 }
 
-func (l *lab) markNotReady(t testing.TB, nodes ...fleet.Server) {
-	t.Helper()
-	for _, s := range nodes {
-		must(t, l.store.SetStateWithReason(t.Context(), s.ID, fleet.Ready, fleet.Unhealthy, "kubelet stopped posting node status"))
-	}
-}
-
 // markDown records that control planes are off, and that their cluster has lost its quorum.
 func (l *lab) markDown(t testing.TB, c fleet.Cluster, off ...fleet.Server) {
 	t.Helper()
