@@ -3,6 +3,7 @@ package install
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -177,12 +178,36 @@ func confirmOverwrite(ctx context.Context, run *workflow.Run, v verdict.Verdict,
 	if state.ConfirmedQuestion == v.Question.Text { // confirmed in an earlier attempt
 		return nil
 	}
-	if answer, ok := run.Answer(); ok && fleet.ListsExactly(answer, verdict.DiskNames(v.ToConfirm)) {
+	options, err := installOptions(run)
+	if err != nil {
+		return err
+	}
+
+	answer, answered := run.Answer()
+	if answered && fleet.ListsExactly(answer, verdict.DiskNames(v.ToConfirm)) || options.confirms(v) {
 		run.Log(ctx, "agreed: %s", v.Question.Text)
 		state.ConfirmedQuestion = v.Question.Text
 		return nil
 	}
 	return workflow.Ask(v.Question)
+}
+
+// confirmationLines returns a line for each loss that needs a confirmation, with the disk's serial number and its contents. The
+// lines omit device names, which change between boots.
+func confirmationLines(v verdict.Verdict) (lines []string) {
+	if v.AlreadyInstalled { // its question is about keeping data, and is always asked
+		return nil
+	}
+	for _, l := range v.ToConfirm {
+		lines = append(lines, fmt.Sprintf("%q %q", l.Name, l.Effects))
+	}
+	return lines
+}
+
+// confirms reports whether a person accepted every loss of v before the install started.
+func (o Options) confirms(v verdict.Verdict) bool {
+	needed, accepted := confirmationLines(v), strings.Split(o.Confirmed, "\n")
+	return len(needed) > 0 && !slices.ContainsFunc(needed, func(line string) bool { return !slices.Contains(accepted, line) })
 }
 
 // talosClusterID returns the ID that Talos uses for one of our clusters, or "" if the cluster is gone or its secrets cannot be read.

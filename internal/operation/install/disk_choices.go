@@ -2,6 +2,7 @@ package install
 
 import (
 	"context"
+	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/verdict"
@@ -25,6 +26,8 @@ type DiskOutcome struct {
 	// Installed is set if the Talos in maintenance mode is already installed on the disk. Nothing is deleted then, and Losses
 	// lists old data that stays.
 	Installed bool
+	// Confirmation names the disks of ToConfirm with their contents, for Options.Confirmed.
+	Confirmation string
 }
 
 // DiskLoss describes what happens to one disk.
@@ -101,6 +104,7 @@ func diskProblem(s fleet.Server, v verdict.Verdict) string {
 
 func newDiskOutcome(policy fleet.DiskPolicy, v verdict.Verdict) DiskOutcome {
 	outcome := DiskOutcome{Policy: policy, ToConfirm: verdict.DiskNames(v.ToConfirm), Notes: v.Notes, StockSystem: v.StockSystem, Installed: v.AlreadyInstalled}
+	outcome.Confirmation = strings.Join(confirmationLines(v), "\n")
 	for _, l := range v.Losses {
 		outcome.Losses = append(outcome.Losses, DiskLoss{Disk: l.Name, Lines: l.Effects})
 	}

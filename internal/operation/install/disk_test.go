@@ -84,6 +84,66 @@ func TestTheAnswerNamesEveryDiskThatLosesData(t *testing.T) {
 	})
 }
 
+// A confirmation in advance holds only for the disk and the contents that the person saw.
+func TestAConfirmationInAdvanceCoversOnlyWhatWasSeen(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		seenDisk int
+		changes  bool
+		want     fleet.OperationState
+	}{
+		"the same disk and contents":          {0, false, fleet.Succeeded},
+		"the contents changed since":          {0, true, fleet.Asking},
+		"another disk with the same contents": {1, false, fleet.Asking},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				l := operationtest.New(t)
+				l.CreateCluster(t, []string{"control-plane-1"}, nil)
+				disks := l.Machine(t, "control-plane-1").Disks
+				for _, d := range disks {
+					if err := rescuehost.WriteRAIDMember(d, 0, 100<<30, "rescue:0", 1, 2); err != nil {
+						t.Fatal(err)
+					}
+				}
+				l.StartEngine(t, workflow.Options{})
+				confirmed := readConfirmation(t, l, "control-plane-1", c.seenDisk)
+				if c.changes {
+					writeOldNode(t, l, disks[0], "old", "old-id")
+				}
+
+				op, err := l.Ops.Install(t.Context(), "test", "control-plane-1", install.Options{Confirmed: confirmed})
+				if err != nil {
+					t.Fatal(err)
+				}
+				if op = l.Wait(t, op.ID, 90*time.Second); op.State != c.want {
+					t.Errorf("it is %s, want %s: %s%s", op.State, c.want, op.Error, op.Question.Text)
+				}
+			})
+		})
+	}
+}
+
+// readConfirmation reads a server's disks in the rescue system, and returns the confirmation for an install on one of them.
+func readConfirmation(t *testing.T, l *operationtest.Lab, server string, disk int) string {
+	t.Helper()
+	op, err := l.Ops.Rescue(t.Context(), "test", server)
+	if err != nil {
+		t.Fatal(err)
+	}
+	l.WaitSuccess(t, op.ID)
+	s, err := l.Store.Server(t.Context(), server)
+	if err != nil {
+		t.Fatal(err)
+	}
+	choices, err := l.Ops.DiskChoices(t.Context(), s, install.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return choices[disk].Outcome(fleet.CleanOnly).Confirmation
+}
+
 // Most dedicated servers have two disks, and users rarely choose one in advance. The install asks and continues with the answer.
 func TestOneOfTwoDisksIsChosenByAnAnswer(t *testing.T) {
 	t.Parallel()

@@ -12,7 +12,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
-func (o *Operations) loadForecastInput(ctx context.Context, refs []string, options Options) (*forecastInput, error) {
+func (o *Operations) loadForecastInput(ctx context.Context, servers []fleet.Server, options Options) (*forecastInput, error) {
 	in := &forecastInput{at: o.Now(), clusters: map[string]clusterInfo{}, budgets: map[budgetKey]budgetInfo{}, accounts: map[string]accountCosts{}}
 	if o.Engine != nil {
 		in.concurrency = o.Engine.Concurrency()
@@ -24,17 +24,6 @@ func (o *Operations) loadForecastInput(ctx context.Context, refs []string, optio
 
 	if err := o.addActiveInstalls(ctx, in); err != nil {
 		return nil, err
-	}
-	var servers []fleet.Server
-	seen := map[string]bool{}
-	for _, ref := range refs {
-		s, err := o.Store.Server(ctx, ref)
-		if err != nil {
-			return nil, err
-		}
-		if !seen[s.ID] {
-			seen[s.ID], servers = true, append(servers, s)
-		}
 	}
 
 	maintenance := o.probeMaintenanceMode(ctx, servers...)

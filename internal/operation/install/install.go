@@ -32,6 +32,9 @@ type Options struct {
 	ViaManager bool `json:"viaManager,omitempty"`
 	// ImageSHA256 is the hex checksum of the image file, or "" if unknown.
 	ImageSHA256 string `json:"imageSHA256,omitempty"`
+	// Confirmed is the DiskOutcome.Confirmation that a person saw and accepted. The install still asks if it finds other disks or
+	// other contents.
+	Confirmed string `json:"confirmed,omitempty"`
 }
 
 // Check rejects invalid or contradictory options.

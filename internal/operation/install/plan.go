@@ -119,10 +119,26 @@ type Alternative struct {
 // manually added servers for maintenance mode. Reasons to refuse an install are part of the plan, not errors. An unknown server
 // is a fleet.NotFound error.
 func (o *Operations) PlanInstalls(ctx context.Context, refs []string, options Options) (Plan, error) {
+	var servers []fleet.Server
+	seen := map[string]bool{}
+	for _, ref := range refs {
+		s, err := o.Store.Server(ctx, ref)
+		if err != nil {
+			return Plan{}, err
+		}
+		if !seen[s.ID] {
+			seen[s.ID], servers = true, append(servers, s)
+		}
+	}
+	return o.PlanInstallsOn(ctx, servers, options)
+}
+
+// PlanInstallsOn is like PlanInstalls for servers whose install disk may differ from the stored one.
+func (o *Operations) PlanInstallsOn(ctx context.Context, servers []fleet.Server, options Options) (Plan, error) {
 	if err := options.Check(); err != nil {
 		return Plan{}, err
 	}
-	in, err := o.loadForecastInput(ctx, refs, options)
+	in, err := o.loadForecastInput(ctx, servers, options)
 	if err != nil {
 		return Plan{}, err
 	}

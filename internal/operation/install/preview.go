@@ -74,15 +74,20 @@ func (s PreviewScript) CommandLine() string {
 // image factory. It only probes a manually added server for maintenance mode, and reads the start of an image that the settings
 // name.
 func (o *Operations) DryRunInstall(ctx context.Context, ref string, options Options) (Preview, error) {
-	if err := options.Check(); err != nil {
-		return Preview{}, err
-	}
 	s, err := o.Store.Server(ctx, ref)
 	if err != nil {
 		return Preview{}, err
 	}
+	return o.DryRunInstallOn(ctx, s, options)
+}
 
-	p := Preview{
+// DryRunInstallOn is like DryRunInstall for a server whose install disk may differ from the stored one.
+func (o *Operations) DryRunInstallOn(ctx context.Context, s fleet.Server, options Options) (p Preview, err error) {
+	if err := options.Check(); err != nil {
+		return Preview{}, err
+	}
+
+	p = Preview{
 		Server: s.Name, FactsAt: s.Facts.At, Delivery: cmp.Or(options.Delivery, fleet.Pull), Boot: cmp.Or(options.Boot, fleet.BootImage),
 	}
 	if p.Boot == fleet.BootAuto {
