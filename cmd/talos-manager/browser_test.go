@@ -2,89 +2,53 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
 
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/simulator/world"
+	"github.com/talos-manager/talos-manager/internal/simulator/rescuehost"
 	"github.com/talos-manager/talos-manager/internal/web/webtest"
 )
 
-// The test goes by clicks alone from an empty manager and its guide to five Ready nodes on a simulated Hetzner. It accepts what
-// the pages propose and uses no outside knowledge. The dedicated servers have two disks, with none chosen, and the install of
-// the first control plane, whose address is the endpoint, stops. A second browser watches, and the first is reloaded halfway.
+// The test goes by clicks alone from an empty manager to five Ready nodes on a simulated Hetzner. Each server has two disks, and
+// both hold data on one of them. A second browser watches the installs.
 func TestAClusterIsMadeByClicks(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 3, 2)
-	first := l.machines[0]
-	first.SetFaults(func(f *world.Faults) { f.WrongHostKey = true }) // another machine answers at its address
+	l := newLab(t, 5, 0)
+	full := l.machines[4]
+	for _, disk := range full.Disks {
+		if err := rescuehost.WriteRAIDMember(disk, 0, 100<<30, "rescue:0", 1, 2); err != nil {
+			t.Fatal(err)
+		}
+	}
+	seeded := full.Disks[1].BytesWritten()
 	p := newSimulatedManager(t, l)
 	p.start()
-	b := openLoggedInTab(t, p)
-	b.WaitForText("From nothing to the first cluster")
-	takeScreenshots(b, "guide")
-	b.Type("#guide-account-name", "robot")
-	b.Type("#guide-account-user", l.login.User)
-	b.Type("#guide-account-password", l.login.Password)
-	b.ClickText("Try and add")
-	b.WaitForText("3 servers known")
-
-	b.ClickText("Settings")
-	b.ClickText("Accounts")
-	b.ClickText("Add an account")
-	b.Type("#account-name", "cloud")
-	b.Click("input[name=provider][value=hetzner_cloud]")
-	b.Type("#account-token", l.token)
-	b.ClickText("Try and add")
-	b.WaitUntil("two accounts", "document.querySelectorAll('.card.account').length === 2")
-	b.ClickText("Overview")
-	b.WaitForText("5 servers known")
-	b.Type("#guide-cluster-name", clusterName)
-	b.ClickText("Create the cluster")
-	b.ClickText("Assign them to " + clusterName)
-	b.ClickText("Install Talos…")
-	b.WaitForText("Install Talos on 5 servers")
-	b.ClickText("Go on to the disks")
-	b.WaitForText("What may be overwritten")
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
-	takeScreenshots(b, "disks")
-	b.ClickText("Go on to boot and config")
-	b.ClickText("Show the plan")
-	b.WaitForText("5 servers done in")
-	takeScreenshots(b, "plan")
-	b.Click("form[action='/install/start'] button.danger")
+	b := openLoggedInTab(t, p)
+	makeFirstCluster(t, b, l)
+
 	onlooker := openLoggedInTab(t, p)
 	onlooker.Navigate(b.Path())
-	onlooker.WaitForText("control-plane-1", "worker-2")
-	b.WaitForText("2 servers ask on which disk to install", "SSH answers with a host key that was not expected")
-	b.Reload()
+	b.WaitForText("Write the image")
 	takeScreenshots(b, "installs")
-	b.ClickText("Install each on its smallest disk")
-	b.WaitForText("Answered: 2 servers")
-	first.SetFaults(func(f *world.Faults) { f.WrongHostKey = false })
-	b.ClickText("Retry")
-	b.WaitForText("Tried again at", "On which disk is Talos to be installed?")
-	b.ClickText("Install on " + first.Disks[0].Name)
 	l.waitForAllReady(ctx, t, p.client)
 	for _, each := range []*webtest.Tab{b, onlooker} { // neither was reloaded
-		each.WaitForText("5 done")
+		each.WaitForText("5 of 5 done", clusterName+" is healthy", "Download kubeconfig", "Before the first bad night")
 	}
-	b.ClickText("Clusters")
-	b.ClickText(clusterName)
-	b.WaitForText("3 of 3 ready", "2 of 2 ready")
+	takeScreenshots(b, "installed")
+	b.ClickText("Open " + clusterName)
+	b.WaitForText("Healthy", "5 nodes", "control-plane-2")
 	takeScreenshots(b, "cluster")
-	b.ClickText("Nodes")
-	b.ClickText("Ask the nodes now")
-	b.WaitForText("5 of 5 nodes answered", "3 members", "control-plane-2")
-	takeScreenshots(b, "nodes")
 	b.ClickText("Operations")
 	b.Click("tbody a[href^='/operations/']")
-	b.WaitForText("Done", "Timeline")
+	b.WaitForText("Done")
 	takeScreenshots(b, "operation")
 	b.ClickText("Overview")
-	b.WaitUntil("the guide is gone", "!document.body.innerText.includes('From nothing to the first cluster')")
+	b.WaitUntil("the guide is gone", "!document.body.innerText.includes('Your first cluster')")
 	takeScreenshots(b, "overview")
 	b.ClickText("Servers")
 	takeScreenshots(b, "servers")
@@ -92,8 +56,45 @@ func TestAClusterIsMadeByClicks(t *testing.T) {
 	takeScreenshots(b, "server")
 	l.changeSettingsByClicks(t, b, p.client)
 	l.rebootByClicks(t, b, p.client)
-	l.assertImageWrittenOnce()
 	l.assertSingleEtcdCluster(ctx, p.client)
+
+	if n := full.Disks[1].BytesWritten() - seeded; n > 0 {
+		t.Errorf("%d bytes were written to the disk with data that was not ticked", n)
+	}
+	l.machines = l.machines[:4] // the others, whose disks were blank
+	l.assertImageWrittenOnce()
+}
+
+// makeFirstCluster goes from the guide to the start of the installs, and counts the clicks.
+func makeFirstCluster(t *testing.T, b *webtest.Tab, l *lab) {
+	t.Helper()
+	typeInto := func(css, text string) { // typing is not counted
+		webtest.Eval[bool](b, fmt.Sprintf("(document.querySelector(%q).focus(), true)", css))
+		b.SendKeys(text)
+	}
+	b.WaitForText("Your first cluster")
+	takeScreenshots(b, "guide")
+	before := b.Clicks()
+	typeInto("#guide-user", l.login.User)
+	typeInto("#guide-password", l.login.Password)
+	b.ClickText("List my servers")
+	for range l.machines {
+		b.Click("input[name=server]:not(:checked)")
+	}
+	takeScreenshots(b, "wizard")
+	b.ClickText("Restart 5 servers and read their disks")
+
+	b.WaitForText("5 servers done in", "Choose a disk")
+	b.Click(".disk-pick.deletes input")
+	b.WaitForText("All of this is deleted", l.machines[4].Disks[0].Serial)
+	takeScreenshots(b, "disks")
+	typeInto("#wizard-start-confirm", clusterName)
+	takeScreenshots(b, "plan")
+	b.ClickText("Install Talos on 5 servers")
+	b.WaitForText("of 5 done")
+	if clicks := b.Clicks() - before; clicks > 9 {
+		t.Errorf("the first cluster took %d clicks, want at most 9", clicks)
+	}
 }
 
 // takeScreenshots saves the page in light, dark and phone variants if SCREENSHOTS names a directory, as in make screenshots.

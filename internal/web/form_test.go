@@ -26,7 +26,7 @@ func TestTheFirstClusterIsMadeByFormsAlone(t *testing.T) {
 	p.assertText(t, "Added robot: it lists 1 server")
 	p = l.submit(t, p, "/accounts", url.Values{"name": {"cloud"}, "provider": {"hetzner_cloud"}, "token": {cloudToken}}, http.StatusOK)
 	p.assertText(t, "Added cloud: it lists 1 server")
-	l.get(t, "/", http.StatusOK).assertText(t, "2 servers known", "Create a cluster")
+	l.get(t, "/", http.StatusOK).assertText(t, "knows 2 servers", "Choose its servers")
 
 	p = l.get(t, "/clusters", http.StatusOK)
 	if endpoint := defaultFormValues(p.form(t, "/clusters")).Get("endpoint"); !strings.HasPrefix(endpoint, "https://") {
@@ -48,9 +48,7 @@ func TestTheFirstClusterIsMadeByFormsAlone(t *testing.T) {
 		}
 	}
 	p = l.get(t, "/install/plan?server="+l.serverNamed(t, "control-plane-1").ID+"&server="+l.serverNamed(t, "worker-1").ID, http.StatusOK)
-	p.assertText(t, "Install Talos on 2 servers", "What is lost", "Control plane · prod", "An install asks before it overwrites data")
-	l.submit(t, p, "/install/start", nil, http.StatusOK).assertText(t, "Installing Talos on 2 servers", "Queued", "Etcd of prod")
-	l.get(t, "/", http.StatusOK).assertText(t, "3 operations running")
+	p.assertText(t, "Install Talos on 2 servers of prod", "Restart worker-1 and read its disks")
 }
 
 func TestARefusedFormKeepsWhatWasTyped(t *testing.T) {

@@ -31,24 +31,26 @@ const trackStreamsJS = `(() => {
   return true;
 })()`
 
-// A selected disk and a typed rule survive a live update of their part.
+// A ticked disk stays ticked in a live update of its part, unless its contents change.
 func TestAChosenDiskStaysWhenItsServerIsReadAgain(t *testing.T) {
 	t.Parallel()
 	l, plane, worker := newWizardLab(t)
 	l.assignToNewCluster(t, plane, worker)
-	other := worker.Facts.Disks[1].ID()
-	b := l.openTab(t, webtest.Options{}, withServerQuery("/install/disks", plane, worker))
-	b.Click(fmt.Sprintf(`[name="disk-%s"][value="%s"]`, worker.ID, other))
-	b.Type(fmt.Sprintf(`[name="rule-%s"]`, plane.ID), "rule:largest")
+	b := l.openTab(t, webtest.Options{}, withServerQuery("/install/plan", plane, worker))
+	const deletes = `document.querySelector(".deletes :checked") !== null && document.querySelector(".gone").checkVisibility()`
+	b.WaitUntil("nothing is deleted", `!document.querySelector(".gone").checkVisibility()`)
+	b.Click("#disk-" + worker.ID + " .deletes input")
 
-	for _, v := range []fleet.Server{worker, plane} {
-		facts := v.Facts
-		facts.Disks = append([]fleet.Disk{{Name: "sdz", WWID: "naa.1", Model: "new in " + v.Name, SizeBytes: 1e12}}, facts.Disks...)
-		must(t, l.store.SetFacts(t.Context(), v.ID, facts))
-		b.WaitForText("new in " + v.Name)
-	}
-	b.WaitUntil("the disk is the chosen one", fmt.Sprintf(`document.querySelector('[name="disk-%s"]:checked').value === %q`, worker.ID, other))
-	b.WaitUntil("the rule is there", fmt.Sprintf(`document.querySelector('[name="rule-%s"]').value === "rule:largest"`, plane.ID))
+	facts := worker.Facts
+	facts.Disks = append([]fleet.Disk{{Name: "sdz", WWID: "naa.1", Model: "a new disk", SizeBytes: 8e12}}, facts.Disks...)
+	must(t, l.store.SetFacts(t.Context(), worker.ID, facts))
+	b.WaitForText("a new disk")
+	b.WaitUntil("the disk is still ticked", deletes)
+
+	facts.Disks[1].Partitions[1].Label = "invoices"
+	must(t, l.store.SetFacts(t.Context(), worker.ID, facts))
+	b.WaitForText("invoices")
+	b.WaitUntil("the disk is not ticked any more", `document.querySelector(".deletes :checked") === null`)
 }
 
 // A focused link gets its new target, and keeps the focus when other links appear.

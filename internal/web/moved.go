@@ -10,6 +10,10 @@ import (
 
 // movedPages maps the addresses of earlier releases to the pages that have their content now. Bookmarks and old alerts use them.
 var movedPages = map[string]string{
+	"/install/chosen": "/install",
+	"/install/disks":  "/install/plan",
+	"/install/boot":   "/install/plan",
+
 	"/clusters/{ref}/health":    "/clusters/{ref}",
 	"/clusters/{ref}/nodes":     "/clusters/{ref}",
 	"/clusters/{ref}/rollouts":  "/clusters/{ref}/settings",

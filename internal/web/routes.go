@@ -82,7 +82,7 @@ func (s *site) pages() map[string]page.Loader {
 		"/failed":    s.LoadFailurePage,
 
 		"/servers":                s.servers.LoadServersPage,
-		"/servers/add":            s.installs.AddServerPage,
+		"/servers/add":            s.installs.LoadAddServerPage,
 		"/servers/{ref}":          s.servers.LoadServerPage,
 		"/servers/{ref}/config":   s.servers.LoadMachineConfigPage,
 		"/servers/{ref}/disks":    s.servers.LoadDisksPage,
@@ -93,11 +93,9 @@ func (s *site) pages() map[string]page.Loader {
 		"/logs":                   s.servers.LoadNodeLogsPage,
 		"/mirror":                 s.servers.LoadMirrorPage,
 
-		"/install":         s.installs.WizardCluster,
-		"/install/disks":   s.installs.WizardDisks,
-		"/install/boot":    s.installs.WizardBoot,
-		"/install/plan":    s.installs.WizardPlan,
-		"/installs":        s.installs.Installs,
+		"/install":         s.installs.LoadServersPage,
+		"/install/plan":    s.installs.LoadPlanPage,
+		"/installs":        s.installs.LoadInstallsPage,
 		"/operations":      s.ops.List,
 		"/operations/{id}": s.ops.Operation,
 
@@ -175,9 +173,7 @@ func (s *site) generalActions() map[string]page.Handler {
 		"GET /running":     s.ops.RunningList,
 		"POST /logout":     s.logout,
 
-		"POST /guide/account": s.home.GuideAccount,
-		"POST /guide/cluster": s.home.GuideCluster,
-		"POST /guide/assign":  s.home.GuideAssign,
+		"POST /guide/account": s.home.AddFirstAccounts,
 
 		"POST /accounts":              s.settings.AddAccount,
 		"POST /accounts/{ref}/check":  s.settings.CheckAccount,
@@ -199,7 +195,7 @@ func (s *site) generalActions() map[string]page.Handler {
 func (s *site) serverListActions() map[string]page.Handler {
 	return map[string]page.Handler{
 		"POST /servers/add":       s.installs.AddServer,
-		"POST /servers/add/probe": s.installs.ProbeAdded,
+		"POST /servers/add/probe": s.installs.ProbeAddedServer,
 		"POST /servers/sync":      s.servers.SyncServers,
 		"POST /servers/columns":   s.servers.ChooseColumns,
 		"POST /servers/retry":     s.servers.RetryServers,
@@ -239,11 +235,9 @@ func (s *site) serverActions() map[string]page.Handler {
 // installActions returns the handlers for the wizard and for running or stopped operations.
 func (s *site) installActions() map[string]page.Handler {
 	return map[string]page.Handler{
-		"GET /install/chosen":   s.installs.WizardChosen,
-		"POST /install/roles":   s.installs.WizardAssign,
-		"POST /install/cluster": s.installs.WizardNewCluster,
-		"POST /install/disks":   s.installs.WizardChooseDisks,
-		"POST /install/start":   s.installs.WizardStart,
+		"POST /install/prepare": s.installs.PrepareServers,
+		"POST /install/read":    s.installs.ReadDisks,
+		"POST /install/start":   s.installs.StartInstalls,
 
 		"POST /operations/retry":          s.ops.RetryAlike,
 		"POST /operations/answer":         s.ops.AnswerAlike,

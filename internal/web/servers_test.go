@@ -141,30 +141,6 @@ func TestTheTableSaysWhatIsInTheRescueSystem(t *testing.T) {
 	l.get(t, "/servers?search=box-0", http.StatusOK).assertNoText(t, "Rescue system,")
 }
 
-func TestTheGuideLeadsToTheFirstInstall(t *testing.T) {
-	t.Parallel()
-	l := newLab(t)
-	l.sim.AddDedicated(robotUser, "control-plane-1")
-	p := l.submit(t, l.get(t, "/", http.StatusOK), "/guide/account", url.Values{"name": {"robot"}, "user": {robotUser}, "password": {"wrong-password"}}, http.StatusUnauthorized)
-	if strings.Contains(p.source, "wrong-password") || defaultFormValues(p.form(t, "/guide/account")).Get("name") != "robot" {
-		t.Error("the password is shown again, or the name is not")
-	}
-	p = l.submit(t, p, "/guide/account", url.Values{"password": {robotPassword}, "provider": {"hetzner_robot"}}, http.StatusOK)
-	p.assertText(t, "Added robot: it lists 1 server", "Create a cluster")
-	p = l.submit(t, p, "/guide/cluster", oneValue("name", "prod"), http.StatusOK)
-	p.assertText(t, "Created prod", "Assign them to prod")
-	id := l.serverNamed(t, "control-plane-1").ID
-	l.submit(t, p, "/guide/assign", oneValue("role-"+id, ""), http.StatusUnprocessableEntity).assertText(t, "No server was given a role")
-	p = l.submit(t, p, "/guide/assign", nil, http.StatusOK)
-	p.assertText(t, "1 server assigned", "Install Talos…")
-	if a := l.serverNamed(t, "control-plane-1").Assignment; a.Role != fleet.ControlPlane {
-		t.Errorf("assignment %+v", a)
-	}
-	if !strings.Contains(p.source, "/install?server="+id) {
-		t.Error("no link leads to the wizard with the server")
-	}
-}
-
 func TestTheTableInABrowser(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)

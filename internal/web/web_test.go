@@ -47,7 +47,7 @@ func TestEveryPageIsSoundWithoutRecords(t *testing.T) {
 	l := newLab(t)
 	crawl(t, l)
 	for path, words := range map[string][]string{
-		"/":           {"From nothing to the first cluster", "Add an account", "ssh-ed25519", "Nothing running"},
+		"/":           {"Your first cluster", "List my servers", "ssh-ed25519", "Nothing running"},
 		"/servers":    {"No servers yet", "Add an account"},
 		"/clusters":   {"No clusters yet", "Create a cluster"},
 		"/accounts":   {"No accounts yet", "Try and add", "SHA256:"},

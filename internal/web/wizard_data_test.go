@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -14,9 +15,7 @@ func (l *lab) seedWizardPages(t testing.TB) []string {
 	ctx := t.Context()
 	rack, err := l.store.CreateAccount(ctx, fleet.Account{Name: "rack", Provider: fleet.Manual})
 	must(t, err)
-	_, err = l.browser.PostForm(l.server.URL+"/install/cluster", url.Values{"name": {"stage"}, "endpoint": {"https://stage.example.com:6443"}, "privateNetwork": {"10.1.0.0/24"}})
-	must(t, err)
-	c, err := l.store.Cluster(ctx, "stage")
+	c, err := l.app.Manager.CreateCluster(ctx, "admin", client.NewCluster{Name: "stage", Endpoint: "https://stage.example.com:6443", PrivateNetwork: "10.1.0.0/24"})
 	must(t, err)
 	q := url.Values{}
 	for i, name := range []string{"rack-control-plane-1", "rack-2-with-a-name-that-is-as-long-as-names-of-servers-ever-get", "rack-3"} {
@@ -38,11 +37,7 @@ func (l *lab) seedWizardPages(t testing.TB) []string {
 		q.Add("server", s.ID)
 	}
 
+	read := url.Values{"server": q["server"][:2], "policy": {"wipe-all"}, "dry": {q.Get("server")}}
 	q.Add("server", "server-2")
-	all := []string{"/install", "/installs", "/servers/add", "/servers/add?server=" + q.Get("server")}
-	for _, path := range []string{"/install", "/install/disks", "/install/boot", "/install/plan"} {
-		all = append(all, path+"?"+q.Encode())
-	}
-	q.Set("policy", "wipe-all")
-	return append(all, "/install/disks?"+q.Encode(), "/install/plan?"+q.Encode())
+	return []string{"/install", "/installs", "/servers/add", "/servers/add?server=" + q.Get("server"), "/install?" + q.Encode(), "/install/plan?" + q.Encode(), "/install/plan?" + read.Encode()}
 }

@@ -121,15 +121,9 @@ func (s *Site) loadOverview(r *http.Request) (d overview, err error) {
 	}
 
 	if !slices.ContainsFunc(d.All, func(c clusterSummary) bool { return c.hasRun }) {
-		briefs, err := s.Store.ServerBriefs(ctx)
-		if err != nil {
-			return d, err
-		}
-		d.Guide, err = s.guideOf(r, briefs, clusters, accounts)
-		return d, err
+		d.Guide, err = s.loadGuide(ctx, accounts)
 	}
-	d.Guide.Ready = 1
-	return d, nil
+	return d, err
 }
 
 // loadRunningWork omits the children of roll-outs, which the row of their parent covers.

@@ -1,4 +1,8 @@
-// Package installs is the install wizard, servers that are added by hand, and the view of many installs.
+// Package installs serves the install wizard, the page that follows installs, and the page that adds a server by hand.
+//
+// The wizard has two pages, and keeps its state in their addresses:
+//
+//	/install ──▶ assign, read the disks ──▶ /install/plan ──▶ start the installs ──▶ /installs
 package installs
 
 import (
@@ -6,13 +10,13 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
-// Site has the loaders and actions of these pages; the list of all routes names them.
+// Site has the loaders and handlers of these pages.
 type Site struct {
 	*records.Site
 	ops *progress.Site
 }
 
-// New makes them on top of what all areas share.
+// New returns a Site that uses the views shared by all areas.
 func New(r *records.Site, ops *progress.Site) *Site {
 	return &Site{Site: r, ops: ops}
 }

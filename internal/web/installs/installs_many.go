@@ -15,8 +15,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/progress"
 )
 
-// installsOfMany is the page of installs when they are many.
-func (s *Site) installsOfMany(r *http.Request, d installsData, all []fleet.Operation) (page.View, error) {
+// loadManyInstalls loads the page for more installs than fit as cards.
+func (s *Site) loadManyInstalls(r *http.Request, d installsData, all []fleet.Operation) (page.View, error) {
 	ctx := r.Context()
 	m := manyInstallsData{installsData: d}
 	rows, err := s.ops.OperationRows(ctx, all, page.Names{})
@@ -28,7 +28,7 @@ func (s *Site) installsOfMany(r *http.Request, d installsData, all []fleet.Opera
 		m.Cards = append(m.Cards, installCard{Op: op, Row: rows[i]})
 	}
 	slices.SortStableFunc(m.Cards, func(a, b installCard) int { return fleet.CompareNames(a.Row.Server, b.Row.Server) })
-	m.At = squaresOfInstalls(m.Cards)
+	m.Squares = groupSquares(m.Cards)
 	newest := slices.Clone(all)
 	slices.Reverse(newest)
 	stops, err := s.Operations.GroupStopped(ctx, newest)
@@ -36,35 +36,30 @@ func (s *Site) installsOfMany(r *http.Request, d installsData, all []fleet.Opera
 		return page.View{}, err
 	}
 
-	m.More = max(0, len(stops)-stopsShown)
-	if m.Stops, err = s.ops.LoadStops(ctx, stops[:len(stops)-m.More], progress.InstallsURL(d.Chosen...)); err != nil {
+	m.HiddenStops = max(0, len(stops)-maxStopBoxes)
+	if m.Stops, err = s.ops.LoadStops(ctx, stops[:len(stops)-m.HiddenStops], progress.InstallsURL(d.Chosen...)); err != nil {
 		return page.View{}, err
 	}
-	if err := s.bootstraps(ctx, &m.installsData); err != nil {
+	if err := s.loadBootstraps(ctx, &m.installsData); err != nil {
 		return page.View{}, err
 	}
 
-	parts := []page.Part{
-		{ID: "installs-head", Key: page.HashKey([]any{m.Course, m.Bootstraps}), Component: installsHead(m.installsData)},
-		{ID: "installs-alike", Key: page.HashKey(m.Stops), Component: progress.StopsCard("installs-alike", m.Stops)},
-		{ID: "installs", Key: page.HashKey([]any{m.At, m.More}), Component: installSquares(m)},
-	}
-	v := installsView(m.installsData, parts)
-	v.Body = func([]fleet.LogLine) templ.Component { return installsOfManyPage(m) }
+	squares := page.Part{ID: "installs", Key: page.HashKey([]any{m.Squares, m.HiddenStops}), Component: installSquares(m)}
+	v := installsView(m.installsData, []page.Part{squares})
+	v.Body = func([]fleet.LogLine) templ.Component { return manyInstallsPage(m) }
 	return v, nil
 }
 
-// manyData are many installs: how far they are together, what stopped, and a square for each.
+// manyInstallsData shows each install as a square.
 type manyInstallsData struct {
 	installsData
 
-	Stops []progress.StopData
-	More  int // that stopped otherwise, and have no box
-	At    []page.SquareGroup
+	HiddenStops int // groups of stopped installs that have no box
+	Squares     []page.SquareGroup
 }
 
-// squaresOfInstalls are where installs stand: those that need a person, each phase, those that wait, those that are done.
-func squaresOfInstalls(cards []installCard) []page.SquareGroup {
+// groupSquares groups installs by state: stopped, in each phase, queued and done.
+func groupSquares(cards []installCard) []page.SquareGroup {
 	phases := install.Phases()
 	titles := []string{"Need you"}
 	for _, phase := range phases {
@@ -95,5 +90,5 @@ func squaresOfInstalls(cards []installCard) []page.SquareGroup {
 	return slices.DeleteFunc(groups, func(g page.SquareGroup) bool { return len(g.Squares) == 0 })
 }
 
-// stopsShown is how many boxes a page of many installs has for what stopped.
-const stopsShown = 12
+// maxStopBoxes limits the boxes for stopped installs.
+const maxStopBoxes = 12

@@ -17,11 +17,11 @@ import (
 // addServerData is the page that adds a server by hand.
 type addServerData struct {
 	Key    records.SSHKey
-	Server fleet.Server // that was added, to look at; zero: none yet
+	Server fleet.Server // zero until one is added
 }
 
-// AddServerPage adds a server by hand, or looks at what answers at one.
-func (s *Site) AddServerPage(r *http.Request) (page.View, error) {
+// LoadAddServerPage loads the form that adds a server by hand, or the state of a server that was just added.
+func (s *Site) LoadAddServerPage(r *http.Request) (page.View, error) {
 	d := addServerData{Key: records.PublicSSHKey(s.RescueKey)}
 	address := "/servers/add"
 	if ref := r.FormValue("server"); ref != "" {
@@ -45,35 +45,35 @@ func (s *Site) AddServerPage(r *http.Request) (page.View, error) {
 	}, nil
 }
 
-// AddServer notes a server of any make, and looks at what answers there.
+// AddServer stores a server by its address, and probes it.
 func (s *Site) AddServer(w http.ResponseWriter, r *http.Request) error {
 	n, err := field.ReadForm[client.NewServer](r.PostForm)
 	if err != nil {
-		return s.RejectForm(w, r, s.AddServerPage, err)
+		return s.RejectForm(w, r, s.LoadAddServerPage, err)
 	}
 	v, err := s.Manager.AddServer(r.Context(), access.Actor(r.Context()), n)
 	if err != nil {
-		return s.RejectForm(w, r, s.AddServerPage, err)
+		return s.RejectForm(w, r, s.LoadAddServerPage, err)
 	}
-	return s.probed(w, r, v, "Added "+v.Name+". ")
+	return s.probeAndRedirect(w, r, v, "Added "+v.Name+". ")
 }
 
-// ProbeAdded looks once more at what answers at a server that was added by hand.
-func (s *Site) ProbeAdded(w http.ResponseWriter, r *http.Request) error {
+// ProbeAddedServer probes a manually added server again.
+func (s *Site) ProbeAddedServer(w http.ResponseWriter, r *http.Request) error {
 	v, err := s.Store.Server(r.Context(), r.PostFormValue("server"))
 	if err != nil {
 		return err
 	}
-	return s.probed(w, r, v, "")
+	return s.probeAndRedirect(w, r, v, "")
 }
 
-// probed looks at a server: one that can be installed on leads to its page, any other to what is to be done first.
-func (s *Site) probed(w http.ResponseWriter, r *http.Request, v fleet.Server, said string) error {
+// probeAndRedirect probes v. It redirects to the server if Talos can be installed on it, and to the instructions otherwise.
+func (s *Site) probeAndRedirect(w http.ResponseWriter, r *http.Request, v fleet.Server, prefix string) error {
 	found, err := s.Operations.Probe(r.Context(), access.Actor(r.Context()), v.ID)
 	if err != nil {
-		return s.RejectForm(w, r, s.AddServerPage, err)
+		return s.RejectForm(w, r, s.LoadAddServerPage, err)
 	}
-	text := said + page.Capitalize(page.PatternRedactor.String(found.Text))
+	text := prefix + page.Capitalize(page.PatternRedactor.String(found.Text))
 	if found.Found == install.FoundRescue || found.Found == install.FoundMaintenance {
 		return s.RedirectDone(w, r, "/servers/"+v.ID, text+": "+page.FormatCount(len(found.Facts.Disks), "disk")+" known now")
 	}

@@ -1,0 +1,21 @@
+// Makes the wizard's first button say how many servers it restarts. Without this script its label has no number.
+(() => {
+  "use strict";
+
+  const form = document.getElementById("wizard-servers");
+  const button = document.getElementById("wizard-prepare");
+  if (!form) return;
+
+  function label() {
+    const all = form.elements.all;
+    if (all?.checked) return `Restart up to ${all.dataset.total} servers and read their disks`;
+    const n = form.querySelectorAll("[data-restarts]:checked:enabled").length;
+    if (n > 0) return n === 1 ? "Restart 1 server and read its disks" : `Restart ${n} servers and read their disks`;
+    const noneTicked = !form.querySelector("[name=server]:checked");
+    return noneTicked && form.querySelector("[data-restarts]") ? "Restart the servers and read their disks" : "Go on to the disks";
+  }
+
+  const update = () => (button.textContent = label());
+  for (const name of ["change", "htmx:afterSettle"]) document.addEventListener(name, update);
+  addEventListener("pageshow", update); // the browser may restore ticks
+})();
