@@ -265,7 +265,7 @@ func TestAccountsAreCheckedAndSynced(t *testing.T) {
 	p = l.get(t, "/accounts", http.StatusOK)
 	p.assertText(t, "Problem")
 	l.submit(t, p, "/accounts/"+cloud.ID+"/check", nil, http.StatusUnauthorized).assertText(t, "cloud")
-	l.get(t, "/", http.StatusOK).assertText(t, "Account cloud", "Check the credentials")
+	l.get(t, "/", http.StatusOK).assertText(t, "Hetzner has refused the login of account cloud", "Enter a new login")
 }
 
 func TestOtherSitesCannotSendForms(t *testing.T) {
