@@ -27,6 +27,7 @@ type Node struct {
 	Role      fleet.Role
 	State     fleet.State
 	Condition Condition
+	Others    int // how many more servers are exactly like it
 }
 
 // Cluster is the condition of a cluster, with its node counts.
@@ -48,9 +49,9 @@ func OfCluster(c fleet.Cluster, nodes []Node, latestOps ...fleet.Operation) Clus
 		if n.Role == fleet.ControlPlane {
 			total, ready = &out.ControlPlanes, &out.ReadyControlPlanes
 		}
-		*total++
+		*total += 1 + n.Others
 		if n.State == fleet.Ready {
-			*ready++
+			*ready += 1 + n.Others
 		}
 	}
 	groups := groupNodes(nodes, latestOps)
@@ -213,6 +214,11 @@ type nodeGroup struct {
 	since  time.Time
 }
 
+func (g *nodeGroup) addNode(n Node) {
+	g.add(n.Name, n.Condition)
+	g.count += n.Others
+}
+
 func (g *nodeGroup) add(name string, cond Condition) {
 	g.count++
 	g.names = append(g.names, name)
@@ -240,7 +246,7 @@ func (g *nodeGroup) condition(level Level, code Code, word string) Condition {
 }
 
 func (g *nodeGroup) subject() string {
-	if g.count > maxNamesShown {
+	if g.count > min(maxNamesShown, len(g.names)) {
 		return fmt.Sprintf("%d servers", g.count)
 	}
 	slices.SortFunc(g.names, fleet.CompareNames)
@@ -251,16 +257,16 @@ func groupNodes(nodes []Node, latestOps []fleet.Operation) (groups nodeGroups) {
 	for _, n := range nodes {
 		switch n.Condition.Code {
 		case NotReady, Missing:
-			groups.down.add(n.Name, n.Condition)
+			groups.down.addNode(n)
 		case Stopped:
-			groups.stopped.add(n.Name, n.Condition)
+			groups.stopped.addNode(n)
 		case Asks:
-			groups.asking.add(n.Name, n.Condition)
+			groups.asking.addNode(n)
 		case Busy, Joining:
-			groups.busy.add(n.Name, n.Condition)
+			groups.busy.addNode(n)
 			groups.growing = groups.growing || n.State != fleet.Ready && n.State != fleet.Unhealthy
 		case Unadopted:
-			groups.unadopted.add(n.Name, n.Condition)
+			groups.unadopted.addNode(n)
 		case Ready:
 			groups.lastReady = laterTime(groups.lastReady, n.Condition.Since)
 		}

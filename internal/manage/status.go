@@ -81,17 +81,30 @@ func (s FleetStatus) IsCordoned(serverID string) bool {
 func (s FleetStatus) ClusterCondition(c fleet.Cluster, nodes []fleet.Server) condition.Cluster {
 	all := make([]condition.Node, len(nodes))
 	for i, v := range nodes {
-		all[i] = condition.Node{Name: v.Hostname(), Role: v.Assignment.Role, State: v.State, Condition: s.ServerCondition(v)}
+		all[i] = s.conditionNode(v, 0)
 	}
-	return condition.OfCluster(c, all, s.clusters[c.ID]...).WithCauses(s.causes[c.ID], s.at)
+	return s.clusterCondition(c, all)
+}
+
+// GroupedClusterCondition is like ClusterCondition for nodes that the store has grouped.
+func (s FleetStatus) GroupedClusterCondition(c fleet.Cluster, groups []store.NodeGroup) condition.Cluster {
+	all := make([]condition.Node, len(groups))
+	for i, g := range groups {
+		all[i] = s.conditionNode(g.Sample, g.Count-1)
+	}
+	return s.clusterCondition(c, all)
+}
+
+func (s FleetStatus) conditionNode(v fleet.Server, others int) condition.Node {
+	return condition.Node{Name: v.Hostname(), Role: v.Assignment.Role, State: v.State, Condition: s.ServerCondition(v), Others: others}
+}
+
+func (s FleetStatus) clusterCondition(c fleet.Cluster, nodes []condition.Node) condition.Cluster {
+	return condition.OfCluster(c, nodes, s.clusters[c.ID]...).WithCauses(s.causes[c.ID], s.at)
 }
 
 // Faults returns a cluster's confirmed faults.
 func (s FleetStatus) Faults(clusterID string) []fleet.Fault { return s.faults[clusterID] }
-
-func (s FleetStatus) HasUrgentFault(clusterID string) bool {
-	return slices.ContainsFunc(s.faults[clusterID], func(f fleet.Fault) bool { return f.Urgent })
-}
 
 // HasActiveOperation reports whether an operation of one of the kinds is working on the whole cluster.
 func (s FleetStatus) HasActiveOperation(clusterID string, kinds ...string) bool {

@@ -50,7 +50,8 @@ func (s *Store) FailingAccounts(ctx context.Context) ([]fleet.Account, error) {
 	return all, s.wrapError("list failing accounts", err)
 }
 
-// ChangesOfCluster is like EventsOfCluster for a period. It omits what the manager only observed, and reads of secrets.
+// ChangesOfCluster lists the events of a cluster, its config and its current servers in a period, newest first. It omits what the
+// manager only observed, and reads of secrets.
 func (s *Store) ChangesOfCluster(ctx context.Context, clusterID string, from, to time.Time, limit int) ([]fleet.Event, error) {
 	all, err := selectAll(ctx, s.reader, eventColumns, `events
 		WHERE at >= $2 AND at <= $3 AND actor <> 'talos-manager'

@@ -90,11 +90,3 @@ func (s *Store) UpdateFaults(ctx context.Context, clusterID string, begun, chang
 		return err
 	})
 }
-
-// EventsOfCluster lists the events of a cluster, its config and its current servers, newest first.
-func (s *Store) EventsOfCluster(ctx context.Context, clusterID string, since time.Time, limit int) ([]fleet.Event, error) {
-	all, err := selectAll(ctx, s.reader, eventColumns, `events
-		WHERE at >= $2 AND (target_id = $1 OR target_id IN (SELECT id FROM servers WHERE cluster_id = $1) OR target_id IN (SELECT config_id FROM clusters WHERE id = $1))
-		ORDER BY at DESC, id DESC LIMIT $3`, clusterID, toMicros(since), limit)
-	return all, s.wrapError("list events of cluster "+clusterID, err)
-}

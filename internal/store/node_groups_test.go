@@ -34,12 +34,17 @@ func TestNodeGroupsCountEqualNodes(t *testing.T) {
 			4: {"a: 2 ready", "cordoned: 1 ready", "down: 1 unhealthy", "rebooting: 1 ready"},
 			5: {"a: 1 ready", "b: 1 ready", "cordoned: 1 ready", "down: 1 unhealthy", "rebooting: 1 ready"},
 		} {
-			var got []string
-			for _, g := range must(s.NodeGroups(ctx, smallCluster))(t) {
-				got = append(got, fmt.Sprintf("%s: %d %s", g.Sample.Name, g.Count, g.Sample.State))
-			}
-			if slices.Sort(got); !slices.Equal(got, want) {
-				t.Errorf("NodeGroups(%d) = %q, want %q", smallCluster, got, want)
+			for method, groups := range map[string][]store.NodeGroup{
+				"NodeGroups":        must(s.NodeGroups(ctx, smallCluster))(t),
+				"ClusterNodeGroups": must(s.ClusterNodeGroups(ctx, c.ID, smallCluster))(t),
+			} {
+				var got []string
+				for _, g := range groups {
+					got = append(got, fmt.Sprintf("%s: %d %s", g.Sample.Name, g.Count, g.Sample.State))
+				}
+				if slices.Sort(got); !slices.Equal(got, want) {
+					t.Errorf("%s(%d) = %q, want %q", method, smallCluster, got, want)
+				}
 			}
 		}
 	})

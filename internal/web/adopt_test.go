@@ -40,7 +40,7 @@ func TestARunningClusterIsTakenOverByItsPages(t *testing.T) {
 	l.get(t, "/install?server=home-1", http.StatusOK).assertText(t, "Left out: 1 server", "It runs as a node of its cluster already; take it over")
 	c, err := l.store.Cluster(t.Context(), "home")
 	must(t, err)
-	l.get(t, "/clusters/"+c.ID, http.StatusOK).assertText(t, "Take over its nodes")
+	l.get(t, "/clusters/"+c.ID, http.StatusOK).assertText(t, "Take over running nodes…")
 
 	at := "/clusters/" + c.ID + "/adopt"
 	b := l.openTab(t, webtest.Options{}, at)
@@ -70,7 +70,7 @@ func TestAClusterIsTakenOverByItsTalosconfigOnAPage(t *testing.T) {
 	must(t, l.sim.CreateExternalCluster(t.Context(), simulator.ExternalCluster{TalosVersion: "v1.13.9", ControlPlaneConfig: files.ControlPlane, Talosconfig: files.Talosconfig, ControlPlanes: []*world.Machine{m}}))
 
 	const at = "/clusters/adopt"
-	form := url.Values{"form": {"whole"}, "name": {"home"}, "nodes": {m.IPv4.String()}, "do": {"try"}}
+	form := url.Values{"form": {"adopt"}, "name": {"home"}, "nodes": {m.IPv4.String()}, "do": {"try"}}
 	l.upload(t, at, files.Talosconfig, form, http.StatusOK).assertText(t, "Not taken over yet", "home-1", "This would be taken over", "somaxconn")
 	if _, err := l.store.Cluster(t.Context(), "home"); fleet.KindOf(err) != fleet.NotFound {
 		t.Errorf("looking wrote it: %v", err)

@@ -26,7 +26,7 @@ func TestFewNodesGetALineEachWithTroubleFirst(t *testing.T) {
 	p := l.get(t, "/clusters/"+big.ID, http.StatusOK)
 	nodes := textOf(p.byID("cluster-nodes"))
 	rest := nodes
-	for _, words := range []string{"19 nodes", "node-3-", "Not Ready", "node-4-", "Not installed", "node-7-", "node-0-", "Control plane", "AX102, FSN1-DC8", "Reboot…", "node-5-", "node-10-"} {
+	for _, words := range []string{"19 nodes", "node-3-", "Not Ready", "node-4-", "Not installed", "node-7-", "node-0-", "Control plane", "AX102 · FSN1-DC8", "Reboot…", "node-5-", "node-10-"} {
 		var found bool
 		if _, rest, found = strings.Cut(rest, words); !found {
 			t.Fatalf("%q is missing or out of order: %s", words, nodes)
@@ -48,10 +48,11 @@ func TestHundredsOfNodesAreBarsBySite(t *testing.T) {
 		must(t, l.store.SetState(t.Context(), n.ID, fleet.Ready, fleet.Unhealthy))
 	}
 	p := l.get(t, "/clusters/prod", http.StatusOK)
-	p.assertText(t, "FSN1, 201 nodes", "391 Ready", "10 Not Ready", "And 2 more", "All 401 in the table of servers")
+	p.assertText(t, "FSN1, 201 nodes", "Degraded", "391 Ready", "10 Not Ready", "And 2 more", "All 401 in the table of servers")
 	if strings.Contains(p.source, nodes[400].ID) {
 		t.Error("a healthy node has a square or a line")
 	}
+	l.get(t, "/clusters", http.StatusOK).assertText(t, "3 of 3 ready", "388 of 398 ready")
 }
 
 func TestEveryTabHasTheStateAndFollowsIt(t *testing.T) {
@@ -168,12 +169,20 @@ func TestAClustersRecordIsChangedAfterAPreview(t *testing.T) {
 	saveVersions("v1.14.1", http.StatusOK).assertText(t, "Running nodes keep their versions", older+", v1.14.1 wanted")
 }
 
+func TestTheUpgradePageChecksThePatches(t *testing.T) {
+	t.Parallel()
+	l := newLab(t)
+	p := l.get(t, "/clusters/"+l.addBigCluster(t).ID+"/upgrade", http.StatusOK)
+	p.assertNoText(t, "Patch old")
+	waitForEvent(t, l.openStream(t, p), "patch", "Patch old of cluster big")
+}
+
 func TestSettingsListDraftsGatesAndTheVSwitch(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	at := "/clusters/" + l.addBigCluster(t).ID
 	p := l.get(t, at+"/settings", http.StatusOK)
-	p.assertText(t, "Drafts", "Cluster big", "Server big-4", "It has 15 of the cluster’s 19 servers", "Saturdays and Sundays 02:00–06:00 Europe/Berlin")
+	p.assertText(t, "Drafts", "Cluster big", "Assignment of node-4-", "It has 15 of the cluster’s 19 servers", "Saturdays and Sundays 02:00–06:00 Europe/Berlin")
 	p = l.submit(t, p, at+"/gates", oneValue("name", "etcd"), http.StatusOK)
 	l.submit(t, p, at+"/gates/etcd/remove", nil, http.StatusOK).assertText(t, "Roll-outs do not wait for etcd any more")
 }

@@ -28,7 +28,7 @@ func TestAWarningShowsWhereAPatchIsWrittenPlannedAndUsed(t *testing.T) {
 	l.submit(t, l.get(t, at+"/edit", http.StatusOK), at+"/plan", patch, http.StatusOK).assertText(t, "Warning for fabric-worker-1, fabric-worker-2", warning, way)
 
 	l.addPatch(t, f, fleet.Patch{Name: "label", Text: label}, patches.SaveOptions{})
-	for _, page := range []string{at, "/servers/" + f.servers[1].ID + "/config"} {
+	for _, page := range []string{at, "/servers/" + f.servers[1].ID + "/config", "/clusters/" + f.cluster.ID + "/upgrade?ask=now&talos=" + f.cluster.TalosVersion} {
 		l.get(t, page, http.StatusOK).assertText(t, "line 3", warning, way)
 	}
 }

@@ -43,7 +43,7 @@ type nodeGroup struct {
 // tells. A large cluster's nodes are only counted, unless a choice or the dry run concerns single nodes.
 func (s *Site) selectNodes(r *http.Request, c fleet.Cluster, selector string) (sel nodeSelection, err error) {
 	ctx, form := r.Context(), formValues(r)
-	if sel.tickable = selector == ""; sel.tickable && !form.Has(ticksMarker) && !isStream(r) && !page.WantsFreshQuery(r) {
+	if sel.tickable = selector == ""; sel.tickable && !form.Has(ticksMarker) && !page.IsStream(r) && !page.WantsFreshQuery(r) {
 		counts, err := s.Store.NodesByLocation(ctx, c.ID)
 		for _, g := range counts {
 			sel.add(nodeGroup{key: rowKey(&g.Sample, true), first: &g.Sample, count: g.Count, ticked: true, grouped: true})

@@ -16,7 +16,8 @@ import (
 // Site serves the pages of actions.
 type Site struct {
 	*records.Site
-	checks checkCache
+	checks checkCache[dryRuns]
+	lints  checkCache[records.PatchLint]
 }
 
 func New(r *records.Site) *Site { return &Site{Site: r} }

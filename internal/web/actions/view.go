@@ -14,6 +14,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/web/page"
+	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
 // actionData is the view model of an action's page.
@@ -22,6 +23,7 @@ type actionData struct {
 	Main, More []input
 	MoreOpen   bool // it holds a choice that differs from its default
 	Plan       plan
+	Lint       records.PatchLint
 	Loss       loss
 	Lost       string // what is lost although no name is typed, for "More"
 	Guards     []string
@@ -49,6 +51,10 @@ func (s *Site) verbLoader(v verb.Verb) page.Loader {
 		dryRun, refresh := s.checkRequest(r, req)
 		if d.Plan, err = s.loadPlan(r.Context(), req, dryRun); err != nil {
 			return page.View{}, err
+		}
+		var lintRefresh time.Duration
+		if d.Lint, lintRefresh = s.lintPatches(r, req); lintRefresh > 0 && lintRefresh < refresh {
+			refresh = lintRefresh
 		}
 		d.Form, d.Loss = describeForm(req, d), describeLoss(req, dryRun)
 		if !v.Wipes {
@@ -78,7 +84,7 @@ func (s *Site) checkRequest(r *http.Request, req request) (*operation.DryRunResu
 // newView returns the parts of a view that all action pages share.
 func newView(r *http.Request, d actionData, refresh time.Duration) page.View {
 	view := page.View{Body: func([]fleet.LogLine) templ.Component { return actionPage(d) }, RefreshInterval: refresh}
-	view = view.WithLiveParts(append(page.ActionParts(d.Form), page.NewPart("act-plan", d.Plan, planSection), page.NewPart("act-loss", d.Loss, lossSection))...)
+	view = view.WithLiveParts(append(page.ActionParts(d.Form), page.NewPart("act-plan", d.Plan, planSection), records.PatchLintPart(d.Lint), page.NewPart("act-loss", d.Loss, lossSection))...)
 	// After a changed choice the browser takes only the new stream from this response. A stream that has seen no part sends all.
 	if r.Header.Get("HX-Request") != "" {
 		view.Parts = nil

@@ -21,9 +21,9 @@ func (s *Site) LoadAdoptNodesPage(r *http.Request) (page.View, error) {
 		return page.View{}, err
 	}
 	d := adoptNodesData{ID: f.Cluster.ID, Name: f.Cluster.Name, Result: page.SentFormFrom(r.Context()).Adopted}
-	for _, n := range f.nodes {
-		if n.IsUnadopted() && len(d.Unadopted) < maxLines {
-			d.Unadopted = append(d.Unadopted, n)
+	for _, g := range f.nodes {
+		if g.Sample.IsUnadopted() && len(d.Unadopted) < maxLines {
+			d.Unadopted = append(d.Unadopted, g.Sample)
 		}
 	}
 

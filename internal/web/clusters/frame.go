@@ -25,14 +25,14 @@ type frame struct {
 
 	header header
 	causes []condition.Cause
-	nodes  []fleet.Server // incomplete records; see store.ClusterNodes
+	nodes  []store.NodeGroup // one for each server, unless there are more than maxSquares
 	status manage.FleetStatus
 }
 
 type header struct {
 	Row               records.ClusterRow
-	Sentence          string // follows the status and its duration
-	OperationID       string // the operation that is running on the whole cluster, or ""
+	Sentence          string           // follows the status and its duration
+	Cause             *condition.Cause // replaces Sentence, to show its time on the reader's clock; may be nil
 	Talos, Kubernetes records.Version
 	Actions           []page.Action
 	Bootstrapped      bool
@@ -55,7 +55,7 @@ func (s *Site) loadFrame(r *http.Request) (f frame, err error) {
 		s.Reconciler.RequestCheckup(f.Cluster.ID)
 	}
 
-	if f.nodes, err = s.Store.ClusterNodes(ctx, f.Cluster.ID); err != nil {
+	if f.nodes, err = s.Store.ClusterNodeGroups(ctx, f.Cluster.ID, maxSquares); err != nil {
 		return f, err
 	}
 	if f.status, err = s.LoadStanding(ctx); err != nil {
@@ -64,8 +64,8 @@ func (s *Site) loadFrame(r *http.Request) (f frame, err error) {
 	if f.causes, err = manage.LoadCauses(ctx, s.Store, f.Cluster.ID); err != nil {
 		return f, err
 	}
-	f.header, err = s.loadHeader(ctx, f)
-	return f, err
+	f.header = s.loadHeader(ctx, f)
+	return f, nil
 }
 
 // loadCluster reads the cluster that r names, without its secrets.
@@ -75,20 +75,18 @@ func (s *Site) loadCluster(r *http.Request) (fleet.Cluster, error) {
 	return c, err
 }
 
-func (s *Site) loadHeader(ctx context.Context, f frame) (header, error) {
+func (s *Site) loadHeader(ctx context.Context, f frame) header {
 	c, row := f.Cluster, records.NewClusterRow(f.Cluster, f.nodes, f.status)
 	h := header{
 		Row: row, Sentence: describeState(row), Actions: page.Actions(access.Actor(ctx), page.Subject{Cluster: &c}),
 		Bootstrapped: !c.BootstrappedAt.IsZero(),
 	}
+	if i := slices.IndexFunc(f.causes, func(cause condition.Cause) bool { return strings.HasPrefix(h.Sentence, cause.Fact) }); i >= 0 {
+		h.Cause = &f.causes[i]
+	}
 	h.Talos, h.Kubernetes = s.ClusterVersions(ctx, c)
 	h.Talos.Running, h.Kubernetes.Running = describeTalos(row, f.nodes), row.KubernetesVersions()
-
-	active, err := s.Store.Operations(ctx, store.OperationFilter{ClusterID: c.ID, Active: true, WholeCluster: true, TopLevel: true, Limit: 1})
-	if len(active) > 0 {
-		h.OperationID = active[0].ID
-	}
-	return h, err
+	return h
 }
 
 // describeState returns the reason for a cluster's status. For a healthy cluster, it says how much can fail.
@@ -101,7 +99,7 @@ func describeState(row records.ClusterRow) string {
 		return detail
 	}
 
-	ready, all := row.ReadyControlPlanes+row.ReadyWorkers, row.ControlPlanes+row.Workers
+	ready, all := row.ReadyControlPlanes+row.ReadyWorkers, row.Size()
 	text := fmt.Sprintf("%d of %d nodes %s ready", ready, all, page.Plural(ready, "is", "are"))
 	if ready == all {
 		text = page.Plural(all, "Its node is ready", fmt.Sprintf("All %d nodes are ready", all))
@@ -117,11 +115,11 @@ func describeState(row records.ClusterRow) string {
 }
 
 // describeTalos returns the cluster's Talos version. If its nodes differ, it counts them: "v1.14.1 on 214, v1.14.0 on 86".
-func describeTalos(row records.ClusterRow, nodes []fleet.Server) string {
+func describeTalos(row records.ClusterRow, nodes []store.NodeGroup) string {
 	counts := map[string]int{}
-	for i := range nodes {
-		if n := &nodes[i]; n.IsNode() && n.TalosVersion != "" {
-			counts[n.TalosVersion]++
+	for _, g := range nodes {
+		if g.Sample.IsNode() && g.Sample.TalosVersion != "" {
+			counts[g.Sample.TalosVersion] += g.Count
 		}
 	}
 	if len(counts) < 2 {
@@ -144,7 +142,7 @@ func (f frame) view(path string, body templ.Component, parts ...page.Part) page.
 		Body: func([]fleet.LogLine) templ.Component {
 			return templ.Join(head.Component, causes.Component, tabBar(c.ID, path), body)
 		},
-		Parts: append([]page.Part{head, causes}, parts...), ReloadOn: reloadOn(),
+		Parts: append([]page.Part{head, causes}, parts...), ReloadOn: reloadOn(), RefreshInterval: page.CauseRefreshInterval,
 	}
 	for _, t := range tabs()[1:] {
 		if t.path == path {

@@ -33,16 +33,16 @@ type historyEntry struct {
 
 // LoadHistoryPage loads the tab that lists a cluster's operations, changes and faults.
 func (s *Site) LoadHistoryPage(r *http.Request) (page.View, error) {
-	ctx, since := r.Context(), time.Now().Add(-historyPeriod)
+	ctx := r.Context()
 	f, err := s.loadFrame(r)
 	if err != nil {
 		return page.View{}, err
 	}
-	entries, err := s.loadChanges(ctx, f.Cluster, since, historyEntries)
+	entries, err := s.loadChanges(ctx, f.Cluster, historyEntries)
 	if err != nil {
 		return page.View{}, err
 	}
-	faults, err := s.Store.Faults(ctx, f.Cluster.ID, since)
+	faults, err := s.Store.Faults(ctx, f.Cluster.ID, time.Now().Add(-historyPeriod))
 	if err != nil {
 		return page.View{}, err
 	}
@@ -59,8 +59,9 @@ func (s *Site) LoadHistoryPage(r *http.Request) (page.View, error) {
 	return v, nil
 }
 
-// loadChanges returns the newest operations and changes of a cluster and its servers. A roll-out is one entry.
-func (s *Site) loadChanges(ctx context.Context, c fleet.Cluster, since time.Time, limit int) ([]historyEntry, error) {
+// loadChanges returns the newest operations and changes of a cluster and its servers within historyPeriod. A roll-out is one entry.
+func (s *Site) loadChanges(ctx context.Context, c fleet.Cluster, limit int) ([]historyEntry, error) {
+	since := time.Now().Add(-historyPeriod)
 	events, err := s.Store.Events(ctx, store.EventFilter{ClusterID: c.ID, Since: since, Limit: limit + historySurplus})
 	if err != nil {
 		return nil, err

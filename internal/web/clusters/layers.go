@@ -2,10 +2,10 @@ package clusters
 
 import (
 	"context"
-	"slices"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/patches"
+	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
@@ -39,30 +39,38 @@ func (s *Site) loadLayersPart(ctx context.Context, f frame) (page.Part, error) {
 		Config:    page.Option{Value: "/configs/" + c.ConfigID, Name: names[c.ConfigID]},
 		Schematic: page.Option{Value: "/schematics/" + c.SchematicID, Name: names[c.SchematicID]},
 	}
-
-	drafts, err := s.Manager.Drafts(ctx)
-	for _, draft := range drafts {
-		if appliesToCluster(draft.LayerRef, f, d.Config.Name) {
-			d.Drafts = append(d.Drafts, newDraftRow(draft))
-		}
-	}
-	for i := range f.nodes {
-		if n := &f.nodes[i]; n.Assignment.Draft && len(d.Drafts) < maxLines {
-			d.Drafts = append(d.Drafts, draftRow{Title: "Server " + n.Name, Note: "It is assigned, but gets no config yet", Href: "/servers/" + n.ID})
+	d.Drafts, err = s.loadDrafts(ctx, c, d.Config.Name)
+	for _, g := range f.nodes {
+		if g.Sample.Assignment.Draft && len(d.Drafts) < maxLines {
+			d.Drafts = append(d.Drafts, draftRow{Title: "Assignment of " + g.Sample.Name, Note: "The server gets no config yet", Href: "/servers/" + g.Sample.ID})
 		}
 	}
 	return page.NewPart("cluster-layers", d, layersCard), err
 }
 
-// appliesToCluster reports whether a layer belongs to the cluster, to its config or to one of its servers.
-func appliesToCluster(layer patches.LayerRef, f frame, config string) bool {
-	switch layer.Scope {
-	case fleet.ScopeConfig:
-		return layer.Owner == config
-	case fleet.ScopeServer:
-		return slices.ContainsFunc(f.nodes, func(n fleet.Server) bool { return n.ID == layer.Owner })
+// loadDrafts lists the drafts of the layers that the cluster's servers get. config is the name of its config.
+func (s *Site) loadDrafts(ctx context.Context, c fleet.Cluster, config string) (rows []draftRow, err error) {
+	drafts, err := s.Manager.Drafts(ctx)
+	if err != nil {
+		return nil, err
 	}
-	return layer.Owner == f.Cluster.Name
+	for _, draft := range drafts {
+		applies := draft.Owner == c.Name
+		switch draft.Scope {
+		case fleet.ScopeConfig:
+			applies = draft.Owner == config
+		case fleet.ScopeServer:
+			n, err := s.Store.CountServers(ctx, store.ServerFilter{ClusterID: c.ID, IDs: []string{draft.Owner}, IncludeMissing: true})
+			if err != nil {
+				return nil, err
+			}
+			applies = n > 0
+		}
+		if applies {
+			rows = append(rows, newDraftRow(draft))
+		}
+	}
+	return rows, nil
 }
 
 func newDraftRow(draft patches.Draft) draftRow {

@@ -89,7 +89,7 @@ func (s *Site) loadClusterRows(ctx context.Context, all []fleet.Cluster) ([]reco
 		return nil, err
 	}
 	for _, c := range all {
-		nodes, err := s.Store.ClusterNodes(ctx, c.ID)
+		nodes, err := s.Store.ClusterNodeGroups(ctx, c.ID, maxLines)
 		if err != nil {
 			return nil, err
 		}

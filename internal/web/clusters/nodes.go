@@ -45,30 +45,29 @@ type siteBar struct {
 	States page.Shares
 }
 
-// nodeState is a node with its condition.
+// nodeState is a node with its condition. In a huge cluster it stands for count equal nodes.
 type nodeState struct {
 	*fleet.Server
 	condition.Condition
+	count int
 }
 
 func (s *Site) loadNodeList(ctx context.Context, f frame) (list nodeList, err error) {
 	nodes := make([]nodeState, len(f.nodes))
-	for i := range f.nodes {
-		nodes[i] = nodeState{&f.nodes[i], f.status.ServerCondition(f.nodes[i])}
+	for i, g := range f.nodes {
+		nodes[i] = nodeState{&f.nodes[i].Sample, f.status.ServerCondition(g.Sample), g.Count}
 	}
-	if len(nodes) <= maxSquares {
-		slices.SortFunc(nodes, compareNodes)
-	}
+	slices.SortFunc(nodes, compareNodes)
 
-	list = nodeList{ClusterID: f.Cluster.ID, Total: len(nodes), Actions: f.header.Actions}
+	list = nodeList{ClusterID: f.Cluster.ID, Total: f.header.Row.Size(), Actions: f.header.Actions}
 	listed := filterByLevel(nodes, page.Broken, page.Attention, page.Working)
-	if len(nodes) <= maxLines {
+	if list.Total <= maxLines {
 		listed = append(listed, filterByLevel(nodes, page.Ok, "")...)
 	} else {
-		list.Omitted = max(0, len(listed)-maxTroubleLines)
-		listed = listed[:len(listed)-list.Omitted]
-		list.States = countStates(nodes)
-		list.Squares, list.Bars = drawSites(nodes)
+		notReady := countStates(listed).Total()
+		listed = listed[:min(len(listed), maxTroubleLines)]
+		list.Omitted, list.States = notReady-len(listed), countStates(nodes)
+		list.Squares, list.Bars = drawSites(nodes, list.Total)
 	}
 	list.Lines, err = s.loadNodeLines(ctx, f, listed)
 	return list, err
@@ -94,13 +93,13 @@ func filterByLevel(nodes []nodeState, levels ...condition.Level) (matches []node
 func countStates(nodes []nodeState) page.Shares {
 	var states page.Shares
 	for _, n := range nodes {
-		states.Add(page.Share{Tone: n.Level, Label: n.Word})
+		states.Add(page.Share{Tone: n.Level, Label: n.Word, Count: n.count})
 	}
 	return states.Sorted()
 }
 
 // drawSites groups nodes by site. It returns squares, or bars if there are too many nodes.
-func drawSites(nodes []nodeState) (squares []page.SquareGroup, bars []siteBar) {
+func drawSites(nodes []nodeState, total int) (squares []page.SquareGroup, bars []siteBar) {
 	bySite := map[string][]nodeState{}
 	for _, n := range nodes {
 		site := records.SiteOf(n.Location)
@@ -108,9 +107,10 @@ func drawSites(nodes []nodeState) (squares []page.SquareGroup, bars []siteBar) {
 	}
 
 	for _, site := range slices.SortedFunc(maps.Keys(bySite), fleet.CompareNames) {
-		title := site + ", " + page.FormatCount(len(bySite[site]), "node")
-		if len(nodes) > maxSquares {
-			bars = append(bars, siteBar{Title: title, States: countStates(bySite[site])})
+		states := countStates(bySite[site])
+		title := site + ", " + page.FormatCount(states.Total(), "node")
+		if total > maxSquares {
+			bars = append(bars, siteBar{Title: title, States: states})
 			continue
 		}
 		group := page.SquareGroup{Name: title}
@@ -165,7 +165,7 @@ func (l nodeLine) role() string {
 	return page.RoleTitle(l.Role)
 }
 
-// hardware returns the product and the location: "AX42, FSN1-DC14".
+// hardware returns the product and the location: "AX42 · FSN1-DC14".
 func (l nodeLine) hardware() string {
-	return strings.Trim(l.Product+", "+strings.ToUpper(l.Location), ", ")
+	return page.JoinNonEmpty(l.Product, strings.ToUpper(l.Location))
 }

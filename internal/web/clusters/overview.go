@@ -1,9 +1,7 @@
 package clusters
 
 import (
-	"context"
 	"net/http"
-	"time"
 
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/web/page"
@@ -24,7 +22,7 @@ func (s *Site) LoadOverviewPage(r *http.Request) (page.View, error) {
 	if err != nil {
 		return page.View{}, err
 	}
-	changes, err := s.loadChanges(ctx, f.Cluster, time.Time{}, recentChanges)
+	changes, err := s.loadChanges(ctx, f.Cluster, recentChanges)
 	if err != nil {
 		return page.View{}, err
 	}
@@ -50,7 +48,7 @@ func (s *Site) LoadOverviewPage(r *http.Request) (page.View, error) {
 	v := f.view("", overviewTab(nodes, strip, checklist, changes, report),
 		strip, checklist, page.NewPart("cluster-nodes", nodes, nodesCard), page.NewPart("cluster-changes", changes, changesCard))
 	v.ReloadOn = func(c store.Change) bool { return reloadOn("events", "hours")(c) || records.AffectsChecklist(c) }
-	v.Sheet = func() (page.Sheet, error) { return s.loadNodeSheet(ctx, f) }
+	v.Sheet = func() (page.Sheet, error) { return s.loadNodeSheet(r, f) }
 	if report != nil {
 		v.Address += "?ask=now"
 		v.Sheet = func() (page.Sheet, error) { return report.sheet(f.Cluster.Name), nil }
@@ -66,9 +64,13 @@ func (s *Site) LoadOverviewPage(r *http.Request) (page.View, error) {
 	return v, nil
 }
 
-// loadNodeSheet returns all servers of the cluster, for export.
-func (s *Site) loadNodeSheet(ctx context.Context, f frame) (page.Sheet, error) {
-	nodes, err := s.Store.Servers(ctx, store.ServerFilter{ClusterID: f.Cluster.ID, IncludeMissing: true, WithoutFacts: true, Sort: "role"})
+// loadNodeSheet returns the servers of the cluster for export. The page itself only asks whether there is a row.
+func (s *Site) loadNodeSheet(r *http.Request, f frame) (page.Sheet, error) {
+	filter := store.ServerFilter{ClusterID: f.Cluster.ID, IncludeMissing: true, WithoutFacts: true, Sort: "role"}
+	if page.ExportFormat(r) == "" && len(f.nodes) > 0 {
+		filter = store.ServerFilter{IDs: []string{f.nodes[0].Sample.ID}, IncludeMissing: true, WithoutFacts: true}
+	}
+	nodes, err := s.Store.Servers(r.Context(), filter)
 	sheet := page.Sheet{Name: f.Cluster.Name + "-servers", Columns: []string{"name", "node", "state", "role", "location", "address", "private address", "product"}}
 	for _, n := range nodes {
 		sheet.Rows = append(sheet.Rows, []string{

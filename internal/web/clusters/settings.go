@@ -123,7 +123,7 @@ func (d settingsData) diskPolicy() string {
 func (s *Site) loadUnappliedPart(r *http.Request, f frame) (page.Part, error) {
 	var nodes []fleet.Server
 	var err error
-	if len(f.nodes) <= maxSquares || page.IsStream(r) {
+	if f.header.Row.Size() <= maxSquares || page.IsStream(r) {
 		nodes, err = s.Manager.OutdatedNodes(r.Context(), patches.LayerRef{Scope: fleet.ScopeCluster, Owner: f.Cluster.ID})
 	}
 	return page.Part{ID: "cluster-unapplied", Key: page.HashKey(serverIDs(nodes)), Component: unappliedBox(nodes)}, err

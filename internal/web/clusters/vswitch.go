@@ -2,6 +2,7 @@ package clusters
 
 import (
 	"context"
+	"slices"
 	"strconv"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -14,7 +15,7 @@ type vswitchData struct {
 	Missing bool   // its account does not list it any more
 	Members int
 	Total   int
-	Rows    []vswitchRow // at most maxLines; servers outside the vSwitch come first
+	Rows    []vswitchRow // at most maxLines; servers outside the vSwitch are preferred
 }
 
 type vswitchRow struct {
@@ -45,16 +46,17 @@ func (s *Site) loadVSwitchPart(ctx context.Context, f frame) (page.Part, error) 
 		return page.Part{}, err
 	}
 
+	d := vswitchData{Name: vswitchTitle(vswitch), Missing: !vswitch.MissingAt.IsZero(), Total: f.header.Row.Size()}
 	var outside, inside []string
-	for i := range f.nodes {
-		if n := &f.nodes[i]; n.VSwitchID == vswitch.ID {
-			inside = append(inside, n.ID)
+	for _, g := range f.nodes {
+		if g.Sample.VSwitchID == vswitch.ID {
+			inside, d.Members = append(inside, g.Sample.ID), d.Members+g.Count
 		} else {
-			outside = append(outside, n.ID)
+			outside = append(outside, g.Sample.ID)
 		}
 	}
-	d := vswitchData{Name: vswitchTitle(vswitch), Missing: !vswitch.MissingAt.IsZero(), Members: len(inside), Total: len(f.nodes)}
-	servers, err := s.loadServers(ctx, append(outside, inside...)[:min(d.Total, maxLines)])
+	servers, err := s.loadServers(ctx, append(outside, inside...)[:min(len(f.nodes), maxLines)])
+	slices.SortFunc(servers, func(a, b fleet.Server) int { return fleet.CompareNames(a.Name, b.Name) })
 	for _, n := range servers {
 		d.Rows = append(d.Rows, vswitchRow{ID: n.ID, Name: n.Name, PrivateIP: n.Assignment.PrivateIP, Status: vswitchStatus(n, vswitch.ID)})
 	}

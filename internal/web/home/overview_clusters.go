@@ -85,9 +85,7 @@ func (s *Site) loadClusterSummaries(ctx context.Context, clusters []fleet.Cluste
 
 func summarizeCluster(c fleet.Cluster, groups []store.NodeGroup, status manage.FleetStatus) clusterSummary {
 	sum := clusterSummary{ID: c.ID, Name: c.Name, Health: describeHealth(c.Health), cluster: c}
-	samples := make([]fleet.Server, len(groups))
-	for i, g := range groups {
-		samples[i] = g.Sample
+	for _, g := range groups {
 		cond := status.ServerCondition(g.Sample)
 		filter := records.ServerFilter{Cluster: c.ID, State: string(cond.Code)}
 		sum.Shares.Add(page.Share{Tone: cond.Level, Count: g.Count, Label: cond.Word, Href: filter.URL()})
@@ -104,7 +102,7 @@ func summarizeCluster(c fleet.Cluster, groups []store.NodeGroup, status manage.F
 	}
 	sum.Shares = sum.Shares.Sorted()
 
-	cond := status.ClusterCondition(c, samples) // its reason is left out, because it would count samples, not nodes
+	cond := status.GroupedClusterCondition(c, groups)
 	sum.Status, sum.Since = page.Status{Tone: cond.Level, Label: cond.Word}, cond.Since
 	return sum
 }

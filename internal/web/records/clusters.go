@@ -10,6 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
+	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
@@ -20,7 +21,7 @@ type ClusterRow struct {
 	Status                                page.Status
 	Since                                 time.Time // start of the status; zero if unknown
 	Code                                  condition.Code
-	Urgent                                bool // has an urgent problem
+	OperationID                           string // the roll-out or other operation that is working on all nodes, or ""
 	Health                                fleet.ClusterHealth
 	ControlPlanes, ReadyControlPlanes     int
 	Workers, ReadyWorkers                 int
@@ -46,30 +47,33 @@ func (r ClusterRow) KubernetesVersions() string {
 	return fleet.FormatKubernetesVersions(r.Kubernetes, r.WantedKubernetes, r.KubernetesProgress)
 }
 
-// IsUnhealthy reports whether the cluster has a problem with further details, even if its status shows something else, such as
-// growth or a stopped install.
-func (r ClusterRow) IsUnhealthy() bool {
-	return r.Urgent || slices.Contains([]condition.Code{condition.Degraded, condition.NoQuorum, condition.NoAPI}, r.Code)
-}
+// Size returns the number of the cluster's servers.
+func (r ClusterRow) Size() int { return r.ControlPlanes + r.Workers }
 
 // CompareByUrgency orders clusters by descending urgency, then by name.
 func CompareByUrgency(a, b ClusterRow) int {
 	return cmp.Or(cmp.Compare(Urgency(b.Status.Tone), Urgency(a.Status.Tone)), fleet.CompareNames(a.Name, b.Name))
 }
 
-func NewClusterRow(c fleet.Cluster, nodes []fleet.Server, standing manage.FleetStatus) ClusterRow {
-	cond := standing.ClusterCondition(c, nodes)
+func NewClusterRow(c fleet.Cluster, nodes []store.NodeGroup, status manage.FleetStatus) ClusterRow {
+	cond := status.GroupedClusterCondition(c, nodes)
 	row := ClusterRow{
 		ID: c.ID, Name: c.Name, Endpoint: c.Endpoint, Talos: c.TalosVersion, Kubernetes: c.KubernetesVersion, Created: c.CreatedAt,
-		WantedTalos: c.WantedTalos, WantedKubernetes: c.WantedKubernetes, KubernetesProgress: c.KubernetesProgress(nodes),
-		Status: page.ConditionStatus(cond.Condition), Since: cond.Since, Code: cond.Code, Urgent: standing.HasUrgentFault(c.ID), Health: c.Health,
+		WantedTalos: c.WantedTalos, WantedKubernetes: c.WantedKubernetes,
+		Status: page.ConditionStatus(cond.Condition), Since: cond.Since, Code: cond.Code, OperationID: cond.OperationID, Health: c.Health,
 		ControlPlanes: cond.ControlPlanes, ReadyControlPlanes: cond.ReadyControlPlanes, Workers: cond.Workers, ReadyWorkers: cond.ReadyWorkers,
 	}
-	for _, v := range nodes {
-		if site := SiteOf(v.Location); !slices.Contains(row.Sites, site) {
+
+	var otherKubelets []fleet.Server
+	for _, g := range nodes {
+		if site := SiteOf(g.Sample.Location); !slices.Contains(row.Sites, site) {
 			row.Sites = append(row.Sites, site)
 		}
+		if version := g.Sample.KubernetesVersion; version != "" && version != c.KubernetesVersion {
+			otherKubelets = append(otherKubelets, slices.Repeat([]fleet.Server{g.Sample}, g.Count)...)
+		}
 	}
+	row.KubernetesProgress = c.KubernetesProgress(otherKubelets)
 	slices.SortFunc(row.Sites, fleet.CompareNames)
 	return row
 }
