@@ -30,7 +30,10 @@ func TestTheBadgeFollowsTheWorstState(t *testing.T) {
 	waitForBadge("1 question", "! ", "icon-attention.svg")
 	l.markDown(t, c, nodes[1:]...)
 	waitForBadge("prod is down", "✕ ", "icon-broken.svg")
-	b.Reload()
+	for _, v := range nodes[1:] {
+		l.addOperation(t, fleet.Operation{Kind: "server.power", ServerID: v.ID, ClusterID: c.ID}, workflow.Change{State: fleet.Running, Release: true})
+	}
+	b.Reload() // it stays down while the remedy runs
 	waitForBadge("prod is down", "✕ ", "icon-broken.svg")
 	l.saveOverviewPictures(t, "down")
 	b.Click("#running")

@@ -58,7 +58,9 @@ func (s *Site) loadClusterSummaries(ctx context.Context, clusters []fleet.Cluste
 	if len(clusters) > maxClusterLines+maxClusterNames { // single nodes would add up to thousands
 		smallCluster = 0
 	}
-	groups, err := s.Store.NodeGroups(ctx, smallCluster)
+	groups, err := s.nodeGroups.Get(ctx, s.Store, serverScanMaxAge, func(ctx context.Context) ([]store.NodeGroup, error) {
+		return s.Store.NodeGroups(ctx, smallCluster)
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/condition"
+	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 	"github.com/talos-manager/talos-manager/internal/web/progress"
 	"github.com/talos-manager/talos-manager/internal/web/records"
@@ -19,7 +20,8 @@ type Site struct {
 	ops     *progress.Site
 	configs configCheck
 
-	obstacles page.Cache[condition.Cause]
+	obstacles  page.Cache[condition.Cause]
+	nodeGroups page.Cache[store.NodeGroup]
 }
 
 func New(r *records.Site, ops *progress.Site) *Site {

@@ -52,10 +52,10 @@ func newBadge(down []Option, activity Activity) Badge {
 	return Badge{Text: "Nothing running", Href: activeURL}
 }
 
-// downClusters returns the ID and name of each cluster that is down.
+// downClusters returns the ID and name of each cluster that is down, even if a remedy is running.
 func downClusters(causes []condition.Cause) (down []Option) {
 	for _, c := range causes {
-		if cluster := (Option{c.ClusterID, c.Cluster}); c.Level == Broken && c.ClusterID != "" && !slices.Contains(down, cluster) {
+		if cluster := (Option{c.ClusterID, c.Cluster}); c.IsOutage() && !slices.Contains(down, cluster) {
 			down = append(down, cluster)
 		}
 	}
