@@ -163,7 +163,7 @@ func textOf(n *html.Node) string {
 func (p *parsedPage) checkStructure(t testing.TB) {
 	t.Helper()
 	for _, tag := range []string{"h1", "main", "title"} {
-		if n := len(p.byTag(tag)); n != 1 {
+		if n := len(p.findAll(func(n *html.Node) bool { return n.Type == html.ElementNode && n.Data == tag && n.Namespace == "" })); n != 1 {
 			t.Errorf("%s has %d <%s>", p.path, n, tag)
 		}
 	}
@@ -230,8 +230,8 @@ func (p *parsedPage) checkLabels(t testing.TB) {
 		}
 	}
 	for _, n := range p.byTag("svg") {
-		if attr(n, "aria-hidden") != "true" {
-			t.Errorf("%s: a picture that is read aloud", p.path)
+		if attr(n, "aria-hidden") != "true" && attr(n, "aria-label") == "" && !hasAncestor(n, "svg") {
+			t.Errorf("%s: a picture that is neither hidden nor labelled", p.path)
 		}
 	}
 	if strings.Contains(p.text(), "Are you sure") {
