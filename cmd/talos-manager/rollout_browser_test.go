@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"testing"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -38,30 +39,22 @@ func (l *lab) rebootByClicks(t *testing.T, b *webtest.Tab, c *client.Client) {
 	}
 	b.Navigate("/operations/" + all.Items[0].ID)
 	b.WaitForText("Stop after these nodes")
-	whole := b.Path()
 	b.ClickText("Pause")
-	b.WaitForText("no other node is begun with")
+	b.WaitForText("No other node starts")
 	takeScreenshots(b, "rollout-paused")
 	b.ClickText("Resume")
-	b.WaitForText("Resumed") // the previous page may also show the worker with the question
+	b.WaitUntil("it is resumed", `!document.body.innerText.includes("No other node starts")`)
 
 	const (
-		asks = `[...document.querySelectorAll(".rolled li")].find((row) => row.innerText.includes("Asks you"))`
-		over = `document.querySelectorAll(".rolled li").length === 5 && !document.body.innerText.includes("Stop after these nodes")`
+		asker = `(document.querySelector(".asks form")?.getAttribute("action") ?? "")`
+		over  = `document.body.innerText.includes("5 of 5 done")`
 	)
-	b.WaitUntil("the worker with the pod asks", asks+" !== undefined")
-	for { // the pod may start on the next node
-		b.Navigate(webtest.Eval[string](b, asks+`.querySelector("a").getAttribute("href")`))
-		b.WaitForText("What is to become of the pods that cannot leave node", "kubectl -n default edit pdb shop")
-		b.ClickText("Leave")
-		b.WaitForText("these stay until the node stops them")
-		b.Navigate(whole)
-		b.WaitUntil("another node asks, or all are back", asks+" !== undefined || "+over)
-		if webtest.Eval[bool](b, over) {
-			break
-		}
+	b.WaitForText("1 pod cannot leave node", "kubectl -n default edit pdb shop")
+	for !webtest.Eval[bool](b, over) { // the pod may start on the next node
+		answered := webtest.Eval[string](b, asker)
+		b.ClickText("Continue anyway")
+		b.WaitUntil("another node asks, or all are back", fmt.Sprintf(`!["", %q].includes(%s) || %s`, answered, asker, over))
 	}
-	b.WaitForText("Done")
 	takeScreenshots(b, "rollout")
 	l.waitForAllReady(t.Context(), t, c)
 }

@@ -85,7 +85,7 @@ var allowedImports = map[string][]string{
 	"internal/api":            {"/client", "access", "condition", "field", "fleet", "httpd", "logs", "machineconfig", "machineconfig/diff", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "manage", "mirror", "operation", "operation/cluster", "operation/etcd", "operation/install", "operation/rollout", "patches", "reconcile", "redact", "store", "talos", "verb"},
 	"internal/web":            {"fleet", "httpd", "web/actions", "web/clusters", "web/configs", "web/home", "web/installs", "web/operations", "web/page", "web/progress", "web/records", "web/servers", "web/settings"},
 	"internal/web/page":       {"access", "condition", "field", "fleet", "httpd", "machineconfig/diff", "store", "verb"},
-	"internal/web/progress":   {"fleet", "operation", "operation/install", "store", "verb", "web/page"},
+	"internal/web/progress":   {"access", "condition", "fleet", "operation", "operation/install", "store", "verb", "web/page"},
 	"internal/web/records":    {"/client", "access", "condition", "field", "fleet", "logs", "machineconfig", "machineconfig/diff", "manage", "mirror", "operation/cluster", "operation/install", "operation/rollout", "patches", "reconcile", "store", "verb", "web/page"},
 	"internal/web/operations": {"access", "fleet", "operation", "operation/rollout", "store", "verb", "web/page", "web/progress", "web/records"},
 	"internal/web/configs":    {"/client", "access", "field", "fleet", "machineconfig", "machineconfig/diff", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "manage", "patches", "store", "web/page", "web/records"},

@@ -32,7 +32,7 @@ func LiveOperations(p Deps, loads *atomic.Int64) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+page.LivePrefix+"/operations/{id}", s.Wrap(s.StreamHandler(func(r *http.Request) (page.View, error) {
 		loads.Add(1)
-		return s.ops.Operation(r)
+		return s.ops.LoadOperationPage(r)
 	})))
 	return mux
 }

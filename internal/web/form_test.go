@@ -176,9 +176,9 @@ func TestQuestionsAreAnsweredAndOperationsStopped(t *testing.T) {
 	l.populate(t)
 	asking, failed := l.operationsOf(t, "server-2")[0], l.operationsOf(t, "server-3")[0]
 	p := l.get(t, "/operations/"+asking.ID, http.StatusOK)
-	p.assertText(t, "It asks before it goes on", "is not blank: ext4. To go on, answer with S123", "Your answer")
+	p.assertText(t, "It asks before it continues", "is not blank: ext4. To go on, answer with S123", "Your answer")
 	l.submit(t, p, "/operations/"+asking.ID+"/answer", oneValue("answer", " "), http.StatusUnprocessableEntity).assertText(t, "No answer was given")
-	l.submit(t, p, "/operations/"+asking.ID+"/answer", oneValue("answer", " S123 "), http.StatusOK).assertText(t, "Answered")
+	l.submit(t, p, "/operations/"+asking.ID+"/answer", oneValue("answer", " S123 "), http.StatusOK).assertNoText(t, "Your answer")
 	op, err := l.store.Operation(t.Context(), asking.ID)
 	must(t, err)
 	if op.Answer != "S123" || op.State == fleet.Asking {
@@ -187,7 +187,7 @@ func TestQuestionsAreAnsweredAndOperationsStopped(t *testing.T) {
 	p = l.get(t, "/operations/"+asking.ID, http.StatusOK)
 	p.assertText(t, "What is lost:", "the old system on it is gone")
 	p = l.submit(t, p, "/operations/"+asking.ID+"/cancel", nil, http.StatusOK)
-	p.assertText(t, "Cancelled", "It was cancelled and tidies up")
+	p.assertText(t, "It was cancelled and is cleaning up")
 	if p.hasForm("/operations/" + asking.ID + "/cancel") {
 		t.Error("a cancelled operation can be cancelled")
 	}
@@ -196,7 +196,7 @@ func TestQuestionsAreAnsweredAndOperationsStopped(t *testing.T) {
 	l.submit(t, p, "/operations/"+failed.ID+"/retry", nil, http.StatusPreconditionFailed).assertText(t, "is a node of its cluster already")
 	must(t, l.store.SetState(t.Context(), failed.ServerID, fleet.Ready, fleet.Broken))
 	for range 2 { // a double click
-		l.submit(t, p, "/operations/"+failed.ID+"/retry", nil, http.StatusOK).assertText(t, "Tried again at")
+		l.submit(t, p, "/operations/"+failed.ID+"/retry", nil, http.StatusOK).assertText(t, "Queued")
 	}
 
 	r, err := l.browser.Get(l.server.URL + "/operations/" + failed.ID + "/log.txt")

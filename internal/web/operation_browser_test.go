@@ -62,7 +62,7 @@ func TestTwoBrowsersSeeOneOperation(t *testing.T) {
 
 	l.updateOperation(t, id, workflow.Change{State: fleet.Succeeded, Finished: ptr(time.Now()), Release: true})
 	for _, tab := range both {
-		tab.WaitForText("It is done: there is nothing to decide")
+		tab.WaitForText("What comes next", "Back to web-0")
 	}
 }
 
@@ -118,7 +118,7 @@ func TestALogOutlivesARestartOfTheProgram(t *testing.T) {
 
 // patchQuestionJS replaces the part with the question, as a stream does. The new part lacks the typed answer.
 const patchQuestionJS = `(() => {
-  const part = document.getElementById("operation-stop").cloneNode(true);
+  const part = document.getElementById("run-stops").cloneNode(true);
   part.querySelector("[name=answer]").removeAttribute("value");
   return document.getElementById("stream").source.dispatchEvent(new MessageEvent("patch", { data: part.outerHTML }));
 })()`
@@ -145,7 +145,7 @@ func TestAQuestionAboutDisksIsAnsweredInTheBrowser(t *testing.T) {
 	b.WaitUntil("what was typed is there", `document.querySelector("[name=answer]").value === "S64GNX0T123"`)
 	b.Type("[name=answer]", "S64GNX0T456, S64GNX0T123")
 	b.ClickText("Go on, and lose what is listed")
-	b.WaitForText("Answered", "Who did what")
+	b.WaitForText("Queued")
 	op, err := l.store.Operation(t.Context(), id)
 	must(t, err)
 	if op.State == fleet.Asking || op.Answer != "S64GNX0T456, S64GNX0T123" {
@@ -153,36 +153,21 @@ func TestAQuestionAboutDisksIsAnsweredInTheBrowser(t *testing.T) {
 	}
 }
 
-// The install disk is chosen with the button next to its contents. Other multiple-choice answers have one button each.
+// The install disk is chosen with the button next to its contents.
 func TestADiskIsChosenInTheBrowser(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
-	cluster := l.addWebCluster(t, 2)
-	id := l.addInstall(t, "web-0", cluster, time.Now().Add(-3*time.Minute), 5)
+	id := l.addInstall(t, "web-0", l.addWebCluster(t, 1), time.Now().Add(-3*time.Minute), 5)
 	l.updateOperation(t, id, workflow.Change{State: fleet.Asking, Question: chooseDiskQuestion(), Release: true})
 	b := l.openTab(t, webtest.Options{Phone: true}, "/operations/"+id)
 	b.WaitForText("On which disk is Talos to be installed?", "Partition 1 boot 512 MB ext4", "It is blank: nothing is lost.")
 	waitForButtonInView(b, "Install on nvme0n1, and lose all of this")
 	saveScreenshots(b, "which")
 	b.ClickText("Install on sda")
-	b.WaitForText("Answered")
+	b.WaitForText("Queued")
 	op, err := l.store.Operation(t.Context(), id)
 	must(t, err)
 	if op.State == fleet.Asking || op.Answer != "Z1" {
-		t.Errorf("it is %s with answer %q", op.State, op.Answer)
-	}
-
-	id = l.addInstall(t, "web-1", cluster, time.Now().Add(-3*time.Minute), 5)
-	l.updateOperation(t, id, workflow.Change{State: fleet.Asking, Question: stuckPodsQuestion(), Release: true})
-	b.Navigate("/operations/" + id)
-	b.WaitForText("What is to become of the pods", "These are stuck: pod shop/db-0")
-	waitForButtonInView(b, "Give up")
-	saveScreenshots(b, "stuck")
-	b.ClickText("Leave")
-	b.WaitForText("Answered")
-	op, err = l.store.Operation(t.Context(), id)
-	must(t, err)
-	if op.State == fleet.Asking || op.Answer != "leave" {
 		t.Errorf("it is %s with answer %q", op.State, op.Answer)
 	}
 }

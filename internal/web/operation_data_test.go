@@ -40,11 +40,18 @@ func chooseDiskQuestion() *fleet.Question {
 
 // stuckPodsQuestion returns a question about pods that cannot be evicted.
 func stuckPodsQuestion() *fleet.Question {
-	title := "What is to become of the pods that cannot leave node web-1?"
+	title := "2 pods cannot leave node web-1. What should happen to them?"
 	return &fleet.Question{
-		Title: title, Answers: []string{"wait", "leave", "give-up"},
-		Text: title + " These are stuck: pod shop/db-0 (disruption budget db needs 1 healthy pods and has 1). Whoever runs them can start more of them, or change the budget: kubectl -n shop edit pdb db." +
-			" Answer wait to look again for 5 minutes; leave to let them run until the node stops them; give-up to end this here: then the node takes pods again.",
+		Title: title, Text: title + " Answer wait, leave or give-up.", Answers: []string{"wait", "leave", "give-up"},
+		Pods: []fleet.QuestionPod{
+			{Name: "shop/checkout-7d9c5b8f4-x2vqk", Reason: "disruption budget checkout needs 1 healthy pods and has 1", Command: "kubectl -n shop edit pdb checkout"},
+			{Name: "shop/db-0", Reason: "it does not stop, though it was told to"},
+		},
+		Choices: []fleet.QuestionChoice{
+			{Answer: "wait", Label: "Wait for 5 min", Meaning: "Each pod leaves as soon as it can."},
+			{Answer: "give-up", Label: "Do not continue", Meaning: "The upgrade ends here."},
+			{Answer: "leave", Label: "Continue anyway", Meaning: "These pods run until web-1 stops."},
+		},
 	}
 }
 
@@ -75,7 +82,11 @@ func (l *lab) seedOperationPages(t testing.TB) []string {
 	many, err := l.store.CreateCluster(t.Context(), fleet.Cluster{Name: "many", Endpoint: "https://198.51.100.9:6443", TalosVersion: "v1.14.1", KubernetesVersion: "v1.37.0", Secrets: []byte("cluster: {}")})
 	must(t, err)
 	all := []string{"/operations?sort=-duration", "/operations?kind=server.install&search=web", "/operations?page=9", "/events?actor=admin", "/events?subject=operation&target=" + asking}
-	for _, id := range []string{done, asking, writing, budget, stuck, without, choosing, l.addRollout(t, cluster, "web-0", 8), l.addRollout(t, many, "web-1", 300)} {
+	rollout, child := l.addRollout(t, cluster, "web-0", 8)
+	l.updateOperation(t, child, workflow.Change{State: fleet.Asking, Question: stuckPodsQuestion(), Release: true})
+	large, _ := l.addRollout(t, many, "web-1", 300)
+	all = append(all, "/run?op="+done+"&op="+writing+"&op="+choosing, "/operations/"+without+"/steps")
+	for _, id := range []string{done, asking, writing, budget, stuck, choosing, rollout, large} {
 		all = append(all, "/operations/"+id)
 	}
 

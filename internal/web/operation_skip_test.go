@@ -28,7 +28,6 @@ func TestAStepIsSkipped(t *testing.T) {
 	p.assertText(t, "What is not done:", "Nobody waits for the node to be Ready", "Skip “wait for Kubernetes”")
 	stale := p
 	p = l.submit(t, p, action, nil, http.StatusOK)
-	p.assertText(t, "Skipped “wait for Kubernetes”")
 
 	if p.hasForm(action) {
 		t.Error("it can be skipped once more")
@@ -38,6 +37,8 @@ func TestAStepIsSkipped(t *testing.T) {
 		t.Errorf("%d steps look skipped", len(lines))
 	}
 
+	p = l.get(t, page+"/steps", http.StatusOK)
+	p.assertText(t, "Who did what", "2 restarts")
 	if marks := p.findAll(func(n *html.Node) bool { return attr(n, "title") == "Without “wait for Kubernetes”" }); len(marks) != 1 || textOf(marks[0]) != "In part" {
 		t.Errorf("%d rows of the timeline say that a step was skipped", len(marks))
 	}

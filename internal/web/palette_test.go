@@ -55,7 +55,7 @@ func TestTheDrawerUpdatesRunningOperationsLive(t *testing.T) {
 	l.populate(t)
 	b := l.openTab(t, webtest.Options{}, "/clusters")
 	b.SendKeys("r")
-	b.WaitForText("Waits for your answer", "Install Talos on server-2", "Write the image: waiting for the image to be written", "Lately")
+	b.WaitForText("Waits for your answer", "Install Talos on server-2", "Write the image: waiting for the image to be written", "Finished")
 	b.CheckAccessibility()
 	six := l.serverNamed(t, "server-6")
 	l.addOperation(t, fleet.Operation{Kind: "server.rescue", ServerID: six.ID}, workflow.Change{State: fleet.Running, Step: ptr("ask for the rescue system")})

@@ -11,21 +11,23 @@ import (
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
-// addRollout stores a running cluster upgrade. All but the last five nodes are done; of those, one failed, one is skipped, one
-// is running and two wait.
-func (l *lab) addRollout(t testing.TB, cluster fleet.Cluster, server string, nodes int) (id string) {
+// addRollout stores a running cluster upgrade. All but the last four nodes are done. Of these, one is left out, one is under way and
+// two wait. child is the operation of the node that is under way; it runs on server.
+func (l *lab) addRollout(t testing.TB, cluster fleet.Cluster, server string, nodes int) (id, child string) {
 	t.Helper()
 	r := rollout.State{Round: "1"}
-	operationID := l.addWaitingInstall(t, server, cluster, time.Now().Add(-2*time.Minute))
+	id = fleet.NewID()
+	upgrade := fleet.Operation{Kind: "server.upgrade", ServerID: l.serverNamed(t, server).ID, ClusterID: cluster.ID, ParentID: id}
+	log := []fleet.LogLine{{At: time.Now(), Step: "cordon the node", Level: "info", Text: "node " + server + " takes no new pods"}}
+	done := l.addOperation(t, upgrade, workflow.Change{State: fleet.Succeeded, Finished: ptr(time.Now()), Release: true, Log: log}).ID
+	child = l.addOperation(t, upgrade, workflow.Change{State: fleet.Running, Step: ptr("move its pods"), Release: true, Log: log}).ID
 	for i := range nodes {
-		n := rollout.Node{ServerID: l.serverNamed(t, server).ID, Name: fmt.Sprintf("web-%d", i), Status: rollout.NodeDone, OperationID: operationID}
+		n := rollout.Node{ServerID: upgrade.ServerID, Name: fmt.Sprintf("web-%d", i), Status: rollout.NodeDone, OperationID: done}
 		switch nodes - i {
-		case 5:
-			n.Status, n.Reason = rollout.NodeFailed, "its upgrade failed: web-2 runs Talos v1.13.9 again: the new one was not installed, or did not start, and the node went back by itself"
 		case 4:
-			n.Status, n.Reason = rollout.NodeSkipped, "anna wanted that: the nightly import runs"
+			n.Status, n.OperationID, n.Reason = rollout.NodeSkipped, "", "anna wanted that: the nightly import runs"
 		case 3:
-			n.Status = rollout.NodeActive
+			n.Status, n.OperationID = rollout.NodeActive, child
 		case 2, 1:
 			n.Status, n.OperationID = rollout.NodePending, ""
 		}
@@ -34,13 +36,13 @@ func (l *lab) addRollout(t testing.TB, cluster fleet.Cluster, server string, nod
 	text, err := json.Marshal(r)
 	must(t, err)
 	begun := time.Now().Add(-20 * time.Minute)
-	op := fleet.Operation{ID: fleet.NewID(), Kind: "cluster.upgrade", ClusterID: cluster.ID, Actor: "admin", State: fleet.Pending, CreatedAt: begun}
-	must(t, l.store.CreateOperation(t.Context(), op, []byte("{}")))
+	op := fleet.Operation{ID: id, Kind: "cluster.upgrade", ClusterID: cluster.ID, Actor: "admin", State: fleet.Pending, CreatedAt: begun}
+	must(t, l.store.CreateOperation(t.Context(), op, []byte(`{"talos": "v1.14.1"}`)))
 	const step = "upgrade one after the other"
 	l.updateOperation(t, op.ID, workflow.Change{
 		State: fleet.Waiting, Step: ptr(step), WaitingFor: ptr("web-3 to be done"), WaitUntil: ptr(time.Now().Add(time.Hour)), Release: true,
 		Steps:  []fleet.OperationStep{{Name: "choose the nodes", State: fleet.Succeeded, Attempts: 1, StartedAt: begun, FinishedAt: begun.Add(time.Second)}, {Name: step, State: fleet.Waiting, Attempts: 1, StartedAt: begun.Add(time.Second)}},
 		Values: map[string][]byte{rollout.StateKey: text}, Done: ptr(int64(nodes - 4)), Total: ptr(int64(nodes)), Unit: ptr("nodes"),
 	})
-	return op.ID
+	return id, child
 }

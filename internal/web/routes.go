@@ -75,7 +75,7 @@ func (s *site) pages() map[string]page.Loader {
 	all := map[string]page.Loader{
 		"/{$}":       s.home.Overview,
 		"/search":    s.home.LoadSearchPage,
-		"/events":    s.ops.Events,
+		"/events":    s.ops.LoadEventsPage,
 		"/accounts":  s.settings.LoadAccountsPage,
 		"/notifiers": s.settings.LoadNotifiersPage,
 		"/settings":  s.settings.LoadSettingsPage,
@@ -93,11 +93,13 @@ func (s *site) pages() map[string]page.Loader {
 		"/logs":                   s.servers.LoadNodeLogsPage,
 		"/mirror":                 s.servers.LoadMirrorPage,
 
-		"/install":         s.installs.LoadServersPage,
-		"/install/plan":    s.installs.LoadPlanPage,
-		"/installs":        s.installs.LoadInstallsPage,
-		"/operations":      s.ops.List,
-		"/operations/{id}": s.ops.Operation,
+		"/install":               s.installs.LoadServersPage,
+		"/install/plan":          s.installs.LoadPlanPage,
+		"/installs":              s.installs.LoadInstallsPage,
+		"/operations":            s.ops.LoadListPage,
+		"/operations/{id}":       s.ops.LoadOperationPage,
+		"/operations/{id}/steps": s.ops.LoadStepsPage,
+		"/run":                   s.ops.LoadRunPage,
 
 		"/clusters":                   s.clusters.LoadListPage,
 		"/clusters/adopt":             s.clusters.LoadAdoptClusterPage,
@@ -170,7 +172,7 @@ func (s *site) actions() map[string]page.Handler {
 func (s *site) generalActions() map[string]page.Handler {
 	return map[string]page.Handler{
 		"GET /search/hits": s.home.ServePaletteHits,
-		"GET /running":     s.ops.RunningList,
+		"GET /running":     s.ops.ServeDrawer,
 		"POST /logout":     s.logout,
 
 		"POST /guide/account": s.home.AddFirstAccounts,
@@ -239,15 +241,15 @@ func (s *site) installActions() map[string]page.Handler {
 		"POST /install/read":    s.installs.ReadDisks,
 		"POST /install/start":   s.installs.StartInstalls,
 
-		"POST /operations/retry":          s.ops.RetryAlike,
-		"POST /operations/answer":         s.ops.AnswerAlike,
+		"POST /operations/retry":          s.ops.RetryOperations,
+		"POST /operations/answer":         s.ops.AnswerOperations,
 		"POST /operations/{id}/cancel":    s.ops.CancelOperation,
 		"POST /operations/{id}/retry":     s.ops.RetryOperation,
 		"POST /operations/{id}/skip":      s.ops.SkipStep,
 		"POST /operations/{id}/pause":     s.ops.PauseRollout,
 		"POST /operations/{id}/resume":    s.ops.ResumeRollout,
 		"POST /operations/{id}/stop":      s.ops.StopRollout,
-		"POST /operations/{id}/leave-out": s.ops.LeaveOut,
+		"POST /operations/{id}/leave-out": s.ops.LeaveOutNode,
 		"POST /operations/{id}/answer":    s.ops.AnswerOperation,
 		"GET /operations/{id}/log.txt":    s.ops.DownloadLog,
 	}

@@ -3,6 +3,7 @@ package web_test
 import (
 	"fmt"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -85,8 +86,8 @@ func TestOperationsStoppedForOneReasonShareAButton(t *testing.T) {
 			t.Errorf("the blank disk is S64GNX0T456, chosen is %q, %v", op.Answer, err)
 		}
 	}
-	b.Navigate("/")
-	b.WaitForText("Install Talos stopped at “reach the rescue system” on 5 servers")
+	b.Navigate("/run?op=" + strings.Join(failed, "&op="))
+	b.WaitForText("0 of 5 done", "Install Talos stopped at “reach the rescue system” on 5 servers")
 	b.ClickText("Retry all 5")
 	b.WaitForText("Tried again: 4 servers; 1 server refused: server web-4 belongs to another cluster")
 	for i, id := range failed {
@@ -107,12 +108,12 @@ func TestOperationsStoppedForOneReasonShareAButton(t *testing.T) {
 	b.WaitForText("2 operations chosen:")
 	saveScreenshots(b, "lists")
 	b.ClickText("Retry 2")
-	b.WaitForText("Tried again: 2 servers")
+	b.WaitForText("Install Talos on web-0 and web-1", "0 of 2 servers are done")
 	l.updateOperation(t, failed[1], workflow.Change{State: fleet.Failed, Finished: ptr(time.Now()), Release: true, Error: ptr("gone")})
 	b.Navigate("/servers?search=web")
 	for _, name := range []string{"web-0", "web-1"} {
 		b.Click(fmt.Sprintf("input[name=server][value=%q]", l.serverNamed(t, name).ID))
 	}
 	b.ClickText("Retry")
-	b.WaitForText("Tried again: 1 server")
+	b.WaitForText("Install Talos on web-1", "Queued")
 }

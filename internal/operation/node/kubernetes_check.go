@@ -82,7 +82,8 @@ func (o *Operations) checkKubernetesCompatible(ctx context.Context, req operatio
 	}
 	outdated := slices.DeleteFunc(slices.Clone(servers), func(s fleet.Server) bool { return checkTalosNotBehind(s, s.TalosVersion, req.Cluster, u.To) == nil })
 	if len(outdated) == 1 { // several are upgraded by a roll-out, as advised below
-		return checkTalosNotBehind(outdated[0], outdated[0].TalosVersion, req.Cluster, u.To)
+		s := outdated[0]
+		return fmt.Errorf("server %s: %w", s.Name, checkTalosNotBehind(s, s.TalosVersion, req.Cluster, u.To))
 	}
 	for _, s := range servers {
 		if s.TalosVersion != "" && machineconfig.CheckTalosVersion(s.TalosVersion) == nil {
@@ -108,7 +109,7 @@ func checkTalosNotBehind(s fleet.Server, running string, c fleet.Cluster, kubern
 	if err == nil || running == "" || !machineconfig.IsOlder(running, c.NextTalos()) || machineconfig.CheckVersions(c.NextTalos(), kubernetes) != nil {
 		return nil
 	}
-	return fleet.Errorf(fleet.Refused, "server %s: %w", s.Name, err).WithCause(fleet.Cause{Code: fleet.CodeTalosTooOld, Servers: []string{s.Name}}).
+	return fleet.Errorf(fleet.Refused, "%w", err).WithCause(fleet.Cause{Code: fleet.CodeTalosTooOld, Servers: []string{s.Name}}).
 		WithHint("upgrade Talos first: %s", fleet.Command(verb.Upgrade.Command(), s.Name))
 }
 

@@ -15,42 +15,40 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
-// eventsData is the page of the audit log.
+// eventsData is the view model of the audit log.
 type eventsData struct {
 	Filter eventFilter
-	Target string // what the page is about alone, "" if about more
+	Target string // name of the record in the filter, or ""
 	Rows   []records.EventRow
-	Older  string
+	Older  string // URL of the next page, or ""
 	Actors []string
 	Verbs  []string
 }
 
-// eventFilter is the address of the page.
+// eventFilter is the filter and position in the URL.
 type eventFilter struct {
 	Search, Subject, Target, Actor, Verb string
 	From, To                             string // days, in UTC
 	Before                               string
 }
 
-func eventFilterOf(q url.Values) eventFilter {
+func parseEventFilter(q url.Values) eventFilter {
 	return eventFilter{
 		Search: strings.TrimSpace(q.Get("search")), Subject: q.Get("subject"), Target: q.Get("target"), Actor: strings.TrimSpace(q.Get("actor")),
 		Verb: strings.TrimSpace(q.Get("verb")), From: q.Get("from"), To: q.Get("to"), Before: q.Get("before"),
 	}
 }
 
-// narrow says that the page does not show all.
-func (f eventFilter) narrow() bool { return f.newest() != eventFilter{} }
+func (f eventFilter) isFiltered() bool { return f.firstPage() != eventFilter{} }
 
-// newest is the same filter on its first page.
-func (f eventFilter) newest() eventFilter {
+func (f eventFilter) firstPage() eventFilter {
 	f.Before = ""
 	return f
 }
 
-func (f eventFilter) store() store.EventFilter {
+func (f eventFilter) storeFilter() store.EventFilter {
 	return store.EventFilter{
-		Search: f.Search, Subject: f.Subject, TargetID: f.Target, Actor: f.Actor, Verb: f.Verb, Since: dayOf(f.From), Until: dayAfter(f.To), Before: f.Before,
+		Search: f.Search, Subject: f.Subject, TargetID: f.Target, Actor: f.Actor, Verb: f.Verb, Since: parseDay(f.From), Until: endOfDay(f.To), Before: f.Before,
 	}
 }
 
@@ -84,14 +82,14 @@ func subjectOptions() []page.Option {
 	}
 }
 
-// Events is the audit log, newest first.
-func (s *Site) Events(r *http.Request) (page.View, error) {
-	f := eventFilterOf(r.URL.Query())
-	find := f.store()
+// LoadEventsPage loads the audit log, newest first.
+func (s *Site) LoadEventsPage(r *http.Request) (page.View, error) {
+	f := parseEventFilter(r.URL.Query())
+	query := f.storeFilter()
 	if page.ExportFormat(r) == "" {
-		find.Limit = page.PerPage + 1 // one more tells whether there is a next page
+		query.Limit = page.PerPage + 1 // one more tells whether there is a next page
 	}
-	d, err := s.eventsData(r.Context(), f, find)
+	d, err := s.loadEvents(r.Context(), f, query)
 	if err != nil {
 		return page.View{}, err
 	}
@@ -103,13 +101,13 @@ func (s *Site) Events(r *http.Request) (page.View, error) {
 	}, nil
 }
 
-func (s *Site) eventsData(ctx context.Context, f eventFilter, find store.EventFilter) (d eventsData, err error) {
+func (s *Site) loadEvents(ctx context.Context, f eventFilter, query store.EventFilter) (d eventsData, err error) {
 	d.Filter = f
-	all, err := s.Store.Events(ctx, find)
+	all, err := s.Store.Events(ctx, query)
 	if err != nil {
 		return d, err
 	}
-	if find.Limit > 0 && len(all) > page.PerPage {
+	if query.Limit > 0 && len(all) > page.PerPage {
 		all = all[:page.PerPage]
 		older := f
 		older.Before = all[page.PerPage-1].ID
@@ -140,8 +138,8 @@ func eventsSheet(rows []records.EventRow) page.Sheet {
 	return out
 }
 
-// dayOf reads a day as a form gives it, in UTC; the zero time if it is none.
-func dayOf(text string) time.Time {
+// parseDay returns the start of a date field's day in UTC, or the zero time if text is not a date.
+func parseDay(text string) time.Time {
 	t, err := time.Parse(time.DateOnly, text)
 	if err != nil {
 		return time.Time{}
@@ -149,9 +147,9 @@ func dayOf(text string) time.Time {
 	return t
 }
 
-// dayAfter is the end of the day, the zero time if it is none.
-func dayAfter(text string) time.Time {
-	t := dayOf(text)
+// endOfDay is like parseDay, but returns the start of the next day.
+func endOfDay(text string) time.Time {
+	t := parseDay(text)
 	if t.IsZero() {
 		return t
 	}

@@ -2,175 +2,177 @@ package operations
 
 import (
 	"context"
-	"encoding/json"
 	"net/http"
-	"strconv"
-	"strings"
-	"time"
+	"slices"
 
 	"github.com/a-h/templ"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 	"github.com/talos-manager/talos-manager/internal/web/progress"
 )
 
-// operationData is the page of one operation.
+// operationData is the view model of the run of one operation, which may have children.
 type operationData struct {
-	Title    string
-	Run      progress.RunData
+	Heading  heading
 	Row      progress.OperationRow
-	ParentID string
-	Restarts []operation.Restart
-	Acts     []fleet.Event // what people did to it
-	NotDone  string        // if its step is skipped, "" if it cannot be
-	Timeline timelineData
-	Rollout  rolloutData
+	Run      progress.RunData
+	Stops    []progress.StopData
+	Next     nextSteps
+	Nodes    nodeList
+	Controls controls
+	Parent   page.Option // URL and title; zero if it has no parent
 	Log      logFilter
 }
 
-// Operation is the page of one operation.
-func (s *Site) Operation(r *http.Request) (page.View, error) {
-	ctx, id := r.Context(), r.PathValue("id")
-	op, err := s.Store.Operation(ctx, id)
-	if err != nil {
-		return page.View{}, err
-	}
-
-	d, err := s.operationData(ctx, op)
-	if err != nil {
-		return page.View{}, err
-	}
-	d.Log = logFilterOf(r.URL.Query())
-	actions := []any{actionsOf(op), verb.ByKind(op.Kind).DescribeCancel(op), op.Step, op.Question, d.NotDone}
-	return page.View{
-		Title: d.Title, Section: "/operations", Crumbs: []page.Crumb{{Name: "Operations", Href: "/operations"}}, Address: "/operations/" + id + d.Log.query(), LogOperation: id, RenderLogLine: progress.LogLine,
-		Body: func(lines []fleet.LogLine) templ.Component { return operationPage(d, lines) },
-		Parts: []page.Part{
-			{ID: "operation-head", Key: page.HashKey([]any{d.Row, d.Title}), Component: operationHead(d)},
-			{ID: "operation-stop", Key: page.HashKey(d.Run.StopData()), Component: operationStop(d.Run)},
-			{ID: "operation-facts", Key: page.HashKey(d.Row), Component: operationFacts(d)},
-			{ID: "operation-steps", Key: d.Run.Key(), Component: runList(d.Run)},
-			{ID: "operation-actions", Key: page.HashKey(actions), Component: operationActions(d)},
-			page.NewPart("operation-nodes", d.Rollout, rolloutCard),
-			page.NewPart("operation-restarts", d.Restarts, restartsCard),
-			page.NewPart("operation-acts", d.Acts, actsCard),
-			page.NewPart("operation-timeline", d.Timeline, timelineCard),
-		},
-		ReloadOn: func(c store.Change) bool {
-			return c.Table == "events" || c.Table == "servers" && c.ID == op.ServerID
-		},
-		Sheet: func() (page.Sheet, error) { return stepsSheet(op), nil }, Commands: operationCommands(op, d.NotDone != "", d.Run.Recovery.Similar), Scripts: []string{"log.js"},
-	}, nil
+// controls holds the folded forms below the steps or nodes.
+type controls struct {
+	ID         string
+	Step       string
+	SkipLoss   string // what is not done if Step is skipped; "" if it cannot be
+	CancelLoss string // what a cancel leaves behind; "" if it cannot be cancelled
+	Cancelling bool
+	Pending    []page.Option // nodes that can be left out
 }
 
-func (s *Site) operationData(ctx context.Context, op fleet.Operation) (d operationData, err error) {
-	rows, err := s.ops.OperationRows(ctx, []fleet.Operation{op}, page.Names{})
+var listCrumb = page.Crumb{Name: "Operations", Href: "/operations"}
+
+func operationURL(id string) string { return "/operations/" + id }
+
+// LoadOperationPage loads the run of one operation.
+func (s *Site) LoadOperationPage(r *http.Request) (page.View, error) {
+	op, err := s.Store.Operation(r.Context(), r.PathValue("id"))
 	if err != nil {
+		return page.View{}, err
+	}
+	filter, isRollout := parseLogFilter(r.URL.Query()), verb.ByKind(op.Kind).IsRollout()
+	if isRollout && filter.query() != "" {
+		return page.View{}, page.RedirectError{To: stepsURL(op.ID) + filter.query()}
+	}
+	d, err := s.loadOperation(r.Context(), op)
+	if err != nil {
+		return page.View{}, err
+	}
+
+	d.Log = filter
+	v := page.View{
+		Title: d.Heading.Title, Section: "/operations", Crumbs: []page.Crumb{listCrumb}, Address: operationURL(op.ID) + filter.query(),
+		Body: func(lines []fleet.LogLine) templ.Component { return operationPage(d, lines) },
+		Parts: append(runParts(d.Heading, d.Stops, d.Next, d.Nodes),
+			page.Part{ID: "operation-steps", Key: page.HashKey([]any{d.showsSteps(), d.Run.Key()}), Component: runSteps(d)},
+			page.NewPart("operation-controls", d.Controls, controlPanels),
+		),
+		ReloadOn: func(c store.Change) bool {
+			return c.Table == "events" || c.Table == "servers" && c.ID == op.ServerID || c.Table == "clusters" && c.ID == op.ClusterID
+		},
+		Sheet:    func() (page.Sheet, error) { return stepsSheet(op), nil },
+		Commands: operationCommands(op, d.Controls.SkipLoss != "", d.Run.Recovery.Similar),
+	}
+	if !isRollout {
+		v.LogOperation, v.RenderLogLine, v.Scripts = op.ID, progress.LogLine, []string{"log.js"}
+	}
+	return v, nil
+}
+
+func (d operationData) showsSteps() bool { return d.Nodes.Title == "" || repeatsNodes(d.Run.Op) }
+
+func (s *Site) loadOperation(ctx context.Context, op fleet.Operation) (d operationData, err error) {
+	var title string
+	if d.Row, title, err = s.describe(ctx, op); err != nil {
 		return d, err
 	}
-	d = operationData{Title: rows[0].Title(), Row: rows[0], ParentID: op.ParentID, NotDone: s.Operations.SkipConsequence(op)}
+	if d.Parent, err = s.loadParentLink(ctx, op); err != nil {
+		return d, err
+	}
 	if d.Run, err = s.ops.LoadRunData(ctx, op); err != nil {
 		return d, err
 	}
-	if d.Run.Recovery, err = s.ops.LoadRecovery(ctx, op, "/operations/"+op.ID); err != nil {
+	if d.Run.Recovery, err = s.ops.LoadRecovery(ctx, op, operationURL(op.ID)); err != nil {
 		return d, err
 	}
-	lines, err := s.Store.OperationLog(ctx, op.ID, 0, 0)
+	if d.Stops, err = s.loadOperationStops(ctx, d.Run); err != nil {
+		return d, err
+	}
+	rollout, err := s.loadRollout(ctx, op)
 	if err != nil {
 		return d, err
 	}
-	if d.Restarts, err = s.Operations.Restarts(ctx, op.ID, lines); err != nil {
-		return d, err
+
+	d.Heading, d.Controls = stepsHeading(title, op), s.newControls(op, rollout.Pending)
+	rollout.updateHeading(&d.Heading, op)
+	d.Heading.showQuestion(d.Stops)
+	if rollout.listsNodes(op) {
+		if d.Nodes, err = s.loadNodeList(ctx, page.FormatCount(len(rollout.Nodes), "node")+", in their order", rollout.Nodes); err != nil {
+			return d, err
+		}
 	}
-	if d.Acts, err = s.Store.Events(ctx, store.EventFilter{Subject: "operation", TargetID: op.ID, Limit: actsShown}); err != nil {
-		return d, err
+	if d.Heading.Status.Tone == page.Working && !repeatsNodes(op) {
+		d.Nodes.TimeLeft = d.Run.Rate
 	}
-	if d.Rollout, err = s.rolloutData(ctx, op); err != nil {
-		return d, err
+
+	if op.State == fleet.Succeeded {
+		d.Next, err = s.loadNextSteps(ctx, op, rollout.Nodes)
 	}
-	d.Timeline, err = s.timeline(ctx, op, d.Restarts)
 	return d, err
 }
 
-// actsShown is how many of the latest acts of people a page has.
-const actsShown = 10
-
-// actorTitle says who asked for something, and by what.
-func actorTitle(actor string) string {
-	switch actor {
-	case "admin":
-		return "admin, with the password"
-	case "talos-manager":
-		return "Talos Manager, by itself"
-	case "":
-		return "nobody known"
+func (s *Site) loadParentLink(ctx context.Context, op fleet.Operation) (page.Option, error) {
+	if op.ParentID == "" {
+		return page.Option{}, nil
 	}
-	return "API token " + actor
+	parents, err := s.Store.OperationsByID(ctx, []string{op.ParentID})
+	if err != nil || len(parents) == 0 { // it may have been pruned
+		return page.Option{}, err
+	}
+	_, title, err := s.describe(ctx, parents[0])
+	return page.Option{Value: operationURL(op.ParentID), Name: title}, err
 }
 
-func stepsSheet(op fleet.Operation) page.Sheet {
-	out := page.Sheet{Name: "steps-" + op.ID, Columns: []string{"step", "state", "attempts", "started", "finished", "seconds", "error"}}
-	for _, step := range op.Steps {
-		out.Rows = append(out.Rows, []string{
-			step.Name, string(step.State), strconv.Itoa(step.Attempts), page.SheetTime(step.StartedAt), page.SheetTime(step.FinishedAt), sheetSeconds(step.StartedAt, step.FinishedAt), step.Error,
-		})
-	}
-	return out
-}
-
-func operationCommands(op fleet.Operation, skippable bool, alike []progress.StopRow) []page.Command {
-	all := []page.Command{
-		{Label: "Show it", CLI: "operation show " + op.ID, API: "GET /api/v1/operations/" + op.ID},
-		{Label: "Follow its log", CLI: "operation logs " + op.ID + " --follow", API: "GET /api/v1/operations/" + op.ID + "/follow"},
-	}
-	can := actionsOf(op)
-
-	if op.State == fleet.Asking {
-		answer := op.Question.ExampleAnswer()
-		if answer == "" {
-			answer = "ANSWER"
-		}
-		all = append(all, page.Command{
-			Label: "Answer it", CLI: "operation approve " + op.ID + " --answer " + page.ShellQuote(answer),
-			API: "POST /api/v1/operations/" + op.ID + `/approve {"answer": ` + jsonWord(answer) + "}",
-		})
+// loadOperationStops returns the operation's own question or failure, or else the questions of its descendants.
+func (s *Site) loadOperationStops(ctx context.Context, run progress.RunData) ([]progress.StopData, error) {
+	op := run.Op
+	switch op.State {
+	case fleet.Asking, fleet.Failed, fleet.Cancelled:
+		return []progress.StopData{run.StopData()}, nil
+	case fleet.Succeeded:
+		return nil, nil
 	}
 
-	if can.Cancel {
-		all = append(all, page.Command{Label: "Cancel it", CLI: "operation cancel " + op.ID, API: "POST /api/v1/operations/" + op.ID + "/cancel"})
-	}
-	if len(alike) > 1 && op.State == fleet.Failed {
-		all = append(all, page.Command{Label: "Retry all that stopped for the same reason", CLI: "operation retry " + op.ID + " --alike", API: `POST /api/v1/operations/retry {"operations": ["` + strings.Join(progress.OperationIDs(alike), `", "`) + `"]}`})
-	}
-
-	if can.Retry {
-		all = append(all, page.Command{Label: "Retry it", CLI: "operation retry " + op.ID, API: "POST /api/v1/operations/" + op.ID + "/retry"})
-	}
-	if skippable {
-		all = append(all, page.Command{
-			Label: "Skip its step", CLI: "operation skip " + op.ID + " --step " + page.ShellQuote(op.Step),
-			API: "POST /api/v1/operations/" + op.ID + `/skip {"step": ` + jsonWord(op.Step) + "}",
-		})
-	}
-
-	return all
-}
-
-func jsonWord(text string) string {
-	word, err := json.Marshal(text)
+	asking, err := s.Store.Operations(ctx, store.OperationFilter{States: []fleet.OperationState{fleet.Asking}, ClusterID: op.ClusterID})
 	if err != nil {
-		return `""` // of a string it never fails
+		return nil, err
 	}
-	return string(word)
+	var parentIDs []string
+	for _, other := range asking {
+		if other.ParentID != "" {
+			parentIDs = append(parentIDs, other.ParentID)
+		}
+	}
+	parents, err := s.Store.OperationsByID(ctx, parentIDs)
+	if err != nil {
+		return nil, err
+	}
+
+	// An upgrade of Talos may have an upgrade of Kubernetes as its child, which has children of its own.
+	return s.loadStops(ctx, slices.DeleteFunc(asking, func(other fleet.Operation) bool {
+		i := indexOf(parents, other.ParentID)
+		return i < 0 || parents[i].ID != op.ID && parents[i].ParentID != op.ID
+	}), operationURL(op.ID))
 }
 
-func sheetSeconds(from, to time.Time) string {
-	if from.IsZero() || to.IsZero() {
-		return ""
+func (s *Site) newControls(op fleet.Operation, pending []page.Option) controls {
+	c := controls{ID: op.ID, Step: op.Step, SkipLoss: s.Operations.SkipConsequence(op), Cancelling: isCancelling(op), Pending: pending}
+	if canCancel(op) {
+		c.CancelLoss = verb.ByKind(op.Kind).DescribeCancel(op)
 	}
-	return strconv.FormatFloat(to.Sub(from).Seconds(), 'f', 1, 64)
+	return c
 }
+
+// isCancelling reports whether op was cancelled and is still cleaning up.
+func isCancelling(op fleet.Operation) bool {
+	return !op.State.IsFinal() && op.CurrentStep().State == fleet.Cancelled
+}
+
+func canCancel(op fleet.Operation) bool { return !op.State.IsFinal() && !isCancelling(op) }

@@ -1,130 +1,136 @@
 package operations
 
 import (
+	"cmp"
 	"context"
-	"net/http"
 	"slices"
-	"strings"
 
-	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation/rollout"
-	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
-// rolloutData is how far an operation is that goes through the nodes of a cluster.
+// rolloutData is the progress of an operation that goes through the nodes of a cluster, and what people have told it.
 type rolloutData struct {
-	ID      string
-	Paused  string // by whom
-	Window  string // maintenance window that it waits for, "" for none
-	Stops   string // who wants that
-	Over    bool
-	Nodes   []rolledNode
-	Waiting []page.Option // nodes that can be left out
-	States  page.Shares
-	Squares []page.SquareGroup // all of them, where there are many
+	Control rollout.Control
+	Nodes   []runNode
+	Pending []page.Option // nodes that can still be left out
+	Active  bool          // a node is under way
 }
 
-type rolledNode struct {
-	Name, Href string
-	Status     page.Status
-}
-
-// nodesListed is how many nodes have a line each; of more, only those that are not just waiting or done.
-const nodesListed = 24
-
-func (s *Site) rolloutData(ctx context.Context, op fleet.Operation) (d rolloutData, err error) {
+// loadRollout returns the zero value if op is not a roll-out, or has not chosen its nodes yet.
+func (s *Site) loadRollout(ctx context.Context, op fleet.Operation) (d rolloutData, err error) {
 	if !verb.ByKind(op.Kind).IsRollout() {
 		return d, nil
 	}
-	r, err := s.Rollouts.State(ctx, op.ID)
+	state, err := s.Rollouts.State(ctx, op.ID)
 	if err != nil {
 		return d, err
 	}
-	wish, err := s.Rollouts.ControlOf(ctx, op.ID)
-	if err != nil {
+	if d.Control, err = s.Rollouts.ControlOf(ctx, op.ID); err != nil {
 		return d, err
 	}
-	children, err := s.Store.Operations(ctx, store.OperationFilter{ParentID: op.ID})
+	children, err := s.loadListedChildren(ctx, state)
 	if err != nil {
 		return d, err
-	}
-	steps := map[string]fleet.Operation{}
-	for _, c := range children {
-		steps[c.ID] = c
 	}
 
-	d = rolloutData{ID: op.ID, Paused: wish.PausedBy, Stops: wish.StoppedBy, Over: op.State.IsFinal()}
-	if op.Actor == fleet.PolicyActor && wish.PausedBy+wish.StoppedBy+wish.WindowOverriddenBy == "" && op.State == fleet.Waiting && !slices.ContainsFunc(r.Nodes, func(n rollout.Node) bool { return n.Status == rollout.NodeActive }) {
-		d.Window = op.WaitingFor
-	}
-	squares := page.SquareGroup{Name: "In their order"}
-	for _, n := range r.Nodes {
-		row := rolledNode{Name: n.Name, Href: "/servers/" + n.ServerID, Status: rolledStatus(n, steps[n.OperationID])}
-		if n.OperationID != "" {
-			row.Href = "/operations/" + n.OperationID
+	for _, n := range state.Nodes {
+		skipReason := d.Control.SkipReasons[n.ServerID]
+		d.Nodes = append(d.Nodes, rolloutNode(n, children[n.OperationID], skipReason, op.State.IsFinal()))
+		d.Active = d.Active || n.Status == rollout.NodeActive
+		if n.Status == rollout.NodePending && skipReason == "" && !op.State.IsFinal() {
+			d.Pending = append(d.Pending, page.Option{Value: n.Name, Name: n.Name})
 		}
-		d.States.Add(page.Share{Tone: row.Status.Tone, Label: row.Status.Label})
-		squares.Squares = append(squares.Squares, page.Square{Href: row.Href, Title: n.Name + ": " + row.Status.Label, Tone: row.Status.Tone})
-		if n.Status == rollout.NodePending {
-			d.Waiting = append(d.Waiting, page.Option{Value: n.Name, Name: n.Name})
-		}
-		if len(r.Nodes) <= nodesListed || n.Status != rollout.NodePending && n.Status != rollout.NodeDone {
-			d.Nodes = append(d.Nodes, row)
-		}
-	}
-	if len(r.Nodes) > nodesListed {
-		d.Squares = []page.SquareGroup{squares}
 	}
 	return d, nil
 }
 
-func rolledStatus(n rollout.Node, op fleet.Operation) page.Status {
-	switch n.Status {
-	case rollout.NodeDone:
-		return page.Status{Tone: page.Ok, Label: "Done"}
-	case rollout.NodeFailed:
-		return page.Status{Tone: page.Broken, Label: "Failed", Detail: n.Reason}
-	case rollout.NodeSkipped:
-		return page.Status{Tone: page.Attention, Label: "Left out", Detail: n.Reason}
-	case rollout.NodeActive:
-		if op.State == fleet.Asking {
-			return page.Status{Tone: page.Attention, Label: "Asks you", Detail: op.Question.Title}
+// loadListedChildren reads the operations of the nodes that may get a row, by ID.
+func (s *Site) loadListedChildren(ctx context.Context, state rollout.State) (map[string]fleet.Operation, error) {
+	var ids []string
+	for _, n := range state.Nodes {
+		if n.OperationID != "" && (len(state.Nodes) <= maxNodeRows || n.Status != rollout.NodeDone) {
+			ids = append(ids, n.OperationID)
 		}
-		return page.Status{Tone: page.Working, Label: "Under way", Detail: op.Step}
 	}
-	return page.Status{Label: "Waits"}
-}
-
-// PauseRollout has a roll-out begin with no other node.
-func (s *Site) PauseRollout(w http.ResponseWriter, r *http.Request) error {
-	return s.wish(w, r, s.Rollouts.Pause, "Paused: no other node is begun with")
-}
-
-// ResumeRollout has a paused roll-out go on.
-func (s *Site) ResumeRollout(w http.ResponseWriter, r *http.Request) error {
-	return s.wish(w, r, s.Rollouts.Resume, "Resumed")
-}
-
-// StopRollout has a roll-out end when the nodes that are away are back.
-func (s *Site) StopRollout(w http.ResponseWriter, r *http.Request) error {
-	return s.wish(w, r, s.Rollouts.Stop, "It stops when the nodes that are away are back")
-}
-
-// LeaveOut has a roll-out leave out a node.
-func (s *Site) LeaveOut(w http.ResponseWriter, r *http.Request) error {
-	node := strings.TrimSpace(r.PostFormValue("node"))
-	return s.wish(w, r, func(ctx context.Context, actor, id string) error {
-		return s.Rollouts.LeaveOut(ctx, actor, id, node, r.PostFormValue("why"))
-	}, node+" is left out")
-}
-
-func (s *Site) wish(w http.ResponseWriter, r *http.Request, do func(ctx context.Context, actor, id string) error, done string) error {
-	id := r.PathValue("id")
-	if err := do(r.Context(), access.Actor(r.Context()), id); err != nil {
-		return s.RejectForm(w, r, s.Operation, err)
+	all, err := s.Store.OperationsByID(ctx, ids)
+	children := map[string]fleet.Operation{}
+	for _, op := range all {
+		children[op.ID] = op
 	}
-	return s.RedirectDone(w, r, "/operations/"+id, done)
+	return children, err
+}
+
+// rolloutNode returns a node's row. child is zero if it was not read, or does not exist.
+func rolloutNode(n rollout.Node, child fleet.Operation, skipReason string, over bool) runNode {
+	node := runNode{Name: n.Name, Href: "/servers/" + n.ServerID}
+	if child.ID != "" && n.Status != rollout.NodePending { // a pending node's child is from the previous round
+		node = newRunNode(n.Name, child)
+	}
+
+	switch {
+	case n.Status == rollout.NodeSkipped, n.Status == rollout.NodePending && skipReason != "":
+		node.Status = page.Status{Tone: page.Attention, Label: "Left out", Detail: cmp.Or(n.Reason, skipReason)}
+	case n.Status == rollout.NodeDone:
+		node.Href, node.Status, node.Done = operationURL(n.OperationID), page.Status{Tone: page.Ok, Label: "Done"}, true
+	case node.OperationID != "": // the child is more current than the roll-out's state
+	case over:
+		node.Status.Label = "Not started"
+	default:
+		node.Status.Label = "Waits"
+	}
+	return node
+}
+
+// updateHeading adds the nodes' progress and the roll-out's buttons to the heading of op.
+func (d rolloutData) updateHeading(h *heading, op fleet.Operation) {
+	if verb.ByKind(op.Kind).IsRollout() && canCancel(op) {
+		h.Buttons = d.buttons(op)
+	}
+	if len(d.Nodes) > 0 && !repeatsNodes(op) {
+		h.setBar(statusesOf(d.Nodes))
+		if d.Active {
+			h.Status.Detail = ""
+		}
+		h.Status.Detail = describeProgress(d.Nodes, "node") + " " + h.Status.Detail
+	}
+
+	switch {
+	case op.State == fleet.Succeeded && len(d.Nodes) > 0:
+		h.Status = finalStatus(d.Nodes)
+	case op.State.IsFinal():
+	case d.Control.StoppedBy != "":
+		h.Status.Detail += " It stops after the nodes that are under way, as " + d.Control.StoppedBy + " asked."
+	case d.Control.PausedBy != "":
+		h.Status = page.Status{Tone: page.Attention, Label: "Paused", Detail: "No other node starts until you resume: " + d.Control.PausedBy + " paused it. " + describeProgress(d.Nodes, "node")}
+	}
+}
+
+// repeatsNodes reports whether op goes through the nodes once for each component. Its steps then show its progress better.
+func repeatsNodes(op fleet.Operation) bool { return op.Kind == verb.Kubernetes.Kind }
+
+// listsNodes reports whether the page lists the nodes. Between two components, they would all look finished.
+func (d rolloutData) listsNodes(op fleet.Operation) bool {
+	if repeatsNodes(op) && op.State != fleet.Succeeded {
+		return countDone(d.Nodes) < len(d.Nodes)
+	}
+	return len(d.Nodes) > 0
+}
+
+func (d rolloutData) buttons(op fleet.Operation) (all []button) {
+	at, c := operationURL(op.ID), d.Control
+	if c.PausedBy+c.StoppedBy != "" {
+		all = append(all, button{Label: "Resume", URL: at + "/resume", Primary: true})
+	} else {
+		all = append(all, button{Label: "Pause", URL: at + "/pause"})
+	}
+	if op.Actor == fleet.PolicyActor && op.State == fleet.Waiting && !d.Active && c.PausedBy+c.StoppedBy+c.WindowOverriddenBy == "" { // it waits for its window
+		all = slices.Insert(all, 0, button{Label: "Continue now", URL: at + "/resume", Primary: true})
+	}
+	if c.StoppedBy == "" {
+		all = append(all, button{Label: "Stop after these nodes", URL: at + "/stop"})
+	}
+	return all
 }

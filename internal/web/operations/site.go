@@ -1,4 +1,6 @@
-// Package operations is pages of what runs and ran: operations with their logs and timelines, the box of one that stopped, events.
+// Package operations serves the pages of runs, the list of operations, the drawer and the audit log.
+//
+// A run is what one click started: an operation, a roll-out with its child operations, or the same operation on several servers.
 package operations
 
 import (
@@ -6,13 +8,12 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
-// Site has the loaders and actions of these pages; the list of all routes names them.
+// Site holds the loaders and form handlers of these pages.
 type Site struct {
 	*records.Site
 	ops *progress.Site
 }
 
-// New makes them on top of what all areas share.
 func New(r *records.Site, ops *progress.Site) *Site {
 	return &Site{Site: r, ops: ops}
 }

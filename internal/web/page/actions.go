@@ -1,7 +1,6 @@
 package page
 
 import (
-	"net/http"
 	"net/url"
 	"strings"
 
@@ -82,25 +81,6 @@ func verbAction(v verb.Verb, id, name string) Action {
 		a.Label, a.Immediate = v.Label(), true
 	}
 	return a
-}
-
-// RedirectToRun redirects to the page that shows the operations that a form has just started.
-func (s *Site) RedirectToRun(w http.ResponseWriter, r *http.Request, ops ...fleet.Operation) error {
-	s.DeleteSentForm(r)
-	http.Redirect(w, r, RunURL(ops...), http.StatusSeeOther)
-	return nil
-}
-
-// RunURL returns the address of the page that shows ops.
-func RunURL(ops ...fleet.Operation) string {
-	if len(ops) == 1 {
-		return "/operations/" + ops[0].ID
-	}
-	q := url.Values{}
-	for _, op := range ops {
-		q.Add("op", op.ID)
-	}
-	return "/run?" + q.Encode()
 }
 
 // groupActions splits actions into the groups of a menu, and omits empty groups.

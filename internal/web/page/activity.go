@@ -7,53 +7,46 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store"
 )
 
-// Activity counts the unfinished operations, for the top bar.
+// Activity describes the unfinished operations, for the top bar and its drawer. A roll-out and its children count as one.
 type Activity struct {
-	Active    int    // unfinished operations
-	Asking    int    // the subset that waits for an answer
-	DrawerKey string // changes when the drawer's content does
+	Active    int               // unfinished operations
+	Asking    int               // questions that wait for an answer
+	Questions []fleet.Operation // the newest operations that ask
+	Running   []fleet.Operation // the newest other unfinished operations
+	DrawerKey string            // changes when the drawer's content does
 }
 
-const (
-	maxDrawerRows   = 20 // per group of operations
-	MaxDrawerRecent = 5
-)
+const maxDrawerRows = 20 // per group of operations
 
-// ListActiveOperations returns the newest operations that wait for an answer and the newest other unfinished ones. It skips a
-// query if the counts in activity show that it would be empty.
-func (s *Site) ListActiveOperations(ctx context.Context, activity Activity) (asking, active []fleet.Operation, err error) {
-	if activity.Asking > 0 {
-		asking, err = s.Store.Operations(ctx, store.OperationFilter{States: []fleet.OperationState{fleet.Asking}, Limit: maxDrawerRows})
-	}
-	if err == nil && activity.Active > activity.Asking {
-		active, err = s.Store.Operations(ctx, store.OperationFilter{
-			States: []fleet.OperationState{fleet.Pending, fleet.Running, fleet.Waiting}, Limit: maxDrawerRows,
-		})
-	}
-	return asking, active, err
-}
-
-func (s *Site) loadActivity(ctx context.Context) (Activity, error) {
+// LoadActivity reads the unfinished operations. Every page calls it, so it skips the queries that the counts show to be empty.
+func (s *Site) LoadActivity(ctx context.Context) (a Activity, err error) {
 	counts, err := s.Store.OperationCounts(ctx)
 	if err != nil {
-		return Activity{}, err
+		return a, err
 	}
-	activity := ActivityFromCounts(counts)
-	asking, active, err := s.ListActiveOperations(ctx, activity)
-	key := []any{counts}
-	for _, op := range append(asking, active...) {
-		key = append(key, op.ID, op.State, StepDetail(op))
-	}
-	activity.DrawerKey = HashKey(key)
-	return activity, err
-}
-
-func ActivityFromCounts(counts map[fleet.OperationState]int) Activity {
-	activity := Activity{Asking: counts[fleet.Asking]}
-	for state, n := range counts {
-		if !state.IsFinal() {
-			activity.Active += n
+	a.Asking = counts[fleet.Asking]
+	if a.Asking > 0 {
+		if a.Questions, err = s.Store.Operations(ctx, store.OperationFilter{States: []fleet.OperationState{fleet.Asking}, Limit: maxDrawerRows}); err != nil {
+			return a, err
 		}
 	}
-	return activity
+
+	a.Active = a.Asking + counts[fleet.Pending] + counts[fleet.Running] + counts[fleet.Waiting]
+	if a.Active > a.Asking {
+		children, err := s.Store.CountActiveChildren(ctx)
+		if err != nil {
+			return a, err
+		}
+		a.Active -= children
+		if a.Running, err = s.Store.ActiveRuns(ctx, maxDrawerRows); err != nil {
+			return a, err
+		}
+	}
+
+	key := []any{counts}
+	for _, op := range append(a.Questions, a.Running...) {
+		key = append(key, op.ID, op.State, StepDetail(op))
+	}
+	a.DrawerKey = HashKey(key)
+	return a, nil
 }

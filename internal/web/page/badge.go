@@ -20,7 +20,7 @@ type Badge struct {
 }
 
 func (s *Site) loadBadge(ctx context.Context) (Badge, error) {
-	activity, err := s.loadActivity(ctx)
+	activity, err := s.LoadActivity(ctx)
 	if err != nil {
 		return Badge{}, err
 	}

@@ -1,6 +1,7 @@
 package progress
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -21,7 +22,10 @@ type OperationRow struct {
 
 // Title returns the operation's kind and its target.
 func (r OperationRow) Title() string {
+	v, target := verb.ByKind(r.Kind), cmp.Or(r.Server, r.Cluster)
 	switch {
+	case target != "" && !v.HandWritten:
+		return v.Heading(target)
 	case r.Server != "":
 		return page.KindTitle(r.Kind) + " on " + r.Server
 	case r.Cluster != "":

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
@@ -52,13 +53,31 @@ func (s *Site) LoadRunData(ctx context.Context, op fleet.Operation) (d RunData, 
 	return d, err
 }
 
-// remedyLinks returns the remedy buttons, except links to the current page that open no form.
-func (d RunData) remedyLinks() []page.Option {
-	return slices.DeleteFunc(page.RemedyLinks(page.OperationRemedies(d.Op)), func(o page.Option) bool {
-		page, form, _ := strings.Cut(o.Value, "#")
-		return form == "" && (page == d.Recovery.BackURL || page == "/operations/"+d.Op.ID || page == "/servers/"+d.Recovery.Server && strings.HasPrefix(d.Recovery.BackURL, "/servers/"))
-	})
+// remedyActions returns the remedies of the operation, or of the failed child that it asks about. It omits links to the current page.
+func (d RunData) remedyActions(viewer string) (all []page.Action) {
+	isHere := func(href string) bool {
+		onServerPage := strings.HasPrefix(d.Recovery.BackURL, "/servers/")
+		return href == d.Recovery.BackURL || href == "/operations/"+d.Op.ID || onServerPage && href == "/servers/"+d.Recovery.Server
+	}
+	for _, remedy := range page.OperationRemedies(d.failed()) {
+		a, ok := page.RemedyAction(viewer, condition.Remedy{Remedy: remedy})
+		if ok && !isHere(a.Href) && !slices.ContainsFunc(all, func(other page.Action) bool { return other.Href == a.Href }) {
+			all = append(all, a)
+		}
+	}
+	return all
 }
+
+// failed returns the operation whose failure a person has to handle.
+func (d RunData) failed() fleet.Operation {
+	if d.Op.State == fleet.Asking {
+		return d.Recovery.FailedChild
+	}
+	return d.Op
+}
+
+// needsRemedyFirst reports whether a retry cannot succeed until a remedy has been applied.
+func (d RunData) needsRemedyFirst() bool { return d.failed().Cause.Code == fleet.CodeTalosTooOld }
 
 // StopData returns the data for this operation's StopBox.
 func (d RunData) StopData() StopData {

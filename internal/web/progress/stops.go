@@ -3,7 +3,6 @@ package progress
 import (
 	"cmp"
 	"context"
-	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -25,7 +24,7 @@ func DescribeRetry(op fleet.Operation) string {
 	case v.RetryStep != "":
 		return "It begins once more at " + page.Quote(v.RetryStep) + "."
 	}
-	return "It goes on at " + page.Quote(op.Step) + "; what was done before is not done again."
+	return "It continues at " + page.Quote(op.Step) + "; what was done before is not done again."
 }
 
 // Recovery holds what a StopBox needs to let a person continue an operation, on any page.
@@ -36,6 +35,8 @@ type Recovery struct {
 	Checksum   string    // the image checksum, if a mismatch stopped the operation
 	InGroupBox bool      // a shared box for all similar operations is shown above
 	Similar    []StopRow // operations that stopped for the same reason, including this one; empty if there are no others
+
+	FailedChild fleet.Operation // set if the question is about a child that failed
 }
 
 // StopRow is one of several operations that stopped for the same reason.
@@ -50,16 +51,10 @@ type StopData struct {
 	Run          RunData // the oldest operation
 	Rows         []StopRow
 	SharedAnswer string // an answer for all of them that loses no data; "" if none
+	NamesServers bool   // the title names the servers, because another group would have the same title
 }
 
 func (d StopData) isQuestion() bool { return d.Run.Op.State == fleet.Asking }
-
-func (d StopData) tone() page.Tone {
-	if d.isQuestion() {
-		return page.Attention
-	}
-	return page.Broken
-}
 
 func (d StopData) formAction() string {
 	path := "/operations/"
@@ -89,10 +84,12 @@ func (d StopData) headline() string {
 		return "disk " + disk.Disk.Name + " holds " + disk.Disk.Talos.String()
 	case len(op.Question.Disks) > 0 && d.SharedAnswer == fleet.AnswerHide:
 		return "leftovers on other disks would be booted"
+	case op.Question.DestroysData():
+		return "data is lost if it continues"
 	case len(op.Question.Disks) > 0:
-		return "data is lost if it goes on"
+		return "the disk holds an empty Talos"
 	}
-	return "it asks before it goes on"
+	return "it asks before it continues"
 }
 
 // timeLabel returns the text that precedes the time of the stop.
@@ -101,10 +98,10 @@ func (d StopData) timeLabel() string {
 	switch {
 	case d.isQuestion():
 		return page.KindTitle(op.Kind) + " asked"
+	case d.IsGroup():
+		return page.KindTitle(op.Kind) + " first stopped"
 	case op.Cause.Code.String() != "":
 		return page.KindTitle(op.Kind) + " stopped at " + page.Quote(op.Step) + ","
-	case d.IsGroup():
-		return "The first of them"
 	}
 	return page.KindTitle(op.Kind) + ","
 }
@@ -134,7 +131,18 @@ func (d StopData) IsGroup() bool { return len(d.Rows) > 1 }
 
 // Title summarizes what a group of operations asks or where it stopped.
 func (d StopData) Title() string {
-	op, servers := d.Run.Op, page.FormatCount(len(d.Rows), "server")
+	if !d.NamesServers {
+		return d.titleFor(page.FormatCount(len(d.Rows), "server"))
+	}
+	names := make([]string, len(d.Rows))
+	for i, row := range d.Rows {
+		names[i] = row.Name
+	}
+	return d.titleFor(page.JoinTruncated(names, 2))
+}
+
+func (d StopData) titleFor(servers string) string {
+	op := d.Run.Op
 	switch {
 	case op.State == fleet.Failed && op.Cause.Code.String() != "":
 		return servers + ": " + op.Cause.Code.String()
@@ -144,18 +152,10 @@ func (d StopData) Title() string {
 		return servers + " ask on which disk to install"
 	case d.SharedAnswer == fleet.AnswerHide:
 		return servers + " ask whether leftovers on other disks may be hidden"
-	case len(op.Question.Disks) == 0:
-		return servers + " ask before they go on"
+	case !op.Question.DestroysData():
+		return servers + " ask before they continue"
 	}
 	return servers + " ask before data is lost"
-}
-
-// Href returns the URL of a page that lists the group.
-func (d StopData) Href() string {
-	if d.Run.Op.Kind == verb.Install.Kind && len(d.Rows) <= page.MaxWizardServers { // more would not fit in a URL
-		return InstallsURL(OperationIDs(d.Rows)...)
-	}
-	return "/operations?" + url.Values{"kind": {d.Run.Op.Kind}, "state": {string(d.Run.Op.State)}}.Encode()
 }
 
 // describeSharedAnswer describes the effect of the shared answer on the server that q concerns.
@@ -195,13 +195,39 @@ func (s *Site) LoadStops(ctx context.Context, all []operation.StopGroup, back st
 			return nil, err
 		}
 		d := StopData{Run: NewRunData(op), Rows: rows, SharedAnswer: stop.BulkAnswer}
-		d.Run.Recovery = Recovery{BackURL: back, Name: rows[0].Name}
-		if d.Run.Recovery.Checksum, err = s.Operations.SuspectChecksum(ctx, op); err != nil {
+		if d.Run.Recovery, err = s.loadOwnRecovery(ctx, op, back); err != nil {
 			return nil, err
 		}
+		d.Run.Recovery.Name = rows[0].Name
 		out = append(out, d)
 	}
+	disambiguateTitles(out)
 	return out, nil
+}
+
+// disambiguateTitles makes groups name their servers if their titles would differ only in the count.
+func disambiguateTitles(all []StopData) {
+	uses := map[string]int{}
+	for _, d := range all {
+		if d.IsGroup() {
+			uses[d.titleFor("")]++
+		}
+	}
+	for i, d := range all {
+		all[i].NamesServers = uses[d.titleFor("")] > 1
+	}
+}
+
+// loadOwnRecovery loads the part of Recovery that does not depend on other servers.
+func (s *Site) loadOwnRecovery(ctx context.Context, op fleet.Operation, back string) (rec Recovery, err error) {
+	rec.BackURL = back
+	if op.State == fleet.Asking && op.Question.FailedID != "" {
+		if rec.FailedChild, err = s.Store.Operation(ctx, op.Question.FailedID); err != nil {
+			return rec, err
+		}
+	}
+	rec.Checksum, err = s.Operations.SuspectChecksum(ctx, op)
+	return rec, err
 }
 
 func (s *Site) stopRows(ctx context.Context, stop operation.StopGroup) ([]StopRow, error) {
@@ -216,11 +242,10 @@ func (s *Site) stopRows(ctx context.Context, stop operation.StopGroup) ([]StopRo
 
 // LoadRecovery loads the recovery options of op. back is the URL of the page that shows them.
 func (s *Site) LoadRecovery(ctx context.Context, op fleet.Operation, back string) (rec Recovery, err error) {
-	rec.BackURL = back
 	if op.State != fleet.Failed && op.State != fleet.Asking {
-		return rec, nil
+		return Recovery{BackURL: back}, nil
 	}
-	if rec.Checksum, err = s.Operations.SuspectChecksum(ctx, op); err != nil {
+	if rec, err = s.loadOwnRecovery(ctx, op, back); err != nil {
 		return rec, err
 	}
 	names, err := s.ServerNames(ctx, []string{op.ServerID})
@@ -234,24 +259,6 @@ func (s *Site) LoadRecovery(ctx context.Context, op fleet.Operation, back string
 	}
 	rec.Similar, err = s.stopRows(ctx, stop)
 	return rec, err
-}
-
-// RespondToBulk finishes a bulk retry or answer. It returns to the originating page and reports the operations that were rejected.
-func (s *Site) RespondToBulk(w http.ResponseWriter, r *http.Request, all []operation.BulkResult, err error, donePrefix string) error {
-	var problems []error
-	for _, o := range all {
-		if o.Err != nil {
-			problems = append(problems, o.Err)
-		}
-	}
-	switch {
-	case err == nil && len(problems) == 0:
-		return s.RedirectStarted(w, r, page.SafeRedirectURL(r.PostFormValue("back")), donePrefix+page.FormatCount(len(all), "server"))
-	case err == nil:
-		err = page.SummarizeRejections(problems, donePrefix, len(all)-len(problems))
-	}
-	load, req := s.FindPage(r, cmp.Or(r.PostFormValue("back"), "/"))
-	return s.RejectForm(w, req, load, err)
 }
 
 // maxReasonBytes is how much of a reason a box shows before it is expanded.

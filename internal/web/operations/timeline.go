@@ -14,38 +14,36 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/progress"
 )
 
-// timelineData is an operation and what was under way beside it, on one axis of time.
+// timelineData shows an operation and the operations that ran at the same time, on one time axis.
 type timelineData struct {
-	Phases []verb.Phase // of the operations that are drawn in several pieces
-	Rows   []timelineRow
-	Ticks  []page.Tick
-	More   int    // operations beside it that are not drawn
-	All    string // address of all of them
-	Marks  bool   // there are restarts in it
-	Skips  bool   // there are skipped steps in it
+	Phases      []verb.Phase // empty if each operation is one bar
+	Rows        []timelineRow
+	Ticks       []page.Tick
+	Omitted     int    // overlapping operations that are not drawn
+	ListURL     string // lists all of them
+	HasRestarts bool
+	HasSkips    bool
 }
 
-// timelineRow is one operation.
 type timelineRow struct {
-	ID, Name, What string
-	Own            bool // it is the page's
+	ID, Name, Kind string
+	IsCurrent      bool // the page is about this operation
 	Status         page.Status
 	Bars           []timelineBar
-	Marks          []string // where restarts were ordered
-	Phases         []string // how long each took, "" where it did not come to it
+	Restarts       []string // positions on the axis
+	Phases         []string // the duration of each; "" if it was not reached
 	Skipped        string   // "without “label the node”"
-	Begun, End     time.Time
+	Started, End   time.Time
 }
 
-// timelineBar is a piece of the axis, in percent of its length.
+// timelineBar is a span on the axis, in percent of its length.
 type timelineBar struct{ Class, X, Width string }
 
 const (
-	timelineRows = 20
-	besideMost   = 200
+	maxTimelineRows = 20
+	maxOverlapping  = 200
 )
 
-// axis is one that operations are drawn on.
 type axis struct{ page.TimeAxis }
 
 func (a axis) bar(class string, from, to time.Time) timelineBar {
@@ -53,10 +51,10 @@ func (a axis) bar(class string, from, to time.Time) timelineBar {
 	return timelineBar{class, page.FormatPercent(x), page.FormatPercent(max(0.3, a.PercentAt(to)-x))}
 }
 
-// timeline reads what was under way beside op: in its cluster, or asked for in one breath.
-func (s *Site) timeline(ctx context.Context, op fleet.Operation, restarts []operation.Restart) (timelineData, error) {
-	beside := store.OverlapQuery{ClusterID: op.ClusterID, Kind: op.Kind, Actor: op.Actor, From: op.CreatedAt, To: op.FinishedAt, Limit: besideMost}
-	all, err := s.Store.OverlappingOperations(ctx, beside)
+// loadTimeline reads the operations that overlapped with op: in its cluster or, without one, of its kind and actor.
+func (s *Site) loadTimeline(ctx context.Context, op fleet.Operation, restarts []operation.Restart) (timelineData, error) {
+	overlap := store.OverlapQuery{ClusterID: op.ClusterID, Kind: op.Kind, Actor: op.Actor, From: op.CreatedAt, To: op.FinishedAt, Limit: maxOverlapping}
+	all, err := s.Store.OverlappingOperations(ctx, overlap)
 	if err != nil {
 		return timelineData{}, err
 	}
@@ -64,39 +62,38 @@ func (s *Site) timeline(ctx context.Context, op fleet.Operation, restarts []oper
 	if i < 0 {
 		all, i = append(all, op), len(all)
 	}
-	shown := rowsAround(all, i, timelineRows)
+	shown := rowsAround(all, i, maxTimelineRows)
 	rows, err := s.ops.OperationRows(ctx, shown, page.Names{})
 	if err != nil {
 		return timelineData{}, err
 	}
 	d := drawTimeline(op, shown, rows, restarts, time.Now())
-	d.More = len(all) - len(shown)
-	d.All = operationQuery{Cluster: op.ClusterID, Kind: op.Kind}.address()
+	d.Omitted = len(all) - len(shown)
+	d.ListURL = listQuery{Cluster: op.ClusterID, Kind: op.Kind}.address()
 	return d, nil
 }
 
-// rowsAround gives at most n of all, with the one at i among them.
+// rowsAround returns at most n operations, centred on index i.
 func rowsAround(all []fleet.Operation, i, n int) []fleet.Operation {
 	from := max(0, min(i-n/2, len(all)-n))
 	return all[from:min(len(all), from+n)]
 }
 
-// drawTimeline puts operations on one axis: that of the page's, and as long again on both sides if the others were then.
 func drawTimeline(op fleet.Operation, all []fleet.Operation, rows []progress.OperationRow, restarts []operation.Restart, now time.Time) timelineData {
 	a := axis{page.TimeAxis{From: op.CreatedAt, To: operationEnd(op, now)}}
-	a = a.along(all, now)
-	phased := phasedAmong(op, all)
-	d := timelineData{Phases: phased.Phases, Ticks: a.Ticks(), Marks: len(restarts) > 0}
+	a = a.extendedFor(all, now)
+	phased := phasedVerb(op, all)
+	d := timelineData{Phases: phased.Phases, Ticks: a.Ticks(), HasRestarts: len(restarts) > 0}
 	for i, o := range all {
 		row := timelineRow{
-			ID: o.ID, Name: rowSubject(rows[i]), What: page.KindTitle(o.Kind), Own: o.ID == op.ID, Status: page.Status{Tone: rows[i].Status.Tone, Label: rows[i].Status.Label},
-			Begun: o.CreatedAt, End: o.FinishedAt, Skipped: page.DescribeSkippedSteps(o),
+			ID: o.ID, Name: rowSubject(rows[i]), Kind: page.KindTitle(o.Kind), IsCurrent: o.ID == op.ID, Status: page.Status{Tone: rows[i].Status.Tone, Label: rows[i].Status.Label},
+			Started: o.CreatedAt, End: o.FinishedAt, Skipped: page.DescribeSkippedSteps(o),
 		}
-		d.Skips = d.Skips || row.Skipped != ""
+		d.HasSkips = d.HasSkips || row.Skipped != ""
 		row.Bars, row.Phases = a.bars(o, phased, now)
-		if row.Own {
+		if row.IsCurrent {
 			for _, r := range restarts {
-				row.Marks = append(row.Marks, page.FormatPercent(a.PercentAt(r.At)))
+				row.Restarts = append(row.Restarts, page.FormatPercent(a.PercentAt(r.At)))
 			}
 		}
 		d.Rows = append(d.Rows, row)
@@ -104,8 +101,8 @@ func drawTimeline(op fleet.Operation, all []fleet.Operation, rows []progress.Ope
 	return d
 }
 
-// phasedAmong is the kind of operation whose phases a timeline shows: the page's own, or that of the first beside it that has some.
-func phasedAmong(op fleet.Operation, all []fleet.Operation) verb.Verb {
+// phasedVerb returns the verb whose phases the timeline shows: the first that has any, starting with op's.
+func phasedVerb(op fleet.Operation, all []fleet.Operation) verb.Verb {
 	for _, o := range append([]fleet.Operation{op}, all...) {
 		if v := verb.ByKind(o.Kind); len(v.Phases) > 0 {
 			return v
@@ -124,8 +121,8 @@ func rowSubject(row progress.OperationRow) string {
 	return page.KindTitle(row.Kind)
 }
 
-// along is the axis that shows the others, too, as far as they are near.
-func (a axis) along(all []fleet.Operation, now time.Time) axis {
+// extendedFor widens the axis to include the other operations, by at most its own length on each side.
+func (a axis) extendedFor(all []fleet.Operation, now time.Time) axis {
 	length := max(a.To.Sub(a.From), time.Minute)
 	out := a
 	for _, o := range all {
@@ -136,7 +133,7 @@ func (a axis) along(all []fleet.Operation, now time.Time) axis {
 			out.To = end
 		}
 	}
-	if unit := out.TickInterval(50); out.To.Equal(now) { // so that it is not drawn anew for every second
+	if unit := out.TickInterval(50); out.To.Equal(now) { // otherwise the part would change every second
 		out.To = now.Truncate(unit).Add(unit)
 	}
 	return out
@@ -149,15 +146,15 @@ func operationEnd(op fleet.Operation, now time.Time) time.Time {
 	return op.FinishedAt
 }
 
-// bars are the phases of an operation and how long each took; one of another kind than phased is drawn in one piece.
+// bars returns the bar and duration of each phase. An operation of another kind than phased gets one bar.
 func (a axis) bars(op fleet.Operation, phased verb.Verb, now time.Time) (bars []timelineBar, took []string) {
 	took = make([]string, len(phased.Phases))
-	now = a.rounded(now)
+	now = a.roundDown(now)
 	if op.Kind != phased.Kind {
 		phased = verb.Verb{}
 	}
 
-	for i, s := range phaseStretches(op, phased, now) {
+	for i, s := range phaseSpans(op, phased, now) {
 		if s.from.IsZero() {
 			continue
 		}
@@ -170,7 +167,7 @@ func (a axis) bars(op fleet.Operation, phased verb.Verb, now time.Time) (bars []
 		bars = append(bars, a.bar(class, s.from, s.to))
 	}
 
-	if len(bars) == 0 && !op.CreatedAt.IsZero() { // it waits for its turn
+	if len(bars) == 0 && !op.CreatedAt.IsZero() { // still queued
 		bars = append(bars, a.bar("phase-0", op.CreatedAt, operationEnd(op, now)))
 	}
 	for _, step := range op.Steps {
@@ -185,21 +182,21 @@ func (a axis) bars(op fleet.Operation, phased verb.Verb, now time.Time) (bars []
 	return bars, took
 }
 
-func (a axis) rounded(now time.Time) time.Time {
+func (a axis) roundDown(now time.Time) time.Time {
 	if now.After(a.To) {
 		return a.To
 	}
 	return now.Truncate(a.TickInterval(50))
 }
 
-type phaseStretch struct{ from, to time.Time }
+type phaseSpan struct{ from, to time.Time }
 
-// phaseStretches are from when to when an operation was in each phase, or in the one that it has.
-func phaseStretches(op fleet.Operation, v verb.Verb, now time.Time) []phaseStretch {
-	out := make([]phaseStretch, max(1, len(v.Phases)))
-	in := 0
+// phaseSpans returns the start and end of each phase, or one span if v has no phases.
+func phaseSpans(op fleet.Operation, v verb.Verb, now time.Time) []phaseSpan {
+	out := make([]phaseSpan, max(1, len(v.Phases)))
+	phase := 0
 	for _, step := range op.Steps {
-		in = max(in, v.PhaseIndex(step.Name))
+		phase = max(phase, v.PhaseIndex(step.Name))
 		if step.StartedAt.IsZero() {
 			continue
 		}
@@ -207,11 +204,11 @@ func phaseStretches(op fleet.Operation, v verb.Verb, now time.Time) []phaseStret
 		if to.IsZero() {
 			to = operationEnd(op, now)
 		}
-		if out[in].from.IsZero() || step.StartedAt.Before(out[in].from) {
-			out[in].from = step.StartedAt
+		if out[phase].from.IsZero() || step.StartedAt.Before(out[phase].from) {
+			out[phase].from = step.StartedAt
 		}
-		if to.After(out[in].to) {
-			out[in].to = to
+		if to.After(out[phase].to) {
+			out[phase].to = to
 		}
 	}
 	return out

@@ -1,0 +1,201 @@
+package operations
+
+import (
+	"context"
+	"slices"
+
+	"github.com/talos-manager/talos-manager/internal/access"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/store"
+	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/web/page"
+)
+
+// nextSteps is what a run offers once it has succeeded. The offers describe the present, so they disappear when they are taken.
+type nextSteps struct {
+	Offers []offer
+	Back   []page.Option // the pages of its server and cluster
+}
+
+type offer struct {
+	Title, Meaning string
+	Actions        []page.Action
+	Primary        bool
+}
+
+// loadNextSteps returns the offers after op, which worked on its own server or on nodes.
+func (s *Site) loadNextSteps(ctx context.Context, op fleet.Operation, nodes []runNode) (next nextSteps, err error) {
+	if op.ServerID != "" {
+		server, err := s.Store.Server(ctx, op.ServerID)
+		if err == nil {
+			next.Back = append(next.Back, page.Option{Value: "/servers/" + server.ID, Name: server.Name})
+		} else if fleet.KindOf(err) != fleet.NotFound {
+			return next, err
+		}
+		nodes = []runNode{{OperationID: op.ID, Done: true}}
+	}
+
+	cluster, err := s.Store.Cluster(ctx, op.ClusterID)
+	if err == nil {
+		next.Back = append(next.Back, page.Option{Value: "/clusters/" + cluster.ID, Name: cluster.Name})
+		next.Offers, err = s.loadUpgradeOffers(ctx, op.Kind, cluster)
+	}
+	if err != nil && fleet.KindOf(err) != fleet.NotFound {
+		return next, err
+	}
+	if len(next.Back) == 0 {
+		next.Back = []page.Option{{Value: "/servers", Name: "the servers"}}
+	}
+
+	serverOffer, err := s.loadServerOffer(ctx, op.Kind, nodes)
+	if len(serverOffer.Actions) > 0 {
+		next.Offers = append(next.Offers, serverOffer)
+	}
+	return next, err
+}
+
+// loadUpgradeOffers returns the cluster's further upgrades, if kind is an upgrade.
+func (s *Site) loadUpgradeOffers(ctx context.Context, kind string, c fleet.Cluster) (all []offer, err error) {
+	if kind != verb.Upgrade.Kind && kind != verb.UpgradeCluster.Kind && kind != verb.Kubernetes.Kind {
+		return nil, nil
+	}
+	stopped, err := s.Store.Operations(ctx, store.OperationFilter{ClusterID: c.ID, Kind: verb.Kubernetes.Kind, Latest: true, States: []fleet.OperationState{fleet.Failed, fleet.Asking}})
+	if err != nil {
+		return nil, err
+	}
+	if len(stopped) > 0 {
+		return []offer{continueOffer(stopped[0], c)}, nil
+	}
+	if kind == verb.Upgrade.Kind {
+		return nil, nil
+	}
+
+	talos, kubernetes := s.ClusterVersions(ctx, c)
+	if kubernetes.Href != "" {
+		all = append(all, offer{
+			Title: "Kubernetes " + kubernetes.Newer + " is out", Meaning: c.Name + " has " + kubernetes.Running + ". No node reboots for it.",
+			Actions: []page.Action{{Label: "Upgrade Kubernetes…", Href: kubernetes.Href}}, Primary: true,
+		})
+	}
+	if talos.Href != "" {
+		all = append(all, offer{
+			Title: "Talos " + talos.Newer + " is out", Meaning: c.Name + " has " + talos.Running + ". The nodes reboot one after the other.",
+			Actions: []page.Action{{Label: "Upgrade Talos…", Href: talos.Href}}, Primary: len(all) == 0,
+		})
+	}
+
+	policy, err := s.Store.Policy(ctx, c.ID)
+	if kind == verb.UpgradeCluster.Kind && policy.Channel == fleet.NoChannel {
+		all = append(all, offer{
+			Title: "Let the next fixes come by themselves", Meaning: "Talos Manager can upgrade " + c.Name + " at the times that you choose.",
+			Actions: []page.Action{{Label: "Automatic upgrades…", Href: "/clusters/" + c.ID + "/settings#at-policy"}},
+		})
+	}
+	return all, err
+}
+
+// continueOffer leads on with an upgrade of Kubernetes that has stopped, usually because a node needed a newer Talos.
+func continueOffer(upgrade fleet.Operation, c fleet.Cluster) offer {
+	action := page.Action{Label: "Continue the upgrade", Href: operationURL(upgrade.ID) + "/retry", Immediate: true}
+	if upgrade.State == fleet.Asking {
+		action = page.Action{Label: "Answer its question…", Href: operationURL(upgrade.ID)}
+	}
+	return offer{
+		Title: "The upgrade of Kubernetes in " + c.Name + " is not finished", Meaning: "It stopped at " + page.Quote(upgrade.Step) + ", and continues there.",
+		Actions: []page.Action{action}, Primary: true,
+	}
+}
+
+// followUp is the action that usually follows an operation on a server.
+type followUp struct {
+	action         verb.Verb
+	title, meaning string
+}
+
+// followUpFor returns the zero value if nothing usually follows the kind.
+func followUpFor(kind string) followUp {
+	switch kind {
+	case verb.Drain.Kind:
+		return followUp{verb.Uncordon, "Uncordon when your work is done", "A drained node takes no new pods until then."}
+	case verb.Upgrade.Kind, verb.UpgradeCluster.Kind:
+		return followUp{verb.Rollback, "Something broke?", "A worker can return to its previous Talos, which is still on its disk."}
+	case verb.Leave.Kind:
+		return followUp{verb.Install, "Use it in another cluster", "The server is free, and stays yours."}
+	case verb.Rescue.Kind:
+		return followUp{verb.Install, "Install Talos", "Its hardware and disks are known now."}
+	}
+	return followUp{}
+}
+
+// maxOfferButtons is the number of servers whose buttons fit into an offer.
+const maxOfferButtons = 6
+
+// loadServerOffer returns the follow-up of kind, with a button for each server that it still applies to. It has no buttons if
+// there are too many servers.
+func (s *Site) loadServerOffer(ctx context.Context, kind string, nodes []runNode) (offer, error) {
+	f := followUpFor(kind)
+	if f.title == "" || len(nodes) > maxNodeRows {
+		return offer{}, nil
+	}
+	servers, err := s.loadUntouchedServers(ctx, nodes)
+	if err != nil {
+		return offer{}, err
+	}
+	isCordoned := func(string) bool { return false }
+	if kind == verb.Drain.Kind {
+		status, err := s.LoadStanding(ctx)
+		if err != nil {
+			return offer{}, err
+		}
+		isCordoned = status.IsCordoned
+	}
+
+	o := offer{Title: f.title, Meaning: f.meaning}
+	for _, server := range servers {
+		if f.action.Kind == verb.Rollback.Kind && server.Assignment.Role == fleet.ControlPlane { // its etcd may have converted the data
+			continue
+		}
+		actions := page.Actions(access.Actor(ctx), page.Subject{Server: &server, Cordoned: isCordoned(server.ID)})
+		if i := slices.IndexFunc(actions, func(a page.Action) bool { return a.Command == f.action.Command() }); i >= 0 {
+			o.Actions = append(o.Actions, labelWithTarget(actions[i]))
+		}
+	}
+	if len(o.Actions) > maxOfferButtons {
+		return offer{}, nil
+	}
+	return o, nil
+}
+
+func labelWithTarget(a page.Action) page.Action {
+	if a.Label = a.Title; !a.Immediate {
+		a.Label += "…"
+	}
+	return a
+}
+
+// loadUntouchedServers returns the servers of the nodes that are done, unless a later operation has worked on them.
+func (s *Site) loadUntouchedServers(ctx context.Context, nodes []runNode) ([]fleet.Server, error) {
+	var operationIDs, serverIDs []string
+	for _, n := range nodes {
+		if n.Done {
+			operationIDs = append(operationIDs, n.OperationID)
+		}
+	}
+	ops, err := s.Store.OperationsByID(ctx, operationIDs)
+	if err != nil {
+		return nil, err
+	}
+	for _, op := range ops {
+		latest, err := s.Store.Operations(ctx, store.OperationFilter{ServerID: op.ServerID, Limit: 1})
+		if err != nil {
+			return nil, err
+		}
+		if indexOf(latest, op.ID) == 0 {
+			serverIDs = append(serverIDs, op.ServerID)
+		}
+	}
+	if len(serverIDs) == 0 {
+		return nil, nil
+	}
+	return s.Store.Servers(ctx, store.ServerFilter{IDs: serverIDs, WithoutFacts: true})
+}
