@@ -36,6 +36,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/patches"
 	"github.com/talos-manager/talos-manager/internal/provider/robot"
 	"github.com/talos-manager/talos-manager/internal/reconcile"
+	"github.com/talos-manager/talos-manager/internal/restoretest"
 	"github.com/talos-manager/talos-manager/internal/seal"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/telemetry"
@@ -59,20 +60,21 @@ type Options struct {
 
 // App is the fully wired program, except for its listener.
 type App struct {
-	Settings    Settings
-	Store       *store.Store
-	Manager     *manage.Manager
-	Operations  *install.Operations
-	Reconciler  *reconcile.Reconciler
-	Engine      *workflow.Engine
-	Access      *access.Access
-	Boot        *bootconfig.Handler
-	Images      *imagecache.Cache
-	Logs        *logs.Receiver // node logs; nil if disabled
-	Mirror      *mirror.Mirror // registry mirror; nil if disabled
-	RescueKey   ssh.Signer     // for rescue systems
-	Handler     http.Handler
-	NewDatabase bool // the database was created at this start
+	Settings     Settings
+	Store        *store.Store
+	Manager      *manage.Manager
+	Operations   *install.Operations
+	Reconciler   *reconcile.Reconciler
+	RestoreTests *restoretest.Runner
+	Engine       *workflow.Engine
+	Access       *access.Access
+	Boot         *bootconfig.Handler
+	Images       *imagecache.Cache
+	Logs         *logs.Receiver // node logs; nil if disabled
+	Mirror       *mirror.Mirror // registry mirror; nil if disabled
+	RescueKey    ssh.Signer     // for rescue systems
+	Handler      http.Handler
+	NewDatabase  bool // the database was created at this start
 
 	log             *slog.Logger
 	box             *seal.Box
@@ -163,6 +165,7 @@ func (a *App) buildComponents(ctx context.Context, o Options) (err error) {
 		HistoryMaxAge: a.Settings.HistoryMaxAge, HistoryMaxCount: a.Settings.HistoryMaxCount,
 	}
 	a.Manager.OnAssigned = a.Reconciler.ProbeNewlyAssigned
+	a.RestoreTests = restoretest.NewRunner(a.Manager, filepath.Join(a.Settings.DataDir, "restore-test"))
 	a.wireNotifiers(o)
 	a.Manager.ChangeSealKey = a.rotateSealKey
 	a.Manager.SyncAccount = func(ctx context.Context, accountID string) error {
@@ -228,7 +231,10 @@ func (a *App) newHandler(o Options, factory *imagefactory.Client) http.Handler {
 	mux.HandleFunc("GET /metrics", a.handleMetrics)
 	deps := api.Deps{Version: o.Version, Manager: a.Manager, Operations: a.Operations, Reconciler: a.Reconciler, Access: a.Access, Key: a.RescueKey, Log: o.Log, Logs: a.Logs, Mirror: a.Mirror}
 	api.Routes(mux, deps)
-	web.Routes(mux, web.Deps{Version: o.Version, Manager: a.Manager, Operations: a.Operations, Reconciler: a.Reconciler, Access: a.Access, RescueKey: a.RescueKey, Log: o.Log, Settings: a.aboutSettings(), Logs: a.Logs, Mirror: a.Mirror})
+	web.Routes(mux, web.Deps{
+		Version: o.Version, Manager: a.Manager, Operations: a.Operations, Reconciler: a.Reconciler, RestoreTests: a.RestoreTests, Access: a.Access,
+		RescueKey: a.RescueKey, Log: o.Log, Settings: a.aboutSettings(), Logs: a.Logs, Mirror: a.Mirror,
+	})
 	return mux
 }
 
@@ -337,6 +343,7 @@ func (a *App) Run(ctx context.Context, l net.Listener) error {
 	running.Go(func() { a.Boot.RunPrerenderer(ctx) })
 	running.Go(func() { a.Images.Run(ctx) })
 	running.Go(func() { a.runBackups(ctx) })
+	running.Go(func() { a.RestoreTests.Run(ctx) })
 	running.Go(func() { a.Store.RunCheckpoints(ctx) })
 	running.Go(func() { a.runMarkerUpdates(ctx) })
 	running.Go(func() { serveKMS(ctx) })

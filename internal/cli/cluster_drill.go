@@ -1,23 +1,18 @@
 package cli
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/talos-manager/talos-manager/client"
-	"github.com/talos-manager/talos-manager/internal/backup"
 	"github.com/talos-manager/talos-manager/internal/drill"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/snapshot"
+	"github.com/talos-manager/talos-manager/internal/restoretest"
 )
 
 func (p *program) backupDrill() *cobra.Command {
@@ -109,56 +104,10 @@ func (p *program) startFromBackup(ctx context.Context, c *client.Client, cluster
 	if err != nil {
 		return f, err
 	}
-	plane, facts, err := unpackForDrill(file, identity, sandbox)
+	plane, err := restoretest.Unpack(sandbox, file, identity, cluster, fleet.Backup{Name: b.Name, Revision: b.Revision})
 	file.Close()
 	if err != nil {
 		return f, err
 	}
-	switch {
-	case facts.Revision != b.Revision:
-		return f, fleet.Errorf(fleet.Invalid, "its snapshot has revision %d, and was written down with %d", facts.Revision, b.Revision).WithHint("take another one: talos-manager cluster backup now %s", cluster)
-	case len(facts.CACertificates) > 0 && !facts.MatchesCA(plane.KubernetesCA()):
-		return f, fleet.Errorf(fleet.Invalid, "its snapshot is of another cluster than its machine configs").WithHint("take another one: talos-manager cluster backup now %s", cluster)
-	}
-	p.notef("%s is whole: revision %d of etcd, members %s", b.Name, facts.Revision, strings.Join(facts.Members, ", "))
-	if !facts.Encrypted {
-		p.notef("none of its Secrets is encrypted: the drill cannot tell whether its keys fit")
-	}
-	return sandbox.RestoreAndCount(ctx, plane, snapshotFile)
-}
-
-const snapshotFile = "etcd.db"
-
-// unpackForDrill decrypts a backup and writes its snapshot into the sandbox. It derives the control plane's settings from the
-// first machine config.
-func unpackForDrill(from io.Reader, identity []byte, sandbox *drill.Workspace) (plane drill.ControlPlane, facts snapshot.Facts, err error) {
-	var config []byte
-	var versions drill.Versions
-	err = backup.ReadArchive(from, identity, func(f backup.File) error {
-		switch {
-		case f.Name == snapshotFile:
-			file, err := sandbox.CreateFile(f.Name)
-			if err != nil {
-				return err
-			}
-			defer file.Close()
-			if _, err := io.Copy(file, f.Data); err != nil {
-				return sandbox.WrapWriteError(err)
-			}
-			facts, err = snapshot.Inspect(file, f.Size)
-			return err
-		case f.Name == "about.json":
-			return json.NewDecoder(f.Data).Decode(&versions)
-		case strings.HasPrefix(f.Name, "machine-configs/") && config == nil:
-			var text bytes.Buffer
-			_, err := text.ReadFrom(f.Data)
-			config = text.Bytes()
-			return err
-		}
-		return nil
-	})
-	if err == nil {
-		plane, err = drill.ParseControlPlane(config, versions)
-	}
-	return plane, facts, err
+	return sandbox.RestoreAndCount(ctx, plane, restoretest.SnapshotFile)
 }

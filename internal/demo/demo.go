@@ -213,6 +213,7 @@ func startRunner(ctx context.Context, o Options) (*runner, error) {
 		return nil, err
 	}
 
+	r.app.RestoreTests.SkipStart = "the demo’s cluster is simulated, so its snapshot has no real Kubernetes in it"
 	running, stop := context.WithCancel(ctx)
 	r.stop = stop
 	go func() {

@@ -3,7 +3,7 @@
 // The real cluster is never affected. Both programs listen only on the loopback address, and no other part of Kubernetes runs,
 // because a restored controller would act as the real one and delete its servers. Objects that make the API server call other
 // services are removed from the copy before it starts. All files are in one private folder that is deleted afterwards, or by the
-// next drill if the process is killed.
+// next drill or RemoveLeftovers if the process is killed.
 //
 //	Open ─ CreateFile (the snapshot) ─ RestoreAndCount ─ Close
 package drill
@@ -20,6 +20,8 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
+
+const runFolder = "run"
 
 // Workspace is the folder of one drill at a time. It also caches the programs extracted from images.
 type Workspace struct {
@@ -45,12 +47,27 @@ func Open(dir string) (*Workspace, error) {
 		lock.Close()
 		return nil, fleet.Errorf(fleet.Conflict, "another drill runs in %s", dir).WithHint("wait until it has ended, or name another folder with --cache-dir")
 	}
-	w := &Workspace{Logf: func(string, ...any) {}, dir: dir, runDir: filepath.Join(dir, "run"), lock: lock, ports: freePorts}
+	w := &Workspace{Logf: func(string, ...any) {}, dir: dir, runDir: filepath.Join(dir, runFolder), lock: lock, ports: freePorts}
 	if err := errors.Join(os.RemoveAll(w.runDir), os.Mkdir(w.runDir, 0o700)); err != nil {
 		lock.Close()
 		return nil, wrapDiskError(dir, err)
 	}
 	return w, nil
+}
+
+// RemoveLeftovers deletes the files of a drill in dir that was killed. It does not touch a running one.
+func RemoveLeftovers(dir string) error {
+	if _, err := os.Stat(filepath.Join(dir, runFolder)); err != nil {
+		return nil
+	}
+	w, err := Open(dir)
+	if err == nil {
+		return w.Close()
+	}
+	if fleet.KindOf(err) == fleet.Conflict {
+		return nil
+	}
+	return err
 }
 
 // Close deletes the drill's files, except the image cache, and releases the lock.
@@ -119,7 +136,7 @@ func wrapDiskError(dir string, err error) error {
 	case errors.Is(err, fs.ErrPermission):
 		return fleet.Errorf(fleet.Forbidden, "%w", err).WithHint("name a folder that you may write to with --cache-dir")
 	}
-	return fmt.Errorf("drill: %w", err)
+	return fmt.Errorf("restore test: %w", err)
 }
 
 func diskFullError(dir string) error {

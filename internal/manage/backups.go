@@ -163,5 +163,5 @@ func (m *Manager) RecordDrill(ctx context.Context, actor, ref, backupID string, 
 	if err := m.Store.AddDrill(ctx, d); err != nil {
 		return d, err
 	}
-	return d, m.Store.Audit(ctx, actor, "backup.drill", "cluster", c.ID, fmt.Sprintf("drill with %s: %s", b.Name, d.Summary()))
+	return d, m.Store.Audit(ctx, actor, "backup.drill", "cluster", c.ID, fmt.Sprintf("restore test with %s: %s", b.Name, d.Summary()))
 }

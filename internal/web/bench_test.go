@@ -93,6 +93,7 @@ func (l *lab) benchPaths(b *testing.B, installs []fleet.Operation) []string {
 		"/servers", "/servers?search=server-1&sort=-location&page=3", "/servers?state=known&cluster=none", "/servers?problem=uuid", "/servers/" + node.Name,
 		"/servers/" + node.Name + "/disks", "/servers/" + node.Name + "/services", "/servers/" + node.Name + "/history",
 		"/clusters", "/clusters/staging", "/clusters/prod", "/clusters/prod/history", "/clusters/prod/backups", "/clusters/prod/access", "/clusters/prod/settings",
+		"/clusters/prod/backup", "/clusters/prod/restore-test",
 		"/install", "/installs", "/operations", page.RunURL(installs[0]), page.RunURL(installs...),
 	}
 	for _, subject := range []page.Subject{{Server: &free}, {Server: &node}, {Cluster: &prod}} {

@@ -25,7 +25,7 @@ func (l *lab) seedClusterPages(t testing.TB) []string {
 	} {
 		paths = append(paths, "/clusters/"+big.ID+tab)
 	}
-	return paths
+	return append(paths, l.seedBackupPages(t, big)...)
 }
 
 // addBigCluster records a running cluster in three sites. Nothing listens at the addresses of its nodes.

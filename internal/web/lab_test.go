@@ -44,6 +44,11 @@ type lab struct {
 
 func newLab(t testing.TB) *lab {
 	t.Helper()
+	return newLabWithLog(t, slog.New(slog.DiscardHandler))
+}
+
+func newLabWithLog(t testing.TB, log *slog.Logger) *lab {
+	t.Helper()
 	sim, err := simulator.New(simulator.Options{
 		World: world.Options{Speed: 60, Seed: 1},
 		Robot: hetzner.RobotOptions{Logins: []hetzner.Login{{User: robotUser, Password: robotPassword}}},
@@ -65,7 +70,6 @@ func newLab(t testing.TB) *lab {
 		t.Fatal(err)
 	}
 
-	log := slog.New(slog.DiscardHandler)
 	a, err := app.New(t.Context(), settings, app.Options{Version: "test", Log: log, Dial: sim.Dial, QuickSecrets: true})
 	if err != nil {
 		t.Fatal(err)

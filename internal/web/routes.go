@@ -1,7 +1,7 @@
 // Package web serves the pages. They are rendered on the server, work without JavaScript, and update live with it. This file
 // lists every route. Package page holds what all pages share, and packages progress and records hold views that several areas
-// use. Each area (servers, clusters, actions, configs, installs, operations, settings, home) is its own package, with one file for each
-// page's loader and handlers and a template beside it.
+// use. Each area (servers, clusters, actions, backups, configs, installs, operations, settings, home) is its own package, with one file
+// for each page's loader and handlers and a template beside it.
 //
 // The pages make no decisions about records or servers; manage, operation and reconcile do. They contain no inline scripts or
 // styles and load nothing from other origins. Unauthenticated users see only the login page.
@@ -12,6 +12,7 @@ import (
 	"net/http"
 
 	"github.com/talos-manager/talos-manager/internal/web/actions"
+	"github.com/talos-manager/talos-manager/internal/web/backups"
 	"github.com/talos-manager/talos-manager/internal/web/clusters"
 	"github.com/talos-manager/talos-manager/internal/web/configs"
 	"github.com/talos-manager/talos-manager/internal/web/home"
@@ -35,6 +36,7 @@ type site struct {
 	home     *home.Site
 	servers  *servers.Site
 	clusters *clusters.Site
+	backups  *backups.Site
 	configs  *configs.Site
 	installs *installs.Site
 	ops      *operations.Site
@@ -48,6 +50,7 @@ func newSite(deps Deps) *site {
 	return &site{
 		Site: r, home: home.New(r, ops), servers: servers.New(r, ops), clusters: clusters.New(r, ops), configs: configs.New(r),
 		installs: installs.New(r, ops), ops: operations.New(r, ops), settings: settings.New(r), verbs: actions.New(r),
+		backups: backups.New(r, deps.RestoreTests),
 	}
 }
 
@@ -63,7 +66,7 @@ func Routes(mux *http.ServeMux, deps Deps) {
 	for route, h := range s.actions() {
 		private.HandleFunc(route, s.Wrap(h))
 	}
-	private.HandleFunc("POST /clusters/{ref}/snapshots", s.WrapUpload(s.clusters.TakeSnapshot))
+	private.HandleFunc("POST /clusters/{ref}/snapshots", s.WrapUpload(s.clusters.UploadSnapshot))
 	mux.Handle("/", deps.Access.RequireAuth(private, s.handleAuthError))
 	for route, h := range s.publicRoutes() {
 		mux.HandleFunc(route, s.Wrap(h))
@@ -114,6 +117,12 @@ func (s *site) pages() map[string]page.Loader {
 		"/clusters/{ref}/delete":      s.clusters.LoadDeletePage,
 		"/clusters/{ref}/etcd/remove": s.clusters.LoadRemoveEtcdMemberPage,
 
+		"/clusters/{ref}/backup":            s.backups.LoadBackupPage,
+		"/clusters/{ref}/backup-plan":       s.backups.LoadPlanPage,
+		"/clusters/{ref}/backup-key":        s.backups.LoadKeyPage,
+		"/clusters/{ref}/restore-test":      s.backups.LoadRestoreTestPage,
+		"/clusters/{ref}/restore-test/last": s.backups.LoadRestoreRunPage,
+
 		"/configs":                s.configs.LoadConfigsPage,
 		"/configs/{ref}/settings": s.configs.LoadSettingsPage,
 		"/recipes":                s.configs.LoadRecipesPage,
@@ -159,7 +168,7 @@ func (s *site) layerPages() map[string]page.Loader {
 // actions returns the handlers of forms and downloads, by route.
 func (s *site) actions() map[string]page.Handler {
 	all := map[string]page.Handler{"/": s.NotFound}
-	for _, group := range []map[string]page.Handler{s.verbs.Handlers(), s.generalActions(), s.serverListActions(), s.serverActions(), s.installActions(), s.clusterActions(), s.configActions()} {
+	for _, group := range []map[string]page.Handler{s.verbs.Handlers(), s.generalActions(), s.serverListActions(), s.serverActions(), s.installActions(), s.clusterActions(), s.backupActions(), s.configActions()} {
 		maps.Copy(all, group)
 	}
 	for path, target := range movedPages {
@@ -269,13 +278,22 @@ func (s *site) clusterActions() map[string]page.Handler {
 		"POST /clusters/{ref}/gates":               s.clusters.SetGate,
 		"POST /clusters/{ref}/gates/{name}/remove": s.clusters.RemoveGate,
 		"POST /clusters/{ref}/policy":              s.clusters.SetPolicy,
-		"POST /clusters/{ref}/backup-plan":         s.clusters.SetBackupPlan,
-		"POST /clusters/{ref}/checklist/dismiss":   s.DismissChecklistItem,
 		"POST /clusters/{ref}/secrets":             s.clusters.ReplaceSecrets,
 		"POST /clusters/{ref}/talosconfig":         s.clusters.DownloadTalosconfig,
 		"POST /clusters/{ref}/kubeconfig":          s.clusters.DownloadKubeconfig,
 		"POST /clusters/{ref}/delete":              s.clusters.DeleteCluster,
-		"GET /clusters/{ref}/snapshots/{id}":       s.clusters.Snapshot,
+		"GET /clusters/{ref}/snapshots/{id}":       s.clusters.DownloadSnapshot,
+	}
+}
+
+func (s *site) backupActions() map[string]page.Handler {
+	return map[string]page.Handler{
+		"POST /clusters/{ref}/backup":            s.backups.BackUp,
+		"POST /clusters/{ref}/backup-plan":       s.backups.ChangePlan,
+		"POST /clusters/{ref}/backup-key":        s.backups.ReplaceKey,
+		"POST /clusters/{ref}/backup-key/file":   s.backups.DownloadKey,
+		"POST /clusters/{ref}/restore-test":      s.backups.StartRestoreTest,
+		"POST /clusters/{ref}/checklist/dismiss": s.DismissChecklistItem,
 	}
 }
 

@@ -27,6 +27,7 @@ type overview struct {
 	All              []clusterSummary // the most urgent first
 	Clusters         clusterList      // the part of All that the page shows
 	Running          runningWork
+	Checklist        page.Part
 	Changed          []records.EventRow
 	Guide            guide
 }
@@ -56,14 +57,16 @@ func (s *Site) Overview(r *http.Request) (page.View, error) {
 		page.NewPart("overview-guide", d.Guide, guideCard),
 		page.NewPart("overview-active", d.Running, runningCard),
 		page.NewPart("overview-clusters", d.Clusters, clustersCard),
+		d.Checklist,
 		page.NewPart("overview-lately", d.Changed, changedCard),
 		page.NewPart("overview-configs", d.ConfigsUnchecked, uncheckedConfigsHint),
 	}
+	isShown := page.MatchTables("servers", "clusters", "accounts", "configs", "layers", "budgets", "events", "hours")
 	return page.View{
 		Title: "Overview", Section: "/", Address: "/",
 		Body:            func([]fleet.LogLine) templ.Component { return overviewPage(parts) },
 		Parts:           parts,
-		ReloadOn:        page.MatchTables("servers", "clusters", "accounts", "configs", "layers", "budgets", "events", "hours"),
+		ReloadOn:        func(c store.Change) bool { return isShown(c) || records.AffectsChecklist(c) },
 		RefreshInterval: page.CauseRefreshInterval,
 		Sheet:           func() (page.Sheet, error) { return clusterSheet(d.All), nil },
 		Commands: []page.Command{
@@ -115,6 +118,9 @@ func (s *Site) loadOverview(r *http.Request) (d overview, err error) {
 	}
 	if len(budgets) > 0 {
 		d.Running.Installs.TimeLeft = "" // an estimate could contradict the card, which says when the budget is back
+	}
+	if d.Checklist, err = s.ChecklistPart(ctx, clusters...); err != nil {
+		return d, err
 	}
 	if d.Changed, err = s.loadLatestChanges(ctx); err != nil {
 		return d, err

@@ -25,6 +25,8 @@ type operationData struct {
 	Controls controls
 	Parent   page.Option // URL and title; zero if it has no parent
 	Log      logFilter
+
+	BackupKey page.Part
 }
 
 // controls holds the folded forms below the steps or nodes.
@@ -55,6 +57,9 @@ func (s *Site) LoadOperationPage(r *http.Request) (page.View, error) {
 	if err != nil {
 		return page.View{}, err
 	}
+	if err := s.loadBackup(r.Context(), op, &d); err != nil {
+		return page.View{}, err
+	}
 
 	d.Log = filter
 	v := page.View{
@@ -62,10 +67,10 @@ func (s *Site) LoadOperationPage(r *http.Request) (page.View, error) {
 		Body: func(lines []fleet.LogLine) templ.Component { return operationPage(d, lines) },
 		Parts: append(runParts(d.Heading, d.Stops, d.Next, d.Nodes),
 			page.Part{ID: "operation-steps", Key: page.HashKey([]any{d.showsSteps(), d.Run.Key()}), Component: runSteps(d)},
-			page.NewPart("operation-controls", d.Controls, controlPanels),
+			page.NewPart("operation-controls", d.Controls, controlPanels), d.BackupKey,
 		),
 		ReloadOn: func(c store.Change) bool {
-			return c.Table == "events" || c.Table == "servers" && c.ID == op.ServerID || c.Table == "clusters" && c.ID == op.ClusterID
+			return c.Table == "events" || c.Table == "servers" && c.ID == op.ServerID || (c.Table == "clusters" || c.Table == "backups") && c.ID == op.ClusterID
 		},
 		Sheet:    func() (page.Sheet, error) { return stepsSheet(op), nil },
 		Commands: operationCommands(op, d.Controls.SkipLoss != "", d.Run.Recovery.Similar),

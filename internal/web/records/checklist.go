@@ -11,7 +11,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/store"
-	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
@@ -20,12 +19,13 @@ const maxFleetChecklistRows = 5
 
 // checklist is the card "Before the first bad night".
 type checklist struct {
-	Rows    []checklistRow
+	Rows    []ChecklistRow
 	Done    int // rows that are done
 	Omitted int // missing items that did not fit
 }
 
-type checklistRow struct {
+// ChecklistRow is an item of a checklist with its button.
+type ChecklistRow struct {
 	condition.ChecklistItem
 	ClusterID string
 	Action    page.Action // zero if there is no button
@@ -47,11 +47,23 @@ func (s *Site) ChecklistPart(ctx context.Context, clusters ...fleet.Cluster) (pa
 	if err != nil {
 		return page.Part{}, err
 	}
-	list := checklist{Rows: slices.DeleteFunc(rows, func(row checklistRow) bool { return row.Done || row.Blocked != "" })}
+	list := checklist{Rows: slices.DeleteFunc(rows, func(row ChecklistRow) bool { return row.Done || row.Blocked != "" })}
 	if len(clusters) > 1 {
 		list = shortenChecklist(list.Rows)
 	}
 	return s.checklistPart(ctx, list, clusters...)
+}
+
+// BackupFollowUps returns the missing precautions of c that a backup makes possible.
+func (s *Site) BackupFollowUps(ctx context.Context, c fleet.Cluster) ([]ChecklistRow, error) {
+	rows, err := s.loadChecklistRows(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	rows = slices.DeleteFunc(rows, func(row ChecklistRow) bool {
+		return row.Done || row.Blocked != "" || row.Precaution != fleet.PrecautionRestoreTest && row.Precaution != fleet.PrecautionSecondPlace
+	})
+	return rows, s.addChecklistActions(ctx, rows, c)
 }
 
 // AffectsChecklist reports whether a page with a checklist should reload. Such pages already reload when servers change.
@@ -59,12 +71,12 @@ func AffectsChecklist(c store.Change) bool {
 	return c.Table == "backups" || c.Table == "notifiers" || c.Table == "dismissed_precautions"
 }
 
-func (s *Site) loadChecklistRows(ctx context.Context, clusters ...fleet.Cluster) (rows []checklistRow, err error) {
+func (s *Site) loadChecklistRows(ctx context.Context, clusters ...fleet.Cluster) (rows []ChecklistRow, err error) {
 	precautions, err := s.Store.Precautions(ctx)
 	for _, c := range clusters {
 		if p := precautions[c.ID]; p != nil {
 			for _, item := range condition.Checklist(c, *p) {
-				rows = append(rows, checklistRow{ChecklistItem: item, ClusterID: c.ID})
+				rows = append(rows, ChecklistRow{ChecklistItem: item, ClusterID: c.ID})
 			}
 		}
 	}
@@ -72,9 +84,9 @@ func (s *Site) loadChecklistRows(ctx context.Context, clusters ...fleet.Cluster)
 }
 
 // shortenChecklist keeps the most important rows of several clusters. The alert channel appears once, and is never omitted.
-func shortenChecklist(rows []checklistRow) checklist {
-	isAlertChannel := func(row checklistRow) bool { return row.Precaution == fleet.PrecautionAlertChannel }
-	var shared []checklistRow
+func shortenChecklist(rows []ChecklistRow) checklist {
+	isAlertChannel := func(row ChecklistRow) bool { return row.Precaution == fleet.PrecautionAlertChannel }
+	var shared []ChecklistRow
 	if i := slices.IndexFunc(rows, isAlertChannel); i >= 0 {
 		shared = append(shared, rows[i])
 	}
@@ -83,26 +95,35 @@ func shortenChecklist(rows []checklistRow) checklist {
 	order := []fleet.Precaution{
 		fleet.PrecautionSavedKey, fleet.PrecautionBackup, fleet.PrecautionSecondPlace, fleet.PrecautionRestoreTest, fleet.PrecautionControlPlanes, fleet.PrecautionDataCentres,
 	}
-	slices.SortStableFunc(rows, func(a, b checklistRow) int {
+	slices.SortStableFunc(rows, func(a, b ChecklistRow) int {
 		return slices.Index(order, a.Precaution) - slices.Index(order, b.Precaution)
 	})
 	shown := min(len(rows), maxFleetChecklistRows-len(shared))
 	return checklist{Rows: slices.Concat(rows[:shown], shared), Omitted: len(rows) - shown}
 }
 
-// checklistPart adds the buttons to list. Each row belongs to one of clusters.
-func (s *Site) checklistPart(ctx context.Context, list checklist, clusters ...fleet.Cluster) (_ page.Part, err error) {
-	for i, row := range list.Rows {
+func (s *Site) checklistPart(ctx context.Context, list checklist, clusters ...fleet.Cluster) (page.Part, error) {
+	for _, row := range list.Rows {
 		if row.Done {
 			list.Done++
+		}
+	}
+	err := s.addChecklistActions(ctx, list.Rows, clusters...)
+	return page.NewPart("checklist", list, checklistCard), err
+}
+
+// addChecklistActions adds the buttons to rows. Each row belongs to one of clusters.
+func (s *Site) addChecklistActions(ctx context.Context, rows []ChecklistRow, clusters ...fleet.Cluster) (err error) {
+	for i, row := range rows {
+		if row.Done {
 			continue
 		}
 		c := clusters[slices.IndexFunc(clusters, func(c fleet.Cluster) bool { return c.ID == row.ClusterID })]
-		if list.Rows[i].Action, err = s.checklistAction(ctx, c, row.ChecklistItem); err != nil {
-			return page.Part{}, err
+		if rows[i].Action, err = s.checklistAction(ctx, c, row.ChecklistItem); err != nil {
+			return err
 		}
 	}
-	return page.NewPart("checklist", list, checklistCard), nil
+	return nil
 }
 
 func (s *Site) checklistAction(ctx context.Context, c fleet.Cluster, item condition.ChecklistItem) (page.Action, error) {
@@ -121,17 +142,7 @@ func (s *Site) checklistAction(ctx context.Context, c fleet.Cluster, item condit
 		return page.Action{Label: "Add control planes…", Href: "/install?cluster=" + c.ID}, nil
 	}
 	server, err := s.Store.Server(ctx, item.ServerID)
-	return findAction(ctx, page.Subject{Server: &server}, verb.Replace.Path(), "Replace one…"), err
-}
-
-// BackupAction returns the action that backs up c, or the zero Action if the viewer may not.
-func BackupAction(ctx context.Context, c fleet.Cluster, label string) page.Action {
-	return findAction(ctx, page.Subject{Cluster: &c}, verb.Backup.Path(), label)
-}
-
-// RestoreTestAction returns the action that tests a backup of c, or the zero Action if the viewer may not.
-func RestoreTestAction(ctx context.Context, c fleet.Cluster) page.Action {
-	return findAction(ctx, page.Subject{Cluster: &c}, "restore-test", "Test a restore…")
+	return findAction(ctx, page.Subject{Server: &server}, "replace", "Replace one…"), err
 }
 
 // findAction returns a link with the given label to the page of one of subject's actions. name is the last element of its address.

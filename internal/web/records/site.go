@@ -16,21 +16,23 @@ import (
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/operation/rollout"
 	"github.com/talos-manager/talos-manager/internal/reconcile"
+	"github.com/talos-manager/talos-manager/internal/restoretest"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
 // Deps holds the dependencies of the pages.
 type Deps struct {
-	Version    string // version of this program
-	Manager    *manage.Manager
-	Operations *install.Operations
-	Reconciler *reconcile.Reconciler
-	Access     *access.Access
-	RescueKey  ssh.Signer // for rescue systems; only the public key is shown
-	Log        *slog.Logger
-	Settings   AppSettings    // for the settings page
-	Logs       *logs.Receiver // receives node logs; nil if disabled
-	Mirror     *mirror.Mirror // registry mirror; nil if disabled
+	Version      string // version of this program
+	Manager      *manage.Manager
+	Operations   *install.Operations
+	Reconciler   *reconcile.Reconciler
+	RestoreTests *restoretest.Runner
+	Access       *access.Access
+	RescueKey    ssh.Signer // for rescue systems; only the public key is shown
+	Log          *slog.Logger
+	Settings     AppSettings    // for the settings page
+	Logs         *logs.Receiver // receives node logs; nil if disabled
+	Mirror       *mirror.Mirror // registry mirror; nil if disabled
 }
 
 // Site is the base that each area's own Site embeds.

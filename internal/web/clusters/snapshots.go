@@ -11,29 +11,34 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
-// TakeSnapshot keeps a file with a snapshot of etcd.
-func (s *Site) TakeSnapshot(w http.ResponseWriter, r *http.Request) error {
+type snapshotList struct {
+	ClusterID string
+	Snapshots []fleet.EtcdSnapshot
+}
+
+// UploadSnapshot stores an uploaded etcd snapshot.
+func (s *Site) UploadSnapshot(w http.ResponseWriter, r *http.Request) error {
 	c, err := s.Store.Cluster(r.Context(), r.PathValue("ref"))
 	if err != nil {
 		return err
 	}
-	kept, err := s.sentSnapshot(r, c.ID)
+	kept, err := s.importSnapshot(r, c.ID)
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadBackupsPage, err)
 	}
 	return s.RedirectDone(w, r, "/clusters/"+c.ID+"/backups", fmt.Sprintf("Kept %s, revision %d: a recovery of %s can begin with it", kept.Source, kept.Revision, c.Name))
 }
 
-func (s *Site) sentSnapshot(r *http.Request, cluster string) (kept fleet.EtcdSnapshot, err error) {
-	none := fleet.Errorf(fleet.Invalid, "no snapshot was given").WithHint("choose a file that talosctl etcd snapshot has written")
+func (s *Site) importSnapshot(r *http.Request, cluster string) (kept fleet.EtcdSnapshot, err error) {
+	errMissing := fleet.Errorf(fleet.Invalid, "no snapshot was given").WithHint("choose a file that talosctl etcd snapshot has written")
 	parts, err := r.MultipartReader()
 	if err != nil {
-		return kept, none
+		return kept, errMissing
 	}
 	for {
 		part, err := parts.NextPart()
 		if errors.Is(err, io.EOF) {
-			return kept, none
+			return kept, errMissing
 		}
 		if err != nil {
 			return kept, fleet.Errorf(fleet.Invalid, "read the form: %w", err)
@@ -44,8 +49,8 @@ func (s *Site) sentSnapshot(r *http.Request, cluster string) (kept fleet.EtcdSna
 	}
 }
 
-// Snapshot sends a snapshot of etcd as a file.
-func (s *Site) Snapshot(w http.ResponseWriter, r *http.Request) error {
+// DownloadSnapshot sends a stored etcd snapshot.
+func (s *Site) DownloadSnapshot(w http.ResponseWriter, r *http.Request) error {
 	kept, data, err := s.Operations.ReadSnapshot(r.Context(), access.Actor(r.Context()), r.PathValue("ref"), r.PathValue("id"))
 	if err != nil {
 		return err
@@ -53,7 +58,7 @@ func (s *Site) Snapshot(w http.ResponseWriter, r *http.Request) error {
 	w.Header().Set("Content-Type", "application/octet-stream")
 	w.Header().Set("Content-Disposition", `attachment; filename="etcd-`+kept.ID+`.db"`)
 	w.Header().Set("Cache-Control", "no-store")
-	w.Header().Set("Content-Length", strconv.FormatInt(kept.Size, 10)) // what is cut off is an error for the browser
+	w.Header().Set("Content-Length", strconv.FormatInt(kept.Size, 10)) // lets the browser detect a truncated file
 	if _, err := io.Copy(w, data); err != nil {
 		s.Log.Warn("a snapshot of etcd was not sent to its end", "snapshot", kept.ID, "error", err)
 	}
