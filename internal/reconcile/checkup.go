@@ -44,7 +44,7 @@ func (r *Reconciler) CheckClusters(ctx context.Context) error {
 	var wg sync.WaitGroup
 	for i, c := range clusters {
 		if !c.BootstrappedAt.IsZero() && !r.Now().Before(r.lastCheckup(c.ID).next) {
-			wg.Go(func() { _, errs[i] = r.checkCluster(ctx, c) })
+			wg.Go(func() { _, errs[i] = r.checkCluster(ctx, c, periodic) })
 		}
 	}
 	wg.Wait()
@@ -74,7 +74,7 @@ func (r *Reconciler) advanceCheckup(clusterID string) {
 }
 
 // checkCluster checks one cluster, records its faults and returns the report.
-func (r *Reconciler) checkCluster(ctx context.Context, c fleet.Cluster) (operation.ClusterReport, error) {
+func (r *Reconciler) checkCluster(ctx context.Context, c fleet.Cluster, why trigger) (operation.ClusterReport, error) {
 	unlock, err := r.lockTask(ctx, "check "+c.ID)
 	if err != nil {
 		return operation.ClusterReport{}, err
@@ -86,7 +86,22 @@ func (r *Reconciler) checkCluster(ctx context.Context, c fleet.Cluster) (operati
 	if err != nil {
 		return report, err
 	}
-	return report, r.recordFaults(ctx, c, found, report, startedAt)
+	due := r.lastCheckup(c.ID).next
+	err = r.recordFaults(ctx, c, found, report, startedAt)
+	if why == onRequest { // it adds to the periodic checks, and postpones none
+		r.scheduleCheckupBy(c.ID, due)
+	}
+	return report, err
+}
+
+// scheduleCheckupBy makes a cluster's next check due at the given time, unless it is due earlier.
+func (r *Reconciler) scheduleCheckupBy(clusterID string, due time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if state, ok := r.checkups[clusterID]; ok && due.Before(state.next) {
+		state.next = due
+		r.checkups[clusterID] = state
+	}
 }
 
 // recordFaults records which faults began, changed and ended. A fault stays open if its check could not run.

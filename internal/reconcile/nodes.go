@@ -37,7 +37,7 @@ func (r *Reconciler) ReconcileNodes(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// trigger is why the nodes of a cluster are checked.
+// trigger is why a cluster is checked.
 type trigger int
 
 const (

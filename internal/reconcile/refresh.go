@@ -156,7 +156,7 @@ func (r *Reconciler) Checkup(ctx context.Context, c fleet.Cluster) (operation.Cl
 
 // checkWithPower records a cluster's faults, and then the power state of its silent servers.
 func (r *Reconciler) checkWithPower(ctx context.Context, c fleet.Cluster) (operation.ClusterReport, error) {
-	report, err := r.checkCluster(ctx, c)
+	report, err := r.checkCluster(ctx, c, onRequest)
 	if err != nil {
 		return report, err
 	}
