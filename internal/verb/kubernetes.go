@@ -25,6 +25,7 @@ var Kubernetes = Verb{
 		Common: true, Keywords: "update k8s kubelet version",
 		Summary: "No node reboots, and pods stay where they are. There is no way back to an older minor version.",
 	},
+	Upgrades: true,
 }
 
 type KubernetesOptions struct {
@@ -41,3 +42,6 @@ func (o KubernetesOptions) MaxParallel() string { return o.AtOnce }
 func (o KubernetesOptions) NodeOptions() ApplyOptions {
 	return ApplyOptions{Confirmation: Confirmation{Yes: true}, Mode: ApplyNoReboot}
 }
+
+// KubernetesUpgradeVerb returns the roll-out that goes through the nodes once for each component of Kubernetes.
+func KubernetesUpgradeVerb() Verb { return Kubernetes }

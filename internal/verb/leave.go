@@ -32,6 +32,7 @@ var Leave = Verb{
 		Label: "Wipe and remove", Common: true, WorksWhenOff: true, Keywords: "delete leave take out decommission lost",
 		Summary: "It leaves its cluster, and Talos deletes its data. You keep the server, free for another use.",
 	},
+	FollowUp: FollowUp{Command: "server install", Title: "Use it in another cluster", Meaning: "The server is free, and stays yours."},
 }
 
 type LeaveOptions struct {

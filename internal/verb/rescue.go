@@ -9,4 +9,5 @@ var Rescue = Verb{
 	Loses:     "whatever runs on it now stops without warning. Its disks are only read.",
 	RetryStep: "ask for the rescue system", RetryHelp: "The rescue system is activated and booted again.",
 	Duration: 3 * time.Minute,
+	FollowUp: FollowUp{Command: "server install", Title: "Install Talos", Meaning: "Its hardware and disks are known now."},
 }

@@ -29,6 +29,7 @@ var Upgrade = Verb{
 		Common: true, Keywords: "update version os",
 		Summary: "Its pods move to other nodes, and it reboots into the new version. No data is lost.",
 	},
+	Upgrades: true, FollowUp: rollbackFollowUp,
 }
 
 type UpgradeOptions struct {
@@ -37,4 +38,9 @@ type UpgradeOptions struct {
 	Image     string `json:"image,omitempty" doc:"installer image of your own: with its tag. By default the image factory's installer for the server's schematic" label:"Your own installer image" hint:"With its tag. It must contain the version that you chose."`
 	Modernise bool   `json:"modernise,omitempty" doc:"update patches that the new Talos refuses: they are saved in a form that the previous Talos also accepts" label:"Update patches that the new Talos refuses" hint:"They are saved in a form that both versions accept."`
 	DowntimeOptions
+}
+
+// rollbackFollowUp leaves out control planes, whose etcd may have converted its data.
+var rollbackFollowUp = FollowUp{
+	Command: "server rollback", Title: "Something broke?", Meaning: "A worker can return to its previous Talos, which is still on its disk.", WorkersOnly: true,
 }

@@ -50,6 +50,8 @@ type Verb struct {
 	CancelEffects []CancelEffect
 	// RetryStep is the step at which a retry starts; "" means the current step. RetryHelp explains the retry in sentences.
 	RetryStep, RetryHelp string
+	// FollowUp is offered for each server once the operation has succeeded.
+	FollowUp FollowUp
 
 	NodesOnly         bool
 	ControlPlanesOnly bool
@@ -63,6 +65,7 @@ type Verb struct {
 	OnlyBoots         bool   // does no more than boot the server from its disks, or switch it off
 	AppliesSettings   bool   // gives the node its saved machine config
 	Reconfigures      bool   // changes the configs of all nodes, without an operation on each
+	Upgrades          bool   // installs a newer Talos or Kubernetes
 	KeepsState        bool   // what other operations observed of the server stays valid
 	Part              string // the affected part of the target, e.g. "etcd"
 	TrialOnly         bool   // offered only during a config trial, by its own buttons
@@ -94,6 +97,14 @@ func (v Verb) Heading(name string) string {
 		return fmt.Sprintf(v.Page.Heading, name)
 	}
 	return v.TitleWithTarget(v.Label(), name)
+}
+
+// FollowUp is the action on a server that usually comes after an operation.
+type FollowUp struct {
+	Command        string // "" if there is none
+	Title, Meaning string
+	WorkersOnly    bool
+	CordonedOnly   bool
 }
 
 // Phase is a group of consecutive steps.

@@ -285,7 +285,7 @@ func stuckPodsQuestion(req operation.Request, stuck []kube.DrainPod) fleet.Quest
 func stuckPodsChoices(req operation.Request) []fleet.QuestionChoice {
 	node := req.Server.Hostname()
 	leave := "These pods run until " + node + " stops. They are down until they can start again."
-	if req.Kind == verb.Drain.Kind {
+	if _, drainsOnly := req.Options.(verb.DrainOptions); drainsOnly {
 		leave = "These pods keep running on " + node + ", which takes no new pods."
 	}
 	return []fleet.QuestionChoice{

@@ -110,7 +110,7 @@ func checkTalosNotBehind(s fleet.Server, running string, c fleet.Cluster, kubern
 		return nil
 	}
 	return fleet.Errorf(fleet.Refused, "%w", err).WithCause(fleet.Cause{Code: fleet.CodeTalosTooOld, Servers: []string{s.Name}}).
-		WithHint("upgrade Talos first: %s", fleet.Command(verb.Upgrade.Command(), s.Name))
+		WithHint("upgrade Talos first: %s", fleet.Command("server upgrade", s.Name))
 }
 
 // checkNoPinnedImages refuses settings that would keep a Kubernetes component at another version.

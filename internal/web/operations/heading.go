@@ -130,11 +130,11 @@ func (s *Site) loadTitle(ctx context.Context, row progress.OperationRow) (string
 	}
 	_ = json.Unmarshal(input, &options) // other kinds may use these names for other types
 
-	if row.Kind == verb.Power.Kind && (options.State == "on" || options.State == "off") {
+	v := verb.ByKind(row.Kind)
+	if v.IsPower() && (options.State == "on" || options.State == "off") {
 		return "Switch " + options.State + " " + row.Server, nil
 	}
-	isUpgrade := row.Kind == verb.Upgrade.Kind || row.Kind == verb.UpgradeCluster.Kind || row.Kind == verb.Kubernetes.Kind
-	if version := options.Talos + options.To; isUpgrade && strings.HasPrefix(version, "v") {
+	if version := options.Talos + options.To; v.Upgrades && strings.HasPrefix(version, "v") {
 		return row.Title() + " to " + version, nil
 	}
 	return row.Title(), nil

@@ -25,6 +25,7 @@ type offer struct {
 
 // loadNextSteps returns the offers after op, which worked on its own server or on nodes.
 func (s *Site) loadNextSteps(ctx context.Context, op fleet.Operation, nodes []runNode) (next nextSteps, err error) {
+	v := verb.ByKind(op.Kind)
 	if op.ServerID != "" {
 		server, err := s.Store.Server(ctx, op.ServerID)
 		if err == nil {
@@ -38,7 +39,7 @@ func (s *Site) loadNextSteps(ctx context.Context, op fleet.Operation, nodes []ru
 	cluster, err := s.Store.Cluster(ctx, op.ClusterID)
 	if err == nil {
 		next.Back = append(next.Back, page.Option{Value: "/clusters/" + cluster.ID, Name: cluster.Name})
-		next.Offers, err = s.loadUpgradeOffers(ctx, op.Kind, cluster)
+		next.Offers, err = s.loadUpgradeOffers(ctx, v, cluster)
 	}
 	if err != nil && fleet.KindOf(err) != fleet.NotFound {
 		return next, err
@@ -47,26 +48,27 @@ func (s *Site) loadNextSteps(ctx context.Context, op fleet.Operation, nodes []ru
 		next.Back = []page.Option{{Value: "/servers", Name: "the servers"}}
 	}
 
-	serverOffer, err := s.loadServerOffer(ctx, op.Kind, nodes)
+	serverOffer, err := s.loadServerOffer(ctx, v.FollowUp, nodes)
 	if len(serverOffer.Actions) > 0 {
 		next.Offers = append(next.Offers, serverOffer)
 	}
 	return next, err
 }
 
-// loadUpgradeOffers returns the cluster's further upgrades, if kind is an upgrade.
-func (s *Site) loadUpgradeOffers(ctx context.Context, kind string, c fleet.Cluster) (all []offer, err error) {
-	if kind != verb.Upgrade.Kind && kind != verb.UpgradeCluster.Kind && kind != verb.Kubernetes.Kind {
+// loadUpgradeOffers returns the cluster's further upgrades, if done is an upgrade.
+func (s *Site) loadUpgradeOffers(ctx context.Context, done verb.Verb, c fleet.Cluster) (all []offer, err error) {
+	if !done.Upgrades {
 		return nil, nil
 	}
-	stopped, err := s.Store.Operations(ctx, store.OperationFilter{ClusterID: c.ID, Kind: verb.Kubernetes.Kind, Latest: true, States: []fleet.OperationState{fleet.Failed, fleet.Asking}})
+	kubernetesKind := verb.KubernetesUpgradeVerb().Kind
+	stopped, err := s.Store.Operations(ctx, store.OperationFilter{ClusterID: c.ID, Kind: kubernetesKind, Latest: true, States: []fleet.OperationState{fleet.Failed, fleet.Asking}})
 	if err != nil {
 		return nil, err
 	}
 	if len(stopped) > 0 {
 		return []offer{continueOffer(stopped[0], c)}, nil
 	}
-	if kind == verb.Upgrade.Kind {
+	if done.Target() == verb.Server {
 		return nil, nil
 	}
 
@@ -85,7 +87,7 @@ func (s *Site) loadUpgradeOffers(ctx context.Context, kind string, c fleet.Clust
 	}
 
 	policy, err := s.Store.Policy(ctx, c.ID)
-	if kind == verb.UpgradeCluster.Kind && policy.Channel == fleet.NoChannel {
+	if done.Kind != kubernetesKind && policy.Channel == fleet.NoChannel {
 		all = append(all, offer{
 			Title: "Let the next fixes come by themselves", Meaning: "Talos Manager can upgrade " + c.Name + " at the times that you choose.",
 			Actions: []page.Action{{Label: "Automatic upgrades…", Href: "/clusters/" + c.ID + "/settings#at-policy"}},
@@ -94,7 +96,7 @@ func (s *Site) loadUpgradeOffers(ctx context.Context, kind string, c fleet.Clust
 	return all, err
 }
 
-// continueOffer leads on with an upgrade of Kubernetes that has stopped, usually because a node needed a newer Talos.
+// continueOffer offers to continue an upgrade of Kubernetes that has stopped, usually because a node needed a newer Talos.
 func continueOffer(upgrade fleet.Operation, c fleet.Cluster) offer {
 	action := page.Action{Label: "Continue the upgrade", Href: operationURL(upgrade.ID) + "/retry", Immediate: true}
 	if upgrade.State == fleet.Asking {
@@ -106,35 +108,13 @@ func continueOffer(upgrade fleet.Operation, c fleet.Cluster) offer {
 	}
 }
 
-// followUp is the action that usually follows an operation on a server.
-type followUp struct {
-	action         verb.Verb
-	title, meaning string
-}
-
-// followUpFor returns the zero value if nothing usually follows the kind.
-func followUpFor(kind string) followUp {
-	switch kind {
-	case verb.Drain.Kind:
-		return followUp{verb.Uncordon, "Uncordon when your work is done", "A drained node takes no new pods until then."}
-	case verb.Upgrade.Kind, verb.UpgradeCluster.Kind:
-		return followUp{verb.Rollback, "Something broke?", "A worker can return to its previous Talos, which is still on its disk."}
-	case verb.Leave.Kind:
-		return followUp{verb.Install, "Use it in another cluster", "The server is free, and stays yours."}
-	case verb.Rescue.Kind:
-		return followUp{verb.Install, "Install Talos", "Its hardware and disks are known now."}
-	}
-	return followUp{}
-}
-
 // maxOfferButtons is the number of servers whose buttons fit into an offer.
 const maxOfferButtons = 6
 
-// loadServerOffer returns the follow-up of kind, with a button for each server that it still applies to. It has no buttons if
+// loadServerOffer returns a follow-up, with a button for each server that it still applies to. It has no buttons if
 // there are too many servers.
-func (s *Site) loadServerOffer(ctx context.Context, kind string, nodes []runNode) (offer, error) {
-	f := followUpFor(kind)
-	if f.title == "" || len(nodes) > maxNodeRows {
+func (s *Site) loadServerOffer(ctx context.Context, f verb.FollowUp, nodes []runNode) (offer, error) {
+	if f.Command == "" || len(nodes) > maxNodeRows {
 		return offer{}, nil
 	}
 	servers, err := s.loadUntouchedServers(ctx, nodes)
@@ -142,7 +122,7 @@ func (s *Site) loadServerOffer(ctx context.Context, kind string, nodes []runNode
 		return offer{}, err
 	}
 	isCordoned := func(string) bool { return false }
-	if kind == verb.Drain.Kind {
+	if f.CordonedOnly {
 		status, err := s.LoadStanding(ctx)
 		if err != nil {
 			return offer{}, err
@@ -150,13 +130,13 @@ func (s *Site) loadServerOffer(ctx context.Context, kind string, nodes []runNode
 		isCordoned = status.IsCordoned
 	}
 
-	o := offer{Title: f.title, Meaning: f.meaning}
+	o := offer{Title: f.Title, Meaning: f.Meaning}
 	for _, server := range servers {
-		if f.action.Kind == verb.Rollback.Kind && server.Assignment.Role == fleet.ControlPlane { // its etcd may have converted the data
+		if f.WorkersOnly && server.Assignment.Role == fleet.ControlPlane {
 			continue
 		}
 		actions := page.Actions(access.Actor(ctx), page.Subject{Server: &server, Cordoned: isCordoned(server.ID)})
-		if i := slices.IndexFunc(actions, func(a page.Action) bool { return a.Command == f.action.Command() }); i >= 0 {
+		if i := slices.IndexFunc(actions, func(a page.Action) bool { return a.Command == f.Command }); i >= 0 {
 			o.Actions = append(o.Actions, labelWithTarget(actions[i]))
 		}
 	}

@@ -109,7 +109,7 @@ func (d rolloutData) updateHeading(h *heading, op fleet.Operation) {
 }
 
 // repeatsNodes reports whether op goes through the nodes once for each component. Its steps then show its progress better.
-func repeatsNodes(op fleet.Operation) bool { return op.Kind == verb.Kubernetes.Kind }
+func repeatsNodes(op fleet.Operation) bool { return op.Kind == verb.KubernetesUpgradeVerb().Kind }
 
 // listsNodes reports whether the page lists the nodes. Between two components, they would all look finished.
 func (d rolloutData) listsNodes(op fleet.Operation) bool {
