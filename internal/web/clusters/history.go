@@ -101,8 +101,11 @@ func isRoutineOperation(op fleet.Operation) bool {
 func operationEntry(op progress.OperationRow) historyEntry {
 	v := verb.ByKind(op.Kind)
 	entry := historyEntry{At: op.Created, Actor: op.Actor, Text: v.Title, Href: "/operations/" + op.ID, Status: page.Status{Tone: op.Status.Tone, Label: op.Status.Label}}
-	if op.Server != "" {
-		entry.Text = v.TitleWithTarget(v.Title, op.Server)
+	switch {
+	case op.Server != "" && v.HandWritten: // it has no heading of its own
+		entry.Text = op.Title()
+	case op.Server != "":
+		entry.Text = v.Heading(op.Server)
 	}
 	return entry
 }
