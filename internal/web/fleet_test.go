@@ -44,12 +44,12 @@ func TestManyServersAreSquaresAndBars(t *testing.T) {
 	b.SendKeys(kb.ArrowRight + kb.ArrowRight)
 	b.WaitUntil("arrows move along a row", at("worker-2"))
 	b.SendKeys(kb.ArrowDown)
-	b.WaitUntil("and to the next one", at("worker-8"))
+	b.WaitUntil("and to the next one", at("worker-9"))
 	if stops := webtest.Eval[int](b, `document.querySelectorAll('.squares a[tabindex="0"]').length`); stops != 1 {
 		t.Errorf("Tab stops at %d squares", stops)
 	}
 	b.SendKeys("\r")
-	b.WaitUntil("Enter opens the server", `document.querySelector("h1").innerText === "worker-8"`)
+	b.WaitUntil("Enter opens the server", `document.querySelector("h1").innerText === "worker-9"`)
 	for _, path := range []string{"/clusters/" + c.ID, "/installs", "/"} {
 		b.Navigate(path)
 		b.CheckAccessibility()
