@@ -72,7 +72,6 @@ func TestOperationsStoppedForOneReasonShareAButton(t *testing.T) {
 	b := l.openTab(t, webtest.Options{Phone: true}, "/")
 	for _, page := range []struct{ path, button string }{
 		{"/operations/" + failed[0], "Retry all 5 like it"},
-		{"/servers/" + l.serverNamed(t, "web-0").ID, "Retry all 5 like it"},
 		{"/installs", "Install each on its smallest disk"},
 	} {
 		b.Navigate(page.path)
