@@ -17,8 +17,7 @@ type FleetStatus struct {
 	servers       map[string]*fleet.Operation
 	clusters      map[string][]fleet.Operation
 	causes        map[string][]condition.Cause // by cluster ID
-	faults        map[string][]fleet.Fault
-	cordonedSince map[string]time.Time // by server ID
+	cordonedSince map[string]time.Time         // by server ID
 }
 
 // LoadFleetStatus reads the current status. The result is small, because a healthy server has no entry.
@@ -29,15 +28,12 @@ func LoadFleetStatus(ctx context.Context, s *store.Store) (FleetStatus, error) {
 	}
 	out := FleetStatus{
 		at: snapshot.Now, servers: map[string]*fleet.Operation{}, clusters: map[string][]fleet.Operation{},
-		causes: map[string][]condition.Cause{}, faults: map[string][]fleet.Fault{}, cordonedSince: map[string]time.Time{},
+		causes: map[string][]condition.Cause{}, cordonedSince: map[string]time.Time{},
 	}
 	for _, c := range condition.Causes(snapshot) {
 		out.causes[c.ClusterID] = append(out.causes[c.ClusterID], c)
 	}
 	for _, f := range snapshot.Faults {
-		if f.Stage == fleet.StageConfirmed {
-			out.faults[f.ClusterID] = append(out.faults[f.ClusterID], f)
-		}
 		if f.Check == fleet.FaultCordon {
 			out.cordonedSince[f.ServerID] = f.Since
 		}
@@ -102,9 +98,6 @@ func (s FleetStatus) conditionNode(v fleet.Server, others int) condition.Node {
 func (s FleetStatus) clusterCondition(c fleet.Cluster, nodes []condition.Node) condition.Cluster {
 	return condition.OfCluster(c, nodes, s.clusters[c.ID]...).WithCauses(s.causes[c.ID], s.at)
 }
-
-// Faults returns a cluster's confirmed faults.
-func (s FleetStatus) Faults(clusterID string) []fleet.Fault { return s.faults[clusterID] }
 
 // HasActiveOperation reports whether an operation of one of the kinds is working on the whole cluster.
 func (s FleetStatus) HasActiveOperation(clusterID string, kinds ...string) bool {

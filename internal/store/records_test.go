@@ -22,7 +22,7 @@ func TestAccounts(t *testing.T) {
 		wantError(t, err, fleet.Conflict, "cloud", "another name")
 
 		must(0, s.RecordAccountCheck(ctx, robot.ID, noon, "401: blocked\x00"))(t)
-		robot.CheckedAt, robot.Problem = noon, "401: blocked\uFFFD"
+		robot.CheckedAt, robot.ProblemSince, robot.Problem = noon, noon, "401: blocked\uFFFD"
 		for _, ref := range []string{robot.ID, "robot"} {
 			if diff := cmp.Diff(robot, must(s.Account(ctx, ref))(t)); diff != "" {
 				t.Errorf("Account(%s) (-want +got):\n%s", ref, diff)
