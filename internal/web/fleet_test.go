@@ -39,6 +39,7 @@ func TestManyServersAreSquaresAndBars(t *testing.T) {
 	l.get(t, "/operations", http.StatusOK).assertText(t, "40 installs", "16 done")
 
 	b := l.openTab(t, webtest.Options{}, "/clusters/"+c.ID)
+	b.SetWidth(1440) // so that each site is one row
 	at := func(name string) string { return `document.activeElement.title.startsWith("` + name + `:")` }
 	webtest.Eval[bool](b, `(document.querySelector(".squares a.square").focus(), true)`)
 	b.SendKeys(kb.ArrowRight + kb.ArrowRight)
