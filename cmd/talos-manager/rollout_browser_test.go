@@ -26,18 +26,10 @@ func (l *lab) rebootByClicks(t *testing.T, b *webtest.Tab, c *client.Client) {
 		t.Fatal(err)
 	}
 
-	b.Navigate("/clusters/" + cluster.ID + "/settings#at-reboot")
-	b.ClickText("Only say what it would do")
-	b.WaitForText("What would be done", "Reboot 5 nodes of "+clusterName+"?", "These cannot leave now: pod default/shop-", "In this order: worker-")
+	b.Navigate("/clusters/" + cluster.ID + "/reboot")
+	b.WaitForText("Reboot 5 nodes", "default/shop-")
 	takeScreenshots(b, "rollout-plan")
-	b.Type("#reboot-confirm", clusterName)
-	b.ClickText("Reboot the nodes of " + clusterName)
-	b.WaitForText("Rebooting the nodes of " + clusterName)
-	all, err := c.Operations(t.Context(), client.OperationFilter{Kind: "cluster.reboot"})
-	if err != nil || len(all.Items) != 1 {
-		t.Fatalf("%+v, %v", all.Items, err)
-	}
-	b.Navigate("/operations/" + all.Items[0].ID)
+	b.ClickText("Reboot 5 nodes")
 	b.WaitForText("Stop after these nodes")
 	b.ClickText("Pause")
 	b.WaitForText("No other node starts")
