@@ -33,11 +33,11 @@ lint: ## vet, gofumpt, staticcheck, shellcheck
 generate: ## templates of the web pages
 	cd tools/templ && $(GO) tool templ generate -path ../../internal/web
 
-screenshots: ## pictures of every page, light, dark and on a phone, in docs/screenshots
-	rm -rf docs/screenshots
-	SCREENSHOTS=$(CURDIR)/docs/screenshots/pages $(GO) test -count=1 -run TestEveryPageFitsItsScreen ./internal/web
-	SCREENSHOTS=$(CURDIR)/docs/screenshots $(GO) test -count=1 -run TestAClusterIsMadeByClicks ./cmd/talos-manager
-	SCREENSHOTS=$(CURDIR)/docs/screenshots $(GO) test -count=1 -run 'TestPicturesOfAFleet|TestTheFirstPageSaysWhetherTheClustersLive' ./internal/web
+screenshots: ## pictures of every page, light, dark and on a phone, in docs/screenshots/pages; the manual's are copied from there
+	rm -rf docs/screenshots/pages
+	SCREENSHOTS=$(CURDIR)/docs/screenshots/pages $(GO) test -count=1 -run 'TestEveryPageFitsItsScreen|TestPicturesOfAFleet' ./internal/web
+	SCREENSHOTS=$(CURDIR)/docs/screenshots/pages $(GO) test -count=1 -run TestAClusterIsMadeByClicks ./cmd/talos-manager
+	cd docs/screenshots/pages && cp guide-light.webp guide-dark.webp plan-light.webp plan-dark.webp ..
 
 clean:
 	rm -rf bin

@@ -30,17 +30,19 @@ func (h *Hours) At(subjectID string, t time.Time) *fleet.Hour {
 	return h.byKey[key]
 }
 
-// AddFault marks the minutes between from and now in which an urgent fault was open, for its cluster and its server.
+// AddFault marks the minutes between from and now in which a fault harmed the cluster or its server.
 func (h *Hours) AddFault(f fleet.Fault, from, now time.Time) {
-	if !f.Urgent {
+	isClusterDown := f.Check == fleet.FaultAPI || f.Detail.Code == fleet.NoQuorum
+	isNodeDown := f.Check == fleet.FaultTalos && f.Detail.Code != fleet.Firewalled || f.Check == fleet.FaultNode && f.Urgent
+	if !f.Urgent && !isClusterDown && !isNodeDown { // what was switched off on purpose is not urgent, but still down
 		return
 	}
 	until := cmp.Or(f.Until, now)
 	for start := laterTime(f.Since, from).Truncate(time.Hour); start.Before(until); start = start.Add(time.Hour) {
 		minutes := fleet.MinutesBetween(start, f.Since, until)
-		markMinutes(h.At(f.ClusterID, start), minutes, f.Check == fleet.FaultAPI || f.Detail.Code == fleet.NoQuorum)
+		markMinutes(h.At(f.ClusterID, start), minutes, isClusterDown)
 		if f.ServerID != "" {
-			markMinutes(h.At(f.ServerID, start), minutes, f.Check == fleet.FaultTalos || f.Check == fleet.FaultNode)
+			markMinutes(h.At(f.ServerID, start), minutes, isNodeDown)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package condition
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -77,6 +78,5 @@ func AffectsAllNodes(op fleet.Operation) bool {
 
 // IsOwnChange reports whether an event is a change that no operation also records. The start of an operation is an event too.
 func IsOwnChange(e fleet.Event) bool {
-	v := verb.ByKind(e.Verb)
-	return e.IsChange() && !strings.HasPrefix(e.Text, v.Noun+" of ")
+	return e.IsChange() && !slices.Contains(verb.Kinds(), e.Verb)
 }

@@ -17,13 +17,14 @@ type Event struct {
 	Text     string
 }
 
-// readOnlyEvents are the verbs, and prefixes of verbs, of events that record an access or an observation.
+// readOnlyEvents are the verbs, and prefixes of verbs, of events that record only an access.
 var readOnlyEvents = []string{
 	"backup.drill", "backup.fetch", "cluster.etcd-snapshot", "cluster.kubeconfig", "cluster.talosconfig", "config.refused", "config.served",
-	"disk.", "server.machine-config", "server.ready", "server.runs-already", "server.ssh", "server.support", "server.unhealthy",
+	"disk.", "server.machine-config", "server.ssh", "server.support",
 }
 
-// IsChange reports whether the event changed something.
+// IsChange reports whether a user changed something. The manager's own events record what it observed or cleaned up.
 func (e Event) IsChange() bool {
-	return !strings.HasSuffix(e.Verb, ".patches.secrets") && !slices.ContainsFunc(readOnlyEvents, func(verb string) bool { return strings.HasPrefix(e.Verb, verb) })
+	return e.Actor != "talos-manager" && !strings.HasSuffix(e.Verb, ".patches.secrets") &&
+		!slices.ContainsFunc(readOnlyEvents, func(verb string) bool { return strings.HasPrefix(e.Verb, verb) })
 }

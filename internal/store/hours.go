@@ -70,13 +70,13 @@ type ClusterEvent struct {
 	ClusterID string // "" for a server without a cluster
 }
 
-// ClusterEvents lists the events of all clusters, their configs and all servers since a time.
+// ClusterEvents lists the events of all clusters, their configs and all servers since a time, without their texts.
 func (s *Store) ClusterEvents(ctx context.Context, since time.Time) ([]ClusterEvent, error) {
 	all, err := queryAll(ctx, s.reader, func(r row) (e ClusterEvent, err error) {
-		return e, r.Scan(timeAdapter{&e.At}, &e.Verb, &e.Subject, &e.TargetID, &e.Text, &e.ClusterID)
+		return e, r.Scan(timeAdapter{&e.At}, &e.Verb, &e.Subject, &e.TargetID, &e.Actor, &e.ClusterID)
 	}, `
-		SELECT at, verb, subject, target_id, text, COALESCE(servers.cluster_id, '') FROM events JOIN servers ON servers.id = target_id WHERE at >= $1
+		SELECT at, verb, subject, target_id, actor, COALESCE(servers.cluster_id, '') FROM events JOIN servers ON servers.id = target_id WHERE at >= $1
 		UNION ALL
-		SELECT at, verb, subject, target_id, text, clusters.id FROM events JOIN clusters ON target_id IN (clusters.id, clusters.config_id) WHERE at >= $1`, toMicros(since))
+		SELECT at, verb, subject, target_id, actor, clusters.id FROM events JOIN clusters ON target_id IN (clusters.id, clusters.config_id) WHERE at >= $1`, toMicros(since))
 	return all, s.wrapError("list the events of clusters", err)
 }

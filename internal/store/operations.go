@@ -208,20 +208,20 @@ const isLatestSQL = `operations.id = CASE WHEN operations.server_id <> ''
 
 // OperationFilter selects operations. Zero fields match everything.
 type OperationFilter struct {
-	States         []fleet.OperationState
-	Active         bool // only operations that are not final
-	Latest         bool // only the newest on its server, or of its kind on its cluster
-	StillRelevant  bool // skip operations that succeeded, except boots into the rescue system
-	TopLevel       bool // skip operations that are part of another
-	WholeCluster   bool // skip operations on a single server
-	ServerID       string
-	ClusterID      string
-	ParentID       string
-	Kind           string
-	FinishedSince  time.Time
-	FinishedBefore time.Time
-	Before         string // ID of the last operation of the previous page
-	Limit          int    // 0: all
+	States        []fleet.OperationState
+	Active        bool // only operations that are not final
+	Latest        bool // only the newest on its server, or of its kind on its cluster
+	StillRelevant bool // skip operations that succeeded, except boots into the rescue system
+	TopLevel      bool // skip operations that are part of another
+	WholeCluster  bool // skip operations on a single server
+	ServerID      string
+	ClusterID     string
+	ParentID      string
+	Kind          string
+	FinishedSince time.Time
+	CreatedBefore time.Time
+	Before        string // ID of the last operation of the previous page
+	Limit         int    // 0: all
 }
 
 // Operations lists operations, newest first, without their steps.
@@ -256,8 +256,8 @@ func (s *Store) Operations(ctx context.Context, o OperationFilter) ([]fleet.Oper
 	if !o.FinishedSince.IsZero() {
 		f.and("finished_at >= $?", toMicros(o.FinishedSince))
 	}
-	if !o.FinishedBefore.IsZero() {
-		f.and("finished_at < $?", toMicros(o.FinishedBefore))
+	if !o.CreatedBefore.IsZero() {
+		f.and("created_at < $?", toMicros(o.CreatedBefore))
 	}
 	if o.Before != "" {
 		f.and("(created_at, id) < (SELECT created_at, id FROM operations WHERE id = $?)", o.Before)

@@ -40,7 +40,7 @@ func TestAMomentOfTheStripOpensWithItsEventsAndLogs(t *testing.T) {
 		t.Error("the outage is no link")
 	}
 	p = l.get(t, base+"?at="+date, http.StatusOK)
-	p.assertText(t, "09:00 admin changed the MTU", "Logs, 09:07 to 09:36")
+	p.assertText(t, "09:00 admin Changed the MTU", "Logs, 09:07 to 09:36")
 	logs := "/logs?from=" + date + "T09%3A07&to=" + date + "T09%3A36"
 	if !p.linksTo(logs) {
 		t.Errorf("no link to %s", logs)

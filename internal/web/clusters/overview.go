@@ -8,9 +8,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
-// recentChanges is the length of the list "Changed last".
-const recentChanges = 4
-
 // LoadOverviewPage loads the first tab of a cluster. With ?ask=now it also queries the nodes, which takes seconds.
 func (s *Site) LoadOverviewPage(r *http.Request) (page.View, error) {
 	ctx := r.Context()
@@ -22,7 +19,7 @@ func (s *Site) LoadOverviewPage(r *http.Request) (page.View, error) {
 	if err != nil {
 		return page.View{}, err
 	}
-	changes, err := s.loadChanges(ctx, f.Cluster, recentChanges)
+	history, err := s.LoadHistory(ctx, records.HistoryFilter{ClusterID: f.Cluster.ID, Limit: records.RecentChanges})
 	if err != nil {
 		return page.View{}, err
 	}
@@ -45,8 +42,9 @@ func (s *Site) LoadOverviewPage(r *http.Request) (page.View, error) {
 		report = newNodeReport(answers)
 	}
 
+	changes := records.ChangesPart(history, base+"/history")
 	v := f.view("", overviewTab(nodes, strip, checklist, changes, report),
-		strip, checklist, page.NewPart("cluster-nodes", nodes, nodesCard), page.NewPart("cluster-changes", changes, changesCard))
+		strip, checklist, page.NewPart("cluster-nodes", nodes, nodesCard), changes)
 	v.ReloadOn = func(c store.Change) bool { return reloadOn("events", "hours")(c) || records.AffectsChecklist(c) }
 	v.Sheet = func() (page.Sheet, error) { return s.loadNodeSheet(r, f) }
 	if report != nil {

@@ -15,10 +15,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
-const (
-	maxRunningRows = 5
-	maxChangedRows = 5
-)
+const maxRunningRows = 5
 
 // overview is the data of the first page. Its size does not depend on the number of servers.
 type overview struct {
@@ -28,7 +25,7 @@ type overview struct {
 	Clusters         clusterList      // the part of All that the page shows
 	Running          runningWork
 	Checklist        page.Part
-	Changed          []records.EventRow
+	Changed          []records.HistoryEntry
 	Guide            guide
 }
 
@@ -58,7 +55,7 @@ func (s *Site) Overview(r *http.Request) (page.View, error) {
 		page.NewPart("overview-active", d.Running, runningCard),
 		page.NewPart("overview-clusters", d.Clusters, clustersCard),
 		d.Checklist,
-		page.NewPart("overview-lately", d.Changed, changedCard),
+		records.ChangesPart(d.Changed, "/events"),
 		page.NewPart("overview-configs", d.ConfigsUnchecked, uncheckedConfigsHint),
 	}
 	isShown := page.MatchTables("servers", "clusters", "accounts", "configs", "layers", "budgets", "events", "hours")
@@ -122,7 +119,7 @@ func (s *Site) loadOverview(r *http.Request) (d overview, err error) {
 	if d.Checklist, err = s.ChecklistPart(ctx, clusters...); err != nil {
 		return d, err
 	}
-	if d.Changed, err = s.loadLatestChanges(ctx); err != nil {
+	if d.Changed, err = s.LoadHistory(ctx, records.HistoryFilter{Limit: records.RecentChanges}); err != nil {
 		return d, err
 	}
 
@@ -149,14 +146,4 @@ func (s *Site) loadRunningWork(ctx context.Context, causes []condition.Cause) (w
 	work.Omitted = len(all) - len(shown)
 	work.Rows, err = s.ops.OperationRows(ctx, shown, page.Names{})
 	return work, err
-}
-
-// loadLatestChanges returns the latest events that changed something.
-func (s *Site) loadLatestChanges(ctx context.Context) ([]records.EventRow, error) {
-	events, err := s.Store.Events(ctx, store.EventFilter{Limit: 20 * maxChangedRows})
-	if err != nil {
-		return nil, err
-	}
-	events = slices.DeleteFunc(events, func(e fleet.Event) bool { return !e.IsChange() })
-	return s.EventRows(ctx, events[:min(len(events), maxChangedRows)])
 }

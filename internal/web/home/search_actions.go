@@ -81,7 +81,7 @@ func bestHits(all []hit) []hit {
 	return all[:min(len(all), maxHits)]
 }
 
-// actionHits converts actions to hits. Those that lose data come last, so that Enter does not choose one by chance.
+// actionHits converts actions to hits. Destructive ones come last, so that Enter does not choose one by chance.
 func actionHits(all []page.Action) (hits []hit) {
 	for _, losesData := range []bool{false, true} {
 		for _, a := range all {

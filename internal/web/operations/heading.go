@@ -2,13 +2,11 @@ package operations
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"strings"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 	"github.com/talos-manager/talos-manager/internal/web/progress"
 )
@@ -113,29 +111,7 @@ func (s *Site) describe(ctx context.Context, op fleet.Operation) (row progress.O
 	if err != nil {
 		return row, "", err
 	}
-	title, err = s.loadTitle(ctx, rows[0])
-	return rows[0], title, err
-}
-
-// loadTitle is like row.Title, but also names the version of an upgrade, and tells switching on from switching off.
-func (s *Site) loadTitle(ctx context.Context, row progress.OperationRow) (string, error) {
-	input, err := s.Store.OperationInput(ctx, row.ID)
-	if err != nil {
-		return "", err
-	}
-	var options struct {
-		State string `json:"state"`
-		Talos string `json:"talos"`
-		To    string `json:"to"`
-	}
-	_ = json.Unmarshal(input, &options) // other kinds may use these names for other types
-
-	v := verb.ByKind(row.Kind)
-	if v.IsPower() && (options.State == "on" || options.State == "off") {
-		return "Switch " + options.State + " " + row.Server, nil
-	}
-	if version := options.Talos + options.To; v.Upgrades && strings.HasPrefix(version, "v") {
-		return row.Title() + " to " + version, nil
-	}
-	return row.Title(), nil
+	row = rows[0]
+	title, err = s.LoadOperationTitle(ctx, row.ID, row.Kind, row.Server, row.Cluster)
+	return row, title, err
 }

@@ -112,7 +112,7 @@ func (s *Site) summarizeRun(ctx context.Context, ops []fleet.Operation) (h headi
 	case len(nodes) > 2:
 		subject.Server = page.FormatCount(len(nodes), "server")
 	}
-	h.Title, err = s.loadTitle(ctx, subject)
+	h.Title, err = s.LoadOperationTitle(ctx, subject.ID, subject.Kind, subject.Server, subject.Cluster)
 	return h, nodes, err
 }
 

@@ -1,7 +1,6 @@
 package progress
 
 import (
-	"cmp"
 	"context"
 	"time"
 
@@ -21,18 +20,7 @@ type OperationRow struct {
 }
 
 // Title returns the operation's kind and its target.
-func (r OperationRow) Title() string {
-	v, target := verb.ByKind(r.Kind), cmp.Or(r.Server, r.Cluster)
-	switch {
-	case target != "" && !v.HandWritten:
-		return v.Heading(target)
-	case r.Server != "":
-		return page.KindTitle(r.Kind) + " on " + r.Server
-	case r.Cluster != "":
-		return page.KindTitle(r.Kind) + " of " + r.Cluster
-	}
-	return page.KindTitle(r.Kind)
-}
+func (r OperationRow) Title() string { return page.OperationTitle(r.Kind, r.Server, r.Cluster) }
 
 // OperationRows builds table rows and looks up the names of their servers and clusters. known holds server names that need no lookup.
 func (s *Site) OperationRows(ctx context.Context, all []fleet.Operation, known page.Names) ([]OperationRow, error) {

@@ -96,7 +96,7 @@ func (st Strip) dayPeriod(i int) period {
 	return period{st.From.AddDate(0, 0, i), st.Until}
 }
 
-// drawnOutages returns the worst outages, with those that were down last, so that they are drawn on top.
+// drawnOutages returns the worst outages, in reverse order, so that the worst is drawn on top.
 func (st Strip) drawnOutages() []condition.Outage {
 	all := worstOutages(st.Outages, maxStripMarks)
 	slices.Reverse(all)
@@ -119,11 +119,7 @@ func outageClass(o condition.Outage) string {
 }
 
 func describeOutage(o condition.Outage) string {
-	length := o.Until.Sub(o.From)
-	if length < time.Hour {
-		return fmt.Sprintf("%s for %d min", outageClass(o), int(length.Minutes()))
-	}
-	return outageClass(o) + " for " + page.FormatDuration(length)
+	return outageClass(o) + " for " + fleet.FormatDuration(o.Until.Sub(o.From))
 }
 
 // stripMoment is an entry of the list below a strip. The list is the strip's legend, and its table.

@@ -1,20 +1,19 @@
 package records
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"net/url"
 	"slices"
 	"time"
 
-	"github.com/talos-manager/talos-manager/internal/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
 
 const (
-	maxDayLines    = 40
+	maxDayLines    = 30
 	maxDayLogLinks = 3
 	logMargin      = 5 * time.Minute // of logs before and after an outage
 )
@@ -41,25 +40,16 @@ func (d stripCardData) dayURL(t time.Time) string {
 // stripDayData is what happened on one day.
 type stripDayData struct {
 	Start     time.Time
-	Lines     []dayLine // oldest first
-	Omitted   bool      // there were more than maxDayLines
+	Lines     []HistoryEntry // oldest first
+	Omitted   bool           // there were more than maxDayLines
 	EventsURL string
 	Logs      []page.Option
-}
-
-type dayLine struct {
-	At                time.Time
-	Status            page.Status // of a fault that begins or ends
-	Actor, Text, Href string
 }
 
 // LoadStripPart returns the card with the subject's strip, and with the day that r asks for (?at=2026-12-02). Its second result
 // is the query that the page's address must keep. The part changes with the table "hours".
 func (s *Site) LoadStripPart(r *http.Request, subject StripSubject) (part page.Part, query string, err error) {
-	id := subject.ServerID
-	if id == "" {
-		id = subject.ClusterID
-	}
+	id := cmp.Or(subject.ServerID, subject.ClusterID)
 	strips, err := s.LoadStrips(r.Context(), map[string]time.Time{id: subject.Since})
 	if err != nil {
 		return part, "", err
@@ -81,17 +71,14 @@ func (s *Site) LoadStripPart(r *http.Request, subject StripSubject) (part page.P
 func (s *Site) loadDay(ctx context.Context, card stripCardData, start time.Time) (*stripDayData, error) {
 	span, date := period{start, start.Add(day)}, start.Format(time.DateOnly)
 	d := &stripDayData{Start: start, EventsURL: "/events?" + url.Values{"from": {date}, "to": {date}}.Encode()}
-	for _, load := range []func(context.Context, StripSubject, period) ([]dayLine, error){s.loadFaultLines, s.loadOperationLines, s.loadEventLines} {
-		lines, err := load(ctx, card.StripSubject, span)
-		if err != nil {
-			return nil, err
-		}
-		d.Lines = append(d.Lines, lines...)
+	lines, err := s.LoadHistory(ctx, HistoryFilter{
+		ClusterID: card.ClusterID, ServerID: card.ServerID, From: span.From, Until: span.Until, WithFaults: true, Limit: maxDayLines + 1,
+	})
+	if err != nil {
+		return nil, err
 	}
-	d.Lines = slices.DeleteFunc(d.Lines, func(l dayLine) bool { return l.At.Before(span.From) || !l.At.Before(span.Until) })
-	d.Omitted = len(d.Lines) > maxDayLines
-	d.Lines = d.Lines[:min(len(d.Lines), maxDayLines)]
-	slices.SortStableFunc(d.Lines, func(a, b dayLine) int { return a.At.Compare(b.At) })
+	d.Lines, d.Omitted = lines[:min(len(lines), maxDayLines)], len(lines) > maxDayLines
+	slices.Reverse(d.Lines)
 
 	if s.Logs != nil {
 		d.Logs = logLinks(card, span)
@@ -119,61 +106,4 @@ func logLinks(card stripCardData, span period) (links []page.Option) {
 		return []page.Option{link("Logs of this day", span.From, span.Until)}
 	}
 	return links
-}
-
-func (s *Site) loadFaultLines(ctx context.Context, subject StripSubject, span period) (lines []dayLine, err error) {
-	if subject.ClusterID == "" {
-		return nil, nil
-	}
-	faults, err := s.Store.Faults(ctx, subject.ClusterID, span.From)
-	for _, f := range faults {
-		if subject.ServerID != "" && f.ServerID != subject.ServerID {
-			continue
-		}
-		began := page.Status{Tone: page.Attention, Label: "Warning"}
-		if f.Urgent {
-			began = page.Status{Tone: page.Broken, Label: "Failed"}
-		}
-		lines = append(lines, dayLine{At: f.Since, Status: began, Text: f.String()})
-		if !f.Until.IsZero() {
-			text := "After " + page.FormatDuration(f.Until.Sub(f.Since)) + ": " + f.String()
-			lines = append(lines, dayLine{At: f.Until, Status: page.Status{Tone: page.Ok, Label: "Over"}, Text: text})
-		}
-	}
-	return lines, err
-}
-
-func (s *Site) loadOperationLines(ctx context.Context, subject StripSubject, span period) (lines []dayLine, err error) {
-	filter := store.OperationFilter{ServerID: subject.ServerID, FinishedSince: span.From, FinishedBefore: span.Until, Limit: maxDayLines + 1}
-	if subject.ServerID == "" {
-		filter.ClusterID = subject.ClusterID
-	}
-	ops, err := s.Store.Operations(ctx, filter)
-	if err != nil {
-		return nil, err
-	}
-	var serverIDs []string
-	for _, op := range ops {
-		serverIDs = append(serverIDs, op.ServerID)
-	}
-	names, err := s.ServerNames(ctx, serverIDs)
-	for _, op := range ops {
-		text := page.JoinNonEmpty(page.KindTitle(op.Kind), names[op.ServerID], page.OperationStatus(op).Label)
-		lines = append(lines, dayLine{At: op.FinishedAt, Actor: op.Actor, Text: text, Href: page.RunURL(op)})
-	}
-	return lines, err
-}
-
-func (s *Site) loadEventLines(ctx context.Context, subject StripSubject, span period) (lines []dayLine, err error) {
-	filter := store.EventFilter{TargetID: subject.ServerID, Since: span.From, Until: span.Until, Limit: 5 * maxDayLines}
-	if subject.ServerID == "" {
-		filter.ClusterID = subject.ClusterID
-	}
-	events, err := s.Store.Events(ctx, filter)
-	for _, e := range events {
-		if condition.IsOwnChange(e) {
-			lines = append(lines, dayLine{At: e.At, Actor: e.Actor, Text: e.Text})
-		}
-	}
-	return lines, err
 }

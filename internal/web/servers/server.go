@@ -16,8 +16,6 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
-const recentEventCount = 4
-
 // overviewData is the view model of a server's overview tab.
 type overviewData struct {
 	serverHeaderData
@@ -27,10 +25,10 @@ type overviewData struct {
 	VSwitch           string
 	Latest            *fleet.Operation  // with steps; may be finished
 	Recovery          progress.Recovery // set if Latest stopped
-	RecentEvents      []fleet.Event     // newest first
-	HardwareChanges   []fleet.Event     // newest first
-	UUIDProblem       string            // why the UUID is unusable; "" if fine or unknown
-	ConfigTrial       *operation.Trial  // a config that the node runs temporarily
+	Changes           []records.HistoryEntry
+	HardwareChanges   []fleet.Event    // newest first
+	UUIDProblem       string           // why the UUID is unusable; "" if fine or unknown
+	ConfigTrial       *operation.Trial // a config that the node runs temporarily
 }
 
 // LoadServerPage loads a server's overview tab.
@@ -113,11 +111,10 @@ func (s *Site) loadLatestOperation(ctx context.Context, d *overviewData) error {
 }
 
 func (s *Site) loadRecentChanges(ctx context.Context, d *overviewData) (err error) {
-	f := store.EventFilter{Subject: "server", TargetID: d.Server.ID, Limit: recentEventCount}
-	if d.RecentEvents, err = s.Store.Events(ctx, f); err != nil {
+	if d.Changes, err = s.LoadHistory(ctx, records.HistoryFilter{ServerID: d.Server.ID, Limit: records.RecentChanges}); err != nil {
 		return err
 	}
-	f.Verb, f.Limit = "server.changed", page.HistoryLength
+	f := store.EventFilter{Verb: "server.changed", Subject: "server", TargetID: d.Server.ID, Limit: page.HistoryLength}
 	if d.HardwareChanges, err = s.Store.Events(ctx, f); err != nil {
 		return err
 	}
@@ -152,13 +149,17 @@ func (d overviewData) stripSubject() records.StripSubject {
 	return subject
 }
 
+func (d overviewData) changesPart() page.Part {
+	return records.ChangesPart(d.Changes, d.href("/events"))
+}
+
 func (d overviewData) parts() []page.Part {
 	facts := []any{d.Server, d.Actions, d.Talos, d.Account, d.Config, d.Schematic, d.VSwitch, d.Row.Cluster, d.HardwareChanges}
 	return append(d.latestOperationParts(),
 		page.Part{ID: "server-trial", Key: page.HashKey(d.ConfigTrial), Component: configTrialNotice(d)},
 		page.Part{ID: "server-facts", Key: page.HashKey(facts), Component: serverFacts(d)},
 		page.Part{ID: "server-reboot", Key: page.HashKey([]any{d.offersReboot(), d.Server.Name}), Component: rebootCard(d)},
-		page.Part{ID: "server-changes", Key: page.HashKey(d.RecentEvents), Component: recentEventsCard(d)},
+		d.changesPart(),
 	)
 }
 
