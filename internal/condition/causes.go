@@ -227,7 +227,7 @@ func (d *diagnosis) withRunningRemedy(c Cause) Cause {
 	if len(c.Remedies) == 0 {
 		return c
 	}
-	v, ok := verbOf(c.Remedies[0].Remedy)
+	v, ok := verb.ByCommand(c.Remedies[0].Action)
 	if !ok {
 		return c
 	}

@@ -85,6 +85,9 @@ func (s *Snapshot) stoppedOperation(id string) (fleet.Operation, bool) {
 // comes first, because a retry alone would fail again.
 func (s *Snapshot) stopRemedies(ops []fleet.Operation) []Remedy {
 	first := ops[0]
+	if len(ops) > 1 && retryWipes(first) {
+		return []Remedy{showOperation(first.ID, "See where they stopped")}
+	}
 	if len(ops) > 1 {
 		ids := mapSlice(ops, func(op fleet.Operation) string { return op.ID })
 		return []Remedy{
@@ -94,7 +97,7 @@ func (s *Snapshot) stopRemedies(ops []fleet.Operation) []Remedy {
 	}
 	var repairs, others []Remedy
 	for _, r := range mapSlice(first.Cause.Remedies, labelRemedy) {
-		v, isOperation := verbOf(r.Remedy)
+		v, isOperation := verb.ByCommand(r.Action)
 		switch {
 		case r.Action == "" || r.Target == first.ID || isOperation && s.wouldStartLostServer(v, r):
 		case isOperation && v.Kind != first.Kind && !r.LosesData && !v.EndsInRescue && len(r.Args) == 0:
@@ -104,10 +107,18 @@ func (s *Snapshot) stopRemedies(ops []fleet.Operation) []Remedy {
 		}
 	}
 	retry := newRemedy("Retry", "", fleet.Command("operation retry", first.ID))
-	if len(repairs) > 0 {
+	if retryWipes(first) {
+		retry = showOperation(first.ID, "See where it stopped")
+	} else if len(repairs) > 0 {
 		retry.Label = "Then retry"
 	}
 	return slices.Concat(repairs, []Remedy{retry}, others)
+}
+
+// retryWipes reports whether a retry of op can delete data without asking again. An install reads the disks anew, and asks
+// about any loss that was not confirmed.
+func retryWipes(op fleet.Operation) bool {
+	return verb.ByKind(op.Kind).Wipes && op.Kind != verb.Install.Kind
 }
 
 // wouldStartLostServer reports whether a remedy, which runs v, boots a server that was given up as lost from its disks.

@@ -132,6 +132,14 @@ func TestCauses(t *testing.T) {
 			remedies := []fleet.Remedy{fleet.Command("server power", "w-1", "on")}
 			s.operation(fleet.Operation{Kind: verb.Rescue.Kind, ServerID: "w-1", State: fleet.Failed, Error: "no answer", Cause: fleet.Cause{Remedies: remedies}})
 		}},
+		{"a wipe stopped, and two resets stopped alike", func(s *scene) {
+			for _, name := range []string{"w-1", "w-2"} {
+				s.node(name, fleet.Ready, nil)
+				s.operation(fleet.Operation{Kind: verb.Reset.Kind, ServerID: name, State: fleet.Failed, Error: "no answer"})
+			}
+			s.node("w-3", fleet.Ready, nil)
+			s.operation(fleet.Operation{Kind: verb.Leave.Kind, ServerID: "w-3", State: fleet.Failed, Error: "a pod cannot leave"})
+		}},
 		{"three installs stopped alike, and one asks", func(s *scene) {
 			for _, name := range []string{"w-1", "w-2", "w-3"} {
 				s.node(name, fleet.Broken, nil)

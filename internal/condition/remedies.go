@@ -10,18 +10,8 @@ import (
 
 // newRemedy returns a remedy that runs command. Whether it loses data follows from the command, so no caller can forget it.
 func newRemedy(label, note string, command fleet.Remedy) Remedy {
-	v, _ := verbOf(command)
+	v, _ := verb.ByCommand(command.Action)
 	return Remedy{Remedy: command, Label: label, Note: note, LosesData: v.Wipes || command.Action == "etcd remove"}
-}
-
-// verbOf returns the operation that a command starts, and whether it starts one.
-func verbOf(command fleet.Remedy) (verb.Verb, bool) {
-	for _, v := range verb.All() {
-		if v.Command() == command.Action {
-			return v, true
-		}
-	}
-	return verb.Verb{}, false
 }
 
 // starts reports whether op is of the kind that the remedy starts.
@@ -29,8 +19,11 @@ func (r Remedy) starts(op fleet.Operation) bool { return verb.ByKind(op.Kind).Co
 
 // labelRemedy returns the remedy for a command from a hint.
 func labelRemedy(command fleet.Remedy) Remedy {
+	if command.Action == "operation retry" { // it may be one that wipes
+		return showOperation(command.Target, "See where it stopped")
+	}
 	label := "See the details"
-	switch v, isOperation := verbOf(command); {
+	switch v, isOperation := verb.ByCommand(command.Action); {
 	case command.Action == "server power" && len(command.Args) > 0 && command.Args[0] != "cycle":
 		label = "Switch " + command.Target + " " + command.Args[0]
 	case isOperation && v.HandWritten: // its title has no place for a name
@@ -66,7 +59,7 @@ func pronoun(n int) string {
 
 // describeDuration returns how long the operation that a command starts usually takes.
 func describeDuration(command fleet.Remedy) string {
-	v, _ := verbOf(command)
+	v, _ := verb.ByCommand(command.Action)
 	return "Takes about " + fleet.FormatDuration(v.Duration) + "."
 }
 

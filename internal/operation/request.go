@@ -16,8 +16,8 @@ type Request struct {
 	Cluster fleet.Cluster // the target or the server's cluster; zero if there is none
 	Options any           // of the type in verb.Verb.Options
 
-	etcd *etcdCache // if nil, etcd is queried every time
-	plan *NodePlan  // nil unless this is a dry run
+	etcd   *etcdCache    // if nil, etcd is queried every time
+	dryRun *DryRunResult // nil unless this is a dry run
 }
 
 // NodePlan describes what a roll-out would do to each node.
@@ -30,15 +30,42 @@ type NodePlan struct {
 
 // NodeStep describes what a roll-out would do to one node.
 type NodeStep struct {
-	ServerID, Summary string
-	GoesDown          bool
+	ServerID, Name string
+	Summary, Pods  string // what changes, and what happens to its pods
+	Warnings       []string
+	GoesDown       bool
 }
 
 // UpdatePlan calls update with the plan that a dry run returns. It does nothing outside a dry run.
 func (req Request) UpdatePlan(update func(*NodePlan)) {
-	if req.plan != nil {
-		update(req.plan)
+	if req.dryRun != nil {
+		update(&req.dryRun.Plan)
 	}
+}
+
+// ForChild returns a request for another operation on the same cluster. Its warnings go to the same dry run.
+func (req Request) ForChild(kind string, options any) Request {
+	return Request{Kind: kind, Cluster: req.Cluster, Options: options, dryRun: req.dryRun}
+}
+
+// Warn adds sentences to the warnings that a dry run returns. It returns them as JoinSentences does, for the question's text.
+func (req Request) Warn(sentences ...string) string {
+	for _, sentence := range sentences {
+		if req.dryRun != nil && sentence != "" {
+			req.dryRun.Warnings = append(req.dryRun.Warnings, sentence)
+		}
+	}
+	return JoinSentences(sentences)
+}
+
+// JoinSentences returns the sentences that are not empty, each with a leading space.
+func JoinSentences(sentences []string) (text string) {
+	for _, sentence := range sentences {
+		if sentence != "" {
+			text += " " + sentence
+		}
+	}
+	return text
 }
 
 func (req Request) targetName() string {
@@ -53,6 +80,7 @@ type DryRunResult struct {
 	verb.Verb
 	Name     string         // of the server or cluster
 	Question fleet.Question // asked before it starts; without a text, its title describes what is already the case
+	Warnings []string       // the sentences of Question that a person must see before confirming; a roll-out has more in its steps
 	Plan     NodePlan
 	Texts    []TextChange // the settings that it changes
 	Problem  error        // why it would be refused, or nil
@@ -94,7 +122,7 @@ func (r *Runner) DryRun(ctx context.Context, kind, ref string, options []byte) (
 		return DryRunResult{}, err
 	}
 	result := DryRunResult{Verb: def.Verb, Name: req.targetName()}
-	req.plan = &result.Plan
+	req.dryRun = &result
 	if def.Precheck != nil {
 		result.Problem = def.Precheck(ctx, req)
 	}

@@ -133,6 +133,7 @@ type ServerFilter struct {
 	IDs            []string
 	Role           fleet.Role
 	Location       string
+	Architecture   fleet.Architecture
 	Problem        fleet.ServerProblem
 	States         []fleet.State
 	Search         string // substring of name, hostname, address, product, location or provider ID; case is ignored
@@ -150,6 +151,7 @@ func (o ServerFilter) filter() filter {
 		{"cluster_id", o.ClusterID},
 		{"role", string(o.Role)},
 		{"location", o.Location},
+		{"architecture", string(o.Architecture)},
 		{"lost_cluster_id", o.LostFrom},
 	} {
 		if equal.value != "" {

@@ -18,7 +18,7 @@ var Backup = Verb{
 	RetryHelp:     "The backup is taken again, unless it was stored already.",
 	Duration:      time.Minute,
 	Page: Page{
-		Label: "Back up now", Keywords: "backup snapshot etcd save",
+		Label: "Back up now", Heading: "Back up %s", Keywords: "backup snapshot etcd save",
 	},
 }
 

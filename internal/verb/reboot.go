@@ -17,7 +17,7 @@ var Reboot = Verb{
 	RetryHelp:     "If it has rebooted by now, it is only waited for. Otherwise it starts over.",
 	Duration:      4 * time.Minute,
 	Page: Page{
-		Common: true, Keywords: "restart force",
+		Common: true, Several: true, Keywords: "restart force",
 		Summary: "Its pods move to other nodes first. Nothing on its disks is lost.",
 	},
 }

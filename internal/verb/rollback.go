@@ -23,7 +23,7 @@ var Rollback = Verb{
 	Duration:  4 * time.Minute,
 	Page: Page{
 		Keywords: "downgrade undo previous version",
-		Summary:  "Its pods move to other nodes, and it reboots into the Talos that it ran before. Nothing on its disks is lost.",
+		Summary:  "Its pods move to other nodes, and it reboots into the Talos that it ran before. If a new Talos waits for a reboot, it gives up that one instead. Nothing on its disks is lost.",
 	},
 }
 

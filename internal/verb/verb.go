@@ -141,6 +141,14 @@ func ByKind(kind string) Verb {
 	return Verb{Kind: kind, Title: kind, ProgressTitle: kind, Noun: kind}
 }
 
+// ByCommand returns the operation that a command starts, and whether it starts one.
+func ByCommand(command string) (Verb, bool) {
+	if i := slices.IndexFunc(registry, func(v Verb) bool { return v.Command() == command }); i >= 0 {
+		return registry[i], true
+	}
+	return Verb{}, false
+}
+
 // GeneratedFor returns the operations on a target whose routes, commands and forms are generated from their descriptions.
 func GeneratedFor(target Target) []Verb {
 	return slices.DeleteFunc(All(), func(v Verb) bool { return v.HandWritten || v.Target() != target })

@@ -115,6 +115,7 @@ func TestARolloutListsItsNodesInOrderFromTheRecords(t *testing.T) {
 
 	l.addRunningCluster(t, robot, "big", 3, 30)
 	l.get(t, "/clusters/big/reboot?atOnce=5", http.StatusOK).assertText(t, "15 workers in FSN1", "3 control planes", "Reboot 33 nodes", "About 36 min in all")
+	l.get(t, "/clusters/big/reboot?atOnce-other=20%25", http.StatusOK).assertText(t, "6 workers at a time", "Another number of workers")
 }
 
 func TestAClickConfirmsOnlyWhatThePageShowed(t *testing.T) {
@@ -126,6 +127,7 @@ func TestAClickConfirmsOnlyWhatThePageShowed(t *testing.T) {
 	l.get(t, reboot+"?ask=now", http.StatusOK).assertText(t, "it cannot start", "tick “Accept that etcd loses its quorum” under “More”")
 	l.submit(t, l.get(t, reboot, http.StatusOK), reboot, oneValue("loseQuorum", "true"), http.StatusUnprocessableEntity).
 		assertText(t, "The Kubernetes API does not answer until the node is back", "Type control-plane-1 to go on")
+	l.submit(t, l.get(t, "/servers/control-plane-1", http.StatusOK), reboot, nil, http.StatusPreconditionFailed).assertText(t, "Accept that etcd loses its quorum")
 	l.postNoRedirect(t, reboot, url.Values{"dry": {"true"}, "loseQuorum": {"true"}, "confirm": {"control-plane-1"}})
 	if options := l.startedOptions(t, verb.Reboot); options != nil {
 		t.Errorf("a reboot started with %v", options)
@@ -145,6 +147,36 @@ func TestAClickConfirmsOnlyWhatThePageShowed(t *testing.T) {
 	}
 	if options := l.startedOptions(t, verb.Reset); options["yes"] != true || options["volumes"] != "EPHEMERAL" {
 		t.Errorf("the page showed this reset, so it must not ask again; got %v", options)
+	}
+}
+
+func TestAQuickClickDoesNotSkipAWarning(t *testing.T) {
+	t.Parallel()
+	l := newLabWithNodes(t, "control-plane-1", "worker-1", "worker-2", "worker-3")
+	rollback := "/servers/" + l.serverNamed(t, "worker-1").ID + "/rollback"
+	for _, tc := range []struct {
+		verb       verb.Verb
+		page, post string
+		fill       url.Values
+		want       []string
+	}{
+		{verb.Rollback, rollback, rollback, nil, []string{"worker-1: Nobody here has upgraded it", "Take server worker-1 from Talos v1.13.9 back to the one before."}},
+		{verb.Apply, "/apply?server=worker-2", "/apply", oneValue("mode", verb.ApplyReboot), []string{"worker-2: It reboots for that"}},
+	} {
+		p := l.submit(t, l.get(t, tc.page, http.StatusOK), tc.post, tc.fill, http.StatusConflict)
+		p.assertText(t, tc.want...)
+		if options := l.startedOptions(t, tc.verb); options != nil {
+			t.Errorf("%s started with %v", tc.page, options)
+		}
+		l.submit(t, p, tc.post, tc.fill, http.StatusOK)
+		if options := l.startedOptions(t, tc.verb); options["yes"] != true {
+			t.Errorf("%s showed its warning, so it must start; got %v", tc.page, options)
+		}
+	}
+
+	l.submit(t, l.get(t, "/reboot?hard=true&server=worker-3", http.StatusOK), "/reboot", nil, http.StatusOK)
+	if options := l.startedOptions(t, verb.Reboot); options["yes"] != true || options["hard"] != true {
+		t.Errorf("there is nothing to warn of, so the reboot must start; got %v", options)
 	}
 }
 

@@ -260,16 +260,3 @@ func TestACauseStandsAboveTheTabsOfItsServer(t *testing.T) {
 }
 
 // The page of a control plane's reboot says what happens to etcd, so it is not skipped.
-func TestOnlyAWorkerRebootsWithoutAPage(t *testing.T) {
-	t.Parallel()
-	l := newLab(t)
-	robot, _ := l.addAccounts(t)
-	_, nodes := l.addRunningCluster(t, robot, "prod", 1, 1)
-	for _, n := range nodes {
-		p := l.get(t, "/servers/"+n.ID, http.StatusOK)
-		p.assertText(t, "Reboot "+n.Name)
-		if direct := p.hasForm("/servers/" + n.ID + "/reboot"); direct != (n.Assignment.Role == fleet.Worker) {
-			t.Errorf("%s reboots without a page: %v", n.Name, direct)
-		}
-	}
-}

@@ -36,12 +36,13 @@ func (o *Operations) previewApply(ctx context.Context, _ any, req operation.Requ
 	if plan.FatalReason != "" {
 		change.Summary += " Left as it is: " + plan.FatalReason + "."
 	}
-	change.Summary += formatWarnings(plan.warnings)
+	change.Warnings = formatWarnings(plan.warnings)
 	if plan.reboots {
-		change.Summary += " Reboots for that."
+		change.Warnings = append(change.Warnings, "Reboots for that.")
 	}
+	change.Summary += operation.JoinSentences(change.Warnings)
 	if change.ChangesNetwork = plan.changesNetwork(); change.ChangesNetwork {
-		change.Notes = append(change.Notes, plan.networkNote())
+		change.Notes, change.Warnings = append(change.Notes, plan.networkNote()), append(change.Warnings, plan.networkNote())
 	}
 	return change, nil
 }

@@ -229,18 +229,16 @@ func (o *Operations) applyQuestion(ctx context.Context, req operation.Request) (
 	if plan.FatalReason != "" {
 		q.Text += " Left as it is on the node: " + plan.FatalReason + "."
 	}
-	q.Text += formatWarnings(plan.warnings)
-	if note := plan.networkNote(); note != "" {
-		q.Text += " " + note
-	}
+	q.Text += req.Warn(formatWarnings(plan.warnings)...) + req.Warn(plan.networkNote())
 	if !plan.reboots {
 		return q, nil
 	}
+	q.Text += req.Warn("It reboots for that.")
 	if !req.Server.IsNode() {
-		q.Text += " It reboots for that. It is no node yet: no pod moves."
+		q.Text += " It is no node yet: no pod moves."
 		return q, nil
 	}
 	downtime, err := o.describeDowntime(ctx, req)
-	q.Text += " It reboots for that. " + downtime
+	q.Text += " " + downtime
 	return q, err
 }

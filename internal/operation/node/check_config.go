@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
@@ -44,16 +43,15 @@ func (o *Operations) bootWarning(ctx context.Context, s fleet.Server) string {
 	if err == nil {
 		return ""
 	}
-	return " If it has the machine config of its settings, it may not work after the reboot: " + formatWithHint(err) + "."
+	return "If it has the machine config of its settings, it may not work after the reboot: " + formatWithHint(err) + "."
 }
 
-// formatWarnings formats warnings as sentences for a question, each with a leading space.
-func formatWarnings(warnings []error) string {
-	var b strings.Builder
+// formatWarnings returns a sentence for each warning.
+func formatWarnings(warnings []error) (all []string) {
 	for _, w := range warnings {
-		b.WriteString(" Warning: " + formatWithHint(w) + ".")
+		all = append(all, "Warning: "+formatWithHint(w)+".")
 	}
-	return b.String()
+	return all
 }
 
 // formatWithHint returns the error's text and its hint. The hint is in parentheses, because a full stop after a command would

@@ -285,7 +285,7 @@ func (o *Operations) describeDowntime(ctx context.Context, req operation.Request
 			return "", err
 		}
 		if version != "" {
-			text += fmt.Sprintf(" Talos %s is installed on it, and waits: from its next boot on, it runs that.", version)
+			text += req.Warn(stagedTalosWarning(version))
 		}
 	}
 	if !operation.HasVote(req) {
@@ -299,6 +299,10 @@ func (o *Operations) describeDowntime(ctx context.Context, req operation.Request
 		return fmt.Sprintf("%s etcd has no quorum without it (%s): the Kubernetes API does not answer until it is back.", text, v), nil
 	}
 	return fmt.Sprintf("%s It is a control plane. In etcd, %s.", text, v), nil
+}
+
+func stagedTalosWarning(version string) string {
+	return fmt.Sprintf("Talos %s is installed on it, and waits: from its next boot on, it runs that.", version)
 }
 
 // loseQuorumHint returns the same request as a command with --lose-quorum.

@@ -83,7 +83,7 @@ func targetKubernetes(req operation.Request) string {
 func nextHopRequest(req operation.Request, to string) operation.Request {
 	options := req.Options.(verb.UpgradeClusterOptions)
 	to = machineconfig.NextKubernetes(req.Cluster.KubernetesVersion, to)
-	return operation.Request{Kind: verb.Kubernetes.Kind, Cluster: req.Cluster, Options: verb.KubernetesOptions{Confirmation: verb.Confirmation{Yes: true}, To: to, Prune: options.Prune, AtOnce: options.AtOnce}}
+	return req.ForChild(verb.Kubernetes.Kind, verb.KubernetesOptions{Confirmation: verb.Confirmation{Yes: true}, To: to, Prune: options.Prune, AtOnce: options.AtOnce})
 }
 
 // checkKubernetesTarget refuses a Kubernetes target that the cluster's future Talos does not support.

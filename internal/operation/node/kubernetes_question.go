@@ -40,7 +40,9 @@ func (o *Operations) upgradeKubernetesQuestion(ctx context.Context, req operatio
 		"No node reboots, and pods stay where they are.",
 	}
 	if len(controlPlanes) == 1 {
-		text = append(text, "There is one control plane: the Kubernetes API does not answer while its API server restarts.")
+		const warning = "There is one control plane: the Kubernetes API does not answer while its API server restarts."
+		req.Warn(warning)
+		text = append(text, warning)
 	}
 	if estimate := o.estimateKubernetesUpgrade(ctx, req, controlPlanes, servers); estimate != "" {
 		text = append(text, estimate)
@@ -50,6 +52,7 @@ func (o *Operations) upgradeKubernetesQuestion(ctx context.Context, req operatio
 		return q, err
 	}
 	if removed != "" {
+		req.Warn(removed)
 		text = append(text, removed)
 	}
 	leftovers, err := o.describeLeftovers(ctx, req)

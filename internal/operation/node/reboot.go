@@ -84,7 +84,7 @@ func (o *Operations) rebootQuestion(ctx context.Context, req operation.Request) 
 	if hard {
 		text += " Nothing is stopped in order: what its pods have not written to disk is lost."
 	}
-	q.Text = q.Title + " " + text + o.bootWarning(ctx, s)
+	q.Text = q.Title + " " + text + req.Warn(o.bootWarning(ctx, s))
 	return q, err
 }
 

@@ -37,7 +37,7 @@ func (o *Operations) previewReboot(ctx context.Context, clusterOptions any, req 
 		pending = append(pending, req.Server.PendingReboot.Summary())
 	}
 	if version != "" {
-		pending = append(pending, "Talos "+version)
+		pending, change.Warnings = append(pending, "Talos "+version), []string{stagedTalosWarning(version)}
 	}
 	expiryText := ""
 	if options := clusterOptions.(verb.RebootClusterOptions); options.OnlyExpiringCerts {
@@ -56,7 +56,9 @@ func (o *Operations) previewReboot(ctx context.Context, clusterOptions any, req 
 	if len(pending) > 0 {
 		change.Summary = strings.TrimSpace("Then in effect: " + strings.Join(pending, ", ") + ". " + expiryText)
 	}
-	change.Summary = strings.TrimSpace(change.Summary + o.bootWarning(ctx, req.Server))
+	if warning := o.bootWarning(ctx, req.Server); warning != "" {
+		change.Summary, change.Warnings = strings.TrimSpace(change.Summary+" "+warning), append(change.Warnings, warning)
+	}
 	_, err = o.BootID(ctx, req.Server)
 	return change, err
 }

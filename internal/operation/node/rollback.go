@@ -239,9 +239,12 @@ func (o *Operations) rollbackQuestion(ctx context.Context, req operation.Request
 	}
 	text, err := o.describeDowntime(ctx, req)
 	q.Text = q.Title + " " + text
+	if versions.DiscardsStaged {
+		q.Text += req.Warn("It does not return to an earlier Talos: it keeps " + versions.From + ".")
+	}
 	if versions.To == "" {
-		q.Text += " Nobody here has upgraded it. If no other Talos is on its disk, its pods move for nothing, and it goes on with the one that it runs." +
-			" Nobody has checked whether that other Talos takes the machine config of today: if it does not, nobody reaches the node any more."
+		q.Text += req.Warn("Nobody here has upgraded it. If no other Talos is on its disk, its pods move for nothing, and it goes on with the one that it runs." +
+			" Nobody has checked whether that other Talos takes the machine config of today: if it does not, nobody reaches the node any more.")
 	}
 	return q, err
 }

@@ -52,24 +52,24 @@ func (o *Operations) shutdownQuestion(ctx context.Context, req operation.Request
 		return q, err
 	}
 
-	q.Text = q.Title + " " + text + " " + o.describePowerOn(ctx, s)
+	q.Text = q.Title + " " + text + o.describePowerOn(ctx, req)
 	return q, nil
 }
 
-// describePowerOn explains how to start the server again after a shutdown.
-func (o *Operations) describePowerOn(ctx context.Context, s fleet.Server) string {
-	canPowerOn, power := false, fleet.PowerUnknown
+// describePowerOn explains how to start the server again after a shutdown. The text has a leading space.
+func (o *Operations) describePowerOn(ctx context.Context, req operation.Request) string {
+	s, canPowerOn, power := req.Server, false, fleet.PowerUnknown
 	if driver, err := o.Drivers.Driver(ctx, s.AccountID); err == nil && s.Provider != fleet.Manual {
 		offered, err := driver.AvailableResets(ctx, s.ProviderID)
 		canPowerOn = err == nil && operation.ChooseForcedReset(offered) != ""
 		power, _ = driver.Power(ctx, s.ProviderID)
 	}
 	if !canPowerOn {
-		return "It stays off until somebody presses its button: no program can switch it on."
+		return req.Warn("It stays off until somebody presses its button: no program can switch it on.")
 	}
-	text := fmt.Sprintf("It stays off until you switch it on: %s.", fleet.Command("server power", s.Name, "on"))
+	text := fmt.Sprintf(" It stays off until you switch it on: %s.", fleet.Command("server power", s.Name, "on"))
 	if power == fleet.PowerUnknown {
-		text += " Its board does not tell whether it is off, and not every such board starts by that: else somebody has to press its button."
+		text += req.Warn("Its board does not tell whether it is off, and not every such board starts by that: else somebody has to press its button.")
 	}
 	return text
 }

@@ -82,23 +82,25 @@ func (o *Operations) upgradeQuestion(ctx context.Context, req operation.Request)
 		q.Title = fmt.Sprintf("Install Talos %s once more on server %s, from %s?", u.To, req.Server.Name, u.Image)
 	}
 	text, err := o.describeDowntime(ctx, req)
-	q.Text = strings.Join(append([]string{q.Title, text}, u.notes()...), " ")
+	q.Text = q.Title + " " + text + req.Warn(u.risks()...) + operation.JoinSentences(u.notes())
 	return q, err
 }
 
-// notes returns remarks for the confirmation question.
-func (u *upgradePlan) notes() (all []string) {
+// risks returns the warnings of the confirmation question.
+func (u *upgradePlan) risks() (all []string) {
 	if len(u.PatchesToModernise) > 0 {
 		all = append(all, fmt.Sprintf("Talos %s refuses a part of these patches: %s. They are saved in a form that both versions take, and the node gets them first.", u.To, strings.Join(u.PatchesToModernise, "; ")))
 	}
 	if len(u.RemovedExtensions) > 0 {
 		all = append(all, "Its schematic has changed: these extensions go: "+strings.Join(u.RemovedExtensions, ", ")+".")
 	}
+	return append(all, formatWarnings(u.warnings)...)
+}
+
+// notes returns the other remarks of the confirmation question.
+func (u *upgradePlan) notes() (all []string) {
 	if len(u.AddedExtensions) > 0 {
 		all = append(all, "Its schematic has changed: these extensions come: "+strings.Join(u.AddedExtensions, ", ")+".")
-	}
-	if len(u.warnings) > 0 {
-		all = append(all, strings.TrimSpace(formatWarnings(u.warnings)))
 	}
 	if u.ColdBoot {
 		all = append(all, "It is the first of its hardware with this version, and so it boots through its firmware, which takes some minutes.")

@@ -167,6 +167,7 @@ func (o *Operations) previewUpgrade(ctx context.Context, _ any, req operation.Re
 		change.Notes = append(change.Notes, "The first node of each hardware boots through its firmware, which takes some minutes.")
 	}
 	u.To, u.FinalVersion, u.ColdBoot = cmp.Or(u.FinalVersion, u.To), "", false
-	change.Notes = append(change.Notes, u.notes()...)
+	change.Warnings = u.risks()
+	change.Notes = slices.Concat(change.Notes, change.Warnings, u.notes())
 	return change, nil
 }

@@ -32,6 +32,7 @@ type Change struct {
 	ChangesNetwork    bool   // so it can cut the node off
 	NeedsAnotherRound bool
 	Notes             []string // shown once for the whole roll-out
+	Warnings          []string // the sentences that a person must see before confirming
 }
 
 // PlannedNode is a node of a roll-out that has not started yet.
@@ -194,6 +195,7 @@ func (c *Controller) ConfirmationQuestion(ctx context.Context, req operation.Req
 		return fleet.Question{Title: fmt.Sprintf("The nodes of %s %s.%s", req.Cluster.Name, spec.UpToDateText, unreachableText)}, nil
 	}
 
+	withoutPods := slices.Clone(planned)
 	if err := addPods(ctx, req, planned); err != nil {
 		return fleet.Question{}, err
 	}
@@ -215,8 +217,9 @@ func (c *Controller) ConfirmationQuestion(ctx context.Context, req operation.Req
 
 	req.UpdatePlan(func(plan *operation.NodePlan) {
 		plan.Notes = notes
-		for _, p := range planned {
-			plan.Steps = append(plan.Steps, operation.NodeStep{ServerID: p.Request.Server.ID, Summary: p.Summary, GoesDown: p.GoesDown})
+		for i, p := range withoutPods {
+			s, pods := p.Request.Server, strings.TrimSpace(strings.TrimPrefix(planned[i].Summary, p.Summary))
+			plan.Steps = append(plan.Steps, operation.NodeStep{ServerID: s.ID, Name: s.Name, Summary: p.Summary, Pods: pods, Warnings: p.Warnings, GoesDown: p.GoesDown})
 		}
 	})
 	return q, nil

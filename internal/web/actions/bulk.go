@@ -43,11 +43,12 @@ type bulkAction struct {
 }
 
 func (s *Site) bulkActions() []bulkAction {
-	return []bulkAction{s.bulkApply(), s.bulkPower(), s.bulkUncordon(), s.bulkRescue(), s.bulkAssign(), s.bulkVSwitch()}
+	return []bulkAction{s.bulkApply(), s.bulkPower(), s.bulkReboot(), s.bulkUncordon(), s.bulkRescue(), s.bulkAssign(), s.bulkVSwitch()}
 }
 
-// bulkVerb returns the action that starts v on each server. The form sets only v's main options; fixed overrides them.
-func (s *Site) bulkVerb(v verb.Verb, fixed map[string]string) bulkAction {
+// bulkVerb returns the action that starts v on each server. The form sets only v's main options and the extra ones; fixed
+// overrides them.
+func (s *Site) bulkVerb(v verb.Verb, fixed map[string]string, extra ...string) bulkAction {
 	b := bulkAction{
 		path: "/" + v.Path(), title: v.Label(), button: v.Page.Button, noun: "node",
 		command: page.Command{Label: v.Label(), CLI: v.Command() + " SERVER SERVER", API: "POST /api/v1/servers/SERVER/" + v.Path() + " {}"},
@@ -60,7 +61,7 @@ func (s *Site) bulkVerb(v verb.Verb, fixed map[string]string) bulkAction {
 	b.request = func(r *http.Request) request {
 		values := readOptions(v, formValues(r))
 		for _, o := range v.OptionList() {
-			if !o.Main {
+			if !o.Main && !slices.Contains(extra, o.Name) {
 				delete(values, o.Name)
 			}
 		}
@@ -68,7 +69,12 @@ func (s *Site) bulkVerb(v verb.Verb, fixed map[string]string) bulkAction {
 		return request{Verb: v, values: values}
 	}
 	b.start = func(r *http.Request, actor, id string) (fleet.Operation, error) {
-		return s.Operations.Start(r.Context(), actor, v.Kind, id, b.request(r).optionsJSON(true))
+		req := b.request(r)
+		confirmed, err := s.checkWarningsShown(r, req, id)
+		if err != nil {
+			return fleet.Operation{}, err
+		}
+		return s.Operations.Start(r.Context(), actor, v.Kind, id, req.optionsJSON(confirmed))
 	}
 	return b
 }
@@ -170,13 +176,18 @@ func (s *Site) checkBulk(r *http.Request, req request, rows []planRow) (p plan, 
 		}
 	}
 	results, refresh := s.check(r, req.Kind, ids, req.optionsJSON(false))
+	var checked []operation.DryRunResult
 	for i := range rows {
-		if result, checked := results[rows[i].Key]; checked {
+		if result, ok := results[rows[i].Key]; ok {
 			rows[i].addDryRun(result)
+			checked = append(checked, result)
 		}
 	}
 
 	p = plan{Checking: results == nil, Verdict: allClear}
+	if p.addWarnings(checked...); len(p.WarningKeys) > 0 {
+		p.Verdict = hasWarnings
+	}
 	if skipped := len(rows) - len(eligibleIDs(rows)); skipped > 0 {
 		p.Verdict = fmt.Sprintf("Checked just now: %d of %d left out", skipped, len(rows))
 	}
@@ -190,7 +201,7 @@ func (row *planRow) addDryRun(result operation.DryRunResult) {
 	case q.Text == "":
 		row.Skipped = q.Title // what is already the case, if anything
 	default:
-		row.Detail += strings.TrimPrefix(q.Text, q.Title)
+		row.Detail += " " + withoutWarnings(strings.TrimPrefix(q.Text, q.Title), result)
 	}
 }
 
@@ -235,7 +246,7 @@ func (s *Site) startBulk(w http.ResponseWriter, r *http.Request, b bulkAction) e
 		r.PostForm["server"] = rejected // show only these again
 		r.PostForm.Del("servers")
 		problems = slices.DeleteFunc(problems, func(err error) bool { return err == nil })
-		return s.RejectForm(w, r, s.bulkLoader(b), page.SummarizeRejections(problems, b.donePrefix, len(ids)-len(rejected)))
+		return s.RejectForm(w, r, withDryRun(s.bulkLoader(b), problems...), page.SummarizeRejections(problems, b.donePrefix, len(ids)-len(rejected)))
 	}
 	if ops = slices.DeleteFunc(ops, func(op fleet.Operation) bool { return op.ID == "" }); len(ops) > 0 {
 		return s.RedirectToRun(w, r, ops...)

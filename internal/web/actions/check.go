@@ -59,7 +59,13 @@ func (c *checkCache[T]) get(r *http.Request, key string, run func(context.Contex
 	case page.IsStream(r):
 		return c.poll(r.Context(), key, run)
 	case page.WantsFreshQuery(r):
-		return run(r.Context()), 0
+		results = run(r.Context())
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if entry := c.entryLocked(key); r.Context().Err() == nil { // or the page's stream would replace them with "Checking"
+			entry.results, entry.doneAt = results, time.Now()
+		}
+		return results, 0
 	}
 	c.forget(key)
 	return results, 0

@@ -57,7 +57,7 @@ func (s *Site) loadInputs(ctx context.Context, req request) (main, more []input,
 		default:
 			more = append(more, in)
 		}
-		if other, ok := otherFields[o.Source]; ok {
+		if other, ok := otherFields[o.Source]; ok && (o.Source != verb.WorkerCounts || len(choices) > 0) {
 			other.Form, other.Name = req.Name(), o.Name+otherSuffix
 			more = append(more, input{Field: other})
 		}
@@ -77,6 +77,8 @@ func (req request) offers(o verb.Option) bool {
 var otherFields = map[verb.Source]page.Field{
 	verb.TalosVersions:      {Label: "Another version", Hint: "Instead of the one chosen above."},
 	verb.KubernetesVersions: {Label: "Another version", Hint: "Instead of the one chosen above."},
+	verb.FreeServers:        {Label: "Another free server", Hint: "Its name, if the list does not have it."},
+	verb.WorkerCounts:       {Label: "Another number of workers", Hint: "A number, or a share of the nodes such as 20%."},
 	verb.Volumes:            {Label: "Delete these volumes instead", Placeholder: "EPHEMERAL,u-data"},
 	verb.ControlPlanes:      {Label: "Other members of etcd that never come back", Hint: "Their hostnames, separated by commas."},
 }
@@ -189,12 +191,12 @@ func (s *Site) workerCountChoices(ctx context.Context, req request) (all []page.
 
 // freeServerChoices preselects no server, because its disk would be overwritten.
 func (s *Site) freeServerChoices(ctx context.Context, node fleet.Server) ([]page.Choice, error) {
-	free, err := s.Store.Servers(ctx, store.ServerFilter{Unassigned: true, States: []fleet.State{fleet.Known}, WithoutFacts: true, Limit: maxFreeServers})
+	free, err := s.Store.Servers(ctx, store.ServerFilter{
+		Unassigned: true, States: []fleet.State{fleet.Known}, Architecture: node.Architecture, WithoutFacts: true, Limit: maxFreeServers,
+	})
 	all := []page.Choice{{Name: "Choose a free server"}}
 	for _, v := range free {
-		if v.Architecture == node.Architecture {
-			all = append(all, page.Choice{Value: v.Name, Name: v.Name, Meaning: strings.Trim(v.Product+", "+v.Location, ", ")})
-		}
+		all = append(all, page.Choice{Value: v.Name, Name: v.Name, Meaning: strings.Trim(v.Product+", "+v.Location, ", ")})
 	}
 	if len(all) == 1 {
 		all[0].Name = "No server is free"

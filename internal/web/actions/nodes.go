@@ -214,7 +214,7 @@ func (f rolloutForecast) describe(g nodeGroup) (row planRow, due int) {
 	if v.Hostname() == f.leader {
 		role = "Control plane. It leads etcd, so it goes last."
 	}
-	row = planRow{Name: v.Name, Detail: strings.TrimSpace(role + " " + f.steps[v.ID].Summary), Skipped: f.skipReason(v)}
+	row = planRow{Name: v.Name, Detail: role + operation.JoinSentences([]string{f.steps[v.ID].Summary, f.steps[v.ID].Pods}), Skipped: f.skipReason(v)}
 	if !g.ticked {
 		row.Skipped = "it is not ticked"
 	}
@@ -235,14 +235,20 @@ func (f rolloutForecast) describeGroup(g nodeGroup) (row planRow, due int) {
 		return row, 0
 	}
 
+	const maxChanges, maxPodPreviews = 10, 3
 	var skipped []string
+	var changes, pods nodeTexts
 	for i := range g.servers {
+		step := f.steps[g.servers[i].ID]
+		changes.add(step.Name, step.Summary)
+		pods.add(step.Name, step.Pods)
 		if reason := f.skipReason(&g.servers[i]); reason != "" {
 			skipped = append(skipped, g.servers[i].Name+" ("+reason+")")
 		}
 	}
+	row.Lines = append(changes.lines(maxChanges, "changes"), pods.lines(maxPodPreviews, "pods")...)
+	row.Abridged = len(changes.texts) > maxChanges
 	if len(skipped) > 0 {
-		const maxNames = 3
 		row.Detail += " Left out: " + page.JoinTruncated(skipped, maxNames) + "."
 	}
 	return row, g.count - len(skipped)

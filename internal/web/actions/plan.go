@@ -3,6 +3,7 @@ package actions
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -20,19 +21,23 @@ type plan struct {
 	Verdict  string // "Checked just now: nothing is in the way"
 	Problem  *page.Notice
 	Warnings []page.Notice
+	Title    string // of the operation's question, as a statement
 	Rows     []planRow
 	Notes    []string // whole sentences, below the rows
 	Texts    []operation.TextChange
 	StartsAt time.Time // zero if the rows have no times
 	Changing int       // how many nodes or servers change
 
+	WarningKeys []string // the warningsKey of each dry run that warns
 	EligibleIDs []string // the servers that a bulk action applies to
 }
 
 // planRow is a node, a group of nodes or a step.
 type planRow struct {
 	Key, Name, Href, Detail string
-	Skipped                 string // why it is left out; "" if it takes part
+	Lines                   []string // what happens to the nodes of a group
+	Abridged                bool     // Lines omits some changes
+	Skipped                 string   // why it is left out; "" if it takes part
 	Tickable, Ticked        bool
 	Offset, Took            time.Duration
 }
@@ -55,16 +60,21 @@ func (s *Site) loadPlan(ctx context.Context, req request, dryRun *operation.DryR
 	if dryRun != nil {
 		result = *dryRun
 	}
-	answer := strings.TrimSpace(strings.TrimPrefix(result.Question.Text, result.Question.Title))
-	if result.Question.Text == "" {
-		answer = result.Question.Title
+	answer := result.Question.Title
+	if q := result.Question; q.Text != "" {
+		p.Title, answer = strings.TrimSuffix(q.Title, "?")+".", withoutWarnings(strings.TrimPrefix(q.Text, q.Title), result)
 	}
 
 	switch {
 	case len(req.nodes.groups) > 0:
 		p.Rows, p.Changing = s.forecastRollout(ctx, req, result.Plan).rows(req.nodes)
 		p.StartsAt = time.Now().Truncate(time.Minute)
-		if p.Notes = result.Plan.Notes; !result.Plan.Known && answer != "" {
+		for _, note := range result.Plan.Notes {
+			if !slices.ContainsFunc(result.Plan.Steps, func(step operation.NodeStep) bool { return slices.Contains(step.Warnings, note) }) {
+				p.Notes = append(p.Notes, note)
+			}
+		}
+		if !result.Plan.Known && answer != "" {
 			p.Notes = []string{answer}
 		}
 	case req.Target() == verb.Server && !req.Wipes:
@@ -86,6 +96,7 @@ func (s *Site) loadPlan(ctx context.Context, req request, dryRun *operation.DryR
 		return p, err
 	}
 	p.Texts = result.Texts
+	p.addWarnings(result)
 	p.setVerdict(req, dryRun)
 	return p, nil
 }
@@ -104,6 +115,8 @@ func (p *plan) setVerdict(req request, dryRun *operation.DryRunResult) {
 		p.Verdict = "Checked just now: " + page.FormatCount(len(dryRun.Plan.Unreachable), "node") + " cannot take part"
 	case dryRun.Question.Text == "" && dryRun.Question.Title != "":
 		p.Verdict = "Checked just now: there is nothing to do"
+	case len(p.WarningKeys) > 0:
+		p.Verdict = hasWarnings
 	case len(p.Warnings) > 0:
 		p.Verdict = "Checked just now: another operation is running"
 	default:
@@ -111,7 +124,10 @@ func (p *plan) setVerdict(req request, dryRun *operation.DryRunResult) {
 	}
 }
 
-const allClear = "Checked just now: nothing is in the way"
+const (
+	allClear    = "Checked just now: nothing is in the way"
+	hasWarnings = "Checked just now: read the warnings first"
+)
 
 func describeRole(v fleet.Server, cluster string) string {
 	if !v.Assignment.Assigned() {

@@ -26,6 +26,8 @@ func powerTexts(req request) (heading, summary string) {
 	return "Switch " + req.server.Name + " off and on again", req.Page.Summary
 }
 
+const lostServerReason = "it was given up as lost, and would boot with its old data"
+
 // bulkPower switches servers on. Switching off is done one server at a time.
 func (s *Site) bulkPower() bulkAction {
 	b := s.bulkVerb(verb.Power, map[string]string{"state": "on"})
@@ -34,7 +36,7 @@ func (s *Site) bulkPower() bulkAction {
 	b.describe = func(v fleet.Server, row *planRow) {
 		switch {
 		case v.IsLost():
-			row.Skipped = "it was given up as lost, and would boot with its old data"
+			row.Skipped = lostServerReason
 		case v.Provider == fleet.Manual:
 			row.Skipped = "it has no provider that could switch it"
 		}

@@ -24,7 +24,7 @@ func (s *Site) startVerb(w http.ResponseWriter, r *http.Request, v verb.Verb) er
 
 	op, err := s.start(r, req)
 	if err != nil {
-		return s.RejectForm(w, r, s.verbLoader(v), rewriteHint(req, err))
+		return s.RejectForm(w, r, withDryRun(s.verbLoader(v), err), rewriteHint(req, err))
 	}
 	return s.RedirectToRun(w, r, op)
 }
@@ -42,9 +42,10 @@ func (s *Site) start(r *http.Request, req request) (fleet.Operation, error) {
 
 // isConfirmed reports whether the click answers the operation's first question. If something is lost, it does so only if the
 // page showed that very question; otherwise the operation asks it on the page of its run. The name is required in both cases.
+// If nothing is lost, the page must have shown the warnings.
 func (s *Site) isConfirmed(r *http.Request, req request) (bool, error) {
 	if len(req.losses()) == 0 {
-		return true, nil
+		return s.checkWarningsShown(r, req, req.targetID())
 	}
 	if err := page.CheckConfirmation(r, req.Heading(req.targetName()), req.targetName()); err != nil {
 		return false, err

@@ -57,6 +57,9 @@ func (s *Site) verbLoader(v verb.Verb) page.Loader {
 			refresh = lintRefresh
 		}
 		d.Form, d.Loss = describeForm(req, d), describeLoss(req, dryRun)
+		if slices.ContainsFunc(d.Plan.Rows, func(row planRow) bool { return row.Abridged }) {
+			d.Loss.Shown = "" // the run asks the whole question
+		}
 		if !v.Wipes {
 			d.Lost = v.Loses
 		}

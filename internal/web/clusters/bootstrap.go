@@ -33,15 +33,14 @@ func (s *Site) LoadBootstrapPage(r *http.Request) (page.View, error) {
 		Name: "bootstrap", Title: title, Post: "/clusters/" + c.ID + "/bootstrap", Button: title, Back: "/clusters/" + c.ID, Small: true,
 		Summary: "etcd starts on the first control plane that comes up, once in the cluster’s life. Installing a control plane does this by itself.",
 	}
-	body := page.ActionPage(form)
 	switch {
 	case !c.BootstrappedAt.IsZero():
-		body = refusedAction(form, "etcd has been started already. Starting it a second time would split it.")
+		form.Refusal = "etcd has been started already. Starting it a second time would split it."
 	case controlPlanes == 0:
-		body = refusedAction(form, c.Name+" has no control plane yet. Add one first.")
+		form.Refusal = c.Name + " has no control plane yet. Add one first."
 	}
 	command := page.Command{Label: "Start etcd of a new cluster", CLI: "cluster bootstrap " + c.Name + " --wait", API: "POST /api/v1/clusters/" + c.Name + "/bootstrap"}
-	return actionView(c, form, body, command), nil
+	return actionView(c, form, page.ActionPage(form), command), nil
 }
 
 func (s *Site) BootstrapCluster(w http.ResponseWriter, r *http.Request) error {

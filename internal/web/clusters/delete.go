@@ -30,12 +30,11 @@ func (s *Site) LoadDeletePage(r *http.Request) (page.View, error) {
 		Name: "delete", Title: "Delete the cluster " + c.Name, Post: "/clusters/" + c.ID + "/delete", Button: "Delete " + c.Name + " and its secrets", Back: "/clusters/" + c.ID,
 		Summary: "The manager forgets the cluster. If its nodes still run anywhere, nobody can log in to them any more.", LosesData: true, Small: true,
 	}
-	body := deletePage(form, c.Name, losses)
 	if servers > 0 {
-		body = refusedAction(form, fmt.Sprintf("%s still has %s. Take %s out of the cluster first.", c.Name, page.FormatCount(servers, "server"), page.Plural(servers, "it", "them")))
+		form.Refusal = fmt.Sprintf("%s still has %s. Take %s out of the cluster first.", c.Name, page.FormatCount(servers, "server"), page.Plural(servers, "it", "them"))
 	}
 	command := page.Command{Label: "Delete it and its secrets", CLI: "cluster delete " + c.Name, API: "DELETE /api/v1/clusters/" + c.Name}
-	return actionView(c, form, body, command), nil
+	return actionView(c, form, deletePage(form, c.Name, losses), command), nil
 }
 
 // loadLosses lists what is deleted with a cluster.

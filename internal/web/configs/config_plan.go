@@ -125,7 +125,8 @@ func (s *Site) TryPatchOnNode(w http.ResponseWriter, r *http.Request) error {
 	if err := s.TryPatch(r, v.ID, h.cliRef(), name, contents.PatchText(name)); err != nil {
 		return s.RejectForm(w, r, s.formPageLoader(c.action), err)
 	}
-	return s.RedirectStarted(w, r, "/servers/"+v.ID, v.Name+" tries patch "+name)
+	http.Redirect(w, r, "/servers/"+v.ID, http.StatusSeeOther) // it shows the trial while it lasts, with Keep and Revert
+	return nil
 }
 
 // comparePatches returns the changed patches before and after the change, redacted.

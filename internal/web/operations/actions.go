@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/access"
+	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 )
@@ -24,9 +25,17 @@ func (s *Site) RetryOperation(w http.ResponseWriter, r *http.Request) error {
 	}, "Tried again at "+page.FormatClock(time.Now())+" UTC")
 }
 
-// AnswerOperation answers an operation's question.
+// AnswerOperation answers an operation's question, if it is the question that the form showed. Forms of earlier releases do not say.
 func (s *Site) AnswerOperation(w http.ResponseWriter, r *http.Request) error {
 	return s.change(w, r, func(ctx context.Context, actor, id string) error {
+		op, err := s.Store.Operation(ctx, id)
+		if err != nil {
+			return err
+		}
+		if asked := r.PostFormValue("asked"); asked != "" && op.State == fleet.Asking && asked != page.HashKey(op.Question) {
+			r.PostForm.Del("answer") // it must not prefill the new question
+			return fleet.Errorf(fleet.Conflict, "the question has changed, so your answer was not used").WithHint("read the new question, and answer it")
+		}
 		return firstError(s.Operations.ApproveAll(ctx, actor, []string{id}, strings.TrimSpace(r.PostFormValue("answer"))))
 	}, "Answered")
 }

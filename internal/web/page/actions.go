@@ -2,6 +2,7 @@ package page
 
 import (
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -43,6 +44,14 @@ func Actions(viewer string, subject Subject) (all []Action) {
 		}
 	}
 	return all
+}
+
+// FindAction returns the action with this command, or the zero Action.
+func FindAction(all []Action, command string) Action {
+	if i := slices.IndexFunc(all, func(a Action) bool { return a.Command == command }); i >= 0 {
+		return all[i]
+	}
+	return Action{}
 }
 
 // offersTo returns the actions that viewer may take, in any state of subject. Every logged-in viewer may do everything.

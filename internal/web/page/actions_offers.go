@@ -53,6 +53,8 @@ func serverVerbOffers(subject Subject) []offer {
 		case v.IsPower():
 			all = append(powerOffers(v, s), all...)
 			continue
+		case v.OnlyBoots && s.IsLost(): // it would boot with its old data
+			o.applies = false
 		case v.Page.WorksWhenOff:
 			o.applies = s.IsNode()
 		case v.CordonedOnly:
@@ -95,7 +97,7 @@ func serverSetupOffers(subject Subject) []offer {
 		handWritten{"server adopt", "Take over…", "Take over %s", at + "adopt", "adopt import", s.IsUnadopted()}.offer(s.Name).common(true),
 		handWritten{"server install", "Install Talos…", "Install Talos on %s", "/install?server=" + url.QueryEscape(s.ID), "setup provision", !node && ours}.offer(s.Name).common(true),
 		assign.offer(s.Name).common(!node),
-		handWritten{"server boot", "Leave the rescue system…", "Leave the rescue system on %s", at + "boot", "boot disk", !node && subject.InRescue}.offer(s.Name).common(true),
+		handWritten{"server boot", "Leave the rescue system…", "Leave the rescue system on %s", at + "boot", "boot disk", !node && subject.InRescue && !s.IsLost()}.offer(s.Name).common(true),
 		handWritten{"server rescue", "Boot the rescue system…", "Boot the rescue system of %s", at + "rescue", "hardware disks ssh", !node && ours || s.State == fleet.Unhealthy}.offer(s.Name).common(s.IsLost()),
 		handWritten{"server rename", "Rename…", "Rename %s", at + "rename", "name", !node}.offer(s.Name),
 		handWritten{"server vswitch", "Move to another vSwitch…", "Move %s to another vSwitch", at + "vswitch", "vlan private network", s.Provider == fleet.HetznerRobot}.offer(s.Name),

@@ -20,6 +20,9 @@ func TestActionsFollowTheStateOfAServer(t *testing.T) {
 		{"off and lost", func(s *Subject) {
 			s.Server.Power, s.Server.State, s.Server.Lost.At = fleet.PowerOff, fleet.Known, time.Now()
 		}, []string{"Boot the rescue system…"}, []string{"Switch on"}},
+		{"lost, and in the rescue system", func(s *Subject) {
+			s.Server.State, s.Server.Lost.At, s.InRescue = fleet.Known, time.Now(), true
+		}, []string{"Switch off…"}, []string{"Reboot…", "Leave the rescue system…"}},
 		{"cordoned", func(s *Subject) { s.Cordoned = true }, []string{"Uncordon"}, nil},
 		{"busy", func(s *Subject) { s.Busy = true }, []string{"Logs"}, []string{"Reboot…"}},
 	} {
@@ -38,8 +41,8 @@ func TestActionsFollowTheStateOfAServer(t *testing.T) {
 }
 
 func TestARemedyForSeveralServersSaysIfItsPageHasOnlyOne(t *testing.T) {
-	remedy := condition.Remedy{Remedy: fleet.Command("server reboot", "a"), Servers: []string{"a", "b"}, Label: "Reboot both"}
-	if a, _ := RemedyAction("anna", remedy); a.Label != "Reboot a…" || a.Href != "/servers/a/reboot" {
+	remedy := condition.Remedy{Remedy: fleet.Command("server drain", "a"), Servers: []string{"a", "b"}, Label: "Drain both"}
+	if a, _ := RemedyAction("anna", remedy); a.Label != "Drain a…" || a.Href != "/servers/a/drain" {
 		t.Errorf("got %+v", a)
 	}
 }
@@ -54,6 +57,9 @@ func TestRemedyActionPrefillsTheAdvisedOptions(t *testing.T) {
 		{condition.Remedy{Remedy: fleet.Command("server power", "db-1", "on")}, "/servers/db-1/power?state=on", true},
 		{condition.Remedy{Remedy: fleet.Command("server power", "db-1", "cycle")}, "/servers/db-1/power?state=cycle", false},
 		{condition.Remedy{Remedy: fleet.Command("server power", "a", "b", "on"), Servers: []string{"a", "b"}}, "/power?server=a&server=b&state=on", true},
+		{condition.Remedy{Remedy: fleet.Command("server reboot", "a", "--hard"), Servers: []string{"a", "b"}}, "/reboot?hard=true&server=a&server=b", false},
+		{condition.Remedy{Remedy: fleet.Command("node service", "db-1", "restart", "kubelet")}, "/servers/db-1/services?do=restart&service=kubelet", true},
+		{condition.Remedy{Remedy: fleet.Command("node service", "db-1", "restart", "etcd")}, "/servers/db-1/services", false},
 		{condition.Remedy{Remedy: fleet.Command("server uncordon", "db-1")}, "/servers/db-1/uncordon", true},
 		{condition.Remedy{Remedy: fleet.Command("etcd defragment", "prod")}, "/clusters/prod/etcd/defragment", false},
 		{condition.Remedy{Remedy: fleet.UnassignCommand("db-1")}, "/servers/db-1/release", false},

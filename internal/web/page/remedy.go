@@ -14,13 +14,17 @@ import (
 // RemedyAction returns the action that applies a remedy, with the advised options filled in. It reports false if no page can
 // apply it, or if viewer may not.
 func RemedyAction(viewer string, remedy condition.Remedy) (Action, bool) {
-	a, ok := findAction(viewer, remedy.Remedy)
+	a, ok := actionOfRemedy(viewer, remedy.Remedy)
 	if !ok {
 		link := remedyPage(remedy.Remedy)
-		return Action{Command: remedy.Action, Label: cmp.Or(remedy.Label, link.Name), Title: link.Name, Href: link.Value}, viewer != "" && link.Value != ""
+		a = Action{Command: remedy.Action, Label: cmp.Or(remedy.Label, link.Name), Title: link.Name, Href: link.Value}
+		if remedy.Action == "node service" && slices.Equal(remedy.Args, []string{"restart", "kubelet"}) { // pods keep running
+			a.Href, a.Immediate = a.Href+"?do=restart&service=kubelet", true
+		}
+		return a, viewer != "" && link.Value != ""
 	}
 
-	switch v, _ := generatedVerb(remedy.Action); {
+	switch v, _ := verb.ByCommand(remedy.Action); {
 	case len(remedy.Servers) < 2:
 	case !v.Page.Several || v.IsPower() && !a.Immediate:
 		remedy.Label = a.Title // the page is for the first server only
@@ -36,8 +40,8 @@ func RemedyAction(viewer string, remedy condition.Remedy) (Action, bool) {
 	return a, true
 }
 
-// findAction returns the action whose command a remedy runs. The remedy's author has checked that it applies.
-func findAction(viewer string, remedy fleet.Remedy) (Action, bool) {
+// actionOfRemedy returns the action whose command a remedy runs. The remedy's author has checked that it applies.
+func actionOfRemedy(viewer string, remedy fleet.Remedy) (Action, bool) {
 	if remedy.Target == "" {
 		return Action{}, false
 	}
@@ -55,7 +59,7 @@ func findAction(viewer string, remedy fleet.Remedy) (Action, bool) {
 	}
 
 	a := offers[i].Action
-	if v, generated := generatedVerb(command); generated {
+	if v, ok := verb.ByCommand(command); ok && !v.HandWritten {
 		options := v.ParseArgs(remedy.Args)
 		a.Href = ActionURL(v, remedy.Target, options)
 		if v.IsPower() && options.Get("state") != "on" {
@@ -65,19 +69,10 @@ func findAction(viewer string, remedy fleet.Remedy) (Action, bool) {
 	return a, true
 }
 
-func generatedVerb(command string) (verb.Verb, bool) {
-	for _, v := range verb.All() {
-		if v.Command() == command && !v.HandWritten {
-			return v, true
-		}
-	}
-	return verb.Verb{}, false
-}
-
 // remedyButton returns the link to the page that performs a remedy. The option is empty if only the CLI can perform it.
 func remedyButton(remedy fleet.Remedy) Option {
 	const anyViewer = "anybody" // a link only opens a page
-	if a, ok := findAction(anyViewer, remedy); ok {
+	if a, ok := actionOfRemedy(anyViewer, remedy); ok {
 		return Option{a.Href, a.Title + "…"}
 	}
 	return remedyPage(remedy)
@@ -112,7 +107,7 @@ func remedyPage(remedy fleet.Remedy) Option {
 	case "cluster update":
 		return Option{cluster + "/settings", "Change the cluster…"}
 	case "etcd status", "etcd members", "etcd alarms", "etcd remove":
-		return Option{cluster + "/settings", "To the members of etcd"}
+		return Option{cluster + "/settings#cluster-etcd", "To the members of etcd"}
 	case "cluster backup plan", "cluster backup list":
 		return Option{cluster + "/backups", "To the backups"}
 	case "schematic create":

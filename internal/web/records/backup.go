@@ -43,12 +43,12 @@ func DescribeRestoredCopy(d fleet.Drill) string {
 
 // BackupAction returns the action that backs up c, or the zero Action if the viewer may not.
 func BackupAction(ctx context.Context, c fleet.Cluster, label string) page.Action {
-	return findAction(ctx, page.Subject{Cluster: &c}, verb.Backup.Path(), label)
+	return linkToAction(ctx, page.Subject{Cluster: &c}, verb.Backup.Command(), label)
 }
 
 // RestoreTestAction returns the action that tests a backup of c, or the zero Action if the viewer may not.
 func RestoreTestAction(ctx context.Context, c fleet.Cluster) page.Action {
-	return findAction(ctx, page.Subject{Cluster: &c}, "restore-test", "Test a restore…")
+	return linkToAction(ctx, page.Subject{Cluster: &c}, "cluster backup drill", "Test a restore…")
 }
 
 // RestoreRunURL returns the address of the last restore test that a manager ran for a cluster.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/http"
 	"net/url"
-	"path"
 	"slices"
 
 	"github.com/talos-manager/talos-manager/internal/access"
@@ -139,18 +138,16 @@ func (s *Site) checklistAction(ctx context.Context, c fleet.Cluster, item condit
 	case fleet.PrecautionRestoreTest:
 		return RestoreTestAction(ctx, c), nil
 	case fleet.PrecautionControlPlanes:
-		return page.Action{Label: "Add control planes…", Href: "/install?cluster=" + c.ID}, nil
+		return linkToAction(ctx, page.Subject{Cluster: &c}, "server install", "Add control planes…"), nil
 	}
 	server, err := s.Store.Server(ctx, item.ServerID)
-	return findAction(ctx, page.Subject{Server: &server}, "replace", "Replace one…"), err
+	return linkToAction(ctx, page.Subject{Server: &server}, "server replace", "Replace one…"), err
 }
 
-// findAction returns a link with the given label to the page of one of subject's actions. name is the last element of its address.
-func findAction(ctx context.Context, subject page.Subject, name, label string) page.Action {
-	for _, a := range page.Actions(access.Actor(ctx), subject) {
-		if path.Base(a.Href) == name {
-			return page.Action{Label: label, Href: a.Href}
-		}
+// linkToAction returns a link with the given label to the page of one of subject's actions, or the zero Action.
+func linkToAction(ctx context.Context, subject page.Subject, command, label string) page.Action {
+	if a := page.FindAction(page.Actions(access.Actor(ctx), subject), command); a.Href != "" {
+		return page.Action{Label: label, Href: a.Href}
 	}
 	return page.Action{}
 }

@@ -84,9 +84,8 @@ func upgradeVerb(part string) verb.Verb {
 
 // withHref links v to the page of upgrade, if that is among the actions. option is the name of the page's version field.
 func (v Version) withHref(actions []page.Action, upgrade verb.Verb, option string) Version {
-	i := slices.IndexFunc(actions, func(a page.Action) bool { return a.Command == upgrade.Command() })
-	if i >= 0 && v.Newer != "" && v.Blocker == "" {
-		v.Href = actions[i].Href + "?" + url.Values{option: {v.Newer}}.Encode()
+	if a := page.FindAction(actions, upgrade.Command()); a.Href != "" && v.Newer != "" && v.Blocker == "" {
+		v.Href = a.Href + "?" + url.Values{option: {v.Newer}}.Encode()
 	}
 	return v
 }

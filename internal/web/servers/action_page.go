@@ -59,7 +59,7 @@ func (d actionData) view(t actionTarget) page.View {
 	back := "/servers/" + t.ID
 	form := page.ActionForm{
 		Name: d.Name, Title: d.Title, Summary: d.Summary, Post: back + "/" + d.Name, Button: cmp.Or(d.Button, d.Title), Back: back,
-		LosesData: len(d.Losses) > 0, Small: d.More == nil,
+		LosesData: len(d.Losses) > 0, Small: d.More == nil, Refusal: d.Problem,
 	}
 	return page.View{
 		Title: d.Title, Section: "/servers", Crumbs: []page.Crumb{{Name: "Servers", Href: "/servers"}, {Name: t.Name, Href: back}}, Address: form.Post,

@@ -96,13 +96,8 @@ func reloadOn(tables ...string) func(store.Change) bool {
 func (d serverHeaderData) causesPart() page.Part { return page.CausesPart(d.Causes, "") }
 
 // action returns the action with this command. Its Href is empty if the server does not offer it now.
-func (d serverHeaderData) action(command string) page.Action { return findAction(d.Actions, command) }
-
-func findAction(all []page.Action, command string) page.Action {
-	if i := slices.IndexFunc(all, func(a page.Action) bool { return a.Command == command }); i >= 0 {
-		return all[i]
-	}
-	return page.Action{}
+func (d serverHeaderData) action(command string) page.Action {
+	return page.FindAction(d.Actions, command)
 }
 
 // setupAction returns the action that makes the server a node. Its Href is empty if there is none.

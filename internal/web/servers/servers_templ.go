@@ -977,7 +977,7 @@ func serverCell(column string, row records.ServerRow, actions []page.Action) tem
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			templ_7745c5c3_Err = optionalActionButton(findAction(actions, "server uncordon")).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = optionalActionButton(page.FindAction(actions, "server uncordon")).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

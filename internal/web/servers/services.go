@@ -137,7 +137,7 @@ func servicesCommands(d servicesData) []page.Command {
 
 // ControlService starts, stops or restarts a service on the node.
 func (s *Site) ControlService(w http.ResponseWriter, r *http.Request) error {
-	ctx, id, action := r.Context(), r.PostFormValue("service"), r.PostFormValue("do")
+	ctx, id, action := r.Context(), r.FormValue("service"), r.FormValue("do") // the button of a cause has them in its address
 	v, err := s.Store.Server(ctx, r.PathValue("ref"))
 	if err == nil && !slices.Contains([]string{talos.StartService, talos.StopService, talos.RestartService}, action) {
 		err = fleet.Errorf(fleet.Invalid, "a service cannot be told to %s", action)
