@@ -160,8 +160,9 @@ func TestALogIsFollowedWithoutGapsOrRepeats(t *testing.T) {
 
 	events := l.openStream(t, l.get(t, "/operations/"+op.ID, http.StatusOK))
 	l.updateOperation(t, op.ID, workflow.Change{State: fleet.Failed, Error: ptr("it burnt"), Finished: ptr(time.Now()), Release: true})
-	waitForEvent(t, events, "patch", "It burnt")
-	waitForEvent(t, events, "patch", "Retry")
+	if stop, _ := waitForEvent(t, events, "patch", "It burnt"); !strings.Contains(stop.data, "Retry") {
+		t.Errorf("the stop has no button: %v", stop)
+	}
 }
 
 func TestManyChangesAreSentAtMostAFewTimesASecond(t *testing.T) {

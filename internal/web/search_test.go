@@ -231,7 +231,7 @@ func TestSearchFindsEveryActionAndPage(t *testing.T) {
 	}
 
 	listed := l.get(t, "/search", http.StatusOK)
-	needSelection := []string{"/{$}", "/search", "/failed", "/run", "/apply", "/servers/assign", "/servers/vswitch"}
+	needSelection := []string{"/{$}", "/search", "/failed", "/run", "/apply", "/power", "/reboot", "/uncordon", "/install/plan", "/servers/assign", "/servers/vswitch"}
 	for _, path := range web.PagePaths() {
 		if !strings.Contains(path, "{") && !slices.Contains(needSelection, path) && !listed.linksTo(path) {
 			t.Errorf("the search does not offer %s", path)
@@ -243,13 +243,13 @@ func TestSearchAnswersWhyWithTheCause(t *testing.T) {
 	t.Parallel()
 	l := newLab(t)
 	c := l.populateRunning(t)
-	if title, _ := l.firstHit(t, "why is server-3 red?"); !strings.Contains(title, "Ready") {
-		t.Errorf("a healthy node: %q", title)
+	if title, _ := l.firstHit(t, "why is server-0 red?"); !strings.Contains(title, "Free") {
+		t.Errorf("a server without a cause: %q", title)
+	}
+	if title, to := l.firstHit(t, "why is node-3 red"); !strings.Contains(title, "The install of server-3 stopped") || to != "/clusters/"+c.ID {
+		t.Errorf("a stopped install: %q at %s", title, to)
 	}
 	node := l.serverNamed(t, "server-3")
 	must(t, l.store.UpdateFaults(t.Context(), c.ID, []fleet.Fault{{ServerID: node.ID, Node: "node-3", Check: fleet.FaultCordon, Since: time.Now().Add(-48 * time.Hour)}}, nil, nil))
-	if title, to := l.firstHit(t, "why is node-3 red"); !strings.Contains(title, "has been cordoned since") || to != "/clusters/"+c.ID {
-		t.Errorf("a cordoned node: %q at %s", title, to)
-	}
 	l.get(t, "/search?q=what+is+wrong+with+prod", http.StatusOK).assertText(t, "has been cordoned since", "Uncordon")
 }

@@ -14,7 +14,7 @@ func TestALogFilterKeepsEqualTimes(t *testing.T) {
 
 func TestALogSourceSurvivesItsURL(t *testing.T) {
 	const source = "a&b+c #d"
-	u, err := url.Parse(string(insideData{}.logURL(source)))
+	u, err := url.Parse(string(servicesData{}.logURL(source)))
 	if err != nil || u.Query().Get("log") != source {
 		t.Errorf("got %v, %v", u, err)
 	}

@@ -53,6 +53,7 @@ func (s *Site) LoadServerPage(r *http.Request) (page.View, error) {
 	v.Address += openDay
 	v.Body = func(lines []fleet.LogLine) templ.Component { return overviewPage(d, strip, lines) }
 	v.Parts, v.ReloadOn = append(append(v.Parts, strip), d.parts()...), reloadOn("configs", "schematics", "settings", "events", "hours")
+	v.Sheet = func() (page.Sheet, error) { return diskSheet(d.Server), nil } // earlier releases exported the disks from this address
 	v.Commands = []page.Command{showCommand(d.Server)}
 	if d.Latest != nil {
 		v.LogOperation, v.RenderLogLine = d.Latest.ID, progress.LogLine
