@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"syscall"
 
+	"github.com/talos-manager/talos-manager/internal/diskspace"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -48,10 +49,28 @@ func (f folder) checkMounted() error {
 	return nil
 }
 
+// reserveBytes is the free space that a backup must leave, because the manager's database may be on the same disk. Node logs and
+// cached images leave more, so they never crowd out backups.
+const reserveBytes = 250e6
+
+// checkSpace fails if a file of this size would leave less than reserveBytes.
+func (f folder) checkSpace(size int64) error {
+	free, known := diskspace.Free(string(f))
+	if !known || free-size >= reserveBytes {
+		return nil
+	}
+	return fleet.Errorf(fleet.Exhausted, "the disk of %s is nearly full: %d MB are free, the backup needs %d MB, and %d MB must stay free for the manager's database",
+		string(f), free/1e6, (size+1e6-1)/1e6, int(reserveBytes/1e6)).WithHint("make room on that disk, or keep the backups in another place")
+}
+
 func (f folder) Put(ctx context.Context, name string, file *os.File, size int64) error {
 	if err := f.checkMounted(); err != nil {
 		return err
 	}
+	if err := f.checkSpace(size); err != nil {
+		return err
+	}
+
 	target := filepath.Join(string(f), name)
 	partial, err := os.OpenFile(target+partialSuffix, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
 	if err != nil {

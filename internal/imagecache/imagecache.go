@@ -22,6 +22,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/diskspace"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -86,7 +87,7 @@ func New(o Options) *Cache {
 	o.MaxReaders = cmp.Or(o.MaxReaders, maxReaders)
 	o.SizeSetting, o.BypassHint = cmp.Or(o.SizeSetting, "image-cache-size"), cmp.Or(o.BypassHint, "install without --via-manager")
 	c := &Cache{
-		Options: o, fetchQueue: make(chan *image, 256), images: map[string]*image{}, freeSpace: freeBytes, limiter: connLimiter{maxTotal: o.MaxReaders, perClient: map[string]int{}},
+		Options: o, fetchQueue: make(chan *image, 256), images: map[string]*image{}, freeSpace: diskspace.Free, limiter: connLimiter{maxTotal: o.MaxReaders, perClient: map[string]int{}},
 		timings: timings{
 			stallTimeout: time.Minute, backoff: time.Second, maxAttempts: cmp.Or(o.MaxAttempts, 6), errorTTL: 10 * time.Second,
 			revalidateInterval: time.Minute, revalidateTimeout: 10 * time.Second, writeTimeout: 2 * time.Minute, trimInterval: 10 * time.Second, minRetention: time.Hour,

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/diskspace"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -29,7 +30,7 @@ func (s *Store) trim() {
 // ensureSpace evicts files until size more bytes fit on the disk.
 func (s *Store) ensureSpace(size int64) error {
 	for {
-		free, known := freeBytes(s.Dir)
+		free, known := diskspace.Free(s.Dir)
 		if !known || free >= size+minFreeBytes {
 			return nil
 		}
