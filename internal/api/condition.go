@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"slices"
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/condition"
@@ -38,11 +37,5 @@ func (a *api) filterByCondition(ctx context.Context, f *store.ServerFilter, code
 	if len(codes) == 0 {
 		return nil
 	}
-	if f.IncludeMissing {
-		codes = append(codes, condition.Missing)
-	}
-	f.IncludeMissing = slices.Contains(codes, condition.Missing)
-	ids, err := manage.ServerIDsInCondition(ctx, a.store, codes...)
-	f.IDs = append(ids, "") // matches no server; an empty list would match all
-	return err
+	return manage.FilterByCondition(ctx, a.store, f, codes)
 }

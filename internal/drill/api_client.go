@@ -39,7 +39,7 @@ type apiClient struct {
 func newAPIClient(port string, caPEM []byte, clientCert *x509.PEMEncodedCertificateAndKey) (c apiClient, err error) {
 	pair, err := tls.X509KeyPair(clientCert.Crt, clientCert.Key)
 	if err != nil {
-		return c, fmt.Errorf("certificate of the drill: %w", err)
+		return c, fmt.Errorf("certificate of the restore test: %w", err)
 	}
 	roots := stdx509.NewCertPool()
 	roots.AppendCertsFromPEM(caPEM)

@@ -45,7 +45,7 @@ func Open(dir string) (*Workspace, error) {
 	}
 	if err := lockFile(lock); err != nil {
 		lock.Close()
-		return nil, fleet.Errorf(fleet.Conflict, "another drill runs in %s", dir).WithHint("wait until it has ended, or name another folder with --cache-dir")
+		return nil, fleet.Errorf(fleet.Conflict, "another restore test runs in %s", dir).WithHint("wait until it has ended, or name another folder with --cache-dir")
 	}
 	w := &Workspace{Logf: func(string, ...any) {}, dir: dir, runDir: filepath.Join(dir, runFolder), lock: lock, ports: freePorts}
 	if err := errors.Join(os.RemoveAll(w.runDir), os.Mkdir(w.runDir, 0o700)); err != nil {
@@ -141,5 +141,5 @@ func wrapDiskError(dir string, err error) error {
 
 func diskFullError(dir string) error {
 	return fleet.Errorf(fleet.Exhausted, "the disk of %s is full", dir).
-		WithHint("make room there, or name a folder on another disk with --cache-dir: a drill needs 300 MB, and twice what the snapshot has")
+		WithHint("make room there, or name a folder on another disk with --cache-dir: a restore test needs 300 MB, and twice what the snapshot has")
 }

@@ -155,7 +155,7 @@ func (b *binaries) extract(img v1.Image, names []string) error {
 	}
 	for _, name := range names {
 		if b.Sums[name] == "" {
-			return fleet.Errorf(fleet.Unavailable, "%s has no program %s", b.Image, name).WithHint("the drill knows the images that Talos takes by itself")
+			return fleet.Errorf(fleet.Unavailable, "%s has no program %s", b.Image, name).WithHint("a restore test works only with the images that Talos uses by default")
 		}
 	}
 	text, err := json.Marshal(b)

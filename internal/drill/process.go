@@ -97,7 +97,7 @@ func (p *process) exitError(dir string) error {
 	case bytes.Contains(text, []byte("no space left on device")), bytes.Contains(text, []byte("disk quota exceeded")):
 		return diskFullError(dir)
 	case errors.As(p.err, &exit) && wasSignalled(exit):
-		return fleet.Errorf(fleet.Exhausted, "something on this machine has killed %s", p.name).WithHint("a drill needs 1 GB of memory: make room, or try it on another machine")
+		return fleet.Errorf(fleet.Exhausted, "something on this machine has killed %s", p.name).WithHint("a restore test needs 1 GB of memory: make room, or try it on another machine")
 	}
 	return fleet.Errorf(fleet.Invalid, "%s does not start from the backup: %s", p.name, lastLine(text)).WithHint("take another backup, and try that one")
 }

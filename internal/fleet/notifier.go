@@ -37,11 +37,11 @@ const (
 var NotifierKinds = []NotifierKind{Slack, Email, Ntfy, Webhook}
 
 func (n *Notifier) Validate() error {
-	if err := CheckName("notifier", n.Name); err != nil {
+	if err := CheckName("alert channel", n.Name); err != nil {
 		return err
 	}
 	if !slices.Contains(NotifierKinds, n.Kind) {
-		return Errorf(Invalid, "there is no kind of notifier %q", n.Kind).WithHint("use slack, email, ntfy or webhook")
+		return Errorf(Invalid, "there is no kind of alert channel %q", n.Kind).WithHint("use slack, email, ntfy or webhook")
 	}
 	if err := n.checkAddress(); err != nil {
 		return err
@@ -66,10 +66,10 @@ func (n *Notifier) checkAddress() error {
 	}
 	u, err := url.Parse(n.Address)
 	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" {
-		return Errorf(Invalid, "the address of notifier %s is no http or https address", n.Name).WithHint("copy it from the settings of the chat, as https://hooks.slack.com/services/…")
+		return Errorf(Invalid, "the address of alert channel %s is no http or https address", n.Name).WithHint("copy it from the settings of the chat, as https://hooks.slack.com/services/…")
 	}
 	if n.Kind == Ntfy && strings.Trim(u.Path, "/") == "" {
-		return Errorf(Invalid, "the address of notifier %s has no topic", n.Name).WithHint("write it as https://ntfy.sh/TOPIC")
+		return Errorf(Invalid, "the address of alert channel %s has no topic", n.Name).WithHint("write it as https://ntfy.sh/TOPIC")
 	}
 	return nil
 }

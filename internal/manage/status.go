@@ -104,18 +104,30 @@ func (s FleetStatus) HasActiveOperation(clusterID string, kinds ...string) bool 
 	return slices.ContainsFunc(s.clusters[clusterID], func(op fleet.Operation) bool { return !op.State.IsFinal() && slices.Contains(kinds, op.Kind) })
 }
 
-// ServerIDsInCondition returns the IDs of the servers whose condition has one of the codes.
-func ServerIDsInCondition(ctx context.Context, s *store.Store, codes ...condition.Code) ([]string, error) {
-	status, err := LoadFleetStatus(ctx, s)
-	if err != nil {
-		return nil, err
+// FilterByCondition restricts f to the servers whose condition has one of the codes. If f includes missing servers, they match too.
+func FilterByCondition(ctx context.Context, s *store.Store, f *store.ServerFilter, codes []condition.Code) error {
+	if f.IncludeMissing {
+		codes = append(slices.Clip(codes), condition.Missing)
 	}
-	all, err := s.ServerBriefs(ctx)
-	ids := []string{}
-	for _, v := range all {
-		if slices.Contains(codes, status.ServerCondition(v.Server()).Code) {
-			ids = append(ids, v.ID)
+	f.IncludeMissing, f.Condition = slices.Contains(codes, condition.Missing), &store.ConditionFilter{}
+	for _, state := range []fleet.State{fleet.Known, fleet.Installing, fleet.Configured, fleet.Ready, fleet.Broken} {
+		if slices.Contains(codes, condition.OfServer(fleet.Server{State: state}, nil).Code) {
+			f.Condition.Unassigned = append(f.Condition.Unassigned, state)
+		}
+		if slices.Contains(codes, condition.OfServer(fleet.Server{State: state, Assignment: fleet.Assignment{ClusterID: "any"}}, nil).Code) {
+			f.Condition.Assigned = append(f.Condition.Assigned, state)
 		}
 	}
-	return ids, err
+
+	status, err := LoadFleetStatus(ctx, s)
+	if err != nil {
+		return err
+	}
+	exceptional, err := s.ExceptionalServers(ctx)
+	for _, v := range exceptional {
+		if slices.Contains(codes, status.ServerCondition(v.Server()).Code) {
+			f.Condition.ExceptionalIDs = append(f.Condition.ExceptionalIDs, v.ID)
+		}
+	}
+	return err
 }

@@ -80,7 +80,7 @@ func drillProblem(c fleet.Cluster, drills []fleet.Drill, now time.Time) (string,
 	passed := c.BootstrappedAt
 	for _, d := range drills {
 		if d.Result == fleet.DrillFailed {
-			return fmt.Sprintf("the drill of %s with one of its backups has failed: %s", d.At.UTC().Format("2006-01-02 15:04"), d.Reason),
+			return fmt.Sprintf("its restore test of %s has failed: %s", d.At.UTC().Format("2006-01-02 15:04"), d.Reason),
 				fleet.FaultDetail{Code: fleet.RestoreTestFailed, At: d.At, Text: d.Reason}
 		}
 		if d.Result == fleet.DrillPassed {

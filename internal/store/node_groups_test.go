@@ -10,7 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/store/storetest"
 )
 
-func TestNodeGroupsCountEqualNodes(t *testing.T) {
+func TestOnlyExceptionalServersAreReadOneByOne(t *testing.T) {
 	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		ctx := t.Context()
 		c := must(s.CreateCluster(ctx, fleet.Cluster{Name: "prod", Secrets: []byte("x")}))(t)
@@ -34,18 +34,31 @@ func TestNodeGroupsCountEqualNodes(t *testing.T) {
 			4: {"a: 2 ready", "cordoned: 1 ready", "down: 1 unhealthy", "rebooting: 1 ready"},
 			5: {"a: 1 ready", "b: 1 ready", "cordoned: 1 ready", "down: 1 unhealthy", "rebooting: 1 ready"},
 		} {
-			for method, groups := range map[string][]store.NodeGroup{
-				"NodeGroups":        must(s.NodeGroups(ctx, smallCluster))(t),
-				"ClusterNodeGroups": must(s.ClusterNodeGroups(ctx, c.ID, smallCluster))(t),
+			for scope, groups := range map[string][]store.NodeGroup{
+				"all clusters": must(s.NodeGroups(ctx, "", smallCluster))(t),
+				"one cluster":  must(s.NodeGroups(ctx, c.ID, smallCluster))(t),
 			} {
 				var got []string
 				for _, g := range groups {
 					got = append(got, fmt.Sprintf("%s: %d %s", g.Sample.Name, g.Count, g.Sample.State))
 				}
 				if slices.Sort(got); !slices.Equal(got, want) {
-					t.Errorf("%s(%d) = %q, want %q", method, smallCluster, got, want)
+					t.Errorf("NodeGroups(%s, %d) = %q, want %q", scope, smallCluster, got, want)
 				}
 			}
+		}
+
+		// The cordoned and the rebooting node are Ready too, but they are exceptional and match only by ID.
+		filter := store.ServerFilter{Condition: &store.ConditionFilter{ExceptionalIDs: []string{ids["rebooting"]}, Assigned: []fleet.State{fleet.Ready}}}
+		if got, want := must(s.ServerIDs(ctx, filter))(t), []string{ids["a"], ids["b"], ids["rebooting"]}; !slices.Equal(got, want) {
+			t.Errorf("the filter matches %q, want %q", got, want)
+		}
+		if n := len(must(s.ExceptionalServers(ctx))(t)); n != 3 {
+			t.Errorf("%d servers are exceptional, want 3", n)
+		}
+		filter.Condition = &store.ConditionFilter{Unassigned: []fleet.State{fleet.Known}}
+		if got := must(s.Servers(ctx, filter))(t); len(got) != 1 || got[0].Name != "free" {
+			t.Errorf("the free servers are %v", got)
 		}
 	})
 }

@@ -36,6 +36,14 @@ func (s *Store) ActiveRuns(ctx context.Context, limit int) ([]fleet.Operation, e
 	return all, s.wrapError("list active operations", err)
 }
 
+// ActiveOperationIDsWithStep lists the unfinished operations of servers that have a step of this name.
+func (s *Store) ActiveOperationIDsWithStep(ctx context.Context, step string) ([]string, error) {
+	ids, err := queryAll(ctx, s.reader, scanText, `SELECT id FROM operations
+		WHERE server_id <> '' AND state NOT IN ('succeeded', 'failed', 'cancelled')
+		AND EXISTS (SELECT 1 FROM operation_steps WHERE operation_id = operations.id AND name = $1)`, step)
+	return ids, s.wrapError("list operations by their steps", err)
+}
+
 // FinishedRuns lists the finished operations that are not part of another, newest first.
 func (s *Store) FinishedRuns(ctx context.Context, limit int) ([]fleet.Operation, error) {
 	all, err := selectAll(ctx, s.reader, operationColumns,

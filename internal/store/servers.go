@@ -86,6 +86,11 @@ func (s *Store) Server(ctx context.Context, ref string) (fleet.Server, error) {
 	return v, s.suggestSimilarNames(ctx, err, "server", ref)
 }
 
+// LookUpServer is like Server, but suggests no similar names, which takes a scan of all names. Use it where a miss is expected.
+func (s *Store) LookUpServer(ctx context.Context, ref string) (fleet.Server, error) {
+	return s.readServer(ctx, s.reader, ref)
+}
+
 func (s *Store) readServer(ctx context.Context, q queryer, ref string) (fleet.Server, error) {
 	all, err := selectAll(ctx, q, serverColumnsWithFacts, `servers WHERE id = $1 OR name = $1 ORDER BY id`, ref)
 	if err != nil {
@@ -136,6 +141,7 @@ type ServerFilter struct {
 	Architecture   fleet.Architecture
 	Problem        fleet.ServerProblem
 	States         []fleet.State
+	Condition      *ConditionFilter
 	Search         string // substring of name, hostname, address, product, location or provider ID; case is ignored
 	IncludeMissing bool
 	Sort           string // name (default), trouble, or another key of serverOrderBy; a "-" prefix reverses
@@ -145,10 +151,13 @@ type ServerFilter struct {
 }
 
 func (o ServerFilter) filter() filter {
-	f := filter{}
+	f, clusterColumn := filter{}, "cluster_id"
+	if o.Search != "" {
+		clusterColumn = "COALESCE(cluster_id, '')" // makes SQLite scan servers_list instead of reading each row of the cluster
+	}
 	for _, equal := range []struct{ column, value string }{
 		{"account_id", o.AccountID},
-		{"cluster_id", o.ClusterID},
+		{clusterColumn, o.ClusterID},
 		{"role", string(o.Role)},
 		{"location", o.Location},
 		{"architecture", string(o.Architecture)},
@@ -168,15 +177,20 @@ func (o ServerFilter) filter() filter {
 		f.and("missing_at = 0")
 	}
 
+	if o.Condition != nil {
+		o.Condition.addTo(&f)
+	}
 	if o.Problem != "" {
 		f.and(problemSQL(o.Problem))
 	}
 	if o.Search != "" {
-		f.and(`LOWER(name || ' ' || hostname || ' ' || ipv4 || ' ' || ipv6 || ' ' || private_ip || ' ' || product || ' ' || location || ' ' || provider_id)
-			LIKE $? ESCAPE '!'`, containsPattern(o.Search))
+		f.and(searchTextSQL+` LIKE $? ESCAPE '!'`, containsPattern(o.Search))
 	}
 	return f
 }
+
+// searchTextSQL is the text that a search looks in. The index servers_list stores it.
+const searchTextSQL = `LOWER(name || ' ' || hostname || ' ' || ipv4 || ' ' || ipv6 || ' ' || private_ip || ' ' || product || ' ' || location || ' ' || provider_id)`
 
 // nodeUUIDSQL is the SQL form of fleet.Server.NodeUUID.
 const nodeUUIDSQL = `(CASE WHEN uuid_override = '' THEN uuid ELSE uuid_override END)`
@@ -209,9 +223,24 @@ func (s *Store) Servers(ctx context.Context, o ServerFilter) ([]fleet.Server, er
 		columnsOf = serverColumns
 	}
 	f := o.filter()
-	where := f.where()
-	all, err := selectAll(ctx, s.reader, columnsOf, `servers`+where+order+f.limitOffset(o.Limit, o.Offset), f.args...)
+	from := `servers` + f.where() + order + f.limitOffset(o.Limit, o.Offset)
+	if o.Limit > 0 { // an index finds the IDs, so only the rows of the result are read
+		from = `servers WHERE id IN (SELECT id FROM ` + from + `)` + order
+	}
+	all, err := selectAll(ctx, s.reader, columnsOf, from, f.args...)
 	return all, s.wrapError("list servers", err)
+}
+
+// ServerIDs is like Servers, but returns only the IDs.
+func (s *Store) ServerIDs(ctx context.Context, o ServerFilter) ([]string, error) {
+	order, err := s.serverOrderBy(o.Sort)
+	if err != nil {
+		return nil, err
+	}
+	f := o.filter()
+	query := `SELECT id FROM servers` + f.where() + order + f.limitOffset(o.Limit, o.Offset)
+	ids, err := queryAll(ctx, s.reader, scanText, query, f.args...)
+	return ids, s.wrapError("list servers", err)
 }
 
 // CountServers counts the servers that match the filter, ignoring its limit and offset.

@@ -130,11 +130,16 @@ func whereIDIn(f *filter, column string, ids []string) {
 	if len(ids) == 0 {
 		return
 	}
-	set := make(map[string]bool, len(ids))
-	for _, id := range ids {
-		set[id] = true
+	f.and(column+" IN (SELECT key FROM json_each($?))", jsonSet(ids))
+}
+
+// jsonSet returns a JSON object with the values as its keys. SQLite and Postgres both list them with json_each.
+func jsonSet[T ~string](values []T) string {
+	set := make(map[T]bool, len(values))
+	for _, v := range values {
+		set[v] = true
 	}
-	f.and(column+" IN (SELECT key FROM json_each($?))", mustJSON(set))
+	return mustJSON(set)
 }
 
 // whereIn requires column to be one of a few values. It adds nothing if values is empty.

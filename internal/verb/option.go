@@ -75,6 +75,9 @@ func (v Verb) NeedsConfirmation() bool {
 	return ok
 }
 
+// HasOptions reports whether OptionList returns any. It is much faster.
+func (v Verb) HasOptions() bool { return v.Options != nil && reflect.TypeOf(v.Options).NumField() > 0 }
+
 // OptionList describes the fields of v.Options.
 func (v Verb) OptionList() []Option {
 	if v.Options == nil {

@@ -34,6 +34,7 @@ const (
 const (
 	benchFree       = 300 // the first servers are in no cluster
 	benchInstalling = 200 // the next ones are being installed
+	benchAssigned   = 200 // the next ones wait for their install
 )
 
 func benchServerName(i int) string { return fmt.Sprintf("server-%04d", i) }
@@ -62,7 +63,7 @@ func newBenchLab(b *testing.B) (*lab, []fleet.Operation) {
 	must(b, l.store.Edit(ctx, "fill the cluster", nil, func(e *store.Edit) error {
 		for i, s := range all[benchFree:] {
 			_, err := e.Assign(ctx, s.ID, fleet.Assignment{ClusterID: prod.ID, Role: fleet.Worker})
-			if err == nil && i >= benchInstalling {
+			if err == nil && i >= benchInstalling+benchAssigned {
 				err = e.SetStateWithReason(ctx, s.ID, fleet.Known, fleet.Ready, "")
 			}
 			if err != nil {
@@ -72,6 +73,7 @@ func newBenchLab(b *testing.B) (*lab, []fleet.Operation) {
 		return nil
 	}))
 	l.markOff(b, prod, all[benchServers-3:]...)
+	must(b, l.store.StartRestoreRun(ctx, fleet.RestoreRun{ClusterID: prod.ID, Actor: "admin", StartedAt: time.Now()}))
 
 	var installs []fleet.Operation
 	writing := workflow.Change{State: fleet.Waiting, Step: ptr("write the image"), WaitingFor: ptr("the image to be written"), WaitUntil: ptr(time.Now()), Release: true}
@@ -87,14 +89,24 @@ func (l *lab) benchPaths(b *testing.B, installs []fleet.Operation) []string {
 	free, node := l.serverNamed(b, benchServerName(0)), l.serverNamed(b, benchServerName(1000))
 	prod, err := l.store.Cluster(b.Context(), "prod")
 	must(b, err)
+	assigned := url.Values{}
+	for i := range benchAssigned {
+		assigned.Add("server", l.serverNamed(b, benchServerName(benchFree+benchInstalling+i)).ID)
+	}
 
 	paths := []string{
 		"/", "/search?q=S1234", "/search?q=upgrade+prod", "/search/hits?q=reboot+server-1",
-		"/servers", "/servers?search=server-1&sort=-location&page=3", "/servers?state=known&cluster=none", "/servers?problem=uuid", "/servers/" + node.Name,
+		"/servers", "/servers?search=server-1&sort=-location&page=3", "/servers?state=known&cluster=none", "/servers?problem=uuid",
+		"/servers?state=ready&cluster=" + prod.ID, "/servers?search=server-1&cluster=" + prod.ID, "/servers?sort=-memory", "/servers/" + node.Name,
 		"/servers/" + node.Name + "/disks", "/servers/" + node.Name + "/services", "/servers/" + node.Name + "/history",
 		"/clusters", "/clusters/staging", "/clusters/prod", "/clusters/prod/history", "/clusters/prod/backups", "/clusters/prod/access", "/clusters/prod/settings",
-		"/clusters/prod/backup", "/clusters/prod/restore-test",
-		"/install", "/installs", "/operations", page.RunURL(installs[0]), page.RunURL(installs...),
+		"/clusters/prod?at=" + time.Now().UTC().Format(time.DateOnly),
+		"/clusters/prod/backup", "/clusters/prod/backup-plan", "/clusters/prod/backup-key", "/clusters/prod/restore-test", "/clusters/prod/restore-test/last",
+		"/install", "/install?" + assigned.Encode(), "/install/plan?" + url.Values{"server": assigned["server"][:5]}.Encode(), "/install/plan?" + assigned.Encode(),
+		"/installs", "/operations", page.RunURL(installs[0]), page.RunURL(installs[0]) + "/steps", page.RunURL(installs...),
+	}
+	for _, bulk := range []string{"/apply", "/power", "/uncordon", "/rescue", "/servers/assign", "/servers/vswitch"} {
+		paths = append(paths, bulk+"?all=true&of="+url.QueryEscape("search=server-1")) // 1,000 nodes, the most that a bulk action takes
 	}
 	for _, subject := range []page.Subject{{Server: &free}, {Server: &node}, {Cluster: &prod}} {
 		for _, a := range page.Actions("admin", subject) {
@@ -112,13 +124,21 @@ func BenchmarkWebPages(b *testing.B) {
 	l, installs := newBenchLab(b)
 	mux := l.newMux()
 	for _, path := range l.benchPaths(b, installs) {
-		name, _, _ := strings.Cut(path, "?op=")
-		b.Run(strings.ReplaceAll(name, "/", "_"), func(b *testing.B) {
+		b.Run(benchName(path), func(b *testing.B) {
 			if took := measurePage(b, mux, 11, path, nil); took > goalPage {
 				b.Errorf("takes %s, want at most %s", took.Round(time.Millisecond), goalPage)
 			}
 		})
 	}
+}
+
+// benchName returns the name of a page's benchmark. It replaces a list of servers with their number.
+func benchName(path string) string {
+	if n := strings.Count(path, "server="); n > 1 {
+		path, _, _ = strings.Cut(path, "?")
+		path += fmt.Sprintf("?%d-servers", n)
+	}
+	return strings.ReplaceAll(path, "/", "_")
 }
 
 // newMux returns the lab's routes, for requests without a network.

@@ -19,7 +19,7 @@ func TestAnErrorPageSaysWhatToDo(t *testing.T) {
 		again, search, list string
 	}{
 		{fleet.Errorf(fleet.NotFound, "no server x"), "GET", "Not found", "removed or renamed", "", "db-1", "/servers"},
-		{fleet.Errorf(fleet.Conflict, "busy"), "POST", "Somebody was faster", "Look at the present state", "", "", "/servers"},
+		{fleet.Errorf(fleet.Conflict, "busy"), "POST", "Something changed meanwhile", "Look at the present state", "", "", "/servers"},
 		{fleet.Errorf(fleet.Forbidden, "not you"), "GET", "Not allowed", "Log in with an account that may", "", "", "/servers"},
 		{fleet.Errorf(fleet.Refused, "the last control plane"), "POST", "Refused, because it would do harm", "Nothing was changed", "", "", "/servers"},
 		{fleet.Errorf(fleet.Unavailable, "database away"), "GET", "No answer", "running operations continue", "/servers/db-1?tab=log", "", "/servers"},

@@ -210,7 +210,7 @@ func TestAUsedUpBudgetReplacesTheEstimate(t *testing.T) {
 		must(t, err)
 	}
 	p := l.get(t, "/", http.StatusOK)
-	p.assertText(t, "Restarts: all 50 are used, and are back at", "20 installs")
+	p.assertText(t, "Restarts: all 50 are used, and are back in", "20 installs")
 	if running := textOf(p.byID("overview-active")); strings.Contains(running, " left") {
 		t.Errorf("an estimate in %q", running)
 	}

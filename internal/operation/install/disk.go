@@ -107,11 +107,16 @@ func (o *Operations) verdictInput(ctx context.Context, s fleet.Server, options O
 	if err != nil {
 		return verdict.Input{}, err
 	}
-	input := verdict.Input{Server: s, Cluster: cluster.Name, Policy: options.effectiveDiskPolicy(s, cluster)}
-	if input.Policy == fleet.WipeOurs {
+	return o.verdictInputIn(ctx, cluster, s, options), nil
+}
+
+// verdictInputIn is like verdictInput for a caller that has read the server's cluster.
+func (o *Operations) verdictInputIn(ctx context.Context, c fleet.Cluster, s fleet.Server, options Options) verdict.Input {
+	input := verdict.Input{Server: s, Cluster: c.Name, Policy: options.effectiveDiskPolicy(s, c)}
+	if input.Policy == fleet.WipeOurs && s.Installed.ClusterID != "" {
 		input.LastClusterID = o.talosClusterID(ctx, s.Installed.ClusterID)
 	}
-	return input, nil
+	return input
 }
 
 // askForDisk has a person choose the disk when the records do not determine one. It stores the choice first, because the next

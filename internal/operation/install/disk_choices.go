@@ -51,9 +51,9 @@ func DiskPolicies() []fleet.DiskPolicy {
 	return []fleet.DiskPolicy{fleet.CleanOnly, fleet.WipeOurs, fleet.WipeAll}
 }
 
-// DiskChoices evaluates each disk of an assigned server for an install with these options. It returns nil until the server's
+// DiskChoices evaluates each disk of a server of cluster for an install with these options. It returns nil until the server's
 // facts are known.
-func (o *Operations) DiskChoices(ctx context.Context, s fleet.Server, options Options) ([]DiskChoice, error) {
+func (o *Operations) DiskChoices(ctx context.Context, cluster fleet.Cluster, s fleet.Server, options Options) ([]DiskChoice, error) {
 	var all []DiskChoice
 	if len(s.Facts.Disks) == 0 {
 		return nil, nil
@@ -62,10 +62,7 @@ func (o *Operations) DiskChoices(ctx context.Context, s fleet.Server, options Op
 	inputs := make([]verdict.Input, 0, len(DiskPolicies()))
 	for _, policy := range DiskPolicies() {
 		options.Wipe, options.DiskPolicy = false, policy
-		input, err := o.verdictInput(ctx, s, options)
-		if err != nil {
-			return nil, err
-		}
+		input := o.verdictInputIn(ctx, cluster, s, options)
 		input.InMaintenanceMode = maintenance
 		inputs = append(inputs, input)
 	}

@@ -95,7 +95,7 @@ func TestTheInstallDiskIsNotTheOneForEphemeral(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.New(t)
-		l.CreateCluster(t, []string{"worker-1"}, nil)
+		c := l.CreateCluster(t, []string{"worker-1"}, nil)
 		s, err := l.Store.Server(t.Context(), "worker-1")
 		if err != nil {
 			t.Fatal(err)
@@ -111,7 +111,7 @@ func TestTheInstallDiskIsNotTheOneForEphemeral(t *testing.T) {
 				t.Errorf("install on %s: %+v", disk, f)
 			}
 		}
-		all, err := l.Ops.DiskChoices(t.Context(), s, install.Options{})
+		all, err := l.Ops.DiskChoices(t.Context(), c, s, install.Options{})
 		if err != nil || len(all) != 3 || all[0].Problem != "" || !strings.Contains(all[1].Problem, "EPHEMERAL") {
 			t.Errorf("outlooks %+v, %v", all, err)
 		}

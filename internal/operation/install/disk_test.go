@@ -137,7 +137,11 @@ func readConfirmation(t *testing.T, l *operationtest.Lab, server string, disk in
 	if err != nil {
 		t.Fatal(err)
 	}
-	choices, err := l.Ops.DiskChoices(t.Context(), s, install.Options{})
+	c, err := l.Store.Cluster(t.Context(), s.Assignment.ClusterID)
+	if err != nil {
+		t.Fatal(err)
+	}
+	choices, err := l.Ops.DiskChoices(t.Context(), c, s, install.Options{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -28,7 +28,7 @@ func (o *Operations) loadForecastInput(ctx context.Context, servers []fleet.Serv
 
 	maintenance := o.probeMaintenanceMode(ctx, servers...)
 	for _, s := range servers {
-		j, err := o.loadJob(ctx, in, s, options)
+		j, err := o.loadNewJob(ctx, in, s, options.Boot)
 		if err != nil {
 			return nil, err
 		}
@@ -73,7 +73,7 @@ func (o *Operations) addActiveInstalls(ctx context.Context, in *forecastInput) e
 	for i, op := range active {
 		ids[i] = op.ServerID
 	}
-	all, err := o.Store.Servers(ctx, store.ServerFilter{IDs: ids, IncludeMissing: true})
+	all, err := o.Store.Servers(ctx, store.ServerFilter{IDs: ids, IncludeMissing: true, WithoutFacts: true})
 	if err != nil {
 		return err
 	}
@@ -82,16 +82,17 @@ func (o *Operations) addActiveInstalls(ctx context.Context, in *forecastInput) e
 	for _, s := range all {
 		servers[s.ID] = s
 	}
+	byKexec, err := o.Store.ActiveOperationIDsWithStep(ctx, stepLoadKernel)
+	if err != nil {
+		return err
+	}
+
 	for _, op := range slices.Backward(active) { // oldest first
 		s, found := servers[op.ServerID]
 		if !found {
 			continue
 		}
-		boot, err := o.activeBootMethod(ctx, op)
-		if err != nil {
-			return err
-		}
-		j, err := o.loadJob(ctx, in, s, Options{Boot: boot})
+		j, err := o.loadJob(ctx, in, s, slices.Contains(byKexec, op.ID), false)
 		if err != nil {
 			return err
 		}
@@ -132,17 +133,22 @@ func (o *Operations) nextProgressTime(ctx context.Context, op fleet.Operation) (
 	return op.WaitUntil, nil
 }
 
-// activeBootMethod derives a running install's boot method from its steps.
-func (o *Operations) activeBootMethod(ctx context.Context, op fleet.Operation) (fleet.BootMethod, error) {
-	op, err := o.Store.Operation(ctx, op.ID)
-	if slices.ContainsFunc(op.Steps, func(s fleet.OperationStep) bool { return s.Name == stepLoadKernel }) {
-		return fleet.BootKexec, err
+// loadNewJob is like loadJob for an install that has not started.
+func (o *Operations) loadNewJob(ctx context.Context, in *forecastInput, s fleet.Server, boot fleet.BootMethod) (_ installJob, err error) {
+	if boot == fleet.BootAuto {
+		if boot, _, err = o.preferredBootMethod(ctx, s); err != nil {
+			return installJob{}, err
+		}
 	}
-	return fleet.BootImage, err
+	inRescue, err := o.isInOurRescue(ctx, s)
+	if err != nil {
+		return installJob{}, err
+	}
+	return o.loadJob(ctx, in, s, boot == fleet.BootKexec, inRescue)
 }
 
 // loadJob reads what a forecast needs to know about one server, including its account's budgets.
-func (o *Operations) loadJob(ctx context.Context, in *forecastInput, s fleet.Server, options Options) (installJob, error) {
+func (o *Operations) loadJob(ctx context.Context, in *forecastInput, s fleet.Server, kexec, inRescue bool) (installJob, error) {
 	account, err := o.loadAccountCosts(ctx, in, s.AccountID)
 	if err != nil {
 		return installJob{}, err
@@ -150,15 +156,7 @@ func (o *Operations) loadJob(ctx context.Context, in *forecastInput, s fleet.Ser
 	j := installJob{
 		PlannedInstall: PlannedInstall{ServerID: s.ID, Server: s.Name, Role: s.Assignment.Role, Account: account.name},
 		accountID:      s.AccountID, clusterID: s.Assignment.ClusterID, provider: s.Provider,
-		manualBoot: s.Provider == fleet.Manual, kexec: options.Boot == fleet.BootKexec, cannotKexec: o.checkKexecPossible(s) != nil,
-	}
-
-	if options.Boot == fleet.BootAuto {
-		boot, _, err := o.preferredBootMethod(ctx, s)
-		if err != nil {
-			return j, err
-		}
-		j.kexec = boot == fleet.BootKexec
+		manualBoot: s.Provider == fleet.Manual, kexec: kexec, cannotKexec: o.checkKexecPossible(s) != nil,
 	}
 
 	if _, known := in.clusters[j.clusterID]; !known && j.clusterID != "" {
@@ -170,14 +168,6 @@ func (o *Operations) loadJob(ctx context.Context, in *forecastInput, s fleet.Ser
 	}
 
 	j.Cluster = in.clusters[j.clusterID].name
-	if len(account.costs) == 0 {
-		return j, nil
-	}
-	inRescue, err := o.isInOurRescue(ctx, s)
-	if err != nil {
-		return j, err
-	}
-
 	for _, c := range account.costs {
 		if c.Bottleneck && inRescue {
 			c.RestartCalls = 0
@@ -225,6 +215,9 @@ func (o *Operations) loadAccountCosts(ctx context.Context, in *forecastInput, id
 // isInOurRescue reports whether, by the records, a dedicated server is still in the rescue system that we booted. It is then
 // rebooted over SSH, which uses no restart from the budget.
 func (o *Operations) isInOurRescue(ctx context.Context, s fleet.Server) (bool, error) {
+	if s.Provider != fleet.HetznerRobot {
+		return false, nil
+	}
 	last, err := o.Store.Operations(ctx, store.OperationFilter{ServerID: s.ID, Limit: 1})
-	return len(last) > 0 && s.Provider == fleet.HetznerRobot && last[0].Kind == verb.Rescue.Kind && last[0].State == fleet.Succeeded, err
+	return len(last) > 0 && last[0].Kind == verb.Rescue.Kind && last[0].State == fleet.Succeeded, err
 }

@@ -31,7 +31,7 @@ func (o *Operations) predictVerdict(ctx context.Context, s fleet.Server, options
 	return verdict.Predict(input), input.Policy, nil
 }
 
-// predictImage describes the image without contacting the factory. It returns the zero value if the server's config cannot be rendered.
+// predictImage describes the image without contacting the factory. It returns the zero value if the inputs of the server's config are invalid.
 func (o *Operations) predictImage(ctx context.Context, s fleet.Server, options Options) (verdict.Image, error) {
 	boot := options.Boot
 	if boot == fleet.BootAuto {
@@ -46,12 +46,12 @@ func (o *Operations) predictImage(ctx context.Context, s fleet.Server, options O
 	if plain := o.Images[s.Architecture]; plain != "" {
 		return verdict.Image{File: plain}, nil
 	}
-	rendered, err := o.Renderer.MachineConfig(ctx, s)
+	cfg, err := o.Renderer.CollectInput(ctx, s)
 	if err != nil {
 		return verdict.Image{}, ctx.Err() // the install is refused for that anyway
 	}
-	sector, err := imageSectorSize(rendered)
-	return verdict.Image{File: o.Factory.ImageURL("", rendered.Input.TalosVersion, "metal", string(s.Architecture)), SectorBytes: sector}, err
+	sector, err := imageSectorSize(cfg)
+	return verdict.Image{File: o.Factory.ImageURL("", cfg.Input.TalosVersion, "metal", string(s.Architecture)), SectorBytes: sector}, err
 }
 
 // imageSectorSize returns the disk sector size, in bytes, for which the factory builds the server's image.

@@ -97,7 +97,7 @@ func TestObstaclesToAnInstallAreReportedInAdvance(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := operationtest.New(t)
-		l.CreateCluster(t, []string{"control-plane-1"}, nil)
+		c := l.CreateCluster(t, []string{"control-plane-1"}, nil)
 		s, err := l.Store.Server(t.Context(), "control-plane-1")
 		if err != nil {
 			t.Fatal(err)
@@ -124,7 +124,7 @@ func TestObstaclesToAnInstallAreReportedInAdvance(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			choices, err := l.Ops.DiskChoices(t.Context(), s, install.Options{})
+			choices, err := l.Ops.DiskChoices(t.Context(), c, s, install.Options{})
 			if err != nil {
 				t.Fatal(err)
 			}

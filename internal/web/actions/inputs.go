@@ -196,7 +196,7 @@ func (s *Site) freeServerChoices(ctx context.Context, node fleet.Server) ([]page
 	})
 	all := []page.Choice{{Name: "Choose a free server"}}
 	for _, v := range free {
-		all = append(all, page.Choice{Value: v.Name, Name: v.Name, Meaning: strings.Trim(v.Product+", "+v.Location, ", ")})
+		all = append(all, page.Choice{Value: v.Name, Name: v.Name, Meaning: strings.Trim(v.Product+", "+page.FormatLocation(v.Location), ", ")})
 	}
 	if len(all) == 1 {
 		all[0].Name = "No server is free"

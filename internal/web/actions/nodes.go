@@ -1,11 +1,9 @@
 package actions
 
 import (
-	"cmp"
 	"net/http"
 	"net/url"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -13,10 +11,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/operation/rollout"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/web/page"
+	"github.com/talos-manager/talos-manager/internal/web/records"
 )
-
-// maxNodeRows is how many nodes get a row each. Larger clusters get a row for each role and place.
-const maxNodeRows = 24
 
 const (
 	tickField   = "take"  // the key of a ticked row
@@ -48,7 +44,7 @@ func (s *Site) selectNodes(r *http.Request, c fleet.Cluster, selector string) (s
 		for _, g := range counts {
 			sel.add(nodeGroup{key: rowKey(&g.Sample, true), first: &g.Sample, count: g.Count, ticked: true, grouped: true})
 		}
-		if err != nil || sel.tickedCount() > maxNodeRows {
+		if err != nil || sel.tickedCount() > page.MaxNodeRows {
 			return sel, err
 		}
 		sel.groups = nil
@@ -59,7 +55,7 @@ func (s *Site) selectNodes(r *http.Request, c fleet.Cluster, selector string) (s
 		servers = slices.DeleteFunc(servers, func(v fleet.Server) bool { return !parsed.Matches(&v, nil) })
 	}
 	servers = rollout.InOrder(servers)
-	grouped := len(servers) > maxNodeRows
+	grouped := len(servers) > page.MaxNodeRows
 	for i := range servers {
 		key := rowKey(&servers[i], grouped)
 		ticked := !sel.tickable || !form.Has(ticksMarker) || slices.Contains(form[tickField], key)
@@ -86,13 +82,7 @@ func rowKey(v *fleet.Server, grouped bool) string {
 	case v.Assignment.Role == fleet.ControlPlane:
 		return "control-planes"
 	}
-	return "workers-" + placeOf(v)
-}
-
-// placeOf returns "FSN1" for both "FSN1-DC8" and "fsn1".
-func placeOf(v *fleet.Server) string {
-	place, _, _ := strings.Cut(v.Location, "-")
-	return strings.ToUpper(place)
+	return "workers-" + records.SiteOf(v.Location)
 }
 
 func (sel nodeSelection) isPartial() bool {
@@ -227,7 +217,11 @@ func (f rolloutForecast) describe(g nodeGroup) (row planRow, due int) {
 func (f rolloutForecast) describeGroup(g nodeGroup) (row planRow, due int) {
 	row = planRow{Name: page.FormatCount(g.count, "control plane"), Detail: "One at a time. The leader of etcd goes last."}
 	if g.first.Assignment.Role != fleet.ControlPlane {
-		row.Name = page.FormatCount(g.count, "worker") + " in " + cmp.Or(placeOf(g.first), "an unknown place")
+		site := "an unknown place"
+		if g.first.Location != "" {
+			site = records.SiteOf(g.first.Location)
+		}
+		row.Name = page.FormatCount(g.count, "worker") + " in " + site
 		row.Detail = page.FormatCount(f.parallel, "worker") + " at a time."
 	}
 	if !g.ticked {

@@ -10,7 +10,7 @@ import (
 
 type adoptNodesData struct {
 	ID, Name  string
-	Unadopted []fleet.Server    // servers that are known to run as its nodes; at most maxLines
+	Unadopted []fleet.Server    // servers that are known to run as its nodes; at most page.MaxNodeRows
 	Result    *page.AdoptResult // nil before the form is sent
 }
 
@@ -22,7 +22,7 @@ func (s *Site) LoadAdoptNodesPage(r *http.Request) (page.View, error) {
 	}
 	d := adoptNodesData{ID: f.Cluster.ID, Name: f.Cluster.Name, Result: page.SentFormFrom(r.Context()).Adopted}
 	for _, g := range f.nodes {
-		if g.Sample.IsUnadopted() && len(d.Unadopted) < maxLines {
+		if g.Sample.IsUnadopted() && len(d.Unadopted) < page.MaxNodeRows {
 			d.Unadopted = append(d.Unadopted, g.Sample)
 		}
 	}

@@ -25,7 +25,7 @@ type frame struct {
 
 	header header
 	causes []condition.Cause
-	nodes  []store.NodeGroup // one for each server, unless there are more than maxSquares
+	nodes  []store.NodeGroup // one for each server, unless there are more than page.MaxSquares
 	status manage.FleetStatus
 }
 
@@ -38,10 +38,14 @@ type header struct {
 	Bootstrapped      bool
 }
 
-type tab struct{ path, name string }
-
-func tabs() []tab {
-	return []tab{{"", "Overview"}, {"/history", "History"}, {"/backups", "Backups"}, {"/access", "Access"}, {"/settings", "Settings"}}
+func tabs() []page.Tab {
+	return []page.Tab{
+		{Name: "Overview"},
+		{Name: "History", Path: "/history"},
+		{Name: "Backups", Path: "/backups"},
+		{Name: "Access", Path: "/access"},
+		{Name: "Settings", Path: "/settings"},
+	}
 }
 
 // loadFrame reads the cluster that r names. When a person opens the page, it also requests a health check, whose result arrives
@@ -55,7 +59,7 @@ func (s *Site) loadFrame(r *http.Request) (f frame, err error) {
 		s.Reconciler.RequestCheckup(f.Cluster.ID)
 	}
 
-	if f.nodes, err = s.Store.ClusterNodeGroups(ctx, f.Cluster.ID, maxSquares); err != nil {
+	if f.nodes, err = s.Store.NodeGroups(ctx, f.Cluster.ID, page.MaxSquares); err != nil {
 		return f, err
 	}
 	if f.status, err = s.LoadStanding(ctx); err != nil {
@@ -140,13 +144,13 @@ func (f frame) view(path string, body templ.Component, parts ...page.Part) page.
 	v := page.View{
 		Title: c.Name, Section: "/clusters", Crumbs: crumbs(c)[:1], Address: "/clusters/" + c.ID + path,
 		Body: func([]fleet.LogLine) templ.Component {
-			return templ.Join(head.Component, causes.Component, tabBar(c.ID, path), body)
+			return templ.Join(head.Component, causes.Component, page.TabBar("cluster-tabs", "Of this cluster", "/clusters/"+c.ID, tabs(), path), body)
 		},
 		Parts: append([]page.Part{head, causes}, parts...), ReloadOn: reloadOn(), RefreshInterval: page.CauseRefreshInterval,
 	}
 	for _, t := range tabs()[1:] {
-		if t.path == path {
-			v.Title, v.Crumbs = t.name, crumbs(c)
+		if t.Path == path {
+			v.Title, v.Crumbs = t.Name, crumbs(c)
 		}
 	}
 	return v

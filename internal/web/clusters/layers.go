@@ -41,7 +41,7 @@ func (s *Site) loadLayersPart(ctx context.Context, f frame) (page.Part, error) {
 	}
 	d.Drafts, err = s.loadDrafts(ctx, c, d.Config.Name)
 	for _, g := range f.nodes {
-		if g.Sample.Assignment.Draft && len(d.Drafts) < maxLines {
+		if g.Sample.Assignment.Draft && len(d.Drafts) < page.MaxNodeRows {
 			d.Drafts = append(d.Drafts, draftRow{Title: "Assignment of " + g.Sample.Name, Note: "The server gets no config yet", Href: "/servers/" + g.Sample.ID})
 		}
 	}

@@ -33,7 +33,7 @@ type listData struct {
 // LoadListPage loads the list of clusters, with the form that creates one.
 func (s *Site) LoadListPage(r *http.Request) (page.View, error) {
 	ctx := r.Context()
-	d := listData{Versions: s.Manager.ListVersions(ctx), DefaultTalos: s.Manager.DefaultTalos(ctx)}
+	d := listData{Versions: s.KnownVersions(), DefaultTalos: s.Manager.DefaultTalos(ctx)}
 	all, err := s.Store.Clusters(ctx)
 	if err != nil {
 		return page.View{}, err
@@ -49,7 +49,7 @@ func (s *Site) LoadListPage(r *http.Request) (page.View, error) {
 	if d.Schematics, err = s.SchematicOptions(ctx, page.Option{Value: "", Name: "Plain Talos"}); err != nil {
 		return page.View{}, err
 	}
-	if d.VSwitches, err = s.vswitchOptions(ctx, ""); err != nil {
+	if d.VSwitches, err = s.VSwitchOptions(ctx, "", ""); err != nil {
 		return page.View{}, err
 	}
 
@@ -88,12 +88,13 @@ func (s *Site) loadClusterRows(ctx context.Context, all []fleet.Cluster) ([]reco
 	if err != nil {
 		return nil, err
 	}
+	groups, err := s.Store.NodeGroups(ctx, "", page.MaxNodeRows)
+	if err != nil {
+		return nil, err
+	}
+	byCluster := records.GroupByCluster(groups)
 	for _, c := range all {
-		nodes, err := s.Store.ClusterNodeGroups(ctx, c.ID, maxLines)
-		if err != nil {
-			return nil, err
-		}
-		rows = append(rows, records.NewClusterRow(c, nodes, status))
+		rows = append(rows, records.NewClusterRow(c, byCluster[c.ID], status))
 	}
 	slices.SortFunc(rows, records.CompareByUrgency)
 	return rows, nil

@@ -5,7 +5,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/condition"
@@ -17,11 +16,7 @@ import (
 
 // The Overview shows a line for each node of a small cluster, a square for each node of a large one, and a bar for each site of
 // a huge one. Below squares and bars, only nodes that are not simply Ready get a line.
-const (
-	maxLines        = 24
-	maxSquares      = 400
-	maxTroubleLines = 8
-)
+const maxTroubleLines = 8
 
 type nodeList struct {
 	ClusterID string
@@ -61,7 +56,7 @@ func (s *Site) loadNodeList(ctx context.Context, f frame) (list nodeList, err er
 
 	list = nodeList{ClusterID: f.Cluster.ID, Total: f.header.Row.Size(), Actions: f.header.Actions}
 	listed := filterByLevel(nodes, page.Broken, page.Attention, page.Working)
-	if list.Total <= maxLines {
+	if list.Total <= page.MaxNodeRows {
 		listed = append(listed, filterByLevel(nodes, page.Ok, "")...)
 	} else {
 		notReady := countStates(listed).Total()
@@ -109,7 +104,7 @@ func drawSites(nodes []nodeState, total int) (squares []page.SquareGroup, bars [
 	for _, site := range slices.SortedFunc(maps.Keys(bySite), fleet.CompareNames) {
 		states := countStates(bySite[site])
 		title := site + ", " + page.FormatCount(states.Total(), "node")
-		if total > maxSquares {
+		if total > page.MaxSquares {
 			bars = append(bars, siteBar{Title: title, States: states})
 			continue
 		}
@@ -167,5 +162,5 @@ func (l nodeLine) role() string {
 
 // hardware returns the product and the location: "AX42 · FSN1-DC14".
 func (l nodeLine) hardware() string {
-	return page.JoinNonEmpty(l.Product, strings.ToUpper(l.Location))
+	return page.JoinNonEmpty(l.Product, page.FormatLocation(l.Location))
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/patches"
 	"github.com/talos-manager/talos-manager/internal/web/page"
+	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
 // settingsData holds the forms that change a cluster's record.
@@ -102,7 +103,7 @@ func (s *Site) loadSettings(r *http.Request, f frame) (d settingsData, err error
 	if d.Schematics, err = s.SchematicOptions(ctx, page.Option{Name: "Plain Talos"}); err != nil {
 		return d, err
 	}
-	d.VSwitches, err = s.vswitchOptions(ctx, c.VSwitchID)
+	d.VSwitches, err = s.VSwitchOptions(ctx, "", c.VSwitchID)
 	return d, err
 }
 
@@ -123,18 +124,10 @@ func (d settingsData) diskPolicy() string {
 func (s *Site) loadUnappliedPart(r *http.Request, f frame) (page.Part, error) {
 	var nodes []fleet.Server
 	var err error
-	if f.header.Row.Size() <= maxSquares || page.IsStream(r) {
+	if f.header.Row.Size() <= page.MaxSquares || page.IsStream(r) {
 		nodes, err = s.Manager.OutdatedNodes(r.Context(), patches.LayerRef{Scope: fleet.ScopeCluster, Owner: f.Cluster.ID})
 	}
-	return page.Part{ID: "cluster-unapplied", Key: page.HashKey(serverIDs(nodes)), Component: unappliedBox(nodes)}, err
-}
-
-func serverIDs(servers []fleet.Server) []string {
-	ids := make([]string, len(servers))
-	for i := range servers {
-		ids[i] = servers[i].ID
-	}
-	return ids
+	return page.Part{ID: "cluster-unapplied", Key: page.HashKey(records.ServerIDs(nodes)), Component: unappliedBox(nodes)}, err
 }
 
 // previewChange returns nil if no change is proposed.

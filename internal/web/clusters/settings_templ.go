@@ -301,7 +301,7 @@ func endpointCard(d settingsData) templ.Component {
 				}()
 			}
 			ctx = templ.InitializeContext(ctx)
-			templ_7745c5c3_Err = records.APIStatus(d.Cluster.Health).Render(ctx, templ_7745c5c3_Buffer)
+			templ_7745c5c3_Err = apiStatus(d.Cluster.Health).Render(ctx, templ_7745c5c3_Buffer)
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}

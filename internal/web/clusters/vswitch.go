@@ -3,10 +3,10 @@ package clusters
 import (
 	"context"
 	"slices"
-	"strconv"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/web/page"
+	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
 // vswitchData shows which servers of a cluster are in its vSwitch.
@@ -15,27 +15,13 @@ type vswitchData struct {
 	Missing bool   // its account does not list it any more
 	Members int
 	Total   int
-	Rows    []vswitchRow // at most maxLines; servers outside the vSwitch are preferred
+	Rows    []vswitchRow // at most page.MaxNodeRows; servers outside the vSwitch are preferred
 }
 
 type vswitchRow struct {
 	ID, Name, PrivateIP string
 	Status              page.Status
 }
-
-// vswitchOptions returns the vSwitches that the accounts list, and the current one even if they do not.
-func (s *Site) vswitchOptions(ctx context.Context, currentID string) ([]page.Option, error) {
-	all, err := s.Store.VSwitches(ctx, "")
-	options := []page.Option{{Name: "None"}}
-	for _, v := range all {
-		if v.MissingAt.IsZero() || v.ID == currentID {
-			options = append(options, page.Option{Value: v.ID, Name: vswitchTitle(v)})
-		}
-	}
-	return options, err
-}
-
-func vswitchTitle(v fleet.VSwitch) string { return v.Name + ", VLAN " + strconv.Itoa(v.VLAN) }
 
 func (s *Site) loadVSwitchPart(ctx context.Context, f frame) (page.Part, error) {
 	if f.Cluster.VSwitchID == "" {
@@ -46,7 +32,7 @@ func (s *Site) loadVSwitchPart(ctx context.Context, f frame) (page.Part, error) 
 		return page.Part{}, err
 	}
 
-	d := vswitchData{Name: vswitchTitle(vswitch), Missing: !vswitch.MissingAt.IsZero(), Total: f.header.Row.Size()}
+	d := vswitchData{Name: records.VSwitchTitle(vswitch), Missing: !vswitch.MissingAt.IsZero(), Total: f.header.Row.Size()}
 	var outside, inside []string
 	for _, g := range f.nodes {
 		if g.Sample.VSwitchID == vswitch.ID {
@@ -55,7 +41,7 @@ func (s *Site) loadVSwitchPart(ctx context.Context, f frame) (page.Part, error) 
 			outside = append(outside, g.Sample.ID)
 		}
 	}
-	servers, err := s.loadServers(ctx, append(outside, inside...)[:min(len(f.nodes), maxLines)])
+	servers, err := s.loadServers(ctx, append(outside, inside...)[:min(len(f.nodes), page.MaxNodeRows)])
 	slices.SortFunc(servers, func(a, b fleet.Server) int { return fleet.CompareNames(a.Name, b.Name) })
 	for _, n := range servers {
 		d.Rows = append(d.Rows, vswitchRow{ID: n.ID, Name: n.Name, PrivateIP: n.Assignment.PrivateIP, Status: vswitchStatus(n, vswitch.ID)})

@@ -252,7 +252,7 @@ func (s *Site) RebaseDraft(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if l.Draft != r.PostFormValue("base") {
-		return s.RejectForm(w, r, s.LoadPatchesPage, fleet.Errorf(fleet.Conflict, "the draft was changed by somebody else meanwhile").WithHint("look at it again"))
+		return s.RejectForm(w, r, s.LoadPatchesPage, fleet.Errorf(fleet.Conflict, "another user has changed the draft meanwhile").WithHint("look at it again"))
 	}
 	opts := patches.SaveOptions{Draft: true, Base: l.Revision, Reason: "made on what is in effect now"}
 	if _, err := s.Manager.EditLayer(ctx, access.Actor(ctx), ref, opts, func(*fleet.Contents) error { return nil }); err != nil {

@@ -55,7 +55,7 @@ func (s *Site) loadEditedPatch(ctx context.Context, d *configEditData, name stri
 	c := d.contents(d.IsDraft)
 	i := c.PatchIndex(name)
 	if i < 0 {
-		return fleet.Errorf(fleet.NotFound, "%s has no patch %s", d.label(), name).WithHint("it may have been renamed or removed; its page lists those that there are")
+		return fleet.Errorf(fleet.NotFound, "%s has no patch %s", d.label(), name).WithHint("it may have been renamed or removed; look at the list of patches")
 	}
 	d.Patch = c.Patches[i]
 	unredacted, err := s.Manager.PreviewEdit(ctx, d.Ref, d.IsDraft, func(*fleet.Contents) error { return nil })

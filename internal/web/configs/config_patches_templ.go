@@ -337,7 +337,7 @@ func draftCard(h layerInfo) templ.Component {
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}
-				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 24, "<span>Somebody saved other changes after this draft was made. To publish it now would undo them. Compare the two, correct the draft, then confirm it.</span></p>")
+				templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 24, "<span>Other changes were saved after this draft was made. Publishing it now would undo them. Compare the two, correct the draft, then confirm it.</span></p>")
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err
 				}

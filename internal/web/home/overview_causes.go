@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/talos-manager/talos-manager/internal/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -33,7 +34,7 @@ func (s *Site) loadBudgetCauses(ctx context.Context, accounts []fleet.Account) (
 			}
 			used := fmt.Sprintf("%s: all %d are used", b.Description, b.Limit.Calls)
 			if !b.RefilledAt.IsZero() {
-				used += ", and are back at " + b.RefilledAt.UTC().Format("15:04 MST")
+				used += ", and are back in " + fleet.FormatDuration(max(time.Until(b.RefilledAt).Round(time.Minute), time.Minute))
 			}
 			causes = append(causes, condition.Cause{
 				ID: "budget " + a.ID + " " + b.Group, Level: page.Working, Fact: "Account " + a.Name + " has used up a budget",

@@ -59,17 +59,13 @@ func (s *Site) loadClusterSummaries(ctx context.Context, clusters []fleet.Cluste
 		smallCluster = 0
 	}
 	groups, err := s.nodeGroups.Get(ctx, s.Store, serverScanMaxAge, func(ctx context.Context) ([]store.NodeGroup, error) {
-		return s.Store.NodeGroups(ctx, smallCluster)
+		return s.Store.NodeGroups(ctx, "", smallCluster)
 	})
 	if err != nil {
 		return nil, err
 	}
 
-	byCluster := map[string][]store.NodeGroup{}
-	for _, g := range groups {
-		id := g.Sample.Assignment.ClusterID
-		byCluster[id] = append(byCluster[id], g)
-	}
+	byCluster := records.GroupByCluster(groups)
 	all := make([]clusterSummary, len(clusters))
 	for i, c := range clusters {
 		all[i] = summarizeCluster(c, byCluster[c.ID], status)

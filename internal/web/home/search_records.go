@@ -40,7 +40,7 @@ func (s *Site) addServers(ctx context.Context, d *searchData, text string, statu
 	clusters, err := s.ClusterNames(ctx)
 	group := hitGroup{Name: "Servers"}
 	for _, row := range records.ServerRows(found, clusters, status) {
-		detail := page.JoinNonEmpty(row.Hostname, row.Address, row.Cluster, row.Location)
+		detail := page.JoinNonEmpty(row.Hostname, row.Address, row.Cluster, page.FormatLocation(row.Location))
 		group.Hits = append(group.Hits, hit{Icon: "server", Title: row.Name, Detail: detail, Href: "/servers/" + row.ID, Status: row.Status})
 	}
 	if total > len(found) {
@@ -56,7 +56,7 @@ func (s *Site) addServers(ctx context.Context, d *searchData, text string, statu
 
 // putExactMatchFirst prepends the server whose name or ID is ref, even if the limit of the search left it out.
 func (s *Site) putExactMatchFirst(ctx context.Context, found []fleet.Server, ref string) ([]fleet.Server, error) {
-	v, err := s.Store.Server(ctx, ref)
+	v, err := s.Store.LookUpServer(ctx, ref)
 	if err != nil {
 		if kind := fleet.KindOf(err); kind == fleet.NotFound || kind == fleet.Conflict {
 			return found, nil

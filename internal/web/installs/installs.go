@@ -192,7 +192,7 @@ func installsSheet(cards []installCard) page.Sheet {
 	for _, c := range cards {
 		out.Rows = append(out.Rows, []string{
 			c.Row.Server, c.Row.Cluster, string(c.Op.State), c.Op.Step, c.Op.WaitingFor, c.Op.Question.Text, c.Op.Error,
-			sheetTime(c.Op.CreatedAt), sheetTime(c.Op.FinishedAt), c.Op.ID,
+			page.SheetTime(c.Op.CreatedAt), page.SheetTime(c.Op.FinishedAt), c.Op.ID,
 		})
 	}
 	return out

@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -40,12 +39,13 @@ func (s *Site) loadSelection(ctx context.Context, refs []string) (selected selec
 		return selected, err
 	}
 
+	servers, err := s.loadServers(ctx, refs)
+	if err != nil {
+		return selected, err
+	}
+
 	seen := map[string]bool{} // a server may be given both by name and by id
-	for _, ref := range refs {
-		v, err := s.Store.Server(ctx, ref)
-		if err != nil {
-			return selected, err
-		}
+	for _, v := range servers {
 		if seen[v.ID] {
 			continue
 		}
@@ -57,6 +57,31 @@ func (s *Site) loadSelection(ctx context.Context, refs []string) (selected selec
 		}
 	}
 	return selected, nil
+}
+
+// loadServers returns the server of each ref. IDs share one query; a name costs its own.
+func (s *Site) loadServers(ctx context.Context, refs []string) ([]fleet.Server, error) {
+	if len(refs) == 0 {
+		return nil, nil // an empty filter matches all servers
+	}
+	found, err := s.Store.Servers(ctx, store.ServerFilter{IDs: refs, IncludeMissing: true})
+	if err != nil {
+		return nil, err
+	}
+	indexes := map[string]int{}
+	for i := range found {
+		indexes[found[i].ID] = i
+	}
+
+	servers := make([]fleet.Server, len(refs))
+	for i, ref := range refs {
+		if j, ok := indexes[ref]; ok {
+			servers[i] = found[j]
+		} else if servers[i], err = s.Store.Server(ctx, ref); err != nil {
+			return nil, err
+		}
+	}
+	return servers, nil
 }
 
 // loadActiveOperations returns the unfinished operations by server id.
@@ -122,13 +147,6 @@ func allAssigned(servers []fleet.Server) bool {
 	return !slices.ContainsFunc(servers, func(v fleet.Server) bool { return !v.Assignment.Assigned() })
 }
 
-func serverIDs(servers []fleet.Server) (ids []string) {
-	for _, v := range servers {
-		ids = append(ids, v.ID)
-	}
-	return ids
-}
-
 func serverNames(servers []fleet.Server) (names []string) {
 	for _, v := range servers {
 		names = append(names, v.Name)
@@ -138,11 +156,7 @@ func serverNames(servers []fleet.Server) (names []string) {
 
 // serversURL returns the address of the wizard's page at path for these servers.
 func serversURL(path string, refs []string) string {
-	return withQuery(path, url.Values{"server": refs})
-}
-
-func withQuery(path string, q url.Values) string {
-	return strings.TrimSuffix(path+"?"+q.Encode(), "?")
+	return page.WithQuery(path, url.Values{"server": refs})
 }
 
 // requestValues returns the posted form, or the query of any other request.

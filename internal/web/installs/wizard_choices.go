@@ -73,7 +73,7 @@ func (c planChoices) optionQuery() url.Values {
 func (c planChoices) url() string {
 	q := c.optionQuery()
 	q["server"] = c.Refs
-	return withQuery(planPath, q)
+	return page.WithQuery(planPath, q)
 }
 
 // hasUnusualOptions reports whether any field under "More" differs from its default.

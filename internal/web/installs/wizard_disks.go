@@ -28,7 +28,7 @@ type diskOption struct {
 	Confirmation string // for install.Options.Confirmed
 }
 
-func (s *Site) loadServerDisks(ctx context.Context, selected selection, v fleet.Server, options install.Options) (serverDisks, error) {
+func (s *Site) loadServerDisks(ctx context.Context, selected selection, c fleet.Cluster, v fleet.Server, options install.Options) (serverDisks, error) {
 	d := serverDisks{Server: v}
 	if selected.isReading(v) {
 		d.Reading = selected.active[v.ID]
@@ -42,9 +42,9 @@ func (s *Site) loadServerDisks(ctx context.Context, selected selection, v fleet.
 		return d, err
 	}
 
-	choices, err := s.Operations.DiskChoices(ctx, v, options)
-	for _, c := range choices {
-		d.Disks = append(d.Disks, newDiskOption(c, v.Facts.Disks))
+	choices, err := s.Operations.DiskChoices(ctx, c, v, options)
+	for _, choice := range choices {
+		d.Disks = append(d.Disks, newDiskOption(choice, v.Facts.Disks))
 	}
 	return d, err
 }

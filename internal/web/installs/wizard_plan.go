@@ -12,7 +12,12 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/web/page"
+	"github.com/talos-manager/talos-manager/internal/web/records"
 )
+
+// maxPlannedAtOnce is the most servers whose plan comes with the page. Planning checks each machine config, so a longer plan
+// follows through the page's stream.
+const maxPlannedAtOnce = 6
 
 // planData is the wizard's second page: the disks, the plan, and the button that installs.
 type planData struct {
@@ -22,6 +27,7 @@ type planData struct {
 	Cluster    string // its name; "" if the servers belong to several
 	Groups     []diskGroup
 	OptionsErr error
+	Planning   bool             // Plan will follow
 	Plan       install.Plan     // zero until every server has a usable disk
 	Preview    *install.Preview // of the server DryRun
 }
@@ -38,8 +44,10 @@ func (s *Site) LoadPlanPage(r *http.Request) (page.View, error) {
 	if len(d.Servers) == 0 && !page.IsStream(r) { // an open page stays, and says why its servers are left out
 		return page.View{}, page.RedirectError{To: serversURL(serversPath, d.Refs)}
 	}
-	if err := s.loadPlan(r.Context(), &d); err != nil {
-		return page.View{}, err
+	if d.Planning = defersPlan(r, d); !d.Planning {
+		if err := s.loadPlan(r.Context(), &d); err != nil {
+			return page.View{}, err
+		}
 	}
 
 	return page.View{
@@ -49,13 +57,24 @@ func (s *Site) LoadPlanPage(r *http.Request) (page.View, error) {
 			{ID: "wizard-head", Key: page.HashKey([]any{d.title(), d.summary(), d.LeftOut}), Component: planHead(d)},
 			{ID: "wizard-disks", Key: page.HashKey(d.Groups), Component: disksCard(d)},
 			{ID: "wizard-plan", Key: page.HashKey(d.Plan), Component: timelineCard(d)},
-			{ID: "wizard-foot", Key: page.HashKey([]any{serverIDs(d.Servers), d.refusedIDs(), d.blocker()}), Component: planFoot(d)},
+			{ID: "wizard-foot", Key: page.HashKey([]any{records.ServerIDs(d.Servers), d.refusedIDs(), d.blocker()}), Component: planFoot(d)},
 		},
 		ReloadOn: page.MatchTables("servers"),
 		Sheet:    func() (page.Sheet, error) { return planSheet(d.Plan), nil },
 		Commands: d.commands(d.Servers),
 	}, nil
 }
+
+// defersPlan reports whether the page leaves its plan to the stream. A submitted form gets it at once, for browsers without JavaScript.
+func defersPlan(r *http.Request, d planData) bool {
+	submitted := r.Method == http.MethodPost || r.URL.Query().Has("form")
+	if submitted || d.DryRun != "" || page.IsStream(r) || page.ExportFormat(r) != "" {
+		return false
+	}
+	return len(d.Servers) > maxPlannedAtOnce && d.canPlan()
+}
+
+func (d planData) canPlan() bool { return d.OptionsErr == nil && d.countWithoutDisk() == 0 }
 
 // loadDisks reads the request's servers and their disks. It returns a page.RedirectError if a server has no cluster.
 func (s *Site) loadDisks(r *http.Request) (d planData, err error) {
@@ -67,20 +86,22 @@ func (s *Site) loadDisks(r *http.Request) (d planData, err error) {
 	if !allAssigned(d.Servers) {
 		return d, page.RedirectError{To: serversURL(serversPath, d.Refs)}
 	}
-	clusters, err := s.Store.Clusters(ctx)
+	list, err := s.Store.Clusters(ctx)
 	if err != nil {
 		return d, err
 	}
-	id, _ := commonCluster(d.Servers)
-	if i := slices.IndexFunc(clusters, func(c fleet.Cluster) bool { return c.ID == id }); i >= 0 {
-		d.Cluster = clusters[i].Name
+	clusters := map[string]fleet.Cluster{}
+	for _, c := range list {
+		clusters[c.ID] = c
 	}
+	id, _ := commonCluster(d.Servers)
+	d.Cluster = clusters[id].Name
 	d.Options.DiskPolicy = cmp.Or(d.Options.DiskPolicy, strictestPolicy(d.Servers, clusters))
 	d.OptionsErr = d.Options.Check()
 
 	all := make([]serverDisks, len(d.Servers))
 	for i, v := range d.Servers {
-		if all[i], err = s.loadServerDisks(ctx, d.selection, v, d.Options); err != nil {
+		if all[i], err = s.loadServerDisks(ctx, d.selection, clusters[v.Assignment.ClusterID], v, d.Options); err != nil {
 			return d, err
 		}
 	}
@@ -89,13 +110,10 @@ func (s *Site) loadDisks(r *http.Request) (d planData, err error) {
 }
 
 // strictestPolicy returns the disk policy that overwrites least, among those of the servers.
-func strictestPolicy(servers []fleet.Server, clusters []fleet.Cluster) fleet.DiskPolicy {
-	byCluster, used := map[string]fleet.DiskPolicy{}, map[fleet.DiskPolicy]bool{}
-	for _, c := range clusters {
-		byCluster[c.ID] = c.DiskPolicy
-	}
+func strictestPolicy(servers []fleet.Server, clusters map[string]fleet.Cluster) fleet.DiskPolicy {
+	used := map[fleet.DiskPolicy]bool{}
 	for _, v := range servers {
-		used[cmp.Or(v.Assignment.DiskPolicy, byCluster[v.Assignment.ClusterID], fleet.CleanOnly)] = true
+		used[cmp.Or(v.Assignment.DiskPolicy, clusters[v.Assignment.ClusterID].DiskPolicy, fleet.CleanOnly)] = true
 	}
 	for _, policy := range install.DiskPolicies() {
 		if used[policy] {
@@ -107,7 +125,7 @@ func strictestPolicy(servers []fleet.Server, clusters []fleet.Cluster) fleet.Dis
 
 // loadPlan forecasts the installs. Where no disk is ticked it assumes the first usable one: the times do not depend on it.
 func (s *Site) loadPlan(ctx context.Context, d *planData) (err error) {
-	if d.OptionsErr != nil || d.countWithoutDisk() > 0 {
+	if !d.canPlan() {
 		return nil
 	}
 	disks := map[string]string{}
@@ -184,6 +202,8 @@ func (d planData) blocker() string {
 	switch n := d.countWithoutDisk(); {
 	case n > 0:
 		return "Waiting for the disks of " + page.FormatCount(n, "server")
+	case d.Planning:
+		return "Making the plan…"
 	case len(d.refusedIDs()) == len(d.Servers):
 		return "No install can start: the plan says why"
 	}

@@ -41,7 +41,7 @@ func (s *Site) PrepareServers(w http.ResponseWriter, r *http.Request) error {
 		return s.RejectForm(w, withRowErrors(r, result.RowErrors), s.LoadServersPage, result.Err)
 	}
 	s.DeleteSentForm(r)
-	http.Redirect(w, r, serversURL(planPath, serverIDs(selected.Servers)), http.StatusSeeOther)
+	http.Redirect(w, r, serversURL(planPath, records.ServerIDs(selected.Servers)), http.StatusSeeOther)
 	return nil
 }
 
@@ -73,7 +73,7 @@ func (s *Site) listMatchingIDs(ctx context.Context, query string) ([]string, err
 	}
 	active, err := s.loadActiveOperations(ctx)
 	all = slices.DeleteFunc(all, func(v fleet.Server) bool { return selection{active: active}.obstacle(v) != "" })
-	return serverIDs(all[:min(len(all), page.MaxWizardServers)]), err
+	return records.ServerIDs(all[:min(len(all), page.MaxWizardServers)]), err
 }
 
 // chooseClusterAndRoles returns the form's cluster, which it creates if necessary, and the role of each server.
@@ -121,7 +121,7 @@ func (s *Site) createCluster(r *http.Request, firstPlane fleet.Server) (fleet.Cl
 
 // assignServers gives each server its role in c, with a free node name and private address.
 func (s *Site) assignServers(r *http.Request, c fleet.Cluster, servers []fleet.Server, roles []fleet.Role) (records.BulkResult, error) {
-	ctx, ids := r.Context(), serverIDs(servers)
+	ctx, ids := r.Context(), records.ServerIDs(servers)
 	members, err := s.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, IncludeMissing: true, WithoutFacts: true})
 	if err != nil {
 		return records.BulkResult{}, err
@@ -142,7 +142,7 @@ func (s *Site) assignServers(r *http.Request, c fleet.Cluster, servers []fleet.S
 // readDisks boots the rescue system on the servers that wanted accepts.
 func (s *Site) readDisks(r *http.Request, servers []fleet.Server, wanted func(fleet.Server) bool) records.BulkResult {
 	servers = slices.DeleteFunc(slices.Clone(servers), func(v fleet.Server) bool { return !wanted(v) })
-	return s.ForEachServer(r, serverIDs(servers), func(v fleet.Server) error {
+	return s.ForEachServer(r, records.ServerIDs(servers), func(v fleet.Server) error {
 		_, err := s.Operations.Rescue(r.Context(), access.Actor(r.Context()), v.ID)
 		return err
 	})

@@ -19,7 +19,7 @@ func (s *Site) hasControlPlanes(ctx context.Context, c fleet.Cluster, except []f
 		return false, nil
 	}
 	planes, err := s.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, Role: fleet.ControlPlane, WithoutFacts: true})
-	ids := serverIDs(except)
+	ids := records.ServerIDs(except)
 	return slices.ContainsFunc(planes, func(v fleet.Server) bool { return !slices.Contains(ids, v.ID) }), err
 }
 

@@ -143,8 +143,7 @@ func (s *Site) loadServerList(ctx context.Context, d *serversData, q url.Values)
 	if list.All, err = s.Store.CountServers(ctx, candidateFilter(records.ServerFilter{})); err != nil {
 		return err
 	}
-	locations, err := s.Store.ServerLocations(ctx)
-	list.Locations = page.BuildOptions([]page.Option{{Value: "", Name: "Any location"}}, locations, func(l string) page.Option { return page.Option{Value: l, Name: l} })
+	list.Locations, err = s.LocationOptions(ctx)
 	d.List = list
 	return err
 }
@@ -171,7 +170,7 @@ func (d serversData) listQuery(n int) url.Values {
 	return q
 }
 
-func (d serversData) listURL(n int) string { return withQuery(serversPath, d.listQuery(n)) }
+func (d serversData) listURL(n int) string { return page.WithQuery(serversPath, d.listQuery(n)) }
 
 // isTicked reports whether v starts ticked: only if a person has chosen it.
 func (d serversData) isTicked(ctx context.Context, v fleet.Server) bool {
@@ -199,7 +198,7 @@ func (d serversData) keepClustersURL() string {
 	if _, several := commonCluster(d.Servers); d.List != nil || !several || !allAssigned(d.Servers) {
 		return ""
 	}
-	return serversURL(planPath, serverIDs(d.Servers))
+	return serversURL(planPath, records.ServerIDs(d.Servers))
 }
 
 func (l serverList) selectAllLabel() string {

@@ -13,6 +13,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/web/page"
 	"github.com/talos-manager/talos-manager/internal/web/progress"
+	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
 // StartInstalls handles the plan's button. It starts nothing unless every server has a chosen disk and every loss is confirmed.
@@ -26,7 +27,7 @@ func (s *Site) StartInstalls(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	ids := slices.DeleteFunc(serverIDs(d.Servers), func(id string) bool { return slices.Contains(r.PostForm["skip"], id) })
+	ids := slices.DeleteFunc(records.ServerIDs(d.Servers), func(id string) bool { return slices.Contains(r.PostForm["skip"], id) })
 	disks, err := d.confirmedDisks(r, ids)
 	if err != nil {
 		return s.RejectForm(w, r, s.LoadPlanPage, err)
@@ -40,8 +41,8 @@ func (s *Site) StartInstalls(w http.ResponseWriter, r *http.Request) error {
 		return err
 	})
 	if result.Err != nil {
-		done := serverIDs(result.Done)
-		r.PostForm["server"] = slices.DeleteFunc(serverIDs(d.Servers), func(id string) bool { return slices.Contains(done, id) })
+		done := records.ServerIDs(result.Done)
+		r.PostForm["server"] = slices.DeleteFunc(records.ServerIDs(d.Servers), func(id string) bool { return slices.Contains(done, id) })
 		r.PostForm["started"] = d.Started
 		return s.RejectForm(w, withRowErrors(r, result.RowErrors), s.LoadPlanPage, result.Err)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/web/page"
+	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
 // planAxis is the time axis of a plan's bars, from now to the end of its last phase.
@@ -111,7 +112,7 @@ func (d planData) alternativeURL(a install.Alternative) string {
 	if len(a.Order) == 0 && a.Boot == "" {
 		return ""
 	}
-	rest := slices.DeleteFunc(serverIDs(d.Servers), func(id string) bool { return slices.Contains(a.Order, id) })
+	rest := slices.DeleteFunc(records.ServerIDs(d.Servers), func(id string) bool { return slices.Contains(a.Order, id) })
 	c.Refs, c.Options.Boot = slices.Concat(a.Order, rest), cmp.Or(a.Boot, c.Options.Boot)
 	return c.url()
 }
@@ -138,16 +139,9 @@ func planSheet(plan install.Plan) page.Sheet {
 		}
 		for _, p := range phases {
 			sheet.Rows = append(sheet.Rows, []string{
-				s.Server, s.Cluster, string(s.Role), s.Account, p.Name, sheetTime(p.Start), sheetTime(p.Works), sheetTime(p.End), p.WaitsFor, strings.Join(problems, "; "),
+				s.Server, s.Cluster, string(s.Role), s.Account, p.Name, page.SheetTime(p.Start), page.SheetTime(p.Works), page.SheetTime(p.End), p.WaitsFor, strings.Join(problems, "; "),
 			})
 		}
 	}
 	return sheet
-}
-
-func sheetTime(t time.Time) string {
-	if t.IsZero() {
-		return ""
-	}
-	return t.UTC().Format(time.RFC3339)
 }

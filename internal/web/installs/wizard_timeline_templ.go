@@ -375,7 +375,7 @@ func timelineTable(plan install.Plan, a planAxis) templ.Component {
 			templ_7745c5c3_Var17 = templ.NopComponent
 		}
 		ctx = templ.ClearChildren(ctx)
-		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 35, "<div class=\"scroll\"><table class=\"install-plan\"><thead><tr><th scope=\"col\">Server</th><th scope=\"col\" class=\"install-plan-time\"><span class=\"visually-hidden\">Time line</span> <svg class=\"install-plan-bar\" width=\"100%\" height=\"16\" aria-hidden=\"true\" focusable=\"false\">")
+		templ_7745c5c3_Err = templruntime.WriteString(templ_7745c5c3_Buffer, 35, "<div class=\"scroll\"><table><thead><tr><th scope=\"col\">Server</th><th scope=\"col\" class=\"install-plan-time\"><span class=\"visually-hidden\">Time line</span> <svg class=\"install-plan-bar\" width=\"100%\" height=\"16\" aria-hidden=\"true\" focusable=\"false\">")
 		if templ_7745c5c3_Err != nil {
 			return templ_7745c5c3_Err
 		}

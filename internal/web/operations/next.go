@@ -114,7 +114,7 @@ const maxOfferButtons = 6
 // loadServerOffer returns a follow-up, with a button for each server that it still applies to. It has no buttons if
 // there are too many servers.
 func (s *Site) loadServerOffer(ctx context.Context, f verb.FollowUp, nodes []runNode) (offer, error) {
-	if f.Command == "" || len(nodes) > maxNodeRows {
+	if f.Command == "" || len(nodes) > page.MaxNodeRows {
 		return offer{}, nil
 	}
 	servers, err := s.loadUntouchedServers(ctx, nodes)

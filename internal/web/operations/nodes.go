@@ -51,16 +51,14 @@ type nodeList struct {
 }
 
 const (
-	maxNodeRows     = 24 // a larger run has rows only for its troubled and active nodes
-	maxNotableRows  = 10
-	maxSquares      = 400 // each costs 100 bytes
+	maxNotableRows  = 10 // a large run has rows only for its troubled and active nodes
 	maxNodeLogLines = 8
 )
 
 // loadNodeList picks the nodes that get a row, and reads their logs.
 func (s *Site) loadNodeList(ctx context.Context, title string, nodes []runNode) (nodeList, error) {
 	list := nodeList{Title: title, Rows: slices.Clone(nodes)}
-	if len(nodes) > maxNodeRows {
+	if len(nodes) > page.MaxNodeRows {
 		notable := notableNodes(nodes)
 		list.Rows = notable[:min(len(notable), maxNotableRows)]
 		list.Omitted, list.Shares, list.Squares = len(notable)-len(list.Rows), countStatuses(statusesOf(nodes)), squaresOf(nodes)
@@ -96,7 +94,7 @@ func notableNodes(nodes []runNode) (all []runNode) {
 }
 
 func squaresOf(nodes []runNode) (all []page.Square) {
-	if len(nodes) > maxSquares {
+	if len(nodes) > page.MaxSquares {
 		return nil
 	}
 	for _, n := range nodes {

@@ -568,7 +568,7 @@ func leaveOutPanel(c controls) templ.Component {
 			if templ_7745c5c3_Err != nil {
 				return templ_7745c5c3_Err
 			}
-			if len(c.Pending) > maxSquares {
+			if len(c.Pending) > page.MaxSquares {
 				templ_7745c5c3_Err = page.TextField(page.Field{Form: "leave-out", Name: "node", Label: "Name of the node", Required: true}).Render(ctx, templ_7745c5c3_Buffer)
 				if templ_7745c5c3_Err != nil {
 					return templ_7745c5c3_Err

@@ -51,7 +51,7 @@ func (s *Site) loadRollout(ctx context.Context, op fleet.Operation) (d rolloutDa
 func (s *Site) loadListedChildren(ctx context.Context, state rollout.State) (map[string]fleet.Operation, error) {
 	var ids []string
 	for _, n := range state.Nodes {
-		if n.OperationID != "" && (len(state.Nodes) <= maxNodeRows || n.Status != rollout.NodeDone) {
+		if n.OperationID != "" && (len(state.Nodes) <= page.MaxNodeRows || n.Status != rollout.NodeDone) {
 			ids = append(ids, n.OperationID)
 		}
 	}

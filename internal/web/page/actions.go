@@ -70,14 +70,12 @@ func offersTo(viewer string, subject Subject) (all []offer) {
 
 // ActionURL returns the address of a verb's page for the server or cluster ref. options prefill it.
 func ActionURL(v verb.Verb, ref string, options url.Values) string {
-	return withQuery("/"+string(v.Target())+"s/"+url.PathEscape(ref)+"/"+v.Path(), options)
+	return WithQuery("/"+string(v.Target())+"s/"+url.PathEscape(ref)+"/"+v.Path(), options)
 }
 
-func withQuery(path string, query url.Values) string {
-	if len(query) == 0 {
-		return path
-	}
-	return path + "?" + query.Encode()
+// WithQuery returns path with the query, if it has any values.
+func WithQuery(path string, query url.Values) string {
+	return strings.TrimSuffix(path+"?"+query.Encode(), "?")
 }
 
 // verbAction returns the action that opens the page of a generated verb. An operation without options or a question starts at once.
@@ -86,7 +84,7 @@ func verbAction(v verb.Verb, id, name string) Action {
 		Command: v.Command(), Label: v.Label() + "…", Title: v.Heading(name), Href: ActionURL(v, id, nil),
 		LosesData: v.Wipes, Common: v.Page.Common, Keywords: strings.Fields(v.Page.Keywords),
 	}
-	if v.Target() == verb.Server && len(v.OptionList()) == 0 {
+	if v.Target() == verb.Server && !v.HasOptions() {
 		a.Label, a.Immediate = v.Label(), true
 	}
 	return a

@@ -51,7 +51,7 @@ func failureTitle(kind fleet.Kind) string {
 	case fleet.NotFound:
 		return "Not found"
 	case fleet.Conflict:
-		return "Somebody was faster"
+		return "Something changed meanwhile"
 	case fleet.Forbidden:
 		return "Not allowed"
 	case fleet.Refused:

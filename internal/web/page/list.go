@@ -6,6 +6,12 @@ import (
 	"strings"
 )
 
+// A list of nodes has a row for each of at most MaxNodeRows, and a square for each of at most MaxSquares. A square costs 100 bytes.
+const (
+	MaxNodeRows = 24
+	MaxSquares  = 400
+)
+
 // PerPage is the number of rows on one page of a table.
 const PerPage = 50
 

@@ -31,7 +31,7 @@ func RemedyAction(viewer string, remedy condition.Remedy) (Action, bool) {
 	default:
 		query := v.ParseArgs(remedy.Args)
 		query["server"] = remedy.Servers
-		a.Href = withQuery("/"+v.Path(), query)
+		a.Href = WithQuery("/"+v.Path(), query)
 	}
 	a.Label, a.LosesData = cmp.Or(strings.TrimSuffix(remedy.Label, "…"), a.Title), a.LosesData || remedy.LosesData
 	if !a.Immediate && a.Command != "node logs" {

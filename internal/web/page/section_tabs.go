@@ -2,15 +2,26 @@ package page
 
 import "strings"
 
-type tab struct{ Href, Name string }
+// Tab is a link in a TabBar. Path follows the bar's base address.
+type Tab struct{ Path, Name string }
 
 // tabsOfSection returns the tabs above the page at address. A layer has tabs of its own, so its pages get no second row.
-func tabsOfSection(section, address string) []tab {
+func tabsOfSection(section, address string) []Tab {
 	switch {
 	case section == "/settings":
-		return []tab{{"/settings", "General"}, {"/accounts", "Accounts"}, {"/notifiers", "Alert channels"}}
+		return []Tab{{"/settings", "General"}, {"/accounts", "Accounts"}, {"/notifiers", "Alert channels"}}
 	case section == "/configs" && !strings.HasPrefix(address, "/configs/") && !strings.HasPrefix(address, "/layers/"):
-		return []tab{{"/configs", "Configs"}, {"/recipes", "Recipes"}, {"/schematics", "Schematics"}, {"/rules", "Rules"}, {"/modernise", "Update old patches"}}
+		return []Tab{{"/configs", "Configs"}, {"/recipes", "Recipes"}, {"/schematics", "Schematics"}, {"/rules", "Rules"}, {"/modernise", "Update old patches"}}
 	}
 	return nil
+}
+
+// findTab returns the path of the tab that contains the page at address, or "".
+func findTab(tabs []Tab, address string) string {
+	for _, t := range tabs {
+		if strings.HasPrefix(address, t.Path) {
+			return t.Path
+		}
+	}
+	return ""
 }

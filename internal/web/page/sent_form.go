@@ -201,7 +201,7 @@ func (s *Site) loadForm(ctx context.Context, id string) (f SentForm, err error) 
 		err = json.Unmarshal(body, &f)
 	}
 	if err == nil && f.Actor != access.Actor(ctx) {
-		err = fleet.Errorf(fleet.NotFound, "the form is somebody else's")
+		err = fleet.Errorf(fleet.NotFound, "the form belongs to another user")
 	}
 	f.id = id
 	return f, err

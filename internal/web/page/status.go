@@ -141,6 +141,9 @@ func formatBytes(n int64, unit int64, names ...string) string {
 	return fmt.Sprintf("%.1f %s", v, names[i])
 }
 
+// FormatLocation returns a location in upper case. Robot writes FSN1-DC2, and the Cloud writes fsn1 for the same site.
+func FormatLocation(location string) string { return strings.ToUpper(location) }
+
 func FormatDiskSize(n int64) string { return formatBytes(n, 1000, "B", "kB", "MB", "GB", "TB", "PB") }
 
 func FormatMemorySize(n int64) string { return formatBytes(n, 1024, "B", "KiB", "MiB", "GiB", "TiB") }

@@ -55,6 +55,16 @@ func CompareByUrgency(a, b ClusterRow) int {
 	return cmp.Or(cmp.Compare(Urgency(b.Status.Tone), Urgency(a.Status.Tone)), fleet.CompareNames(a.Name, b.Name))
 }
 
+// GroupByCluster returns the groups of each cluster, by its ID.
+func GroupByCluster(groups []store.NodeGroup) map[string][]store.NodeGroup {
+	byCluster := map[string][]store.NodeGroup{}
+	for _, g := range groups {
+		id := g.Sample.Assignment.ClusterID
+		byCluster[id] = append(byCluster[id], g)
+	}
+	return byCluster
+}
+
 func NewClusterRow(c fleet.Cluster, nodes []store.NodeGroup, status manage.FleetStatus) ClusterRow {
 	cond := status.GroupedClusterCondition(c, nodes)
 	row := ClusterRow{
@@ -90,7 +100,7 @@ const UnknownSite = "Elsewhere"
 
 // SiteOf returns the site of a data centre: FSN1 for both FSN1-DC8 and fsn1.
 func SiteOf(location string) string {
-	name, _, _ := strings.Cut(strings.ToUpper(location), "-")
+	name, _, _ := strings.Cut(page.FormatLocation(location), "-")
 	return cmp.Or(name, UnknownSite)
 }
 

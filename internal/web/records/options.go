@@ -2,6 +2,7 @@ package records
 
 import (
 	"context"
+	"strconv"
 
 	"github.com/talos-manager/talos-manager/internal/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -55,3 +56,26 @@ func StateOptions() []page.Option {
 func RoleOptions() []page.Option {
 	return []page.Option{{Value: "", Name: "Any role"}, {Value: string(fleet.ControlPlane), Name: "Control plane"}, {Value: string(fleet.Worker), Name: "Worker"}}
 }
+
+// LocationOptions returns the choices of a filter by location.
+func (s *Site) LocationOptions(ctx context.Context) ([]page.Option, error) {
+	all, err := s.Store.ServerLocations(ctx)
+	return page.BuildOptions([]page.Option{{Name: "Any location"}}, all, func(location string) page.Option {
+		return page.Option{Value: location, Name: page.FormatLocation(location)}
+	}), err
+}
+
+// VSwitchOptions returns "None" and the vSwitches that an account lists, or all accounts if accountID is "". It includes the current
+// one even if it is not listed any more.
+func (s *Site) VSwitchOptions(ctx context.Context, accountID, currentID string) ([]page.Option, error) {
+	all, err := s.Store.VSwitches(ctx, accountID)
+	options := []page.Option{{Name: "None"}}
+	for _, v := range all {
+		if v.MissingAt.IsZero() || v.ID == currentID {
+			options = append(options, page.Option{Value: v.ID, Name: VSwitchTitle(v)})
+		}
+	}
+	return options, err
+}
+
+func VSwitchTitle(v fleet.VSwitch) string { return v.Name + ", VLAN " + strconv.Itoa(v.VLAN) }

@@ -4,9 +4,7 @@ import (
 	"context"
 	"net/http"
 	"net/url"
-	"slices"
 
-	"github.com/talos-manager/talos-manager/internal/condition"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/store"
@@ -25,16 +23,10 @@ func (s *Site) SelectedServerIDs(r *http.Request) ([]string, error) {
 	f := ParseServerFilter(q)
 	f.Page = 0
 	o := f.StoreFilter()
-	o.WithoutFacts = true
 	if err := s.ApplyStateFilter(r.Context(), f, &o); err != nil {
 		return nil, err
 	}
-	all, err := s.Store.Servers(r.Context(), o)
-	ids := make([]string, len(all))
-	for i, v := range all {
-		ids[i] = v.ID
-	}
-	return ids, err
+	return s.Store.ServerIDs(r.Context(), o)
 }
 
 // ApplyStateFilter restricts o to the servers whose displayed state matches f.
@@ -42,12 +34,5 @@ func (s *Site) ApplyStateFilter(ctx context.Context, f ServerFilter, o *store.Se
 	if f.State == "" {
 		return nil
 	}
-	codes := CodesForStateFilter(f.State)
-	if f.Missing {
-		codes = append(codes, condition.Missing)
-	}
-	o.IncludeMissing = slices.Contains(codes, condition.Missing)
-	ids, err := manage.ServerIDsInCondition(ctx, s.Store, codes...)
-	o.IDs = append(ids, "") // a dummy id: an empty list would match all servers
-	return err
+	return manage.FilterByCondition(ctx, s.Store, o, CodesForStateFilter(f.State))
 }

@@ -74,6 +74,13 @@ func ServerSubject(v *fleet.Server, status manage.FleetStatus) page.Subject {
 	return page.Subject{Server: v, Cordoned: status.IsCordoned(v.ID), Busy: status.IsBusy(v.ID), InRescue: op != nil && verb.LeftInRescue(*op)}
 }
 
+func ServerIDs(servers []fleet.Server) (ids []string) {
+	for i := range servers {
+		ids = append(ids, servers[i].ID)
+	}
+	return ids
+}
+
 func RowElementID(row ServerRow) string { return "server-" + row.ID }
 
 // CodesForStateFilter returns the conditions that a state filter matches. It also accepts the record states that URLs of earlier

@@ -3,7 +3,6 @@ package servers
 import (
 	"net/http"
 	"slices"
-	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/access"
 	"github.com/talos-manager/talos-manager/internal/condition"
@@ -13,15 +12,13 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/records"
 )
 
-type serverTab struct{ Name, Path string }
-
 var (
-	overviewTab = serverTab{"Overview", ""}
-	configTab   = serverTab{"Machine config", "/config"}
-	disksTab    = serverTab{"Disks", "/disks"}
-	servicesTab = serverTab{"Services", "/services"}
-	historyTab  = serverTab{"History", "/history"}
-	logsTab     = serverTab{"Logs", "/logs"} // a button in the header, not in the row of tabs
+	overviewTab = page.Tab{Name: "Overview", Path: ""}
+	configTab   = page.Tab{Name: "Machine config", Path: "/config"}
+	disksTab    = page.Tab{Name: "Disks", Path: "/disks"}
+	servicesTab = page.Tab{Name: "Services", Path: "/services"}
+	historyTab  = page.Tab{Name: "History", Path: "/history"}
+	logsTab     = page.Tab{Name: "Logs", Path: "/logs"} // a button in the header, not in the row of tabs
 )
 
 // serverHeaderData holds the data that all pages of a server show at the top.
@@ -29,14 +26,14 @@ type serverHeaderData struct {
 	Server  fleet.Server
 	Row     records.ServerRow
 	Code    condition.Code
-	Tab     serverTab
+	Tab     page.Tab
 	Actions []page.Action
 	Causes  []condition.Cause
 }
 
 // loadServerHeader loads the header of the server that r names. If a person has opened the page, it also requests a check of the
 // cluster, whose result arrives by the stream.
-func (s *Site) loadServerHeader(r *http.Request, tab serverTab) (d serverHeaderData, err error) {
+func (s *Site) loadServerHeader(r *http.Request, tab page.Tab) (d serverHeaderData, err error) {
 	ctx := r.Context()
 	d.Tab = tab
 	if d.Server, err = s.Store.Server(ctx, r.PathValue("ref")); err != nil {
@@ -110,6 +107,3 @@ func (d serverHeaderData) setupAction() page.Action {
 	}
 	return page.Action{}
 }
-
-// formatLocation returns a location in upper case. Robot writes FSN1-DC2, and the Cloud writes fsn1 for the same site.
-func formatLocation(location string) string { return strings.ToUpper(location) }

@@ -89,11 +89,9 @@ func (s *Site) loadFilterOptions(ctx context.Context, d *serversData) error {
 	}
 	d.AccountCount = len(accounts)
 	d.AccountOptions = page.BuildOptions([]page.Option{{Value: "", Name: "Any account"}}, accounts, func(a fleet.Account) page.Option { return page.Option{Value: a.ID, Name: a.Name} })
-	locations, err := s.Store.ServerLocations(ctx)
-	if err != nil {
+	if d.Locations, err = s.LocationOptions(ctx); err != nil {
 		return err
 	}
-	d.Locations = page.BuildOptions([]page.Option{{Value: "", Name: "Any location"}}, locations, func(l string) page.Option { return page.Option{Value: l, Name: formatLocation(l)} })
 	d.Clusters, err = s.ClusterOptions(ctx, page.Option{Value: "", Name: "Any cluster"}, page.Option{Value: records.Unassigned, Name: "No cluster"})
 	return err
 }

@@ -29,7 +29,7 @@ func (d serversData) filterChips() []filterChip {
 		{"State", records.StateFilterLabel(f.State), &f.State},
 		{"Cluster", label(d.Clusters, f.Cluster), &f.Cluster},
 		{"Role", label(records.RoleOptions(), f.Role), &f.Role},
-		{"Location", formatLocation(f.Location), &f.Location},
+		{"Location", page.FormatLocation(f.Location), &f.Location},
 		{"Account", label(d.AccountOptions, f.Account), &f.Account},
 		{"Problem", label(problemOptions(), f.Problem), &f.Problem},
 	} {

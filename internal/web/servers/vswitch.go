@@ -2,7 +2,6 @@ package servers
 
 import (
 	"context"
-	"fmt"
 	"net/http"
 
 	"github.com/talos-manager/talos-manager/internal/access"
@@ -42,21 +41,11 @@ func (s *Site) vswitchOptions(ctx context.Context, v fleet.Server) ([]page.Optio
 	if v.Provider != fleet.HetznerRobot {
 		return nil, nil
 	}
-	all, err := s.Store.VSwitches(ctx, v.AccountID)
-	if err != nil || len(all) == 0 {
+	options, err := s.VSwitchOptions(ctx, v.AccountID, v.VSwitchID)
+	if len(options) == 1 {
 		return nil, err
 	}
-	options := []page.Option{{Value: "", Name: "None"}}
-	for _, vswitch := range all {
-		if vswitch.MissingAt.IsZero() || vswitch.ID == v.VSwitchID {
-			options = append(options, vswitchOption(vswitch))
-		}
-	}
-	return options, nil
-}
-
-func vswitchOption(v fleet.VSwitch) page.Option {
-	return page.Option{Value: v.ID, Name: fmt.Sprintf("%s, VLAN %d", v.Name, v.VLAN)}
+	return options, err
 }
 
 // MoveToVSwitch moves the server into a vSwitch, or out of all.
