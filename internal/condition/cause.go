@@ -28,9 +28,9 @@ type Cause struct {
 	Code  Code      // the condition that it gives its cluster; "" if the cluster stays healthy
 	Began time.Time // like Since, but also set if the sentence has no time
 
-	Confirmed bool  // it has lasted long enough for an alert
-	Urgent    bool  // something is failing now, and not on purpose
-	Severity  int64 // rises when the cause gets worse, or asks a new question
+	Alarms []string // keys of its problems that have lasted long enough for an alert; a new key needs a new alert
+	Covers []string // keys of all faults, nodes and operations that it explains; an alert for one of them is not over
+	Urgent bool     // one of Alarms is failing now, and not on purpose
 }
 
 // Kind is the machine-readable type of a cause. Kinds are part of the API: never rename or reuse one.

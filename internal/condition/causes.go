@@ -25,6 +25,22 @@ type Snapshot struct {
 	ShutDown map[string]bool             // IDs of the operations in Latest that switch their server off
 }
 
+// OffSince returns since when each node that is known to be off has been down, by server ID. The states of servers lag behind it.
+func (s Snapshot) OffSince() map[string]time.Time {
+	since := map[string]time.Time{}
+	for _, f := range s.Faults {
+		if f.Check == fleet.FaultTalos && s.Servers[f.ServerID].Power == fleet.PowerOff {
+			since[f.ServerID] = f.Since
+		}
+	}
+	for id, v := range s.Servers {
+		if v.State == fleet.Unhealthy && v.Power == fleet.PowerOff {
+			since[id] = earlierTime(since[id], v.StateSince)
+		}
+	}
+	return since
+}
+
 // Causes reduces the symptoms in a snapshot to their causes, and returns the worst first.
 //
 // Each cluster is diagnosed from the root outwards: first the nodes that are down, then an outage, then what remains. Each step
@@ -95,6 +111,7 @@ type diagnosis struct {
 	servers []fleet.Server
 	running []fleet.Operation
 
+	allFaults []fleet.Fault
 	faults    []fleet.Fault   // not explained yet
 	down      []downNode      // not explained yet
 	explained map[string]bool // IDs of stopped operations that are part of another cause
@@ -104,6 +121,7 @@ func (d *diagnosis) causes() []Cause {
 	slices.SortFunc(d.servers, func(a, b fleet.Server) int {
 		return cmp.Or(fleet.CompareNames(a.Hostname(), b.Hostname()), cmp.Compare(a.ID, b.ID))
 	})
+	d.allFaults = slices.Clone(d.faults)
 	d.findDownNodes()
 	settings := d.settingsCauses()
 	d.faults = slices.DeleteFunc(d.faults, d.isTentative)
@@ -172,24 +190,15 @@ func hasCode(codes ...fleet.FaultCode) func(fleet.Fault) bool {
 	return func(f fleet.Fault) bool { return slices.Contains(codes, f.Detail.Code) }
 }
 
-// The parts of Cause.Severity. The number of servers comes on top.
-const (
-	severityUrgent = 1 << 16
-	severityOutage = 1 << 17
-)
-
 // maxEffects limits the effects that a cause lists.
 const maxEffects = 20
 
-// newCause returns a cause of the cluster that explains faults. root identifies it, and must not change while it lasts.
-func (d *diagnosis) newCause(kind Kind, root fleet.Fault, serverIDs []string, faults []fleet.Fault) Cause {
+// newCause returns a cause of the cluster that explains faults, without alarms. group identifies it within the cluster, and must not
+// depend on which servers it has.
+func (d *diagnosis) newCause(kind Kind, group string, began time.Time, serverIDs []string, faults []fleet.Fault) Cause {
 	c := Cause{
-		ID:   faultIDPrefix(d.cluster.ID) + root.ServerID + "/" + root.Node + "/" + root.Check,
-		Kind: kind, Level: Attention, ClusterID: d.cluster.ID, Cluster: d.cluster.Name, ServerIDs: serverIDs, Impact: "works", Began: root.Since,
-	}
-	for _, f := range faults {
-		c.Confirmed = c.Confirmed || f.Stage == fleet.StageConfirmed
-		c.Urgent = c.Urgent || f.Urgent && f.Stage == fleet.StageConfirmed
+		ID: faultIDPrefix(d.cluster.ID) + group, Kind: kind, Level: Attention, ClusterID: d.cluster.ID, Cluster: d.cluster.Name,
+		ServerIDs: serverIDs, Impact: "works", Began: began, Covers: mapSlice(faults, faultKey),
 	}
 	for _, f := range faults[:min(len(faults), maxEffects)] {
 		c.Effects = append(c.Effects, Note{describeFault(f), f.Since})
@@ -197,19 +206,7 @@ func (d *diagnosis) newCause(kind Kind, root fleet.Fault, serverIDs []string, fa
 	if more := len(faults) - maxEffects; more > 0 {
 		c.Effects = append(c.Effects, Note{fmt.Sprintf("And %d more", more), faults[maxEffects].Since})
 	}
-
-	c.Severity = int64(max(0, len(serverIDs)-1))
-	if c.Urgent {
-		c.Severity += severityUrgent
-	}
 	return c
-}
-
-func faultIDPrefix(clusterID string) string { return "trouble/" + clusterID + "/" }
-
-// MayHide reports whether c is an outage that may have absorbed the earlier cause with this ID, or keeps it from being checked.
-func (c Cause) MayHide(id string) bool {
-	return c.IsOutage() && strings.HasPrefix(id, faultIDPrefix(c.ClusterID))
 }
 
 func describeFault(f fleet.Fault) string {

@@ -17,11 +17,13 @@ const (
 // faultCauses returns a cause for each group of unexplained faults that differ only in their node.
 func (d *diagnosis) faultCauses() (all []Cause) {
 	d.addHealthFaults()
-	for _, faults := range groupBy(d.faults, func(f fleet.Fault) string { return f.Check + "/" + string(f.Detail.Code) }) {
+	for _, faults := range groupBy(d.faults, faultGroup) {
 		all = append(all, d.withRunningRemedy(d.describeFaults(faults)))
 	}
 	return all
 }
+
+func faultGroup(f fleet.Fault) string { return f.Check + "/" + string(f.Detail.Code) }
 
 // addHealthFaults adds the problems that the cluster's health has and its faults lack, because the two are checked separately.
 func (d *diagnosis) addHealthFaults() {
@@ -49,11 +51,14 @@ func (d *diagnosis) describeFaults(faults []fleet.Fault) Cause {
 		}
 	}
 	slices.SortFunc(nodes, fleet.CompareNames)
-	c := d.newCause(KindOther, first, ids, faults)
+	c := d.newCause(KindOther, faultGroup(first), first.Since, ids, faults)
+	for _, f := range faults {
+		c.raiseIfConfirmed(faultKey(f), f)
+	}
 	if len(faults) == 1 {
 		c.Effects = nil // the sentence says it all
 	}
-	if slices.ContainsFunc(faults, func(f fleet.Fault) bool { return f.Urgent }) {
+	if slices.ContainsFunc(faults, isUrgent) {
 		c.Code = Degraded
 	}
 
@@ -183,7 +188,7 @@ func (d *diagnosis) describeRestoreTest(c *Cause, f fleet.Fault) {
 	switch {
 	case f.Detail.Code == fleet.RestoreTestFailed:
 		c.Fact, c.Meaning = "The last restore test failed", fleet.AsSentence(f.Detail.Text)
-		c.Severity++
+		c.raiseIfConfirmed(faultKey(f)+"/failed", f) // it may have been overdue before
 	case f.Detail.At.IsZero():
 		c.Fact = "No backup has passed a restore test yet"
 	default:

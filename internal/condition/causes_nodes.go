@@ -2,6 +2,7 @@ package condition
 
 import (
 	"fmt"
+	"hash/crc32"
 	"net/url"
 	"slices"
 	"time"
@@ -24,8 +25,25 @@ type downNode struct {
 
 func (n downNode) isControlPlane() bool { return n.Assignment.Role == fleet.ControlPlane }
 
-// isHandled reports whether an operation should bring the node back in time.
-func (n downNode) isHandled() bool { return n.kind == kindPlanned || n.kind == KindRecovering }
+// isReturning reports whether an operation should bring the node back in time. A wiped node returns only if etcd has a quorum.
+func (d *diagnosis) isReturning(n downNode) bool {
+	v := verb.ByKind(n.op.Kind)
+	return n.kind == KindRecovering && !d.ShutDown[n.op.ID] && !v.EndsInRescue && (!v.Wipes || n.op.State == fleet.Succeeded)
+}
+
+// group returns the same key for nodes that are down for the same reason.
+func (n downNode) group() string {
+	detail := fmt.Sprint(n.shutDown, n.Provider == fleet.Manual)
+	switch n.kind {
+	case KindService:
+		detail = n.service.Check
+	case KindStopped:
+		detail = n.op.StopKey(n.Name, n.Hostname())
+	case KindLate, KindRecovering:
+		detail = n.op.Kind
+	}
+	return fmt.Sprintf("%s/%08x", n.kind, crc32.ChecksumIEEE([]byte(detail)))
+}
 
 func hostnames(nodes []downNode) []string {
 	return mapSlice(nodes, func(n downNode) string { return n.Hostname() })
@@ -60,10 +78,10 @@ func (d *diagnosis) findDownNodes() {
 
 // examine finds why a node is down. The kind is "" if it is not.
 func (d *diagnosis) examine(s fleet.Server, symptoms []fleet.Fault) downNode {
-	n := downNode{Server: s, symptoms: symptoms, since: s.MissingAt}
+	n := downNode{Server: s, symptoms: symptoms}
 	unhealthy := s.State == fleet.Unhealthy
 	if unhealthy {
-		n.since = earlierTime(n.since, s.StateSince)
+		n.since = s.StateSince
 	}
 	if op := d.Latest[s.ID]; op != nil {
 		n.op = *op
@@ -90,10 +108,10 @@ func (d *diagnosis) examine(s fleet.Server, symptoms []fleet.Fault) downNode {
 	case n.since.IsZero() && !unhealthy:
 	case d.isOperatedOn(n):
 		n.kind = d.kindDuringOperation(n)
-	case !unhealthy && !failing && !off && s.MissingAt.IsZero():
+	case !unhealthy && !failing && !off:
 	case s.IsLost():
 		n.kind = KindLost
-	case !s.MissingAt.IsZero():
+	case !s.MissingAt.IsZero() && (n.silent || unhealthy):
 		n.kind = KindGone
 	case off:
 		n.kind = KindOff
@@ -128,7 +146,7 @@ func (d *diagnosis) kindDuringOperation(n downNode) Kind {
 	switch {
 	case !n.op.State.IsFinal() && d.downtime(n) > plannedDuration(n.op):
 		return KindLate
-	case n.since.Before(n.op.CreatedAt):
+	case n.since.Before(attemptStart(n.op)):
 		return KindRecovering
 	}
 	return kindPlanned
@@ -136,7 +154,15 @@ func (d *diagnosis) kindDuringOperation(n downNode) Kind {
 
 // downtime returns how long the node has been down during its operation. Waiting for its turn does not count.
 func (d *diagnosis) downtime(n downNode) time.Duration {
-	return d.Now.Sub(laterTime(n.since, n.op.CreatedAt))
+	return d.Now.Sub(laterTime(n.since, attemptStart(n.op)))
+}
+
+// attemptStart returns when an operation was started, or last continued after it had waited for a person.
+func attemptStart(op fleet.Operation) time.Time { return laterTime(op.CreatedAt, op.ResumedAt) }
+
+// isOverdue reports whether a node is late enough for an alert. A plan gives the usual time, which many runs exceed slightly.
+func (d *diagnosis) isOverdue(n downNode) bool {
+	return n.kind == KindLate && d.downtime(n) > 2*plannedDuration(n.op)
 }
 
 // plannedDuration returns the time that the page of an action announces for one node.
@@ -146,18 +172,7 @@ func plannedDuration(op fleet.Operation) time.Duration {
 
 // nodeCauses returns a cause for each group of nodes that are down for the same reason.
 func (d *diagnosis) nodeCauses() (all []Cause) {
-	groups := groupBy(d.down, func(n downNode) string {
-		switch n.kind {
-		case KindService:
-			return n.service.Check
-		case KindStopped:
-			return n.op.StopKey(n.Name, n.Hostname())
-		case KindLate, KindRecovering:
-			return string(n.kind) + n.op.Kind
-		}
-		return fmt.Sprint(n.kind, n.shutDown, n.Provider == fleet.Manual)
-	})
-	for _, nodes := range groups {
+	for _, nodes := range groupBy(d.down, downNode.group) {
 		effects := d.takeEffectsOf(nodes)
 		if nodes[0].kind == kindPlanned {
 			continue
@@ -197,9 +212,15 @@ func (d *diagnosis) describeNodes(nodes []downNode, effects []fleet.Fault) Cause
 	for _, n := range nodes {
 		effects = append(effects, n.symptoms...)
 	}
-	root := fleet.Fault{ServerID: first.ID, Node: first.Hostname(), Check: fleet.FaultTalos, Since: first.since}
-	c := d.newCause(first.kind, root, mapSlice(nodes, func(n downNode) string { return n.ID }), effects)
+	c := d.newCause(first.kind, first.group(), first.since, mapSlice(nodes, func(n downNode) string { return n.ID }), effects)
 	c.Since = first.since
+	for _, n := range nodes {
+		c.Covers = append(c.Covers, nodeKey(n.ID))
+		c.raiseIfConfirmed(nodeKey(n.ID), filter(n.symptoms, isNodeFailure)...)
+		if d.isOverdue(n) {
+			c.raise(fmt.Sprint("late/", n.op.ID, "/", attemptStart(n.op).Unix()), false)
+		}
+	}
 
 	names, count := hostnames(nodes), len(nodes)
 	switch c.Kind {
@@ -228,7 +249,7 @@ func (d *diagnosis) describeNodes(nodes []downNode, effects []fleet.Fault) Cause
 	case KindStopped:
 		d.describeStoppedNodes(&c, nodes)
 	case KindLate:
-		d.describeLate(&c, first, names)
+		describeLate(&c, first, names)
 	case KindRecovering:
 		c = describeRecovery(c.withOperation(first.op), first, names, d.ShutDown[first.op.ID])
 	}
@@ -281,19 +302,18 @@ func (d *diagnosis) describeStoppedNodes(c *Cause, nodes []downNode) {
 		d.explained[n.op.ID], d.explained[n.op.ParentID] = true, true
 	}
 	c.Fact, c.Since, c.Meaning, c.Remedies = stop.Fact, stop.Since, stop.Meaning, stop.Remedies
-	c.OperationID, c.Confirmed = stop.OperationID, true
+	c.OperationID, c.Alarms, c.Covers = stop.OperationID, append(c.Alarms, stop.Alarms...), append(c.Covers, stop.Covers...)
 	if nodes[0].silent {
 		c.Remedies = append(c.Remedies, silentRemedies(nodes)...)
 	}
 }
 
-func (d *diagnosis) describeLate(c *Cause, first downNode, names []string) {
+func describeLate(c *Cause, first downNode, names []string) {
 	op, planned := first.op, plannedDuration(first.op)
 	c.Fact, c.OperationID = namesHave(names)+" been down", op.ID
 	c.Meaning = joinSentences(
 		fmt.Sprintf("The %s takes longer than the %s of its plan.", verb.ByKind(op.Kind).Noun, fleet.FormatDuration(planned)), fleet.AsSentence(DescribeProgress(op)))
 	c.Remedies = []Remedy{showOperation(op.ID, "See what it waits for")}
-	c.Confirmed = c.Confirmed || d.downtime(first) > 2*planned // a plan gives the usual time, which many runs exceed slightly
 }
 
 func describeRecovery(c Cause, first downNode, names []string, switchesOff bool) Cause {
@@ -302,7 +322,7 @@ func describeRecovery(c Cause, first downNode, names []string, switchesOff bool)
 		c.Fact = namesHave(names) + " been down"
 		return c
 	}
-	c.Fact, c.Since = namesHave(names)+" been starting", op.CreatedAt
+	c.Fact, c.Since = namesHave(names)+" been starting", attemptStart(op)
 	c.Meaning = fmt.Sprintf("%s started %s. That usually takes %s.", op.Actor, pick(count, "it", "them"), fleet.FormatDuration(plannedDuration(op)))
 	return c
 }

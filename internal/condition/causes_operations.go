@@ -34,15 +34,20 @@ func (s *Snapshot) stopKey(op fleet.Operation) string {
 func (s *Snapshot) stopCause(ops []fleet.Operation) Cause {
 	first := ops[0]
 	c := Cause{
-		ID: fmt.Sprintf("operation/%08x", crc32.ChecksumIEEE([]byte(s.stopKey(first)))), Level: Attention, OperationID: first.ID, Impact: "waits for you", Confirmed: true,
+		ID: fmt.Sprintf("operation/%08x", crc32.ChecksumIEEE([]byte(s.stopKey(first)))), Level: Attention, OperationID: first.ID, Impact: "waits for you",
 	}
 	if i := slices.IndexFunc(s.Clusters, func(c fleet.Cluster) bool { return c.ID == first.ClusterID }); i >= 0 {
 		c.ClusterID, c.Cluster = first.ClusterID, s.Clusters[i].Name
 	}
+	for _, siblings := range groupBy(ops, func(op fleet.Operation) string { return op.ParentID }) {
+		if parent, stopped := s.stoppedOperation(siblings[0].ParentID); stopped {
+			c.raiseStop(parent)
+		}
+	}
 	var names []string
 	for _, op := range ops {
-		stoppedAt := laterTime(op.UpdatedAt, op.FinishedAt)
-		c.Began, c.Severity = earlierTime(c.Began, stoppedAt), max(c.Severity, stoppedAt.UnixMicro())
+		c.raiseStop(op)
+		c.Began = earlierTime(c.Began, laterTime(op.UpdatedAt, op.FinishedAt))
 		if server, known := s.Servers[op.ServerID]; known {
 			c.ServerIDs, names = append(c.ServerIDs, server.ID), append(names, server.Name)
 		}
@@ -137,9 +142,11 @@ func (s *Snapshot) wouldStartLostServer(v verb.Verb, r Remedy) bool {
 func accountCause(a fleet.Account) Cause {
 	c := Cause{
 		ID: "account/" + a.ID, Kind: KindAccount, Level: Attention, Since: a.ProblemSince, Began: a.ProblemSince,
-		Confirmed: a.CheckedAt.After(a.ProblemSince), // providers fail briefly now and then
-		Fact:      "Listing the servers of account " + a.Name + " has failed", Meaning: fleet.AsSentence(a.Problem),
+		Fact: "Listing the servers of account " + a.Name + " has failed", Meaning: fleet.AsSentence(a.Problem),
 		Remedies: []Remedy{newRemedy("Check the account", "", fleet.Command("account check", a.Name))},
+	}
+	if a.CheckedAt.After(a.ProblemSince) { // providers fail briefly now and then
+		c.raise(c.ID, false)
 	}
 	switch a.ProblemKind {
 	case fleet.Unavailable:

@@ -10,6 +10,7 @@ import (
 )
 
 const (
+	outageGroup   = "outage" // a cluster has one outage at a time, whatever its reason
 	impactDown    = "is down"
 	outageMeaning = "Running pods keep running, but nothing new starts, moves or heals."
 )
@@ -28,6 +29,7 @@ func (d *diagnosis) outageCause() (Cause, bool) {
 	running, voters := h.CountVoters()
 	missing := len(roots) - (voters-1)/2 // how many of them etcd needs
 	noQuorum := h.Etcd.Failing() && h.Leader() == "" || slices.ContainsFunc(d.faults, hasCode(fleet.NoQuorum)) || missing > 0 && running <= voters/2 && voters > 0
+	overdue := slices.ContainsFunc(roots, d.isOverdue)
 
 	var c Cause
 	switch {
@@ -36,7 +38,7 @@ func (d *diagnosis) outageCause() (Cause, bool) {
 	case slices.ContainsFunc(d.faults, hasCode(fleet.DatabaseFull)):
 		c = d.fullDatabaseCause()
 	case h.Etcd.Failing():
-		c = d.newCause(KindDatabase, fleet.Fault{Check: fleet.FaultDatabase, Since: h.Etcd.Since}, nil, d.takeFaults(hasCheck(fleet.FaultDatabase)))
+		c = d.newCause(KindDatabase, outageGroup, h.Etcd.Since, nil, d.takeFaults(hasCheck(fleet.FaultDatabase)))
 		c.Code, c.Impact, c.Fact, c.Meaning = NoQuorum, "takes no changes", h.Etcd.Reason, outageMeaning
 		c.Remedies = []Remedy{checkAgain(d.cluster.Name)}
 	}
@@ -44,7 +46,7 @@ func (d *diagnosis) outageCause() (Cause, bool) {
 		return c, false
 	}
 
-	c.Severity += severityOutage
+	c = d.withOutageAlarms(c, overdue)
 	if i := slices.IndexFunc(d.running, d.restoreEtcd(nil).starts); i >= 0 {
 		c = c.withOperation(d.running[i])
 	}
@@ -54,17 +56,48 @@ func (d *diagnosis) outageCause() (Cause, bool) {
 	return c, true
 }
 
+// withOutageAlarms gives an outage its own ID and alarms, so that it begins and ends independently of the nodes that cause it. Only
+// its own faults confirm it, or an operation that is overdue: the faults that it absorbs may be much older.
+func (d *diagnosis) withOutageAlarms(c Cause, overdue bool) Cause {
+	c.ID, c.Alarms, c.Urgent = faultIDPrefix(d.cluster.ID)+outageGroup, nil, false
+	own := filter(d.allFaults, hasCheck(fleet.FaultAPI))
+	if len(own) == 0 {
+		own = filter(d.allFaults, func(f fleet.Fault) bool {
+			return hasCode(fleet.NoQuorum, fleet.DatabaseFull)(f) || d.cluster.Health.Etcd.Failing() && hasCheck(fleet.FaultEtcd, fleet.FaultDatabase)(f)
+		})
+	}
+	c.raiseIfConfirmed(c.ID, own...)
+	if overdue {
+		c.raise(c.ID, true)
+	}
+	if len(c.Alarms) == 0 {
+		return c
+	}
+	for _, f := range d.allFaults {
+		if isNodeFailure(f) && isConfirmed(f) && slices.Contains(c.ServerIDs, f.ServerID) {
+			c.raise(c.ID+"/"+f.ServerID, false)
+		}
+	}
+	return c
+}
+
 // explainOutage finds why Kubernetes does not answer. roots are the control planes that are down, and etcd needs missing of them.
 func (d *diagnosis) explainOutage(roots []downNode, missing int, noQuorum bool) Cause {
 	h := d.cluster.Health
 	_, voters := h.CountVoters()
-	unreachable := len(roots) > 0 && len(ofKind(roots, KindSilent)) == len(roots) &&
-		slices.ContainsFunc(roots, func(n downNode) bool { return slices.ContainsFunc(n.symptoms, hasCode(fleet.CutOff)) })
+
+	// If nothing answers, the cluster may be healthy, unless too many control planes are known to be down.
+	silent := ofKind(roots, KindSilent)
+	unreachable := len(roots)-len(silent) <= max(0, voters-1)/2 &&
+		slices.ContainsFunc(silent, func(n downNode) bool { return slices.ContainsFunc(n.symptoms, hasCode(fleet.CutOff)) })
+	if unreachable { // the other control planes remain causes of their own
+		roots = silent
+	}
 
 	// Without the API, no node can be known to be Ready. Without control planes, workers get no certificates for Talos.
 	effects := d.takeFaults(hasCheck(fleet.FaultEtcd, fleet.FaultAPI, fleet.FaultEndpoint, fleet.FaultDiagnostic, fleet.FaultNode, fleet.FaultTalos))
 	d.down = slices.DeleteFunc(d.down, func(n downNode) bool {
-		if missing > 0 && slices.ContainsFunc(roots, func(root downNode) bool { return root.ID == n.ID }) {
+		if (missing > 0 || unreachable) && slices.ContainsFunc(roots, func(root downNode) bool { return root.ID == n.ID }) {
 			return true
 		}
 		follows := n.kind == KindNotReady || n.kind == KindService || n.kind == KindSilent && (unreachable || len(roots) > 0 && len(roots) >= voters)
@@ -83,7 +116,7 @@ func (d *diagnosis) explainOutage(roots []downNode, missing int, noQuorum bool) 
 	switch {
 	case expired >= 0 && len(ofKind(roots, KindSilent)) == len(roots):
 		root := d.faults[expired]
-		c = d.newCause(KindCertificate, root, nil, append(d.takeFaults(root.SameAs), effects...))
+		c = d.newCause(KindCertificate, outageGroup, root.Since, nil, append(d.takeFaults(root.SameAs), effects...))
 		d.describeCA(&c, root)
 	case unreachable:
 		c = d.unreachableCause(roots, effects)
@@ -113,17 +146,24 @@ func (d *diagnosis) unreachableCause(roots []downNode, effects []fleet.Fault) Ca
 
 // quorumCause describes an outage because too many control planes are down. It returns no cause if that is planned.
 func (d *diagnosis) quorumCause(roots []downNode, missing int, effects []fleet.Fault) Cause {
+	if len(ofKind(roots, kindPlanned)) == len(roots) {
+		return Cause{}
+	}
 	for i, n := range roots {
-		if n.kind == KindStopped { // the operation remains a cause of its own
+		switch n.kind {
+		case KindStopped: // the operation remains a cause of its own
 			roots[i].kind = KindSilent
+		case kindPlanned: // its plan did not expect the other control planes to be down
+			roots[i].kind = KindRecovering
 		}
 	}
-	order := []Kind{KindOff, KindSilent, KindInRescue, KindLate, KindLost, KindGone}
-	if handled := filter(roots, downNode.isHandled); len(handled) >= missing {
-		// The outage ends by itself. The other control planes are ordinary causes.
-		d.down = append(d.down, filter(roots, func(n downNode) bool { return !n.isHandled() })...)
-		roots, order = handled, []Kind{KindRecovering}
+	returning := filter(roots, d.isReturning)
+	endsByItself := len(returning) >= missing
+	if endsByItself { // the other control planes are ordinary causes
+		d.down = append(d.down, filter(roots, func(n downNode) bool { return !d.isReturning(n) })...)
+		roots = returning
 	}
+	order := []Kind{KindOff, KindSilent, KindInRescue, KindLate, KindLost, KindGone, KindRecovering}
 	i := slices.IndexFunc(order, func(kind Kind) bool { return len(ofKind(roots, kind)) > 0 })
 	if i < 0 {
 		return Cause{}
@@ -144,9 +184,10 @@ func (d *diagnosis) quorumCause(roots []downNode, missing int, effects []fleet.F
 	}
 	c := d.describeNodes(lead, effects)
 	c.ServerIDs = mapSlice(roots, func(n downNode) string { return n.ID })
-	if c.Kind == KindRecovering {
+	if endsByItself {
 		return c
 	}
+	c.Level = Broken
 	c.Meaning = joinSentences(c.Meaning, joinSentences(others...), describeNeed(missing, len(roots)), outageMeaning)
 	c.Remedies = d.quorumRemedies(c, lead, roots, missing)
 	return c
@@ -164,7 +205,7 @@ func describeNeed(missing, down int) string {
 
 // quorumRemedies adapts the remedies for single nodes to a cluster without a quorum, in which no node can be replaced or removed.
 func (d *diagnosis) quorumRemedies(c Cause, lead, roots []downNode, missing int) []Remedy {
-	all := filter(c.Remedies, func(r Remedy) bool { return !r.LosesData && c.Kind != KindGone })
+	all := filter(c.Remedies, func(r Remedy) bool { return !r.LosesData })
 	if c.Kind == KindOff && len(lead) == 1 && len(roots) > 1 { // the text names other servers too
 		all[0].Label = "Switch on " + lead[0].Name
 	}
@@ -194,18 +235,18 @@ func (d *diagnosis) restoreEtcd(lost []downNode) Remedy {
 // unexplainedOutageCause describes an outage of a cluster whose control planes answer.
 func (d *diagnosis) unexplainedOutageCause(noQuorum bool, effects []fleet.Fault) Cause {
 	h := d.cluster.Health
-	root := fleet.Fault{Check: fleet.FaultAPI}
+	var since time.Time
 	for _, status := range []fleet.HealthStatus{h.API, h.Etcd} {
 		if status.Failing() {
-			root.Since = earlierTime(root.Since, status.Since)
+			since = earlierTime(since, status.Since)
 		}
 	}
 	for _, f := range filter(effects, hasCheck(fleet.FaultAPI)) {
-		root.Since = earlierTime(root.Since, f.Since)
+		since = earlierTime(since, f.Since)
 	}
 
-	c := d.newCause(KindNoAPI, root, nil, effects)
-	c.Fact, c.Since, c.Meaning = "The Kubernetes API has not answered", root.Since, outageMeaning
+	c := d.newCause(KindNoAPI, outageGroup, since, nil, effects)
+	c.Fact, c.Since, c.Meaning = "The Kubernetes API has not answered", since, outageMeaning
 	c.Remedies = []Remedy{checkAgain(d.cluster.Name)}
 	if i := slices.IndexFunc(effects, func(f fleet.Fault) bool { return f.Detail.Code == fleet.ServiceDown && f.Detail.Name == "etcd" }); i >= 0 {
 		c.Remedies = []Remedy{showLogs(d.Servers[effects[i].ServerID].Name, "etcd")}
@@ -221,9 +262,9 @@ func (d *diagnosis) unexplainedOutageCause(noQuorum bool, effects []fleet.Fault)
 
 func (d *diagnosis) fullDatabaseCause() Cause {
 	faults := d.takeFaults(hasCode(fleet.DatabaseFull, fleet.DatabaseLarge))
-	root := fleet.Fault{Check: fleet.FaultDatabase, Since: faults[slices.IndexFunc(faults, hasCode(fleet.DatabaseFull))].Since}
-	c := d.newCause(KindDatabase, root, nil, faults)
-	c.Code, c.Impact, c.Fact, c.Since = NoQuorum, "takes no changes", "The database of etcd has been full", root.Since
+	since := faults[slices.IndexFunc(faults, hasCode(fleet.DatabaseFull))].Since
+	c := d.newCause(KindDatabase, outageGroup, since, nil, faults)
+	c.Code, c.Impact, c.Fact, c.Since = NoQuorum, "takes no changes", "The database of etcd has been full", since
 	disarm := newRemedy("Clear the alarm", "etcd then takes changes again, if it has room.", fleet.Command("etcd alarms", d.cluster.Name, "--disarm"))
 
 	i := slices.IndexFunc(faults, hasCode(fleet.DatabaseLarge))

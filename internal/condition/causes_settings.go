@@ -15,11 +15,13 @@ func (d *diagnosis) settingsCauses() (all []Cause) {
 		down[n.ID] = true
 	}
 	reconfiguring := slices.ContainsFunc(d.running, func(op fleet.Operation) bool { return verb.ByKind(op.Kind).Reconfigures })
-	var drifted, waiting, cancelled, missing []fleet.Server
+	var drifted, waiting, cancelled, unlisted, missing []fleet.Server
 	for _, s := range d.servers {
 		op := d.Latest[s.ID]
 		switch {
 		case down[s.ID]:
+		case !s.MissingAt.IsZero() && s.IsNode():
+			unlisted = append(unlisted, s)
 		case !s.MissingAt.IsZero():
 			missing = append(missing, s)
 		case s.Cancelled:
@@ -41,6 +43,9 @@ func (d *diagnosis) settingsCauses() (all []Cause) {
 	if len(cancelled) > 0 {
 		all = append(all, d.cancelledCause(cancelled))
 	}
+	if len(unlisted) > 0 {
+		all = append(all, d.unlistedCause(unlisted))
+	}
 	if len(missing) > 0 {
 		all = append(all, d.missingCause(missing))
 	}
@@ -49,12 +54,12 @@ func (d *diagnosis) settingsCauses() (all []Cause) {
 
 // newServersCause returns a cause about servers, and their names. since returns when it began for one server.
 func (d *diagnosis) newServersCause(kind Kind, servers []fleet.Server, since func(fleet.Server) time.Time) (c Cause, names []string) {
-	root := fleet.Fault{Check: string(kind)}
+	var began time.Time
 	for _, s := range servers {
-		root.Since = earlierTime(root.Since, since(s))
+		began = earlierTime(began, since(s))
 	}
-	c = d.newCause(kind, root, mapSlice(servers, func(s fleet.Server) string { return s.ID }), nil)
-	c.Since = root.Since
+	c = d.newCause(kind, string(kind), began, mapSlice(servers, func(s fleet.Server) string { return s.ID }), nil)
+	c.Since = began
 	return c, mapSlice(servers, func(s fleet.Server) string { return s.Hostname() })
 }
 
@@ -90,6 +95,16 @@ func (d *diagnosis) cancelledCause(servers []fleet.Server) Cause {
 	if first.IsNode() {
 		c.Remedies = append(c.Remedies, newRemedy("Replace "+first.Name, "Its disk is wiped.", fleet.Command("server replace", first.Name, "--with="+fleet.NamePlaceholder)))
 	}
+	return c
+}
+
+// unlistedCause describes nodes that work, although their account no longer lists them.
+func (d *diagnosis) unlistedCause(servers []fleet.Server) Cause {
+	c, names := d.newServersCause(KindGone, servers, func(s fleet.Server) time.Time { return s.MissingAt })
+	c.ID += "/running"
+	c.Code, c.Impact, c.Fact = Degraded, impactForNow, "Hetzner has not listed "+listNames(names)
+	c.Meaning = pick(len(names), "It still works", "They still work") + ", but cannot be switched or rescued from here."
+	c.Remedies = []Remedy{syncAccounts()}
 	return c
 }
 

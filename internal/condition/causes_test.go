@@ -2,6 +2,7 @@ package condition_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -70,6 +71,29 @@ func (s *scene) loseQuorum() {
 	h.Members[0].Leader, h.Members[1].Running, h.Members[2].Running = false, false, false
 }
 
+// loseQuorumDuring makes cp-2 go off, and cp-3 go down for an operation that is in time.
+func (s *scene) loseQuorumDuring(v verb.Verb) {
+	s.Now = noon.Add(time.Minute)
+	s.node("cp-2", fleet.Unhealthy, off)
+	s.node("cp-3", fleet.Unhealthy, nil)
+	s.operation(fleet.Operation{Kind: v.Kind, ServerID: "cp-3", State: fleet.Running})
+	s.loseQuorum()
+}
+
+// cutOff makes the whole cluster silent, after some control planes were given up as lost.
+func (s *scene) cutOff(lostNames ...string) {
+	s.fault("", fleet.FaultAPI, fleet.FaultDetail{})
+	for _, name := range []string{"cp-1", "cp-2", "cp-3"} {
+		if slices.Contains(lostNames, name) {
+			s.node(name, fleet.Unhealthy, lost)
+			continue
+		}
+		s.node(name, fleet.Unhealthy, nil)
+		s.fault(name, fleet.FaultTalos, fleet.FaultDetail{Code: fleet.CutOff})
+	}
+}
+
+func gone(s *fleet.Server) { s.MissingAt = noon }
 func off(s *fleet.Server)  { s.Power = fleet.PowerOff }
 func lost(s *fleet.Server) { s.Power, s.Lost.At = fleet.PowerOff, noon }
 
@@ -96,6 +120,24 @@ func TestCauses(t *testing.T) {
 			s.node("cp-3", fleet.Unhealthy, lost)
 			s.loseQuorum()
 			s.operation(fleet.Operation{Kind: verb.Recover.Kind, State: fleet.Running})
+		}},
+		{"two control planes are gone", func(s *scene) {
+			s.node("cp-2", fleet.Unhealthy, gone)
+			s.node("cp-3", fleet.Unhealthy, gone)
+			s.loseQuorum()
+		}},
+		{"two control planes work, and are not listed", func(s *scene) {
+			s.node("cp-2", fleet.Ready, gone)
+			s.node("cp-3", fleet.Ready, gone)
+		}},
+		{"the manager is cut off, and one control plane is lost", func(s *scene) { s.cutOff("cp-1") }},
+		{"the manager is cut off, and two control planes are lost", func(s *scene) { s.cutOff("cp-1", "cp-2") }},
+		{"a control plane is off, and another reboots", func(s *scene) { s.loseQuorumDuring(verb.Reboot) }},
+		{"a control plane is off, and another is replaced", func(s *scene) { s.loseQuorumDuring(verb.Replace) }},
+		{"a control plane is off, and another starts the rescue system", func(s *scene) { s.loseQuorumDuring(verb.Rescue) }},
+		{"an old reboot has just been retried", func(s *scene) {
+			s.node("w-1", fleet.Unhealthy, nil)
+			s.operation(fleet.Operation{Kind: verb.Reboot.Kind, ServerID: "w-1", State: fleet.Running, ResumedAt: s.Now})
 		}},
 		{"the certificate authority has ended", func(s *scene) {
 			s.fault("", fleet.FaultAPI, fleet.FaultDetail{})
@@ -184,4 +226,34 @@ func TestAClusterShowsItsRollOut(t *testing.T) {
 	if got.Word != "Upgrading Talos, 3 of 5 nodes" || got.Reason != "Now on cp-3" || got.Level != condition.Working || got.OperationID != "op" {
 		t.Errorf("got %+v", got)
 	}
+}
+
+func TestALesserCauseHidesNoOutage(t *testing.T) {
+	s := newScene()
+	s.loseQuorum()
+	s.Clusters[0].Health.Etcd.OK = false
+	got := condition.OfCluster(s.Clusters[0], parseNodes("cp+ w+")).WithCauses([]condition.Cause{{Code: condition.Degraded}}, noon)
+	if got.Code != condition.NoQuorum {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestEachStopOfAnOperationIsANewAlarm(t *testing.T) {
+	s := newScene()
+	s.node("w-1", fleet.Unhealthy, nil)
+	s.operation(fleet.Operation{Kind: verb.Upgrade.Kind, ServerID: "w-1", ParentID: "op-", State: fleet.Failed})
+	var reported []string
+	wantNewAlarm := func(when string) {
+		t.Helper()
+		all := condition.Causes(s.Snapshot)
+		if len(all) != 1 || !slices.ContainsFunc(all[0].Alarms, func(alarm string) bool { return !slices.Contains(reported, alarm) }) {
+			t.Fatalf("%s: got %+v", when, all)
+		}
+		reported = append(reported, all[0].Alarms...)
+	}
+	wantNewAlarm("it fails")
+	s.Latest["w-1"].FinishedAt = s.Now
+	wantNewAlarm("it fails after a retry")
+	s.operation(fleet.Operation{Kind: verb.UpgradeCluster.Kind, State: fleet.Asking})
+	wantNewAlarm("its roll-out asks")
 }

@@ -67,9 +67,10 @@ func OfCluster(c fleet.Cluster, nodes []Node, latestOps ...fleet.Operation) Clus
 // WithCauses adjusts the condition for the cluster's causes, which must be sorted as Causes returns them. The worst cause
 // provides the reason. Without a cause, symptoms during an operation are planned, and the condition shows the work instead.
 func (c Cluster) WithCauses(causes []Cause, now time.Time) Cluster {
-	unwell := c.Code == Degraded || c.Code == NoQuorum || c.Code == NoAPI
+	down := c.Code == NoQuorum || c.Code == NoAPI
 	i := slices.IndexFunc(causes, func(cause Cause) bool { return cause.Code != "" })
-	if (i < 0 || !causes[i].IsOutage() && causes[i].Code != Degraded) && unwell && c.work.Code != "" {
+	explained := i >= 0 && (causes[i].IsOutage() || causes[i].Code == Degraded && !down)
+	if !explained && (down || c.Code == Degraded) && c.work.Code != "" {
 		c.Condition = c.work
 	}
 	if i < 0 {
@@ -79,6 +80,7 @@ func (c Cluster) WithCauses(causes []Cause, now time.Time) Cluster {
 	cause := causes[i]
 	reason := strings.TrimSuffix(cause.Sentence(now.UTC()), ".")
 	switch {
+	case down && !explained: // a lesser cause must not say that the cluster works
 	case cause.Kind == KindLostRuns:
 		c.Condition = Condition{Broken, Degraded, "Degraded", reason, cause.Began}
 	case cause.Code == c.Code:

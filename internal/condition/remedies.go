@@ -73,11 +73,12 @@ func reboot(nodes []downNode) Remedy {
 	return newRemedy("Reboot "+pronoun(len(nodes)), describeDuration(command), command).forServers(serverNames(nodes))
 }
 
-// silentRemedies returns the remedies for nodes that do not answer and are not known to be off.
+// silentRemedies returns the remedies for nodes that do not answer and are not known to be off. It offers no restart
+// while nothing in the cluster answers, because only the manager may be cut off.
 func silentRemedies(nodes []downNode) []Remedy {
 	first := nodes[0]
 	if slices.ContainsFunc(nodes, func(n downNode) bool {
-		return n.Provider == fleet.Manual || n.IsLost() || slices.ContainsFunc(n.symptoms, hasCode(fleet.OtherCluster))
+		return n.Provider == fleet.Manual || n.IsLost() || slices.ContainsFunc(n.symptoms, hasCode(fleet.OtherCluster, fleet.CutOff))
 	}) {
 		return []Remedy{showServer(first.Name)}
 	}

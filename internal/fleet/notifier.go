@@ -112,7 +112,11 @@ type Notice struct {
 	Command  string    `json:"command,omitempty"`  // command line of the first remedy
 	Page     string    `json:"page,omitempty"`     // path of the page that offers the remedy
 	Urgent   bool      `json:"urgent,omitzero"`    // sent even in quiet hours
-	Severity int64     `json:"grade,omitzero"`     // rises when it gets worse or asks a new question; it is then sent again
+	Severity int64     `json:"grade,omitzero"`     // rises with each new alarm; the notice is then sent again
 	Since    time.Time `json:"-"`
 	Until    time.Time `json:"-"` // zero while it lasts
+
+	// Alarms maps the problems that the notice has reported to the time they ended, in Unix seconds, or to 0 while they last.
+	// It is empty if an earlier release stored the notice.
+	Alarms map[string]int64 `json:"alarms,omitempty"`
 }

@@ -3,6 +3,7 @@ package fleet
 import (
 	"fmt"
 	"regexp"
+	"strings"
 	"time"
 )
 
@@ -52,6 +53,7 @@ type Operation struct {
 
 	CreatedAt  time.Time
 	UpdatedAt  time.Time
+	ResumedAt  time.Time // when a person last retried it or answered its question; zero if never
 	FinishedAt time.Time
 }
 
@@ -81,10 +83,26 @@ func (o Operation) StopKey(serverNames ...string) string {
 	text := o.Error
 	for _, name := range serverNames {
 		if name != "" {
-			text = regexp.MustCompile(`(^|[^\w.-])`+regexp.QuoteMeta(name)+`($|[^\w-])`).ReplaceAllString(text, "${1}0${2}")
+			text = maskName(text, name)
 		}
 	}
 	return fmt.Sprint(prefix, wordWithDigit.ReplaceAllString(text, "0"))
+}
+
+// hostLike matches a word that may be the name of a server, with or without a domain.
+var hostLike = regexp.MustCompile(`[\w.-]+`)
+
+// maskName replaces a server's name in text with "0", unless it is only part of another name.
+func maskName(text, name string) string {
+	if hostLike.FindString(name) != name { // it is several words
+		return strings.ReplaceAll(text, name, "0")
+	}
+	return hostLike.ReplaceAllStringFunc(text, func(word string) string {
+		if rest, found := strings.CutPrefix(word, name); found && (rest == "" || rest[0] == '.') {
+			return "0" + rest
+		}
+		return word
+	})
 }
 
 type OperationStep struct {

@@ -109,18 +109,18 @@ func loadAffectedServers(ctx context.Context, s *store.Store, clusterID string, 
 // findShutdowns returns the IDs of the operations that switch their server off.
 func findShutdowns(ctx context.Context, s *store.Store, ops map[string]*fleet.Operation) (map[string]bool, error) {
 	type switching interface{ StaysOff() bool }
-	shutdowns := map[string]bool{}
+	verbs := map[string]verb.Verb{} // by operation ID
 	for _, op := range ops {
 		v := verb.ByKind(op.Kind)
-		if _, ok := v.Options.(switching); !ok {
-			continue
+		if _, ok := v.Options.(switching); ok {
+			verbs[op.ID] = v
 		}
-		input, err := s.OperationInput(ctx, op.ID)
-		if err != nil {
-			return nil, err
-		}
-		options, err := v.ParseOptions(input)
-		shutdowns[op.ID] = err == nil && options.(switching).StaysOff() // a later release may have stored unknown options
 	}
-	return shutdowns, nil
+	inputs, err := s.OperationInputs(ctx, slices.Collect(maps.Keys(verbs)))
+	shutdowns := map[string]bool{}
+	for id, input := range inputs {
+		options, err := verbs[id].ParseOptions(input)
+		shutdowns[id] = err == nil && options.(switching).StaysOff() // a later release may have stored unknown options
+	}
+	return shutdowns, err
 }

@@ -3,6 +3,7 @@ package manage
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/condition"
@@ -16,8 +17,10 @@ type FleetStatus struct {
 	at            time.Time
 	servers       map[string]*fleet.Operation
 	clusters      map[string][]fleet.Operation
-	causes        map[string][]condition.Cause // by cluster ID
-	cordonedSince map[string]time.Time         // by server ID
+	cordonedSince map[string]time.Time // by server ID
+	offSince      map[string]time.Time // by server ID
+
+	causes func() map[string][]condition.Cause // by cluster ID; derived on first use, because only clusters need them
 }
 
 // LoadFleetStatus reads the current status. The result is small, because a healthy server has no entry.
@@ -28,11 +31,15 @@ func LoadFleetStatus(ctx context.Context, s *store.Store) (FleetStatus, error) {
 	}
 	out := FleetStatus{
 		at: snapshot.Now, servers: map[string]*fleet.Operation{}, clusters: map[string][]fleet.Operation{},
-		causes: map[string][]condition.Cause{}, cordonedSince: map[string]time.Time{},
+		cordonedSince: map[string]time.Time{}, offSince: snapshot.OffSince(),
 	}
-	for _, c := range condition.Causes(snapshot) {
-		out.causes[c.ClusterID] = append(out.causes[c.ClusterID], c)
-	}
+	out.causes = sync.OnceValue(func() map[string][]condition.Cause {
+		byCluster := map[string][]condition.Cause{}
+		for _, c := range condition.Causes(snapshot) {
+			byCluster[c.ClusterID] = append(byCluster[c.ClusterID], c)
+		}
+		return byCluster
+	})
 	for _, f := range snapshot.Faults {
 		if f.Check == fleet.FaultCordon {
 			out.cordonedSince[f.ServerID] = f.Since
@@ -60,11 +67,19 @@ func (s FleetStatus) IsBusy(serverID string) bool {
 }
 
 func (s FleetStatus) ServerCondition(v fleet.Server) condition.Condition {
-	cond := condition.OfServer(v, s.servers[v.ID])
+	cond := condition.OfServer(s.withPower(v), s.servers[v.ID])
 	if since, cordoned := s.cordonedSince[v.ID]; cordoned {
 		return cond.WithCordon(since)
 	}
 	return cond
+}
+
+// withPower returns v as Unhealthy and off if its node is known to be off. Its state may lag, and summaries of servers lack the power.
+func (s FleetStatus) withPower(v fleet.Server) fleet.Server {
+	if since, off := s.offSince[v.ID]; off && v.IsNode() {
+		v.State, v.StateSince, v.Power = fleet.Unhealthy, since, fleet.PowerOff
+	}
+	return v
 }
 
 // IsCordoned reports whether the server's node is known to be cordoned.
@@ -92,16 +107,11 @@ func (s FleetStatus) GroupedClusterCondition(c fleet.Cluster, groups []store.Nod
 }
 
 func (s FleetStatus) conditionNode(v fleet.Server, others int) condition.Node {
-	return condition.Node{Name: v.Hostname(), Role: v.Assignment.Role, State: v.State, Condition: s.ServerCondition(v), Others: others}
+	return condition.Node{Name: v.Hostname(), Role: v.Assignment.Role, State: s.withPower(v).State, Condition: s.ServerCondition(v), Others: others}
 }
 
 func (s FleetStatus) clusterCondition(c fleet.Cluster, nodes []condition.Node) condition.Cluster {
-	return condition.OfCluster(c, nodes, s.clusters[c.ID]...).WithCauses(s.causes[c.ID], s.at)
-}
-
-// HasActiveOperation reports whether an operation of one of the kinds is working on the whole cluster.
-func (s FleetStatus) HasActiveOperation(clusterID string, kinds ...string) bool {
-	return slices.ContainsFunc(s.clusters[clusterID], func(op fleet.Operation) bool { return !op.State.IsFinal() && slices.Contains(kinds, op.Kind) })
+	return condition.OfCluster(c, nodes, s.clusters[c.ID]...).WithCauses(s.causes()[c.ID], s.at)
 }
 
 // FilterByCondition restricts f to the servers whose condition has one of the codes. If f includes missing servers, they match too.

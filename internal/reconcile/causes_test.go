@@ -334,7 +334,7 @@ func TestSituationsAndTheirCauses(t *testing.T) {
 		l.sim.World.RemoveMachine(l.machine(t, "control-plane-3"))
 		must(t, l.SyncAll(t.Context()))
 		l.wantCause("two control planes are gone",
-			"is down: control-plane-2 and control-plane-3 have been gone | Restore etcd from control-plane-1: cluster recover prod --lost=control-plane-2,control-plane-3")
+			"is down: control-plane-2 and control-plane-3 have been gone | Read the accounts again")
 	})
 }
 

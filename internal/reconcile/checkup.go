@@ -8,9 +8,7 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation"
-	"github.com/talos-manager/talos-manager/internal/verb"
 )
 
 const (
@@ -19,8 +17,6 @@ const (
 	// fastCheckupInterval applies while a fault is new or urgent, so that its end is recorded accurately.
 	fastCheckupInterval = 10 * time.Second
 	checkupPerNode      = 300 * time.Millisecond // stretches the interval, so that the load is the same at any size
-	// maxExpectedDowntime is how long an operation may keep a node down before that appears in the history.
-	maxExpectedDowntime = 5 * time.Minute
 )
 
 // checkupState is what is remembered between health checks of a cluster.
@@ -75,23 +71,19 @@ func (r *Reconciler) advanceCheckup(clusterID string) {
 
 // checkCluster checks one cluster, records its faults and returns the report.
 func (r *Reconciler) checkCluster(ctx context.Context, c fleet.Cluster, why trigger) (operation.ClusterReport, error) {
-	unlock, err := r.lockTask(ctx, "check "+c.ID)
-	if err != nil {
-		return operation.ClusterReport{}, err
-	}
-	defer unlock()
-
-	startedAt := r.Now()
-	found, report, err := r.Operations.CheckCluster(ctx, c)
-	if err != nil {
+	return runTask(ctx, r, "check "+c.ID, why, func() (operation.ClusterReport, error) {
+		startedAt := r.Now()
+		found, report, err := r.Operations.CheckCluster(ctx, c)
+		if err != nil {
+			return report, err
+		}
+		due := r.lastCheckup(c.ID).next
+		err = r.recordFaults(ctx, c, found, report, startedAt)
+		if why == onRequest { // it adds to the periodic checks, and postpones none
+			r.scheduleCheckupBy(c.ID, due)
+		}
 		return report, err
-	}
-	due := r.lastCheckup(c.ID).next
-	err = r.recordFaults(ctx, c, found, report, startedAt)
-	if why == onRequest { // it adds to the periodic checks, and postpones none
-		r.scheduleCheckupBy(c.ID, due)
-	}
-	return report, err
+	})
 }
 
 // scheduleCheckupBy makes a cluster's next check due at the given time, unless it is due earlier.
@@ -110,7 +102,7 @@ func (r *Reconciler) recordFaults(ctx context.Context, c fleet.Cluster, found []
 	if err != nil {
 		return err
 	}
-	standing, err := manage.LoadFleetStatus(ctx, r.Store) // read after the check: an operation that began meanwhile explains its findings
+	work, err := r.loadWork(ctx, startedAt) // an operation that began or ended during the check explains its findings
 	if err != nil {
 		return err
 	}
@@ -119,10 +111,10 @@ func (r *Reconciler) recordFaults(ctx context.Context, c fleet.Cluster, found []
 	var added, changed, turnedUrgent []fleet.Fault
 	recheckSoon := false
 	for _, fault := range found {
-		expected := isExplainedByOperation(fault, standing, report)
+		expected := work.explains(fault, report)
 		i := slices.IndexFunc(open, fault.SameAs)
 		if i < 0 {
-			fault.Since, fault.Stage = startedAt, firstStage(fault, expected || fault.Urgent && isReconfiguring(standing, c.ID))
+			fault.Since, fault.Stage = startedAt, firstStage(fault, expected || fault.Urgent && work.reconfiguring[c.ID])
 			added, recheckSoon = append(added, fault), true
 			continue
 		}
@@ -135,7 +127,7 @@ func (r *Reconciler) recordFaults(ctx context.Context, c fleet.Cluster, found []
 			turnedUrgent = append(turnedUrgent, fault)
 			fault.Urgent = false
 		}
-		fault.ID, fault.Stage = previous.ID, nextStage(previous, expected, startedAt)
+		fault.ID, fault.Stage = previous.ID, nextStage(previous, expected, work.expectedDowntime(fault), startedAt)
 		if fault.Reason != previous.Reason || fault.Urgent != previous.Urgent || fault.Hint.Text != previous.Hint.Text || fault.Stage != previous.Stage ||
 			fault.Detail.Code != previous.Detail.Code {
 			changed = append(changed, fault)
@@ -175,21 +167,6 @@ func (r *Reconciler) scheduleNextCheckup(clusterID string, at time.Time, nodes i
 	r.checkups[clusterID] = state
 }
 
-// isExplainedByOperation reports whether a fault comes only from servers that operations work on, possibly along with servers
-// that are off on purpose. An operation may wait for an answer all night, and explains no urgent fault meanwhile.
-func isExplainedByOperation(fault fleet.Fault, standing manage.FleetStatus, report operation.ClusterReport) bool {
-	busy := func(serverID string) bool {
-		return standing.IsBusy(serverID) && (!fault.Urgent || standing.LatestOperation(serverID).State != fleet.Asking)
-	}
-	return slices.ContainsFunc(fault.SourceServerIDs(), busy) && fault.CausedOnlyBy(func(serverID string) bool { return busy(serverID) || report.IsSwitchedOff(serverID) })
-}
-
-// isReconfiguring reports whether an operation is changing all nodes of a cluster without an operation on each. It restarts their
-// services, and their configs lag behind the settings until it ends.
-func isReconfiguring(standing manage.FleetStatus, clusterID string) bool {
-	return slices.ContainsFunc(verb.All(), func(v verb.Verb) bool { return v.Reconfigures && standing.HasActiveOperation(clusterID, v.Kind) })
-}
-
 // firstStage returns the stage at which a fault begins.
 func firstStage(fault fleet.Fault, expected bool) fleet.FaultStage {
 	switch {
@@ -203,10 +180,10 @@ func firstStage(fault fleet.Fault, expected bool) fleet.FaultStage {
 
 // nextStage returns the stage of a fault that is found again. It is not confirmed while an operation explains it, because the
 // operation reports its own failure.
-func nextStage(fault fleet.Fault, expected bool, now time.Time) fleet.FaultStage {
+func nextStage(fault fleet.Fault, expected bool, expectedDowntime time.Duration, now time.Time) fleet.FaultStage {
 	lasted := now.Sub(fault.Since)
 	switch {
-	case fault.Stage == fleet.StageExpected && (!expected || lasted >= maxExpectedDowntime):
+	case fault.Stage == fleet.StageExpected && (!expected || lasted >= expectedDowntime):
 		return fleet.StageSeen
 	case fault.Stage == fleet.StageSeen && !expected && lasted >= checkupInterval:
 		return fleet.StageConfirmed

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/patches"
 	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/talos"
@@ -56,22 +55,15 @@ func (r *Reconciler) compareConfigs(ctx context.Context, servers []fleet.Server,
 	if len(servers) == 0 {
 		return nil
 	}
-	standing, err := manage.LoadFleetStatus(ctx, r.Store)
+	work, err := r.loadWork(ctx, r.Now())
 	if err != nil {
 		return err
-	}
-
-	reconfiguring := map[string]bool{} // by cluster
-	for _, s := range servers {
-		if _, known := reconfiguring[s.Assignment.ClusterID]; !known {
-			reconfiguring[s.Assignment.ClusterID] = isReconfiguring(standing, s.Assignment.ClusterID)
-		}
 	}
 
 	var wg sync.WaitGroup
 	slots, left := make(chan struct{}, maxParallelCompares), maxComparesPerRound
 	for _, s := range servers {
-		if standing.IsBusy(s.ID) || reconfiguring[s.Assignment.ClusterID] {
+		if work.isBusy(s.ID) || work.reconfiguring[s.Assignment.ClusterID] {
 			r.forgetComparison(s)
 			continue
 		}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/kube"
-	"github.com/talos-manager/talos-manager/internal/manage"
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
 	"github.com/talos-manager/talos-manager/internal/store"
 )
@@ -112,13 +111,13 @@ func (r *Reconciler) markLateJoinersReady(ctx context.Context, c fleet.Cluster, 
 	if err != nil || len(servers) == 0 {
 		return err
 	}
-	standing, err := manage.LoadFleetStatus(ctx, r.Store)
+	work, err := r.loadWork(ctx, r.Now())
 	if err != nil {
 		return err
 	}
 	var errs []error
 	for _, s := range servers {
-		if !byName[s.Hostname()].Ready || standing.IsBusy(s.ID) {
+		if !byName[s.Hostname()].Ready || work.isBusy(s.ID) {
 			continue
 		}
 		if s.State == fleet.Broken && !r.Operations.RunsAsNode(ctx, s) { // the name may belong to another server by now

@@ -47,12 +47,12 @@ const (
 )
 
 func (r *Reconciler) reconcileClusterNodes(ctx context.Context, clusterID string, why trigger) error {
-	unlock, err := r.lockTask(ctx, "nodes "+clusterID)
-	if err != nil {
-		return err
-	}
-	defer unlock()
-	c, err := r.Store.Cluster(ctx, clusterID) // under the lock, for its current health
+	_, err := runTask(ctx, r, "nodes "+clusterID, why, func() (struct{}, error) { return struct{}{}, r.updateNodes(ctx, clusterID, why) })
+	return err
+}
+
+func (r *Reconciler) updateNodes(ctx context.Context, clusterID string, why trigger) error {
+	c, err := r.Store.Cluster(ctx, clusterID) // the previous run may have changed its health
 	if err != nil {
 		return err
 	}

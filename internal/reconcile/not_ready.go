@@ -79,7 +79,7 @@ func (r *Reconciler) refreshPowerStates(ctx context.Context, down []notReadyServ
 			continue
 		}
 		queries++
-		power, err := r.queryPower(queryCtx, s.Server)
+		power, err := r.queryPower(queryCtx, s.Server, periodic)
 		if err != nil && fleet.KindOf(err) != fleet.NotFound {
 			r.Log.Warn("power of an unhealthy server unknown", "server", s.ID, "error", err)
 			failedAccounts[s.AccountID] = true
@@ -100,21 +100,26 @@ func (r *Reconciler) refreshPowerStates(ctx context.Context, down []notReadyServ
 	return errors.Join(errs...)
 }
 
-func (r *Reconciler) queryPower(ctx context.Context, s fleet.Server) (fleet.Power, error) {
+func (r *Reconciler) queryPower(ctx context.Context, s fleet.Server, why trigger) (fleet.Power, error) {
 	ctx, cancel := context.WithTimeout(ctx, powerQueryTimeout)
 	defer cancel()
 	driver, err := r.Drivers.Driver(ctx, s.AccountID)
 	if err != nil {
 		return fleet.PowerUnknown, err
 	}
-	if err := r.checkPowerBudget(ctx, driver, s.AccountID); err != nil {
+	if err := r.checkPowerBudget(ctx, driver, s.AccountID, why); err != nil {
 		return fleet.PowerUnknown, err
 	}
 	return driver.Power(ctx, s.ProviderID)
 }
 
 // checkPowerBudget fails once half of an account's calls for power states are used. Users who switch a server need the rest.
-func (r *Reconciler) checkPowerBudget(ctx context.Context, driver provider.Driver, accountID string) error {
+// Requests stop at a quarter, which leaves calls for the nodes that fail later.
+func (r *Reconciler) checkPowerBudget(ctx context.Context, driver provider.Driver, accountID string, why trigger) error {
+	share := 2
+	if why == onRequest {
+		share = 4
+	}
 	lister, ok := driver.(provider.CallGroupLister)
 	if !ok {
 		return nil
@@ -127,7 +132,7 @@ func (r *Reconciler) checkPowerBudget(ctx context.Context, driver provider.Drive
 		if err != nil {
 			return err
 		}
-		if used, _ := budget.Used(g.Limit.Calls, g.Limit.Window, g.Limit.Refill, r.Now()); used*2 >= g.Limit.Calls {
+		if used, _ := budget.Used(g.Limit.Calls, g.Limit.Window, g.Limit.Refill, r.Now()); used*share >= g.Limit.Calls {
 			return errors.New("the calls that are left are kept for people")
 		}
 	}

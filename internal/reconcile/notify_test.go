@@ -23,11 +23,12 @@ type notifyLab struct {
 	mu           sync.Mutex
 	sent         []string
 	failDelivery bool
+	describe     func(fleet.Notice) string
 }
 
 func newNotifyLab(t *testing.T, notifiers ...fleet.Notifier) *notifyLab {
 	t.Helper()
-	l := &notifyLab{lab: newLab(t), t: t}
+	l := &notifyLab{lab: newLab(t), t: t, describe: shortText}
 	for _, n := range notifiers {
 		n.Kind, n.Address = fleet.Slack, "https://chat.example.com/x"
 		_, err := l.Store.CreateNotifier(t.Context(), n)
@@ -44,10 +45,10 @@ func newNotifyLab(t *testing.T, notifiers ...fleet.Notifier) *notifyLab {
 		}
 		line := n.Name + ":"
 		for _, n := range begun {
-			line += " +" + shortText(n)
+			line += " +" + l.describe(n)
 		}
 		for _, n := range over {
-			line += " -" + shortText(n)
+			line += " -" + l.describe(n)
 		}
 		l.sent = append(l.sent, line)
 		return nil

@@ -37,12 +37,13 @@ type Reconciler struct {
 	failedRounds        map[string]int       // consecutive failures, by cluster and component
 	talosAnswered       map[string]bool      // by server: its Talos API has answered
 	nextPowerQuery      map[string]time.Time // by server, while its node is not Ready
+	nextPowerRefresh    map[string]time.Time // by account; see claimPowerRefresh
 	lastUnadoptedProbe  map[string]time.Time // by server, while it is not installed
 	silentAssignedCount int                  // newly assigned servers in a row that did not answer
 	silentAssignedAt    time.Time
 
 	lastTakeoverState sync.Map // by server: the state of its node when rules last took over from Talos
-	taskLocks         sync.Map // see lockTask
+	tasks             sync.Map // by name; see runTask
 
 	wakeCheckup, wakeRefresh chan struct{} // nil while the loops do not run
 }

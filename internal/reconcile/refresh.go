@@ -17,13 +17,14 @@ const (
 	refreshPausePerNode = 100 * time.Millisecond
 	// accountRetryPause keeps retries of a provider that does not answer well below the 200 listings an hour that Robot allows.
 	accountRetryPause = time.Minute
+	// powerRefreshSpacing is the average time between the power queries that requests cause in one account.
+	powerRefreshSpacing = time.Minute
 )
 
 // refreshState coalesces the requests for one cluster.
 type refreshState struct {
 	requested, running bool
 	notBefore          time.Time
-	powerNotBefore     time.Time
 }
 
 // RequestCheckup refreshes everything that a cluster's causes rest on, because a person is looking. It does not wait; the results
@@ -160,7 +161,7 @@ func (r *Reconciler) checkWithPower(ctx context.Context, c fleet.Cluster) (opera
 	if err != nil {
 		return report, err
 	}
-	return report, r.refreshPowerOf(ctx, c.ID, silentServersOf(report))
+	return report, r.refreshPowerOf(ctx, c.ID, report)
 }
 
 func silentServersOf(report operation.ClusterReport) (all []fleet.Server) {
@@ -172,42 +173,54 @@ func silentServersOf(report operation.ClusterReport) (all []fleet.Server) {
 	return all
 }
 
-// refreshPowerOf records the power state of a cluster's servers. However often people look, it averages at most one query per
-// powerQuerySpacing, and queryPower keeps half of the provider's budget.
-func (r *Reconciler) refreshPowerOf(ctx context.Context, clusterID string, servers []fleet.Server) error {
-	servers = slices.DeleteFunc(servers, func(s fleet.Server) bool { return s.Provider == fleet.Manual || !s.MissingAt.IsZero() })
-	servers = servers[:min(len(servers), maxPowerQueries)]
-	due := false
-	r.updateRefresh(clusterID, func(state *refreshState) {
-		if due = !r.Now().Before(state.powerNotBefore); due {
-			state.powerNotBefore = r.Now().Add(time.Duration(len(servers)) * powerQuerySpacing)
-		}
-	})
-	if !due {
+// refreshPowerOf records the power state of the silent servers in a report, unless their silence is already explained.
+func (r *Reconciler) refreshPowerOf(ctx context.Context, clusterID string, report operation.ClusterReport) error {
+	servers := silentServersOf(report)
+	if len(servers) == 0 {
 		return nil
 	}
+	faults, err := r.Store.Faults(ctx, clusterID, time.Time{})
+	if err != nil {
+		return err
+	}
+	firewalled := map[string]bool{} // by server ID, or "" for all control planes
+	for _, f := range faults {
+		firewalled[f.ServerID] = firewalled[f.ServerID] || f.Detail.Code == fleet.Firewalled
+	}
+	servers = r.claimPowerRefresh(slices.DeleteFunc(servers, func(s fleet.Server) bool {
+		return s.Provider == fleet.Manual || !s.MissingAt.IsZero() || report.IsSwitchedOff(s.ID) ||
+			firewalled[s.ID] || firewalled[""] && s.Assignment.Role == fleet.ControlPlane
+	}))
 
 	queryCtx, cancel := context.WithTimeout(ctx, powerQueryTimeout)
 	defer cancel()
 	errs := make([]error, len(servers))
 	operation.ForEachParallel(len(servers), func(i int) {
-		if power, err := r.queryPower(queryCtx, servers[i]); err == nil && power != fleet.PowerUnknown { // without an answer, the record stays
+		if power, err := r.queryPower(queryCtx, servers[i], onRequest); err == nil && power != fleet.PowerUnknown { // without an answer, the record stays
 			errs[i] = r.recordPower(ctx, servers[i], power)
 		}
 	})
 	return errors.Join(errs...)
 }
 
-// lockTask waits until no other goroutine runs the named task, so that an older result never overwrites a newer one.
-func (r *Reconciler) lockTask(ctx context.Context, name string) (unlock func(), err error) {
-	value, _ := r.taskLocks.LoadOrStore(name, make(chan struct{}, 1))
-	lock := value.(chan struct{})
-	select {
-	case lock <- struct{}{}:
-		return func() { <-lock }, nil
-	case <-ctx.Done():
-		return nil, ctx.Err()
+// claimPowerRefresh returns the servers whose account is due for power queries, and postpones the account's next ones accordingly.
+func (r *Reconciler) claimPowerRefresh(servers []fleet.Server) (claimed []fleet.Server) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.nextPowerRefresh == nil {
+		r.nextPowerRefresh = map[string]time.Time{}
 	}
+	now, queries := r.Now(), map[string]int{}
+	for _, s := range servers {
+		if len(claimed) < maxPowerQueries && !now.Before(r.nextPowerRefresh[s.AccountID]) {
+			claimed = append(claimed, s)
+			queries[s.AccountID]++
+		}
+	}
+	for accountID, n := range queries {
+		r.nextPowerRefresh[accountID] = now.Add(time.Duration(n) * powerRefreshSpacing)
+	}
+	return claimed
 }
 
 // wake signals a loop without waiting. The channel is nil while the loops do not run.

@@ -57,6 +57,52 @@ func TestLookingRefreshesTheCausesOnce(t *testing.T) {
 	})
 }
 
+func TestRequestsShareChecksAndSpareThePowerBudget(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newCauseLab(t)
+		c, drivers := l.reload(), &hangingDrivers{Drivers: l.Drivers, power: fleet.PowerOn}
+		l.Drivers = drivers
+		l.cutPower("worker-1")
+
+		var calls sync.WaitGroup
+		var began sync.Map
+		for range 10 {
+			calls.Go(func() {
+				report, err := l.Checkup(t.Context(), c)
+				if err != nil {
+					t.Error(err)
+				}
+				began.Store(report.At, true)
+			})
+		}
+		calls.Wait()
+		checks := 0
+		for range began.Range {
+			checks++
+		}
+		if queries := drivers.queries.Load(); checks > 2 || queries != 1 {
+			t.Errorf("ten requests cause %d checks and %d power queries", checks, queries)
+		}
+	})
+}
+
+func TestWorkThatEndsDuringACheckLeavesNoFault(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newCauseLab(t)
+		must(t, l.app.Engine.Stop(t.Context())) // operations are only recorded here, not run
+		time.AfterFunc(time.Millisecond, l.startFakeOperation(t, verb.Reboot.Kind, "worker-1", "{}"))
+		l.cutPower("worker-1")
+		_, err := l.Checkup(t.Context(), l.reload())
+		must(t, err)
+		if open, err := l.Store.OpenFaults(t.Context(), l.cluster.ID); err != nil || len(open) == 0 {
+			t.Fatalf("the check found %+v, %v", open, err)
+		}
+		if history, err := l.Store.Faults(t.Context(), l.cluster.ID, time.Now()); err != nil || len(history) > 0 {
+			t.Errorf("the history has %+v, %v", history, err)
+		}
+	})
+}
+
 func TestAComparisonLeavesNoFalseDrift(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &causeLab{lab: newLab(t), t: t}

@@ -372,6 +372,11 @@ func (s *Store) UpdateAndFence(ctx context.Context, id string, change func(fleet
 		if err != nil {
 			return err
 		}
+		if c.State == fleet.Pending && (op.State.IsFinal() || op.State == fleet.Asking) {
+			if _, err := t.update(ctx, "operations", id, columns{{"resumed_at", toMicros(s.now())}}); err != nil {
+				return err
+			}
+		}
 		return s.writeOperationDetails(ctx, t, id, seq, c)
 	})
 

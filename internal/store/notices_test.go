@@ -1,7 +1,7 @@
 package store_test
 
 import (
-	"slices"
+	"reflect"
 	"testing"
 	"time"
 
@@ -14,7 +14,7 @@ import (
 func TestOnlyOneReplicaSendsANotice(t *testing.T) {
 	storetest.EachStore(t, func(t *testing.T, s *store.Store) {
 		people := must(s.CreateNotifier(t.Context(), fleet.Notifier{Name: "people", Kind: fleet.Slack, Address: "https://chat.example.com/x"}))(t)
-		disk := fleet.Notice{Key: "trouble/1", Text: "/var is 86 % full", Since: time.Now().UTC().Truncate(time.Second)}
+		disk := fleet.Notice{Key: "trouble/1", Text: "/var is 86 % full", Since: time.Now().UTC().Truncate(time.Second), Alarms: map[string]int64{"disk": 0}}
 		tell := func(when string, over bool, want int) {
 			t.Helper()
 			for _, times := range []int{want, 0} {
@@ -35,7 +35,7 @@ func TestOnlyOneReplicaSendsANotice(t *testing.T) {
 			}
 		}
 		note([]fleet.Notice{disk})
-		if all := must(s.Notices(t.Context()))(t); !slices.Equal(all, []fleet.Notice{disk}) {
+		if all := must(s.Notices(t.Context()))(t); !reflect.DeepEqual(all, []fleet.Notice{disk}) {
 			t.Errorf("noted are %v", all)
 		}
 		tell("it is new", false, 1)

@@ -38,6 +38,7 @@ func operationColumns(o *fleet.Operation) columns {
 		{"total", &o.Total},
 		{"unit", &o.Unit},
 		{"outcome", &o.Outcome},
+		{"resumed_at", timeAdapter{&o.ResumedAt}},
 		{"finished_at", timeAdapter{&o.FinishedAt}},
 	}...)
 }
@@ -196,6 +197,21 @@ func (s *Store) readOperationValues(ctx context.Context, q queryer, id string) (
 func (s *Store) OperationInput(ctx context.Context, id string) ([]byte, error) {
 	r, err := s.readJournalRow(ctx, s.reader, id)
 	return r.input, s.wrapError("read what operation "+id+" was ordered with", err)
+}
+
+// OperationInputs is like OperationInput for several operations. It returns the inputs by ID.
+func (s *Store) OperationInputs(ctx context.Context, ids []string) (map[string][]byte, error) {
+	if len(ids) == 0 {
+		return nil, nil
+	}
+	f := filter{}
+	whereIDIn(&f, "id", ids)
+	all, err := selectAll(ctx, s.reader, s.journalRowColumns, `operations`+f.where(), f.args...)
+	inputs := make(map[string][]byte, len(all))
+	for _, r := range all {
+		inputs[r.op.ID] = r.input
+	}
+	return inputs, s.wrapError("read the inputs of operations", err)
 }
 
 // isLatestSQL matches an operation that is the newest on its server or, without a server, the newest of its kind on its cluster.

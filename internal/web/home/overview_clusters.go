@@ -93,7 +93,7 @@ func summarizeCluster(c fleet.Cluster, groups []store.NodeGroup, status manage.F
 			count = &sum.controlPlanes
 		}
 		count.all += g.Count
-		if g.Sample.State == fleet.Ready {
+		if g.Sample.State == fleet.Ready && cond.Code != condition.NotReady {
 			count.ready += g.Count
 		}
 		sum.hasRun = sum.hasRun || g.Sample.State == fleet.Ready || g.Sample.State == fleet.Unhealthy
@@ -102,6 +102,9 @@ func summarizeCluster(c fleet.Cluster, groups []store.NodeGroup, status manage.F
 
 	cond := status.GroupedClusterCondition(c, groups)
 	sum.Status, sum.Since = page.Status{Tone: cond.Level, Label: cond.Word}, cond.Since
+	if (cond.Code == condition.NoQuorum || cond.Code == condition.NoAPI) && c.Health.API.OK { // its health lags behind its faults
+		sum.Health = ""
+	}
 	return sum
 }
 
