@@ -23,7 +23,7 @@ var Kubernetes = Verb{
 	Duration:      2 * time.Minute,
 	Page: Page{
 		Common: true, Keywords: "update k8s kubelet version",
-		Summary: "No node reboots, and pods stay where they are. There is no way back to an older minor version.",
+		Summary: "The cluster keeps running. There is no way back to an older minor version.",
 	},
 	Upgrades: true,
 }
