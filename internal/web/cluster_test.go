@@ -117,7 +117,7 @@ func TestTheHistoryHasOperationsChangesAndFaultsWithoutRoutine(t *testing.T) {
 
 	history := textOf(l.get(t, "/clusters/big/history", http.StatusOK).byID("cluster-history"))
 	for words, want := range map[string]bool{
-		"Upgrade Talos Done": true, "Reboot big-5": true, "Created big at": true, "etcd: 2 of 3 members run Not over": true, "Over after": true,
+		"Upgrade Talos of big Done": true, "Reboot big-5": true, "Created big at": true, "etcd: 2 of 3 members run Not over": true, "Over after": true,
 		"Talos of big-5": false, "Reboot of big-5": false, "handed": false,
 	} {
 		if strings.Contains(history, words) != want {

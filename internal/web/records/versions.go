@@ -109,7 +109,7 @@ type releaseCache struct {
 }
 
 // KnownVersions is like Manager.ListVersions, but returns the last answer at once and refreshes it in the background. Until the
-// factory has answered, the only known release is the one that this program was built for.
+// factory has answered, the only known release is this program's built-in one.
 func (s *Site) KnownVersions() manage.VersionChoices {
 	cache := &s.releases
 	cache.mu.Lock()
