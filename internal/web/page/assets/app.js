@@ -41,6 +41,7 @@
   }
   updateTimes();
   setInterval(updateTimes, 1000);
+  document.addEventListener("renewed", updateTimes); // the stream sends times in UTC
 
   // --- row selection: the count, and ranges with shift ---
 
