@@ -148,9 +148,11 @@ func (ls *Layers) Warnings(ctx context.Context, ref LayerRef, contents *fleet.Co
 	}
 	t := ls.newTrial(snap, layer.title)
 	t.stageLayer(layer, c)
-	if err := t.addAffectedServers(ctx); err != nil {
+	servers, err := ls.Store.Servers(ctx, layer.serverFilter())
+	if err != nil {
 		return nil, err
 	}
+	t.addServers(servers, t.affects)
 	_, warnings, err := t.checkAllServers(ctx)
 	return warnings, err
 }

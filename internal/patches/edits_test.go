@@ -86,8 +86,11 @@ func TestLayersAreListedWithWhoUsesThem(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 
-	users, versions, err := l.ServersUsing(t.Context(), onConfig("base"))
-	if err != nil || len(users) != 1 || users[0].Name != "worker-1" || !slices.Equal(versions, ok(l.FormVersions(t.Context(), onConfig("base")))(t)) {
-		t.Errorf("used by %v, for %v, %v", users, versions, err)
+	u := ok(l.Usage(t.Context(), onConfig("base"), 2))(t)
+	if u.Count != 1 || len(u.First) != 1 || u.First[0].Name != "worker-1" || !slices.Equal(u.Versions, ok(l.FormVersions(t.Context(), onConfig("base")))(t)) {
+		t.Errorf("the config is used by %+v", u)
+	}
+	if u := ok(l.Usage(t.Context(), onCluster("prod"), 2))(t); u.Count != 3 || len(u.First) != 2 {
+		t.Errorf("the cluster is used by %d servers with %d read, want 3 with 2", u.Count, len(u.First))
 	}
 }

@@ -32,18 +32,19 @@ func (ls *Layers) ListLayers(ctx context.Context) ([]LayerSummary, error) {
 	if err != nil {
 		return nil, err
 	}
-	servers, err := ls.Store.Servers(ctx, store.ServerFilter{IncludeMissing: true, WithoutFacts: true})
+	groups, err := ls.Store.AssignmentGroups(ctx, store.ServerFilter{IncludeMissing: true})
+	if err != nil {
+		return nil, err
+	}
+	servers, err := ls.serversWithLayers(ctx, snap)
 	if err != nil {
 		return nil, err
 	}
 
-	use := snap.countServersByLayer(servers)
+	use := snap.countServersByLayer(groups, servers)
 	var all []LayerSummary
 	for _, layer := range snap.allLayers(servers) {
 		l := snap.Layer(layer.scope, layer.owner)
-		if layer.scope == fleet.ScopeServer && l.Empty() && l.Draft == "" {
-			continue
-		}
 		s := LayerSummary{
 			LayerRef: LayerRef{Scope: layer.scope, Owner: layer.id, Role: layer.role}, Name: layer.name, Title: layer.title,
 			Variables: len(l.Variables), Servers: use[layer.key()], SavedAt: l.SavedAt, Draft: l.Draft, DraftIsStale: l.DraftBase != l.Revision,
@@ -71,24 +72,39 @@ func (ls *Layers) ListLayers(ctx context.Context) ([]LayerSummary, error) {
 	return all, nil
 }
 
-func (snap *snapshot) countServersByLayer(servers []fleet.Server) map[layerKey]int {
-	use := map[layerKey]int{}
-	for _, s := range servers {
-		c, assigned := snap.Clusters[s.Assignment.ClusterID]
-		if !assigned {
-			continue
+// serversWithLayers returns the servers whose own layer has contents or a draft, without facts.
+func (ls *Layers) serversWithLayers(ctx context.Context, snap *snapshot) ([]fleet.Server, error) {
+	var ids []string
+	for _, l := range snap.Layers(fleet.ScopeServer) {
+		if !l.Empty() || l.Draft != "" {
+			ids = append(ids, l.OwnerID)
 		}
-		use[layerKey{fleet.ScopeCluster, c.ID}]++
-		use[layerKey{fleet.ScopeRole, fleet.RoleOwnerID(c.ID, s.Assignment.Role)}]++
-		use[layerKey{fleet.ScopeServer, s.ID}]++
-		if id := cmp.Or(s.Assignment.ConfigID, c.ConfigID); id != "" {
-			use[layerKey{fleet.ScopeConfig, id}]++
+	}
+	if len(ids) == 0 {
+		return nil, nil
+	}
+	return ls.Store.Servers(ctx, store.ServerFilter{IDs: ids, IncludeMissing: true, WithoutFacts: true})
+}
+
+// countServersByLayer counts the users of the shared layers from groups, and of the given servers' own layers.
+func (snap *snapshot) countServersByLayer(groups []store.AssignmentGroup, servers []fleet.Server) map[layerKey]int {
+	use := map[layerKey]int{}
+	for _, g := range groups {
+		use[layerKey{fleet.ScopeCluster, g.ClusterID}] += g.Count
+		use[layerKey{fleet.ScopeRole, fleet.RoleOwnerID(g.ClusterID, g.Role)}] += g.Count
+		if id := cmp.Or(g.ConfigID, snap.Clusters[g.ClusterID].ConfigID); id != "" {
+			use[layerKey{fleet.ScopeConfig, id}] += g.Count
+		}
+	}
+	for _, s := range servers {
+		if s.Assignment.Assigned() {
+			use[layerKey{fleet.ScopeServer, s.ID}] = 1
 		}
 	}
 	return use
 }
 
-// allLayers returns every possible layer, including empty ones.
+// allLayers returns the layers of all configs, clusters and roles and of the given servers, including empty ones.
 func (snap *snapshot) allLayers(servers []fleet.Server) []resolvedLayer {
 	var all []resolvedLayer
 	for _, c := range snap.Configs {

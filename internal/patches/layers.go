@@ -56,6 +56,17 @@ func (layer *resolvedLayer) appliesTo(s *fleet.Server, c *fleet.Cluster) bool {
 	return s.ID == layer.id
 }
 
+// serverFilter selects the servers that the layer applies to, including missing ones and draft assignments.
+func (layer *resolvedLayer) serverFilter() store.ServerFilter {
+	switch layer.scope {
+	case fleet.ScopeConfig:
+		return store.ServerFilter{IncludeMissing: true, ConfigID: layer.id}
+	case fleet.ScopeServer:
+		return store.ServerFilter{IncludeMissing: true, IDs: []string{layer.id}}
+	}
+	return store.ServerFilter{IncludeMissing: true, ClusterID: layer.id, Role: layer.role}
+}
+
 func (ls *Layers) resolveLayer(ctx context.Context, snap *snapshot, ref LayerRef) (resolvedLayer, error) {
 	if ref.Scope == fleet.ScopeServer {
 		s, err := ls.Store.Server(ctx, ref.Owner)

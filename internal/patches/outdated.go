@@ -6,7 +6,6 @@ import (
 	"encoding/hex"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
-	"github.com/talos-manager/talos-manager/internal/store"
 )
 
 // Hash returns the hex SHA-256 of the config's text.
@@ -22,7 +21,9 @@ func (ls *Layers) OutdatedNodes(ctx context.Context, ref LayerRef) ([]fleet.Serv
 	if err != nil {
 		return nil, err
 	}
-	all, err := ls.Store.Servers(ctx, store.ServerFilter{ClusterID: layer.cluster.ID, IncludeMissing: true, States: []fleet.State{fleet.Configured, fleet.Ready, fleet.Unhealthy}})
+	filter := layer.serverFilter()
+	filter.States = []fleet.State{fleet.Configured, fleet.Ready, fleet.Unhealthy}
+	all, err := ls.Store.Servers(ctx, filter)
 	if err != nil {
 		return nil, err
 	}

@@ -56,15 +56,18 @@ func (ls *Layers) ListLegacyPatches(ctx context.Context, version string, include
 	if err != nil {
 		return nil, err
 	}
-	servers, err := ls.Store.Servers(ctx, store.ServerFilter{IncludeMissing: true, WithoutFacts: true})
+	groups, err := ls.Store.AssignmentGroups(ctx, store.ServerFilter{IncludeMissing: true})
 	if err != nil {
 		return nil, err
 	}
-
-	versions := snap.oldestVersions(servers)
-	if !includeServers {
-		servers = nil
+	var servers []fleet.Server
+	if includeServers {
+		if servers, err = ls.serversWithLayers(ctx, snap); err != nil {
+			return nil, err
+		}
 	}
+
+	versions := snap.oldestVersions(groups, servers)
 	var all []LegacyPatch
 	snap.forEachLayer(servers, func(layer resolvedLayer, c fleet.Contents) {
 		for _, p := range c.Patches {
@@ -121,7 +124,7 @@ func (snap *snapshot) forEachLayer(servers []fleet.Server, f func(resolvedLayer,
 }
 
 // oldestVersions returns the oldest Talos version with which each layer is used.
-func (snap *snapshot) oldestVersions(servers []fleet.Server) map[layerKey]string {
+func (snap *snapshot) oldestVersions(groups []store.AssignmentGroup, servers []fleet.Server) map[layerKey]string {
 	oldest := map[layerKey]string{}
 	add := func(scope fleet.Scope, owner, version string) {
 		k := layerKey{scope, owner}
@@ -135,9 +138,13 @@ func (snap *snapshot) oldestVersions(servers []fleet.Server) map[layerKey]string
 		add(fleet.ScopeRole, fleet.RoleOwnerID(c.ID, fleet.Worker), c.ConfigFormVersion())
 		add(fleet.ScopeConfig, c.ConfigID, c.ConfigFormVersion())
 	}
+	for _, g := range groups {
+		if c, ok := snap.Clusters[g.ClusterID]; ok {
+			add(fleet.ScopeConfig, g.ConfigID, c.ConfigFormVersion())
+		}
+	}
 	for _, s := range servers {
 		if c, ok := snap.Clusters[s.Assignment.ClusterID]; ok {
-			add(fleet.ScopeConfig, s.Assignment.ConfigID, c.ConfigFormVersion())
 			add(fleet.ScopeServer, s.ID, c.ConfigFormVersion())
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/machineconfig"
 	"github.com/talos-manager/talos-manager/internal/redact"
+	"github.com/talos-manager/talos-manager/internal/store"
 )
 
 // Preview is the machine config that a server would get, with the origin of each line. It contains no secrets.
@@ -101,15 +102,36 @@ func (ls *Layers) Variables(ctx context.Context, server string) ([]VariableValue
 	return all, nil
 }
 
-// ServersUsing returns the servers that use a layer, including draft assignments, sorted by name. It also returns the result of
-// FormVersions.
-func (ls *Layers) ServersUsing(ctx context.Context, ref LayerRef) (users []fleet.Server, versions []string, err error) {
+// Usage describes the servers that use a layer, including draft assignments.
+type Usage struct {
+	Count      int
+	First      []fleet.Server // sorted by name, without facts
+	ClusterIDs map[string]bool
+	Versions   []string // the result of FormVersions
+}
+
+// Usage counts the servers that use a layer, and reads the first limit of them.
+func (ls *Layers) Usage(ctx context.Context, ref LayerRef, limit int) (u Usage, err error) {
 	snap, layer, err := ls.loadLayer(ctx, ref)
 	if err != nil {
-		return nil, nil, err
+		return u, err
 	}
-	users, err = ls.serversUsing(ctx, snap, layer)
-	return users, snap.formVersions(layer, users), err
+	filter := layer.serverFilter()
+	groups, err := ls.Store.AssignmentGroups(ctx, filter)
+	if err != nil {
+		return u, err
+	}
+
+	u.ClusterIDs, u.Versions = map[string]bool{}, snap.formVersions(layer, groups)
+	for _, g := range groups {
+		u.Count += g.Count
+		u.ClusterIDs[g.ClusterID] = true
+	}
+	if u.Count > 0 {
+		filter.Limit, filter.WithoutFacts = limit, true
+		u.First, err = ls.Store.Servers(ctx, filter)
+	}
+	return u, err
 }
 
 // FormVersions returns the config forms of the clusters that use a layer, oldest first. For an unused layer, it returns the
@@ -119,18 +141,18 @@ func (ls *Layers) FormVersions(ctx context.Context, ref LayerRef) ([]string, err
 	if err != nil {
 		return nil, err
 	}
-	users, err := ls.serversUsing(ctx, snap, layer)
-	return snap.formVersions(layer, users), err
+	groups, err := ls.Store.AssignmentGroups(ctx, layer.serverFilter())
+	return snap.formVersions(layer, groups), err
 }
 
 // formVersions implements FormVersions.
-func (snap *snapshot) formVersions(layer resolvedLayer, users []fleet.Server) []string {
+func (snap *snapshot) formVersions(layer resolvedLayer, users []store.AssignmentGroup) []string {
 	used := map[string]bool{}
 	if layer.cluster.ID != "" {
 		used[layer.cluster.ConfigFormVersion()] = true
 	}
-	for _, s := range users {
-		used[snap.Clusters[s.Assignment.ClusterID].ConfigFormVersion()] = true
+	for _, g := range users {
+		used[snap.Clusters[g.ClusterID].ConfigFormVersion()] = true
 	}
 
 	for _, c := range snap.Clusters {

@@ -64,3 +64,22 @@ func (s *Store) NodesByLocation(ctx context.Context, clusterID string) ([]NodeGr
 	})
 	return all, s.wrapError("count the nodes of cluster "+clusterID, err)
 }
+
+// AssignmentGroup is a number of servers that have the same cluster, role and config.
+type AssignmentGroup struct {
+	ClusterID string
+	Role      fleet.Role
+	ConfigID  string // "" if they use their cluster's
+	Count     int
+}
+
+// AssignmentGroups counts the assigned servers that match the filter, ignoring its limit and offset.
+func (s *Store) AssignmentGroups(ctx context.Context, o ServerFilter) ([]AssignmentGroup, error) {
+	f := o.filter()
+	f.and("cluster_id IS NOT NULL")
+	all, err := queryAll(ctx, s.reader, func(r row) (g AssignmentGroup, err error) {
+		err = r.Scan(&g.ClusterID, &g.Role, nullStringAdapter{&g.ConfigID}, &g.Count)
+		return g, err
+	}, `SELECT cluster_id, role, config_id, COUNT(*) FROM servers`+f.where()+` GROUP BY cluster_id, role, config_id`, f.args...)
+	return all, s.wrapError("count the assigned servers", err)
+}

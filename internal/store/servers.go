@@ -133,6 +133,7 @@ func pickServer(all []fleet.Server, ref string) (fleet.Server, error) {
 type ServerFilter struct {
 	AccountID      string
 	ClusterID      string
+	ConfigID       string // only servers that use this config, by their own assignment or their cluster's
 	Unassigned     bool   // only servers without a cluster
 	LostFrom       string // only servers that the cluster with this ID has given up as lost
 	IDs            []string
@@ -170,6 +171,10 @@ func (o ServerFilter) filter() filter {
 
 	whereIn(&f, "state", o.States)
 	whereIDIn(&f, "id", o.IDs)
+	if o.ConfigID != "" { // COALESCE makes SQLite scan servers_configs instead of reading each row
+		f.and(`COALESCE(cluster_id, '') <> '' AND (config_id = $? OR config_id IS NULL AND cluster_id IN (SELECT id FROM clusters WHERE config_id = $?))`,
+			o.ConfigID, o.ConfigID)
+	}
 	if o.Unassigned {
 		f.and("cluster_id IS NULL")
 	}

@@ -3,7 +3,9 @@ package web_test
 import (
 	"fmt"
 	"net/url"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -89,7 +91,10 @@ func BenchmarkWebConfigs(b *testing.B) {
 		{"install-plan-200", some(200), 5, nil},
 	} {
 		b.Run(page.name, func(b *testing.B) {
-			measurePage(b, mux, page.times, page.path, page.form)
+			took := measurePage(b, mux, page.times, page.path, page.form)
+			if took > goalPage && !strings.Contains(page.path, "/plan") {
+				b.Errorf("takes %s, want at most %s", took.Round(time.Millisecond), goalPage)
+			}
 		})
 	}
 }

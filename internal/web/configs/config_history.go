@@ -55,7 +55,7 @@ func (s *Site) LoadHistoryPage(r *http.Request) (page.View, error) {
 		return out, nil
 	}
 
-	return v.WithLiveParts(page.NewPart("config-head", h, layerHeader), page.NewPart("config-saves", d, historyTable)), nil
+	return v.WithLiveParts(h.headerPart(), page.NewPart("config-saves", d, historyTable)), nil
 }
 
 // pairWithPredecessors pairs each save with the revision that was live before it. all is sorted newest first.
@@ -204,7 +204,7 @@ func (s *Site) LoadBlamePage(r *http.Request) (page.View, error) {
 		return page.View{}, err
 	}
 	v := h.newView("", configBlamePage(d), page.Command{Label: "Show who wrote each line", CLI: "layer blame " + h.cliRef(), API: "GET " + h.apiPath("/blame")})
-	return v.WithLiveParts(page.NewPart("config-head", h, layerHeader), page.NewPart("config-blame", d, blameList)), nil
+	return v.WithLiveParts(h.headerPart(), page.NewPart("config-blame", d, blameList)), nil
 }
 
 // startsBlameBlock reports whether line i comes from a different save than the line before.

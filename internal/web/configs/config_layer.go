@@ -33,8 +33,40 @@ type layerInfo struct {
 	ServerOptions []page.Option    // the first of those servers, for a select field
 	Versions      []string         // targeted Talos versions, oldest first
 	Clusters      []page.Option    // clusters that contain those servers or assign the config
-	Unapplied     []fleet.Server   // nodes that do not run the saved settings yet
-	Warnings      []patches.BrokenGroup
+	checks        layerChecks      // unexported to keep it out of the keys of parts, so that its arrival replaces no form
+}
+
+// layerChecks holds the findings that need the machine config of every server that uses a layer.
+type layerChecks struct {
+	Skipped   bool
+	Unapplied []fleet.Server // nodes that do not run the saved settings yet
+	Warnings  []patches.BrokenGroup
+}
+
+// maxInlineLayerChecks limits the machine configs that are rendered while a page waits.
+const maxInlineLayerChecks = 100
+
+// loadCheckedLayer is like loadLayer, and also checks the machine configs. If there are many, it leaves that to the page's stream,
+// unless the request asks for it.
+func (s *Site) loadCheckedLayer(r *http.Request, tab string) (layerInfo, error) {
+	ctx := r.Context()
+	h, err := s.loadLayer(ctx, requestedLayer(r), tab)
+	if err != nil {
+		return h, err
+	}
+	if h.ServerCount > maxInlineLayerChecks && !page.IsStream(r) && !page.WantsFreshQuery(r) {
+		h.checks.Skipped = true
+		return h, nil
+	}
+	if h.checks.Unapplied, err = s.Manager.OutdatedNodes(ctx, h.Ref); err != nil {
+		return h, err
+	}
+	h.checks.Warnings, err = s.Manager.Warnings(ctx, h.Ref, nil)
+	return h, err
+}
+
+func (h layerInfo) headerPart() page.Part {
+	return page.Part{ID: "config-head", Key: page.HashKey([]any{h, h.checks}), Component: layerHeader(h)}
 }
 
 func (s *Site) loadLayer(ctx context.Context, ref patches.LayerRef, tab string) (h layerInfo, err error) {
@@ -51,30 +83,17 @@ func (s *Site) loadLayer(ctx context.Context, ref patches.LayerRef, tab string) 
 	if err := s.resolveOwner(ctx, &h); err != nil {
 		return h, err
 	}
-	users, versions, err := s.Manager.ServersUsing(ctx, ref)
+	usage, err := s.Manager.Usage(ctx, ref, maxServerOptions)
 	if err != nil {
 		return h, err
 	}
 
-	if tab == "" || tab == "/variables" || tab == "/settings" {
-		if h.Unapplied, err = s.Manager.OutdatedNodes(ctx, ref); err != nil {
-			return h, err
-		}
-		if h.Warnings, err = s.Manager.Warnings(ctx, ref, nil); err != nil {
-			return h, err
-		}
-	}
-
-	clusterIDs := map[string]bool{}
-	for _, v := range users {
-		clusterIDs[v.Assignment.ClusterID] = true
-	}
-	h.Versions = versions
-	h.ServerCount, h.ServerOptions = len(users), page.BuildOptions(nil, users[:min(len(users), maxServerOptions)], func(v fleet.Server) page.Option { return page.Option{Value: v.ID, Name: v.Name} })
+	h.Versions, h.ServerCount = usage.Versions, usage.Count
+	h.ServerOptions = page.BuildOptions(nil, usage.First, func(v fleet.Server) page.Option { return page.Option{Value: v.ID, Name: v.Name} })
 	all, err := s.Store.Clusters(ctx)
 	for _, c := range all {
 		assignsConfig := ref.Scope == fleet.ScopeConfig && c.ConfigID == h.Ref.Owner
-		if assignsConfig || clusterIDs[c.ID] {
+		if assignsConfig || usage.ClusterIDs[c.ID] {
 			h.Clusters = append(h.Clusters, page.Option{Value: c.ID, Name: c.Name})
 		}
 	}

@@ -10,7 +10,7 @@ import (
 
 // LoadPatchesPage loads a layer's main page, which lists its patches in the order they are applied.
 func (s *Site) LoadPatchesPage(r *http.Request) (page.View, error) {
-	h, err := s.loadLayer(r.Context(), requestedLayer(r), "")
+	h, err := s.loadCheckedLayer(r, "")
 	if err != nil {
 		return page.View{}, err
 	}
@@ -26,7 +26,7 @@ func (s *Site) LoadPatchesPage(r *http.Request) (page.View, error) {
 	)
 	v.Sheet = func() (page.Sheet, error) { return patchSheet(h.Layer.Contents), nil }
 	return v.WithLiveParts(
-		page.NewPart("config-head", h, layerHeader), page.NewPart("config-draft", h, draftCard), page.NewPart("config-patches", h, configPatchList),
+		h.headerPart(), page.NewPart("config-draft", h, draftCard), page.NewPart("config-patches", h, configPatchList),
 	), nil
 }
 

@@ -57,5 +57,5 @@ func (s *Site) LoadPreviewPage(r *http.Request) (page.View, error) {
 		}
 		v.Address = page.LayerURL(h.Ref, "/preview", q)
 	}
-	return v.WithLiveParts(page.NewPart("config-head", h, layerHeader), page.NewPart("config-preview", d, previewBody)), nil
+	return v.WithLiveParts(h.headerPart(), page.NewPart("config-preview", d, previewBody)), nil
 }

@@ -10,7 +10,7 @@ import (
 
 // LoadSettingsPage loads a config's settings other than patches: name, installer image and versions.
 func (s *Site) LoadSettingsPage(r *http.Request) (page.View, error) {
-	h, err := s.loadLayer(r.Context(), requestedLayer(r), "/settings")
+	h, err := s.loadCheckedLayer(r, "/settings")
 	if err != nil {
 		return page.View{}, err
 	}
@@ -19,7 +19,7 @@ func (s *Site) LoadSettingsPage(r *http.Request) (page.View, error) {
 		page.Command{Label: "Rename it", CLI: "config update " + h.Name + " --name NAME", API: ""},
 		page.Command{Label: "Forget it", CLI: "config delete " + h.Name, API: "DELETE /api/v1/configs/" + h.Ref.Owner},
 	)
-	return v.WithLiveParts(page.NewPart("config-head", h, layerHeader), page.NewPart("config-forget", h, deleteConfigPanel)), nil
+	return v.WithLiveParts(h.headerPart(), page.NewPart("config-forget", h, deleteConfigPanel)), nil
 }
 
 func (s *Site) RenameConfig(w http.ResponseWriter, r *http.Request) error {

@@ -21,7 +21,7 @@ type configVariablesData struct {
 // LoadVariablesPage shows the layer's own variables and all variables available on the selected server.
 func (s *Site) LoadVariablesPage(r *http.Request) (page.View, error) {
 	ctx := r.Context()
-	h, err := s.loadLayer(ctx, requestedLayer(r), "/variables")
+	h, err := s.loadCheckedLayer(r, "/variables")
 	if err != nil {
 		return page.View{}, err
 	}
@@ -57,7 +57,7 @@ func (s *Site) LoadVariablesPage(r *http.Request) (page.View, error) {
 		return out, nil
 	}
 
-	return v.WithLiveParts(page.NewPart("config-head", h, layerHeader), page.NewPart("config-own", d, ownVariables), page.NewPart("config-values", d, serverVariables)), nil
+	return v.WithLiveParts(h.headerPart(), page.NewPart("config-own", d, ownVariables), page.NewPart("config-values", d, serverVariables)), nil
 }
 
 func compareByValue(a, b page.Option) int {
