@@ -132,7 +132,7 @@ func (d *diagnosis) explainOutage(roots []downNode, missing int, noQuorum bool) 
 	return c
 }
 
-// unreachableCause describes a cluster of which nothing answers. It offers no restart: the cluster may be healthy.
+// unreachableCause describes a cluster in which nothing answers. It offers no restart: the cluster may be healthy.
 func (d *diagnosis) unreachableCause(roots []downNode, effects []fleet.Fault) Cause {
 	for i := range roots {
 		roots[i].kind = KindUnreachable

@@ -110,7 +110,7 @@ func TestANodeThatTurnsOutToBeOffIsNeitherOverNorNew(t *testing.T) {
 
 		status, err := manage.LoadFleetStatus(t.Context(), l.Store)
 		must(t, err)
-		if cond := status.ServerCondition(s); cond.Word != "Off" || cond.Code != condition.NotReady {
+		if cond := status.ServerCondition(s); cond.Reason != "It is switched off" || cond.Code != condition.NotReady {
 			t.Errorf("while its state is still %s, its condition is %+v", s.State, cond)
 		}
 		l.recover("w-1")
