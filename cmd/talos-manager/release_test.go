@@ -52,7 +52,7 @@ func TestAReleaseIsComplete(t *testing.T) {
 
 	root := t.TempDir()
 	mustRun(t, dist, nil, "dpkg-deb", "-x", "talos-manager_9.9.9_"+runtime.GOARCH+".deb", root)
-	if output := mustRun(t, root, nil, "usr/bin/talos-manager", "version", "--url", ""); !strings.Contains(output, "v9.9.9") {
+	if output := mustRun(t, root, []string{"TALOS_MANAGER_URL="}, "usr/bin/talos-manager", "version", "--url", ""); !strings.Contains(output, "v9.9.9") {
 		t.Errorf("the program of the package is %s", output)
 	}
 	if info, err := os.Stat(filepath.Join(root, "etc/talos-manager/env")); err != nil || info.Mode().Perm() != 0o600 {
