@@ -2,5 +2,5 @@
 
 package diskspace
 
-// Free is not implemented on this OS. A failed write reveals a full disk instead.
+// Free reports that the free space is unknown. Outside Linux no reserve is kept, and a failed write reveals a full disk.
 func Free(string) (int64, bool) { return 0, false }
