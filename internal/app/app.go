@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"os"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -84,7 +85,8 @@ type App struct {
 	tls             *tls.Config // nil: plain HTTP
 	telemetry       *telemetry.Telemetry
 	shutdownTracing func(context.Context) error
-	draining        atomic.Bool // shutdown has begun
+	draining        atomic.Bool             // shutdown has begun
+	runningLock     atomic.Pointer[os.File] // see markRunning
 }
 
 // New opens the database and builds all components without starting them. The caller must Close the App.
@@ -336,6 +338,7 @@ func (a *App) Run(ctx context.Context, l net.Listener) error {
 	if err := a.Engine.Start(ctx); err != nil {
 		return err
 	}
+	a.markRunning(l)
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() { a.Reconciler.Run(ctx) })
@@ -372,4 +375,9 @@ func (a *App) withDrainDelay(ctx context.Context) (context.Context, context.Canc
 }
 
 // Close closes the database.
-func (a *App) Close() error { return a.Store.Close() }
+func (a *App) Close() error {
+	if f := a.runningLock.Swap(nil); f != nil {
+		defer f.Close() // last, so that the database is free when FindRunning finds nothing
+	}
+	return a.Store.Close()
+}

@@ -39,6 +39,8 @@ var allowedImports = map[string][]string{
 	// shared by clients of container registries
 	"internal/redirect":  {},
 	"internal/diskspace": {},
+	// shared by programs that own a folder
+	"internal/filelock": {},
 	// the world: these do not import each other
 	"internal/provider":              {"fleet"},
 	"internal/provider/robot":        {"fleet", "provider", "wait"},
@@ -52,7 +54,7 @@ var allowedImports = map[string][]string{
 	"internal/kube/kubetest":         {"simulator/world", "skip", "wait"},
 	"internal/imagefactory":          {"fleet"},
 	"internal/backup":                {"diskspace", "fleet", "machineconfig/incoming"},
-	"internal/drill":                 {"fleet", "redirect", "wait"},
+	"internal/drill":                 {"filelock", "fleet", "redirect", "wait"},
 	"internal/drill/drilltest":       {"skip"},
 	"internal/kms":                   {"seal"},
 	"internal/logs":                  {"diskspace", "fleet"},
@@ -106,10 +108,10 @@ var allowedImports = map[string][]string{
 	"internal/cli": {"/client", "app", "backup", "demo", "drill", "extension", "field", "fleet", "machineconfig", "machineconfig/diff", "machineconfig/incoming", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "restoretest", "snapshot", "verb"},
 	// wiring
 	"internal/app": {
-		"access", "api", "backup", "bootconfig", "fleet", "httpd", "imagecache", "imagefactory", "kms", "logs", "manage", "mirror", "notify", "operation", "operation/cluster", "operation/install", "operation/node", "patches", "provider", "provider/hcloud", "provider/manual",
+		"access", "api", "backup", "bootconfig", "filelock", "fleet", "httpd", "imagecache", "imagefactory", "kms", "logs", "manage", "mirror", "notify", "operation", "operation/cluster", "operation/install", "operation/node", "patches", "provider", "provider/hcloud", "provider/manual",
 		"provider/robot", "reconcile", "restoretest", "seal", "store", "telemetry", "web", "workflow",
 	},
-	"internal/demo":     {"/client", "app", "fleet", "kube/answers", "simulator", "simulator/hetzner", "simulator/rescuehost", "simulator/world", "verb", "wait", "workflow"},
+	"internal/demo":     {"/client", "app", "filelock", "fleet", "kube/answers", "simulator", "simulator/hetzner", "simulator/rescuehost", "simulator/world", "verb", "wait", "workflow"},
 	"cmd/talos-manager": {"cli"},
 	// the simulated world: imports none of the above
 	"internal/simulator":                     {"simulator/factory", "simulator/hetzner", "simulator/kubeapi", "simulator/rescuehost", "simulator/talosnode", "simulator/world"},

@@ -31,6 +31,8 @@ type contextConfig struct {
 type managerContext struct {
 	URL   string `yaml:"url"`
 	Token string `yaml:"token"`
+	// DataDir is set for a manager on this computer, which up starts again.
+	DataDir string `yaml:"dataDir,omitempty"`
 }
 
 // contextFilePath returns TALOS_MANAGER_CONFIG, or the default path.

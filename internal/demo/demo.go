@@ -16,6 +16,7 @@ import (
 
 	"github.com/talos-manager/talos-manager/client"
 	"github.com/talos-manager/talos-manager/internal/app"
+	"github.com/talos-manager/talos-manager/internal/filelock"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/kube/answers"
 	"github.com/talos-manager/talos-manager/internal/simulator"
@@ -137,7 +138,7 @@ func prepareDir(dir string) (release func(), err error) {
 		return nil, fleet.Errorf(fleet.Invalid, "--dir: %w", err)
 	}
 
-	if !tryLock(f) {
+	if !filelock.TryLock(f) {
 		f.Close()
 		return nil, fleet.Errorf(fleet.Conflict, "a demo runs in --dir %s", dir).WithHint("end it first, or name another folder")
 	}

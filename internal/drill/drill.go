@@ -18,6 +18,7 @@ import (
 	"runtime"
 	"syscall"
 
+	"github.com/talos-manager/talos-manager/internal/filelock"
 	"github.com/talos-manager/talos-manager/internal/fleet"
 )
 
@@ -43,7 +44,7 @@ func Open(dir string) (*Workspace, error) {
 	if err != nil {
 		return nil, wrapDiskError(dir, err)
 	}
-	if err := lockFile(lock); err != nil {
+	if !filelock.TryLock(lock) {
 		lock.Close()
 		return nil, fleet.Errorf(fleet.Conflict, "another restore test runs in %s", dir).WithHint("wait until it has ended, or name another folder with --cache-dir")
 	}

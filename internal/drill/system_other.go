@@ -2,12 +2,7 @@
 
 package drill
 
-import (
-	"os"
-	"os/exec"
-)
+import "os/exec"
 
-// Other systems start no programs, so there is nothing to lock or kill.
-func lockFile(*os.File) error { return nil }
-
+// Other systems start no programs, so there is nothing to kill.
 func killWithParent(*exec.Cmd) {}

@@ -1,0 +1,39 @@
+package cli
+
+import (
+	"cmp"
+	"os"
+	"path/filepath"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+)
+
+// serveDataDir is the default data directory of serve.
+const serveDataDir = "talos-manager-data"
+
+// localDataDir returns the absolute path of the data directory of this computer's manager. It need not exist yet.
+func (p *program) localDataDir() (string, error) {
+	if dir := os.Getenv("DATA_DIR"); dir != "" {
+		return filepath.Abs(dir)
+	}
+
+	all, err := readContexts()
+	if err != nil {
+		return "", err
+	}
+	if dir := all.Contexts[cmp.Or(p.context, all.Context)].DataDir; dir != "" {
+		return dir, nil
+	}
+
+	if info, err := os.Stat(serveDataDir); err == nil && info.IsDir() {
+		return filepath.Abs(serveDataDir)
+	}
+	if dir := os.Getenv("XDG_DATA_HOME"); dir != "" {
+		return filepath.Abs(filepath.Join(dir, "talos-manager"))
+	}
+	home, err := os.UserHomeDir()
+	if err != nil {
+		return "", fleet.Errorf(fleet.Invalid, "find the manager's data folder: %w", err).WithHint("set DATA_DIR to a folder")
+	}
+	return filepath.Join(home, ".local", "share", "talos-manager"), nil
+}
