@@ -233,6 +233,7 @@ func TestPredictedEffectOfEachChange(t *testing.T) {
 		{"a false where nothing was reboots", "v1.12.0", "machine: {type: worker, features: {rbac: true}}", "machine: {type: worker, features: {rbac: true, diskQuotaSupport: false}}", diff.Reboot, true, false, ""},
 		{"SANs in another order", "v1.12.0", "machine: {certSANs: [a, b]}", "machine: {certSANs: [b, a]}", diff.Immediate, false, false, ""},
 		{"the kubelet", "v1.13.9", "machine: {kubelet: {image: a}}", "machine: {kubelet: {image: b}}", diff.Restart, false, false, "kubelet"},
+		{"a cloud controller, on a worker", "v1.13.9", "machine: {type: worker}\ncluster: {clusterName: a}", "machine: {type: worker}\ncluster: {clusterName: a, externalCloudProvider: {enabled: true}}", diff.Restart, false, false, "kubelet"},
 		{"the installer", "v1.13.9", "machine: {install: {image: a}}", "machine: {install: {image: b}}", diff.AtInstall, false, false, ""},
 		{"etcd", "v1.13.9", "machine: {type: controlplane}\ncluster: {etcd: {image: a}}", "machine: {type: controlplane}\ncluster: {etcd: {image: b}}", diff.AfterReboot, false, true, ""},
 		{"etcd on a worker", "v1.13.9", "machine: {type: worker}\ncluster: {etcd: {image: a}}", "machine: {type: worker}\ncluster: {etcd: {image: b}}", diff.Immediate, false, false, ""},

@@ -118,6 +118,7 @@ var effectRules = []effectRule{
 	// kubelet
 	{kind: v1alpha1Kind, field: "machine.kubelet", effect: Restart, services: []string{"kubelet"}},
 	{kind: v1alpha1Kind, field: "cluster.controlPlane", effect: Restart, services: []string{"kubelet"}},
+	{kind: v1alpha1Kind, field: "cluster.externalCloudProvider.enabled", effect: Restart, services: []string{"kubelet"}},
 	{kind: v1alpha1Kind, field: "cluster.network.dnsDomain", effect: Restart, services: []string{"kubelet"}},
 	{kind: v1alpha1Kind, field: "machine.network.hostname", effect: Restart, services: []string{"kubelet"}, reason: "if this changes the name of the node, it joins Kubernetes under the new one; the old node object stays"},
 	{kind: "HostnameConfig", effect: Restart, services: []string{"kubelet"}, reason: "if this changes the name of the node, it joins Kubernetes under the new one; the old node object stays"},
