@@ -35,8 +35,8 @@ type Node struct {
 	Version             string // of the kubelet: v1.36.3
 	TalosVersion        string // v1.14.1; "" if the OS is not Talos
 	ProviderID          string
-	BootID              string // as last reported by the kubelet; changes with every boot
-	InternalIPs         []string
+	BootID              string   // as last reported by the kubelet; changes with every boot
+	IPs                 []string // internal addresses, or else external ones
 	Labels              map[string]string
 	Taints              []fleet.Taint
 	CreatedAt           time.Time
@@ -131,16 +131,24 @@ func convertNode(n *corev1.Node) Node {
 		}
 	}
 
-	for _, a := range n.Status.Addresses {
-		if a.Type == corev1.NodeInternalIP {
-			out.InternalIPs = append(out.InternalIPs, a.Address)
-		}
+	// Hetzner's cloud controller gives a node without a private network only external addresses.
+	if out.IPs = addressesOfType(n, corev1.NodeInternalIP); len(out.IPs) == 0 {
+		out.IPs = addressesOfType(n, corev1.NodeExternalIP)
 	}
 
 	for _, t := range n.Spec.Taints {
 		out.Taints = append(out.Taints, fleet.Taint{Key: t.Key, Value: t.Value, Effect: string(t.Effect)})
 	}
 	return out
+}
+
+func addressesOfType(n *corev1.Node, kind corev1.NodeAddressType) (all []string) {
+	for _, a := range n.Status.Addresses {
+		if a.Type == kind {
+			all = append(all, a.Address)
+		}
+	}
+	return all
 }
 
 // parseTalosVersion extracts the version from an OS image such as "Talos (v1.14.1)".

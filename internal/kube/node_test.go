@@ -19,6 +19,18 @@ func TestTheVersionIsTheServers(t *testing.T) {
 	})
 }
 
+func TestANodeWithoutInternalAddressesHasItsExternalOnes(t *testing.T) {
+	onSimulatorAndReal(t, func(l *lab) {
+		l.addNode("public-1", func(n *corev1.Node) {
+			n.Status.Addresses = []corev1.NodeAddress{{Type: corev1.NodeHostName, Address: "public-1"}, {Type: corev1.NodeExternalIP, Address: "203.0.113.7"}}
+		})
+		n, err := l.Node(l.Context(), "public-1")
+		if err != nil || len(n.IPs) != 1 || n.IPs[0] != "203.0.113.7" {
+			l.Errorf("addresses %v, %v", n.IPs, err)
+		}
+	})
+}
+
 func TestANodeIsReadAsItIs(t *testing.T) {
 	onSimulatorAndReal(t, func(l *lab) {
 		l.addNode("read-1", func(n *corev1.Node) {
@@ -41,7 +53,7 @@ func TestANodeIsReadAsItIs(t *testing.T) {
 		if !n.ControlPlane || !n.Unschedulable || !n.CordonedByTalos || n.Version != "v1.36.3" || n.TalosVersion != "v1.14.1" || n.ProviderID != "hcloud://7" {
 			l.Errorf("read %+v", n)
 		}
-		if n.UID == "" || n.CreatedAt.IsZero() || n.Since.IsZero() || len(n.InternalIPs) != 1 || n.InternalIPs[0] != "10.0.0.7" {
+		if n.UID == "" || n.CreatedAt.IsZero() || n.Since.IsZero() || len(n.IPs) != 1 || n.IPs[0] != "10.0.0.7" {
 			l.Errorf("read %+v", n)
 		}
 		want := fleet.Taint{Key: "dedicated", Value: "db", Effect: fleet.NoSchedule}

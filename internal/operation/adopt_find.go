@@ -44,7 +44,7 @@ func (r *Runner) FindNodes(ctx context.Context, talosconfig []byte, address stri
 	for _, n := range nodes {
 		hostname, _, _ := strings.Cut(n.Name, ".")
 		found := talos.ClusterNode{Hostname: hostname}
-		for _, ip := range n.InternalIPs {
+		for _, ip := range n.IPs {
 			if addr, err := netip.ParseAddr(ip); err == nil {
 				found.Addresses = append(found.Addresses, addr)
 			}

@@ -251,7 +251,7 @@ func (r *Runner) inspectKubernetes(ctx context.Context, cluster fleet.Cluster, s
 }
 
 func newKubeNode(n kube.Node, servers []fleet.Server) KubeNode {
-	out := KubeNode{Name: n.Name, Ready: n.Ready, Reason: n.Reason, Since: n.Since, Kubelet: n.Version, Cordoned: n.Unschedulable, CordonedByOperation: n.CordonedByOperation, addresses: n.InternalIPs}
+	out := KubeNode{Name: n.Name, Ready: n.Ready, Reason: n.Reason, Since: n.Since, Kubelet: n.Version, Cordoned: n.Unschedulable, CordonedByOperation: n.CordonedByOperation, addresses: n.IPs}
 	for _, s := range servers {
 		if s.Hostname() == n.Name {
 			out.ServerID = s.ID
