@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Installs the programs that tests need: Postgres, shellcheck, OpenSSH, QEMU, Chromium, npm, jq. Without Debian and root, it lists what
-# to install.
+# Installs the programs that tests need: Postgres, shellcheck, OpenSSH, QEMU, Chromium, npm, jq, age, kubectl. Without Debian and root, it
+# lists what to install.
 set -euo pipefail
 
 missing=()
@@ -11,6 +11,8 @@ command -v gcc >/dev/null || missing+=(gcc libc6-dev)
 command -v chromium-headless-shell >/dev/null || missing+=(chromium-headless-shell)
 command -v npm >/dev/null || missing+=(npm)
 command -v jq >/dev/null || missing+=(jq)
+command -v age >/dev/null || missing+=(age)
+command -v kubectl >/dev/null || missing+=(kubernetes-client)
 
 # Programs for the emulated machine, and real clients. A test that lacks one is skipped with a message, and fails in CI.
 emulated=()

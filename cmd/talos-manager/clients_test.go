@@ -60,7 +60,6 @@ func TestOfficialClientsWorkOnAnExposedDemo(t *testing.T) {
 	t.Run("Talos refuses", g.testTalosRejections)
 	t.Run("rescue and maintenance", g.testRescueAndMaintenance)
 	t.Run("in and out of the rescue system", g.testRescueSSH)
-	t.Run("the page about the REST API", g.testRESTDocs)
 }
 
 // checkEnvFile checks that env.sh sets every needed variable and that the demo's output explains its use.

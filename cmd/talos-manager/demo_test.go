@@ -43,7 +43,7 @@ func startDemo(t *testing.T, args ...string) *demoProcess {
 	t.Cleanup(func() {
 		d.cmd.Process.Kill() //nolint:errcheck // it may have ended
 		<-d.done
-		if t.Failed() {
+		if t.Failed() && d.out.String() != "" {
 			t.Logf("it said:\n%s", d.out)
 		}
 	})
