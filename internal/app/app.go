@@ -106,6 +106,9 @@ func New(ctx context.Context, s Settings, o Options) (*App, error) {
 
 // openDatabase loads the sealing key and opens the database with it.
 func (a *App) openDatabase(ctx context.Context) error {
+	if err := CheckNotMoved(a.Settings.DataDir); err != nil {
+		return err
+	}
 	box, err := loadOrCreateSealKey(a.Settings)
 	if err != nil {
 		return err
@@ -338,6 +341,7 @@ func (a *App) Run(ctx context.Context, l net.Listener) error {
 	if err := a.Engine.Start(ctx); err != nil {
 		return err
 	}
+	a.recordSettings()
 	a.markRunning(l)
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup

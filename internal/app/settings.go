@@ -138,6 +138,8 @@ type Settings struct {
 	Explicit map[string]bool // names of the settings that were set explicitly
 	// AcceptDatabase accepts the database even if the data directory had another or a newer one. It applies to one start only.
 	AcceptDatabase bool
+
+	given map[string]string // values of the explicit settings, by variable name
 }
 
 // Read merges and validates the settings. Flags override the environment, which overrides the file, which overrides the
@@ -147,7 +149,7 @@ func Read(flags map[string]string, getenv func(string) string, file string) (Set
 	if err != nil {
 		return Settings{}, err
 	}
-	given := map[string]bool{}
+	explicit, given := map[string]bool{}, map[string]string{}
 	for _, s := range List {
 		if v := getenv(s.Env); v != "" {
 			values[s.Name] = v
@@ -155,7 +157,9 @@ func Read(flags map[string]string, getenv func(string) string, file string) (Set
 		if v, ok := flags[s.Name]; ok {
 			values[s.Name] = v
 		}
-		if given[s.Name] = values[s.Name] != ""; !given[s.Name] {
+		if explicit[s.Name] = values[s.Name] != ""; explicit[s.Name] {
+			given[s.Env] = values[s.Name]
+		} else {
 			values[s.Name] = s.Default
 		}
 	}
@@ -166,7 +170,7 @@ func Read(flags map[string]string, getenv func(string) string, file string) (Set
 		values["host"] = getenv("HEROKU_APP_DEFAULT_DOMAIN_NAME")
 	}
 	s, err := parseSettings(values)
-	s.Explicit = given
+	s.Explicit, s.given = explicit, given
 	return s, err
 }
 

@@ -4,9 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -74,6 +76,18 @@ func isWorldAccessible(mode fs.FileMode) bool {
 func IsWorldReadable(path string) bool {
 	info, err := os.Stat(path)
 	return err == nil && isWorldAccessible(info.Mode())
+}
+
+// KeyFile returns the text of a key file with all keys of b.
+func (b *Box) KeyFile() string {
+	ring := b.ring.Load()
+	text := fileHeader + ring.sealing.Base64() + "\n"
+	for _, id := range slices.Sorted(maps.Keys(ring.keys)) {
+		if id != ring.sealing.ID() {
+			text += ring.keys[id].Base64() + "\n"
+		}
+	}
+	return text
 }
 
 // RotateKeyFile adds a new sealing key as the first key of the file. The older keys remain for opening.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"log/slog"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -68,6 +69,13 @@ func (s *Store) RunCheckpoints(ctx context.Context) {
 			s.log.Warn("the log of the database could not be written back", "error", err)
 		}
 	}
+}
+
+// Lock takes the lock of Options.Exclusive without opening the database. The error is fleet.Conflict if a manager runs on it.
+func Lock(ctx context.Context, dataDir string) (unlock func(), err error) {
+	s := &Store{name: filepath.Join(dataDir, FileName), log: slog.Default(), now: time.Now}
+	err = s.lockExclusive(ctx)
+	return s.unlock, err
 }
 
 func (s *Store) lockExclusive(ctx context.Context) error {
