@@ -105,12 +105,14 @@ var allowedImports = map[string][]string{
 	"internal/telemetry":      {"fleet", "machineconfig", "manage", "store", "verb"},
 	"client":                  {},
 	// the commands on plain files need no manager, so they use machineconfig directly
-	"internal/cli": {"/client", "app", "backup", "demo", "drill", "extension", "field", "fleet", "machineconfig", "machineconfig/diff", "machineconfig/incoming", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "restoretest", "snapshot", "verb"},
+	"internal/cli": {"/client", "app", "backup", "demo", "drill", "extension", "field", "fleet", "machineconfig", "machineconfig/diff", "machineconfig/incoming", "machineconfig/modernise", "machineconfig/recipe", "machineconfig/schema", "move", "restoretest", "snapshot", "verb"},
 	// wiring
 	"internal/app": {
 		"access", "api", "backup", "bootconfig", "filelock", "fleet", "httpd", "imagecache", "imagefactory", "kms", "logs", "manage", "mirror", "notify", "operation", "operation/cluster", "operation/install", "operation/node", "patches", "provider", "provider/hcloud", "provider/manual",
 		"provider/robot", "reconcile", "restoretest", "seal", "store", "telemetry", "web", "workflow",
 	},
+	"internal/move":     {"/client", "/deploy", "access", "app", "filelock", "fleet", "seal", "store", "verb", "wait"},
+	"deploy":            {},
 	"internal/demo":     {"/client", "app", "filelock", "fleet", "kube/answers", "simulator", "simulator/hetzner", "simulator/rescuehost", "simulator/world", "verb", "wait", "workflow"},
 	"cmd/talos-manager": {"cli"},
 	// the simulated world: imports none of the above

@@ -1,0 +1,228 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/talos-manager/talos-manager/internal/app"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+	"github.com/talos-manager/talos-manager/internal/move"
+)
+
+type moveFlags struct {
+	host, program, dataDir string
+	https                  move.HTTPS
+	yes                    bool
+	timeout                time.Duration
+}
+
+func (p *program) moveCommand() *cobra.Command {
+	var o moveFlags
+	cmd := &cobra.Command{
+		Use: "move USER@SERVER --host NAME", Short: "Move this computer's manager to a Linux server",
+		Long: `Move this computer's manager to a Linux server with systemd and a public name. Its database, encryption key, password,
+settings and node logs go along; API tokens stay valid, and your context follows. The command checks everything, shows
+what it will do, and asks. The manager stops here before it starts there, and does not start here again.
+
+It uses your ssh program and its settings. USER must be root, or have sudo without a password. If the command is
+interrupted, repeat it.`,
+		Example: `  talos-manager move root@203.0.113.7 --host manager.example.com --acme-email ops@example.com
+
+  # behind your own proxy
+  talos-manager move admin@tools --host manager.example.com --listen 127.0.0.1:8080`,
+		Args: expectArgs("USER@SERVER"),
+		RunE: func(cmd *cobra.Command, args []string) error { return p.moveManager(cmd.Context(), args[0], o) },
+	}
+	f := cmd.Flags()
+	f.StringVar(&o.host, "host", "", "public NAME of the manager; it must lead to the server")
+	f.StringVar(&o.https.ACMEEmail, "acme-email", "", "get the certificate from Let's Encrypt, with this contact address; you accept its terms")
+	f.StringVar(&o.https.Listen, "listen", "", "address on the server that your own HTTPS proxy forwards to, like 127.0.0.1:8080")
+	f.StringVar(&o.program, "program", "", "FILE with this version of talos-manager for the server, if this one is for another system")
+	f.StringVar(&o.dataDir, "data-dir", "", "the manager's folder on this computer (DATA_DIR); empty: as up finds it")
+	f.DurationVar(&o.timeout, "timeout", 2*time.Minute, "how long to wait for the manager at its public name")
+	f.BoolVarP(&o.yes, "yes", "y", false, "do not ask")
+	must(cmd.MarkFlagRequired("host"))
+
+	return cmd
+}
+
+func (p *program) moveManager(ctx context.Context, server string, o moveFlags) error {
+	local, err := p.readMoveSettings(o.dataDir)
+	if err != nil {
+		return err
+	}
+	m, err := move.Open(move.Options{
+		Local: local, Server: server, Host: o.host, Program: o.program, TokenName: newTokenName(),
+		Build: move.Build{Version: p.build.Version, Commit: p.build.Commit}, Progress: p.notef,
+	})
+	if err != nil {
+		return err
+	}
+	defer m.Close()
+
+	if m.Mark.State == "" {
+		plan, err := p.confirmMove(ctx, m, o)
+		if err != nil {
+			return err
+		}
+		if err := m.HandOver(ctx, plan); err != nil {
+			return err
+		}
+	}
+	if m.Mark.State == app.MoveHandedOver {
+		if err := m.Start(ctx, o.timeout); err != nil {
+			return err
+		}
+		usesToken, err := p.switchContexts(local.DataDir, m.Mark)
+		if err != nil {
+			return err
+		}
+		if err := m.Finish(ctx, usesToken); err != nil {
+			return err
+		}
+	}
+	return p.showMoved(local.DataDir, m.Mark)
+}
+
+// readMoveSettings reads only what names the database and its key. A move takes all other settings from the manager's last start.
+func (p *program) readMoveSettings(dataDir string) (s app.Settings, err error) {
+	if dataDir == "" {
+		dataDir, err = p.localDataDir()
+	} else {
+		dataDir, err = filepath.Abs(dataDir)
+	}
+	if err != nil {
+		return s, err
+	}
+	return app.Read(map[string]string{"data-dir": dataDir}, func(name string) string {
+		if name == "DATABASE_URL" || name == "DB_ADAPTER" || strings.HasPrefix(name, "SEAL_KEY") {
+			return os.Getenv(name)
+		}
+		return ""
+	}, "")
+}
+
+// confirmMove checks the move, shows its plan and asks.
+func (p *program) confirmMove(ctx context.Context, m *move.Move, o moveFlags) (plan *move.Plan, err error) {
+	if _, err := readContexts(); err != nil {
+		return nil, err
+	}
+	if o.https == (move.HTTPS{}) {
+		if !p.isInteractive() {
+			return nil, &usageError{text: "move: how does the manager get HTTPS?", hint: "from Let's Encrypt: --acme-email ops@example.com. Behind your own proxy: --listen 127.0.0.1:8080"}
+		}
+		p.notef("The manager gets its certificate from Let's Encrypt, whose terms you accept.\nBehind your own proxy, use --listen instead.")
+		if o.https.ACMEEmail, err = p.prompt(ctx, "Your e-mail address: "); err != nil {
+			return nil, err
+		}
+	}
+
+	if plan, err = m.Check(ctx, o.https); err != nil {
+		return nil, err
+	}
+	t := &table{w: newTableWriter(p.err)}
+	t.writeMovePlan(m.Local.DataDir, plan)
+	if err := t.w.Flush(); err != nil || o.yes {
+		return plan, err
+	}
+
+	if !p.isInteractive() {
+		return nil, fleet.Errorf(fleet.Refused, "nobody is at a terminal to confirm the move").WithHint("add --yes if you want that")
+	}
+	answer, err := p.prompt(ctx, "Move it? [y/N] ")
+	if err == nil && !strings.EqualFold(answer, "y") && !strings.EqualFold(answer, "yes") {
+		err = &usageError{text: "nothing was done"}
+	}
+	return plan, err
+}
+
+func (t *table) writeMovePlan(dataDir string, plan *move.Plan) {
+	https := "Let's Encrypt, on " + plan.Listen
+	if plan.ACMEEmail == "" {
+		https = "your proxy, which forwards to " + plan.Listen
+	}
+	program := "installed there already"
+	if plan.Program != "" {
+		program = plan.Program
+	}
+
+	t.field("from", dataDir)
+	t.field("to", plan.Server+", as the systemd service talos-manager")
+	t.field("address", plan.URL)
+	t.field("HTTPS", https)
+	t.field("program", program)
+	t.field("replaces", plan.Replaces)
+	t.field("records", fmt.Sprintf("clusters %d, servers %d, accounts %d, configs %d", plan.Summary.Clusters, plan.Summary.Servers, plan.Summary.Accounts, plan.Summary.Configs))
+	t.field("with", "encryption key, password, API tokens, node logs; no caches")
+	t.block("settings", wrapText(strings.Join(plan.Settings, ", "), maxTextWidth-2))
+	for _, warning := range plan.Warnings {
+		t.block("warning", wrapWords(warning, maxTextWidth-2, splitKeepingCommands))
+	}
+	fmt.Fprint(t.w, "\nThe manager stops here before it starts there, and does not start here again.\nIts server must reach your nodes on ports 22, 6443 and 50000.\n")
+}
+
+// switchContexts points the contexts of the moved manager to its new address. If there is none, it adds one with the move's token.
+func (p *program) switchContexts(dataDir string, mark app.MoveMark) (usesToken bool, err error) {
+	all, err := readContexts()
+	if err != nil {
+		return false, err
+	}
+	var names []string
+	for _, name := range slices.Sorted(maps.Keys(all.Contexts)) {
+		c := all.Contexts[name]
+		wasHere := c.DataDir == "" && slices.ContainsFunc(mark.OldURLs, func(old string) bool { return sameAddress(c.URL, old) })
+		if c.DataDir == dataDir || wasHere || c.Token == mark.Token {
+			c.URL = mark.URL
+			all.Contexts[name], names, usesToken = c, append(names, name), usesToken || c.Token == mark.Token
+		}
+	}
+
+	if len(names) == 0 {
+		u, err := url.Parse(mark.URL)
+		if err != nil {
+			return false, err
+		}
+		name := u.Hostname()
+		if _, taken := all.Contexts[name]; taken {
+			name = mark.TokenName
+		}
+		all.Contexts[name], names, usesToken = managerContext{URL: mark.URL, Token: mark.Token}, []string{name}, true
+	}
+	if !slices.Contains(names, all.Context) {
+		all.Context = names[0]
+	}
+
+	if err := all.write(); err != nil {
+		return false, err
+	}
+	p.notef("context %s is used from now on: %s", all.Context, mark.URL)
+	return usesToken, nil
+}
+
+func (p *program) showMoved(dataDir string, mark app.MoveMark) error {
+	moved := struct {
+		URL       string `json:"url"`
+		Server    string `json:"server"`
+		OldFolder string `json:"oldFolder"`
+	}{mark.URL, mark.Server, dataDir}
+	if os.Getenv("TALOS_MANAGER_URL") != "" {
+		p.notef("TALOS_MANAGER_URL is set, and wins over the context: set it to %s", mark.URL)
+	}
+
+	return p.show(moved, func(t *table) {
+		fmt.Fprintf(t.w, "The manager has moved to %s. The password is the same.\n", mark.URL)
+		t.field("settings", "/etc/talos-manager/env on "+mark.Server)
+		t.field("data", "/var/lib/talos-manager")
+		t.field("log", "journalctl -u talos-manager")
+		fmt.Fprintf(t.w, "Keep a copy of the encryption key. The old data, with its secrets, stays in\n%s\n", dataDir)
+	})
+}
