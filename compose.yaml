@@ -1,4 +1,4 @@
-# Talos Manager with Postgres: see docs/deploy/compose.md. Any setting can go in a .env file next to this file.
+# Talos Manager with Postgres: see docs/install-manager.md. Any setting can go in a .env file next to this file.
 services:
   manager:
     build: .

@@ -16,7 +16,7 @@ import (
 func TestCommandsOfTheDocsExist(t *testing.T) {
 	t.Parallel()
 	pages := []string{"../../README.md"}
-	for _, of := range []string{"*.md", "deploy/*.md", "how-to-add/*.md"} {
+	for _, of := range []string{"*.md", "how-to-add/*.md"} {
 		some, err := filepath.Glob("../../docs/" + of)
 		if err != nil || len(some) == 0 {
 			t.Fatalf("%s: %v", of, err)
