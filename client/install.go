@@ -24,7 +24,7 @@ const (
 type InstallOptions struct {
 	Wipe          bool   `json:"wipe,omitempty" doc:"overwrite data without a question: the same as the disk policy wipe-all"`
 	DiskPolicy    string `json:"diskPolicy,omitempty" enum:"clean-only,wipe-ours,wipe-all" doc:"what to overwrite without a question; absent: the policy of the server or its cluster"`
-	Delivery      string `json:"delivery,omitempty" enum:"pull,push" doc:"how the server gets its machine config; absent: pull"`
+	Delivery      string `json:"delivery,omitempty" enum:"pull,push" doc:"how the server gets its machine config; absent: push if it cannot reach the manager (HOST is not set, or is private), else pull"`
 	Boot          string `json:"boot,omitempty" enum:"image,kexec,auto" doc:"how Talos starts the first time; absent: image"`
 	OverrideUUID  bool   `json:"overrideUUID,omitempty" doc:"if the board has no proper UUID, give the server a permanent one in META"`
 	StaticNetwork bool   `json:"staticNetwork,omitempty" doc:"keep the addresses of the rescue system, through META; for networks without DHCP"`
@@ -47,6 +47,8 @@ type InstallPlan struct {
 	Times   []PhaseTime      `json:"times,omitempty" doc:"times that the plan uses"`
 	AtOnce  int              `json:"atOnce" doc:"number of installs that run in parallel; a waiting install does not count"`
 	Shorter []ShorterPlan    `json:"shorter,omitempty" doc:"ways to finish sooner, best first"`
+
+	DeliveryNote string `json:"deliveryNote,omitempty" doc:"if a machine config would be pushed: one sentence on what that means for safety, to show before the install"`
 }
 
 // PlannedInstall is the forecast for one server.
@@ -55,6 +57,7 @@ type PlannedInstall struct {
 	Cluster   string         `json:"cluster,omitempty"`
 	Role      string         `json:"role,omitempty"`
 	Account   string         `json:"account,omitempty"`
+	Delivery  string         `json:"delivery,omitempty" enum:"pull,push" doc:"how the server would get its machine config"`
 	Start     time.Time      `json:"start,omitzero"`
 	End       time.Time      `json:"end,omitzero" doc:"absent: it would not finish unattended"`
 	Restarts  int            `json:"restarts,omitempty" doc:"restarts that it uses from its account's budget"`
@@ -119,6 +122,7 @@ type InstallPreview struct {
 	Initramfs    string          `json:"initramfs,omitempty"`
 	Plain        bool            `json:"plain,omitempty" doc:"an image from the manager's settings, not from the factory"`
 	Delivery     string          `json:"delivery"`
+	DeliveryNote string          `json:"deliveryNote,omitempty" doc:"if the machine config would be pushed: one sentence on what that means for safety"`
 	Boot         string          `json:"boot"`
 	Maintenance  bool            `json:"maintenance,omitempty" doc:"Talos in maintenance mode answers: it gets its machine config and installs itself, without rescue system, image and scripts"`
 	FactsAt      time.Time       `json:"factsAt,omitzero" doc:"when its hardware was read; absent: never"`

@@ -47,6 +47,8 @@ type Operation struct {
 	CreatedAt  time.Time `json:"createdAt"`
 	UpdatedAt  time.Time `json:"updatedAt"`
 	FinishedAt time.Time `json:"finishedAt,omitzero"`
+
+	DeliveryNote string `json:"deliveryNote,omitempty" doc:"only in the response that starts an install, if its machine config is pushed: one sentence on what that means for safety"`
 }
 
 // Question is the structured form of an operation's question, for clients that present it themselves.

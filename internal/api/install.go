@@ -39,7 +39,20 @@ func fromInstallOptions(o client.InstallOptions) install.Options {
 
 func (a *api) installServer(ctx context.Context, in *installInput) (*body[client.Operation], error) {
 	o, err := a.Operations.Install(ctx, access.Actor(ctx), in.Ref, in.options())
-	return a.operationResponse(ctx, o, err)
+	out, err := a.operationResponse(ctx, o, err)
+	if err == nil {
+		out.Body.DeliveryNote = a.deliveryNote(ctx, o.ID)
+	}
+	return out, err
+}
+
+// deliveryNote only logs an error, because the install has started and the caller must learn that.
+func (a *api) deliveryNote(ctx context.Context, id string) string {
+	delivery, err := a.Operations.StoredDelivery(ctx, id)
+	if err != nil {
+		a.Log.Error("cannot read the options of an install", "operation", id, "error", err)
+	}
+	return delivery.Note()
 }
 
 func (a *api) installServers(ctx context.Context, in *body[client.InstallPlanRequest]) (*body[client.List[client.Ordered]], error) {
@@ -56,6 +69,7 @@ func (a *api) installServers(ctx context.Context, in *body[client.InstallPlanReq
 		}
 		n[o.Server.ID] = o.Server.Name
 		started := toOperationSummary(o.Operation, n)
+		started.DeliveryNote = a.deliveryNote(ctx, started.ID)
 		out.Operation = &started
 		return out
 	}), err)
@@ -65,7 +79,7 @@ func (a *api) previewInstall(ctx context.Context, in *installInput) (*body[clien
 	p, err := a.Operations.DryRunInstall(ctx, in.Ref, in.options())
 	out := client.InstallPreview{
 		Server: p.Server, Cluster: p.Cluster, TalosVersion: p.TalosVersion, Schematic: p.Schematic, Image: p.Image, Kernel: p.Kernel, Initramfs: p.Initramfs, Plain: p.Plain,
-		Delivery: string(p.Delivery), Boot: string(p.Boot), Maintenance: p.Maintenance, FactsAt: p.FactsAt, Contents: p.Contents, DiskPolicy: string(p.Policy),
+		Delivery: string(p.Delivery), DeliveryNote: p.Delivery.Note(), Boot: string(p.Boot), Maintenance: p.Maintenance, FactsAt: p.FactsAt, Contents: p.Contents, DiskPolicy: string(p.Policy),
 		Verdict: p.Verdict, Question: p.Question, Steps: p.Steps, Problems: convertSliceOrNil(p.Problems, toProblem), Warnings: convertSliceOrNil(p.Warnings, toProblem),
 		Meta: convertSliceOrNil(p.Meta, func(m install.PreviewMeta) client.PreviewMeta { return client.PreviewMeta(m) }),
 		Scripts: convertSliceOrNil(p.Scripts, func(s install.PreviewScript) client.PreviewScript {
@@ -82,7 +96,7 @@ func (a *api) previewInstall(ctx context.Context, in *installInput) (*body[clien
 func (a *api) planInstalls(ctx context.Context, in *body[client.InstallPlanRequest]) (*body[client.InstallPlan], error) {
 	p, err := a.Operations.PlanInstalls(ctx, in.Body.Servers, fromInstallOptions(in.Body.InstallOptions))
 	return respond(client.InstallPlan{
-		At: p.At, End: p.End, AtOnce: p.Concurrency, Servers: toList(p.Servers, toPlannedInstall).Items,
+		At: p.At, End: p.End, AtOnce: p.Concurrency, DeliveryNote: p.DeliveryNote(), Servers: toList(p.Servers, toPlannedInstall).Items,
 		Budgets: convertSliceOrNil(p.Budgets, func(b install.PlannedBudget) client.PlannedBudget {
 			return client.PlannedBudget{
 				Account: b.Account, Group: b.Group, Calls: b.Limit.Calls, Seconds: b.Limit.Window.Seconds(), Used: b.Used, Back: b.RestoredAt, Needed: b.Needed, Last: b.LastUse,
@@ -99,7 +113,7 @@ func (a *api) planInstalls(ctx context.Context, in *body[client.InstallPlanReque
 
 func toPlannedInstall(s install.PlannedInstall) client.PlannedInstall {
 	return client.PlannedInstall{
-		Server: client.Ref{ID: s.ServerID, Name: s.Server}, Cluster: s.Cluster, Role: string(s.Role), Account: s.Account,
+		Server: client.Ref{ID: s.ServerID, Name: s.Server}, Cluster: s.Cluster, Role: string(s.Role), Account: s.Account, Delivery: string(s.Delivery),
 		Start: s.Start, End: s.End, Restarts: s.Restarts, Questions: s.Questions, Problems: convertSliceOrNil(s.Problems, toProblem), Warnings: convertSliceOrNil(s.Warnings, toProblem),
 		Phases: convertSliceOrNil(s.Phases, func(p install.PlannedPhase) client.PlannedPhase { return client.PlannedPhase(p) }),
 	}

@@ -17,8 +17,8 @@ func (p *program) addressCheck() *cobra.Command {
 	return &cobra.Command{
 		Use: "check", Short: "Test the public address of the manager",
 		Long: `The manager tests its public address (HOST) from where it runs: the name, the certificate, /healthz and /config, where
-machines fetch their configs. It cannot see firewalls between the machines and itself. The exit code is 8 if machines
-cannot use the address.`,
+servers fetch their machine configs. It cannot see firewalls between the servers and itself. The exit code is 8 if the
+address does not work. Without HOST there is only a warning: the manager then sends each server its machine config.`,
 		Example: "  talos-manager address check", Args: expectArgs(),
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
 			l, err := c.CheckAddress(ctx)

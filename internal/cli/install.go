@@ -105,7 +105,7 @@ each machine, with the scripts. Both change nothing.`,
 			if err := p.checkServersExistAtTerminal(ctx, c, servers); err != nil {
 				return err
 			}
-			return p.startOperations(ctx, c, servers, w, func(ctx context.Context, ref string) (client.Operation, error) { return c.InstallServer(ctx, ref, o) })
+			return p.startInstalls(ctx, c, servers, o, w)
 		}),
 	}
 	addInstallFlags(cmd, &o)
@@ -115,11 +115,24 @@ each machine, with the scripts. Both change nothing.`,
 	return cmd
 }
 
+// startInstalls starts an install on each server, and prints the note on pushed configs once.
+func (p *program) startInstalls(ctx context.Context, c *client.Client, servers []string, o client.InstallOptions, w waitFlags) error {
+	noted := false
+	return p.startOperations(ctx, c, servers, w, func(ctx context.Context, ref string) (client.Operation, error) {
+		op, err := c.InstallServer(ctx, ref, o)
+		if op.DeliveryNote != "" && !noted {
+			noted = true
+			p.notef("%s", wrapText(op.DeliveryNote, maxTextWidth))
+		}
+		return op, err
+	})
+}
+
 func addInstallFlags(cmd *cobra.Command, o *client.InstallOptions) {
 	f := cmd.Flags()
 	f.BoolVar(&o.Wipe, "wipe", false, "the same as --disk-policy wipe-all")
 	f.StringVar(&o.DiskPolicy, "disk-policy", "", "what to overwrite without a question: clean-only, wipe-ours or wipe-all; the default is the server's policy, then the cluster's")
-	f.StringVar(&o.Delivery, "delivery", "", "how the machine gets its config: pull (it fetches it) or push (if it cannot reach this manager)")
+	f.StringVar(&o.Delivery, "delivery", "", "how the server gets its machine config: pull (it fetches it) or push (the manager sends it); the default is push if HOST is not set or private, else pull")
 	f.StringVar(&o.Boot, "boot", "", "how Talos starts the first time: image (from the disk), kexec (directly from the rescue system) or auto")
 	f.BoolVar(&o.OverrideUUID, "override-uuid", false, "if the machine has no proper UUID, give it a permanent one")
 	f.BoolVar(&o.StaticNetwork, "static-network", false, "keep the addresses of the rescue system; for networks without DHCP")

@@ -51,6 +51,7 @@ func writeInstallPreview(t *table, v client.InstallPreview) {
 		t.field("boot, delivery", v.Boot+", "+v.Delivery)
 	}
 
+	t.block("safety", wrapText(v.DeliveryNote, maxTextWidth-2))
 	t.field("facts of", cmp.Or(t.ago(v.FactsAt), "never: the install reads them, then chooses the disk"))
 	t.field("disk policy", v.DiskPolicy)
 	if v.Disk != nil {
@@ -145,6 +146,7 @@ func writeInstallPlan(t *table, plan client.InstallPlan) {
 	for _, b := range plan.Budgets {
 		fmt.Fprintln(t.w, wrapText(formatBudget(plan, b), maxTextWidth))
 	}
+	t.block("safety", wrapText(plan.DeliveryNote, maxTextWidth-2))
 	for _, s := range plan.Servers {
 		writeProblems(t, s.Server.Name+" cannot be installed", s.Problems)
 		writeProblems(t, s.Server.Name+": warning", s.Warnings)

@@ -26,24 +26,6 @@ func (p DiskPolicy) Check() error {
 	return Errorf(Invalid, "unknown disk policy %q", p).WithHint("use %s, %s or %s", CleanOnly, WipeOurs, WipeAll)
 }
 
-// Delivery is how a machine config reaches its machine.
-type Delivery string
-
-// The delivery methods. Empty means Pull.
-const (
-	Pull Delivery = "pull" // the machine fetches it from us (talos.config=)
-	Push Delivery = "push" // we send it to the maintenance API, for machines that cannot reach us
-)
-
-// Check rejects an unknown delivery method.
-func (d Delivery) Check() error {
-	switch d {
-	case "", Pull, Push:
-		return nil
-	}
-	return Errorf(Invalid, "unknown delivery %q", d).WithHint("use %s or %s", Pull, Push)
-}
-
 // BootMethod is how Talos is started on a machine for the first time.
 type BootMethod string
 

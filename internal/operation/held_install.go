@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/workflow"
 )
 
@@ -14,9 +15,10 @@ const (
 	ReleaseStep = "install the new server"
 )
 
-// HeldInstall is the input of an install that pauses at HoldStep.
+// HeldInstall is the input of a successor's install. If Held is set, the install pauses at HoldStep.
 type HeldInstall struct {
-	Held bool `json:"held,omitempty"`
+	Held     bool           `json:"held,omitempty"`
+	Delivery fleet.Delivery `json:"delivery,omitempty"` // as in install.Options
 }
 
 // holdPollInterval is how often a held install checks its replacement, which also wakes it.

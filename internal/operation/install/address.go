@@ -36,8 +36,8 @@ func (o *Operations) CheckPublicAddress(ctx context.Context) []AddressCheck {
 	u, err := url.Parse(o.URL)
 	if o.URL == "" || err != nil {
 		return []AddressCheck{{
-			Title: "An address is set", Problem: "setting host (HOST) is empty: machines would not know where to fetch their config",
-			Hint: "set HOST to the name under which servers reach this program, or install with delivery push",
+			Title: "An address is set", Warning: true, Problem: "HOST is not set. Installs work without it: the manager sends each server its machine config",
+			Hint: "set HOST to the manager's public address, so that each server fetches its config with a one-time code",
 		}}
 	}
 	all := []AddressCheck{{Title: "An address is set"}, checkScheme(u)}
@@ -62,6 +62,12 @@ func checkScheme(u *url.URL) AddressCheck {
 // checkHostIsPublic resolves the URL's host. Rented servers cannot reach a private address.
 func (o *Operations) checkHostIsPublic(ctx context.Context, u *url.URL) AddressCheck {
 	c := AddressCheck{Title: "Its name has a public IP address"}
+	if !fleet.IsPublicHost(u.Hostname()) {
+		c.Warning, c.Problem = true, u.Hostname()+" is not public: the manager sends servers on the internet their machine configs"
+		c.Hint = "set HOST to a public address, so that each server fetches its config with a one-time code"
+		return c
+	}
+
 	found := []string{u.Hostname()}
 	if _, err := netip.ParseAddr(u.Hostname()); err != nil && o.Dial == nil { // a simulator's dialer resolves names itself
 		if found, err = net.DefaultResolver.LookupHost(ctx, u.Hostname()); err != nil {
@@ -70,8 +76,9 @@ func (o *Operations) checkHostIsPublic(ctx context.Context, u *url.URL) AddressC
 		}
 	}
 	for _, text := range found {
-		if ip, err := netip.ParseAddr(text); err == nil && (ip.IsPrivate() || ip.IsLoopback() || ip.IsLinkLocalUnicast()) {
-			c.Warning, c.Problem, c.Hint = true, text+", which it is from here, is an address of a private network", "servers outside that network do not reach it: give the name a public address, or install with delivery push"
+		if ip, err := netip.ParseAddr(text); err == nil && !fleet.IsPublicHost(ip.String()) {
+			c.Warning, c.Problem = true, "from here, the name resolves to the private address "+text
+			c.Hint = "if servers get the same answer, they cannot fetch their configs: give the name a public address, or install with --delivery push"
 			return c
 		}
 	}

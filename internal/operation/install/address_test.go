@@ -60,6 +60,10 @@ func TestThePublicAddressIsCheckedAsMachinesUseIt(t *testing.T) {
 		}
 	}
 
+	if all := install.New(cluster.New(operation.New(operation.Env{}))).CheckPublicAddress(t.Context()); !all[0].Warning {
+		t.Errorf("installs work without HOST, but the check fails: %+v", all)
+	}
+
 	// A private address and an address without TLS are reported, but still checked.
 	for i, c := range install.New(cluster.New(operation.New(operation.Env{URL: serve(http.StatusOK, http.StatusMethodNotAllowed).URL}))).CheckPublicAddress(t.Context()) {
 		if warned := i == 1 || i == 2; c.Warning != warned || warned != (c.Problem != "") {

@@ -86,7 +86,11 @@ func (o *Operations) deliverConfig(ctx context.Context, run *workflow.Run) error
 		}
 	}
 
-	hint := fleet.Advicef("can the machine reach %s? Look at its screen, and at the events of server %s for refused requests. Then: %s", o.URL, s.Name, operation.RetryCommand(run))
+	options, err := installOptions(run)
+	if err != nil {
+		return err
+	}
+	hint := o.notFetchedHint(run, s, options)
 	what, timeout := "the machine to fetch its config", o.Paced(operation.ConfigFetchWindow)
 	if code.Refusal != "" {
 		what += " (last refused: " + code.Refusal + "; it asks again, ever more rarely, or at once if it is restarted)"

@@ -28,15 +28,19 @@ func (o *Operations) loadForecastInput(ctx context.Context, servers []fleet.Serv
 
 	maintenance := o.probeMaintenanceMode(ctx, servers...)
 	for _, s := range servers {
+		options := o.withDelivery(s, options)
 		j, err := o.loadNewJob(ctx, in, s, options.Boot)
 		if err != nil {
 			return nil, err
 		}
-		j.maintenance = maintenance[s.ID]
+		j.Delivery = options.Delivery
+		if j.maintenance = maintenance[s.ID]; j.maintenance {
+			j.Delivery = fleet.Push
+		}
 		if j.Problems, j.Questions, err = o.predictProblems(ctx, s, options, j.maintenance); err != nil {
 			return nil, err
 		}
-		j.Warnings = o.installWarnings(ctx, s)
+		j.Warnings = o.installWarnings(ctx, s, options)
 		if len(j.Questions) > 0 && !s.Facts.At.IsZero() {
 			_, err := fleet.ChooseDisk(s.Name, s.Assignment.InstallDisk, s.Facts.Disks)
 			j.AsksForDisk = err != nil
@@ -47,8 +51,14 @@ func (o *Operations) loadForecastInput(ctx context.Context, servers []fleet.Serv
 	return in, nil
 }
 
-// installWarnings lists what would go wrong after a successful install.
-func (o *Operations) installWarnings(ctx context.Context, s fleet.Server) (all []Problem) {
+// installWarnings lists options that have no effect, and what would go wrong after a successful install.
+func (o *Operations) installWarnings(ctx context.Context, s fleet.Server, options Options) (all []Problem) {
+	if options.ViaManager && !o.usesImageCache(options) {
+		all = append(all, Problem{
+			Text: "the server downloads its image from the source, not from the manager: HOST is not set",
+			Hint: "to download each image only once, set HOST to the manager's public address",
+		})
+	}
 	for _, w := range o.Renderer.FindStalledServices(ctx, s) {
 		all = append(all, Problem{Text: w.Text, Hint: w.Hint})
 	}

@@ -21,7 +21,7 @@ func (o *Operations) ensureUsableUUID(ctx context.Context, run *workflow.Run, s 
 	}
 	delivery, err := o.deliveryMethod(run)
 	if err == nil {
-		err = o.checkDelivery(delivery) // only now known for a manually added server
+		err = o.checkDelivery(s, delivery) // only now known for a manually added server
 	}
 
 	if err != nil {

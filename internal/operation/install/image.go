@@ -60,10 +60,7 @@ func (o *Operations) chooseImage(ctx context.Context, run *workflow.Run, s fleet
 	if err != nil {
 		return err
 	}
-	viaManager, err := o.usesImageCache(options)
-	if err != nil {
-		return err
-	}
+	viaManager := o.usesImageCache(options)
 
 	state.TalosVersion, state.Image, state.PlainImage, state.SectorBytes = rendered.Input.TalosVersion, o.Images[s.Architecture], true, 0
 	if state.Image == "" {
@@ -91,13 +88,8 @@ func (o *Operations) chooseImage(ctx context.Context, run *workflow.Run, s fleet
 }
 
 // usesImageCache reports whether the machine downloads its files from the manager. With push delivery it does so only on explicit request.
-func (o *Operations) usesImageCache(options Options) (bool, error) {
-	available := o.ImageCache != nil && o.URL != ""
-	if options.ViaManager && !available {
-		return false, fleet.Errorf(fleet.Invalid, "machines cannot get images from this program: HOST is not set").
-			WithCause(fleet.Cause{Code: fleet.CodeManagerUnreachable}).WithHint("set HOST to the address under which servers reach it, or install without --via-manager")
-	}
-	return available && (options.ViaManager || o.ViaManager && options.Delivery != fleet.Push), nil
+func (o *Operations) usesImageCache(options Options) bool {
+	return o.ImageCache != nil && o.URL != "" && (options.ViaManager || o.ViaManager && options.Delivery != fleet.Push)
 }
 
 // prepareDownload checks that a file is available and returns the URL from which the machine downloads it.

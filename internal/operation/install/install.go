@@ -63,6 +63,7 @@ func (o *Operations) Install(ctx context.Context, actor, ref string, options Opt
 		return fleet.Operation{}, err
 	}
 
+	options = o.withDelivery(s, options)
 	if err := cmp.Or(o.checkServerAndConfig(ctx, s), o.precheckDelivery(s, options.Delivery)); err != nil {
 		return fleet.Operation{}, err
 	}
@@ -262,7 +263,7 @@ func (o *Operations) prepareInstall(ctx context.Context, run *workflow.Run) erro
 	if err := o.chooseBootFiles(ctx, run, s, rendered, options, &state); err != nil {
 		return err
 	}
-	for _, w := range o.installWarnings(ctx, s) {
+	for _, w := range o.installWarnings(ctx, s, options) {
 		run.Warn(ctx, "%s (%s)", w.Text, w.Hint)
 	}
 	if s.Provider != fleet.Manual {

@@ -141,10 +141,7 @@ func (o *Operations) chooseKernel(ctx context.Context, run *workflow.Run, s flee
 		return err
 	}
 
-	viaManager, err := o.usesImageCache(options)
-	if err != nil {
-		return err
-	}
+	viaManager := o.usesImageCache(options)
 	for _, file := range []*string{&state.Kernel, &state.Initramfs} {
 		if *file, err = o.prepareDownload(ctx, *file, "", viaManager); err != nil {
 			return err

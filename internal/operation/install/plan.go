@@ -2,6 +2,7 @@ package install
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -31,6 +32,14 @@ func (p *Plan) Total() time.Duration {
 	return p.End.Sub(p.At)
 }
 
+// DeliveryNote returns the note on pushed configs if an install that can start would push one, and "" otherwise.
+func (p *Plan) DeliveryNote() string {
+	if slices.ContainsFunc(p.Servers, func(s PlannedInstall) bool { return s.Delivery == fleet.Push && len(s.Problems) == 0 }) {
+		return fleet.Push.Note()
+	}
+	return ""
+}
+
 // PlannedInstall is the forecast for one server.
 type PlannedInstall struct {
 	ServerID string
@@ -38,6 +47,7 @@ type PlannedInstall struct {
 	Cluster  string
 	Role     fleet.Role
 	Account  string // name
+	Delivery fleet.Delivery
 	Start    time.Time
 	End      time.Time // zero if it would not end by itself; Problems or Questions say why
 	Restarts int       // taken from its account's budget if all goes well

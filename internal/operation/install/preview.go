@@ -87,9 +87,8 @@ func (o *Operations) DryRunInstallOn(ctx context.Context, s fleet.Server, option
 		return Preview{}, err
 	}
 
-	p = Preview{
-		Server: s.Name, FactsAt: s.Facts.At, Delivery: cmp.Or(options.Delivery, fleet.Pull), Boot: cmp.Or(options.Boot, fleet.BootImage),
-	}
+	options = o.withDelivery(s, options)
+	p = Preview{Server: s.Name, FactsAt: s.Facts.At, Delivery: options.Delivery, Boot: cmp.Or(options.Boot, fleet.BootImage)}
 	if p.Boot == fleet.BootAuto {
 		if p.Boot, _, err = o.preferredBootMethod(ctx, s); err != nil {
 			return p, err
@@ -99,7 +98,7 @@ func (o *Operations) DryRunInstallOn(ctx context.Context, s fleet.Server, option
 	if p.Maintenance = o.probeMaintenanceMode(ctx, s)[s.ID]; p.Maintenance {
 		p.Delivery = fleet.Push
 	}
-	p.Steps, p.Warnings = o.previewSteps(p), o.installWarnings(ctx, s)
+	p.Steps, p.Warnings = o.previewSteps(p), o.installWarnings(ctx, s, options)
 	if p.Problems, _, err = o.predictProblems(ctx, s, options, p.Maintenance); err != nil {
 		return p, err
 	}
@@ -140,10 +139,7 @@ func (o *Operations) previewImage(ctx context.Context, s fleet.Server, options O
 		return ctx.Err() // already reported as a problem
 	}
 	p.Cluster, p.TalosVersion = rendered.Cluster.Name, rendered.Input.TalosVersion
-	viaManager, err := o.usesImageCache(options)
-	if err != nil {
-		p.Problems = append(p.Problems, problemFrom(err))
-	}
+	viaManager := o.usesImageCache(options)
 
 	version, arch := rendered.Input.TalosVersion, string(s.Architecture)
 	if p.Maintenance { // it pulls the installer that its config names

@@ -24,22 +24,6 @@ import (
 //	nothing answers ──▶ maintenance mode ──▶ it is the server: pinned ──▶ sent ──▶ it wants the cluster's certificates
 //	   restarts         another machine: refused   another certificate: refused
 
-// deliveryMethod returns whether this install's config is pushed or pulled.
-func (o *Operations) deliveryMethod(run *workflow.Run) (fleet.Delivery, error) {
-	options, err := installOptions(run)
-	if err != nil {
-		return "", err
-	}
-	var boot rescueState
-	if _, err := run.Get(rescueStateKey, &boot); err != nil {
-		return "", err
-	}
-	if boot.MaintenanceFingerprint != "" || options.Delivery == fleet.Push {
-		return fleet.Push, nil
-	}
-	return fleet.Pull, nil
-}
-
 // skipInMaintenanceMode wraps a rescue system step so that it does nothing if the machine runs Talos in maintenance mode
 // instead. That Talos installs itself from the config's install section, or is upgraded later.
 func (o *Operations) skipInMaintenanceMode(do func(context.Context, *workflow.Run) error) func(context.Context, *workflow.Run) error {
@@ -54,24 +38,6 @@ func (o *Operations) skipInMaintenanceMode(do func(context.Context, *workflow.Ru
 		}
 		return do(ctx, run)
 	}
-}
-
-// precheckDelivery refuses pull delivery if the manager has no public address. A manually added server passes, because its
-// delivery method is known only later.
-func (o *Operations) precheckDelivery(s fleet.Server, delivery fleet.Delivery) error {
-	if s.Provider == fleet.Manual {
-		return nil
-	}
-	return o.checkDelivery(delivery)
-}
-
-func (o *Operations) checkDelivery(delivery fleet.Delivery) error {
-	if o.URL != "" || delivery == fleet.Push {
-		return nil
-	}
-	return fleet.Errorf(fleet.Invalid, "machines cannot reach this program: HOST is not set").
-		WithCause(fleet.Cause{Code: fleet.CodeManagerUnreachable}).
-		WithHint("set HOST to the address under which servers reach /config, as https://talos-manager.example.com. Or have the config pushed to them: %s", fleet.Command("server install", fleet.NamePlaceholder, "--delivery", "push"))
 }
 
 // writePushBootData writes the META values of a machine that will wait for its config in maintenance mode. They include no code
@@ -255,6 +221,9 @@ func (o *Operations) sendConfig(ctx context.Context, run *workflow.Run, s fleet.
 		return err
 	}
 
+	if p.SendingAt.IsZero() {
+		run.Log(ctx, "%s", fleet.Push.Note())
+	}
 	p.SendingAt = o.Now()
 	if err := run.Set(ctx, pushKey, p); err != nil {
 		return err

@@ -36,15 +36,19 @@ func TestAConfigIsPushedToMachinesThatCannotReachUs(t *testing.T) {
 		clearPublicURL(l)
 		l.CreateCluster(t, []string{"control-plane-1"}, []string{"worker-1"})
 		l.StartEngine(t, workflow.Options{})
-		if _, err := l.Ops.Install(t.Context(), "test", "control-plane-1", install.Options{}); fleet.KindOf(err) != fleet.Invalid || !strings.Contains(fleet.HintOf(err), "--delivery push") {
-			t.Errorf("without an address of ours: %v, hint %q", err, fleet.HintOf(err))
+		if _, err := l.Ops.Install(t.Context(), "test", "control-plane-1", install.Options{Delivery: fleet.Pull}); fleet.KindOf(err) != fleet.Invalid || !strings.Contains(fleet.HintOf(err), "set HOST") {
+			t.Errorf("pull without an address of ours: %v, hint %q", err, fleet.HintOf(err))
 		}
-		first := l.StartPushInstall(t, "worker-1")
+		first, err := l.Ops.Install(t.Context(), "test", "worker-1", install.Options{ViaManager: true})
+		if err != nil {
+			t.Fatal(err)
+		}
 		second := l.StartPushInstall(t, "control-plane-1")
 		for _, id := range []string{first.ID, second.ID} {
 			op := l.WaitSuccess(t, id)
-			wantLogInOrder(t, l, op, "in maintenance mode with certificate ", "its UUID, network cards and disks are the server's", "config handed over to UUID ", "Applied configuration without a reboot", "!one-time code")
+			wantLogInOrder(t, l, op, "in maintenance mode with certificate ", "its UUID, network cards and disks are the server's", fleet.Push.Note(), "config handed over to UUID ", "Applied configuration without a reboot", "!META holds")
 		}
+		wantLogInOrder(t, l, l.WaitSuccess(t, first.ID), "from the source, not from the manager")
 		for _, name := range []string{"worker-1", "control-plane-1"} {
 			m := l.Machine(t, name)
 			boot, err := world.ReadBoot(m.Disks[0])

@@ -49,6 +49,9 @@ func (o *Operations) replaceQuestion(ctx context.Context, req operation.Request)
 	for _, warning := range replacement.Warnings {
 		text = append(text, "Not taken over: "+warning+".")
 	}
+	if note := fleet.DefaultDelivery(o.URL, successor.Address()).Note(); note != "" {
+		text = append(text, note)
+	}
 	q.Text = strings.Join(text, " ")
 	return q, nil
 }

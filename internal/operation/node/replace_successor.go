@@ -23,8 +23,9 @@ type replaceState struct {
 	Replacement       manage.Replacement `json:"heir"`
 	Labels            map[string]string  `json:"labels,omitempty"`
 	Taints            []fleet.Taint      `json:"taints,omitempty"`
-	ForwardedQuestion string             `json:"asked,omitempty"` // operation ID and title of the question last passed on
-	InstallHeld       bool               `json:"held,omitempty"`  // the install began before the old server left
+	ForwardedQuestion string             `json:"asked,omitempty"`    // operation ID and title of the question last passed on
+	InstallHeld       bool               `json:"held,omitempty"`     // the install began before the old server left
+	Delivery          fleet.Delivery     `json:"delivery,omitempty"` // of the new server's machine config
 	// OldEndpoint is the cluster's endpoint if it points to the old server. NewEndpoint replaces it.
 	OldEndpoint       string `json:"endpoint,omitempty"`
 	EndpointIsPrivate bool   `json:"private,omitempty"`
@@ -58,7 +59,7 @@ func (o *Operations) planReplacement(ctx context.Context, run *workflow.Run) err
 	if err != nil {
 		return err
 	}
-	state := replaceState{NewServerID: s.ID, Replacement: replacement}
+	state := replaceState{NewServerID: s.ID, Replacement: replacement, Delivery: fleet.DefaultDelivery(o.URL, s.Address())}
 	state.recordEndpoint(req)
 	if err := o.withKubernetes(ctx, req.Cluster.ID, func(k *kube.Cluster) error {
 		n, err := k.Node(ctx, req.Server.Hostname())
@@ -129,7 +130,8 @@ func (o *Operations) installSuccessor(ctx context.Context, run *workflow.Run) er
 
 // ensureInstallChild starts the new server's install, or finds the existing one.
 func (o *Operations) ensureInstallChild(ctx context.Context, run *workflow.Run, state replaceState, s fleet.Server) (fleet.Operation, error) {
-	install := workflow.Request{Kind: verb.Install.Kind, Key: "install", ServerID: s.ID, ClusterID: run.Operation().ClusterID, Input: operation.HeldInstall{Held: state.InstallHeld}}
+	input := operation.HeldInstall{Held: state.InstallHeld, Delivery: state.Delivery}
+	install := workflow.Request{Kind: verb.Install.Kind, Key: "install", ServerID: s.ID, ClusterID: run.Operation().ClusterID, Input: input}
 	return o.ensureChild(ctx, run, install, s.Name)
 }
 

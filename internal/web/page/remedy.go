@@ -59,6 +59,11 @@ func actionOfRemedy(viewer string, remedy fleet.Remedy) (Action, bool) {
 	}
 
 	a := offers[i].Action
+	if command == "server install" && slices.Contains(remedy.Args, "--delivery") {
+		a.Title, a.Href = "Install again, and send the config", WithQuery("/install/plan", url.Values{
+			"server": {remedy.Target}, "delivery": {string(fleet.Push)}, "staticNetwork": {TrueOrEmpty(slices.Contains(remedy.Args, "--static-network"))},
+		})
+	}
 	if v, ok := verb.ByCommand(command); ok && !v.HandWritten {
 		options := v.ParseArgs(remedy.Args)
 		a.Href = ActionURL(v, remedy.Target, options)
