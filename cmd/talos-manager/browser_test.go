@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/talos-manager/talos-manager/client"
@@ -12,8 +14,8 @@ import (
 	"github.com/talos-manager/talos-manager/internal/web/webtest"
 )
 
-// The test goes by clicks alone from an empty manager to five Ready nodes on a simulated Hetzner. Each server has two disks, and
-// both hold data on one of them. A second browser watches the installs.
+// The test goes by clicks alone from the link that a manager without HOST and password prints to five Ready nodes on a simulated
+// Hetzner. Each server has two disks, and both hold data on one of them. A second browser watches the installs.
 func TestAClusterIsMadeByClicks(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, 5, 0)
@@ -24,14 +26,23 @@ func TestAClusterIsMadeByClicks(t *testing.T) {
 		}
 	}
 	seeded := full.Disks[1].BytesWritten()
-	p := newSimulatedManager(t, l)
-	p.start()
+	p, link, madePassword := startWithoutSettings(t, l)
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
-	b := openLoggedInTab(t, p)
+	b := webtest.Open(t, p.url, webtest.Options{})
+	b.Navigate(link)
+	if place := webtest.Eval[string](b, "location.href + document.referrer"); place != p.url+"/" {
+		t.Errorf("after the link, address and referrer are %q", place)
+	}
 	makeFirstCluster(t, b, l)
 
-	onlooker := openLoggedInTab(t, p)
+	onlooker := webtest.Open(t, p.url, webtest.Options{})
+	onlooker.Navigate(link)
+	onlooker.WaitForText("This link has been used or has expired", "The password is in the file")
+	takeScreenshots(onlooker, "used-link")
+	onlooker.Type("#password", madePassword)
+	onlooker.ClickText("Log in")
+	onlooker.WaitForText("Overview")
 	onlooker.Navigate(b.Path())
 	b.WaitForText("Write the image")
 	takeScreenshots(b, "installs")
@@ -61,8 +72,34 @@ func TestAClusterIsMadeByClicks(t *testing.T) {
 	if n := full.Disks[1].BytesWritten() - seeded; n > 0 {
 		t.Errorf("%d bytes were written to the disk with data that was not ticked", n)
 	}
+	if _, code, _ := strings.Cut(link, "="); strings.Count(p.out.String(), code) != 1 {
+		t.Error("the code of the link is in the log")
+	}
 	l.machines = l.machines[:4] // the others, whose disks were blank
 	l.assertImageWrittenOnce()
+}
+
+// startWithoutSettings starts a manager without HOST and password. It returns the path of its login link, and the password that it made.
+func startWithoutSettings(t *testing.T, l *lab) (p *managerProcess, link, madePassword string) {
+	t.Helper()
+	dir := filepath.Join(t.TempDir(), "data")
+	p = newSimulatedManager(t, l, "HOST=", "BASIC_AUTH_PASSWORD=", "DATA_DIR="+dir)
+	p.launch()
+	eventually(t, "serve prints a link", func() bool {
+		link = strings.TrimSpace(regexp.MustCompile(`/login\?code=\w+\n`).FindString(p.out.String()))
+		return link != ""
+	})
+
+	text, err := os.ReadFile(filepath.Join(dir, "password"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	madePassword = strings.TrimSpace(string(text))
+	if p.client, err = client.New(client.Options{URL: p.url, Password: madePassword}); err != nil {
+		t.Fatal(err)
+	}
+	p.waitForAPI()
+	return p, link, madePassword
 }
 
 // makeFirstCluster goes from the guide to the start of the installs, and counts the clicks.
@@ -84,7 +121,7 @@ func makeFirstCluster(t *testing.T, b *webtest.Tab, l *lab) {
 	takeScreenshots(b, "wizard")
 	b.ClickText("Restart 5 servers and read their disks")
 
-	b.WaitForText("5 servers done in", "Choose a disk")
+	b.WaitForText("5 servers done in", "Choose a disk", "there is no one-time code")
 	b.Click(".disk-pick.deletes input")
 	b.WaitForText("All of this is deleted", l.machines[4].Disks[0].Serial)
 	takeScreenshots(b, "disks")
@@ -108,16 +145,6 @@ func takeScreenshots(b *webtest.Tab, name string) {
 		b.Screenshot(filepath.Join(dir, name+"-"+variant+".webp"))
 	}
 	b.Emulate(webtest.Options{})
-}
-
-func openLoggedInTab(t *testing.T, p *managerProcess) *webtest.Tab {
-	t.Helper()
-	b := webtest.Open(t, p.url, webtest.Options{})
-	b.Navigate("/")
-	b.Type("#password", password)
-	b.ClickText("Log in")
-	b.WaitForText("Overview")
-	return b
 }
 
 // waitForAllReady waits until the manager reports every server as a ready node.

@@ -1,5 +1,5 @@
-// Package access authenticates requests, by the password (Basic authentication or a web session) or by an API token. There are
-// no roles: every authenticated user can do everything. The package also creates tokens and rate-limits password guesses.
+// Package access authenticates requests, by the password, a web session or an API token. There are no roles: every authenticated
+// user can do everything. The package also creates tokens and login links, and rate-limits password guesses.
 package access
 
 import (
@@ -17,6 +17,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/talos-manager/talos-manager/internal/fleet"
@@ -39,6 +40,7 @@ type Access struct {
 	cookieName    string // the same on all replicas
 	limiter       guessLimiter
 	auditThrottle auditThrottle
+	loginCode     atomic.Pointer[loginCode] // nil if there is none
 	now           func() time.Time
 }
 

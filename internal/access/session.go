@@ -30,12 +30,16 @@ func (a *Access) Login(w http.ResponseWriter, r *http.Request, password string) 
 	if err != nil {
 		return err
 	}
+	a.startSession(w, r, actor)
+	return nil
+}
+
+func (a *Access) startSession(w http.ResponseWriter, r *http.Request, actor string) {
 	text := actor + "." + strconv.FormatInt(a.now().Add(sessionTTL).Unix(), 10) + "." + rand.Text()
 	http.SetCookie(w, &http.Cookie{
 		Name: a.cookieName, Value: text + "." + a.sign(text), Path: "/",
 		MaxAge: int(sessionTTL.Seconds()), HttpOnly: true, SameSite: http.SameSiteLaxMode, Secure: IsHTTPS(r),
 	})
-	return nil
 }
 
 // Logout ends the session on all replicas, for every copy of its cookie. On error, only this browser's cookie is deleted.

@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -25,10 +24,13 @@ func (p *program) serveCommand() *cobra.Command {
 	var accept bool
 	cmd := &cobra.Command{
 		Use: "serve", Short: "Start a manager",
-		Long: `Start a manager. You can give each setting as a flag, as an environment variable or in a file (--config). Flags win over
-variables, and variables over the file.`,
-		Example: `  talos-manager serve --host manager.example.com
-  HOST=manager.example.com HETZNER_CLOUD_API_TOKEN=… talos-manager serve
+		Long: `Start a manager. It needs no setting: it prints a link that logs you in once and leads to your first cluster. If HOST, a
+password or DATABASE_URL is set, it prints the link only to a terminal.
+
+You can give each setting as a flag, as an environment variable or in a file (--config). Flags win over variables, and
+variables over the file.`,
+		Example: `  talos-manager serve
+  talos-manager serve --listen 127.0.0.1:8080 --host manager.example.com
   talos-manager serve --config talos-manager.yaml --log-format json`,
 		Args: expectArgs(),
 	}
@@ -87,16 +89,7 @@ func (p *program) serve(ctx context.Context, s app.Settings) error {
 	if err != nil {
 		return errors.Join(err, l.Close())
 	}
-	fmt.Fprintf(p.out, "Talos Manager %s at %s\n", p.build.Version, managerURL(s, l))
-	if file := a.Access.PasswordFile; file != "" {
-		fmt.Fprintf(p.out, "log in as admin with the password in %s\n", file)
-	}
-	if a.NewDatabase {
-		fmt.Fprintf(p.out, "it is new and empty; its data is in %s. If it should know your clusters, --data-dir or DATABASE_URL is wrong\n", describeDataLocation(s))
-	}
-	if s.URL == "" {
-		fmt.Fprintln(p.out, "HOST is not set: you can list and rescue servers, but not install them")
-	}
+	p.greet(a, managerURL(s, l))
 	return errors.Join(a.Run(ctx, l), a.Close())
 }
 

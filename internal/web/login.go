@@ -19,6 +19,12 @@ type loginData struct {
 }
 
 func (s *site) loginPage(w http.ResponseWriter, r *http.Request) error {
+	if query := r.URL.Query(); query.Has("code") && r.Method == http.MethodGet { // a HEAD, as of a link checker, must not use it up
+		w.Header().Set("Cache-Control", "no-store")
+		finishLogin(w, r, "/", s.Access.LoginWithCode(w, r, query.Get("code")))
+		return nil
+	}
+
 	d, status := loginData{Next: page.SafeRedirectURL(r.URL.Query().Get("next"))}, http.StatusOK
 	if flash := strings.SplitN(page.TakeFlash(w, r), "\n", 3); len(flash) == 3 { // left by a rejected login
 		if code, err := strconv.Atoi(flash[0]); err == nil && code >= 400 && code < 600 {
@@ -36,15 +42,19 @@ func (s *site) renderLogin(w http.ResponseWriter, r *http.Request, status int, d
 
 // login starts a session.
 func (s *site) login(w http.ResponseWriter, r *http.Request) error {
-	next := page.SafeRedirectURL(r.PostFormValue("next"))
-	if err := s.Access.Login(w, r, r.PostFormValue("password")); err != nil {
+	finishLogin(w, r, page.SafeRedirectURL(r.PostFormValue("next")), s.Access.Login(w, r, r.PostFormValue("password")))
+	return nil
+}
+
+// finishLogin redirects to next, or to the login page with the reason. So a reload does not count as another attempt, and the
+// code of a link leaves the address bar and reaches no Referer.
+func finishLogin(w http.ResponseWriter, r *http.Request, next string, err error) {
+	if err != nil {
 		n := page.ErrorNotice(err)
 		page.SetFlash(w, r, strings.Join([]string{strconv.Itoa(httpd.StatusForKind(fleet.KindOf(err))), n.Text, n.Hint}, "\n"))
-		http.Redirect(w, r, "/login?"+url.Values{"next": {next}}.Encode(), http.StatusSeeOther) // so that a reload does not count as another attempt
-		return nil
+		next = "/login?" + url.Values{"next": {next}}.Encode()
 	}
 	http.Redirect(w, r, next, http.StatusSeeOther)
-	return nil
 }
 
 // logout ends the session.

@@ -78,7 +78,7 @@ func subjectOptions() []page.Option {
 		{Value: "rule", Name: "Rules"},
 		{Value: "operation", Name: "Operations"},
 		{Value: "token", Name: "Tokens"},
-		{Value: "login", Name: "Wrong passwords"},
+		{Value: "login", Name: "Logins"},
 	}
 }
 

@@ -1,0 +1,60 @@
+package access
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"crypto/subtle"
+	"net/http"
+	"time"
+
+	"github.com/talos-manager/talos-manager/internal/fleet"
+)
+
+// LoginCodeTTL is how long the code of a login link is valid.
+const LoginCodeTTL = 15 * time.Minute
+
+// loginCode is kept only in memory, so a restart revokes it and no backup contains it.
+type loginCode struct {
+	hash      [sha256.Size]byte
+	expiresAt time.Time
+}
+
+// NewLoginCode returns a code that starts one session at this replica. It revokes the previous code.
+func (a *Access) NewLoginCode() string {
+	code := rand.Text()
+	a.loginCode.Store(&loginCode{hash: sha256.Sum256([]byte(code)), expiresAt: a.now().Add(LoginCodeTTL)})
+	return code
+}
+
+// LoginWithCode uses up the code and starts a session. A request that has a session succeeds with any code, so that a second
+// click on the link works. Codes have 128 random bits, so guesses are not rate-limited.
+func (a *Access) LoginWithCode(w http.ResponseWriter, r *http.Request, code string) error {
+	actor, err := a.sessionActor(r)
+	if err != nil {
+		return err
+	}
+	valid := a.takeLoginCode(code)
+	if actor != "" {
+		return nil
+	}
+	if !valid {
+		return fleet.Errorf(fleet.Unauthorized, "this link has been used or has expired").WithHint("log in with the password")
+	}
+
+	a.startSession(w, r, "admin")
+	event := fleet.Event{At: a.now(), Actor: "admin", Verb: "login.link", Subject: "login", Text: "logged in by link from " + a.rateLimitKey(r)}
+	if _, err := a.store.AddEvent(context.WithoutCancel(r.Context()), event); err != nil && a.Log != nil { // a full disk must not keep people out
+		a.Log.Warn("a login by link was not recorded", "error", err)
+	}
+	return nil
+}
+
+// takeLoginCode reports whether code is valid, and revokes it. Of concurrent calls, only one succeeds.
+func (a *Access) takeLoginCode(code string) bool {
+	want, hash := a.loginCode.Load(), sha256.Sum256([]byte(code))
+	if want == nil || subtle.ConstantTimeCompare(hash[:], want.hash[:]) != 1 {
+		return false
+	}
+	return a.loginCode.CompareAndSwap(want, nil) && a.now().Round(0).Before(want.expiresAt) // by the wall clock: the monotonic one stops while a laptop sleeps
+}

@@ -1,0 +1,46 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/talos-manager/talos-manager/internal/access"
+	"github.com/talos-manager/talos-manager/internal/app"
+	"github.com/talos-manager/talos-manager/internal/fleet"
+)
+
+// greet prints where a manager is and how to log in. The link comes last, where the eye lands.
+func (p *program) greet(a *app.App, url string) {
+	fmt.Fprintf(p.out, "Talos Manager %s at %s\n", p.build.Version, url)
+	if a.NewDatabase {
+		fmt.Fprintf(p.out, "Data: %s\n  It is new and empty. If you expected clusters, check DATA_DIR and DATABASE_URL.\n", describeDataLocation(a.Settings))
+	} else {
+		fmt.Fprintf(p.out, "Data: %s\n", describeDataLocation(a.Settings))
+	}
+	if file := a.Access.PasswordFile; file != "" {
+		fmt.Fprintf(p.out, "Password: in the file %s\n", file)
+	}
+
+	if showsLoginLink(a.Settings, terminalWidth(p.out) > 0) && !isJournal(p.out) {
+		fmt.Fprintf(p.out, "\nOpen this link to log in. It works once, within %s:\n\n  %s/login?code=%s\n\n",
+			fleet.FormatDuration(access.LoginCodeTTL), url, a.Access.NewLoginCode())
+	}
+}
+
+// showsLoginLink keeps the link out of the output of a manager that is set up for lasting use: log collectors keep that output,
+// and more people read logs than may log in.
+func showsLoginLink(s app.Settings, terminal bool) bool {
+	return terminal || s.URL == "" && s.Password == "" && s.DatabaseURL == ""
+}
+
+// isJournal reports whether w leads to systemd's journal, as in the package's service before anybody has set HOST. The variable
+// alone does not tell, because child processes inherit it. Source: systemd.exec(5).
+func isJournal(w io.Writer) bool {
+	f, ok := w.(*os.File)
+	if !ok || os.Getenv("JOURNAL_STREAM") == "" {
+		return false
+	}
+	info, err := f.Stat()
+	return err == nil && info.Mode()&os.ModeSocket != 0
+}
