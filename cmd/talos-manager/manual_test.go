@@ -12,37 +12,68 @@ import (
 	"github.com/talos-manager/talos-manager/client"
 )
 
-// TestTheManual types the commands of each page as they are printed, on a demo of its own. With -v it shows their output.
+// sharedDemos lists pages that run on one demo, in this order, because each demo costs four seconds of processor time. No page
+// may depend on an earlier one, and pages that damage the cluster come last. Every other page gets a demo of its own.
+var sharedDemos = [][]string{
+	{"alerts", "extensions", "install-manager", "other-providers", "running", "logs", "registry-cache", "backup-and-recovery"},
+	{"rest-api", "security", "machine-configs"},
+	{"installing", "take-over", "storage-and-network"},
+	{"upgrades", "nodes"},
+}
+
+// TestTheManual types the commands of each page as they are printed, on a demo. With -v it shows their output.
 //
 // A command must end with exit code 0, or with the one that its comment names: "# exit code 6". A block that a demo cannot run
 // has the line "<!-- not in the demo: REASON -->" directly above it.
 func TestTheManual(t *testing.T) {
 	t.Parallel()
-	paths, err := filepath.Glob(filepath.Join(manualDir, "*.md"))
-	if err != nil || len(paths) == 0 {
-		t.Fatalf("no pages: %v", err)
-	}
-	for _, path := range paths {
-		page := filepath.Base(path)
-		if page == "first-cluster.md" { // it starts without a manager, and has its own test
-			continue
-		}
-		t.Run(strings.TrimSuffix(page, ".md"), func(t *testing.T) {
-			t.Parallel()
-			all := readPage(t, page)
-			commands := slices.DeleteFunc(slices.Clone(all), func(c pageCommand) bool { return c.skipped != "" })
-			if len(commands) > 0 {
-				runOnDemo(t, commands)
+	binaryPath(t)
+	ran, marked := 0, 0
+	for _, pages := range groupPages(t) {
+		var demo *demoProcess
+		for _, page := range pages {
+			passed := t.Run(page, func(pageTest *testing.T) {
+				all := readPage(pageTest, page+".md")
+				commands := slices.DeleteFunc(slices.Clone(all), func(c pageCommand) bool { return c.skipped != "" })
+				if len(commands) > 0 {
+					if demo == nil {
+						demo = startDemo(t, "--expose", "--speed", "100", "--listen", "127.0.0.1:0")
+						demo.t = pageTest
+						demo.waitForOutput(waitTimeout, staysUpMessage)
+						demo.out.Reset() // it would hide the failure of a page
+					}
+					runOnDemo(pageTest, demo, commands)
+				}
+				ran, marked = ran+len(commands), marked+len(all)-len(commands)
+			})
+			if demo != nil && (!passed || page == pages[len(pages)-1]) { // a failed page must not make the next one fail
+				demo.cmd.Process.Kill() //nolint:errcheck // it may have ended
+				demo = nil
 			}
-			t.Logf("%s: %d commands ran, %d are marked", page, len(commands), len(all)-len(commands))
-		})
+		}
 	}
+	t.Logf("%d commands ran, %d are marked as not in the demo", ran, marked)
 }
 
-func runOnDemo(t *testing.T, commands []pageCommand) {
-	demo := startDemo(t, "--expose", "--speed", "100", "--listen", "127.0.0.1:0")
-	demo.waitForOutput(waitTimeout, staysUpMessage)
-	demo.out.Reset() // it would hide the failure of a page
+// groupPages returns the names of all pages, grouped by demo.
+func groupPages(t *testing.T) [][]string {
+	paths, err := filepath.Glob(filepath.Join(manualDir, "*.md"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	groups := slices.Clone(sharedDemos)
+	for _, path := range paths {
+		page := strings.TrimSuffix(filepath.Base(path), ".md")
+		hasOwnTest := page == "first-cluster" // it starts without a manager
+		if !hasOwnTest && !slices.Contains(slices.Concat(sharedDemos...), page) {
+			groups = append(groups, []string{page})
+		}
+	}
+	return groups
+}
+
+func runOnDemo(t *testing.T, demo *demoProcess, commands []pageCommand) {
+	demo.t = t
 	env := demo.readEnv()
 	manager, err := client.New(client.Options{URL: env["TALOS_MANAGER_URL"], Token: env["TALOS_MANAGER_TOKEN"]})
 	if err != nil {

@@ -48,11 +48,34 @@ func TestDocLinksResolve(t *testing.T) {
 	}
 
 	for _, page := range docPages(t, root) {
-		if !reached[page] && !reached[filepath.Dir(page)] {
+		if !reached[page] && !reached[filepath.Dir(page)] && !hasMoved(readFile(t, filepath.Join(root, page))) {
 			t.Errorf("no link leads to %s", page)
 		}
 	}
 }
+
+// The README's table lists every page of the manual, and each page says what it is for before its first section.
+func TestEveryPageIsListedAndIntroduced(t *testing.T) {
+	t.Parallel()
+	root := filepath.Join("..", "..")
+	readme := readFile(t, filepath.Join(root, "README.md"))
+	introduction := regexp.MustCompile(`^# .+\n\n[\p{L}\x60]`)
+	for _, page := range docPages(t, root) {
+		text := readFile(t, filepath.Join(root, page))
+		if filepath.Dir(page) != "docs" || hasMoved(text) {
+			continue
+		}
+		if !regexp.MustCompile(`(?m)^\| \[.+\]\(` + regexp.QuoteMeta(page) + `\) \|`).MatchString(readme) {
+			t.Errorf("the table in README.md does not list %s", page)
+		}
+		if !introduction.MatchString(text) {
+			t.Errorf("%s must begin with a title, and a sentence on what it is for", page)
+		}
+	}
+}
+
+// hasMoved reports whether a page only leads to its successor, for links in earlier releases.
+func hasMoved(page string) bool { return strings.HasPrefix(page, "This page has moved: ") }
 
 // Readers have only this repository. A comment must not cite a document outside it, and must describe any external issue that it
 // mentions. An issue's URL is allowed where it shows when a workaround can be removed.
