@@ -45,8 +45,9 @@ type List[T any] struct {
 
 // Ref identifies a record by its permanent ID and its display name.
 type Ref struct {
-	ID   string `json:"id" doc:"20 characters of 0-9a-v"`
-	Name string `json:"name,omitempty"`
+	ID    string `json:"id" doc:"20 characters of 0-9a-v"`
+	Name  string `json:"name,omitempty"`
+	UseID bool   `json:"useID,omitempty" doc:"name it by its id in commands and routes, because its name may mean another server"`
 }
 
 // New returns a client. It validates the URL but does not connect.

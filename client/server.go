@@ -28,6 +28,7 @@ const (
 type Server struct {
 	ID                 string      `json:"id"`
 	Name               string      `json:"name" doc:"name at the provider"`
+	UseID              bool        `json:"useID,omitempty" doc:"name it by its id in commands and routes, because its name may mean another server"`
 	Account            Ref         `json:"account"`
 	Provider           string      `json:"provider" enum:"hetzner_cloud,hetzner_robot,manual"`
 	ProviderID         string      `json:"providerID" doc:"Robot server number or Cloud server id; ADDRESS:PORT of SSH if it was added by hand"`
@@ -196,7 +197,8 @@ func (c *Client) Servers(ctx context.Context, f ServerFilter) (l List[Server], e
 	return l, c.call(ctx, http.MethodGet, apiPath("/servers"), (map[string][]string)(q), nil, &l)
 }
 
-// Server returns a server by ID or name.
+// Server returns a server by its name, the name of its node, an address, its ID or a short ID. All methods that take a server
+// accept these. If ref means several servers, the error is a Conflict with Ambiguous set.
 func (c *Client) Server(ctx context.Context, ref string) (s Server, err error) {
 	return s, c.call(ctx, http.MethodGet, apiPath("/servers/%s", ref), nil, nil, &s)
 }

@@ -24,6 +24,10 @@ func (a *api) adoptNodes(ctx context.Context, in *struct {
 ) (*body[client.Adoption], error) {
 	b := in.Body
 	wholeCluster := b.Talosconfig+b.Secrets != ""
+	nodes, err := a.store.ServerAddresses(ctx, "", b.Nodes)
+	if err != nil {
+		return nil, err
+	}
 	if !wholeCluster && (b.DryRun || b.Yes || len(b.Nodes) > 0) {
 		return nil, fleet.Errorf(fleet.Invalid, "nodes, dryRun and yes are for a cluster that is not here yet").WithHint("give its talosconfig, too")
 	}
@@ -32,10 +36,9 @@ func (a *api) adoptNodes(ctx context.Context, in *struct {
 			WithHint("leave them out: a cluster that is taken over by its talosconfig comes whole, with the settings of its nodes")
 	}
 	var result cluster.AdoptResult
-	var err error
 	if wholeCluster {
 		result, err = a.Operations.AdoptCluster(ctx, a.Manager, access.Actor(ctx), in.Ref, cluster.AdoptClusterOptions{
-			Talosconfig: b.Talosconfig, Context: b.Context, Secrets: b.Secrets, Nodes: b.Nodes, DryRun: b.DryRun, Confirmed: b.Yes,
+			Talosconfig: b.Talosconfig, Context: b.Context, Secrets: b.Secrets, Nodes: nodes, DryRun: b.DryRun, Confirmed: b.Yes,
 		})
 	} else {
 		result, err = a.Operations.AdoptNodes(ctx, a.Manager, access.Actor(ctx), in.Ref, cluster.AdoptOptions{Servers: b.Servers, SkipSettings: b.LeaveSettings})

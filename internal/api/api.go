@@ -120,7 +120,7 @@ func yamlResponse(o *huma.Operation) {
 type (
 	empty struct{}
 	ByRef struct {
-		Ref string `path:"ref" doc:"name or id"`
+		Ref string `path:"ref" doc:"name or id; for a server also its node's name, an address or a short id"`
 	}
 	ByID struct {
 		ID string `path:"id"`

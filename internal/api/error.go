@@ -39,6 +39,9 @@ var patternRedactor = &diff.Redactor{}
 func newErrorResponse(err error) *errorResponse {
 	kind, redacted := fleet.KindOf(err), patternRedactor.Error(err)
 	resp := &errorResponse{Body: client.Error{Status: httpd.StatusForKind(kind), Kind: client.Kind(kind), Message: redacted.Error(), Hint: fleet.HintOf(redacted), Way: fleet.SuggestedFieldOf(redacted), Places: toPlaces(fleet.LocationsOf(redacted))}, headers: http.Header{}}
+	if a := fleet.AmbiguityOf(err); a != nil {
+		resp.Body.Ambiguous = new(toResolvedName(a.Name, a.Servers))
+	}
 	if kind == fleet.Unauthorized {
 		resp.headers.Set("WWW-Authenticate", `Bearer realm="talos-manager"`)
 	}

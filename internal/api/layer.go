@@ -102,14 +102,14 @@ func (a *api) outdatedNodes(ctx context.Context, l patches.LayerRef) ([]client.R
 	if len(nodes) == 0 {
 		return nil, err
 	}
-	return convertSlice(nodes, func(s fleet.Server) client.Ref { return client.Ref{ID: s.ID, Name: s.Name} }), err
+	return convertSlice(nodes, toServerRef), err
 }
 
 func (a *api) layerOwner(ctx context.Context, in client.LayerRef) (client.Ref, error) {
 	switch fleet.Scope(in.Scope) {
 	case fleet.ScopeServer:
 		s, err := a.store.Server(ctx, in.Owner)
-		return client.Ref{ID: s.ID, Name: s.Name}, err
+		return toServerRef(s), err
 	case fleet.ScopeConfig:
 		c, err := a.store.Config(ctx, in.Owner)
 		return client.Ref{ID: c.ID, Name: c.Name}, err

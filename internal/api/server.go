@@ -138,7 +138,7 @@ func (a *api) toServerDetails(ctx context.Context, s fleet.Server) (client.Serve
 		return out, err
 	}
 	out.Facts = toFacts(s.CurrentFacts())
-	if err := fleet.CheckUUID(s.Name, s.NodeUUID()); err != nil {
+	if err := fleet.CheckUUID(s.Ref(), s.NodeUUID()); err != nil {
 		out.UUIDProblem, out.UUIDMail = err.Error(), fleet.UUIDSupportMail(s.Facts)
 	}
 	return out, nil
@@ -268,7 +268,7 @@ func (a *api) operationResponse(ctx context.Context, o fleet.Operation, err erro
 // toServer converts a server without its facts and its patch.
 func toServer(s fleet.Server, n names, active *client.Active, status manage.FleetStatus) client.Server {
 	out := client.Server{
-		ID: s.ID, Name: s.Name, Account: n.ref(s.AccountID), Provider: string(s.Provider), ProviderID: s.ProviderID,
+		ID: s.ID, Name: s.Name, UseID: toServerRef(s).UseID, Account: n.ref(s.AccountID), Provider: string(s.Provider), ProviderID: s.ProviderID,
 		Product: s.Product, Location: s.Location, Architecture: string(s.Architecture), State: string(s.State), Condition: toCondition(status.ServerCondition(s)), Status: s.Status,
 		Power: string(s.Power), Locked: s.Locked, IPv4: s.IPv4, IPv6: s.IPv6, IPv6Network: s.IPv6Net, VSwitch: n.optionalRef(s.VSwitchID),
 		Differs: s.DriftedFields, DiffersSince: s.DriftedSince, Cancelled: s.Cancelled, Operation: active, CreatedAt: s.CreatedAt, SeenAt: s.SeenAt, MissingSince: s.MissingAt,

@@ -119,7 +119,8 @@ func (p *program) confirmUnassign(ctx context.Context, c *client.Client, ref str
 	if s.Assignment == nil || !slices.Contains([]string{string(fleet.Configured), string(fleet.Ready), string(fleet.Unhealthy)}, s.State) {
 		return nil
 	}
-	return p.confirmLoss(ctx, false, "the place of node "+s.Name+" in cluster "+s.Assignment.Cluster.Name+", with its own variables and patches,", s.Name)
+	loss := "the place of node " + s.Assignment.Hostname + " in cluster " + s.Assignment.Cluster.Name + ", with its own variables and patches,"
+	return p.confirmLoss(ctx, false, loss, func(typed string) error { return checkTypedServer(ctx, c, typed, s.Name, s.ID) })
 }
 
 // printDefaultRoles reports the roles that servers got without --role.

@@ -59,7 +59,8 @@ type program struct {
 	args          []string        // the command line as given
 	interrupted   <-chan struct{} // closed by Ctrl-C
 	cmd           *cobra.Command
-	sensitiveArgs []string // inline texts, which may be secret
+	sensitiveArgs []string          // inline texts, which may be secret
+	chosenServers map[string]string // IDs that the user chose for ambiguous names
 
 	// Global flags.
 	url, token, context string

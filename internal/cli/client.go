@@ -47,14 +47,17 @@ func sameAddress(a, b string) bool {
 	return err == nil && errB == nil && strings.EqualFold(x.Scheme, y.Scheme) && strings.EqualFold(x.Host, y.Host) && strings.TrimRight(x.Path, "/") == strings.TrimRight(y.Path, "/")
 }
 
-// withClient adapts f to a cobra RunE function that provides a client and adds hints to errors.
+// withClient adapts f to a cobra RunE function that provides a client, settles ambiguous names of servers and adds hints to errors.
 func (p *program) withClient(f func(ctx context.Context, c *client.Client, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		c, err := p.newClient()
 		if err != nil {
 			return err
 		}
-		return p.addTokenSourceHint(addCLIHint(f(cmd.Context(), c, args)))
+		if err = p.chooseServersOfCommand(cmd.Context(), c, cmd, args); err == nil {
+			err = f(cmd.Context(), c, args)
+		}
+		return p.addTokenSourceHint(addCLIHint(err))
 	}
 }
 
@@ -132,11 +135,6 @@ func (p *program) completeFlag(cmd *cobra.Command, flag string, list nameLister)
 func accountNames(ctx context.Context, c *client.Client) ([]string, error) {
 	l, err := c.Accounts(ctx)
 	return mapSlice(l.Items, func(v client.Account) string { return v.Name }), err
-}
-
-func serverNames(ctx context.Context, c *client.Client) ([]string, error) {
-	l, err := c.Servers(ctx, client.ServerFilter{})
-	return mapSlice(l.Items, func(v client.Server) string { return v.Name }), err
 }
 
 func clusterNames(ctx context.Context, c *client.Client) ([]string, error) {

@@ -43,6 +43,7 @@ func (p *program) clusterTalosconfig() *cobra.Command {
 		},
 	})
 	completeFlagValues(cmd, "role", machineconfig.TalosRoles()...)
+	p.markServerFlag(cmd, "nodes", clusterServer)
 	return cmd
 }
 

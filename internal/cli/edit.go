@@ -156,7 +156,7 @@ func (p *program) reportEdit(s client.Server, patches []client.Patch, e client.C
 		p.notef("%s keeps the config that it has until its next install", s.Name)
 		return ""
 	}
-	return s.Name
+	return s.Arg()
 }
 
 // describeTrial describes the config that a node is trying, its deadline, and how to keep or revert it.
@@ -166,7 +166,7 @@ func describeTrial(s client.Server) string {
 		what = fmt.Sprintf("patch %s of %s", s.Trial.Patch, s.Trial.Layer)
 	}
 	return fmt.Sprintf("%s, until %s. To keep it: %s. To take it back now: %s",
-		what, s.Trial.Until.Local().Format("15:04:05 MST"), fleet.Command("server keep", s.Name), fleet.Command("server revert", s.Name))
+		what, s.Trial.Until.Local().Format("15:04:05 MST"), fleet.Command("server keep", s.Arg()), fleet.Command("server revert", s.Arg()))
 }
 
 // editHeaderPrefix distinguishes our header lines from the config's own comments.

@@ -104,7 +104,7 @@ func (p *program) etcdForfeit() *cobra.Command {
 		Use: "forfeit CLUSTER [MEMBER]", Short: "Transfer etcd leadership to another member",
 		Long: `Transfer etcd leadership to another member, for example before its server is worked on. Talos chooses the next leader. With MEMBER, nothing
 happens if another one leads. All members must be healthy.`,
-		Example: "  talos-manager etcd forfeit prod\n  talos-manager etcd forfeit prod control-plane-1", Args: expectArgs("CLUSTER", "[MEMBER]"), ValidArgsFunction: p.completePositional(clusterNames),
+		Example: "  talos-manager etcd forfeit prod\n  talos-manager etcd forfeit prod control-plane-1", Args: expectArgs("CLUSTER", "[MEMBER]"), ValidArgsFunction: p.completeClusterAndServer,
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			e, err := c.ForfeitEtcdLeadership(ctx, args[0], strings.Join(args[1:], ""))
 			if err != nil {
@@ -120,32 +120,56 @@ happens if another one leads. All members must be healthy.`,
 	}
 }
 
+// matchMembers returns the members that name means: by ID, by hostname, or by any way to name their server.
+func matchMembers(ctx context.Context, c *client.Client, cluster string, e client.Etcd, name string) ([]client.EtcdMember, error) {
+	hexID := strings.TrimLeft(strings.TrimPrefix(strings.ToLower(name), "0x"), "0")
+	if i := slices.IndexFunc(e.Members, func(m client.EtcdMember) bool { return m.ID == hexID }); i >= 0 {
+		return e.Members[i : i+1], nil
+	}
+	resolved, err := resolveServers(ctx, c, cluster, name)
+	return slices.DeleteFunc(slices.Clone(e.Members), func(m client.EtcdMember) bool {
+		isServer := m.Server != nil && len(resolved) == 1 && slices.ContainsFunc(resolved[0].Servers, func(s client.Candidate) bool { return s.ID == m.Server.ID })
+		return !isServer && name != m.Hostname && name != refName(m.Server)
+	}), err
+}
+
 func (p *program) etcdRemove() *cobra.Command {
 	var confirmed bool
 	cmd := &cobra.Command{
 		Use: "remove CLUSTER MEMBER", Aliases: []string{"remove-member"}, Short: "Remove a dead member from etcd",
 		Long: `Remove a member from etcd whose server is lost for good. The command rejects a running member, and a member that etcd needs for its quorum.
-MEMBER is its hostname or its ID.
+MEMBER is its hostname, its ID or its server.
 You confirm it by its name, or with --yes.`,
-		Example: "  talos-manager etcd remove prod control-plane-3", Args: expectArgs("CLUSTER", "MEMBER"), ValidArgsFunction: p.completePositional(clusterNames),
+		Example: "  talos-manager etcd remove prod control-plane-3", Args: expectArgs("CLUSTER", "MEMBER"), ValidArgsFunction: p.completeClusterAndServer,
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			e, err := c.Etcd(ctx, args[0])
 			if err != nil {
 				return err
 			}
-			for _, m := range e.Members {
-				if m.Lost == "" || args[1] != m.Hostname && args[1] != m.ID && args[1] != refName(m.Server) {
-					continue // the manager will report the reason
-				}
-				if err := p.confirmLoss(ctx, confirmed, m.Lost, args[1]); err != nil {
+			members, err := matchMembers(ctx, c, args[0], e, args[1])
+			if err != nil {
+				return err
+			}
+			ref, name := args[1], args[1]
+			if len(members) == 1 && members[0].Lost != "" { // otherwise the manager reports the reason
+				m := members[0]
+				ref, name = m.ID, cmp.Or(m.Hostname, m.ID)
+				err := p.confirmLoss(ctx, confirmed, m.Lost, func(typed string) error {
+					meant, err := matchMembers(ctx, c, args[0], e, typed)
+					if err != nil || slices.ContainsFunc(meant, func(other client.EtcdMember) bool { return other.ID == m.ID }) {
+						return err
+					}
+					return checkTypedName(typed, name)
+				})
+				if err != nil {
 					return err
 				}
 			}
 
-			if e, err = c.RemoveEtcdMember(ctx, args[0], args[1]); err != nil {
+			if e, err = c.RemoveEtcdMember(ctx, args[0], ref); err != nil {
 				return err
 			}
-			p.notef("member %s removed; if Kubernetes still has its node: kubectl delete node %s", args[1], args[1])
+			p.notef("member %s removed; if Kubernetes still has its node: kubectl delete node %s", name, name)
 			return p.showEtcdAfterChange(args[0], e)
 		}),
 	}

@@ -46,6 +46,7 @@ func (p *program) eventCommand() *cobra.Command {
 	fs.StringVar(&f.Target, "target", "", "only about the record with this id, or the server, cluster or account of this name")
 	fs.IntVar(&f.Limit, "limit", 50, "maximum number")
 	fs.StringVar(&f.Before, "before", "", "only entries before this id")
+	p.markServerFlag(list, "target", eventTarget)
 	completeFlagValues(list, "subject", fleet.EventSubjects...)
 
 	return p.newGroupCommand("event", "Who did what, and what happened by itself", "", list)

@@ -29,7 +29,7 @@ func writeFacts(t *table, s client.Server) {
 	t.field("host keys", strings.Join(s.HostKeys, " "))
 	f := s.Facts
 	if f == nil {
-		t.field("facts", "none yet: talos-manager server "+factsCommandFor(s)+" "+s.Name)
+		t.field("facts", "none yet: talos-manager server "+factsCommandFor(s)+" "+s.Arg())
 		return
 	}
 

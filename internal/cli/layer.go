@@ -121,7 +121,7 @@ func (p *program) showLayer(v client.Layer, err error) error {
 // printOutdatedNodes reports the nodes that do not run the saved settings yet, and the command that applies them.
 func (p *program) printOutdatedNodes(nodes []client.Ref) {
 	const maxNames = 20
-	names := mapSlice(nodes, func(r client.Ref) string { return r.Name })
+	names := mapSlice(nodes, client.Ref.Arg)
 	switch {
 	case len(names) == 1:
 		p.notef("1 node does not run the saved settings yet: talos-manager server apply %s", names[0])

@@ -79,7 +79,7 @@ has capitals. --follow keeps printing new lines. With -o json, that is one line 
 	fs.StringVar(&f.Before, "before", "", "only lines before the line with this id")
 	fs.BoolVarP(&follow, "follow", "f", false, "keep printing new lines")
 	completeFlagValues(cmd, "level", "debug", "info", "warn", "error")
-	p.completeFlag(cmd, "node", serverNames)
+	p.markServerFlag(cmd, "node", anyServer)
 	return cmd
 }
 

@@ -31,7 +31,7 @@ ssh-key show" prints. The address is an IP address, with a port if SSH is not on
 		if probe {
 			return p.probeServer(ctx, c, s.Name)
 		}
-		p.notef("server %s added; check what answers there: talos-manager server probe %s", s.Name, s.Name)
+		p.notef("server %s added; check what answers there: talos-manager server probe %s", s.Name, s.Arg())
 		return p.show(s, func(t *table) { writeServerTable(t, []client.Server{s}) })
 	})
 	addStructFlags(cmd, client.NewServer{})

@@ -48,7 +48,7 @@ func (p *program) operationList() *cobra.Command {
 	fs.StringVar(&f.Before, "before", "", "only entries before this id")
 	completeFlagValues(cmd, "state", "active", "pending", "running", "waiting", "asking", "succeeded", "failed", "cancelled")
 	completeFlagValues(cmd, "kind", verb.Kinds()...)
-	p.completeFlag(cmd, "server", serverNames)
+	p.markServerFlag(cmd, "server", anyServer)
 	p.completeFlag(cmd, "cluster", clusterNames)
 
 	return cmd

@@ -84,8 +84,12 @@ func (p *program) newVerbCommand(v verb.Verb) *cobra.Command {
 		cmd.Flags().BoolP("yes", "y", false, "has no effect: this command does not ask")
 	}
 	for _, o := range v.OptionList() {
-		if o.FreeServer {
-			p.completeFlag(cmd, o.Flag(), serverNames)
+		switch use := serverUseOf(o); {
+		case use == "":
+		case o.Positional:
+			cmd.ValidArgsFunction = p.completeClusterAndServer
+		default:
+			p.markServerFlag(cmd, o.Flag(), use)
 		}
 	}
 	addDryRunFlag(cmd, &dryRun, "only show what it would do (or --plan)")
@@ -113,7 +117,7 @@ func addOptionFlags(cmd *cobra.Command, v verb.Verb, without ...string) {
 			cmd.Flags().BoolP(o.Flag(), o.Short, o.Default == "true", o.Doc)
 		default:
 			cmd.Flags().StringP(o.Flag(), o.Short, o.Default, o.Doc)
-			if !o.FreeServer { // server names are completed from the manager
+			if serverUseOf(o) == "" { // server names are completed from the manager
 				completeFlagValues(cmd, o.Flag(), o.Values...)
 			}
 		}
@@ -166,23 +170,23 @@ func (p *program) confirmOperations(ctx context.Context, c *client.Client, v ver
 
 // confirmPreviews previews the operations and has the user confirm each question. It asks nothing if any operation would be rejected.
 func (p *program) confirmPreviews(ctx context.Context, c *client.Client, v verb.Verb, refs []string, options any) error {
-	var withQuestion []client.OperationPreview
+	previews := make([]client.OperationPreview, len(refs))
 	var problems []error
-	for _, ref := range refs {
+	for i, ref := range refs {
 		preview, err := c.PreviewOperation(ctx, v.Kind, ref, options)
 		for _, q := range preview.Problems {
 			err = fleet.Errorf(fleet.Refused, "%s", q.Text).WithHint("%s", q.Hint)
 		}
-		problems = append(problems, addCLIHint(err))
-		if preview.Question != "" {
-			withQuestion = append(withQuestion, preview)
-		}
+		previews[i], problems = preview, append(problems, addCLIHint(err))
 	}
 	if err := errors.Join(problems...); err != nil {
 		return err
 	}
 
-	for _, preview := range withQuestion {
+	for i, preview := range previews {
+		if preview.Question == "" {
+			continue
+		}
 		if !p.isInteractive() {
 			return fleet.Errorf(fleet.Refused, "nobody is at a terminal to answer: %s", preview.Question).WithHint("add --yes if you want that")
 		}
@@ -190,8 +194,13 @@ func (p *program) confirmPreviews(ctx context.Context, c *client.Client, v verb.
 		if err != nil {
 			return err
 		}
-		if typed != preview.Answer {
-			return &usageError{text: "nothing was done"}
+		if v.Target() == verb.Server {
+			err = checkTypedServer(ctx, c, typed, preview.Answer, refs[i])
+		} else {
+			err = checkTypedName(typed, preview.Answer)
+		}
+		if err != nil {
+			return err
 		}
 	}
 	return nil

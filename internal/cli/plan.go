@@ -48,9 +48,7 @@ commands that change layers and assignments do the same with --dry-run.`,
 	cmd.Flags().BoolVar(&exitCode, "exit-code", false, "exit with 5 if something differs")
 	cmd.Flags().BoolVar(&running, "running", false, "compare the settings with what the nodes run")
 	cmd.Flags().StringArrayVar(&publish, "publish", nil, "show what the draft of this layer would change")
-	must(cmd.RegisterFlagCompletionFunc("publish", func(cmd *cobra.Command, _ []string, word string) ([]string, cobra.ShellCompDirective) {
-		return p.completeLayer(cmd, nil, word)
-	}))
+	p.markServerFlag(cmd, "publish", layerOwner)
 	return cmd
 }
 

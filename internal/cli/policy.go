@@ -25,6 +25,7 @@ or a gate fails, it stops and asks you. A stopped policy resumes when you set it
 	f.String("channel", "", "releases that it follows: patch, minor, pinned (none), or off")
 	addStructFlags(cmd, client.Policy{})
 	completeFlagValues(cmd, "channel", "patch", "minor", "pinned", "off")
+	p.markServerFlag(cmd, "canary", clusterServer)
 	p.completeFlag(cmd, "canary-cluster", clusterNames)
 	cmd.RunE = p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 		s, err := c.Policy(ctx, args[0])

@@ -98,8 +98,8 @@ func readInterruptibly[T any](stopped <-chan struct{}, read func() (T, error)) (
 	}
 }
 
-// confirmLoss states what will be lost and has the user type its name. Without a terminal it requires --yes.
-func (p *program) confirmLoss(ctx context.Context, confirmed bool, loss, name string) error {
+// confirmLoss states what will be lost and has the user type its name, which check judges. Without a terminal it requires --yes.
+func (p *program) confirmLoss(ctx context.Context, confirmed bool, loss string, check func(typed string) error) error {
 	switch {
 	case confirmed:
 		return nil
@@ -107,10 +107,10 @@ func (p *program) confirmLoss(ctx context.Context, confirmed bool, loss, name st
 		return fleet.Errorf(fleet.Refused, "%s will be lost, and nobody is at a terminal to confirm it", loss).WithHint("add --yes if you want that")
 	}
 	typed, err := p.prompt(ctx, loss+" will be lost.\nType its name to continue: ")
-	if err == nil && typed != name {
-		return &usageError{text: fmt.Sprintf("%q is not %s: nothing was done", typed, name)}
+	if err != nil {
+		return err
 	}
-	return err
+	return check(typed)
 }
 
 // confirmLossIfInteractive only prints a note without a terminal. It is for commands that scripts have always run unprompted.
@@ -119,7 +119,7 @@ func (p *program) confirmLossIfInteractive(ctx context.Context, confirmed bool, 
 		p.notef("note: %s will be lost; --yes says that you know it", loss)
 		return nil
 	}
-	return p.confirmLoss(ctx, confirmed, loss, name)
+	return p.confirmLoss(ctx, confirmed, loss, func(typed string) error { return checkTypedName(typed, name) })
 }
 
 // readSecret prompts without echo at a terminal, and reads all of stdin otherwise.

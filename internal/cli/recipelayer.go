@@ -27,9 +27,7 @@ func (p *program) addRecipeLayerFlags(cmd *cobra.Command) *recipeLayerFlags {
 	f.StringVar(&o.patchName, "as", "", "with --layer: name for its patches instead of the recipe's name, to use it twice")
 	f.StringVar(&o.schematic, "schematic", "", "with --layer: schematic that gets the recipe's extensions and kernel arguments")
 	o.saveOpts, o.dryRun = addDraftFlags(cmd)
-	must(cmd.RegisterFlagCompletionFunc("layer", func(cmd *cobra.Command, _ []string, word string) ([]string, cobra.ShellCompDirective) {
-		return p.completeLayer(cmd, nil, word)
-	}))
+	p.markServerFlag(cmd, "layer", layerOwner)
 	p.completeFlag(cmd, "schematic", schematicNames)
 	return o
 }
@@ -55,6 +53,9 @@ func (p *program) applyRecipeToLayer(cmd *cobra.Command, args []string, flags *r
 		use.TalosVersion = *v
 	}
 	return p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+		if l, err = client.ParseLayer(flags.layer); err != nil { // the user may have chosen a server
+			return err
+		}
 		result, err := c.ApplyRecipe(ctx, args[0], use)
 		if err != nil {
 			return err

@@ -35,7 +35,7 @@ func (p *program) rolloutSkip() *cobra.Command {
 	var why string
 	cmd := &cobra.Command{
 		Use: "skip CLUSTER SERVER", Short: "Leave out a node that has not begun", Example: "  talos-manager rollout skip prod db-1 --reason 'the nightly import runs'", Args: expectArgs("CLUSTER", "SERVER"),
-		ValidArgsFunction: p.completeArgs(clusterNames, false),
+		ValidArgsFunction: p.completeClusterAndServer,
 		RunE: p.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			return p.actOnRollout(ctx, c, args[0], func(id string) (client.Operation, error) {
 				return c.LeaveOut(ctx, id, client.LeftOut{Node: args[1], Why: why})

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -67,15 +68,23 @@ func (p *program) serverList() *cobra.Command {
 }
 
 func writeServerTable(t *table, all []client.Server) {
+	const nodeColumn = 4 // it comes and goes, so it follows the columns that scripts read
+	hasNodeNames := slices.ContainsFunc(all, func(s client.Server) bool { return s.NodeName() != "" })
+	row := func(cells ...string) {
+		if !hasNodeNames {
+			cells = slices.Delete(cells, nodeColumn, nodeColumn+1)
+		}
+		t.row(cells...)
+	}
 	for i, s := range all {
 		if i == 0 {
-			t.row("NAME", "STATE", "CLUSTER", "ROLE", "ADDRESS", "PRODUCT", "LOCATION", "POWER", "ACCOUNT", "NOW")
+			row("NAME", "STATE", "CLUSTER", "ROLE", "NODE", "ADDRESS", "PRODUCT", "LOCATION", "POWER", "ACCOUNT", "NOW")
 		}
 		cluster, role := "", ""
 		if a := s.Assignment; a != nil {
 			cluster, role = a.Cluster.Name, a.Role
 		}
-		t.row(s.Name, serverState(s), cluster, role, s.Address(), s.Product, s.Location, s.Power, s.Account.Name, currentActivity(s, t))
+		row(s.Name, serverState(s), cluster, role, s.NodeName(), s.Address(), s.Product, s.Location, s.Power, s.Account.Name, currentActivity(s, t))
 	}
 }
 
@@ -119,13 +128,13 @@ func writeServerDetails(t *table, s client.Server) {
 	t.field("product", strings.Join(strings.Fields(s.Product+" "+s.Location+" "+s.Architecture), ", "))
 	t.field("state", cmp.Or(formatCondition(t, s.Condition), s.State))
 	if s.Differs > 0 {
-		t.field("not applied", fmt.Sprintf("%d of its settings, since %s: talos-manager plan %s --running", s.Differs, t.ago(s.DiffersSince), s.Name))
+		t.field("not applied", fmt.Sprintf("%d of its settings, since %s: talos-manager plan %s --running", s.Differs, t.ago(s.DiffersSince), s.Arg()))
 	}
 	if s.Trial != nil {
 		t.field("tries", describeTrial(s))
 	}
 	if w := s.AtReboot; w != nil {
-		t.field("waits for a reboot", fmt.Sprintf("%s, since %s: talos-manager server reboot %s", fleet.JoinTruncated(w.Settings, 3), t.ago(w.Since), s.Name))
+		t.field("waits for a reboot", fmt.Sprintf("%s, since %s: talos-manager server reboot %s", fleet.JoinTruncated(w.Settings, 3), t.ago(w.Since), s.Arg()))
 	}
 	t.field("power", s.Power)
 	t.field("provider says", s.Status)

@@ -106,7 +106,7 @@ func (d *diagnosis) remediesOfHint(f fleet.Fault) []Remedy {
 		return own
 	}
 	if s, known := d.Servers[f.ServerID]; known {
-		return append([]Remedy{showServer(s.Name)}, all...)
+		return append([]Remedy{showServer(s.Ref())}, all...)
 	}
 	return all
 }
@@ -123,7 +123,7 @@ func (d *diagnosis) describeCordons(c *Cause, faults []fleet.Fault, nodes []stri
 		c.Remedies = d.remediesOfHint(faults[0])
 		return
 	}
-	names := mapSlice(c.ServerIDs, func(id string) string { return d.Servers[id].Name })
+	names := mapSlice(c.ServerIDs, func(id string) string { return d.Servers[id].Ref() })
 	c.Remedies = []Remedy{newRemedy("Uncordon "+pronoun(len(names)), "", fleet.Command("server uncordon", names[0])).forServers(names)}
 }
 
@@ -145,8 +145,8 @@ func (d *diagnosis) describeDisks(c *Cause, faults []fleet.Fault, nodes []string
 	if fullest.Detail.Name == "/var" {
 		c.Meaning = "At 90 %, Kubernetes begins to stop pods there."
 	}
-	name := d.Servers[fullest.ServerID].Name
-	c.Remedies = []Remedy{showServer(name), newRemedy("Move the pods of "+name+" away", "The node stays, but takes no new pods.", fleet.Command("server drain", name))}
+	s := d.Servers[fullest.ServerID]
+	c.Remedies = []Remedy{showServer(s.Ref()), newRemedy("Move the pods of "+s.Name+" away", "The node stays, but takes no new pods.", fleet.Command("server drain", s.Ref()))}
 }
 
 func (d *diagnosis) describeCA(c *Cause, f fleet.Fault) {

@@ -49,8 +49,8 @@ func hostnames(nodes []downNode) []string {
 	return mapSlice(nodes, func(n downNode) string { return n.Hostname() })
 }
 
-func serverNames(nodes []downNode) []string {
-	return mapSlice(nodes, func(n downNode) string { return n.Name })
+func serverRefs(nodes []downNode) []string {
+	return mapSlice(nodes, func(n downNode) string { return n.Ref() })
 }
 
 func ofKind(nodes []downNode, kinds ...Kind) []downNode {
@@ -241,7 +241,7 @@ func (d *diagnosis) describeNodes(nodes []downNode, effects []fleet.Fault) Cause
 		c.Remedies = append(rescueRemedies(first), giveUpRemedies(first.Server)...)
 	case KindInRescue:
 		c.Fact, c.Meaning = namesHave(names)+" been in the rescue system", first.op.Actor+" started it."
-		c.Remedies = []Remedy{newRemedy("Start Talos on "+first.Name, "", fleet.Command("server boot", first.Name))}
+		c.Remedies = []Remedy{newRemedy("Start Talos on "+first.Name, "", fleet.Command("server boot", first.Ref()))}
 	case KindService:
 		describeService(&c, nodes)
 	case KindNotReady:
@@ -282,16 +282,16 @@ func describeService(c *Cause, nodes []downNode) {
 	service := first.service.Detail
 	c.Fact = "The " + service.Name + " service on " + listNames(hostnames(nodes)) + " has been down"
 	c.Meaning = joinSentences(describeRecentChange(first), fleet.AsSentence("Talos reports: "+service.Text))
-	c.Remedies = []Remedy{showLogs(first.Name, service.Name), reboot(nodes)}
+	c.Remedies = []Remedy{showLogs(first.Ref(), service.Name), reboot(nodes)}
 }
 
 func describeNotReady(c *Cause, nodes []downNode) {
 	first := nodes[0]
 	c.Fact, c.Meaning = namesHave(hostnames(nodes))+" not been Ready", joinSentences(describeRecentChange(first), fleet.AsSentence(first.StateReason))
-	c.Remedies = []Remedy{showLogs(first.Name, "kubelet"), reboot(nodes)}
+	c.Remedies = []Remedy{showLogs(first.Ref(), "kubelet"), reboot(nodes)}
 	if slices.ContainsFunc(first.symptoms, hasCode(fleet.NotRegistered)) {
 		c.Meaning = "Kubernetes has no node named " + first.Hostname() + ". A kubelet registers only when it starts."
-		c.Remedies[0] = newRemedy("Restart its kubelet", "Pods keep running.", fleet.Command("node service", first.Name, "restart", "kubelet"))
+		c.Remedies[0] = newRemedy("Restart its kubelet", "Pods keep running.", fleet.Command("node service", first.Ref(), "restart", "kubelet"))
 	}
 }
 

@@ -132,7 +132,7 @@ func (s *Snapshot) wouldStartLostServer(v verb.Verb, r Remedy) bool {
 		return false
 	}
 	for _, server := range s.Servers {
-		if server.Name == r.Target && server.IsLost() {
+		if server.Matches(r.Target) && server.IsLost() {
 			return true
 		}
 	}

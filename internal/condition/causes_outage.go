@@ -223,7 +223,7 @@ func (d *diagnosis) restoreEtcd(lost []downNode) Remedy {
 	if len(lost) == 0 {
 		return r
 	}
-	r.Remedy = fleet.Command("cluster recover", d.cluster.Name, "--lost="+strings.Join(serverNames(lost), ","))
+	r.Remedy = fleet.Command("cluster recover", d.cluster.Name, "--lost="+strings.Join(serverRefs(lost), ","))
 	r.Note = fmt.Sprintf("Only if %s %s gone for good. You see first what is lost.", listNames(hostnames(lost)), pick(len(lost), "is", "are"))
 	survivors := filter(d.cluster.Health.Members, func(m fleet.EtcdMember) bool { return m.Running && !slices.Contains(hostnames(lost), m.Name) })
 	if len(survivors) == 1 {
@@ -249,7 +249,7 @@ func (d *diagnosis) unexplainedOutageCause(noQuorum bool, effects []fleet.Fault)
 	c.Fact, c.Since, c.Meaning = "The Kubernetes API has not answered", since, outageMeaning
 	c.Remedies = []Remedy{checkAgain(d.cluster.Name)}
 	if i := slices.IndexFunc(effects, func(f fleet.Fault) bool { return f.Detail.Code == fleet.ServiceDown && f.Detail.Name == "etcd" }); i >= 0 {
-		c.Remedies = []Remedy{showLogs(d.Servers[effects[i].ServerID].Name, "etcd")}
+		c.Remedies = []Remedy{showLogs(d.Servers[effects[i].ServerID].Ref(), "etcd")}
 	}
 	if noQuorum {
 		c.Kind, c.Fact, c.Remedies = KindNoQuorum, "etcd has had no quorum", append(c.Remedies, d.restoreEtcd(nil))

@@ -69,7 +69,7 @@ func (d *diagnosis) driftCause(servers []fleet.Server) Cause {
 	c.Meaning = "A change was saved and not applied, or was made on the " + pick(len(names), "node", "nodes") + " directly."
 	command := fleet.Command("cluster apply", d.cluster.Name)
 	if len(servers) == 1 {
-		command = fleet.Command("server apply", servers[0].Name)
+		command = fleet.Command("server apply", servers[0].Ref())
 	}
 	c.Remedies = []Remedy{newRemedy("Apply the settings", "You see first what changes.", command)}
 	return c
@@ -91,9 +91,9 @@ func (d *diagnosis) cancelledCause(servers []fleet.Server) Cause {
 	c.Impact, c.Fact = impactForNow, listNames(names)+pick(len(names), " was", " were")+" cancelled at Hetzner"
 	c.Meaning = "Hetzner switches a server off at the end of its contract."
 	first := servers[0]
-	c.Remedies = []Remedy{showServer(first.Name)}
+	c.Remedies = []Remedy{showServer(first.Ref())}
 	if first.IsNode() {
-		c.Remedies = append(c.Remedies, newRemedy("Replace "+first.Name, "Its disk is wiped.", fleet.Command("server replace", first.Name, "--with="+fleet.NamePlaceholder)))
+		c.Remedies = append(c.Remedies, newRemedy("Replace "+first.Name, "Its disk is wiped.", fleet.Command("server replace", first.Ref(), "--with="+fleet.NamePlaceholder)))
 	}
 	return c
 }
@@ -113,6 +113,6 @@ func (d *diagnosis) missingCause(servers []fleet.Server) Cause {
 	c, names := d.newServersCause(KindGone, servers, func(s fleet.Server) time.Time { return s.MissingAt })
 	c.Code, c.Fact = Degraded, namesHave(names)+" been gone"
 	c.Meaning = "Hetzner does not list " + pick(len(names), "it", "them") + " any more."
-	c.Remedies = []Remedy{newRemedy("Take "+servers[0].Name+" out of the cluster", "", fleet.UnassignCommand(servers[0].Name))}
+	c.Remedies = []Remedy{newRemedy("Take "+servers[0].Name+" out of the cluster", "", fleet.UnassignCommand(servers[0].Ref()))}
 	return c
 }

@@ -64,13 +64,13 @@ func describeDuration(command fleet.Remedy) string {
 }
 
 func switchOn(nodes []downNode) Remedy {
-	command := fleet.Command("server power", nodes[0].Name, "on")
-	return newRemedy("Switch "+pronoun(len(nodes))+" on", describeDuration(command)+" Nothing is lost.", command).forServers(serverNames(nodes))
+	command := fleet.Command("server power", nodes[0].Ref(), "on")
+	return newRemedy("Switch "+pronoun(len(nodes))+" on", describeDuration(command)+" Nothing is lost.", command).forServers(serverRefs(nodes))
 }
 
 func reboot(nodes []downNode) Remedy {
-	command := fleet.Command("server reboot", nodes[0].Name)
-	return newRemedy("Reboot "+pronoun(len(nodes)), describeDuration(command), command).forServers(serverNames(nodes))
+	command := fleet.Command("server reboot", nodes[0].Ref())
+	return newRemedy("Reboot "+pronoun(len(nodes)), describeDuration(command), command).forServers(serverRefs(nodes))
 }
 
 // silentRemedies returns the remedies for nodes that do not answer and are not known to be off. It offers no restart
@@ -80,10 +80,10 @@ func silentRemedies(nodes []downNode) []Remedy {
 	if slices.ContainsFunc(nodes, func(n downNode) bool {
 		return n.Provider == fleet.Manual || n.IsLost() || slices.ContainsFunc(n.symptoms, hasCode(fleet.OtherCluster, fleet.CutOff))
 	}) {
-		return []Remedy{showServer(first.Name)}
+		return []Remedy{showServer(first.Ref())}
 	}
-	restart := newRemedy("Restart "+pronoun(len(nodes)), "Pods that still run there stop.", fleet.Command("server reboot", first.Name, "--hard"))
-	restarts := []Remedy{restart.forServers(serverNames(nodes))}
+	restart := newRemedy("Restart "+pronoun(len(nodes)), "Pods that still run there stop.", fleet.Command("server reboot", first.Ref(), "--hard"))
+	restarts := []Remedy{restart.forServers(serverRefs(nodes))}
 	if len(nodes) > maxNamesShown {
 		restart.Label, restart.Note = "Restart "+first.Name, "Try one first: servers that fall silent together often share a broken network."
 		restarts = slices.Insert(restarts, 0, restart)
@@ -94,17 +94,17 @@ func silentRemedies(nodes []downNode) []Remedy {
 // rescueRemedies returns the remedy that boots the rescue system, if the provider can and it is not running already.
 func rescueRemedies(n downNode) []Remedy {
 	if n.Provider == fleet.Manual || !n.MissingAt.IsZero() || isLeftInRescue(n.Server, n.op) {
-		return []Remedy{showServer(n.Name)}
+		return []Remedy{showServer(n.Ref())}
 	}
-	return []Remedy{newRemedy("Start the rescue system of "+n.Name, "To look at its disks and logs. Nothing is written.", fleet.Command("server rescue", n.Name))}
+	return []Remedy{newRemedy("Start the rescue system of "+n.Name, "To look at its disks and logs. Nothing is written.", fleet.Command("server rescue", n.Ref()))}
 }
 
 // giveUpRemedies returns the remedies for a node that never comes back.
 func giveUpRemedies(s fleet.Server) []Remedy {
 	const note = "Only if it is gone for good. The cluster loses what was on its disks."
 	return []Remedy{
-		newRemedy("Replace "+s.Name, note, fleet.Command("server replace", s.Name, "--with="+fleet.NamePlaceholder, "--lost")),
-		newRemedy("Continue without "+s.Name, note, fleet.Command("server leave", s.Name, "--lost")),
+		newRemedy("Replace "+s.Name, note, fleet.Command("server replace", s.Ref(), "--with="+fleet.NamePlaceholder, "--lost")),
+		newRemedy("Continue without "+s.Name, note, fleet.Command("server leave", s.Ref(), "--lost")),
 	}
 }
 

@@ -213,7 +213,7 @@ func (s *Server) InstallDisk() string {
 	if !strings.HasPrefix(wanted, DiskRulePrefix) {
 		return wanted
 	}
-	d, err := ChooseDisk(s.Name, wanted, s.Facts.Disks)
+	d, err := ChooseDisk(s.Ref(), wanted, s.Facts.Disks)
 	if err != nil {
 		return ""
 	}

@@ -34,6 +34,7 @@ type Error struct {
 	Cause     Cause           // machine-readable, with the remedies in Hint; may be empty
 	Locations []PatchLocation // in patches, in the order of Text; may be empty
 	Values    []string        // the rejected values: quoted strings and numbers in Text
+	Ambiguity *Ambiguity      // the servers that a name in Text means; nil unless they are several
 }
 
 func (e *Error) Error() string {
@@ -131,6 +132,7 @@ func findError(err error, match func(*Error) bool) Error {
 func RedactError(err error, redact func(string) string) Error {
 	out, advice := Error{Kind: KindOf(err), Text: redact(err.Error()), SuggestedField: SuggestedFieldOf(err)}, AdviceOf(err)
 	out.Hint, out.Cause.Code = redact(advice.Text), CauseOf(err).Code
+	out.Ambiguity = AmbiguityOf(err)
 	for _, remedy := range advice.Remedies {
 		if redact(remedy.Command) == remedy.Command { // a redacted command would not work
 			out.Cause.Remedies = append(out.Cause.Remedies, remedy)

@@ -45,10 +45,10 @@ func (sel NodeSelector) UsesLabels() bool {
 	return slices.ContainsFunc(slices.Collect(maps.Keys(sel.terms)), func(key string) bool { return !slices.Contains(serverKeys, key) })
 }
 
-// Matches reports whether the selector selects s, whose node has the given labels.
+// Matches reports whether the selector selects s, whose node has the given labels. Names need Resolve first.
 func (sel NodeSelector) Matches(s *Server, labels map[string]string) bool {
 	if len(sel.names) > 0 {
-		return slices.ContainsFunc(sel.names, s.matchesName)
+		return slices.Contains(sel.names, s.ID)
 	}
 	for key, values := range sel.terms {
 		actual, has := labels[key]
@@ -67,13 +67,27 @@ func (sel NodeSelector) Matches(s *Server, labels map[string]string) bool {
 	return true
 }
 
-func (s *Server) matchesName(name string) bool {
-	return strings.EqualFold(s.Name, name) || strings.EqualFold(s.Hostname(), name) || s.ID == name
-}
+// Resolve returns the selector with the IDs of the nodes that it names. It fails if a name means none or several of them.
+func (sel NodeSelector) Resolve(c *Cluster, nodes []Server) (NodeSelector, error) {
+	var ids, unknown []string
+	for _, name := range sel.names {
+		s, found, err := c.FindServer(nodes, name)
+		if err != nil {
+			return sel, err
+		}
+		if found {
+			ids = append(ids, s.ID)
+		} else {
+			unknown = append(unknown, name)
+		}
+	}
+	if len(unknown) == 0 {
+		return NodeSelector{names: ids, terms: sel.terms}, nil
+	}
 
-// UnknownNames returns the selector's names that match none of the servers.
-func (sel NodeSelector) UnknownNames(servers []Server) []string {
-	return slices.DeleteFunc(slices.Clone(sel.names), func(name string) bool {
-		return slices.ContainsFunc(servers, func(s Server) bool { return s.matchesName(name) })
-	})
+	hint := Advicef("see its nodes: %s", Command("cluster show", c.Name))
+	if near := SimilarServerNames(unknown[0], nodes); len(near) > 0 {
+		hint = Advicef("did you mean %s? Or %s", strings.Join(near, " or "), hint)
+	}
+	return sel, Errorf(NotFound, "cluster %s has no node %s", c.Name, strings.Join(unknown, ", ")).WithHint("%s", hint)
 }

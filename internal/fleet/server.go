@@ -58,6 +58,7 @@ type Server struct {
 	Provider     Provider
 	ProviderID   string // Robot server number, Cloud server ID, or SSH "address:port" if added by address
 	Name         string // at the provider
+	NameShared   bool   // Name is also the name of another server or its node; see Ref
 	Product      string // AX41-NVMe, cx23
 	Location     string // FSN1-DC8, fsn1
 	Architecture Architecture

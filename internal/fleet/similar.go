@@ -2,6 +2,7 @@ package fleet
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 )
@@ -35,6 +36,34 @@ func SimilarWords(word string, known []string) []string {
 		words = append(words, n.word)
 	}
 	return words
+}
+
+// SimilarServerNames returns up to three names of servers or their nodes that ref may be a misspelling of, closest first. It
+// compares names without their domains: worker-1 is closer to worker-1.example.com than to worker-2.
+func SimilarServerNames(ref string, servers []Server) []string {
+	label := func(name string) string {
+		first, _, _ := strings.Cut(strings.ToLower(name), ".")
+		return first
+	}
+	byLabel := map[string][]string{}
+	for i := range servers {
+		s := &servers[i]
+		node, server := label(s.Hostname()), label(s.Name)
+		byLabel[node] = append(byLabel[node], s.Hostname())
+		if server != node {
+			byLabel[server] = append(byLabel[server], s.Name)
+		}
+	}
+
+	labels := []string{label(ref)}
+	if byLabel[label(ref)] == nil {
+		labels = SimilarWords(label(ref), slices.Sorted(maps.Keys(byLabel)))
+	}
+	var near []string
+	for _, l := range labels {
+		near = append(near, slices.Compact(slices.Sorted(slices.Values(byLabel[l])))...)
+	}
+	return near[:min(len(near), 3)]
 }
 
 // editDistance counts the insertions, deletions, substitutions and adjacent swaps that turn a into b.

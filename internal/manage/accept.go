@@ -49,7 +49,7 @@ func (m *Manager) Accept(ctx context.Context, actor, ref string, fetchRunning pa
 	out.Server = s
 	if !s.IsNode() || !s.Assignment.Assigned() || s.Assignment.Draft {
 		return out, fleet.Errorf(fleet.Refused, "server %s runs as no node of a cluster here", s.Name).
-			WithHint("if it runs already, take it over: %s", fleet.Command("server adopt", s.Name))
+			WithHint("if it runs already, take it over: %s", fleet.Command("server adopt", s.Ref()))
 	}
 
 	ac := acceptor{m: m, node: queriedNode{Server: s}}
@@ -165,7 +165,7 @@ func (ac *acceptor) fittingLayers(ctx context.Context, scope fleet.Scope) (fit [
 	all := []AcceptedLayer{
 		{LayerRef: patches.LayerRef{Scope: fleet.ScopeCluster, Owner: c.Name}, refByID: patches.LayerRef{Scope: fleet.ScopeCluster, Owner: c.ID}},
 		{LayerRef: patches.LayerRef{Scope: fleet.ScopeRole, Owner: c.Name, Role: role}, refByID: patches.LayerRef{Scope: fleet.ScopeRole, Owner: c.ID, Role: role}},
-		{LayerRef: patches.LayerRef{Scope: fleet.ScopeServer, Owner: s.Name}, refByID: patches.LayerRef{Scope: fleet.ScopeServer, Owner: s.ID}},
+		{LayerRef: patches.LayerRef{Scope: fleet.ScopeServer, Owner: s.Ref()}, refByID: patches.LayerRef{Scope: fleet.ScopeServer, Owner: s.ID}},
 	}
 	if slices.ContainsFunc(ac.settings, func(s takeover.Setting) bool { return s.Scope == fleet.ScopeServer }) {
 		slices.Reverse(all)
@@ -224,7 +224,7 @@ func (ac *acceptor) prepareLayerPatches(ctx context.Context, l *AcceptedLayer) e
 		return err
 	}
 	if hidden[0] {
-		return fleet.Errorf(fleet.Refused, "what %s runs otherwise holds a secret, which no patch of ours gets", ac.node.Name).WithHint("write the patch yourself: %s", fleet.Command("patch add", "server/"+ac.node.Name))
+		return fleet.Errorf(fleet.Refused, "what %s runs otherwise holds a secret, which no patch of ours gets", ac.node.Name).WithHint("write the patch yourself: %s", fleet.Command("patch add", "server/"+ac.node.Ref()))
 	}
 
 	change := patches.Change{Layers: []patches.LayerChange{{LayerRef: l.refByID, Contents: contents}}, NextInstall: true}
@@ -236,7 +236,7 @@ func (ac *acceptor) prepareLayerPatches(ctx context.Context, l *AcceptedLayer) e
 		for _, s := range remaining {
 			if containsSetting(ac.settings, s) || !containsSetting(before[i], s) {
 				return fleet.Errorf(fleet.Refused, "with a patch in %s, %s would still run something else: %s", l.LayerRef, nodes[i].Name, s.Text).
-					WithHint("write the patch yourself: %s", fleet.Command("patch add", "server/"+ac.node.Name))
+					WithHint("write the patch yourself: %s", fleet.Command("patch add", "server/"+ac.node.Ref()))
 			}
 		}
 	}
@@ -247,7 +247,7 @@ func (ac *acceptor) prepareLayerPatches(ctx context.Context, l *AcceptedLayer) e
 // checkSameDrift rejects a shared layer unless all of its nodes run the settings being accepted. It returns the drift of each node.
 func (ac *acceptor) checkSameDrift(ctx context.Context, l *AcceptedLayer, nodes []queriedNode) ([][]takeover.Setting, error) {
 	refused := func(format string, a ...any) error {
-		return fleet.Errorf(fleet.Refused, format, a...).WithHint("accept it for this server alone: %s", fleet.Command("server accept", ac.node.Name, "--layer=server"))
+		return fleet.Errorf(fleet.Refused, format, a...).WithHint("accept it for this server alone: %s", fleet.Command("server accept", ac.node.Ref(), "--layer=server"))
 	}
 	if l.Scope != fleet.ScopeServer && len(nodes) < 2 {
 		return nil, refused("%s has no other node that runs the same", l.LayerRef)

@@ -66,7 +66,7 @@ func (m *Manager) checkNameAndAddressFree(ctx context.Context, s fleet.Server, a
 			return fleet.Errorf(fleet.Conflict, "there is a server %s already, at %s", other.Name, cmp.Or(other.Address(), "no address")).WithHint("choose another name")
 		case hasSSHAddress(other, addr):
 			return fleet.Errorf(fleet.Conflict, "server %s has the address %s already", other.Name, addr.Addr()).
-				WithHint("look at it: %s", fleet.Command("server show", other.Name))
+				WithHint("look at it: %s", fleet.Command("server show", other.Ref()))
 		}
 	}
 	return nil
@@ -161,11 +161,11 @@ func (m *Manager) RemoveServer(ctx context.Context, actor, ref string) error {
 	}
 	if s.IsNode() {
 		return fleet.Errorf(fleet.Conflict, "server %s belongs to a cluster, and runs as its node", s.Name).
-			WithHint("have it leave the cluster first, which deletes what is on it: %s", fleet.Command("server leave", s.Name))
+			WithHint("have it leave the cluster first, which deletes what is on it: %s", fleet.Command("server leave", s.Ref()))
 	}
 	if s.Assignment.Assigned() {
 		return fleet.Errorf(fleet.Conflict, "server %s belongs to a cluster", s.Name).
-			WithHint("take it out of its cluster first: %s", fleet.UnassignCommand(s.Name))
+			WithHint("take it out of its cluster first: %s", fleet.UnassignCommand(s.Ref()))
 	}
 	if err := m.Store.RemoveServer(ctx, s.ID); err != nil {
 		return err

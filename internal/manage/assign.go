@@ -1,6 +1,7 @@
 package manage
 
 import (
+	"cmp"
 	"context"
 	"net/netip"
 	"regexp"
@@ -34,7 +35,7 @@ func (m *Manager) Assign(ctx context.Context, actor, ref string, change client.A
 		leaves := change.Cluster != nil && *change.Cluster == ""
 		if err := m.checkAssignable(ctx, s, leaves); err != nil {
 			if onlyPatch := (client.AssignmentChange{Patch: change.Patch, Modernise: change.Modernise}); change.Patch != nil && change == onlyPatch && s.IsNode() {
-				err = fleet.Errorf(fleet.KindOf(err), "%w", err).WithHint("its patches are changed by themselves: talos-manager patch add server/%s NAME @FILE", s.Name)
+				err = fleet.Errorf(fleet.KindOf(err), "%w", err).WithHint("its patches are changed by themselves: talos-manager patch add server/%s NAME @FILE", s.Ref())
 			}
 			return nil, err
 		}
@@ -134,7 +135,7 @@ func (m *Manager) checkAssignable(ctx context.Context, s fleet.Server, leavesClu
 		return nil
 	case s.IsNode():
 		return fleet.Errorf(fleet.Refused, "server %s runs as a node of its cluster", s.Name).
-			WithHint("take it out of its cluster first: %s", fleet.UnassignCommand(s.Name))
+			WithHint("take it out of its cluster first: %s", fleet.UnassignCommand(s.Ref()))
 	}
 	return nil
 }
@@ -152,7 +153,7 @@ func (m *Manager) checkControlPlaneRemoval(ctx context.Context, s fleet.Server, 
 		return err
 	}
 	return fleet.Errorf(fleet.Refused, "server %s is a control plane of cluster %s: etcd counts it as a member until it leaves", s.Name, c.Name).
-		WithHint("have it leave, which deletes what is on it: %s. If the server is lost: %s. To forget only the record: %s", fleet.Command("server leave", s.Name), fleet.Command("server leave", s.Name, "--lost"), fleet.UnassignCommand(s.Name, "--force"))
+		WithHint("have it leave, which deletes what is on it: %s. If the server is lost: %s. To forget only the record: %s", fleet.Command("server leave", s.Ref()), fleet.Command("server leave", s.Ref(), "--lost"), fleet.UnassignCommand(s.Ref(), "--force"))
 }
 
 // describeAssignment returns the audit text for an assignment change, including any cleanup left to the user.
@@ -186,6 +187,9 @@ func applyAssignmentChange(records *store.Records, s fleet.Server, c client.Assi
 		*text = strings.TrimRight(*text, " \n")
 	}
 
+	if a.PrivateIP != s.Assignment.PrivateIP { // one spelling, so that an index finds it
+		a.PrivateIP = cmp.Or(fleet.CanonicalAddress(a.PrivateIP), a.PrivateIP)
+	}
 	if strings.HasPrefix(a.InstallDisk, "0x") {
 		a.InstallDisk = fleet.TalosWWID(a.InstallDisk) // as lsblk prints it
 	}
@@ -294,7 +298,7 @@ func checkInstallDisk(s fleet.Server, id string) error {
 	}
 	if kernelDiskName.MatchString(id) {
 		return fleet.Errorf(fleet.Invalid, "server %s: disk %q is a name that changes between boots", s.Name, id).
-			WithHint("name it by its WWID (eui.…, naa.…) or serial:…; `%s` lists them", fleet.Command("server show", s.Name))
+			WithHint("name it by its WWID (eui.…, naa.…) or serial:…; `%s` lists them", fleet.Command("server show", s.Ref()))
 	}
 	if strings.HasPrefix(id, fleet.DiskRulePrefix) {
 		return checkDiskRule(s, id)
@@ -306,7 +310,7 @@ func checkInstallDisk(s fleet.Server, id string) error {
 		return nil
 	}
 	return fleet.Errorf(fleet.Invalid, "server %s had no disk %s on %s", s.Name, id, s.Facts.At.UTC().Format(time.DateOnly)).
-		WithHint("`%s` lists its disks; if you replaced one since: %s", fleet.Command("server show", s.Name), fleet.Command("server rescue", s.Name))
+		WithHint("`%s` lists its disks; if you replaced one since: %s", fleet.Command("server show", s.Ref()), fleet.Command("server rescue", s.Ref()))
 }
 
 // checkDiskRule rejects an invalid rule, or a rule that does not select exactly one of the server's known disks.
@@ -316,7 +320,7 @@ func checkDiskRule(s fleet.Server, rule string) error {
 		return err
 	}
 	if _, err = r.Choose(s.Name, s.Facts.Disks); err != nil {
-		return fleet.Errorf(fleet.Invalid, "%w", err).WithHint("%s; if you replaced a disk since: %s", fleet.AdviceOf(err), fleet.Command("server rescue", s.Name))
+		return fleet.Errorf(fleet.Invalid, "%w", err).WithHint("%s; if you replaced a disk since: %s", fleet.AdviceOf(err), fleet.Command("server rescue", s.Ref()))
 	}
 	return nil
 }

@@ -58,7 +58,7 @@ func (m *Manager) EditMachineConfig(ctx context.Context, actor, ref string, e cl
 // editedConfig validates the edit and returns the edited config with its secrets restored.
 func (m *Manager) editedConfig(ctx context.Context, s fleet.Server, e client.ConfigEdit) ([]byte, error) {
 	if strings.TrimSpace(e.To) == "" {
-		return nil, fleet.Errorf(fleet.Invalid, "there is no machine config").WithHint("change the one that `%s` prints", fleet.Command("machine-config show", s.Name))
+		return nil, fleet.Errorf(fleet.Invalid, "there is no machine config").WithHint("change the one that `%s` prints", fleet.Command("machine-config show", s.Ref()))
 	}
 	if err := machineconfig.CheckConfigOrPatch([]byte(e.To)); err != nil {
 		return nil, err
@@ -72,7 +72,7 @@ func (m *Manager) editedConfig(ctx context.Context, s fleet.Server, e client.Con
 		return nil, err
 	}
 	if strings.TrimSpace(e.From) != strings.TrimSpace(string(redacted)) {
-		return nil, fleet.Errorf(fleet.Conflict, "the settings of %s have changed since its machine config was read", s.Name).WithHint("read it again: %s", fleet.Command("machine-config show", s.Name))
+		return nil, fleet.Errorf(fleet.Conflict, "the settings of %s have changed since its machine config was read", s.Name).WithHint("read it again: %s", fleet.Command("machine-config show", s.Ref()))
 	}
 	return patches.RestoreSecrets([]byte(e.To), redacted, rendered.YAML)
 }
@@ -92,7 +92,7 @@ func (m *Manager) patchesForEdit(ctx context.Context, s fleet.Server, layerRef p
 	}
 	for _, c := range changes {
 		if c.SkipReason != "" {
-			return nil, fleet.Errorf(fleet.Invalid, "%s\n%s", c.Text, c.SkipReason).WithHint("take this change back. Secrets and other patches: %s", fleet.Command("patch add", "server/"+s.Name, "NAME", "@FILE"))
+			return nil, fleet.Errorf(fleet.Invalid, "%s\n%s", c.Text, c.SkipReason).WithHint("take this change back. Secrets and other patches: %s", fleet.Command("patch add", "server/"+s.Ref(), "NAME", "@FILE"))
 		}
 	}
 

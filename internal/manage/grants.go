@@ -74,7 +74,9 @@ func (m *Manager) newTalosconfig(ctx context.Context, c *fleet.Cluster, req Gran
 		endpoints = req.Endpoints
 	}
 	if len(req.Nodes) > 0 {
-		node = req.Nodes
+		if node, err = m.Store.ServerAddresses(ctx, c.ID, req.Nodes); err != nil {
+			return nil, err
+		}
 	}
 	return machineconfig.TalosconfigWithRoles(c, req.Roles, req.Lifetime, endpoints, node)
 }

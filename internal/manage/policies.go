@@ -21,6 +21,9 @@ func (m *Manager) SetPolicy(ctx context.Context, actor, cluster string, settings
 	if err := p.Validate(); err != nil {
 		return p, err
 	}
+	if err := m.Store.CheckUnambiguous(ctx, c.ID, p.Canary); err != nil {
+		return p, err
+	}
 	if p.CanaryCluster != "" {
 		canary, err := m.Store.Cluster(ctx, p.CanaryCluster)
 		if err != nil {

@@ -216,7 +216,7 @@ func (ad *adoption) buildServers(ctx context.Context, roleOf func(FoundNode) fle
 func checkServerFree(s fleet.Server) error {
 	switch {
 	case s.Assignment.Assigned():
-		return fleet.Errorf(fleet.Refused, "server %s belongs to another cluster here", s.Name).WithHint("take it out of that first: %s", fleet.UnassignCommand(s.Name))
+		return fleet.Errorf(fleet.Refused, "server %s belongs to another cluster here", s.Name).WithHint("take it out of that first: %s", fleet.UnassignCommand(s.Ref()))
 	case s.State != fleet.Known && s.State != fleet.Broken:
 		return fleet.Errorf(fleet.Conflict, "server %s is %s", s.Name, s.State).WithHint("wait for its operation, or cancel it")
 	}

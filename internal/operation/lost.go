@@ -22,7 +22,7 @@ func (r *Runner) CheckBootFromDisk(ctx context.Context, s fleet.Server) error {
 	}
 	return fleet.Errorf(fleet.Refused, "server %s was given up as lost, and must not start from its disks: %s", s.Name, harm).
 		WithCause(fleet.Cause{Code: fleet.CodeLost}).
-		WithHint("to look at its disks: %s. To use it again: %s", fleet.Command("server rescue", s.Name), reuseHint(s))
+		WithHint("to look at its disks: %s. To use it again: %s", fleet.Command("server rescue", s.Ref()), reuseHint(s))
 }
 
 // DescribeLostServerRisk describes the harm that a lost server would do to its cluster by running again, or returns "".
@@ -58,11 +58,11 @@ func (r *Runner) DescribeLostServerRisk(ctx context.Context, s fleet.Server) (st
 
 // reuseHint explains how to make a lost server a node again.
 func reuseHint(s fleet.Server) fleet.Advice {
-	install := fleet.Command("server install", s.Name)
-	assign := fleet.Command("server assign", s.Name, "--cluster", fleet.NamePlaceholder)
+	install := fleet.Command("server install", s.Ref())
+	assign := fleet.Command("server assign", s.Ref(), "--cluster", fleet.NamePlaceholder)
 	switch {
 	case s.IsNode():
-		return fleet.Advicef("%s, then %s, then %s", fleet.Command("server leave", s.Name, "--lost"), assign, install)
+		return fleet.Advicef("%s, then %s, then %s", fleet.Command("server leave", s.Ref(), "--lost"), assign, install)
 	case !s.Assignment.Assigned():
 		return fleet.Advicef("%s, then %s", assign, install)
 	}
@@ -73,7 +73,7 @@ func switchOffHint(s fleet.Server) fleet.Advice {
 	if s.Provider == fleet.Manual {
 		return fleet.Advicef("switch it off yourself, and keep it off until its disks are wiped")
 	}
-	return fleet.Advicef("switch it off: %s", fleet.Command("server power", s.Name, "off"))
+	return fleet.Advicef("switch it off: %s", fleet.Command("server power", s.Ref(), "off"))
 }
 
 // LostServer is a server that a cluster has given up as lost.

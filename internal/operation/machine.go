@@ -79,7 +79,7 @@ func CheckSameMachine(s fleet.Server, found fleet.Facts) error {
 	}
 	return fleet.Errorf(fleet.Refused, "the machine that answers at %s is not server %s: %s", s.Address(), s.Name, strings.Join(differs, "; ")).
 		WithCause(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).
-		WithHint("it got nothing. Check whose address this is. If the server was repaired, read its hardware again: %s", fleet.Command("server rescue", s.Name))
+		WithHint("it got nothing. Check whose address this is. If the server was repaired, read its hardware again: %s", fleet.Command("server rescue", s.Ref()))
 }
 
 // missingMACs returns the MAC addresses in want that are not in have. Locally administered addresses (second bit of the first

@@ -29,7 +29,7 @@ func (r *Runner) NodeDetails(ctx context.Context, s fleet.Server, parts ...talos
 func (r *Runner) connectIfNode(ctx context.Context, s fleet.Server) (*talos.Node, error) {
 	if !s.IsNode() {
 		return nil, fleet.Errorf(fleet.Refused, "server %s runs as no node of a cluster here", s.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("see what it is: %s", fleet.Command("server show", s.Name))
+			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("see what it is: %s", fleet.Command("server show", s.Ref()))
 	}
 	return r.Connect(ctx, s)
 }
@@ -68,7 +68,7 @@ func (r *Runner) ControlService(ctx context.Context, actor string, s fleet.Serve
 	}
 	i := slices.IndexFunc(details.Services, func(x talos.ServiceDetails) bool { return x.ID == serviceID })
 	if i < 0 {
-		return fleet.Errorf(fleet.NotFound, "node %s has no service %q", s.Hostname(), serviceID).WithHint("see which it has: %s", fleet.Command("node services", s.Name))
+		return fleet.Errorf(fleet.NotFound, "node %s has no service %q", s.Hostname(), serviceID).WithHint("see which it has: %s", fleet.Command("node services", s.Ref()))
 	}
 	if allowed := details.Services[i].Can; !slices.Contains(allowed, action) {
 		return fleet.Errorf(fleet.Refused, "Talos lets nobody %s service %s", action, serviceID).WithHint("%s", serviceActionHint(s, allowed))
@@ -83,7 +83,7 @@ func serviceActionHint(s fleet.Server, allowed []string) fleet.Advice {
 	if len(allowed) > 0 {
 		return fleet.Advicef("it can be done: %s", strings.Join(allowed, ", "))
 	}
-	return fleet.Advicef("Talos restarts it by itself if it fails. To have all begin anew: %s", fleet.Command("server reboot", s.Name))
+	return fleet.Advicef("Talos restarts it by itself if it fails. To have all begin anew: %s", fleet.Command("server reboot", s.Ref()))
 }
 
 // Only files without secrets may be read. The per-process directories in /proc lead to all other files.
@@ -129,7 +129,7 @@ func (r *Runner) StreamNodeLog(ctx context.Context, s fleet.Server, source strin
 	err = node.StreamLogs(ctx, source, tailLines, follow, emit)
 	if talos.IsRejectedByNode(err) {
 		return fleet.Errorf(fleet.NotFound, "node %s has no log of %q", s.Hostname(), source).
-			WithHint("name a service (%s), or a container by its ID (%s)", fleet.Command("node services", s.Name), fleet.Command("node containers", s.Name))
+			WithHint("name a service (%s), or a container by its ID (%s)", fleet.Command("node services", s.Ref()), fleet.Command("node containers", s.Ref()))
 	}
 	return err
 }

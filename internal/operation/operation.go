@@ -104,6 +104,10 @@ func (r *Runner) Cancel(ctx context.Context, actor, id string) error {
 
 // Approve answers the question an operation asks.
 func (r *Runner) Approve(ctx context.Context, actor, id, answer string) error {
+	answer, err := r.resolveAnswer(ctx, id, answer)
+	if err != nil {
+		return err
+	}
 	if err := r.Engine.Answer(ctx, id, answer, actor); err != nil {
 		return err
 	}

@@ -129,7 +129,7 @@ func (r ClusterReport) nodeFaults(n NodeReport) (all []fleet.Fault) {
 		fault.Node, fault.ServerID = n.Server.Hostname(), n.Server.ID
 		all = append(all, fault)
 	}
-	name, talosctlHint := n.Server.Name, func(what string) fleet.Advice {
+	name, talosctlHint := n.Server.Ref(), func(what string) fleet.Advice {
 		return fleet.Advicef("ask the node: %s", fleet.ExternalCommand("talosctl -n %s %s", n.Server.Address(), what))
 	}
 
@@ -207,7 +207,7 @@ func (r ClusterReport) Notes() (all []string) {
 
 func (r ClusterReport) uncordonCommand(n KubeNode) fleet.Remedy {
 	if i := slices.IndexFunc(r.Nodes, func(node NodeReport) bool { return node.Server.ID == n.ServerID }); i >= 0 {
-		return fleet.Command("server uncordon", r.Nodes[i].Server.Name)
+		return fleet.Command("server uncordon", r.Nodes[i].Server.Ref())
 	}
 	return fleet.ExternalCommand("kubectl uncordon %s", n.Name)
 }

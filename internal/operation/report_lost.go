@@ -17,7 +17,7 @@ func (r ClusterReport) lostServerFaults() (all []fleet.Fault) {
 		}
 		hint := switchOffHint(s.Server)
 		if s.IsNode() {
-			hint = fleet.Advicef("%s. Or have it join the new etcd: %s", hint, fleet.Command("server renew-etcd", s.Name))
+			hint = fleet.Advicef("%s. Or have it join the new etcd: %s", hint, fleet.Command("server renew-etcd", s.Ref()))
 		}
 		fault := r.urgentFault(fleet.FaultReturned, fmt.Sprintf("server %s was given up as lost, and runs again: %s", s.Name, s.Harm), hint)
 		fault.ServerID, fault.Detail = s.ID, fleet.FaultDetail{Code: fleet.LostServerRuns, Name: s.Name, Text: s.Harm}
@@ -44,7 +44,7 @@ func (r ClusterReport) hijackedNodeFaults(owner fleet.Server) []fleet.Fault {
 		}
 		fault := r.urgentFault(fleet.FaultAddress,
 			fmt.Sprintf("Kubernetes has it at %s, which is the address of lost server %s, not of %s", node.addresses[i], s.Name, owner.Name),
-			fleet.Advicef("see that %s is off. Then: %s", s.Name, fleet.Command("node service", owner.Name, "restart", "kubelet")))
+			fleet.Advicef("see that %s is off. Then: %s", s.Name, fleet.Command("node service", owner.Ref(), "restart", "kubelet")))
 		fault.Node, fault.ServerID = node.Name, owner.ID
 		return []fleet.Fault{fault}
 	}

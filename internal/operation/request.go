@@ -94,7 +94,7 @@ type TextChange struct {
 
 // Start starts an operation on the server or cluster ref. options is the JSON form of the verb's options.
 func (r *Runner) Start(ctx context.Context, actor, kind, ref string, options []byte) (fleet.Operation, error) {
-	def, req, err := r.loadRequest(ctx, kind, ref, options)
+	def, req, err := r.loadNewRequest(ctx, kind, ref, options)
 	if err != nil {
 		return fleet.Operation{}, err
 	}
@@ -104,7 +104,11 @@ func (r *Runner) Start(ctx context.Context, actor, kind, ref string, options []b
 		}
 	}
 
-	op, err := r.Engine.Enqueue(ctx, workflow.Request{Kind: kind, ServerID: req.Server.ID, ClusterID: req.Cluster.ID, Actor: actor, Input: req.Options})
+	input, err := r.optionsToStore(ctx, req)
+	if err != nil {
+		return fleet.Operation{}, err
+	}
+	op, err := r.Engine.Enqueue(ctx, workflow.Request{Kind: kind, ServerID: req.Server.ID, ClusterID: req.Cluster.ID, Actor: actor, Input: input})
 	if err != nil {
 		return op, err
 	}
@@ -117,7 +121,7 @@ func (r *Runner) Start(ctx context.Context, actor, kind, ref string, options []b
 
 // DryRun reports what Start would do now.
 func (r *Runner) DryRun(ctx context.Context, kind, ref string, options []byte) (DryRunResult, error) {
-	def, req, err := r.loadRequest(ctx, kind, ref, options)
+	def, req, err := r.loadNewRequest(ctx, kind, ref, options)
 	if err != nil {
 		return DryRunResult{}, err
 	}

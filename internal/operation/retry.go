@@ -87,7 +87,7 @@ func CheckSameCluster(op fleet.Operation, s fleet.Server) error {
 		return nil
 	}
 	return fleet.Errorf(fleet.Refused, "server %s belongs to another cluster than when operation %s was ordered", s.Name, op.ID).
-		WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("order a new one: %s", fleet.Command(verb.ByKind(op.Kind).Command(), s.Name))
+		WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("order a new one: %s", fleet.Command(verb.ByKind(op.Kind).Command(), s.Ref()))
 }
 
 func HasReachedStep(op fleet.Operation, step string) bool {

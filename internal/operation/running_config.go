@@ -137,7 +137,7 @@ func (r *Runner) SettledConfig(ctx context.Context, s fleet.Server) ([]byte, err
 		if !s.IsNode() { // it is about to be adopted
 			return nil, refused.WithHint(wait+"talosctl -n %s reboot", s.Address())
 		}
-		return nil, refused.WithHint(wait+"%s", fleet.Command("server reboot", s.Name))
+		return nil, refused.WithHint(wait+"%s", fleet.Command("server reboot", s.Ref()))
 	}
 	return n.running, nil
 }

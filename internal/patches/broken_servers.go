@@ -19,7 +19,7 @@ type BrokenServersError struct {
 
 // BrokenGroup is a group of servers that fail for the same reason.
 type BrokenGroup struct {
-	Servers   []string              // names
+	Servers   []string              // as fleet.Server.Ref names them
 	Reason    string                // names the patch, line and field
 	Hint      string                // suggested fix; may be empty
 	Remedies  []fleet.Remedy        // the next steps that Hint mentions
@@ -88,7 +88,7 @@ func groupByReason(t *Trial, broken []trialServer, errs []error) []BrokenGroup {
 			advice := fleet.AdviceOf(err)
 			groups = append(groups, BrokenGroup{Reason: serverNeutralReason(s, err), Hint: advice.Text, Remedies: advice.Remedies, Locations: fleet.LocationsOf(err), harmsRunningNodes: errors.Is(err, errNodeRunning)})
 		}
-		groups[k].Servers = append(groups[k].Servers, s.after.Name)
+		groups[k].Servers = append(groups[k].Servers, s.after.Ref())
 	}
 	slices.SortStableFunc(groups, func(a, b BrokenGroup) int { return cmp.Compare(len(b.Servers), len(a.Servers)) })
 	for i, g := range groups {

@@ -114,7 +114,7 @@ func (ls *Layers) DeleteConfig(ctx context.Context, actor, ref string) error {
 		}
 		if len(users) > 0 {
 			return nil, fleet.Errorf(fleet.Refused, "config %s is used by %d servers, %s among them", layer.name, len(users), users[0].Name).
-				WithHint("give them another one first: %s", fleet.Command("server assign", users[0].Name, "--config", fleet.NamePlaceholder))
+				WithHint("give them another one first: %s", fleet.Command("server assign", users[0].Ref(), "--config", fleet.NamePlaceholder))
 		}
 		return &PendingWrite{Action: "delete config " + layer.name, Write: func(e *store.Edit) error {
 			if err := e.RemoveConfig(ctx, layer.id); err != nil {

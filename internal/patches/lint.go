@@ -136,11 +136,14 @@ func (snap *snapshot) resolvedLayersOf(cfg *ServerConfig, s fleet.Server) []reso
 	return append(all, resolvedLayer{scope: fleet.ScopeServer, owner: s.ID, name: s.Name, role: role})
 }
 
-// ref returns a reference for display, with the owner's name instead of its ID.
+// ref returns a reference for display, with the owner's name instead of its ID unless the name is ambiguous.
 func (layer *resolvedLayer) ref() LayerRef {
 	ref := LayerRef{Scope: layer.scope, Owner: layer.name}
-	if layer.scope == fleet.ScopeRole {
+	switch {
+	case layer.scope == fleet.ScopeRole:
 		ref.Role = layer.role
+	case layer.server.ID != "":
+		ref.Owner = layer.server.Ref()
 	}
 	return ref
 }

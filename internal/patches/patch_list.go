@@ -112,7 +112,7 @@ func (snap *snapshot) forEachLayer(servers []fleet.Server, f func(resolvedLayer,
 		all = append(all, configLayer(c))
 	}
 	for _, s := range servers {
-		all = append(all, resolvedLayer{scope: fleet.ScopeServer, owner: s.ID, name: s.Name, role: s.Assignment.Role, cluster: snap.Clusters[s.Assignment.ClusterID]})
+		all = append(all, resolvedLayer{scope: fleet.ScopeServer, owner: s.ID, name: s.Ref(), role: s.Assignment.Role, cluster: snap.Clusters[s.Assignment.ClusterID]})
 	}
 	order := fleet.Scopes()
 	slices.SortFunc(all, func(a, b resolvedLayer) int {

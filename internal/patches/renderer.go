@@ -218,7 +218,7 @@ func (snap *snapshot) allContents() (all []fleet.Contents) {
 func (snap *snapshot) collectInput(s fleet.Server) (cfg ServerConfig, err error) {
 	if !s.Assignment.Assigned() {
 		return cfg, fleet.Errorf(fleet.Invalid, "server %s belongs to no cluster", s.Name).
-			WithHint("%s", fleet.Command("server assign", s.Name, "--cluster", fleet.NamePlaceholder, "--role", string(fleet.GuessRole(s.Name))))
+			WithHint("%s", fleet.Command("server assign", s.Ref(), "--cluster", fleet.NamePlaceholder, "--role", string(fleet.GuessRole(s.Name))))
 	}
 	var ok bool
 	if cfg.Cluster, ok = snap.cluster(s.Assignment.ClusterID); !ok {
@@ -264,7 +264,7 @@ func removedRecordError(s fleet.Server, kind, id string) error {
 func (snap *snapshot) fillInput(cfg *ServerConfig, s fleet.Server) error {
 	c := cfg.Cluster
 	in := machineconfig.Input{
-		Server: s.Name, ClusterName: c.Name, Endpoint: strings.TrimSuffix(c.Endpoint, "/"), Issuer: c.Issuer, Secrets: c.Secrets, AcceptedCAs: c.AcceptedSecrets,
+		Server: s.Ref(), ClusterName: c.Name, Endpoint: strings.TrimSuffix(c.Endpoint, "/"), Issuer: c.Issuer, Secrets: c.Secrets, AcceptedCAs: c.AcceptedSecrets,
 		TalosVersion: talosVersionFor(c, &s), Form: configFormFor(c, &s), KubernetesVersion: c.KubernetesVersion, Ahead: c.KubernetesUpgrade, Role: s.Assignment.Role,
 		InstallDisk: s.InstallDisk(), EphemeralDisk: s.Assignment.EphemeralDisk,
 		SelfInstall:  s.Installed.Boot == fleet.BootKexec,
@@ -339,5 +339,5 @@ func (snap *snapshot) layersOf(cfg *ServerConfig, s fleet.Server) []layerContent
 	if cfg.Config.ID != "" {
 		all = append(all, layerContents{LayerRef{Scope: fleet.ScopeConfig, Owner: cfg.Config.Name}, cfg.Config.Contents})
 	}
-	return append(all, layerContents{LayerRef{Scope: fleet.ScopeServer, Owner: s.Name}, snap.contents(fleet.ScopeServer, s.ID)})
+	return append(all, layerContents{LayerRef{Scope: fleet.ScopeServer, Owner: s.Ref()}, snap.contents(fleet.ScopeServer, s.ID)})
 }

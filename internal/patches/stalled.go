@@ -50,14 +50,14 @@ func (r *Renderer) FindStalledServices(ctx context.Context, s fleet.Server) (all
 			})
 		}
 		if device := missingVirtualDevice(name, s); device != "" {
-			addStalled(device, "leave it out of the schematic of this server: talos-manager server assign %s --schematic NAME", s.Name)
+			addStalled(device, "leave it out of the schematic of this server: talos-manager server assign %s --schematic NAME", s.Ref())
 		}
 		if slices.Contains(extensionsNeedingConfig, name) && !slices.Contains(support.Services, name) {
 			addStalled("its configuration", "add a patch with apiVersion: v1alpha1, kind: ExtensionServiceConfig, name: %s, and its environment or configFiles", name)
 		}
 		if module := extensionModules[name]; module != "" && !slices.Contains(support.Modules, module) {
 			addStalled("module "+module+" of the kernel, which nothing loads",
-				"have it loaded: talos-manager patch add server/%s %s 'machine: {kernel: {modules: [{name: %s}]}}'", s.Name, module, module)
+				"have it loaded: talos-manager patch add server/%s %s 'machine: {kernel: {modules: [{name: %s}]}}'", s.Ref(), module, module)
 		}
 	}
 

@@ -136,7 +136,6 @@ var nameQueries = map[string]string{
 	"cluster":   `SELECT name FROM clusters`,
 	"config":    `SELECT name FROM configs`,
 	"schematic": `SELECT name FROM schematics`,
-	"server":    `SELECT DISTINCT name FROM servers`,
 }
 
 // suggestSimilarNames adds a "did you mean" hint to a NotFound error.

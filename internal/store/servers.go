@@ -47,6 +47,7 @@ func serverListingColumns(v *fleet.Server) columns {
 // serverColumns lists all columns except the facts, which are most of a row.
 func serverColumns(v *fleet.Server) columns {
 	return slices.Concat(serverIdentityColumns(v), serverListingColumns(v), assignmentColumns(&v.Assignment), lostRecordColumns(&v.Lost), columns{
+		{nameSharedSQL, &v.NameShared},
 		{"uuid_override", &v.UUIDOverride},
 		{"installed", jsonAdapter{&v.Installed}},
 		{"host_key", &v.HostKey},
@@ -77,56 +78,6 @@ const (
 // ifNodeSQL returns an expression that reads a column for nodes, and zero for other servers.
 func ifNodeSQL(name, zero string) string {
 	return `CASE WHEN ` + isNodeSQL + ` THEN ` + name + ` ELSE ` + zero + ` END`
-}
-
-// Server returns the server with this ID or name. A listed server wins over missing ones of the same name. If the name is still
-// ambiguous, a fleet.Conflict error lists the IDs.
-func (s *Store) Server(ctx context.Context, ref string) (fleet.Server, error) {
-	v, err := s.readServer(ctx, s.reader, ref)
-	return v, s.suggestSimilarNames(ctx, err, "server", ref)
-}
-
-// LookUpServer is like Server, but suggests no similar names, which takes a scan of all names. Use it where a miss is expected.
-func (s *Store) LookUpServer(ctx context.Context, ref string) (fleet.Server, error) {
-	return s.readServer(ctx, s.reader, ref)
-}
-
-func (s *Store) readServer(ctx context.Context, q queryer, ref string) (fleet.Server, error) {
-	all, err := selectAll(ctx, q, serverColumnsWithFacts, `servers WHERE id = $1 OR name = $1 ORDER BY id`, ref)
-	if err != nil {
-		return fleet.Server{}, s.wrapError("read server "+ref, err)
-	}
-	return pickServer(all, ref)
-}
-
-// pickServer selects the server that ref means from all servers with that ID or name.
-func pickServer(all []fleet.Server, ref string) (fleet.Server, error) {
-	var listed []fleet.Server
-	for _, v := range all {
-		if v.ID == ref {
-			return v, nil
-		}
-		if v.MissingAt.IsZero() {
-			listed = append(listed, v)
-		}
-	}
-
-	if len(listed) > 0 {
-		all = listed
-	}
-	switch len(all) {
-	case 0:
-		return fleet.Server{}, notFoundError("server", ref)
-	case 1:
-		return all[0], nil
-	}
-
-	ids := make([]string, len(all))
-	for i, v := range all {
-		ids[i] = v.ID
-	}
-	return fleet.Server{}, fleet.Errorf(fleet.Conflict, "%d servers are named %q", len(all), ref).
-		WithHint("name one by its id: %s", strings.Join(ids, ", "))
 }
 
 // ServerFilter selects servers. The zero value matches all that are not missing.

@@ -28,10 +28,10 @@ func SystemDisk(f fleet.Facts) (fleet.Disk, bool) {
 func (in *Input) decideInstalled(system fleet.Disk) (v Verdict) {
 	s, name := in.Server, DiskAnswerName(system)
 	s.Assignment.InstallDisk = cmp.Or(s.Assignment.InstallDisk, system.ID())
-	if assigned, err := fleet.ChooseDisk(s.Name, s.Assignment.InstallDisk, s.Facts.Disks); err != nil || assigned.Name != system.Name {
+	if assigned, err := fleet.ChooseDisk(s.Ref(), s.Assignment.InstallDisk, s.Facts.Disks); err != nil || assigned.Name != system.Name {
 		v.Refusals = []error{fleet.Errorf(fleet.Refused, "Talos in maintenance mode on server %s is installed on disk %s, and would stay there: it does not install itself on another one", s.Name, name).
 			WithCause(fleet.Cause{Code: fleet.CodeNoDisk, Disks: []fleet.Disk{system}}).
-			WithHint("use that disk: %s. Or boot the server's rescue system, from which any disk can be installed on; then %s", fleet.Command("server assign", s.Name, "--disk", system.ID()), in.retryAdvice())}
+			WithHint("use that disk: %s. Or boot the server's rescue system, from which any disk can be installed on; then %s", fleet.Command("server assign", s.Ref(), "--disk", system.ID()), in.retryAdvice())}
 		return v
 	}
 	if _, err := InstallDisk(s); err != nil {

@@ -29,7 +29,7 @@ func (in *Input) checkDiskResponds(d fleet.Disk) error {
 	}
 	return fleet.Errorf(fleet.Refused, "disk %s of server %s does not answer", DiskAnswerName(d), in.Server.Name).
 		WithCause(fleet.Cause{Code: fleet.CodeDiskFailing, Disks: []fleet.Disk{d}}).
-		WithHint("ask Hetzner to exchange it, or install on another one: %s", fleet.Command("server assign", in.Server.Name, "--disk", "WWID"))
+		WithHint("ask Hetzner to exchange it, or install on another one: %s", fleet.Command("server assign", in.Server.Ref(), "--disk", "WWID"))
 }
 
 // checkTools rejects up front an install that would stop halfway for lack of a program. Facts from before tools were recorded pass.
@@ -65,7 +65,7 @@ func (in *Input) checkTools(d fleet.Disk) error {
 	}
 	return fleet.Errorf(fleet.Refused, "the rescue system of server %s lacks %s%s", in.Server.Name, strings.Join(missing, ", "), in.omitInPreview(": nothing was done")).
 		WithCause(fleet.Cause{Code: fleet.CodeTools}).
-		WithHint("log in to it (%s) and install the missing programs: apt-get install %s; then %s", fleet.Command("server ssh", in.Server.Name), strings.Join(debianPackages(missing), " "), in.retryAdvice())
+		WithHint("log in to it (%s) and install the missing programs: apt-get install %s; then %s", fleet.Command("server ssh", in.Server.Ref()), strings.Join(debianPackages(missing), " "), in.retryAdvice())
 }
 
 // omitInPreview returns text for a real install, and "" for a preview, where "nothing was done" goes without saying.
@@ -82,9 +82,9 @@ func (in *Input) retryAdvice() fleet.Advice {
 	case in.RetryHint != "":
 		return fleet.Advicef("%s", in.RetryHint)
 	case in.Server.Provider == fleet.Manual:
-		return fleet.Advicef("check it first: %s", fleet.Command("server probe", in.Server.Name))
+		return fleet.Advicef("check it first: %s", fleet.Command("server probe", in.Server.Ref()))
 	}
-	return fleet.Advicef("check it first: %s", fleet.Command("server rescue", in.Server.Name))
+	return fleet.Advicef("check it first: %s", fleet.Command("server rescue", in.Server.Ref()))
 }
 
 // checkSectorSize rejects a disk whose sector size differs from the image's, because the partition table would be at the wrong offset.
@@ -95,7 +95,7 @@ func (in *Input) checkSectorSize(d fleet.Disk) error {
 	return fleet.Errorf(fleet.Refused, "disk %s of server %s has sectors of %d bytes, and its image is for %d: it would not boot%s", d.ID(), in.Server.Name, d.SectorBytes, in.Image.SectorBytes, in.omitInPreview(". Nothing was done")).
 		WithCause(fleet.Cause{Code: fleet.CodeImage, Disks: []fleet.Disk{d}}).
 		WithHint("use a schematic for such disks (%s), or let Talos install itself: %s",
-			fleet.Command("schematic create", fleet.NamePlaceholder, "--sector-size", strconv.Itoa(d.SectorBytes)), fleet.Command("server install", in.Server.Name, "--boot", "kexec"))
+			fleet.Command("schematic create", fleet.NamePlaceholder, "--sector-size", strconv.Itoa(d.SectorBytes)), fleet.Command("server install", in.Server.Ref(), "--boot", "kexec"))
 }
 
 // debianPackages returns the Debian packages that provide the programs.

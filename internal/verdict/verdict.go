@@ -103,11 +103,11 @@ func Predict(in Input) Verdict {
 // InstallDisk returns the disk that an install of s would use. It rejects the disk meant for EPHEMERAL, which the assignment may
 // name differently.
 func InstallDisk(s fleet.Server) (fleet.Disk, error) {
-	d, err := fleet.ChooseDisk(s.Name, s.Assignment.InstallDisk, s.Facts.Disks)
+	d, err := fleet.ChooseDisk(s.Ref(), s.Assignment.InstallDisk, s.Facts.Disks)
 	if ephemeralWWID := s.Assignment.EphemeralWWID(); err == nil && ephemeralWWID != "" && d.WWID == ephemeralWWID {
 		return fleet.Disk{}, fleet.Errorf(fleet.Refused, "disk %s of server %s is the one to install on, and is meant for EPHEMERAL, too (wwid:%s)", DiskAnswerName(d), s.Name, ephemeralWWID).
 			WithCause(fleet.Cause{Code: fleet.CodeNoDisk, Disks: []fleet.Disk{d}}).
-			WithHint("install on another disk, or leave EPHEMERAL on the install disk: %s", fleet.Command("server assign", s.Name, "--ephemeral-disk", "''"))
+			WithHint("install on another disk, or leave EPHEMERAL on the install disk: %s", fleet.Command("server assign", s.Ref(), "--ephemeral-disk", "''"))
 	}
 	return d, err
 }

@@ -57,7 +57,7 @@ func checkAdoptable(s fleet.Server) error {
 	switch {
 	case !s.Assignment.Assigned():
 		return fleet.Errorf(fleet.Invalid, "server %s belongs to no cluster", s.Name).
-			WithHint("%s, with a cluster that has the secrets of the one it runs in", fleet.Command("server assign", s.Name, "--cluster", fleet.NamePlaceholder))
+			WithHint("%s, with a cluster that has the secrets of the one it runs in", fleet.Command("server assign", s.Ref(), "--cluster", fleet.NamePlaceholder))
 	case s.IsNode():
 		return fleet.Errorf(fleet.Conflict, "server %s is a node of its cluster already", s.Name).WithHint("there is nothing to take over")
 	case s.State == fleet.Installing:
@@ -73,7 +73,7 @@ func (o *Operations) verifyAssignedNode(ctx context.Context, cluster *fleet.Clus
 	n, err := o.IdentifyNode(ctx, cluster, s)
 	if err != nil {
 		return n, fleet.Errorf(fleet.KindOf(err), "server %s does not answer with the certificates of cluster %s: %w", s.Name, cluster.Name, err).
-			WithHint("is it in that cluster, were its secrets brought along, and is port 50000 open? Else install it: %s", fleet.Command("server install", s.Name))
+			WithHint("is it in that cluster, were its secrets brought along, and is port 50000 open? Else install it: %s", fleet.Command("server install", s.Ref()))
 	}
 	return n, checkMatchesAssignment(s, n)
 }
@@ -88,10 +88,10 @@ func checkMatchesAssignment(s fleet.Server, n operation.RunningNode) error {
 			WithHint("check at Hetzner whose address this is")
 	case n.Role != s.Assignment.Role:
 		return fleet.Errorf(fleet.Refused, "server %s runs as %s and is assigned to be %s", s.Name, n.Role, s.Assignment.Role).
-			WithHint("%s", fleet.Command("server assign", s.Name, "--role", string(n.Role)))
+			WithHint("%s", fleet.Command("server assign", s.Ref(), "--role", string(n.Role)))
 	case s.Assignment.Hostname != "" && n.Hostname != s.Hostname(): // a default name yields to the node's own
 		return fleet.Errorf(fleet.Refused, "server %s runs as node %s and is assigned to be %s", s.Name, n.Hostname, s.Hostname()).
-			WithHint("%s", fleet.Command("server assign", s.Name, "--hostname", n.Hostname))
+			WithHint("%s", fleet.Command("server assign", s.Ref(), "--hostname", n.Hostname))
 	}
 	return checkSameNodeName(n.Hostname, n.KubernetesName)
 }

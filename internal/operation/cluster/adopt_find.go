@@ -234,7 +234,7 @@ func (f *nodeFinder) findServer(info nodeInfo, address string) (fleet.Server, er
 	for _, matches := range []func(fleet.Server) bool{
 		func(s fleet.Server) bool { return manage.ServerHasAddress(s, addr) },
 		func(s fleet.Server) bool {
-			return s.NodeUUID() == info.UUID && fleet.CheckUUID(s.Name, info.UUID) == nil
+			return s.NodeUUID() == info.UUID && fleet.CheckUUID(s.Ref(), info.UUID) == nil
 		},
 		func(s fleet.Server) bool {
 			return matchesHostname(s, info.Hostname) && s.NodeUUID() == "" && !s.Assignment.Assigned()

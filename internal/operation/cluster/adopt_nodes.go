@@ -83,12 +83,15 @@ func (o *Operations) AdoptNodes(ctx context.Context, m *manage.Manager, actor, r
 // adoptionCandidates lists the servers that may be unrecorded nodes of the cluster.
 func (o *Operations) adoptionCandidates(ctx context.Context, cluster fleet.Cluster, refs []string) (servers []fleet.Server, err error) {
 	for _, ref := range refs {
-		s, err := o.Store.Server(ctx, ref)
+		s, err := o.Store.ServerIn(ctx, cluster.ID, ref)
+		if fleet.KindOf(err) == fleet.NotFound { // it need not be assigned yet
+			s, err = o.Store.Server(ctx, ref)
+		}
 		if err != nil {
 			return nil, err
 		}
 		if clusterID := s.Assignment.ClusterID; clusterID != "" && clusterID != cluster.ID {
-			return nil, fleet.Errorf(fleet.Refused, "server %s belongs to another cluster than %s", s.Name, cluster.Name).WithHint("take it out of that first: %s", fleet.UnassignCommand(s.Name))
+			return nil, fleet.Errorf(fleet.Refused, "server %s belongs to another cluster than %s", s.Name, cluster.Name).WithHint("take it out of that first: %s", fleet.UnassignCommand(s.Ref()))
 		}
 		servers = append(servers, s)
 	}
@@ -121,7 +124,7 @@ func (o *Operations) probeCandidate(ctx context.Context, cluster fleet.Cluster, 
 	}
 	if probe := o.ProbeTalos(ctx, s); !probe.Configured {
 		n.Err = fleet.Errorf(fleet.Unavailable, "no Talos with a config answers at %s", cmp.Or(s.Address(), "server "+s.Name)).
-			WithHint("is it in the cluster, and is port 50000 open to us? Then try again: %s", fleet.Command("server adopt", s.Name, "--cluster", cluster.Name))
+			WithHint("is it in the cluster, and is port 50000 open to us? Then try again: %s", fleet.Command("server adopt", s.Ref(), "--cluster", cluster.Name))
 		return n
 	}
 	if n.RunningNode, n.Err = o.IdentifyNode(ctx, &cluster, s); n.Err != nil {

@@ -301,7 +301,7 @@ func (o *Operations) waitIfUnreachable(run *workflow.Run, err error, waitingFor 
 	}
 	return workflow.Wait(waitingFor, o.Paced(bootstrapPollInterval)).WithTimeout(o.Paced(controlPlaneTimeout)).
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Servers: []string{s.Name}, Address: s.Address()}).
-		WithHint("%v. If %s is lost for good: %s, then %s", err, s.Name, fleet.UnassignCommand(s.Name), operation.RetryCommand(run))
+		WithHint("%v. If %s is lost for good: %s, then %s", err, s.Name, fleet.UnassignCommand(s.Ref()), operation.RetryCommand(run))
 }
 
 // waitForEtcdHealthy waits for the etcd of the chosen server.

@@ -119,7 +119,7 @@ func readSettledConfig(ctx context.Context, node *talos.Node, s fleet.Server) ([
 	if !bytes.Equal(running, persistent) {
 		return nil, fleet.Errorf(fleet.Refused, "node %s has a machine config that waits for its restart, or tries one", s.Hostname()).
 			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused, Servers: []string{s.Name}}).
-			WithHint("a trial ends by itself after a minute. If it does not, reboot the node: %s. Then try again", fleet.Command("server reboot", s.Name))
+			WithHint("a trial ends by itself after a minute. If it does not, reboot the node: %s. Then try again", fleet.Command("server reboot", s.Ref()))
 	}
 	return running, nil
 }

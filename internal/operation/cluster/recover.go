@@ -10,6 +10,7 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation"
 	"github.com/talos-manager/talos-manager/internal/operation/etcd"
+	"github.com/talos-manager/talos-manager/internal/store"
 	"github.com/talos-manager/talos-manager/internal/talos"
 	"github.com/talos-manager/talos-manager/internal/verb"
 	"github.com/talos-manager/talos-manager/internal/workflow"
@@ -309,23 +310,23 @@ func (o *Operations) isEndpointLost(ctx context.Context, run *workflow.Run, clus
 
 // warnAboutLost logs how to replace each lost control plane.
 func (o *Operations) warnAboutLost(ctx context.Context, run *workflow.Run, cluster fleet.Cluster, names []string) error {
+	servers, err := o.Store.Servers(ctx, store.ServerFilter{ClusterID: cluster.ID, IncludeMissing: true})
+	if err != nil {
+		return err
+	}
 	for _, name := range names {
-		s, err := o.Store.Server(ctx, name)
-		if err == nil && s.Assignment.ClusterID == cluster.ID {
-			if _, bootErr := o.BootID(ctx, s); bootErr == nil {
-				run.Warn(ctx, "%s was said to be lost, and answers: it still has the old etcd. Have it join the new one: %s", name, fleet.Command("server renew-etcd", name))
-				continue
-			}
-		}
-		switch {
-		case err == nil && s.Assignment.ClusterID == cluster.ID:
-			run.Warn(ctx, "%s is lost. Another server takes its place: %s. Without another one: %s", name,
-				fleet.Command("server replace", name, "--with="+fleet.NamePlaceholder, "--lost"), fleet.Command("server leave", name, "--lost"))
-		case err == nil || fleet.KindOf(err) == fleet.NotFound:
+		i := slices.IndexFunc(servers, func(s fleet.Server) bool { return s.Name == name })
+		if i < 0 {
 			run.Warn(ctx, "%s is lost, and no server of cluster %s here. Delete its node: kubectl delete node %s", name, cluster.Name, name)
-		default:
-			return err
+			continue
 		}
+		s := servers[i]
+		if _, err := o.BootID(ctx, s); err == nil {
+			run.Warn(ctx, "%s was said to be lost, and answers: it still has the old etcd. Have it join the new one: %s", name, fleet.Command("server renew-etcd", s.Ref()))
+			continue
+		}
+		run.Warn(ctx, "%s is lost. Another server takes its place: %s. Without another one: %s", name,
+			fleet.Command("server replace", s.Ref(), "--with="+fleet.NamePlaceholder, "--lost"), fleet.Command("server leave", s.Ref(), "--lost"))
 	}
 	return nil
 }

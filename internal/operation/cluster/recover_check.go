@@ -180,7 +180,7 @@ func (o *Operations) recheckBeforeWipe(ctx context.Context, run *workflow.Run, w
 		return o.markLost(ctx, run, survey, lost)
 	}
 	name := lost[i]
-	options.Lost = strings.Join(slices.DeleteFunc(lost, isReachable), ",")
+	options.Lost = survey.joinRefs(slices.DeleteFunc(lost, isReachable))
 	return fleet.Errorf(fleet.Refused, "%s was said to be lost, and answers again: its data of etcd may be the newest", name).
 		WithCause(fleet.Cause{Code: fleet.CodeEtcd, Servers: []string{name}}).
 		WithHint("nothing is deleted yet. If etcd does not recover by itself, begin anew: %s", fleet.Command(verb.Recover.Command(), req.Cluster.Name, verb.Recover.FormatArgs(options)...))
@@ -208,8 +208,7 @@ func (survey memberSurvey) checkDeclaredLost(req operation.Request) error {
 		return nil
 	}
 	slices.SortFunc(undeclared, fleet.CompareNames)
-	all := strings.Join(slices.SortedFunc(slices.Values(append(declared, undeclared...)), fleet.CompareNames), ",")
-	options.Lost = all
+	options.Lost = survey.joinRefs(slices.SortedFunc(slices.Values(append(declared, undeclared...)), fleet.CompareNames))
 	v := verb.ByKind(req.Kind)
 	return fleet.Errorf(fleet.Refused, "%s may still have data of etcd of cluster %s, and does not answer (%s)", undeclared[0], req.Cluster.Name, survey.unreachable[undeclared[0]]).
 		WithCause(fleet.Cause{Code: fleet.CodeEtcd, Servers: undeclared}).
@@ -221,7 +220,18 @@ func (survey memberSurvey) powerOnHint(name string) fleet.Advice {
 	if !rented {
 		return fleet.Advicef("switch it on")
 	}
-	return fleet.Advicef("%s", fleet.Command("server power", name, "on"))
+	return fleet.Advicef("%s", fleet.Command("server power", survey.joinRefs([]string{name}), "on"))
+}
+
+// joinRefs returns the control planes of these names as a list for a command.
+func (survey memberSurvey) joinRefs(names []string) string {
+	refs := slices.Clone(names)
+	for _, s := range survey.Servers {
+		if i := slices.Index(names, s.Name); i >= 0 {
+			refs[i] = s.Ref()
+		}
+	}
+	return strings.Join(refs, ",")
 }
 
 // checkNoOtherOperation refuses while another operation is active on the cluster or one of its control planes. It may be waiting

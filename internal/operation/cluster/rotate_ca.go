@@ -125,7 +125,7 @@ func (o *Operations) checkAllNodesReachable(ctx context.Context, c fleet.Cluster
 			s := nodes[i]
 			return fleet.Errorf(fleet.Refused, "%s does not answer (%s): it would be locked out", s.Name, talos.ErrorText(err)).
 				WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address(), Servers: []string{s.Name}}).
-				WithHint("bring it back, or take it out of the cluster: %s", fleet.UnassignCommand(s.Name))
+				WithHint("bring it back, or take it out of the cluster: %s", fleet.UnassignCommand(s.Ref()))
 		}
 		if err != nil {
 			return err
@@ -150,7 +150,7 @@ func (o *Operations) findHalfInstalledNode(ctx context.Context, servers []fleet.
 	s = stopped[i]
 	installs, err := o.Store.Operations(ctx, store.OperationFilter{ServerID: s.ID, Kind: verb.Install.Kind, Limit: 1})
 	if err != nil || len(installs) == 0 {
-		return s, fleet.Command("server install", s.Name), err
+		return s, fleet.Command("server install", s.Ref()), err
 	}
 	return s, fleet.Command("operation retry", installs[0].ID), nil
 }

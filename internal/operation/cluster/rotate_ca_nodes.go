@@ -140,7 +140,7 @@ func (o *Operations) applyCAsToWorkers(ctx context.Context, run *workflow.Run, c
 func (o *Operations) nodeCAsPause(run *workflow.Run, c fleet.Cluster, s fleet.Server, why string) error {
 	return o.rotationPause(run, s.Name+" to work with the authorities: "+why, rotateNodeTimeout).
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address(), Servers: []string{s.Name}}).
-		WithHint("look at the node: %s. Bring it back, or take it out of the cluster: %s. Then: %s", fleet.Command("cluster health", c.Name), fleet.UnassignCommand(s.Name), operation.RetryCommand(run))
+		WithHint("look at the node: %s. Bring it back, or take it out of the cluster: %s. Then: %s", fleet.Command("cluster health", c.Name), fleet.UnassignCommand(s.Ref()), operation.RetryCommand(run))
 }
 
 // rotationPause returns a pause with a note on how to reboot a control plane in the meantime. The rotation restarts API servers

@@ -62,7 +62,7 @@ func (st Status) Problems() (all []string) {
 		return []string{fmt.Sprintf("no control plane says how etcd does. Look at them: %s. If they are lost for good: %s", fleet.Command("cluster health", st.Cluster.Name), fleet.Command("cluster recover", st.Cluster.Name))}
 	case slices.ContainsFunc(st.Servers, st.RunsSeparateEtcd):
 		s := st.Servers[slices.IndexFunc(st.Servers, st.RunsSeparateEtcd)]
-		all = append(all, fmt.Sprintf("%s runs an etcd of its own: it has stopped while it joined the others. Have it join again: %s", s.Name, fleet.Command("server renew-etcd", s.Name)))
+		all = append(all, fmt.Sprintf("%s runs an etcd of its own: it has stopped while it joined the others. Have it join again: %s", s.Name, fleet.Command("server renew-etcd", s.Ref())))
 	case h.Split:
 		all = append(all, "control planes list different members: etcd may be split. Change nothing before you know why")
 	case h.Running < h.Quorum:
@@ -73,9 +73,9 @@ func (st Status) Problems() (all []string) {
 		server := slices.IndexFunc(st.Servers, func(s fleet.Server) bool { return s.ID == m.ServerID })
 		switch {
 		case m.Learner && server >= 0 && !MayBeJoining(st.Servers[server], st.At):
-			all = append(all, fmt.Sprintf("%s has no vote. If it joined more than a minute ago, it is stuck and no other can join: %s", m.Name(), fleet.Command("server renew-etcd", st.Servers[server].Name)))
+			all = append(all, fmt.Sprintf("%s has no vote. If it joined more than a minute ago, it is stuck and no other can join: %s", m.Name(), fleet.Command("server renew-etcd", st.Servers[server].Ref())))
 		case !m.Running && st.LooksRemovable(m):
-			all = append(all, fmt.Sprintf("%s does not run%s. If its server is lost for good: %s", m.Name(), downReasonSuffix(m), fleet.Command("etcd remove", st.Cluster.Name, m.Name())))
+			all = append(all, fmt.Sprintf("%s does not run%s. If its server is lost for good: %s", m.Name(), downReasonSuffix(m), fleet.Command("etcd remove", st.Cluster.Name, st.memberRef(m))))
 		case !m.Running && !m.Learner:
 			all = append(all, m.Name()+" does not run"+downReasonSuffix(m))
 		}
@@ -120,15 +120,17 @@ func (st Status) Notes() (all []string) {
 	return all
 }
 
-// FindMember finds a member by its hostname, its server's name, or its ID as talosctl prints it.
+// FindMember finds a member by its ID as talosctl prints it, by its hostname, or by any way to name its server.
 func (st Status) FindMember(name string) (Member, error) {
-	var found []Member
-	for _, m := range st.Members {
-		hasServerName := slices.ContainsFunc(st.Servers, func(s fleet.Server) bool { return s.ID == m.ServerID && s.Name == name })
-		if hasServerName || m.Hostname == name || strconv.FormatUint(m.ID, 16) == strings.TrimLeft(strings.TrimPrefix(strings.ToLower(name), "0x"), "0") {
-			found = append(found, m)
-		}
+	hexID := strings.TrimLeft(strings.TrimPrefix(strings.ToLower(name), "0x"), "0")
+	if i := slices.IndexFunc(st.Members, func(m Member) bool { return strconv.FormatUint(m.ID, 16) == hexID }); i >= 0 {
+		return st.Members[i], nil
 	}
+	s, isServer, err := st.Cluster.FindServer(st.Servers, name)
+	if err != nil {
+		return Member{}, err
+	}
+	found := slices.DeleteFunc(slices.Clone(st.Members), func(m Member) bool { return m.Hostname != name && (!isServer || m.ServerID != s.ID) })
 
 	list := fleet.Command("etcd members", st.Cluster.Name)
 	switch {
@@ -138,6 +140,14 @@ func (st Status) FindMember(name string) (Member, error) {
 		return Member{}, fleet.Errorf(fleet.Invalid, "etcd of cluster %s has %d members that are called %s", st.Cluster.Name, len(found), name).WithHint("name it by its ID: %s", list)
 	}
 	return found[0], nil
+}
+
+// memberRef returns the word for a member in commands: its name, or its ID if the name also means another one.
+func (st Status) memberRef(m Member) string {
+	if found, err := st.FindMember(m.Name()); err != nil || found.ID != m.ID {
+		return strconv.FormatUint(m.ID, 16)
+	}
+	return m.Name()
 }
 
 // UnhealthyReason explains why etcd is unhealthy, or returns "". Alarms are ignored, so that the operations which clear them can run.
@@ -247,7 +257,7 @@ func (c *Client) RemoveMember(ctx context.Context, actor, clusterRef, name strin
 func (st Status) leaveHint(m Member) fleet.Advice {
 	for _, s := range st.Servers {
 		if s.ID == m.ServerID && s.IsNode() {
-			return fleet.Advicef("have its server leave the cluster: %s", fleet.Command("server leave", s.Name))
+			return fleet.Advicef("have its server leave the cluster: %s", fleet.Command("server leave", s.Ref()))
 		}
 	}
 	return fleet.Advicef("a control plane that is to go for good leaves etcd by itself: %s", fleet.ExternalCommand("talosctl -n %s reset --graceful", m.Address))

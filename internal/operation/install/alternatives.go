@@ -67,7 +67,7 @@ func (in *forecastInput) controlPlanesFirst(Plan) (Alternative, *forecastInput) 
 	var names, ids []string
 	for _, j := range other.jobs {
 		if !j.alreadyRunning && len(j.Problems) == 0 {
-			names, ids = append(names, j.Server), append(ids, j.ServerID)
+			names, ids = append(names, j.ref), append(ids, j.ServerID)
 		}
 	}
 	return Alternative{Summary: "order the control planes first: the others wait for them", How: "talos-manager server install " + strings.Join(names, " "), Order: ids}, other

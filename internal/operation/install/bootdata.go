@@ -153,7 +153,7 @@ func (o *Operations) privateNetwork(ctx context.Context, s fleet.Server) (rescue
 		return rescue.Network{}, fleet.Errorf(fleet.Refused, "server %s has no public address, and cluster %s no vSwitch with a private network to reach it by", s.Name, c.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeNetwork}).
 			WithHint("give the cluster its vSwitch and private network (%s), and the server a private IP (%s)",
-				fleet.Command("cluster update", c.Name, "--vswitch", fleet.NamePlaceholder, "--private-network", "CIDR"), fleet.Command("server assign", s.Name, "--private-ip", "ADDRESS"))
+				fleet.Command("cluster update", c.Name, "--vswitch", fleet.NamePlaceholder, "--private-network", "CIDR"), fleet.Command("server assign", s.Ref(), "--private-ip", "ADDRESS"))
 	}
 
 	v, err := o.Store.VSwitch(ctx, c.VSwitchID)

@@ -36,6 +36,7 @@ type accountCosts struct {
 type installJob struct {
 	PlannedInstall
 
+	ref            string // of the server, for commands
 	accountID      string
 	clusterID      string
 	provider       fleet.Provider

@@ -42,7 +42,7 @@ func (o *Operations) loadForecastInput(ctx context.Context, servers []fleet.Serv
 		}
 		j.Warnings = o.installWarnings(ctx, s, options)
 		if len(j.Questions) > 0 && !s.Facts.At.IsZero() {
-			_, err := fleet.ChooseDisk(s.Name, s.Assignment.InstallDisk, s.Facts.Disks)
+			_, err := fleet.ChooseDisk(s.Ref(), s.Assignment.InstallDisk, s.Facts.Disks)
 			j.AsksForDisk = err != nil
 		}
 		in.jobs = append(in.jobs, j)
@@ -165,7 +165,7 @@ func (o *Operations) loadJob(ctx context.Context, in *forecastInput, s fleet.Ser
 	}
 	j := installJob{
 		PlannedInstall: PlannedInstall{ServerID: s.ID, Server: s.Name, Role: s.Assignment.Role, Account: account.name},
-		accountID:      s.AccountID, clusterID: s.Assignment.ClusterID, provider: s.Provider,
+		ref:            s.Ref(), accountID: s.AccountID, clusterID: s.Assignment.ClusterID, provider: s.Provider,
 		manualBoot: s.Provider == fleet.Manual, kexec: kexec, cannotKexec: o.checkKexecPossible(s) != nil,
 	}
 

@@ -56,7 +56,7 @@ func (o *Operations) ensureUsableUUID(ctx context.Context, run *workflow.Run, s 
 
 // checkUUID refuses a UUID that is unusable or that another server also has.
 func (o *Operations) checkUUID(ctx context.Context, s fleet.Server) error {
-	if err := fleet.CheckUUID(s.Name, s.NodeUUID()); err != nil {
+	if err := fleet.CheckUUID(s.Ref(), s.NodeUUID()); err != nil {
 		return err
 	}
 	return o.checkUUIDUnique(ctx, s)
@@ -72,7 +72,7 @@ func (o *Operations) checkUUIDUnique(ctx context.Context, s fleet.Server) error 
 			return fleet.Errorf(fleet.Refused, "servers %s and %s have the same SMBIOS UUID %s: the config of one could go to the other", s.Name, other.Name, s.NodeUUID()).
 				WithCause(fleet.Cause{Code: fleet.CodeUUID, Servers: []string{other.Name}}).
 				WithHint("if %s has a new mainboard: %s reads its UUID again. Else ask the provider's support to give %s its own UUID, or %s: META then gives Talos a permanent random one",
-					other.Name, fleet.Command("server rescue", other.Name), s.Name, fleet.Command("server install", s.Name, "--override-uuid"))
+					other.Name, fleet.Command("server rescue", other.Ref()), s.Name, fleet.Command("server install", s.Ref(), "--override-uuid"))
 		}
 	}
 	return nil
@@ -92,5 +92,5 @@ func (o *Operations) warnIfBoardChanged(ctx context.Context, run *workflow.Run, 
 	if s.LastNodeUUID == "" || s.UUIDOverride != "" || facts.UUID == s.LastNodeUUID {
 		return
 	}
-	run.Warn(ctx, "Talos ran here by UUID %s, and the board's is %s now. Disks that it encrypted by nodeID open with the old one only: talos-manager server recover-uuid %s has META give it back to Talos", s.LastNodeUUID, facts.UUID, s.Name)
+	run.Warn(ctx, "Talos ran here by UUID %s, and the board's is %s now. Disks that it encrypted by nodeID open with the old one only: talos-manager server recover-uuid %s has META give it back to Talos", s.LastNodeUUID, facts.UUID, s.Ref())
 }

@@ -100,16 +100,16 @@ func (o *Operations) checkInstallable(s fleet.Server) error {
 	switch {
 	case !s.Assignment.Assigned():
 		return fleet.Errorf(fleet.Invalid, "server %s belongs to no cluster", s.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("%s", fleet.Command("server assign", s.Name, "--cluster", fleet.NamePlaceholder, "--role", string(fleet.GuessRole(s.Name))))
+			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("%s", fleet.Command("server assign", s.Ref(), "--cluster", fleet.NamePlaceholder, "--role", string(fleet.GuessRole(s.Name))))
 	case s.Assignment.Draft:
 		return fleet.Errorf(fleet.Refused, "the assignment of server %s is a draft", s.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("publish it first: %s", fleet.Command("server assign", s.Name, "--cluster", fleet.NamePlaceholder))
+			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("publish it first: %s", fleet.Command("server assign", s.Ref(), "--cluster", fleet.NamePlaceholder))
 	case !s.MissingAt.IsZero():
 		return fleet.Errorf(fleet.Refused, "the account of server %s no longer lists it", s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeGone}).WithHint("read the account again: %s", fleet.Command("server sync", ""))
 	case s.IsNode():
 		return fleet.Errorf(fleet.Refused, "server %s is a node of its cluster already; an install would wipe it", s.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("wipe it first: %s. If it does not answer, take it out of its cluster: %s", fleet.Command("server reset", s.Name), fleet.UnassignCommand(s.Name))
+			WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("wipe it first: %s. If it does not answer, take it out of its cluster: %s", fleet.Command("server reset", s.Ref()), fleet.UnassignCommand(s.Ref()))
 	case s.IsUnadopted() && !s.WasNode():
 		return unadoptedNodeError(s)
 	case s.Address() == "":

@@ -51,13 +51,13 @@ func (o *Operations) checkKexecPossible(s fleet.Server) error {
 	switch f := s.Facts; {
 	case o.Images[s.Architecture] != "":
 		return fleet.Errorf(fleet.Invalid, "server %s: %s names an image; kexec needs the image factory's kernel", s.Name, imageEnvVar(s)).
-			WithCause(fleet.Cause{Code: fleet.CodeKernel}).WithHint("install by the image: %s", fleet.Command("server install", s.Name, "--boot", "image"))
+			WithCause(fleet.Cause{Code: fleet.CodeKernel}).WithHint("install by the image: %s", fleet.Command("server install", s.Ref(), "--boot", "image"))
 	case f.SecureBoot:
 		return fleet.Errorf(fleet.Refused, "server %s has Secure Boot on: its rescue system starts no other kernel", s.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeKernel}).WithHint("install by the image: %s", fleet.Command("server install", s.Name, "--boot", "image"))
+			WithCause(fleet.Cause{Code: fleet.CodeKernel}).WithHint("install by the image: %s", fleet.Command("server install", s.Ref(), "--boot", "image"))
 	case f.MemoryBytes > 0 && f.MemoryBytes < minKexecMemory:
 		return fleet.Errorf(fleet.Refused, "server %s has less than 2 GB of memory: Talos cannot install itself from there", s.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeKernel}).WithHint("install by the image: %s", fleet.Command("server install", s.Name, "--boot", "image"))
+			WithCause(fleet.Cause{Code: fleet.CodeKernel}).WithHint("install by the image: %s", fleet.Command("server install", s.Ref(), "--boot", "image"))
 	}
 	return nil
 }
@@ -189,7 +189,7 @@ func (o *Operations) loadKernel(ctx context.Context, run *workflow.Run) error {
 	if status.Phase != "loaded" || status.Exit != 0 {
 		return workflow.Wait("Talos' kernel to be loaded ("+status.Phase+")", o.Paced(writePollInterval)).WithTimeout(o.Paced(writeTimeout)).
 			WithCause(fleet.Cause{Code: fleet.CodeKernel}).
-			WithHint("log in to the rescue system (%s) and look at /run/talos-manager/log", fleet.Command("server ssh", s.Name))
+			WithHint("log in to the rescue system (%s) and look at /run/talos-manager/log", fleet.Command("server ssh", s.Ref()))
 	}
 	run.Log(ctx, "Talos' kernel is loaded; disk %s is wiped, Talos will install itself there", state.Disk.ID())
 
@@ -205,7 +205,7 @@ func kernelRequest(run *workflow.Run, state installState) rescue.Kernel {
 func (o *Operations) startKernelLoad(ctx context.Context, run *workflow.Run, session *rescue.Session, s fleet.Server, state installState, k rescue.Kernel) error {
 	if state.Disk.ID() == "" {
 		return fleet.Errorf(fleet.Refused, "the disk of server %s has neither a WWID nor a serial number: its config cannot say where Talos is to install itself", s.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeKernel}).WithHint("install by the image: %s", fleet.Command("server install", s.Name, "--boot", "image"))
+			WithCause(fleet.Cause{Code: fleet.CodeKernel}).WithHint("install by the image: %s", fleet.Command("server install", s.Ref(), "--boot", "image"))
 	}
 	facts, err := session.Facts(ctx)
 	if err != nil {

@@ -51,15 +51,15 @@ func (o *Operations) Probe(ctx context.Context, actor, ref string) (ProbeResult,
 	}
 	if s.Provider != fleet.Manual {
 		return ProbeResult{}, fleet.Errorf(fleet.Invalid, "server %s was not added by hand: %s says where its rescue system is", s.Name, s.Provider).
-			WithHint("%s boots it and asks the machine what it is", fleet.Command("server rescue", s.Name))
+			WithHint("%s boots it and asks the machine what it is", fleet.Command("server rescue", s.Ref()))
 	}
 	p, err := o.probeServer(ctx, s, true)
 	if err != nil || p.Facts.At.IsZero() {
 		return p, err
 	}
-	reinstall := fleet.Advicef("%s", fleet.Command("server install", s.Name))
+	reinstall := fleet.Advicef("%s", fleet.Command("server install", s.Ref()))
 	if s.IsNode() {
-		reinstall = fleet.Advicef("%s, then assign it to its cluster again, and %s", fleet.UnassignCommand(s.Name), reinstall)
+		reinstall = fleet.Advicef("%s, then assign it to its cluster again, and %s", fleet.UnassignCommand(s.Ref()), reinstall)
 	}
 
 	if oldUUID, newUUID := s.Facts.UUID, p.Facts.UUID; oldUUID != "" && newUUID != oldUUID && newUUID != s.NodeUUID() {
@@ -182,7 +182,7 @@ func (o *Operations) probeConfiguredTalos(ctx context.Context, s fleet.Server) P
 			return p.withAdvice(fleet.Advicef("%s says how it is", fleet.Command("cluster health", c.Name)))
 		}
 		p.Text = fmt.Sprintf("a node of cluster %s answers at %s, with Talos %s, though the server is not assigned to it", c.Name, s.Address(), version.Tag)
-		return p.withAdvice(fleet.Advicef("%s, if it is to stay one; else reset it: talosctl reset --reboot", fleet.Command("server assign", s.Name, "--cluster", c.Name)))
+		return p.withAdvice(fleet.Advicef("%s, if it is to stay one; else reset it: talosctl reset --reboot", fleet.Command("server assign", s.Ref(), "--cluster", c.Name)))
 	}
 
 	return unknown

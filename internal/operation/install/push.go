@@ -171,7 +171,7 @@ func (o *Operations) verifyMaintenanceMachine(ctx context.Context, run *workflow
 func wrongTalosError(s fleet.Server, running, installed string) error {
 	return fleet.Errorf(fleet.Refused, "server %s runs Talos %s, installed was %s", s.Name, running, installed).
 		WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).
-		WithHint("another disk with an older Talos wins the boot, or the image is not what its name says: wipe the other disks in the rescue system (%s) and install again", fleet.Command("server rescue", s.Name))
+		WithHint("another disk with an older Talos wins the boot, or the image is not what its name says: wipe the other disks in the rescue system (%s) and install again", fleet.Command("server rescue", s.Ref()))
 }
 
 // queryMaintenance reads the version and facts of the machine in maintenance mode with the given certificate.

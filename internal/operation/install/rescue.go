@@ -37,7 +37,7 @@ func (o *Operations) Rescue(ctx context.Context, actor, ref string) (fleet.Opera
 func checkRescuable(s fleet.Server) error {
 	if s.State == fleet.Ready || s.State == fleet.Configured {
 		return fleet.Errorf(fleet.Refused, "server %s is a node of its cluster; the rescue system would stop it without warning", s.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("take it out of its cluster first: %s", fleet.UnassignCommand(s.Name))
+			WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("take it out of its cluster first: %s", fleet.UnassignCommand(s.Ref()))
 	}
 	if s.IsUnadopted() && !s.WasNode() {
 		return unadoptedNodeError(s)

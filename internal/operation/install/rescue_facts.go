@@ -88,7 +88,7 @@ func (o *Operations) waitForEarlierWrite(ctx context.Context, session *rescue.Se
 	}
 	return workflow.Wait("the write of an earlier attempt to end ("+status.String()+")", o.Paced(writePollInterval)).WithTimeout(o.Paced(writeTimeout)).
 		WithCause(fleet.Cause{Code: fleet.CodeDiskHeld}).
-		WithHint("log in to the rescue system (%s) and look at /run/talos-manager/log", fleet.Command("server ssh", s.Name))
+		WithHint("log in to the rescue system (%s) and look at /run/talos-manager/log", fleet.Command("server ssh", s.Ref()))
 }
 
 // diskDiscoveryTimeout is how long disks may take to identify themselves. Some show their WWN only a while after the boot (seen
@@ -100,7 +100,7 @@ func (o *Operations) waitForDiskIDs(run *workflow.Run, s fleet.Server, facts fle
 	if o.Now().Sub(run.StepStarted()) > o.Paced(diskDiscoveryTimeout) {
 		return nil
 	}
-	_, err := fleet.ChooseDisk(s.Name, s.Assignment.InstallDisk, facts.Disks)
+	_, err := fleet.ChooseDisk(s.Ref(), s.Assignment.InstallDisk, facts.Disks)
 	missing := s.Assignment.InstallDisk != "" && err != nil
 	for _, d := range facts.Disks {
 		missing = missing || d.ID() == ""

@@ -34,9 +34,9 @@ func (o *Operations) rescueRequest(ctx context.Context, s fleet.Server) (operati
 
 // shutDownFirstHint explains how to accept the quorum loss: shut the server down first, after which a rescue boot costs no vote.
 func shutDownFirstHint(s fleet.Server) fleet.Advice {
-	off := fleet.Command("server shutdown", s.Name, "--pods=stop", "--lose-quorum")
+	off := fleet.Command("server shutdown", s.Ref(), "--pods=stop", "--lose-quorum")
 	if !s.IsNode() {
-		off = fleet.Command("server power", s.Name, "off", "--lose-quorum")
+		off = fleet.Command("server power", s.Ref(), "off", "--lose-quorum")
 	}
 	return fleet.Advicef("%s; then boot its rescue system", off)
 }

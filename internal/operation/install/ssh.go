@@ -54,7 +54,7 @@ func (o *Operations) openLastRescue(ctx context.Context, s fleet.Server) (*rescu
 		}
 	}
 	return nil, fleet.Errorf(fleet.Refused, "server %s is in no rescue system that was booted from here", s.Name).
-		WithCause(fleet.Cause{Code: fleet.CodeRescueLost}).WithHint("boot it, which stops what runs there: %s", fleet.Command("server rescue", s.Name, "--wait"))
+		WithCause(fleet.Cause{Code: fleet.CodeRescueLost}).WithHint("boot it, which stops what runs there: %s", fleet.Command("server rescue", s.Ref(), "--wait"))
 }
 
 // lastHostKeys returns the host keys of the server's last rescue system.

@@ -190,7 +190,7 @@ func (o *Operations) waitUntilSafeToReboot(ctx context.Context, run *workflow.Ru
 	name := req.Server.Name
 	answer, _ := run.Answer()
 	twoMembers := false
-	override := fleet.Advicef("%s", fleet.Command("server upgrade", name, "--lose-quorum"))
+	override := fleet.Advicef("%s", fleet.Command("server upgrade", req.Server.Ref(), "--lose-quorum"))
 	err := o.WaitUntilSafeToStop(ctx, run, req, override, func(v etcd.Votes) bool {
 		healthy := v.Problem == "" && v.IsVoter && v.OthersRunning == v.Voters-1
 		twoMembers = healthy && v.Voters == 2

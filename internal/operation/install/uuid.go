@@ -55,13 +55,13 @@ func resolveRecoveryUUID(s fleet.Server, uuid string) (string, error) {
 	case uuid == "":
 		return "", fleet.Errorf(fleet.Invalid, "it is not known by which UUID Talos ran on server %s", s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeUUID}).
-			WithHint("say it: %s. An earlier output of `talosctl get systeminformation` or of the Hetzner support has it", fleet.Command("server recover-uuid", s.Name, "--uuid", "UUID"))
+			WithHint("say it: %s. An earlier output of `talosctl get systeminformation` or of the Hetzner support has it", fleet.Command("server recover-uuid", s.Ref(), "--uuid", "UUID"))
 	case !s.Assignment.Assigned():
 		return "", fleet.Errorf(fleet.Refused, "server %s belongs to no cluster: there is no node to give its UUID back", s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).
-			WithHint("%s, with the cluster it ran in", fleet.Command("server assign", s.Name, "--cluster", fleet.NamePlaceholder))
+			WithHint("%s, with the cluster it ran in", fleet.Command("server assign", s.Ref(), "--cluster", fleet.NamePlaceholder))
 	}
-	return uuid, fleet.CheckUUID(s.Name, uuid)
+	return uuid, fleet.CheckUUID(s.Ref(), uuid)
 }
 
 // OverrideUUID records the UUID that the next install writes to META; "" means the board's own. The machine is not touched.
@@ -71,7 +71,7 @@ func (o *Operations) OverrideUUID(ctx context.Context, actor, ref, uuid string) 
 		return s, err
 	}
 	if uuid = strings.ToLower(strings.TrimSpace(uuid)); uuid != "" {
-		if err := fleet.CheckUUID(s.Name, uuid); err != nil {
+		if err := fleet.CheckUUID(s.Ref(), uuid); err != nil {
 			return s, err
 		}
 	}
@@ -79,7 +79,7 @@ func (o *Operations) OverrideUUID(ctx context.Context, actor, ref, uuid string) 
 	if s.IsNode() || s.State == fleet.Installing {
 		return s, fleet.Errorf(fleet.Refused, "server %s runs as a node with UUID %s: another one would make its encrypted disks unreadable", s.Name, s.NodeUUID()).
 			WithCause(fleet.Cause{Code: fleet.CodeIsNode}).
-			WithHint("take it out of its cluster and install it again; or, after a new mainboard: %s", fleet.Command("server recover-uuid", s.Name))
+			WithHint("take it out of its cluster and install it again; or, after a new mainboard: %s", fleet.Command("server recover-uuid", s.Ref()))
 	}
 
 	s.UUIDOverride = uuid
@@ -134,7 +134,7 @@ func (o *Operations) findTalosDisk(ctx context.Context, run *workflow.Run) error
 	case 0:
 		return fleet.Errorf(fleet.Refused, "no disk of server %s has a Talos on it", s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeNoDisk, Disks: s.Facts.Disks}).
-			WithHint("its disks are %s. There is nothing to give its UUID back: %s", fleet.DescribeDisks(s.Facts.Disks), fleet.Command("server install", s.Name))
+			WithHint("its disks are %s. There is nothing to give its UUID back: %s", fleet.DescribeDisks(s.Facts.Disks), fleet.Command("server install", s.Ref()))
 	case 1:
 		run.Log(ctx, "Talos is on disk %s", fleet.DescribeDisks(found))
 		return run.Set(ctx, installStateKey, installState{Disk: found[0], Firmware: s.Facts.Firmware})
@@ -142,7 +142,7 @@ func (o *Operations) findTalosDisk(ctx context.Context, run *workflow.Run) error
 
 	return fleet.Errorf(fleet.Refused, "several disks of server %s have a Talos on them: %s", s.Name, fleet.DescribeDisks(found)).
 		WithCause(fleet.Cause{Code: fleet.CodeNoDisk, Disks: found}).
-		WithHint("take the other ones out, or wipe them in the rescue system (%s): talosctl cannot tell either which one boots", fleet.Command("server ssh", s.Name))
+		WithHint("take the other ones out, or wipe them in the rescue system (%s): talosctl cannot tell either which one boots", fleet.Command("server ssh", s.Ref()))
 }
 
 // writeUUID writes the UUID to META, unless the board already has it.
@@ -218,7 +218,7 @@ func (o *Operations) waitForRecoveredNode(ctx context.Context, run *workflow.Run
 		return err
 	}
 
-	hint := fleet.Advicef("look at the server's screen: it says whether its disks open. If they were encrypted by another UUID: %s", fleet.Command("server recover-uuid", s.Name, "--uuid", "UUID"))
+	hint := fleet.Advicef("look at the server's screen: it says whether its disks open. If they were encrypted by another UUID: %s", fleet.Command("server recover-uuid", s.Ref(), "--uuid", "UUID"))
 	nextAction, last, err := o.escalateTalosBoot(ctx, run, s, driver, hint)
 	if err != nil {
 		return err

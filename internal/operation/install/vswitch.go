@@ -63,7 +63,7 @@ func (o *Operations) checkVSwitchMove(ctx context.Context, s fleet.Server, vswit
 		return err
 	}
 	return fleet.Errorf(fleet.Refused, "server %s is a node of cluster %s, whose private network is another vSwitch", s.Name, c.Name).
-		WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("take it out of its cluster first: %s", fleet.UnassignCommand(s.Name))
+		WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("take it out of its cluster first: %s", fleet.UnassignCommand(s.Ref()))
 }
 
 func (o *Operations) vswitchDefinition() operation.Definition {

@@ -57,7 +57,7 @@ func (o *Operations) writeImage(ctx context.Context, run *workflow.Run) error {
 	if status.Phase != "written" || status.Exit != 0 {
 		return workflow.Wait("the image to be written ("+status.String()+")", o.Paced(writePollInterval)).WithTimeout(o.Paced(writeTimeout)).
 			WithCause(fleet.Cause{Code: fleet.CodeDiskFailing, Disks: []fleet.Disk{state.Disk}}).
-			WithHint("log in to the rescue system (%s) and look at /run/talos-manager/log", fleet.Command("server ssh", s.Name))
+			WithHint("log in to the rescue system (%s) and look at /run/talos-manager/log", fleet.Command("server ssh", s.Ref()))
 	}
 	run.Log(ctx, "image of %d MB is on the disk and was read back; %d MB had to be written; SHA-256 of the file: %s", status.Size/1e6, status.Written/1e6, status.SHA256)
 	return o.recordInstalled(ctx, s, state.Disk, fleet.BootImage)

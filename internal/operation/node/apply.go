@@ -99,7 +99,7 @@ func (o *Operations) compareConfigs(ctx context.Context, run *workflow.Run) erro
 		return o.waitIfUnavailable(req, err)
 	}
 	if plan.FatalReason != "" {
-		run.Warn(ctx, "left as it is on the node: %s. To have STATE and EPHEMERAL as in the settings: %s", plan.FatalReason, fleet.Command("server encrypt", req.Server.Name))
+		run.Warn(ctx, "left as it is on the node: %s. To have STATE and EPHEMERAL as in the settings: %s", plan.FatalReason, fleet.Command("server encrypt", req.Server.Ref()))
 	}
 	if plan.isNoop() {
 		run.Log(ctx, "%s", plan.noopMessage(req))
@@ -195,7 +195,7 @@ func (o *Operations) logApplied(ctx context.Context, run *workflow.Run, req oper
 	switch {
 	case req.Options.(verb.ApplyOptions).Mode == verb.ApplyTry:
 		run.Log(ctx, "%s After %s, the node takes back what it ran before. To keep it: %s. To take it back now: %s",
-			state.Summary, fleet.FormatDuration(talos.TryTimeout), fleet.Command("server keep", req.Server.Name), fleet.Command("server revert", req.Server.Name))
+			state.Summary, fleet.FormatDuration(talos.TryTimeout), fleet.Command("server keep", req.Server.Ref()), fleet.Command("server revert", req.Server.Ref()))
 	case state.Reboots:
 		run.Log(ctx, "the node has the new config, and reboots with it")
 	case awaitsReboot:

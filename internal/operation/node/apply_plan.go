@@ -100,7 +100,7 @@ func wrapConfigRejection(s fleet.Server, err error) error {
 		return err
 	}
 	return fleet.Errorf(fleet.Refused, "%w", err).WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
-		WithHint("look which patch sets that, and change it: %s", fleet.Command("machine-config explain", s.Name))
+		WithHint("look which patch sets that, and change it: %s", fleet.Command("machine-config explain", s.Ref()))
 }
 
 // chooseMode decides how the node gets the config, and whether it is then rebooted.
@@ -121,7 +121,7 @@ func (state configState) chooseMode(s fleet.Server, requested string) (applyMode
 	case state.rejectedWithoutReboot && (requested == verb.ApplyNoReboot || requested == verb.ApplyTry):
 		return "", false, fleet.Errorf(fleet.Refused, "Talos on %s takes this config only with a reboot", s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
-			WithHint("let it reboot: %s; or leave it to the next reboot: %s", fleet.Command("server apply", s.Name), fleet.Command("server apply", s.Name, "--mode=staged"))
+			WithHint("let it reboot: %s; or leave it to the next reboot: %s", fleet.Command("server apply", s.Ref()), fleet.Command("server apply", s.Ref(), "--mode=staged"))
 	case requested == verb.ApplyTry:
 		return talos.ApplyTry, false, nil
 	case requested == verb.ApplyNoReboot || !state.needsReboot && requested != verb.ApplyReboot:
@@ -133,7 +133,7 @@ func (state configState) chooseMode(s fleet.Server, requested string) (applyMode
 // rebootHint explains how to reboot a server that runs Talos, whether or not it is a node yet.
 func rebootHint(s fleet.Server) fleet.Advice {
 	if s.IsNode() {
-		return fleet.Advicef("%s", fleet.Command("server reboot", s.Name))
+		return fleet.Advicef("%s", fleet.Command("server reboot", s.Ref()))
 	}
 	return hardRebootHint(s)
 }
@@ -171,7 +171,7 @@ func (plan *applyPlan) noopMessage(req operation.Request) string {
 	case !plan.runsWanted:
 		return fmt.Sprintf("%s has the machine config of the settings, and runs it from its next reboot on: %s", req.Server.Name, rebootHint(req.Server))
 	case !plan.bootsWanted:
-		return fmt.Sprintf("%s tries the machine config of the settings already. To keep it: %s", req.Server.Name, fleet.Command("server keep", req.Server.Name))
+		return fmt.Sprintf("%s tries the machine config of the settings already. To keep it: %s", req.Server.Name, fleet.Command("server keep", req.Server.Ref()))
 	}
 	return req.Server.Name + " runs the machine config of the settings already"
 }
@@ -182,10 +182,10 @@ func (o *Operations) checkApply(ctx context.Context, req operation.Request) erro
 	switch {
 	case !s.Assignment.Assigned():
 		return fleet.Errorf(fleet.Invalid, "server %s belongs to no cluster", s.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("%s", fleet.Command("server assign", s.Name, "--cluster", fleet.NamePlaceholder))
+			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("%s", fleet.Command("server assign", s.Ref(), "--cluster", fleet.NamePlaceholder))
 	case s.Assignment.Draft:
 		return fleet.Errorf(fleet.Refused, "the assignment of server %s is a draft", s.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("publish it first: %s", fleet.Command("server assign", s.Name, "--cluster", req.Cluster.Name))
+			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("publish it first: %s", fleet.Command("server assign", s.Ref(), "--cluster", req.Cluster.Name))
 	}
 
 	if err := o.checkTrialPatchSavable(ctx, req); err != nil {
@@ -208,7 +208,7 @@ func configUnreadableError(req operation.Request, err error) error {
 	if req.Server.IsNode() {
 		return e.WithHint("look at the nodes: %s", fleet.Command("cluster health", req.Cluster.Name))
 	}
-	return e.WithHint("if Talos is not installed there yet: %s", fleet.Command("server install", req.Server.Name))
+	return e.WithHint("if Talos is not installed there yet: %s", fleet.Command("server install", req.Server.Ref()))
 }
 
 // applyQuestion describes what changes and what is disrupted by it.

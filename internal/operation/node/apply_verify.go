@@ -70,7 +70,7 @@ func (o *Operations) waitForHealthyAfterApply(ctx context.Context, run *workflow
 		return workflow.Wait("Talos on "+req.Server.Name+" to answer with its new config: "+talos.ErrorText(bootErr), o.Paced(servicePollInterval)).WithTimeout(o.Paced(serviceTimeout)).
 			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: req.Server.Address(), Servers: []string{req.Server.Name}}).
 			WithHint("the config may have cut it off: look at the server's screen, and change the setting. A node that nobody reaches gets it only with a new install: %s, then %s",
-				fleet.UnassignCommand(req.Server.Name), fleet.Command("server install", req.Server.Name))
+				fleet.UnassignCommand(req.Server.Ref()), fleet.Command("server install", req.Server.Ref()))
 	}
 	if state.WasUnhealthy {
 		run.Warn(ctx, "%s was not well before it got this config, so it is not waited for: see whether it recovers", req.Server.Name)
@@ -115,5 +115,5 @@ func (o *Operations) waitForHeartbeat(ctx context.Context, run *workflow.Run, re
 	what := "the kubelet of " + req.Server.Name + " to tell Kubernetes of itself" + o.KubeletFailureSuffix(ctx, req.Server)
 	return workflow.Wait(what, o.Paced(servicePollInterval)).WithTimeout(o.Paced(serviceTimeout)).
 		WithCause(fleet.Cause{Code: fleet.CodeNotReady, Servers: []string{req.Server.Name}}).
-		WithHint("it may not start with its new config: %s. If a setting is wrong, change it, then: %s", fleet.Command("node logs", req.Server.Name, "kubelet"), operation.RetryCommand(run))
+		WithHint("it may not start with its new config: %s. If a setting is wrong, change it, then: %s", fleet.Command("node logs", req.Server.Ref(), "kubelet"), operation.RetryCommand(run))
 }

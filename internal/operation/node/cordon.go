@@ -15,7 +15,7 @@ func (o *Operations) recordCordon(ctx context.Context, req operation.Request, co
 	if err != nil {
 		return err
 	}
-	fault := operation.CordonFault(req.Server.ID, req.Server.Hostname(), fleet.Command("server uncordon", req.Server.Name))
+	fault := operation.CordonFault(req.Server.ID, req.Server.Hostname(), fleet.Command("server uncordon", req.Server.Ref()))
 	fault.ClusterID, fault.Since, fault.Stage = req.Cluster.ID, o.Now(), fleet.StageConfirmed
 
 	i := slices.IndexFunc(open, fault.SameAs)

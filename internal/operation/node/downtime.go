@@ -313,5 +313,5 @@ func loseQuorumHint(req operation.Request) fleet.Advice {
 // commandWithFlag returns the command line of the request with one more flag.
 func commandWithFlag(req operation.Request, flag string) fleet.Remedy {
 	v := verb.ByKind(req.Kind)
-	return fleet.Command(v.Command(), req.Server.Name, append(v.FormatArgs(req.Options), flag)...)
+	return fleet.Command(v.Command(), req.Server.Ref(), append(v.FormatArgs(req.Options), flag)...)
 }

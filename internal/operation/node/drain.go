@@ -27,7 +27,7 @@ func checkIsKubernetesNode(_ context.Context, req operation.Request) error {
 		return nil
 	}
 	return fleet.Errorf(fleet.Refused, "server %s runs as no node of a cluster here", req.Server.Name).
-		WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("see what it is: %s", fleet.Command("server show", req.Server.Name))
+		WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("see what it is: %s", fleet.Command("server show", req.Server.Ref()))
 }
 
 func (o *Operations) drainQuestion(ctx context.Context, req operation.Request) (fleet.Question, error) {
@@ -63,7 +63,7 @@ func (o *Operations) makeCordonPermanent(ctx context.Context, run *workflow.Run)
 			return err
 		}
 		reportRemainingPods(ctx, run, stayed)
-		run.Log(ctx, "node %s takes no pods until somebody uncordons it: %s", req.Server.Hostname(), fleet.Command("server uncordon", req.Server.Name))
+		run.Log(ctx, "node %s takes no pods until somebody uncordons it: %s", req.Server.Hostname(), fleet.Command("server uncordon", req.Server.Ref()))
 		return o.recordCordon(ctx, req, true)
 	})
 }

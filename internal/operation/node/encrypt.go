@@ -95,7 +95,7 @@ func (o *Operations) compareDisks(ctx context.Context, run *workflow.Run) error 
 // checkEncrypt refuses a change that the node would not come back from.
 func (o *Operations) checkEncrypt(ctx context.Context, req operation.Request) error {
 	if !req.Server.IsNode() {
-		return notANodeError(req, fleet.Advicef("an install encrypts its disks as the settings say: %s", fleet.Command("server install", req.Server.Name)))
+		return notANodeError(req, fleet.Advicef("an install encrypts its disks as the settings say: %s", fleet.Command("server install", req.Server.Ref())))
 	}
 	plan, err := o.planEncryption(ctx, req)
 	switch kind := fleet.KindOf(err); {
@@ -158,7 +158,7 @@ func (o *Operations) verifyEncryption(ctx context.Context, run *workflow.Run) er
 	}
 	if why := plan.keyErrors(); why != "" {
 		return fleet.Errorf(fleet.Refused, "%s opens its disks, but has not all keys that its settings name: %s", req.Server.Name, why).
-			WithHint("find out why, and reboot it: Talos tries again at each boot. %s", fleet.Command("server reboot", req.Server.Name))
+			WithHint("find out why, and reboot it: Talos tries again at each boot. %s", fleet.Command("server reboot", req.Server.Ref()))
 	}
 	for _, v := range plan.volumes {
 		if slot := v.KeySlot; slot != nil {

@@ -51,7 +51,7 @@ func (o *Operations) planEncryption(ctx context.Context, req operation.Request) 
 	}
 	if same, err := patches.Equivalent(running, persistent); err != nil || !same {
 		return plan, fleet.Errorf(fleet.Refused, "node %s boots with another machine config than it runs: one waits for the reboot, or is tried", req.Server.Hostname()).
-			WithHint("a trial ends by itself after a minute. If it does not, reboot the node: %s", fleet.Command("server reboot", req.Server.Name))
+			WithHint("a trial ends by itself after a minute. If it does not, reboot the node: %s", fleet.Command("server reboot", req.Server.Ref()))
 	}
 	plan.running = running
 	if plan.bootedWithConfig, err = node.RunsBootConfig(ctx); err != nil {
@@ -155,13 +155,13 @@ func (o *Operations) checkEncryptPlan(ctx context.Context, req operation.Request
 			return !slices.ContainsFunc(keys, func(k string) bool { return !strings.HasPrefix(k, kind+" ") })
 		}
 		if strings.Contains(c.NewKeys, "nodeID") {
-			if err := fleet.CheckUUID(s.Name, s.NodeUUID()); err != nil {
+			if err := fleet.CheckUUID(s.Ref(), s.NodeUUID()); err != nil {
 				return err
 			}
 		}
 		if strings.Contains(c.NewKeys, "tpm") && !plan.hasTPM && (c.RecreateReason != "" || only("tpm")) { // a volume is created with all its keys or not at all
 			return fleet.Errorf(fleet.Refused, "volume %s of node %s cannot be encrypted: its settings want a key of the kind tpm, and the server has no TPM", c.Volume, s.Hostname()).
-				WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("choose another kind of key for it. See which patch sets it: %s", fleet.Command("machine-config explain", s.Name))
+				WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("choose another kind of key for it. See which patch sets it: %s", fleet.Command("machine-config explain", s.Ref()))
 		}
 	}
 
@@ -198,7 +198,7 @@ func checkNoUserVolumeLost(s fleet.Server, recreated []string, all []talos.Volum
 	return fleet.Errorf(fleet.Refused, "volume STATE of node %s cannot be made anew: it has the key of %s, whose data would be lost", s.Hostname(), strings.Join(others, ", ")).
 		WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
 		WithHint("copy what you need from it, and delete both: %s. Then: %s",
-			fleet.Command("server reset", s.Name, "--volumes="+strings.Join(append(system, others...), ",")), fleet.Command("server install", s.Name))
+			fleet.Command("server reset", s.Ref(), "--volumes="+strings.Join(append(system, others...), ",")), fleet.Command("server install", s.Ref()))
 }
 
 // checkStateDeletable refuses to delete a node's machine config if the node would fetch the next one from elsewhere, or if the
@@ -208,7 +208,7 @@ func (o *Operations) checkStateDeletable(req operation.Request, plan encryptPlan
 	if plan.configSource != "" && !o.isOwnConfigURL(plan.configSource) {
 		return fleet.Errorf(fleet.Refused, "volume %s of node %s cannot be made anew: its Talos would ask %s for its machine config, and not this program", stateVolume, s.Hostname(), plan.configSource).
 			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
-			WithHint("install it again instead, which encrypts its disks as well: %s, then %s", fleet.Command("server reset", s.Name), fleet.Command("server install", s.Name))
+			WithHint("install it again instead, which encrypts its disks as well: %s, then %s", fleet.Command("server reset", s.Ref()), fleet.Command("server install", s.Ref()))
 	}
 	withNewEncryption, err := diff.WithEncryptionOf(plan.running, plan.WantedWithEncryption)
 	if err != nil {
@@ -216,7 +216,7 @@ func (o *Operations) checkStateDeletable(req operation.Request, plan encryptPlan
 	}
 	if same, err := patches.Equivalent(withNewEncryption, plan.WantedWithEncryption); err != nil || !same {
 		return fleet.Errorf(fleet.Refused, "node %s would get its whole machine config again, and more has changed in it than its disks", s.Hostname()).
-			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("give it the other changes first: %s", fleet.Command("server apply", s.Name))
+			WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("give it the other changes first: %s", fleet.Command("server apply", s.Ref()))
 	}
 	return nil
 }

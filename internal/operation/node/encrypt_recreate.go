@@ -183,7 +183,7 @@ func (o *Operations) redeliverConfig(ctx context.Context, run *workflow.Run) err
 	return workflow.Wait("Talos on "+s.Name+" "+what, o.Paced(bootPollInterval)).WithTimeout(o.Paced(wipeTimeout)).
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
 		WithHint("look at the server's screen. To wait on: %s. To install it again: %s, then %s",
-			operation.RetryCommand(run), fleet.Command("server reset", s.Name), fleet.Command("server install", s.Name))
+			operation.RetryCommand(run), fleet.Command("server reset", s.Ref()), fleet.Command("server install", s.Ref()))
 }
 
 const (

@@ -205,7 +205,7 @@ func (o *Operations) outdatedConfigReason(ctx context.Context, s fleet.Server, v
 	images, err := machineconfig.KubernetesImages(config)
 	for _, component := range components {
 		if current := machineconfig.ImageVersion(images[component]); images[component] != "" && current != version {
-			return fmt.Sprintf("its machine config has %s %s (%s)", component, current, fleet.Command("server apply", s.Name).Command), nil
+			return fmt.Sprintf("its machine config has %s %s (%s)", component, current, fleet.Command("server apply", s.Ref()).Command), nil
 		}
 	}
 	return "", err

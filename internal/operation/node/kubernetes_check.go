@@ -94,7 +94,7 @@ func (o *Operations) checkKubernetesCompatible(ctx context.Context, req operatio
 		}
 		if behind := len(machineconfig.UpgradeMinors(s.KubernetesVersion, u.To)); s.KubernetesVersion != "" && behind > maxKubeletSkew {
 			return fleet.Errorf(fleet.Refused, "the kubelet of %s is %s, too old for API servers of %s", s.Name, s.KubernetesVersion, u.To).
-				WithHint("give it the machine config of the settings first: %s", fleet.Command(verb.ConfigApplyVerb().Command(), s.Name))
+				WithHint("give it the machine config of the settings first: %s", fleet.Command(verb.ConfigApplyVerb().Command(), s.Ref()))
 		}
 		if err := o.checkNoPinnedImages(ctx, s, u.To); err != nil {
 			return err
@@ -110,7 +110,7 @@ func checkTalosNotBehind(s fleet.Server, running string, c fleet.Cluster, kubern
 		return nil
 	}
 	return fleet.Errorf(fleet.Refused, "%w", err).WithCause(fleet.Cause{Code: fleet.CodeTalosTooOld, Servers: []string{s.Name}}).
-		WithHint("upgrade Talos first: %s", fleet.Command("server upgrade", s.Name))
+		WithHint("upgrade Talos first: %s", fleet.Command("server upgrade", s.Ref()))
 }
 
 // checkNoPinnedImages refuses settings that would keep a Kubernetes component at another version.
@@ -128,7 +128,7 @@ func (o *Operations) checkNoPinnedImages(ctx context.Context, s fleet.Server, ve
 		if image := images[component]; image != "" && machineconfig.ImageVersion(image) != version {
 			return fleet.Errorf(fleet.Refused, "a patch of %s gives %s the image %s, whatever the cluster runs", s.Name, component, image).
 				WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
-				WithHint("write ${kubernetes_version} there instead of the version, or leave the image out. To see which patch it is: %s", fleet.Command("machine-config explain", s.Name))
+				WithHint("write ${kubernetes_version} there instead of the version, or leave the image out. To see which patch it is: %s", fleet.Command("machine-config explain", s.Ref()))
 		}
 	}
 	return nil

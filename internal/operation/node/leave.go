@@ -55,10 +55,10 @@ func (o *Operations) unassignAndMoveEndpoint(ctx context.Context, run *workflow.
 func (o *Operations) checkLeave(ctx context.Context, req operation.Request) error {
 	s, lost := req.Server, isDeclaredLost(req)
 	if !s.IsNode() {
-		return notANodeError(req, fleet.Advicef("take it out of the records of its cluster: %s", fleet.UnassignCommand(s.Name)))
+		return notANodeError(req, fleet.Advicef("take it out of the records of its cluster: %s", fleet.UnassignCommand(s.Ref())))
 	}
-	gracefulHint := fleet.Advicef("have it leave in good order: %s", fleet.Command("server leave", s.Name))
-	lostHint := fleet.Advicef("If the server is lost for good: %s", fleet.Command("server leave", s.Name, "--lost"))
+	gracefulHint := fleet.Advicef("have it leave in good order: %s", fleet.Command("server leave", s.Ref()))
+	lostHint := fleet.Advicef("If the server is lost for good: %s", fleet.Command("server leave", s.Ref(), "--lost"))
 	err := o.checkLostFlag(ctx, s, lost, gracefulHint, lostHint)
 	if !lost {
 		err = o.checkWipe(ctx, req, err)
@@ -77,7 +77,7 @@ func isDeclaredLost(req operation.Request) bool {
 
 func notANodeError(req operation.Request, hintIfAssigned fleet.Advice) error {
 	s := req.Server
-	hint := fleet.Advicef("see what it is: %s", fleet.Command("server show", s.Name))
+	hint := fleet.Advicef("see what it is: %s", fleet.Command("server show", s.Ref()))
 	if s.Assignment.Assigned() {
 		hint = hintIfAssigned
 	}
@@ -116,7 +116,7 @@ func lastControlPlaneError(req operation.Request) error {
 	return fleet.Errorf(fleet.Refused, "server %s is the last control plane of cluster %s: without it, the cluster and all its data are lost", req.Server.Name, req.Cluster.Name).
 		WithCause(fleet.Cause{Code: fleet.CodeNoControlPlane}).
 		WithHint("install another control plane first. If the cluster is to end: %s, then %s, then %s",
-			fleet.Command("server reset", req.Server.Name, "--lose-quorum"), fleet.UnassignCommand(req.Server.Name), fleet.Command("cluster delete", req.Cluster.Name))
+			fleet.Command("server reset", req.Server.Ref(), "--lose-quorum"), fleet.UnassignCommand(req.Server.Ref()), fleet.Command("cluster delete", req.Cluster.Name))
 }
 
 // leaveQuestion describes what is deleted and how the cluster is affected.

@@ -41,7 +41,7 @@ func (o *Operations) checkStillLost(ctx context.Context, req operation.Request) 
 	if !isDeclaredLost(req) {
 		return nil
 	}
-	gracefulHint := fleet.Advicef("see how it does: %s. To have it leave in good order: %s", fleet.Command("cluster health", req.Cluster.Name), fleet.Command("server leave", req.Server.Name))
+	gracefulHint := fleet.Advicef("see how it does: %s. To have it leave in good order: %s", fleet.Command("cluster health", req.Cluster.Name), fleet.Command("server leave", req.Server.Ref()))
 	return o.checkLostFlag(ctx, req.Server, true, gracefulHint, fleet.Advice{})
 }
 
@@ -54,7 +54,7 @@ func lostServerWarning(s fleet.Server) string {
 		text += "If it comes back, it joins the cluster again."
 	}
 	if s.Provider != fleet.Manual {
-		text += fmt.Sprintf(" To be sure, switch it off first: %s.", fleet.Command("server power", s.Name, "off"))
+		text += fmt.Sprintf(" To be sure, switch it off first: %s.", fleet.Command("server power", s.Ref(), "off"))
 	}
 	return text
 }

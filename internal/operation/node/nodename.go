@@ -34,7 +34,7 @@ func (o *Operations) checkNodeName(ctx context.Context, req operation.Request) e
 		WithCause(fleet.Cause{Code: fleet.CodePods, Servers: []string{req.Server.Name}}).
 		WithHint("move them yourself: %s. Remove the patch that names the node, if there is one, and give it its name back: %s. Then: %s",
 			fleet.ExternalCommand("kubectl drain %s --ignore-daemonsets --delete-emptydir-data", name),
-			fleet.Command("server apply", req.Server.Name, "--pods=stop"), fleet.ExternalCommand("kubectl delete node %s", name))
+			fleet.Command("server apply", req.Server.Ref(), "--pods=stop"), fleet.ExternalCommand("kubectl delete node %s", name))
 }
 
 // checkNodeNameIfUp is like checkNodeName but passes a node whose Talos does not answer, because a dead node can be drained too.

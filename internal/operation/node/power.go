@@ -151,7 +151,7 @@ func (o *Operations) waitUntilKnownOff(ctx context.Context, s fleet.Server) erro
 	}
 	return workflow.Wait("Kubernetes to notice that "+s.Name+" is off", o.Paced(bootPollInterval)).WithTimeout(o.Paced(bootTimeout)).
 		WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).
-		WithHint("Kubernetes says that the node is Ready: only the manager does not reach Talos there. To restart it all the same: %s", fleet.Command("server power", s.Name, "cycle"))
+		WithHint("Kubernetes says that the node is Ready: only the manager does not reach Talos there. To restart it all the same: %s", fleet.Command("server power", s.Ref(), "cycle"))
 }
 
 // powerOnByHardReset starts a node whose board does not report whether it is off. A hard reset wakes such a board, if it can be

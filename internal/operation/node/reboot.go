@@ -25,7 +25,7 @@ func (o *Operations) rebootDefinition() operation.Definition {
 // checkReboot refuses a server that cannot be rebooted, or whose reboot would disrupt more than itself.
 func (o *Operations) checkReboot(ctx context.Context, req operation.Request) error {
 	s, options := req.Server, req.Options.(verb.RebootOptions)
-	hard := fleet.Command("server reboot", s.Name, "--hard")
+	hard := fleet.Command("server reboot", s.Ref(), "--hard")
 	switch {
 	case !s.MissingAt.IsZero():
 		return fleet.Errorf(fleet.Refused, "the account of server %s no longer lists it", s.Name).
@@ -69,7 +69,7 @@ func hardRebootHint(s fleet.Server) fleet.Advice {
 	case s.Provider == fleet.Manual:
 		return fleet.Advicef("reboot it yourself")
 	}
-	return fleet.Advicef("let its provider reboot it: %s", fleet.Command("server reboot", s.Name, "--hard"))
+	return fleet.Advicef("let its provider reboot it: %s", fleet.Command("server reboot", s.Ref(), "--hard"))
 }
 
 // rebootQuestion describes what stops with the server.

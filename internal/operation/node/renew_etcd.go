@@ -30,7 +30,7 @@ func (o *Operations) checkRenewEtcd(ctx context.Context, req operation.Request) 
 	s := req.Server
 	if !operation.HasVote(req) {
 		return fleet.Errorf(fleet.Refused, "server %s is no control plane of a cluster that runs", s.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("look at it: %s", fleet.Command("server show", s.Name))
+			WithCause(fleet.Cause{Code: fleet.CodeAssignment}).WithHint("look at it: %s", fleet.Command("server show", s.Ref()))
 	}
 	if _, err := o.BootID(ctx, s); err != nil {
 		return talosUnreachableError(s, err)

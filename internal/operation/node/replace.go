@@ -106,7 +106,7 @@ func (o *Operations) checkOldServer(ctx context.Context, req operation.Request) 
 	s, options := req.Server, req.Options.(verb.ReplaceOptions)
 	graceful := options
 	graceful.Lost = false
-	gracefulHint := fleet.Advicef("replace it in good order: %s", fleet.Command(verb.Replace.Command(), s.Name, verb.Replace.FormatArgs(graceful)...))
+	gracefulHint := fleet.Advicef("replace it in good order: %s", fleet.Command(verb.Replace.Command(), s.Ref(), verb.Replace.FormatArgs(graceful)...))
 	lostHint := fleet.Advicef("If the server is lost for good: %s", commandWithFlag(req, "--lost"))
 	if err := o.checkLostFlag(ctx, s, options.Lost, gracefulHint, lostHint); err != nil {
 		if !options.Lost && o.isAlreadyWiped(ctx, req) { // it has no vote and cannot accept a new endpoint, so it must go first
@@ -128,7 +128,7 @@ func (o *Operations) checkNotPoweredOn(ctx context.Context, s fleet.Server) erro
 		return err
 	}
 	return fleet.Errorf(fleet.Refused, "server %s is on: if it comes back, two nodes have one name or address", s.Name).
-		WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("switch it off first: %s", fleet.Command("server power", s.Name, "off"))
+		WithCause(fleet.Cause{Code: fleet.CodeIsNode}).WithHint("switch it off first: %s", fleet.Command("server power", s.Ref(), "off"))
 }
 
 // checkEtcdCanGrow refuses to add a control plane while another one is unhealthy, because one more member needs one more vote.

@@ -161,7 +161,7 @@ func (o *Operations) checkSuccessorAssigned(ctx context.Context, run *workflow.R
 	}
 	return fleet.Errorf(fleet.Refused, "server %s, which was to take the place, is not in cluster %s any more", s.Name, c.Name).
 		WithCause(fleet.Cause{Code: fleet.CodeAssignment, Servers: []string{s.Name}}).
-		WithHint("if it is to have the place: %s, then %s, then %s", fleet.Command("server assign", s.Name, "--cluster", c.Name), fleet.Command("server install", s.Name), operation.RetryCommand(run))
+		WithHint("if it is to have the place: %s, then %s, then %s", fleet.Command("server assign", s.Ref(), "--cluster", c.Name), fleet.Command("server install", s.Ref()), operation.RetryCommand(run))
 }
 
 // waitUntilSuccessorCanTakeOver keeps the old node of a replacement up until the new one is Ready or prepared to join. It

@@ -37,7 +37,7 @@ func (o *Operations) resetDefinition() operation.Definition {
 func (o *Operations) checkReset(ctx context.Context, req operation.Request) error {
 	s, options := req.Server, req.Options.(verb.ResetOptions)
 	if !s.IsNode() {
-		return notANodeError(req, fleet.Advicef("an install deletes what is on it: %s", fleet.Command("server install", s.Name)))
+		return notANodeError(req, fleet.Advicef("an install deletes what is on it: %s", fleet.Command("server install", s.Ref())))
 	}
 	_, unreachableErr := o.BootID(ctx, s)
 	if unreachableErr != nil {
@@ -73,10 +73,10 @@ func (o *Operations) checkWipe(ctx context.Context, req operation.Request, unrea
 	case machine != matchSameServer:
 		return fleet.Errorf(fleet.Refused, "a Talos without a machine config answers at %s, and is not known to be server %s", s.Address(), s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeOtherMachine, Address: s.Address()}).
-			WithHint("check whose address this is. If the server is lost for good: %s", fleet.Command("server leave", s.Name, "--lost"))
+			WithHint("check whose address this is. If the server is lost for good: %s", fleet.Command("server leave", s.Ref(), "--lost"))
 	case hasCustomWipe(req):
 		return fleet.Errorf(fleet.Refused, "Talos on %s has no machine config any more, and deletes nothing in maintenance mode", s.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("have it leave the cluster first: %s", fleet.Command("server leave", s.Name))
+			WithCause(fleet.Cause{Code: fleet.CodeTalosUnreachable, Address: s.Address()}).WithHint("have it leave the cluster first: %s", fleet.Command("server leave", s.Ref()))
 	}
 	return nil
 }
@@ -118,7 +118,7 @@ func (o *Operations) recordWiped(ctx context.Context, run *workflow.Run) error {
 		return workflow.Wait("the record of "+s.Name+" to be left alone", o.Paced(bootPollInterval))
 	}
 	if err == nil {
-		run.Log(ctx, "%s is no node any more. To make it one again: %s. To use it elsewhere: %s", s.Name, fleet.Command("server install", s.Name), fleet.UnassignCommand(s.Name))
+		run.Log(ctx, "%s is no node any more. To make it one again: %s. To use it elsewhere: %s", s.Name, fleet.Command("server install", s.Ref()), fleet.UnassignCommand(s.Ref()))
 	}
 	return err
 }
@@ -165,7 +165,7 @@ func (o *Operations) checkNotSuperseded(ctx context.Context, op fleet.Operation,
 			continue
 		}
 		return fleet.Errorf(fleet.Refused, "the data of server %s may be other than when this reset was ordered: it has had another %s since (%s)", s.Name, verb.ByKind(other.Kind).Noun, other.ID).
-			WithHint("if it is still to be wiped, order that anew: %s", fleet.Command("server reset", s.Name))
+			WithHint("if it is still to be wiped, order that anew: %s", fleet.Command("server reset", s.Ref()))
 	}
 	return nil
 }

@@ -85,7 +85,7 @@ func resolveDisks(s fleet.Server, named []string, all []fleet.Disk) (paths []str
 		if len(found) > 1 {
 			return nil, fleet.Errorf(fleet.Refused, "server %s has %d disks with the same name %s: nobody can tell which one is meant", s.Name, len(found), id).
 				WithCause(fleet.Cause{Code: fleet.CodeNoDisk, Disks: found}).
-				WithHint("they are %s. Delete what is on one of them from the rescue system: %s", fleet.DescribeDisks(found), fleet.Command("server rescue", s.Name))
+				WithHint("they are %s. Delete what is on one of them from the rescue system: %s", fleet.DescribeDisks(found), fleet.Command("server rescue", s.Ref()))
 		}
 		paths = append(paths, "/dev/"+found[0].Name)
 	}
@@ -113,11 +113,11 @@ func (p wipePlan) check(req operation.Request) error {
 		return nil
 	}
 	refused := fleet.Errorf(fleet.Refused, "volume %s of node %s cannot be opened without STATE: its key is there", locked[0], s.Hostname())
-	reset := fleet.Command("server reset", s.Name, "--volumes="+strings.Join(append(deleted, locked...), ","))
+	reset := fleet.Command("server reset", s.Ref(), "--volumes="+strings.Join(append(deleted, locked...), ","))
 	if req.Kind == verb.Reset.Kind {
 		return refused.WithHint("copy what you need from it, and delete both: %s", reset)
 	}
-	return refused.WithHint("copy what you need from it, and delete both: %s. Then: %s", reset, fleet.UnassignCommand(s.Name))
+	return refused.WithHint("copy what you need from it, and delete both: %s. Then: %s", reset, fleet.UnassignCommand(s.Ref()))
 }
 
 // lockedOutVolumes returns the volumes that are not in deleted but can never be opened again, because their key is on a deleted STATE.

@@ -128,5 +128,5 @@ func (o *Operations) answersSSH(ctx context.Context, s fleet.Server) bool {
 func rejoinedAfterWipeError(s fleet.Server, run *workflow.Run) error {
 	return fleet.Errorf(fleet.Refused, "server %s was wiped, and is a node again: its Talos got a machine config from its user data, or from the tool that installed it", s.Name).
 		WithCause(fleet.Cause{Code: fleet.CodeIsNode}).
-		WithHint("remove the config there, then: %s. Or wipe Talos as well: %s, then %s", operation.RetryCommand(run), fleet.Command("server reset", s.Name, "--whole-disk"), fleet.UnassignCommand(s.Name))
+		WithHint("remove the config there, then: %s. Or wipe Talos as well: %s, then %s", operation.RetryCommand(run), fleet.Command("server reset", s.Ref(), "--whole-disk"), fleet.UnassignCommand(s.Ref()))
 }

@@ -107,7 +107,7 @@ func (r *installerRun) checkSafeToRollBack(s fleet.Server, bootInfo talos.BootIn
 		return nil
 	case r.BootID == bootInfo.BootID:
 		return fleet.Errorf(fleet.Refused, "the installer of Talos %s has not ended well on %s, as far as anybody knows: a rollback may boot what it has half written", r.Version, s.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("if no upgrade is on its way there, reboot it: %s", fleet.Command("server reboot", s.Name))
+			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("if no upgrade is on its way there, reboot it: %s", fleet.Command("server reboot", s.Ref()))
 	case r.StartedAt.After(s.Installed.At):
 		return fleet.Errorf(fleet.Refused, "the last installer on %s did not end well, as far as anybody knows: the Talos beside the one that runs may be half written", s.Name).
 			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("%s", upgradeInsteadHint(s))
@@ -136,7 +136,7 @@ func (o *Operations) checkRollbackConfig(ctx context.Context, s fleet.Server, ve
 	return fleet.Errorf(fleet.Refused, "%s cannot go back to Talos %s, which does not take its machine config: %s", s.Name, versions.To, why).
 		WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).
 		WithHint("see which patch sets that, and take it out: %s. Then give the node its config: %s",
-			fleet.Command("machine-config explain", s.Name), fleet.Command("server apply", s.Name))
+			fleet.Command("machine-config explain", s.Ref()), fleet.Command("server apply", s.Ref()))
 }
 
 // checkSupportsKubernetes returns an error if the Talos version does not support the Kubernetes in config. No patch can fix that.
@@ -159,7 +159,7 @@ func checkSupportsKubernetes(talosVersion string, config []byte) error {
 
 // upgradeInsteadHint suggests a later Talos when a rollback is impossible.
 func upgradeInsteadHint(s fleet.Server) fleet.Advice {
-	return fleet.Advicef("if %s has a fault, a later release may be without: %s", s.TalosVersion, fleet.Command("server upgrade", s.Name))
+	return fleet.Advicef("if %s has a fault, a later release may be without: %s", s.TalosVersion, fleet.Command("server upgrade", s.Ref()))
 }
 
 // checkConfigForAutoRollback refuses a machine config that the node's previous Talos would reject, while the node can still roll
@@ -179,7 +179,7 @@ func (o *Operations) checkConfigForAutoRollback(ctx context.Context, req operati
 	}
 	hint := fleet.Advicef("have the node be well first: %s", fleet.Command("cluster health", req.Cluster.Name))
 	if checkSupportsKubernetes(to, config) == nil {
-		hint = fleet.Advicef("%s. Or take that out, and give it the rest: %s", hint, fleet.Command("machine-config explain", s.Name))
+		hint = fleet.Advicef("%s. Or take that out, and give it the rest: %s", hint, fleet.Command("machine-config explain", s.Ref()))
 	}
 	return fleet.Errorf(fleet.Refused, "%s goes back to Talos %s if something fails before it is Ready, and that does not take this machine config: %s", s.Name, to, why).
 		WithCause(fleet.Cause{Code: fleet.CodeConfigRefused}).WithHint("%s", hint)

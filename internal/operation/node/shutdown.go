@@ -67,7 +67,7 @@ func (o *Operations) describePowerOn(ctx context.Context, req operation.Request)
 	if !canPowerOn {
 		return req.Warn("It stays off until somebody presses its button: no program can switch it on.")
 	}
-	text := fmt.Sprintf(" It stays off until you switch it on: %s.", fleet.Command("server power", s.Name, "on"))
+	text := fmt.Sprintf(" It stays off until you switch it on: %s.", fleet.Command("server power", s.Ref(), "on"))
 	if power == fleet.PowerUnknown {
 		text += req.Warn("Its board does not tell whether it is off, and not every such board starts by that: else somebody has to press its button.")
 	}

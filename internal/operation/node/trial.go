@@ -31,7 +31,7 @@ func trialPatchOf(req operation.Request) (t trialPatch, err error) {
 	}
 	if options.Mode != verb.ApplyTry {
 		return t, fleet.Errorf(fleet.Invalid, "a patch that is not saved can only be tried").
-			WithHint("try it: --mode=try; or save it first: %s", fleet.Command("patch add", "server/"+req.Server.Name, "NAME", "@FILE"))
+			WithHint("try it: --mode=try; or save it first: %s", fleet.Command("patch add", "server/"+req.Server.Ref(), "NAME", "@FILE"))
 	}
 	t = trialPatch{Layer: fleet.LayerRef{Scope: fleet.ScopeServer, Owner: req.Server.ID}, Name: options.PatchName, Text: options.Patch}
 	if options.Layer != "" {
@@ -69,7 +69,7 @@ func (o *Operations) recordTrialStart(ctx context.Context, run *workflow.Run, re
 	if t.Text != "" {
 		layer := t.Layer
 		if layer.Scope == fleet.ScopeServer {
-			layer.Owner = req.Server.Name
+			layer.Owner = req.Server.Ref()
 		}
 		trial.Patch, trial.Layer = t.Name, layer.Name()
 		if err := run.Set(ctx, trialPatchKey, t); err != nil {
@@ -85,7 +85,7 @@ func (o *Operations) checkTrialActive(ctx context.Context, req operation.Request
 		return err
 	}
 	return fleet.Errorf(fleet.Refused, "%s tries no machine config: a trial ends after %s", req.Server.Name, fleet.FormatDuration(talos.TryTimeout)).
-		WithHint("begin one: %s", fleet.Command("server apply", req.Server.Name, "--mode=try"))
+		WithHint("begin one: %s", fleet.Command("server apply", req.Server.Ref(), "--mode=try"))
 }
 
 // finishTrial permanently applies one of the node's two configs, as selected by choose.
@@ -111,7 +111,7 @@ func (o *Operations) finishTrial(ctx context.Context, run *workflow.Run, choose 
 		return err
 	}
 	if same {
-		run.Warn(ctx, "%s tries nothing any more. To give it the config of the settings: %s", req.Server.Name, fleet.Command("server apply", req.Server.Name))
+		run.Warn(ctx, "%s tries nothing any more. To give it the config of the settings: %s", req.Server.Name, fleet.Command("server apply", req.Server.Ref()))
 		return o.ClearTrial(ctx, req.Server.ID)
 	}
 	if err := node.ApplyConfig(callCtx, choose(running, before), talos.ApplyNow); err != nil {

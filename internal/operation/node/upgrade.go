@@ -177,9 +177,9 @@ func (o *Operations) cleanUpUpgrade(ctx context.Context, run *workflow.Run) erro
 	switch {
 	case err != nil || boot != installer.BootID:
 	case !installer.hasEnded():
-		run.Warn(ctx, "the installer of Talos %s works on: nobody can stop it. %s runs that Talos from its next reboot on, which waits for the installer: %s", installer.Version, s.Name, fleet.Command("server reboot", s.Name))
+		run.Warn(ctx, "the installer of Talos %s works on: nobody can stop it. %s runs that Talos from its next reboot on, which waits for the installer: %s", installer.Version, s.Name, fleet.Command("server reboot", s.Ref()))
 	default:
-		run.Warn(ctx, "Talos %s is installed on %s, and runs from its next reboot on: %s", installer.Version, s.Name, fleet.Command("server reboot", s.Name))
+		run.Warn(ctx, "Talos %s is installed on %s, and runs from its next reboot on: %s", installer.Version, s.Name, fleet.Command("server reboot", s.Ref()))
 	}
 	return nil
 }

@@ -81,7 +81,7 @@ func (o *Operations) installTalos(ctx context.Context, run *workflow.Run) error 
 		return o.startInstaller(ctx, run, req, u, boot)
 	case installer.Image != u.Image:
 		return fleet.Errorf(fleet.Refused, "Talos %s is installed on %s already, and runs from its next reboot on", installer.Version, req.Server.Name).
-			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("reboot it first: %s", fleet.Command("server reboot", req.Server.Name))
+			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("reboot it first: %s", fleet.Command("server reboot", req.Server.Ref()))
 	case !installer.hasEnded():
 		return o.waitForInstaller(ctx, run, req, installer)
 	}
@@ -99,7 +99,7 @@ func (o *Operations) installTalos(ctx context.Context, run *workflow.Run) error 
 	if installer.WroteNothing {
 		return failed.WithHint("nothing has changed on its disk. When the reason is gone: %s", operation.RetryCommand(run))
 	}
-	return failed.WithHint("nobody knows what it has written. Reboot the node before you try again: %s, then %s", fleet.Command("server reboot", req.Server.Name), operation.RetryCommand(run))
+	return failed.WithHint("nobody knows what it has written. Reboot the node before you try again: %s, then %s", fleet.Command("server reboot", req.Server.Ref()), operation.RetryCommand(run))
 }
 
 // startInstaller starts the installer in the background. It records the run first, because the installer keeps running if this
@@ -148,7 +148,7 @@ func (o *Operations) waitForInstaller(ctx context.Context, run *workflow.Run, re
 		return o.recordStagedTalos(ctx, req.Server, installer.Version, installer.BootID)
 	}
 	return workflow.Wait("the installer of Talos "+installer.Version+why, o.Paced(installPollInterval)).WithTimeout(o.Paced(installTimeout)).
-		WithHint("reboot the node before you try again: %s", fleet.Command("server reboot", req.Server.Name))
+		WithHint("reboot the node before you try again: %s", fleet.Command("server reboot", req.Server.Ref()))
 }
 
 func (o *Operations) isInstallerRunning(ctx context.Context, s fleet.Server) (busy bool, err error) {

@@ -109,7 +109,7 @@ func (o *Operations) checkNoOtherTalosStaged(ctx context.Context, s fleet.Server
 		state = "may be installed on %s: the installer has failed"
 	}
 	return fleet.Errorf(fleet.Refused, "Talos %s "+state, installer.Version, s.Name).
-		WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("reboot it first: %s", fleet.Command("server reboot", s.Name))
+		WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("reboot it first: %s", fleet.Command("server reboot", s.Ref()))
 }
 
 // chooseVersion picks the Talos to install: the requested one, else the next on the way to the cluster's target, else the newest.
@@ -133,7 +133,7 @@ func (o *Operations) chooseVersion(ctx context.Context, req operation.Request, u
 
 	releases, err := o.Factory.Releases(ctx, u.From, machineconfig.NewestTalos())
 	if err != nil && to == "" {
-		return fleet.Errorf(fleet.KindOf(err), "%w", err).WithHint("name the version: %s", fleet.Command("server upgrade", req.Server.Name, "--to", machineconfig.NewestTalos()))
+		return fleet.Errorf(fleet.KindOf(err), "%w", err).WithHint("name the version: %s", fleet.Command("server upgrade", req.Server.Ref(), "--to", machineconfig.NewestTalos()))
 	}
 	next, err := machineconfig.NextUpgrade(u.From, to, releases)
 	switch {
@@ -141,10 +141,10 @@ func (o *Operations) chooseVersion(ctx context.Context, req operation.Request, u
 		return err
 	case machineconfig.IsOlder(next, u.From):
 		return fleet.Errorf(fleet.Refused, "server %s runs Talos %s, which is newer than %s", req.Server.Name, u.From, next).
-			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("name a later version. To go back after an upgrade: %s", fleet.Command("server rollback", req.Server.Name))
+			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("name a later version. To go back after an upgrade: %s", fleet.Command("server rollback", req.Server.Ref()))
 	case requested != "" && next != requested:
 		return fleet.Errorf(fleet.Refused, "Talos %s on %s cannot be upgraded to %s at once: Talos is upgraded minor by minor", u.From, req.Server.Name, requested).
-			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("first: %s", fleet.Command("server upgrade", req.Server.Name, "--to", next))
+			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("first: %s", fleet.Command("server upgrade", req.Server.Ref(), "--to", next))
 	case to != "" && next != to:
 		u.FinalVersion = to
 	}
@@ -193,7 +193,7 @@ func (o *Operations) chooseImage(ctx context.Context, req operation.Request, boo
 		name, tag := splitImageVersion(configured)
 		if tag == "" {
 			return fleet.Errorf(fleet.Refused, "config %s names an installer without a version: %s", cfg.Config.Name, configured).
-				WithHint("name the one to install: %s", fleet.Command("server upgrade", s.Name, "--to", u.To, "--image", "IMAGE"))
+				WithHint("name the one to install: %s", fleet.Command("server upgrade", s.Ref(), "--to", u.To, "--image", "IMAGE"))
 		}
 		u.Image, u.UpToDate = name+":"+u.To, true
 		return nil
@@ -260,7 +260,7 @@ func (o *Operations) runningCustomization(ctx context.Context, req operation.Req
 	return c, false, fleet.Errorf(fleet.Refused, "nobody knows what is in the image that %s runs (%s): the upgrade could lose its extensions", req.Server.Name, why).
 		WithCause(fleet.Cause{Code: fleet.CodeImage}).
 		WithHint("give it a schematic with them: %s. Or name the installer: %s",
-			fleet.Command("server assign", req.Server.Name, "--schematic", fleet.NamePlaceholder), fleet.Command("server upgrade", req.Server.Name, "--image", "IMAGE"))
+			fleet.Command("server assign", req.Server.Ref(), "--schematic", fleet.NamePlaceholder), fleet.Command("server upgrade", req.Server.Ref(), "--image", "IMAGE"))
 }
 
 // subtract returns the elements of all that are not in others.

@@ -27,7 +27,7 @@ func (o *Operations) waitForUpgradedBoot(ctx context.Context, run *workflow.Run)
 	}
 	s := req.Server
 	return pause.WithHint("look at the server's screen. %s, then %s. If it hangs again, its kernel does not work there, and nothing takes it back. Install it anew: %s, then %s, then %s",
-		hardRebootHint(s), operation.RetryCommand(run), fleet.Command("server leave", s.Name, "--lost"), fleet.Command("server assign", s.Name, "--cluster", req.Cluster.Name, "--role", string(s.Assignment.Role)), fleet.Command("server install", s.Name))
+		hardRebootHint(s), operation.RetryCommand(run), fleet.Command("server leave", s.Ref(), "--lost"), fleet.Command("server assign", s.Ref(), "--cluster", req.Cluster.Name, "--role", string(s.Assignment.Role)), fleet.Command("server install", s.Ref()))
 }
 
 // verifyUpgrade checks that the rebooted node runs what was installed. A node whose new Talos failed has rolled back by itself
@@ -53,10 +53,10 @@ func (o *Operations) verifyUpgrade(ctx context.Context, run *workflow.Run) error
 			WithHint("look why: %s. Then try again: %s", operation.ServiceLogsCommand(req.Server, "machined"), operation.RetryCommand(run))
 	case b.Tag != u.To:
 		return fleet.Errorf(fleet.Refused, "%s runs Talos %s, and not %s", req.Server.Name, b.Tag, u.To).
-			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("somebody else may have upgraded it, too. To have that version: %s", fleet.Command("server upgrade", req.Server.Name, "--to", u.To))
+			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("somebody else may have upgraded it, too. To have that version: %s", fleet.Command("server upgrade", req.Server.Ref(), "--to", u.To))
 	case u.Schematic != "" && b.Schematic != u.Schematic:
 		return fleet.Errorf(fleet.Refused, "%s runs Talos %s, but with another schematic than was installed: its extensions are %s", req.Server.Name, b.Tag, cmp.Or(strings.Join(b.Extensions, ", "), "none")).
-			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("install it again: %s", fleet.Command("server upgrade", req.Server.Name, "--to", u.To))
+			WithCause(fleet.Cause{Code: fleet.CodeOtherTalos}).WithHint("install it again: %s", fleet.Command("server upgrade", req.Server.Ref(), "--to", u.To))
 	}
 	run.Log(ctx, "it runs Talos %s", b.Tag)
 	if lost := subtract(u.Extensions, append(slices.Clone(b.Extensions), u.RemovedExtensions...)); len(lost) > 0 {

@@ -68,13 +68,17 @@ func (c *Controller) Stop(ctx context.Context, actor, id string) error {
 
 // LeaveOut makes a roll-out skip a node that it has not started yet.
 func (c *Controller) LeaveOut(ctx context.Context, actor, id, node, why string) error {
-	return c.updateControl(ctx, actor, id, "leave-out", "leaves out "+node, func(control *Control, state State) error {
-		i := slices.IndexFunc(state.Nodes, func(n Node) bool { return strings.EqualFold(n.Name, node) || n.ServerID == node })
+	serverID, name, err := c.findNode(ctx, id, node)
+	if err != nil {
+		return err
+	}
+	return c.updateControl(ctx, actor, id, "leave-out", "leaves out "+name, func(control *Control, state State) error {
+		i := slices.IndexFunc(state.Nodes, func(n Node) bool { return n.ServerID == serverID })
 		switch {
 		case i < 0:
 			return fleet.Errorf(fleet.NotFound, "operation %s has no node %s", id, node).WithHint("see its nodes: %s", fleet.Command("operation show", id))
 		case state.Nodes[i].Status != NodePending:
-			return fleet.Errorf(fleet.Conflict, "%s is %s already", node, state.Nodes[i].Status)
+			return fleet.Errorf(fleet.Conflict, "%s is %s already", name, state.Nodes[i].Status)
 		}
 		if control.SkipReasons == nil {
 			control.SkipReasons = map[string]string{}
@@ -82,6 +86,19 @@ func (c *Controller) LeaveOut(ctx context.Context, actor, id, node, why string) 
 		control.SkipReasons[state.Nodes[i].ServerID] = strings.TrimSuffix(fmt.Sprintf("%s wanted that: %s", actor, strings.TrimSpace(why)), ": ")
 		return nil
 	})
+}
+
+// findNode returns the ID and the name of the server that ref means in the cluster of an operation. If there is none, both are ref.
+func (c *Controller) findNode(ctx context.Context, id, ref string) (serverID, name string, err error) {
+	op, err := c.ops.Store.Operation(ctx, id)
+	if err != nil {
+		return "", "", err
+	}
+	s, err := c.ops.Store.ServerIn(ctx, op.ClusterID, ref)
+	if fleet.KindOf(err) == fleet.NotFound {
+		return ref, ref, nil
+	}
+	return s.ID, s.Name, err
 }
 
 // updateControl changes a roll-out's Control, wakes the roll-out, and audits the change.

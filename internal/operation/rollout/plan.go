@@ -63,8 +63,8 @@ func (c *Controller) SelectServers(ctx context.Context, req operation.Request) (
 	if err != nil {
 		return nil, err
 	}
-	if unknown := selector.UnknownNames(servers); len(unknown) > 0 {
-		return nil, fleet.Errorf(fleet.NotFound, "cluster %s has no node %s", req.Cluster.Name, strings.Join(unknown, ", ")).WithHint("see its nodes: %s", fleet.Command("cluster show", req.Cluster.Name))
+	if selector, err = selector.Resolve(&req.Cluster, servers); err != nil {
+		return nil, err
 	}
 	labels := map[string]map[string]string{}
 	if selector.UsesLabels() {

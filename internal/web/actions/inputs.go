@@ -196,7 +196,7 @@ func (s *Site) freeServerChoices(ctx context.Context, node fleet.Server) ([]page
 	})
 	all := []page.Choice{{Name: "Choose a free server"}}
 	for _, v := range free {
-		all = append(all, page.Choice{Value: v.Name, Name: v.Name, Meaning: strings.Trim(v.Product+", "+page.FormatLocation(v.Location), ", ")})
+		all = append(all, page.Choice{Value: v.Ref(), Name: v.Name, Meaning: strings.Trim(v.Product+", "+page.FormatLocation(v.Location), ", ")})
 	}
 	if len(all) == 1 {
 		all[0].Name = "No server is free"
@@ -221,8 +221,8 @@ func (s *Site) controlPlaneChoices(ctx context.Context, c fleet.Cluster, source 
 		all = []page.Choice{{Name: "All members"}}
 	}
 	for _, v := range planes {
-		choice := page.Choice{Value: v.Name, Name: v.Name, Meaning: page.Capitalize(v.StateReason)}
-		if source == verb.EtcdMembers {
+		choice := page.Choice{Value: v.Ref(), Name: v.Name, Meaning: page.Capitalize(v.StateReason)}
+		if source == verb.EtcdMembers && len(fleet.MatchServers(planes, v.Hostname())) == 1 {
 			choice.Value = v.Hostname()
 		}
 		all = append(all, choice)

@@ -52,6 +52,7 @@ func (s *Site) selectNodes(r *http.Request, c fleet.Cluster, selector string) (s
 
 	servers, err := s.Store.Servers(ctx, store.ServerFilter{ClusterID: c.ID, States: fleet.NodeStates, IncludeMissing: true, WithoutFacts: true})
 	if parsed, err := fleet.ParseNodeSelector(selector); err == nil && selector != "" && !parsed.UsesLabels() {
+		parsed, _ = parsed.Resolve(&c, servers) // the dry run reports a wrong name
 		servers = slices.DeleteFunc(servers, func(v fleet.Server) bool { return !parsed.Matches(&v, nil) })
 	}
 	servers = rollout.InOrder(servers)
@@ -98,10 +99,10 @@ func (sel nodeSelection) tickedCount() (n int) {
 	return n
 }
 
-func (sel nodeSelection) tickedNames() (names []string) {
+func (sel nodeSelection) tickedRefs() (names []string) {
 	for _, g := range sel.groups {
 		for i := 0; g.ticked && i < len(g.servers); i++ {
-			names = append(names, g.servers[i].Name)
+			names = append(names, g.servers[i].Ref())
 		}
 	}
 	return names

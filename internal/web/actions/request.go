@@ -40,6 +40,11 @@ func (s *Site) loadRequest(r *http.Request, v verb.Verb) (req request, err error
 		return req, err
 	}
 
+	for _, o := range req.chosenOptions() { // the person chooses before the dry run
+		if err := s.Operations.CheckServerOption(ctx, o, req.cluster.ID, req.values[o.Name]); err != nil {
+			return req, err
+		}
+	}
 	if o, ok := req.optionOf(verb.Nodes); ok {
 		req.nodes, err = s.selectNodes(r, req.cluster, req.values[o.Name])
 	}
@@ -98,6 +103,7 @@ func (req request) chosenOptions() []verb.Option {
 
 func (req request) targetID() string   { return cmp.Or(req.server.ID, req.cluster.ID) }
 func (req request) targetName() string { return cmp.Or(req.server.Name, req.cluster.Name) }
+func (req request) targetRef() string  { return cmp.Or(req.server.Ref(), req.cluster.Name) }
 func (req request) targetURL() string  { return "/" + string(req.Target()) + "s/" + req.targetID() }
 
 // address returns the URL of the page with these choices.
@@ -119,7 +125,7 @@ func (req request) optionsJSON(confirmed bool) []byte {
 		}
 	}
 	if o, ok := req.optionOf(verb.Nodes); ok && req.nodes.isPartial() {
-		options[o.Name] = strings.Join(req.nodes.tickedNames(), ",")
+		options[o.Name] = strings.Join(req.nodes.tickedRefs(), ",")
 	}
 	if confirmed && req.NeedsConfirmation() {
 		options["yes"] = true
@@ -161,7 +167,7 @@ func (req request) command(label string) page.Command {
 	}
 
 	body := req.optionsJSON(false)
-	words := []string{req.Command(), page.ShellQuote(req.targetName())}
+	words := []string{req.Command(), page.ShellQuote(req.targetRef())}
 	if options, err := req.ParseOptions(body); err == nil {
 		for _, arg := range req.FormatArgs(options) {
 			words = append(words, page.ShellQuote(arg))

@@ -47,7 +47,7 @@ func (s *Site) isConfirmed(r *http.Request, req request) (bool, error) {
 	if len(req.losses()) == 0 {
 		return s.checkWarningsShown(r, req, req.targetID())
 	}
-	if err := page.CheckConfirmation(r, req.Heading(req.targetName()), req.targetName()); err != nil {
+	if err := req.checkTypedName(r); err != nil {
 		return false, err
 	}
 	shown := r.PostFormValue("shown")
@@ -56,6 +56,13 @@ func (s *Site) isConfirmed(r *http.Request, req request) (bool, error) {
 	}
 	now, err := s.Operations.DryRun(r.Context(), req.Kind, req.targetID(), req.optionsJSON(false))
 	return shown == questionKey(req, now.Question), err
+}
+
+func (req request) checkTypedName(r *http.Request) error {
+	if req.server.ID != "" {
+		return page.CheckServerConfirmation(r, req.Heading(req.server.Name), req.server)
+	}
+	return page.CheckConfirmation(r, req.Heading(req.cluster.Name), req.cluster.Name)
 }
 
 // questionKey identifies a question together with the options that it is about.
@@ -93,7 +100,7 @@ func rewriteHint(req request, err error) error {
 
 // describeChoices says what to change on this page to apply a remedy. It returns "" if the remedy needs another page.
 func describeChoices(req request, remedy fleet.Remedy) string {
-	if remedy.Action != req.Command() || remedy.Target != req.targetName() {
+	if remedy.Action != req.Command() || remedy.Target != req.targetRef() {
 		return ""
 	}
 	advised := req.ParseArgs(remedy.Args)

@@ -23,6 +23,7 @@ func requestedLayer(r *http.Request) patches.LayerRef {
 
 // layerInfo holds the data that all pages of a layer show.
 type layerInfo struct {
+	serverRef     string           // of the owner, if that is a server
 	Ref           patches.LayerRef // with the owner's id
 	Name          string           // name of the config, cluster or server
 	Tab           string           // "" for the patches tab
@@ -110,7 +111,7 @@ func (s *Site) resolveOwner(ctx context.Context, h *layerInfo) error {
 		return err
 	case fleet.ScopeServer:
 		v, err := s.Store.Server(ctx, h.Ref.Owner)
-		h.Ref.Owner, h.Name = v.ID, v.Name
+		h.Ref.Owner, h.Name, h.serverRef = v.ID, v.Name, v.Ref()
 		return err
 	}
 	c, err := s.Store.Cluster(ctx, h.Ref.Owner)
@@ -231,7 +232,7 @@ func (h layerInfo) serverName(ref string) string {
 
 // patchRef identifies a patch of the layer the way errors do.
 func (h layerInfo) patchRef(name string) page.EditedPatch {
-	return page.EditedPatch{Layer: patches.LayerRef{Scope: h.Ref.Scope, Owner: h.Name, Role: h.Ref.Role}, Name: name}
+	return page.EditedPatch{Layer: patches.LayerRef{Scope: h.Ref.Scope, Owner: cmp.Or(h.serverRef, h.Name), Role: h.Ref.Role}, Name: name}
 }
 
 func rolePlural(role fleet.Role) string {

@@ -89,7 +89,7 @@ func (s *Site) listServerNames(ctx context.Context, filter store.ServerFilter) (
 	filter.Limit, filter.WithoutFacts = maxNamedServers+1, true
 	servers, err := s.Store.Servers(ctx, filter)
 	for _, v := range servers {
-		names = append(names, v.Name)
+		names = append(names, v.Ref())
 	}
 	if len(names) < filter.Limit {
 		return names, len(names), err

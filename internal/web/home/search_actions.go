@@ -35,7 +35,7 @@ func (s *Site) findSubjects(ctx context.Context, q query) (found subjects, err e
 	for _, word := range q.typed {
 		servers, err := s.Store.Servers(ctx, store.ServerFilter{Search: word, WithoutFacts: true, Limit: maxHits})
 		if err == nil {
-			servers, err = s.putExactMatchFirst(ctx, servers, word)
+			servers, err = s.putMatchesFirst(ctx, servers, word)
 		}
 		if err != nil {
 			return found, err

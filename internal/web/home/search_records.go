@@ -28,7 +28,7 @@ func (s *Site) addServers(ctx context.Context, d *searchData, text string, statu
 		total, err = s.Store.CountServers(ctx, filter)
 	}
 	if err == nil {
-		found, err = s.putExactMatchFirst(ctx, found, text)
+		found, err = s.putMatchesFirst(ctx, found, text)
 	}
 	if err == nil && len(found) == 0 {
 		found, err = s.findByHardware(ctx, text)
@@ -46,7 +46,7 @@ func (s *Site) addServers(ctx context.Context, d *searchData, text string, statu
 	if total > len(found) {
 		group.More = page.Option{Value: records.ServerFilter{Search: text, Missing: true, Page: 1}.URL(), Name: "All " + page.FormatCount(total, "server") + " like this"}
 	}
-	if strings.EqualFold(found[0].Name, text) {
+	if found[0].Matches(text) {
 		d.Groups = slices.Insert(d.Groups, 0, group)
 	} else {
 		d.Groups = append(d.Groups, group)
@@ -54,17 +54,15 @@ func (s *Site) addServers(ctx context.Context, d *searchData, text string, statu
 	return found, err
 }
 
-// putExactMatchFirst prepends the server whose name or ID is ref, even if the limit of the search left it out.
-func (s *Site) putExactMatchFirst(ctx context.Context, found []fleet.Server, ref string) ([]fleet.Server, error) {
-	v, err := s.Store.LookUpServer(ctx, ref)
-	if err != nil {
-		if kind := fleet.KindOf(err); kind == fleet.NotFound || kind == fleet.Conflict {
-			return found, nil
+// putMatchesFirst prepends the servers that ref means, even if the search or its limit left them out.
+func (s *Site) putMatchesFirst(ctx context.Context, found []fleet.Server, ref string) ([]fleet.Server, error) {
+	all, err := s.Store.MatchServers(ctx, "", ref)
+	for _, v := range found {
+		if !slices.ContainsFunc(all, func(match fleet.Server) bool { return match.ID == v.ID }) {
+			all = append(all, v)
 		}
-		return nil, err
 	}
-	all := append([]fleet.Server{v}, slices.DeleteFunc(found, func(o fleet.Server) bool { return o.ID == v.ID })...)
-	return all[:min(len(all), maxHits)], nil
+	return all[:min(len(all), maxHits)], err
 }
 
 // findByHardware returns the servers with this UUID or serial number.

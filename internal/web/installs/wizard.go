@@ -147,11 +147,11 @@ func allAssigned(servers []fleet.Server) bool {
 	return !slices.ContainsFunc(servers, func(v fleet.Server) bool { return !v.Assignment.Assigned() })
 }
 
-func serverNames(servers []fleet.Server) (names []string) {
+func serverRefs(servers []fleet.Server) (refs []string) {
 	for _, v := range servers {
-		names = append(names, v.Name)
+		refs = append(refs, v.Ref())
 	}
-	return names
+	return refs
 }
 
 // serversURL returns the address of the wizard's page at path for these servers.

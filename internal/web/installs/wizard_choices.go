@@ -86,7 +86,7 @@ func (c planChoices) commands(servers []fleet.Server) []page.Command {
 	if len(servers) == 0 {
 		return nil
 	}
-	names, flags := serverNames(servers), ""
+	names, flags := serverRefs(servers), ""
 	var fields []string
 	for _, o := range c.setOptions() {
 		if o.value == "true" {

@@ -94,7 +94,7 @@ func (d serverDisks) isReading() bool { return d.Reading.ID != "" && !d.Reading.
 func (d serverDisks) proposedDisk() int {
 	isSafe := func(o diskOption) bool { return o.isUsable() && !o.DeletesData }
 	if wanted := d.Server.Assignment.InstallDisk; wanted != "" {
-		if assigned, err := fleet.ChooseDisk(d.Server.Name, wanted, d.Server.Facts.Disks); err == nil {
+		if assigned, err := fleet.ChooseDisk(d.Server.Ref(), wanted, d.Server.Facts.Disks); err == nil {
 			return slices.IndexFunc(d.Disks, func(o diskOption) bool { return o.Disk.Name == assigned.Name && isSafe(o) })
 		}
 	}

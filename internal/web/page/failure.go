@@ -20,11 +20,13 @@ type Failure struct {
 
 func NewFailure(r *http.Request, err error) Failure {
 	kind := fleet.KindOf(err)
-	f := Failure{Title: failureTitle(kind), Notice: ErrorNotice(err), Advice: failureAdvice(kind), List: sectionForPath(r.URL.Path)}
+	f := Failure{Title: failureTitle(kind), Notice: RequestNotice(r, err), Advice: failureAdvice(kind), List: sectionForPath(r.URL.Path)}
 	if kind == fleet.Internal {
 		f.Advice += " It is the line of " + FormatClock(time.Now()) + " UTC with path " + r.URL.Path + "."
 	}
 	switch {
+	case len(f.Notice.Choices) > 0:
+		f.Title, f.Advice = "Which server?", "Nothing was changed."
 	case r.Method != http.MethodGet:
 	case kind == fleet.NotFound:
 		path := strings.Trim(r.URL.Path, "/")

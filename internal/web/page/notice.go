@@ -22,8 +22,9 @@ type Notice struct {
 	Field         string `json:"Field,omitempty"` // id of the form field it concerns; "" if none or unknown
 	OverrideField string `json:"Way,omitempty"`   // form field that would make the rejected form succeed
 
-	Remedies  []fleet.Remedy        `json:"Ways,omitempty"`   // the remedies that Hint mentions
-	Locations []fleet.PatchLocation `json:"Places,omitempty"` // the patch locations that Text mentions
+	Choices   []Option              `json:"Choices,omitempty"` // links to the servers that a name in Text means
+	Remedies  []fleet.Remedy        `json:"Ways,omitempty"`    // the remedies that Hint mentions
+	Locations []fleet.PatchLocation `json:"Places,omitempty"`  // the patch locations that Text mentions
 }
 
 // PatternRedactor removes anything that looks like a secret from errors, such as passwords in URLs and private keys. It also

@@ -202,17 +202,18 @@ func (s *Site) ServeError(w http.ResponseWriter, r *http.Request, err error) {
 		s.Log.Error("page", "path", r.URL.Path, "error", err)
 	}
 	if r.Header.Get("HX-Request") != "" { // a filter request; the notice appears above the list
-		_ = WriteHTML(r.Context(), w, httpd.StatusForKind(kind), NoticeBox(ErrorNotice(err)))
+		_ = WriteHTML(r.Context(), w, httpd.StatusForKind(kind), NoticeBox(RequestNotice(r, err)))
 		return
 	}
-	if s.redirectToFailure(w, r, NewFailure(r, err), httpd.StatusForKind(kind)) {
+	failure := NewFailure(r, err)
+	if s.redirectToFailure(w, r, failure, httpd.StatusForKind(kind)) {
 		return
 	}
-	f, e := s.loadFrameData(r.Context(), r, View{Title: failureTitle(kind), Address: "/"})
+	f, e := s.loadFrameData(r.Context(), r, View{Title: failure.Title, Address: "/"})
 	if e != nil {
 		f.Actor = "" // the database is down: render the page without the frame
 	}
-	if e = WriteHTML(r.Context(), w, httpd.StatusForKind(kind), Frame(f, failurePage(NewFailure(r, err)))); e != nil {
+	if e = WriteHTML(r.Context(), w, httpd.StatusForKind(kind), Frame(f, failurePage(failure))); e != nil {
 		http.Error(w, err.Error(), httpd.StatusForKind(kind))
 	}
 }

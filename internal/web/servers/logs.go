@@ -21,6 +21,7 @@ const logPageSize = 250
 
 // logsData is the view model of the node logs page.
 type logsData struct {
+	nodeRef            string // Filter.Node, as commands take it
 	Filter             logsFilter
 	Nodes              []page.Option
 	Lines              []nodeLine
@@ -183,6 +184,12 @@ func (s *Site) loadLogsData(ctx context.Context, f logsFilter) (d logsData, err 
 		d.Disabled = true
 		return d, nil
 	}
+	server, err := s.Store.ServerIn(ctx, "", f.Node)
+	if err != nil && fleet.KindOf(err) != fleet.NotFound { // a sender need not be a server
+		return d, err
+	}
+	f.Node = cmp.Or(server.ID, f.Node)
+	d.Filter, d.nodeRef = f, cmp.Or(server.Ref(), f.Node)
 	names, err := s.Store.AllServerNames(ctx)
 	if err != nil {
 		return d, err
@@ -276,18 +283,12 @@ func logsWarnings(s logs.Status) (all []page.Notice) {
 
 func logsCommands(d logsData) []page.Command {
 	f := d.Filter
-	name := f.Node
-	for _, n := range d.Nodes {
-		if n.Value == f.Node && f.Node != "" {
-			name = n.Name
-		}
-	}
 	text := "text"
 	if f.Regexp {
 		text = "regexp"
 	}
 	cli, q := "log search", url.Values{}
-	for _, o := range []page.Option{{Value: text, Name: f.Text}, {Value: "node", Name: name}, {Value: "service", Name: strings.ReplaceAll(f.Service, " ", "")}, {Value: "level", Name: f.Level}, {Value: "since", Name: f.From}, {Value: "until", Name: f.To}} {
+	for _, o := range []page.Option{{Value: text, Name: f.Text}, {Value: "node", Name: d.nodeRef}, {Value: "service", Name: strings.ReplaceAll(f.Service, " ", "")}, {Value: "level", Name: f.Level}, {Value: "since", Name: f.From}, {Value: "until", Name: f.To}} {
 		if o.Name == "" {
 			continue
 		}

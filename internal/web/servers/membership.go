@@ -44,7 +44,7 @@ func (s *Site) ReleaseServer(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if mayRunTalos(v) {
-		if err := page.CheckConfirmation(r, "take server "+v.Name+" out of its cluster", v.Name); err != nil {
+		if err := page.CheckServerConfirmation(r, "take server "+v.Name+" out of its cluster", v); err != nil {
 			return s.RejectForm(w, r, load, err)
 		}
 	}

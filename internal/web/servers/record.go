@@ -116,7 +116,7 @@ func (s *Site) RemoveServer(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if err := page.CheckConfirmation(r, "forget server "+v.Name, v.Name); err != nil {
+	if err := page.CheckServerConfirmation(r, "forget server "+v.Name, v); err != nil {
 		return s.RejectForm(w, r, load, err)
 	}
 	if err := s.Manager.RemoveServer(ctx, access.Actor(ctx), v.ID); err != nil {

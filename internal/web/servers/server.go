@@ -63,7 +63,7 @@ func (s *Site) LoadServerPage(r *http.Request) (page.View, error) {
 
 func (s *Site) loadFacts(ctx context.Context, d *overviewData) error {
 	d.Server.SeenAt, d.Server.Facts = d.Server.SeenAt.UTC(), d.Server.CurrentFacts()
-	if err := fleet.CheckUUID(d.Server.Name, d.Server.NodeUUID()); err != nil && !d.Server.Facts.At.IsZero() {
+	if err := fleet.CheckUUID(d.Server.Ref(), d.Server.NodeUUID()); err != nil && !d.Server.Facts.At.IsZero() {
 		d.UUIDProblem = err.Error()
 	}
 	if !d.Server.IsNode() {

@@ -28,7 +28,7 @@ func formatServerCall(method, path string, s fleet.Server, fields map[string]any
 
 // serverCommand returns the equivalents of a page: the command "server SUBCOMMAND NAME ARGS", and a REST call.
 func serverCommand(label string, s fleet.Server, subcommand, args, call string) page.Command {
-	return page.Command{Label: label, CLI: strings.TrimSpace("server " + subcommand + " " + page.ShellQuote(s.Name) + " " + args), API: call}
+	return page.Command{Label: label, CLI: strings.TrimSpace("server " + subcommand + " " + page.ShellQuote(s.Ref()) + " " + args), API: call}
 }
 
 func showCommand(s fleet.Server) page.Command {
@@ -37,7 +37,7 @@ func showCommand(s fleet.Server) page.Command {
 
 // configCommands returns the CLI and REST equivalents of the machine config tab.
 func configCommands(s fleet.Server) []page.Command {
-	name, layer, layerPath := page.ShellQuote(s.Name), page.ShellQuote("server/"+s.Name), "/api/v1/layers/server/"+url.PathEscape(s.ID)
+	name, layer, layerPath := page.ShellQuote(s.Ref()), page.ShellQuote("server/"+s.Ref()), "/api/v1/layers/server/"+url.PathEscape(s.ID)
 	all := []page.Command{
 		{Label: "Show its own patches and variables", CLI: "layer show " + layer, API: "GET " + layerPath},
 		{Label: "Show who wrote each line of its own patches", CLI: "layer blame " + layer, API: "GET " + layerPath + "/blame"},
@@ -57,9 +57,9 @@ func configCommands(s fleet.Server) []page.Command {
 }
 
 func historyCommands(s fleet.Server) []page.Command {
-	return []page.Command{{Label: "List its operations", CLI: "operation list --server " + page.ShellQuote(s.Name), API: "GET /api/v1/operations?server=" + url.QueryEscape(s.ID)}}
+	return []page.Command{{Label: "List its operations", CLI: "operation list --server " + page.ShellQuote(s.Ref()), API: "GET /api/v1/operations?server=" + url.QueryEscape(s.ID)}}
 }
 
 func eventCommands(s fleet.Server) []page.Command {
-	return []page.Command{{Label: "List its events", CLI: "event list --subject server --target " + page.ShellQuote(s.Name), API: "GET /api/v1/events?subject=server&target=" + url.QueryEscape(s.ID)}}
+	return []page.Command{{Label: "List its events", CLI: "event list --subject server --target " + page.ShellQuote(s.Ref()), API: "GET /api/v1/events?subject=server&target=" + url.QueryEscape(s.ID)}}
 }

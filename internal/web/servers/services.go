@@ -124,7 +124,7 @@ func (s *Site) queryNode(ctx context.Context, d *servicesData) (err error) {
 }
 
 func servicesCommands(d servicesData) []page.Command {
-	name, id := page.ShellQuote(d.Server.Name), d.Server.ID
+	name, id := page.ShellQuote(d.Server.Ref()), d.Server.ID
 	if d.LogSource != "" {
 		return []page.Command{{Label: "Follow this log", CLI: "node logs " + name + " " + page.ShellQuote(d.LogSource) + " --follow", API: "GET /api/v1/nodes/" + id + "/log?source=" + url.QueryEscape(d.LogSource)}}
 	}
