@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"bytes"
 	"slices"
 	"strings"
 	"testing"
@@ -11,7 +12,9 @@ import (
 	"github.com/talos-manager/talos-manager/internal/fleet"
 	"github.com/talos-manager/talos-manager/internal/operation/install"
 	"github.com/talos-manager/talos-manager/internal/operation/operationtest"
+	"github.com/talos-manager/talos-manager/internal/talos"
 	"github.com/talos-manager/talos-manager/internal/verb"
+	"github.com/talos-manager/talos-manager/internal/workflow"
 	"github.com/talos-manager/talos-manager/internal/workflow/workflowtest"
 )
 
@@ -85,5 +88,22 @@ func TestARecoveryThatIsTriedAgainStartsFromTheNewestData(t *testing.T) {
 		if err != nil || !slices.ContainsFunc(stored, func(s fleet.EtcdSnapshot) bool { return !s.MadeAt.Before(since) }) {
 			t.Errorf("a day is lost: it keeps %+v, %v", stored, err)
 		}
+	})
+}
+
+func TestARecoveryIsRefusedWithoutAControlPlane(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l := operationtest.NewWithRunningCluster(t, workflow.Options{}, "control-plane-1")
+		var data bytes.Buffer
+		l.WithNode(t, "control-plane-1", func(n *talos.Node) error { return n.WriteEtcdSnapshot(t.Context(), &data) })
+		snapshot, err := l.Ops.ImportSnapshot(t.Context(), "test", "prod", "etcd.db", &data)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		l.Machine(t, "control-plane-1").CutPower()
+		_, err = l.Ops.Start(t.Context(), "test", verb.Recover.Kind, "prod", []byte(`{"yes": true, "lost": "control-plane-1", "snapshot": "`+snapshot.ID+`"}`))
+		operationtest.WantError(t, "the only one is lost", err, "no control plane of cluster prod answers", "All control planes are lost")
 	})
 }
